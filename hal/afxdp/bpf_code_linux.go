@@ -167,6 +167,9 @@ func (c *assembler) copyToStack(from asm.Instruction, n int32) {
 	if n > windowLen {
 		panic("afxdp: a header longer than the window")
 	}
+	// Without CAP_PERFMON the verifier of Linux 7.3 does not count the copy as an initialisation.
+	const unaligned = atWindow & 3
+	c.clear(atWindow-unaligned, unaligned+int(n))
 	c.emit(
 		from,
 		asm.Mov.Reg(asm.R7, asm.RFP),

@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	gomaps "maps"
+	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/asm"
 	"github.com/cilium/ebpf/link"
 	"golang.org/x/sys/unix"
 
@@ -73,26 +75,32 @@ func (p *program) load() (err error) {
 		p.xdp, err = loadXDP(p.filter.kind, p.maps, 0)
 	}
 	if err != nil {
-		return fmt.Errorf("loading the filter into the kernel: %w", denied(err))
+		return err
 	}
-	p.socketFilter, err = ebpf.NewProgram(&ebpf.ProgramSpec{
-		Name: "ringtail_copies", Type: ebpf.SocketFilter, License: license,
-		Instructions: assemble(p.filter.kind, p.maps, socketHook{}),
-	})
-	if err != nil {
-		return fmt.Errorf("loading the filter of the packet socket into the kernel: %w", denied(err))
-	}
-	return nil
+	p.socketFilter, err = loadProgram("ringtail_copies", ebpf.SocketFilter, 0, assemble(p.filter.kind, p.maps, socketHook{}))
+	return err
+}
+
+func loadXDP(k kind, m bpfMaps, flags uint32) (*ebpf.Program, error) {
+	return loadProgram("ringtail", ebpf.XDP, flags, assemble(k, m, xdpHook{}))
 }
 
 // license is passed to the kernel. Nothing here needs the GPL.
 const license = "Apache-2.0"
 
-func loadXDP(k kind, m bpfMaps, flags uint32) (*ebpf.Program, error) {
-	return ebpf.NewProgram(&ebpf.ProgramSpec{
-		Name: "ringtail", Type: ebpf.XDP, License: license, Flags: flags,
-		Instructions: assemble(k, m, xdpHook{}),
-	})
+// loadProgram loads a program into the kernel. An error names the reason for a refusal.
+func loadProgram(name string, typ ebpf.ProgramType, flags uint32, code asm.Instructions) (*ebpf.Program, error) {
+	p, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: name, Type: typ, License: license, Flags: flags, Instructions: code})
+	var verifier *ebpf.VerifierError
+	switch {
+	case err == nil:
+		return p, nil
+	case !errors.As(err, &verifier) || len(verifier.Log) == 0:
+		return nil, fmt.Errorf("loading the filter into the kernel: %w", denied(err))
+	case strings.Contains(err.Error(), "invalid func"):
+		return nil, fmt.Errorf("this kernel lacks a function that the filter calls (Linux 5.18 or later is needed): %w", err)
+	}
+	return nil, fmt.Errorf("the kernel's verifier refuses the filter (a fault of this driver: report it with uname -r; the capability CAP_PERFMON may help, or use packet:): %w", err)
 }
 
 // attach attaches the program in the best mode allowed.

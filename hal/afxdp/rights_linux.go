@@ -104,14 +104,6 @@ func probe() error {
 		return fmt.Errorf("AF_XDP socket: %w", denied(err))
 	}
 	unix.Close(fd)
-	m, err := newMaps(1)
-	if err != nil {
-		return fmt.Errorf("tables of the filter: %w", denied(err))
-	}
-	defer m.close()
-	xdp, err := loadXDP(byAddress, m, 0)
-	if err != nil {
-		return fmt.Errorf("this kernel does not take the filter (Linux 5.18 or later is needed): %w", denied(err))
-	}
-	return xdp.Close()
+	p := &program{iface: &iface{}}
+	return errors.Join(p.load(), p.close())
 }

@@ -3,14 +3,19 @@ package afxdp
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/asm"
+
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/testenv"
 )
 
 // TestRights: an error names the missing capabilities, and a device opens with only the needed
-// ones. Each case runs in a process of its own, which has lost capabilities.
+// ones, with each filter. Each case runs in a process of its own, which has lost capabilities.
 func TestRights(t *testing.T) {
 	if os.Getenv("AFXDP_RIGHTS") != "" {
 		tryRights()
@@ -29,7 +34,7 @@ func TestRights(t *testing.T) {
 			cmd := c.near.Command("setpriv", "--bounding-set="+test.bounding, "--inh-caps=-all", os.Args[0], "-test.run=^TestRights$", "-test.v")
 			cmd.Env = append(os.Environ(), "AFXDP_RIGHTS=1")
 			out, err := cmd.CombinedOutput()
-			if err != nil || strings.Count(string(out), test.want) != 2 {
+			if err != nil || strings.Count(string(out), test.want) != 1+len(filterKeys) {
 				t.Errorf("%v, want %q from Probe and from Open:\n%s", err, test.want, out)
 			}
 		})
@@ -46,9 +51,38 @@ func tryRights() {
 		fmt.Println(err)
 	}
 	print(probe())
-	dev, err := hal.Open("afxdp:veth0?frames=256")
-	if err == nil {
-		defer dev.Close()
+	for _, filter := range filterKeys {
+		dev, err := hal.Open("afxdp:veth0?frames=256&filter=" + filter)
+		if err == nil {
+			err = dev.Close()
+		}
+		print(err)
 	}
-	print(err)
+}
+
+// filterKeys has a value of filter= for each program.
+var filterKeys = []string{"local", "tcp/80", "mac:02:00:00:00:07:07", "all"}
+
+// The verifier has other rules without CAP_PERFMON, and rewrites a program by them.
+func TestProgramWithDocumentedRights(t *testing.T) {
+	testenv.Need(t, "afxdp", available())
+	cmd := exec.Command("setpriv", "--bounding-set=-all,+net_raw,+net_admin,+bpf", "--inh-caps=-all",
+		os.Args[0], "-test.run=^Test(Program|PriorityTagPasses)$", "-test.v")
+	if out, err := cmd.CombinedOutput(); err != nil || strings.Count(string(out), "--- PASS") != 2 {
+		t.Errorf("%v:\n%s", err, out)
+	}
+}
+
+// Only a missing function is blamed on the kernel's version.
+func TestRefusedProgramNamesReason(t *testing.T) {
+	testenv.Need(t, "afxdp", available())
+	for want, first := range map[string]asm.Instruction{
+		"Linux 5.18":       asm.BuiltinFunc(9999).Call(),
+		"verifier refuses": asm.Mov.Reg(asm.R0, asm.R5), // it has no value
+	} {
+		_, err := loadProgram("refused", ebpf.XDP, 0, asm.Instructions{first, asm.Return()})
+		if text := fmt.Sprint(err); !strings.Contains(text, want) || strings.Contains(text, "\n") {
+			t.Errorf("want one line with %q: %v", want, err)
+		}
+	}
 }
