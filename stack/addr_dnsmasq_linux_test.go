@@ -118,6 +118,7 @@ func TestDNSMasqLease(t *testing.T) {
 	// much sooner.
 	d := startDNSMasq(t, ns, "br0", "--dhcp-range=10.77.0.50,10.77.0.99,255.255.255.0,2m", "--dhcp-option=option:T1,3",
 		"--dhcp-option=option:router,10.77.0.1", "--dhcp-option=option:dns-server,10.77.0.1,10.77.0.3", "--domain=lan.example",
+		"--dhcp-option=option:domain-search,example,lab.example,db.lab.example",
 		"--dhcp-option=option:mtu,1400", "--dhcp-option=option:classless-static-route,192.0.2.0/24,10.77.0.7,0.0.0.0/0,10.77.0.1")
 	h := d.lease(Config{Name: "box", Interfaces: []Interface{{Name: "eth0", Device: dev, DHCP: true}}})
 	leases, changed := h.Leases()
@@ -127,7 +128,8 @@ func TestDNSMasqLease(t *testing.T) {
 	l := leases[0]
 	addr := l.Addrs[0].Addr()
 	if gw := netip.MustParseAddr("10.77.0.1"); l.Server != gw || l.Addrs[0].Bits() != 24 || !slices.Equal(l.Routers, []netip.Addr{gw}) ||
-		!slices.Equal(l.DNS, []netip.Addr{gw, netip.MustParseAddr("10.77.0.3")}) || !slices.Equal(l.Domains, []string{"lan.example"}) ||
+		!slices.Equal(l.DNS, []netip.Addr{gw, netip.MustParseAddr("10.77.0.3")}) ||
+		!slices.Equal(l.Domains, []string{"lan.example", "example", "lab.example", "db.lab.example"}) ||
 		l.MTU != 1400 || l.Expires.Sub(l.Obtained) != 2*time.Minute {
 		t.Errorf("lease: %+v", l)
 	}

@@ -23,7 +23,7 @@ type Lease struct {
 	Routers []netip.Addr
 	// DNS are the DNS servers, the preferred one first.
 	DNS []netip.Addr
-	// Domains are the search domains for names without a dot, in this order.
+	// Domains are the search domains, in this order.
 	Domains []string
 	// MTU is the longest IP packet of the link, in bytes. Zero: the network gives none,
 	// or routers advertise one that is below 1280 or above the interface's.
@@ -83,14 +83,10 @@ func (h *Host) publish() {
 	var list []Lease
 	for _, i := range h.interfaces {
 		if l := i.lease(); l != nil {
-			n := Lease{
-				Interface: i.name, Server: l.Server, Addrs: []netip.Prefix{l.Addr}, Routers: l.Routers, DNS: l.DNS, MTU: l.MTU,
-				Obtained: l.Obtained, Renews: l.Renew, Expires: l.Expires,
-			}
-			if l.Domain != "" {
-				n.Domains = []string{l.Domain}
-			}
-			list = append(list, n)
+			list = append(list, Lease{
+				Interface: i.name, Server: l.Server, Addrs: []netip.Prefix{l.Addr}, Routers: l.Routers, DNS: l.DNS,
+				Domains: l.Domains, MTU: l.MTU, Obtained: l.Obtained, Renews: l.Renew, Expires: l.Expires,
+			})
 		}
 		if l := i.advertisedLease(); len(l.Addrs)+len(l.Routers)+len(l.DNS)+len(l.Domains) > 0 {
 			list = append(list, l)

@@ -122,7 +122,7 @@ func (c *Client) newRequest(k dhcpv4.MessageType, secs uint16) *dhcpv4.DHCPv4 {
 	m.NumSeconds = secs
 	// The classless routes come before the routers (RFC 3442).
 	m.UpdateOption(dhcpv4.OptParameterRequestList(dhcpv4.OptionSubnetMask, dhcpv4.OptionClasslessStaticRoute, dhcpv4.OptionRouter,
-		dhcpv4.OptionDomainNameServer, dhcpv4.OptionDomainName, dhcpv4.OptionInterfaceMTU,
+		dhcpv4.OptionDomainNameServer, dhcpv4.OptionDomainName, dhcpv4.OptionDNSDomainSearchList, dhcpv4.OptionInterfaceMTU,
 		dhcpv4.OptionIPAddressLeaseTime, dhcpv4.OptionRenewTimeValue, dhcpv4.OptionRebindingTimeValue))
 	if c.cfg.HostName != "" {
 		m.UpdateOption(dhcpv4.OptHostName(c.cfg.HostName))

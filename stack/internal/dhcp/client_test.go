@@ -112,7 +112,7 @@ func TestLease(t *testing.T) {
 	l := r.c.Lease()
 	want := Lease{
 		Addr: netip.MustParsePrefix("10.0.0.50/24"), Server: server1, Routers: []netip.Addr{server1},
-		Routes: []Route{{netip.MustParsePrefix("0.0.0.0/0"), server1}}, DNS: []netip.Addr{server1, server2}, Domain: "lan", MTU: 1400,
+		Routes: []Route{{netip.MustParsePrefix("0.0.0.0/0"), server1}}, DNS: []netip.Addr{server1, server2}, Domains: []string{"lan"}, MTU: 1400,
 	}
 	if !l.Equal(&want) || len(l.Routers) != 1 || l.Obtained != start || l.Expires != start.Add(time.Hour) ||
 		l.Renew != start.Add(30*time.Minute) || l.Rebind != start.Add(3150*time.Second) {
@@ -155,7 +155,7 @@ func TestRequests(t *testing.T) {
 	}
 	r.tick()
 	check("discover", unspecified, Broadcast, true, unspecified, hostName, parameters)
-	if wants := string(r.last.GetOneOption(parameters)); wants != "\x01\x79\x03\x06\x0f\x1a\x33\x3a\x3b" {
+	if wants := string(r.last.GetOneOption(parameters)); wants != "\x01\x79\x03\x06\x0f\x77\x1a\x33\x3a\x3b" {
 		t.Errorf("the client wants to know % x; RFC 3442 has 121 before 3", wants)
 	}
 	if !r.c.Waiting() {
@@ -365,7 +365,7 @@ func TestRenew(t *testing.T) {
 	set(m, dhcpv4.OptionDomainName, []byte("elsewhere.example"))
 	r.receive(m)
 	r.want(Bound, Leased, 0)
-	if got := r.c.Lease().Domain; got != "elsewhere.example" {
+	if got := r.c.Lease().Domains; len(got) != 1 || got[0] != "elsewhere.example" {
 		t.Errorf("domain %q", got)
 	}
 }

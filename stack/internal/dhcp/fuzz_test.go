@@ -21,6 +21,7 @@ func FuzzParse(f *testing.F) {
 	}
 	m := r.reply(ack)
 	set(m, dhcpv4.OptionMessage, make([]byte, 700))
+	set(m, dhcpv4.OptionDNSDomainSearchList, []byte("\x01a\x04test\x00\x01b\xc0\x02"))
 	set(m, dhcpv4.OptionClasslessStaticRoute, []byte{24, 192, 0, 2, 10, 0, 0, 7, 0, 10, 0, 0, 8})
 	f.Add(m.ToBytes())
 	m = message(ack)

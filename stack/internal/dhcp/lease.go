@@ -16,8 +16,8 @@ type Lease struct {
 	Routers []netip.Addr // default routers, the preferred one first
 	Routes  []Route      // all routes except that of Addr's prefix; those through Routers too
 	DNS     []netip.Addr
-	Domain  string
-	MTU     int // 0: the server sends none
+	Domains []string // search domains
+	MTU     int      // 0: the server sends none
 
 	// Obtained is when the lease was requested. The server's times count from there.
 	// The other three are zero if the lease never expires.
@@ -48,7 +48,7 @@ func (l *Lease) read(m *dhcpv4.DHCPv4, from time.Time) error {
 	*l = Lease{
 		Addr: netip.PrefixFrom(yours, length), Server: server,
 		Routers: hostAddrs(m.Router()), DNS: hostAddrs(m.DNS()),
-		Domain: domainOf(m), MTU: mtuOf(m), Obtained: from,
+		Domains: domainsOf(m), MTU: mtuOf(m), Obtained: from,
 	}
 	if isEdge(l.Addr) {
 		return fmt.Errorf("%v is the address of the network or of all its hosts", l.Addr)
@@ -107,5 +107,5 @@ func (l *Lease) readTimes(m *dhcpv4.DHCPv4) error {
 // times.
 func (l *Lease) Equal(o *Lease) bool {
 	return l.Addr == o.Addr && l.Server == o.Server && slices.Equal(l.Routes, o.Routes) &&
-		slices.Equal(l.DNS, o.DNS) && l.Domain == o.Domain && l.MTU == o.MTU
+		slices.Equal(l.DNS, o.DNS) && slices.Equal(l.Domains, o.Domains) && l.MTU == o.MTU
 }

@@ -2,6 +2,7 @@ package dhcp
 
 import (
 	"bytes"
+	"fmt"
 	"net/netip"
 	"reflect"
 	"strings"
@@ -58,8 +59,43 @@ func TestOptionsInPieces(t *testing.T) {
 	copy(b[offsetFile:], []byte{15, 4, 't', 'w', 'o', '.', 0, 255, 99, 200})
 	copy(b[offsetServer:], []byte{0, 15, 5, 't', 'h', 'r', 'e', 'e', 52, 1, 3})
 	got, err = parse(b)
-	if err != nil || domainOf(got) != "one.two.three" || len(got.Options) != 2 {
+	if err != nil || got.DomainName() != "one.two.three" || len(got.Options) != 2 {
 		t.Errorf("%v, %+v", err, got)
+	}
+}
+
+func TestSearchDomains(t *testing.T) {
+	const rfc3397 = "\x03eng\x05apple\x03com\x00\x09marketing\xc0\x04"
+	var many string
+	for c := range 26 {
+		many += fmt.Sprintf("\x01%c\x00", 'a'+c)
+	}
+	for name, c := range map[string]struct{ domain, search, want string }{
+		"nothing":              {},
+		"the RFC's example":    {"", rfc3397, "eng.apple.com marketing.apple.com"},
+		"two pointers":         {"", rfc3397 + "\x02eu\xc0\x0f\xc0\x0a", "eng.apple.com marketing.apple.com eu.marketing.apple.com com"},
+		"another domain":       {"lan.\x00", "\x01a\x00", "lan a"},
+		"a domain of the list": {"b", "\x01a\x00\x01b\x00\x01a\x00", "a b"},
+		"invalid names":        {"a\n", "\x00\x02a\n\x00\x01b\x00", "b"},
+		"cut label":            {"", "\x01a\x00\x05b", "a"},
+		"cut name":             {"", "\x01a\x00\x01b", "a"},
+		"cut pointer":          {"", "\x01a\x00\x01b\xc0", "a"},
+		"loop":                 {"", "\x01a\x00\x01b\xc0\x03", "a"},
+		"pointer forwards":     {"", "\x01a\xc0\x04\x01b\x00", ""},
+		"long name":            {"", strings.Repeat("\x01a", 128) + "\x00", ""},
+		"in several options":   {"", strings.Repeat("\x01a\x00", 84) + "\x03lab\x00\x01b\xc0\xfc", "a lab b.lab"},
+		"too many":             {"", many, "a b c d e f g h i j k l m n o p"},
+	} {
+		m := message(ack)
+		set(m, dhcpv4.OptionDomainName, []byte(c.domain))
+		set(m, dhcpv4.OptionDNSDomainSearchList, []byte(c.search))
+		m, err := parse(m.ToBytes())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(domainsOf(m), " "); got != c.want {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package dhcp
 import (
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/insomniacslk/dhcp/dhcpv4"
@@ -50,14 +51,59 @@ func mtuOf(m *dhcpv4.DHCPv4) int {
 	return int(mtu)
 }
 
-// domainOf returns the domain name, or "" if it is not valid. The check is needed
-// because the name is written to logs and added to names that are looked up.
-func domainOf(m *dhcpv4.DHCPv4) string {
-	name := strings.TrimRight(m.DomainName(), "\x00")
-	if name = strings.TrimSuffix(name, "."); !IsHostName(name) {
-		return ""
+// maxDomains is how many search domains a lease has at most. Each one delays the lookup of a name
+// that does not exist.
+const maxDomains = 16
+
+// domainsOf returns the search domains: the search list (RFC 3397), and before it the domain name
+// if the list lacks it, as dhclient does. Invalid names are left out, because names are written to
+// logs and looked up.
+func domainsOf(m *dhcpv4.DHCPv4) (domains []string) {
+	names := searchList(m.GetOneOption(dhcpv4.OptionDNSDomainSearchList))
+	if own := strings.TrimSuffix(strings.TrimRight(m.DomainName(), "\x00"), "."); !slices.Contains(names, own) {
+		names = slices.Insert(names, 0, own)
 	}
-	return name
+	for _, name := range names {
+		if IsHostName(name) && !slices.Contains(domains, name) && len(domains) < maxDomains {
+			domains = append(domains, name)
+		}
+	}
+	return domains
+}
+
+// searchList returns the names in b, up to the first malformed one. They are encoded and
+// compressed as in DNS messages (RFC 1035, section 4.1.4). The library cannot follow a pointer to a
+// name that ends in a pointer, which dnsmasq sends.
+func searchList(b []byte) (names []string) {
+	suffixes := map[int]string{} // by offset: the name from that label on, with a final dot
+	var labels []int             // the offsets of the labels of the present name
+	for at := 0; at < len(b); {
+		name, ok := "", true
+		switch n := int(b[at]); {
+		case n == 0:
+			suffixes[at] = ""
+			at++
+		case n < 64:
+			labels, at = append(labels, at), at+1+n
+			continue
+		case n >= 0xc0 && at+1 < len(b):
+			name, ok = suffixes[(n&0x3f)<<8|int(b[at+1])]
+			at += 2
+		default:
+			ok = false
+		}
+		for _, l := range slices.Backward(labels) {
+			if name = string(b[l+1:][:b[l]]) + "." + name; len(name) > 254 {
+				return names
+			}
+			suffixes[l] = name
+		}
+		if !ok {
+			break
+		}
+		names, labels = append(names, strings.TrimSuffix(name, ".")), nil
+	}
+	return names
 }
 
 // routesOf returns the classless routes (RFC 3442), without those whose router is neither the address
