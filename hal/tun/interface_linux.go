@@ -56,13 +56,19 @@ func openInterface(c config) (Packets, error) {
 // open attaches to the interface and gives it the addresses of c. It applies the other settings only to an
 // interface that it has created.
 func (i *iface) open(c config, owner int) error {
-	existed := false
+	existed, flags := false, uint16(unix.IFF_TUN|unix.IFF_NO_PI)
 	if c.name != "" {
 		link, err := i.nl.LinkByName(c.name)
 		if existed = err == nil; existed {
-			if t, ok := link.(*netlink.Tuntap); !ok || t.Mode != netlink.TUNTAP_MODE_TUN {
+			t, ok := link.(*netlink.Tuntap)
+			if !ok || t.Mode != netlink.TUNTAP_MODE_TUN {
 				return fmt.Errorf("interface %s is not a TUN: choose another name, or for a TAP the driver tap: %w", c.name, unix.EINVAL)
 			}
+			// The first queue that is opened sets the headers for all.
+			if t.Queues+t.DisabledQueues > 0 && t.Flags&(netlink.TUNTAP_NO_PI|netlink.TUNTAP_VNET_HDR) != netlink.TUNTAP_NO_PI {
+				return fmt.Errorf("interface %s is in use by another process, with a header before each packet: choose another name: %w", c.name, unix.EBUSY)
+			}
+			flags |= uint16(t.Flags & netlink.TUNTAP_MULTI_QUEUE)
 		} else if !errors.As(err, new(netlink.LinkNotFoundError)) {
 			return fmt.Errorf("looking for interface %s: %w", c.name, err)
 		}
@@ -74,7 +80,7 @@ func (i *iface) open(c config, owner int) error {
 	if err != nil {
 		return err
 	}
-	if err := i.attach(fd); err != nil {
+	if err := i.attach(fd, flags); err != nil {
 		unix.Close(fd)
 		return err
 	}
@@ -132,7 +138,7 @@ func (i *iface) open(c config, owner int) error {
 }
 
 // attach makes fd a descriptor of the interface, which the kernel creates if it does not exist.
-func (i *iface) attach(fd int) error {
+func (i *iface) attach(fd int, flags uint16) error {
 	name := i.name
 	if name == "" {
 		name = "rt%d" // the kernel replaces %d by the first free number
@@ -141,7 +147,7 @@ func (i *iface) attach(fd int) error {
 	if err != nil {
 		return fmt.Errorf("interface %s: %w", name, err)
 	}
-	req.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI)
+	req.SetUint16(flags)
 	switch err := unix.IoctlIfreq(fd, unix.TUNSETIFF, req); err {
 	case nil:
 	case unix.EBUSY:
@@ -152,6 +158,10 @@ func (i *iface) attach(fd int) error {
 		return fmt.Errorf("opening interface %s: %w", name, err)
 	}
 	i.name = req.Name()
+	// An earlier program may have left offloads on. Then the kernel would pass partial checksums and GSO packets.
+	if err := unix.IoctlSetInt(fd, unix.TUNSETOFFLOAD, 0); err != nil {
+		return fmt.Errorf("interface %s: offloads: %w", i.name, err)
+	}
 	return nil
 }
 

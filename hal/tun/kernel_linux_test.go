@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
 	"github.com/ringtail-net/ringtail/internal/netlab"
 	"github.com/ringtail-net/ringtail/internal/testenv"
 )
@@ -24,8 +25,58 @@ func namespace(t *testing.T) *netlab.Namespace {
 }
 
 // The kernel and a host reach each other, by IPv4 and by IPv6, with ping and TCP.
-func TestKernel(t *testing.T) {
-	ns := namespace(t)
+func TestKernel(t *testing.T) { reachKernel(t, namespace(t)) }
+
+// An interface works whatever an earlier program has left. wireguard-go leaves offloads on.
+func TestInterfaceOfAnotherProgram(t *testing.T) {
+	for name, queues := range map[string]uint16{"one queue": 0, "several queues": unix.IFF_MULTI_QUEUE} {
+		t.Run(name, func(t *testing.T) {
+			ns := namespace(t)
+			other := attach(t, ns, queues|unix.IFF_NO_PI|unix.IFF_VNET_HDR)
+			if err := errors.Join(
+				unix.IoctlSetInt(other, unix.TUNSETOFFLOAD, unix.TUN_F_CSUM|unix.TUN_F_TSO4|unix.TUN_F_TSO6),
+				unix.IoctlSetInt(other, unix.TUNSETPERSIST, 1), unix.Close(other),
+			); err != nil {
+				t.Fatal(err)
+			}
+			reachKernel(t, ns)
+		})
+	}
+}
+
+// One more queue of an interface that is in use opens only if its packets have no header.
+func TestOpenOneMoreQueue(t *testing.T) {
+	for flags, want := range map[uint16]error{unix.IFF_NO_PI: nil, 0: unix.EBUSY, unix.IFF_NO_PI | unix.IFF_VNET_HDR: unix.EBUSY} {
+		ns := namespace(t)
+		defer unix.Close(attach(t, ns, flags|unix.IFF_MULTI_QUEUE))
+		dev, err := hal.Open("tun:rt0?netns=" + ns.Path())
+		if err == nil {
+			dev.Close()
+		}
+		if !errors.Is(err, want) {
+			t.Errorf("beside a queue with the flags %#x: %v, want %v", flags, err, want)
+		}
+	}
+}
+
+// attach creates the interface rt0 as another program would, and returns its descriptor.
+func attach(t *testing.T, ns *netlab.Namespace, flags uint16) (fd int) {
+	t.Helper()
+	req, _ := unix.NewIfreq("rt0")
+	req.SetUint16(unix.IFF_TUN | flags)
+	if err := ns.Do(func() (err error) {
+		if fd, err = netif.OpenTun(); err != nil {
+			return err
+		}
+		return unix.IoctlIfreq(fd, unix.TUNSETIFF, req)
+	}); err != nil {
+		t.Fatal(err)
+	}
+	return fd
+}
+
+// reachKernel opens a host on the interface rt0, and exchanges pings and streams with the kernel.
+func reachKernel(t *testing.T, ns *netlab.Namespace) {
 	host, err := ringtail.Open(ringtail.Config{
 		HAL:   "tun:rt0?host=10.77.0.1/24&host=fd77::1/64&netns=" + ns.Path(),
 		Addrs: []netip.Prefix{netip.MustParsePrefix("10.77.0.2/24"), netip.MustParsePrefix("fd77::2/64")},
@@ -46,7 +97,7 @@ func TestKernel(t *testing.T) {
 		}
 		exchange(t, ours, func() (c net.Conn, err error) {
 			err = ns.Do(func() error {
-				c, err = net.Dial("tcp", ours.Addr().String())
+				c, err = net.DialTimeout("tcp", ours.Addr().String(), 30*time.Second)
 				return err
 			})
 			return c, err
