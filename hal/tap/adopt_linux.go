@@ -47,8 +47,6 @@ func (o *opening) checkFD(fd int, first bool) error {
 		return fmt.Errorf("fd=%d is not an open TAP descriptor (was it inherited?): %w", fd, err)
 	case flags&unix.IFF_TAP == 0:
 		return fmt.Errorf("fd=%d, interface %s, is a TUN: it carries IP packets and no Ethernet frames: %w", fd, name, unix.EINVAL)
-	case flags&unix.IFF_NO_PI == 0:
-		return fmt.Errorf("fd=%d, interface %s, was opened without IFF_NO_PI: %w", fd, name, unix.EINVAL)
 	case o.Name != "" && o.Name != name:
 		return fmt.Errorf("fd=%d is interface %s, not %s: %w", fd, name, o.Name, unix.EINVAL)
 	}
@@ -74,13 +72,14 @@ func (o *opening) checkFD(fd int, first bool) error {
 // readFraming reads the length of the virtio-net header and turns on offloads, which needs
 // no privilege. If the interface persists, Close turns them off again, because its next program
 // may not expect GSO packets. They stay on if other programs are known to have queues of it.
+// Without the header readFraming turns off the offloads that an earlier program may have left.
 func (o *opening) readFraming() (err error) {
 	o.format.ifname = o.Name
-	if o.Plain {
-		return nil
+	if !o.Plain {
+		o.format.header, err = headerLen(o.FDs[0])
 	}
-	if o.format.header, err = headerLen(o.FDs[0]); err == nil {
-		o.rxOffloads, err = setOffloads(o.FDs[0], true)
+	if err == nil {
+		o.rxOffloads, err = setOffloads(o.FDs[0], !o.Plain)
 		o.format.offload = o.rxOffloads
 	}
 	if err != nil {

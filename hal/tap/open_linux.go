@@ -155,8 +155,13 @@ func (o *opening) find() error {
 // manyQueues reports whether the interface was created for more than one queue.
 func (o *opening) manyQueues() bool { return o.link.Flags&netlink.TUNTAP_MULTI_QUEUE != 0 }
 
-// checkExisting checks that an existing interface has the queues and the MTU of the config.
+// checkExisting checks that an existing interface has the queues and the MTU of the config, and no
+// packet information before its frames.
 func (o *opening) checkExisting() error {
+	// TUNGETIFF cannot report this: IFF_NOFILTER has the same bit.
+	if inUse := o.shared || len(o.FDs) > 0; inUse && o.link.Flags&netlink.TUNTAP_NO_PI == 0 {
+		return fmt.Errorf("interface %s was opened without IFF_NO_PI: the program that opens it first has to set this flag: %w", o.Name, unix.EINVAL)
+	}
 	if o.Queues > 1 && !o.manyQueues() {
 		return fmt.Errorf("interface %s has a single queue (ip link del %s, then ip tuntap add dev %s mode tap multi_queue; or leave out queues=%d): %w",
 			o.Name, o.Name, o.Name, o.Queues, unix.EINVAL)
@@ -266,7 +271,7 @@ func (o *opening) attach() error {
 			return o.attachError(err)
 		}
 		o.fds = append(o.fds, fd)
-		if (got^flags)&(unix.IFF_VNET_HDR|unix.IFF_NO_PI) != 0 {
+		if (got^flags)&unix.IFF_VNET_HDR != 0 {
 			return fmt.Errorf("interface %s is already open with another framing (vnet=%s would fit): %w", o.Name, onOff(o.Plain), unix.EBUSY)
 		}
 	}
@@ -295,7 +300,7 @@ func (o *opening) attachError(err error) error {
 }
 
 // setFraming sets the virtio-net header and the offloads of the descriptors. If the interface is
-// open elsewhere, setFraming reads the header's length and assumes the offloads.
+// open elsewhere with that header, setFraming reads the header's length and assumes the offloads.
 func (o *opening) setFraming() (err error) {
 	o.format = format{ifname: o.Name}
 	fd := o.fds[0]
@@ -303,7 +308,6 @@ func (o *opening) setFraming() (err error) {
 	case o.shared && !o.Plain: // the other descriptors depend on the header that is set
 		o.format.header, err = headerLen(fd)
 		o.rxOffloads, o.format.offload = hal.Csum|hal.TSO4|hal.TSO6|hal.USO, hal.Csum|hal.TSO4|hal.TSO6
-	case o.shared:
 	default:
 		if !o.Plain {
 			o.format.header = offload.VirtioLen

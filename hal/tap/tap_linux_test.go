@@ -377,6 +377,32 @@ func TestFD(t *testing.T) {
 	if i := dev.Info(); i.MTU != 1300 || i.Link != hal.LinkUp || i.Mode != "plain" {
 		t.Errorf("%+v", i)
 	}
+	if out := ns.Run("ethtool", "-k", "rt0"); !strings.Contains(out, offload+"off") {
+		t.Errorf("the offloads of the other program stay on, although no header describes them:\n%s", out)
+	}
+}
+
+// TestPacketInformationIsRefused opens an interface that is in use without IFF_NO_PI.
+func TestPacketInformationIsRefused(t *testing.T) {
+	if err := namespace(t).Do(func() error {
+		fd, _, err := attach("rt0", unix.IFF_TAP|unix.IFF_MULTI_QUEUE)
+		if err != nil {
+			return err
+		}
+		defer unix.Close(fd)
+		for _, c := range []Config{{Name: "rt0", Plain: true}, {FDs: []int{fd}}} {
+			dev, err := Open(c)
+			if err == nil {
+				dev.Close()
+			}
+			if err == nil || !strings.Contains(err.Error(), "IFF_NO_PI") {
+				t.Errorf("%+v: %v", c, err)
+			}
+		}
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // TestFDsOfTwoInterfaces passes on descriptors of two interfaces of one name.
