@@ -21,6 +21,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -192,12 +193,20 @@ func (h *Host) Transport() api.Transport {
 	return h.stack
 }
 
-// Stats returns the host's current counters. With kernel: only those of connections are set.
-func (h *Host) Stats() stack.Stats {
+// Stats returns the host's current counters, routes and name servers. With kernel: it has only the
+// connections and the name servers that were configured.
+func (h *Host) Stats() (s stack.Stats) {
 	if h.kernel != nil {
-		return h.kernelStats()
+		s = h.kernelStats()
+	} else {
+		s = h.stack.Stats()
 	}
-	return h.stack.Stats()
+	names := h.Net().Names()
+	s.NameServers, s.Search = []netip.AddrPort{}, append([]string{}, names.Search...) // lists in JSON, not null
+	for _, a := range names.Servers {
+		s.NameServers = append(s.NameServers, netip.AddrPortFrom(a.Addr(), cmp.Or(a.Port(), 53)))
+	}
+	return s
 }
 
 // Close ends the host at once: connections are reset, the device is closed and the capture is

@@ -33,20 +33,35 @@ type Snapshot struct {
 	Host    stack.Stats `json:"host"`
 }
 
-// Handler returns a handler that shows the host with its connections, interfaces and dropped packets, as
-// they are at each request. The answer is plain text, or a [Snapshot] for requests with
-// ?format=json or the header "Accept: application/json". It serves every path.
+// Handler returns a handler that shows the host with its connections, interfaces, routes, name servers
+// and dropped packets, as they are at each request. The answer is plain text, or a [Snapshot] for requests
+// with ?format=json or the header "Accept: application/json". It serves every path.
+//
+// A query such as ?conns=tcp,listening selects connections: by protocol (tcp, udp, icmp), by family
+// (ipv4, ipv6) and by state (listening, connected). Two words of one kind select both. The text then has
+// only the table of connections.
 func Handler(h Host) http.Handler {
 	return readOnly(func(w http.ResponseWriter, r *http.Request) {
-		switch format := r.URL.Query().Get("format"); {
+		query, s := r.URL.Query(), Snapshot{version(), h.Stats()}
+		var err error
+		if query.Has("conns") {
+			s.Host.Conns, err = selectConns(s.Host.Conns, strings.Split(query.Get("conns"), ","))
+		}
+		switch format := query.Get("format"); {
+		case err != nil:
+			http.Error(w, err.Error(), http.StatusBadRequest)
 		case format == "json", format == "" && strings.Contains(r.Header.Get("Accept"), "application/json"):
 			w.Header().Set("Content-Type", "application/json")
 			e := json.NewEncoder(w)
 			e.SetIndent("", "  ")
-			e.Encode(Snapshot{version(), h.Stats()}) // fails only with the connection
+			e.Encode(s) // fails only with the connection
 		case format == "", format == "text":
 			w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-			writeText(w, Snapshot{version(), h.Stats()})
+			if query.Has("conns") {
+				writeConns(w, s.Host.Conns)
+			} else {
+				writeText(w, s)
+			}
 		default:
 			http.Error(w, "format must be json or text", http.StatusBadRequest)
 		}

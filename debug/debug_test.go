@@ -2,6 +2,7 @@ package debug
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -33,7 +34,13 @@ var shop = fixed{
 		Name: "eth0", Driver: "tap", Mode: "vnet", Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24")}, RxPackets: 7, TxPackets: 8,
 		Drops: map[string]uint64{"tx-full": 4, "rx-no-buffer": 0},
 	}},
-	UDP: stack.UDPStats{BufferFull: 5},
+	Routes: []stack.RouteStats{
+		{To: netip.MustParsePrefix("10.0.0.0/24"), Interface: "eth0"},
+		{To: netip.MustParsePrefix("0.0.0.0/0"), Via: netip.MustParseAddr("10.0.0.254"), Interface: "eth0"},
+	},
+	NameServers: []netip.AddrPort{at("10.0.0.53:53"), at("[fd00::53]:5353")},
+	Search:      []string{"lab", "example"},
+	UDP:         stack.UDPStats{BufferFull: 5},
 }
 
 func ask(t *testing.T, h http.Handler, method, target, accept string) *http.Response {
@@ -66,6 +73,14 @@ udp  -            12      0       *:53         *:*            -       -     -   
 INTERFACE  DRIVER  MODE  ADDRESSES    RX PACKETS  RX BYTES  TX PACKETS  TX BYTES  BACKLOG
 eth0       tap     vnet  10.0.0.1/24  7           0         8           0         0
 
+ROUTE                GATEWAY     INTERFACE
+10.0.0.0/24          -           eth0
+0.0.0.0/0 (default)  10.0.0.254  eth0
+
+nameserver 10.0.0.53:53
+nameserver [fd00::53]:5353
+search lab example
+
 DROPPED  BY    REASON
 4        eth0  tx-full
 5        udp   buffer-full
@@ -96,6 +111,7 @@ func TestFormats(t *testing.T) {
 		{"GET", "/?format=json", "*/*", 200, "application/json"},
 		{"GET", "/?format=text", "application/json", 200, "text/plain; charset=utf-8"},
 		{"GET", "/?format=yaml", "", 400, "text/plain; charset=utf-8"},
+		{"GET", "/?format=json&conns=sctp", "", 400, "text/plain; charset=utf-8"},
 		{"POST", "/", "", 405, "text/plain; charset=utf-8"},
 	} {
 		r := ask(t, Handler(shop), test.method, test.target, test.accept)
@@ -109,6 +125,30 @@ func TestFormats(t *testing.T) {
 	}
 	if s.Version == "" || s.Host.Host != "shop" || len(s.Host.Conns) != 4 || s.Host.Conns[1] != shop.Conns[1] {
 		t.Errorf("%+v", s)
+	}
+}
+
+func TestSelectConns(t *testing.T) {
+	h := fixed{Conns: append([]stack.ConnStats{
+		{Socket: 5, Network: "tcp6", Local: at("[::]:81"), State: "LISTEN"},
+		{Socket: 6, Network: "udp6", Local: at("[fd00::1]:99"), Peer: at("[fd00::2]:53")},
+		{Socket: 7, Network: "icmp4", Local: at("10.0.0.1:99"), Peer: at("10.0.0.2:0")},
+	}, shop.Conns...)}
+	for words, want := range map[string]string{
+		"tcp": "5324", "tcp,connected": "34", "udp,tcp,listening": "512", "connected": "6734", "listening,connected": "5671324",
+		"ipv4,listening": "12", "ipv6": "562", "icmp": "7", "icmp,ipv6": "",
+	} {
+		var s Snapshot
+		if err := json.NewDecoder(ask(t, Handler(h), "GET", "/?format=json&conns="+words, "").Body).Decode(&s); err != nil {
+			t.Fatal(err)
+		}
+		got := ""
+		for _, c := range s.Host.Conns {
+			got += fmt.Sprint(c.Socket)
+		}
+		if got != want {
+			t.Errorf("%s selects the sockets %s, want %s", words, got, want)
+		}
 	}
 }
 

@@ -14,19 +14,27 @@ import (
 	"github.com/ringtail-net/ringtail/stack"
 )
 
-// writeText writes tables: connections, interfaces, and dropped packets by reason.
+// writeText writes tables: connections, interfaces, routes, name servers, and dropped packets by reason.
 func writeText(w io.Writer, s Snapshot) {
 	fmt.Fprintf(w, "host %s, ringtail %s\n\n", s.Host.Host, s.Version)
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	writeConns(t, s.Host.Conns)
+	writeConns(w, s.Host.Conns)
+	t := newTable(w)
 	if len(s.Host.Interfaces) > 0 { // the operating system's sockets have none
 		writeInterfaces(t, s.Host.Interfaces)
+		writeRoutes(t, s.Host.Routes)
+	}
+	writeNames(t, s.Host)
+	if len(s.Host.Interfaces) > 0 {
 		writeDrops(t, s.Host)
 	}
 	t.Flush()
 }
 
-func writeConns(w io.Writer, conns []stack.ConnStats) {
+func newTable(w io.Writer) *tabwriter.Writer { return tabwriter.NewWriter(w, 0, 0, 2, ' ', 0) }
+
+func writeConns(out io.Writer, conns []stack.ConnStats) {
+	w := newTable(out)
+	defer w.Flush()
 	conns = slices.Clone(conns)
 	slices.SortStableFunc(conns, func(a, b stack.ConnStats) int {
 		return cmp.Or(cmp.Compare(a.Network, b.Network), a.Local.Compare(b.Local), a.Peer.Compare(b.Peer))
@@ -80,6 +88,33 @@ func writeInterfaces(w io.Writer, all []stack.InterfaceStats) {
 		if i.Failure != "" {
 			fmt.Fprintf(w, "%s has failed: %s\n", i.Name, i.Failure)
 		}
+	}
+}
+
+func writeRoutes(w io.Writer, routes []stack.RouteStats) {
+	fmt.Fprintln(w, "\nROUTE\tGATEWAY\tINTERFACE")
+	for _, r := range routes {
+		to, via := r.To.String(), "-"
+		if r.To.Bits() == 0 {
+			to += " (default)"
+		}
+		if r.Via.IsValid() {
+			via = r.Via.String()
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\n", to, via, r.Interface)
+	}
+}
+
+// writeNames writes the name servers and the search domains, in the words of resolv.conf(5).
+func writeNames(w io.Writer, h stack.Stats) {
+	if len(h.NameServers)+len(h.Search) > 0 {
+		fmt.Fprintln(w)
+	}
+	for _, a := range h.NameServers {
+		fmt.Fprintln(w, "nameserver", a)
+	}
+	if len(h.Search) > 0 {
+		fmt.Fprintln(w, "search", strings.Join(h.Search, " "))
 	}
 }
 

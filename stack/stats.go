@@ -41,6 +41,14 @@ type Stats struct {
 	Interfaces []InterfaceStats `json:"interfaces"`
 	Conns      []ConnStats      `json:"conns"`
 
+	// Routes are those in use now, whether configured, leased or advertised. The longest prefix comes
+	// first, and a packet takes the first route that contains its destination.
+	Routes []RouteStats `json:"routes"`
+	// NameServers and Search are those that the net API uses now. A [Host] resolves no names, so
+	// only the hosts of package ringtail set them.
+	NameServers []netip.AddrPort `json:"name_servers"`
+	Search      []string         `json:"search"`
+
 	TCP TCPStats `json:"tcp"`
 	IP  IPStats  `json:"ip"`
 	UDP UDPStats `json:"udp"`
@@ -71,6 +79,13 @@ type InterfaceStats struct {
 	// DHCP is nil if the interface has no DHCP client.
 	DHCP    *DHCPStats `json:"dhcp,omitempty"`
 	Failure string     `json:"failure,omitempty"`
+}
+
+// RouteStats is an entry of the route table.
+type RouteStats struct {
+	To        netip.Prefix `json:"to"`
+	Via       netip.Addr   `json:"via,omitzero"` // the gateway; invalid: To is on the link
+	Interface string       `json:"interface"`
 }
 
 // NeighborStats is an entry of an interface's neighbour table.
@@ -179,6 +194,7 @@ func (h *Host) Stats() Stats {
 			st.Neighbors = h.neighborStats(i)
 			s.Interfaces = append(s.Interfaces, st)
 		}
+		s.Routes = h.routeStats()
 		h.protocolStats(&s)
 	})
 	return s
@@ -249,6 +265,18 @@ func (i *iface) stats() InterfaceStats {
 		s.Failure = i.failed.Error()
 	}
 	return s
+}
+
+// routeStats lists the routes, without those for loopback and multicast that every host has.
+func (h *Host) routeStats() []RouteStats {
+	list := []RouteStats{}
+	for _, r := range h.st.GetRouteTable() {
+		to := netip.PrefixFrom(addr(r.Destination.ID()), r.Destination.Prefix())
+		if i := h.interfaceOf(r.NIC); i != nil && to.String() != "224.0.0.0/4" && to.String() != "ff00::/8" {
+			list = append(list, RouteStats{To: to, Via: addr(r.Gateway), Interface: i.name})
+		}
+	}
+	return list
 }
 
 var neighborStates = [...]string{"unknown", "incomplete", "reachable", "stale", "delay", "probe", "static", "unreachable"}

@@ -2,9 +2,12 @@ package stack
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"testing"
+	"time"
 
+	"github.com/insomniacslk/dhcp/dhcpv4"
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/internal/testenv"
@@ -88,4 +91,17 @@ func TestPendingBatch(t *testing.T) {
 	if r := await(t, h, f); r.Err != nil || r.N != 2000 {
 		t.Errorf("the write: %+v", r)
 	}
+}
+
+// The routes are those of the present lease.
+func TestStatsHaveCurrentRoutes(t *testing.T) {
+	w := newWorld(t, 1)
+	d := w.serveDHCP(time.Hour)
+	h := w.open(Config{}, Interface{DHCP: true})
+	routesAre := func(want string) func() bool { return func() bool { return fmt.Sprint(h.Stats().Routes) == want } }
+	w.until("the server as router", time.Minute, routesAre("[{10.0.0.0/24 invalid IP eth0} {0.0.0.0/0 10.0.0.1 eth0}]"))
+	d.extra = []dhcpv4.Option{dhcpv4.OptRouter([]byte{10, 0, 0, 9})}
+	w.until("another router", time.Hour, routesAre("[{10.0.0.0/24 invalid IP eth0} {0.0.0.0/0 10.0.0.9 eth0}]"))
+	d.silent = true
+	w.until("no routes", 2*time.Hour, routesAre("[]"))
 }

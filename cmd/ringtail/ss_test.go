@@ -2,16 +2,22 @@ package main
 
 import (
 	"context"
+	"encoding/binary"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/ringtail-net/ringtail/debug"
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/haltest"
 	"github.com/ringtail-net/ringtail/internal/testenv"
 )
 
@@ -90,5 +96,50 @@ func TestSSWantsAnAddress(t *testing.T) {
 		if got := runLine("ss --host " + address); got.code != 2 || !strings.Contains(got.err, "want unix:PATH") {
 			t.Errorf("%s: exit code %d, %s", address, got.code, got.err)
 		}
+	}
+}
+
+// advertisement returns the frame by which fe80::N advertises itself as a router for so many seconds, and
+// fd00::N as a name server.
+func advertisement(n, life byte) []byte {
+	ip := func(text string, last byte) []byte { return append(netip.MustParseAddr(text).AsSlice()[:15], last) }
+	addrs := slices.Concat(ip("fe80::", n), ip("ff02::", 1))
+	m := slices.Concat([]byte{134, 0, 0, 0, 64, 0, 0, life}, make([]byte, 8), []byte{25, 3, 0, 0, 0, 0, 0, life}, ip("fd00::", n))
+	sum := 58 + len(m)
+	for word := range slices.Chunk(slices.Concat(addrs, m), 2) {
+		sum += int(binary.BigEndian.Uint16(word))
+	}
+	binary.BigEndian.PutUint16(m[2:], ^uint16(sum%0xffff))
+	return slices.Concat([]byte{0x33, 0x33, 0, 0, 0, 1, 2, 0, 0, 0, 0, n, 0x86, 0xdd, 0x60, 0, 0, 0, 0, byte(len(m)), 58, 255}, addrs, m)
+}
+
+func TestSSFollowsAdvertisements(t *testing.T) {
+	at, wire := "unix:"+filepath.Join(t.TempDir(), "s"), newWire()
+	dev, err := hal.Open(wire)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dev.Close()
+	routers := haltest.FarDevice(t, dev)
+	ctx, interrupt := context.WithCancel(t.Context())
+	ended := make(chan result)
+	go func() { ended <- runWith(ctx, "", nil, "serve", "--hal", wire, "--addr", "slaac", "--debug", at) }()
+	defer func() { interrupt(); <-ended }()
+	testenv.WaitUntil(t, "a host", func() bool { return runLine("ss --host "+at).code == 0 })
+	advertise := func(n, life byte) {
+		if err := routers.Send(advertisement(n, life)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for n := byte(1); n <= 2; n++ {
+		advertise(n, 255)
+		router, server := fmt.Sprint("fe80::", n), fmt.Sprintf("[fd00::%d]:53", n)
+		testenv.WaitUntil(t, "only "+router+" and "+server, func() bool {
+			text, object := runLine("ss --host "+at).out, strings.Join(strings.Fields(runLine("ss --json --host "+at).out), "")
+			return strings.Count(text, "default") == 1 && strings.Contains(text, "::/0 (default)  "+router) &&
+				strings.Contains(text, "\n\nnameserver "+server+"\n\n") &&
+				strings.Contains(object, `{"to":"::/0","via":"`+router+`"`) && strings.Contains(object, `"name_servers":["`+server+`"]`)
+		})
+		advertise(n, 0)
 	}
 }

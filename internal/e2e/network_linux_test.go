@@ -16,7 +16,14 @@ func TestEverythingFromTheNetwork(t *testing.T) {
 		"--pid-file=", "--log-facility="+filepath.Join(t.TempDir(), "log"), "--dhcp-leasefile="+filepath.Join(t.TempDir(), "leases"),
 		"--interface="+s.iface, "--bind-dynamic", // the interface comes later
 		"--dhcp-range=10.77.0.100,10.77.0.150,1h", "--domain=lab.test", "--host-record=web.lab.test,10.77.0.1"))
-	s.run(nil, "proxy", "--addr", "dhcp", "--name", "guest", "--socks", "127.0.0.1:1080")
+	socket := "unix:" + filepath.Join(t.TempDir(), "s")
+	s.run(nil, "proxy", "--addr", "dhcp", "--name", "guest", "--socks", "127.0.0.1:1080", "--debug", socket)
+	shown := s.sh(binary + " ss --host " + socket)
+	for _, want := range []string{"(default)  10.77.0.1 ", "\nnameserver 10.77.0.1:53\nsearch lab.test\n"} {
+		if !strings.Contains(shown, want) {
+			t.Errorf("ss does not show %q:\n%s", want, shown)
+		}
+	}
 	sum := s.web("10.77.0.1", 8080, 1<<20)
 	for _, name := range []string{"web.lab.test", "web"} { // the second one is in the domain of the lease
 		got := s.sh("curl -sS --socks5-hostname 127.0.0.1:1080 http://" + name + ":8080/data | sha256sum")
