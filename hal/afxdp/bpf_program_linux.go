@@ -14,7 +14,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
 // program is the filter in the kernel: the attached BPF program, its tables, a map of the
@@ -224,7 +223,7 @@ func (p *program) updateMAC(mac uint64) bool {
 	if p.closed || p.filter.kind == byMAC || p.moved.Swap(moved) == moved {
 		return true
 	}
-	return p.setMemberships(p.current) == nil && !(moved && netif.OneAddress(p.iface.driver))
+	return p.setMemberships(p.current) == nil && !(moved && p.iface.checkReceives(true, false) != nil)
 }
 
 // native reports whether the filter runs in the interface's driver.

@@ -85,12 +85,23 @@ func (i *iface) macFinding(filter string) finding {
 	case err != nil:
 		f.err = err
 	case by.kind != byMAC:
+		f.err = i.checkReceives(false, by.kind == byAddress && by.ports == nil)
 	case by.mac == i.mac:
 		f.err = fmt.Errorf("%v is the kernel's address on interface %s, and with filter=mac: ours is another (filter=all takes everything): %w", i.mac, i.name, unix.EADDRINUSE)
 	default:
 		f.value = fmt.Sprintf("%v (the kernel's is %v)", by.mac, i.mac)
+		f.err = i.checkReceives(true, true)
 	}
 	return f
+}
+
+// checkReceives is netif.CheckReceives for the interface.
+func (i *iface) checkReceives(ownMAC, ownIP bool) error {
+	link, err := i.nl.LinkByIndex(i.index)
+	if err != nil {
+		return nil // the interface is gone, which has an error of its own
+	}
+	return netif.CheckReceives(link, ownMAC, ownIP)
 }
 
 func (i *iface) routeFinding(force bool) finding {

@@ -94,7 +94,7 @@ func (d *device) updateLink() (changed bool) {
 	a := link.Attrs()
 	if mac := a.HardwareAddr; len(mac) == len(d.kernel) && hal.MAC(mac) != d.kernel {
 		d.kernel = hal.MAC(mac)
-		if err := d.applyRules(d.rules); d.mac != d.kernel && (err != nil || netif.OneAddress(link.Type())) {
+		if err := d.applyRules(d.rules); d.mac != d.kernel && (err != nil || netif.CheckReceives(link, true, true) != nil) {
 			d.addressLost.Store(true)
 			d.gone.Store(true)
 			return true

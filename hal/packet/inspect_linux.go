@@ -51,7 +51,13 @@ func (i *inspection) macAddress() hal.Fact {
 	return f
 }
 
-func (i *inspection) kind() hal.Fact { return hal.Fact{Name: "kind", Value: i.link.Type()} }
+func (i *inspection) kind() hal.Fact {
+	f := hal.Fact{Name: "kind", Value: i.link.Type()}
+	if err := netif.CheckReceives(i.link, i.Config.MAC != hal.MAC{}, true); err != nil {
+		f.Problem = err.Error()
+	}
+	return f
+}
 
 func (i *inspection) mtu() hal.Fact {
 	return hal.Fact{Name: "MTU", Value: fmt.Sprint(i.LinkAttrs.MTU)}

@@ -100,7 +100,7 @@ func (o *opening) address() error {
 	} else if o.MAC == o.kernel {
 		return fmt.Errorf("%w: mac %v is that of interface %s: leave it out to share it", hal.ErrSpec, o.MAC, o.Name)
 	}
-	return nil
+	return netif.CheckReceives(o.link, o.mac != o.kernel, true)
 }
 
 // sockets opens the queues. They receive nothing until all are open and in one fanout group,

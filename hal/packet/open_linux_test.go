@@ -29,6 +29,42 @@ func TestOpened(t *testing.T) {
 	}
 }
 
+// A device with a MAC address of its own receives, or else Open and Inspect name the remedy.
+func TestOwnMACOnMacvlan(t *testing.T) {
+	const spec = "packet:m0?mac=02:00:00:00:07:07"
+	for kind, receives := range map[string]bool{
+		"macvlan mode bridge":                               false,
+		"macvtap mode vepa":                                 false,
+		"macvlan mode passthru":                             true,
+		"macvlan mode source macaddr add 02:00:00:00:00:09": true,
+	} {
+		t.Run(kind, func(t *testing.T) {
+			ours, theirs := cable(t)
+			ours.Run("ip", strings.Fields("link add m0 up link veth0 type "+kind)...)
+			problem := facts(t, ours, spec)["kind"].Problem
+			dev, err := hal.Open(netiftest.SpecIn(ours, spec))
+			if err == nil {
+				defer dev.Close()
+			}
+			if !receives {
+				if !errors.Is(err, hal.ErrNotSupported) || !strings.Contains(problem, "ip link set m0 address") {
+					t.Errorf("Open: %v; Inspect: %q", err, problem)
+				}
+				return
+			}
+			if err != nil || problem != "" {
+				t.Fatalf("Open: %v; Inspect: %q", err, problem)
+			}
+			packet := netiftest.Packet(dev.Info().MAC, 60)
+			copy(packet[6:], []byte{2, 0, 0, 0, 0, 9})
+			if err := theirs.PacketSocket(t, "veth0").Send(packet); err != nil {
+				t.Fatal(err)
+			}
+			receive(t, dev, 1)
+		})
+	}
+}
+
 func TestRefused(t *testing.T) {
 	ours, theirs := cable(t)
 	ours.Run("ip", "link", "set", "veth0", "address", "02:00:00:00:00:07")

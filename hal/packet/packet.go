@@ -1,6 +1,6 @@
 // Package packet is the driver of raw packet sockets (AF_PACKET). It puts a second host on an
 // interface of this machine, beside the kernel's own. It works on every Ethernet interface of
-// Linux, needs one capability (CAP_NET_RAW), and leaves no changes behind after Close.
+// Linux but ipvlan, needs one capability (CAP_NET_RAW), and leaves no changes behind after Close.
 //
 //	import _ "github.com/ringtail-net/ringtail/hal/packet"
 //
@@ -32,8 +32,8 @@
 // The command "ringtail drivers packet:IF" checks these conditions. With mac= we have a MAC address
 // of our own, and the kernel ignores packets to it, even if it forwards. The interface must then be
 // able to receive for several addresses (or it is made to receive everything), and the network must
-// allow it. Virtual cables, most cards and most switches do; wireless networks and most clouds do
-// not.
+// allow it. Virtual cables, most cards and most switches do; macvlan interfaces, wireless networks
+// and most clouds do not.
 //
 // A filter in the kernel drops packets that are not for us. Before SetLocal is called, it passes all
 // packets to our MAC address and to groups. After that it passes only packets to our addresses and
