@@ -24,9 +24,8 @@ import (
 // the zero value resolves names as the machine does.
 //
 // localhost, and every name below it, is the loopback address unless Hosts or Known has another one
-// (RFC 6761). A name without a dot is completed by Search. A name below .local is queried like any
-// other, not by multicast. A name below .onion is not queried at all (RFC 7686). Names are not
-// case-sensitive, and a final dot marks a complete name.
+// (RFC 6761). A name below .local is queried like any other, not by multicast. A name below .onion
+// is not queried at all (RFC 7686). Names are not case-sensitive.
 //
 // Answers are not cached. Programs that dial often reuse connections.
 type Names struct {
@@ -44,8 +43,10 @@ type Names struct {
 	// called by several goroutines.
 	Known func(name string) []netip.Addr
 
-	// Search are domains. A name without a dot is queried in each of them, in order, and then as it
-	// is, until a server returns an address. A domain whose servers fail does not end the search.
+	// Search are domains in which a name is queried, in order, until a server returns an address.
+	// As in resolv.conf(5) with its default of ndots:1, a name with a dot is queried as it is before
+	// that, and a name without one after that. A name with a final dot is queried only as it is. A
+	// domain whose servers fail does not end the search.
 	Search []string
 
 	// Timeout is how long a server may take to answer. Zero: 5 s. If a dial or a context has less
@@ -151,10 +152,13 @@ func (k *Names) local(name string) []netip.Addr {
 // complete returns the names to query for a name, in order.
 func (k *Names) complete(name string) (names []string) {
 	full := canonicalName(name)
-	if !strings.Contains(name, ".") {
+	if !strings.HasSuffix(name, ".") {
 		for _, domain := range k.Search {
 			names = append(names, full+"."+domain)
 		}
+	}
+	if strings.Contains(name, ".") {
+		return slices.Insert(names, 0, full)
 	}
 	return append(names, full)
 }

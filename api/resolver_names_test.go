@@ -28,6 +28,9 @@ func TestNames(t *testing.T) {
 		"far.test.":     {"AAAA 2001:db8::1", "A 10.0.0.9"},
 		"db.corp.test.": {"A 10.0.0.7"},
 		"db.":           {"A 10.0.0.6"},
+
+		"db.prod.corp.test.":  {"A 10.0.0.2"},
+		"www.test.corp.test.": {"A 10.0.0.1"},
 		"web.":          {"A 10.0.0.5"},
 	}
 	k := api.Names{
@@ -51,6 +54,7 @@ func TestNames(t *testing.T) {
 			{"udp6", "alias.test", "fd00::9", []string{"udp AAAA alias.test."}},
 			{"udp", "twice.test", "10.0.0.9", []string{"udp A twice.test.", "udp AAAA twice.test."}},
 			{"udp4", "db", "10.0.0.7", []string{"udp A db.nowhere.test.", "udp A db.corp.test."}},
+			{"udp4", "db.prod", "10.0.0.2", []string{"udp A db.prod.", "udp A db.prod.nowhere.test.", "udp A db.prod.corp.test."}},
 			{"udp4", "db.", "10.0.0.6", []string{"udp A db."}},
 			{"udp4", "web", "10.0.0.5", []string{"udp A web.nowhere.test.", "udp A web.corp.test.", "udp A web."}},
 			{"udp", "known.test", "fd00::4", nil},
@@ -106,13 +110,14 @@ func TestNoAddress(t *testing.T) {
 			want          net.DNSError
 			asked         int
 		}{
-			{"tcp", "nobody.test", net.DNSError{Err: "no such host", IsNotFound: true, Server: "10.0.0.53:53"}, 2},
-			{"tcp", "text.test", net.DNSError{Err: "no such host", IsNotFound: true, Server: "10.0.0.53:53"}, 2},
-			{"tcp6", "four.test", net.DNSError{Err: "no such host", IsNotFound: true, Server: "10.0.0.53:53"}, 1},
-			{"tcp4", "broken.test", net.DNSError{Err: "the server answered SERVFAIL", IsTemporary: true, Server: "10.0.0.53:53"}, 2},
-			{"tcp4", "no.test", net.DNSError{Err: "the server answered REFUSED", Server: "10.0.0.53:53"}, 2},
-			{"tcp", "half4.test", net.DNSError{Err: "i/o timeout", IsTimeout: true, IsTemporary: true, Server: "10.0.0.53:53"}, 3},
-			{"tcp", "half6.test", net.DNSError{Err: "i/o timeout", IsTimeout: true, IsTemporary: true, Server: "10.0.0.53:53"}, 3},
+			{"tcp", "nobody.test", net.DNSError{Err: "no such host", IsNotFound: true, Server: "10.0.0.53:53"}, 4},
+			{"tcp", "nobody.test.", net.DNSError{Err: "no such host", IsNotFound: true, Server: "10.0.0.53:53"}, 2},
+			{"tcp", "text.test", net.DNSError{Err: "no such host", IsNotFound: true, Server: "10.0.0.53:53"}, 4},
+			{"tcp6", "four.test", net.DNSError{Err: "no such host", IsNotFound: true, Server: "10.0.0.53:53"}, 2},
+			{"tcp4", "broken.test", net.DNSError{Err: "the server answered SERVFAIL", IsTemporary: true, Server: "10.0.0.53:53"}, 3},
+			{"tcp4", "no.test", net.DNSError{Err: "the server answered REFUSED", Server: "10.0.0.53:53"}, 3},
+			{"tcp", "half4.test", net.DNSError{Err: "i/o timeout", IsTimeout: true, IsTemporary: true, Server: "10.0.0.53:53"}, 5},
+			{"tcp", "half6.test", net.DNSError{Err: "i/o timeout", IsTimeout: true, IsTemporary: true, Server: "10.0.0.53:53"}, 5},
 			{"tcp4", "x", net.DNSError{Err: "the server answered SERVFAIL", IsTemporary: true, Server: "10.0.0.53:53"}, 3}, // also without a domain, once: there is no such name
 			{"tcp", "hidden.onion", net.DNSError{Err: "no such host", IsNotFound: true}, 0},
 			{"tcp", "10.0.0.256", net.DNSError{Err: "no such host", IsNotFound: true}, 0},

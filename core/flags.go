@@ -21,7 +21,7 @@ import (
 //	                                  dhcp and slaac get one from the network
 //	--gateway 10.77.0.1               a default router, as --addr
 //	--dns 10.77.0.1                   a DNS server, with a port if it is not 53, as --addr
-//	--search lab.example              a domain for names without a dot, as --addr
+//	--search lab.example              a domain that completes names, as --addr
 //	--hosts FILE                      known names, in the form of /etc/hosts
 //	--sleep adapt                     or never, or 50us: how the host waits for packets
 //	--name, --mtu, --max-conns, --max-conns-per-peer, --max-time-wait, --max-neighbors, --rack, --no-address-check
@@ -51,7 +51,7 @@ func (c *Config) RegisterFlagsWithPrefix(prefix string, fs *flag.FlagSet) {
 		"a default `router`; one for each of IPv4 and IPv6")
 	fs.Var(newList(&c.Names.Servers, parseServer, "10.77.0.1, 10.77.0.1:5353 or fd00::1"), prefix+"dns",
 		"a DNS `server` for names; repeatable (default: those that dhcp and slaac tell of)")
-	fs.Var(newList(&c.Names.Search, parseDomain, "lab.example"), prefix+"search", "a `domain` in which names without a dot are looked for; repeatable")
+	fs.Var(newList(&c.Names.Search, parseDomain, "lab.example"), prefix+"search", "a `domain` that completes names, as in resolv.conf; repeatable")
 	fs.Var(&hostsFlag{c: c}, prefix+"hosts", "known names and addresses, from a `file` in the form of /etc/hosts")
 	fs.IntVar(&c.MTU, prefix+"mtu", c.MTU, "longest IP packet in `bytes` (default: the device's)")
 	fs.Var((*sleepFlag)(&c.Sleep), prefix+"sleep", "how to sleep for packets: adapt, never, or at least for a `time` such as 50us")

@@ -67,8 +67,10 @@ func withLeases(names api.Names, leases []stack.Lease) api.Names {
 				names.Servers = append(names.Servers, netip.AddrPortFrom(a, 0))
 			}
 		}
-		if search {
-			names.Search = append(names.Search, l.Domains...)
+		for _, domain := range l.Domains {
+			if search && !slices.Contains(names.Search, domain) { // DHCP and routers often name the same one
+				names.Search = append(names.Search, domain)
+			}
 		}
 	}
 	return names

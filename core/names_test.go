@@ -23,7 +23,7 @@ func TestNamesWithLeases(t *testing.T) {
 		"servers":            {api.Names{Servers: own.Servers}, api.Names{Servers: own.Servers, Search: told.Search}},
 		"both":               {own, own},
 	} {
-		if got := withLeases(test.configured, []stack.Lease{lease}); !reflect.DeepEqual(got, test.want) {
+		if got := withLeases(test.configured, []stack.Lease{lease, {Domains: lease.Domains}}); !reflect.DeepEqual(got, test.want) {
 			t.Errorf("%s: %+v, want %+v", name, got, test.want)
 		}
 	}
