@@ -143,7 +143,7 @@ func (h *Host) closePcap() error {
 }
 
 // Ready waits until the host has its addresses and can use them. That takes a second or more,
-// because addresses are checked for duplicates. Configured IPv4 addresses are not checked on a wire
+// because addresses are checked for duplicates. Configured IPv4 addresses take no time on a wire
 // in memory or on a TUN device. After Ready the name servers of DHCP and SLAAC are in use too.
 // Ready fails if another host has one of the addresses. If ctx ends first, the error names what is
 // missing.

@@ -6,17 +6,38 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ringtail-net/ringtail/hal"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// checksIPv4 reports whether the configured IPv4 addresses of an interface are checked for
-// duplicates. On a wire in memory they are not: all hosts are this program's, and its tests
-// would wait for a second. In a simulation they are not either, so that it sends the same
-// frames as in earlier releases.
+// checksIPv4 reports whether the host probes for the configured IPv4 addresses of an interface. On
+// a wire in memory it does not, because tests would wait for a second: see claim. In a simulation
+// it does not either, so that it sends the same frames as in earlier releases.
 func (c *Config) checksIPv4(i Interface) bool {
 	return !c.NoAddressCheck && c.Sim == nil && !i.Device.Info().InProcess
+}
+
+// An addrClaimer is a device of a wire in memory, which has a table of its hosts' addresses.
+type addrClaimer interface {
+	ClaimAddr(netip.Addr) (holder hal.MAC, taken bool)
+}
+
+// claim enters a configured address in the table of a wire in memory, and reports whether the host
+// may use it. If another host of the wire has it, Ready fails.
+func (h *Host) claim(i *iface, a netip.Addr) bool {
+	wire, ok := hal.As[addrClaimer](i.dev)
+	if !ok || !i.dev.Info().InProcess {
+		return true
+	}
+	holder, taken := wire.ClaimAddr(a)
+	if !taken || h.noAddressCheck {
+		return true
+	}
+	h.readiness.expect(requirement{nic: i.id, kind: needAddress, addr: a})
+	h.reportDuplicate(i, a, tcpip.LinkAddress(holder[:]))
+	return false
 }
 
 // checkDuplicate probes whether another host of the link has a configured IPv4 address (RFC
@@ -45,16 +66,21 @@ func (h *Host) checkDuplicate(i *iface, a netip.Addr) {
 
 // removeDuplicate removes a configured address that another host of the link has.
 func (h *Host) removeDuplicate(i *iface, a netip.Addr, holder tcpip.LinkAddress) {
-	h.log.Error("an address is used by another station", "host", h.name, "interface", i.name, "addr", a, "mac", holder)
 	h.routeCache.Clear() // a cached route would keep the address in gVisor
 	if err := h.st.RemoveAddress(i.id, gvisorAddr(a)); err != nil {
 		h.log.Error("the address cannot be removed", "host", h.name, "interface", i.name, "addr", a, "err", errno(err))
 	}
+	h.reportDuplicate(i, a, holder)
+}
+
+// reportDuplicate records that another host has a configured address, and makes Ready fail.
+func (h *Host) reportDuplicate(i *iface, a netip.Addr, holder tcpip.LinkAddress) {
+	h.log.Error("an address is used by another station", "host", h.name, "interface", i.name, "addr", a, "mac", holder)
 	h.release(i, a)
 	h.readiness.fail(requirement{nic: i.id, kind: needAddress, addr: a}, errDuplicate(a, holder))
 }
 
-// release records that gVisor has removed a configured address.
+// release records that gVisor does not have a configured address.
 func (h *Host) release(i *iface, a netip.Addr) {
 	i.taken = append(i.taken, a)
 	h.resteer(i)

@@ -58,6 +58,45 @@ func TestDuplicatesAreReported(t *testing.T) {
 	}
 }
 
+// On a wire in memory the second host with an address fails at once, also if the first one is not
+// ready yet. The address is free again when its host is closed.
+func TestDuplicatesOnAWireInMemory(t *testing.T) {
+	for _, at := range []string{"10.0.0.1/24", "fd00::1/64"} {
+		synctest.Test(t, func(t *testing.T) {
+			open := func(cfg Config) *Host {
+				dev, err := hal.Open("loopback:duplicates")
+				if err != nil {
+					t.Fatal(err)
+				}
+				cfg.Interfaces = []Interface{{Device: dev, Addrs: []netip.Prefix{netip.MustParsePrefix(at)}}}
+				h, err := New(cfg)
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(func() { h.Close() })
+				return h
+			}
+			first, second := open(Config{}), open(Config{})
+			if err := second.Ready(t.Context()); !errors.Is(err, syscall.EADDRINUSE) {
+				t.Errorf("%s, the second host: %v", at, err)
+			}
+			addr := netip.AddrPortFrom(netip.MustParsePrefix(at).Addr(), 80)
+			if r := call(t, second, api.Request{Kind: api.KindBind, Sock: socketOf(t, second, api.TCP), Addr: addr}); r.Err != syscall.EADDRNOTAVAIL {
+				t.Errorf("bind to %v: %v", addr, r.Err)
+			}
+			if err := first.Ready(t.Context()); err != nil {
+				t.Errorf("%s, the first host: %v", at, err)
+			}
+			first.Close()
+			for _, cfg := range []Config{{Name: "successor"}, {Name: "unchecked", NoAddressCheck: true}} {
+				if err := open(cfg).Ready(t.Context()); err != nil {
+					t.Errorf("%s, %s: %v", at, cfg.Name, err)
+				}
+			}
+		})
+	}
+}
+
 // TestMovedHostIsFound: a host starts with the address of a closed one, and another link
 // address. A peer that has the old link address in its neighbour table gets the new one.
 func TestMovedHostIsFound(t *testing.T) {

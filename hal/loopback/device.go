@@ -2,6 +2,7 @@ package loopback
 
 import (
 	"fmt"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 
@@ -39,6 +40,7 @@ type device struct {
 	rx     []*rxQueue
 	tx     []*txQueue
 	drops  [drops]atomic.Uint64
+	addrs  []netip.Addr // see ClaimAddr; guarded by wire.mu
 
 	closed atomic.Bool
 	once   sync.Once

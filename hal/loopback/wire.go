@@ -2,6 +2,7 @@ package loopback
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -99,6 +100,21 @@ func newDeviceTable(members []*device) *deviceTable {
 		t.byMAC[d.config.MAC] = d
 	}
 	return t
+}
+
+// ClaimAddr reserves an IP address for d until d is closed. If another device of the wire has
+// reserved it, ClaimAddr returns that device's MAC. Package stack calls it instead of waiting for
+// the answers to probes.
+func (d *device) ClaimAddr(a netip.Addr) (holder hal.MAC, taken bool) {
+	d.wire.mu.Lock()
+	defer d.wire.mu.Unlock()
+	for _, other := range d.wire.devices.Load().all {
+		if other != d && !d.config.Reflect && slices.Contains(other.addrs, a) {
+			return other.config.MAC, true
+		}
+	}
+	d.addrs = append(d.addrs, a)
+	return hal.MAC{}, false
 }
 
 func (w *Wire) leave(d *device) {
