@@ -23,12 +23,13 @@ import (
 type Host struct {
 	api.Transport
 	addr netip.Addr // of sockets that listen without an address; may be invalid
+	mark mark       // of the connections that its listeners of package net accept
 
 	mu        sync.Mutex // guards the following
 	closed    bool
-	listeners map[uint64]api.Socket   // queues that listen, by number
-	sockets   []weakSocket            // of package net
-	listening map[netip.AddrPort]bool // the addresses on which package net listens, or has listened
+	listeners map[uint64]api.Socket // queues that listen, by number
+	sockets   []weakSocket          // of package net
+	accepts   bool                  // package net has listened for this host
 }
 
 var (
@@ -48,7 +49,7 @@ func Open(addr netip.Addr) (*Host, error) {
 		}
 		c.Close()
 	}
-	return &Host{Transport: New(), addr: addr, listeners: map[uint64]api.Socket{}, listening: map[netip.AddrPort]bool{}}, nil
+	return &Host{Transport: New(), addr: addr, mark: newMark(), listeners: map[uint64]api.Socket{}}, nil
 }
 
 // Submit implements api.Transport.
@@ -114,12 +115,13 @@ func (h *Host) DialNet(ctx context.Context, d *net.Dialer, network, address stri
 	return c, nil
 }
 
-// ListenNet implements api.NetSockets.
+// ListenNet implements api.NetSockets. On Linux a listener has no Multipath TCP, and its connections have an SO_SNDTIMEO
+// of many days, by which the host finds them. The program must not change that option.
 func (h *Host) ListenNet(ctx context.Context, c *net.ListenConfig, network, address string) (net.Listener, error) {
 	if h.isClosed() {
 		return nil, &net.OpError{Op: "listen", Net: network, Err: net.ErrClosed}
 	}
-	ln, err := c.Listen(ctx, network, h.local(network, address))
+	ln, err := h.mark.on(*c).Listen(ctx, network, h.local(network, address))
 	if err != nil {
 		return nil, err
 	}
@@ -200,14 +202,9 @@ func (h *Host) track(op, network string, s io.Closer) error {
 		h.sockets = append(h.sockets, weakSocketOf(s))
 	case *net.TCPListener:
 		h.sockets = append(h.sockets, weakSocketOf(s))
-		h.listening[plain(s.Addr().(*net.TCPAddr).AddrPort())] = true
+		h.accepts = true
 	}
 	return nil
-}
-
-// plain returns an address without its zone, and a mapped IPv4 address as IPv4.
-func plain(a netip.AddrPort) netip.AddrPort {
-	return netip.AddrPortFrom(a.Addr().Unmap().WithZone(""), a.Port())
 }
 
 func isOpen(s netSocket) bool {
@@ -236,23 +233,37 @@ func (h *Host) open() (list []netSocket) {
 	return list
 }
 
-// queues returns the sockets of the queue API.
-func (h *Host) queues() []Conn { return h.Transport.(interface{ Conns() []Conn }).Conns() }
+// eachAccepted calls f for each connection that a listener of package net has accepted for this host.
+func (h *Host) eachAccepted(f func(fd int)) error {
+	h.mu.Lock()
+	accepts := h.accepts
+	h.mu.Unlock()
+	if !accepts {
+		return nil
+	}
+	return h.mark.each(f)
+}
 
 // Conns returns the sockets of both APIs as they are now.
 func (h *Host) Conns() []Conn {
-	conns := h.queues()
+	conns, _ := h.conns()
+	return conns
+}
+
+// conns is Conns with an error if accepted connections may be missing.
+func (h *Host) conns() ([]Conn, error) {
+	conns := h.Transport.(interface{ Conns() []Conn }).Conns()
 	for _, s := range h.open() {
 		if c, err := connOf(s); err == nil {
 			conns = append(conns, c)
 		}
 	}
-	h.eachAccepted(func(c syscall.RawConn) {
-		if info, err := Info(c); err == nil {
-			conns = append(conns, info)
+	err := h.eachAccepted(func(fd int) {
+		if c, ok := h.mark.conn(fd); ok {
+			conns = append(conns, c)
 		}
 	})
-	return conns
+	return conns, err
 }
 
 // Drain closes all listeners, and waits until the program has closed its TCP connections. The operating system delivers
@@ -267,9 +278,9 @@ func (h *Host) Drain(ctx context.Context) error {
 	h.closeListeners()
 	// The program's calls of Close cause no event here, so count again until no connection is left.
 	for interval := time.Millisecond; ; interval = min(2*interval, 100*time.Millisecond) {
-		n := h.connections()
+		n, err := h.connections()
 		if n == 0 {
-			return nil
+			return err
 		}
 		select {
 		case <-ctx.Done():
@@ -294,19 +305,14 @@ func (h *Host) closeListeners() {
 }
 
 // connections counts the TCP connections that the program has not closed.
-func (h *Host) connections() (n int) {
-	for _, s := range h.open() {
-		if _, ok := s.(*net.TCPConn); ok {
+func (h *Host) connections() (n int, err error) {
+	conns, err := h.conns()
+	for _, c := range conns {
+		if strings.HasPrefix(c.Network, "tcp") && (c.Peer.IsValid() || c.RecvQueue > 0) {
 			n++
 		}
 	}
-	h.eachAccepted(func(syscall.RawConn) { n++ })
-	for _, c := range h.queues() {
-		if c.Peer.IsValid() && strings.HasPrefix(c.Network, "tcp") {
-			n++
-		}
-	}
-	return n
+	return n, err
 }
 
 // Close ends the sockets of both APIs, and pending calls fail with [net.ErrClosed]. Connections that the net API has
@@ -328,9 +334,5 @@ func (h *Host) Close() error {
 			errs = append(errs, err)
 		}
 	}
-	h.eachAccepted(abort)
-	h.mu.Lock()
-	clear(h.listening) // another host may listen on them now
-	h.mu.Unlock()
-	return errors.Join(append(errs, h.Transport.Close())...)
+	return errors.Join(append(errs, h.eachAccepted(h.mark.abort), h.Transport.Close())...)
 }

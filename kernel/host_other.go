@@ -10,10 +10,14 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 )
 
-// eachAccepted does nothing: package net does not report the connections that its listeners have accepted.
-func (h *Host) eachAccepted(func(syscall.RawConn)) {}
+// A mark does nothing on these systems: a host does not find the connections that package net has accepted.
+type mark struct{}
 
-func abort(syscall.RawConn) {}
+func newMark() mark                                  { return mark{} }
+func (mark) on(c net.ListenConfig) *net.ListenConfig { return &c }
+func (mark) each(func(fd int)) error                 { return nil }
+func (mark) conn(int) (Conn, bool)                   { return Conn{}, false }
+func (mark) abort(int)                               {}
 
 // SetNetOption implements api.NetSockets. It sets no option: on these systems only the methods of package
 // net's sockets do.

@@ -66,7 +66,7 @@ func Info(c syscall.RawConn) (Conn, error) {
 	return info, err
 }
 
-// networkOf returns api.TCP or api.UDP. Listeners of package net use MPTCP, which falls back to TCP if the peer does not
+// networkOf returns api.TCP or api.UDP. Listeners of package net may use MPTCP, which falls back to TCP if the peer does not
 // support it.
 func networkOf(fd int) (api.Network, error) {
 	protocol, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PROTOCOL)
