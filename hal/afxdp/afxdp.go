@@ -33,7 +33,8 @@
 // other checksums are verified by the receiver, as on any wire.
 //
 // If an interface is deleted, or moved to another namespace, sleepers wake, and Rx, Alloc, Tx
-// and Flush fail with an error that names the reason. The device does not recover. While an
+// and Flush fail with an error that names the reason. The same happens within a second if
+// another tool detaches or replaces the program. The device does not recover. While an
 // interface is down, sent packets are lost and counted. The device works again when the
 // interface is up.
 //

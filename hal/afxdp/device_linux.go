@@ -40,8 +40,8 @@ func (s *common) currentMTU() int {
 func (s *common) maxPacket() int { return s.currentMTU() + hal.EthernetHeaderLen }
 
 func (s *common) errGone() error {
-	if s.link.addressLost.Load() {
-		return fmt.Errorf("afxdp: interface %s has got another MAC address and receives for no other: open the device again: %w", s.name, unix.EADDRNOTAVAIL)
+	if cause := s.link.cause.Load(); cause != nil {
+		return fmt.Errorf("afxdp: interface %s %w", s.name, *cause)
 	}
 	return fmt.Errorf("afxdp: interface %s is gone (deleted, or moved to another namespace): open the device again: %w", s.name, unix.ENODEV)
 }
@@ -100,8 +100,7 @@ func newDevice(c Config, i *iface, p *program) (hal.Device, error) {
 	}
 	d.link.watch(func() {
 		if !d.program.updateMAC(d.link.mac.Load()) {
-			d.link.addressLost.Store(true)
-			d.link.gone.Store(true)
+			d.link.fail(errAddressLost)
 		}
 		d.wakeSleepers()
 	})

@@ -19,17 +19,18 @@ import (
 // AF_XDP sockets do not report it: when the interface is deleted they are unbound, and a
 // sleeper would never wake.
 type linkState struct {
-	addressLost atomic.Bool   // its MAC address has changed, and it does not receive for ours; gone is set too
-	gone        atomic.Bool   // deleted, or moved to another namespace: for good
-	down        atomic.Bool   // set down, or without carrier: the kernel drops sent packets
-	mtu         atomic.Int64  // 0: unknown
-	mac         atomic.Uint64 // as returned by macNumber
+	gone  atomic.Bool           // the device has failed for good; without a cause the interface is deleted or moved
+	cause atomic.Pointer[error] // set before gone
+	down  atomic.Bool           // set down, or without carrier: the kernel drops sent packets
+	mtu   atomic.Int64          // 0: unknown
+	mac   atomic.Uint64         // as returned by macNumber
 
-	index int
-	file  *os.File      // a netlink socket in the interface's namespace
-	buf   []byte        // of the goroutine that reads
-	known bool          // a message about the interface has arrived; of the goroutine that reads
-	ended chan struct{} // closed when watch has ended
+	index   int
+	program uint32        // the ID of the XDP program in the first message, which is ours; of the goroutine that reads
+	file    *os.File      // a netlink socket in the interface's namespace
+	buf     []byte        // of the goroutine that reads
+	known   bool          // a message about the interface has arrived; of the goroutine that reads
+	ended   chan struct{} // closed when watch has ended
 }
 
 // open subscribes to messages about interfaces and reads the present state. It has to be called
@@ -53,13 +54,13 @@ func (l *linkState) open(index int) error {
 	return nil
 }
 
-// requestAgain is how long watch waits after a request for the state has failed, as it does without
-// memory in the kernel.
-const requestAgain = 100 * time.Millisecond
+// requestEvery is how often watch requests the state. The kernel sends no message when an XDP
+// program is detached. And a request may fail, as it does without memory in the kernel.
+const requestEvery = time.Second
 
 // requestState requests a message with the state of the interface.
 func (l *linkState) requestState() error {
-	_ = l.file.SetReadDeadline(time.Time{}) // it fails only after close
+	_ = l.file.SetReadDeadline(time.Now().Add(requestEvery)) // it fails only after close
 	r := nl.NewNetlinkRequest(unix.RTM_GETLINK, unix.NLM_F_REQUEST)
 	m := nl.NewIfInfomsg(unix.AF_UNSPEC)
 	m.Index = int32(l.index)
@@ -77,9 +78,6 @@ func (l *linkState) watch(changed func()) {
 			updated, err := l.readMessages()
 			if errors.Is(err, os.ErrClosed) {
 				return
-			}
-			if err != nil { // changes may have been missed: until the next request read what comes
-				_ = l.file.SetReadDeadline(time.Now().Add(requestAgain))
 			}
 			if updated {
 				changed()
@@ -99,7 +97,7 @@ func (l *linkState) close() {
 // readMessages reads the next messages and reports whether the state has changed.
 func (l *linkState) readMessages() (updated bool, err error) {
 	n, err := l.file.Read(l.buf)
-	// Messages were lost because the socket's buffer was full, or a request has failed.
+	// Messages were lost because the socket's buffer was full, or the next request is due.
 	if errors.Is(err, unix.ENOBUFS) || errors.Is(err, os.ErrDeadlineExceeded) {
 		return false, l.requestState()
 	}
@@ -138,12 +136,12 @@ func (l *linkState) handleMessage(m *syscall.NetlinkMessage) (updated bool) {
 	const up = unix.IFF_UP | unix.IFF_LOWER_UP
 	down := info.Flags&up != up
 	updated = !l.known
-	l.known = true
 	updated = l.handleAttributes(m.Data[unix.SizeofIfInfomsg:]) || updated
+	l.known = true
 	return l.down.Swap(down) != down || updated
 }
 
-// handleAttributes updates the MTU and the MAC address.
+// handleAttributes updates the MTU and the MAC address, and checks the XDP program.
 func (l *linkState) handleAttributes(data []byte) (updated bool) {
 	attrs, err := nl.ParseRouteAttr(data)
 	if err != nil {
@@ -157,9 +155,35 @@ func (l *linkState) handleAttributes(data []byte) (updated bool) {
 		case a.Attr.Type == unix.IFLA_ADDRESS && len(a.Value) == len(hal.MAC{}):
 			mac := macNumber(hal.MAC(a.Value))
 			updated = l.mac.Swap(mac) != mac || updated
+		case a.Attr.Type == unix.IFLA_XDP && !l.known:
+			l.program = programID(a.Value)
+		case a.Attr.Type == unix.IFLA_XDP && programID(a.Value) != l.program:
+			updated = l.fail(errDetached) || updated
 		}
 	}
 	return updated
+}
+
+// programID returns the ID of the native or generic XDP program in IFLA_XDP; 0: there is none.
+func programID(data []byte) uint32 {
+	attrs, _ := nl.ParseRouteAttr(data) // after an error there are none
+	for _, a := range attrs {
+		if t := a.Attr.Type; (t == unix.IFLA_XDP_DRV_PROG_ID || t == unix.IFLA_XDP_SKB_PROG_ID) && len(a.Value) == 4 {
+			return binary.NativeEndian.Uint32(a.Value)
+		}
+	}
+	return 0
+}
+
+// The causes for which a device fails while its interface exists.
+var (
+	errAddressLost = fmt.Errorf("has got another MAC address and receives for no other: open the device again: %w", unix.EADDRNOTAVAIL)
+	errDetached    = fmt.Errorf("has lost its filter (another tool has detached or replaced the XDP program): open the device again: %w", unix.ENODEV)
+)
+
+// fail makes the device fail for good. It reports whether the device has worked until now.
+func (l *linkState) fail(cause error) bool {
+	return !l.gone.Load() && l.cause.CompareAndSwap(nil, &cause) && !l.gone.Swap(true)
 }
 
 // macNumber returns a MAC address as a number.

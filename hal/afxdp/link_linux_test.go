@@ -4,9 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/asm"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
@@ -93,10 +96,16 @@ func TestAddressLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer dev.Close()
+	c.near.Run("ip", "link", "set", "m0", "address", "02:00:00:00:00:77")
+	if err := awaitFailure(t, dev); !errors.Is(err, unix.EADDRNOTAVAIL) {
+		t.Errorf("%v, want an error that names the address", err)
+	}
+}
+
+// awaitFailure receives and sleeps until the device fails. It returns nil if the sleeper is not woken.
+func awaitFailure(t *testing.T, dev hal.Device) (err error) {
 	rx, _ := firstQueue(t, dev)
 	s := sleeper(t, dev)
-	c.near.Run("ip", "link", "set", "m0", "address", "02:00:00:00:00:77")
-	var err error
 	for fs, end := make([]hal.Frame, 32), time.Now().Add(testTimeout); err == nil && time.Now().Before(end); {
 		n := 0
 		if n, err = rx.Rx(fs); err == nil && n == 0 {
@@ -104,8 +113,40 @@ func TestAddressLost(t *testing.T) {
 		}
 		rx.Release(fs[:n])
 	}
-	if !errors.Is(err, unix.EADDRNOTAVAIL) {
-		t.Errorf("%v, want an error that names the address", err)
+	return err
+}
+
+// TestProgramLost: another tool takes the filter away, as bpftool link detach does. The device fails,
+// because the kernel receives our packets from then on.
+func TestProgramLost(t *testing.T) {
+	takes := map[string]func(*program) error{
+		"detached": func(p *program) error { return p.link.Detach() },
+		"replaced": func(p *program) error {
+			other, err := loadProgram("other", ebpf.XDP, 0, asm.Instructions{asm.Mov.Imm(asm.R0, xdpPass), asm.Return()})
+			if err != nil {
+				return err
+			}
+			defer other.Close()
+			return p.link.Update(other)
+		},
+	}
+	for how, take := range takes {
+		t.Run(how, func(t *testing.T) {
+			var devices []hal.Device // they all wait for the same second
+			for _, keys := range []string{"?frames=256&filter=tcp/80", "?frames=256&mode=generic"} {
+				devices = append(devices, variant{}.cable(t).open(t, keys))
+			}
+			for _, dev := range devices {
+				if err := take(dev.(*device).program); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for _, dev := range devices {
+				if err := awaitFailure(t, dev); !errors.Is(err, unix.ENODEV) || !strings.Contains(err.Error(), "veth0 has lost its filter") {
+					t.Errorf("%s: %v, want an error that names the filter", dev.Info().Mode, err)
+				}
+			}
+		})
 	}
 }
 
