@@ -92,8 +92,9 @@ type Config struct {
 	Wait string
 
 	// Frames is the number of packet buffers of each queue, in both directions
-	// together, from 256 to 262144 and a power of two. 0: 8192. With Copy "zero" it is raised
-	// if the card's receive ring needs more.
+	// together, from 256 to 262144 and a power of two. 0: 8192, or as many as the limit on locked
+	// memory allows; then [hal.Info.Mode] reports the number. With Copy "zero" it is raised if the
+	// card's receive ring needs more.
 	Frames int
 
 	// TrustChecksum is whether partial transport checksums, as senders on this machine leave

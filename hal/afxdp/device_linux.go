@@ -77,6 +77,8 @@ type device struct {
 	iface  *iface
 	queues []*queue
 
+	fewFrames bool // the limit on locked memory allows fewer frames than the default
+
 	mu     sync.Mutex // guards the fields below; Close closes descriptors only while it holds mu
 	closed bool
 	lost   map[string]uint64 // packets lost by the kernel, by reason, when they were last read
@@ -121,9 +123,10 @@ func (d *device) open(c Config, i *iface, p *program) error {
 		q := &queue{sock: s, rx: rxQueue{epollFD: -1}}
 		d.queues = append(d.queues, q)
 		if k == 0 {
-			if d.mem, d.layout, err = s.registerMemory(c, i, n); err != nil {
+			if d.mem, d.layout, err = s.registerMemory(c, i); err != nil {
 				return err
 			}
+			d.fewFrames = d.rx+d.tx < i.frames(c)
 		}
 		if err := d.startQueue(q, k); err != nil {
 			return err
@@ -189,6 +192,9 @@ func (d *device) mode() string {
 	}
 	if d.zero {
 		copying = "zero-copy"
+	}
+	if d.fewFrames {
+		return fmt.Sprintf("%s, %s, %d frames to fit ulimit -l", how, copying, d.rx+d.tx)
 	}
 	return how + ", " + copying
 }

@@ -2,6 +2,7 @@ package afxdp
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -36,41 +37,55 @@ func TestInfoReportsObtainedMode(t *testing.T) {
 	}
 }
 
-// Locked memory is limited without CAP_IPC_LOCK.
+// Locked memory is limited without CAP_IPC_LOCK. A device takes as many frames as fit, unless frames=
+// names their number.
 func TestLockedMemory(t *testing.T) {
-	c := variant{}.cable(t)
+	one, two := variant{}.cable(t), variant{queues: 2}.cable(t)
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit); err != nil {
 		t.Fatal(err)
 	}
-	low := unix.Rlimit{Cur: 1 << 20, Max: limit.Max}
-	if err := unix.Setrlimit(unix.RLIMIT_MEMLOCK, &low); err != nil {
-		t.Fatal(err)
-	}
 	defer unix.Setrlimit(unix.RLIMIT_MEMLOCK, &limit)
-	for _, o := range []struct {
-		keys string
-		fits bool
-	}{{"", false}, {"?frames=256", true}} {
+	// open checks the mode or the error, and what Inspect reports before.
+	open := func(c cable, kib uint64, keys, want, fact string) (dev hal.Device) {
+		t.Helper()
+		if err := unix.Setrlimit(unix.RLIMIT_MEMLOCK, &unix.Rlimit{Cur: kib << 10, Max: max(limit.Max, kib<<10)}); err != nil {
+			t.Fatal(err)
+		}
+		var facts []hal.Fact
 		err := c.near.Do(func() error { // on a thread of its own
 			restore, err := withoutIPCLock()
 			if err != nil {
 				return err
 			}
 			defer restore()
-			dev, err := hal.Open("afxdp:veth0" + o.keys)
-			if err == nil {
-				dev.Close()
-			}
+			spec, _ := hal.ParseSpec("afxdp:veth0" + keys) // Open reports its errors
+			facts, _ = inspect(spec)
+			dev, err = hal.Open("afxdp:veth0" + keys)
 			return err
 		})
-		switch {
-		case o.fits && err != nil:
-			t.Errorf("%s: %v", o.keys, err)
-		case !o.fits && (!errors.Is(err, unix.ENOBUFS) || !strings.Contains(err.Error(), "ulimit -l") || strings.Contains(err.Error(), "\n")):
-			t.Errorf("%s: the error is %v", o.keys, err)
+		got := fmt.Sprint(err)
+		if err == nil {
+			t.Cleanup(func() { dev.Close() })
+			got = dev.Info().Mode + "."
 		}
+		if !strings.Contains(got, want) || err != nil && (!errors.Is(err, unix.ENOBUFS) || strings.Contains(got, "\n")) {
+			t.Fatalf("%d KiB%s: %s, want %q", kib, keys, got, want)
+		}
+		if !strings.Contains(fmt.Sprint(facts), fact) {
+			t.Errorf("%d KiB%s: the facts lack %q: %v", kib, keys, fact, facts)
+		}
+		return dev
 	}
+	open(one, 8192, "?frames=8192", "ulimit -l, the capability CAP_IPC_LOCK, or fewer frames: frames=4096", "exceed")
+	open(one, 64, "", "512 KiB for frames exceed", "exceed")
+	open(one, 8192, "?frames=256", "native, copy.", "512 KiB, of at most 8192").Close()
+	// Each of these needs memory that the device before it has just given up.
+	open(one, 8192, "", "4096 frames to fit ulimit -l.", "4096 frames fit").Close()
+	open(two, 8192, "", "2048 frames to fit", "2048 frames fit").Close()
+	// Another device has a part of the memory.
+	open(one, 8192, "?frames=1024", "native, copy.", "2048 KiB")
+	open(two, 8192, "", "1024 frames to fit", "8192 KiB")
 }
 
 // withoutIPCLock removes a capability from the calling thread.
@@ -431,10 +446,10 @@ func TestFramesFillTheCard(t *testing.T) {
 		}
 	}
 	// The remedy for too little locked memory names no number that would be raised again.
-	i := &iface{xdp: xdpZeroCopy, rxSlots: 256}
+	i := &iface{xdp: xdpZeroCopy, rxSlots: 256, queues: 1}
 	for frames, remedy := range map[int]bool{512: false, 1024: true} {
-		err := i.errLocked(Config{Copy: "zero", Frames: frames}, 1<<19, unix.ENOBUFS)
-		if strings.Contains(err.Error(), "frames=512") != remedy || !strings.HasPrefix(err.Error(), "512 KiB ") {
+		err := i.errLocked(Config{Copy: "zero", Frames: frames}, unix.ENOBUFS)
+		if strings.Contains(err.Error(), "frames=512") != remedy || !strings.HasPrefix(err.Error(), fmt.Sprint(2*frames, " KiB ")) {
 			t.Errorf("frames=%d: %v", frames, err)
 		}
 	}

@@ -59,38 +59,6 @@ func denied(err error) error {
 	return fmt.Errorf("not allowed in spite of the capabilities: a container must be privileged, and its user namespace the machine's: %w", unix.EPERM)
 }
 
-// memoryFinding reports how much locked memory the device needs, and the limit. The memory
-// shared with the kernel counts as locked. The limit is for all processes of a user together,
-// so opening may fail below it.
-func (i *iface) memoryFinding(c Config) finding {
-	n := c.Queues
-	if n == 0 {
-		n = i.queues
-	}
-	l := newLayout(i.frames(c), i.mtu, 0)
-	need := uint64(n * (l.rx + l.tx) * l.chunk)
-	f := finding{name: "locked memory", value: fmt.Sprintf("%d KiB, without limit", need>>10)}
-	var limit unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit); err != nil || limit.Cur == unix.RLIM_INFINITY || has(unix.CAP_IPC_LOCK) {
-		return f
-	}
-	f.value = fmt.Sprintf("%d KiB, of at most %d", need>>10, limit.Cur>>10)
-	if need > limit.Cur {
-		f.err = i.errLocked(c, int(need), unix.ENOBUFS)
-	}
-	return f
-}
-
-// errLocked reports that size bytes of memory exceed the limit on locked memory.
-func (i *iface) errLocked(c Config, size int, err error) error {
-	remedy := "ulimit -l, the capability CAP_IPC_LOCK"
-	fewer := c
-	if fewer.Frames = i.frames(c) / 2; fewer.Frames >= minFrames && i.frames(fewer) == fewer.Frames {
-		remedy += fmt.Sprintf(", or fewer frames: frames=%d", fewer.Frames)
-	}
-	return fmt.Errorf("%d KiB for frames exceed the limit on locked memory (%s): %w", size>>10, remedy, err)
-}
-
 // probe checks what can be checked without an interface.
 func probe() error {
 	if f := capabilitiesFinding(); f.err != nil {

@@ -33,31 +33,6 @@ func newSocket() (*socket, error) {
 	return &socket{fd: fd}, nil
 }
 
-// registerMemory allocates the memory for the frames of all queues, and registers it with the
-// first of their sockets.
-func (s *socket) registerMemory(c Config, i *iface, queues int) (*umem, layout, error) {
-	l := newLayout(i.frames(c), i.mtu, metaLength)
-	size := queues * (l.rx + l.tx) * l.chunk
-	mem, err := newUMEM(size)
-	if err != nil {
-		return nil, l, err
-	}
-	err = registerUMEM(s.fd, mem.mem, l.chunk, l.meta)
-	if err == unix.EINVAL { // metadata needs Linux 6.8, and this flag 6.11
-		l = newLayout(i.frames(c), i.mtu, 0)
-		err = registerUMEM(s.fd, mem.mem, l.chunk, l.meta)
-	}
-	if err == nil {
-		return mem, l, nil
-	}
-	if err == unix.ENOBUFS || err == unix.ENOMEM {
-		err = i.errLocked(c, size, err)
-	} else {
-		err = fmt.Errorf("registering the memory for frames: %w", err)
-	}
-	return nil, l, errors.Join(err, mem.free(0))
-}
-
 // setUpRings creates and maps the rings.
 func (s *socket) setUpRings(l *layout, w waitMode, rx *rxQueue, tx *txQueue) error {
 	for _, o := range []struct{ option, slots int }{
@@ -95,9 +70,19 @@ const (
 	busyPollBudget = 64
 )
 
-// bindTimeout is how long bind waits for a queue that was in use. The kernel frees it some 50
-// ms after its last socket is closed.
-const bindTimeout = time.Second
+// releaseTimeout is how long Open waits for a queue, or for locked memory, that was in use. The
+// kernel frees both some 50 ms after the last socket is closed.
+const releaseTimeout = time.Second
+
+// retry calls f until it returns another result than inUse, or until the deadline.
+func retry(deadline time.Time, inUse error, f func() error) error {
+	err := f()
+	for pause := time.Millisecond; err == inUse && time.Now().Before(deadline); pause = min(2*pause, 50*time.Millisecond) {
+		time.Sleep(pause)
+		err = f()
+	}
+	return err
+}
 
 // bind binds the socket to a queue of the interface. first is the socket with the memory, which
 // is s itself for the first queue.
@@ -114,12 +99,7 @@ func (s *socket) bind(c Config, i *iface, l *layout, queue int, first *socket) e
 			addr.Flags |= unix.XDP_USE_SG
 		}
 	}
-	err := unix.Bind(s.fd, &addr)
-	deadline := time.Now().Add(bindTimeout)
-	for pause := time.Millisecond; err == unix.EBUSY && time.Now().Before(deadline); pause = min(2*pause, 50*time.Millisecond) {
-		time.Sleep(pause)
-		err = unix.Bind(s.fd, &addr)
-	}
+	err := retry(time.Now().Add(releaseTimeout), unix.EBUSY, func() error { return unix.Bind(s.fd, &addr) })
 	switch {
 	case err == nil:
 		return nil
