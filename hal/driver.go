@@ -16,6 +16,12 @@ type Driver struct {
 	Target  string // describes the text after the colon: "interface name"
 	Keys    []Key  // the keys that are allowed after the question mark
 
+	// AnyTarget is true if a target is only a name, such as that of a test. A target
+	// with a malformed escape is then taken as it is. A target with a slash, as a
+	// subtest has, may contain question marks: the text after the last one is read
+	// as keys only if one of them is, or resembles, one of Keys.
+	AnyTarget bool
+
 	// Open opens a device. The spec has been checked against Keys.
 	Open func(Spec) (Device, error)
 

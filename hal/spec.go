@@ -59,10 +59,12 @@ func ParseSpec(text string) (Spec, error) {
 	if !found {
 		return fail("a colon is missing after the driver's name: %s:TARGET (%s)", name, d.Target)
 	}
-	target, query, _ := strings.Cut(rest, "?")
-	s := Spec{Driver: name, values: map[string][]string{}}
-	var err error
-	if s.Target, err = url.PathUnescape(target); err != nil {
+	target, query := d.split(rest)
+	s := Spec{Driver: name, Target: target, values: map[string][]string{}}
+	unescaped, err := url.PathUnescape(target)
+	if err == nil {
+		s.Target = unescaped
+	} else if !d.AnyTarget {
 		return fail("%v", err)
 	}
 	for pair := range strings.SplitSeq(query, "&") {
@@ -78,10 +80,7 @@ func ParseSpec(text string) (Spec, error) {
 		}
 		i := slices.IndexFunc(d.Keys, func(key Key) bool { return key.Name == k })
 		if i < 0 {
-			names := make([]string, len(d.Keys))
-			for i := range d.Keys {
-				names[i] = d.Keys[i].Name
-			}
+			names := d.keyNames()
 			return fail("driver %s has no key %q%s; known: %s", name, k, typo.Hint(k, names), list(names))
 		}
 		if len(s.values[k]) > 0 && !d.Keys[i].Many {
@@ -95,6 +94,33 @@ func ParseSpec(text string) (Spec, error) {
 		s.values[k] = append(s.values[k], v)
 	}
 	return s, nil
+}
+
+// split returns the target and the keys of the text after a spec's colon.
+func (d Driver) split(text string) (target, query string) {
+	target, query, found := strings.Cut(text, "?")
+	if !found || !d.AnyTarget || !strings.Contains(target, "/") {
+		return target, query
+	}
+	last := strings.LastIndex(text, "?")
+	target, query = text[:last], text[last+1:]
+	names := d.keyNames()
+	hasKey := strings.Trim(query, "&") == "" || slices.ContainsFunc(strings.Split(query, "&"), func(pair string) bool {
+		k, _, _ := strings.Cut(pair, "=")
+		return slices.Contains(names, k) || len(k) > 2 && typo.Nearest(k, names) != ""
+	})
+	if !hasKey {
+		return text, ""
+	}
+	// A name that ends with a question mark has to be the same with and without keys.
+	return strings.TrimRight(target, "?"), query
+}
+
+func (d Driver) keyNames() (names []string) {
+	for _, k := range d.Keys {
+		names = append(names, k.Name)
+	}
+	return names
 }
 
 func list(names []string) string {

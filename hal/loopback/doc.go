@@ -6,6 +6,8 @@
 //	a, err := hal.Open("loopback:lan")
 //	b, err := hal.Open("loopback:lan?queues=2")
 //
+// The name may be that of a test, also with percent signs and question marks ([hal.Driver].AnyTarget).
+//
 // A wire made by [New] is private:
 //
 //	w, err := loopback.New(loopback.Config{MTU: 9000})

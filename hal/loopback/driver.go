@@ -24,7 +24,8 @@ func init() {
 				return err
 			}},
 		},
-		Open: open,
+		Open:      open,
+		AnyTarget: true,
 	})
 }
 

@@ -425,3 +425,26 @@ func TestAddresses(t *testing.T) {
 		t.Errorf("addresses are not different: %v", all)
 	}
 }
+
+// A wire can have the name of a test, with and without keys after it.
+func TestWireNamedAfterTest(t *testing.T) {
+	for _, name := range []string{"drop=2%", "50%,delay=2ms", "%41", "slow?", "slow? no", "GET /x?q=1&b=%", "a?b?c", "??"} {
+		t.Run(name, func(t *testing.T) {
+			for _, keys := range []string{"?mtu=9000", "", "?", "?queues=2"} {
+				dev, err := hal.Open("loopback:" + t.Name() + keys)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer dev.Close()
+				if i := dev.Info(); i.MTU != 9000 {
+					t.Errorf("with %q the device is on another wire: %+v", keys, i)
+				}
+			}
+			for _, keys := range []string{"?mtuu=9000", "?mtu=1", "?nope&mtu=9000"} {
+				if _, err := hal.ParseSpec("loopback:" + t.Name() + keys); !errors.Is(err, hal.ErrSpec) {
+					t.Errorf("%s: %v, want a hal.ErrSpec", keys, err)
+				}
+			}
+		})
+	}
+}
