@@ -63,23 +63,30 @@ type rule struct {
 }
 
 // Run tests a device against the contract of package hal. It calls open for every rule, and twice for rules that need
-// two devices.
+// two devices. If a call blocks for 20 seconds, Run prints its stack, closes the device, and leaves out the remaining
+// rules. If the call blocks even then, Run panics.
 func Run(t *testing.T, open func(t *testing.T) Link) {
 	for _, rules := range [][]rule{infoRules, transmitRules, receiveRules, offloadRules, parcelRules, sleepRules, closeRules} {
 		for _, r := range rules {
+			dog := &watchdog{}
 			t.Run(r.name, func(t *testing.T) {
+				dog = newWatchdog(t)
 				t.Cleanup(func() {
 					if t.Failed() {
 						t.Logf("the rule: %s", r.text)
 					}
 				})
 				link := open(t)
+				dog.opened <- link.Dev
 				if r.far && link.Far == nil {
 					link.Dev.Close()
 					t.Skip("needs the far end of the link, and Link.Far is nil")
 				}
-				r.run(newLab(t, link, open))
+				r.run(newLab(t, link, open, dog))
 			})
+			if dog.blocked {
+				return // each of the other rules might block as long
+			}
 		}
 	}
 }

@@ -22,6 +22,7 @@ type lab struct {
 	*testing.T
 	id   uint64 // marks the packets of this case
 	open func(t *testing.T) Link
+	dog  *watchdog
 
 	dev  *Watched
 	far  Far
@@ -34,11 +35,12 @@ type lab struct {
 
 var cases atomic.Uint32
 
-func newLab(t *testing.T, link Link, open func(t *testing.T) Link) *lab {
+func newLab(t *testing.T, link Link, open func(t *testing.T) Link, dog *watchdog) *lab {
 	t.Helper()
 	w := Watch(t, link.Dev)
+	w.called = dog.called
 	l := &lab{
-		T: t, open: open, dev: w, far: link.Far, info: w.info,
+		T: t, open: open, dog: dog, dev: w, far: link.Far, info: w.info,
 		id: 0x68616c00<<32 | uint64(os.Getpid()&0xffff)<<16 | uint64(cases.Add(1)&0xffff),
 	}
 	t.Cleanup(func() {

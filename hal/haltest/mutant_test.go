@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/haltest"
@@ -180,6 +181,34 @@ var mutants = map[string]mutant{
 	}}),
 }
 
+// blockers are mutants with a call that blocks: until Close, or for ever.
+var blockers = map[string]mutant{
+	"Tx": onTx(txHook{tx: func(q hal.TxQueue, fs []hal.Frame) (n int, err error) {
+		for err == nil {
+			time.Sleep(time.Millisecond)
+			err = q.Flush()
+		}
+		return 0, err
+	}}),
+	"Rx": onRx(func(hal.RxQueue, []hal.Frame) (int, error) { select {} }),
+}
+
+// TestRunEndsIfCallsBlock runs this program on every blocker. It has to end, and to print the rule and the call.
+func TestRunEndsIfCallsBlock(t *testing.T) {
+	testenv.Slow(t, "other processes")
+	for call := range blockers {
+		t.Run(call, func(t *testing.T) {
+			t.Parallel()
+			cmd := exec.Command(os.Args[0], "-test.run=^TestMutant$/^(transmit|receive)$", "-test.timeout=1m")
+			cmd.Env = append(os.Environ(), mutantVar+"="+call)
+			out, err := cmd.CombinedOutput()
+			if err == nil || !strings.Contains(string(out), "the rule: No call blocks") || !strings.Contains(string(out), "Hook)."+call) {
+				t.Errorf("%v\n%s", err, out)
+			}
+		})
+	}
+}
+
 const mutantVar = "RINGTAIL_HALTEST_MUTANT"
 
 // TestRunFindsMutants runs this program on every mutant, and fails if the mutant's rule does not fail.
@@ -203,6 +232,9 @@ func TestRunFindsMutants(t *testing.T) {
 // TestMutant runs the rules on the mutant that the environment names, or on a correct device if it names none.
 func TestMutant(t *testing.T) {
 	m := mutants[os.Getenv(mutantVar)]
+	if blocker, ok := blockers[os.Getenv(mutantVar)]; ok {
+		m, *haltest.BlockLimit = blocker, 2*time.Second
+	}
 	haltest.Run(t, func(t *testing.T) haltest.Link {
 		a, b, err := loopback.Pair(loopback.Config{})
 		if err != nil {

@@ -90,7 +90,7 @@ var closeRules = []rule{
 		text: "A sleeper of two devices works on when one of them is closed.",
 		far:  true,
 		run: func(l *lab) {
-			other := newLab(l.T, l.open(l.T), l.open)
+			other := newLab(l.T, l.open(l.T), l.open, l.dog)
 			s := l.sleeper(other.dev, l.dev)
 			l.must(other.dev.Close())
 			s.SetWritable(true)

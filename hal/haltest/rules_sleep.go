@@ -123,7 +123,7 @@ var sleepRules = []rule{
 		text: "One sleeper wakes for the packets of either of its devices.",
 		far:  true,
 		run: func(l *lab) {
-			other := newLab(l.T, l.open(l.T), l.open)
+			other := newLab(l.T, l.open(l.T), l.open, l.dog)
 			s := l.sleeper(l.dev, other.dev)
 			for seq := range 50 {
 				got := l.sleepUntil(s, l.in, seq)

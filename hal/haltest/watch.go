@@ -19,6 +19,7 @@ type Watched struct {
 	ended  atomic.Bool // the test has ended, so it takes no more errors
 	closed atomic.Bool
 	info   hal.Info
+	called chan<- struct{} // of a watchdog, or nil
 
 	mu     sync.Mutex // guards queues
 	queues map[int]watchedQueue
@@ -131,6 +132,10 @@ func (h *queueWatch) count() int {
 func (h *queueWatch) enter() (leave func()) {
 	if h.busy.Swap(true) {
 		h.w.errorf("%s: two goroutines use it at once; a queue has one owner at a time", h.name)
+	}
+	select {
+	case h.w.called <- struct{}{}:
+	default:
 	}
 	return func() { h.busy.Store(false) }
 }

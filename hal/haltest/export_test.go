@@ -1,0 +1,3 @@
+package haltest
+
+var BlockLimit = &blockLimit
