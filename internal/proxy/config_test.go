@@ -34,7 +34,6 @@ func TestParseRoutes(t *testing.T) {
 		{text: "x=10.77.0.1:80", err: "number from 0 to 65535"},
 		{text: "65536=10.77.0.1:80", err: "number from 0 to 65535"},
 		{text: "1:2:3=10.77.0.1:80", err: "port or host:port"},
-		{text: "8080=80", err: "want host:port"},
 		{text: "8080=:80", err: "want host:port"},
 		{text: "8080=10.77.0.1:0", err: "number from 1 to 65535"},
 		{text: "8080=10.77.0.1:http", err: "number from 1 to 65535"},
@@ -52,6 +51,29 @@ func TestParseRoutes(t *testing.T) {
 		}
 		if errors.Join(err, err2) != nil || forward != test.forward || publish != test.publish {
 			t.Errorf("%q: %v and %v, %v", test.text, forward, publish, errors.Join(err, err2))
+		}
+	}
+}
+
+func TestRoutesOfDockerAndSSH(t *testing.T) {
+	for text, want := range map[string]string{
+		"80:8000":                         "tcp/:80=127.0.0.1:8000",
+		"80=8000":                         "tcp/:80=127.0.0.1:8000",
+		"53:5353/udp":                     "udp/:53=127.0.0.1:5353",
+		"udp/53:5353":                     "udp/:53=127.0.0.1:5353",
+		"10.77.0.2:80:8000":               "tcp/10.77.0.2:80=127.0.0.1:8000",
+		"80:8000/tcp?send-proxy=2":        "tcp/:80=127.0.0.1:8000?send-proxy=2",
+		"80:web:8000":                     "tcp/:80=web:8000",
+		"80:10.0.0.1:8000":                "tcp/:80=10.0.0.1:8000",
+		"[fd00:1:2::2]:80:[1:2::3:4]:800": "tcp/[fd00:1:2::2]:80=[1:2::3:4]:800",
+	} {
+		if r, err := ParsePublish(text); err != nil || r.String() != want {
+			t.Errorf("%s is %v, %v; want %s", text, r, err, want)
+		}
+	}
+	for _, text := range []string{"8080=80", "8080:80"} { // nothing listens at the host's own loopback address
+		if r, err := ParseForward(text); err == nil || !strings.Contains(err.Error(), "want host:port") {
+			t.Errorf("forward %s is %v, %v", text, r, err)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package proxy
 import (
 	"fmt"
 	"net"
+	"regexp"
 	"strconv"
 	"strings"
 )
@@ -27,27 +28,37 @@ type Route struct {
 //
 // where TARGET is host:port, and LISTEN host:port or a port alone, of 127.0.0.1.
 // Port 0 listens at a free one. The options are send-proxy=1, send-proxy=2 and accept-proxy: see
-// [Route].
-func ParseForward(text string) (Route, error) { return parseRoute(text, "127.0.0.1") }
+// [Route]. The forms of ssh and docker are read too: a colon in place of the equals sign, and /tcp or
+// /udp behind the target.
+func ParseForward(text string) (Route, error) { return parseRoute(text, "127.0.0.1", "") }
 
 // ParsePublish reads a route whose listener is the host's: as [ParseForward], but
-// a port alone means every address of the host.
-func ParsePublish(text string) (Route, error) { return parseRoute(text, "") }
+// a port alone means every address of the host. TARGET may be a port alone, of 127.0.0.1.
+func ParsePublish(text string) (Route, error) { return parseRoute(text, "", "127.0.0.1") }
 
 // ParseListen reads the address of a listener on the kernel's side: host:port, or
 // a port of 127.0.0.1.
 func ParseListen(text string) (string, error) { return parseListen(text, "127.0.0.1") }
 
-func parseRoute(text, host string) (r Route, err error) {
+// The forms of ssh and docker. An endpoint is [HOST:]PORT.
+const endpoint = `(?:(?:\[[^]]*\]|[^:=/]*):)?\d+`
+
+var (
+	protocolLast = regexp.MustCompile(`^([^/]*\d)/(tcp|udp)(\?.*)?$`)
+	withColon    = regexp.MustCompile(`^(` + endpoint + `):(` + endpoint + `(?:\?.*)?)$`)
+)
+
+// parseRoute reads a route. listenHost and targetHost are the hosts of ports that stand alone.
+func parseRoute(text, listenHost, targetHost string) (r Route, err error) {
 	r.Network = "tcp"
-	rest := text
-	if network, after, ok := strings.Cut(text, "/"); ok {
+	rest := protocolLast.ReplaceAllString(text, "$2/$1$3")
+	if network, after, ok := strings.Cut(rest, "/"); ok {
 		if network != "tcp" && network != "udp" {
 			return Route{}, fmt.Errorf("route %q: %q is neither tcp nor udp", text, network)
 		}
 		r.Network, rest = network, after
 	}
-	from, to, ok := strings.Cut(rest, "=")
+	from, to, ok := strings.Cut(withColon.ReplaceAllString(rest, "$1=$2"), "=")
 	if !ok {
 		return Route{}, fmt.Errorf("route %q: want LISTEN=TARGET, as in 8080=10.77.0.1:80 or udp/5353=10.77.0.1:53", text)
 	}
@@ -55,8 +66,11 @@ func parseRoute(text, host string) (r Route, err error) {
 	if err := r.parseOptions(options); err != nil {
 		return Route{}, fmt.Errorf("route %q: %w", text, err)
 	}
-	if r.Listen, err = parseListen(from, host); err != nil {
+	if r.Listen, err = parseListen(from, listenHost); err != nil {
 		return Route{}, fmt.Errorf("route %q: %w", text, err)
+	}
+	if _, err := strconv.Atoi(to); err == nil && targetHost != "" {
+		to = net.JoinHostPort(targetHost, to)
 	}
 	if r.Target, err = parseTarget(to); err != nil {
 		return Route{}, fmt.Errorf("route %q: %w", text, err)
