@@ -51,7 +51,7 @@ func TestFlagsAndEnvironment(t *testing.T) {
 		{
 			name: "all flags",
 			args: "--dns 10.0.0.3,[fd00::3]:5353 --search lab.example --hal loopback:x --name n --addr 10.0.0.1/24 --addr fd00::1/64 --gateway 10.0.0.2,fd00::2 --mtu 1400 " +
-				"--max-conns 5 --max-conns-per-peer 4 --max-time-wait 3 --max-neighbors 3 --max-memory 1G --max-memory-per-peer 65537 --read-buffer 64K --write-buffer 2M --rack --no-address-check --sleep 50us --faults drop=1% --seed 7 --pcap f --verbose",
+				"--max-conns 5 --max-conns-per-peer 4 --max-time-wait 3 --max-neighbors 3 --max-memory 1G --max-memory-per-peer 65537 --read-buffer 64K --write-buffer 2M --rack --no-address-check --sleep 0.00005 --faults drop=1% --seed 7 --pcap f --verbose",
 			want: ringtail.Config{
 				Names: api.Names{
 					Servers: []netip.AddrPort{netip.MustParseAddrPort("10.0.0.3:53"), netip.MustParseAddrPort("[fd00::3]:5353")},

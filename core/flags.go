@@ -173,6 +173,9 @@ func (w *sleepFlag) Set(text string) error {
 		return nil
 	}
 	d, err := time.ParseDuration(text)
+	if err != nil {
+		d, err = time.ParseDuration(text + "s") // a number alone is seconds
+	}
 	if err != nil || d <= 0 || d > time.Millisecond {
 		return errors.New("want adapt, never, or a time up to 1ms such as 50us")
 	}

@@ -6,6 +6,9 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,6 +20,17 @@ import (
 // defaultDebug is where ringtail ss looks for a host.
 const defaultDebug = "unix:/run/ringtail.sock"
 
+// debugAddress adds "unix:" to a text that can only be meant as the path of a socket. Other words stay
+// errors: --debug true is to make no file.
+func debugAddress(text string) string {
+	info, err := os.Stat(text)
+	isSocket := err == nil && info.Mode().Type() == os.ModeSocket
+	if isSocket || filepath.IsAbs(text) || !strings.Contains(text, ":") && (strings.Contains(text, "/") || strings.HasSuffix(text, ".sock")) {
+		return "unix:" + text
+	}
+	return text
+}
+
 // A debugFlag is the flag --debug, with the server that it asks for.
 type debugFlag struct {
 	address string
@@ -27,7 +41,7 @@ type debugFlag struct {
 
 // register adds the flag to a command that runs a host. The server ends with the command.
 func (d *debugFlag) register(c *cobra.Command) {
-	c.Flags().StringVar(&d.address, "debug", "", "show the host to ringtail ss at this `address`: "+defaultDebug+" or 127.0.0.1:6060, with /metrics")
+	c.Flags().StringVar(&d.address, "debug", "", "show the host to ringtail ss at this `address`: a path such as "+defaultDebug+", or 127.0.0.1:6060, with /metrics")
 	completeChoice(c, "debug", []string{defaultDebug}, cobra.ShellCompDirectiveDefault) // another socket's path is a file
 	run := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -42,7 +56,7 @@ func (d *debugFlag) listen() (err error) {
 	if d.address == "" {
 		return nil
 	}
-	if d.ln, err = debug.Listen(d.address); err != nil {
+	if d.ln, err = debug.Listen(debugAddress(d.address)); err != nil {
 		return usageError("--debug: %w", err)
 	}
 	return nil

@@ -10,10 +10,10 @@ import (
 // wantedValues describes the values of flags by their type. Their own errors have the words of
 // package strconv.
 var wantedValues = map[string]string{
-	"bool":     "want true or false",
-	"duration": "want a time with its unit, as in 10s or 200ms",
-	"int":      "want a whole number",
-	"uint64":   "want a whole number from 0 to 18446744073709551615",
+	"bool":   "want true or false",
+	"int":    "want a whole number",
+	"uint16": "want a whole number from 0 to 65535",
+	"uint64": "want a whole number from 0 to 18446744073709551615",
 }
 
 // explainValue returns err, with the values that the flag accepts if err is about a wrong one.

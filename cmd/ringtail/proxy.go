@@ -28,7 +28,7 @@ type proxyRun struct {
 
 func newProxy(con console) *cobra.Command {
 	var host hostFlags
-	p := proxyRun{con: con}
+	p := proxyRun{con: con, drain: 10 * time.Second, cfg: proxy.Config{Idle: time.Minute}}
 	c := &cobra.Command{
 		Use:   "proxy --hal SPEC --addr CIDR {--forward|--publish|--socks} …",
 		Short: "Let the kernel's programs use a host, by forwarded ports and SOCKS",
@@ -40,7 +40,9 @@ func newProxy(con console) *cobra.Command {
 
 In front of a port may stand an address of the side that listens, as in
 127.0.0.1:8080, and in front of that udp/, for datagrams. Targets may be names,
-which the side that dials resolves.
+which the side that dials resolves. A target of --publish may be a port alone, of
+127.0.0.1. The forms of docker and ssh work too: -p 80:8000, -p 53:5353/udp,
+-L 8080:10.77.0.1:80.
 
 Options follow the target: with ?send-proxy=1, or 2, it gets the client's address
 by the PROXY protocol of that version. With ?accept-proxy the clients are load
@@ -80,15 +82,15 @@ listener. "ready" also has the device, with the mode that it has got.`,
 	}
 	host.register(c, con)
 	fs := c.Flags()
-	fs.StringSliceVar(&p.forward, "forward", nil, "a `route` [udp/]LISTEN=TARGET from the kernel to the host's network; repeatable")
-	fs.StringSliceVar(&p.publish, "publish", nil, "a `route` [udp/]LISTEN=TARGET from the host to the kernel's network; repeatable")
-	fs.StringSliceVar(&p.socks, "socks", nil, "serve SOCKS 5 at this `address`, or port of 127.0.0.1; repeatable")
+	fs.StringSliceVarP(&p.forward, "forward", "L", nil, "a `route` [udp/]LISTEN=TARGET from the kernel to the host's network; repeatable")
+	fs.StringSliceVarP(&p.publish, "publish", "p", nil, "a `route` [udp/]LISTEN=TARGET from the host to the kernel's network; repeatable")
+	fs.StringSliceVarP(&p.socks, "socks", "D", nil, "serve SOCKS 5 at this `address`, or port of 127.0.0.1; repeatable")
 	fs.StringVar(&p.user, "socks-user", "", "ask SOCKS clients for `user:password` (in the clear; better given as "+ringtail.EnvName("socks-user")+")")
 	fs.BoolVar(&p.cfg.Public, "public", false, "let others than this machine use the kernel's side")
 	fs.IntVar(&p.cfg.MaxFlows, "max-flows", 1024, "serve `N` connections and UDP flows at a time, of all ports together; others wait")
-	fs.DurationVar(&p.cfg.Idle, "udp-idle", time.Minute, "end a UDP flow after this `time` of silence")
-	fs.DurationVar(&p.drain, "drain", 10*time.Second, "`time` that connections have to end, before they are reset")
-	fs.DurationVar(&p.report, "report", 0, "write the counters every so much `time` (default: at the end)")
+	fs.Var((*secondsFlag)(&p.cfg.Idle), "udp-idle", "end a UDP flow after so many `seconds` of silence, or a time such as 5m")
+	fs.Var((*secondsFlag)(&p.drain), "drain", "`seconds` that connections have to end before they are reset, or a time such as 5m")
+	fs.Var((*secondsFlag)(&p.report), "report", "`seconds` between reports of the counters, or a time such as 5m; 0s: only at the end")
 	jsonFlag(c, &p.asJSON)
 	return c
 }

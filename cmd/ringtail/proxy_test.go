@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -58,7 +59,7 @@ func TestProxy(t *testing.T) {
 	t.Run("run", func(t *testing.T) {
 		var at []proxy.Stats
 		at, out = startProxy(t, "--hal", wire, "--addr", "10.0.0.2/24", "--forward", "0=10.0.0.1:80,udp/0=10.0.0.1:7",
-			"--publish", "8080="+ln.Addr().String(), "--socks", "0", "--socks-user", "me:secret", "--report", "1ms")
+			"--publish", fmt.Sprint("8080:", ln.Addr().(*net.TCPAddr).Port), "--socks", "0", "--socks-user", "me:secret", "--report", "0.001", "--udp-idle", "600")
 		get := func(tr *http.Transport, url string) string {
 			t.Helper()
 			defer tr.CloseIdleConnections()
@@ -117,7 +118,7 @@ func TestProxyDrain(t *testing.T) {
 	t.Run("run", func(t *testing.T) {
 		var out *buffer
 		var err error
-		out, errOut = background(t, nil, "proxy", "--hal", wire, "--addr", "10.0.0.2/24", "--forward", "0=10.0.0.1:7", "--drain", "1ms", "--json")
+		out, errOut = background(t, nil, "proxy", "--hal", wire, "--addr", "10.0.0.2/24", "--forward", "0=10.0.0.1:7", "--drain", "0.001", "--json")
 		if c, err = net.Dial("tcp", readEvents(t, out)[0].Listeners[0].Listen); err != nil {
 			t.Fatal(err)
 		}

@@ -7,10 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -24,16 +24,22 @@ type viewer struct {
 	address string
 	asJSON  bool
 	watch   time.Duration
+
+	conns    []string // the words of debug.Handler that select connections; none: the whole page
+	noHeader bool
 }
 
 func newSS(con console) *cobra.Command {
 	v := viewer{con: con}
 	c := &cobra.Command{
-		Use:   "ss [--host ADDRESS]",
+		Use:   "ss [-tuln46] [--host ADDRESS]",
 		Short: "Show the connections of a running host",
-		Long: `Ss shows the host of another process: its connections, its interfaces, and the
-packets that it dropped, by reason. That process runs with --debug, which every
-command with --hal has, or serves the handler of package debug itself.
+		Long: `Ss shows the host of another process: its connections, interfaces, routes and name
+servers, and the packets that it dropped, by reason. That process runs with --debug,
+which every command with --hal has, or serves the handler of package debug itself.
+
+With -t, -u, -4, -6, -l, -a or -H it shows only sockets, and selects them as ss(8)
+does: the listening ones need -l or -a. These flags come from the command line only.
 
   RECV-Q   bytes received that the program has not read
   SEND-Q   bytes written that the peer has not acknowledged
@@ -43,9 +49,16 @@ command with --hal has, or serves the handler of package debug itself.
   DROPPED  segments dropped because the receive buffer was full`,
 		Example: `  ringtail serve --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 --debug unix:/run/ringtail.sock
   ringtail ss
-  ringtail ss --watch 1s
+  ringtail ss -tln --host /run/shop.sock
+  ringtail ss --watch 1
   ringtail ss --json | jq '.host.conns[] | select(.retransmits > 0)'`,
-		Args: nArgs(0, 0),
+		Args: func(c *cobra.Command, args []string) error {
+			v.readSelection(c) // before the environment and the file are read: their "udp" is for nc
+			if len(args) > 0 {
+				return usageError("ss takes no filter such as %q: select with -t, -u, -l, -4 and -6, or with --json and jq; a host is named by --host", args[0])
+			}
+			return nil
+		},
 		RunE: func(c *cobra.Command, _ []string) error {
 			if v.watch < 0 {
 				return usageError("--watch %v: must not be negative", v.watch)
@@ -53,19 +66,46 @@ command with --hal has, or serves the handler of package debug itself.
 			return v.run(c.Context())
 		},
 	}
-	c.Flags().StringVar(&v.address, "host", defaultDebug, "the `address` that the host's process has as --debug")
+	c.Flags().StringVar(&v.address, "host", defaultDebug, "the `address` that the host's process has as --debug, or the path of its socket")
 	completeChoice(c, "host", []string{defaultDebug}, cobra.ShellCompDirectiveDefault)
-	c.Flags().DurationVar(&v.watch, "watch", 0, "show it again every so much `time`, until an interrupt")
+	fs := c.Flags()
+	fs.Var((*secondsFlag)(&v.watch), "watch", "show it again every so many `seconds`, or a time such as 200ms, until an interrupt; 0s: once")
+	fs.BoolP("tcp", "t", false, "TCP sockets")
+	fs.BoolP("udp", "u", false, "UDP sockets")
+	fs.BoolP("ipv4", "4", false, "IPv4 sockets")
+	fs.BoolP("ipv6", "6", false, "IPv6 sockets")
+	fs.BoolP("listening", "l", false, "listening sockets instead of connected ones")
+	fs.BoolP("all", "a", false, "listening and connected sockets")
+	fs.BoolP("no-header", "H", false, "no line with the names of the columns")
+	numericFlag(c)
+	fs.BoolP("info", "i", false, "no effect: the figures of TCP are always shown")
+	fs.BoolP("processes", "p", false, "no effect: all sockets belong to the host's process")
 	jsonFlag(c, &v.asJSON)
 	return c
 }
 
+// readSelection translates the flags of ss(8) that select sockets.
+func (v *viewer) readSelection(c *cobra.Command) {
+	has := func(flag string) bool { return c.Flag(flag).Value.String() == "true" }
+	v.conns = slices.DeleteFunc([]string{"tcp", "udp", "ipv4", "ipv6"}, func(flag string) bool { return !has(flag) })
+	v.noHeader = has("no-header")
+	switch {
+	case has("all"):
+		v.conns = append(v.conns, "listening", "connected")
+	case has("listening"):
+		v.conns = append(v.conns, "listening")
+	case len(v.conns) > 0 || v.noHeader:
+		v.conns = append(v.conns, "connected")
+	}
+}
+
 func (v *viewer) run(ctx context.Context) error {
+	v.address = debugAddress(v.address)
 	network, address := "tcp", v.address
 	if path, ok := strings.CutPrefix(v.address, "unix:"); ok {
 		network, address = "unix", path
 	} else if _, _, err := net.SplitHostPort(address); err != nil {
-		return usageError("--host %q: want unix:PATH, or an address with a port, as in 127.0.0.1:6060", address)
+		return usageError("--host %q: want unix:PATH, a path with a slash, or an address with a port, as in 127.0.0.1:6060", address)
 	}
 	transport := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, address)
@@ -97,6 +137,9 @@ func (v *viewer) show(ctx context.Context, transport *http.Transport) error {
 	if err != nil {
 		return err
 	}
+	if v.noHeader && !v.asJSON {
+		_, text, _ = bytes.Cut(text, []byte("\n"))
+	}
 	switch f, ok := v.con.out.(*os.File); {
 	case v.watch == 0:
 	case v.asJSON: // a line for each
@@ -119,15 +162,19 @@ func (v *viewer) get(ctx context.Context, transport *http.Transport) ([]byte, er
 	if v.asJSON {
 		format, want = "json", "application/json"
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://ringtail/?format="+format, nil)
+	url := "http://ringtail/?format=" + format
+	if len(v.conns) > 0 {
+		url += "&conns=" + strings.Join(v.conns, ",")
+	}
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return nil, err
 	}
 	resp, err := transport.RoundTrip(r)
 	switch {
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
+	case errors.Is(err, os.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
 		return nil, fmt.Errorf("no host is shown at %s: run it with --debug %[1]s, as in ringtail serve --debug %[1]s …, or name another --host", v.address)
-	case errors.Is(err, fs.ErrPermission):
+	case errors.Is(err, os.ErrPermission):
 		return nil, fmt.Errorf("%s belongs to another user: run ringtail ss as that user, or as root", v.address)
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", v.address, err)

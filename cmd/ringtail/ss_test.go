@@ -25,7 +25,7 @@ func TestSS(t *testing.T) {
 	at := "unix:" + filepath.Join(t.TempDir(), "s")
 	wire := newWire()
 	t.Run("running", func(t *testing.T) {
-		background(t, nil, "serve", "--hal", wire, "--addr", "10.0.0.1/24", "--debug", at)
+		background(t, nil, "serve", "--hal", wire, "--addr", "10.0.0.1/24", "--debug", strings.TrimPrefix(at, "unix:"))
 		got := runLine("ss --host " + at)
 		if got.code != 0 || !strings.Contains(got.out, "10.0.0.1/24") || !strings.Contains(got.out, "LISTEN") {
 			t.Errorf("%+v", got)
@@ -36,6 +36,7 @@ func TestSS(t *testing.T) {
 			t.Errorf("%v: %+v", err, got)
 		}
 		testWatch(t, at)
+		testSelection(t, wire, at)
 	})
 	path := strings.TrimPrefix(at, "unix:")
 	if _, err := os.Lstat(path); !os.IsNotExist(err) {
@@ -47,6 +48,40 @@ func TestSS(t *testing.T) {
 	}
 }
 
+// The flags of ss(8) select sockets, and --host takes a path.
+func testSelection(t *testing.T, wire, at string) {
+	ctx, interrupt := context.WithCancel(t.Context())
+	ended := make(chan result)
+	go func() {
+		ended <- runWith(ctx, "", nil, strings.Fields("nc 10.0.0.1 7 --addr 10.0.0.2/24 --hal "+wire)...)
+	}()
+	defer func() { interrupt(); <-ended }()
+	host := " --host " + strings.TrimPrefix(at, "unix:")
+	testenv.WaitUntil(t, "a connection", func() bool { return strings.Contains(runLine("ss"+host).out, "ESTABLISHED") })
+	for flags, want := range map[string]string{
+		"-tn":    "NET STATE, tcp ESTABLISHED",
+		"-Hti":   "tcp ESTABLISHED",
+		"-tulpn": "NET STATE, tcp LISTEN, udp -",
+		"-ta4":   "NET STATE, tcp LISTEN, tcp ESTABLISHED",
+		"-u":     "NET STATE",
+		"-6":     "NET STATE",
+	} {
+		got := runLine("ss " + flags + host)
+		var rows []string
+		for line := range strings.Lines(got.out) {
+			rows = append(rows, strings.Join(strings.Fields(line)[:2], " "))
+		}
+		sort := func(rows []string) []string { return slices.Compact(slices.Sorted(slices.Values(rows))) }
+		if !slices.Equal(sort(rows), sort(strings.Split(want, ", "))) {
+			t.Errorf("ss %s: %+v, want %s", flags, got, want)
+		}
+	}
+	forNC := map[string]string{"RINGTAIL_UDP": "true"}
+	if got := runWith(ctx, "", forNC, strings.Fields("ss -n"+host)...); !strings.Contains(got.out, "ESTABLISHED") || !strings.Contains(got.out, "ROUTE") {
+		t.Errorf("a variable of nc selects: %+v", got)
+	}
+}
+
 // With --watch and --json each line is an object. An interrupt ends it.
 func testWatch(t *testing.T, at string) {
 	ctx, interrupt := context.WithCancel(context.Background())
@@ -54,7 +89,7 @@ func testWatch(t *testing.T, at string) {
 	var out, errOut buffer
 	ended := make(chan int)
 	go func() {
-		ended <- run(ctx, strings.Fields("ss --json --watch 1ms --host "+at), console{out: &out, err: &errOut, getenv: noEnv})
+		ended <- run(ctx, strings.Fields("ss --json --watch 0.001 --host "+at), console{out: &out, err: &errOut, getenv: noEnv})
 	}()
 	testenv.WaitUntil(t, "a second line", func() bool { return strings.Count(out.String(), "\n") >= 2 })
 	interrupt()
@@ -92,7 +127,7 @@ func TestDebugRefuses(t *testing.T) {
 }
 
 func TestSSWantsAnAddress(t *testing.T) {
-	for _, address := range []string{"/run/shop.sock", "shop"} {
+	for _, address := range []string{"shop", "6060"} {
 		if got := runLine("ss --host " + address); got.code != 2 || !strings.Contains(got.err, "want unix:PATH") {
 			t.Errorf("%s: exit code %d, %s", address, got.code, got.err)
 		}
