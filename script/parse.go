@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,7 +12,7 @@ import (
 )
 
 // Parse parses a script. The name is for errors. If the script is wrong, it returns an [*Error]
-// with the place of a mistake.
+// with the place of a mistake. A script without a call or a packet is wrong, because it cannot fail.
 func Parse(name string, src []byte) (*Script, error) {
 	s := &Script{Name: name, settings: defaults()}
 	text, err := textfile.UTF8(src)
@@ -36,10 +37,11 @@ func Parse(name string, src []byte) (*Script, error) {
 func (s *Script) parseLine(n int, line string) (err error) {
 	defer s.recoverAt(n, &err)
 	c := &cursor{text: cutComment(line)}
-	if c.rest() == "" {
-		return nil
+	if at := strings.IndexByte(line, '\r'); at >= 0 { // a comment would hide all lines after it
+		c.fail(at, "a carriage return does not end a line: save the file with line feeds")
 	}
 	switch {
+	case c.rest() == "":
 	case c.acceptWord("set"):
 		if len(s.steps) > 0 {
 			c.fail(c.pos, "settings stand before everything else")
@@ -169,6 +171,9 @@ func (c *cursor) endpoint() netip.AddrPort {
 // check checks the script as a whole: it assigns waits to calls, and reports flows that are not
 // declared.
 func (s *Script) check() error {
+	if !slices.ContainsFunc(s.steps, func(st step) bool { return st.flow == nil }) {
+		return s.errorAt(1, 0, "the script has no call and no packet, so it tests nothing")
+	}
 	if err := s.pairWaits(); err != nil {
 		return err
 	}

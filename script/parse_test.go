@@ -91,6 +91,11 @@ func TestParseErrors(t *testing.T) {
 		{"+0 `sysctl close(3) = 0", 1, 4, "a back quote that nothing ends"},
 		{"\xff\xfe+\x000\x00", 1, 1, "the text is UTF-16: save it as UTF-8"},
 		{"\ufeff\r\n+0 close(3)\r\n", 2, 12, `expected "="`}, // as Windows saves it
+		{"", 1, 1, "the script has no call and no packet"},
+		{"// later\n\n`true`\n", 1, 1, "the script has no call and no packet"},
+		{"set mtu 1400\nflow b local :80\n", 1, 1, "the script has no call and no packet"},
+		{"// all\r+0 close(3) = 0\r", 1, 7, "save the file with line feeds"},
+		{"+0 close(3) = 0 // one\r+0 close(4) = 0\r", 1, 23, "save the file with line feeds"},
 	} {
 		_, err := Parse("x.pkt", []byte(c.text))
 		var e *Error
