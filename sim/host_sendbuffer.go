@@ -12,10 +12,9 @@ import (
 // A sendBuffer counts the bytes of a stream socket whose writes have returned, and that TCP has not
 // taken yet: see HostConfig.SendBuffer. Guarded by World.mu.
 type sendBuffer struct {
-	queued     int       // bytes that TCP has not taken yet
-	err        error     // of a write that had returned already: the next one returns it
-	deferred   []*api.Op // a shutdown and a close, which wait until queued is 0
-	unbuffered bool      // writes fail from now on: each waits for its own error
+	queued   int       // bytes that TCP has not taken yet
+	err      error     // all further writes return it at once
+	deferred []*api.Op // a shutdown and a close, which wait until queued is 0
 }
 
 // buffer returns the op to execute for op, or nil if there is none now. If the send buffer has room
@@ -40,7 +39,7 @@ func (s *sequencer) buffer(op *api.Op) *api.Op {
 	ends, shuts := op.Kind == api.KindClose, op.Kind == api.KindShutdown && op.How != api.ShutRead
 	if shuts {
 		e = s.sendBufferOf(sock)
-		e.unbuffered = true
+		e.err = syscall.EPIPE
 	}
 	switch {
 	case e == nil:
@@ -67,10 +66,7 @@ func (s *sequencer) bufferWrite(sock uint64, op *api.Op) *api.Op {
 	for _, b := range op.Bufs {
 		n += len(b)
 	}
-	switch {
-	case n == 0 && e.queued > 0 && !e.unbuffered:
-		return nil // it does not wait for the writes before it
-	case n == 0, e.unbuffered, e.queued+n > s.bufferSize:
+	if e.queued+n > s.bufferSize {
 		return op
 	}
 	data := bytes.Join(op.Bufs, nil)
@@ -93,14 +89,14 @@ func (s *sequencer) sendBufferOf(sock uint64) *sendBuffer {
 	return e
 }
 
-// recordReadError records that a read has returned an error of the connection. Later writes then
-// wait for their own error. w.mu is held.
+// recordReadError records that a read has returned the error that ended the connection. Later writes
+// return EPIPE, as on Linux. w.mu is held.
 func (s *sequencer) recordReadError(op *api.Op) {
 	if s.bufferSize == 0 || s.memory || op.Kind != api.KindRead || !op.Network.Stream() {
 		return
 	}
-	if why := syscall.Errno(0); errors.As(op.Err, &why) {
-		s.sendBufferOf(op.Sock.Number()).unbuffered = true
+	if why := syscall.Errno(0); errors.As(op.Err, &why) && why != syscall.ECANCELED && why != syscall.ENOTCONN {
+		s.sendBufferOf(op.Sock.Number()).err = syscall.EPIPE
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/testenv"
 )
 
@@ -157,5 +158,38 @@ func TestEmptyWriteWithFullBuffers(t *testing.T) {
 		if n, err := c.Write(nil); n != 0 || err != nil || time.Since(begin) != 0 {
 			w.T.Errorf("an empty write returns %d, %v after %v", n, err, time.Since(begin))
 		}
+	})
+}
+
+// A write that needs no room returns before the driver runs: an empty one, and one that must fail.
+// Otherwise a mutex around it would stop time.
+func TestWritesThatDoNotWait(t *testing.T) {
+	Test(t, func(w *World) {
+		server, client := w.Host("server"), w.NewHost("client", HostConfig{SendBuffer: 64 << 10})
+		ln := must1(server.Net().Listen("tcp", ":7"))
+		write := func(what string, c net.Conn, data string, want error) {
+			before := w.idleCount.Load()
+			if _, err := c.Write([]byte(data)); !errors.Is(err, want) || w.idleCount.Load() != before {
+				w.T.Errorf("%s: %v after %d rounds of the driver, want %v at once", what, err, w.idleCount.Load()-before, want)
+			}
+		}
+		c := must1(dial(client, "server:7"))
+		must1(ln.Accept())
+		write("empty", c, "", nil)
+		c.SetReadDeadline(time.Now().Add(time.Second))
+		c.Read(make([]byte, 1))
+		write("after a read has timed out", c, "x", nil)
+		must(c.(*api.Conn).CloseWrite())
+		write("after CloseWrite", c, "x", syscall.EPIPE)
+		write("empty, after CloseWrite", c, "", syscall.EPIPE)
+
+		c = must1(dial(client, "server:7"))
+		peer := must1(ln.Accept()).(*api.Conn)
+		must(peer.SetLinger(0))
+		peer.Close()
+		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+			w.T.Fatalf("read: %v", err)
+		}
+		write("after a reset", c, "x", syscall.EPIPE)
 	})
 }
