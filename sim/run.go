@@ -109,6 +109,7 @@ func run(t *testing.T, seed uint64, f func(w *World)) *trace {
 func runIn(t *testing.T, w *World, f func(w *World)) *trace {
 	t.Helper()
 	defer w.reportStale(t)
+	initLibrary()
 	seedGlobals(t, w.seed)
 	if failed := t.Failed(); !failed {
 		defer func() {

@@ -1,0 +1,40 @@
+package sim
+
+import (
+	"context"
+	"net"
+	"os/signal"
+	"syscall"
+	"testing"
+)
+
+// firstUses are calls of the standard library that make channels for the whole process.
+var firstUses = map[string]func(w *World){
+	"signals": func(w *World) {
+		_, stop := signal.NotifyContext(w.T.Context(), syscall.SIGTERM)
+		stop()
+	},
+	"resolver": func(w *World) {
+		a := w.Host("a").Net()
+		r := net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return a.DialContext(ctx, network, "a:53")
+		}}
+		r.LookupHost(w.T.Context(), "shop.test.")
+	},
+	"ports": func(*World) { net.LookupPort("tcp", "http") },
+}
+
+func init() {
+	for name, f := range firstUses {
+		misuse["first uses "+name] = func(t *testing.T) { Test(t, f) }
+	}
+}
+
+// A world may be the first in its process to make such a call, and the next world may repeat it.
+func TestFirstUseInAWorld(t *testing.T) {
+	for name := range firstUses {
+		if out, err := child(t, "first uses "+name, "-sim.runs=2"); err != nil {
+			t.Errorf("%s: %v\n%.300s", name, err, out)
+		}
+	}
+}
