@@ -47,7 +47,9 @@ func init() {
 // the seed of the flag -sim.seed, or, with -sim.runs, with several seeds. With -sim.for=10m it runs
 // seed after seed for that time, in processes of their own, on all processors. If f fails, the test
 // prints the seed and the command that repeats it. It leaves a capture of the whole network, and
-// the list of decisions about its frames.
+// the list of decisions about its frames. Libraries may keep state from world to world, so a seed
+// that fails after others is first tried in a process of its own. If it passes there, the command
+// runs the seeds before it, too.
 //
 // f runs in a bubble of [testing/synctest], whose time advances when all of its goroutines wait for
 // each other, for the network or for a time. The rules of that package hold: f uses World.T and not
@@ -80,7 +82,11 @@ func Test(t *testing.T, f func(w *World)) {
 		if (flags.runs > 1 || inSearch) && testing.Verbose() {
 			t.Logf("sim: seed %d", seed) // printed at once, because a goroutine that panics ends the process
 		}
-		run(t, seed, f)
+		w := newWorld(seed)
+		if i > 0 {
+			w.alone = untried
+		}
+		runIn(t, w, f)
 		if t.Failed() {
 			return
 		}
@@ -114,6 +120,9 @@ func runIn(t *testing.T, w *World, f func(w *World)) *trace {
 	if failed := t.Failed(); !failed {
 		defer func() {
 			if t.Failed() {
+				if w.alone == untried {
+					w.alone = tryAlone(t, w.seed)
+				}
 				t.Log(report(t, w))
 			}
 		}()
@@ -179,7 +188,7 @@ func (w *World) reportRemaining() {
 // their names and with the command that repeats the run.
 func report(t *testing.T, w *World) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s %s\n", reportBegin, repeatText(t, w.seed))
+	fmt.Fprintf(&b, "%s %s\n", reportBegin, w.repeatText(t))
 	if n := w.stats.Ambiguous; n > 0 {
 		fmt.Fprintf(&b, "it may not repeat: "+ambiguousText+"\n", n)
 	}
@@ -190,7 +199,9 @@ func report(t *testing.T, w *World) string {
 	} else {
 		fmt.Fprintf(&b, "its capture: %s.pcapng\n", name)
 	}
-	b.WriteString(saveDecisions(t, w, name+listSuffix))
+	if w.alone != passesAlone { // otherwise they repeat nothing
+		b.WriteString(saveDecisions(t, w, name+listSuffix))
+	}
 	b.WriteString(w.actions.report())
 	fmt.Fprintf(&b, "its identity: %s (%s)", w.trace.identity(), versions())
 	return b.String()

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 )
@@ -22,43 +21,6 @@ func reportName(t *testing.T, seed uint64) string {
 		return strings.TrimSuffix(filepath.Base(flags.replay), listSuffix)
 	}
 	return fmt.Sprintf("%s-seed-%d", strings.NewReplacer("/", "-", " ", "_").Replace(t.Name()), seed)
-}
-
-// repeatText returns the seed of a run, and the command that repeats it.
-func repeatText(t *testing.T, seed uint64) string {
-	c := command(t, "sim.seed", fmt.Sprint(seed))
-	if flags.replay != "" {
-		c = command(t, "sim.replay", flags.replay)
-	}
-	return fmt.Sprintf("%d; to repeat it, in the directory of the test:\n\t%s", seed, c)
-}
-
-// command returns the command that runs the test with a flag of this package.
-func command(t *testing.T, flag, value string) string {
-	own := ""
-	for _, f := range programFlags() {
-		own += " " + shellWord(f)
-	}
-	return fmt.Sprintf("go test -run %s%s %s", shellWord(exactPattern(t.Name())), own, shellWord("-"+flag+"="+value))
-}
-
-// shellWord quotes a word for a shell, if necessary.
-func shellWord(w string) string {
-	if plainWord.MatchString(w) {
-		return w
-	}
-	return "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
-}
-
-var plainWord = regexp.MustCompile(`^[\w./:=,@%+-]+$`)
-
-// exactPattern returns the value of -test.run that selects only the test of this name.
-func exactPattern(name string) string {
-	parts := strings.Split(name, "/")
-	for i, p := range parts {
-		parts[i] = "^" + regexp.QuoteMeta(p) + "$"
-	}
-	return strings.Join(parts, "/")
 }
 
 // saveDecisions writes the decisions of a failed run to a file, and returns lines about them for

@@ -51,7 +51,7 @@ func startWatchdog(t *testing.T, w *World) (stop func()) {
 				now = blockingStacks(stacks(), bubble)
 			}
 			if now != "" && now == before {
-				fmt.Fprintf(os.Stderr, stalledText, now, w.waiting(), repeatText(t, w.seed))
+				fmt.Fprintf(os.Stderr, stalledText, now, w.waiting(), w.repeatText(t))
 				panic("sim: virtual time stands still")
 			}
 			last, before = beats, now

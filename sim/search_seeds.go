@@ -162,12 +162,13 @@ func (s *search) limit() time.Duration {
 // runRange runs a range of seeds in a child.
 func (s *search) runRange(ctx context.Context, r *seedRange, limit time.Duration) {
 	begin := time.Now()
-	r.output, r.err = s.runChild(ctx, limit, fmt.Sprintf("-sim.seed=%d", r.first), fmt.Sprintf("-sim.runs=%d", r.n))
+	r.output, r.err = runChild(ctx, s.t, limit, fmt.Sprintf("-sim.seed=%d", r.first), fmt.Sprintf("-sim.runs=%d", r.n), "-sim.dir="+flags.dir)
 	r.took = time.Since(begin)
 }
 
-func (s *search) runChild(ctx context.Context, limit time.Duration, args ...string) (output string, err error) {
-	c, err := testCommand(ctx, s.t, searchVariable, limit, append(args, "-sim.dir="+flags.dir)...)
+// runChild runs the test in a child that prints each seed.
+func runChild(ctx context.Context, t *testing.T, limit time.Duration, args ...string) (output string, err error) {
+	c, err := testCommand(ctx, t, searchVariable, limit, args...)
 	if err != nil {
 		return "", err
 	}
@@ -214,7 +215,7 @@ var seedLine = regexp.MustCompile(`\S+\.go:\d+: sim: seed (\d+)\n`)
 var testingLine = regexp.MustCompile(`(?m)^(?:=== |\s*--- |FAIL$).*\n`)
 
 // report returns the child's output about the seed that failed. If that run ended its process, the
-// output may have no report of the world. Then another run records its decisions.
+// output may have no report of the world. Then a run of that seed alone records its decisions.
 func (s *search) report() string {
 	r := s.failed
 	var exit *exec.ExitError
@@ -227,12 +228,13 @@ func (s *search) report() string {
 	must(err)
 	output := "\n" + strings.TrimSpace(testingLine.ReplaceAllString(r.output[last[1]:], ""))
 	text := fmt.Sprintf("sim: seed %d fails, and %d others have passed:%s", seed, s.passed+seed-r.first, strings.ReplaceAll(output, "\n    ", "\n"))
-	if strings.Contains(output, command(s.t, "sim.seed", fmt.Sprint(seed))) {
+	if strings.Contains(output, toRepeat) {
 		return text
 	}
-	text += fmt.Sprintf("\n%s %s\n", reportBegin, repeatText(s.t, seed))
 	name := filepath.Join(flags.dir, reportName(s.t, seed)+listSuffix)
-	if _, err := s.runChild(s.t.Context(), s.limit(), fmt.Sprintf("-sim.seed=%d", seed), "-sim.record="+name); err != nil {
+	alone := tryAlone(s.t, seed, "-sim.record="+name)
+	text += fmt.Sprintf("\n%s %s\n", reportBegin, repeatText(s.t, seed, alone, rangeCommand(exactPattern(s.t.Name()), r.first, r.n)))
+	if alone == failsAlone {
 		text += fmt.Sprintf("its decisions: %s; to find out which of them it takes:\n\t%s", name, command(s.t, "sim.shrink", name))
 	}
 	return text

@@ -14,6 +14,20 @@ func init() {
 		progressTime = 10 * time.Millisecond
 		Test(t, func(w *World) { w.Host("a") })
 	}
+	for name, fail := range map[string]func(*World){
+		"fails":                 func(w *World) { w.T.Error("so it is") },
+		"panics":                func(*World) { panic("so it is") },
+		"panics in a goroutine": func(*World) { go panic("so it is") },
+	} {
+		misuse[name+" in the second world"] = func(t *testing.T) {
+			worlds := 0 // as the state that a library keeps
+			Test(t, func(w *World) {
+				if worlds++; worlds == 2 {
+					fail(w)
+				}
+			})
+		}
+	}
 	misuse["makes no world there"] = func(t *testing.T) {
 		if !inSearch {
 			Test(t, func(w *World) {})
@@ -84,6 +98,26 @@ func TestSearchErrors(t *testing.T) {
 	} {
 		if out, err := child(t, "passes", append(strings.Fields(args), "-sim.seed=100")...); err == nil || !strings.Contains(out, want) {
 			t.Errorf("%s: %v, want %q:\n%s", args, err, want, out)
+		}
+	}
+}
+
+// If a seed fails only after the worlds before it, the last command of the report runs these too.
+func TestSeedThatPassesAlone(t *testing.T) {
+	for _, c := range []struct{ what, flag string }{
+		{"fails", "-sim.runs=5"},
+		{"fails", "-sim.for=1h"},
+		{"panics", "-sim.runs=5"},
+		{"panics in a goroutine", "-sim.for=1h"},
+	} {
+		what := c.what + " in the second world"
+		out, _ := child(t, what, c.flag, "-sim.seed=7", "-test.timeout=0")
+		commands := regexp.MustCompile(`go test -run '\^TestChild\$' (.*)`).FindAllStringSubmatch(out, -1)
+		if len(commands) == 0 || len(commands) > 1 && c.what != "panics" { // a process that panics cannot try the seed
+			t.Fatalf("%v: %d commands:\n%s", c, len(commands), out)
+		}
+		if again, err := child(t, what, strings.Fields(commands[len(commands)-1][1])...); err == nil || !strings.Contains(again, "so it is") {
+			t.Errorf("%v: the command does not repeat the failure:\n%s\n%s", c, out, again)
 		}
 	}
 }

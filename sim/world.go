@@ -61,6 +61,7 @@ type World struct {
 	timer           *time.Timer   // wakes the driver for the next event
 	stuck           bool          // the limit has been reached, or nothing could happen any more
 	ended           bool          // the function of the test has returned
+	alone           aloneResult   // whether the seed repeats a failure of this world
 	failureReported bool          // the test's log has the line hasFailed
 	idleCount       atomic.Uint64 // how often the driver has found that all goroutines wait
 	bubble          atomic.Value  // the name of the bubble in stack traces

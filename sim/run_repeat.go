@@ -1,0 +1,104 @@
+package sim
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// An aloneResult is the result of a failed seed in a process of its own. It can differ from the
+// result after other seeds, because libraries keep state from world to world.
+type aloneResult int
+
+const (
+	failsAlone aloneResult = iota // also if no seed ran before it
+	passesAlone
+	untried
+)
+
+// tryAlone runs the test with one seed, and with args, in a child.
+func tryAlone(t *testing.T, seed uint64, args ...string) aloneResult {
+	ctx := t.Context()
+	if limit, ok := t.Deadline(); ok {
+		var cancel func()
+		ctx, cancel = context.WithDeadline(ctx, limit.Add(-reportReserve))
+		defer cancel()
+	}
+	output, err := runChild(ctx, t, firstLimit, append(args, fmt.Sprintf("-sim.seed=%d", seed), "-sim.dir="+t.TempDir())...)
+	switch {
+	case ctx.Err() != nil || !seedLine.MatchString(output):
+		return untried
+	case err == nil:
+		return passesAlone
+	}
+	return failsAlone
+}
+
+// toRepeat is in every text that has the command to repeat a run.
+const toRepeat = "to repeat it, in the directory of the test:"
+
+// repeatText returns the seed of the world, and the command that repeats it.
+func (w *World) repeatText(t *testing.T) string {
+	// Other tests of this process may have left state, too. So the command selects the same tests.
+	return repeatText(t, w.seed, w.alone, rangeCommand(flag.Lookup("test.run").Value.String(), flags.seed, flags.runs))
+}
+
+// repeatText returns a seed, and the command that repeats its failure. whole is the command that
+// repeats the process in which it failed.
+func repeatText(t *testing.T, seed uint64, alone aloneResult, whole string) string {
+	c := command(t, "sim.seed", fmt.Sprint(seed))
+	switch {
+	case flags.replay != "":
+		c = command(t, "sim.replay", flags.replay)
+	case alone == passesAlone:
+		return fmt.Sprintf("%d, which passes in a process of its own: it may need state that earlier worlds left in a library; %s\n\t%s", seed, toRepeat, whole)
+	case alone == untried:
+		c += "\nif that passes, it may need state that earlier worlds left in a library:\n\t" + whole
+	}
+	return fmt.Sprintf("%d; %s\n\t%s", seed, toRepeat, c)
+}
+
+// command returns the command that runs the test with a flag of this package.
+func command(t *testing.T, flag, value string) string {
+	return goTest(exactPattern(t.Name()), "-"+flag+"="+value)
+}
+
+// rangeCommand returns the command that runs the tests of a pattern with n seeds.
+func rangeCommand(pattern string, first uint64, n int) string {
+	return goTest(pattern, fmt.Sprintf("-sim.seed=%d", first), fmt.Sprintf("-sim.runs=%d", n))
+}
+
+// goTest returns the command that runs the tests of a pattern as this process does, with args.
+func goTest(pattern string, args ...string) string {
+	words := []string{"go", "test", "-run", pattern}
+	if testing.Short() {
+		words = append(words, "-short")
+	}
+	words = append(append(words, programFlags()...), args...)
+	for i, w := range words {
+		words[i] = shellWord(w)
+	}
+	return strings.Join(words, " ")
+}
+
+// shellWord quotes a word for a shell, if necessary.
+func shellWord(w string) string {
+	if plainWord.MatchString(w) {
+		return w
+	}
+	return "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
+}
+
+var plainWord = regexp.MustCompile(`^[\w./:=,@%+-]+$`)
+
+// exactPattern returns the value of -test.run that selects only the test of this name.
+func exactPattern(name string) string {
+	parts := strings.Split(name, "/")
+	for i, p := range parts {
+		parts[i] = "^" + regexp.QuoteMeta(p) + "$"
+	}
+	return strings.Join(parts, "/")
+}
