@@ -16,17 +16,17 @@ func TestPlantedBug(t *testing.T) {
 		return string(out)
 	}
 	found := run("-forget", "-sim.runs=200")
-	seed := regexp.MustCompile(`(?s)was acknowledged, and is lost.*-forget (-sim\.seed=\d+)`).FindStringSubmatch(found)
+	seed := regexp.MustCompile(`(?s)was acknowledged, and is lost.*this was seed (\d+).* -forget -sim\.seed=`).FindStringSubmatch(found)
 	if seed == nil {
 		t.Fatalf("no seed shows it:\n%s", found)
 	}
-	again := ""
+	alone, again := "-sim.seed="+seed[1], ""
 	for tries := 0; !strings.Contains(again, "is lost"); tries++ { // some of raft's decisions do not depend on the seed
-		if again = run("-forget", seed[1]); tries == 10 && !strings.Contains(again, "is lost") {
-			t.Fatalf("%s does not show it again:\n%s", seed[1], again)
+		if again = run("-forget", alone); tries == 10 && !strings.Contains(again, "is lost") {
+			t.Fatalf("%s does not show it again:\n%s", alone, again)
 		}
 	}
-	if sound := run(seed[1]); sound != "PASS\n" {
+	if sound := run(alone); sound != "PASS\n" {
 		t.Errorf("without the bug:\n%s", sound)
 	}
 }

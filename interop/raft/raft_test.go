@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -14,9 +15,10 @@ import (
 )
 
 // TestRaft adds words to a list that three hosts keep by raft, while they crash and lose each
-// other. A word that was acknowledged must stay.
+// other. A word that was acknowledged must stay, and a term must not have two leaders.
 func TestRaft(t *testing.T) {
 	sim.Test(t, func(w *sim.World) {
+		node := (&cluster{t: w.T}).node
 		nodes := w.Hosts("node", 3, sim.HostConfig{Program: node})
 		client := w.Host("client").HTTPClient()
 		client.Timeout = time.Second
@@ -56,13 +58,19 @@ func TestRaft(t *testing.T) {
 	})
 }
 
+// A cluster records the elections of its nodes.
+type cluster struct {
+	t       *testing.T
+	leaders sync.Map // by term
+}
+
 // node is the program of each host: raft, and a web server that adds words to the list.
-func node(ctx context.Context, p *sim.Process) error {
+func (c *cluster) node(ctx context.Context, p *sim.Process) error {
 	log, err := openLog(p.Disk)
 	if err != nil {
 		return err
 	}
-	ln, err := p.Net.Listen("tcp", ":7000")
+	ln, err := p.Net.Listen("tcp", p.Host.Addr().String()+":7000") // raft tells candidates apart by it
 	if err != nil {
 		return err
 	}
@@ -77,6 +85,14 @@ func node(ctx context.Context, p *sim.Process) error {
 	if err != nil {
 		return err
 	}
+	r.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
+		if o.Data == raft.Leader {
+			if other, ok := c.leaders.LoadOrStore(r.CurrentTerm(), cfg.LocalID); ok {
+				c.t.Errorf("term %d has two leaders: %s and %s", r.CurrentTerm(), other, cfg.LocalID)
+			}
+		}
+		return false
+	}))
 	r.BootstrapCluster(raft.Configuration{Servers: []raft.Server{ // fails after the first start
 		{ID: "node1", Address: "node1:7000"}, {ID: "node2", Address: "node2:7000"}, {ID: "node3", Address: "node3:7000"},
 	}})
