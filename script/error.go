@@ -52,7 +52,7 @@ func indentation(line string, n int) string {
 func (s *Script) errorAt(line, at int, msg string) *Error {
 	e := &Error{File: s.Name, Line: line, Col: at + 1, Msg: msg}
 	if line >= 1 && line <= len(s.lines) {
-		e.Text = s.lines[line-1]
+		e.Text = strings.ReplaceAll(s.lines[line-1], "\r", " ") // a terminal would overwrite the line
 	}
 	return e
 }
