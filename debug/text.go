@@ -135,9 +135,13 @@ func writeDrops(w io.Writer, h stack.Stats) {
 			row(i.Drops[reason], i.Name, reason)
 		}
 	}
+	row(h.IP.BadSource, "ip", "bad-source")
 	row(h.IP.Malformed, "ip", "malformed")
+	row(h.IP.NotForwarded, "ip", "not-forwarded")
+	row(h.IP.OtherAddress, "ip", "other-address")
 	row(h.IP.OutErrors, "ip", "out-errors")
 	row(h.IP.SocketDrops, "ip", "socket-drops")
+	row(h.IP.UnknownProtocol, "ip", "unknown-protocol")
 	row(h.TCP.AcceptQueueFull, "tcp", "accept-queue-full")
 	row(h.TCP.BadChecksums, "tcp", "bad-checksums")
 	row(h.TCP.BadSegments, "tcp", "bad-segments")

@@ -101,3 +101,66 @@ func TestFullAcceptQueueIsCounted(t *testing.T) {
 		t.Errorf("%d segments counted, want 6: three SYNs, each sent twice", n)
 	}
 }
+
+// A packet that the IP layer drops is counted once, by its reason.
+func TestDropsOfTheIPLayerAreCounted(t *testing.T) {
+	w, g := newPeerWorld(t)
+	packet := func(from, to string, proto uint8) []byte {
+		a, b := netip.MustParseAddr(from), netip.MustParseAddr(to)
+		body := []byte{135, 0, 0, 99, 0, 12, 0, 0, 1, 2, 3, 4} // a datagram, or a neighbour solicitation that is cut
+		at := 6
+		if proto == 58 {
+			at, body[3] = 2, 0
+		}
+		putSum(body, len(body), at, proto, a, b)
+		return g.packet(a, b, proto, body, 0, false, 0)
+	}
+	frame := func(etherType uint16, payload ...byte) []byte {
+		return ether(w.mac(), hal.MAC{2, 0, 0, 0, 0, 0x77}, etherType, payload)
+	}
+	var s IPStats
+	for _, c := range []struct {
+		name    string
+		frame   []byte
+		counter *uint64
+	}{
+		{"IPv4 to another host", packet("10.0.0.2", "10.0.0.9", 17), &s.OtherAddress},
+		{"IPv6 to another host", packet("fd00::2", "fd00::9", 17), &s.OtherAddress},
+		{"IPv4 to a group without members", packet("10.0.0.2", "239.1.2.3", 17), &s.OtherAddress},
+		{"IPv6 to a group without members", packet("fd00::2", "ff05::9", 17), &s.OtherAddress},
+		{"IPv4 from a group", packet("239.1.2.3", "10.0.0.1", 17), &s.BadSource},
+		{"IPv6 from a group", packet("ff05::9", "fd00::1", 17), &s.BadSource},
+		{"from a loopback address", packet("127.0.0.1", "10.0.0.1", 17), &s.BadSource},
+		{"of a VLAN", frame(0x8100, append([]byte{0, 5}, packet("10.0.0.2", "10.0.0.1", 17)[12:]...)...), &s.UnknownProtocol},
+		{"LLDP", frame(0x88cc, 0, 0), &s.UnknownProtocol},
+		{"SCTP over IPv4", packet("10.0.0.2", "10.0.0.1", 132), &s.UnknownProtocol},
+		{"SCTP over IPv6", packet("fd00::2", "fd00::1", 132), &s.UnknownProtocol},
+		{"ARP that is cut", frame(0x0806, 0, 1, 8, 0, 6, 4, 0, 1), &s.Malformed},
+		{"a neighbour solicitation that is cut", packet("fd00::2", "fd00::1", 58), &s.Malformed},
+	} {
+		s = w.h.Stats().IP
+		*c.counter++
+		w.send(c.frame)
+		w.settle()
+		got := w.h.Stats().IP
+		s.PacketsIn, s.PacketsOut, s.Delivered = got.PacketsIn, got.PacketsOut, got.Delivered
+		if got != s {
+			t.Errorf("%s: %+v, want %+v", c.name, got, s)
+		}
+	}
+}
+
+// A host that forwards counts the packets for which it has no route.
+func TestPacketsWithoutRouteAreCounted(t *testing.T) {
+	w := newWorld(t, 1)
+	w.open(Config{Forward: true}, Interface{Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24"), netip.MustParsePrefix("fd00::1/64")}})
+	w.until("the host is ready", time.Minute, w.isReady)
+	g := newFrames(1, w.mac())
+	g.noFaults = true
+	w.send(g.syn(w.mac(), netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("10.9.0.1"), 1000))
+	w.send(g.syn(w.mac(), netip.MustParseAddr("fd00::2"), netip.MustParseAddr("fd09::1"), 1000))
+	w.settle()
+	if s := w.h.Stats().IP; s.NotForwarded != 2 {
+		t.Errorf("%+v, want 2 that were not forwarded", s)
+	}
+}

@@ -129,53 +129,6 @@ type ConnStats struct {
 	QueueDropped uint64 `json:"queue_dropped,omitempty"`
 }
 
-// TCPStats count for all connections since the host was made. A GSO packet counts as
-// one segment.
-type TCPStats struct {
-	ActiveOpens    uint64 `json:"active_opens"`
-	PassiveOpens   uint64 `json:"passive_opens"`
-	FailedOpens    uint64 `json:"failed_opens"`
-	Resets         uint64 `json:"resets"`
-	SegmentsIn     uint64 `json:"segments_in"`
-	SegmentsOut    uint64 `json:"segments_out"`
-	Retransmits    uint64 `json:"retransmits"`
-	FastRecoveries uint64 `json:"fast_recoveries"`
-	Timeouts       uint64 `json:"timeouts"`
-	// SilentSenders counts how often the host restarted a sender that had data to send
-	// and no timer, which is a fault of gVisor.
-	SilentSenders uint64 `json:"silent_senders"`
-	BadSegments   uint64 `json:"bad_segments"`
-	BadChecksums  uint64 `json:"bad_checksums"`
-	// AcceptQueueFull counts SYNs, and last acknowledgements of handshakes, that were dropped because the
-	// backlog of the listener was full. The peer sends again.
-	AcceptQueueFull uint64 `json:"accept_queue_full"`
-	// ShortTimeWaits counts connections that were removed early because of
-	// Limits.TimeWait.
-	ShortTimeWaits uint64 `json:"short_time_waits"`
-	// Shrunk counts connections whose buffers were reduced: see Limits.Memory.
-	Shrunk uint64 `json:"shrunk"`
-}
-
-// IPStats count packets of both families.
-type IPStats struct {
-	PacketsIn  uint64 `json:"packets_in"`
-	PacketsOut uint64 `json:"packets_out"`
-	Delivered  uint64 `json:"delivered"`
-	Malformed  uint64 `json:"malformed"`
-	OutErrors  uint64 `json:"out_errors"`
-	// SocketDrops counts packets that a TCP or ICMP socket dropped for a reason without a
-	// counter of its own, most often because its queue was full.
-	SocketDrops uint64 `json:"socket_drops"`
-}
-
-// UDPStats count datagrams.
-type UDPStats struct {
-	In          uint64 `json:"in"`
-	Out         uint64 `json:"out"`
-	UnknownPort uint64 `json:"unknown_port"`
-	BufferFull  uint64 `json:"buffer_full"`
-}
-
 // Stats returns a snapshot. The host continues to work between connections, so the figures of a
 // busy host are not all of the same moment.
 func (h *Host) Stats() Stats {
@@ -348,33 +301,6 @@ func (s *socket) stats() ConnStats {
 		c.QueueDropped = st.ReceiveErrors.SegmentQueueDropped.Value()
 	}
 	return c
-}
-
-// less returns a - b, or 0 if other goroutines have incremented only b yet.
-func less(a, b uint64) uint64 { return a - min(a, b) }
-
-func (h *Host) protocolStats(s *Stats) {
-	st := h.st.Stats()
-	t := &st.TCP
-	_, short := h.clock.countTimeWaits()
-	full := t.ListenOverflowSynDrop.Value() + t.ListenOverflowAckDrop.Value()
-	s.TCP = TCPStats{
-		AcceptQueueFull: full, ShortTimeWaits: short, Shrunk: h.memory.shrunk,
-		ActiveOpens: t.ActiveConnectionOpenings.Value(), PassiveOpens: t.PassiveConnectionOpenings.Value(),
-		FailedOpens: t.FailedConnectionAttempts.Value(), Resets: t.ResetsReceived.Value(),
-		SegmentsIn: t.ValidSegmentsReceived.Value(), SegmentsOut: t.SegmentsSent.Value(),
-		Retransmits: t.Retransmits.Value(), FastRecoveries: t.FastRecovery.Value() + t.SACKRecovery.Value(),
-		Timeouts: t.Timeouts.Value(), SilentSenders: h.watchdog.restarted, BadSegments: t.InvalidSegmentsReceived.Value(), BadChecksums: t.ChecksumErrors.Value(),
-	}
-	s.IP = IPStats{
-		PacketsIn: st.IP.PacketsReceived.Value(), PacketsOut: st.IP.PacketsSent.Value(), Delivered: st.IP.PacketsDelivered.Value(),
-		Malformed: st.IP.MalformedPacketsReceived.Value(), OutErrors: st.IP.OutgoingPacketErrors.Value(),
-		SocketDrops: less(st.DroppedPackets.Value(), full+t.ListenOverflowInvalidSynCookieRcvd.Value()),
-	}
-	s.UDP = UDPStats{
-		In: st.UDP.PacketsReceived.Value(), Out: st.UDP.PacketsSent.Value(),
-		UnknownPort: st.UDP.UnknownPortErrors.Value(), BufferFull: st.UDP.ReceiveBufferErrors.Value(),
-	}
 }
 
 func (n *neighbors) count() int {
