@@ -71,6 +71,22 @@ func dialAsync(n *api.Net, network, to string) <-chan dialing {
 	return done
 }
 
+// ask dials, sends a message and reads the answer, in another goroutine. The channel gets the error.
+func ask(n *api.Net, network, to string) <-chan error {
+	result := make(chan error, 1)
+	go func() {
+		c, err := n.Dial(network, to)
+		if err == nil {
+			defer c.Close()
+			c.SetDeadline(time.Now().Add(time.Minute))
+			c.Write([]byte("hello"))
+			_, err = c.Read(make([]byte, 10))
+		}
+		result <- err
+	}()
+	return result
+}
+
 // exchange sends a message in each direction.
 func exchange(t *testing.T, a, b net.Conn) {
 	t.Helper()
@@ -219,16 +235,7 @@ func TestInterceptRefuses(t *testing.T) {
 					},
 				} {
 					in := must1(gateway.Intercept(network, api.InterceptConfig{Timeout: 5 * time.Second}))
-					result := make(chan error, 1)
-					go func() {
-						c, err := client.Dial(network, to)
-						if err == nil {
-							defer c.Close()
-							c.Write([]byte("hello"))
-							_, err = c.Read(make([]byte, 10))
-						}
-						result <- err
-					}()
+					result := ask(client, network, to)
 					refuse(in, must1(in.Next()))
 					if err := <-result; !errors.Is(err, syscall.ECONNREFUSED) {
 						t.Errorf("%s to %s, %s: %v", network, to, how, err)
@@ -396,14 +403,7 @@ func TestInterceptQueues(t *testing.T) {
 		for _, n := range []api.Network{api.TCP, api.UDP} {
 			qd := must1(gateway.Intercept(n, api.InterceptConfig{}))
 			for _, to := range elsewhere {
-				result := make(chan error, 1)
-				go func() {
-					c := must1(client.Dial(n.String(), to))
-					defer c.Close()
-					c.Write([]byte("hello"))
-					_, err := c.Read(make([]byte, 10))
-					result <- err
-				}()
+				result := ask(client, n.String(), to)
 				a := wait(t, gateway, must1(gateway.Accept(qd)))
 				if a.To.String() != to || must1(gateway.LocalAddr(a.New)) != a.To || must1(gateway.PeerAddr(a.New)) != a.From {
 					t.Errorf("%v to %s: %+v", n, to, a)
@@ -423,21 +423,54 @@ func TestInterceptQueues(t *testing.T) {
 				must(<-result)
 				must(gateway.Close(a.New))
 
-				go func() {
-					c, err := client.Dial(n.String(), to)
-					if err == nil {
-						defer c.Close()
-						c.Write([]byte("hello"))
-						_, err = c.Read(make([]byte, 10))
-					}
-					result <- err
-				}()
+				result = ask(client, n.String(), to)
 				must(gateway.Close(wait(t, gateway, must1(gateway.Accept(qd))).New))
 				if err := <-result; !errors.Is(err, syscall.ECONNREFUSED) {
 					t.Errorf("%v to %s, refused: %v", n, to, err)
 				}
 			}
 			must(gateway.Close(qd))
+		}
+	})
+}
+
+// A host ends while requests have no answer. Their peers are refused.
+func TestInterceptUntilHostEnds(t *testing.T) {
+	for name, end := range map[string]func(*stack.Host) error{
+		"Close": (*stack.Host).Close,
+		"Drain": func(h *stack.Host) error { return errors.Join(h.Drain(context.Background()), h.Close()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withGateway(t, func(t *testing.T, r interceptRig) {
+				client, gateway := netOf(r.client), netOf(r.gateway)
+				must1(gateway.Dial("udp", "10.0.0.1:9")).Write(nil) // a closing host resolves no neighbours
+				must1(gateway.Dial("udp", "[fd00::1]:9")).Write(nil)
+				var results []<-chan error
+				for _, network := range []string{"tcp", "udp"} {
+					in := must1(gateway.Intercept(network, api.InterceptConfig{}))
+					for _, to := range elsewhere {
+						results = append(results, ask(client, network, to))
+						must1(in.Next())
+					}
+				}
+				time.Sleep(time.Second)
+				must(end(r.gateway))
+				for _, result := range results {
+					if err := <-result; !errors.Is(err, syscall.ECONNREFUSED) {
+						t.Error(err)
+					}
+				}
+			})
+		})
+	}
+}
+
+// A host that drains takes no new connections, also none to other hosts.
+func TestInterceptAfterDrain(t *testing.T) {
+	withGateway(t, func(t *testing.T, r interceptRig) {
+		must(r.gateway.Drain(t.Context()))
+		if _, err := netOf(r.gateway).Intercept("tcp", api.InterceptConfig{}); !errors.Is(err, net.ErrClosed) {
+			t.Error(err)
 		}
 	})
 }

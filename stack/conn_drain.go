@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"maps"
 	"net"
 	"slices"
 	"time"
@@ -61,8 +60,8 @@ func (h *Host) Drain(ctx context.Context) error {
 // begin closes the listeners, and adds a caller.
 func (d *drain) begin(h *Host, done chan struct{}) {
 	d.begun = true
-	for _, n := range slices.Sorted(maps.Keys(h.sockets)) {
-		if s := h.sockets[n]; s.listening() {
+	for s := range h.socketsInOrder() {
+		if s.listening() {
 			s.close()
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -199,13 +198,8 @@ func (h *Host) fail(i *iface, err error) {
 // abort ends every op and every connection because no device is left. err wraps
 // ENETDOWN and the device's error.
 func (h *Host) abort(err error) {
-	var numbers []uint64
-	for n := range h.sockets {
-		numbers = append(numbers, n)
-	}
-	slices.Sort(numbers)
-	for _, n := range numbers {
-		h.sockets[n].abort(err)
+	for s := range h.socketsInOrder() {
+		s.abort(err)
 	}
 	for op := range h.lingers.All() {
 		op.Sock.(*socket).ep.Abort() // which ends its close
@@ -254,13 +248,11 @@ func (h *Host) Close() error {
 	return err
 }
 
-// shut closes the sockets and the stack, and sends the resets. The sockets are closed
-// in the order of their numbers, so that repeated runs end in the same way. A
-// connection that is over is not reset (see isOver): the peer may not have read the end
-// of the stream yet, and would get an error instead.
+// shut closes the sockets and the stack, and sends the resets. A connection that is over
+// is not reset (see isOver): the peer may not have read the end of the stream yet, and would
+// get an error instead.
 func (h *Host) shut() {
-	for _, n := range slices.Sorted(maps.Keys(h.sockets)) {
-		s := h.sockets[n]
+	for s := range h.socketsInOrder() {
 		s.leaveAll()
 		h.flows.end(s)
 		if !s.network.Stream() || s.busy() {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net"
 	"net/netip"
 	"slices"
 	"syscall"
@@ -64,6 +65,9 @@ func (s *socket) intercept(cfg api.InterceptConfig) error {
 	h := s.h
 	if cfg.Backlog < 0 || cfg.Timeout < 0 || cfg.Idle < 0 || s.interceptor != nil {
 		return syscall.EINVAL
+	}
+	if s.network.Stream() && h.drain.begun {
+		return net.ErrClosed // as for any listener
 	}
 	setDefault(&cfg.Backlog, defaultInterceptBacklog)
 	setDefault(&cfg.Timeout, defaultInterceptTimeout)

@@ -1,8 +1,11 @@
 package stack
 
 import (
+	"iter"
+	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -74,6 +77,18 @@ func (h *Host) newSocket(n api.Network, ep tcpip.Endpoint, wq *waiter.Queue) *so
 	wq.EventRegister(&s.entry)
 	h.sockets[s.number] = s
 	return s
+}
+
+// socketsInOrder returns the open sockets, the oldest first, so that repeated runs send the same packets. It
+// skips those that end meanwhile: the sockets of an interceptor's requests end with the interceptor.
+func (h *Host) socketsInOrder() iter.Seq[*socket] {
+	return func(yield func(*socket) bool) {
+		for _, n := range slices.Sorted(maps.Keys(h.sockets)) {
+			if s := h.sockets[n]; s != nil && !yield(s) {
+				return
+			}
+		}
+	}
 }
 
 // open executes api.KindSocket.
