@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/offload"
 )
 
 // rxQueue is the fill ring, which takes empty chunks to the kernel, and the receive ring, which
@@ -208,7 +209,7 @@ func (q *rxQueue) markPartialChecksum(chain []hal.Frame) {
 	if !q.trustPartial {
 		return
 	}
-	if m, ok := partialChecksum(chain[0].Data); ok {
+	if m, ok := offload.Partial(chain[0].Data); ok {
 		chain[0].Meta = m
 		q.partial.Add(1)
 	}

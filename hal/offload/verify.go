@@ -125,6 +125,30 @@ func addRange(s *Sum, chain []hal.Frame, from, to int) {
 	}
 }
 
+// Partial reports whether a TCP or UDP checksum is partial, and returns the metadata that describe
+// it. first is the data of a chain's first frame. The sender has left such a checksum to a network
+// card, and there was none, so the field holds the sum of the pseudo-header and nothing else. A veth
+// pair carries these packets unchanged. The kernel marks them for its own stack, in metadata that
+// some devices do not get.
+//
+// One in 65536 packets with a complete checksum looks the same.
+func Partial(first []byte) (hal.Meta, bool) {
+	h, err := Parse(first)
+	if err != nil || h.Fragment || h.Total == 0 || h.Proto != protoTCP && h.Proto != protoUDP {
+		return hal.Meta{}, false
+	}
+	at := tcpCsum
+	if h.Proto == protoUDP {
+		at = udpCsum
+	}
+	var s Sum
+	h.addPseudo(&s, first, h.Total-h.L4)
+	if s.Fold() != binary.BigEndian.Uint16(first[h.L4+at:]) {
+		return hal.Meta{}, false
+	}
+	return hal.Meta{NeedsCsum: true, CsumStart: uint16(h.L4), CsumOffset: uint16(at)}, true
+}
+
 // Complete finishes the checksum of a packet in place if its metadata has NeedsCsum, and clears
 // that flag. Otherwise it does nothing. Use it if the packet is not copied anyway; a [Cutter]
 // finishes the checksum during a copy. Complete returns ErrMeta for a GSO packet and for a checksum
