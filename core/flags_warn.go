@@ -1,11 +1,13 @@
 package core
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"log/slog"
 	"net/netip"
 	"slices"
+	"strings"
 )
 
 // A definedFlags describes the flags that RegisterFlags has defined. The zero value is none: then
@@ -24,6 +26,38 @@ func (f definedFlags) warn(log *slog.Logger, text string) {
 	case f.output != nil:
 		fmt.Fprintf(f.output(), "ringtail: %s\n", text) // a warning that cannot be written is no reason to fail
 	}
+}
+
+// hostLogger returns log or, if that is nil, a logger that writes the warnings of a running host as
+// warn does.
+func (f definedFlags) hostLogger(log *slog.Logger) *slog.Logger {
+	if log != nil || f.output == nil {
+		return log
+	}
+	return slog.New(warnings{slog.DiscardHandler, f})
+}
+
+// warnings is a slog.Handler for warn. It supports neither With nor groups, which a host does not use.
+type warnings struct {
+	slog.Handler
+	flags definedFlags
+}
+
+func (warnings) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelWarn }
+
+func (w warnings) Handle(_ context.Context, r slog.Record) error {
+	if strings.HasPrefix(r.Message, "gvisor: ") {
+		return nil // a peer can cause one with each packet
+	}
+	text := r.Message
+	r.Attrs(func(a slog.Attr) bool {
+		if a.Value.String() != "" {
+			text += "; " + a.String()
+		}
+		return true
+	})
+	w.flags.warn(nil, text)
+	return nil
 }
 
 // warnWithoutDevice reports that the operator has chosen no device. Otherwise such a service looks

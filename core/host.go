@@ -76,6 +76,7 @@ func open(c Config) (*Host, error) {
 	}
 	c.warnOwnGateway()
 	config := c.stackConfig()
+	config.Logger = c.flags.hostLogger(config.Logger)
 	if c.hasDevice() {
 		dev, err := h.openDevice(c, faults)
 		if err != nil {
@@ -89,7 +90,7 @@ func open(c Config) (*Host, error) {
 	if !c.hasDevice() {
 		c.flags.warnWithoutDevice(config.Logger)
 	}
-	h.lib = api.New(h.stack, api.Config{Logger: config.Logger, Strict: c.Strict, Names: c.Names})
+	h.lib = api.New(h.stack, api.Config{Logger: c.logger(), Strict: c.Strict, Names: c.Names})
 	if c.DHCP || c.SLAAC {
 		own := h.Net().Names() // a copy
 		h.names = &leasedNames{configured: own, stored: own, done: make(chan struct{})}
