@@ -11,10 +11,15 @@ import (
 	"github.com/ringtail-net/ringtail/internal/textfile"
 )
 
+// maxHostsFile is the size of the largest hosts file. Lists that block advertisements have up to
+// some million lines of 30 bytes.
+const maxHostsFile = 256 << 20
+
 // ParseHosts reads a hosts file, as in hosts(5), for [Names]: each line has an address and its
 // names; # begins a comment. A name may be in several lines and has the addresses of all of them.
 // Lines with a mistake are skipped, as by package net and glibc. To report them, use
-// [ParseHostsFunc]. The error is that of r, or reports a text in UTF-16.
+// [ParseHostsFunc]. The error is that of r, or reports a file that is binary, in UTF-16, or larger
+// than 256 MiB.
 func ParseHosts(r io.Reader) (map[string][]netip.Addr, error) {
 	return ParseHostsFunc(r, func(error) {})
 }
@@ -22,12 +27,15 @@ func ParseHosts(r io.Reader) (map[string][]netip.Addr, error) {
 // ParseHostsFunc is ParseHosts for callers that report mistakes. It calls skipped for each line
 // that it skips, with an error that contains the number of the line.
 func ParseHostsFunc(r io.Reader, skipped func(error)) (map[string][]netip.Addr, error) {
-	data, err := io.ReadAll(r)
+	data, err := textfile.Read(r, maxHostsFile)
 	if err == nil {
 		data, err = textfile.UTF8(data)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("hosts: %w", err)
+	}
+	if !bytes.Contains(data, []byte("\n")) { // lines may end with carriage returns alone
+		data = bytes.ReplaceAll(data, []byte("\r"), []byte("\n"))
 	}
 	hosts := map[string][]netip.Addr{}
 	n := 0
@@ -38,11 +46,13 @@ func ParseHostsFunc(r io.Reader, skipped func(error)) (map[string][]netip.Addr, 
 			skipped(fmt.Errorf("line %d: %w", n, err))
 		}
 		for _, name := range names {
-			hosts[name] = append(hosts[name], addr)
+			hosts[name] = append(hosts[name], addr.Unmap())
 		}
 	}
 	for name, addrs := range hosts {
-		hosts[name] = distinct(addrs)
+		if len(addrs) > 1 {
+			hosts[name] = distinct(addrs)
+		}
 	}
 	return hosts, nil
 }
@@ -55,7 +65,7 @@ func parseHostsLine(line string) (addr netip.Addr, names []string, err error) {
 		return addr, nil, nil
 	}
 	if addr, err = netip.ParseAddr(fields[0]); err != nil {
-		return addr, nil, fmt.Errorf("%q is no address", fields[0])
+		return addr, nil, fmt.Errorf("%.60q is no address", fields[0])
 	}
 	if len(fields) == 1 {
 		return addr, nil, fmt.Errorf("%v has no name: write it behind the address", addr)

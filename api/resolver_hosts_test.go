@@ -68,12 +68,15 @@ func TestParseHostsSkipsMistakes(t *testing.T) {
 func TestParseHostsAsSaved(t *testing.T) {
 	const text = "10.0.0.1 web\n10.0.0.2 Db\n"
 	want := map[string][]netip.Addr{"web": addrs("10.0.0.1"), "db": addrs("10.0.0.2")}
-	for _, saved := range []string{"\ufeff" + text, strings.ReplaceAll(text, "\n", " \r\n\r\n"), text + strings.Repeat("#", 1<<17)} {
+	for _, saved := range []string{"\ufeff" + text, strings.ReplaceAll(text, "\n", " \r\n\r\n"), strings.ReplaceAll(text, "\n", "\r"), text + strings.Repeat("#", 1<<17)} {
 		if got, err := api.ParseHosts(strings.NewReader(saved)); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%.40q: %v, %v", saved, got, err)
 		}
 	}
 	if _, err := api.ParseHosts(strings.NewReader("\xff\xfe1\x000\x00")); err == nil || err.Error() != "hosts: the text is UTF-16: save it as UTF-8" {
+		t.Error(err)
+	}
+	if _, err := api.ParseHosts(strings.NewReader("\x00\x00")); err == nil || !strings.HasSuffix(err.Error(), "at most 256 MiB") {
 		t.Error(err)
 	}
 }

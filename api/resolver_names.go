@@ -107,12 +107,15 @@ func (k Names) clone() Names {
 		return k
 	}
 	hosts := make(map[string][]netip.Addr, len(k.Hosts))
-	for _, name := range slices.Sorted(maps.Keys(k.Hosts)) { // sorted, because two keys may be the same name
-		key := canonicalName(name)
-		hosts[key] = append(hosts[key], k.Hosts[name]...)
+	for name, addrs := range k.Hosts {
+		hosts[canonicalName(name)] = distinct(addrs)
 	}
-	for name, addrs := range hosts {
-		hosts[name] = distinct(addrs)
+	if len(hosts) < len(k.Hosts) { // two keys are the same name: their addresses are joined in a fixed order
+		clear(hosts)
+		for _, name := range slices.Sorted(maps.Keys(k.Hosts)) {
+			key := canonicalName(name)
+			hosts[key] = distinct(append(hosts[key], k.Hosts[name]...))
+		}
 	}
 	k.Hosts = hosts
 	return k

@@ -202,6 +202,8 @@ func (s *Script) check() error {
 // its last m calls, in their order.
 func (s *Script) pairWaits() error {
 	open := map[int][]int{} // calls without a wait, by descriptor
+	taken := map[int]int{}  // how many of the last ones have a wait of the present row
+	inARow := s.waitsInARow()
 	for i := range s.steps {
 		c := s.steps[i].call
 		switch {
@@ -210,34 +212,37 @@ func (s *Script) pairWaits() error {
 			open[c.fd] = append(open[c.fd], i)
 		case c.name == "wait":
 			c.waitsFor = -1
-			n := s.waitsInARow(i)
+			n := inARow[i]
 			calls := open[c.fd]
 			if n > len(calls) {
 				return s.errorAt(s.steps[i].line, c.at, fmt.Sprintf("wait(%d): there is no call on %d to wait for", c.fd, c.fd))
 			}
-			at := len(calls) - n
-			c.waitsFor = calls[at]
+			c.waitsFor = calls[len(calls)-n]
 			s.steps[c.waitsFor].call.waited = true
-			open[c.fd] = append(calls[:at:at], calls[at+1:]...)
+			if taken[c.fd]++; n == 1 {
+				open[c.fd], taken[c.fd] = calls[:len(calls)-taken[c.fd]], 0
+			}
 		}
 	}
 	return nil
 }
 
-// waitsInARow returns how many waits on a descriptor follow from step i on, before the next other
-// call on it.
-func (s *Script) waitsInARow(i int) (n int) {
-	fd := s.steps[i].call.fd
-	for _, st := range s.steps[i:] {
-		switch c := st.call; {
-		case c == nil || c.fd != fd || c.name == "socket" || c.name == "cancel":
+// waitsInARow returns for each wait how many waits on its descriptor follow from it on, before the
+// next other call on that descriptor.
+func (s *Script) waitsInARow() []int {
+	inARow := make([]int, len(s.steps))
+	following := map[int]int{} // by descriptor
+	for i := len(s.steps) - 1; i >= 0; i-- {
+		switch c := s.steps[i].call; {
+		case c == nil || c.name == "socket" || c.name == "cancel":
 		case c.name != "wait":
-			return n
+			delete(following, c.fd)
 		default:
-			n++
+			following[c.fd]++
+			inARow[i] = following[c.fd]
 		}
 	}
-	return n
+	return inARow
 }
 
 // seconds returns a time in the language of scripts.

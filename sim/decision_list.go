@@ -2,7 +2,6 @@ package sim
 
 import (
 	"bufio"
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -46,19 +45,25 @@ func (l *decisionList) write(to io.Writer) error {
 	return errors.Join(v.err, b.Flush())
 }
 
-// readList parses the text of a list.
+// maxListFile is the size of the largest list: some thirty million decisions. The longest record
+// (maxRecordBytes) has four million frames.
+const maxListFile = 4 << 30
+
+// readList parses the text of a list. It reads line by line, so another kind of file fails early.
 func readList(from io.Reader) (*decisionList, error) {
 	l, seeded := &decisionList{}, false
-	data, err := io.ReadAll(from)
-	if err == nil {
-		data, err = textfile.UTF8(data)
-	}
+	from, err := textfile.Limit(from, maxListFile)
 	if err != nil {
 		return nil, err
 	}
-	lines := bufio.NewScanner(bytes.NewReader(data))
-	for n := 1; lines.Scan(); n++ {
-		fields, _, err := split(lines.Text())
+	lines := bufio.NewScanner(from)
+	n := 1
+	for ; lines.Scan() && lines.Err() == nil; n++ {
+		text, err := textfile.UTF8(lines.Bytes())
+		if err != nil {
+			return nil, err
+		}
+		fields, _, err := split(string(text))
 		switch {
 		case err != nil || len(fields) == 0:
 		case fields[0] == "test" && len(fields) == 2:
@@ -72,14 +77,16 @@ func readList(from io.Reader) (*decisionList, error) {
 			}
 		default:
 			var d decision
-			d, err = parseDecision(lines.Text())
+			d, err = parseDecision(string(text))
 			l.decisions = append(l.decisions, d)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("line %d: %w", n, err)
 		}
 	}
-	if err := lines.Err(); err != nil {
+	if err := lines.Err(); err == bufio.ErrTooLong {
+		return nil, fmt.Errorf("line %d is too long for a decision", n)
+	} else if err != nil {
 		return nil, err
 	}
 	if !seeded {

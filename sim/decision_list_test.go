@@ -74,6 +74,14 @@ func TestListErrors(t *testing.T) {
 			t.Errorf("%s: %v, want %q", line, err, want)
 		}
 	}
+	for text, want := range map[string]string{
+		"\x00\x00":                              "binary: want a text in UTF-8 of at most 4096 MiB",
+		"seed 1\n" + strings.Repeat("x", 1<<17): "line 2 is too long",
+	} {
+		if _, err := readList(strings.NewReader(text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
 	if _, err := readList(strings.NewReader("# nothing\n")); err == nil || !strings.Contains(err.Error(), "seed") {
 		t.Errorf("without a seed: %v", err)
 	}

@@ -1,6 +1,9 @@
 // Package textfile reads the text files that users write, whatever their editor has put in front:
 //
-//	text, err := textfile.UTF8(data) // without a byte-order mark
+//	text, err := textfile.Read(file, 16<<20)
+//	if err == nil {
+//		text, err = textfile.UTF8(text) // without a byte-order mark
+//	}
 //	if err != nil {
 //		return fmt.Errorf("%s: %w", name, err) // the text is UTF-16: save it as UTF-8
 //	}
