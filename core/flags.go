@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/textfile"
 )
 
 // RegisterFlags defines flags in fs for the fields of c that an operator chooses:
@@ -99,7 +101,7 @@ func (c *Config) FromEnvWithPrefix(prefix string, lookup func(string) (string, b
 		if !ok || text == "" || err != nil { // an environment made by another program has empty variables for "not set"
 			return
 		}
-		if e := f.Value.Set(text); e != nil {
+		if e := textfile.Set(text, f.Value.Set); e != nil {
 			err = configError{fmt.Errorf("%s=%q: %w", name, text, e)}
 		}
 	})
@@ -137,17 +139,18 @@ func (h *hostsFlag) Set(file string) error {
 		return err
 	}
 	defer f.Close()
-	var skipped []error
-	hosts, err := api.ParseHostsFunc(f, func(err error) { skipped = append(skipped, err) })
-	if err == nil && len(hosts) == 0 && len(skipped) > 0 { // another kind of file
-		err = fmt.Errorf("hosts: %w", skipped[0])
+	var first error
+	skipped := 0
+	hosts, err := api.ParseHostsFunc(f, func(err error) { first, skipped = cmp.Or(first, err), skipped+1 })
+	if err == nil && len(hosts) == 0 && skipped > 0 { // another kind of file
+		err = fmt.Errorf("hosts: %w", first)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", file, err)
 	}
 	h.file, h.c.Names.Hosts, h.c.hostsSkipped = file, hosts, ""
-	if len(skipped) > 0 {
-		h.c.hostsSkipped = fmt.Sprintf("%s: lines skipped: %d, the first one: %v", file, len(skipped), skipped[0])
+	if skipped > 0 {
+		h.c.hostsSkipped = fmt.Sprintf("%s: lines skipped: %d, the first one: %v", file, skipped, first)
 	}
 	return nil
 }

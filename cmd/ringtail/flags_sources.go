@@ -1,7 +1,7 @@
 package main
 
 import (
-	"encoding/json"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -44,18 +44,40 @@ func fromEnvironment(fs *pflag.FlagSet, getenv func(string) (string, bool)) erro
 		if unset || f.Changed || f.Name == "help" || errs != nil {
 			return
 		}
-		if err := fs.Set(f.Name, text); err != nil {
+		if err := setFlag(fs, f.Name, text); err != nil {
 			errs = fmt.Errorf("%s: %w", ringtail.EnvName(f.Name), err)
 		}
 	})
 	return errs
 }
 
+// setFlag sets a flag to a text that a program may have written.
+func setFlag(fs *pflag.FlagSet, name, text string) error {
+	return textfile.Set(text, func(text string) error { return fs.Set(name, text) })
+}
+
+// maxConfigFile is the size of the largest config file. One that publishes every port has 2 MiB.
+const maxConfigFile = 16 << 20
+
+// readText returns the bytes of a text file of at most limit bytes. Its errors name the file.
+func readText(name string, limit int64) ([]byte, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	data, err := textfile.Read(f, limit)
+	if err != nil && !errors.As(err, new(*os.PathError)) {
+		err = fmt.Errorf("%s: %w", name, err)
+	}
+	return data, err
+}
+
 // fromFile sets the flags that have no value yet from a file. The file may be for
 // several commands: a key must be a flag of some command, and is ignored if c does not
 // have it.
 func fromFile(c *cobra.Command, name string) error {
-	data, err := os.ReadFile(name)
+	data, err := readText(name, maxConfigFile)
 	if err != nil {
 		return err
 	}
@@ -67,13 +89,15 @@ func fromFile(c *cobra.Command, name string) error {
 	for _, o := range options {
 		f := c.Flags().Lookup(o.name)
 		if !slices.Contains(known, o.name) {
-			return fmt.Errorf("%s: unknown key %q%s; known: %s", name, o.name, typo.Hint(o.name, known), strings.Join(known, ", "))
+			own := slices.DeleteFunc(slices.Clone(known), func(k string) bool { return c.Flags().Lookup(k) == nil })
+			hint := cmp.Or(typo.Hint(o.name, own), typo.Hint(o.name, known))
+			return fmt.Errorf("%s: unknown key %q%s; known: %s", name, o.name, hint, strings.Join(known, ", "))
 		}
 		if f == nil || f.Changed {
 			continue
 		}
 		for _, v := range o.values {
-			if err := c.Flags().Set(o.name, v); err != nil {
+			if err := setFlag(c.Flags(), o.name, v); err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}
 		}
@@ -93,60 +117,4 @@ func knownOptions(root *cobra.Command) []string {
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
-}
-
-// An option is one key of a file with its values, as texts.
-type option struct {
-	name   string
-	values []string
-}
-
-// parseOptions reads a JSON object whose values are texts, numbers, booleans or,
-// for a repeatable flag, lists of them. It returns the options sorted by name.
-func parseOptions(data []byte) ([]option, error) {
-	text, err := textfile.UTF8(data)
-	if err != nil {
-		return nil, err
-	}
-	var object map[string]json.RawMessage
-	if err := json.Unmarshal(text, &object); err != nil {
-		var syntax *json.SyntaxError
-		if errors.As(err, &syntax) {
-			return nil, fmt.Errorf("line %d: %w", 1+strings.Count(string(text[:syntax.Offset]), "\n"), err)
-		}
-		return nil, errors.New("the file must hold one JSON object")
-	}
-	var options []option
-	for name, raw := range object {
-		list := []json.RawMessage{raw}
-		if raw[0] == '[' {
-			if err := json.Unmarshal(raw, &list); err != nil {
-				return nil, fmt.Errorf("key %q: %w", name, err)
-			}
-		}
-		o := option{name: name}
-		for _, r := range list {
-			v, err := optionText(r)
-			if err != nil {
-				return nil, fmt.Errorf("key %q: %w", name, err)
-			}
-			o.values = append(o.values, v)
-		}
-		options = append(options, o)
-	}
-	slices.SortFunc(options, func(a, b option) int { return strings.Compare(a.name, b.name) })
-	return options, nil
-}
-
-// optionText returns a JSON value as it is written on a command line.
-func optionText(raw json.RawMessage) (string, error) {
-	var text string
-	switch raw[0] {
-	case '"':
-		err := json.Unmarshal(raw, &text)
-		return text, err
-	case '{', '[', 'n':
-		return "", errors.New("the value must be a text, a number or a boolean, or a list of them")
-	}
-	return string(raw), nil
 }

@@ -211,6 +211,8 @@ func TestOptionSources(t *testing.T) {
 	expect(serve(), "MTU 22")
 	expect(serve("--mtu", "23"), "MTU 23")
 
+	env["RINGTAIL_MTU"] = "2.4e+01"
+	expect(serve(), "MTU 24")
 	env["RINGTAIL_MTU"] = "many"
 	expect(serve(), "RINGTAIL_MTU: invalid argument \"many\" for \"--mtu\" flag: want a whole number\n")
 	env["RINGTAIL_MTU"], env["RINGTAIL_SEED"] = "", "" // as if they were not set
@@ -220,18 +222,30 @@ func TestOptionSources(t *testing.T) {
 	expect(serve(), "RINGTAIL_ADDR")
 	delete(env, "RINGTAIL_ADDR")
 
+	// As Helm and Python write numbers, and as people write JSON.
+	write(`# first
+		{"hal": "loopback:a//b\"/*#,]", /* , */ "addr": ["10.0.0.1/24",], // "
+		"mtu": 25.0, "max-conns": 1e+06, "max-memory": "1.073741824e+09", /* last */ }`)
+	expect(serve(), `loopback:a//b"/*#,]: MTU 25`)
+
 	for text, want := range map[string]string{
-		`{"hall": "x"}`:          `unknown key "hall" (did you mean hal?); known: addr`,
-		`{"config": "x"}`:        `unknown key "config"`,
-		`{"mtu": {}}`:            "key \"mtu\": the value must be",
-		`{"mtu": null}`:          "key \"mtu\": the value must be",
-		`{"addr": [["x"]]}`:      "key \"addr\": the value must be",
-		`{"addr": "10.0.0.1"}`:   "want 10.77.0.2/24",
-		`{"mtu": 1.5}`:           "1.5",
-		"{\n\"mtu\": 1500,\n}":   "line 3",
-		`["mtu"]`:                "one JSON object",
-		``:                       "line 1",
-		`{"verbose": "perhaps"}`: "perhaps",
+		`{"hall": "x"}`:            `unknown key "hall" (did you mean hal?); known: addr`,
+		`{"config": "x"}`:          `unknown key "config"`,
+		`{"mtu": {}}`:              "key \"mtu\": the value must be",
+		`{"mtu": null}`:            "key \"mtu\": the value must be",
+		`{"addr": [["x"]]}`:        "key \"addr\": the value must be",
+		`{"addr": "10.0.0.1"}`:     "want 10.77.0.2/24",
+		`{"mtu": 1.5}`:             "1.5",
+		"{\n/*\n*/mtu: 1500\n}":    "line 3",
+		`mtu: 1500`:                "one JSON object",
+		`{"mtu": 1500} /*`:         "line 1",
+		`{"mtu": 15/**/00}`:        "line 1",
+		`{"mtu": 1500,,}`:          "line 1",
+		"// nothing\n":             "the file is empty",
+		"\xd4\xc3\xb2\xa1\x02\x00": "the file is binary: want a text in UTF-8 of at most 16 MiB",
+		`["mtu"]`:                  "one JSON object",
+		``:                         "the file is empty: write {}",
+		`{"verbose": "perhaps"}`:   "perhaps",
 		"\ufeff{\r\n\"mtu\": 24, \"hal\": \"loopback:x\", \"addr\": \"10.0.0.1/24\"}\r\n": "MTU 24", // as Windows saves it
 		"\xff\xfe{\x00}\x00": "the text is UTF-16: save it as UTF-8",
 	} {
@@ -245,8 +259,11 @@ func FuzzOptions(f *testing.F) {
 	f.Add([]byte(`{"a": [`))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		options, err := parseOptions(text)
-		if err == nil && !json.Valid(bytes.TrimPrefix(text, []byte("\ufeff"))) {
+		if err == nil && !json.Valid(strictJSON(bytes.TrimPrefix(text, []byte("\ufeff")))) {
 			t.Errorf("%q was read as %v", text, options)
+		}
+		if json.Valid(text) && !bytes.Equal(strictJSON(text), text) {
+			t.Errorf("%q became %q", text, strictJSON(text))
 		}
 	})
 }

@@ -4,14 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ringtail-net/ringtail/hal/wrap"
 	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
+	"github.com/ringtail-net/ringtail/internal/textfile"
 	"github.com/ringtail-net/ringtail/script"
 )
 
@@ -155,6 +154,9 @@ func (s *scriptRun) runFile(name string, src []byte, err error, capture *pcapng.
 	}, err)
 }
 
+// maxScriptFile is the size of the largest script: about a million lines.
+const maxScriptFile = 64 << 20
+
 // read returns the text of a script, or the error of ctx if that ends first: a terminal or a pipe
 // may never end.
 func (s *scriptRun) read(ctx context.Context, name string) ([]byte, error) {
@@ -163,10 +165,10 @@ func (s *scriptRun) read(ctx context.Context, name string) ([]byte, error) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		if name == "-" {
-			src, err = io.ReadAll(s.con.in)
-		} else {
-			src, err = os.ReadFile(name)
+		if name != "-" {
+			src, err = readText(name, maxScriptFile)
+		} else if src, err = textfile.Read(s.con.in, maxScriptFile); err != nil {
+			err = fmt.Errorf("standard input: %w", err)
 		}
 	}()
 	select {

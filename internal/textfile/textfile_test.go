@@ -1,6 +1,13 @@
 package textfile
 
-import "testing"
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+)
 
 func TestUTF8(t *testing.T) {
 	for _, c := range []struct {
@@ -17,6 +24,60 @@ func TestUTF8(t *testing.T) {
 	} {
 		if got, err := UTF8([]byte(c.data)); string(got) != c.want || err != c.err {
 			t.Errorf("%q: got %q, %v, want %q, %v", c.data, got, err, c.want, c.err)
+		}
+	}
+}
+
+// endless is a file of one byte, repeated for ever.
+type endless byte
+
+func (e endless) Read(p []byte) (int, error) {
+	for i := range p {
+		p[i] = byte(e)
+	}
+	return len(p), nil
+}
+
+func TestRead(t *testing.T) {
+	const limit = 1 << 20
+	for _, text := range []string{"", "a", "\xff\xfea\x00", "a damaged file ends so: \x00\x00", strings.Repeat("a", limit)} {
+		if got, err := Read(strings.NewReader(text), limit); string(got) != text || err != nil {
+			t.Errorf("%.40q: %.40q, %v", text, got, err)
+		}
+	}
+	sparse, err := os.Create(filepath.Join(t.TempDir(), "sparse"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer sparse.Close()
+	if err := sparse.Truncate(limit + 1); err != nil {
+		t.Fatal(err)
+	}
+	for r, want := range map[io.Reader]string{
+		endless(0):                            "binary",
+		strings.NewReader("\n\r\r\n\x1c\x00"): "binary", // pcapng
+		endless('#'):                          "too large",
+		io.LimitReader(endless('#'), limit+1): "too large",
+		sparse:                                "too large", // by its size: no byte is read
+	} {
+		if _, err := Read(r, limit); err == nil || err.Error() != "the file is "+want+": want a text in UTF-8 of at most 1 MiB" {
+			t.Errorf("%T: %v, want %s", r, err, want)
+		}
+	}
+}
+
+func TestSet(t *testing.T) {
+	for text, want := range map[string]int64{
+		"7": 7, "1400.0": 1400, "1e+06": 1e6, "1.048576E6": 1 << 20, "-2.0": -2,
+		"1.5": 0, "1e-1": 0, "9.007199254740993e15": 0, "1e999": 0, "Inf": 0, "NaN": 0, "": 0,
+	} {
+		var got int64
+		err := Set(text, func(s string) (err error) {
+			got, err = strconv.ParseInt(s, 10, 64)
+			return err
+		})
+		if got != want || (err == nil) != (want != 0) || err != nil && !strings.Contains(err.Error(), text) {
+			t.Errorf("%q: %d, %v", text, got, err)
 		}
 	}
 }

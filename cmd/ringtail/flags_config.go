@@ -1,0 +1,114 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ringtail-net/ringtail/internal/textfile"
+)
+
+// An option is one key of a file with its values, as texts.
+type option struct {
+	name   string
+	values []string
+}
+
+// parseOptions reads a JSON object whose values are texts, numbers, booleans or,
+// for a repeatable flag, lists of them. It returns the options sorted by name.
+func parseOptions(data []byte) ([]option, error) {
+	text, err := textfile.UTF8(data)
+	if err != nil {
+		return nil, err
+	}
+	text = strictJSON(text)
+	if len(bytes.TrimSpace(text)) == 0 {
+		return nil, errors.New("the file is empty: write {} if there are no options")
+	}
+	var object map[string]json.RawMessage
+	if err := json.Unmarshal(text, &object); err != nil {
+		const want = `the file must hold one JSON object, as in {"hal": "tap:rt0", "mtu": 1400}`
+		var syntax *json.SyntaxError
+		if errors.As(err, &syntax) {
+			return nil, fmt.Errorf("line %d: %w; %s", 1+bytes.Count(text[:syntax.Offset-1], []byte("\n")), err, want)
+		}
+		return nil, errors.New(want)
+	}
+	var options []option
+	for name, raw := range object {
+		list := []json.RawMessage{raw}
+		if raw[0] == '[' {
+			if err := json.Unmarshal(raw, &list); err != nil {
+				return nil, fmt.Errorf("key %q: %w", name, err)
+			}
+		}
+		o := option{name: name}
+		for _, r := range list {
+			v, err := optionText(r)
+			if err != nil {
+				return nil, fmt.Errorf("key %q: %w", name, err)
+			}
+			o.values = append(o.values, v)
+		}
+		options = append(options, o)
+	}
+	slices.SortFunc(options, func(a, b option) int { return strings.Compare(a.name, b.name) })
+	return options, nil
+}
+
+// optionText returns a JSON value as it is written on a command line.
+func optionText(raw json.RawMessage) (string, error) {
+	var text string
+	switch raw[0] {
+	case '"':
+		err := json.Unmarshal(raw, &text)
+		return text, err
+	case '{', '[', 'n':
+		return "", errors.New("the value must be a text, a number or a boolean, or a list of them")
+	}
+	return string(raw), nil
+}
+
+// strictJSON returns a text without its comments (//, /* */ and #) and without commas before a
+// closing bracket. All else stays on its line.
+func strictJSON(text []byte) []byte {
+	out := make([]byte, 0, len(text))
+	comma := -1 // the index in out of a comma that only space has followed
+	for len(text) > 0 {
+		n := 1
+		switch c := text[0]; {
+		case c == '#' || bytes.HasPrefix(text, []byte("//")):
+			if n = bytes.IndexAny(text, "\r\n"); n < 0 {
+				return out
+			}
+			text = text[n:]
+			continue
+		case bytes.HasPrefix(text, []byte("/*")):
+			comment, rest, closed := bytes.Cut(text[2:], []byte("*/"))
+			if !closed {
+				return append(out, text...)
+			}
+			out = append(append(out, ' '), strings.Repeat("\n", bytes.Count(comment, []byte("\n")))...)
+			text = rest
+			continue
+		case c == '"':
+			for ; n < len(text) && text[n] != '"'; n++ {
+				if text[n] == '\\' {
+					n++
+				}
+			}
+			n, comma = min(n+1, len(text)), -1
+		case c == ',':
+			comma = len(out)
+		case (c == '}' || c == ']') && comma >= 0:
+			out[comma], comma = ' ', -1
+		case c > ' ':
+			comma = -1
+		}
+		out, text = append(out, text[:n]...), text[n:]
+	}
+	return out
+}
