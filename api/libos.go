@@ -16,7 +16,7 @@ import (
 // Config configures a [LibOS]. The zero value works.
 type Config struct {
 	// Logger gets reports of misuse, such as memory freed twice. Nil: they are not logged.
-	Logger *slog.Logger
+	Logger *slog.Logger `json:"-"`
 
 	// PopSize is the maximum size of one Pop in bytes. Zero: 64 KiB.
 	PopSize int
@@ -30,7 +30,7 @@ type Config struct {
 	Spin int
 
 	// Memory is the transport of memory queues. Exit closes it, too. Nil: one of [NewMemory].
-	Memory Transport
+	Memory Transport `json:"-"`
 
 	// Names configures how the net API resolves names. [Net.SetNames] changes it.
 	Names Names
@@ -38,7 +38,7 @@ type Config struct {
 	// Rand is the source of the IDs of DNS queries. An attacker must not be able to guess them, so
 	// replace the default in simulations only. Several goroutines read it at once. Nil:
 	// [rand.Reader].
-	Rand io.Reader
+	Rand io.Reader `json:"-"`
 
 	// TrackMemory records the call that returned each SGA, for [LibOS.Leaks]. Exit logs the SGAs that
 	// were not freed. Tracking costs about a microsecond for each SGA.

@@ -41,7 +41,7 @@ type Names struct {
 	// changes while it is in use, or for a large one. The names are in lower case and without a
 	// final dot. If it returns no address, the Servers are queried. It must not block, and may be
 	// called by several goroutines.
-	Known func(name string) []netip.Addr
+	Known func(name string) []netip.Addr `json:"-"`
 
 	// Search are domains in which a name is queried, in order, until a server returns an address.
 	// As in resolv.conf(5) with its default of ndots:1, a name with a dot is queried as it is before

@@ -16,6 +16,7 @@ import (
 
 // Config describes a host. The zero value is a host without a device, which can connect to
 // itself only. Set its fields, or call [Config.RegisterFlags] and [Config.FromEnv], or both.
+// Package encoding/json writes and reads it, without Device, Logger and Names.Known.
 type Config struct {
 	// HAL names the device, as driver:target?key=value&… (see
 	// [hal.ParseSpec]). Empty: the host has none. "kernel:" means the operating
@@ -25,7 +26,7 @@ type Config struct {
 
 	// Device is an open device, for programs that have one of their own. Then HAL is empty.
 	// Open takes it over: the host closes it, and Open does if it fails.
-	Device hal.Device
+	Device hal.Device `json:"-"`
 
 	// Name appears in errors, logs and statistics. Empty: "host".
 	Name string
@@ -95,7 +96,7 @@ type Config struct {
 
 	// Logger gets the log. Nil: there is none, unless Verbose is set, which logs everything to
 	// standard error.
-	Logger  *slog.Logger
+	Logger  *slog.Logger `json:"-"`
 	Verbose bool
 
 	flags        definedFlags

@@ -58,7 +58,7 @@ type HostConfig struct {
 	//
 	// The trap: variables from outside of the function survive a crash. Keep the program's state on
 	// p.Disk.
-	Program func(ctx context.Context, p *Process) error
+	Program func(ctx context.Context, p *Process) error `json:"-"`
 }
 
 // A Host is a host of a world. Its methods may be called by any goroutine.

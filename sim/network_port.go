@@ -13,7 +13,7 @@ import (
 // address that the world chooses.
 type Port struct {
 	// Net is the switch. Nil: the world's own.
-	Net *Switch
+	Net *Switch `json:"-"`
 	// Addrs are the addresses. None: 10.n.x.y/16, where n is the number of the switch, and x.y that
 	// of the host there.
 	Addrs []netip.Prefix

@@ -55,7 +55,7 @@ type Config struct {
 	ReadBuffer, WriteBuffer int
 
 	// Logger gets the messages for operators. Nil: no log.
-	Logger *slog.Logger
+	Logger *slog.Logger `json:"-"`
 
 	// Foreign lets other code call gVisor's stack from its own goroutines: see
 	// package gvisorlink. TCP is then not processed inline, which costs speed and
@@ -69,14 +69,14 @@ type Config struct {
 
 	// Sim, if set, replaces time and randomness. It is for simulations only:
 	// sequence numbers, ports and secrets become predictable.
-	Sim *Sim
+	Sim *Sim `json:"-"`
 }
 
 // Interface is a device with its addresses.
 type Interface struct {
 	// Name of the interface. Empty: the device's driver and target.
 	Name   string
-	Device hal.Device
+	Device hal.Device `json:"-"`
 	// Addrs are the addresses of the interface, each with the prefix length of
 	// its link.
 	Addrs []netip.Prefix

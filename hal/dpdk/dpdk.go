@@ -98,7 +98,7 @@ type Config struct {
 
 	// Log receives what DPDK writes while this port is open, about any port. Nil: only the last
 	// complaints are kept, for the error of Open.
-	Log *slog.Logger
+	Log *slog.Logger `json:"-"`
 }
 
 // Open opens a port. An error is one line that names the remedy. It wraps the system's errno,

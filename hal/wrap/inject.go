@@ -24,7 +24,7 @@ type InjectOptions struct {
 
 	// Now is the clock that delays packets. Nil: time.Now. A caller that waits for the device must
 	// use the same clock.
-	Now func() time.Time
+	Now func() time.Time `json:"-"`
 
 	// Hold is how many bytes each direction of each queue may hold back. Zero: 16 MiB, which is
 	// more than 100 ms at 1 Gbit/s.

@@ -20,11 +20,11 @@ type PcapOptions struct {
 	SnapLen int
 
 	// Now is the clock of the time stamps. Nil: time.Now.
-	Now func() time.Time
+	Now func() time.Time `json:"-"`
 
 	// Failed, if set, is called once if the writer fails, with its error. The device waits for it,
 	// so it must neither block nor use the device.
-	Failed func(error)
+	Failed func(error) `json:"-"`
 }
 
 const defaultSnapLen = 256 << 10

@@ -11,7 +11,7 @@ import (
 // TraceOptions configure the log. The zero value logs at level info.
 type TraceOptions struct {
 	Level slog.Level
-	Now   func() time.Time // for the time of the lines; nil: time.Now
+	Now   func() time.Time `json:"-"` // for the time of the lines; nil: time.Now
 }
 
 // A Tracer is a device whose packets are logged: see [Trace].
