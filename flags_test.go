@@ -64,7 +64,7 @@ func TestFlagsAndEnvironment(t *testing.T) {
 		{
 			name:    "each beats the one before",
 			program: ringtail.Config{HAL: "loopback:program", Name: "program", Addrs: prefixes("10.0.0.1/24"), MTU: 1401},
-			env:     env{"RINGTAIL_HAL": "loopback:env", "RINGTAIL_ADDR": "10.0.0.2/24, fd00::2/64", "RINGTAIL_MTU": "1402", "RINGTAIL_MAX_CONNS": "2"},
+			env:     env{"RINGTAIL_HAL": "loopback:env", "RINGTAIL_ADDR": "10.0.0.2/24, fd00::2/64", "RINGTAIL_MTU": "1402", "RINGTAIL_MAX_CONNS": "2e+00"},
 			args:    "--hal loopback:flag --mtu 1403",
 			want: ringtail.Config{
 				HAL: "loopback:flag", Name: "program", Addrs: prefixes("10.0.0.2/24", "fd00::2/64"), MTU: 1403, Limits: stack.Limits{Conns: 2},

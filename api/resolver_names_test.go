@@ -31,7 +31,7 @@ func TestNames(t *testing.T) {
 
 		"db.prod.corp.test.":  {"A 10.0.0.2"},
 		"www.test.corp.test.": {"A 10.0.0.1"},
-		"web.":          {"A 10.0.0.5"},
+		"web.":                {"A 10.0.0.5"},
 	}
 	k := api.Names{
 		Hosts: map[string][]netip.Addr{
