@@ -54,7 +54,9 @@ func (h *Host) fullAddress(n api.Network, ap netip.AddrPort) tcpip.FullAddress {
 	case ip.IsUnspecified():
 		to.Addr = tcpip.Address{}
 	case ip.Zone() != "":
-		to.NIC = h.interfaceByName(ip.Zone())
+		if i := h.interfaceOfZone(ip.Zone()); i != nil {
+			to.NIC = i.id
+		}
 	case ip.Is6() && (ip.IsLinkLocalUnicast() || ip.IsLinkLocalMulticast()) && len(h.interfaces) == 1:
 		to.NIC = h.interfaces[0].id
 	}
@@ -109,11 +111,6 @@ func (h *Host) isBroadcast(to tcpip.FullAddress) bool {
 	}
 	defer r.Release()
 	return r.IsOutboundBroadcast()
-}
-
-// hasUnknownZone reports whether the zone of a link-local address is none of the host's interfaces.
-func (h *Host) hasUnknownZone(ip netip.Addr) bool {
-	return ip.Zone() != "" && (ip.IsLinkLocalUnicast() || ip.IsLinkLocalMulticast()) && h.interfaceOfZone(ip.Zone()) == nil
 }
 
 // leavesLoopback reports whether the socket is bound to a loopback address and ip is not

@@ -74,7 +74,8 @@ type Config struct {
 
 // Interface is a device with its addresses.
 type Interface struct {
-	// Name of the interface. Empty: the device's driver and target.
+	// Name of the interface, and the zone of link-local addresses on it. Empty: the device's driver
+	// and target, as in tap:rt0. Calls also take the target alone as a zone: fe80::1%rt0.
 	Name   string
 	Device hal.Device `json:"-"`
 	// Addrs are the addresses of the interface, each with the prefix length of

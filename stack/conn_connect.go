@@ -79,7 +79,10 @@ func (s *socket) dial(op *api.Op) bool {
 	}
 	to := s.h.fullAddress(s.network, remote)
 	switch broadcast := s.h.isBroadcast(to); {
-	case s.h.hasUnknownZone(remote.Addr()), s.leavesLoopback(remote.Addr()), stream && (broadcast || remote.Addr().Unmap().IsMulticast()):
+	case s.h.hasUnknownZone(remote.Addr()):
+		op.Err = s.h.errZone(remote.Addr(), syscall.ENETUNREACH)
+		return true
+	case s.leavesLoopback(remote.Addr()), stream && (broadcast || remote.Addr().Unmap().IsMulticast()):
 		op.Err = syscall.ENETUNREACH // gVisor would send a SYN all the same, and wait
 		return true
 	case broadcast && !s.ep.SocketOptions().GetBroadcast():

@@ -37,9 +37,9 @@ func (s *socket) membership(op *api.Op) error {
 	i := h.interfaceOfZone(group.Zone())
 	if i == nil {
 		if op.Kind == api.KindLeave {
-			return syscall.EADDRNOTAVAIL // the socket is not a member there
+			return h.errZone(group, syscall.EADDRNOTAVAIL) // the socket is not a member there
 		}
-		return syscall.ENODEV
+		return h.errZone(group, syscall.ENODEV)
 	}
 	m := membership{i, group.WithZone("")}
 	opt := tcpip.MembershipOption{NIC: i.id, MulticastAddr: gvisorAddr(group)}
@@ -65,17 +65,6 @@ func (s *socket) membership(op *api.Op) error {
 		s.joined = map[membership]bool{}
 	}
 	s.joined[m] = true
-	return nil
-}
-
-// interfaceOfZone returns the interface with a name, the first one if the name is empty,
-// or nil if there is none.
-func (h *Host) interfaceOfZone(name string) *iface {
-	for _, i := range h.interfaces {
-		if name == "" || name == i.name {
-			return i
-		}
-	}
 	return nil
 }
 

@@ -160,7 +160,7 @@ func (s *socket) bind(op *api.Op) {
 		return
 	}
 	if s.h.hasUnknownZone(op.Addr.Addr()) {
-		finish(op, syscall.ENODEV)
+		finish(op, s.h.errZone(op.Addr.Addr(), syscall.ENODEV))
 		return
 	}
 	if s.network.Stream() && s.isTaken(op.Addr) {

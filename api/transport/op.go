@@ -49,8 +49,8 @@ type Request = api.Request
 // Result is the half of an [Op] that the transport fills in.
 //
 //   - N counts the bytes that were moved, also before a failure or a cancel.
-//   - Err is a [syscall.Errno] with a name that all systems have, [net.ErrClosed], or the cause of a
-//     cancel.
+//   - Err is a [syscall.Errno] with a name that all systems have, an error that wraps one,
+//     [net.ErrClosed], or the cause of a cancel.
 //   - EOF is the end of a stream, with N = 0 and without an error.
 //   - Truncated reports that a datagram was longer than the buffers or Max.
 //   - From is the sender of a datagram.
