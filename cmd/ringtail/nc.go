@@ -1,13 +1,15 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
+	"math"
 	"net"
-	"os"
+	"net/netip"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -19,29 +21,42 @@ import (
 
 // netcat is one run of nc.
 type netcat struct {
-	con       console
-	listen    bool
-	udp       bool
-	halfClose bool
-	wait      time.Duration
-	address   string
+	con                 console
+	listen, keep, probe bool
+	udp                 bool
+	family              familyFlags
+	halfClose, detach   bool
+	status              bool
+	wait                time.Duration
+	quit                time.Duration // negative: never
+	localPort           uint16
+
+	host        string
+	first, last int    // the port, or a range to probe
+	input       *input // nil until there is a connection
 }
 
 func newNC(con console) *cobra.Command {
 	var host hostFlags
-	n := netcat{con: con}
+	n := netcat{con: con, quit: -time.Second}
 	c := &cobra.Command{
-		Use:   "nc {HOST PORT | -l PORT} --hal SPEC --addr CIDR",
+		Use:   "nc {HOST PORT | -l [ADDRESS] PORT} --hal SPEC --addr CIDR",
 		Short: "Join standard input and output to a connection",
 		Long: `Nc connects to HOST, an address or a name (--dns, --hosts), or with -l waits for one connection, and
 sends there what comes on standard input, and what arrives to standard output.
 With -u it is datagrams: one for each read of standard input; with -l they go to
-whoever sent the first.
+whoever sent the first, with -lk the latest.
 
-It ends when both directions have ended; with -l, when the other side has.`,
+It ends when both directions have ended; with -l, when the other side has; with
+-lk, at an interrupt.
+
+With -z it only connects, to PORT or to a range such as 20-25. The exit code is 0
+if a port is open. A UDP port counts as open unless it is refused within a second,
+or the time of -w.`,
 		Example: `  printf 'GET / HTTP/1.0\r\n\r\n' | ringtail nc -N 10.77.0.1 80 --hal tap:rt0 --addr 10.77.0.2/24
-  ringtail nc -l 5000 --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 >received`,
-		Args: nArgs(1, 2),
+  ringtail nc -l 5000 --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 >received
+  ringtail nc -zv 10.77.0.1 22 --hal tap:rt0 --addr 10.77.0.2/24`,
+		Args: nArgs(0, 2),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := n.parse(args); err != nil {
 				return err
@@ -53,33 +68,65 @@ It ends when both directions have ended; with -l, when the other side has.`,
 		},
 	}
 	host.register(c, con)
-	c.Flags().BoolVarP(&n.listen, "listen", "l", false, "wait for a connection to PORT")
-	c.Flags().BoolVarP(&n.udp, "udp", "u", false, "datagrams instead of a stream")
-	c.Flags().BoolVarP(&n.halfClose, "half-close", "N", false, "end our direction with standard input")
-	c.Flags().VarP((*secondsFlag)(&n.wait), "wait", "w", "give up after so many `seconds` without a byte, or a time such as 200ms; 0s: never")
+	n.family.register(c)
+	numericFlag(c)
+	fs := c.Flags()
+	fs.BoolVarP(&n.listen, "listen", "l", false, "wait for a connection to PORT")
+	fs.BoolVarP(&n.keep, "keep-open", "k", false, "with -l: wait for the next connection when one has ended")
+	fs.BoolVarP(&n.probe, "zero", "z", false, "only find out whether PORT is open")
+	fs.BoolVarP(&n.udp, "udp", "u", false, "datagrams instead of a stream")
+	fs.BoolVarP(&n.halfClose, "half-close", "N", false, "end our direction with standard input")
+	fs.BoolVarP(&n.detach, "no-input", "d", false, "do not read standard input")
+	fs.BoolVarP(&n.status, "status", "v", false, "report each connection on standard error")
+	fs.Uint16VarP(&n.localPort, "local-port", "p", 0, "the `port` to connect from, or with -l to listen at")
+	fs.VarP((*secondsFlag)(&n.wait), "wait", "w", "give up after so many `seconds` without a byte, or a time such as 200ms; 0s: never")
+	fs.VarP((*secondsFlag)(&n.quit), "quit", "q", "as -N, and end the connection so many `seconds` after standard input; negative: never")
 	return c
 }
 
-// parse checks the flags and sets the address.
+// parse checks the flags, and sets the host and the ports.
 func (n *netcat) parse(args []string) error {
+	if n.listen && n.localPort != 0 {
+		args = append(args, fmt.Sprint(n.localPort))
+	}
 	switch {
-	case n.listen && len(args) != 1:
-		return usageError("with -l there is a PORT and no HOST")
+	case n.listen && (len(args) < 1 || len(args) > 2):
+		return usageError("which port? use: ringtail nc -l [ADDRESS] PORT")
 	case !n.listen && len(args) != 2:
 		return usageError("which port? use: ringtail nc HOST PORT")
+	case n.keep && !n.listen:
+		return usageError("-k needs -l")
+	case n.probe && n.listen:
+		return usageError("-z connects and -l listens: leave one out")
 	case n.wait < 0:
 		return usageError("--wait %v: must not be negative", n.wait)
 	}
-	host, port := "", args[len(args)-1]
-	if p, err := strconv.ParseUint(port, 10, 16); err != nil || p == 0 {
-		return usageError("PORT must be a number from 1 to 65535, not %q", port)
+	if len(args) == 2 {
+		if n.host = args[0]; n.listen && !isHost(n.host) {
+			return usageError("ADDRESS must be an address or a name, not %q", n.host)
+		}
 	}
-	if !n.listen {
-		host = args[0]
+	ports := args[len(args)-1]
+	first, last, isRange := strings.Cut(ports, "-")
+	if !isRange {
+		last = first
 	}
-	n.address = net.JoinHostPort(host, port)
-	return nil
+	n.first, _ = strconv.Atoi(first) // out of range if it fails
+	n.last, _ = strconv.Atoi(last)
+	if n.first < 1 || n.first > n.last || n.last > 65535 || isRange && !n.probe {
+		return usageError("PORT must be a number from 1 to 65535, or with -z a range such as 20-25, not %q", ports)
+	}
+	return n.family.check(n.host)
 }
+
+func (n *netcat) network() string {
+	if n.udp {
+		return n.family.network("udp")
+	}
+	return n.family.network("tcp")
+}
+
+func (n *netcat) address(port int) string { return net.JoinHostPort(n.host, strconv.Itoa(port)) }
 
 func (n *netcat) run(ctx context.Context, flags *hostFlags) error {
 	host, err := flags.open(ctx, n.con)
@@ -99,8 +146,15 @@ const shutdownTimeout = time.Second
 // shutdown closes the host when the peer has acknowledged all data and the connection's end.
 // A device that is closed earlier drops the packets that are still in it.
 func (n *netcat) shutdown(ctx context.Context, host *ringtail.Host) error {
-	ctx, cancel := context.WithTimeout(ctx, shutdownTimeout)
+	limit := shutdownTimeout
+	if n.quit >= 0 { // all of the input may still be on its way
+		limit = cmp.Or(n.wait, math.MaxInt64)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+	for n.udp && ctx.Err() == nil && host.Stats().Unresolved > 0 { // datagrams wait for the peer's link address
+		time.Sleep(time.Millisecond)
+	}
 	if err := host.Shutdown(ctx); !errors.Is(err, ctx.Err()) {
 		return err
 	}
@@ -108,45 +162,82 @@ func (n *netcat) shutdown(ctx context.Context, host *ringtail.Host) error {
 }
 
 func (n *netcat) transfer(ctx context.Context, hostNet *api.Net) error {
-	conn, err := n.open(ctx, hostNet)
+	ctx, cancel := context.WithCancel(ctx) // ends the input, and closes the sockets
+	defer cancel()
+	switch {
+	case n.probe:
+		return n.probePorts(ctx, hostNet)
+	case n.listen && n.udp:
+		return n.serveDatagrams(ctx, hostNet)
+	case n.listen:
+		return n.serveStreams(ctx, hostNet)
+	}
+	conn, err := n.dial(ctx, hostNet, n.first)
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	return n.relay(&idleConn{Conn: conn, wait: n.wait})
+	n.printStatus("Connection to %v succeeded", conn.RemoteAddr())
+	return n.relay(ctx, conn)
 }
 
-// open connects, or accepts one connection.
-func (n *netcat) open(ctx context.Context, hostNet *api.Net) (net.Conn, error) {
-	network := "tcp"
-	if n.udp {
-		network = "udp"
+func (n *netcat) dial(ctx context.Context, hostNet *api.Net, port int) (net.Conn, error) {
+	d := api.Dialer{Net: hostNet, Timeout: n.wait}
+	if n.localPort != 0 {
+		d.LocalAddr = netip.AddrPortFrom(netip.IPv4Unspecified(), n.localPort) // any address of either family
 	}
-	if !n.listen {
-		d := api.Dialer{Net: hostNet, Timeout: n.wait}
-		return d.DialContext(ctx, network, n.address)
-	}
-	if n.udp {
-		pc, err := hostNet.ListenPacket(network, n.address)
-		if err != nil {
-			return nil, busyPort(err)
-		}
-		defer context.AfterFunc(ctx, func() { pc.Close() })()
-		n.printListening(pc.LocalAddr())
-		return acceptPeer(pc)
-	}
-	ln, err := hostNet.Listen(network, n.address)
+	return d.DialContext(ctx, n.network(), n.address(port))
+}
+
+// serveStreams accepts one connection, or with -k one after the other.
+func (n *netcat) serveStreams(ctx context.Context, hostNet *api.Net) error {
+	ln, err := hostNet.Listen(n.network(), n.address(n.first))
 	if err != nil {
-		return nil, busyPort(err)
+		return busyPort(err)
 	}
-	defer ln.Close()
-	defer context.AfterFunc(ctx, func() { ln.Close() })()
+	context.AfterFunc(ctx, func() { ln.Close() })
 	n.printListening(ln.Addr())
-	return ln.Accept()
+	for {
+		conn, err := ln.Accept()
+		if err != nil {
+			return err
+		}
+		n.printStatus("Connection received from %v", conn.RemoteAddr())
+		if !n.keep {
+			ln.Close()
+			return n.relay(ctx, conn)
+		}
+		if err := n.relay(ctx, conn); err != nil && ctx.Err() == nil {
+			fmt.Fprintf(n.con.err, "ringtail: %s\n", oneLine(err))
+		}
+	}
+}
+
+// serveDatagrams talks to the first sender, or with -k to all.
+func (n *netcat) serveDatagrams(ctx context.Context, hostNet *api.Net) error {
+	pc, err := hostNet.ListenPacket(n.network(), n.address(n.first))
+	if err != nil {
+		return busyPort(err)
+	}
+	context.AfterFunc(ctx, func() { pc.Close() })
+	n.printListening(pc.LocalAddr())
+	conn, err := acceptPeer(pc, n.keep)
+	if err != nil {
+		return err
+	}
+	n.printStatus("Connection received from %v", conn.RemoteAddr())
+	if n.keep {
+		n.wait, n.quit = 0, -1 // they end a connection, and there is none
+	}
+	return n.relay(ctx, conn)
 }
 
 func (n *netcat) printListening(a net.Addr) { fmt.Fprintf(n.con.err, "ready: listening on %v\n", a) }
+
+func (n *netcat) printStatus(format string, args ...any) {
+	if n.status {
+		fmt.Fprintf(n.con.err, format+"\n", args...)
+	}
+}
 
 // busyPort returns err, as a usage error if a port is in use.
 func busyPort(err error) error {
@@ -154,78 +245,4 @@ func busyPort(err error) error {
 		return asUsage(err)
 	}
 	return err
-}
-
-// relay copies bytes both ways. The reader of standard input cannot be stopped:
-// it ends with its next byte, or the process.
-func (n *netcat) relay(conn net.Conn) error {
-	up, down := make(chan error, 1), make(chan error, 1)
-	go func() { up <- n.send(conn) }()
-	go func() {
-		_, err := io.CopyBuffer(struct{ io.Writer }{n.con.out}, struct{ io.Reader }{conn}, make([]byte, 64<<10))
-		down <- err
-	}()
-	for range 2 {
-		select {
-		case err := <-up:
-			if err != nil {
-				return ignoreTimeout(err)
-			}
-		case err := <-down:
-			if err != nil || n.listen {
-				return ignoreTimeout(err)
-			}
-		}
-	}
-	return nil
-}
-
-// send sends standard input.
-func (n *netcat) send(conn net.Conn) error {
-	_, err := io.CopyBuffer(struct{ io.Writer }{conn}, struct{ io.Reader }{n.con.in}, make([]byte, n.chunkSize()))
-	if err == nil && n.halfClose {
-		if c, ok := conn.(*idleConn).Conn.(interface{ CloseWrite() error }); ok {
-			err = c.CloseWrite()
-		}
-	}
-	return err
-}
-
-// chunkSize returns how many bytes of standard input are sent at a time: a datagram has
-// to fit a frame of any link.
-func (n *netcat) chunkSize() int {
-	if n.udp {
-		return 1200
-	}
-	return 64 << 10
-}
-
-// ignoreTimeout returns the error of a direction, but nil for the timeout of -w.
-func ignoreTimeout(err error) error {
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return nil
-	}
-	return err
-}
-
-// An idleConn is a connection that times out when no byte has passed for as long as wait.
-type idleConn struct {
-	net.Conn
-	wait time.Duration // 0: never
-}
-
-func (c *idleConn) Read(b []byte) (int, error) {
-	c.extend()
-	return c.Conn.Read(b)
-}
-
-func (c *idleConn) Write(b []byte) (int, error) {
-	c.extend()
-	return c.Conn.Write(b)
-}
-
-func (c *idleConn) extend() {
-	if c.wait > 0 {
-		c.SetDeadline(time.Now().Add(c.wait)) // fails only if it is closed, and then the next call does too
-	}
 }

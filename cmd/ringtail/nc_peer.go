@@ -1,24 +1,29 @@
 package main
 
-import "net"
+import (
+	"net"
+	"sync/atomic"
+)
 
 // A peerConn is a datagram socket whose peer is the sender of the first datagram.
-// Datagrams of other senders are dropped.
+// Datagrams of other senders are dropped, unless follow makes each sender the peer.
 type peerConn struct {
 	net.PacketConn
-	peer  net.Addr
-	first []byte // the first datagram, until it is read
+	peer   atomic.Value // a net.Addr
+	follow bool
+	first  []byte // the first datagram, until it is read
 }
 
 // acceptPeer waits for a first datagram.
-func acceptPeer(pc net.PacketConn) (*peerConn, error) {
+func acceptPeer(pc net.PacketConn, follow bool) (*peerConn, error) {
 	b := make([]byte, 64<<10)
 	n, from, err := pc.ReadFrom(b)
 	if err != nil {
-		pc.Close()
 		return nil, err
 	}
-	return &peerConn{PacketConn: pc, peer: from, first: b[:n]}, nil
+	c := &peerConn{PacketConn: pc, follow: follow, first: b[:n]}
+	c.peer.Store(from)
+	return c, nil
 }
 
 func (c *peerConn) Read(b []byte) (int, error) {
@@ -29,11 +34,14 @@ func (c *peerConn) Read(b []byte) (int, error) {
 	}
 	for {
 		n, from, err := c.ReadFrom(b)
-		if err != nil || from.String() == c.peer.String() {
+		if err == nil && c.follow {
+			c.peer.Store(from)
+		}
+		if err != nil || from.String() == c.RemoteAddr().String() {
 			return n, err
 		}
 	}
 }
 
-func (c *peerConn) Write(b []byte) (int, error) { return c.WriteTo(b, c.peer) }
-func (c *peerConn) RemoteAddr() net.Addr        { return c.peer }
+func (c *peerConn) Write(b []byte) (int, error) { return c.WriteTo(b, c.RemoteAddr()) }
+func (c *peerConn) RemoteAddr() net.Addr        { return c.peer.Load().(net.Addr) }
