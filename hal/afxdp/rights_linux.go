@@ -8,42 +8,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
-
-// needed are the capabilities that the driver cannot do without.
-var needed = []struct {
-	name   string
-	number int
-}{
-	{"CAP_NET_RAW", unix.CAP_NET_RAW},
-	{"CAP_NET_ADMIN", unix.CAP_NET_ADMIN},
-	{"CAP_BPF", unix.CAP_BPF},
-}
 
 const setcap = "run as root, or setcap cap_net_raw,cap_net_admin,cap_bpf,cap_ipc_lock+ep on the program's file"
 
-// has reports whether this thread has a capability.
-func has(number int) bool {
-	var data [2]unix.CapUserData
-	hdr := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
-	err := unix.Capget(&hdr, &data[0])
-	return err == nil && data[number/32].Effective>>(number%32)&1 != 0
-}
-
-// missing returns the needed capabilities that this thread lacks. CAP_SYS_ADMIN replaces
-// CAP_BPF.
-func missing() (names []string) {
-	for _, c := range needed {
-		if !has(c.number) && !(c.number == unix.CAP_BPF && has(unix.CAP_SYS_ADMIN)) {
-			names = append(names, c.name)
-		}
-	}
-	return names
-}
-
 func capabilitiesFinding() finding {
 	f := finding{name: "capabilities", value: "all that are needed"}
-	if m := missing(); m != nil {
+	if m := netif.Missing("CAP_NET_RAW", "CAP_NET_ADMIN", "CAP_BPF"); m != nil {
 		f.value = "without " + strings.Join(m, ", ")
 		f.err = fmt.Errorf("AF_XDP needs the capabilities CAP_NET_RAW, CAP_NET_ADMIN and CAP_BPF, and there is no %s: %s: %w", strings.Join(m, ", "), setcap, unix.EPERM)
 	}

@@ -7,13 +7,15 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
 // lockLimit returns the limit on locked memory, in bytes. The memory for frames counts as locked.
 // The limit is for all processes of a user together, so less may be left.
 func lockLimit() uint64 {
 	var limit unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit); err != nil || has(unix.CAP_IPC_LOCK) {
+	if err := unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit); err != nil || netif.Missing("CAP_IPC_LOCK") == nil {
 		return unix.RLIM_INFINITY
 	}
 	return limit.Cur

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
 // eal is DPDK's environment. A process has only one. Its lock also separates the calls that add
@@ -118,10 +119,19 @@ func (p plan) probeError(err error, said string) error {
 		return fmt.Errorf("device %s is open in this process already: use another number: %w", p.Name, err)
 	case !p.known():
 		return fmt.Errorf("device %s: its driver is not installed (apt-get install librte-%s23): %w: %w", p.Name, p.packageName(), hal.ErrNotSupported, err)
-	case unix.Geteuid() != 0 && (p.pmd.kernelInterface || p.pmd.peerIsKernel):
-		return fmt.Errorf("device %s needs the capabilities CAP_NET_ADMIN and CAP_NET_RAW (run as root)%s: %w", p.Name, said, err)
 	}
-	return fmt.Errorf("device %s%s: %w", p.Name, said, err)
+	return fmt.Errorf("device %s%s%s: %w", p.Name, p.missingRights(), said, err)
+}
+
+// missingRights names the capabilities that the device needs and this thread lacks, for an error.
+// DPDK's own errors do not show that a right is missing.
+func (p plan) missingRights() string {
+	missing := netif.Missing(p.pmd.capabilities...)
+	if missing == nil {
+		return ""
+	}
+	return fmt.Sprintf(" (there is no %s: run as root, or setcap %s+ep on the program's file)",
+		strings.Join(missing, ", "), strings.ToLower(strings.Join(p.pmd.capabilities, ",")))
 }
 
 // known reports whether DPDK has a driver for the device.

@@ -256,7 +256,7 @@ func (o *opening) startPort() error {
 		err = toError(C.rt_port_start(d.port))
 	}
 	if d.stopped = err != nil; d.stopped && !o.reconnects() {
-		return fmt.Errorf("device %s did not start with queues=%d and mtu=%d%s: %w", o.Name, d.queueCount, d.mtu, eal.log.complaints(), err)
+		return fmt.Errorf("device %s did not start with queues=%d and mtu=%d%s%s: %w", o.Name, d.queueCount, d.mtu, o.missingRights(), eal.log.complaints(), err)
 	}
 	return nil
 }

@@ -31,6 +31,7 @@ func TestInterfaceIsGone(t *testing.T) {
 		{"af_packet", "deleted", "poll"},
 		{"af_packet", "moved", "poll"},
 		{"af_xdp", "deleted", "poll"},
+		{"af_xdp", "detached", "poll"},
 	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			name := fmt.Sprint("gone", n)
@@ -47,9 +48,12 @@ func TestInterfaceIsGone(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer s.Close()
-			if c.how == "moved" {
+			switch c.how {
+			case "moved":
 				a.Run("ip", "link", "set", name, "netns", b.Name(), "name", "other")
-			} else {
+			case "detached":
+				a.Run("ip", "link", "set", name, "xdp", "off")
+			default:
 				a.Run("ip", "link", "del", name)
 			}
 			fs := make([]hal.Frame, max(64, d.Info().MaxChain))

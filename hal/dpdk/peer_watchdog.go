@@ -6,11 +6,13 @@ package dpdk
 import "C"
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
@@ -82,6 +84,28 @@ func (o *opening) findPeer() error {
 		}
 	}
 	o.device.watchdog = e
+	if o.driver == "net_af_xdp" {
+		return o.watchProgram(e, int(index))
+	}
+	return nil
+}
+
+// watchProgram makes e check the interface's XDP program too. The port receives nothing without it.
+func (o *opening) watchProgram(e *peerWatchdog, index int) error {
+	nl, err := netlink.NewHandle(unix.NETLINK_ROUTE)
+	if err != nil {
+		return fmt.Errorf("device %s: netlink: %w", o.Name, err)
+	}
+	o.undo = append(o.undo, nl.Close)
+	e.how += ", or another tool has detached its XDP program"
+	e.exists = func() bool {
+		link, err := nl.LinkByIndex(index)
+		if err != nil {
+			return !errors.As(err, new(netlink.LinkNotFoundError))
+		}
+		x := link.Attrs().Xdp
+		return x == nil || x.Attached
+	}
 	return nil
 }
 

@@ -18,6 +18,7 @@ type pmd struct {
 	socket         string   // the argument with a socket's file
 	listen         string   // "key=value" that makes the device the socket's server; "*": it always is
 	takesInterface string   // the argument with an interface from which the kernel no longer receives
+	capabilities   []string // that the device needs
 
 	kernelInterface bool // it opens an interface of the kernel, and shares its address
 	peerIsKernel    bool // its peer is the kernel, so our address must be a different one
@@ -45,12 +46,22 @@ var pmds = map[string]pmd{
 		args: []string{"path"}, required: []string{"path"}, fixed: []string{"server=0"}, queues: "queues",
 		socket: "path", randomMAC: true, hasDescriptor: true, armsDescriptor: true,
 	},
-	"net_tap":       {args: []string{"iface", "remote"}, takesInterface: "remote", peerIsKernel: true, hasDescriptor: true},
-	"net_af_packet": {args: []string{"iface"}, required: []string{"iface"}, queues: "qpairs", kernelInterface: true, oneBufferRx: true},
-	"net_af_xdp":    {args: []string{"iface"}, required: []string{"iface"}, queues: "queue_count", takesInterface: "iface", kernelInterface: true, oneBufferTx: true, oneBufferRx: true, pageBuffers: true},
-	"net_pcap":      {args: []string{"iface", "rx_pcap", "tx_pcap", "rx_iface", "tx_iface"}},
-	"net_ring":      {sharesBuffers: true},
-	"net_null":      {randomMAC: true, oneBufferRx: true},
+	"net_tap": {
+		args: []string{"iface", "remote"}, takesInterface: "remote", peerIsKernel: true, hasDescriptor: true,
+		capabilities: []string{"CAP_NET_ADMIN"},
+	},
+	"net_af_packet": {
+		args: []string{"iface"}, required: []string{"iface"}, queues: "qpairs", kernelInterface: true, oneBufferRx: true,
+		capabilities: []string{"CAP_NET_RAW", "CAP_NET_ADMIN"}, // DPDK sets the interface's address and flags
+	},
+	"net_af_xdp": {
+		args: []string{"iface"}, required: []string{"iface"}, queues: "queue_count", takesInterface: "iface",
+		kernelInterface: true, oneBufferTx: true, oneBufferRx: true, pageBuffers: true,
+		capabilities: []string{"CAP_NET_RAW", "CAP_NET_ADMIN", "CAP_SYS_ADMIN", "CAP_IPC_LOCK"}, // libxdp opens its program by ID
+	},
+	"net_pcap": {args: []string{"iface", "rx_pcap", "tx_pcap", "rx_iface", "tx_iface"}},
+	"net_ring": {sharesBuffers: true},
+	"net_null": {randomMAC: true, oneBufferRx: true},
 }
 
 var (

@@ -41,16 +41,6 @@ func tunError(err error) error {
 	return fmt.Errorf("%s: %w", TunFile, err)
 }
 
-// MayCreate reports whether this thread has the right to create interfaces.
-func MayCreate() bool {
-	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
-	var sets [2]unix.CapUserData
-	if err := unix.Capget(&header, &sets[0]); err != nil {
-		return true // then the attempt shows it
-	}
-	return sets[0].Effective&(1<<unix.CAP_NET_ADMIN) != 0
-}
-
 // UserID returns the number of a user, or -1 for none.
 func UserID(owner string) (int, error) {
 	if owner == "" {
