@@ -19,6 +19,11 @@ func init() {
 		wire{driver: "dpdk", target: "net_tap0", keys: memory(), mode: "net_tap"},
 		wire{driver: "dpdk", target: "net_af_packet0", keys: memory(), mode: "net_af_packet", whole: true},
 	)
+	documented = append(documented,
+		rights{wire{driver: "dpdk", target: "net_tap0", keys: "huge=off"}, "net_admin"},
+		rights{wire{driver: "dpdk", target: "net_af_packet0", keys: "huge=off", whole: true}, "net_raw net_admin"},
+		rights{wire{driver: "dpdk", target: "net_af_xdp0", keys: "huge=off", whole: true}, "net_raw net_admin sys_admin ipc_lock"},
+	)
 }
 
 // TestBadDPDK/dpdk checks that common mistakes lead to one line that names the remedy, as in

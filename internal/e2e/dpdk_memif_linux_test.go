@@ -10,10 +10,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/ringtail-net/ringtail/internal/netlab"
 	"github.com/ringtail-net/ringtail/internal/testenv"
 )
 
@@ -35,7 +37,8 @@ var portPairs = []portPair{
 type cable struct {
 	portPair
 	t    *testing.T
-	path string // of the socket
+	path string   // of the socket
+	as   []string // a command that runs both processes with other rights than root's
 }
 
 // eachPair runs a test over every portPair, all at the same time.
@@ -45,7 +48,7 @@ func eachPair(t *testing.T, f func(c cable)) {
 		t.Run("dpdk:"+j.name, func(t *testing.T) {
 			t.Parallel()
 			testenv.Need(t, "dpdk", works()("dpdk"))
-			f(cable{j, t, filepath.Join(t.TempDir(), "socket")})
+			f(cable{portPair: j, t: t, path: filepath.Join(t.TempDir(), "socket")})
 		})
 	}
 }
@@ -58,7 +61,8 @@ func (c cable) spec(end string) string { return "dpdk:" + fmt.Sprintf(end, c.pat
 func (c cable) client(args ...string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(c.t.Context(), 2*testTimeout)
 	c.t.Cleanup(cancel)
-	return exec.CommandContext(ctx, binary, append(args, "--hal", c.spec(c.other), "--addr", "10.77.0.1/24")...)
+	line := slices.Concat(c.as, []string{binary}, args, []string{"--hal", c.spec(c.other), "--addr", "10.77.0.1/24"})
+	return exec.CommandContext(ctx, line[0], line[1:]...)
 }
 
 // A process runs until end is called.
@@ -91,7 +95,8 @@ func (c cable) start(cmd *exec.Cmd) *process {
 // server starts the server.
 func (c cable) server() *process {
 	c.t.Helper()
-	return c.start(exec.Command(binary, "serve", "--hal", c.spec(c.serve), "--addr", "10.77.0.2/24"))
+	line := slices.Concat(c.as, []string{binary, "serve", "--hal", c.spec(c.serve), "--addr", "10.77.0.2/24"})
+	return c.start(exec.Command(line[0], line[1:]...))
 }
 
 // end ends the process by a signal, unless it has ended already. Then it checks that DPDK has left
@@ -163,5 +168,15 @@ func TestSharedMemory(t *testing.T) {
 		if err != nil || !bytes.Equal(got, countedBytes(size)) {
 			c.t.Errorf("GET: %d bytes of %d, or other ones: %v", len(got), size, err)
 		}
+	})
+}
+
+// TestCablesNeedNoRights checks that every user may connect two processes.
+func TestCablesNeedNoRights(t *testing.T) {
+	eachPair(t, func(c cable) {
+		testenv.Need(c.t, "dpdk", netlab.Available()) // only root can become another user
+		c.path, c.as = filepath.Join(publicDir(c.t), "socket"), asUser(c.t, newUser())
+		c.server()
+		c.works("without capabilities")
 	})
 }

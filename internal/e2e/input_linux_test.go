@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -15,7 +14,7 @@ import (
 // TestBadInput checks that bad input leads to one line on standard error that names the remedy,
 // to exit code 2, and to nothing left behind.
 func TestBadInput(t *testing.T) {
-	needs(t, "setpriv")
+	needs(t)
 	ns := netlab.New(t).Namespace(fmt.Sprint(servers.Add(1)))
 	ns.Run("ip", "tuntap", "add", "dev", "taken0", "mode", "tap")
 	holder := ns.Command(binary, "serve", "--hal", "tap:taken0", "--addr", "10.1.1.1/24")
@@ -36,14 +35,7 @@ func TestBadInput(t *testing.T) {
 	if !held.wait("ready") {
 		t.Fatalf("the holder of a device: %s", held.String())
 	}
-	// Every user may run the program from there.
-	public := "/tmp/" + ns.Name()
-	ns.Run("cp", binary, public)
-	t.Cleanup(func() { os.Remove(public) })
-
-	const unprivileged = "setpriv --reuid=65534 --regid=65534 --clear-groups --bounding-set=-all --inh-caps=-all "
 	for _, c := range []struct{ name, command, want string }{
-		{"no capability", unprivileged + public + " serve --hal tap:new0 --addr 10.1.1.1/24", "CAP_NET_ADMIN"},
 		{"unknown driver", "serve --hal nope:x --addr 10.1.1.1/24", "known: "},
 		{"unknown key", "serve --hal tap:x?nope=1 --addr 10.1.1.1/24", "known: "},
 		{"bad value", "serve --hal tap:x?queues=many --addr 10.1.1.1/24", "whole number"},
@@ -64,11 +56,7 @@ func TestBadInput(t *testing.T) {
 		{"netns", "serve --hal tap:x?netns=no-such-ns --addr 10.1.1.1/24", "no-such-ns"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if !strings.HasPrefix(c.command, "setpriv") {
-				c.command = binary + " " + c.command
-			}
-			args := strings.Fields(c.command)
-			cmd := ns.Command(args[0], args[1:]...)
+			cmd := ns.Command(binary, strings.Fields(c.command)...)
 			var stderr bytes.Buffer
 			cmd.Stderr = &stderr
 			err := cmd.Run()
@@ -82,7 +70,7 @@ func TestBadInput(t *testing.T) {
 			}
 		})
 	}
-	if out := ns.Run("ip", "-br", "link"); strings.Contains(out, "new0") || strings.Contains(out, "x@") || strings.Contains(out, "x ") {
+	if out := ns.Run("ip", "-br", "link"); strings.Contains(out, "x@") || strings.Contains(out, "x ") {
 		t.Errorf("a failed start left a device behind:\n%s", out)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -33,6 +34,9 @@ func TestMain(m *testing.M) {
 	}
 	flag.Set("test.parallel", "8") // the tests wait more than they compute
 	dir, err := os.MkdirTemp("", "ringtail-e2e")
+	if err == nil {
+		err = os.Chmod(dir, 0o755) // other users run the command, too
+	}
 	if err != nil {
 		panic(err)
 	}
@@ -54,6 +58,7 @@ type server struct {
 	own   *netlab.Namespace // where the server runs
 	ns    *netlab.Namespace // where its clients run
 	iface string            // the kernel's name of the device, in own
+	as    []string          // a command that runs the server with other rights than root's
 	cmd   *exec.Cmd
 	log   lines
 }
@@ -79,11 +84,15 @@ func startTo(t *testing.T, out *os.File, command string, args ...string) *server
 // addrArgs are the flags with the addresses of a server.
 var addrArgs = []string{"--addr", "10.77.0.2/24", "--addr", "fd77::2/64"}
 
+// command returns a command on the device. It is not own.Command, which kills the process when the test ends.
+func (s *server) command(command string, args ...string) *exec.Cmd {
+	return exec.Command("ip", slices.Concat([]string{"netns", "exec", s.own.Name()}, s.as, []string{binary, command, "--hal", s.wire.spec(s.iface)}, args)...)
+}
+
 // run runs a command on the device, and waits until it is ready.
 func (s *server) run(out *os.File, command string, args ...string) {
 	s.t.Helper()
-	// Not by own.Command, which kills the process when the test ends: this one gets SIGINT.
-	s.cmd = exec.Command("ip", append([]string{"netns", "exec", s.own.Name(), binary, command, "--hal", s.wire.spec(s.iface)}, args...)...)
+	s.cmd = s.command(command, args...)
 	if out != nil {
 		s.cmd.Stdout = out
 	}
@@ -99,14 +108,19 @@ func (s *server) run(out *os.File, command string, args ...string) {
 	if !s.log.wait("ready") {
 		s.t.Fatalf("the server did not become ready:\n%s", s.log.String())
 	}
-	if want := " (" + s.wire.mode; !strings.Contains(s.log.String(), want) {
+	if want := " (" + s.wire.mode; s.wire.mode != "" && !strings.Contains(s.log.String(), want) {
 		s.t.Errorf("the ready line lacks the mode %q:\n%s", s.wire.mode, s.log.String())
 	}
-	if s.wire.isTap() && s.wire != tapWire { // DPDK's TAP has no key for the kernel's addresses
-		s.ns.Run("ip", "address", "add", "10.77.0.1/24", "dev", s.iface)
-		s.ns.Run("ip", "address", "add", "fd77::1/64", "dev", s.iface, "nodad")
-		s.ns.Run("ip", "link", "set", s.iface, "up")
+	if s.wire.target == "net_tap0" { // DPDK's TAP has no key for the kernel's addresses
+		s.configureKernel()
 	}
+}
+
+// configureKernel gives the kernel's end of a TAP or TUN its addresses.
+func (s *server) configureKernel() {
+	s.ns.Run("ip", "address", "add", "10.77.0.1/24", "dev", s.iface)
+	s.ns.Run("ip", "address", "add", "fd77::1/64", "dev", s.iface, "nodad")
+	s.ns.Run("ip", "link", "set", s.iface, "up")
 }
 
 func (s *server) stop() {
@@ -125,7 +139,7 @@ func (s *server) clean() {
 	s.t.Helper()
 	out, err := exec.Command("ip", "-n", s.own.Name(), "link", "show", "dev", s.iface).CombinedOutput()
 	switch {
-	case s.wire.isTap() && err == nil:
+	case s.wire.isTap() && !s.wire.prepared && err == nil:
 		s.t.Errorf("the server left its device behind: %s", out)
 	case !s.wire.isTap() && (err != nil || bytes.Contains(out, []byte("xdp"))):
 		s.t.Errorf("the server left a trace in its interface: %v: %s", err, out)

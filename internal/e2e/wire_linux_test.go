@@ -23,13 +23,14 @@ const testTimeout = 30 * time.Second
 // namespace, beside that namespace's kernel, with another address and the same MAC address. The
 // clients are then at the other end of a cable.
 type wire struct {
-	driver  string
-	target  string // of the spec; if it is empty, the target is the interface; otherwise the key iface is
-	keys    string // of the spec
-	mode    string // that the ready line reports; empty: any
-	queues  int
-	variant bool // like the wire before it, with other keys: fewer tests use it
-	whole   bool // the driver needs packets without offloads: the clients complete checksums and segment
+	driver   string
+	target   string // of the spec; if it is empty, the target is the interface; otherwise the key iface is
+	keys     string // of the spec
+	mode     string // that the ready line reports; empty: any
+	queues   int
+	variant  bool // like the wire before it, with other keys: fewer tests use it
+	whole    bool // the driver needs packets without offloads: the clients complete checksums and segment
+	prepared bool // root has made the TAP or TUN for the server's user
 }
 
 var tapWire = wire{driver: "tap", keys: "host=10.77.0.1/24&host=fd77::1/64", mode: "vnet"}
@@ -53,8 +54,8 @@ func (w wire) String() string {
 	return w.driver + "?" + w.keys
 }
 
-// isTap reports whether the server makes the interface, in the namespace of the clients.
-func (w wire) isTap() bool { return w == tapWire || w.target == "net_tap0" }
+// isTap reports whether the server has a TAP or TUN, in the namespace of the clients.
+func (w wire) isTap() bool { return w.driver == "tap" || w.driver == "tun" || w.target == "net_tap0" }
 
 // spec returns the value of --hal.
 func (w wire) spec(iface string) string {
@@ -87,8 +88,9 @@ func needs(t *testing.T, programs ...string) {
 
 func (w wire) needs(t *testing.T, programs ...string) {
 	t.Helper()
-	testenv.Need(t, w.driver, errors.Join(netlab.Available(), works()(w.driver)))
-	testenv.Programs(t, w.driver, append(programs, "curl")...)
+	feature := strings.Replace(w.driver, "tun", "tap", 1) // the kernel has one driver for both
+	testenv.Need(t, feature, errors.Join(netlab.Available(), works()(w.driver)))
+	testenv.Programs(t, feature, append(programs, "curl")...)
 }
 
 // works returns a function that reports why a driver does not work on this machine, as the
