@@ -5,111 +5,179 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/dhcp"
+	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
-// An autoAddr is an address that gVisor has generated, with the length of its prefix.
-type autoAddr struct {
-	netip.Prefix
-	usable bool // no other host has it, or that is not checked
-}
-
-// advertised is what routers advertise on an interface.
+// advertised is what routers advertise on an interface with SLAAC. The host reads advertisements itself, because
+// gVisor cannot forget those of a network that the host has left.
 type advertised struct {
-	onLink  []netip.Prefix
-	routes  []advertisedRoute
-	dns     []expiring[netip.Addr]
-	domains []expiring[string]
-	mtu     int    // of IPv6; 0: the link's
-	timer   *timer // due when the next entry of dns or domains expires
+	onLink    expiring[netip.Prefix]
+	routes    expiring[advertisedRoute] // the most preferred first
+	valid     expiring[netip.Prefix]    // the host has an address under each: see addr_slaac.go
+	preferred expiring[netip.Prefix]    // those of them whose addresses are not deprecated
+	dns       expiring[netip.Addr]
+	domains   expiring[string]
+	mtu       int // of IPv6; 0: the link's
+	mtuSeen   time.Time
+
+	// The values that no router has advertised since moved may be those of another network. Zero: there are none.
+	moved    time.Time
+	answered time.Time // when the first advertisement after moved arrived; zero: none has
+
+	solicitAt    time.Time     // when the next solicitation is due, if one is needed
+	solicitDelay time.Duration // between that one and the one after it
 
 	duplicates map[netip.Prefix]int // by prefix: how many generated addresses other hosts had already
 }
 
 // An advertisedRoute is a route through a router. The prefix of a default route has length 0.
 type advertisedRoute struct {
-	to         netip.Prefix
-	via        netip.Addr
-	preference header.NDPRoutePreference
+	to   netip.Prefix
+	via  netip.Addr
+	rank int // 0: high preference, 1: medium, 2: low (RFC 4191)
 }
 
-// rank orders preferences, the best first.
-func (r advertisedRoute) rank() int {
-	switch r.preference {
-	case header.HighRoutePreference:
-		return 0
-	case header.LowRoutePreference:
-		return 2
+// takeAdvertisement applies a router advertisement (RFC 4861, section 6.3.4; RFC 4191; RFC 8106).
+func (h *Host) takeAdvertisement(i *iface, a bridge.Advertisement) {
+	ra, now := &i.ra, h.Now()
+	if ra.answered.IsZero() {
+		ra.answered = now
 	}
-	return 1
-}
-
-// exhausted counts a duplicate address for its prefix. It reports whether gVisor
-// generates no further address there.
-func (r *advertised) exhausted(a netip.Addr) bool {
-	if r.duplicates == nil {
-		r.duplicates = map[netip.Prefix]int{}
+	ra.route(netip.PrefixFrom(netip.IPv6Unspecified(), 0), a.Router, a.DefaultRouterPreference(), now, a.RouterLifetime())
+	if a.MTU >= header.IPv6MinimumMTU && a.MTU <= int(i.link.MTU()) {
+		ra.mtuSeen = now
+		h.limitMTU6(i, a.MTU)
 	}
-	if len(r.duplicates) > 64 { // gVisor has at most 10 prefixes at a time
-		clear(r.duplicates)
-	}
-	p := netip.PrefixFrom(a, 64).Masked()
-	r.duplicates[p]++
-	return r.duplicates[p] > idRetries
-}
-
-// An expiring value is valid for its lifetime.
-type expiring[T comparable] struct {
-	value T
-	until time.Time // zero: for ever
-}
-
-// maxAdvertised is how many DNS servers, and how many search domains, an interface keeps from
-// router advertisements.
-const maxAdvertised = 16
-
-// renew adds a value to the list, or sets the lifetime of one that is in it. A lifetime
-// of zero makes a value expire now. A list of maxAdvertised values gets no new ones.
-func renew[T comparable](list []expiring[T], value T, now time.Time, lifetime time.Duration) []expiring[T] {
-	l := expiring[T]{value: value}
-	if lifetime < header.NDPInfiniteLifetime {
-		l.until = now.Add(lifetime)
-	}
-	for k := range list {
-		if list[k].value == value {
-			list[k] = l
-			return list
+	for _, o := range a.Options {
+		switch o := o.(type) {
+		case header.NDPPrefixInformation:
+			ra.prefix(o, now)
+		case header.NDPRouteInformation:
+			if to, err := o.Prefix(); err == nil && !isMapped(to) && o.RoutePreference() != header.ReservedRoutePreference {
+				ra.route(prefixOf(to), a.Router, o.RoutePreference(), now, o.RouteLifetime())
+			}
+		case header.NDPRecursiveDNSServer:
+			servers, _ := o.Addresses() // the link has checked them
+			for _, s := range servers {
+				ra.dns.renew(i.zoned(addr(s)), now, o.Lifetime())
+			}
+		case header.NDPDNSSearchList:
+			names, _ := o.DomainNames()
+			for _, name := range names {
+				if dhcp.IsHostName(name) {
+					ra.domains.renew(name, now, o.Lifetime())
+				}
+			}
 		}
 	}
-	if lifetime == 0 || len(list) >= maxAdvertised {
-		return list
-	}
-	return append(list, l)
-}
-
-// prune removes the values that have expired. It returns the others, and the earlier of next
-// and the time at which the first of them expires.
-func prune[T comparable](list []expiring[T], now, next time.Time) ([]expiring[T], time.Time) {
-	list = slices.DeleteFunc(list, func(l expiring[T]) bool { return !l.until.IsZero() && !l.until.After(now) })
-	for _, l := range list {
-		if !l.until.IsZero() && (next.IsZero() || l.until.Before(next)) {
-			next = l.until
-		}
-	}
-	return list, next
-}
-
-// expireAdvertised removes the DNS servers and search domains that have expired, and
-// arms the timer for the next one.
-func (h *Host) expireAdvertised(i *iface) {
-	now, next := h.Now(), time.Time{}
-	i.ra.dns, next = prune(i.ra.dns, now, next)
-	i.ra.domains, next = prune(i.ra.domains, now, next)
-	if i.ra.timer != nil {
-		i.ra.timer.Stop()
-	}
-	if !next.IsZero() {
-		i.ra.timer = h.clock.afterFunc(next.Sub(now), func() { h.expireAdvertised(i) })
-	}
+	h.expireAdvertised(i, now)
 	h.reconfigureDue.Store(true)
+}
+
+// isMapped reports whether a prefix is one of IPv4-mapped addresses. Routers of IPv6 have no say in those.
+func isMapped(p tcpip.Subnet) bool { return header.IsV4MappedAddress(p.ID()) }
+
+// route adds, renews or withdraws a route.
+func (ra *advertised) route(to netip.Prefix, via netip.Addr, p header.NDPRoutePreference, now time.Time, lifetime time.Duration) {
+	r := advertisedRoute{to, via, 1}
+	switch p {
+	case header.HighRoutePreference:
+		r.rank = 0
+	case header.LowRoutePreference:
+		r.rank = 2
+	}
+	for k := range ra.routes {
+		if old := &ra.routes[k].value; old.to == to && old.via == via {
+			*old = r
+		}
+	}
+	ra.routes.renew(r, now, lifetime)
+	slices.SortStableFunc(ra.routes, func(a, b entry[advertisedRoute]) int { return a.value.rank - b.value.rank })
+}
+
+// prefix applies the option of a prefix (RFC 4862, section 5.5.3).
+func (ra *advertised) prefix(o header.NDPPrefixInformation, now time.Time) {
+	p, valid := prefixOf(o.Subnet()), o.ValidLifetime()
+	if isMapped(o.Subnet()) || p.Bits() == 0 || p.Addr().IsLinkLocalUnicast() || p.Addr().IsMulticast() {
+		return
+	}
+	if o.OnLinkFlag() {
+		ra.onLink.renew(p, now, valid)
+	}
+	if !o.AutonomousAddressConfigurationFlag() || p.Bits() != 64 || o.PreferredLifetime() > valid {
+		return
+	}
+	if e := ra.valid.find(p); e != nil { // a forged advertisement must not end an address in less than two hours
+		valid = max(valid, min(e.until.Sub(now), 2*time.Hour))
+	} else if len(ra.valid) >= maxAutoAddrs {
+		return
+	}
+	if ra.duplicates[p] > idRetries {
+		delete(ra.duplicates, p) // the other hosts may have left
+	}
+	ra.valid.renew(p, now, valid)
+	ra.preferred.renew(p, now, o.PreferredLifetime())
+}
+
+// expireAdvertised removes the values whose lifetimes have ended. After a move it also removes those of the
+// former network.
+func (h *Host) expireAdvertised(i *iface, now time.Time) {
+	ra, before := &i.ra, time.Time{}
+	if !ra.moved.IsZero() && i.hasAllAnswers(now) {
+		before, ra.moved = ra.moved, time.Time{}
+	}
+	if ra.onLink.prune(now, before)+ra.routes.prune(now, before)+ra.valid.prune(now, before)+
+		ra.preferred.prune(now, before)+ra.dns.prune(now, before)+ra.domains.prune(now, before) > 0 {
+		h.reconfigureDue.Store(true)
+	}
+	if ra.mtuSeen.Before(before) {
+		h.limitMTU6(i, 0)
+	}
+	h.updateAutoAddrs(i, !before.IsZero())
+}
+
+// hasAllAnswers reports whether every router of the link has advertised since the move: a first one has, the
+// others have had time to, and the known routers that have not are silent. On a link without an answer nothing
+// is removed: the host may be where it was, and its router may be down.
+func (i *iface) hasAllAnswers(now time.Time) bool {
+	ra := &i.ra
+	if ra.answered.IsZero() || now.Sub(ra.answered) < firstSolicitDelay {
+		return false
+	}
+	for _, r := range i.routers {
+		answered := func(e entry[advertisedRoute]) bool { return e.value.via == r.addr && !e.seen.Before(ra.moved) }
+		if r.addr.Is6() && !r.isSilent() && !slices.ContainsFunc(ra.routes, answered) {
+			return false
+		}
+	}
+	return true
+}
+
+// The time between two router solicitations doubles from the first to the longest (RFC 7559, section 2). The
+// first is also longer than a router may delay its answer (RFC 4861, section 6.2.6).
+const (
+	firstSolicitDelay   = 4 * time.Second
+	longestSolicitDelay = time.Hour
+)
+
+// solicitRouters sends a router solicitation if one is due, and the interface has no default router or has moved.
+func (h *Host) solicitRouters(i *iface, now time.Time) {
+	ra := &i.ra
+	isDefault := func(e entry[advertisedRoute]) bool { return e.value.to.Bits() == 0 }
+	if now.Before(ra.solicitAt) || ra.moved.IsZero() && slices.ContainsFunc(ra.routes, isDefault) {
+		return
+	}
+	from := netip.IPv6Unspecified()
+	for _, a := range i.auto {
+		if a.usable && a.Addr().IsLinkLocalUnicast() {
+			from = a.Addr()
+		}
+	}
+	i.link.SolicitRouters(from)
+	d := min(max(ra.solicitDelay, firstSolicitDelay), longestSolicitDelay)
+	ra.solicitAt = now.Add(d + time.Duration(h.st.InsecureRNG().Int63n(int64(d/10))))
+	ra.solicitDelay = 2 * d
 }

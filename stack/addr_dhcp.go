@@ -32,6 +32,7 @@ type client struct {
 	replier hal.MAC     // link address that the lease came from: a server or a relay
 	bound   *dhcp.Lease // nil: none
 	added   bool        // the client has added its address; false if it was configured, too
+	former  netip.Addr  // of the last lease
 	// candidate is the address that is being checked for duplicates. Invalid: none.
 	candidate netip.Addr
 	check     uint64 // number of the latest check
@@ -190,6 +191,12 @@ func (c *client) use(l dhcp.Lease) {
 	if old != nil && old.Addr != l.Addr {
 		c.remove(old)
 	}
+	if a := l.Addr.Addr(); c.former != a {
+		if c.former.IsValid() && c.added {
+			c.h.abortConnections(c.former)
+		}
+		c.former = a
+	}
 	if old == nil || old.Addr != l.Addr {
 		c.h.resteer(c.i) // before the host answers for the address
 		err := c.h.st.AddProtocolAddress(c.i.id, protocolAddress(l.Addr), stack.AddressProperties{})
@@ -204,7 +211,7 @@ func (c *client) use(l dhcp.Lease) {
 		}
 		c.h.log.Info("DHCP: lease", "host", c.h.name, "interface", c.i.name, "addr", l.Addr, "server", l.Server, "expires", l.Expires)
 	}
-	c.h.updateMTU(c.i)
+	c.h.updateMTU(c.i, c.i.dev.Info().MTU)
 	c.h.reconfigureDue.Store(true)
 }
 
@@ -214,7 +221,7 @@ func (c *client) lose() {
 	c.bound = nil
 	c.remove(l)
 	c.h.resteer(c.i)
-	c.h.updateMTU(c.i)
+	c.h.updateMTU(c.i, c.i.dev.Info().MTU)
 	c.h.reconfigureDue.Store(true)
 	c.h.log.Warn("DHCP: the lease is lost", "host", c.h.name, "interface", c.i.name, "addr", l.Addr, "why", c.machine.Trouble())
 }

@@ -47,7 +47,9 @@ func (d *dhcpd) frame(p []byte) {
 	to := hal.MAC(p[:6])
 	switch p = p[12:]; {
 	case p[0] == 8 && p[1] == 6:
-		d.arp(p[2:])
+		if to == hal.Broadcast || to == d.mac {
+			d.arp(p[2:])
+		}
 	case p[0] == 8 && p[1] == 0 && p[2+9] == 17 && binary.BigEndian.Uint16(p[2+22:]) == 67:
 		ip := p[2:]
 		m, err := dhcpv4.FromBytes(ip[28:])

@@ -336,7 +336,8 @@ func TestDHCPSteers(t *testing.T) {
 	}
 	dev.events = nil
 	w.pass(35 * time.Minute)
-	if want := []string{"open", "arp", "dhcp", "closed"}; !slices.Equal(dev.events, want) {
+	dev.events = slices.DeleteFunc(dev.events, func(e string) bool { return e == "arp" }) // the probes of the router
+	if want := []string{"open", "dhcp", "closed"}; !slices.Equal(dev.events, want) {
 		t.Errorf("at the renewal the device saw %v, want %v", dev.events, want)
 	}
 	dev.events, d.refuse = nil, true

@@ -97,22 +97,16 @@ func (h *Host) publish() {
 
 // advertisedLease returns the configuration from all routers of the interface.
 func (i *iface) advertisedLease() Lease {
-	l := Lease{Interface: i.name, MTU: i.ra.mtu}
+	l := Lease{Interface: i.name, DNS: i.ra.dns.values(), Domains: i.ra.domains.values(), MTU: i.ra.mtu}
 	for _, a := range i.auto {
 		if a.usable && !a.Addr().IsLinkLocalUnicast() {
 			l.Addrs = append(l.Addrs, a.Prefix)
 		}
 	}
-	for _, r := range i.ra.routes {
+	for _, r := range i.ra.routes.values() {
 		if r.to.Bits() == 0 {
 			l.Routers = append(l.Routers, i.zoned(r.via))
 		}
-	}
-	for _, s := range i.ra.dns {
-		l.DNS = append(l.DNS, s.value)
-	}
-	for _, d := range i.ra.domains {
-		l.Domains = append(l.Domains, d.value)
 	}
 	return l
 }

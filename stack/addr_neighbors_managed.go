@@ -116,13 +116,7 @@ func (h *Host) probeNeighbors() {
 		h.st.RemoveNeighbor(k.nic, protocolOf(addr(k.addr)), k.addr)
 	}
 	for _, k := range probed {
-		protocol := arp.ProtocolNumber
-		if k.addr.Len() == 16 {
-			protocol = ipv6.ProtocolNumber
-		}
-		if ep, err := h.st.GetNetworkEndpoint(k.nic, protocol); err == nil {
-			ep.(stack.LinkAddressResolver).LinkAddressRequest(k.addr, tcpip.Address{}, macs[k])
-		}
+		h.probe(k, macs[k])
 	}
 	n.mu.Lock()
 	left := len(n.managed)
@@ -132,6 +126,33 @@ func (h *Host) probeNeighbors() {
 		return
 	}
 	n.timer.Reset(retransTimer)
+}
+
+// probe sends an ARP request or a neighbour solicitation to a link address, or with an empty one to all stations.
+func (h *Host) probe(k neighbor, mac tcpip.LinkAddress) tcpip.Error {
+	protocol := arp.ProtocolNumber
+	if k.addr.Len() == 16 {
+		protocol = ipv6.ProtocolNumber
+	}
+	ep, err := h.st.GetNetworkEndpoint(k.nic, protocol)
+	if err != nil {
+		return err
+	}
+	return ep.(stack.LinkAddressResolver).LinkAddressRequest(k.addr, tcpip.Address{}, mac)
+}
+
+// forgetNeighbors removes the link addresses that gVisor has resolved on an interface. If there are more than the
+// host resolves at a time, they stay until their probes fail.
+func (h *Host) forgetNeighbors(nic tcpip.NICID) {
+	h.neighbors.mu.Lock()
+	list := slices.DeleteFunc(sortedNeighbors(h.neighbors.manageable), func(k neighbor) bool { return k.nic != nic })
+	h.neighbors.mu.Unlock()
+	if len(list) >= maxUnresolved {
+		return
+	}
+	for _, k := range list {
+		h.st.RemoveNeighbor(k.nic, protocolOf(addr(k.addr)), k.addr)
+	}
 }
 
 // updateManaged updates the entry of a managed neighbour from a message of ARP or neighbour
@@ -173,6 +194,7 @@ func (l *interfaceLayer) HandleNeighborProbe(p tcpip.NetworkProtocolNumber, a tc
 
 // HandleNeighborConfirmation implements stack.NetworkInterface.
 func (l *interfaceLayer) HandleNeighborConfirmation(p tcpip.NetworkProtocolNumber, a tcpip.Address, mac tcpip.LinkAddress, f stack.ReachabilityConfirmationFlags) tcpip.Error {
+	l.h.routerAnswered(neighbor{l.ID(), a}, mac, f.IsRouter)
 	if l.h.updateManaged(neighbor{l.ID(), a}, mac, f.Override) {
 		return nil
 	}

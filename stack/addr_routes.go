@@ -46,7 +46,7 @@ func (i *iface) onLink() []netip.Prefix {
 			}
 		}
 	}
-	return append(list, i.ra.onLink...)
+	return append(list, i.ra.onLink.values()...)
 }
 
 // has6 reports whether the interface has IPv6 addresses, or will get them.
@@ -75,9 +75,14 @@ func (h *Host) routeTable() []tcpip.Route {
 		{Destination: header.IPv4LoopbackSubnet, NIC: loNIC},
 		{Destination: header.IPv6Loopback.WithPrefix().Subnet(), NIC: loNIC},
 	}
+	var down []tcpip.Route // another interface may be on the same link
 	for _, i := range h.interfaces {
 		for _, p := range i.onLink() {
-			table = append(table, tcpip.Route{Destination: subnet(p), NIC: i.id})
+			if r := (tcpip.Route{Destination: subnet(p), NIC: i.id}); i.linkDown {
+				down = append(down, r)
+			} else {
+				table = append(table, r)
+			}
 		}
 		if i.has6 {
 			table = append(table, tcpip.Route{Destination: header.IPv6LinkLocalPrefix.Subnet(), NIC: i.id})
@@ -89,20 +94,7 @@ func (h *Host) routeTable() []tcpip.Route {
 			tcpip.Route{Destination: subnet(netip.MustParsePrefix("224.0.0.0/4")), NIC: h.interfaces[0].id},
 			tcpip.Route{Destination: subnet(netip.MustParsePrefix("ff00::/8")), NIC: h.interfaces[0].id})
 	}
-	table = append(table, h.routes...)
-	for _, i := range h.interfaces {
-		if l := i.lease(); l != nil {
-			for _, r := range l.Routes {
-				if r.Via.IsValid() {
-					table = append(table, tcpip.Route{Destination: subnet(r.To), Gateway: gvisorAddr(r.Via), NIC: i.id})
-				}
-			}
-		}
-		for _, r := range i.ra.routes {
-			table = append(table, tcpip.Route{Destination: subnet(r.to), Gateway: gvisorAddr(r.via), NIC: i.id})
-		}
-	}
-	return table
+	return slices.Concat(table, down, h.routes, h.learnedRoutes())
 }
 
 func (h *Host) routeInterface(r Route) (*iface, error) {
@@ -140,7 +132,13 @@ func (h *Host) routeInterface(r Route) (*iface, error) {
 // requirements of Ready that leases and generated addresses meet. It is called within the
 // turn, with no lock of gVisor held.
 func (h *Host) reconfigure() {
-	h.st.SetRouteTable(h.routeTable())
+	if table := h.routeTable(); !slices.Equal(table, h.table) {
+		h.st.SetRouteTable(table)
+		if h.table != nil {
+			h.ipOutput.RoutesChanged(h.st.GetRouteTable())
+		}
+		h.table = table
+	}
 	h.routeCache.Clear()
 	h.flows.invalidate()
 	if h.intercepts.transit != nil {

@@ -12,12 +12,16 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
 // radvd is a router on the cable of a world.
 type radvd struct {
 	w       *world
+	mac     hal.MAC
+	ip      netip.Addr
+	isHost  bool   // its neighbour advertisements have no router flag
 	options []byte // of its advertisements
 	life    uint16 // as a default router, in seconds
 	flags   byte   // preference
@@ -28,7 +32,7 @@ type radvd struct {
 }
 
 func (w *world) serveRA(options ...[]byte) *radvd {
-	r := &radvd{w: w, options: slices.Concat(options...), life: 1800, used: func(netip.Addr) bool { return false }}
+	r := &radvd{w: w, mac: routerMAC, ip: routerLL, options: slices.Concat(options...), life: 1800, used: func(netip.Addr) bool { return false }}
 	w.stations = append(w.stations, r.frame)
 	return r
 }
@@ -51,8 +55,8 @@ func (r *radvd) frame(p []byte) {
 		switch {
 		case check && r.used(target):
 			r.w.send(r.neighbor(hal.MAC{2, 0, 0, 0, 0, 0xee}, target, allNodes))
-		case target == routerLL:
-			r.w.send(r.neighbor(routerMAC, target, netip.AddrFrom16([16]byte(p[22:38]))))
+		case target == r.ip && (p[0] == 0x33 || hal.MAC(p[:6]) == r.mac):
+			r.w.send(r.neighbor(r.mac, target, netip.AddrFrom16([16]byte(p[22:38]))))
 		}
 	}
 }
@@ -61,6 +65,9 @@ func (r *radvd) frame(p []byte) {
 func (r *radvd) neighbor(mac hal.MAC, target, to netip.Addr) []byte {
 	body := append([]byte{136, 0, 0, 0, 0x60, 0, 0, 0}, target.AsSlice()...)
 	body = append(append(body, 2, 1), mac[:]...)
+	if target == r.ip && !r.isHost {
+		body[4] |= 0x80
+	}
 	station := r.w.mac()
 	if to.IsMulticast() {
 		station = hal.MAC{0x33, 0x33, 0, 0, 0, 1}
@@ -69,7 +76,7 @@ func (r *radvd) neighbor(mac hal.MAC, target, to netip.Addr) []byte {
 }
 
 // advertise sends a router advertisement.
-func (r *radvd) advertise() { r.w.send(advertisement(routerMAC, routerLL, r.life, r.flags, r.options)) }
+func (r *radvd) advertise() { r.w.send(advertisement(r.mac, r.ip, r.life, r.flags, r.options)) }
 
 func advertisement(mac hal.MAC, from netip.Addr, life uint16, flags byte, options []byte) []byte {
 	body := []byte{134, 0, 0, 0, 64, flags, byte(life >> 8), byte(life), 0, 0, 0, 0, 0, 0, 0, 0}
@@ -135,7 +142,7 @@ func testSLAAC(t *testing.T, cfg Config) {
 	dev := &steerRecorder{Device: w.dev}
 	h := w.open(cfg, Interface{SLAAC: true, Device: dev, Addrs: []netip.Prefix{netip.MustParsePrefix("fd01::2/64")}})
 	w.stations = append(w.stations, func(p []byte) {
-		if p[12] == 0x86 && p[54] == 135 && !slices.Contains(dev.last.Addrs, netip.AddrFrom16([16]byte(p[62:78]))) {
+		if p[12] == 0x86 && p[54] == 135 && p[22] == 0 && !slices.Contains(dev.last.Addrs, netip.AddrFrom16([16]byte(p[62:78]))) {
 			t.Errorf("the device learns too late of an address that is being checked: % x", p)
 		}
 	})
@@ -263,6 +270,101 @@ func TestInvalidAdvertisements(t *testing.T) {
 	}
 	if l := advertisedOf(h); len(l.Addrs) != 1 || l.Domains != nil {
 		t.Errorf("advertised: %+v", l)
+	}
+}
+
+// TestMulticastPrefix: the host forms no address under a multicast prefix, and takes the other prefixes of the
+// advertisement. gVisor would panic at a neighbour advertisement for such an address.
+func TestMulticastPrefix(t *testing.T) {
+	w := newWorld(t, 1)
+	group := netip.MustParsePrefix("ff02::/64")
+	r := w.serveRA(prefixInfo(group, 0xc0, 7200, 3600), prefixInfo(subnet6, 0xc0, 7200, 3600))
+	h := w.open(Config{}, Interface{SLAAC: true})
+	w.until("a global address", time.Minute, w.isReady)
+	id := header.AppendOpaqueInterfaceIdentifier(group.Addr().AsSlice()[:8], subnet(group), "eth0", 0, h.interfaces[0].identifierKey)
+	body := append([]byte{136, 0, 0, 0, 0x20, 0, 0, 0}, id...)
+	w.send(ether(hal.MAC{0x33, 0x33, 0, 0, 0, 1}, r.mac, 0x86dd, icmp6(r.ip, allNodes, body)))
+	w.pass(time.Minute)
+	if auto := h.interfaces[0].auto; len(auto) != 2 || auto[1].Masked() != subnet6 {
+		t.Errorf("generated addresses: %v", auto)
+	}
+}
+
+// TestForgedAdvertisements: the host ignores an advertisement that may come from another link, or is damaged.
+func TestForgedAdvertisements(t *testing.T) {
+	w := newWorld(t, 1)
+	h := w.open(Config{}, Interface{SLAAC: true})
+	prefix := prefixInfo(subnet6, 0xc0, 7200, 3600)
+	valid := advertisement(routerMAC, routerLL, 1800, 0, prefix)
+	with := func(at int, b byte) []byte { p := slices.Clone(valid); p[at] = b; return p }
+	for what, p := range map[string][]byte{
+		"hop limit 254":            with(14+7, 254),
+		"a wrong checksum":         with(14+40+4, 63),
+		"a global source":          advertisement(routerMAC, netip.MustParseAddr("fd77::1"), 1800, 0, prefix),
+		"an option without length": advertisement(routerMAC, routerLL, 1800, 0, append(slices.Clone(prefix), make([]byte, 8)...)),
+	} {
+		w.send(p)
+		w.pass(2 * time.Second)
+		if list, _ := h.Leases(); len(list) > 0 {
+			t.Fatalf("%s: %+v", what, list)
+		}
+	}
+	w.send(valid)
+	w.until("the valid one is taken", time.Minute, w.isReady)
+}
+
+// TestLifetimesOfAddresses: new connections avoid a deprecated address, and an advertisement cannot end an address in
+// less than two hours (RFC 4862, section 5.5.3). The address is the one that gVisor generates.
+func TestLifetimesOfAddresses(t *testing.T) {
+	w := newWorld(t, 1)
+	other := netip.MustParsePrefix("fd78::/64")
+	r := w.serveRA(prefixInfo(subnet6, 0xc0, 86400, 86400), prefixInfo(other, 0xc0, 86400, 86400))
+	r.life = 9000
+	h := w.open(Config{}, Interface{SLAAC: true})
+	w.until("two addresses", time.Minute, func() bool { return len(advertisedOf(h).Addrs) == 2 })
+	id := header.AppendOpaqueInterfaceIdentifier(subnet6.Addr().AsSlice()[:8], subnet(subnet6), "eth0", 0, h.interfaces[0].identifierKey)
+	first := netip.AddrFrom16([16]byte(id))
+	source := func() netip.Addr {
+		route, err := h.st.FindRoute(0, tcpip.Address{}, gvisorAddr(netip.MustParseAddr("fd77::9")), header.IPv6ProtocolNumber, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer route.Release()
+		return addr(route.LocalAddress())
+	}
+	if a := source(); a != first {
+		t.Errorf("the source is %v, want %v", a, first)
+	}
+	r.options = prefixInfo(subnet6, 0x40, 1, 0)
+	r.advertise()
+	w.pass(2*time.Hour - 2*time.Second)
+	if a := source(); !other.Contains(a) || !w.has6(first) {
+		t.Errorf("the source is %v; addresses: %v", a, advertisedOf(h).Addrs)
+	}
+	if w.pass(4 * time.Second); w.has6(first) {
+		t.Error("the address outlives its two hours")
+	}
+}
+
+// TestSolicitsUntilAnswered: the host asks for routers ever more rarely (RFC 7559), and stops when one has answered.
+func TestSolicitsUntilAnswered(t *testing.T) {
+	w := newWorld(t, 1)
+	r := w.serveRA(prefixInfo(subnet6, 0xc0, 7200, 3600))
+	r.off = true
+	sent := 0
+	w.stations = append(w.stations, func(p []byte) {
+		if p[12] == 0x86 && p[20] == 58 && p[54] == 133 {
+			sent++
+		}
+	})
+	w.open(Config{}, Interface{SLAAC: true})
+	if w.pass(45 * time.Second); sent != 4 {
+		t.Errorf("%d solicitations in 45 s", sent)
+	}
+	r.off = false
+	w.until("a global address", 30*time.Second, w.isReady)
+	if w.pass(20 * time.Minute); sent != 5 {
+		t.Errorf("%d solicitations in all", sent)
 	}
 }
 

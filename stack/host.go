@@ -93,6 +93,7 @@ type Host struct {
 	source     source            // of the current write
 	to         tcpip.FullAddress // of the current write
 	routes     []tcpip.Route     // configured ones
+	table      []tcpip.Route     // that reconfigure has set last
 }
 
 var (

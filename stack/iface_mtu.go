@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
@@ -12,8 +13,8 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// checkDevices applies an MTU that was changed on a device, as by "ip link set mtu". Device.Info takes a lock in
-// some drivers, so the devices are checked once in an interval and not in each turn.
+// checkDevices applies the state of each device's link, and an MTU that was changed, as by "ip link set mtu". Device.Info
+// takes a lock in some drivers, so the devices are checked once in an interval and not in each turn.
 func (h *Host) checkDevices(now int64) {
 	if now-h.devicesChecked < int64(checkInterval) {
 		return
@@ -24,7 +25,9 @@ func (h *Host) checkDevices(now int64) {
 	}
 	for _, i := range h.interfaces {
 		if i.failed == nil {
-			h.updateMTU(i)
+			info := i.dev.Info()
+			h.updateMTU(i, info.MTU)
+			h.setLinkDown(i, info.Link == hal.LinkDown)
 		}
 	}
 }
@@ -35,7 +38,7 @@ const checkInterval = 100 * time.Millisecond
 // is smaller. It is never larger than configured: the device's buffers have the length that was needed when it was
 // opened. An MTU of a lease below 576 bytes, or below 1280 with IPv6, is ignored: it is an error, or an attempt to
 // make the host slow. An MTU of the device is ignored only below 68 bytes.
-func (h *Host) updateMTU(i *iface) {
+func (h *Host) updateMTU(i *iface, device int) {
 	mtu, least := i.mtu, 576
 	if i.has6 {
 		least = header.IPv6MinimumMTU
@@ -43,7 +46,7 @@ func (h *Host) updateMTU(i *iface) {
 	if l := i.lease(); l != nil && l.MTU >= least {
 		mtu = min(mtu, l.MTU)
 	}
-	if device := i.dev.Info().MTU; device >= bridge.MinMTU {
+	if device >= bridge.MinMTU {
 		mtu = min(mtu, device)
 	}
 	old := int(i.link.MTU())
@@ -55,14 +58,11 @@ func (h *Host) updateMTU(i *iface) {
 	h.reconfigureDue.Store(true)
 }
 
-// takeAdvertisedMTU sets the MTU of IPv6 on an interface to the one that a router has advertised, if it is valid
-// and not larger than the interface's (RFC 4861, section 6.3.4). IPv4 keeps the interface's MTU.
-func (h *Host) takeAdvertisedMTU(i *iface, mtu int) {
-	if mtu < header.IPv6MinimumMTU || mtu > int(i.link.MTU()) || mtu == i.ra.mtu {
-		return
-	}
+// limitMTU6 sets the MTU of IPv6 on an interface to one that a router has advertised. Zero: the interface's, which
+// IPv4 always has.
+func (h *Host) limitMTU6(i *iface, mtu int) {
 	ep, err := h.st.GetNetworkEndpoint(i.id, ipv6.ProtocolNumber)
-	if err != nil {
+	if err != nil || mtu == i.ra.mtu {
 		return
 	}
 	bridge.LimitMTU(ep, mtu)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"gvisor.dev/gvisor/pkg/buffer"
+	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
@@ -16,19 +17,36 @@ func (l *Link) Announce(a netip.Addr) {
 		l.announce4(a)
 		return
 	}
-	const options = header.ICMPv6HeaderSize + header.NDPNAMinimumSize
-	size := options + 8 // one option: the link address
+	body := make([]byte, header.NDPNAMinimumSize)
+	header.NDPNeighborAdvert(body).SetTargetAddress(addressOf(a))
+	header.NDPNeighborAdvert(body).SetOverrideFlag(true)
+	l.sendNDP(header.ICMPv6NeighborAdvert, addressOf(a), header.IPv6AllNodesMulticastAddress, body,
+		header.NDPTargetLinkLayerAddressOption(l.LinkAddress()))
+}
+
+// SolicitRouters sends a router solicitation (RFC 4861, section 4.1). from is a link-local address, or the
+// unspecified one.
+func (l *Link) SolicitRouters(from netip.Addr) {
+	var options []header.NDPOption
+	if !from.IsUnspecified() {
+		options = append(options, header.NDPSourceLinkLayerAddressOption(l.LinkAddress()))
+	}
+	l.sendNDP(header.ICMPv6RouterSolicit, addressOf(from), header.IPv6AllRoutersLinkLocalMulticastAddress,
+		make([]byte, header.NDPRSMinimumSize), options...)
+}
+
+// sendNDP sends a message of neighbour discovery to a group.
+func (l *Link) sendNDP(kind header.ICMPv6Type, from, to tcpip.Address, body []byte, options ...header.NDPOption) {
+	size := header.ICMPv6HeaderSize + len(body) + header.NDPOptionsSerializer(options).Length()
 	v := buffer.NewViewSize(header.IPv6MinimumSize + size)
-	ip, from, to := header.IPv6(v.AsSlice()), addressOf(a), header.IPv6AllNodesMulticastAddress
+	ip := header.IPv6(v.AsSlice())
 	ip.Encode(&header.IPv6Fields{
 		PayloadLength: uint16(size), TransportProtocol: header.ICMPv6ProtocolNumber, HopLimit: header.NDPHopLimit, SrcAddr: from, DstAddr: to,
 	})
 	icmp := header.ICMPv6(ip.Payload())
-	icmp.SetType(header.ICMPv6NeighborAdvert)
-	na := header.NDPNeighborAdvert(icmp.MessageBody())
-	na.SetTargetAddress(from)
-	na.SetOverrideFlag(true)
-	na.Options().Serialize(header.NDPOptionsSerializer{header.NDPTargetLinkLayerAddressOption(l.LinkAddress())})
+	icmp.SetType(kind)
+	n := copy(icmp.MessageBody(), body)
+	header.NDPOptions(icmp.MessageBody()[n:]).Serialize(options)
 	icmp.SetChecksum(header.ICMPv6Checksum(header.ICMPv6ChecksumParams{Header: icmp, Src: from, Dst: to}))
 	l.send(hal.MAC([]byte(header.EthernetAddressFromMulticastIPv6Address(to))), header.IPv6ProtocolNumber, v)
 }

@@ -22,6 +22,25 @@ type ipInterface struct {
 	mtuLimit atomic.Uint32 // 0: none; see LimitMTU
 }
 
+// ipInterfaceOf returns the ipInterface below the endpoint of an IP protocol, or nil if [IPOutput] has not wrapped it.
+func ipInterfaceOf(ep stack.NetworkEndpoint) *ipInterface {
+	switch e := ep.(type) {
+	case *outputEndpoint4:
+		return e.nic
+	case *outputEndpoint6:
+		return e.nic
+	}
+	return nil
+}
+
+// LimitMTU lowers the MTU of an interface for one IP protocol, given that protocol's endpoint on
+// the interface. Zero: the interface's MTU.
+func LimitMTU(ep stack.NetworkEndpoint, mtu int) {
+	if i := ipInterfaceOf(ep); i != nil {
+		i.mtuLimit.Store(uint32(mtu))
+	}
+}
+
 // MTU implements stack.NetworkInterface.
 func (i *ipInterface) MTU() uint32 {
 	mtu := max(i.NetworkInterface.MTU(), i.minMTU)
@@ -36,6 +55,13 @@ func (i *ipInterface) WritePacket(r *stack.Route, pkt *stack.PacketBuffer) tcpip
 	if i.shared.muted {
 		return nil
 	}
+	if i.shared.isOutdated(r) && !i.IsLoopback() {
+		return i.reroute(r, pkt)
+	}
+	return i.write(r, pkt)
+}
+
+func (i *ipInterface) write(r *stack.Route, pkt *stack.PacketBuffer) tcpip.Error {
 	if i.paths.nonEmpty.Load() {
 		if mtu := i.fragmentMTU(r, pkt); mtu > 0 {
 			return i.writeFragments(r, pkt, mtu)

@@ -32,11 +32,12 @@ const (
 	Bound
 	Renewing  // the client asks the server of its lease to extend it
 	Rebinding // the client asks all servers to extend it
+	Rebooting // the client asks all servers whether its lease is valid on this link
 	Stopped
 )
 
 func (s State) String() string {
-	return [...]string{"selecting", "requesting", "checking", "bound", "renewing", "rebinding", "stopped"}[s%7]
+	return [...]string{"selecting", "requesting", "checking", "bound", "renewing", "rebinding", "rebooting", "stopped"}[s%8]
 }
 
 // An Event is a change of the lease.
@@ -80,6 +81,8 @@ type Client struct {
 	trouble  string     // reason of the latest failure
 	lease    Lease      // chosen, being checked, or bound
 	last     netip.Addr // address of the previous lease, to request it again
+	inUse    bool       // the caller has a lease: there was the event Leased, and no Lost since
+	expires  time.Time  // of that lease; zero: never
 
 	sent, received [kinds]uint64
 	ignored        [reasons]uint64
@@ -98,7 +101,12 @@ func (c *Client) State() State { return c.state }
 func (c *Client) Lease() Lease { return c.lease }
 
 // Deadline returns the time at which Tick must be called. ok is false if there is none.
-func (c *Client) Deadline() (at time.Time, ok bool) { return c.at, c.armed }
+func (c *Client) Deadline() (at time.Time, ok bool) {
+	if c.inUse && !c.expires.IsZero() && (!c.armed || c.expires.Before(c.at)) {
+		return c.expires, true
+	}
+	return c.at, c.armed
+}
 
 // Waiting reports whether the client expects a reply, so that the caller must pass it
 // the datagrams to ClientPort. It is true before the caller sends the request.
@@ -106,7 +114,7 @@ func (c *Client) Waiting() bool {
 	switch c.state {
 	case Selecting:
 		return c.tries > 0
-	case Requesting, Renewing, Rebinding:
+	case Requesting, Renewing, Rebinding, Rebooting:
 		return true
 	}
 	return false
@@ -131,6 +139,12 @@ func (c *Client) Trouble() string {
 // Tick does the work that is due at now: it sends a request again, extends the lease
 // or gives it up.
 func (c *Client) Tick(now time.Time) Step {
+	if c.inUse && !c.expires.IsZero() && !now.Before(c.expires) {
+		if c.state != Requesting && c.state != Checking { // which are about to get another lease
+			c.restart(now, "the lease of "+c.last.String()+" has expired: no DHCP server has answered")
+		}
+		return Step{Event: c.giveUp()}
+	}
 	if !c.armed || now.Before(c.at) {
 		return Step{}
 	}
@@ -143,8 +157,39 @@ func (c *Client) Tick(now time.Time) Step {
 		}
 		c.restart(now, c.Trouble())
 		return c.Tick(now)
+	case Rebooting:
+		if c.tries < maxReboots {
+			return c.reboot(now)
+		}
+		c.restart(now, "") // a server without a record of the client stays silent (RFC 2131, section 4.3.2)
+		return c.Tick(now)
 	}
 	return c.extend(now)
+}
+
+// Reattach starts again at once, because the link may lead to another network now (RFC 2131, section 3.7).
+// A lease stays in use until a server refuses it or assigns another one, or until it expires.
+func (c *Client) Reattach(now time.Time) Step {
+	switch c.state {
+	case Stopped:
+		return Step{}
+	case Bound, Renewing, Rebinding, Rebooting:
+		c.state = Rebooting
+	default:
+		c.state = Selecting
+	}
+	c.tries, c.failures = 0, 0
+	c.arm(now)
+	return c.Tick(now)
+}
+
+// giveUp returns the event that ends the use of the lease, if the caller has one.
+func (c *Client) giveUp() Event {
+	if !c.inUse {
+		return None
+	}
+	c.inUse = false
+	return Lost
 }
 
 // Checked takes the result of the check for duplicates that the event Check asks for:
@@ -156,7 +201,7 @@ func (c *Client) Checked(now time.Time, free bool) Step {
 	if free {
 		return c.bind()
 	}
-	s := Step{Message: c.decline(), From: unspecified, To: Broadcast}
+	s := Step{Message: c.decline(), From: unspecified, To: Broadcast, Event: c.giveUp()}
 	c.restart(now, fmt.Sprintf("address %v of DHCP server %v is used by another station", c.lease.Addr.Addr(), c.lease.Server))
 	if soonest := now.Add(afterDecline); c.at.Before(soonest) {
 		c.at = soonest
@@ -166,11 +211,8 @@ func (c *Client) Checked(now time.Time, free bool) Step {
 
 // Stop ends the client and releases the lease.
 func (c *Client) Stop() (s Step) {
-	switch c.state {
-	case Bound, Renewing, Rebinding:
-		s.Event = Lost
-		fallthrough
-	case Checking: // the server has assigned the address already
+	s.Event = c.giveUp()
+	if c.state >= Checking && c.state != Stopped { // the server has assigned the address
 		s.Message, s.From, s.To = c.release(), c.lease.Addr.Addr(), c.lease.Server
 	}
 	c.state, c.armed = Stopped, false

@@ -69,7 +69,7 @@ func (c *Client) acknowledged(m *dhcpv4.DHCPv4) Step {
 	}
 	c.received[dhcpv4.MessageTypeAck]++
 	c.lease = l
-	if c.state == Requesting {
+	if c.state == Requesting || c.state == Rebooting {
 		c.state, c.armed = Checking, false
 		return Step{Event: Check}
 	}
@@ -81,7 +81,7 @@ func (c *Client) acknowledged(m *dhcpv4.DHCPv4) Step {
 func (c *Client) bind() Step {
 	l := &c.lease
 	c.state, c.tries, c.failures, c.trouble, c.last = Bound, 0, 0, "", l.Addr.Addr()
-	c.armed = false
+	c.armed, c.inUse, c.expires = false, true, l.Expires
 	if !l.Expires.IsZero() {
 		spread := l.Renew.Sub(l.Obtained) / 16
 		c.arm(l.Renew.Add(-(spread >> 16 * time.Duration(c.cfg.Rand()>>16))))
@@ -90,24 +90,20 @@ func (c *Client) bind() Step {
 }
 
 // refused processes a DHCPNAK and gives up the offer or the lease. Unless the client is
-// rebinding, only the server of the lease can refuse it.
+// rebinding or rebooting, only the server of the lease can refuse it.
 func (c *Client) refused(now time.Time, m *dhcpv4.DHCPv4) Step {
 	server, ok := serverOf(m)
-	if !ok || c.state != Rebinding && server != c.lease.Server {
+	if !ok || c.state != Rebinding && c.state != Rebooting && server != c.lease.Server {
 		return c.ignore(unexpected)
 	}
 	c.received[dhcpv4.MessageTypeNak]++
-	s := Step{Event: Lost}
-	if c.state == Requesting {
-		s.Event = None
-	}
 	trouble := fmt.Sprintf("DHCP server %v refused %v", server, c.lease.Addr.Addr())
 	if why := m.Message(); len(why) > 0 {
 		trouble += fmt.Sprintf(": %q", why[:min(len(why), longestReason)])
 	}
 	c.last = none
 	c.restart(now, trouble)
-	return s
+	return Step{Event: c.giveUp()}
 }
 
 // longestReason is how much of a server's message is quoted, in bytes.

@@ -14,6 +14,8 @@ const (
 	longestDelay = 64 * time.Second // limit of the doubling
 	dither       = time.Second      // a delay varies by up to this in both directions
 	maxRequests  = 4                // for one offer: about a minute
+	maxReboots   = 2                // for a lease on a new link, rebootDelay apart
+	rebootDelay  = time.Second
 	afterDecline = 10 * time.Second
 	leastRenewal = time.Minute // between two requests to extend the lease
 )
@@ -71,16 +73,24 @@ func (c *Client) request(now time.Time) Step {
 	return c.broadcast(m)
 }
 
+// reboot asks all servers whether the lease is valid on this link (RFC 2131, section 4.4.2).
+func (c *Client) reboot(now time.Time) Step {
+	if c.tries++; c.tries == 1 {
+		c.xid, c.began, c.asked = c.newXID(), now, now
+	}
+	m := c.newRequest(dhcpv4.MessageTypeRequest, c.elapsed(now))
+	m.SetBroadcast()
+	m.UpdateOption(dhcpv4.OptRequestedIPAddress(c.lease.Addr.Addr().AsSlice()))
+	c.arm(now.Add(rebootDelay))
+	return c.broadcast(m)
+}
+
 // extend requests an extension of the lease: from T1 on from the server of the lease,
-// and from T2 on from all servers. When the lease has expired, it gives it up.
+// and from T2 on from all servers.
 func (c *Client) extend(now time.Time) Step {
 	next, until := Renewing, c.lease.Rebind
 	if !now.Before(c.lease.Rebind) {
 		next, until = Rebinding, c.lease.Expires
-	}
-	if !now.Before(c.lease.Expires) {
-		c.restart(now, "the lease of "+c.lease.Addr.Addr().String()+" has expired: no DHCP server has answered")
-		return Step{Event: Lost}
 	}
 	if c.state != next {
 		c.state, c.tries = next, 0

@@ -594,3 +594,63 @@ func TestUnusableIsExplained(t *testing.T) {
 		t.Errorf("trouble: %q", got)
 	}
 }
+
+// TestReattach: on a link that may be another one the client keeps its lease until a server refuses it or assigns
+// another one, or until it expires.
+func TestReattach(t *testing.T) {
+	reattached := func(t *testing.T) *rig {
+		r := newRig(t)
+		r.bind()
+		r.take(r.c.Reattach(r.now))
+		r.want(Rebooting, None, request)
+		return r
+	}
+	unanswered := func(t *testing.T) *rig {
+		r := reattached(t)
+		r.tick()
+		r.want(Rebooting, None, request)
+		r.tick()
+		r.want(Selecting, None, discover)
+		return r
+	}
+	t.Run("confirmed", func(t *testing.T) {
+		r := reattached(t)
+		if m := r.last; addrOf(m.RequestedIPAddress()) != given || m.ServerIdentifier() != nil || addrOf(m.ClientIPAddr) != unspecified || r.step.To != Broadcast {
+			t.Errorf("the request is not that of RFC 2131, section 4.4.2: %v", m.Summary())
+		}
+		r.receive(r.reply(ack))
+		r.want(Checking, Check, 0)
+		r.take(r.c.Checked(r.now, true))
+		r.want(Bound, Leased, 0)
+	})
+	t.Run("confirmed, and in use there", func(t *testing.T) {
+		r := reattached(t)
+		r.receive(r.reply(ack))
+		r.take(r.c.Checked(r.now, false))
+		r.want(Selecting, Lost, dhcpv4.MessageTypeDecline)
+	})
+	t.Run("refused by another server", func(t *testing.T) {
+		r := reattached(t)
+		m := r.reply(nak)
+		m.UpdateOption(dhcpv4.OptServerIdentifier(server2.AsSlice()))
+		r.receive(m)
+		r.want(Selecting, Lost, 0)
+	})
+	t.Run("offered again", func(t *testing.T) {
+		r := unanswered(t)
+		r.receive(r.reply(offer))
+		r.receive(r.reply(ack))
+		r.want(Checking, Check, 0)
+	})
+	t.Run("no server", func(t *testing.T) {
+		r := unanswered(t)
+		for r.step.Event == None {
+			r.tick()
+		}
+		if r.want(Selecting, Lost, 0); r.now != start.Add(time.Hour) {
+			t.Errorf("the lease ends after %v", r.now.Sub(start))
+		}
+		r.tick()
+		r.want(Selecting, None, discover)
+	})
+}

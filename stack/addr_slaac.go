@@ -1,0 +1,81 @@
+package stack
+
+import (
+	"net/netip"
+	"slices"
+
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+)
+
+// An autoAddr is a generated address, with the length of its prefix. gVisor generates the link-local one, and the
+// host those under advertised prefixes. There are no temporary addresses: a server needs stable ones.
+type autoAddr struct {
+	netip.Prefix
+	usable     bool // no other host has it, or that is not checked
+	deprecated bool // new connections prefer other addresses
+}
+
+const (
+	maxAutoAddrs = 10 // under advertised prefixes, of one interface
+	idRetries    = 3  // addresses that are generated after a duplicate (RFC 7217, section 7)
+)
+
+// updateAutoAddrs gives an interface an address under each of its valid prefixes, and removes the other generated
+// ones. moved is true if those belong to a network that the host has left.
+func (h *Host) updateAutoAddrs(i *iface, moved bool) {
+	for _, a := range slices.Clone(i.auto) {
+		if a.Addr().IsLinkLocalUnicast() || i.ra.valid.find(a.Masked()) != nil {
+			continue
+		}
+		h.routeCache.Clear() // a cached route would keep the address in gVisor
+		h.st.RemoveAddress(i.id, gvisorAddr(a.Addr()))
+		h.dropAutoAddr(i, a.Addr())
+		delete(i.ra.duplicates, a.Masked())
+		if moved {
+			h.abortConnections(a.Addr())
+		}
+	}
+	for _, e := range i.ra.valid {
+		k := slices.IndexFunc(i.auto, func(a autoAddr) bool { return a.Masked() == e.value })
+		lifetimes := stack.AddressLifetimes{Deprecated: i.ra.preferred.find(e.value) == nil}
+		switch {
+		case k < 0 && i.ra.duplicates[e.value] <= idRetries:
+			h.addAutoAddr(i, e.value, lifetimes)
+		case k >= 0 && i.auto[k].deprecated != lifetimes.Deprecated:
+			i.auto[k].deprecated = lifetimes.Deprecated
+			h.st.SetAddressLifetimes(i.id, gvisorAddr(i.auto[k].Addr()), lifetimes)
+		}
+	}
+}
+
+// addAutoAddr generates an address under a prefix (RFC 7217). It is usable when gVisor reports that no other host has it.
+func (h *Host) addAutoAddr(i *iface, p netip.Prefix, lifetimes stack.AddressLifetimes) {
+	upper := p.Addr().AsSlice()[:header.IIDOffsetInIPv6Address]
+	id := header.AppendOpaqueInterfaceIdentifier(upper, subnet(p), i.name, uint8(i.ra.duplicates[p]), i.identifierKey)
+	a := netip.PrefixFrom(addr(tcpip.AddrFrom16Slice(id)), p.Bits())
+	i.auto = append(i.auto, autoAddr{Prefix: a, deprecated: lifetimes.Deprecated})
+	h.resteer(i)
+	if h.st.AddProtocolAddress(i.id, protocolAddress(a), stack.AddressProperties{PEB: stack.FirstPrimaryEndpoint, Lifetimes: lifetimes}) != nil {
+		h.dropAutoAddr(i, a.Addr()) // it is a configured one
+		i.ra.exhausted(a.Addr())
+	}
+}
+
+// dropAutoAddr records that gVisor no longer has a generated address.
+func (h *Host) dropAutoAddr(i *iface, a netip.Addr) {
+	i.auto = slices.DeleteFunc(i.auto, func(o autoAddr) bool { return o.Addr() == a })
+	h.resteer(i)
+	h.reconfigureDue.Store(true)
+}
+
+// exhausted counts a duplicate address for its prefix. It reports whether no further address is generated there.
+func (ra *advertised) exhausted(a netip.Addr) bool {
+	if ra.duplicates == nil || len(ra.duplicates) > 64 { // those of prefixes that have expired
+		ra.duplicates = map[netip.Prefix]int{}
+	}
+	p := netip.PrefixFrom(a, 64).Masked()
+	ra.duplicates[p]++
+	return ra.duplicates[p] > idRetries
+}

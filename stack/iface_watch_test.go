@@ -1,0 +1,170 @@
+package stack
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/insomniacslk/dhcp/dhcpv4"
+	"github.com/ringtail-net/ringtail/hal"
+)
+
+// A plug is a device whose link the test sets.
+type plug struct {
+	hal.Device
+	out bool
+}
+
+func (p *plug) Info() hal.Info {
+	i := p.Device.Info()
+	if p.out {
+		i.Link = hal.LinkDown
+	}
+	return i
+}
+
+// A site is a network with a DHCP server and a router. All sites have the same router addresses, as homes have.
+type site struct {
+	dhcp   *dhcpd
+	router *radvd
+	want   string // the result of world.configuration there
+}
+
+func (w *world) addSite(n byte, options ...[]byte) *site {
+	prefix, dns := netip.MustParsePrefix(fmt.Sprintf("fd0%d::/64", n)), fmt.Sprintf("fd0%d::53", n)
+	s := &site{dhcp: w.serveDHCP(12 * time.Hour), router: w.serveRA(prefixInfo(prefix, 0xc0, 86400, 86400), rdnss(86400, dns))}
+	s.router.options = append(s.router.options, slices.Concat(options...)...)
+	s.dhcp.mac[4], s.router.mac[4], s.dhcp.next = n, n, 10*n
+	s.want = fmt.Sprintf("[10.0.0.%d/24] [%v] [%v] [%v]", 10*n, prefix, prefix, dns)
+	s.connect(false)
+	return s
+}
+
+func (s *site) connect(on bool) { s.dhcp.silent, s.router.off = !on, !on }
+
+// configuration returns the leased addresses, the prefixes of generated ones, the prefixes on the link and the DNS servers.
+func (w *world) configuration() string {
+	var leased, generated []netip.Prefix
+	list, _ := w.h.Leases()
+	if len(list) > 0 && list[0].Server.IsValid() {
+		leased = list[0].Addrs
+	}
+	l := advertisedOf(w.h)
+	for _, a := range l.Addrs {
+		generated = append(generated, a.Masked())
+	}
+	return fmt.Sprint(leased, generated, w.h.interfaces[0].ra.onLink.values(), l.DNS)
+}
+
+// TestMove: after each sign of a move the host has the configuration of the new network, and nothing of the old one.
+func TestMove(t *testing.T) {
+	for name, c := range map[string]struct {
+		away   func(*world, *plug) // runs while the host is in no network
+		within time.Duration
+	}{
+		"the link comes up":                     {func(w *world, p *plug) { p.out = true; w.pass(2 * time.Second); p.out = false }, 7 * time.Second},
+		"the host wakes up":                     {func(w *world, _ *plug) { w.now = w.now.Add(time.Minute) }, 7 * time.Second},
+		"the routers fall silent":               {func(w *world, _ *plug) { w.pass(10 * time.Second) }, 12 * time.Second},
+		"the routers have other link addresses": {func(*world, *plug) {}, 14 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 1)
+			home, office := w.addSite(1, []byte{5, 1, 0, 0, 0, 0, 5, 0x78}), w.addSite(2)
+			p := &plug{Device: w.dev}
+			h := w.open(Config{}, Interface{Device: p, DHCP: true, SLAAC: true})
+			for k, s := range []*site{home, office, home} {
+				if k > 0 {
+					c.away(w, p)
+				}
+				s.connect(true)
+				w.pass(c.within)
+				if got := w.configuration(); got != s.want || (advertisedOf(h).MTU == 1400) != (s == home) {
+					t.Fatalf("in network %d: %s, want %s; MTU %d", k+1, got, s.want, advertisedOf(h).MTU)
+				}
+				w.pass(time.Minute)
+				s.connect(false)
+			}
+		})
+	}
+}
+
+// TestNoMove: a host that is where it was keeps its configuration all the time, also while no server answers.
+func TestNoMove(t *testing.T) {
+	w := newWorld(t, 1)
+	home, p := w.addSite(1), &plug{Device: w.dev}
+	home.connect(true)
+	w.open(Config{}, Interface{Device: p, DHCP: true, SLAAC: true})
+	w.until("addresses", time.Minute, func() bool { return w.configuration() == home.want })
+	for k, change := range []func(){
+		func() { p.out = true; home.connect(false) },
+		func() { p.out = false; home.connect(true) },
+		func() { home.connect(false) },
+		func() { home.connect(true) },
+	} {
+		change()
+		for end := w.now.Add(2 * time.Minute); w.step(end); {
+			if got := w.configuration(); got != home.want {
+				t.Fatalf("after change %d: %s, want %s", k+1, got, home.want)
+			}
+		}
+	}
+	if s := w.h.Stats().Interfaces[0].DHCP; s.State != "bound" {
+		t.Errorf("DHCP: %+v", s)
+	}
+}
+
+// TestLinkComesUpLate: the host asks at once, however long it has asked without a link.
+func TestLinkComesUpLate(t *testing.T) {
+	w := newWorld(t, 1)
+	home, p := w.addSite(1), &plug{Device: w.dev, out: true}
+	w.open(Config{}, Interface{Device: p, DHCP: true, SLAAC: true})
+	w.pass(130 * time.Second)
+	p.out = false
+	home.connect(true)
+	w.until("addresses", 3*time.Second, func() bool { return w.configuration() == home.want })
+}
+
+// gateway returns the next hop of the host's route to an address.
+func (w *world) gateway(to string) netip.Addr {
+	for _, r := range w.h.st.GetRouteTable() {
+		if r.Destination.Contains(gvisorAddr(netip.MustParseAddr(to))) {
+			return addr(r.Gateway)
+		}
+	}
+	return netip.Addr{}
+}
+
+// TestSecondRouter: the host uses the second router while the first is silent or no router.
+func TestSecondRouter(t *testing.T) {
+	w := newWorld(t, 1)
+	first4, second4 := w.serveDHCP(time.Hour), &dhcpd{w: w, mac: hal.MAC{2, 0, 0, 0, 0, 2}, ip: netip.MustParseAddr("10.0.0.2")}
+	first4.extra = []dhcpv4.Option{dhcpv4.OptRouter(first4.ip.AsSlice(), second4.ip.AsSlice())}
+	w.stations = append(w.stations, func(p []byte) {
+		if p[12] == 8 && p[13] == 6 {
+			second4.frame(p)
+		}
+	})
+	first6, second6 := w.serveRA(prefixInfo(subnet6, 0xc0, 7200, 3600)), w.serveRA()
+	first6.flags, second6.ip, second6.mac = 0x08, netip.MustParseAddr("fe80::b"), second4.mac // 0x08: high preference
+	w.open(Config{}, Interface{DHCP: true, SLAAC: true})
+	for _, c := range []struct {
+		what          string
+		fault         *bool
+		to            string
+		first, second netip.Addr
+	}{
+		{"IPv4, silent", &first4.silent, "192.0.2.1", first4.ip, second4.ip},
+		{"IPv6, silent", &first6.off, "2001:db8::1", first6.ip, second6.ip},
+		{"IPv6, a host now", &first6.isHost, "2001:db8::1", first6.ip, second6.ip},
+	} {
+		if w.pass(time.Minute); w.gateway(c.to) != c.first {
+			t.Fatalf("%s: the router is %v before the fault", c.what, w.gateway(c.to))
+		}
+		*c.fault = true
+		w.until(c.what+": the second router", 9*time.Second, func() bool { return w.gateway(c.to) == c.second })
+		*c.fault = false
+		w.until(c.what+": the first router again", 6*time.Second, func() bool { return w.gateway(c.to) == c.first })
+	}
+}

@@ -1,0 +1,65 @@
+package bridge
+
+import (
+	"net/netip"
+
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+)
+
+// A connected endpoint of gVisor keeps the route that it found when it connected (docs/upstream.md, "Connections keep
+// their router"). So once the routes have changed, each packet's route is compared with the table.
+
+// A route is an entry of gVisor's route table, in a form that is quick to search.
+type route struct {
+	to  netip.Prefix
+	via tcpip.Address
+	nic tcpip.NICID
+}
+
+// RoutesChanged makes the packets of open connections follow a new route table, which is in gVisor's order.
+func (d *IPOutput) RoutesChanged(table []tcpip.Route) {
+	routes := make([]route, len(table))
+	for k, r := range table {
+		routes[k] = route{netip.PrefixFrom(netipOf(r.Destination.ID()), r.Destination.Prefix()), r.Gateway, r.NIC}
+	}
+	d.routes.Store(&routes)
+}
+
+// isOutdated reports whether the table may have another next hop than r, for r's destination and interface.
+func (d *IPOutput) isOutdated(r *stack.Route) bool {
+	routes := d.routes.Load()
+	if routes == nil {
+		return false
+	}
+	to, nic := netipOf(r.RemoteAddress()), r.OutgoingNIC()
+	for k := range *routes {
+		if e := &(*routes)[k]; e.nic == nic && e.to.Contains(to) {
+			return e.via != r.NextHop()
+		}
+	}
+	return true
+}
+
+// reroute sends a packet to the next hop that the table has now. The packet has its IP header already, so the source
+// address of the new route does not matter. If the table has no route, the packet takes the old one.
+func (i *ipInterface) reroute(old *stack.Route, pkt *stack.PacketBuffer) tcpip.Error {
+	r, err := i.stack.FindRoute(i.ID(), tcpip.Address{}, old.RemoteAddress(), old.NetProto(), false)
+	if err != nil {
+		return i.write(old, pkt)
+	}
+	defer r.Release()
+	ep, _ := i.stack.GetNetworkEndpoint(r.OutgoingNIC(), r.NetProto())
+	out := ipInterfaceOf(ep)
+	if out == nil || out.IsLoopback() || out == i && r.NextHop() == old.NextHop() {
+		return i.write(old, pkt) // which may have the link address of a neighbour that is not resolved
+	}
+	return out.write(r, pkt)
+}
+
+func netipOf(a tcpip.Address) netip.Addr {
+	if a.Len() == 4 {
+		return netip.AddrFrom4(a.As4())
+	}
+	return netip.AddrFrom16(a.As16())
+}

@@ -1,0 +1,51 @@
+package bridge
+
+import (
+	"encoding/binary"
+	"net/netip"
+	"slices"
+
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/offload"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+)
+
+// An Advertisement is a valid router advertisement (RFC 4861, section 4.2).
+type Advertisement struct {
+	header.NDPRouterAdvert
+	Router  netip.Addr         // link-local, without a zone
+	Options []header.NDPOption // those that gVisor can read
+	MTU     int                // of the option that gVisor cannot read; 0: none
+}
+
+// OnAdvertisement makes Receive call f with each valid router advertisement. f may call gVisor. The caller is the
+// goroutine that calls Receive.
+func (l *Link) OnAdvertisement(f func(Advertisement)) { l.rx.onAdvertisement = f }
+
+// advertisementOf checks a router advertisement as a host has to (RFC 4861, section 6.1.2). Its checksum has been
+// verified, unless it has extension headers. So it refuses those, which routers do not send (RFC 7113, section 2).
+func advertisementOf(h *offload.Headers, chain []hal.Frame) (a Advertisement, ok bool) {
+	const options = header.ICMPv6HeaderSize + header.NDPRAMinimumSize
+	if h.Version != 6 || h.Proto != uint8(header.ICMPv6ProtocolNumber) || h.L4 != h.L3+header.IPv6MinimumSize || h.Total < h.L4+options ||
+		chain[0].Data[h.L3+7] != header.NDPHopLimit || !h.Src.IsLinkLocalUnicast() || h.Src.Is4In6() {
+		return a, false
+	}
+	icmp := header.ICMPv6(slices.Concat(offload.Frames(chain, nil)...)[h.L4:h.Total])
+	a = Advertisement{NDPRouterAdvert: icmp.MessageBody(), Router: h.Src}
+	all, err := header.NDPOptions(icmp[options:]).Iter(true)
+	if err != nil || icmp.Code() != 0 {
+		return a, false
+	}
+	for o, done, _ := all.Next(); !done; o, done, _ = all.Next() { // Iter has checked them
+		a.Options = append(a.Options, o)
+	}
+	for o := icmp[options:]; len(o) > 0; o = o[8*int(o[1]):] {
+		if o[0] == optionMTU && o[1] == 1 {
+			a.MTU = int(binary.BigEndian.Uint32(o[4:]))
+		}
+	}
+	return a, true
+}
+
+// optionMTU is the type of the MTU option.
+const optionMTU = 5
