@@ -6,16 +6,15 @@ package dpdk
 import "C"
 
 import (
-	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
 // watchdogEvery is how often a watchdog checks the peer.
@@ -83,29 +82,15 @@ func (o *opening) findPeer() error {
 			return unix.IoctlIfreq(tap, unix.TUNGETIFF, r) != unix.EBADFD
 		}
 	}
-	o.device.watchdog = e
-	if o.driver == "net_af_xdp" {
-		return o.watchProgram(e, int(index))
-	}
-	return nil
-}
-
-// watchProgram makes e check the interface's XDP program too. The port receives nothing without it.
-func (o *opening) watchProgram(e *peerWatchdog, index int) error {
-	nl, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-	if err != nil {
-		return fmt.Errorf("device %s: netlink: %w", o.Name, err)
-	}
-	o.undo = append(o.undo, nl.Close)
-	e.how += ", or another tool has detached its XDP program"
-	e.exists = func() bool {
-		link, err := nl.LinkByIndex(index)
+	if o.driver == "net_af_xdp" { // it receives nothing without its program
+		attached, release, err := netif.WatchXDP(int(index))
 		if err != nil {
-			return !errors.As(err, new(netlink.LinkNotFoundError))
+			return fmt.Errorf("device %s: %w", o.Name, err)
 		}
-		x := link.Attrs().Xdp
-		return x == nil || x.Attached
+		o.undo = append(o.undo, release)
+		e.exists, e.how = attached, e.how+", or another tool has detached its XDP program"
 	}
+	o.device.watchdog = e
 	return nil
 }
 

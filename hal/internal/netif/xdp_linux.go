@@ -1,0 +1,26 @@
+package netif
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// WatchXDP returns a function that reports whether an interface of the calling thread's namespace
+// still exists and has an XDP program. It reports true if it cannot find out. release ends its use.
+func WatchXDP(index int) (attached func() bool, release func(), err error) {
+	nl, err := netlink.NewHandle(unix.NETLINK_ROUTE)
+	if err != nil {
+		return nil, nil, fmt.Errorf("netlink: %w", err)
+	}
+	return func() bool {
+		link, err := nl.LinkByIndex(index)
+		if err != nil {
+			return !errors.As(err, new(netlink.LinkNotFoundError))
+		}
+		x := link.Attrs().Xdp
+		return x == nil || x.Attached
+	}, nl.Close, nil
+}
