@@ -175,12 +175,3 @@ func (h *Host) interfaceOf(id tcpip.NICID) *iface {
 	}
 	return nil
 }
-
-func (h *Host) interfaceByName(name string) tcpip.NICID {
-	for _, i := range h.interfaces {
-		if i.name == name {
-			return i.id
-		}
-	}
-	return 0
-}
