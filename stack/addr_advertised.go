@@ -3,6 +3,7 @@ package stack
 import (
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
@@ -65,10 +66,9 @@ func (h *Host) takeAdvertisement(i *iface, a bridge.Advertisement) {
 				ra.dns.renew(i.zoned(addr(s)), now, o.Lifetime())
 			}
 		case header.NDPDNSSearchList:
-			names, _ := o.DomainNames()
-			for _, name := range names {
+			for _, name := range dhcp.SearchList(o[6:]) { // after two reserved bytes and the lifetime
 				if dhcp.IsHostName(name) {
-					ra.domains.renew(name, now, o.Lifetime())
+					ra.domains.renew(strings.ToLower(name), now, o.Lifetime())
 				}
 			}
 		}

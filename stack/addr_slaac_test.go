@@ -450,3 +450,15 @@ func TestCloseBesideStats(t *testing.T) {
 		t.Errorf("leases of a closed host: %+v", l)
 	}
 }
+
+// A label may begin with a digit (RFC 1123, section 2.1). A name that is invalid is left out, and
+// the rest of its advertisement counts.
+func TestAdvertisedSearchDomains(t *testing.T) {
+	w := newWorld(t, 1)
+	w.serveRA(dnssl(900, "42", "Example"), dnssl(900, "no name", "x"), prefixInfo(subnet6, 0xc0, 7200, 3600))
+	h := w.open(Config{}, Interface{SLAAC: true})
+	w.until("a global address", time.Minute, w.isReady)
+	if l := advertisedOf(h); !slices.Equal(l.Domains, []string{"42.example"}) || len(l.Routers) != 1 {
+		t.Errorf("advertised: %+v", l)
+	}
+}

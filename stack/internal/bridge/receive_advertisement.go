@@ -14,7 +14,7 @@ import (
 type Advertisement struct {
 	header.NDPRouterAdvert
 	Router  netip.Addr         // link-local, without a zone
-	Options []header.NDPOption // those that gVisor can read
+	Options []header.NDPOption // those that gVisor has types for; the names of a search list are not checked
 	MTU     int                // of the option that gVisor cannot read; 0: none
 }
 
@@ -32,20 +32,30 @@ func advertisementOf(h *offload.Headers, chain []hal.Frame) (a Advertisement, ok
 	}
 	icmp := header.ICMPv6(slices.Concat(offload.Frames(chain, nil)...)[h.L4:h.Total])
 	a = Advertisement{NDPRouterAdvert: icmp.MessageBody(), Router: h.Src}
-	all, err := header.NDPOptions(icmp[options:]).Iter(true)
-	if err != nil || icmp.Code() != 0 {
-		return a, false
-	}
-	for o, done, _ := all.Next(); !done; o, done, _ = all.Next() { // Iter has checked them
-		a.Options = append(a.Options, o)
-	}
-	for o := icmp[options:]; len(o) > 0; o = o[8*int(o[1]):] {
-		if o[0] == optionMTU && o[1] == 1 {
+	for rest := icmp[options:]; len(rest) > 0; {
+		if len(rest) < 8 || rest[1] == 0 || 8*int(rest[1]) > len(rest) {
+			return a, false
+		}
+		o := rest[:8*int(rest[1])]
+		switch rest = rest[len(o):]; {
+		case o[0] == optionMTU && o[1] == 1:
 			a.MTU = int(binary.BigEndian.Uint32(o[4:]))
+		case o[0] == optionSearchList: // docs/upstream.md, "A search domain with a digit voids an advertisement"
+			a.Options = append(a.Options, header.NDPDNSSearchList(o[2:]))
+		default:
+			one, _ := header.NDPOptions(o).Iter(false)
+			if option, unknown, err := one.Next(); err != nil {
+				return a, false
+			} else if !unknown {
+				a.Options = append(a.Options, option)
+			}
 		}
 	}
-	return a, true
+	return a, icmp.Code() == 0
 }
 
-// optionMTU is the type of the MTU option.
-const optionMTU = 5
+// Types of options.
+const (
+	optionMTU        = 5
+	optionSearchList = 31
+)

@@ -59,7 +59,7 @@ const maxDomains = 16
 // if the list lacks it, as dhclient does. Invalid names are left out, because names are written to
 // logs and looked up.
 func domainsOf(m *dhcpv4.DHCPv4) (domains []string) {
-	names := searchList(m.GetOneOption(dhcpv4.OptionDNSDomainSearchList))
+	names := SearchList(m.GetOneOption(dhcpv4.OptionDNSDomainSearchList))
 	if own := strings.TrimSuffix(strings.TrimRight(m.DomainName(), "\x00"), "."); !slices.Contains(names, own) {
 		names = slices.Insert(names, 0, own)
 	}
@@ -71,10 +71,10 @@ func domainsOf(m *dhcpv4.DHCPv4) (domains []string) {
 	return domains
 }
 
-// searchList returns the names in b, up to the first malformed one. They are encoded and
+// SearchList returns the names in b, up to the first malformed one. They are encoded and
 // compressed as in DNS messages (RFC 1035, section 4.1.4). The library cannot follow a pointer to a
 // name that ends in a pointer, which dnsmasq sends.
-func searchList(b []byte) (names []string) {
+func SearchList(b []byte) (names []string) {
 	suffixes := map[int]string{} // by offset: the name from that label on, with a final dot
 	var labels []int             // the offsets of the labels of the present name
 	for at := 0; at < len(b); {
