@@ -37,8 +37,8 @@ import (
 //
 // [Open] writes warnings to the Logger or, if there is none, to the output of fs, in one line each.
 // That output is standard error unless the program changes it. Open warns if c has no device, if a
-// gateway is an address of the host, and if lines of the file of --hosts were skipped. If a capture
-// ends early, the host reports that there too.
+// gateway is an address of the host, and if lines of the file of --hosts were skipped. The warnings of
+// the running host go there too, such as those of a capture that ends early or of a lost lease.
 func (c *Config) RegisterFlags(fs *flag.FlagSet) { c.RegisterFlagsWithPrefix("", fs) }
 
 // RegisterFlagsWithPrefix is RegisterFlags with a prefix for each name: with

@@ -2,12 +2,15 @@ package stack
 
 import (
 	"encoding/binary"
+	"log/slog"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/offload"
 )
 
 // newPeerWorld returns a host at 10.0.0.1 and fd00::1, and the frames of its
@@ -162,5 +165,30 @@ func TestPacketsWithoutRouteAreCounted(t *testing.T) {
 	w.settle()
 	if s := w.h.Stats().IP; s.NotForwarded != 2 {
 		t.Errorf("%+v, want 2 that were not forwarded", s)
+	}
+}
+
+// The host warns of the first packet that it drops for a partial checksum, and not of damaged ones.
+func TestPartialChecksumsAreReportedOnce(t *testing.T) {
+	for _, c := range [][2]string{{"10.0.0.2", "10.0.0.1"}, {"fd00::2", "fd00::1"}} {
+		var log strings.Builder
+		w := newWorld(t, 1)
+		w.open(Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, Interface{Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24")}})
+		g := newFrames(1, w.mac())
+		g.noFaults = true
+		from, to := netip.MustParseAddr(c[0]), netip.MustParseAddr(c[1])
+		var pseudo offload.Sum
+		pseudo.Add(append(from.AsSlice(), to.AsSlice()...))
+		pseudo.AddUint16(17 + 8)
+		for i, step := range []struct {
+			checksum uint16
+			warnings int
+		}{{pseudo.Fold() + 1, 0}, {pseudo.Fold(), 1}, {pseudo.Fold(), 1}} {
+			w.send(g.packet(from, to, 17, binary.BigEndian.AppendUint16([]byte{0, 7, 0, 7, 0, 8}, step.checksum), 0, false, 0))
+			w.settle()
+			if n := w.drops("rx-bad-checksum"); n != uint64(i+1) || strings.Count(log.String(), "partial checksums") != step.warnings {
+				t.Errorf("packet %d from %v: %d drops, and the log has %q", i, from, n, log.String())
+			}
+		}
 	}
 }

@@ -80,7 +80,10 @@ type Options struct {
 // Wait, which also close it. Close a link that was never added to a stack with its
 // method Close. A closed link cannot be used again.
 func New(dev hal.Device, opt Options) (stack.LinkEndpoint, error) {
-	link, err := bridge.New(dev, bridge.Options{MTU: opt.MTU, Backlog: opt.Backlog})
+	if opt.Logger == nil {
+		opt.Logger = slog.New(slog.DiscardHandler)
+	}
+	link, err := bridge.New(dev, bridge.Options{MTU: opt.MTU, Backlog: opt.Backlog, Warn: opt.Logger.Warn})
 	if err != nil {
 		return nil, err
 	}
@@ -88,9 +91,6 @@ func New(dev hal.Device, opt Options) (stack.LinkEndpoint, error) {
 	sleeper, err := hal.NewSleeper(dev)
 	if err != nil {
 		return nil, err
-	}
-	if opt.Logger == nil {
-		opt.Logger = slog.New(slog.DiscardHandler)
 	}
 	return &endpoint{
 		Link: link, opt: opt, sleeper: sleeper,
