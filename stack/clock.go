@@ -157,6 +157,7 @@ type timer struct {
 	at       int           // index in the heap; -1: not armed
 	timeWait *list.Element // in clock.timeWaits
 	gvisor   bool          // gVisor has armed it
+	gotSYN   bool          // see Reopen
 }
 
 func (c *clock) afterFunc(d time.Duration, f func()) *timer {

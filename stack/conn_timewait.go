@@ -55,6 +55,20 @@ func (w *timeWaits) remove(t *timer) {
 	}
 }
 
+// Reopen is called by package bridge with each SYN for the connection in TIME-WAIT that has this timer. It
+// ends the connection if the SYN is new, or is the second one that seems old: such a peer has restarted, and
+// tries again. Linux waits for that peer's reset instead. But resets in TIME-WAIT are better ignored (RFC 1337),
+// and if a firewall drops them, a peer with gVisor's TCP would answer each ACK by a burst of SYNs.
+//
+// The connection ends by its timer, because Abort would discard the bytes that the program has not read.
+func (t *timer) Reopen(isNew bool) (ended bool) {
+	ended, t.gotSYN = isNew || t.gotSYN, true
+	if ended && t.Stop() {
+		t.f()
+	}
+	return ended
+}
+
 // countTimeWaits returns how many connections are in these states, and how many have ended
 // early.
 func (c *clock) countTimeWaits() (n int, early uint64) {

@@ -28,7 +28,7 @@ func TestTimeWaitDoesNotCount(t *testing.T) {
 						accept := submit(b, api.Request{Kind: api.KindAccept, Sock: l})
 						near := socketOf(t, a, api.TCP)
 						// A port of its own: no time passes here, so a second connection between the same ports would
-						// begin with the same sequence number, and that of a connection in TIME-WAIT is refused.
+						// begin with the same sequence number, and its first SYN would seem an old one.
 						ok(t, a, api.Request{Kind: api.KindBind, Sock: near, Addr: netip.AddrPortFrom(netip.IPv6Unspecified(), uint16(10_000+i))})
 						ok(t, a, api.Request{Kind: api.KindConnect, Sock: near, Addr: netip.MustParseAddrPort(server)})
 						closeSocket(t, b, await(t, b, accept).NewSock)
@@ -52,4 +52,25 @@ func TestTimeWaitDoesNotCount(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A host connects to itself from the same port again. No time has passed, so the sequence number is the old one.
+func TestTimeWaitReopenedByOwnHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, _ := pair(t, Config{}, loopback.Config{})
+		l := listen(t, h, api.TCP, "127.0.0.1:80")
+		begin := time.Now()
+		for range 2 {
+			s := socketOf(t, h, api.TCP)
+			ok(t, h, api.Request{Kind: api.KindBind, Sock: s, Addr: netip.MustParseAddrPort("127.0.0.1:4000")})
+			ok(t, h, api.Request{Kind: api.KindConnect, Sock: s, Addr: netip.MustParseAddrPort("127.0.0.1:80")})
+			closeSocket(t, h, ok(t, h, api.Request{Kind: api.KindAccept, Sock: l}).NewSock)
+			readAll(t, h, s)
+			closeSocket(t, h, s)
+			synctest.Wait()
+		}
+		if d := time.Since(begin); d >= timeWaitDuration {
+			t.Errorf("connected only after %v", d)
+		}
+	})
 }

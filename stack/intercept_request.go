@@ -130,11 +130,6 @@ func (r *request) accept() {
 		r.acceptDatagrams()
 		return
 	}
-	if old, ok := h.intercepts.transit.Connection(r.nic, tcp.ProtocolNumber, r.id).(*tcp.Endpoint); ok {
-		h.ipOutput.Mute(true) // it is in TIME-WAIT: the peer must not get a reset
-		old.Abort()
-		h.ipOutput.Mute(false)
-	}
 	r.shaking = true
 	r.timer.Stop()
 	r.checkHandshake(r.in.cfg.Timeout)

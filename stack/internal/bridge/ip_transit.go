@@ -21,9 +21,8 @@ import (
 // the host would answer pings to all hosts, drop packets from them as its own, and could not connect
 // to them. A borrowed address belongs to its connections only.
 type Transit struct {
-	// Intercept gets each segment and datagram to another host that belongs to no connection, and each
-	// SYN that reopens a connection in TIME-WAIT. Intercept is called within Receive of a link. To keep
-	// pkt, Intercept has to clone it.
+	// Intercept gets each segment and datagram to another host that belongs to no connection. Intercept
+	// is called within Receive of a link. To keep pkt, Intercept has to clone it.
 	Intercept func(transport tcpip.TransportProtocolNumber, id stack.TransportEndpointID, pkt *stack.PacketBuffer)
 
 	// HandshakeReset is called within Receive of a link for each reset that arrives during the handshake of a
@@ -239,7 +238,7 @@ func isError(h *offload.Headers) bool {
 }
 
 // interceptTransit passes a packet to Transit.Intercept if it is for another host, and belongs to no
-// connection or reopens one.
+// connection.
 func (d *transportDispatcher) interceptTransit(transport tcpip.TransportProtocolNumber, pkt *stack.PacketBuffer) (taken bool) {
 	if d.transit == nil || transport != header.TCPProtocolNumber && transport != header.UDPProtocolNumber {
 		return false
@@ -256,7 +255,7 @@ func (d *transportDispatcher) interceptTransit(transport tcpip.TransportProtocol
 	id := stack.TransportEndpointID{
 		LocalPort: ports.DestinationPort(), LocalAddress: ip.DestinationAddress(), RemotePort: ports.SourcePort(), RemoteAddress: ip.SourceAddress(),
 	}
-	if ep := d.transit.Connection(d.nic, transport, id); ep != nil && !isReopened(ep, l4) {
+	if ep := d.transit.Connection(d.nic, transport, id); ep != nil {
 		if c, ok := ep.(*tcp.Endpoint); ok && c.EndpointState() == tcp.StateSynRecv && header.TCP(l4).Flags().Contains(header.TCPFlagRst) {
 			d.transit.HandshakeReset(id)
 		}
@@ -265,12 +264,4 @@ func (d *transportDispatcher) interceptTransit(transport tcpip.TransportProtocol
 	pkt.NICID = d.nic // the first fragment of a datagram may have come over another interface, which has failed since
 	d.transit.Intercept(transport, id, pkt)
 	return true
-}
-
-// isReopened reports whether a segment opens a connection again that is in TIME-WAIT (RFC 9293,
-// section 3.6.1).
-func isReopened(ep stack.TransportEndpoint, segment []byte) bool {
-	c, ok := ep.(*tcp.Endpoint)
-	return ok && c.EndpointState() == tcp.StateTimeWait &&
-		header.TCP(segment).Flags()&(header.TCPFlagSyn|header.TCPFlagAck) == header.TCPFlagSyn
 }

@@ -11,17 +11,24 @@ import (
 )
 
 // DeliverTransportPacket implements stack.TransportDispatcher. gVisor processes some segments wrongly. This
-// method corrects them on their way. Those of the host to itself need no correction.
+// method corrects them on their way. Those of the host to itself need a correction only in TIME-WAIT.
 func (d *transportDispatcher) DeliverTransportPacket(transport tcpip.TransportProtocolNumber, pkt *stack.PacketBuffer) stack.TransportPacketDisposition {
 	if transport == header.TCPProtocolNumber && !d.isLoopback && isReassembledSYN(pkt) {
 		d.stack.Stats().TCP.InvalidSegmentsReceived.Increment()
 		return stack.TransportPacketHandled
 	}
 	d.handBack(transport, pkt)
+	correctable := transport == header.TCPProtocolNumber && pkt.RXChecksumValidated && len(pkt.TransportHeader().Slice()) >= header.TCPMinimumSize
+	if correctable {
+		if c := d.correctTimeWait(pkt); c != nil {
+			pkt = c
+			defer c.DecRef()
+		}
+	}
 	if d.interceptTransit(transport, pkt) {
 		return stack.TransportPacketHandled
 	}
-	if transport == header.TCPProtocolNumber && !d.isLoopback && pkt.RXChecksumValidated && len(pkt.TransportHeader().Slice()) >= header.TCPMinimumSize {
+	if correctable && !d.isLoopback {
 		if c := d.corrected(pkt); c != nil {
 			pkt = c
 			defer c.DecRef()
@@ -37,21 +44,27 @@ func isReassembledSYN(pkt *stack.PacketBuffer) bool {
 	return !pkt.RXChecksumValidated && len(h) >= header.TCPMinimumSize && h.Flags()&(header.TCPFlagSyn|header.TCPFlagAck) == header.TCPFlagSyn
 }
 
-// corrected returns the segment that the endpoint has to get in place of a received one, or nil.
-func (d *transportDispatcher) corrected(pkt *stack.PacketBuffer) *stack.PacketBuffer {
+// endpointOf returns the endpoint that gets a segment, or nil.
+func (d *transportDispatcher) endpointOf(pkt *stack.PacketBuffer) *tcp.Endpoint {
 	h, ip := header.TCP(pkt.TransportHeader().Slice()), pkt.Network()
 	if int(h.DataOffset()) != len(h) {
 		return nil // gVisor drops a segment with an impossible offset
 	}
-	ep, ok := d.stack.FindTransportEndpoint(pkt.NetworkProtocolNumber, header.TCPProtocolNumber, stack.TransportEndpointID{
+	ep, _ := d.stack.FindTransportEndpoint(pkt.NetworkProtocolNumber, header.TCPProtocolNumber, stack.TransportEndpointID{
 		LocalPort: h.DestinationPort(), LocalAddress: ip.DestinationAddress(), RemotePort: h.SourcePort(), RemoteAddress: ip.SourceAddress(),
 	}, d.nic).(*tcp.Endpoint)
-	if !ok {
+	return ep
+}
+
+// corrected returns the segment that the endpoint has to get in place of a received one, or nil.
+func (d *transportDispatcher) corrected(pkt *stack.PacketBuffer) *stack.PacketBuffer {
+	ep := d.endpointOf(pkt)
+	if ep == nil {
 		return nil
 	}
 	switch ep.EndpointState() {
 	case tcp.StateSynRecv:
-		if isFinalAckWithoutTimestamp(h) {
+		if isFinalAckWithoutTimestamp(pkt.TransportHeader().Slice()) {
 			return withTimestamp(pkt)
 		}
 	case tcp.StateEstablished:

@@ -80,6 +80,9 @@ var fieldPaths, errFieldPaths = findFields(reflect.TypeFor[tcp.Endpoint]())
 // gVisor may merge other segments into it.
 var segmentFlags, segmentNumber uintptr
 
+// timeWaitTimer is the path to the timer that ends TIME-WAIT.
+var timeWaitTimer fieldPath
+
 func findFields(endpoint reflect.Type) (plan []fieldPath, err error) {
 	for field := range reflect.TypeFor[state]().Fields() {
 		p, err := find(endpoint, strings.Fields(field.Tag.Get("at")))
@@ -94,13 +97,17 @@ func findFields(endpoint reflect.Type) (plan []fieldPath, err error) {
 	}
 	flags, err := find(endpoint, []string{"snd", "writeNext", "flags"})
 	number, err2 := find(endpoint, []string{"snd", "writeNext", "sequenceNumber"})
+	timer, err3 := find(endpoint, []string{"timeWaitTimer"})
 	switch {
-	case err != nil || err2 != nil:
-		return nil, cmp.Or(err, err2)
+	case err != nil || err2 != nil || err3 != nil:
+		return nil, cmp.Or(err, err2, err3)
+	case timer.typ != reflect.TypeFor[tcpip.Timer]():
+		return nil, fmt.Errorf("%w: timeWaitTimer is a %v", ErrLayout, timer.typ)
 	case flags.typ != reflect.TypeFor[header.TCPFlags]() || number.typ != reflect.TypeFor[seqnum.Value]():
 		return nil, fmt.Errorf("%w: a segment has other flags, or another number", ErrLayout)
 	}
 	segmentFlags, segmentNumber = flags.steps[len(flags.steps)-1], number.steps[len(number.steps)-1]
+	timeWaitTimer = timer
 	return plan, nil
 }
 
@@ -171,6 +178,9 @@ func receiverOf(ep *tcp.Endpoint) *tcp.TCPReceiverState {
 func receiveWindowOf(ep *tcp.Endpoint) (size *seqnum.Size, at *seqnum.Value) {
 	return (*seqnum.Size)(fieldPaths[2].in(ep)), (*seqnum.Value)(fieldPaths[3].in(ep))
 }
+
+// timeWaitTimerOf returns the timer of a connection in TIME-WAIT.
+func timeWaitTimerOf(ep *tcp.Endpoint) tcpip.Timer { return *(*tcpip.Timer)(timeWaitTimer.in(ep)) }
 
 // stateOf returns the state of a connection.
 func stateOf(ep *tcp.Endpoint) (s state) {

@@ -1,13 +1,15 @@
 package fastpath
 
 import (
+	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
 // This file works around faults of gVisor's TCP (docs/upstream.md) by means of its own state. The functions are for
 // established connections, also those without a Flow. AcceptLastBytes is also for FIN-WAIT-1 and FIN-WAIT-2. No other
-// goroutine may use the endpoint meanwhile. The functions do nothing if [Supported] returns an error.
+// goroutine may use the endpoint meanwhile, except with the functions that lock it: they are for any state after the
+// handshake. The functions do nothing if [Supported] returns an error.
 
 // AcksUnsent reports whether an acknowledgement is for bytes that the endpoint has not sent.
 func AcksUnsent(ep *tcp.Endpoint, ack seqnum.Value) bool {
@@ -66,4 +68,22 @@ func SegmentSize(ep *tcp.Endpoint) int {
 	ep.LockUser()
 	defer ep.UnlockUser()
 	return senderOf(ep).MaxPayloadSize
+}
+
+// A TimeWait is what is left of a connection in TIME-WAIT.
+type TimeWait struct {
+	Next          seqnum.Value // follows the peer's FIN
+	Timestamp     uint32       // the peer's last one
+	HasTimestamps bool
+	Timer         tcpip.Timer // ends the state; may be nil
+}
+
+// TimeWaitOf returns the state of a connection in TIME-WAIT.
+func TimeWaitOf(ep *tcp.Endpoint) TimeWait {
+	if errFieldPaths != nil {
+		return TimeWait{}
+	}
+	ep.LockUser()
+	defer ep.UnlockUser()
+	return TimeWait{receiverOf(ep).RcvNxt, ep.RecentTS, ep.SendTSOk, timeWaitTimerOf(ep)}
 }
