@@ -18,6 +18,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/wrap"
 	"github.com/ringtail-net/ringtail/sim"
 	"github.com/ringtail-net/ringtail/stack"
+	"github.com/ringtail-net/ringtail/stack/gvisorlink"
 )
 
 // A program can store its Config as JSON, and gets all data back.
@@ -63,7 +64,7 @@ func TestConfigsKeepOnlyDataInJSON(t *testing.T) {
 	for _, c := range []any{
 		ringtail.Config{}, api.Config{}, api.InterceptConfig{}, stack.Config{}, sim.HostConfig{}, sim.Link{},
 		afxdp.Config{}, dpdk.Config{}, loopback.Config{}, packet.Config{}, tap.Config{},
-		wrap.InjectOptions{}, wrap.PcapOptions{}, wrap.TraceOptions{},
+		wrap.InjectOptions{}, wrap.PcapOptions{}, wrap.TraceOptions{}, gvisorlink.Options{},
 	} {
 		of := reflect.TypeOf(c)
 		check(of.String(), of)

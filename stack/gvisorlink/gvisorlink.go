@@ -60,12 +60,12 @@ type Options struct {
 	Forward bool
 
 	// Logger gets the messages for operators. Nil: no log.
-	Logger *slog.Logger
+	Logger *slog.Logger `json:"-"`
 
 	// OnError, if set, is called once if the device fails, with the device's
 	// error: hal.ErrClosed if it was closed before the link. The link cannot be used
 	// any more, and OnError may remove it from its stack.
-	OnError func(error)
+	OnError func(error) `json:"-"`
 
 	// CloseDevice closes the device with the link. Otherwise the caller closes
 	// the device after the link.
