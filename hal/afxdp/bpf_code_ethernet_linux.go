@@ -21,7 +21,7 @@ func (c *assembler) classifyMAC() {
 		asm.JNE.Imm(asm.R1, 0, labelBoth),
 	)
 	c.clear(atKey, len(hostKey{}))
-	for i := int16(0); i < 6; i += 2 {
+	for i := int16(4); i >= 0; i -= 2 {
 		c.half(asm.R1, i)
 		c.emit(asm.StoreMem(asm.RFP, atKey+i, asm.R1, asm.Half))
 	}
@@ -63,7 +63,7 @@ func (c *assembler) classifyPort() {
 	c.half(asm.R1, 2)
 	c.emit(
 		asm.StoreMem(asm.RFP, atPort+2, asm.R1, asm.Half),
-		asm.LoadMem(asm.R1, asm.RFP, atProto, asm.Word),
+		restore(asm.R1, atProto),
 		asm.StoreMem(asm.RFP, atPort, asm.R1, asm.Byte),
 		asm.StoreImm(asm.RFP, atPort+1, 0, asm.Byte),
 	)

@@ -38,7 +38,7 @@ func (c *assembler) classifyIPv4() {
 		asm.JNE.Imm(asm.R1, 0, "ipv4-later"),
 	)
 	c.byte(asm.R1, ip+9)
-	c.emit(asm.StoreMem(asm.RFP, atProto, asm.R1, asm.Word))
+	c.emit(save(atProto, asm.R1))
 	c.byte(asm.R2, ip)
 	c.emit(
 		asm.And.Imm(asm.R2, 0x0f),
@@ -52,7 +52,7 @@ func (c *assembler) classifyIPv4() {
 	c.label("ipv4-transport")
 	c.jumpUnlessByPort("ipv4-all")
 	c.emit(
-		asm.LoadMem(asm.R1, asm.RFP, atProto, asm.Word),
+		restore(asm.R1, atProto),
 		asm.JEq.Imm(asm.R1, protoTCP, "port"),
 		asm.JEq.Imm(asm.R1, protoUDP, "port"),
 		asm.JEq.Imm(asm.R1, protoICMP, "icmpv4"),
@@ -102,7 +102,7 @@ func (c *assembler) classifyIPv6() {
 		asm.And.Imm(asm.R1, 0xf0),
 		asm.JNE.Imm(asm.R1, 0x60, labelKernel),
 	)
-	for i := int16(0); i < 16; i += 4 {
+	for i := int16(12); i >= 0; i -= 4 {
 		c.word(asm.R1, ip+24+i)
 		c.emit(asm.StoreMem(asm.RFP, atKey+i, asm.R1, asm.Word))
 	}
@@ -125,14 +125,14 @@ func (c *assembler) classifyIPv6() {
 // the walk with a jump. Otherwise the cursor moves to the next header, and R1 is its type.
 func (c *assembler) nextHeader(name string) {
 	c.emit(
-		asm.StoreMem(asm.RFP, atProto, asm.R1, asm.Word),
+		save(atProto, asm.R1),
 		asm.JEq.Imm(asm.R1, protoTCP, "port"),
 		asm.JEq.Imm(asm.R1, protoUDP, "port"),
 		asm.JEq.Imm(asm.R1, protoICMPv6, "icmpv6"),
 	)
 	c.fetch(8) // this overwrites R1
 	c.emit(
-		asm.LoadMem(asm.R1, asm.RFP, atProto, asm.Word),
+		restore(asm.R1, atProto),
 		asm.JEq.Imm(asm.R1, extFragment, name+"-fragment"),
 		asm.JEq.Imm(asm.R1, extHopByHop, name+"-extension"),
 		asm.JEq.Imm(asm.R1, extRouting, name+"-extension"),

@@ -63,17 +63,21 @@ type bpfMaps struct {
 	hosts, ports, sockets *ebpf.Map
 }
 
-// Offsets from the end of the stack.
+// Offsets from the end of the stack, which has slots of 8 bytes.
+//
+// The verifier takes a store to the start of a slot for a saved register. Without CAP_PERFMON that
+// of Linux 6.1 refuses a later store to a part of this slot. So a value has a whole slot, and a key
+// is written from its end.
 const (
 	atKey     = -16       // a hostKey
 	atPort    = atKey - 4 // a portKey
-	atProto   = -24       // the transport protocol, or the next header; 4 bytes
-	atWindow  = -90       // the copied bytes of the frame; IP headers are aligned
+	atProto   = -32       // the transport protocol, or the next header
+	atWindow  = -98       // the copied bytes of the frame; IP headers are aligned
 	windowLen = 64
 
-	atTag    = -96           // the removed priority tag; 0: none
-	atOldTag = atTag - 4     // the tag before it is removed
-	atMACs   = atOldTag - 12 // the MAC addresses of a frame whose start moves
+	atTag    = -112           // the removed priority tag; 0: none
+	atOldTag = atTag - 8      // the tag before it is removed
+	atMACs   = atOldTag - 3*8 // the MAC addresses of a frame whose start moves, as three words
 )
 
 // The labels that carry out a verdict.
@@ -168,7 +172,7 @@ func (c *assembler) copyToStack(from asm.Instruction, n int32) {
 		panic("afxdp: a header longer than the window")
 	}
 	// Without CAP_PERFMON the verifier of Linux 7.3 does not count the copy as an initialisation.
-	const unaligned = atWindow & 3
+	const unaligned = atWindow & 7
 	c.clear(atWindow-unaligned, unaligned+int(n))
 	c.emit(
 		from,
@@ -187,10 +191,14 @@ func (c *assembler) byte(r asm.Register, at int16) { c.emit(asm.LoadMem(r, asm.R
 func (c *assembler) half(r asm.Register, at int16) { c.emit(asm.LoadMem(r, asm.R7, at, asm.Half)) }
 func (c *assembler) word(r asm.Register, at int16) { c.emit(asm.LoadMem(r, asm.R7, at, asm.Word)) }
 
-// clear writes zeros to the stack, in words.
+// save writes a register to a slot of the stack, and restore reads it.
+func save(at int16, r asm.Register) asm.Instruction    { return asm.StoreMem(asm.RFP, at, r, asm.DWord) }
+func restore(r asm.Register, at int16) asm.Instruction { return asm.LoadMem(r, asm.RFP, at, asm.DWord) }
+
+// clear writes zeros to the stack, in whole slots.
 func (c *assembler) clear(at int16, n int) {
-	for i := int16(0); i < int16(n); i += 4 {
-		c.emit(asm.StoreImm(asm.RFP, at+i, 0, asm.Word))
+	for i := int16(0); i < int16(n); i += 8 {
+		c.emit(asm.Instruction{OpCode: asm.StoreImmOp(asm.DWord), Dst: asm.RFP, Offset: at + i}) // StoreImm refuses this size
 	}
 }
 
@@ -210,11 +218,11 @@ func (c *assembler) lookup(m *ebpf.Map, at int16) {
 
 // lookupIPv4 looks up the IPv4 address in r in the table of hosts.
 func (c *assembler) lookupIPv4(r asm.Register) {
+	c.clear(atKey, len(hostKey{}))
 	c.emit(
 		asm.StoreMem(asm.RFP, atKey+12, r, asm.Word),
-		asm.StoreImm(asm.RFP, atKey+8, int64(be32(0xffff)), asm.Word),
+		asm.StoreImm(asm.RFP, atKey+10, 0xffff, asm.Half),
 	)
-	c.clear(atKey, 8)
 	c.lookup(c.maps.hosts, atKey)
 }
 

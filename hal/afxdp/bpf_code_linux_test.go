@@ -166,6 +166,34 @@ func TestPriorityTagPasses(t *testing.T) {
 	}
 }
 
+// TestStoresSuitOldVerifiers checks the rule at atKey, which the verifier of this machine may not have.
+// Jumps go forwards only, so the order of the instructions includes every path.
+func TestStoresSuitOldVerifiers(t *testing.T) {
+	testenv.Need(t, "afxdp", probe())
+	m, err := newMaps(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.close()
+	for _, k := range []kind{byAddress, byMAC, everything} {
+		for _, h := range []hook{xdpHook{}, socketHook{}} {
+			saved := map[int16]bool{} // by slot
+			for i, in := range assemble(k, m, h) {
+				if !in.OpCode.Class().IsStore() || in.Dst != asm.RFP {
+					continue
+				}
+				slot := in.Offset &^ 7
+				if saved[slot] && in.OpCode.Size() != asm.DWord {
+					t.Errorf("filter %d, %T: instruction %d overwrites a part of a saved register: %v", k, h, i, in)
+				}
+				if in.Offset == slot {
+					saved[slot] = in.OpCode.Class() == asm.StXClass || in.Constant != 0
+				}
+			}
+		}
+	}
+}
+
 // headerValues are values that have a meaning somewhere in a header.
 var headerValues = []byte{0, 1, 2, 3, 4, 5, 6, 8, 17, 0x20, 0x3f, 43, 44, 0x45, 0x4f, 53, 58, 60, 0x60, 68, 80, 0x86, 130, 134, 136, 0xff}
 

@@ -15,10 +15,8 @@ const xdpPass = 2
 type xdpHook struct{}
 
 func (d xdpHook) begin(c *assembler) {
-	c.emit(
-		asm.Mov.Reg(asm.R6, asm.R1),
-		asm.StoreImm(asm.RFP, atTag, 0, asm.Word),
-	)
+	c.emit(asm.Mov.Reg(asm.R6, asm.R1))
+	c.clear(atTag, 8)
 	d.loadBounds(c)
 }
 
@@ -40,12 +38,12 @@ func (d xdpHook) removeTag(c *assembler) bool {
 		asm.And.Imm(asm.R1, be16(vlanID)),
 		asm.JNE.Imm(asm.R1, 0, labelKernel),
 		asm.Or.Imm(asm.R2, 1<<16), // not 0, whatever the priority is
-		asm.StoreMem(asm.RFP, atOldTag, asm.R2, asm.Word),
+		save(atOldTag, asm.R2),
 	)
 	d.moveStart(c, tagLen, hal.EthernetHeaderLen, labelKernel)
 	c.emit(
-		asm.LoadMem(asm.R1, asm.RFP, atOldTag, asm.Word),
-		asm.StoreMem(asm.RFP, atTag, asm.R1, asm.Word),
+		restore(asm.R1, atOldTag),
+		save(atTag, asm.R1),
 	)
 	c.half(asm.R1, 12)
 	return true
@@ -56,7 +54,7 @@ func (d xdpHook) removeTag(c *assembler) bool {
 // nothing here may depend on what removeTag has done.
 func (d xdpHook) restoreTag(c *assembler) {
 	c.emit(
-		asm.LoadMem(asm.R1, asm.RFP, atTag, asm.Word),
+		restore(asm.R1, atTag),
 		asm.JEq.Imm(asm.R1, 0, "pass"),
 	)
 	d.loadBounds(c)
@@ -64,7 +62,7 @@ func (d xdpHook) restoreTag(c *assembler) {
 	d.moveStart(c, -tagLen, hal.EthernetHeaderLen+tagLen, "pass")
 	c.emit(
 		asm.StoreImm(asm.R7, 12, int64(be16(typeVLAN)), asm.Half),
-		asm.LoadMem(asm.R1, asm.RFP, atTag, asm.Word),
+		restore(asm.R1, atTag),
 		asm.StoreMem(asm.R7, 14, asm.R1, asm.Half),
 	)
 }
@@ -75,7 +73,7 @@ func (d xdpHook) restoreTag(c *assembler) {
 func (d xdpHook) moveStart(c *assembler, n, header int32, failed string) {
 	for i := int16(0); i < 12; i += 4 {
 		c.word(asm.R1, i)
-		c.emit(asm.StoreMem(asm.RFP, atMACs+i, asm.R1, asm.Word))
+		c.emit(save(atMACs+2*i, asm.R1))
 	}
 	c.emit(
 		asm.Mov.Reg(asm.R1, asm.R6),
@@ -87,7 +85,7 @@ func (d xdpHook) moveStart(c *assembler, n, header int32, failed string) {
 	d.checkBounds(c, header, failed)
 	for i := int16(0); i < 12; i += 4 {
 		c.emit(
-			asm.LoadMem(asm.R1, asm.RFP, atMACs+i, asm.Word),
+			restore(asm.R1, atMACs+2*i),
 			asm.StoreMem(asm.R7, i, asm.R1, asm.Word),
 		)
 	}
