@@ -1,6 +1,10 @@
 package api
 
-import "time"
+import (
+	"fmt"
+	"syscall"
+	"time"
+)
 
 // An Option is a typed socket option: one of the types below, [MemoryLimit] or
 // [InterceptConfig]. To set it, pass its value; to get it, pass any value of its
@@ -61,6 +65,11 @@ type (
 	// Linux. Off for new sockets: such a datagram is fragmented.
 	DontFragment bool
 
+	// EchoErrors makes a read of an ICMP socket fail with an [EchoError], once for each echo request
+	// whose destination is unreachable, as IP_RECVERR does on Linux. The socket stays usable. Off for
+	// new sockets: such a request only gets no reply.
+	EchoErrors bool
+
 	// MaxSegment bounds the segment size announced to the peer. Set it
 	// before Listen or Connect. The value of a connection is the number of bytes in a full segment
 	// to the peer, without TCP's options.
@@ -79,6 +88,18 @@ type (
 	// ENOPROTOOPT.
 	PushCompletion uint8
 )
+
+// An EchoError reports an echo request that has not reached its destination: see [EchoErrors].
+type EchoError struct {
+	Seq uint16        // of the request
+	Err syscall.Errno // such as EHOSTUNREACH, if no host on the link has the address
+}
+
+// Error implements error.
+func (e EchoError) Error() string { return fmt.Sprintf("echo request %d: %v", e.Seq, e.Err) }
+
+// Unwrap returns Err.
+func (e EchoError) Unwrap() error { return e.Err }
 
 // The values of PushCompletion.
 const (
@@ -104,6 +125,7 @@ func (Broadcast) option()      {}
 func (TTL) option()            {}
 func (MulticastTTL) option()   {}
 func (DontFragment) option()   {}
+func (EchoErrors) option()     {}
 func (MaxSegment) option()     {}
 func (Congestion) option()     {}
 func (RACK) option()           {}

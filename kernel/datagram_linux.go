@@ -1,6 +1,8 @@
 package kernel
 
 import (
+	"cmp"
+	"encoding/binary"
 	"math"
 	"net/netip"
 	"syscall"
@@ -28,6 +30,9 @@ func (s *socket) readDatagram(op *api.Op) (done bool) {
 
 // readFailed handles the error of a read, and reports whether the op has ended.
 func (s *socket) readFailed(op *api.Op, err error) (done bool) {
+	if s.isICMP() {
+		err = cmp.Or(s.readEchoError(), err)
+	}
 	switch {
 	case err != unix.EAGAIN:
 		op.Err = err
@@ -38,6 +43,30 @@ func (s *socket) readFailed(op *api.Op, err error) (done bool) {
 	}
 	s.readable = false
 	return false
+}
+
+func (s *socket) isICMP() bool { return s.network == api.ICMP4 || s.network == api.ICMP6 }
+
+// readEchoError takes an entry of the socket's error queue, which api.EchoErrors turns on. It returns nil
+// if there is none.
+func (s *socket) readEchoError() error {
+	var request [8]byte
+	var control [256]byte
+	_, n, _, _, err := unix.Recvmsg(s.fd, request[:], control[:], unix.MSG_ERRQUEUE)
+	if err != nil {
+		return nil
+	}
+	messages, _ := unix.ParseSocketControlMessage(control[:n])
+	for _, m := range messages {
+		if h := m.Header; h.Level == unix.SOL_IP && h.Type == unix.IP_RECVERR || h.Level == unix.SOL_IPV6 && h.Type == unix.IPV6_RECVERR {
+			// struct sock_extended_err begins with the errno and its origin. A write has already returned a local error.
+			if m.Data[4] == unix.SO_EE_ORIGIN_LOCAL {
+				return s.readEchoError()
+			}
+			return api.EchoError{Seq: binary.BigEndian.Uint16(request[6:]), Err: syscall.Errno(binary.NativeEndian.Uint32(m.Data))}
+		}
+	}
+	return nil
 }
 
 // readBatch executes an api.KindRead with a batch. It waits for one datagram, and also reads

@@ -14,9 +14,11 @@ import (
 // A test reads gVisor's list of errors and fails if it has a type that this
 // table lacks.
 func errno(err tcpip.Error) error {
-	switch err.(type) {
+	switch err := err.(type) {
 	case nil:
 		return nil
+	case echoFailure:
+		return err.err
 	case *tcpip.ErrAborted:
 		return syscall.EPIPE
 	case *tcpip.ErrAddressFamilyNotSupported:

@@ -12,13 +12,15 @@ import (
 )
 
 // applies reports whether a socket has an option. Only TCP sockets have the options of TCP, and
-// only the other sockets have those of datagrams. ICMP sockets do not have InterceptConfig.
+// only the other sockets have those of datagrams. ICMP sockets have EchoErrors, and not InterceptConfig.
 func (s *socket) applies(o api.Option) bool {
 	switch o.(type) {
 	case api.NoDelay, api.KeepAlive, api.UserTimeout, api.MaxSegment, api.Congestion, api.RACK, api.PushCompletion:
 		return s.network.Stream()
 	case api.MulticastTTL, api.Broadcast, api.DontFragment:
 		return !s.network.Stream()
+	case api.EchoErrors:
+		return s.network == api.ICMP4 || s.network == api.ICMP6
 	case api.InterceptConfig:
 		return s.network != api.ICMP4 && s.network != api.ICMP6
 	}
@@ -53,6 +55,8 @@ func (s *socket) setOption(o api.Option) error {
 		so.SetBroadcast(bool(o))
 	case api.DontFragment:
 		s.dontFragment = bool(o)
+	case api.EchoErrors:
+		s.setEchoErrors(bool(o))
 	case api.TTL:
 		if o < 1 || o > 255 {
 			return syscall.EINVAL
@@ -142,6 +146,9 @@ func (s *socket) option(o api.Option) (api.Option, error) {
 		return api.Broadcast(so.GetBroadcast()), nil
 	case api.DontFragment:
 		return api.DontFragment(s.dontFragment), nil
+	case api.EchoErrors:
+		_, on := s.ep.(*echoEndpoint)
+		return api.EchoErrors(on), nil
 	case api.TTL:
 		n, err := number(tcpip.IPv4TTLOption)
 		return api.TTL(n), err

@@ -55,6 +55,7 @@ func (d *transportDispatcher) DeliverTransportError(local, remote tcpip.Address,
 			})
 		}
 	}
+	d.reportEchoError(local, remote, network, transport, e, pkt)
 	d.TransportDispatcherWithDefaultHandlerResult.DeliverTransportError(local, remote, network, transport, e, pkt)
 }
 

@@ -1,0 +1,72 @@
+package stack
+
+import (
+	"io"
+	"syscall"
+
+	"github.com/ringtail-net/ringtail/api"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+)
+
+// An echoEndpoint is the endpoint of an ICMP socket with api.EchoErrors. Other sockets pay nothing for the option.
+type echoEndpoint struct {
+	tcpip.Endpoint
+	h      *Host
+	errors chan api.EchoError
+}
+
+// maxEchoErrors is how many errors wait for a read. As many requests can wait for one neighbour in gVisor.
+const maxEchoErrors = 256
+
+// An echoFailure carries an api.EchoError where an error of gVisor is expected.
+type echoFailure struct {
+	*tcpip.ErrHostUnreachable // for the unexported method of tcpip.Error
+	err                       api.EchoError
+}
+
+// unreachable has the errnos that Linux reports for the kinds of "destination unreachable".
+var unreachable = map[stack.TransportErrorKind]syscall.Errno{
+	stack.DestinationHostUnreachableTransportError:    syscall.EHOSTUNREACH,
+	stack.DestinationNetworkUnreachableTransportError: syscall.ENETUNREACH,
+	stack.DestinationPortUnreachableTransportError:    syscall.ECONNREFUSED,
+	stack.DestinationHostDownTransportError:           syscall.EHOSTDOWN,
+}
+
+// setEchoErrors executes api.EchoErrors.
+func (s *socket) setEchoErrors(on bool) {
+	switch e, isOn := s.ep.(*echoEndpoint); {
+	case isOn && !on:
+		s.ep = e.unwatch()
+	case on && !isOn:
+		e := &echoEndpoint{s.ep, s.h, make(chan api.EchoError, maxEchoErrors)}
+		s.ep = e
+		s.h.ipOutput.WatchEchoes(e.Endpoint, func(kind stack.TransportErrorKind, seq uint16) {
+			if number, ok := unreachable[kind]; ok {
+				select {
+				case e.errors <- api.EchoError{Seq: seq, Err: number}:
+					s.h.readySockets.add(s)
+				default:
+				}
+			}
+		})
+	}
+}
+
+func (e *echoEndpoint) unwatch() tcpip.Endpoint {
+	e.h.ipOutput.WatchEchoes(e.Endpoint, nil)
+	return e.Endpoint
+}
+
+// Read implements tcpip.Endpoint. Errors come before replies, as on Linux.
+func (e *echoEndpoint) Read(w io.Writer, o tcpip.ReadOptions) (tcpip.ReadResult, tcpip.Error) {
+	select {
+	case err := <-e.errors:
+		return tcpip.ReadResult{}, echoFailure{err: err}
+	default:
+		return e.Endpoint.Read(w, o)
+	}
+}
+
+// Close implements tcpip.Endpoint.
+func (e *echoEndpoint) Close() { e.unwatch().Close() }
