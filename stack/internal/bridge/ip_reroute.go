@@ -49,8 +49,11 @@ func (i *ipInterface) reroute(old *stack.Route, pkt *stack.PacketBuffer) tcpip.E
 		return i.write(old, pkt)
 	}
 	defer r.Release()
-	ep, _ := i.stack.GetNetworkEndpoint(r.OutgoingNIC(), r.NetProto())
-	out := ipInterfaceOf(ep)
+	out := i
+	if r.OutgoingNIC() != i.ID() { // rare, and GetNetworkEndpoint locks out all other users of the stack
+		ep, _ := i.stack.GetNetworkEndpoint(r.OutgoingNIC(), r.NetProto())
+		out = ipInterfaceOf(ep)
+	}
 	if out == nil || out.IsLoopback() || out == i && r.NextHop() == old.NextHop() {
 		return i.write(old, pkt) // which may have the link address of a neighbour that is not resolved
 	}
