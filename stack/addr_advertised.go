@@ -27,6 +27,7 @@ type advertised struct {
 	// The values that no router has advertised since moved may be those of another network. Zero: there are none.
 	moved    time.Time
 	answered time.Time // when the first advertisement after moved arrived; zero: none has
+	learned  time.Time // when a router last advertised a prefix that the host did not know
 
 	solicitAt    time.Time     // when the next solicitation is due, if one is needed
 	solicitDelay time.Duration // between that one and the one after it
@@ -104,10 +105,14 @@ func (ra *advertised) prefix(o header.NDPPrefixInformation, now time.Time) {
 	if isMapped(o.Subnet()) || p.Bits() == 0 || p.Addr().IsLinkLocalUnicast() || p.Addr().IsMulticast() {
 		return
 	}
+	forAddrs := o.AutonomousAddressConfigurationFlag() && p.Bits() == 64 && o.PreferredLifetime() <= valid
+	if valid > 0 && (o.OnLinkFlag() || forAddrs) && ra.onLink.find(p) == nil && ra.valid.find(p) == nil {
+		ra.learned = now
+	}
 	if o.OnLinkFlag() {
 		ra.onLink.renew(p, now, valid)
 	}
-	if !o.AutonomousAddressConfigurationFlag() || p.Bits() != 64 || o.PreferredLifetime() > valid {
+	if !forAddrs {
 		return
 	}
 	if e := ra.valid.find(p); e != nil { // a forged advertisement must not end an address in less than two hours
@@ -123,11 +128,16 @@ func (ra *advertised) prefix(o header.NDPPrefixInformation, now time.Time) {
 }
 
 // expireAdvertised removes the values whose lifetimes have ended. After a move it also removes those of the
-// former network.
+// former network. Only a new prefix confirms a move. Without one, a router that has not answered may be restarting,
+// or its answer was lost.
 func (h *Host) expireAdvertised(i *iface, now time.Time) {
 	ra, before := &i.ra, time.Time{}
 	if !ra.moved.IsZero() && i.hasAllAnswers(now) {
-		before, ra.moved = ra.moved, time.Time{}
+		if ra.learned.After(ra.moved.Add(-latestSign)) {
+			before, ra.moved = ra.moved, time.Time{}
+		} else if !slices.ContainsFunc(i.routers, func(r *router) bool { return r.addr.Is6() && r.isSilent() }) {
+			ra.moved = time.Time{} // the host is where it was
+		}
 	}
 	if ra.onLink.prune(now, before)+ra.routes.prune(now, before)+ra.valid.prune(now, before)+
 		ra.preferred.prune(now, before)+ra.dns.prune(now, before)+ra.domains.prune(now, before) > 0 {
@@ -138,6 +148,9 @@ func (h *Host) expireAdvertised(i *iface, now time.Time) {
 	}
 	h.updateAutoAddrs(i, !before.IsZero())
 }
+
+// latestSign is how long after a move the host may see a sign of it. A router may have advertised by then.
+const latestSign = 15 * time.Second
 
 // hasAllAnswers reports whether every router of the link has advertised since the move: a first one has, the
 // others have had time to, and the known routers that have not are silent. On a link without an answer nothing

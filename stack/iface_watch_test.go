@@ -79,6 +79,9 @@ func TestMove(t *testing.T) {
 					c.away(w, p)
 				}
 				s.connect(true)
+				if k == 2 {
+					s.router.advertise() // before the host has noticed the move
+				}
 				w.pass(c.within)
 				if got := w.configuration(); got != s.want || (advertisedOf(h).MTU == 1400) != (s == home) {
 					t.Fatalf("in network %d: %s, want %s; MTU %d", k+1, got, s.want, advertisedOf(h).MTU)
@@ -113,6 +116,24 @@ func TestNoMove(t *testing.T) {
 	if s := w.h.Stats().Interfaces[0].DHCP; s.State != "bound" {
 		t.Errorf("DHCP: %+v", s)
 	}
+}
+
+// TestRouterRestarts: a host keeps its addresses while their router restarts, also if another router answers
+// meanwhile. Many homes have such a router, for their Thread network.
+func TestRouterRestarts(t *testing.T) {
+	w := newWorld(t, 1)
+	home, other := w.addSite(1), w.serveRA(routeInfo(netip.MustParsePrefix("fd99::/64"), 1800))
+	other.ip, other.mac, other.life = netip.MustParseAddr("fe80::b"), hal.MAC{2, 0, 0, 0, 0, 0xb}, 0
+	home.connect(true)
+	w.open(Config{}, Interface{DHCP: true, SLAAC: true})
+	w.pass(time.Minute)
+	home.connect(false)
+	if w.pass(time.Minute); w.configuration() != home.want || other.asked < 2 {
+		t.Errorf("after %d solicitations: %s, want %s", other.asked, w.configuration(), home.want)
+	}
+	// The host goes on asking, since the router may also have been replaced.
+	w.serveRA(prefixInfo(subnet6, 0xc0, 7200, 3600)).ip = netip.MustParseAddr("fe80::c")
+	w.until("only the new prefix", 2*time.Minute, func() bool { return w.configuration() == "[10.0.0.10/24] [fd77::/64] [fd77::/64] []" })
 }
 
 // TestLinkComesUpLate: the host asks at once, however long it has asked without a link.
