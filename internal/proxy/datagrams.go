@@ -7,7 +7,9 @@ import (
 	"net/netip"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
+	"time"
 )
 
 // packetConn is a packet connection of either network.
@@ -70,7 +72,12 @@ type flow struct {
 	d     *datagrams
 	key   flowKey
 	queue chan []byte
+
+	answered atomic.Bool // the target has replied since the last check
 }
+
+// checkInterval is how long the datagrams of a flow may get no reply before its socket is checked.
+const checkInterval = time.Second
 
 func (d *datagrams) run() error {
 	d.flows = map[flowKey]*flow{}
@@ -131,38 +138,79 @@ func (f *flow) run() {
 	}
 }
 
+// relay passes on datagrams until the flow is idle, through one socket after the other.
 func (f *flow) relay() error {
-	p := f.d.p
-	ctx, cancel := context.WithTimeout(p.dialCtx, p.cfg.Timeout)
-	conn, err := f.d.to.DialContext(ctx, "udp", f.d.count.target)
-	cancel()
-	if err != nil {
-		return err
+	conn, err := f.dial(f.d.count.target)
+	for conn != nil {
+		conn, err = f.relayBy(conn)
 	}
+	return err
+}
+
+func (f *flow) dial(address string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(f.d.p.dialCtx, f.d.p.cfg.Timeout)
+	defer cancel()
+	return f.d.to.DialContext(ctx, "udp", address)
+}
+
+// relayBy passes on datagrams through conn, and closes it. It returns the socket that replaces conn, or nil if the flow
+// has ended.
+func (f *flow) relayBy(conn net.Conn) (next net.Conn, err error) {
+	p := f.d.p
+	defer conn.Close()
 	if !p.closeAtStop(conn) {
-		conn.Close()
-		return nil
+		return nil, nil
 	}
 	defer p.removeFromStop(conn)
 	replies := make(chan error, 1)
 	go func() { replies <- f.relayReplies(conn) }()
-	for {
+	for checked := p.cfg.Now(); next == nil; {
 		select {
 		case b := <-f.queue:
-			conn.SetReadDeadline(p.deadline(p.cfg.Idle)) // fails only once conn is closed
-			n, err := conn.Write(b)
-			if isICMPError(err) {
-				n, err = conn.Write(b)
+			now := p.cfg.Now()
+			conn.SetReadDeadline(now.Add(p.cfg.Idle)) // fails only once conn is closed
+			sent := f.write(conn, b)
+			// Over IPv6 Linux sends from an address that it has lost, without an error. Only the replies are missing.
+			silent := false
+			if now.Sub(checked) >= checkInterval {
+				checked, silent = now, !f.answered.Swap(false)
 			}
-			f.d.count.toTarget.Add(uint64(n))
-			if err != nil {
+			if !sent || silent {
+				next = f.replacement(conn)
+			}
+			if !sent && (next == nil || !f.write(next, b)) {
 				f.d.count.dropped.Add(1)
 			}
 		case err := <-replies:
-			conn.Close()
-			return err
+			return nil, err
 		}
 	}
+	conn.Close()
+	<-replies
+	return next, nil
+}
+
+// write sends a datagram to the target, and reports whether that has succeeded.
+func (f *flow) write(conn net.Conn, b []byte) bool {
+	n, err := conn.Write(b)
+	if isICMPError(err) {
+		n, err = conn.Write(b)
+	}
+	f.d.count.toTarget.Add(uint64(n))
+	return err == nil
+}
+
+// replacement returns a new socket if the network no longer sends to the target from the address of conn. A connected
+// socket keeps the address with which it began. In all other cases it returns nil, and the flow keeps its port.
+func (f *flow) replacement(conn net.Conn) net.Conn {
+	if probe, err := f.dial(conn.RemoteAddr().String()); err == nil { // sends nothing, and resolves no name
+		defer probe.Close()
+		if probe.LocalAddr().(*net.UDPAddr).IP.Equal(conn.LocalAddr().(*net.UDPAddr).IP) {
+			return nil
+		}
+	}
+	next, _ := f.dial(f.d.count.target) // fails while there is no address; a later datagram tries again
+	return next
 }
 
 // relayReplies passes on the datagrams of the target. It returns nil when no datagram has
@@ -175,6 +223,7 @@ func (f *flow) relayReplies(conn net.Conn) error {
 		n, err := conn.Read(b)
 		switch {
 		case err == nil:
+			f.answered.Store(true)
 			conn.SetReadDeadline(p.deadline(p.cfg.Idle))
 			if n, err = f.d.reply(b[:n], f.key); err != nil {
 				f.d.count.dropped.Add(1)
