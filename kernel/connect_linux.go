@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"math"
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -15,11 +16,34 @@ func (s *socket) bind(op *api.Op) error {
 	if err := s.encode(op.Addr); err != nil {
 		return err
 	}
-	if err := bind(s.fd, &s.t.msg.addr); err != nil {
+	err := bind(s.fd, &s.t.msg.addr)
+	if err == unix.EADDRINUSE && s.reuse(true) {
+		// Connections of an earlier listener may have the address. With the option from the start, two sockets that are
+		// only bound could share it too.
+		err = bind(s.fd, &s.t.msg.addr)
+		s.reuse(false)
+	}
+	if err == nil {
+		s.names(op)
+	}
+	return err
+}
+
+// listen executes api.KindListen.
+func (s *socket) listen(op *api.Op) error {
+	if err := s.bindIfUnbound(op); err != nil {
 		return err
 	}
-	s.names(op)
-	return nil
+	s.reuse(true) // its connections inherit that, so the next listener can bind while they last
+	err := unix.Listen(s.fd, min(max(op.Backlog, 0), math.MaxInt32))
+	s.listening = s.listening || err == nil
+	s.reuse(s.listening)
+	return err
+}
+
+// reuse sets SO_REUSEADDR of a stream, unless the program has set api.ReuseAddr. It reports whether it did.
+func (s *socket) reuse(on bool) bool {
+	return s.network.Stream() && !s.reuseSet && unix.SetsockoptInt(s.fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, boolInt(on)) == nil
 }
 
 // bindIfUnbound binds a stream to the address of the op, if it has one and the stream has none: see Host.prepare.

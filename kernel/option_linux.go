@@ -60,6 +60,7 @@ func (s *socket) setOption(o api.Option) error {
 	case api.WriteBuffer:
 		return set(unix.SOL_SOCKET, unix.SO_SNDBUF, clampSize(int(o)))
 	case api.ReuseAddr:
+		s.reuseSet = true
 		return set(unix.SOL_SOCKET, unix.SO_REUSEADDR, boolInt(bool(o)))
 	case api.Broadcast:
 		return set(unix.SOL_SOCKET, unix.SO_BROADCAST, boolInt(bool(o)))

@@ -1,7 +1,6 @@
 package kernel
 
 import (
-	"math"
 	"syscall"
 	"time"
 
@@ -39,10 +38,11 @@ type socket struct {
 	connects, accepts api.OpList
 	refused           api.OpList // writes after the shutdown, which fail in their order
 
-	family  uint16   // AF_INET or AF_INET6
-	dialed  bool     // a connect has been started
-	pktinfo bool     // the kernel reports the destinations of datagrams: see enablePktinfo
-	shut    api.Shut // the directions that were shut down
+	family   uint16   // AF_INET or AF_INET6
+	dialed   bool     // a connect has been started
+	pktinfo  bool     // the kernel reports the destinations of datagrams: see enablePktinfo
+	reuseSet bool     // the program has set api.ReuseAddr
+	shut     api.Shut // the directions that were shut down
 
 	linger        time.Duration // api.Linger
 	closing       *api.Op       // a close that waits
@@ -105,11 +105,7 @@ func (s *socket) do(op *api.Op) (err error) {
 	case api.KindBind:
 		return s.bind(op)
 	case api.KindListen:
-		if err = s.bindIfUnbound(op); err != nil {
-			return err
-		}
-		err = unix.Listen(s.fd, min(max(op.Backlog, 0), math.MaxInt32))
-		s.listening = s.listening || err == nil
+		return s.listen(op)
 	case api.KindOption:
 		err = s.setOption(op.Opt)
 	case api.KindQuery:

@@ -13,19 +13,30 @@ func (s *socket) listen(backlog int) error {
 	if err == nil && s.isTaken(s.name(local)) {
 		return syscall.EADDRINUSE // it was free when the socket was bound
 	}
+	s.reuseByDefault() // for a socket that Listen binds
 	return noPort(s.ep.Listen(backlog), syscall.EADDRINUSE)
+}
+
+// reuseByDefault sets SO_REUSEADDR of a stream, unless the program has set api.ReuseAddr. So connections of an earlier
+// listener do not prevent a bind. gVisor needs the option on both listeners, before they are bound.
+func (s *socket) reuseByDefault() {
+	if s.network.Stream() && !s.reuseSet {
+		s.ep.SocketOptions().SetReuseAddress(true)
+	}
 }
 
 // isTaken reports whether a socket other than s listens at an address that overlaps with the given
 // one. With ReuseAddr gVisor allows that if one of the two addresses is the wildcard, and the newer
-// listener gets the connections. On Linux the bind fails.
+// listener gets the connections. On Linux the bind fails. Unless the program has set ReuseAddr, all
+// other streams count too, except accepted connections.
 func (s *socket) isTaken(at netip.AddrPort) bool {
 	if at.Port() == 0 {
 		return false
 	}
 	own := at.Addr().Unmap()
 	for _, o := range s.h.sockets {
-		if o == s || !o.listening() {
+		counts := o.listening() || !s.reuseSet && o.network.Stream() && !o.countedPeer.IsValid()
+		if o == s || !counts {
 			continue
 		}
 		if local, err := o.ep.GetLocalAddress(); err == nil && local.Port == at.Port() {

@@ -47,6 +47,7 @@ type socket struct {
 	closed         bool
 	fragments      bool              // of a datagram socket: its packets have an ID; see allowFragments
 	dontFragment   bool              // api.DontFragment
+	reuseSet       bool              // the program has set api.ReuseAddr
 	allowsFastSend bool              // of a UDP socket: no option needs gVisor to send its datagrams; see routeKey
 	loopback       bool              // bound to a loopback address
 	localAddr      tcpip.FullAddress // if allowsFastSend, once the socket has a port
@@ -171,6 +172,7 @@ func (s *socket) bind(op *api.Op) {
 	if at.NIC == 0 {
 		at.NIC = s.h.owner(op.Addr.Addr())
 	}
+	s.reuseByDefault()
 	err := s.ep.Bind(at)
 	s.loopback = s.loopback || err == nil && op.Addr.Addr().Unmap().IsLoopback()
 	s.names(op)

@@ -50,6 +50,7 @@ func (s *socket) setOption(o api.Option) error {
 	case api.WriteBuffer:
 		so.SetSendBufferSize(int64(clampSize(int(o))), true)
 	case api.ReuseAddr:
+		s.reuseSet = true
 		so.SetReuseAddress(bool(o))
 	case api.Broadcast:
 		so.SetBroadcast(bool(o))

@@ -27,6 +27,22 @@ func addressInUse(e *env) {
 	e.fails("bind and listen", err, syscall.EADDRINUSE)
 }
 
+// A server that has closed its connections first can listen on its address again at once.
+func listenAgain(e *env) {
+	ln, addr := e.listen()
+	for range 2 {
+		client := e.socket(e.client, api.TCP)
+		client.must(api.Request{Kind: api.KindConnect, Addr: addr})
+		end{e, e.server, ln.must(api.Request{Kind: api.KindAccept}).NewSock}.close()
+		client.wantEOF()
+		client.close()
+		ln.close()
+		ln = e.socket(e.server, api.TCP)
+		ln.must(api.Request{Kind: api.KindBind, Addr: addr})
+		ln.must(api.Request{Kind: api.KindListen, Backlog: 1})
+	}
+}
+
 func backlog(e *env) {
 	ln, addr := e.listen()
 	want := map[netip.AddrPort]bool{}

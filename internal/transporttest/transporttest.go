@@ -58,6 +58,7 @@ var cases = []struct {
 	{"closed socket", closedSocket},
 	{"refused", refused},
 	{"address in use", addressInUse},
+	{"listen again", listenAgain},
 	{"backlog", backlog},
 	{"wrong state", wrongState},
 	{"connected twice", connectedTwice},
