@@ -48,7 +48,8 @@ type (
 	WriteBuffer int
 
 	// ReuseAddr lets a bind share an address that is in TIME-WAIT, or a
-	// multicast port.
+	// multicast port. A TCP socket on which it was never set can still bind the
+	// address of an earlier listener, whatever is left of its connections.
 	ReuseAddr bool
 
 	// Broadcast lets a datagram socket send to broadcast addresses. Off for new sockets of the

@@ -233,7 +233,11 @@ func (h *Host) Close() error {
 // closed every TCP connection, and the peer has acknowledged all data and the end. It does not
 // wait for TIME-WAIT. Then it closes the host.
 //
-// If ctx ends first, the connections that are left are reset. The error then has their number,
+// Shutdown does not wait for idle connections that the host has dialed, such as those of pools,
+// and resets them. They have no unacknowledged or unread bytes, and were not used for 0.5 s, or
+// for 5 s if the last use was a write.
+//
+// If ctx ends first, the connections that are left are reset. The error then names them,
 // and wraps that of ctx. If the host is closed meanwhile, the error is [net.ErrClosed]. With
 // kernel: there is no such error. Shutdown may be called more than once; on a closed host it
 // returns nil.

@@ -7,8 +7,8 @@
 // It is a package of its own, not a method of the host, because a method would link net/http into
 // every program that opens a host.
 //
-// The trap: the client keeps idle connections, and Shutdown of a host waits until the program has
-// closed all connections. Call CloseIdleConnections before.
+// The trap: the client keeps idle connections. Shutdown of a host waits for one up to 5 s after its
+// last use, and then resets it. CloseIdleConnections ends them at once.
 package httpclient
 
 import (

@@ -28,4 +28,6 @@ type Conn struct {
 	SegmentsIn  uint64        `json:"segments_in,omitempty"`
 	SegmentsOut uint64        `json:"segments_out,omitempty"`
 	Retransmits uint64        `json:"retransmits,omitempty"`
+
+	idle bool // in the sense of package draining; on Linux only
 }

@@ -15,6 +15,7 @@ import (
 	"weak"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/draining"
 )
 
 // A Host is the operating system as a host: its queues are sockets of [New], and its net API makes sockets of
@@ -267,8 +268,12 @@ func (h *Host) conns() ([]Conn, error) {
 }
 
 // Drain closes all listeners, and waits until the program has closed its TCP connections. The operating system delivers
-// bytes that were written, also after the end of the program. If ctx ends first, the error contains the number of open
-// connections. On other systems than Linux, Drain does not wait for connections that package net has accepted.
+// bytes that were written, also after the end of the program. If ctx ends first, the error counts and names the open
+// connections.
+//
+// On Linux Drain does not wait for idle connections that the host has dialed, such as those of pools. They have no
+// unacknowledged or unread bytes, and no bytes have moved for 0.5 s, or for 5 s if the host has sent the last ones. On
+// other systems it waits for those, and does not wait for connections that package net has accepted.
 func (h *Host) Drain(ctx context.Context) error {
 	for _, s := range h.open() {
 		if ln, ok := s.(*net.TCPListener); ok {
@@ -278,13 +283,13 @@ func (h *Host) Drain(ctx context.Context) error {
 	h.closeListeners()
 	// The program's calls of Close cause no event here, so count again until no connection is left.
 	for interval := time.Millisecond; ; interval = min(2*interval, 100*time.Millisecond) {
-		n, err := h.connections()
-		if n == 0 {
+		left, err := h.connsLeft()
+		if len(left) == 0 {
 			return err
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%d connections were still open: %w", n, context.Cause(ctx))
+			return draining.Error(left, context.Cause(ctx))
 		case <-time.After(interval):
 		}
 	}
@@ -304,15 +309,15 @@ func (h *Host) closeListeners() {
 	}
 }
 
-// connections counts the TCP connections that the program has not closed.
-func (h *Host) connections() (n int, err error) {
+// connsLeft returns the connections that Drain waits for. One that has ended has no peer, and counts until it is read.
+func (h *Host) connsLeft() (left []draining.Conn, err error) {
 	conns, err := h.conns()
 	for _, c := range conns {
-		if strings.HasPrefix(c.Network, "tcp") && (c.Peer.IsValid() || c.RecvQueue > 0) {
-			n++
+		if strings.HasPrefix(c.Network, "tcp") && !c.idle && (c.Peer.IsValid() || c.RecvQueue > 0) {
+			left = append(left, draining.Conn{Local: c.Local, Peer: c.Peer, State: c.State, Unacked: c.SendQueue, Unread: c.RecvQueue})
 		}
 	}
-	return n, err
+	return left, err
 }
 
 // Close ends the sockets of both APIs, and pending calls fail with [net.ErrClosed]. Connections that the net API has

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/draining"
 	"golang.org/x/sys/unix"
 )
 
@@ -31,17 +32,18 @@ var stateNames = [...]string{
 	tcpLastAck: "LAST-ACK", tcpListen: "LISTEN", tcpClosing: "CLOSING",
 }
 
-// Conns returns a snapshot of every open socket.
+// Conns returns a snapshot of every socket, also of those whose close waits for the peer.
 func (t *transport) Conns() []Conn {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var all []Conn
 	for _, s := range t.sockets {
-		if s == nil || s.phase != phaseOpen {
+		if s == nil {
 			continue
 		}
 		c := Conn{Network: s.network.String()}
 		if c.fill(s.fd, s.network.Stream()) == nil {
+			c.idle = c.idle && s.dialed && s.phase == phaseOpen && s.writes.Len() == 0
 			all = append(all, c)
 		}
 	}
@@ -114,7 +116,20 @@ func (c *Conn) fill(fd int, stream bool) error {
 		c.Ssthresh = int(i.Snd_ssthresh)
 	}
 	c.SegmentsIn, c.SegmentsOut, c.Retransmits = uint64(i.Segs_in), uint64(i.Segs_out), uint64(i.Total_retrans)
+	c.idle = (i.State == tcpEstablished || i.State == tcpCloseWait) && c.SendQueue+c.RecvQueue == 0 && isQuiet(i)
 	return nil
+}
+
+// isQuiet reports whether no bytes have moved for so long that a connection may be idle.
+func isQuiet(i *unix.TCPInfo) bool {
+	// These are milliseconds before now, in ticks of the kernel. If both directions were used in one tick, a later
+	// acknowledgement shows that this side was the last.
+	sent, received := i.Last_data_sent, i.Last_data_recv
+	after := draining.IdleAfter
+	if i.Data_segs_out > 0 && (sent < received || sent == received && (i.Last_ack_recv < received || i.Data_segs_in == 0)) {
+		after = draining.IdleAfterWrite
+	}
+	return time.Duration(min(sent, received))*time.Millisecond >= after
 }
 
 func micros(n uint32) time.Duration { return time.Duration(n) * time.Microsecond }

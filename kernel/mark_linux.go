@@ -71,6 +71,7 @@ func (m mark) each(f func(fd int)) error {
 func (m mark) conn(fd int) (Conn, bool) {
 	c := Conn{Network: api.TCP.String()}
 	err := c.fill(fd, true)
+	c.idle = false // its server may be computing an answer
 	return c, err == nil && m.isOn(fd)
 }
 

@@ -4,6 +4,7 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/draining"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
@@ -43,6 +44,7 @@ func (s *socket) tryConnect(op *api.Op) bool {
 		return true
 	}
 	s.connected = true
+	s.idleAfter(draining.IdleAfter)
 	s.names(op)
 	s.h.limitNewConn(s, op.Peer.Addr())
 	return true

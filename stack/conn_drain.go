@@ -8,20 +8,28 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringtail-net/ringtail/internal/draining"
 	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+	"gvisor.dev/gvisor/pkg/waiter"
 )
 
 // drain is the state of the calls of Drain. It is used under the lock of the turn only.
 type drain struct {
 	begun    bool            // there are no listeners, and new ones fail
 	waiting  []chan struct{} // one for each caller, closed when no connection is left
+	polling  bool            // the timer of pollDrain is armed
 	lastBusy *socket         // the connection that the last check found busy
 }
 
 // foreignPollInterval is how often a host with Config.Foreign checks for events without a
-// notification, such as the end of its last connection: they happen on goroutines of gVisor.
+// notification: they happen on goroutines of gVisor.
 const foreignPollInterval = 20 * time.Millisecond
+
+// drainPollInterval is how often a drain checks for changes without a turn: a connection becomes
+// idle, or with Config.Foreign a goroutine of gVisor ends it.
+const drainPollInterval = 100 * time.Millisecond
 
 // Drain closes all listeners, for good, and then waits until no TCP connection is
 // left. A connection has ended when the program has closed it and the peer has
@@ -30,8 +38,12 @@ const foreignPollInterval = 20 * time.Millisecond
 // accepted are reset. Open ones go on as before, and new ones may be dialed. Drain
 // also waits until the devices have taken the last packets.
 //
-// If ctx ends first, Drain returns an error that wraps that of ctx and has the number
-// of connections left. They go on: only Close resets them. If only the last packets are
+// Drain does not wait for idle connections that the host has dialed, such as those of pools.
+// They have no unacknowledged or unread bytes, and were not used for 0.5 s, or for 5 s if the
+// last use was a write. They stay open.
+//
+// If ctx ends first, Drain returns an error that wraps that of ctx, and counts and names the
+// connections left. They go on: only Close resets them. If only the last packets are
 // left, the error reports that. If the host is closed meanwhile, the error wraps
 // [net.ErrClosed].
 // Several goroutines may call Drain at once.
@@ -45,7 +57,7 @@ func (h *Host) Drain(ctx context.Context) error {
 	h.drain.begin(h, done)
 	h.settle.Settle()
 	h.flush()
-	h.checkDrain()
+	h.pollDrain()
 	h.turn.Unlock()
 	h.runPending()
 	select {
@@ -66,15 +78,22 @@ func (d *drain) begin(h *Host, done chan struct{}) {
 		}
 	}
 	d.waiting = append(d.waiting, done)
-	if _, foreign := h.settle.(unsettled); foreign && len(d.waiting) == 1 {
-		h.clock.afterFunc(foreignPollInterval, h.pollDrain)
-	}
 }
 
-// pollDrain calls checkDrain until no caller waits.
+// pollDrain calls checkDrain now, and again until no caller waits.
 func (h *Host) pollDrain() {
-	if h.checkDrain(); len(h.drain.waiting) > 0 {
-		h.clock.afterFunc(foreignPollInterval, h.pollDrain)
+	for _, s := range h.sockets {
+		if s.isOutgoing() && s.isSending() {
+			s.idleAfter(draining.IdleAfterWrite) // the peer's time begins when it has all bytes
+		}
+	}
+	h.checkDrain()
+	if d := &h.drain; len(d.waiting) > 0 && !d.polling {
+		d.polling = true
+		h.clock.afterFunc(drainPollInterval, func() {
+			d.polling = false
+			h.pollDrain()
+		})
 	}
 }
 
@@ -92,14 +111,13 @@ func (h *Host) cancelDrain(ctx context.Context, done chan struct{}) error {
 	if h.closed {
 		return fmt.Errorf("the host was closed before its connections: %w", net.ErrClosed)
 	}
-	switch n := h.countBusy(); n {
-	case 0:
-		return fmt.Errorf("the device did not take the last packets: %w", ctx.Err())
-	case 1:
-		return fmt.Errorf("1 connection was left: %w", ctx.Err())
-	default:
-		return fmt.Errorf("%d connections were left: %w", n, ctx.Err())
+	if left := h.connsLeft(); len(left) > 0 {
+		return draining.Error(left, ctx.Err())
 	}
+	if !h.hasBacklog.Load() {
+		return nil // the last connection has become idle since the last check
+	}
+	return fmt.Errorf("the device did not take the last packets: %w", ctx.Err())
 }
 
 // checkDrain wakes the callers of Drain if no connection is left and no packet waits for a
@@ -119,12 +137,12 @@ func (h *Host) checkDrain() {
 // last time, which is usually enough.
 func (h *Host) isBusy() bool {
 	d := &h.drain
-	if d.lastBusy != nil && d.lastBusy.busy() {
+	if d.lastBusy != nil && d.lastBusy.delaysDrain() {
 		return true
 	}
 	d.lastBusy = nil
 	for s := range h.streams() {
-		if s.busy() {
+		if s.delaysDrain() {
 			d.lastBusy = s
 			return true
 		}
@@ -132,14 +150,20 @@ func (h *Host) isBusy() bool {
 	return false
 }
 
-// countBusy returns how many connections are left.
-func (h *Host) countBusy() (n int) {
+// connsLeft returns the connections that a drain waits for.
+func (h *Host) connsLeft() (left []draining.Conn) {
 	for s := range h.streams() {
-		if s.busy() {
-			n++
+		if !s.delaysDrain() {
+			continue
 		}
+		c := s.stats()
+		if !c.Peer.IsValid() { // gVisor returns the peer only while it is connected
+			id := s.ep.Info().(*stack.TransportEndpointInfo).ID
+			c.Peer = s.name(tcpip.FullAddress{Addr: id.RemoteAddress, Port: id.RemotePort})
+		}
+		left = append(left, draining.Conn{Local: c.Local, Peer: c.Peer, State: c.State, Unacked: c.SendQueue, Unread: c.RecvQueue})
 	}
-	return n
+	return left
 }
 
 // streams returns all TCP sockets, also closed ones whose endpoints are still sending.
@@ -157,6 +181,40 @@ func (h *Host) streams() iter.Seq[*socket] {
 			}
 		}
 	}
+}
+
+// delaysDrain reports whether a drain waits for a TCP socket.
+func (s *socket) delaysDrain() bool { return s.busy() && !s.isIdle() }
+
+// idleAfter records a use of the socket.
+func (s *socket) idleAfter(d time.Duration) { s.idleAt = s.h.clock.present() + int64(d) }
+
+// isIdle reports whether a socket is an idle connection in the sense of package draining.
+func (s *socket) isIdle() bool {
+	return s.isOutgoing() && s.h.clock.present() >= s.idleAt && !s.isSending() && !s.hasUnread()
+}
+
+// isOutgoing reports whether a socket is a connection that the program has dialed, and has not begun to end.
+func (s *socket) isOutgoing() bool {
+	if !s.connected || s.countedPeer.IsValid() || s.closed {
+		return false
+	}
+	state := tcp.EndpointState(s.ep.State())
+	return state == tcp.StateEstablished || state == tcp.StateCloseWait
+}
+
+// isSending reports whether a connection has bytes that the peer has not acknowledged.
+func (s *socket) isSending() bool {
+	if s.isWriting() {
+		return true
+	}
+	if s.h.memory.meter != nil {
+		return s.h.sentBy(s.ep.(*tcp.Endpoint)) > 0
+	}
+	o := s.ep.SocketOptions()
+	defer o.SetSendBufferSize(o.GetSendBufferSize(), false)
+	o.SetSendBufferSize(1, false) // then only an empty buffer has room
+	return s.ep.Readiness(waiter.WritableEvents) == 0
 }
 
 // busy reports whether a TCP socket is a connection that has not ended: the program has not

@@ -9,9 +9,12 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/internal/draining"
 	"github.com/ringtail-net/ringtail/internal/testenv"
 )
 
@@ -167,7 +170,7 @@ func TestDrainWaitsForOwners(t *testing.T) {
 	forEachSettler(t, func(t *testing.T, cfg Config) {
 		t.Run("open", func(t *testing.T) {
 			a, b := pair(t, cfg, loopback.Config{})
-			sa, sb := join(t, a, b, api.TCP4, "10.0.0.2:80")
+			sb, sa := join(t, b, a, api.TCP4, "10.0.0.1:80")
 			done := startDrain(t, t.Context(), a)
 			transfer(t, a, b, sa, sb, size, 1)
 			transfer(t, b, a, sb, sa, size, 2)
@@ -202,16 +205,51 @@ func TestDrainWaitsForOwners(t *testing.T) {
 		})
 		t.Run("dialed meanwhile", func(t *testing.T) {
 			a, b := pair(t, cfg, loopback.Config{})
-			sa, sb := join(t, a, b, api.TCP4, "10.0.0.2:80")
+			sb, sa := join(t, b, a, api.TCP4, "10.0.0.1:80")
 			done := startDrain(t, t.Context(), a)
 			sa2, sb2 := join(t, a, b, api.TCP4, "10.0.0.2:81")
+			ok(t, a, api.Request{Kind: api.KindShutdown, Sock: sa2, How: api.ShutWrite}) // so it never is idle
 			closeSocket(t, b, sb)
 			closeSocket(t, a, sa)
 			mustBeDraining(t, done)
-			transfer(t, a, b, sa2, sb2, size, 1)
+			transfer(t, b, a, sb2, sa2, size, 1)
 			closeSocket(t, a, sa2)
 			if err := <-done; err != nil {
 				t.Error(err)
+			}
+		})
+	})
+}
+
+// Drain waits for a dialed connection as long as it may be in use, and no longer.
+func TestDrainEndsWithIdleConnection(t *testing.T) {
+	forEachSettler(t, func(t *testing.T, cfg Config) {
+		synctest.Test(t, func(t *testing.T) {
+			a, b := pair(t, cfg, loopback.Config{})
+			sa, sb := joinSmall(t, a, b, "10.0.0.2:80")
+			done := startDrain(t, t.Context(), a)
+			waits := func(d time.Duration) {
+				t.Helper()
+				time.Sleep(d)
+				synctest.Wait()
+				mustBeDraining(t, done)
+			}
+			const size = 900_000
+			await(t, a, write(a, sa, make([]byte, size)))
+			waits(time.Minute) // for the peer to take the request
+			readBytes(t, b, sb, size)
+			waits(draining.IdleAfterWrite - time.Second) // for its answer
+			for range 20 {
+				await(t, b, write(b, sb, []byte("x")))
+				readBytes(t, a, sa, 1)
+				waits(draining.IdleAfter / 2) // for the next part
+			}
+			await(t, b, write(b, sb, []byte("x")))
+			waits(time.Minute) // for the program to read
+			readBytes(t, a, sa, 1)
+			time.Sleep(draining.IdleAfter + 2*drainPollInterval)
+			if len(done) == 0 || <-done != nil {
+				t.Error("the drain has not ended well")
 			}
 		})
 	})
@@ -222,7 +260,7 @@ func TestDrainWaitsForOwners(t *testing.T) {
 func TestDrainEndsWithContext(t *testing.T) {
 	forEachSettler(t, func(t *testing.T, cfg Config) {
 		a, b := pair(t, cfg, loopback.Config{})
-		open, peer := join(t, a, b, api.TCP4, "10.0.0.2:80")
+		peer, open := join(t, b, a, api.TCP4, "10.0.0.1:80")
 		unread, peer2 := joinSmall(t, a, b, "10.0.0.2:81")
 		over, peer3 := join(t, a, b, api.TCP4, "10.0.0.2:82")
 		ok(t, a, api.Request{Kind: api.KindWrite, Sock: unread, Bufs: [][]byte{make([]byte, 900_000)}})
@@ -256,13 +294,13 @@ func TestDrainEndsWithContext(t *testing.T) {
 func (h *Host) busySockets() int {
 	h.turn.Lock()
 	defer h.turn.Unlock()
-	return h.countBusy()
+	return len(h.connsLeft())
 }
 
 // Several goroutines may call Drain at once, and a host may be closed meanwhile.
 func TestDrainAndClose(t *testing.T) {
 	a, b := pair(t, Config{}, loopback.Config{})
-	sa, _ := join(t, a, b, api.TCP4, "10.0.0.2:80")
+	_, sa := join(t, b, a, api.TCP4, "10.0.0.1:80")
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	first, second := startDrain(t, t.Context(), a), startDrain(t, t.Context(), a)
@@ -280,7 +318,8 @@ func TestDrainAndClose(t *testing.T) {
 		t.Errorf("an idle host and a context that has ended: %v", err)
 	}
 
-	join(t, a, b, api.TCP4, "10.0.0.2:81")
+	sa, _ = join(t, a, b, api.TCP4, "10.0.0.2:81")
+	ok(t, a, api.Request{Kind: api.KindShutdown, Sock: sa, How: api.ShutWrite}) // so it never is idle
 	third := startDrain(t, t.Context(), a)
 	if err := a.Close(); err != nil {
 		t.Error(err)

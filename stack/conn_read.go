@@ -5,6 +5,7 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/draining"
 	"gvisor.dev/gvisor/pkg/tcpip"
 )
 
@@ -64,6 +65,7 @@ func (s *socket) read(op *api.Op) bool {
 	}
 	op.N = res.Count
 	if s.network.Stream() {
+		s.idleAfter(draining.IdleAfter)
 		s.ep.ModerateRecvBuf(res.Count)
 		s.h.deferred.readDone = true
 		return true

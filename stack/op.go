@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/draining"
 )
 
 // finish completes an op with an error, or nil. A write that was executed completes by
@@ -158,6 +159,7 @@ func (s *socket) progress(l *api.OpList, try func(*api.Op) (done bool)) {
 // complete completes an op. A write may first have to wait for its acknowledgement.
 func (s *socket) complete(op *api.Op) {
 	if op.Kind == api.KindWrite {
+		s.idleAfter(draining.IdleAfterWrite)
 		s.completeWrite(op)
 		return
 	}

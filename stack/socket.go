@@ -56,6 +56,7 @@ type socket struct {
 	ackedWrites    *ackedWrites // of a stream whose writes complete when they are acknowledged; else nil
 	flow           socketFlow   // of a connected stream
 	linger         lingering
+	idleAt         int64      // when it is idle unless it is used again, by clock.present: see isIdle
 	finPending     bool       // the FIN follows the writes that wait
 	afterFin       api.OpList // writes submitted after that shutdown: they fail in their order
 	unfinished     bool       // closed while a write was incomplete: the connection ends by a reset

@@ -299,7 +299,7 @@ func TestAcksLeaveBeforeClose(t *testing.T) {
 		tk.must(a.Close())
 		time.Sleep(20 * time.Millisecond)
 		b.do(func() {
-			if n := b.countBusy(); n != 1 {
+			if n := len(b.connsLeft()); n != 1 {
 				t.Errorf("%d connections are left, of which one was not closed", n)
 			}
 		})
