@@ -160,10 +160,13 @@ func (c *client) probe() {
 	l := c.machine.Lease()
 	c.candidate = l.Addr.Addr()
 	c.check++
-	n := c.check
+	n, inUse := c.check, c.bound != nil && c.bound.Addr.Addr() == c.candidate
 	c.h.resteer(c.i)
 	_, err := c.h.st.CheckDuplicateAddress(c.i.id, ipv4.ProtocolNumber, gvisorAddr(c.candidate), func(r stack.DADResult) {
-		_, taken := r.(*stack.DADDupAddrDetected)
+		d, taken := r.(*stack.DADDupAddrDetected)
+		if taken && inUse && d.HolderLinkAddress == c.i.link.LinkAddress() {
+			taken = false // an access point with proxy ARP answers for this host
+		}
 		// gVisor holds its lock here, so the next step runs later.
 		c.h.clock.afterFunc(0, func() { c.probed(n, !taken) })
 	})

@@ -2,9 +2,7 @@ package stack
 
 import (
 	"fmt"
-	"maps"
 	"net/netip"
-	"slices"
 	"syscall"
 	"time"
 )
@@ -92,8 +90,8 @@ func (h *Host) reattach(i *iface, now time.Time) {
 // could only time out, and a client would wait that long before it connects again.
 func (h *Host) abortConnections(local netip.Addr) {
 	err := fmt.Errorf("%w: the host has moved to a network where it does not have the address %v", syscall.ECONNABORTED, local)
-	for _, n := range slices.Sorted(maps.Keys(h.sockets)) {
-		if s := h.sockets[n]; s != nil && s.network.Stream() && (s.connected || s.dialed) && s.failure == nil {
+	for s := range h.socketsInOrder() {
+		if s.network.Stream() && (s.connected || s.dialed) && s.failure == nil {
 			if a, e := s.ep.GetLocalAddress(); e == nil && addr(a.Addr).Unmap() == local {
 				s.abort(err)
 			}

@@ -100,6 +100,11 @@ func TestNoMove(t *testing.T) {
 	home.connect(true)
 	w.open(Config{}, Interface{Device: p, DHCP: true, SLAAC: true})
 	w.until("addresses", time.Minute, func() bool { return w.configuration() == home.want })
+	w.stations = append(w.stations, func(p []byte) { // an access point answers probes for the host's address
+		if own := netip.MustParseAddr("10.0.0.10"); p[13] == 6 && p[21] == 1 && p[28] == 0 && netip.AddrFrom4([4]byte(p[38:42])) == own {
+			w.send(ether(w.mac(), home.dhcp.mac, 0x0806, arpPacket(2, w.mac(), own, w.mac(), netip.IPv4Unspecified())))
+		}
+	})
 	for k, change := range []func(){
 		func() { p.out = true; home.connect(false) },
 		func() { p.out = false; home.connect(true) },
