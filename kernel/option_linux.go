@@ -35,6 +35,8 @@ func (s *socket) applies(o api.Option) bool {
 		return s.network.Stream()
 	case api.MulticastTTL, api.Broadcast, api.DontFragment:
 		return !s.network.Stream()
+	case api.EchoErrors:
+		return s.isICMP()
 	}
 	return true
 }
@@ -74,6 +76,8 @@ func (s *socket) setOption(o api.Option) error {
 			discover = unix.IP_PMTUDISC_DO
 		}
 		return s.setBoth(unix.IP_MTU_DISCOVER, unix.IPV6_MTU_DISCOVER, discover)
+	case api.EchoErrors:
+		return s.setBoth(unix.IP_RECVERR, unix.IPV6_RECVERR, boolInt(bool(o)))
 	case api.MaxSegment:
 		return set(unix.IPPROTO_TCP, unix.TCP_MAXSEG, int(o))
 	case api.Congestion:
@@ -150,6 +154,9 @@ func (s *socket) option(o api.Option) (api.Option, error) {
 	case api.DontFragment:
 		v, err := s.getBoth(unix.IP_MTU_DISCOVER, unix.IPV6_MTU_DISCOVER)
 		return api.DontFragment(v == unix.IP_PMTUDISC_DO), err
+	case api.EchoErrors:
+		v, err := s.getBoth(unix.IP_RECVERR, unix.IPV6_RECVERR)
+		return api.EchoErrors(v != 0), err
 	case api.MaxSegment:
 		v, err := get(unix.IPPROTO_TCP, unix.TCP_MAXSEG)
 		return api.MaxSegment(v), err

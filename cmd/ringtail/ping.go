@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -33,11 +34,16 @@ type pinger struct {
 	count    int // 0: no end
 	interval time.Duration
 	wait     time.Duration
+	deadline time.Duration // 0: none
 	size     int
+	family   familyFlags
+	pathMTU  choice
+	quiet    bool
 	asJSON   bool
 
-	sentAt map[uint16]time.Time // requests without a reply yet
-	result pingResult
+	sentAt  map[uint16]time.Time // requests without a reply yet
+	result  pingResult
+	failure string // why the latest request that is counted in Errors has failed
 }
 
 // pingResult is what --json prints.
@@ -45,17 +51,21 @@ type pingResult struct {
 	Host     string          `json:"host"`
 	Sent     int             `json:"sent"`
 	Received int             `json:"received"`
+	Errors   int             `json:"errors"` // requests that were not sent, or whose destination was unreachable
 	RTTs     []time.Duration `json:"rtt_ns"`
 }
 
 func newPing(con console) *cobra.Command {
 	var host hostFlags
-	p := pinger{con: con, interval: time.Second, wait: 5 * time.Second}
+	p := pinger{con: con, interval: time.Second, wait: 5 * time.Second, pathMTU: choice{value: "want", of: []string{"want", "do"}}}
 	c := &cobra.Command{
 		Use:   "ping HOST --hal SPEC --addr CIDR",
 		Short: "Send ICMP echo requests from a host of our own",
 		Long: `Ping asks HOST, an address or a name (--dns, --hosts), for echoes (ICMP or ICMPv6).
-The exit code is 0 if at least one came back.`,
+The exit code is 0 if at least one came back.
+
+With -w it ends at that deadline, or at the first error, such as "Destination Host
+Unreachable". With -w and -c it asks until N replies have come, and fails without them.`,
 		Example: `  ringtail ping 10.77.0.1 --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 -c 3
   ringtail ping fd00::1 -s 65000 -i 0.2 --hal tap:rt0 --addr fd00::2/64 --json`,
 		Args: nArgs(1, 1),
@@ -74,6 +84,12 @@ The exit code is 0 if at least one came back.`,
 	c.Flags().VarP((*secondsFlag)(&p.interval), "interval", "i", "`seconds` between requests, or a time such as 200ms")
 	c.Flags().IntVarP(&p.size, "size", "s", 56, "`bytes` of data in a request")
 	c.Flags().VarP((*secondsFlag)(&p.wait), "wait", "W", "`seconds` to wait for the last replies, or a time such as 200ms")
+	c.Flags().VarP((*secondsFlag)(&p.deadline), "deadline", "w", "end after so many `seconds`, or a time such as 200ms; 0s: never")
+	c.Flags().BoolVarP(&p.quiet, "quiet", "q", false, "print no line for each request")
+	c.Flags().VarP(&p.pathMTU, "pmtudisc", "M", "what to do with a request that exceeds the path MTU, by a `word`: want fragments it, do fails")
+	completeChoice(c, "pmtudisc", p.pathMTU.of, cobra.ShellCompDirectiveNoFileComp)
+	p.family.register(c)
+	numericFlag(c)
 	jsonFlag(c, &p.asJSON)
 	return c
 }
@@ -88,8 +104,10 @@ func (p *pinger) validate() error {
 		return usageError("--interval %v: must be at least 1ms", p.interval)
 	case p.wait < 0:
 		return usageError("--wait %v: must not be negative", p.wait)
+	case p.deadline < 0:
+		return usageError("--deadline %v: must not be negative", p.deadline)
 	}
-	return nil
+	return p.family.check(p.host)
 }
 
 func (p *pinger) run(ctx context.Context, flags *hostFlags) error {
@@ -111,7 +129,8 @@ func (p *pinger) ping(ctx context.Context, n *api.Net) error {
 	if p.target.Is6() {
 		network = "icmp6"
 	}
-	conn, err := n.DialContext(ctx, network, p.target.String())
+	d := api.Dialer{Net: n, Options: []api.Option{api.EchoErrors(true), api.DontFragment(p.pathMTU.value == "do")}}
+	conn, err := d.DialContext(ctx, network, p.target.String())
 	if errors.Is(err, syscall.EACCES) {
 		return fmt.Errorf("this machine lets nobody send echo requests by sockets; allow it with sysctl -w net.ipv4.ping_group_range='0 2147483647': %w", err)
 	}
@@ -127,17 +146,30 @@ func (p *pinger) ping(ctx context.Context, n *api.Net) error {
 	} else {
 		p.printf("PING %v: %d data bytes\n", p.target, p.size)
 	}
-	next := time.Now()
-	for ctx.Err() == nil && (p.count == 0 || p.result.Sent < p.count) {
+	start := time.Now()
+	for last := false; !last && ctx.Err() == nil && !p.isDone(); {
 		p.send(conn)
-		next = next.Add(p.interval)
-		until := next
-		if last := p.result.Sent == p.count; last {
-			until = time.Now().Add(p.wait)
+		until := start.Add(time.Duration(p.result.Sent) * p.interval)
+		switch end := start.Add(p.deadline); {
+		case p.deadline == 0 && p.result.Sent == p.count:
+			last, until = true, time.Now().Add(p.wait)
+		case p.deadline > 0 && !(until.Before(end) && time.Now().Before(end)):
+			last, until = true, end
 		}
-		p.receive(conn, until)
+		if err := p.receive(conn, until); err != nil {
+			return errors.Join(err, p.report())
+		}
 	}
 	return p.report()
+}
+
+// isDone reports whether there is nothing left to send or to wait for. The rules are those of ping(8).
+func (p *pinger) isDone() bool {
+	r := p.result
+	if p.deadline > 0 {
+		return r.Errors > 0 || p.count > 0 && r.Received >= p.count
+	}
+	return p.count > 0 && r.Sent == p.count && len(p.sentAt) == 0
 }
 
 // isHost reports whether text is an address, or may be a name: the last label of a name has a letter
@@ -154,7 +186,7 @@ func (p *pinger) resolve(ctx context.Context, n *api.Net) (err error) {
 	if p.target, err = netip.ParseAddr(p.host); err == nil {
 		return nil
 	}
-	c, err := n.DialContext(ctx, "udp", net.JoinHostPort(p.host, "9")) // sends nothing
+	c, err := n.DialContext(ctx, p.family.network("udp"), net.JoinHostPort(p.host, "9")) // sends nothing
 	if failure, ok := errors.AsType[*net.OpError](err); ok {
 		return fmt.Errorf("ping %s: %w", p.host, failure.Err) // without the protocol and port of the socket
 	}
@@ -173,6 +205,13 @@ func (p *pinger) printf(format string, args ...any) {
 	}
 }
 
+// printRequest prints a line about one request.
+func (p *pinger) printRequest(format string, args ...any) {
+	if !p.quiet {
+		p.printf(format, args...)
+	}
+}
+
 // send sends the next request.
 func (p *pinger) send(conn net.Conn) {
 	p.result.Sent++
@@ -188,26 +227,49 @@ func (p *pinger) send(conn net.Conn) {
 	}
 	p.sentAt[seq] = time.Now()
 	if _, err := conn.Write(m); err != nil && !errors.Is(err, net.ErrClosed) {
-		p.printf("icmp_seq=%d: %s\n", seq, oneLine(err))
+		p.fail(seq, err)
 	}
 }
 
-// receive handles replies until a time. After the last request it also returns when every
-// request has its reply.
-func (p *pinger) receive(conn net.Conn, until time.Time) {
+// unreachable has the words of ping(8) for errors.
+var unreachable = map[syscall.Errno]string{
+	syscall.EHOSTUNREACH: "Destination Host Unreachable",
+	syscall.ENETUNREACH:  "Destination Net Unreachable",
+	syscall.ECONNREFUSED: "Destination Port Unreachable",
+}
+
+// fail counts a request that will get no reply.
+func (p *pinger) fail(seq uint16, err error) {
+	if _, ok := p.sentAt[seq]; !ok {
+		return
+	}
+	delete(p.sentAt, seq)
+	number, _ := errors.AsType[syscall.Errno](err)
+	p.result.Errors++
+	p.failure = cmp.Or(unreachable[number], oneLine(err))
+	p.printRequest("icmp_seq=%d: %s\n", seq, p.failure)
+}
+
+// receive handles replies and errors until a time, or until ping is done. It fails if the device has failed.
+func (p *pinger) receive(conn net.Conn, until time.Time) error {
 	conn.SetReadDeadline(until) // fails only once conn is closed, as Read does then
 	b := make([]byte, echoHeader+maxPing)
-	for p.result.Sent != p.count || len(p.sentAt) > 0 {
+	for !p.isDone() {
 		n, err := conn.Read(b)
-		switch {
+		switch e, ok := errors.AsType[api.EchoError](err); {
 		case err == nil:
 			p.reply(b[:n])
+		case ok:
+			p.fail(e.Seq, e)
 		case errors.Is(err, net.ErrClosed), errors.Is(err, io.EOF), errors.Is(err, os.ErrDeadlineExceeded):
-			return
-		default: // such as an ICMP error about a request
-			p.printf("icmp_seq=%d: %s\n", p.result.Sent, oneLine(err))
+			return nil
+		case errors.Is(err, syscall.ENETDOWN):
+			return err
+		default:
+			p.fail(uint16(p.result.Sent), err)
 		}
 	}
+	return nil
 }
 
 // reply handles a reply. One without a request, such as a duplicate, is printed and not counted.
@@ -218,17 +280,17 @@ func (p *pinger) reply(m []byte) {
 	seq := binary.BigEndian.Uint16(m[6:])
 	at, ok := p.sentAt[seq]
 	if !ok {
-		p.printf("%d bytes from %v: icmp_seq=%d (duplicate)\n", len(m), p.target, seq)
+		p.printRequest("%d bytes from %v: icmp_seq=%d (duplicate)\n", len(m), p.target, seq)
 		return
 	}
 	delete(p.sentAt, seq)
 	rtt := time.Since(at)
 	p.result.Received++
 	p.result.RTTs = append(p.result.RTTs, rtt)
-	p.printf("%d bytes from %v: icmp_seq=%d time=%.3f ms\n", len(m), p.target, seq, milliseconds(rtt))
+	p.printRequest("%d bytes from %v: icmp_seq=%d time=%.3f ms\n", len(m), p.target, seq, milliseconds(rtt))
 }
 
-// report prints the result, and fails if there was no reply at all.
+// report prints the result, and fails if there was no reply at all, or too few by the deadline.
 func (p *pinger) report() error {
 	r := p.result
 	if p.asJSON {
@@ -241,11 +303,16 @@ func (p *pinger) report() error {
 		loss = 100 * float64(r.Sent-r.Received) / float64(r.Sent)
 	}
 	p.printf("%d sent, %d received, %.1f%% lost\n", r.Sent, r.Received, loss)
-	if r.Received == 0 && r.Sent > 0 {
-		return fmt.Errorf("no reply from %v", p.target)
-	}
 	if s := summarize(r.RTTs); len(r.RTTs) > 0 {
 		p.printf("round trip min/median/max = %.3f/%.3f/%.3f ms\n", milliseconds(s.Min), milliseconds(s.Median), milliseconds(s.Max))
+	}
+	switch {
+	case r.Received == 0 && r.Errors > 0:
+		return fmt.Errorf("no reply from %v: %s", p.target, p.failure)
+	case r.Received == 0 && r.Sent > 0:
+		return fmt.Errorf("no reply from %v", p.target)
+	case p.deadline > 0 && r.Received < p.count && r.Sent > 0:
+		return fmt.Errorf("only %d of %d replies from %v", r.Received, p.count, p.target)
 	}
 	return nil
 }
