@@ -474,3 +474,24 @@ func TestInterceptAfterDrain(t *testing.T) {
 		}
 	})
 }
+
+// The first answer to a request counts. Later ones leave its connection alone.
+func TestInterceptAnsweredOnce(t *testing.T) {
+	withGateway(t, func(t *testing.T, r interceptRig) {
+		client, gateway := netOf(r.client), netOf(r.gateway)
+		for _, network := range []string{"tcp", "udp"} {
+			in := must1(gateway.Intercept(network, api.InterceptConfig{}))
+			result := ask(client, network, elsewhere[0])
+			p := must1(in.Next())
+			there := must1(p.Accept())
+			must(p.Refuse())
+			if c, err := p.Accept(); err == nil {
+				t.Errorf("%s: accepted twice: %v", network, c)
+			}
+			if _, err := there.Write([]byte("hi")); err != nil {
+				t.Fatalf("%s: %v", network, err)
+			}
+			must(<-result)
+		}
+	})
+}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -79,6 +81,8 @@ func (i *Interceptor) SetDeadline(t time.Time) error { return i.e.SetReadDeadlin
 type PendingConn struct {
 	s                   *socket
 	source, destination netip.AddrPort
+	accepting           atomic.Bool // Accept was called
+	answered            atomic.Bool // s is closed, or belongs to the connection that Accept has returned
 }
 
 // Source returns the address of the peer.
@@ -92,19 +96,37 @@ func (p *PendingConn) Destination() netip.AddrPort { return p.destination }
 // destination. Accept fails with ETIMEDOUT if the request has ended, with ECONNRESET if the peer has
 // given up, and with ECONNABORTED if the interceptor was closed. A peer that gives up before the answer
 // sends nothing, so only Accept reports it, after one round trip if its host still answers.
+// A second call fails with EALREADY.
 func (p *PendingConn) Accept() (net.Conn, error) {
-	c := p.s.call(KindConnect)
-	c.op.Addr = p.source
-	if err := c.do().Err; err != nil {
-		_ = p.s.close()
+	if err := p.accept(); err != nil {
 		source, destination := netAddr(p.s.net, p.source), netAddr(p.s.net, p.destination)
 		return nil, opError("accept", "accept", p.s.net.String(), source, destination, err)
 	}
 	return p.s.lib.net.conn(p.s, p.destination, p.source, keepAlive(0, net.KeepAliveConfig{})), nil
 }
 
+func (p *PendingConn) accept() error {
+	if p.accepting.Swap(true) {
+		return syscall.EALREADY
+	}
+	c := p.s.call(KindConnect)
+	c.op.Addr = p.source
+	if err := c.do().Err; err != nil {
+		_ = p.Refuse()
+		return err
+	}
+	if p.answered.Swap(true) {
+		return net.ErrClosed // by a concurrent Refuse
+	}
+	return nil
+}
+
 // Refuse reports to the peer that nothing listens at the destination: by a reset, or for UDP by an
-// ICMP message. The peer gets ECONNREFUSED.
+// ICMP message. The peer gets ECONNREFUSED. After Accept has returned, and after another Refuse, it
+// does nothing. So it may be deferred.
 func (p *PendingConn) Refuse() error {
+	if p.answered.Swap(true) {
+		return nil
+	}
 	return opError("refuse", "close", p.s.net.String(), nil, netAddr(p.s.net, p.destination), p.s.close())
 }
