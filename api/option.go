@@ -34,8 +34,8 @@ type (
 	//     rest is sent in the background.
 	//
 	// The close succeeds in all of these cases. While it waits, pending pushes of the queue go on.
-	// [LibOS.Close] documents what happens to them afterwards. Linger has an effect on TCP sockets
-	// only.
+	// [LibOS.Close] documents what happens to them afterwards. Linger has an effect on TCP sockets,
+	// and on the UDP conversations of [LibOS.Intercept].
 	Linger time.Duration
 
 	// UserTimeout ends a connection with ETIMEDOUT if written bytes are not acknowledged for this
@@ -43,7 +43,8 @@ type (
 	// is the transport's own limit, about a quarter of an hour.
 	UserTimeout time.Duration
 
-	// ReadBuffer and WriteBuffer are sizes in bytes.
+	// ReadBuffer and WriteBuffer are sizes in bytes. A size that is too small to work is raised: by
+	// package stack to 4096, and above the segments that wait behind a gap.
 	ReadBuffer  int
 	WriteBuffer int
 

@@ -46,7 +46,7 @@ func (s *socket) setOption(o api.Option) error {
 		timeout := tcpip.TCPUserTimeoutOption(o)
 		return errno(s.ep.SetSockOpt(&timeout))
 	case api.ReadBuffer:
-		so.SetReceiveBufferSize(int64(clampSize(int(o))), true)
+		so.SetReceiveBufferSize(int64(clampSize(max(int(o), s.leastReadBuffer()))), true)
 	case api.WriteBuffer:
 		so.SetSendBufferSize(int64(clampSize(int(o))), true)
 	case api.ReuseAddr:
@@ -87,7 +87,20 @@ func (s *socket) setOption(o api.Option) error {
 	return nil
 }
 
-func clampSize(n int) int { return min(max(n, 0), math.MaxInt32) }
+// clampSize returns the nearest size with which a buffer works. With less, gVisor would take no write or
+// no datagram.
+func clampSize(n int) int { return min(max(n, tcp.MinBufferSize), math.MaxInt32) }
+
+// leastReadBuffer returns how far the receive buffer may shrink. It keeps room beyond the segments that wait
+// behind a gap: otherwise gVisor would drop the segment that fills the gap, for ever.
+func (s *socket) leastReadBuffer() int {
+	if ep, ok := s.ep.(*tcp.Endpoint); ok && s.connected {
+		if n := fastpath.OutOfOrder(ep); n > 0 {
+			return min(n+smallBuffer, int(ep.SocketOptions().GetReceiveBufferSize()))
+		}
+	}
+	return 0
+}
 
 func (s *socket) setKeepAlive(k api.KeepAlive) error {
 	if k.Idle < 0 || k.Interval < 0 || k.Count < 0 {

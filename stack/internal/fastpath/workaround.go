@@ -70,6 +70,16 @@ func SegmentSize(ep *tcp.Endpoint) int {
 	return senderOf(ep).MaxPayloadSize
 }
 
+// OutOfOrder returns the memory, in bytes, of the received segments that wait behind a gap.
+func OutOfOrder(ep *tcp.Endpoint) int {
+	if errFieldPaths != nil {
+		return 0
+	}
+	ep.LockUser()
+	defer ep.UnlockUser()
+	return receiverOf(ep).PendingBufUsed
+}
+
 // A TimeWait is what is left of a connection in TIME-WAIT.
 type TimeWait struct {
 	Next          seqnum.Value // follows the peer's FIN
