@@ -20,7 +20,8 @@ type InterceptConfig struct {
 
 	// Idle is how long an accepted UDP conversation may last without a datagram in either direction.
 	// After this time, at most twice as long, its calls fail with ETIMEDOUT, and the next datagram is
-	// a new request. Zero: no limit.
+	// a new request. Zero: no limit. A conversation also ends so if it has been idle for longest, and a
+	// new one would exceed the host's limits of connections.
 	Idle time.Duration
 }
 
@@ -41,7 +42,7 @@ func (InterceptConfig) option() {}
 // The completion of Connect means that the connection is established. Until then only LocalAddr,
 // PeerAddr, Connect and Close work on c.New. Other calls fail with ENOTCONN. The local address of c.New
 // is the destination. For UDP a request is the first datagrams from one address to another one. Pop
-// returns them after Connect.
+// returns them after Connect. Such a conversation can still be refused, by a Close with a [Linger] of 0.
 //
 // Packets to the host's own addresses are never intercepted. Closing the queue of Intercept refuses all
 // requests whose connection is not established yet.

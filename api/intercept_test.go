@@ -28,6 +28,10 @@ type interceptRig struct{ client, gateway *stack.Host }
 
 // withGateway runs a test in virtual time.
 func withGateway(t *testing.T, test func(t *testing.T, r interceptRig)) {
+	withLimitedGateway(t, stack.Limits{}, test)
+}
+
+func withLimitedGateway(t *testing.T, limits stack.Limits, test func(t *testing.T, r interceptRig)) {
 	synctest.Test(t, func(t *testing.T) {
 		here, there, err := loopback.Pair(loopback.Config{})
 		must(err)
@@ -49,7 +53,7 @@ func withGateway(t *testing.T, test func(t *testing.T, r interceptRig)) {
 				{To: netip.MustParsePrefix("0.0.0.0/0"), Via: netip.MustParseAddr("10.0.0.2")},
 				{To: netip.MustParsePrefix("::/0"), Via: netip.MustParseAddr("fd00::2")},
 			}}, here, known, "10.0.0.1/24", "fd00::1/64"),
-			gateway: open(stack.Config{Name: "gateway"}, there, nil, "10.0.0.2/24", "fd00::2/64"),
+			gateway: open(stack.Config{Name: "gateway", Limits: limits}, there, nil, "10.0.0.2/24", "fd00::2/64"),
 		})
 	})
 }
@@ -492,6 +496,81 @@ func TestInterceptAnsweredOnce(t *testing.T) {
 				t.Fatalf("%s: %v", network, err)
 			}
 			must(<-result)
+		}
+	})
+}
+
+// UDP conversations count apart from TCP connections. At a limit the one that has been idle for longest ends,
+// however old the others are.
+func TestInterceptEndsIdleConversations(t *testing.T) {
+	const limit = 16
+	for name, limits := range map[string]stack.Limits{"of the peer": {ConnsPerPeer: limit}, "of the host": {Conns: limit}} {
+		for _, to := range elsewhere {
+			t.Run(name+" "+to, func(t *testing.T) {
+				withLimitedGateway(t, limits, func(t *testing.T, r interceptRig) {
+					client, gateway := netOf(r.client), netOf(r.gateway)
+					in := must1(gateway.Intercept("udp", api.InterceptConfig{}))
+					in.SetDeadline(r.gateway.Now().Add(time.Minute))
+					var here, there []net.Conn
+					for i := range 3 * limit {
+						here = append(here, must1(client.Dial("udp", to)))
+						must1(here[i].Write(nil))
+						there = append(there, must1(must1(in.Next()).Accept()))
+						must1(there[i].Read(make([]byte, 1)))
+						exchange(t, here[i], there[i])
+						if i%(limit/2) == 0 {
+							exchange(t, here[0], there[0])
+						}
+					}
+					for i, c := range there {
+						_, err := c.Write(nil)
+						if ended := 0 < i && i <= 2*limit; ended != errors.Is(err, syscall.ETIMEDOUT) {
+							t.Errorf("conversation %d: %v", i, err)
+						}
+					}
+					in = must1(gateway.Intercept("tcp", api.InterceptConfig{}))
+					in.SetDeadline(r.gateway.Now().Add(time.Minute))
+					dialed := dialAsync(client, "tcp", to)
+					must1(must1(in.Next()).Accept())
+					must((<-dialed).err)
+				})
+			})
+		}
+	}
+}
+
+// One peer's UDP requests without an answer cannot fill the backlog, and its TCP connections do not count.
+func TestInterceptLimitsUDPRequests(t *testing.T) {
+	withLimitedGateway(t, stack.Limits{ConnsPerPeer: 2}, func(t *testing.T, r interceptRig) {
+		client, gateway := netOf(r.client), netOf(r.gateway)
+		in := must1(gateway.Intercept("tcp", api.InterceptConfig{}))
+		dialAsync(client, "tcp", elsewhere[0])
+		must1(must1(in.Next()).Accept())
+		must1(gateway.Intercept("udp", api.InterceptConfig{}))
+		for range 3 {
+			must1(must1(client.Dial("udp", elsewhere[0])).Write(nil))
+		}
+		time.Sleep(time.Second)
+		if n := r.gateway.Stats().Interfaces[0].Drops["rx-connection-limit"]; n != 1 {
+			t.Errorf("%d requests were dropped, not 1", n)
+		}
+	})
+}
+
+// A close with a Linger of 0 refuses a conversation that was accepted. Other closes send nothing.
+func TestInterceptRefusesConversation(t *testing.T) {
+	withGateway(t, func(t *testing.T, r interceptRig) {
+		client, in := netOf(r.client), must1(netOf(r.gateway).Intercept("udp", api.InterceptConfig{}))
+		for _, to := range elsewhere {
+			for linger, want := range map[api.Linger]error{0: syscall.ECONNREFUSED, -1: os.ErrDeadlineExceeded} {
+				result := ask(client, "udp", to)
+				there := must1(must1(in.Next()).Accept()).(*api.PacketConn)
+				must(there.SetOption(linger))
+				must(there.Close())
+				if err := <-result; !errors.Is(err, want) {
+					t.Errorf("to %s, linger %d: %v", to, linger, err)
+				}
+			}
 		}
 	})
 }

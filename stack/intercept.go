@@ -24,8 +24,9 @@ import (
 // intercepts has the sockets that intercept packets to other hosts: api.InterceptConfig. It is used
 // within turns only.
 type intercepts struct {
-	transit *bridge.Transit // nil: there was no such socket yet
-	sockets map[interceptKey]*interceptor
+	transit       *bridge.Transit // nil: there was no such socket yet
+	sockets       map[interceptKey]*interceptor
+	conversations conversations
 }
 
 // An interceptKey is a pair of a transport and an IP protocol. Only one socket at a time can intercept the
@@ -140,6 +141,7 @@ func (h *Host) beginTransit() error {
 		i.link.SetTransit(i.id, t)
 	}
 	h.intercepts = intercepts{transit: t, sockets: map[interceptKey]*interceptor{}}
+	h.intercepts.conversations.ofPeer = map[netip.Addr]*byLastUse{}
 	return nil
 }
 
@@ -166,7 +168,7 @@ func (h *Host) interceptPacket(transport tcpip.TransportProtocolNumber, id stack
 			h.linkOf(pkt.NICID).Drop(dropInterceptFull)
 			return
 		}
-		if transport == udp.ProtocolNumber && !h.mayOpen(addr(id.RemoteAddress)) {
+		if transport == udp.ProtocolNumber && in.peers().conns[peerOf(addr(id.RemoteAddress))] >= h.limits.ConnsPerPeer {
 			h.linkOf(pkt.NICID).Drop(dropConnections)
 			return
 		}
@@ -205,6 +207,14 @@ func (h *Host) refuse(transport tcpip.TransportProtocolNumber, id stack.Transpor
 		}
 	}
 	h.st.TransportProtocolInstance(transport).HandleUnknownDestinationPacket(id, pkt)
+}
+
+// peers returns where the requests are counted: those of TCP as connections, those of UDP apart.
+func (in *interceptor) peers() *peers {
+	if in.s.network.Stream() {
+		return &in.s.h.peers
+	}
+	return &in.s.h.intercepts.conversations.requests
 }
 
 // supports reports whether an op can be executed on a socket that intercepts.

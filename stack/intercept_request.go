@@ -47,7 +47,7 @@ func (in *interceptor) newRequest(id stack.TransportEndpointID, nic tcpip.NICID)
 	r.timer = h.clock.afterFunc(in.cfg.Timeout, func() { r.refuse(syscall.ETIMEDOUT) })
 	in.requests[id] = r
 	in.waiting = append(in.waiting, r)
-	h.peers.add(r.countedPeer())
+	in.peers().add(r.countedPeer())
 	h.readySockets.add(in.s)
 	return r
 }
@@ -190,11 +190,11 @@ func (r *request) establish(ep tcpip.Endpoint, wq *waiter.Queue) {
 	s, h := r.s, r.in.s.h
 	s.wq.EventUnregister(&s.entry)
 	s.ep.Close()
-	s.ep, s.wq, s.request, s.countedPeer = ep, wq, nil, r.countedPeer()
+	s.ep, s.wq, s.request = ep, wq, nil
 	wq.EventRegister(&s.entry)
-	r.forget()
 	if s.network.Stream() {
-		s.connected = true
+		s.connected, s.countedPeer = true, r.countedPeer()
+		h.peers.add(s.countedPeer)
 		h.limitNewConn(s, s.countedPeer)
 		if r.in.s.ackedWrites != nil {
 			s.trackAcks()
@@ -203,8 +203,9 @@ func (r *request) establish(ep tcpip.Endpoint, wq *waiter.Queue) {
 	} else {
 		s.peer = r.peer
 		h.datagrams.add(s)
-		s.endWhenIdle(r.in.cfg.Idle)
+		h.intercepts.conversations.begin(r)
 	}
+	r.forget()
 	if op := s.connects.Pop(); op != nil {
 		op.Local, op.Peer = r.local, r.peer
 		finish(op, nil)
@@ -220,6 +221,7 @@ func (r *request) forget() {
 		r.giveBack()
 	}
 	delete(r.in.requests, r.id)
+	r.in.peers().remove(r.countedPeer())
 	if r.s == nil {
 		r.in.waiting = slices.DeleteFunc(r.in.waiting, func(o *request) bool { return o == r })
 	}
@@ -240,30 +242,10 @@ func (r *request) refuse(cause error) {
 // end ends the request without a connection.
 func (r *request) end(cause error) {
 	r.forget()
-	r.in.s.h.peers.remove(r.countedPeer())
 	if s := r.s; s != nil {
 		s.request = nil
 		s.failure = cause
 		s.end(cause)
 		delete(s.h.sockets, s.number) // the program may never close it
 	}
-}
-
-// endWhenIdle ends a connected datagram socket with ETIMEDOUT when it has neither received nor sent a
-// datagram for d to 2d. Zero: never.
-func (s *socket) endWhenIdle(d time.Duration) {
-	count, ok := s.ep.Stats().(*tcpip.TransportEndpointStats)
-	if d == 0 || !ok {
-		return
-	}
-	total := func() uint64 { return count.PacketsReceived.Value() + count.PacketsSent.Value() }
-	seen := total()
-	s.idle = s.h.clock.afterFunc(d, func() {
-		if total() == seen {
-			s.abort(syscall.ETIMEDOUT)
-			return
-		}
-		seen = total()
-		s.idle.Reset(d)
-	})
 }

@@ -31,9 +31,9 @@ type socket struct {
 
 	reads, writes, accepts, connects api.OpList
 
-	interceptor *interceptor // of a socket that intercepts
-	request     *request     // of a socket that an interceptor has returned, until the program accepts it
-	idle        *timer       // see endWhenIdle
+	interceptor  *interceptor  // of a socket that intercepts
+	request      *request      // of a socket that an interceptor has returned, until the program accepts it
+	conversation *conversation // of such a UDP socket, from then on
 
 	countedPeer    netip.Addr // of an accepted connection: the peer, by which Limits.ConnsPerPeer counts it
 	joined         map[membership]bool
@@ -230,8 +230,8 @@ func (s *socket) close() {
 	if s.request != nil {
 		s.request.refuse(net.ErrClosed)
 	}
-	if s.idle != nil {
-		s.idle.Stop()
+	if s.conversation != nil {
+		s.conversation.close()
 	}
 	s.h.flows.end(s)
 	s.closed = true
@@ -250,8 +250,6 @@ func (s *socket) close() {
 	}
 	if s.connected || s.dialed {
 		s.h.peers.addClosing(s)
-	} else if s.countedPeer.IsValid() {
-		s.h.peers.remove(s.countedPeer) // datagrams, which do not wait
 	}
 }
 
