@@ -9,18 +9,23 @@
 //	ip route add default via 10.77.0.2 table 77
 //	ip rule add iif eth1 lookup 77
 //
+// The gateway connects with the rights of this machine. So it refuses the machine's own addresses, private
+// networks and the metadata services of clouds (rules.go). --allow 192.168.1.0/24 opens such a network.
+//
 // To look at: a client gets its answer only after the gateway has connected to the destination. If that
-// fails, so does the client's connect.
+// fails, so does the client's connect. A later reset, or "port unreachable", reaches the client too.
 package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"net"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
 	"time"
 
@@ -44,6 +49,8 @@ type dialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 func run(ctx context.Context, args []string, out io.Writer, dial dialFunc) error {
 	fs := flag.NewFlagSet("gateway", flag.ExitOnError)
 	idle := fs.Duration("udp-idle", time.Minute, "end a UDP conversation after this `time` without a datagram")
+	destinations := rules{own: net.InterfaceAddrs}
+	fs.Func("allow", "let clients reach the private addresses in this `prefix`; repeatable", destinations.allow)
 	var cfg ringtail.Config
 	if err := cfg.FromEnv(os.LookupEnv); err != nil {
 		return err
@@ -64,7 +71,7 @@ func run(ctx context.Context, args []string, out io.Writer, dial dialFunc) error
 		if err != nil {
 			return err
 		}
-		go func() { ended <- serve(ctx, in, network, dial) }()
+		go func() { ended <- serve(ctx, in, network, destinations.guard(dial)) }()
 	}
 	fmt.Fprintln(out, "ready:", host.Addrs())
 	select {
@@ -99,23 +106,54 @@ func forward(ctx context.Context, p *api.PendingConn, network string, dial dialF
 		return
 	}
 	defer client.Close()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		pass(backend, client)
-	}()
-	pass(client, backend)
-	<-done
+	pass := passStream
+	if network == "udp" {
+		pass = passDatagrams
+	}
+	// An error in one direction ends both.
+	var wg sync.WaitGroup
+	for _, c := range [][2]net.Conn{{backend, client}, {client, backend}} {
+		wg.Go(func() {
+			if pass(c[0], c[1]) != nil {
+				abort(client)
+				abort(backend)
+			}
+		})
+	}
+	wg.Wait()
 }
 
-// pass copies one direction. The end of a stream leaves the other direction open, an error ends both.
-func pass(to, from net.Conn) {
-	_, err := io.CopyBuffer(to, from, make([]byte, 64<<10)) // room for any datagram
-	if half, ok := to.(interface{ CloseWrite() error }); ok && err == nil {
-		err = half.CloseWrite()
+// passStream copies one direction. The end of the stream leaves the other direction open.
+func passStream(to, from net.Conn) error {
+	if _, err := io.Copy(to, from); err != nil {
+		return err
 	}
-	if err != nil {
-		to.Close()
-		from.Close()
+	return to.(interface{ CloseWrite() error }).CloseWrite()
+}
+
+// passDatagrams copies one direction. io.Copy would skip empty datagrams.
+func passDatagrams(to, from net.Conn) error {
+	buf := make([]byte, 64<<10) // room for any datagram
+	for {
+		n, err := from.Read(buf)
+		if err != nil {
+			return err
+		}
+		// A write may be the first to report "port unreachable". Other errors only lose this datagram.
+		if _, err := to.Write(buf[:n]); errors.Is(err, syscall.ECONNREFUSED) {
+			return err
+		}
 	}
+}
+
+// abort closes a connection so that its peer gets an error: a reset, or for an intercepted UDP
+// conversation "port unreachable".
+func abort(c net.Conn) {
+	switch c := c.(type) {
+	case *net.TCPConn:
+		c.SetLinger(0)
+	case interface{ SetOption(api.Option) error }:
+		c.SetOption(api.Linger(0))
+	}
+	c.Close()
 }

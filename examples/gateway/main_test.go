@@ -20,14 +20,15 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // start runs the example on a wire in memory, with the sockets of a host on another wire for those of
-// the machine. It returns a client behind the gateway, and a server that only the gateway reaches.
-func start(t *testing.T) (client, server *ringtail.Host) {
+// the machine. It returns a client behind the gateway, and an echo server at ip, which only the
+// gateway reaches.
+func start(t *testing.T, ip string, args ...string) (client, server *ringtail.Host) {
 	inside, outside := exampletest.NewWire(t), exampletest.NewWire(t)
-	server = outside.Host("198.51.100.7/24")
-	machine := outside.Host("198.51.100.1/24")
+	server = outside.Host(ip + "/24")
+	machine := outside.Host(ip + "0/24")
 	inside.Start("10.0.0.1/24", func(ctx context.Context, args []string, out io.Writer) error {
 		return run(ctx, args, out, machine.Net().DialContext)
-	})
+	}, args...)
 	var cfg ringtail.Config
 	fs := flag.NewFlagSet("client", flag.PanicOnError)
 	cfg.RegisterFlags(fs)
@@ -37,6 +38,15 @@ func start(t *testing.T) (client, server *ringtail.Host) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { client.Close() })
+	ln, err := server.Net().Listen("tcp", ":7")
+	if err != nil {
+		t.Fatal(err)
+	}
+	pc, err := server.Net().ListenPacket("udp", ":7")
+	if err != nil {
+		t.Fatal(err)
+	}
+	echo(t, ln, pc)
 	return client, server
 }
 
@@ -67,23 +77,67 @@ func check(t *testing.T, dial func(network, address string) (net.Conn, error), i
 			if n, err := c.Read(buf); err != io.EOF {
 				t.Errorf("after CloseWrite: read %d, %v", n, err)
 			}
+		} else {
+			c.Write(nil)
+			if n, err := c.Read(buf); n != 0 || err != nil {
+				t.Errorf("an empty datagram: read %d, %v", n, err)
+			}
 		}
 	}
-	if c, err := dial("tcp", net.JoinHostPort(ip, "8")); !errors.Is(err, syscall.ECONNREFUSED) {
-		t.Errorf("a closed port: %v, %v", c, err)
+	checkRefused(t, dial, net.JoinHostPort(ip, "8"))
+}
+
+// checkRefused expects the errors of a port on which nothing listens.
+func checkRefused(t *testing.T, dial func(network, address string) (net.Conn, error), address string) {
+	t.Helper()
+	if c, err := dial("tcp", address); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("tcp to %s: %v, %v", address, c, err)
+	}
+	c, err := dial("udp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	c.SetDeadline(time.Now().Add(20 * time.Second))
+	c.Write([]byte("hello"))
+	if n, err := c.Read(make([]byte, 10)); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("udp to %s: read %d, %v", address, n, err)
 	}
 }
 
 func TestGateway(t *testing.T) {
-	client, server := start(t)
-	ln, err := server.Net().Listen("tcp", ":7")
+	t.Parallel()
+	client, _ := start(t, "10.9.0.7", "--allow", "10.9.0.7/32")
+	check(t, client.Net().Dial, "10.9.0.7")
+}
+
+func TestPrivateIsRefused(t *testing.T) {
+	t.Parallel()
+	client, _ := start(t, "10.9.0.7")
+	checkRefused(t, client.Net().Dial, "10.9.0.7:7")
+}
+
+// A client must not take a stream that was cut off for a whole one.
+func TestResetIsPassedOn(t *testing.T) {
+	t.Parallel()
+	client, server := start(t, "198.51.100.7")
+	ln, err := server.Net().Listen("tcp", ":80")
 	if err != nil {
 		t.Fatal(err)
 	}
-	pc, err := server.Net().ListenPacket("udp", ":7")
+	c, err := client.Net().Dial("tcp", "198.51.100.7:80")
 	if err != nil {
 		t.Fatal(err)
 	}
-	echo(t, ln, pc)
-	check(t, client.Net().Dial, "198.51.100.7")
+	c.SetDeadline(time.Now().Add(20 * time.Second))
+	c.Write([]byte("?"))
+	there, err := ln.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	there.Read(make([]byte, 1)) // so the gateway has both connections
+	abort(there)
+	if b, err := io.ReadAll(c); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("read %q, %v", b, err)
+	}
 }

@@ -1,0 +1,107 @@
+package main
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"net"
+	"net/netip"
+	"slices"
+)
+
+// private are the addresses that mean something else to this machine than to a client: the machine
+// itself, its local networks, and the metadata services of clouds, which hand out credentials.
+var private = []netip.Prefix{
+	netip.MustParsePrefix("0.0.0.0/8"), // a dial reaches the machine
+	netip.MustParsePrefix("10.0.0.0/8"),
+	netip.MustParsePrefix("100.64.0.0/10"),
+	netip.MustParsePrefix("127.0.0.0/8"),
+	netip.MustParsePrefix("168.63.129.16/32"), // Azure's platform
+	netip.MustParsePrefix("169.254.0.0/16"),
+	netip.MustParsePrefix("172.16.0.0/12"),
+	netip.MustParsePrefix("192.0.0.0/24"),
+	netip.MustParsePrefix("192.168.0.0/16"),
+	netip.MustParsePrefix("224.0.0.0/3"),    // multicast, reserved, broadcast
+	netip.MustParsePrefix("::/96"),          // with :: and ::1
+	netip.MustParsePrefix("64:ff9b:1::/48"), // local NAT64
+	netip.MustParsePrefix("fc00::/7"),
+	netip.MustParsePrefix("fe80::/9"), // link-local, site-local
+	netip.MustParsePrefix("ff00::/8"),
+}
+
+// rules decide which destinations clients may reach. The longest prefix that contains a destination
+// decides, and an allowed one wins a tie. So allowing a network does not allow the machine's address in it.
+type rules struct {
+	allowed []netip.Prefix
+	own     func() ([]net.Addr, error) // the machine's addresses, which may change at any time
+}
+
+// allow adds a prefix. It is the function of a flag.
+func (r *rules) allow(text string) error {
+	p, err := netip.ParsePrefix(text)
+	r.allowed = append(r.allowed, p)
+	return err
+}
+
+// guard returns a function that dials permitted addresses only.
+func (r *rules) guard(dial dialFunc) dialFunc {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		to, err := netip.ParseAddrPort(address)
+		if err != nil {
+			return nil, err
+		}
+		own, err := r.own()
+		if err != nil {
+			return nil, err
+		}
+		denied := slices.Clone(private)
+		for _, a := range own {
+			if p, err := netip.ParsePrefix(a.String()); err == nil {
+				denied = append(denied, netip.PrefixFrom(p.Addr(), p.Addr().BitLen()), broadcast(p))
+			}
+		}
+		for _, ip := range meanings(to.Addr()) {
+			if longest(denied, ip) > longest(r.allowed, ip) {
+				return nil, fmt.Errorf("%v is private: see --allow", ip)
+			}
+		}
+		return dial(ctx, network, address)
+	}
+}
+
+// broadcast returns the broadcast address of a network, whose datagrams the machine receives too. Without
+// one it returns the zero Prefix, which contains nothing.
+func broadcast(p netip.Prefix) netip.Prefix {
+	if !p.Addr().Is4() || p.Bits() > 30 {
+		return netip.Prefix{}
+	}
+	b := p.Addr().As4()
+	binary.BigEndian.PutUint32(b[:], binary.BigEndian.Uint32(b[:])|math.MaxUint32>>p.Bits())
+	return netip.PrefixFrom(netip.AddrFrom4(b), 32)
+}
+
+// longest returns the length of the longest prefix that contains an address, or -1.
+func longest(prefixes []netip.Prefix, ip netip.Addr) int {
+	bits := -1
+	for _, p := range prefixes {
+		if p.Contains(ip) {
+			bits = max(bits, p.Bits())
+		}
+	}
+	return bits
+}
+
+var nat64, sixToFour = netip.MustParsePrefix("64:ff9b::/96"), netip.MustParsePrefix("2002::/16")
+
+// meanings returns an address, and the IPv4 address to which a translator or a tunnel would pass its packets.
+func meanings(ip netip.Addr) []netip.Addr {
+	ip = ip.Unmap().WithZone("") // no prefix contains a mapped address, or one with a zone
+	switch b := ip.As16(); {
+	case nat64.Contains(ip):
+		return []netip.Addr{ip, netip.AddrFrom4([4]byte(b[12:]))}
+	case sixToFour.Contains(ip):
+		return []netip.Addr{ip, netip.AddrFrom4([4]byte(b[2:]))}
+	}
+	return []netip.Addr{ip}
+}
