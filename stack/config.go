@@ -135,6 +135,9 @@ type Limits struct {
 	// ConnsPerPeer is the maximum number of accepted connections from one address. A
 	// connection counts until the program has closed it and the peer has acknowledged its
 	// last byte. The addresses of an IPv6 /64 count as one. Zero: 4096.
+	//
+	// Conns and ConnsPerPeer also bound intercepted UDP conversations, apart from TCP. At
+	// a limit the one that has been idle for longest ends.
 	ConnsPerPeer int
 	// Memory is how many bytes all TCP connections together may hold: received and
 	// not read, also before they are accepted, or written and not acknowledged. Above
