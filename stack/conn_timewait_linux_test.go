@@ -19,7 +19,7 @@ import (
 // TIME-WAIT. It gets a connection, from a listener and from an interceptor, and the old one keeps its unread bytes.
 func TestKernelReopensTimeWait(t *testing.T) {
 	needs(t)
-	forEachSettler(t, func(t *testing.T, cfg Config) {
+	test := func(t *testing.T, cfg Config) {
 		ns := netlab.New(t).Namespace("a")
 		cfg.NoAddressCheck = true
 		h := host(t, cfg, "server", openTAP(t, ns, "rt0?host=10.77.0.1/24&host=fd77::1/64"), "10.77.0.2/24", "fd77::2/64")
@@ -50,7 +50,9 @@ func TestKernelReopensTimeWait(t *testing.T) {
 				}
 			}
 		}
-	})
+	}
+	forEachSettler(t, test)
+	t.Run("foreign", func(t *testing.T) { test(t, Config{Foreign: true}) })
 }
 
 // visit connects from a port of the kernel with an initial sequence number, waits for the end of the stream, and
