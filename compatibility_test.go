@@ -14,7 +14,7 @@ import (
 
 	_ "github.com/ringtail-net/ringtail/hal/haltest" // the programs use it: a change of it must run them again
 	"github.com/ringtail-net/ringtail/hal/wrap"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/script"
 	"github.com/ringtail-net/ringtail/sim"
 )

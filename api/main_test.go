@@ -21,7 +21,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	_ "github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/hal/wrap"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/kernel"
 	"github.com/ringtail-net/ringtail/stack"
 )

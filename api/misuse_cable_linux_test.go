@@ -7,8 +7,8 @@ import (
 
 	_ "github.com/ringtail-net/ringtail/hal/afxdp"
 	_ "github.com/ringtail-net/ringtail/hal/packet"
-	"github.com/ringtail-net/ringtail/internal/netlab"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // TestMisuseTableOnACable runs the table over drivers that share an interface with the kernel. The

@@ -3,8 +3,8 @@ package api_test
 import (
 	"math"
 
-	"github.com/ringtail-net/ringtail/internal/netlab"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"golang.org/x/sys/unix"
 )
 

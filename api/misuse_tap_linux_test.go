@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	_ "github.com/ringtail-net/ringtail/hal/tap"
-	"github.com/ringtail-net/ringtail/internal/netlab"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // TestMisuseTableOnTAP runs the table with the kernel as the neighbour. The

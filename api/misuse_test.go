@@ -12,7 +12,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack"
 	"github.com/ringtail-net/ringtail/stack/gvisorlink"
 	gvisor "gvisor.dev/gvisor/pkg/tcpip/stack"

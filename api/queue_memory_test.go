@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // memoryLib makes a LibOS for memory queues, and checks at the end that no memory or op is left.

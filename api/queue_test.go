@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/internal/echotest"
+	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
 )
 
 func TestPushPop(t *testing.T) {

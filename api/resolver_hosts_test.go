@@ -13,7 +13,7 @@ import (
 	"testing/iotest"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 func TestParseHosts(t *testing.T) {

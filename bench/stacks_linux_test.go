@@ -8,8 +8,8 @@ import (
 	"github.com/ringtail-net/ringtail/bench/internal/peer"
 	"github.com/ringtail-net/ringtail/bench/internal/report"
 	"github.com/ringtail-net/ringtail/bench/internal/stacks"
-	"github.com/ringtail-net/ringtail/internal/netlab"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // TestEveryPeerServes measures every peer at a few workloads for a moment, and checks that no cell

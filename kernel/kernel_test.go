@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/internal/transporttest"
+	"github.com/ringtail-net/ringtail/internal/testutil/transporttest"
 )
 
 func TestTransport(t *testing.T) {

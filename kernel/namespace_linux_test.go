@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/internal/netlab"
-	"github.com/ringtail-net/ringtail/internal/testenv"
-	"github.com/ringtail-net/ringtail/internal/transporttest"
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/transporttest"
 )
 
 // inNamespace returns a LibOS whose sockets are in a namespace.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/internal/transporttest"
+	"github.com/ringtail-net/ringtail/internal/testutil/transporttest"
 )
 
 func TestPortableTransport(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal/wrap"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // The list of a busy cluster is short, although every link has jitter.

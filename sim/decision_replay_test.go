@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal/wrap"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // recordedList returns the decisions of a finished run as text.

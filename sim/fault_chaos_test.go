@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringtail-net/ringtail/internal/echotest"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 const allChaos = chaosEnd - 1

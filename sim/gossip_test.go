@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringtail-net/ringtail/internal/echotest"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack"
 )
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/internal/echotest"
+	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
 )
 
 // Ops on memory queues are ordered as those on sockets are, in both kinds of worlds.

@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal/wrap"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 const recordSize = 100

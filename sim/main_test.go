@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/internal/echotest"
+	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
 	"go.uber.org/goleak"
 )
 

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // certificate makes a certificate for a name. It is valid for an hour of the world's time.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // A stepped world needs no bubble and no goroutines, and can be repeated in the same way.

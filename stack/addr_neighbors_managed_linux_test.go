@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/internal/echotest"
-	"github.com/ringtail-net/ringtail/internal/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 )
 
 // The kernel has 1,200 addresses, and the host has a connection to each of them. When it sends on all of them at

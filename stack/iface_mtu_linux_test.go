@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/internal/netlab"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // Long answers reach a client behind a link with a smaller MTU. The kernel is the router and the client. The first

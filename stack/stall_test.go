@@ -11,7 +11,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal/loopback"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // TestNothingWaitsForATimer runs connections over a wire without loss and delay, in a

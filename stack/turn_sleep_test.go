@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // TestWakeEndsNextSleep: a Wake without a Sleep ends the next Sleep, although the

@@ -20,11 +20,11 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/cmd/ringtail/internal/services"
 	"github.com/ringtail-net/ringtail/debug"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/wrap"
-	"github.com/ringtail-net/ringtail/internal/services"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	_ "github.com/ringtail-net/ringtail/sim" // for its flags
 )
 

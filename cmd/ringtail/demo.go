@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringtail-net/ringtail"
-	"github.com/ringtail-net/ringtail/internal/services"
+	"github.com/ringtail-net/ringtail/cmd/ringtail/internal/services"
 	"github.com/ringtail-net/ringtail/stack"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/internal/services"
+	"github.com/ringtail-net/ringtail/cmd/ringtail/internal/services"
 )
 
 // findBug finds a seed with which a client orders twice, and the lost frames that cause it.

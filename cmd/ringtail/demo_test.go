@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 func TestDemo(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringtail-net/ringtail"
-	"github.com/ringtail-net/ringtail/internal/proxy"
+	"github.com/ringtail-net/ringtail/cmd/ringtail/internal/proxy"
 )
 
 // proxyRun is one run of the proxy.

@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/ringtail-net/ringtail/internal/proxy"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/cmd/ringtail/internal/proxy"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // startProxy starts a proxy with --json, and returns its listeners and its output.

@@ -18,7 +18,7 @@ import (
 	"github.com/ringtail-net/ringtail/debug"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/haltest"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 func TestSS(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"net"
 	"testing"
 
-	"github.com/ringtail-net/ringtail/internal/netlab"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // The kernel routes the packets of its clients to the gateway, by the commands in the package comment.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/examples/internal/exampletest"
-	"github.com/ringtail-net/ringtail/internal/echotest"
+	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

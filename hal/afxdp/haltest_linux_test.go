@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal/haltest"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 func TestDevice(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/cilium/ebpf/asm"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // TestRights: an error names the missing capabilities, and a device opens with only the needed

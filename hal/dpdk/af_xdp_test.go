@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/internal/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 )
 
 // awaitPacket receives until a packet arrives. The kernel sends some of its own.

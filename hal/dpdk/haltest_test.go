@@ -10,7 +10,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/haltest"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // needDPDK skips a test that needs a running DPDK.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal/haltest"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
-	"github.com/ringtail-net/ringtail/internal/netlab"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // needKernel skips a test that needs DPDK and interfaces of the kernel.

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/internal/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 )
 
 // resources is what this process holds of the system and of DPDK.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/internal/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 )
 
 // A queue without a descriptor is polled at growing intervals: every 20 µs after traffic, and a

@@ -9,7 +9,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/haltest"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // A sharedLink is a kind of link through memory that two processes share.

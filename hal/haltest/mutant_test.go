@@ -11,7 +11,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/haltest"
 	"github.com/ringtail-net/ringtail/hal/loopback"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // A mutant is a device that breaks one rule. It has no Unwrap, so that no optional interface bypasses its fault.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // BenchmarkBurst sends and receives bursts of 60-byte packets; ns/op is per packet.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 const allOffloads = hal.Csum | hal.TSO4 | hal.TSO6 | hal.USO

@@ -6,7 +6,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal/haltest"
 	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 func TestDevice(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal/offload"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 func seeded(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0)) }

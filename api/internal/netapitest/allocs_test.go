@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // A read that returns a netip.AddrPort does not allocate, neither in package net nor in the

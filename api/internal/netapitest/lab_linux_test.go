@@ -12,8 +12,8 @@ import (
 	_ "github.com/ringtail-net/ringtail/hal/afxdp"
 	_ "github.com/ringtail-net/ringtail/hal/packet"
 	_ "github.com/ringtail-net/ringtail/hal/tap"
-	"github.com/ringtail-net/ringtail/internal/netlab"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack"
 )
 

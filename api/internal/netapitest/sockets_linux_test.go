@@ -4,9 +4,9 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/internal/netlab"
-	"github.com/ringtail-net/ringtail/internal/testenv"
-	"github.com/ringtail-net/ringtail/internal/transporttest"
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/transporttest"
 	"github.com/ringtail-net/ringtail/kernel"
 )
 

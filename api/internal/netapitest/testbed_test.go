@@ -3,7 +3,7 @@ package netapitest
 import (
 	"testing"
 
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // everywhere runs a test on package net, on the net API over a wire in memory, and, on

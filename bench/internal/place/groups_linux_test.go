@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ringtail-net/ringtail/internal/netlab"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // TestUsageIsOfTheGroup checks that the processor time of a process counts for its group, and not

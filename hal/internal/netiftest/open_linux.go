@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/internal/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 )
 
 // Open opens a device in a namespace and closes it with the test.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail"
-	"github.com/ringtail-net/ringtail/internal/netlab"
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // kernel returns package net as an end.

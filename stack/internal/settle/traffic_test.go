@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/ringtail-net/ringtail/internal/testenv"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // echoed checks that a request has ended without an error, and that the same bytes came back.

@@ -1,0 +1,256 @@
+package host_test
+
+import (
+	"errors"
+	"flag"
+	"io"
+	"log/slog"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack"
+)
+
+// env is an environment.
+type env map[string]string
+
+func (e env) lookup(name string) (string, bool) {
+	v, ok := e[name]
+	return v, ok
+}
+
+// A flag overrides the environment, and that overrides the program's values.
+func TestFlagsAndEnvironment(t *testing.T) {
+	for _, test := range []struct {
+		name, prefix string
+		program      ringtail.Config
+		env          env
+		args         string
+		want         ringtail.Config
+	}{
+		{name: "nothing"},
+		{
+			name:    "the program",
+			program: ringtail.Config{HAL: "loopback:x", Addrs: prefixes("10.0.0.1/24"), MTU: 1400, Acked: true},
+			want:    ringtail.Config{HAL: "loopback:x", Addrs: prefixes("10.0.0.1/24"), MTU: 1400, Acked: true},
+		},
+		{
+			name:    "addresses from the network",
+			program: ringtail.Config{SLAAC: true},
+			env:     env{"RINGTAIL_ADDR": "slaac, 10.0.0.2/24"},
+			args:    "--addr dhcp --addr fd00::2/64",
+			want:    ringtail.Config{DHCP: true, Addrs: prefixes("fd00::2/64")},
+		},
+		{
+			name: "all flags",
+			args: "--dns 10.0.0.3,[fd00::3]:5353 --search lab.example --hal loopback:x --name n --addr 10.0.0.1/24 --addr fd00::1/64 --gateway 10.0.0.2,fd00::2 --mtu 1400 " +
+				"--max-conns 5 --max-conns-per-peer 4 --max-time-wait 3 --max-neighbors 3 --max-memory 1G --max-memory-per-peer 65537 --read-buffer 64K --write-buffer 2M --rack --no-address-check --sleep 0.00005 --faults drop=1% --seed 7 --pcap f --verbose",
+			want: ringtail.Config{
+				Names: api.Names{
+					Servers: []netip.AddrPort{netip.MustParseAddrPort("10.0.0.3:53"), netip.MustParseAddrPort("[fd00::3]:5353")},
+					Search:  []string{"lab.example"},
+				},
+				HAL: "loopback:x", Name: "n", Addrs: prefixes("10.0.0.1/24", "fd00::1/64"), Gateways: addrs("10.0.0.2", "fd00::2"), MTU: 1400,
+				Limits: stack.Limits{Conns: 5, ConnsPerPeer: 4, TimeWait: 3, Neighbors: 3, Memory: 1 << 30, MemoryPerPeer: 65537}, ReadBuffer: 64 << 10, WriteBuffer: 2 << 20, RACK: true, NoAddressCheck: true, Sleep: 50 * time.Microsecond, Faults: "drop=1%", Seed: 7, Pcap: "f", Verbose: true,
+			},
+		},
+		{
+			name:    "each beats the one before",
+			program: ringtail.Config{HAL: "loopback:program", Name: "program", Addrs: prefixes("10.0.0.1/24"), MTU: 1401},
+			env:     env{"RINGTAIL_HAL": "loopback:env", "RINGTAIL_ADDR": "10.0.0.2/24, fd00::2/64", "RINGTAIL_MTU": "1402", "RINGTAIL_MAX_CONNS": "2e+00"},
+			args:    "--hal loopback:flag --mtu 1403",
+			want: ringtail.Config{
+				HAL: "loopback:flag", Name: "program", Addrs: prefixes("10.0.0.2/24", "fd00::2/64"), MTU: 1403, Limits: stack.Limits{Conns: 2},
+			},
+		},
+		{
+			name:    "a list takes the place of its default",
+			program: ringtail.Config{Addrs: prefixes("10.0.0.1/24")},
+			env:     env{"RINGTAIL_ADDR": "10.0.0.2/24"},
+			args:    "--addr 10.0.0.3/24 --addr 10.0.0.4/24",
+			want:    ringtail.Config{Addrs: prefixes("10.0.0.3/24", "10.0.0.4/24")},
+		},
+		{
+			name: "a prefix", prefix: "lan-",
+			env:  env{"RINGTAIL_LAN_HAL": "loopback:lan", "RINGTAIL_HAL": "loopback:other"},
+			args: "--lan-addr 10.0.0.1/24",
+			want: ringtail.Config{HAL: "loopback:lan", Addrs: prefixes("10.0.0.1/24")},
+		},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			cfg := test.program
+			if err := cfg.FromEnvWithPrefix(test.prefix, test.env.lookup); err != nil {
+				t.Fatal(err)
+			}
+			fs := flag.NewFlagSet("x", flag.ContinueOnError)
+			cfg.RegisterFlagsWithPrefix(test.prefix, fs)
+			if err := fs.Parse(strings.Fields(test.args)); err != nil {
+				t.Fatal(err)
+			}
+			if got, want := fieldsOf(cfg), fieldsOf(test.want); !reflect.DeepEqual(got, want) {
+				t.Errorf("got  %+v\nwant %+v", got, want)
+			}
+		})
+	}
+}
+
+// fieldsOf returns the exported fields.
+func fieldsOf(c ringtail.Config) map[string]any {
+	fields := map[string]any{}
+	for f, v := range reflect.ValueOf(c).Fields() {
+		if f.IsExported() {
+			fields[f.Name] = v.Interface()
+		}
+	}
+	return fields
+}
+
+// If the operator has chosen no device, Open reports it with the flag and the variable. If the
+// program has flags for none, it means a host without a device.
+func TestMissingDeviceIsReported(t *testing.T) {
+	var out, log strings.Builder
+	open := func(cfg ringtail.Config) {
+		t.Helper()
+		host, err := ringtail.Open(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		host.Close()
+	}
+	var cfg ringtail.Config
+	open(cfg)
+	fs := flag.NewFlagSet("x", flag.ContinueOnError)
+	cfg.RegisterFlagsWithPrefix("lan-", fs)
+	fs.SetOutput(&out)
+	open(cfg)
+	for _, want := range []string{"ringtail: the host has no device", "--lan-hal or RINGTAIL_LAN_HAL", "--lan-addr 10.77.0.2/24"} {
+		if !strings.Contains(out.String(), want) || strings.Count(out.String(), "\n") != 1 {
+			t.Errorf("the output is %q, want one line with %q", out.String(), want)
+		}
+	}
+	out.Reset()
+	cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	open(cfg)
+	if !strings.Contains(log.String(), "level=WARN") || !strings.Contains(log.String(), "--lan-hal") || out.Len() > 0 {
+		t.Errorf("the log is %q, the output %q", log.String(), out.String())
+	}
+	log.Reset()
+	cfg.HAL, cfg.Addrs = "loopback:reported", prefixes("10.0.0.1/24")
+	open(cfg)
+	if strings.Contains(log.String(), "no device") {
+		t.Errorf("with a device the log is %q", log.String())
+	}
+}
+
+func TestOwnGatewayIsReported(t *testing.T) {
+	for gateway, reported := range map[string]bool{"10.0.0.1": true, "::ffff:10.0.0.1": true, "10.0.0.2": false} {
+		var log strings.Builder
+		host, err := ringtail.Open(ringtail.Config{HAL: "loopback:gateway", Addrs: prefixes("10.0.0.1/24"),
+			Gateways: []netip.Addr{netip.MustParseAddr(gateway)}, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		if err != nil {
+			t.Fatal(err)
+		}
+		host.Close()
+		if strings.Contains(log.String(), "is an address of this host") != reported {
+			t.Errorf("gateway %s: the log is %q", gateway, log.String())
+		}
+	}
+}
+
+// Open reports lines of a hosts file that were skipped, whichever way the file was named.
+func TestSkippedHostsAreReported(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "hosts")
+	if err := os.WriteFile(file, []byte("10.0.0.1 web\nweb 10.0.0.1\n10.0.0.1\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const want = `hosts: lines skipped: 2, the first one: line 2: \"web\" is no address`
+	for _, inEnvironment := range []bool{true, false} {
+		var log strings.Builder
+		cfg, args := ringtail.Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, []string{"--hosts", file}
+		if inEnvironment {
+			args = nil
+			if err := cfg.FromEnv(env{"RINGTAIL_HOSTS": file}.lookup); err != nil {
+				t.Fatal(err)
+			}
+		}
+		fs := flag.NewFlagSet("x", flag.ContinueOnError)
+		cfg.RegisterFlags(fs)
+		if err := fs.Parse(args); err != nil {
+			t.Fatal(err)
+		}
+		host, err := ringtail.Open(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		host.Close()
+		if len(cfg.Names.Hosts) != 1 || !strings.Contains(log.String(), want) {
+			t.Errorf("in the environment: %v: hosts %v, the log %s", inEnvironment, cfg.Names.Hosts, log.String())
+		}
+	}
+}
+
+// The error for a wrong value names its flag or variable, and an accepted value.
+func TestBadFlags(t *testing.T) {
+	for _, test := range []struct{ flag, value, want string }{
+		{"addr", "10.0.0.1", "want 10.77.0.2/24"},
+		{"addr", "", "want 10.77.0.2/24"},
+		{"addr", "10.0.0.1/24,x", "want 10.77.0.2/24"},
+		{"gateway", "10.0.0.1/24", "want 10.77.0.1"},
+		{"dns", "resolver.example", "want 10.77.0.1"},
+		{"search", "", "want lab.example"},
+		{"hosts", "no/such/file", "no such file"},
+		{"hosts", "flags.go", "flags.go"},
+		{"sleep", "long", "want adapt, never"},
+		{"sleep", "2ms", "want adapt, never"},
+		{"mtu", "many", "parse error"},
+		{"max-memory", "-1", "want a number of bytes"},
+		{"read-buffer", "1T", "want a number of bytes"},
+		{"verbose", "perhaps", "parse error"},
+	} {
+		var cfg ringtail.Config
+		err := cfg.FromEnv(env{ringtail.EnvName(test.flag): test.value}.lookup)
+		if test.value == "" && err != nil {
+			t.Errorf("%s, empty in the environment: %v", test.flag, err)
+		} else if test.value != "" && (!errors.Is(err, ringtail.ErrConfig) || !strings.Contains(err.Error(), ringtail.EnvName(test.flag)) || !strings.Contains(err.Error(), test.want)) {
+			t.Errorf("%s=%q in the environment: %v", test.flag, test.value, err)
+		}
+		fs := flag.NewFlagSet("x", flag.ContinueOnError)
+		fs.SetOutput(io.Discard)
+		cfg.RegisterFlags(fs)
+		err = fs.Parse([]string{"--" + test.flag + "=" + test.value})
+		if err == nil || !strings.Contains(err.Error(), "-"+test.flag) || !strings.Contains(err.Error(), test.want) {
+			t.Errorf("--%s=%q: %v", test.flag, test.value, err)
+		}
+		if len(cfg.Addrs) > 0 {
+			t.Errorf("--%s=%q left %v", test.flag, test.value, cfg.Addrs)
+		}
+	}
+}
+
+// The help shows the values of the environment. If Config has a Logger, there is no flag
+// --verbose, so the program can have its own.
+func TestFlagsHelp(t *testing.T) {
+	var cfg ringtail.Config
+	if err := cfg.FromEnv(env{"RINGTAIL_HAL": "loopback:x", "RINGTAIL_ADDR": "10.0.0.1/24"}.lookup); err != nil {
+		t.Fatal(err)
+	}
+	cfg.Logger = slog.New(slog.DiscardHandler)
+	fs := flag.NewFlagSet("x", flag.ContinueOnError)
+	cfg.RegisterFlags(fs)
+	fs.Bool("verbose", false, "the service's own")
+	var help strings.Builder
+	fs.SetOutput(&help)
+	fs.PrintDefaults()
+	for _, want := range []string{"-hal spec", `default "loopback:x"`, "-addr address", "default 10.0.0.1/24", "the service's own"} {
+		if !strings.Contains(help.String(), want) {
+			t.Errorf("the help lacks %q:\n%s", want, help.String())
+		}
+	}
+}

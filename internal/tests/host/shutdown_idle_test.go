@@ -1,0 +1,113 @@
+package host_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/httpclient"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+)
+
+// forEachClient calls f with a host that dials and a listener of another host: on a wire, and on the kernel's sockets
+// with both kinds of socket that they have.
+func forEachClient(t *testing.T, f func(t *testing.T, h *ringtail.Host, n *api.Net, ln net.Listener)) {
+	testenv.Slow(t, "a timeout in real time")
+	t.Parallel()
+	for _, kind := range []string{"stack", "package net", "kernel ops"} {
+		if kind != "stack" && runtime.GOOS != "linux" {
+			continue // package net does not report when a connection was used
+		}
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			server, h := openPair(t, ringtail.Config{})
+			address := "10.0.0.1:80"
+			if kind != "stack" {
+				server, h, address = openKernel(t, ringtail.Config{}), openKernel(t, ringtail.Config{}), ":0"
+			}
+			n := h.Net()
+			if kind == "kernel ops" { // those of the queue API
+				lib := api.New(struct{ api.Transport }{h.Transport()}, api.Config{})
+				defer lib.Exit()
+				n = lib.Net()
+			}
+			f(t, h, n, orPanic(server.Net().Listen("tcp", address)))
+		})
+	}
+}
+
+// Shutdown does not wait for the connections of pools: one that has had its answer, one that was never used, and one
+// that the server has closed.
+func TestShutdownWithIdlePool(t *testing.T) {
+	forEachClient(t, func(t *testing.T, h *ringtail.Host, n *api.Net, ln net.Listener) {
+		for _, closes := range []bool{false, true} {
+			defer orPanic(n.Dial("tcp", ln.Addr().String())).Close()
+			far := orPanic(ln.Accept())
+			defer far.Close()
+			if closes {
+				far.Close()
+			}
+		}
+		web := &http.Server{Handler: http.NotFoundHandler()}
+		defer web.Close()
+		go web.Serve(ln)
+		reply := orPanic(httpclient.New(n).Get("http://" + ln.Addr().String()))
+		orPanic(io.Copy(io.Discard, reply.Body))
+		reply.Body.Close()
+
+		limit, cancel := context.WithTimeout(t.Context(), testTimeout)
+		defer cancel()
+		if err := h.Shutdown(limit); err != nil || limit.Err() != nil {
+			t.Errorf("Shutdown: %v; its limit: %v", err, limit.Err())
+		}
+	})
+}
+
+// Silence does not make a connection idle if it was accepted, or has bytes that are unsent or unread. The error names
+// these connections, and not the idle one.
+func TestShutdownNamesConnections(t *testing.T) {
+	forEachClient(t, func(t *testing.T, h *ringtail.Host, n *api.Net, ln net.Listener) {
+		pair := func(ln net.Listener) (dialed, accepted net.Conn) {
+			dialed, accepted = orPanic(n.Dial("tcp", ln.Addr().String())), orPanic(ln.Accept())
+			t.Cleanup(func() { dialed.Close(); accepted.Close() })
+			return dialed, accepted
+		}
+		_, served := pair(orPanic(n.Listen("tcp", "127.0.0.1:0")))
+		unread, far := pair(ln)
+		orPanic(far.Write([]byte("x")))
+		unsent, far := pair(ln)
+		go unsent.Write(make([]byte, 32<<20))
+		orPanic(far.Read(make([]byte, 1)))
+		pair(ln) // the last one to become idle
+
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		var err error
+		testenv.WaitUntil(t, "idle connections", func() bool {
+			err = h.Transport().(interface{ Drain(context.Context) error }).Drain(ended)
+			return !strings.HasPrefix(err.Error(), "4 ") && !strings.HasPrefix(err.Error(), "5 ")
+		})
+		if !errors.Is(err, context.Canceled) || !strings.HasPrefix(err.Error(), "3 connections") {
+			t.Errorf("got %v", err)
+		}
+		for c, rest := range map[net.Conn]string{served: "", unread: " unread=1", unsent: " unacknowledged="} {
+			if want := c.LocalAddr().String() + "->" + c.RemoteAddr().String() + " ESTABLISHED" + rest; !strings.Contains(err.Error(), want) {
+				t.Errorf("%q lacks %q", err, want)
+			}
+		}
+	})
+}
+
+func orPanic[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}

@@ -1,0 +1,284 @@
+package repotest
+
+import (
+	"path"
+	"strings"
+	"testing"
+)
+
+// An arrow lists the packages of this module that the packages matching a pattern may import.
+// Those in an internal directory below the importing package are allowed too.
+type arrow struct {
+	from string   // of path.Match; the first one that matches counts
+	to   []string // of path.Match; "" is the root package
+	why  string
+}
+
+// arrows is the diagram of docs/architecture.md as a table.
+var arrows = []arrow{
+	{"hal", []string{"internal/backoff", "internal/typo"},
+		"a driver needs no package but the contract of devices"},
+	{"hal/offload", []string{"hal"},
+		"pure functions over frames, for drivers and stacks alike"},
+	{"hal/wrap", []string{"hal", "hal/offload", "hal/wrap/pcapng", "internal/typo"},
+		"a layer around a device depends neither on the stack above nor on the driver below"},
+	{"hal/wrap/pcapng", nil,
+		"a file format does not depend on devices"},
+	{"hal/haltest", []string{"hal", "hal/offload"},
+		"the test of all drivers must not depend on one"},
+	{"hal/internal/netif", []string{"hal", "hal/offload"},
+		"code that drivers of interfaces share does not depend on one"},
+	{"hal/internal/netiftest", []string{"hal", "hal/offload", "hal/internal/netif", "internal/testutil/netlab"},
+		"tests that TAPs and packet sockets share depend on neither driver"},
+	{"hal/*", []string{"hal", "hal/offload", "hal/internal/netif"},
+		"a driver depends on the contract only: drivers that import each other cannot be left out of a build one by one"},
+	{"api", []string{"internal/leader", "internal/textfile"},
+		"api defines Transport and Op, and transports import it: the other way round there could be only one"},
+	{"api/transport", []string{"api"},
+		"it documents the names of api that only the author of a transport needs"},
+	{"api/internal/dns", nil,
+		"parsing and making messages does not depend on the transport"},
+	{"api/internal/*", []string{"api"},
+		"tests of the APIs use them as programs do"},
+	{"kernel", []string{"api", "internal/draining"},
+		"this transport depends on the ops, and not on our own stack"},
+	{"stack/internal/settle", nil,
+		"it is about gVisor alone"},
+	{"stack/internal/monotime", nil,
+		"it is about gVisor alone"},
+	{"stack/internal/fastpath", []string{"hal", "hal/offload", "stack/internal/monotime"},
+		"it is about gVisor's TCP and frames"},
+	{"stack/internal/bridge", []string{"hal", "hal/offload", "stack/internal/fastpath"},
+		"it joins a device to gVisor, for a host or for a program's own stack, and corrects gVisor's connections"},
+	{"stack/internal/dhcp", nil,
+		"a protocol as a state machine: time, randomness and messages are arguments"},
+	{"stack/internal/hostaccess", nil,
+		"a hook between two packages that depends on neither"},
+	{"stack/gvisorlink", []string{"hal", "stack", "stack/internal/*"},
+		"for programs that use gVisor themselves: devices without our host, or a way into a host"},
+	{"stack", []string{"api", "hal", "hal/offload", "internal/draining", "internal/leader"},
+		"a host executes ops on open devices, and depends on no driver"},
+	{"sim", []string{"api", "stack", "hal", "hal/offload", "hal/loopback", "hal/wrap", "hal/wrap/pcapng", "internal/textfile"},
+		"a simulation is a driver of hosts, over wires in memory"},
+	{"script", []string{"api", "stack", "hal", "hal/offload", "hal/loopback", "hal/wrap/pcapng", "internal/textfile"},
+		"a script is one host under test and its wire, without a simulated network"},
+	{"", []string{"core", "hal/*"},
+		"the root package adds the drivers to core, under the same names"},
+	{"core", []string{"api", "hal", "hal/wrap", "hal/wrap/pcapng", "stack", "kernel", "internal/textfile", "internal/typo"},
+		"it puts all others together, except drivers, which the program chooses"},
+	{"httpclient", []string{"api"},
+		"it needs the net API, of whichever host"},
+	{"debug", []string{"stack", "internal/metrics"},
+		"it shows the statistics of any host; programs without it do not link net/http"},
+	{"internal/backoff", nil, "it counts attempts of any kind"},
+	{"internal/textfile", nil, "it decodes texts of any kind"},
+	{"internal/draining", nil, "both kinds of host follow its rules"},
+	{"internal/typo", nil, "it compares words of any kind"},
+	{"internal/leader", []string{"internal/backoff"},
+		"APIs and hosts wait by it, so it depends on neither"},
+	{"internal/metrics", []string{"stack"},
+		"it writes the statistics of the stack as text"},
+	{"cmd/ringtail/internal/services", []string{"api", "stack", "internal/metrics"},
+		"services run on either API, and show the statistics of the stack"},
+	{"bench/internal/rawbench", []string{"hal", "hal/offload"},
+		"it measures devices, without a stack"},
+	{"bench/internal/stat", nil,
+		"arithmetic, which can be tested without measuring"},
+	{"bench/internal/workload", []string{"bench/internal/stat"},
+		"the client needs the address of a server, and nothing else about it"},
+	{"bench/internal/place", nil,
+		"processors and control groups, for any process"},
+	{"bench/internal/serve", []string{"", "api"},
+		"the servers that are measured use the root package and an API"},
+	{"bench/internal/goclient", []string{"", "bench/internal/serve"},
+		"a client for peers that the kernel cannot reach, as a user of the root package"},
+	{"bench/internal/peer", []string{"bench/internal/goclient", "bench/internal/place", "bench/internal/serve"},
+		"it starts servers, and reads their output"},
+	{"bench/internal/report", []string{"bench/internal/*"},
+		"tables are made from the recorded run, without measuring"},
+	{"bench/internal/stacks", []string{"bench/internal/*"},
+		"it puts its parts together"},
+	{"bench", []string{"hal"},
+		"the benchmark's command, and the peers that need other modules"},
+	{"cmd/ringtail/internal/proxy", nil,
+		"it joins any two networks that dial and listen, which the caller chooses"},
+	{"internal/testutil/netlab", []string{"hal", "hal/offload", "internal/testutil/testenv"},
+		"networks for tests carry frames, and do not depend on what is tested"},
+	{"internal/tests/host", nil, "it has tests only"},
+	{"internal/tests/e2e", nil, "it runs the command as users do"},
+	{"internal/testutil/transporttest", []string{"api"},
+		"tests of transports use only what transports use"},
+	{"internal/testutil/testenv", nil, "every test may import it, so it imports nothing"},
+	{"internal/testutil/echotest", []string{"api"},
+		"tests of every host and transport use its echo servers"},
+	{"internal/tests/repotest", nil, "it reads the tree as text"},
+	{"internal/apicheck", nil, "it reads what the go command has compiled"},
+	{"cmd/*", []string{"", "api", "debug", "hal", "hal/*", "hal/wrap/pcapng", "stack", "script", "sim", "cmd/ringtail/internal/services", "cmd/ringtail/internal/proxy", "internal/textfile", "internal/typo"},
+		"a command is a user of the root package; its demonstration shows a simulation"},
+	{"examples/internal/*", []string{""},
+		"examples share flags and the use of the root package"},
+	{"examples/*", []string{"", "api", "examples/internal/flags"},
+		"an example is a program as users write it: the root package and an API"},
+	{"interop/internal/*", []string{"", "internal/testutil/netlab", "internal/testutil/testenv"},
+		"the ends of a test, on a host or on the kernel"},
+	{"interop/*", nil, "tests only: their libraries must not get into programs"},
+}
+
+// testSupport lists packages that import "testing". No program may import them.
+var testSupport = []string{"hal/haltest", "hal/internal/netiftest", "internal/testutil/transporttest", "internal/testutil/netlab", "internal/testutil/testenv", "internal/tests/repotest", "examples/internal/exampletest", "interop/internal/rig"}
+
+func TestArrows(t *testing.T) {
+	for _, f := range repo(t).files {
+		if f.test {
+			continue
+		}
+		a, ok := arrowOf(f.pkg)
+		if !ok {
+			t.Errorf("package %q is in no line of the table of arrows: add one that says what it may import, and why", f.pkg)
+			continue
+		}
+		for imp := range f.imports() {
+			to, ours := strings.CutPrefix(imp, module)
+			to = strings.TrimPrefix(to, "/")
+			if ours && !a.allows(f.pkg, to) {
+				t.Errorf("%s imports %s: %s may import only %q of this module, because %s", f.name, imp, or(f.pkg, "the root package"), a.to, a.why)
+			}
+			if ours && matchAny(testSupport, to) && !matchAny(testSupport, f.pkg) {
+				t.Errorf("%s imports %s: that is for tests, and would bring package testing and its flags into programs", f.name, imp)
+			}
+		}
+	}
+}
+
+func arrowOf(pkg string) (arrow, bool) {
+	for _, a := range arrows {
+		if matches(a.from, pkg) {
+			return a, true
+		}
+	}
+	return arrow{}, false
+}
+
+func (a arrow) allows(from, to string) bool {
+	// Packages in its internal directory are a part of a package.
+	return matchAny(a.to, to) || strings.HasPrefix(to, strings.TrimPrefix(from+"/internal/", "/")) && from != ""
+}
+
+func matchAny(patterns []string, pkg string) bool {
+	for _, p := range patterns {
+		if matches(p, pkg) {
+			return true
+		}
+	}
+	return false
+}
+
+func matches(pattern, pkg string) bool {
+	ok, _ := path.Match(pattern, pkg)
+	return ok
+}
+
+// A foreignImport lists the packages that may import the packages of a path outside of this module.
+type foreignImport struct {
+	path string // and everything below
+	from []string
+	why  string
+}
+
+var foreignImports = []foreignImport{
+	{"gvisor.dev/gvisor", []string{"stack", "stack/internal/*", "stack/gvisorlink", "bench"},
+		"gVisor's API changes without notice, so one corner of the module follows it"},
+	{"github.com/spf13", []string{"cmd/*", "bench"},
+		"a program that uses the library gets no command line with it"},
+	{"github.com/songgao/water", []string{"hal/tap"},
+		"only the TAP driver makes TAP devices"},
+	{"github.com/cilium/ebpf", []string{"hal/afxdp", "bench"},
+		"only the AF_XDP driver, and the benchmark for gVisor's, load programs into the kernel"},
+	{"github.com/vishvananda", []string{"hal/tap", "hal/tun", "hal/packet", "hal/afxdp", "hal/internal/netif", "internal/testutil/netlab"},
+		"only drivers of the kernel's devices, and tests, configure the kernel"},
+	{"golang.org/x/net", []string{"api/internal/dns"},
+		"its parser of DNS messages is the one that package net uses, and imports nothing; the rest of that module is for tests"},
+	{"github.com/insomniacslk/dhcp", []string{"stack/internal/dhcp"},
+		"it encodes and decodes the messages of the DHCP client; the rest of that module is not needed"},
+	{"golang.org/x/sys", []string{"hal/*", "hal/internal/netif", "hal/internal/netiftest", "internal/testutil/netlab", "bench/internal/rawbench", "kernel", "cmd/*", "bench"},
+		"system calls are the business of drivers"},
+	{"C", []string{"hal/dpdk"},
+		"all but DPDK is pure Go and builds with CGO_ENABLED=0"},
+	{"unsafe", []string{"hal", "hal/tap", "hal/packet", "hal/afxdp", "hal/dpdk", "kernel", "bench/internal/rawbench", "stack/internal/settle", "stack/internal/monotime", "stack/internal/fastpath"},
+		"memory is shared with the kernel, with C and with gVisor's processors, clock and connections, and nowhere else"},
+	{"go.uber.org/goleak", []string{"interop/internal/rig"},
+		"only tests search for leaked goroutines"},
+	{"testing", append([]string{"sim"}, testSupport...),
+		"package testing registers flags, which do not belong into programs"},
+	{"log", nil,
+		"a library logs to the *slog.Logger it was given, and is silent without one"},
+}
+
+// stdOnly lists packages that import the standard library, this module and cpuFeatures only.
+var stdOnly = []string{"hal", "hal/offload", "hal/loopback", "hal/wrap", "hal/wrap/*", "api", "api/transport", "debug", "internal/metrics", "cmd/ringtail/internal/services", "cmd/ringtail/internal/proxy", "internal/testutil/testenv", "internal/backoff", "internal/typo", "internal/leader"}
+
+// cpuFeatures reports which instructions the processor has. Code in assembly needs that, and the
+// standard library does not export it.
+const cpuFeatures = "golang.org/x/sys/cpu"
+
+func TestForeignImports(t *testing.T) {
+	for _, f := range repo(t).files {
+		if f.test {
+			continue
+		}
+		for imp := range f.imports() {
+			for _, b := range foreignImports {
+				if (imp == b.path || strings.HasPrefix(imp, b.path+"/") && b.path != "log" && b.path != "testing") && !matchAny(b.from, f.pkg) {
+					t.Errorf("%s imports %s, which only %q may: %s", f.name, imp, b.from, b.why)
+				}
+			}
+			if foreign(imp) && imp != cpuFeatures && matchAny(stdOnly, f.pkg) {
+				t.Errorf("%s imports %s: %s imports only the standard library and this module, so that every program can afford it", f.name, imp, f.pkg)
+			}
+		}
+	}
+}
+
+// foreign reports whether a package is neither ours nor the standard library's,
+// whose paths have no dot in their first element.
+func foreign(imp string) bool {
+	first, _, _ := strings.Cut(imp, "/")
+	return strings.Contains(first, ".") && imp != module && !strings.HasPrefix(imp, module+"/")
+}
+
+// TestTablesNameOurPackages checks that every package in the tables exists, or is planned.
+func TestTablesNameOurPackages(t *testing.T) {
+	planned := []string{"kernel", "sim", "hal/dpdk"}
+	there := repo(t).packages()
+	check := func(pattern string) {
+		for pkg := range there {
+			if matches(pattern, pkg) {
+				return
+			}
+		}
+		if !matchAny(planned, pattern) {
+			t.Errorf("the tables name %q, and there is no such package: remove it, so that they can be believed", pattern)
+		}
+	}
+	for _, a := range arrows {
+		check(a.from)
+		for _, to := range a.to {
+			check(to)
+		}
+	}
+	for _, b := range foreignImports {
+		for _, from := range b.from {
+			check(from)
+		}
+	}
+	for _, pkg := range stdOnly {
+		check(pkg)
+	}
+}
+
+func or(s, def string) string {
+	if s == "" {
+		return def
+	}
+	return s
+}

@@ -1,0 +1,17 @@
+// Package repotest checks rules for the whole repository: which package may import
+// which, the types in the exported API, the form of files, and whether the documents
+// match the code. It has tests only, and they need no network and no privileges:
+//
+//	go test ./internal/tests/repotest
+//
+// A failure prints the reason for the rule. To change a rule, change its table here,
+// with the reason, in the same commit as the code that needs it:
+//
+//	{"cmd/ringtail/internal/services", []string{"api", "stack"}, "services run on either API"},
+//
+// The rules cover the files of all systems and build tags, and those of nested modules.
+// Test files may import any package.
+//
+// The trap: these tests read the working tree, not the last commit. They can fail
+// because of a file that will not be committed.
+package repotest

@@ -1,0 +1,126 @@
+package repotest
+
+import (
+	"bytes"
+	"go/ast"
+	"go/format"
+	"strings"
+	"testing"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+)
+
+func TestGofmt(t *testing.T) {
+	testenv.Slow(t, "formatting of every file")
+	for _, f := range repo(t).files {
+		if out, err := format.Source(f.data); err != nil || !bytes.Equal(out, f.data) {
+			t.Errorf("%s is not formatted: run gofmt -w on it, so that no diff is about spaces", f.name)
+		}
+	}
+}
+
+// The least number of words of a package comment that describes the package, its users and the
+// trap. Internal packages have fewer readers.
+const (
+	leastWords         = 40
+	leastWordsInternal = 25
+)
+
+func TestPackageComments(t *testing.T) {
+	for pkg, files := range repo(t).packages() {
+		var where []string
+		words, least := 0, leastWords
+		if strings.Contains("/"+pkg+"/", "/internal/") {
+			least = leastWordsInternal
+		}
+		for _, f := range files {
+			if f.Doc != nil {
+				where = append(where, f.name)
+				words = len(strings.Fields(f.Doc.Text()))
+			}
+		}
+		switch {
+		case len(where) != 1:
+			t.Errorf("package %q has %d package comments %q, must have one: it is where a reader starts", or(pkg, "ringtail"), len(where), where)
+		case words < least:
+			t.Errorf("%s: the package comment has %d words, must have %d: what it is, for whom, an example, the trap", where[0], words, least)
+		}
+	}
+}
+
+// Limits for the lines of a file that is no test. More than wantedLines is logged, more than
+// mostLines fails.
+const (
+	wantedLines = 400
+	mostLines   = 450
+)
+
+func TestFilesAreShort(t *testing.T) {
+	for _, f := range repo(t).files {
+		n := bytes.Count(f.data, []byte("\n"))
+		switch {
+		case f.test || n <= wantedLines:
+		case n <= mostLines:
+			t.Logf("%s has %d lines; from %d on it should be split, by noun", f.name, n, wantedLines)
+		default:
+			t.Errorf("%s has %d lines, at most %d: split it by noun, so that ls says where things are", f.name, n, mostLines)
+		}
+	}
+}
+
+func TestUnsafeIsInOneFile(t *testing.T) {
+	for pkg, files := range repo(t).packages() {
+		var where []string
+		for _, f := range files {
+			if _, ok := f.imports()["unsafe"]; ok {
+				where = append(where, f.name)
+			}
+		}
+		if len(where) > 1 {
+			t.Errorf("package %q uses unsafe in %q: keep it in one file, so that one read shows all that can corrupt memory", pkg, where)
+		}
+	}
+}
+
+// bannedCalls lists calls that a library must not make: they change the whole process, or write to
+// its output.
+var bannedCalls = []struct {
+	path, name string
+	from       []string // packages that may
+	why        string
+}{
+	{"runtime", "GOMAXPROCS", []string{"sim"}, "how many processors the process uses is its owner's decision; sim decides during a test, and puts it back"},
+	{"os", "Exit", []string{"cmd/*", "examples/*", "bench", "internal/apicheck"}, "only main ends the process"},
+	{"fmt", "Print", []string{"cmd/*"}, "standard output belongs to the program"},
+	{"fmt", "Println", []string{"cmd/*"}, "standard output belongs to the program"},
+	{"fmt", "Printf", []string{"cmd/*"}, "standard output belongs to the program"},
+	{"log/slog", "Default", []string{"cmd/*"}, "a library logs to the logger it was given, and is silent without one"},
+	{"log/slog", "SetDefault", []string{"cmd/*"}, "a library leaves global state alone"},
+	{"log/slog", "Debug", nil, "a library logs to the logger it was given"},
+	{"log/slog", "Info", nil, "a library logs to the logger it was given"},
+	{"log/slog", "Warn", nil, "a library logs to the logger it was given"},
+	{"log/slog", "Error", nil, "a library logs to the logger it was given"},
+}
+
+func TestBannedCalls(t *testing.T) {
+	r := repo(t)
+	for _, f := range r.files {
+		if f.test {
+			continue
+		}
+		imports := f.imports()
+		ast.Inspect(f.File, func(n ast.Node) bool {
+			sel, ok := n.(*ast.SelectorExpr)
+			if !ok {
+				return true
+			}
+			x, ok := sel.X.(*ast.Ident)
+			for _, m := range bannedCalls {
+				if ok && imports[m.path] == x.Name && sel.Sel.Name == m.name && !matchAny(m.from, f.pkg) {
+					t.Errorf("%s uses %s.%s: %s", r.pos(f, n), m.path, m.name, m.why)
+				}
+			}
+			return true
+		})
+	}
+}
