@@ -7,15 +7,14 @@ import (
 	"testing"
 )
 
-// docs/scripts.md lists exactly the scripts that depart from an RFC, and all settings and socket
-// options.
-func TestDocument(t *testing.T) {
-	doc, err := os.ReadFile("../docs/scripts.md")
+// docs/protocols.md lists exactly the scripts that depart from an RFC.
+func TestDeparturesAreListed(t *testing.T) {
+	doc, err := os.ReadFile("../docs/protocols.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	listed := map[string]bool{}
-	for _, m := range regexp.MustCompile(`\(\.\./testdata/scripts/(.+\.pkt)\)`).FindAllStringSubmatch(string(doc), -1) {
+	for _, m := range regexp.MustCompile(`\(\.\./testdata/scripts/([^)]+\.pkt)\)`).FindAllStringSubmatch(string(doc), -1) {
 		listed[m[1]] = true
 	}
 	n := 0
@@ -26,21 +25,28 @@ func TestDocument(t *testing.T) {
 			t.Errorf("%s names no RFC", name)
 		}
 		if departs := strings.Contains(head, "// Departure: "); departs != listed[name] {
-			t.Errorf("%s: departs from an RFC: %v, listed in docs/scripts.md: %v", name, departs, listed[name])
+			t.Errorf("%s: departs from an RFC: %v, listed in docs/protocols.md: %v", name, departs, listed[name])
 		}
 		delete(listed, name)
 	})
 	if n < 60 || len(listed) > 0 {
 		t.Errorf("%d scripts; listed, and not there: %v", n, listed)
 	}
+}
+
+func TestSettingsAndOptionsAreListed(t *testing.T) {
+	doc, err := os.ReadFile("../docs/scripts.md")
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, s := range settingTable {
 		if !strings.Contains(string(doc), "`"+s.name+"`") {
-			t.Errorf("docs/scripts.md does not know the setting %s", s.name)
+			t.Errorf("docs/scripts.md lacks the setting %s", s.name)
 		}
 	}
 	for name := range optionsByName {
 		if !strings.Contains(string(doc), name) {
-			t.Errorf("docs/scripts.md does not know the option %s", name)
+			t.Errorf("docs/scripts.md lacks the option %s", name)
 		}
 	}
 }
