@@ -10,7 +10,7 @@ import (
 
 // A waiter is a goroutine in a wait, of either API. At most one waiter of a transport leads: it waits
 // for the devices and runs turns ([leader.Group]). The others are parked, and so are all waiters of a
-// transport that is no [Driver].
+// transport that is no [Turner].
 type waiter struct {
 	leader.Waiter
 	left  int          // of WaitAll: ops that are not done
@@ -27,7 +27,7 @@ func newGroup(t Transport) *leader.Group {
 		return g
 	}
 	var c leader.Config
-	if d, ok := t.(Driver); ok {
+	if d, ok := t.(Turner); ok {
 		c.Driver = d
 	}
 	if p, ok := t.(Patient); ok {
@@ -60,7 +60,7 @@ func (l *LibOS) freeWaiter(w *waiter) {
 	}
 }
 
-// wait returns nil once w was signalled. Otherwise it returns the error of ctx or of the driver. If
+// wait returns nil once w was signalled. Otherwise it returns the error of ctx or of the Turner. If
 // ctx has ended already, it runs one turn. l.mu is held, and released meanwhile.
 func (l *LibOS) wait(ctx context.Context, w *waiter) error {
 	for {
@@ -68,7 +68,7 @@ func (l *LibOS) wait(ctx context.Context, w *waiter) error {
 		err := l.group.Wait(ctx, &w.Waiter, l.cfg.Spin)
 		l.mu.Lock()
 		switch {
-		case err == nil || w.NeverLeads: // w was signalled, or ctx has ended: only a leader gets errors of the driver
+		case err == nil || w.NeverLeads: // w was signalled, or ctx has ended: only a leader gets errors of the Turner
 			return err
 		case errors.Is(err, ErrBusy):
 			// A goroutine outside this LibOS waits for the devices, and its turns execute our ops, too.

@@ -16,7 +16,7 @@ import (
 
 // Wait gets the completion of its token; every other completion goes to the completion queue.
 func TestNamedAndQueued(t *testing.T) {
-	d := newDriverStub()
+	d := newTurnerStub()
 	l, ids := held(d, &d.stub, 2)
 	defer l.Exit()
 	var wg sync.WaitGroup
@@ -45,7 +45,7 @@ func TestNamedAndQueued(t *testing.T) {
 
 // A done op wakes the leader it belongs to.
 func TestDoneOpWakesLeader(t *testing.T) {
-	d := newDriverStub()
+	d := newTurnerStub()
 	l, ids := held(d, &d.stub, 1)
 	defer l.Exit()
 	var wg sync.WaitGroup
@@ -60,7 +60,7 @@ func TestDoneOpWakesLeader(t *testing.T) {
 
 // The end of a context wakes the leader, also that of a second context.
 func TestContextWakesLeader(t *testing.T) {
-	d := newDriverStub()
+	d := newTurnerStub()
 	l, ids := held(d, &d.stub, 1)
 	defer l.Exit()
 	for range 3 {
@@ -81,7 +81,7 @@ func TestContextWakesLeader(t *testing.T) {
 
 // A leader that leaves promotes a follower.
 func TestLeavingLeaderPromotesFollower(t *testing.T) {
-	d := newDriverStub()
+	d := newTurnerStub()
 	l, ids := held(d, &d.stub, 3)
 	defer l.Exit()
 	leave := make([]context.CancelFunc, 3)
@@ -111,12 +111,12 @@ func TestLeavingLeaderPromotesFollower(t *testing.T) {
 	}
 }
 
-// A leader of a patient driver that gets its completion promotes no follower: the next goroutine that
+// A leader of a patient Turner that gets its completion promotes no follower: the next goroutine that
 // waits becomes the leader. If that goroutine comes late, leaders promote a follower at once for a
 // while.
-func TestPatientDriverGetsNoNewLeader(t *testing.T) {
+func TestPatientTurnerGetsNoNewLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := newDriverStub()
+		d := newTurnerStub()
 		d.patient = true
 		l, ids := held(d, &d.stub, 8)
 		defer l.Exit()
@@ -132,7 +132,7 @@ func TestPatientDriverGetsNoNewLeader(t *testing.T) {
 				<-d.sleeps
 			}
 			if n != want {
-				t.Errorf("%s: %d goroutines went to sleep in the driver, want %d", when, n, want)
+				t.Errorf("%s: %d goroutines went to sleep in the transport, want %d", when, n, want)
 			}
 		}
 		wait(ids[0])
@@ -153,8 +153,8 @@ func TestPatientDriverGetsNoNewLeader(t *testing.T) {
 }
 
 // If another caller is in Sleep, a waiter parks, and is signalled there.
-func TestBusyDriver(t *testing.T) {
-	d := newDriverStub()
+func TestBusyTurner(t *testing.T) {
+	d := newTurnerStub()
 	d.busy.Store(true)
 	l, ids := held(d, &d.stub, 2)
 	defer l.Exit()
@@ -168,7 +168,7 @@ func TestBusyDriver(t *testing.T) {
 }
 
 func TestDeadlockIsTheWaitersError(t *testing.T) {
-	d := newDriverStub()
+	d := newTurnerStub()
 	l, ids := held(d, &d.stub, 1)
 	defer l.Exit()
 	d.deadend.Store(true)
@@ -190,7 +190,7 @@ func TestDeadlockIsTheWaitersError(t *testing.T) {
 
 // A transport that closes ends the waits of its ops.
 func TestTransportClosesUnderWaiter(t *testing.T) {
-	d := newDriverStub()
+	d := newTurnerStub()
 	l, ids := held(d, &d.stub, 1)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -212,7 +212,7 @@ func TestTransportClosesUnderWaiter(t *testing.T) {
 }
 
 func TestPollingRunsATurn(t *testing.T) {
-	d := newDriverStub()
+	d := newTurnerStub()
 	l, ids := held(d, &d.stub, 1)
 	defer l.Exit()
 	if _, err := l.Wait(ended, ids[0]); !errors.Is(err, context.Canceled) || d.turns.Load() != 1 {
@@ -227,7 +227,7 @@ func TestPollingRunsATurn(t *testing.T) {
 }
 
 func TestSpin(t *testing.T) {
-	d := newDriverStub()
+	d := newTurnerStub()
 	l := api.New(d, api.Config{Spin: 5})
 	defer l.Exit()
 	qd := must1(l.Socket(api.TCP))

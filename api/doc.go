@@ -88,12 +88,10 @@
 //	lib.Net().SetNames(api.Names{Servers: []netip.AddrPort{netip.MustParseAddrPort("10.0.0.53:53")}})
 //	c, err := lib.Net().Dial("tcp", "www.example.com:http")
 //
-// # Names for transports
+// # Transports
 //
-// Some names are only for programs that write a transport, the part that executes the
-// calls: Op, Request, Result, Kind, Socket, Ticket, OpList, Driver, Patient, Batcher,
-// Poster, Timers and Timer. Other programs can skip them. Package api/transport
-// documents them.
+// [Transport], [Op] and the types that they refer to are only for programs that write a
+// transport. Other programs can skip them.
 //
 // # Traps
 //

@@ -26,7 +26,7 @@ type Config struct {
 	MaxOps int
 
 	// Spin is the number of turns of the transport that a waiting goroutine runs before it sleeps.
-	// Zero: it sleeps at once. It has no effect on a transport that is no Driver.
+	// Zero: it sleeps at once. It has no effect on a transport that is no Turner.
 	Spin int
 
 	// Memory is the transport of memory queues. Exit closes it, too. Nil: one of [NewMemory].
@@ -64,7 +64,7 @@ type LibOS struct {
 	first     *LibOS // which closes the transport; nil: this one
 	transport Transport
 	memory    Transport     // of memory queues
-	driver    Driver        // nil if the transport has none
+	turner    Turner        // nil if the transport is none
 	poster    Poster        // the transport, if it is one
 	group     *leader.Group // the goroutines that wait
 	timers    Timers
@@ -89,8 +89,7 @@ type LibOS struct {
 	refused         uint64
 }
 
-// New returns the APIs of t. Exit closes t; the caller must not. New uses the optional interfaces
-// of t, such as [Driver] and [Timers]: see package api/transport.
+// New returns the APIs of t. Exit closes t; the caller must not.
 func New(t Transport, cfg Config) *LibOS {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
@@ -110,7 +109,7 @@ func New(t Transport, cfg Config) *LibOS {
 	l := &LibOS{cfg: cfg, transport: t, memory: cfg.Memory, timers: realTime{}, group: newGroup(t)}
 	l.queues.bits, l.queues.max, l.queues.spare = 20, math.MaxInt32, 1023
 	l.tokens.bits, l.tokens.max = 32, math.MaxUint64
-	l.driver, _ = t.(Driver)
+	l.turner, _ = t.(Turner)
 	l.poster, _ = t.(Poster)
 	if timers, ok := t.(Timers); ok {
 		l.timers = timers

@@ -133,7 +133,7 @@ func TestExitOfSecondLibOS(t *testing.T) {
 // another LibOS.
 func TestLeaderPromotesFollowerOfOtherLibOS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := newDriverStub()
+		d := newTurnerStub()
 		first, ids := held(d, &d.stub, 1)
 		defer first.Exit()
 		other := first.NewLibOS()

@@ -39,7 +39,7 @@ func stepped(t testing.TB) (server, client api.Transport, addr netip.Addr) {
 	return a, b, a.addr
 }
 
-// driven is stepped, with Driver.
+// driven is stepped, with Turner.
 func driven(t testing.TB) (server, client api.Transport, addr netip.Addr) {
 	a, b, addr := stepped(t)
 	return drivenHost{a.(*stepHost)}, drivenHost{b.(*stepHost)}, addr
@@ -71,7 +71,7 @@ var allKinds = []kind{
 func kinds(t *testing.T) (ks []kind) {
 	for _, k := range allKinds {
 		if k.name == "driven" && testing.Short() {
-			continue // package stack implements Driver, too
+			continue // package stack implements Turner, too
 		}
 		if !k.slow || testenv.Long() || t.Name() == "TestHTTP" || t.Name() == "TestDatagrams" {
 			ks = append(ks, k)

@@ -208,9 +208,9 @@ func (l *LibOS) WaitNext(ctx context.Context, out []Completion) (int, error) {
 func (l *LibOS) Poll(out []Completion) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.completionQueue.n == 0 && l.driver != nil && !l.closed {
+	if l.completionQueue.n == 0 && l.turner != nil && !l.closed {
 		l.mu.Unlock()
-		l.driver.Turn()
+		l.turner.Turn()
 		l.mu.Lock()
 	}
 	n := l.takeReady(out)

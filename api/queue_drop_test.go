@@ -134,7 +134,7 @@ func TestWaitAll(t *testing.T) {
 }
 
 func TestPoll(t *testing.T) {
-	d := newDriverStub()
+	d := newTurnerStub()
 	l, ids := held(d, &d.stub, 3)
 	var out [2]api.Completion
 	if n := l.Poll(out[:]); n != 0 || d.turns.Load() != 1 {

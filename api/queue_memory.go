@@ -52,8 +52,8 @@ func (m MemoryLimit) check() (MemoryLimit, error) {
 }
 
 // NewMemory returns a transport of memory queues, for [Config.Memory]. Programs do not need it: [New]
-// makes one if Config.Memory is nil. A LibOS of [LibOS.NewLibOS] shares it. See package
-// api/transport.
+// makes one if Config.Memory is nil. A LibOS of [LibOS.NewLibOS] shares it. To sequence the ops of memory
+// queues, wrap this transport, and pass the wrapper in that field.
 func NewMemory() Transport { return new(memory) }
 
 // memory is the transport of memory queues. Its ops take no time, so one lock is enough for all of

@@ -5,54 +5,95 @@ import (
 	"time"
 )
 
-// The files transport*.go declare the names that only the author of a transport needs. Package
-// api/transport documents them.
-
-// A Transport executes ops, the socket calls of both APIs: a host of package stack, the
-// operating system's sockets (package kernel), or a type of the program's own. To write one, see
-// package api/transport.
+// A Transport executes ops, the socket calls of both APIs: a host of package stack, the operating
+// system's sockets (package kernel), or a type of the program's own. Submit gets every call as an
+// [Op], does what its [Kind] requires, fills in the [Result], and completes the op, at once or later.
+// All methods are safe for concurrent use. Package api/transport has an example.
+//
+// The APIs detect more methods by type assertions: [Turner], [Patient], [Batcher], [Poster], [Timers]
+// and [NetSockets]. The trap: a struct that embeds a Transport, to count ops for example, hides them.
 type Transport interface {
-	Submit(op *Op)                // starts op, and never blocks
-	Cancel(t Ticket, cause error) // ends op early, if it is still pending
-	Close() error                 // completes every op
+	// Submit starts op. It never blocks, and may complete op before it returns. Ops of one socket and
+	// kind are executed in the order of Submit. The APIs hold none of their locks when they call it.
+	Submit(op *Op)
+
+	// Cancel ends an op early. If the op is still pending it completes with cause as its error, and N
+	// counts what was moved before. If the op is done, Cancel does nothing.
+	Cancel(t Ticket, cause error)
+
+	// Close completes every op, with net.ErrClosed unless it has a result already, and then returns.
+	// Later ops complete at once with net.ErrClosed. Close is idempotent.
+	Close() error
 }
 
-// A Driver is a [Transport] that the goroutines that wait can drive. See package api/transport.
-type Driver interface {
-	Turn() bool                     // runs one turn
-	Sleep(deadline time.Time) error // waits until a turn has something to do
-	Wake()                          // ends a Sleep
+// A Turner is a [Transport] whose turns the waiting goroutines run. One of them does so at a time, the
+// leader. This saves the switch from a goroutine that receives a packet to the goroutine that waits
+// for it. On other transports all waiting goroutines are parked.
+type Turner interface {
+	// Turn runs one bounded turn: receive, process, execute, complete, send. It returns false if
+	// another goroutine is in a turn.
+	Turn() bool
+
+	// Sleep waits until a turn has something to do, or until the deadline; the zero time is none. If
+	// another goroutine is in a turn, it waits until that turn has ended. It may also return early,
+	// without a reason. It fails with ErrBusy if another caller is in Sleep, with ErrDeadlock if nothing
+	// can ever happen, and with net.ErrClosed after Close.
+	Sleep(deadline time.Time) error
+
+	// Wake ends a Sleep, or the next one if there is none. It may be called from anywhere, also from
+	// Op.Done. So it must not wait for a lock that is held where Done is called.
+	Wake()
 }
 
-// A Batcher is a [Transport] that starts several ops in one call. See package api/transport.
-type Batcher interface {
-	SubmitAll(ops []*Op)
-}
+// Driver is another name of [Turner].
+//
+// Deprecated: Use Turner. A driver opens devices.
+type Driver = Turner
 
-// A Poster is a [Transport] that can queue an op for a later turn. See package api/transport.
-type Poster interface {
-	Post(op *Op) // queues op
-	RunPosted()  // executes the queued ops
-}
-
-// A Patient is a [Driver] with a background poller that soon leads if nobody else does. See package api/transport.
-type Patient interface {
-	Patient() bool // reports whether a leader may leave without choosing the next one
-}
-
-// Timers is the clock of a [Transport]. See package api/transport.
-type Timers interface {
-	Now() time.Time
-	AfterFunc(d time.Duration, f func()) Timer
-}
-
-// A Timer is a pending call of [Timers].AfterFunc. See package api/transport.
-type Timer interface {
-	Stop() bool // prevents the call, and reports whether it did
-}
-
-// Errors of a [Driver]. Waiting for a completion fails with ErrDeadlock, too.
+// Errors of [Turner].Sleep. Waiting for a completion fails with ErrDeadlock, too.
 var (
 	ErrBusy     = errors.New("api: another caller waits for the devices already")
 	ErrDeadlock = errors.New("api: all wait and nothing can ever happen")
 )
+
+// A Patient is a [Turner] that polls its devices by itself about a millisecond after the last Sleep. So
+// a leader may return without promoting another goroutine that waits. On other Turners one goroutine
+// is in Sleep as long as any waits.
+type Patient interface {
+	// Patient reports whether the transport does so. It must return false if the transport may run in
+	// virtual time, which stands still while a goroutine waits for a mutex.
+	Patient() bool
+}
+
+// A Batcher is a [Transport] for which several ops cost less together than one after the other. It
+// executes them in as few turns as it can, and what they send leaves together.
+type Batcher interface {
+	// SubmitAll is Submit of each op, in order. It does not keep the slice.
+	SubmitAll(ops []*Op)
+}
+
+// A Poster is a [Transport] that can leave an op for a later turn. The APIs post an op instead of
+// submitting it if more ops follow before the caller waits, or if other goroutines are about to submit.
+type Poster interface {
+	// Post queues op for a later turn, or executes it at once if waiting would not help. Ops that are
+	// posted one after the other are executed together, and what they send leaves together. The first
+	// of them waits only for a moment, if a processor is free.
+	Post(op *Op)
+
+	// RunPosted executes the posted ops that still wait.
+	RunPosted()
+}
+
+// Timers is the clock of a [Transport], which the APIs use for deadlines instead of package time.
+type Timers interface {
+	Now() time.Time
+
+	// AfterFunc calls f once, after d, in a goroutine of its own or under the transport's lock. So f
+	// does not block. It may call Cancel.
+	AfterFunc(d time.Duration, f func()) Timer
+}
+
+// A Timer is a pending call of [Timers].AfterFunc.
+type Timer interface {
+	Stop() bool // prevents the call, and reports whether it did
+}

@@ -7,27 +7,28 @@ import (
 	"sync/atomic"
 )
 
-// A Kind is the kind of an [Op]. See package api/transport.
+// A Kind is the call that an [Op] stands for.
 type Kind uint8
 
-// The kinds of ops. Package api/transport lists the fields that each uses. Their order is part of
-// the API: if several ops of one socket wait at the same instant, a simulation executes them in this order.
+// The kinds, with the fields of [Request] that each uses → the fields of [Result] that it sets. Their
+// order is part of the API: a simulation executes the ops of one socket that wait at the same instant
+// in this order.
 const (
-	KindClose Kind = iota + 1
-	KindCancel
-	KindShutdown
-	KindRead
-	KindWrite
-	KindAccept
-	KindBind
-	KindListen
-	KindConnect
-	KindOption
-	KindQuery
-	KindName
-	KindJoin
-	KindLeave
-	KindSocket
+	KindClose    Kind = iota + 1 // Sock, Whole; pending ops of the socket end first, with net.ErrClosed
+	KindCancel                   // reserved for sequencers: a Cancel in the order of ops
+	KindShutdown                 // Sock, How, Whole
+	KindRead                     // Sock, Bufs or Alloc and Max, or Batch → N, From, EOF, Truncated
+	KindWrite                    // Sock, Bufs or Batch, Addr of a datagram if it is not for the peer → N
+	KindAccept                   // Sock → NewSock, Local, Peer
+	KindBind                     // Sock, Addr → Local
+	KindListen                   // Sock, Backlog
+	KindConnect                  // Sock, Addr → Local, Peer
+	KindOption                   // Sock, Opt: sets the option
+	KindQuery                    // Sock, Opt → Opt: gets the option
+	KindName                     // Sock → Local, Peer (zero if not connected)
+	KindJoin                     // Sock, Addr: joins a multicast group
+	KindLeave                    // Sock, Addr: leaves it
+	KindSocket                   // Network, Opt if it is the limit of a memory queue, Addr and Label if known → NewSock
 )
 
 var kindNames = [...]string{"", "close", "cancel", "shutdown", "read", "write", "accept", "bind", "listen", "connect",
@@ -40,26 +41,35 @@ func (k Kind) String() string {
 	return fmt.Sprintf("Kind(%d)", uint8(k))
 }
 
-// A Socket is a transport's handle of a socket. See package api/transport.
+// A Socket is a transport's handle of a socket. KindSocket and KindAccept return it in NewSock, and
+// later ops have it in Sock.
 type Socket interface {
-	Number() uint64 // differs between the sockets of one transport
+	// Number differs between the sockets of one transport. The transport chooses it when it executes
+	// the op that makes the socket. So it does not depend on the order in which goroutines ran.
+	Number() uint64
 }
 
-// An Op is a socket call as a value, which an API submits and a [Transport] completes. See package
-// api/transport.
+// An Op is a call on a socket: a [Request], and once it is done a [Result].
+//
+// An API takes an op from [NewOp], fills in the request and Done, and submits it to a [Transport]. From
+// then on the op and the memory in Bufs belong to the transport, until it calls [Op.Complete]. Then
+// the API reads the result and calls [Op.Free].
 type Op struct {
 	Request
 	Result
 
-	Done func(*Op) // called once, by Complete
-	User any       // for the API that submits the op
-	Mark int64     // for the transport that holds the op
+	// Done is called exactly once, by Complete, possibly inside Submit and possibly under the transport's
+	// lock. It may record the result and wake a goroutine. It must not call Submit, block, or run code
+	// of the user.
+	Done func(*Op)
+	User any   // for the API: the data that Done needs
+	Mark int64 // for the transport, such as the position in a stream at which a write ends
 
-	place node[Op] // in an OpList of that transport
+	place node[Op] // in an OpList of the transport
 	gen   atomic.Uint64
 }
 
-// A Request is the half of an [Op] that an API fills in. See package api/transport.
+// A Request is the half of an [Op] that an API fills in. [Kind] lists the fields that count.
 type Request struct {
 	Kind    Kind
 	Network Network
@@ -67,27 +77,57 @@ type Request struct {
 	Backlog int
 	Sock    Socket
 	Addr    netip.AddrPort
-	Opt     Option
 
-	Bufs  [][]byte                     // to write from, or to read into
-	Alloc func(op *Op, n int) [][]byte // returns Bufs for a read that has none
-	Max   int                          // bounds a read without Bufs
+	// Opt is the option to set. In a query it is any value of the type to get, which the transport
+	// replaces by the present value. The net API sets Broadcast, KeepAlive and ReuseAddr by itself, and
+	// ignores if that fails.
+	//
+	// InterceptConfig makes a new socket one that gets the connections to other hosts. KindAccept then
+	// returns sockets without a connection, with Local and Peer. KindConnect to Peer accepts the
+	// connection, and KindClose refuses it.
+	Opt Option
 
-	Batch []Message // datagrams, instead of Bufs
+	// Bufs are the bytes that a write sends, in order, or the memory that a read fills. The transport
+	// does not change the slices themselves.
+	Bufs [][]byte
 
-	Seq   uint64 // counts the ops of this socket and kind
-	Label string // orders KindSocket: see WithLabel
+	// Alloc is called by a read without Bufs when n > 0 bytes have arrived. The read fills the buffers
+	// that it returns; that of a stream may move less than n bytes. A datagram of length 0 needs no call.
+	// Alloc is called under the transport's lock, so it only allocates. A transport may also call it
+	// before the bytes have arrived. If the read then gets none, a call with n = 0 takes the buffers back.
+	Alloc func(op *Op, n int) [][]byte
+	Max   int // if positive, the limit of that n
 
-	Whole bool // the peer must notice if the stream was cut off
+	// Batch, if not nil, replaces Bufs: the datagrams that a write sends, or places for as many as a
+	// read takes at once. A read sets their Addr, Local, N and Truncated, a write sets their N. A
+	// transport without batches fails with EOPNOTSUPP.
+	Batch []Message
+
+	// Seq counts the ops of this socket and kind. A simulation orders ops that wait at the same instant
+	// by the number of their socket, Kind and Seq.
+	Seq uint64
+
+	// Label orders ops of KindSocket, whose sockets have no number yet: see WithLabel. Those of one
+	// label are ordered by Addr, the address that the socket will connect to or listen on.
+	Label string
+
+	// Whole, in a shutdown or a close, requires that the peer does not take a part of the stream for all
+	// of it. The queue API sets it. The end of the stream comes after the writes that wait. A close that
+	// cuts off a write resets the connection instead of ending the stream, once the peer has received
+	// what was accepted.
+	Whole bool
 }
 
-// A Result is the half of an [Op] that a transport fills in. See package api/transport.
+// A Result is the half of an [Op] that a transport fills in. [Kind] lists the fields that count.
 type Result struct {
-	N   int // bytes moved, also before an error; with Batch, datagrams
+	N int // bytes moved, also before a failure or a cancel; with Batch, datagrams
+
+	// Err is a syscall.Errno with a name that all systems have, an error that wraps one, net.ErrClosed,
+	// or the cause of a cancel.
 	Err error
 
-	EOF       bool // the end of a stream
-	Truncated bool // the datagram was longer
+	EOF       bool // the end of a stream, with N = 0 and without an error
+	Truncated bool // the datagram was longer than the buffers or Max
 
 	From    netip.AddrPort // the sender of a datagram
 	Local   netip.AddrPort
@@ -97,7 +137,8 @@ type Result struct {
 
 var ops = sync.Pool{New: func() any { return new(Op) }}
 
-// NewOp returns an empty op, from a pool.
+// NewOp returns an empty op, from a pool. Only an API needs it, or a transport that submits ops to
+// another one.
 func NewOp() *Op { return ops.Get().(*Op) }
 
 // Free returns the op to the pool. The op is done, or was never submitted. Its tickets become void.
@@ -117,14 +158,15 @@ func (o *Op) reset() {
 // before Submit: afterwards the op may be done, and in use for another call.
 func (o *Op) Ticket() Ticket { return Ticket{o, o.gen.Load()} }
 
-// Complete ends the op, for the transport: it makes the tickets of the op void and calls Done. The
-// transport must not use the op afterwards, because Done may free it.
+// Complete ends the op, for the transport: it makes the tickets of the op void and calls Done. Done may
+// free the op. So the transport removes it from its lists first, and does not touch it afterwards.
 func (o *Op) Complete() {
 	o.gen.Add(1)
 	o.Done(o)
 }
 
-// A Ticket names one use of an [Op], for [Transport].Cancel. See package api/transport.
+// A Ticket names one use of an [Op], for [Transport].Cancel. It outlives the op: a late cancel does
+// nothing.
 type Ticket struct {
 	op  *Op
 	gen uint64

@@ -2,7 +2,11 @@ package api
 
 import "iter"
 
-// An OpList is a list of the ops that wait in a transport. See package api/transport.
+// An OpList is a list of the ops that wait in a transport, in the order of their submission. It
+// allocates nothing, and removes an op from the middle without a search. An op is in one list at a
+// time, and must be in none when it is completed.
+//
+// The zero OpList is empty. It must not be copied, and the transport's lock has to guard it.
 type OpList struct{ ops list[Op] }
 
 // Len returns the number of ops.

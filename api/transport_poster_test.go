@@ -48,7 +48,7 @@ func TestLastOpIsSubmitted(t *testing.T) {
 
 // A lazyPoster executes posted ops only in RunPosted.
 type lazyPoster struct {
-	*driverStub
+	*turnerStub
 	posted []*api.Op
 	count  int // of all
 }
@@ -77,7 +77,7 @@ func TestPostedOpsRunAfterWake(t *testing.T) {
 	var counts []int
 	for range 20 { // it does if the runtime interrupts this one
 		synctest.Test(t, func(t *testing.T) {
-			p := &lazyPoster{driverStub: newDriverStub()}
+			p := &lazyPoster{turnerStub: newTurnerStub()}
 			l, ids := held(p, &p.stub, 2)
 			defer l.Exit()
 			qd := must1(l.Socket(api.TCP))
@@ -85,7 +85,7 @@ func TestPostedOpsRunAfterWake(t *testing.T) {
 				go l.Wait(ctx, id)
 				synctest.Wait()
 			}
-			must(l.Cancel(ids[1])) // the other one sleeps in the driver
+			must(l.Cancel(ids[1])) // the other one sleeps in the transport
 			must1(l.LocalAddr(qd))
 			counts = append(counts, p.count)
 		})

@@ -92,8 +92,8 @@ func (s *stub) Close() error {
 	return nil
 }
 
-// A driverStub is a stub with a Driver whose calls the test observes.
-type driverStub struct {
+// A turnerStub is a stub with a Turner whose calls the test observes.
+type turnerStub struct {
 	stub
 	turns   atomic.Int64
 	sleeps  chan struct{} // a value for each Sleep that has begun
@@ -104,18 +104,18 @@ type driverStub struct {
 	patient bool
 }
 
-func (d *driverStub) Patient() bool { return d.patient }
+func (d *turnerStub) Patient() bool { return d.patient }
 
-func newDriverStub() *driverStub {
-	return &driverStub{sleeps: make(chan struct{}, 100), wakes: make(chan struct{}, 1)}
+func newTurnerStub() *turnerStub {
+	return &turnerStub{sleeps: make(chan struct{}, 100), wakes: make(chan struct{}, 1)}
 }
 
-func (d *driverStub) Turn() bool {
+func (d *turnerStub) Turn() bool {
 	d.turns.Add(1)
 	return true
 }
 
-func (d *driverStub) Sleep(time.Time) error {
+func (d *turnerStub) Sleep(time.Time) error {
 	switch {
 	case d.closed.Load():
 		return net.ErrClosed
@@ -130,9 +130,9 @@ func (d *driverStub) Sleep(time.Time) error {
 	return nil
 }
 
-func (d *driverStub) Wake() { signal(d.wakes) }
+func (d *turnerStub) Wake() { signal(d.wakes) }
 
-func (d *driverStub) Close() error {
+func (d *turnerStub) Close() error {
 	d.closed.Store(true)
 	d.Wake()
 	return d.stub.Close()
