@@ -71,12 +71,7 @@ func Handler(h Host) http.Handler {
 // Metrics returns a handler with the counters of the host as Prometheus text. Their names are those that
 // `ringtail serve` has at /metrics. Two hosts of one process need a path each, because the names are equal.
 func Metrics(h Host) http.Handler {
-	return readOnly(func(w http.ResponseWriter, _ *http.Request) {
-		var t metrics.Text
-		t.Host(h.Stats())
-		w.Header().Set("Content-Type", metrics.ContentType)
-		w.Write(t.Bytes())
-	})
+	return readOnly(metrics.Page(func(t *metrics.Text) { t.Host(h.Stats()) }).ServeHTTP)
 }
 
 // readOnly refuses requests other than GET and HEAD.

@@ -1,10 +1,9 @@
-// Package metrics writes counters as Prometheus text: those of a host, and others beside them.
+// Package metrics serves counters as Prometheus text: those of a host, and others beside them.
 //
-//	var t metrics.Text
-//	t.Gauge("uptime_seconds", "Time since the start.", metrics.Level(12))
-//	t.Host(host.Stats())
-//	w.Header().Set("Content-Type", metrics.ContentType)
-//	w.Write(t.Bytes())
+//	mux.Handle("/metrics", metrics.Page(func(t *metrics.Text) {
+//		t.Gauge("uptime_seconds", "Time since the start.", metrics.Level(12))
+//		t.Host(host.Stats())
+//	}))
 //
 // The trap: a name that was released stays, because dashboards use it.
 package metrics
@@ -12,6 +11,7 @@ package metrics
 import (
 	"bytes"
 	"maps"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,8 +19,17 @@ import (
 	"github.com/ringtail-net/ringtail/stack"
 )
 
-// ContentType is the type of a [Text].
-const ContentType = "text/plain; version=0.0.4; charset=utf-8"
+// A Page is the handler of /metrics. It is called for each request, and writes the counters.
+type Page func(*Text)
+
+// ServeHTTP implements [http.Handler].
+func (p Page) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+	var t Text
+	p(&t)
+	w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
+	w.Header().Set("Content-Length", strconv.Itoa(t.Len()))
+	w.Write(t.Bytes()) // fails only with the connection
+}
 
 // A Text is in the Prometheus exposition format, version 0.0.4
 // (https://prometheus.io/docs/instrumenting/exposition_formats/). The zero value is empty.

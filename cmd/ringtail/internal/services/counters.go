@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// A Counter has the counters of one service since the start. ServeNet does not count the failed
-// connections of the HTTP site.
+// A Counter has the counters of one service since the start. An HTTP connection whose
+// client was idle for too long does not count as failed.
 type Counter struct {
 	Open     int64  `json:"open"`     // connections now
 	Accepted uint64 `json:"accepted"` // connections, ever
@@ -24,9 +24,9 @@ type counter struct {
 
 func (c *counter) opened() { c.open.Add(1); c.accepted.Add(1) }
 
-func (c *counter) closed(err error) {
+func (c *counter) closed(failed bool) {
 	c.open.Add(-1)
-	if err != nil {
+	if failed {
 		c.failed.Add(1)
 	}
 }

@@ -132,6 +132,16 @@ func testHalfClosedRequest(t *testing.T, b *testbed) {
 	}
 }
 
+// A request with Content-Length and Transfer-Encoding is the last one of its connection (RFC 9112, section 6.1).
+func testTwoLengths(t *testing.T, b *testbed) {
+	c := b.dial(t, httpPort)
+	fmt.Fprint(c, "POST /sum HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n"+
+		"GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
+	if got, err := io.ReadAll(c); err != nil || !strings.HasSuffix(string(got), sumOf(0)) {
+		t.Errorf("want only the reply to the first request: %q, %v", got, err)
+	}
+}
+
 // A client that reads nothing for a while delays no other client.
 func testSlowReader(t *testing.T, b *testbed) {
 	size := testenv.Size(4<<20, 16<<20, 16<<20) // more than all buffers
@@ -148,9 +158,6 @@ func testSlowReader(t *testing.T, b *testbed) {
 		if n != 1000000 || err != nil {
 			t.Errorf("%d bytes, %v", n, err)
 		}
-	}
-	if s := b.server.Stats(); s.SGABytes > 1<<20 {
-		t.Errorf("%d bytes held for a slow reader", s.SGABytes)
 	}
 	got, err := io.ReadAll(slow)
 	if err != nil || len(got) < size || !bytes.Equal(got[len(got)-251:], primePattern.at(int64(size)-251, 251)) {
@@ -174,19 +181,15 @@ func testBigSum(t *testing.T, b *testbed) {
 		t.Fatal(err)
 	}
 	defer down.Body.Close()
-	up := &upload{sha256.New()}
-	if _, err := io.Copy(up, down.Body); err != nil {
-		t.Fatal(err)
-	}
-	if body, _ := io.ReadAll(up.reply().body); string(body) != sumOf(size) {
-		t.Error("the download differs")
+	sum := sha256.New()
+	if _, err := io.Copy(sum, down.Body); err != nil || fmt.Sprintf("%x\n", sum.Sum(nil)) != sumOf(size) {
+		t.Errorf("the download differs: %v", err)
 	}
 }
 
 // sumOf returns the reply of /sum to the first size bytes of the pattern.
 func sumOf(size int64) string {
-	up := &upload{sha256.New()}
-	io.Copy(up, Bytes(size))
-	b, _ := io.ReadAll(up.reply().body)
-	return string(b)
+	sum := sha256.New()
+	io.Copy(sum, Bytes(size))
+	return fmt.Sprintf("%x\n", sum.Sum(nil))
 }

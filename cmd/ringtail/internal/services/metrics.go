@@ -8,17 +8,9 @@ import (
 	"github.com/ringtail-net/ringtail/internal/metrics"
 )
 
-// metrics writes all counters.
-func (s *Services) metrics() []byte {
-	var t metrics.Text
+func (s *Services) writeMetrics(t *metrics.Text) {
 	snap := s.Snapshot()
 	t.Gauge("uptime_seconds", "Time since the services began.", metrics.Level(snap.UptimeSeconds))
-	writeServices(&t, snap)
-	t.Host(snap.Host)
-	return t.Bytes()
-}
-
-func writeServices(t *metrics.Text, snap Snapshot) {
 	var open, accepted, failed, rx, tx, replies []metrics.Sample
 	for _, name := range slices.Sorted(maps.Keys(snap.Services)) {
 		c := snap.Services[name]
@@ -37,4 +29,5 @@ func writeServices(t *metrics.Text, snap Snapshot) {
 	t.Counter("service_receive_bytes", "Bytes from clients.", rx...)
 	t.Counter("service_transmit_bytes", "Bytes to clients.", tx...)
 	t.Counter("http_replies", "HTTP replies.", replies...)
+	t.Host(snap.Host)
 }

@@ -50,12 +50,10 @@ func (c *queueConn) completed(done api.Completion) error {
 func (c *queueConn) idleSince() time.Time { return c.moved }
 
 func (c *queueConn) end(err error) {
-	if err == errDone {
-		c.counter.closed(nil)
-		return
+	c.counter.closed(err != errDone)
+	if err != errDone {
+		c.f.log.Debug("connection failed", "peer", c.peer, "err", err)
 	}
-	c.counter.closed(err)
-	c.f.log.Debug("connection failed", "peer", c.peer, "err", err)
 }
 
 func (c *queueConn) pop() error { return c.f.submit(c.f.lib.Pop(c.qd)) }

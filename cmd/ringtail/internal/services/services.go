@@ -1,11 +1,11 @@
 // Package services has the classic small servers, for trying a stack: echo
 // (RFC 862, TCP and UDP port 7), discard (RFC 863, TCP port 9), chargen (RFC 864,
-// TCP port 19) and a small HTTP site (TCP port 80). They run on either API of a
-// host, with the same data for clients:
+// TCP port 19) and a small HTTP site (TCP port 80). The first three run on either
+// API of a host, with the same data for clients. The site always runs on net/http.
 //
 //	s := services.New(services.Config{Stats: host.Stats})
 //	err := s.ServeQueues(ctx, host.LibOS(), ready) // one goroutine, completions
-//	err := s.ServeNet(ctx, host.Net(), ready)      // a goroutine a connection, net/http
+//	err := s.ServeNet(ctx, host.Net(), ready)      // a goroutine a connection
 //
 // The site:
 //
@@ -46,8 +46,7 @@ type Config struct {
 	// and /metrics. Nil: they are all zero.
 	Stats func() stack.Stats
 
-	// Now is the clock for Idle, for the uptime and, on the queue API, for the dates of
-	// replies. Nil: [time.Now].
+	// Now is the clock for Idle and for the uptime. Nil: [time.Now].
 	Now func() time.Time
 
 	// Idle is the time without a byte in either direction after which a connection is

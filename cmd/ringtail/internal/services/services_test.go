@@ -34,6 +34,7 @@ var serviceTests = []struct {
 	{"sums", testSums},
 	{"many at once", testMany},
 	{"half-closed request", testHalfClosedRequest},
+	{"two lengths", testTwoLengths},
 	{"slow reader", testSlowReader},
 	{"killed clients", testKilledClients},
 	{"big sum", testBigSum},
@@ -179,6 +180,9 @@ func testKilledClients(t *testing.T, b *testbed) {
 		c.Close()
 	}
 	b.await(t, "no connection is open", func() bool { return b.openConns() == 0 && b.accepted() == uint64(len(requests)) })
+	if c := b.Snapshot().Services["http"]; c.Failed == 0 {
+		t.Errorf("no HTTP connection counts as failed: %+v", c)
+	}
 }
 
 func (b *testbed) openConns() (n int64) {
