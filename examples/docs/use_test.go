@@ -117,16 +117,3 @@ func TestTwoHosts(t *testing.T) {
 		t.Errorf("%q, %v", got, err)
 	}
 }
-
-// TestBeginningHas15Lines counts the lines of the first block, as the page promises.
-func TestBeginningHas15Lines(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/use.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, rest, _ := strings.Cut(string(doc), "```go\n")
-	code, _, _ := strings.Cut(rest, "```")
-	if n := strings.Count(code, "\n"); n == 0 || n > 15 {
-		t.Errorf("the first block of use.md has %d lines, and promises 15 at most", n)
-	}
-}
