@@ -102,7 +102,7 @@ func (k checker) checkGo(dir string, args []string) error {
 	}
 	verb := args[0]
 	switch verb {
-	case "get", "mod", "install": // in the reader's module
+	case "get", "mod", "install", "doc": // in the reader's module
 		return nil
 	case "test", "run", "build", "vet":
 	default:
