@@ -18,6 +18,7 @@ import (
 //   - api.Linger above zero. With SO_LINGER, close(2) would block a thread for that time, also
 //     for non-blocking sockets. So the stream is shut down, and closed when epoll reports that
 //     the peer has acknowledged the FIN.
+//     SO_LINGER also counts whole seconds, and ends early at a signal of Go's scheduler.
 
 // A phase is the state of a socket between open and closed.
 type phase uint8

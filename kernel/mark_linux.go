@@ -18,7 +18,7 @@ import (
 // Package net does not report them. Their address does not identify them either: the next server may have the same.
 //
 // The mark is the listener's SO_SNDTIMEO, in seconds. Connections inherit that option, it needs no privilege, and it has
-// no effect on sockets that do not block.
+// no effect on sockets that do not block. Connections of a duplicate of the listener (File) count as the host's too.
 type mark int32
 
 // marks is the lowest mark, and their number. All of them fit into the kernel's timeouts on 32-bit machines.

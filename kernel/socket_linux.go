@@ -149,6 +149,7 @@ func (s *socket) try(op *api.Op) (done bool) {
 }
 
 // await makes epoll report events from now on. Events that hold already are reported, too.
+// Only an op that has to wait calls it. Otherwise a UDP socket would wake the poller for each sent datagram.
 func (s *socket) await(events uint32) error {
 	if s.interest&events == events {
 		return nil

@@ -13,6 +13,9 @@ import (
 // it at once. An op that has to wait is put into a list of its socket, and one goroutine
 // polls all sockets ([poller]). System calls are made under the transport's lock, and none
 // of them blocks.
+//
+// It is no api.Turner. A waiter that polled would save a switch between goroutines, but the
+// poller would still be needed while no goroutine waits.
 type transport struct {
 	mu      sync.Mutex // guards the following, and the sockets
 	closed  bool

@@ -23,4 +23,7 @@
 //
 // A run has no goroutine and reads no clock, and its random numbers come from a seed: the same script
 // gives the same bytes.
+//
+// packetdrill can drive a foreign stack too, but it needs cgo and real time, and its scripts test
+// the behaviour of Linux.
 package script

@@ -106,7 +106,8 @@ func (q *events) remove(e *event) bool {
 }
 
 // next returns the time of the first event, if there is one. Arrivals at switches count as later by
-// switchDelay.
+// switchDelay. No program can notice a frame before it has left the switch, so the world need not
+// wake for it.
 func (q *events) next(switchDelay int64) (when int64, ok bool) {
 	when = forever
 	if len(q.heap) > 0 {

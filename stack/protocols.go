@@ -55,7 +55,8 @@ func (h *Host) stackOptions(cfg Config, secret []byte) stack.Options {
 
 // identifierSecret returns the key of the interface identifiers that the host generates
 // (RFC 7217). It makes them opaque, and stable for the host and its devices. So they
-// differ from the kernel's if both share a MAC.
+// differ from the kernel's if both share a MAC. The key is no real secret: it is derived from names
+// and link addresses, so that addresses survive a restart.
 func identifierSecret(cfg Config) []byte {
 	sum := sha256.New()
 	fmt.Fprintln(sum, "ringtail link-local", cfg.Name)

@@ -80,7 +80,8 @@ type Config struct {
 
 	// Copy is whether the card accesses our memory by itself ("zero") or the kernel copies
 	// packets ("copy"). "auto", or empty, is "copy", which every driver supports. "zero" falls
-	// back to copying; [hal.Info.Mode] reports the mode obtained.
+	// back to copying; [hal.Info.Mode] reports the mode obtained. A card resets its queues
+	// when it turns zero-copy on.
 	Copy string
 
 	// Wait is how arrivals are noticed. "poll", or empty: the kernel wakes the sleeper.

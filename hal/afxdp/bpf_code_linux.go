@@ -17,6 +17,9 @@ import (
 // frames to copy. The hooks differ in how the bytes of a frame are read, and in what a verdict
 // does.
 //
+// With an assembler in Go the driver needs no compiler and no object file. The library adds
+// 1.9 MB to a program.
+//
 // need makes the first bytes of the frame readable, up to the end of the fixed IP header. Later
 // headers have no fixed place: a cursor moves from one to the next, and fetch makes bytes at
 // the cursor readable. Field loads are relative to the bytes made readable last. A frame that

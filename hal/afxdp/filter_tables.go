@@ -50,7 +50,7 @@ func (f filter) tables(l hal.Local) *tables {
 		a = a.Unmap()
 		t.addHost(a, forUs|part)
 		if a.Is4() {
-			t.addHost(netip.AddrFrom4(limitedBroadcast), forBoth|part)
+			t.addHost(netip.AddrFrom4(limitedBroadcast), forBoth|part) // stands for directed broadcasts too: the prefix is unknown
 			continue
 		}
 		t.addHost(solicitedNode(a), forBoth|part)

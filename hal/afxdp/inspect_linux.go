@@ -191,6 +191,7 @@ func (i *iface) mtuFinding() finding {
 
 // vlansFinding reports whether frames of VLANs arrive without their tag, so that the filter
 // takes them for untagged ones. It matters only where there are VLANs, so it refuses nothing.
+// Only a program under the GPL may read such a tag (bpf_xdp_metadata_rx_vlan_tag).
 func (i *iface) vlansFinding() finding {
 	f := finding{name: "VLANs", value: "kept apart"}
 	switch {

@@ -79,6 +79,7 @@ const (
 // A pool is the chunks of one rx or tx queue. It records the holder of each, so a wrong address
 // from the kernel cannot turn one chunk into two frames. Like the queue, it is used by one
 // goroutine at a time.
+// It does not notice if the kernel returns a chunk that is still in the fill ring.
 type pool struct {
 	mem     []byte // the memory of all queues
 	shift   int    // from a chunk's number to its address

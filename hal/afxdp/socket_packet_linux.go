@@ -22,6 +22,8 @@ const copyBuffer = 1 << 20 // bytes of copies that the kernel holds for us
 // packetSocket receives the frames for both: the kernel keeps the frame, and the packet socket
 // gives us a copy. Its filter is the same program as the interface's, so the two always agree.
 // Rx queue 0 owns it, and returns copies when its ring is empty, or every packetSocketEvery calls.
+// An XDP program cannot copy a frame, and a traffic classifier (tc) cannot copy one into an AF_XDP
+// socket. So broadcasts and multicasts cost as much as on a packet socket.
 //
 // The socket has a second use. While it is open, the card receives frames to the link addresses
 // in memberships. Most of these are groups that the kernel has not joined.

@@ -28,6 +28,12 @@
  * meanwhile, so epoll_wait polls again.
  *
  * A waiting interrupt thread has priority, so endless bursts do not keep it out.
+ * Each burst takes the lock anew, and no Go code runs under it. The price: bursts of memif also
+ * wait while the thread works for other ports.
+ *
+ * No public function of DPDK announces the unmapping, so stopping the bursts when a peer leaves
+ * would be too late. A lock around the callbacks would leave a gap after the thread has marked a
+ * source as active. A copy of memif would be 3,000 lines to maintain.
  */
 static pthread_rwlock_t intr_lock = PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
 

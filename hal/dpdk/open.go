@@ -262,7 +262,7 @@ func (o *opening) startPort() error {
 }
 
 // setMTU sets the MTU of a port that has one. That of an interface of the kernel is restored by
-// Close.
+// Close. It is called before the port is started, because many cards refuse a change while they run.
 func (o *opening) setMTU() error {
 	d, was := o.device, o.info.mtu
 	if o.MTU == 0 || o.MTU == int(was) {

@@ -11,6 +11,14 @@
 
 #include "shim.h"
 
+/*
+ * Go's threads are not registered with DPDK, so a pool has no cache. Any goroutine may use a
+ * queue, and each would need a locked thread.
+ *
+ * A pool is DPDK's default ring (ring_mp_mc), in which a suspended thread holds up others that
+ * free buffers. ring_mt_rts avoids that, but makes a sent frame 1.4 times as expensive, and the
+ * turns of a host use a pool one at a time.
+ */
 int rt_pool_new(const char *name, unsigned n, unsigned room, struct rte_mempool **pool)
 {
 	if (room + RTE_PKTMBUF_HEADROOM > UINT16_MAX)

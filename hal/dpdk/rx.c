@@ -150,6 +150,7 @@ static void describe(struct rt_slot *s, const struct rte_mbuf *m)
 
 	s->gso_size = 0;
 	s->flags = l4 == RTE_MBUF_F_RX_L4_CKSUM_GOOD ? RT_CSUM_VALID : 0;
+	/* NONE is a partial checksum of a virtio peer. If such packets were dropped, connections would stall. */
 	if (!gso && l4 != RTE_MBUF_F_RX_L4_CKSUM_NONE)
 		return;
 	type = rte_net_get_ptype(m, &h, RTE_PTYPE_ALL_MASK);

@@ -19,8 +19,8 @@ type streamState struct {
 }
 
 // inOrderAfter is the number of segments that must arrive in order before a stream counts as in
-// order again. With one loss in a hundred segments a stream seldom gets there. docs/design.md
-// has the measured alternatives, under "Received segments are merged".
+// order again. With one loss in a hundred segments a stream seldom gets there. With 32 such a
+// link causes twice as many timeouts as without merging, and 256 gains little.
 const inOrderAfter = 128
 
 // update records a TCP segment, and reports whether its stream is in order.

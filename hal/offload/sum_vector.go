@@ -9,7 +9,7 @@ import (
 )
 
 func init() {
-	if cpu.X86.HasAVX2 || runtime.GOARCH == "arm64" { // every arm64 has NEON
+	if cpu.X86.HasAVX2 || runtime.GOARCH == "arm64" { // every arm64 has NEON; SSE2 would gain half as much or less
 		vectorFrom = minVector
 	}
 }

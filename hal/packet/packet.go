@@ -92,6 +92,8 @@ type Config struct {
 
 	// Ring receives through memory that is shared with the kernel. A packet costs
 	// less work, and is delayed by about a millisecond.
+	// A ring takes 8 MiB for each queue. The buffers without it take 4.5 to 9 MiB,
+	// of which only the filled parts use memory.
 	Ring bool
 
 	// MAC is a MAC address of our own beside the kernel's. Zero: the address of the

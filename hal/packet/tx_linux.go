@@ -10,6 +10,7 @@ import (
 
 // txQueue sends a burst by one system call: from the buffers that Alloc lent, with the
 // virtio-net headers before the packets, or from the sender's memory.
+// It uses no ring, whose frames have a fixed size: too short for GSO packets, or mostly unused.
 //
 // The device is full when SO_SNDBUF bytes of this socket (the kernel's default) are on their
 // way through the kernel. It is writable again when half of them have left. On a veth

@@ -24,6 +24,7 @@ const (
 )
 
 // parse parses a DHCP message for Ethernet. It keeps no reference to b.
+// The library refuses a message without the option "end", which RFC 2131 requires.
 func parse(b []byte) (*dhcpv4.DHCPv4, error) {
 	m, err := dhcpv4.FromBytes(b)
 	if err != nil {
