@@ -101,7 +101,7 @@ var misuseOfConnect = []misuse{
 			return qd, w.result(w.lib.Connect(qd, netip.MustParseAddrPort("[fd00::2]:80")))
 		}},
 	{call: "connect", name: "IPv4 address, IPv6 socket", demikernel: errNone, linux: syscall.ENETUNREACH, ours: syscall.EAFNOSUPPORT, late: true,
-		why: "the same mistake as in the row above, so the same errno",
+		why: "one errno for both mismatches of the family",
 		run: func(w *testbed) (api.QD, error) {
 			qd := w.tcp6()
 			return qd, w.result(w.lib.Connect(qd, w.nothing()))

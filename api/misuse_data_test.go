@@ -130,7 +130,7 @@ var misuseOfPush = []misuse{
 			return qd, w.result(w.lib.PushTo(qd, sga(5), netip.MustParseAddrPort("[fd00::2]:9")))
 		}},
 	{call: "pushto", name: "IPv4 address, IPv6 socket", demikernel: errNone, linux: syscall.ENETUNREACH, ours: syscall.EAFNOSUPPORT, late: true, op: "push",
-		why: "the same mistake as in the row above, so the same errno",
+		why: "one errno for both mismatches of the family",
 		run: func(w *testbed) (api.QD, error) {
 			qd := must1(w.lib.Socket(api.UDP6))
 			return qd, w.result(w.lib.PushTo(qd, sga(5), w.nothing()))

@@ -4,21 +4,20 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"net"
-	"os"
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-var updateMisuse = flag.Bool("misuse.update", false, "write docs/misuse.md anew")
-
-const (
-	misuseDocument = "../docs/misuse.md"
-	misuseCommand  = "go test ./api -run TestMisuseDocument -misuse.update"
-)
+// differs reports whether Demikernel or Linux has the call, and another result.
+func (m *misuse) differs() bool {
+	agrees := func(other error) bool { return other == m.ours || other == errNone }
+	return !agrees(m.demikernel) || !agrees(m.linux)
+}
 
 // TestMisuseRule requires a reason for every case whose results differ, and that no case is in the
 // table twice.
@@ -29,39 +28,21 @@ func TestMisuseRule(t *testing.T) {
 			t.Errorf("%s stands there twice", m.id())
 		}
 		seen[m.id()] = true
-		agree := func(other error) bool { return other == m.ours || other == errNone }
-		if m.why == "" && !(agree(m.demikernel) && agree(m.linux)) {
+		if m.why == "" && m.differs() {
 			t.Errorf("%s: ours is %s, Demikernel's %s, Linux's %s: that needs a reason", m.id(), shown(m.ours), shown(m.demikernel), shown(m.linux))
 		}
 	}
 }
 
-// TestMisuseDocument compares docs/misuse.md with the table.
+// TestMisuseDocument compares docs/misuse.md with the cases that differ.
 func TestMisuseDocument(t *testing.T) {
-	want := misuseText()
-	if *updateMisuse {
-		if err := os.WriteFile(misuseDocument, want, 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	got, err := os.ReadFile(misuseDocument)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(bytes.ReplaceAll(got, []byte("\r\n"), []byte("\n")), want) {
-		t.Errorf("docs/misuse.md is not what the table says: run %s", misuseCommand)
-	}
-}
-
-func misuseText() []byte {
-	var b bytes.Buffer
-	fmt.Fprintf(&b, misuseIntroduction, len(misuses), misuseCommand)
-	section := ""
+	var rows bytes.Buffer
+	differ := 0
 	for _, m := range misuses {
-		if m.call != section {
-			section = m.call
-			fmt.Fprintf(&b, "\n## %s\n\n| case | Demikernel | Linux | ours | why |\n|---|---|---|---|---|\n", section)
+		if !m.differs() {
+			continue
 		}
+		differ++
 		linux, ours := shown(m.linux), shown(m.ours)
 		if m.page != "" {
 			linux += " (" + m.page + ")"
@@ -69,20 +50,18 @@ func misuseText() []byte {
 		if _, isErrno := m.ours.(syscall.Errno); isErrno && m.late {
 			ours += " ✉"
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", m.name, shown(m.demikernel), linux, ours, m.why)
+		fmt.Fprintf(&rows, "| %s: %s | %s | %s | %s | %s |\n", m.call, m.name, shown(m.demikernel), linux, ours, m.why)
 	}
-	return b.Bytes()
+	testenv.Document(t, "../docs/misuse.md", fmt.Appendf(nil, misuseDocument, len(misuses), differ, &rows))
 }
 
-// misuseIntroduction is the beginning of the document.
-var misuseIntroduction = strings.ReplaceAll(`# Misuse: the errors of wrong calls
+var misuseDocument = strings.ReplaceAll(`# Misuse: the errors of wrong calls
 
-<!-- Generated from the table in api/misuse_*_test.go. Do not edit: change the
-table, then run
-    %[2]s -->
+<!-- Generated from api/misuse_*_test.go by
+    go test ./api -run TestMisuseDocument -ringtail.update -->
 
-This table has %[1]d calls of the queue API that are wrong, or that may seem wrong, with their
-results here, in Demikernel and on Linux.
+[The tests](../api/misuse_test.go) make %d calls of the queue API that are wrong, or seem so. This page has the
+%d whose result differs from Demikernel's or from Linux's. The others agree with both, as far as they have the call.
 
 The rule: the result is Linux's error if Demikernel lacks the feature or differs from POSIX, and
 Demikernel's error if both are justified.
@@ -102,7 +81,10 @@ Demikernel's error if both are justified.
 
 Every error is an ''*api.Error'' with the call and the descriptor, except the error of a context,
 and ''net.ErrClosed'' of a wait.
-`, "''", "`")
+
+| case | Demikernel | Linux | ours | why |
+|---|---|---|---|---|
+%s`, "''", "`")
 
 // errnos are the names of the errors in the table. Their texts differ between systems.
 var errnos = map[error]string{

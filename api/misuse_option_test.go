@@ -158,5 +158,5 @@ var misuseOfNames = []misuse{
 	{call: "leave", name: "zone that is no interface", demikernel: errNone, linux: syscall.EADDRNOTAVAIL, ours: syscall.EADDRNOTAVAIL,
 		run: group(api.UDP, (*api.LibOS).Leave, "ff02::1234%nosuch")},
 	{call: "leave", name: "address that is no group", demikernel: errNone, linux: syscall.EADDRNOTAVAIL, ours: syscall.EINVAL,
-		why: "as with join", run: group(api.UDP4, (*api.LibOS).Leave, "10.0.0.9")},
+		why: "the same errno as for join", run: group(api.UDP4, (*api.LibOS).Leave, "10.0.0.9")},
 }

@@ -113,7 +113,7 @@ var misuseOfSockets = []misuse{
 			return qd, w.lib.Bind(qd, netip.MustParseAddrPort("[fd00::1]:0"))
 		}},
 	{call: "bind", name: "IPv4 address, IPv6 socket", demikernel: errNone, linux: syscall.EINVAL, ours: syscall.EAFNOSUPPORT,
-		why: "the same mistake as in the row above, so the same errno",
+		why: "one errno for both mismatches of the family",
 		run: func(w *testbed) (api.QD, error) {
 			qd := w.tcp6()
 			return qd, w.lib.Bind(qd, w.free())

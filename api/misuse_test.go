@@ -18,11 +18,11 @@ import (
 	gvisor "gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// A misuse is a line of the table in docs/misuse.md: a call that is wrong, or that seems to be
-// wrong, with its results here and elsewhere.
+// A misuse is a call that is wrong, or that seems to be wrong, with its results here and elsewhere.
+// docs/misuse.md lists those whose results differ.
 type misuse struct {
-	call string // the section of the document
-	name string // of the case within the section
+	call string
+	name string // of the case, among those of the call
 
 	demikernel error
 	linux      error

@@ -12,6 +12,10 @@
 //	}, want: `
 //		Read: 0, read tcp near->far: read: ECONNRESET`}
 //
+// A call is one of the near end, unless it has another subject. "meanwhile" means during a call
+// that waits. "ok" is nil. The error above is a *net.OpError with its Op, Net, Source and Addr,
+// around an *os.SyscallError, around a number. "(timeout)" follows if its Timeout returns true.
+//
 // Beside the table there are golang.org/x/net's nettest.TestConn, tests of datagram
 // sockets and listeners, and tests with hundreds of connections that end abnormally
 // (storms). docs/net.md is generated from the table, with the reason for each difference.
