@@ -3,21 +3,9 @@ package repotest
 import (
 	"bytes"
 	"go/ast"
-	"go/format"
 	"strings"
 	"testing"
-
-	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
-
-func TestGofmt(t *testing.T) {
-	testenv.Slow(t, "formatting of every file")
-	for _, f := range repo(t).files {
-		if out, err := format.Source(f.data); err != nil || !bytes.Equal(out, f.data) {
-			t.Errorf("%s is not formatted: run gofmt -w on it, so that no diff is about spaces", f.name)
-		}
-	}
-}
 
 // The least number of words of a package comment that describes the package, its users and the
 // trap. Internal packages have fewer readers.

@@ -2,13 +2,12 @@ package repotest
 
 import (
 	"cmp"
+	"flag"
 	"maps"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // habits are six ways to write a comment sentence that has to be read twice. A
@@ -35,7 +34,9 @@ var habits = []struct {
 // TestPlainWords lists sentences of comments that show one of the habits. It
 // informs and does not fail: run it with -v, and grep for a package.
 func TestPlainWords(t *testing.T) {
-	testenv.Slow(t, "a list that never fails")
+	if !testing.Verbose() || flag.Lookup("test.run").Value.String() == "" {
+		t.Skip("a list, not a check: ask for it with -run PlainWords -v")
+	}
 	r := repo(t)
 	type count struct{ sentences, found int }
 	counts := map[string]*count{}
