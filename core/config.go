@@ -66,8 +66,8 @@ type Config struct {
 	// socket's buffers. Zero: 1 MiB each.
 	ReadBuffer, WriteBuffer int
 
-	// RACK turns on RFC 8985 loss detection, which suits links that lose much
-	// and reorder nothing. Off by default: see [stack.Config].
+	// RACK turns on RFC 8985 loss detection, and turns the TCP fast path off. Off by
+	// default, because a transfer can stall for ever with it: see [stack.Config].
 	RACK bool
 
 	// NoAddressCheck turns off the check whether another host of the link has an address

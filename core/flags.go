@@ -68,7 +68,7 @@ func (c *Config) RegisterFlagsWithPrefix(prefix string, fs *flag.FlagSet) {
 	fs.Var((*sizeFlag)(&c.ReadBuffer), prefix+"read-buffer", "receive buffer of a new TCP socket in `bytes` (default: 1M)")
 	fs.Var((*sizeFlag)(&c.WriteBuffer), prefix+"write-buffer", "send buffer of a new TCP socket in `bytes` (default: 1M)")
 	fs.IntVar(&c.Limits.Neighbors, prefix+"max-neighbors", c.Limits.Neighbors, "remember `N` stations on the host's links for sure (default: 8192)")
-	fs.BoolVar(&c.RACK, prefix+"rack", c.RACK, "detect losses by time (RFC 8985)")
+	fs.BoolVar(&c.RACK, prefix+"rack", c.RACK, "detect losses by time (RFC 8985); turns the TCP fast path off, and a transfer can stall for ever")
 	fs.BoolVar(&c.NoAddressCheck, prefix+"no-address-check", c.NoAddressCheck, "be ready a second earlier: do not ask whether another station has the addresses")
 	fs.StringVar(&c.Faults, prefix+"faults", c.Faults,
 		"damage frames on purpose, by a `list` such as drop=1%,delay=5ms,jitter=1ms,dup=1%,reorder=1%,corrupt=1%,rate=10mbit")

@@ -7,10 +7,8 @@
 //	lib := api.New(kernel.New(), api.Config{})
 //	defer lib.Exit()
 //	qd, err := lib.Socket(api.TCP)
-//	err = lib.Connect(qd, netip.MustParseAddrPort("127.0.0.1:7"))
-//	for c, err := range lib.Completions(ctx) {
-//		…
-//	}
+//	token, err := lib.Connect(qd, netip.MustParseAddrPort("127.0.0.1:7"))
+//	c, err := lib.Wait(ctx, token)
 //
 // [Open] returns a [Host], which is such a transport with package net's own sockets on its net
 // API. It is what --hal kernel: opens.

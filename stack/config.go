@@ -29,8 +29,9 @@ type Config struct {
 	// Off by default: the host drops packets for other hosts.
 	Forward bool
 
-	// RACK turns on RFC 8985 loss detection. Off by default: gVisor's version takes
-	// reordered segments for lost ones (docs/design.md, "RACK is off").
+	// RACK turns on RFC 8985 loss detection, and turns the TCP fast path off. Off by default:
+	// gVisor's version takes reordered segments for lost ones, and a transfer can stall for
+	// ever (docs/upstream.md, "RACK retransmits too much").
 	RACK bool
 
 	// Acked makes the socket option [api.Acked] available. It costs a copy of the

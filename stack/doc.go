@@ -30,9 +30,10 @@
 //
 // A packet that the device has no room for waits in the transmit backlog. On the fast
 // path, the bytes wait with their connection. While more than 64 KiB wait in the backlog
-// of a device, no new write to that device starts: it stays pending until the backlog is
-// shorter. Receiving, acknowledgements and timers go on meanwhile. Nothing is dropped for
-// a full device below Limits.Backlog.
+// of any device, no new write starts, to whichever device: it stays pending until that
+// backlog is shorter. Only a short write that its caller sends to another device at once
+// is exempt. Receiving, acknowledgements and timers go on meanwhile. Nothing is dropped
+// for a full device below Limits.Backlog.
 //
 // # Addresses from the network
 //
