@@ -8,7 +8,8 @@ import (
 
 // An Option is a typed socket option: one of the types below, [MemoryLimit] or
 // [InterceptConfig]. To set it, pass its value; to get it, pass any value of its
-// type. A transport that lacks an option fails with syscall.ENOPROTOOPT.
+// type. A socket that lacks an option fails with syscall.ENOPROTOOPT. The table of which
+// socket has which option is [github.com/ringtail-net/ringtail/internal/optiontable.Transport.Has].
 type Option interface{ option() }
 
 type (
@@ -53,8 +54,8 @@ type (
 	// address of an earlier listener, whatever is left of its connections.
 	ReuseAddr bool
 
-	// Broadcast lets a datagram socket send to broadcast addresses. Off for new sockets of the
-	// queue API, on for those of the net API, as in package net.
+	// Broadcast allows writes to broadcast addresses. Off for new sockets of the queue API, on for
+	// those of the net API, as in package net.
 	Broadcast bool
 
 	// TTL is the IPv4 time to live, or IPv6 hop limit, of unicast packets;
@@ -67,7 +68,7 @@ type (
 	// Linux. Off for new sockets: such a datagram is fragmented.
 	DontFragment bool
 
-	// EchoErrors makes a read of an ICMP socket fail with an [EchoError], once for each echo request
+	// EchoErrors makes a read fail with an [EchoError], once for each echo request
 	// whose destination is unreachable, as IP_RECVERR does on Linux. The socket stays usable. Off for
 	// new sockets: such a request only gets no reply.
 	EchoErrors bool
@@ -80,11 +81,11 @@ type (
 	// Congestion is the name of the congestion control: "reno" or "cubic".
 	Congestion string
 
-	// RACK detects losses of a TCP socket by time (RFC 8985). It is a setting of the host, not of
+	// RACK detects losses by time (RFC 8985). It is a setting of the host, not of
 	// the socket: it can be read, and setting it fails with ENOPROTOOPT.
 	RACK bool
 
-	// PushCompletion selects when a push of a TCP socket is complete. Set it before Listen or
+	// PushCompletion selects when a push is complete. Set it before Listen or
 	// Connect; afterwards it fails with EISCONN. Accepted connections have the value of their
 	// listener. A host that is not configured for Acked (stack.Config.Acked) fails with
 	// ENOPROTOOPT.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/optiontable"
 	"golang.org/x/sys/unix"
 )
 
@@ -27,23 +28,9 @@ func (s *socket) setDefaults() error {
 	return nil
 }
 
-// applies reports whether the socket has an option. Options of TCP are for streams only, and
-// those of datagrams for the other sockets only.
-func (s *socket) applies(o api.Option) bool {
-	switch o.(type) {
-	case api.NoDelay, api.KeepAlive, api.UserTimeout, api.MaxSegment, api.Congestion, api.PushCompletion:
-		return s.network.Stream()
-	case api.MulticastTTL, api.Broadcast, api.DontFragment:
-		return !s.network.Stream()
-	case api.EchoErrors:
-		return s.isICMP()
-	}
-	return true
-}
-
 // setOption executes api.KindOption.
 func (s *socket) setOption(o api.Option) error {
-	if !s.applies(o) {
+	if !optiontable.Linux.Has(s.network, o) {
 		return syscall.ENOPROTOOPT
 	}
 	set := func(level, name, value int) error { return unix.SetsockoptInt(s.fd, level, name, value) }
@@ -118,7 +105,7 @@ func (s *socket) has4() bool {
 
 // option executes api.KindQuery.
 func (s *socket) option(o api.Option) (api.Option, error) {
-	if !s.applies(o) {
+	if !optiontable.Linux.Has(s.network, o) {
 		return o, syscall.ENOPROTOOPT
 	}
 	get := func(level, name int) (int, error) { return unix.GetsockoptInt(s.fd, level, name) }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/optiontable"
 )
 
 // defaultOptions returns the options that a new socket has on every system, the same as in
@@ -31,22 +32,9 @@ var defaultKeepAlive = api.KeepAlive{Idle: 2 * time.Hour, Interval: 75 * time.Se
 // optionOf returns the present value of an option that defaultOptions has.
 func optionOf[T api.Option](s *portableSocket) T { return s.options[reflect.TypeFor[T]()].(T) }
 
-// hasOption reports whether the socket has an option of o's type.
-func (s *portableSocket) hasOption(o api.Option) bool {
-	switch o.(type) {
-	case api.Linger, api.ReuseAddr, api.ReadBuffer, api.WriteBuffer, api.TTL:
-		return true
-	case api.NoDelay, api.KeepAlive:
-		return s.network.Stream()
-	case api.Broadcast, api.MulticastTTL:
-		return !s.network.Stream()
-	}
-	return false
-}
-
 // setOption executes api.KindOption.
 func (s *portableSocket) setOption(o api.Option) error {
-	if !s.hasOption(o) {
+	if !optiontable.Portable.Has(s.network, o) {
 		return syscall.ENOPROTOOPT
 	}
 	switch v := o.(type) {
@@ -110,7 +98,7 @@ func (s *portableSocket) apply(o api.Option) error {
 
 // option executes api.KindQuery.
 func (s *portableSocket) option(o api.Option) (api.Option, error) {
-	if !s.hasOption(o) {
+	if !optiontable.Portable.Has(s.network, o) {
 		return o, syscall.ENOPROTOOPT
 	}
 	if set, ok := s.options[reflect.TypeOf(o)]; ok {

@@ -6,29 +6,14 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/optiontable"
 	"github.com/ringtail-net/ringtail/stack/internal/fastpath"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// applies reports whether a socket has an option. Only TCP sockets have the options of TCP, and
-// only the other sockets have those of datagrams. ICMP sockets have EchoErrors, and not InterceptConfig.
-func (s *socket) applies(o api.Option) bool {
-	switch o.(type) {
-	case api.NoDelay, api.KeepAlive, api.UserTimeout, api.MaxSegment, api.Congestion, api.RACK, api.PushCompletion:
-		return s.network.Stream()
-	case api.MulticastTTL, api.Broadcast, api.DontFragment:
-		return !s.network.Stream()
-	case api.EchoErrors:
-		return s.network == api.ICMP4 || s.network == api.ICMP6
-	case api.InterceptConfig:
-		return s.network != api.ICMP4 && s.network != api.ICMP6
-	}
-	return true
-}
-
 func (s *socket) setOption(o api.Option) error {
-	if !s.applies(o) {
+	if !optiontable.Stack.Has(s.network, o) {
 		return syscall.ENOPROTOOPT
 	}
 	so := s.ep.SocketOptions()
@@ -128,7 +113,7 @@ func (s *socket) setKeepAlive(k api.KeepAlive) error {
 }
 
 func (s *socket) option(o api.Option) (api.Option, error) {
-	if !s.applies(o) {
+	if !optiontable.Stack.Has(s.network, o) {
 		return o, syscall.ENOPROTOOPT
 	}
 	so := s.ep.SocketOptions()

@@ -1,0 +1,44 @@
+// Package optiontable has the table of which socket has which option, for all transports of this module.
+// A transport fails with ENOPROTOOPT if its socket lacks an option. The hosts of a simulation are
+// those of package stack.
+package optiontable
+
+import "github.com/ringtail-net/ringtail/api"
+
+// A Transport is a set of the transports that execute ops on sockets.
+type Transport uint8
+
+// The transports.
+const (
+	Stack    Transport = 1 << iota // package stack
+	Linux                          // package kernel on Linux
+	Portable                       // package kernel elsewhere, over package net; it has no ICMP sockets
+)
+
+// Has reports whether a socket of network n has an option of o's type on transport t.
+func (t Transport) Has(n api.Network, o api.Option) bool {
+	tcp, icmp := n.Stream(), n == api.ICMP4 || n == api.ICMP6
+	udp := !tcp && !icmp
+	on := func(transports Transport) bool { return t&transports != 0 }
+	switch o.(type) {
+	case api.Linger, api.ReadBuffer, api.WriteBuffer, api.ReuseAddr, api.TTL:
+		return true
+	case api.NoDelay, api.KeepAlive:
+		return tcp
+	case api.Broadcast, api.MulticastTTL:
+		return udp || icmp
+	case api.UserTimeout, api.MaxSegment, api.Congestion:
+		return tcp && on(Stack|Linux)
+	case api.DontFragment:
+		return (udp || icmp) && on(Stack|Linux)
+	case api.EchoErrors:
+		return icmp && on(Stack|Linux)
+	case api.PushCompletion: // on Linux it can only be read
+		return tcp && on(Stack|Linux)
+	case api.RACK: // it can only be read
+		return tcp && on(Stack)
+	case api.InterceptConfig: // it can only be set
+		return (tcp || udp) && on(Stack)
+	}
+	return false
+}
