@@ -1,8 +1,11 @@
 package script
 
 import (
+	"cmp"
 	"encoding/hex"
 	"strings"
+
+	"github.com/ringtail-net/ringtail/internal/packettext"
 )
 
 // parsePacket parses a packet. It returns nil if the line does not continue with one.
@@ -154,16 +157,7 @@ func (p *packet) parseFlags(c *cursor) {
 
 // flagText returns flags in the language of scripts.
 func flagText(flags uint8) string {
-	var b strings.Builder
-	for _, i := range []int{1, 0, 2, 3, 4, 5, 6, 7} { // SFRP.UEC
-		if flags&(1<<i) != 0 {
-			b.WriteByte(flagLetters[i])
-		}
-	}
-	if b.Len() == 0 {
-		return "-"
-	}
-	return b.String()
+	return cmp.Or(strings.Replace(packettext.Flags(flags, flagLetters), "FS", "SF", 1), "-")
 }
 
 // parseOptions parses a list of options after its opening bracket.

@@ -6,6 +6,8 @@ import (
 	"os"
 	"regexp"
 	"testing"
+
+	"github.com/ringtail-net/ringtail/internal/packettext"
 )
 
 // applyList makes a world apply the decisions of a list, and no others.
@@ -69,6 +71,12 @@ func (w *World) reportStale(t *testing.T) {
 func staleError(all int, first string) error {
 	return errors.New(fmt.Sprintf("sim: the list no longer matches: none of its %d decisions meets the frame that it was made for. The first:\n%s\n", all, first) +
 		"Make the list anew from a run that fails. If the numbers are right all the same, remove what is behind # in its lines.")
+}
+
+// summary returns the text behind "#" in the line of a decision.
+func summary(frame []byte) string {
+	line, _ := packettext.Describe(frame)
+	return line
 }
 
 // isSummary matches what summary returns, but not a handwritten comment.

@@ -117,6 +117,8 @@ func (c *counter) confirm(packets int) {
 
 func (c *counter) flush() {}
 
+const etherARP = 0x0806
+
 // kind returns the kind of a packet by its headers, malformed or not.
 func kind(first []byte) uint8 {
 	h, _ := offload.Parse(first)

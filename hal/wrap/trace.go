@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/packettext"
 )
 
 // TraceOptions configure the log. The zero value logs at level info.
@@ -54,7 +55,14 @@ func (l *logger) observe(chain []hal.Frame) {
 	if l.queue > 0 {
 		r.AddAttrs(slog.Int("queue", l.queue))
 	}
-	r.AddAttrs(summary(chain)...)
+	_, fields := packettext.Describe(chain[0].Data)
+	r.Add(fields...)
+	if m := chain[0].Meta; m.GSO != hal.GSONone {
+		r.Add("gso", m.GSO.String(), "segment", int(m.GSOSize))
+	}
+	if chain[0].Meta.NeedsCsum {
+		r.Add("csum", "partial")
+	}
 	l.seen = append(l.seen, r)
 }
 
