@@ -35,6 +35,28 @@ func (s *socket) fastRoute(to netip.AddrPort, from netip.Addr) (key bridge.Route
 	return key, to.Port(), ok
 }
 
+// routeKey returns the key of the cached route of a datagram, or false if gVisor's endpoint has
+// to send it.
+func (s *socket) routeKey(to *tcpip.FullAddress, from netip.Addr) (key bridge.RouteKey, ok bool) {
+	if !s.allowsFastSend || s.fragments || to.Port == 0 || !s.h.ipOutput.IsEnabled() {
+		return key, false
+	}
+	if s.localAddr.Port == 0 {
+		a, err := s.ep.GetLocalAddress()
+		if err != nil || a.Port == 0 {
+			return key, false // the endpoint chooses a port with the first datagram
+		}
+		s.localAddr = a
+	}
+	key = bridge.RouteKey{NIC: to.NIC, Local: s.localAddr.Addr, Remote: to.Addr}
+	if from.IsValid() {
+		key.Local = gvisorAddr(from)
+	} else if key.NIC == 0 {
+		key.NIC = s.localAddr.NIC // a socket that is bound to an address sends by its interface
+	}
+	return key, true
+}
+
 // sendFast copies the datagram of a write from the caller's buffers into a frame of the device. It returns false if it
 // has copied nothing.
 func (s *socket) sendFast(op *api.Op) bool {
