@@ -102,7 +102,6 @@ func (l *LibOS) freeTokenCall(c *call) {
 	l.spareCalls = append(l.spareCalls, c)
 }
 
-// call prepares a call on the socket s.
 func (s *socket) call(kind Kind) *call { return s.attach(s.lib.newCall(s.t, kind)) }
 
 // attach makes c's op one of s.

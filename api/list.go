@@ -57,7 +57,6 @@ func (l *list[T]) pop() *T {
 	return n.of
 }
 
-// remove removes n from its list, if it is in one.
 func (n *node[T]) remove() {
 	l := n.in
 	if l == nil {

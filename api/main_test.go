@@ -49,7 +49,6 @@ func onKernel(testing.TB) (server, client api.Transport, addr netip.Addr) {
 	return kernel.New(), kernel.New(), netip.MustParseAddr("127.0.0.1")
 }
 
-// A kind is a kind of transport on which tests run.
 type kind struct {
 	name string
 	make func(testing.TB) (server, client api.Transport, addr netip.Addr)
@@ -67,7 +66,6 @@ var allKinds = []kind{
 	{name: "stack, IPv6", make: netstack6, slow: true},
 }
 
-// kinds returns the kinds for a test.
 func kinds(t *testing.T) (ks []kind) {
 	for _, k := range allKinds {
 		if k.name == "driven" && testing.Short() {
@@ -178,7 +176,6 @@ func must(err error) {
 	}
 }
 
-// wait waits for the completion of a token.
 func wait(t testing.TB, l *api.LibOS, id api.Token) api.Completion {
 	t.Helper()
 	return within(t, l, id, 20*time.Second)
@@ -202,7 +199,6 @@ func (r rig) listen() (api.QD, netip.AddrPort) {
 	return ln, must1(r.server.LocalAddr(ln))
 }
 
-// pair makes a connection.
 func (r rig) pair() (server, client api.QD) {
 	r.Helper()
 	ln, addr := r.listen()

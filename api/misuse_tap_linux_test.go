@@ -25,7 +25,6 @@ func TestMisuseTableOnTAP(t *testing.T) {
 	})
 }
 
-// kernelSide makes sockets of the kernel in a namespace.
 type kernelSide struct{ ns *netlab.Namespace }
 
 func (k kernelSide) Listen(network, address string) (ln net.Listener, err error) {

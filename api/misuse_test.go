@@ -263,7 +263,6 @@ func (w *testbed) usePorts() {
 	}
 }
 
-// local returns the local address of a socket.
 func (w *testbed) local(qd api.QD) netip.AddrPort { return must1(w.lib.LocalAddr(qd)) }
 
 func (w *testbed) listening() api.QD {

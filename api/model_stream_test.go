@@ -86,7 +86,6 @@ type modelPop struct {
 	eof bool
 }
 
-// content returns the bytes of a push.
 func (p *modelPush) content() []byte {
 	b := make([]byte, (p.size+7)/8*8)
 	r := rand.NewPCG(p.seed, uint64(p.size))
@@ -96,7 +95,6 @@ func (p *modelPush) content() []byte {
 	return b[:p.size]
 }
 
-// socket makes a TCP socket.
 func (h *modelHost) socket() api.QD {
 	qd := must1(h.lib.Socket(api.TCP))
 	for _, o := range h.options {
@@ -313,7 +311,6 @@ func (m *model) drain() (done bool) {
 	return done
 }
 
-// closeAll closes all open sockets.
 func (m *model) closeAll() {
 	for _, s := range m.streams {
 		for _, e := range s.ends {

@@ -333,7 +333,6 @@ func (c *ListenConfig) open(ctx context.Context, network, address string, stream
 	return s, local, nil
 }
 
-// unspecifiedOf returns the unspecified address of ip's family.
 func unspecifiedOf(ip netip.Addr) netip.Addr {
 	if ip.Is4() {
 		return netip.IPv4Unspecified()

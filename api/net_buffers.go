@@ -24,7 +24,6 @@ func (c *Conn) writeBuffers(v *net.Buffers) (int64, error) {
 	return int64(wr.op.N), c.fail("write", "write", err)
 }
 
-// removeWritten removes the first n bytes from v.
 func removeWritten(v *net.Buffers, n int) {
 	for len(*v) > 0 && n >= len((*v)[0]) {
 		n -= len((*v)[0])

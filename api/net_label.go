@@ -2,7 +2,6 @@ package api
 
 import "context"
 
-// labelKey is the key of a label in a context.
 type labelKey struct{}
 
 // WithLabel returns a context that gives its dials and listens a label. A simulation
@@ -14,7 +13,6 @@ func WithLabel(ctx context.Context, label string) context.Context {
 	return context.WithValue(ctx, labelKey{}, label)
 }
 
-// labelOf returns the label of a context, if it has one.
 func labelOf(ctx context.Context) string {
 	label, _ := ctx.Value(labelKey{}).(string)
 	return label

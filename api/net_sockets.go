@@ -42,17 +42,14 @@ func (n *Net) netSockets(network string) NetSockets {
 // closedSockets are the NetSockets of a LibOS after its Exit.
 type closedSockets struct{ NetSockets }
 
-// DialNet implements [NetSockets].
 func (closedSockets) DialNet(_ context.Context, _ *net.Dialer, network, _ string) (net.Conn, error) {
 	return nil, &net.OpError{Op: "dial", Net: network, Err: net.ErrClosed}
 }
 
-// ListenNet implements [NetSockets].
 func (closedSockets) ListenNet(_ context.Context, _ *net.ListenConfig, network, _ string) (net.Listener, error) {
 	return nil, &net.OpError{Op: "listen", Net: network, Err: net.ErrClosed}
 }
 
-// ListenPacketNet implements [NetSockets].
 func (closedSockets) ListenPacketNet(_ context.Context, _ *net.ListenConfig, network, _ string) (net.PacketConn, error) {
 	return nil, &net.OpError{Op: "listen", Net: network, Err: net.ErrClosed}
 }

@@ -132,7 +132,6 @@ func (l *LibOS) removeQueue(qd QD) (*socket, error) {
 	return s, nil
 }
 
-// socket returns the socket of a descriptor.
 func (l *LibOS) socket(op string, qd QD) (*socket, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

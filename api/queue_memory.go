@@ -65,7 +65,6 @@ type memory struct {
 	closed bool
 }
 
-// Submit implements [Transport].
 func (m *memory) Submit(op *Op) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -89,7 +88,6 @@ func (m *memory) Submit(op *Op) {
 	q.execute(op)
 }
 
-// Cancel implements [Transport].
 func (m *memory) Cancel(t Ticket, cause error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -103,7 +101,6 @@ func (m *memory) Cancel(t Ticket, cause error) {
 	}
 }
 
-// Close implements [Transport].
 func (m *memory) Close() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -146,7 +143,6 @@ type memoryQueue struct {
 	shut          bool // in either direction: no more messages are accepted
 }
 
-// Number implements [Socket].
 func (q *memoryQueue) Number() uint64 { return q.number }
 
 func (q *memoryQueue) execute(op *Op) {

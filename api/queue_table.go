@@ -65,7 +65,6 @@ func (t *table[V]) get(id uint64) (v V, ok bool) {
 	return r.v, true
 }
 
-// remove removes a number and returns its value.
 func (t *table[V]) remove(id uint64) (v V, ok bool) {
 	r := t.find(id)
 	if r == nil {

@@ -105,7 +105,6 @@ func (c *connSet) sendByte(from, to api.QD) {
 	}
 }
 
-// close closes all connections.
 func (c *connSet) close() {
 	for _, qd := range append(c.dialled, c.accepted...) {
 		must(c.lib.Close(qd))

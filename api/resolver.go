@@ -56,7 +56,6 @@ type serversConn struct {
 	out   []byte // received, and not read yet
 }
 
-// Write implements net.Conn.
 func (c *serversConn) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -100,19 +99,15 @@ func (c *serversConn) SetDeadline(t time.Time) error {
 	return nil
 }
 
-// SetReadDeadline implements net.Conn.
 func (c *serversConn) SetReadDeadline(t time.Time) error { return c.SetDeadline(t) }
 
 // SetWriteDeadline implements net.Conn. It has no effect, because Write does not wait.
 func (c *serversConn) SetWriteDeadline(time.Time) error { return nil }
 
-// LocalAddr implements net.Conn.
 func (c *serversConn) LocalAddr() net.Addr { return serversAddr{} }
 
-// RemoteAddr implements net.Conn.
 func (c *serversConn) RemoteAddr() net.Addr { return serversAddr{} }
 
-// serversAddr is the address of all servers.
 type serversAddr struct{}
 
 func (serversAddr) Network() string { return "dns" }

@@ -26,7 +26,6 @@ type lan struct {
 	sockets       func() int // of the client
 }
 
-// A lanConfig has the options of a lan.
 type lanConfig struct {
 	zone   zone
 	only   string     // "4" or "6": the client has no other addresses
@@ -40,7 +39,6 @@ var (
 	noServer     = netip.MustParseAddrPort("192.0.2.1:53") // packets to there are lost
 )
 
-// onLAN runs a test on a lan.
 func onLAN(t *testing.T, c lanConfig, test func(l *lan)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {

@@ -19,7 +19,6 @@ import (
 // takes as long as its slowest reply, the order of its ops does not depend on a scheduler, and when
 // it ends no op or socket of it is left.
 
-// A question is a query with its result.
 type question struct {
 	query  dns.Message
 	server netip.AddrPort // the server queried last
@@ -324,7 +323,6 @@ func (b bounded) run(c *call) (Result, error) {
 	return c.op.Result, c.op.Err
 }
 
-// Read implements io.Reader.
 func (b bounded) Read(p []byte) (int, error) {
 	c := b.s.call(KindRead)
 	c.buffer(p)
@@ -335,7 +333,6 @@ func (b bounded) Read(p []byte) (int, error) {
 	return r.N, err
 }
 
-// Write implements io.Writer.
 func (b bounded) Write(p []byte) (int, error) {
 	c := b.s.call(KindWrite)
 	c.buffer(p)

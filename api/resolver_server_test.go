@@ -206,7 +206,6 @@ func (s *nameServer) queries() []string {
 	return asked
 }
 
-// seenIDs returns the IDs of all queries.
 func (s *nameServer) seenIDs() []uint16 {
 	s.mu.Lock()
 	defer s.mu.Unlock()

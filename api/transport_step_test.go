@@ -181,7 +181,6 @@ func (n *stepNet) sleepers() bool {
 	return slices.ContainsFunc(n.hosts, func(h *stepHost) bool { return h.sleeping })
 }
 
-// A drivenHost is a stepHost with the Turner interface.
 type drivenHost struct{ *stepHost }
 
 func (h drivenHost) Turn() bool {

@@ -12,7 +12,6 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 )
 
-// A stepSock is a socket.
 type stepSock struct {
 	host        *stepHost
 	num         uint64
@@ -258,7 +257,6 @@ func (s *stepSock) drop(op *api.Op) {
 	s.accepts = slices.DeleteFunc(s.accepts, is)
 }
 
-// write starts a write.
 func (s *stepSock) write(op *api.Op) {
 	if s.network.Stream() {
 		if s.other == nil {
@@ -290,7 +288,6 @@ func (s *stepSock) write(op *api.Op) {
 	}
 }
 
-// completeAll completes all ops that can be completed.
 func (s *stepSock) completeAll() {
 	for s.readOne() || s.acceptOne() || s.writeOne() || s.other != nil && (s.other.readOne() || s.other.writeOne()) {
 	}

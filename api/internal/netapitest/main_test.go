@@ -77,7 +77,6 @@ func (p packageNet) listenPacket(network, address string) (c net.PacketConn, err
 	return c, err
 }
 
-// ringtailNet is the net API.
 type ringtailNet struct{ *api.Net }
 
 func (n ringtailNet) dial(ctx context.Context, o dialOptions, network, address string) (net.Conn, error) {

@@ -30,7 +30,6 @@ type note struct{ call, result string }
 
 func (r *run) note(call, result string) { r.notes = append(r.notes, note{call, result}) }
 
-// err records an error.
 func (r *run) err(call string, err error) { r.note(call, r.describe(err)) }
 
 // n records a count and an error.
@@ -242,7 +241,6 @@ func (r *run) state(c net.Conn) {
 	r.err("then Close", c.Close())
 }
 
-// reset closes a connection by a reset.
 func reset(c net.Conn) {
 	must(c.(interface{ SetLinger(int) error }).SetLinger(0))
 	must(c.Close())

@@ -672,7 +672,6 @@ func (r *run) fill(c net.Conn) (n int) {
 // big is more than the buffers of both ends hold.
 var big = make([]byte, 64<<20)
 
-// zeros is an endless reader of zeros.
 type zeros struct{}
 
 func (zeros) Read(p []byte) (int, error) { return len(p), nil }
