@@ -132,7 +132,6 @@ type hostsFlag struct {
 	file string
 }
 
-// Set implements [flag.Value].
 func (h *hostsFlag) Set(file string) error {
 	f, err := os.Open(file)
 	if err != nil {
@@ -162,10 +161,8 @@ func (h *hostsFlag) String() string {
 	return h.file
 }
 
-// A sleepFlag is a Config.Sleep as a flag.
 type sleepFlag time.Duration
 
-// Set implements [flag.Value].
 func (w *sleepFlag) Set(text string) error {
 	switch text {
 	case "adapt":
@@ -199,7 +196,6 @@ func (w *sleepFlag) String() string {
 // A sizeFlag is a number of bytes. The suffixes K, M and G are powers of 1024.
 type sizeFlag int
 
-// Set implements [flag.Value].
 func (s *sizeFlag) Set(text string) error {
 	number, shift := text, 0
 	if unit := strings.IndexAny(text, "KMG"); unit > 0 && unit == len(text)-1 {
@@ -246,7 +242,6 @@ type addrFlag struct {
 	used bool
 }
 
-// Set implements [flag.Value].
 func (a *addrFlag) Set(text string) error {
 	after := *a.c
 	if !a.used {
@@ -287,7 +282,6 @@ func (a *addrFlag) String() string {
 	return strings.Join(texts, ",")
 }
 
-// Set implements [flag.Value].
 func (l *listFlag[T]) Set(text string) error {
 	var values []T
 	for part := range strings.SplitSeq(text, ",") {
