@@ -23,7 +23,6 @@ const (
 
 func newBusyPoll() busyPoll { return busyPoll{backoff: backoff.Backoff{Min: 2, Max: 1024}} }
 
-// shouldPoll reports whether to poll before this sleep.
 func (b *busyPoll) shouldPoll() bool { return b.backoff.Try() && b.short >= manyShort }
 
 // slept records the length of a sleep.

@@ -220,7 +220,6 @@ func (s *epollSleeper) pollFor(fd uintptr) {
 	}
 }
 
-// pollLookers polls the Lookers n times.
 func (s *epollSleeper) pollLookers(n int) bool {
 	for range n {
 		for _, l := range s.lookers {

@@ -9,7 +9,6 @@ import (
 // may take effect late, by a millisecond at most.
 type lookerSleeper struct{ *chanSleeper }
 
-// newSleeperWithoutFDs returns the sleeper for queues without descriptors.
 func newSleeperWithoutFDs(w waitSet) Sleeper {
 	s := newChanSleeper(w)
 	if len(w.lookers) > 0 && !w.rxByCaller {

@@ -6,7 +6,6 @@ import (
 	"time"
 )
 
-// moderatedRx is a Moderated queue.
 type moderatedRx struct {
 	RxQueue
 	gap time.Duration

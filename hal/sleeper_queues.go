@@ -146,7 +146,6 @@ func (w *waitSet) nextWake(deadline time.Time) time.Time {
 	return deadline
 }
 
-// mustPoll reports whether a queue has to be polled now.
 func (w *waitSet) mustPoll() bool { return w.rxPolled || w.txPolled && w.writable.Load() }
 
 // nextDue returns the caller's deadline, or when a delayed packet is due if that is earlier.

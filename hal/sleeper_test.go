@@ -243,7 +243,6 @@ func TestChannelSleeper(t *testing.T) {
 	}
 }
 
-// lookerRx is a Looker.
 type lookerRx struct {
 	plainRx
 	again time.Duration

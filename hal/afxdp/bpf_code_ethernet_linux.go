@@ -75,7 +75,6 @@ func (c *assembler) classifyPort() {
 	)
 }
 
-// classifyICMP emits the function classifyICMP.
 func (c *assembler) classifyICMP(label string, shared []uint8) {
 	c.label(label)
 	c.fetch(1)

@@ -128,7 +128,6 @@ func (c *assembler) jumpByType() {
 	)
 }
 
-// emit appends instructions.
 func (c *assembler) emit(ins ...asm.Instruction) {
 	for i, in := range ins {
 		if i == 0 && len(c.labels) > 0 {
@@ -139,7 +138,6 @@ func (c *assembler) emit(ins ...asm.Instruction) {
 	}
 }
 
-// label names the next instruction.
 func (c *assembler) label(name string) {
 	if len(c.labels) > 0 { // an instruction has only one label
 		c.emit(asm.Ja.Label(name))

@@ -7,7 +7,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Close implements [hal.Device].
 func (d *device) Close() error {
 	first, err := d.closeOnce()
 	if !first {
@@ -21,7 +20,6 @@ func (d *device) Close() error {
 	return nil
 }
 
-// wakeSleepers wakes every sleeper of the device.
 func (d *device) wakeSleepers() {
 	for _, q := range d.queues {
 		q.rx.CallNotify()

@@ -173,7 +173,6 @@ func (d *device) startQueue(q *queue, k int) error {
 	return nil
 }
 
-// Info implements [hal.Device].
 func (d *device) Info() hal.Info {
 	mac, shared := d.program.mac()
 	return hal.Info{
@@ -184,7 +183,6 @@ func (d *device) Info() hal.Info {
 	}
 }
 
-// mode returns the mode obtained.
 func (d *device) mode() string {
 	how, copying := "generic", "copy"
 	if d.program.native() {
@@ -208,7 +206,6 @@ func (d *device) linkNow() hal.Link {
 	return hal.LinkUp
 }
 
-// Stats implements [hal.Counting].
 func (d *device) Stats() hal.Stats {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -240,7 +237,6 @@ func (d *device) updateLost() {
 	d.program.packetSocket.drops(d.lost)
 }
 
-// Queue implements [hal.Device].
 func (d *device) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -253,7 +249,6 @@ func (d *device) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 	return &d.queues[i].rx, &d.queues[i].tx, nil
 }
 
-// SetLocal implements [hal.Steerer].
 func (d *device) SetLocal(l hal.Local) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -263,7 +258,6 @@ func (d *device) SetLocal(l hal.Local) error {
 	return d.program.setLocal(l)
 }
 
-// Moderation implements [hal.Moderated].
 func (q *rxQueue) Moderation() time.Duration {
 	if q.wait.how == "spin" || q.busyPolls {
 		return -1

@@ -59,7 +59,6 @@ func group(a string) hal.MAC {
 // inVLAN is the rest of a VLAN frame, after its first EtherType.
 var inVLAN = append([]byte{0, 5, 8, 0}, ip4("10.0.0.2", protoTCP, ports(22)...)...)
 
-// priorityTagged adds a priority tag to a frame.
 func priorityTagged(frame []byte) []byte {
 	return slices.Concat(frame[:12], []byte{typeVLAN >> 8, typeVLAN & 0xff, 0x60, 0}, frame[12:])
 }

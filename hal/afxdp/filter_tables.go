@@ -18,7 +18,6 @@ type tables struct {
 	macs map[hal.MAC]bool
 }
 
-// newTables returns empty tables for a kind of filter.
 func newTables(k kind) *tables {
 	return &tables{kind: k, hosts: map[hostKey]verdict{}, ports: map[portKey]bool{}, macs: map[hal.MAC]bool{}}
 }
@@ -30,7 +29,6 @@ var (
 	allNodes         = netip.MustParseAddr("ff02::1")
 )
 
-// tables returns the tables for the traffic l.
 func (f filter) tables(l hal.Local) *tables {
 	t := newTables(f.kind)
 	for _, m := range f.ownMACs(l) {

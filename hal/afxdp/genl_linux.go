@@ -137,7 +137,6 @@ func (f xdpFeatures) has(x xdpFeatures) bool { return f&xdpUnknown == 0 && f&x =
 // lacks reports whether a feature is known to be missing.
 func (f xdpFeatures) lacks(x xdpFeatures) bool { return f&xdpUnknown == 0 && f&x != x }
 
-// describe returns a text for the user.
 func (f xdpFeatures) describe(x xdpFeatures) string {
 	switch {
 	case f.has(x):

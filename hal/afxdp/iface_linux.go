@@ -56,7 +56,6 @@ func findInterface(name string) (*iface, error) {
 	return i, nil
 }
 
-// driverOf returns the name of the kernel's driver.
 func driverOf(link netlink.Link) string {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err == nil {

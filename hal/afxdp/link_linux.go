@@ -58,7 +58,6 @@ func (l *linkState) open(index int) error {
 // program is detached. And a request may fail, as it does without memory in the kernel.
 const requestEvery = time.Second
 
-// requestState requests a message with the state of the interface.
 func (l *linkState) requestState() error {
 	_ = l.file.SetReadDeadline(time.Now().Add(requestEvery)) // it fails only after close
 	r := nl.NewNetlinkRequest(unix.RTM_GETLINK, unix.NLM_F_REQUEST)
@@ -186,7 +185,6 @@ func (l *linkState) fail(cause error) bool {
 	return !l.gone.Load() && l.cause.CompareAndSwap(nil, &cause) && !l.gone.Swap(true)
 }
 
-// macNumber returns a MAC address as a number.
 func macNumber(m hal.MAC) uint64 {
 	var b [8]byte
 	copy(b[2:], m[:])

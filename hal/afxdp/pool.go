@@ -99,7 +99,6 @@ func newPool(mem []byte, chunk int, first uint64, n int) pool {
 	return p
 }
 
-// size returns the size of a chunk.
 func (p *pool) size() int { return 1 << p.shift }
 
 // chunk returns the memory of a chunk. Its capacity is that of the chunk, too.
@@ -122,7 +121,6 @@ func (p *pool) put(n uint64) {
 	p.free = append(p.free, n)
 }
 
-// move records the new holder of a chunk.
 func (p *pool) move(n uint64, to holder) {
 	w := &p.holders[n-p.first]
 	if *w == lent {

@@ -101,7 +101,6 @@ func (c cable) inspect(t *testing.T, spec string) (facts []hal.Fact, err error) 
 	return facts, err
 }
 
-// hasProgram reports whether an XDP program is attached.
 func (c cable) hasProgram(t *testing.T) (attached bool) {
 	t.Helper()
 	err := c.near.Do(func() error {

@@ -27,7 +27,6 @@ type rxQueue struct {
 	calls        uint32        // of Rx: see packetSocketEvery
 }
 
-// FD implements [hal.Pollable].
 func (q *rxQueue) FD() int {
 	if q.epollFD >= 0 && !q.Closed() {
 		return q.epollFD
@@ -35,7 +34,6 @@ func (q *rxQueue) FD() int {
 	return q.QueueFD.FD()
 }
 
-// Rx implements [hal.RxQueue].
 func (q *rxQueue) Rx(fs []hal.Frame) (int, error) {
 	if len(fs) < q.maxChain() {
 		return 0, hal.ErrShortBurst
@@ -81,7 +79,6 @@ func (q *rxQueue) Look() (ready bool, again time.Duration) {
 // be worth the system call.
 const packetSocketEvery = 32
 
-// rxPacketSocket is Rx for the packet socket.
 func (q *rxQueue) rxPacketSocket(fs []hal.Frame) (int, error) {
 	n, err := q.packetSocket.rx(fs[:min(len(fs), q.lendable())])
 	q.count(n, hal.PacketLen(fs[:n]))
@@ -257,7 +254,6 @@ func (q *rxQueue) checkEmpty(fd int) error {
 	return nil
 }
 
-// Release implements [hal.RxQueue].
 func (q *rxQueue) Release(fs []hal.Frame) {
 	fd := q.Lock()
 	defer q.Unlock()

@@ -92,7 +92,6 @@ func (k *kernelDrops) into(m map[string]uint64) {
 	m[txRejected] = k.rejected
 }
 
-// sum adds the counters of the queues.
 func sum(rx, tx []*counters) hal.Stats {
 	s := hal.Stats{Drops: make(map[string]uint64, reasons+8)}
 	for _, c := range rx {

@@ -45,7 +45,6 @@ const (
 	weConsume
 )
 
-// mapRing maps one ring of n slots.
 func mapRing[T any](m *mapping, r *ring[T], fd int, off unix.XDPRingOffset, at int64, n, side int) error {
 	var slot T
 	mem, err := unix.Mmap(fd, at, int(off.Desc)+n*int(unsafe.Sizeof(slot)), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED|unix.MAP_POPULATE)

@@ -27,10 +27,8 @@ type txQueue struct {
 	allocBackoff backoff // the pause after Alloc found no chunk, or Tx no slot
 }
 
-// Notify implements [hal.Notifier].
 func (q *txQueue) Notify(f func()) { q.descriptor.Notify(f) }
 
-// Alloc implements [hal.TxQueue].
 func (q *txQueue) Alloc(fs []hal.Frame, size int) (int, error) {
 	fd := q.descriptor.Lock()
 	defer q.descriptor.Unlock()
@@ -71,7 +69,6 @@ func (q *txQueue) noteFull() error {
 	return q.checkRings()
 }
 
-// checkRings returns an error if one of the rings is broken.
 func (q *txQueue) checkRings() error {
 	if q.ring.broken || q.completions.broken {
 		return q.errBroken()
@@ -199,7 +196,6 @@ func (q *txQueue) writeMetadata(addr uint64, m *hal.Meta) {
 	binary.NativeEndian.PutUint16(b[10:], m.CsumOffset)
 }
 
-// Release implements [hal.TxQueue].
 func (q *txQueue) Release(fs []hal.Frame) {
 	fd := q.descriptor.Lock()
 	defer q.descriptor.Unlock()

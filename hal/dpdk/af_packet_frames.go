@@ -45,7 +45,6 @@ func (o *opening) setFrameSize() error {
 	return nil
 }
 
-// mtuOf returns the MTU of an interface of the kernel.
 func mtuOf(name string) (int, error) {
 	r, err := unix.NewIfreq(name)
 	if err != nil {

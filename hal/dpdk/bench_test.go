@@ -110,7 +110,6 @@ func BenchmarkIdle(b *testing.B) {
 	}
 }
 
-// processorTime returns the CPU time of this process.
 func processorTime(b *testing.B) time.Duration {
 	var u unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {

@@ -311,7 +311,6 @@ func (c *child) release() {
 	children = append(children, c)
 }
 
-// dropPackets drops the packets that have arrived.
 func (c *child) dropPackets() {
 	for len(c.packets) > 0 {
 		<-c.packets

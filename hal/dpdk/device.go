@@ -55,7 +55,6 @@ type device struct {
 // maxPacket returns the length of the longest packet that is not a GSO packet.
 func (d *device) maxPacket() int { return d.mtu + hal.EthernetHeaderLen }
 
-// Info implements [hal.Device].
 func (d *device) Info() hal.Info {
 	return hal.Info{
 		Driver: "dpdk", Name: d.Name, Mode: d.driver, MAC: d.mac, MTU: d.mtu, GSOMax: d.gsoMax,
@@ -138,7 +137,6 @@ func (d *device) counters() (m map[string]uint64) {
 	return m
 }
 
-// Queue implements [hal.Device].
 func (d *device) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -155,7 +153,6 @@ func (d *device) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 	return &q.polling, &q.tx, nil
 }
 
-// Close implements [hal.Device].
 func (d *device) Close() error {
 	if d.reconnector != nil {
 		d.reconnector.close()

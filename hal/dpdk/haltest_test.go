@@ -13,7 +13,6 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// needDPDK skips a test that needs a running DPDK.
 func needDPDK(t testing.TB) {
 	t.Helper()
 	testenv.Need(t, "dpdk", probe())

@@ -22,7 +22,6 @@ func memoryKey() string {
 	return "huge=off"
 }
 
-// usesHugepages reports whether a process has memory in hugepages.
 func usesHugepages(t *testing.T, pid int) bool {
 	t.Helper()
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", pid))

@@ -416,7 +416,6 @@ func TestPeerIsKilled(t *testing.T) {
 	}
 }
 
-// waitLink waits until a link is in a state.
 func waitLink(t testing.TB, dev hal.Device, want hal.Link) {
 	t.Helper()
 	for deadline := time.Now().Add(20 * time.Second); dev.Info().Link != want; time.Sleep(time.Millisecond) {

@@ -45,7 +45,6 @@ func ealInit(args []string) error {
 	return toError(r)
 }
 
-// toError converts the result of a C function to an error.
 func toError(r C.int) error {
 	if r >= 0 {
 		return nil

@@ -30,7 +30,6 @@ const (
 	maxGSO      = hal.EthernetHeaderLen + 65535
 )
 
-// opening is a device that is being opened.
 type opening struct {
 	plan
 	device *device
@@ -94,7 +93,6 @@ func (o *opening) keepNamespace() error {
 	return nil
 }
 
-// createPort creates the port.
 func (o *opening) createPort() error {
 	d := o.device
 	if err := o.checkInterruptLock(); err != nil {
@@ -329,7 +327,6 @@ func cMAC(m hal.MAC) (c [6]C.uint8_t) {
 	return c
 }
 
-// openQueues opens the queues.
 func (o *opening) openQueues() error {
 	d := o.device
 	o.undo = append(o.undo, d.closeQueues)

@@ -194,7 +194,6 @@ func (c *floodedLink) closeHere(t *testing.T) {
 	c.dev = nil
 }
 
-// close closes the open ends.
 func (c *floodedLink) close(t *testing.T) {
 	if c.dev != nil {
 		c.closeHere(t)

@@ -32,7 +32,6 @@ func (q *txQueue) open(d *device, i int, ipCsum bool) (err error) {
 	return err
 }
 
-// Alloc implements [hal.TxQueue].
 func (q *txQueue) Alloc(fs []hal.Frame, size int) (int, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -114,7 +113,6 @@ func (q *txQueue) Tx(fs []hal.Frame) (int, error) {
 	return done, nil
 }
 
-// firstPacket returns the frames of the first packet.
 func firstPacket(fs []hal.Frame) []hal.Frame {
 	n := hal.ChainLen(fs)
 	if n == 0 {
@@ -213,7 +211,6 @@ func (q *txQueue) Flush() error {
 	return q.checkOpen()
 }
 
-// Release implements [hal.TxQueue].
 func (q *txQueue) Release(fs []hal.Frame) {
 	q.mu.Lock()
 	if q.closed {
@@ -228,7 +225,6 @@ func (q *txQueue) Release(fs []hal.Frame) {
 	}
 }
 
-// close closes the queue.
 func (q *txQueue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -42,7 +42,6 @@ func TestFull(t *testing.T) {
 	}
 }
 
-// numbered returns a packet with its number.
 func numbered(i int) []byte {
 	p, _ := segment([]byte{byte(i >> 8), byte(i)}, 0)
 	return p

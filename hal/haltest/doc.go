@@ -54,7 +54,6 @@ type FarMeta interface {
 // guard is how long a test waits for an event before it fails. No rule depends on time.
 const guard = 15 * time.Second
 
-// A rule is a rule of the contract, and its test.
 type rule struct {
 	name string
 	text string // the sentence that a failure prints

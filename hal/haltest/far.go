@@ -103,7 +103,6 @@ func untilRoom(tx hal.TxQueue, f func() (bool, error)) error {
 	})
 }
 
-// fill writes a packet into its allocated frames.
 func fill(chain []hal.Frame, packet []byte) {
 	for i := range chain {
 		packet = packet[copy(chain[i].Data, packet):]

@@ -121,14 +121,12 @@ func tcpHeader(port uint16, seq uint32) []byte {
 	return h
 }
 
-// pseudo returns the sum of the pseudo-header.
 func pseudo(src, dst netip.Addr, proto byte, length int) uint32 {
 	s := sum(0, src.AsSlice())
 	s = sum(s, dst.AsSlice())
 	return s + uint32(proto) + uint32(length)
 }
 
-// putChecksum writes the transport checksum.
 func putChecksum(p []byte, l4, at int, pseudo uint32) {
 	c := ^fold(sum(pseudo, p[l4:]))
 	if c == 0 {

@@ -133,7 +133,6 @@ var offloadRules = []rule{
 	},
 }
 
-// gsoKind is a kind of GSO packet.
 type gsoKind struct {
 	name    string
 	offload hal.Offload

@@ -40,7 +40,6 @@ func (q *watchedRx) Release(fs []hal.Frame) {
 	q.RxQueue.Release(fs)
 }
 
-// check checks one received packet.
 func (q *watchedRx) check(chain []hal.Frame) {
 	size, m, info := hal.PacketLen(chain), chain[0].Meta, &q.w.info
 	if len(chain) > info.MaxChain {

@@ -131,7 +131,6 @@ func (l *loans) find(f *hal.Frame) *buffer {
 	return l.slots[i].buf
 }
 
-// end ends a loan and returns the buffer.
 func (l *loans) end(f *hal.Frame) *buffer {
 	b := l.find(f)
 	i := uint32(f.Ref())

@@ -35,7 +35,6 @@ func (d *endpoint) send(t testing.TB, p []byte) bool {
 	return n > 0 && sent == n
 }
 
-// recv returns all packets that have arrived.
 func (d *endpoint) recv(t testing.TB) (ps [][]byte) {
 	t.Helper()
 	fs := make([]hal.Frame, max(64, d.Info().MaxChain))

@@ -37,7 +37,6 @@ func newRxQueue(d *device) *rxQueue {
 	return &rxQueue{dev: d, loans: newLoans(d.config.Frames), ring: make([]entry, d.config.Frames)}
 }
 
-// Notify implements [hal.Notifier].
 func (q *rxQueue) Notify(f func()) { q.ready.set(f) }
 
 func (q *rxQueue) at(i int) *entry { return &q.ring[(q.head+i)%len(q.ring)] }
@@ -62,7 +61,6 @@ func (q *rxQueue) firstChain() int {
 
 func (q *rxQueue) Rx(fs []hal.Frame) (int, error) { return q.receive(fs, nil) }
 
-// RxParcels implements [hal.Unpacker].
 func (q *rxQueue) RxParcels(fs []hal.Frame, ps []hal.Parcel) (int, error) { return q.receive(fs, ps) }
 
 // receive is RxParcels. If ps is nil it is Rx, which copies parcels.

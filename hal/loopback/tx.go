@@ -11,7 +11,6 @@ import (
 
 var errSplit = errors.New("loopback: the burst ends inside a packet")
 
-// txQueue is a tx queue.
 type txQueue struct {
 	dev      *device
 	loans    loans // of the goroutine that sends
@@ -29,7 +28,6 @@ func newTxQueue(d *device) *txQueue {
 	return &txQueue{dev: d, loans: newLoans(d.config.Frames)}
 }
 
-// Notify implements [hal.Notifier].
 func (q *txQueue) Notify(f func()) { q.ready.set(f) }
 
 func (q *txQueue) Alloc(fs []hal.Frame, size int) (int, error) {
@@ -57,7 +55,6 @@ func (q *txQueue) Alloc(fs []hal.Frame, size int) (int, error) {
 	return n, nil
 }
 
-// Pack implements [hal.Packer].
 func (q *txQueue) Pack(fs []hal.Frame, p hal.Parcel) (int, error) {
 	switch {
 	case q.dev.closed.Load():
@@ -259,7 +256,6 @@ func (q *txQueue) discard(chain []hal.Frame, why drop) bool {
 	return true
 }
 
-// free frees the frames of a packet.
 func (q *txQueue) free(chain []hal.Frame) {
 	for i := range chain {
 		q.loans.end(&chain[i]).release()

@@ -114,7 +114,6 @@ func (c *Config) chain(size int) int {
 	return max(1, (size+c.Chunk-1)/c.Chunk)
 }
 
-// offloads returns the offloads in both directions.
 func (c *Config) offloads() hal.Offload {
 	if c.NoGSO {
 		return 0

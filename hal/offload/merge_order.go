@@ -11,7 +11,6 @@ type orderTracker struct {
 	streams [256]streamState
 }
 
-// streamState is the entry of a stream.
 type streamState struct {
 	stream uint64 // a hash of its addresses and ports
 	next   uint32 // the sequence number after the last byte received

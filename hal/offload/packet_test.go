@@ -204,7 +204,6 @@ func pieces(b []byte, n int, cuts []byte) [][]byte {
 	return ps
 }
 
-// join returns the bytes of a chain.
 func join(fs []hal.Frame) []byte {
 	var b []byte
 	for _, f := range fs {

@@ -9,7 +9,6 @@ import (
 // EtherVLAN is the EtherType of a frame with a VLAN tag (802.1Q), as in [Headers.EtherType].
 const EtherVLAN = 0x8100
 
-// tagLen is the length of a VLAN tag.
 const tagLen = 4
 
 // Untag removes the priority tag, one with VLAN 0, from a received packet, in place. It reports

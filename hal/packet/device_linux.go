@@ -47,7 +47,6 @@ type device struct {
 	kernelDrops uint64           // packets that the kernel dropped because a socket or ring was full
 }
 
-// Info implements [hal.Device].
 func (d *device) Info() hal.Info {
 	link, shared := d.linkState()
 	i := hal.Info{
@@ -139,7 +138,6 @@ func (d *device) countKernelDrops() {
 	}
 }
 
-// Queue implements [hal.Device].
 func (d *device) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -170,7 +168,6 @@ func (d *device) linkChanged() {
 	}
 }
 
-// Close implements [hal.Device].
 func (d *device) Close() error {
 	err, first := d.release()
 	if first {

@@ -26,7 +26,6 @@ type interfaceState struct {
 // maxPacket is the length of the longest packet that is not a GSO packet.
 func (s *interfaceState) maxPacket() int { return int(s.mtu.Load()) + hal.EthernetHeaderLen }
 
-// errGone returns the error for an interface that is gone.
 func (s *interfaceState) errGone() error {
 	if s.addressLost.Load() {
 		return fmt.Errorf("packet: interface %s has got another MAC address and receives for no other: open the device again: %w", s.ifname, unix.EADDRNOTAVAIL)
@@ -71,7 +70,6 @@ func (q *rxBase) interfaceGone() bool {
 	return fd >= 0 && q.checkGone(fd)
 }
 
-// counters returns the counters of the queue.
 func (q *rxBase) counters() *netif.Counters { return &q.Counters }
 
 // retire removes the socket from the queue and returns it.

@@ -60,7 +60,6 @@ func (o *opening) open() error {
 	return nil
 }
 
-// find returns the Ethernet interface of a name.
 func find(nl *netlink.Handle, name string) (netlink.Link, error) {
 	link, err := nl.LinkByName(name)
 	if errors.As(err, new(netlink.LinkNotFoundError)) {

@@ -63,7 +63,6 @@ func newRing(s *interfaceState, fd, size int) (*ringQueue, error) {
 	return newRingQueue(s, mem), nil
 }
 
-// newRingQueue returns the queue that reads a mapped ring.
 func newRingQueue(s *interfaceState, mem []byte) *ringQueue {
 	q := &ringQueue{rxBase: rxBase{interfaceState: s}, mem: mem, size: len(mem) / ringBlocks, free: make([]int, 0, netif.GSOLoans)}
 	for i := range netif.GSOLoans {
@@ -74,7 +73,6 @@ func newRingQueue(s *interfaceState, mem []byte) *ringQueue {
 
 func (q *ringQueue) block(i int) block { return q.mem[i*q.size : (i+1)*q.size : (i+1)*q.size] }
 
-// Rx implements [hal.RxQueue].
 func (q *ringQueue) Rx(fs []hal.Frame) (int, error) {
 	if len(fs) < 1 {
 		return 0, hal.ErrShortBurst
@@ -182,7 +180,6 @@ func (q *ringQueue) takeError(fd int) error {
 	return nil
 }
 
-// Release implements [hal.RxQueue].
 func (q *ringQueue) Release(fs []hal.Frame) {
 	q.Lock()
 	defer q.Unlock()

@@ -20,7 +20,6 @@ type messages struct {
 	iovs [batch]unix.Iovec
 }
 
-// set makes b the buffer of message i.
 func (m *messages) set(i int, b []byte) {
 	m.iovs[i] = unix.Iovec{Base: unsafe.SliceData(b)}
 	m.iovs[i].SetLen(len(b))
@@ -63,7 +62,6 @@ func (m *messages) call(number uintptr, fd, n int) (int, error) {
 	}
 }
 
-// mapRing maps the ring of a socket.
 func mapRing(fd, size int) ([]byte, error) {
 	p, err := unix.MmapPtr(fd, 0, nil, uintptr(size), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {

@@ -37,7 +37,6 @@ func newBlockingDevice(name string, rw io.ReadWriteCloser, mac hal.MAC, mtu int)
 	return d
 }
 
-// Info implements [hal.Device].
 func (d *blockingDevice) Info() hal.Info {
 	return hal.Info{
 		Driver: "tap", Name: d.name, Mode: "plain", MAC: d.mac, MTU: d.mtu, Queues: 1,
@@ -45,12 +44,10 @@ func (d *blockingDevice) Info() hal.Info {
 	}
 }
 
-// Stats implements [hal.Counting].
 func (d *blockingDevice) Stats() hal.Stats {
 	return sumStats([]*netif.Counters{&d.rx.Counters}, []*netif.Counters{&d.tx.Counters})
 }
 
-// Queue implements [hal.Device].
 func (d *blockingDevice) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 	if d.rx.Closed() {
 		return nil, nil, hal.ErrClosed

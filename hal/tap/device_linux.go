@@ -69,7 +69,6 @@ func newDevice(o *opening) *device {
 	return d
 }
 
-// Info implements [hal.Device].
 func (d *device) Info() hal.Info {
 	link, mtu := d.linkState()
 	i := hal.Info{
@@ -131,7 +130,6 @@ func (d *device) readLost() {
 	}
 }
 
-// Queue implements [hal.Device].
 func (d *device) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -144,7 +142,6 @@ func (d *device) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 	return &d.queues[i].rx, &d.queues[i].tx, nil
 }
 
-// Close implements [hal.Device].
 func (d *device) Close() error {
 	if err := d.release(); err != nil {
 		return err

@@ -285,7 +285,6 @@ func onOff(on bool) string {
 	return "off"
 }
 
-// attachError returns the error for a failed TUNSETIFF.
 func (o *opening) attachError(err error) error {
 	switch err {
 	case unix.EBUSY:

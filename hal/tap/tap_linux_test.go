@@ -25,7 +25,6 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// namespace returns an empty network namespace for the test.
 func namespace(t testing.TB) *netlab.Namespace {
 	t.Helper()
 	testenv.Need(t, "tap", netlab.Available())

@@ -215,13 +215,10 @@ func (i *iface) Write(bufs [][]byte, offset int) (n int, err error) {
 	return n, err
 }
 
-// MTU implements [Packets].
 func (i *iface) MTU() (int, error) { return i.mtu, nil }
 
-// Name returns the name of the interface.
 func (i *iface) Name() (string, error) { return i.name, nil }
 
-// BatchSize implements [Packets].
 func (i *iface) BatchSize() int { return readBatch }
 
 // Close implements [Packets]. It undoes the changes to an interface that existed before.

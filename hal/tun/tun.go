@@ -127,7 +127,6 @@ func (d *device) start() {
 	go d.drain()
 }
 
-// Info implements [hal.Device].
 func (d *device) Info() hal.Info {
 	return hal.Info{
 		Driver: "tun", Name: d.name, MAC: d.mac, MTU: d.mtu, Queues: 1,
@@ -136,7 +135,6 @@ func (d *device) Info() hal.Info {
 	}
 }
 
-// Stats implements [hal.Counting].
 func (d *device) Stats() hal.Stats {
 	return netif.SumStats([]*netif.Counters{&d.rx.Counters}, []*netif.Counters{&d.tx.Counters}, "rx-read-failed", "tx-write-failed")
 }
@@ -147,7 +145,6 @@ const (
 	txWriteFailed
 )
 
-// Queue implements [hal.Device].
 func (d *device) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 	if d.rx.Closed() {
 		return nil, nil, hal.ErrClosed

@@ -79,7 +79,6 @@ const maxTime = 30_000 * time.Hour
 // ErrFaults is wrapped by every error about faults and fault specs.
 var ErrFaults = errors.New("bad faults")
 
-// A faultKey is one key of a fault spec.
 type faultKey struct {
 	name string
 	read func(f *Faults, value string) error

@@ -26,7 +26,6 @@ func (b *bufferPool) get(size int) []byte {
 	return make([]byte, size)
 }
 
-// put gives a buffer back.
 func (b *bufferPool) put(buf []byte) {
 	for i, size := range bufferSizes {
 		if cap(buf) == size && len(b[i]) < maxFreeBytes/size {

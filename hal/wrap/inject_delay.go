@@ -18,7 +18,6 @@ type delayQueue struct {
 	closed bool
 }
 
-// delayedPacket is a packet in a delayQueue.
 type delayedPacket struct {
 	at     time.Time
 	packet []byte // its capacity is the whole buffer

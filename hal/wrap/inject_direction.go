@@ -121,14 +121,12 @@ func (d *direction) countPacket(n int) {
 	d.count.bytes.Add(uint64(n))
 }
 
-// faultCounts are the counters of a direction.
 type faultCounts struct {
 	packets, bytes                            atomic.Uint64
 	corrupted, duplicated, reordered, delayed atomic.Uint64
 	drops                                     [len(dropNames)]atomic.Uint64
 }
 
-// add adds o to c.
 func (c *faultCounts) add(o *faultCounts) {
 	c.packets.Add(o.packets.Load())
 	c.bytes.Add(o.bytes.Load())

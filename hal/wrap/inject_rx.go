@@ -6,7 +6,6 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 )
 
-// injectRx is the rx queue of an [Injector].
 type injectRx struct {
 	*direction
 	inner  hal.RxQueue
@@ -19,7 +18,6 @@ var (
 	_ hal.Pending = (*injectRx)(nil)
 )
 
-// Unwrap returns the queue without faults.
 func (r *injectRx) Unwrap() hal.RxQueue { return r.inner }
 
 // Rx returns the packets that are due. It receives a burst from the device only while fs has
@@ -47,7 +45,6 @@ func (r *injectRx) Rx(fs []hal.Frame) (int, error) {
 	}
 }
 
-// lendDue lends packets that are due.
 func (r *injectRx) lendDue(fs []hal.Frame, now time.Time) int {
 	n := 0
 	for n < len(fs) && r.loans.available() > 0 {

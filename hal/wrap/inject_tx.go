@@ -40,7 +40,6 @@ var (
 	_ hal.Notifier = (*injectTx)(nil)
 )
 
-// Unwrap returns the queue without faults.
 func (t *injectTx) Unwrap() hal.TxQueue { return t.inner }
 
 // Notify sets the function that is called when there is room again, here or in the device.
@@ -223,7 +222,6 @@ func (t *injectTx) putBack(ps []delayedPacket) {
 	}
 }
 
-// fill copies a packet into a chain.
 func fill(chain []hal.Frame, packet []byte) {
 	for i := range chain {
 		packet = packet[copy(chain[i].Data, packet):]

@@ -181,7 +181,6 @@ func (l *Link) drawLoss(rnd *rand.Rand) bool {
 	return l.inBurst
 }
 
-// queueFull reports whether the queue of the rate is full.
 func (l *Link) queueFull(now time.Time) bool {
 	l.dequeueSent(now)
 	return l.faults.Rate != 0 && len(l.departures)-l.departed >= l.faults.Queue

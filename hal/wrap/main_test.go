@@ -28,7 +28,6 @@ type fake struct {
 	notify  func()
 }
 
-// packet is a packet with its metadata.
 type packet struct {
 	data []byte
 	meta hal.Meta
@@ -174,7 +173,6 @@ func (t fakeTx) Notify(f func()) {
 	t.notify = f
 }
 
-// clock is a clock that a test advances.
 type clock struct{ t time.Time }
 
 func newClock() *clock                   { return &clock{time.Unix(1_700_000_000, 0)} }
@@ -214,7 +212,6 @@ func send(t testing.TB, tx hal.TxQueue, p packet) bool {
 	return k > 0
 }
 
-// receive receives all packets that have arrived.
 func receive(t testing.TB, rx hal.RxQueue) []packet {
 	t.Helper()
 	var ps []packet

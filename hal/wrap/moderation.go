@@ -17,10 +17,8 @@ type paced struct {
 	gap time.Duration
 }
 
-// Unwrap returns the device without the wrapper.
 func (p paced) Unwrap() hal.Device { return p.Device }
 
-// Queue implements [hal.Device].
 func (p paced) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 	rx, tx, err := p.Device.Queue(i)
 	if err != nil {
@@ -34,8 +32,6 @@ type pacedRx struct {
 	gap time.Duration
 }
 
-// Unwrap returns the queue without the wrapper.
 func (p pacedRx) Unwrap() hal.RxQueue { return p.RxQueue }
 
-// Moderation implements [hal.Moderated].
 func (p pacedRx) Moderation() time.Duration { return p.gap }

@@ -60,7 +60,6 @@ func (d *observed) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 	return &q.rx, &q.tx, nil
 }
 
-// observedRx is an rx queue with an observer.
 type observedRx struct {
 	hal.RxQueue
 	observer observer
@@ -78,13 +77,11 @@ func (r *observedRx) Rx(fs []hal.Frame) (int, error) {
 	return n, err
 }
 
-// observedTx is a tx queue with an observer.
 type observedTx struct {
 	hal.TxQueue
 	observer observer
 }
 
-// Unwrap returns the queue without the wrapper.
 func (t *observedTx) Unwrap() hal.TxQueue { return t.TxQueue }
 
 func (t *observedTx) Tx(fs []hal.Frame) (int, error) {
@@ -114,7 +111,6 @@ func observeAll(o observer, fs []hal.Frame) int {
 	return n
 }
 
-// packets returns the number of packets of a burst.
 func packets(fs []hal.Frame) int {
 	n := 0
 	for i := range fs {

@@ -116,7 +116,6 @@ func payload(n int) []byte {
 	return b
 }
 
-// fixIPv4 sets the checksum of the IPv4 header.
 func fixIPv4(p packet) packet {
 	p.data[24], p.data[25] = 0, 0
 	var s offload.Sum

@@ -64,7 +64,6 @@ func newSpool(w io.WriteCloser) *spool {
 	return s
 }
 
-// Write appends p to the buffer.
 func (s *spool) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -30,7 +30,6 @@ func AddrList(nl *netlink.Handle, link netlink.Link) ([]netlink.Addr, error) {
 	return readList(func() ([]netlink.Addr, error) { return nl.AddrList(link, netlink.FAMILY_ALL) })
 }
 
-// routeList returns the routes of all tables.
 func routeList(nl *netlink.Handle) ([]netlink.Route, error) {
 	all := &netlink.Route{} // its table is unspecified
 	return readList(func() (list []netlink.Route, err error) {

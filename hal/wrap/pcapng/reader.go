@@ -67,7 +67,6 @@ func (r *Reader) Next() (Packet, error) {
 	}
 }
 
-// block reads one block and returns its type and body.
 func (r *Reader) block() (typ uint32, body []byte, err error) {
 	if _, err := io.ReadFull(r.r, r.head[:8]); err != nil {
 		return 0, nil, err
