@@ -55,7 +55,6 @@ func serveOn(r *rig.Rig, s *grpc.Server, ln net.Listener) (addr string) {
 	return ln.Addr().String()
 }
 
-// dial makes a client that dials at the client's end.
 func dial(r *rig.Rig, addr string, creds credentials.TransportCredentials) *grpc.ClientConn {
 	r.Helper()
 	conn, err := grpc.NewClient("passthrough:///"+addr,

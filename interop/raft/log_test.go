@@ -84,7 +84,6 @@ type layer struct {
 	net *api.Net
 }
 
-// Dial implements raft.StreamLayer.
 func (l layer) Dial(to raft.ServerAddress, limit time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()

@@ -20,7 +20,6 @@ type store struct {
 
 func newStore() *store { return &store{values: map[string]string{}} }
 
-// handle answers one command.
 func (s *store) handle(conn redcon.Conn, cmd redcon.Command) {
 	name, args := strings.ToLower(string(cmd.Args[0])), cmd.Args[1:]
 	c, ok := commands[name]

@@ -16,7 +16,6 @@ import (
 	"github.com/ringtail-net/ringtail/interop/internal/rig"
 )
 
-// newKey makes a pair of keys.
 func newKey() (ed25519.PrivateKey, ssh.Signer) {
 	_, private, err := ed25519.GenerateKey(nil)
 	if err != nil {
