@@ -31,7 +31,6 @@ const (
 	phaseClosed       // the descriptor is closed
 )
 
-// executeShutdown executes api.KindShutdown.
 func (s *socket) executeShutdown(op *api.Op) {
 	how := op.How
 	if op.Whole && how&api.ShutWrite != 0 && s.hasWrites() {
@@ -58,7 +57,6 @@ func (s *socket) shutdown(how api.Shut) (err error) {
 	return err
 }
 
-// hasWrites reports whether the socket is a connection with writes that wait.
 func (s *socket) hasWrites() bool {
 	return s.network.Stream() && s.writes.Len() > 0 && s.hasConnected()
 }
@@ -74,7 +72,6 @@ func (s *socket) endWrites() {
 	s.endAll(&s.refused, unix.EPIPE)
 }
 
-// executeClose executes api.KindClose.
 func (s *socket) executeClose(op *api.Op) {
 	cut := op.Whole && s.hasWrites()
 	waits := s.linger > 0 && s.hasConnected() && !s.hasUnread()
@@ -98,7 +95,6 @@ func (s *socket) executeClose(op *api.Op) {
 	s.continueClose()
 }
 
-// continueClose continues the close of a socket after an event.
 func (s *socket) continueClose() {
 	switch s.phase {
 	case phaseWrites:

@@ -8,7 +8,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bind executes api.KindBind.
 func (s *socket) bind(op *api.Op) error {
 	if s.hasConnected() {
 		return syscall.EISCONN
@@ -29,7 +28,6 @@ func (s *socket) bind(op *api.Op) error {
 	return err
 }
 
-// listen executes api.KindListen.
 func (s *socket) listen(op *api.Op) error {
 	if err := s.bindIfUnbound(op); err != nil {
 		return err
@@ -111,7 +109,6 @@ func (s *socket) hasConnected() bool {
 	return s.connected
 }
 
-// accept executes api.KindAccept.
 func (s *socket) accept(op *api.Op) (done bool) {
 	for {
 		fd, err := accept(s.fd, &s.t.msg.addr)

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readDatagram executes an api.KindRead of one datagram.
 func (s *socket) readDatagram(op *api.Op) (done bool) {
 	m := &s.t.msg
 	m.fill(s.t.buffersOf(op, 0), 0, math.MaxInt)
@@ -128,7 +127,6 @@ func (m *message) destination() (to netip.Addr) {
 	return to
 }
 
-// writeDatagram executes an api.KindWrite of one datagram.
 func (s *socket) writeDatagram(op *api.Op) (done bool) {
 	op.N, done, op.Err = s.sendDatagram(op.Bufs, op.Addr, netip.Addr{})
 	return done
@@ -219,7 +217,6 @@ func (m *message) putSource(from netip.Addr) int {
 	return m.putControl(unix.SOL_IPV6, unix.IPV6_PKTINFO, info[:])
 }
 
-// hasPort reports whether the socket is bound.
 func (s *socket) hasPort() bool {
 	a := &s.t.msg.addr
 	if getsockname(s.fd, a) != nil {

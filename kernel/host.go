@@ -295,7 +295,6 @@ func (h *Host) Drain(ctx context.Context) error {
 	}
 }
 
-// closeListeners closes the queues that listen.
 func (h *Host) closeListeners() {
 	h.mu.Lock()
 	listeners := h.listeners

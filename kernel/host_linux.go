@@ -34,7 +34,6 @@ func (h *Host) SetNetOption(c syscall.RawConn, network string, o api.Option) err
 	return err
 }
 
-// connOf returns the state of a socket of package net.
 func connOf(s netSocket) (Conn, error) {
 	c, err := s.SyscallConn()
 	if err != nil {

@@ -50,7 +50,6 @@ func (m mark) on(c net.ListenConfig) *net.ListenConfig {
 	return &c
 }
 
-// isOn reports whether fd is a connection with the mark.
 func (m mark) isOn(fd int) bool {
 	timeout, err := unix.GetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_SNDTIMEO)
 	return err == nil && timeout.Nano() == int64(m)*1e9 && getpeername(fd, new(sockaddr)) == nil

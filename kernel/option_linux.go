@@ -28,7 +28,6 @@ func (s *socket) setDefaults() error {
 	return nil
 }
 
-// setOption executes api.KindOption.
 func (s *socket) setOption(o api.Option) error {
 	if !optiontable.Linux.Has(s.network, o) {
 		return syscall.ENOPROTOOPT

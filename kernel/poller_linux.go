@@ -30,7 +30,6 @@ type poller struct {
 // maxEvents is how many sockets are served before the lock is released.
 const maxEvents = 16
 
-// startPoller makes the transport's poller.
 func (t *transport) startPoller() error {
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {

@@ -21,7 +21,6 @@ type portable struct {
 
 func newPortable() api.Transport { return &portable{sockets: map[*portableSocket]struct{}{}} }
 
-// Submit implements api.Transport.
 func (p *portable) Submit(op *api.Op) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -59,7 +58,6 @@ func (p *portable) Cancel(t api.Ticket, cause error) {
 	}
 }
 
-// Close implements api.Transport.
 func (p *portable) Close() error {
 	p.mu.Lock()
 	p.closed = true

@@ -32,7 +32,6 @@ var defaultKeepAlive = api.KeepAlive{Idle: 2 * time.Hour, Interval: 75 * time.Se
 // optionOf returns the present value of an option that defaultOptions has.
 func optionOf[T api.Option](s *portableSocket) T { return s.options[reflect.TypeFor[T]()].(T) }
 
-// setOption executes api.KindOption.
 func (s *portableSocket) setOption(o api.Option) error {
 	if !optiontable.Portable.Has(s.network, o) {
 		return syscall.ENOPROTOOPT

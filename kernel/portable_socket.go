@@ -32,7 +32,6 @@ type portableSocket struct {
 	goroutines    sync.WaitGroup // of both directions
 }
 
-// Number implements api.Socket.
 func (s *portableSocket) Number() uint64 { return s.number }
 
 // open executes api.KindSocket.
@@ -150,7 +149,6 @@ func (s *portableSocket) prepare(op *api.Op) error {
 	return nil
 }
 
-// bind executes api.KindBind.
 func (s *portableSocket) bind(addr netip.AddrPort) error {
 	switch {
 	case s.tcp != nil:

@@ -9,7 +9,6 @@ import (
 // them under the same names on all systems.
 type rawSocket struct{ syscall.RawConn }
 
-// control calls f with the descriptor, and returns its error.
 func (r rawSocket) control(f func(fd uintptr) error) error {
 	var err error
 	if failed := r.Control(func(fd uintptr) { err = f(fd) }); failed != nil {

@@ -58,7 +58,6 @@ func (t portableTest) bound(n api.Network) (api.QD, netip.AddrPort) {
 	return qd, addr
 }
 
-// pair returns a connection.
 func (t portableTest) pair() (server, client api.QD) {
 	t.Helper()
 	ln, addr := t.bound(api.TCP)

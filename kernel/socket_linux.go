@@ -54,7 +54,6 @@ type socket struct {
 
 var _ api.Socket = (*socket)(nil)
 
-// Number implements api.Socket.
 func (s *socket) Number() uint64 { return s.number }
 
 // The epoll events that each direction waits for. Epoll always reports errors as well.
@@ -63,7 +62,6 @@ const (
 	eventsOut = unix.EPOLLOUT
 )
 
-// execute starts an op of an open socket.
 func (s *socket) execute(op *api.Op) {
 	if op.Addr.IsValid() && op.Kind != api.KindListen && !s.supports(op.Addr.Addr()) {
 		s.t.finish(op, syscall.EAFNOSUPPORT) // Linux returns different errors

@@ -16,7 +16,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pop pops once.
 func (r *rig) pop(qd api.QD) string {
 	r.Helper()
 	c := r.wait(r.lib.Pop(qd))

@@ -61,14 +61,12 @@ func (t *transport) finish(op *api.Op, err error) {
 	t.done.Push(op)
 }
 
-// Submit implements api.Transport.
 func (t *transport) Submit(op *api.Op) {
 	t.mu.Lock()
 	defer t.unlock()
 	t.execute(op)
 }
 
-// SubmitAll implements api.Batcher.
 func (t *transport) SubmitAll(ops []*api.Op) {
 	t.mu.Lock()
 	defer t.unlock()
@@ -94,7 +92,6 @@ func (t *transport) execute(op *api.Op) {
 	s.execute(op)
 }
 
-// Cancel implements api.Transport.
 func (t *transport) Cancel(ticket api.Ticket, cause error) {
 	t.mu.Lock()
 	defer t.unlock()
@@ -164,7 +161,6 @@ func (t *transport) open(op *api.Op) error {
 	return nil
 }
 
-// add makes the socket of a descriptor.
 func (t *transport) add(fd int, n api.Network, family uint16) *socket {
 	t.numbers++
 	s := &socket{t: t, fd: fd, number: t.numbers, network: n, family: family, linger: -1, readable: true, writable: true}
