@@ -89,7 +89,6 @@ func (v frameDecisions) decisions(of decision) (ds []decision) {
 	return ds
 }
 
-// add adds the fault of a decision.
 func (v *frameDecisions) add(d decision) (err error) {
 	switch d.what {
 	case whatLost:
@@ -121,7 +120,6 @@ func (v *frameDecisions) add(d decision) (err error) {
 	return nil
 }
 
-// String returns the decision as a line of a list.
 func (d decision) String() string {
 	cable, dir := d.direction, ""
 	if at := strings.LastIndexByte(d.direction, ' '); at >= 0 {

@@ -7,7 +7,6 @@ import (
 	"github.com/ringtail-net/ringtail/hal/offload"
 )
 
-// fingerprintCounts counts the frames of a direction by fingerprint.
 type fingerprintCounts map[uint32]uint64
 
 // identify sets fingerprintID for the frame that is sent.

@@ -25,7 +25,6 @@ const listHeader = `# What was done to frames in a simulated run. If it is repea
 # is the frame as it was: the run reports lines whose frame is another one now.
 `
 
-// header returns the text before the decisions.
 func (l *decisionList) header() string {
 	s := fmt.Sprintf("%s# %s\n", listHeader, versions())
 	if l.test != "" {
@@ -34,7 +33,6 @@ func (l *decisionList) header() string {
 	return s + fmt.Sprintf("seed %d\n", l.seed)
 }
 
-// write writes the list as text.
 func (l *decisionList) write(to io.Writer) error {
 	b := bufio.NewWriter(to)
 	b.WriteString(l.header())
@@ -95,7 +93,6 @@ func readList(from io.Reader) (*decisionList, error) {
 	return l, nil
 }
 
-// readListFile reads a list from a file.
 func readListFile(name string) (*decisionList, error) {
 	f, err := os.Open(name)
 	if err != nil {

@@ -58,7 +58,6 @@ func (r *record) addEntry(e entry, byFingerprint frameID) {
 	r.chunks[last] = append(r.chunks[last], e)
 }
 
-// allDecisions returns the decisions of an entry.
 func (e *entry) allDecisions() []decision {
 	if e.n == 0 {
 		return []decision{drawnJitter(e.direction.name, time.Duration(e.when))}
@@ -66,7 +65,6 @@ func (e *entry) allDecisions() []decision {
 	return e.decisions(decision{frameID: frameID{direction: e.direction.name, frame: e.n}, when: time.Duration(e.when), note: summary(e.data)})
 }
 
-// list returns the record as a list.
 func (r *record) list(w *World) (*decisionList, error) {
 	if r.tooLong {
 		return nil, errors.New("sim: there are more than a record holds; the file of -sim.record has all of them")

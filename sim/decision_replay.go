@@ -43,7 +43,6 @@ func runFromFlags(t *testing.T, f func(w *World)) bool {
 	return flags.replay != ""
 }
 
-// readFlagFile reads the list that a flag names.
 func readFlagFile(t *testing.T, file string) *decisionList {
 	t.Helper()
 	l, err := readListFile(file)

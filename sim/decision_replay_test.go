@@ -21,7 +21,6 @@ func recordedList(t *testing.T, tr *trace) string {
 	return b.String()
 }
 
-// replayWith runs f with the given decisions.
 func replayWith(t *testing.T, decisions string, f func(*World)) *trace {
 	t.Helper()
 	l := must1(readList(strings.NewReader(decisions)))
@@ -72,7 +71,6 @@ func TestReplayStepped(t *testing.T) {
 	}
 }
 
-// lines returns a list with the given lines.
 func lines(seed uint64, ls ...string) string {
 	return fmt.Sprintf("seed %d\n%s\n", seed, strings.Join(ls, "\n"))
 }

@@ -36,7 +36,6 @@ func (f *File) call(op string, do func() error) error {
 	return f.disk.call(op, f.name, func() error { return f.ifOpen(do) })
 }
 
-// ifOpen calls do if the file is open.
 func (f *File) ifOpen(do func() error) error {
 	if f.closed {
 		return fs.ErrClosed

@@ -18,7 +18,6 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// diskOf returns a host in a world of the given seed, and its disk.
 func diskOf(t *testing.T, seed uint64) (*Host, *Disk) {
 	w := New(seed)
 	t.Cleanup(func() { must(w.Close()) })

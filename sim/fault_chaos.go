@@ -235,7 +235,6 @@ func (c *chaos) crash(h *Host) (restart func()) {
 	}
 }
 
-// scheduleRepair schedules the repair of a fault.
 func (c *chaos) scheduleRepair(repair func(), end int64) {
 	f := &fault{repair: repair}
 	f.end = c.schedule(end, func() {

@@ -13,7 +13,6 @@ import (
 
 const allChaos = chaosEnd - 1
 
-// actionsOf returns the lines about actions in the report of a world.
 func actionsOf(w *World) (lines []string) {
 	w.do(func() { lines = slices.Clone(w.actions.last) })
 	return lines
@@ -46,7 +45,6 @@ func busyHosts(w *World, n int, every time.Duration) (hosts []*Host) {
 	return hosts
 }
 
-// answerUntilCrash answers datagrams until the host crashes.
 func answerUntilCrash(h *Host) {
 	c, err := h.Net().ListenPacket("udp", ":7")
 	if err != nil {

@@ -53,7 +53,6 @@ func (w *World) isHeld(f frame, p *port) bool {
 	return false
 }
 
-// hold adds a frame to the held ones.
 func (w *World) hold(f frame, p *port) {
 	w.trace.forwarded(p, f, "held")
 	w.held = append(w.held, heldFrame{f, p})

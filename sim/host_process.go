@@ -70,7 +70,6 @@ func (h *Host) checkPreviousRun(p *Process) {
 	w.events.add(w.now+int64(closeTime), classDeadline, h.number, check)
 }
 
-// run calls the program.
 func (p *Process) run(ctx context.Context) {
 	h := p.Host
 	var err error

@@ -16,7 +16,6 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// bufferedHost makes a host with a send buffer.
 func bufferedHost(w *World, name string, size int) *Host {
 	return w.NewHost(name, HostConfig{SendBuffer: size, Ports: []Port{{Link: badLink}}})
 }

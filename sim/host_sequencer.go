@@ -59,7 +59,6 @@ func (w *World) newPendingOp() *pendingOp {
 	return f
 }
 
-// Submit implements api.Transport.
 func (s *sequencer) Submit(op *api.Op) {
 	w, asked := s.host.w, op
 	if op.Kind == api.KindClose && !s.lingers(op) {
@@ -141,7 +140,6 @@ func (f *pendingOp) complete() {
 	done(op)
 }
 
-// Cancel implements api.Transport.
 func (s *sequencer) Cancel(t api.Ticket, cause error) {
 	w := s.host.w
 	w.mu.Lock()
@@ -219,7 +217,6 @@ func (s *sequencer) executeWaiting() {
 	}
 }
 
-// close closes the inner transport.
 func (s *sequencer) close() error {
 	w := s.host.w
 	w.mu.Lock()
@@ -236,7 +233,6 @@ func (s *sequencer) close() error {
 	return err
 }
 
-// Now implements api.Timers.
 func (s *sequencer) Now() time.Time { return s.host.Now() }
 
 // AfterFunc implements api.Timers. d is measured by the host's clock.

@@ -54,7 +54,6 @@ type Cable struct {
 	down  linkDirection
 }
 
-// A linkDirection is one direction of a cable.
 type linkDirection struct {
 	cable          *Cable
 	name           string // the name of the cable, and up or down
@@ -133,7 +132,6 @@ func (l *linkDirection) rebuild() {
 	l.maxLen = hal.EthernetHeaderLen + link.MTU
 }
 
-// check returns an error if the link is invalid.
 func (l Link) check() error {
 	if l.Delay < 0 {
 		return fmt.Errorf("sim: a delay of %v: what is sent cannot have arrived before", l.Delay)

@@ -18,7 +18,6 @@ type Switch struct {
 	parent *Switch // the next switch towards the root of all that trunks join; nil: this is the root
 }
 
-// A switchPort is the end of a cable at a switch.
 type switchPort struct {
 	s    *Switch
 	out  *linkDirection // away from the switch

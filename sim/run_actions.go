@@ -75,7 +75,6 @@ func names(hosts []*Host) string {
 	return strings.Join(all, " ")
 }
 
-// text returns the link as the report shows it.
 func (l Link) text() string {
 	l = l.withDefaults()
 	if l.MTU == DefaultMTU {

@@ -16,7 +16,6 @@ type seedFlag struct {
 	given bool // by the command line
 }
 
-// String implements flag.Value.
 func (s *seedFlag) String() string {
 	if s.n == nil {
 		return "" // package flag calls String on a zero value, to find out whether the default is one
@@ -24,7 +23,6 @@ func (s *seedFlag) String() string {
 	return strconv.FormatUint(*s.n, 10)
 }
 
-// Set implements flag.Value.
 func (s *seedFlag) Set(text string) (err error) {
 	s.given = true
 	if text == "random" {
@@ -38,7 +36,6 @@ func (s *seedFlag) Set(text string) (err error) {
 	return nil
 }
 
-// Get implements flag.Getter.
 func (s *seedFlag) Get() any { return *s.n }
 
 // randomSeed returns a seed of 32 bits. That is short enough to be copied, and two searches hardly

@@ -84,7 +84,6 @@ func nextEvent(r *pcapng.Reader) (text string, ok bool) {
 	return s.String(), true
 }
 
-// describe describes a frame.
 func describe(data []byte) string {
 	sum := uint32(2166136261)
 	for _, c := range data {

@@ -161,7 +161,6 @@ func connect(ctx context.Context, lib *api.LibOS, to netip.AddrPort) (qd api.QD,
 	return qd, fmt.Errorf("connect: %d times in vain", attempts)
 }
 
-// startWeb starts a web server on a host.
 func startWeb(w *World, h *Host) {
 	ln, err := h.Net().Listen("tcp", ":80")
 	if err != nil {

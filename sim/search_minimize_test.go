@@ -8,7 +8,6 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// makeDecisions makes n decisions of several kinds.
 func makeDecisions(n int) (ds []decision) {
 	for i := range n {
 		what := []string{whatJitter, whatJitter, whatJitter, whatLost, whatTwice}[i%5]

@@ -159,7 +159,6 @@ func (s *search) limit() time.Duration {
 	return max(minLimit, 20*s.longest)
 }
 
-// runRange runs a range of seeds in a child.
 func (s *search) runRange(ctx context.Context, r *seedRange, limit time.Duration) {
 	begin := time.Now()
 	r.output, r.err = runChild(ctx, s.t, limit, fmt.Sprintf("-sim.seed=%d", r.first), fmt.Sprintf("-sim.runs=%d", r.n), "-sim.dir="+flags.dir)

@@ -198,7 +198,6 @@ type program struct {
 	ends   []*programEnd
 }
 
-// A sentFrame is a frame that a host has sent.
 type sentFrame struct {
 	when   time.Duration
 	host   string
@@ -212,7 +211,6 @@ const (
 	closingTime = 3 * time.Minute
 )
 
-// runProgram runs the program of a seed.
 func runProgram(seed uint64, fast bool) *program {
 	w := New(seed)
 	defer w.Close()

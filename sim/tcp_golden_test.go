@@ -114,7 +114,6 @@ func line(ls []string, i int) string {
 	return "(nothing)"
 }
 
-// text returns all tables as text.
 func (g *grid) text(t *testing.T) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "How long 1 MiB takes from the first call to its last byte, over one connection of TCP,\n"+

@@ -69,7 +69,6 @@ func (t *trace) declare(i pcapng.Interface) int {
 	return n
 }
 
-// declarePort declares the interface of a port.
 func (t *trace) declarePort(p *port) {
 	p.captureID = t.declare(pcapng.Interface{Name: p.String(), Description: fmt.Sprint(p.addrs)})
 }
@@ -115,7 +114,6 @@ func (t *trace) writeTo(to io.Writer) *pcapng.Writer {
 	return file
 }
 
-// put writes a block.
 func (t *trace) put(file *pcapng.Writer, c *capture) {
 	if c.declares {
 		file.AddInterface(t.interfaces[c.iface])

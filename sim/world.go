@@ -195,7 +195,6 @@ type deadline struct {
 	e *event
 }
 
-// Stop implements api.Timer.
 func (d deadline) Stop() bool {
 	d.w.mu.Lock()
 	defer d.w.mu.Unlock()

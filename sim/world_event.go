@@ -16,7 +16,6 @@ type event struct {
 	to    frameReceiver
 }
 
-// fire runs the event.
 func (e *event) fire() {
 	if e.to != nil {
 		e.to.receive(e.frame)
@@ -62,7 +61,6 @@ func (q *events) add(when int64, c class, host int, run func()) *event {
 	return e
 }
 
-// addArrival schedules the arrival of a frame.
 func (q *events) addArrival(when int64, f frame, to frameReceiver) {
 	q.count++
 	var e *event
@@ -96,7 +94,6 @@ func (q *events) move(e *event, when int64) {
 	q.heap.fix(e.index)
 }
 
-// remove removes an event, and reports whether it was in the heap.
 func (q *events) remove(e *event) bool {
 	if e.index < 0 {
 		return false
@@ -141,7 +138,6 @@ func (h *eventHeap) push(e *event) {
 	h.up(e, len(*h)-1)
 }
 
-// remove removes the event at an index.
 func (h *eventHeap) remove(at int) *event {
 	old := *h
 	e, last := old[at], old[len(old)-1]

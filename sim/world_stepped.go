@@ -92,13 +92,11 @@ type stepper struct{ *sequencer }
 
 var _ api.Driver = stepper{}
 
-// Turn implements api.Driver.
 func (s stepper) Turn() bool {
 	s.host.w.step()
 	return true
 }
 
-// Sleep implements api.Driver.
 func (s stepper) Sleep(deadline time.Time) error {
 	w := s.host.w
 	w.mu.Lock()
@@ -113,7 +111,6 @@ func (s stepper) Sleep(deadline time.Time) error {
 	return fmt.Errorf("%w on the network:\n%s", api.ErrDeadlock, w.waiting())
 }
 
-// Wake implements api.Driver.
 func (s stepper) Wake() {}
 
 // Cancel implements api.Transport. The op ends before Cancel returns, because no other goroutine
