@@ -22,7 +22,6 @@ func (h *Host) updatingARP(f stack.NetworkProtocolFactory) stack.NetworkProtocol
 	return func(s *stack.Stack) stack.NetworkProtocol { return arpProtocol{f(s), h} }
 }
 
-// NewEndpoint implements stack.NetworkProtocol.
 func (p arpProtocol) NewEndpoint(nic stack.NetworkInterface, t stack.TransportDispatcher) stack.NetworkEndpoint {
 	nic = &interfaceLayer{nic, p.h}
 	ep := p.NetworkProtocol.NewEndpoint(nic, t)
@@ -44,7 +43,6 @@ type arpEndpoint struct {
 	nic stack.NetworkInterface
 }
 
-// HandlePacket implements stack.NetworkEndpoint.
 func (e *arpEndpoint) HandlePacket(pkt *stack.PacketBuffer) {
 	var p [header.ARPSize]byte
 	b, _ := pkt.Data().PullUp(min(len(p), pkt.Data().Size()))

@@ -82,7 +82,6 @@ func (c *client) tick() {
 	}
 }
 
-// receive processes a datagram to the client's port.
 func (c *client) receive(d bridge.Datagram) {
 	s := c.machine.Receive(c.h.Now(), d.Payload)
 	if s.Event == dhcp.Check || s.Event == dhcp.Leased {

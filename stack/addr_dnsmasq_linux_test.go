@@ -33,7 +33,6 @@ func needs(t *testing.T, programs ...string) {
 	testenv.Programs(t, "tap", programs...)
 }
 
-// dnsmasq is a running dnsmasq process.
 type dnsmasq struct {
 	t      *testing.T
 	log    string
@@ -259,7 +258,6 @@ func TestDNSMasqConflict(t *testing.T) {
 	}
 }
 
-// addBridge adds a bridge of the kernel, with addresses.
 func addBridge(ns *netlab.Namespace) {
 	ns.Run("ip", "link", "add", "br0", "type", "bridge", "forward_delay", "0")
 	ns.Run("ip", "address", "add", "10.77.0.1/24", "dev", "br0")

@@ -30,7 +30,6 @@ func (n ndp) iface(id tcpip.NICID) *iface {
 	return n.h.interfaceOf(id)
 }
 
-// OnDuplicateAddressDetectionResult implements ipv6.NDPDispatcher.
 func (n ndp) OnDuplicateAddressDetectionResult(id tcpip.NICID, at tcpip.Address, r stack.DADResult) {
 	i, a := n.iface(id), addr(at)
 	if i == nil {
@@ -79,7 +78,6 @@ func (n ndp) OnAutoGenAddress(id tcpip.NICID, a tcpip.AddressWithPrefix) stack.A
 	return nil
 }
 
-// OnAutoGenAddressInvalidated implements ipv6.NDPDispatcher.
 func (n ndp) OnAutoGenAddressInvalidated(id tcpip.NICID, a tcpip.AddressWithPrefix) {
 	if i := n.iface(id); i != nil {
 		n.h.dropAutoAddr(i, addr(a.Address))

@@ -48,13 +48,10 @@ const maxUnresolved = 60
 
 var _ stack.NUDDispatcher = (*neighbors)(nil)
 
-// OnNeighborAdded implements stack.NUDDispatcher.
 func (n *neighbors) OnNeighborAdded(id tcpip.NICID, e stack.NeighborEntry) { n.update(id, e) }
 
-// OnNeighborChanged implements stack.NUDDispatcher.
 func (n *neighbors) OnNeighborChanged(id tcpip.NICID, e stack.NeighborEntry) { n.update(id, e) }
 
-// OnNeighborRemoved implements stack.NUDDispatcher.
 func (n *neighbors) OnNeighborRemoved(id tcpip.NICID, e stack.NeighborEntry) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

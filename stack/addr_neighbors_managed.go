@@ -184,7 +184,6 @@ func (h *Host) updateManaged(k neighbor, mac tcpip.LinkAddress, override bool) b
 	return true
 }
 
-// HandleNeighborProbe implements stack.NetworkInterface.
 func (l *interfaceLayer) HandleNeighborProbe(p tcpip.NetworkProtocolNumber, a tcpip.Address, mac tcpip.LinkAddress) tcpip.Error {
 	if l.h.updateManaged(neighbor{l.ID(), a}, mac, true) {
 		return nil
@@ -192,7 +191,6 @@ func (l *interfaceLayer) HandleNeighborProbe(p tcpip.NetworkProtocolNumber, a tc
 	return l.NetworkInterface.HandleNeighborProbe(p, a, mac)
 }
 
-// HandleNeighborConfirmation implements stack.NetworkInterface.
 func (l *interfaceLayer) HandleNeighborConfirmation(p tcpip.NetworkProtocolNumber, a tcpip.Address, mac tcpip.LinkAddress, f stack.ReachabilityConfirmationFlags) tcpip.Error {
 	l.h.routerAnswered(neighbor{l.ID(), a}, mac, f.IsRouter)
 	if l.h.updateManaged(neighbor{l.ID(), a}, mac, f.Override) {

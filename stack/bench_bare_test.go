@@ -128,7 +128,6 @@ func turn(a, b *bare) {
 	}
 }
 
-// listen returns a listener.
 func (n *bare) listen() tcpip.Endpoint {
 	ln, err := n.st.NewEndpoint(tcp.ProtocolNumber, ipv4.ProtocolNumber, &n.wq)
 	n.must(err)
@@ -138,7 +137,6 @@ func (n *bare) listen() tcpip.Endpoint {
 	return ln
 }
 
-// connect connects the client to a listener of the server.
 func connect(b *testing.B, client, server *bare, ln tcpip.Endpoint) {
 	b.Helper()
 	events := new(waiter.Queue) // of this connection: a queue calls all its listeners

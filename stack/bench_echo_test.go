@@ -80,7 +80,6 @@ func bareEcho(b *testing.B, wire bool) {
 	<-done
 }
 
-// queueConn makes a connection on the queue API.
 func queueConn(b *testing.B) (client, server *api.LibOS, at, served api.QD) {
 	client, server, addr := nets(b, stack.Config{})
 	ap := netip.MustParseAddrPort(addr)
@@ -208,7 +207,6 @@ func (l pipes) Accept() (net.Conn, error) { return <-l, nil }
 func (l pipes) Close() error              { return nil }
 func (l pipes) Addr() net.Addr            { return new(net.UnixAddr) }
 
-// connPair makes a connection.
 func connPair(b *testing.B, listen listen) (client, server net.Conn) {
 	l, dial := listen(b)
 	defer l.Close()

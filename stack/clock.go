@@ -137,7 +137,6 @@ func (c *clock) run(limit int) bool {
 	return ran
 }
 
-// clear removes all timers.
 func (c *clock) clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -239,7 +238,6 @@ func (h *timerHeap) Pop() any {
 	return t
 }
 
-// stackClock is the clock for gVisor.
 type stackClock struct{ *clock }
 
 func (c stackClock) Now() time.Time { return c.now() }

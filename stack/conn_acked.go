@@ -62,7 +62,6 @@ type ackedWrites struct {
 	waiting api.OpList
 }
 
-// setCompletion executes the option api.PushCompletion.
 func (s *socket) setCompletion(o api.PushCompletion) error {
 	switch {
 	case !s.h.ackTracker.on:
@@ -99,7 +98,6 @@ func (s *socket) trackAcks() {
 	a.mu.Unlock()
 }
 
-// untrackAcks removes it.
 func (s *socket) untrackAcks() {
 	a := &s.h.ackTracker
 	a.mu.Lock()

@@ -26,7 +26,6 @@ type lingering struct {
 	timer *timer
 }
 
-// executeClose executes api.KindClose.
 func (s *socket) executeClose(op *api.Op) {
 	limit := time.Duration(0)
 	if l := s.ep.SocketOptions().GetLinger(); s.network.Stream() && l.Enabled {

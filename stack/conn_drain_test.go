@@ -44,7 +44,6 @@ func mustBeDraining(t *testing.T, done <-chan error) {
 	}
 }
 
-// readAll reads to the end of the stream.
 func readAll(t *testing.T, h *Host, s api.Socket) []byte {
 	t.Helper()
 	var got []byte

@@ -7,7 +7,6 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 )
 
-// listen makes the socket a listener.
 func (s *socket) listen(backlog int) error {
 	local, err := s.ep.GetLocalAddress()
 	if err == nil && s.isTaken(s.name(local)) {

@@ -18,7 +18,6 @@ import (
 // interrupts them resets the connection. The reset is sent when the peer has acknowledged
 // all bytes that gVisor has accepted: an immediate reset would discard them.
 
-// executeShutdown executes api.KindShutdown.
 func (s *socket) executeShutdown(op *api.Op) {
 	how := op.How
 	if op.Whole && how&api.ShutWrite != 0 && s.hasWrites() {

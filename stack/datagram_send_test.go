@@ -11,7 +11,6 @@ import (
 	"github.com/ringtail-net/ringtail/hal/loopback"
 )
 
-// doorbellCounter is a device that counts its doorbells.
 type doorbellCounter struct {
 	hal.Device
 	hal.TxQueue

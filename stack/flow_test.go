@@ -42,7 +42,6 @@ type testPeer struct {
 	log                []string
 }
 
-// A hostSegment is a segment of the host.
 type hostSegment struct {
 	seq, end uint32 // relative to the first byte
 	to       hal.MAC
@@ -150,20 +149,17 @@ func (c *testPeer) result(f flight) api.Result {
 	}
 }
 
-// write writes n bytes on the host.
 func (c *testPeer) write(n int) {
 	c.t.Helper()
 	c.do(api.Request{Kind: api.KindWrite, Sock: c.s, Bufs: [][]byte{make([]byte, n)}})
 }
 
-// read submits a read on the host.
 func (c *testPeer) read(n int) flight {
 	f := submit(c.h, api.Request{Kind: api.KindRead, Sock: c.s, Bufs: [][]byte{make([]byte, n)}})
 	c.settle()
 	return f
 }
 
-// option sets an option of the connection.
 func (c *testPeer) option(o api.Option) {
 	c.t.Helper()
 	c.do(api.Request{Kind: api.KindOption, Sock: c.s, Opt: o})
@@ -185,7 +181,6 @@ func (c *testPeer) segment(flags byte, payload []byte) []byte {
 	return b
 }
 
-// sendSegment sends a segment of the peer.
 func (c *testPeer) sendSegment(flags byte, payload []byte) {
 	c.send(c.frames.packet(c.peerAddr.Addr(), c.hostAddr.Addr(), 6, c.segment(flags, payload), 0, false, 0))
 }
@@ -227,7 +222,6 @@ func (c *testPeer) receive(f []byte) {
 	}
 }
 
-// acknowledge acknowledges all bytes before end.
 func (c *testPeer) acknowledge(end uint32) {
 	c.ack = c.first + end
 	c.sendSegment(0x10, nil)

@@ -511,7 +511,6 @@ func TestSYNInFragments(t *testing.T) {
 	}
 }
 
-// query returns the current value of an option.
 func query(t *testing.T, h *Host, s api.Socket, o api.Option) api.Option {
 	t.Helper()
 	op := api.NewOp()

@@ -21,7 +21,6 @@ type downloader struct {
 	longest   int // IP packet of the host since the last download
 }
 
-// connect opens the connection.
 func (p *recordingHost) connect(host, own string) *downloader {
 	p.t.Helper()
 	d := &downloader{recordingHost: p, host: netip.MustParseAddr(host), own: netip.MustParseAddr(own), seq: 1}

@@ -113,7 +113,6 @@ func (r *request) execute(op *api.Op) {
 	}
 }
 
-// accept begins to accept the request.
 func (r *request) accept() {
 	if r.shaking {
 		return // a connect was cancelled, and this is another one
@@ -155,7 +154,6 @@ func (r *request) checkHandshake(left time.Duration) {
 	})
 }
 
-// endIfFailed ends the request if its handshake has failed.
 func (r *request) endIfFailed() bool {
 	if r.in.s.h.intercepts.transit.Connection(r.nic, tcp.ProtocolNumber, r.id) != nil {
 		return false
@@ -213,7 +211,6 @@ func (r *request) establish(ep tcpip.Endpoint, wq *waiter.Queue) {
 	h.readySockets.add(s)
 }
 
-// forget removes the request from its interceptor.
 func (r *request) forget() {
 	r.timer.Stop()
 	r.release()

@@ -302,7 +302,6 @@ func transfer(t *testing.T, from, to *Host, w, r api.Socket, size int, seed uint
 	}
 }
 
-// sendFrame puts a frame on the wire.
 func sendFrame(t testing.TB, tx hal.TxQueue, packet []byte) {
 	t.Helper()
 	var fs [1]hal.Frame

@@ -64,14 +64,12 @@ type socket struct {
 
 var _ api.Socket = (*socket)(nil)
 
-// Number implements api.Socket.
 func (s *socket) Number() uint64 { return s.number }
 
 // NotifyEvent implements waiter.EventListener. gVisor calls it under locks of the
 // endpoint, so it only adds the socket to the ready list.
 func (s *socket) NotifyEvent(waiter.EventMask) { s.h.readySockets.add(s) }
 
-// newSocket returns a socket for an endpoint.
 func (h *Host) newSocket(n api.Network, ep tcpip.Endpoint, wq *waiter.Queue) *socket {
 	h.lastNumber++
 	s := &socket{h: h, number: h.lastNumber, network: n, ep: ep, wq: wq, failure: h.down}
@@ -155,7 +153,6 @@ func (s *socket) serve() {
 	s.endWrites()
 }
 
-// bind executes api.KindBind.
 func (s *socket) bind(op *api.Op) {
 	if s.connected {
 		finish(op, syscall.EISCONN)
@@ -216,7 +213,6 @@ func (s *socket) name(a tcpip.FullAddress) netip.AddrPort {
 	return ap
 }
 
-// listening reports whether the socket is a listener.
 func (s *socket) listening() bool {
 	return s.network.Stream() && tcp.EndpointState(s.ep.State()) == tcp.StateListen
 }

@@ -27,10 +27,8 @@ func (h *Host) newLeaderGroup() *leader.Group {
 	return leader.New(leader.Config{Driver: leaderDriver{h}, Open: h.patient, AllRan: h.RunPosted})
 }
 
-// leaderDriver implements [leader.Driver] for a host.
 type leaderDriver struct{ *Host }
 
-// Sleep implements leader.Driver.
 func (h leaderDriver) Sleep(deadline time.Time) error {
 	h.yield()
 	if h.noLeader.Load() {
@@ -43,7 +41,6 @@ func (h leaderDriver) Sleep(deadline time.Time) error {
 	return err
 }
 
-// Wake implements leader.Driver.
 func (h leaderDriver) Wake() { h.sleeper.Wake() }
 
 // Sleep implements api.Driver.

@@ -151,7 +151,6 @@ func (w *world) isReady() bool {
 
 func (w *world) mac() hal.MAC { return w.dev.Info().MAC }
 
-// ether returns an Ethernet frame.
 func ether(to, from hal.MAC, etherType uint16, payload []byte) []byte {
 	p := append(append([]byte(nil), to[:]...), from[:]...)
 	return append(binary.BigEndian.AppendUint16(p, etherType), payload...)

@@ -51,7 +51,6 @@ func (l *Link) sendNDP(kind header.ICMPv6Type, from, to tcpip.Address, body []by
 	l.send(hal.MAC([]byte(header.EthernetAddressFromMulticastIPv6Address(to))), header.IPv6ProtocolNumber, v)
 }
 
-// announce4 is Announce for IPv4.
 func (l *Link) announce4(a netip.Addr) {
 	v := buffer.NewViewSize(header.ARPSize)
 	arp, mac := header.ARP(v.AsSlice()), l.LinkAddress()

@@ -6,7 +6,6 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// timestampOptionLen is the length of the timestamp option with its padding.
 const timestampOptionLen = 12
 
 // isFinalAckWithoutTimestamp reports whether a segment for an endpoint in SYN-RECEIVED acknowledges

@@ -170,7 +170,6 @@ func (c *Client) decline() []byte {
 	return m.ToBytes()
 }
 
-// release returns a DHCPRELEASE for the lease.
 func (c *Client) release() []byte {
 	c.xid = c.newXID()
 	m := c.newMessage(dhcpv4.MessageTypeRelease)

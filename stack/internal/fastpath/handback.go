@@ -83,7 +83,6 @@ func (f *Flow) write(all *queueReader, p packet, number seqnum.Value) {
 
 type payload struct{ *io.LimitedReader }
 
-// Len implements tcpip.Payloader.
 func (p payload) Len() int { return int(p.N) }
 
 // A queueReader reads the bytes of a queue without removing them.
@@ -92,7 +91,6 @@ type queueReader struct {
 	at    int
 }
 
-// Read implements io.Reader.
 func (r *queueReader) Read(b []byte) (n int, err error) {
 	if r.at == r.queue.size {
 		return 0, io.EOF

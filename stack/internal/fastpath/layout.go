@@ -179,10 +179,8 @@ func receiveWindowOf(ep *tcp.Endpoint) (size *seqnum.Size, at *seqnum.Value) {
 	return (*seqnum.Size)(fieldPaths[2].in(ep)), (*seqnum.Value)(fieldPaths[3].in(ep))
 }
 
-// timeWaitTimerOf returns the timer of a connection in TIME-WAIT.
 func timeWaitTimerOf(ep *tcp.Endpoint) tcpip.Timer { return *(*tcpip.Timer)(timeWaitTimer.in(ep)) }
 
-// stateOf returns the state of a connection.
 func stateOf(ep *tcp.Endpoint) (s state) {
 	for _, p := range fieldPaths {
 		at := p.in(ep)

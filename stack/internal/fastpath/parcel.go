@@ -29,13 +29,10 @@ func newParcel(headers int, q *sendQueue, from, n int) *parcel {
 	return p
 }
 
-// Len implements hal.Parcel.
 func (p *parcel) Len() int { return p.size }
 
-// Pieces implements hal.Parcel.
 func (p *parcel) Pieces(buf [][]byte) [][]byte { return append(append(buf, p.head), p.pieces...) }
 
-// Release implements hal.Parcel.
 func (p *parcel) Release() {
 	for _, c := range p.chunks {
 		c.release()

@@ -26,7 +26,6 @@ func (q *queue) grow(n int) []byte {
 	return c.data[from:]
 }
 
-// write appends a copy of b.
 func (q *queue) write(b []byte) {
 	for len(b) > 0 {
 		b = b[copy(q.grow(len(b)), b):]
@@ -51,7 +50,6 @@ func (q *queue) pieces(from, n int) iter.Seq2[*chunk, []byte] {
 	}
 }
 
-// drop drops the first n bytes.
 func (q *queue) drop(n int) {
 	q.dropped, q.size = q.dropped+n, q.size-n
 	k := 0

@@ -89,7 +89,6 @@ func (q *sendQueue) dropAcked(n, size int) (segments int) {
 // segmentCount returns how many segments of size bytes are needed for n bytes: gVisor's pCount.
 func segmentCount(n, size int) int { return (n-1)/size + 1 }
 
-// clear makes the queue empty.
 func (q *sendQueue) clear() {
 	q.drop(q.size)
 	q.packets, q.first, q.sent, q.unsent = q.packets[:0], 0, 0, 0

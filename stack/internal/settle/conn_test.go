@@ -36,7 +36,6 @@ func newConn(h *host, ep tcpip.Endpoint, wq *waiter.Queue, then func(*conn)) *co
 	return c
 }
 
-// NotifyEvent implements waiter.EventListener.
 func (c *conn) NotifyEvent(waiter.EventMask) {
 	c.h.mu.Lock()
 	defer c.h.mu.Unlock()

@@ -194,7 +194,6 @@ func (w *world) transmit(from *host, frame *buffer.View) {
 	})
 }
 
-// clock is the clock of a host.
 type clock struct{ h *host }
 
 var epoch = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
