@@ -10,7 +10,6 @@ import (
 //go:embed completion.bash
 var bashSpecs string
 
-// completeQuotedSpecs makes the script of "completion bash" complete quoted specs.
 func completeQuotedSpecs(completion *cobra.Command, out io.Writer) {
 	bash, _, err := completion.Find([]string{"bash"})
 	if err != nil {

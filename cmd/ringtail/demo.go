@@ -29,7 +29,6 @@ var (
 	demoLimit = 30 * time.Second // longer in tests
 )
 
-// demo is one run of the demonstration.
 type demo struct {
 	con    console
 	seed   uint64
@@ -75,7 +74,6 @@ type bulkResult struct {
 	Retransmits uint64  `json:"retransmits"` // segments that the server sent again
 }
 
-// hostResult has the counters of a host.
 type hostResult struct {
 	Name        string `json:"name"`
 	Addr        string `json:"addr"`
@@ -166,7 +164,6 @@ func (d *demo) open() (err error) {
 	return nil
 }
 
-// runParts runs both parts.
 func (d *demo) runParts(ctx context.Context) error {
 	d.printf("All hosts run in this process: no root, no device, no network.\n\n")
 	if err := d.findBug(ctx); err != nil {

@@ -13,7 +13,6 @@ func numericFlag(c *cobra.Command) {
 	c.Flags().BoolP("numeric", "n", false, "no effect: addresses and ports are always shown as numbers")
 }
 
-// familyFlags are -4 and -6.
 type familyFlags struct{ v4, v6 bool }
 
 func (f *familyFlags) register(c *cobra.Command) {

@@ -39,7 +39,6 @@ func runWith(ctx context.Context, input string, env map[string]string, args ...s
 	return result{code, out.String(), errOut.String()}
 }
 
-// runLine runs a command line given as one text.
 func runLine(line string) result {
 	return runWith(context.Background(), "", nil, strings.Fields(line)...)
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 )
 
-// netcat is one run of nc.
 type netcat struct {
 	con                 console
 	listen, keep, probe bool

@@ -26,7 +26,6 @@ const maxPing = 65535 - 20 - echoHeader
 // echoHeader is the length of the header of an ICMP echo message (RFC 792).
 const echoHeader = 8
 
-// pinger is one run of ping.
 type pinger struct {
 	con      console
 	host     string // an address or a name
@@ -205,14 +204,12 @@ func (p *pinger) printf(format string, args ...any) {
 	}
 }
 
-// printRequest prints a line about one request.
 func (p *pinger) printRequest(format string, args ...any) {
 	if !p.quiet {
 		p.printf(format, args...)
 	}
 }
 
-// send sends the next request.
 func (p *pinger) send(conn net.Conn) {
 	p.result.Sent++
 	seq := uint16(p.result.Sent)

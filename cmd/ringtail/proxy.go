@@ -16,7 +16,6 @@ import (
 	"github.com/ringtail-net/ringtail/cmd/ringtail/internal/proxy"
 )
 
-// proxyRun is one run of the proxy.
 type proxyRun struct {
 	con                     console
 	forward, publish, socks []string

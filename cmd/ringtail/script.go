@@ -14,7 +14,6 @@ import (
 	"github.com/ringtail-net/ringtail/script"
 )
 
-// scriptRun is one run of the command.
 type scriptRun struct {
 	con     console
 	verbose bool
@@ -110,7 +109,6 @@ func (s *scriptRun) run(ctx context.Context, files []string) error {
 	return errors.Join(s.result(len(files)), incomplete)
 }
 
-// result returns the error of the command.
 func (s *scriptRun) result(all int) error {
 	switch {
 	case s.bad > 0:

@@ -18,7 +18,6 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// viewer is one run of ss.
 type viewer struct {
 	con     console
 	address string

@@ -92,7 +92,6 @@ func TestFlowFollowsAddress(t *testing.T) {
 	}
 }
 
-// openOn opens a host in a namespace.
 func openOn(t *testing.T, ns *netlab.Namespace, spec string, addr netip.Prefix) (h *core.Host) {
 	err := ns.Do(func() (err error) {
 		h, err = core.Open(core.Config{HAL: spec, Addrs: []netip.Prefix{addr}, NoAddressCheck: true})

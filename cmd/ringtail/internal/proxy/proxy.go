@@ -250,5 +250,4 @@ func (p *Proxy) removeFromStop(c io.Closer) {
 	delete(p.others, c)
 }
 
-// deadline returns the time d from now.
 func (p *Proxy) deadline(d time.Duration) time.Time { return p.cfg.Now().Add(d) }

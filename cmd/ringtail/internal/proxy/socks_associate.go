@@ -141,7 +141,6 @@ func (a *association) send(ctx context.Context, from netip.AddrPort, b []byte) b
 	return true
 }
 
-// isClient reports whether an address is the client's.
 func (a *association) isClient(from netip.AddrPort) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

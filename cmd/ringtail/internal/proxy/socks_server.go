@@ -9,7 +9,6 @@ import (
 	"time"
 )
 
-// serveSocks serves a client of SOCKS.
 func (p *Proxy) serveSocks(s *stream) error {
 	s.client.SetDeadline(p.deadline(p.cfg.Timeout)) // fails only with the connection
 	command, to, err := s.negotiate()

@@ -75,7 +75,6 @@ func (echo) popped(c *queueConn, data api.SGA) error { return c.push(data) }
 func (echo) ended(*queueConn) error                  { return errDone }
 func (echo) pushed(c *queueConn, data api.SGA) error { data.Free(); return c.pop() }
 
-// discard discards all data.
 type discard struct{}
 
 func (discard) begin(c *queueConn) error                { return c.pop() }

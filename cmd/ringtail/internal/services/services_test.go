@@ -58,7 +58,6 @@ func TestServices(t *testing.T) {
 	}
 }
 
-// dial connects to a service.
 func (b *testbed) dial(t *testing.T, port int) *api.Conn {
 	t.Helper()
 	c, err := b.client.Dial("tcp", b.addr+":"+strconv.Itoa(port))
