@@ -43,7 +43,6 @@ func main() {
 	}
 }
 
-// A dialFunc connects to a destination.
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
 func run(ctx context.Context, args []string, out io.Writer, dial dialFunc) error {

@@ -50,7 +50,6 @@ func (s *session) execute() (answers []byte, done bool) {
 // idle reports whether the session has neither an unfinished command nor an answer to send.
 func (s *session) idle() bool { return len(s.input) == 0 && len(s.answers) == 0 }
 
-// command executes one line.
 func (s *session) command(line string) {
 	verb, args, _ := strings.Cut(strings.TrimSpace(line), " ")
 	args = strings.TrimSpace(args)

@@ -70,7 +70,6 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	return errors.Join(server.Shutdown(limit), host.Shutdown(limit))
 }
 
-// site returns the handler of the service.
 func site() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /", func(w http.ResponseWriter, r *http.Request) {
