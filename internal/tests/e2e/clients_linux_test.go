@@ -175,7 +175,6 @@ func TestHalfClose(t *testing.T) {
 	})
 }
 
-// stats returns /stats.
 func (s *server) stats() (v struct {
 	Services map[string]struct{ Open int }
 	Host     struct {

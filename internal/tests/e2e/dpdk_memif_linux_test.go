@@ -92,7 +92,6 @@ func (c cable) start(cmd *exec.Cmd) *process {
 	return p
 }
 
-// server starts the server.
 func (c cable) server() *process {
 	c.t.Helper()
 	line := slices.Concat(c.as, []string{binary, "serve", "--hal", c.spec(c.serve), "--addr", "10.77.0.2/24"})

@@ -11,7 +11,6 @@ import (
 	"github.com/ringtail-net/ringtail/hal/loopback"
 )
 
-// closed reports whether a device was closed.
 func closed(d hal.Device) bool {
 	_, _, err := d.Queue(0)
 	return errors.Is(err, hal.ErrClosed)

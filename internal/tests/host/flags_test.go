@@ -18,7 +18,6 @@ import (
 	"github.com/ringtail-net/ringtail/stack"
 )
 
-// env is an environment.
 type env map[string]string
 
 func (e env) lookup(name string) (string, bool) {

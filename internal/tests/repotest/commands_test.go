@@ -46,7 +46,6 @@ func TestCommandsOfDocuments(t *testing.T) {
 	}
 }
 
-// A checker checks commands.
 type checker struct {
 	*tree
 	ringtail string // the built command
@@ -95,7 +94,6 @@ var goFlags = map[string]bool{
 	"benchmem": false, "short": false, "race": false, "v": false, "help": false,
 }
 
-// checkGo checks the arguments of go.
 func (k checker) checkGo(dir string, args []string) error {
 	if len(args) > 2 && args[0] == "-C" {
 		dir, args = path.Join(dir, args[1]), args[2:]

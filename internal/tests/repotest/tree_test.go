@@ -32,7 +32,6 @@ type text struct {
 	data []byte
 }
 
-// goFile is a parsed file of Go.
 type goFile struct {
 	text
 	pkg  string // directory relative to the root: the import path's end

@@ -15,7 +15,6 @@ var errCause = errors.New("the cause given to a cancel")
 // opTimeout is how long an op may take before the test fails.
 const opTimeout = 20 * time.Second
 
-// env is the environment of one case.
 type env struct {
 	*testing.T
 	server, client api.Transport
@@ -32,7 +31,6 @@ func (e *env) close() {
 	}
 }
 
-// pending is a submitted op.
 type pending struct {
 	e         *env
 	op        *api.Op
@@ -41,7 +39,6 @@ type pending struct {
 	order     int64 // of its completion among all ops
 }
 
-// start submits an op.
 func (e *env) start(t api.Transport, r api.Request) *pending {
 	p := &pending{e: e, op: api.NewOp(), completed: make(chan struct{})}
 	p.op.Request = r
@@ -55,7 +52,6 @@ func (e *env) start(t api.Transport, r api.Request) *pending {
 	return p
 }
 
-// wait returns the result.
 func (p *pending) wait() api.Result {
 	p.e.Helper()
 	select {
@@ -206,7 +202,6 @@ func (e *env) listen() (end, netip.AddrPort) {
 	return ln, local
 }
 
-// pair makes a connection.
 func (e *env) pair() (server, client end) {
 	e.Helper()
 	ln, addr := e.listen()
