@@ -12,7 +12,6 @@ type flow struct {
 	host   direction // the segments of the host
 }
 
-// A direction has the state of one direction of a flow.
 type direction struct {
 	base          uint32 // the sequence number on the wire that scripts call 0
 	syn           uint32 // the sequence number of the SYN in the script
@@ -47,7 +46,6 @@ func (s *direction) recordSent(p *packet) {
 	}
 }
 
-// family returns the family of the flow's addresses.
 func (f *flow) family() family {
 	if f.remote.Addr().Is4() {
 		return familyIPv4
@@ -170,7 +168,6 @@ func (s *Script) firstSYNSeq(name string) uint32 {
 	return 0
 }
 
-// flowNamed returns the flow of a packet of the script.
 func (r *runner) flowNamed(p *packet) *flow {
 	name, fam := p.flow, familyIPv4
 	switch {

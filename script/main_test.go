@@ -27,7 +27,6 @@ func eachScript(t testing.TB, f func(name string, src []byte)) {
 	}
 }
 
-// detail returns the detailed text of an error.
 func detail(err error) string {
 	if e := (*Error)(nil); errors.As(err, &e) {
 		return e.Detail()

@@ -165,7 +165,6 @@ type icmp struct {
 	hasMAC    bool
 }
 
-// arp is a message of ARP.
 type arp struct {
 	reply  bool
 	target netip.Addr // the address that a request asks for, or that a reply is for
@@ -173,7 +172,6 @@ type arp struct {
 	hasMAC bool
 }
 
-// flowLine declares a flow.
 type flowLine struct {
 	at            int
 	name          string
@@ -205,7 +203,6 @@ type result struct {
 	errno string // "" for success
 }
 
-// An arg is one argument of a call.
 type arg struct {
 	at   int
 	kind argKind

@@ -28,7 +28,6 @@ var be = binary.BigEndian
 // defaultTTL is used for packets whose line has no ttl.
 const defaultTTL = 64
 
-// ethernet returns an Ethernet frame.
 func ethernet(dst, src hal.MAC, etherType uint16, body []byte) []byte {
 	b := make([]byte, 0, hal.EthernetHeaderLen+len(body))
 	b = append(append(b, dst[:]...), src[:]...)
@@ -131,7 +130,6 @@ func setChecksum(body []byte, next uint8, src, dst netip.Addr) {
 	be.PutUint16(body[at:], v)
 }
 
-// ipPacket returns an IP packet.
 func ipPacket(p *packet, next uint8, src, dst netip.Addr, body []byte) []byte {
 	if src.Is4() {
 		return ipv4(p, next, src, dst, body)

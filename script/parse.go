@@ -33,7 +33,6 @@ func Parse(name string, src []byte) (*Script, error) {
 	return s, nil
 }
 
-// parseLine parses one line, which may be empty.
 func (s *Script) parseLine(n int, line string) (err error) {
 	defer s.recoverAt(n, &err)
 	c := &cursor{text: cutComment(line)}

@@ -151,7 +151,6 @@ func (c *cursor) arg() arg {
 	return a
 }
 
-// isAddress reports whether the text begins with an address.
 func isAddress(text string) bool {
 	if i := strings.IndexAny(text, ",) \t"); i >= 0 {
 		text = text[:i]

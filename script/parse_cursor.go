@@ -43,7 +43,6 @@ func (c *cursor) space() {
 	}
 }
 
-// rest returns the rest of the line.
 func (c *cursor) rest() string {
 	c.space()
 	return c.text[c.pos:]
@@ -55,7 +54,6 @@ func (c *cursor) at() int {
 	return c.pos
 }
 
-// hasNext reports whether mark comes next.
 func (c *cursor) hasNext(mark string) bool { return strings.HasPrefix(c.rest(), mark) }
 
 // accept skips mark if it comes next.

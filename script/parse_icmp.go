@@ -118,7 +118,6 @@ func (p *packet) parseICMP(c *cursor) {
 	}
 }
 
-// parseMessage parses the name of a message.
 func (p *packet) parseMessage(c *cursor, at int) {
 	var names []string
 	for _, m := range messages {

@@ -155,7 +155,6 @@ func (p *packet) parseFlags(c *cursor) {
 	}
 }
 
-// flagText returns flags in the language of scripts.
 func flagText(flags uint8) string {
 	return cmp.Or(strings.Replace(packettext.Flags(flags, flagLetters), "FS", "SF", 1), "-")
 }

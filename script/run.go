@@ -34,7 +34,6 @@ type seenPacket struct {
 	p  *packet
 }
 
-// A runner is one run of a script.
 type runner struct {
 	s *Script
 	testHost
@@ -100,7 +99,6 @@ func (r *runner) addFlow(d *flowLine) {
 	r.flows = append(r.flows, r.newFlow(d))
 }
 
-// fail returns an error about a step.
 func (r *runner) fail(st *step, at int, format string, args ...any) error {
 	return r.s.errorAt(st.line, at, fmt.Sprintf(format, args...))
 }

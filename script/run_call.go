@@ -55,7 +55,6 @@ func (r *runner) pollCompletions() {
 	}
 }
 
-// setResult records the result of an op.
 func (p *pending) setResult(c *api.Completion, at time.Duration) {
 	p.done, p.at, p.n, p.from, p.err, p.qd = true, at, c.N, c.From, c.Err, c.New
 	if c.Op != api.OpPop {
@@ -69,7 +68,6 @@ func (p *pending) setResult(c *api.Completion, at time.Duration) {
 	}
 }
 
-// call executes the call of a step.
 func (r *runner) call(i int) error {
 	st := &r.s.steps[i]
 	c := st.call

@@ -6,7 +6,6 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 )
 
-// shutdowns are the arguments of shutdown.
 var shutdowns = map[string]api.Shut{
 	"SHUT_RD": api.ShutRead, "SHUT_WR": api.ShutWrite, "SHUT_RDWR": api.ShutRead | api.ShutWrite,
 }
@@ -113,7 +112,6 @@ func (r *runner) cancel(d *descriptor) error {
 	return r.lib.Cancel(oldest.token)
 }
 
-// submit submits the op of a call.
 func (r *runner) submit(c *call, d *descriptor) (api.Token, error) {
 	switch c.name {
 	case "accept":

@@ -52,7 +52,6 @@ func (w *wire) receive() (frames [][]byte, err error) {
 	}
 }
 
-// send sends a frame to the host.
 func (w *wire) send(frame []byte) error {
 	n, err := w.tx.Alloc(w.frames[:1], len(frame))
 	if err != nil {
@@ -85,7 +84,6 @@ func appendRecent(list []recentPacket, p *packet, frame []byte) []recentPacket {
 	return append(list, recentPacket{p, frame[hal.EthernetHeaderLen:]})
 }
 
-// send sends a packet of the script to the host.
 func (r *runner) send(p *packet) error {
 	s := &r.s.settings
 	var frame []byte

@@ -5,7 +5,6 @@ import (
 	"testing"
 )
 
-// scripts is the directory of the scripts.
 const scripts = "../testdata/scripts"
 
 // TestScripts runs every script of the repository.
