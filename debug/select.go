@@ -12,7 +12,6 @@ import (
 // that is named.
 var kinds = [][]string{{"tcp", "udp", "icmp"}, {"ipv4", "ipv6"}, {"listening", "connected"}}
 
-// selectConns returns the connections that words select.
 func selectConns(conns []stack.ConnStats, words []string) ([]stack.ConnStats, error) {
 	known := slices.Concat(kinds...)
 	for _, w := range words {
