@@ -48,21 +48,14 @@ func run(ctx context.Context, args []string, con console) error {
 // command.
 func newRoot(con console) *cobra.Command {
 	root := newStacks(con)
-	root.Use, root.Short = "bench", "Measure stacks and devices"
 	root.Annotations = map[string]string{cobra.CommandDisplayNameAnnotation: program}
-	root.Long = `Bench measures, always beside a yardstick in the same run: what counts is the
-ratio, not the figure. Without a command it measures stacks.
-
-` + root.Long
-	root.Example += `
-  ` + program + ` raw --hal packet:`
 	root.SilenceUsage, root.SilenceErrors = true, true
 	root.CompletionOptions.DisableDefaultCmd = true
 	root.SetIn(con.in)
 	root.SetOut(con.out)
 	root.SetErr(con.err)
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
-	root.AddCommand(newStacks(con), newRaw(con), newLoop(con), newServe(con))
+	root.AddCommand(newCompare(con), newRaw(con), newLoop(con), newServe(con))
 	return root
 }
 

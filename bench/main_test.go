@@ -30,10 +30,12 @@ func TestBadUsage(t *testing.T) {
 		"raw --hal loopback: --time 1us":     "--time 1µs",
 		"raw --hal loopback: --size 63":      "--size 63",
 		"raw --hal loopback: --peer-netns x": "--peer-netns without --peer",
-		"stacks x":                           "\"x\"",
-		"--workload nope":                    "no workload \"nope\"",
-		"stacks --workload nope":             "no workload \"nope\"",
-		"--from /nonexistent/stacks.json":    "/nonexistent/stacks.json",
+		"--workload nope":                    "no workload \"nope\"; there are tcp-rtt",
+		"--peer ours-tap --against nope":     "no peer \"nope\"",
+		"--peer ours-kernel":                 "--against",
+		"--rounds 0":                         "at least 1",
+		"compare figures.json":               "two files",
+		"compare figures.json go.mod":        "go.mod is no result",
 		"serve nope":                         "no role \"nope\"",
 	} {
 		var out bytes.Buffer
@@ -47,9 +49,8 @@ func TestBadUsage(t *testing.T) {
 // TestHelpNamesEveryCommand checks that the help shows how the program is started.
 func TestHelpNamesEveryCommand(t *testing.T) {
 	for args, want := range map[string][]string{
-		"--help":        {program + " [flags]", program + " [command]", "\n  raw ", "\n  stacks ", "--goals"},
-		"stacks --help": {program + " stacks [flags]", "--goals", "--whole n"},
-		"raw --help":    {program + " raw --hal SPEC [flags]", "--peer-netns name"},
+		"--help":     {program + " [flags]", program + " [command]", "\n  raw ", "\n  compare ", "--goals", "ours-afxdp", "bulk-up"},
+		"raw --help": {program + " raw --hal SPEC [flags]", "--peer-netns name"},
 	} {
 		var out bytes.Buffer
 		if err := run(context.Background(), strings.Fields(args), console{out: &out, err: &out}); err != nil {

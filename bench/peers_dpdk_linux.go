@@ -7,16 +7,11 @@ import (
 	"github.com/ringtail-net/ringtail/bench/internal/peer"
 )
 
+// Ringtail at both ends of DPDK's net_memif, in two processes, without hugepages.
 func init() {
-	more = append(more,
-		peer.Peer{
-			Name: "ours-dpdk-packet", About: "Ringtail, queue API, DPDK's net_af_packet without hugepages", Cable: peer.Veth,
-			Words: []string{"queue", "dpdk:net_af_packet0?iface={if}&huge=off", "{addr}"}, Spins: true,
-		},
-		peer.Peer{
-			Name: "ours-dpdk-memif", About: "Ringtail at both ends of DPDK's net_memif, two processes, without hugepages", Cable: peer.None,
-			Words:  []string{"queue", "dpdk:net_memif0?role=server&huge=off&socket=/run/{name}.memif", "{addr}"},
-			Client: []string{"ask-host", "dpdk:net_memif0?role=client&huge=off&socket=/run/{name}.memif", "{host}", "{server}"},
-			Only:   goclient.Workloads, On: peer.GoLoopback, Spins: true,
-		})
+	peers = append(peers, peer.Peer{
+		Name: "ours-dpdk-memif", Cable: peer.None, Only: goclient.Workloads,
+		Words:  []string{"queue", "dpdk:net_memif0?role=server&huge=off&socket=/run/{name}.memif", "{addr}"},
+		Client: []string{"ask-host", "dpdk:net_memif0?role=client&huge=off&socket=/run/{name}.memif", "{host}", "{server}"},
+	})
 }

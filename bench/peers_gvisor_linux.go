@@ -24,13 +24,10 @@ import (
 )
 
 func init() {
-	for name, open := range map[string]opener{"gvisor-packet": openPacket, "gvisor-packet-vnet": openVnet, "gvisor-xdp": openXDP} {
-		roles[name] = gvisor(open)
-	}
-	more = append(more,
-		peer.Peer{Name: "gvisor-packet", About: "gVisor's netstack by gonet, fdbased on a packet socket, recvmmsg", Cable: peer.Veth, Words: []string{"gvisor-packet", "{if}", "{addr}"}},
-		peer.Peer{Name: "gvisor-packet-vnet", About: "the same with virtio-net headers and host GSO", Cable: peer.Veth, Offloads: true, Words: []string{"gvisor-packet-vnet", "{if}", "{addr}"}},
-		peer.Peer{Name: "gvisor-xdp", About: "gVisor's netstack by gonet, its AF_XDP endpoint", Cable: peer.Veth, Words: []string{"gvisor-xdp", "{if}", "{addr}"}},
+	roles["gvisor-packet"], roles["gvisor-xdp"] = gvisor(openPacket), gvisor(openXDP)
+	peers = append(peers,
+		peer.Peer{Name: "gvisor-packet", Cable: peer.Veth, Offloads: true, Words: []string{"gvisor-packet", "{if}", "{addr}"}},
+		peer.Peer{Name: "gvisor-xdp", Cable: peer.Veth, Words: []string{"gvisor-xdp", "{if}", "{addr}"}},
 	)
 }
 
@@ -63,7 +60,7 @@ func gvisor(open opener) serve.Role {
 		if err := serve.Net(bare{s, addr.Addr()}); err != nil {
 			return err
 		}
-		return serve.Talk(in, out)
+		return serve.Ready(in, out)
 	}
 }
 
@@ -130,25 +127,10 @@ func packetSocket(ifi *net.Interface) (int, error) {
 	return fd, unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: protocol, Ifindex: ifi.Index})
 }
 
-func options(fd int, ifi *net.Interface) *fdbased.Options {
-	return &fdbased.Options{
-		FDs: []int{fd}, MTU: uint32(ifi.MTU), EthernetHeader: true, Address: tcpip.LinkAddress(ifi.HardwareAddr),
-		PacketDispatchMode: fdbased.RecvMMsg, InterfaceIndex: ifi.Index,
-	}
-}
-
+// openPacket opens gVisor's endpoint on a packet socket, with GSO packets in both directions. gVisor
+// computes the checksums of sent packets: it marks partial checksums of GSO packets only, so without
+// that no connection could be opened.
 func openPacket(ifi *net.Interface) (stack.LinkEndpoint, error) {
-	fd, err := packetSocket(ifi)
-	if err != nil {
-		return nil, err
-	}
-	return fdbased.New(options(fd, ifi))
-}
-
-// openVnet is openPacket with GSO packets in both directions. gVisor computes the checksums of sent
-// packets: it marks partial checksums of GSO packets only, so without that no connection could be
-// opened.
-func openVnet(ifi *net.Interface) (stack.LinkEndpoint, error) {
 	fd, err := packetSocket(ifi)
 	if err != nil {
 		return nil, err
@@ -156,9 +138,10 @@ func openVnet(ifi *net.Interface) (stack.LinkEndpoint, error) {
 	if err := unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_VNET_HDR, 1); err != nil {
 		return nil, err
 	}
-	o := options(fd, ifi)
-	o.GSOMaxSize, o.RXChecksumOffload = 65536, true
-	return fdbased.New(o)
+	return fdbased.New(&fdbased.Options{
+		FDs: []int{fd}, MTU: uint32(ifi.MTU), EthernetHeader: true, Address: tcpip.LinkAddress(ifi.HardwareAddr),
+		PacketDispatchMode: fdbased.RecvMMsg, InterfaceIndex: ifi.Index, GSOMaxSize: 65536, RXChecksumOffload: true,
+	})
 }
 
 // openXDP opens gVisor's AF_XDP endpoint. It also attaches the XDP program, which gVisor does not

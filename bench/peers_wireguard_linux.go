@@ -16,8 +16,8 @@ import (
 
 func init() {
 	roles["wireguard"] = wireguard
-	more = append(more, peer.Peer{
-		Name: "wireguard-netstack", About: "wireguard-go's netstack, no encryption, on its TUN; MTU 1420", Cable: peer.Made, Offloads: true,
+	peers = append(peers, peer.Peer{
+		Name: "wireguard-netstack", Cable: peer.Made, Offloads: true,
 		Words: []string{"wireguard", "{if}", "{addr}", "{host}"},
 	})
 }
@@ -52,7 +52,7 @@ func wireguard(words []string, in io.Reader, out io.Writer) error {
 	if err := serve.Net(inside{stack, addr.Addr()}); err != nil {
 		return err
 	}
-	return serve.Talk(in, out)
+	return serve.Ready(in, out)
 }
 
 // room is the space before a packet, for a header of the device.

@@ -1,115 +1,165 @@
 package main
 
 import (
-	"context"
 	"errors"
-	"flag"
 	"fmt"
+	"io"
 	"maps"
 	"os"
-	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/ringtail-net/ringtail/bench/internal/goclient"
+	"github.com/ringtail-net/ringtail/bench/internal/peer"
+	"github.com/ringtail-net/ringtail/bench/internal/report"
 	"github.com/ringtail-net/ringtail/bench/internal/serve"
 	"github.com/ringtail-net/ringtail/bench/internal/stacks"
+	"github.com/ringtail-net/ringtail/bench/internal/workload"
 )
 
+// Files that build on one system only add their peers, and the roles of their servers.
+var (
+	peers = slices.Clone(peer.Base)
+	roles = map[string]serve.Role{}
+)
+
+// A selection has the names that the flags give. An empty list restricts nothing.
+type selection struct{ peers, against, workloads []string }
+
 func newStacks(con console) *cobra.Command {
-	cfg := stacks.Config{Peers: peers()}
-	var out stacks.Output
+	cfg := stacks.Config{Peers: peers, Progress: con.err}
+	var only selection
+	var out string
 	c := &cobra.Command{
-		Use:   "stacks",
-		Short: "The kernel's stack, others and ours beside each other",
-		Long: `Stacks measures the kernel's TCP and UDP, by C and by Go, bare gVisor, wireguard-go's
-netstack, and this module's stack on its devices: round trips, bulk transfer, HTTP,
-connections, small messages one after the other, open loops, memory. The client is
-always the same C program on the kernel's sockets, at the other end of a virtual cable.
+		Use: "bench",
+		Long: `Bench measures the table of docs/benchmarks.md, which also has the method. Each row is
+the ratio of two peers at one workload. Above 1 the first peer, Ringtail, is better.
+It needs root, two processors without other work, gcc, iproute2, ethtool and taskset.
 
-All take turns, in shuffled rounds that begin and end with the kernel; a round in which
-the kernel disagrees with itself by more than 10 % does not count. Everything is done
-with both ends on one processor, and on two. The tables have ratios within a round:
-medians, and quartiles. See docs/benchmarks.md.
-
-With --goals it measures only the table of goals, in some eight minutes: ratios to
-the kernel, each with what it must be and what it is to become. With --summary it
-measures only what the summary at the top of the tables needs.
-
-It needs root, for network namespaces and control groups, gcc, ethtool, and without
---short tshark too.`,
-		Example: `  ` + program + ` --goals
-  ` + program + ` --short
-  ` + program + ` --out /tmp/bench
-  ` + program + ` --peer ours-afxdp,gvisor-xdp --workload tcp-rtt --rounds 20`,
+Peers: ` + strings.Join(peerNames(), ", ") + `
+Workloads: ` + strings.Join(workloadNames(), ", "),
+		Example: `  ` + program + ` --out /tmp/after.json
+  ` + program + ` --peer ours-tap --workload bulk-up,bulk-down
+  ` + program + ` --peer ours-tap --against wireguard-netstack --workload tcp-rtt`,
 		Args: noArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return measureStacks(c.Context(), con, cfg, &out)
+		RunE: func(c *cobra.Command, _ []string) (err error) {
+			if cfg.Rows, err = only.rows(); err != nil {
+				return err
+			}
+			if cfg.Rounds < 1 || cfg.Time < 10*time.Millisecond || cfg.Warm < 0 {
+				return usagef("--rounds must be at least 1, --time at least 10ms, and --warm not negative")
+			}
+			if !c.Flags().Changed("rounds") {
+				cfg.Limit = 6*time.Minute + 30*time.Second
+			}
+			exe, err := os.Executable()
+			if err != nil {
+				return err
+			}
+			cfg.Self = []string{exe, "serve"}
+			r, err := stacks.Measure(c.Context(), cfg)
+			if r == nil {
+				return err
+			}
+			fmt.Fprint(con.out, r.Table())
+			if out != "" {
+				err = errors.Join(err, r.Save(out))
+			}
+			return err
 		},
 	}
-	fs := flag.NewFlagSet(c.Name(), flag.ContinueOnError)
-	cfg.RegisterFlags(fs)
-	out.RegisterFlags(fs)
-	c.Flags().AddGoFlagSet(fs)
-	c.Flags().VisitAll(func(f *pflag.Flag) {
-		if f.DefValue == "0s" { // the text of the flag has the default
-			f.DefValue = ""
-		}
-	})
+	f := c.Flags()
+	f.StringSliceVar(&only.peers, "peer", nil, "measure only rows with one of these `names`")
+	f.StringSliceVar(&only.against, "against", nil, "instead of the table's rows, compare each --peer with these `names`")
+	f.StringSliceVar(&only.workloads, "workload", nil, "measure only rows with one of these `names`")
+	f.IntVar(&cfg.Rounds, "rounds", 15, "`number` of rounds; without this flag a run also ends within 6m30s")
+	f.DurationVar(&cfg.Time, "time", 500*time.Millisecond, "measured `time` of a peer in a round")
+	f.DurationVar(&cfg.Warm, "warm", 200*time.Millisecond, "`time` of warming up before")
+	f.StringVar(&out, "out", "", "also write the result to this `file`, as JSON")
+	f.Bool("goals", false, "the same as without this flag")
 	return c
 }
 
-func measureStacks(ctx context.Context, con console, cfg stacks.Config, out *stacks.Output) error {
-	r, err := out.Read()
-	if err != nil {
-		return usageError{err}
+func peerNames() (names []string) {
+	for _, p := range peers {
+		names = append(names, p.Name)
 	}
-	if r != nil {
-		return out.Put(con.out, r)
-	}
-	if err := out.Check(); err != nil {
-		return usageError{err}
-	}
-	exe, err := os.Executable()
-	if err != nil {
-		return err
-	}
-	cfg.Self = []string{exe, "serve"}
-	cfg.Command = strings.Join(append([]string{program}, os.Args[1:]...), " ")
-	cfg.Versions = versions()
-	if cfg.Seed == 0 {
-		cfg.Seed = uint64(time.Now().UnixNano())
-	}
-	cfg.Progress = func(s string) { fmt.Fprintln(con.err, s) }
-	r, err = stacks.Measure(ctx, cfg)
-	if errors.Is(err, stacks.ErrConfig) {
-		return usageError{err}
-	}
-	if err != nil {
-		return err
-	}
-	return out.Put(con.out, r)
+	return names
 }
 
-// versions returns the versions of the stacks that are modules.
-func versions() map[string]string {
-	v := map[string]string{}
-	info, _ := debug.ReadBuildInfo()
-	if info.Main.Version != "" {
-		v["ringtail"] = info.Main.Version // of the same repository
+func workloadNames() (names []string) {
+	for _, w := range workload.All {
+		names = append(names, w.Name)
 	}
-	for _, d := range info.Deps {
-		switch d.Path {
-		case "gvisor.dev/gvisor":
-			v["gVisor"] = d.Version
-		case "golang.zx2c4.com/wireguard":
-			v["wireguard-go"] = d.Version
+	return names
+}
+
+// rows returns the selected rows.
+func (s selection) rows() (rows []report.Row, err error) {
+	if err := errors.Join(known("peer", slices.Concat(s.peers, s.against), peerNames()), known("workload", s.workloads, workloadNames())); err != nil {
+		return nil, err
+	}
+	candidates := report.Rows
+	if s.against != nil {
+		candidates = s.pairs()
+	}
+	has := func(list []string, name string) bool { return list == nil || slices.Contains(list, name) }
+	for _, r := range candidates {
+		if has(s.workloads, r.Workload) && (has(s.peers, r.Peer) || has(s.peers, r.Against)) {
+			rows = append(rows, r)
 		}
 	}
-	return v
+	if rows == nil {
+		return nil, usagef("no row is selected; --peer A --against B compares two peers that the table does not")
+	}
+	return rows, nil
+}
+
+// pairs returns a row for each --peer, each --against, and each workload that both can do.
+func (s selection) pairs() (rows []report.Row) {
+	for _, w := range workload.All {
+		for _, a := range peers {
+			for _, b := range peers {
+				if slices.Contains(s.peers, a.Name) && slices.Contains(s.against, b.Name) && a.Name != b.Name && a.Does(w.Name) && b.Does(w.Name) {
+					rows = append(rows, report.Row{Key: report.Key{Peer: a.Name, Against: b.Name, Workload: w.Name, Figure: w.Figure}})
+				}
+			}
+		}
+	}
+	return rows
+}
+
+// known returns an error about the first of names that all lacks.
+func known(kind string, names, all []string) error {
+	for _, name := range names {
+		if !slices.Contains(all, name) {
+			return usagef("no %s %q; there are %s", kind, name, strings.Join(all, ", "))
+		}
+	}
+	return nil
+}
+
+func newCompare(con console) *cobra.Command {
+	return &cobra.Command{
+		Use:   "compare BEFORE AFTER",
+		Short: "Compare two files of --out row by row, and fail if a row is worse",
+		RunE: func(_ *cobra.Command, files []string) error {
+			if len(files) != 2 {
+				return usagef("compare needs two files of --out")
+			}
+			before, err := report.Load(files[0])
+			after, err2 := report.Load(files[1])
+			if err := errors.Join(err, err2); err != nil {
+				return usageError{err}
+			}
+			table, err := report.Compare(before, after)
+			io.WriteString(con.out, table)
+			return err
+		},
+	}
 }
 
 // newServe returns the command that a measurement starts as its server, or as its client if

@@ -1,72 +1,72 @@
 package main
 
 import (
+	"context"
+	"errors"
+	"io"
 	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/ringtail-net/ringtail/bench/internal/peer"
 	"github.com/ringtail-net/ringtail/bench/internal/report"
-	"github.com/ringtail-net/ringtail/bench/internal/stacks"
+	"github.com/ringtail-net/ringtail/bench/internal/workload"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// TestEveryPeerServes measures every peer at a few workloads for a moment, and checks that no cell
-// fails.
-func TestEveryPeerServes(t *testing.T) {
+// measure runs the command for one short round, and checks that it leaves no namespace and no
+// control group.
+func measure(ctx context.Context, t *testing.T, args string) (*report.Result, error) {
+	t.Helper()
 	testenv.Need(t, "afxdp", netlab.Available())
 	testenv.Programs(t, "afxdp", "gcc", "ethtool", "taskset")
-	exe, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	workloads := []string{"tcp-rtt", "udp-rtt", "bulk-up", "bulk-down"}
-	r, err := stacks.Measure(t.Context(), stacks.Config{
-		Peers: peers(), Self: []string{exe, "serve"}, Short: true, Time: 20 * time.Millisecond, Warm: 5 * time.Millisecond,
-		Placements: []string{"two"}, Workloads: workloads,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range r.Cells {
-		if c.Error != "" {
-			t.Errorf("%s, %s: %s", c.Peer, c.Workload, c.Error)
-		}
-	}
-	want := len(workloads) // the yardstick is measured twice
-	for _, p := range peers() {
-		for _, w := range workloads {
-			if p.Does(w) {
-				want++
+	file := filepath.Join(t.TempDir(), "result.json")
+	words := append([]string{"--rounds=1", "--time=20ms", "--warm=5ms", "--out", file}, strings.Fields(args)...)
+	err := run(ctx, words, console{out: io.Discard, err: t.Output()})
+	for _, dir := range []string{"/run/netns/", "/sys/fs/cgroup/cpuacct/", "/sys/fs/cgroup/"} {
+		for _, suffix := range []string{"", "-server", "-client", "-spinner"} {
+			if _, err := os.Stat(dir + peer.Name() + suffix); err == nil {
+				t.Errorf("%s is left behind", dir+peer.Name()+suffix)
 			}
 		}
 	}
-	if len(r.Cells) != want {
-		t.Errorf("%d cells, want %d", len(r.Cells), want)
+	if err != nil {
+		return nil, err
+	}
+	return report.Load(file)
+}
+
+// TestEveryRowIsMeasured checks that each row gets a figure, also with the peers that the table lacks.
+func TestEveryRowIsMeasured(t *testing.T) {
+	for args, rows := range map[string]int{
+		"--goals":                            len(report.Rows),
+		"--peer ours-tap --workload bulk-up": 1,
+		"--peer ours-kernel --against wireguard-netstack --workload tcp-rtt,udp-rtt,bulk-up,bulk-down,idle": 5,
+	} {
+		r, err := measure(t.Context(), t, args)
+		if err != nil || len(r.Ratios) != rows {
+			t.Fatalf("%s: %v, want %d rows: %+v", args, err, rows, r)
+		}
+		for _, ratio := range r.Ratios {
+			// On a busy machine a short cell may end before anything is acknowledged or accounted.
+			mayLack := ratio.Workload == "bulk-up" || ratio.Workload == "pipeline" || ratio.Figure == workload.ServerCPU
+			if ratio.Median <= 0 && !mayLack {
+				t.Errorf("no figure: %+v", ratio)
+			}
+		}
 	}
 }
 
-func TestPeersAreNamedOnce(t *testing.T) {
-	all := peers()
-	if all[0].Name != peer.Yardstick {
-		t.Errorf("the first peer is %s", all[0].Name)
-	}
-	seen := map[string]bool{}
-	for _, p := range all {
-		if seen[p.Name] {
-			t.Errorf("two peers are called %s", p.Name)
-		}
-		seen[p.Name] = true
-	}
-	for _, p := range all {
-		if p.On != "" && !seen[p.On] {
-			t.Errorf("%s is compared with %s, and there is no such peer", p.Name, p.On)
-		}
-	}
-	for _, g := range report.Goals {
-		if !seen[g.Peer] || !seen[g.Against] {
-			t.Errorf("a goal is about %s and %s, and not both are there", g.Peer, g.Against)
+func TestInterruptedRunLeavesNothing(t *testing.T) {
+	// While it compiles, makes cables, and measures.
+	for _, after := range []time.Duration{50 * time.Millisecond, 600 * time.Millisecond, 1500 * time.Millisecond} {
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(after, cancel)
+		if _, err := measure(ctx, t, "--time=1h"); !errors.Is(err, context.Canceled) {
+			t.Errorf("the end of the context became %v", err)
 		}
 	}
 }

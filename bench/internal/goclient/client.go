@@ -61,12 +61,11 @@ func Run(dial Dial, words []string, in io.Reader, out io.Writer) error {
 	if _, err := bufio.NewReader(in).ReadString('\n'); err != nil {
 		return err
 	}
-	unit := "bytes"
 	switch words[0] {
 	case "tcp-rtt":
-		unit, err = "echoes", c.roundTrips("tcp")
+		err = c.roundTrips("tcp")
 	case "udp-rtt":
-		unit, err = "echoes", c.roundTrips("udp")
+		err = c.roundTrips("udp")
 	case "up":
 		err = c.upload()
 	case "down":
@@ -77,7 +76,7 @@ func Run(dial Dial, words []string, in io.Reader, out io.Writer) error {
 	if err = errors.Join(err, c.raw.Flush()); err != nil {
 		return err
 	}
-	return json.NewEncoder(out).Encode(map[string]any{"unit": unit, "count": c.count, "seconds": time.Since(c.began).Seconds()})
+	return json.NewEncoder(out).Encode(map[string]any{"count": c.count, "seconds": time.Since(c.began).Seconds()})
 }
 
 func duration(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }

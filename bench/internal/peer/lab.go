@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ringtail-net/ringtail/bench/internal/place"
 )
 
 // A Lab is two network namespaces, one for servers and one for the client, and the
@@ -16,11 +18,7 @@ import (
 type Lab struct {
 	Peers []Peer
 
-	// Offloads are those of both ends of each peer's cable, as ethtool(8) reports them.
-	Offloads map[string]string
-
 	server, client string
-	receivers      map[int]int // process ids by peer
 }
 
 // Name returns the name of the lab of this process. Other names of the run begin with it.
@@ -28,10 +26,7 @@ func Name() string { return fmt.Sprintf("rt%d", os.Getpid()) }
 
 // NewLab makes the namespaces and the cables. It needs root.
 func NewLab(ctx context.Context, peers []Peer) (*Lab, error) {
-	if len(peers) > 200 {
-		return nil, errors.New("more than 200 peers: they would have no addresses")
-	}
-	l := &Lab{Peers: peers, Offloads: map[string]string{}, receivers: map[int]int{}, server: Name() + "-server", client: Name() + "-client"}
+	l := &Lab{Peers: peers, server: Name() + "-server", client: Name() + "-client"}
 	if err := l.build(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("network namespaces and cables (root can make them): %w", err), l.Close())
 	}
@@ -51,7 +46,7 @@ func (l *Lab) build(ctx context.Context) error {
 		}
 	}
 	for i, p := range l.Peers {
-		if p.Cable != Veth && p.Cable != Apart {
+		if p.Cable != Veth {
 			continue
 		}
 		if err := l.cable(ctx, i); err != nil {
@@ -61,12 +56,9 @@ func (l *Lab) build(ctx context.Context) error {
 	return nil
 }
 
-// Interface names of a peer's cable. That of the far end has the process id,
-// because the kernel's thread of an Apart is named after it.
+// Interface names of a peer's cable.
 func near(i int) string { return fmt.Sprintf("s%d", i) }
-func far(i int) string {
-	return fmt.Sprintf("c%d-%05s", i, strconv.FormatInt(int64(os.Getpid()), 36))
-}
+func far(i int) string  { return fmt.Sprintf("c%d", i) }
 
 // Addresses, of the network that RFC 2544 sets aside for this.
 func serverAddr(i int) string { return fmt.Sprintf("198.18.%d.2", i) }
@@ -82,17 +74,8 @@ func (l *Lab) cable(ctx context.Context, i int) error {
 		lines = append(lines, "ip -n "+l.server+" address add "+serverAddr(i)+"/24 dev "+near(i))
 	}
 	if !p.Offloads {
-		const off = " rx off tx off sg off tso off gso off gro "
-		gro := map[bool]string{true: "on", false: "off"}
-		lines = append(lines,
-			"ip netns exec "+l.server+" ethtool -K "+near(i)+off+"off",
-			"ip netns exec "+l.client+" ethtool -K "+far(i)+off+gro[p.Cable == Apart])
-	}
-	if p.Cable == Apart {
-		// Like a network card: without a queue such a cable drops frames that its ring has no room for.
-		lines = append(lines,
-			"ip netns exec "+l.server+" tc qdisc add dev "+near(i)+" root pfifo",
-			"ip netns exec "+l.client+" tc qdisc add dev "+far(i)+" root pfifo")
+		const off = " rx off tx off sg off tso off gso off gro off"
+		lines = append(lines, "ip netns exec "+l.server+" ethtool -K "+near(i)+off, "ip netns exec "+l.client+" ethtool -K "+far(i)+off)
 	}
 	lines = append(lines, "ip -n "+l.server+" link set "+near(i)+" up", "ip -n "+l.client+" link set "+far(i)+" up")
 	for _, line := range lines {
@@ -100,25 +83,38 @@ func (l *Lab) cable(ctx context.Context, i int) error {
 			return err
 		}
 	}
-	if err := l.up(ctx, i); err != nil || p.Cable != Apart {
-		return err
-	}
-	return l.receive(ctx, i)
+	return errors.Join(l.up(ctx, i), steer(ctx, l.server, near(i), place.ClientCPU), steer(ctx, l.client, far(i), place.ServerCPU))
 }
 
-// Order makes a peer's cable keep the order of its frames, given the processor of each end. The
-// kernel queues the frames of a Veth at the processor that sends them, and TCP sends on two: on
-// that of its program, and on that where an acknowledgement arrives. Segments would overtake each
-// other and be retransmitted. With receive packet steering all are queued at the sender's
-// processor. An Apart has one queue in any case.
-func (l *Lab) Order(ctx context.Context, i int, server, client string) error {
+// Check returns an error if the offloads of a peer's cable are not those of the peer. With offloads,
+// segmentation and checksums must be on. Without, all must be off.
+func (l *Lab) Check(ctx context.Context, i int) error {
 	if l.Peers[i].Cable != Veth {
 		return nil
 	}
-	return errors.Join(steer(ctx, l.server, near(i), client), steer(ctx, l.client, far(i), server))
+	features, want := []string{"tx-checksumming", "tcp-segmentation-offload"}, "on"
+	if !l.Peers[i].Offloads {
+		features = append(features, "rx-checksumming", "scatter-gather", "generic-segmentation-offload", "generic-receive-offload")
+		want = "off"
+	}
+	for netns, name := range map[string]string{l.server: near(i), l.client: far(i)} {
+		out, err := output(ctx, "ip", "netns", "exec", netns, "ethtool", "-k", name)
+		if err != nil {
+			return err
+		}
+		for _, f := range features {
+			if !strings.Contains(out, "\n"+f+": "+want) {
+				return fmt.Errorf("%s of %s is not %s: the figures would be of something else", f, name, want)
+			}
+		}
+	}
+	return nil
 }
 
-// steer makes one processor handle all frames that an interface receives.
+// steer makes one processor, the sender's, handle all frames that an interface receives (RPS). The
+// kernel queues the frames of a Veth at the processor that sends them, and TCP sends on two: on
+// that of its program, and on that where an acknowledgement arrives. Segments would overtake each
+// other and be retransmitted.
 func steer(ctx context.Context, netns, name, cpu string) error {
 	n, err := strconv.ParseUint(cpu, 10, 5) // the file takes a mask, in words of 32
 	if err != nil {
@@ -144,12 +140,8 @@ func (l *Lab) up(ctx context.Context, i int) error {
 	}
 }
 
-// Close removes the namespaces, and with them the cables. First it removes the cables with a thread
-// of the kernel, so that the thread ends and its control group can be removed.
+// Close removes the namespaces, and with them the cables.
 func (l *Lab) Close() (err error) {
-	for i := range l.receivers {
-		err = errors.Join(err, run(context.Background(), "ip", "-n", l.client, "link", "del", far(i)))
-	}
 	for _, ns := range []string{l.server, l.client} {
 		if _, e := os.Stat("/run/netns/" + ns); e == nil {
 			err = errors.Join(err, run(context.Background(), "ip", "netns", "del", ns))

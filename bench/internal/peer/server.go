@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,15 +14,12 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/bench/internal/place"
-	"github.com/ringtail-net/ringtail/bench/internal/serve"
 )
 
 // A Launch has the options for starting a server.
 type Launch struct {
-	CServer string   // path of the C server
-	Self    []string // the beginning of a command that runs a role
-	CPUs    string
-	Env     []string            // beside the environment
+	CServer string              // path of the C server
+	Self    []string            // the beginning of a command that runs a role
 	Joined  func(pid int) error // called before the server has work
 }
 
@@ -31,7 +27,6 @@ type Launch struct {
 type Server struct {
 	cmd    *exec.Cmd
 	in     io.WriteCloser
-	lines  *bufio.Scanner
 	stderr bytes.Buffer
 	cancel context.CancelFunc
 }
@@ -47,11 +42,10 @@ func (l *Lab) Start(ctx context.Context, i int, how Launch) (s *Server, err erro
 	if p.Cable == Made {
 		netns = "/run/netns/" + l.client
 	}
-	words = place.Command(how.CPUs, netns, words...)
+	words = place.Command(place.ServerCPU, netns, words...)
 	ctx, cancel := context.WithCancel(ctx)
 	s = &Server{cmd: exec.CommandContext(ctx, words[0], words[1:]...), cancel: cancel}
 	s.cmd.Stderr = &s.stderr
-	s.cmd.Env = append(os.Environ(), how.Env...)
 	s.cmd.WaitDelay = time.Second
 	if s.in, err = s.cmd.StdinPipe(); err != nil {
 		return nil, err
@@ -60,13 +54,15 @@ func (l *Lab) Start(ctx context.Context, i int, how Launch) (s *Server, err erro
 	if err != nil {
 		return nil, err
 	}
-	s.lines = bufio.NewScanner(out)
-	s.lines.Buffer(nil, 1<<20)
 	if err := s.cmd.Start(); err != nil {
 		return nil, err
 	}
 	if err = how.Joined(s.cmd.Process.Pid); err == nil {
-		_, err = s.line("ready")
+		hung := time.AfterFunc(20*time.Second, s.cancel)
+		defer hung.Stop()
+		if !bufio.NewScanner(out).Scan() {
+			err = errors.New("the server did not become ready")
+		}
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.Stop())
@@ -91,28 +87,6 @@ func (l *Lab) Client(self []string, i int) []string {
 		return nil
 	}
 	return l.words(self, l.Peers[i].Client, i)
-}
-
-// line reads a line. It ends a server that writes none for 20 s, and then returns an error.
-func (s *Server) line(what string) ([]byte, error) {
-	hung := time.AfterFunc(20*time.Second, s.cancel)
-	defer hung.Stop()
-	if !s.lines.Scan() {
-		return nil, fmt.Errorf("the server does not say %q: %s", what, strings.TrimSpace(s.stderr.String()))
-	}
-	return bytes.Clone(s.lines.Bytes()), nil
-}
-
-// Runtime returns the metrics of the server's Go runtime. Those of the C server are zero.
-func (s *Server) Runtime() (r serve.Runtime, err error) {
-	if _, err := io.WriteString(s.in, "?\n"); err != nil {
-		return r, err
-	}
-	line, err := s.line("figures of the runtime")
-	if err != nil {
-		return r, err
-	}
-	return r, json.Unmarshal(line, &r)
 }
 
 // Resident returns the memory of the process, in bytes.

@@ -13,33 +13,11 @@
 // can be compared.
 package place
 
-import (
-	"fmt"
-	"os/exec"
-	"strconv"
+// The processors of the two ends. On a common one a slow server could not be told from a slow client.
+const (
+	ServerCPU = "0"
+	ClientCPU = "1"
 )
-
-// A Placement binds the ends to processors.
-type Placement struct {
-	Name           string
-	About          string
-	Server, Client string // the number of a processor each
-}
-
-// Placements are the two that are measured. The order of the stacks depends on the placement, so
-// a run has both.
-var Placements = []Placement{
-	{"one", "server and client on processor 0: what all of it costs", "0", "0"},
-	{"two", "server on processor 0, client on processor 1: what waiting for each other costs too", "0", "1"},
-}
-
-// Bind binds a running process to processors. It must have one thread.
-func Bind(cpus string, pid int) error {
-	if out, err := exec.Command("taskset", "-cp", cpus, strconv.Itoa(pid)).CombinedOutput(); err != nil {
-		return fmt.Errorf("taskset: %w: %s", err, out)
-	}
-	return nil
-}
 
 // Command returns the words that run a command bound to processors, in a network namespace, given
 // as a path. The process that they start becomes the command, so its id is that of the command.

@@ -72,14 +72,6 @@ func setLowest(dir string) error {
 	return nil
 }
 
-// Version returns the version of control groups in use.
-func (g *Groups) Version() int {
-	if g.v2 {
-		return 2
-	}
-	return 1
-}
-
 // Put moves a process, with all its threads, into a group. Processor time that it has used before
 // is not moved, so call Put before the process has work.
 func (g *Groups) Put(group string, pid int) error {

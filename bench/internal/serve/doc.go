@@ -8,7 +8,6 @@
 //	page      TCP port 80: HTTP/1.1, one page of twelve bytes
 //
 // Byte i of the pattern is i modulo 251, so lost, duplicate and moved bytes are detected.
-// [Talk] exchanges messages with the program that measures, over standard input and output.
 //
 // The trap: these servers are as simple as users write them: one goroutine a connection
 // on the net API, one goroutine for all connections on the queue API. With an optimized

@@ -21,14 +21,21 @@ type Role func(words []string, in io.Reader, out io.Writer) error
 // client of such a peer has the server in its own process.
 var Roles = map[string]Role{
 	"kernel": kernel, "queue": host(onQueues), "net": host(onNet),
-	"wait": func(_ []string, in io.Reader, out io.Writer) error { return Talk(in, out) },
+	"wait": func(_ []string, in io.Reader, out io.Writer) error { return Ready(in, out) },
+}
+
+// Ready writes "ready" for the program that measures, and returns at the end of in.
+func Ready(in io.Reader, out io.Writer) error {
+	fmt.Fprintln(out, "ready")
+	_, err := io.Copy(io.Discard, in)
+	return err
 }
 
 func kernel(_ []string, in io.Reader, out io.Writer) error {
 	if err := Net(Kernel{}); err != nil {
 		return err
 	}
-	return Talk(in, out)
+	return Ready(in, out)
 }
 
 func host(serve func(*ringtail.Host, io.Reader, io.Writer) error) Role {
@@ -62,7 +69,7 @@ func onQueues(h *ringtail.Host, in io.Reader, out io.Writer) error {
 		return err
 	case <-ready:
 	}
-	err := Talk(in, out)
+	err := Ready(in, out)
 	cancel()
 	if e := <-served; err == nil {
 		err = e
@@ -74,7 +81,7 @@ func onNet(h *ringtail.Host, in io.Reader, out io.Writer) error {
 	if err := Net(hostNet{h.Net()}); err != nil {
 		return err
 	}
-	return Talk(in, out)
+	return Ready(in, out)
 }
 
 // hostNet is the NetAPI of a host.

@@ -2,7 +2,6 @@ package serve
 
 import (
 	"bytes"
-	"encoding/json"
 	"io"
 	"net"
 	"strings"
@@ -129,20 +128,5 @@ func TestHeads(t *testing.T) {
 		if got := h.feed([]byte(in)); got != want {
 			t.Errorf("%q has %d ends of heads, want %d", in, got, want)
 		}
-	}
-}
-
-func TestTalk(t *testing.T) {
-	var out bytes.Buffer
-	if err := Talk(strings.NewReader("?\n?\n"), &out); err != nil {
-		t.Fatal(err)
-	}
-	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
-	if len(lines) != 3 || lines[0] != "ready" {
-		t.Fatalf("it said %q, want ready and two answers", lines)
-	}
-	var r Runtime
-	if err := json.Unmarshal([]byte(lines[1]), &r); err != nil || r.Procs < 1 {
-		t.Errorf("the answer is %q: %v", lines[1], err)
 	}
 }

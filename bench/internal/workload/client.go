@@ -4,9 +4,12 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -20,15 +23,15 @@ type Client struct {
 	Tools  *Tools
 	Wrap   func(words ...string) []string // adds the processor and the namespace to a command
 	Joined func(pid int) error            // called before the process has work
-	Moment func(name string) error        // called with "begin" and "end" of the measured time, and with "held"
+	Moment func() error                   // called when the client writes "begin", "end" or "held"
 
 	Program    []string // nil: the C client
 	Address    string   // of the peer
 	Time, Warm time.Duration
 }
 
-// Run runs one step, whose parameter is number.
-func (c *Client) Run(ctx context.Context, s Step, number float64) (r Result, err error) {
+// Run runs the client once.
+func (c *Client) Run(ctx context.Context, w Workload) (r Result, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Time+c.Warm+30*time.Second)
 	defer cancel()
 	raw := filepath.Join(c.Tools.Dir, "raw")
@@ -36,7 +39,7 @@ func (c *Client) Run(ctx context.Context, s Step, number float64) (r Result, err
 	if program == nil {
 		program = []string{c.Tools.Client}
 	}
-	words := append(slices.Clip(program), s.Client, c.Address, seconds(c.Time), seconds(c.Warm), raw, fmt.Sprint(number))
+	words := append(slices.Clip(program), w.client, c.Address, seconds(c.Time), seconds(c.Warm), raw, strconv.Itoa(w.Number))
 	words = c.Wrap(words...)
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
 	var stderr bytes.Buffer
@@ -59,12 +62,32 @@ func (c *Client) Run(ctx context.Context, s Step, number float64) (r Result, err
 	in.Close()
 	// The client's own error is the better reason.
 	if e := cmd.Wait(); e != nil {
-		return r, errors.Join(fmt.Errorf("client %s: %w: %s", s.Client, e, strings.TrimSpace(stderr.String())), err)
+		return r, errors.Join(fmt.Errorf("client %s: %w: %s", w.client, e, strings.TrimSpace(stderr.String())), err)
 	}
 	if err != nil {
 		return r, err
 	}
-	return parse(line, raw, strings.HasSuffix(s.Client, "-open"))
+	return parse(line, raw)
+}
+
+// A Result has the output of one run of the client.
+type Result struct {
+	Count   float64  `json:"count"` // of messages, connections or bytes
+	Seconds float64  `json:"seconds"`
+	Times   []uint64 `json:"-"` // of single messages in nanoseconds, sorted; some workloads have none
+}
+
+// parse returns the result in the client's line and its file of raw times.
+func parse(line []byte, rawFile string) (r Result, err error) {
+	if err := json.Unmarshal(line, &r); err != nil {
+		return r, fmt.Errorf("what the client wrote is not understood: %w: %q", err, line)
+	}
+	data, err := os.ReadFile(rawFile)
+	for ; len(data) >= 8; data = data[8:] {
+		r.Times = append(r.Times, binary.NativeEndian.Uint64(data))
+	}
+	slices.Sort(r.Times)
+	return r, err
 }
 
 func (c *Client) converse(pid int, in io.Writer, out io.Reader) (result []byte, err error) {
@@ -79,7 +102,7 @@ func (c *Client) converse(pid int, in io.Writer, out io.Reader) (result []byte, 
 		case strings.HasPrefix(word, "{"):
 			return bytes.Clone(lines.Bytes()), nil
 		default:
-			if err := c.Moment(word); err != nil {
+			if err := c.Moment(); err != nil {
 				return nil, err
 			}
 			if word == "held" {

@@ -26,7 +26,6 @@ var (
 type Tools struct {
 	Dir                     string // has the programs, and the client's raw times
 	Client, Server, Spinner string // paths
-	Compiler                string // and its version
 }
 
 // Build compiles the programs into a new folder, which the caller removes.
@@ -41,11 +40,9 @@ func Build(ctx context.Context) (t *Tools, err error) {
 		}
 	}()
 	t = &Tools{Dir: dir}
-	version, err := exec.CommandContext(ctx, "gcc", "-dumpfullversion").Output()
-	if err != nil {
-		return nil, fmt.Errorf("the client and the yardstick are C programs, and gcc does not run (install gcc and libc6-dev): %w", err)
+	if _, err := exec.LookPath("gcc"); err != nil {
+		return nil, fmt.Errorf("the client and one server are C programs: install gcc and libc6-dev: %w", err)
 	}
-	t.Compiler = "gcc " + string(version[:max(len(version)-1, 0)])
 	for name, source := range map[string][]byte{"client.h": clientHeader, "connections.h": connectionsHeader} {
 		if err := os.WriteFile(filepath.Join(dir, name), source, 0o600); err != nil {
 			return nil, err

@@ -6,7 +6,8 @@
  *
  * It waits for a line on standard input, checks the contents of an echo, warms up,
  * writes "begin", measures, writes "end" and then one line of JSON. RAWFILE gets
- * the times of single messages, in nanoseconds, for percentiles.
+ * the times of single messages, in nanoseconds, for percentiles. The cables lose
+ * nothing, so a lost datagram is an error.
  */
 #include "client.h"
 #include "connections.h"
@@ -16,44 +17,29 @@ static void round_trips(int type)
 {
 	unsigned char out[SMALL], in[SMALL];
 	int fd = open_socket(type, ECHO);
-	uint64_t n = 0, lost = 0;
-	struct timeval soon = {0, 200000};
+	uint64_t n = 0;
 	memcpy(out, pattern, SMALL);
-	if (type == SOCK_DGRAM)
-		setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &soon, sizeof soon);
 	start();
-	for (ns t = now(); !lap(t);) {
+	for (ns t = now(); !lap(t); t = now()) {
 		n++;
 		memcpy(out, &n, sizeof n);
 		send_all(fd, out, SMALL);
-		if (type == SOCK_STREAM)
-			recv_all(fd, in, SMALL);
-		else
-			for (;;) {
-				ssize_t m = recv(fd, in, SMALL, 0);
-				if (m == SMALL && !memcmp(in, &n, sizeof n))
-					break;
-				if (m < 0) {
-					lost++;
-					goto next;
-				}
-			}
+		recv_all(fd, in, SMALL);
 		if (memcmp(in, out, SMALL))
 			errno = 0, die("an echo has other contents");
 		ns back = now();
 		if (began)
 			put(back - t);
-	next:
-		t = now();
 	}
 	done(fd);
-	result(ftell(raw) / sizeof(ns), "echoes", lost);
+	result(ftell(raw) / sizeof(ns));
 }
 
 static uint64_t acked(int fd)
 {
-	struct tcp_info t;
-	info(fd, &t);
+	struct tcp_info t = {0};
+	socklen_t n = sizeof t;
+	getsockopt(fd, IPPROTO_TCP, TCP_INFO, &t, &n);
 	return t.tcpi_bytes_acked;
 }
 
@@ -87,7 +73,7 @@ static void upload(void)
 	if (strtoull(told, 0, 10) != sent)
 		errno = 0, fprintf(stderr, "client: sent %llu, peer says %s\n", (unsigned long long)sent, told), die("the upload");
 	done(fd);
-	report(last - first, "bytes", took, 0);
+	report(last - first, took);
 }
 
 static void download(void)
@@ -110,16 +96,15 @@ static void download(void)
 		got += m;
 	}
 	done(fd);
-	result(got - first, "bytes", 0);
+	result(got - first);
 }
 
-/* window keeps a number of messages in flight on one connection of the echo. It
- * returns messages a second. */
-static double window(int type, size_t size, int depth, int final)
+/* pipeline keeps a number of messages in flight on one connection of the echo. */
+static void pipeline(size_t size, int depth)
 {
 	static unsigned char in[64 << 10];
-	int fd = open_socket(type, ECHO);
-	uint64_t sent = 0, got = 0, first = 0, lost = 0;
+	int fd = open_socket(SOCK_STREAM, ECHO);
+	uint64_t sent = 0, got = 0, first = 0;
 	start();
 	nonblock(fd);
 	for (;;) {
@@ -146,18 +131,13 @@ static double window(int type, size_t size, int depth, int final)
 			sent++;
 		}
 		struct pollfd p = {fd, POLLIN, 0};
-		if (poll(&p, 1, type == SOCK_STREAM ? 10000 : 100) == 0) {
-			if (type == SOCK_STREAM)
-				errno = 0, die("nothing for ten seconds");
-			/* these datagrams are lost */
-			lost += sent - got / size, got = sent * size;
-			continue;
-		}
+		if (poll(&p, 1, 10000) == 0)
+			errno = 0, die("nothing for ten seconds");
 		for (;;) {
 			ssize_t m = recv(fd, in, sizeof in, 0);
 			if (m <= 0)
 				break;
-			size_t at = type == SOCK_STREAM ? got % size : 0;
+			size_t at = got % size;
 			for (ssize_t i = 0; i < m;) {
 				size_t n = size - at < (size_t)(m - i) ? size - at : (size_t)(m - i);
 				if (memcmp(in + i, pattern + at, n))
@@ -167,87 +147,8 @@ static double window(int type, size_t size, int depth, int final)
 			got += m;
 		}
 	}
-	double n = (double)(got - first) / size - lost;
-	if (final)
-		done(fd), result(n, "messages", lost);
-	else
-		close(fd);
-	return n / ((now() - began) / 1e9);
-}
-
-/* open_loop sends at a fixed rate, whether echoes come back or not. For each message it records when
- * it was due, when it was sent, and when its echo came (0: never). */
-struct record {
-	ns due, sent, back;
-};
-
-static void open_loop(int type, double rate)
-{
-	static unsigned char in[64 << 10];
-	int fd = open_socket(type, ECHO), ep = epoll_create1(0);
-	ns gap = 1e9 / rate, origin = now() + warm_for;
-	uint64_t total = (uint64_t)(measure_for / (double)gap) + 1, warm = warm_for / gap;
-	uint64_t sent = 0, got = 0, seen = 0, bytes = 0, part = 0;
-	struct record *rs = calloc(total + warm + 1, sizeof *rs);
-	struct epoll_event ev = {EPOLLIN, {.fd = fd}};
-	total += warm;
-	nonblock(fd);
-	epoll_ctl(ep, EPOLL_CTL_ADD, fd, &ev);
-	origin -= warm * gap;
-	began = 0, ends = origin + warm * gap;
-	ns give_up = ends + measure_for + 500000000;
-	unsigned char out[SMALL];
-	memcpy(out, pattern, SMALL);
-	while (seen < total) {
-		ns t = now();
-		if (!began && t >= ends)
-			say("begin"), began = now();
-		if (t > give_up)
-			break;
-		while (sent < total && origin + sent * gap <= t) {
-			memcpy(out, &sent, sizeof sent);
-			ssize_t m = send(fd, out + part, SMALL - part, MSG_NOSIGNAL);
-			if (m <= 0 && errno != EAGAIN && errno != ENOBUFS)
-				die("send");
-			if (m > 0)
-				part += m;
-			if (part < SMALL)
-				break; /* the message, or its rest, is sent later */
-			part = 0;
-			rs[sent].due = origin + sent * gap, rs[sent].sent = now(), sent++;
-		}
-		ns wake = sent < total ? origin + sent * gap : give_up;
-		t = now();
-		if (wake > t) {
-			struct timespec d = {(wake - t) / 1000000000, (wake - t) % 1000000000};
-			epoll_pwait2(ep, &ev, 1, &d, 0);
-		}
-		for (;;) {
-			ssize_t m = recv(fd, in, type == SOCK_STREAM ? sizeof in : SMALL, 0);
-			if (m <= 0)
-				break;
-			ns back = now();
-			if (type == SOCK_STREAM) {
-				for (bytes += m; (got + 1) * SMALL <= bytes; got++)
-					rs[got].back = back, seen++;
-				continue;
-			}
-			uint64_t id;
-			memcpy(&id, in, sizeof id);
-			if (m == SMALL && id < total && !rs[id].back)
-				rs[id].back = back, seen++;
-		}
-	}
-	uint64_t lost = 0;
-	for (uint64_t i = warm; i < total; i++) {
-		if (!rs[i].due)
-			rs[i].due = origin + i * gap;
-		lost += !rs[i].back;
-		fwrite(&rs[i], sizeof rs[i], 1, raw);
-	}
 	done(fd);
-	result(total - warm - lost, "messages", lost);
-	free(rs);
+	result((double)(got - first) / size);
 }
 
 int main(int argc, char **argv)
@@ -264,7 +165,6 @@ int main(int argc, char **argv)
 		pattern[i] = i % PERIOD;
 	prctl(PR_SET_TIMERSLACK, 1);
 	await_line();
-	twice_before = twice();
 	check();
 	if (!strcmp(w, "tcp-rtt"))
 		round_trips(SOCK_STREAM);
@@ -275,21 +175,13 @@ int main(int argc, char **argv)
 	else if (!strcmp(w, "down"))
 		download();
 	else if (!strcmp(w, "http"))
-		many(number, HTTP, "requests");
+		many(number, HTTP);
 	else if (!strcmp(w, "echo"))
-		many(number, ECHO, "echoes");
+		many(number, ECHO);
 	else if (!strcmp(w, "connect"))
 		connections();
 	else if (!strcmp(w, "pipeline"))
-		window(SOCK_STREAM, 1024, number, 1);
-	else if (!strcmp(w, "tcp-max"))
-		window(SOCK_STREAM, SMALL, number, 1);
-	else if (!strcmp(w, "udp-max"))
-		window(SOCK_DGRAM, SMALL, number, 1);
-	else if (!strcmp(w, "tcp-open"))
-		open_loop(SOCK_STREAM, number);
-	else if (!strcmp(w, "udp-open"))
-		open_loop(SOCK_DGRAM, number);
+		pipeline(1024, number);
 	else if (!strcmp(w, "idle"))
 		idle(number);
 	else

@@ -29,8 +29,6 @@ static struct sockaddr_in to;
 static ns measure_for, warm_for;
 static FILE *raw;
 static unsigned char pattern[BULK + PERIOD]; /* byte i is i modulo PERIOD */
-static uint64_t retransmits, reordered;      /* of the sockets that were closed */
-static uint64_t twice_before;
 
 static void die(const char *what)
 {
@@ -77,21 +75,10 @@ static int open_socket(int type, int port)
 	return fd;
 }
 
-static void info(int fd, struct tcp_info *t)
-{
-	socklen_t n = sizeof *t;
-	memset(t, 0, sizeof *t);
-	getsockopt(fd, IPPROTO_TCP, TCP_INFO, t, &n);
-}
-
 /* done closes a connection by a reset, so that it is not in TIME-WAIT. */
 static void done(int fd)
 {
-	struct tcp_info t;
 	struct linger none = {1, 0};
-	info(fd, &t);
-	retransmits += t.tcpi_total_retrans;
-	reordered += t.tcpi_rcv_ooopack;
 	setsockopt(fd, SOL_SOCKET, SO_LINGER, &none, sizeof none);
 	close(fd);
 }
@@ -140,24 +127,6 @@ static void check(void)
 	done(fd);
 }
 
-/* twice returns how many segments this host has received again: a peer retransmitted them
- * without need. */
-static uint64_t twice(void)
-{
-	static char names[16384], values[16384];
-	uint64_t sum = 0;
-	FILE *f = fopen("/proc/net/netstat", "r");
-	if (!f || !fgets(names, sizeof names, f) || !fgets(values, sizeof values, f))
-		die("/proc/net/netstat");
-	fclose(f);
-	char *n, *v, *in_names, *in_values;
-	for (n = strtok_r(names, " ", &in_names), v = strtok_r(values, " ", &in_values); n && v;
-	     n = strtok_r(0, " ", &in_names), v = strtok_r(0, " ", &in_values))
-		if (!strcmp(n, "TCPDSACKOldSent") || !strcmp(n, "TCPDSACKOfoSent"))
-			sum += strtoull(v, 0, 10);
-	return sum;
-}
-
 static void put(ns t) { fwrite(&t, sizeof t, 1, raw); }
 
 /* lap is called once a step. It begins the measured time after the warm-up, and returns 1 when
@@ -175,17 +144,15 @@ static int lap(ns t)
 static void start(void) { began = 0, ends = now() + warm_for; }
 
 /* report writes the last line. */
-static void report(double count, const char *unit, double took, uint64_t lost)
+static void report(double count, double took)
 {
-	printf("{\"unit\":\"%s\",\"count\":%.0f,\"seconds\":%.6f,\"lost\":%llu,\"retransmits\":%llu,\"out_of_order\":%llu,\"twice\":%llu}\n",
-	       unit, count, took, (unsigned long long)lost, (unsigned long long)retransmits, (unsigned long long)reordered,
-	       (unsigned long long)(twice() - twice_before));
+	printf("{\"count\":%.0f,\"seconds\":%.6f}\n", count, took);
 	fflush(stdout);
 }
 
-static void result(double count, const char *unit, uint64_t lost)
+static void result(double count)
 {
 	double took = (now() - began) / 1e9;
 	say("end");
-	report(count, unit, took, lost);
+	report(count, took);
 }

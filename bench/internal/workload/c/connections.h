@@ -45,7 +45,7 @@ static void ask(struct conn *c, ns t)
 }
 
 /* many keeps one message in flight on each of a number of connections. */
-static void many(int conns, int port, const char *unit)
+static void many(int conns, int port)
 {
 	struct conn *cs = calloc(conns, sizeof *cs);
 	struct epoll_event evs[256];
@@ -87,7 +87,7 @@ static void many(int conns, int port, const char *unit)
 	say("end"); /* before it closes a thousand connections */
 	for (int i = 0; i < conns; i++)
 		done(cs[i].fd);
-	report(ftell(raw) / sizeof(ns), unit, took, 0);
+	report(ftell(raw) / sizeof(ns), took);
 }
 
 /* connections opens a connection, sends one request, and closes it, one after the other. */
@@ -109,16 +109,18 @@ static void connections(void)
 		if (began)
 			put(now() - t);
 	}
-	result(ftell(raw) / sizeof(ns), "connections", 0);
+	result(ftell(raw) / sizeof(ns));
 }
 
-/* idle opens connections, uses each once, and holds them until a line comes. */
+/* idle opens connections, uses each once, and holds them. Before and after, it waits for a line,
+ * so that the memory of the server can be read. */
 static void idle(int conns)
 {
 	unsigned char in[SMALL];
 	int *fds = calloc(conns, sizeof *fds);
 	files(conns);
-	say("begin");
+	say("held"); /* none yet */
+	await_line();
 	began = now();
 	for (int i = 0; i < conns; i++) {
 		fds[i] = open_socket(SOCK_STREAM, ECHO);
@@ -129,5 +131,5 @@ static void idle(int conns)
 	await_line();
 	for (int i = 0; i < conns; i++)
 		done(fds[i]);
-	result(conns, "connections", 0);
+	result(conns);
 }

@@ -1,9 +1,9 @@
 /*
- * The yardstick of the benchmark: the kernel's sockets, one thread, epoll. It has the
+ * The server in C: the kernel's sockets, one thread, epoll. It has the
  * services of every peer: echo on TCP and UDP port 7; on port 9 a sink that compares
  * the data with the pattern and sends the number of correct bytes at the end; on port
- * 19 the endless pattern; on port 80 one page. It writes "ready", then a line for each
- * line of standard input, and ends at the end of that.
+ * 19 the endless pattern; on port 80 one page. It writes "ready", and ends at the end
+ * of standard input.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -199,7 +199,6 @@ int main(void)
 			if (c == &in) {
 				if (read(0, buf, sizeof buf) <= 0)
 					return 0;
-				puts("{}"), fflush(stdout);
 			} else if (c->listens)
 				accept_all(c);
 			else if (c->datagrams)

@@ -1,8 +1,8 @@
 /*
  * Keeps a virtual processor from halting. It runs only when no other process needs the
- * processor, and ends after a number of seconds.
+ * processor, and ends when its parent process has ended.
  *
- *	spinner SECONDS
+ *	spinner PARENT-ID
  */
 #define _GNU_SOURCE
 #include <sched.h>
@@ -15,8 +15,7 @@ int main(int argc, char **argv)
 	struct sched_param none = {0};
 	if (argc < 2 || sched_setscheduler(0, SCHED_IDLE, &none))
 		return perror("spinner"), 1;
-	alarm(atoi(argv[1]));
-	pid_t parent = getppid(); /* it changes when the parent process has ended */
+	pid_t parent = atoi(argv[1]);
 	for (volatile unsigned i = 0;; i++)
 		if (i % (1 << 20) == 0 && getppid() != parent)
 			return 0;

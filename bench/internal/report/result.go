@@ -1,0 +1,111 @@
+package report
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"os"
+
+	"github.com/ringtail-net/ringtail/bench/internal/stat"
+	"github.com/ringtail-net/ringtail/bench/internal/workload"
+)
+
+// A Cell is one measurement of a peer at a workload.
+type Cell struct {
+	Figures    map[workload.Figure]float64 // nil if it has failed
+	Others     float64                     // part of the machine's processor time that other processes used
+	ClientBusy float64                     // part of its processor that the client used
+}
+
+// A CellKey names a cell of a round.
+type CellKey struct{ Peer, Workload string }
+
+// A Round has a cell for each side of each row.
+type Round map[CellKey]Cell
+
+// A Result is the outcome of a run, and the content of its file.
+type Result struct {
+	About  string  `json:"about"` // a sentence about the rounds and the machine
+	Ratios []Ratio `json:"ratios"`
+}
+
+// A Ratio has the figures of a row. They are 0 if its cells have failed.
+type Ratio struct {
+	Key
+	stat.Spread
+
+	// Sides has the medians of Peer and of Against, in the figure's unit.
+	Sides [2]float64 `json:"sides,omitzero"`
+
+	// ClientLimits is set if the client of Peer used its whole processor.
+	ClientLimits bool `json:"client_limits,omitempty"`
+
+	// Disturbed is set if too few rounds were quiet, so that the others count too.
+	Disturbed bool `json:"disturbed,omitempty"`
+}
+
+const (
+	mostOthers   = 0.02 // Cell.Others of a quiet cell
+	leastQuiet   = 3    // rounds for quartiles
+	clientLimits = 0.95 // Cell.ClientBusy from which a faster server would not raise a rate
+)
+
+// Ratio returns the ratio of the row over the rounds in which its own two cells were quiet. The
+// value of a figure never excludes a round: bulk transfer varies by itself, and quartiles are
+// there to show that.
+func (k Key) Ratio(rounds []Round) Ratio {
+	var all, quiet [][2]Cell
+	for _, round := range rounds {
+		a, b := round[CellKey{k.Peer, k.Workload}], round[CellKey{k.Against, k.Workload}]
+		if a.Figures[k.Figure] <= 0 || b.Figures[k.Figure] <= 0 {
+			continue
+		}
+		all = append(all, [2]Cell{a, b})
+		if max(a.Others, b.Others) <= mostOthers {
+			quiet = append(quiet, [2]Cell{a, b})
+		}
+	}
+	r, counted := Ratio{Key: k}, quiet
+	if len(quiet) < min(leastQuiet, len(all)) {
+		r.Disturbed, counted = true, all
+	}
+	var ratios, ours, theirs, busy []float64
+	for _, pair := range counted {
+		a, b := pair[0].Figures[k.Figure], pair[1].Figures[k.Figure]
+		ours, theirs, busy = append(ours, a), append(theirs, b), append(busy, pair[0].ClientBusy)
+		if k.Figure != workload.Rate {
+			a, b = b, a
+		}
+		ratios = append(ratios, a/b)
+	}
+	r.Spread = stat.Quartiles(ratios)
+	r.Sides = [2]float64{stat.Quartiles(ours).Median, stat.Quartiles(theirs).Median}
+	r.ClientLimits = k.Figure == workload.Rate && stat.Quartiles(busy).Median >= clientLimits
+	for _, f := range []*float64{&r.Q1, &r.Median, &r.Q3, &r.Sides[0], &r.Sides[1]} {
+		fmt.Sscan(fmt.Sprintf("%.4g", *f), f) // further digits are noise
+	}
+	return r
+}
+
+// Save writes the result as JSON, with a line for each row.
+func (r *Result) Save(file string) error {
+	data, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	data = bytes.ReplaceAll(data, []byte(`{"peer"`), []byte("\n"+`{"peer"`))
+	return os.WriteFile(file, append(data, '\n'), 0o644)
+}
+
+// Load reads a file of Save.
+func Load(file string) (*Result, error) {
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	r := new(Result)
+	if json.Unmarshal(data, r) != nil || len(r.Ratios) == 0 {
+		return nil, fmt.Errorf("%s is no result of the benchmark: --out writes one", file)
+	}
+	return r, nil
+}
