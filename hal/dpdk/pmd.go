@@ -33,6 +33,14 @@ type pmd struct {
 }
 
 // pmds are the drivers whose arguments are keys of a spec. Other devices take args=.
+//
+// vhost is always the server. With the roles reversed, Open would wait for the peer without a limit
+// and block all other ports, and in DPDK 22.11 only the first connection works.
+//
+// memif, af_packet and af_xdp have no descriptor. vhost's is not used: DPDK 22.11 never drains its
+// events, and the functions for that would have to be linked from the PMD. A card's would have to be
+// armed like virtio_user's, which is untested. So these ports are polled. A call into C that both
+// sleeps and polls would be cheaper, but Close and the sender would have to wait for it.
 var pmds = map[string]pmd{
 	"net_memif": {
 		args: []string{"role", "socket", "id", "secret", "bsize", "rsize", "zero-copy"}, required: []string{"socket"}, fixed: []string{"socket-abstract=no"},

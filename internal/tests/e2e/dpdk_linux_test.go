@@ -26,8 +26,7 @@ func init() {
 	)
 }
 
-// TestBadDPDK/dpdk checks that common mistakes lead to one line that names the remedy, as in
-// docs/dpdk.md.
+// TestBadDPDK/dpdk checks that common mistakes lead to one line that names the remedy.
 func TestBadDPDK(t *testing.T) {
 	t.Run("dpdk", func(t *testing.T) {
 		testenv.Need(t, "dpdk", works()("dpdk"))
