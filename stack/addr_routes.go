@@ -135,7 +135,7 @@ func (h *Host) reconfigure() {
 	if table := h.routeTable(); !slices.Equal(table, h.table) {
 		h.st.SetRouteTable(table)
 		if h.table != nil {
-			h.ipOutput.RoutesChanged(h.st.GetRouteTable())
+			h.ipWrapper.RoutesChanged(h.st.GetRouteTable())
 		}
 		h.table = table
 	}
@@ -147,8 +147,8 @@ func (h *Host) reconfigure() {
 	h.shrinkConnections()
 	for _, i := range h.interfaces {
 		h.neighbors.setPrefixes(i.id, i.onLink())
-		if h.ipOutput.IsEnabled() || h.flows.on {
-			i.link.StartEarlyDemux(h.st, i.id, i.onLink(), h.ipOutput.IsEnabled())
+		if !h.inspected || h.flows.on {
+			i.link.StartEarlyDemux(h.st, i.id, i.onLink(), !h.inspected)
 		}
 	}
 	h.publish()

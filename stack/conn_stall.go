@@ -77,7 +77,7 @@ func (h *Host) restartStalled() {
 		if !ok || ep.GetSockOpt(&info) != nil || info.CcState != tcpip.RTORecovery {
 			continue
 		}
-		if !h.ipOutput.Foreign {
+		if !h.ipWrapper.Foreign {
 			fastpath.SuspendKeepAlive(ep)
 		}
 		stats := ep.Stats().(*tcp.Stats)

@@ -41,7 +41,7 @@ func (s *socket) setEchoErrors(on bool) {
 	case on && !isOn:
 		e := &echoEndpoint{s.ep, s.h, make(chan api.EchoError, maxEchoErrors)}
 		s.ep = e
-		s.h.ipOutput.WatchEchoes(e.Endpoint, func(kind stack.TransportErrorKind, seq uint16) {
+		s.h.ipWrapper.WatchEchoes(e.Endpoint, func(kind stack.TransportErrorKind, seq uint16) {
 			if number, ok := unreachable[kind]; ok {
 				select {
 				case e.errors <- api.EchoError{Seq: seq, Err: number}:
@@ -54,7 +54,7 @@ func (s *socket) setEchoErrors(on bool) {
 }
 
 func (e *echoEndpoint) unwatch() tcpip.Endpoint {
-	e.h.ipOutput.WatchEchoes(e.Endpoint, nil)
+	e.h.ipWrapper.WatchEchoes(e.Endpoint, nil)
 	return e.Endpoint
 }
 

@@ -45,7 +45,7 @@ func (s *socket) mustFragment(dst netip.Addr, to *tcpip.FullAddress, n int) bool
 		headers = header.IPv6MinimumSize
 	}
 	mtu := int(r.MTU()) + headers
-	if path := s.h.ipOutput.PathMTU(s.h.st, r.RemoteAddress()); path != 0 {
+	if path := s.h.ipWrapper.PathMTU(s.h.st, r.RemoteAddress()); path != 0 {
 		mtu = min(mtu, path)
 	}
 	if s.network != api.ICMP4 && s.network != api.ICMP6 {

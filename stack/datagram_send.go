@@ -28,7 +28,7 @@ func (s *socket) fastRoute(to netip.AddrPort, from netip.Addr) (key bridge.Route
 		return key, 0, false
 	}
 	h.to = h.fullAddress(s.network, to)
-	if h.ipOutput.PathMTU(h.st, h.to.Addr) != 0 {
+	if h.ipWrapper.PathMTU(h.st, h.to.Addr) != 0 {
 		return key, 0, false // it may have to be fragmented
 	}
 	key, ok = s.routeKey(&h.to, from)
@@ -38,7 +38,7 @@ func (s *socket) fastRoute(to netip.AddrPort, from netip.Addr) (key bridge.Route
 // routeKey returns the key of the cached route of a datagram, or false if gVisor's endpoint has
 // to send it.
 func (s *socket) routeKey(to *tcpip.FullAddress, from netip.Addr) (key bridge.RouteKey, ok bool) {
-	if !s.allowsFastSend || s.fragments || to.Port == 0 || !s.h.ipOutput.IsEnabled() {
+	if !s.allowsFastSend || s.fragments || to.Port == 0 || s.h.inspected {
 		return key, false
 	}
 	if s.localAddr.Port == 0 {

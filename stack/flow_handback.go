@@ -21,12 +21,12 @@ func (s *socket) handBack() {
 // Replay implements fastpath.Replayer.
 func (c replay) Replay(at tcpip.MonotonicTime) {
 	c.h.clock.replay(at)
-	c.h.ipOutput.Mute(true)
+	c.h.ipWrapper.Mute(true)
 }
 
 // EndReplay implements fastpath.Replayer.
 func (c replay) EndReplay() {
-	c.h.ipOutput.Mute(false)
+	c.h.ipWrapper.Mute(false)
 	c.h.clock.endReplay()
 }
 

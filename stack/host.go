@@ -66,7 +66,8 @@ type Host struct {
 	watchdog          stallWatchdog
 	drain             drain
 	memory            memory
-	ipOutput          bridge.IPOutput   // sends packets without gVisor's IP layer
+	ipWrapper         bridge.IPWrapper  // corrects gVisor's IP layer
+	inspected         bool              // something in the IP layer may inspect packets: neither early demux nor datagrams bypass it
 	routeCache        bridge.RouteCache // cached routes of datagrams, cleared by reconfigure
 	reconfigureDue    atomic.Bool       // addresses, routes or leases have changed: reconfigure is due
 
@@ -146,10 +147,8 @@ func newHost(cfg Config) (*Host, error) {
 	h.clock.timeWaits.max = cfg.Limits.TimeWait
 	h.clock.real, h.clock.foreign = cfg.Sim == nil, cfg.Foreign
 	h.deferred.allowed.Store(cfg.Sim == nil && !cfg.Foreign && !cfg.Forward && !cfg.Prompt)
-	h.ipOutput.Foreign = cfg.Foreign
-	if cfg.Foreign || cfg.Forward {
-		h.ipOutput.Disable()
-	}
+	h.ipWrapper.Foreign = cfg.Foreign
+	h.inspected = cfg.Foreign || cfg.Forward
 	h.patient = cfg.Sim == nil && slices.ContainsFunc(devices, hasDescriptor)
 	h.leaderGroup = h.newLeaderGroup()
 	if err := h.build(cfg); err != nil {

@@ -21,7 +21,7 @@ func (h *Host) withStack(f func(*stack.Stack)) (err error) {
 			err = net.ErrClosed
 			return
 		}
-		h.ipOutput.Disable()
+		h.inspected = true
 		h.flows.close()
 		h.routeCache.Clear()
 		for _, i := range h.interfaces {

@@ -22,11 +22,12 @@ func (h *Host) stackOptions(cfg Config, secret []byte) stack.Options {
 	}
 	has6 := slices.ContainsFunc(cfg.Interfaces, func(i Interface) bool { return i.has6() })
 	h.ackTracker.on, h.ackTracker.ready = cfg.Acked && !cfg.Foreign, &h.readySockets
+	h.ipWrapper.Layer = func(nic stack.NetworkInterface) stack.NetworkInterface { return &interfaceLayer{nic, h} }
 	opts := stack.Options{
 		NetworkProtocols: []stack.NetworkProtocolFactory{
-			h.ipOutput.Wrap(h.withLayer(ipv4.NewProtocolWithOptions(ipv4.Options{IGMP: ipv4.IGMPOptions{Enabled: true}}))),
+			h.ipWrapper.Wrap(ipv4.NewProtocolWithOptions(ipv4.Options{IGMP: ipv4.IGMPOptions{Enabled: true}})),
 			h.updatingARP(arp.NewProtocolWithOptions(arp.Options{DADConfigs: probes})),
-			h.ipOutput.Wrap(h.withLayer(ipv6.NewProtocolWithOptions(ipv6.Options{
+			h.ipWrapper.Wrap(ipv6.NewProtocolWithOptions(ipv6.Options{
 				AutoGenLinkLocal: has6,
 				MLD:              ipv6.MLDOptions{Enabled: true},
 				NDPDisp:          ndp{h},
@@ -36,7 +37,7 @@ func (h *Host) stackOptions(cfg Config, secret []byte) stack.Options {
 					NICNameFromID: func(id tcpip.NICID, name string) string { return name },
 					SecretKey:     secret,
 				},
-			}))),
+			})),
 		},
 		TransportProtocols: []stack.TransportProtocolFactory{
 			h.ackTracker.protocol(), udp.NewProtocol, icmp.NewProtocol4, icmp.NewProtocol6,

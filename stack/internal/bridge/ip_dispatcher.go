@@ -11,7 +11,7 @@ import (
 // address of this host.
 type transportDispatcher struct {
 	stack.TransportDispatcherWithDefaultHandlerResult
-	shared *IPOutput
+	shared *IPWrapper
 	stack  *stack.Stack
 	nic    tcpip.NICID
 

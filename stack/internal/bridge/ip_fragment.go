@@ -2,7 +2,6 @@ package bridge
 
 import (
 	"encoding/binary"
-	"sync/atomic"
 
 	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -10,57 +9,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// An ipInterface is an interface as an IP protocol sees it. It fragments packets that are longer
-// than their path MTU, after the packet filters. gVisor fragments to the interface's MTU only. While
-// IPOutput is muted, it drops all packets.
-type ipInterface struct {
-	stack.NetworkInterface
-	shared   *IPOutput
-	paths    *pathMTUs
-	stack    *stack.Stack
-	minMTU   uint32        // the least MTU of the protocol; it also applies if the device's MTU is less
-	mtuLimit atomic.Uint32 // 0: none; see LimitMTU
-}
-
-// ipInterfaceOf returns the ipInterface below the endpoint of an IP protocol, or nil if [IPOutput] has not wrapped it.
-func ipInterfaceOf(ep stack.NetworkEndpoint) *ipInterface {
-	switch e := ep.(type) {
-	case *outputEndpoint4:
-		return e.nic
-	case *outputEndpoint6:
-		return e.nic
-	}
-	return nil
-}
-
-// LimitMTU lowers the MTU of an interface for one IP protocol, given that protocol's endpoint on
-// the interface. Zero: the interface's MTU.
-func LimitMTU(ep stack.NetworkEndpoint, mtu int) {
-	if i := ipInterfaceOf(ep); i != nil {
-		i.mtuLimit.Store(uint32(mtu))
-	}
-}
-
-// MTU implements stack.NetworkInterface.
-func (i *ipInterface) MTU() uint32 {
-	mtu := max(i.NetworkInterface.MTU(), i.minMTU)
-	if l := i.mtuLimit.Load(); l != 0 {
-		mtu = min(mtu, l)
-	}
-	return mtu
-}
-
-// WritePacket implements stack.NetworkInterface.
-func (i *ipInterface) WritePacket(r *stack.Route, pkt *stack.PacketBuffer) tcpip.Error {
-	if i.shared.muted {
-		return nil
-	}
-	if i.shared.isOutdated(r) && !i.IsLoopback() {
-		return i.reroute(r, pkt)
-	}
-	return i.write(r, pkt)
-}
-
+// write sends a packet, in fragments if it is longer than its path MTU. gVisor fragments to the interface's MTU only.
 func (i *ipInterface) write(r *stack.Route, pkt *stack.PacketBuffer) tcpip.Error {
 	if i.paths.nonEmpty.Load() {
 		if mtu := i.fragmentMTU(r, pkt); mtu > 0 {

@@ -18,7 +18,7 @@ type route struct {
 }
 
 // RoutesChanged makes the packets of open connections follow a new route table, which is in gVisor's order.
-func (d *IPOutput) RoutesChanged(table []tcpip.Route) {
+func (d *IPWrapper) RoutesChanged(table []tcpip.Route) {
 	routes := make([]route, len(table))
 	for k, r := range table {
 		routes[k] = route{netip.PrefixFrom(netipOf(r.Destination.ID()), r.Destination.Prefix()), r.Gateway, r.NIC}
@@ -27,7 +27,7 @@ func (d *IPOutput) RoutesChanged(table []tcpip.Route) {
 }
 
 // isOutdated reports whether the table may have another next hop than r, for r's destination and interface.
-func (d *IPOutput) isOutdated(r *stack.Route) bool {
+func (d *IPWrapper) isOutdated(r *stack.Route) bool {
 	routes := d.routes.Load()
 	if routes == nil {
 		return false

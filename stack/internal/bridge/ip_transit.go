@@ -35,7 +35,7 @@ type Transit struct {
 }
 
 // NewTransit returns a Transit for the interfaces of a stack whose IP protocols were made by
-// [IPOutput].
+// [IPWrapper].
 func NewTransit(st *stack.Stack) *Transit {
 	t := &Transit{stack: st}
 	t.Renew()
@@ -160,7 +160,7 @@ func (b *borrowed) acquire(a tcpip.Address, peb stack.PrimaryEndpointBehavior, r
 }
 
 // AcquireAssignedAddress implements stack.AddressableEndpoint.
-func (e *outputEndpoint4) AcquireAssignedAddress(a tcpip.Address, allowTemp bool, peb stack.PrimaryEndpointBehavior, readOnly bool) stack.AddressEndpoint {
+func (e *wrappedEndpoint4) AcquireAssignedAddress(a tcpip.Address, allowTemp bool, peb stack.PrimaryEndpointBehavior, readOnly bool) stack.AddressEndpoint {
 	if own := e.endpoint4.AcquireAssignedAddress(a, allowTemp, peb, readOnly); own != nil {
 		return own
 	}
@@ -168,7 +168,7 @@ func (e *outputEndpoint4) AcquireAssignedAddress(a tcpip.Address, allowTemp bool
 }
 
 // AcquireAssignedAddress implements stack.AddressableEndpoint.
-func (e *outputEndpoint6) AcquireAssignedAddress(a tcpip.Address, allowTemp bool, peb stack.PrimaryEndpointBehavior, readOnly bool) stack.AddressEndpoint {
+func (e *wrappedEndpoint6) AcquireAssignedAddress(a tcpip.Address, allowTemp bool, peb stack.PrimaryEndpointBehavior, readOnly bool) stack.AddressEndpoint {
 	if own := e.endpoint6.AcquireAssignedAddress(a, allowTemp, peb, readOnly); own != nil {
 		return own
 	}
@@ -177,7 +177,7 @@ func (e *outputEndpoint6) AcquireAssignedAddress(a tcpip.Address, allowTemp bool
 
 // LinkAddressRequest implements stack.LinkAddressResolver. A solicitation for the next hop of a packet
 // with a borrowed address has an address of this host.
-func (e *outputEndpoint6) LinkAddressRequest(target, local tcpip.Address, mac tcpip.LinkAddress) tcpip.Error {
+func (e *wrappedEndpoint6) LinkAddressRequest(target, local tcpip.Address, mac tcpip.LinkAddress) tcpip.Error {
 	if local.BitLen() > 0 && e.endpoint6.AcquireAssignedAddress(local, false, stack.NeverPrimaryEndpoint, true) == nil {
 		local = tcpip.Address{}
 	}

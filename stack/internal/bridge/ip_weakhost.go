@@ -7,22 +7,22 @@ import (
 
 // Forwarding implements stack.ForwardingNetworkEndpoint for gVisor's route selection only: see
 // usesWeakHostModel. To decide whether to forward a packet, gVisor asks its own endpoint.
-func (e *outputEndpoint4) Forwarding() bool {
+func (e *wrappedEndpoint4) Forwarding() bool {
 	return e.endpoint4.Forwarding() || usesWeakHostModel(e.endpoint4, e.nic)
 }
 
 // Forwarding implements stack.ForwardingNetworkEndpoint, as above.
-func (e *outputEndpoint6) Forwarding() bool {
+func (e *wrappedEndpoint6) Forwarding() bool {
 	return e.endpoint6.Forwarding() || usesWeakHostModel(e.endpoint6, e.nic)
 }
 
-// Forwards reports whether an endpoint made through [IPOutput] forwards packets. The stack's
+// Forwards reports whether an endpoint made through [IPWrapper] forwards packets. The stack's
 // NICForwarding would return true for every interface with the weak host model.
 func Forwards(ep stack.NetworkEndpoint) bool {
 	switch e := ep.(type) {
-	case *outputEndpoint4:
+	case *wrappedEndpoint4:
 		return e.endpoint4.Forwarding()
-	case *outputEndpoint6:
+	case *wrappedEndpoint6:
 		return e.endpoint6.Forwarding()
 	}
 	return false

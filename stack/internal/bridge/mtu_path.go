@@ -66,6 +66,6 @@ func (p *pathMTUs) lookup(to tcpip.Address, now tcpip.MonotonicTime) uint32 {
 
 // PathMTU returns the MTU of the path to an address, in bytes of an IP packet, or 0 if no router
 // has reported one.
-func (d *IPOutput) PathMTU(st *stack.Stack, to tcpip.Address) int {
+func (d *IPWrapper) PathMTU(st *stack.Stack, to tcpip.Address) int {
 	return int(d.paths.lookup(to, st.Clock().NowMonotonic()))
 }

@@ -16,19 +16,19 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 )
 
-// outputStack is a stack whose packets stay in its link.
-type outputStack struct {
+// wrappedStack is a stack whose packets stay in its link.
+type wrappedStack struct {
 	st    *stack.Stack
 	link  *Link
 	route *stack.Route
 	ep    stack.NetworkEndpoint
 }
 
-func newOutputStack(t *testing.T, direct *IPOutput, from, to string) outputStack {
+func newWrappedStack(t *testing.T, w *IPWrapper, from, to string) wrappedStack {
 	t.Helper()
 	l, _ := links(t, loopback.Config{})
 	st := stack.New(stack.Options{
-		NetworkProtocols:   []stack.NetworkProtocolFactory{direct.Wrap(ipv4.NewProtocol), direct.Wrap(ipv6.NewProtocol), arp.NewProtocol},
+		NetworkProtocols:   []stack.NetworkProtocolFactory{w.Wrap(ipv4.NewProtocol), w.Wrap(ipv6.NewProtocol), arp.NewProtocol},
 		TransportProtocols: []stack.TransportProtocolFactory{udp.NewProtocol},
 		RandSource:         rand.NewSource(1), SecureRNG: rand.New(rand.NewSource(1)), // for the IDs of packets
 	})
@@ -57,16 +57,16 @@ func newOutputStack(t *testing.T, direct *IPOutput, from, to string) outputStack
 	if err != nil {
 		t.Fatal(err)
 	}
-	return outputStack{st, l, r, ep}
+	return wrappedStack{st, l, r, ep}
 }
 
 // gVisor detects optional methods of its protocols by type assertions, so the wrappers must have
 // all of them.
-func TestOutputHidesNoMethod(t *testing.T) {
+func TestWrapperHidesNoMethod(t *testing.T) {
 	unasked := []string{ // called only by gVisor's own packages, on the concrete type
 		"SetDeprecated", "OnReassemblyTimeout", "DefaultTTL", "SetDefaultTTL", "StateFields", "StateLoad", "StateSave", "StateTypeName",
 	}
-	o := newOutputStack(t, new(IPOutput), "10.0.0.1", "10.0.0.2")
+	o := newWrappedStack(t, new(IPWrapper), "10.0.0.1", "10.0.0.2")
 	ep4, err4 := o.st.GetNetworkEndpoint(1, ipv4.ProtocolNumber)
 	ep6, err6 := o.st.GetNetworkEndpoint(1, ipv6.ProtocolNumber)
 	if err4 != nil || err6 != nil {
@@ -74,7 +74,7 @@ func TestOutputHidesNoMethod(t *testing.T) {
 	}
 	p4, p6 := o.st.NetworkProtocolInstance(ipv4.ProtocolNumber), o.st.NetworkProtocolInstance(ipv6.ProtocolNumber)
 	for outer, inner := range map[any]any{
-		ep4: ep4.(*outputEndpoint4).endpoint4, ep6: ep6.(*outputEndpoint6).endpoint6, p4: p4.(*outputProtocol4).protocol4, p6: p6.(*outputProtocol6).protocol6,
+		ep4: ep4.(*wrappedEndpoint4).endpoint4, ep6: ep6.(*wrappedEndpoint6).endpoint6, p4: p4.(*wrappedProtocol4).protocol4, p6: p6.(*wrappedProtocol6).protocol6,
 	} {
 		have := reflect.TypeOf(outer)
 		for m := range reflect.TypeOf(inner).Methods() {

@@ -1,0 +1,214 @@
+package bridge
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+)
+
+// IPWrapper wraps gVisor's IP protocols, to correct the packets that they send ([ipInterface]) and those that they
+// deliver ([transportDispatcher]).
+type IPWrapper struct {
+	// Foreign is true if gVisor has goroutines of its own. They may be using an established connection, so
+	// [correctEstablished] is not called. Set it before the stack has interfaces.
+	Foreign bool
+
+	// Layer, if set, returns what a protocol gets in place of an interface. Set it before the stack has interfaces.
+	Layer func(stack.NetworkInterface) stack.NetworkInterface
+
+	paths  pathMTUs
+	routes atomic.Pointer[[]route] // see RoutesChanged; nil: they are those of the start
+	flows  Flows                   // nil: none
+	muted  bool
+
+	echoWatchers sync.Map // of tcpip.Endpoint to EchoWatcher
+}
+
+// SetFlows sets the flows whose HandBack method is called. Call SetFlows before the stack has interfaces.
+func (d *IPWrapper) SetFlows(f Flows) { d.flows = f }
+
+// Mute drops all packets that gVisor sends, until it is called with false. There is no lock: the
+// caller is the goroutine in which gVisor sends.
+func (d *IPWrapper) Mute(on bool) { d.muted = on }
+
+// Wrap returns an IPv4 or IPv6 protocol with the corrections.
+func (d *IPWrapper) Wrap(f stack.NetworkProtocolFactory) stack.NetworkProtocolFactory {
+	return func(s *stack.Stack) stack.NetworkProtocol {
+		out := wrapping{shared: d, stack: s}
+		switch p := f(s).(type) {
+		case protocol4:
+			return &wrappedProtocol4{p, out}
+		case protocol6:
+			return &wrappedProtocol6{p, out}
+		default:
+			return p
+		}
+	}
+}
+
+// gVisor detects optional methods of its protocols by type assertions, so a wrapper must have all
+// of them.
+type (
+	protocol interface {
+		stack.NetworkProtocol
+		stack.MulticastForwardingNetworkProtocol
+	}
+
+	protocol4 interface {
+		protocol
+		stack.RejectIPv4WithHandler
+	}
+
+	protocol6 interface {
+		protocol
+		stack.RejectIPv6WithHandler
+	}
+
+	endpoint interface {
+		stack.NetworkEndpoint
+		stack.AddressableEndpoint
+		stack.GroupAddressableEndpoint
+		stack.ForwardingNetworkEndpoint
+		stack.MulticastForwardingNetworkEndpoint
+		stack.LinkResolvableNetworkEndpoint
+	}
+
+	endpoint4 interface {
+		endpoint
+		ipv4.IGMPEndpoint
+	}
+
+	endpoint6 interface {
+		endpoint
+		ipv6.MLDEndpoint
+		ipv6.NDPEndpoint
+		stack.NDPEndpoint
+		stack.DuplicateAddressDetector
+		stack.LinkAddressResolver
+	}
+)
+
+type wrappedProtocol4 struct {
+	protocol4
+	wrapping
+}
+
+// NewEndpoint implements stack.NetworkProtocol.
+func (p *wrappedProtocol4) NewEndpoint(nic stack.NetworkInterface, t stack.TransportDispatcher) stack.NetworkEndpoint {
+	out, t := p.forInterface(nic, t, header.IPv4MinimumMTU)
+	ep := p.protocol4.NewEndpoint(out.layered(), t)
+	if all, ok := ep.(endpoint4); ok {
+		e := &wrappedEndpoint4{all, out, transitInput{}}
+		e.transitInput.init(all, t)
+		return e
+	}
+	return ep
+}
+
+type wrappedProtocol6 struct {
+	protocol6
+	wrapping
+}
+
+// NewEndpoint implements stack.NetworkProtocol.
+func (p *wrappedProtocol6) NewEndpoint(nic stack.NetworkInterface, t stack.TransportDispatcher) stack.NetworkEndpoint {
+	out, t := p.forInterface(nic, t, header.IPv6MinimumMTU)
+	ep := p.protocol6.NewEndpoint(out.layered(), t)
+	if all, ok := ep.(endpoint6); ok {
+		e := &wrappedEndpoint6{all, out, transitInput{}}
+		e.transitInput.init(all, t)
+		return e
+	}
+	return ep
+}
+
+// wrapping is what the wrappers of a protocol and of its endpoints have in common.
+type wrapping struct {
+	shared *IPWrapper
+	stack  *stack.Stack
+	nic    *ipInterface
+}
+
+// forInterface returns o for an interface, and the dispatcher to which the protocol must
+// deliver received packets. minMTU is the least MTU of the protocol.
+func (o wrapping) forInterface(nic stack.NetworkInterface, t stack.TransportDispatcher, minMTU uint32) (wrapping, stack.TransportDispatcher) {
+	o.nic = &ipInterface{NetworkInterface: nic, shared: o.shared, paths: &o.shared.paths, stack: o.stack, minMTU: minMTU}
+	if all, ok := t.(stack.TransportDispatcherWithDefaultHandlerResult); ok {
+		t = &transportDispatcher{all, o.shared, o.stack, nic.ID(), nic.IsLoopback(), nil}
+	}
+	return o, t
+}
+
+func (o wrapping) layered() stack.NetworkInterface {
+	if o.shared.Layer == nil {
+		return o.nic
+	}
+	return o.shared.Layer(o.nic)
+}
+
+type wrappedEndpoint4 struct {
+	endpoint4
+	wrapping
+	transitInput
+}
+
+type wrappedEndpoint6 struct {
+	endpoint6
+	wrapping
+	transitInput
+}
+
+// An ipInterface is an interface as an IP protocol sees it. It gets every packet that the protocol routes, after the
+// packet filters. It drops the packet while the IPWrapper is muted, reroutes it, and fragments it.
+type ipInterface struct {
+	stack.NetworkInterface
+	shared   *IPWrapper
+	paths    *pathMTUs
+	stack    *stack.Stack
+	minMTU   uint32        // the least MTU of the protocol; it also applies if the device's MTU is less
+	mtuLimit atomic.Uint32 // 0: none; see LimitMTU
+}
+
+// ipInterfaceOf returns the ipInterface below the endpoint of an IP protocol, or nil if [IPWrapper] has not wrapped it.
+func ipInterfaceOf(ep stack.NetworkEndpoint) *ipInterface {
+	switch e := ep.(type) {
+	case *wrappedEndpoint4:
+		return e.nic
+	case *wrappedEndpoint6:
+		return e.nic
+	}
+	return nil
+}
+
+// LimitMTU lowers the MTU of an interface for one IP protocol, given that protocol's endpoint on
+// the interface. Zero: the interface's MTU.
+func LimitMTU(ep stack.NetworkEndpoint, mtu int) {
+	if i := ipInterfaceOf(ep); i != nil {
+		i.mtuLimit.Store(uint32(mtu))
+	}
+}
+
+// MTU implements stack.NetworkInterface.
+func (i *ipInterface) MTU() uint32 {
+	mtu := max(i.NetworkInterface.MTU(), i.minMTU)
+	if l := i.mtuLimit.Load(); l != 0 {
+		mtu = min(mtu, l)
+	}
+	return mtu
+}
+
+// WritePacket implements stack.NetworkInterface.
+func (i *ipInterface) WritePacket(r *stack.Route, pkt *stack.PacketBuffer) tcpip.Error {
+	if i.shared.muted {
+		return nil
+	}
+	if i.shared.isOutdated(r) && !i.IsLoopback() {
+		return i.reroute(r, pkt)
+	}
+	return i.write(r, pkt)
+}
