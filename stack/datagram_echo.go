@@ -33,7 +33,6 @@ var unreachable = map[stack.TransportErrorKind]syscall.Errno{
 	stack.DestinationHostDownTransportError:           syscall.EHOSTDOWN,
 }
 
-// setEchoErrors executes api.EchoErrors.
 func (s *socket) setEchoErrors(on bool) {
 	switch e, isOn := s.ep.(*echoEndpoint); {
 	case isOn && !on:
@@ -68,5 +67,4 @@ func (e *echoEndpoint) Read(w io.Writer, o tcpip.ReadOptions) (tcpip.ReadResult,
 	}
 }
 
-// Close implements tcpip.Endpoint.
 func (e *echoEndpoint) Close() { e.unwatch().Close() }

@@ -18,13 +18,11 @@ func (s *socket) handBack() {
 	}
 }
 
-// Replay implements fastpath.Replayer.
 func (c replay) Replay(at tcpip.MonotonicTime) {
 	c.h.clock.replay(at)
 	c.h.ipWrapper.Mute(true)
 }
 
-// EndReplay implements fastpath.Replayer.
 func (c replay) EndReplay() {
 	c.h.ipWrapper.Mute(false)
 	c.h.clock.endReplay()
@@ -33,7 +31,6 @@ func (c replay) EndReplay() {
 // replay implements [fastpath.Replayer] for a host.
 type replay struct{ h *Host }
 
-// QueuePacket implements fastpath.Replayer.
 func (c replay) QueuePacket(ep stack.TransportEndpoint, id stack.TransportEndpointID, pkt *stack.PacketBuffer) {
 	c.h.st.TransportProtocolInstance(tcp.ProtocolNumber).(tcpProtocol).QueuePacket(ep, id, pkt)
 }
