@@ -37,7 +37,6 @@ func main() {
 	os.Exit(1)
 }
 
-// run runs one command line.
 func run(ctx context.Context, args []string, con console) error {
 	root := newRoot(con)
 	root.SetArgs(args)

@@ -84,7 +84,6 @@ func onNet(h *ringtail.Host, in io.Reader, out io.Writer) error {
 	return Ready(in, out)
 }
 
-// hostNet is the NetAPI of a host.
 type hostNet struct{ n *api.Net }
 
 func (f hostNet) Listen(port int) (net.Listener, error) {
