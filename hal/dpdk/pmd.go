@@ -122,7 +122,6 @@ func (k pmd) checkArgs(driver string, args []string) error {
 	return nil
 }
 
-// valueOf returns the value of a key among arguments.
 func valueOf(args []string, key string) string {
 	for _, a := range args {
 		if v, ok := strings.CutPrefix(a, key+"="); ok {
