@@ -489,8 +489,8 @@ func TestInterceptAnsweredOnce(t *testing.T) {
 			p := must1(in.Next())
 			there := must1(p.Accept())
 			must(p.Refuse())
-			if c, err := p.Accept(); err == nil {
-				t.Errorf("%s: accepted twice: %v", network, c)
+			if _, err := p.Accept(); !errors.Is(err, syscall.EALREADY) {
+				t.Errorf("%s: a second Accept: %v", network, err)
 			}
 			if _, err := there.Write([]byte("hi")); err != nil {
 				t.Fatalf("%s: %v", network, err)

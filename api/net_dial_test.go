@@ -118,6 +118,8 @@ func TestConnOptions(t *testing.T) {
 		must(c.SetLinger(0))
 		must(c.Close())
 		f.fails("SetNoDelay", c.SetNoDelay(true), net.ErrClosed, false)
+		_, err := c.Option(api.NoDelay(true))
+		f.fails("Option", err, net.ErrClosed, false)
 	})
 }
 

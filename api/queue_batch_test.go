@@ -100,6 +100,9 @@ func TestBatchesOnNetAPI(t *testing.T) {
 	if n, err := server.ReadBatch(nil); n != 0 || err != nil {
 		t.Errorf("nothing: %d, %v", n, err)
 	}
+	if n, err := server.WriteBatch(nil); n != 0 || err != nil {
+		t.Errorf("nothing to send: %d, %v", n, err)
+	}
 	if _, err := server.WriteBatch(places(1)); err == nil {
 		t.Error("a datagram to nobody was sent")
 	}

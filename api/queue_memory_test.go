@@ -97,6 +97,7 @@ func TestMemoryQueueFull(t *testing.T) {
 		if s := l.Stats(); s.Pending != 3 || s.Unclaimed != 2 {
 			t.Errorf("%+v: %+v", limit, s)
 		}
+		must(l.Cancel(ids[0])) // it is done, so its completion stays as it is
 		must(l.Cancel(ids[3]))
 		c := wait(t, l, ids[3])
 		if !errors.Is(c.Err, syscall.ECANCELED) || c.N != 0 || c.SGA.Len() != 1 {

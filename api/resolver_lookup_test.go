@@ -192,6 +192,12 @@ func TestNamesAreCopied(t *testing.T) {
 		Search:  []string{"corp.test"},
 		Timeout: time.Second, Attempts: 3,
 	}
+	must(set.Validate())
+	for _, wrong := range []api.Names{{Servers: []netip.AddrPort{{}}}, {Search: []string{"."}}, {Search: []string{"a..b"}}} {
+		if wrong.Validate() == nil {
+			t.Errorf("%+v is valid", wrong)
+		}
+	}
 	n.SetNames(set)
 	spoil := func(k api.Names) {
 		k.Servers[0], k.Search[0] = netip.AddrPort{}, "spoilt"

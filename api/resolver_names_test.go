@@ -38,6 +38,9 @@ func TestNames(t *testing.T) {
 			"Known.Test.":    {netip.MustParseAddr("10.0.0.4"), netip.MustParseAddr("fd00::4")},
 			"mine.localhost": {netip.MustParseAddr("10.0.0.3")},
 		},
+		Known: func(name string) []netip.Addr {
+			return map[string][]netip.Addr{"told.test": addrs("10.0.0.11"), "known.test": addrs("10.0.0.12")}[name]
+		},
 		Search: []string{"nowhere.test", "corp.test."},
 	}
 	onLAN(t, lanConfig{zone: z, client: api.Config{Names: k}}, func(l *lan) {
@@ -59,6 +62,7 @@ func TestNames(t *testing.T) {
 			{"udp4", "web", "10.0.0.5", []string{"udp A web.nowhere.test.", "udp A web.corp.test.", "udp A web."}},
 			{"udp", "known.test", "fd00::4", nil},
 			{"udp4", "KNOWN.test.", "10.0.0.4", nil},
+			{"udp4", "Told.test", "10.0.0.11", nil},
 			{"udp", "localhost", "127.0.0.1", nil},
 			{"udp6", "LOCALHOST.", "::1", nil},
 			{"udp", "any.localhost", "127.0.0.1", nil},
@@ -269,7 +273,8 @@ func TestTruncated(t *testing.T) {
 	for i := range 100 {
 		many = append(many, "A "+netip.AddrFrom4([4]byte{10, 0, 1, byte(i)}).String())
 	}
-	onLAN(t, lanConfig{zone: zone{"many.test.": many, "hangup.test.": append(many, "HANGUP")}}, func(l *lan) {
+	z := zone{"many.test.": many, "hangup.test.": append([]string{"HANGUP"}, many...), "mixup.test.": append([]string{"MIXUP"}, many...)}
+	onLAN(t, lanConfig{zone: z}, func(l *lan) {
 		if got := l.address("udp4", "many.test"); got != "10.0.1.0" {
 			t.Errorf("the address is %s", got)
 		}
@@ -277,6 +282,9 @@ func TestTruncated(t *testing.T) {
 		_, err := l.client.Dial("tcp4", "hangup.test:80")
 		if err == nil || !strings.Contains(err.Error(), "the server ended the connection without a reply") {
 			t.Errorf("a server that hangs up: %v", err)
+		}
+		if _, err = l.client.Dial("udp4", "mixup.test:80"); !errors.As(err, new(*net.DNSError)) {
+			t.Errorf("a reply to another query: %v", err)
 		}
 		l.server.tcp.Close()
 		_, err = l.client.Dial("tcp4", "many.test:80")
