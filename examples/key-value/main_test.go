@@ -2,7 +2,6 @@ package main
 
 import (
 	"bufio"
-	"context"
 	"fmt"
 	"io"
 	"net"
@@ -97,15 +96,8 @@ func TestClientLimit(t *testing.T) {
 // a command gets its answer first.
 func TestDrain(t *testing.T) {
 	wire := exampletest.NewWire(t)
-	ctx, stop := context.WithCancel(t.Context())
-	defer stop()
-	out, in := io.Pipe()
-	ended := make(chan error, 1)
-	go func() { ended <- run(ctx, wire.Flags("10.0.0.1/24"), in) }()
-	if _, err := bufio.NewReader(out).ReadString('\n'); err != nil {
-		t.Fatal(err)
-	}
 	host := wire.Host("10.0.0.2/24")
+	stop := wire.Start("10.0.0.1/24", run)
 	var clients [2]net.Conn
 	for i := range clients {
 		c, err := host.Net().Dial("tcp", "10.0.0.1:6379")
@@ -131,9 +123,6 @@ func TestDrain(t *testing.T) {
 			t.Errorf("after the last answer: %d, %v", n, err)
 		}
 		c.Close()
-	}
-	if err := <-ended; err != nil {
-		t.Error(err)
 	}
 }
 

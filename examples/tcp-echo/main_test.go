@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -66,15 +65,8 @@ func TestClientsThatClose(t *testing.T) {
 // After a signal a connected client is served until it closes, and new clients are refused.
 func TestDrain(t *testing.T) {
 	wire := exampletest.NewWire(t)
-	ctx, stop := context.WithCancel(t.Context())
-	defer stop()
-	out, in := io.Pipe()
-	ended := make(chan error, 1)
-	go func() { ended <- server(ctx, wire.Flags("10.0.0.1/24"), in) }()
-	if _, err := bufio.NewReader(out).ReadString('\n'); err != nil {
-		t.Fatal(err)
-	}
 	host := wire.Host("10.0.0.2/24")
+	stop := wire.Start("10.0.0.1/24", server)
 	c, err := host.Net().Dial("tcp", "10.0.0.1:7")
 	if err != nil {
 		t.Fatal(err)
@@ -97,9 +89,6 @@ func TestDrain(t *testing.T) {
 		t.Errorf("%q, %v", buf, err)
 	}
 	c.Close()
-	if err := <-ended; err != nil {
-		t.Error(err)
-	}
 }
 
 // Without a device there is no host, and the error names the missing flag.

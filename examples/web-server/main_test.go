@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -47,18 +46,9 @@ func TestSite(t *testing.T) {
 // connection is accepted any more.
 func TestShutdown(t *testing.T) {
 	wire := exampletest.NewWire(t)
-	ctx, stop := context.WithCancel(t.Context())
-	defer stop()
-	out, in := io.Pipe()
-	ended := make(chan error, 1)
-	go func() { ended <- run(ctx, wire.Flags("10.0.0.1/24"), in) }()
-	if _, err := bufio.NewReader(out).ReadString('\n'); err != nil {
-		t.Fatal(err)
-	}
-	uploadAcross(t, wire.Host("10.0.0.2/24").Net().DialContext, "10.0.0.1:80", stop)
-	if err := <-ended; err != nil {
-		t.Error(err)
-	}
+	host := wire.Host("10.0.0.2/24")
+	stop := wire.Start("10.0.0.1/24", run)
+	uploadAcross(t, host.Net().DialContext, "10.0.0.1:80", stop)
 }
 
 // uploadAcross begins a request, calls stop while the server reads it, waits until new

@@ -58,9 +58,9 @@ func (w *Wire) Host(addr string) *ringtail.Host {
 	return h
 }
 
-// Start runs an example, and returns when it is ready. At the end of the test it cancels the
-// example's context. The test fails if the example then returns an error.
-func (w *Wire) Start(addr string, run Run, args ...string) {
+// Start runs an example, and returns when it is ready. stop cancels the example's context, as a
+// signal does; the end of the test does so, too. The test fails if the example then returns an error.
+func (w *Wire) Start(addr string, run Run, args ...string) (stop func()) {
 	w.t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
 	out, in := io.Pipe()
@@ -85,10 +85,11 @@ func (w *Wire) Start(addr string, run Run, args ...string) {
 	for lines.Scan() {
 		if strings.HasPrefix(lines.Text(), "ready") {
 			go io.Copy(io.Discard, out)
-			return
+			return stop
 		}
 	}
 	w.t.Fatalf("the example ended before it was ready: %v", lines.Err())
+	return nil
 }
 
 // maxWait is how long a test waits before it fails.
