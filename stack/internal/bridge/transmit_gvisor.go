@@ -1,0 +1,151 @@
+package bridge
+
+import (
+	"github.com/ringtail-net/ringtail/hal"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+)
+
+// WritePackets implements stack.LinkWriter. It accepts every packet, in order, and never blocks.
+// Flush sends what is left at the end of the turn.
+func (l *Link) WritePackets(pkts stack.PacketBufferList) (int, tcpip.Error) {
+	for _, pkt := range pkts.AsSlice() {
+		l.writePacket(pkt)
+	}
+	return pkts.Len(), nil
+}
+
+// Unqueued is a queueing discipline that gives packets to the link at once. gVisor's own allocates
+// a list for each packet.
+type Unqueued struct{ *Link }
+
+// WritePacket implements stack.QueueingDiscipline.
+func (u Unqueued) WritePacket(pkt *stack.PacketBuffer) tcpip.Error {
+	u.writePacket(pkt)
+	return nil
+}
+
+// Close implements stack.QueueingDiscipline. The link is closed later.
+func (Unqueued) Close() {}
+
+// writePacket accepts a packet from gVisor.
+func (l *Link) writePacket(pkt *stack.PacketBuffer) {
+	if l.flows != nil && pkt.TransportProtocolNumber == header.TCPProtocolNumber {
+		l.flows.Sent(l, pkt)
+	}
+	l.tx.mu.Lock()
+	defer l.tx.mu.Unlock()
+	l.sendInOrder(pkt)
+}
+
+// sendInOrder moves a packet into device frames. If earlier packets wait for the device, it appends
+// the packet to the backlog.
+func (l *Link) sendInOrder(pkt *stack.PacketBuffer) {
+	t := &l.tx
+	switch {
+	case t.err != nil:
+		l.drops.add("tx-device-gone")
+	case t.closed:
+		l.drops.add("tx-closed")
+	case t.waiting():
+		l.enqueue(pkt)
+	case !t.begin(l, pkt): // it was dropped
+	case !l.sendHead():
+		t.keepHead(parcel{pkt.IncRef()}, pkt.Size()) // it may be cut in part, and continues from there
+	}
+}
+
+// begin makes pkt the packet at the head. If the packet is malformed, begin counts it as a drop and
+// returns false. Then no packet is at the head.
+func (t *transmitter) begin(l *Link, pkt *stack.PacketBuffer) bool {
+	t.pieces = pieces(t.pieces[:0], pkt)
+	asParcel, err := t.reset(meta(pkt), pkt.Size())
+	if err != nil {
+		l.drops.add("tx-malformed")
+		return false
+	}
+	if asParcel {
+		t.parcel = newParcel(pkt)
+	}
+	return true
+}
+
+// parcel is a packet of gVisor as a hal.Parcel. It shares the payload with the segment that TCP
+// keeps. gVisor copies the payload when one of the two is changed.
+type parcel struct{ *stack.PacketBuffer }
+
+func newParcel(pkt *stack.PacketBuffer) parcel {
+	return parcel{stack.NewPacketBuffer(stack.PacketBufferOptions{Payload: pkt.ToBuffer()})}
+}
+
+func (p parcel) Len() int                     { return p.Size() }
+func (p parcel) Pieces(buf [][]byte) [][]byte { return pieces(buf, p.PacketBuffer) }
+func (p parcel) Release()                     { p.DecRef() }
+
+// enqueue appends a packet to the backlog, or drops it if the backlog is full.
+func (l *Link) enqueue(pkt *stack.PacketBuffer) {
+	t := &l.tx
+	size := pkt.Size()
+	if t.bytes+size > t.backlogLimit(pkt) {
+		l.drops.add("tx-backlog-full")
+		return
+	}
+	t.bytes += size
+	if t.first > 0 && len(t.backlog) == cap(t.backlog) {
+		n := copy(t.backlog, t.backlog[t.first:])
+		clear(t.backlog[n:])
+		t.backlog, t.first = t.backlog[:n], 0
+	}
+	t.backlog = append(t.backlog, pkt.IncRef())
+}
+
+// backlogLimit returns the size up to which pkt may fill the backlog. It is lower for packets that
+// only answer the peer, or that the peer can make this host send again: pure ACKs, resets, ICMP.
+// These are dropped first.
+func (t *transmitter) backlogLimit(pkt *stack.PacketBuffer) int {
+	if pkt.Data().Size() == 0 || pkt.TransportProtocolNumber == header.ICMPv4ProtocolNumber ||
+		pkt.TransportProtocolNumber == header.ICMPv6ProtocolNumber {
+		return t.limit
+	}
+	return t.limit + t.limit/4
+}
+
+// pieces appends the contiguous pieces of a packet to a slice. The first piece contains all
+// headers, because gVisor builds them in one view.
+func pieces(to [][]byte, pkt *stack.PacketBuffer) [][]byte {
+	views, skip := pkt.AsViewList()
+	for v := views.Front(); v != nil; v = v.Next() {
+		b := v.AsSlice()
+		if skip >= len(b) {
+			skip -= len(b)
+			continue
+		}
+		to = append(to, b[skip:])
+		skip = 0
+	}
+	return to
+}
+
+// meta converts gVisor's GSO options of a packet into metadata of the device.
+func meta(pkt *stack.PacketBuffer) hal.Meta {
+	o := pkt.GSOOptions
+	if o.Type == stack.GSONone || !o.NeedsCsum {
+		return hal.Meta{}
+	}
+	m := hal.Meta{
+		NeedsCsum:  true,
+		CsumStart:  hal.EthernetHeaderLen + o.L3HdrLen,
+		CsumOffset: o.CsumOffset,
+	}
+	if pkt.Data().Size() <= int(o.MSS) {
+		return m // a single segment with a partial checksum
+	}
+	m.GSOSize = o.MSS
+	m.HdrLen = uint16(pkt.HeaderSize())
+	m.GSO = hal.GSOTCP4
+	if o.Type == stack.GSOTCPv6 {
+		m.GSO = hal.GSOTCP6
+	}
+	return m
+}
