@@ -49,7 +49,7 @@ func (h *Host) takeAdvertisement(i *iface, a bridge.Advertisement) {
 		ra.answered = now
 	}
 	ra.route(netip.PrefixFrom(netip.IPv6Unspecified(), 0), a.Router, a.DefaultRouterPreference(), now, a.RouterLifetime())
-	if a.MTU >= header.IPv6MinimumMTU && a.MTU <= int(i.link.MTU()) {
+	if a.MTU >= header.IPv6MinimumMTU && a.MTU <= int(i.bridge.MTU()) {
 		ra.mtuSeen = now
 		h.limitMTU6(i, a.MTU)
 	}
@@ -62,7 +62,7 @@ func (h *Host) takeAdvertisement(i *iface, a bridge.Advertisement) {
 				ra.route(prefixOf(to), a.Router, o.RoutePreference(), now, o.RouteLifetime())
 			}
 		case header.NDPRecursiveDNSServer:
-			servers, _ := o.Addresses() // the link has checked them
+			servers, _ := o.Addresses() // the bridge has checked them
 			for _, s := range servers {
 				ra.dns.renew(i.zoned(addr(s)), now, o.Lifetime())
 			}
@@ -189,7 +189,7 @@ func (h *Host) solicitRouters(i *iface, now time.Time) {
 			from = a.Addr()
 		}
 	}
-	i.link.SolicitRouters(from)
+	i.bridge.SolicitRouters(from)
 	d := min(max(ra.solicitDelay, firstSolicitDelay), longestSolicitDelay)
 	ra.solicitAt = now.Add(d + time.Duration(h.st.InsecureRNG().Int63n(int64(d/10))))
 	ra.solicitDelay = 2 * d

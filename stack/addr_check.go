@@ -53,7 +53,7 @@ func (h *Host) checkDuplicate(i *iface, a netip.Addr) {
 	}
 	_, err := h.st.CheckDuplicateAddress(i.id, ipv4.ProtocolNumber, gvisorAddr(a), func(r stack.DADResult) {
 		// If the kernel shares the MAC it may have the same address, too.
-		if d, ok := r.(*stack.DADDupAddrDetected); ok && d.HolderLinkAddress != i.link.LinkAddress() {
+		if d, ok := r.(*stack.DADDupAddrDetected); ok && d.HolderLinkAddress != i.bridge.LinkAddress() {
 			later(func() { h.removeDuplicate(i, a, d.HolderLinkAddress) })
 			return
 		}
@@ -105,7 +105,7 @@ func (h *Host) announce(i *iface, a netip.Addr) {
 	for _, d := range []time.Duration{0, announceInterval} {
 		h.clock.afterFunc(d, func() {
 			if i.failed == nil && h.st.CheckLocalAddress(0, protocolOf(a), gvisorAddr(a)) != 0 {
-				i.link.Announce(a)
+				i.bridge.Announce(a)
 			}
 		})
 	}

@@ -19,7 +19,7 @@ import (
 // client is the DHCP client of an interface. It drives the protocol's state machine
 // within turns, and executes the steps that the machine returns.
 //
-// A socket needs an address, and there is none yet. So the link sends the messages as
+// A socket needs an address, and there is none yet. So the bridge sends the messages as
 // frames, and while a reply is expected it takes the replies before gVisor gets them.
 // Only a renewal is sent through a socket: it is for one server, which may be behind a
 // router.
@@ -90,14 +90,14 @@ func (c *client) receive(d bridge.Datagram) {
 	c.do(s)
 }
 
-// do executes a step. The link starts to take replies before the message is sent.
+// do executes a step. The bridge starts to take replies before the message is sent.
 func (c *client) do(s dhcp.Step) {
 	if waiting := c.machine.Waiting(); waiting != c.waiting {
 		c.waiting = waiting
 		if waiting {
-			c.i.link.HandleDatagrams(dhcp.ClientPort, c.receive)
+			c.i.bridge.HandleDatagrams(dhcp.ClientPort, c.receive)
 		} else {
-			c.i.link.HandleDatagrams(0, nil)
+			c.i.bridge.HandleDatagrams(0, nil)
 		}
 		c.h.resteer(c.i)
 	}
@@ -128,15 +128,15 @@ func (c *client) send(s dhcp.Step) {
 	}
 }
 
-// sendFrame sends a message as a frame of the link, without a socket.
+// sendFrame sends a message as a frame of the bridge, without a socket.
 func (c *client) sendFrame(to hal.MAC, s dhcp.Step) {
-	c.i.link.Send(bridge.Datagram{
+	c.i.bridge.Send(bridge.Datagram{
 		LinkAddr: to, Payload: s.Message,
 		From: netip.AddrPortFrom(s.From, dhcp.ClientPort), To: netip.AddrPortFrom(s.To, dhcp.ServerPort),
 	})
 }
 
-// sendUnicast sends a message through a socket. The link takes the reply.
+// sendUnicast sends a message through a socket. The bridge takes the reply.
 func (c *client) sendUnicast(s dhcp.Step) tcpip.Error {
 	if !c.h.neighbors.mayResolve(s.To) {
 		return &tcpip.ErrHostUnreachable{}
@@ -163,7 +163,7 @@ func (c *client) probe() {
 	c.h.resteer(c.i)
 	_, err := c.h.st.CheckDuplicateAddress(c.i.id, ipv4.ProtocolNumber, gvisorAddr(c.candidate), func(r stack.DADResult) {
 		d, taken := r.(*stack.DADDupAddrDetected)
-		if taken && inUse && d.HolderLinkAddress == c.i.link.LinkAddress() {
+		if taken && inUse && d.HolderLinkAddress == c.i.bridge.LinkAddress() {
 			taken = false // an access point with proxy ARP answers for this host
 		}
 		// gVisor holds its lock here, so the next step runs later.
@@ -209,7 +209,7 @@ func (c *client) use(l dhcp.Lease) {
 		if c.h.clock.real {
 			c.h.announce(c.i, l.Addr.Addr())
 		} else {
-			c.i.link.Announce(l.Addr.Addr()) // only once, so that a simulation sends the same frames as in earlier releases
+			c.i.bridge.Announce(l.Addr.Addr()) // only once, so that a simulation sends the same frames as in earlier releases
 		}
 		c.h.log.Info("DHCP: lease", "host", c.h.name, "interface", c.i.name, "addr", l.Addr, "server", l.Server, "expires", l.Expires)
 	}
@@ -244,7 +244,7 @@ func (c *client) stop() {
 	if s := c.machine.Stop(); s.Message != nil && c.i.failed == nil {
 		c.sendFrame(c.replier, s)
 	}
-	c.i.link.HandleDatagrams(0, nil)
+	c.i.bridge.HandleDatagrams(0, nil)
 	c.timer.Stop()
 }
 

@@ -148,7 +148,7 @@ func (h *Host) reconfigure() {
 	for _, i := range h.interfaces {
 		h.neighbors.setPrefixes(i.id, i.onLink())
 		if !h.inspected || h.flows.on {
-			i.link.StartEarlyDemux(h.st, i.id, i.onLink(), !h.inspected)
+			i.bridge.StartEarlyDemux(h.st, i.id, i.onLink(), !h.inspected)
 		}
 	}
 	h.publish()

@@ -154,17 +154,17 @@ func (h *Host) ringDoorbells() {
 	h.deferred.datagrams.Store(false)
 	waiting := false
 	for _, i := range h.interfaces {
-		waiting = i.failed == nil && i.link.SendFrames() || waiting
+		waiting = i.failed == nil && i.bridge.SendFrames() || waiting
 	}
 	if waiting {
 		h.flush() // handles the packets that the devices have not sent
 	}
 }
 
-// linkOf returns the link of an interface, or nil if it has no working device.
-func (h *Host) linkOf(id tcpip.NICID) *bridge.Link {
+// bridgeOf returns the bridge of an interface, or nil if it has no working device.
+func (h *Host) bridgeOf(id tcpip.NICID) *bridge.Bridge {
 	if i := h.interfaceOf(id); i != nil && i.failed == nil {
-		return i.link
+		return i.bridge
 	}
 	return nil
 }

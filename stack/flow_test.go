@@ -549,7 +549,7 @@ func TestFlowsEndWithTheConnection(t *testing.T) {
 	}
 }
 
-// The IP layer reassembles a segment that arrives in fragments, and the link does not see it. Its bytes still have their
+// The IP layer reassembles a segment that arrives in fragments, and the bridge does not see it. Its bytes still have their
 // place in the stream.
 func TestFlowsTakeFragmentsInOrder(t *testing.T) {
 	for _, family := range []string{"IPv4", "IPv6"} {

@@ -240,7 +240,7 @@ func (h *Host) Close() error {
 	<-h.pollerEnded
 	h.st.Wait()
 	for _, i := range h.interfaces {
-		i.link.Discard()
+		i.bridge.Discard()
 		err = errors.Join(err, i.dev.Close())
 	}
 	h.clock.clear()
@@ -287,7 +287,7 @@ func (h *Host) shut() {
 		h.membershipReports = nil // no more reports are sent
 	}
 	for _, i := range h.interfaces {
-		i.link.Discard()
+		i.bridge.Discard()
 	}
 	h.st.Close()
 }

@@ -25,7 +25,7 @@ func (h *Host) withStack(f func(*stack.Stack)) (err error) {
 		h.flows.close()
 		h.routeCache.Clear()
 		for _, i := range h.interfaces {
-			i.link.StopEarlyDemux()
+			i.bridge.StopEarlyDemux()
 		}
 		f(h.st)
 		h.updateForwarding(true)
@@ -33,21 +33,21 @@ func (h *Host) withStack(f func(*stack.Stack)) (err error) {
 	return err
 }
 
-// foreignLink is the link of a host with Config.Foreign. gVisor's own goroutines write
-// packets, too, and no turn flushes the link after them. So each write flushes. If the
+// foreignBridge is the bridge of a host with Config.Foreign. gVisor's own goroutines write
+// packets, too, and no turn flushes the bridge after them. So each write flushes. If the
 // device does not take everything, a turn sends the rest.
-type foreignLink struct {
-	*bridge.Link
+type foreignBridge struct {
+	*bridge.Bridge
 	h *Host
 }
 
 // WritePackets implements stack.LinkWriter.
-func (l foreignLink) WritePackets(pkts stack.PacketBufferList) (int, tcpip.Error) {
-	n, err := l.Link.WritePackets(pkts)
-	waiting, failed := l.Flush()
-	if _, delayed := l.Pending(); waiting || delayed || failed != nil {
-		l.h.receiveDue.Store(true)
-		l.h.requestTurn()
+func (br foreignBridge) WritePackets(pkts stack.PacketBufferList) (int, tcpip.Error) {
+	n, err := br.Bridge.WritePackets(pkts)
+	waiting, failed := br.Flush()
+	if _, delayed := br.Pending(); waiting || delayed || failed != nil {
+		br.h.receiveDue.Store(true)
+		br.h.requestTurn()
 	}
 	return n, err
 }

@@ -26,7 +26,7 @@ func (h *Host) forward() error {
 	return nil
 }
 
-// updateForwarding sets whether the links receive packets for a stack that forwards them. foreign is true if the
+// updateForwarding sets whether the bridges receive packets for a stack that forwards them. foreign is true if the
 // program's code uses the stack. That code may have changed the forwarding, and may have added filters that change
 // addresses. So with foreign set, no address counts as the host's own.
 func (h *Host) updateForwarding(foreign bool) {
@@ -36,7 +36,7 @@ func (h *Host) updateForwarding(foreign bool) {
 		isOwn = nil
 	}
 	for _, i := range h.interfaces {
-		i.link.SetForwarding(h.forwards(i, ipv4.ProtocolNumber) || h.forwards(i, ipv6.ProtocolNumber), isOwn)
+		i.bridge.SetForwarding(h.forwards(i, ipv4.ProtocolNumber) || h.forwards(i, ipv6.ProtocolNumber), isOwn)
 	}
 }
 

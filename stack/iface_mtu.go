@@ -49,7 +49,7 @@ func (h *Host) updateMTU(i *iface, device int) {
 	if device >= bridge.MinMTU {
 		mtu = min(mtu, device)
 	}
-	old := int(i.link.MTU())
+	old := int(i.bridge.MTU())
 	if mtu == old {
 		return
 	}

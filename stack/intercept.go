@@ -109,7 +109,7 @@ func (s *socket) intercept(cfg api.InterceptConfig) error {
 	return nil
 }
 
-// beginTransit makes the links pass on packets to other hosts. It fails if no device delivers them, or if the
+// beginTransit makes the bridges pass on packets to other hosts. It fails if no device delivers them, or if the
 // host forwards them itself.
 func (h *Host) beginTransit() error {
 	if h.intercepts.transit != nil {
@@ -138,7 +138,7 @@ func (h *Host) beginTransit() error {
 	t := bridge.NewTransit(h.st)
 	t.Intercept, t.HandshakeReset = h.interceptPacket, h.interceptReset
 	for _, i := range h.interfaces {
-		i.link.SetTransit(i.id, t)
+		i.bridge.SetTransit(i.id, t)
 	}
 	h.intercepts = intercepts{transit: t, sockets: map[interceptKey]*interceptor{}}
 	h.intercepts.conversations.ofPeer = map[netip.Addr]*byLastUse{}
@@ -149,7 +149,7 @@ func (h *Host) beginTransit() error {
 func (h *Host) interceptPacket(transport tcpip.TransportProtocolNumber, id stack.TransportEndpointID, pkt *stack.PacketBuffer) {
 	in := h.intercepts.sockets[interceptKey{transport, pkt.NetworkProtocolNumber}]
 	if in == nil {
-		h.linkOf(pkt.NICID).Drop(dropNotIntercepted)
+		h.bridgeOf(pkt.NICID).Drop(dropNotIntercepted)
 		return
 	}
 	if transport == tcp.ProtocolNumber {
@@ -165,11 +165,11 @@ func (h *Host) interceptPacket(transport tcpip.TransportProtocolNumber, id stack
 	}
 	if r == nil {
 		if len(in.requests) >= in.cfg.Backlog {
-			h.linkOf(pkt.NICID).Drop(dropInterceptFull)
+			h.bridgeOf(pkt.NICID).Drop(dropInterceptFull)
 			return
 		}
 		if transport == udp.ProtocolNumber && in.peers().conns[peerOf(addr(id.RemoteAddress))] >= h.limits.ConnsPerPeer {
-			h.linkOf(pkt.NICID).Drop(dropConnections)
+			h.bridgeOf(pkt.NICID).Drop(dropConnections)
 			return
 		}
 		r = in.newRequest(id, pkt.NICID)

@@ -62,7 +62,7 @@ func (r *request) hold(pkt *stack.PacketBuffer) {
 	case r.in.s.network.Stream():
 		r.release()
 	case len(r.packets) == heldDatagrams || len(r.packets) > 0 && r.bytes+size > heldBytes:
-		r.in.s.h.linkOf(pkt.NICID).Drop(dropInterceptFull) // not r.nic, which may have failed
+		r.in.s.h.bridgeOf(pkt.NICID).Drop(dropInterceptFull) // not r.nic, which may have failed
 		return
 	}
 	r.packets = append(r.packets, pkt.Clone())

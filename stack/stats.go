@@ -71,7 +71,7 @@ type InterfaceStats struct {
 	// which their sender left for the device to complete: see hal.Stats.
 	RxBlank uint64 `json:"rx_blank"`
 	// Drops counts lost packets by reason: those of the device, of its
-	// wrappers and of the host's link together.
+	// wrappers and of the bridge together.
 	Drops map[string]uint64 `json:"drops"`
 	// Backlog is how many bytes wait for the device.
 	Backlog   int             `json:"backlog"`
@@ -204,9 +204,9 @@ func (i *iface) stats() InterfaceStats {
 	info, st := i.dev.Info(), hal.StatsOf(i.dev)
 	s := InterfaceStats{
 		Name: i.name, Addrs: i.prefixes(), Driver: info.Driver, Mode: info.Mode, MAC: info.MAC.String(),
-		MTU: int(i.link.MTU()), Link: info.Link.String(),
+		MTU: int(i.bridge.MTU()), Link: info.Link.String(),
 		RxPackets: st.RxPackets, RxBytes: st.RxBytes, TxPackets: st.TxPackets, TxBytes: st.TxBytes, RxBlank: st.RxBlank,
-		Drops: i.link.Drops(), Backlog: i.link.Backlog(),
+		Drops: i.bridge.Drops(), Backlog: i.bridge.Backlog(),
 	}
 	for reason, n := range st.Drops {
 		s.Drops[reason] += n

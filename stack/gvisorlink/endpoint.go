@@ -11,9 +11,9 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// endpoint drives a bridge.Link: one goroutine receives, writers send.
+// endpoint drives a bridge.Bridge: one goroutine receives, writers send.
 type endpoint struct {
-	*bridge.Link
+	*bridge.Bridge
 	opt     Options
 	sleeper hal.Sleeper
 
@@ -40,7 +40,7 @@ const burst = 64
 // it only signals the goroutine to end and does not wait for it, because the goroutine
 // may need that lock to return from the stack.
 func (e *endpoint) Attach(d stack.NetworkDispatcher) {
-	e.Link.Attach(d)
+	e.Bridge.Attach(d)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
@@ -96,8 +96,8 @@ func (e *endpoint) Close() {
 		return
 	}
 	err := e.sleeper.Close()
-	e.Link.Discard()
-	e.Link.Close()
+	e.Bridge.Discard()
+	e.Bridge.Close()
 	if e.opt.CloseDevice {
 		err = errors.Join(err, e.Device().Close())
 	}
@@ -114,7 +114,7 @@ func (e *endpoint) WritePackets(pkts stack.PacketBufferList) (int, tcpip.Error) 
 	if e.closed {
 		return 0, &tcpip.ErrClosedForSend{}
 	}
-	n, err := e.Link.WritePackets(pkts)
+	n, err := e.Bridge.WritePackets(pkts)
 	failed := e.flush()
 	if _, delayed := e.Pending(); delayed || failed != nil {
 		e.sleeper.Wake()
@@ -124,7 +124,7 @@ func (e *endpoint) WritePackets(pkts stack.PacketBufferList) (int, tcpip.Error) 
 
 // flush sends as much of the backlog as the device takes. The caller holds e.mu.
 func (e *endpoint) flush() error {
-	waiting, err := e.Link.Flush()
+	waiting, err := e.Bridge.Flush()
 	if waiting != e.waiting {
 		e.waiting = waiting
 		e.sleeper.SetWritable(waiting)
@@ -148,7 +148,7 @@ func (e *endpoint) run() {
 // link is detached, and the error if the device fails.
 func (e *endpoint) receive() error {
 	for {
-		more, err := e.Link.Receive(burst)
+		more, err := e.Bridge.Receive(burst)
 		e.mu.Lock()
 		if err == nil {
 			err = e.flush()

@@ -83,17 +83,17 @@ func New(dev hal.Device, opt Options) (stack.LinkEndpoint, error) {
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
 	}
-	link, err := bridge.New(dev, bridge.Options{MTU: opt.MTU, Backlog: opt.Backlog, Warn: opt.Logger.Warn})
+	br, err := bridge.New(dev, bridge.Options{MTU: opt.MTU, Backlog: opt.Backlog, Warn: opt.Logger.Warn})
 	if err != nil {
 		return nil, err
 	}
-	link.SetForwarding(opt.Forward, nil)
+	br.SetForwarding(opt.Forward, nil)
 	sleeper, err := hal.NewSleeper(dev)
 	if err != nil {
 		return nil, err
 	}
 	return &endpoint{
-		Link: link, opt: opt, sleeper: sleeper,
+		Bridge: br, opt: opt, sleeper: sleeper,
 		detached: make(chan struct{}), ended: make(chan struct{}),
 	}, nil
 }

@@ -9,34 +9,34 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
-// Announce announces that this link has an address, so that its neighbours update their caches: by
+// Announce announces that this host has an address, so that its neighbours update their caches: by
 // ARP (RFC 5227, section 2.3), or by an unsolicited neighbour advertisement with the override flag
 // (RFC 4861, section 7.2.6).
-func (l *Link) Announce(a netip.Addr) {
+func (br *Bridge) Announce(a netip.Addr) {
 	if a.Is4() {
-		l.announce4(a)
+		br.announce4(a)
 		return
 	}
 	body := make([]byte, header.NDPNAMinimumSize)
 	header.NDPNeighborAdvert(body).SetTargetAddress(addressOf(a))
 	header.NDPNeighborAdvert(body).SetOverrideFlag(true)
-	l.sendNDP(header.ICMPv6NeighborAdvert, addressOf(a), header.IPv6AllNodesMulticastAddress, body,
-		header.NDPTargetLinkLayerAddressOption(l.LinkAddress()))
+	br.sendNDP(header.ICMPv6NeighborAdvert, addressOf(a), header.IPv6AllNodesMulticastAddress, body,
+		header.NDPTargetLinkLayerAddressOption(br.LinkAddress()))
 }
 
 // SolicitRouters sends a router solicitation (RFC 4861, section 4.1). from is a link-local address, or the
 // unspecified one.
-func (l *Link) SolicitRouters(from netip.Addr) {
+func (br *Bridge) SolicitRouters(from netip.Addr) {
 	var options []header.NDPOption
 	if !from.IsUnspecified() {
-		options = append(options, header.NDPSourceLinkLayerAddressOption(l.LinkAddress()))
+		options = append(options, header.NDPSourceLinkLayerAddressOption(br.LinkAddress()))
 	}
-	l.sendNDP(header.ICMPv6RouterSolicit, addressOf(from), header.IPv6AllRoutersLinkLocalMulticastAddress,
+	br.sendNDP(header.ICMPv6RouterSolicit, addressOf(from), header.IPv6AllRoutersLinkLocalMulticastAddress,
 		make([]byte, header.NDPRSMinimumSize), options...)
 }
 
 // sendNDP sends a message of neighbour discovery to a group.
-func (l *Link) sendNDP(kind header.ICMPv6Type, from, to tcpip.Address, body []byte, options ...header.NDPOption) {
+func (br *Bridge) sendNDP(kind header.ICMPv6Type, from, to tcpip.Address, body []byte, options ...header.NDPOption) {
 	size := header.ICMPv6HeaderSize + len(body) + header.NDPOptionsSerializer(options).Length()
 	v := buffer.NewViewSize(header.IPv6MinimumSize + size)
 	ip := header.IPv6(v.AsSlice())
@@ -48,16 +48,16 @@ func (l *Link) sendNDP(kind header.ICMPv6Type, from, to tcpip.Address, body []by
 	n := copy(icmp.MessageBody(), body)
 	header.NDPOptions(icmp.MessageBody()[n:]).Serialize(options)
 	icmp.SetChecksum(header.ICMPv6Checksum(header.ICMPv6ChecksumParams{Header: icmp, Src: from, Dst: to}))
-	l.send(hal.MAC([]byte(header.EthernetAddressFromMulticastIPv6Address(to))), header.IPv6ProtocolNumber, v)
+	br.send(hal.MAC([]byte(header.EthernetAddressFromMulticastIPv6Address(to))), header.IPv6ProtocolNumber, v)
 }
 
-func (l *Link) announce4(a netip.Addr) {
+func (br *Bridge) announce4(a netip.Addr) {
 	v := buffer.NewViewSize(header.ARPSize)
-	arp, mac := header.ARP(v.AsSlice()), l.LinkAddress()
+	arp, mac := header.ARP(v.AsSlice()), br.LinkAddress()
 	arp.SetIPv4OverEthernet()
 	arp.SetOp(header.ARPRequest)
 	copy(arp.HardwareAddressSender(), mac)
 	copy(arp.ProtocolAddressSender(), a.AsSlice())
 	copy(arp.ProtocolAddressTarget(), a.AsSlice())
-	l.send(hal.Broadcast, header.ARPProtocolNumber, v)
+	br.send(hal.Broadcast, header.ARPProtocolNumber, v)
 }

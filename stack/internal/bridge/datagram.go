@@ -25,13 +25,13 @@ type Datagram struct {
 // address, after their checksums were verified. Fragments still go to gVisor. f is called within Receive
 // and may call gVisor. It may use the payload until it returns. A nil f ends this. The caller is the
 // goroutine that calls Receive.
-func (l *Link) HandleDatagrams(port uint16, f func(Datagram)) {
-	l.rx.datagramPort, l.rx.onDatagram = port, f
+func (br *Bridge) HandleDatagrams(port uint16, f func(Datagram)) {
+	br.rx.datagramPort, br.rx.onDatagram = port, f
 }
 
 // handleDatagram passes a packet to onDatagram, the DHCP client's handler, if it is a datagram for its port.
-func (l *Link) handleDatagram(chain []hal.Frame) (taken bool) {
-	r, h := &l.rx, &l.rx.headers
+func (br *Bridge) handleDatagram(chain []hal.Frame) (taken bool) {
+	r, h := &br.rx, &br.rx.headers
 	if r.onDatagram == nil || h.Version != 4 || h.Proto != uint8(header.UDPProtocolNumber) || h.DstPort != r.datagramPort ||
 		h.Fragment || chain[0].Meta.GSO != hal.GSONone {
 		return false
@@ -51,7 +51,7 @@ func (l *Link) handleDatagram(chain []hal.Frame) (taken bool) {
 }
 
 // Send sends a datagram of the DHCP client after the packets that already wait. It copies the payload.
-func (l *Link) Send(d Datagram) {
+func (br *Bridge) Send(d Datagram) {
 	src, dst := tcpip.AddrFrom4(d.From.Addr().As4()), tcpip.AddrFrom4(d.To.Addr().As4())
 	v := buffer.NewViewSize(header.IPv4MinimumSize + header.UDPMinimumSize + len(d.Payload))
 	ip := header.IPv4(v.AsSlice())
@@ -63,7 +63,7 @@ func (l *Link) Send(d Datagram) {
 	udp.Encode(&header.UDPFields{SrcPort: d.From.Port(), DstPort: d.To.Port(), Length: uint16(len(udp))})
 	copy(udp.Payload(), d.Payload)
 	udp.SetChecksum(udpSum(udp[:header.UDPMinimumSize], udp.Payload(), src, dst))
-	l.send(d.LinkAddr, header.IPv4ProtocolNumber, v)
+	br.send(d.LinkAddr, header.IPv4ProtocolNumber, v)
 }
 
 // udpSum returns the checksum of a datagram. The checksum field of its header must be 0.
@@ -78,15 +78,15 @@ func udpSum(h header.UDP, payload []byte, src, dst tcpip.Address) uint16 {
 	return 0xffff // 0 means that there is no checksum
 }
 
-func (l *Link) send(to hal.MAC, protocol tcpip.NetworkProtocolNumber, v *buffer.View) {
+func (br *Bridge) send(to hal.MAC, protocol tcpip.NetworkProtocolNumber, v *buffer.View) {
 	pkt := stack.NewPacketBuffer(stack.PacketBufferOptions{
 		ReserveHeaderBytes: hal.EthernetHeaderLen, Payload: buffer.MakeWithView(v),
 	})
 	defer pkt.DecRef()
 	pkt.NetworkProtocolNumber = protocol
 	pkt.EgressRoute.RemoteLinkAddress = tcpip.LinkAddress(to[:])
-	l.AddHeader(pkt)
+	br.AddHeader(pkt)
 	var list stack.PacketBufferList
 	list.PushBack(pkt)
-	l.WritePackets(list)
+	br.WritePackets(list)
 }

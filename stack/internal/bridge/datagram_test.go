@@ -19,20 +19,20 @@ type discardStack struct{}
 func (discardStack) DeliverNetworkPacket(tcpip.NetworkProtocolNumber, *stack.PacketBuffer) {}
 func (discardStack) DeliverLinkPacket(tcpip.NetworkProtocolNumber, *stack.PacketBuffer)    {}
 
-func flush(t *testing.T, l *Link) {
+func flush(t *testing.T, br *Bridge) {
 	t.Helper()
-	if waiting, err := l.Flush(); waiting || err != nil {
+	if waiting, err := br.Flush(); waiting || err != nil {
 		t.Fatalf("Flush: %v, %v", waiting, err)
 	}
 }
 
-func mac(l *Link) hal.MAC { return hal.MAC([]byte(l.LinkAddress())) }
+func mac(br *Bridge) hal.MAC { return hal.MAC([]byte(br.LinkAddress())) }
 
 // Datagrams can be sent without an address and received by their port, with payloads of any length,
 // in single frames and in chains.
 func TestDatagramsBypassTheStack(t *testing.T) {
 	for _, c := range []loopback.Config{{}, {Chunk: 256}} {
-		a, b := links(t, c)
+		a, b := bridges(t, c)
 		var got []Datagram
 		b.HandleDatagrams(68, func(d Datagram) {
 			d.Payload = bytes.Clone(d.Payload)
@@ -87,7 +87,7 @@ func TestHandlerGetsIntactDatagramsOnly(t *testing.T) {
 		"a header without payload": {func(p []byte) { p[38], p[39] = 0, 8; p[40], p[41] = 0, 0 }, 1},
 		"longer than its packet":   {func(p []byte) { p[39]++; p[40], p[41] = 0, 0 }, 0},
 	} {
-		a, b := links(t, loopback.Config{NoGSO: true})
+		a, b := bridges(t, loopback.Config{NoGSO: true})
 		taken := 0
 		b.HandleDatagrams(68, func(d Datagram) { taken++ })
 		a.Send(Datagram{LinkAddr: mac(b), From: netip.MustParseAddrPort("10.0.0.1:67"), To: netip.MustParseAddrPort("10.0.0.2:68"), Payload: []byte("payload")})
@@ -114,7 +114,7 @@ func fixIP(p []byte) {
 }
 
 func TestAnnounce(t *testing.T) {
-	a, b := links(t, loopback.Config{})
+	a, b := bridges(t, loopback.Config{})
 	a.Announce(netip.MustParseAddr("10.0.0.7"))
 	flush(t, a)
 	fs := make([]hal.Frame, 1)

@@ -22,10 +22,10 @@ import (
 // to them. A borrowed address belongs to its connections only.
 type Transit struct {
 	// Intercept gets each segment and datagram to another host that belongs to no connection. Intercept
-	// is called within Receive of a link. To keep pkt, Intercept has to clone it.
+	// is called within Receive of a bridge. To keep pkt, Intercept has to clone it.
 	Intercept func(transport tcpip.TransportProtocolNumber, id stack.TransportEndpointID, pkt *stack.PacketBuffer)
 
-	// HandshakeReset is called within Receive of a link for each reset that arrives during the handshake of a
+	// HandshakeReset is called within Receive of a bridge for each reset that arrives during the handshake of a
 	// connection at a borrowed address. TCP has not processed it yet, and may ignore it.
 	HandshakeReset func(id stack.TransportEndpointID)
 
@@ -103,8 +103,8 @@ func networkOf(a tcpip.Address) tcpip.NetworkProtocolNumber {
 }
 
 // SetTransit passes packets to other hosts to t. The caller is the goroutine that calls Receive.
-func (l *Link) SetTransit(nic tcpip.NICID, t *Transit) {
-	l.rx.transit, l.rx.nic, l.rx.demux.transit = t, nic, t
+func (br *Bridge) SetTransit(nic tcpip.NICID, t *Transit) {
+	br.rx.transit, br.rx.nic, br.rx.demux.transit = t, nic, t
 	for _, network := range []tcpip.NetworkProtocolNumber{header.IPv4ProtocolNumber, header.IPv6ProtocolNumber} {
 		in := t.input(nic, network)
 		in.borrowed.binding, in.dispatcher.transit = &t.binding, t
@@ -186,19 +186,19 @@ func (e *wrappedEndpoint6) LinkAddressRequest(target, local tcpip.Address, mac t
 
 // deliverTransit gives a packet to the transport protocols if it is for another host, and returns false
 // if the IP layer has to process it. The packet is no fragment.
-func (l *Link) deliverTransit(d stack.NetworkDispatcher, h *offload.Headers, id stack.TransportEndpointID, pkt *stack.PacketBuffer) (taken bool) {
-	t, protocol := l.rx.transit, tcpip.TransportProtocolNumber(h.Proto)
+func (br *Bridge) deliverTransit(d stack.NetworkDispatcher, h *offload.Headers, id stack.TransportEndpointID, pkt *stack.PacketBuffer) (taken bool) {
+	t, protocol := br.rx.transit, tcpip.TransportProtocolNumber(h.Proto)
 	size := h.Total - h.Payload
 	if t == nil || h.Version == 0 || size < 0 || !t.includes(id.RemoteAddress, id.LocalAddress) {
 		return false
 	}
-	in := t.inputOf(l.rx.nic, id.LocalAddress)
+	in := t.inputOf(br.rx.nic, id.LocalAddress)
 	switch {
 	case isForSocket(h):
-		consumeHeaders(h, pkt, size, l.rx.nic)
+		consumeHeaders(h, pkt, size, br.rx.nic)
 		in.dispatcher.DeliverTransportPacket(protocol, pkt)
 	case isError(h) && in.borrowed.GetAddress(id.LocalAddress) != nil:
-		defer l.lendDestination(h)()
+		defer br.lendDestination(h)()
 		inject(d, pkt.IncRef(), h.EtherType, tcpip.PacketHost) // finds the connection that the error is about
 	default:
 		return false
@@ -208,12 +208,12 @@ func (l *Link) deliverTransit(d stack.NetworkDispatcher, h *offload.Headers, id 
 
 // lendDestination makes the IP layer accept a packet to another host: the interface has the destination
 // address until giveBack is called.
-func (l *Link) lendDestination(h *offload.Headers) (giveBack func()) {
-	t, dst := l.rx.transit, addressOf(h.Dst)
+func (br *Bridge) lendDestination(h *offload.Headers) (giveBack func()) {
+	t, dst := br.rx.transit, addressOf(h.Dst)
 	if t == nil || !t.includes(addressOf(h.Src), dst) {
 		return func() {}
 	}
-	ip := t.inputOf(l.rx.nic, dst).ip
+	ip := t.inputOf(br.rx.nic, dst).ip
 	if slices.ContainsFunc(ip.PermanentAddresses(), func(a tcpip.AddressWithPrefix) bool { return a.Address == dst }) {
 		return func() {} // the host has the address since this turn; gVisor panics if it is added again
 	}

@@ -16,24 +16,24 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 )
 
-// wrappedStack is a stack whose packets stay in its link.
+// wrappedStack is a stack whose packets stay in its bridge.
 type wrappedStack struct {
-	st    *stack.Stack
-	link  *Link
-	route *stack.Route
-	ep    stack.NetworkEndpoint
+	st     *stack.Stack
+	bridge *Bridge
+	route  *stack.Route
+	ep     stack.NetworkEndpoint
 }
 
 func newWrappedStack(t *testing.T, w *IPWrapper, from, to string) wrappedStack {
 	t.Helper()
-	l, _ := links(t, loopback.Config{})
+	br, _ := bridges(t, loopback.Config{})
 	st := stack.New(stack.Options{
 		NetworkProtocols:   []stack.NetworkProtocolFactory{w.Wrap(ipv4.NewProtocol), w.Wrap(ipv6.NewProtocol), arp.NewProtocol},
 		TransportProtocols: []stack.TransportProtocolFactory{udp.NewProtocol},
 		RandSource:         rand.NewSource(1), SecureRNG: rand.New(rand.NewSource(1)), // for the IDs of packets
 	})
-	t.Cleanup(func() { l.Discard(); st.Destroy() })
-	if err := st.CreateNIC(1, l); err != nil {
+	t.Cleanup(func() { br.Discard(); st.Destroy() })
+	if err := st.CreateNIC(1, br); err != nil {
 		t.Fatal(err)
 	}
 	local, remote := addressOf(netip.MustParseAddr(from)), addressOf(netip.MustParseAddr(to))
@@ -57,7 +57,7 @@ func newWrappedStack(t *testing.T, w *IPWrapper, from, to string) wrappedStack {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return wrappedStack{st, l, r, ep}
+	return wrappedStack{st, br, r, ep}
 }
 
 // gVisor detects optional methods of its protocols by type assertions, so the wrappers must have

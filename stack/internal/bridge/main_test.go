@@ -6,8 +6,8 @@ import (
 	"github.com/ringtail-net/ringtail/hal/loopback"
 )
 
-// links returns the links of both ends of a wire.
-func links(t *testing.T, c loopback.Config) (a, b *Link) {
+// bridges returns the bridges of both ends of a wire.
+func bridges(t *testing.T, c loopback.Config) (a, b *Bridge) {
 	t.Helper()
 	da, db, err := loopback.Pair(c)
 	if err != nil {

@@ -20,7 +20,7 @@ type Advertisement struct {
 
 // OnAdvertisement makes Receive call f with each valid router advertisement. f may call gVisor. The caller is the
 // goroutine that calls Receive.
-func (l *Link) OnAdvertisement(f func(Advertisement)) { l.rx.onAdvertisement = f }
+func (br *Bridge) OnAdvertisement(f func(Advertisement)) { br.rx.onAdvertisement = f }
 
 // advertisementOf checks a router advertisement as a host has to (RFC 4861, section 6.1.2). Its checksum has been
 // verified, unless it has extension headers. So it refuses those, which routers do not send (RFC 7113, section 2).

@@ -19,13 +19,13 @@ type DatagramReads interface {
 }
 
 // SetDatagramReads passes received datagrams to the pending reads of a host, if packets may bypass
-// the IP layer: see [Link.StartEarlyDemux]. The caller is the goroutine that calls Receive.
-func (l *Link) SetDatagramReads(r DatagramReads) { l.rx.reads = r }
+// the IP layer: see [Bridge.StartEarlyDemux]. The caller is the goroutine that calls Receive.
+func (br *Bridge) SetDatagramReads(r DatagramReads) { br.rx.reads = r }
 
 // fillDatagramRead copies the current datagram from the device's frame into the pending read of its
 // socket. It returns false if no read waits, or if gVisor has to process the packet.
-func (l *Link) fillDatagramRead(chain []hal.Frame, kind tcpip.PacketType) bool {
-	r, h := &l.rx, &l.rx.headers
+func (br *Bridge) fillDatagramRead(chain []hal.Frame, kind tcpip.PacketType) bool {
+	r, h := &br.rx, &br.rx.headers
 	if r.reads == nil || h.Proto != uint8(header.UDPProtocolNumber) || len(chain) > 1 || chain[0].Meta.GSO != hal.GSONone ||
 		kind != tcpip.PacketHost {
 		return false

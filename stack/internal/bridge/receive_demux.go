@@ -26,7 +26,7 @@ type earlyDemux struct {
 	onLink     []netip.Prefix
 	localAddrs localAddresses
 	lastDst    netip.Addr // the last destination that hasValidAddresses accepted
-	transit    *Transit   // see [Link.SetTransit]
+	transit    *Transit   // see [Bridge.SetTransit]
 }
 
 // segmentQueue is gVisor's TCP, with the method that the IP layer calls.
@@ -34,18 +34,18 @@ type segmentQueue interface {
 	QueuePacket(stack.TransportEndpoint, stack.TransportEndpointID, *stack.PacketBuffer)
 }
 
-// StartEarlyDemux lets packets bypass the IP layer of st, in which the link is interface nic, if
+// StartEarlyDemux lets packets bypass the IP layer of st, in which the bridge is interface nic, if
 // they need nothing from it. If all is false, only segments of [Flows] bypass it. The caller is the
 // goroutine that calls Receive. It calls StartEarlyDemux again whenever an address or the prefixes on
 // the link have changed.
-func (l *Link) StartEarlyDemux(st *stack.Stack, nic tcpip.NICID, onLink []netip.Prefix, all bool) {
+func (br *Bridge) StartEarlyDemux(st *stack.Stack, nic tcpip.NICID, onLink []netip.Prefix, all bool) {
 	if q, ok := st.TransportProtocolInstance(tcp.ProtocolNumber).(segmentQueue); ok {
-		l.rx.demux = earlyDemux{stack: st, enabled: all, nic: nic, tcp: q, stats: st.Stats().IP, onLink: onLink, transit: l.rx.transit}
+		br.rx.demux = earlyDemux{stack: st, enabled: all, nic: nic, tcp: q, stats: st.Stats().IP, onLink: onLink, transit: br.rx.transit}
 	}
 }
 
 // StopEarlyDemux sends all packets through the IP layer again.
-func (l *Link) StopEarlyDemux() { l.rx.demux = earlyDemux{} }
+func (br *Bridge) StopEarlyDemux() { br.rx.demux = earlyDemux{} }
 
 // find returns the socket for a packet that is addressed to this host, or nil if the IP layer has
 // to process the packet. The packet starts with its Ethernet header, and its checksums have been
@@ -110,7 +110,7 @@ func (d *earlyDemux) deliver(h *offload.Headers, id stack.TransportEndpointID, p
 }
 
 // consumeHeaders does what the IP layer does before it delivers a segment or a datagram that is no
-// fragment. The packet has size bytes of payload, and the link has verified its checksums.
+// fragment. The packet has size bytes of payload, and the bridge has verified its checksums.
 func consumeHeaders(h *offload.Headers, pkt *stack.PacketBuffer, size int, nic tcpip.NICID) {
 	network, transport := header.IPv4ProtocolNumber, tcpip.TransportProtocolNumber(h.Proto)
 	if h.Version == 6 {

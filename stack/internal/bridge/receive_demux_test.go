@@ -36,14 +36,14 @@ func datagram(from, to string, port uint16, change func(header.IPv4)) []byte {
 // Packets with unusual headers or addresses go through the IP layer. A host must not be able to
 // impersonate a peer on another network.
 func TestEarlyDemux(t *testing.T) {
-	a, b := links(t, loopback.Config{})
+	a, b := bridges(t, loopback.Config{})
 	st := stack.New(stack.Options{
 		NetworkProtocols:   []stack.NetworkProtocolFactory{ipv4.NewProtocol},
 		TransportProtocols: []stack.TransportProtocolFactory{udp.NewProtocol, tcp.NewProtocol},
 	})
 	t.Cleanup(st.Destroy)
-	for nic, l := range map[tcpip.NICID]*Link{1: a, 2: b} {
-		if err := st.CreateNIC(nic, l); err != nil {
+	for nic, br := range map[tcpip.NICID]*Bridge{1: a, 2: b} {
+		if err := st.CreateNIC(nic, br); err != nil {
 			t.Fatal(err)
 		}
 		if err := st.AddProtocolAddress(nic, tcpip.ProtocolAddress{Protocol: ipv4.ProtocolNumber, AddressWithPrefix: tcpip.AddressWithPrefix{

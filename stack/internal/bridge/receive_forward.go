@@ -18,8 +18,8 @@ type forwarding struct {
 // SetForwarding sets whether gVisor forwards. isLocal reports the addresses whose packets it
 // never forwards. Nil means that there may be none, since packet filters can change addresses. The
 // caller is the goroutine that calls Receive.
-func (l *Link) SetForwarding(on bool, isLocal func(netip.Addr) bool) {
-	l.rx.forwarding = forwarding{on, isLocal}
+func (br *Bridge) SetForwarding(on bool, isLocal func(netip.Addr) bool) {
+	br.rx.forwarding = forwarding{on, isLocal}
 }
 
 // merges reports whether TCP segments are merged.
@@ -27,12 +27,12 @@ func (r *receiver) merges() bool { return r.merge.Limit > 0 && !r.forwards }
 
 // needsSegmentation reports whether a packet may be forwarded, and is a GSO packet or has a partial
 // checksum.
-func (l *Link) needsSegmentation(h *offload.Headers, m *hal.Meta) bool {
-	return (m.GSO != hal.GSONone || m.NeedsCsum) && l.mayForward(h)
+func (br *Bridge) needsSegmentation(h *offload.Headers, m *hal.Meta) bool {
+	return (m.GSO != hal.GSONone || m.NeedsCsum) && br.mayForward(h)
 }
 
 // mayForward reports whether gVisor may forward a packet.
-func (l *Link) mayForward(h *offload.Headers) bool {
-	f := &l.rx.forwarding
+func (br *Bridge) mayForward(h *offload.Headers) bool {
+	f := &br.rx.forwarding
 	return f.forwards && (f.isLocal == nil || !f.isLocal(h.Dst))
 }

@@ -46,17 +46,17 @@ type incompletePacket struct {
 }
 
 // CountFragments counts the fragments that a stack drops, because the others of their packet did not arrive. Call it
-// before the link receives.
-func (l *Link) CountFragments(st *stack.Stack) {
-	l.rx.incomplete.stack, l.rx.incomplete.packets = st, map[fragmentID]*list.Element{}
+// before the bridge receives.
+func (br *Bridge) CountFragments(st *stack.Stack) {
+	br.rx.incomplete.stack, br.rx.incomplete.packets = st, map[fragmentID]*list.Element{}
 }
 
 // deliverFragment gives the current packet, which is a fragment, to the IP layer. frame has its headers.
-func (l *Link) deliverFragment(d stack.NetworkDispatcher, frame []byte, pkt *stack.PacketBuffer, kind tcpip.PacketType) {
-	h, f := &l.rx.headers, &l.rx.incomplete
-	l.unverified.Store(true)
-	defer l.unverified.Store(false)
-	if f.stack == nil || l.mayForward(h) {
+func (br *Bridge) deliverFragment(d stack.NetworkDispatcher, frame []byte, pkt *stack.PacketBuffer, kind tcpip.PacketType) {
+	h, f := &br.rx.headers, &br.rx.incomplete
+	br.unverified.Store(true)
+	defer br.unverified.Store(false)
+	if f.stack == nil || br.mayForward(h) {
 		inject(d, pkt, h.EtherType, kind)
 		return
 	}

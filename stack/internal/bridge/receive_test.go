@@ -28,11 +28,11 @@ func (q *queue) Rx(fs []hal.Frame) (int, error) {
 func (*queue) Release([]hal.Frame) {}
 
 func TestReceiveIsFair(t *testing.T) {
-	l, _ := links(t, loopback.Config{})
+	br, _ := bridges(t, loopback.Config{})
 	busy, quiet := &queue{busy: true}, &queue{}
-	l.rx.setQueues(busy, quiet)
+	br.rx.setQueues(busy, quiet)
 	for range 100 {
-		if more, err := l.Receive(64); err != nil || !more {
+		if more, err := br.Receive(64); err != nil || !more {
 			t.Fatal(more, err)
 		}
 	}
@@ -61,10 +61,10 @@ func (*delayingQueue) Pending() (at time.Time, ok bool) { return at, false }
 
 // Receive reads a queue until it is empty, unless its descriptor is readable while frames are left.
 func TestShortBurst(t *testing.T) {
-	l, _ := links(t, loopback.Config{})
+	br, _ := bridges(t, loopback.Config{})
 	pollable, delaying := new(pollableQueue), new(delayingQueue)
-	l.rx.setQueues(pollable, delaying)
-	if more, err := l.Receive(64); more || err != nil || pollable.calls != 1 || delaying.calls != 2 {
+	br.rx.setQueues(pollable, delaying)
+	if more, err := br.Receive(64); more || err != nil || pollable.calls != 1 || delaying.calls != 2 {
 		t.Errorf("asked %d and %d times: %v, %v", pollable.calls, delaying.calls, more, err)
 	}
 }

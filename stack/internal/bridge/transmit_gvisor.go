@@ -9,16 +9,16 @@ import (
 
 // WritePackets implements stack.LinkWriter. It accepts every packet, in order, and never blocks.
 // Flush sends what is left at the end of the turn.
-func (l *Link) WritePackets(pkts stack.PacketBufferList) (int, tcpip.Error) {
+func (br *Bridge) WritePackets(pkts stack.PacketBufferList) (int, tcpip.Error) {
 	for _, pkt := range pkts.AsSlice() {
-		l.writePacket(pkt)
+		br.writePacket(pkt)
 	}
 	return pkts.Len(), nil
 }
 
-// Unqueued is a queueing discipline that gives packets to the link at once. gVisor's own allocates
+// Unqueued is a queueing discipline that gives packets to the bridge at once. gVisor's own allocates
 // a list for each packet.
-type Unqueued struct{ *Link }
+type Unqueued struct{ *Bridge }
 
 // WritePacket implements stack.QueueingDiscipline.
 func (u Unqueued) WritePacket(pkt *stack.PacketBuffer) tcpip.Error {
@@ -26,43 +26,43 @@ func (u Unqueued) WritePacket(pkt *stack.PacketBuffer) tcpip.Error {
 	return nil
 }
 
-// Close implements stack.QueueingDiscipline. The link is closed later.
+// Close implements stack.QueueingDiscipline. The bridge is closed later.
 func (Unqueued) Close() {}
 
 // writePacket accepts a packet from gVisor.
-func (l *Link) writePacket(pkt *stack.PacketBuffer) {
-	if l.flows != nil && pkt.TransportProtocolNumber == header.TCPProtocolNumber {
-		l.flows.Sent(l, pkt)
+func (br *Bridge) writePacket(pkt *stack.PacketBuffer) {
+	if br.flows != nil && pkt.TransportProtocolNumber == header.TCPProtocolNumber {
+		br.flows.Sent(br, pkt)
 	}
-	l.tx.mu.Lock()
-	defer l.tx.mu.Unlock()
-	l.sendInOrder(pkt)
+	br.tx.mu.Lock()
+	defer br.tx.mu.Unlock()
+	br.sendInOrder(pkt)
 }
 
 // sendInOrder moves a packet into device frames. If earlier packets wait for the device, it appends
 // the packet to the backlog.
-func (l *Link) sendInOrder(pkt *stack.PacketBuffer) {
-	t := &l.tx
+func (br *Bridge) sendInOrder(pkt *stack.PacketBuffer) {
+	t := &br.tx
 	switch {
 	case t.err != nil:
-		l.drops.add("tx-device-gone")
+		br.drops.add("tx-device-gone")
 	case t.closed:
-		l.drops.add("tx-closed")
+		br.drops.add("tx-closed")
 	case t.waiting():
-		l.enqueue(pkt)
-	case !t.begin(l, pkt): // it was dropped
-	case !l.sendHead():
+		br.enqueue(pkt)
+	case !t.begin(br, pkt): // it was dropped
+	case !br.sendHead():
 		t.keepHead(parcel{pkt.IncRef()}, pkt.Size()) // it may be cut in part, and continues from there
 	}
 }
 
 // begin makes pkt the packet at the head. If the packet is malformed, begin counts it as a drop and
 // returns false. Then no packet is at the head.
-func (t *transmitter) begin(l *Link, pkt *stack.PacketBuffer) bool {
+func (t *transmitter) begin(br *Bridge, pkt *stack.PacketBuffer) bool {
 	t.pieces = pieces(t.pieces[:0], pkt)
 	asParcel, err := t.reset(meta(pkt), pkt.Size())
 	if err != nil {
-		l.drops.add("tx-malformed")
+		br.drops.add("tx-malformed")
 		return false
 	}
 	if asParcel {
@@ -84,11 +84,11 @@ func (p parcel) Pieces(buf [][]byte) [][]byte { return pieces(buf, p.PacketBuffe
 func (p parcel) Release()                     { p.DecRef() }
 
 // enqueue appends a packet to the backlog, or drops it if the backlog is full.
-func (l *Link) enqueue(pkt *stack.PacketBuffer) {
-	t := &l.tx
+func (br *Bridge) enqueue(pkt *stack.PacketBuffer) {
+	t := &br.tx
 	size := pkt.Size()
 	if t.bytes+size > t.backlogLimit(pkt) {
-		l.drops.add("tx-backlog-full")
+		br.drops.add("tx-backlog-full")
 		return
 	}
 	t.bytes += size

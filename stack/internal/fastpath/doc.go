@@ -7,7 +7,7 @@
 // Written bytes take it as long as nothing is lost. gVisor processes everything else.
 //
 //	f := fastpath.New(endpoint) // of an established connection
-//	f.SetHeaders(link, packet)  // copied from a packet that gVisor has sent on the connection
+//	f.SetHeaders(s, packet)  // copied from a packet that gVisor has sent on the connection
 //
 //	if f.Write(bufs, n, now) { … }       // sent, as one segment
 //	if n, ok := f.Enqueue(reader, now); ok { // a longer write: n bytes of it

@@ -31,9 +31,9 @@ const stampsStart = 0x0101080a // padding, type and length of the option
 // HasHeaders reports whether the flow has valid headers for its segments.
 func (f *Flow) HasHeaders() bool { return f.head.size > 0 && !f.head.stale }
 
-// SetHeaders copies the headers for the flow's segments from a segment that gVisor sends over a link.
+// SetHeaders copies the headers for the flow's segments from a segment that gVisor sends.
 // They are valid until something on the path to the peer changes: see [Flow.InvalidateHeaders].
-func (f *Flow) SetHeaders(l Link, pkt *stack.PacketBuffer) {
+func (f *Flow) SetHeaders(s Sender, pkt *stack.PacketBuffer) {
 	ethernet, ip, segment := pkt.LinkHeader().Slice(), pkt.NetworkHeader().Slice(), pkt.TransportHeader().Slice()
 	length, stamps := header.IPv4MinimumSize, 0
 	if pkt.NetworkProtocolNumber == header.IPv6ProtocolNumber {
@@ -62,7 +62,7 @@ func (f *Flow) SetHeaders(l Link, pkt *stack.PacketBuffer) {
 	}
 	h.pseudoSum.Add(addresses)
 	h.pseudoSum.AddUint16(uint16(header.TCPProtocolNumber))
-	f.link = l
+	f.sender = s
 }
 
 // InvalidateHeaders invalidates the headers, because a link address or the time to live has changed. The flow
@@ -80,7 +80,7 @@ func (f *Flow) Write(bufs [][]byte, n int, now tcpip.MonotonicTime) bool {
 	if w.size>>f.rcv.RcvWndScale == 0 {
 		return false
 	}
-	segment := f.link.Frame(f.head.size + n)
+	segment := f.sender.Frame(f.head.size + n)
 	if segment == nil {
 		return false
 	}
@@ -143,7 +143,7 @@ func (f *Flow) Acknowledge(now tcpip.MonotonicTime) bool {
 
 // sendAck sends an acknowledgement. It returns false if packets wait for the device.
 func (f *Flow) sendAck(now tcpip.MonotonicTime) bool {
-	segment := f.link.Frame(f.head.size)
+	segment := f.sender.Frame(f.head.size)
 	if segment == nil {
 		return false
 	}

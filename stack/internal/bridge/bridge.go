@@ -2,20 +2,20 @@
 // gVisor. No other package uses gVisor's LinkEndpoint interface, whose method set changes from year
 // to year.
 //
-// A Link never blocks and has no goroutine. Its owner, the turn of a host or package gvisorlink,
+// A Bridge never blocks and has no goroutine. Its owner, the turn of a host or package gvisorlink,
 // runs a loop:
 //
-//	l.Receive(64) // device → stack
-//	…gVisor works, and writes packets by Unqueued.WritePacket or l.WritePackets…
-//	l.Flush()     // stack → device
+//	br.Receive(64) // device → stack
+//	…gVisor works, and writes packets by Unqueued.WritePacket or br.WritePackets…
+//	br.Flush()     // stack → device
 //
 // A packet is copied once each way between the device's memory and gVisor's, because gVisor
-// cannot borrow foreign memory. The link verifies checksums that the device has not verified, and
+// cannot borrow foreign memory. The bridge verifies checksums that the device has not verified, and
 // cuts GSO packets that the device does not take. A device may also read a GSO packet from the
 // stack's memory (hal.Packer).
 //
 // The trap: gVisor writes packets under endpoint locks, and takes an error for a lost segment. So a
-// link accepts every packet. If the device is full, packets wait in the backlog, in
+// bridge accepts every packet. If the device is full, packets wait in the backlog, in
 // order, and the owner starts no new sends while Congested returns true.
 package bridge
 
@@ -32,7 +32,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// Options of a link. The zero value works.
+// Options of a bridge. The zero value works.
 type Options struct {
 	// MTU lowers the device's MTU, in bytes of an IP packet. Zero: the device's.
 	MTU int
@@ -41,26 +41,26 @@ type Options struct {
 	Backlog int
 	// Merge is the longest packet, in bytes, into which TCP segments of one burst are merged, like
 	// Linux's GRO (see offload.Merger). Nothing is merged while gVisor forwards (see
-	// [Link.SetForwarding]). Zero: never.
+	// [Bridge.SetForwarding]). Zero: never.
 	Merge int
 	// Settle, if set, is called within Receive after every few segments, so that TCP sends more
 	// than one acknowledgement during a long burst.
 	Settle func()
 	// Admit is called for every valid packet before it is delivered. Packets that the TCP fast path or
-	// the handler of [Link.HandleDatagrams] takes are the exceptions. If Admit returns a reason, the
+	// the handler of [Bridge.HandleDatagrams] takes are the exceptions. If Admit returns a reason, the
 	// packet is dropped and counted under "rx-" and the reason. Nil admits all.
 	Admit func(*offload.Headers) (drop string)
-	// Reasons are all that Admit can return, and those of [Link.Drop], so that Drops lists them from
+	// Reasons are all that Admit can return, and those of [Bridge.Drop], so that Drops lists them from
 	// the start.
 	Reasons []string
 	// Warn, if set, gets a warning for the operator, with attributes as for package slog.
 	Warn func(msg string, args ...any)
 }
 
-// Link is a stack.LinkEndpoint and a stack.GSOEndpoint over one device. Only one goroutine at a
+// Bridge is a stack.LinkEndpoint and a stack.GSOEndpoint over one device. Only one goroutine at a
 // time may call Receive. WritePackets and Flush may be called from any goroutine, also during
 // Receive.
-type Link struct {
+type Bridge struct {
 	dev      hal.Device
 	admit    func(*offload.Headers) string
 	warn     func(string, ...any) // nil after the first call
@@ -81,15 +81,15 @@ type Link struct {
 }
 
 var (
-	_ stack.LinkEndpoint = (*Link)(nil)
-	_ stack.GSOEndpoint  = (*Link)(nil)
+	_ stack.LinkEndpoint = (*Bridge)(nil)
+	_ stack.GSOEndpoint  = (*Bridge)(nil)
 )
 
 // MinMTU is the least MTU of IPv4 (RFC 791: 68 bytes).
 const MinMTU = header.IPv4MinimumMTU
 
-// New returns a link over a device. The caller keeps the device, and closes it.
-func New(dev hal.Device, opt Options) (*Link, error) {
+// New returns a bridge over a device. The caller keeps the device, and closes it.
+func New(dev hal.Device, opt Options) (*Bridge, error) {
 	info := dev.Info()
 	if opt.MTU == 0 {
 		opt.MTU = info.MTU
@@ -100,125 +100,125 @@ func New(dev hal.Device, opt Options) (*Link, error) {
 	if opt.Backlog == 0 {
 		opt.Backlog = 8 << 20
 	}
-	l := &Link{dev: dev, admit: opt.Admit, warn: opt.Warn}
-	l.drops.init(opt.Reasons)
-	l.mtu.Store(uint32(opt.MTU))
-	l.setMAC(info.MAC)
+	br := &Bridge{dev: dev, admit: opt.Admit, warn: opt.Warn}
+	br.drops.init(opt.Reasons)
+	br.mtu.Store(uint32(opt.MTU))
+	br.setMAC(info.MAC)
 	for i := range info.Queues {
 		rx, tx, err := dev.Queue(i)
 		if err != nil {
 			return nil, err
 		}
-		l.rx.queues = append(l.rx.queues, rx)
+		br.rx.queues = append(br.rx.queues, rx)
 		for _, queue := range []any{rx, tx} {
 			if _, ok := hal.As[hal.Pending](queue); ok {
-				l.delaying = append(l.delaying, queue)
+				br.delaying = append(br.delaying, queue)
 			}
 		}
 		if i == 0 {
-			l.tx.queue = tx // a single queue keeps the packets in order
+			br.tx.queue = tx // a single queue keeps the packets in order
 		}
 	}
-	l.rx.init(info, opt)
-	l.tx.init(info, opt.Backlog)
-	return l, nil
+	br.rx.init(info, opt)
+	br.tx.init(info, opt.Backlog)
+	return br, nil
 }
 
-func (l *Link) setMAC(mac hal.MAC) {
+func (br *Bridge) setMAC(mac hal.MAC) {
 	a := tcpip.LinkAddress(mac[:])
-	l.mac.Store(&a)
+	br.mac.Store(&a)
 }
 
-// Device returns the device of the link.
-func (l *Link) Device() hal.Device { return l.dev }
+// Device returns the device of the bridge.
+func (br *Bridge) Device() hal.Device { return br.dev }
 
 // MTU implements stack.LinkEndpoint.
-func (l *Link) MTU() uint32 { return l.mtu.Load() }
+func (br *Bridge) MTU() uint32 { return br.mtu.Load() }
 
 // SetMTU implements stack.LinkEndpoint.
-func (l *Link) SetMTU(mtu uint32) { l.mtu.Store(mtu) }
+func (br *Bridge) SetMTU(mtu uint32) { br.mtu.Store(mtu) }
 
 // MaxHeaderLength implements stack.LinkEndpoint.
-func (*Link) MaxHeaderLength() uint16 { return hal.EthernetHeaderLen }
+func (*Bridge) MaxHeaderLength() uint16 { return hal.EthernetHeaderLen }
 
 // LinkAddress implements stack.LinkEndpoint.
-func (l *Link) LinkAddress() tcpip.LinkAddress { return *l.mac.Load() }
+func (br *Bridge) LinkAddress() tcpip.LinkAddress { return *br.mac.Load() }
 
 // SetLinkAddress implements stack.LinkEndpoint.
-func (l *Link) SetLinkAddress(a tcpip.LinkAddress) { l.mac.Store(&a) }
+func (br *Bridge) SetLinkAddress(a tcpip.LinkAddress) { br.mac.Store(&a) }
 
 // Capabilities implements stack.LinkEndpoint. gVisor calls it for every packet, so the result can
-// depend on the packet. The link verifies received checksums, except the transport checksum of
+// depend on the packet. The bridge verifies received checksums, except the transport checksum of
 // fragments: only gVisor can verify that, after reassembly.
 //
 // CapabilityTXChecksumOffload is not set: with it, gVisor would leave partial checksums also in
 // packets whose GSOOptions do not mention them. In GSO packets it leaves them in any case.
-func (l *Link) Capabilities() stack.LinkEndpointCapabilities {
-	if l.unverified.Load() {
+func (br *Bridge) Capabilities() stack.LinkEndpointCapabilities {
+	if br.unverified.Load() {
 		return stack.CapabilityResolutionRequired
 	}
 	return stack.CapabilityResolutionRequired | stack.CapabilityRXChecksumOffload
 }
 
 // GSOMaxSize implements stack.GSOEndpoint.
-func (*Link) GSOMaxSize() uint32 { return 65535 }
+func (*Bridge) GSOMaxSize() uint32 { return 65535 }
 
 // SupportedGSO implements stack.GSOEndpoint. It does not depend on the device: if the device does
-// not take GSO packets, the link cuts them, and gVisor still processes one packet instead of
+// not take GSO packets, the bridge cuts them, and gVisor still processes one packet instead of
 // many segments.
-func (*Link) SupportedGSO() stack.SupportedGSO { return stack.HostGSOSupported }
+func (*Bridge) SupportedGSO() stack.SupportedGSO { return stack.HostGSOSupported }
 
 // Attach implements stack.LinkEndpoint. The stack calls it with its own lock held.
-func (l *Link) Attach(d stack.NetworkDispatcher) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.dispatcher = d
+func (br *Bridge) Attach(d stack.NetworkDispatcher) {
+	br.mu.Lock()
+	defer br.mu.Unlock()
+	br.dispatcher = d
 }
 
 // IsAttached implements stack.LinkEndpoint.
-func (l *Link) IsAttached() bool { return l.attached() != nil }
+func (br *Bridge) IsAttached() bool { return br.attached() != nil }
 
-func (l *Link) attached() stack.NetworkDispatcher {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.dispatcher
+func (br *Bridge) attached() stack.NetworkDispatcher {
+	br.mu.RLock()
+	defer br.mu.RUnlock()
+	return br.dispatcher
 }
 
 // Wait implements stack.LinkEndpoint. There is no goroutine to wait for.
-func (*Link) Wait() {}
+func (*Bridge) Wait() {}
 
 // ARPHardwareType implements stack.LinkEndpoint.
-func (*Link) ARPHardwareType() header.ARPHardwareType { return header.ARPHardwareEther }
+func (*Bridge) ARPHardwareType() header.ARPHardwareType { return header.ARPHardwareEther }
 
 // AddHeader implements stack.LinkEndpoint.
-func (l *Link) AddHeader(pkt *stack.PacketBuffer) {
+func (br *Bridge) AddHeader(pkt *stack.PacketBuffer) {
 	header.Ethernet(pkt.LinkHeader().Push(header.EthernetMinimumSize)).Encode(&header.EthernetFields{
-		SrcAddr: l.LinkAddress(),
+		SrcAddr: br.LinkAddress(),
 		DstAddr: pkt.EgressRoute.RemoteLinkAddress,
 		Type:    pkt.NetworkProtocolNumber,
 	})
 }
 
 // ParseHeader implements stack.LinkEndpoint.
-func (*Link) ParseHeader(pkt *stack.PacketBuffer) bool {
+func (*Bridge) ParseHeader(pkt *stack.PacketBuffer) bool {
 	_, ok := pkt.LinkHeader().Consume(header.EthernetMinimumSize)
 	return ok
 }
 
 // SetOnCloseAction implements stack.LinkEndpoint.
-func (l *Link) SetOnCloseAction(f func()) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.onClose = f
+func (br *Bridge) SetOnCloseAction(f func()) {
+	br.mu.Lock()
+	defer br.mu.Unlock()
+	br.onClose = f
 }
 
 // Close implements stack.LinkEndpoint: the interface has been removed. The device stays open,
 // because it does not belong to gVisor.
-func (l *Link) Close() {
-	l.mu.Lock()
-	f := l.onClose
-	l.onClose = nil
-	l.mu.Unlock()
+func (br *Bridge) Close() {
+	br.mu.Lock()
+	f := br.onClose
+	br.onClose = nil
+	br.mu.Unlock()
 	if f != nil {
 		f()
 	}
@@ -226,8 +226,8 @@ func (l *Link) Close() {
 
 // Pending returns when Receive and Flush have to be called even if nothing arrives and nothing is
 // sent: the device, or a wrapper around it, holds packets back. See hal.Pending.
-func (l *Link) Pending() (at time.Time, ok bool) {
-	for _, queue := range l.delaying {
+func (br *Bridge) Pending() (at time.Time, ok bool) {
+	for _, queue := range br.delaying {
 		if t, has := hal.PendingOf(queue); has && (!ok || t.Before(at)) {
 			at, ok = t, true
 		}
@@ -262,32 +262,32 @@ func (d *drops) add(reason string) {
 
 // dropBadChecksum counts a packet that offload.Verify has refused. It warns of the first one whose
 // checksum is partial: the device cannot report that, and all packets of that sender's sockets are lost.
-func (l *Link) dropBadChecksum(first *hal.Frame) {
-	l.drops.add("rx-bad-checksum")
-	if l.warn == nil || first.Meta.NeedsCsum {
+func (br *Bridge) dropBadChecksum(first *hal.Frame) {
+	br.drops.add("rx-bad-checksum")
+	if br.warn == nil || first.Meta.NeedsCsum {
 		return
 	}
 	if _, partial := offload.Partial(first.Data); partial {
-		info := l.dev.Info()
-		l.warn("packets with partial checksums are dropped, so ping works and TCP does not: "+
+		info := br.dev.Info()
+		br.warn("packets with partial checksums are dropped, so ping works and TCP does not: "+
 			"run ethtool -K SENDER tx off for the sender's interface, such as the other end of a veth, and ethtool -K IF gro off for ours, "+
-			"or use the driver packet", "device", info.Driver+":"+info.Name, "from", l.rx.headers.Src)
-		l.warn = nil
+			"or use the driver packet", "device", info.Driver+":"+info.Name, "from", br.rx.headers.Src)
+		br.warn = nil
 	}
 }
 
 // Drop counts a received packet that the host has dropped. reason is one of Options.Reasons.
-func (l *Link) Drop(reason string) { l.drops.add("rx-" + reason) }
+func (br *Bridge) Drop(reason string) { br.drops.add("rx-" + reason) }
 
 // Drops returns how many packets the bridge dropped, by reason. It does not include the device's
 // drops.
-func (l *Link) Drops() map[string]uint64 {
-	l.drops.mu.Lock()
-	defer l.drops.mu.Unlock()
-	m := make(map[string]uint64, len(l.drops.n)+1)
-	for reason, n := range l.drops.n {
+func (br *Bridge) Drops() map[string]uint64 {
+	br.drops.mu.Lock()
+	defer br.drops.mu.Unlock()
+	m := make(map[string]uint64, len(br.drops.n)+1)
+	for reason, n := range br.drops.n {
 		m[reason] = n
 	}
-	m[dropFragment] = l.rx.incomplete.drops()
+	m[dropFragment] = br.rx.incomplete.drops()
 	return m
 }
