@@ -84,7 +84,7 @@ func checkRow(declared map[*goFile][]string, line string) error {
 	}
 	has := func(place, name string) bool {
 		for f, names := range declared {
-			if (place == "" || f.pkg == place || strings.HasSuffix("/"+f.name, "/"+place)) && (name == "" || slices.Contains(names, name)) {
+			if (place == "" || strings.HasPrefix(f.name, place+"/") || strings.HasSuffix("/"+f.name, "/"+place)) && (name == "" || slices.Contains(names, name)) {
 				return true
 			}
 		}

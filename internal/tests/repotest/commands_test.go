@@ -20,8 +20,9 @@ import (
 // because together they take hours: their packages, flags, tests and benchmarks must exist.
 func TestCommandsOfDocuments(t *testing.T) {
 	testenv.Slow(t, "a build")
+	t.Parallel()
 	k := checker{repo(t), filepath.Join(t.TempDir(), "ringtail.exe")}
-	if out, err := exec.Command("go", "build", "-buildvcs=false", "-o", k.ringtail, module+"/cmd/ringtail").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s", "-o", k.ringtail, module+"/cmd/ringtail").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	for _, f := range k.texts {

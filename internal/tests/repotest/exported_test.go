@@ -105,6 +105,7 @@ func receiver(d *ast.FuncDecl) *ast.Ident {
 // import, as it is built on this system.
 func TestNoGVisorTypeIsExported(t *testing.T) {
 	testenv.Slow(t, "a build of all packages")
+	t.Parallel()
 	imp, ours := compiled(t)
 	for _, path := range ours {
 		if strings.Contains(path+"/", "/internal/") || path == module+"/stack/gvisorlink" {
