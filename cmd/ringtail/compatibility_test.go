@@ -31,7 +31,7 @@ import (
 // keptDir has a directory for each release whose interface is kept.
 const keptDir = "../../testdata/compatibility"
 
-var record = flag.String("record", "", "keep the interface of the command as that of this `release`")
+var record = flag.String("record", "", "record what the command has gained, as this `release`")
 
 // unpromised are the commands that cobra adds. They may change.
 var unpromised = []string{"completion", "help"}
@@ -46,6 +46,7 @@ func TestCompatibility(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	added := maps.Clone(now)
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -56,6 +57,7 @@ func TestCompatibility(t *testing.T) {
 			if line = strings.TrimSpace(line); line != "" && line[0] != '#' && !now[line] && !takes(line) {
 				missing = append(missing, line)
 			}
+			delete(added, line)
 		}
 		if len(missing) > 0 {
 			t.Errorf("today's program lacks what %s has:\n\t%s\nPrograms, scripts and dashboards rely on it: keep it, and add what is new beside it "+
@@ -64,7 +66,7 @@ func TestCompatibility(t *testing.T) {
 	}
 	switch {
 	case *record != "" && !t.Failed():
-		keep(t, filepath.Join(keptDir, *record, "command.txt"), now)
+		keep(t, filepath.Join(keptDir, *record, "command.txt"), added)
 	case len(files) == 0:
 		t.Errorf("%s has no command.txt to compare the program with", keptDir)
 	}
@@ -92,8 +94,8 @@ func keep(t *testing.T, file string, lines map[string]bool) {
 	if _, err := os.Stat(file); err == nil {
 		t.Fatalf("%s is there already: what was released does not change", file)
 	}
-	text := "# What a release of the command has. TestCompatibility of cmd/ringtail writes this list, and\n" +
-		"# checks that every later one has it too. It is not edited.\n" +
+	text := "# What this release adds to the earlier ones. TestCompatibility of cmd/ringtail writes this list, and\n" +
+		"# checks that every later release has it too. It is not edited.\n" +
 		strings.Join(slices.Sorted(maps.Keys(lines)), "\n") + "\n"
 	if err := os.MkdirAll(filepath.Dir(file), 0o777); err != nil {
 		t.Fatal(err)
