@@ -74,6 +74,13 @@ func (n *Net) SetNames(names Names) {
 // final dots.
 func (n *Net) Names() Names { return n.names.Load().clone() }
 
+// NameServers returns copies of the Servers and of Search. Unlike [Net.Names] it does not copy Hosts,
+// which may have millions of entries.
+func (n *Net) NameServers() (servers []netip.AddrPort, search []string) {
+	k := n.names.Load()
+	return slices.Clone(k.Servers), slices.Clone(k.Search)
+}
+
 // Validate returns an error for a server without an address, and for an invalid domain in Search.
 // SetNames accepts them. A lookup that gets no answer from them tries the others.
 func (k Names) Validate() error {

@@ -21,7 +21,6 @@
 package core
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -202,11 +201,8 @@ func (h *Host) Stats() (s stack.Stats) {
 	} else {
 		s = h.stack.Stats()
 	}
-	names := h.Net().Names()
-	s.NameServers, s.Search = []netip.AddrPort{}, append([]string{}, names.Search...) // lists in JSON, not null
-	for _, a := range names.Servers {
-		s.NameServers = append(s.NameServers, netip.AddrPortFrom(a.Addr(), cmp.Or(a.Port(), 53)))
-	}
+	servers, search := h.Net().NameServers()
+	s.NameServers, s.Search = append([]netip.AddrPort{}, servers...), append([]string{}, search...) // lists in JSON, not null
 	return s
 }
 
