@@ -7,7 +7,8 @@ import (
 
 // places are the MaxFlows places for connections and flows. A target gets another
 // place only if more places are free than it holds. A target that does not answer
-// therefore holds half of them at most, and the others get the rest.
+// therefore holds half of them at most, and the others get the rest. With a fixed limit
+// of one half, two such targets could hold all places.
 //
 // A target is named by its network, address and port, as in "tcp/10.77.0.1:80".
 // SOCKS clients that have not named a target yet count as one target, and so do UDP
@@ -49,7 +50,8 @@ func (p *places) take(target string) bool {
 	return !p.closed
 }
 
-// tryTake takes a place, or returns a noPlaceError.
+// tryTake takes a place, or returns a noPlaceError. A SOCKS request cannot wait: its client has a
+// place already, and would keep that from others meanwhile.
 func (p *places) tryTake(target string) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

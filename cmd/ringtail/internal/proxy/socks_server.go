@@ -9,6 +9,11 @@ import (
 	"time"
 )
 
+// serveSocks serves one client: CONNECT or UDP ASSOCIATE, not BIND and not SOCKS 4.
+//
+// No library does this job. armon/go-socks5 has no UDP. things-go/go-socks5 resolves names with another resolver
+// than it dials with, has no limit on the sockets of an association, tells errors apart by their text, closes a
+// failed connection like a complete one, and cannot drain connections.
 func (p *Proxy) serveSocks(s *stream) error {
 	s.client.SetDeadline(p.deadline(p.cfg.Timeout)) // fails only with the connection
 	command, to, err := s.negotiate()
