@@ -41,7 +41,7 @@ func fromEnvironment(fs *pflag.FlagSet, getenv func(string) (string, bool)) erro
 		// An empty variable counts as not set, as in Config.FromEnv. But for a flag with a text
 		// as its value it overrides the file.
 		unset := !ok || text == "" && !strings.HasPrefix(f.Value.Type(), "string")
-		if unset || f.Changed || f.Name == "help" || errs != nil {
+		if unset || isSet(fs, f.Name) || f.Name == "help" || errs != nil {
 			return
 		}
 		if err := setFlag(fs, f.Name, text); err != nil {
@@ -49,6 +49,14 @@ func fromEnvironment(fs *pflag.FlagSet, getenv func(string) (string, bool)) erro
 		}
 	})
 	return errs
+}
+
+// otherName has the flags with two names.
+var otherName = map[string]string{"api": "face", "face": "api"}
+
+// isSet reports whether a flag has got a value, under either of its names.
+func isSet(fs *pflag.FlagSet, name string) bool {
+	return fs.Changed(name) || fs.Changed(otherName[name])
 }
 
 // setFlag sets a flag to a text that a program may have written.
@@ -93,7 +101,7 @@ func fromFile(c *cobra.Command, name string) error {
 			hint := cmp.Or(typo.Hint(o.name, own), typo.Hint(o.name, known))
 			return fmt.Errorf("%s: unknown key %q%s; known: %s", name, o.name, hint, strings.Join(known, ", "))
 		}
-		if f == nil || f.Changed {
+		if f == nil || isSet(c.Flags(), f.Name) {
 			continue
 		}
 		for _, v := range o.values {

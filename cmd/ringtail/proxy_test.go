@@ -46,7 +46,7 @@ func readEvents(t *testing.T, out *buffer) (events []proxyEvent) {
 // The kernel's clients use a host, and the host's clients the kernel's server.
 func TestProxy(t *testing.T) {
 	wire := newWire()
-	background(t, nil, "serve", "--hal", wire, "--addr", "10.0.0.1/24", "--face", "net")
+	background(t, nil, "serve", "--hal", wire, "--addr", "10.0.0.1/24", "--api", "net")
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -3,25 +3,27 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // The commands talk to each other over a wire in memory.
 func TestServe(t *testing.T) {
 	testenv.Slow(t, "duplicate address detection")
-	for _, face := range []string{"queue", "net"} {
-		t.Run(face, func(t *testing.T) {
+	for _, apiName := range []string{"queue", "net"} {
+		t.Run(apiName, func(t *testing.T) {
 			t.Parallel()
 			wire := newWire()
-			_, errOut := background(t, nil, "serve", "--hal", wire, "--addr", "10.0.0.1/24,fd00::1/64", "--face", face)
+			_, errOut := background(t, nil, "serve", "--hal", wire, "--addr", "10.0.0.1/24,fd00::1/64", "--api", apiName)
 			// On a busy machine there is a line before it: see longStart.
-			if want := "ready: 10.0.0.1/24, fd00::1/64, " + face + " face, " + wire + " (wire of 1)\n"; !strings.HasSuffix(errOut.String(), want) {
+			if want := "ready: 10.0.0.1/24, fd00::1/64, " + apiName + " face, " + wire + " (wire of 1)\n"; !strings.HasSuffix(errOut.String(), want) {
 				t.Errorf("it prints %q, want %q", errOut, want)
 			}
 			client := strings.Fields("--hal " + wire + " --addr 10.0.0.2/24")
@@ -42,6 +44,31 @@ func TestServe(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// --face is another name of --api. A flag beats a variable, and that beats the file, whichever names they use.
+func TestFaceIsAPI(t *testing.T) {
+	for _, names := range [][2]string{{"api", "face"}, {"face", "api"}} {
+		strong, weak := names[0], names[1]
+		file := writeScript(t, "config.json", `{"`+weak+`": "queue"}`)
+		for _, test := range []struct {
+			env map[string]string
+			arg string
+		}{
+			{map[string]string{ringtail.EnvName(weak): "queue"}, "--" + strong + "=net"},
+			{map[string]string{ringtail.EnvName(strong): "net"}, "--config=" + file},
+		} {
+			root := newRoot(console{getenv: func(name string) (string, bool) { return test.env[name], test.env[name] != "" }})
+			c, _, _ := root.Find([]string{"serve"})
+			err := errors.Join(c.ParseFlags([]string{test.arg}), c.PreRunE(c, nil))
+			if got := c.Flag("api").Value.String(); got != "net" || err != nil {
+				t.Errorf("%v: the API is %s, want net: %v", test, got, err)
+			}
+		}
+	}
+	if help := runLine("serve --help").out; !strings.Contains(help, "--api API") || strings.Contains(help, "--face") {
+		t.Errorf("the help must show only --api:\n%s", help)
 	}
 }
 

@@ -12,8 +12,8 @@ func TestDatagramsAtEveryAddress(t *testing.T) {
 	needs(t, "nc", "python3")
 	more := []string{"--addr", "10.77.0.5/24", "--addr", "fd77::5/64"}
 	for name, args := range map[string][]string{
-		"queue": {"serve", "--face", "queue"},
-		"net":   {"serve", "--face", "net"},
+		"queue": {"serve", "--api", "queue"},
+		"net":   {"serve", "--api", "net"},
 		"proxy": {"proxy", "--publish", "udp/7=127.0.0.1:7000"},
 	} {
 		t.Run(name, func(t *testing.T) {

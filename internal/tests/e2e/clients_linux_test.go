@@ -104,7 +104,7 @@ func TestTransfers(t *testing.T) {
 				if !w.isTap() && !w.whole {
 					offloadsOn(t, s.ns, "veth1")
 				}
-				s.run(nil, "serve", append(addrArgs, "--face", apiName)...)
+				s.run(nil, "serve", append(addrArgs, "--api", apiName)...)
 				for _, url := range urls {
 					if got := s.sh("curl -gsS " + url + "/"); got != "Hello, world\n" {
 						t.Errorf("GET %s/: %q", url, got)
@@ -133,7 +133,7 @@ func TestTransfersOverABadLink(t *testing.T) {
 				t.Run(w.String()+" "+apiName+" "+url, func(t *testing.T) {
 					t.Parallel()
 					w.needs(t)
-					s := w.serve(t, "--face", apiName, "--seed", "7", "--faults", "drop=2%,delay=2ms,reorder=2%,dup=1%,corrupt=1%")
+					s := w.serve(t, "--api", apiName, "--seed", "7", "--faults", "drop=2%,delay=2ms,reorder=2%,dup=1%,corrupt=1%")
 					s.transfer(url, path, sum, size)
 				})
 			}
@@ -144,7 +144,7 @@ func TestTransfersOverABadLink(t *testing.T) {
 func TestManyConnections(t *testing.T) {
 	t.Parallel()
 	eachServer(t, func(t *testing.T, w wire, apiName string) {
-		s := w.serve(t, "--face", apiName)
+		s := w.serve(t, "--api", apiName)
 		out := s.sh("for i in $(seq 64); do curl -sSf http://10.77.0.2/bytes/200000 | wc -c & done; wait")
 		if got := strings.Count(out, "200000\n"); got != 64 {
 			t.Errorf("%d of 64 transfers are whole:\n%s", got, out)
@@ -157,7 +157,7 @@ func TestHalfClose(t *testing.T) {
 	needs(t, "nc")
 	path, sum := randomFile(t, 3_000_000)
 	eachServer(t, func(t *testing.T, w wire, apiName string) {
-		s := w.serve(t, "--face", apiName)
+		s := w.serve(t, "--api", apiName)
 		// nc shuts down its sending side at the end of the file, and continues to read.
 		if got := s.sh("nc -N 10.77.0.2 7 < " + path + " | sha256sum"); !strings.HasPrefix(got, sum) {
 			t.Errorf("the echo hashes to %s", got)
@@ -192,7 +192,7 @@ func (s *server) stats() (v struct {
 func TestSlowAndKilledClients(t *testing.T) {
 	t.Parallel()
 	eachServer(t, func(t *testing.T, w wire, apiName string) {
-		s := w.serve(t, "--face", apiName)
+		s := w.serve(t, "--api", apiName)
 		before := s.stats()
 		// While one client reads slowly, another one is served.
 		slow := s.ns.Command("curl", "-sS", "--limit-rate", "50K", "-o", "/dev/null", "http://10.77.0.2/bytes/50000000")
@@ -270,7 +270,7 @@ func opensClean(t *testing.T, path string) {
 func TestIdle(t *testing.T) {
 	t.Parallel()
 	eachServer(t, func(t *testing.T, w wire, apiName string) {
-		s := w.serve(t, "--face", apiName)
+		s := w.serve(t, "--api", apiName)
 		s.sh("curl -sS http://10.77.0.2/ >/dev/null")
 		time.Sleep(time.Second) // the connection's end
 		const span = 3 * time.Second

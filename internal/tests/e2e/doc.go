@@ -5,7 +5,7 @@
 // kernel uses too, and sends requests with curl, nc and ping:
 //
 //	eachWire(t, wires, func(t *testing.T, w wire) {
-//		s := w.serve(t, "--face", "net")
+//		s := w.serve(t, "--api", "net")
 //		s.ns.Run("curl", "-sS", "http://10.77.0.2/")
 //	})
 //

@@ -48,7 +48,7 @@ func TestBadInput(t *testing.T) {
 		{"MTU 20", "serve --hal loopback:x --addr 10.1.1.1/24 --mtu 20", "68"},
 		{"fault of 200 %", "serve --hal loopback:x --addr 10.1.1.1/24 --faults drop=200%", "100"},
 		{"unknown fault", "serve --hal loopback:x --addr 10.1.1.1/24 --faults nope=1%", "drop"},
-		{"unknown face", "serve --hal loopback:x --addr 10.1.1.1/24 --face both", "queue"},
+		{"unknown API", "serve --hal loopback:x --addr 10.1.1.1/24 --api both", "queue"},
 		{"gateway elsewhere", "serve --hal loopback:x --addr 10.1.1.1/24 --gateway 10.2.2.2", "10.2.2.2"},
 		{"unknown command", "sevre", "sevre"},
 		{"unknown flag", "serve --nope", "nope"},

@@ -17,7 +17,7 @@ func TestInterfaceGone(t *testing.T) {
 			t.Run(w.String()+" "+apiName, func(t *testing.T) {
 				t.Parallel()
 				w.needs(t)
-				s := w.serve(t, "--face", apiName)
+				s := w.serve(t, "--api", apiName)
 				load := s.ns.Command("curl", "-sS", "-o", "/dev/null", "http://10.77.0.2/bytes/100000000000")
 				if err := load.Start(); err != nil {
 					t.Fatal(err)

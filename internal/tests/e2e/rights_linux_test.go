@@ -92,7 +92,7 @@ func TestDocumentedRights(t *testing.T) {
 				}
 			}
 			s.as = asUser(t, user, capabilities...)
-			s.run(nil, "serve", append([]string{"--face", apiNames[i%2]}, args...)...)
+			s.run(nil, "serve", append([]string{"--api", apiNames[i%2]}, args...)...)
 			const size = 1_000_000
 			path, sum := randomFile(t, size)
 			for _, url := range urls {

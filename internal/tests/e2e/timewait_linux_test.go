@@ -13,7 +13,7 @@ func TestShortConnections(t *testing.T) {
 	for _, apiName := range apiNames {
 		t.Run(apiName, func(t *testing.T) {
 			t.Parallel()
-			s := tapWire.serve(t, "--face", apiName, "--max-conns", "8", "--max-time-wait", "16")
+			s := tapWire.serve(t, "--api", apiName, "--max-conns", "8", "--max-time-wait", "16")
 			for _, url := range urls {
 				out := s.sh("for i in $(seq 30); do curl -gsS --max-time 30 -H 'Connection: close' " + url + "/; done")
 				if got := strings.Count(out, "Hello, world\n"); got != 30 {
