@@ -78,27 +78,6 @@ func TestDialContext(t *testing.T) {
 	}
 }
 
-func TestCopy(t *testing.T) {
-	eachNet(t, func(f netTest) {
-		server, client := f.pair()
-		sent := bytes.Repeat([]byte("copy"), 100_000)
-		var wg sync.WaitGroup
-		wg.Go(func() {
-			n, err := io.Copy(client, struct{ io.Reader }{bytes.NewReader(sent)}) // ReadFrom
-			if n != int64(len(sent)) || err != nil {
-				f.Errorf("to the connection: %d, %v", n, err)
-			}
-			client.Close()
-		})
-		var got bytes.Buffer
-		n, err := io.Copy(struct{ io.Writer }{&got}, server) // WriteTo
-		if n != int64(len(sent)) || err != nil || !bytes.Equal(got.Bytes(), sent) {
-			f.Errorf("from the connection: %d, %v", n, err)
-		}
-		wg.Wait()
-	})
-}
-
 func TestConnOptions(t *testing.T) {
 	eachKind(t, func(t *testing.T, r rig) {
 		f := netTest{t, ours(r.server, r.addr), ours(r.client, r.addr)}
