@@ -38,7 +38,6 @@ func (d *transportDispatcher) handBack(transport tcpip.TransportProtocolNumber, 
 // includes the ports.
 const quotedLen = 8
 
-// DeliverTransportError implements stack.TransportDispatcher.
 func (d *transportDispatcher) DeliverTransportError(local, remote tcpip.Address, network tcpip.NetworkProtocolNumber, transport tcpip.TransportProtocolNumber, e stack.TransportError, pkt *stack.PacketBuffer) {
 	if e.Kind() == stack.PacketTooBigTransportError && d.isPlausible(local, remote, network, transport, pkt) {
 		mtu := e.Info() + header.IPv4MinimumSize // gVisor has subtracted the header

@@ -71,7 +71,6 @@ func (t *Transit) Connection(nic tcpip.NICID, transport tcpip.TransportProtocolN
 	return ep
 }
 
-// isConnected reports whether an endpoint has a peer.
 func isConnected(ep stack.TransportEndpoint) bool {
 	switch ep := ep.(type) {
 	case *tcp.Endpoint:
