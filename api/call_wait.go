@@ -28,7 +28,7 @@ func newGroup(t Transport) *leader.Group {
 	}
 	var c leader.Config
 	if d, ok := t.(Turner); ok {
-		c.Driver = d
+		c.Turner = d
 	}
 	if p, ok := t.(Patient); ok {
 		c.Open = p.Patient()

@@ -42,7 +42,7 @@
 //
 // # The same seed, the same bytes
 //
-// One goroutine, the driver, does all work of the network, one thing after the other. Calls on hosts
+// One goroutine, the event loop, does all work of the network, one thing after the other. Calls on hosts
 // wait until all goroutines wait. Then they are executed one by one, in the order of hosts, sockets
 // and kinds of calls, and each caller goes on alone. So the order in which goroutines ran does not
 // matter, with two exceptions.

@@ -80,7 +80,7 @@ type chaos struct {
 	rnd   *rand.Rand
 	jobs  sync.WaitGroup // goroutines that break or repair something now
 
-	// Used by the driver only.
+	// Used by the event loop only.
 	next    *event
 	faults  []*fault // to be repaired, in the order of their beginnings
 	down    int
@@ -161,7 +161,7 @@ func (c *chaos) cancel(e *event) {
 
 func (c *chaos) scheduleNext() { c.next = c.schedule(c.w.now+c.randomDelay(c.Every), c.inject) }
 
-// run calls a function that breaks or repairs something, outside of the driver, as a call of the
+// run calls a function that breaks or repairs something, outside of the event loop, as a call of the
 // program would be.
 func (c *chaos) run(f func()) {
 	c.jobs.Add(1)

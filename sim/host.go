@@ -71,7 +71,7 @@ type Host struct {
 	boots  uint64
 	volume *volume
 
-	// Used by the driver only.
+	// Used by the event loop only.
 	stack      *stack.Host // nil: the host is down
 	scheduled  bool
 	rxPending  bool     // frames have arrived that the stack has not read yet
@@ -191,7 +191,7 @@ func (h *Host) boot() error {
 	cfg := h.cfg.Stack
 	cfg.Name = h.name
 	seed := mix(h.w.seed, uint64(h.number), h.boots)
-	cfg.Sim = &stack.Sim{Now: func() time.Time { return h.hostTime(h.w.now) }, Seed: seed} // w.now and not w.clock(), because the driver reads it often
+	cfg.Sim = &stack.Sim{Now: func() time.Time { return h.hostTime(h.w.now) }, Seed: seed} // w.now and not w.clock(), because the event loop reads it often
 	cfg.Interfaces = nil
 	for _, p := range h.ports {
 		dev, err := p.openDevice()
@@ -315,7 +315,7 @@ func (h *Host) Crash() {
 	must(lib.Exit())
 }
 
-// crash is Crash, for the driver. The network ends first.
+// crash is Crash, for the event loop. The network ends first.
 func (h *Host) crash() {
 	if h.stack == nil {
 		return

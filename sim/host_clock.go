@@ -40,7 +40,7 @@ func (h *Host) worldTime(t time.Time) int64 {
 // A readiness records whether the addresses of a started host can be used.
 type readiness struct {
 	done chan struct{}
-	over bool // used by the driver only
+	over bool // used by the event loop only
 	err  error
 }
 

@@ -16,7 +16,7 @@ type Process struct {
 	LibOS *api.LibOS // the queue API of this run
 	Disk  *Disk
 
-	// Used by the driver only.
+	// Used by the event loop only.
 	cancel  context.CancelFunc // nil: the program has not started yet
 	crashed int64              // when the host crashed, in nanoseconds since the world began
 }

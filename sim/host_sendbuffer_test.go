@@ -160,7 +160,7 @@ func TestEmptyWriteWithFullBuffers(t *testing.T) {
 	})
 }
 
-// A write that needs no room returns before the driver runs: an empty one, and one that must fail.
+// A write that needs no room returns before the event loop runs: an empty one, and one that must fail.
 // Otherwise a mutex around it would stop time.
 func TestWritesThatDoNotWait(t *testing.T) {
 	Test(t, func(w *World) {
@@ -169,7 +169,7 @@ func TestWritesThatDoNotWait(t *testing.T) {
 		write := func(what string, c net.Conn, data string, want error) {
 			before := w.idleCount.Load()
 			if _, err := c.Write([]byte(data)); !errors.Is(err, want) || w.idleCount.Load() != before {
-				w.T.Errorf("%s: %v after %d rounds of the driver, want %v at once", what, err, w.idleCount.Load()-before, want)
+				w.T.Errorf("%s: %v after %d rounds of the event loop, want %v at once", what, err, w.idleCount.Load()-before, want)
 			}
 		}
 		c := must1(dial(client, "server:7"))

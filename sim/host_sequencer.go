@@ -70,7 +70,7 @@ func (s *sequencer) Submit(op *api.Op) {
 	w.mu.Lock()
 	s.recordLinger(op)
 	if s.closed {
-		w.wake() // the driver ends programs that call closed hosts for ever
+		w.wake() // the event loop ends programs that call closed hosts for ever
 		w.mu.Unlock()
 		op.Err = net.ErrClosed
 		op.Complete()

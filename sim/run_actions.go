@@ -12,7 +12,7 @@ import (
 const maxActions = 20
 
 // actions are the last things that the program did to hosts and their network: crashes, partitions,
-// changes of links. Each is a line of the report. Only the driver uses them, and they are not in the
+// changes of links. Each is a line of the report. Only the event loop uses them, and they are not in the
 // capture.
 type actions struct {
 	last []string

@@ -37,7 +37,7 @@ func startWatchdog(t *testing.T, w *World) (stop func()) {
 			case <-end:
 				return
 			case <-timeout:
-				w.driverMu.Lock()
+				w.loopMu.Lock()
 				fmt.Fprintf(os.Stderr, timeoutText, report(t, w), time.Duration(w.now), w.waiting(), w.remaining())
 				panic("sim: the time limit of go test is nearly over")
 			case <-ticks.C:
@@ -60,7 +60,7 @@ func startWatchdog(t *testing.T, w *World) (stop func()) {
 	return func() { close(end) }
 }
 
-// watchInterval is how often the watchdog checks. It reports a standstill if the driver has not run
+// watchInterval is how often the watchdog checks. It reports a standstill if the event loop has not run
 // since the last check, and two checks in a row find the same goroutines.
 var watchInterval = 5 * time.Second
 
@@ -148,7 +148,7 @@ func goroutineName() string {
 }
 
 // remaining returns the stacks of the goroutines in the world's bubble, without those of the
-// caller, the driver and package synctest.
+// caller, the event loop and package synctest.
 func (w *World) remaining() string {
 	var left []string
 	bubble := w.bubble.Load()

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// reportFailure logs hasFailed when the driver finds for the first time that the test has failed.
+// reportFailure logs hasFailed when the event loop finds for the first time that the test has failed.
 // Only children of shrink do that.
 func (w *World) reportFailure() {
 	if reportsFailure && !w.failureReported && w.T.Failed() {

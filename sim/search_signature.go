@@ -6,7 +6,7 @@ import (
 )
 
 // A signature identifies a failure, so that two failures can be compared. It has the last line that
-// the test had logged when its driver found the failure, which is usually the first error: the place
+// the test had logged when its event loop found the failure, which is usually the first error: the place
 // in the source, and the text without numbers, times and quoted words, because these change with
 // fewer faults. If a panic ended the process before that, it has the text and place of the panic.
 // It is empty if the test has not failed.
@@ -15,7 +15,7 @@ import (
 // for the cause of one would end at the cause of another.
 type signature string
 
-// hasFailed is the line that a child prints when its driver finds that the test has failed. The
+// hasFailed is the line that a child prints when its event loop finds that the test has failed. The
 // line before it is the error. (It may also be another text that the test has logged.)
 const hasFailed = "sim: the test has failed"
 

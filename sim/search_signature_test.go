@@ -13,7 +13,7 @@ func TestSignature(t *testing.T) {
 			"=== RUN   TestX\n    x_test.go:9: hello\n    x_test.go:12: 11 of 10 orders after 1m2.5s: \"no \\\"such\\\" key\"\n    replay.go:3: " + hasFailed +
 				"\n    x_test.go:14: something else\n    y.go:1: " + reportBegin + " 4; to repeat\n",
 			`x_test.go:12: # of # orders after #: "#"`},
-		"without a driver that has noticed": {
+		"without an event loop that has noticed": {
 			"    x_test.go:12: oh\n        more of it\n    bubble.go:110: " + reportBegin + " 4; to repeat\n    x_test.go:14: else\n", "x_test.go:12: oh"},
 		"in a subtest":         {"=== RUN   TestX/a\n        x_test.go:12: oh\n", "x_test.go:12: oh"},
 		"a panic":              {panics, "panic: index out of range [#] with length # at shop.go:41"},

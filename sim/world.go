@@ -13,7 +13,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 )
 
-// A World is a simulated network of hosts with a clock of its own. One goroutine, the driver, does
+// A World is a simulated network of hosts with a clock of its own. One goroutine, the event loop, does
 // all its work, one event after the other.
 //
 // In a world of [Test] any goroutine of the test may call all methods except Step, RunFor, RunUntil
@@ -27,7 +27,7 @@ type World struct {
 	begin time.Time
 	clock func() int64 // nanoseconds since begin
 
-	// Used by the driver only.
+	// Used by the event loop only.
 	now        int64
 	idle       bool // all goroutines of the program wait
 	hosts      []*Host
@@ -58,17 +58,17 @@ type World struct {
 
 	// Used in a world of Test only.
 	wakeup          chan struct{} // nil in a stepped world
-	timer           *time.Timer   // wakes the driver for the next event
+	timer           *time.Timer   // wakes the event loop for the next event
 	stuck           bool          // the limit has been reached, or nothing could happen any more
 	ended           bool          // the function of the test has returned
 	alone           aloneResult   // whether the seed repeats a failure of this world
 	failureReported bool          // the test's log has the line hasFailed
-	idleCount       atomic.Uint64 // how often the driver has found that all goroutines wait
+	idleCount       atomic.Uint64 // how often the event loop has found that all goroutines wait
 	bubble          atomic.Value  // the name of the bubble in stack traces
 
-	// driverMu is held by the driver, except while it waits. It lets a goroutine outside of
-	// the bubble read what belongs to the driver.
-	driverMu sync.Mutex
+	// loopMu is held by the event loop, except while it waits. It lets a goroutine outside of
+	// the bubble read what belongs to the event loop.
+	loopMu sync.Mutex
 
 	mu         sync.Mutex // guards the fields below; a leaf lock
 	tasks      taskHeap
@@ -78,8 +78,8 @@ type World struct {
 	events     events
 	names      map[string][]netip.Addr
 	logs       map[string][]string // text of Logf that is not in the capture yet, by goroutine
-	sleeping   bool                // the driver waits for the next event, and can be woken
-	over       bool                // the driver has ended
+	sleeping   bool                // the event loop waits for the next event, and can be woken
+	over       bool                // the event loop has ended
 	ending     []*Process          // programs that have not returned since their host crashed
 }
 
@@ -103,7 +103,7 @@ const ambiguousText = "%d times several goroutines of a host opened sockets for 
 // beginning is the time at which every world begins, as a testing/synctest bubble does.
 var beginning = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// newWorld makes a world without a driver.
+// newWorld makes a world without an event loop.
 func newWorld(seed uint64) *World {
 	w := &World{seed: seed, minDelay: int64(time.Hour), begin: beginning, pendingOps: map[api.Ticket]*pendingOp{}, names: map[string][]netip.Addr{}, logs: map[string][]string{}, hostPorts: map[netip.Addr]*switchPort{}}
 	w.stats.Lost = map[string]uint64{}
@@ -132,7 +132,7 @@ func (w *World) Now() time.Time { return w.at(w.clock()) }
 // isStepped reports whether w is a world of New.
 func (w *World) isStepped() bool { return w.wakeup == nil }
 
-// isOver reports whether the driver of w has ended.
+// isOver reports whether the event loop of w has ended.
 func (w *World) isOver() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -182,7 +182,7 @@ func (w *World) callProgram(f func()) {
 	})
 }
 
-// scheduleArrival schedules the arrival of a frame. Only the driver calls it.
+// scheduleArrival schedules the arrival of a frame. Only the event loop calls it.
 func (w *World) scheduleArrival(when int64, f frame, to frameReceiver) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -209,7 +209,7 @@ func (w *World) deadline(host int, when int64, f func()) api.Timer {
 	return deadline{w, e}
 }
 
-// do runs f as a task of the driver, and returns when f is done. In a stepped world, inside of a
+// do runs f as a task of the event loop, and returns when f is done. In a stepped world, inside of a
 // rule and after the end of the world it calls f directly.
 func (w *World) do(f func()) { w.doAs("", f) }
 
@@ -248,10 +248,10 @@ func (w *World) postLocked(t *task) {
 	w.wake()
 }
 
-// wake wakes the driver if it sleeps. w.mu is held.
+// wake wakes the event loop if it sleeps. w.mu is held.
 func (w *World) wake() {
 	if !w.sleeping {
-		return // a driver that does not sleep finds new tasks by itself; after its end the channel belongs to a bubble that is gone
+		return // an event loop that does not sleep finds new tasks by itself; after its end the channel belongs to a bubble that is gone
 	}
 	w.sleeping = false
 	select {
@@ -339,8 +339,8 @@ func (w *World) fireEvents() bool {
 	return last != nil
 }
 
-// forward forwards the frames that have reached switches while the driver slept, each at its time.
-// The driver does not wake for them, because waking costs more than forwarding. The program cannot
+// forward forwards the frames that have reached switches while the event loop slept, each at its time.
+// The event loop does not wake for them, because waking costs more than forwarding. The program cannot
 // notice the difference before the first of them arrives behind its switch.
 func (w *World) forward() {
 	now := w.now

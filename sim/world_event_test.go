@@ -48,7 +48,7 @@ func TestEvents(t *testing.T) {
 	}
 }
 
-// The driver forwards frames later than they reach a switch. They are treated as the network was at
+// The event loop forwards frames later than they reach a switch. They are treated as the network was at
 // their arrival.
 func TestCutBehindSwitch(t *testing.T) {
 	Test(t, func(w *World) {

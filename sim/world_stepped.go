@@ -90,7 +90,7 @@ func (w *World) mustBeStepped(call string) {
 // A stepper is the sequencer of a stepped world. The caller that waits takes the steps.
 type stepper struct{ *sequencer }
 
-var _ api.Driver = stepper{}
+var _ api.Turner = stepper{}
 
 func (s stepper) Turn() bool {
 	s.host.w.step()

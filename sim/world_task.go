@@ -7,7 +7,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 )
 
-// A task is something that a goroutine of the program has posted to the driver: an op to execute,
+// A task is something that a goroutine of the program has posted to the event loop: an op to execute,
 // an op to cancel, or a function to call. Tasks wait until all goroutines wait. Then they run one
 // by one, in an order that does not depend on which goroutine was first.
 type task struct {

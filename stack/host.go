@@ -99,7 +99,7 @@ type Host struct {
 
 var (
 	_ api.Transport = (*Host)(nil)
-	_ api.Driver    = (*Host)(nil)
+	_ api.Turner    = (*Host)(nil)
 	_ api.Batcher   = (*Host)(nil)
 	_ api.Poster    = (*Host)(nil)
 	_ api.Patient   = (*Host)(nil)

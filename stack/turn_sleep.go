@@ -24,12 +24,12 @@ func init() {
 // callers of Sleep, and the background poller. On a patient host the poller leads soon after a leader has
 // left, so that leader may leave the role open.
 func (h *Host) newLeaderGroup() *leader.Group {
-	return leader.New(leader.Config{Driver: leaderDriver{h}, Open: h.patient, AllRan: h.RunPosted})
+	return leader.New(leader.Config{Turner: leaderTurner{h}, Open: h.patient, AllRan: h.RunPosted})
 }
 
-type leaderDriver struct{ *Host }
+type leaderTurner struct{ *Host }
 
-func (h leaderDriver) Sleep(deadline time.Time) error {
+func (h leaderTurner) Sleep(deadline time.Time) error {
 	h.yield()
 	if h.noLeader.Load() {
 		return net.ErrClosed
@@ -41,16 +41,16 @@ func (h leaderDriver) Sleep(deadline time.Time) error {
 	return err
 }
 
-func (h leaderDriver) Wake() { h.sleeper.Wake() }
+func (h leaderTurner) Wake() { h.sleeper.Wake() }
 
-// Sleep implements api.Driver.
+// Sleep implements api.Turner.
 func (h *Host) Sleep(deadline time.Time) error {
 	slept, err := h.leaderGroup.Lead(func() error {
 		if h.woken.Swap(false) {
 			return nil
 		}
 		defer h.woken.Store(false) // a Wake during this Sleep has ended it
-		return leaderDriver{h}.Sleep(deadline)
+		return leaderTurner{h}.Sleep(deadline)
 	})
 	if !slept {
 		return api.ErrBusy
@@ -79,7 +79,7 @@ func (h *Host) yield() {
 	}
 }
 
-// Wake implements api.Driver.
+// Wake implements api.Turner.
 func (h *Host) Wake() {
 	h.woken.Store(true)
 	h.sleeper.Wake()

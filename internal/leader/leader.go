@@ -1,16 +1,16 @@
 // Package leader elects one of the goroutines that wait for the same devices to wait for all of
 // them: the Leader/Followers pattern.
 //
-//	g := leader.New(leader.Config{Driver: d})
+//	g := leader.New(leader.Config{Turner: d})
 //	w.Reset()
 //	err := g.Wait(ctx, w, 0) // until another goroutine, or a turn of d, calls g.Signal(w)
 //
-// The leader sleeps in the driver and runs its turns, so a packet is processed by a goroutine that
+// The leader sleeps in the Turner and runs its turns, so a packet is processed by a goroutine that
 // waits for one. The others, the followers, are parked. A leader that leaves promotes a follower, or
-// leaves the role open. In the latter case the next goroutine that waits becomes the leader. A driver
+// leaves the role open. In the latter case the next goroutine that waits becomes the leader. A Turner
 // may have a background poller, a goroutine that leads while no waiter does ([Group.StandBy]).
 //
-// The trap: Signal calls Driver.Wake with the lock of the group held, so Wake must not wait for a
+// The trap: Signal calls Turner.Wake with the lock of the group held, so Wake must not wait for a
 // lock that is held where Signal is called.
 package leader
 
@@ -23,8 +23,8 @@ import (
 	"github.com/ringtail-net/ringtail/internal/backoff"
 )
 
-// A Driver is what the leader waits for: see api.Driver, which has the same methods.
-type Driver interface {
+// A Turner is what the leader waits for: see api.Turner, which has the same methods.
+type Turner interface {
 	Turn() bool
 	Sleep(deadline time.Time) error
 	Wake()
@@ -32,10 +32,10 @@ type Driver interface {
 
 // Config configures a Group.
 type Config struct {
-	// Driver may be nil: then all waiters are parked.
-	Driver Driver
+	// Turner may be nil: then all waiters are parked.
+	Turner Turner
 
-	// Open allows a leader to leave the role open, because the driver has a background poller that
+	// Open allows a leader to leave the role open, because the Turner has a background poller that
 	// leads after PollerDelay. The goroutine that waits next becomes the leader. Most often this is
 	// the goroutine that has just left, and the next packet is for it, too. Then the packet wakes no
 	// other goroutine.
@@ -46,11 +46,11 @@ type Config struct {
 	AllRan func()
 }
 
-// A Group is the goroutines that wait for one driver. Its methods may be called by any goroutine.
+// A Group is the goroutines that wait for one Turner. Its methods may be called by any goroutine.
 type Group struct {
 	Config
 	made               time.Time
-	asleep             atomic.Bool  // a leader in Wait is inside Driver.Sleep
+	asleep             atomic.Bool  // a leader in Wait is inside Turner.Sleep
 	signalledFollowers atomic.Int64 // how many followers were signalled and have not run since
 
 	mu            sync.Mutex // guards the following, and waiters
@@ -156,7 +156,7 @@ func (g *Group) Signal(w *Waiter) {
 // countSignalled is turned off are not counted.
 func (g *Group) HasSignalledFollowers() bool { return g.signalledFollowers.Load() > 0 }
 
-// Wait returns nil when w is signalled, or the error of ctx or of the driver. It runs up to spin turns
+// Wait returns nil when w is signalled, or the error of ctx or of the Turner. It runs up to spin turns
 // before it sleeps. If ctx has already ended, it runs at most one turn and does not sleep.
 func (g *Group) Wait(ctx context.Context, w *Waiter, spin int) error {
 	if ctx.Err() != nil {
@@ -166,12 +166,12 @@ func (g *Group) Wait(ctx context.Context, w *Waiter, spin int) error {
 	defer g.mu.Unlock()
 	defer g.resign(w)
 	for !w.signalled {
-		mayLead := g.Driver != nil && !w.NeverLeads
+		mayLead := g.Turner != nil && !w.NeverLeads
 		switch {
 		case mayLead && spin > 0:
 			spin--
 			g.mu.Unlock()
-			g.Driver.Turn()
+			g.Turner.Turn()
 			g.mu.Lock()
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -195,9 +195,9 @@ func (g *Group) Wait(ctx context.Context, w *Waiter, spin int) error {
 // parked.
 func (g *Group) follow(ctx context.Context, w *Waiter) {
 	w.parked = true
-	if g.Driver != nil && !w.NeverLeads {
+	if g.Turner != nil && !w.NeverLeads {
 		if g.leader == &g.poller {
-			g.Driver.Wake() // the poller leaves, and promotes w
+			g.Turner.Wake() // the poller leaves, and promotes w
 		}
 		last := g.followers.prev
 		w.prev, w.next = last, &g.followers
@@ -240,10 +240,10 @@ func (g *Group) lead(ctx context.Context, w *Waiter) error {
 	g.watch(ctx)
 	g.asleep.Store(true)
 	g.mu.Unlock()
-	err := g.Driver.Sleep(time.Time{})
+	err := g.Turner.Sleep(time.Time{})
 	g.asleep.Store(false)
 	if err == nil {
-		g.Driver.Turn()
+		g.Turner.Turn()
 	}
 	g.mu.Lock()
 	return err
@@ -337,7 +337,7 @@ func (g *Group) ReleaseContext() {
 
 func (g *Group) wakeLeader() {
 	if g.asleep.Load() {
-		g.Driver.Wake()
+		g.Turner.Wake()
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A device is a driver in which one goroutine at a time may sleep.
+// A device is a Turner in which one goroutine at a time may sleep.
 type device struct {
 	t      *testing.T
 	asleep atomic.Bool
@@ -19,7 +19,7 @@ func (d *device) Turn() bool { return true }
 
 func (d *device) Sleep(time.Time) error {
 	if d.asleep.Swap(true) {
-		d.t.Error("two goroutines sleep in the driver")
+		d.t.Error("two goroutines sleep in the Turner")
 	}
 	<-d.wakes
 	d.asleep.Store(false)
@@ -36,7 +36,7 @@ func (d *device) Wake() {
 // newPolledGroup returns a group with a background poller, which ends with the test.
 func newPolledGroup(t *testing.T, open bool) (g *Group, d *device) {
 	d = &device{t: t, wakes: make(chan struct{}, 1)}
-	g = New(Config{Driver: d, Open: open})
+	g = New(Config{Turner: d, Open: open})
 	var over atomic.Bool
 	ended := make(chan struct{})
 	go func() {

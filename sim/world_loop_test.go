@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// The driver waits for all goroutines before the first call of a moment, and after each call,
+// The event loop waits for all goroutines before the first call of a moment, and after each call,
 // because its caller goes on.
-func TestDriverWaitsOncePerCall(t *testing.T) {
+func TestLoopWaitsOncePerCall(t *testing.T) {
 	run(t, 1, func(w *World) {
 		const moments = 100
 		before := w.idleCount.Load()
@@ -17,7 +17,7 @@ func TestDriverWaitsOncePerCall(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 		if n := w.idleCount.Load() - before; n > 3*moments+5 {
-			w.T.Errorf("the driver waited %d times for %d calls", n, 2*moments)
+			w.T.Errorf("the event loop waited %d times for %d calls", n, 2*moments)
 		}
 	})
 }

@@ -29,23 +29,23 @@ const (
 // default is a week.
 func (w *World) Limit(d time.Duration) { w.do(func() { w.limit = int64(d) }) }
 
-// drive is the driver. It does one thing after the other, each when all goroutines of the bubble
+// drive is the event loop. It does one thing after the other, each when all goroutines of the bubble
 // wait, and lets time pass if there is nothing to do.
 func (w *World) drive(end <-chan struct{}) {
 	w.timer = time.NewTimer(idleLimit)
-	w.driverMu.Lock()
-	defer w.driverMu.Unlock()
+	w.loopMu.Lock()
+	defer w.loopMu.Unlock()
 	for {
 		if !w.idle {
-			w.driverMu.Unlock()
+			w.loopMu.Unlock()
 			synctest.Wait()
-			w.driverMu.Lock()
+			w.loopMu.Lock()
 			w.idle = true
 			if !w.stuck {
 				w.now = w.clock()
 				w.forward()
 				// All goroutines wait, so their tasks are in the lists already. If the wakeup
-				// stayed in the channel, the next sleep would return at once, and the driver would
+				// stayed in the channel, the next sleep would return at once, and the event loop would
 				// wait for all goroutines once more.
 				select {
 				case <-w.wakeup:
@@ -89,15 +89,15 @@ func (w *World) sleep(end <-chan struct{}) bool {
 	} else {
 		w.timer.Reset(time.Duration(when - w.now))
 	}
-	w.driverMu.Unlock()
+	w.loopMu.Unlock()
 	select {
 	case <-due:
-		w.driverMu.Lock()
+		w.loopMu.Lock()
 		if now := w.clock(); !ok || now >= w.limit {
 			w.failStuck(now, ok)
 		}
 	case <-w.wakeup:
-		w.driverMu.Lock()
+		w.loopMu.Lock()
 		// Reset of a running timer would make the runtime search all timers of the program.
 		w.timer.Stop()
 		w.timer = time.NewTimer(idleLimit)
@@ -105,7 +105,7 @@ func (w *World) sleep(end <-chan struct{}) bool {
 			panic("sim: the program goes on though it was stuck and all its hosts were ended")
 		}
 	case <-end:
-		w.driverMu.Lock()
+		w.loopMu.Lock()
 		return false
 	}
 	return true
