@@ -17,15 +17,15 @@ type Script struct {
 	steps    []step
 }
 
-// A step is a line with a packet, a call or a flow.
+// A step is a line with a packet, a call or a conversation.
 type step struct {
 	line int // from 1
 	when when
 
 	// One of these is set.
-	call   *call
-	packet *packet
-	flow   *flowLine
+	call         *call
+	packet       *packet
+	conversation *conversationLine
 }
 
 // when is the time at which a step happens. The zero value is the start of the script.
@@ -75,11 +75,11 @@ func (p protocol) String() string { return protocolNames[p] }
 // A packet is one of the script, or one that the host has sent. Both have the same fields, so that
 // they can be compared and written in the same way.
 type packet struct {
-	at       int
-	in       bool // <: to the host
-	proto    protocol
-	flow     string // the name in the script; "" is the default flow
-	seenFlow *flow  // of a packet of the host: its flow, or nil
+	at               int
+	in               bool // <: to the host
+	proto            protocol
+	conversation     string        // the name in the script; "" is the default conversation
+	seenConversation *conversation // of a packet of the host: its conversation, or nil
 
 	flags      uint8
 	flagsAny   bool
@@ -172,7 +172,7 @@ type arp struct {
 	hasMAC bool
 }
 
-type flowLine struct {
+type conversationLine struct {
 	at            int
 	name          string
 	local, remote netip.AddrPort // invalid, or with port 0: the default

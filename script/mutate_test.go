@@ -44,7 +44,7 @@ func mutants(s *Script, st *step) (ms []mutant) {
 	}
 	for name, n := range fields(p) {
 		// The script may give the host's first SYN any number.
-		first := name == "seq" && p.flags&flagSYN != 0 && s.firstStep(p.flow) == st.line
+		first := name == "seq" && p.flags&flagSYN != 0 && s.firstStep(p.conversation) == st.line
 		if n.known() && !first {
 			add(name, func(st *step) { fields(st.packet)[name].v++ })
 		}
@@ -84,10 +84,10 @@ func mutants(s *Script, st *step) (ms []mutant) {
 	return ms
 }
 
-// firstStep returns the line of the host's first SYN of a flow.
-func (s *Script) firstStep(flow string) int {
+// firstStep returns the line of the host's first SYN of a conversation.
+func (s *Script) firstStep(conversation string) int {
 	for _, st := range s.steps {
-		if p := st.packet; p != nil && !p.in && p.proto == protoTCP && p.flow == flow && p.flags&flagSYN != 0 {
+		if p := st.packet; p != nil && !p.in && p.proto == protoTCP && p.conversation == conversation && p.flags&flagSYN != 0 {
 			return st.line
 		}
 	}

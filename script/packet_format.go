@@ -10,9 +10,9 @@ import (
 func (p *packet) String() string {
 	b := &strings.Builder{}
 	b.WriteString(p.proto.String())
-	name := p.flow
-	if p.seenFlow != nil {
-		name = p.seenFlow.name
+	name := p.conversation
+	if p.seenConversation != nil {
+		name = p.seenConversation.name
 	}
 	if name != "" {
 		b.WriteString(" " + name)

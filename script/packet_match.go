@@ -16,9 +16,9 @@ func newMismatch(at int, what string, want, seen any) *mismatch {
 	return &mismatch{at, fmt.Sprintf("%s differs: expected %v, seen %v", what, want, seen)}
 }
 
-// match compares a packet of the host with one of the script, of flow f. Fields that the script
+// match compares a packet of the host with one of the script, of conversation f. Fields that the script
 // does not give are not compared.
-func (p *packet) match(seen *packet, f *flow) *mismatch {
+func (p *packet) match(seen *packet, f *conversation) *mismatch {
 	if seen.ip.badSum {
 		return &mismatch{p.at, "its checksum is wrong"}
 	}
@@ -67,24 +67,24 @@ func firstMismatch(ms ...*mismatch) *mismatch {
 	return nil
 }
 
-// matchEnds compares addresses and ports with those in the script, or else with those of the flow.
-func (p *packet) matchEnds(seen *packet, f *flow) *mismatch {
+// matchEnds compares addresses and ports with those in the script, or else with those of the conversation.
+func (p *packet) matchEnds(seen *packet, f *conversation) *mismatch {
 	src, dst := seen.src, seen.dst
 	if p.proto == protoTCP || p.proto == protoUDP {
-		if seen.seenFlow != f {
+		if seen.seenConversation != f {
 			return &mismatch{p.at, fmt.Sprintf("it belongs to another flow than the one from %v to %v", f.local, f.remote)}
 		}
 		src, dst = f.local, f.remote
 	}
 	for _, end := range []struct {
-		what                 string
-		scripted, flow, seen netip.AddrPort
+		what                         string
+		scripted, conversation, seen netip.AddrPort
 	}{
 		{"where it is from", p.src, f.local, src}, {"where it goes to", p.dst, f.remote, dst},
 	} {
 		want := end.scripted
 		if !want.Addr().IsValid() {
-			want = end.flow
+			want = end.conversation
 		}
 		if want.Port() == 0 || end.seen.Port() == 0 { // ICMP has none
 			want, end.seen = netip.AddrPortFrom(want.Addr(), 0), netip.AddrPortFrom(end.seen.Addr(), 0)

@@ -47,7 +47,7 @@ func (s *Script) parseLine(n int, line string) (err error) {
 		}
 		s.settings.parse(c)
 	case c.acceptWord("flow"):
-		s.steps = append(s.steps, step{line: n, when: when{relative: true}, flow: parseFlow(c)})
+		s.steps = append(s.steps, step{line: n, when: when{relative: true}, conversation: parseConversation(c)})
 	default:
 		s.steps = append(s.steps, parseStep(c, n))
 	}
@@ -123,9 +123,9 @@ func parseWhen(c *cursor) when {
 	return w
 }
 
-// parseFlow parses the rest of a declaration: NAME [local ADDR] [remote ADDR] [isn N].
-func parseFlow(c *cursor) *flowLine {
-	f := &flowLine{at: c.at()}
+// parseConversation parses the rest of a declaration: NAME [local ADDR] [remote ADDR] [isn N].
+func parseConversation(c *cursor) *conversationLine {
+	f := &conversationLine{at: c.at()}
 	f.name = c.expectWord("the name of a flow")
 	if reserved(f.name) {
 		c.fail(f.at, "%q cannot be the name of a flow", f.name)
@@ -146,7 +146,7 @@ func parseFlow(c *cursor) *flowLine {
 	return f
 }
 
-// reserved reports whether a word has another meaning where the name of a flow can be.
+// reserved reports whether a word has another meaning where the name of a conversation can be.
 func reserved(w string) bool { return w == "any" || w == "..." }
 
 // endpoint parses an address with a port, an address, or :port.
@@ -167,10 +167,10 @@ func (c *cursor) endpoint() netip.AddrPort {
 	return netip.AddrPort{}
 }
 
-// check checks the script as a whole: it assigns waits to calls, and reports flows that are not
+// check checks the script as a whole: it assigns waits to calls, and reports conversations that are not
 // declared.
 func (s *Script) check() error {
-	if !slices.ContainsFunc(s.steps, func(st step) bool { return st.flow == nil }) {
+	if !slices.ContainsFunc(s.steps, func(st step) bool { return st.conversation == nil }) {
 		return s.errorAt(1, 0, "the script has no call and no packet, so it tests nothing")
 	}
 	if err := s.pairWaits(); err != nil {
@@ -179,11 +179,11 @@ func (s *Script) check() error {
 	names := map[string]bool{"": true}
 	for i := range s.steps {
 		st := &s.steps[i]
-		if st.flow != nil {
-			names[st.flow.name] = true
+		if st.conversation != nil {
+			names[st.conversation.name] = true
 		}
-		if p := st.packet; p != nil && !names[p.flow] {
-			return s.errorAt(st.line, p.at, fmt.Sprintf("there is no flow %q yet: declare it, as in: flow %s local :80", p.flow, p.flow))
+		if p := st.packet; p != nil && !names[p.conversation] {
+			return s.errorAt(st.line, p.at, fmt.Sprintf("there is no flow %q yet: declare it, as in: flow %s local :80", p.conversation, p.conversation))
 		}
 		if st.call == nil {
 			continue

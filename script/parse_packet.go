@@ -23,7 +23,7 @@ func parsePacket(c *cursor) *packet {
 	if p.proto == 0 {
 		return nil
 	}
-	p.flow = c.word()
+	p.conversation = c.word()
 	switch {
 	case c.accept("<"):
 		p.in = true

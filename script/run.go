@@ -39,12 +39,12 @@ type runner struct {
 	testHost
 	started bool // the script has begun; earlier packets are ignored
 
-	flows        []*flow
-	named        map[string]int // index in flows, by name
-	queue        []seenPacket
-	recentHost   []recentPacket // of the host
-	recentScript []recentPacket // of the script
-	clock        time.Duration
+	conversations []*conversation
+	named         map[string]int // index in conversations, by name
+	queue         []seenPacket
+	recentHost    []recentPacket // of the host
+	recentScript  []recentPacket // of the script
+	clock         time.Duration
 
 	fds     map[int]*descriptor
 	pending map[int]*pending // by step
@@ -64,7 +64,7 @@ func (s *Script) Run(o Options) (Result, error) {
 		tokens: map[api.Token]*pending{},
 	}
 	r.trace.open(o, s, &r.testHost)
-	r.addFlow(&flowLine{})
+	r.addConversation(&conversationLine{})
 	err := r.start()
 	for i := 0; err == nil && i < len(s.steps); i++ {
 		if err = r.step(i); err == nil {
@@ -94,9 +94,9 @@ func (s *Script) withName(err error) error {
 	return fmt.Errorf("%s: %w", s.Name, err)
 }
 
-func (r *runner) addFlow(d *flowLine) {
-	r.named[d.name] = len(r.flows)
-	r.flows = append(r.flows, r.newFlow(d))
+func (r *runner) addConversation(d *conversationLine) {
+	r.named[d.name] = len(r.conversations)
+	r.conversations = append(r.conversations, r.newConversation(d))
 }
 
 func (r *runner) fail(st *step, at int, format string, args ...any) error {
@@ -106,8 +106,8 @@ func (r *runner) fail(st *step, at int, format string, args ...any) error {
 func (r *runner) step(i int) error {
 	st := &r.s.steps[i]
 	switch {
-	case st.flow != nil:
-		r.addFlow(st.flow)
+	case st.conversation != nil:
+		r.addConversation(st.conversation)
 		return nil
 	case st.packet != nil && !st.packet.in:
 		return r.expect(st)
@@ -164,7 +164,7 @@ func (r *runner) window(w when) (from, to time.Duration) {
 
 // expect waits for a packet of the host, and compares it.
 func (r *runner) expect(st *step) error {
-	p, f := st.packet, r.flowNamed(st.packet)
+	p, f := st.packet, r.conversationNamed(st.packet)
 	from, to := r.window(st.when)
 	if to < r.clock-r.s.settings.tolerance {
 		return r.fail(st, st.when.at, "time goes backwards: it is %s already", seconds(r.clock))
@@ -214,7 +214,7 @@ func (s seenPacket) String() string { return seconds(s.at) + " " + s.p.String() 
 
 // matchPattern compares the payload of a packet with the pattern, if the line gives only the length
 // and the program has written nothing else.
-func (r *runner) matchPattern(p, seen *packet, f *flow) *mismatch {
+func (r *runner) matchPattern(p, seen *packet, f *conversation) *mismatch {
 	if p.proto != protoTCP || p.data.set || seen.size.v == 0 || r.s.writesText() {
 		return nil
 	}

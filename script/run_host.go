@@ -88,7 +88,7 @@ func (s *Script) hasIPv6() bool {
 	for _, st := range s.steps {
 		switch {
 		case st.packet != nil && st.packet.proto == protoICMP6,
-			st.flow != nil && (is6(st.flow.local) || is6(st.flow.remote)):
+			st.conversation != nil && (is6(st.conversation.local) || is6(st.conversation.remote)):
 			return true
 		case st.call != nil:
 			for _, a := range st.call.args {

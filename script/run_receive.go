@@ -20,8 +20,8 @@ func (r *runner) receive(frame []byte) error {
 		r.trace.background(r.now, p, frame)
 		return r.answer(p)
 	}
-	if r.assignFlow(p); p.seenFlow != nil && p.proto == protoTCP {
-		p.seenFlow.translateSeen(p)
+	if r.assignConversation(p); p.seenConversation != nil && p.proto == protoTCP {
+		p.seenConversation.translateSeen(p)
 	}
 	if p.isError() {
 		r.readQuote(p)
@@ -82,16 +82,16 @@ func (r *runner) answer(p *packet) error {
 	return r.wire.send(frame)
 }
 
-// assignFlow finds the flow of a packet of the host. Flows whose ports are both known come first,
+// assignConversation finds the conversation of a packet of the host. Conversations whose ports are both known come first,
 // and among them newer ones, because a port may be used again.
-func (r *runner) assignFlow(p *packet) {
+func (r *runner) assignConversation(p *packet) {
 	if p.proto != protoTCP && p.proto != protoUDP {
 		return
 	}
 	for _, known := range []bool{true, false} {
-		for _, f := range slices.Backward(r.flows) {
+		for _, f := range slices.Backward(r.conversations) {
 			if known == (f.local.Port() != 0) && f.matches(p) {
-				p.seenFlow = f
+				p.seenConversation = f
 				p.src, p.dst = netip.AddrPort{}, netip.AddrPort{}
 				return
 			}

@@ -40,14 +40,14 @@ func (c *call) network(fam family) (api.Network, bool) {
 }
 
 // address returns the address that an argument stands for. An ellipsis is an end of the default
-// flow, and a name an end of that flow. local selects the host's end.
+// conversation, and a name an end of that conversation. local selects the host's end.
 func (r *runner) address(a arg, local bool) netip.AddrPort {
-	f := r.flows[r.named[""]]
+	f := r.conversations[r.named[""]]
 	switch a.kind {
 	case argAddr:
 		return a.addr
 	case argWord:
-		f = r.flows[r.named[a.text]]
+		f = r.conversations[r.named[a.text]]
 	}
 	if !local {
 		if a.kind == argPort {

@@ -99,7 +99,7 @@ func (r *runner) send(p *packet) error {
 		}
 		frame = ethernet(hal.MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, s.remoteMAC, etherARP, arpMessage(op, mac, from, hal.MAC{}, to))
 	} else {
-		f := r.flowNamed(p)
+		f := r.conversationNamed(p)
 		src, dst := withDefaults(p.src, f.remote.Addr(), f.remote.Port()), withDefaults(p.dst, f.local.Addr(), r.localEndpoint(f).Port())
 		next, body, err := r.transport(p, f, src, dst)
 		if err != nil {
@@ -134,7 +134,7 @@ func (r *runner) frame(p *packet, next uint8, src, dst netip.Addr, body []byte) 
 }
 
 // transport returns the part of a packet after the IP header.
-func (r *runner) transport(p *packet, f *flow, src, dst netip.AddrPort) (next uint8, body []byte, err error) {
+func (r *runner) transport(p *packet, f *conversation, src, dst netip.AddrPort) (next uint8, body []byte, err error) {
 	data := p.data.data
 	switch p.proto {
 	case protoTCP:
@@ -191,25 +191,25 @@ func neighborFlags(typ uint32) uint32 {
 }
 
 // quote returns the beginning of the packet of the host that an ICMP error is about: the last one,
-// or the last one with the sequence number in the script. If the line names a flow, the packet is of
-// that flow. If no packet has that number, quote returns the last one of any flow with the number
+// or the last one with the sequence number in the script. If the line names a conversation, the packet is of
+// that conversation. If no packet has that number, quote returns the last one of any conversation with the number
 // changed.
-func (r *runner) quote(p *packet, f *flow) ([]byte, error) {
-	fam, named := byte(4), p.flow != ""
+func (r *runner) quote(p *packet, f *conversation) ([]byte, error) {
+	fam, named := byte(4), p.conversation != ""
 	if p.proto == protoICMP6 {
 		fam = 6
 	}
 	var last *recentPacket
 	for i := len(r.recentHost) - 1; i >= 0; i-- {
 		k := &r.recentHost[i]
-		if k.ip[0]>>4 != fam || named && k.p.seenFlow != f || p.icmp.quote.known() && k.p.proto != protoTCP {
+		if k.ip[0]>>4 != fam || named && k.p.seenConversation != f || p.icmp.quote.known() && k.p.proto != protoTCP {
 			continue
 		}
 		if !p.icmp.quote.known() || k.p.seq.v == p.icmp.quote.v {
 			last = k
 			break
 		}
-		if last == nil && k.p.seenFlow != nil { // a flow gives the number its place on the wire
+		if last == nil && k.p.seenConversation != nil { // a conversation gives the number its place on the wire
 			last = k
 		}
 	}
@@ -223,7 +223,7 @@ func (r *runner) quote(p *packet, f *flow) ([]byte, error) {
 		if fam == 4 {
 			at = int(q[0]&15) * 4
 		}
-		be.PutUint32(q[at+4:], last.p.seenFlow.host.toWire(p.icmp.quote.v))
+		be.PutUint32(q[at+4:], last.p.seenConversation.host.toWire(p.icmp.quote.v))
 	}
 	return q, nil
 }

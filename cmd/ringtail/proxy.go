@@ -50,12 +50,13 @@ reaches such a port can name any address.
 
 The kernel's side listens on loopback addresses only, unless --public is given. A
 connection is passed on as it is: each direction ends by itself, a reset stays a
-reset. Datagrams of one client are a flow, which ends with --udp-idle.
+reset. Datagrams of one client are a conversation, which ends with
+--udp-idle.
 
 Of the --max-flows places one target gets at most half, so that a target which
 does not answer leaves places for the others. Beyond that, connections to it wait,
-SOCKS requests for it are refused, and datagrams that would begin a flow are
-dropped. If there is one route and no --socks, its target may have all places.
+SOCKS requests for it are refused, and datagrams that would begin a conversation
+are dropped. If there is one route and no --socks, its target may have all places.
 
 When all listens, a line on standard error says "ready". SIGINT and SIGTERM end
 it: nothing new begins, and what there is may end for as long as --drain says; a
@@ -86,8 +87,8 @@ listener. "ready" also has the device, with the mode that it has got.`,
 	fs.StringSliceVarP(&p.socks, "socks", "D", nil, "serve SOCKS 5 at this `address`, or port of 127.0.0.1; repeatable")
 	fs.StringVar(&p.user, "socks-user", "", "ask SOCKS clients for `user:password` (in the clear; better given as "+ringtail.EnvName("socks-user")+")")
 	fs.BoolVar(&p.cfg.Public, "public", false, "let others than this machine use the kernel's side")
-	fs.IntVar(&p.cfg.MaxFlows, "max-flows", 1024, "serve `N` connections and UDP flows at a time, of all ports together; others wait")
-	fs.Var((*secondsFlag)(&p.cfg.Idle), "udp-idle", "end a UDP flow after so many `seconds` of silence, or a time such as 5m")
+	fs.IntVar(&p.cfg.MaxFlows, "max-flows", 1024, "serve `N` connections and UDP conversations at a time, of all ports together; others wait")
+	fs.Var((*secondsFlag)(&p.cfg.Idle), "udp-idle", "end a UDP conversation after so many `seconds` of silence, or a time such as 5m")
 	fs.Var((*secondsFlag)(&p.drain), "drain", "`seconds` that connections have to end before they are reset, or a time such as 5m")
 	fs.Var((*secondsFlag)(&p.report), "report", "`seconds` between reports of the counters, or a time such as 5m; 0s: only at the end")
 	jsonFlag(c, &p.asJSON)
@@ -225,10 +226,10 @@ func (p *proxyRun) write(event string, px *proxy.Proxy) error {
 	if p.asJSON {
 		return json.NewEncoder(p.con.out).Encode(proxyEvent{Event: event, Listeners: px.Stats()})
 	}
-	return writeFlows(p.con.out, px.Stats())
+	return writeStats(p.con.out, px.Stats())
 }
 
-func writeFlows(w io.Writer, list []proxy.Stats) error {
+func writeStats(w io.Writer, list []proxy.Stats) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "WHAT\tLISTENS AT\tTARGET\tOPEN\tTOTAL\tFAILED\tDROPPED\tTO TARGET\tTO CLIENT")
 	for _, s := range list {

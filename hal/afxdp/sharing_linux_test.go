@@ -409,14 +409,14 @@ func TestQueueWithoutSocket(t *testing.T) {
 		t.Fatal(err)
 	}
 	in, far := receive(t, dev), c.far.PacketSocket(t, "eth0")
-	const flows = 64 // the veth chooses the queue by flow
-	for n := range flows {
+	const conversations = 64 // the veth chooses the queue by conversation
+	for n := range conversations {
 		port := ports(uint16(1000 + n))
 		if err := far.Send(tagged(ether(dev.Info().MAC, typeIPv4, ip4("10.0.0.2", protoUDP, port...)...), n)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for n := range flows {
-		in.await(t, fmt.Sprint("flow ", n), func(f []byte) bool { got, ok := tagOf(f); return ok && got == n })
+	for n := range conversations {
+		in.await(t, fmt.Sprint("conversation ", n), func(f []byte) bool { got, ok := tagOf(f); return ok && got == n })
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 )
 
-// flowPort is the destination port of the UDP test packets.
-const flowPort = 40999
+// dataPort is the destination port of the UDP test packets.
+const dataPort = 40999
 
 // window is how many packets are on their way at most, except in rules about loss. Every device has room for them.
 const window = 4
@@ -92,12 +92,12 @@ func (l *lab) sizes() []int {
 
 // send transmits packet seq to the far end.
 func (l *lab) send(seq, size int) error {
-	return transmit(l.tx, l.fs, l.flow(l.toFar(), flowPort, seq, size), hal.Meta{})
+	return transmit(l.tx, l.fs, l.numbered(l.toFar(), dataPort, seq, size), hal.Meta{})
 }
 
 // farSend makes the far end send packet seq to the device.
 func (l *lab) farSend(seq, size int) error {
-	if err := l.far.Send(l.flow(l.toDev(), flowPort, seq, size)); err != nil {
+	if err := l.far.Send(l.numbered(l.toDev(), dataPort, seq, size)); err != nil {
 		return fmt.Errorf("far end: send %d bytes: %w", size, err)
 	}
 	return nil
@@ -110,7 +110,7 @@ func (l *lab) farRecv() (seq, size int, err error) {
 		if err != nil {
 			return 0, 0, fmt.Errorf("far end: %w", err)
 		}
-		if seq, ok := l.seqOf(l.toFar(), flowPort, data, hal.Meta{}); ok {
+		if seq, ok := l.seqOf(l.toFar(), dataPort, data, hal.Meta{}); ok {
 			return seq, len(data), nil
 		}
 	}
@@ -140,7 +140,7 @@ func (l *lab) recv() (seq int, a arrival, err error) {
 			if a, ok = l.in.pop(); !ok {
 				return false, nil
 			}
-			if seq, ok = l.seqOf(l.toDev(), flowPort, a.data, a.meta); ok {
+			if seq, ok = l.seqOf(l.toDev(), dataPort, a.data, a.meta); ok {
 				return true, nil
 			}
 		}

@@ -22,7 +22,7 @@ const (
 	ip4Len, ip6Len = 20, 40
 	udpLen, tcpLen = 8, 20
 
-	// minPacket is the shortest packet of flow: headers, the number of the case and that of the packet.
+	// minPacket is the shortest packet of numbered: headers, the number of the case and that of the packet.
 	minPacket = hal.EthernetHeaderLen + ip4Len + udpLen + 16
 )
 
@@ -41,9 +41,9 @@ func (l *lab) toDev() direction {
 	return direction{farMAC, l.info.MAC, far4, dev4, far6, dev6}
 }
 
-// flow returns packet seq of a UDP flow. It has size bytes from the Ethernet header on. All bytes follow from the arguments
+// numbered returns packet seq of a UDP conversation. It has size bytes from the Ethernet header on. All bytes follow from the arguments
 // and the case, so that the receiver detects every changed bit.
-func (l *lab) flow(d direction, port uint16, seq, size int) []byte {
+func (l *lab) numbered(d direction, port uint16, seq, size int) []byte {
 	payload := make([]byte, size-(minPacket-16))
 	binary.BigEndian.PutUint64(payload, l.id)
 	binary.BigEndian.PutUint64(payload[8:], uint64(seq))
@@ -55,7 +55,7 @@ func (l *lab) flow(d direction, port uint16, seq, size int) []byte {
 	return p
 }
 
-// seqOf returns the number of a packet that flow made for this case. For other packets ok is false. A changed packet fails
+// seqOf returns the number of a packet that numbered made for this case. For other packets ok is false. A changed packet fails
 // the test.
 func (l *lab) seqOf(d direction, port uint16, data []byte, m hal.Meta) (seq int, ok bool) {
 	const at = minPacket - 16
@@ -64,7 +64,7 @@ func (l *lab) seqOf(d direction, port uint16, data []byte, m hal.Meta) (seq int,
 		return 0, false
 	}
 	seq = int(binary.BigEndian.Uint64(data[at+8:]))
-	want := l.flow(d, port, seq, len(data))
+	want := l.numbered(d, port, seq, len(data))
 	if m.NeedsCsum { // a partial checksum, which is valid as it is
 		const csum = hal.EthernetHeaderLen + ip4Len + 6
 		copy(want[csum:csum+2], data[csum:])

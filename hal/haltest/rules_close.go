@@ -133,7 +133,7 @@ var closeRules = []rule{
 				if err != nil {
 					return fmt.Errorf("Alloc: %w", err)
 				}
-				fill(l.fs[:n], l.flow(l.toFar(), flowPort, 0, minPacket))
+				fill(l.fs[:n], l.numbered(l.toFar(), dataPort, 0, minPacket))
 				sent, err := l.tx.Tx(l.fs[:n])
 				l.tx.Release(l.fs[sent:n])
 				return errors.Join(err, l.tx.Flush())

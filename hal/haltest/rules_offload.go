@@ -72,7 +72,7 @@ var offloadRules = []rule{
 				l.Skip("the device does not take partial checksums")
 			}
 			const l4 = hal.EthernetHeaderLen + ip4Len
-			full := l.flow(l.toFar(), flowPort, 1, 301) // an odd length
+			full := l.numbered(l.toFar(), dataPort, 1, 301) // an odd length
 			partial := bytes.Clone(full)
 			d := l.toFar()
 			binary.BigEndian.PutUint16(partial[l4+6:], fold(pseudo(d.src4, d.dst4, protoUDP, len(full)-l4)))
@@ -124,7 +124,7 @@ var offloadRules = []rule{
 				{NeedsCsum: true, CsumStart: 34, CsumOffset: 6, GSO: 99, GSOSize: 8, HdrLen: 42},
 			} {
 				before := l.drops()
-				l.must(transmit(l.tx, l.fs, l.flow(l.toFar(), flowPort, 0, minPacket), m))
+				l.must(transmit(l.tx, l.fs, l.numbered(l.toFar(), dataPort, 0, minPacket), m))
 				l.countsDrop(before)
 				seq++
 				l.works(seq)

@@ -21,17 +21,17 @@ var receiveRules = []rule{
 	},
 	{
 		name: "receive-order",
-		text: "The packets of a flow are received in their order, whichever queue it is on.",
+		text: "The packets of a conversation are received in their order, whichever queue it is on.",
 		far:  true,
 		run: func(l *lab) {
-			const rounds, flows = 16, 8
+			const rounds, conversations = 16, 8
 			for r := range rounds {
-				for f := range flows {
+				for f := range conversations {
 					for i := range window / 2 {
-						l.must(l.far.Send(l.flow(l.toDev(), flowPort+uint16(f), r*window/2+i, minPacket)))
+						l.must(l.far.Send(l.numbered(l.toDev(), dataPort+uint16(f), r*window/2+i, minPacket)))
 					}
 					for i := range window / 2 {
-						l.wantOf(flowPort+uint16(f), r*window/2+i)
+						l.wantOf(dataPort+uint16(f), r*window/2+i)
 					}
 				}
 			}
@@ -133,7 +133,7 @@ func (l *lab) hold(n int) (hal.RxQueue, []hal.Frame) {
 	return l.in.rx[full], held[full]
 }
 
-// wantOf fails unless the next packet of a flow, among several, is packet seq.
+// wantOf fails unless the next packet of a conversation, among several, is packet seq.
 func (l *lab) wantOf(port uint16, seq int) {
 	l.Helper()
 	got := -1
@@ -152,7 +152,7 @@ func (l *lab) wantOf(port uint16, seq int) {
 		}
 	})
 	if err != nil || got != seq {
-		l.Fatalf("flow to port %d: received packet %d, %v, want packet %d", port, got, err, seq)
+		l.Fatalf("conversation to port %d: received packet %d, %v, want packet %d", port, got, err, seq)
 	}
 }
 
@@ -217,8 +217,8 @@ func loansExhausted(l *lab) {
 // bothWays keeps both directions busy from four goroutines. Each sender is at most a window ahead of its receiver, so that no
 // packet has to be dropped.
 //
-// First it sends one packet each way, which assigns the flow to a queue. Linux sends a flow to the queue of a TAP that last
-// transmitted it. So while a flow is being assigned, its packets may arrive on two queues, in any order.
+// First it sends one packet each way, which assigns the conversation to a queue. Linux sends a conversation to the queue of a TAP that last
+// transmitted it. So while a conversation is being assigned, its packets may arrive on two queues, in any order.
 func bothWays(l *lab) {
 	const n = 500
 	l.works(n)

@@ -157,7 +157,7 @@ func (l *lab) sleepUntil(s hal.Sleeper, in *inbox, seq int) <-chan error {
 				more = n > 0
 			}
 			for a, ok := in.pop(); ok; a, ok = in.pop() {
-				if got, ours := l.seqOf(l.toDev(), flowPort, a.data, a.meta); ours {
+				if got, ours := l.seqOf(l.toDev(), dataPort, a.data, a.meta); ours {
 					done <- inOrder(seq, got, nil)
 					return
 				}
@@ -235,7 +235,7 @@ func (l *lab) fillUp() []hal.Frame {
 		if n == 0 { // the device's memory is full of packets that it has not sent yet
 			return nil
 		}
-		fill(l.fs[:n], l.flow(l.toFar(), flowPort, seq, l.packetMax()))
+		fill(l.fs[:n], l.numbered(l.toFar(), dataPort, seq, l.packetMax()))
 		sent, err := l.tx.Tx(l.fs[:n])
 		l.must(errors.Join(err, l.tx.Flush()))
 		if sent < n {

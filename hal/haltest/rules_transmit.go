@@ -21,7 +21,7 @@ var transmitRules = []rule{
 	},
 	{
 		name: "transmit-order",
-		text: "Packets of a flow arrive in the order in which they were sent, in bursts too.",
+		text: "Packets of a conversation arrive in the order in which they were sent, in bursts too.",
 		far:  true,
 		run: func(l *lab) {
 			const rounds = 64
@@ -30,7 +30,7 @@ var transmitRules = []rule{
 				for i := range window {
 					n, err := l.tx.Alloc(l.fs, minPacket)
 					l.must(err)
-					fill(l.fs[:n], l.flow(l.toFar(), flowPort, r*window+i, minPacket))
+					fill(l.fs[:n], l.numbered(l.toFar(), dataPort, r*window+i, minPacket))
 					burst = append(burst, l.fs[:n]...)
 				}
 				l.must(l.txAll(burst))
@@ -111,7 +111,7 @@ var transmitRules = []rule{
 				n, err := l.tx.Alloc(l.fs, l.longest())
 				l.must(err)
 				chain := l.cutTo(l.fs[:n], size)
-				fill(chain, l.flow(l.toFar(), flowPort, seq, size))
+				fill(chain, l.numbered(l.toFar(), dataPort, seq, size))
 				l.must(l.txAll(chain))
 				l.farWant(seq, size)
 			}
@@ -123,7 +123,7 @@ var transmitRules = []rule{
 		far:  true,
 		run: func(l *lab) {
 			n := min(l.info.Headroom, hal.EthernetHeaderLen)
-			p := l.flow(l.toFar(), flowPort, 1, minPacket)
+			p := l.numbered(l.toFar(), dataPort, 1, minPacket)
 			c, err := l.tx.Alloc(l.fs, len(p)-n)
 			l.must(err)
 			fill(l.fs[:c], p[n:])
@@ -144,7 +144,7 @@ var transmitRules = []rule{
 			n, err := l.tx.Alloc(l.fs, min(size, l.longest()))
 			l.must(err)
 			l.fs[0].Prepend(size - hal.PacketLen(l.fs[:n]))
-			fill(l.fs[:n], l.flow(l.toFar(), flowPort, 0, size))
+			fill(l.fs[:n], l.numbered(l.toFar(), dataPort, 0, size))
 			l.must(l.txAll(l.fs[:n]))
 			l.countsDrop(before)
 			l.works(1)
@@ -158,10 +158,10 @@ var transmitRules = []rule{
 				n, err := l.tx.Alloc(l.fs, minPacket)
 				l.must(err)
 				chain := l.cutTo(l.fs[:n], size)
-				fill(chain, l.flow(l.toFar(), flowPort, 0, minPacket))
+				fill(chain, l.numbered(l.toFar(), dataPort, 0, minPacket))
 				l.must(l.txAll(chain))
 				if l.far != nil {
-					_ = l.far.Send(l.flow(l.toDev(), flowPort, 0, minPacket)[:size]) // the far end may refuse it
+					_ = l.far.Send(l.numbered(l.toDev(), dataPort, 0, minPacket)[:size]) // the far end may refuse it
 				}
 				l.works(i + 1)
 			}
@@ -179,7 +179,7 @@ func transmitPartial(l *lab) {
 		for range window {
 			n, err := l.tx.Alloc(l.fs, minPacket)
 			l.must(err)
-			fill(l.fs[:n], l.flow(l.toFar(), flowPort, sent+len(burst), minPacket))
+			fill(l.fs[:n], l.numbered(l.toFar(), dataPort, sent+len(burst), minPacket))
 			burst = append(burst, l.fs[:n]...)
 			full = full || n == 0
 		}

@@ -18,7 +18,7 @@ func init() {
 			hal.IntKey("frames", minFrames, maxFrames, "frames for each direction of a queue (512)"),
 			hal.BoolKey("gso", "GSO packets and partial checksums (on)"),
 			hal.IntKey("chunk", minChunk, maxChunk, "size of a buffer; longer packets are chains (no limit)"),
-			hal.IntKey("queues", 1, maxQueues, "queues, picked by flow (1)"),
+			hal.IntKey("queues", 1, maxQueues, "queues, picked by conversation (1)"),
 			{Name: "mac", Help: "address of the device (made of the name)", Check: func(v string) error {
 				_, err := parseMAC(v)
 				return err

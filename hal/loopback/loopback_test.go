@@ -272,7 +272,7 @@ func TestFullRingWakesItsSenders(t *testing.T) {
 	})
 }
 
-func TestQueuesByFlow(t *testing.T) {
+func TestQueuesByConversation(t *testing.T) {
 	w, _ := New(Config{})
 	a := join(t, w, Config{})
 	dev, err := w.Device(Config{Queues: 4})
@@ -294,17 +294,17 @@ func TestQueuesByFlow(t *testing.T) {
 			n, _ := rx.Rx(fs)
 			rx.Release(fs[:n])
 			if n == 1 {
-				t.Fatal("packets of one flow are on two queues")
+				t.Fatal("packets of one conversation are on two queues")
 			}
 			hit[i] += n
 		}
 	}
 	if slices.Min(hit[:]) < 64 { // of 512; an even distribution has 128 each
-		t.Errorf("flows are on the queues like this: %v", hit)
+		t.Errorf("conversations are on the queues like this: %v", hit)
 	}
 }
 
-func TestFlowHash(t *testing.T) {
+func TestConversationHash(t *testing.T) {
 	ip4 := ether(hal.Broadcast, 60, 3)
 	ip4[12], ip4[13], ip4[14], ip4[20], ip4[21], ip4[23] = 8, 0, 0x45, 0, 0, 6
 	ip6 := ether(hal.Broadcast, 80, 3)
@@ -324,7 +324,7 @@ func TestFlowHash(t *testing.T) {
 		q := slices.Clone(c.p)
 		q[c.at] ^= 0x55
 		if same := addressHash(q) == addressHash(c.p); same != c.same {
-			t.Errorf("%s: the flow is the same: %v, want %v", c.name, same, c.same)
+			t.Errorf("%s: the conversation is the same: %v, want %v", c.name, same, c.same)
 		}
 	}
 	for n := range len(ip6) { // cut at any length: no panic

@@ -260,42 +260,42 @@ func TestRefusedLocal(t *testing.T) {
 	}
 }
 
-// TestFanout: the kernel spreads flows over the queues. All packets of a flow come to one queue, and so
+// TestFanout: the kernel spreads conversations over the queues. All packets of a conversation come to one queue, and so
 // do all fragments of a datagram.
 func TestFanout(t *testing.T) {
 	for _, spec := range []string{"packet:veth0?queues=3", "packet:veth0?queues=3&ring"} {
 		ours, theirs := cable(t)
 		dev := netiftest.Open(t, ours, spec)
 		far := theirs.PacketSocket(t, "veth0")
-		const flows, each = 64, 4
-		send := func(flow, kind, seq byte, fragment string) error {
+		const conversations, each = 64, 4
+		send := func(conversation, kind, seq byte, fragment string) error {
 			p := echoReply(dev.Info().MAC, four)
 			p[23] = protoUDP
 			copy(p[20:], fragment)
-			p[29] = flow                                // of the source address
-			copy(p[34:], []byte{40, flow, 7, 7, 0, 26}) // ports and length, or data
-			p[24], p[25] = 0, 0                         // no checksum
-			p[58], p[59] = kind, seq                    // to identify the packet
+			p[29] = conversation                                // of the source address
+			copy(p[34:], []byte{40, conversation, 7, 7, 0, 26}) // ports and length, or data
+			p[24], p[25] = 0, 0                                 // no checksum
+			p[58], p[59] = kind, seq                            // to identify the packet
 			return far.Send(p)
 		}
 		// It runs while we receive, because slow packets fill a ring's blocks only in part.
 		sendAll := func() (err error) {
 			for seq := range byte(each) {
-				for flow := range byte(flows) {
-					err = errors.Join(err, send(flow, 0, seq, "\x00\x00"))
+				for conversation := range byte(conversations) {
+					err = errors.Join(err, send(conversation, 0, seq, "\x00\x00"))
 				}
 			}
-			for flow := range byte(flows) { // the first, with more to come, and the last
-				err = errors.Join(err, send(flow, 1, 0, "\x20\x00"), send(flow, 1, 1, "\x00\x04"))
+			for conversation := range byte(conversations) { // the first, with more to come, and the last
+				err = errors.Join(err, send(conversation, 1, 0, "\x20\x00"), send(conversation, 1, 1, "\x00\x04"))
 			}
 			return err
 		}
 		sent := make(chan error, 1)
 		go func() { sent <- sendAll() }()
-		type flow struct{ number, kind byte }
-		at, perQueue := map[flow]byte{}, map[byte]int{}
-		for _, p := range receiveOf(t, dev, flows*(each+2), isUnicastIPv4) {
-			queue, f := p[0], flow{p[1+29], p[1+58]}
+		type conversation struct{ number, kind byte }
+		at, perQueue := map[conversation]byte{}, map[byte]int{}
+		for _, p := range receiveOf(t, dev, conversations*(each+2), isUnicastIPv4) {
+			queue, f := p[0], conversation{p[1+29], p[1+58]}
 			if was, seen := at[f]; seen && was != queue {
 				t.Errorf("%s: %+v: packet %d in queue %d, others in queue %d", spec, f, p[1+59], queue, was)
 			}
@@ -305,8 +305,8 @@ func TestFanout(t *testing.T) {
 		if err := <-sent; err != nil {
 			t.Fatal(err)
 		}
-		if len(perQueue) != 3 || len(at) != 2*flows {
-			t.Errorf("%s: of %d flows the queues got %v", spec, len(at), perQueue)
+		if len(perQueue) != 3 || len(at) != 2*conversations {
+			t.Errorf("%s: of %d conversations the queues got %v", spec, len(at), perQueue)
 		}
 	}
 }

@@ -329,7 +329,7 @@ func TestOpenUnderTraffic(t *testing.T) {
 			default:
 			}
 			binary.BigEndian.PutUint32(p[20:], i)
-			p[28]++ // often another flow
+			p[28]++ // often another conversation
 			if err := far.Send(p); err != nil {
 				stopped <- err
 				return

@@ -197,12 +197,12 @@ func (o *opening) bind(fd int, protocol uint16) error {
 
 // fanOut puts the receiving sockets into one fanout group, so that each packet comes to one of
 // them. The kernel chooses it by a hash of addresses and ports, which is the same for both
-// directions of a flow.
+// directions of a conversation.
 //
 // PACKET_FANOUT_FLAG_DEFRAG, which reassembles fragments before the hash, is not used. It works
 // for IPv4 only, and it would deliver datagrams that are longer than the MTU and are no GSO
 // packets. Without it the fragments of a datagram still come to one queue, because their hash is
-// of the addresses alone. That may be another queue than that of the flow's other packets, which
+// of the addresses alone. That may be another queue than that of the conversation's other packets, which
 // does no harm: a host drains all its queues from one goroutine at a time.
 func (o *opening) fanOut() error {
 	if len(o.queues) < 2 {

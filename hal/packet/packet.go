@@ -14,7 +14,7 @@
 // UDP payload at a time. The kernel cuts packets that we send and completes their checksums; it
 // merges received packets and verifies their checksums. A burst is one system call (sendmmsg,
 // recvmmsg), except in a bulk transfer to this host, whose packets take one each. Several queues are
-// several sockets, over which the kernel spreads flows.
+// several sockets, over which the kernel spreads conversations.
 //
 // # Beside the kernel
 //
@@ -87,7 +87,7 @@ type Config struct {
 	Name string
 
 	// Queues is the number of queues, each with sockets of its own. The kernel
-	// spreads flows over them by a hash of addresses and ports. 0: 1.
+	// spreads conversations over them by a hash of addresses and ports. 0: 1.
 	Queues int
 
 	// Ring receives through memory that is shared with the kernel. A packet costs

@@ -13,7 +13,7 @@
 // On Linux packets cross as GSO packets with virtio-net headers: up to 64 KiB of TCP or UDP
 // payload in one system call, with partial checksums. That makes bulk traffic about ten times
 // as fast as vnet=off. Several queues are several descriptors, over which the kernel spreads
-// flows.
+// conversations.
 //
 // An interface that does not exist is created, and removed by Close unless persist is given. An
 // interface that exists is used and keeps its owner, its persistence and its MTU; Close removes

@@ -7,7 +7,7 @@ import (
 )
 
 // reorderDelay is how much longer a reordered frame is delayed. It is long compared with the
-// distance of frames in a busy flow, and short compared with TCP's retransmission timeout.
+// distance of frames in a busy conversation, and short compared with TCP's retransmission timeout.
 const reorderDelay = 4 * time.Millisecond
 
 // A Link decides the fate of the wire frames of one direction of a link. It applies the same faults

@@ -57,8 +57,8 @@ type Config struct {
 	// Public allows listeners on addresses of the kernel that are no loopback addresses.
 	Public bool
 
-	// MaxFlows is how many connections, UDP flows and UDP associations there
-	// are at a time. Further connections wait; datagrams that would begin a flow are
+	// MaxFlows is how many connections, UDP conversations and UDP associations there
+	// are at a time. Further connections wait; datagrams that would begin a conversation are
 	// dropped, and counted. Zero: 1024.
 	//
 	// If there are several targets, or SOCKS, one target gets another place only
@@ -66,7 +66,7 @@ type Config struct {
 	// request for a target that gets no place is refused, and counts as failed.
 	MaxFlows int
 
-	// Idle is the time without a datagram after which a UDP flow ends. Zero: a minute.
+	// Idle is the time without a datagram after which a UDP conversation ends. Zero: a minute.
 	Idle time.Duration
 
 	// Timeout limits a dial, and the time that a SOCKS client has for its request, or a load balancer
@@ -121,7 +121,7 @@ func (c *Config) validate() error {
 	return c.validatePrivacy()
 }
 
-// hasOneTarget reports whether all flows lead to the same target.
+// hasOneTarget reports whether all conversations lead to the same target.
 func (c *Config) hasOneTarget() bool {
 	targets := map[string]bool{}
 	for _, r := range slices.Concat(c.Forward, c.Publish) {

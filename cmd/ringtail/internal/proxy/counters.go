@@ -9,7 +9,7 @@ type Stats struct {
 	Listen  string `json:"listen"`           // the address, with the port that it got
 	Target  string `json:"target,omitempty"` // of a route
 
-	// Open is the number of open connections and flows, Total that of all since the
+	// Open is the number of open connections and conversations, Total that of all since the
 	// start, Failed that of those that could not be opened or ended with an error.
 	Open   int64  `json:"open"`
 	Total  uint64 `json:"total"`
@@ -29,7 +29,7 @@ type counters struct {
 	kind, network, listen, target string
 }
 
-// holder returns the target that holds the place of a new connection or flow.
+// holder returns the target that holds the place of a new connection or conversation.
 func (c *counters) holder() string {
 	if c.kind == "socks" {
 		return "SOCKS clients without a target"

@@ -26,14 +26,14 @@ type addressedConn interface {
 	WriteToFrom(p []byte, to netip.AddrPort, from netip.Addr) (int, error)
 }
 
-// A flowKey is a client and the local address that it sends to. The client accepts replies
+// A conversationKey is a client and the local address that it sends to. The client accepts replies
 // from that address only.
-type flowKey struct {
+type conversationKey struct {
 	client netip.AddrPort
 	local  netip.Addr // invalid if there is one address only, or it is unknown
 }
 
-func (d *datagrams) read(b []byte) (n int, key flowKey, err error) {
+func (d *datagrams) read(b []byte) (n int, key conversationKey, err error) {
 	if pc, ok := d.pc.(addressedConn); ok {
 		n, key.client, key.local, err = pc.ReadFromTo(b)
 	} else {
@@ -42,7 +42,7 @@ func (d *datagrams) read(b []byte) (n int, key flowKey, err error) {
 	return n, key, err
 }
 
-func (d *datagrams) reply(b []byte, key flowKey) (int, error) {
+func (d *datagrams) reply(b []byte, key conversationKey) (int, error) {
 	if pc, ok := d.pc.(addressedConn); ok {
 		return pc.WriteToFrom(b, key.client, key.local)
 	}
@@ -52,35 +52,35 @@ func (d *datagrams) reply(b []byte, key flowKey) (int, error) {
 // largestDatagram is longer than any datagram of UDP.
 const largestDatagram = 64 << 10
 
-// flowQueue is how many datagrams can wait in a flow, mainly while its target is dialed.
-const flowQueue = 16
+// conversationQueue is how many datagrams can wait in a conversation, mainly while its target is dialed.
+const conversationQueue = 16
 
-// datagrams is a UDP route. Each client has a flow of its own to the target, and gets the
-// replies to that flow.
+// datagrams is a UDP route. Each client has a conversation of its own to the target, and gets the
+// replies to that conversation.
 type datagrams struct {
 	p     *Proxy
 	pc    packetConn
 	to    Network
 	count *counters
 
-	mu    sync.Mutex
-	flows map[flowKey]*flow
+	mu            sync.Mutex
+	conversations map[conversationKey]*conversation
 }
 
-// A flow is the datagrams between one client and the target.
-type flow struct {
+// A conversation is the datagrams between one client and the target.
+type conversation struct {
 	d     *datagrams
-	key   flowKey
+	key   conversationKey
 	queue chan []byte
 
 	answered atomic.Bool // the target has replied since the last check
 }
 
-// checkInterval is how long the datagrams of a flow may get no reply before its socket is checked.
+// checkInterval is how long the datagrams of a conversation may get no reply before its socket is checked.
 const checkInterval = time.Second
 
 func (d *datagrams) run() error {
-	d.flows = map[flowKey]*flow{}
+	d.conversations = map[conversationKey]*conversation{}
 	b := make([]byte, largestDatagram)
 	for {
 		n, key, err := d.read(b)
@@ -100,18 +100,18 @@ func isICMPError(err error) bool {
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET)
 }
 
-// send hands a datagram of a client to its flow.
-func (d *datagrams) send(key flowKey, b []byte) bool {
+// send hands a datagram of a client to its conversation.
+func (d *datagrams) send(key conversationKey, b []byte) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	f := d.flows[key]
+	f := d.conversations[key]
 	if f == nil {
 		if err := d.p.places.tryTake(d.count.holder()); err != nil {
 			d.p.cfg.Logger.Debug("datagram dropped", "kind", d.count.kind, "client", key.client, "err", err)
 			return false
 		}
-		f = &flow{d: d, key: key, queue: make(chan []byte, flowQueue)}
-		d.flows[key] = f
+		f = &conversation{d: d, key: key, queue: make(chan []byte, conversationQueue)}
+		d.conversations[key] = f
 		d.count.begin()
 		d.p.running.Go(f.run)
 	}
@@ -123,23 +123,23 @@ func (d *datagrams) send(key flowKey, b []byte) bool {
 	}
 }
 
-// run serves a flow until it is idle.
-func (f *flow) run() {
+// run serves a conversation until it is idle.
+func (f *conversation) run() {
 	d := f.d
 	err := f.relay()
 	d.mu.Lock()
-	delete(d.flows, f.key)
+	delete(d.conversations, f.key)
 	d.count.dropped.Add(uint64(len(f.queue)))
 	d.mu.Unlock()
 	d.count.end(err)
 	d.p.places.give(d.count.holder())
 	if err != nil {
-		d.p.cfg.Logger.Debug("flow failed", "kind", d.count.kind, "client", f.key.client, "err", err)
+		d.p.cfg.Logger.Debug("conversation failed", "kind", d.count.kind, "client", f.key.client, "err", err)
 	}
 }
 
-// relay passes on datagrams until the flow is idle, through one socket after the other.
-func (f *flow) relay() error {
+// relay passes on datagrams until the conversation is idle, through one socket after the other.
+func (f *conversation) relay() error {
 	conn, err := f.dial(f.d.count.target)
 	for conn != nil {
 		conn, err = f.relayBy(conn)
@@ -147,15 +147,15 @@ func (f *flow) relay() error {
 	return err
 }
 
-func (f *flow) dial(address string) (net.Conn, error) {
+func (f *conversation) dial(address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(f.d.p.dialCtx, f.d.p.cfg.Timeout)
 	defer cancel()
 	return f.d.to.DialContext(ctx, "udp", address)
 }
 
-// relayBy passes on datagrams through conn, and closes it. It returns the socket that replaces conn, or nil if the flow
+// relayBy passes on datagrams through conn, and closes it. It returns the socket that replaces conn, or nil if the conversation
 // has ended.
-func (f *flow) relayBy(conn net.Conn) (next net.Conn, err error) {
+func (f *conversation) relayBy(conn net.Conn) (next net.Conn, err error) {
 	p := f.d.p
 	defer conn.Close()
 	if !p.closeAtStop(conn) {
@@ -191,7 +191,7 @@ func (f *flow) relayBy(conn net.Conn) (next net.Conn, err error) {
 }
 
 // write sends a datagram to the target, and reports whether that has succeeded.
-func (f *flow) write(conn net.Conn, b []byte) bool {
+func (f *conversation) write(conn net.Conn, b []byte) bool {
 	n, err := conn.Write(b)
 	if isICMPError(err) {
 		n, err = conn.Write(b)
@@ -201,8 +201,8 @@ func (f *flow) write(conn net.Conn, b []byte) bool {
 }
 
 // replacement returns a new socket if the network no longer sends to the target from the address of conn. A connected
-// socket keeps the address with which it began. In all other cases it returns nil, and the flow keeps its port.
-func (f *flow) replacement(conn net.Conn) net.Conn {
+// socket keeps the address with which it began. In all other cases it returns nil, and the conversation keeps its port.
+func (f *conversation) replacement(conn net.Conn) net.Conn {
 	if probe, err := f.dial(conn.RemoteAddr().String()); err == nil { // sends nothing, and resolves no name
 		defer probe.Close()
 		if probe.LocalAddr().(*net.UDPAddr).IP.Equal(conn.LocalAddr().(*net.UDPAddr).IP) {
@@ -215,7 +215,7 @@ func (f *flow) replacement(conn net.Conn) net.Conn {
 
 // relayReplies passes on the datagrams of the target. It returns nil when no datagram has
 // come from either side for Config.Idle.
-func (f *flow) relayReplies(conn net.Conn) error {
+func (f *conversation) relayReplies(conn net.Conn) error {
 	p := f.d.p
 	b := make([]byte, largestDatagram)
 	conn.SetReadDeadline(p.deadline(p.cfg.Idle))

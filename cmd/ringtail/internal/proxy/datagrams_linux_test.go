@@ -38,8 +38,8 @@ func (n inNamespace) ListenPacket(network, address string) (c net.PacketConn, er
 	return c, err
 }
 
-// A busy flow goes on after the address from which it sends has been replaced: the machine's, or the host's.
-func TestFlowFollowsAddress(t *testing.T) {
+// A busy conversation goes on after the address from which it sends has been replaced: the machine's, or the host's.
+func TestConversationFollowsAddress(t *testing.T) {
 	testenv.Need(t, "tap", netlab.Available())
 	for _, family := range []struct{ target, before, after string }{
 		{"10.1.0.1/24", "10.1.0.2/24", "10.1.0.3/24"},

@@ -49,16 +49,16 @@ func TestDatagrams(t *testing.T) {
 	}
 }
 
-// A flow ends after Config.Idle without a datagram. The next datagram begins a new one.
-func TestIdleFlow(t *testing.T) {
+// A conversation ends after Config.Idle without a datagram. The next datagram begins a new one.
+func TestIdleConversation(t *testing.T) {
 	b := newTestNet(t)
 	b.serveEchoes(b.far.Net(), "10.0.0.2:7")
-	// A datagram that arrives when its flow is idle is dropped, so the first one must be quicker.
+	// A datagram that arrives when its conversation is idle is dropped, so the first one must be quicker.
 	p := b.start(Config{Idle: 300 * time.Millisecond, Forward: []Route{{Network: "udp", Listen: "127.0.0.1:0", Target: "10.0.0.2:7"}}})
 	c := b.dial(Kernel, "udp", at(p, 0))
 	for n := range uint64(2) {
 		io.WriteString(c, "x")
-		testenv.WaitUntil(t, "a flow", func() bool { return p.Stats()[0].Total == n+1 })
+		testenv.WaitUntil(t, "a conversation", func() bool { return p.Stats()[0].Total == n+1 })
 		testenv.WaitUntil(t, "silence", func() bool { return p.Stats()[0].Open == 0 })
 	}
 	if s := p.Stats()[0]; s.Failed != 0 || s.Dropped != 0 || s.ToTarget != 2 {
@@ -66,7 +66,7 @@ func TestIdleFlow(t *testing.T) {
 	}
 }
 
-// A flow whose target refuses datagrams continues. One whose target cannot be resolved fails.
+// A conversation whose target refuses datagrams continues. One whose target cannot be resolved fails.
 func TestDatagramsNowhere(t *testing.T) {
 	b := newTestNet(t)
 	p := b.start(Config{
@@ -76,7 +76,7 @@ func TestDatagramsNowhere(t *testing.T) {
 	for i := range 2 {
 		c := b.dial(Kernel, "udp", at(p, i))
 		io.WriteString(c, "x")
-		testenv.WaitUntil(t, "a flow", func() bool { return p.Stats()[i].Total == 1 })
+		testenv.WaitUntil(t, "a conversation", func() bool { return p.Stats()[i].Total == 1 })
 		testenv.WaitUntil(t, "its end", func() bool { return p.Stats()[i].Open == 0 })
 	}
 	if s := p.Stats(); s[0].Failed != 0 || s[1].Failed != 1 {
@@ -84,7 +84,7 @@ func TestDatagramsNowhere(t *testing.T) {
 	}
 }
 
-// A flow that began before its target was there works when the target listens.
+// A conversation that began before its target was there works when the target listens.
 func TestDatagramsBeforeTheTarget(t *testing.T) {
 	b := newTestNet(t)
 	p := b.start(Config{Forward: []Route{{Network: "udp", Listen: "127.0.0.1:0", Target: "10.0.0.2:7"}}})
@@ -103,8 +103,8 @@ func fastClock() func() time.Time {
 	return func() time.Time { return time.Now().Add(time.Duration(gained.Add(1)) * time.Second) }
 }
 
-// A flow keeps its port if its target never replies, and after a datagram that cannot be sent.
-func TestFlowKeepsPort(t *testing.T) {
+// A conversation keeps its port if its target never replies, and after a datagram that cannot be sent.
+func TestConversationKeepsPort(t *testing.T) {
 	b := newTestNet(t)
 	target, err := b.far.Net().ListenPacket("udp", "10.0.0.2:7")
 	if err != nil {
@@ -125,6 +125,6 @@ func TestFlowKeepsPort(t *testing.T) {
 		senders[from.String()] = true
 	}
 	if len(senders) != 1 {
-		t.Errorf("the target sees the flow at %v", senders)
+		t.Errorf("the target sees the conversation at %v", senders)
 	}
 }

@@ -14,8 +14,8 @@
 //
 // Each direction of a connection ends by itself. A reset is passed on as a reset, so
 // that no program takes a part of the data for the whole. Datagrams of one client to one
-// target are a flow, which ends after Config.Idle without a datagram. If the address from
-// which a flow sends changes, the flow goes on from a new socket.
+// target are a conversation, which ends after Config.Idle without a datagram. If the address from
+// which a conversation sends changes, the conversation goes on from a new socket.
 //
 // The trap: a client that reaches a SOCKS listener reaches all that the host reaches, and a
 // client that reaches the listener of a route reaches its target. On the kernel's side the

@@ -50,7 +50,7 @@ func newTestNet(t *testing.T) *testNet {
 	return &testNet{t, open(here, "10.0.0.1/24"), open(there, "10.0.0.2/24")}
 }
 
-// start runs a proxy until the test ends, and then checks that it has no flow and no place
+// start runs a proxy until the test ends, and then checks that it has no conversation and no place
 // left.
 func (b *testNet) start(cfg Config) *Proxy {
 	b.t.Helper()

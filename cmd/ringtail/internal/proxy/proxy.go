@@ -28,7 +28,7 @@ type Proxy struct {
 	stopped bool
 	streams map[*stream]struct{}
 	idle    chan struct{}          // closed when stopped and no stream is left
-	others  map[io.Closer]struct{} // UDP flows and SOCKS associations
+	others  map[io.Closer]struct{} // UDP conversations and SOCKS associations
 }
 
 // A service is a listener and the function that serves it. run returns when the listener is
@@ -149,7 +149,7 @@ func (p *Proxy) Serve(ctx context.Context) error {
 	return nil
 }
 
-// Shutdown closes the listeners, the UDP flows and the SOCKS associations, and returns when
+// Shutdown closes the listeners, the UDP conversations and the SOCKS associations, and returns when
 // all connections have ended. If ctx ends first, it resets the connections that are left. The
 // error then has their number, and wraps that of ctx.
 func (p *Proxy) Shutdown(ctx context.Context) error {
@@ -181,7 +181,7 @@ func (p *Proxy) Close() error {
 	return nil
 }
 
-// stop closes the listeners, the UDP flows and the SOCKS associations.
+// stop closes the listeners, the UDP conversations and the SOCKS associations.
 func (p *Proxy) stop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

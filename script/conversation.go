@@ -2,9 +2,9 @@ package script
 
 import "net/netip"
 
-// A flow has the packets between two addresses with ports. It translates numbers: in scripts,
+// A conversation has the packets between two addresses with ports. It translates numbers: in scripts,
 // sequence numbers count from the SYN of each side, and the host's timestamps from its first one.
-type flow struct {
+type conversation struct {
 	name          string
 	local, remote netip.AddrPort // the host's port may be 0, which means unknown
 
@@ -46,16 +46,16 @@ func (s *direction) recordSent(p *packet) {
 	}
 }
 
-func (f *flow) family() family {
+func (f *conversation) family() family {
 	if f.remote.Addr().Is4() {
 		return familyIPv4
 	}
 	return familyIPv6
 }
 
-// matches reports whether a packet of the host belongs to the flow. The first one sets the host's
+// matches reports whether a packet of the host belongs to the conversation. The first one sets the host's
 // port.
-func (f *flow) matches(p *packet) bool {
+func (f *conversation) matches(p *packet) bool {
 	if p.dst != f.remote || p.src.Addr() != f.local.Addr() {
 		return false
 	}
@@ -66,13 +66,13 @@ func (f *flow) matches(p *packet) bool {
 }
 
 // translateSeen translates a segment of the host to the numbers of scripts.
-func (f *flow) translateSeen(p *packet) {
+func (f *conversation) translateSeen(p *packet) {
 	raw := p.seq.v
 	if p.flags&flagSYN != 0 && !f.host.synUnanswered { // else it is a retransmission
 		f.host.base, f.host.synUnanswered = raw-f.host.syn, true
 	}
 	// If a segment without ACK has no connection, the reset that answers it has the sequence number
-	// 0, whatever numbers the flow has (RFC 9293, section 3.10.7.1).
+	// 0, whatever numbers the conversation has (RFC 9293, section 3.10.7.1).
 	if p.flags&flagRST == 0 || raw != 0 {
 		p.seq.v = f.host.toScript(raw)
 	}
@@ -98,7 +98,7 @@ func (f *flow) translateSeen(p *packet) {
 }
 
 // translateToWire returns a copy of a segment of the script with the numbers on the wire.
-func (f *flow) translateToWire(p *packet) packet {
+func (f *conversation) translateToWire(p *packet) packet {
 	a := *p
 	f.host.synUnanswered = false
 	if p.flags&flagRST == 0 {
@@ -126,10 +126,10 @@ func (f *flow) translateToWire(p *packet) packet {
 	return a
 }
 
-// newFlow returns the flow of a declaration. The settings have the missing values.
-func (r *runner) newFlow(d *flowLine) *flow {
+// newConversation returns the conversation of a declaration. The settings have the missing values.
+func (r *runner) newConversation(d *conversationLine) *conversation {
 	s := &r.s.settings
-	f := &flow{name: d.name, local: d.local, remote: d.remote}
+	f := &conversation{name: d.name, local: d.local, remote: d.remote}
 	fam := s.family
 	for _, a := range []netip.Addr{d.local.Addr(), d.remote.Addr()} {
 		if a.IsValid() && !a.IsUnspecified() {
@@ -157,37 +157,37 @@ func withDefaults(a netip.AddrPort, addr netip.Addr, port uint16) netip.AddrPort
 	return netip.AddrPortFrom(addr, port)
 }
 
-// firstSYNSeq returns the sequence number that the script gives to the host's SYN of a flow.
+// firstSYNSeq returns the sequence number that the script gives to the host's SYN of a conversation.
 func (s *Script) firstSYNSeq(name string) uint32 {
 	for i := range s.steps {
 		p := s.steps[i].packet
-		if p != nil && !p.in && p.proto == protoTCP && p.flow == name && p.flags&flagSYN != 0 {
+		if p != nil && !p.in && p.proto == protoTCP && p.conversation == name && p.flags&flagSYN != 0 {
 			return p.seq.or(0)
 		}
 	}
 	return 0
 }
 
-func (r *runner) flowNamed(p *packet) *flow {
-	name, fam := p.flow, familyIPv4
+func (r *runner) conversationNamed(p *packet) *conversation {
+	name, fam := p.conversation, familyIPv4
 	switch {
 	case p.proto == protoICMP6 && name == "":
 		fam = familyIPv6
 	case p.proto != protoICMP || name != "":
-		return r.flows[r.named[name]]
+		return r.conversations[r.named[name]]
 	}
-	for _, f := range r.flows {
+	for _, f := range r.conversations {
 		if f.family() == fam {
 			return f
 		}
 	}
 	s := &r.s.settings
-	return &flow{local: withDefaults(netip.AddrPort{}, s.local(fam), 0), remote: withDefaults(netip.AddrPort{}, s.remote(fam), 0)}
+	return &conversation{local: withDefaults(netip.AddrPort{}, s.local(fam), 0), remote: withDefaults(netip.AddrPort{}, s.remote(fam), 0)}
 }
 
 // localEndpoint returns the host's address and port. If the port is unknown, it is set to the
 // default, because a packet to the host needs one.
-func (r *runner) localEndpoint(f *flow) netip.AddrPort {
+func (r *runner) localEndpoint(f *conversation) netip.AddrPort {
 	if f.local.Port() == 0 {
 		f.local = netip.AddrPortFrom(f.local.Addr(), r.s.settings.localPort)
 	}
