@@ -29,7 +29,7 @@ type Config struct {
 	// Off by default: the host drops packets for other hosts.
 	Forward bool
 
-	// RACK turns on RFC 8985 loss detection, and turns the TCP fast path off. Off by default:
+	// RACK turns on RFC 8985 loss detection, and turns off the TCP fast path with its delayed ACKs. Off by default:
 	// gVisor's version takes reordered segments for lost ones, and a transfer can stall for
 	// ever (docs/upstream.md, "RACK retransmits too much").
 	RACK bool

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// places are the MaxFlows places for connections and flows. A target gets another
+// places are the MaxFlows places for connections and conversations. A target gets another
 // place only if more places are free than it holds. A target that does not answer
 // therefore holds half of them at most, and the others get the rest. With a fixed limit
 // of one half, two such targets could hold all places.
