@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"path/filepath"
 	"runtime"
+	"syscall"
 	"testing"
 	"time"
 
@@ -62,6 +63,16 @@ func TestKernelIsPackageNet(t *testing.T) {
 	}
 	if _, ok := c.(*net.TCPConn); !ok {
 		t.Errorf("a %T", c)
+	}
+	if runtime.GOOS == "linux" { // other systems set no options
+		d.Options = []api.Option{api.TTL(256)}
+		if _, err := d.Dial("tcp", ln.Addr().String()); !errors.Is(err, syscall.EINVAL) {
+			t.Errorf("a dial with a wrong option: %v", err)
+		}
+		lc := api.ListenConfig{Net: h.Net(), Options: d.Options}
+		if _, err := lc.Listen(t.Context(), "tcp", ":0"); !errors.Is(err, syscall.EINVAL) {
+			t.Errorf("a listener with a wrong option: %v", err)
+		}
 	}
 	if got := h.Net().Resolver(); got != net.DefaultResolver {
 		t.Error("the resolver is not the machine's")
@@ -139,6 +150,12 @@ func TestKernelNames(t *testing.T) {
 	}
 	if _, err := h.Net().Dial("tcp", "nobody.example:"+port); !errors.As(err, new(*net.DNSError)) {
 		t.Errorf("a name that is not given: %v", err)
+	}
+	if _, err := h.Net().Listen("tcp", "nobody.example:0"); !errors.As(err, new(*net.DNSError)) {
+		t.Errorf("a listener on that name: %v", err)
+	}
+	if _, err := h.Net().ListenPacket("udp", "nobody.example:0"); !errors.As(err, new(*net.DNSError)) {
+		t.Errorf("a datagram socket on that name: %v", err)
 	}
 }
 
