@@ -78,7 +78,7 @@ var bannedCalls = []struct {
 	why        string
 }{
 	{"runtime", "GOMAXPROCS", []string{"sim"}, "how many processors the process uses is its owner's decision; sim decides during a test, and puts it back"},
-	{"os", "Exit", []string{"cmd/*", "examples/*", "bench", "internal/apicheck"}, "only main ends the process"},
+	{"os", "Exit", []string{"cmd/*", "examples/*", "bench"}, "only main ends the process"},
 	{"fmt", "Print", []string{"cmd/*"}, "standard output belongs to the program"},
 	{"fmt", "Println", []string{"cmd/*"}, "standard output belongs to the program"},
 	{"fmt", "Printf", []string{"cmd/*"}, "standard output belongs to the program"},
