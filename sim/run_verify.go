@@ -3,10 +3,10 @@ package sim
 import (
 	"bytes"
 	"fmt"
+	"hash/crc32"
 	"strings"
 	"testing"
 
-	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
 )
 
@@ -84,21 +84,6 @@ func nextEvent(r *pcapng.Reader) (text string, ok bool) {
 	return s.String(), true
 }
 
-func describe(data []byte) string {
-	sum := uint32(2166136261)
-	for _, c := range data {
-		sum = (sum ^ uint32(c)) * 16777619
-	}
-	size := fmt.Sprintf("%d bytes, sum %08x", len(data), sum)
-	h, err := offload.Parse(data)
-	if err != nil || h.Version == 0 {
-		return fmt.Sprintf("type %04x, %s", h.EtherType, size)
-	}
-	switch h.Proto {
-	case 6:
-		return fmt.Sprintf("TCP %v:%d > %v:%d flags %02x, %s", h.Src, h.SrcPort, h.Dst, h.DstPort, h.TCPFlags, size)
-	case 17:
-		return fmt.Sprintf("UDP %v:%d > %v:%d, %s", h.Src, h.SrcPort, h.Dst, h.DstPort, size)
-	}
-	return fmt.Sprintf("protocol %d %v > %v, %s", h.Proto, h.Src, h.Dst, size)
+func describe(frame []byte) string {
+	return fmt.Sprintf("%s, %d bytes, sum %08x", summary(frame), len(frame), crc32.ChecksumIEEE(frame))
 }

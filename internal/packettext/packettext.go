@@ -1,5 +1,6 @@
-// Package packettext writes a packet as text, for the log of a device and for the decision lists of a
-// simulation. Packet scripts have a language of their own, with wildcards, and share only [Flags].
+// Package packettext writes a packet as text, for the log of a device and for the decision lists and
+// reports of a simulation. Packet scripts share only [Flags]: they print packets in their own language, with
+// wildcards and the script's sequence numbers, so that a line can be pasted into a script.
 //
 // The trap: a replay compares the line of a frame with the one in a stored decision list, and programs
 // read the fields of the log. So neither may change.
