@@ -92,9 +92,9 @@ func testOpsCompleteInTurnsOfOtherGoroutines(t *testing.T, cfg Config) {
 	a, b := pair(t, cfg, loopback.Config{})
 	ca, cb := join(t, a, b, api.TCP4, "10.0.0.2:80")
 	stop := make(chan struct{})
-	var driver sync.WaitGroup
+	var turns sync.WaitGroup
 	idle := submit(a, api.Request{Kind: api.KindAccept, Sock: listen(t, a, api.TCP4, "10.0.0.1:99")})
-	driver.Go(func() {
+	turns.Go(func() {
 		for {
 			select {
 			case <-stop:
@@ -116,7 +116,7 @@ func testOpsCompleteInTurnsOfOtherGoroutines(t *testing.T, cfg Config) {
 	}
 	close(stop)
 	a.Wake()
-	driver.Wait()
+	turns.Wait()
 	a.Cancel(idle.ticket, net.ErrClosed)
 	await(t, a, idle)
 }

@@ -89,7 +89,7 @@ func (s *sender) turn() (progress bool, err error) {
 	return n > 0, errors.Join(err, s.tx.Flush())
 }
 
-// Receive receives frames to [Addr] from all queues of dev, since a flow may use any of them, for a time
+// Receive receives frames to [Addr] from all queues of dev, since a conversation may use any of them, for a time
 // from the first frame on, or until ctx ends. It releases frames without reading their payload.
 func Receive(ctx context.Context, dev hal.Device, d time.Duration) (Result, error) {
 	return receive(ctx, dev, d, ours)

@@ -64,7 +64,7 @@ func TestLoops(t *testing.T) {
 	}
 }
 
-// TestReceiveFromAnyQueue: the flow comes by another queue than the first.
+// TestReceiveFromAnyQueue: the conversation comes by another queue than the first.
 func TestReceiveFromAnyQueue(t *testing.T) {
 	wire, err := loopback.New(loopback.Config{})
 	if err != nil {

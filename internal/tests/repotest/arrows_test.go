@@ -59,7 +59,7 @@ var arrows = []arrow{
 	{"stack", []string{"api", "hal", "hal/offload", "internal/draining", "internal/leader", "internal/optiontable"},
 		"a host executes ops on open devices, and depends on no driver"},
 	{"sim", []string{"api", "stack", "hal", "hal/offload", "hal/loopback", "hal/wrap", "hal/wrap/pcapng", "internal/packettext", "internal/textfile"},
-		"a simulation is a driver of hosts, over wires in memory"},
+		"a simulation runs the turns of hosts, over wires in memory"},
 	{"script", []string{"api", "stack", "hal", "hal/offload", "hal/loopback", "hal/wrap/pcapng", "internal/packettext", "internal/textfile"},
 		"a script is one host under test and its wire, without a simulated network"},
 	{"", []string{"core", "hal/*"},

@@ -196,8 +196,8 @@ func LimitMTU(ep stack.NetworkEndpoint, mtu int) {
 // MTU implements stack.NetworkInterface.
 func (i *ipInterface) MTU() uint32 {
 	mtu := max(i.NetworkInterface.MTU(), i.minMTU)
-	if br := i.mtuLimit.Load(); br != 0 {
-		mtu = min(mtu, br)
+	if limit := i.mtuLimit.Load(); limit != 0 {
+		mtu = min(mtu, limit)
 	}
 	return mtu
 }

@@ -24,14 +24,14 @@ func TestRouterForwardsConnectionsAboveItsLimit(t *testing.T) {
 		a := host(t, behind(client, "10.0.0.1/24", "10.0.0.254"))
 		b := host(t, behind(server, "10.0.1.1/24", "10.0.1.254"))
 		for _, n := range []*api.Net{router, b} {
-			br, err := n.Listen("tcp4", ":80")
+			ln, err := n.Listen("tcp4", ":80")
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer br.Close()
+			defer ln.Close()
 			go func() {
 				for {
-					c, err := br.Accept()
+					c, err := ln.Accept()
 					if err != nil {
 						return
 					}
@@ -85,7 +85,7 @@ func host(t *testing.T, cfg stack.Config) *api.Net {
 	if err != nil {
 		t.Fatal(err)
 	}
-	br := api.New(h, api.Config{})
-	t.Cleanup(func() { br.Exit() })
-	return br.Net()
+	lib := api.New(h, api.Config{})
+	t.Cleanup(func() { lib.Exit() })
+	return lib.Net()
 }
