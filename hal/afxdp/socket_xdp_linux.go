@@ -72,7 +72,7 @@ const (
 
 // releaseTimeout is how long Open waits for a queue, or for locked memory, that was in use. The
 // kernel frees both some 50 ms after the last socket is closed.
-const releaseTimeout = time.Second
+var releaseTimeout = time.Second
 
 // retry calls f until it returns another result than inUse, or until the deadline.
 func retry(deadline time.Time, inUse error, f func() error) error {
