@@ -14,7 +14,7 @@ import (
 
 // checksIPv4 reports whether the host probes for the configured IPv4 addresses of an interface. On
 // a wire in memory it does not, because tests would wait for a second: see claim. In a simulation
-// it does not either, so that it sends the same frames as in earlier releases.
+// it does not either, so that stored decision lists still match its frames.
 func (c *Config) checksIPv4(i Interface) bool {
 	return !c.NoAddressCheck && c.Sim == nil && !i.Device.Info().InProcess
 }

@@ -209,7 +209,7 @@ func (c *client) use(l dhcp.Lease) {
 		if c.h.clock.real {
 			c.h.announce(c.i, l.Addr.Addr())
 		} else {
-			c.i.bridge.Announce(l.Addr.Addr()) // only once, so that a simulation sends the same frames as in earlier releases
+			c.i.bridge.Announce(l.Addr.Addr()) // only once, so that stored decision lists still match a simulation's frames
 		}
 		c.h.log.Info("DHCP: lease", "host", c.h.name, "interface", c.i.name, "addr", l.Addr, "server", l.Server, "expires", l.Expires)
 	}

@@ -116,7 +116,8 @@ func (o *opening) sockets() (err error) {
 	return nil
 }
 
-// addQueue opens a queue: one socket for receiving and one for sending.
+// addQueue opens a queue: one socket for receiving and one for sending. The kernel stores a receive
+// error in the socket and returns it from the next call, even if that call sends.
 func (o *opening) addQueue() error {
 	in, err := socket()
 	if err != nil {

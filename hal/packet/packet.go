@@ -13,8 +13,7 @@
 // Packets cross as GSO packets with virtio-net headers in both directions: up to 64 KiB of TCP or
 // UDP payload at a time. The kernel cuts packets that we send and completes their checksums; it
 // merges received packets and verifies their checksums. A burst is one system call (sendmmsg,
-// recvmmsg), except in a bulk transfer to this host, whose packets take one each. Several queues are
-// several sockets, over which the kernel spreads conversations.
+// recvmmsg). Several queues are several sockets, over which the kernel spreads conversations.
 //
 // # Beside the kernel
 //
