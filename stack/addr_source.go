@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"io"
 	"net/netip"
 	"syscall"
@@ -99,7 +100,8 @@ func (s *socket) sendFrom(what source, to *tcpip.FullAddress, from netip.Addr) e
 		sum = 0xffff // 0 means that there is no checksum (RFC 768)
 	}
 	u.SetChecksum(sum)
-	err = r.WritePacket(stack.NetworkHeaderParams{Protocol: udp.ProtocolNumber, TTL: r.DefaultTTL(), DF: !s.fragments}, pkt)
+	ttl, _ := s.ep.GetSockOptInt(tcpip.IPv4TTLOption) // api.TTL sets it for IPv6 too; 0: not set
+	err = r.WritePacket(stack.NetworkHeaderParams{Protocol: udp.ProtocolNumber, TTL: cmp.Or(uint8(ttl), r.DefaultTTL()), DF: !s.fragments}, pkt)
 	if err == nil {
 		h.st.Stats().UDP.PacketsSent.Increment()
 	}
