@@ -46,7 +46,7 @@ func listening(network string) string {
 
 func TestProxy(t *testing.T) {
 	t.Parallel()
-	needs(t, "nc", "python3")
+	needs(t, "nc", "socat", "python3")
 	path, upload := randomFile(t, 3_000_000)
 	s := start(t, "proxy",
 		"--forward", "8080=10.77.0.1:8000", "--forward", "7=10.77.0.1:7000", "--forward", "udp/7=10.77.0.1:7000",
@@ -54,6 +54,8 @@ func TestProxy(t *testing.T) {
 		"--socks", "1080", "--socks", "[::1]:1080")
 	forwarded := s.web("10.77.0.1", 8000, 5_000_000)
 	published := s.web("127.0.0.1", 8001, 5_000_000)
+	// This server returns the client's bytes after their end. nc -l would exit at that end.
+	const afterEnd = "socat -t 60 TCP-LISTEN:7000,bind=10.77.0.1 SYSTEM:'cat > got; cat got'"
 	for name, c := range map[string]struct{ script, want string }{
 		"forward":               {"curl -sSf http://127.0.0.1:8080/data | sha256sum", forwarded},
 		"publish":               {"curl -sSf http://10.77.0.2/data | sha256sum", published},
@@ -64,17 +66,13 @@ func TestProxy(t *testing.T) {
 		"many at a time":        {"for i in $(seq 20); do curl -sSf http://127.0.0.1:8080/data | sha256sum & done | sort | uniq -c; wait", "20 " + forwarded},
 		"nobody at the target":  {"curl -sS --socks5 127.0.0.1:1080 http://10.77.0.1:81/ 2>&1; echo $?", "97"}, // curl: SOCKS failed
 		"a name nobody knows":   {"curl -sS --socks5-hostname 127.0.0.1:1080 http://nobody.invalid/ 2>&1; echo $?", "97"},
-		"a half that is closed": {"nc -lN 10.77.0.1 7000 < " + path + " > got & " + listening("tcp") + "; nc -N 127.0.0.1 7 < " + path + " | sha256sum; wait; sha256sum < got", upload},
+		"a half that is closed": {afterEnd + " & " + listening("tcp") + "; nc -N 127.0.0.1 7 < " + path + " | sha256sum; wait", upload},
 		"datagrams":             {"(echo datagram | nc -u -w 5 -l 10.77.0.1 7000) > udp & " + listening("udp") + "; echo question | nc -u -W 1 -w 20 127.0.0.1 7; wait; cat udp", "datagram\nquestion"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			times := 1
-			if name == "a half that is closed" {
-				times = 2 // each end has received the file
-			}
-			if got := s.sh("cd " + dir + "; " + c.script); strings.Count(got, c.want) < times {
-				t.Errorf("%s\n%s\nwant %d times %s", c.script, got, times, c.want)
+			if got := s.sh("cd " + dir + "; " + c.script); !strings.Contains(got, c.want) {
+				t.Errorf("%s\n%s\nwant %s", c.script, got, c.want)
 			}
 		})
 	}
