@@ -221,7 +221,7 @@ func TestCapture(t *testing.T) {
 		events = append(events, text)
 	}
 	all := strings.Join(events, "\n")
-	for _, want := range []string{"a/eth0 out type 0806", "a/eth0 out", "b/eth0 type 0806", "(for b/eth0) (lost: partition)", "1s events (done)"} {
+	for _, want := range []string{"a/eth0 out ARP request", "a/eth0 out", "b/eth0 ARP request", "(for b/eth0) (lost: partition)", "1s events (done)"} {
 		if !strings.Contains(all, want) {
 			t.Errorf("the capture lacks %q:\n%s", want, all)
 		}
