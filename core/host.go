@@ -209,6 +209,15 @@ func (h *Host) Stats() (s stack.Stats) {
 	return s
 }
 
+// Capture starts to record the packets of a host that runs already: see [stack.Host.Capture]. It fails with kernel: and rdma:,
+// which have no packets.
+func (h *Host) Capture(ctx context.Context, w *pcapng.Writer, o wrap.PcapOptions) (ended <-chan struct{}, err error) {
+	if h.transport != nil {
+		return nil, errors.New("a host on kernel: or rdma: has no packets of its own; use tcpdump")
+	}
+	return h.stack.Capture(ctx, w, o)
+}
+
 // Close ends the host at once: connections are reset, the device is closed and the capture is
 // complete. Pending calls of the net API fail with [net.ErrClosed], and pending ops of the queue API
 // with ECANCELED. If the capture could not be written, the error reports that. Close may be called

@@ -1,11 +1,12 @@
 // Package debug shows the connections, devices and counters of a running host over HTTP: as a page for
-// people and `ringtail ss`, as JSON, and as metrics for Prometheus.
+// people and `ringtail ss`, as JSON, and as metrics for Prometheus. [Dump] shows its packets.
 //
 //	ln, err := debug.Listen("unix:/run/shop.sock") // then: ringtail ss --host unix:/run/shop.sock
 //	if err != nil { … }
 //	go http.Serve(ln, debug.Handler(host))
 //
 //	mux.Handle("/metrics", debug.Metrics(host))
+//	mux.Handle("/dump", debug.Dump(host))
 //
 // It is a package of its own so that only programs that import it link net/http: package ringtail
 // does not.

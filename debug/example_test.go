@@ -42,6 +42,7 @@ func show(host *ringtail.Host, path string) (*http.Server, error) {
 	mux := http.NewServeMux()
 	mux.Handle("/", debug.Handler(host))
 	mux.Handle("/metrics", debug.Metrics(host)) // for Prometheus
+	mux.Handle("/dump", debug.Dump(host))       // for ringtail dump
 	server := &http.Server{Handler: mux}
 	go server.Serve(ln)
 	return server, nil

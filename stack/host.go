@@ -61,6 +61,8 @@ type Host struct {
 
 	ended chan struct{} // closed at the end of Close
 
+	capturing atomic.Bool // see Capture
+
 	due               dueSet      // the work for the next turn
 	mailbox           mailbox     // posted ops and cancels
 	readySockets      readyList   // sockets whose waiting ops can perhaps continue

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -17,7 +18,7 @@ import (
 	"github.com/ringtail-net/ringtail/debug"
 )
 
-// defaultDebug is where ringtail ss looks for a host.
+// defaultDebug is where ringtail ss and dump look for a host.
 const defaultDebug = "unix:/run/ringtail.sock"
 
 // debugAddress adds "unix:" to a text that can only be meant as the path of a socket. Other words stay
@@ -41,7 +42,7 @@ type debugFlag struct {
 
 // register adds the flag to a command that runs a host. The server ends with the command.
 func (d *debugFlag) register(c *cobra.Command) {
-	c.Flags().StringVar(&d.address, "debug", "", "show the host to ringtail ss at this `address`: a path such as "+defaultDebug+", or 127.0.0.1:6060, with /metrics")
+	c.Flags().StringVar(&d.address, "debug", "", "show the host to ringtail ss and dump at this `address`: a path such as "+defaultDebug+", or 127.0.0.1:6060, with /metrics and without dump")
 	completeChoice(c, "debug", []string{defaultDebug}, cobra.ShellCompDirectiveDefault) // another socket's path is a file
 	run := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -72,6 +73,9 @@ func (d *debugFlag) serve(host *ringtail.Host, log *slog.Logger) {
 	mux := http.NewServeMux()
 	mux.Handle("/", debug.Handler(host))
 	mux.Handle("/metrics", debug.Metrics(host))
+	if d.ln.Addr().Network() == "unix" { // other users reach a loopback address
+		mux.Handle("/dump", debug.Dump(host))
+	}
 	d.server = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug)}
 	d.served = make(chan error, 1)
 	go func() { d.served <- d.server.Serve(d.ln) }()
@@ -84,6 +88,9 @@ func (d *debugFlag) close() error {
 	case d.server == nil: // the host has not been opened
 		return d.ln.Close()
 	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	d.server.Shutdown(ctx) // a dump gets the host's last packets
 	err := d.server.Close()
 	if served := <-d.served; !errors.Is(served, http.ErrServerClosed) {
 		err = errors.Join(err, fmt.Errorf("--debug: %w", served))

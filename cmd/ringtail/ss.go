@@ -4,25 +4,22 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 )
 
 type viewer struct {
-	con     console
-	address string
-	asJSON  bool
-	watch   time.Duration
+	con    console
+	host   debugClient
+	asJSON bool
+	watch  time.Duration
 
 	conns    []string // the words of debug.Handler that select connections; none: the whole page
 	noHeader bool
@@ -82,8 +79,7 @@ With -i the table has the state of TCP's sender too. gVisor's TCP has only the f
 			return v.run(c.Context())
 		},
 	}
-	c.Flags().StringVar(&v.address, "host", defaultDebug, "the `address` that the host's process has as --debug, or the path of its socket")
-	completeChoice(c, "host", []string{defaultDebug}, cobra.ShellCompDirectiveDefault)
+	v.host.register(c)
 	fs := c.Flags()
 	fs.Var((*secondsFlag)(&v.watch), "watch", "show it again every so many `seconds`, or a time such as 200ms, until an interrupt; 0s: once")
 	fs.BoolP("tcp", "t", false, "TCP sockets")
@@ -117,24 +113,13 @@ func (v *viewer) readSelection(c *cobra.Command) {
 }
 
 func (v *viewer) run(ctx context.Context) error {
-	v.address = debugAddress(v.address)
-	network, address := "tcp", v.address
-	if path, ok := strings.CutPrefix(v.address, "unix:"); ok {
-		network, address = "unix", path
-	} else if _, _, err := net.SplitHostPort(address); err != nil {
-		return usageError("--host %q: want unix:PATH, a path with a slash, or an address with a port, as in 127.0.0.1:6060", address)
-	}
-	transport := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, address)
-	}}
-	defer transport.CloseIdleConnections()
 	if v.watch == 0 {
-		return v.show(ctx, transport)
+		return v.show(ctx)
 	}
 	tick := time.NewTicker(v.watch)
 	defer tick.Stop()
 	for {
-		if err := v.show(ctx, transport); err != nil {
+		if err := v.show(ctx); err != nil {
 			return err
 		}
 		select {
@@ -146,8 +131,8 @@ func (v *viewer) run(ctx context.Context) error {
 }
 
 // show asks the host once, and prints the answer.
-func (v *viewer) show(ctx context.Context, transport *http.Transport) error {
-	text, err := v.get(ctx, transport)
+func (v *viewer) show(ctx context.Context) error {
+	text, err := v.get(ctx)
 	if ctx.Err() != nil {
 		return nil
 	}
@@ -162,7 +147,7 @@ func (v *viewer) show(ctx context.Context, transport *http.Transport) error {
 	case v.asJSON: // a line for each
 		var line bytes.Buffer
 		if err := json.Compact(&line, text); err != nil {
-			return fmt.Errorf("%s: %w", v.address, err)
+			return fmt.Errorf("%s: %w", v.host.address, err)
 		}
 		text = append(line.Bytes(), '\n')
 	case ok && isTerminal(f):
@@ -174,34 +159,25 @@ func (v *viewer) show(ctx context.Context, transport *http.Transport) error {
 	return err
 }
 
-func (v *viewer) get(ctx context.Context, transport *http.Transport) ([]byte, error) {
+func (v *viewer) get(ctx context.Context) ([]byte, error) {
 	format, want := "text", "text/plain"
 	if v.asJSON {
 		format, want = "json", "application/json"
 	}
-	url := "http://ringtail/?format=" + format
+	url := "/?format=" + format
 	if len(v.conns) > 0 {
 		url += "&conns=" + strings.Join(v.conns, ",")
 	}
 	if v.info {
 		url += "&info"
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	resp, err := v.host.get(ctx, url)
 	if err != nil {
 		return nil, err
 	}
-	resp, err := transport.RoundTrip(r)
-	switch {
-	case errors.Is(err, os.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
-		return nil, fmt.Errorf("no host is shown at %s: run it with --debug %[1]s, as in ringtail serve --debug %[1]s …, or name another --host", v.address)
-	case errors.Is(err, os.ErrPermission):
-		return nil, fmt.Errorf("%s belongs to another user: run ringtail ss as that user, or as root", v.address)
-	case err != nil:
-		return nil, fmt.Errorf("%s: %w", v.address, err)
-	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK || !strings.HasPrefix(resp.Header.Get("Content-Type"), want) {
-		return nil, fmt.Errorf("%s is served by another program: it answers %s", v.address, resp.Status)
+		return nil, fmt.Errorf("%s is served by another program: it answers %s", v.host.address, resp.Status)
 	}
 	return io.ReadAll(resp.Body)
 }

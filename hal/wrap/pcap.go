@@ -25,6 +25,10 @@ type PcapOptions struct {
 	// Failed, if set, is called once if the writer fails, with its error. The device waits for it,
 	// so it must neither block nor use the device.
 	Failed func(error) `json:"-"`
+
+	// Select, if set, gets each packet before it is written, and returns false to leave it out. It may add comments.
+	// The goroutines of all queues call it, and wait for it.
+	Select func(*pcapng.Packet) bool `json:"-"`
 }
 
 const defaultSnapLen = 256 << 10
@@ -37,6 +41,7 @@ type Capture struct {
 	snapLen int
 	now     func() time.Time
 	failed  func(error)
+	selects func(*pcapng.Packet) bool
 	failure sync.Once // calls failed
 
 	captured, lost atomic.Uint64
@@ -66,7 +71,7 @@ func Pcap(dev hal.Device, w *pcapng.Writer, o PcapOptions) *Capture {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	c := &Capture{w: w, snapLen: o.SnapLen, now: o.Now, failed: o.Failed}
+	c := &Capture{w: w, snapLen: o.SnapLen, now: o.Now, failed: o.Failed, selects: o.Select}
 	c.id = w.AddInterface(pcapng.Interface{Name: o.Name, SnapLen: o.SnapLen})
 	c.flush()
 	c.observed = newObserved(dev, func(dir Dir, _ int) observer { return &recorder{c: c, dir: dir} })
@@ -102,7 +107,8 @@ type recorder struct {
 	c    *Capture
 	dir  Dir
 	seen []packetRecord
-	data []byte // of all of seen
+	data []byte        // of all of seen
+	next pcapng.Packet // not a local variable, because the call of selects would move that to the heap
 }
 
 // packetRecord is a packet that may pass.
@@ -131,12 +137,14 @@ func (r *recorder) confirm(packets int) {
 		dir = pcapng.Out
 	}
 	for _, s := range r.seen[:packets] {
-		p := pcapng.Packet{
+		r.next = pcapng.Packet{
 			Interface: r.c.id, Time: s.at, Data: r.data[s.from:s.to], Len: s.size, Dir: dir, Comments: s.comments(r.dir),
 		}
-		if r.c.w.Write(p) != nil {
+		switch {
+		case r.c.selects != nil && !r.c.selects(&r.next):
+		case r.c.w.Write(r.next) != nil:
 			r.c.lost.Add(1)
-		} else {
+		default:
 			r.c.captured.Add(1)
 		}
 	}

@@ -1,4 +1,4 @@
-// Package packettext writes a packet as text, for the log of a device and for the decision lists and
+// Package packettext writes a packet as text, for the log of a device, `ringtail dump`, and the decision lists and
 // reports of a simulation. Packet scripts share only [Flags]: they print packets in their own language, with
 // wildcards and the script's sequence numbers, so that a line can be pasted into a script.
 //

@@ -256,12 +256,37 @@ func TestCaptureOpensCleanInTshark(t *testing.T) {
 	t.Parallel()
 	needs(t, "tshark", "nc")
 	eachWire(t, wires, func(t *testing.T, w wire) {
-		path := filepath.Join(t.TempDir(), "c.pcapng")
+		dir, said := t.TempDir(), new(lines)
+		path, dumped, socket := filepath.Join(dir, "c.pcapng"), filepath.Join(dir, "d.pcapng"), filepath.Join(publicDir(t), "s")
+		dump := exec.CommandContext(t.Context(), binary, "dump", "--host", socket, "-w", dumped, "tcp port 80")
 		t.Run("serve", func(t *testing.T) {
-			s := w.serve(t, "--pcap", path)
+			s := w.serve(t, "--pcap", path, "--debug", socket)
+			pipe, _ := dump.StderrPipe()
+			if err := dump.Start(); err != nil {
+				t.Fatal(err)
+			}
+			if said.read(pipe); !said.wait("ready") {
+				t.Fatal(said.String())
+			}
 			s.sh("curl -sS http://10.77.0.2/bytes/1000000 > /dev/null; echo hello | nc -N 10.77.0.2 7")
 		})
+		said.closed.Wait()
+		if err := dump.Wait(); err != nil { // it ends with the host
+			t.Fatalf("%v\n%s", err, said.String())
+		}
 		opensClean(t, path)
+		opensClean(t, dumped)
+	})
+}
+
+// Other users of the machine reach a loopback address.
+func TestDumpNeedsUnixSocket(t *testing.T) {
+	t.Parallel()
+	eachWire(t, wires[:1], func(t *testing.T, w wire) {
+		s := w.serve(t, "--debug", "127.0.0.1:6060")
+		if out, err := s.own.Command(binary, "dump", "--host", "127.0.0.1:6060", "--duration", "1").CombinedOutput(); err == nil || !strings.Contains(string(out), "--debug unix:PATH") {
+			t.Errorf("%v: %s", err, out)
+		}
 	})
 }
 

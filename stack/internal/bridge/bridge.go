@@ -109,23 +109,19 @@ func New(dev hal.Device, opt Options) (*Bridge, error) {
 	br.drops.init(opt.Reasons)
 	br.mtu.Store(uint32(opt.MTU))
 	br.SetLinkAddress(tcpip.LinkAddress(info.MAC[:]))
-	var queues []hal.RxQueue
-	for i := range info.Queues {
-		rx, tx, err := dev.Queue(i)
-		if err != nil {
-			return nil, err
-		}
-		queues = append(queues, rx)
-		for _, queue := range []any{rx, tx} {
+	rx, tx, err := queuesOf(dev, info.Queues)
+	if err != nil {
+		return nil, err
+	}
+	for i := range rx {
+		for _, queue := range []any{rx[i], tx[i]} {
 			if _, ok := hal.As[hal.Pending](queue); ok {
 				br.delaying = append(br.delaying, queue)
 			}
 		}
-		if i == 0 {
-			br.tx.queue = tx // a single queue keeps the packets in order
-		}
 	}
-	br.rx.init(info, opt, queues)
+	br.tx.queue = tx[0] // a single queue keeps the packets in order
+	br.rx.init(info, opt, rx)
 	br.tx.init(info, opt)
 	return br, nil
 }

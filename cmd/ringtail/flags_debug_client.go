@@ -1,0 +1,50 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+)
+
+// A debugClient is the flag --host, with the requests to the process that has it as --debug.
+type debugClient struct{ address string }
+
+func (d *debugClient) register(c *cobra.Command) {
+	c.Flags().StringVar(&d.address, "host", defaultDebug, "the `address` that the host's process has as --debug, or the path of its socket")
+	completeChoice(c, "host", []string{defaultDebug}, cobra.ShellCompDirectiveDefault)
+}
+
+// get requests a path with its query. The caller checks the answer, and closes its body.
+func (d *debugClient) get(ctx context.Context, target string) (*http.Response, error) {
+	d.address = debugAddress(d.address)
+	network, address := "tcp", d.address
+	if path, ok := strings.CutPrefix(d.address, "unix:"); ok {
+		network, address = "unix", path
+	} else if _, _, err := net.SplitHostPort(address); err != nil {
+		return nil, usageError("--host %q: want unix:PATH, a path with a slash, or an address with a port, as in 127.0.0.1:6060", address)
+	}
+	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}}
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://ringtail"+target, nil)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := transport.RoundTrip(r)
+	switch {
+	case errors.Is(err, os.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
+		return nil, fmt.Errorf("no host is shown at %s: run it with --debug %[1]s, as in ringtail serve --debug %[1]s …, or name another --host", d.address)
+	case errors.Is(err, os.ErrPermission):
+		return nil, fmt.Errorf("%s belongs to another user: run this command as that user, or as root", d.address)
+	case err != nil:
+		return nil, fmt.Errorf("%s: %w", d.address, err)
+	}
+	return resp, nil
+}

@@ -1,0 +1,122 @@
+package debug
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+	"sync"
+
+	"github.com/ringtail-net/ringtail/hal/wrap"
+	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
+)
+
+// A Capturer records its packets on request: a ringtail.Host or a stack.Host.
+type Capturer interface {
+	Capture(context.Context, *pcapng.Writer, wrap.PcapOptions) (ended <-chan struct{}, err error)
+}
+
+// LostFormat is the comment, for package fmt, of the first packet of a [Dump] after a gap.
+const LostFormat = "%d packets before this one are missing: the reader was too slow"
+
+// minSnapLen leaves the headers that a filter reads.
+const minSnapLen = 128
+
+// Dump returns a handler that answers with the packets of the host's devices, as pcapng, until the client leaves or the
+// host is closed. `ringtail dump` asks for it at the path /dump. It serves one client at a time.
+//
+// ?snaplen=N keeps the first N bytes of each packet, but at least 128. ?filter= selects packets by a part of tcpdump's
+// language: "[src|dst] host ADDRESS", "net PREFIX" and "port NUMBER"; tcp, udp, icmp, icmp6, arp, ip and ip6; and, or, not
+// and parentheses. It has at most 1,024 bytes, and no names. Fragments have no ports.
+//
+// The host never waits for the client. While 8 MiB wait for it, packets are left out: see [LostFormat].
+//
+// The trap: the client reads all that the host sends and receives. Serve it only on a Unix socket of [Listen]. Every user of
+// the machine reaches a loopback address.
+func Dump(h Capturer) http.Handler {
+	return readOnly(func(w http.ResponseWriter, r *http.Request) {
+		selects, err := parseFilter(r.FormValue("filter"))
+		if err != nil {
+			http.Error(w, "filter: "+err.Error(), http.StatusBadRequest)
+			return
+		}
+		snapLen, err := strconv.ParseUint(cmp.Or(r.FormValue("snaplen"), "0"), 10, 31)
+		if err != nil {
+			http.Error(w, "snaplen: want a number of bytes", http.StatusBadRequest)
+			return
+		}
+		b := &backlog{wake: make(chan struct{}, 1)}
+		o := wrap.PcapOptions{Select: func(p *pcapng.Packet) bool { return selects(headersOf(p.Data)) && b.admit(p) }}
+		if snapLen > 0 {
+			o.SnapLen = max(int(snapLen), minSnapLen)
+		}
+		ctx, stop := context.WithCancel(r.Context())
+		defer stop()
+		capture := pcapng.NewWriter(b, "ringtail")
+		ended, err := h.Capture(ctx, capture, o)
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusConflict)
+			return
+		}
+		w.Header().Set("Content-Type", "application/x-pcapng")
+		var blocks []byte
+		for last := false; !last; {
+			select {
+			case <-b.wake:
+			case <-ended:
+				last = true
+				capture.Flush()
+			}
+			blocks = b.swap(blocks[:0])
+			if _, err := w.Write(blocks); err != nil || r.Method == http.MethodHead {
+				stop()
+			}
+			http.NewResponseController(w).Flush() // fails with the connection, and then the next Write does
+		}
+	})
+}
+
+// A backlog has the blocks of a capture that wait for the client.
+type backlog struct {
+	wake chan struct{} // buffered, for one signal
+
+	mu     sync.Mutex
+	blocks []byte
+	lost   int // packets since the last one that was admitted
+}
+
+const maxBacklog = 8 << 20 // bytes
+
+// admit reports whether there is room for a packet. It adds the comment about a gap.
+func (b *backlog) admit(p *pcapng.Packet) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.blocks) >= maxBacklog {
+		b.lost++
+		return false
+	}
+	if b.lost > 0 {
+		p.Comments, b.lost = append(p.Comments, fmt.Sprintf(LostFormat, b.lost)), 0
+	}
+	return true
+}
+
+func (b *backlog) Write(blocks []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.blocks = append(b.blocks, blocks...)
+	select {
+	case b.wake <- struct{}{}:
+	default:
+	}
+	return len(blocks), nil
+}
+
+// swap returns the blocks, and takes the memory for the next ones.
+func (b *backlog) swap(empty []byte) (blocks []byte) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	blocks, b.blocks = b.blocks, empty
+	return blocks
+}
