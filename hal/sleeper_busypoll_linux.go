@@ -9,7 +9,8 @@ import (
 // busyPoll decides whether the goroutine in Wait polls for a moment before it sleeps. To sleep and be woken costs more
 // than to poll during a short exchange. But polling that finds nothing takes CPU time from other threads; on a machine
 // with one CPU, from the peer itself. So polling starts after some short sleeps in a row, and backs off if it finds
-// nothing. A sleeper that becomes idle polls once without a result.
+// nothing. A sleeper that becomes idle polls once without a result. api.Config.Spin runs whole turns instead, which
+// costs more.
 type busyPoll struct {
 	short   int // short sleeps in a row
 	backoff backoff.Backoff

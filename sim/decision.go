@@ -11,6 +11,24 @@ import (
 	"github.com/ringtail-net/ringtail/hal/wrap"
 )
 
+// A seed repeats a failure, but does not explain it. So a run records its decisions. Each is one fault of one frame, which
+// is identified by cable, direction and number. A position in a stream of random numbers would not do: if one were left out,
+// all later ones would change.
+//
+//   - wrap.Link separates the random choice from its effect, so a replay runs the same code with recorded choices.
+//   - For partitions, cuts, full queues and rules, the list has the frames that they dropped. So the search shows which of
+//     these frames matter.
+//   - The list has neither what a link does to every frame (delay, rate, MTU) nor the program's actions. Both happen again.
+//   - The jitter of all frames of a direction is one decision, because nearly every frame has jitter and few failures need
+//     it.
+//   - The search for a short list is delta debugging. Each run is a process, so panics and deadlocks can be shrunk too.
+//   - During the search a frame is identified by a fingerprint of its content. Otherwise a retransmission that is no longer
+//     needed would change the numbers of all later frames.
+//   - Two failures are the same if their first errors have the same place and text, without numbers, times and quoted words.
+//
+// The price: memory for each frame with a decision, and a list belongs to the frames of one program. Package testing does
+// not distinguish errors from log lines, so the first error is the last line before the loop noticed the failure.
+
 // frameDecisions are all decisions about one frame. With the zero value the frame passes without a
 // fault.
 type frameDecisions struct {

@@ -11,6 +11,9 @@ import (
 // have waited for room, are executed as one Write. A write waits at most for the other
 // tasks of its turn. Without other tasks it is executed at once. The peer receives the same stream. Each write is
 // complete when its own last byte is accepted, in order.
+//
+// A cork, as Linux's TCP_CORK, would need more state, and a stream stalls if the program does not remove it. The price: on
+// the net API, bytes are sent together for certain only if one Write has them all.
 
 // Writes are coalesced until they have maxCoalescedBytes, which the last one may exceed,
 // or maxCoalescedBuffers. A larger write gains nothing: it fills a GSO packet by itself.

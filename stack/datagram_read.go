@@ -11,7 +11,9 @@ import (
 )
 
 // datagramReads is the fast path of a host for received datagrams: they are copied from the device into the waiting read.
-// If no read waits gVisor queues them. It is on if Host.bypassesIP is, and used under the lock of the turn only.
+// That saves gVisor's packet buffer, queue and notification. gVisor gets a datagram if no read waits, or if it has an earlier
+// one or an error for the socket. So the order is kept. A receive queue of our own would have to repeat gVisor's limits and
+// errors. The path is on if Host.bypassesIP is, and used under the lock of the turn only.
 type datagramReads struct {
 	h       *Host
 	sockets map[stack.TransportEndpoint]*socket // UDP sockets

@@ -9,6 +9,15 @@ import (
 )
 
 // The fast path of a host for sent datagrams. It is on if Host.bypassesIP is.
+//
+// A datagram is copied into a frame, behind the headers of a cached route. gVisor caches routes for connected sockets only,
+// and a connected endpoint for each peer would receive that peer's datagrams in place of the socket. The destinations behind
+// a router share one. The cache is emptied when an address or a route changes. The neighbour's entry ages as if gVisor had
+// sent the datagram.
+//
+// gVisor's endpoint sends the rest: multicast, broadcast, datagrams to the host itself or to an unresolved neighbour, those
+// with a TTL of their own, those that may need fragments, and those that would overtake others.
+// TestDatagramsEqualThoseOfEndpoint compares the frames of both paths.
 
 // fastRoute returns the key of the cached route of a datagram, and its destination port. It returns false if gVisor has to
 // send the datagram.

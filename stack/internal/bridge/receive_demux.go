@@ -15,8 +15,16 @@ import (
 // datagrams, segments of established connections, and with [Flows] also those of handshakes. The IP layer would repeat the
 // checks of their addresses for every packet. Fragments and packets with IP options or extension headers go through it.
 //
+// The IP layer also handles multicast, broadcast, and datagrams without a socket. Its counters count both paths.
+//
+// The destination must belong to the interface that received the packet, and the source must be valid for a peer.
+// Otherwise a machine could send packets in the name of one in another network (as in CVE-2019-14899).
+//
 // This is correct only if nothing else inspects packets on their way: no packet filters, no raw
-// sockets, no forwarding.
+// sockets, no forwarding. So it is off with a host's Config.Forward or Config.Foreign, and after gvisorlink.Do.
+//
+// The price: code that depends on how gVisor's IP layer passes packets on. TestFastPathsMatchIPLayer gives random frames to
+// a host that bypasses the IP layer and to one that does not, and compares everything that is read, sent and counted.
 type earlyDemux struct {
 	stack      *stack.Stack // nil: neither early demux nor flows
 	enabled    bool
