@@ -106,7 +106,7 @@ func (d *dumper) run(ctx context.Context, filter string) (err error) {
 		fmt.Fprintln(d.con.err, "the host has ended")
 		err = nil
 	}
-	fmt.Fprintf(d.con.err, "%d packets, %d left out\n", d.packets, d.lost)
+	fmt.Fprintf(d.con.err, "packets: %d, left out: %d\n", d.packets, d.lost)
 	return err
 }
 
