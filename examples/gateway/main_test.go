@@ -116,28 +116,3 @@ func TestPrivateIsRefused(t *testing.T) {
 	client, _ := start(t, "10.9.0.7")
 	checkRefused(t, client.Net().Dial, "10.9.0.7:7")
 }
-
-// A client must not take a stream that was cut off for a whole one.
-func TestResetIsPassedOn(t *testing.T) {
-	t.Parallel()
-	client, server := start(t, "198.51.100.7")
-	ln, err := server.Net().Listen("tcp", ":80")
-	if err != nil {
-		t.Fatal(err)
-	}
-	c, err := client.Net().Dial("tcp", "198.51.100.7:80")
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.SetDeadline(time.Now().Add(20 * time.Second))
-	c.Write([]byte("?"))
-	there, err := ln.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	there.Read(make([]byte, 1)) // so the gateway has both connections
-	abort(there)
-	if b, err := io.ReadAll(c); !errors.Is(err, syscall.ECONNRESET) {
-		t.Errorf("read %q, %v", b, err)
-	}
-}

@@ -1,16 +1,18 @@
-package main
+package gateway
 
 import (
-	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math"
 	"net"
 	"net/netip"
 	"slices"
+	"sync"
+	"time"
 )
 
-// private are the addresses that mean something else to this machine than to a client: the machine
+// private are the addresses that mean something else to this machine than to a guest: the machine
 // itself, its local networks, and the metadata services of clouds, which hand out credentials.
 var private = []netip.Prefix{
 	netip.MustParsePrefix("0.0.0.0/8"), // a dial reaches the machine
@@ -30,44 +32,56 @@ var private = []netip.Prefix{
 	netip.MustParsePrefix("ff00::/8"),
 }
 
-// rules decide which destinations clients may reach. The longest prefix that contains a destination
-// decides, and an allowed one wins a tie. So allowing a network does not allow the machine's address in it.
+var loopbackAddr = netip.MustParseAddr(LoopbackAddr)
+
+// ErrDenied is wrapped by the error of a flow to a denied destination. Dial and Lookup of a [Gateway] may return it too.
+var ErrDenied = errors.New("denied")
+
+// ownAddrsAge is how long a list of the machine's addresses is used. Reading it takes longer than a dial.
+const ownAddrsAge = 100 * time.Millisecond
+
+// rules decide which destinations guests may reach: see Gateway.Allow. Their methods are safe for concurrent use.
 type rules struct {
-	allowed []netip.Prefix
-	own     func() ([]net.Addr, error) // the machine's addresses, which may change at any time
+	allowed        []netip.Prefix
+	interfaceAddrs func() ([]net.Addr, error) // the machine's addresses, which may change at any time
+
+	mu     sync.Mutex // guards the following
+	denied []netip.Prefix
+	read   time.Time // when denied was made
 }
 
-// allow adds a prefix. It is the function of a flag.
-func (r *rules) allow(text string) error {
-	p, err := netip.ParsePrefix(text)
-	r.allowed = append(r.allowed, p)
-	return err
-}
-
-// guard returns a function that dials permitted addresses only.
-func (r *rules) guard(dial dialFunc) dialFunc {
-	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		to, err := netip.ParseAddrPort(address)
-		if err != nil {
-			return nil, err
-		}
-		own, err := r.own()
-		if err != nil {
-			return nil, err
-		}
-		denied := slices.Clone(private)
-		for _, a := range own {
-			if p, err := netip.ParsePrefix(a.String()); err == nil {
-				denied = append(denied, netip.PrefixFrom(p.Addr(), p.Addr().BitLen()), broadcast(p))
-			}
-		}
-		for _, ip := range meanings(to.Addr()) {
-			if longest(denied, ip) > longest(r.allowed, ip) {
-				return nil, fmt.Errorf("%v is private: see --allow", ip)
-			}
-		}
-		return dial(ctx, network, address)
+// check returns nil if guests may reach an address.
+func (r *rules) check(to netip.Addr) error {
+	denied, err := r.deniedNow()
+	if err != nil {
+		return fmt.Errorf("reading the machine's addresses: %w", err)
 	}
+	for _, ip := range meanings(to) {
+		if longest(denied, ip) > longest(r.allowed, ip) {
+			return fmt.Errorf("%w: %v is private or the machine's own; allow %v to reach it", ErrDenied, ip, netip.PrefixFrom(ip, ip.BitLen()))
+		}
+	}
+	return nil
+}
+
+// deniedNow returns the private prefixes and the machine's addresses.
+func (r *rules) deniedNow() ([]netip.Prefix, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if time.Since(r.read) < ownAddrsAge {
+		return r.denied, nil
+	}
+	own, err := r.interfaceAddrs()
+	if err != nil {
+		return nil, err
+	}
+	r.denied, r.read = slices.Clone(private), time.Now()
+	for _, a := range own {
+		if p, err := netip.ParsePrefix(a.String()); err == nil {
+			r.denied = append(r.denied, netip.PrefixFrom(p.Addr(), p.Addr().BitLen()), broadcast(p))
+		}
+	}
+	return r.denied, nil
 }
 
 // broadcast returns the broadcast address of a network, whose datagrams the machine receives too. Without

@@ -1,13 +1,13 @@
-package main
+package gateway
 
 import (
-	"context"
+	"errors"
 	"net"
+	"net/netip"
 	"strings"
 	"testing"
 )
 
-// The dial function of this test only records that it was called.
 func TestRules(t *testing.T) {
 	for _, c := range []struct{ allow, permitted, denied string }{
 		{
@@ -20,7 +20,7 @@ func TestRules(t *testing.T) {
 		{allow: "10.0.0.1/32", permitted: "10.0.0.1", denied: "10.0.0.7"},
 		{allow: "0.0.0.0/0 ::/0", denied: "127.0.0.1 169.254.169.254 fd00:ec2::254"},
 	} {
-		r := rules{own: func() (own []net.Addr, _ error) {
+		r := rules{interfaceAddrs: func() (own []net.Addr, _ error) {
 			for _, a := range []string{"10.0.0.1/24", "198.51.100.1/24", "2001:db8::1/64"} {
 				ip, network, _ := net.ParseCIDR(a)
 				own = append(own, &net.IPNet{IP: ip, Mask: network.Mask})
@@ -28,19 +28,12 @@ func TestRules(t *testing.T) {
 			return own, nil
 		}}
 		for _, p := range strings.Fields(c.allow) {
-			if err := r.allow(p); err != nil {
-				t.Fatal(err)
-			}
+			r.allowed = append(r.allowed, netip.MustParsePrefix(p))
 		}
-		for want, ips := range map[bool]string{true: c.permitted, false: c.denied} {
+		for want, ips := range map[error]string{nil: c.permitted, ErrDenied: c.denied} {
 			for _, ip := range strings.Fields(ips) {
-				dialed := false
-				_, err := r.guard(func(context.Context, string, string) (net.Conn, error) {
-					dialed = true
-					return nil, nil
-				})(t.Context(), "tcp", net.JoinHostPort(ip, "80"))
-				if dialed != want || (err == nil) != want {
-					t.Errorf("%s with --allow %q: dialed %v, %v", ip, c.allow, dialed, err)
+				if err := r.check(netip.MustParseAddr(ip)); !errors.Is(err, want) {
+					t.Errorf("%s with Allow %q: got %v, want %v", ip, c.allow, err, want)
 				}
 			}
 		}

@@ -1,0 +1,97 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/ringtail-net/ringtail/core"
+)
+
+// The name and the address by which guests reach 127.0.0.1 of the machine, if [Gateway].Loopback is set.
+const (
+	LoopbackName = "host.ringtail.internal"
+	LoopbackAddr = "192.0.0.127"
+)
+
+// The defaults of a Gateway and of a Forwarder.
+const (
+	defaultTimeout = 15 * time.Second
+	defaultIdle    = time.Minute
+)
+
+// A Gateway is the router and the name server of guests. The zero value lets them reach all public addresses, by the
+// machine's sockets and its resolver. Do not change the fields during Serve. Many goroutines call the functions at once.
+type Gateway struct {
+	// Dial returns the connection that carries a flow, or an error to refuse the flow. It gets only flows whose
+	// destination is not denied. The guest's connect waits meanwhile. Nil: a [net.Dialer] dials f.Target.
+	//
+	// The connection may lead anywhere, such as to a fake server that listens on the host. [Join] lists what it needs.
+	Dial func(ctx context.Context, f *Flow) (net.Conn, error)
+
+	// Done, if set, is called once for each flow when it has ended, also if it was denied or refused. err is nil after
+	// an orderly end, and after a UDP conversation has expired.
+	Done func(f *Flow, err error)
+
+	// Lookup returns the addresses of both families for a name that a guest asks for. The name is in lower case and has
+	// no final dot. The guest gets NXDOMAIN for [ErrDenied] and for a [net.DNSError] with IsNotFound, and SERVFAIL for
+	// other errors. Queries for other records than addresses get empty answers, without a call.
+	//
+	// Nil: the machine's resolver is asked for each query, also for MX, SRV and TXT records.
+	Lookup func(ctx context.Context, guest netip.Addr, name string) ([]netip.Addr, error)
+
+	// Allow has exceptions to the denied destinations, which the package comment lists. The longest prefix that
+	// contains a destination decides, and an allowed one wins a tie. So 192.168.1.0/24 opens that network, but not the
+	// machine's address in it, and 0.0.0.0/0 opens nothing.
+	Allow []netip.Prefix
+
+	// Loopback lets guests reach all ports of the machine's 127.0.0.1, as [LoopbackName] or [LoopbackAddr].
+	Loopback bool
+
+	// DHCP leases the other addresses of the host's first IPv4 prefix to guests. RA advertises the host's IPv6 prefixes
+	// of 64 bits, from which guests take addresses (SLAAC). Both announce the host as router and name server, and its
+	// MTU. They need a device with Ethernet frames. Leave them off on a link that has another router.
+	DHCP, RA bool
+
+	// Timeout limits a call of Dial or of Lookup. Zero: 15 seconds.
+	Timeout time.Duration
+
+	// Idle is the time without a datagram after which a UDP conversation ends, at most twice as long. Zero: a minute.
+	Idle time.Duration
+}
+
+// A server is one call of Serve.
+type server struct {
+	Gateway // with the defaults filled in
+	host    *core.Host
+	rules   rules
+	running sync.WaitGroup // every goroutine
+}
+
+// Serve serves the guests of a host until ctx ends, and then returns nil. It returns an error if a service cannot
+// start, or if the host is closed or fails. Before it returns it resets the flows that are left, and waits for their
+// calls of Done. The host stays open. A Gateway can serve several hosts at once.
+//
+// Serve takes port 53 of the host, and port 67 for DHCP. The host's other ports stay the program's.
+func (g *Gateway) Serve(ctx context.Context, host *core.Host) error {
+	s := &server{Gateway: *g, host: host, rules: rules{allowed: g.Allow, interfaceAddrs: net.InterfaceAddrs}}
+	s.Timeout, s.Idle = cmp.Or(s.Timeout, defaultTimeout), cmp.Or(s.Idle, defaultIdle)
+	if s.Dial == nil {
+		s.Dial = func(ctx context.Context, f *Flow) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, f.Network, f.Target.String())
+		}
+	}
+	serving, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	for _, network := range []string{"tcp", "udp"} {
+		s.running.Go(func() { fail(s.intercept(serving, network)) })
+	}
+	s.running.Wait()
+	if ctx.Err() != nil {
+		return nil
+	}
+	return context.Cause(serving)
+}

@@ -1,0 +1,148 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"syscall"
+
+	"github.com/ringtail-net/ringtail/api"
+)
+
+// Counters count what is forwarded. Several connections may share them.
+type Counters struct {
+	ToTarget, ToClient atomic.Uint64 // bytes
+	Dropped            atomic.Uint64 // datagrams that could not be passed on
+}
+
+// Join copies between two connections in both directions until both have ended, and closes them. It adds to n as it
+// copies.
+//
+// The end of a stream is passed on by CloseWrite, and the other direction stays open. A connection without that method
+// is closed instead. After an error, or when ctx ends, Join resets both, so that neither side takes a part of the data
+// for the whole. It returns that error.
+//
+// If client is a UDP socket, Join copies datagrams, also empty ones, until a read fails.
+func Join(ctx context.Context, client, target net.Conn, n *Counters) error {
+	return join(ctx, client, target, nil, n)
+}
+
+// join is Join for a client from which the bytes in first were read already.
+func join(ctx context.Context, client, target net.Conn, first []byte, n *Counters) error {
+	_, udp := client.LocalAddr().(*net.UDPAddr)
+	var once sync.Once
+	var result error
+	end := func(err error) {
+		once.Do(func() {
+			if udp && errors.Is(err, syscall.ETIMEDOUT) { // the conversation has expired
+				err = nil
+			}
+			if result = err; err != nil {
+				Reset(client)
+				Reset(target)
+				return
+			}
+			client.Close()
+			target.Close()
+		})
+	}
+	defer context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })()
+	pass := func(to, from net.Conn, first []byte, count *atomic.Uint64) {
+		var err error
+		if udp {
+			err = copyDatagrams(to, from, count, &n.Dropped)
+		} else {
+			err = copyStream(to, from, first, count)
+		}
+		if err != nil {
+			end(err)
+		}
+	}
+	var up sync.WaitGroup
+	up.Go(func() { pass(target, client, first, &n.ToTarget) })
+	pass(client, target, nil, &n.ToClient)
+	up.Wait()
+	end(nil)
+	return result
+}
+
+// Reset closes a connection so that its peer gets an error: a reset, or for an intercepted UDP conversation "port
+// unreachable".
+func Reset(c net.Conn) {
+	switch c := c.(type) { // the calls fail only if c is closed
+	case interface{ SetLinger(int) error }:
+		c.SetLinger(0)
+	case interface{ SetOption(api.Option) error }:
+		c.SetOption(api.Linger(0))
+	}
+	c.Close()
+}
+
+// copyStream copies one direction, and its end.
+func copyStream(to, from net.Conn, first []byte, count *atomic.Uint64) (err error) {
+	w := writerFunc(func(b []byte) (int, error) {
+		n, err := to.Write(b)
+		count.Add(uint64(n))
+		return n, err
+	})
+	if len(first) > 0 {
+		if _, err := w(first); err != nil {
+			return err
+		}
+	}
+	if c, ok := from.(*api.Conn); ok {
+		_, err = c.WriteTo(w) // holds no buffer while it waits
+	} else {
+		err = readEach(from, w)
+	}
+	if err != nil && err != io.EOF {
+		return err
+	}
+	half, ok := to.(interface{ CloseWrite() error })
+	if !ok {
+		return to.Close()
+	}
+	if err := half.CloseWrite(); !errors.Is(err, syscall.ENOTCONN) { // a peer that has closed its connection needs no end
+		return err
+	}
+	return nil
+}
+
+// copyDatagrams copies one direction until it fails.
+func copyDatagrams(to, from net.Conn, count, dropped *atomic.Uint64) error {
+	return readEach(from, func(b []byte) (int, error) {
+		n, err := to.Write(b)
+		count.Add(uint64(n))
+		if err != nil {
+			dropped.Add(1)
+		}
+		// A write may be the first to report "port unreachable". Other errors only lose this datagram.
+		if errors.Is(err, syscall.ECONNREFUSED) {
+			return n, err
+		}
+		return n, nil
+	})
+}
+
+type writerFunc func([]byte) (int, error)
+
+func (w writerFunc) Write(b []byte) (int, error) { return w(b) }
+
+// readEach writes the bytes of each read to w, until a read or a write fails. Unlike io.Copy it passes empty datagrams.
+func readEach(from net.Conn, w writerFunc) error {
+	b := make([]byte, 64<<10)
+	for {
+		n, err := from.Read(b)
+		if n > 0 || err == nil {
+			if _, err := w(b[:n]); err != nil {
+				return err
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
