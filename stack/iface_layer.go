@@ -30,10 +30,22 @@ func (l *interfaceLayer) WritePacketToRemote(to tcpip.LinkAddress, pkt *stack.Pa
 
 // WritePacket implements stack.NetworkInterface.
 func (l *interfaceLayer) WritePacket(r *stack.Route, pkt *stack.PacketBuffer) tcpip.Error {
-	if l.h.isSecondary() && isNeighborAnswer(pkt) {
-		return nil
+	if isNeighborAnswer(pkt) {
+		if l.h.isSecondary() {
+			return nil
+		}
+		if br := l.h.bridgeOf(l.ID()); br != nil && br.IsRouter() && pkt.NetworkProtocolNumber == header.IPv6ProtocolNumber {
+			setRouterFlag(r, pkt)
+		}
 	}
 	return l.NetworkInterface.WritePacket(r, pkt)
+}
+
+// setRouterFlag changes a neighbour advertisement. gVisor sets the flag only if it forwards packets itself.
+func setRouterFlag(r *stack.Route, pkt *stack.PacketBuffer) {
+	icmp := header.ICMPv6(pkt.TransportHeader().Slice())
+	header.NDPNeighborAdvert(icmp.MessageBody()).SetRouterFlag(true)
+	icmp.SetChecksum(header.ICMPv6Checksum(header.ICMPv6ChecksumParams{Header: icmp, Src: r.LocalAddress(), Dst: r.RemoteAddress()}))
 }
 
 // isNeighborAnswer reports whether a packet is an ARP reply or a neighbour advertisement. Each core learns from a request,

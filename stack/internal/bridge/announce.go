@@ -20,7 +20,8 @@ func (br *Bridge) Announce(a netip.Addr) {
 	body := make([]byte, header.NDPNAMinimumSize)
 	header.NDPNeighborAdvert(body).SetTargetAddress(addressOf(a))
 	header.NDPNeighborAdvert(body).SetOverrideFlag(true)
-	br.sendNDP(header.ICMPv6NeighborAdvert, addressOf(a), header.IPv6AllNodesMulticastAddress, body,
+	header.NDPNeighborAdvert(body).SetRouterFlag(br.IsRouter())
+	br.sendNDP(header.ICMPv6NeighborAdvert, hal.MAC{}, addressOf(a), header.IPv6AllNodesMulticastAddress, body,
 		header.NDPTargetLinkLayerAddressOption(br.LinkAddress()))
 }
 
@@ -31,12 +32,12 @@ func (br *Bridge) SolicitRouters(from netip.Addr) {
 	if !from.IsUnspecified() {
 		options = append(options, header.NDPSourceLinkLayerAddressOption(br.LinkAddress()))
 	}
-	br.sendNDP(header.ICMPv6RouterSolicit, addressOf(from), header.IPv6AllRoutersLinkLocalMulticastAddress,
+	br.sendNDP(header.ICMPv6RouterSolicit, hal.MAC{}, addressOf(from), header.IPv6AllRoutersLinkLocalMulticastAddress,
 		make([]byte, header.NDPRSMinimumSize), options...)
 }
 
-// sendNDP sends a message of neighbour discovery to a group.
-func (br *Bridge) sendNDP(kind header.ICMPv6Type, from, to tcpip.Address, body []byte, options ...header.NDPOption) {
+// sendNDP sends a message of neighbour discovery to a group: to all its members, or to one if station is not zero.
+func (br *Bridge) sendNDP(kind header.ICMPv6Type, station hal.MAC, from, to tcpip.Address, body []byte, options ...header.NDPOption) {
 	size := header.ICMPv6HeaderSize + len(body) + header.NDPOptionsSerializer(options).Length()
 	v := buffer.NewViewSize(header.IPv6MinimumSize + size)
 	ip := header.IPv6(v.AsSlice())
@@ -48,7 +49,10 @@ func (br *Bridge) sendNDP(kind header.ICMPv6Type, from, to tcpip.Address, body [
 	n := copy(icmp.MessageBody(), body)
 	header.NDPOptions(icmp.MessageBody()[n:]).Serialize(options)
 	icmp.SetChecksum(header.ICMPv6Checksum(header.ICMPv6ChecksumParams{Header: icmp, Src: from, Dst: to}))
-	br.send(hal.MAC([]byte(header.EthernetAddressFromMulticastIPv6Address(to))), header.IPv6ProtocolNumber, v)
+	if station == (hal.MAC{}) {
+		station = hal.MAC([]byte(header.EthernetAddressFromMulticastIPv6Address(to)))
+	}
+	br.send(station, header.IPv6ProtocolNumber, v)
 }
 
 func (br *Bridge) announce4(a netip.Addr) {

@@ -56,6 +56,8 @@ func advertisementOf(h *offload.Headers, chain []hal.Frame) (a Advertisement, ok
 
 // Types of options.
 const (
-	optionMTU        = 5
-	optionSearchList = 31
+	optionPrefix      = 3
+	optionMTU         = 5
+	optionNameServers = 25
+	optionSearchList  = 31
 )

@@ -1,0 +1,95 @@
+package stack
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/ringtail-net/ringtail/hal"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
+)
+
+// The times of router advertisements (RFC 4861, section 6.2.1). The routes of a station survive several lost ones.
+const (
+	advertiseInterval = 200 * time.Second
+	advertiseLifetime = 30 * time.Minute
+	advertiseRetry    = 100 * time.Millisecond // while the link-local address is checked for duplicates
+)
+
+var allRouters = netip.MustParseAddr("ff02::2")
+
+// Advertise makes the host the IPv6 router and name server of its first interface's link, until ctx ends. It advertises
+// the MTU and the configured prefixes of 64 bits, from which other hosts take addresses: at once, every 200 seconds, and
+// to each host that solicits. It neither forwards packets nor answers queries; package gateway does, and calls it.
+//
+// Advertise returns the error of ctx, or [net.ErrClosed] when the host is closed. It fails at once without such a prefix,
+// or during another call.
+func (h *Host) Advertise(ctx context.Context) (err error) {
+	var stop func()
+	h.do(func() { stop, err = h.beginAdvertising() })
+	if err != nil {
+		return err
+	}
+	select {
+	case <-h.ended:
+		return net.ErrClosed
+	case <-ctx.Done():
+		h.do(stop)
+		return ctx.Err()
+	}
+}
+
+func (h *Host) beginAdvertising() (stop func(), err error) {
+	if h.closed {
+		return nil, net.ErrClosed
+	}
+	var i *iface
+	var addrs []netip.Addr
+	if len(h.interfaces) > 0 {
+		i = h.interfaces[0]
+		for _, p := range i.addrs {
+			if p.Bits() == 64 && p.Addr().IsGlobalUnicast() {
+				addrs = append(addrs, p.Addr())
+			}
+		}
+	}
+	if len(addrs) == 0 {
+		return nil, errors.New("no prefix to advertise: give the host an IPv6 address with a prefix of 64 bits, such as fd00::2/64")
+	}
+	if i.bridge.IsRouter() {
+		return nil, errors.New("the host advertises already")
+	}
+	if err := h.countGroup(membership{i, allRouters}, +1); err != nil {
+		return nil, err
+	}
+	h.st.JoinGroup(ipv6.ProtocolNumber, i.id, header.IPv6AllRoutersLinkLocalMulticastAddress) // for switches that snoop
+	send := func(to hal.MAC) bool {
+		k := slices.IndexFunc(i.auto, func(a autoAddr) bool { return a.usable && a.Addr().IsLinkLocalUnicast() })
+		if k >= 0 && i.failed == nil {
+			i.bridge.Advertise(to, i.auto[k].Addr(), addrs, advertiseLifetime)
+		}
+		return k >= 0
+	}
+	// Only the station that solicits gets the answer, so a flood of solicitations reaches no other.
+	i.bridge.OnSolicitation(func(from hal.MAC) { send(from) })
+	var repeat *timer
+	repeat = h.clock.afterFunc(0, func() {
+		if send(hal.MAC{}) {
+			repeat.Reset(advertiseInterval)
+		} else {
+			repeat.Reset(advertiseRetry)
+		}
+	})
+	return func() {
+		if !h.closed {
+			repeat.Stop()
+			i.bridge.OnSolicitation(nil)
+			h.st.LeaveGroup(ipv6.ProtocolNumber, i.id, header.IPv6AllRoutersLinkLocalMulticastAddress)
+			h.countGroup(membership{i, allRouters}, -1)
+		}
+	}, nil
+}
