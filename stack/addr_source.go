@@ -73,7 +73,11 @@ func (s *socket) sendFrom(what source, to *tcpip.FullAddress, from netip.Addr) e
 	case h.st.CheckLocalAddress(0, network, gvisorAddr(from)) == 0:
 		return syscall.EADDRNOTAVAIL
 	}
-	r, err := h.st.FindRoute(to.NIC, gvisorAddr(from), to.Addr, network, false)
+	nic := to.NIC
+	if to.Addr == header.IPv4Broadcast { // as on Linux it needs no route, and leaves by the interface of its source
+		nic = h.st.CheckLocalAddress(0, network, gvisorAddr(from))
+	}
+	r, err := h.st.FindRoute(nic, gvisorAddr(from), to.Addr, network, false)
 	if err != nil {
 		return errno(err)
 	}
