@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"sync"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -21,10 +22,11 @@ type Flow struct {
 
 	Counters // may be read at any time
 
-	pending  *api.PendingConn
-	deadline time.Time // of Gateway.Dial
-	client   net.Conn  // nil until the flow is accepted
-	peeked   bytes.Buffer
+	pending *api.PendingConn
+	dialCtx context.Context // of Gateway.Dial
+	endPeek func() bool     // nil: Peek was not called
+	client  net.Conn        // nil until the flow is accepted
+	peeked  bytes.Buffer
 }
 
 // maxPeek is how many bytes the reader of Peek returns. A ClientHello needs a few thousand.
@@ -32,7 +34,7 @@ const maxPeek = 64 << 10
 
 // Peek accepts a TCP connection before its dial, and returns a reader of the guest's first 64 KiB, such as the
 // ClientHello of TLS. The target still gets all bytes. Call it at most once, and use the reader only within
-// [Gateway].Dial. Reads fail when Gateway.Timeout is over.
+// [Gateway].Dial. Reads fail when the context of Dial ends.
 //
 // The price: the guest's connect succeeds even if the target is dead. An error of Dial then resets the connection.
 func (f *Flow) Peek() (io.Reader, error) {
@@ -44,31 +46,30 @@ func (f *Flow) Peek() (io.Reader, error) {
 		return nil, err
 	}
 	f.client = client
-	client.SetReadDeadline(f.deadline) // fails only with the connection
+	f.endPeek = context.AfterFunc(f.dialCtx, func() { client.SetReadDeadline(time.Unix(1, 0)) })
 	return io.TeeReader(io.LimitReader(client, maxPeek), &f.peeked), nil
 }
 
-// intercept serves the flows of one network until ctx ends or the host fails.
-func (s *server) intercept(ctx context.Context, network string) error {
-	in, err := s.host.Net().Intercept(network, api.InterceptConfig{Timeout: 2 * s.Timeout, Idle: s.Idle})
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	defer context.AfterFunc(ctx, func() { in.Close() })()
-	for {
-		p, err := in.Next()
-		if err != nil {
-			return err
-		}
-		f := &Flow{Network: network, Source: p.Source(), Destination: p.Destination(), Target: p.Destination(), pending: p}
-		s.running.Go(func() {
-			err := s.forward(ctx, f)
-			p.Refuse() // does nothing after Accept
-			if s.Done != nil {
-				s.Done(f, err)
+// intercept returns a function that opens the interceptor of a network.
+func (s *server) intercept(network string) func() (service, error) {
+	return func() (service, error) {
+		// A request must outlast its dial.
+		in, err := s.host.Net().Intercept(network, api.InterceptConfig{Timeout: 2 * s.Timeout, Idle: s.Idle})
+		return service{in, func(ctx context.Context, running *sync.WaitGroup) error {
+			p, err := in.Next()
+			if err != nil {
+				return err
 			}
-		})
+			f := &Flow{Network: network, Source: p.Source(), Destination: p.Destination(), Target: p.Destination(), pending: p}
+			running.Go(func() {
+				err := s.forward(ctx, f)
+				p.Refuse() // does nothing after Accept
+				if s.Done != nil {
+					s.Done(f, err)
+				}
+			})
+			return nil
+		}}, err
 	}
 }
 
@@ -98,10 +99,10 @@ func (s *server) dial(ctx context.Context, f *Flow) (net.Conn, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
-	f.deadline, _ = ctx.Deadline()
+	f.dialCtx = ctx
 	target, err := s.Dial(ctx, f)
-	if f.client != nil {
-		f.client.SetReadDeadline(time.Time{})
+	if f.endPeek != nil {
+		f.endPeek()
 	}
 	return target, err
 }

@@ -3,24 +3,21 @@ package gateway
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"io"
 	"net"
 	"net/netip"
 	"sync"
 	"time"
 
 	"github.com/ringtail-net/ringtail/core"
+	"github.com/ringtail-net/ringtail/stack"
 )
 
 // The name and the address by which guests reach 127.0.0.1 of the machine, if [Gateway].Loopback is set.
 const (
 	LoopbackName = "host.ringtail.internal"
 	LoopbackAddr = "192.0.0.127"
-)
-
-// The defaults of a Gateway and of a Forwarder.
-const (
-	defaultTimeout = 15 * time.Second
-	defaultIdle    = time.Minute
 )
 
 // A Gateway is the router and the name server of guests. The zero value lets them reach all public addresses, by the
@@ -43,6 +40,9 @@ type Gateway struct {
 	// Nil: the machine's resolver is asked for each query, also for MX, SRV and TXT records.
 	Lookup func(ctx context.Context, guest netip.Addr, name string) ([]netip.Addr, error)
 
+	// Ready, if set, is called by Serve when its ports are open. Start guests then: an earlier query would be refused.
+	Ready func()
+
 	// Allow has exceptions to the denied destinations, which the package comment lists. The longest prefix that
 	// contains a destination decides, and an allowed one wins a tie. So 192.168.1.0/24 opens that network, but not the
 	// machine's address in it, and 0.0.0.0/0 opens nothing.
@@ -61,6 +61,8 @@ type Gateway struct {
 
 	// Idle is the time without a datagram after which a UDP conversation ends, at most twice as long. Zero: a minute.
 	Idle time.Duration
+
+	resolver *net.Resolver // nil: the machine's; tests replace it
 }
 
 // A server is one call of Serve.
@@ -68,7 +70,13 @@ type server struct {
 	Gateway // with the defaults filled in
 	host    *core.Host
 	rules   rules
-	running sync.WaitGroup // every goroutine
+	queries queries
+}
+
+// A service is an open socket of a server, with the function that serveUntilError calls for it.
+type service struct {
+	socket io.Closer
+	next   func(context.Context, *sync.WaitGroup) error
 }
 
 // Serve serves the guests of a host until ctx ends, and then returns nil. It returns an error if a service cannot
@@ -84,14 +92,33 @@ func (g *Gateway) Serve(ctx context.Context, host *core.Host) error {
 			return new(net.Dialer).DialContext(ctx, f.Network, f.Target.String())
 		}
 	}
+	s.queries.ofGuest = map[netip.Addr]int{}
+	opens := []func() (service, error){s.intercept("tcp"), s.intercept("udp"), s.dnsByUDP, s.dnsByTCP}
+	if s.DHCP {
+		opens = append(opens, s.dhcp)
+	}
+	var running sync.WaitGroup
 	serving, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	for _, network := range []string{"tcp", "udp"} {
-		s.running.Go(func() { fail(s.intercept(serving, network)) })
+	for _, open := range opens {
+		sv, err := open()
+		if err != nil {
+			fail(err)
+			break
+		}
+		running.Go(func() { fail(serveUntilError(serving, sv.socket, sv.next)) })
 	}
-	s.running.Wait()
+	if serving.Err() == nil {
+		if s.RA {
+			running.Go(func() { fail(host.Transport().(*stack.Host).Advertise(serving)) }) // no other transport intercepts
+		}
+		if s.Ready != nil {
+			s.Ready()
+		}
+	}
+	running.Wait()
 	if ctx.Err() != nil {
 		return nil
 	}
-	return context.Cause(serving)
+	return fmt.Errorf("gateway: %w", context.Cause(serving))
 }

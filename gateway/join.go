@@ -126,23 +126,3 @@ func copyDatagrams(to, from net.Conn, count, dropped *atomic.Uint64) error {
 		return n, nil
 	})
 }
-
-type writerFunc func([]byte) (int, error)
-
-func (w writerFunc) Write(b []byte) (int, error) { return w(b) }
-
-// readEach writes the bytes of each read to w, until a read or a write fails. Unlike io.Copy it passes empty datagrams.
-func readEach(from net.Conn, w writerFunc) error {
-	b := make([]byte, 64<<10)
-	for {
-		n, err := from.Read(b)
-		if n > 0 || err == nil {
-			if _, err := w(b[:n]); err != nil {
-				return err
-			}
-		}
-		if err != nil {
-			return err
-		}
-	}
-}

@@ -68,6 +68,6 @@ func run(ctx context.Context, args []string, out io.Writer, dial dialFunc) error
 	if err := host.Ready(ctx); err != nil {
 		return err
 	}
-	fmt.Fprintln(out, "ready:", host.Addrs())
+	g.Ready = func() { fmt.Fprintln(out, "ready:", host.Addrs()) }
 	return g.Serve(ctx, host)
 }

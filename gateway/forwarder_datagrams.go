@@ -1,0 +1,219 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"os"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+// An addressedConn is a packet connection with several addresses. It returns to which of them a
+// datagram was sent, and can send from that address. The connections of a host are such.
+type addressedConn interface {
+	ReadFromTo([]byte) (n int, from netip.AddrPort, to netip.Addr, err error)
+	WriteToFrom(p []byte, to netip.AddrPort, from netip.Addr) (int, error)
+}
+
+// A conversationKey is a client and the local address that it sends to. The client accepts replies
+// from that address only.
+type conversationKey struct {
+	client netip.AddrPort
+	local  netip.Addr // invalid if there is one address only, or it is unknown
+}
+
+func (d *datagrams) read(b []byte) (n int, key conversationKey, err error) {
+	if pc, ok := d.pc.(addressedConn); ok {
+		n, key.client, key.local, err = pc.ReadFromTo(b)
+		return n, key, err
+	}
+	n, from, err := d.pc.ReadFrom(b)
+	if a, ok := from.(*net.UDPAddr); ok {
+		key.client = a.AddrPort()
+	}
+	return n, key, err
+}
+
+func (d *datagrams) reply(b []byte, key conversationKey) (int, error) {
+	if pc, ok := d.pc.(addressedConn); ok {
+		return pc.WriteToFrom(b, key.client, key.local)
+	}
+	return d.pc.WriteTo(b, net.UDPAddrFromAddrPort(key.client))
+}
+
+// conversationQueue is how many datagrams can wait in a conversation, mainly while its target is dialed.
+const conversationQueue = 16
+
+// defaultConversations is the default of Forwarder.MaxConversations.
+const defaultConversations = 1024
+
+// datagrams is one call of ServePackets.
+type datagrams struct {
+	*Forwarder
+	pc   net.PacketConn
+	idle time.Duration
+
+	mu            sync.Mutex
+	conversations map[conversationKey]*conversation
+}
+
+// A conversation is the datagrams between one client and the target.
+type conversation struct {
+	d     *datagrams
+	key   conversationKey
+	queue chan []byte
+
+	answered atomic.Bool // the target has replied since the last check
+}
+
+// checkInterval is how long the datagrams of a conversation may get no reply before its socket is checked. Tests change it.
+var checkInterval = time.Second
+
+// ServePackets is Serve for a UDP socket. Each client has a conversation of its own with the target, and gets its replies.
+// Empty datagrams are passed on, and ICMP errors are not. If the address from which a conversation sends is lost, the
+// conversation goes on from a new socket.
+func (f *Forwarder) ServePackets(ctx context.Context, pc net.PacketConn) error {
+	d := &datagrams{Forwarder: f, pc: pc, idle: cmp.Or(f.Idle, defaultIdle), conversations: map[conversationKey]*conversation{}}
+	b := new(buffer)
+	return serveUntilError(ctx, pc, func(ctx context.Context, running *sync.WaitGroup) error {
+		n, key, err := d.read(b[:])
+		switch {
+		case isICMPError(err):
+		case err != nil:
+			return err
+		case !d.send(ctx, running, key, b[:n]):
+			f.Dropped.Add(1)
+		}
+		return nil
+	})
+}
+
+// isICMPError reports whether an error of a read or a write is an ICMP error about a
+// datagram that was sent before.
+func isICMPError(err error) bool {
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET)
+}
+
+// send hands a datagram of a client to its conversation.
+func (d *datagrams) send(ctx context.Context, running *sync.WaitGroup, key conversationKey, b []byte) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	c := d.conversations[key]
+	if c == nil {
+		if len(d.conversations) >= cmp.Or(d.MaxConversations, defaultConversations) {
+			return false
+		}
+		done, ok := d.admit(net.UDPAddrFromAddrPort(key.client))
+		if !ok {
+			return false
+		}
+		c = &conversation{d: d, key: key, queue: make(chan []byte, conversationQueue)}
+		d.conversations[key] = c
+		running.Go(func() { done(c.run(ctx)) })
+	}
+	select {
+	case c.queue <- append([]byte(nil), b...):
+		return true
+	default:
+		return false
+	}
+}
+
+// run passes on datagrams until the conversation is idle, through one socket after the other.
+func (c *conversation) run(ctx context.Context) error {
+	d := c.d
+	conn, err := d.dial(ctx, "udp", d.Target)
+	for conn != nil {
+		conn, err = c.relayBy(ctx, conn)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.conversations, c.key)
+	d.Dropped.Add(uint64(len(c.queue)))
+	return err
+}
+
+// relayBy passes on datagrams through conn, and closes it. It returns the socket that replaces conn, or nil if the conversation
+// has ended.
+func (c *conversation) relayBy(ctx context.Context, conn net.Conn) (next net.Conn, err error) {
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	replies := make(chan error, 1)
+	go func() { replies <- c.relayReplies(conn) }()
+	for checked := time.Now(); next == nil; {
+		select {
+		case b := <-c.queue:
+			now := time.Now()
+			conn.SetReadDeadline(now.Add(c.d.idle)) // fails only once conn is closed
+			sent := c.write(conn, b)
+			// Over IPv6 Linux sends from an address that it has lost, without an error. Only the replies are missing.
+			silent := false
+			if now.Sub(checked) >= checkInterval {
+				checked, silent = now, !c.answered.Swap(false)
+			}
+			if !sent || silent {
+				next = c.replacement(ctx, conn)
+			}
+			if !sent && (next == nil || !c.write(next, b)) {
+				c.d.Dropped.Add(1)
+			}
+		case err := <-replies:
+			return nil, err
+		}
+	}
+	conn.Close()
+	<-replies
+	return next, nil
+}
+
+// write sends a datagram to the target, and reports whether that has succeeded.
+func (c *conversation) write(conn net.Conn, b []byte) bool {
+	n, err := conn.Write(b)
+	if isICMPError(err) {
+		n, err = conn.Write(b)
+	}
+	c.d.ToTarget.Add(uint64(n))
+	return err == nil
+}
+
+// replacement returns a new socket if the network no longer sends to the target from the address of conn. A connected
+// socket keeps the address with which it began. In all other cases it returns nil, and the conversation keeps its port.
+func (c *conversation) replacement(ctx context.Context, conn net.Conn) net.Conn {
+	if probe, err := c.d.dial(ctx, "udp", conn.RemoteAddr().String()); err == nil { // sends nothing, and resolves no name
+		defer probe.Close()
+		if probe.LocalAddr().(*net.UDPAddr).IP.Equal(conn.LocalAddr().(*net.UDPAddr).IP) {
+			return nil
+		}
+	}
+	next, _ := c.d.dial(ctx, "udp", c.d.Target) // fails while there is no address; a later datagram tries again
+	return next
+}
+
+// relayReplies passes on the datagrams of the target. It returns nil when no datagram has
+// come from either side for Forwarder.Idle.
+func (c *conversation) relayReplies(conn net.Conn) error {
+	conn.SetReadDeadline(time.Now().Add(c.d.idle))
+	for {
+		err := readEach(conn, func(b []byte) (int, error) {
+			c.answered.Store(true)
+			conn.SetReadDeadline(time.Now().Add(c.d.idle))
+			n, err := c.d.reply(b, c.key)
+			if err != nil {
+				c.d.Dropped.Add(1)
+			}
+			c.d.ToClient.Add(uint64(n))
+			return n, nil
+		})
+		if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, net.ErrClosed) {
+			return nil
+		}
+		if !isICMPError(err) {
+			return err
+		}
+	}
+}

@@ -1,0 +1,75 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/core"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+)
+
+// The tests of the command's proxy cover more of ServePackets.
+
+// exhaustedOnce is a listener whose first accept finds no descriptor.
+type exhaustedOnce struct {
+	net.Listener
+	failed atomic.Bool
+}
+
+func (l *exhaustedOnce) Accept() (net.Conn, error) {
+	if !l.failed.Swap(true) {
+		return nil, &net.OpError{Op: "accept", Err: syscall.EMFILE}
+	}
+	return l.Listener.Accept()
+}
+
+func TestForwarderOutlastsEMFILEAndResetsAtItsEnd(t *testing.T) {
+	ln, f := &exhaustedOnce{Listener: listen(t)}, Forwarder{Target: echo(t, "tcp")}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	background(t, func(context.Context) error { return f.Serve(ctx, ln) })
+	c := guarded(t, must(net.Dial("tcp", ln.Addr().String())))
+	checkEcho(t, c, "hello")
+	cancel()
+	if _, err := io.ReadAll(c); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("after the end: %v", err)
+	}
+}
+
+func TestForwarderLimitsConversations(t *testing.T) {
+	pc, f := must(net.ListenPacket("udp", "127.0.0.1:0")), Forwarder{Target: echo(t, "udp"), MaxConversations: 1}
+	background(t, func(ctx context.Context) error { return f.ServePackets(ctx, pc) })
+	first, second := guarded(t, must(net.Dial("udp", pc.LocalAddr().String()))), guarded(t, must(net.Dial("udp", pc.LocalAddr().String())))
+	checkEcho(t, first, "")
+	second.Write(nil)
+	testenv.WaitUntil(t, "a dropped datagram", func() bool { return f.Dropped.Load() == 1 })
+	checkEcho(t, first, "hello")
+}
+
+// A conversation keeps its port if its target never replies, and after a datagram that cannot be sent.
+func TestConversationKeepsPort(t *testing.T) {
+	n := open(t, core.Config{}).Net()
+	pc, target := must(n.ListenPacket("udp", "[::1]:0")), must(n.ListenPacket("udp", "127.0.0.1:7"))
+	target.SetDeadline(time.Now().Add(testTimeout))
+	f := Forwarder{Target: "127.0.0.1:7", Dial: n.DialContext}
+	background(t, func(ctx context.Context) error { return f.ServePackets(ctx, pc) })
+	c, senders := must(n.Dial("udp", pc.LocalAddr().String())), map[string]bool{}
+	for range 3 {
+		c.Write(make([]byte, 65520)) // too long for IPv4
+		io.WriteString(c, "x")
+		_, from, err := target.ReadFrom(make([]byte, 1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		senders[from.String()] = true
+	}
+	if len(senders) != 1 || f.Dropped.Load() != 3 {
+		t.Errorf("the target sees the conversation at %v; %d datagrams were dropped", senders, f.Dropped.Load())
+	}
+}

@@ -1,0 +1,131 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/core"
+	"github.com/ringtail-net/ringtail/hal/loopback"
+)
+
+// No side may take a stream that was cut off for a whole one.
+func TestResetIsPassedOn(t *testing.T) {
+	for _, byServer := range []bool{false, true} {
+		done, ended := results()
+		a, b := connect(t, Gateway{Done: done})
+		io.WriteString(a, "?")
+		b.Read(make([]byte, 1)) // so the gateway has both connections
+		if byServer {
+			a, b = b, a
+		}
+		Reset(a)
+		if _, err := io.ReadAll(b); !errors.Is(err, syscall.ECONNRESET) {
+			t.Errorf("by the server: %v; the other side reads %v", byServer, err)
+		}
+		if r := <-ended; r.err == nil {
+			t.Errorf("by the server: %v; Done gets no error", byServer)
+		}
+	}
+}
+
+func TestDeniedFlowIsNotDialed(t *testing.T) {
+	done, ended := results()
+	g := start(t, Gateway{Done: done, Dial: func(_ context.Context, f *Flow) (net.Conn, error) {
+		t.Errorf("Dial gets %v", f.Destination)
+		return nil, io.EOF
+	}})
+	if _, err := g.Net().Dial("tcp", "192.168.1.1:80"); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("TCP: %v", err)
+	}
+	c := g.dial("udp", "192.168.1.1:53")
+	c.Write(nil)
+	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("UDP: %v", err)
+	}
+	for range 2 {
+		if r := <-ended; !errors.Is(r.err, ErrDenied) || r.Source.Addr().String() != "10.0.2.15" {
+			t.Errorf("Done gets a flow from %v, and %v", r.Source, r.err)
+		}
+	}
+}
+
+func TestPeek(t *testing.T) {
+	dial := dialTo(echo(t, "tcp"))
+	g := start(t, Gateway{Timeout: time.Hour, Dial: func(ctx context.Context, f *Flow) (net.Conn, error) {
+		word := make([]byte, 4)
+		r, err := f.Peek()
+		if err == nil {
+			_, err = io.ReadFull(r, word)
+		}
+		if string(word) != "good" {
+			return nil, errors.Join(ErrDenied, err)
+		}
+		return dial(ctx, f)
+	}})
+	g.dial("tcp", public) // its Peek must end with Serve
+	for text, want := range map[string]error{"good morning": nil, "evil": syscall.ECONNRESET} {
+		c := g.dial("tcp", public)
+		io.WriteString(c, text)
+		b := make([]byte, len(text))
+		if _, err := io.ReadFull(c, b); !errors.Is(err, want) || err == nil && string(b) != text {
+			t.Errorf("the echo of %q is %q, %v", text, b, err)
+		}
+	}
+}
+
+// A target without CloseWrite gets the end of the stream by Close.
+func TestTargetIsPipe(t *testing.T) {
+	here, there := net.Pipe()
+	done, ended := results()
+	c := start(t, Gateway{Done: done, Dial: func(context.Context, *Flow) (net.Conn, error) { return here, nil }}).dial("tcp", public)
+	io.WriteString(c, "hello")
+	c.Close()
+	if got, err := io.ReadAll(guarded(t, there)); string(got) != "hello" || err != nil {
+		t.Errorf("read %q, %v", got, err)
+	}
+	<-ended
+}
+
+func TestServeFails(t *testing.T) {
+	host := func() *core.Host {
+		here, there, _ := loopback.Pair(loopback.Config{})
+		t.Cleanup(func() { there.Close() })
+		return open(t, core.Config{Device: here, Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.2.2/32")}})
+	}
+	for want, g := range map[string]Gateway{"10.0.2.2/24": {DHCP: true}, "fd00::2/64": {RA: true}} {
+		if err := g.Serve(t.Context(), host()); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want a remedy with %s", err, want)
+		}
+	}
+	h := host()
+	if err := (&Gateway{Ready: func() { h.Close() }}).Serve(t.Context(), h); !errors.Is(err, net.ErrClosed) {
+		t.Errorf("on a host that is closed: %v", err)
+	}
+}
+
+func BenchmarkStream(b *testing.B) {
+	for _, way := range []string{"out", "in"} {
+		b.Run(way, func(b *testing.B) {
+			from, to := connect(b, Gateway{})
+			if way == "in" {
+				from, to = to, from
+			}
+			block := make([]byte, 1<<20)
+			b.SetBytes(int64(len(block)))
+			go func() {
+				for _, err := from.Write(block); err == nil; _, err = from.Write(block) {
+				}
+			}()
+			for buf := make([]byte, len(block)); b.Loop(); {
+				must(io.ReadFull(to, buf))
+			}
+		})
+	}
+}

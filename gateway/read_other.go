@@ -1,0 +1,5 @@
+//go:build !unix
+
+package gateway
+
+var readerOf = plainReaderOf
