@@ -74,9 +74,6 @@ type Config struct {
 	// Zero: 15 seconds.
 	Timeout time.Duration
 
-	// Now is the clock for the deadlines of both networks. Nil: [time.Now].
-	Now func() time.Time
-
 	// Logger gets a line at the debug level for each connection that fails or waits for
 	// a place, and for each datagram without a place. It gets a warning if a connection
 	// cannot be accepted. Nil: there is no log.
@@ -99,9 +96,6 @@ func (c *Config) validate() error {
 	}
 	if c.Timeout == 0 {
 		c.Timeout = 15 * time.Second
-	}
-	if c.Now == nil {
-		c.Now = time.Now
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

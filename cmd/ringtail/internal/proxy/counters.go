@@ -1,6 +1,10 @@
 package proxy
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/ringtail-net/ringtail/gateway"
+)
 
 // Stats are the counters of one listener at one moment.
 type Stats struct {
@@ -23,9 +27,9 @@ type Stats struct {
 
 // counters belong to one listener.
 type counters struct {
+	*gateway.Counters
 	open                          atomic.Int64
-	total, failed, dropped        atomic.Uint64
-	toTarget, toClient            atomic.Uint64
+	total, failed                 atomic.Uint64
 	kind, network, listen, target string
 }
 
@@ -56,7 +60,7 @@ func (c *counters) read() Stats {
 	open := c.open.Load() // after total, and before failed: see begin
 	return Stats{
 		Kind: c.kind, Network: c.network, Listen: c.listen, Target: c.target,
-		Open: open, Total: total, Failed: c.failed.Load(), Dropped: c.dropped.Load(),
-		ToTarget: c.toTarget.Load(), ToClient: c.toClient.Load(),
+		Open: open, Total: total, Failed: c.failed.Load(), Dropped: c.Dropped.Load(),
+		ToTarget: c.ToTarget.Load(), ToClient: c.ToClient.Load(),
 	}
 }

@@ -48,6 +48,7 @@ func TestConversationFollowsAddress(t *testing.T) {
 		before, after := netip.MustParsePrefix(family.before), netip.MustParsePrefix(family.after)
 		for _, way := range []string{"publish", "forward", "socks"} {
 			t.Run(way+" "+before.Addr().String(), func(t *testing.T) {
+				t.Parallel() // a socket is checked once a second
 				lab, b := netlab.New(t), newTestNet(t)
 				far := lab.Namespace("far")
 				target := netip.AddrPortFrom(netip.MustParsePrefix(family.target).Addr(), 7)
@@ -64,12 +65,12 @@ func TestConversationFollowsAddress(t *testing.T) {
 						near.Run("ip", "addr", "del", family.before, "dev", "near")
 						near.Run("ip", "addr", "add", family.after, "dev", "near")
 					}
-					p := b.start(Config{Kernel: inNamespace{ns: near}, Publish: route, Now: fastClock()})
+					p := b.start(Config{Kernel: inNamespace{ns: near}, Publish: route})
 					c = b.dial(b.host.Net(), "udp", at(p, 0))
 				} else {
 					b.host = openOn(t, far, "tap:far?host="+family.target, before)
 					move = func() { replaceAddress(b.host, before, after) }
-					p := b.start(Config{Forward: route, Socks: []string{"127.0.0.1:0"}, Now: fastClock()})
+					p := b.start(Config{Forward: route, Socks: []string{"127.0.0.1:0"}})
 					if c = b.dial(Kernel, "udp", at(p, 0)); way == "socks" {
 						_, c = b.associateAt(at(p, 1), associateAny)
 						header = string(appendAddress([]byte{0, 0, 0}, target))

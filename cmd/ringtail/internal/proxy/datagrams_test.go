@@ -4,7 +4,6 @@ import (
 	"io"
 	"net"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -94,37 +93,5 @@ func TestDatagramsBeforeTheTarget(t *testing.T) {
 	b.serveEchoes(b.far.Net(), "10.0.0.2:7")
 	if got := ask(t, c, "x"); !strings.Contains(got, " 10.0.0.1:") {
 		t.Errorf("the answer is %q", got)
-	}
-}
-
-// fastClock returns a clock that gains a second whenever it is read.
-func fastClock() func() time.Time {
-	var gained atomic.Int64
-	return func() time.Time { return time.Now().Add(time.Duration(gained.Add(1)) * time.Second) }
-}
-
-// A conversation keeps its port if its target never replies, and after a datagram that cannot be sent.
-func TestConversationKeepsPort(t *testing.T) {
-	b := newTestNet(t)
-	target, err := b.far.Net().ListenPacket("udp", "10.0.0.2:7")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer target.Close()
-	target.SetDeadline(time.Now().Add(testTimeout))
-	p := b.start(Config{Now: fastClock(), Forward: []Route{{Network: "udp", Listen: "[::1]:0", Target: "10.0.0.2:7"}}})
-	c := b.dial(Kernel, "udp", at(p, 0))
-	senders := map[string]bool{}
-	for range 3 {
-		c.Write(make([]byte, 65520)) // too long for IPv4
-		io.WriteString(c, "x")
-		_, from, err := target.ReadFrom(make([]byte, 1))
-		if err != nil {
-			t.Fatal(err)
-		}
-		senders[from.String()] = true
-	}
-	if len(senders) != 1 {
-		t.Errorf("the target sees the conversation at %v", senders)
 	}
 }

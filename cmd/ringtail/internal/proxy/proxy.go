@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/ringtail-net/ringtail/gateway"
 )
 
 // A Proxy has the listeners that New has opened. All methods are safe for concurrent use.
@@ -28,7 +31,7 @@ type Proxy struct {
 	stopped bool
 	streams map[*stream]struct{}
 	idle    chan struct{}          // closed when stopped and no stream is left
-	others  map[io.Closer]struct{} // UDP conversations and SOCKS associations
+	others  map[io.Closer]struct{} // SOCKS associations
 }
 
 // A service is a listener and the function that serves it. run returns when the listener is
@@ -73,22 +76,27 @@ func (p *Proxy) open() error {
 		if err != nil {
 			return explain("socks "+address, err)
 		}
-		c := &counters{kind: "socks", network: "tcp", listen: ln.Addr().String()}
+		c := &counters{Counters: new(gateway.Counters), kind: "socks", network: "tcp", listen: ln.Addr().String()}
 		p.add(service{ln, func() error { return p.accept(ln, c, p.serveSocks) }, c})
 	}
 	return nil
 }
 
 func (p *Proxy) openRoute(kind string, r Route, from, to Network) error {
-	c := &counters{kind: kind, network: r.Network, target: r.Target}
+	c := &counters{Counters: new(gateway.Counters), kind: kind, network: r.Network, target: r.Target}
 	if r.Network == "udp" {
 		pc, err := from.ListenPacket("udp", r.Listen)
 		if err != nil {
 			return explain(kind+" "+r.String(), err)
 		}
 		c.listen = pc.LocalAddr().String()
-		d := &datagrams{p: p, pc: pc.(packetConn), to: to, count: c}
-		p.add(service{pc, d.run, c})
+		f := &gateway.Forwarder{
+			Target: r.Target, Dial: to.DialContext, Timeout: p.cfg.Timeout, Idle: p.cfg.Idle,
+			MaxConversations: math.MaxInt, // the places limit them
+			Admit:            func(client net.Addr) (func(error), bool) { return p.admit(c, client) },
+		}
+		c.Counters = &f.Counters
+		p.add(service{pc, func() error { return f.ServePackets(p.dialCtx, pc) }, c})
 		return nil
 	}
 	ln, err := from.Listen("tcp", r.Listen)
@@ -99,6 +107,22 @@ func (p *Proxy) openRoute(kind string, r Route, from, to Network) error {
 	serve := func(s *stream) error { return s.forward(to, r) }
 	p.add(service{ln, func() error { return p.accept(ln, c, serve) }, c})
 	return nil
+}
+
+// admit gives a UDP conversation a place, and counts it.
+func (p *Proxy) admit(c *counters, client net.Addr) (done func(error), ok bool) {
+	if err := p.places.tryTake(c.holder()); err != nil {
+		p.cfg.Logger.Debug("datagram dropped", "kind", c.kind, "client", client, "err", err)
+		return nil, false
+	}
+	c.begin()
+	return func(err error) {
+		c.end(err)
+		p.places.give(c.holder())
+		if err != nil {
+			p.cfg.Logger.Debug("conversation failed", "kind", c.kind, "client", client, "err", err)
+		}
+	}, true
 }
 
 func (p *Proxy) add(s service) { p.services = append(p.services, s) }
@@ -250,4 +274,4 @@ func (p *Proxy) removeFromStop(c io.Closer) {
 	delete(p.others, c)
 }
 
-func (p *Proxy) deadline(d time.Duration) time.Time { return p.cfg.Now().Add(d) }
+func (p *Proxy) deadline(d time.Duration) time.Time { return time.Now().Add(d) }

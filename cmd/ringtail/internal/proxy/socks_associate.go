@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"syscall"
 )
 
 // An association carries the datagrams of one SOCKS client. It ends with the connection
@@ -29,6 +30,21 @@ type association struct {
 	names     map[string]netip.AddrPort
 	resolving sync.WaitGroup
 	busy      int // names that are being resolved
+}
+
+// packetConn is a packet connection of either network.
+type packetConn interface {
+	net.PacketConn
+	ReadFromUDPAddrPort([]byte) (int, netip.AddrPort, error)
+	WriteToUDPAddrPort([]byte, netip.AddrPort) (int, error)
+}
+
+// largestDatagram is longer than any datagram of UDP.
+const largestDatagram = 64 << 10
+
+// isICMPError reports whether the error of a read is an ICMP error about a datagram that was sent before.
+func isICMPError(err error) bool {
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET)
 }
 
 // Bounds of an association.
@@ -110,7 +126,7 @@ func (a *association) relayOut(ctx context.Context) {
 			return
 		}
 		if !a.send(ctx, from, b[:n]) {
-			a.count.dropped.Add(1)
+			a.count.Dropped.Add(1)
 		}
 	}
 }
@@ -135,7 +151,7 @@ func (a *association) send(ctx context.Context, from netip.AddrPort, b []byte) b
 	payload = bytes.Clone(payload)
 	a.resolving.Go(func() {
 		if addr, ok := a.resolve(ctx, to.String()); !ok || !a.write(payload, addr) {
-			a.count.dropped.Add(1)
+			a.count.Dropped.Add(1)
 		}
 	})
 	return true
@@ -155,7 +171,7 @@ func (a *association) isClient(from netip.AddrPort) bool {
 
 func (a *association) write(payload []byte, to netip.AddrPort) bool {
 	n, err := a.outer.WriteToUDPAddrPort(payload, to)
-	a.count.toTarget.Add(uint64(n))
+	a.count.ToTarget.Add(uint64(n))
 	return err == nil
 }
 
@@ -205,10 +221,10 @@ func (a *association) relayIn() {
 		client := netip.AddrPortFrom(a.client, a.port)
 		a.mu.Unlock()
 		if n, err = a.inner.WriteToUDPAddrPort(m, client); err != nil {
-			a.count.dropped.Add(1)
+			a.count.Dropped.Add(1)
 			continue
 		}
-		a.count.toClient.Add(uint64(n - len(head)))
+		a.count.ToClient.Add(uint64(n - len(head)))
 	}
 }
 

@@ -3,12 +3,11 @@ package proxy
 import (
 	"context"
 	"errors"
-	"io"
 	"net"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/ringtail-net/ringtail/gateway"
 )
 
 // A stream is a client's connection and, once it is open, the one to its target.
@@ -20,8 +19,7 @@ type stream struct {
 
 	// The mutex of the proxy guards these.
 	target net.Conn
-	closed bool  // both are closed, or end closes them
-	err    error // why it was reset
+	closed bool // both are closed, or end closes them
 }
 
 // accept serves each connection of ln in a goroutine of its own.
@@ -84,9 +82,6 @@ func (s *stream) begin() bool {
 // error as a reply.
 func (s *stream) end(err error) {
 	s.p.mu.Lock()
-	if err == nil {
-		err = s.err
-	}
 	if _, ok := err.(repliedError); err != nil && !ok {
 		s.reset()
 	}
@@ -106,16 +101,6 @@ func (s *stream) end(err error) {
 	}
 }
 
-// fail resets both connections, so that neither side takes a part of the data for the whole.
-func (s *stream) fail(err error) {
-	s.p.mu.Lock()
-	defer s.p.mu.Unlock()
-	if s.err == nil {
-		s.err = err
-	}
-	s.reset()
-}
-
 // reset closes both connections by resets. The caller holds the proxy's mutex, or the stream
 // is not in Proxy.streams yet.
 func (s *stream) reset() {
@@ -123,17 +108,10 @@ func (s *stream) reset() {
 		return
 	}
 	s.closed = true
-	resetConn(s.client)
+	gateway.Reset(s.client)
 	if s.target != nil {
-		resetConn(s.target)
+		gateway.Reset(s.target)
 	}
-}
-
-func resetConn(c net.Conn) {
-	if l, ok := c.(interface{ SetLinger(int) error }); ok {
-		l.SetLinger(0) // fails only if the connection is closed
-	}
-	c.Close()
 }
 
 // forward relays a connection to the target of a route.
@@ -179,7 +157,7 @@ func (s *stream) dial(to Network, target string) error {
 	s.p.mu.Lock()
 	defer s.p.mu.Unlock()
 	if s.closed {
-		resetConn(conn)
+		gateway.Reset(conn)
 		return net.ErrClosed
 	}
 	s.target = conn
@@ -188,50 +166,5 @@ func (s *stream) dial(to Network, target string) error {
 
 // relay copies both directions until both have ended.
 func (s *stream) relay() error {
-	var up sync.WaitGroup
-	up.Go(func() { s.copyOne(s.target, s.client, &s.count.toTarget) })
-	s.copyOne(s.client, s.target, &s.count.toClient)
-	up.Wait()
-	return nil // s.err has the error
-}
-
-// copyOne copies one direction, and its end.
-func (s *stream) copyOne(dst, src net.Conn, n *atomic.Uint64) {
-	err := copyConn(countingWriter{dst, n}, src)
-	if c, ok := dst.(interface{ CloseWrite() error }); ok && err == nil {
-		// A peer that has closed its connection needs no end.
-		if err = c.CloseWrite(); errors.Is(err, syscall.ENOTCONN) {
-			err = nil
-		}
-	}
-	if err != nil {
-		s.fail(err)
-	}
-}
-
-// buffers are for reading from connections of the kernel. A connection of the net API has
-// WriteTo, which holds no memory while it waits for data.
-var buffers = sync.Pool{New: func() any { b := make([]byte, 64<<10); return &b }}
-
-func copyConn(dst io.Writer, src net.Conn) error {
-	if _, ok := src.(*net.TCPConn); !ok {
-		_, err := io.Copy(dst, src)
-		return err
-	}
-	b := buffers.Get().(*[]byte)
-	defer buffers.Put(b)
-	_, err := io.CopyBuffer(dst, struct{ io.Reader }{src}, *b)
-	return err
-}
-
-// A countingWriter adds the number of bytes written to n.
-type countingWriter struct {
-	w io.Writer
-	n *atomic.Uint64
-}
-
-func (c countingWriter) Write(b []byte) (int, error) {
-	n, err := c.w.Write(b)
-	c.n.Add(uint64(n))
-	return n, err
+	return gateway.Join(context.Background(), s.client, s.target, s.count.Counters) // Proxy.abort ends it by resets
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
+	"github.com/ringtail-net/ringtail/gateway"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
@@ -76,7 +77,7 @@ func TestReset(t *testing.T) {
 			if side == "client" {
 				one, other = client, target
 			}
-			resetConn(one)
+			gateway.Reset(one)
 			if _, err := other.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
 				t.Errorf("the other side sees %v", err)
 			}
