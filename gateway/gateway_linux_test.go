@@ -32,7 +32,7 @@ curl -sS --noproxy '*' --max-time 20 "$2" http://www.example/`
 // The guest is the kernel on a TAP, with its own SLAAC, busybox's DHCP client, and curl.
 func TestLinuxGuest(t *testing.T) {
 	testenv.Need(t, "tap", netlab.Available())
-	testenv.Programs(t, "busybox", "curl", "unshare")
+	testenv.Programs(t, "tap", "busybox", "curl", "unshare")
 	ns, dir := netlab.New(t).Namespace("guest"), t.TempDir()
 	var host *core.Host
 	if err := ns.Do(func() (err error) {
