@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ringtail-net/ringtail/core"
@@ -80,17 +81,22 @@ func TestPeek(t *testing.T) {
 	}
 }
 
-// A target without CloseWrite gets the end of the stream by Close.
-func TestTargetIsPipe(t *testing.T) {
-	here, there := net.Pipe()
-	done, ended := results()
-	c := start(t, Gateway{Done: done, Dial: func(context.Context, *Flow) (net.Conn, error) { return here, nil }}).dial("tcp", public)
-	io.WriteString(c, "hello")
-	c.Close()
-	if got, err := io.ReadAll(guarded(t, there)); string(got) != "hello" || err != nil {
-		t.Errorf("read %q, %v", got, err)
-	}
-	<-ended
+// A stream is fast, rests for longer than bulkTime, and goes on. Its target has no CloseWrite. Time is virtual.
+func TestBurstsIntoPipe(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, there := net.Pipe()
+		c := start(t, Gateway{Dial: func(context.Context, *Flow) (net.Conn, error) { return here, nil }}).dial("tcp", public)
+		go func() {
+			defer c.Close()
+			for range 3 {
+				c.Write(make([]byte, 1<<20))
+				time.Sleep(time.Second)
+			}
+		}()
+		if n, err := io.Copy(io.Discard, guarded(t, there)); n != 3<<20 || err != nil {
+			t.Errorf("read %d bytes, %v", n, err)
+		}
+	})
 }
 
 func TestServeFails(t *testing.T) {

@@ -19,7 +19,7 @@ type Counters struct {
 }
 
 // Join copies between two connections in both directions until both have ended, and closes them. It adds to n as it
-// copies.
+// copies. It may change their read deadlines.
 //
 // The end of a stream is passed on by CloseWrite, and the other direction stays open. A connection without that method
 // is closed instead. After an error, or when ctx ends, Join resets both, so that neither side takes a part of the data
@@ -94,7 +94,7 @@ func copyStream(to, from net.Conn, first []byte, count *atomic.Uint64) (err erro
 		}
 	}
 	if c, ok := from.(*api.Conn); ok {
-		_, err = c.WriteTo(w) // holds no buffer while it waits
+		err = readHost(c, w)
 	} else {
 		err = readEach(from, w)
 	}

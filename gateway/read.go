@@ -1,8 +1,13 @@
 package gateway
 
 import (
+	"errors"
 	"net"
+	"os"
 	"sync"
+	"time"
+
+	"github.com/ringtail-net/ringtail/api"
 )
 
 // A buffer has room for any datagram, and for one GSO packet of a stream.
@@ -34,6 +39,58 @@ func plainReaderOf(c net.Conn) func() (*buffer, int, error) {
 		b := buffers.Get().(*buffer)
 		n, err := c.Read(b[:])
 		return b, n, err
+	}
+}
+
+// A bulkBuffer lets one write to the machine carry several GSO packets. Reads from the machine gain nothing by it.
+type bulkBuffer [256 << 10]byte
+
+var bulkBuffers = sync.Pool{New: func() any { return new(bulkBuffer) }}
+
+// After a read of bulkRead bytes a connection has a bulkBuffer for bulkTime.
+const (
+	bulkRead = 32 << 10
+	bulkTime = 50 * time.Millisecond
+)
+
+var errBulk = errors.New("the stream is fast")
+
+// readHost is readEach for a stream of a host. It holds a buffer only while the stream is fast.
+func readHost(from *api.Conn, w writerFunc) error {
+	for {
+		_, err := from.WriteTo(writerFunc(func(b []byte) (int, error) { // WriteTo holds no buffer while it waits, and writes once for each read
+			n, err := w(b)
+			if err == nil && n >= bulkRead {
+				err = errBulk
+			}
+			return n, err
+		}))
+		if !errors.Is(err, errBulk) {
+			return err
+		}
+		if err := readBulk(from, w); err != nil {
+			return err
+		}
+	}
+}
+
+// readBulk copies until bulkTime is over, and then returns nil. The end of the stream is io.EOF.
+func readBulk(from *api.Conn, w writerFunc) error {
+	b := bulkBuffers.Get().(*bulkBuffer)
+	defer bulkBuffers.Put(b)
+	from.SetReadDeadline(time.Now().Add(bulkTime))
+	defer from.SetReadDeadline(time.Time{})
+	for {
+		n, err := from.Read(b[:])
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			return nil
+		}
+		if err == nil {
+			_, err = w(b[:n])
+		}
+		if err != nil {
+			return err
+		}
 	}
 }
 
