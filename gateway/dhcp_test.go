@@ -120,3 +120,16 @@ func TestGuestStaysConfigured(t *testing.T) {
 		}
 	})
 }
+
+// Linux solicits only when its link comes up, so the gateway must repeat its advertisement. Time is virtual.
+func TestAdvertisementIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := start(t, Gateway{RA: true})
+		time.Sleep(time.Hour)
+		before := g.Stats().Interfaces[0].RxPackets
+		time.Sleep(600 * time.Second)
+		if g.Stats().Interfaces[0].RxPackets == before {
+			t.Error("no packet in 600 s")
+		}
+	})
+}

@@ -73,3 +73,16 @@ func TestConversationKeepsPort(t *testing.T) {
 		t.Errorf("the target sees the conversation at %v; %d datagrams were dropped", senders, f.Dropped.Load())
 	}
 }
+
+func TestForwarderResetsWithoutTarget(t *testing.T) {
+	n, ended := open(t, core.Config{}).Net(), make(chan error, 1)
+	ln := must(n.Listen("tcp", "127.0.0.1:80"))
+	c := guarded(t, must(n.Dial("tcp", "127.0.0.1:80")))
+	f := Forwarder{Target: "127.0.0.1:81", Dial: n.DialContext, Admit: func(net.Addr) (func(error), bool) {
+		return func(err error) { ended <- err }, true
+	}}
+	background(t, func(ctx context.Context) error { return f.Serve(ctx, ln) })
+	if _, err := io.ReadAll(c); !errors.Is(err, syscall.ECONNRESET) || !errors.Is(<-ended, syscall.ECONNREFUSED) {
+		t.Errorf("the client reads %v, or done gets another error than the dial's", err)
+	}
+}

@@ -9,6 +9,8 @@
 //	ip route add default via 10.77.0.2 table 77
 //	ip rule add iif eth1 lookup 77
 //
+// Package gateway does the work. It also answers DNS queries at the address of the host.
+//
 // The gateway connects with the rights of this machine. So it refuses the machine's own addresses, private
 // networks and the metadata services of clouds. --allow 192.168.1.0/24 opens such a network.
 //
