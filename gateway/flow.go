@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/netip"
@@ -55,6 +56,9 @@ func (s *server) intercept(network string) func() (service, error) {
 	return func() (service, error) {
 		// A request must outlast its dial.
 		in, err := s.host.Net().Intercept(network, api.InterceptConfig{Timeout: 2 * s.Timeout, Idle: s.Idle})
+		if errors.Is(err, errors.ErrUnsupported) {
+			err = fmt.Errorf("%w; use a device that carries packets to other hosts, such as a TAP", err)
+		}
 		return service{in, func(ctx context.Context, running *sync.WaitGroup) error {
 			p, err := in.Next()
 			if err != nil {
