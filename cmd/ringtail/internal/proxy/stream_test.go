@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
 	"github.com/ringtail-net/ringtail/gateway"
+	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
