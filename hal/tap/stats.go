@@ -6,9 +6,12 @@ import (
 )
 
 // txNoMemory is the driver's own reason to drop a packet: the kernel has no memory for it.
-const txNoMemory = netif.DriverDrop
+const (
+	txNoMemory = netif.DriverDrop
+	ownDrop    = "tx-no-memory" // its name
+)
 
 // sumStats adds up the counters of the queues.
 func sumStats(rx, tx []*netif.Counters) hal.Stats {
-	return netif.SumStats(rx, tx, "tx-no-memory")
+	return netif.SumStats(rx, tx, ownDrop)
 }

@@ -74,9 +74,9 @@ func (d *device) answer(frame []byte) {
 		return
 	}
 	select {
-	case <-d.done:
-	case i := <-d.rx.Empty: // this waits if the host does not receive
-		reply := d.rx.Bytes(i)[offset-hal.EthernetHeaderLen:]
+	case <-d.Rx.Done:
+	case i := <-d.Rx.Empty: // this waits if the host does not receive
+		reply := d.Rx.Bytes(i)[offset-hal.EthernetHeaderLen:]
 		copy(reply, d.mac[:])
 		copy(reply[6:], d.peer[:])
 		copy(reply[12:14], frame[12:])
@@ -86,8 +86,8 @@ func (d *device) answer(frame []byte) {
 		} else {
 			size = d.putAdvertisement(reply[hal.EthernetHeaderLen:], request)
 		}
-		d.rx.Deliver(i, reply[:hal.EthernetHeaderLen+size])
-		d.rx.CallNotify()
+		d.Rx.Deliver(i, reply[:hal.EthernetHeaderLen+size])
+		d.Rx.CallNotify()
 	}
 }
 

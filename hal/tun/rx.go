@@ -21,15 +21,15 @@ func (d *device) fill() {
 	for failures := 0; ; {
 		for len(refs) < d.batch {
 			select {
-			case <-d.done:
+			case <-d.Rx.Done:
 				d.discard()
 				return
-			case i := <-d.rx.Empty:
+			case i := <-d.Rx.Empty:
 				refs = append(refs, i)
 			}
 		}
 		for i, ref := range refs {
-			bufs[i] = d.rx.Bytes(ref)
+			bufs[i] = d.Rx.Bytes(ref)
 		}
 		n, err := d.packets.Read(bufs, sizes, offset)
 		unused := refs[:0]
@@ -41,16 +41,16 @@ func (d *device) fill() {
 		refs = unused
 		if n > 0 {
 			failures = 0
-			d.rx.CallNotify()
+			d.Rx.CallNotify()
 		}
 		if err == nil {
 			continue
 		}
 		if failures++; isClosed(err) || failures == maxFailures {
-			d.rx.Fail(fmt.Errorf("read: %w", err))
+			d.Rx.Fail(fmt.Errorf("read: %w", err))
 			return
 		}
-		d.rx.CountDrop(rxReadFailed)
+		d.Rx.CountDrop(rxReadFailed)
 	}
 }
 
@@ -79,18 +79,18 @@ func (d *device) discard() {
 // deliver passes a packet of size bytes on to Rx, behind an Ethernet header. It returns false if it dropped the packet.
 func (d *device) deliver(ref, size int) bool {
 	if size < 1 {
-		d.rx.CountDrop(netif.RxRunt)
+		d.Rx.CountDrop(netif.RxRunt)
 		return false
 	}
 	if size > d.mtu {
-		d.rx.CountDrop(netif.RxTooLong)
+		d.Rx.CountDrop(netif.RxTooLong)
 		return false
 	}
-	frame := d.rx.Bytes(ref)[offset-hal.EthernetHeaderLen:][:hal.EthernetHeaderLen+size]
+	frame := d.Rx.Bytes(ref)[offset-hal.EthernetHeaderLen:][:hal.EthernetHeaderLen+size]
 	if !d.putHeader(frame) {
-		d.rx.CountDrop(netif.RxBadHeader)
+		d.Rx.CountDrop(netif.RxBadHeader)
 		return false
 	}
-	d.rx.Deliver(ref, frame)
+	d.Rx.Deliver(ref, frame)
 	return true
 }

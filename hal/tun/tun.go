@@ -26,7 +26,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"strings"
-	"sync"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
@@ -89,54 +88,42 @@ func newDevice(p Packets) (*device, error) {
 	if mtu < minMTU || mtu > maxMTU || batch < 1 || batch > maxBatch {
 		return nil, fmt.Errorf("tun: an MTU of %d and batches of %d packets: they must be from %d to %d, and from 1 to %d", mtu, batch, minMTU, maxMTU, maxBatch)
 	}
-	d := &device{packets: p, mtu: mtu, batch: batch, done: make(chan struct{})}
+	d := &device{packets: p, mtu: mtu, batch: batch}
+	name := ""
 	if n, ok := p.(interface{ Name() (string, error) }); ok {
-		d.name, _ = n.Name() // it is for people, and may be empty
+		name, _ = n.Name() // it is for people, and may be empty
 	}
 	// The host derives its link-local address from its MAC address. So both ends of a link need different ones.
 	rand.Read(d.mac[1:])
 	d.mac[0] = 2 // locally administered (IEEE Std 802, section 8.4.4)
 	d.peer = d.mac
 	d.peer[5] ^= 1
-	c := netif.BlockingConfig{
-		Name: strings.TrimSuffix("tun:"+d.name, ":"), Done: d.done, Batch: batch,
-		// One byte more, so that a full buffer means a packet that was cut.
-		Buffer:   offset + max(mtu, advertisementLen) + 1,
-		MaxFrame: hal.EthernetHeaderLen + mtu, Room: offset, Accept: accept,
+	info := hal.Info{
+		Driver: "tun", Name: name, MAC: d.mac, MTU: mtu,
+		InProcess: true, // no other station has our addresses, since the link has no stations
 	}
-	d.rx, d.tx = netif.NewBlockingRx(c), netif.NewBlockingTx(c)
+	c := netif.BlockingConfig{
+		Name: strings.TrimSuffix("tun:"+name, ":"), Batch: batch, Room: offset, Accept: accept,
+		// One byte more, so that a full buffer means a packet that was cut.
+		Buffer: offset + max(mtu, advertisementLen) + 1,
+	}
+	d.BlockingDevice = netif.NewBlockingDevice(info, c, p, "rx-read-failed", "tx-write-failed")
 	return d, nil
 }
 
 // device is a device on an open Packets.
 type device struct {
+	*netif.BlockingDevice
 	packets    Packets
-	name       string
 	mtu, batch int
-	mac, peer  hal.MAC // made up, for our end and for the other
-	rx         *netif.BlockingRx
-	tx         *netif.BlockingTx
-
-	closing sync.Once
-	done    chan struct{} // closed by Close
+	mac, peer  hal.MAC  // made up, for our end and for the other
+	out        [][]byte // scratch of write
 }
 
 // start starts the goroutines that call Read and Write. They end after Close.
 func (d *device) start() {
 	go d.fill()
-	go d.drain()
-}
-
-func (d *device) Info() hal.Info {
-	return hal.Info{
-		Driver: "tun", Name: d.name, MAC: d.mac, MTU: d.mtu, Queues: 1,
-		Loans: netif.PacketLoans, Headroom: netif.Headroom, MaxChain: 1,
-		InProcess: true, // no other station has our addresses, since the link has no stations
-	}
-}
-
-func (d *device) Stats() hal.Stats {
-	return netif.SumStats([]*netif.Counters{&d.rx.Counters}, []*netif.Counters{&d.tx.Counters}, "rx-read-failed", "tx-write-failed")
+	go d.DrainBuffers(d.write)
 }
 
 // The driver's own reasons to drop packets. Each counts failed calls, which may have lost several packets.
@@ -144,24 +131,3 @@ const (
 	rxReadFailed = netif.DriverDrop + iota
 	txWriteFailed
 )
-
-func (d *device) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
-	if d.rx.Closed() {
-		return nil, nil, hal.ErrClosed
-	}
-	if i != 0 {
-		return nil, nil, fmt.Errorf("tun: no queue %d: there is one", i)
-	}
-	return d.rx, d.tx, nil
-}
-
-// Close implements [hal.Device]. It does not wait for the goroutines, because not every Read ends at once.
-func (d *device) Close() (err error) {
-	d.closing.Do(func() {
-		close(d.done)
-		err = d.packets.Close()
-		d.rx.CallNotify()
-		d.tx.CallNotify()
-	})
-	return err
-}

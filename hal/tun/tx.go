@@ -2,51 +2,34 @@ package tun
 
 import (
 	"encoding/binary"
-	"fmt"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
-// drain writes the packets that Tx has queued, and answers the host's questions for link addresses.
-func (d *device) drain() {
-	refs, bufs := make([]int, 0, d.batch), make([][]byte, 0, d.batch)
-	for {
-		select {
-		case <-d.done:
-			return
-		case i := <-d.tx.Full:
-			refs = append(refs[:0], i)
+// write writes the packets that Tx has queued, and answers the host's questions for link addresses.
+func (d *device) write(refs []int) error {
+	bytes := 0
+	d.out = d.out[:0]
+	for _, i := range refs {
+		frame := d.Tx.Frame(i)
+		if isResolution(frame) {
+			d.answer(frame)
+			continue
 		}
-		for len(refs) < d.batch && len(d.tx.Full) > 0 { // no other goroutine receives from Full
-			refs = append(refs, <-d.tx.Full)
-		}
-		bytes := 0
-		bufs = bufs[:0]
-		for _, i := range refs {
-			frame := d.tx.Frame(i)
-			if isResolution(frame) {
-				d.answer(frame)
-				continue
-			}
-			bytes += len(frame)
-			bufs = append(bufs, d.tx.Packet(i, hal.EthernetHeaderLen, offset))
-		}
-		if len(bufs) > 0 {
-			d.tx.Count(len(bufs), bytes)
-			if _, err := d.packets.Write(bufs, offset); err != nil {
-				if isClosed(err) {
-					d.tx.Fail(fmt.Errorf("write: %w", err))
-					return
-				}
-				d.tx.CountDrop(txWriteFailed)
-			}
-		}
-		for _, i := range refs {
-			d.tx.Empty <- i
-		}
-		d.tx.CallNotify()
+		bytes += len(frame)
+		d.out = append(d.out, d.Tx.Packet(i, hal.EthernetHeaderLen, offset))
 	}
+	if len(d.out) == 0 {
+		return nil
+	}
+	d.Tx.Count(len(d.out), bytes)
+	_, err := d.packets.Write(d.out, offset)
+	if err != nil && !isClosed(err) {
+		d.Tx.CountDrop(txWriteFailed)
+		return nil
+	}
+	return err
 }
 
 // accept reports whether a TUN can carry what is in a frame.

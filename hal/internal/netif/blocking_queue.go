@@ -13,7 +13,7 @@ type BlockingConfig struct {
 	Name   string          // of the device, in errors
 	Done   <-chan struct{} // closed by Close of the device
 	Buffer int             // length of a buffer to receive into
-	Batch  int             // most packets of one Read
+	Batch  int             // most packets of one Read or Write
 
 	MaxFrame int                             // length of the longest frame to send
 	Room     int                             // bytes before it that the driver may overwrite
@@ -57,7 +57,7 @@ func (q *BlockingQueue) Bytes(i int) []byte {
 func (q *BlockingQueue) Frame(i int) []byte { return q.frames[i] }
 
 // offset returns where a frame begins in its buffer.
-func (q *BlockingQueue) offset(i int) int { return q.size - cap(q.frames[i]) }
+func (q *BlockingQueue) offset(i int) int { return cap(q.bufs[i]) - cap(q.frames[i]) }
 
 // Deliver passes buffer i on, with a frame in it: from the driver to the user of a [BlockingRx], or the other way in a
 // [BlockingTx]. After a Deliver to the user the driver calls CallNotify.
@@ -142,7 +142,8 @@ func (q *BlockingQueue) take(f *hal.Frame) int {
 // queue's user holds all of its loans.
 type BlockingRx struct {
 	BlockingQueue
-	out int // frames on loan; only the queue's user reads it
+	out       int  // frames on loan; only the queue's user reads it
+	csumValid bool // of every frame
 }
 
 // NewBlockingRx returns a receive queue.
@@ -167,6 +168,7 @@ func (q *BlockingRx) Rx(fs []hal.Frame) (int, error) {
 		case i := <-q.Full:
 			q.out++
 			fs[n] = q.lend(i, 0, q.offset(i), len(q.frames[i]))
+			fs[n].Meta.CsumValid = q.csumValid
 			bytes += len(q.frames[i])
 			n++
 		default:

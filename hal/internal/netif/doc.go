@@ -1,7 +1,7 @@
 // Package netif has the code that drivers of network interfaces share: names of
 // interfaces, network namespaces, the kernel's addresses and default routes, the
 // descriptor and the buffers of a queue, counters, the transmit queue of TAPs and packet
-// sockets, and the queues of devices whose calls block. A receive queue is built on it like this:
+// sockets, and devices whose calls block. A receive queue is built on it like this:
 //
 //	type rxQueue struct {
 //		netif.QueueFD         // FD, Notify

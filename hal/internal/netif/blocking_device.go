@@ -1,0 +1,135 @@
+package netif
+
+import (
+	"fmt"
+	"io"
+	"sync"
+
+	"github.com/ringtail-net/ringtail/hal"
+)
+
+// BlockingDevice is a device with a [BlockingRx] and a [BlockingTx]. The driver starts a goroutine for each of them.
+type BlockingDevice struct {
+	Rx *BlockingRx
+	Tx *BlockingTx
+
+	info    hal.Info
+	drops   []string
+	link    io.Closer
+	closing sync.Once
+	done    chan struct{}
+}
+
+// NewBlockingDevice returns a device that owns link. It sets c.Done, c.MaxFrame and the fields of info that describe the
+// queues. driverDrops are as for [SumStats].
+func NewBlockingDevice(info hal.Info, c BlockingConfig, link io.Closer, driverDrops ...string) *BlockingDevice {
+	info.Queues, info.Loans, info.Headroom, info.MaxChain = 1, PacketLoans, Headroom, 1
+	d := &BlockingDevice{info: info, drops: driverDrops, link: link, done: make(chan struct{})}
+	c.Done, c.MaxFrame = d.done, hal.EthernetHeaderLen+info.MTU
+	d.Rx, d.Tx = NewBlockingRx(c), NewBlockingTx(c)
+	d.Rx.csumValid = info.RxOffloads&hal.Csum != 0
+	return d
+}
+
+// Info implements [hal.Device].
+func (d *BlockingDevice) Info() hal.Info { return d.info }
+
+// Stats implements [hal.Counting].
+func (d *BlockingDevice) Stats() hal.Stats {
+	return SumStats([]*Counters{&d.Rx.Counters}, []*Counters{&d.Tx.Counters}, d.drops...)
+}
+
+// Queue implements [hal.Device].
+func (d *BlockingDevice) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
+	if d.Rx.Closed() {
+		return nil, nil, hal.ErrClosed
+	}
+	if i != 0 {
+		return nil, nil, fmt.Errorf("%s: no queue %d: there is one", d.Rx.Name, i)
+	}
+	return d.Rx, d.Tx, nil
+}
+
+// Close implements [hal.Device]. It does not wait for the goroutines, because not every system ends a pending read.
+func (d *BlockingDevice) Close() (err error) {
+	d.closing.Do(func() {
+		close(d.done)
+		err = d.link.Close()
+		d.Rx.CallNotify()
+		d.Tx.CallNotify()
+	})
+	return err
+}
+
+// Fill copies the frames that read returns into the receive queue, until read fails or the device is closed. It waits
+// while the queue is full. A buffer grows if a frame does not fit.
+func (d *BlockingDevice) Fill(read func() ([][]byte, error)) {
+	for q := d.Rx; !q.Closed(); q.CallNotify() {
+		frames, err := read()
+		for _, frame := range frames {
+			if len(frame) < hal.EthernetHeaderLen {
+				q.CountDrop(RxRunt)
+				continue
+			}
+			if len(frame) > MaxReceived {
+				q.CountDrop(RxTooLong)
+				continue
+			}
+			if len(q.Empty) == 0 {
+				q.CallNotify()
+			}
+			select {
+			case <-d.done:
+				return
+			case i := <-q.Empty:
+				q.bufs[i] = append(q.Bytes(i)[:0], frame...)
+				q.Deliver(i, q.bufs[i])
+			}
+		}
+		if err != nil {
+			q.Fail(fmt.Errorf("read: %w", err))
+			return
+		}
+	}
+}
+
+// MaxReceived is the length of the longest frame that Fill takes: the longest GSO packet with a VLAN tag.
+const MaxReceived = GSOMax + 4
+
+// Drain passes the queued frames to write, a batch at most in each call, until write fails or the device is closed.
+func (d *BlockingDevice) Drain(write func(frames [][]byte) error) {
+	var frames [][]byte
+	d.DrainBuffers(func(refs []int) error {
+		bytes := 0
+		frames = frames[:0]
+		for _, i := range refs {
+			frames = append(frames, d.Tx.Frame(i))
+			bytes += len(d.Tx.Frame(i))
+		}
+		d.Tx.Count(len(frames), bytes) // before a peer can receive them
+		return write(frames)
+	})
+}
+
+// DrainBuffers is Drain for a driver that needs the numbers of the buffers. write counts what it sends.
+func (d *BlockingDevice) DrainBuffers(write func(refs []int) error) {
+	q := d.Tx
+	for refs := make([]int, 0, q.Batch); ; q.CallNotify() {
+		select {
+		case <-d.done:
+			return
+		case i := <-q.Full:
+			refs = append(refs[:0], i)
+		}
+		for len(refs) < q.Batch && len(q.Full) > 0 { // no other goroutine receives from Full
+			refs = append(refs, <-q.Full)
+		}
+		if err := write(refs); err != nil {
+			q.Fail(fmt.Errorf("write: %w", err))
+			return
+		}
+		for _, i := range refs {
+			q.Empty <- i
+		}
+	}
+}
