@@ -8,5 +8,6 @@ import (
 	_ "github.com/ringtail-net/ringtail/hal/packet"
 	_ "github.com/ringtail-net/ringtail/hal/tap"
 	_ "github.com/ringtail-net/ringtail/hal/tun"
+	_ "github.com/ringtail-net/ringtail/hal/vm"
 	_ "github.com/ringtail-net/ringtail/rdma"
 )

@@ -1,0 +1,164 @@
+//go:build unix
+
+package vm
+
+import (
+	"cmp"
+	"crypto/rand"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
+)
+
+// greeting is the datagram with which vfkit and libkrun may begin. It has no answer.
+const greeting = "VFKT"
+
+// longest is how many bytes of a datagram are read: one more than the device takes, so that it drops one that was cut.
+const longest = netif.MaxReceived + 1
+
+// datagrams is the [Frames] of a socket for datagrams. The socket is never connected, so that the next guest can reach it.
+type datagrams struct {
+	*wire
+	conn   *net.UnixConn
+	raw    syscall.RawConn
+	remove func()
+	fixed  bool                                 // the peer is the one of the spec
+	peer   atomic.Pointer[syscall.SockaddrUnix] // nil until the first datagram
+
+	buf    []byte // only Read uses these
+	frames [][]byte
+
+	stalled bool // the peer had no room for the last frame; only Write uses it
+}
+
+func openDatagrams(w *wire, path string, connect bool) (Frames, error) {
+	d := &datagrams{wire: w, fixed: connect, buf: make([]byte, chunk+longest)}
+	local := path
+	if connect {
+		c, err := dial("unixgram", path)
+		if err != nil {
+			return nil, err
+		}
+		c.Close()
+		if local, err = filepath.Abs(filepath.Join(os.TempDir(), "ringtail-"+rand.Text()[:12])); err != nil {
+			return nil, err
+		}
+	}
+	c, remove, err := bind("unixgram", local, (*net.ListenConfig).ListenPacket)
+	if err != nil {
+		return nil, err
+	}
+	d.conn, d.remove = c.(*net.UnixConn), remove
+	d.raw, _ = d.conn.SyscallConn() // fails only for a nil connection
+	growBuffers(d.conn)
+	if err := blockWrites(d.raw); err != nil {
+		d.Close()
+		return nil, err
+	}
+	if connect {
+		d.peer.Store(&syscall.SockaddrUnix{Name: path})
+		d.Write([][]byte{[]byte(greeting)}) // the peer learns our address
+	}
+	return d, nil
+}
+
+func (d *datagrams) Close() error {
+	d.remove()
+	return d.conn.Close()
+}
+
+func (d *datagrams) Read() ([][]byte, error) {
+	var failed error
+	d.frames = d.frames[:0]
+	err := d.raw.Read(func(fd uintptr) bool {
+		room := d.buf
+		for i := range batch {
+			n, from, err := syscall.Recvfrom(int(fd), room[:longest], syscall.MSG_DONTWAIT)
+			switch {
+			case err == syscall.EAGAIN:
+				return i > 0
+			case err != nil:
+				failed = os.NewSyscallError("recvfrom", err)
+				return true
+			case !d.admit(from):
+				d.CountDrop(rxOtherGuest)
+			case string(room[:n]) != greeting:
+				d.frames, room = append(d.frames, room[:n]), room[n:]
+			}
+			if len(room) < longest {
+				break
+			}
+		}
+		return true
+	})
+	return d.frames, cmp.Or(err, failed)
+}
+
+// admit reports whether a sender is the peer. It becomes the peer if there is none, or if that one's socket is closed.
+func (d *datagrams) admit(sender syscall.Sockaddr) bool {
+	from, _ := sender.(*syscall.SockaddrUnix)
+	switch peer := d.peer.Load(); {
+	case from == nil || from.Name == "" || from.Name == "@": // not bound, so no answer could reach it
+		return false
+	case d.fixed || peer != nil && peer.Name == from.Name:
+	case peer == nil || isStale("unixgram", peer.Name):
+		d.peer.Store(from)
+	default:
+		return false
+	}
+	d.up.Store(true)
+	return true
+}
+
+func (d *datagrams) Write(frames [][]byte) error {
+	for _, frame := range frames {
+		peer, err := d.peer.Load(), error(fs.ErrNotExist)
+		if peer != nil {
+			if closed := d.raw.Control(func(fd uintptr) { err = d.send(int(fd), frame, peer) }); closed != nil {
+				return closed
+			}
+		}
+		switch d.stalled = err == syscall.EAGAIN || err == syscall.ENOBUFS; {
+		case err == nil:
+			d.up.Store(true)
+		case d.stalled:
+			d.CountDrop(txStalled)
+		case isGone(err):
+			d.up.Store(false)
+			d.CountDrop(netif.TxLinkDown)
+		default:
+			d.CountDrop(netif.TxRejected)
+		}
+	}
+	return nil
+}
+
+// send sends a datagram. If the peer is full it waits for stallTime, unless the peer is stalled already.
+func (d *datagrams) send(fd int, frame []byte, to syscall.Sockaddr) error {
+	if d.stalled {
+		return syscall.Sendto(fd, frame, syscall.MSG_DONTWAIT, to)
+	}
+	for pause := 50 * time.Microsecond; ; pause *= 2 {
+		err := syscall.Sendto(fd, frame, 0, to)
+		if err != syscall.ENOBUFS && err != syscall.EINTR || 2*pause > stallTime {
+			return err
+		}
+		time.Sleep(pause) // macOS does not wait: a full peer gives ENOBUFS
+	}
+}
+
+// blockWrites makes a write to a full peer wait in the kernel, for stallTime at most. Go's poller would spin instead,
+// because Linux reports a socket that is not connected as writable whatever the peer holds.
+func blockWrites(c syscall.RawConn) (err error) {
+	timeout := syscall.NsecToTimeval(int64(stallTime))
+	c.Control(func(fd uintptr) {
+		err = cmp.Or(syscall.SetNonblock(int(fd), false), syscall.SetsockoptTimeval(int(fd), syscall.SOL_SOCKET, syscall.SO_SNDTIMEO, &timeout))
+	})
+	return err
+}

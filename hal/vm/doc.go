@@ -1,0 +1,43 @@
+// Package vm makes a host the network of a virtual machine, through a Unix socket and without root. [New] makes a
+// device of any two functions that read and write Ethernet frames.
+//
+//	dev, err := hal.Open("vm:/tmp/net.sock")
+//
+// The guest is then started with
+//
+//	qemu-system-x86_64 … -device virtio-net-pci,netdev=n \
+//		-netdev stream,id=n,server=off,addr.type=unix,addr.path=/tmp/net.sock
+//
+// The keys choose the format and the end:
+//
+//	vm:PATH                 listens for a stream: QEMU's "stream", libkrun's unixstream
+//	vm:PATH?dgram           receives datagrams: QEMU's "dgram", vfkit, libkrun's unixgram; not on Windows
+//	vm:PATH?connect         is the guest of passt, or of a host on vm:PATH
+//	vm:PATH?connect&dgram   is the guest of a host on vm:PATH?dgram
+//
+// On a stream each frame follows its length, in 4 bytes, big-endian. A datagram is one frame. Neither has a virtio-net
+// header, so a guest has no offloads, and a large MTU at both ends is what makes it faster. The sender of datagrams
+// must bind its socket to an absolute path, which is where the answers go.
+//
+// # Guests come and go
+//
+// A device has one guest at a time, and outlives it. Without a guest its link is down, and it drops what the host sends.
+// A second guest never displaces the first. Its stream waits until the first has ended. Its datagrams are dropped until
+// the socket of the first is closed. With "connect" the peer must exist when the device is opened, and may be restarted later.
+//
+// A guest that reads too slowly delays the host's writes. If it takes more than 100 ms for one batch of frames, as a
+// paused machine does, the device drops frames until the guest reads again. The guest stays connected.
+//
+// A received frame may have up to 65,553 bytes whatever the MTU is, and its TCP or UDP checksum is not verified: libkrun
+// leaves both segmentation and checksums to its peer. A longer datagram is dropped. A greater length in a stream ends that
+// connection, because the next frame cannot be found.
+//
+// # The socket's file
+//
+// Every process that can open the socket can be the guest. So the file has mode 0600; to admit another user, change its
+// mode or group after Open. Open replaces a socket on which no process listens. It fails with EADDRINUSE for a socket
+// that is in use and for any other kind of file. Close removes the file.
+//
+// The trap: open the device before the guest starts. Without a listener QEMU 7.2 runs on silently, and it never connects
+// again. Later versions do with reconnect=1, and from 9.2 on with reconnect-ms=1000.
+package vm

@@ -1,0 +1,109 @@
+package vm
+
+import (
+	"errors"
+	"hash/fnv"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
+)
+
+func init() {
+	hal.Register(hal.Driver{
+		Name:    "vm",
+		Summary: "a virtual machine on a Unix socket (QEMU, vfkit, libkrun), or the guest of passt",
+		Target:  "path of the socket",
+		Keys: []hal.Key{
+			hal.BoolKey("dgram", "one frame in each datagram, instead of a stream"),
+			hal.BoolKey("connect", "be the guest: connect to the socket instead of creating it"),
+			hal.IntKey("mtu", minMTU, maxMTU, "longest IP packet to send (default 1500)"),
+			netif.MACKey("MAC address of our end (default: derived from the path)"),
+		},
+		Open: open,
+	})
+}
+
+// stallTime is how long one Write waits for the peer. It is short, because a device without room stops the writes of its
+// host on all devices.
+const stallTime = 100 * time.Millisecond
+
+// The driver's own reasons to drop frames.
+const (
+	rxOtherGuest = netif.DriverDrop + iota
+	txStalled
+)
+
+// A wire is what a stream or a socket for datagrams reports to its device. Neither returns an error for anything
+// that a peer does.
+type wire struct {
+	netif.Counters             // of drops
+	up             atomic.Bool // there is a peer
+}
+
+// device is a device on a socket.
+type device struct {
+	*netif.BlockingDevice
+	wire *wire
+	mode string
+}
+
+func open(s hal.Spec) (hal.Device, error) {
+	path, connect := s.Target, s.Bool("connect", false)
+	if path == "" {
+		return nil, errors.New("the path of the socket is missing, as in vm:/tmp/net.sock")
+	}
+	mac, err := netif.MAC(s)
+	if err != nil {
+		return nil, err
+	}
+	if mac == (hal.MAC{}) {
+		mac = stableMAC(path, connect)
+	}
+	d, openWire := &device{wire: new(wire), mode: "stream"}, openStream
+	if s.Bool("dgram", false) {
+		d.mode, openWire = "dgram", openDatagrams
+	}
+	f, err := openWire(d.wire, path, connect)
+	if err != nil {
+		return nil, err
+	}
+	if d.BlockingDevice, err = newDevice(f, Config{Name: path, MAC: mac, MTU: s.Int("mtu", 0), CsumValid: true}); err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+// stableMAC returns an address for one end of a socket. It is the same after a restart, because the peer keeps it in its
+// neighbour table and its leases.
+func stableMAC(path string, connect bool) hal.MAC {
+	abs, _ := filepath.Abs(path) // if it fails, the two ends still differ
+	h := fnv.New64a()
+	h.Write([]byte(abs))
+	mac := hal.MAC(h.Sum(nil)[2:])
+	if mac[0] = localMAC; connect {
+		mac[0] |= 4
+	}
+	return mac
+}
+
+func (d *device) Info() hal.Info {
+	info := d.BlockingDevice.Info()
+	if info.Mode, info.Link = d.mode, hal.LinkDown; d.wire.up.Load() {
+		info.Link = hal.LinkUp
+	}
+	return info
+}
+
+func (d *device) Stats() hal.Stats {
+	return netif.SumStats([]*netif.Counters{&d.Rx.Counters, &d.wire.Counters}, []*netif.Counters{&d.Tx.Counters}, "rx-other-guest", "tx-stalled")
+}
+
+// drop counts n frames as dropped.
+func (w *wire) drop(why netif.Drop, n int) {
+	for range n {
+		w.CountDrop(why)
+	}
+}

@@ -1,0 +1,82 @@
+package vm
+
+import (
+	"cmp"
+	"crypto/rand"
+	"fmt"
+	"strings"
+
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
+)
+
+// Frames reads and writes Ethernet frames, without their frame check sequence. One goroutine calls Read, and another
+// calls Write. An error of either is the end of the device.
+type Frames interface {
+	// Read waits for frames and returns them. The device copies them before it calls Read again. It drops and counts
+	// those shorter than 14 bytes or longer than 65,553.
+	Read() ([][]byte, error)
+
+	// Write sends frames, and waits while there is no room. They are valid until it returns. Each has at least 14 bytes,
+	// and at most 14 more than the MTU.
+	Write(frames [][]byte) error
+
+	// Close ends a Read and a Write that are under way. Every later call of them fails.
+	Close() error
+}
+
+// Config describes a device of [New]. The zero value is valid.
+type Config struct {
+	Name string  // in logs and errors
+	MAC  hal.MAC // of our end; zero: a random one
+	MTU  int     // longest IP packet to send, from 68 to 65520 bytes; 0: 1500
+
+	// CsumValid makes the host accept received TCP and UDP checksums without verifying them. Set it if the frames
+	// have crossed no wire.
+	CsumValid bool
+}
+
+const (
+	minMTU     = 68 // RFC 791
+	defaultMTU = 1500
+	maxMTU     = 65520 // passt's, which takes frames of at most 65535 bytes
+
+	batch = 128 // most frames of one Write
+)
+
+// New returns a device that carries the frames of f. The device owns f: Close closes it, and New does if it fails.
+func New(f Frames, c Config) (hal.Device, error) {
+	d, err := newDevice(f, c)
+	if err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+func newDevice(f Frames, c Config) (*netif.BlockingDevice, error) {
+	info := hal.Info{Driver: "vm", Name: c.Name, MAC: c.MAC, MTU: cmp.Or(c.MTU, defaultMTU)}
+	if c.MAC == (hal.MAC{}) {
+		rand.Read(info.MAC[1:])
+		info.MAC[0] = localMAC
+	}
+	if c.CsumValid {
+		info.RxOffloads = hal.Csum
+	}
+	err := info.MAC.Check()
+	if info.MTU < minMTU || info.MTU > maxMTU {
+		err = fmt.Errorf("an MTU of %d: it must be from %d to %d", info.MTU, minMTU, maxMTU)
+	}
+	if err != nil {
+		f.Close()
+		return nil, fmt.Errorf("vm: %w", err)
+	}
+	d := netif.NewBlockingDevice(info, netif.BlockingConfig{
+		Name: strings.TrimSuffix("vm:"+c.Name, ":"), Buffer: hal.EthernetHeaderLen + defaultMTU, Batch: batch,
+	}, f)
+	go d.Fill(f.Read)
+	go d.Drain(f.Write)
+	return d, nil
+}
+
+// localMAC is the first byte of a locally administered address (IEEE Std 802, section 8.4.4).
+const localMAC = 2
