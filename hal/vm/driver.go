@@ -1,7 +1,7 @@
 package vm
 
 import (
-	"errors"
+	"fmt"
 	"hash/fnv"
 	"path/filepath"
 	"sync/atomic"
@@ -53,7 +53,7 @@ type device struct {
 func open(s hal.Spec) (hal.Device, error) {
 	path, connect := s.Target, s.Bool("connect", false)
 	if path == "" {
-		return nil, errors.New("the path of the socket is missing, as in vm:/tmp/net.sock")
+		return nil, fmt.Errorf("%w: the path of the socket is missing, as in vm:/tmp/net.sock", hal.ErrSpec)
 	}
 	mac, err := netif.MAC(s)
 	if err != nil {

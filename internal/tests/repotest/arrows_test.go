@@ -108,6 +108,8 @@ var arrows = []arrow{
 		"services run on either API, and show the statistics of the stack"},
 	{"bench/internal/rawbench", []string{"hal", "hal/offload"},
 		"it measures devices, without a stack"},
+	{"bench/guests", nil,
+		"it has only benchmarks"},
 	{"bench/internal/stat", nil,
 		"arithmetic, which can be tested without measuring"},
 	{"bench/internal/workload", []string{"bench/internal/stat"},
