@@ -23,10 +23,12 @@
 //
 // A device has one guest at a time, and outlives it. Without a guest its link is down, and it drops what the host sends.
 // A second guest never displaces the first. Its stream waits until the first has ended. Its datagrams are dropped until
-// the socket of the first is closed. With "connect" the peer must exist when the device is opened, and may be restarted later.
+// the socket of the first is closed. With "connect" the peer must exist when the device is opened, and may be
+// restarted later.
 //
-// A guest that reads too slowly delays the host's writes. If it takes more than 100 ms for one batch of frames, as a
-// paused machine does, the device drops frames until the guest reads again. The guest stays connected.
+// A guest that has no room delays the host's writes. After 100 ms of that, as with a paused machine, the device drops
+// frames until the guest reads again, and counts them as "tx-stalled". The guest stays connected. A guest that only reads
+// slowly delays its host on all devices, so give each guest that you do not trust a host of its own.
 //
 // A received frame may have up to 65,553 bytes whatever the MTU is, and its TCP or UDP checksum is not verified: libkrun
 // leaves both segmentation and checksums to its peer. A longer datagram is dropped. A greater length in a stream ends that
@@ -36,7 +38,8 @@
 //
 // Every process that can open the socket can be the guest. So the file has mode 0600; to admit another user, change its
 // mode or group after Open. Open replaces a socket on which no process listens. It fails with EADDRINUSE for a socket
-// that is in use and for any other kind of file. Close removes the file.
+// that is in use and for any other kind of file. Close removes the file. With "connect" and "dgram" the
+// device has a socket of its own in [os.TempDir].
 //
 // The trap: open the device before the guest starts. Without a listener QEMU 7.2 runs on silently, and it never connects
 // again. Later versions do with reconnect=1, and from 9.2 on with reconnect-ms=1000.

@@ -26,7 +26,7 @@ func init() {
 	})
 }
 
-// stallTime is how long one Write waits for the peer. It is short, because a device without room stops the writes of its
+// stallTime is how long one system call waits for the peer. It is short, because a device without room stops the writes of its
 // host on all devices.
 const stallTime = 100 * time.Millisecond
 

@@ -41,7 +41,7 @@ const (
 	defaultMTU = 1500
 	maxMTU     = 65520 // passt's, which takes frames of at most 65535 bytes
 
-	batch = 128 // most frames of one Write
+	batch = 128 // most frames of one Write, and datagrams of one Read
 )
 
 // New returns a device that carries the frames of f. The device owns f: Close closes it, and New does if it fails.
