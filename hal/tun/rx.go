@@ -87,7 +87,7 @@ func (d *device) deliver(ref, size int) bool {
 		return false
 	}
 	frame := d.rx.Bytes(ref)[offset-hal.EthernetHeaderLen:][:hal.EthernetHeaderLen+size]
-	if !d.putHeader(frame) {
+	if !d.PutHeader(frame) {
 		d.rx.CountDrop(netif.RxBadHeader)
 		return false
 	}

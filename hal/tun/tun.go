@@ -23,7 +23,6 @@
 package tun
 
 import (
-	"crypto/rand"
 	"fmt"
 	"strings"
 	"sync"
@@ -89,20 +88,15 @@ func newDevice(p Packets) (*device, error) {
 	if mtu < minMTU || mtu > maxMTU || batch < 1 || batch > maxBatch {
 		return nil, fmt.Errorf("tun: an MTU of %d and batches of %d packets: they must be from %d to %d, and from 1 to %d", mtu, batch, minMTU, maxMTU, maxBatch)
 	}
-	d := &device{packets: p, mtu: mtu, batch: batch, done: make(chan struct{})}
+	d := &device{Ethernet: netif.NewEthernet(), packets: p, mtu: mtu, batch: batch, done: make(chan struct{})}
 	if n, ok := p.(interface{ Name() (string, error) }); ok {
 		d.name, _ = n.Name() // it is for people, and may be empty
 	}
-	// The host derives its link-local address from its MAC address. So both ends of a link need different ones.
-	rand.Read(d.mac[1:])
-	d.mac[0] = 2 // locally administered (IEEE Std 802, section 8.4.4)
-	d.peer = d.mac
-	d.peer[5] ^= 1
 	c := netif.BlockingConfig{
 		Name: strings.TrimSuffix("tun:"+d.name, ":"), Done: d.done, Batch: batch,
 		// One byte more, so that a full buffer means a packet that was cut.
-		Buffer:   offset + max(mtu, advertisementLen) + 1,
-		MaxFrame: hal.EthernetHeaderLen + mtu, Room: offset, Accept: accept,
+		Buffer:   offset + max(mtu, netif.AnswerLen) + 1,
+		MaxFrame: hal.EthernetHeaderLen + mtu, Room: offset, Accept: netif.AcceptIP,
 	}
 	d.rx, d.tx = netif.NewBlockingRx(c), netif.NewBlockingTx(c)
 	return d, nil
@@ -110,10 +104,10 @@ func newDevice(p Packets) (*device, error) {
 
 // device is a device on an open Packets.
 type device struct {
+	netif.Ethernet
 	packets    Packets
 	name       string
 	mtu, batch int
-	mac, peer  hal.MAC // made up, for our end and for the other
 	rx         *netif.BlockingRx
 	tx         *netif.BlockingTx
 
@@ -129,7 +123,7 @@ func (d *device) start() {
 
 func (d *device) Info() hal.Info {
 	return hal.Info{
-		Driver: "tun", Name: d.name, MAC: d.mac, MTU: d.mtu, Queues: 1,
+		Driver: "tun", Name: d.name, MAC: d.MAC, MTU: d.mtu, Queues: 1,
 		Loans: netif.PacketLoans, Headroom: netif.Headroom, MaxChain: 1,
 		InProcess: true, // no other station has our addresses, since the link has no stations
 	}

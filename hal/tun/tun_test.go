@@ -90,7 +90,7 @@ func (f far) Send(frame []byte) error {
 func (f far) Recv(timeout time.Duration) ([]byte, error) {
 	select {
 	case p := <-f.out:
-		header := binary.BigEndian.AppendUint16(append(f.station[:], f.device[:]...), typeIPv4)
+		header := binary.BigEndian.AppendUint16(append(f.station[:], f.device[:]...), 0x0800)
 		return append(header, p...), nil
 	case <-time.After(timeout):
 		return nil, fmt.Errorf("nothing has arrived for %v", timeout)
@@ -106,10 +106,10 @@ func TestDevice(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				d.peer = hal.MAC{2, 0x68, 0x61, 0x6c, 0, 1} // haltest compares whole frames, from its own far end
+				d.Peer = hal.MAC{2, 0x68, 0x61, 0x6c, 0, 1} // haltest compares whole frames, from its own far end
 				d.start()
 				t.Cleanup(func() { d.Close() })
-				return haltest.Link{Dev: d, Far: far{p, d.mac, d.peer}}
+				return haltest.Link{Dev: d, Far: far{p, d.MAC, d.Peer}}
 			})
 		})
 	}

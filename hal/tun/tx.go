@@ -1,7 +1,6 @@
 package tun
 
 import (
-	"encoding/binary"
 	"fmt"
 
 	"github.com/ringtail-net/ringtail/hal"
@@ -25,8 +24,8 @@ func (d *device) drain() {
 		bufs = bufs[:0]
 		for _, i := range refs {
 			frame := d.tx.Frame(i)
-			if isResolution(frame) {
-				d.answer(frame)
+			if netif.IsResolution(frame) {
+				d.Answer(d.rx, frame)
 				continue
 			}
 			bytes += len(frame)
@@ -47,16 +46,4 @@ func (d *device) drain() {
 		}
 		d.tx.CallNotify()
 	}
-}
-
-// accept reports whether a TUN can carry what is in a frame.
-func accept(frame []byte) (netif.Drop, bool) {
-	if len(frame) == hal.EthernetHeaderLen {
-		return netif.TxRunt, false
-	}
-	switch binary.BigEndian.Uint16(frame[12:]) {
-	case typeIPv4, typeIPv6, typeARP:
-		return 0, true
-	}
-	return netif.TxRejected, false // there is no other protocol on a TUN
 }

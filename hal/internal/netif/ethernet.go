@@ -1,12 +1,29 @@
-package tun
+package netif
 
 import (
+	"crypto/rand"
 	"encoding/binary"
 	"net/netip"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
 )
+
+// Ethernet makes a link of plain IP packets look like Ethernet. It adds headers to received packets, and answers the
+// host's ARP requests and neighbour solicitations, for every address.
+type Ethernet struct {
+	MAC, Peer hal.MAC // made up, for our end and for the other
+}
+
+// NewEthernet returns an Ethernet with random addresses. A host derives its link-local address from its MAC address, so
+// both ends of a link need different ones.
+func NewEthernet() (e Ethernet) {
+	rand.Read(e.MAC[1:])
+	e.MAC[0] = 2 // locally administered (IEEE Std 802, section 8.4.4)
+	e.Peer = e.MAC
+	e.Peer[5] ^= 1
+	return e
+}
 
 // Types of Ethernet frames.
 const (
@@ -27,10 +44,25 @@ const (
 	advertisementLen = ip6Len + 24 + 8
 )
 
-// putHeader writes the Ethernet header of a received frame. It returns false if the packet behind it is neither IPv4
+// AnswerLen is the length of the longest packet that [Ethernet.Answer] writes, without its Ethernet header.
+const AnswerLen = advertisementLen
+
+// AcceptIP reports whether a link of IP packets can carry what is in a frame.
+func AcceptIP(frame []byte) (Drop, bool) {
+	if len(frame) == hal.EthernetHeaderLen {
+		return TxRunt, false
+	}
+	switch binary.BigEndian.Uint16(frame[12:]) {
+	case typeIPv4, typeIPv6, typeARP:
+		return 0, true
+	}
+	return TxRejected, false
+}
+
+// PutHeader writes the Ethernet header of a received frame. It returns false if the packet behind it is neither IPv4
 // nor IPv6.
-func (d *device) putHeader(frame []byte) bool {
-	to, typ := d.mac, uint16(typeIPv4)
+func (e *Ethernet) PutHeader(frame []byte) bool {
+	to, typ := e.MAC, uint16(typeIPv4)
 	switch ip := frame[hal.EthernetHeaderLen:]; {
 	case ip[0]>>4 == 4 && len(ip) >= 20:
 		if dst := ip[16:20]; dst[0]&0xf0 == 0xe0 { // RFC 1112, section 6.4
@@ -47,14 +79,14 @@ func (d *device) putHeader(frame []byte) bool {
 		return false
 	}
 	copy(frame, to[:])
-	copy(frame[6:], d.peer[:])
+	copy(frame[6:], e.Peer[:])
 	binary.BigEndian.PutUint16(frame[12:], typ)
 	return true
 }
 
-// isResolution reports whether a frame is about link addresses: ARP, or a neighbour solicitation or advertisement. Such
+// IsResolution reports whether a frame is about link addresses: ARP, or a neighbour solicitation or advertisement. Such
 // frames do not leave the device.
-func isResolution(frame []byte) bool {
+func IsResolution(frame []byte) bool {
 	switch binary.BigEndian.Uint16(frame[12:]) {
 	case typeARP:
 		return true
@@ -65,29 +97,29 @@ func isResolution(frame []byte) bool {
 	return false
 }
 
-// answer makes the device receive the answer to a question for a link address. The host also sends frames that have no
+// Answer makes rx receive the answer to a question for a link address. The host also sends frames that have no
 // answer: it probes whether its own address is free, and announces it.
-func (d *device) answer(frame []byte) {
+func (e *Ethernet) Answer(rx *BlockingRx, frame []byte) {
 	request := frame[hal.EthernetHeaderLen:]
 	arp := binary.BigEndian.Uint16(frame[12:]) == typeARP
 	if arp && !isRequest(request) || !arp && !isSolicitation(request) {
 		return
 	}
 	select {
-	case <-d.done:
-	case i := <-d.rx.Empty: // this waits if the host does not receive
-		reply := d.rx.Bytes(i)[offset-hal.EthernetHeaderLen:]
-		copy(reply, d.mac[:])
-		copy(reply[6:], d.peer[:])
+	case <-rx.Done:
+	case i := <-rx.Empty: // this waits if the host does not receive
+		reply := rx.Bytes(i)
+		copy(reply, e.MAC[:])
+		copy(reply[6:], e.Peer[:])
 		copy(reply[12:14], frame[12:])
 		size := 0
 		if arp {
-			size = d.putReply(reply[hal.EthernetHeaderLen:], request)
+			size = e.putReply(reply[hal.EthernetHeaderLen:], request)
 		} else {
-			size = d.putAdvertisement(reply[hal.EthernetHeaderLen:], request)
+			size = e.putAdvertisement(reply[hal.EthernetHeaderLen:], request)
 		}
-		d.rx.Deliver(i, reply[:hal.EthernetHeaderLen+size])
-		d.rx.CallNotify()
+		rx.Deliver(i, reply[:hal.EthernetHeaderLen+size])
+		rx.CallNotify()
 	}
 }
 
@@ -102,10 +134,10 @@ func isRequest(p []byte) bool {
 }
 
 // putReply writes the reply to an ARP request and returns its length.
-func (d *device) putReply(reply, request []byte) int {
+func (e *Ethernet) putReply(reply, request []byte) int {
 	copy(reply, request[:6])
 	binary.BigEndian.PutUint16(reply[6:], 2)
-	copy(reply[8:], d.peer[:])
+	copy(reply[8:], e.Peer[:])
 	copy(reply[14:18], request[24:28])
 	copy(reply[18:28], request[8:18])
 	return arpLen
@@ -118,7 +150,7 @@ func isSolicitation(p []byte) bool {
 }
 
 // putAdvertisement writes the answer to a neighbour solicitation (RFC 4861, section 4.4) and returns its length.
-func (d *device) putAdvertisement(reply, request []byte) int {
+func (e *Ethernet) putAdvertisement(reply, request []byte) int {
 	reply = reply[:advertisementLen]
 	clear(reply)
 	target := request[ip6Len+8 : ip6Len+24]
@@ -129,7 +161,7 @@ func (d *device) putAdvertisement(reply, request []byte) int {
 	icmp[0], icmp[4] = advertising, 0x60 // solicited, override
 	copy(icmp[8:], target)
 	icmp[24], icmp[25] = 2, 1 // the target's link address, in units of 8 bytes
-	copy(icmp[26:], d.peer[:])
+	copy(icmp[26:], e.Peer[:])
 	var sum offload.Sum
 	sum.Add(reply[8:40])
 	sum.AddUint16(advertisementLen - ip6Len)
