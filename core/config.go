@@ -36,6 +36,8 @@ type Config struct {
 	// Addrs are the addresses on the device, each with the prefix length of its link.
 	// Gateways are the default routers, at most one of each family. Each must be link-local
 	// or in the prefix of an address. The router of a /32 or /128 can have any address.
+	// A device may propose addresses, routes and name servers, as WireGuard does from its file
+	// ([hal.Proposer]). Addrs, Gateways, Names and MTU take precedence.
 	Addrs    []netip.Prefix
 	Gateways []netip.Addr
 
@@ -126,6 +128,8 @@ type Config struct {
 // impossible on this machine. The text names the remedy if there is one.
 var ErrConfig = errors.New("bad configuration")
 
+var errNoAddress = errors.New("which address? the host has none on its device (Config.Addrs, --addr): give it one, as in 10.77.0.2/24 or fd00::2/64, or have it ask for one: dhcp, slaac")
+
 // A configError wraps ErrConfig without adding to the text.
 type configError struct{ error }
 
@@ -150,8 +154,8 @@ func (c *Config) validate() (wrap.Faults, error) {
 		return faults, errors.Join(c.validateTransport(c.transport()), c.Names.Validate())
 	case !c.hasDevice() && (c.hasAddr() || len(c.Gateways) > 0 || c.MTU != 0 || c.Faults != "" || c.Pcap != ""):
 		return faults, errors.New("which device? the host has none (Config.HAL, --hal, Config.Device): name one, as in tap:rt0?host=10.77.0.1/24 or loopback:lan")
-	case c.hasDevice() && !c.hasAddr():
-		return faults, errors.New("which address? the host has none on its device (Config.Addrs, --addr): give it one, as in 10.77.0.2/24 or fd00::2/64, or have it ask for one: dhcp, slaac")
+	case c.hasDevice() && !c.hasAddr() && !c.deviceProposes():
+		return faults, errNoAddress
 	}
 	if err := c.Names.Validate(); err != nil {
 		return faults, err

@@ -83,6 +83,10 @@ func open(c Config) (*Host, error) {
 		if dev, err = h.openDevice(c, faults); err != nil {
 			return nil, errors.Join(err, h.closePcap())
 		}
+		if err := c.takeProposal(dev, &config); err != nil {
+			return nil, errors.Join(err, dev.Close(), h.closePcap())
+		}
+		h.addrs = slices.Clone(c.Addrs)
 		config.Interfaces = []stack.Interface{{Device: dev, Addrs: c.Addrs, DHCP: c.DHCP, SLAAC: c.SLAAC, MTU: c.MTU}}
 	}
 	config.Cores = c.coresFor(dev)

@@ -137,6 +137,24 @@ func writeInterfaces(w io.Writer, all []stack.InterfaceStats) {
 		if i.Failure != "" {
 			fmt.Fprintf(w, "%s has failed: %s\n", i.Name, i.Failure)
 		}
+		writePeers(w, i)
+	}
+}
+
+// writePeers writes the other ends of a tunnel.
+func writePeers(w io.Writer, i stack.InterfaceStats) {
+	if len(i.Peers) > 0 {
+		fmt.Fprintf(w, "\nPEER OF %s\tENDPOINT\tLAST HANDSHAKE\n", i.Name)
+	}
+	for _, p := range i.Peers {
+		endpoint, age := "-", "never"
+		if p.Endpoint.IsValid() {
+			endpoint = p.Endpoint.String()
+		}
+		if p.HandshakeAge != 0 {
+			age = p.HandshakeAge.Round(time.Second).String() + " ago"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\n", p.Name, endpoint, age)
 	}
 }
 

@@ -21,6 +21,10 @@ type Driver struct {
 	// as keys only if one of them is, or resembles, one of Keys.
 	AnyTarget bool
 
+	// Proposes is true if the devices are [Proposer]s, so that a host on one needs no
+	// address of its own.
+	Proposes bool
+
 	// Open opens a device. The spec has been checked against Keys.
 	Open func(Spec) (Device, error)
 

@@ -31,8 +31,8 @@ type Key struct {
 	Check func(string) error // nil: any text
 }
 
-// ownDrivers are the drivers of this module. Each is in the package of its name.
-var ownDrivers = []string{"afxdp", "dpdk", "loopback", "packet", "tap", "tun"}
+// ownDrivers are the drivers of this repository. Each is in the package of its name.
+var ownDrivers = []string{"afxdp", "dpdk", "loopback", "packet", "tap", "tun", "wireguard"}
 
 // ParseSpec reads a spec and checks it against the registered drivers: an
 // unknown driver, an unknown key or a value out of range is an error that lists

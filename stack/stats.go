@@ -81,6 +81,8 @@ type InterfaceStats struct {
 	// Backlog is how many bytes wait for the device.
 	Backlog   int             `json:"backlog"`
 	Neighbors []NeighborStats `json:"neighbors"`
+	// Peers are the other ends, if the device is a tunnel.
+	Peers []hal.Peer `json:"peers,omitempty"`
 	// DHCP is nil if the interface has no DHCP client.
 	DHCP    *DHCPStats `json:"dhcp,omitempty"`
 	Failure string     `json:"failure,omitempty"`
@@ -253,7 +255,7 @@ func (i *iface) stats() InterfaceStats {
 		Name: i.name, Addrs: i.prefixes(), Driver: info.Driver, Mode: info.Mode, MAC: info.MAC.String(),
 		MTU: int(i.bridge.MTU()), Link: info.Link.String(),
 		RxPackets: st.RxPackets, RxBytes: st.RxBytes, TxPackets: st.TxPackets, TxBytes: st.TxBytes, RxBlank: st.RxBlank,
-		Drops: i.bridge.Drops(), Backlog: i.bridge.Backlog(),
+		Drops: i.bridge.Drops(), Backlog: i.bridge.Backlog(), Peers: st.Peers,
 	}
 	for reason, n := range st.Drops {
 		s.Drops[reason] += n

@@ -12,6 +12,7 @@ import (
 	"bytes"
 	"cmp"
 	"maps"
+	"math"
 	"net/http"
 	"slices"
 	"strconv"
@@ -120,7 +121,7 @@ func (t *Text) host(h stack.Stats) {
 }
 
 func (t *Text) interfaces(all []stack.InterfaceStats) {
-	var info, rxPackets, rxBytes, rxBlank, txPackets, txBytes, drops, backlog []Sample
+	var info, rxPackets, rxBytes, rxBlank, txPackets, txBytes, drops, backlog, ages []Sample
 	for _, i := range all {
 		info = append(info, Level(1, "interface", i.Name, "driver", i.Driver, "mode", i.Mode))
 		rxPackets = append(rxPackets, Count(i.RxPackets, "interface", i.Name))
@@ -132,6 +133,9 @@ func (t *Text) interfaces(all []stack.InterfaceStats) {
 		for _, reason := range slices.Sorted(maps.Keys(i.Drops)) {
 			drops = append(drops, Count(i.Drops[reason], "interface", i.Name, "reason", reason))
 		}
+		for _, p := range i.Peers {
+			ages = append(ages, Level(cmp.Or(p.HandshakeAge.Seconds(), math.Inf(1)), "interface", i.Name, "peer", p.Name))
+		}
 	}
 	t.Gauge("interface_info", "Always 1: the labels are the driver of the device, and the mode that it has got.", info...)
 	t.Counter("interface_receive_packets", "Packets received; a GSO packet counts once.", rxPackets...)
@@ -141,6 +145,9 @@ func (t *Text) interfaces(all []stack.InterfaceStats) {
 	t.Counter("interface_transmit_bytes", "Bytes sent.", txBytes...)
 	t.Counter("interface_drops", "Packets lost, by reason.", drops...)
 	t.Gauge("interface_backlog_bytes", "Bytes that wait for the device.", backlog...)
+	if len(ages) > 0 {
+		t.Gauge("interface_handshake_age_seconds", "Time since the last handshake with a peer of a tunnel; +Inf before the first.", ages...)
+	}
 }
 
 func (t *Text) protocols(h stack.Stats) {
