@@ -1,0 +1,96 @@
+package wireguard
+
+import (
+	"crypto/ecdh"
+	"crypto/rand"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/goleak"
+
+	"github.com/ringtail-net/ringtail/core"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// guard is how long a test waits before it fails.
+const guard = 20 * time.Second
+
+// must returns v, and panics after an error.
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// A keyPair has the keys of one end.
+type keyPair struct{ private, public []byte }
+
+func newKeyPair() keyPair {
+	k := must(ecdh.X25519().GenerateKey(rand.Reader))
+	return keyPair{k.Bytes(), k.PublicKey().Bytes()}
+}
+
+var (
+	serverKeys, clientKeys = newKeyPair(), newKeyPair()
+
+	b64 = base64.StdEncoding.EncodeToString
+
+	// More settings of the peer can be appended to these files.
+	serverFile = fmt.Sprintf("[Interface]\nPrivateKey = %s\nAddress = 10.9.0.1/24, fd09::1/64\n[Peer]\nPublicKey = %s\nAllowedIPs = 10.9.0.2, fd09::2\n",
+		b64(serverKeys.private), b64(clientKeys.public))
+	clientFile = fmt.Sprintf("[Interface]\nPrivateKey = %s\nAddress = 10.9.0.2, fd09::2\n[Peer]\nPublicKey = %s\nAllowedIPs = 0.0.0.0/0, ::/0\n",
+		b64(clientKeys.private), b64(serverKeys.public))
+)
+
+// specOf writes a file, and returns its spec.
+func specOf(t testing.TB, text string) string {
+	name := filepath.Join(t.TempDir(), "wg0.conf")
+	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return "wireguard:" + strings.ReplaceAll(name, "%", "%25")
+}
+
+// openHost opens a host until the test ends.
+func openHost(t testing.TB, c core.Config) *core.Host {
+	t.Helper()
+	host, err := core.Open(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { host.Close() })
+	return host
+}
+
+// portOf returns the UDP port of a host's tunnel.
+func portOf(host *core.Host) string {
+	return strings.TrimPrefix(host.Stats().Interfaces[0].Mode, "port ")
+}
+
+// serve calls handle for each connection, until the test ends.
+func serve(t testing.TB, ln net.Listener, handle func(net.Conn)) {
+	t.Cleanup(func() { ln.Close() })
+	go func() {
+		for {
+			c, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			go func() {
+				defer c.Close()
+				handle(c)
+			}()
+		}
+	}()
+}
+
+func echo(c net.Conn) { io.Copy(struct{ io.Writer }{c}, struct{ io.Reader }{c}) }

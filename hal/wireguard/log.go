@@ -1,0 +1,65 @@
+package wireguard
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	wg "golang.zx2c4.com/wireguard/device"
+)
+
+// warnEvery is the least time between two warnings of a running tunnel, in seconds. Without a network every packet causes one.
+const warnEvery = 60
+
+// namePeers gives each peer a name that is no key: its first prefix of AllowedIPs, or else its line.
+func (d *device) namePeers() {
+	d.names = map[*wg.Peer]string{}
+	taken := map[string]bool{}
+	for _, p := range d.file.peers {
+		if p.name = fmt.Sprint("line ", p.line); len(p.allowed) > 0 && !taken[p.allowed[0].String()] {
+			p.name = p.allowed[0].String()
+		}
+		taken[p.name] = true
+		d.names[d.tunnel.LookupPeer(p.publicKey)] = p.name
+	}
+}
+
+// warnOfFile logs the parts of the file that have no effect.
+func (d *device) warnOfFile(log *slog.Logger) {
+	prefix := "wireguard:" + d.name + ": "
+	if lines := d.file.commands; len(lines) > 0 {
+		log.Warn(prefix+"the commands of PreUp, PostUp, PreDown and PostDown are not run: a firewall that they set up is missing", "lines", lines)
+	}
+	if lines := d.file.skipped; len(lines) > 0 {
+		log.Warn(prefix+"sections other than [Interface] and [Peer] are skipped", "lines", lines)
+	}
+	if d.unresolved != nil {
+		log.Warn(fmt.Sprintf("%s%v; the next try is in %v", prefix, d.unresolved, resolveEvery))
+	}
+}
+
+func (d *device) debugf(format string, args ...any) { d.logf(slog.LevelDebug, format, args) }
+
+// warnf logs a warning. If the last one is recent, it logs at the debug level.
+func (d *device) warnf(format string, args ...any) {
+	level, now := slog.LevelDebug, time.Now().Unix()
+	if last := d.warnedAt.Load(); now-last >= warnEvery && d.log.Load() != nil && d.warnedAt.CompareAndSwap(last, now) {
+		level = slog.LevelWarn
+	}
+	d.logf(level, format, args)
+}
+
+// logf logs a message of wireguard-go. That would print a peer as a part of its public key.
+func (d *device) logf(level slog.Level, format string, args []any) {
+	log, ctx := d.log.Load(), context.Background()
+	if log == nil || !log.Enabled(ctx, level) {
+		return
+	}
+	for i, arg := range args {
+		if p, ok := arg.(*wg.Peer); ok {
+			args[i] = "peer " + d.names[p]
+		}
+	}
+	log.Log(ctx, level, "wireguard:"+d.name+": "+fmt.Sprintf(format, args...))
+}
