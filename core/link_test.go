@@ -32,6 +32,10 @@ func TestOpenNamesMissingImport(t *testing.T) {
 			t.Errorf("%s: %v", driver, err)
 		}
 	}
+	const module = `import _ "github.com/ringtail-net/ringtail/hal/wireguard"` // which package ringtail does not link either
+	if _, err := Open(Config{HAL: "wireguard:wg0.conf"}); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), module) {
+		t.Errorf("wireguard: %v", err)
+	}
 }
 
 // TestProgramSize limits the size of a web server on a TAP. gVisor and net/http alone are 12.4 MB.

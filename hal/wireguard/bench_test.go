@@ -2,7 +2,6 @@ package wireguard
 
 import (
 	"bytes"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -10,7 +9,6 @@ import (
 	"net/netip"
 	"runtime"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -40,24 +38,11 @@ func netstackPair(t testing.TB) (net.Listener, func() (net.Conn, error)) {
 		}
 		d := wg.NewDevice(packets, conn.NewDefaultBind(), wg.NewLogger(wg.LogLevelSilent, ""))
 		t.Cleanup(d.Close)
-		return stack, bringUp(t, d, own, other, endpoint)
+		return stack, bringUp(d, own, other, endpoint)
 	}
 	server, port := end("10.9.0.1", serverKeys, clientKeys, "")
 	client, _ := end("10.9.0.2", clientKeys, serverKeys, "127.0.0.1:"+port)
 	return must(server.ListenTCP(&net.TCPAddr{Port: 7})), func() (net.Conn, error) { return client.Dial("tcp", "10.9.0.1:7") }
-}
-
-// bringUp gives a device of wireguard-go one peer, and returns its port.
-func bringUp(t testing.TB, d *wg.Device, own, other keyPair, endpoint string) (port string) {
-	config := fmt.Sprintf("private_key=%x\npublic_key=%x\nallowed_ip=0.0.0.0/0\nallowed_ip=::/0\n", own.private, other.public)
-	if endpoint != "" {
-		config += "endpoint=" + endpoint + "\n"
-	}
-	if err := errors.Join(d.IpcSet(config), d.Up()); err != nil {
-		t.Fatal(err)
-	}
-	_, port, _ = strings.Cut(must(d.IpcGet()), "listen_port=")
-	return strings.Fields(port)[0]
 }
 
 // slice is how long one stack works at a time.
@@ -144,9 +129,6 @@ func measure(b *testing.B, p pair, conns int, server, client func(net.Conn) (flo
 	}
 	return rate, float64(after.HeapAlloc-before.HeapAlloc) / 1e6
 }
-
-// block is what a bulk transfer repeats.
-var block = []byte(strings.Repeat(rand.Text(), 3000)[:64<<10])
 
 func sendBulk(c net.Conn) (_ float64, err error) {
 	for start := time.Now(); err == nil && time.Since(start) < slice; {

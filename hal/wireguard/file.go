@@ -146,7 +146,7 @@ func (f *file) set(name, value string, line int) (err error) {
 		f.addrs = append(f.addrs, addrs...)
 	case "DNS":
 		for _, item := range items(value) {
-			if a, err := netip.ParseAddr(item); err == nil {
+			if a, err := netip.ParseAddr(item); err == nil && !a.IsUnspecified() {
 				f.dns = append(f.dns, a)
 			} else if isDomain(item) {
 				f.search = append(f.search, item)

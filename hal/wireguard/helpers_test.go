@@ -4,6 +4,7 @@ import (
 	"crypto/ecdh"
 	"crypto/rand"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+	wg "golang.zx2c4.com/wireguard/device"
 
 	"github.com/ringtail-net/ringtail/core"
 )
@@ -94,3 +96,19 @@ func serve(t testing.TB, ln net.Listener, handle func(net.Conn)) {
 }
 
 func echo(c net.Conn) { io.Copy(struct{ io.Writer }{c}, struct{ io.Reader }{c}) }
+
+// bringUp gives a device of wireguard-go one peer, and returns its port.
+func bringUp(d *wg.Device, own, other keyPair, endpoint string) (port string) {
+	config := fmt.Sprintf("private_key=%x\npublic_key=%x\nallowed_ip=0.0.0.0/0\nallowed_ip=::/0\n", own.private, other.public)
+	if endpoint != "" {
+		config += "endpoint=" + endpoint + "\n"
+	}
+	if err := errors.Join(d.IpcSet(config), d.Up()); err != nil {
+		panic(err)
+	}
+	_, port, _ = strings.Cut(must(d.IpcGet()), "listen_port=")
+	return strings.Fields(port)[0]
+}
+
+// block is what a transfer repeats.
+var block = []byte(strings.Repeat(rand.Text(), 3000)[:64<<10])

@@ -14,23 +14,25 @@ import (
 // packets is the TUN device that wireguard-go reads and writes. Its goroutines use the host's queues themselves.
 type packets struct {
 	netif.Ethernet
-	rx     *netif.BlockingRx
-	tx     *netif.BlockingTx
-	events chan tun.Event
-	mtu    atomic.Int32
+	rx      *netif.BlockingRx
+	tx      *netif.BlockingTx
+	in, out *window // to the host, and from it
+	events  chan tun.Event
+	mtu     atomic.Int32
 }
 
 func newPackets(name string, mtu int, done <-chan struct{}) *packets {
 	longest := hal.EthernetHeaderLen + max(mtu, minCapacity)
 	c := netif.BlockingConfig{Name: name, Done: done, Batch: conn.IdealBatchSize, Buffer: longest, MaxFrame: longest, Accept: netif.AcceptIP}
 	p := &packets{Ethernet: netif.NewEthernet(), rx: netif.NewBlockingRx(c), tx: netif.NewBlockingTx(c), events: make(chan tun.Event, 1)}
+	p.in, p.out = newWindow(), newWindow()
 	p.setMTU(mtu)
 	return p
 }
 
-// setMTU changes the MTU, unless the buffers are too short for it. The queues must not be in use.
+// setMTU changes the MTU, at most to what the buffers hold. The queues must not be in use.
 func (p *packets) setMTU(mtu int) {
-	if mtu >= minMTU && hal.EthernetHeaderLen+mtu <= p.rx.Buffer {
+	if mtu = min(mtu, p.rx.Buffer-hal.EthernetHeaderLen); mtu >= minMTU && !p.rx.Closed() {
 		p.mtu.Store(int32(mtu))
 		p.tx.MaxFrame = hal.EthernetHeaderLen + mtu
 		select {
@@ -42,6 +44,7 @@ func (p *packets) setMTU(mtu int) {
 
 // Read waits for packets of the host, and returns all that are there. wireguard-go sends them by one system call.
 func (p *packets) Read(bufs [][]byte, sizes []int, offset int) (n int, err error) {
+	p.out.wait()
 	var i int
 	select {
 	case <-p.tx.Done:
@@ -57,6 +60,7 @@ func (p *packets) Read(bufs [][]byte, sizes []int, offset int) (n int, err error
 		}
 		p.tx.Empty <- i
 		if n == len(bufs) || len(p.tx.Full) == 0 { // no other goroutine receives from Full
+			p.out.enter(n)
 			p.tx.Count(n, bytes)
 			p.tx.CallNotify()
 			return n, nil
@@ -67,6 +71,8 @@ func (p *packets) Read(bufs [][]byte, sizes []int, offset int) (n int, err error
 // Write passes decrypted packets to the host, and waits while that has no free buffer. Each peer has a goroutine that
 // calls it.
 func (p *packets) Write(bufs [][]byte, offset int) (int, error) {
+	p.in.beginExit()
+	defer p.in.endExit(len(bufs))
 	defer p.rx.CallNotify()
 	for n, buf := range bufs {
 		frame := buf[offset-hal.EthernetHeaderLen:] // the room is that of WireGuard's header, of 16 bytes

@@ -123,7 +123,7 @@ func open(name string, f *file, lookup lookupFunc, ticks <-chan time.Time) (*dev
 	ctx, cancel := context.WithCancel(context.Background())
 	d := &device{name: name, file: f, lookup: lookup, cancel: cancel}
 	d.packets = newPackets("wireguard:"+name, cmp.Or(f.mtu, wg.DefaultMTU), ctx.Done())
-	d.tunnel = wg.NewDevice(d.packets, conn.NewDefaultBind(), &wg.Logger{Verbosef: d.debugf, Errorf: d.warnf})
+	d.tunnel = wg.NewDevice(d.packets, bind{conn.NewDefaultBind(), d.packets.in, d.packets.out}, &wg.Logger{Verbosef: d.debugf, Errorf: d.warnf})
 	if err := d.start(ctx); err != nil {
 		d.Close()
 		return nil, err

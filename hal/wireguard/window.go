@@ -1,0 +1,95 @@
+package wireguard
+
+import (
+	"sync/atomic"
+	"time"
+
+	"golang.zx2c4.com/wireguard/conn"
+)
+
+const (
+	// windowSize is how many packets of one direction wireguard-go may hold before it gets no more.
+	windowSize = 256
+
+	// lostAfter is how long no packet may come out before the others count as dropped. It is short, because any sender of
+	// invalid datagrams can fill a window.
+	lostAfter = time.Millisecond
+)
+
+// A window limits the packets of one direction that are inside of wireguard-go. Each takes a buffer of 64 KiB there, and
+// its own limit is 131,072 packets. Without a window a flood of datagrams takes a gigabyte within two seconds.
+//
+// The count is an estimate: wireguard-go drops packets without a report, and sends some of its own.
+type window struct {
+	inside  atomic.Int32
+	leaving atomic.Int32  // calls between beginExit and endExit; they may wait for the socket or the host
+	left    chan struct{} // endExit sends a token
+}
+
+func newWindow() *window { return &window{left: make(chan struct{}, 1)} }
+
+// wait returns when wireguard-go may get a batch. A full window has to become half empty, so that dropped packets never
+// occupy more than half of it.
+func (w *window) wait() {
+	if w.inside.Load() < windowSize {
+		return
+	}
+	for w.inside.Load() > windowSize/2 {
+		select {
+		case <-w.left:
+		case <-time.After(lostAfter):
+			if w.leaving.Load() == 0 && len(w.left) == 0 {
+				w.inside.Store(0)
+			}
+		}
+	}
+}
+
+func (w *window) enter(packets int) { w.inside.Add(int32(packets)) }
+
+func (w *window) beginExit() { w.leaving.Add(1) }
+
+func (w *window) endExit(packets int) {
+	if n := w.inside.Add(-int32(packets)); n < 0 {
+		w.inside.Add(-n)
+	}
+	select {
+	case w.left <- struct{}{}:
+	default:
+	}
+	w.leaving.Add(-1)
+}
+
+// bind is the UDP sockets of wireguard-go, with the outer ends of both windows.
+type bind struct {
+	conn.Bind
+	in, out *window
+}
+
+// Open implements [conn.Bind]. While the window is full, datagrams wait in the socket.
+func (b bind) Open(port uint16) ([]conn.ReceiveFunc, uint16, error) {
+	receivers, port, err := b.Bind.Open(port)
+	for i, receive := range receivers {
+		receivers[i] = func(bufs [][]byte, sizes []int, from []conn.Endpoint) (int, error) {
+			b.in.wait()
+			n, err := receive(bufs, sizes, from)
+			b.in.enter(n)
+			return n, err
+		}
+	}
+	return receivers, port, err
+}
+
+// Send implements [conn.Bind].
+func (b bind) Send(bufs [][]byte, to conn.Endpoint) error {
+	b.out.beginExit()
+	defer b.out.endExit(len(bufs))
+	err := b.Bind.Send(bufs, to)
+	if err != nil && to.SrcIP().IsValid() {
+		// The machine may have lost the source address. wireguard-go watches the routes only for a Bind of its own type.
+		if anySource, parseErr := b.ParseEndpoint(to.DstToString()); parseErr == nil {
+			err = b.Bind.Send(bufs, anySource)
+		}
+	}
+	return err
+}
