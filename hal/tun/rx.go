@@ -87,7 +87,7 @@ func (d *device) deliver(ref, size int) bool {
 		return false
 	}
 	frame := d.Rx.Bytes(ref)[offset-hal.EthernetHeaderLen:][:hal.EthernetHeaderLen+size]
-	if !d.putHeader(frame) {
+	if !d.PutHeader(frame) {
 		d.Rx.CountDrop(netif.RxBadHeader)
 		return false
 	}
