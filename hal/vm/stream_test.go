@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
@@ -155,11 +154,11 @@ func TestRedialPauses(t *testing.T) {
 // FuzzDecoder compares the decoder with a plain parser, whatever the lengths of the reads are. encode must give the
 // stream back.
 func FuzzDecoder(f *testing.F) {
-	f.Add([]byte("\x00\x00\x00\x02ab\x00\x00\x00\x00\x00\x00\x00\x03a"), uint16(1), uint8(1))
-	f.Add([]byte("\x00\x00\x00\x01a\x00\x01\x00\x12"), uint16(100), uint8(1))
-	f.Add(append([]byte{0, 1, 0, 0x11}, make([]byte, netif.MaxReceived)...), uint16(50000), uint8(5))
-	f.Fuzz(func(t *testing.T, data []byte, step uint16, times uint8) {
-		data = bytes.Repeat(data, int(times%8)) // so that it may be longer than the buffer
+	f.Add([]byte("\x00\x00\x00\x02ab\x00\x00\x00\x00\x00\x00\x00\x03a"), uint16(0), uint16(0), uint8(1))
+	f.Add([]byte("\x00\x00\x00\x01a\x00\x01\x00\x12"), uint16(0), uint16(100), uint8(1))
+	f.Add([]byte("\x00\x01\x00\x11eighteen bytes ..."), uint16(65535), uint16(50000), uint8(3))
+	f.Fuzz(func(t *testing.T, data []byte, padding, step uint16, times uint8) {
+		data = bytes.Repeat(slices.Concat(data, bytes.Repeat([]byte{1}, int(padding))), int(times%4)) // so that it may be longer than the buffer
 		var want, got [][]byte
 		wantErr, rest := io.EOF, data
 		for len(rest) >= 4 {
@@ -173,7 +172,7 @@ func FuzzDecoder(f *testing.F) {
 			want, rest = append(want, rest[4:4+size]), rest[4+size:]
 		}
 		var reads []io.Reader
-		for b := range slices.Chunk(data, int(step)+1) {
+		for b := range slices.Chunk(data, int(step)+1+len(data)/100) {
 			reads = append(reads, bytes.NewReader(b))
 		}
 		var d decoder

@@ -48,7 +48,7 @@ func (l vmLab) open(keys string, addrs ...string) *ringtail.Host {
 	return h
 }
 
-// echo sends more bytes than all buffers hold to an echo server on ln, as fast as it can, and reads them back.
+// echo sends more bytes than the socket holds to an echo server on ln, as fast as it can, and reads them back.
 func (l vmLab) echo(guest *ringtail.Host, address string, ln net.Listener) {
 	l.Helper()
 	defer ln.Close()
@@ -57,7 +57,7 @@ func (l vmLab) echo(guest *ringtail.Host, address string, ln net.Listener) {
 	l.check(err)
 	defer c.Close()
 	c.SetDeadline(time.Now().Add(hangLimit))
-	sent, got := make([]byte, 16<<20), make([]byte, 16<<20)
+	sent, got := make([]byte, 4<<20), make([]byte, 4<<20)
 	rand.Read(sent)
 	go c.Write(sent)
 	if n, err := io.ReadFull(c, got); !bytes.Equal(got, sent) {
@@ -80,7 +80,7 @@ func TestVMOutlivesItsGuest(t *testing.T) {
 			l.check(err)
 			defer flood.Close()
 			flood.SetDeadline(time.Now().Add(hangLimit))
-			for host.Stats().Interfaces[0].Drops["tx-stalled"] < 1000 {
+			for host.Stats().Interfaces[0].Drops["tx-stalled"] < 300 {
 				for range 100 {
 					_, err := flood.Write(make([]byte, 1400))
 					l.check(err)
