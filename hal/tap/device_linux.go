@@ -112,7 +112,7 @@ func (d *device) Stats() hal.Stats {
 	for _, q := range d.queues {
 		rx, tx = append(rx, &q.rx.Counters), append(tx, &q.tx.Counters)
 	}
-	s := sumStats(rx, tx)
+	s := netif.SumStats(rx, tx, txNoMemoryName)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.readLost()

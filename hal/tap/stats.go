@@ -1,17 +1,9 @@
 package tap
 
-import (
-	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
-)
+import "github.com/ringtail-net/ringtail/hal/internal/netif"
 
-// txNoMemory is the driver's own reason to drop a packet: the kernel has no memory for it.
+// The driver's own reason to drop a packet, and its name: the kernel has no memory for the packet.
 const (
-	txNoMemory = netif.DriverDrop
-	ownDrop    = "tx-no-memory" // its name
+	txNoMemory     = netif.DriverDrop
+	txNoMemoryName = "tx-no-memory"
 )
-
-// sumStats adds up the counters of the queues.
-func sumStats(rx, tx []*netif.Counters) hal.Stats {
-	return netif.SumStats(rx, tx, ownDrop)
-}
