@@ -25,7 +25,6 @@ package tun
 import (
 	"fmt"
 	"strings"
-	"sync"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
@@ -88,49 +87,37 @@ func newDevice(p Packets) (*device, error) {
 	if mtu < minMTU || mtu > maxMTU || batch < 1 || batch > maxBatch {
 		return nil, fmt.Errorf("tun: an MTU of %d and batches of %d packets: they must be from %d to %d, and from 1 to %d", mtu, batch, minMTU, maxMTU, maxBatch)
 	}
-	d := &device{Ethernet: netif.NewEthernet(), packets: p, mtu: mtu, batch: batch, done: make(chan struct{})}
+	d := &device{Ethernet: netif.NewEthernet(), packets: p, mtu: mtu, batch: batch}
+	name := ""
 	if n, ok := p.(interface{ Name() (string, error) }); ok {
-		d.name, _ = n.Name() // it is for people, and may be empty
+		name, _ = n.Name() // it is for people, and may be empty
+	}
+	info := hal.Info{
+		Driver: "tun", Name: name, MAC: d.MAC, MTU: mtu,
+		InProcess: true, // no other station has our addresses, since the link has no stations
 	}
 	c := netif.BlockingConfig{
-		Name: strings.TrimSuffix("tun:"+d.name, ":"), Done: d.done, Batch: batch,
+		Name: strings.TrimSuffix("tun:"+name, ":"), Batch: batch, Room: offset, Accept: netif.AcceptIP,
 		// One byte more, so that a full buffer means a packet that was cut.
-		Buffer:   offset + max(mtu, netif.AnswerLen) + 1,
-		MaxFrame: hal.EthernetHeaderLen + mtu, Room: offset, Accept: netif.AcceptIP,
+		Buffer: offset + max(mtu, netif.AnswerLen) + 1,
 	}
-	d.rx, d.tx = netif.NewBlockingRx(c), netif.NewBlockingTx(c)
+	d.BlockingDevice = netif.NewBlockingDevice(info, c, p, "rx-read-failed", "tx-write-failed")
 	return d, nil
 }
 
 // device is a device on an open Packets.
 type device struct {
+	*netif.BlockingDevice
 	netif.Ethernet
 	packets    Packets
-	name       string
 	mtu, batch int
-	rx         *netif.BlockingRx
-	tx         *netif.BlockingTx
-
-	closing sync.Once
-	done    chan struct{} // closed by Close
+	out        [][]byte // scratch of write
 }
 
 // start starts the goroutines that call Read and Write. They end after Close.
 func (d *device) start() {
 	go d.fill()
-	go d.drain()
-}
-
-func (d *device) Info() hal.Info {
-	return hal.Info{
-		Driver: "tun", Name: d.name, MAC: d.MAC, MTU: d.mtu, Queues: 1,
-		Loans: netif.PacketLoans, Headroom: netif.Headroom, MaxChain: 1,
-		InProcess: true, // no other station has our addresses, since the link has no stations
-	}
-}
-
-func (d *device) Stats() hal.Stats {
-	return netif.SumStats([]*netif.Counters{&d.rx.Counters}, []*netif.Counters{&d.tx.Counters}, "rx-read-failed", "tx-write-failed")
+	go d.DrainBuffers(d.write)
 }
 
 // The driver's own reasons to drop packets. Each counts failed calls, which may have lost several packets.
@@ -138,24 +125,3 @@ const (
 	rxReadFailed = netif.DriverDrop + iota
 	txWriteFailed
 )
-
-func (d *device) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
-	if d.rx.Closed() {
-		return nil, nil, hal.ErrClosed
-	}
-	if i != 0 {
-		return nil, nil, fmt.Errorf("tun: no queue %d: there is one", i)
-	}
-	return d.rx, d.tx, nil
-}
-
-// Close implements [hal.Device]. It does not wait for the goroutines, because not every Read ends at once.
-func (d *device) Close() (err error) {
-	d.closing.Do(func() {
-		close(d.done)
-		err = d.packets.Close()
-		d.rx.CallNotify()
-		d.tx.CallNotify()
-	})
-	return err
-}

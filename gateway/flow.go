@@ -1,0 +1,108 @@
+package gateway
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/ringtail-net/ringtail/api"
+)
+
+// A Flow is a TCP connection or a UDP conversation that a guest opens.
+type Flow struct {
+	Network     string         // "tcp" or "udp"
+	Source      netip.AddrPort // the guest; it can claim any address of its link
+	Destination netip.AddrPort // the address that the guest has dialed
+	Target      netip.AddrPort // the address to dial: Destination, or 127.0.0.1 for LoopbackAddr
+
+	Counters // may be read at any time
+
+	pending *api.PendingConn
+	dialCtx context.Context // of Gateway.Dial
+	endPeek func() bool     // nil: Peek was not called
+	client  net.Conn        // nil until the flow is accepted
+	peeked  bytes.Buffer
+}
+
+// maxPeek is how many bytes the reader of Peek returns. A ClientHello needs a few thousand.
+const maxPeek = 64 << 10
+
+// Peek accepts a TCP connection before its dial, and returns a reader of the guest's first 64 KiB, such as the
+// ClientHello of TLS. The target still gets all bytes. Call it at most once, and use the reader only within
+// [Gateway].Dial. Reads fail when the context of Dial ends.
+//
+// The price: the guest's connect succeeds even if the target is dead. An error of Dial then resets the connection.
+func (f *Flow) Peek() (io.Reader, error) {
+	if f.Network != "tcp" {
+		return nil, errors.ErrUnsupported
+	}
+	client, err := f.pending.Accept()
+	if err != nil {
+		return nil, err
+	}
+	f.client = client
+	f.endPeek = context.AfterFunc(f.dialCtx, func() { client.SetReadDeadline(time.Unix(1, 0)) })
+	return io.TeeReader(io.LimitReader(client, maxPeek), &f.peeked), nil
+}
+
+// intercept returns a function that opens the interceptor of a network.
+func (s *server) intercept(network string) func() (service, error) {
+	return func() (service, error) {
+		// A request must outlast its dial.
+		in, err := s.host.Net().Intercept(network, api.InterceptConfig{Timeout: 2 * s.Timeout, Idle: s.Idle})
+		return service{in, func(ctx context.Context, running *sync.WaitGroup) error {
+			p, err := in.Next()
+			if err != nil {
+				return err
+			}
+			f := &Flow{Network: network, Source: p.Source(), Destination: p.Destination(), Target: p.Destination(), pending: p}
+			running.Go(func() {
+				err := s.forward(ctx, f)
+				p.Refuse() // does nothing after Accept
+				if s.Done != nil {
+					s.Done(f, err)
+				}
+			})
+			return nil
+		}}, err
+	}
+}
+
+// forward dials the target of a flow, accepts the flow, and copies its data.
+func (s *server) forward(ctx context.Context, f *Flow) error {
+	target, err := s.dial(ctx, f)
+	if err != nil {
+		if f.client != nil {
+			Reset(f.client)
+		}
+		return err
+	}
+	if f.client == nil {
+		if f.client, err = f.pending.Accept(); err != nil { // the guest has given up
+			Reset(target)
+			return err
+		}
+	}
+	return join(ctx, f.client, target, f.peeked.Bytes(), &f.Counters)
+}
+
+func (s *server) dial(ctx context.Context, f *Flow) (net.Conn, error) {
+	if s.Loopback && f.Destination.Addr() == loopbackAddr {
+		f.Target = netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), f.Destination.Port())
+	} else if err := s.rules.check(f.Destination.Addr()); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	f.dialCtx = ctx
+	target, err := s.Dial(ctx, f)
+	if f.endPeek != nil {
+		f.endPeek()
+	}
+	return target, err
+}
