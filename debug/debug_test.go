@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/stack"
 )
 
@@ -139,6 +140,30 @@ INTERFACE  DRIVER`,
 	} {
 		if got := body(t, ask(t, Handler(shopWithCores()), "GET", target, "")); !strings.Contains(got, want) {
 			t.Errorf("%s:\n%s\nwant\n%s", target, got, want)
+		}
+	}
+}
+
+func TestPeersOfTunnel(t *testing.T) {
+	vpn := fixed{Interfaces: []stack.InterfaceStats{{Name: "wg0", Peers: []hal.Peer{
+		{Name: "10.9.0.2/32", Endpoint: at("192.0.2.1:51820"), HandshakeAge: 90200 * time.Millisecond}, {Name: "10.9.0.3/32"},
+	}}}}
+	for _, c := range []struct {
+		page http.Handler
+		want string
+	}{
+		{Handler(vpn), `
+PEER OF wg0  ENDPOINT         LAST HANDSHAKE
+10.9.0.2/32  192.0.2.1:51820  1m30s ago
+10.9.0.3/32  -                never
+`},
+		{Metrics(vpn), `
+ringtail_interface_handshake_age_seconds{interface="wg0",peer="10.9.0.2/32"} 90.2
+ringtail_interface_handshake_age_seconds{interface="wg0",peer="10.9.0.3/32"} +Inf
+`},
+	} {
+		if got := body(t, ask(t, c.page, "GET", "/", "")); !strings.Contains(got, c.want) {
+			t.Errorf("%s\nwant\n%s", got, c.want)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package wireguard
 
 import (
+	"context"
 	"crypto/ecdh"
 	"crypto/rand"
 	"encoding/base64"
@@ -78,19 +79,18 @@ func portOf(host *core.Host) string {
 	return strings.TrimPrefix(host.Stats().Interfaces[0].Mode, "port ")
 }
 
-// serve calls handle for each connection, until the test ends.
-func serve(t testing.TB, ln net.Listener, handle func(net.Conn)) {
-	t.Cleanup(func() { ln.Close() })
+// serveEcho runs an echo server until the test ends.
+func serveEcho(t testing.TB, ln net.Listener) {
+	ctx := t.Context()
+	context.AfterFunc(ctx, func() { ln.Close() })
 	go func() {
 		for {
 			c, err := ln.Accept()
 			if err != nil {
 				return
 			}
-			go func() {
-				defer c.Close()
-				handle(c)
-			}()
+			context.AfterFunc(ctx, func() { c.Close() })
+			go echo(c)
 		}
 	}()
 }

@@ -27,7 +27,7 @@ func (d *device) namePeers() {
 
 // warnOfFile logs the parts of the file that have no effect.
 func (d *device) warnOfFile(log *slog.Logger) {
-	prefix := "wireguard:" + d.name + ": "
+	prefix := d.Rx.Name + ": "
 	if lines := d.file.commands; len(lines) > 0 {
 		log.Warn(prefix+"the commands of PreUp, PostUp, PreDown and PostDown are not run: a firewall that they set up is missing", "lines", lines)
 	}
@@ -61,5 +61,5 @@ func (d *device) logf(level slog.Level, format string, args []any) {
 			args[i] = "peer " + d.names[p]
 		}
 	}
-	log.Log(ctx, level, "wireguard:"+d.name+": "+fmt.Sprintf(format, args...))
+	log.Log(ctx, level, d.Rx.Name+": "+fmt.Sprintf(format, args...))
 }

@@ -84,12 +84,5 @@ func (b bind) Open(port uint16) ([]conn.ReceiveFunc, uint16, error) {
 func (b bind) Send(bufs [][]byte, to conn.Endpoint) error {
 	b.out.beginExit()
 	defer b.out.endExit(len(bufs))
-	err := b.Bind.Send(bufs, to)
-	if err != nil && to.SrcIP().IsValid() {
-		// The machine may have lost the source address. wireguard-go watches the routes only for a Bind of its own type.
-		if anySource, parseErr := b.ParseEndpoint(to.DstToString()); parseErr == nil {
-			err = b.Bind.Send(bufs, anySource)
-		}
-	}
-	return err
+	return b.Bind.Send(bufs, to)
 }

@@ -53,6 +53,7 @@ import (
 
 	"golang.zx2c4.com/wireguard/conn"
 	wg "golang.zx2c4.com/wireguard/device"
+	"golang.zx2c4.com/wireguard/tun"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
@@ -91,9 +92,8 @@ const (
 	minMTU = 68                                       // RFC 791
 	maxMTU = 65535 - 20 - 8 - wg.MessageTransportSize // fills a UDP datagram over IPv4
 
-	// minCapacity is the length of the longest packet that is received with any MTU. The ends of a tunnel often have
-	// different MTUs.
-	minCapacity = 1500
+	// maxChosenMTU is the largest MTU that Propose takes, unless the file has a larger one.
+	maxChosenMTU = 1500
 )
 
 // The gateways of all routes. Without them the host would keep a neighbour for every destination.
@@ -101,29 +101,43 @@ var gateway4, gateway6 = netip.MustParseAddr("169.254.0.1"), netip.MustParseAddr
 
 // device is a running tunnel.
 type device struct {
-	name    string
-	file    *file
-	packets *packets
+	*netif.BlockingDevice
+	ethernet netif.Ethernet
+	file     *file
+	mtu      atomic.Int32
+
 	tunnel  *wg.Device
-	port    uint16 // of UDP
+	events  chan tun.Event // for the tunnel
+	in, out *window        // to the host, and from it
+	port    uint16         // of UDP
 
 	lookup     lookupFunc
-	unresolved error // of the endpoints, in open
+	unresolved error              // the first error of lookup in start
+	cancel     context.CancelFunc // ends follow
+	following  sync.WaitGroup
 
 	log      atomic.Pointer[slog.Logger] // nil before Propose
 	names    map[*wg.Peer]string         // see namePeers
-	warnedAt atomic.Int64                // the last warning of warn, in Unix seconds
-
-	cancel    context.CancelFunc // closes the queues, and ends follow
-	following sync.WaitGroup
+	warnedAt atomic.Int64                // the time of the last warning of warnf, in Unix seconds
 }
 
 // open starts a tunnel. It resolves the names of endpoints by lookup: now, and if necessary at each tick.
 func open(name string, f *file, lookup lookupFunc, ticks <-chan time.Time) (*device, error) {
 	ctx, cancel := context.WithCancel(context.Background())
-	d := &device{name: name, file: f, lookup: lookup, cancel: cancel}
-	d.packets = newPackets("wireguard:"+name, cmp.Or(f.mtu, wg.DefaultMTU), ctx.Done())
-	d.tunnel = wg.NewDevice(d.packets, bind{conn.NewDefaultBind(), d.packets.in, d.packets.out}, &wg.Logger{Verbosef: d.debugf, Errorf: d.warnf})
+	d := &device{
+		ethernet: netif.NewEthernet(), file: f, events: make(chan tun.Event, 1), in: newWindow(), out: newWindow(),
+		lookup: lookup, cancel: cancel,
+	}
+	info := hal.Info{
+		Driver: "wireguard", Name: name, MTU: max(f.mtu, maxChosenMTU),
+		RxOffloads: hal.Csum, // Poly1305 has verified every byte. Linux's WireGuard verifies no checksums either
+		InProcess:  true,     // the link has no stations
+	}
+	d.BlockingDevice = netif.NewBlockingDevice(info, netif.BlockingConfig{
+		Name: "wireguard:" + name, Batch: conn.IdealBatchSize, Buffer: hal.EthernetHeaderLen + info.MTU, Accept: netif.AcceptIP,
+	}, closer(d.stop))
+	d.setMTU(cmp.Or(f.mtu, wg.DefaultMTU))
+	d.tunnel = wg.NewDevice(packets{d}, bind{conn.NewDefaultBind(), d.in, d.out}, &wg.Logger{Verbosef: d.debugf, Errorf: d.warnf})
 	if err := d.start(ctx); err != nil {
 		d.Close()
 		return nil, err
@@ -165,7 +179,10 @@ func (d *device) start(ctx context.Context) error {
 
 // Propose implements [hal.Proposer].
 func (d *device) Propose(mtu int, log *slog.Logger) hal.Proposal {
-	d.packets.setMTU(mtu)
+	if mtu >= minMTU && !d.Rx.Closed() {
+		d.setMTU(mtu)
+		d.events <- tun.EventMTUUpdate // wireguard-go pads packets up to the MTU
+	}
 	if log != nil {
 		d.log.Store(log)
 		d.warnOfFile(log)
@@ -183,16 +200,23 @@ func (d *device) Propose(mtu int, log *slog.Logger) hal.Proposal {
 	return p
 }
 
-func (d *device) Info() hal.Info {
-	return hal.Info{
-		Driver: "wireguard", Name: d.name, Mode: fmt.Sprint("port ", d.port), MAC: d.packets.MAC, MTU: int(d.packets.mtu.Load()),
-		Queues: 1, RxOffloads: hal.Csum, Loans: netif.PacketLoans, Headroom: netif.Headroom, MaxChain: 1,
-		InProcess: true, // the link has no stations
-	}
+// setMTU changes the MTU, at most to what the buffers hold. The queues must not be in use.
+func (d *device) setMTU(mtu int) {
+	mtu = min(mtu, d.BlockingDevice.Info().MTU)
+	d.mtu.Store(int32(mtu))
+	d.Tx.MaxFrame = hal.EthernetHeaderLen + mtu
 }
 
+// Info implements [hal.Device].
+func (d *device) Info() hal.Info {
+	info := d.BlockingDevice.Info()
+	info.Mode, info.MAC, info.MTU = fmt.Sprint("port ", d.port), d.ethernet.MAC, int(d.mtu.Load())
+	return info
+}
+
+// Stats implements [hal.Counting].
 func (d *device) Stats() hal.Stats {
-	s := netif.SumStats([]*netif.Counters{&d.packets.rx.Counters}, []*netif.Counters{&d.packets.tx.Counters})
+	s := d.BlockingDevice.Stats()
 	_, states := d.state()
 	for _, p := range d.file.peers {
 		state, ok := states[p.publicKey]
@@ -204,22 +228,17 @@ func (d *device) Stats() hal.Stats {
 	return s
 }
 
-func (d *device) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
-	if d.packets.rx.Closed() {
-		return nil, nil, hal.ErrClosed
-	}
-	if i != 0 {
-		return nil, nil, fmt.Errorf("wireguard: no queue %d: there is one", i)
-	}
-	return authenticated{d.packets.rx}, d.packets.tx, nil
-}
-
-func (d *device) Close() error {
+// stop ends the goroutines and closes the sockets. Close calls it.
+func (d *device) stop() {
 	d.log.Store(nil) // packets that are under way fail now
 	d.cancel()
 	d.following.Wait()
 	d.tunnel.Close()
-	d.packets.rx.CallNotify()
-	d.packets.tx.CallNotify()
+}
+
+type closer func()
+
+func (c closer) Close() error {
+	c()
 	return nil
 }

@@ -38,8 +38,8 @@ func TestDevice(t *testing.T) {
 	haltest.Run(t, func(t *testing.T) haltest.Link {
 		far := openText(t, serverFile+"AllowedIPs = 0.0.0.0/0, ::/0", nil, nil)
 		d := openText(t, clientFile+fmt.Sprint("PersistentKeepalive = 25\nEndpoint = 127.0.0.1:", far.port), nil, nil)
-		d.packets.Peer = hal.MAC{2, 0x68, 0x61, 0x6c, 0, 1} // haltest compares whole frames, from its own far end
-		far.packets.MAC, far.packets.Peer = d.packets.Peer, d.packets.MAC
+		d.ethernet.Peer = hal.MAC{2, 0x68, 0x61, 0x6c, 0, 1} // haltest compares whole frames, from its own far end
+		far.ethernet.MAC, far.ethernet.Peer = d.ethernet.Peer, d.ethernet.MAC
 		testenv.WaitUntil(t, "a handshake", func() bool { return far.Stats().Peers[0].HandshakeAge > 0 })
 		return haltest.Link{Dev: d, Far: haltest.FarDevice(t, far)}
 	})
@@ -66,7 +66,7 @@ func mustEcho(t *testing.T, from *core.Host, address string, size int) {
 // openEchoServer opens a host with an echo server on port 7.
 func openEchoServer(t *testing.T, c core.Config) *core.Host {
 	host := openHost(t, c)
-	serve(t, must(host.Net().Listen("tcp", ":7")), echo)
+	serveEcho(t, must(host.Net().Listen("tcp", ":7")))
 	return host
 }
 
@@ -222,14 +222,17 @@ func TestEndpointIsResolvedAgain(t *testing.T) {
 		answer.Store(step.answer)
 		ticks <- time.Now().Add(step.idle)
 		ticks <- time.Time{}
+		if got := d.Stats().Peers[0].Endpoint.Addr(); got != step.want {
+			t.Fatalf("%s: the endpoint is %v, want %v", step.name, got, step.want)
+		}
 		c.Write(block[:1])
 		_, from, err := ln.ReadFrom(make([]byte, 1))
 		if err == nil {
 			ln.WriteTo(block[:1], from)
 			_, err = c.Read(make([]byte, 1))
 		}
-		if got := d.Stats().Peers[0].Endpoint.Addr(); err != nil || got != step.want {
-			t.Fatalf("%s: the answer is from %v, want %v: %v", step.name, got, step.want, err)
+		if err != nil {
+			t.Fatalf("%s: %v", step.name, err)
 		}
 	}
 }

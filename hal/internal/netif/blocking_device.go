@@ -61,39 +61,48 @@ func (d *BlockingDevice) Close() (err error) {
 	return err
 }
 
-// Fill copies the frames that read returns into the receive queue, until read fails or the device is closed. It waits
-// while the queue is full. A buffer grows if a frame does not fit.
+// Fill passes the frames that read returns to Receive, until read fails or the device is closed.
 func (d *BlockingDevice) Fill(read func() ([][]byte, error)) {
-	for q := d.Rx; !q.Closed(); q.CallNotify() {
+	for !d.Rx.Closed() {
 		frames, err := read()
-		for _, frame := range frames {
-			if len(frame) < hal.EthernetHeaderLen {
-				q.CountDrop(RxRunt)
-				continue
-			}
-			if len(frame) > MaxReceived {
-				q.CountDrop(RxTooLong)
-				continue
-			}
-			if len(q.Empty) == 0 {
-				q.CallNotify()
-			}
-			select {
-			case <-d.done:
-				return
-			case i := <-q.Empty:
-				q.bufs[i] = append(q.Bytes(i)[:0], frame...)
-				q.Deliver(i, q.bufs[i])
-			}
-		}
-		if err != nil {
-			q.Fail(fmt.Errorf("read: %w", err))
+		if d.Receive(frames); err != nil {
+			d.Rx.Fail(fmt.Errorf("read: %w", err))
 			return
 		}
 	}
 }
 
-// MaxReceived is the length of the longest frame that Fill takes: the longest GSO packet with a VLAN tag.
+// Receive copies frames into the receive queue. It waits while the queue is full and the device is open. A buffer grows
+// if a frame does not fit. Several goroutines may call it.
+func (d *BlockingDevice) Receive(frames [][]byte) {
+	q := d.Rx
+	defer q.CallNotify()
+	for _, frame := range frames {
+		if len(frame) < hal.EthernetHeaderLen {
+			q.CountDrop(RxRunt)
+			continue
+		}
+		if len(frame) > MaxReceived {
+			q.CountDrop(RxTooLong)
+			continue
+		}
+		var i int
+		select {
+		case i = <-q.Empty:
+		default:
+			q.CallNotify()
+			select {
+			case <-d.done:
+				return
+			case i = <-q.Empty:
+			}
+		}
+		q.bufs[i] = append(q.Bytes(i)[:0], frame...)
+		q.Deliver(i, q.bufs[i])
+	}
+}
+
+// MaxReceived is the length of the longest frame that Receive takes: the longest GSO packet with a VLAN tag.
 const MaxReceived = GSOMax + 4
 
 // Drain passes the queued frames to write, a batch at most in each call, until write fails or the device is closed.
