@@ -19,9 +19,6 @@ const (
 	resolveTimeout = 10 * time.Second
 )
 
-// A lookupFunc is [net.Resolver.LookupNetIP].
-type lookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, error)
-
 // A peerState is wireguard-go's state of a peer.
 type peerState struct {
 	endpoint  netip.AddrPort
@@ -65,16 +62,16 @@ func (d *device) state() (port uint16, peers map[key]peerState) {
 }
 
 // follow resolves, at each tick, the endpoints of the peers that have no recent handshake.
-func (d *device) follow(ctx context.Context, ticks <-chan time.Time) {
+func (d *device) follow() {
 	for {
 		select {
-		case <-ctx.Done():
+		case <-d.ctx.Done():
 			return
-		case now := <-ticks:
+		case now := <-d.ticks:
 			_, states := d.state()
 			for _, p := range d.file.peers {
 				if s := states[p.publicKey]; s.handshake == 0 || s.age(now) > staleAfter {
-					if err := d.resolve(ctx, p, s.endpoint); err != nil {
+					if err := d.resolve(p, s.endpoint); err != nil {
 						d.warnf("%v", err)
 					}
 				}
@@ -84,11 +81,11 @@ func (d *device) follow(ctx context.Context, ticks <-chan time.Time) {
 }
 
 // resolve replaces the current endpoint of a peer, if the file has a name for it. After an error the current one stays.
-func (d *device) resolve(ctx context.Context, p *peer, current netip.AddrPort) error {
+func (d *device) resolve(p *peer, current netip.AddrPort) error {
 	if _, err := netip.ParseAddr(p.host); err == nil || p.host == "" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
+	ctx, cancel := context.WithTimeout(d.ctx, resolveTimeout)
 	defer cancel()
 	addrs, err := d.lookup(ctx, "ip", p.host)
 	if err != nil {

@@ -65,27 +65,29 @@ func init() {
 		Summary:  "a WireGuard network, without root and without an interface of the kernel",
 		Target:   "a file of wg-quick, such as wg0.conf",
 		Proposes: true,
-		Open: func(s hal.Spec) (hal.Device, error) {
-			if s.Target == "" {
-				return nil, errors.New("which file? name one of wg-quick, as in wireguard:wg0.conf")
-			}
-			r, err := os.Open(s.Target)
-			if err != nil {
-				return nil, err
-			}
-			defer r.Close()
-			f, err := parseFile(r)
-			if err != nil {
-				return nil, err
-			}
-			name := strings.TrimSuffix(filepath.Base(s.Target), ".conf")
-			d, err := open(name, f, net.DefaultResolver.LookupNetIP, time.Tick(resolveEvery))
-			if err != nil {
-				return nil, err
-			}
-			return d, nil
-		},
+		Open:     open,
 	})
+}
+
+func open(s hal.Spec) (hal.Device, error) {
+	if s.Target == "" {
+		return nil, errors.New("which file? name one of wg-quick, as in wireguard:wg0.conf")
+	}
+	r, err := os.Open(s.Target)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	f, err := parseFile(r)
+	if err != nil {
+		return nil, err
+	}
+	d := newDevice(strings.TrimSuffix(filepath.Base(s.Target), ".conf"), f)
+	if err := d.start(); err != nil {
+		d.Close()
+		return nil, err
+	}
+	return d, nil
 }
 
 const (
@@ -99,7 +101,7 @@ const (
 // The gateways of all routes. Without them the host would keep a neighbour for every destination.
 var gateway4, gateway6 = netip.MustParseAddr("169.254.0.1"), netip.MustParseAddr("fe80::1")
 
-// device is a running tunnel.
+// device is a tunnel.
 type device struct {
 	*netif.BlockingDevice
 	ethernet netif.Ethernet
@@ -111,9 +113,11 @@ type device struct {
 	in, out *window        // to the host, and from it
 	port    uint16         // of UDP
 
-	lookup     lookupFunc
-	unresolved error              // the first error of lookup in start
-	cancel     context.CancelFunc // ends follow
+	lookup     func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	ticks      <-chan time.Time // for follow
+	unresolved error            // the first error of lookup in start
+	ctx        context.Context  // of follow and its lookups
+	cancel     context.CancelFunc
 	following  sync.WaitGroup
 
 	log      atomic.Pointer[slog.Logger] // nil before Propose
@@ -121,13 +125,13 @@ type device struct {
 	warnedAt atomic.Int64                // the time of the last warning of warnf, in Unix seconds
 }
 
-// open starts a tunnel. It resolves the names of endpoints by lookup: now, and if necessary at each tick.
-func open(name string, f *file, lookup lookupFunc, ticks <-chan time.Time) (*device, error) {
-	ctx, cancel := context.WithCancel(context.Background())
+// newDevice returns a device that has no peers and no sockets until start. The caller closes it.
+func newDevice(name string, f *file) *device {
 	d := &device{
 		ethernet: netif.NewEthernet(), file: f, events: make(chan tun.Event, 1), in: newWindow(), out: newWindow(),
-		lookup: lookup, cancel: cancel,
+		lookup: net.DefaultResolver.LookupNetIP, ticks: time.Tick(resolveEvery),
 	}
+	d.ctx, d.cancel = context.WithCancel(context.Background())
 	info := hal.Info{
 		Driver: "wireguard", Name: name, MTU: max(f.mtu, maxChosenMTU),
 		RxOffloads: hal.Csum, // Poly1305 has verified every byte. Linux's WireGuard verifies no checksums either
@@ -138,16 +142,11 @@ func open(name string, f *file, lookup lookupFunc, ticks <-chan time.Time) (*dev
 	}, closer(d.stop))
 	d.setMTU(cmp.Or(f.mtu, wg.DefaultMTU))
 	d.tunnel = wg.NewDevice(packets{d}, bind{conn.NewDefaultBind(), d.in, d.out}, &wg.Logger{Verbosef: d.debugf, Errorf: d.warnf})
-	if err := d.start(ctx); err != nil {
-		d.Close()
-		return nil, err
-	}
-	d.following.Go(func() { d.follow(ctx, ticks) })
-	return d, nil
+	return d
 }
 
 // start configures wireguard-go (https://www.wireguard.com/xplatform/), and opens its sockets.
-func (d *device) start(ctx context.Context) error {
+func (d *device) start() error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "private_key=%x\nlisten_port=%d\n", d.file.privateKey, d.file.listenPort)
 	for _, p := range d.file.peers {
@@ -164,7 +163,7 @@ func (d *device) start(ctx context.Context) error {
 	}
 	d.namePeers()
 	for _, p := range d.file.peers {
-		err := d.resolve(ctx, p, netip.AddrPort{})
+		err := d.resolve(p, netip.AddrPort{})
 		if dns, ok := errors.AsType[*net.DNSError](err); ok && dns.IsNotFound {
 			return err
 		}
@@ -174,6 +173,7 @@ func (d *device) start(ctx context.Context) error {
 		return fmt.Errorf("ListenPort: %w", err)
 	}
 	d.port, _ = d.state()
+	d.following.Go(d.follow)
 	return nil
 }
 

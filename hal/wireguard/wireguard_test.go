@@ -27,19 +27,28 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// openText opens a device until the test ends.
-func openText(t *testing.T, text string, lookup lookupFunc, ticks <-chan time.Time) *device {
-	d := must(open("wg0", must(parseFile(strings.NewReader(text))), lookup, ticks))
+// deviceOf returns a device that is not started. It is closed when the test ends.
+func deviceOf(t *testing.T, text string) *device {
+	d := newDevice("wg0", must(parseFile(strings.NewReader(text))))
 	t.Cleanup(func() { d.Close() })
 	return d
 }
 
+func mustStart(t *testing.T, d *device) {
+	t.Helper()
+	if err := d.start(); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestDevice(t *testing.T) {
 	haltest.Run(t, func(t *testing.T) haltest.Link {
-		far := openText(t, serverFile+"AllowedIPs = 0.0.0.0/0, ::/0", nil, nil)
-		d := openText(t, clientFile+fmt.Sprint("PersistentKeepalive = 25\nEndpoint = 127.0.0.1:", far.port), nil, nil)
-		d.ethernet.Peer = hal.MAC{2, 0x68, 0x61, 0x6c, 0, 1} // haltest compares whole frames, from its own far end
-		far.ethernet.MAC, far.ethernet.Peer = d.ethernet.Peer, d.ethernet.MAC
+		far := deviceOf(t, serverFile+"AllowedIPs = 0.0.0.0/0, ::/0")
+		far.ethernet.MAC = hal.MAC{2, 0x68, 0x61, 0x6c, 0, 1} // haltest compares whole frames, from its own far end
+		mustStart(t, far)
+		d := deviceOf(t, clientFile+fmt.Sprint("PersistentKeepalive = 25\nEndpoint = 127.0.0.1:", far.port))
+		d.ethernet.MAC, d.ethernet.Peer = far.ethernet.Peer, far.ethernet.MAC
+		mustStart(t, d)
 		testenv.WaitUntil(t, "a handshake", func() bool { return far.Stats().Peers[0].HandshakeAge > 0 })
 		return haltest.Link{Dev: d, Far: haltest.FarDevice(t, far)}
 	})
@@ -138,11 +147,11 @@ func TestOpenFails(t *testing.T) {
 			t.Errorf("%s: %v, want %s", spec, err, want)
 		}
 	}
-	_, err := open("wg0", must(parseFile(strings.NewReader(clientFile+"Endpoint = vpn.example:7"))),
-		func(context.Context, string, string) ([]netip.Addr, error) {
-			return nil, &net.DNSError{IsNotFound: true}
-		}, nil)
-	if err == nil || !strings.Contains(err.Error(), "line 4") {
+	d := deviceOf(t, clientFile+"Endpoint = vpn.example:7")
+	d.lookup = func(context.Context, string, string) ([]netip.Addr, error) {
+		return nil, &net.DNSError{IsNotFound: true}
+	}
+	if err := d.start(); err == nil || !strings.Contains(err.Error(), "line 4") {
 		t.Errorf("a name that does not exist: %v", err)
 	}
 }
@@ -195,7 +204,9 @@ func TestEndpointIsResolvedAgain(t *testing.T) {
 	}
 	var log record
 	ticks := make(chan time.Time)
-	d := openText(t, clientFile+"Endpoint = vpn.example:"+portOf(server), lookup, ticks)
+	d := deviceOf(t, clientFile+"Endpoint = vpn.example:"+portOf(server))
+	d.lookup, d.ticks = lookup, ticks
+	mustStart(t, d)
 	client := openHost(t, core.Config{Device: d, Logger: log.logger()})
 	if log.count("no network") != 1 {
 		t.Errorf("the log:\n%s", log.text)
