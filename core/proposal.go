@@ -35,7 +35,7 @@ func (c *Config) takeProposal(dev hal.Device, config *stack.Config) error {
 	for _, r := range p.Routes {
 		// Files often route ::/0 for a host without IPv6. Its dials should fail at once.
 		if slices.ContainsFunc(c.Addrs, func(a netip.Prefix) bool { return a.Addr().Is4() == r.To.Addr().Is4() }) {
-			config.Routes = append(config.Routes, stack.Route{To: r.To, Via: r.Via}) // behind the gateways, which win
+			config.Routes = append(config.Routes, stack.Route{To: r.To, Via: r.Via}) // after those of Gateways, which take precedence
 		}
 	}
 	c.Names = withLeases(c.Names, []stack.Lease{{DNS: p.DNS, Domains: p.Search}})

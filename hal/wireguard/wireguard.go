@@ -10,7 +10,7 @@
 // # The file
 //
 // The file is one of wg-quick(8), in UTF-8 or UTF-16, of at most 4 MiB. It is read once. Errors name the line. Neither
-// they nor the log contain a key.
+// they nor the log contain a key. Warnings go to the host's logger, or else to the output of its flags.
 //
 //	Address         the host's addresses, unless it has --addr
 //	DNS             its name servers, unless it has --dns, and its search domains, unless it has some
@@ -30,6 +30,11 @@
 //
 // [hal.Stats] has the endpoint of each peer and the age of its last handshake. So have ringtail ss and the metric
 // ringtail_interface_handshake_age_seconds. A peer's name there is its first prefix of AllowedIPs.
+//
+// # Memory
+//
+// wireguard-go keeps each packet in a buffer of 64 KiB. On Linux an idle tunnel has 25 MB of them, most of which are
+// never touched. The driver lets a few hundred packets in at a time, so a bulk transfer adds some 40 MB.
 //
 // The trap: WireGuard does not answer a peer with a wrong key, so Open and Ready succeed and dials time out. The last
 // handshake is "never" then. Also, every peer reaches every port on which the host listens: a firewall in PostUp does
