@@ -10,7 +10,7 @@
 // # The file
 //
 // The file is one of wg-quick(8), in UTF-8 or UTF-16, of at most 4 MiB. It is read once. Errors name the line. Neither
-// they nor the log contain a key.
+// they nor the log contain a key. Warnings go to the host's logger, or else to the output of its flags.
 //
 //	Address         the host's addresses, unless it has --addr
 //	DNS             its name servers, unless it has --dns, and its search domains, unless it has some
@@ -30,6 +30,11 @@
 //
 // [hal.Stats] has the endpoint of each peer and the age of its last handshake. So have ringtail ss and the metric
 // ringtail_interface_handshake_age_seconds. A peer's name there is its first prefix of AllowedIPs.
+//
+// # Memory
+//
+// wireguard-go keeps each packet in a buffer of 64 KiB. On Linux an idle tunnel has 25 MB of them, most of which are
+// never touched. The driver lets a few hundred packets in at a time, so a bulk transfer adds some 40 MB.
 //
 // The trap: WireGuard does not answer a peer with a wrong key, so Open and Ready succeed and dials time out. The last
 // handshake is "never" then. Also, every peer reaches every port on which the host listens: a firewall in PostUp does
@@ -53,6 +58,7 @@ import (
 
 	"golang.zx2c4.com/wireguard/conn"
 	wg "golang.zx2c4.com/wireguard/device"
+	"golang.zx2c4.com/wireguard/tun"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
@@ -64,76 +70,88 @@ func init() {
 		Summary:  "a WireGuard network, without root and without an interface of the kernel",
 		Target:   "a file of wg-quick, such as wg0.conf",
 		Proposes: true,
-		Open: func(s hal.Spec) (hal.Device, error) {
-			if s.Target == "" {
-				return nil, errors.New("which file? name one of wg-quick, as in wireguard:wg0.conf")
-			}
-			r, err := os.Open(s.Target)
-			if err != nil {
-				return nil, err
-			}
-			defer r.Close()
-			f, err := parseFile(r)
-			if err != nil {
-				return nil, err
-			}
-			name := strings.TrimSuffix(filepath.Base(s.Target), ".conf")
-			d, err := open(name, f, net.DefaultResolver.LookupNetIP, time.Tick(resolveEvery))
-			if err != nil {
-				return nil, err
-			}
-			return d, nil
-		},
+		Open:     open,
 	})
+}
+
+func open(s hal.Spec) (hal.Device, error) {
+	if s.Target == "" {
+		return nil, errors.New("which file? name one of wg-quick, as in wireguard:wg0.conf")
+	}
+	r, err := os.Open(s.Target)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	f, err := parseFile(r)
+	if err != nil {
+		return nil, err
+	}
+	d := newDevice(strings.TrimSuffix(filepath.Base(s.Target), ".conf"), f)
+	if err := d.start(); err != nil {
+		d.Close()
+		return nil, err
+	}
+	return d, nil
 }
 
 const (
 	minMTU = 68                                       // RFC 791
 	maxMTU = 65535 - 20 - 8 - wg.MessageTransportSize // fills a UDP datagram over IPv4
 
-	// minCapacity is the length of the longest packet that is received with any MTU. The ends of a tunnel often have
-	// different MTUs.
-	minCapacity = 1500
+	// maxChosenMTU is the largest MTU that Propose takes, unless the file has a larger one.
+	maxChosenMTU = 1500
 )
 
 // The gateways of all routes. Without them the host would keep a neighbour for every destination.
 var gateway4, gateway6 = netip.MustParseAddr("169.254.0.1"), netip.MustParseAddr("fe80::1")
 
-// device is a running tunnel.
+// device is a tunnel.
 type device struct {
-	name    string
-	file    *file
-	packets *packets
-	tunnel  *wg.Device
-	port    uint16 // of UDP
+	*netif.BlockingDevice
+	ethernet netif.Ethernet
+	file     *file
+	mtu      atomic.Int32
 
-	lookup     lookupFunc
-	unresolved error // of the endpoints, in open
+	tunnel  *wg.Device
+	events  chan tun.Event // for the tunnel
+	in, out *window        // to the host, and from it
+	port    uint16         // of UDP
+
+	lookup     func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	ticks      <-chan time.Time // for follow
+	unresolved error            // the first error of lookup in start
+	ctx        context.Context  // of follow and its lookups
+	cancel     context.CancelFunc
+	following  sync.WaitGroup
 
 	log      atomic.Pointer[slog.Logger] // nil before Propose
 	names    map[*wg.Peer]string         // see namePeers
-	warnedAt atomic.Int64                // the last warning of warn, in Unix seconds
-
-	cancel    context.CancelFunc // closes the queues, and ends follow
-	following sync.WaitGroup
+	warnedAt atomic.Int64                // the time of the last warning of warnf, in Unix seconds
 }
 
-// open starts a tunnel. It resolves the names of endpoints by lookup: now, and if necessary at each tick.
-func open(name string, f *file, lookup lookupFunc, ticks <-chan time.Time) (*device, error) {
-	ctx, cancel := context.WithCancel(context.Background())
-	d := &device{name: name, file: f, lookup: lookup, cancel: cancel}
-	d.packets = newPackets("wireguard:"+name, cmp.Or(f.mtu, wg.DefaultMTU), ctx.Done())
-	d.tunnel = wg.NewDevice(d.packets, bind{conn.NewDefaultBind(), d.packets.in, d.packets.out}, &wg.Logger{Verbosef: d.debugf, Errorf: d.warnf})
-	if err := d.start(ctx); err != nil {
-		d.Close()
-		return nil, err
+// newDevice returns a device that has no peers and no sockets until start. The caller closes it.
+func newDevice(name string, f *file) *device {
+	d := &device{
+		ethernet: netif.NewEthernet(), file: f, events: make(chan tun.Event, 1), in: newWindow(), out: newWindow(),
+		lookup: net.DefaultResolver.LookupNetIP, ticks: time.Tick(resolveEvery),
 	}
-	d.following.Go(func() { d.follow(ctx, ticks) })
-	return d, nil
+	d.ctx, d.cancel = context.WithCancel(context.Background())
+	info := hal.Info{
+		Driver: "wireguard", Name: name, MTU: max(f.mtu, maxChosenMTU),
+		RxOffloads: hal.Csum, // Poly1305 has verified every byte. Linux's WireGuard verifies no checksums either
+		InProcess:  true,     // the link has no stations
+	}
+	d.BlockingDevice = netif.NewBlockingDevice(info, netif.BlockingConfig{
+		Name: "wireguard:" + name, Batch: conn.IdealBatchSize, Buffer: hal.EthernetHeaderLen + info.MTU, Accept: netif.AcceptIP,
+	}, closer(d.stop))
+	d.setMTU(cmp.Or(f.mtu, wg.DefaultMTU))
+	d.tunnel = wg.NewDevice(packets{d}, bind{conn.NewDefaultBind(), d.in, d.out}, &wg.Logger{Verbosef: d.debugf, Errorf: d.warnf})
+	return d
 }
 
 // start configures wireguard-go (https://www.wireguard.com/xplatform/), and opens its sockets.
-func (d *device) start(ctx context.Context) error {
+func (d *device) start() error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "private_key=%x\nlisten_port=%d\n", d.file.privateKey, d.file.listenPort)
 	for _, p := range d.file.peers {
@@ -150,7 +168,7 @@ func (d *device) start(ctx context.Context) error {
 	}
 	d.namePeers()
 	for _, p := range d.file.peers {
-		err := d.resolve(ctx, p, netip.AddrPort{})
+		err := d.resolve(p, netip.AddrPort{})
 		if dns, ok := errors.AsType[*net.DNSError](err); ok && dns.IsNotFound {
 			return err
 		}
@@ -160,12 +178,16 @@ func (d *device) start(ctx context.Context) error {
 		return fmt.Errorf("ListenPort: %w", err)
 	}
 	d.port, _ = d.state()
+	d.following.Go(d.follow)
 	return nil
 }
 
 // Propose implements [hal.Proposer].
 func (d *device) Propose(mtu int, log *slog.Logger) hal.Proposal {
-	d.packets.setMTU(mtu)
+	if mtu >= minMTU && !d.Rx.Closed() {
+		d.setMTU(mtu)
+		d.events <- tun.EventMTUUpdate // wireguard-go pads packets up to the MTU
+	}
 	if log != nil {
 		d.log.Store(log)
 		d.warnOfFile(log)
@@ -183,16 +205,23 @@ func (d *device) Propose(mtu int, log *slog.Logger) hal.Proposal {
 	return p
 }
 
-func (d *device) Info() hal.Info {
-	return hal.Info{
-		Driver: "wireguard", Name: d.name, Mode: fmt.Sprint("port ", d.port), MAC: d.packets.MAC, MTU: int(d.packets.mtu.Load()),
-		Queues: 1, RxOffloads: hal.Csum, Loans: netif.PacketLoans, Headroom: netif.Headroom, MaxChain: 1,
-		InProcess: true, // the link has no stations
-	}
+// setMTU changes the MTU, at most to what the buffers hold. The queues must not be in use.
+func (d *device) setMTU(mtu int) {
+	mtu = min(mtu, d.BlockingDevice.Info().MTU)
+	d.mtu.Store(int32(mtu))
+	d.Tx.MaxFrame = hal.EthernetHeaderLen + mtu
 }
 
+// Info implements [hal.Device].
+func (d *device) Info() hal.Info {
+	info := d.BlockingDevice.Info()
+	info.Mode, info.MAC, info.MTU = fmt.Sprint("port ", d.port), d.ethernet.MAC, int(d.mtu.Load())
+	return info
+}
+
+// Stats implements [hal.Counting].
 func (d *device) Stats() hal.Stats {
-	s := netif.SumStats([]*netif.Counters{&d.packets.rx.Counters}, []*netif.Counters{&d.packets.tx.Counters})
+	s := d.BlockingDevice.Stats()
 	_, states := d.state()
 	for _, p := range d.file.peers {
 		state, ok := states[p.publicKey]
@@ -204,22 +233,17 @@ func (d *device) Stats() hal.Stats {
 	return s
 }
 
-func (d *device) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
-	if d.packets.rx.Closed() {
-		return nil, nil, hal.ErrClosed
-	}
-	if i != 0 {
-		return nil, nil, fmt.Errorf("wireguard: no queue %d: there is one", i)
-	}
-	return authenticated{d.packets.rx}, d.packets.tx, nil
-}
-
-func (d *device) Close() error {
+// stop ends the goroutines and closes the sockets. Close calls it.
+func (d *device) stop() {
 	d.log.Store(nil) // packets that are under way fail now
 	d.cancel()
 	d.following.Wait()
 	d.tunnel.Close()
-	d.packets.rx.CallNotify()
-	d.packets.tx.CallNotify()
+}
+
+type closer func()
+
+func (c closer) Close() error {
+	c()
 	return nil
 }
