@@ -1,0 +1,9 @@
+//go:build !linux
+
+package main
+
+import "errors"
+
+func runCommand([]string, int, func(string) error) (int, error) {
+	return 0, errors.New("only Linux has namespaces for a command: start a virtual machine, with --hal vm:PATH")
+}
