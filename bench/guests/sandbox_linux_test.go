@@ -30,7 +30,7 @@ func BenchmarkSandbox(b *testing.B) {
 	machine, servers := lab.Namespace("machine"), lab.Namespace("servers")
 	lab.Veth(netlab.Port{NS: machine, Name: "eth0", Addrs: []string{"198.51.100.1/24"}},
 		netlab.Port{NS: servers, Name: "eth0", Addrs: []string{"198.51.100.7/24"}})
-	machine.Run("ip", "route", "add", "default", "via", "198.51.100.7") // pasta copies it
+	machine.Run("ip", "route", "add", "default", "via", "198.51.100.2") // pasta needs one
 	if err := servers.Command("iperf3", "--server").Start(); err != nil {
 		b.Fatal(err)
 	}
@@ -38,8 +38,7 @@ func BenchmarkSandbox(b *testing.B) {
 	// Each is a script that runs its arguments in a new namespace. Ours comes first.
 	programs := []struct{ name, script string }{
 		{"sandbox", dir + `/sandbox --mtu 1500 --allow 198.51.100.7/32 "$@"`},
-		{"pasta", `pasta --quiet --config-net --mtu 1500 -- sh -c 'until ip route | grep -q default; do sleep 0.01; done
-			ip link set eth0 mtu 1500 && exec "$@"' sh "$@"`},
+		{"pasta", `pasta --quiet --config-net --mtu 1500 -- "$@"`},
 		{"slirp4netns", `unshare --map-root-user --net sh -c 'until ip route | grep -q default; do sleep 0.01; done; exec "$@"' sh "$@" &
 			command=$!
 			while [ "$(readlink /proc/$command/ns/net)" = "$(readlink /proc/$$/ns/net)" ]; do sleep 0.01; done
@@ -72,7 +71,7 @@ func BenchmarkSandbox(b *testing.B) {
 
 // iperf runs the client by a script, and returns the Gbit/s that the receiver has counted.
 func iperf(b *testing.B, machine *netlab.Namespace, script, flags string) float64 {
-	cmd := machine.Command("setpriv", append([]string{"--reuid=65534", "--regid=65534", "--clear-groups", "sh", "-c", script, "sh"},
+	cmd := machine.Command("timeout", append([]string{"10", "setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "sh", "-c", script, "sh"},
 		strings.Fields("iperf3 --client 198.51.100.7 --time 1 --json "+flags)...)...)
 	var messages strings.Builder
 	cmd.Dir, cmd.Stderr = "/", &messages

@@ -99,7 +99,9 @@ func replaceEtc() error {
 	}
 	// Other sources of hosts, such as systemd-resolved, are reached by Unix sockets, which cross the namespace.
 	sources, _ := os.ReadFile("/etc/nsswitch.conf")
+	hostname, _ := os.Hostname()
 	files := map[string]string{
+		"hosts":         "127.0.0.1 localhost " + hostname + "\n::1 localhost\n", // the gateway resolves the machine's other entries
 		"nsswitch.conf": "hosts: files dns\n" + regexp.MustCompile(`(?m)^\s*hosts\b.*`).ReplaceAllString(string(sources), ""),
 		"resolv.conf":   fmt.Sprintln("nameserver", gatewayAddrs[0].Addr()),
 	}

@@ -1,0 +1,57 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/ringtail-net/ringtail/gateway"
+)
+
+// An entry is a line of the record.
+type entry struct {
+	Time     time.Time      `json:"time"`
+	Network  string         `json:"network"` // "tcp", "udp", or "dns" for a lookup
+	To       netip.AddrPort `json:"to,omitzero"`
+	Names    []string       `json:"names,omitempty"` // that was looked up, or all that have led to the address
+	Addrs    []netip.Addr   `json:"addrs,omitempty"` // the answer of a lookup
+	Sent     uint64         `json:"sent,omitzero"`   // bytes, by the guest
+	Received uint64         `json:"received,omitzero"`
+	Denied   bool           `json:"denied,omitzero"`
+	Error    string         `json:"error,omitzero"`
+}
+
+// A record writes all entries to a file. Without one it prints the denials.
+type record struct {
+	file    *os.File
+	denials io.Writer
+
+	mu     sync.Mutex
+	failed error // of the first write that failed
+}
+
+func (r *record) add(e entry, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	e.Time, e.Denied = time.Now(), errors.Is(err, gateway.ErrDenied)
+	if err != nil {
+		e.Error = err.Error()
+	}
+	switch {
+	case r.file != nil:
+		r.failed = cmp.Or(r.failed, json.NewEncoder(r.file).Encode(e))
+	case e.Denied && e.To.IsValid():
+		fmt.Fprintln(r.denials, "sandbox:", e.Network, e.To, err)
+	case e.Denied:
+		fmt.Fprintln(r.denials, "sandbox:", err)
+	}
+}
+
+// close returns an error if the file lacks entries.
+func (r *record) close() error { return cmp.Or(r.failed, r.file.Close()) }
