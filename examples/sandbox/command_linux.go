@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// runCommand runs a command in new namespaces and returns its exit code. Before the command starts,
-// serve gets the spec of the TAP that is its only link.
-func runCommand(args []string, mtu int, serve func(spec string) error) (int, error) {
+// runCommand runs a command in new namespaces and returns its exit code. serve gets the spec of the TAP
+// that is the command's only link, and a function that starts the command and waits for its end.
+func runCommand(args []string, mtu int, serve func(spec string, command func()) error) (int, error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return 0, err
@@ -61,13 +61,15 @@ func runCommand(args []string, mtu int, serve func(spec string) error) (int, err
 
 	// Without a descriptor the child has failed, and has printed the reason.
 	if tap, ok := receiveDescriptor(pair[0]); ok {
-		if err = serve(fmt.Sprintf("tap:?fd=%d&mtu=%d", tap, mtu)); err == nil {
+		err = serve(fmt.Sprintf("tap:?fd=%d&mtu=%d", tap, mtu), func() {
 			ours.Write([]byte{0})
-		}
+			cmd.Wait()
+		})
 	}
-	ours.Close()
-	if failed := cmd.Wait(); cmd.ProcessState == nil {
-		return 0, failed
+	if cmd.ProcessState == nil {
+		ours.Close() // a child that waits for the byte ends
+		cmd.Wait()
+		return exitFailed, err
 	}
 	if status := cmd.ProcessState.Sys().(syscall.WaitStatus); status.Signaled() {
 		return 128 + int(status.Signal()), err

@@ -119,48 +119,36 @@ func run(ctx context.Context, args []string, messages io.Writer, p *policy) (cod
 	if cfg.HAL != "" {
 		ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 		defer stop()
-		host, err := ringtail.Open(cfg)
-		if err != nil {
-			return 0, err
-		}
-		defer host.Close()
-		fmt.Fprintln(messages, "ready: start the guest")
-		return 0, serve(ctx, host, p, true)
+		return 0, serve(ctx, cfg, p, true, func(*ringtail.Host) { fmt.Fprintln(messages, "ready: start the guest") })
 	}
-
-	var host *ringtail.Host
-	served := make(chan error, 1)
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	code, err = runCommand(fs.Args(), cmp.Or(cfg.MTU, 1500), func(spec string) (err error) {
+	return runCommand(fs.Args(), cmp.Or(cfg.MTU, 1500), func(spec string, command func()) error {
 		cfg.HAL = spec
-		if host, err = ringtail.Open(cfg); err == nil {
-			go func() { served <- serve(ctx, host, p, false) }()
-		}
-		return err
+		ctx, stop := context.WithCancel(ctx)
+		defer stop()
+		return serve(ctx, cfg, p, false, func(host *ringtail.Host) {
+			defer stop()
+			command()
+			limit, cancel := context.WithTimeout(ctx, drainTime)
+			defer cancel()
+			host.Shutdown(limit) // the command's last bytes may still be in the buffers of its namespace
+		})
 	})
-	if host == nil {
-		return code, err
-	}
-	// The command's last bytes may still be in the buffers of its namespace.
-	limit, cancel := context.WithTimeout(ctx, drainTime)
-	defer cancel()
-	host.Shutdown(limit)
-	stop()
-	<-served
-	return code, err
 }
 
-// serve serves the guest of a host until ctx ends.
-func serve(ctx context.Context, host *ringtail.Host, p *policy, machine bool) error {
+// serve opens a host, calls ready when a guest may start, and serves that guest until ctx ends.
+func serve(ctx context.Context, cfg ringtail.Config, p *policy, machine bool, ready func(*ringtail.Host)) error {
+	host, err := ringtail.Open(cfg)
+	if err != nil {
+		return err
+	}
+	defer host.Close()
 	ln, err := host.Net().Listen("tcp", fakeListener) // on the host, not on the machine
 	if err != nil {
 		return err
 	}
-	fakes := &http.Server{Handler: &p.fakes}
-	defer fakes.Close()
-	go fakes.Serve(ln)
+	go http.Serve(ln, &p.fakes)
 	p.connectHost = host.Net().DialContext
-	g := gateway.Gateway{Lookup: p.lookup, Dial: p.dial, Done: p.done, Allow: p.prefixes, DHCP: machine, RA: machine}
+	g := gateway.Gateway{Lookup: p.lookup, Dial: p.dial, Done: p.done, Allow: p.prefixes,
+		DHCP: machine, RA: machine, Ready: func() { ready(host) }}
 	return g.Serve(ctx, host)
 }

@@ -1,0 +1,172 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/examples/internal/exampletest"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+)
+
+// resolve is the resolver of all tests.
+func resolve(_ context.Context, _, name string) ([]netip.Addr, error) {
+	addr, ok := map[string]string{
+		"a.test": "198.51.100.7", "shared.test": "198.51.100.7", "x.b.test": "::ffff:198.51.100.8", "ssh.test": "198.51.100.9",
+		"dead.b.test": "198.51.100.10", "rebind.b.test": "192.168.77.1", "six.test": "2001:db8::7",
+	}[name]
+	if !ok {
+		return nil, errors.New("the resolver was asked")
+	}
+	return []netip.Addr{netip.MustParseAddr(addr)}, nil
+}
+
+// entries reads a record.
+func entries(t *testing.T, file string) (all []entry) {
+	t.Helper()
+	data, _ := os.ReadFile(file)
+	for line := range bytes.Lines(data[:bytes.LastIndexByte(data, '\n')+1]) {
+		var e entry
+		if err := json.Unmarshal(line, &e); err != nil {
+			t.Fatalf("%v: %s", err, line)
+		}
+		all = append(all, e)
+	}
+	return all
+}
+
+// hello returns the first message of a TLS client.
+func hello(name string) string {
+	client, server := net.Pipe()
+	defer server.Close()
+	go tls.Client(client, &tls.Config{ServerName: name, InsecureSkipVerify: true}).Handshake()
+	b := make([]byte, 1<<16)
+	n, _ := server.Read(b)
+	return string(b[:n])
+}
+
+// twoRecords splits a TLS record.
+func twoRecords(r string) string {
+	n := len(r) - 5 - 10
+	return r[:3] + "\x00\x0a" + r[5:15] + r[:3] + string([]byte{byte(n >> 8), byte(n)}) + r[15:]
+}
+
+func get(host string) string { return "GET / HTTP/1.1\r\nHost: " + host + "\r\n\r\n" }
+
+// Every server is an echo in memory, so no case dials for real.
+func TestRules(t *testing.T) {
+	p := &policy{resolve: resolve, connect: func(_ context.Context, _, address string) (net.Conn, error) {
+		if address == "198.51.100.10:443" {
+			return nil, errors.New("dead")
+		}
+		ours, theirs := net.Pipe()
+		go io.Copy(theirs, theirs)
+		return ours, nil
+	}}
+	wire, file := exampletest.NewWire(t), filepath.Join(t.TempDir(), "record")
+	wire.Start("10.0.2.2/24", func(ctx context.Context, args []string, out io.Writer) error {
+		_, err := run(ctx, args, out, p)
+		return err
+	}, "--record", file, "--allow", "A.test.", "--allow", "*.b.test", "--allow", "ssh.test:22", "--allow", "192.168.88.0/24", "--fake", "fake.test=.")
+	router := gatewayAddrs[0].Addr()
+	guest, err := ringtail.Open(ringtail.Config{HAL: wire.Flags("")[1], Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.2.9/24")},
+		Gateways: []netip.Addr{router}, Names: api.Names{Servers: []netip.AddrPort{netip.AddrPortFrom(router, 53)}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer guest.Close()
+
+	// The cases run in order: an address stays open once its name was resolved.
+	for _, c := range []struct{ why, network, to, send, denial string }{
+		{"an address before its name", "tcp", "198.51.100.7:80", get("a.test"), "no --allow has this address"},
+		{"HTTP", "tcp", "a.test:80", get("A.Test:80"), ""},
+		{"an address after its name", "tcp", "198.51.100.7:80", get("a.test"), ""},
+		{"TLS", "tcp", "a.test:443", hello("a.test"), ""},
+		{"TLS in two records", "tcp", "a.test:443", twoRecords(hello("a.test")), ""},
+		{"a wildcard", "tcp", "x.b.test:443", hello("x.b.test"), ""},
+		{"a port", "tcp", "ssh.test:22", "anything", ""},
+		{"a prefix", "tcp", "192.168.88.1:443", "anything", ""},
+		{"another name", "tcp", "shared.test:80", "", "no --allow has the name"},
+		{"a part of a label", "tcp", "xb.test:80", "", "no --allow has the name"},
+		{"the wildcard's parent", "tcp", "b.test:80", "", "no --allow has the name"},
+		{"below a name", "tcp", "x.a.test:80", "", "no --allow has the name"},
+		{"another port", "tcp", "a.test:22", "anything", "no --allow has this address"},
+		{"a usual port beside a given one", "tcp", "ssh.test:80", get("ssh.test"), "no --allow has this address"},
+		{"QUIC", "udp", "a.test:443", "anything", "no --allow has this address"},
+		{"another resolver", "udp", "203.0.113.53:53", "anything", "no --allow has this address"},
+		{"another Host", "tcp", "a.test:80", get("shared.test"), `"shared.test" is no allowed name`},
+		{"another TLS name", "tcp", "a.test:443", hello("shared.test"), `"shared.test" is no allowed name`},
+		{"the name of another address", "tcp", "a.test:443", hello("x.b.test"), `"x.b.test" is no allowed name`},
+		{"no TLS name", "tcp", "a.test:443", hello(""), `"" is no allowed name`},
+		{"no TLS", "tcp", "a.test:443", get("a.test"), "no server name"},
+		{"no HTTP", "tcp", "a.test:80", "anything\r\n\r\n", "no server name"},
+		{"rebinding", "tcp", "rebind.b.test:80", get("rebind.b.test"), "private"},
+		{"TLS to a fake", "tcp", "fake.test:443", "anything", "only HTTP"},
+	} {
+		t.Run(c.why, func(t *testing.T) {
+			before := len(entries(t, file))
+			conn, err := guest.Net().Dial(c.network, c.to)
+			echo := make([]byte, len(c.send))
+			if err == nil {
+				defer conn.Close()
+				conn.SetDeadline(time.Now().Add(time.Minute))
+				io.WriteString(conn, c.send)
+				_, err = io.ReadFull(conn, echo)
+			}
+			if passed := err == nil && string(echo) == c.send; passed != (c.denial == "") {
+				t.Fatalf("passed: %v, with error %v", passed, err)
+			}
+			testenv.WaitUntil(t, "the denial is recorded", func() bool {
+				return c.denial == "" || slices.ContainsFunc(entries(t, file)[before:], func(e entry) bool {
+					return e.Denied && strings.Contains(e.Error, c.denial)
+				})
+			})
+		})
+	}
+	if conn, err := guest.Net().Dial("tcp", "dead.b.test:443"); err == nil {
+		conn.Close()
+		t.Error("the connect to a dead server has succeeded, so a client would not try the next address")
+	}
+	for _, e := range entries(t, file) {
+		if strings.Contains(e.Error, "the resolver was asked") {
+			t.Errorf("the resolver got a denied name: %+v", e)
+		}
+	}
+}
+
+func TestBadFlags(t *testing.T) {
+	for args, want := range map[string]string{
+		"":                                 "give either a command",
+		"--hal vm:x true":                  "give either a command",
+		"--addr 10.0.0.1/24 true":          "--addr needs --hal",
+		"--allow https://a.test true":      "want a name",
+		"--allow a.test:65536 true":        "want a name",
+		"--allow *a.test true":             "want a name",
+		"--allow 10.0.0.1:80 true":         "without a port",
+		"--fake a.test true":               "want NAME=DIRECTORY",
+		"--fake a.test=. --fake A.test=. ": "once for each name",
+	} {
+		var out strings.Builder
+		code, err := run(t.Context(), strings.Fields(args), &out, &policy{})
+		if err != nil {
+			code = exitFailed
+			out.WriteString(err.Error())
+		}
+		if code != exitFailed || !strings.Contains(out.String(), want) {
+			t.Errorf("%q: code %d, %.200q, want %q", args, code, &out, want)
+		}
+	}
+}
