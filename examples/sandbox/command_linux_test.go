@@ -87,7 +87,7 @@ func TestCommands(t *testing.T) {
 		{"a fake", `echo faked >f && $sandbox --fake api.test=. curl -sS api.test/f`, "faked", 0},
 		{"faults", `$sandbox --allow 198.51.100.7 --faults drop=100% curl -sS -m 0.2 198.51.100.7`, "", 28},
 		{"no capabilities", `$sandbox sh -c 'echo $(id -u) $(grep CapPrm /proc/self/status)'`, "65534 CapPrm: 0000000000000000", 0},
-		{"no other descriptors", `$sandbox sh -c 'ls -m /proc/$$/fd; echo end'`, "0, 1, 2\nend", 0},
+		{"no descriptors of the sandbox", `$sandbox --record r2 sh -c 'test ! -e /dev/fd/3 && ! ls -l /dev/fd/ | grep -e tun -e r2$'`, "", 0},
 		{"input", `echo in | $sandbox cat`, "in", 0},
 		{"a signal's exit code", `$sandbox sh -c 'kill -KILL $$'`, "", 137},
 		{"no such command", `$sandbox no-such-command`, "not found", exitNotFound},
