@@ -26,7 +26,7 @@
 // machine itself, private networks and the metadata services of clouds stay closed even to an allowed name,
 // unless a prefix opens them: see package gateway.
 //
-// The record has a line of JSON for each lookup, and for each connection when it has ended:
+// The record has a line of JSON for each query, and for each connection when it has ended:
 //
 //	{"time":"…","network":"tcp","to":"203.0.113.7:443","names":["pypi.org"],"sent":1874,"received":40213}
 //	{"time":"…","network":"dns","names":["example.net"],"denied":true,"error":"denied: …"}
@@ -148,7 +148,8 @@ func serve(ctx context.Context, cfg ringtail.Config, p *policy, machine bool, re
 	}
 	go http.Serve(ln, &p.fakes)
 	p.connectHost = host.Net().DialContext
+	slaac := slices.ContainsFunc(cfg.Addrs, func(a netip.Prefix) bool { return a.Bits() == 64 })
 	g := gateway.Gateway{Lookup: p.lookup, Dial: p.dial, Done: p.done, Allow: p.prefixes,
-		DHCP: machine, RA: machine, Ready: func() { ready(host) }}
+		DHCP: machine, RA: machine && slaac, Ready: func() { ready(host) }}
 	return g.Serve(ctx, host)
 }

@@ -83,7 +83,7 @@ func TestRules(t *testing.T) {
 	}, "--record", file, "--allow", "A.test.", "--allow", "*.b.test", "--allow", "ssh.test:22", "--allow", "192.168.88.0/24", "--fake", "fake.test=.")
 	router := gatewayAddrs[0].Addr()
 	guest, err := ringtail.Open(ringtail.Config{HAL: wire.Flags("")[1], Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.2.9/24")},
-		NoAddressCheck: true, Gateways: []netip.Addr{router}, Names: api.Names{Servers: []netip.AddrPort{netip.AddrPortFrom(router, 53)}}})
+		Gateways: []netip.Addr{router}, Names: api.Names{Servers: []netip.AddrPort{netip.AddrPortFrom(router, 53)}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -132,7 +132,6 @@ func TestRules(t *testing.T) {
 			if passed := err == nil && string(echo) == c.send; passed != (c.denial == "") {
 				t.Fatalf("passed: %v, with error %v", passed, err)
 			}
-			t.Log(err)
 			testenv.WaitUntil(t, "the denial is recorded", func() bool {
 				return c.denial == "" || slices.ContainsFunc(entries(t, file)[before:], func(e entry) bool {
 					return e.Denied && strings.Contains(e.Error, c.denial)

@@ -32,8 +32,9 @@ type record struct {
 	file    *os.File
 	denials io.Writer
 
-	mu     sync.Mutex
-	failed error // of the first write that failed
+	mu      sync.Mutex
+	failed  error  // of the first write that failed
+	printed string // the last denial
 }
 
 func (r *record) add(e entry, err error) {
@@ -43,13 +44,15 @@ func (r *record) add(e entry, err error) {
 	if err != nil {
 		e.Error = err.Error()
 	}
-	switch {
-	case r.file != nil:
+	text := e.Error
+	if e.To.IsValid() {
+		text = fmt.Sprint(e.Network, " ", e.To, " ", err)
+	}
+	if r.file != nil {
 		r.failed = cmp.Or(r.failed, json.NewEncoder(r.file).Encode(e))
-	case e.Denied && e.To.IsValid():
-		fmt.Fprintln(r.denials, "sandbox:", e.Network, e.To, err)
-	case e.Denied:
-		fmt.Fprintln(r.denials, "sandbox:", err)
+	} else if e.Denied && text != r.printed { // a client asks for a name twice, for IPv4 and IPv6
+		fmt.Fprintln(r.denials, "sandbox:", text)
+		r.printed = text
 	}
 }
 
