@@ -83,6 +83,10 @@ func open(c Config) (*Host, error) {
 		if dev, err = h.openDevice(c, faults); err != nil {
 			return nil, errors.Join(err, h.closePcap())
 		}
+		if err := c.takeProposal(dev, &config); err != nil {
+			return nil, errors.Join(err, dev.Close(), h.closePcap())
+		}
+		h.addrs = slices.Clone(c.Addrs)
 		config.Interfaces = []stack.Interface{{Device: dev, Addrs: c.Addrs, DHCP: c.DHCP, SLAAC: c.SLAAC, MTU: c.MTU}}
 	}
 	config.Cores = c.coresFor(dev)
@@ -207,6 +211,15 @@ func (h *Host) Stats() (s stack.Stats) {
 	servers, search := h.Net().NameServers()
 	s.NameServers, s.Search = append([]netip.AddrPort{}, servers...), append([]string{}, search...) // lists in JSON, not null
 	return s
+}
+
+// Capture starts to record the packets of a host that runs already: see [stack.Host.Capture]. It fails with kernel: and rdma:,
+// which have no packets.
+func (h *Host) Capture(ctx context.Context, w *pcapng.Writer, o wrap.PcapOptions) (ended <-chan struct{}, err error) {
+	if h.transport != nil {
+		return nil, errors.New("a host on kernel: or rdma: has no packets of its own; use tcpdump")
+	}
+	return h.stack.Capture(ctx, w, o)
 }
 
 // Close ends the host at once: connections are reset, the device is closed and the capture is

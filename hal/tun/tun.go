@@ -23,7 +23,6 @@
 package tun
 
 import (
-	"crypto/rand"
 	"fmt"
 	"strings"
 
@@ -88,24 +87,19 @@ func newDevice(p Packets) (*device, error) {
 	if mtu < minMTU || mtu > maxMTU || batch < 1 || batch > maxBatch {
 		return nil, fmt.Errorf("tun: an MTU of %d and batches of %d packets: they must be from %d to %d, and from 1 to %d", mtu, batch, minMTU, maxMTU, maxBatch)
 	}
-	d := &device{packets: p, mtu: mtu, batch: batch}
+	d := &device{Ethernet: netif.NewEthernet(), packets: p, mtu: mtu, batch: batch}
 	name := ""
 	if n, ok := p.(interface{ Name() (string, error) }); ok {
 		name, _ = n.Name() // it is for people, and may be empty
 	}
-	// The host derives its link-local address from its MAC address. So both ends of a link need different ones.
-	rand.Read(d.mac[1:])
-	d.mac[0] = 2 // locally administered (IEEE Std 802, section 8.4.4)
-	d.peer = d.mac
-	d.peer[5] ^= 1
 	info := hal.Info{
-		Driver: "tun", Name: name, MAC: d.mac, MTU: mtu,
+		Driver: "tun", Name: name, MAC: d.MAC, MTU: mtu,
 		InProcess: true, // no other station has our addresses, since the link has no stations
 	}
 	c := netif.BlockingConfig{
-		Name: strings.TrimSuffix("tun:"+name, ":"), Batch: batch, Room: offset, Accept: accept,
+		Name: strings.TrimSuffix("tun:"+name, ":"), Batch: batch, Room: offset, Accept: netif.AcceptIP,
 		// One byte more, so that a full buffer means a packet that was cut.
-		Buffer: offset + max(mtu, advertisementLen) + 1,
+		Buffer: offset + max(mtu, netif.AnswerLen) + 1,
 	}
 	d.BlockingDevice = netif.NewBlockingDevice(info, c, p, "rx-read-failed", "tx-write-failed")
 	return d, nil
@@ -114,9 +108,9 @@ func newDevice(p Packets) (*device, error) {
 // device is a device on an open Packets.
 type device struct {
 	*netif.BlockingDevice
+	netif.Ethernet
 	packets    Packets
 	mtu, batch int
-	mac, peer  hal.MAC  // made up, for our end and for the other
 	out        [][]byte // scratch of write
 }
 

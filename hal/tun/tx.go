@@ -1,8 +1,6 @@
 package tun
 
 import (
-	"encoding/binary"
-
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
@@ -13,8 +11,8 @@ func (d *device) write(refs []int) error {
 	d.out = d.out[:0]
 	for _, i := range refs {
 		frame := d.Tx.Frame(i)
-		if isResolution(frame) {
-			d.answer(frame)
+		if netif.IsResolution(frame) {
+			d.Answer(d.Rx, frame)
 			continue
 		}
 		bytes += len(frame)
@@ -30,16 +28,4 @@ func (d *device) write(refs []int) error {
 		return nil
 	}
 	return err
-}
-
-// accept reports whether a TUN can carry what is in a frame.
-func accept(frame []byte) (netif.Drop, bool) {
-	if len(frame) == hal.EthernetHeaderLen {
-		return netif.TxRunt, false
-	}
-	switch binary.BigEndian.Uint16(frame[12:]) {
-	case typeIPv4, typeIPv6, typeARP:
-		return 0, true
-	}
-	return netif.TxRejected, false // there is no other protocol on a TUN
 }
