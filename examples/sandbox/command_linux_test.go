@@ -43,7 +43,8 @@ func newMachine(t *testing.T) machine {
 	lab.Veth(netlab.Port{NS: m.Namespace, Name: "eth0", Addrs: []string{"198.51.100.1/24", "2001:db8::1/64"}},
 		netlab.Port{NS: m.servers, Name: "eth0", Addrs: []string{"198.51.100.7/24", "2001:db8::7/64"}})
 	m.Run("install", "-m", "755", fmt.Sprintf("/proc/%d/exe", os.Getpid()), m.dir+"/sandbox-under-test")
-	m.Run("chmod", "777", m.dir, filepath.Dir(m.dir))
+	m.Run("chmod", "777", m.dir)
+	testenv.Need(t, "mount", m.command("setpriv --reuid=65534 unshare --map-root-user --net ip link set lo up").Run())
 	return m
 }
 
@@ -88,6 +89,7 @@ func TestCommands(t *testing.T) {
 		{"faults", `$sandbox --allow 198.51.100.7 --faults drop=100% curl -sS -m 0.2 198.51.100.7`, "", 28},
 		{"no capabilities", `$sandbox sh -c 'echo $(id -u) $(grep CapPrm /proc/self/status)'`, "65534 CapPrm: 0000000000000000", 0},
 		{"no descriptors of the sandbox", `$sandbox --record r2 sh -c 'test ! -e /dev/fd/3 && ! ls -l /dev/fd/ | grep -e tun -e r2$'`, "", 0},
+		{"a sandbox in a sandbox", `$sandbox ./sandbox-under-test whoami`, "nobody", 0},
 		{"input", `echo in | $sandbox cat`, "in", 0},
 		{"a signal's exit code", `$sandbox sh -c 'kill -KILL $$'`, "", 137},
 		{"no such command", `$sandbox no-such-command`, "not found", exitNotFound},

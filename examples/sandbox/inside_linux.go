@@ -118,7 +118,7 @@ func replaceEtc() error {
 	for _, e := range entries {
 		if name := e.Name(); files[name] == "" && name != ".outside" {
 			target, _ := os.Readlink(outside + name) // a link is copied, because it may be relative
-			err = cmp.Or(err, os.Symlink(cmp.Or(target, outside+name), "/etc/"+name))
+			err = cmp.Or(err, os.Symlink(cmp.Or(target, ".outside/"+name), "/etc/"+name))
 		}
 	}
 	return cmp.Or(err, unix.Mount("", "/etc", "", unix.MS_REMOUNT|unix.MS_RDONLY, ""))

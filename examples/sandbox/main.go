@@ -6,7 +6,7 @@
 //	sandbox --fake api.test=testdata --faults drop=5% curl http://api.test/users.json
 //
 // A command needs Linux. It runs in a network namespace whose only link is a TAP to this program, so its
-// language does not matter. Its exit code is passed on; 125 to 127 mean that it did not start. A virtual
+// language does not matter. Its exit code is passed on; 125 to 127 are the sandbox's own. A virtual
 // machine gets its addresses by DHCP and SLAAC, also on macOS:
 //
 //	sandbox --hal vm:/tmp/net.sock --allow deb.debian.org &
@@ -18,7 +18,7 @@
 //	--allow example.com       TCP to ports 80 and 443
 //	--allow example.com:22    TCP to that port
 //	--allow '*.example.com'   the names below example.com; '*' is every name
-//	--allow 192.168.1.0/24    TCP and UDP to all ports of a prefix, or of an address
+//	--allow 192.168.1.0/24    TCP and UDP to all ports of a prefix or an address; 0.0.0.0/0 is all public ones
 //
 // Other names are not resolved, because a query carries data out. An allowed name opens only the addresses
 // that the guest got for it. Servers share addresses, so on port 443 the TLS handshake must have such a name
@@ -26,7 +26,10 @@
 // machine itself, private networks and the metadata services of clouds stay closed even to an allowed name,
 // unless a prefix opens them: see package gateway.
 //
-// The record has a line of JSON for each query, and for each connection when it has ended:
+// Connections get 5 seconds to end after the command. A fake is plain HTTP on port 80. Pings get no answer.
+//
+// The record has a line of JSON for each query, and for each connection when it has ended. Without --record,
+// denials are printed.
 //
 //	{"time":"…","network":"tcp","to":"203.0.113.7:443","names":["pypi.org"],"sent":1874,"received":40213}
 //	{"time":"…","network":"dns","names":["example.net"],"denied":true,"error":"denied: …"}
@@ -35,11 +38,12 @@
 //
 //   - It confines the network only. A command has your files, so it can change the record, or leave a
 //     program that you later run outside. It can signal your processes, and use your terminal.
-//   - Unix sockets with a path cross the namespace. Docker's, D-Bus, systemd-resolved and ssh-agent act for
-//     the command, outside. For code that you distrust, take a virtual machine, or add a sandbox for files.
+//   - Inherited descriptors, and Unix sockets with a path, cross the namespace. Docker, D-Bus, systemd-resolved
+//     and ssh-agent act for the command, outside. For code that you distrust, take a virtual machine, or add a
+//     sandbox for files.
 //   - An allowed server gets any data, and so does the name server of an allowed '*.example.com'.
-//   - The Host of a request inside TLS, or of a later request on port 80, is not checked. A shared server, such
-//     as that of a CDN, may pass it to another site. On other ports only the address is checked.
+//   - Names inside TLS, also that of an encrypted ClientHello, and later requests on port 80 are not checked.
+//     A shared server, such as a CDN's, may pass them to another site. On other ports only the address is checked.
 //
 // To look at: policy.go has every decision, in two functions of a gateway.Gateway.
 package main
@@ -92,8 +96,11 @@ func exit(code int, err error) {
 
 // run returns the exit code of the command. It writes nothing to standard output, which is the command's.
 func run(ctx context.Context, args []string, messages io.Writer, p *policy) (code int, err error) {
-	fs := flag.NewFlagSet("sandbox [flags] COMMAND…, or sandbox [flags] --hal vm:PATH", flag.ContinueOnError)
+	fs := flag.NewFlagSet("sandbox", flag.ContinueOnError)
 	fs.SetOutput(messages)
+	fs.Usage = func() {
+		fmt.Fprintln(messages, "usage: sandbox [flags] COMMAND…, or sandbox [flags] --hal vm:PATH; -h lists the flags")
+	}
 	fs.Func("allow", "let the guest reach a `destination`: NAME, *.NAME or *, each with an optional :PORT, or a prefix; repeatable", p.allow)
 	fs.Func("fake", "serve http://NAME/ from a directory: `NAME=DIRECTORY`; repeatable", p.fake)
 	recordName := fs.String("record", "", "append all lookups and connections to this `file`, as lines of JSON (default: print denials)")
@@ -101,6 +108,7 @@ func run(ctx context.Context, args []string, messages io.Writer, p *policy) (cod
 	cfg.RegisterAllFlags("", fs)
 	switch err := fs.Parse(args); {
 	case err == flag.ErrHelp:
+		fs.PrintDefaults()
 		return 0, nil
 	case err != nil: // Parse has printed it
 		return exitFailed, nil
@@ -108,6 +116,8 @@ func run(ctx context.Context, args []string, messages io.Writer, p *policy) (cod
 		return 0, errors.New("give either a command, as in --allow example.com curl example.com, or --hal vm:PATH")
 	case cfg.HAL == "" && !slices.Equal(cfg.Addrs, gatewayAddrs):
 		return 0, errors.New("--addr needs --hal: a command's addresses are fixed")
+	case cfg.HAL == "" && cfg.MTU != 0 && (cfg.MTU < 1280 || cfg.MTU > 65520):
+		return 0, errors.New("--mtu must be from 1280 to 65520")
 	}
 	p.record.denials = messages
 	if *recordName != "" {
@@ -119,24 +129,24 @@ func run(ctx context.Context, args []string, messages io.Writer, p *policy) (cod
 	if cfg.HAL != "" {
 		ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 		defer stop()
-		return 0, serve(ctx, cfg, p, true, func(*ringtail.Host) { fmt.Fprintln(messages, "ready: start the guest") })
+		return 0, serve(ctx, cfg, p, true, func() { fmt.Fprintln(messages, "ready: start the guest") })
 	}
 	return runCommand(fs.Args(), cmp.Or(cfg.MTU, 1500), func(spec string, command func()) error {
 		cfg.HAL = spec
 		ctx, stop := context.WithCancel(ctx)
 		defer stop()
-		return serve(ctx, cfg, p, false, func(host *ringtail.Host) {
+		return serve(ctx, cfg, p, false, func() {
 			defer stop()
 			command()
-			limit, cancel := context.WithTimeout(ctx, drainTime)
-			defer cancel()
-			host.Shutdown(limit) // the command's last bytes may still be in the buffers of its namespace
+			if !p.drain(drainTime) {
+				fmt.Fprintln(messages, "sandbox: resetting connections that are still open", drainTime, "after the command")
+			}
 		})
 	})
 }
 
 // serve opens a host, calls ready when a guest may start, and serves that guest until ctx ends.
-func serve(ctx context.Context, cfg ringtail.Config, p *policy, machine bool, ready func(*ringtail.Host)) error {
+func serve(ctx context.Context, cfg ringtail.Config, p *policy, machine bool, ready func()) error {
 	host, err := ringtail.Open(cfg)
 	if err != nil {
 		return err
@@ -150,6 +160,6 @@ func serve(ctx context.Context, cfg ringtail.Config, p *policy, machine bool, re
 	p.connectHost = host.Net().DialContext
 	slaac := slices.ContainsFunc(cfg.Addrs, func(a netip.Prefix) bool { return a.Bits() == 64 })
 	g := gateway.Gateway{Lookup: p.lookup, Dial: p.dial, Done: p.done, Allow: p.prefixes,
-		DHCP: machine, RA: machine && slaac, Ready: func() { ready(host) }}
+		DHCP: machine, RA: machine && slaac, Ready: ready}
 	return g.Serve(ctx, host)
 }

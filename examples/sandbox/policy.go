@@ -17,6 +17,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/ringtail-net/ringtail/gateway"
 )
@@ -42,6 +43,8 @@ type policy struct {
 
 	mu      sync.Mutex
 	answers []answer // oldest first; they outlive their TTL, as they do in the caches of clients
+
+	open sync.Map // has the TCP flows that have not ended
 }
 
 type nameRule struct {
@@ -145,6 +148,9 @@ func (p *policy) namesOf(addr netip.Addr) (names []string) {
 func (p *policy) dial(ctx context.Context, f *gateway.Flow) (net.Conn, error) {
 	addr, port := f.Target.Addr(), f.Target.Port()
 	allowed := func(name string) bool { return slices.Contains(p.ports(name), port) }
+	if f.Network == "tcp" {
+		p.open.Store(f, nil)
+	}
 	switch {
 	case addr == fakeAddr && (f.Network != "tcp" || port != 80):
 		return nil, fmt.Errorf("%w: --fake serves only HTTP, on port 80", gateway.ErrDenied)
@@ -209,4 +215,19 @@ func (c readOnly) Write([]byte) (int, error)  { return 0, errors.ErrUnsupported 
 func (p *policy) done(f *gateway.Flow, err error) {
 	p.record.add(entry{Network: f.Network, To: f.Destination, Names: p.namesOf(f.Destination.Addr()),
 		Sent: f.ToTarget.Load(), Received: f.ToClient.Load()}, err)
+	p.open.Delete(f)
+}
+
+// drain waits until all connections have ended, and reports whether they did in time. The last bytes of a
+// command may still be in the buffers of its namespace.
+func (p *policy) drain(limit time.Duration) bool {
+	for end := time.Now().Add(limit); time.Now().Before(end); {
+		time.Sleep(20 * time.Millisecond) // the first pause is for datagrams, whose end is unknown
+		idle := true
+		p.open.Range(func(_, _ any) bool { idle = false; return false })
+		if idle {
+			return true
+		}
+	}
+	return false
 }

@@ -155,6 +155,7 @@ func TestBadFlags(t *testing.T) {
 		"":                                 "give either a command",
 		"--hal vm:x true":                  "give either a command",
 		"--addr 10.0.0.1/24 true":          "--addr needs --hal",
+		"--mtu 600 true":                   "from 1280",
 		"--allow https://a.test true":      "want a name",
 		"--allow a.test:65536 true":        "want a name",
 		"--allow *a.test true":             "want a name",
