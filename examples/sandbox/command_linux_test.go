@@ -15,6 +15,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
@@ -165,6 +166,7 @@ except TimeoutError: print(os.getpid(), sent)'`)
 		t.Fatal(err)
 	}
 	testenv.WaitUntil(t, "the command has ended", func() bool { return syscall.Kill(int(pid), 0) != nil })
+	time.Sleep(200 * time.Millisecond) // a sandbox that does not wait has ended by now
 	conn, err := ln.Accept()
 	if err != nil {
 		t.Fatal(err)

@@ -26,7 +26,7 @@
 // machine itself, private networks and the metadata services of clouds stay closed even to an allowed name,
 // unless a prefix opens them: see package gateway.
 //
-// Connections get 5 seconds to end after the command. A fake is plain HTTP on port 80. Pings get no answer.
+// Connections get 5 seconds to end after the command. A fake is plain HTTP on port 80. Pings are not forwarded.
 //
 // The record has a line of JSON for each query, and for each connection when it has ended. Without --record,
 // denials are printed.
