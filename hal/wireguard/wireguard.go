@@ -34,7 +34,7 @@
 // # Memory
 //
 // wireguard-go keeps each packet in a buffer of 64 KiB. On Linux an idle tunnel has 25 MB of them, most of which are
-// never touched. The driver lets a few hundred packets in at a time, so a bulk transfer adds some 40 MB.
+// never touched. The driver lets a few hundred packets in at a time, so a bulk transfer adds some 35 MB.
 //
 // The trap: WireGuard does not answer a peer with a wrong key, so Open and Ready succeed and dials time out. The last
 // handshake is "never" then. Also, every peer reaches every port on which the host listens: a firewall in PostUp does
