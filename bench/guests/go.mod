@@ -4,15 +4,10 @@ go 1.26.3
 
 replace github.com/ringtail-net/ringtail => ../../
 
-require (
-	github.com/cilium/ebpf v0.22.0
-	github.com/ringtail-net/ringtail v0.0.0
-	go.uber.org/goleak v1.3.0
-	golang.org/x/sys v0.50.0
-	gvisor.dev/gvisor v0.0.0-20260905035102-160fafc42237
-)
+require github.com/ringtail-net/ringtail v0.0.0
 
 require (
+	github.com/cilium/ebpf v0.22.0 // indirect
 	github.com/google/btree v1.1.2 // indirect
 	github.com/insomniacslk/dhcp v0.0.0-20260901064844-234b97448fae // indirect
 	github.com/josharian/native v1.1.0 // indirect
@@ -23,5 +18,7 @@ require (
 	github.com/vishvananda/netns v0.0.5 // indirect
 	golang.org/x/exp v0.0.0-20250711185948-6ae5c78190dc // indirect
 	golang.org/x/net v0.62.0 // indirect
+	golang.org/x/sys v0.50.0 // indirect
 	golang.org/x/time v0.15.0 // indirect
+	gvisor.dev/gvisor v0.0.0-20260905035102-160fafc42237 // indirect
 )
