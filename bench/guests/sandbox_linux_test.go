@@ -48,7 +48,7 @@ func BenchmarkSandbox(b *testing.B) {
 	}
 	for _, direction := range []struct{ name, flags string }{{"out", ""}, {"in", "--reverse"}} {
 		b.Run(direction.name, func(b *testing.B) {
-			figures := map[string][]float64{}
+			rounds := figures{}
 			for b.Loop() {
 				var rates []float64
 				for _, p := range programs {
@@ -56,15 +56,12 @@ func BenchmarkSandbox(b *testing.B) {
 						return strings.Count(servers.Run("ss", "-Htn", "state", "listening", "state", "established", "state", "close-wait"), "\n") == 1
 					})
 					rate := iperf(b, machine, p.script, direction.flags)
-					rates, figures[p.name+"-Gbit/s"] = append(rates, rate), append(figures[p.name+"-Gbit/s"], rate)
+					rates = append(rates, rate)
+					rounds.add(p.name+"-Gbit/s", rate)
 				}
-				figures["ratio"] = append(figures["ratio"], rates[0]/slices.Max(rates[1:]))
+				rounds.add("ratio", rates[0]/slices.Max(rates[1:]))
 			}
-			b.ReportMetric(0, "ns/op")
-			for unit, values := range figures {
-				slices.Sort(values)
-				b.ReportMetric(values[len(values)/2], unit)
-			}
+			rounds.report(b)
 		})
 	}
 }

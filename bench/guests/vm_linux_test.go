@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
@@ -68,8 +67,7 @@ func BenchmarkVM(b *testing.B) {
 	}
 	for _, direction := range []string{"out", "in"} {
 		b.Run(direction, func(b *testing.B) {
-			figures := map[string][]float64{}
-			add := func(unit string, v float64) { figures[unit] = append(figures[unit], v) }
+			rounds := figures{}
 			for b.Loop() {
 				var busy []float64
 				for _, p := range programs {
@@ -83,16 +81,12 @@ func BenchmarkVM(b *testing.B) {
 					process.Wait()
 					cpu := (process.ProcessState.UserTime() + process.ProcessState.SystemTime()).Seconds()
 					busy = append(busy, cpu)
-					add(p.name+"-Gbit/cpu-s", transferred*8e-9/cpu)
-					add(p.name+"-Gbit/s", transferred*8e-9/took.Seconds())
+					rounds.add(p.name+"-Gbit/cpu-s", transferred*8e-9/cpu)
+					rounds.add(p.name+"-Gbit/s", transferred*8e-9/took.Seconds())
 				}
-				add("ratio", busy[1]/busy[0])
+				rounds.add("ratio", busy[1]/busy[0])
 			}
-			b.ReportMetric(0, "ns/op")
-			for unit, values := range figures {
-				slices.Sort(values)
-				b.ReportMetric(values[len(values)/2], unit)
-			}
+			rounds.report(b)
 		})
 	}
 }
