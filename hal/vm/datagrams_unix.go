@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"crypto/rand"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/internal/socketfile"
 )
 
 // greeting is the datagram with which vfkit and libkrun may begin. It has no answer.
@@ -25,11 +25,10 @@ const longest = netif.MaxReceived + 1
 // datagrams is the [Frames] of a socket for datagrams. The socket is never connected, so that the next guest can reach it.
 type datagrams struct {
 	*wire
-	conn   *net.UnixConn
-	raw    syscall.RawConn
-	remove func()
-	fixed  bool                                 // the peer is the one of the spec
-	peer   atomic.Pointer[syscall.SockaddrUnix] // nil until the first datagram
+	conn  *socketfile.Conn
+	raw   syscall.RawConn
+	fixed bool                                 // the peer is the one of the spec
+	peer  atomic.Pointer[syscall.SockaddrUnix] // nil until the first datagram
 
 	buf    []byte // only Read uses these
 	frames [][]byte
@@ -50,13 +49,13 @@ func openDatagrams(w *wire, path string, connect bool) (Frames, error) {
 			return nil, err
 		}
 	}
-	c, remove, err := bind("unixgram", local, (*net.ListenConfig).ListenPacket)
+	c, err := socketfile.ListenPacket(local)
 	if err != nil {
 		return nil, err
 	}
-	d.conn, d.remove = c.(*net.UnixConn), remove
+	d.conn = c
 	d.raw, _ = d.conn.SyscallConn() // fails only for a nil connection
-	growBuffers(d.conn)
+	growBuffers(c.UnixConn)
 	if err := blockWrites(d.raw); err != nil {
 		d.Close()
 		return nil, err
@@ -68,10 +67,7 @@ func openDatagrams(w *wire, path string, connect bool) (Frames, error) {
 	return d, nil
 }
 
-func (d *datagrams) Close() error {
-	d.remove()
-	return d.conn.Close()
-}
+func (d *datagrams) Close() error { return d.conn.Close() }
 
 func (d *datagrams) Read() ([][]byte, error) {
 	var failed error
@@ -107,7 +103,7 @@ func (d *datagrams) admit(sender syscall.Sockaddr) bool {
 	case from == nil || from.Name == "" || from.Name == "@": // not bound, so no answer could reach it
 		return false
 	case d.fixed || peer != nil && peer.Name == from.Name:
-	case peer == nil || isStale("unixgram", peer.Name):
+	case peer == nil || socketfile.IsStale("unixgram", peer.Name):
 		d.peer.Store(from)
 	default:
 		return false
@@ -129,7 +125,7 @@ func (d *datagrams) Write(frames [][]byte) error {
 			d.up.Store(true)
 		case d.stalled:
 			d.CountDrop(txStalled)
-		case isGone(err):
+		case socketfile.IsGone(err):
 			d.up.Store(false)
 			d.CountDrop(netif.TxLinkDown)
 		default:

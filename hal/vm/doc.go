@@ -37,7 +37,7 @@
 // # The socket's file
 //
 // Every process that can open the socket can be the guest. So the file has mode 0600; to admit another user, change its
-// mode or group after Open. Open replaces a socket on which no process listens. It fails with EADDRINUSE for a socket
+// owner or its mode after Open. Open replaces a socket on which no process listens. It fails with EADDRINUSE for a socket
 // that is in use and for any other kind of file. Close removes the file. With "connect" and "dgram" the
 // device has a socket of its own in [os.TempDir].
 //

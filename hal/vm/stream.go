@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/internal/socketfile"
 )
 
 // retryTime is the least time between two attempts to get a connection.
@@ -46,14 +47,13 @@ func openStream(w *wire, path string, connect bool) (Frames, error) {
 		}
 		return s, nil
 	}
-	l, remove, err := bind("unix", path, (*net.ListenConfig).Listen)
+	l, err := socketfile.Listen(path)
 	if err != nil {
 		cancel()
 		return nil, err
 	}
-	l.(*net.UnixListener).SetUnlinkOnClose(false)
-	s.next = l.(*net.UnixListener).AcceptUnix
-	s.close = func() error { cancel(); remove(); return l.Close() }
+	s.next = l.AcceptUnix
+	s.close = func() error { cancel(); return l.Close() }
 	return s, nil
 }
 
