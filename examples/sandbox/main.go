@@ -18,7 +18,7 @@
 //	--allow example.com       TCP to ports 80 and 443
 //	--allow example.com:22    TCP to that port
 //	--allow '*.example.com'   the names below example.com; '*' is every name
-//	--allow 192.168.1.0/24    TCP and UDP to all ports of a prefix or an address; 0.0.0.0/0 is all public ones
+//	--allow 192.168.1.0/24    TCP and UDP to all ports of a prefix or an address; 0.0.0.0/0 and ::/0 are all public ones
 //
 // Other names are not resolved, because a query carries data out. An allowed name opens only the addresses
 // that the guest got for it. Servers share addresses, so on port 443 the TLS handshake must have such a name
@@ -28,8 +28,8 @@
 //
 // Connections get 5 seconds to end after the command. A fake is plain HTTP on port 80. Pings are not forwarded.
 //
-// The record has a line of JSON for each query, and for each connection when it has ended. Without --record,
-// denials are printed.
+// The record has a line of JSON for each query for addresses, and for each connection when it has ended.
+// Without --record, denials are printed.
 //
 //	{"time":"…","network":"tcp","to":"203.0.113.7:443","names":["pypi.org"],"sent":1874,"received":40213}
 //	{"time":"…","network":"dns","names":["example.net"],"denied":true,"error":"denied: …"}
@@ -38,9 +38,9 @@
 //
 //   - It confines the network only. A command has your files, so it can change the record, or leave a
 //     program that you later run outside. It can signal your processes, and use your terminal.
-//   - Inherited descriptors, and Unix sockets with a path, cross the namespace. Docker, D-Bus, systemd-resolved
-//     and ssh-agent act for the command, outside. For code that you distrust, take a virtual machine, or add a
-//     sandbox for files.
+//   - Inherited descriptors, Unix sockets with a path, and vsock cross the namespace. Docker, D-Bus,
+//     systemd-resolved and ssh-agent act for the command, outside. For code that you distrust, take a virtual
+//     machine, or add a sandbox for files.
 //   - An allowed server gets any data, and so does the name server of an allowed '*.example.com'.
 //   - Names inside TLS, also that of an encrypted ClientHello, and later requests on port 80 are not checked.
 //     A shared server, such as a CDN's, may pass them to another site. On other ports only the address is checked.

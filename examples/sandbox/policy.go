@@ -102,6 +102,9 @@ func (p *policy) fake(text string) error {
 
 // ports returns the ports that the rules allow for a name.
 func (p *policy) ports(name string) (ports []uint16) {
+	if !validPattern.MatchString(name) { // a resolver takes "2001:db8::1%.example.com" for an address
+		return nil
+	}
 	for _, r := range p.names {
 		if suffix, wild := strings.CutPrefix(r.pattern, "*"); name == r.pattern || wild && strings.HasSuffix(name, suffix) {
 			ports = append(ports, r.ports...)
@@ -115,10 +118,12 @@ func (p *policy) lookup(ctx context.Context, _ netip.Addr, name string) (addrs [
 	switch {
 	case slices.Contains(p.fakeNames, name):
 		addrs = []netip.Addr{fakeAddr}
-	case p.ports(name) != nil:
-		addrs, err = p.resolve(ctx, "ip", name)
-	default:
+	case p.ports(name) == nil:
 		err = fmt.Errorf("%w: no --allow has the name %q", gateway.ErrDenied, name)
+	case strings.Contains(name, "."): // without a final dot the machine's search list would make it other names
+		addrs, err = p.resolve(ctx, "ip", name+".")
+	default:
+		addrs, err = p.resolve(ctx, "ip", name)
 	}
 	p.record.add(entry{Network: "dns", Names: []string{name}, Addrs: addrs}, err)
 	p.mu.Lock()

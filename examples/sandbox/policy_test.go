@@ -19,6 +19,7 @@ import (
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/examples/internal/exampletest"
+	"github.com/ringtail-net/ringtail/gateway"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
@@ -27,7 +28,7 @@ func resolve(_ context.Context, _, name string) ([]netip.Addr, error) {
 	addr, ok := map[string]string{
 		"a.test": "198.51.100.7", "shared.test": "198.51.100.7", "x.b.test": "::ffff:198.51.100.8", "ssh.test": "198.51.100.9",
 		"dead.b.test": "198.51.100.10", "rebind.b.test": "192.168.77.1", "six.test": "2001:db8::7",
-	}[name]
+	}[canonical(name)]
 	if !ok {
 		return nil, errors.New("the resolver was asked")
 	}
@@ -147,6 +148,33 @@ func TestRules(t *testing.T) {
 		if strings.Contains(e.Error, "the resolver was asked") {
 			t.Errorf("the resolver got a denied name: %+v", e)
 		}
+	}
+}
+
+// Go's resolver returns an address for its text, whatever zone follows. That must not pass for a name below a wildcard.
+func TestAddressIsNoName(t *testing.T) {
+	offline := net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, errors.ErrUnsupported }}
+	p := &policy{resolve: offline.LookupNetIP, record: record{denials: io.Discard}}
+	p.allow("*.b.test:22")
+	for _, name := range []string{"::ffff:203.0.113.9%.b.test", "2001:db8::9%x.b.test"} {
+		if addrs, err := p.lookup(t.Context(), netip.Addr{}, name); !errors.Is(err, gateway.ErrDenied) {
+			t.Errorf("%s opens %v, %v", name, addrs, err)
+		}
+	}
+}
+
+// Without a final dot the machine's search list would carry the guest's labels to the name servers of other domains.
+func TestNoSearchList(t *testing.T) {
+	var asked []string
+	p := &policy{resolve: func(_ context.Context, _, name string) ([]netip.Addr, error) {
+		asked = append(asked, name)
+		return nil, nil
+	}}
+	p.allow("*")
+	p.lookup(t.Context(), netip.Addr{}, "secret.b.test")
+	p.lookup(t.Context(), netip.Addr{}, "printer")
+	if !slices.Equal(asked, []string{"secret.b.test.", "printer"}) {
+		t.Errorf("the resolver was asked for %q", asked)
 	}
 }
 
