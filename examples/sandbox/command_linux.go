@@ -20,13 +20,14 @@ func runCommand(args []string, mtu int, serve func(spec string, command func()) 
 	if err != nil {
 		return 0, err
 	}
-	ours, theirs := os.NewFile(uintptr(pair[0]), "socket"), os.NewFile(uintptr(pair[1]), "socket")
+	ours := os.NewFile(uintptr(pair[0]), "socket")
 	defer ours.Close()
+	unix.FcntlInt(uintptr(pair[1]), unix.F_SETFD, 0) // the child inherits it: ExtraFiles would replace the caller's descriptor 3
 	uid, gid := os.Getuid(), os.Getgid()
 	cmd := &exec.Cmd{
 		// A Go process has threads, so it cannot enter a user namespace. This program starts again in one.
-		Path: "/proc/self/exe", Args: append([]string{insideName, strconv.Itoa(mtu)}, args...),
-		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, ExtraFiles: []*os.File{theirs},
+		Path: "/proc/self/exe", Args: append([]string{insideName, strconv.Itoa(pair[1]), strconv.Itoa(mtu)}, args...),
+		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr,
 		SysProcAttr: &syscall.SysProcAttr{
 			Cloneflags:  unix.CLONE_NEWUSER | unix.CLONE_NEWNET | unix.CLONE_NEWNS,
 			UidMappings: []syscall.SysProcIDMap{{ContainerID: uid, HostID: uid, Size: 1}},
@@ -46,7 +47,7 @@ func runCommand(args []string, mtu int, serve func(spec string, command func()) 
 	defer close(signals)
 	defer signal.Stop(signals)
 	err = cmd.Start()
-	theirs.Close()
+	unix.Close(pair[1])
 	if err != nil {
 		return 0, withRemedy(fmt.Errorf("new namespaces: %w", err))
 	}

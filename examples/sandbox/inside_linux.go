@@ -14,7 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// insideName is os.Args[0] of this program in the new namespaces. The MTU and the command follow.
+// insideName is os.Args[0] of this program in the new namespaces. The descriptor of a socket to the parent, the MTU
+// and the command follow.
 const insideName = "sandbox-inside"
 
 // init runs on the first thread. Only that one has the signal of Pdeathsig, and can pass it on by Exec.
@@ -22,13 +23,14 @@ func init() {
 	if os.Args[0] != insideName {
 		return
 	}
-	mtu, _ := strconv.Atoi(os.Args[1])
-	if err := prepare(mtu); err != nil {
+	socket, _ := strconv.Atoi(os.Args[1])
+	mtu, _ := strconv.Atoi(os.Args[2])
+	if err := prepare(socket, mtu); err != nil {
 		exit(exitFailed, withRemedy(err))
 	}
-	path, err := exec.LookPath(os.Args[2])
+	path, err := exec.LookPath(os.Args[3])
 	if err == nil {
-		err = fmt.Errorf("%s: %w", path, unix.Exec(path, os.Args[2:], os.Environ()))
+		err = fmt.Errorf("%s: %w", path, unix.Exec(path, os.Args[3:], os.Environ()))
 	}
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, os.ErrNotExist) {
 		exit(exitNotFound, err)
@@ -37,7 +39,7 @@ func init() {
 }
 
 // prepare sets up the namespaces, passes the TAP to the parent, and waits until that serves it.
-func prepare(mtu int) error {
+func prepare(socket, mtu int) error {
 	tap, err := makeTAP(mtu)
 	if err != nil {
 		return fmt.Errorf("the command's interface: %w", err)
@@ -45,9 +47,9 @@ func prepare(mtu int) error {
 	if err := replaceEtc(); err != nil {
 		return fmt.Errorf("the command's /etc: %w", err)
 	}
-	parent := os.NewFile(3, "socket")
+	parent := os.NewFile(uintptr(socket), "socket")
 	defer parent.Close()
-	if err := unix.Sendmsg(3, []byte{0}, unix.UnixRights(tap), nil, 0); err != nil {
+	if err := unix.Sendmsg(socket, []byte{0}, unix.UnixRights(tap), nil, 0); err != nil {
 		return err
 	}
 	if n, _ := parent.Read(make([]byte, 1)); n == 0 {
