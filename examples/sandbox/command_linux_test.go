@@ -86,7 +86,7 @@ func TestCommands(t *testing.T) {
 		{"a denied address", `$sandbox curl -sS 198.51.100.7`, "tcp 198.51.100.7:80 denied", 7},
 		{"a record", `$sandbox --allow a.test --record r curl -s a.test && cat r`, `"to":"198.51.100.7:80","names":["a.test"],"sent":`, 0},
 		{"a full disk", `$sandbox --record /dev/full curl -s a.test`, "no space left", 6},
-		{"a fake", `echo faked >f && $sandbox --fake api.test=. curl -sS api.test/f`, "faked", 0},
+		{"a fake", `echo faked >f && $sandbox --fake api.test=. curl -sS API.test.:80/f`, "faked", 0},
 		{"faults", `$sandbox --allow 198.51.100.7 --faults drop=100% curl -sS -m 0.2 198.51.100.7`, "", 28},
 		{"no capabilities", `$sandbox sh -c 'echo $(id -u) $(grep CapPrm /proc/self/status)'`, "65534 CapPrm: 0000000000000000", 0},
 		{"no descriptors of the sandbox", `$sandbox --record r2 sh -c '! ls -l /dev/fd/ | grep -e socket -e tun -e r2$'`, "", 0},

@@ -60,6 +60,7 @@ import (
 	"net/netip"
 	"os"
 	"os/signal"
+	"reflect"
 	"slices"
 	"syscall"
 	"time"
@@ -102,6 +103,7 @@ func run(ctx context.Context, args []string, messages io.Writer, p *policy) (cod
 		fmt.Fprintln(messages, "usage: sandbox [flags] COMMAND…, or sandbox [flags] --hal vm:PATH; -h lists the flags")
 	}
 	fs.Func("allow", "let the guest reach a `destination`: NAME, *.NAME or *, each with an optional :PORT, or a prefix; repeatable", p.allow)
+	p.fakes = map[string]http.Handler{}
 	fs.Func("fake", "serve http://NAME/ from a directory: `NAME=DIRECTORY`; repeatable", p.fake)
 	recordName := fs.String("record", "", "append all lookups and connections to this `file`, as lines of JSON (default: print denials)")
 	cfg := ringtail.Config{Addrs: gatewayAddrs, NoAddressCheck: true} // the check would take a second
@@ -116,6 +118,8 @@ func run(ctx context.Context, args []string, messages io.Writer, p *policy) (cod
 		return 0, errors.New("give either a command, as in --allow example.com curl example.com, or --hal vm:PATH")
 	case cfg.HAL == "" && !slices.Equal(cfg.Addrs, gatewayAddrs):
 		return 0, errors.New("--addr needs --hal: a command's addresses are fixed")
+	case !reflect.ValueOf(cfg.Names).IsZero():
+		return 0, errors.New("--dns, --hosts and --search would have no effect: the machine's resolver answers the guest")
 	case cfg.HAL == "" && cfg.MTU != 0 && (cfg.MTU < 1280 || cfg.MTU > 65520):
 		return 0, errors.New("--mtu must be from 1280 to 65520")
 	}
@@ -156,7 +160,7 @@ func serve(ctx context.Context, cfg ringtail.Config, p *policy, machine bool, re
 	if err != nil {
 		return err
 	}
-	go http.Serve(ln, &p.fakes)
+	go http.Serve(ln, http.HandlerFunc(p.serveFake))
 	p.connectHost = host.Net().DialContext
 	slaac := slices.ContainsFunc(cfg.Addrs, func(a netip.Prefix) bool { return a.Bits() == 64 })
 	g := gateway.Gateway{Lookup: p.lookup, Dial: p.dial, Done: p.done, Allow: p.prefixes,

@@ -35,11 +35,10 @@ type policy struct {
 	resolve              func(ctx context.Context, network, name string) ([]netip.Addr, error)
 	connect, connectHost func(ctx context.Context, network, address string) (net.Conn, error) // from the machine; from the host
 
-	names     []nameRule
-	prefixes  []netip.Prefix
-	fakeNames []string
-	fakes     http.ServeMux
-	record    record
+	names    []nameRule
+	prefixes []netip.Prefix
+	fakes    map[string]http.Handler // by name
+	record   record
 
 	mu      sync.Mutex
 	answers []answer // oldest first; they outlive their TTL, as they do in the caches of clients
@@ -88,17 +87,27 @@ func (p *policy) allow(text string) error {
 func (p *policy) fake(text string) error {
 	name, directory, _ := strings.Cut(text, "=")
 	name = canonical(name)
-	if directory == "" || !validPattern.MatchString(name) || name[0] == '*' || slices.Contains(p.fakeNames, name) {
+	if directory == "" || !validPattern.MatchString(name) || name[0] == '*' || p.fakes[name] != nil {
 		return errors.New("want NAME=DIRECTORY, once for each name")
 	}
 	root, err := os.OpenRoot(directory) // no link leads out of it
 	if err != nil {
 		return err
 	}
-	p.fakeNames = append(p.fakeNames, name)
-	p.fakes.Handle(name+"/", http.FileServerFS(root.FS())) // any handler will do
+	p.fakes[name] = http.FileServerFS(root.FS()) // any handler will do
 	return nil
 }
+
+// serveFake answers a request to fakeAddr.
+func (p *policy) serveFake(w http.ResponseWriter, r *http.Request) {
+	if fake := p.fakes[hostOf(r)]; fake != nil {
+		fake.ServeHTTP(w, r)
+	} else {
+		http.NotFound(w, r)
+	}
+}
+
+func hostOf(r *http.Request) string { return canonical((&url.URL{Host: r.Host}).Hostname()) }
 
 // ports returns the ports that the rules allow for a name.
 func (p *policy) ports(name string) (ports []uint16) {
@@ -116,7 +125,7 @@ func (p *policy) ports(name string) (ports []uint16) {
 // lookup answers a query of the guest.
 func (p *policy) lookup(ctx context.Context, _ netip.Addr, name string) (addrs []netip.Addr, err error) {
 	switch {
-	case slices.Contains(p.fakeNames, name):
+	case p.fakes[name] != nil:
 		addrs = []netip.Addr{fakeAddr}
 	case p.ports(name) == nil:
 		err = fmt.Errorf("%w: no --allow has the name %q", gateway.ErrDenied, name)
@@ -193,7 +202,7 @@ func serverName(f *gateway.Flow) (name string, err error) {
 		if err != nil {
 			return "", err
 		}
-		return canonical((&url.URL{Host: request.Host}).Hostname()), nil
+		return hostOf(request), nil
 	}
 	// Package tls parses the ClientHello, however it is split. The error ends the handshake there.
 	parsed := errors.New("parsed")

@@ -183,6 +183,7 @@ func TestBadFlags(t *testing.T) {
 		"":                                 "give either a command",
 		"--hal vm:x true":                  "give either a command",
 		"--addr 10.0.0.1/24 true":          "--addr needs --hal",
+		"--dns 10.0.0.1 true":              "no effect",
 		"--mtu 600 true":                   "from 1280",
 		"--allow https://a.test true":      "want a name",
 		"--allow a.test:65536 true":        "want a name",
