@@ -89,7 +89,7 @@ func TestCommands(t *testing.T) {
 		{"a fake", `echo faked >f && $sandbox --fake api.test=. curl -sS API.test.:80/f`, "faked", 0},
 		{"faults", `$sandbox --allow 198.51.100.7 --faults drop=100% curl -sS -m 0.2 198.51.100.7`, "", 28},
 		{"no capabilities", `$sandbox sh -c 'echo $(id -u) $(grep CapPrm /proc/self/status)'`, "65534 CapPrm: 0000000000000000", 0},
-		{"no descriptors of the sandbox", `$sandbox --record r2 sh -c '! ls -l /dev/fd/ | grep -e socket -e tun -e r2$'`, "", 0},
+		{"no descriptors of the sandbox", `test "$($sandbox --record r2 ls /dev/fd/)" = "$(ls /dev/fd/)"`, "", 0},
 		{"inherited descriptors", `echo third >f3 && $sandbox sh -c 'cat <&3' 3<f3`, "third", 0},
 		{"a sandbox in a sandbox", `$sandbox ./sandbox-under-test whoami`, "nobody", 0},
 		{"input", `echo in | $sandbox cat`, "in", 0},
