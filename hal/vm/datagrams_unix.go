@@ -137,16 +137,13 @@ func (d *datagrams) Write(frames [][]byte) error {
 
 // send sends a datagram. If the peer is full it waits for stallTime, unless the peer is stalled already.
 func (d *datagrams) send(fd int, frame []byte, to syscall.Sockaddr) error {
-	if d.stalled {
-		return syscall.Sendto(fd, frame, syscall.MSG_DONTWAIT, to)
-	}
-	for pause := 50 * time.Microsecond; ; pause *= 2 {
-		err := syscall.Sendto(fd, frame, 0, to)
-		if err != syscall.ENOBUFS && err != syscall.EINTR || 2*pause > stallTime {
+	for end, pause := time.Now().Add(stallTime), 50*time.Microsecond; !d.stalled && time.Now().Before(end); pause *= 2 {
+		if err := syscall.Sendto(fd, frame, 0, to); err != syscall.ENOBUFS && err != syscall.EINTR {
 			return err
 		}
-		time.Sleep(pause) // macOS does not wait: a full peer gives ENOBUFS
+		time.Sleep(min(pause, time.Until(end))) // macOS does not wait: a full peer gives ENOBUFS
 	}
+	return syscall.Sendto(fd, frame, syscall.MSG_DONTWAIT, to)
 }
 
 // blockWrites makes a write to a full peer wait in the kernel, for stallTime at most. Go's poller would spin instead,

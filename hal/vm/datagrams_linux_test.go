@@ -1,0 +1,28 @@
+package vm
+
+import (
+	"os"
+	"strconv"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// A signal ends a send that has a timeout, whatever SA_RESTART says. The device must find the stall all the same.
+func TestStallUnderSignals(t *testing.T) {
+	e := openEnd(t, "vm:"+socketPath(t)+"?dgram")
+	e.bind("g", true).isServed()
+	go func() {
+		for ; t.Context().Err() == nil; time.Sleep(stallTime / 20) {
+			threads, _ := os.ReadDir("/proc/self/task")
+			for _, thread := range threads {
+				id, _ := strconv.Atoi(thread.Name())
+				syscall.Tgkill(os.Getpid(), id, syscall.SIGURG) // Go's runtime expects it at any time
+			}
+		}
+	}()
+	e.flood()
+	if n := e.drops("tx-rejected"); n > 0 {
+		t.Errorf("%d frames count as rejected", n)
+	}
+}
