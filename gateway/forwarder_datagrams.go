@@ -76,7 +76,8 @@ var checkInterval = time.Second
 
 // ServePackets is Serve for a UDP socket. Each client has a conversation of its own with the target, and gets its replies.
 // Empty datagrams are passed on, and ICMP errors are not. If the address from which a conversation sends is lost, the
-// conversation goes on from a new socket.
+// conversation goes on from a new socket. To find that out, a conversation without replies calls Dial once a second, with
+// the IP address of the target.
 func (f *Forwarder) ServePackets(ctx context.Context, pc net.PacketConn) error {
 	d := &datagrams{Forwarder: f, pc: pc, idle: cmp.Or(f.Idle, defaultIdle), conversations: map[conversationKey]*conversation{}}
 	b := new(buffer)
@@ -184,9 +185,13 @@ func (c *conversation) write(conn net.Conn, b []byte) bool {
 // replacement returns a new socket if the network no longer sends to the target from the address of conn. A connected
 // socket keeps the address with which it began. In all other cases it returns nil, and the conversation keeps its port.
 func (c *conversation) replacement(ctx context.Context, conn net.Conn) net.Conn {
+	local, ok := conn.LocalAddr().(*net.UDPAddr)
+	if !ok { // Dial has returned no socket of UDP
+		return nil
+	}
 	if probe, err := c.d.dial(ctx, "udp", conn.RemoteAddr().String()); err == nil { // sends nothing, and resolves no name
 		defer probe.Close()
-		if probe.LocalAddr().(*net.UDPAddr).IP.Equal(conn.LocalAddr().(*net.UDPAddr).IP) {
+		if now, ok := probe.LocalAddr().(*net.UDPAddr); !ok || now.IP.Equal(local.IP) {
 			return nil
 		}
 	}

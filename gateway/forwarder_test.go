@@ -86,3 +86,21 @@ func TestForwarderResetsWithoutTarget(t *testing.T) {
 		t.Errorf("the client reads %v, or done gets another error than the dial's", err)
 	}
 }
+
+// Dial may return a connection without addresses of UDP. The check of a silent target must leave it alone.
+func TestConversationWithPipe(t *testing.T) {
+	here, there := net.Pipe()
+	var dials atomic.Int32
+	pc, f := must(net.ListenPacket("udp", "127.0.0.1:0")), Forwarder{Dial: func(context.Context, string, string) (net.Conn, error) {
+		dials.Add(1)
+		return here, nil
+	}}
+	background(t, func(ctx context.Context) error { return f.ServePackets(ctx, pc) })
+	c := guarded(t, must(net.Dial("udp", pc.LocalAddr().String())))
+	for range 2 {
+		io.WriteString(c, "x")
+		if _, err := guarded(t, there).Read(make([]byte, 1)); err != nil || dials.Load() != 1 {
+			t.Fatalf("%v, after %d dials", err, dials.Load())
+		}
+	}
+}
