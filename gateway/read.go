@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -19,7 +20,9 @@ var buffers = sync.Pool{New: func() any { return new(buffer) }}
 func readEach(from net.Conn, w writerFunc) error {
 	for read := readerOf(from); ; {
 		b, n, err := read()
-		if n > 0 || err == nil {
+		if errors.Is(err, syscall.EMSGSIZE) { // a router has reported a smaller MTU for an earlier datagram
+			err = nil
+		} else if n > 0 || err == nil {
 			if _, failed := w(b[:n]); failed != nil {
 				err = failed
 			}
