@@ -22,8 +22,9 @@
 // only the host's own addresses answer them. A side that stops reading stops its sender.
 //
 // The host's limits bound the flows: 4096 connections and 4096 UDP conversations of a guest, unless
-// [stack.Limits].ConnsPerPeer is another number. Each takes a descriptor of the machine. At the limit the conversation that
-// has been idle for longest ends. 1024 flows of each kind can wait for their dial.
+// [stack.Limits].ConnsPerPeer is another number. Over IPv6 all guests of a /64 count as one. At the limit the conversation
+// that has been idle for longest ends. 1024 flows of each kind can wait for their dial. Each flow takes a descriptor of the
+// machine. While its receivers do not read, it also holds up to 320 KiB that the host's limits of memory do not count.
 //
 // # Denied destinations
 //
