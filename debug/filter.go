@@ -52,8 +52,11 @@ func parseFilter(text string) (filter, error) {
 }
 
 type parser struct {
-	words      []string // those not read yet
-	side, kind string   // of the last value: "dst port 80 or 443" has them once
+	words []string // those not read yet
+
+	// The qualifiers of the last value: "tcp dst port 80 or 443" has them once.
+	protocol   filter // nil: any
+	side, kind string
 }
 
 // peek returns the next word, or "" at the end.
@@ -94,12 +97,12 @@ func (p *parser) expression(end string) (filter, error) {
 
 func (p *parser) term() (filter, error) {
 	word := p.next()
-	if protocol := protocols[word]; protocol != nil {
+	protocol := protocols[word]
+	if protocol != nil {
 		if !isSide(p.peek()) && !isKind(p.peek()) {
 			return protocol, nil
 		}
-		f, err := p.term() // as in "tcp port 80"
-		return func(h offload.Headers) bool { return protocol(h) && f(h) }, err
+		word = p.next() // as in "tcp port 80"
 	}
 	switch {
 	case word == "(":
@@ -108,14 +111,18 @@ func (p *parser) term() (filter, error) {
 		f, err := p.term()
 		return func(h offload.Headers) bool { return !f(h) }, err
 	case isSide(word):
-		p.side, p.kind, word = word, "host", p.next()
+		p.protocol, p.side, p.kind, word = protocol, word, "host", p.next()
 	case isKind(word):
-		p.side = ""
+		p.protocol, p.side = protocol, ""
 	}
 	if isKind(word) {
 		p.kind, word = word, p.next()
 	}
-	return p.value(word)
+	f, err := p.value(word)
+	if protocol = p.protocol; protocol == nil {
+		return f, err
+	}
+	return func(h offload.Headers) bool { return protocol(h) && f(h) }, err
 }
 
 func isSide(word string) bool { return word == "src" || word == "dst" }
@@ -126,7 +133,7 @@ func (p *parser) value(word string) (filter, error) {
 	src, dst := p.side != "dst", p.side != "src"
 	if port, err := strconv.ParseUint(word, 10, 16); err == nil && p.kind == "port" {
 		return func(h offload.Headers) bool {
-			return (h.Proto == 6 || h.Proto == 17) && (src && h.SrcPort == uint16(port) || dst && h.DstPort == uint16(port))
+			return (h.Proto == 6 || h.Proto == 17) && !h.Fragment && (src && h.SrcPort == uint16(port) || dst && h.DstPort == uint16(port))
 		}, nil
 	}
 	prefix, err := netip.ParsePrefix(word)

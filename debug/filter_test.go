@@ -12,12 +12,13 @@ var frames = map[string]string{
 	"u": "86dd 60000000 0008 11 40 fd000000000000000000000000000001 fd000000000000000000000000000002 0035 1388 0008 0000", // [fd00::1]:53 > [fd00::2]:5000
 	"i": "0800 4500001c 00000000 4001 0000 0a000002 0a010001 0800 0000 0050 0001",                                         // 10.0.0.2 > 10.1.0.1, identifier 80
 	"a": "0806 0001 0800 06 04 0001 020000000001 0a000001 000000000000 0a000003",                                          // 10.0.0.1 asks for 10.0.0.3
+	"f": "0800 4500001c 00000001 4011 0000 0a020001 0a020002 0035 0035 0008 0000",                                         // a later fragment of UDP
 	"x": "08",
 }
 
 // selected returns the letters of the frames that a filter selects.
 func selected(f filter) (letters string) {
-	for _, letter := range strings.Split("tuiax", "") {
+	for _, letter := range strings.Split("tuiafx", "") {
 		frame, _ := hex.DecodeString(strings.Repeat("02", 12) + strings.ReplaceAll(frames[letter], " ", ""))
 		if f(headersOf(frame)) {
 			letters += letter
@@ -27,11 +28,11 @@ func selected(f filter) (letters string) {
 }
 
 var filters = map[string]string{
-	"":                             "tuiax",
+	"":                             "tuiafx",
 	"tcp":                          "t",
-	"UDP":                          "u",
+	"UDP":                          "uf",
 	"icmp or icmp6":                "i",
-	"ip":                           "ti",
+	"ip":                           "tif",
 	"ip6||arp":                     "ua",
 	"port 80":                      "t",
 	"port 5000":                    "tu",
@@ -40,12 +41,16 @@ var filters = map[string]string{
 	"tcp port 53":                  "",
 	"dst port 80 or 53":            "t",
 	"dst port 80 or port 53":       "tu",
+	"tcp port 80 or 53":            "t",
+	"tcp port 80 or port 53":       "tu",
+	"udp port 53 or 80":            "u",
+	"port 0":                       "",
 	"host 10.0.0.1":                "ta",
 	"10.0.0.2":                     "ti",
 	"dst 10.0.0.3":                 "a",
 	"host fd00::2":                 "u",
 	"dst net 10.0.0.0/24":          "ta",
-	"not tcp and !arp":             "uix",
+	"not tcp and !arp":             "uifx",
 	"tcp or udp and port 53":       "u",
 	"tcp or (udp && port 53)":      "tu",
 	"not (ip or ip6 or arp)":       "x",
