@@ -66,8 +66,11 @@ func Dump(h Capturer) http.Handler {
 			case <-b.wake:
 			case <-ended:
 				last = true
-				capture.Flush()
 			}
+			if p, ok := b.endGap(); ok {
+				capture.Write(p)
+			}
+			capture.Flush()
 			blocks = b.swap(blocks[:0])
 			if _, err := w.Write(blocks); err != nil || r.Method == http.MethodHead {
 				stop()
@@ -83,7 +86,8 @@ type backlog struct {
 
 	mu     sync.Mutex
 	blocks []byte
-	lost   int // packets since the last one that was admitted
+	lost   int           // packets since the last one that was admitted
+	newest pcapng.Packet // of those
 }
 
 const maxBacklog = 8 << 20 // bytes
@@ -94,23 +98,49 @@ func (b *backlog) admit(p *pcapng.Packet) bool {
 	defer b.mu.Unlock()
 	if len(b.blocks) >= maxBacklog {
 		b.lost++
+		data := append(b.newest.Data[:0], p.Data...)
+		b.newest = *p
+		b.newest.Data = data
+		b.signal()
 		return false
 	}
+	b.report(p)
+	return true
+}
+
+// endGap returns the newest packet that was left out, with the comment about the others. A later one may never come.
+func (b *backlog) endGap() (p pcapng.Packet, ok bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.lost == 0 {
+		return p, false
+	}
+	p, b.newest = b.newest, p
+	b.lost--
+	b.report(&p)
+	return p, true
+}
+
+// report adds the comment about a gap before p, if there is one. The caller holds mu.
+func (b *backlog) report(p *pcapng.Packet) {
 	if b.lost > 0 {
 		p.Comments, b.lost = append(p.Comments, fmt.Sprintf(LostFormat, b.lost)), 0
 	}
-	return true
 }
 
 func (b *backlog) Write(blocks []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.blocks = append(b.blocks, blocks...)
+	b.signal()
+	return len(blocks), nil
+}
+
+func (b *backlog) signal() {
 	select {
 	case b.wake <- struct{}{}:
 	default:
 	}
-	return len(blocks), nil
 }
 
 // swap returns the blocks, and takes the memory for the next ones.

@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"testing"
+	"time"
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/debug"
@@ -95,13 +96,15 @@ func TestDump(t *testing.T) {
 	}
 }
 
-// A client that does not read holds the host up in no way, and learns of the gap. After it another one is served.
+// A client that does not read holds the host up in no way, and learns of the gap, also if no packet follows. After it
+// another one is served.
 func TestDumpLeavesOut(t *testing.T) {
 	server, client := pair(t, 1)
-	body := dump(t, server, "", http.StatusOK)
+	body := dump(t, server, "?filter=dst+port+7", http.StatusOK)
 	echo(t, client, make([]byte, 24<<20))
+	client.Close()
+	defer time.AfterFunc(20*time.Second, func() { server.Close() }).Stop() // ends a read that waits in vain
 	for r, lost := pcapng.NewReader(body), 0; lost == 0; {
-		echo(t, client, []byte("a packet for the comment"))
 		p, err := r.Next()
 		if err != nil {
 			t.Fatal(err)
