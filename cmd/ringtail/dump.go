@@ -167,10 +167,6 @@ func (d *dumper) copy(out io.Writer, in io.Reader) error {
 // print writes a packet as a line of text or of JSON.
 func (d *dumper) print(out io.Writer, p pcapng.Packet) error {
 	line, fields := packettext.Describe(p.Data)
-	if !d.asJSON {
-		_, err := fmt.Fprintf(out, "%s %-3v %s\n", p.Time.Local().Format("15:04:05.000000"), p.Dir, line)
-		return err
-	}
 	object := map[string]any{"time": p.Time, "dir": p.Dir.String()}
 	for i := 0; i < len(fields); i += 2 {
 		value := fields[i+1]
@@ -179,5 +175,14 @@ func (d *dumper) print(out io.Writer, p pcapng.Packet) error {
 		}
 		object[fields[i].(string)] = value
 	}
-	return json.NewEncoder(out).Encode(object)
+	if d.asJSON {
+		return json.NewEncoder(out).Encode(object)
+	}
+	if object["proto"] == "arp" { // the lines of ARP and ICMP are too short for a search for faults
+		line = fmt.Sprintf("%s %v > %v", line, object["src"], object["dst"])
+	} else if kind, ok := object["type"]; ok {
+		line = fmt.Sprintf("ICMP %v > %v type %v code %v len %v", object["src"], object["dst"], kind, object["code"], object["len"])
+	}
+	_, err := fmt.Fprintf(out, "%s %-3v %s\n", p.Time.Local().Format("15:04:05.000000"), p.Dir, line)
+	return err
 }

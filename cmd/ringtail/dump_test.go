@@ -31,7 +31,7 @@ func TestDump(t *testing.T) {
 		return got
 	}
 
-	if got := dump("-nc 3 icmp and dst 10.0.0.1"); strings.Count(got.out, " in  protocol 1 10.0.0.2 > 10.0.0.1\n") != 3 || !strings.HasSuffix(got.err, "packets: 3, left out: 0\n") {
+	if got := dump("-nc 3 icmp and dst 10.0.0.1"); strings.Count(got.out, " in  ICMP 10.0.0.2 > 10.0.0.1 type 8 code 0 len 1400\n") != 3 || !strings.HasSuffix(got.err, "packets: 3, left out: 0\n") {
 		t.Errorf("text: %+v", got)
 	}
 	var object struct{ Dir, Proto, Src string }
