@@ -19,6 +19,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -43,6 +44,8 @@ func main() {
 	}
 }
 
+const never = 100 * 365 * 24 * time.Hour
+
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
 func run(ctx context.Context, args []string, out io.Writer, dial dialFunc) error {
@@ -50,7 +53,7 @@ func run(ctx context.Context, args []string, out io.Writer, dial dialFunc) error
 	g := gateway.Gateway{Timeout: 20 * time.Second, Dial: func(ctx context.Context, f *gateway.Flow) (net.Conn, error) {
 		return dial(ctx, f.Network, f.Target.String())
 	}}
-	fs.DurationVar(&g.Idle, "udp-idle", time.Minute, "end a UDP conversation after this `time` without a datagram")
+	fs.DurationVar(&g.Idle, "udp-idle", time.Minute, "end a UDP conversation after this `time` without a datagram; 0: never")
 	fs.Func("allow", "let clients reach the private addresses in this `prefix`; repeatable", func(text string) error {
 		p, err := netip.ParsePrefix(text)
 		g.Allow = append(g.Allow, p)
@@ -70,6 +73,7 @@ func run(ctx context.Context, args []string, out io.Writer, dial dialFunc) error
 	if err := host.Ready(ctx); err != nil {
 		return err
 	}
+	g.Idle = cmp.Or(g.Idle, never) // for the package 0 is a minute
 	g.Ready = func() { fmt.Fprintln(out, "ready:", host.Addrs()) }
 	return g.Serve(ctx, host)
 }

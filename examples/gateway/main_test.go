@@ -8,6 +8,7 @@ import (
 	"net"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -115,4 +116,22 @@ func TestPrivateIsRefused(t *testing.T) {
 	t.Parallel()
 	client, _ := start(t, "10.9.0.7")
 	checkRefused(t, client.Net().Dial, "10.9.0.7:7")
+}
+
+// With --udp-idle 0 a conversation keeps its port. Time is virtual.
+func TestConversationNeverExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, server := start(t, "10.9.0.7", "--allow", "10.9.0.7/32", "--udp-idle", "0")
+		pc, _ := server.Net().ListenPacket("udp", ":9")
+		c, _ := client.Net().Dial("udp", "10.9.0.7:9")
+		var senders [2]net.Addr
+		for i := range senders {
+			c.Write(nil)
+			_, senders[i], _ = pc.ReadFrom(make([]byte, 1))
+			time.Sleep(5 * time.Minute)
+		}
+		if senders[0].String() != senders[1].String() {
+			t.Errorf("the server sees the conversation at %v", senders)
+		}
+	})
 }
