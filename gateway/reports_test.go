@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	dns "golang.org/x/net/dns/dnsmessage"
@@ -103,7 +104,7 @@ func TestReport4FastDownloadStallsNetwork(t *testing.T) {
 
 func TestReport5DeadConnectionsBlockAll(t *testing.T) {
 	const dead = 100
-	waiting, failed, alive := make(chan bool, dead), make(chan error, dead), dialTo(echo(t, "tcp"))
+	waiting, alive := make(chan bool, dead), dialTo(echo(t, "tcp"))
 	dial := func(ctx context.Context, f *Flow) (net.Conn, error) {
 		if f.Destination.Port() == 80 {
 			return alive(ctx, f)
@@ -122,13 +123,16 @@ func TestReport5DeadConnectionsBlockAll(t *testing.T) {
 		checkEcho(t, c, "hello")
 		Reset(c)
 	}
-	g = start(t, Gateway{Dial: dial, Timeout: 100 * time.Millisecond, Done: func(_ *Flow, err error) { failed <- err }})
-	if _, err := g.Net().Dial("tcp", "198.51.100.7:81"); !errors.Is(err, syscall.ECONNREFUSED) {
-		t.Errorf("the guest gets %v", err)
-	}
-	if err := <-failed; !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("Done gets %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) { // the default Timeout, in virtual time
+		failed := make(chan error, 1)
+		g := start(t, Gateway{Dial: dial, Done: func(_ *Flow, err error) { failed <- err }})
+		if _, err := g.Net().Dial("tcp", "198.51.100.7:81"); !errors.Is(err, syscall.ECONNREFUSED) {
+			t.Errorf("the guest gets %v", err)
+		}
+		if err := <-failed; !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("Done gets %v", err)
+		}
+	})
 }
 
 func TestReport6UDPSocketsPileUp(t *testing.T) {
