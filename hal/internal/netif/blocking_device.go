@@ -97,8 +97,9 @@ func (d *BlockingDevice) Receive(frames [][]byte) {
 			case i = <-q.Empty:
 			}
 		}
-		q.bufs[i] = append(q.Bytes(i)[:0], frame...)
-		q.Deliver(i, q.bufs[i])
+		b := append(q.Bytes(i)[:0], frame...)
+		q.bufs[i] = b[:cap(b)]
+		q.Deliver(i, b)
 	}
 }
 
