@@ -13,7 +13,7 @@ func TestStallUnderSignals(t *testing.T) {
 	e := openEnd(t, "vm:"+socketPath(t)+"?dgram")
 	e.bind("g", true).isServed()
 	go func() {
-		for ; t.Context().Err() == nil; time.Sleep(stallTime / 20) {
+		for ; t.Context().Err() == nil; time.Sleep(sendTime / 2) {
 			threads, _ := os.ReadDir("/proc/self/task")
 			for _, thread := range threads {
 				id, _ := strconv.Atoi(thread.Name())

@@ -5,7 +5,9 @@ package vm
 import (
 	"cmp"
 	"crypto/rand"
+	"errors"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -116,13 +118,13 @@ func (d *datagrams) Write(frames [][]byte) error {
 	for _, frame := range frames {
 		peer, err := d.peer.Load(), error(fs.ErrNotExist)
 		if peer != nil {
-			if closed := d.raw.Control(func(fd uintptr) { err = d.send(int(fd), frame, peer) }); closed != nil {
-				return closed
-			}
+			err = d.send(frame, peer)
 		}
-		switch d.stalled = err == syscall.EAGAIN || err == syscall.ENOBUFS; {
+		switch d.stalled = isFull(err); {
 		case err == nil:
 			d.up.Store(true)
+		case errors.Is(err, net.ErrClosed):
+			return err
 		case d.stalled:
 			d.CountDrop(txStalled)
 		case socketfile.IsGone(err):
@@ -136,20 +138,31 @@ func (d *datagrams) Write(frames [][]byte) error {
 }
 
 // send sends a datagram. If the peer is full it waits for stallTime, unless the peer is stalled already.
-func (d *datagrams) send(fd int, frame []byte, to syscall.Sockaddr) error {
-	for end, pause := time.Now().Add(stallTime), 50*time.Microsecond; !d.stalled && time.Now().Before(end); pause *= 2 {
-		if err := syscall.Sendto(fd, frame, 0, to); err != syscall.ENOBUFS && err != syscall.EINTR {
+func (d *datagrams) send(frame []byte, to syscall.Sockaddr) error {
+	for end, pause := time.Now().Add(d.stallTime), 50*time.Microsecond; !d.stalled && time.Now().Before(end); pause = min(2*pause, sendTime) {
+		if err := d.sendto(frame, 0, to); !isFull(err) && err != syscall.EINTR {
 			return err
 		}
-		time.Sleep(min(pause, time.Until(end))) // macOS does not wait: a full peer gives ENOBUFS
+		time.Sleep(pause) // macOS does not wait
 	}
-	return syscall.Sendto(fd, frame, syscall.MSG_DONTWAIT, to)
+	return d.sendto(frame, syscall.MSG_DONTWAIT, to)
 }
 
-// blockWrites makes a write to a full peer wait in the kernel, for stallTime at most. Go's poller would spin instead,
+func (d *datagrams) sendto(frame []byte, flags int, to syscall.Sockaddr) (err error) {
+	closed := d.raw.Control(func(fd uintptr) { err = syscall.Sendto(int(fd), frame, flags, to) })
+	return cmp.Or(closed, err)
+}
+
+// isFull reports whether the peer has no room. ENOBUFS is the error of macOS.
+func isFull(err error) bool { return err == syscall.EAGAIN || err == syscall.ENOBUFS }
+
+// sendTime is how long one system call waits for the peer, and so how long Close may take.
+const sendTime = 10 * time.Millisecond
+
+// blockWrites makes a write to a full peer wait in the kernel, for sendTime at most. Go's poller would spin instead,
 // because Linux reports a socket that is not connected as writable whatever the peer holds.
 func blockWrites(c syscall.RawConn) (err error) {
-	timeout := syscall.NsecToTimeval(int64(stallTime))
+	timeout := syscall.NsecToTimeval(int64(sendTime))
 	c.Control(func(fd uintptr) {
 		err = cmp.Or(syscall.SetNonblock(int(fd), false), syscall.SetsockoptTimeval(int(fd), syscall.SOL_SOCKET, syscall.SO_SNDTIMEO, &timeout))
 	})

@@ -26,9 +26,9 @@ func init() {
 	})
 }
 
-// stallTime is how long one system call waits for the peer. It is short, because a device without room stops the writes of its
-// host on all devices.
-const stallTime = 100 * time.Millisecond
+// stallTime is how long a write waits for the peer. It is short, because a device without room stops the writes of its
+// host on all devices. Tests change it, so only open reads it.
+var stallTime = 100 * time.Millisecond
 
 // The driver's own reasons to drop frames.
 const (
@@ -41,6 +41,7 @@ const (
 type wire struct {
 	netif.Counters             // of drops
 	up             atomic.Bool // there is a peer
+	stallTime      time.Duration
 }
 
 // device is a device on a socket.
@@ -62,7 +63,7 @@ func open(s hal.Spec) (hal.Device, error) {
 	if mac == (hal.MAC{}) {
 		mac = stableMAC(path, connect)
 	}
-	d, openWire := &device{wire: new(wire), mode: "stream"}, openStream
+	d, openWire := &device{wire: &wire{stallTime: stallTime}, mode: "stream"}, openStream
 	if s.Bool("dgram", false) {
 		d.mode, openWire = "dgram", openDatagrams
 	}

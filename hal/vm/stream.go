@@ -110,7 +110,7 @@ func (s *stream) Write(frames [][]byte) error {
 			return nil
 		}
 		s.out, frames = encode(s.out[:0], frames)
-		c.SetWriteDeadline(time.Now().Add(stallTime))
+		c.SetWriteDeadline(time.Now().Add(s.stallTime))
 		n, err := c.Write(s.out)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			// The write may have stopped within a frame, so its rest cannot be dropped.

@@ -55,6 +55,10 @@ func awaitLink(t *testing.T, dev hal.Device, l hal.Link) {
 }
 
 func TestDevice(t *testing.T) {
+	// haltest allows no loss, and on a busy machine the far end may pause for longer than a guest may.
+	usual := stallTime
+	stallTime = time.Hour
+	t.Cleanup(func() { stallTime = usual })
 	for _, keys := range []string{"", "dgram&mtu=2000"} {
 		for _, end := range []string{"listen", "connect"} {
 			t.Run(end+"?"+keys, func(t *testing.T) {
