@@ -37,7 +37,7 @@ type file struct {
 // A peer is a section [Peer].
 type peer struct {
 	line                    int    // of the section's name
-	name                    string // in statistics and logs: see namePeers
+	name                    string // in statistics and logs: see sessions.init
 	publicKey, presharedKey key
 	allowed                 []netip.Prefix
 	host                    string // of the endpoint: a name or an address; empty: there is none

@@ -12,19 +12,6 @@ import (
 // warnEvery is the least time between two warnings of a running tunnel, in seconds. Without a network every packet causes one.
 const warnEvery = 60
 
-// namePeers gives each peer a name that is no key: its first prefix of AllowedIPs, or else its line.
-func (d *device) namePeers() {
-	d.names = map[*wg.Peer]string{}
-	taken := map[string]bool{}
-	for _, p := range d.file.peers {
-		if p.name = fmt.Sprint("line ", p.line); len(p.allowed) > 0 && !taken[p.allowed[0].String()] {
-			p.name = p.allowed[0].String()
-		}
-		taken[p.name] = true
-		d.names[d.tunnel.LookupPeer(p.publicKey)] = p.name
-	}
-}
-
 // warnOfFile logs the parts of the file that have no effect.
 func (d *device) warnOfFile(log *slog.Logger) {
 	prefix := d.Rx.Name + ": "
@@ -39,7 +26,10 @@ func (d *device) warnOfFile(log *slog.Logger) {
 	}
 }
 
-func (d *device) debugf(format string, args ...any) { d.logf(slog.LevelDebug, format, args) }
+func (d *device) debugf(format string, args ...any) {
+	d.sessions.observe(format, args)
+	d.logf(slog.LevelDebug, format, args)
+}
 
 // warnf logs a warning. If the last one is recent, it logs at the debug level.
 func (d *device) warnf(format string, args ...any) {
@@ -58,7 +48,7 @@ func (d *device) logf(level slog.Level, format string, args []any) {
 	}
 	for i, arg := range args {
 		if p, ok := arg.(*wg.Peer); ok {
-			args[i] = "peer " + d.names[p]
+			args[i] = "peer " + d.sessions.byPeer[p].name
 		}
 	}
 	log.Log(ctx, level, d.Rx.Name+": "+fmt.Sprintf(format, args...))

@@ -2,6 +2,7 @@ package wireguard
 
 import (
 	"os"
+	"time"
 
 	"golang.zx2c4.com/wireguard/conn"
 	"golang.zx2c4.com/wireguard/tun"
@@ -22,16 +23,23 @@ func (p packets) Read(bufs [][]byte, sizes []int, offset int) (n int, err error)
 		return 0, os.ErrClosed
 	case i = <-p.Tx.Full:
 	}
-	for bytes := 0; ; i = <-p.Tx.Full {
-		if frame := p.Tx.Frame(i); netif.IsResolution(frame) {
+	for bytes, now := 0, time.Now(); ; i = <-p.Tx.Full {
+		frame := p.Tx.Frame(i)
+		switch s := p.sessions.of(frame[hal.EthernetHeaderLen:]); {
+		case netif.IsResolution(frame):
 			p.ethernet.Answer(p.Rx, frame)
-		} else if !isListenerReport(frame) {
+		case isListenerReport(frame):
+		case s == nil:
+			p.Tx.CountDrop(netif.DriverDrop)
+		default:
+			if s.sends(now) {
+				p.out.enter(1)
+			}
 			sizes[n] = copy(bufs[n][offset:], frame[hal.EthernetHeaderLen:])
 			n, bytes = n+1, bytes+len(frame)
 		}
 		p.Tx.Empty <- i
 		if n == len(bufs) || len(p.Tx.Full) == 0 { // no other goroutine receives from Full
-			p.out.enter(n)
 			p.Tx.Count(n, bytes)
 			p.Tx.CallNotify()
 			return n, nil

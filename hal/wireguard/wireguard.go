@@ -34,7 +34,8 @@
 // # Memory
 //
 // wireguard-go keeps each packet in a buffer of 64 KiB. On Linux an idle tunnel has 25 MB of them, most of which are
-// never touched. The driver lets a few hundred packets in at a time, so a bulk transfer adds some 35 MB.
+// never touched. The driver lets a few hundred packets in at a time, so a bulk transfer adds some 35 MB. So
+// does each peer without a handshake, at most: of more than 512 packets that wait for one, the older ones are dropped.
 //
 // The trap: WireGuard does not answer a peer with a wrong key, so Open and Ready succeed and dials time out. The last
 // handshake is "never" then. Also, every peer reaches every port on which the host listens: a firewall in PostUp does
@@ -113,10 +114,11 @@ type device struct {
 	file     *file
 	mtu      atomic.Int32
 
-	tunnel  *wg.Device
-	events  chan tun.Event // for the tunnel
-	in, out *window        // to the host, and from it
-	port    uint16         // of UDP
+	tunnel   *wg.Device
+	events   chan tun.Event // for the tunnel
+	in, out  *window        // to the host, and from it
+	sessions sessions
+	port     uint16 // of UDP
 
 	lookup     func(ctx context.Context, network, host string) ([]netip.Addr, error)
 	ticks      <-chan time.Time // for follow
@@ -126,7 +128,6 @@ type device struct {
 	following  sync.WaitGroup
 
 	log      atomic.Pointer[slog.Logger] // nil before Propose
-	names    map[*wg.Peer]string         // see namePeers
 	warnedAt atomic.Int64                // the time of the last warning of warnf, in Unix seconds
 }
 
@@ -144,7 +145,7 @@ func newDevice(name string, f *file) *device {
 	}
 	d.BlockingDevice = netif.NewBlockingDevice(info, netif.BlockingConfig{
 		Name: "wireguard:" + name, Batch: conn.IdealBatchSize, Buffer: hal.EthernetHeaderLen + info.MTU, Accept: netif.AcceptIP,
-	}, closer(d.stop))
+	}, closer(d.stop), "tx-no-peer")
 	d.setMTU(cmp.Or(f.mtu, wg.DefaultMTU))
 	d.tunnel = wg.NewDevice(packets{d}, bind{conn.NewDefaultBind(), d.in, d.out}, &wg.Logger{Verbosef: d.debugf, Errorf: d.warnf})
 	return d
@@ -166,7 +167,7 @@ func (d *device) start() error {
 	if err := d.tunnel.IpcSet(b.String()); err != nil {
 		return err
 	}
-	d.namePeers()
+	d.sessions.init(d.tunnel, d.file.peers)
 	for _, p := range d.file.peers {
 		err := d.resolve(p, netip.AddrPort{})
 		if dns, ok := errors.AsType[*net.DNSError](err); ok && dns.IsNotFound {

@@ -42,6 +42,7 @@ func mustStart(t *testing.T, d *device) {
 }
 
 func TestDevice(t *testing.T) {
+	toServer := []byte{0: 0x45, 16: 10, 9, 0, 1}
 	haltest.Run(t, func(t *testing.T) haltest.Link {
 		far := deviceOf(t, serverFile+"AllowedIPs = 0.0.0.0/0, ::/0")
 		far.ethernet.MAC = hal.MAC{2, 0x68, 0x61, 0x6c, 0, 1} // haltest compares whole frames, from its own far end
@@ -50,6 +51,9 @@ func TestDevice(t *testing.T) {
 		d.ethernet.MAC, d.ethernet.Peer = far.ethernet.Peer, far.ethernet.MAC
 		mustStart(t, d)
 		testenv.WaitUntil(t, "a handshake", func() bool { return far.Stats().Peers[0].HandshakeAge > 0 })
+		if now := time.Now(); !d.sessions.of(toServer).sends(now) || !far.sessions.of(toServer).sends(now) {
+			t.Error("an end has missed the handshake, and sends without its window")
+		}
 		return haltest.Link{Dev: d, Far: haltest.FarDevice(t, far)}
 	})
 }
@@ -245,6 +249,45 @@ func TestEndpointIsResolvedAgain(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", step.name, err)
 		}
+	}
+}
+
+// A packet that counts in the window and never leaves makes the packets of all peers wait.
+func TestFloodOfAbsentPeer(t *testing.T) {
+	d := deviceOf(t, serverFile)
+	mustStart(t, d)
+	host := openHost(t, core.Config{Device: d})
+	flood := func(to string, packets int) {
+		t.Helper()
+		taken := func() uint64 { s := d.Stats(); return s.TxPackets + s.Drops["tx-no-peer"] }
+		c, want := must(host.Net().Dial("udp", to)), taken()+uint64(packets)
+		for deadline := time.Now().Add(guard); taken() < want; {
+			if time.Now().After(deadline) {
+				t.Fatalf("the tunnel takes no packets for %s", to)
+			}
+			for range 100 {
+				c.Write(block[:1])
+			}
+		}
+		if n := d.out.inside.Load(); n != 0 {
+			t.Errorf("%d packets for %s are in the window", n, to)
+		}
+	}
+	heap := func() int {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC() // the second one empties the pools
+		runtime.ReadMemStats(&m)
+		return int(m.HeapAlloc >> 20)
+	}
+	flood("10.9.0.3:9", 100) // no peer has this address
+	if d.Stats().Drops["tx-no-peer"] == 0 {
+		t.Error("no drop is counted")
+	}
+	before := heap()
+	flood("10.9.0.2:9", 10000)
+	if grown := heap() - before; grown > 64 {
+		t.Errorf("the packets that wait for a handshake take %d MB", grown)
 	}
 }
 
