@@ -42,6 +42,9 @@ func ParseSpec(text string) (Spec, error) {
 	fail := func(format string, args ...any) (Spec, error) {
 		return Spec{}, fmt.Errorf("%w %q: %s", ErrSpec, text, fmt.Sprintf(format, args...))
 	}
+	if strings.Contains(strings.ToLower(text), "[interface]") { // any other error would quote its private key
+		return Spec{}, fmt.Errorf("%w: this is the text of a WireGuard file: give its name, as in wireguard:wg0.conf", ErrSpec)
+	}
 	name, rest, found := strings.Cut(text, ":")
 	driversMu.RLock()
 	d, ok := drivers[name]
