@@ -51,6 +51,10 @@ const slice = 500 * time.Millisecond
 // BenchmarkAgainstNetstack runs Ringtail and wireguard-go's netstack alternately, each at both ends. It reports their
 // rates, the ratio, and by how much the heap of both ends together has grown.
 //
+// Most of the ratio in bulk comes from batches, and not from TCP. netstack hands wireguard-go one packet at a time, so
+// each costs a system call. The driver hands it up to 128, which Linux sends as one (UDP GSO). With batches of one packet
+// the ratio of the upload was 1.7 instead of 6. Other systems have no such call, so expect less there.
+//
 //	go test -run '^$' -bench AgainstNetstack -benchtime 5x
 func BenchmarkAgainstNetstack(b *testing.B) {
 	for _, w := range []struct {
