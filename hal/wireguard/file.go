@@ -131,6 +131,9 @@ func setting(line string, known []string, set func(name, value string) error) er
 
 // set takes a setting of [Interface]. FwMark, Table and SaveConfig are about an interface of the kernel, and have no effect.
 func (f *file) set(name, value string, line int) (err error) {
+	if strings.TrimSpace(value) == "" {
+		return nil // templates leave such lines, as wg-easy's "PreUp = "
+	}
 	switch name {
 	case "PrivateKey":
 		f.privateKey, err = parseKey(value)
@@ -150,7 +153,7 @@ func (f *file) set(name, value string, line int) (err error) {
 				f.dns = append(f.dns, a)
 			} else if isDomain(item) {
 				f.search = append(f.search, item)
-			} else {
+			} else if item[0] != '~' { // systemd-resolved asks the servers for such a domain. A host asks them for all
 				return errors.New("want addresses and search domains, as in 10.0.0.1, corp.example")
 			}
 		}

@@ -78,6 +78,8 @@ func TestValidFilesAreRead(t *testing.T) {
 		"spaces in lists": with(", ", " "),
 		"final commas":    with("::/0", "::/0,", "10.8.0.2", "10.8.0.2,"),
 		"comments":        with("\n", "# MTU = 1\n"),
+		"routing domains": with("corp.example", "~., corp.example, ~lan"),
+		"empty settings":  with("Table = off", "PreUp = ", "Address = 10.8.0.2", "MTU =", "fd09::2", "fd09::2, 10.8.0.2"),
 		"no final LF":     strings.TrimSuffix(sample, "\n"),
 	} {
 		if got, err := parseFile(strings.NewReader(text)); err != nil || !reflect.DeepEqual(got, want) {

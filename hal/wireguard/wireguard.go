@@ -14,8 +14,8 @@
 //
 //	Address         the host's addresses, unless it has --addr
 //	DNS             its name servers, unless it has --dns, and its search domains, unless it has some
-//	MTU             1420 if it is missing. --mtu replaces it, up to 1500 or the file's value
-//	AllowedIPs      its routes. Their gateways, 169.254.0.1 and fe80::1, are made up
+//	MTU             1420 if it is missing. --mtu replaces it, up to 1500 or the file's value. Below 1280 there is no IPv6
+//	AllowedIPs      its routes. Their gateways, 169.254.255.254 and fe80::ffff:fffe, are made up
 //	ListenPort      the UDP port, on all addresses of the machine. If it is missing, any free one
 //	PreUp, PostUp   never run, nor are PreDown and PostDown. There is one warning
 //	FwMark, Table   ignored, as is SaveConfig
@@ -52,6 +52,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -97,15 +98,19 @@ func open(s hal.Spec) (hal.Device, error) {
 }
 
 const (
-	minMTU = 68                                       // RFC 791
-	maxMTU = 65535 - 20 - 8 - wg.MessageTransportSize // fills a UDP datagram over IPv4
+	minMTU  = 68   // RFC 791
+	minMTU6 = 1280 // RFC 8200
+
+	// maxMTU fills a UDP datagram over IPv4, or a buffer of wireguard-go. That has 2 KB on Windows.
+	maxMTU = min(65535-20-8-wg.MessageTransportSize, wg.MaxContentSize)
 
 	// maxChosenMTU is the largest MTU that Propose takes, unless the file has a larger one.
 	maxChosenMTU = 1500
 )
 
-// The gateways of all routes. Without them the host would keep a neighbour for every destination.
-var gateway4, gateway6 = netip.MustParseAddr("169.254.0.1"), netip.MustParseAddr("fe80::1")
+// The gateways of all routes. Without them the host would keep a neighbour for every destination. They must not be
+// addresses that a file gives to the host, as fe80::1 is.
+var gateway4, gateway6 = netip.MustParseAddr("169.254.255.254"), netip.MustParseAddr("fe80::ffff:fffe")
 
 // device is a tunnel.
 type device struct {
@@ -194,6 +199,12 @@ func (d *device) Propose(mtu int, log *slog.Logger) hal.Proposal {
 		d.warnOfFile(log)
 	}
 	p := hal.Proposal{Addrs: d.file.addrs, DNS: d.file.dns, Search: d.file.search}
+	if d.mtu.Load() < minMTU6 { // Linux too removes the addresses of IPv6
+		p.Addrs = slices.DeleteFunc(slices.Clone(p.Addrs), func(a netip.Prefix) bool { return a.Addr().Is6() })
+		if len(p.Addrs) < len(d.file.addrs) {
+			d.warnf("the IPv6 addresses are not used: they need an MTU of %d", minMTU6)
+		}
+	}
 	for _, peer := range d.file.peers {
 		for _, to := range peer.allowed {
 			via := gateway6

@@ -119,7 +119,7 @@ func TestConfigurationOfFileAndFlags(t *testing.T) {
 		}
 		return fmt.Sprint(host.Addrs(), s.Interfaces[0].MTU, s.NameServers, s.Search, routes)
 	}
-	want := "[10.9.0.2/32 fd09::2/128] 1300 [10.9.0.1:53] [corp.example] [0.0.0.0/0>169.254.0.1 ::/0>fe80::1]"
+	want := "[10.9.0.2/32 fd09::2/128] 1300 [10.9.0.1:53] [corp.example] [0.0.0.0/0>169.254.255.254 ::/0>fe80::ffff:fffe]"
 	if got := summary(openHost(t, core.Config{HAL: spec})); got != want {
 		t.Errorf("by the file:\n%s, want\n%s", got, want)
 	}
@@ -130,12 +130,32 @@ func TestConfigurationOfFileAndFlags(t *testing.T) {
 		HAL: spec, MTU: 1440, Addrs: prefixes("10.7.0.2/24"), Gateways: []netip.Addr{netip.MustParseAddr("10.7.0.1")},
 		Names: api.Names{Servers: []netip.AddrPort{netip.MustParseAddrPort("10.7.0.53:53")}},
 	})
-	want = "[10.7.0.2/24] 1440 [10.7.0.53:53] [corp.example] [0.0.0.0/0>10.7.0.1 0.0.0.0/0>169.254.0.1]"
+	want = "[10.7.0.2/24] 1440 [10.7.0.53:53] [corp.example] [0.0.0.0/0>10.7.0.1 0.0.0.0/0>169.254.255.254]"
 	if got := summary(host); got != want {
 		t.Errorf("by flags:\n%s, want\n%s", got, want)
 	}
 	if _, err := host.Net().Dial("tcp", "[fd09::1]:7"); !errors.Is(err, syscall.ENETUNREACH) {
 		t.Errorf("without an IPv6 address: %v", err)
+	}
+}
+
+func TestUnusualAddresses(t *testing.T) {
+	for _, c := range []struct{ settings, to string }{
+		{"Address = 169.254.0.1/30", "10.9.0.1:7"}, // the first addresses of a link, which a gateway must not have
+		{"Address = fe80::1/64, fd09::2", "[fd09::1]:7"},
+		{"Address = 10.9.0.2, fd09::2\nMTU = 1200", "10.9.0.1:7"}, // too small for IPv6
+	} {
+		server := openEchoServer(t, core.Config{HAL: specOf(t, serverFile+"AllowedIPs = 169.254.0.1")})
+		text := strings.Replace(clientFile, "Address = 10.9.0.2, fd09::2", c.settings, 1) + "Endpoint = 127.0.0.1:" + portOf(server)
+		mustEcho(t, openHost(t, core.Config{HAL: specOf(t, text)}), c.to, 1)
+	}
+}
+
+func TestTextOfFileAsSpecIsNotQuoted(t *testing.T) {
+	for _, spec := range []string{"wireguard:" + clientFile, clientFile} {
+		if _, err := core.Open(core.Config{HAL: spec}); err == nil || strings.Contains(err.Error(), b64(clientKeys.private)[:8]) {
+			t.Error(err)
+		}
 	}
 }
 
