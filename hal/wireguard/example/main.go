@@ -2,6 +2,7 @@
 //
 //	example --hal wireguard:wg0.conf --debug unix:/tmp/wg0.sock &
 //	ringtail ss --host unix:/tmp/wg0.sock   # the peers, and their last handshakes
+//	ringtail dump --host unix:/tmp/wg0.sock # the packets inside of the tunnel
 //	curl http://10.9.0.1/                   # on a peer; the address is that of wg0.conf
 //
 // To look at: only the blank import is about WireGuard. With another --hal the program runs on another device.
@@ -48,7 +49,12 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 			return err
 		}
 		defer ln.Close()
-		go http.Serve(ln, debug.Handler(host))
+		mux := http.NewServeMux()
+		mux.Handle("/", debug.Handler(host))
+		if ln.Addr().Network() == "unix" { // every user of the machine reaches a port, and would read the decrypted packets
+			mux.Handle("/dump", debug.Dump(host))
+		}
+		go http.Serve(ln, mux)
 	}
 	ln, err := host.Net().Listen("tcp", ":80")
 	if err != nil {
