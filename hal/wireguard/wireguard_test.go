@@ -42,6 +42,7 @@ func mustStart(t *testing.T, d *device) {
 }
 
 func TestDevice(t *testing.T) {
+	toServer := []byte{0: 0x45, 16: 10, 9, 0, 1}
 	haltest.Run(t, func(t *testing.T) haltest.Link {
 		far := deviceOf(t, serverFile+"AllowedIPs = 0.0.0.0/0, ::/0")
 		far.ethernet.MAC = hal.MAC{2, 0x68, 0x61, 0x6c, 0, 1} // haltest compares whole frames, from its own far end
@@ -50,6 +51,9 @@ func TestDevice(t *testing.T) {
 		d.ethernet.MAC, d.ethernet.Peer = far.ethernet.Peer, far.ethernet.MAC
 		mustStart(t, d)
 		testenv.WaitUntil(t, "a handshake", func() bool { return far.Stats().Peers[0].HandshakeAge > 0 })
+		if now := time.Now(); !d.sessions.of(toServer).sends(now) || !far.sessions.of(toServer).sends(now) {
+			t.Error("an end has missed the handshake, and sends without its window")
+		}
 		return haltest.Link{Dev: d, Far: haltest.FarDevice(t, far)}
 	})
 }
@@ -115,7 +119,7 @@ func TestConfigurationOfFileAndFlags(t *testing.T) {
 		}
 		return fmt.Sprint(host.Addrs(), s.Interfaces[0].MTU, s.NameServers, s.Search, routes)
 	}
-	want := "[10.9.0.2/32 fd09::2/128] 1300 [10.9.0.1:53] [corp.example] [0.0.0.0/0>169.254.0.1 ::/0>fe80::1]"
+	want := "[10.9.0.2/32 fd09::2/128] 1300 [10.9.0.1:53] [corp.example] [0.0.0.0/0>169.254.255.254 ::/0>fe80::ffff:fffe]"
 	if got := summary(openHost(t, core.Config{HAL: spec})); got != want {
 		t.Errorf("by the file:\n%s, want\n%s", got, want)
 	}
@@ -126,12 +130,32 @@ func TestConfigurationOfFileAndFlags(t *testing.T) {
 		HAL: spec, MTU: 1440, Addrs: prefixes("10.7.0.2/24"), Gateways: []netip.Addr{netip.MustParseAddr("10.7.0.1")},
 		Names: api.Names{Servers: []netip.AddrPort{netip.MustParseAddrPort("10.7.0.53:53")}},
 	})
-	want = "[10.7.0.2/24] 1440 [10.7.0.53:53] [corp.example] [0.0.0.0/0>10.7.0.1 0.0.0.0/0>169.254.0.1]"
+	want = "[10.7.0.2/24] 1440 [10.7.0.53:53] [corp.example] [0.0.0.0/0>10.7.0.1 0.0.0.0/0>169.254.255.254]"
 	if got := summary(host); got != want {
 		t.Errorf("by flags:\n%s, want\n%s", got, want)
 	}
 	if _, err := host.Net().Dial("tcp", "[fd09::1]:7"); !errors.Is(err, syscall.ENETUNREACH) {
 		t.Errorf("without an IPv6 address: %v", err)
+	}
+}
+
+func TestUnusualAddresses(t *testing.T) {
+	for _, c := range []struct{ settings, to string }{
+		{"Address = 169.254.0.1/30", "10.9.0.1:7"}, // the first addresses of a link, which a gateway must not have
+		{"Address = fe80::1/64, fd09::2", "[fd09::1]:7"},
+		{"Address = 10.9.0.2, fd09::2\nMTU = 1200", "10.9.0.1:7"}, // too small for IPv6
+	} {
+		server := openEchoServer(t, core.Config{HAL: specOf(t, serverFile+"AllowedIPs = 169.254.0.1")})
+		text := strings.Replace(clientFile, "Address = 10.9.0.2, fd09::2", c.settings, 1) + "Endpoint = 127.0.0.1:" + portOf(server)
+		mustEcho(t, openHost(t, core.Config{HAL: specOf(t, text)}), c.to, 1)
+	}
+}
+
+func TestTextOfFileAsSpecIsNotQuoted(t *testing.T) {
+	for _, spec := range []string{"wireguard:" + clientFile, clientFile} {
+		if _, err := core.Open(core.Config{HAL: spec}); err == nil || strings.Contains(err.Error(), b64(clientKeys.private)[:8]) {
+			t.Error(err)
+		}
 	}
 }
 
@@ -245,6 +269,45 @@ func TestEndpointIsResolvedAgain(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", step.name, err)
 		}
+	}
+}
+
+// A packet that counts in the window and never leaves makes the packets of all peers wait.
+func TestFloodOfAbsentPeer(t *testing.T) {
+	d := deviceOf(t, serverFile)
+	mustStart(t, d)
+	host := openHost(t, core.Config{Device: d})
+	flood := func(to string, packets int) {
+		t.Helper()
+		taken := func() uint64 { s := d.Stats(); return s.TxPackets + s.Drops["tx-no-peer"] }
+		c, want := must(host.Net().Dial("udp", to)), taken()+uint64(packets)
+		for deadline := time.Now().Add(guard); taken() < want; {
+			if time.Now().After(deadline) {
+				t.Fatalf("the tunnel takes no packets for %s", to)
+			}
+			for range 100 {
+				c.Write(block[:1])
+			}
+		}
+		if n := d.out.inside.Load(); n != 0 {
+			t.Errorf("%d packets for %s are in the window", n, to)
+		}
+	}
+	heap := func() int {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC() // the second one empties the pools
+		runtime.ReadMemStats(&m)
+		return int(m.HeapAlloc >> 20)
+	}
+	flood("10.9.0.3:9", 100) // no peer has this address
+	if d.Stats().Drops["tx-no-peer"] == 0 {
+		t.Error("no drop is counted")
+	}
+	before := heap()
+	flood("10.9.0.2:9", 10000)
+	if grown := heap() - before; grown > 128 {
+		t.Errorf("the packets that wait for a handshake take %d MB", grown)
 	}
 }
 
