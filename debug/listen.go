@@ -20,7 +20,8 @@ func Listen(address string) (net.Listener, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", address, err)
 		}
-		return ln, nil
+		ln.SetUnlinkOnClose(true)
+		return ln.UnixListener, nil // programs may assert that type
 	}
 	text := address
 	if port, ok := strings.CutPrefix(text, "localhost:"); ok {

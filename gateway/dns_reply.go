@@ -91,8 +91,8 @@ func parseQuery(p *dns.Parser) (q dns.Question, opt dns.ResourceHeader, err erro
 // the type gets no records and no error: musl fails its whole lookup after an NXDOMAIN for AAAA.
 func (s *server) answer(ctx context.Context, guest netip.Addr, q dns.Question) (records []dns.Resource, code dns.RCode) {
 	name := strings.TrimSuffix(q.Name.String(), ".")
-	if name == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return nil, dns.RCodeNameError // so that a program can print every name
+	if name == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' || r == ':' || r == '%' }) {
+		return nil, dns.RCodeNameError // so that a program can print every name, and no resolver takes ::1%.example for an address
 	}
 	name = strings.ToLower(name)
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)

@@ -85,6 +85,7 @@ func TestDNSReplies(t *testing.T) {
 		"denied":         {query("DeNiEd.Example.", dns.TypeA, 0), dns.RCodeNameError, 0},
 		"failing":        {query("failing.example.", dns.TypeA, 0), dns.RCodeServerFailure, 0},
 		"a line feed":    {query("a\nb.example.", dns.TypeA, 0), dns.RCodeNameError, 0},
+		"with a zone":    {query("::1%.example.", dns.TypeA, 0), dns.RCodeNameError, 0},
 		"cut off":        {query("www.example.", dns.TypeA, 0)[:20], dns.RCodeFormatError, 0},
 		"two questions":  {query("a.", dns.TypeA, 0, func(m *dns.Message) { m.Questions = append(m.Questions, m.Questions...) }), dns.RCodeFormatError, 0},
 		"an update":      {query("a.", dns.TypeA, 0, func(m *dns.Message) { m.OpCode = 5 }), dns.RCodeNotImplemented, 0},
