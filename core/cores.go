@@ -34,7 +34,7 @@ func (c *Config) coresFor(dev hal.Device) int {
 }
 
 // openHAL opens the device of the spec. Unless that names the number of queues, it asks for one for each core, and then
-// for fewer. AF_XDP takes all queues of the card anyway.
+// for fewer. AF_XDP takes all queues of the card anyway. A TAP steers datagrams to the first core, which has their sockets.
 func (c *Config) openHAL() (hal.Device, error) {
 	spec, _ := hal.ParseSpec(c.HAL) // validate has checked it
 	hasKey := slices.ContainsFunc(hal.Drivers(), func(d hal.Driver) bool {
@@ -43,6 +43,9 @@ func (c *Config) openHAL() (hal.Device, error) {
 	separator := "?"
 	if strings.Contains(c.HAL, "?") {
 		separator = "&"
+	}
+	if spec.Driver == "tap" && spec.Text("steer", "") == "" {
+		separator += "steer&"
 	}
 	for n := c.wantedCores(); n > 1 && hasKey && spec.Text("queues", "") == ""; n-- {
 		if dev, err := hal.Open(fmt.Sprint(c.HAL, separator, "queues=", n)); err == nil {

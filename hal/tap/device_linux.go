@@ -27,8 +27,9 @@ type device struct {
 	mac        hal.MAC
 	rxOffloads hal.Offload
 	queues     []*queue
-	index      int // of the interface; 0: not known
-	socket     int // in the interface's namespace, for netif.LinkState; -1: none
+	steered    bool // see Config.Steer
+	index      int  // of the interface; 0: not known
+	socket     int  // in the interface's namespace, for netif.LinkState; -1: none
 
 	mu     sync.Mutex      // guards the fields below
 	nl     *netlink.Handle // in the namespace of the interface; nil: not known or closed
@@ -40,7 +41,7 @@ type device struct {
 
 // newDevice returns the device of an opening that has succeeded.
 func newDevice(o *opening) *device {
-	d := &device{format: o.format, mac: o.MAC, rxOffloads: o.rxOffloads, socket: -1, nl: o.nl, undo: o.undo}
+	d := &device{format: o.format, mac: o.MAC, rxOffloads: o.rxOffloads, steered: o.steered, socket: -1, nl: o.nl, undo: o.undo}
 	if o.link != nil {
 		d.index = o.link.Index
 		if fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0); err == nil {

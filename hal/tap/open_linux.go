@@ -64,6 +64,7 @@ type opening struct {
 	link       *netlink.Tuntap
 	created    bool    // by this Open, or by a process that was killed while creating it
 	shared     bool    // other descriptors have queues of it open
+	steered    bool    // it has the steering program
 	kernel     hal.MAC // of the kernel's end, for inherited descriptors
 	fds        []int   // of the queues that are attached so far
 	format     format
@@ -80,7 +81,7 @@ func (o *opening) open() (*device, error) {
 	}
 	finish := func() error { return o.finish(owner) }
 	address := func() error { return o.address(o.link.HardwareAddr) }
-	for _, step := range []func() error{o.find, o.create, o.attach, o.setFraming, finish, o.configure, address} {
+	for _, step := range []func() error{o.find, o.create, o.attach, o.setFraming, o.steer, finish, o.configure, address} {
 		if err := step(); err != nil {
 			o.abandon(err)
 			return nil, err

@@ -82,6 +82,12 @@ type Config struct {
 	// Queues is the number of queues, each with its own descriptor. 0: 1.
 	Queues int
 
+	// Steer replaces the kernel's choice of a queue by a program: a TCP segment arrives
+	// at a queue by its ports, and every other packet at the first. The kernel then keeps no table
+	// of conversations, which costs time for each packet in both directions. It applies only to
+	// an interface that is created and does not persist. It has no effect without CAP_BPF.
+	Steer bool
+
 	// Plain turns off GSO packets and checksum offload.
 	Plain bool
 
@@ -130,6 +136,7 @@ func init() {
 			hal.BoolKey("persist", "the interface outlives the device"),
 			hal.TextKey("owner", "user (name or number) who may open a created interface later"),
 			hal.IntKey("queues", 1, maxQueues, "number of queues"),
+			hal.BoolKey("steer", "spread only TCP over the queues, and at less cost; needs CAP_BPF (default with --cores)"),
 			hal.BoolKey("vnet", "GSO packets and checksum offload (default on)"),
 			hal.TextKey("netns", "network namespace of the interface: a name or a path"),
 			fdKey,
@@ -161,6 +168,7 @@ func fromSpec(s hal.Spec) (Config, error) {
 		Persist: s.Bool("persist", false),
 		Owner:   s.Text("owner", ""),
 		Queues:  s.Int("queues", 0),
+		Steer:   s.Bool("steer", false),
 		Plain:   !s.Bool("vnet", true),
 		NetNS:   s.Text("netns", ""),
 		MTU:     s.Int("mtu", 0),

@@ -1,0 +1,72 @@
+package tap
+
+import (
+	"net/netip"
+
+	"golang.org/x/sys/unix"
+)
+
+// multiplier is 2^32 divided by the golden ratio (Knuth's multiplicative hash).
+const multiplier = 0x9e3779b1
+
+// QueueOf implements [hal.Spreader]. It computes what steeringProgram does.
+func (d *device) QueueOf(src, dst netip.AddrPort) int {
+	if !d.steered {
+		return -1
+	}
+	h := uint32(src.Port())<<16 | uint32(dst.Port())
+	h = h * multiplier >> 16 // its low bits depend only on the low bits of the ports, and Linux dials from even ones
+	h = h * multiplier >> 16
+	return int(h) % len(d.queues)
+}
+
+// An instruction is one of eBPF (RFC 9669). Package cilium/ebpf would add megabytes to every program with this driver.
+type instruction struct {
+	code, registers uint8
+	offset          int16
+	value           uint32
+}
+
+// steeringProgram returns a hash of the ports for a TCP segment, and 0 for other frames. Fragments, IPv4 options and
+// extension headers count as others. The kernel takes the result modulo the number of queues.
+func steeringProgram() []instruction {
+	const (
+		load           = unix.BPF_LD | unix.BPF_ABS // from the frame into register 0; behind its end the program returns 0
+		unless, ifBits = unix.BPF_JMP | unix.BPF_JNE, unix.BPF_JMP | unix.BPF_JSET
+		mul, shift     = unix.BPF_ALU | unix.BPF_MUL, unix.BPF_ALU | unix.BPF_RSH
+		move, exit     = unix.BPF_ALU64 | unix.BPF_MOV, unix.BPF_JMP | unix.BPF_EXIT
+
+		ipv4, hash, other = 7, 15, 20 // targets of jumps
+	)
+	p := []instruction{
+		{move | unix.BPF_X, 0x16, 0, 0}, // loads need the context in register 6; a big-endian kernel refuses this form
+		{load | unix.BPF_H, 0, 0, 12}, {unless, 0, ipv4, unix.ETH_P_IPV6},
+		{load | unix.BPF_B, 0, 0, 20}, {unless, 0, other, unix.IPPROTO_TCP},
+		{load | unix.BPF_W, 0, 0, 54}, {unix.BPF_JMP | unix.BPF_JA, 0, hash, 0},
+		ipv4: {unless, 0, other, unix.ETH_P_IP},
+		{load | unix.BPF_B, 0, 0, 23}, {unless, 0, other, unix.IPPROTO_TCP},
+		{load | unix.BPF_B, 0, 0, 14}, {unless, 0, other, 0x45}, // a header of 20 bytes
+		{load | unix.BPF_H, 0, 0, 20}, {ifBits, 0, other, 0x3fff}, // more fragments, or an offset
+		{load | unix.BPF_W, 0, 0, 34},
+		hash: {mul, 0, 0, multiplier}, {shift, 0, 0, 16}, {mul, 0, 0, multiplier}, {shift, 0, 0, 16}, {code: exit},
+		other: {code: move}, {code: exit},
+	}
+	for i := range p {
+		if p[i].offset != 0 {
+			p[i].offset -= int16(i + 1) // jumps are relative
+		}
+	}
+	return p
+}
+
+// steer gives the interface the steering program, if the config asks for it and the process may load one.
+func (o *opening) steer() error {
+	if !o.Steer || !o.created || o.Persist || len(o.fds) == 1 {
+		return nil
+	}
+	if program, err := loadSocketFilter(steeringProgram()); err == nil {
+		defer unix.Close(program)
+		o.steered = unix.IoctlSetPointerInt(o.fds[0], unix.TUNSETSTEERINGEBPF, program) == nil
+	}
+	return nil
+}
