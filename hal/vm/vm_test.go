@@ -39,8 +39,8 @@ func socketPath(t *testing.T) string {
 func openDevice(t *testing.T, spec string) hal.Device {
 	t.Helper()
 	dev, err := hal.Open(spec)
-	if errors.Is(err, hal.ErrNotSupported) {
-		t.Skip(err) // datagrams on Windows
+	if errors.Is(err, hal.ErrNotSupported) && runtime.GOOS == "windows" {
+		t.Skip(err) // it has no Unix sockets for datagrams
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -9,7 +9,6 @@ import (
 	"net"
 	"sync"
 	"syscall"
-	"time"
 
 	"github.com/ringtail-net/ringtail/gateway"
 )
@@ -273,5 +272,3 @@ func (p *Proxy) removeFromStop(c io.Closer) {
 	defer p.mu.Unlock()
 	delete(p.others, c)
 }
-
-func (p *Proxy) deadline(d time.Duration) time.Time { return time.Now().Add(d) }

@@ -15,7 +15,7 @@ import (
 // than it dials with, has no limit on the sockets of an association, tells errors apart by their text, closes a
 // failed connection like a complete one, and cannot drain connections.
 func (p *Proxy) serveSocks(s *stream) error {
-	s.client.SetDeadline(p.deadline(p.cfg.Timeout)) // fails only with the connection
+	s.client.SetDeadline(time.Now().Add(p.cfg.Timeout)) // fails only with the connection
 	command, to, err := s.negotiate()
 	if err != nil {
 		return err

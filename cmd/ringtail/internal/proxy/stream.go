@@ -118,7 +118,7 @@ func (s *stream) reset() {
 func (s *stream) forward(to Network, r Route) (err error) {
 	e := endsOf(s.client)
 	if r.AcceptProxy {
-		s.client.SetReadDeadline(s.p.deadline(s.p.cfg.Timeout)) // fails only with the connection
+		s.client.SetReadDeadline(time.Now().Add(s.p.cfg.Timeout)) // fails only with the connection
 		if e, err = readHeader(s.client, e); err != nil {
 			return err
 		}
