@@ -66,9 +66,10 @@ func (s *socket) read(op *api.Op) (done bool) {
 
 // send gives the stream the writes that wait and then our end, and posts what is due.
 func (s *socket) send() {
-	switch {
-	case s.state == connected && s.stream.PeerClosed:
+	if s.state == connected && s.stream.PeerClosed {
 		s.endWrites(syscall.EPIPE)
+	}
+	switch {
 	case s.err != nil:
 		s.endWrites(s.err)
 	case s.state == connected:

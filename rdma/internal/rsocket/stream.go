@@ -222,14 +222,15 @@ func (s *Stream) Shutdown() {
 	}
 }
 
-// Close makes Flush end both directions. No Write may follow.
+// Close makes Flush end both directions. No Write may follow. A peer that has closed gets the message too: rsockets wait
+// for it or for the acknowledgement of their own close, and soft-RoCE repeats a close for ever if that is lost.
 func (s *Stream) Close() { s.wantEnd = messageClose }
 
-// Settled reports whether the peer needs nothing more from us: it has acknowledged all bytes and our end, or has closed.
-func (s *Stream) Settled() bool { return s.PeerClosed || s.wantEnd == s.sentEnd && s.Pending() == 0 }
+// Settled reports whether the peer needs nothing more from us: it has acknowledged all bytes and our end.
+func (s *Stream) Settled() bool { return s.wantEnd == s.sentEnd && s.Pending() == 0 }
 
 func (s *Stream) canControl() bool {
-	return s.peer.order != nil && !s.PeerClosed && s.sentEnd != messageClose && s.Pending() < SendDepth
+	return s.peer.order != nil && s.sentEnd != messageClose && s.Pending() < SendDepth
 }
 
 // Flush posts what is due: written bytes, our end, places and credits.

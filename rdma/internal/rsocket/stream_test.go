@@ -123,6 +123,13 @@ func TestClose(t *testing.T) {
 	if a.deliver(t, b, SendDepth); !a.Settled() || !b.PeerClosed || b.Arrived != 4 {
 		t.Errorf("settled %v, closed %v, %d bytes", a.Settled(), b.PeerClosed, b.Arrived)
 	}
+	b.Close()
+	if b.Flush(); b.Settled() {
+		t.Error("the second close is settled before its acknowledgement")
+	}
+	if b.deliver(t, a, SendDepth); !b.Settled() || !a.PeerClosed {
+		t.Errorf("the second close: settled %v, arrived %v", b.Settled(), a.PeerClosed)
+	}
 }
 
 // bigHello is of a big-endian peer: 2 credits, a table of 3 entries at 0xa000, and 8 bytes at 0xb000.
