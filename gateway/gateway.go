@@ -40,7 +40,7 @@ type Gateway struct {
 	// Nil: the machine's resolver is asked for each query, also for MX, SRV and TXT records.
 	Lookup func(ctx context.Context, guest netip.Addr, name string) ([]netip.Addr, error)
 
-	// Ready, if set, is called by Serve when its ports are open. Start guests then: an earlier query would be refused.
+	// Ready, if set, is called by Serve when all services have started. Start guests then: an earlier query would be refused.
 	Ready func()
 
 	// Allow has exceptions to the denied destinations, which the package comment lists. The longest prefix that
@@ -108,13 +108,15 @@ func (g *Gateway) Serve(ctx context.Context, host *core.Host) error {
 		}
 		running.Go(func() { fail(serveUntilError(serving, sv.socket, sv.next)) })
 	}
-	if serving.Err() == nil {
-		if s.RA {
-			running.Go(func() { fail(host.Transport().(*stack.Host).Advertise(serving)) }) // no other transport intercepts
+	if s.RA && serving.Err() == nil {
+		if stop, err := host.Transport().(*stack.Host).Advertise(); err != nil { // no other transport intercepts
+			fail(err)
+		} else {
+			defer stop()
 		}
-		if s.Ready != nil {
-			s.Ready()
-		}
+	}
+	if s.Ready != nil && serving.Err() == nil {
+		s.Ready()
 	}
 	running.Wait()
 	if ctx.Err() != nil {

@@ -106,6 +106,7 @@ func TestServeFails(t *testing.T) {
 		return open(t, core.Config{Device: here, Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.2.2/32")}})
 	}
 	for want, g := range map[string]Gateway{"10.0.2.2/24": {DHCP: true}, "fd00::2/64": {RA: true}} {
+		g.Ready = func() { t.Error("ready without", want) }
 		if err := g.Serve(t.Context(), host()); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want a remedy with %s", err, want)
 		}

@@ -1,11 +1,11 @@
 package stack
 
 import (
-	"context"
 	"errors"
 	"net"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
@@ -22,25 +22,17 @@ const (
 
 var allRouters = netip.MustParseAddr("ff02::2")
 
-// Advertise makes the host the IPv6 router and name server of its first interface's link, until ctx ends. It advertises
+// Advertise makes the host the IPv6 router and name server of its first interface's link, until stop is called. It advertises
 // the MTU and the configured prefixes of 64 bits, from which other hosts take addresses: at once, every 200 seconds, and
 // to each host that solicits. It neither forwards packets nor answers queries; package gateway does, and calls it.
 //
-// Advertise returns the error of ctx, or [net.ErrClosed] when the host is closed. It fails at once without such a prefix,
-// or during another call.
-func (h *Host) Advertise(ctx context.Context) (err error) {
-	var stop func()
-	h.do(func() { stop, err = h.beginAdvertising() })
-	if err != nil {
-		return err
+// Advertise fails without such a prefix, if the host advertises already, or if it is closed.
+func (h *Host) Advertise() (stop func(), err error) {
+	var end func()
+	if h.do(func() { end, err = h.beginAdvertising() }); err != nil {
+		return nil, err
 	}
-	select {
-	case <-h.ended:
-		return net.ErrClosed
-	case <-ctx.Done():
-		h.do(stop)
-		return ctx.Err()
-	}
+	return sync.OnceFunc(func() { h.do(end) }), nil
 }
 
 func (h *Host) beginAdvertising() (stop func(), err error) {
