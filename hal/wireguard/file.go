@@ -248,9 +248,12 @@ func parsePrefixes(list string) (prefixes []netip.Prefix, err error) {
 	return prefixes, nil
 }
 
-// isDomain reports whether s has the form of a domain name. A key has not, because it ends with "=". Nor has a mistyped
-// IPv4 address.
+// isDomain reports whether s has the form of a domain name. A key has not, even if it has lost its final "=": names
+// appear in messages. Nor has a mistyped IPv4 address.
 func isDomain(s string) bool {
+	if _, err := parseKey(s + "="); err == nil {
+		return false
+	}
 	for label := range strings.SplitSeq(strings.TrimSuffix(strings.ToLower(s), "."), ".") {
 		if label == "" || len(label) > 63 || strings.Trim(label, "abcdefghijklmnopqrstuvwxyz0123456789-_") != "" {
 			return false

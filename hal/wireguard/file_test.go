@@ -106,6 +106,7 @@ func TestErrorsNameTheLineAndNoKey(t *testing.T) {
 		head + "Address = 10.0.0.1/33":            "line 3: Address: item 1",
 		head + "Address = ::ffff:10.0.0.1":        "line 3: Address: item 1",
 		head + "DNS = " + key1:                    "line 3: DNS",
+		head + "DNS = " + key1[:43]:               "line 3: DNS",
 		head + "DNS = 10.0.0.256":                 "line 3: DNS",
 		head + "MTU = " + key1:                    "line 3: MTU",
 		head + "DNS = 0.0.0.0":                    "line 3: DNS",
