@@ -82,7 +82,7 @@ func (s *socket) writeEndpoint(data source) (int, error) {
 }
 
 // awaitsBacklog reports whether the transmit backlog is too long for a new send. The
-// socket is then served when the backlog is short again.
+// socket is then served when the backlog is empty.
 func (s *socket) awaitsBacklog() bool {
 	if !s.h.isCongested() {
 		return false
@@ -92,4 +92,15 @@ func (s *socket) awaitsBacklog() bool {
 		s.h.blockedWriters = append(s.h.blockedWriters, s)
 	}
 	return true
+}
+
+// serveBlockedWriters serves the sockets that awaitsBacklog has stopped, until one has filled the backlog again. That one
+// then waits behind the others.
+func (h *Host) serveBlockedWriters() {
+	for len(h.blockedWriters) > 0 && !h.isCongested() {
+		s := h.blockedWriters[0]
+		h.blockedWriters[0], h.blockedWriters = nil, h.blockedWriters[1:]
+		s.blocked = false
+		s.serve()
+	}
 }

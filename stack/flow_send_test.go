@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"net/netip"
 	"testing"
 	"time"
 
@@ -126,6 +127,30 @@ func TestStreamWaitsForTheDevice(t *testing.T) {
 		c.dev.(*stuck).is.Store(false)
 		if c.delivers(40_000); c.hasGap() || c.h.Stats().TCP.Retransmits > 0 {
 			t.Errorf("%+v", c.segments)
+		}
+	})
+}
+
+// A socket that sends datagrams faster than the device takes them leaves room for streams and for other sockets.
+func TestFloodSharesTheDevice(t *testing.T) {
+	onBothTCPs(t, Config{}, "IPv4", func(t *testing.T, c *testPeer) {
+		udp := func() api.Socket { return c.do(api.Request{Kind: api.KindSocket, Network: api.UDP4}).NewSock }
+		write := func(s api.Socket, to netip.AddrPort) flight {
+			return submit(c.h, api.Request{Kind: api.KindWrite, Sock: s, Addr: to, Bufs: [][]byte{make([]byte, 1000)}})
+		}
+		flooding, other := udp(), udp()
+		var last flight
+		for range 3000 {
+			last = write(flooding, c.peerAddr)
+		}
+		datagram := write(other, c.peerAddr)
+		write(c.s, netip.AddrPort{})
+		for c.sent() == 0 || len(datagram.done) == 0 {
+			if len(last.done) > 0 {
+				t.Fatalf("the flood is over; the stream has sent %d bytes, the other socket %d datagrams", c.sent(), len(datagram.done))
+			}
+			c.h.Turn()
+			c.deliver()
 		}
 	})
 }

@@ -92,7 +92,7 @@ type Host struct {
 	shrunk         bool            // an interface's MTU has shrunk since the last reconfigure
 	tasks          []task          // being executed
 	spare          []*socket       // memory for the next list of readySockets
-	blockedWriters []*socket       // sockets with writes that wait until the backlog is short
+	blockedWriters []*socket       // sockets with writes that wait until the backlog is empty
 	closed         bool            // Close has begun: ops fail
 	coalesceWrites bool            // writes are coalesced: see socket.coalesce
 	// coalescing are the sockets with writes to coalesce. scratch is memory for a list

@@ -89,8 +89,8 @@ func (m *mailbox) take(into []task, n int) []task {
 	return into
 }
 
-// readyList holds the sockets whose waiting ops can perhaps continue. gVisor, flows,
-// flush and some ops add them. Its lock is a leaf: it is taken under the locks of gVisor's endpoints.
+// readyList holds the sockets whose waiting ops can perhaps continue. gVisor, flows
+// and some ops add them. Its lock is a leaf: it is taken under the locks of gVisor's endpoints.
 type readyList struct {
 	mu   sync.Mutex
 	list []*socket
@@ -133,9 +133,10 @@ func (r *readyList) take(spare []*socket) []*socket {
 }
 
 // serveReady executes, as far as possible, the ops that wait on the sockets of the ready
-// list.
+// list, and before them those that have waited for a backlog.
 func (h *Host) serveReady() {
 	list := h.readySockets.take(h.spare)
+	h.serveBlockedWriters()
 	for i, s := range list {
 		s.serve()
 		list[i] = nil
