@@ -244,6 +244,17 @@ func TestCoresServeTheKernel(t *testing.T) {
 	}
 }
 
+// A host with cores makes its TAP steer datagrams to the first one, which has their sockets.
+func TestCoresSteerTAP(t *testing.T) {
+	drivers := hal.Drivers()
+	testenv.Need(t, "afxdp", drivers[slices.IndexFunc(drivers, func(d hal.Driver) bool { return d.Name == "afxdp" })].Probe()) // for CAP_BPF
+	l := newCoresLab(t, "tap", 0, ringtail.Config{Cores: 2})
+	l.echoDatagrams()
+	if second := l.host.Stats().Cores[1]; second.Passed > 0 {
+		t.Errorf("the second core has passed on %d packets", second.Passed)
+	}
+}
+
 // checkCapture checks that a capture is whole, and has each message in both directions.
 func (l *coresLab) checkCapture(path string, messages [][]byte) {
 	file, err := os.ReadFile(path)
