@@ -176,6 +176,15 @@ func TestDeadPeer(t *testing.T) {
 		"Linger": {api.Linger(time.Hour), func(t *testing.T, e end) {
 			must(expire(t, e, must1(e.AsyncClose(e.qd))).Err)
 		}},
+		"a close after the peer's": {api.Linger(time.Hour), func(t *testing.T, e end) {
+			e.with(func(s *socket) { s.stream.PeerClosed = true })
+			token := must1(e.AsyncClose(e.qd))
+			e.h.onTick()
+			if e.h.onTick(); e.Stats().Pending > 0 {
+				t.Error("the close waits for more than two ticks")
+			}
+			must(e.wait(token, nil).Err)
+		}},
 		"the end of Linger": {api.Linger(time.Millisecond), func(t *testing.T, e end) {
 			if must(e.Close(e.qd)); !connected(e) {
 				t.Error("the close does not go on in the background")

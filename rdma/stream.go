@@ -149,7 +149,9 @@ func (s *socket) checkPeer() {
 		return
 	}
 	if s.stream.Pending() > 0 {
-		if s.stalled >= cmp.Or(s.userTimeout, defaultUserTimeout) {
+		if s.closed && s.stream.PeerClosed && s.stalled > 0 { // an rsocket that has shut down may neither answer nor disconnect
+			s.fail(syscall.EPIPE)
+		} else if s.stalled >= cmp.Or(s.userTimeout, defaultUserTimeout) {
 			s.fail(syscall.ETIMEDOUT)
 		}
 		s.stalled += tick
