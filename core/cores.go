@@ -40,19 +40,19 @@ func (c *Config) openHAL() (hal.Device, error) {
 	hasKey := slices.ContainsFunc(hal.Drivers(), func(d hal.Driver) bool {
 		return d.Name == spec.Driver && d.Name != "afxdp" && slices.ContainsFunc(d.Keys, func(k hal.Key) bool { return k.Name == "queues" })
 	})
-	separator := "?"
-	if strings.Contains(c.HAL, "?") {
+	text, separator := c.HAL, "?"
+	if strings.Contains(text, "?") {
 		separator = "&"
 	}
-	if spec.Driver == "tap" && spec.Text("steer", "") == "" {
-		separator += "steer&"
+	if spec.Driver == "tap" && c.wantedCores() > 1 && spec.Text("steer", "") == "" {
+		text, separator = text+separator+"steer", "&"
 	}
 	for n := c.wantedCores(); n > 1 && hasKey && spec.Text("queues", "") == ""; n-- {
-		if dev, err := hal.Open(fmt.Sprint(c.HAL, separator, "queues=", n)); err == nil {
+		if dev, err := hal.Open(fmt.Sprint(text, separator, "queues=", n)); err == nil {
 			return dev, nil
 		}
 	}
-	return hal.Open(c.HAL)
+	return hal.Open(text)
 }
 
 // coresFlag is --cores.

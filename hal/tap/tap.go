@@ -85,7 +85,7 @@ type Config struct {
 	// Steer replaces the kernel's choice of a queue by a program: a TCP segment arrives
 	// at a queue by its ports, and every other packet at the first. The kernel then keeps no table
 	// of conversations, which costs time for each packet in both directions. It applies only to
-	// an interface that is created and does not persist. It has no effect without CAP_BPF.
+	// an interface that is created and does not persist. It has no effect if the process may not load BPF programs (CAP_BPF).
 	Steer bool
 
 	// Plain turns off GSO packets and checksum offload.
