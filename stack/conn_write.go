@@ -81,7 +81,7 @@ func (s *socket) writeEndpoint(data source) (int, error) {
 	return int(n), errno(err)
 }
 
-// awaitsBacklog reports whether the transmit backlog is too long for a new send. The
+// awaitsBacklog reports whether a device is congested, so that no new send may start. The
 // socket is then served when the backlog is empty.
 func (s *socket) awaitsBacklog() bool {
 	if !s.h.isCongested() {

@@ -218,10 +218,11 @@ func (h *Host) Name() string { return h.name }
 // do runs f within a turn, then settles TCP and sends the packets that result.
 func (h *Host) do(f func()) {
 	h.turn.Lock()
-	f()
-	h.settleTCP()
-	h.flush()
-	h.checkDrain()
+	if f(); !h.closed { // Close takes care of the devices and the stack
+		h.settleTCP()
+		h.flush()
+		h.checkDrain()
+	}
 	h.turn.Unlock()
 	h.runPending()
 }

@@ -14,7 +14,7 @@ type workKind uint32
 
 const (
 	dueReceive     workKind = 1 << iota // from the devices
-	dueSockets                          // of the ready list
+	dueSockets                          // of the ready list, and blocked writers
 	dueDiverted                         // segments: see flows.Divert
 	duePassed                           // packets from other cores
 	dueReconfigure                      // addresses, routes or leases have changed
