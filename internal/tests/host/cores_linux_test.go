@@ -39,7 +39,8 @@ var (
 // hangLimit only ends a test that hangs.
 const hangLimit = time.Minute
 
-// newCoresLab opens a host on a driver. queues are those of the veth pair, for a driver that needs one.
+// newCoresLab opens a host on a driver. queues are those of the veth pair, for a driver that needs one. cfg.HAL has
+// further keys of a TAP.
 func newCoresLab(t *testing.T, driver string, queues int, cfg ringtail.Config) *coresLab {
 	t.Helper()
 	feature, drivers := strings.Replace(driver, "tun", "tap", 1), hal.Drivers() // the kernel has one driver for both
@@ -47,10 +48,10 @@ func newCoresLab(t *testing.T, driver string, queues int, cfg ringtail.Config) *
 	testenv.Need(t, feature, drivers[slices.IndexFunc(drivers, func(d hal.Driver) bool { return d.Name == driver })].Probe())
 	lab := netlab.New(t)
 	l := &coresLab{T: t, kernel: lab.Namespace("kernel")}
-	own := l.kernel
+	own, keys := l.kernel, cfg.HAL
 	cfg.HAL, cfg.Addrs, cfg.NoAddressCheck = driver+":rt0", prefixes("10.77.0.2/24", "fd77::2/64"), true
 	if feature == "tap" {
-		cfg.HAL += "?host=10.77.0.1/24&host=fd77::1/64"
+		cfg.HAL += "?host=10.77.0.1/24&host=fd77::1/64" + keys
 	} else {
 		own = lab.Namespace("own")
 		lab.Veth(netlab.Port{NS: own, Name: "rt0", Queues: queues},
@@ -248,10 +249,12 @@ func TestCoresServeTheKernel(t *testing.T) {
 func TestCoresSteerTAP(t *testing.T) {
 	drivers := hal.Drivers()
 	testenv.Need(t, "afxdp", drivers[slices.IndexFunc(drivers, func(d hal.Driver) bool { return d.Name == "afxdp" })].Probe()) // for CAP_BPF
-	l := newCoresLab(t, "tap", 0, ringtail.Config{Cores: 2})
-	l.echoDatagrams()
-	if second := l.host.Stats().Cores[1]; second.Passed > 0 {
-		t.Errorf("the second core has passed on %d packets", second.Passed)
+	for _, keys := range []string{"", "&queues=2"} {
+		l := newCoresLab(t, "tap", 0, ringtail.Config{HAL: keys, Cores: 2})
+		l.echoDatagrams()
+		if second := l.host.Stats().Cores[1]; second.Passed > 0 {
+			t.Errorf("with keys %q the second core has passed on %d packets", keys, second.Passed)
+		}
 	}
 }
 
