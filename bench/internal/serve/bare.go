@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"runtime"
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
@@ -44,6 +45,9 @@ func (b *Bare) AwaitLink() {
 
 // Read polls until a frame has arrived, and copies its payload.
 func (b *Bare) Read(p []byte) (n int, err error) {
+	// Go's monitor interrupts a goroutine that never yields so often that p99 is ten times as long. A host yields here too,
+	// before the answer can arrive.
+	runtime.Gosched()
 	for n == 0 {
 		if n, err = b.rx.Rx(b.fs); err != nil {
 			return 0, err
@@ -62,8 +66,10 @@ func (b *Bare) Write(p []byte) (n int, err error) {
 	}
 	copy(b.fs[0].Data, hal.Broadcast[:])
 	copy(b.fs[0].Data[headers:], p)
-	if _, err := b.tx.Tx(b.fs[:n]); err != nil {
-		return 0, err
+	for sent := 0; sent == 0; { // memif has no room for the first answer until the client has polled
+		if sent, err = b.tx.Tx(b.fs[:n]); err != nil {
+			return 0, err
+		}
 	}
 	return len(p), b.tx.Flush()
 }
