@@ -45,8 +45,8 @@ func (b *Bare) AwaitLink() {
 
 // Read polls until a frame has arrived, and copies its payload.
 func (b *Bare) Read(p []byte) (n int, err error) {
-	// A host yields here too, before the answer can arrive. Without that p99 can be ten times as long: Go's monitor thread
-	// wakes often for a goroutine that stays in calls of C.
+	// A host yields here too, before the answer can arrive. Without that p99 can be ten times as long, probably because
+	// Go's monitor thread wakes often for a goroutine that stays in calls of C.
 	runtime.Gosched()
 	for n == 0 {
 		if n, err = b.rx.Rx(b.fs); err != nil {
