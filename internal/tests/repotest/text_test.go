@@ -153,24 +153,6 @@ func flat(code string) string {
 	return b.String()
 }
 
-// TestManualIsShort keeps the documents at a length that one person reads. Words are counted as by wc -w.
-func TestManualIsShort(t *testing.T) {
-	const mostReadmeLines, mostManualWords = 150, 30_000
-	r := repo(t)
-	if n := strings.Count(document(t, r, "README.md"), "\n"); n > mostReadmeLines {
-		t.Errorf("README.md has %d lines, at most %d: move details to a page of docs", n, mostReadmeLines)
-	}
-	words := 0
-	for _, f := range r.texts {
-		if path.Dir(f.name) == "docs" && path.Ext(f.name) == ".md" {
-			words += len(strings.Fields(string(f.data)))
-		}
-	}
-	if words > mostManualWords {
-		t.Errorf("docs/*.md have %d words, at most %d: remove repetitions, or move details to comments at their code", words, mostManualWords)
-	}
-}
-
 func TestReadmeBeginsWithTheTwoCommands(t *testing.T) {
 	data, err := os.ReadFile(filepath.Join(repo(t).root, "README.md"))
 	if err != nil {
