@@ -103,7 +103,7 @@ func (s *socket) dial(op *api.Op) bool {
 		s.choosePort(to)
 	}
 	s.localAddr = tcpip.FullAddress{} // connecting binds the socket to an address
-	err := s.ep.Connect(to)
+	err := s.connectEndpoint(to)
 	if _, started := err.(*tcpip.ErrConnectStarted); started {
 		s.dialed = true
 		if s.h.flows.on {

@@ -75,6 +75,8 @@ type endpointOnly struct {
 	peer      netip.AddrPort    // of a connected datagram socket
 	localAddr tcpip.FullAddress // if allowsFastSend, once the socket has a port
 
+	portIsIPv4 bool // its port is reserved for IPv4 only, even if the socket is of both IP versions
+
 	// Of a stream of a host with several cores.
 	forAllCores bool         // if it listens, it does so on all of them
 	options     []api.Option // that the program has set, if forAllCores
@@ -199,6 +201,9 @@ func (s *socket) bind(op *api.Op) {
 	}
 	s.reuseByDefault()
 	err := s.ep.Bind(at)
+	if err == nil {
+		s.portIsIPv4 = op.Addr.Addr().Is4()
+	}
 	s.updateClaim()
 	s.loopback = s.loopback || err == nil && op.Addr.Addr().Unmap().IsLoopback()
 	s.names(op)
