@@ -24,10 +24,11 @@ type IPWrapper struct {
 	// Keeps, if set, is asked before a packet goes to a socket. If it returns false, another core has got the packet.
 	Keeps func(Arrival) bool
 
-	paths  pathMTUs
-	routes atomic.Pointer[[]route] // see RoutesChanged; nil: they are those of the start
-	flows  Flows                   // nil: none
-	muted  bool
+	paths   pathMTUs
+	routes  atomic.Pointer[[]route] // see RoutesChanged; nil: they are those of the start
+	flows   Flows                   // nil: none
+	muted   bool
+	cookies sentCookies
 
 	echoWatchers sync.Map // of tcpip.Endpoint to EchoWatcher
 }
@@ -182,6 +183,9 @@ func (e *wrappedEndpoint6) WritePacket(r *stack.Route, p stack.NetworkHeaderPara
 func (o wrapping) writeUnlessMuted(e endpoint, r *stack.Route, p stack.NetworkHeaderParams, pkt *stack.PacketBuffer) tcpip.Error {
 	if o.shared.muted {
 		return &tcpip.ErrAborted{} // so it does not count as sent
+	}
+	if p.Protocol == header.TCPProtocolNumber {
+		o.recordCookie(r, pkt)
 	}
 	return e.WritePacket(r, p, pkt)
 }

@@ -44,6 +44,10 @@ func (d *transportDispatcher) deliverSegment(pkt *stack.PacketBuffer, id stack.T
 	if d.interceptTransit(header.TCPProtocolNumber, pkt) {
 		return
 	}
+	if c := d.correctCookie(pkt, id); c != nil {
+		pkt = c
+		defer c.DecRef()
+	}
 	if ep != nil && !d.isLoopback {
 		if c := d.corrected(ep, pkt); c != nil {
 			pkt = c

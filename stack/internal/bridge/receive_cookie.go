@@ -1,0 +1,105 @@
+package bridge
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"gvisor.dev/gvisor/pkg/buffer"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+)
+
+// gVisor's SYN cookie adds the client's sequence number to an index into a table of four MSS values. So gVisor accepts a
+// segment whose sequence number is off by up to three, with another MSS, and the stream then begins at the wrong byte
+// (docs/upstream.md, "SYN cookie accepts a shifted segment"). Nothing in such a segment reveals the shift, so the host has
+// to remember the right sequence number of each cookie.
+
+const (
+	maxCookieShift = 3
+
+	// cookieLife is how long gVisor accepts a cookie, at most: three periods of its 64-second timestamp.
+	cookieLife = 3 * 64 * time.Second
+
+	// cookiesPerGeneration bounds the memory of a SYN flood to about 5 MB. A cookie is forgotten, and its client is reset, only
+	// if at least so many later cookies are sent before the client's ACK arrives.
+	cookiesPerGeneration = 200_000
+)
+
+// sentCookies records the SYN cookies that a stack has sent recently. The zero value is ready for use by several goroutines.
+type sentCookies struct {
+	inUse atomic.Bool // current is not empty
+
+	mu                sync.Mutex
+	current, previous map[uint32]uint32 // from the client's ACK number to its first sequence number after the SYN
+	lastSent          tcpip.MonotonicTime
+}
+
+func (c *sentCookies) add(synAck header.TCP, now tcpip.MonotonicTime) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.current == nil || len(c.current) >= cookiesPerGeneration {
+		c.current, c.previous = map[uint32]uint32{}, c.current
+	}
+	c.current[synAck.SequenceNumber()+1], c.lastSent = synAck.AckNumber(), now
+	c.inUse.Store(true)
+}
+
+// expire frees the records if gVisor no longer accepts any of their cookies.
+func (c *sentCookies) expire(now tcpip.MonotonicTime) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now.Sub(c.lastSent) > cookieLife {
+		c.current, c.previous = nil, nil
+		c.inUse.Store(false)
+	}
+}
+
+// mayBeShifted reports whether gVisor might accept a segment as the end of a handshake at the wrong sequence number.
+func (c *sentCookies) mayBeShifted(segment header.TCP) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	first, known := c.current[segment.AckNumber()]
+	if !known {
+		first, known = c.previous[segment.AckNumber()]
+	}
+	shift := int32(segment.SequenceNumber() - first)
+	return !known || shift != 0 && -maxCookieShift <= shift && shift <= maxCookieShift
+}
+
+// recordCookie records a segment that gVisor sends, if it is a SYN-ACK with a cookie: one without an endpoint of its own.
+func (o wrapping) recordCookie(r *stack.Route, pkt *stack.PacketBuffer) {
+	const synAck = header.TCPFlagSyn | header.TCPFlagAck
+	h := header.TCP(pkt.TransportHeader().Slice())
+	if len(h) < header.TCPMinimumSize || !h.Flags().Contains(synAck) {
+		return
+	}
+	id := stack.TransportEndpointID{
+		LocalAddress: r.LocalAddress(), LocalPort: h.SourcePort(), RemoteAddress: r.RemoteAddress(), RemotePort: h.DestinationPort(),
+	}
+	if cookies := &o.shared.cookies; !IsConnected(o.stack.FindTransportEndpoint(r.NetProto(), tcp.ProtocolNumber, id, r.NICID())) {
+		cookies.add(h, o.stack.Clock().NowMonotonic())
+	} else if cookies.inUse.Load() {
+		cookies.expire(o.stack.Clock().NowMonotonic())
+	}
+}
+
+// correctCookie returns nil, or the segment that a listener has to get in place of one that may be shifted. The new segment
+// has no payload and a distant sequence number. The listener answers it with a reset, as it does every invalid cookie. If a
+// segment that is queued before it creates the connection, that connection only answers with an ACK.
+func (d *transportDispatcher) correctCookie(pkt *stack.PacketBuffer, id stack.TransportEndpointID) *stack.PacketBuffer {
+	h := header.TCP(pkt.TransportHeader().Slice())
+	if !d.shared.cookies.inUse.Load() || h.Flags()&(header.TCPFlagSyn|header.TCPFlagRst|header.TCPFlagAck) != header.TCPFlagAck {
+		return nil
+	}
+	if ep := d.endpointOf(pkt, id); ep == nil || IsConnected(ep) || !d.shared.cookies.mayBeShifted(h) {
+		return nil
+	}
+	distant := slices.Clone(h)
+	distant.SetFlags(uint8(header.TCPFlagAck))
+	distant.SetSequenceNumber(h.SequenceNumber() + 1<<30)
+	return withTransport(pkt, distant, buffer.Buffer{})
+}
