@@ -13,6 +13,8 @@ import (
 type flowTable struct {
 	buckets []*flow // a power of two, at least twice as many as flows
 	n       int
+	old     []*flow // the buckets from before the table grew; nil when all of them have been moved
+	moved   int     // how many have
 	secret  [4]uint64 // nothing depends on the order of the buckets, so a simulation repeats
 }
 
@@ -29,21 +31,48 @@ func (t *flowTable) find(k *bridge.FlowKey) *flow {
 }
 
 func (t *flowTable) bucket(k *bridge.FlowKey) **flow {
-	return &t.buckets[k.Hash(&t.secret)&uint64(len(t.buckets)-1)]
+	hash := k.Hash(&t.secret)
+	if t.old != nil {
+		if i := int(hash & uint64(len(t.old)-1)); i >= t.moved {
+			return &t.old[i]
+		}
+	}
+	return &t.buckets[hash&uint64(len(t.buckets)-1)]
 }
 
 // add adds a flow whose key is not in the table.
 func (t *flowTable) add(f *flow) {
-	if 2*t.n >= len(t.buckets) {
-		all := t.all()
-		*t = flowTable{buckets: make([]*flow, max(4*t.n, 4)), secret: [4]uint64{rand.Uint64(), rand.Uint64(), rand.Uint64(), rand.Uint64()}}
-		for _, old := range all {
-			t.add(old)
-		}
+	switch {
+	case t.buckets == nil:
+		t.buckets, t.secret = make([]*flow, 4), [4]uint64{rand.Uint64(), rand.Uint64(), rand.Uint64(), rand.Uint64()}
+	case 2*t.n >= len(t.buckets):
+		t.old, t.moved, t.buckets = t.buckets, 0, make([]*flow, 2*len(t.buckets))
 	}
+	t.moveSome()
+	t.link(f)
+	t.n++
+}
+
+func (t *flowTable) link(f *flow) {
 	first := t.bucket(&f.key)
 	f.inBucket, *first = *first, f
-	t.n++
+}
+
+// moveSome moves the flows of a few old buckets, because moving all at once would stop the traffic of a large host. With two
+// buckets for each new flow, the last one would be moved just before the table grows again.
+func (t *flowTable) moveSome() {
+	for i := 0; i < 4 && t.old != nil; i++ {
+		f := t.old[t.moved]
+		t.old[t.moved] = nil
+		if t.moved++; t.moved == len(t.old) {
+			t.old = nil
+		}
+		for f != nil {
+			next := f.inBucket
+			t.link(f)
+			f = next
+		}
+	}
 }
 
 // remove removes a flow that is in the table.
@@ -59,9 +88,11 @@ func (t *flowTable) remove(f *flow) {
 // all returns the flows in any order.
 func (t *flowTable) all() []*flow {
 	all := make([]*flow, 0, t.n)
-	for _, f := range t.buckets {
-		for ; f != nil; f = f.inBucket {
-			all = append(all, f)
+	for _, buckets := range [][]*flow{t.old, t.buckets} {
+		for _, f := range buckets {
+			for ; f != nil; f = f.inBucket {
+				all = append(all, f)
+			}
 		}
 	}
 	return all
