@@ -92,6 +92,24 @@ func (q *txQueue) Pending() (time.Time, bool) {
 	return time.Unix(0, at), at != 0
 }
 
+// Unsent implements [hal.Buffered]. In copy mode a packet is sent when the kernel has taken it from the ring. With
+// zero-copy it is sent when the NIC has returned its chunks. Packets on a link that is down count as dropped.
+func (q *txQueue) Unsent() int {
+	fd := q.descriptor.Lock()
+	defer q.descriptor.Unlock()
+	switch {
+	case fd < 0, q.link.gone.Load(), q.link.down.Load():
+		return 0
+	case q.zero:
+		q.dirty = true // the next Flush wakes the driver, which may return the last chunks only then
+		q.reap()
+		return len(q.pool.holders) - len(q.pool.free) - q.pool.onLoan
+	case q.dirty:
+		return q.ring.filled()
+	}
+	return 0
+}
+
 // transmit makes the kernel send the packets in the ring. If the kernel copies, it sends within
 // this call, one packet at a time, until the ring is empty or an error stops it.
 func (q *txQueue) transmit(fd int) error {

@@ -39,8 +39,8 @@
 // without Unwrap hides the descriptor for which the sleeper waits, the [hal.Steerer] that directs
 // this host's traffic to the device, and the driver's drop counters. It compiles, and then nothing
 // wakes the host. [hal.As] uses Unwrap to find them. A wrapper must implement itself what it
-// changes: one that holds packets back is a [hal.Pending], one that can be full for reasons of its
-// own is a [hal.Notifier] (and passes Notify on), and one that changes the form of packets changes
+// changes: one that holds packets back is a [hal.Pending] and a [hal.Buffered], one that can be full for
+// reasons of its own is a [hal.Notifier] (and passes Notify on), and one that changes the form of packets changes
 // [hal.Info].
 //
 // Each queue is used by one goroutine, and the rx and the tx queue may be used by different ones.

@@ -87,6 +87,13 @@ func (q *delayQueue) next() (time.Time, bool) {
 	return at, true
 }
 
+// len returns how many packets wait.
+func (q *delayQueue) len() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.queue)
+}
+
 // full reports whether new packets have to wait.
 func (q *delayQueue) full() bool {
 	q.mu.Lock()

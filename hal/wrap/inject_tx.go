@@ -37,6 +37,7 @@ type injectTx struct {
 var (
 	_ hal.TxQueue  = (*injectTx)(nil)
 	_ hal.Pending  = (*injectTx)(nil)
+	_ hal.Buffered = (*injectTx)(nil)
 	_ hal.Notifier = (*injectTx)(nil)
 )
 
@@ -105,6 +106,18 @@ func (t *injectTx) Flush() error {
 		t.wake()
 	}
 	return t.inner.Flush()
+}
+
+// Unsent returns how many packets are delayed, and how many the device has not sent yet.
+func (t *injectTx) Unsent() int {
+	if t.dev.closed.Load() {
+		return 0
+	}
+	packets := t.delayed.len() + len(t.todo)
+	if inner, ok := hal.As[hal.Buffered](t.inner); ok {
+		packets += inner.Unsent()
+	}
+	return packets
 }
 
 // Release takes buffers back.

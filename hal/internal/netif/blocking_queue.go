@@ -281,3 +281,17 @@ func (q *BlockingTx) check(chain []hal.Frame) (Drop, bool) {
 
 // Flush implements [hal.TxQueue]. The driver writes without it.
 func (q *BlockingTx) Flush() error { return q.err() }
+
+// Unsent implements [hal.Buffered]. It counts the buffers that are in Full, or that the driver is writing.
+func (q *BlockingTx) Unsent() int {
+	if q.err() != nil {
+		return 0
+	}
+	packets := cap(q.Empty) - len(q.Empty)
+	for _, lent := range q.lent {
+		if lent {
+			packets--
+		}
+	}
+	return packets
+}
