@@ -227,6 +227,8 @@ func (h *Host) Capture(ctx context.Context, w *pcapng.Writer, o wrap.PcapOptions
 // with ECANCELED. If the capture could not be written, the error reports that. Close may be called
 // more than once.
 //
+// Close waits up to 5 s until the device has sent the resets. If packets are left, the error counts them.
+//
 // With kernel: a connection of the queue API that has no pending push is closed as by
 // [api.LibOS.Close]. The operating system still sends the bytes that it has accepted. Calls on
 // connections that the net API has accepted fail with other errors, and on other systems than Linux

@@ -76,6 +76,13 @@ func (n *neighbors) isKnown(k neighbor) bool {
 	return n.resolved[k] || n.unresolved[k] || n.dynamic[k]
 }
 
+// beingResolved returns the neighbours whose address resolution is under way. Packets to them wait in gVisor.
+func (n *neighbors) beingResolved() []neighbor {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return sortedNeighbors(n.unresolved)
+}
+
 // setMAC records the link address of a neighbour. The caller holds n.mu.
 func (n *neighbors) setMAC(k neighbor, mac tcpip.LinkAddress) {
 	if old := n.macs[k]; old != "" && old != mac && n.moved != nil {
@@ -206,6 +213,9 @@ func (h *Host) admit(p *offload.Headers) (drop string) {
 	if p.Version == 0 {
 		return "" // ARP resolves next hops and needs none
 	}
+	if h.closing && !isDiscovery(p) {
+		return dropClosed // replies would keep the devices busy, and Close waits until they are idle
+	}
 	h.limitArriving(p)
 	isSYN := p.Proto == uint8(header.TCPProtocolNumber) && p.TCPFlags&(flagSYN|flagACK) == flagSYN
 	if isSYN && !p.Fragment && !h.mayOpen(p.Src) && !h.isForwarded(p) {
@@ -232,6 +242,7 @@ func (h *Host) isForwarded(p *offload.Headers) bool {
 
 // The drop reasons of admit.
 const (
+	dropClosed      = "closed"
 	dropConnections = "connection-limit"
 	dropUnresolved  = "unresolved-next-hops"
 )

@@ -3,12 +3,18 @@ package stack
 import (
 	"errors"
 	"net"
+	"regexp"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/hal/wrap"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
@@ -90,4 +96,109 @@ func TestDriveClosedHost(t *testing.T) {
 	case <-time.After(patience):
 		t.Fatal("Drive does not return")
 	}
+}
+
+// idleClients returns a server on dev with n connections, and a pending read on each of their clients.
+func idleClients(t *testing.T, cfg Config, dev, far hal.Device, n int) (server, client *Host, reads []flight) {
+	t.Helper()
+	server, client = host(t, cfg, "server", dev, "10.0.0.1/24", "fd00::1/64"), host(t, Config{}, "client", far, "10.0.0.2/24", "fd00::2/64")
+	ready(t, server, client)
+	l := listen(t, server, api.TCP, "[::]:80")
+	for _, to := range []string{"10.0.0.1:80", "[fd00::1]:80"} {
+		dialed, _ := connectMany(t, client, server, l, to, n/2)
+		for _, s := range dialed {
+			reads = append(reads, submit(client, api.Request{Kind: api.KindRead, Sock: s, Bufs: [][]byte{{0}}}))
+		}
+	}
+	time.Sleep(time.Minute) // virtual: the host has sent its announcements
+	return server, client, reads
+}
+
+func mustAllBeReset(t *testing.T, reads []flight) {
+	t.Helper()
+	synctest.Wait()
+	missed := 0
+	for _, read := range reads {
+		if len(read.done) == 0 || !errors.Is((<-read.done).Err, syscall.ECONNRESET) {
+			missed++
+		}
+	}
+	if missed > 0 {
+		t.Errorf("%d of %d clients were not reset", missed, len(reads))
+	}
+}
+
+// Every peer gets its reset, wherever that has to wait.
+func TestCloseSendsAllResets(t *testing.T) {
+	for name, c := range map[string]struct {
+		cores, queues int
+		waitsFor      string
+	}{
+		"full device":                {1, 1, "room"},
+		"full device, several cores": {4, 4, "room"},
+		"full device, shared queue":  {4, 1, "room"},
+		"inside the device":          {1, 1, "delay"},
+		"unresolved neighbour":       {1, 1, "neighbour"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEachTCP(t, func(t *testing.T, cfg Config) {
+				synctest.Test(t, func(t *testing.T) {
+					near, far, err := loopback.Pair(loopback.Config{Queues: c.queues})
+					if err != nil {
+						t.Fatal(err)
+					}
+					full := &stuck{Device: near}
+					var dev hal.Device = full
+					if c.waitsFor != "room" {
+						dev = wrap.Inject(near, wrap.InjectOptions{Faults: wrap.Faults{Delay: time.Millisecond}})
+					}
+					cfg.Cores, cfg.Limits.Backlog = c.cores, 1<<10
+					server, _, reads := idleClients(t, cfg, dev, far, 40)
+					switch c.waitsFor {
+					case "room":
+						full.is.Store(true)
+						time.AfterFunc(time.Second, func() { full.is.Store(false) })
+					case "neighbour":
+						server.do(func() { server.forgetNeighbors(server.interfaces[0].id) })
+					}
+					if err := server.Close(); err != nil {
+						t.Error(err)
+					}
+					mustAllBeReset(t, reads)
+				})
+			})
+		})
+	}
+}
+
+// If the device takes nothing, Close ends nevertheless and counts the resets. Calls fail while it waits.
+func TestCloseCountsUnsentResets(t *testing.T) {
+	forEachTCP(t, func(t *testing.T, cfg Config) {
+		synctest.Test(t, func(t *testing.T) {
+			near, far, err := loopback.Pair(loopback.Config{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			dev := &stuck{Device: near}
+			server, client, _ := idleClients(t, cfg, dev, far, 10)
+			drained := startDrain(t, t.Context(), server)
+			dev.is.Store(true)
+			closed := make(chan error)
+			go func() { closed <- server.Close() }()
+			synctest.Wait()
+			if r := call(t, server, api.Request{Kind: api.KindSocket, Network: api.UDP}); r.Err != net.ErrClosed {
+				t.Errorf("a new socket during Close: %v", r.Err)
+			}
+			for range 20 {
+				connectTo(client, socketOf(t, client, api.TCP), "10.0.0.1:80") // the SYNs get no resets, which would count
+			}
+			// The count includes a few probes of the neighbour.
+			if err := <-closed; err == nil || !regexp.MustCompile(`\(1\d discarded\)`).MatchString(err.Error()) {
+				t.Errorf("Close: %v", err)
+			}
+			if err := <-drained; !errors.Is(err, net.ErrClosed) {
+				t.Errorf("Drain: %v", err)
+			}
+		})
+	})
 }

@@ -92,7 +92,7 @@ func isClosed(c chan struct{}) bool {
 func (h *Host) beginDrain() chan struct{} {
 	done := make(chan struct{})
 	h.inTurn(func() {
-		if h.closed {
+		if h.closing {
 			close(done)
 			return
 		}
@@ -141,7 +141,7 @@ func (h *Host) cancelDrain(ctx context.Context, done chan struct{}) ([]draining.
 		return nil, nil
 	}
 	h.drain.waiting = slices.DeleteFunc(h.drain.waiting, func(c chan struct{}) bool { return c == done })
-	if h.closed {
+	if h.closing {
 		return nil, fmt.Errorf("the host was closed before its connections: %w", net.ErrClosed)
 	}
 	if left := h.connsLeft(); len(left) > 0 || !h.hasBacklog.Load() {
@@ -154,7 +154,7 @@ func (h *Host) cancelDrain(ctx context.Context, done chan struct{}) ([]draining.
 // device. It runs at the end of a turn, after everything that may have ended a connection.
 func (h *Host) checkDrain() {
 	d := &h.drain
-	if len(d.waiting) == 0 || h.hasBacklog.Load() || h.isBusy() {
+	if len(d.waiting) == 0 || h.closing || h.hasBacklog.Load() || h.isBusy() {
 		return
 	}
 	for _, done := range d.waiting {

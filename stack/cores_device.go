@@ -113,8 +113,8 @@ type relay struct {
 	writable       atomic.Pointer[func()]
 }
 
-// maxRelayed is how many frames of a relay may wait for the other core. The resets of Close may be more: no later turn
-// would send the rest.
+// maxRelayed is how many frames of a relay may wait for the other core. The resets of a simulated host's Close may be more: no
+// later turn would send the rest.
 const maxRelayed = 256
 
 func (r *relay) Alloc(fs []hal.Frame, size int) (int, error) {
@@ -148,6 +148,9 @@ func (r *relay) Flush() error {
 	h.requestTurn() // and not a turn here: the caller may hold locks of gVisor
 	return nil
 }
+
+// Unsent implements hal.Buffered.
+func (r *relay) Unsent() int { return len(r.frames) + int(r.inFlight.Load()) }
 
 func (r *relay) Release([]hal.Frame) {}
 func (r *relay) Notify(f func())     { r.writable.Store(&f) }

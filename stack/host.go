@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -21,7 +20,6 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/settle"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
-	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
 // A Host is one network stack with its addresses, routes and devices. It
@@ -59,7 +57,8 @@ type Host struct {
 	// because the background poller waits there, too, and would consume it.
 	woken atomic.Bool
 
-	ended chan struct{} // closed at the end of Close
+	closeCalled atomic.Bool
+	ended       chan struct{} // closed at the end of Close
 
 	capturing atomic.Bool // see Capture
 
@@ -93,7 +92,8 @@ type Host struct {
 	tasks          []task          // being executed
 	spare          []*socket       // memory for the next list of readySockets
 	blockedWriters []*socket       // sockets with writes that wait until the backlog is empty
-	closed         bool            // Close has begun: ops fail
+	closing        bool            // Close has begun: ops fail, and turns send the last packets
+	closed         bool            // Close has stopped the stack: turns only fail ops
 	coalesceWrites bool            // writes are coalesced: see socket.coalesce
 	// coalescing are the sockets with writes to coalesce. scratch is memory for a list
 	// of buffers.
@@ -153,7 +153,7 @@ func newHost(cfg Config) (*Host, error) {
 			continue
 		}
 		for _, built := range hosts[k:] {
-			built.closed = true
+			built.closing, built.closed = true, true
 			built.shut()
 			built.st.Wait()
 		}
@@ -265,99 +265,4 @@ func (h *Host) abort(err error) {
 	for _, s := range h.peers.closing {
 		s.reset(err) // no acknowledgement can arrive any more
 	}
-}
-
-// Done returns a channel that is closed when the host is closed.
-func (h *Host) Done() <-chan struct{} { return h.ended }
-
-// Close ends the host: pending ops complete with net.ErrClosed, connections are
-// reset, leases are released, and the devices are closed. When it returns, no
-// goroutine of the host is left. It is idempotent.
-func (h *Host) Close() (err error) {
-	for _, c := range slices.Backward(h.allCores()) { // a core may send through an earlier one, and the first has the devices
-		err = errors.Join(err, c.close())
-	}
-	return err
-}
-
-func (h *Host) close() error {
-	h.turn.Lock()
-	if h.closed {
-		h.turn.Unlock()
-		<-h.ended
-		return nil
-	}
-	h.runTasks() // there is no later turn for them
-	h.settleTCP()
-	h.closed = true
-	h.deferred.allowed.Store(false)
-	h.shut()
-	h.turn.Unlock()
-
-	h.noLeader.Store(true) // from here on, the goroutine that posts an op also runs it
-	h.leaderGroup.Close()
-	h.turn.Lock()
-	for h.mailbox.count.Load() > 0 {
-		h.runTasks()
-	}
-	h.turn.Unlock()
-	h.runPending()
-	err := h.sleeper.Close()
-	<-h.pollerEnded
-	h.st.Wait()
-	for _, i := range h.interfaces {
-		i.bridge.Discard()
-		err = errors.Join(err, i.dev.Close())
-	}
-	h.clock.clear()
-	close(h.ended)
-	return err
-}
-
-// shut closes the sockets and the stack, and sends the resets. A connection that is over
-// is not reset (see isOver): the peer may not have read the end of the stream yet, and would
-// get an error instead.
-func (h *Host) shut() {
-	for s := range h.socketsInOrder() {
-		s.leaveAll()
-		if !s.network.Stream() || s.busy() {
-			s.reset(net.ErrClosed)
-		}
-		s.close()
-	}
-	h.endLingers(net.ErrClosed)
-	if h.core != nil {
-		h.receivePassed()
-	}
-	h.flows.close(net.ErrClosed)
-	for _, s := range h.peers.closing {
-		if s.flow == nil && s.busy() {
-			s.ep.Abort()
-			s.ep.Close() // the endpoint of an aborted stream is still open
-		}
-	}
-	for _, e := range h.st.RegisteredEndpoints() {
-		if t, ok := e.(*tcp.Endpoint); ok && !isOver(t.EndpointState()) {
-			t.Abort() // made by the program through package gvisorlink
-		}
-	}
-	for _, i := range h.interfaces {
-		if i.dhcp != nil {
-			i.dhcp.stop()
-		}
-	}
-	h.leases.set(nil)
-	h.due.take(dueReconfigure)
-	h.settle.Settle()
-	h.settle.Close()
-	h.settle = unsettled{}
-	h.flush()
-	if h.membershipReports != nil { // a simulation: no other goroutine reads it
-		h.membershipReports = nil // no more reports are sent
-	}
-	for _, i := range h.interfaces {
-		i.bridge.Discard()
-		i.bridge.Share() // Close calls it again outside the turn
-	}
-	h.st.Close()
 }

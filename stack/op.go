@@ -23,7 +23,7 @@ func (h *Host) execute(t *task) {
 		t.do()
 	case t.op == nil:
 		h.cancel(t.cancel, t.cause)
-	case h.closed:
+	case h.closing:
 		finish(t.op, net.ErrClosed)
 	case t.op.Kind == api.KindSocket:
 		h.open(t.op)

@@ -28,6 +28,7 @@ type coresLab struct {
 	*testing.T
 	host   *ringtail.Host
 	kernel *netlab.Namespace // its interface is rt0
+	own    *netlab.Namespace // of the host's device
 	echoes sync.WaitGroup    // the goroutines that serve the host's sockets
 }
 
@@ -57,6 +58,7 @@ func newCoresLab(t *testing.T, driver string, queues int, cfg ringtail.Config) *
 		lab.Veth(netlab.Port{NS: own, Name: "rt0", Queues: queues},
 			netlab.Port{NS: l.kernel, Name: "rt0", Queues: queues, Addrs: []string{"10.77.0.1/24", "fd77::1/64"}})
 	}
+	l.own = own
 	l.check(own.Do(func() (err error) { l.host, err = ringtail.Open(cfg); return err }))
 	t.Cleanup(func() { l.host.Close(); l.echoes.Wait() })
 	l.check(l.host.Ready(t.Context()))

@@ -1,0 +1,46 @@
+package host_test
+
+import (
+	"errors"
+	"net"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail"
+)
+
+// Clients of the kernel all learn of a Close, although the resets do not fit into the device at once.
+func TestCloseResetsKernelClients(t *testing.T) {
+	const clients = 500
+	for _, driver := range []string{"packet", "tun"} {
+		t.Run(driver, func(t *testing.T) {
+			l := newCoresLab(t, driver, 1, ringtail.Config{})
+			ln := orPanic(l.host.Net().Listen("tcp", ":80"))
+			conns := make([]net.Conn, clients)
+			l.check(l.kernel.Do(func() (err error) {
+				for i := 0; i < clients && err == nil; i++ {
+					if conns[i], err = net.Dial("tcp", net.JoinHostPort(hostIPs[i%2], "80")); err == nil {
+						t.Cleanup(func() { conns[i].Close() })
+						_, err = ln.Accept()
+					}
+				}
+				return err
+			}))
+			if driver == "packet" {
+				l.own.Run("tc", "qdisc", "add", "dev", "rt0", "root", "tbf", "rate", "1mbit", "burst", "2k", "limit", "1m")
+			}
+			l.check(l.host.Close())
+			missed, patience := 0, 10*time.Second
+			for _, c := range conns {
+				c.SetReadDeadline(time.Now().Add(patience))
+				if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+					missed, patience = missed+1, time.Millisecond
+				}
+			}
+			if missed > 0 {
+				t.Errorf("%d of %d clients were not reset", missed, clients)
+			}
+		})
+	}
+}
