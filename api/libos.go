@@ -81,6 +81,8 @@ type LibOS struct {
 	misused    atomic.Uint64 // see Stats
 	ownedSGAs  tracker       // those that the program has to free: see Leaks
 
+	failedWatches throttle // runs the functions of AfterReadable whose connections have failed
+
 	mu              sync.Mutex   // guards the following
 	exiting         bool         // Exit has begun: new calls fail
 	others          []*LibOS     // of NewLibOS, until their Exit; only the first LibOS has them

@@ -2,8 +2,11 @@ package api
 
 import (
 	"context"
+	"os"
+	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 )
 
 // AfterReadable calls f once, in a goroutine of its own, when a Read would not wait: bytes have arrived, the stream has
@@ -12,6 +15,10 @@ import (
 //
 // stop prevents the call, and reports whether it did. It does not wait for f. Several calls of AfterReadable are
 // independent, as those of [context.AfterFunc] are.
+//
+// All connections fail at once when their host is closed or loses its device, and each f may allocate a buffer. So for
+// failed and closed connections, a LibOS runs at most 256 functions at a time. A function that has run for 0.1 s no longer
+// counts, so functions may wait for each other.
 //
 // AfterReadable waits behind pending reads, and takes nothing from the stream. The Read in f still waits if another
 // goroutine has taken the bytes or moved the deadline, or if the transport ignores [Request].WaitOnly. A *net.TCPConn has
@@ -43,15 +50,19 @@ type watch struct {
 	call
 	deadline *deadline
 	f        func()
-	decided  atomic.Bool // f was started, or stopped
+	decided  atomic.Bool // f will run, or was stopped
 	place    node[watch] // in LibOS.watches
 }
 
 // finish is the op's Done. It drops the result, which the Read in f gets again.
 func (w *watch) finish(op *Op) {
 	w.deadline.end(&w.call)
-	if !w.decided.Swap(true) {
+	switch {
+	case w.decided.Swap(true):
+	case op.Err == nil || op.Err == os.ErrDeadlineExceeded:
 		go w.f()
+	default:
+		w.lib.failedWatches.start(w.f)
 	}
 	callDone(op)
 	w.lib.mu.Lock()
@@ -91,4 +102,48 @@ func (l *LibOS) awaitWatches() {
 		l.mu.Lock()
 	}
 	l.watching = false
+}
+
+const (
+	throttleSlots    = 256                    // functions that run at a time
+	throttleSlotTime = 100 * time.Millisecond // how long one of them occupies its slot at most
+)
+
+// A throttle starts functions in order, each in a goroutine of its own, and limits how many run at a time. The zero value
+// works. Its lock is a leaf.
+type throttle struct {
+	mu       sync.Mutex
+	occupied int // slots
+	waiting  []func()
+}
+
+// start runs f when a slot is free. It does not block.
+func (t *throttle) start(f func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.occupied == throttleSlots {
+		t.waiting = append(t.waiting, f)
+		return
+	}
+	t.occupied++
+	go t.run(f)
+}
+
+func (t *throttle) run(f func()) {
+	release := sync.OnceFunc(t.release)
+	defer release()
+	defer time.AfterFunc(throttleSlotTime, release).Stop()
+	f()
+}
+
+// release gives a slot to the next function, or frees it.
+func (t *throttle) release() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.waiting) == 0 {
+		t.occupied, t.waiting = t.occupied-1, nil
+		return
+	}
+	go t.run(t.waiting[0])
+	t.waiting[0], t.waiting = nil, t.waiting[1:]
 }

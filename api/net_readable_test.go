@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"runtime"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/kernel"
+	"github.com/ringtail-net/ringtail/stack"
 )
 
 // readable returns a channel that AfterReadable closes. A second call of its function would panic.
@@ -134,6 +136,33 @@ func TestAfterReadableWaitsBehindRead(t *testing.T) {
 		}
 		must1(peer.Write([]byte("b")))
 		<-ran
+	})
+}
+
+// The end of a transport starts a bounded number of functions at a time. Functions that block delay the others, and do not
+// prevent them.
+func TestAfterReadableAtExitIsBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := api.New(must1(newHost(stack.Config{})), api.Config{})
+		ln := must1(l.Net().Listen("tcp", "127.0.0.1:80"))
+		const slots, n = 256, 600
+		var started atomic.Int64
+		all := make(chan struct{})
+		for range n / 2 {
+			for _, c := range []net.Conn{must1(l.Net().Dial("tcp", "127.0.0.1:80")), must1(ln.Accept())} {
+				c.(*api.Conn).AfterReadable(func() {
+					if started.Add(1) == n {
+						close(all)
+					}
+					<-all
+				})
+			}
+		}
+		must(l.Exit())
+		if synctest.Wait(); started.Load() != slots {
+			t.Errorf("%d of %d functions run at once, want %d", started.Load(), n, slots)
+		}
+		<-all
 	})
 }
 
