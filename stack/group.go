@@ -2,6 +2,7 @@ package stack
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"net/netip"
 	"slices"
@@ -107,10 +108,16 @@ func (h *Host) countGroup(m membership, by int) error {
 	return err
 }
 
-// resteer calls steer and logs an error, for callers that cannot handle it.
+// resteer calls steer and logs an error, for callers that cannot handle it. If the device refuses the first address
+// from DHCP or SLAAC because another host of this machine has it, Ready fails.
 func (h *Host) resteer(i *iface) {
-	if err := h.steer(i); err != nil {
+	err := h.steer(i)
+	if err != nil {
 		h.log.Warn("the device does not accept the host's addresses and groups", "host", h.name, "interface", i.name, "err", err)
+	}
+	if errors.Is(err, syscall.EADDRINUSE) {
+		h.readiness.fail(requirement{nic: i.id, kind: needLease}, err)
+		h.readiness.fail(requirement{nic: i.id, kind: needAdvertised}, err)
 	}
 }
 

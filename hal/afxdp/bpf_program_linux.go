@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
 // program is the filter in the kernel: the attached BPF program, its tables, a map of the
@@ -37,7 +38,8 @@ type program struct {
 	moved atomic.Bool // the interface's MAC address has changed since the device was opened
 
 	mu      sync.Mutex
-	current *tables // the content of the kernel's tables
+	current *tables          // the content of the kernel's tables
+	claims  netif.AddrClaims // against hosts that use the driver packet on this interface
 	closed  bool
 }
 
@@ -49,7 +51,7 @@ func attach(i *iface, c Config) (*program, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &program{iface: i, filter: f, current: newTables(f.kind)}
+	p := &program{iface: i, filter: f, current: newTables(f.kind), claims: netif.NewAddrClaims(i.index)}
 	steps := []func() error{
 		p.load,
 		func() error { p.packetSocket, err = openPacketSocket(i, p.socketFilter); return err },
@@ -192,6 +194,9 @@ func (p *program) setLocal(l hal.Local) error {
 	if err := p.checkAddresses(l); err != nil {
 		return err
 	}
+	if err := p.claims.Set(l.Addrs); err != nil {
+		return fmt.Errorf("afxdp: interface %s: %w", p.iface.name, err)
+	}
 	is := p.filter.tables(l)
 	if err := p.setMemberships(is); err != nil {
 		return err
@@ -244,6 +249,7 @@ func (p *program) close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closed = true
+	p.claims.Close()
 	var errs error
 	if p.link != nil {
 		errs = errors.Join(errs, p.link.Close())

@@ -43,6 +43,7 @@ type device struct {
 	nl          *netlink.Handle // in the namespace of the interface
 	closed      bool
 	kernel      hal.MAC          // the interface's address
+	claims      netif.AddrClaims // our IP addresses
 	rules       filterRules      // of the sockets' filters
 	members     map[hal.MAC]bool // addresses that the interface receives for us
 	kernelDrops uint64           // packets that the kernel dropped because a socket or ring was full
@@ -193,6 +194,7 @@ func (d *device) release() (err error, first bool) {
 	d.countKernelDrops()
 	d.closed = true
 	d.nl.Close()
+	d.claims.Close()
 	for _, q := range d.queues {
 		rx, e := q.rx.retire()
 		err = errors.Join(err, e, unix.Close(rx), unix.Close(q.tx.Retire()))

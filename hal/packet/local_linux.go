@@ -14,7 +14,8 @@ import (
 // SetLocal implements [hal.Steerer]. It replaces the filter of every socket, one after the other,
 // and makes the interface receive for our groups. It refuses the kernel's own addresses, and also
 // ports, which would share an address with the kernel: the kernel gets all packets that we get, and
-// would reset connections that it does not know.
+// would reset connections that it does not know. For the same reason it refuses the addresses of
+// another device on this interface.
 func (d *device) SetLocal(l hal.Local) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -30,6 +31,9 @@ func (d *device) SetLocal(l hal.Local) error {
 	}
 	if err := d.checkAddrs(l.Addrs); err != nil {
 		return err
+	}
+	if err := d.claims.Set(l.Addrs); err != nil {
+		return fmt.Errorf("packet: interface %s: %w", d.ifname, err)
 	}
 	return d.applyRules(rulesFor(d.mac, l))
 }

@@ -30,6 +30,7 @@ func open(c Config) (hal.Device, error) {
 			return err
 		}
 		dev = o.device
+		dev.claims = netif.NewAddrClaims(dev.index)
 		return nil
 	})
 	if err != nil {

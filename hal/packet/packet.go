@@ -34,6 +34,9 @@
 // allow it. Virtual cables, most cards and most switches do; macvlan interfaces, wireless networks
 // and most clouds do not.
 //
+// Several devices can be open on one interface, also in different processes. Each needs IP addresses
+// of its own: SetLocal refuses an address that another device has, until that one is closed.
+//
 // A filter in the kernel drops packets that are not for us. Before SetLocal is called, it passes all
 // packets to our MAC address and to groups. After that it passes only packets to our addresses and
 // groups, ARP, the broadcasts of IPv4, and the answers to a DHCP client while one waits. In three

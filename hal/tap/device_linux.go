@@ -35,13 +35,14 @@ type device struct {
 	nl     *netlink.Handle // in the namespace of the interface; nil: not known or closed
 	undo   []func()
 	closed bool
+	usable bool   // for a host: see SetLocal
 	base   uint64 // packets that the kernel had dropped before Open because its queue was full
 	lost   uint64 // and those since Open
 }
 
 // newDevice returns the device of an opening that has succeeded.
 func newDevice(o *opening) *device {
-	d := &device{format: o.format, mac: o.MAC, rxOffloads: o.rxOffloads, steered: o.steered, socket: -1, nl: o.nl, undo: o.undo}
+	d := &device{format: o.format, mac: o.MAC, rxOffloads: o.rxOffloads, steered: o.steered, socket: -1, nl: o.nl, undo: o.undo, usable: len(o.FDs) > 0}
 	if o.link != nil {
 		d.index = o.link.Index
 		if fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0); err == nil {
@@ -129,6 +130,24 @@ func (d *device) readLost() {
 	if link, err := d.nl.LinkByIndex(d.index); err == nil && link.Attrs().Statistics != nil {
 		d.lost = link.Attrs().Statistics.TxDropped - d.base
 	}
+}
+
+// SetLocal implements [hal.Steerer]. A host needs all queues of the interface, so SetLocal fails if another
+// device has one. Once it has succeeded it does not check again, so that the later of two hosts is the one that fails.
+// Inherited descriptors are not checked: the process that passes them on decides who gets which queue.
+func (d *device) SetLocal(hal.Local) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.closed {
+		return hal.ErrClosed
+	}
+	if !d.usable {
+		if err := netif.CheckOwnsQueues(d.nl, d.index, len(d.queues)); err != nil {
+			return fmt.Errorf("tap: %w", err)
+		}
+		d.usable = true
+	}
+	return nil
 }
 
 func (d *device) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {

@@ -13,7 +13,8 @@
 // On Linux packets cross as GSO packets with virtio-net headers: up to 64 KiB of TCP or UDP
 // payload in one system call, with partial checksums. That makes bulk traffic about ten times
 // as fast as vnet=off. Several queues are several descriptors, over which the kernel spreads
-// conversations.
+// conversations. Other processes can open further queues of such an interface. A host needs all of
+// them, so [hal.SetLocal], which a host calls when it starts, then fails with EBUSY.
 //
 // An interface that does not exist is created, and removed by Close unless persist is given. An
 // interface that exists is used and keeps its owner, its persistence and its MTU; Close removes

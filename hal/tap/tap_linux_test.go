@@ -276,11 +276,20 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestOpenOneMoreQueue opens one more queue of an interface that is in use.
+// TestOpenOneMoreQueue opens one more queue of an interface that is in use. Only a host cannot use it.
 func TestOpenOneMoreQueue(t *testing.T) {
 	ns := namespace(t)
 	first := netiftest.Open(t, ns, "tap:rt0?queues=2")
+	if err := hal.SetLocal(first, hal.Local{}); err != nil {
+		t.Error(err)
+	}
 	second := netiftest.Open(t, ns, "tap:rt0")
+	if err := hal.SetLocal(second, hal.Local{}); !errors.Is(err, unix.EBUSY) {
+		t.Errorf("a second host: %v", err)
+	}
+	if err := hal.SetLocal(first, hal.Local{}); err != nil {
+		t.Errorf("the first host, while the second device is open: %v", err)
+	}
 	if i := second.Info(); i.Queues != 1 || i.Mode != "vnet" {
 		t.Errorf("%+v", i)
 	}

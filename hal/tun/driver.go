@@ -23,14 +23,10 @@ func init() {
 			if err := netif.CheckName(s.Target); err != nil {
 				return nil, err
 			}
-			p, err := openInterface(config{
+			return openInterface(config{
 				name: s.Target, hosts: s.Prefixes("host"), persist: s.Bool("persist", false),
 				owner: s.Text("owner", ""), netns: s.Text("netns", ""), mtu: s.Int("mtu", 0),
 			})
-			if err != nil {
-				return nil, err
-			}
-			return New(p)
 		},
 		Probe: probe,
 	})

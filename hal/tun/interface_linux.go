@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"syscall"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
@@ -21,15 +23,50 @@ const readBatch = 32
 
 // iface is a TUN interface of the kernel: a Packets.
 type iface struct {
-	name string
-	mtu  int
-	file *os.File        // for Close, which ends a Read
-	raw  syscall.RawConn // of file
-	nl   *netlink.Handle
-	undo []func() // restore an interface that existed before
+	name  string
+	index int
+	mtu   int
+	file  *os.File        // for Close, which ends a Read
+	raw   syscall.RawConn // of file
+	nl    *netlink.Handle
+	undo  []func() // restore an interface that existed before
 }
 
-func openInterface(c config) (Packets, error) {
+// An interfaceDevice is the device of an iface.
+type interfaceDevice struct {
+	*device
+	iface *iface
+
+	mu     sync.Mutex // guards the fields below, and keeps the interface open
+	closed bool
+	usable bool // for a host: see SetLocal
+}
+
+// SetLocal implements [hal.Steerer]. A host needs all packets of the interface, so SetLocal fails if another device has
+// a queue of it. Once it has succeeded it does not check again, so that the later of two hosts is the one that fails.
+func (d *interfaceDevice) SetLocal(hal.Local) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.closed {
+		return hal.ErrClosed
+	}
+	if !d.usable {
+		if err := netif.CheckOwnsQueues(d.iface.nl, d.iface.index, 1); err != nil {
+			return fmt.Errorf("tun: %w", err)
+		}
+		d.usable = true
+	}
+	return nil
+}
+
+func (d *interfaceDevice) Close() error {
+	d.mu.Lock()
+	d.closed = true
+	d.mu.Unlock()
+	return d.device.Close()
+}
+
+func openInterface(c config) (hal.Device, error) {
 	owner, err := netif.UserID(c.owner)
 	if err != nil {
 		return nil, err
@@ -50,7 +87,11 @@ func openInterface(c config) (Packets, error) {
 	if err != nil {
 		return nil, err
 	}
-	return i, nil
+	d, err := New(i)
+	if err != nil {
+		return nil, err
+	}
+	return &interfaceDevice{device: d.(*device), iface: i}, nil
 }
 
 // open attaches to the interface and gives it the addresses of c. It applies the other settings only to an
@@ -128,7 +169,7 @@ func (i *iface) open(c config, owner int) error {
 	if link, err = i.nl.LinkByName(i.name); err != nil {
 		return fmt.Errorf("interface %s: %w", i.name, err)
 	}
-	i.mtu = link.Attrs().MTU
+	i.index, i.mtu = link.Attrs().Index, link.Attrs().MTU
 	if !existed && c.persist { // last, so that a failed open leaves nothing behind
 		if err := unix.IoctlSetInt(fd, unix.TUNSETPERSIST, 1); err != nil {
 			return fmt.Errorf("interface %s: persistence: %w", i.name, err)

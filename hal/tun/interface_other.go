@@ -9,7 +9,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 )
 
-func openInterface(config) (Packets, error) { return nil, probe() }
+func openInterface(config) (hal.Device, error) { return nil, probe() }
 
 func probe() error {
 	return fmt.Errorf("the driver tun opens interfaces on Linux only, not on %s (a program can pass wireguard-go's tun.Device to tun.New): %w", runtime.GOOS, hal.ErrNotSupported)
