@@ -14,6 +14,9 @@ const (
 	// lostAfter is how long no packet may come out before the others count as dropped. It is short, because any sender of
 	// invalid datagrams can fill a window.
 	lostAfter = time.Millisecond
+
+	// flushTimeout is how long Close waits for the packets that are inside. It has to end, because some may have been dropped.
+	flushTimeout = time.Second
 )
 
 // A window limits the packets of one direction that are inside of wireguard-go. Each takes a buffer of 64 KiB there, and
@@ -42,6 +45,13 @@ func (w *window) wait() {
 				w.inside.Store(0)
 			}
 		}
+	}
+}
+
+// flush waits until all packets have come out, at most for flushTimeout. It polls, because wait may take the tokens.
+func (w *window) flush() {
+	for begin := time.Now(); w.inside.Load() > 0 && time.Since(begin) < flushTimeout; {
+		time.Sleep(lostAfter)
 	}
 }
 

@@ -245,6 +245,15 @@ func (d *device) Stats() hal.Stats {
 	return s
 }
 
+// Close implements [hal.Device]. It first lets wireguard-go send the packets that it has read, such as the resets of a host
+// that closes.
+func (d *device) Close() error {
+	if !d.Tx.Closed() {
+		d.out.flush()
+	}
+	return d.BlockingDevice.Close()
+}
+
 // stop ends the goroutines and closes the sockets. Close calls it.
 func (d *device) stop() {
 	d.log.Store(nil) // packets that are under way fail now

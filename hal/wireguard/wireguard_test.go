@@ -107,6 +107,27 @@ func TestTwoHosts(t *testing.T) {
 	}
 }
 
+// The resets of a host that closes are not lost inside wireguard-go.
+func TestCloseResetsPeers(t *testing.T) {
+	server := openHost(t, core.Config{HAL: specOf(t, serverFile)})
+	client := openHost(t, core.Config{HAL: specOf(t, clientFile+"Endpoint = 127.0.0.1:"+portOf(server))})
+	ln := must(server.Net().Listen("tcp", ":7"))
+	var conns []net.Conn
+	for range 100 {
+		conns = append(conns, must(client.Net().Dial("tcp", "10.9.0.1:7")))
+		must(ln.Accept())
+	}
+	if err := server.Close(); err != nil {
+		t.Error(err)
+	}
+	for i, c := range conns {
+		c.SetDeadline(time.Now().Add(guard))
+		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+			t.Fatalf("connection %d: %v", i, err)
+		}
+	}
+}
+
 func TestConfigurationOfFileAndFlags(t *testing.T) {
 	spec := specOf(t, clientFile+"[Interface]\nMTU = 1300\nDNS = 10.9.0.1, corp.example\n")
 	summary := func(host *core.Host) string {
