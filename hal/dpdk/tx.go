@@ -6,6 +6,8 @@ package dpdk
 import "C"
 
 import (
+	"time"
+
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
 )
@@ -17,6 +19,11 @@ type txQueue struct {
 	c        *C.struct_rt_txq
 	order    []uint16 // c.order
 	oneFrame int      // the longest packet that is neither a chain nor a GSO packet
+
+	// For Unsent.
+	counted   uint64    // packets that the port had taken at countedAt
+	countedAt time.Time // when Unsent last found new ones
+	inRing    int       // how many of them may have been in the ring then
 }
 
 // maxOrder is the number of frames after which no packet is added to a call of C. The last
@@ -243,6 +250,23 @@ func (q *txQueue) Flush() error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.checkOpen()
+}
+
+// ringTime is how long a port may need to send a full ring. At 1 Gbit/s that takes 6 ms.
+const ringTime = 20 * time.Millisecond
+
+// Unsent implements [hal.Buffered]. Stopping a port discards its ring, and most of DPDK's drivers cannot report what that
+// holds. So the result is an estimate: packets count for ringTime after Unsent has first found them.
+func (q *txQueue) Unsent() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if taken := q.packets.Load(); taken != q.counted {
+		q.counted, q.countedAt, q.inRing = taken, time.Now(), int(min(taken-q.counted, descriptors))
+	}
+	if !q.isOpen() || time.Since(q.countedAt) >= ringTime {
+		return 0
+	}
+	return q.inRing
 }
 
 func (q *txQueue) Release(fs []hal.Frame) {
