@@ -204,8 +204,10 @@ func (c *Conn) nextPayload(seg *Segment, now int64) bool {
 	if !r.probeDue && !s.pacer.allows(p, now) {
 		return false
 	}
-	if s.next == s.acked {
+	if part.start == s.acked { // the timer runs for the last transmission of the first byte, as on Linux
 		s.timerFrom = now
+	}
+	if s.next == s.acked {
 		s.delivery.begin(now)
 	}
 	if isNew {

@@ -45,6 +45,7 @@ func (c *Conn) receiveAck(seg *Segment, seq, ack, now int64) {
 	if a.Advanced {
 		s.board.ack(ack, &d)
 		s.acked, s.progressAt, c.softErr = ack, now, nil
+		s.timerFrom = now // RFC 6298, section 5.3; a SACK does not restart the timer
 		s.drop(min(ack, s.end))
 	}
 	fillsGap := d.resent
@@ -55,7 +56,7 @@ func (c *Conn) receiveAck(seg *Segment, seq, ack, now int64) {
 		a.Delivered = s.countDuplicates(isDuplicate, d.bytes)
 	}
 	if d.bytes > 0 {
-		s.timerFrom, s.recovery.probed = now, false
+		s.recovery.probed = false
 	}
 	probably, surely := c.answers(seg, &d.newest, now)
 	if surely && (c.sack || !fillsGap || d.newest.resent) { // without SACK, the bytes behind a gap are acknowledged late

@@ -202,7 +202,8 @@ const minProbeTimeout = 10 * time.Millisecond
 func (c *Conn) probeAt() int64 {
 	s := &c.snd
 	r := &s.recovery
-	if !c.sack || r.probed || r.state == timedOut || r.reorderAt != Never || s.board.inFlight == 0 || s.path.SRTT == 0 {
+	if !c.sack || r.probed || r.state == timedOut || r.reorderAt != Never || s.board.inFlight == 0 || s.path.SRTT == 0 ||
+		s.board.isReneged() {
 		return Never
 	}
 	wait := max(2*s.path.SRTT, s.path.SRTT+minProbeTimeout)

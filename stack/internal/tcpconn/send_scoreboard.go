@@ -195,12 +195,16 @@ func (b *scoreboard) unmarkLost() {
 	}
 }
 
-// forgetSACKs makes all records unacknowledged if the peer has dropped bytes that it had reported (RFC 2018, section 8).
+// isReneged reports whether the peer seems to have dropped bytes that it had reported by SACK (RFC 2018, section 8): its
+// cumulative ACK stops at them.
+func (b *scoreboard) isReneged() bool { return b.sacked > 0 && b.at(b.base).sacked > 0 }
+
+// forgetSACKs makes all records unacknowledged if the peer has reneged.
 func (b *scoreboard) forgetSACKs() {
-	all := b.records.items()
-	if len(all) == 0 || all[0].sacked == 0 {
+	if !b.isReneged() {
 		return
 	}
+	all := b.records.items()
 	for i := range all {
 		if all[i].sacked > 0 {
 			all[i].sacked = 0

@@ -37,7 +37,7 @@ func (c *Conn) Deadline() int64 {
 func (c *Conn) IsDueBefore(t int64) bool {
 	s := &c.snd
 	if s.path.InFlight > 0 && s.board.inFlight <= s.path.MSS && t <= s.timerFrom+int64(ackDelay) && t-s.progressAt <= int64(giveUp) &&
-		s.recovery.state == open && s.recovery.reorderAt == Never && !s.pacer.waits && c.UserTimeout == 0 {
+		s.recovery.state == open && s.board.sacked == 0 && s.recovery.reorderAt == Never && !s.pacer.waits && c.UserTimeout == 0 {
 		return false
 	}
 	return c.Deadline() < t
@@ -75,6 +75,9 @@ func (c *Conn) failByTimeout() { c.fail(cmp.Or(c.softErr, error(syscall.ETIMEDOU
 func (s *sender) timeoutAt() int64 {
 	if s.acked == s.next && s.edge > s.next {
 		return Never
+	}
+	if s.board.isReneged() { // a peer may also acknowledge such bytes in several ACKs, so Linux waits this long too
+		return s.timerFrom + int64(max(s.path.SRTT/2, minProbeTimeout))
 	}
 	return s.timerFrom + int64(s.rtt.timeout(&s.path))
 }
