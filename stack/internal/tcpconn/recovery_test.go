@@ -131,3 +131,21 @@ func TestPauseAtAClosedWindowCountsOnce(t *testing.T) {
 		t.Errorf("the window is %d, want half of %d", got, before.Window)
 	}
 }
+
+// A closed connection waits for a peer that answers the probes of its zero window, unless memory is short (RFC 6429).
+func TestClosedConnectionYieldsMemory(t *testing.T) {
+	for pressure, want := range map[Pressure]State{0: FinWait1, Scarce: Failed} {
+		var c Conn
+		c.Init(Handshake{MSS: 1000, Congestion: "cubic"}, Options{ReadBuffer: 1000, WriteBuffer: 1000, Pressure: pressure}, new(Shared), 0)
+		c.Write(make([]byte, 1000), 0)
+		c.Close(0)
+		for now := c.Deadline(); now < int64(time.Hour); now = c.Deadline() {
+			if c.Tick(now); c.Next(new(Segment), now) {
+				c.Receive(&Segment{Flags: ACK}, nil, now)
+			}
+		}
+		if c.State() != want {
+			t.Errorf("pressure %d: state %d after an hour, want %d", pressure, c.State(), want)
+		}
+	}
+}

@@ -83,13 +83,13 @@ func (s *sender) timeoutAt() int64 {
 }
 
 // giveUpAt returns when a connection whose bytes are not acknowledged fails. A window may stay closed for as long as the
-// peer answers (RFC 9293, section 3.8.6.1), unless no program waits for it any more (RFC 6429).
+// peer answers (RFC 9293, section 3.8.6.1), unless the program has closed the connection and memory is short (RFC 6429).
 func (c *Conn) giveUpAt() int64 {
 	s := &c.snd
 	switch {
 	case c.UserTimeout > 0:
 		return after(s.progressAt, c.UserTimeout)
-	case s.edge <= s.acked && !c.orphan:
+	case s.edge <= s.acked && (!c.orphan || c.Pressure == 0):
 		return max(s.progressAt, c.heardAt) + int64(giveUp)
 	}
 	return s.progressAt + int64(giveUp)
