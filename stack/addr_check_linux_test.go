@@ -1,11 +1,16 @@
 package stack
 
 import (
+	"context"
 	"errors"
+	"fmt"
+	"net"
 	"net/netip"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
@@ -30,5 +35,43 @@ func TestKernelHasTheAddress(t *testing.T) {
 			t.Errorf("%s: ready: %v", at, err)
 		}
 		h.Close()
+	}
+}
+
+// A service listens when its host is ready. Clients that arrive before are not refused, so they repeat their SYN.
+func TestClientsAreNotRefusedBeforeReady(t *testing.T) {
+	needs(t)
+	for _, cfg := range []Config{{TCP: TCPRingtail}, {TCP: TCPGVisor}, {Cores: 2}} {
+		t.Run(fmt.Sprintf("TCP %q, cores %d", cfg.TCP, cfg.Cores), func(t *testing.T) {
+			t.Parallel()
+			ns := netlab.New(t).Namespace("a")
+			dev := openTAP(t, ns, "rt0")
+			ns.Run("ip", "addr", "add", "10.77.0.1/24", "dev", "rt0")
+			ns.Run("ip", "link", "set", "rt0", "up")
+			h := host(t, cfg, "server", dev, "10.77.0.2/24")
+			ended, end := context.WithCancel(t.Context())
+			end()
+
+			var clients sync.WaitGroup
+			for _, network := range []string{"tcp", "udp"} {
+				clients.Go(func() {
+					err := ns.Do(func() error {
+						c, err := net.Dial(network, "10.77.0.2:80")
+						if err != nil {
+							return err
+						}
+						defer c.Close()
+						c.Write([]byte("x"))
+						c.SetDeadline(time.Now().Add(time.Second))
+						_, err = c.Read(make([]byte, 1))
+						return err
+					})
+					if errors.Is(err, syscall.ECONNREFUSED) && h.Ready(ended) != nil {
+						t.Errorf("before the host is ready: %v", err)
+					}
+				})
+			}
+			clients.Wait() // the TCP client ends when it repeats its SYN to the ready host, and is refused
+		})
 	}
 }

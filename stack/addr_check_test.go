@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
@@ -136,4 +137,36 @@ func TestMovedHostIsFound(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A host that waits in vain for a router refuses its own dials at once, and those of others after quietStart.
+func TestQuietStartEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		da, db, err := loopback.Pair(loopback.Config{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		client := host(t, Config{}, "client", da, "10.0.0.1/24")
+		server, err := New(Config{Interfaces: []Interface{{Device: cable{db}, Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.2/24")}, SLAAC: true}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer server.Close()
+		dial := func(from *Host) flight {
+			f := submit(from, api.Request{Kind: api.KindConnect, Sock: socketOf(t, from, api.TCP4), Addr: netip.MustParseAddrPort("10.0.0.2:80")})
+			time.Sleep(100 * time.Millisecond)
+			return f
+		}
+		isRefused := func(f flight) bool { return len(f.done) > 0 && errors.Is((<-f.done).Err, syscall.ECONNREFUSED) }
+		if !isRefused(dial(server)) {
+			t.Error("the host's own dial is not refused")
+		}
+		if isRefused(dial(client)) {
+			t.Error("a dial is refused before the host is ready")
+		}
+		time.Sleep(quietStart)
+		if !isRefused(dial(client)) {
+			t.Errorf("a dial is not refused after %v", quietStart)
+		}
+	})
 }

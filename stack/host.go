@@ -162,6 +162,7 @@ func newHost(cfg Config) (*Host, error) {
 		}
 		return nil, err
 	}
+	hosts[0].startQuietly(hosts, cfg)
 	for _, h := range hosts {
 		if cfg.Sim != nil {
 			close(h.pollerEnded) // the simulation calls Drive instead

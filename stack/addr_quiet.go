@@ -1,0 +1,36 @@
+package stack
+
+import (
+	"slices"
+	"time"
+
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
+)
+
+// quietStart is how long a host that is not ready ignores packets to closed ports. The address checks take up to five
+// seconds. The limit is for a host that waits in vain for a router or a DHCP server.
+const quietStart = 10 * time.Second
+
+// startQuietly makes the host ignore segments and datagrams to closed ports until it is ready. A service listens only then,
+// so a reset or an ICMP error would refuse its clients at every restart. A client that gets no answer repeats its SYN.
+// Simulations, wires in memory and hosts without the address check answer at once.
+func (h *Host) startQuietly(cores []*Host, cfg Config) {
+	if !slices.ContainsFunc(cfg.Interfaces, cfg.checksIPv4) {
+		return
+	}
+	for _, c := range cores {
+		ignores := func(id stack.TransportEndpointID, pkt *stack.PacketBuffer) bool {
+			select {
+			case <-h.readiness.done:
+				return false
+			default:
+				isOwn := c.st.CheckLocalAddress(0, pkt.NetworkProtocolNumber, id.RemoteAddress) != 0
+				return !isOwn && c.clock.nanos() < int64(quietStart)
+			}
+		}
+		c.st.SetTransportProtocolHandler(tcp.ProtocolNumber, ignores)
+		c.st.SetTransportProtocolHandler(udp.ProtocolNumber, ignores)
+	}
+}
