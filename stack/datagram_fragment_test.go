@@ -3,11 +3,15 @@ package stack
 import (
 	"encoding/binary"
 	"net/netip"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/hal/offload"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
 // The fragments of each datagram have an ID of their own. Otherwise a receiver that misses a
@@ -58,6 +62,35 @@ func TestFragmentsBelongTogether(t *testing.T) {
 		}
 		if len(ids) < 2 || ids[0] { // they are random, so two may be the same
 			t.Errorf("%v: the IDs of four datagrams: %v", network, ids)
+		}
+	}
+}
+
+// An ICMP error about a reassembled packet quotes an IP header with a valid checksum.
+func TestErrorQuotesReassembledHeader(t *testing.T) {
+	for _, cores := range []int{1, 2} {
+		for name, protocol := range map[string]byte{"closed port": 17, "unknown protocol": 253} {
+			c := newWorld(t, 1).newPeer(Config{Cores: cores}, "IPv4")
+			var quoted header.IPv4
+			c.stations = append(c.stations, func(frame []byte) {
+				if h, _ := offload.Parse(frame); h.ICMPType == uint8(header.ICMPv4DstUnreachable) {
+					quoted = frame[h.L4+header.ICMPv4MinimumSize:]
+				}
+			})
+			whole := udp4(c.peerAddr, c.hostAddr, make([]byte, 24))
+			for offset, flags := range map[int]uint8{0: header.IPv4FlagMoreFragments, 16: 0} {
+				fragment := header.IPv4(slices.Concat(whole[:20], whole[20+offset:][:16]))
+				fragment[9] = protocol
+				fragment.SetTotalLength(uint16(len(fragment)))
+				fragment.SetFlagsFragmentOffset(flags, uint16(offset))
+				fragment.SetChecksum(0)
+				fragment.SetChecksum(^fragment.CalculateChecksum())
+				c.send(ether(c.world.mac(), c.mac, 0x0800, fragment))
+			}
+			c.until("an error arrives", time.Second, func() bool { return quoted != nil })
+			if !quoted.IsChecksumValid() || int(quoted.TotalLength()) != len(whole) {
+				t.Errorf("%s, %d cores: the quoted header is %x", name, cores, quoted[:20])
+			}
 		}
 	}
 }

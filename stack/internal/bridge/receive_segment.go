@@ -16,6 +16,12 @@ func (d *transportDispatcher) DeliverTransportPacket(transport tcpip.TransportPr
 		d.stack.Stats().TCP.InvalidSegmentsReceived.Increment()
 		return stack.TransportPacketHandled
 	}
+	if !pkt.RXChecksumValidated && pkt.NetworkProtocolNumber == header.IPv4ProtocolNumber {
+		// gVisor changes the header of a reassembled packet but not its checksum, and an ICMP error would quote it.
+		ip := header.IPv4(pkt.NetworkHeader().Slice())
+		ip.SetChecksum(0)
+		ip.SetChecksum(^ip.CalculateChecksum())
+	}
 	switch {
 	case d.isForOtherCore(transport, pkt):
 	case transport == header.TCPProtocolNumber && len(pkt.TransportHeader().Slice()) >= header.TCPMinimumSize:
