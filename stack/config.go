@@ -172,8 +172,9 @@ type Limits struct {
 	// MemoryPerPeer is the same for the connections with one address, or one IPv6
 	// /64, whichever side opened them. Zero: 256 MiB.
 	MemoryPerPeer int
-	// Backlog limits the bytes that wait while the device is full. Packets with data
-	// may exceed it by a quarter. Zero: 8 MiB.
+	// Backlog limits the bytes that wait while the device is full. The host's own packets
+	// with data may exceed it by a quarter. Forwarded packets wait in a second queue, and are
+	// dropped when both queues together reach the limit. Zero: 8 MiB.
 	Backlog int
 	// Neighbors is how many neighbours the host keeps as long as they are reachable.
 	// Of any others it keeps the last 512 of each interface and family, and resolves

@@ -11,6 +11,7 @@ import (
 
 // write sends a packet, in fragments if it is longer than its path MTU. gVisor fragments to the interface's MTU only.
 func (i *ipInterface) write(r *stack.Route, pkt *stack.PacketBuffer) tcpip.Error {
+	markForwardedFragment(r, pkt)
 	if i.paths.nonEmpty.Load() {
 		if mtu := i.fragmentMTU(r, pkt); mtu > 0 {
 			return i.writeFragments(r, pkt, mtu)

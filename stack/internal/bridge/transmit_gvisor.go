@@ -44,6 +44,8 @@ func (br *Bridge) sendInOrder(pkt *stack.PacketBuffer) {
 		br.drops.add("tx-device-gone")
 	case t.closed:
 		br.drops.add("tx-closed")
+	case pkt.NetworkPacketInfo.IsForwardedPacket:
+		br.forward(pkt)
 	case t.waiting():
 		br.enqueue(pkt)
 	case !t.begin(br, pkt): // it was dropped
@@ -87,13 +89,19 @@ func (br *Bridge) enqueue(pkt *stack.PacketBuffer) {
 		br.drops.add("tx-backlog-full")
 		return
 	}
-	t.bytes += size
+	t.appendBacklog(pkt.IncRef())
+	t.shareBacklog(size)
+}
+
+// appendBacklog takes the caller's reference to pkt.
+func (t *transmitter) appendBacklog(pkt *stack.PacketBuffer) {
+	t.bytes += pkt.Size()
 	if t.first > 0 && len(t.backlog) == cap(t.backlog) {
 		n := copy(t.backlog, t.backlog[t.first:])
 		clear(t.backlog[n:])
 		t.backlog, t.first = t.backlog[:n], 0
 	}
-	t.backlog = append(t.backlog, pkt.IncRef())
+	t.backlog = append(t.backlog, pkt)
 }
 
 // backlogLimit returns the size up to which pkt may fill the backlog. It is lower for packets that
