@@ -17,6 +17,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/script"
 	"github.com/ringtail-net/ringtail/sim"
+	"github.com/ringtail-net/ringtail/stack"
 )
 
 // keptDir has a directory for each recorded release, with programs and files that must work
@@ -95,7 +96,8 @@ func goCommand(t *testing.T, dir string, args ...string) string {
 // results of that time.
 func TestPacketScriptsOfEarlierReleases(t *testing.T) {
 	for file, want := range map[string]script.Result{
-		"b3c4ae2/dialogue.pkt": {Steps: 32, Sent: 7, Received: 8, Elapsed: time.Hour + 400*time.Millisecond},
+		"b3c4ae2/dialogue.pkt":   {Steps: 32, Sent: 7, Received: 8, Elapsed: time.Hour + 400*time.Millisecond},
+		"8dffdc1/congestion.pkt": {Steps: 17, Sent: 3, Received: 4, Elapsed: time.Second},
 	} {
 		file = filepath.Join(keptDir, file)
 		text, err := os.ReadFile(file)
@@ -113,18 +115,30 @@ func TestPacketScriptsOfEarlierReleases(t *testing.T) {
 	}
 }
 
-// TestDecisionsOfEarlierReleases repeats a simulation from a list that commit b3c4ae2 wrote.
-// The list has every kind of decision. If a new version of gVisor or of Go sends other
-// frames, sim.Replay reports that, and this test must expect the report instead.
+// TestDecisionsOfEarlierReleases repeats a simulation from the lists that earlier releases wrote. Each list has every
+// kind of decision. The decisions apply to ARP and UDP only, so a change to the segments that TCP sends
+// does not affect them. If a new version of gVisor or of Go sends other frames, sim.Replay reports that, and this test
+// must expect the report instead.
 func TestDecisionsOfEarlierReleases(t *testing.T) {
-	sim.Replay(t, filepath.Join(keptDir, "b3c4ae2", "numbers.decisions"), func(w *sim.World) {
-		const want = "1 2 2 3 3 6 7 8 9 10 12 13 14 15 15 16 17 19 20 21 22 23 25 26 27 28 30 31 32 33 34 35 36 37 38 39 " +
+	for _, c := range []struct{ release, tcp, want string }{
+		{"b3c4ae2", stack.TCPGVisor, "1 2 2 3 3 6 7 8 9 10 12 13 14 15 15 16 17 19 20 21 22 23 25 26 27 28 30 31 32 33 34 35 36 37 38 39 " +
 			"40 41 42 43 44 45 46 47 48 50 49 54 55 56 57 58 59 60 61 62 63 64 65 66 67 68 73 74 76 76 77 78 79 80 81 " +
-			"82 82 83 83 84 85 86 87 89 90 91 93 94 95 96 97 98"
-		if got := numbers(w); got != want {
-			w.T.Errorf("of the numbers arrive\n%s\nwant\n%s", got, want)
-		}
-	})
+			"82 82 83 83 84 85 86 87 89 90 91 93 94 95 96 97 98"},
+		{"8dffdc1", stack.TCPRingtail, "0 1 2 3 4 5 6 7 8 9 10 11 12 13 13 14 15 16 17 18 19 20 21 22 23 24 25 26 30 31 32 34 35 36 37 38 39 " +
+			"40 41 42 43 44 44 45 46 47 48 49 50 54 55 56 58 58 57 59 60 61 62 63 64 65 66 67 68 69 73 74 75 76 " +
+			"77 79 82 83 84 86 87 89 90 91 92 93 94 95 96 97 98 99"},
+	} {
+		t.Run(c.release, func(t *testing.T) {
+			sim.Replay(t, filepath.Join(keptDir, c.release, "numbers.decisions"), func(w *sim.World) {
+				if got := numbers(w); got != c.want {
+					w.T.Errorf("of the numbers arrive\n%s\nwant\n%s", got, c.want)
+				}
+				if got := w.Host("another").Stats().TCP.Implementation; got != c.tcp {
+					w.T.Errorf("hosts use the TCP %q, want %q", got, c.tcp)
+				}
+			})
+		})
+	}
 }
 
 // numbers sends 100 datagrams with numbers over a bad network, and returns which arrive, in

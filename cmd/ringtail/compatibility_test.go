@@ -105,23 +105,30 @@ func keep(t *testing.T, file string, lines map[string]bool) {
 	}
 }
 
-// TestConfigOfEarlierReleases runs serve with a config file of commit b3c4ae2. The file also has
+// TestConfigOfEarlierReleases runs serve with the config files of earlier releases. The files also have
 // keys of other commands.
 func TestConfigOfEarlierReleases(t *testing.T) {
 	testenv.Slow(t, "duplicate address detection")
-	_, errOut := background(t, nil, "serve", "--config", filepath.Join(keptDir, "b3c4ae2", "config.json"))
-	if want := "ready: 10.0.0.1/24, fd00::1/64, net face"; !strings.Contains(errOut.String(), want) {
-		t.Errorf("%q does not say %q", errOut, want)
-	}
-	client := strings.Fields("nc -N 10.0.0.1 80 --addr 10.0.0.2/24 --hal loopback:compatibility")
-	got := runWith(context.Background(), "GET /stats HTTP/1.0\r\n\r\n", nil, client...)
-	_, body, _ := strings.Cut(got.out, "\r\n\r\n")
-	var s services.Snapshot
-	if err := json.Unmarshal([]byte(body), &s); err != nil {
-		t.Fatalf("%v: %+v", err, got)
-	}
-	if i := s.Host.Interfaces[0]; s.Host.Host != "kept" || i.MTU != 1400 {
-		t.Errorf("the host is %s, its MTU %d: the file says kept, 1400", s.Host.Host, i.MTU)
+	for _, c := range []struct{ release, wire, ready, host string }{
+		{"b3c4ae2", "compatibility", "ready: 10.0.0.1/24, fd00::1/64, net face", "kept, MTU 1400"},
+		{"8dffdc1", "commented", "ready: 10.0.0.1/24, net face", "commented, MTU 1300"},
+	} {
+		t.Run(c.release, func(t *testing.T) {
+			_, errOut := background(t, nil, "serve", "--config", filepath.Join(keptDir, c.release, "config.json"))
+			if !strings.Contains(errOut.String(), c.ready) {
+				t.Errorf("%q does not say %q", errOut, c.ready)
+			}
+			client := strings.Fields("nc -N 10.0.0.1 80 --addr 10.0.0.2/24 --no-address-check --hal loopback:" + c.wire)
+			got := runWith(context.Background(), "GET /stats HTTP/1.0\r\n\r\n", nil, client...)
+			_, body, _ := strings.Cut(got.out, "\r\n\r\n")
+			var s services.Snapshot
+			if err := json.Unmarshal([]byte(body), &s); err != nil {
+				t.Fatalf("%v: %+v", err, got)
+			}
+			if host := fmt.Sprintf("%s, MTU %d", s.Host.Host, s.Host.Interfaces[0].MTU); host != c.host {
+				t.Errorf("the host is %s, but the file has %s", host, c.host)
+			}
+		})
 	}
 }
 

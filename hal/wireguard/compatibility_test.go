@@ -1,0 +1,32 @@
+package wireguard
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/ringtail-net/ringtail/hal"
+)
+
+// TestFileOfEarlierReleases checks what programs rely on, since the package exports no name: the import registers
+// the driver, and the driver reads a file with every setting of release 8dffdc1.
+func TestFileOfEarlierReleases(t *testing.T) {
+	if !slices.ContainsFunc(hal.Drivers(), func(d hal.Driver) bool { return d.Name == "wireguard" }) {
+		t.Error("the package does not register the driver wireguard")
+	}
+	r, err := os.Open("../../testdata/compatibility/8dffdc1/wg0.conf")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	f, err := parseFile(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = "[10.9.0.2/24 fd09::2/64] [10.9.0.1] [corp.example] 1380 [10.9.0.0/24 fd09::/64] 127.0.0.1 51820"
+	p := f.peers[0]
+	if got := fmt.Sprintf("%v %v %v %d %v %s %d", f.addrs, f.dns, f.search, f.mtu, p.allowed, p.host, p.port); got != want {
+		t.Errorf("the file is read as\n%s\nwant\n%s", got, want)
+	}
+}
