@@ -18,7 +18,7 @@ import (
 // serve is the service in README.md. The flags choose the device. When ctx ends, the service
 // drains until limit ends.
 func serve(ctx, limit context.Context, cfg ringtail.Config, server *http.Server) error {
-	host, err := ringtail.Open(cfg) // cfg.RegisterFlags(flag.CommandLine) adds --hal, --addr, …
+	host, err := ringtail.Open(cfg) // cfg.RegisterAllFlags("", flag.CommandLine) adds --hal, --addr, …
 	if err != nil {
 		return err
 	}

@@ -26,7 +26,11 @@ func (k Key) row() Row {
 // columns returns the columns that both tables have.
 func (r Ratio) columns() string {
 	against := cmp.Or(opponents[r.Against], strings.TrimPrefix(r.Against, r.Peer+At))
-	return fmt.Sprintf("| %s | %s | %s | %s | %s", r.row().Work, r.amount(r.Sides[0]), against, r.amount(r.Sides[1]), r.text())
+	s := fmt.Sprintf("| %s | %s | %s | %s | %s", r.row().Work, r.amount(r.Sides[0]), against, r.amount(r.Sides[1]), r.text())
+	if r.ClientLimits {
+		s += " ‡"
+	}
+	return s
 }
 
 // amount returns a figure of the row with three digits and its unit.
@@ -63,7 +67,8 @@ func (r Ratio) text() string {
 
 // notes returns the paragraph below a table.
 func (r *Result) notes(table string) string {
-	s := "\n" + r.About + "\n"
+	s := "\n" + r.About + "\n" +
+		"A ratio is the median of the ratios of the single rounds, so it can differ from the ratio of the two medians beside it.\n"
 	if strings.Contains(table, "‡") {
 		s += "‡ The client used its whole processor: a faster server would not show.\n"
 	}
@@ -75,12 +80,9 @@ func (r *Result) notes(table string) string {
 
 // Table returns all rows in Markdown. A target that the median misses is bold.
 func (r *Result) Table() string {
-	s := "| work | Ringtail | against | which has | ratio (quartiles) | must | goal |\n|---|---|---|---|---|---|---|\n"
+	s := "| workload, device, API | Ringtail | against | its result | ratio (quartiles) | must | goal |\n|---|---|---|---|---|---|---|\n"
 	for _, ratio := range r.Ratios {
 		s += ratio.columns()
-		if ratio.ClientLimits {
-			s += " ‡"
-		}
 		for _, target := range []float64{ratio.row().Must, ratio.row().Goal} {
 			switch {
 			case target == 0:
@@ -98,13 +100,11 @@ func (r *Result) Table() string {
 
 // Readme returns the rows of README.md in Markdown.
 func (r *Result) Readme() string {
-	s := "| work | Ringtail | against | which has | above 1 Ringtail is better (quartiles) |\n|---|---|---|---|---|\n"
+	s := "| workload, device, API | Ringtail | against | its result | ratio (quartiles); above 1 Ringtail is better |\n|---|---|---|---|---|\n"
 	for _, ratio := range r.Ratios {
 		if ratio.row().Readme {
 			s += ratio.columns() + " |\n"
 		}
 	}
-	return s + r.notes(s) + "Over memif, DPDK's shared memory, Ringtail is at both ends, with a processor for each. Elsewhere it is the server, and\n" +
-		"the kernel the client. C and Go's net use the kernel at both ends of a veth pair.\n" +
-		"`go -C bench run -tags dpdk .` measures [all rows](docs/benchmarks.md), as root.\n"
+	return s + r.notes(s)
 }
