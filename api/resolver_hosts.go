@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/netip"
 	"strings"
+	"unicode"
 
 	"github.com/ringtail-net/ringtail/internal/textfile"
 )
@@ -17,9 +18,9 @@ const maxHostsFile = 256 << 20
 
 // ParseHosts reads a hosts file, as in hosts(5), for [Names]: each line has an address and its
 // names; # begins a comment. A name may be in several lines and has the addresses of all of them.
-// Lines with a mistake are skipped, as by package net and glibc. To report them, use
-// [ParseHostsFunc]. The error is that of r, or reports a file that is binary, in UTF-16, or larger
-// than 256 MiB.
+// Lines with a mistake are skipped, as by package net and glibc. A control character in a name or an
+// address is a mistake too. To report skipped lines, use [ParseHostsFunc]. The error is that of r, or
+// reports a file that is binary, in UTF-16, or larger than 256 MiB.
 func ParseHosts(r io.Reader) (map[string][]netip.Addr, error) {
 	return ParseHostsFunc(r, func(error) {})
 }
@@ -63,6 +64,11 @@ func parseHostsLine(line string) (addr netip.Addr, names []string, err error) {
 	fields := strings.Fields(line)
 	if len(fields) == 0 {
 		return addr, nil, nil
+	}
+	for _, field := range fields { // the address too, because netip accepts any text as a zone
+		if strings.ContainsFunc(field, unicode.IsControl) {
+			return addr, nil, fmt.Errorf("%.60q contains a control character", field)
+		}
 	}
 	if addr, err = netip.ParseAddr(fields[0]); err != nil {
 		return addr, nil, fmt.Errorf("%.60q is no address", fields[0])

@@ -50,6 +50,11 @@ func TestParseHostsSkipsMistakes(t *testing.T) {
 		"10.0.0.1 # web":   "line 2: 10.0.0.1 has no name: write it behind the address",
 		"010.0.0.1 octal":  `line 2: "010.0.0.1" is no address`,
 		"10.0.0.0/8 range": `line 2: "10.0.0.0/8" is no address`,
+
+		"10.0.0.1 a b\x00c":    `line 2: "b\x00c" contains a control character`,
+		"10.0.0.1 \x1b[0mweb":  `line 2: "\x1b[0mweb" contains a control character`,
+		"10.0.0.1 web\u009b":   `line 2: "web\u009b" contains a control character`,
+		"fe80::1%e\x00 router": `line 2: "fe80::1%e\x00" contains a control character`,
 	} {
 		text := "10.0.0.2 before\n" + line + "\n10.0.0.3 after"
 		var skipped []string
@@ -106,6 +111,8 @@ func TestManyAddressesOfAName(t *testing.T) {
 func FuzzParseHosts(f *testing.F) {
 	f.Add("127.0.0.1 localhost\n::1 localhost ip6-localhost # yes\n")
 	f.Add("fe80::1%lo0 A a. a\n\n#")
+	f.Add("# not binary at first\n:: \x00")
+	f.Add("# not binary at first\n::%\x00 a")
 	f.Fuzz(func(t *testing.T, text string) {
 		hosts, err := api.ParseHosts(strings.NewReader(text))
 		if err != nil {
