@@ -56,7 +56,15 @@ func (l *LibOS) newWaiter() *waiter {
 	w := l.idleWaiters.back.of // the last one is in the processor's cache
 	w.place.remove()
 	w.Reset()
-	w.group, w.left, w.NeverLeads = l.near.lib.group, 0, l.closed
+	w.group, w.left, w.NeverLeads, w.ReusesContext = l.near.lib.group, 0, l.closed, false
+	return w
+}
+
+// newQueueWaiter is newWaiter for a wait of the queue API. A loop passes the same context to each of its waits, and these
+// must not allocate.
+func (l *LibOS) newQueueWaiter() *waiter {
+	w := l.newWaiter()
+	w.ReusesContext = true
 	return w
 }
 

@@ -61,6 +61,8 @@ type Completion struct {
 // polls once. It fails with EINVAL if the token is void, because it never existed, was dropped or its
 // completion was taken, with EBUSY if another goroutine waits for it, with the error of ctx, and with
 // [ErrDeadlock].
+//
+// So that a loop of waits does not allocate, the host keeps the context of the latest wait until that context ends.
 func (l *LibOS) Wait(ctx context.Context, id Token) (done Completion, err error) {
 	err = l.waitInto(ctx, id, &done)
 	return done, err
@@ -116,7 +118,7 @@ func (l *LibOS) unlockAndSend() {
 func (l *LibOS) WaitAny(ctx context.Context, ids []Token) (int, Completion, error) {
 	l.mu.Lock()
 	defer l.unlockAndSend()
-	w := l.newWaiter()
+	w := l.newQueueWaiter()
 	defer l.freeWaiter(w)
 	n, err := l.reserve(w, ids)
 	if err == nil && l.firstDone(ids) < 0 {
@@ -145,7 +147,7 @@ func (l *LibOS) WaitAll(ctx context.Context, ids []Token) ([]Completion, error) 
 	}
 	l.mu.Lock()
 	defer l.unlockAndSend()
-	w := l.newWaiter()
+	w := l.newQueueWaiter()
 	defer l.freeWaiter(w)
 	n, err := l.reserve(w, ids)
 	if err == nil {
@@ -275,7 +277,7 @@ func (l *LibOS) takeReady(out []Completion) int {
 
 // waitReady waits until there is a completion in the queue. l.mu is held.
 func (l *LibOS) waitReady(ctx context.Context) error {
-	w := l.newWaiter()
+	w := l.newQueueWaiter()
 	defer l.freeWaiter(w)
 	for l.completionQueue.n == 0 {
 		if l.noneCanComplete() {

@@ -71,8 +71,7 @@ type Group struct {
 	timer         *time.Timer   // of the poller
 	openSince     time.Duration // when the role was left open; 0 if it is not open
 	lastRan       time.Duration // when a signalled follower last began to run, or the first was signalled
-	watched       <-chan struct{}
-	unwatch       func() bool
+	watched       watch         // the context whose end wakes the leader
 
 	// Two heuristics. They delay other goroutines if their assumption is wrong, so they back off.
 	leaveOpen      backoff.Backoff // assumes that a leader that leaves waits again soon
@@ -103,6 +102,11 @@ func New(c Config) *Group {
 type Waiter struct {
 	// NeverLeads is set for a waiter that must not lead.
 	NeverLeads bool
+
+	// ReusesContext is set for a waiter whose next wait will probably have the same context. The group then goes on
+	// watching that context after the wait, which saves allocations. It releases the context when the context ends, when
+	// a leader has another one, and in ReleaseContext.
+	ReusesContext bool
 
 	ch         chan struct{} // holds one signal
 	signalled  bool
@@ -275,7 +279,7 @@ func (g *Group) lead(ctx context.Context, w *Waiter) error {
 	if g.leader != w {
 		g.setLeader(w)
 	}
-	g.watch(ctx)
+	g.watch(ctx, w.ReusesContext)
 	if g.yield(w); w.signalled || ctx.Err() != nil {
 		return nil
 	}
@@ -343,6 +347,9 @@ func (g *Group) promote() {
 // setLeader makes w the leader; nil means that there is none. g.mu is held.
 func (g *Group) setLeader(w *Waiter) {
 	g.leader, g.openSince = w, 0
+	if !g.watched.isKept {
+		g.watched.release()
+	}
 	switch {
 	case w == nil && g.pollerParked:
 		g.pollerParked = false
@@ -370,33 +377,42 @@ func (g *Group) PromoteIfOpen() {
 	}
 }
 
-// watch makes the end of ctx wake the leader. It keeps the context after the wait, because most often
-// the next wait has the same. g.mu is held.
-func (g *Group) watch(ctx context.Context) {
-	if ctx.Done() == nil || ctx.Done() == g.watched {
+// A watch is the registration by which the end of a context wakes the leader. It keeps the context and its values alive.
+type watch struct {
+	done   <-chan struct{} // of the context; nil: there is none
+	stop   func() bool
+	isKept bool // it outlives its leader: see Waiter.ReusesContext
+}
+
+func (w *watch) release() {
+	if w.done != nil {
+		w.stop()
+		*w = watch{}
+	}
+}
+
+// watch makes the end of ctx wake the leader. g.mu is held.
+func (g *Group) watch(ctx context.Context, keep bool) {
+	done := ctx.Done()
+	if done == nil || done == g.watched.done {
 		return
 	}
-	g.unwatchContext()
-	g.watched = ctx.Done()
-	g.unwatch = context.AfterFunc(ctx, func() {
+	g.watched.release()
+	g.watched = watch{done: done, isKept: keep, stop: context.AfterFunc(ctx, func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
+		if g.watched.done == done {
+			g.watched.release()
+		}
 		g.wakeLeader()
-	})
+	})}
 }
 
-func (g *Group) unwatchContext() {
-	if g.unwatch != nil {
-		g.unwatch()
-		g.watched, g.unwatch = nil, nil
-	}
-}
-
-// ReleaseContext releases the context of the last wait, which the group keeps.
+// ReleaseContext releases the context that the group has kept for a waiter with ReusesContext.
 func (g *Group) ReleaseContext() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.unwatchContext()
+	g.watched.release()
 }
 
 func (g *Group) wakeLeader() {
