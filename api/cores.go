@@ -12,8 +12,9 @@ import (
 
 // PerCore returns a new LibOS for each core of the host, for a server with a loop for each. They have no lock in common.
 // Each makes its sockets on its core only. So each loop listens at the same port, and gets the connections that arrive at
-// its core. For UDP each socket needs [ReuseAddr]. A datagram that it sends to a group or as a broadcast reaches
-// the sockets of its own core, but not those of the others.
+// its core. For UDP each socket needs [ReuseAddr], and a connected socket gets its peer's datagrams wherever they arrive.
+// A datagram that a socket sends to a group or as a broadcast reaches the sockets of its own core, but not those of the
+// others.
 //
 //	for _, lib := range host.LibOS().PerCore() {
 //		go serve(lib)

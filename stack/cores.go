@@ -26,6 +26,8 @@ type cores struct {
 	streams atomic.Uint32      // counts new streams, which go to one core after the other
 	hints   hints
 
+	sharedPorts sharedPorts
+
 	mu    sync.Mutex           // a leaf
 	bound map[uint16][]binding // by port
 }

@@ -11,6 +11,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 )
 
 // A segment that finds its flow never gets here. Of the other packets, those that concern the link are copied to all cores
@@ -162,6 +163,11 @@ func (h *Host) continueSearch(p bridge.Arrival, v search) (keep bool) {
 	next, hinted := c.hints.find(hash)
 	// Linux may send a SYN again over another queue. Two cores would then answer with different numbers.
 	belongsElsewhere := isSYN && !v.isPassed && (hinted && next != c.index || !hinted && h.spreads(p, hash))
+	if p.Transport == udp.ProtocolNumber && !v.isPassed {
+		if better, ok := c.sharedPorts.otherCore(p.ID, c.index); ok {
+			next, belongsElsewhere = better, true
+		}
+	}
 	if !belongsElsewhere && h.hasSocket(p, isSYN) {
 		if v.isPassed || isSYN {
 			c.hints.set(hash, c.index)

@@ -53,8 +53,9 @@ func (s *socket) claimPort(n binding) bool {
 	return true
 }
 
-// updateClaim records the address that a stream has after a bind, a listen or a close.
+// updateClaim records the address that a socket has after a bind, a listen or a close.
 func (s *socket) updateClaim() {
+	s.updateSharedPort()
 	var n binding
 	if !s.closed && s.hasBindings() {
 		n = binding{s: s, at: s.name(s.localAddress()), listening: s.listening(), perCore: !s.forAllCores}

@@ -17,6 +17,7 @@ import (
 
 // connectEndpoint connects the socket's endpoint, and returns gVisor's result.
 func (s *socket) connectEndpoint(to tcpip.FullAddress) tcpip.Error {
+	defer s.updateSharedPort()
 	switch bound := s.localAddress(); {
 	case bound.Port == 0:
 	case s.network.Stream() && bound.Addr.Len() == 0 && s.state() == tcp.StateBound:

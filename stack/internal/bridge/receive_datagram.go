@@ -19,11 +19,15 @@ type DatagramReads interface {
 
 	// Owner returns the socket that gets all datagrams for an address, or nil if the caller has to search.
 	Owner(to tcpip.FullAddress) stack.TransportEndpoint
+
+	// IsForOtherCore reports whether a socket of another core matches a datagram better than those of this core.
+	// The datagram then takes the IP layer, which asks [IPWrapper].Keeps.
+	IsForOtherCore(id stack.TransportEndpointID) bool
 }
 
 // SetDatagramReads passes received datagrams to the pending reads of a host, if packets may bypass
 // the IP layer: see [Bridge.StartEarlyDemux]. The caller is the goroutine that calls Receive.
-func (br *Bridge) SetDatagramReads(r DatagramReads) { br.rx.reads = r }
+func (br *Bridge) SetDatagramReads(r DatagramReads) { br.rx.reads, br.rx.demux.reads = r, r }
 
 // fillDatagramRead copies the current datagram from the device's frame into the pending read of its
 // socket. It returns false if no read waits, or if gVisor has to process the packet.

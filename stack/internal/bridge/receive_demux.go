@@ -31,6 +31,7 @@ type earlyDemux struct {
 	nic        tcpip.NICID
 	tcp        segmentQueue
 	dispatcher *transportDispatcher // of a host with flows; else nil
+	reads      DatagramReads        // may be nil
 	stats      tcpip.IPStats        // gVisor's counters
 	onLink     []netip.Prefix
 	localAddrs localAddresses
@@ -54,7 +55,7 @@ func QueueSegment(st *stack.Stack, ep stack.TransportEndpoint, id stack.Transpor
 // the link have changed.
 func (br *Bridge) StartEarlyDemux(st *stack.Stack, nic tcpip.NICID, onLink []netip.Prefix, all bool) {
 	if q, ok := st.TransportProtocolInstance(tcp.ProtocolNumber).(segmentQueue); ok {
-		br.rx.demux = earlyDemux{stack: st, enabled: all, nic: nic, tcp: q, stats: st.Stats().IP, onLink: onLink, transit: br.rx.transit}
+		br.rx.demux = earlyDemux{stack: st, enabled: all, nic: nic, tcp: q, stats: st.Stats().IP, onLink: onLink, transit: br.rx.transit, reads: br.rx.reads}
 	}
 	if br.flows != nil {
 		br.rx.demux.dispatcher = inputOf(st, nic, header.IPv4ProtocolNumber).dispatcher // it serves IPv6 as well
@@ -82,6 +83,9 @@ func (d *earlyDemux) find(h *offload.Headers, id stack.TransportEndpointID, ep s
 		return nil
 	}
 	if ep == nil {
+		if h.Proto == uint8(udp.ProtocolNumber) && d.reads != nil && d.reads.IsForOtherCore(id) {
+			return nil
+		}
 		ep = d.stack.FindTransportEndpoint(network, tcpip.TransportProtocolNumber(h.Proto), id, d.nic)
 	}
 	if ep == nil {
