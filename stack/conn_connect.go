@@ -102,6 +102,7 @@ func (s *socket) dial(op *api.Op) bool {
 	if stream {
 		s.choosePort(to)
 	}
+	defer s.h.sockets.update(s)
 	s.localAddr = tcpip.FullAddress{} // connecting binds the socket to an address
 	err := s.connectEndpoint(to)
 	if _, started := err.(*tcpip.ErrConnectStarted); started {

@@ -107,7 +107,7 @@ func (h *Host) beginDrain() chan struct{} {
 // begin closes the listeners, and adds a caller.
 func (d *drain) begin(h *Host, done chan struct{}) {
 	d.begun = true
-	for s := range h.socketsInOrder() {
+	for s := range h.sockets.all() {
 		if s.listening() {
 			s.close()
 		}
@@ -117,7 +117,7 @@ func (d *drain) begin(h *Host, done chan struct{}) {
 
 // pollDrain calls checkDrain now, and again until no caller waits.
 func (h *Host) pollDrain() {
-	for _, s := range h.sockets {
+	for s := range h.sockets.all() {
 		if s.isOutgoing() && s.isSending() {
 			s.idleAfter(draining.IdleAfterWrite) // the peer's time begins when it has all bytes
 		}
@@ -202,13 +202,12 @@ func (h *Host) connsLeft() (left []draining.Conn) {
 // streams returns all TCP sockets, also closed ones whose endpoints are still sending.
 func (h *Host) streams() iter.Seq[*socket] {
 	return func(yield func(*socket) bool) {
-		for _, s := range h.sockets {
+		for s := range h.sockets.all() {
 			if s.network.Stream() && !yield(s) {
 				return
 			}
 		}
-		h.peers.sweep()
-		for _, s := range h.peers.closing {
+		for s := range h.peers.closing.all() {
 			if !yield(s) {
 				return
 			}

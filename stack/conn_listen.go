@@ -12,6 +12,7 @@ func (s *socket) listen(backlog int) error {
 		return syscall.EINVAL
 	}
 	defer s.updateClaim()
+	defer s.h.sockets.update(s)
 	if at := s.name(s.localAddress()); s.isTaken(at) || !s.claimPort(binding{at: at, listening: true}) {
 		return syscall.EADDRINUSE // it was free when the socket was bound
 	}
@@ -32,13 +33,9 @@ func (s *socket) reuseByDefault() {
 // listener gets the connections. On Linux the bind fails. Unless the program has set ReuseAddr, all
 // other streams count too, except accepted connections.
 func (s *socket) isTaken(at netip.AddrPort) bool {
-	if at.Port() == 0 {
-		return false
-	}
 	own := at.Addr().Unmap()
-	for _, o := range s.h.sockets {
-		counts := o.listening() || !s.reuseSet && o.network.Stream() && !o.countedPeer.IsValid()
-		if o == s || !counts {
+	for _, o := range s.h.sockets.byPort[at.Port()] {
+		if o == s || s.reuseSet && !o.listening() {
 			continue
 		}
 		if local := o.localAddress(); local.Port == at.Port() && s.overlaps(own, o, o.name(local).Addr()) {

@@ -104,7 +104,7 @@ func (h *Host) flowsWithMemory() []*flow {
 	for _, f := range h.flows.unaccepted {
 		addEnded(f)
 	}
-	for _, s := range h.sockets {
+	for s := range h.sockets.all() {
 		addEnded(s.flow)
 	}
 	return all
@@ -157,7 +157,7 @@ func (h *Host) limitMemory() {
 	levels, next, tell := m.shared.update(h.coreIndex(), held, h.limits)
 	m.levels = levels
 	h.resize(all)
-	m.bytesSinceCheck, m.next = 0, max(next, 1024*max(len(all)+h.flows.table.n, len(h.sockets)))
+	m.bytesSinceCheck, m.next = 0, max(next, 1024*max(len(all)+h.flows.table.n, h.sockets.n))
 	if tell {
 		h.onOtherCores(func(c *Host) {
 			if !c.closed {

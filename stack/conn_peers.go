@@ -4,8 +4,6 @@ import (
 	"net/netip"
 	"sync"
 	"time"
-
-	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
 // peers counts the accepted connections of each peer, until their endpoints have ended or only
@@ -16,14 +14,16 @@ import (
 // count towards Limits.Conns only.
 type peers struct {
 	counts *peerCounts
-	// closing holds closed TCP sockets whose endpoints may still be sending, including
-	// those of connections that this host opened.
-	closing []*socket
-	swept   int   // the length of closing after the last sweep
-	askAt   int64 // when the other cores may be asked to sweep again
+	// closing has the closed TCP sockets whose connections are not over, including those that this host opened. A flow
+	// leaves it when it is over. gVisor does not report that moment, so its endpoints leave it in a sweep.
+	closing   roster[socket]
+	endpoints int   // how many of these are gVisor's
+	swept     int   // endpoints after the last sweep
+	sweeping  bool  // a sweep is under way
+	sweepAt   int64 // when a refused SYN may begin another
 }
 
-// sweepInterval bounds the work that a flood of SYNs at one core makes for the others.
+// sweepInterval bounds the work that a flood of refused SYNs makes.
 const sweepInterval = time.Millisecond
 
 // peerCounts are the same for all cores of a host. The zero value works.
@@ -74,31 +74,37 @@ func (p *peerCounts) remove(a netip.Addr) {
 	}
 }
 
-// addClosing adds a socket that was closed. It sweeps whenever the list has doubled, so each
-// socket is checked a constant number of times on average.
+// addClosing adds a socket that was closed. It sweeps whenever the number of endpoints has doubled, so each socket is
+// checked a constant number of times on average.
 func (p *peers) addClosing(s *socket) {
-	p.closing = append(p.closing, s)
-	if len(p.closing) > 2*p.swept+64 {
-		p.sweep()
+	if p.closing.add(&s.listed, s); s.flow == nil {
+		p.endpoints++
+	}
+	if p.removeIfOver(s); p.endpoints > 2*p.swept+64 {
+		p.sweep(s.h.clock)
 	}
 }
 
-// sweep removes the sockets whose endpoints have ended, or only wait for a timer
-// (conn_timewait.go).
-func (p *peers) sweep() {
-	rest := p.closing[:0]
-	for _, s := range p.closing {
-		switch s.state() {
-		case tcp.StateClose, tcp.StateError, tcp.StateTimeWait, tcp.StateFinWait2:
-			if s.countedPeer.IsValid() {
-				p.counts.remove(s.countedPeer)
-			}
-		default:
-			rest = append(rest, s)
-		}
+// removeIfOver stops counting a closed socket if its connection has ended, or only waits for a timer (conn_timewait.go).
+func (p *peers) removeIfOver(s *socket) {
+	if !s.closed || !s.listed.isListed() || !isOver(s.state()) {
+		return
 	}
-	clear(p.closing[len(rest):])
-	p.closing, p.swept = rest, len(rest)
+	if p.closing.remove(&s.listed); s.flow == nil {
+		p.endpoints--
+	}
+	if s.countedPeer.IsValid() {
+		p.counts.remove(s.countedPeer)
+	}
+}
+
+// sweep begins to remove the endpoints that are over. If there are many, later turns continue.
+func (p *peers) sweep(c *clock) {
+	if p.sweeping || p.endpoints == 0 {
+		return
+	}
+	p.sweeping = true
+	p.closing.walk().inTurns(c, p.removeIfOver, func() { p.sweeping, p.swept = false, p.endpoints })
 }
 
 // mayOpen reports whether a peer may open one more connection.
@@ -108,14 +114,14 @@ func (h *Host) mayOpen(a netip.Addr) bool {
 		return total < h.limits.Conns && own < h.limits.ConnsPerPeer
 	}
 	if !fits() {
-		h.peers.sweep()
-		if now := h.clock.present(); now >= h.peers.askAt {
-			h.onOtherCores(func(c *Host) { c.peers.sweep() }) // a core that is busy does that before the peer tries again
-			if !fits() {
-				h.peers.askAt = now + int64(sweepInterval)
-			}
+		now := h.clock.present()
+		if now < h.peers.sweepAt {
+			return false
 		}
+		h.peers.sweep(h.clock)
+		h.onOtherCores(func(c *Host) { c.peers.sweep(c.clock) }) // a core that is busy does that before the peer tries again
 		if !fits() {
+			h.peers.sweepAt = now + int64(sweepInterval)
 			return false
 		}
 	}

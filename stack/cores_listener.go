@@ -15,7 +15,7 @@ type sharedListener struct {
 	copies   []*socket // by core; each core uses its own, within its turn
 
 	// The lock accepting of the original's core guards these.
-	accepts api.OpList
+	accepts waitList
 	ready   []*socket // may have a connection; the first one takes the next accept
 }
 
@@ -52,7 +52,7 @@ func (s *socket) share(r api.Request) {
 		return
 	}
 	l := &sharedListener{original: s, copies: make([]*socket, len(s.h.core.all))}
-	s.shared = l
+	s.shared, l.accepts.count = l, &s.h.sockets.sharedAccepts
 	var steps []api.Request
 	for _, o := range s.options {
 		steps = append(steps, api.Request{Kind: api.KindOption, Opt: o})
@@ -70,6 +70,7 @@ func (l *sharedListener) addCopy(h *Host, steps []api.Request) {
 		return
 	}
 	s.shared = l
+	h.sockets.copies++
 	for _, r := range steps {
 		if h.executeNow(s, r).Err != nil {
 			h.executeNow(s, api.Request{Kind: api.KindClose})

@@ -4,6 +4,7 @@ import (
 	"io"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/direct"
 	"github.com/ringtail-net/ringtail/internal/draining"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 )
@@ -35,6 +36,17 @@ func (r *waitingRead) Write(b []byte) (int, error) {
 	return n, nil
 }
 
+// setReader sets or removes the flow's reader, which counts as an op that waits.
+func (f *flow) setReader(r direct.Reader) {
+	waiting := &f.fs.h.sockets.waiting
+	if f.reader != nil {
+		*waiting--
+	}
+	if f.reader = r; r != nil {
+		*waiting++
+	}
+}
+
 // takeOp makes the first op that waits the flow's reader, unless that has no room.
 func (f *flow) takeOp() bool {
 	if f.s == nil {
@@ -44,7 +56,7 @@ func (f *flow) takeOp() bool {
 	if op == nil || !(len(op.Bufs) > 0 && len(op.Bufs[0]) > 0 || op.Bufs == nil && op.Alloc != nil) {
 		return false
 	}
-	f.reader = (*opReader)(f.s.reads.Pop())
+	f.setReader((*opReader)(f.s.reads.Pop()))
 	return true
 }
 
@@ -75,7 +87,7 @@ func (s *socket) endReader() {
 		if op, ok := f.reader.Op().(*api.Op); ok {
 			s.reads.Push(op)
 		}
-		f.reader = nil
+		f.setReader(nil)
 	}
 }
 
@@ -108,7 +120,8 @@ func (f *flow) completeRead() {
 		f.readInto(&w)
 		n = w.n
 	}
-	f.reader, f.room, f.filled = nil, nil, 0
+	f.setReader(nil)
+	f.room, f.filled = nil, 0
 	f.recordRead(n)
 	r.Filled(n)
 }

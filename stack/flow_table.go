@@ -13,8 +13,8 @@ import (
 type flowTable struct {
 	buckets []*flow // a power of two, at least twice as many as flows
 	n       int
-	old     []*flow // the buckets from before the table grew; nil when all of them have been moved
-	moved   int     // how many have
+	old     []*flow   // the buckets from before the table grew; nil when all of them have been moved
+	moved   int       // how many have
 	secret  [4]uint64 // nothing depends on the order of the buckets, so a simulation repeats
 }
 

@@ -101,7 +101,7 @@ type Host struct {
 	scratch    [][]byte
 	udpGSO     bool   // a device sends equal datagrams as one packet
 	lastNumber uint64 // of the latest socket
-	sockets    map[uint64]*socket
+	sockets    socketTable
 	lingers    api.OpList // closes that wait
 	peers      peers
 	intercepts intercepts
@@ -185,7 +185,7 @@ func newUnbuilt(cfg Config) (*Host, error) {
 	}
 	h := &Host{
 		name: cfg.Name, log: cfg.Logger, limits: cfg.Limits, noAddressCheck: cfg.NoAddressCheck, sleeper: sleeper,
-		pollerEnded: make(chan struct{}), ended: make(chan struct{}), sockets: map[uint64]*socket{},
+		pollerEnded: make(chan struct{}), ended: make(chan struct{}),
 	}
 	h.datagrams = datagramReads{h: h, sockets: map[stack.TransportEndpoint]*socket{}}
 	h.readySockets.due, h.flows.h = &h.due, h
@@ -257,13 +257,13 @@ func (h *Host) fail(i *iface, err error) {
 // abort ends every op and every connection because no device is left. err wraps
 // ENETDOWN and the device's error.
 func (h *Host) abort(err error) {
-	for s := range h.socketsInOrder() {
+	for s := range h.sockets.all() {
 		s.abort(err)
 	}
 	for op := range h.lingers.All() {
 		op.Sock.(*socket).reset(err) // which ends its close
 	}
-	for _, s := range h.peers.closing {
+	for s := range h.peers.closing.all() {
 		s.reset(err) // no acknowledgement can arrive any more
 	}
 }

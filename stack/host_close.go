@@ -70,7 +70,7 @@ func (h *Host) beginClose() {
 // is not reset (see isOver): the peer may not have read the end of the stream yet, and would
 // get an error instead.
 func (h *Host) closeSockets() {
-	for s := range h.socketsInOrder() {
+	for s := range h.sockets.all() {
 		s.leaveAll()
 		if !s.network.Stream() || s.busy() {
 			s.reset(net.ErrClosed)
@@ -79,7 +79,7 @@ func (h *Host) closeSockets() {
 	}
 	h.endLingers(net.ErrClosed)
 	h.flows.close(net.ErrClosed)
-	for _, s := range h.peers.closing {
+	for s := range h.peers.closing.all() {
 		if s.flow == nil && s.busy() {
 			s.ep.Abort()
 			s.ep.Close() // the endpoint of an aborted stream is still open

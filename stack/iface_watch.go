@@ -94,9 +94,9 @@ func (h *Host) abortConnections(local netip.Addr) {
 		h.onOtherCores(func(c *Host) { c.abortConnections(local) })
 	}
 	err := fmt.Errorf("%w: the host has moved to a network where it does not have the address %v", syscall.ECONNABORTED, local)
-	for s := range h.socketsInOrder() {
+	h.sockets.walk().inTurns(h.clock, func(s *socket) {
 		if s.network.Stream() && (s.connected || s.dialed) && s.failure == nil && addr(s.localAddress().Addr).Unmap() == local {
 			s.abort(err)
 		}
-	}
+	}, nil)
 }

@@ -242,6 +242,6 @@ func (r *request) end(cause error) {
 		s.request = nil
 		s.failure = cause
 		s.end(cause)
-		delete(s.h.sockets, s.number) // the program may never close it
+		s.h.sockets.forget(s) // the program may never close it
 	}
 }

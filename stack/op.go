@@ -151,7 +151,7 @@ func (s *socket) execute(op *api.Op) {
 }
 
 // progress tries the ops of a list in order and completes those that are done.
-func (s *socket) progress(l *api.OpList, try func(*api.Op) (done bool)) {
+func (s *socket) progress(l *waitList, try func(*api.Op) (done bool)) {
 	for op := l.Front(); op != nil && !s.closed; op = l.Front() {
 		if !try(op) {
 			return
@@ -173,7 +173,7 @@ func (s *socket) complete(op *api.Op) {
 
 // start tries an op at once if no other op of its list waits. If it cannot be
 // completed it is added to the list.
-func (s *socket) start(l *api.OpList, op *api.Op, try func(*api.Op) (done bool)) {
+func (s *socket) start(l *waitList, op *api.Op, try func(*api.Op) (done bool)) {
 	if l.Len() == 0 && try(op) {
 		s.complete(op)
 		return

@@ -1,11 +1,8 @@
 package stack
 
 import (
-	"iter"
-	"maps"
 	"net"
 	"net/netip"
-	"slices"
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -35,9 +32,10 @@ type socket struct {
 	closed      bool
 	unfinished  bool // closed while a write was incomplete: the connection ends by a reset
 
-	reads, writes, accepts, connects api.OpList
+	reads, writes, accepts, connects waitList
 
 	number        uint64
+	listed        place[socket]  // in Host.sockets, and after its close in peers.closing
 	ep            tcpip.Endpoint // nil if it has a flow
 	*endpointOnly                // likewise
 
@@ -48,7 +46,7 @@ type socket struct {
 	countedPeer netip.Addr // of an accepted connection: the peer, by which Limits.ConnsPerPeer counts it
 	congestion  string     // api.Congestion, for the flows to come; empty: the host's
 	writing     writing
-	afterFin    api.OpList // writes submitted after a shutdown with finPending: they fail in their order
+	afterFin    waitList // writes submitted after a shutdown with finPending: they fail in their order
 
 	network    api.Network
 	dialed     bool // a handshake has been started, and no connect has returned its result yet
@@ -64,6 +62,7 @@ type socket struct {
 	allowsFastSend                    bool // of a UDP socket: no option needs gVisor to send its datagrams; see routeKey
 	loopback                          bool // bound to a loopback address
 
+	port    uint16 // under which socketTable.byPort has it, or 0
 	claimed uint16 // its port in cores.bound, or 0
 }
 
@@ -76,6 +75,8 @@ type endpointOnly struct {
 	localAddr tcpip.FullAddress // if allowsFastSend, once the socket has a port
 
 	portIsIPv4 bool // its port is reserved for IPv4 only, even if the socket is of both IP versions
+
+	inUnconnected place[socket] // see socketTable
 
 	// Of a stream of a host with several cores.
 	forAllCores bool         // if it listens, it does so on all of them
@@ -99,20 +100,11 @@ func (h *Host) newSocket(n api.Network, ep tcpip.Endpoint, wq *waiter.Queue) *so
 	*s = socket{h: h, number: h.lastNumber, network: n, ep: ep, endpointOnly: &endpointOnly{wq: wq}, failure: h.down}
 	s.entry.Init(s, waiter.ReadableEvents|waiter.WritableEvents|waiter.EventErr|waiter.EventHUp)
 	wq.EventRegister(&s.entry)
-	h.sockets[s.number] = s
-	return s
-}
-
-// socketsInOrder returns the open sockets, the oldest first, so that repeated runs send the same packets. It
-// skips those that end meanwhile: the sockets of an interceptor's requests end with the interceptor.
-func (h *Host) socketsInOrder() iter.Seq[*socket] {
-	return func(yield func(*socket) bool) {
-		for _, n := range slices.Sorted(maps.Keys(h.sockets)) {
-			if s := h.sockets[n]; s != nil && !yield(s) {
-				return
-			}
-		}
+	for _, l := range s.lists() {
+		l.count = &h.sockets.waiting
 	}
+	h.sockets.add(&s.listed, s)
+	return s
 }
 
 // open executes api.KindSocket.
@@ -149,6 +141,7 @@ func (h *Host) open(op *api.Op) {
 	}
 	ep.SocketOptions().SetReceivePacketInfo(true)
 	ep.SocketOptions().SetIPv6ReceivePacketInfo(true)
+	h.sockets.update(s)
 	op.NewSock = s
 	finish(op, nil)
 }
@@ -201,6 +194,7 @@ func (s *socket) bind(op *api.Op) {
 	}
 	s.reuseByDefault()
 	err := s.ep.Bind(at)
+	s.h.sockets.update(s)
 	if err == nil {
 		s.portIsIPv4 = op.Addr.Addr().Is4()
 	}
@@ -261,6 +255,7 @@ func (s *socket) close() {
 		s.conversation.close()
 	}
 	s.closed = true
+	s.h.sockets.forget(s)
 	s.updateClaim()
 	s.end(net.ErrClosed)
 	if l := s.sharedListener(); l != nil {
@@ -272,7 +267,6 @@ func (s *socket) close() {
 	} else {
 		s.release()
 	}
-	delete(s.h.sockets, s.number)
 	s.h.datagrams.remove(s)
 	if s.ackedWrites != nil {
 		s.untrackAcks()
@@ -295,7 +289,7 @@ func (s *socket) end(err error) {
 	s.writing = writing{}
 	s.ackedWrites.fail(err)
 	s.endReads(err)
-	for _, l := range [...]*api.OpList{&s.writes, &s.afterFin} {
+	for _, l := range [...]*waitList{&s.writes, &s.afterFin} {
 		for op := l.Pop(); op != nil; op = l.Pop() {
 			finish(op, err)
 		}
@@ -308,7 +302,7 @@ func (s *socket) endReads(err error) {
 	if l := s.sharedListener(); l != nil && l.original == s {
 		l.fail(err)
 	}
-	for _, l := range [...]*api.OpList{&s.connects, &s.accepts, &s.reads} {
+	for _, l := range [...]*waitList{&s.connects, &s.accepts, &s.reads} {
 		for op := l.Pop(); op != nil; op = l.Pop() {
 			finish(op, err)
 		}
@@ -316,6 +310,6 @@ func (s *socket) endReads(err error) {
 }
 
 // lists returns the lists of waiting ops.
-func (s *socket) lists() [5]*api.OpList {
-	return [...]*api.OpList{&s.connects, &s.accepts, &s.reads, &s.writes, &s.afterFin}
+func (s *socket) lists() [5]*waitList {
+	return [...]*waitList{&s.connects, &s.accepts, &s.reads, &s.writes, &s.afterFin}
 }

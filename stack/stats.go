@@ -1,8 +1,6 @@
 package stack
 
 import (
-	"cmp"
-	"maps"
 	"math"
 	"net/netip"
 	"slices"
@@ -165,11 +163,16 @@ func (h *Host) coreStats() Stats {
 	h.connStats(&s)
 	h.inTurn(func() {
 		s.Settle, s.Turns = h.settle.Name(), h.turns
-		h.peers.sweep()
+		h.peers.sweep(h.clock)
 		_, s.PeerConns = h.peers.counts.count(netip.Addr{})
 		s.TimeWaits, _ = h.clock.countTimeWaits()
 		s.SmallBuffers = len(h.memory.small) + h.memory.smallFlows
-		s.Waiting += h.lingers.Len()
+		s.Waiting = h.sockets.waiting + h.lingers.Len()
+		if h.core != nil {
+			h.core.accepting.Lock()
+			s.Waiting += h.sockets.sharedAccepts
+			h.core.accepting.Unlock()
+		}
 		for _, i := range h.interfaces {
 			st := i.stats()
 			st.Neighbors = h.neighborStats(i)
@@ -192,10 +195,9 @@ func (h *Host) connStats(s *Stats) {
 	var sockets []*socket
 	var flows []*flow
 	h.inTurn(func() {
-		sockets = slices.AppendSeq(make([]*socket, 0, len(h.sockets)), maps.Values(h.sockets))
+		sockets = slices.AppendSeq(make([]*socket, 0, h.sockets.n), h.sockets.all())
 		flows = h.flowsWithMemory()
 	})
-	slices.SortFunc(sockets, func(a, b *socket) int { return cmp.Compare(a.number, b.number) })
 	s.Conns = make([]ConnStats, 0, len(sockets))
 	for step := range slices.Chunk(sockets, statsStep) {
 		h.inTurn(func() {
@@ -203,18 +205,7 @@ func (h *Host) connStats(s *Stats) {
 				if sock.closed || sock.isCopy() { // closed since the list was made
 					continue
 				}
-				if l := sock.sharedListener(); l != nil {
-					l.lock()
-					s.Waiting += l.accepts.Len()
-					l.unlock()
-				}
 				s.Conns = append(s.Conns, sock.stats())
-				for _, l := range sock.lists() {
-					s.Waiting += l.Len()
-				}
-				if sock.flow != nil && sock.flow.reader != nil {
-					s.Waiting++
-				}
 			}
 		})
 	}

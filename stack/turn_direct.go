@@ -92,7 +92,7 @@ func (s *socket) readAtOnce(p []byte, arrived bool) (n int, ok bool) {
 	r.memory, r.n = p, 0
 	if ok = s.beginRead(r); ok && r.n == 0 {
 		h.receiveFirst(arrived)
-		s.flow.reader = nil
+		s.flow.setReader(nil)
 	}
 	n, r.memory = r.n, nil
 	h.leave()
@@ -131,12 +131,13 @@ func (s *socket) beginRead(r direct.Reader) bool {
 	case f == nil || f.reader != nil || s.reads.Len() > 0 || s.shut&api.ShutRead != 0:
 		return false
 	case !f.IsReadable():
-		f.reader = r
+		f.setReader(r)
 	case f.Unread() == 0:
 		return false
 	default:
 		s.h.clock.freeze()
-		f.reader, f.room = r, r.Alloc(f.Unread())
+		f.setReader(r)
+		f.room = r.Alloc(f.Unread())
 		f.completeRead()
 		f.endReadAtOnce()
 	}
