@@ -73,7 +73,7 @@ func (c *Config) RegisterFlagsWithPrefix(prefix string, fs *flag.FlagSet) {
 		fs.IntVar(&c.Limits.TimeWait, prefix+"max-time-wait", c.Limits.TimeWait,
 			"forget the oldest closed TCP connection when more than `N` wait for late segments (default: 32768)")
 		fs.Var((*sizeFlag)(&c.Limits.Memory), prefix+"max-memory",
-			"let TCP connections hold so many `bytes`, such as 512M, before those of the greatest holders get small buffers (default: 1G)")
+			"let the buffers of TCP connections take so many `bytes`, such as 512M; near that limit they become small (default: 1G)")
 		fs.Var((*sizeFlag)(&c.Limits.MemoryPerPeer), prefix+"max-memory-per-peer", "the same for the connections of one address, or /64 of IPv6, in `bytes` (default: 256M)")
 		fs.Var((*sizeFlag)(&c.ReadBuffer), prefix+"read-buffer", "receive buffer of a new TCP socket in `bytes` (default: 1M)")
 		fs.Var((*sizeFlag)(&c.WriteBuffer), prefix+"write-buffer", "send buffer of a new TCP socket in `bytes` (default: 1M)")

@@ -44,7 +44,7 @@ func (s *socket) beginAccepted(listener *socket, peer netip.Addr) {
 		s.adopt(f, listener)
 	} else {
 		s.ep.SocketOptions().SetLinger(listener.lingerOption()) // as Linux does; gVisor does not
-		s.h.limitNewConn(s, peer)
+		s.activateEndpoint()
 	}
 	if listener.ackedWrites != nil {
 		s.trackAcks()

@@ -48,7 +48,6 @@ func (s *socket) tryConnect(op *api.Op) bool {
 	s.connected = true
 	s.idleAfter(draining.IdleAfter)
 	s.names(op)
-	s.h.limitNewConn(s, op.Peer.Addr())
 	return true
 }
 
@@ -110,6 +109,7 @@ func (s *socket) dial(op *api.Op) bool {
 		if s.h.flows.on {
 			s.h.flows.dialing[s.ep] = s
 		}
+		s.activateEndpoint()
 		if s.ackedWrites != nil {
 			s.trackAcks()
 		}

@@ -132,7 +132,7 @@ func TestMemoryOfResetConnections(t *testing.T) {
 			c.seq = c.una
 			c.say(rst, "")
 		}
-		if s := c.h.Stats(); held > 2*limit || s.Memory != held {
+		if s := c.h.Stats(); held > 2*limit || s.Memory < held || s.Memory > 2*held {
 			t.Errorf("accepted %v: the host holds %d bytes, and counts %d", accepts, held, s.Memory)
 		}
 	}

@@ -3,6 +3,7 @@ package stack
 import (
 	"net/netip"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -21,6 +22,7 @@ type peers struct {
 	swept     int   // endpoints after the last sweep
 	sweeping  bool  // a sweep is under way
 	sweepAt   int64 // when a refused SYN may begin another
+	reclaimAt int64 // when one may begin to reclaim connections again
 }
 
 // sweepInterval bounds the work that a flood of refused SYNs makes.
@@ -79,6 +81,7 @@ func (p *peerCounts) remove(a netip.Addr) {
 func (p *peers) addClosing(s *socket) {
 	if p.closing.add(&s.listed, s); s.flow == nil {
 		p.endpoints++
+		s.activateEndpoint()
 	}
 	if p.removeIfOver(s); p.endpoints > 2*p.swept+64 {
 		p.sweep(s.h.clock)
@@ -107,6 +110,34 @@ func (p *peers) sweep(c *clock) {
 	p.closing.walk().inTurns(c, p.removeIfOver, func() { p.sweeping, p.swept = false, p.endpoints })
 }
 
+// abandonedAfter is for how long a closed connection must have made no progress before a limit may end it.
+const abandonedAfter = time.Minute
+
+// reclaim resets the flow of a closed socket if its peer has vanished or has stopped reading. It is called at a limit only.
+// The program can no longer end such a connection, so a few peers could otherwise hold all that the host has (RFC 6429).
+func (s *socket) reclaim() {
+	if f := s.flow; f != nil && s.closed && s.linger.op == nil && f.Stalled(f.now()) >= abandonedAfter {
+		f.abort(syscall.ECONNABORTED)
+	}
+}
+
+// reclaimConns makes all cores call reclaim for their closed sockets, at most once a second. A peer whose SYN was refused
+// finds room when it retransmits.
+func (h *Host) reclaimConns() {
+	now := h.clock.present()
+	if now < h.peers.reclaimAt {
+		return
+	}
+	h.peers.reclaimAt = now + int64(time.Second)
+	reclaim := func(c *Host) {
+		if c.peers.closing.n > c.peers.endpoints {
+			c.peers.closing.walk().inTurns(c.clock, (*socket).reclaim, nil)
+		}
+	}
+	h.clock.afterFunc(0, func() { reclaim(h) }) // the bridge is calling, and cannot send now
+	h.onOtherCores(reclaim)
+}
+
 // mayOpen reports whether a peer may open one more connection.
 func (h *Host) mayOpen(a netip.Addr) bool {
 	fits := func() bool {
@@ -122,6 +153,9 @@ func (h *Host) mayOpen(a netip.Addr) bool {
 		h.onOtherCores(func(c *Host) { c.peers.sweep(c.clock) }) // a core that is busy does that before the peer tries again
 		if !fits() {
 			h.peers.sweepAt = now + int64(sweepInterval)
+			if _, total := h.peers.counts.count(netip.Addr{}); total >= h.limits.Conns {
+				h.reclaimConns()
+			}
 			return false
 		}
 	}
@@ -134,6 +168,9 @@ func (h *Host) mayOpen(a netip.Addr) bool {
 			waits, _ := c.clock.countTimeWaits()
 			open -= waits
 		}
+	}
+	if open >= h.limits.Conns {
+		h.reclaimConns()
 	}
 	return open < h.limits.Conns
 }

@@ -3,7 +3,6 @@ package stack
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -36,12 +35,12 @@ import (
 type stallWatchdog struct {
 	timeouts  uint64 // of the whole stack, at the last check
 	armed     bool
-	senders   map[*tcp.Endpoint]senderState
 	restarted uint64 // how often a stalled sender was restarted
 }
 
 // senderState is the state of a sender in recovery from a timeout, at the last check.
 type senderState struct {
+	watched  bool   // false: it was not in recovery, and the other fields are 0
 	activity uint64 // segments sent, plus timeouts
 	since    int64  // when activity last changed, or mtu was reported, in ns of the host's clock
 	mtu      int    // the MTU last reported to it, without the IP header, or 0
@@ -66,53 +65,44 @@ func (h *Host) watchTimeouts() {
 }
 
 // restartStalled checks every sender in recovery, also those whose sockets are closed, and
-// restarts the stalled ones. It runs within a turn.
+// restarts the stalled ones. A connection with unacknowledged bytes is an active one.
 func (h *Host) restartStalled() {
-	seen := map[*tcp.Endpoint]senderState{}
-	var stalled []*tcp.Endpoint
-	for _, t := range h.st.RegisteredEndpoints() {
-		ep, ok := t.(*tcp.Endpoint)
-		var info tcpip.TCPInfoOption
-		if !ok || ep.GetSockOpt(&info) != nil || info.CcState != tcpip.RTORecovery && info.CcState != tcpip.Disorder {
-			continue
+	timeouts, recovers := h.watchdog.timeouts, false
+	h.memory.endpoints.active.walk().inTurns(h.clock, func(c *endpointConn) {
+		h.checkSender(c)
+		recovers = recovers || c.sender.watched
+	}, func() {
+		if h.watchdog.armed = recovers || h.watchdog.timeouts != timeouts; h.watchdog.armed {
+			h.clock.afterFunc(watchdogInterval, h.restartStalled)
 		}
-		if idle := new(tcpip.KeepaliveIdleOption); ep.GetSockOpt(idle) == nil {
-			ep.SetSockOpt(idle) // starts the keep-alive timer and its count again
-		}
-		stats := ep.Stats().(*tcp.Stats)
-		now := senderState{activity: stats.SegmentsSent.Value() + stats.SendErrors.Timeouts.Value(), since: h.clock.nanos()}
-		if was, ok := h.watchdog.senders[ep]; ok {
-			now.mtu = was.mtu
-			if was.activity == now.activity {
-				now.since = was.since
-			}
-		}
-		if h.clock.nanos()-now.since > int64(info.RTO+watchdogInterval) {
-			stalled = append(stalled, ep)
-		}
-		seen[ep] = now
-	}
-	slices.SortFunc(stalled, func(a, b *tcp.Endpoint) int { return cmp.Compare(connName(a), connName(b)) })
-	for _, ep := range stalled {
-		s := seen[ep]
-		s.mtu, s.since = s.mtu/2, h.clock.nanos()
-		if s.mtu == 0 {
-			s.mtu = watchdogMTU
-		}
-		seen[ep] = s
-		ep.HandleError(packetTooBig(s.mtu), nil)
-		h.watchdog.restarted++
-		h.log.Debug("a silent sender was told of a smaller path", "host", h.name, "connection", connName(ep), "mtu", s.mtu)
-	}
-	h.watchdog.senders, h.watchdog.armed = seen, len(seen) > 0
-	if h.watchdog.armed {
-		h.clock.afterFunc(watchdogInterval, h.restartStalled)
-	}
+	})
 }
 
-// connName returns the addresses of a connection. Sorted by it, connections have the same order in every run.
-func connName(ep *tcp.Endpoint) string {
-	id := ep.Info().(*stack.TransportEndpointInfo).ID
+func (h *Host) checkSender(c *endpointConn) {
+	ep, s, now := c.ep, &c.sender, h.clock.nanos()
+	var info tcpip.TCPInfoOption
+	if hasEnded(ep) || ep.GetSockOpt(&info) != nil || info.CcState != tcpip.RTORecovery && info.CcState != tcpip.Disorder {
+		*s = senderState{}
+		return
+	}
+	if idle := new(tcpip.KeepaliveIdleOption); ep.GetSockOpt(idle) == nil {
+		ep.SetSockOpt(idle) // starts the keep-alive timer and its count again
+	}
+	stats := ep.Stats().(*tcp.Stats)
+	if activity := stats.SegmentsSent.Value() + stats.SendErrors.Timeouts.Value(); !s.watched || activity != s.activity {
+		s.watched, s.activity, s.since = true, activity, now
+	}
+	if now-s.since <= int64(info.RTO+watchdogInterval) {
+		return
+	}
+	s.mtu, s.since = cmp.Or(s.mtu/2, watchdogMTU), now
+	ep.HandleError(packetTooBig(s.mtu), nil)
+	h.watchdog.restarted++
+	h.log.Debug("a silent sender was told of a smaller path", "host", h.name, "connection", connName(c.id), "mtu", s.mtu)
+}
+
+// connName returns the addresses of a connection.
+func connName(id stack.TransportEndpointID) string {
 	return fmt.Sprintf("%v:%d-%v:%d", id.LocalAddress, id.LocalPort, id.RemoteAddress, id.RemotePort)
 }
 

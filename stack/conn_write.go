@@ -58,11 +58,11 @@ func (s *socket) writeRest(op *api.Op) (done bool) {
 // writeStream gives bytes to the flow, or to gVisor. It returns how many there was room for.
 func (s *socket) writeStream(data source) (n int, err error) {
 	if s.flow != nil {
-		n, err = s.flow.write(data)
-	} else {
-		n, err = s.writeEndpoint(data)
+		return s.flow.write(data)
 	}
-	s.h.memory.bytesSinceCheck += n
+	s.activateEndpoint()
+	n, err = s.writeEndpoint(data)
+	s.h.memory.endpoints.passed += n
 	return n, err
 }
 

@@ -65,7 +65,7 @@ func newCores(cfg Config) (hosts []*Host, configs []Config, err error) {
 		shared.all = append(shared.all, h)
 		h.newFlows.On, h.newSockets.On = true, true
 		first := shared.all[0]
-		h.peers.counts, h.memory.shared, h.clock.timeWaits.total = first.peers.counts, first.memory.shared, first.clock.timeWaits.total
+		h.peers.counts, h.memory.ledger, h.clock.timeWaits.total = first.peers.counts, first.memory.ledger, first.clock.timeWaits.total
 	}
 	return shared.all, configs, nil
 }

@@ -141,6 +141,7 @@ func (f *flow) recordRead(n int) {
 	f.lastTurnBytes = n + f.Unread()
 	f.s.idleAt = f.now() + int64(draining.IdleAfter)
 	f.fs.h.deferred.readDone = true
+	f.countMemory()
 	if f.AckNeed() >= tcpconn.AckSoon { // the window may have opened
 		f.markDue()
 	}

@@ -15,6 +15,7 @@ func (f *flow) write(data source) (n int, err error) {
 	if data.left == 0 {
 		return f.Write(nil, f.now())
 	}
+	f.followLevel()
 	for k := 1; k > 0 && data.left > 0; n += k {
 		data.advance(0)
 		k, err = f.Write(data.bufs[0][data.off:], f.now())
@@ -30,11 +31,13 @@ func (f *flow) write(data source) (n int, err error) {
 // urgent as need. It follows each change of the connection, and reports whether it has sent something.
 func (f *flow) send(need tcpconn.AckNeed) (sent bool) {
 	if f.path.Route == nil {
+		f.countMemory() // a close has dropped the unread bytes
 		return false
 	}
 	if f.blocked = false; f.MaySend() || f.AckNeed() >= need {
 		sent = f.transmit(need)
 	}
+	f.countMemory()
 	f.endStep()
 	return sent
 }

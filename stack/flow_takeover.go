@@ -88,7 +88,7 @@ func (fs *flows) takeOver(ep *tcp.Endpoint, last bridge.Diverted) *flow {
 
 	f.Init(handshakeOf(state, fs.congestion), tcpconn.Options{}, &fs.shared, f.now())
 	f.copyOptions(ep)
-	f.setPressure(h.memory.levels[f.countedPeer()])
+	f.share = h.memory.open(f.countedPeer())
 	h.st.ReserveTuple(f.reservation()) // cannot fail: the endpoint has just had it
 	fs.table.add(f)
 	fs.count.Add(1)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -189,7 +188,7 @@ func newUnbuilt(cfg Config) (*Host, error) {
 	}
 	h.datagrams = datagramReads{h: h, sockets: map[stack.TransportEndpoint]*socket{}}
 	h.readySockets.due, h.flows.h = &h.due, h
-	h.peers.counts, h.memory.shared = new(peerCounts), &peerLevels{held: make([]map[netip.Addr]int, cfg.Cores)}
+	h.peers.counts, h.memory.accounts = new(peerCounts), newAccounts(cfg.Limits, cfg.Cores)
 	h.readiness.init()
 	now := time.Now
 	if cfg.Sim != nil {

@@ -1,8 +1,6 @@
 package stack
 
 import (
-	"cmp"
-	"slices"
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
@@ -10,7 +8,6 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
-	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
 // checkDevices applies the state of each device's link, and an MTU that was changed, as by "ip link set mtu". Device.Info
@@ -74,21 +71,14 @@ func (h *Host) shrinkConnections() {
 		return
 	}
 	h.shrunk = false
-	var open []*tcp.Endpoint
-	for _, e := range h.st.RegisteredEndpoints() {
-		if ep, ok := e.(*tcp.Endpoint); ok && ep.EndpointState() != tcp.StateListen {
-			open = append(open, ep)
+	h.memory.endpoints.all.walk().inTurns(h.clock, func(c *endpointConn) {
+		if hasEnded(c.ep) {
+			return
 		}
-	}
-	slices.SortFunc(open, func(a, b *tcp.Endpoint) int { return cmp.Compare(connName(a), connName(b)) })
-	for _, ep := range open {
-		info := ep.Info().(*stack.TransportEndpointInfo)
-		local, remote := info.ID.LocalAddress, info.ID.RemoteAddress
-		r, err := h.st.FindRoute(info.RegisterNICID, local, remote, protocolOf(addr(remote)), false)
-		if err != nil {
-			continue
+		nic, local, remote := c.ep.Info().(*stack.TransportEndpointInfo).RegisterNICID, c.id.LocalAddress, c.id.RemoteAddress
+		if r, err := h.st.FindRoute(nic, local, remote, protocolOf(addr(remote)), false); err == nil {
+			c.ep.HandleError(packetTooBig(r.MTU()), nil)
+			r.Release()
 		}
-		ep.HandleError(packetTooBig(r.MTU()), nil)
-		r.Release()
-	}
+	}, nil)
 }

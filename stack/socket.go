@@ -77,6 +77,7 @@ type endpointOnly struct {
 	portIsIPv4 bool // its port is reserved for IPv4 only, even if the socket is of both IP versions
 
 	inUnconnected place[socket] // see socketTable
+	conn          *endpointConn // of a stream on gVisor's TCP, once it is dialed or accepted
 
 	// Of a stream of a host with several cores.
 	forAllCores bool         // if it listens, it does so on all of them

@@ -166,7 +166,8 @@ func (h *Host) coreStats() Stats {
 		h.peers.sweep(h.clock)
 		_, s.PeerConns = h.peers.counts.count(netip.Addr{})
 		s.TimeWaits, _ = h.clock.countTimeWaits()
-		s.SmallBuffers = len(h.memory.small) + h.memory.smallFlows
+		s.Memory = h.memory.total.bytes
+		s.SmallBuffers = h.memory.small.n + h.memory.endpoints.small
 		s.Waiting = h.sockets.waiting + h.lingers.Len()
 		if h.core != nil {
 			h.core.accepting.Lock()
@@ -193,10 +194,8 @@ const statsStep = 256
 // connStats fills in what is read from each socket and each TCP connection.
 func (h *Host) connStats(s *Stats) {
 	var sockets []*socket
-	var flows []*flow
 	h.inTurn(func() {
 		sockets = slices.AppendSeq(make([]*socket, 0, h.sockets.n), h.sockets.all())
-		flows = h.flowsWithMemory()
 	})
 	s.Conns = make([]ConnStats, 0, len(sockets))
 	for step := range slices.Chunk(sockets, statsStep) {
@@ -210,23 +209,10 @@ func (h *Host) connStats(s *Stats) {
 		})
 	}
 	s.Sockets = len(s.Conns)
-	for step := range slices.Chunk(flows, statsStep) {
-		h.inTurn(func() {
-			for _, f := range step {
-				s.Memory += f.Memory()
-			}
-		})
-	}
-	// gVisor takes 20 ms to list 10,000 of its connections. So they are
-	// listed outside of the turn: gVisor has locks for the list.
-	for step := range slices.Chunk(h.st.RegisteredEndpoints(), statsStep) {
-		h.inTurn(func() {
-			for _, e := range step {
-				if t, ok := e.(*tcp.Endpoint); ok && t.EndpointState() != tcp.StateListen {
-					s.Memory += h.receivedBy(t) + h.sentBy(t)
-				}
-			}
-		})
+	var w *walk[endpointConn]
+	h.inTurn(func() { w = h.memory.endpoints.active.walk() })
+	for ended := false; !ended; {
+		h.inTurn(func() { ended = w.step(h.measure) })
 	}
 }
 

@@ -49,7 +49,10 @@ func (s *socket) Write(p []byte, when direct.When) bool {
 func (s *socket) writeAtOnce(p []byte, more [][]byte, n int, when direct.When) bool {
 	f, h := s.flow, s.h
 	if f == nil || n == 0 || f.State() > tcpconn.CloseWait || f.blocked || s.finPending || s.writes.Len() > 0 || s.ackedWrites != nil ||
-		n > f.MSS() && h.hasBacklog.Load() || n > f.WriteRoom() {
+		n > f.MSS() && h.hasBacklog.Load() {
+		return false
+	}
+	if f.followLevel(); n > f.WriteRoom() {
 		return false
 	}
 	now := h.clock.freeze()
@@ -57,18 +60,19 @@ func (s *socket) writeAtOnce(p []byte, more [][]byte, n int, when direct.When) b
 	for _, b := range more {
 		f.Append(b, now)
 	}
-	h.memory.bytesSinceCheck += n
 	s.idleAt = now + int64(draining.IdleAfterWrite)
 	if when != direct.Now && h.deferWrite(when, now) {
+		f.countMemory()
 		f.markChanged()
 		return true
 	}
 	f.transmit(tcpconn.AckNow)
 	waits := f.path.Bridge() == nil || f.path.Bridge().SendFrames() // first, because the peer waits for it
+	f.countMemory()
 	if f.endStep(); h.flows.owed == 0 {
 		reset(&h.deferred.acks) // the segment of this write has carried the last delayed acknowledgement
 	}
-	if h.checkMemory() || waits || f.blocked || h.deferred.writes.Load() {
+	if waits || f.blocked || h.deferred.writes.Load() {
 		h.flush()
 	}
 	return true

@@ -88,7 +88,7 @@ func TestDirectWritesWaitForRoom(t *testing.T) {
 				for n := 0; err == nil && written < 16<<20; written += n {
 					n, err = near.Write(make([]byte, 1000))
 				}
-				if held := h.Stats().Memory; !errors.Is(err, os.ErrDeadlineExceeded) || held > most {
+				if held := h.Stats().Conns[0].SendQueue; !errors.Is(err, os.ErrDeadlineExceeded) || held > most {
 					t.Errorf("the host holds %d bytes: %v", held, err)
 				}
 				near.CloseWrite()

@@ -73,11 +73,13 @@ const (
 	Scarce Pressure = iota + 1
 	// Exhausted also makes writes wait, and drops received bytes, beyond a small buffer.
 	Exhausted
+	// Critical makes that buffer as small as a stream can work with.
+	Critical
 )
 
 const (
-	// smallBuffer is the size of buffers under pressure, in bytes.
-	smallBuffer = 32 << 10
+	// The sizes of buffers under pressure, in bytes: see [Conn.smallBuffer].
+	smallBuffer, leastBuffer = 32 << 10, 4 << 10
 
 	// Buffers for a near peer grow only to nearBuffer bytes. That is enough for 4 Gbit/s, and a larger buffer would not
 	// fit the processor's cache.

@@ -24,7 +24,7 @@ func (c *Conn) receiveMessage(seg *Segment, read io.Writer, now int64) bool {
 	records, seq := s.board.records.all, r.next
 	if c.state != Established || seg.Flags&^PSH != ACK || seg.Seq != uint32(seq) || seg.Ack != uint32(s.next) || seg.Blocks > 0 ||
 		seg.Len == 0 || seg.Len >= longSegment || len(seg.Payload) != 1 || seq+int64(seg.Len) > r.edge || len(r.spans) > 0 ||
-		c.refuses || c.Pressure == Exhausted || c.isOutdated(seg, now) || !s.isCalm() ||
+		c.refuses || c.Pressure >= Exhausted || c.isOutdated(seg, now) || !s.isCalm() ||
 		len(records) > 1 || len(records) == 1 && (records[0].resent || records[0].sacked > 0 || records[0].order < s.recovery.rackOrder) {
 		return false
 	}

@@ -14,6 +14,7 @@ import (
 type queue struct {
 	chunks     []*chunk
 	start, end int64
+	held       int // the memory of the chunks, in bytes
 	spares     *spares
 	one        [1]*chunk // the memory of chunks, while that is enough
 }
@@ -31,11 +32,24 @@ func (q *queue) extend(to int64) {
 		at = q.chunks[len(q.chunks)-1].end()
 	}
 	for at < to {
-		c := q.spares.newChunk(int(max(to-at, at-q.start)), at) // so about half of the memory is in use
-		q.chunks, at = append(q.chunks, c), c.end()
+		at = q.addChunk(int(max(to-at, at-q.start)), at) // so about half of the memory is in use
 	}
-	if q.end = max(q.end, to); cap(q.chunks) > len(q.one) {
+	q.end = max(q.end, to)
+}
+
+// addChunk appends a chunk for n bytes from a position on, and returns its end.
+func (q *queue) addChunk(n int, at int64) int64 {
+	c := q.spares.newChunk(n, at)
+	if q.chunks, q.held = append(q.chunks, c), q.held+c.memory(); cap(q.chunks) > len(q.one) {
 		q.one[0] = nil
+	}
+	return c.end()
+}
+
+// reserveByte makes room for one more byte in a queue that is not empty, with as little memory as possible.
+func (q *queue) reserveByte() {
+	if q.chunks[len(q.chunks)-1].end() == q.end {
+		q.addChunk(1, q.end)
 	}
 }
 
@@ -54,7 +68,7 @@ func (q *queue) search(at int64) int {
 func (q *queue) writeAt(b []byte, at int64) {
 	if len(q.chunks) == 0 && at == q.end && len(b) <= 1<<maxChunk { // a message, and the queue is empty
 		c := q.spares.newChunk(len(b), at)
-		q.chunks, q.end = q.chunks[:1], at+int64(len(b))
+		q.chunks, q.end, q.held = q.chunks[:1], at+int64(len(b)), c.memory()
 		q.chunks[0] = c
 		copy(c.data, b)
 		return
@@ -86,6 +100,7 @@ func (q *queue) releaseUnused() {
 			q.chunks = slices.Delete(q.chunks, 0, i)
 			return
 		}
+		q.held -= c.memory()
 		q.spares.release(c)
 		q.chunks[i] = nil
 	}
@@ -144,6 +159,9 @@ func (s *spares) release(c *chunk) {
 	}
 	c.next, s.first, s.n = s.first, c, s.n+1
 }
+
+// memory returns the bytes that the chunk takes, with its own fields and its place in a queue.
+func (c *chunk) memory() int { return len(c.data) + 64 }
 
 func (c *chunk) end() int64 { return c.start + int64(len(c.data)) }
 

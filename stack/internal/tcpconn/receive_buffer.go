@@ -76,7 +76,7 @@ func (c *Conn) receivePayload(s *Segment, seq int64, read io.Writer, now int64) 
 	if seq < r.next {
 		r.duplicate = span{seq, r.next}
 	}
-	if got.end <= from || from > r.next && !r.addSpan(got) {
+	if got.end <= from || from > r.next && !r.addSpan(got, c.spanLimit()) {
 		return
 	}
 	if len(r.spans) > 0 {
@@ -98,7 +98,7 @@ func (c *Conn) receivePayload(s *Segment, seq int64, read io.Writer, now int64) 
 	}
 }
 
-// admitInterval is how often a full buffer takes one segment more although memory is exhausted. The peer has a window
+// admitInterval is how often a full buffer takes one byte more although memory is exhausted. The peer has a window
 // for it, and gives up if nothing is acknowledged for long (RFC 9293, section 3.8.3).
 const admitInterval = time.Minute
 
@@ -109,11 +109,28 @@ func (c *Conn) acceptUpTo(seq, end, now int64) int64 {
 		r.admitAt = now + int64(admitInterval)
 		return r.edge
 	}
-	limit := max(r.start+smallBuffer, r.end) // a gap takes its memory already
-	if end > limit && seq <= r.next && now >= r.admitAt {
-		r.admitAt, limit = now+int64(admitInterval), r.next+int64(c.snd.path.MSS)
+	limit := max(r.start+int64(c.smallBuffer()), r.end) // a gap takes its memory already
+	if limit == r.next && seq <= limit && limit < min(end, r.edge) && now >= r.admitAt {
+		r.reserveByte()
+		r.admitAt, limit = now+int64(admitInterval), limit+1
 	}
 	return min(r.edge, limit)
+}
+
+// smallBuffer returns the size of each buffer under pressure, in bytes. It holds two segments, so that the window holds one
+// after it is rounded down.
+func (c *Conn) smallBuffer() int {
+	if c.Pressure < Critical {
+		return smallBuffer
+	}
+	return min(max(leastBuffer, 2*c.snd.path.MSS), smallBuffer)
+}
+
+func (c *Conn) spanLimit() int {
+	if c.Pressure >= Exhausted {
+		return fewSpans
+	}
+	return maxSpans
 }
 
 // store copies a part of a segment's payload, which begins at a position.

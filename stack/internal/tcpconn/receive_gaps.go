@@ -15,16 +15,20 @@ type gaps struct {
 // A span is the positions from start up to end, which is not included.
 type span struct{ start, end int64 }
 
-// maxSpans bounds the time for a segment that arrives out of order. It allows the loss of every second segment of 11 MB.
-const maxSpans = 4096
+const (
+	// maxSpans bounds the time for a segment that arrives out of order. It allows the loss of every second segment of 11 MB.
+	maxSpans = 4096
+	// fewSpans is the bound while memory is exhausted: a span of one byte takes 16.
+	fewSpans = 64
+)
 
 // findSpan returns the index of the first span that ends at a position or later.
 func (g *gaps) findSpan(at int64) int {
 	return sort.Search(len(g.spans), func(i int) bool { return g.spans[i].end >= at })
 }
 
-// addSpan records positions behind a gap. It returns false if that would make too many spans.
-func (g *gaps) addSpan(s span) bool {
+// addSpan records positions behind a gap. It returns false if that would make more than most spans.
+func (g *gaps) addSpan(s span, most int) bool {
 	i := g.findSpan(s.start)
 	j, joined := i, s
 	for ; j < len(g.spans) && g.spans[j].start <= s.end; j++ {
@@ -34,7 +38,7 @@ func (g *gaps) addSpan(s span) bool {
 		}
 		joined = span{min(joined.start, old.start), max(joined.end, old.end)}
 	}
-	if i == j && len(g.spans) >= maxSpans {
+	if i == j && len(g.spans) >= most {
 		return false
 	}
 	g.spans = slices.Replace(g.spans, i, j, joined)
@@ -49,11 +53,14 @@ func (g *gaps) addSpan(s span) bool {
 
 // joinSpans removes the spans that the stream has reached, and returns its end with them.
 func (g *gaps) joinSpans(end int64) int64 {
-	for len(g.spans) > 0 && g.spans[0].start <= end {
-		end = max(end, g.spans[0].end)
-		if g.spans = g.spans[1:]; len(g.spans) == 0 {
-			g.spans = nil
-		}
+	n := 0
+	for ; n < len(g.spans) && g.spans[n].start <= end; n++ {
+		end = max(end, g.spans[n].end)
+	}
+	if n == len(g.spans) {
+		g.spans = nil
+	} else {
+		g.spans = slices.Delete(g.spans, 0, n) // so the capacity remains that of the memory
 	}
 	return end
 }

@@ -55,7 +55,7 @@ func (r *receiver) inUnits(n int64) int64 { return min(max(n, 0), r.most) & r.mo
 func (c *Conn) room() int64 {
 	r, size := &c.rcv, c.ReadBuffer
 	if c.Pressure > 0 {
-		size = min(size, smallBuffer)
+		size = min(size, c.smallBuffer())
 	}
 	size = max(size, 1<<(r.scale&63))
 	free := size - c.Unread()

@@ -89,8 +89,8 @@ const maxUnsent = 256 << 10
 // WriteRoom returns how many bytes Write accepts.
 func (c *Conn) WriteRoom() int {
 	s, size := &c.snd, c.WriteBuffer
-	if c.Pressure == Exhausted {
-		size = min(size, smallBuffer)
+	if c.Pressure >= Exhausted {
+		size = min(size, c.smallBuffer()-len(s.board.records.items())*recordSize) // those of tiny writes outweigh their bytes
 	}
 	room := size - s.size()
 	if c.MaxWriteBuffer > 0 && s.path.SRTT <= nearRTT && s.rtt.backoff == 0 && s.edge-s.acked >= int64(s.path.MSS) {

@@ -50,15 +50,21 @@ func (c *Conn) Stats() Stats {
 	return st
 }
 
-// Memory returns how many bytes the connection holds, with its gaps. If segments are so short that their records take more
-// memory than their bytes, the records count.
+// The sizes of a record, a transmission, the number of a record and a span, in bytes.
+const recordSize, transmissionSize, numberSize, spanSize = 72, 16, 8, 16
+
+// Memory returns how many bytes of the heap the connection holds beside the Conn itself: whole chunks, however few of
+// their bytes are in use, and the records of segments in flight and of gaps. It is 0 for an idle connection.
 func (c *Conn) Memory() int {
-	const recordSize, few = 72, 16
-	return max(c.snd.size(), (len(c.snd.board.records.items())-few)*recordSize) + c.ReceiveMemory()
+	b := &c.snd.board
+	return c.snd.held + c.rcv.held + cap(c.rcv.spans)*spanSize +
+		(cap(b.records.all)-len(b.one))*recordSize + cap(b.resent.all)*transmissionSize + cap(b.toResend.all)*numberSize
 }
 
-// ReceiveMemory returns the part of Memory that is for received bytes.
-func (c *Conn) ReceiveMemory() int {
-	const spanSize = 16
-	return max(c.rcv.size(), len(c.rcv.spans)*spanSize)
+// Stalled returns for how long the peer has acknowledged none of the bytes that wait, or not the FIN. It is 0 if nothing waits.
+func (c *Conn) Stalled(now int64) time.Duration {
+	if c.state >= TimeWait || !c.snd.isWaiting() {
+		return 0
+	}
+	return time.Duration(now - c.snd.progressAt)
 }
