@@ -202,12 +202,35 @@ func (h *Host) Transport() api.Transport {
 
 // Stats returns the host's current counters, routes and name servers. With kernel: or rdma: it has only
 // the connections and the name servers that were configured.
-func (h *Host) Stats() (s stack.Stats) {
+func (h *Host) Stats() stack.Stats {
 	if h.transport != nil {
-		s = h.transportStats()
-	} else {
-		s = h.stack.Stats()
+		return h.withNames(h.transportStats())
 	}
+	return h.withNames(h.stack.Stats())
+}
+
+// Counters returns [Host.Stats] without the lists of connections, and is much cheaper on a host that has many: see
+// [stack.Host.Counters].
+func (h *Host) Counters() stack.Stats {
+	if h.transport != nil {
+		s := h.Stats()
+		s.Conns = nil
+		return s
+	}
+	return h.withNames(h.stack.Counters())
+}
+
+// Listeners returns the TCP sockets that listen and the datagram sockets that have no peer: see [stack.Host.Listeners].
+func (h *Host) Listeners() []stack.ConnStats {
+	if h.transport == nil {
+		return h.stack.Listeners()
+	}
+	return slices.DeleteFunc(h.transportStats().Conns, func(c stack.ConnStats) bool {
+		return c.State != "LISTEN" && (c.State != "" || c.Peer.Port() != 0)
+	})
+}
+
+func (h *Host) withNames(s stack.Stats) stack.Stats {
 	servers, search := h.Net().NameServers()
 	s.NameServers, s.Search = append([]netip.AddrPort{}, servers...), append([]string{}, search...) // lists in JSON, not null
 	return s

@@ -28,6 +28,12 @@ import (
 // A Host has statistics: a ringtail.Host, a [stack.Host], or a host of package sim.
 type Host interface{ Stats() stack.Stats }
 
+// A largeHost reports its counters and its listeners without visiting its connections, as ringtail.Host and [stack.Host] do.
+type largeHost interface {
+	Counters() stack.Stats
+	Listeners() []stack.ConnStats
+}
+
 // A Snapshot is what [Handler] returns as JSON.
 type Snapshot struct {
 	Version string      `json:"version"` // of Ringtail, or "unknown"
@@ -37,6 +43,7 @@ type Snapshot struct {
 // Handler returns a handler that shows the host with its connections, interfaces, routes, name servers
 // and dropped packets, as they are at each request. The answer is plain text, or a [Snapshot] for requests
 // with ?format=json or the header "Accept: application/json". It serves every path.
+// The connections include those that wait to be accepted, and closed ones that are still sending.
 // If the host has several cores, it shows the core of each connection and the counters of each core.
 //
 // A query such as ?conns=tcp,listening selects connections: by protocol (tcp, udp, icmp), by family
@@ -45,10 +52,12 @@ type Snapshot struct {
 // always has.
 func Handler(h Host) http.Handler {
 	return readOnly(func(w http.ResponseWriter, r *http.Request) {
-		query, s := r.URL.Query(), Snapshot{version(), h.Stats()}
+		query, s := r.URL.Query(), Snapshot{Version: version()}
 		var err error
 		if query.Has("conns") {
-			s.Host.Conns, err = selectConns(s.Host.Conns, strings.Split(query.Get("conns"), ","))
+			s.Host, err = selectStats(h, strings.Split(query.Get("conns"), ","))
+		} else {
+			s.Host = h.Stats()
 		}
 		switch format := query.Get("format"); {
 		case err != nil:
@@ -74,7 +83,11 @@ func Handler(h Host) http.Handler {
 // Metrics returns a handler with the counters of the host as Prometheus text. Their names are those that
 // `ringtail serve` has at /metrics. Two hosts of one process need a path each, because the names are equal.
 func Metrics(h Host) http.Handler {
-	return readOnly(metrics.Page(func(t *metrics.Text) { t.Host(h.Stats()) }).ServeHTTP)
+	counters := h.Stats
+	if large, ok := h.(largeHost); ok {
+		counters = large.Counters
+	}
+	return readOnly(metrics.Page(func(t *metrics.Text) { t.Host(counters()) }).ServeHTTP)
 }
 
 // readOnly refuses requests other than GET and HEAD.

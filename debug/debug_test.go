@@ -245,3 +245,33 @@ func TestMetrics(t *testing.T) {
 		t.Error(typ)
 	}
 }
+
+// large is a host whose full listing is too expensive to be asked for.
+type large struct{ t *testing.T }
+
+func (l large) Stats() stack.Stats {
+	l.t.Error("all connections are listed")
+	return stack.Stats{}
+}
+func (large) Counters() stack.Stats        { return stack.Stats{Sockets: 100_000} }
+func (large) Listeners() []stack.ConnStats { return []stack.ConnStats{shop.Conns[0], shop.Conns[2]} }
+
+func TestScrapeAndListenersNeedNoListing(t *testing.T) {
+	for want, r := range map[string]*http.Response{
+		"ringtail_sockets 100000": ask(t, Metrics(large{t}), "GET", "/", ""),
+		"LISTEN":                  ask(t, Handler(large{t}), "GET", "/?conns=tcp,listening", ""),
+	} {
+		if b, _ := io.ReadAll(r.Body); !strings.Contains(string(b), want) || strings.Contains(string(b), ":53") {
+			t.Errorf("want %q and no UDP socket in\n%s", want, b)
+		}
+	}
+}
+
+func TestUnownedConnectionsAreShown(t *testing.T) {
+	h := fixed{Unowned: []stack.ConnStats{{Network: "tcp", Local: at("10.0.0.1:80"), Peer: at("10.0.0.2:5001"), State: "FIN-WAIT1"}}}
+	for target, want := range map[string]bool{"/": true, "/?conns=tcp": true, "/?conns=udp": false, "/?conns=listening": false} {
+		if b, _ := io.ReadAll(ask(t, Handler(h), "GET", target, "").Body); strings.Contains(string(b), "FIN-WAIT1") != want {
+			t.Errorf("%s:\n%s", target, b)
+		}
+	}
+}

@@ -12,13 +12,25 @@ import (
 // that is named.
 var kinds = [][]string{{"tcp", "udp", "icmp"}, {"ipv4", "ipv6"}, {"listening", "connected"}}
 
-func selectConns(conns []stack.ConnStats, words []string) ([]stack.ConnStats, error) {
+// selectStats returns the statistics of a host with only the connections that the words select.
+func selectStats(h Host, words []string) (s stack.Stats, err error) {
 	known := slices.Concat(kinds...)
 	for _, w := range words {
 		if !slices.Contains(known, w) {
-			return nil, fmt.Errorf("conns: unknown word %q; known: %s", w, strings.Join(known, ", "))
+			return s, fmt.Errorf("conns: unknown word %q; known: %s", w, strings.Join(known, ", "))
 		}
 	}
+	if large, ok := h.(largeHost); ok && slices.Contains(words, "listening") && !slices.Contains(words, "connected") {
+		s = large.Counters()
+		s.Conns = large.Listeners()
+	} else {
+		s = h.Stats()
+	}
+	s.Conns, s.Unowned = selectConns(s.Conns, words), selectConns(s.Unowned, words)
+	return s, nil
+}
+
+func selectConns(conns []stack.ConnStats, words []string) []stack.ConnStats {
 	conns = slices.Clone(conns)
 	for _, kind := range kinds {
 		named := slices.DeleteFunc(slices.Clone(kind), func(w string) bool { return !slices.Contains(words, w) })
@@ -26,7 +38,7 @@ func selectConns(conns []stack.ConnStats, words []string) ([]stack.ConnStats, er
 			return len(named) > 0 && !slices.ContainsFunc(named, func(w string) bool { return matches(c, w) })
 		})
 	}
-	return conns, nil
+	return conns
 }
 
 // matches reports whether a word describes a socket. As in ss(8), a datagram socket without a peer is listening.

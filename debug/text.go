@@ -38,7 +38,7 @@ func newTable(w io.Writer) *tabwriter.Writer { return tabwriter.NewWriter(w, 0, 
 func writeConns(out io.Writer, h stack.Stats, info bool) {
 	w := newTable(out)
 	defer w.Flush()
-	conns := slices.Clone(h.Conns)
+	conns := slices.Concat(h.Conns, h.Unowned)
 	slices.SortStableFunc(conns, func(a, b stack.ConnStats) int {
 		return cmp.Or(cmp.Compare(a.Network, b.Network), a.Local.Compare(b.Local), a.Peer.Compare(b.Peer))
 	})

@@ -22,7 +22,7 @@ func (s *Stats) addCore(c Stats) {
 	s.Turns, s.Sockets, s.Waiting, s.Posted = s.Turns+c.Turns, s.Sockets+c.Sockets, s.Waiting+c.Waiting, s.Posted+c.Posted
 	s.Unresolved, s.TimeWaits, s.PeerConns = s.Unresolved+c.Unresolved, s.TimeWaits+c.TimeWaits, c.PeerConns
 	s.Memory, s.SmallBuffers = s.Memory+c.Memory, s.SmallBuffers+c.SmallBuffers
-	s.Conns, s.Cores = append(s.Conns, c.Conns...), append(s.Cores, c.Cores...)
+	s.Cores = append(s.Cores, c.Cores...)
 	addCounters(&s.TCP, &c.TCP)
 	addCounters(&s.IP, &c.IP)
 	addCounters(&s.UDP, &c.UDP)

@@ -25,6 +25,7 @@ type takeover struct {
 
 	dialing    map[tcpip.Endpoint]*socket
 	unaccepted map[tcpip.Endpoint]*flow
+	toAccept   roster[flow]          // the same flows
 	probed     *tcp.TCPEndpointState // the last one that gVisor's probe has got
 }
 
@@ -94,6 +95,7 @@ func (fs *flows) takeOver(ep *tcp.Endpoint, last bridge.Diverted) *flow {
 	fs.count.Add(1)
 	if s == nil {
 		fs.unaccepted[ep] = f
+		fs.toAccept.add(&f.inToAccept, f)
 	} else {
 		s.adopt(f, s)
 		h.readySockets.add(s)
@@ -173,7 +175,10 @@ func (s *socket) adopt(f *flow, parent *socket) {
 // claim returns the flow of an endpoint that a listener has returned, or nil if the connection is gVisor's.
 func (fs *flows) claim(ep tcpip.Endpoint) *flow {
 	f := fs.unaccepted[ep]
-	delete(fs.unaccepted, ep)
+	if f != nil {
+		delete(fs.unaccepted, ep)
+		fs.toAccept.remove(&f.inToAccept)
+	}
 	return f
 }
 

@@ -1,18 +1,14 @@
 package stack
 
 import (
-	"math"
 	"net/netip"
 	"slices"
 	"time"
 
-	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/stack/internal/congestion"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
-	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
 // Stats is a snapshot of a host's counters and state. It marshals to JSON.
@@ -33,13 +29,17 @@ type Stats struct {
 	// TimeWaits counts closed TCP connections that only wait for late segments: see
 	// Limits.TimeWait.
 	TimeWaits int `json:"time_waits"`
-	// Memory is how many bytes TCP connections hold. SmallBuffers counts the
+	// Memory is how many bytes the buffers of TCP connections take. SmallBuffers counts the
 	// connections whose buffers were reduced: see Limits.Memory.
 	Memory       int `json:"memory"`
 	SmallBuffers int `json:"small_buffers"`
 
 	Interfaces []InterfaceStats `json:"interfaces"`
-	Conns      []ConnStats      `json:"conns"`
+	// Conns has the open sockets, on each core the oldest first.
+	Conns []ConnStats `json:"conns"`
+	// Unowned has the TCP connections that count towards Limits.Conns although the program has no socket for them:
+	// they wait to be accepted, or were closed and the peer has not acknowledged their end.
+	Unowned []ConnStats `json:"unowned,omitempty"`
 
 	// Routes are those in use now, whether configured, leased or advertised. The longest prefix comes
 	// first, and a packet takes the first route that contains its destination.
@@ -102,9 +102,9 @@ type NeighborStats struct {
 	State string `json:"state"`
 }
 
-// ConnStats are those of one socket that is not closed.
+// ConnStats are those of one socket or connection.
 type ConnStats struct {
-	Socket  uint64         `json:"socket"`
+	Socket  uint64         `json:"socket"`         // 0 before the connection is accepted
 	Core    int            `json:"core,omitempty"` // an index of Stats.Cores. A listener may accept on the others too
 	Network string         `json:"network"`
 	Local   netip.AddrPort `json:"local"`
@@ -147,83 +147,88 @@ type ConnStats struct {
 	DeliveryRate  int64         `json:"delivery_rate,omitempty"`     // bytes a second, by the last sample
 }
 
-// Stats returns a snapshot. The host continues to work between connections, so the figures of a
-// busy host are not all of the same moment.
+// Stats returns a snapshot with every socket and connection. The host continues to work while they are listed, so the
+// figures of a busy host are not all of the same moment. If the lists are not needed, [Host.Counters] is much cheaper.
 func (h *Host) Stats() Stats {
-	s := h.coreStats()
-	for _, c := range h.allCores()[1:] {
-		s.addCore(c.coreStats())
+	s := h.Counters()
+	s.Conns = make([]ConnStats, 0, s.Sockets)
+	for _, c := range h.allCores() {
+		s.Conns = appendConns(s.Conns, c, &c.sockets.roster, (*socket).appendOpen)
+		s.Unowned = c.appendUnowned(s.Unowned)
 	}
 	return s
 }
 
-func (h *Host) coreStats() Stats {
+// Counters returns [Host.Stats] without Conns and Unowned. Idle connections add nothing to its cost, so it suits a
+// monitor that calls it often.
+func (h *Host) Counters() Stats {
+	s := h.coreCounters()
+	for _, c := range h.allCores()[1:] {
+		s.addCore(c.coreCounters())
+	}
+	return s
+}
+
+func (h *Host) coreCounters() Stats {
 	s := Stats{Host: h.name, Posted: int(h.mailbox.count.Load()), Unresolved: h.neighbors.count()}
-	defer h.runPending()
-	h.connStats(&s)
+	h.updateEndpointCounts()
 	h.inTurn(func() {
 		s.Settle, s.Turns = h.settle.Name(), h.turns
-		h.peers.sweep(h.clock)
-		_, s.PeerConns = h.peers.counts.count(netip.Addr{})
-		s.TimeWaits, _ = h.clock.countTimeWaits()
-		s.Memory = h.memory.total.bytes
-		s.SmallBuffers = h.memory.small.n + h.memory.endpoints.small
-		s.Waiting = h.sockets.waiting + h.lingers.Len()
+		s.Sockets, s.Waiting = h.sockets.n-h.sockets.copies, h.sockets.waiting+h.lingers.Len()
 		if h.core != nil {
 			h.core.accepting.Lock()
 			s.Waiting += h.sockets.sharedAccepts
 			h.core.accepting.Unlock()
 		}
+		_, s.PeerConns = h.peers.counts.count(netip.Addr{})
+		s.TimeWaits, _ = h.clock.countTimeWaits()
+		s.Memory, s.SmallBuffers = h.memory.total.bytes, h.memory.small.n+h.memory.endpoints.small
 		for _, i := range h.interfaces {
-			st := i.stats()
-			st.Neighbors = h.neighborStats(i)
-			s.Interfaces = append(s.Interfaces, st)
+			s.Interfaces = append(s.Interfaces, i.stats())
 		}
 		s.Routes = h.routeStats()
 		if h.protocolStats(&s); h.core != nil {
 			s.Cores = []CoreStats{{s.Turns, s.Sockets, s.TCP.SegmentsIn, s.TCP.SegmentsOut, h.core.passed.Load()}}
 		}
 	})
+	for n, i := range h.interfaces {
+		s.Interfaces[n].Neighbors = h.neighborStats(i) // there may be thousands, and their tables have locks of their own
+	}
 	return s
 }
 
-// statsStep is how many connections are read at a time. That takes less than a millisecond; tens
-// of thousands would stop the host for a tenth of a second.
-const statsStep = 256
-
-// connStats fills in what is read from each socket and each TCP connection.
-func (h *Host) connStats(s *Stats) {
-	var sockets []*socket
-	h.inTurn(func() {
-		sockets = slices.AppendSeq(make([]*socket, 0, h.sockets.n), h.sockets.all())
-	})
-	s.Conns = make([]ConnStats, 0, len(sockets))
-	for step := range slices.Chunk(sockets, statsStep) {
-		h.inTurn(func() {
-			for _, sock := range step {
-				if sock.closed || sock.isCopy() { // closed since the list was made
-					continue
-				}
-				s.Conns = append(s.Conns, sock.stats())
-			}
-		})
+// updateEndpointCounts finds out what gVisor does not report: the memory of its active connections, and which closed ones
+// are over.
+func (h *Host) updateEndpointCounts() {
+	h.turn.Lock()
+	sweeps := h.peers.endpoints > 0
+	h.turn.Unlock()
+	if sweeps {
+		visitInSteps(h, &h.peers.closing, h.peers.removeIfOver, func() {})
 	}
-	s.Sockets = len(s.Conns)
-	var w *walk[endpointConn]
-	h.inTurn(func() { w = h.memory.endpoints.active.walk() })
-	for ended := false; !ended; {
-		h.inTurn(func() { ended = w.step(h.measure) })
+	visitInSteps(h, &h.memory.endpoints.active, h.measure, func() {})
+}
+
+// visitInSteps walks a roster of h for a caller that does not hold the turn. It takes the turn for one step at a time, and
+// calls between after each step.
+func visitInSteps[T any](h *Host, r *roster[T], visit func(*T), between func()) {
+	var w *walk[T]
+	for ended := false; !ended; between() {
+		h.inTurn(func() {
+			if w == nil {
+				w = r.walk()
+			}
+			ended = w.step(visit)
+		})
 	}
 }
 
-// inTurn calls f while it holds the turn. Then it does the work that was posted meanwhile.
+// inTurn calls f while it holds the turn. Then it does the work that has become due meanwhile.
 func (h *Host) inTurn(f func()) {
 	h.turn.Lock()
 	f()
 	h.turn.Unlock()
-	if h.hasWork() {
-		h.runPending()
-	}
+	h.runPending()
 }
 
 func (i *iface) stats() InterfaceStats {
@@ -283,63 +288,6 @@ func (h *Host) neighborStats(i *iface) []NeighborStats {
 	}
 	slices.SortFunc(list, func(a, b NeighborStats) int { return a.Addr.Compare(b.Addr) })
 	return list
-}
-
-func (s *socket) stats() ConnStats {
-	c := ConnStats{Socket: s.number, Core: s.Core(), Network: s.network.String()}
-	c.Local, c.Peer = s.addresses()
-	c.RecvQueue = s.unread()
-	for op := range s.writes.All() {
-		if op.Batch == nil {
-			c.WritePending += newSource(op.Bufs).left - op.N
-			continue
-		}
-		for _, m := range op.Batch[op.N:] { // here N counts datagrams
-			c.WritePending += newSource(m.Buffers).left
-		}
-	}
-	if !s.network.Stream() {
-		return c
-	}
-	if c.State = s.state().String(); s.flow != nil {
-		s.flow.addStats(&c)
-		return c
-	}
-	if t, ok := s.ep.(*tcp.Endpoint); ok && !s.listening() {
-		c.SendQueue = s.h.sentBy(t)
-	}
-	if name, err := s.option(api.Congestion("")); err == nil {
-		c.Congestion = string(name.(api.Congestion))
-	}
-	if s.request != nil {
-		c.State = tcp.StateSynRecv.String()
-	}
-	var info tcpip.TCPInfoOption
-	if err := s.ep.GetSockOpt(&info); err == nil {
-		c.RTT, c.RTTVar, c.RTO = info.RTT, info.RTTVar, info.RTO
-		c.Cwnd = int(info.SndCwnd)
-		if info.SndSsthresh < math.MaxInt32 { // above: slow start has no threshold yet
-			c.Ssthresh = int(info.SndSsthresh)
-		}
-	}
-	if st, ok := s.ep.Stats().(*tcp.Stats); ok {
-		c.SegmentsIn, c.SegmentsOut = st.SegmentsReceived.Value(), st.SegmentsSent.Value()
-		c.Retransmits, c.Timeouts = st.SendErrors.Retransmits.Value(), st.SendErrors.Timeouts.Value()
-		c.QueueDropped = st.ReceiveErrors.SegmentQueueDropped.Value()
-	}
-	return c
-}
-
-func (f *flow) addStats(c *ConnStats) {
-	st := f.Stats()
-	c.SendQueue, c.RTT, c.RTTVar, c.RTO, c.Cwnd = f.Unacked(), st.SRTT, st.RTTVar, st.RTO, st.Window/st.MSS
-	if st.Threshold != congestion.NoThreshold {
-		c.Ssthresh = st.Threshold / st.MSS
-	}
-	c.SegmentsIn, c.SegmentsOut = st.SegmentsIn+uint64(f.handshakeIn), st.SegmentsOut+uint64(f.handshakeOut)
-	c.Retransmits, c.Timeouts, c.QueueDropped = st.Retransmits, st.Timeouts, st.Dropped
-	c.Congestion, c.Phase, c.MinRTT, c.ReorderWindow = st.Congestion, st.Phase, st.MinRTT, st.ReorderWindow
-	c.InFlight, c.PeerWindow, c.PacingRate, c.DeliveryRate = st.InFlight, st.PeerWindow, st.Rate, st.DeliveryRate
 }
 
 func (n *neighbors) count() int {

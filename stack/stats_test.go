@@ -52,7 +52,7 @@ func testStatsCountQueues(t *testing.T, cfg Config) {
 func TestStatsOfManySockets(t *testing.T) {
 	a, _ := pair(t, Config{NoAddressCheck: true}, loopback.Config{})
 	lib := api.New(a, api.Config{})
-	const n = 2*statsStep + 1
+	const n = 2*turnConns + 1
 	for range n {
 		if _, err := lib.Socket(api.UDP); err != nil {
 			t.Fatal(err)

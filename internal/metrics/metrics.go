@@ -2,7 +2,7 @@
 //
 //	mux.Handle("/metrics", metrics.Page(func(t *metrics.Text) {
 //		t.Gauge("uptime_seconds", "Time since the start.", metrics.Level(12))
-//		t.Host(host.Stats())
+//		t.Host(host.Counters())
 //	}))
 //
 // The trap: a name that was released stays, because dashboards use it.
@@ -116,7 +116,7 @@ func (t *Text) host(h stack.Stats) {
 	t.Gauge("peer_connections", "TCP connections that peers opened.", Level(float64(h.PeerConns)))
 	t.Gauge("tcp_info", "Always 1: the label is the TCP that gets new connections.", Level(1, "implementation", cmp.Or(h.TCP.Implementation, "kernel")))
 	t.Gauge("tcp_time_waits", "Closed TCP connections that only wait for late segments.", Level(float64(h.TimeWaits)))
-	t.Gauge("tcp_memory_bytes", "Bytes that TCP connections hold.", Level(float64(h.Memory)))
+	t.Gauge("tcp_memory_bytes", "Bytes that the buffers of TCP connections take.", Level(float64(h.Memory)))
 	t.Gauge("tcp_small_buffers", "TCP connections with small buffers, since their peer holds too much memory.", Level(float64(h.SmallBuffers)))
 }
 

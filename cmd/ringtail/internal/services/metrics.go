@@ -9,7 +9,7 @@ import (
 )
 
 func (s *Services) writeMetrics(t *metrics.Text) {
-	snap := s.Snapshot()
+	snap := s.snapshot(s.counters())
 	t.Gauge("uptime_seconds", "Time since the services began.", metrics.Level(snap.UptimeSeconds))
 	var open, accepted, failed, rx, tx, replies []metrics.Sample
 	for _, name := range slices.Sorted(maps.Keys(snap.Services)) {

@@ -42,9 +42,12 @@ const lowestUDPPort = 1024
 
 // Config configures the services. The zero value works.
 type Config struct {
-	// Stats returns the counters of the host under the services, for /stats
-	// and /metrics. Nil: they are all zero.
+	// Stats returns the counters and the connections of the host under the services, for /stats.
+	// Nil: they are all zero.
 	Stats func() stack.Stats
+
+	// Counters returns them for /metrics, which needs no connections. Nil: Stats.
+	Counters func() stack.Stats
 
 	// Now is the clock for Idle and for the uptime. Nil: [time.Now].
 	Now func() time.Time
@@ -64,12 +67,12 @@ type Config struct {
 // Services are the services of one host. They can be served on both APIs, one after the
 // other.
 type Services struct {
-	stats func() stack.Stats
-	now   func() time.Time
-	idle  time.Duration
-	ports int // PortOffset
-	log   *slog.Logger
-	began time.Time
+	stats, counters func() stack.Stats
+	now             func() time.Time
+	idle            time.Duration
+	ports           int // PortOffset
+	log             *slog.Logger
+	began           time.Time
 
 	echoTCP, echoUDP, discard, chargen, web counter
 	http                                    statuses
@@ -77,9 +80,12 @@ type Services struct {
 
 // New returns services. ServeQueues or ServeNet serves them.
 func New(c Config) *Services {
-	s := &Services{stats: c.Stats, now: c.Now, idle: c.Idle, ports: c.PortOffset, log: c.Logger}
+	s := &Services{stats: c.Stats, counters: c.Counters, now: c.Now, idle: c.Idle, ports: c.PortOffset, log: c.Logger}
 	if s.stats == nil {
 		s.stats = func() stack.Stats { return stack.Stats{} }
+	}
+	if s.counters == nil {
+		s.counters = s.stats
 	}
 	if s.now == nil {
 		s.now = time.Now
@@ -103,7 +109,9 @@ type Snapshot struct {
 }
 
 // Snapshot reads the counters.
-func (s *Services) Snapshot() Snapshot {
+func (s *Services) Snapshot() Snapshot { return s.snapshot(s.stats()) }
+
+func (s *Services) snapshot(host stack.Stats) Snapshot {
 	return Snapshot{
 		UptimeSeconds: s.now().Sub(s.began).Seconds(),
 		Services: map[string]Counter{
@@ -111,6 +119,6 @@ func (s *Services) Snapshot() Snapshot {
 			"chargen": s.chargen.read(), "http": s.web.read(),
 		},
 		HTTPReplies: s.http.read(),
-		Host:        s.stats(),
+		Host:        host,
 	}
 }
