@@ -1,7 +1,6 @@
 package stack
 
 import (
-	"slices"
 	"time"
 
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
@@ -73,8 +72,7 @@ func (f *flow) transmit(need tcpconn.AckNeed) (sent bool) {
 			return true
 		}
 	}
-	f.blocked = true
-	f.markDue()
+	fs.blocked.block(f, sent)
 	return sent
 }
 
@@ -92,10 +90,10 @@ func (f *flow) setOwes(owes bool) {
 	}
 }
 
-// send calls send for the flows that are due, or owe an acknowledgement that is as urgent as need. It notifies their sockets,
+// send calls send for the flows that are blocked or due, or owe an acknowledgement that is as urgent as need. It notifies their sockets,
 // and reports whether one has sent something.
 func (fs *flows) send(need tcpconn.AckNeed) bool {
-	return (len(fs.due) > 0 || need == tcpconn.AckLater && fs.owed > 0) && fs.sendDue(need)
+	return (len(fs.due) > 0 || fs.blocked.n > 0 || need == tcpconn.AckLater && fs.owed > 0) && fs.sendDue(need)
 }
 
 func (fs *flows) sendDue(need tcpconn.AckNeed) (sent bool) {
@@ -109,8 +107,8 @@ func (fs *flows) sendDue(need tcpconn.AckNeed) (sent bool) {
 		clear(fs.owing)
 		fs.owing, fs.owed = fs.owing[:0], 0
 	}
-	n, kept := len(fs.due), 0
-	for i := range n {
+	sent = fs.blocked.n > 0 && fs.blocked.send(need, fs.epoch)
+	for i := 0; i < len(fs.due); i++ {
 		f := fs.due[i]
 		fs.due[i] = nil
 		sends := f.send(need)
@@ -118,19 +116,9 @@ func (fs *flows) sendDue(need tcpconn.AckNeed) (sent bool) {
 			f.changed = false
 			f.notify()
 		}
-		switch f.isDue = f.blocked; {
-		case f.blocked && sends:
-			fs.due = append(fs.due, f) // the others get the device first
-		case f.blocked:
-			fs.due[kept] = f
-			kept++
-		}
+		f.isDue = false
 	}
-	if n == len(fs.due) {
-		fs.due = fs.due[:kept]
-	} else {
-		fs.due = slices.Delete(fs.due, kept, n)
-	}
+	fs.due = fs.due[:0]
 	return sent
 }
 

@@ -65,10 +65,16 @@ type walk[T any] struct {
 }
 
 func (r *roster[T]) walk() *walk[T] {
-	w := &walk[T]{r: r}
+	w := new(walk[T])
+	w.begin(r)
+	return w
+}
+
+// begin starts a walk that is new or has ended.
+func (w *walk[T]) begin(r *roster[T]) {
+	w.r = r
 	w.end.linkAfter(r.last())
 	w.at.linkAfter(&r.root)
-	return w
 }
 
 // next returns the next member, or nil at the end.

@@ -28,8 +28,11 @@ func newCrowd(t *testing.T, cfg Config) *crowd {
 }
 
 func (c *crowd) visits() int {
-	h := c.h
-	return h.sockets.visits + h.sockets.unconnected.visits + h.peers.closing.visits + h.flows.toAccept.visits +
+	h, blocked := c.h, 0
+	for _, l := range h.flows.blocked.lines {
+		blocked += l.visits
+	}
+	return blocked + h.sockets.visits + h.sockets.unconnected.visits + h.peers.closing.visits + h.flows.toAccept.visits +
 		h.memory.small.visits + h.memory.endpoints.all.visits + h.memory.endpoints.active.visits
 }
 
@@ -157,6 +160,31 @@ func TestTurnsVisitFewConnections(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A host writes to all its connections while its device is full. The turns that follow do not try each of them.
+func TestTurnsVisitFewBlockedFlows(t *testing.T) {
+	const n = 5 * turnConns
+	c := newCrowd(t, Config{})
+	c.add(n, 2)
+	c.acks = false
+	full := &c.dev.(*stuck).is
+	full.Store(true)
+	for _, s := range c.conns {
+		c.do(api.Request{Kind: api.KindWrite, Sock: s, Bufs: [][]byte{make([]byte, 1000)}})
+	}
+	before := c.visits()
+	c.h.Turn()
+	if blocked, visits := c.h.flows.blocked.n, c.visits()-before; blocked < n/2 || visits > 10 {
+		t.Errorf("a turn makes %d visits to %d blocked flows", visits, blocked)
+	}
+	full.Store(false)
+	c.settle()
+	for _, s := range c.h.Stats().Conns[1:] {
+		if s.InFlight != 1000 {
+			t.Fatalf("a connection has not sent its message: %+v", s)
+		}
+	}
 }
 
 // Each connection that counts towards the limit is listed.
