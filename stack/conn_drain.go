@@ -1,11 +1,10 @@
 package stack
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"iter"
 	"net"
+	"runtime"
 	"slices"
 	"time"
 
@@ -16,12 +15,21 @@ import (
 	"gvisor.dev/gvisor/pkg/waiter"
 )
 
-// drain is the state of the calls of Drain. It is used under the lock of the turn only.
+// Traffic continues during a drain, so no turn may visit all connections. The caller of Drain walks them, a few in each
+// turn. If it finds a busy connection it sleeps, and the turns check only that one.
+
+// drain is the state of the calls of Drain on one core. It is used under the lock of the turn only.
 type drain struct {
-	begun    bool            // there are no listeners, and new ones fail
-	waiting  []chan struct{} // one for each caller, closed when no connection is left
-	polling  bool            // the timer of pollDrain is armed
-	lastBusy *socket         // the connection that the last check found busy
+	begun   bool          // there are no listeners, and new ones fail
+	grace   time.Duration // see draining.Shutdown
+	cut     bool          // Close has reset a connection for which Drain would have waited
+	waiting []*drainWait  // one for each caller that sleeps
+}
+
+// A drainWait is a caller of Drain that sleeps.
+type drainWait struct {
+	isOver func() bool // called within the turn
+	wake   chan struct{}
 }
 
 // foreignPollInterval is how often a host with Config.Foreign checks for events without a
@@ -36,8 +44,10 @@ const drainPollInterval = 100 * time.Millisecond
 // left. A connection has ended when the program has closed it and the peer has
 // acknowledged all data and the FIN. A connection that the peer has reset has ended
 // when the program has closed it or read all its data. Connections that wait to be
-// accepted are reset. Open ones go on as before, and new ones may be dialed. Drain
-// also waits until the devices have taken the last packets.
+// accepted are reset. Open ones go on as before, and new ones may be dialed.
+//
+// Drain also waits until the devices have taken the last packets. That includes datagrams that
+// wait for ARP or neighbour discovery, which takes 3 s to fail if the neighbour does not reply.
 //
 // Drain does not wait for idle connections that the host has dialed, such as those of pools.
 // They have no unacknowledged or unread bytes, and were not used for 0.5 s, or for 5 s if the
@@ -45,175 +55,193 @@ const drainPollInterval = 100 * time.Millisecond
 //
 // If ctx ends first, Drain returns an error that wraps that of ctx, and counts and names the
 // connections left. They go on: only Close resets them. If only the last packets are
-// left, the error reports that. If the host is closed meanwhile, the error wraps
+// left, the error reports that. If Close resets connections meanwhile, the error wraps
 // [net.ErrClosed].
 // Several goroutines may call Drain at once.
 func (h *Host) Drain(ctx context.Context) error {
-	for {
-		var busy []*Host
-		var done []chan struct{}
-		for _, c := range h.allCores() {
-			if d := c.beginDrain(); !isClosed(d) {
-				busy, done = append(busy, c), append(done, d)
-			}
-		}
-		var left []draining.Conn
-		var err error
-		for k, c := range busy {
-			select {
-			case <-done[k]:
-				continue
-			case <-c.ended:
-			case <-ctx.Done():
-			}
-			conns, why := c.cancelDrain(ctx, done[k])
-			left, err = append(left, conns...), cmp.Or(err, why)
-		}
-		if len(left) > 0 {
-			return draining.Error(left, ctx.Err())
-		}
-		if err != nil || len(busy) == 0 || h.core == nil {
-			return err
-		}
-		// The program may have dialed on a core that was done already.
+	if h.closeCalled.Load() {
+		return nil
 	}
+	shutdown := draining.FromContext(ctx)
+	for _, c := range h.allCores() {
+		c.beginDrain(shutdown.Grace)
+	}
+	err := h.awaitConns(ctx)
+	for _, c := range h.allCores() {
+		if err == nil {
+			err = c.awaitPackets(ctx)
+		}
+	}
+	if err == nil {
+		err = h.awaitConns(ctx) // the program may have dialed meanwhile, or behind the last walk
+	}
+	for _, c := range h.allCores() {
+		c.walkStreams(func(s *socket) {
+			if s.isIdle() && s.isReading() {
+				shutdown.Waiting = append(shutdown.Waiting, s.describe())
+			}
+		})
+		c.inTurn(func() {
+			if c.drain.cut {
+				err = fmt.Errorf("the host was closed before its connections: %w", net.ErrClosed)
+			}
+		})
+	}
+	return err
 }
 
-func isClosed(c chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
-}
-
-// beginDrain returns a channel that is closed when no connection is left.
-func (h *Host) beginDrain() chan struct{} {
-	done := make(chan struct{})
-	h.inTurn(func() {
-		if h.closing {
-			close(done)
-			return
-		}
-		h.drain.begin(h, done)
-		h.settleTCP()
-		h.flush()
-		h.pollDrain()
+// beginDrain executes the ops that were posted before, and closes the listeners.
+func (h *Host) beginDrain(grace time.Duration) {
+	h.do(func() {
+		h.runTasks()
+		h.drain.begun, h.drain.grace = true, grace
 	})
-	return done
-}
-
-// begin closes the listeners, and adds a caller.
-func (d *drain) begin(h *Host, done chan struct{}) {
-	d.begun = true
-	for s := range h.sockets.all() {
+	h.walkInTurns(&h.sockets.unconnected, func(s *socket) {
 		if s.listening() {
 			s.close()
 		}
-	}
-	d.waiting = append(d.waiting, done)
+	})
 }
 
-// pollDrain calls checkDrain now, and again until no caller waits.
-func (h *Host) pollDrain() {
-	for s := range h.sockets.all() {
-		if s.isOutgoing() && s.isSending() {
-			s.idleAfter(draining.IdleAfterWrite) // the peer's time begins when it has all bytes
+// awaitConns waits until a walk of all cores finds no connection that delays the drain.
+func (h *Host) awaitConns(ctx context.Context) error {
+	for {
+		var last *socket // the newest connection is likely to end last
+		var left []draining.Conn
+		isFinal := ctx.Err() != nil
+		for _, c := range h.allCores() {
+			c.walkStreams(func(s *socket) {
+				if s.isOutgoing() && s.isSending() {
+					s.idleAfter(draining.IdleAfterWrite) // the peer's time begins when it has all bytes
+				}
+				if !s.delaysDrain() {
+					return
+				}
+				if last = s; isFinal {
+					left = append(left, s.describe())
+				}
+			})
+		}
+		switch {
+		case last == nil:
+			return nil
+		case isFinal:
+			return draining.Error(left, ctx.Err())
+		}
+		last.h.sleepInDrain(ctx, func() bool { return !last.delaysDrain() })
+	}
+}
+
+// awaitPackets waits until no packet of a core waits for a neighbour or a device. It does not wait for address resolution
+// that begins later, because peers can cause that without end.
+func (h *Host) awaitPackets(ctx context.Context) error {
+	resolving := h.neighbors.beingResolved()
+	isSent := func() bool {
+		if len(resolving) > 0 {
+			still := h.neighbors.beingResolved()
+			resolving = slices.DeleteFunc(resolving, func(k neighbor) bool { return !slices.Contains(still, k) })
+		}
+		return len(resolving) == 0 && !h.hasBacklog.Load()
+	}
+	for !h.sleepInDrain(ctx, isSent) {
+		switch {
+		case ctx.Err() == nil:
+		case len(resolving) > 0:
+			return fmt.Errorf("the last packets were not sent, because the neighbour %v has not replied: %w", resolving[0].addr, ctx.Err())
+		default:
+			return fmt.Errorf("the device did not take the last packets: %w", ctx.Err())
 		}
 	}
-	h.checkDrain()
-	if d := &h.drain; len(d.waiting) > 0 && !d.polling {
-		d.polling = true
-		h.clock.afterFunc(drainPollInterval, func() {
-			d.polling = false
-			h.pollDrain()
+	return nil
+}
+
+// sleepInDrain waits until isOver returns true at the end of a turn or the core closes, and reports whether that has
+// happened. It returns earlier if ctx ends, and after drainPollInterval.
+func (h *Host) sleepInDrain(ctx context.Context, isOver func() bool) (over bool) {
+	w := &drainWait{isOver: func() bool { return h.closing || isOver() }, wake: make(chan struct{}, 1)}
+	defer h.clock.afterFunc(drainPollInterval, w.signal).Stop()
+	h.do(func() { h.drain.waiting = append(h.drain.waiting, w) })
+	select {
+	case <-w.wake:
+	case <-h.ended:
+	case <-ctx.Done():
+	}
+	h.inTurn(func() {
+		h.drain.waiting = slices.DeleteFunc(h.drain.waiting, func(o *drainWait) bool { return o == w })
+		over = w.isOver()
+	})
+	return over
+}
+
+func (w *drainWait) signal() {
+	select {
+	case w.wake <- struct{}{}:
+	default:
+	}
+}
+
+// checkDrain wakes the callers of Drain whose wait is over. It runs at the end of a turn, after everything that may have
+// ended a connection.
+func (h *Host) checkDrain() {
+	for _, w := range h.drain.waiting {
+		if w.isOver() {
+			w.signal()
+		}
+	}
+}
+
+// noteCutConns records whether Close, which is about to begin, resets a connection that delays a drain.
+func (h *Host) noteCutConns() {
+	for _, r := range h.streamRosters() {
+		for s := range r.all() {
+			if s.network.Stream() && s.delaysDrain() {
+				h.drain.cut = true
+				return
+			}
+		}
+	}
+}
+
+// streamRosters returns the rosters that have TCP sockets: the open ones, and the closed ones that are still sending.
+func (h *Host) streamRosters() []*roster[socket] {
+	return []*roster[socket]{&h.sockets.roster, &h.peers.closing}
+}
+
+// walkStreams calls visit for the TCP sockets of a core, as walkInTurns does, until the core closes.
+func (h *Host) walkStreams(visit func(*socket)) {
+	for _, r := range h.streamRosters() {
+		h.walkInTurns(r, func(s *socket) {
+			if s.network.Stream() && !h.closing {
+				visit(s)
+			}
 		})
 	}
 }
 
-// cancelDrain removes a caller that no longer waits. It returns the connections that are left, or another reason to fail.
-func (h *Host) cancelDrain(ctx context.Context, done chan struct{}) ([]draining.Conn, error) {
-	h.turn.Lock()
-	defer h.runPending()
-	defer h.turn.Unlock()
-	if isClosed(done) {
-		return nil, nil
+// walkInTurns calls visit for the sockets of a roster, a few in each turn. The caller does not hold the turn.
+func (h *Host) walkInTurns(r *roster[socket], visit func(*socket)) {
+	var w *walk[socket]
+	h.inTurn(func() { w = r.walk() })
+	for ended := false; !ended; runtime.Gosched() { // the leader may need the CPU
+		h.do(func() { ended = w.step(visit) })
 	}
-	h.drain.waiting = slices.DeleteFunc(h.drain.waiting, func(c chan struct{}) bool { return c == done })
-	if h.closing {
-		return nil, fmt.Errorf("the host was closed before its connections: %w", net.ErrClosed)
-	}
-	if left := h.connsLeft(); len(left) > 0 || !h.hasBacklog.Load() {
-		return left, nil // or the last connection has become idle since the last check
-	}
-	return nil, fmt.Errorf("the device did not take the last packets: %w", ctx.Err())
 }
 
-// checkDrain wakes the callers of Drain if no connection is left and no packet waits for a
-// device. It runs at the end of a turn, after everything that may have ended a connection.
-func (h *Host) checkDrain() {
-	d := &h.drain
-	if len(d.waiting) == 0 || h.closing || h.hasBacklog.Load() || h.isBusy() {
-		return
+// describe returns a connection as errors and warnings name it.
+func (s *socket) describe() draining.Conn {
+	c := s.stats()
+	if s.flow != nil { // c has the peer only while it is connected
+		_, peer := s.flow.addresses()
+		c.Peer = s.name(peer)
+	} else if !c.Peer.IsValid() {
+		id := s.ep.Info().(*stack.TransportEndpointInfo).ID
+		c.Peer = s.name(tcpip.FullAddress{Addr: id.RemoteAddress, Port: id.RemotePort})
 	}
-	for _, done := range d.waiting {
-		close(done)
-	}
-	d.waiting = nil
+	return draining.Conn{Local: c.Local, Peer: c.Peer, State: c.State, Unacked: c.SendQueue, Unread: c.RecvQueue}
 }
 
-// isBusy reports whether a connection is left. It first checks the one that was busy the
-// last time, which is usually enough.
-func (h *Host) isBusy() bool {
-	d := &h.drain
-	if d.lastBusy != nil && d.lastBusy.delaysDrain() {
-		return true
-	}
-	d.lastBusy = nil
-	for s := range h.streams() {
-		if s.delaysDrain() {
-			d.lastBusy = s
-			return true
-		}
-	}
-	return false
-}
-
-// connsLeft returns the connections that a drain waits for.
-func (h *Host) connsLeft() (left []draining.Conn) {
-	for s := range h.streams() {
-		if !s.delaysDrain() {
-			continue
-		}
-		c := s.stats()
-		if s.flow != nil { // c has the peer only while it is connected
-			_, peer := s.flow.addresses()
-			c.Peer = s.name(peer)
-		} else if !c.Peer.IsValid() {
-			id := s.ep.Info().(*stack.TransportEndpointInfo).ID
-			c.Peer = s.name(tcpip.FullAddress{Addr: id.RemoteAddress, Port: id.RemotePort})
-		}
-		left = append(left, draining.Conn{Local: c.Local, Peer: c.Peer, State: c.State, Unacked: c.SendQueue, Unread: c.RecvQueue})
-	}
-	return left
-}
-
-// streams returns all TCP sockets, also closed ones whose endpoints are still sending.
-func (h *Host) streams() iter.Seq[*socket] {
-	return func(yield func(*socket) bool) {
-		for s := range h.sockets.all() {
-			if s.network.Stream() && !yield(s) {
-				return
-			}
-		}
-		for s := range h.peers.closing.all() {
-			if !yield(s) {
-				return
-			}
-		}
-	}
-}
+// isReading reports whether a read is pending.
+func (s *socket) isReading() bool { return s.reads.Len() > 0 || s.flow != nil && s.flow.reader != nil }
 
 // delaysDrain reports whether a drain waits for a TCP socket.
 func (s *socket) delaysDrain() bool { return s.busy() && !s.isIdle() }
@@ -223,7 +251,7 @@ func (s *socket) idleAfter(d time.Duration) { s.idleAt = s.h.clock.present() + i
 
 // isIdle reports whether a socket is an idle connection in the sense of package draining.
 func (s *socket) isIdle() bool {
-	return s.isOutgoing() && s.h.clock.present() >= s.idleAt && !s.isSending() && s.unread() == 0
+	return s.isOutgoing() && s.h.clock.present()-s.idleAt >= int64(s.h.drain.grace) && !s.isSending() && s.unread() == 0
 }
 
 // isOutgoing reports whether a socket is a connection that the program has dialed, and has not begun to end.

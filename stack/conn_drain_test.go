@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"strings"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/hal/wrap"
 	"github.com/ringtail-net/ringtail/internal/draining"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
@@ -290,10 +292,13 @@ func TestDrainEndsWithContext(t *testing.T) {
 	})
 }
 
-func (h *Host) busySockets() int {
-	h.turn.Lock()
-	defer h.turn.Unlock()
-	return len(h.connsLeft())
+func (h *Host) busySockets() (n int) {
+	h.walkStreams(func(s *socket) {
+		if s.delaysDrain() {
+			n++
+		}
+	})
+	return n
 }
 
 // Several goroutines may call Drain at once, and a host may be closed meanwhile.
@@ -343,4 +348,77 @@ func TestDrainForeign(t *testing.T) {
 	if err := a.Drain(t.Context()); err != nil {
 		t.Error(err)
 	}
+}
+
+// Datagrams that wait for ARP or neighbour discovery arrive, also those that wait for a router's MAC address. The link is
+// too slow for the time that Close alone would wait.
+func TestDrainWaitsForNeighbors(t *testing.T) {
+	for _, to := range []string{"10.0.0.2:9", "[fd00::2]:9", "10.1.0.2:9"} {
+		for _, cores := range []int{1, 2} {
+			synctest.Test(t, func(t *testing.T) {
+				near, far, err := loopback.Pair(loopback.Config{})
+				if err != nil {
+					t.Fatal(err)
+				}
+				slow := wrap.Inject(far, wrap.InjectOptions{Faults: wrap.Faults{Delay: 2 * shortCloseTimeout}})
+				routes := []Route{{To: netip.MustParsePrefix("10.1.0.0/24"), Via: netip.MustParseAddr("10.0.0.2")}}
+				a := host(t, Config{Cores: cores, Routes: routes}, "a", near, "10.0.0.1/24", "fd00::1/64")
+				b := host(t, Config{}, "b", slow, "10.0.0.2/24", "fd00::2/64", "10.1.0.2/32")
+				ready(t, a, b)
+				sender, receiver := socketOf(t, a, api.UDP), listen(t, b, api.UDP, "[::]:9")
+				for range 10 {
+					ok(t, a, api.Request{Kind: api.KindWrite, Sock: sender, Bufs: [][]byte{{0}}, Addr: netip.MustParseAddrPort(to)})
+				}
+				closeSocket(t, a, sender)
+				if err := errors.Join(a.Drain(t.Context()), a.Close()); err != nil {
+					t.Error(err)
+				}
+				receive(t, b, receiver, 10)
+			})
+		}
+	}
+}
+
+// A neighbour that does not exist delays a drain until address resolution fails, which is no error.
+func TestDrainWithAbsentNeighbor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, _ := pair(t, Config{}, loopback.Config{})
+		ok(t, a, api.Request{Kind: api.KindWrite, Sock: socketOf(t, a, api.UDP), Bufs: [][]byte{{0}}, Addr: netip.MustParseAddrPort("10.0.0.9:9")})
+		short, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := a.Drain(short); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "neighbour 10.0.0.9") {
+			t.Errorf("with a short limit: %v", err)
+		}
+		if err := a.Drain(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// No turn of a drain visits all connections: neither at its start, nor while it waits, nor for its error.
+func TestDrainVisitsFewConnsInATurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := pair(t, Config{}, loopback.Config{})
+		connectMany(t, a, b, listen(t, b, api.TCP, "[::]:80"), "10.0.0.2:80", 3*turnConns)
+		for h, want := range map[*Host]string{a: "<nil>", b: fmt.Sprint(3*turnConns, " connections were left")} {
+			var most, before int
+			h.inTurn(func() {
+				before = h.sockets.visits
+				h.drain.waiting = append(h.drain.waiting, &drainWait{isOver: func() bool { // called at the end of each turn
+					most, before = max(most, h.sockets.visits-before), h.sockets.visits
+					return false
+				}})
+			})
+			limit, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			if err := h.Drain(limit); !strings.HasPrefix(fmt.Sprint(err), want) {
+				t.Errorf("host %s: %v", h.Name(), err)
+			}
+			h.inTurn(func() {
+				if h.drain.waiting = nil; most == 0 || most > turnConns {
+					t.Errorf("a turn of host %s has visited %d connections", h.Name(), most)
+				}
+			})
+		}
+	})
 }

@@ -59,6 +59,9 @@ func (h *Host) Close() (err error) {
 func (h *Host) beginClose() {
 	h.runTasks()
 	h.settleTCP()
+	if h.drain.begun {
+		h.noteCutConns()
+	}
 	h.closing = true
 	h.deferred.allowed.Store(false)
 	for _, i := range h.interfaces {

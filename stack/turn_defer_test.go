@@ -320,11 +320,9 @@ func TestAcksLeaveBeforeClose(t *testing.T) {
 		tk.must(tk.client.Close(near))
 		tk.must(a.Close())
 		time.Sleep(20 * time.Millisecond)
-		b.do(func() {
-			if n := len(b.connsLeft()); n != 1 {
-				t.Errorf("%d connections are left, of which one was not closed", n)
-			}
-		})
+		if n := b.busySockets(); n != 1 {
+			t.Errorf("%d connections are left, of which one was not closed", n)
+		}
 	})
 }
 
