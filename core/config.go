@@ -72,6 +72,11 @@ type Config struct {
 	// library that C calls: see [stack.Config].
 	BlockThread bool `json:",omitempty"`
 
+	// ShutdownGrace makes [Host.Shutdown] wait longer for slow peers of dialed connections. It is added to the time after
+	// which such a connection is idle: 5 s after a write, and otherwise 0.5 s. Open connections of pools then delay Shutdown
+	// by that time too. It must not be negative.
+	ShutdownGrace time.Duration `json:",omitempty"`
+
 	// Limits limit the memory and connections that peers can use. Zero fields have defaults.
 	Limits stack.Limits
 
@@ -148,6 +153,8 @@ func (c *Config) validate() (wrap.Faults, error) {
 		return faults, err
 	case c.Cores < AutoCores || c.Cores > stack.MaxCores:
 		return faults, fmt.Errorf("%d cores (Config.Cores, --cores): must be from 1 to %d, or auto", c.Cores, stack.MaxCores)
+	case c.ShutdownGrace < 0:
+		return faults, fmt.Errorf("a grace of %v (Config.ShutdownGrace): must not be negative", c.ShutdownGrace)
 	case c.Device != nil && c.HAL != "":
 		return faults, fmt.Errorf("which device? there are an open one (Config.Device) and %s (Config.HAL, --hal, RINGTAIL_HAL): leave one out", c.HAL)
 	case c.transport() != nil:

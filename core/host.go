@@ -24,14 +24,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/wrap"
 	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
+	"github.com/ringtail-net/ringtail/internal/draining"
 	"github.com/ringtail-net/ringtail/internal/transports"
 	"github.com/ringtail-net/ringtail/stack"
 )
@@ -42,7 +45,9 @@ type Host struct {
 	addrs []netip.Prefix // configured
 	stack *stack.Host    // nil with kernel: or rdma:
 	lib   *api.LibOS
-	pcap  func() error // closes the capture, once; nil: there is none
+	log   *slog.Logger  // for warnings; may be nil
+	grace time.Duration // Config.ShutdownGrace
+	pcap  func() error  // closes the capture, once; nil: there is none
 
 	transport transports.Host // nil with a stack
 	streams   string          // the name of a transport whose streams are not TCP
@@ -71,7 +76,7 @@ func open(c Config) (*Host, error) {
 	if c.hostsSkipped != "" {
 		c.flags.warn(c.logger(), c.hostsSkipped)
 	}
-	h := &Host{name: c.Name, addrs: slices.Clone(c.Addrs)}
+	h := &Host{name: c.Name, addrs: slices.Clone(c.Addrs), log: c.flags.hostLogger(c.logger()), grace: c.ShutdownGrace}
 	if t := c.transport(); t != nil {
 		return h, h.openTransport(c, t)
 	}
@@ -274,7 +279,9 @@ func (h *Host) Close() error {
 //
 // Shutdown does not wait for idle connections that the host has dialed, such as those of pools,
 // and resets them. They have no unacknowledged or unread bytes, and were not used for 0.5 s, or
-// for 5 s if the last use was a write.
+// for 5 s if the last use was a write. A connection to a slow peer looks the same, so
+// [Config].ShutdownGrace adds to both times. Resetting idle connections is no error, but a warning in the
+// log names those on which a read was pending. With kernel: it names those whose last use was a write.
 //
 // If ctx ends first, the connections that are left are reset. The error then names them,
 // and wraps that of ctx. If the host is closed meanwhile, the error is [net.ErrClosed]. With
@@ -289,8 +296,15 @@ func (h *Host) Close() error {
 // With kernel: Shutdown waits only until the program has closed its connections. The operating
 // system delivers the data. See [github.com/ringtail-net/ringtail/kernel.Host.Drain].
 func (h *Host) Shutdown(ctx context.Context) error {
+	drain := h.stack.Drain
 	if h.transport != nil {
-		return errors.Join(h.transport.Drain(ctx), h.Close())
+		drain = h.transport.Drain
 	}
-	return errors.Join(h.stack.Drain(ctx), h.Close())
+	s := &draining.Shutdown{Grace: h.grace}
+	err := drain(draining.NewContext(ctx, s))
+	if len(s.Waiting) > 0 && h.log != nil {
+		h.log.Warn("the shutdown resets idle connections that may be waiting for a response. That is harmless for those of pools; "+
+			"for others, finish the requests first or set Config.ShutdownGrace", "count", len(s.Waiting), "connections", draining.Names(s.Waiting))
+	}
+	return errors.Join(err, h.Close())
 }

@@ -29,5 +29,8 @@ type Conn struct {
 	SegmentsOut uint64        `json:"segments_out,omitempty"`
 	Retransmits uint64        `json:"retransmits,omitempty"`
 
-	idle bool // in the sense of package draining; on Linux only
+	// These are for Drain, and on Linux only.
+	idle      bool          // in the sense of package draining
+	idleFor   time.Duration // how long it has been idle
+	wroteLast bool          // the last bytes were sent, not received
 }

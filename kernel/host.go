@@ -281,9 +281,10 @@ func (h *Host) Drain(ctx context.Context) error {
 		}
 	}
 	h.closeListeners()
+	shutdown := draining.FromContext(ctx)
 	// The program's calls of Close cause no event here, so count again until no connection is left.
 	for interval := time.Millisecond; ; interval = min(2*interval, 100*time.Millisecond) {
-		left, err := h.connsLeft()
+		left, err := h.connsLeft(shutdown)
 		if len(left) == 0 {
 			return err
 		}
@@ -309,11 +310,18 @@ func (h *Host) closeListeners() {
 }
 
 // connsLeft returns the connections that Drain waits for. One that has ended has no peer, and counts until it is read.
-func (h *Host) connsLeft() (left []draining.Conn, err error) {
+// connsLeft also sets s.Waiting. A pending read of package net is not visible, so it lists the connections that wrote last.
+func (h *Host) connsLeft(s *draining.Shutdown) (left []draining.Conn, err error) {
 	conns, err := h.conns()
+	s.Waiting = nil
 	for _, c := range conns {
-		if strings.HasPrefix(c.Network, "tcp") && !c.idle && (c.Peer.IsValid() || c.RecvQueue > 0) {
-			left = append(left, draining.Conn{Local: c.Local, Peer: c.Peer, State: c.State, Unacked: c.SendQueue, Unread: c.RecvQueue})
+		named := draining.Conn{Local: c.Local, Peer: c.Peer, State: c.State, Unacked: c.SendQueue, Unread: c.RecvQueue}
+		switch {
+		case !strings.HasPrefix(c.Network, "tcp") || !c.Peer.IsValid() && c.RecvQueue == 0:
+		case !c.idle || c.idleFor < s.Grace:
+			left = append(left, named)
+		case c.wroteLast:
+			s.Waiting = append(s.Waiting, named)
 		}
 	}
 	return left, err

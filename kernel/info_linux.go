@@ -116,20 +116,22 @@ func (c *Conn) fill(fd int, stream bool) error {
 		c.Ssthresh = int(i.Snd_ssthresh)
 	}
 	c.SegmentsIn, c.SegmentsOut, c.Retransmits = uint64(i.Segs_in), uint64(i.Segs_out), uint64(i.Total_retrans)
-	c.idle = (i.State == tcpEstablished || i.State == tcpCloseWait) && c.SendQueue+c.RecvQueue == 0 && isQuiet(i)
+	c.idleFor, c.wroteLast = idleTime(i)
+	c.idle = (i.State == tcpEstablished || i.State == tcpCloseWait) && c.SendQueue+c.RecvQueue == 0 && c.idleFor >= 0
 	return nil
 }
 
-// isQuiet reports whether no bytes have moved for so long that a connection may be idle.
-func isQuiet(i *unix.TCPInfo) bool {
+// idleTime returns how long ago a connection without queued bytes became idle, which is negative if it is not idle yet.
+// It also reports whether the last bytes were sent.
+func idleTime(i *unix.TCPInfo) (d time.Duration, wroteLast bool) {
 	// These are milliseconds before now, in ticks of the kernel. If both directions were used in one tick, a later
 	// acknowledgement shows that this side was the last.
 	sent, received := i.Last_data_sent, i.Last_data_recv
 	after := draining.IdleAfter
 	if i.Data_segs_out > 0 && (sent < received || sent == received && (i.Last_ack_recv < received || i.Data_segs_in == 0)) {
-		after = draining.IdleAfterWrite
+		after, wroteLast = draining.IdleAfterWrite, true
 	}
-	return time.Duration(min(sent, received))*time.Millisecond >= after
+	return time.Duration(min(sent, received))*time.Millisecond - after, wroteLast
 }
 
 func micros(n uint32) time.Duration { return time.Duration(n) * time.Microsecond }

@@ -164,7 +164,7 @@ func (h *host) Drain(ctx context.Context) error {
 	}
 	h.mu.Unlock()
 	for interval := time.Millisecond; ; interval = min(2*interval, 100*time.Millisecond) {
-		left := h.connsLeft()
+		left := h.connsLeft(draining.FromContext(ctx))
 		if len(left) == 0 {
 			return nil
 		}
@@ -176,12 +176,20 @@ func (h *host) Drain(ctx context.Context) error {
 	}
 }
 
-func (h *host) connsLeft() (left []draining.Conn) {
+// connsLeft returns the connections that Drain waits for, and sets shutdown.Waiting.
+func (h *host) connsLeft(shutdown *draining.Shutdown) (left []draining.Conn) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	shutdown.Waiting = nil
 	for _, s := range h.byID {
-		if c := s.snapshot(); s.state == connected && (s.err == nil || c.RecvQueue > 0) && !s.isIdle() {
-			left = append(left, draining.Conn{Local: c.Local, Peer: c.Peer, State: c.State, Unacked: c.SendQueue, Unread: c.RecvQueue})
+		c := s.snapshot()
+		named := draining.Conn{Local: c.Local, Peer: c.Peer, State: c.State, Unacked: c.SendQueue, Unread: c.RecvQueue}
+		switch {
+		case s.state != connected || s.err != nil && c.RecvQueue == 0:
+		case !s.isIdle(shutdown.Grace):
+			left = append(left, named)
+		case s.reads.Len() > 0:
+			shutdown.Waiting = append(shutdown.Waiting, named)
 		}
 	}
 	return left

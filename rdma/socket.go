@@ -191,7 +191,7 @@ func (s *socket) used(idleAfter time.Duration) {
 }
 
 // isIdle reports whether a connection is idle in the sense of package draining.
-func (s *socket) isIdle() bool {
+func (s *socket) isIdle(grace time.Duration) bool {
 	t := s.stream
-	return s.dialed && !s.closed && t.Arrived == t.Taken && t.Written == t.Acked && s.writes.Len() == 0 && time.Now().After(s.idleAt)
+	return s.dialed && !s.closed && t.Arrived == t.Taken && t.Written == t.Acked && s.writes.Len() == 0 && time.Since(s.idleAt) > grace
 }

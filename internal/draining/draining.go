@@ -6,11 +6,13 @@
 // Pools keep connections open that nothing will use again. So a host does not wait for an idle connection: one that it
 // has dialed, that has no unacknowledged or unread bytes, and on which no bytes have moved for some time.
 //
-// The trap: a host cannot distinguish a connection of a pool from one whose peer pauses for longer than that time.
+// The trap: a host cannot distinguish a connection of a pool from one whose peer pauses for longer than that time. So
+// a program can add to the time, and is warned of the connections that it may have lost: see [Shutdown].
 package draining
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -25,6 +27,31 @@ const (
 	// The time has a limit, because some bytes get none, such as a WINDOW_UPDATE of HTTP/2.
 	IdleAfterWrite = 5 * time.Second
 )
+
+// A Shutdown is what package core exchanges with the Drain method of a transport. It travels in the context, because the
+// signatures of these methods are public.
+type Shutdown struct {
+	// Grace is added to IdleAfter and IdleAfterWrite.
+	Grace time.Duration
+
+	// Waiting is set by Drain. It lists the idle connections on which the program may be waiting for the peer.
+	Waiting []Conn
+}
+
+type shutdownKey struct{}
+
+// NewContext returns a context for one call of Drain.
+func NewContext(ctx context.Context, s *Shutdown) context.Context {
+	return context.WithValue(ctx, shutdownKey{}, s)
+}
+
+// FromContext returns the Shutdown of a context, or a new one if it has none.
+func FromContext(ctx context.Context) *Shutdown {
+	if s, ok := ctx.Value(shutdownKey{}).(*Shutdown); ok {
+		return s
+	}
+	return new(Shutdown)
+}
 
 // A Conn is a connection that has not ended.
 type Conn struct {
@@ -45,21 +72,26 @@ func (c Conn) String() string {
 	return s
 }
 
-// maxNamed is how many connections an error names.
-const maxNamed = 5
-
 // Error returns an error that wraps cause, counts the connections and names the first ones. It sorts left.
 func Error(left []Conn, cause error) error {
 	if len(left) == 1 {
 		return fmt.Errorf("1 connection was left (%v): %w", left[0], cause)
 	}
-	slices.SortFunc(left, func(a, b Conn) int { return cmp.Or(a.Local.Compare(b.Local), a.Peer.Compare(b.Peer)) })
+	return fmt.Errorf("%d connections were left (%s): %w", len(left), Names(left), cause)
+}
+
+// maxNamed is how many connections a message names.
+const maxNamed = 5
+
+// Names returns the first connections as a text. It sorts conns.
+func Names(conns []Conn) string {
+	slices.SortFunc(conns, func(a, b Conn) int { return cmp.Or(a.Local.Compare(b.Local), a.Peer.Compare(b.Peer)) })
 	var names []string
-	for _, c := range left[:min(len(left), maxNamed)] {
+	for _, c := range conns[:min(len(conns), maxNamed)] {
 		names = append(names, c.String())
 	}
-	if len(left) > maxNamed {
+	if len(conns) > maxNamed {
 		names = append(names, "and others")
 	}
-	return fmt.Errorf("%d connections were left (%s): %w", len(left), strings.Join(names, ", "), cause)
+	return strings.Join(names, ", ")
 }

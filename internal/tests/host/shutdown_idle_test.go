@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
@@ -103,6 +106,74 @@ func TestShutdownNamesConnections(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A response that takes a minute is lost with a warning, unless the program has chosen to wait for it.
+func TestShutdownWithSlowServer(t *testing.T) {
+	for name, c := range map[string]struct {
+		ringtail.Config
+		arrives bool
+	}{
+		"default":       {ringtail.Config{}, false},
+		"gVisor's TCP":  {ringtail.Config{TCP: "gvisor"}, false},
+		"several cores": {ringtail.Config{Cores: 2}, false},
+		"short grace":   {ringtail.Config{ShutdownGrace: 30 * time.Second}, false},
+		"long grace":    {ringtail.Config{ShutdownGrace: time.Minute, Cores: 2}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var log strings.Builder
+				c.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+				h, server := openPair(t, c.Config)
+				ln := orPanic(server.Net().Listen("tcp", "10.0.0.2:80"))
+				request, far := orPanic(h.Net().Dial("tcp", "10.0.0.2:80")), orPanic(ln.Accept())
+				unused := orPanic(h.Net().Dial("tcp", "10.0.0.2:80"))
+				orPanic(request.Write([]byte("request")))
+				defer time.AfterFunc(time.Minute, func() { far.Write([]byte("response")) }).Stop()
+				response := make(chan error)
+				go func() {
+					_, err := request.Read(make([]byte, 8))
+					response <- err
+				}()
+				if err := h.Shutdown(t.Context()); err != nil {
+					t.Error(err)
+				}
+				if err := <-response; (err == nil) != c.arrives {
+					t.Errorf("reading the response: %v", err)
+				}
+				names := func(c net.Conn) bool { return strings.Contains(log.String(), c.LocalAddr().String()+"->10.0.0.2:80") }
+				if names(request) == c.arrives || names(unused) {
+					t.Errorf("the request is from %v, and the log has %q", request.LocalAddr(), log.String())
+				}
+			})
+		})
+	}
+}
+
+// With kernel: the grace applies too, and the warning names a connection that has written last.
+func TestShutdownOfKernelWithSlowServer(t *testing.T) {
+	testenv.Slow(t, "a timeout in real time")
+	t.Parallel()
+	if runtime.GOOS != "linux" {
+		t.Skip("package net does not report when a connection was used")
+	}
+	ln := orPanic(net.Listen("tcp", "127.0.0.1:0"))
+	defer ln.Close()
+	var log strings.Builder
+	patient := openKernel(t, ringtail.Config{ShutdownGrace: time.Hour})
+	defer orPanic(patient.Net().Dial("tcp", ln.Addr().String())).Close()
+	h := openKernel(t, ringtail.Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	request := orPanic(h.Net().Dial("tcp", ln.Addr().String()))
+	defer request.Close()
+	orPanic(request.Write([]byte("request")))
+	if err := h.Shutdown(t.Context()); err != nil || !strings.Contains(log.String(), request.LocalAddr().String()+"->") {
+		t.Errorf("Shutdown: %v; the log has %q", err, log.String())
+	}
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := patient.Shutdown(ended); !errors.Is(err, context.Canceled) {
+		t.Errorf("with a grace, the older connection was not waited for: %v", err)
+	}
 }
 
 func orPanic[T any](v T, err error) T {

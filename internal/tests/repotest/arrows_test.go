@@ -89,7 +89,7 @@ var arrows = []arrow{
 		"a script is one host under test and its wire, without a simulated network"},
 	{"", []string{"core", "hal/*", "rdma"},
 		"the root package adds the drivers to core, under the same names"},
-	{"core", []string{"api", "hal", "hal/wrap", "hal/wrap/pcapng", "stack", "internal/transports", "internal/textfile", "internal/typo"},
+	{"core", []string{"api", "hal", "hal/wrap", "hal/wrap/pcapng", "stack", "internal/draining", "internal/transports", "internal/textfile", "internal/typo"},
 		"it puts all others together, except drivers, which the program chooses"},
 	{"gateway", []string{"api", "core", "stack"},
 		"it serves the guests of a host on any device, so it imports no driver"},
