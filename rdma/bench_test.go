@@ -5,6 +5,7 @@ package rdma
 import (
 	"fmt"
 	"net/netip"
+	"os"
 	"os/exec"
 	"strconv"
 	"strings"
@@ -27,12 +28,7 @@ func BenchmarkEcho(b *testing.B) {
 	testenv.Programs(b, "rdma", "rstream")
 	for _, size := range []int{64, 64 << 10} {
 		b.Run(fmt.Sprintf("%d/rstream", size), func(b *testing.B) {
-			free := newEnd(b, transports.Config{})
-			addr := free.listen()
-			must(free.Exit())
-			server := rstream(b, "-b", addr, size)
-			must(server.Start())
-			b.Cleanup(func() { server.Wait() }) // after the end of the context, which kills it
+			_, addr := startRstream(b, size, b.N)
 			measure(b, addr, size)
 		})
 		b.Run(fmt.Sprintf("%d/ringtail", size), func(b *testing.B) {
@@ -52,14 +48,26 @@ func BenchmarkEcho(b *testing.B) {
 }
 
 // rstream returns the command of a server, with the flag -b, or of a client, with -s.
-func rstream(b *testing.B, flag string, addr netip.AddrPort, size int) *exec.Cmd {
-	return exec.CommandContext(b.Context(), "rstream", flag, addr.Addr().String(), "-p", fmt.Sprint(addr.Port()),
-		"-S", fmt.Sprint(size), "-C", "1", "-I", fmt.Sprint(b.N))
+func rstream(t testing.TB, flag string, addr netip.AddrPort, size, transfers int) *exec.Cmd {
+	return exec.CommandContext(t.Context(), "rstream", flag, addr.Addr().String(), "-p", fmt.Sprint(addr.Port()),
+		"-S", fmt.Sprint(size), "-C", "1", "-I", fmt.Sprint(transfers))
+}
+
+// startRstream starts a server, and returns the address at which it will listen.
+func startRstream(t testing.TB, size, transfers int, flags ...string) (*os.Process, netip.AddrPort) {
+	free := newEnd(t, transports.Config{})
+	addr := free.listen()
+	must(free.Exit())
+	server := rstream(t, "-b", addr, size, transfers)
+	server.Args = append(server.Args, flags...)
+	must(server.Start())
+	t.Cleanup(func() { server.Wait() }) // after the end of the context, which kills it
+	return server.Process, addr
 }
 
 func measure(b *testing.B, addr netip.AddrPort, size int) {
 	for tries := 1; ; tries++ {
-		out, err := rstream(b, "-s", addr, size).CombinedOutput()
+		out, err := rstream(b, "-s", addr, size, b.N).CombinedOutput()
 		if words := strings.Fields(string(out)); err == nil {
 			b.ReportMetric(0, "ns/op")
 			b.ReportMetric(must1(strconv.ParseFloat(words[len(words)-1], 64)), "µs/transfer")

@@ -206,6 +206,49 @@ func TestDeadPeer(t *testing.T) {
 	}
 }
 
+// The program of a peer on rsockets is stopped, with all its credits used, while we owe it a credit message. Its device
+// must acknowledge everything, or the check for dead peers would end the connection.
+func TestPausedRsocketsPeer(t *testing.T) {
+	testenv.Programs(t, "rdma", "rstream")
+	// rstream echoes a greeting and then two transfers. The greeting and the first one fill a place in each direction, so
+	// the peer grants all its credits anew.
+	const greeting = 16
+	const size = defaultBuffer/2 - greeting
+	client := newEnd(t, transports.Config{})
+	peer, addr := startRstream(t, size, 2, "-T", "b")
+	for client.wait(client.Connect(client.qd, addr)).Err != nil { // until the peer listens
+		must(errors.Join(client.ctx.Err(), client.Close(client.qd)))
+		client.qd = must1(client.Socket(api.TCP))
+	}
+	await := func(done func(*socket) bool) {
+		for is := false; ; time.Sleep(time.Millisecond) {
+			must(client.ctx.Err())
+			if client.with(func(s *socket) { must(s.err); is = done(s) }); is {
+				return
+			}
+		}
+	}
+	want := random(greeting + 2*size)
+	must(client.push(want[:greeting+size]).Err)
+	await(func(s *socket) bool { return s.stream.Arrived == greeting+size })
+	must(peer.Signal(syscall.SIGSTOP))
+	must1(syscall.Wait4(peer.Pid, nil, syscall.WUNTRACED, nil))
+
+	sent := greeting + size
+	for room := true; room; sent++ {
+		must(client.push(want[sent:][:1]).Err)
+		await(func(s *socket) bool { room = s.stream.Room() > 0; return room || s.stream.Pending() == 0 })
+	}
+	got := must1(client.pop(greeting + size)) // frees a place, which a credit message offers
+	await(func(s *socket) bool { return s.stream.Pending() == 0 })
+
+	must(peer.Signal(syscall.SIGCONT))
+	must(client.push(want[sent:]).Err)
+	if got = append(got, must1(client.pop(size))...); !bytes.Equal(got, want) {
+		t.Errorf("the echo differs, and has %d of %d bytes", len(got), len(want))
+	}
+}
+
 func TestLingerSendsPendingPush(t *testing.T) {
 	server, client := connect(t, api.Linger(time.Hour), api.Acked)
 	want := random(3 * defaultBuffer)

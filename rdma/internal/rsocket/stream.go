@@ -12,8 +12,12 @@ const (
 	// MaxRing is the size of the largest ring, in bytes. The value of a message can count that far.
 	MaxRing = 1 << 28
 
-	credits   = 64
-	dataDepth = SendDepth - 8 // data must not prevent credits
+	// credits is how many messages of data we grant. A Stream as the peer can use them all but its reserve, which must
+	// leave more than dataDepth. They also limit the credit messages that a peer can cause without handling one, which
+	// with our two ends must fit into the reserve at rsockets: 96 of their usual 384 credits.
+	credits    = 88
+	grantAfter = 32            // messages of data
+	dataDepth  = SendDepth - 8 // data must not prevent credits
 )
 
 // Memory is registered with a device: a ring of an even number of bytes, and [Extra] more.
@@ -87,6 +91,14 @@ func (s *Stream) half() uint64 { return s.in.ring() / 2 }
 // window returns how many more messages of data a limit allows us.
 func (s *Stream) window(limit uint16) uint16 { return limit - uint16(s.MessagesOut) }
 
+// reserve returns how many of the peer's credits data must leave unused.
+//
+// rsockets post one receive for each credit, and post them again only while their program is in a call. But our credit
+// messages and our end need receives too. A message that finds none stays unacknowledged for as long as the program
+// pauses, and the device does not report whether the peer is dead or only not ready. The reserve cannot exceed half of the
+// credits, because the peer grants more only when it has read that many messages.
+func (s *Stream) reserve() uint16 { return s.peer.credits / 4 }
+
 // Received handles a message that has written n bytes. An error wraps EPROTO, and must end the connection.
 func (s *Stream) Received(message, n uint32) error {
 	switch kind, value := message&^valueMask, message&valueMask; {
@@ -152,7 +164,7 @@ func (s *Stream) Read(p []byte) (n int) {
 // Room returns how many bytes the next message can still take. A stream accepts only bytes that it can send at once, so
 // its end never waits for the peer's program.
 func (s *Stream) Room() int {
-	if len(s.places) == 0 || s.window(s.limit) == 0 || s.Pending() >= dataDepth {
+	if len(s.places) == 0 || s.window(s.limit) <= s.reserve() || s.Pending() >= dataDepth {
 		return 0
 	}
 	ring := s.out.ring()
@@ -250,7 +262,7 @@ func (s *Stream) Flush() {
 			w.To = Place{s.peer.table.Addr + s.offered%uint64(s.peer.table.Len)*entrySize, s.peer.table.Key, entrySize}
 			s.in.place(s.offered%2*s.half(), s.half()).put(s.out.Bytes[w.From.Addr-s.out.Addr:], s.peer.order)
 			s.offered++
-		case s.granted-uint16(s.MessagesIn) > credits/2:
+		case s.granted-uint16(s.MessagesIn) > credits-grantAfter:
 			return
 		}
 		s.granted = uint16(s.MessagesIn) + credits

@@ -113,6 +113,117 @@ func TestTransfer(t *testing.T) {
 	}
 }
 
+// A library is a peer that behaves like rdma-core's rsockets. It has one receive for each credit and none to spare, and
+// it handles messages and posts their receives again only while its program is in a call.
+type library struct {
+	t        *testing.T
+	to       *end
+	receives int    // posted
+	arrived  []Work // in the completion queue
+
+	unread, read, grantAt int // count messages of data
+	sent, limit           uint16
+	places                int // that it may fill
+}
+
+const libraryCredits = 384
+
+func newLibrary(t *testing.T) *library {
+	l := &library{t: t, to: newEnd(t), receives: libraryCredits, grantAt: libraryCredits / 2, limit: credits, places: 1}
+	if err := l.to.Greet(hello{binary.NativeEndian, libraryCredits, Place{0xa000, 7, 2}, Place{0xb000, 8, MaxRing}}.marshal()); err != nil {
+		t.Fatal(err)
+	}
+	return l
+}
+
+// receive executes the stream's works, as the library's device does without the program.
+func (l *library) receive() {
+	for l.to.Flush(); len(l.to.works) > 0; l.to.Flush() {
+		w := l.to.works[0]
+		l.to.works = l.to.works[1:]
+		if l.receives--; l.receives < 0 {
+			l.t.Fatalf("receiver not ready for the message %#x at %+v", w.Message, l.to.Counts)
+		}
+		if w.Message&^valueMask == kindCredit && w.From.Len > 0 {
+			l.places++ // the library reads its table without waiting for the message
+		}
+		l.arrived = append(l.arrived, w)
+		l.to.Completed()
+	}
+}
+
+// call handles the messages that have arrived, and reads up to n messages of data.
+func (l *library) call(n int) {
+	for _, w := range l.arrived {
+		switch w.Message &^ valueMask {
+		case kindData:
+			l.unread++
+		case kindCredit:
+			l.limit = uint16(w.Message)
+		}
+	}
+	l.receives, l.arrived = libraryCredits, nil
+	n = min(n, l.unread)
+	if l.unread, l.read = l.unread-n, l.read+n; l.read >= l.grantAt {
+		l.grantAt = l.read + libraryCredits/2
+		l.send(kindCredit|uint32(uint16(l.read+libraryCredits)), 0)
+	}
+}
+
+// fillPlace sends one message that fills a place, if it may. Each causes a credit message when the stream has read it.
+func (l *library) fillPlace() {
+	if l.places > 0 && l.sent != l.limit {
+		l.places, l.sent = l.places-1, l.sent+1
+		l.send(kindData|ring/2, ring/2)
+	}
+}
+
+func (l *library) send(message, n uint32) {
+	if err := l.to.Received(message, n); err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+// A message that finds no receive stays unacknowledged until the peer's program runs, which looks like a dead peer.
+func TestPausedLibraryHasAReceiveForEveryMessage(t *testing.T) {
+	for seed := range uint64(50) {
+		r, l := rand.New(rand.NewPCG(seed, 0)), newLibrary(t)
+		for range 1 + r.IntN(20) {
+			l.call(r.IntN(2 * libraryCredits))
+			for range r.IntN(2 * libraryCredits) { // the pause
+				l.to.Write([]byte{0})
+				l.fillPlace()
+				l.to.Read(make([]byte, ring))
+				l.receive()
+			}
+		}
+		l.to.Shutdown()
+		l.receive()
+		l.to.Close()
+		if l.receive(); !l.to.Settled() {
+			t.Fatalf("seed %d: the close waits for the peer's program", seed)
+		}
+	}
+}
+
+// rsockets grant new credits when they have read half of them, so a stream must be able to send that many.
+func TestReserveLeavesHalfOfTheCredits(t *testing.T) {
+	for _, peerCredits := range []uint16{1, 2, 3, 16, credits, libraryCredits} {
+		e := newEnd(t)
+		if err := e.Greet(hello{binary.NativeEndian, peerCredits, Place{0xa000, 7, 2}, Place{0xb000, 8, MaxRing}}.marshal()); err != nil {
+			t.Fatal(err)
+		}
+		for e.Write([]byte{0}) == 1 {
+			for e.Flush(); len(e.works) > 0; e.works = e.works[1:] {
+				e.Completed()
+			}
+		}
+		if 2*e.MessagesOut < uint64(peerCredits) {
+			t.Errorf("%d credits allow %d messages", peerCredits, e.MessagesOut)
+		}
+	}
+}
+
 func TestClose(t *testing.T) {
 	a, b := connect(t)
 	a.Write([]byte("last"))
