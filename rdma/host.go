@@ -5,11 +5,14 @@ package rdma
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -196,8 +199,11 @@ func (h *host) connsLeft(shutdown *draining.Shutdown) (left []draining.Conn) {
 }
 
 // Close implements api.Transport. It resets the connections that are still open. First it waits for the acknowledgement of
-// accepted bytes, because nothing sends them after the program's end.
-func (h *host) Close() (err error) {
+// accepted bytes, because nothing sends them after the program's end. The error names the connections whose bytes were
+// not acknowledged within closeTimeout.
+func (h *host) Close() error { return h.closeWithin(closeTimeout) }
+
+func (h *host) closeWithin(timeout time.Duration) (err error) {
 	h.closeOnce.Do(func() {
 		err = h.datagrams.Close()
 		h.mu.Lock()
@@ -210,9 +216,12 @@ func (h *host) Close() (err error) {
 			}
 		}
 		h.mu.Unlock()
-		ctx, stop := context.WithTimeout(context.Background(), closeTimeout)
+		ctx, stop := context.WithTimeout(context.Background(), timeout)
 		defer stop()
-		_ = h.Drain(ctx) // what is left is reset
+		_ = h.Drain(ctx) // its error also names connections that have lost nothing
+		if lost := slices.DeleteFunc(h.connsLeft(), func(c draining.Conn) bool { return c.Unacked == 0 }); len(lost) > 0 {
+			err = errors.Join(err, fmt.Errorf("rdma: %w", draining.Error(lost, syscall.ETIMEDOUT)))
+		}
 		h.mu.Lock()
 		for _, s := range h.byID {
 			s.fail(net.ErrClosed)

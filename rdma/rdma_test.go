@@ -185,6 +185,12 @@ func TestDeadPeer(t *testing.T) {
 			}
 			must(e.wait(token, nil).Err)
 		}},
+		"the host's Close": {api.Accepted, func(t *testing.T, e end) {
+			must(e.push([]byte("x")).Err)
+			if err := e.h.closeWithin(0); err == nil || !strings.Contains(err.Error(), "unacknowledged=1") {
+				t.Errorf("with a lost byte: %v", err)
+			}
+		}},
 		"the end of Linger": {api.Linger(time.Millisecond), func(t *testing.T, e end) {
 			if must(e.Close(e.qd)); !connected(e) {
 				t.Error("the close does not go on in the background")
