@@ -81,9 +81,11 @@ func (t *thread) admit(qd int, r *refusals) (*queue, error) {
 	return q, nil
 }
 
+func (q *queue) isDatagram() bool { return q.state == udpUnbound || q.state == udpBound }
+
 // move sets the state after a call that has succeeded. Every such call binds a datagram socket.
 func (q *queue) move(to state) {
-	if q.state == udpUnbound || q.state == udpBound {
+	if q.isDatagram() {
 		to = udpBound
 	}
 	q.state = to
@@ -185,11 +187,20 @@ func (t *thread) push(qd int, p []byte, to netip.AddrPort) (token, error) {
 	return t.started(qd, id, err)
 }
 
+// maxStreamPop is Demikernel's limit for a pop, in bytes. Its programs size their buffers by it. A datagram has no such
+// limit here, because its rest would be lost.
+const maxStreamPop = 8192
+
 func (t *thread) pop(qd int) (token, error) {
 	q, err := t.admit(qd, &ofPop)
 	if err != nil {
 		return 0, err
 	}
-	id, err := t.lib.Pop(q.qd)
+	var id api.Token
+	if q.isDatagram() {
+		id, err = t.lib.Pop(q.qd)
+	} else {
+		id, err = t.lib.PopN(q.qd, maxStreamPop)
+	}
 	return t.started(qd, id, err)
 }

@@ -221,6 +221,7 @@ static void stream(void)
 		sga = result(t, DEMI_OPC_POP).qr_value.sga;
 		len = sga.sga_segs[0].sgaseg_len;
 		WANT(len == 0, at == LONG);
+		WANT(len <= 8192, 1);
 		for (size_t i = 0; i < len; i++)
 			WANT(((unsigned char *)sga.sga_segs[0].sgaseg_buf)[i], at++ % 251);
 		OK(demi_sgafree(&sga));
@@ -254,13 +255,14 @@ static void datagrams(void)
 	OK(demi_bind(to, AT(7051)));
 	WANT(demi_listen(to, 1), ENOTSUP);
 	WANT(demi_accept(&t, to), EINVAL);
-	demi_sgarray_t sent = pattern(1000);
+	enum { LONG = 9000 }; /* more than a pop of a stream returns */
+	demi_sgarray_t sent = pattern(LONG);
 	OK(demi_pushto(&t, from, &sent, AT(7051)));
 	result(t, DEMI_OPC_PUSH);
 	OK(demi_pop(&t, to));
 	demi_sgarray_t got = result(t, DEMI_OPC_POP).qr_value.sga;
-	WANT(got.sga_segs[0].sgaseg_len, 1000);
-	OK(memcmp(got.sga_segs[0].sgaseg_buf, sent.sga_segs[0].sgaseg_buf, 1000));
+	WANT(got.sga_segs[0].sgaseg_len, LONG);
+	OK(memcmp(got.sga_segs[0].sgaseg_buf, sent.sga_segs[0].sgaseg_buf, LONG));
 	WANT(got.sga_addr.sin_addr.s_addr, host.s_addr);
 	WANT(ntohs(got.sga_addr.sin_port), 7050);
 	OK(demi_sgafree(&sent));
