@@ -37,7 +37,7 @@ func ringtail_call(c *C.struct_call) C.int {
 		c.thread = C.uintptr_t(cgo.NewHandle(t))
 		return 0
 	case C.EXIT:
-		self.exit()
+		self.exit(exitTime)
 		return 0
 	}
 	err := execute(cgo.Handle(c.thread).Value().(*thread), c)
@@ -66,7 +66,7 @@ func execute(t *thread, c *C.struct_call) (err error) {
 	case C.LISTEN:
 		err = t.listen(qd, int(c.n))
 	case C.CLOSE:
-		err = t.close(qd)
+		err = self.close(t, qd)
 	case C.LOCAL_NAME:
 		addr, err = t.lib.LocalAddr(t.queue(qd).qd)
 		setAddr(c, addr)

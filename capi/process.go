@@ -15,9 +15,10 @@ import (
 type process struct {
 	exiting atomic.Bool
 
-	mu      sync.Mutex // guards the following
-	host    *ringtail.Host
-	threads map[*thread]bool
+	mu           sync.Mutex // guards the following
+	host         *ringtail.Host
+	threads      map[*thread]bool
+	sendingUntil time.Time // exit waits until then, if necessary, for the pending pushes of closed queues
 }
 
 // self is a global variable because Demikernel's calls have no argument for it.
@@ -26,6 +27,7 @@ var self process
 const (
 	readyTime = 30 * time.Second // for an address from DHCP
 	exitTime  = 2 * time.Second  // for peers to acknowledge the last bytes
+	closeTime = 30 * time.Second // replaces exitTime after a close with pending pushes; front.c waits longer than this
 )
 
 // newThread returns the state of another thread. The first call that succeeds opens the host of the environment.
@@ -69,6 +71,17 @@ func (p *process) endThread(t *thread) {
 	_ = t.lib.Exit() // does not fail
 }
 
+// close closes a queue of a thread. A program may exit right afterwards, because on Demikernel its pushes would have been sent.
+func (p *process) close(t *thread, qd int) error {
+	sending, err := t.close(qd)
+	if sending {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.sendingUntil = time.Now().Add(closeTime)
+	}
+	return err
+}
+
 // spareProcessor raises GOMAXPROCS above the number of threads. A thread that polls never gives up its processor, and Go
 // takes that only after 10 ms. Meanwhile the host's goroutines would not run. The Go runtime is this library's own.
 func (p *process) spareProcessor() {
@@ -83,7 +96,8 @@ func (p *process) spareProcessor() {
 }
 
 // exit closes all queues, and sends the bytes of completed pushes. The kernel cannot do that after the process has ended.
-func (p *process) exit() {
+// It waits for the given time at most, or until sendingUntil.
+func (p *process) exit(limit time.Duration) {
 	p.exiting.Store(true)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -91,7 +105,7 @@ func (p *process) exit() {
 		_ = t.lib.Exit() // does not fail
 	}
 	if p.host != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), exitTime)
+		ctx, cancel := context.WithTimeout(context.Background(), max(limit, time.Until(p.sendingUntil)))
 		defer cancel()
 		_ = p.host.Shutdown(ctx) // the program has ended, and the peers get a reset
 	}

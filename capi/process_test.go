@@ -1,24 +1,74 @@
 package main
 
 import (
+	"io"
+	"net/netip"
 	"runtime"
 	"testing"
+
+	"github.com/ringtail-net/ringtail"
 )
+
+func environment(spec, addr string) func(string) (string, bool) {
+	env := map[string]string{"RINGTAIL_HAL": spec, "LOCAL_IPV4_ADDR": addr}
+	return func(name string) (string, bool) { return env[name], env[name] != "" }
+}
+
+func TestExitWaitsForThePushesOfAClosedQueue(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	peer, err := ringtail.Open(ringtail.Config{HAL: "loopback:exit", Addrs: []netip.Prefix{netip.MustParsePrefix("10.77.0.1/24")}})
+	check(err)
+	defer peer.Close()
+	ln, err := peer.Net().Listen("tcp", ":7")
+	check(err)
+
+	var p process
+	th, err := p.newThread(environment("loopback:exit", "10.77.0.2"))
+	check(err)
+	qd, err := th.socket(false)
+	check(err)
+	id, err := th.connect(qd, netip.MustParseAddrPort("10.77.0.1:7"))
+	check(err)
+	_, err = th.waitAny([]token{id}, -1, new(result))
+	check(err)
+	const size = 10 << 20 // more than the buffers take
+	_, err = th.push(qd, make([]byte, size), netip.AddrPort{})
+	check(err)
+	check(p.close(th, qd))
+	p.endThread(th)
+
+	conn, err := ln.Accept()
+	check(err)
+	read := make(chan struct{})
+	go func() {
+		defer close(read)
+		defer conn.Close()
+		if n, err := io.Copy(io.Discard, conn); n != size || err != nil {
+			t.Errorf("the peer has read %d of %d bytes: %v", n, size, err)
+		}
+	}()
+	p.exit(0)
+	<-read
+}
 
 func TestPollingThreadsLeaveAProcessor(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 	for spec, want := range map[string]int{"kernel:": 3, "loopback:spare": 1} {
 		runtime.GOMAXPROCS(1)
-		env := map[string]string{"RINGTAIL_HAL": spec, "LOCAL_IPV4_ADDR": "10.77.0.2"}
 		var p process
 		for range 2 {
-			if _, err := p.newThread(func(name string) (string, bool) { return env[name], env[name] != "" }); err != nil {
+			if _, err := p.newThread(environment(spec, "10.77.0.2")); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if p.spareProcessor(); runtime.GOMAXPROCS(0) != want {
 			t.Errorf("two threads on %s have %d processors, want %d", spec, runtime.GOMAXPROCS(0), want)
 		}
-		p.exit()
+		p.exit(exitTime)
 	}
 }

@@ -24,8 +24,9 @@ func newThread(lib *api.LibOS) *thread {
 // A queue is a socket of the program. Its descriptor is firstQD plus its index in thread.queues. Programs use descriptors as
 // an index too, so these are small and are used again. Those of the queue API soon exceed a million.
 type queue struct {
-	qd    api.QD
-	state state
+	qd     api.QD
+	state  state
+	pushes int // whose completions the thread has not seen
 }
 
 const firstQD = 500 // as in Demikernel
@@ -100,7 +101,7 @@ func (t *thread) socket(datagrams bool) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	return firstQD + t.queues.add(queue{qd, s}), nil
+	return firstQD + t.queues.add(queue{qd: qd, state: s}), nil
 }
 
 func (t *thread) bind(qd int, addr netip.AddrPort) error {
@@ -125,12 +126,42 @@ func (t *thread) listen(qd, backlog int) error {
 	return err
 }
 
-func (t *thread) close(qd int) error {
+// pushTime is how long the pending pushes of a closed stream continue, unless the program has set SO_LINGER. It is about
+// the time after which TCP gives up on a peer.
+const pushTime = 15 * time.Minute
+
+// close closes a queue, and reports whether its pending pushes continue in the background. Demikernel's close blocks until
+// they are sent, so one peer that does not read would stop all connections of the thread.
+func (t *thread) close(qd int) (sending bool, err error) {
+	if t.hasPendingPush(qd) {
+		seconds, err := t.linger(qd)
+		sending = err == nil && seconds < 0
+	}
 	q := *t.queue(qd)
 	if q.state != closed {
 		t.queues.remove(qd - firstQD)
 	}
-	return t.lib.Close(q.qd)
+	if !sending || t.lib.SetOption(q.qd, api.Linger(pushTime)) != nil {
+		return false, t.lib.Close(q.qd)
+	}
+	id, err := t.lib.AsyncClose(q.qd)
+	if err != nil {
+		return false, err
+	}
+	return true, t.lib.Drop(id)
+}
+
+// hasPendingPush reports whether the host has yet to accept a push of a stream. The results that it finds are kept for the
+// program's waits.
+func (t *thread) hasPendingPush(qd int) bool {
+	for t.queue(qd).pushes > 0 && !t.queue(qd).isDatagram() {
+		r, err := t.complete(deadline(0))
+		if err != nil {
+			return true
+		}
+		t.keep(r)
+	}
+	return false
 }
 
 // linger returns the seconds of SO_LINGER, or -1 if it is off.
@@ -183,6 +214,7 @@ func (t *thread) push(qd int, p []byte, to netip.AddrPort) (token, error) {
 		sga.Free()
 	} else {
 		q.move(q.state)
+		q.pushes++
 	}
 	return t.started(qd, id, err)
 }

@@ -86,9 +86,12 @@ func (t *thread) waitAny(ids []token, timeout time.Duration, out *result) (int, 
 			t.take(r, out)
 			return i, nil
 		}
-		r.place = t.kept.PushBack(r.token)
+		t.keep(r)
 	}
 }
+
+// keep records that a result is done, for a later wait.
+func (o *operations) keep(r *result) { r.place = o.kept.PushBack(r.token) }
 
 // firstNotIn returns the offset of the first token that is not pending, or -1.
 func firstNotIn(pending, ids []token) int {
@@ -139,17 +142,20 @@ func (t *thread) complete(deadline time.Time) (*result, error) {
 	delete(t.indexes, c.Token)
 	t.pending[r.token.index()] = none
 	r.opcode, r.from, r.sga, r.err = c.Op, c.From, c.SGA, c.Err
-	switch {
-	case c.Op == api.OpPush: // some programs never take these results
+	if c.Op == api.OpPush { // some programs never take these results
 		c.SGA.Free()
 		r.sga = api.SGA{}
+	}
+	switch q := t.queues.at(r.qd - firstQD); {
 	case c.Op == api.OpAccept && c.Err == nil:
-		r.accepted = firstQD + t.queues.add(queue{c.New, connected})
-	case c.Op != api.OpConnect || t.queue(r.qd).qd != c.QD: // the descriptor may belong to another queue by now
-	case c.Err == nil:
-		t.queue(r.qd).move(connected)
-	default:
-		t.queue(r.qd).move(refused)
+		r.accepted = firstQD + t.queues.add(queue{qd: c.New, state: connected})
+	case q.qd != c.QD: // the queue was closed, and its descriptor may belong to another one by now
+	case c.Op == api.OpPush:
+		q.pushes--
+	case c.Op == api.OpConnect && c.Err == nil:
+		q.move(connected)
+	case c.Op == api.OpConnect:
+		q.move(refused)
 	}
 	return r, nil
 }

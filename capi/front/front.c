@@ -116,7 +116,7 @@ __attribute__((destructor)) static void unload(void)
 	thread = 0;
 	if (forked || !ringtail_call || pthread_create(&sender, NULL, send_rest, NULL))
 		return;
-	int64_t end = now(CLOCK_REALTIME) + (in_go ? SECOND / 4 : 10 * (int64_t)SECOND);
+	int64_t end = now(CLOCK_REALTIME) + (in_go ? SECOND / 4 : 40 * (int64_t)SECOND);
 	pthread_timedjoin_np(sender, NULL, &(struct timespec){end / SECOND, end % SECOND});
 }
 

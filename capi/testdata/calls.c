@@ -228,6 +228,49 @@ static void stream(void)
 	}
 }
 
+/* Pushes that are pending at the close are sent, although the next queue has taken the descriptor. */
+static void close_after_pushes(void)
+{
+	enum { PUSHES = 100, EACH = 251 * 400 }; /* more than the buffers take */
+	struct pair p = connection(7035);
+	demi_qtoken_t pushes[PUSHES], pop;
+	demi_sgarray_t sga = pattern(EACH);
+	for (int i = 0; i < PUSHES; i++)
+		OK(demi_push(&pushes[i], p.client, &sga));
+	OK(demi_sgafree(&sga));
+	OK(demi_pop(&pop, p.client));
+	OK(demi_close(p.client));
+	WANT(new_socket(SOCK_STREAM), p.client);
+	WANT(result(pop, DEMI_OPC_FAILED).qr_ret, EBADF);
+
+	size_t at = 0, len;
+	do {
+		OK(demi_pop(&t, p.server));
+		sga = result(t, DEMI_OPC_POP).qr_value.sga;
+		len = sga.sga_segs[0].sgaseg_len;
+		for (size_t i = 0; i < len; i++)
+			WANT(((unsigned char *)sga.sga_segs[0].sgaseg_buf)[i], at++ % 251);
+		OK(demi_sgafree(&sga));
+	} while (len > 0);
+	WANT(at, PUSHES * EACH);
+	for (int i = 0; i < PUSHES; i++)
+		result(pushes[i], DEMI_OPC_PUSH);
+	OK(demi_close(p.server));
+}
+
+/* With SO_LINGER of 0 a close still gives up pending pushes. */
+static void abort_pushes(void)
+{
+	struct pair p = connection(7036);
+	demi_sgarray_t sga = pattern(10 << 20);
+	OK(demi_setsockopt(p.client, SOL_SOCKET, SO_LINGER, &(struct linger){1, 0}, sizeof linger));
+	OK(demi_push(&t, p.client, &sga));
+	OK(demi_sgafree(&sga));
+	OK(demi_close(p.client));
+	WANT(result(t, DEMI_OPC_FAILED).qr_ret, EBADF);
+	OK(demi_close(p.server));
+}
+
 static void options(void)
 {
 	struct pair p = connection(7040);
@@ -338,6 +381,8 @@ int main(int argc, char *argv[])
 	states();
 	arrays();
 	stream();
+	close_after_pushes();
+	abort_pushes();
 	options();
 	datagrams();
 	waits();

@@ -18,7 +18,8 @@ int demi_socket(int *qd, int domain, int type, int protocol);
 int demi_bind(int qd, const struct sockaddr *addr, socklen_t len);
 int demi_listen(int qd, int backlog);
 
-/* Pending operations fail with EBADF. The next new queue may get the same descriptor. */
+/* Pending pushes of a stream continue in the background, or for the time of SO_LINGER if that is set. Other pending
+ * operations fail with EBADF. The next new queue may get the same descriptor. */
 int demi_close(int qd);
 
 /* These start an operation, whose result a call of demi/wait.h returns. A push is complete when the host has accepted the
