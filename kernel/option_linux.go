@@ -50,6 +50,8 @@ func (s *socket) setOption(o api.Option) error {
 	case api.ReuseAddr:
 		s.reuseSet = true
 		return set(unix.SOL_SOCKET, unix.SO_REUSEADDR, boolInt(bool(o)))
+	case optiontable.ReusePort:
+		return set(unix.SOL_SOCKET, unix.SO_REUSEPORT, 1)
 	case api.Broadcast:
 		return set(unix.SOL_SOCKET, unix.SO_BROADCAST, boolInt(bool(o)))
 	case api.TTL:

@@ -15,6 +15,12 @@ const (
 	Portable                       // package kernel elsewhere, over package net; it has no ICMP sockets
 )
 
+// ReusePort sets SO_REUSEPORT, for the C library, whose threads share addresses as Demikernel's do. It is not part of
+// package api, cannot be read, and cannot be turned off.
+type ReusePort struct {
+	api.Option // nil; only its method is needed
+}
+
 // Has reports whether a socket of network n has an option of o's type on transport t.
 func (t Transport) Has(n api.Network, o api.Option) bool {
 	tcp, icmp := n.Stream(), n == api.ICMP4 || n == api.ICMP6
@@ -35,6 +41,8 @@ func (t Transport) Has(n api.Network, o api.Option) bool {
 		return icmp && on(Stack|Linux)
 	case api.PushCompletion: // on Linux it can only be read
 		return tcp && on(Stack|Linux)
+	case ReusePort:
+		return (tcp || udp) && on(Linux)
 	case api.RACK: // it can only be read
 		return tcp && on(Stack)
 	case api.InterceptConfig: // it can only be set
