@@ -42,10 +42,10 @@ func TestLibrary(t *testing.T) {
 		}
 	}
 	compile("plain", strict, "examples/echo.c")
-	compile("asan", strict+asan, "testdata/calls.c", "testdata/process.c", "testdata/exit.c")
+	compile("asan", strict+asan, "testdata/calls.c", "testdata/process.c", "testdata/threads.c", "testdata/exit.c")
 
 	for name, d := range devices {
-		for program, addr := range map[string]string{"calls": d.host, "process": d.host, "exit": d.kernel} {
+		for program, addr := range map[string]string{"calls": d.host, "process": d.host, "threads": d.host, "exit": d.kernel} {
 			if addr == "" {
 				continue
 			}

@@ -14,6 +14,7 @@ import (
 // A process has the host, and the threads that use it. Its methods are safe for concurrent use.
 type process struct {
 	exiting atomic.Bool
+	ports   sharedPorts
 
 	mu           sync.Mutex // guards the following
 	host         *ringtail.Host
@@ -41,7 +42,7 @@ func (p *process) newThread(getenv func(string) (string, bool)) (*thread, error)
 		}
 		p.host, p.threads = host, map[*thread]bool{}
 	}
-	t := newThread(p.host.NewLibOS())
+	t := newThread(p.host.NewLibOS(), &p.ports)
 	p.threads[t] = true
 	return t, nil
 }
@@ -68,7 +69,7 @@ func (p *process) endThread(t *thread) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.threads, t)
-	_ = t.lib.Exit() // does not fail
+	t.end()
 }
 
 // close closes a queue of a thread. A program may exit right afterwards, because on Demikernel its pushes would have been sent.

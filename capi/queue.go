@@ -12,13 +12,22 @@ import (
 // A thread has the queues and operations of one thread of the program. Other threads use only lib.
 type thread struct {
 	lib    *api.LibOS
+	ports  *sharedPorts
 	queues table[queue]
 	polls  sync.Once // at the first wait with a timeout of 0
 	operations
 }
 
-func newThread(lib *api.LibOS) *thread {
-	return &thread{lib: lib, operations: operations{indexes: map[api.Token]int{}}}
+func newThread(lib *api.LibOS, ports *sharedPorts) *thread {
+	return &thread{lib: lib, ports: ports, operations: operations{indexes: map[api.Token]int{}}}
+}
+
+// end closes all queues.
+func (t *thread) end() {
+	_ = t.lib.Exit() // does not fail
+	for _, q := range t.queues.values {
+		t.ports.release(t.lib, q.shared)
+	}
 }
 
 // A queue is a socket of the program. Its descriptor is firstQD plus its index in thread.queues. Programs use descriptors as
@@ -26,7 +35,8 @@ func newThread(lib *api.LibOS) *thread {
 type queue struct {
 	qd     api.QD
 	state  state
-	pushes int // whose completions the thread has not seen
+	pushes int     // whose completions the thread has not seen
+	shared binding // that other threads may bind too
 }
 
 const firstQD = 500 // as in Demikernel
@@ -106,11 +116,13 @@ func (t *thread) socket(datagrams bool) (int, error) {
 
 func (t *thread) bind(qd int, addr netip.AddrPort) error {
 	q, err := t.admit(qd, &ofBind)
-	if err == nil {
-		err = t.lib.Bind(q.qd, addr)
+	if err != nil {
+		return err
 	}
+	shared, err := t.ports.bind(t.lib, q.qd, binding{addr, q.isDatagram()})
 	if err == nil {
 		q.move(bound)
+		q.shared = shared
 	}
 	return err
 }
@@ -141,6 +153,7 @@ func (t *thread) close(qd int) (sending bool, err error) {
 	if q.state != closed {
 		t.queues.remove(qd - firstQD)
 	}
+	defer t.ports.release(t.lib, q.shared)
 	if !sending || t.lib.SetOption(q.qd, api.Linger(pushTime)) != nil {
 		return false, t.lib.Close(q.qd)
 	}
