@@ -37,7 +37,9 @@ func ringtail_call(c *C.struct_call) C.int {
 		c.thread = C.uintptr_t(cgo.NewHandle(t))
 		return 0
 	case C.EXIT:
-		self.exit(exitTime)
+		if err := self.exit(exitTime); err != nil {
+			fmt.Fprintf(os.Stderr, "libdemikernel: peers may lack the last bytes at exit: %v; to wait longer, set SO_LINGER and call demi_close\n", err)
+		}
 		return 0
 	}
 	err := execute(cgo.Handle(c.thread).Value().(*thread), c)

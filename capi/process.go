@@ -97,17 +97,18 @@ func (p *process) spareProcessor() {
 }
 
 // exit closes all queues, and sends the bytes of completed pushes. The kernel cannot do that after the process has ended.
-// It waits for the given time at most, or until sendingUntil.
-func (p *process) exit(limit time.Duration) {
+// It waits for the given time at most, or until sendingUntil. The error names the connections that were left.
+func (p *process) exit(limit time.Duration) error {
 	p.exiting.Store(true)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for t := range p.threads {
 		_ = t.lib.Exit() // does not fail
 	}
-	if p.host != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), max(limit, time.Until(p.sendingUntil)))
-		defer cancel()
-		_ = p.host.Shutdown(ctx) // the program has ended, and the peers get a reset
+	if p.host == nil {
+		return nil
 	}
+	ctx, cancel := context.WithTimeout(context.Background(), max(limit, time.Until(p.sendingUntil)))
+	defer cancel()
+	return p.host.Shutdown(ctx)
 }

@@ -52,8 +52,9 @@ func TestExitWaitsForThePushesOfAClosedQueue(t *testing.T) {
 			t.Errorf("the peer has read %d of %d bytes: %v", n, size, err)
 		}
 	}()
-	p.exit(0)
+	err = p.exit(0)
 	<-read
+	check(err)
 }
 
 func TestPollingThreadsLeaveAProcessor(t *testing.T) {

@@ -1,34 +1,68 @@
-/* A program exits right after a push. Its peer, on the kernel's sockets, gets all bytes and the end of the stream. The
- * argument is an address of the kernel. */
+/* A program exits right after a push. Its peer is on the kernel's sockets. The argument is an address of the kernel. */
 #include "check.h"
 
 enum { LONG = 900 << 10 }; /* fits into the host's buffer */
 
-int main(int argc, char *argv[])
+static int listener;
+static FILE *errors; /* the program's standard error */
+
+/* start starts the program, and returns the peer's socket. */
+static int start(void)
 {
-	WANT(argc > 1 && inet_aton(argv[1], &host), 1);
-	alarm(60); /* ends a test that hangs */
-	int listener = socket(AF_INET, SOCK_STREAM, 0), status;
-	OK(bind(listener, (struct sockaddr *)&(struct sockaddr_in){.sin_family = AF_INET, .sin_port = htons(7100)}, sizeof(struct sockaddr_in)));
-	OK(listen(listener, 1));
-	if (!fork()) {
-		demi_qtoken_t t;
-		OK(demi_init(&args));
-		int qd = new_socket(SOCK_STREAM);
-		OK(demi_connect(&t, qd, AT(7100)));
-		result(t, DEMI_OPC_CONNECT);
-		demi_sgarray_t sga = pattern(LONG);
-		OK(demi_push(&t, qd, &sga));
-		result(t, DEMI_OPC_PUSH);
-		return demi_sgafree(&sga);
-	}
+	WANT((errors = tmpfile()) != NULL, 1);
+	if (fork())
+		return accept(listener, NULL, NULL);
+	demi_qtoken_t t;
+	OK(demi_init(&args));
+	int qd = new_socket(SOCK_STREAM);
+	OK(demi_connect(&t, qd, AT(7100)));
+	result(t, DEMI_OPC_CONNECT);
+	demi_sgarray_t sga = pattern(LONG);
+	OK(demi_push(&t, qd, &sga));
+	result(t, DEMI_OPC_PUSH);
+	dup2(fileno(errors), STDERR_FILENO);
+	exit(demi_sgafree(&sga));
+}
+
+/* finish waits for the program, and returns what it has printed. */
+static const char *finish(void)
+{
+	static char text[1000];
+	int status;
+	wait(&status);
+	rewind(errors);
+	text[fread(text, 1, sizeof text - 1, errors)] = 0;
+	fputs(text, stderr);
+	OK(status);
+	return text;
+}
+
+static void read_all(int peer)
+{
 	static unsigned char bytes[LONG];
-	int peer = accept(listener, NULL, NULL);
 	WANT(recv(peer, bytes, LONG, MSG_WAITALL), LONG);
 	for (int i = 0; i < LONG; i++)
 		WANT(bytes[i], i % 251);
 	OK(recv(peer, bytes, 1, 0));
 	OK(close(peer));
-	wait(&status);
-	OK(status);
+}
+
+int main(int argc, char *argv[])
+{
+	WANT(argc > 1 && inet_aton(argv[1], &host), 1);
+	alarm(60); /* ends a test that hangs */
+	listener = socket(AF_INET, SOCK_STREAM, 0);
+	OK(bind(listener, (struct sockaddr *)&(struct sockaddr_in){.sin_family = AF_INET, .sin_port = htons(7100)}, sizeof(struct sockaddr_in)));
+	OK(listen(listener, 1));
+	read_all(start());
+	OK(strlen(finish()));
+
+	/* The peer reads only after the exit. The kernel still sends the bytes then, but a device does not. */
+	int peer = start();
+	if (getenv("LIBOS")) {
+		OK(strlen(finish()));
+		read_all(peer);
+	} else {
+		WANT(strstr(finish(), "unacknowledged=") != NULL, 1);
+	}
 }
