@@ -3,23 +3,33 @@ package main
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
 	"regexp"
 	"sort"
+	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/textfile"
 )
 
-// readConfig returns the host that the environment describes. Ringtail's variables override Demikernel's settings. A setting
-// is checked only if it is needed, because files made from Demikernel's templates keep placeholders in the others.
-func readConfig(getenv func(string) (string, bool)) (ringtail.Config, error) {
-	cfg := ringtail.Config{BlockThread: true, NoAddressCheck: true} // Demikernel has no such check
+// A config describes the host, and the sockets on it.
+type config struct {
+	ringtail.Config
+	mss     api.MaxSegment // 0: it follows from the MTU
+	ignored error          // a mistake in a setting that the host can do without
+}
+
+// readConfig returns what the environment describes. Ringtail's variables override Demikernel's settings. A setting is
+// checked only if it is needed, because files made from Demikernel's templates keep placeholders in the others.
+func readConfig(getenv func(string) (string, bool)) (config, error) {
+	cfg := config{Config: ringtail.Config{BlockThread: true, NoAddressCheck: true}} // Demikernel has no such check
 	if err := cfg.FromEnv(getenv); err != nil {
 		return cfg, err
 	}
@@ -34,6 +44,9 @@ func readConfig(getenv func(string) (string, bool)) (ringtail.Config, error) {
 		var addr netip.Addr
 		addr, err = s.address()
 		cfg.Addrs = []netip.Prefix{netip.PrefixFrom(addr, 0)} // Demikernel has no routes: every peer is on the link
+	}
+	if err == nil {
+		cfg.mss, cfg.ignored = s.mss()
 	}
 	return cfg, err
 }
@@ -131,6 +144,25 @@ func (s *settings) address() (netip.Addr, error) {
 	return addr, nil
 }
 
+// mss returns the MSS that TCP announces, or 0 if none is set.
+func (s *settings) mss() (api.MaxSegment, error) {
+	const least, most = 88, 65535 // of api.MaxSegment on a device
+	text, where, err := s.text("inetstack_config.mss", "catnip.mss", "1460")
+	if errors.As(err, new(missing)) {
+		return 0, nil
+	} else if err != nil {
+		return 0, err
+	}
+	n, err := strconv.Atoi(text)
+	if err != nil || n < least || n > most {
+		return 0, fmt.Errorf("%s: the MSS %q is ignored: write a number of bytes from %d to %d", where, text, least, most)
+	}
+	return api.MaxSegment(n), nil
+}
+
+// missing is the error about a setting that neither the environment nor the file has.
+type missing struct{ error }
+
 // text returns a setting and its place, for errors. As in Demikernel, a variable with the name in capitals overrides the
 // file. Files from before 2024 have the older key.
 func (s *settings) text(key, older, example string) (value, where string, err error) {
@@ -147,7 +179,7 @@ func (s *settings) text(key, older, example string) (value, where string, err er
 	case err != nil:
 		return "", "", err
 	case n == nil:
-		return "", "", fmt.Errorf(`%s has no %s: write "%s: %s" indented below "%s:", or set %s`, s.file(), key, name, example, section, variable)
+		return "", "", missing{fmt.Errorf(`%s has no %s: write "%s: %s" indented below "%s:", or set %s`, s.file(), key, name, example, section, variable)}
 	}
 	where = fmt.Sprintf("%s:%d", s.path, n.Line)
 	if value = strings.TrimSpace(n.Value); value == "" {

@@ -9,7 +9,7 @@ import (
 	"unicode/utf16"
 )
 
-// describe returns the device and the addresses of an environment and a file, or the error.
+// describe returns the device, the addresses and the MSS of an environment and a file, or the error.
 func describe(t *testing.T, env, file string) string {
 	dir := t.TempDir() + string(filepath.Separator)
 	variables := map[string]string{}
@@ -27,7 +27,7 @@ func describe(t *testing.T, env, file string) string {
 	if err != nil {
 		return strings.ReplaceAll(err.Error(), dir, "")
 	}
-	return fmt.Sprint(cfg.HAL, " ", cfg.Addrs)
+	return fmt.Sprint(cfg.HAL, " ", cfg.Addrs, " mss ", cfg.mss, " ", strings.ReplaceAll(fmt.Sprint(cfg.ignored), dir, ""))
 }
 
 func TestConfig(t *testing.T) {
@@ -56,6 +56,13 @@ func TestConfig(t *testing.T) {
 		{"LIBOS=Catnap", edit("10.77.0.2", "XX.XX.XX.XX"), "kernel: []"},
 		{"LIBOS=catnip", file, "dpdk:0000:03:00.1 [10.77.0.2/0]"},
 		{"LIBOS=catnip", edit("03:00.1", "0001:03:00.1,a=1,b=2"), "dpdk:0001:03:00.1?a=1&b=2 [10.77.0.2/0]"},
+
+		{powder, file, packet + " mss 1200 <nil>"},
+		{powder + " MSS=536", file, packet + " mss 536 <nil>"},
+		{powder, edit("  mss: 1200\n", ""), packet + " mss 0 <nil>"},
+		{powder, edit("1200", "87"), packet + ` mss 0 c.yaml:14: the MSS "87" is ignored: write a number`},
+		{powder, edit("1200", "large"), packet + ` mss 0 c.yaml:14: the MSS "large" is ignored`},
+		{"LIBOS=catnap", file, "kernel: [] mss 0 <nil>"},
 
 		{"", file, `which device? LIBOS is "": set it to catnap,`},
 		{"LIBOS=catnap CONFIG_PATH=none.yaml", "", "open none.yaml: "},

@@ -42,7 +42,7 @@ func TestLibrary(t *testing.T) {
 		}
 	}
 	compile("plain", strict, "examples/echo.c")
-	compile("asan", strict+asan, "testdata/calls.c", "testdata/process.c", "testdata/threads.c", "testdata/exit.c")
+	compile("asan", strict+asan, "testdata/calls.c", "testdata/process.c", "testdata/threads.c", "testdata/exit.c", "testdata/mss.c")
 
 	for name, d := range devices {
 		for program, addr := range map[string]string{"calls": d.host, "process": d.host, "threads": d.host, "exit": d.kernel} {
@@ -58,6 +58,11 @@ func TestLibrary(t *testing.T) {
 			})
 		}
 	}
+
+	t.Run("tap/mss", func(t *testing.T) {
+		d := devices["tap"]
+		output(t, with(namespace(t).Command(filepath.Join(dir, "asan/mss"), d.kernel), d.env...))
+	})
 
 	// The client in Python is on the kernel's sockets, at the other end of the device.
 	examples := func(t *testing.T, server, client *netlab.Namespace, d device) {

@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
+	"os"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -17,6 +19,7 @@ type process struct {
 	ports   sharedPorts
 
 	mu           sync.Mutex // guards the following
+	config       config
 	host         *ringtail.Host
 	threads      map[*thread]bool
 	sendingUntil time.Time // exit waits until then, if necessary, for the pending pushes of closed queues
@@ -36,22 +39,24 @@ func (p *process) newThread(getenv func(string) (string, bool)) (*thread, error)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.host == nil {
-		host, err := open(getenv)
+		cfg, err := readConfig(getenv)
 		if err != nil {
 			return nil, err
 		}
-		p.host, p.threads = host, map[*thread]bool{}
+		if cfg.ignored != nil {
+			fmt.Fprintln(os.Stderr, "demi_init:", cfg.ignored)
+		}
+		if p.host, err = open(cfg.Config); err != nil {
+			return nil, err
+		}
+		p.config, p.threads = cfg, map[*thread]bool{}
 	}
-	t := newThread(p.host.NewLibOS(), &p.ports)
+	t := newThread(p.host.NewLibOS(), &p.ports, p.config.mss)
 	p.threads[t] = true
 	return t, nil
 }
 
-func open(getenv func(string) (string, bool)) (*ringtail.Host, error) {
-	cfg, err := readConfig(getenv)
-	if err != nil {
-		return nil, err
-	}
+func open(cfg ringtail.Config) (*ringtail.Host, error) {
 	host, err := ringtail.Open(cfg)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"net/netip"
 	"sync"
 	"syscall"
@@ -13,13 +14,14 @@ import (
 type thread struct {
 	lib    *api.LibOS
 	ports  *sharedPorts
+	mss    api.MaxSegment // of new streams; 0: the default
 	queues table[queue]
 	polls  sync.Once // at the first wait with a timeout of 0
 	operations
 }
 
-func newThread(lib *api.LibOS, ports *sharedPorts) *thread {
-	return &thread{lib: lib, ports: ports, operations: operations{indexes: map[api.Token]int{}}}
+func newThread(lib *api.LibOS, ports *sharedPorts, mss api.MaxSegment) *thread {
+	return &thread{lib: lib, ports: ports, mss: mss, operations: operations{indexes: map[api.Token]int{}}}
 }
 
 // end closes all queues.
@@ -110,6 +112,11 @@ func (t *thread) socket(datagrams bool) (int, error) {
 	qd, err := t.lib.Socket(network)
 	if err != nil {
 		return 0, err
+	}
+	if t.mss != 0 && !datagrams {
+		if err := t.lib.SetOption(qd, t.mss); err != nil {
+			return 0, errors.Join(err, t.lib.Close(qd))
+		}
 	}
 	return firstQD + t.queues.add(queue{qd: qd, state: s}), nil
 }

@@ -11,6 +11,7 @@ tcp_socket_options:
   nodelay: true
 inetstack_config:
   mtu: 1500
+  mss: 1200
   arp_table:
     "ff:ff:ff:ff:ff:ff": "XX.XX.XX.XX"
     "ff:ff:ff:ff:ff:ff": "YY.YY.YY.YY"
