@@ -6,8 +6,8 @@
 //	LIBOS=catpowder CONFIG_PATH=config.yaml ./a.out 10.77.0.2 7
 //
 // There are two libraries. Programs link the small one, front/front.c, which checks pointers and has the layouts of
-// include/demi. This package is the other one. It has one function, ringtail_call. A process has one host, and each thread
-// that calls demi_init has a LibOS on it. docs/demikernel.md is the manual.
+// include/demi. This package is the other one. It has one function, ringtail_call. Each thread that calls demi_init has a
+// LibOS of its own. docs/demikernel.md is the manual.
 //
 // The trap: Go's runtime does not work in the child of a fork. So the small library loads this one only in demi_init.
 package main

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,14 +14,15 @@ import (
 	"github.com/ringtail-net/ringtail"
 )
 
-// A process has the host, and the threads that use it. Its methods are safe for concurrent use.
+// A process has the hosts, and the threads that use them. Its methods are safe for concurrent use.
 type process struct {
 	exiting atomic.Bool
 	ports   sharedPorts
 
 	mu           sync.Mutex // guards the following
 	config       config
-	host         *ringtail.Host
+	hosts        []*ringtail.Host
+	started      int // counts threads
 	threads      map[*thread]bool
 	sendingUntil time.Time // exit waits until then, if necessary, for the pending pushes of closed queues
 }
@@ -34,25 +36,36 @@ const (
 	closeTime = 30 * time.Second // replaces exitTime after a close with pending pushes; front.c waits longer than this
 )
 
-// newThread returns the state of another thread. The first call that succeeds opens the host of the environment.
-func (p *process) newThread(getenv func(string) (string, bool)) (*thread, error) {
+// newThread returns the state of another thread. The first call that succeeds reads the environment.
+//
+// All threads share the host of a device. A host on the kernel's sockets makes its system calls under one lock, so there the
+// threads are spread over one host for each CPU.
+func (p *process) newThread(getenv func(string) (string, bool)) (_ *thread, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.host == nil {
-		cfg, err := readConfig(getenv)
+	if len(p.hosts) == 0 {
+		if p.config, err = readConfig(getenv); err != nil {
+			return nil, err
+		}
+		if p.config.ignored != nil {
+			fmt.Fprintln(os.Stderr, "demi_init:", p.config.ignored)
+		}
+		p.threads = map[*thread]bool{}
+	}
+	i := 0
+	if strings.HasPrefix(p.config.HAL, "kernel:") {
+		i = p.started % runtime.NumCPU()
+	}
+	if i == len(p.hosts) {
+		host, err := open(p.config.Config)
 		if err != nil {
 			return nil, err
 		}
-		if cfg.ignored != nil {
-			fmt.Fprintln(os.Stderr, "demi_init:", cfg.ignored)
-		}
-		if p.host, err = open(cfg.Config); err != nil {
-			return nil, err
-		}
-		p.config, p.threads = cfg, map[*thread]bool{}
+		p.hosts = append(p.hosts, host)
 	}
-	t := newThread(p.host.NewLibOS(), &p.ports, p.config.mss)
+	t := newThread(p.hosts[i].NewLibOS(), &p.ports, p.config.mss)
 	p.threads[t] = true
+	p.started++
 	return t, nil
 }
 
@@ -93,7 +106,7 @@ func (p *process) close(t *thread, qd int) error {
 func (p *process) spareProcessor() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if s := p.host.Stats(); len(s.Interfaces) > 0 && len(s.Cores) == 0 {
+	if s := p.hosts[0].Stats(); len(s.Interfaces) > 0 && len(s.Cores) == 0 {
 		return // polls do all the work of a stack with one core, and an idle processor only slows them
 	}
 	if n := len(p.threads) + 1; n > runtime.GOMAXPROCS(0) {
@@ -110,10 +123,11 @@ func (p *process) exit(limit time.Duration) error {
 	for t := range p.threads {
 		_ = t.lib.Exit() // does not fail
 	}
-	if p.host == nil {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), max(limit, time.Until(p.sendingUntil)))
 	defer cancel()
-	return p.host.Shutdown(ctx)
+	var err error
+	for _, host := range p.hosts {
+		err = errors.Join(err, host.Shutdown(ctx))
+	}
+	return err
 }

@@ -57,6 +57,20 @@ func TestExitWaitsForThePushesOfAClosedQueue(t *testing.T) {
 	check(err)
 }
 
+func TestThreadsOnTheKernelHaveAHostForEachCPU(t *testing.T) {
+	for spec, want := range map[string]int{"kernel:": runtime.NumCPU(), "loopback:threads": 1} {
+		var p process
+		for range runtime.NumCPU() + 1 {
+			if _, err := p.newThread(environment(spec, "10.77.0.2")); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := p.exit(exitTime); err != nil || len(p.hosts) != want {
+			t.Errorf("%s has %d hosts, want %d; exit: %v", spec, len(p.hosts), want, err)
+		}
+	}
+}
+
 func TestPollingThreadsLeaveAProcessor(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 	for spec, want := range map[string]int{"kernel:": 3, "loopback:spare": 1} {
