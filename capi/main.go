@@ -1,5 +1,5 @@
 // Capi is libdemikernel.so: the C interface of Microsoft's Demikernel, on the queue API. It is for programs that were
-// written for Demikernel. They run unchanged, on the device that the environment chooses:
+// written for Demikernel 1.5.13 of October 2024. They run unchanged, on the device that the environment chooses:
 //
 //	make -C capi install
 //	cc capi/examples/echo.c $(pkg-config --cflags --libs demikernel)

@@ -1,4 +1,4 @@
-/* The types of Demikernel's C interface as of October 2024. The structures are packed. */
+/* The types of Demikernel's C interface in version 1.5.13 of October 2024. The structures are packed. */
 #ifndef DEMI_TYPES_H
 #define DEMI_TYPES_H
 
