@@ -20,6 +20,15 @@
 //     The device of a dialed connection may give up earlier.
 //   - Linger and PushCompletion work as on a stack. NoDelay and ReuseAddr have no effect.
 //
+// # Paused and dead peers
+//
+// A peer whose program pauses stays connected, and writes wait when its credits or its buffer are used up. A quarter of
+// its credits is kept for control messages. That is always enough for a peer with rsockets' default of 384 receives. With
+// a much smaller RDMA_RQSIZE, a peer that pauses for longer than UserTimeout may be taken for a dead one.
+//
+// Closing the host waits up to 5 s for the acknowledgement of accepted bytes. Its error names the connections on which
+// some were not acknowledged.
+//
 // # Pushes without a copy
 //
 // The device reads a segment of 16 KiB or more in place, if its memory is from Alloc or from a pop. Such a push completes
