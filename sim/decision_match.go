@@ -61,7 +61,7 @@ func (w *World) reportStale(t *testing.T) {
 		t.Error(staleError(all, first))
 		return
 	}
-	words := fmt.Sprintf("sim: %d of %d decisions no longer match their frames; the first:\n%s", stale, all, first)
+	words := fmt.Sprintf("sim: decisions that no longer match their frames: %d of %d; the first:\n%s", stale, all, first)
 	t.Log(words)
 	if flags.replay != "" && !t.Failed() && !testing.Verbose() {
 		fmt.Fprintln(os.Stderr, words) // the log of a test that passes is not shown
@@ -69,7 +69,7 @@ func (w *World) reportStale(t *testing.T) {
 }
 
 func staleError(all int, first string) error {
-	return errors.New(fmt.Sprintf("sim: the list no longer matches: none of its %d decisions meets the frame that it was made for. The first:\n%s\n", all, first) +
+	return errors.New(fmt.Sprintf("sim: the list no longer matches: it has %s, and none meets the frame that it was made for. The first:\n%s\n", plural(all, "decision"), first) +
 		"Make the list anew from a run that fails. If the numbers are right all the same, remove what is behind # in its lines.")
 }
 

@@ -49,7 +49,7 @@ func TestStaleListFails(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "a.decisions")
 		must(os.WriteFile(file, []byte(lines(1, fifth[line])), 0o666))
 		out, err := child(t, "repeats "+file)
-		if (err != nil) != fails || fails != strings.Contains(out, "none of its 1 decisions meets the frame") {
+		if (err != nil) != fails || fails != strings.Contains(out, "it has 1 decision, and none meets the frame") {
 			t.Errorf("%s: %v\n%s", line, err, out)
 		}
 	}

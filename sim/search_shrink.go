@@ -104,12 +104,20 @@ func (s *shrinker) fails(ds []decision) (matched []decision, same bool) {
 	if got != s.want {
 		return nil, false
 	}
-	fmt.Fprintf(os.Stderr, "sim: run %d, %v: %d decisions do\n", s.runs, time.Since(s.begin).Round(time.Millisecond), len(matched))
+	fmt.Fprintf(os.Stderr, "sim: run %d, %v: the test still fails with %s\n", s.runs, time.Since(s.begin).Round(time.Millisecond), plural(len(matched), "decision"))
 	if s.shortest == nil || len(matched) <= len(s.shortest) {
 		s.shortest = matched
 		_ = s.byNumber(matched).writeFile(resultFile()) // result reports an error
 	}
 	return matched, true
+}
+
+// plural returns a number with a noun whose plural ends in s, such as "1 run" or "2 runs".
+func plural(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 // resultFile returns the name of the file with the shortest list. It exists from the first success
@@ -131,17 +139,21 @@ func (s *shrinker) more() bool {
 // result writes the shortest list to its file, and returns the text for the test's log.
 func (s *shrinker) result(of int, least []decision, done bool) string {
 	var b strings.Builder
-	runs := fmt.Sprintf("%d runs, %v", s.runs, time.Since(s.begin).Round(time.Millisecond))
+	runs := fmt.Sprintf("%s, %v", plural(s.runs, "run"), time.Since(s.begin).Round(time.Millisecond))
+	enough := fmt.Sprintf("%d of %d decisions are enough", len(least), of)
+	if len(least) == 1 {
+		enough = fmt.Sprintf("one of %s is enough", plural(of, "decision"))
+	}
 	switch {
 	case len(least) == 1 && done:
-		fmt.Fprintf(&b, "sim: one of %d decisions is enough (%s)\n", of, runs)
+		fmt.Fprintf(&b, "sim: %s (%s)\n", enough, runs)
 	case len(least) == 0:
 		fmt.Fprintf(&b, "sim: it fails if nothing is done to any frame (%s): decisions have no part in this\n", runs)
 	case !done:
-		fmt.Fprintf(&b, "sim: %d of %d decisions are enough; there was no more time or budget to look for fewer (%s); to go on:\n\t%s\n",
-			len(least), of, runs, command(s.t, "sim.shrink", resultFile()))
+		fmt.Fprintf(&b, "sim: %s; there was no more time or budget to look for fewer (%s); to go on:\n\t%s\n",
+			enough, runs, command(s.t, "sim.shrink", resultFile()))
 	default:
-		fmt.Fprintf(&b, "sim: %d of %d decisions are enough, and none of them can be left out (%s)\n", len(least), of, runs)
+		fmt.Fprintf(&b, "sim: %s, and none of them can be left out (%s)\n", enough, runs)
 	}
 	l := s.byNumber(least)
 	shown := slices.Clone(l.decisions) // jitter last, because there may be very much of it

@@ -147,6 +147,9 @@ func TestShrink(t *testing.T) {
 			if err == nil || !strings.Contains(maskNumbers(out), maskNumbers("the failure: "+want)) || !strings.Contains(out, map[bool]string{true: "decisions is enough", false: "none of them can be left out"}[c.most == 1]) {
 				t.Fatalf("shrinking, %v:\n%s", err, out)
 			}
+			if c.most == 1 && !strings.Contains(out, "the test still fails with 1 decision\n") {
+				t.Errorf("the progress lacks the last step:\n%s", out)
+			}
 			least := strings.TrimSuffix(found, listSuffix) + shrunkSuffix
 			if l := must1(readListFile(least)); len(l.decisions) == 0 || len(l.decisions) > c.most || !strings.Contains(l.decisions[0].note, c.note) {
 				t.Errorf("%d decisions are left: %v", len(l.decisions), l.decisions)
