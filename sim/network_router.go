@@ -17,6 +17,10 @@ const hostsPerNetwork = 100
 // networks of the world. The router has no delay and loses nothing. The links of the hosts are set
 // in cfg.Ports, which has at most one Port, without Net and Addrs.
 //
+// Each switch of a world has the next network: 10.0.0.0/16 is the world's own, so the first of these hosts
+// is 10.1.0.1, unless another switch or a NAT was created before. The 101st is then 10.2.0.1. [Host.Addr]
+// returns a host's address, and all hosts can look up its name.
+//
 // A host on the world's own network reaches these hosts if it is made after them, with one port, and
 // without addresses and routes of its own.
 //
