@@ -120,6 +120,7 @@ func (s *sequencer) lingers(op *api.Op) bool {
 
 // execute submits the op to the inner transport.
 func (f *pendingOp) execute() {
+	f.s.host.w.page.noteDestinations(f.s.host, f.op)
 	f.s.inner.Submit(f.op)
 	f.s.host.w.schedule(f.s.host)
 }

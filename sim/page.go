@@ -33,6 +33,7 @@ func init() {
 // A pageState has what a world records for -sim.report only. Its methods do nothing if it is nil.
 type pageState struct {
 	failure atomic.Pointer[page.Line] // the moment that the page is about; nil: the test has not failed
+	strays  strays
 
 	// save is a field, so that only runIn refers to package html/template. Otherwise programs with
 	// worlds of New would link it, and its reflection makes the linker keep all exported methods.
@@ -69,7 +70,7 @@ func (p *pageState) abort(why string) {
 // startPage makes a world record for -sim.report, if its run may get the page.
 func (w *World) startPage(t *testing.T) {
 	if pageFlag != "" && !pageHasFailure.Load() {
-		w.page = &pageState{save: func(output string) string { return w.savePage(t, output) }}
+		w.page = &pageState{strays: strays{}, save: func(output string) string { return w.savePage(t, output) }}
 	}
 }
 

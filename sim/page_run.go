@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"net/netip"
 	"slices"
 	"strings"
@@ -34,8 +35,16 @@ func (w *World) pageRun(t *testing.T, failed bool) page.Run {
 	l := page.NewTimeline(w.actions.Items, failure)
 	w.readTrace(l)
 	l.Finish(&r)
-	r.Decisions = w.record.lines(r.End)
+	r.Decisions, r.Hosts = w.record.lines(r.End), w.pageHosts()
+	if w.page != nil {
+		r.Strays = w.page.strays.list(w)
+	}
 	return r
+}
+
+// blocksOfPage returns the blocks that were kept, and then the last ones of a capture that is too long.
+func (t *trace) blocksOfPage() iter.Seq[*capture] {
+	return blocks(append(slices.Clip(t.kept), t.tail.Items)...)
 }
 
 // readTrace passes the blocks of the capture to a timeline.
@@ -47,7 +56,7 @@ func (w *World) readTrace(l *page.Timeline) {
 			ports[int32(p.captureID)] = p
 		}
 	}
-	for c := range blocks(append(slices.Clip(w.trace.kept), w.trace.tail.Items)...) {
+	for c := range w.trace.blocksOfPage() {
 		p, f := ports[c.iface], page.Frame{At: time.Duration(c.when), Number: c.frame, Data: c.data, Note: c.note}
 		if p != nil {
 			f.Host = p.host.name

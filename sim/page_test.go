@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"html"
 	"math/rand/v2"
+	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -34,6 +36,25 @@ func init() {
 				}
 			}
 			w.Logf("the end")
+		})
+	}
+
+	misuse["dials wrong addresses"] = func(t *testing.T) {
+		Test(t, func(w *World) {
+			unrouted := w.Host("old")
+			nodes := w.Hosts("node", 2, HostConfig{})
+			nodes[0].Net().Dial("tcp", "10.1.0.9:80") // ARP gets no reply
+			nodes[1].Net().Dial("tcp", "10.1.0.9:81")
+			nodes[1].Net().Dial("tcp", "node1:80")
+			unrouted.Net().Dial("tcp", "[2001:db8::1]:82") // no frame is sent
+			c := must1(nodes[1].Net().ListenPacket("udp", ":7"))
+			for _, to := range []string{"192.0.2.1:53", "10.1.255.255:7", "224.0.0.1:7", "127.0.0.1:7", "10.1.255.254:7", "10.0.0.2:7"} {
+				c.WriteTo([]byte("x"), net.UDPAddrFromAddrPort(netip.MustParseAddrPort(to)))
+			}
+			w.Host("late")
+			nodes[1].Logf("it gives up")
+			time.Sleep(time.Second)
+			w.T.Fail()
 		})
 	}
 }
@@ -103,6 +124,20 @@ func TestPageOfOtherEnds(t *testing.T) {
 	}
 	if out, err := child(t, "passes", "-sim.report="+t.TempDir()); err == nil || !strings.Contains(out, "could not be written") {
 		t.Errorf("a directory as the file: %v\n%s", err, out)
+	}
+}
+
+func TestPageHasAddresses(t *testing.T) {
+	for _, flag := range []string{"-sim.runs=1", "-sim.for=1h"} { // with the second, a child passes the run as JSON
+		text := textOfPage(t, "dials wrong addresses", flag, "-sim.dir="+t.TempDir())
+		hasInOrder(t, text,
+			"No host has the address 10.1.0.9. Host node1 tried to reach its port 80 at 0.0000 s.",
+			"No host has the address 192.0.2.1. Host node2 ", "No host has the address 2001:db8::1. Host old ",
+			"The hosts are old (10.0.0.1), late (10.0.0.2), node1 (10.1.0.1), node2 (10.1.0.2).",
+			"Messages", "node1 10.1.0.1", "node2 10.1.0.2", "node2 it gives up", "Logs")
+		if n := strings.Count(text, "No host has"); n != 3 {
+			t.Errorf("%d addresses have no host, want 3:\n%s", n, text)
+		}
 	}
 }
 

@@ -16,7 +16,7 @@ const (
 // A diagram is the layout of a run's events: a column for each host, and a row for each event. The rows
 // far from the failure are folded.
 type diagram struct {
-	Columns              []string
+	Columns              []Host
 	Earlier, Near, Later []row
 }
 
@@ -26,13 +26,13 @@ type row struct {
 	Left, Right int
 	Leftward    bool // the arrow points to the left
 	AtRight     bool // the text is at the right end, where the sender is
-	Named       bool // the columns do not show its hosts
+	Named       bool // no arrow between columns shows its hosts
 }
 
 // Quiet reports whether the row is hidden at first.
 func (r row) Quiet() bool { return r.Minor && r.Fault == "" }
 
-func newDiagram(events []Event) diagram {
+func newDiagram(events []Event, hosts []Host) diagram {
 	rows := make([]row, len(events))
 	focus := len(rows) - 1
 	for i, e := range events {
@@ -53,7 +53,14 @@ func newDiagram(events []Event) diagram {
 			n++
 		}
 	}
-	d := diagram{Columns: columns(events, focus), Earlier: rows[:begin], Near: rows[begin:end], Later: rows[end:]}
+	d := diagram{Earlier: rows[:begin], Near: rows[begin:end], Later: rows[end:]}
+	for _, name := range columns(events, focus) {
+		column := Host{Name: name}
+		if i := indexOf(hosts, name); i >= 0 {
+			column = hosts[i]
+		}
+		d.Columns = append(d.Columns, column)
+	}
 	for i := range rows {
 		d.place(&rows[i])
 	}
@@ -88,7 +95,7 @@ func (d *diagram) place(r *row) {
 		return
 	}
 	column := func(host string) int {
-		i := slices.Index(d.Columns, host)
+		i := indexOf(d.Columns, host)
 		if i < 0 {
 			r.Named = true
 			return len(d.Columns) - 1
@@ -98,4 +105,9 @@ func (d *diagram) place(r *row) {
 	from, to := column(r.From), column(cmp.Or(r.To, r.From))
 	r.Left, r.Right, r.Leftward = min(from, to), max(from, to), to < from
 	r.AtRight = to < from || to == from && 2*from >= len(d.Columns)
+	r.Named = r.Named || to == from // a long text fills the row, so its place does not show its host
+}
+
+func indexOf(hosts []Host, name string) int {
+	return slices.IndexFunc(hosts, func(h Host) bool { return h.Name == name })
 }

@@ -20,6 +20,7 @@ import (
 	"fmt"
 	"html/template"
 	"io"
+	"net/netip"
 	"strings"
 	"time"
 
@@ -36,6 +37,8 @@ type Run struct {
 	Note     string // about what is missing
 	Command  string // repeats the run
 	Identity string
+	Hosts    []Host
+	Strays   []Stray // in the order of time
 
 	End    time.Duration // of the last event; the fields below have nothing later
 	Frames int
@@ -45,6 +48,19 @@ type Run struct {
 	Actions, Decisions recent.List[Line]
 	Conns              recent.List[Conn]
 	Logs               recent.List[HostLog]
+}
+
+// A Host is a host or a NAT of the world.
+type Host struct {
+	Name  string
+	Addrs []netip.Addr
+}
+
+// A Stray is the first dial or datagram to an address that no host has.
+type Stray struct {
+	At   time.Duration
+	Host string // the caller
+	To   netip.AddrPort
 }
 
 // A HostLog has the lines of one host, or those of the test if Host is empty.
@@ -106,11 +122,25 @@ var source string
 
 // Write writes the page of one run, or of several side by side.
 func Write(to io.Writer, runs ...Run) error {
-	t, err := template.New("page").Funcs(template.FuncMap{"diagram": newDiagram, "clip": clip, "seconds": seconds, "brief": brief}).Parse(source)
+	t, err := template.New("page").Funcs(template.FuncMap{
+		"diagram": newDiagram, "clip": clip, "seconds": seconds, "brief": brief,
+		"firstHosts": first[Host], "firstAddrs": first[netip.Addr], "firstStrays": first[Stray],
+	}).Parse(source)
 	if err != nil {
 		return err
 	}
 	return t.Execute(to, runs)
+}
+
+// A beginning has the first items of a slice, and the number of the others.
+type beginning[T any] struct {
+	Items []T
+	More  int
+}
+
+func first[T any](n int, items []T) beginning[T] {
+	n = min(n, len(items))
+	return beginning[T]{items[:n], len(items) - n}
 }
 
 // clip returns a text of about n bytes at most, in valid UTF-8. It leaves out the middle of a longer one.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -33,6 +34,11 @@ func runOf(text string, hosts, messages int) Run {
 	r.Decisions.Add(Line{Text: text}, 1)
 	l := NewTimeline([]Line{{Text: text}}, &Line{At: time.Duration(messages), Text: text})
 	host := func(i int) string { return fmt.Sprint(i%hosts, text) }
+	for i := range hosts {
+		addr := netip.AddrFrom16([16]byte{0: 0xfd, 3: 1, 5: 1, 7: 1, 9: 1, 15: byte(i)})
+		r.Hosts = append(r.Hosts, Host{host(i), slices.Repeat([]netip.Addr{addr}, i)})
+		r.Strays = append(r.Strays, Stray{Host: host(i), To: netip.AddrPortFrom(addr, 7)})
+	}
 	for i := range messages {
 		f := Frame{At: time.Duration(i), Host: host(i + 1), Number: uint32(i + 1), Data: datagram(uint16(i), text[:min(len(text), 1000)])}
 		l.Log(f.Host, Line{f.At, text})
