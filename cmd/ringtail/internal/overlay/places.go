@@ -80,6 +80,10 @@ var features = []feature{
 		{"runtime/proc.go", "runqempty", first("if ringtailReady($1) { return false }")},
 		{"runtime/proc.go", "goschedImpl", first("ringtailPreempted := $2")},
 		{"runtime/proc.go", "goschedImpl", calls("globrunqput", "ringtailYield($1, ringtailPreempted)")},
+		// The runtime yields and waits for the garbage collector at moments that no seed decides.
+		{"runtime/proc.go", "goschedguarded_m", calls("goschedImpl", "$0($1, true)")}, // while it clears a large allocation
+		{"runtime/mgc.go", "GC", calls("Gosched", "goschedguarded()")},
+		{"runtime/sema.go", "semacquire", calls("semacquire1", "$0($1, $2, $3, $4, waitReasonWaitForGCCycle)")}, // as in ReadMemStats
 		// A mutex changes its order when a goroutine has waited for a millisecond.
 		{"runtime/sema.go", "internal_sync_nanotime", first("if RingtailInWorld() { return ringtail.bubble.now }")},
 	}},
