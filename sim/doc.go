@@ -65,11 +65,15 @@
 // maps, math/rand/v2, hash/maphash, timers of one moment and the order of goroutines. So the exceptions
 // above do not apply. A seed has another run than under go test.
 //
-//   - A goroutine runs until it waits or yields. After five to ten seconds of real time the others run
-//     too, and then the run may not repeat.
-//   - Each world begins with empty sync.Pools.
+//   - A goroutine runs until it waits or yields; waiting for the garbage collector does not count. If one
+//     moment of the world takes more than five seconds of CPU time, or of real time in a system call, the
+//     others run too, and then the run may not repeat. On Windows, computing is measured in real time too.
+//   - Every sync.Pool is emptied before and after a world.
 //   - Init functions get fixed random numbers, also from crypto/rand, and the date 2000-01-01.
 //   - Time passes while a goroutine waits for a mutex, also if it is held outside of the world.
+//   - Time passes while a goroutine waits for a channel or WaitGroup that is older than the world, such as
+//     a package-level variable. It stops if the last goroutine outside that has served such a wait, by the
+//     opposite operation on the channel or by Done, is still alive and is not that of a test.
 //   - Package net opens no socket in a world.
 //
 // The seed still does not decide what comes from outside of the world: values that the test drew

@@ -16,15 +16,23 @@ import (
 
 // A place is a change of Go's source.
 type place struct {
-	files    string // a pattern of path.Match, below GOROOT/src
-	function string // "name" or "Type.name"; empty: all functions of the files
-	change   change
+	files  string // a pattern of path.Match, below GOROOT/src
+	name   string // of a function, a struct type, or a method as "Type.name"; empty: all in the files
+	change change
 }
 
-// A change returns the edits of one function: none if the function lacks what it looks for. Its
+// A change returns the edits of one declaration: none if the declaration lacks what it looks for. Its
 // text is one line, so that stack traces keep their line numbers. Outside of package runtime it
 // may use that package by the name ringtail.
-type change func(f *file, fn *ast.FuncDecl) []edit
+type change func(f *file, d declaration) []edit
+
+// A declaration is a function with a body, or a struct type.
+type declaration struct {
+	name       string
+	parameters []string  // of a function: the receiver or "", and then the parameters
+	body       ast.Node  // the statements or the fields
+	begin, end token.Pos // between the braces of body
+}
 
 // An edit replaces a part of a file, or inserts text if the part is empty.
 type edit struct {
@@ -35,23 +43,28 @@ type edit struct {
 // first inserts a statement at the beginning of a function. In it $0 is the receiver, and $1 the
 // first parameter.
 func first(statement string) change {
-	return func(_ *file, fn *ast.FuncDecl) []edit {
-		return expand(edit{fn.Body.Lbrace + 1, fn.Body.Lbrace + 1, statement + ";"}, parameters(fn))
+	return func(_ *file, d declaration) []edit {
+		return expand(edit{d.begin, d.begin, statement + ";"}, d.parameters)
 	}
 }
 
 // last is first for the end of a function.
 func last(statement string) change {
-	return func(_ *file, fn *ast.FuncDecl) []edit {
-		return expand(edit{fn.Body.Rbrace, fn.Body.Rbrace, ";" + statement}, parameters(fn))
+	return func(_ *file, d declaration) []edit {
+		return expand(edit{d.end, d.end, ";" + statement}, d.parameters)
 	}
+}
+
+// addField appends a field to a struct type whose closing brace has a line of its own.
+func addField(field string) change {
+	return func(_ *file, d declaration) []edit { return []edit{{d.end, d.end, field}} }
 }
 
 // calls replaces each call of the function or method of this name. In text $0 is what was called, and
 // $1 the first argument.
 func calls(name, text string) change {
-	return func(f *file, fn *ast.FuncDecl) (edits []edit) {
-		for n := range ast.Preorder(fn.Body) {
+	return func(f *file, d declaration) (edits []edit) {
+		for n := range ast.Preorder(d.body) {
 			if call, ok := n.(*ast.CallExpr); ok && nameOf(call.Fun) == name {
 				parts := []string{f.textOf(call.Fun)}
 				for _, arg := range call.Args {
@@ -66,9 +79,9 @@ func calls(name, text string) change {
 
 // reads replaces each use of the field of this name, except assignments to it.
 func reads(field, text string) change {
-	return func(_ *file, fn *ast.FuncDecl) (edits []edit) {
+	return func(_ *file, d declaration) (edits []edit) {
 		var assigned []ast.Expr
-		for n := range ast.Preorder(fn.Body) {
+		for n := range ast.Preorder(d.body) {
 			switch n := n.(type) {
 			case *ast.AssignStmt:
 				assigned = n.Lhs
@@ -144,6 +157,27 @@ func (f *file) offset(p token.Pos) int { return int(p - f.FileStart) }
 
 func (f *file) textOf(n ast.Node) string { return string(f.text[f.offset(n.Pos()):f.offset(n.End())]) }
 
+// declarations returns the functions and struct types at the top level of f.
+func (f *file) declarations() (all []declaration) {
+	for _, d := range f.Decls {
+		switch d := d.(type) {
+		case *ast.FuncDecl:
+			if d.Body != nil {
+				all = append(all, declaration{functionName(d), parameters(d), d.Body, d.Body.Lbrace + 1, d.Body.Rbrace})
+			}
+		case *ast.GenDecl:
+			for _, spec := range d.Specs {
+				if t, ok := spec.(*ast.TypeSpec); ok {
+					if s, ok := t.Type.(*ast.StructType); ok {
+						all = append(all, declaration{t.Name.Name, nil, s, s.Fields.Opening + 1, s.Fields.Closing})
+					}
+				}
+			}
+		}
+	}
+	return all
+}
+
 // edited returns the text of f with its edits.
 func (f *file) edited() []byte {
 	edits := slices.Clone(f.edits)
@@ -180,15 +214,15 @@ func (s *source) apply(places []place) error {
 			if err != nil {
 				return err
 			}
-			for _, d := range f.Decls {
-				if fn, ok := d.(*ast.FuncDecl); ok && fn.Body != nil && (p.function == "" || p.function == functionName(fn)) {
-					more := p.change(f, fn)
+			for _, d := range f.declarations() {
+				if p.name == "" || p.name == d.name {
+					more := p.change(f, d)
 					edits[f], found = append(edits[f], more...), found || len(more) > 0
 				}
 			}
 		}
 		if !found {
-			return fmt.Errorf("%s has changed", strings.TrimSpace(p.files+" "+p.function))
+			return fmt.Errorf("%s has changed", strings.TrimSpace(p.files+" "+p.name))
 		}
 	}
 	for f, more := range edits {

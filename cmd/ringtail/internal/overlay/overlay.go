@@ -2,7 +2,7 @@
 // command "ringtail sim test".
 //
 // The flag -overlay of the go command replaces source files for one build. This package makes such
-// files from the installed standard library. It finds functions and calls by their names (places.go),
+// files from the installed standard library. It finds functions, types and calls by their names (places.go),
 // and makes them call a few added files (the directory added). The installation stays as it is.
 //
 //	o := overlay.New(goroot)

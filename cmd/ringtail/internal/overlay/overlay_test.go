@@ -46,7 +46,7 @@ func TestInstalledGoHasAllPlaces(t *testing.T) {
 }
 
 func TestChanges(t *testing.T) {
-	const before = "package p\nfunc (r *T) m(a, b int) { r.x = r.x + f(a, 2) }\nfunc g(int) { y.f() }\nfunc (T) n[A any]() { h() }"
+	const before = "package p\nfunc (r *T) m(a, b int) { r.x = r.x + f(a, 2) }\nfunc g(int) { y.f() }\ntype T struct {\nx int\n}\nfunc (T) n[A any]() { h() }"
 	for _, test := range []struct {
 		places []place
 		want   string // a part of the result; empty: an error, and no edit
@@ -58,6 +58,7 @@ func TestChanges(t *testing.T) {
 		{[]place{{"p/p.go", "", reads("x", "1")}}, "r.x = 1 +"},
 		{[]place{{"p/p.go", "g", first("ringtail.F()")}}, "package p; import ringtail \"runtime\"\n"},
 		{[]place{{"p/p.go", "T.n", calls("h", "i()")}}, "{ i() }"},
+		{[]place{{"p/p.go", "T", addField("y bool")}}, "x int\ny bool}"},
 		{[]place{{"p/q.go", "g", first("x")}}, ""},
 		{[]place{{"p/p.go", "m", first("x")}}, ""},
 		{[]place{{"p/p.go", "g", first("$1")}}, ""},

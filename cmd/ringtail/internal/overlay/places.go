@@ -95,6 +95,19 @@ var features = []feature{
 		{"runtime/synctest.go", "synctestBubble.changegstatus", calls("isIdleInSynctest", idle)},
 		{"runtime/traceback.go", "goroutineheader", calls("isIdleInSynctest", idle)},
 	}},
+	{"waits for a channel or WaitGroup that is older than the world", []place{
+		// Each send, receive and select looks for a goroutine that waits for it.
+		{"runtime/chan.go", "waitq", addField("waker RingtailWaker")},
+		{"runtime/chan.go", "waitq.dequeue", first("$0.waker.Record()")},
+		{"runtime/proc.go", "gopark", first("$3 = ringtailChanWait($3, func(q *waitq) bool { return q.waker.OnlyWorld() })")},
+		{"sync/waitgroup.go", "WaitGroup", addField("waker ringtail.RingtailWaker")},
+		{"sync/waitgroup.go", "WaitGroup.Add", first("if $1 < 0 { $0.waker.Record() }")},
+		{"sync/waitgroup.go", "WaitGroup.Wait", first("ringtailOnlyWorld := $0.waker.OnlyWorld()")},
+		{"sync/waitgroup.go", "WaitGroup.Wait", calls("runtime_SemacquireWaitGroup", "$0($1, $2 || ringtailOnlyWorld)")},
+	}},
+	{"the explanation of fatal errors", []place{
+		{"runtime/panic.go", "fatal", calls("printindented", "$0($1); ringtailExplain($1)")},
+	}},
 	{"the ban on the machine's network", []place{
 		{"net/sock_posix.go", "socket", first("if ringtail.RingtailInWorld() { return nil, ringtailRefusal }")},
 		{"net/conf.go", "conf.mustUseGoResolver", first("if ringtail.RingtailInWorld() { return true }")}, // the C library has its own sockets
