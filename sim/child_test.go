@@ -234,6 +234,10 @@ var misuse = map[string]func(*testing.T){
 		}
 		time.Sleep(time.Hour)
 	}),
+	"waits for a package's channel": withShortWatch(func(w *World) {
+		go func() { time.Sleep(time.Second); packageChannel <- 1 }()
+		<-packageChannel
+	}),
 	"waits with a send buffer": func(t *testing.T) {
 		Test(t, func(w *World) {
 			w.Limit(time.Hour)
@@ -255,6 +259,8 @@ var misuse = map[string]func(*testing.T){
 		w.T.Error("it has computed")
 	}),
 }
+
+var packageChannel = make(chan int)
 
 // withShortWatch returns a test whose watchdog checks after a short time.
 func withShortWatch(f func(w *World)) func(*testing.T) {
@@ -309,6 +315,7 @@ func TestMisuse(t *testing.T) {
 			"host client: read on tcp socket", "\nThis was seed 3;", "go test -run '^TestChild$' -sim.seed=3\n"},
 		"calls at one time": {"virtual time stands still", "[sync.Mutex.Lock", "net/rpc.(*Client)",
 			"sim.HostConfig{SendBuffer: 4 << 20}", "host client: write on tcp socket"},
+		"waits for a package's channel": {"virtual time stands still", "[chan receive", "package-level variable", `With "ringtail sim test"`},
 		"waits with a send buffer": {"ms, and nobody waits for it\n",
 			"host client: read on tcp socket 1, since"},
 		"computes": {"it has computed"},

@@ -5,6 +5,7 @@ import (
 	"os"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,7 +19,9 @@ import (
 // the reason.
 //
 // A program that computes for a long time is left alone, because one of its goroutines runs. With
-// the overlay that goroutine keeps the others from running, until the watchdog releases them.
+// the overlay that goroutine keeps the others from running, and it may wait for them in a loop or in a
+// system call. So the watchdog releases them after a while. That changes their order, so a loop is
+// measured in CPU time: the load of the machine must not decide it.
 //
 // The watchdog also ends the process shortly before the time limit of go test, because go test
 // prints neither the seed nor the pending calls.
@@ -34,7 +37,7 @@ func startWatchdog(t *testing.T, w *World) (stop func()) {
 	ticks := time.NewTicker(watchInterval)
 	go func() {
 		defer ticks.Stop()
-		before := ""
+		before, cpuBefore := "", watchCPU()
 		for last := uint64(0); ; {
 			select {
 			case <-end:
@@ -51,13 +54,20 @@ func startWatchdog(t *testing.T, w *World) (stop func()) {
 				}
 			}
 			beats, now := w.idleCount.Load(), ""
-			if beats == last {
+			if used := watchCPU(); beats != last {
+				cpuBefore = used
+			} else {
 				bubble, _ := w.bubble.Load().(string)
-				now = blockingStacks(stacks(), bubble)
-				overlay.RingtailRelease()
+				blocking, running := blockingStacks(stacks(), bubble)
+				if !running {
+					now = blocking
+				}
+				if blocking != "" || used == 0 || used-cpuBefore >= watchInterval {
+					overlay.RingtailRelease()
+				}
 			}
 			if now != "" && now == before {
-				fmt.Fprintf(os.Stderr, stalledText, now, w.waiting(), w.repeatText(t))
+				fmt.Fprintf(os.Stderr, stalledText, stallAdvice(now), now, w.waiting(), w.repeatText(t))
 				w.page.abort("Virtual time stands still, because of these goroutines:\n" + now)
 				panic("sim: virtual time stands still")
 			}
@@ -70,6 +80,9 @@ func startWatchdog(t *testing.T, w *World) (stop func()) {
 // watchInterval is how often the watchdog checks. It reports a standstill if the event loop has not run
 // since the last check, and two checks in a row find the same goroutines.
 var watchInterval = 5 * time.Second
+
+// watchCPU is the watchdog's clock for CPU time, which a test replaces. It returns 0 if that time is unknown.
+var watchCPU = cpu
 
 // reportTime is how much of the time limit of go test is reserved for the report, at most.
 const reportTime = 5 * time.Second
@@ -86,13 +99,8 @@ The goroutines of the program:
 
 `
 
-const stalledText = `sim: virtual time stands still: these goroutines are in the simulation, and wait for
-something outside of it, or for a mutex that another holds while it waits. Dial and listen by
-World.Host(…).Net(), and leave real files and sockets alone. A mutex that is held during a write,
-as by net/rpc and HTTP/2 with several calls at a time, takes a send buffer in the hosts of both ends:
-World.NewHost(name, sim.HostConfig{SendBuffer: 4 << 20}), for HostConfig.SendBuffer is off by default.
-One that is held during a read, an accept or a sleep stops time as soon as another goroutine wants it.
-With "ringtail sim test" in place of "go test", no mutex stops time.
+const stalledText = `sim: virtual time stands still, because these goroutines of the simulation count as running while they wait.
+%s
 
 %s
 
@@ -101,25 +109,63 @@ Calls that wait for the network:
 This was seed %s
 `
 
+const (
+	mutexAdvice = `Under "go test" a goroutine that waits for a mutex stops time, so the holder of the mutex cannot continue.
+With "ringtail sim test" in place of "go test", no mutex stops time. Otherwise a mutex that is held during a write,
+as by net/rpc and HTTP/2 with several calls at a time, needs HostConfig.SendBuffer in the hosts of both ends:
+World.NewHost(name, sim.HostConfig{SendBuffer: 4 << 20}). That does not help if it is held during a read or a sleep.`
+
+	olderAdvice = `A channel, timer or WaitGroup that was created outside of the world, such as a package-level variable or
+the context of the outer t, stops time while a goroutine waits for it. Create it inside the function of sim.Test.`
+
+	olderWithoutOverlay = `With "ringtail sim test" in place of "go test", time passes if only the world uses the channel or WaitGroup.`
+	olderWithOverlay    = `Time passes if only the world uses the channel or WaitGroup, but not if a goroutine outside that has
+used it is still alive.`
+
+	outsideAdvice = `A goroutine that waits for a real socket, file or process stops time. Dial and listen by
+World.Host(…).Net(), and use Process.Disk for files.`
+)
+
+// stallAdvice returns the remedies for the kinds of waits in the result of blockingStacks.
+func stallAdvice(blocking string) string {
+	var all []string
+	for stack := range strings.SplitSeq(blocking, "\n\n") {
+		advice := outsideAdvice
+		switch state := stackHeader.FindStringSubmatch(stack)[1]; {
+		case strings.Contains(state, "Mutex"):
+			advice = mutexAdvice
+		case strings.HasPrefix(state, "chan "), strings.HasPrefix(state, "select"), strings.Contains(state, "WaitGroup"):
+			advice = olderAdvice + "\n" + olderWithoutOverlay
+			if hasOverlay {
+				advice = olderAdvice + "\n" + olderWithOverlay
+			}
+		}
+		if !slices.Contains(all, advice) {
+			all = append(all, advice)
+		}
+	}
+	return strings.Join(all, "\n")
+}
+
 // stackHeader matches the first line of the stack of a goroutine in a bubble: its state, and the
 // bubble.
 var stackHeader = regexp.MustCompile(`^goroutine \d+ (?:gp=\S+ m=\S+ (?:mp=\S+ )?)?\[(.*), (synctest bubble \d+)[,\]]`)
 
-// blockingStacks returns the stacks of the goroutines of a bubble that hold up time, if all of them
-// wait. It returns "" if one runs, or if there are none.
-func blockingStacks(all []string, bubble string) string {
+// blockingStacks returns the stacks of the goroutines of a bubble that hold up time while they wait,
+// and reports whether another goroutine of the bubble can run.
+func blockingStacks(all []string, bubble string) (blocking string, running bool) {
 	var found []string
 	for _, g := range all {
 		m := stackHeader.FindStringSubmatch(g)
 		switch {
 		case m == nil || m[2] != bubble || strings.Contains(m[1], "(durable)"):
-		case strings.HasPrefix(m[1], "run"): // running, runnable
-			return ""
+		case strings.HasPrefix(m[1], "run"), strings.HasPrefix(m[1], "preempted"): // "run" is running or runnable
+			running = true
 		default:
 			found = append(found, waitTime.ReplaceAllString(g, "$1"))
 		}
 	}
-	return strings.Join(found, "\n\n")
+	return strings.Join(found, "\n\n"), running
 }
 
 // waitTime matches how long a goroutine has waited, in the first line of its stack.

@@ -104,14 +104,25 @@ func TestMapOfPointersIsAMap(t *testing.T) {
 	})
 }
 
-// A goroutine that waits for another one in a loop has the processor until the watchdog takes it.
-func TestBusyWaitEnds(t *testing.T) {
+// TestBusyWait is the child of TestBusyWaitEnds.
+func TestBusyWait(t *testing.T) {
+	if !isChild {
+		return
+	}
 	sim.Test(t, func(w *sim.World) {
 		var done atomic.Bool
 		go done.Store(true)
 		for !done.Load() {
 		}
 	})
+}
+
+// A goroutine that waits for another one in a loop has the CPU until the watchdog takes it.
+func TestBusyWaitEnds(t *testing.T) {
+	t.Parallel() // with TestTimeLimit, which takes as long
+	if out, err := child(t, "TestBusyWait"); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
 }
 
 func TestProgramTakesMoreProcessors(t *testing.T) {
@@ -173,6 +184,7 @@ func TestEndless(t *testing.T) {
 }
 
 func TestTimeLimit(t *testing.T) {
+	t.Parallel()
 	out, _ := child(t, "TestEndless", "-test.timeout=10s", "-sim.dir="+t.TempDir())
 	if !strings.Contains(out, "panic: sim: the time limit of go test is nearly over") {
 		t.Error(out)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// cpu returns the processor time of all threads of the process.
+// cpu returns the CPU time of all threads of the process.
 func cpu() time.Duration {
 	var r syscall.Rusage
 	must(syscall.Getrusage(syscall.RUSAGE_SELF, &r))
