@@ -81,7 +81,7 @@ type LibOS struct {
 	misused    atomic.Uint64 // see Stats
 	ownedSGAs  tracker       // those that the program has to free: see Leaks
 
-	failedWatches throttle // runs the functions of AfterReadable whose connections have failed
+	failedWatches *throttle // runs the functions of AfterReadable whose connections have failed; shared with first
 
 	mu              sync.Mutex   // guards the following
 	exiting         bool         // Exit has begun: new calls fail
@@ -130,6 +130,7 @@ func New(t Transport, cfg Config) *LibOS {
 
 func newLibOS(t Transport, cfg Config) *LibOS {
 	l := &LibOS{cfg: cfg, transport: t, memory: cfg.Memory, timers: realTime{}, calls: &calls, adjacent: 1, group: newGroup(t)}
+	l.failedWatches = new(throttle)
 	l.turner, _ = t.(Turner)
 	l.poster, _ = t.(Poster)
 	l.direct = direct.Of(t)
@@ -166,7 +167,7 @@ func (l *LibOS) newOther(t Transport) *LibOS {
 		first = l.first
 	}
 	n := newLibOS(t, first.cfg)
-	n.first, n.net.names = first, first.net.names
+	n.first, n.net.names, n.failedWatches = first, first.net.names, first.failedWatches
 	return n
 }
 

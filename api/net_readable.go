@@ -17,7 +17,7 @@ import (
 // independent, as those of [context.AfterFunc] are.
 //
 // All connections fail at once when their host is closed or loses its device, and each f may allocate a buffer. So for
-// failed and closed connections, a LibOS runs at most 256 functions at a time. A function that has run for 0.1 s no longer
+// failed and closed connections, a host runs at most 256 functions at a time. A function that has run for 0.1 s no longer
 // counts, so functions may wait for each other.
 //
 // AfterReadable waits behind pending reads, and takes nothing from the stream. The Read in f still waits if another
