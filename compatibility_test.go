@@ -157,7 +157,9 @@ func numbers(w *sim.World) string {
 		w.T.Fatal(err)
 	}
 	var arrived []string
+	done := make(chan struct{})
 	go func() {
+		defer close(done)
 		p := make([]byte, 10)
 		for {
 			n, _, err := in.ReadFrom(p)
@@ -188,5 +190,7 @@ func numbers(w *sim.World) string {
 		time.Sleep(10 * time.Millisecond)
 	}
 	time.Sleep(time.Second)
+	in.SetReadDeadline(time.Now())
+	<-done
 	return strings.Join(arrived, " ")
 }
