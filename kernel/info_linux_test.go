@@ -88,7 +88,7 @@ func TestInfoCountsSendQueue(t *testing.T) {
 }
 
 // A connection on which this side has sent the last bytes may await an answer, so it becomes idle later.
-func TestIsQuiet(t *testing.T) {
+func TestIdleTime(t *testing.T) {
 	for _, c := range []struct {
 		name                string
 		sent, received, ack uint32 // milliseconds ago
@@ -102,8 +102,8 @@ func TestIsQuiet(t *testing.T) {
 		{"never answered", 6000, 7000, 6000, true},
 	} {
 		i := unix.TCPInfo{Last_data_sent: c.sent, Last_data_recv: c.received, Last_ack_recv: c.ack, Data_segs_out: 1, Data_segs_in: 1}
-		if got := isQuiet(&i); got != c.want {
-			t.Errorf("%s: got %v", c.name, got)
+		if d, _ := idleTime(&i); (d >= 0) != c.want {
+			t.Errorf("%s: idle for %v", c.name, d)
 		}
 	}
 }
