@@ -93,7 +93,7 @@ client: 2, from 1.0000s, with an unknown result
 		t.Errorf("%v, want\n%s\nin\n%s", err, want, out)
 	}
 	page, err := os.ReadFile(file)
-	const rows = `(?s)<span> returns 0.*<span>history: not linearizable.*<span>3 returns 3`
+	const rows = `(?s)</small>  returns 0.*<span>history: not linearizable.*</small> 3 returns 3`
 	if err != nil || !regexp.MustCompile(rows).Match(page) {
 		t.Errorf("%v, want %s in\n%s", err, rows, page)
 	}
