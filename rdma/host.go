@@ -219,7 +219,7 @@ func (h *host) closeWithin(timeout time.Duration) (err error) {
 		ctx, stop := context.WithTimeout(context.Background(), timeout)
 		defer stop()
 		_ = h.Drain(ctx) // its error also names connections that have lost nothing
-		if lost := slices.DeleteFunc(h.connsLeft(), func(c draining.Conn) bool { return c.Unacked == 0 }); len(lost) > 0 {
+		if lost := slices.DeleteFunc(h.connsLeft(new(draining.Shutdown)), func(c draining.Conn) bool { return c.Unacked == 0 }); len(lost) > 0 {
 			err = errors.Join(err, fmt.Errorf("rdma: %w", draining.Error(lost, syscall.ETIMEDOUT)))
 		}
 		h.mu.Lock()
