@@ -18,6 +18,7 @@ package debug
 import (
 	"encoding/json"
 	"net/http"
+	"reflect"
 	rundebug "runtime/debug"
 	"strings"
 
@@ -84,10 +85,21 @@ func Handler(h Host) http.Handler {
 // `ringtail serve` has at /metrics. Two hosts of one process need a path each, because the names are equal.
 func Metrics(h Host) http.Handler {
 	counters := h.Stats
-	if large, ok := h.(largeHost); ok {
+	if large, ok := asLarge(h); ok {
 		counters = large.Counters
 	}
 	return readOnly(metrics.Page(func(t *metrics.Text) { t.Host(counters()) }).ServeHTTP)
+}
+
+// asLarge returns h as a largeHost if its type is one of ours. A program's type that embeds a host has the same methods, but
+// may have replaced Stats, for example to hide addresses.
+func asLarge(h Host) (large largeHost, ok bool) {
+	t := reflect.TypeOf(h)
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	large, ok = h.(largeHost)
+	return large, ok && strings.HasPrefix(t.PkgPath(), "github.com/ringtail-net/ringtail/")
 }
 
 // readOnly refuses requests other than GET and HEAD.
