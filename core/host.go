@@ -214,7 +214,7 @@ func (h *Host) Stats() stack.Stats {
 	return h.withNames(h.stack.Stats())
 }
 
-// Counters returns [Host.Stats] without the lists of connections, and is much cheaper on a host that has many: see
+// Counters returns [Host.Stats] without the lists of connections, and on a device is much cheaper if there are many: see
 // [stack.Host.Counters].
 func (h *Host) Counters() stack.Stats {
 	if h.transport != nil {
