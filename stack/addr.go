@@ -4,35 +4,17 @@ import (
 	"net/netip"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
-	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
 )
-
-// gvisorAddr converts an address to gVisor's type. An invalid address becomes the
-// empty one, gVisor's wildcard.
-func gvisorAddr(a netip.Addr) tcpip.Address {
-	switch a = a.Unmap(); {
-	case a.Is4():
-		return tcpip.AddrFrom4(a.As4())
-	case a.Is6():
-		return tcpip.AddrFrom16(a.As16())
-	}
-	return tcpip.Address{}
-}
-
-// addr converts an address from gVisor's type.
-func addr(a tcpip.Address) netip.Addr {
-	ip, _ := netip.AddrFromSlice(a.AsSlice())
-	return ip.Unmap()
-}
 
 // addrPort converts the address of a socket or a peer. A link-local address gets its
 // interface as its zone (RFC 4007, section 6), as in package net: without a zone an answer
 // could leave on another link.
 func (h *Host) addrPort(a tcpip.FullAddress) netip.AddrPort {
-	ip := addr(a.Addr)
+	ip := gv.IP(a.Addr)
 	if ip.Is6() && ip.IsLinkLocalUnicast() {
 		if i := h.interfaceOf(a.NIC); i != nil {
 			ip = i.zoned(ip)
@@ -47,7 +29,7 @@ func (h *Host) addrPort(a tcpip.FullAddress) netip.AddrPort {
 // families, the empty address is gVisor's wildcard for both, and the IPv4-mapped
 // form of 0.0.0.0 is its wildcard for IPv4.
 func (h *Host) fullAddress(n api.Network, ap netip.AddrPort) tcpip.FullAddress {
-	to := tcpip.FullAddress{Port: ap.Port(), Addr: gvisorAddr(ap.Addr())}
+	to := tcpip.FullAddress{Port: ap.Port(), Addr: gv.Address(ap.Addr())}
 	switch ip := ap.Addr(); {
 	case ip.Is4() && ip.IsUnspecified() && (n == api.TCP || n == api.UDP):
 		to.Addr = header.IPv4MappedIPv6Subnet.ID()
@@ -69,7 +51,7 @@ func (h *Host) fullAddress(n api.Network, ap netip.AddrPort) tcpip.FullAddress {
 // own, gVisor adds that address there
 // (docs/upstream.md, "Own addresses move to the loopback interface").
 func (h *Host) owner(a netip.Addr) tcpip.NICID {
-	if h.st.CheckLocalAddress(0, protocolOf(a), gvisorAddr(a)) == 0 {
+	if h.st.CheckLocalAddress(0, gv.Protocol(a), gv.Address(a)) == 0 {
 		return 0 // the host does not have it; if a bind names an interface, gVisor accepts any IPv4 address
 	}
 	for _, i := range h.interfaces {
@@ -90,7 +72,7 @@ func (s *socket) destination(to netip.AddrPort) netip.AddrPort {
 		return to
 	}
 	if a, err := s.ep.GetLocalAddress(); err == nil {
-		if own := addr(a.Addr); own.IsValid() && !own.IsUnspecified() && own.Is4() == ip.Is4() {
+		if own := gv.IP(a.Addr); own.IsValid() && !own.IsUnspecified() && own.Is4() == ip.Is4() {
 			return netip.AddrPortFrom(own, port)
 		}
 	}
@@ -116,7 +98,7 @@ func (h *Host) isBroadcast(to tcpip.FullAddress) bool {
 // leavesLoopback reports whether the socket is bound to a loopback address and ip is not
 // the host's: no packet leaves a host with such a source (RFC 1122, section 3.2.1.3).
 func (s *socket) leavesLoopback(ip netip.Addr) bool {
-	return s.loopback && ip.IsValid() && !ip.Unmap().IsLoopback() && s.h.st.CheckLocalAddress(0, protocolOf(ip), gvisorAddr(ip)) == 0
+	return s.loopback && ip.IsValid() && !ip.Unmap().IsLoopback() && s.h.st.CheckLocalAddress(0, gv.Protocol(ip), gv.Address(ip)) == 0
 }
 
 // hasFamily reports whether a socket of n can be bound to a, or send to it.
@@ -128,35 +110,4 @@ func hasFamily(n api.Network, a netip.Addr) bool {
 		return !a.Unmap().Is4()
 	}
 	return true
-}
-
-func protocolOf(a netip.Addr) tcpip.NetworkProtocolNumber {
-	if a.Unmap().Is4() {
-		return ipv4.ProtocolNumber
-	}
-	return ipv6.ProtocolNumber
-}
-
-func protocolAddress(p netip.Prefix) tcpip.ProtocolAddress {
-	return tcpip.ProtocolAddress{
-		Protocol:          protocolOf(p.Addr()),
-		AddressWithPrefix: tcpip.AddressWithPrefix{Address: gvisorAddr(p.Addr()), PrefixLen: p.Bits()},
-	}
-}
-
-func subnet(p netip.Prefix) tcpip.Subnet {
-	return tcpip.AddressWithPrefix{Address: gvisorAddr(p.Masked().Addr()), PrefixLen: p.Bits()}.Subnet()
-}
-
-// prefix and prefixOf convert from gVisor's types. An IPv4-mapped IPv6 address
-// stays an IPv6 address.
-func prefix(p tcpip.AddressWithPrefix) netip.Prefix {
-	a, _ := netip.AddrFromSlice(p.Address.AsSlice())
-	return netip.PrefixFrom(a, p.PrefixLen)
-}
-
-func prefixOf(s tcpip.Subnet) netip.Prefix {
-	id := s.ID()
-	a, _ := netip.AddrFromSlice(id.AsSlice())
-	return netip.PrefixFrom(a, s.Prefix())
 }

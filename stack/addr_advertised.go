@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/dhcp"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
@@ -59,12 +60,12 @@ func (h *Host) takeAdvertisement(i *iface, a bridge.Advertisement) {
 			ra.prefix(o, now)
 		case header.NDPRouteInformation:
 			if to, err := o.Prefix(); err == nil && !isMapped(to) && o.RoutePreference() != header.ReservedRoutePreference {
-				ra.route(prefixOf(to), a.Router, o.RoutePreference(), now, o.RouteLifetime())
+				ra.route(gv.SubnetPrefix(to), a.Router, o.RoutePreference(), now, o.RouteLifetime())
 			}
 		case header.NDPRecursiveDNSServer:
 			servers, _ := o.Addresses() // the bridge has checked them
 			for _, s := range servers {
-				ra.dns.renew(i.zoned(addr(s)), now, o.Lifetime())
+				ra.dns.renew(i.zoned(gv.IP(s)), now, o.Lifetime())
 			}
 		case header.NDPDNSSearchList:
 			for _, name := range dhcp.SearchList(o[6:]) { // after two reserved bytes and the lifetime
@@ -101,7 +102,7 @@ func (ra *advertised) route(to netip.Prefix, via netip.Addr, p header.NDPRoutePr
 
 // prefix applies the option of a prefix (RFC 4862, section 5.5.3).
 func (ra *advertised) prefix(o header.NDPPrefixInformation, now time.Time) {
-	p, valid := prefixOf(o.Subnet()), o.ValidLifetime()
+	p, valid := gv.SubnetPrefix(o.Subnet()), o.ValidLifetime()
 	if isMapped(o.Subnet()) || p.Bits() == 0 || p.Addr().IsLinkLocalUnicast() || p.Addr().IsMulticast() {
 		return
 	}

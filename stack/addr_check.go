@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -46,12 +47,12 @@ func (h *Host) claim(i *iface, a netip.Addr) bool {
 func (h *Host) checkDuplicate(i *iface, a netip.Addr) {
 	a = a.Unmap()
 	// gVisor reports the result with a lock of ARP held, so later calls f without it.
-	later := func(f func()) { h.clock.afterFunc(0, f) }
+	later := func(f func()) { h.clock.AfterFunc(0, f) }
 	free := func() {
 		h.readiness.satisfy(requirement{nic: i.id, kind: needAddress, addr: a})
 		h.announce(i, a)
 	}
-	_, err := h.st.CheckDuplicateAddress(i.id, ipv4.ProtocolNumber, gvisorAddr(a), func(r stack.DADResult) {
+	_, err := h.st.CheckDuplicateAddress(i.id, ipv4.ProtocolNumber, gv.Address(a), func(r stack.DADResult) {
 		// If the kernel shares the MAC it may have the same address, too.
 		if d, ok := r.(*stack.DADDupAddrDetected); ok && d.HolderLinkAddress != i.bridge.LinkAddress() {
 			later(func() { h.removeDuplicate(i, a, d.HolderLinkAddress) })
@@ -67,8 +68,8 @@ func (h *Host) checkDuplicate(i *iface, a netip.Addr) {
 // removeDuplicate removes a configured address that another host of the link has.
 func (h *Host) removeDuplicate(i *iface, a netip.Addr, holder tcpip.LinkAddress) {
 	h.routeCache.Clear() // a cached route would keep the address in gVisor
-	if err := h.st.RemoveAddress(i.id, gvisorAddr(a)); err != nil {
-		h.log.Error("the address cannot be removed", "host", h.name, "interface", i.name, "addr", a, "err", errno(err))
+	if err := h.st.RemoveAddress(i.id, gv.Address(a)); err != nil {
+		h.log.Error("the address cannot be removed", "host", h.name, "interface", i.name, "addr", a, "err", gv.Errno(err))
 	}
 	h.reportDuplicate(i, a, holder)
 }
@@ -99,12 +100,12 @@ const announceInterval = 2 * time.Second
 // that it had before (RFC 5227, section 2.3, and RFC 4861, section 7.2.6). It may be called
 // with locks of gVisor held.
 func (h *Host) announce(i *iface, a netip.Addr) {
-	if !h.clock.real || h.isSecondary() {
+	if !h.clock.IsReal() || h.isSecondary() {
 		return // a simulation, for the reason in checksIPv4
 	}
 	for _, d := range []time.Duration{0, announceInterval} {
-		h.clock.afterFunc(d, func() {
-			if i.failed == nil && h.st.CheckLocalAddress(0, protocolOf(a), gvisorAddr(a)) != 0 {
+		h.clock.AfterFunc(d, func() {
+			if i.failed == nil && h.st.CheckLocalAddress(0, gv.Protocol(a), gv.Address(a)) != 0 {
 				i.bridge.Announce(a)
 			}
 		})

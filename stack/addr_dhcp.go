@@ -9,6 +9,8 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/dhcp"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -27,7 +29,7 @@ type client struct {
 	h       *Host
 	i       *iface
 	machine *dhcp.Client
-	timer   *timer
+	timer   *timers.Timer
 	waiting bool        // for replies
 	replier hal.MAC     // link address that the lease came from: a server or a relay
 	bound   *dhcp.Lease // nil: none
@@ -60,7 +62,7 @@ func (h *Host) newClient(i *iface, cfg Config, secret []byte) *client {
 	rng := h.st.SecureRNG()
 	id.Rand = rng.Uint32
 	c.machine = dhcp.NewClient(id, h.Now())
-	c.timer = h.clock.afterFunc(0, c.tick)
+	c.timer = h.clock.AfterFunc(0, c.tick)
 	return c
 }
 
@@ -124,7 +126,7 @@ func (c *client) send(s dhcp.Step) {
 		c.sendFrame(hal.Broadcast, s)
 	} else if err := c.sendUnicast(s); err != nil {
 		c.unsent++
-		c.h.log.Warn("DHCP: the request for more time cannot be sent", "host", c.h.name, "interface", c.i.name, "server", s.To, "err", errno(err))
+		c.h.log.Warn("DHCP: the request for more time cannot be sent", "host", c.h.name, "interface", c.i.name, "server", s.To, "err", gv.Errno(err))
 	}
 }
 
@@ -146,10 +148,10 @@ func (c *client) sendUnicast(s dhcp.Step) tcpip.Error {
 		return err
 	}
 	defer ep.Close()
-	if err := ep.Bind(tcpip.FullAddress{NIC: c.i.id, Addr: gvisorAddr(s.From), Port: dhcp.ClientPort}); err != nil {
+	if err := ep.Bind(tcpip.FullAddress{NIC: c.i.id, Addr: gv.Address(s.From), Port: dhcp.ClientPort}); err != nil {
 		return err
 	}
-	to := tcpip.FullAddress{NIC: c.i.id, Addr: gvisorAddr(s.To), Port: dhcp.ServerPort}
+	to := tcpip.FullAddress{NIC: c.i.id, Addr: gv.Address(s.To), Port: dhcp.ServerPort}
 	_, err = ep.Write(bytes.NewReader(s.Message), tcpip.WriteOptions{To: &to})
 	return err
 }
@@ -161,16 +163,16 @@ func (c *client) probe() {
 	c.check++
 	n, inUse := c.check, c.bound != nil && c.bound.Addr.Addr() == c.candidate
 	c.h.resteer(c.i)
-	_, err := c.h.st.CheckDuplicateAddress(c.i.id, ipv4.ProtocolNumber, gvisorAddr(c.candidate), func(r stack.DADResult) {
+	_, err := c.h.st.CheckDuplicateAddress(c.i.id, ipv4.ProtocolNumber, gv.Address(c.candidate), func(r stack.DADResult) {
 		d, taken := r.(*stack.DADDupAddrDetected)
 		if taken && inUse && d.HolderLinkAddress == c.i.bridge.LinkAddress() {
 			taken = false // an access point with proxy ARP answers for this host
 		}
 		// gVisor holds its lock here, so the next step runs later.
-		c.h.clock.afterFunc(0, func() { c.probed(n, !taken) })
+		c.h.clock.AfterFunc(0, func() { c.probed(n, !taken) })
 	})
 	if err != nil {
-		c.h.clock.afterFunc(0, func() { c.probed(n, true) })
+		c.h.clock.AfterFunc(0, func() { c.probed(n, true) })
 	}
 }
 
@@ -201,12 +203,12 @@ func (c *client) use(l dhcp.Lease) {
 	}
 	if old == nil || old.Addr != l.Addr {
 		c.h.resteer(c.i) // before the host answers for the address
-		err := c.h.st.AddProtocolAddress(c.i.id, protocolAddress(l.Addr), stack.AddressProperties{})
+		err := c.h.st.AddProtocolAddress(c.i.id, gv.ProtocolAddress(l.Addr), stack.AddressProperties{})
 		_, configured := err.(*tcpip.ErrDuplicateAddress)
 		if c.added = err == nil; !c.added && !configured {
-			c.h.log.Error("DHCP: the address cannot be used", "host", c.h.name, "interface", c.i.name, "addr", l.Addr, "err", errno(err))
+			c.h.log.Error("DHCP: the address cannot be used", "host", c.h.name, "interface", c.i.name, "addr", l.Addr, "err", gv.Errno(err))
 		}
-		if c.h.clock.real {
+		if c.h.clock.IsReal() {
 			c.h.announce(c.i, l.Addr.Addr())
 		} else {
 			c.i.bridge.Announce(l.Addr.Addr()) // only once, so that stored decision lists still match a simulation's frames
@@ -233,8 +235,8 @@ func (c *client) remove(l *dhcp.Lease) {
 		return
 	}
 	c.h.routeCache.Clear() // gVisor keeps an address and its prefix as long as a cached route uses it
-	if err := c.h.st.RemoveAddress(c.i.id, gvisorAddr(l.Addr.Addr())); err != nil {
-		c.h.log.Error("DHCP: the address cannot be removed", "host", c.h.name, "interface", c.i.name, "addr", l.Addr, "err", errno(err))
+	if err := c.h.st.RemoveAddress(c.i.id, gv.Address(l.Addr.Addr())); err != nil {
+		c.h.log.Error("DHCP: the address cannot be removed", "host", c.h.name, "interface", c.i.name, "addr", l.Addr, "err", gv.Errno(err))
 	}
 }
 

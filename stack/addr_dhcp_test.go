@@ -21,6 +21,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 )
 
@@ -29,10 +30,10 @@ import (
 func (h *Host) hasRoute(to, via string) bool {
 	var gateway tcpip.Address
 	if via != "" {
-		gateway = gvisorAddr(netip.MustParseAddr(via))
+		gateway = gv.Address(netip.MustParseAddr(via))
 	}
 	return slices.ContainsFunc(h.st.GetRouteTable(), func(r tcpip.Route) bool {
-		return r.Destination.Equal(subnet(netip.MustParsePrefix(to))) && r.NIC == loNIC+1 && r.Gateway == gateway
+		return r.Destination.Equal(gv.Subnet(netip.MustParsePrefix(to))) && r.NIC == gv.Loopback+1 && r.Gateway == gateway
 	})
 }
 
@@ -396,11 +397,11 @@ func TestConfiguredRoutesComeFirst(t *testing.T) {
 	w.until("a lease", time.Minute, w.isReady)
 	var via []tcpip.Address
 	for _, r := range h.st.GetRouteTable() {
-		if r.Destination.Equal(subnet(all)) {
+		if r.Destination.Equal(gv.Subnet(all)) {
 			via = append(via, r.Gateway)
 		}
 	}
-	if len(via) != 2 || addr(via[0]).String() != "10.9.0.1" || addr(via[1]).String() != "10.0.0.1" {
+	if len(via) != 2 || gv.IP(via[0]).String() != "10.9.0.1" || gv.IP(via[1]).String() != "10.0.0.1" {
 		t.Errorf("default routes over %v", via)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
@@ -31,7 +32,7 @@ func (n ndp) iface(id tcpip.NICID) *iface {
 }
 
 func (n ndp) OnDuplicateAddressDetectionResult(id tcpip.NICID, at tcpip.Address, r stack.DADResult) {
-	i, a := n.iface(id), addr(at)
+	i, a := n.iface(id), gv.IP(at)
 	if i == nil {
 		return
 	}
@@ -71,7 +72,7 @@ func (n ndp) OnDuplicateAddressDetectionResult(id tcpip.NICID, at tcpip.Address,
 // has reported the result before, so the address is usable now.
 func (n ndp) OnAutoGenAddress(id tcpip.NICID, a tcpip.AddressWithPrefix) stack.AddressDispatcher {
 	if i := n.iface(id); i != nil {
-		i.auto = append(i.auto, autoAddr{Prefix: prefix(a), usable: n.h.noAddressCheck})
+		i.auto = append(i.auto, autoAddr{Prefix: gv.Prefix(a), usable: n.h.noAddressCheck})
 		n.h.due.add(dueReconfigure)
 		n.h.resteer(i)
 	}
@@ -80,7 +81,7 @@ func (n ndp) OnAutoGenAddress(id tcpip.NICID, a tcpip.AddressWithPrefix) stack.A
 
 func (n ndp) OnAutoGenAddressInvalidated(id tcpip.NICID, a tcpip.AddressWithPrefix) {
 	if i := n.iface(id); i != nil {
-		n.h.dropAutoAddr(i, addr(a.Address))
+		n.h.dropAutoAddr(i, gv.IP(a.Address))
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -40,7 +42,7 @@ type neighbors struct {
 	manageable map[neighbor]tcpip.LinkAddress
 	managed    map[neighbor]*managedNeighbor
 	limit      int // of managed
-	timer      *timer
+	timer      *timers.Timer
 }
 
 type neighbor struct {
@@ -104,7 +106,7 @@ func (n *neighbors) update(id tcpip.NICID, e stack.NeighborEntry) {
 	n.dirty.Store(true)
 	key := neighbor{id, e.Addr}
 	n.setMAC(key, e.LinkAddr)
-	delete(n.admitted, addr(e.Addr))
+	delete(n.admitted, gv.IP(e.Addr))
 	delete(n.unresolved, key)
 	delete(n.resolved, key)
 	switch e.State {
@@ -174,7 +176,7 @@ func (n *neighbors) needsResolution(a netip.Addr) bool {
 
 func (n *neighbors) isResolved(a netip.Addr) bool {
 	for _, l := range n.links {
-		if n.resolved[neighbor{l.nic, gvisorAddr(a)}] {
+		if n.resolved[neighbor{l.nic, gv.Address(a)}] {
 			return true
 		}
 	}
@@ -235,8 +237,8 @@ func (h *Host) isForwarded(p *offload.Headers) bool {
 	if h.foreignFilters {
 		return false
 	}
-	network := protocolOf(p.Dst)
-	return h.st.CheckLocalAddress(0, network, gvisorAddr(p.Dst)) == 0 &&
+	network := gv.Protocol(p.Dst)
+	return h.st.CheckLocalAddress(0, network, gv.Address(p.Dst)) == 0 &&
 		slices.ContainsFunc(h.interfaces, func(i *iface) bool { return h.forwards(i, network) })
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/network/arp"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
@@ -47,7 +48,7 @@ func (n *neighbors) isManaged(k neighbor) bool {
 // manageNeighbors replaces resolved entries by static ones. It is called within the turn,
 // with no lock of gVisor held.
 func (h *Host) manageNeighbors() {
-	n, now := &h.neighbors, h.clock.nanos()
+	n, now := &h.neighbors, h.clock.Nanos()
 	n.mu.Lock()
 	room, macs := n.limit-len(n.managed), map[neighbor]tcpip.LinkAddress{}
 	list := sortedNeighbors(n.manageable)
@@ -57,7 +58,7 @@ func (h *Host) manageNeighbors() {
 	}
 	n.mu.Unlock()
 	for _, k := range list {
-		if h.st.AddStaticNeighbor(k.nic, protocolOf(addr(k.addr)), k.addr, macs[k]) != nil {
+		if h.st.AddStaticNeighbor(k.nic, gv.Protocol(gv.IP(k.addr)), k.addr, macs[k]) != nil {
 			continue
 		}
 		n.mu.Lock()
@@ -68,7 +69,7 @@ func (h *Host) manageNeighbors() {
 		n.mu.Unlock()
 	}
 	if n.timer == nil {
-		n.timer = h.clock.afterFunc(retransTimer, h.probeNeighbors)
+		n.timer = h.clock.AfterFunc(retransTimer, h.probeNeighbors)
 	}
 }
 
@@ -79,7 +80,7 @@ func sortedNeighbors[T any](m map[neighbor]T) []neighbor {
 		list = append(list, k)
 	}
 	slices.SortFunc(list, func(a, b neighbor) int {
-		return cmp.Or(cmp.Compare(a.nic, b.nic), addr(a.addr).Compare(addr(b.addr)))
+		return cmp.Or(cmp.Compare(a.nic, b.nic), gv.IP(a.addr).Compare(gv.IP(b.addr)))
 	})
 	return list
 }
@@ -88,7 +89,7 @@ func sortedNeighbors[T any](m map[neighbor]T) []neighbor {
 // the entries of those that do not reply. The next packet to them starts address
 // resolution again.
 func (h *Host) probeNeighbors() {
-	n, now := &h.neighbors, h.clock.nanos()
+	n, now := &h.neighbors, h.clock.Nanos()
 	var probed, gone []neighbor
 	macs := map[neighbor]tcpip.LinkAddress{}
 	n.mu.Lock()
@@ -113,7 +114,7 @@ func (h *Host) probeNeighbors() {
 	}
 	n.mu.Unlock()
 	for _, k := range gone {
-		h.st.RemoveNeighbor(k.nic, protocolOf(addr(k.addr)), k.addr)
+		h.st.RemoveNeighbor(k.nic, gv.Protocol(gv.IP(k.addr)), k.addr)
 	}
 	for _, k := range probed {
 		h.probe(k, macs[k])
@@ -151,7 +152,7 @@ func (h *Host) forgetNeighbors(nic tcpip.NICID) {
 		return
 	}
 	for _, k := range list {
-		h.st.RemoveNeighbor(k.nic, protocolOf(addr(k.addr)), k.addr)
+		h.st.RemoveNeighbor(k.nic, gv.Protocol(gv.IP(k.addr)), k.addr)
 	}
 }
 
@@ -160,7 +161,7 @@ func (h *Host) forgetNeighbors(nic tcpip.NICID) {
 // another link address and override is false, the entry keeps its link address, and is due
 // for a probe at once.
 func (h *Host) updateManaged(k neighbor, mac tcpip.LinkAddress, override bool) bool {
-	n, now := &h.neighbors, h.clock.nanos()
+	n, now := &h.neighbors, h.clock.Nanos()
 	n.mu.Lock()
 	e := n.managed[k]
 	if e == nil {
@@ -179,7 +180,7 @@ func (h *Host) updateManaged(k neighbor, mac tcpip.LinkAddress, override bool) b
 	}
 	n.mu.Unlock()
 	if moved {
-		h.st.AddStaticNeighbor(k.nic, protocolOf(addr(k.addr)), k.addr, mac)
+		h.st.AddStaticNeighbor(k.nic, gv.Protocol(gv.IP(k.addr)), k.addr, mac)
 	}
 	return true
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 )
 
@@ -134,9 +135,9 @@ func TestAllNeighborsAreProbed(t *testing.T) {
 	h.do(func() {
 		h.neighbors.managed = map[neighbor]*managedNeighbor{}
 		for a, mac := range c.macs {
-			k := neighbor{h.interfaces[0].id, gvisorAddr(a)}
+			k := neighbor{h.interfaces[0].id, gv.Address(a)}
 			h.neighbors.managed[k] = &managedNeighbor{mac: tcpip.LinkAddress(mac[:])}
-			if err := h.st.AddStaticNeighbor(k.nic, protocolOf(a), k.addr, tcpip.LinkAddress(mac[:])); err != nil {
+			if err := h.st.AddStaticNeighbor(k.nic, gv.Protocol(a), k.addr, tcpip.LinkAddress(mac[:])); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -154,7 +155,7 @@ func TestAllNeighborsAreProbed(t *testing.T) {
 	}
 	h.do(func() {
 		for a := range c.macs {
-			h.st.RemoveNeighbor(h.interfaces[0].id, protocolOf(a), gvisorAddr(a))
+			h.st.RemoveNeighbor(h.interfaces[0].id, gv.Protocol(a), gv.Address(a))
 		}
 	})
 	w.pass(retransTimer)

@@ -27,7 +27,7 @@ func (h *Host) startQuietly(cores []*Host, cfg Config) {
 				return false
 			default:
 				isOwn := c.st.CheckLocalAddress(0, pkt.NetworkProtocolNumber, id.RemoteAddress) != 0
-				return !isOwn && c.clock.nanos() < int64(quietStart)
+				return !isOwn && c.clock.Nanos() < int64(quietStart)
 			}
 		}
 		c.st.SetTransportProtocolHandler(tcp.ProtocolNumber, ignores)

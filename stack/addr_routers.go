@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 )
 
@@ -41,7 +42,7 @@ func (h *Host) learnedRoutes() []tcpip.Route {
 	for _, i := range h.interfaces {
 		var routers []*router
 		add := func(to netip.Prefix, via netip.Addr) {
-			r, route := i.router(via), tcpip.Route{Destination: subnet(to), Gateway: gvisorAddr(via), NIC: i.id}
+			r, route := i.router(via), tcpip.Route{Destination: gv.Subnet(to), Gateway: gv.Address(via), NIC: i.id}
 			if r == nil {
 				r = &router{addr: via}
 				i.routers = append(i.routers, r)
@@ -81,7 +82,7 @@ func (h *Host) probeRouters(i *iface) {
 		if r.probes > 0 {
 			mac = "" // to all stations: another one may have the address now
 		}
-		if h.probe(neighbor{i.id, gvisorAddr(r.addr)}, mac) != nil {
+		if h.probe(neighbor{i.id, gv.Address(r.addr)}, mac) != nil {
 			continue // there is no source address yet
 		}
 		if r.probes++; r.isSilent() {
@@ -107,7 +108,7 @@ func (h *Host) routerAnswered(k neighbor, mac tcpip.LinkAddress, isRouter bool) 
 	if i == nil {
 		return
 	}
-	r := i.router(addr(k.addr))
+	r := i.router(gv.IP(k.addr))
 	if r == nil {
 		return
 	}

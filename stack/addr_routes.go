@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
@@ -61,7 +62,7 @@ func (h *Host) resolveRoutes(routes []Route) error {
 		if err != nil {
 			return err
 		}
-		h.routes = append(h.routes, tcpip.Route{Destination: subnet(r.To), Gateway: gvisorAddr(r.Via), NIC: i.id})
+		h.routes = append(h.routes, tcpip.Route{Destination: gv.Subnet(r.To), Gateway: gv.Address(r.Via), NIC: i.id})
 	}
 	return nil
 }
@@ -75,13 +76,13 @@ func (h *Host) routeTable() []tcpip.Route {
 		return h.core.followed.routes
 	}
 	table := []tcpip.Route{
-		{Destination: header.IPv4LoopbackSubnet, NIC: loNIC},
-		{Destination: header.IPv6Loopback.WithPrefix().Subnet(), NIC: loNIC},
+		{Destination: header.IPv4LoopbackSubnet, NIC: gv.Loopback},
+		{Destination: header.IPv6Loopback.WithPrefix().Subnet(), NIC: gv.Loopback},
 	}
 	var down []tcpip.Route // another interface may be on the same link
 	for _, i := range h.interfaces {
 		for _, p := range i.onLink() {
-			if r := (tcpip.Route{Destination: subnet(p), NIC: i.id}); i.linkDown {
+			if r := (tcpip.Route{Destination: gv.Subnet(p), NIC: i.id}); i.linkDown {
 				down = append(down, r)
 			} else {
 				table = append(table, r)
@@ -94,8 +95,8 @@ func (h *Host) routeTable() []tcpip.Route {
 	// Multicast packets leave by the first interface unless a longer prefix is configured.
 	if len(h.interfaces) > 0 {
 		table = append(table,
-			tcpip.Route{Destination: subnet(netip.MustParsePrefix("224.0.0.0/4")), NIC: h.interfaces[0].id},
-			tcpip.Route{Destination: subnet(netip.MustParsePrefix("ff00::/8")), NIC: h.interfaces[0].id})
+			tcpip.Route{Destination: gv.Subnet(netip.MustParsePrefix("224.0.0.0/4")), NIC: h.interfaces[0].id},
+			tcpip.Route{Destination: gv.Subnet(netip.MustParsePrefix("ff00::/8")), NIC: h.interfaces[0].id})
 	}
 	return slices.Concat(table, down, h.routes, h.learnedRoutes())
 }

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -30,7 +31,7 @@ func (h *Host) updateAutoAddrs(i *iface, moved bool) {
 			continue
 		}
 		h.routeCache.Clear() // a cached route would keep the address in gVisor
-		h.st.RemoveAddress(i.id, gvisorAddr(a.Addr()))
+		h.st.RemoveAddress(i.id, gv.Address(a.Addr()))
 		h.dropAutoAddr(i, a.Addr())
 		delete(i.ra.duplicates, a.Masked())
 		if moved {
@@ -45,7 +46,7 @@ func (h *Host) updateAutoAddrs(i *iface, moved bool) {
 			h.addAutoAddr(i, e.value, lifetimes)
 		case k >= 0 && i.auto[k].deprecated != lifetimes.Deprecated:
 			i.auto[k].deprecated = lifetimes.Deprecated
-			h.st.SetAddressLifetimes(i.id, gvisorAddr(i.auto[k].Addr()), lifetimes)
+			h.st.SetAddressLifetimes(i.id, gv.Address(i.auto[k].Addr()), lifetimes)
 		}
 	}
 }
@@ -53,11 +54,11 @@ func (h *Host) updateAutoAddrs(i *iface, moved bool) {
 // addAutoAddr generates an address under a prefix (RFC 7217). It is usable when gVisor reports that no other host has it.
 func (h *Host) addAutoAddr(i *iface, p netip.Prefix, lifetimes stack.AddressLifetimes) {
 	upper := p.Addr().AsSlice()[:header.IIDOffsetInIPv6Address]
-	id := header.AppendOpaqueInterfaceIdentifier(upper, subnet(p), i.name, uint8(i.ra.duplicates[p]), i.identifierKey)
-	a := netip.PrefixFrom(addr(tcpip.AddrFrom16Slice(id)), p.Bits())
+	id := header.AppendOpaqueInterfaceIdentifier(upper, gv.Subnet(p), i.name, uint8(i.ra.duplicates[p]), i.identifierKey)
+	a := netip.PrefixFrom(gv.IP(tcpip.AddrFrom16Slice(id)), p.Bits())
 	i.auto = append(i.auto, autoAddr{Prefix: a, deprecated: lifetimes.Deprecated})
 	h.resteer(i)
-	if h.st.AddProtocolAddress(i.id, protocolAddress(a), stack.AddressProperties{PEB: stack.FirstPrimaryEndpoint, Lifetimes: lifetimes}) != nil {
+	if h.st.AddProtocolAddress(i.id, gv.ProtocolAddress(a), stack.AddressProperties{PEB: stack.FirstPrimaryEndpoint, Lifetimes: lifetimes}) != nil {
 		h.dropAutoAddr(i, a.Addr()) // it is a configured one
 		i.ra.exhausted(a.Addr())
 	}

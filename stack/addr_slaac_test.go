@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
@@ -123,7 +124,7 @@ func (w *world) has6(a netip.Addr) (yes bool) {
 	w.stations = append(w.stations, func(p []byte) {
 		yes = yes || p[12] == 0x86 && p[20] == 58 && p[54] == 136 && netip.AddrFrom16([16]byte(p[62:78])) == a
 	})
-	group := addr(header.SolicitedNodeAddr(gvisorAddr(a)))
+	group := gv.IP(header.SolicitedNodeAddr(gv.Address(a)))
 	g := group.As16()
 	body := append([]byte{135, 0, 0, 0, 0, 0, 0, 0}, a.AsSlice()...)
 	body = append(append(body, 1, 1), routerMAC[:]...)
@@ -175,7 +176,7 @@ func testSLAAC(t *testing.T, cfg Config) {
 	if got := h.Stats().Interfaces[0].Addrs; len(got) != 2 || got[1] != l.Addrs[0] || !w.has6(got[0].Addr()) {
 		t.Errorf("addresses: %v", got)
 	}
-	for _, g := range []netip.Addr{allNodes, addr(header.SolicitedNodeAddr(gvisorAddr(a)))} {
+	for _, g := range []netip.Addr{allNodes, gv.IP(header.SolicitedNodeAddr(gv.Address(a)))} {
 		if !slices.Contains(dev.last.Groups, g) {
 			t.Errorf("the device is not told of group %v: %v", g, dev.last.Groups)
 		}
@@ -281,7 +282,7 @@ func TestMulticastPrefix(t *testing.T) {
 	r := w.serveRA(prefixInfo(group, 0xc0, 7200, 3600), prefixInfo(subnet6, 0xc0, 7200, 3600))
 	h := w.open(Config{}, Interface{SLAAC: true})
 	w.until("a global address", time.Minute, w.isReady)
-	id := header.AppendOpaqueInterfaceIdentifier(group.Addr().AsSlice()[:8], subnet(group), "eth0", 0, h.interfaces[0].identifierKey)
+	id := header.AppendOpaqueInterfaceIdentifier(group.Addr().AsSlice()[:8], gv.Subnet(group), "eth0", 0, h.interfaces[0].identifierKey)
 	body := append([]byte{136, 0, 0, 0, 0x20, 0, 0, 0}, id...)
 	w.send(ether(hal.MAC{0x33, 0x33, 0, 0, 0, 1}, r.mac, 0x86dd, icmp6(r.ip, allNodes, body)))
 	w.pass(time.Minute)
@@ -322,15 +323,15 @@ func TestLifetimesOfAddresses(t *testing.T) {
 	r.life = 9000
 	h := w.open(Config{}, Interface{SLAAC: true})
 	w.until("two addresses", time.Minute, func() bool { return len(advertisedOf(h).Addrs) == 2 })
-	id := header.AppendOpaqueInterfaceIdentifier(subnet6.Addr().AsSlice()[:8], subnet(subnet6), "eth0", 0, h.interfaces[0].identifierKey)
+	id := header.AppendOpaqueInterfaceIdentifier(subnet6.Addr().AsSlice()[:8], gv.Subnet(subnet6), "eth0", 0, h.interfaces[0].identifierKey)
 	first := netip.AddrFrom16([16]byte(id))
 	source := func() netip.Addr {
-		route, err := h.st.FindRoute(0, tcpip.Address{}, gvisorAddr(netip.MustParseAddr("fd77::9")), header.IPv6ProtocolNumber, false)
+		route, err := h.st.FindRoute(0, tcpip.Address{}, gv.Address(netip.MustParseAddr("fd77::9")), header.IPv6ProtocolNumber, false)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer route.Release()
-		return addr(route.LocalAddress())
+		return gv.IP(route.LocalAddress())
 	}
 	if a := source(); a != first {
 		t.Errorf("the source is %v, want %v", a, first)

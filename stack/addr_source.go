@@ -7,6 +7,8 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/checksum"
@@ -32,7 +34,7 @@ func (h *Host) localAddress(m *tcpip.ReceivableControlMessages) netip.Addr {
 
 // ownAddress converts a destination address. It returns none for a group or a broadcast address.
 func (h *Host) ownAddress(to tcpip.Address) netip.Addr {
-	a := addr(to)
+	a := gv.IP(to)
 	// A broadcast address ends in at least two one bits. Most others are not looked up.
 	if a.IsMulticast() || to.Len() == 4 && a.As4()[3]&3 == 3 && (to == header.IPv4Broadcast || h.st.IsSubnetBroadcast(0, header.IPv4ProtocolNumber, to)) {
 		return netip.Addr{}
@@ -51,8 +53,8 @@ func (s *socket) choosesSource(to netip.AddrPort) bool {
 }
 
 // sendFrom sends a datagram with the given source address, which must be one of the host's.
-func (s *socket) sendFrom(what source, to *tcpip.FullAddress, from netip.Addr) error {
-	h, network := s.h, protocolOf(from)
+func (s *socket) sendFrom(what opbuf.Source, to *tcpip.FullAddress, from netip.Addr) error {
+	h, network := s.h, gv.Protocol(from)
 	local, err := s.ep.GetLocalAddress()
 	if err == nil && local.Port == 0 {
 		if err = s.ep.Bind(tcpip.FullAddress{}); err == nil {
@@ -61,31 +63,31 @@ func (s *socket) sendFrom(what source, to *tcpip.FullAddress, from netip.Addr) e
 	}
 	switch {
 	case err != nil:
-		return errno(err)
+		return gv.Errno(err)
 	case s.shut&api.ShutWrite != 0:
 		return syscall.EPIPE
-	case what.left > header.UDPMaximumPacketSize-header.UDPMinimumSize:
+	case what.Len() > header.UDPMaximumPacketSize-header.UDPMinimumSize:
 		return syscall.EMSGSIZE
 	case to.Port == 0:
 		return syscall.EINVAL
-	case network != protocolOf(addr(to.Addr)):
+	case network != gv.Protocol(gv.IP(to.Addr)):
 		return syscall.EAFNOSUPPORT
-	case h.st.CheckLocalAddress(0, network, gvisorAddr(from)) == 0:
+	case h.st.CheckLocalAddress(0, network, gv.Address(from)) == 0:
 		return syscall.EADDRNOTAVAIL
 	}
 	nic := to.NIC
 	if to.Addr == header.IPv4Broadcast { // as on Linux it needs no route, and leaves by the interface of its source
-		nic = h.st.CheckLocalAddress(0, network, gvisorAddr(from))
+		nic = h.st.CheckLocalAddress(0, network, gv.Address(from))
 	}
-	r, err := h.st.FindRoute(nic, gvisorAddr(from), to.Addr, network, false)
+	r, err := h.st.FindRoute(nic, gv.Address(from), to.Addr, network, false)
 	if err != nil {
-		return errno(err)
+		return gv.Errno(err)
 	}
 	defer r.Release()
 	if r.IsOutboundBroadcast() && !s.ep.SocketOptions().GetBroadcast() {
 		return syscall.EACCES
 	}
-	v := buffer.NewViewSize(what.left)
+	v := buffer.NewViewSize(what.Len())
 	if _, err := io.ReadFull(&what, v.AsSlice()); err != nil && err != io.EOF {
 		v.Release()
 		return err
@@ -109,5 +111,5 @@ func (s *socket) sendFrom(what source, to *tcpip.FullAddress, from netip.Addr) e
 	if err == nil {
 		h.st.Stats().UDP.PacketsSent.Increment()
 	}
-	return errno(err)
+	return gv.Errno(err)
 }

@@ -5,6 +5,7 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 )
 
@@ -25,11 +26,11 @@ func (s *socket) accept(op *api.Op) bool {
 	case *tcpip.ErrWouldBlock:
 		return false
 	default:
-		op.Err = errno(err)
+		op.Err = gv.Errno(err)
 		return true
 	}
 	n := s.h.newSocket(s.network, ep, wq)
-	n.beginAccepted(s, peerOf(addr(peer.Addr)))
+	n.beginAccepted(s, peerOf(gv.IP(peer.Addr)))
 	op.NewSock = n
 	n.names(op)
 	op.Peer = s.h.addrPort(peer)

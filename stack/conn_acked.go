@@ -5,6 +5,7 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
@@ -144,7 +145,7 @@ func (s *socket) completeAcked() {
 
 // connError returns why the connection has failed: the error of an empty write.
 func (s *socket) connError() error {
-	if _, err := s.writeStream(source{}); err != nil && err != syscall.EPIPE {
+	if _, err := s.writeStream(opbuf.Source{}); err != nil && err != syscall.EPIPE {
 		return err
 	}
 	return syscall.ECONNRESET

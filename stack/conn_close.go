@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
@@ -23,7 +24,7 @@ import (
 // lingering is a socket whose close waits.
 type lingering struct {
 	op    *api.Op // the close, also in Host.lingers; nil: none waits. Meanwhile no other op is executed
-	timer *timer
+	timer *timers.Timer
 }
 
 func (s *socket) executeClose(op *api.Op) {
@@ -54,7 +55,7 @@ func (s *socket) executeClose(op *api.Op) {
 // startLinger makes a close wait for at most limit.
 func (s *socket) startLinger(op *api.Op, limit time.Duration) {
 	s.h.lingers.Push(op)
-	s.linger = lingering{op, s.h.clock.afterFunc(limit, func() { s.endLinger(nil) })}
+	s.linger = lingering{op, s.h.clock.AfterFunc(limit, func() { s.endLinger(nil) })}
 }
 
 // reportFinAck makes gVisor notify the socket when the FIN is acknowledged.

@@ -2,6 +2,7 @@ package stack
 
 import (
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 )
 
 // Coalescing of small writes.
@@ -72,35 +73,30 @@ func (s *socket) writeCoalesced() bool {
 	if count < 2 {
 		return false
 	}
-	h.scratch = all.bufs[:0]
-	n, _ := s.writeStream(all)
-	clear(all.bufs)
+	h.scratch = all[:0]
+	n, _ := s.writeStream(opbuf.NewSource(all))
+	clear(all)
 	s.advanceWrites(n, count)
 	return n > 0
 }
 
 // collectWrites returns the bytes that the first waiting writes have left to send, and the
 // number of these writes. It uses the memory of bufs.
-func (s *socket) collectWrites(bufs [][]byte) (all source, count int) {
+func (s *socket) collectWrites(bufs [][]byte) (all [][]byte, count int) {
+	size := 0
 	for op := range s.writes.All() {
-		rest := source{}
+		rest := opbuf.Source{}
 		if s.writing.op == op {
 			rest = s.writing.rest
 		} else if len(op.Bufs) <= maxCoalescedBuffers {
-			rest = newSource(op.Bufs)
+			rest = opbuf.NewSource(op.Bufs)
 		}
-		if rest.left == 0 || len(bufs)+len(rest.bufs) > maxCoalescedBuffers || all.left >= maxCoalescedBytes {
+		if rest.Len() == 0 || len(bufs)+rest.Buffers() > maxCoalescedBuffers || size >= maxCoalescedBytes {
 			break
 		}
-		if count == 0 {
-			all.off = rest.off
-		}
-		bufs = append(bufs, rest.bufs...)
-		all.left += rest.left
-		count++
+		bufs, size, count = rest.AppendTo(bufs), size+rest.Len(), count+1
 	}
-	all.bufs = bufs
-	return all, count
+	return bufs, count
 }
 
 // advanceWrites distributes the n bytes that the flow or gVisor has accepted over the coalesced
@@ -109,16 +105,16 @@ func (s *socket) advanceWrites(n, count int) {
 	for ; n > 0 && count > 0; count-- {
 		op := s.writes.Front()
 		if s.writing.op != op {
-			s.writing = writing{op, newSource(op.Bufs)}
+			s.writing = writing{op, opbuf.NewSource(op.Bufs)}
 		}
-		k := min(n, s.writing.rest.left)
-		s.writing.rest.advance(k)
+		k := min(n, s.writing.rest.Len())
+		s.writing.rest.Advance(k)
 		op.N += k
 		n -= k
 		if s.ackedWrites != nil {
 			s.countAccepted(k)
 		}
-		if s.writing.rest.left > 0 {
+		if s.writing.rest.Len() > 0 {
 			return
 		}
 		s.writing = writing{}

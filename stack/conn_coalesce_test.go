@@ -12,6 +12,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 )
 
 // submitAll submits ops together. It returns them, and the order in which they complete.
@@ -140,7 +141,7 @@ func writeRandomly(t *testing.T, a, b *Host, near, far api.Socket, dice *rand.Ra
 		got = append(got, p[:r.N]...)
 	}
 	for i, f := range fs {
-		if r := await(t, a, f); r.Err != nil || r.N != (&source{bufs: rs[i].Bufs}).sum() {
+		if r := await(t, a, f); r.Err != nil || r.N != opbuf.Len(rs[i].Bufs) {
 			t.Fatalf("write %d: %+v", i, r)
 		}
 	}
@@ -151,8 +152,6 @@ func writeRandomly(t *testing.T, a, b *Host, near, far api.Socket, dice *rand.Ra
 		t.Fatalf("the writes were done in another order: %v", *order)
 	}
 }
-
-func (r *source) sum() int { return newSource(r.bufs).left }
 
 // TestOpsAfterCoalescedWrites: a shutdown, a close or a cancel in the same turn takes effect
 // after the coalesced writes.

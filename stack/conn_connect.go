@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/draining"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
@@ -36,7 +37,7 @@ func (s *socket) tryConnect(op *api.Op) bool {
 	}
 	s.dialed = false
 	if s.flow == nil {
-		if op.Err = errno(s.ep.LastError()); op.Err == nil && s.state() == tcp.StateError {
+		if op.Err = gv.Errno(s.ep.LastError()); op.Err == nil && s.state() == tcp.StateError {
 			op.Err = syscall.ECONNABORTED
 		}
 	} else if s.state() == tcp.StateError {
@@ -117,10 +118,10 @@ func (s *socket) dial(op *api.Op) bool {
 		return false
 	}
 	if stream {
-		op.Err = noPort(err, syscall.EADDRNOTAVAIL)
+		op.Err = gv.PortErrno(err, syscall.EADDRNOTAVAIL)
 		return true
 	}
-	op.Err = errno(err)
+	op.Err = gv.Errno(err)
 	if err == nil {
 		s.names(op)
 		s.peer = op.Peer

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
@@ -139,7 +140,7 @@ func testAddressesOfOurOwnStayOurs(t *testing.T, cfg Config) {
 
 	// A socket cannot be bound to an address that was removed.
 	own := netip.MustParseAddr("10.0.0.2")
-	if err := b.withStack(func(st *stack.Stack) { st.RemoveAddress(b.interfaces[0].id, gvisorAddr(own)) }); err != nil {
+	if err := b.withStack(func(st *stack.Stack) { st.RemoveAddress(b.interfaces[0].id, gv.Address(own)) }); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range []api.Network{api.UDP4, api.TCP4} {

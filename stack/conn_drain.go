@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/internal/draining"
+	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
@@ -159,7 +160,7 @@ func (h *Host) awaitPackets(ctx context.Context) error {
 // happened. It returns earlier if ctx ends, and after drainPollInterval.
 func (h *Host) sleepInDrain(ctx context.Context, isOver func() bool) (over bool) {
 	w := &drainWait{isOver: func() bool { return h.closing || isOver() }, wake: make(chan struct{}, 1)}
-	defer h.clock.afterFunc(drainPollInterval, w.signal).Stop()
+	defer h.clock.AfterFunc(drainPollInterval, w.signal).Stop()
 	h.do(func() { h.drain.waiting = append(h.drain.waiting, w) })
 	select {
 	case <-w.wake:
@@ -193,7 +194,7 @@ func (h *Host) checkDrain() {
 // noteCutConns records whether Close, which is about to begin, resets a connection that delays a drain.
 func (h *Host) noteCutConns() {
 	for _, r := range h.streamRosters() {
-		for s := range r.all() {
+		for s := range r.All() {
 			if s.network.Stream() && s.delaysDrain() {
 				h.drain.cut = true
 				return
@@ -203,8 +204,8 @@ func (h *Host) noteCutConns() {
 }
 
 // streamRosters returns the rosters that have TCP sockets: the open ones, and the closed ones that are still sending.
-func (h *Host) streamRosters() []*roster[socket] {
-	return []*roster[socket]{&h.sockets.roster, &h.peers.closing}
+func (h *Host) streamRosters() []*roster.List[socket] {
+	return []*roster.List[socket]{&h.sockets.List, &h.peers.closing}
 }
 
 // walkStreams calls visit for the TCP sockets of a core, as walkInTurns does, until the core closes.
@@ -219,11 +220,11 @@ func (h *Host) walkStreams(visit func(*socket)) {
 }
 
 // walkInTurns calls visit for the sockets of a roster, a few in each turn. The caller does not hold the turn.
-func (h *Host) walkInTurns(r *roster[socket], visit func(*socket)) {
-	var w *walk[socket]
-	h.inTurn(func() { w = r.walk() })
+func (h *Host) walkInTurns(r *roster.List[socket], visit func(*socket)) {
+	var w *roster.Walk[socket]
+	h.inTurn(func() { w = r.Walk() })
 	for ended := false; !ended; runtime.Gosched() { // the leader may need the CPU
-		h.do(func() { ended = w.step(visit) })
+		h.do(func() { ended = w.Step(visit) })
 	}
 }
 
@@ -247,11 +248,11 @@ func (s *socket) isReading() bool { return s.reads.Len() > 0 || s.flow != nil &&
 func (s *socket) delaysDrain() bool { return s.busy() && !s.isIdle() }
 
 // idleAfter records a use of the socket.
-func (s *socket) idleAfter(d time.Duration) { s.idleAt = s.h.clock.present() + int64(d) }
+func (s *socket) idleAfter(d time.Duration) { s.idleAt = s.h.clock.Present() + int64(d) }
 
 // isIdle reports whether a socket is an idle connection in the sense of package draining.
 func (s *socket) isIdle() bool {
-	return s.isOutgoing() && s.h.clock.present()-s.idleAt >= int64(s.h.drain.grace) && !s.isSending() && s.unread() == 0
+	return s.isOutgoing() && s.h.clock.Present()-s.idleAt >= int64(s.h.drain.grace) && !s.isSending() && s.unread() == 0
 }
 
 // isOutgoing reports whether a socket is a connection that the program has dialed, and has not begun to end.

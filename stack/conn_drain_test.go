@@ -18,6 +18,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/wrap"
 	"github.com/ringtail-net/ringtail/internal/draining"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack/internal/roster"
 )
 
 // startDrain calls Drain in a goroutine, and returns once it has begun.
@@ -399,13 +400,13 @@ func TestDrainWithAbsentNeighbor(t *testing.T) {
 func TestDrainVisitsFewConnsInATurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := pair(t, Config{}, loopback.Config{})
-		connectMany(t, a, b, listen(t, b, api.TCP, "[::]:80"), "10.0.0.2:80", 3*turnConns)
-		for h, want := range map[*Host]string{a: "<nil>", b: fmt.Sprint(3*turnConns, " connections were left")} {
+		connectMany(t, a, b, listen(t, b, api.TCP, "[::]:80"), "10.0.0.2:80", 3*roster.StepSize)
+		for h, want := range map[*Host]string{a: "<nil>", b: fmt.Sprint(3*roster.StepSize, " connections were left")} {
 			var most, before int
 			h.inTurn(func() {
-				before = h.sockets.visits
+				before = h.sockets.Visits()
 				h.drain.waiting = append(h.drain.waiting, &drainWait{isOver: func() bool { // called at the end of each turn
-					most, before = max(most, h.sockets.visits-before), h.sockets.visits
+					most, before = max(most, h.sockets.Visits()-before), h.sockets.Visits()
 					return false
 				}})
 			})
@@ -415,7 +416,7 @@ func TestDrainVisitsFewConnsInATurn(t *testing.T) {
 				t.Errorf("host %s: %v", h.Name(), err)
 			}
 			h.inTurn(func() {
-				if h.drain.waiting = nil; most == 0 || most > turnConns {
+				if h.drain.waiting = nil; most == 0 || most > roster.StepSize {
 					t.Errorf("a turn of host %s has visited %d connections", h.Name(), most)
 				}
 			})

@@ -5,6 +5,7 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 )
 
 func (s *socket) listen(backlog int) error {
@@ -17,7 +18,7 @@ func (s *socket) listen(backlog int) error {
 		return syscall.EADDRINUSE // it was free when the socket was bound
 	}
 	s.reuseByDefault() // for a socket that Listen binds
-	return noPort(s.ep.Listen(backlog), syscall.EADDRINUSE)
+	return gv.PortErrno(s.ep.Listen(backlog), syscall.EADDRINUSE)
 }
 
 // reuseByDefault sets SO_REUSEADDR of a stream, unless the program has set api.ReuseAddr. So connections of an earlier

@@ -3,6 +3,7 @@ package stack
 import (
 	"time"
 
+	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"github.com/ringtail-net/ringtail/stack/internal/settle"
 )
 
@@ -17,10 +18,10 @@ import (
 // The struct is used under the lock of the turn only.
 type memory struct {
 	accounts
-	small     roster[flow]  // the flows with a level above 0
-	shrunk    uint64        // how many connections have got small buffers since the host was made
-	reviewing bool          // a review is under way, or its timer is armed
-	meter     *settle.Meter // nil: the memory of gVisor's connections is estimated
+	small     roster.List[flow] // the flows with a level above 0
+	shrunk    uint64            // how many connections have got small buffers since the host was made
+	reviewing bool              // a review is under way, or its timer is armed
+	meter     *settle.Meter     // nil: the memory of gVisor's connections is estimated
 	endpoints endpointConns
 }
 
@@ -46,12 +47,12 @@ func (f *flow) takeLevel() {
 	switch f.Pressure = m.follow(f.share.account, before); {
 	case f.Pressure < before:
 		if f.Pressure == 0 {
-			m.small.remove(&f.inSmall)
+			m.small.Remove(&f.inSmall)
 		}
 		f.UpdateWindow()
 		f.markChanged()
 	case f.Pressure > 0 && before == 0:
-		m.small.add(&f.inSmall, f)
+		m.small.Add(&f.inSmall, f)
 		m.shrunk++
 		h.scheduleReview()
 	}
@@ -62,7 +63,7 @@ func (f *flow) takeLevel() {
 func (f *flow) endShare() {
 	m := &f.fs.h.memory
 	f.countMemory()
-	m.small.remove(&f.inSmall)
+	m.small.Remove(&f.inSmall)
 	m.close(&f.share)
 }
 
@@ -70,13 +71,13 @@ func (f *flow) endShare() {
 // any. A connection that waits for its buffer to grow has no packet or write by which it would find its new level.
 func (h *Host) scheduleReview() {
 	m := &h.memory
-	if m.reviewing || m.small.n+m.endpoints.small == 0 {
+	if m.reviewing || m.small.Len()+m.endpoints.small == 0 {
 		return
 	}
 	m.reviewing = true
-	h.clock.afterFunc(reviewInterval, func() {
+	h.clock.AfterFunc(reviewInterval, func() {
 		h.reviewEndpoints()
-		m.small.walk().inTurns(h.clock, (*flow).review, func() {
+		m.small.Walk().InTurns(h.clock, (*flow).review, func() {
 			m.reviewing = false
 			h.scheduleReview()
 		})

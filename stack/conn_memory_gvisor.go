@@ -2,6 +2,8 @@ package stack
 
 import (
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -16,9 +18,9 @@ import (
 // begins when so many bytes have passed that a bound could be reached, and every second while connections have small buffers.
 type endpointConns struct {
 	byID   map[stack.TransportEndpointID]*endpointConn
-	all    roster[endpointConn]
-	active roster[endpointConn] // those that may hold memory, or have no open socket
-	small  int                  // how many have small buffers
+	all    roster.List[endpointConn]
+	active roster.List[endpointConn] // those that may hold memory, or have no open socket
+	small  int                       // how many have small buffers
 
 	passed    int  // bytes received and written since the last count began
 	kept      int  // how many connections were active after it
@@ -38,7 +40,7 @@ type endpointConn struct {
 	sizes  bufferSizes // if level is above 0
 	sender senderState // see stallWatchdog
 
-	inAll, inActive place[endpointConn]
+	inAll, inActive roster.Place[endpointConn]
 }
 
 // bufferSizes are what a connection had before it got small buffers.
@@ -75,17 +77,17 @@ func (h *Host) listEndpoint(e *tcp.Endpoint, id stack.TransportEndpointID) *endp
 	if es.byID == nil {
 		es.byID = map[stack.TransportEndpointID]*endpointConn{}
 	}
-	c := &endpointConn{ep: e, id: id, share: h.memory.open(peerOf(addr(id.RemoteAddress)))}
+	c := &endpointConn{ep: e, id: id, share: h.memory.open(peerOf(gv.IP(id.RemoteAddress)))}
 	es.byID[id] = c
-	es.all.add(&c.inAll, c)
+	es.all.Add(&c.inAll, c)
 	return c
 }
 
 func (h *Host) forgetEndpoint(c *endpointConn) {
 	m, es := &h.memory, &h.memory.endpoints
 	delete(es.byID, c.id)
-	es.all.remove(&c.inAll)
-	es.active.remove(&c.inActive)
+	es.all.Remove(&c.inAll)
+	es.active.Remove(&c.inActive)
 	m.set(&c.share, 0)
 	m.close(&c.share)
 	if c.level > 0 {
@@ -95,7 +97,7 @@ func (h *Host) forgetEndpoint(c *endpointConn) {
 
 // activate is called before the buffers of a connection may grow.
 func (h *Host) activate(c *endpointConn) {
-	h.memory.endpoints.active.add(&c.inActive, c)
+	h.memory.endpoints.active.Add(&c.inActive, c)
 	if h.memory.follow(c.share.account, c.level) > c.level {
 		h.resize(c)
 	}
@@ -108,7 +110,7 @@ func (h *Host) activateID(id stack.TransportEndpointID) {
 		return
 	}
 	for _, i := range h.interfaces {
-		if e, ok := h.st.FindTransportEndpoint(protocolOf(addr(id.RemoteAddress)), tcp.ProtocolNumber, id, i.id).(*tcp.Endpoint); ok {
+		if e, ok := h.st.FindTransportEndpoint(gv.Protocol(gv.IP(id.RemoteAddress)), tcp.ProtocolNumber, id, i.id).(*tcp.Endpoint); ok {
 			if e.EndpointState() != tcp.StateListen {
 				h.activate(h.listEndpoint(e, id))
 			}
@@ -120,7 +122,7 @@ func (h *Host) activateID(id stack.TransportEndpointID) {
 // activateEndpoint is called when a stream of gVisor is dialed, accepted or closed, and before each write.
 func (s *socket) activateEndpoint() {
 	h := s.h
-	if s.conn == nil || !s.conn.inAll.isListed() {
+	if s.conn == nil || !s.conn.inAll.IsListed() {
 		e, ok := s.ep.(*tcp.Endpoint)
 		if !ok || h.flows.on || !s.connected && !s.dialed || hasEnded(e) {
 			return
@@ -129,7 +131,7 @@ func (s *socket) activateEndpoint() {
 		s.conn.s = s
 	}
 	h.activate(s.conn)
-	if id := s.conn.id; id.LocalAddress == id.RemoteAddress || addr(id.RemoteAddress).IsLoopback() { // no device sees these packets
+	if id := s.conn.id; id.LocalAddress == id.RemoteAddress || gv.IP(id.RemoteAddress).IsLoopback() { // no device sees these packets
 		h.activateID(stack.TransportEndpointID{LocalPort: id.RemotePort, LocalAddress: id.RemoteAddress, RemotePort: id.LocalPort, RemoteAddress: id.LocalAddress})
 	}
 }
@@ -145,15 +147,15 @@ func (h *Host) limitArriving(p *offload.Headers) {
 		es.fragments = true
 		return
 	}
-	h.activateID(stack.TransportEndpointID{LocalPort: p.DstPort, LocalAddress: gvisorAddr(p.Dst), RemotePort: p.SrcPort, RemoteAddress: gvisorAddr(p.Src)})
+	h.activateID(stack.TransportEndpointID{LocalPort: p.DstPort, LocalAddress: gv.Address(p.Dst), RemotePort: p.SrcPort, RemoteAddress: gv.Address(p.Src)})
 }
 
 // checkMemory begins a count if a bound could have been reached, or if the number of active connections has doubled. It
 // reports whether it did.
 func (h *Host) checkMemory() bool {
 	es := &h.memory.endpoints
-	if es.all.n == 0 || es.counting ||
-		es.passed < max(h.memory.room/len(h.allCores()), 1024*es.active.n) && es.active.n <= 2*es.kept+64 {
+	if es.all.Len() == 0 || es.counting ||
+		es.passed < max(h.memory.room/len(h.allCores()), 1024*es.active.Len()) && es.active.Len() <= 2*es.kept+64 {
 		return false
 	}
 	h.countEndpoints()
@@ -179,8 +181,8 @@ func (h *Host) countEndpoints() {
 		from = &es.all
 	}
 	es.counting, es.passed, es.fragments = true, 0, false
-	from.walk().inTurns(h.clock, h.measure, func() {
-		es.active.walk().inTurns(h.clock, h.resize, func() { es.counting, es.admits, es.kept = false, false, es.active.n })
+	from.Walk().InTurns(h.clock, h.measure, func() {
+		es.active.Walk().InTurns(h.clock, h.resize, func() { es.counting, es.admits, es.kept = false, false, es.active.Len() })
 	})
 }
 
@@ -193,9 +195,9 @@ func (h *Host) measure(c *endpointConn) {
 	m := &h.memory
 	m.set(&c.share, h.receivedBy(c.ep)+h.sentBy(c.ep))
 	if c.share.held == 0 && c.level == 0 && c.s != nil && !c.s.closed && m.meter != nil { // an estimate of 0 proves nothing
-		m.endpoints.active.remove(&c.inActive)
+		m.endpoints.active.Remove(&c.inActive)
 	} else {
-		m.endpoints.active.add(&c.inActive, c)
+		m.endpoints.active.Add(&c.inActive, c)
 	}
 }
 

@@ -5,6 +5,9 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/ringtail-net/ringtail/stack/internal/roster"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
 )
 
 // peers counts the accepted connections of each peer, until their endpoints have ended or only
@@ -17,7 +20,7 @@ type peers struct {
 	counts *peerCounts
 	// closing has the closed TCP sockets whose connections are not over, including those that this host opened. A flow
 	// leaves it when it is over. gVisor does not report that moment, so its endpoints leave it in a sweep.
-	closing   roster[socket]
+	closing   roster.List[socket]
 	endpoints int   // how many of these are gVisor's
 	swept     int   // endpoints after the last sweep
 	sweeping  bool  // a sweep is under way
@@ -79,7 +82,7 @@ func (p *peerCounts) remove(a netip.Addr) {
 // addClosing adds a socket that was closed. It sweeps whenever the number of endpoints has doubled, so each socket is
 // checked a constant number of times on average.
 func (p *peers) addClosing(s *socket) {
-	if p.closing.add(&s.listed, s); s.flow == nil {
+	if p.closing.Add(&s.listed, s); s.flow == nil {
 		p.endpoints++
 		s.activateEndpoint()
 	}
@@ -90,10 +93,10 @@ func (p *peers) addClosing(s *socket) {
 
 // removeIfOver stops counting a closed socket if its connection has ended, or only waits for a timer (conn_timewait.go).
 func (p *peers) removeIfOver(s *socket) {
-	if !s.closed || !s.listed.isListed() || !isOver(s.state()) {
+	if !s.closed || !s.listed.IsListed() || !isOver(s.state()) {
 		return
 	}
-	if p.closing.remove(&s.listed); s.flow == nil {
+	if p.closing.Remove(&s.listed); s.flow == nil {
 		p.endpoints--
 	}
 	if s.countedPeer.IsValid() {
@@ -102,12 +105,12 @@ func (p *peers) removeIfOver(s *socket) {
 }
 
 // sweep begins to remove the endpoints that are over. If there are many, later turns continue.
-func (p *peers) sweep(c *clock) {
+func (p *peers) sweep(c *timers.Clock) {
 	if p.sweeping || p.endpoints == 0 {
 		return
 	}
 	p.sweeping = true
-	p.closing.walk().inTurns(c, p.removeIfOver, func() { p.sweeping, p.swept = false, p.endpoints })
+	p.closing.Walk().InTurns(c, p.removeIfOver, func() { p.sweeping, p.swept = false, p.endpoints })
 }
 
 // abandonedAfter is for how long a closed connection must have made no progress before a limit may end it.
@@ -124,17 +127,17 @@ func (s *socket) reclaim() {
 // reclaimConns makes all cores call reclaim for their closed sockets, at most once a second. A peer whose SYN was refused
 // finds room when it retransmits.
 func (h *Host) reclaimConns() {
-	now := h.clock.present()
+	now := h.clock.Present()
 	if now < h.peers.reclaimAt {
 		return
 	}
 	h.peers.reclaimAt = now + int64(time.Second)
 	reclaim := func(c *Host) {
-		if c.peers.closing.n > c.peers.endpoints {
-			c.peers.closing.walk().inTurns(c.clock, (*socket).reclaim, nil)
+		if c.peers.closing.Len() > c.peers.endpoints {
+			c.peers.closing.Walk().InTurns(c.clock, (*socket).reclaim, nil)
 		}
 	}
-	h.clock.afterFunc(0, func() { reclaim(h) }) // the bridge is calling, and cannot send now
+	h.clock.AfterFunc(0, func() { reclaim(h) }) // the bridge is calling, and cannot send now
 	h.onOtherCores(reclaim)
 }
 
@@ -145,7 +148,7 @@ func (h *Host) mayOpen(a netip.Addr) bool {
 		return total < h.limits.Conns && own < h.limits.ConnsPerPeer
 	}
 	if !fits() {
-		now := h.clock.present()
+		now := h.clock.Present()
 		if now < h.peers.sweepAt {
 			return false
 		}
@@ -165,7 +168,7 @@ func (h *Host) mayOpen(a netip.Addr) bool {
 	}
 	for _, c := range h.allCores() {
 		if open >= h.limits.Conns {
-			waits, _ := c.clock.countTimeWaits()
+			waits, _ := c.clock.TimeWaits()
 			open -= waits
 		}
 	}

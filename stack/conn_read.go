@@ -6,6 +6,8 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/draining"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/waiter"
 )
@@ -37,9 +39,9 @@ func (s *socket) read(op *api.Op) bool {
 	}
 	var res tcpip.ReadResult
 	if err == nil {
-		s.h.sink = sinkOf(op, size)
+		s.h.sink = opbuf.SinkOf(op, size)
 		res, err = s.ep.Read(&s.h.sink, tcpip.ReadOptions{NeedRemoteAddr: !s.network.Stream()})
-		s.h.sink = sink{}
+		s.h.sink = opbuf.Sink{}
 	}
 	switch err.(type) {
 	case nil:
@@ -61,7 +63,7 @@ func (s *socket) read(op *api.Op) bool {
 			return true
 		}
 	default:
-		op.Err = errno(err)
+		op.Err = gv.Errno(err)
 		return true
 	}
 	op.N = res.Count

@@ -4,6 +4,7 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
@@ -25,7 +26,7 @@ func (s *socket) executeShutdown(op *api.Op) {
 		s.finPending = true
 		how &^= api.ShutWrite
 	}
-	err := errno(s.shutdown(how))
+	err := gv.Errno(s.shutdown(how))
 	if l := s.sharedListener(); l != nil && !s.listening() {
 		l.fail(syscall.EINVAL) // as an accept does from now on
 		s.updateClaim()
@@ -151,8 +152,8 @@ func (s *socket) hasUnacked() bool {
 	if s.ep.Readiness(waiter.WritableEvents) != 0 {
 		return false
 	}
-	if s.h.clock.foreign { // gVisor does not report an acknowledgement that arrives while the size is 1
-		s.h.clock.afterFunc(foreignPollInterval, func() { s.h.readySockets.add(s) })
+	if s.h.foreign { // gVisor does not report an acknowledgement that arrives while the size is 1
+		s.h.clock.AfterFunc(foreignPollInterval, func() { s.h.readySockets.add(s) })
 	}
 	return true
 }

@@ -60,7 +60,7 @@ func (h *Host) watchTimeouts() {
 	h.watchdog.timeouts = n
 	if !h.watchdog.armed {
 		h.watchdog.armed = true
-		h.clock.afterFunc(watchdogInterval, h.restartStalled)
+		h.clock.AfterFunc(watchdogInterval, h.restartStalled)
 	}
 }
 
@@ -68,18 +68,18 @@ func (h *Host) watchTimeouts() {
 // restarts the stalled ones. A connection with unacknowledged bytes is an active one.
 func (h *Host) restartStalled() {
 	timeouts, recovers := h.watchdog.timeouts, false
-	h.memory.endpoints.active.walk().inTurns(h.clock, func(c *endpointConn) {
+	h.memory.endpoints.active.Walk().InTurns(h.clock, func(c *endpointConn) {
 		h.checkSender(c)
 		recovers = recovers || c.sender.watched
 	}, func() {
 		if h.watchdog.armed = recovers || h.watchdog.timeouts != timeouts; h.watchdog.armed {
-			h.clock.afterFunc(watchdogInterval, h.restartStalled)
+			h.clock.AfterFunc(watchdogInterval, h.restartStalled)
 		}
 	})
 }
 
 func (h *Host) checkSender(c *endpointConn) {
-	ep, s, now := c.ep, &c.sender, h.clock.nanos()
+	ep, s, now := c.ep, &c.sender, h.clock.Nanos()
 	var info tcpip.TCPInfoOption
 	if hasEnded(ep) || ep.GetSockOpt(&info) != nil || info.CcState != tcpip.RTORecovery && info.CcState != tcpip.Disorder {
 		*s = senderState{}

@@ -12,6 +12,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"golang.org/x/sys/unix"
 )
 
@@ -62,7 +63,7 @@ func visit(t *testing.T, port, isn int, to string) (err error) {
 	if netip.MustParseAddrPort(to).Addr().Is6() {
 		from = netip.MustParseAddr("fd77::1")
 	}
-	d := net.Dialer{Timeout: timeWaitDuration / 2, LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, uint16(port)))}
+	d := net.Dialer{Timeout: timers.TimeWait / 2, LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, uint16(port)))}
 	d.SetMultipathTCP(false)
 	d.Control = func(_, _ string, c syscall.RawConn) (err error) {
 		const sendQueue = 2 // TCP_SEND_QUEUE

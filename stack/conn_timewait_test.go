@@ -9,6 +9,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
 )
 
 // Connections in TIME-WAIT and FIN-WAIT-2 do not count towards Limits.Conns. Beyond
@@ -75,7 +76,7 @@ func testTimeWaitReopenedByOwnHost(t *testing.T, cfg Config) {
 			closeSocket(t, h, s)
 			synctest.Wait()
 		}
-		if d := time.Since(begin); d >= timeWaitDuration {
+		if d := time.Since(begin); d >= timers.TimeWait {
 			t.Errorf("connected only after %v", d)
 		}
 	})

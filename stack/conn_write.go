@@ -4,6 +4,8 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 	"gvisor.dev/gvisor/pkg/tcpip"
 )
 
@@ -11,7 +13,7 @@ import (
 // waits for room, so that each of the op's buffers is visited once.
 type writing struct {
 	op   *api.Op
-	rest source
+	rest opbuf.Source
 }
 
 // write executes api.KindWrite as far as there is room. It returns false if the op has to
@@ -24,7 +26,7 @@ func (s *socket) write(op *api.Op) (done bool) {
 		return false
 	}
 	if s.writing.op != op {
-		s.writing = writing{op, newSource(op.Bufs)}
+		s.writing = writing{op, opbuf.NewSource(op.Bufs)}
 	}
 	if done = s.writeRest(op); done {
 		s.writing = writing{}
@@ -38,9 +40,9 @@ func (s *socket) writeRest(op *api.Op) (done bool) {
 		return s.writeDatagram(op)
 	}
 	rest := &s.writing.rest
-	for first := true; first || rest.left > 0; first = false {
+	for first := true; first || rest.Len() > 0; first = false {
 		n, err := s.writeStream(*rest)
-		rest.advance(n)
+		rest.Advance(n)
 		op.N += n
 		if s.ackedWrites != nil {
 			s.countAccepted(n)
@@ -48,7 +50,7 @@ func (s *socket) writeRest(op *api.Op) (done bool) {
 		if op.Err = err; err != nil {
 			return true
 		}
-		if n == 0 && (rest.left > 0 || !s.connected) { // an empty write needs no room
+		if n == 0 && (rest.Len() > 0 || !s.connected) { // an empty write needs no room
 			return false
 		}
 	}
@@ -56,7 +58,7 @@ func (s *socket) writeRest(op *api.Op) (done bool) {
 }
 
 // writeStream gives bytes to the flow, or to gVisor. It returns how many there was room for.
-func (s *socket) writeStream(data source) (n int, err error) {
+func (s *socket) writeStream(data opbuf.Source) (n int, err error) {
 	if s.flow != nil {
 		return s.flow.write(data)
 	}
@@ -66,10 +68,10 @@ func (s *socket) writeStream(data source) (n int, err error) {
 	return n, err
 }
 
-func (s *socket) writeEndpoint(data source) (int, error) {
+func (s *socket) writeEndpoint(data opbuf.Source) (int, error) {
 	s.h.source = data // a copy, because gVisor may read more than it accepts
 	n, err := s.ep.Write(&s.h.source, tcpip.WriteOptions{})
-	s.h.source = source{}
+	s.h.source = opbuf.Source{}
 	switch err.(type) {
 	case *tcpip.ErrWouldBlock:
 		return 0, nil
@@ -78,7 +80,7 @@ func (s *socket) writeEndpoint(data source) (int, error) {
 			return 0, syscall.ENOTCONN
 		}
 	}
-	return int(n), errno(err)
+	return int(n), gv.Errno(err)
 }
 
 // awaitsBacklog reports whether a device is congested, so that no new send may start. The

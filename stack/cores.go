@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/direct"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip/ports"
 )
 
@@ -47,14 +48,15 @@ type core struct {
 
 // newCores returns the cores of a host, and the configurations by which they have to be built.
 func newCores(cfg Config) (hosts []*Host, configs []Config, err error) {
+	timeWaits := &timers.TimeWaitLimit{Max: cfg.Limits.TimeWait}
 	if cfg.Cores == 1 {
-		h, err := newUnbuilt(cfg)
+		h, err := newUnbuilt(cfg, timeWaits)
 		return []*Host{h}, []Config{cfg}, err
 	}
 	shared := &cores{ports: ports.NewPortManager(), bound: map[uint16][]binding{}}
 	configs = splitConfig(cfg, shared)
 	for i, c := range configs {
-		h, err := newUnbuilt(c)
+		h, err := newUnbuilt(c, timeWaits)
 		if err != nil {
 			for _, h := range shared.all {
 				err = errors.Join(err, h.sleeper.Close())
@@ -65,7 +67,7 @@ func newCores(cfg Config) (hosts []*Host, configs []Config, err error) {
 		shared.all = append(shared.all, h)
 		h.newFlows.On, h.newSockets.On = true, true
 		first := shared.all[0]
-		h.peers.counts, h.memory.ledger, h.clock.timeWaits.total = first.peers.counts, first.memory.ledger, first.clock.timeWaits.total
+		h.peers.counts, h.memory.ledger = first.peers.counts, first.memory.ledger
 	}
 	return shared.all, configs, nil
 }

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
@@ -35,7 +36,7 @@ func (h *Host) shareAddresses() {
 			own = append(own, l.Addr)
 		}
 		for _, p := range own {
-			if h.st.CheckLocalAddress(0, protocolOf(p.Addr()), gvisorAddr(p.Addr())) != 0 {
+			if h.st.CheckLocalAddress(0, gv.Protocol(p.Addr()), gv.Address(p.Addr())) != 0 {
 				a.addrs = append(a.addrs, autoAddr{Prefix: p, usable: true})
 			}
 		}
@@ -60,13 +61,13 @@ func (h *Host) follow(all *addresses) {
 		now := all.interfaces[n]
 		for _, a := range i.auto {
 			if !slices.ContainsFunc(now.addrs, func(b autoAddr) bool { return a.Prefix == b.Prefix }) {
-				h.st.RemoveAddress(i.id, gvisorAddr(a.Addr()))
+				h.st.RemoveAddress(i.id, gv.Address(a.Addr()))
 			}
 		}
 		for _, a := range now.addrs {
 			lifetimes := stack.AddressLifetimes{Deprecated: a.deprecated}
-			if h.st.AddProtocolAddress(i.id, protocolAddress(a.Prefix), stack.AddressProperties{Lifetimes: lifetimes}) != nil {
-				h.st.SetAddressLifetimes(i.id, gvisorAddr(a.Addr()), lifetimes) // it has the address already
+			if h.st.AddProtocolAddress(i.id, gv.ProtocolAddress(a.Prefix), stack.AddressProperties{Lifetimes: lifetimes}) != nil {
+				h.st.SetAddressLifetimes(i.id, gv.Address(a.Addr()), lifetimes) // it has the address already
 			}
 		}
 		i.auto, i.followedOnLink, i.mtu = slices.Clone(now.addrs), now.onLink, now.mtu

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
@@ -77,9 +78,9 @@ func TestCoresDeliverToTheBestSocket(t *testing.T) {
 
 func TestSharedPortLookupDoesNotAllocate(t *testing.T) {
 	var table sharedPorts
-	own := stack.TransportEndpointID{LocalAddress: gvisorAddr(host4), LocalPort: 80}
+	own := stack.TransportEndpointID{LocalAddress: gv.Address(host4), LocalPort: 80}
 	fromPeer := own
-	fromPeer.RemoteAddress, fromPeer.RemotePort = gvisorAddr(movable4), 1000
+	fromPeer.RemoteAddress, fromPeer.RemotePort = gv.Address(movable4), 1000
 	for core, id := range []stack.TransportEndpointID{{LocalPort: 80}, own, fromPeer} {
 		table.set(new(socket), core, id)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/dhcp"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
@@ -92,7 +93,7 @@ func (h *Host) receivePassed() {
 }
 
 func (h *Host) deliverPassed(p bridge.Arrival, v search) {
-	if p.NIC == loNIC && h.flows.find(p.ID) == nil {
+	if p.NIC == gv.Loopback && h.flows.find(p.ID) == nil {
 		// gVisor answers over loopback, which has the address of another interface only while a route uses it.
 		if r, err := h.st.FindRoute(0, p.ID.LocalAddress, p.ID.RemoteAddress, p.NetworkProtocolNumber, false); err == nil {
 			defer r.Release()

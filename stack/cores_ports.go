@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
@@ -87,14 +88,14 @@ func (c *cores) isBound(port uint16) bool {
 // choosePort binds a stream that is about to dial, and has no port yet, to one whose answers arrive at its core, if the device
 // reports that. No other core chooses the same port for that peer. If the chosen ports are all taken, gVisor chooses.
 func (s *socket) choosePort(to tcpip.FullAddress) {
-	h, local, peer := s.h, s.localAddress(), addr(to.Addr)
+	h, local, peer := s.h, s.localAddress(), gv.IP(to.Addr)
 	if h.core == nil {
 		return
 	}
 	if h.core.awaitsOthers.Store(true); local.Port != 0 { // at least the answer of ARP may arrive elsewhere
 		return
 	}
-	r, err := h.st.FindRoute(to.NIC, tcpip.Address{}, gvisorAddr(peer), protocolOf(peer), false)
+	r, err := h.st.FindRoute(to.NIC, tcpip.Address{}, gv.Address(peer), gv.Protocol(peer), false)
 	if err != nil {
 		return // the dial fails with the reason
 	}
@@ -111,12 +112,12 @@ func (s *socket) choosePort(to tcpip.FullAddress) {
 		id.LocalPort = first + uint16(h.st.InsecureRNG().Intn(int(last-first)+1))
 		core := -1
 		if spreader != nil {
-			core = spreader.QueueOf(netip.AddrPortFrom(peer, to.Port), netip.AddrPortFrom(addr(id.LocalAddress), id.LocalPort))
+			core = spreader.QueueOf(netip.AddrPortFrom(peer, to.Port), netip.AddrPortFrom(gv.IP(id.LocalAddress), id.LocalPort))
 		}
 		if core < 0 {
 			core = int(h.core.hints.hash(id) % uint64(n))
 		}
-		if core%n == h.core.index && h.flows.find(id) == nil && h.st.FindTransportEndpoint(protocolOf(peer), tcp.ProtocolNumber, id, nic) == nil &&
+		if core%n == h.core.index && h.flows.find(id) == nil && h.st.FindTransportEndpoint(gv.Protocol(peer), tcp.ProtocolNumber, id, nic) == nil &&
 			!h.core.isBound(id.LocalPort) && s.ep.Bind(tcpip.FullAddress{Port: id.LocalPort}) == nil {
 			return
 		}

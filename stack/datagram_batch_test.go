@@ -13,6 +13,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
@@ -73,7 +74,7 @@ func TestEqualDatagramsAreOneFrame(t *testing.T) {
 				ms := test.change(messages(16, 900, at))
 				var want []string
 				for _, m := range ms {
-					want = append(want, fmt.Sprintf("%d of %d", newSource(m.Buffers).left, m.Buffers[0][0]))
+					want = append(want, fmt.Sprintf("%d of %d", opbuf.Len(m.Buffers), m.Buffers[0][0]))
 				}
 				synctest.Wait()
 				before := a.Stats().Interfaces[0].TxPackets
@@ -173,7 +174,7 @@ func TestBatchAllocatesNoMoreThanGVisor(t *testing.T) {
 	bare := testing.AllocsPerRun(200, func() {
 		h.turn.Lock()
 		for i := range ms {
-			h.source, h.to = newSource(ms[i].Buffers), to
+			h.source, h.to = opbuf.NewSource(ms[i].Buffers), to
 			if n, err := s.(*socket).ep.Write(&h.source, tcpip.WriteOptions{To: &h.to}); n != 100 || err != nil {
 				t.Fatal(n, err)
 			}

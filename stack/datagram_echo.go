@@ -2,9 +2,9 @@ package stack
 
 import (
 	"io"
-	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
@@ -19,20 +19,6 @@ type echoEndpoint struct {
 // maxEchoErrors is how many errors wait for a read. As many requests can wait for one neighbour in gVisor.
 const maxEchoErrors = 256
 
-// An echoFailure carries an api.EchoError where an error of gVisor is expected.
-type echoFailure struct {
-	*tcpip.ErrHostUnreachable // for the unexported method of tcpip.Error
-	err                       api.EchoError
-}
-
-// unreachable has the errnos that Linux reports for the kinds of "destination unreachable".
-var unreachable = map[stack.TransportErrorKind]syscall.Errno{
-	stack.DestinationHostUnreachableTransportError:    syscall.EHOSTUNREACH,
-	stack.DestinationNetworkUnreachableTransportError: syscall.ENETUNREACH,
-	stack.DestinationPortUnreachableTransportError:    syscall.ECONNREFUSED,
-	stack.DestinationHostDownTransportError:           syscall.EHOSTDOWN,
-}
-
 func (s *socket) setEchoErrors(on bool) {
 	switch e, isOn := s.ep.(*echoEndpoint); {
 	case isOn && !on:
@@ -41,7 +27,7 @@ func (s *socket) setEchoErrors(on bool) {
 		e := &echoEndpoint{s.ep, s.h, make(chan api.EchoError, maxEchoErrors)}
 		s.ep = e
 		s.h.ipWrapper.WatchEchoes(e.Endpoint, func(kind stack.TransportErrorKind, seq uint16) {
-			if number, ok := unreachable[kind]; ok {
+			if number := gv.Unreachable(kind); number != 0 {
 				select {
 				case e.errors <- api.EchoError{Seq: seq, Err: number}:
 					s.h.readySockets.add(s)
@@ -61,7 +47,7 @@ func (e *echoEndpoint) unwatch() tcpip.Endpoint {
 func (e *echoEndpoint) Read(w io.Writer, o tcpip.ReadOptions) (tcpip.ReadResult, tcpip.Error) {
 	select {
 	case err := <-e.errors:
-		return tcpip.ReadResult{}, echoFailure{err: err}
+		return tcpip.ReadResult{}, gv.Error(err)
 	default:
 		return e.Endpoint.Read(w, o)
 	}

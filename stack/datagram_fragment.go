@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -35,7 +36,7 @@ func (s *socket) mustFragment(dst netip.Addr, to *tcpip.FullAddress, n int) bool
 	if to != nil {
 		nic = to.NIC
 	}
-	r, err := s.h.st.FindRoute(nic, tcpip.Address{}, gvisorAddr(dst), protocolOf(dst), false)
+	r, err := s.h.st.FindRoute(nic, tcpip.Address{}, gv.Address(dst), gv.Protocol(dst), false)
 	if err != nil {
 		return false
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/waiter"
@@ -102,11 +103,7 @@ func (d *datagramReads) Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddr
 
 // fillOne puts a datagram into a read of one datagram.
 func fillOne(op *api.Op, from netip.AddrPort, payload []byte) {
-	size := len(payload)
-	if op.Max > 0 {
-		size = min(size, op.Max)
-	}
-	w := sink{op: op, bufs: op.Bufs, limit: size}
+	w := opbuf.SinkOf(op, len(payload))
 	n, _ := w.Write(payload)
 	op.N, op.Truncated, op.From = n, n < len(payload), from
 }
@@ -114,7 +111,7 @@ func fillOne(op *api.Op, from netip.AddrPort, payload []byte) {
 // fillNext adds a datagram to a batch.
 func (d *datagramReads) fillNext(op *api.Op, from netip.AddrPort, to tcpip.Address, payload []byte) {
 	m := &op.Batch[op.N]
-	w := sink{op: op, bufs: m.Buffers}
+	w := opbuf.NewSink(m.Buffers)
 	m.N, _ = w.Write(payload)
 	m.Truncated, m.Addr, m.Local = m.N < len(payload), from, d.h.ownAddress(to)
 	op.N++

@@ -5,6 +5,8 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 	"gvisor.dev/gvisor/pkg/tcpip"
 )
 
@@ -59,7 +61,7 @@ func (s *socket) routeKey(to *tcpip.FullAddress, from netip.Addr) (key bridge.Ro
 	}
 	key = bridge.RouteKey{NIC: to.NIC, Local: s.localAddr.Addr, Remote: to.Addr}
 	if from.IsValid() {
-		key.Local = gvisorAddr(from)
+		key.Local = gv.Address(from)
 	} else if key.NIC == 0 {
 		key.NIC = s.localAddr.NIC // a socket that is bound to an address sends by its interface
 	}
@@ -70,11 +72,11 @@ func (s *socket) routeKey(to *tcpip.FullAddress, from netip.Addr) (key bridge.Ro
 // has copied nothing.
 func (s *socket) sendFast(op *api.Op) bool {
 	key, port, ok := s.fastRoute(op.Addr, netip.Addr{})
-	what := newSource(op.Bufs)
-	if !ok || !s.h.routeCache.Send(key, s.localAddr.Port, port, what.bufs, what.left) {
+	what := opbuf.NewSource(op.Bufs)
+	if !ok || !s.h.routeCache.Send(key, s.localAddr.Port, port, op.Bufs, what.Len()) {
 		return false
 	}
-	op.N = what.left
+	op.N = what.Len()
 	return true
 }
 
@@ -85,7 +87,7 @@ func (s *socket) sendNextFast(op *api.Op) bool {
 	if !ok {
 		return false
 	}
-	h, n, size := s.h, 1, newSource(rest[0].Buffers).left
+	h, n, size := s.h, 1, opbuf.Len(rest[0].Buffers)
 	if total := 0; h.udpGSO {
 		if n, total = h.collectGSO(rest, size); n > 1 && !h.routeCache.SendBatch(key, s.localAddr.Port, port, h.scratch, n, size, total) {
 			n = 1
@@ -96,7 +98,7 @@ func (s *socket) sendNextFast(op *api.Op) bool {
 		return false
 	}
 	for i := range rest[:n] {
-		rest[i].N = newSource(rest[i].Buffers).left
+		rest[i].N = opbuf.Len(rest[i].Buffers)
 	}
 	op.N += n
 	return true
@@ -113,7 +115,7 @@ const (
 func (h *Host) collectGSO(ms []api.Message, size int) (n, total int) {
 	h.scratch = h.scratch[:0]
 	for i := range ms[:min(len(ms), maxGSODatagrams)] {
-		k := newSource(ms[i].Buffers).left
+		k := opbuf.Len(ms[i].Buffers)
 		if ms[i].Addr != ms[0].Addr || ms[i].Local != ms[0].Local || k > size || k == 0 || total+k > maxGSOBytes {
 			break
 		}
@@ -141,7 +143,7 @@ func (s *socket) tryFastDatagrams(op *api.Op) bool {
 	if s.writes.Len() > 0 {
 		return false
 	}
-	s.h.clock.freeze()
+	s.h.clock.Freeze()
 	if op.Batch == nil && !s.sendFast(op) {
 		return false
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
@@ -93,7 +94,7 @@ func TestDatagramsEqualThoseOfEndpoint(t *testing.T) {
 		if strings.Contains(a, ":") {
 			network = ipv6.ProtocolNumber
 		}
-		if err := h.st.AddStaticNeighbor(i.id, network, gvisorAddr(netip.MustParseAddr(a)), "\x02\x00\x00\x00\x00\x09"); err != nil {
+		if err := h.st.AddStaticNeighbor(i.id, network, gv.Address(netip.MustParseAddr(a)), "\x02\x00\x00\x00\x00\x09"); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -239,7 +240,7 @@ func TestCachedRoutesEndWithTheirAddresses(t *testing.T) {
 	h := w.open(Config{}, Interface{DHCP: true})
 	w.until("a lease", time.Minute, w.isReady)
 	peer := netip.MustParseAddrPort("10.0.0.9:7")
-	if err := h.st.AddStaticNeighbor(h.interfaces[0].id, ipv4.ProtocolNumber, gvisorAddr(peer.Addr()), "\x02\x00\x00\x00\x00\x09"); err != nil {
+	if err := h.st.AddStaticNeighbor(h.interfaces[0].id, ipv4.ProtocolNumber, gv.Address(peer.Addr()), "\x02\x00\x00\x00\x00\x09"); err != nil {
 		t.Fatal(err)
 	}
 	s := listen(t, h, api.UDP4, "0.0.0.0:7")
@@ -249,14 +250,14 @@ func TestCachedRoutesEndWithTheirAddresses(t *testing.T) {
 	}
 	d.extra = []dhcpv4.Option{dhcpv4.OptSubnetMask(net.CIDRMask(16, 32))}
 	w.until("the other mask", time.Hour, func() bool { l, _ := h.Leases(); return len(l) == 1 && l[0].Addrs[0].Bits() == 16 })
-	if h.st.IsSubnetBroadcast(0, ipv4.ProtocolNumber, gvisorAddr(netip.MustParseAddr("10.0.0.255"))) {
+	if h.st.IsSubnetBroadcast(0, ipv4.ProtocolNumber, gv.Address(netip.MustParseAddr("10.0.0.255"))) {
 		t.Errorf("10.0.0.255 is still a broadcast address; %v", h.Stats().Interfaces[0].Addrs)
 	}
 
 	// A configured address is usable when it has been checked, and datagrams may have left from another before.
 	h.do(func() {
 		h.due.take(dueReconfigure)
-		ndp{h}.OnDuplicateAddressDetectionResult(h.interfaces[0].id, gvisorAddr(leased), &stack.DADSucceeded{})
+		ndp{h}.OnDuplicateAddressDetectionResult(h.interfaces[0].id, gv.Address(leased), &stack.DADSucceeded{})
 		if !h.due.has(dueReconfigure) {
 			t.Error("no reconfiguration is due when an address has become usable")
 		}

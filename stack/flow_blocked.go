@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 )
 
@@ -16,10 +17,10 @@ type blockedFlows struct {
 
 // A line has the flows that wait for one device. A flow that has sent something goes to the end.
 type line struct {
-	roster[flow]
+	roster.List[flow]
 	bridge *bridge.Bridge
-	epoch  uint64     // flows.epoch when all of them were last tried
-	trying walk[flow] // of send, which must not allocate
+	epoch  uint64            // flows.epoch when all of them were last tried
+	trying roster.Walk[flow] // of send, which must not allocate
 }
 
 // block puts a flow into the line of its device. It keeps its place there, unless it has just sent something.
@@ -34,13 +35,13 @@ func (b *blockedFlows) block(f *flow, sent bool) {
 		i, b.lines = len(b.lines), append(b.lines, &line{bridge: br})
 	}
 	f.line = b.lines[i]
-	f.line.add(&f.inLine, f)
+	f.line.Add(&f.inLine, f)
 	b.n++
 }
 
 func (b *blockedFlows) remove(f *flow) {
 	if f.line != nil {
-		f.line.remove(&f.inLine)
+		f.line.Remove(&f.inLine)
 		f.line = nil
 		b.n--
 	}
@@ -51,8 +52,8 @@ func (b *blockedFlows) remove(f *flow) {
 func (b *blockedFlows) send(need tcpconn.AckNeed, epoch uint64) (sent bool) {
 	for _, l := range b.lines {
 		w := &l.trying
-		w.begin(&l.roster)
-		for f := w.next(); f != nil; f = w.next() {
+		w.Begin(&l.List)
+		for f := w.Next(); f != nil; f = w.Next() {
 			if f.send(need) {
 				sent = true
 				f.notify()
@@ -63,7 +64,7 @@ func (b *blockedFlows) send(need tcpconn.AckNeed, epoch uint64) (sent bool) {
 				break
 			}
 		}
-		w.stop()
+		w.Stop()
 		l.epoch = epoch
 	}
 	return sent

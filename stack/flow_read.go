@@ -6,6 +6,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/direct"
 	"github.com/ringtail-net/ringtail/internal/draining"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 )
 
@@ -64,9 +65,9 @@ func (f *flow) takeOp() bool {
 type opReader api.Op
 
 func (r *opReader) Alloc(n int) []byte {
-	w := sinkOf((*api.Op)(r), n)
-	w.allocate()
-	return w.next()
+	w := opbuf.SinkOf((*api.Op)(r), n)
+	w.Allocate()
+	return w.Next()
 }
 
 func (r *opReader) Filled(n int) {
@@ -111,14 +112,14 @@ func (fs *flows) completeReads() {
 func (f *flow) completeRead() {
 	r, n := f.reader, f.filled
 	if f.Unread() > 0 {
-		w := sink{bufs: [][]byte{f.room}}
+		w := opbuf.NewSink([][]byte{f.room})
 		if op, ok := r.(*opReader); ok {
-			w.bufs = op.Bufs
+			w = opbuf.NewSink(op.Bufs)
 		}
-		w.next()
-		w.advance(n)
+		w.Next()
+		w.Advance(n)
 		f.readInto(&w)
-		n = w.n
+		n = w.Len()
 	}
 	f.setReader(nil)
 	f.room, f.filled = nil, 0
@@ -127,10 +128,10 @@ func (f *flow) completeRead() {
 }
 
 // readInto moves received bytes to w. It returns the error of the connection if there are none.
-func (f *flow) readInto(w *sink) error {
+func (f *flow) readInto(w *opbuf.Sink) error {
 	for {
-		n, err := f.Read(w.next(), f.now())
-		if w.advance(n); n == 0 || f.Unread() == 0 {
+		n, err := f.Read(w.Next(), f.now())
+		if w.Advance(n); n == 0 || f.Unread() == 0 {
 			return err
 		}
 	}
@@ -159,12 +160,12 @@ func (f *flow) read(op *api.Op) (done bool) {
 	if op.WaitOnly {
 		return true
 	}
-	w := sinkOf(op, f.Unread())
-	w.allocate()
+	w := opbuf.SinkOf(op, f.Unread())
+	w.Allocate()
 	err := f.readInto(&w)
-	if op.N, op.EOF = w.n, err == io.EOF; !op.EOF {
+	if op.N, op.EOF = w.Len(), err == io.EOF; !op.EOF {
 		op.Err = err
 	}
-	f.recordRead(w.n)
+	f.recordRead(w.Len())
 	return true
 }

@@ -4,21 +4,22 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
 // write is socket.writeStream for a flow.
-func (f *flow) write(data source) (n int, err error) {
-	if data.left == 0 {
+func (f *flow) write(data opbuf.Source) (n int, err error) {
+	if data.Len() == 0 {
 		return f.Write(nil, f.now())
 	}
 	f.followLevel()
-	for k := 1; k > 0 && data.left > 0; n += k {
-		data.advance(0)
-		k, err = f.Write(data.bufs[0][data.off:], f.now())
-		data.advance(k)
+	for k := 1; k > 0 && data.Len() > 0; n += k {
+		k, err = f.Write(data.Next(), f.now())
+		data.Advance(k)
 	}
 	if n > 0 {
 		f.send(tcpconn.AckNow)
@@ -57,7 +58,7 @@ func (f *flow) endStep() {
 
 func (f *flow) transmit(need tcpconn.AckNeed) (sent bool) {
 	fs := f.fs
-	now := fs.h.clock.present()
+	now := fs.h.clock.Present()
 	if f.epoch != fs.epoch || now-f.resolvedAt >= int64(resolveInterval) || f.path.Bridge() == nil {
 		f.resolve(now)
 	}
@@ -156,6 +157,6 @@ func (f *flow) findRoute() *stack.Route {
 			return r
 		}
 	}
-	r, _ := f.fs.h.st.FindRoute(f.nic, local.Addr, peer.Addr, protocolOf(addr(peer.Addr)), false)
+	r, _ := f.fs.h.st.FindRoute(f.nic, local.Addr, peer.Addr, gv.Protocol(gv.IP(peer.Addr)), false)
 	return r
 }

@@ -6,7 +6,10 @@ import (
 
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/congestion"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/ports"
@@ -25,7 +28,7 @@ type takeover struct {
 
 	dialing    map[tcpip.Endpoint]*socket
 	unaccepted map[tcpip.Endpoint]*flow
-	toAccept   roster[flow]          // the same flows
+	toAccept   roster.List[flow]     // the same flows
 	probed     *tcp.TCPEndpointState // the last one that gVisor's probe has got
 }
 
@@ -76,10 +79,10 @@ func (fs *flows) takeOver(ep *tcp.Endpoint, last bridge.Diverted) *flow {
 	f := h.newFlows.New()
 	*f = flow{
 		fs: fs, number: fs.lastNumber, key: bridge.KeyOf(last.ID), nic: local.NIC, reuses: s == nil || ep.SocketOptions().GetReuseAddress(),
-		epoch: fs.epoch, resolvedAt: h.clock.present() - int64(resolveInterval), timerAt: never,
+		epoch: fs.epoch, resolvedAt: h.clock.Present() - int64(resolveInterval), timerAt: timers.Never,
 		handshakeIn: uint32(counts.SegmentsReceived.Value()), handshakeOut: uint32(counts.SegmentsSent.Value()),
 	}
-	f.timer = timer{c: h.clock, f: f.expire, at: -1}
+	f.timer.Init(h.clock, f.expire)
 	f.path = bridge.Path{Route: f.findRoute(), SrcPort: last.ID.LocalPort, DstPort: last.ID.RemotePort}
 
 	state := fs.end(ep, last)
@@ -95,7 +98,7 @@ func (fs *flows) takeOver(ep *tcp.Endpoint, last bridge.Diverted) *flow {
 	fs.count.Add(1)
 	if s == nil {
 		fs.unaccepted[ep] = f
-		fs.toAccept.add(&f.inToAccept, f)
+		fs.toAccept.Add(&f.inToAccept, f)
 	} else {
 		s.adopt(f, s)
 		h.readySockets.add(s)
@@ -177,7 +180,7 @@ func (fs *flows) claim(ep tcpip.Endpoint) *flow {
 	f := fs.unaccepted[ep]
 	if f != nil {
 		delete(fs.unaccepted, ep)
-		fs.toAccept.remove(&f.inToAccept)
+		fs.toAccept.Remove(&f.inToAccept)
 	}
 	return f
 }
@@ -210,8 +213,8 @@ func (s *socket) hasFlowTo(to tcpip.FullAddress) bool {
 	if err != nil || local.Port == 0 || s.h.flows.table.n == 0 {
 		return false
 	}
-	peer := addr(to.Addr).Unmap()
-	r, err := s.h.st.FindRoute(cmp.Or(local.NIC, to.NIC), local.Addr, gvisorAddr(peer), protocolOf(peer), false)
+	peer := gv.IP(to.Addr).Unmap()
+	r, err := s.h.st.FindRoute(cmp.Or(local.NIC, to.NIC), local.Addr, gv.Address(peer), gv.Protocol(peer), false)
 	if err != nil {
 		return false
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 )
 
@@ -139,7 +140,7 @@ func TestFlowsFollowTheRouter(t *testing.T) {
 		for i := range uint32(3) {
 			router, c.mac = router.Next(), hal.MAC{2, 0, 0, 0, 1, byte(i)}
 			c.h.do(func() {
-				c.h.st.AddStaticNeighbor(c.h.interfaces[0].id, protocolOf(router), gvisorAddr(router), tcpip.LinkAddress(c.mac[:]))
+				c.h.st.AddStaticNeighbor(c.h.interfaces[0].id, gv.Protocol(router), gv.Address(router), tcpip.LinkAddress(c.mac[:]))
 				c.h.routes = nil
 				if err := c.h.resolveRoutes([]Route{{To: netip.PrefixFrom(c.peerAddr.Addr(), 0).Masked(), Via: router}}); err != nil {
 					t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
@@ -43,11 +44,11 @@ func (s *socket) membership(op *api.Op) error {
 		return h.errZone(group, syscall.ENODEV)
 	}
 	m := membership{i, group.WithZone("")}
-	opt := tcpip.MembershipOption{NIC: i.id, MulticastAddr: gvisorAddr(group)}
+	opt := tcpip.MembershipOption{NIC: i.id, MulticastAddr: gv.Address(group)}
 	if op.Kind == api.KindLeave {
 		o := tcpip.RemoveMembershipOption(opt)
 		if err := s.ep.SetSockOpt(&o); err != nil {
-			return errno(err)
+			return gv.Errno(err)
 		}
 		delete(s.joined, m)
 		return h.countGroup(m, -1)
@@ -60,7 +61,7 @@ func (s *socket) membership(op *api.Op) error {
 	o := tcpip.AddMembershipOption(opt)
 	if err := s.ep.SetSockOpt(&o); err != nil {
 		h.countGroup(m, -1)
-		return errno(err)
+		return gv.Errno(err)
 	}
 	if s.joined == nil {
 		s.joined = map[membership]bool{}
@@ -80,7 +81,7 @@ func (s *socket) leaveAll() {
 		return cmp.Or(cmp.Compare(a.i.id, b.i.id), a.group.Compare(b.group))
 	})
 	for _, m := range all {
-		o := tcpip.RemoveMembershipOption{NIC: m.i.id, MulticastAddr: gvisorAddr(m.group)}
+		o := tcpip.RemoveMembershipOption{NIC: m.i.id, MulticastAddr: gv.Address(m.group)}
 		s.ep.SetSockOpt(&o) // fails if the endpoint is closed already, which has ended the membership
 		s.h.countGroup(m, -1)
 	}
@@ -159,7 +160,7 @@ func (h *Host) steer(i *iface) error {
 			continue
 		}
 		wanted[allNodes]++
-		wanted[addr(header.SolicitedNodeAddr(gvisorAddr(a)))]++
+		wanted[gv.IP(header.SolicitedNodeAddr(gv.Address(a)))]++
 	}
 	l.Groups = slices.SortedFunc(maps.Keys(wanted), netip.Addr.Compare)
 	return hal.SetLocal(i.dev, l)

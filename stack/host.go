@@ -16,7 +16,9 @@ import (
 	"github.com/ringtail-net/ringtail/internal/backoff"
 	"github.com/ringtail-net/ringtail/internal/leader"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 	"github.com/ringtail-net/ringtail/stack/internal/settle"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
@@ -33,7 +35,7 @@ type Host struct {
 	limits Limits
 	st     *stack.Stack
 	settle settle.Settler
-	clock  *clock
+	clock  *timers.Clock
 	core   *core // nil: the host has one core
 
 	interfaces    []*iface
@@ -64,6 +66,7 @@ type Host struct {
 	due               dueSet      // the work for the next turn
 	mailbox           mailbox     // posted ops and cancels
 	readySockets      readyList   // sockets whose waiting ops can perhaps continue
+	foreign           bool        // Config.Foreign
 	foreignFilters    bool        // foreign code may have added filters to gVisor
 	hasBacklog        atomic.Bool // packets wait for a device to become writable
 	neighbors         neighbors
@@ -104,8 +107,8 @@ type Host struct {
 	lingers    api.OpList // closes that wait
 	peers      peers
 	intercepts intercepts
-	sink       sink              // of the current read
-	source     source            // of the current write
+	sink       opbuf.Sink        // of the current read
+	source     opbuf.Source      // of the current write
 	to         tcpip.FullAddress // of the current write
 	routes     []tcpip.Route     // configured ones
 	table      []tcpip.Route     // that reconfigure has set last
@@ -173,7 +176,7 @@ func newHost(cfg Config) (*Host, error) {
 }
 
 // newUnbuilt returns a host or a core that has no stack yet.
-func newUnbuilt(cfg Config) (*Host, error) {
+func newUnbuilt(cfg Config, timeWaits *timers.TimeWaitLimit) (*Host, error) {
 	devices := make([]hal.Device, len(cfg.Interfaces))
 	for i := range cfg.Interfaces {
 		devices[i] = cfg.Interfaces[i].Device
@@ -190,13 +193,11 @@ func newUnbuilt(cfg Config) (*Host, error) {
 	h.readySockets.due, h.flows.h = &h.due, h
 	h.peers.counts, h.memory.accounts = new(peerCounts), newAccounts(cfg.Limits, cfg.Cores)
 	h.readiness.init()
-	now := time.Now
+	clock := timers.Config{Wake: sleeper.Wake, Foreign: cfg.Foreign, TimeWaits: timeWaits}
 	if cfg.Sim != nil {
-		now = cfg.Sim.Now
+		clock.Now = cfg.Sim.Now
 	}
-	h.clock = newClock(now, sleeper.Wake)
-	h.clock.timeWaits = timeWaits{max: cfg.Limits.TimeWait, total: new(atomic.Int64)}
-	h.clock.real, h.clock.foreign = cfg.Sim == nil, cfg.Foreign
+	h.clock, h.foreign = timers.New(clock), cfg.Foreign
 	h.deferred.allowed.Store(cfg.Sim == nil && !cfg.Foreign && !cfg.Forward && !cfg.Prompt)
 	h.ipWrapper.Foreign = cfg.Foreign
 	h.inspected = cfg.Foreign || cfg.Forward
@@ -256,13 +257,22 @@ func (h *Host) fail(i *iface, err error) {
 // abort ends every op and every connection because no device is left. err wraps
 // ENETDOWN and the device's error.
 func (h *Host) abort(err error) {
-	for s := range h.sockets.all() {
+	for s := range h.sockets.All() {
 		s.abort(err)
 	}
 	for op := range h.lingers.All() {
 		op.Sock.(*socket).reset(err) // which ends its close
 	}
-	for s := range h.peers.closing.all() {
+	for s := range h.peers.closing.All() {
 		s.reset(err) // no acknowledgement can arrive any more
 	}
 }
+
+// Now returns the host's time.
+func (h *Host) Now() time.Time { return h.clock.Now() }
+
+// AfterFunc calls f once, d from now, within a turn: f may call Cancel, and
+// must not block.
+func (h *Host) AfterFunc(d time.Duration, f func()) api.Timer { return h.clock.AfterFunc(d, f) }
+
+var _ api.Timers = (*Host)(nil)

@@ -36,7 +36,7 @@ func (h *Host) Close() (err error) {
 	}
 	cores := slices.Clone(h.allCores())
 	slices.Reverse(cores) // a core may send through an earlier one, and the first has the devices
-	if h.clock.real {
+	if h.clock.IsReal() {
 		owes := false
 		for _, c := range cores { // all of them first, because one core's resets may enter the backlog of another
 			c.do(func() {
@@ -73,7 +73,7 @@ func (h *Host) beginClose() {
 // is not reset (see isOver): the peer may not have read the end of the stream yet, and would
 // get an error instead.
 func (h *Host) closeSockets() {
-	for s := range h.sockets.all() {
+	for s := range h.sockets.All() {
 		s.leaveAll()
 		if !s.network.Stream() || s.busy() {
 			s.reset(net.ErrClosed)
@@ -82,7 +82,7 @@ func (h *Host) closeSockets() {
 	}
 	h.endLingers(net.ErrClosed)
 	h.flows.close(net.ErrClosed)
-	for s := range h.peers.closing.all() {
+	for s := range h.peers.closing.All() {
 		if s.flow == nil && s.busy() {
 			s.ep.Abort()
 			s.ep.Close() // the endpoint of an aborted stream is still open
@@ -160,7 +160,7 @@ func (h *Host) stop() error {
 		i.bridge.Discard()
 		err = errors.Join(err, i.dev.Close())
 	}
-	h.clock.clear()
+	h.clock.Clear()
 	close(h.ended)
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
 )
@@ -68,8 +69,8 @@ func (h *Host) beginAdvertising() (stop func(), err error) {
 	}
 	// Only the station that solicits gets the answer, so a flood of solicitations reaches no other.
 	i.bridge.OnSolicitation(func(from hal.MAC) { send(from) })
-	var repeat *timer
-	repeat = h.clock.afterFunc(0, func() {
+	var repeat *timers.Timer
+	repeat = h.clock.AfterFunc(0, func() {
 		if send(hal.MAC{}) {
 			repeat.Reset(advertiseInterval)
 		} else {

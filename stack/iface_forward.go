@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
@@ -15,12 +16,12 @@ import (
 func (h *Host) forward() error {
 	for _, p := range []tcpip.NetworkProtocolNumber{ipv4.ProtocolNumber, ipv6.ProtocolNumber} {
 		for id := range len(h.interfaces) + 1 {
-			if _, err := h.st.SetNICForwarding(tcpip.NICID(loNIC+id), p, true); err != nil {
-				return errno(err)
+			if _, err := h.st.SetNICForwarding(tcpip.NICID(gv.Loopback+id), p, true); err != nil {
+				return gv.Errno(err)
 			}
 		}
 		if err := h.st.SetForwardingDefaultAndAllNICs(p, true); err != nil {
-			return errno(err)
+			return gv.Errno(err)
 		}
 	}
 	return nil
@@ -31,7 +32,7 @@ func (h *Host) forward() error {
 // addresses. So with foreign set, no address counts as the host's own.
 func (h *Host) updateForwarding(foreign bool) {
 	h.foreignFilters = foreign
-	isOwn := func(a netip.Addr) bool { return h.st.CheckLocalAddress(0, protocolOf(a), gvisorAddr(a)) != 0 }
+	isOwn := func(a netip.Addr) bool { return h.st.CheckLocalAddress(0, gv.Protocol(a), gv.Address(a)) != 0 }
 	if foreign {
 		isOwn = nil
 	}

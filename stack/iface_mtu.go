@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -14,7 +15,7 @@ import (
 // takes a lock in some drivers, so the devices are checked once in an interval and not in each turn.
 func (h *Host) checkDevices(now int64) {
 	h.devicesChecked = now
-	if h.clock.foreign {
+	if h.foreign {
 		h.updateForwarding(true) // the program's code may use the stack at any time
 	}
 	for _, i := range h.interfaces {
@@ -71,12 +72,12 @@ func (h *Host) shrinkConnections() {
 		return
 	}
 	h.shrunk = false
-	h.memory.endpoints.all.walk().inTurns(h.clock, func(c *endpointConn) {
+	h.memory.endpoints.all.Walk().InTurns(h.clock, func(c *endpointConn) {
 		if hasEnded(c.ep) {
 			return
 		}
 		nic, local, remote := c.ep.Info().(*stack.TransportEndpointInfo).RegisterNICID, c.id.LocalAddress, c.id.RemoteAddress
-		if r, err := h.st.FindRoute(nic, local, remote, protocolOf(addr(remote)), false); err == nil {
+		if r, err := h.st.FindRoute(nic, local, remote, gv.Protocol(gv.IP(remote)), false); err == nil {
 			c.ep.HandleError(packetTooBig(r.MTU()), nil)
 			r.Release()
 		}

@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"syscall"
 	"time"
+
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 )
 
 // A host moves if its cable is put into another network, if its machine wakes up elsewhere, or if its virtual machine
@@ -23,11 +25,11 @@ const (
 
 // beginWatch calls watch for an interface from now on, unless it can neither move nor get addresses from its network.
 func (h *Host) beginWatch(i *iface) {
-	if h.isSecondary() || i.dhcp == nil && !i.slaac && (!h.clock.real || i.dev.Info().InProcess) {
+	if h.isSecondary() || i.dhcp == nil && !i.slaac && (!h.clock.IsReal() || i.dev.Info().InProcess) {
 		return
 	}
 	last := h.Now()
-	i.watch = h.clock.afterFunc(0, func() {
+	i.watch = h.clock.AfterFunc(0, func() {
 		if i.failed != nil {
 			return
 		}
@@ -94,8 +96,8 @@ func (h *Host) abortConnections(local netip.Addr) {
 		h.onOtherCores(func(c *Host) { c.abortConnections(local) })
 	}
 	err := fmt.Errorf("%w: the host has moved to a network where it does not have the address %v", syscall.ECONNABORTED, local)
-	h.sockets.walk().inTurns(h.clock, func(s *socket) {
-		if s.network.Stream() && (s.connected || s.dialed) && s.failure == nil && addr(s.localAddress().Addr).Unmap() == local {
+	h.sockets.Walk().InTurns(h.clock, func(s *socket) {
+		if s.network.Stream() && (s.connected || s.dialed) && s.failure == nil && gv.IP(s.localAddress().Addr).Unmap() == local {
 			s.abort(err)
 		}
 	}, nil)

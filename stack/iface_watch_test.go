@@ -9,6 +9,7 @@ import (
 
 	"github.com/insomniacslk/dhcp/dhcpv4"
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 )
 
 // A plug is a device whose link the test sets.
@@ -155,8 +156,8 @@ func TestLinkComesUpLate(t *testing.T) {
 // gateway returns the next hop of the host's route to an address.
 func (w *world) gateway(to string) netip.Addr {
 	for _, r := range w.h.st.GetRouteTable() {
-		if r.Destination.Contains(gvisorAddr(netip.MustParseAddr(to))) {
-			return addr(r.Gateway)
+		if r.Destination.Contains(gv.Address(netip.MustParseAddr(to))) {
+			return gv.IP(r.Gateway)
 		}
 	}
 	return netip.Addr{}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
@@ -110,13 +111,13 @@ func (s *socket) intercept(cfg api.InterceptConfig) error {
 	if err := h.beginTransit(); err != nil {
 		return err
 	}
-	if err := s.ep.Bind(tcpip.FullAddress{Addr: gvisorAddr(loopback)}); err != nil {
-		return errno(err)
+	if err := s.ep.Bind(tcpip.FullAddress{Addr: gv.Address(loopback)}); err != nil {
+		return gv.Errno(err)
 	}
 	if s.network.Stream() {
 		// gVisor uses SYN cookies for the last place but one, and would not find the connection again.
 		if err := s.ep.Listen(cfg.Backlog + 2); err != nil {
-			return errno(err)
+			return gv.Errno(err)
 		}
 	}
 	s.interceptor = in
@@ -190,7 +191,7 @@ func (h *Host) interceptPacket(transport tcpip.TransportProtocolNumber, id stack
 			h.bridgeOf(pkt.NICID).Drop(dropInterceptFull)
 			return
 		}
-		if own, _ := in.peers().count(peerOf(addr(id.RemoteAddress))); transport == udp.ProtocolNumber && own >= h.limits.ConnsPerPeer {
+		if own, _ := in.peers().count(peerOf(gv.IP(id.RemoteAddress))); transport == udp.ProtocolNumber && own >= h.limits.ConnsPerPeer {
 			h.bridgeOf(pkt.NICID).Drop(dropConnections)
 			return
 		}
@@ -202,7 +203,7 @@ func (h *Host) interceptPacket(transport tcpip.TransportProtocolNumber, id stack
 // interceptReset gets the addresses of a handshake in which the peer has sent a reset. collect ends the
 // request when TCP has processed the segment.
 func (h *Host) interceptReset(id stack.TransportEndpointID) {
-	in := h.intercepts.sockets[interceptKey{tcp.ProtocolNumber, protocolOf(addr(id.RemoteAddress))}]
+	in := h.intercepts.sockets[interceptKey{tcp.ProtocolNumber, gv.Protocol(gv.IP(id.RemoteAddress))}]
 	if in == nil {
 		return
 	}

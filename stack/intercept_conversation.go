@@ -6,6 +6,8 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -29,9 +31,9 @@ type conversation struct {
 	peer          netip.Addr
 	id            stack.TransportEndpointID
 	nic           tcpip.NICID
-	headers       []byte // IP and UDP, of the first datagram: see refuse
-	seen          uint64 // datagrams at the last call of wasUsed
-	idle          *timer // nil: InterceptConfig.Idle is zero
+	headers       []byte        // IP and UDP, of the first datagram: see refuse
+	seen          uint64        // datagrams at the last call of wasUsed
+	idle          *timers.Timer // nil: InterceptConfig.Idle is zero
 	inAll, inPeer *list.Element
 }
 
@@ -53,7 +55,7 @@ func (cs *conversations) begin(r *request) {
 	c.inAll, c.inPeer = cs.all.PushBack(c), own.PushBack(c)
 	s.conversation = c
 	if d, seen := r.in.cfg.Idle, c.seen; d > 0 {
-		c.idle = s.h.clock.afterFunc(d, func() {
+		c.idle = s.h.clock.AfterFunc(d, func() {
 			if c.datagrams() == seen {
 				c.expire()
 				return
@@ -127,7 +129,7 @@ func (c *conversation) refuse() {
 	defer pkt.DecRef()
 	pkt.NetworkHeader().Consume(len(c.headers) - header.UDPMinimumSize)
 	pkt.TransportHeader().Consume(header.UDPMinimumSize)
-	pkt.NICID, pkt.NetworkProtocolNumber, pkt.TransportProtocolNumber = c.nic, protocolOf(c.peer), udp.ProtocolNumber
+	pkt.NICID, pkt.NetworkProtocolNumber, pkt.TransportProtocolNumber = c.nic, gv.Protocol(c.peer), udp.ProtocolNumber
 	c.s.h.refuse(udp.ProtocolNumber, c.id, pkt)
 }
 

@@ -8,6 +8,8 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
@@ -25,7 +27,7 @@ type request struct {
 	local, peer netip.AddrPort
 	packets     []*stack.PacketBuffer // the last SYN, or the first datagrams
 	bytes       int                   // in packets
-	timer       *timer
+	timer       *timers.Timer
 	s           *socket // which an accept has returned; nil: none yet
 	shaking     bool    // the program has accepted it, and the handshake of TCP is under way
 	giveBack    func()  // ends the use of the borrowed address in the handshake
@@ -46,7 +48,7 @@ func (in *interceptor) newRequest(id stack.TransportEndpointID, nic tcpip.NICID)
 		local: h.addrPort(tcpip.FullAddress{NIC: nic, Addr: id.LocalAddress, Port: id.LocalPort}),
 		peer:  h.addrPort(tcpip.FullAddress{NIC: nic, Addr: id.RemoteAddress, Port: id.RemotePort}),
 	}
-	r.timer = h.clock.afterFunc(in.cfg.Timeout, func() { r.refuse(syscall.ETIMEDOUT) })
+	r.timer = h.clock.AfterFunc(in.cfg.Timeout, func() { r.refuse(syscall.ETIMEDOUT) })
 	in.requests[id] = r
 	in.waiting = append(in.waiting, r)
 	in.peers().add(r.countedPeer())
@@ -81,9 +83,9 @@ func (r *request) release() {
 // open makes the socket that an accept returns. Its endpoint is never used: establish replaces it.
 func (r *request) open() error {
 	l, wq := r.in.s, new(waiter.Queue)
-	ep, err := l.h.st.NewEndpoint(r.transport(), protocolOf(r.peer.Addr()), wq)
+	ep, err := l.h.st.NewEndpoint(r.transport(), gv.Protocol(r.peer.Addr()), wq)
 	if err != nil {
-		return errno(err)
+		return gv.Errno(err)
 	}
 	r.s = l.h.newSocket(l.network, ep, wq)
 	r.s.request = r
@@ -125,9 +127,9 @@ func (r *request) accept() {
 	}
 	h := r.in.s.h
 	r.giveBack = h.intercepts.transit.Borrow(r.nic, r.id.LocalAddress)
-	route, err := h.st.FindRoute(r.nic, r.id.LocalAddress, r.id.RemoteAddress, protocolOf(r.peer.Addr()), false)
+	route, err := h.st.FindRoute(r.nic, r.id.LocalAddress, r.id.RemoteAddress, gv.Protocol(r.peer.Addr()), false)
 	if err != nil {
-		r.end(errno(err))
+		r.end(gv.Errno(err))
 		return
 	}
 	route.Release()
@@ -147,7 +149,7 @@ const handshakeInterval = time.Second
 
 // checkHandshake ends the request if its handshake fails, or is not over after left.
 func (r *request) checkHandshake(left time.Duration) {
-	r.timer = r.in.s.h.clock.afterFunc(min(left, handshakeInterval), func() {
+	r.timer = r.in.s.h.clock.AfterFunc(min(left, handshakeInterval), func() {
 		switch left -= handshakeInterval; {
 		case r.endIfFailed():
 		case left <= 0:
@@ -175,7 +177,7 @@ func (r *request) acceptDatagrams() {
 		ep, err = udp.NewForwarderRequest(h.st, r.id, r.packets[0]).CreateEndpoint(wq)
 	})
 	if err != nil {
-		r.end(errno(err))
+		r.end(gv.Errno(err))
 		return
 	}
 	for _, pkt := range r.packets[1:] {

@@ -10,6 +10,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 )
 
 // behind returns a client, and a gateway that intercepts its connections.
@@ -95,7 +96,7 @@ func TestInterceptedAddressIsReturned(t *testing.T) {
 	await(t, client, connect)
 	isBorrowed := func() (borrowed bool) {
 		gateway.do(func() {
-			route, err := gateway.st.FindRoute(0, gvisorAddr(to.Addr()), gvisorAddr(r.Peer.Addr()), protocolOf(to.Addr()), false)
+			route, err := gateway.st.FindRoute(0, gv.Address(to.Addr()), gv.Address(r.Peer.Addr()), gv.Protocol(to.Addr()), false)
 			if borrowed = err == nil; borrowed {
 				route.Release()
 			}

@@ -358,3 +358,10 @@ func sum(init uint16, b []byte) uint16 {
 	}
 	return uint16(s)
 }
+
+// newestSocket returns the open socket that was made last.
+func (h *Host) newestSocket() (newest *socket) {
+	for newest = range h.sockets.All() {
+	}
+	return newest
+}

@@ -44,7 +44,7 @@ func (h *Host) stackOptions(cfg Config, secret []byte) stack.Options {
 			h.tcpProtocol(cfg), udp.NewProtocol, icmp.NewProtocol4, icmp.NewProtocol6,
 		},
 		HandleLocal: true,
-		Clock:       stackClock{h.clock},
+		Clock:       h.clock.ForStack(),
 		NUDDisp:     &h.neighbors,
 	}
 	if cfg.Sim != nil {

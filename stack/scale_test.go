@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/roster"
 )
 
 // A crowd is a world whose host has many connections. It counts how many of them the host visits.
@@ -23,17 +24,17 @@ func newCrowd(t *testing.T, cfg Config) *crowd {
 	c := &crowd{testPeer: newWorld(t, 1).newPeer(cfg, "IPv4")}
 	c.listen()
 	c.do(api.Request{Kind: api.KindListen, Sock: c.listener, Backlog: 1000})
-	c.h.clock.now = func() time.Time { c.observe(); return c.readClock() }
+	c.onClock = c.observe
 	return c
 }
 
 func (c *crowd) visits() int {
 	h, blocked := c.h, 0
 	for _, l := range h.flows.blocked.lines {
-		blocked += l.visits
+		blocked += l.Visits()
 	}
-	return blocked + h.sockets.visits + h.sockets.unconnected.visits + h.peers.closing.visits + h.flows.toAccept.visits +
-		h.memory.small.visits + h.memory.endpoints.all.visits + h.memory.endpoints.active.visits
+	return blocked + h.sockets.Visits() + h.sockets.unconnected.Visits() + h.peers.closing.Visits() + h.flows.toAccept.Visits() +
+		h.memory.small.Visits() + h.memory.endpoints.all.Visits() + h.memory.endpoints.active.Visits()
 }
 
 // observe is called whenever the host reads its clock, which it does at the start of a turn, and after it has unlocked one.
@@ -144,7 +145,7 @@ var chores = []struct {
 }
 
 func TestTurnsVisitFewConnections(t *testing.T) {
-	const n = 5 * turnConns
+	const n = 5 * roster.StepSize
 	forEachTCP(t, func(t *testing.T, cfg Config) {
 		cfg.Limits = Limits{Conns: n + 1, MemoryPerPeer: 256 << 10}
 		c := newCrowd(t, cfg)
@@ -155,7 +156,7 @@ func TestTurnsVisitFewConnections(t *testing.T) {
 			c.longest = 0
 			chore.do(c)
 			c.settle()
-			if all := c.visits() - before; c.longest > 4*turnConns || !chore.visitsAll && all > n/10 {
+			if all := c.visits() - before; c.longest > 4*roster.StepSize || !chore.visitsAll && all > n/10 {
 				t.Errorf("%s: %d visits to %d connections, %d of them in one turn", chore.name, all, n, c.longest)
 			}
 		}
@@ -164,7 +165,7 @@ func TestTurnsVisitFewConnections(t *testing.T) {
 
 // A host writes to all its connections while its device is full. The turns that follow do not try each of them.
 func TestTurnsVisitFewBlockedFlows(t *testing.T) {
-	const n = 5 * turnConns
+	const n = 5 * roster.StepSize
 	c := newCrowd(t, Config{})
 	c.add(n, 2)
 	c.acks = false

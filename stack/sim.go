@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/stack/internal/settle"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
 )
 
 // Sim is the time and randomness of a simulated host. Such a host has no goroutine:
@@ -35,8 +36,8 @@ func (h *Host) DriveOps() (next time.Time, ok bool) {
 				return time.Time{}, false
 			}
 			again = again || ran && h.core != nil
-			if ns := c.clock.next(); ns != never && (!ok || c.clock.time(ns).Before(next)) {
-				next, ok = c.clock.time(ns), true
+			if ns := c.clock.Next(); ns != timers.Never && (!ok || c.clock.Time(ns).Before(next)) {
+				next, ok = c.clock.Time(ns), true
 			}
 		}
 	}
@@ -51,7 +52,7 @@ func (h *Host) runTurns() (ran, closed bool) {
 	for ; !closed && h.needsTurn(); ran = true {
 		h.turn.Lock()
 		h.runTurn(forWork)
-		h.clock.unfreeze()
+		h.clock.Unfreeze()
 		closed = h.closed && h.mailbox.count.Load() == 0
 		h.turn.Unlock()
 	}

@@ -6,6 +6,8 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -35,9 +37,9 @@ type socket struct {
 	reads, writes, accepts, connects waitList
 
 	number        uint64
-	listed        place[socket]  // in Host.sockets, and after its close in peers.closing
-	ep            tcpip.Endpoint // nil if it has a flow
-	*endpointOnly                // likewise
+	listed        roster.Place[socket] // in Host.sockets, and after its close in peers.closing
+	ep            tcpip.Endpoint       // nil if it has a flow
+	*endpointOnly                      // likewise
 
 	interceptor  *interceptor  // of a socket that intercepts
 	request      *request      // of a socket that an interceptor has returned, until the program accepts it
@@ -76,8 +78,8 @@ type endpointOnly struct {
 
 	portIsIPv4 bool // its port is reserved for IPv4 only, even if the socket is of both IP versions
 
-	inUnconnected place[socket] // see socketTable
-	conn          *endpointConn // of a stream on gVisor's TCP, once it is dialed or accepted
+	inUnconnected roster.Place[socket] // see socketTable
+	conn          *endpointConn        // of a stream on gVisor's TCP, once it is dialed or accepted
 
 	// Of a stream of a host with several cores.
 	forAllCores bool         // if it listens, it does so on all of them
@@ -104,7 +106,7 @@ func (h *Host) newSocket(n api.Network, ep tcpip.Endpoint, wq *waiter.Queue) *so
 	for _, l := range s.lists() {
 		l.count = &h.sockets.waiting
 	}
-	h.sockets.add(&s.listed, s)
+	h.sockets.Add(&s.listed, s)
 	return s
 }
 
@@ -130,7 +132,7 @@ func (h *Host) open(op *api.Op) {
 	wq := new(waiter.Queue)
 	ep, err := h.st.NewEndpoint(transport, network, wq)
 	if err != nil {
-		finish(op, errno(err))
+		finish(op, gv.Errno(err))
 		return
 	}
 	ep.SocketOptions().SetV6Only(op.Network == api.TCP6 || op.Network == api.UDP6)
@@ -202,10 +204,10 @@ func (s *socket) bind(op *api.Op) {
 	s.updateClaim()
 	s.loopback = s.loopback || err == nil && op.Addr.Addr().Unmap().IsLoopback()
 	s.names(op)
-	if ip := op.Addr.Addr(); ip.Unmap().IsMulticast() || at.Addr == header.IPv4Broadcast || s.h.st.IsSubnetBroadcast(0, protocolOf(ip), at.Addr) {
+	if ip := op.Addr.Addr(); ip.Unmap().IsMulticast() || at.Addr == header.IPv4Broadcast || s.h.st.IsSubnetBroadcast(0, gv.Protocol(ip), at.Addr) {
 		s.allowsFastSend = false // these are no source addresses
 	}
-	finish(op, noPort(err, syscall.EADDRINUSE))
+	finish(op, gv.PortErrno(err, syscall.EADDRINUSE))
 }
 
 // names fills in the addresses of the socket.

@@ -10,6 +10,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/optiontable"
 	"github.com/ringtail-net/ringtail/stack/internal/congestion"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/workaround"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -36,7 +37,7 @@ func (s *socket) setOption(o api.Option) error {
 		so.SetLinger(lingerOf(o))
 	case api.UserTimeout:
 		timeout := tcpip.TCPUserTimeoutOption(o)
-		return errno(s.ep.SetSockOpt(&timeout))
+		return gv.Errno(s.ep.SetSockOpt(&timeout))
 	case api.ReadBuffer:
 		s.fixedReadBuffer = true
 		so.SetReceiveBufferSize(int64(clampSize(max(int(o), s.leastReadBuffer()))), true)
@@ -55,13 +56,13 @@ func (s *socket) setOption(o api.Option) error {
 	case api.TTL:
 		s.allowsFastSend = false
 		if err := s.ep.SetSockOptInt(tcpip.IPv4TTLOption, int(o)); err != nil {
-			return errno(err)
+			return gv.Errno(err)
 		}
-		return errno(s.ep.SetSockOptInt(tcpip.IPv6HopLimitOption, int(o)))
+		return gv.Errno(s.ep.SetSockOptInt(tcpip.IPv6HopLimitOption, int(o)))
 	case api.MulticastTTL:
-		return errno(s.ep.SetSockOptInt(tcpip.MulticastTTLOption, int(o)))
+		return gv.Errno(s.ep.SetSockOptInt(tcpip.MulticastTTLOption, int(o)))
 	case api.MaxSegment:
-		return errno(s.ep.SetSockOptInt(tcpip.MaxSegOption, int(o)))
+		return gv.Errno(s.ep.SetSockOptInt(tcpip.MaxSegOption, int(o)))
 	case api.PushCompletion:
 		return s.setCompletion(o)
 	case api.InterceptConfig:
@@ -72,7 +73,7 @@ func (s *socket) setOption(o api.Option) error {
 		if s.h.flows.on && slices.Contains(congestion.Names, string(o)) {
 			s.congestion, err = string(o), nil
 		}
-		return errno(err)
+		return gv.Errno(err)
 	default:
 		return syscall.ENOPROTOOPT
 	}
@@ -119,18 +120,18 @@ func (s *socket) setKeepAlive(k api.KeepAlive) error {
 	if k.Idle > 0 {
 		idle := tcpip.KeepaliveIdleOption(k.Idle)
 		if err := s.ep.SetSockOpt(&idle); err != nil {
-			return errno(err)
+			return gv.Errno(err)
 		}
 	}
 	if k.Interval > 0 {
 		interval := tcpip.KeepaliveIntervalOption(k.Interval)
 		if err := s.ep.SetSockOpt(&interval); err != nil {
-			return errno(err)
+			return gv.Errno(err)
 		}
 	}
 	if k.Count > 0 {
 		if err := s.ep.SetSockOptInt(tcpip.KeepaliveCountOption, k.Count); err != nil {
-			return errno(err)
+			return gv.Errno(err)
 		}
 	}
 	s.ep.SocketOptions().SetKeepAlive(k.On)
@@ -156,7 +157,7 @@ func (s *socket) option(o api.Option) (api.Option, error) {
 	so := s.ep.SocketOptions()
 	number := func(opt tcpip.SockOptInt) (int, error) {
 		n, err := s.ep.GetSockOptInt(opt)
-		return n, errno(err)
+		return n, gv.Errno(err)
 	}
 	switch o := o.(type) {
 	case api.NoDelay:
@@ -166,7 +167,7 @@ func (s *socket) option(o api.Option) (api.Option, error) {
 	case api.UserTimeout:
 		var timeout tcpip.TCPUserTimeoutOption
 		err := s.ep.GetSockOpt(&timeout)
-		return api.UserTimeout(timeout), errno(err)
+		return api.UserTimeout(timeout), gv.Errno(err)
 	case api.ReadBuffer:
 		return api.ReadBuffer(so.GetReceiveBufferSize()), nil
 	case api.WriteBuffer:
@@ -200,11 +201,11 @@ func (s *socket) option(o api.Option) (api.Option, error) {
 		}
 		var c tcpip.CongestionControlOption
 		err := s.ep.GetSockOpt(&c)
-		return api.Congestion(c), errno(err)
+		return api.Congestion(c), gv.Errno(err)
 	case api.RACK: // set for all sockets, by Config.RACK
 		var r tcpip.TCPRecovery
 		err := s.h.st.TransportProtocolOption(tcp.ProtocolNumber, &r)
-		return api.RACK(s.h.flows.on || r&tcpip.TCPRACKLossDetection != 0), errno(err)
+		return api.RACK(s.h.flows.on || r&tcpip.TCPRACKLossDetection != 0), gv.Errno(err)
 	default:
 		return o, syscall.ENOPROTOOPT
 	}

@@ -2,6 +2,7 @@ package stack
 
 import (
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
@@ -30,7 +31,7 @@ func (s *socket) connectEndpoint(to tcpip.FullAddress) tcpip.Error {
 
 // connectWildcardStream connects a stream that is bound to the wildcard. The endpoint gets the source address of its route.
 func (s *socket) connectWildcardStream(to tcpip.FullAddress, port uint16) tcpip.Error {
-	st, network := s.h.st, protocolOf(addr(to.Addr))
+	st, network := s.h.st, gv.Protocol(gv.IP(to.Addr))
 	r, err := st.FindRoute(to.NIC, tcpip.Address{}, to.Addr, network, false)
 	if err != nil {
 		return s.ep.Connect(to) // fails too
@@ -60,7 +61,7 @@ func (s *socket) connectWildcardStream(to tcpip.FullAddress, port uint16) tcpip.
 // wildcard, but it is for IPv4 only while its peer is an IPv4 address.
 func (s *socket) connectDualStackDatagrams(to tcpip.FullAddress, port uint16) tcpip.Error {
 	err := s.ep.Connect(to)
-	if is4 := addr(to.Addr).Is4(); err == nil && is4 != s.portIsIPv4 {
+	if is4 := gv.IP(to.Addr).Is4(); err == nil && is4 != s.portIsIPv4 {
 		r := s.reservation(ipv6.ProtocolNumber, tcpip.Address{}, port)
 		if s.portIsIPv4 = is4; is4 {
 			s.h.st.ReleasePort(r)

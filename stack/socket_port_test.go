@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
 )
 
 // bindExclusively returns the result of a bind that any reservation of the port prevents, in either IP version.
@@ -104,7 +105,7 @@ func TestConnectedSocketFreesItsPort(t *testing.T) {
 					}
 				}
 				closeSocket(t, h, s)
-				time.Sleep(2 * timeWaitDuration) // of virtual time
+				time.Sleep(2 * timers.TimeWait) // of virtual time
 				if err := bindExclusively(t, h, network, port); err != nil {
 					t.Errorf("%s: a bind after the close: %v", name, err)
 				}
@@ -146,7 +147,7 @@ func TestDuplicateConnectionFreesItsPort(t *testing.T) {
 		for _, s := range sockets {
 			closeSocket(t, h, s)
 		}
-		time.Sleep(2 * timeWaitDuration) // of virtual time
+		time.Sleep(2 * timers.TimeWait) // of virtual time
 		if err := bindExclusively(t, h, api.TCP, 4000); err != nil {
 			t.Errorf("a bind after the close: %v", err)
 		}

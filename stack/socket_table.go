@@ -4,13 +4,14 @@ import (
 	"slices"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/roster"
 )
 
 // A socketTable has the open sockets of a core. Its indexes and counts keep the cost of a bind and of statistics independent
 // of the number of connections. The zero value is empty. It is used under the lock of the turn only.
 type socketTable struct {
-	roster[socket]
-	unconnected roster[socket]       // listeners, and the other sockets that have no peer yet
+	roster.List[socket]
+	unconnected roster.List[socket]  // listeners, and the other sockets that have no peer yet
 	byPort      map[uint16][]*socket // the streams that have a port and were not accepted
 
 	copies  int // of listeners of other cores
@@ -25,9 +26,9 @@ func (t *socketTable) update(s *socket) {
 		return // the call has failed
 	}
 	if s.dialed || s.peer.IsValid() {
-		t.unconnected.remove(&s.inUnconnected)
+		t.unconnected.Remove(&s.inUnconnected)
 	} else {
-		t.unconnected.add(&s.inUnconnected, s)
+		t.unconnected.Add(&s.inUnconnected, s)
 	}
 	if s.network.Stream() {
 		t.setPort(s, s.localAddress().Port)
@@ -55,10 +56,10 @@ func (t *socketTable) setPort(s *socket, port uint16) {
 
 // forget removes s from the table and its indexes.
 func (t *socketTable) forget(s *socket) {
-	t.remove(&s.listed)
+	t.Remove(&s.listed)
 	t.setPort(s, 0)
 	if s.endpointOnly != nil {
-		t.unconnected.remove(&s.inUnconnected)
+		t.unconnected.Remove(&s.inUnconnected)
 	}
 	if s.isCopy() {
 		t.copies--

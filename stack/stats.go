@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
@@ -153,7 +155,7 @@ func (h *Host) Stats() Stats {
 	s := h.Counters()
 	s.Conns = make([]ConnStats, 0, s.Sockets)
 	for _, c := range h.allCores() {
-		s.Conns = appendConns(s.Conns, c, &c.sockets.roster, (*socket).appendOpen)
+		s.Conns = appendConns(s.Conns, c, &c.sockets.List, (*socket).appendOpen)
 		s.Unowned = c.appendUnowned(s.Unowned)
 	}
 	return s
@@ -174,15 +176,15 @@ func (h *Host) coreCounters() Stats {
 	h.updateEndpointCounts()
 	h.inTurn(func() {
 		s.Settle, s.Turns = h.settle.Name(), h.turns
-		s.Sockets, s.Waiting = h.sockets.n-h.sockets.copies, h.sockets.waiting+h.lingers.Len()
+		s.Sockets, s.Waiting = h.sockets.Len()-h.sockets.copies, h.sockets.waiting+h.lingers.Len()
 		if h.core != nil {
 			h.core.accepting.Lock()
 			s.Waiting += h.sockets.sharedAccepts
 			h.core.accepting.Unlock()
 		}
 		_, s.PeerConns = h.peers.counts.count(netip.Addr{})
-		s.TimeWaits, _ = h.clock.countTimeWaits()
-		s.Memory, s.SmallBuffers = h.memory.total.bytes, h.memory.small.n+h.memory.endpoints.small
+		s.TimeWaits, _ = h.clock.TimeWaits()
+		s.Memory, s.SmallBuffers = h.memory.total.bytes, h.memory.small.Len()+h.memory.endpoints.small
 		for _, i := range h.interfaces {
 			s.Interfaces = append(s.Interfaces, i.stats())
 		}
@@ -211,14 +213,14 @@ func (h *Host) updateEndpointCounts() {
 
 // visitInSteps walks a roster of h for a caller that does not hold the turn. It takes the turn for one step at a time, and
 // calls between after each step.
-func visitInSteps[T any](h *Host, r *roster[T], visit func(*T), between func()) {
-	var w *walk[T]
+func visitInSteps[T any](h *Host, r *roster.List[T], visit func(*T), between func()) {
+	var w *roster.Walk[T]
 	for ended := false; !ended; between() {
 		h.inTurn(func() {
 			if w == nil {
-				w = r.walk()
+				w = r.Walk()
 			}
-			ended = w.step(visit)
+			ended = w.Step(visit)
 		})
 	}
 }
@@ -255,9 +257,9 @@ func (i *iface) stats() InterfaceStats {
 func (h *Host) routeStats() []RouteStats {
 	list := []RouteStats{}
 	for _, r := range h.st.GetRouteTable() {
-		to := netip.PrefixFrom(addr(r.Destination.ID()), r.Destination.Prefix())
+		to := netip.PrefixFrom(gv.IP(r.Destination.ID()), r.Destination.Prefix())
 		if i := h.interfaceOf(r.NIC); i != nil && to.String() != "224.0.0.0/4" && to.String() != "ff00::/8" {
-			list = append(list, RouteStats{To: to, Via: addr(r.Gateway), Interface: i.name})
+			list = append(list, RouteStats{To: to, Via: gv.IP(r.Gateway), Interface: i.name})
 		}
 	}
 	return list
@@ -273,7 +275,7 @@ func (h *Host) neighborStats(i *iface) []NeighborStats {
 			continue // the interface does not have that family
 		}
 		for _, e := range entries {
-			n := NeighborStats{Addr: addr(e.Addr), State: "unknown"}
+			n := NeighborStats{Addr: gv.IP(e.Addr), State: "unknown"}
 			if len(e.LinkAddr) > 0 {
 				n.MAC = e.LinkAddr.String()
 			}

@@ -5,6 +5,8 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/congestion"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
+	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
@@ -26,7 +28,7 @@ func (h *Host) Listeners() []ConnStats {
 
 // appendConns appends what add appends for each member of a roster of h. The caller does not hold the turn. The list
 // grows between the steps, because copying a long one takes milliseconds.
-func appendConns[T any](list []ConnStats, h *Host, r *roster[T], add func(*T, []ConnStats) []ConnStats) []ConnStats {
+func appendConns[T any](list []ConnStats, h *Host, r *roster.List[T], add func(*T, []ConnStats) []ConnStats) []ConnStats {
 	var step []ConnStats
 	visitInSteps(h, r, func(v *T) { step = add(v, step) }, func() { list, step = append(list, step...), step[:0] })
 	return list
@@ -78,11 +80,11 @@ func (s *socket) stats() ConnStats {
 	c.RecvQueue = s.unread()
 	for op := range s.writes.All() {
 		if op.Batch == nil {
-			c.WritePending += newSource(op.Bufs).left - op.N
+			c.WritePending += opbuf.Len(op.Bufs) - op.N
 			continue
 		}
 		for _, m := range op.Batch[op.N:] { // here N counts datagrams
-			c.WritePending += newSource(m.Buffers).left
+			c.WritePending += opbuf.Len(m.Buffers)
 		}
 	}
 	if !s.network.Stream() {

@@ -88,7 +88,7 @@ func sumCounterMap(m *tcpip.IntegralStatCounterMap) (n uint64) {
 func (h *Host) protocolStats(s *Stats) {
 	st := h.st.Stats()
 	t := &st.TCP
-	_, short := h.clock.countTimeWaits()
+	_, short := h.clock.TimeWaits()
 	full := t.ListenOverflowSynDrop.Value() + t.ListenOverflowAckDrop.Value()
 	fs, own := &h.flows, &h.flows.shared.Totals
 	s.TCP = TCPStats{

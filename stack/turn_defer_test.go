@@ -245,7 +245,7 @@ func TestPostedOpsAreExecuted(t *testing.T) {
 				synctest.Wait()
 			}
 			op, done := api.NewOp(), make(chan struct{})
-			op.Request = api.Request{Kind: api.KindWrite, Sock: a.sockets.last().of, Bufs: [][]byte{make([]byte, 10)}}
+			op.Request = api.Request{Kind: api.KindWrite, Sock: a.newestSocket(), Bufs: [][]byte{make([]byte, 10)}}
 			op.Done = func(*api.Op) { close(done) }
 			begin := time.Now()
 			a.Post(op)
@@ -266,7 +266,7 @@ func TestPostedOpsHaveATimeLimit(t *testing.T) {
 		synctest.Wait()
 		for range 2 {
 			op := api.NewOp()
-			op.Request = api.Request{Kind: api.KindWrite, Sock: a.sockets.last().of, Bufs: [][]byte{make([]byte, 10)}}
+			op.Request = api.Request{Kind: api.KindWrite, Sock: a.newestSocket(), Bufs: [][]byte{make([]byte, 10)}}
 			op.Done = func(*api.Op) {}
 			a.Post(op)
 			time.Sleep(leader.PollerDelay / 3)
@@ -281,7 +281,7 @@ func TestPostedOpsHaveATimeLimit(t *testing.T) {
 func TestPostAfterClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a, _ := newConnPair(t, Config{})
-		sock := a.sockets.last().of
+		sock := a.newestSocket()
 		if err := a.Close(); err != nil {
 			t.Fatal(err)
 		}

@@ -4,6 +4,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/direct"
 	"github.com/ringtail-net/ringtail/internal/draining"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 )
 
@@ -27,9 +28,9 @@ func (s *socket) enter() bool {
 
 // leave unlocks the turn. It then does the work that the call has made, or that others have left to it meanwhile.
 func (h *Host) leave() {
-	now := h.clock.unfreeze()
+	now := h.clock.Unfreeze()
 	h.turn.Unlock()
-	if h.hasUrgentWork() || now != 0 && h.clock.next() <= now {
+	if h.hasUrgentWork() || now != 0 && h.clock.Next() <= now {
 		h.runPending()
 	}
 }
@@ -55,7 +56,7 @@ func (s *socket) writeAtOnce(p []byte, more [][]byte, n int, when direct.When) b
 	if f.followLevel(); n > f.WriteRoom() {
 		return false
 	}
-	now := h.clock.freeze()
+	now := h.clock.Freeze()
 	f.Append(p, now)
 	for _, b := range more {
 		f.Append(b, now)
@@ -139,7 +140,7 @@ func (s *socket) beginRead(r direct.Reader) bool {
 	case f.Unread() == 0:
 		return false
 	default:
-		s.h.clock.freeze()
+		s.h.clock.Freeze()
 		f.setReader(r)
 		f.room = r.Alloc(f.Unread())
 		f.completeRead()
@@ -173,7 +174,7 @@ func (h *Host) tryDirect(op *api.Op) bool {
 		ok = false
 	case op.Kind == api.KindRead:
 		if s.endReader(); f.IsReadable() {
-			h.clock.freeze()
+			h.clock.Freeze()
 		}
 		if s.reads.Len() > 0 || !f.read(op) {
 			s.reads.Push(op)
@@ -182,7 +183,7 @@ func (h *Host) tryDirect(op *api.Op) bool {
 		op.Complete()
 		f.endReadAtOnce()
 	default:
-		n := newSource(op.Bufs).left
+		n := opbuf.Len(op.Bufs)
 		if ok = s.writeAtOnce(nil, op.Bufs, n, direct.Now); ok {
 			op.N = n
 			op.Complete()

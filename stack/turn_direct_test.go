@@ -225,7 +225,7 @@ func TestRunPostedDuringDirectRead(t *testing.T) {
 		tk.token(tk.client.Push(tk.near, api.SGAOf([]byte("a")))) // its completion makes the next push wait for more
 		tk.token(tk.client.Push(tk.near, api.SGAOf([]byte("b"))))
 		read := api.NewOp()
-		read.Request = api.Request{Kind: api.KindRead, Sock: a.sockets.last().of, Bufs: [][]byte{make([]byte, 1)}}
+		read.Request = api.Request{Kind: api.KindRead, Sock: a.newestSocket(), Bufs: [][]byte{make([]byte, 1)}}
 		read.Done = func(*api.Op) { a.RunPosted() } // as another goroutine could at this moment
 		start := time.Now()
 		a.Post(read)

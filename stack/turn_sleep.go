@@ -9,6 +9,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/leader"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
 )
 
 func init() {
@@ -101,21 +102,14 @@ func (h *Host) Wake() {
 // deadline, and then checks for work. A goroutine that makes work checks that deadline afterwards
 // (timer.Reset, Host.Post).
 func (h *Host) sleep(deadline time.Time) error {
-	until := int64(never)
+	until := int64(timers.Never)
 	if !deadline.IsZero() {
-		until = int64(deadline.Sub(h.clock.base))
+		until = h.clock.Offset(deadline)
 	}
-	defer h.clock.sleepUntil.Store(awake)
-	for {
-		h.clock.sleepUntil.Store(until)
-		next := h.clock.next()
-		if next >= until {
-			break
-		}
-		until = next
-	}
+	defer h.clock.EndSleep()
+	until = h.clock.BeginSleep(until)
 	if h.needsTurn() || h.deferred.needsTurn() {
-		h.clock.sleepUntil.Store(awake) // turns may defer work again: this goroutine runs the next one
+		h.clock.EndSleep() // turns may defer work again: this goroutine runs the next one
 		h.awaitTurn()
 		return nil
 	}
@@ -123,8 +117,8 @@ func (h *Host) sleep(deadline time.Time) error {
 		h.promoteOthers()
 	}
 	var wake time.Time
-	if until != never {
-		wake = h.clock.time(until)
+	if until != timers.Never {
+		wake = h.clock.Time(until)
 	}
 	h.looking.Lock()
 	defer h.looking.Unlock()

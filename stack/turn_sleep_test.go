@@ -141,7 +141,7 @@ func TestSleepWaitsForTheTurn(t *testing.T) {
 	case <-time.After(20 * time.Millisecond):
 	}
 	testenv.WaitUntil(t, "a goroutine that waits for a turn does not count as asleep, since turns may defer work to it", func() bool {
-		return h.clock.sleepUntil.Load() == awake
+		return !h.clock.LeaderSleeps()
 	})
 	h.turn.Unlock()
 	h.Wake() // the poller may have run the turn before, and left no work

@@ -16,6 +16,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
 )
 
 // drive waits for f as an API does: it drives the host while no other goroutine does.
@@ -129,8 +130,7 @@ func TestEarlierTimerEndsSleep(t *testing.T) {
 	defer h.Close()
 	far := h.AfterFunc(time.Hour, func() { t.Error("the far timer fired") })
 	testenv.WaitUntil(t, "the poller sleeps until the far timer", func() bool {
-		n := h.clock.sleepUntil.Load()
-		return n != awake && n != never
+		return h.clock.LeaderSleeps() && !h.clock.SleepsPast(timers.Never-1)
 	})
 	fired := make(chan struct{})
 	h.AfterFunc(time.Millisecond, func() { close(fired) })
@@ -196,7 +196,7 @@ func TestOneGoroutineLeadsAtATime(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	testenv.WaitUntil(t, "the background poller leads again", func() bool { return h.clock.sleepUntil.Load() != awake })
+	testenv.WaitUntil(t, "the background poller leads again", func() bool { return h.clock.LeaderSleeps() })
 	if err := h.Close(); err != nil {
 		t.Fatal(err)
 	}

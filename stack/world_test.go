@@ -10,22 +10,24 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
 )
 
 // A world is a host in virtual time, on a cable to other hosts, which the test implements.
 // Time passes and frames are delivered only in its methods, and the same seed gives the
 // same frames.
 type world struct {
-	t    *testing.T
-	now  time.Time
-	tick time.Duration // passes with each reading of the clock, as on a real clock
-	h    *Host
-	dev  hal.Device // the host's end
-	far  hal.Device
-	rx   hal.RxQueue
-	tx   hal.TxQueue
-	loss float64 // of frames, in each direction
-	rng  *rand.Rand
+	t       *testing.T
+	now     time.Time
+	tick    time.Duration // passes with each reading of the clock, as on a real clock
+	onClock func()        // if not nil, it is called at each reading
+	h       *Host
+	dev     hal.Device // the host's end
+	far     hal.Device
+	rx      hal.RxQueue
+	tx      hal.TxQueue
+	loss    float64 // of frames, in each direction
+	rng     *rand.Rand
 	// stations get every frame that the host has sent, except the lost ones.
 	stations []func(p []byte)
 }
@@ -69,6 +71,9 @@ func (w *world) open(cfg Config, i Interface) *Host {
 
 // readClock is the host's clock. Without a tick it writes nothing, so several goroutines may call the host.
 func (w *world) readClock() time.Time {
+	if w.onClock != nil {
+		w.onClock()
+	}
 	if w.tick != 0 {
 		w.now = w.now.Add(w.tick)
 	}
@@ -122,8 +127,8 @@ func (w *world) step(end time.Time) (more bool) {
 	w.settle()
 	next := end
 	for _, c := range w.h.allCores() {
-		if ns := c.clock.next(); ns != never && c.clock.time(ns).Before(next) {
-			next = c.clock.time(ns)
+		if ns := c.clock.Next(); ns != timers.Never && c.clock.Time(ns).Before(next) {
+			next = c.clock.Time(ns)
 		}
 	}
 	w.now = next

@@ -1,4 +1,4 @@
-package stack
+package gv
 
 import (
 	"fmt"
@@ -18,7 +18,7 @@ import (
 
 // TestErrno lists the errno of each error of gVisor.
 func TestErrno(t *testing.T) {
-	if err := errno(nil); err != nil {
+	if err := Errno(nil); err != nil {
 		t.Errorf("no error becomes %v", err)
 	}
 	var listed []string
@@ -72,7 +72,7 @@ func TestErrno(t *testing.T) {
 		{&tcpip.ErrUnknownProtocolOption{}, syscall.ENOPROTOOPT},
 		{&tcpip.ErrWouldBlock{}, syscall.EAGAIN},
 	} {
-		if got := errno(c.err); got != c.want {
+		if got := Errno(c.err); got != c.want {
 			t.Errorf("%T becomes %v, want %v", c.err, got, c.want)
 		}
 		listed = append(listed, strings.TrimPrefix(fmt.Sprintf("%T", c.err), "*tcpip."))

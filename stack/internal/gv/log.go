@@ -1,4 +1,4 @@
-package stack
+package gv
 
 import (
 	"context"
@@ -19,7 +19,8 @@ var (
 	gvisorLogger    atomic.Pointer[slog.Logger]
 )
 
-func setGVisorLogger(l *slog.Logger) {
+// SetLogger sends the log messages of all gVisor stacks in the process to l.
+func SetLogger(l *slog.Logger) {
 	gvisorLogger.Store(l)
 	setGVisorTarget.Do(func() { gvisor.SetTarget(emitter{}) })
 }

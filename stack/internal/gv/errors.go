@@ -1,23 +1,24 @@
-package stack
+package gv
 
 import (
 	"syscall"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// errno translates an error of gVisor into the errno that Linux returns in the
+// Errno translates an error of gVisor into the errno that Linux returns in the
 // same place. It uses only numbers that package syscall defines on Linux, macOS,
 // FreeBSD and Windows alike. Two errors are states and not failures, and are
 // handled where they occur: after ErrWouldBlock and ErrConnectStarted the op waits.
 //
 // A test reads gVisor's list of errors and fails if it has a type that this
 // table lacks.
-func errno(err tcpip.Error) error {
+func Errno(err tcpip.Error) error {
 	switch err := err.(type) {
 	case nil:
 		return nil
-	case echoFailure:
+	case failure:
 		return err.err
 	case *tcpip.ErrAborted:
 		return syscall.EPIPE
@@ -89,11 +90,34 @@ func errno(err tcpip.Error) error {
 	return syscall.EIO
 }
 
-// noPort is errno, except that it returns number if no port is free. In this case each call
+// PortErrno is Errno, except that it returns number if no port is free. In this case each call
 // of Linux returns a different errno, and gVisor returns the same error for all calls.
-func noPort(err tcpip.Error, number syscall.Errno) error {
+func PortErrno(err tcpip.Error, number syscall.Errno) error {
 	if _, ok := err.(*tcpip.ErrNoPortAvailable); ok {
 		return number
 	}
-	return errno(err)
+	return Errno(err)
+}
+
+// Error wraps err in gVisor's error type, for an endpoint of our own. Errno returns err again.
+func Error(err error) tcpip.Error { return failure{err: err} }
+
+type failure struct {
+	*tcpip.ErrHostUnreachable // for the unexported method of tcpip.Error
+	err                       error
+}
+
+// Unreachable returns the errno that Linux reports for a kind of ICMP "destination unreachable", or 0 for another kind of error.
+func Unreachable(kind stack.TransportErrorKind) syscall.Errno {
+	switch kind {
+	case stack.DestinationHostUnreachableTransportError:
+		return syscall.EHOSTUNREACH
+	case stack.DestinationNetworkUnreachableTransportError:
+		return syscall.ENETUNREACH
+	case stack.DestinationPortUnreachableTransportError:
+		return syscall.ECONNREFUSED
+	case stack.DestinationHostDownTransportError:
+		return syscall.EHOSTDOWN
+	}
+	return 0
 }

@@ -1,4 +1,4 @@
-package stack
+package roster
 
 import (
 	"math/rand/v2"
@@ -8,11 +8,11 @@ import (
 
 // Several walks are under way while members come and go.
 func TestWalksSurviveChanges(t *testing.T) {
-	type member struct{ at place[member] }
+	type member struct{ at Place[member] }
 	var (
-		r       roster[member]
+		r       List[member]
 		members []*member
-		walks   [3]*walk[member]
+		walks   [3]*Walk[member]
 		ahead   [3][]*member // what each walk has still to visit
 	)
 	dice := rand.New(rand.NewPCG(1, 2))
@@ -20,20 +20,20 @@ func TestWalksSurviveChanges(t *testing.T) {
 		switch k, action := dice.IntN(len(walks)), dice.IntN(8); {
 		case action == 0 && len(members) < 20:
 			m := new(member)
-			r.add(&m.at, m)
-			r.add(&m.at, m)
+			r.Add(&m.at, m)
+			r.Add(&m.at, m)
 			members = append(members, m)
 		case action == 1 && len(members) > 0:
 			m := members[dice.IntN(len(members))]
-			r.remove(&m.at)
-			r.remove(&m.at)
+			r.Remove(&m.at)
+			r.Remove(&m.at)
 			for _, list := range []*[]*member{&members, &ahead[0], &ahead[1], &ahead[2]} {
 				*list = slices.DeleteFunc(*list, func(o *member) bool { return o == m })
 			}
 		case walks[k] == nil:
-			walks[k], ahead[k] = r.walk(), slices.Clone(members)
+			walks[k], ahead[k] = r.Walk(), slices.Clone(members)
 		default:
-			switch m := walks[k].next(); {
+			switch m := walks[k].Next(); {
 			case m == nil && len(ahead[k]) == 0:
 				walks[k] = nil
 			case len(ahead[k]) > 0 && m == ahead[k][0]:
@@ -42,7 +42,7 @@ func TestWalksSurviveChanges(t *testing.T) {
 				t.Fatalf("step %d: the walk has reached %p, and has %v ahead", step, m, ahead[k])
 			}
 		}
-		if r.n != len(members) || !slices.Equal(slices.Collect(r.all()), members) {
+		if r.n != len(members) || !slices.Equal(slices.Collect(r.All()), members) {
 			t.Fatalf("step %d: the roster counts %d members, want %d", step, r.n, len(members))
 		}
 	}

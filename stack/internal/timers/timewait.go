@@ -1,4 +1,4 @@
-package stack
+package timers
 
 import (
 	"container/heap"
@@ -6,7 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
@@ -20,51 +22,56 @@ import (
 // has no bound"). But it arms their timers on the clock of this host, which identifies these
 // timers by their duration.
 
-// timeWaitDuration is how long these states last. No other timer of gVisor has this duration,
+// TimeWait is how long these states last. No other timer of gVisor has this duration,
 // because of the additional nanosecond.
-const timeWaitDuration = tcp.DefaultTCPTimeWaitTimeout + time.Nanosecond
+const TimeWait = tcp.DefaultTCPTimeWaitTimeout + time.Nanosecond
+
+// A TimeWaitLimit bounds the connections in these states on all clocks that share it.
+type TimeWaitLimit struct {
+	Max   int
+	total atomic.Int64
+}
 
 // timeWaits are the timers of these connections, the oldest first. Guarded by clock.mu.
 type timeWaits struct {
-	list  list.List     // of *timer
-	total *atomic.Int64 // of all cores
-	max   int           // Limits.TimeWait
-	early uint64        // how many connections ended early because of max
+	list  list.List // of *timer
+	limit *TimeWaitLimit
+	early uint64 // how many connections ended early because of the limit
 }
 
 // addTimeWait adds t, the timer of a connection in one of these states. If there are too many
 // now, the timer of the oldest on this core becomes due at once. addTimeWait returns when that
-// timer is due, or never. c.mu is held.
-func (c *clock) addTimeWait(t *timer) (due int64) {
+// timer is due, or Never. c.mu is held.
+func (c *Clock) addTimeWait(t *Timer) (due int64) {
 	w := &c.timeWaits
 	w.remove(t) // a late segment restarts the timer
 	t.timeWait = w.list.PushBack(t)
-	if w.total.Add(1) <= int64(w.max) {
-		return never
+	if w.limit.total.Add(1) <= int64(w.limit.Max) {
+		return Never
 	}
-	oldest := w.list.Front().Value.(*timer)
+	oldest := w.list.Front().Value.(*Timer)
 	w.remove(oldest)
 	w.early++
-	oldest.when = c.nanos()
+	oldest.when = c.Nanos()
 	heap.Fix(&c.timers, oldest.at)
 	return oldest.when
 }
 
-func (w *timeWaits) remove(t *timer) {
+func (w *timeWaits) remove(t *Timer) {
 	if t.timeWait != nil {
 		w.list.Remove(t.timeWait)
-		w.total.Add(-1)
+		w.limit.total.Add(-1)
 		t.timeWait = nil
 	}
 }
 
-// Reopen is called by package bridge with each SYN for the connection in TIME-WAIT that has this timer. It
+// Reopen is called by the IP layer with each SYN for the connection in TIME-WAIT that has this timer. It
 // ends the connection if the SYN is new, or is the second one that seems old: such a peer has restarted, and
 // tries again. Linux waits for that peer's reset instead. But resets in TIME-WAIT are better ignored (RFC 1337),
 // and if a firewall drops them, a peer with gVisor's TCP would answer each ACK by a burst of SYNs.
 //
 // The connection ends by its timer, because Abort would discard the bytes that the program has not read.
-func (t *timer) Reopen(isNew bool) (ended bool) {
+func (t *Timer) Reopen(isNew bool) (ended bool) {
 	ended, t.gotSYN = isNew || t.gotSYN, true
 	if ended && t.Stop() {
 		t.f()
@@ -72,20 +79,20 @@ func (t *timer) Reopen(isNew bool) (ended bool) {
 	return ended
 }
 
-// countTimeWaits returns how many connections are in these states, and how many have ended
+// TimeWaits returns how many connections are in these states, and how many have ended
 // early.
-func (c *clock) countTimeWaits() (n int, early uint64) {
+func (c *Clock) TimeWaits() (n int, early uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.timeWaits.list.Len(), c.timeWaits.early
 }
 
-// setTimeWaitDuration sets the duration in gVisor by which the clock identifies these timers.
-func (h *Host) setTimeWaitDuration() error {
-	wait, linger := tcpip.TCPTimeWaitTimeoutOption(timeWaitDuration), tcpip.TCPLingerTimeoutOption(timeWaitDuration)
+// SetTimeWait gives gVisor's TCP the duration by which a Clock recognises the timers of these states.
+func SetTimeWait(st *stack.Stack) error {
+	wait, linger := tcpip.TCPTimeWaitTimeoutOption(TimeWait), tcpip.TCPLingerTimeoutOption(TimeWait)
 	for _, o := range []tcpip.SettableTransportProtocolOption{&wait, &linger} {
-		if err := h.st.SetTransportProtocolOption(tcp.ProtocolNumber, o); err != nil {
-			return errno(err)
+		if err := st.SetTransportProtocolOption(tcp.ProtocolNumber, o); err != nil {
+			return gv.Errno(err)
 		}
 	}
 	return nil

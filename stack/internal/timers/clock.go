@@ -1,0 +1,317 @@
+// Package timers is the clock of a host's core. It keeps gVisor's timers, the timers of flows and the APIs' deadlines in one
+// heap, and bounds the connections in TIME-WAIT. No timer fires by itself: the core's turn runs them, and the next deadline
+// bounds every sleep. That makes a simulation repeatable, and saves a goroutine for each timer.
+//
+//	c := timers.New(timers.Config{Wake: sleeper.Wake, TimeWaits: limit})
+//	c.AfterFunc(time.Second, retransmit)
+//	…
+//	if now := c.Freeze(); c.Next() <= now { // in each turn
+//		c.Run(256)
+//	}
+//	c.Unfreeze()
+package timers
+
+import (
+	"container/heap"
+	"container/list"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringtail-net/ringtail/stack/internal/monotime"
+	"gvisor.dev/gvisor/pkg/tcpip"
+)
+
+// A Clock is the time of one core, with its timers in one heap, ordered by (deadline, order of arming). Its int64 times are
+// nanoseconds since New. All methods are safe for concurrent use.
+//
+// AfterFunc never calls the function inline, not even for a delay of 0, and Run calls it without the clock's lock: gVisor
+// arms timers under the locks of endpoints, and takes those locks in the timers' functions.
+type Clock struct {
+	now  func() time.Time
+	real bool // now is time.Now
+	// base is the zero of the int64 nanoseconds below.
+	base time.Time
+
+	// frozen is the time that gVisor reads during a turn; 0: the current time. gVisor reads
+	// the clock a dozen times for every packet, and a turn is short. In a simulation no time
+	// passes within a turn either.
+	frozen atomic.Int64
+	// foreign is true if gVisor has goroutines outside of turns. They would see time go
+	// back, so the time is not frozen.
+	foreign bool
+
+	// first is when the first timer is due, or Never.
+	first atomic.Int64
+
+	mu        sync.Mutex
+	timers    timerHeap
+	armed     uint64 // how many timers have been armed
+	timeWaits timeWaits
+
+	// sleepUntil is the deadline of the leader while it sleeps, and the constant awake
+	// otherwise. A timer that is armed for an earlier time calls wake. Both sides store
+	// their own variable first and
+	// then read the other's, so one of them sees the other.
+	sleepUntil atomic.Int64
+	wake       func()
+}
+
+const (
+	awake = math.MinInt64 // no goroutine sleeps: no timer is earlier
+	// Never is the deadline of a timer that is not armed.
+	Never = math.MaxInt64
+)
+
+// Config is the configuration of a Clock.
+type Config struct {
+	// Now is the time of a simulation. Nil means the machine's time.
+	Now func() time.Time
+	// Wake ends a sleep that BeginSleep has announced, because a timer was armed for an earlier time.
+	Wake func()
+	// Foreign is true if gVisor has goroutines outside of turns. Freeze then does not stop the time.
+	Foreign bool
+	// TimeWaits is shared by the clocks of a host.
+	TimeWaits *TimeWaitLimit
+}
+
+// New returns a Clock without timers.
+func New(cfg Config) *Clock {
+	c := &Clock{now: cfg.Now, real: cfg.Now == nil, wake: cfg.Wake, foreign: cfg.Foreign}
+	if c.real {
+		c.now = time.Now
+	}
+	c.base, c.timeWaits.limit = c.now(), cfg.TimeWaits
+	c.sleepUntil.Store(awake)
+	c.first.Store(Never)
+	return c
+}
+
+// IsReal reports whether the clock shows the machine's time.
+func (c *Clock) IsReal() bool { return c.real }
+
+// Now returns the calendar time, which is never frozen.
+func (c *Clock) Now() time.Time { return c.now() }
+
+// Offset is the inverse of Time.
+func (c *Clock) Offset(t time.Time) int64 { return int64(t.Sub(c.base)) }
+
+// BeginSleep announces that the leader is about to sleep. It returns when the sleep has to end: at the given time or at the
+// first timer, whichever is earlier. Until EndSleep, arming a timer for an earlier time calls Config.Wake.
+func (c *Clock) BeginSleep(until int64) int64 {
+	for {
+		c.sleepUntil.Store(until)
+		next := c.Next()
+		if next >= until {
+			return until
+		}
+		until = next
+	}
+}
+
+// EndSleep records that the leader is awake.
+func (c *Clock) EndSleep() { c.sleepUntil.Store(awake) }
+
+// LeaderSleeps reports whether the leader sleeps, or is about to.
+func (c *Clock) LeaderSleeps() bool { return c.sleepUntil.Load() != awake }
+
+// SleepsPast reports whether the leader sleeps until a time after ns.
+func (c *Clock) SleepsPast(ns int64) bool { return ns < c.sleepUntil.Load() }
+
+// Nanos returns the time since base.
+func (c *Clock) Nanos() int64 {
+	if c.real {
+		return int64(time.Since(c.base)) // half the cost of time.Now: it reads no calendar time
+	}
+	return int64(c.now().Sub(c.base))
+}
+
+// Freeze stops the time that gVisor reads, until Unfreeze. It returns that time.
+func (c *Clock) Freeze() (now int64) {
+	now = c.Nanos()
+	if !c.foreign {
+		c.frozen.Store(now)
+	}
+	return now
+}
+
+// Unfreeze returns the time of the last Freeze, or 0 if the time is not frozen.
+func (c *Clock) Unfreeze() (was int64) {
+	if was = c.frozen.Load(); was != 0 {
+		c.frozen.Store(0)
+	}
+	return was
+}
+
+// Time returns the time that is ns after base.
+func (c *Clock) Time(ns int64) time.Time { return c.base.Add(time.Duration(ns)) }
+
+// Next returns when the first timer is due, or Never.
+func (c *Clock) Next() int64 { return c.first.Load() }
+
+// updateFirst sets first after a change of the heap. The caller holds c.mu.
+func (c *Clock) updateFirst() {
+	first := int64(Never)
+	if len(c.timers) > 0 {
+		first = c.timers[0].when
+	}
+	c.first.Store(first)
+}
+
+// Run calls the functions that are due now, at most limit of them, and reports
+// whether it called any. Timers that they arm wait for the next Run.
+func (c *Clock) Run(limit int) bool {
+	now := c.Freeze() // the function of a due timer must not read an earlier time
+	c.mu.Lock()
+	newest := c.armed
+	ran := false
+	for ; limit > 0 && len(c.timers) > 0; limit-- {
+		t := c.timers[0]
+		if t.when > now || t.seq > newest {
+			break
+		}
+		heap.Pop(&c.timers)
+		c.timeWaits.remove(t)
+		c.updateFirst()
+		c.mu.Unlock()
+		t.f()
+		ran = true
+		c.mu.Lock()
+	}
+	c.mu.Unlock()
+	return ran
+}
+
+// Clear stops all timers.
+func (c *Clock) Clear() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, t := range c.timers {
+		t.at = -1
+	}
+	c.timers = nil
+	c.updateFirst()
+}
+
+// A Timer calls a function once, within a turn.
+type Timer struct {
+	c        *Clock
+	f        func()
+	when     int64
+	seq      uint64
+	at       int           // index in the heap; -1: not armed
+	timeWait *list.Element // in clock.timeWaits
+	gvisor   bool          // gVisor has armed it
+	gotSYN   bool          // see Reopen
+}
+
+// Init prepares a Timer that is a field of another struct, which saves an allocation. The Timer is not armed.
+func (t *Timer) Init(c *Clock, f func()) { *t = Timer{c: c, f: f, at: -1} }
+
+// AfterFunc arms a new Timer, which calls f after d.
+func (c *Clock) AfterFunc(d time.Duration, f func()) *Timer {
+	t := &Timer{c: c, f: f, at: -1}
+	t.Reset(d)
+	return t
+}
+
+// Stop prevents the call of f and reports whether it did.
+func (t *Timer) Stop() bool {
+	t.c.mu.Lock()
+	defer t.c.mu.Unlock()
+	if t.at < 0 {
+		return false
+	}
+	heap.Remove(&t.c.timers, t.at)
+	t.c.timeWaits.remove(t)
+	t.c.updateFirst()
+	return true
+}
+
+// Reset arms the timer again, d from now.
+func (t *Timer) Reset(d time.Duration) {
+	c := t.c
+	var now int64
+	if t.gvisor {
+		// From the time that gVisor reads, so that a delay of 0 is due in this turn. Otherwise
+		// a datagram of this turn could overtake those that waited for their next hop.
+		now = c.Present()
+	} else {
+		now = c.Nanos()
+	}
+	when := now + int64(max(d, 0))
+	if when < 0 {
+		when = Never - 1 // overflow
+	}
+	t.Set(when, d == TimeWait)
+}
+
+// Set arms the timer for a time. isTimeWait makes it count towards Limits.TimeWait.
+func (t *Timer) Set(when int64, isTimeWait bool) {
+	c := t.c
+	c.mu.Lock()
+	c.armed++
+	t.when, t.seq = when, c.armed
+	if t.at < 0 {
+		heap.Push(&c.timers, t)
+	} else {
+		heap.Fix(&c.timers, t.at)
+	}
+	if isTimeWait {
+		when = min(when, c.addTimeWait(t))
+	}
+	c.updateFirst()
+	c.mu.Unlock()
+	if when < c.sleepUntil.Load() {
+		c.wake()
+	}
+}
+
+type timerHeap []*Timer
+
+func (h timerHeap) Len() int { return len(h) }
+func (h timerHeap) Less(i, j int) bool {
+	if h[i].when != h[j].when {
+		return h[i].when < h[j].when
+	}
+	return h[i].seq < h[j].seq
+}
+func (h timerHeap) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].at, h[j].at = i, j
+}
+func (h *timerHeap) Push(x any) {
+	t := x.(*Timer)
+	t.at = len(*h)
+	*h = append(*h, t)
+}
+func (h *timerHeap) Pop() any {
+	old := *h
+	t := old[len(old)-1]
+	old[len(old)-1] = nil
+	*h = old[:len(old)-1]
+	t.at = -1
+	return t
+}
+
+// ForStack returns the clock as gVisor uses it. The delays of its timers count from the frozen time.
+func (c *Clock) ForStack() tcpip.Clock { return stackClock{c} }
+
+type stackClock struct{ *Clock }
+
+func (c stackClock) NowMonotonic() tcpip.MonotonicTime { return monotime.At(c.Present()) }
+
+func (c stackClock) AfterFunc(d time.Duration, f func()) tcpip.Timer {
+	t := &Timer{c: c.Clock, f: f, at: -1, gvisor: true}
+	t.Reset(d)
+	return t
+}
+
+// Present returns the current time. Within a turn it advances only when timers are run.
+func (c *Clock) Present() int64 {
+	if now := c.frozen.Load(); now != 0 {
+		return now
+	}
+	return c.Nanos()
+}
