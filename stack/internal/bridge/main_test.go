@@ -1,9 +1,19 @@
 package bridge
 
 import (
+	"math/rand"
+	"net/netip"
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/network/arp"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 )
 
 // bridges returns the bridges of both ends of a wire.
@@ -22,4 +32,49 @@ func bridges(t *testing.T, c loopback.Config) (a, b *Bridge) {
 	}
 	b.Attach(discardStack{})
 	return a, b
+}
+
+// wrappedStack is a stack whose packets stay in its bridge.
+type wrappedStack struct {
+	st     *stack.Stack
+	bridge *Bridge
+	route  *stack.Route
+	ep     stack.NetworkEndpoint
+}
+
+func newWrappedStack(t *testing.T, from, to string) wrappedStack {
+	t.Helper()
+	var w iplayer.Wrapper
+	br, _ := bridges(t, loopback.Config{})
+	st := stack.New(stack.Options{
+		NetworkProtocols:   []stack.NetworkProtocolFactory{w.Wrap(ipv4.NewProtocol), w.Wrap(ipv6.NewProtocol), arp.NewProtocol},
+		TransportProtocols: []stack.TransportProtocolFactory{udp.NewProtocol},
+		RandSource:         rand.NewSource(1), SecureRNG: rand.New(rand.NewSource(1)), // for the IDs of packets
+	})
+	t.Cleanup(func() { br.Discard(); st.Destroy() })
+	if err := st.CreateNIC(1, br); err != nil {
+		t.Fatal(err)
+	}
+	local, remote := gv.ExactAddress(netip.MustParseAddr(from)), gv.ExactAddress(netip.MustParseAddr(to))
+	network := ipv4.ProtocolNumber
+	if local.Len() == 16 {
+		network = ipv6.ProtocolNumber
+	}
+	if err := st.AddProtocolAddress(1, tcpip.ProtocolAddress{Protocol: network, AddressWithPrefix: local.WithPrefix()}, stack.AddressProperties{}); err != nil {
+		t.Fatal(err)
+	}
+	if err := st.AddStaticNeighbor(1, network, remote, "\x02\x00\x00\x00\x00\x02"); err != nil {
+		t.Fatal(err)
+	}
+	st.SetRouteTable([]tcpip.Route{{Destination: remote.WithPrefix().Subnet(), NIC: 1}})
+	r, err := st.FindRoute(1, local, remote, network, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(r.Release)
+	ep, err := st.GetNetworkEndpoint(1, network)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return wrappedStack{st, br, r, ep}
 }

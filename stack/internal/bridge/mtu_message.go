@@ -4,10 +4,8 @@ import (
 	"encoding/binary"
 
 	"github.com/ringtail-net/ringtail/hal/offload"
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/checksum"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
-	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
 // reportsImpossibleMTU reports whether a packet is an ICMP message with a path MTU that no path can
@@ -64,26 +62,6 @@ func assumeMTU(h *offload.Headers, packet []byte) {
 		binary.BigEndian.PutUint16(icmp[6:], p)
 		icmp.SetChecksum(^checksum.Combine(^icmp.Checksum(), p))
 	}
-}
-
-// fillMTU writes the MTU of the next link into a "packet too big" that gVisor is about to send, because gVisor leaves it
-// at 0 (docs/upstream.md, "Router reports an MTU of 0"). pkt is an ICMPv6 message without an IP header.
-func fillMTU(st *stack.Stack, pkt *stack.PacketBuffer) {
-	icmp := header.ICMPv6(pkt.TransportHeader().Slice())
-	if len(icmp) < header.ICMPv6PacketTooBigMinimumSize || icmp.Type() != header.ICMPv6PacketTooBig || icmp.MTU() != 0 {
-		return
-	}
-	quoted := pkt.Data().AsRange().Capped(header.IPv6MinimumSize).ToSlice()
-	if len(quoted) < header.IPv6MinimumSize {
-		return
-	}
-	r, err := st.FindRoute(0, tcpip.Address{}, header.IPv6(quoted).DestinationAddress(), header.IPv6ProtocolNumber, false)
-	if err != nil {
-		return
-	}
-	defer r.Release()
-	icmp.SetMTU(r.MTU() + header.IPv6MinimumSize)
-	icmp.SetChecksum(^checksum.Checksum(icmp[4:8], ^icmp.Checksum()))
 }
 
 // upperLayer returns the protocol of a packet's payload and the offset of its header. ok is false

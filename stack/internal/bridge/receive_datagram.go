@@ -21,7 +21,7 @@ type DatagramReads interface {
 	Owner(to tcpip.FullAddress) stack.TransportEndpoint
 
 	// IsForOtherCore reports whether a socket of another core matches a datagram better than those of this core.
-	// The datagram then takes the IP layer, which asks [IPWrapper].Keeps.
+	// The datagram then takes the IP layer, which asks [iplayer.Wrapper].Keeps.
 	IsForOtherCore(id stack.TransportEndpointID) bool
 }
 

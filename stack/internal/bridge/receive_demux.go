@@ -4,6 +4,8 @@ import (
 	"net/netip"
 
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -30,23 +32,18 @@ type earlyDemux struct {
 	enabled    bool
 	nic        tcpip.NICID
 	tcp        segmentQueue
-	dispatcher *transportDispatcher // of a host with flows; else nil
-	reads      DatagramReads        // may be nil
-	stats      tcpip.IPStats        // gVisor's counters
+	input      iplayer.Input // of a host with flows; else zero
+	reads      DatagramReads // may be nil
+	stats      tcpip.IPStats // gVisor's counters
 	onLink     []netip.Prefix
-	localAddrs localAddresses
-	lastDst    netip.Addr // the last destination that hasValidAddresses accepted
-	transit    *Transit   // see [Bridge.SetTransit]
+	localAddrs iplayer.LocalAddresses
+	lastDst    netip.Addr       // the last destination that hasValidAddresses accepted
+	transit    *iplayer.Transit // see [Bridge.SetTransit]
 }
 
 // segmentQueue is gVisor's TCP, with the method that the IP layer calls.
 type segmentQueue interface {
 	QueuePacket(stack.TransportEndpoint, stack.TransportEndpointID, *stack.PacketBuffer)
-}
-
-// QueueSegment gives a segment to an endpoint of st, as the IP layer does.
-func QueueSegment(st *stack.Stack, ep stack.TransportEndpoint, id stack.TransportEndpointID, pkt *stack.PacketBuffer) {
-	st.TransportProtocolInstance(tcp.ProtocolNumber).(segmentQueue).QueuePacket(ep, id, pkt)
 }
 
 // StartEarlyDemux lets packets bypass the IP layer of st, in which the bridge is interface nic, if
@@ -58,7 +55,7 @@ func (br *Bridge) StartEarlyDemux(st *stack.Stack, nic tcpip.NICID, onLink []net
 		br.rx.demux = earlyDemux{stack: st, enabled: all, nic: nic, tcp: q, stats: st.Stats().IP, onLink: onLink, transit: br.rx.transit, reads: br.rx.reads}
 	}
 	if br.flows != nil {
-		br.rx.demux.dispatcher = inputOf(st, nic, header.IPv4ProtocolNumber).dispatcher // it serves IPv6 as well
+		br.rx.demux.input = iplayer.InputOf(st, nic)
 	}
 }
 
@@ -97,7 +94,7 @@ func (d *earlyDemux) find(h *offload.Headers, id stack.TransportEndpointID, ep s
 	if !d.hasValidAddresses(network, h, id) {
 		return nil
 	}
-	if d.isBorrowed(id.LocalAddress) && !IsConnected(ep) {
+	if d.isBorrowed(id.LocalAddress) && !iplayer.IsConnected(ep) {
 		return nil // the socket is bound to every address of this host, but the datagram is for another host
 	}
 	return ep
@@ -105,7 +102,7 @@ func (d *earlyDemux) find(h *offload.Headers, id stack.TransportEndpointID, ep s
 
 // isBorrowed reports whether the interface has an address only because a connection to it is intercepted.
 func (d *earlyDemux) isBorrowed(a tcpip.Address) bool {
-	return d.transit != nil && !d.localAddrs.contains(d.stack, a)
+	return d.transit != nil && !d.localAddrs.Contains(d.stack, a)
 }
 
 // count adds a packet that bypasses the IP layer to that layer's counters.
@@ -121,7 +118,7 @@ func (d *earlyDemux) deliver(h *offload.Headers, id stack.TransportEndpointID, p
 	if size < 0 {
 		return false
 	}
-	if d.dispatcher != nil && h.Proto == uint8(tcp.ProtocolNumber) {
+	if d.input != (iplayer.Input{}) && h.Proto == uint8(tcp.ProtocolNumber) {
 		return d.divert(h, id, pkt, size)
 	}
 	ep := d.find(h, id, nil)
@@ -131,7 +128,7 @@ func (d *earlyDemux) deliver(h *offload.Headers, id stack.TransportEndpointID, p
 	consumeHeaders(h, pkt, size, d.nic)
 	d.count()
 	if pkt.TransportProtocolNumber == tcp.ProtocolNumber {
-		if c := correctEstablished(ep.(*tcp.Endpoint), pkt); c != nil {
+		if c := iplayer.CorrectEstablished(ep.(*tcp.Endpoint), pkt); c != nil {
 			pkt = c
 			defer c.DecRef()
 		}
@@ -150,9 +147,7 @@ func (d *earlyDemux) divert(h *offload.Headers, id stack.TransportEndpointID, pk
 	}
 	consumeHeaders(h, pkt, size, d.nic)
 	d.count()
-	if p := (Diverted{pkt, id, d.dispatcher}); !d.dispatcher.isForOtherCore(tcp.ProtocolNumber, pkt) && !d.dispatcher.shared.flows.Divert(p) {
-		p.Deliver()
-	}
+	d.input.Divert(pkt, id)
 	return true
 }
 
@@ -186,7 +181,7 @@ func (d *earlyDemux) hasValidAddresses(network tcpip.NetworkProtocolNumber, h *o
 		}
 		d.lastDst = h.Dst
 	}
-	return d.isUnicast(h.Src) && !d.localAddrs.contains(d.stack, id.RemoteAddress)
+	return d.isUnicast(h.Src) && !d.localAddrs.Contains(d.stack, id.RemoteAddress)
 }
 
 // hasAddress reports whether the interface has an address. While the host talks to itself, the
@@ -219,13 +214,6 @@ var broadcast = netip.AddrFrom4([4]byte{255, 255, 255, 255})
 // endpointIDOf returns the addresses and ports of a received packet.
 func endpointIDOf(h *offload.Headers) stack.TransportEndpointID {
 	return stack.TransportEndpointID{
-		LocalPort: h.DstPort, LocalAddress: addressOf(h.Dst), RemotePort: h.SrcPort, RemoteAddress: addressOf(h.Src),
+		LocalPort: h.DstPort, LocalAddress: gv.ExactAddress(h.Dst), RemotePort: h.SrcPort, RemoteAddress: gv.ExactAddress(h.Src),
 	}
-}
-
-func addressOf(a netip.Addr) tcpip.Address {
-	if a.Is4() {
-		return tcpip.AddrFrom4(a.As4())
-	}
-	return tcpip.AddrFrom16(a.As16())
 }

@@ -4,7 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"gvisor.dev/gvisor/pkg/tcpip"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 )
 
 // A sharedTable has what decides whether destinations of one IP version can share a route. gVisor's route depends on the
@@ -25,7 +26,7 @@ const maxSharedEntries = 32
 
 // sharedKey returns the key that is common to all destinations with the same route, or key itself.
 func (c *RouteCache) sharedKey(key RouteKey) RouteKey {
-	to, t := ipOf(key.Remote), &c.tables[0]
+	to, t := gv.ExactIP(key.Remote), &c.tables[0]
 	if to.Is6() {
 		t = &c.tables[1]
 	}
@@ -33,7 +34,7 @@ func (c *RouteCache) sharedKey(key RouteKey) RouteKey {
 		*t = c.readTable(key.Remote.Len())
 	}
 	i := slices.IndexFunc(t.entries, func(e sharedEntry) bool { return e.prefix.Contains(to) })
-	if i < 0 || !t.entries[i].toRouter || key.Local.Len() == 0 && t.sources > 1 || !isRoutable(key.Remote) {
+	if i < 0 || !t.entries[i].toRouter || key.Local.Len() == 0 && t.sources > 1 || !iplayer.IsRoutable(key.Remote) {
 		return key
 	}
 	return RouteKey{NIC: key.NIC, Local: key.Local, entry: key.Remote.Len()<<16 | i}
@@ -48,23 +49,18 @@ func (c *RouteCache) readTable(length int) sharedTable {
 	for _, addrs := range c.Stack.AllAddresses() {
 		for _, p := range addrs {
 			a := p.AddressWithPrefix.Address
-			if a.Len() != length || !isRoutable(a) {
+			if a.Len() != length || !iplayer.IsRoutable(a) {
 				continue
 			}
 			t.sources++
 			// This keeps the host's own addresses, and its broadcast addresses, from a router.
-			t.entries = append(t.entries, sharedEntry{prefix: netip.PrefixFrom(ipOf(a), p.AddressWithPrefix.PrefixLen)})
+			t.entries = append(t.entries, sharedEntry{prefix: netip.PrefixFrom(gv.ExactIP(a), p.AddressWithPrefix.PrefixLen)})
 		}
 	}
 	for _, r := range routes {
 		if id := r.Destination.ID(); id.Len() == length {
-			t.entries = append(t.entries, sharedEntry{netip.PrefixFrom(ipOf(id), r.Destination.Prefix()), r.Gateway.Len() > 0})
+			t.entries = append(t.entries, sharedEntry{netip.PrefixFrom(gv.ExactIP(id), r.Destination.Prefix()), r.Gateway.Len() > 0})
 		}
 	}
 	return t
-}
-
-func ipOf(a tcpip.Address) netip.Addr {
-	ip, _ := netip.AddrFromSlice(a.AsSlice())
-	return ip
 }

@@ -1,9 +1,6 @@
 package bridge
 
-import (
-	"gvisor.dev/gvisor/pkg/tcpip/header"
-	"gvisor.dev/gvisor/pkg/tcpip/stack"
-)
+import "gvisor.dev/gvisor/pkg/tcpip/stack"
 
 // forwardedQueue holds the forwarded packets that wait for the device. Nothing slows their senders down, so in the backlog
 // they would keep it from ever being empty, and the host's own connections wait for that. Instead they use the frames that
@@ -67,15 +64,5 @@ func (t *transmitter) shareBacklog(size int) {
 	for q.credit += size; len(q.packets) > 0 && q.packets[0].Size() <= q.credit; {
 		q.credit -= q.packets[0].Size()
 		t.appendBacklog(q.pop())
-	}
-}
-
-// markForwardedFragment marks a fragment that gVisor has made of a forwarded packet, because gVisor does not.
-func markForwardedFragment(r *stack.Route, pkt *stack.PacketBuffer) {
-	if pkt.NetworkProtocolNumber != header.IPv4ProtocolNumber {
-		return // routers do not fragment IPv6
-	}
-	if ip := header.IPv4(pkt.NetworkHeader().Slice()); (ip.More() || ip.FragmentOffset() != 0) && ip.SourceAddress() != r.LocalAddress() {
-		pkt.NetworkPacketInfo.IsForwardedPacket = true
 	}
 }

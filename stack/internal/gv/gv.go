@@ -31,8 +31,31 @@ func Address(a netip.Addr) tcpip.Address {
 
 // IP converts an address from gVisor's type. An IPv4-mapped address becomes an IPv4 address.
 func IP(a tcpip.Address) netip.Addr {
+	return ExactIP(a).Unmap()
+}
+
+// ExactAddress converts a valid address to gVisor's type. An IPv4-mapped address stays an IPv6 address, so this is the
+// conversion for the addresses in a packet: an IPv6 packet must not pass for one from an IPv4 peer.
+func ExactAddress(a netip.Addr) tcpip.Address {
+	if a.Is4() {
+		return tcpip.AddrFrom4(a.As4())
+	}
+	return tcpip.AddrFrom16(a.As16())
+}
+
+// ExactIP converts an address from gVisor's type. An IPv4-mapped address stays an IPv6 address, and the empty address
+// becomes the invalid one.
+func ExactIP(a tcpip.Address) netip.Addr {
 	ip, _ := netip.AddrFromSlice(a.AsSlice())
-	return ip.Unmap()
+	return ip
+}
+
+// ProtocolOf returns the IP version of one of gVisor's addresses. An IPv4-mapped address counts as an IPv6 address.
+func ProtocolOf(a tcpip.Address) tcpip.NetworkProtocolNumber {
+	if a.Len() == header.IPv4AddressSize {
+		return header.IPv4ProtocolNumber
+	}
+	return header.IPv6ProtocolNumber
 }
 
 // Protocol returns the IP version that reaches an address.
@@ -58,8 +81,7 @@ func Subnet(p netip.Prefix) tcpip.Subnet {
 
 // Prefix converts an interface's address from gVisor's type. An IPv4-mapped address stays an IPv6 address.
 func Prefix(p tcpip.AddressWithPrefix) netip.Prefix {
-	a, _ := netip.AddrFromSlice(p.Address.AsSlice())
-	return netip.PrefixFrom(a, p.PrefixLen)
+	return netip.PrefixFrom(ExactIP(p.Address), p.PrefixLen)
 }
 
 // SubnetPrefix converts the destination of a route from gVisor's type. An IPv4-mapped address stays an IPv6 address.

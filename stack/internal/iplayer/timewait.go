@@ -1,4 +1,4 @@
-package bridge
+package iplayer
 
 import (
 	"github.com/ringtail-net/ringtail/stack/internal/workaround"

@@ -1,4 +1,4 @@
-package bridge
+package iplayer
 
 import (
 	"sync"
@@ -11,11 +11,11 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// IPWrapper wraps gVisor's IP protocols, to correct the packets that they send ([ipInterface]) and those that they
+// Wrapper wraps gVisor's IP protocols, to correct the packets that they send ([ipInterface]) and those that they
 // deliver ([transportDispatcher]).
-type IPWrapper struct {
+type Wrapper struct {
 	// Foreign is true if gVisor has goroutines of its own. They may be using an established connection, so
-	// [correctEstablished] is not called. Set it before the stack has interfaces.
+	// [CorrectEstablished] is not called. Set it before the stack has interfaces.
 	Foreign bool
 
 	// Layer, if set, returns what a protocol gets in place of an interface. Set it before the stack has interfaces.
@@ -26,7 +26,7 @@ type IPWrapper struct {
 
 	paths   pathMTUs
 	routes  atomic.Pointer[[]route] // see RoutesChanged; nil: they are those of the start
-	flows   Flows                   // nil: none
+	flows   Diverter                // nil: none
 	muted   bool
 	cookies sentCookies
 
@@ -34,14 +34,14 @@ type IPWrapper struct {
 }
 
 // SetFlows sets the flows that get segments and errors before gVisor. Call SetFlows before the stack has interfaces.
-func (d *IPWrapper) SetFlows(f Flows) { d.flows = f }
+func (d *Wrapper) SetFlows(f Diverter) { d.flows = f }
 
 // Mute drops all packets that gVisor sends, until it is called with false. There is no lock: the
 // caller is the goroutine in which gVisor sends.
-func (d *IPWrapper) Mute(on bool) { d.muted = on }
+func (d *Wrapper) Mute(on bool) { d.muted = on }
 
 // Wrap returns an IPv4 or IPv6 protocol with the corrections.
-func (d *IPWrapper) Wrap(f stack.NetworkProtocolFactory) stack.NetworkProtocolFactory {
+func (d *Wrapper) Wrap(f stack.NetworkProtocolFactory) stack.NetworkProtocolFactory {
 	return func(s *stack.Stack) stack.NetworkProtocol {
 		out := wrapping{shared: d, stack: s}
 		switch p := f(s).(type) {
@@ -133,7 +133,7 @@ func (p *wrappedProtocol6) NewEndpoint(nic stack.NetworkInterface, t stack.Trans
 
 // wrapping is what the wrappers of a protocol and of its endpoints have in common.
 type wrapping struct {
-	shared *IPWrapper
+	shared *Wrapper
 	stack  *stack.Stack
 	nic    *ipInterface
 }
@@ -167,7 +167,7 @@ type wrappedEndpoint6 struct {
 	transitInput
 }
 
-// WritePacket implements stack.NetworkEndpoint. It drops the packet while the IPWrapper is muted.
+// WritePacket implements stack.NetworkEndpoint. It drops the packet while the Wrapper is muted.
 func (e *wrappedEndpoint4) WritePacket(r *stack.Route, p stack.NetworkHeaderParams, pkt *stack.PacketBuffer) tcpip.Error {
 	return e.writeUnlessMuted(e.endpoint4, r, p, pkt)
 }
@@ -194,14 +194,14 @@ func (o wrapping) writeUnlessMuted(e endpoint, r *stack.Route, p stack.NetworkHe
 // packet filters. It reroutes the packet, and fragments it.
 type ipInterface struct {
 	stack.NetworkInterface
-	shared   *IPWrapper
+	shared   *Wrapper
 	paths    *pathMTUs
 	stack    *stack.Stack
 	minMTU   uint32        // the least MTU of the protocol; it also applies if the device's MTU is less
 	mtuLimit atomic.Uint32 // 0: none; see LimitMTU
 }
 
-// ipInterfaceOf returns the ipInterface below the endpoint of an IP protocol, or nil if [IPWrapper] has not wrapped it.
+// ipInterfaceOf returns the ipInterface below the endpoint of an IP protocol, or nil if [Wrapper] has not wrapped it.
 func ipInterfaceOf(ep stack.NetworkEndpoint) *ipInterface {
 	switch e := ep.(type) {
 	case *wrappedEndpoint4:

@@ -1,4 +1,4 @@
-package bridge
+package iplayer
 
 import (
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -11,7 +11,7 @@ import (
 type EchoWatcher func(kind stack.TransportErrorKind, seq uint16)
 
 // WatchEchoes sets the watcher of an ICMP endpoint. Nil removes it. The watcher must not block.
-func (d *IPWrapper) WatchEchoes(ep tcpip.Endpoint, w EchoWatcher) {
+func (d *Wrapper) WatchEchoes(ep tcpip.Endpoint, w EchoWatcher) {
 	if w == nil {
 		d.echoWatchers.Delete(ep)
 	} else {

@@ -1,4 +1,4 @@
-package bridge
+package iplayer
 
 import (
 	"sync"
@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/checksum"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
@@ -68,6 +70,26 @@ func (p *pathMTUs) lookup(to tcpip.Address, now tcpip.MonotonicTime) uint32 {
 
 // PathMTU returns the MTU of the path to an address, in bytes of an IP packet, or 0 if no router
 // has reported one.
-func (d *IPWrapper) PathMTU(st *stack.Stack, to tcpip.Address) int {
+func (d *Wrapper) PathMTU(st *stack.Stack, to tcpip.Address) int {
 	return int(d.paths.lookup(to, st.Clock().NowMonotonic()))
+}
+
+// fillMTU writes the MTU of the next link into a "packet too big" that gVisor is about to send, because gVisor leaves it
+// at 0 (docs/upstream.md, "Router reports an MTU of 0"). pkt is an ICMPv6 message without an IP header.
+func fillMTU(st *stack.Stack, pkt *stack.PacketBuffer) {
+	icmp := header.ICMPv6(pkt.TransportHeader().Slice())
+	if len(icmp) < header.ICMPv6PacketTooBigMinimumSize || icmp.Type() != header.ICMPv6PacketTooBig || icmp.MTU() != 0 {
+		return
+	}
+	quoted := pkt.Data().AsRange().Capped(header.IPv6MinimumSize).ToSlice()
+	if len(quoted) < header.IPv6MinimumSize {
+		return
+	}
+	r, err := st.FindRoute(0, tcpip.Address{}, header.IPv6(quoted).DestinationAddress(), header.IPv6ProtocolNumber, false)
+	if err != nil {
+		return
+	}
+	defer r.Release()
+	icmp.SetMTU(r.MTU() + header.IPv6MinimumSize)
+	icmp.SetChecksum(^checksum.Checksum(icmp[4:8], ^icmp.Checksum()))
 }

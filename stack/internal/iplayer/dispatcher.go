@@ -1,4 +1,4 @@
-package bridge
+package iplayer
 
 import (
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -11,7 +11,7 @@ import (
 // address of this host.
 type transportDispatcher struct {
 	stack.TransportDispatcherWithDefaultHandlerResult
-	shared *IPWrapper
+	shared *Wrapper
 	stack  *stack.Stack
 	nic    tcpip.NICID
 

@@ -1,4 +1,4 @@
-package bridge
+package iplayer
 
 import (
 	"gvisor.dev/gvisor/pkg/tcpip"

@@ -1,10 +1,10 @@
-package bridge
+package iplayer
 
 import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -29,29 +29,59 @@ type Transit struct {
 	HandshakeReset func(id stack.TransportEndpointID)
 
 	stack   *stack.Stack
-	own     atomic.Pointer[localAddresses]
+	own     atomic.Pointer[LocalAddresses]
 	binding atomic.Pointer[tcpip.Address] // see Bind
 }
 
 // NewTransit returns a Transit for the interfaces of a stack whose IP protocols were made by
-// [IPWrapper].
+// [Wrapper].
 func NewTransit(st *stack.Stack) *Transit {
 	t := &Transit{stack: st}
 	t.Renew()
 	return t
 }
 
+// Attach makes t intercept the packets to other hosts that arrive at an interface. The caller is the goroutine that
+// receives on that interface.
+func (t *Transit) Attach(nic tcpip.NICID) {
+	for _, network := range []tcpip.NetworkProtocolNumber{header.IPv4ProtocolNumber, header.IPv6ProtocolNumber} {
+		in := transitOf(t.stack, nic, network)
+		in.borrowed.binding, in.dispatcher.transit = &t.binding, t
+	}
+}
+
 // Renew must be called when an address of the host has changed.
 func (t *Transit) Renew() {
-	own := new(localAddresses)
-	own.contains(t.stack, tcpip.Address{}) // reads them
+	own := new(LocalAddresses)
+	own.Contains(t.stack, tcpip.Address{}) // reads them
 	t.own.Store(own)
 }
 
 // Borrow makes an address of another host usable as the local address of connections on an interface.
 // The connections keep it for as long as they need it. The caller ends its own use by giveBack.
 func (t *Transit) Borrow(nic tcpip.NICID, a tcpip.Address) (giveBack func()) {
-	return t.inputOf(nic, a).borrowed.AcquireAssignedAddress(a, true, stack.NeverPrimaryEndpoint, false).DecRef
+	return t.transitOf(nic, a).borrowed.AcquireAssignedAddress(a, true, stack.NeverPrimaryEndpoint, false).DecRef
+}
+
+// IsBorrowed reports whether an interface has borrowed an address.
+func (t *Transit) IsBorrowed(nic tcpip.NICID, a tcpip.Address) bool {
+	return t.transitOf(nic, a).borrowed.GetAddress(a) != nil
+}
+
+// Lend gives an interface the address of another host until giveBack is called, so that gVisor's IP layer accepts a
+// fragment or an ICMP error that is addressed to that host. Unlike [Transit.Borrow], it makes the address the host's own.
+func (t *Transit) Lend(nic tcpip.NICID, dst tcpip.Address) (giveBack func()) {
+	ip := t.transitOf(nic, dst).ip
+	if slices.ContainsFunc(ip.PermanentAddresses(), func(a tcpip.AddressWithPrefix) bool { return a.Address == dst }) {
+		return func() {} // the host has the address since this turn; gVisor panics if it is added again
+	}
+	return ip.AcquireAssignedAddress(dst, true, stack.NeverPrimaryEndpoint, false).DecRef
+}
+
+// Deliver passes a segment or a datagram for another host to its connection, or else to Intercept. The caller has
+// consumed the packet's headers and set its protocol numbers, and keeps its reference to pkt.
+func (t *Transit) Deliver(nic tcpip.NICID, pkt *stack.PacketBuffer) {
+	transitOf(t.stack, nic, pkt.NetworkProtocolNumber).dispatcher.DeliverTransportPacket(pkt.TransportProtocolNumber, pkt)
 }
 
 // Bind calls f, which may bind an endpoint to the borrowed address a.
@@ -63,7 +93,7 @@ func (t *Transit) Bind(a tcpip.Address, f func()) {
 
 // Connection returns the endpoint of the connection with these addresses, or nil.
 func (t *Transit) Connection(nic tcpip.NICID, transport tcpip.TransportProtocolNumber, id stack.TransportEndpointID) stack.TransportEndpoint {
-	ep := t.stack.FindTransportEndpoint(networkOf(id.LocalAddress), transport, id, nic)
+	ep := t.stack.FindTransportEndpoint(gv.ProtocolOf(id.LocalAddress), transport, id, nic)
 	if !IsConnected(ep) {
 		return nil // no socket, or one that is bound to every address of this host
 	}
@@ -84,30 +114,14 @@ func IsConnected(ep stack.TransportEndpoint) bool {
 // Includes reports whether a packet between these addresses is for another host.
 func (t *Transit) Includes(src, dst tcpip.Address) bool {
 	own := t.own.Load()
-	return isRoutable(dst) && isRoutable(src) && !own.contains(t.stack, dst) && !own.contains(t.stack, src)
+	return IsRoutable(dst) && IsRoutable(src) && !own.Contains(t.stack, dst) && !own.Contains(t.stack, src)
 }
 
-// isRoutable reports whether a router may receive packets from and to an address. It returns true for
+// IsRoutable reports whether a router may receive packets from and to an address. It returns true for
 // IPv4 link-local addresses, because programs use them for services in other networks.
-func isRoutable(a tcpip.Address) bool {
-	ip := ipOf(a)
+func IsRoutable(a tcpip.Address) bool {
+	ip := gv.ExactIP(a)
 	return ip.IsGlobalUnicast() && !ip.Is4In6() || ip.Is4() && ip.IsLinkLocalUnicast()
-}
-
-func networkOf(a tcpip.Address) tcpip.NetworkProtocolNumber {
-	if a.Len() == header.IPv4AddressSize {
-		return header.IPv4ProtocolNumber
-	}
-	return header.IPv6ProtocolNumber
-}
-
-// SetTransit passes packets to other hosts to t. The caller is the goroutine that calls Receive.
-func (br *Bridge) SetTransit(nic tcpip.NICID, t *Transit) {
-	br.rx.transit, br.rx.nic, br.rx.demux.transit = t, nic, t
-	for _, network := range []tcpip.NetworkProtocolNumber{header.IPv4ProtocolNumber, header.IPv6ProtocolNumber} {
-		in := inputOf(t.stack, nic, network)
-		in.borrowed.binding, in.dispatcher.transit = &t.binding, t
-	}
 }
 
 // transitInput is what an IP endpoint of an interface needs for packets to other hosts.
@@ -125,8 +139,8 @@ func (in *transitInput) init(ip stack.AddressableEndpoint, d stack.TransportDisp
 
 func (in *transitInput) transit() *transitInput { return in }
 
-// inputOf returns the transitInput of an interface. Every interface of a host has both IP protocols.
-func inputOf(st *stack.Stack, nic tcpip.NICID, network tcpip.NetworkProtocolNumber) *transitInput {
+// transitOf returns the transitInput of an interface. Every interface of a host has both IP protocols.
+func transitOf(st *stack.Stack, nic tcpip.NICID, network tcpip.NetworkProtocolNumber) *transitInput {
 	ep, err := st.GetNetworkEndpoint(nic, network)
 	if err != nil {
 		panic("bridge: an interface without IP")
@@ -134,8 +148,8 @@ func inputOf(st *stack.Stack, nic tcpip.NICID, network tcpip.NetworkProtocolNumb
 	return ep.(interface{ transit() *transitInput }).transit()
 }
 
-func (t *Transit) inputOf(nic tcpip.NICID, a tcpip.Address) *transitInput {
-	return inputOf(t.stack, nic, networkOf(a))
+func (t *Transit) transitOf(nic tcpip.NICID, a tcpip.Address) *transitInput {
+	return transitOf(t.stack, nic, gv.ProtocolOf(a))
 }
 
 // borrowed are the addresses of other hosts at which an interface has connections. gVisor's IP
@@ -181,59 +195,6 @@ func (e *wrappedEndpoint6) LinkAddressRequest(target, local tcpip.Address, mac t
 		local = tcpip.Address{}
 	}
 	return e.endpoint6.LinkAddressRequest(target, local, mac)
-}
-
-// deliverTransit gives a packet to the transport protocols if it is for another host, and returns false
-// if the IP layer has to process it. The packet is no fragment.
-func (br *Bridge) deliverTransit(d stack.NetworkDispatcher, h *offload.Headers, id stack.TransportEndpointID, pkt *stack.PacketBuffer) (taken bool) {
-	t, protocol := br.rx.transit, tcpip.TransportProtocolNumber(h.Proto)
-	size := h.Total - h.Payload
-	if t == nil || h.Version == 0 || size < 0 || !t.Includes(id.RemoteAddress, id.LocalAddress) {
-		return false
-	}
-	in := t.inputOf(br.rx.nic, id.LocalAddress)
-	switch {
-	case isForSocket(h):
-		consumeHeaders(h, pkt, size, br.rx.nic)
-		in.dispatcher.DeliverTransportPacket(protocol, pkt)
-	case isError(h) && in.borrowed.GetAddress(id.LocalAddress) != nil:
-		defer br.lendDestination(h)()
-		inject(d, pkt.IncRef(), h.EtherType, tcpip.PacketHost) // finds the connection that the error is about
-	default:
-		return false
-	}
-	return true
-}
-
-// lendDestination makes the IP layer accept a packet to another host: the interface has the destination
-// address until giveBack is called.
-func (br *Bridge) lendDestination(h *offload.Headers) (giveBack func()) {
-	t, dst := br.rx.transit, addressOf(h.Dst)
-	if t == nil || !t.Includes(addressOf(h.Src), dst) {
-		return func() {}
-	}
-	ip := t.inputOf(br.rx.nic, dst).ip
-	if slices.ContainsFunc(ip.PermanentAddresses(), func(a tcpip.AddressWithPrefix) bool { return a.Address == dst }) {
-		return func() {} // the host has the address since this turn; gVisor panics if it is added again
-	}
-	return ip.AcquireAssignedAddress(dst, true, stack.NeverPrimaryEndpoint, false).DecRef
-}
-
-// isForSocket reports whether a packet is a segment, a datagram, or a fragment of one.
-func isForSocket(h *offload.Headers) bool {
-	return h.Proto == uint8(header.TCPProtocolNumber) || h.Proto == uint8(header.UDPProtocolNumber)
-}
-
-// isError reports whether a packet is an ICMP error (RFC 792, RFC 4443).
-func isError(h *offload.Headers) bool {
-	switch h.Proto {
-	case uint8(header.ICMPv4ProtocolNumber):
-		t := header.ICMPv4Type(h.ICMPType)
-		return t == header.ICMPv4DstUnreachable || t == header.ICMPv4TimeExceeded || t == header.ICMPv4ParamProblem
-	case uint8(header.ICMPv6ProtocolNumber):
-		return h.ICMPType < uint8(header.ICMPv6EchoRequest)
-	}
-	return false
 }
 
 // interceptTransit passes a packet to Transit.Intercept if it is for another host, and belongs to no

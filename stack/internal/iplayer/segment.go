@@ -1,4 +1,4 @@
-package bridge
+package iplayer
 
 import (
 	"github.com/ringtail-net/ringtail/stack/internal/workaround"
@@ -100,7 +100,7 @@ func (d *transportDispatcher) corrected(ep *tcp.Endpoint, pkt *stack.PacketBuffe
 		}
 	case tcp.StateEstablished:
 		if !d.shared.Foreign {
-			return correctEstablished(ep, pkt)
+			return CorrectEstablished(ep, pkt)
 		}
 	case tcp.StateFinWait1, tcp.StateFinWait2:
 		if !d.shared.Foreign {
@@ -110,12 +110,12 @@ func (d *transportDispatcher) corrected(ep *tcp.Endpoint, pkt *stack.PacketBuffe
 	return nil
 }
 
-// correctEstablished corrects the state of an established connection before gVisor processes a
+// CorrectEstablished corrects the state of an established connection before gVisor processes a
 // segment. If the segment acknowledges bytes that were not sent, the only reaction must be an ACK (RFC
-// 9293, section 3.10.7.4), but gVisor would take its payload, and its FIN. So correctEstablished returns
+// 9293, section 3.10.7.4), but gVisor would take its payload, and its FIN. So CorrectEstablished returns
 // a packet that the endpoint has to get instead: without payload, and with the SYN flag, which gVisor
 // answers with an ACK only.
-func correctEstablished(ep *tcp.Endpoint, pkt *stack.PacketBuffer) *stack.PacketBuffer {
+func CorrectEstablished(ep *tcp.Endpoint, pkt *stack.PacketBuffer) *stack.PacketBuffer {
 	workaround.AcceptLastBytes(ep)
 	h := header.TCP(pkt.TransportHeader().Slice())
 	if h.Flags()&(header.TCPFlagSyn|header.TCPFlagRst|header.TCPFlagAck) != header.TCPFlagAck {
@@ -128,4 +128,12 @@ func correctEstablished(ep *tcp.Endpoint, pkt *stack.PacketBuffer) *stack.Packet
 	answered := header.TCP(append([]byte(nil), h...))
 	answered.SetFlags(uint8(header.TCPFlagSyn))
 	return withTransport(pkt, answered, buffer.Buffer{})
+}
+
+// QueueSegment gives a segment to an endpoint of st, as the IP layer does.
+func QueueSegment(st *stack.Stack, ep stack.TransportEndpoint, id stack.TransportEndpointID, pkt *stack.PacketBuffer) {
+	type segmentQueue interface {
+		QueuePacket(stack.TransportEndpoint, stack.TransportEndpointID, *stack.PacketBuffer)
+	}
+	st.TransportProtocolInstance(tcp.ProtocolNumber).(segmentQueue).QueuePacket(ep, id, pkt)
 }

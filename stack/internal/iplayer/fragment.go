@@ -1,4 +1,4 @@
-package bridge
+package iplayer
 
 import (
 	"encoding/binary"
@@ -107,4 +107,14 @@ func setFragment(f *stack.PacketBuffer, offset int, more bool) {
 	ip.SetFlagsFragmentOffset(flags, uint16(offset))
 	ip.SetChecksum(0)
 	ip.SetChecksum(^ip.CalculateChecksum())
+}
+
+// markForwardedFragment marks a fragment that gVisor has made of a forwarded packet, because gVisor does not.
+func markForwardedFragment(r *stack.Route, pkt *stack.PacketBuffer) {
+	if pkt.NetworkProtocolNumber != header.IPv4ProtocolNumber {
+		return // routers do not fragment IPv6
+	}
+	if ip := header.IPv4(pkt.NetworkHeader().Slice()); (ip.More() || ip.FragmentOffset() != 0) && ip.SourceAddress() != r.LocalAddress() {
+		pkt.NetworkPacketInfo.IsForwardedPacket = true
+	}
 }

@@ -1,8 +1,9 @@
-package bridge
+package iplayer
 
 import (
 	"net/netip"
 
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
@@ -18,21 +19,21 @@ type route struct {
 }
 
 // RoutesChanged makes the packets of open connections follow a new route table, which is in gVisor's order.
-func (d *IPWrapper) RoutesChanged(table []tcpip.Route) {
+func (d *Wrapper) RoutesChanged(table []tcpip.Route) {
 	routes := make([]route, len(table))
 	for k, r := range table {
-		routes[k] = route{netip.PrefixFrom(netipOf(r.Destination.ID()), r.Destination.Prefix()), r.Gateway, r.NIC}
+		routes[k] = route{gv.SubnetPrefix(r.Destination), r.Gateway, r.NIC}
 	}
 	d.routes.Store(&routes)
 }
 
 // isOutdated reports whether the table may have another next hop than r, for r's destination and interface.
-func (d *IPWrapper) isOutdated(r *stack.Route) bool {
+func (d *Wrapper) isOutdated(r *stack.Route) bool {
 	routes := d.routes.Load()
 	if routes == nil {
 		return false
 	}
-	to, nic := netipOf(r.RemoteAddress()), r.OutgoingNIC()
+	to, nic := gv.ExactIP(r.RemoteAddress()), r.OutgoingNIC()
 	for k := range *routes {
 		if e := &(*routes)[k]; e.nic == nic && e.to.Contains(to) {
 			return e.via != r.NextHop()
@@ -58,11 +59,4 @@ func (i *ipInterface) reroute(old *stack.Route, pkt *stack.PacketBuffer) tcpip.E
 		return i.write(old, pkt) // which may have the link address of a neighbour that is not resolved
 	}
 	return out.write(r, pkt)
-}
-
-func netipOf(a tcpip.Address) netip.Addr {
-	if a.Len() == 4 {
-		return netip.AddrFrom4(a.As4())
-	}
-	return netip.AddrFrom16(a.As16())
 }

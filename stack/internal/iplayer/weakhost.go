@@ -1,4 +1,4 @@
-package bridge
+package iplayer
 
 import (
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -16,7 +16,7 @@ func (e *wrappedEndpoint6) Forwarding() bool {
 	return e.endpoint6.Forwarding() || usesWeakHostModel(e.endpoint6, e.nic)
 }
 
-// Forwards reports whether an endpoint made through [IPWrapper] forwards packets. The stack's
+// Forwards reports whether an endpoint made through [Wrapper] forwards packets. The stack's
 // NICForwarding would return true for every interface with the weak host model.
 func Forwards(ep stack.NetworkEndpoint) bool {
 	switch e := ep.(type) {

@@ -1,4 +1,4 @@
-package bridge
+package iplayer
 
 import (
 	"gvisor.dev/gvisor/pkg/buffer"
@@ -32,7 +32,7 @@ func withTransport(pkt *stack.PacketBuffer, transport []byte, payload buffer.Buf
 	network := pkt.NetworkHeader().Slice()
 	whole := buffer.MakeWithData(append(append([]byte(nil), network...), transport...))
 	whole.Merge(&payload)
-	c := newPacket(whole)
+	c := stack.NewPacketBuffer(stack.PacketBufferOptions{Payload: whole})
 	c.NetworkHeader().Consume(len(network))
 	c.TransportHeader().Consume(len(transport))
 	c.NetworkProtocolNumber, c.TransportProtocolNumber = pkt.NetworkProtocolNumber, pkt.TransportProtocolNumber

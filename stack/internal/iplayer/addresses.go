@@ -1,4 +1,4 @@
-package bridge
+package iplayer
 
 import (
 	"slices"
@@ -8,15 +8,15 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// localAddresses caches the addresses of a stack and the broadcast addresses of its subnets.
+// LocalAddresses caches the addresses of a stack and the broadcast addresses of its subnets.
 // gVisor's CheckLocalAddress would walk the tables of all interfaces for each packet. The zero
 // value reads the addresses on first use. Replace it by the zero value when an address has changed.
-type localAddresses []tcpip.Address
+type LocalAddresses []tcpip.Address
 
-// contains reports whether an address is an IPv4 loopback address, an address of the stack, or the
+// Contains reports whether an address is an IPv4 loopback address, an address of the stack, or the
 // broadcast address of one of its subnets. It returns true also for an address that is still checked
 // for duplicates.
-func (o *localAddresses) contains(st *stack.Stack, a tcpip.Address) bool {
+func (o *LocalAddresses) Contains(st *stack.Stack, a tcpip.Address) bool {
 	if *o == nil {
 		for _, addrs := range st.AllAddresses() {
 			for _, p := range addrs {

@@ -1,0 +1,38 @@
+package bridge
+
+import (
+	"net/netip"
+
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+)
+
+// The old names of what package iplayer has now, until their users import that package.
+type (
+	IPWrapper = iplayer.Wrapper
+	Diverted  = iplayer.Diverted
+	Arrival   = iplayer.Arrival
+	Transit   = iplayer.Transit
+)
+
+// NewTransit is [iplayer.NewTransit].
+func NewTransit(st *stack.Stack) *Transit { return iplayer.NewTransit(st) }
+
+// QueueSegment is [iplayer.QueueSegment].
+func QueueSegment(st *stack.Stack, ep stack.TransportEndpoint, id stack.TransportEndpointID, pkt *stack.PacketBuffer) {
+	iplayer.QueueSegment(st, ep, id, pkt)
+}
+
+// IsConnected is [iplayer.IsConnected].
+func IsConnected(ep stack.TransportEndpoint) bool { return iplayer.IsConnected(ep) }
+
+// LimitMTU is [iplayer.LimitMTU].
+func LimitMTU(ep stack.NetworkEndpoint, mtu int) { iplayer.LimitMTU(ep, mtu) }
+
+// Forwards is [iplayer.Forwards].
+func Forwards(ep stack.NetworkEndpoint) bool { return iplayer.Forwards(ep) }
+
+// addressOf is for announce.go and router.go.
+func addressOf(a netip.Addr) tcpip.Address { return gv.ExactAddress(a) }

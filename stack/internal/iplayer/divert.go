@@ -1,0 +1,76 @@
+package iplayer
+
+import (
+	"gvisor.dev/gvisor/pkg/buffer"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+)
+
+// A Diverter gets TCP segments and ICMP errors before gVisor's TCP does.
+type Diverter interface {
+	// Divert takes a segment that the bridge has not passed to a flow, or returns false to leave it to gVisor's TCP. It may be called
+	// under gVisor's locks, so it only keeps the segment.
+	Divert(Diverted) (taken bool)
+
+	// Error gets an ICMP error that quotes a segment with the number seq. Any goroutine may call it.
+	Error(id stack.TransportEndpointID, seq uint32, e stack.TransportError)
+}
+
+// A Diverted is a valid segment in gVisor's memory: one of a handshake, a reassembled one, one of the host
+// to itself, or any while filters inspect packets.
+type Diverted struct {
+	*stack.PacketBuffer // to keep it, add a reference
+	ID                  stack.TransportEndpointID
+	to                  *transportDispatcher
+}
+
+// divert passes a segment to the flows, and reports whether they have taken it. gVisor counts and drops invalid ones.
+func (d *transportDispatcher) divert(pkt *stack.PacketBuffer) bool {
+	h, ip := header.TCP(pkt.TransportHeader().Slice()), pkt.Network()
+	if int(h.DataOffset()) != len(h) {
+		return false
+	}
+	if !pkt.RXChecksumValidated && !h.IsChecksumValid(ip.SourceAddress(), ip.DestinationAddress(), pkt.Data().Checksum(), uint16(pkt.Data().Size())) {
+		return false
+	}
+	return d.shared.flows.Divert(Diverted{pkt, segmentID(pkt), d})
+}
+
+// Header returns the TCP header.
+func (p Diverted) Header() header.TCP { return p.TransportHeader().Slice() }
+
+// Deliver passes the segment on to gVisor's TCP.
+func (p Diverted) Deliver() { p.to.deliverSegment(p.PacketBuffer, p.ID) }
+
+// Bare returns the segment without its payload and its FIN, with a reference of its own.
+func (p Diverted) Bare() Diverted {
+	if p.Data().Size() == 0 && !p.Header().Flags().Contains(header.TCPFlagFin) {
+		p.IncRef()
+		return p
+	}
+	p.PacketBuffer = withTransport(p.PacketBuffer, p.Header(), buffer.Buffer{})
+	p.Header().SetFlags(uint8(p.Header().Flags() &^ header.TCPFlagFin))
+	return p
+}
+
+// Endpoint returns gVisor's endpoint for the segment, or nil.
+func (p Diverted) Endpoint() *tcp.Endpoint { return p.to.endpointOf(p.PacketBuffer, p.ID) }
+
+// An Input is where the IP layer of one interface passes packets to the transport protocols.
+type Input struct{ to *transportDispatcher }
+
+// InputOf returns the Input of an interface of st. It serves both IP versions.
+func InputOf(st *stack.Stack, nic tcpip.NICID) Input {
+	return Input{transitOf(st, nic, header.IPv4ProtocolNumber).dispatcher}
+}
+
+// Divert passes a segment that has bypassed the IP layer to another core, to the [Diverter], or else to gVisor's TCP. The
+// Wrapper must have a Diverter. The caller has checked the segment's addresses and checksum and has consumed its headers,
+// and keeps its reference to pkt.
+func (in Input) Divert(pkt *stack.PacketBuffer, id stack.TransportEndpointID) {
+	if p := (Diverted{pkt, id, in.to}); !in.to.isForOtherCore(tcp.ProtocolNumber, pkt) && !in.to.shared.flows.Divert(p) {
+		p.Deliver()
+	}
+}
