@@ -11,10 +11,14 @@ import (
 
 // The old names of what package iplayer has now, until their users import that package.
 type (
+	// IPWrapper is [iplayer.Wrapper].
 	IPWrapper = iplayer.Wrapper
-	Diverted  = iplayer.Diverted
-	Arrival   = iplayer.Arrival
-	Transit   = iplayer.Transit
+	// Diverted is [iplayer.Diverted].
+	Diverted = iplayer.Diverted
+	// Arrival is [iplayer.Arrival].
+	Arrival = iplayer.Arrival
+	// Transit is [iplayer.Transit].
+	Transit = iplayer.Transit
 )
 
 // NewTransit is [iplayer.NewTransit].

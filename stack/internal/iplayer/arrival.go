@@ -6,8 +6,9 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// An Arrival is a segment, a datagram or an echo reply to a single host that the IP layer has accepted: from a device,
-// reassembled, or from the host itself.
+// An Arrival is a unicast TCP segment, UDP datagram or ICMP echo reply that the IP layer has accepted, on its way to a
+// socket. It came from a device, from reassembly, or from the host itself. The cores of a host pass Arrivals to each
+// other: each core has a stack of its own, and all stacks number their interfaces alike.
 type Arrival struct {
 	*stack.PacketBuffer // nil in the zero Arrival
 	Transport           tcpip.TransportProtocolNumber
@@ -15,28 +16,28 @@ type Arrival struct {
 	NIC                 tcpip.NICID
 }
 
-// Keep gives a the packet for itself, until Release. Another goroutine may then use it.
+// Keep replaces the packet by a clone that the Arrival owns until Release. Another goroutine may then use the Arrival.
 func (a *Arrival) Keep() {
 	if a.PacketBuffer != nil {
 		a.PacketBuffer = a.Clone()
 	}
 }
 
-// Release ends Keep.
+// Release frees the clone that Keep has made.
 func (a Arrival) Release() {
 	if a.PacketBuffer != nil {
 		a.DecRef()
 	}
 }
 
-// DeliverTo continues the delivery in another stack. It returns false if the caller has to report a closed port, as the IP
-// layer would.
+// DeliverTo passes the packet to the transport protocols of another core's stack. It returns false if the destination
+// port is closed. The caller then has to send the ICMP error, as the IP layer would.
 func (a Arrival) DeliverTo(st *stack.Stack) bool {
 	d := transitOf(st, a.NIC, a.NetworkProtocolNumber).dispatcher
 	return d.DeliverTransportPacket(a.Transport, a.PacketBuffer) != stack.TransportPacketDestinationPortUnreachable
 }
 
-// isForOtherCore asks Wrapper.Keeps, and reports whether that has passed the packet on.
+// isForOtherCore offers a packet to Wrapper.Keeps, and reports whether Keeps has passed the packet to another core.
 func (d *transportDispatcher) isForOtherCore(transport tcpip.TransportProtocolNumber, pkt *stack.PacketBuffer) bool {
 	if d.shared.Keeps == nil {
 		return false
@@ -49,7 +50,7 @@ func (d *transportDispatcher) isForOtherCore(transport tcpip.TransportProtocolNu
 	case transport == header.TCPProtocolNumber && len(l4) >= header.TCPMinimumSize, transport == header.UDPProtocolNumber && len(l4) >= header.UDPMinimumSize:
 		id = segmentID(pkt)
 	case (transport == header.ICMPv4ProtocolNumber || transport == header.ICMPv6ProtocolNumber) && len(l4) >= header.ICMPv4MinimumSize:
-		id.LocalPort = header.ICMPv4(l4).Ident() // ICMPv6 has it in the same place
+		id.LocalPort = header.ICMPv4(l4).Ident() // ICMPv6 has the identifier in the same place
 	default:
 		return false
 	}

@@ -70,7 +70,8 @@ func (c *sentCookies) mayBeShifted(segment header.TCP) bool {
 	return !known || shift != 0 && -maxCookieShift <= shift && shift <= maxCookieShift
 }
 
-// recordCookie records a segment that gVisor sends, if it is a SYN-ACK with a cookie: one without an endpoint of its own.
+// recordCookie records a segment that gVisor sends, if the segment is a SYN-ACK with a cookie. Such a SYN-ACK comes from
+// the listener: the connection has no endpoint yet.
 func (o wrapping) recordCookie(r *stack.Route, pkt *stack.PacketBuffer) {
 	const synAck = header.TCPFlagSyn | header.TCPFlagAck
 	h := header.TCP(pkt.TransportHeader().Slice())
@@ -87,9 +88,10 @@ func (o wrapping) recordCookie(r *stack.Route, pkt *stack.PacketBuffer) {
 	}
 }
 
-// correctCookie returns nil, or the segment that a listener has to get in place of one that may be shifted. The new segment
-// has no payload and a distant sequence number. The listener answers it with a reset, as it does every invalid cookie. If a
-// segment that is queued before it creates the connection, that connection only answers with an ACK.
+// correctCookie returns a replacement for an ACK to a listener whose sequence number may be shifted, and nil for all
+// other segments. The replacement has no payload and a distant sequence number, so the listener responds with a reset,
+// as it does to every invalid cookie. If a segment that is queued before the replacement creates the connection, that
+// connection only responds with an ACK.
 func (d *transportDispatcher) correctCookie(pkt *stack.PacketBuffer, id stack.TransportEndpointID) *stack.PacketBuffer {
 	h := header.TCP(pkt.TransportHeader().Slice())
 	if !d.shared.cookies.inUse.Load() || h.Flags()&(header.TCPFlagSyn|header.TCPFlagRst|header.TCPFlagAck) != header.TCPFlagAck {

@@ -6,9 +6,9 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// transportDispatcher passes packets and errors on to gVisor's transport protocols. It corrects segments, and records
-// the path MTUs that errors report. The IP layer has already checked that the packet quoted in an error has a source
-// address of this host.
+// A transportDispatcher stands between the IP layer of one interface and gVisor's transport protocols. It passes packets
+// and ICMP errors on, rewrites the segments that gVisor would process wrongly, and records the path MTUs that errors
+// report.
 type transportDispatcher struct {
 	stack.TransportDispatcherWithDefaultHandlerResult
 	shared *Wrapper
@@ -16,13 +16,15 @@ type transportDispatcher struct {
 	nic    tcpip.NICID
 
 	isLoopback bool
-	transit    *Transit // nil: packets to other hosts do not arrive here
+	transit    *Transit // nil unless the interface intercepts packets to other hosts
 }
 
-// quotedLen is the least payload of the original packet that an ICMP message quotes (RFC 792). It
-// includes the ports, and TCP's sequence number.
+// quotedLen is how many bytes of the original packet's payload an ICMP error quotes at least (RFC 792). These bytes
+// include the ports, and TCP's sequence number.
 const quotedLen = 8
 
+// DeliverTransportError implements stack.TransportDispatcher. The IP layer has already checked that the source address
+// of the quoted packet belongs to this host.
 func (d *transportDispatcher) DeliverTransportError(local, remote tcpip.Address, network tcpip.NetworkProtocolNumber, transport tcpip.TransportProtocolNumber, e stack.TransportError, pkt *stack.PacketBuffer) {
 	if e.Kind() == stack.PacketTooBigTransportError && d.isPlausible(local, remote, network, transport, pkt) {
 		mtu := e.Info() + header.IPv4MinimumSize // gVisor has subtracted the header
@@ -43,9 +45,9 @@ func (d *transportDispatcher) DeliverTransportError(local, remote tcpip.Address,
 	d.TransportDispatcherWithDefaultHandlerResult.DeliverTransportError(local, remote, network, transport, e, pkt)
 }
 
-// isPlausible reports whether the quoted packet is an ICMP message, or a datagram from the port of a
-// socket: this host can have sent these. It returns false for TCP segments, because TCP has path MTUs
-// of its own. An error that quotes any other packet is forged.
+// isPlausible reports whether this host can have sent the quoted packet: an ICMP message, or a datagram from the port of
+// a socket. It returns false for TCP segments, because each connection tracks its own path MTU. An error that quotes any
+// other packet is forged.
 func (d *transportDispatcher) isPlausible(local, remote tcpip.Address, network tcpip.NetworkProtocolNumber, transport tcpip.TransportProtocolNumber, pkt *stack.PacketBuffer) bool {
 	switch transport {
 	case header.ICMPv4ProtocolNumber, header.ICMPv6ProtocolNumber:

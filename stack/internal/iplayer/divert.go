@@ -8,25 +8,27 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// A Diverter gets TCP segments and ICMP errors before gVisor's TCP does.
+// A Diverter receives TCP segments and the ICMP errors about them before gVisor's TCP does. It is the host's own TCP.
 type Diverter interface {
-	// Divert takes a segment that the bridge has not passed to a flow, or returns false to leave it to gVisor's TCP. It may be called
-	// under gVisor's locks, so it only keeps the segment.
+	// Divert accepts a segment, or returns false to leave the segment to gVisor's TCP. It may be called under gVisor's
+	// locks, so it must only queue the segment, and process it later.
 	Divert(Diverted) (taken bool)
 
-	// Error gets an ICMP error that quotes a segment with the number seq. Any goroutine may call it.
+	// Error receives an ICMP error that quotes a segment with the sequence number seq. Any goroutine may call it.
 	Error(id stack.TransportEndpointID, seq uint32, e stack.TransportError)
 }
 
-// A Diverted is a valid segment in gVisor's memory: one of a handshake, a reassembled one, one of the host
-// to itself, or any while filters inspect packets.
+// A Diverted is a TCP segment with a valid checksum, in gVisor's memory. Most segments of established connections go
+// from the device straight to their connection. A segment is diverted instead if it belongs to a handshake, was
+// reassembled, or comes from the host itself. While filters inspect packets, every segment is diverted.
 type Diverted struct {
-	*stack.PacketBuffer // to keep it, add a reference
+	*stack.PacketBuffer // to keep the packet after Divert returns, call IncRef
 	ID                  stack.TransportEndpointID
 	to                  *transportDispatcher
 }
 
-// divert passes a segment to the flows, and reports whether they have taken it. gVisor counts and drops invalid ones.
+// divert offers a segment to the Diverter, and reports whether the Diverter has accepted it. An invalid segment is left
+// to gVisor, which counts and drops it.
 func (d *transportDispatcher) divert(pkt *stack.PacketBuffer) bool {
 	h, ip := header.TCP(pkt.TransportHeader().Slice()), pkt.Network()
 	if int(h.DataOffset()) != len(h) {
@@ -41,10 +43,10 @@ func (d *transportDispatcher) divert(pkt *stack.PacketBuffer) bool {
 // Header returns the TCP header.
 func (p Diverted) Header() header.TCP { return p.TransportHeader().Slice() }
 
-// Deliver passes the segment on to gVisor's TCP.
+// Deliver passes the segment on to gVisor's TCP. The caller keeps its reference to the packet.
 func (p Diverted) Deliver() { p.to.deliverSegment(p.PacketBuffer, p.ID) }
 
-// Bare returns the segment without its payload and its FIN, with a reference of its own.
+// Bare returns the segment without its payload and its FIN flag. The caller must call DecRef on the result.
 func (p Diverted) Bare() Diverted {
 	if p.Data().Size() == 0 && !p.Header().Flags().Contains(header.TCPFlagFin) {
 		p.IncRef()
@@ -55,7 +57,7 @@ func (p Diverted) Bare() Diverted {
 	return p
 }
 
-// Endpoint returns gVisor's endpoint for the segment, or nil.
+// Endpoint returns the connection or listener of gVisor that would receive the segment, or nil if there is none.
 func (p Diverted) Endpoint() *tcp.Endpoint { return p.to.endpointOf(p.PacketBuffer, p.ID) }
 
 // An Input is where the IP layer of one interface passes packets to the transport protocols.

@@ -7,12 +7,11 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// DeliverTransportPacketWithDefaultHandlerResult implements
-// stack.TransportDispatcherWithDefaultHandlerResult. The stack calls it for echo requests only, and sends
-// the reply afterwards, unless the second result is true.
+// DeliverTransportPacketWithDefaultHandlerResult implements stack.TransportDispatcherWithDefaultHandlerResult. gVisor
+// calls it for echo requests only, and sends the reply afterwards unless the second result is true.
 //
-// An IPv4 request to a broadcast or multicast address gets no reply, as on Linux: a forged source address
-// would receive one from every host of the network.
+// An IPv4 request to a broadcast or multicast address gets no reply, as on Linux. Otherwise a request with a forged
+// source address would make every host of the network reply to that address.
 func (d *transportDispatcher) DeliverTransportPacketWithDefaultHandlerResult(transport tcpip.TransportProtocolNumber, pkt *stack.PacketBuffer) (stack.TransportPacketDisposition, bool) {
 	if transport == header.ICMPv4ProtocolNumber {
 		if pkt.NetworkPacketInfo.LocalAddressBroadcast || header.IsV4MulticastAddress(pkt.Network().DestinationAddress()) {

@@ -6,11 +6,12 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// An EchoWatcher gets the errors about the echo requests of one ICMP endpoint, each with the sequence number
-// of its request. gVisor drops these errors (docs/upstream.md, "ICMP errors do not reach ICMP sockets").
+// An EchoWatcher receives the ICMP errors about the echo requests of one ICMP endpoint, each with the sequence number of
+// its request. gVisor drops these errors (docs/upstream.md, "ICMP errors do not reach ICMP sockets").
 type EchoWatcher func(kind stack.TransportErrorKind, seq uint16)
 
-// WatchEchoes sets the watcher of an ICMP endpoint. Nil removes it. The watcher must not block.
+// WatchEchoes sets the watcher of an ICMP endpoint, or removes the watcher if w is nil. The watcher must not block. Any
+// goroutine may call WatchEchoes.
 func (d *Wrapper) WatchEchoes(ep tcpip.Endpoint, w EchoWatcher) {
 	if w == nil {
 		d.echoWatchers.Delete(ep)

@@ -20,9 +20,9 @@ func (i *ipInterface) write(r *stack.Route, pkt *stack.PacketBuffer) tcpip.Error
 	return i.NetworkInterface.WritePacket(r, pkt)
 }
 
-// fragmentMTU returns the path MTU if the packet is longer and has to be fragmented, and 0
-// otherwise. TCP has its own path MTU. Forwarded packets are not fragmented here: a router
-// fragments only if the sender allows it.
+// fragmentMTU returns the path MTU if the packet exceeds it and has to be fragmented, and 0 otherwise. TCP segments are
+// exempt, because each connection tracks its own path MTU. Forwarded packets are exempt too: a router fragments only if
+// the sender allows it.
 func (i *ipInterface) fragmentMTU(r *stack.Route, pkt *stack.PacketBuffer) int {
 	if pkt.TransportProtocolNumber == header.TCPProtocolNumber || pkt.NetworkPacketInfo.IsForwardedPacket {
 		return 0
@@ -34,8 +34,8 @@ func (i *ipInterface) fragmentMTU(r *stack.Route, pkt *stack.PacketBuffer) int {
 	return mtu
 }
 
-// writeFragments sends a packet in fragments that fit mtu. The packet may itself be a fragment, of
-// one that was longer than the interface's MTU.
+// writeFragments sends a packet in fragments of at most mtu bytes. The packet may itself be a fragment, if gVisor has
+// already fragmented the original to the interface's MTU.
 func (i *ipInterface) writeFragments(r *stack.Route, pkt *stack.PacketBuffer, mtu int) tcpip.Error {
 	head := append([]byte(nil), pkt.NetworkHeader().Slice()...)
 	whole := pkt.ToView()
@@ -68,9 +68,9 @@ func (i *ipInterface) writeFragments(r *stack.Route, pkt *stack.PacketBuffer, mt
 	return nil
 }
 
-// fragmentHeader6 returns the headers of an IPv6 packet including a fragment header, the offset of
-// the payload behind them, and whether that is the last fragment. gVisor sends no other extension
-// headers.
+// fragmentHeader6 returns the headers of an IPv6 packet, with a fragment header added if the packet has none. It also
+// returns the fragment offset of the packet's payload in bytes, and whether the packet is the last fragment. gVisor
+// sends no other extension headers.
 func (i *ipInterface) fragmentHeader6(head []byte) (with []byte, first int, last bool) {
 	if ip := header.IPv6(head); ip.NextHeader() != header.IPv6FragmentHeader {
 		next := ip.NextHeader()
@@ -109,7 +109,8 @@ func setFragment(f *stack.PacketBuffer, offset int, more bool) {
 	ip.SetChecksum(^ip.CalculateChecksum())
 }
 
-// markForwardedFragment marks a fragment that gVisor has made of a forwarded packet, because gVisor does not.
+// markForwardedFragment sets IsForwardedPacket on a fragment of a forwarded packet, because gVisor does not set it on
+// the fragments that it creates.
 func markForwardedFragment(r *stack.Route, pkt *stack.PacketBuffer) {
 	if pkt.NetworkProtocolNumber != header.IPv4ProtocolNumber {
 		return // routers do not fragment IPv6

@@ -6,6 +6,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
+// timestampOptionLen is the length of TCP's timestamp option in bytes, with two NOPs of padding.
 const timestampOptionLen = 12
 
 // isFinalAckWithoutTimestamp reports whether a segment for an endpoint in SYN-RECEIVED acknowledges
@@ -27,7 +28,8 @@ func withTimestamp(pkt *stack.PacketBuffer) *stack.PacketBuffer {
 	return withTransport(pkt, segment, pkt.Data().ToBuffer())
 }
 
-// withTransport returns a copy of a packet with another transport header and payload.
+// withTransport returns a copy of a packet with another transport header and payload. The copy's checksum counts as
+// verified. The caller must call DecRef on the copy.
 func withTransport(pkt *stack.PacketBuffer, transport []byte, payload buffer.Buffer) *stack.PacketBuffer {
 	network := pkt.NetworkHeader().Slice()
 	whole := buffer.MakeWithData(append(append([]byte(nil), network...), transport...))

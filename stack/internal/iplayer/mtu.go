@@ -11,13 +11,15 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// pathMTUs holds the path MTUs that routers have reported, by destination (RFC 1191, RFC 8201).
-// gVisor stores them for TCP connections only, so longer datagrams and ICMP messages would always
-// be lost (docs/upstream.md, "Datagrams ignore the path MTU"). Later datagrams are fragmented, or fail with EMSGSIZE under
-// api.DontFragment. The first long one is lost, as on Linux. One that also exceeds the interface's MTU is fragmented twice.
-// A message counts only if a socket has the quoted port.
+// pathMTUs holds the path MTUs that routers have reported, by destination (RFC 1191, RFC 8201). gVisor stores path MTUs
+// for TCP connections only, so longer datagrams and ICMP messages would always be lost
+// (docs/upstream.md, "Datagrams ignore the path MTU").
+//
+// The first datagram that exceeds a path MTU is lost, as on Linux. Later datagrams are fragmented, or fail with EMSGSIZE
+// under api.DontFragment. A datagram that also exceeds the interface's MTU is fragmented twice. A router's message about
+// a datagram counts only if a socket is bound to the quoted port.
 type pathMTUs struct {
-	nonEmpty atomic.Bool // entries is not empty: spares most hosts the lock
+	nonEmpty atomic.Bool // entries is not empty; lets most hosts skip the lock
 	mu       sync.Mutex  // no other lock is taken while it is held
 	entries  map[tcpip.Address]pathMTU
 }
@@ -31,10 +33,10 @@ const (
 	// pathMTUTimeout is how long a path MTU is used before longer packets are tried again (RFC
 	// 1191, section 6.3).
 	pathMTUTimeout = 10 * time.Minute
-	// minPathMTU is the least path MTU that is used for datagrams over IPv4, as on Linux
-	// (min_pmtu): a forged message cannot make them tiny.
+	// minPathMTU is the smallest path MTU, in bytes, that is used for datagrams over IPv4, as on Linux (min_pmtu). It
+	// keeps a forged message from causing tiny fragments.
 	minPathMTU = 552
-	// maxPathMTUs is the most entries. When it is reached, all are dropped.
+	// maxPathMTUs limits the number of entries. When the limit is reached, all entries are dropped.
 	maxPathMTUs = 4096
 )
 
@@ -68,8 +70,8 @@ func (p *pathMTUs) lookup(to tcpip.Address, now tcpip.MonotonicTime) uint32 {
 	return 0
 }
 
-// PathMTU returns the MTU of the path to an address, in bytes of an IP packet, or 0 if no router
-// has reported one.
+// PathMTU returns the MTU of the path to an address, in bytes of an IP packet, or 0 if no router has reported one. st
+// provides the clock. Any goroutine may call PathMTU.
 func (d *Wrapper) PathMTU(st *stack.Stack, to tcpip.Address) int {
 	return int(d.paths.lookup(to, st.Clock().NowMonotonic()))
 }

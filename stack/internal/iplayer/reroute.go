@@ -18,7 +18,8 @@ type route struct {
 	nic tcpip.NICID
 }
 
-// RoutesChanged makes the packets of open connections follow a new route table, which is in gVisor's order.
+// RoutesChanged makes the packets of open connections follow a new route table. table is in the order in which gVisor
+// searches it. Any goroutine may call RoutesChanged.
 func (d *Wrapper) RoutesChanged(table []tcpip.Route) {
 	routes := make([]route, len(table))
 	for k, r := range table {
@@ -27,7 +28,7 @@ func (d *Wrapper) RoutesChanged(table []tcpip.Route) {
 	d.routes.Store(&routes)
 }
 
-// isOutdated reports whether the table may have another next hop than r, for r's destination and interface.
+// isOutdated reports whether the current table may give r's destination and interface another next hop than r has.
 func (d *Wrapper) isOutdated(r *stack.Route) bool {
 	routes := d.routes.Load()
 	if routes == nil {
@@ -43,7 +44,7 @@ func (d *Wrapper) isOutdated(r *stack.Route) bool {
 }
 
 // reroute sends a packet to the next hop that the table has now. The packet has its IP header already, so the source
-// address of the new route does not matter. If the table has no route, the packet takes the old one.
+// address of the new route does not matter. If the table has no route, the packet takes the old route.
 func (i *ipInterface) reroute(old *stack.Route, pkt *stack.PacketBuffer) tcpip.Error {
 	r, err := i.stack.FindRoute(i.ID(), tcpip.Address{}, old.RemoteAddress(), old.NetProto(), false)
 	if err != nil {
@@ -56,7 +57,7 @@ func (i *ipInterface) reroute(old *stack.Route, pkt *stack.PacketBuffer) tcpip.E
 		out = ipInterfaceOf(ep)
 	}
 	if out == nil || out.IsLoopback() || out == i && r.NextHop() == old.NextHop() {
-		return i.write(old, pkt) // which may have the link address of a neighbour that is not resolved
+		return i.write(old, pkt) // the old route may still have the MAC address of a neighbour that is not resolved
 	}
 	return out.write(r, pkt)
 }

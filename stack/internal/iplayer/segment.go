@@ -34,8 +34,8 @@ func (d *transportDispatcher) DeliverTransportPacket(transport tcpip.TransportPr
 	return stack.TransportPacketHandled
 }
 
-// deliverSegment gives a segment to gVisor's TCP. That processes some segments wrongly, so they are corrected on their
-// way. Those of the host to itself need a correction only in TIME-WAIT.
+// deliverSegment passes a segment to gVisor's TCP. gVisor processes some segments wrongly, so these are rewritten first.
+// A segment that the host has sent to itself needs rewriting only in TIME-WAIT.
 func (d *transportDispatcher) deliverSegment(pkt *stack.PacketBuffer, id stack.TransportEndpointID) {
 	var ep *tcp.Endpoint
 	if pkt.RXChecksumValidated && (!d.isLoopback || header.TCP(pkt.TransportHeader().Slice()).Flags().Contains(header.TCPFlagSyn)) {
@@ -67,14 +67,14 @@ func (d *transportDispatcher) deliverSegment(pkt *stack.PacketBuffer, id stack.T
 	d.TransportDispatcherWithDefaultHandlerResult.DeliverTransportPacket(header.TCPProtocolNumber, pkt)
 }
 
-// isReassembledSYN reports whether a received segment opens a connection and came in fragments. No host sends such a
-// segment, and the host's limits of connections are checked before packets are reassembled.
+// isReassembledSYN reports whether a received segment is a SYN that arrived in fragments. Such a SYN is dropped: no host
+// sends one, and it would evade the host's connection limits, which are checked before reassembly.
 func isReassembledSYN(pkt *stack.PacketBuffer) bool {
 	h := header.TCP(pkt.TransportHeader().Slice())
 	return !pkt.RXChecksumValidated && len(h) >= header.TCPMinimumSize && h.Flags()&(header.TCPFlagSyn|header.TCPFlagAck) == header.TCPFlagSyn
 }
 
-// endpointOf returns the endpoint that gets a segment, or nil.
+// endpointOf returns the connection or listener that would receive a segment, or nil.
 func (d *transportDispatcher) endpointOf(pkt *stack.PacketBuffer, id stack.TransportEndpointID) *tcp.Endpoint {
 	if h := header.TCP(pkt.TransportHeader().Slice()); int(h.DataOffset()) != len(h) {
 		return nil // gVisor drops a segment with an impossible offset
@@ -85,13 +85,13 @@ func (d *transportDispatcher) endpointOf(pkt *stack.PacketBuffer, id stack.Trans
 
 // segmentID returns the addresses and ports of a received segment or datagram.
 func segmentID(pkt *stack.PacketBuffer) stack.TransportEndpointID {
-	ports, ip := header.UDP(pkt.TransportHeader().Slice()), pkt.Network() // TCP has them in the same place
+	ports, ip := header.UDP(pkt.TransportHeader().Slice()), pkt.Network() // TCP has the ports in the same place
 	return stack.TransportEndpointID{
 		LocalPort: ports.DestinationPort(), LocalAddress: ip.DestinationAddress(), RemotePort: ports.SourcePort(), RemoteAddress: ip.SourceAddress(),
 	}
 }
 
-// corrected returns the segment that the endpoint has to get in place of a received one, or nil.
+// corrected returns the segment that the endpoint has to receive in place of pkt, or nil if pkt needs no rewriting.
 func (d *transportDispatcher) corrected(ep *tcp.Endpoint, pkt *stack.PacketBuffer) *stack.PacketBuffer {
 	switch ep.EndpointState() {
 	case tcp.StateSynRecv:
@@ -110,11 +110,13 @@ func (d *transportDispatcher) corrected(ep *tcp.Endpoint, pkt *stack.PacketBuffe
 	return nil
 }
 
-// CorrectEstablished corrects the state of an established connection before gVisor processes a
-// segment. If the segment acknowledges bytes that were not sent, the only reaction must be an ACK (RFC
-// 9293, section 3.10.7.4), but gVisor would take its payload, and its FIN. So CorrectEstablished returns
-// a packet that the endpoint has to get instead: without payload, and with the SYN flag, which gVisor
-// answers with an ACK only.
+// CorrectEstablished fixes the state of an established connection before gVisor processes a segment. No other goroutine
+// may be using the connection. CorrectEstablished returns nil, or a packet that the endpoint has to receive in place of
+// pkt. The caller must call DecRef on that packet.
+//
+// A segment is replaced if it acknowledges bytes that were not sent. The only response must be an ACK (RFC 9293, section
+// 3.10.7.4), but gVisor would accept the segment's payload and its FIN. The replacement has no payload and has the SYN
+// flag, to which gVisor responds with an ACK only.
 func CorrectEstablished(ep *tcp.Endpoint, pkt *stack.PacketBuffer) *stack.PacketBuffer {
 	workaround.AcceptLastBytes(ep)
 	h := header.TCP(pkt.TransportHeader().Slice())
@@ -130,7 +132,8 @@ func CorrectEstablished(ep *tcp.Endpoint, pkt *stack.PacketBuffer) *stack.Packet
 	return withTransport(pkt, answered, buffer.Buffer{})
 }
 
-// QueueSegment gives a segment to an endpoint of st, as the IP layer does.
+// QueueSegment queues a segment at a TCP endpoint of st, as the IP layer does, but without searching for the endpoint
+// and without rewriting the segment. The caller keeps its reference to pkt.
 func QueueSegment(st *stack.Stack, ep stack.TransportEndpoint, id stack.TransportEndpointID, pkt *stack.PacketBuffer) {
 	type segmentQueue interface {
 		QueuePacket(stack.TransportEndpoint, stack.TransportEndpointID, *stack.PacketBuffer)

@@ -11,13 +11,15 @@ import (
 
 // A reopener is the timer of a connection in TIME-WAIT, on the host's clock.
 type reopener interface {
-	// Reopen is called with each SYN for the connection, and reports whether it has ended the connection.
+	// Reopen is called for each SYN to the connection, and reports whether it has closed the connection. isNew is the
+	// result of isNewSYN.
 	Reopen(isNew bool) (ended bool)
 }
 
-// correctTimeWait processes a SYN for a connection in TIME-WAIT. gVisor drops most of them (docs/upstream.md, "SYN in
-// TIME-WAIT is dropped"). If the old connection ends, the SYN opens another one like any SYN. Otherwise it is answered
-// by an ACK (RFC 9293, section 3.10.7.4): correctTimeWait returns a segment that makes gVisor send it.
+// correctTimeWait processes a SYN for a connection in TIME-WAIT, because gVisor drops most such SYNs
+// (docs/upstream.md, "SYN in TIME-WAIT is dropped"). If the SYN closes the old connection, correctTimeWait returns nil,
+// and the SYN opens a new connection like any other. Otherwise the response must be an ACK (RFC 9293, section 3.10.7.4),
+// and correctTimeWait returns a replacement segment that makes gVisor send that ACK.
 func correctTimeWait(ep *tcp.Endpoint, pkt *stack.PacketBuffer) *stack.PacketBuffer {
 	h := header.TCP(pkt.TransportHeader().Slice())
 	if h.Flags()&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn {
@@ -34,7 +36,7 @@ func correctTimeWait(ep *tcp.Endpoint, pkt *stack.PacketBuffer) *stack.PacketBuf
 	return withTransport(pkt, late, buffer.Buffer{})
 }
 
-// isNewSYN reports whether a SYN cannot be a duplicate from the old connection, by its number or by its timestamp
+// isNewSYN reports whether a SYN's sequence number or timestamp shows that it is not a duplicate from the old connection
 // (RFC 6191, section 2).
 func isNewSYN(h header.TCP, old workaround.TimeWait) bool {
 	o := h.ParsedOptions()

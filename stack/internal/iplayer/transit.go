@@ -12,20 +12,22 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// Transit passes segments and datagrams that are addressed to other hosts to the transport protocols of
-// this one, so that it can intercept them. The host borrows the address of another host for each
-// connection that it accepts there.
+// Transit lets a host intercept TCP segments and UDP datagrams that are addressed to other hosts, by passing them to its
+// own transport protocols. For each connection that the host accepts in the name of another host, it borrows that host's
+// address.
 //
-// gVisor has promiscuous mode and spoofing for that. With them the interface would have every address:
-// the host would answer pings to all hosts, drop packets from them as its own, and could not connect
-// to them. A borrowed address belongs to its connections only.
+// gVisor offers promiscuous mode and spoofing for this purpose, but with them the interface would own every address. The
+// host would reply to pings for all hosts, would drop packets from other hosts as its own, and could not connect to
+// them. A borrowed address belongs to its connections only.
+//
+// Set both functions before the first call of Attach.
 type Transit struct {
-	// Intercept gets each segment and datagram to another host that belongs to no connection. Intercept
-	// is called within Receive of a bridge. To keep pkt, Intercept has to clone it.
+	// Intercept receives each segment and datagram to another host that belongs to no connection. It is called by the
+	// goroutine that receives packets. To keep pkt, Intercept has to clone it.
 	Intercept func(transport tcpip.TransportProtocolNumber, id stack.TransportEndpointID, pkt *stack.PacketBuffer)
 
-	// HandshakeReset is called within Receive of a bridge for each reset that arrives during the handshake of a
-	// connection at a borrowed address. TCP has not processed it yet, and may ignore it.
+	// HandshakeReset is called, by the same goroutine, for each reset that arrives during the handshake of a connection
+	// at a borrowed address. TCP has not processed the reset yet, and may ignore it.
 	HandshakeReset func(id stack.TransportEndpointID)
 
 	stack   *stack.Stack
@@ -33,8 +35,7 @@ type Transit struct {
 	binding atomic.Pointer[tcpip.Address] // see Bind
 }
 
-// NewTransit returns a Transit for the interfaces of a stack whose IP protocols were made by
-// [Wrapper].
+// NewTransit returns a Transit for a stack whose IP protocols a [Wrapper] has wrapped.
 func NewTransit(st *stack.Stack) *Transit {
 	t := &Transit{stack: st}
 	t.Renew()
@@ -50,15 +51,15 @@ func (t *Transit) Attach(nic tcpip.NICID) {
 	}
 }
 
-// Renew must be called when an address of the host has changed.
+// Renew reads the host's own addresses again. Call it whenever one of them has changed.
 func (t *Transit) Renew() {
 	own := new(LocalAddresses)
-	own.Contains(t.stack, tcpip.Address{}) // reads them
+	own.Contains(t.stack, tcpip.Address{}) // fills the cache before other goroutines see it
 	t.own.Store(own)
 }
 
-// Borrow makes an address of another host usable as the local address of connections on an interface.
-// The connections keep it for as long as they need it. The caller ends its own use by giveBack.
+// Borrow makes the address of another host usable as the local address of connections on an interface. The caller
+// releases its reference to the address by calling giveBack. Each connection holds a reference of its own.
 func (t *Transit) Borrow(nic tcpip.NICID, a tcpip.Address) (giveBack func()) {
 	return t.transitOf(nic, a).borrowed.AcquireAssignedAddress(a, true, stack.NeverPrimaryEndpoint, false).DecRef
 }
@@ -73,7 +74,7 @@ func (t *Transit) IsBorrowed(nic tcpip.NICID, a tcpip.Address) bool {
 func (t *Transit) Lend(nic tcpip.NICID, dst tcpip.Address) (giveBack func()) {
 	ip := t.transitOf(nic, dst).ip
 	if slices.ContainsFunc(ip.PermanentAddresses(), func(a tcpip.AddressWithPrefix) bool { return a.Address == dst }) {
-		return func() {} // the host has the address since this turn; gVisor panics if it is added again
+		return func() {} // the host has acquired the address since the last Renew; gVisor panics if it is added again
 	}
 	return ip.AcquireAssignedAddress(dst, true, stack.NeverPrimaryEndpoint, false).DecRef
 }
@@ -84,7 +85,8 @@ func (t *Transit) Deliver(nic tcpip.NICID, pkt *stack.PacketBuffer) {
 	transitOf(t.stack, nic, pkt.NetworkProtocolNumber).dispatcher.DeliverTransportPacket(pkt.TransportProtocolNumber, pkt)
 }
 
-// Bind calls f, which may bind an endpoint to the borrowed address a.
+// Bind calls f, which may bind an endpoint to the borrowed address a. Outside Bind, gVisor refuses to bind to a borrowed
+// address. Calls of Bind must not be concurrent.
 func (t *Transit) Bind(a tcpip.Address, f func()) {
 	t.binding.Store(&a)
 	defer t.binding.Store(nil)
@@ -100,7 +102,8 @@ func (t *Transit) Connection(nic tcpip.NICID, transport tcpip.TransportProtocolN
 	return ep
 }
 
-// IsConnected reports whether an endpoint, which may be nil, has one peer.
+// IsConnected reports whether an endpoint has one peer. It returns false for a listener, an unconnected datagram socket,
+// and nil.
 func IsConnected(ep stack.TransportEndpoint) bool {
 	switch ep := ep.(type) {
 	case *tcp.Endpoint:
@@ -111,14 +114,15 @@ func IsConnected(ep stack.TransportEndpoint) bool {
 	return false
 }
 
-// Includes reports whether a packet between these addresses is for another host.
+// Includes reports whether a packet from src to dst is in transit: both addresses are routable, and neither belongs to
+// this host.
 func (t *Transit) Includes(src, dst tcpip.Address) bool {
 	own := t.own.Load()
 	return IsRoutable(dst) && IsRoutable(src) && !own.Contains(t.stack, dst) && !own.Contains(t.stack, src)
 }
 
-// IsRoutable reports whether a router may receive packets from and to an address. It returns true for
-// IPv4 link-local addresses, because programs use them for services in other networks.
+// IsRoutable reports whether a router may receive packets from and to an address. It returns true for IPv4 link-local
+// addresses, because programs use them for services in other networks.
 func IsRoutable(a tcpip.Address) bool {
 	ip := gv.ExactIP(a)
 	return ip.IsGlobalUnicast() && !ip.Is4In6() || ip.Is4() && ip.IsLinkLocalUnicast()
@@ -127,7 +131,7 @@ func IsRoutable(a tcpip.Address) bool {
 // transitInput is what an IP endpoint of an interface needs for packets to other hosts.
 type transitInput struct {
 	ip         stack.AddressableEndpoint // gVisor's endpoint
-	dispatcher *transportDispatcher      // to which it delivers
+	dispatcher *transportDispatcher      // to which the endpoint delivers packets
 	borrowed   borrowed
 }
 
@@ -152,11 +156,11 @@ func (t *Transit) transitOf(nic tcpip.NICID, a tcpip.Address) *transitInput {
 	return transitOf(t.stack, nic, gv.ProtocolOf(a))
 }
 
-// borrowed are the addresses of other hosts at which an interface has connections. gVisor's IP
-// endpoint does not have them.
+// borrowed holds the addresses of other hosts at which an interface has connections. They are kept apart from the
+// addresses of gVisor's IP endpoint, so that the IP layer does not treat them as the host's own.
 type borrowed struct {
 	stack.AddressableEndpointState
-	binding *atomic.Pointer[tcpip.Address] // of Transit; nil: none is borrowed
+	binding *atomic.Pointer[tcpip.Address] // Transit.binding; nil until Transit.Attach
 }
 
 // acquire is AcquireAssignedAddress for an address that gVisor's endpoint does not have. The stack
@@ -188,8 +192,8 @@ func (e *wrappedEndpoint6) AcquireAssignedAddress(a tcpip.Address, allowTemp boo
 	return e.borrowed.acquire(a, peb, readOnly)
 }
 
-// LinkAddressRequest implements stack.LinkAddressResolver. A solicitation for the next hop of a packet
-// with a borrowed address has an address of this host.
+// LinkAddressRequest implements stack.LinkAddressResolver. If the packet that needs the next hop's MAC address has a
+// borrowed source address, the neighbour solicitation is sent from one of the host's own addresses instead.
 func (e *wrappedEndpoint6) LinkAddressRequest(target, local tcpip.Address, mac tcpip.LinkAddress) tcpip.Error {
 	if local.BitLen() > 0 && e.endpoint6.AcquireAssignedAddress(local, false, stack.NeverPrimaryEndpoint, true) == nil {
 		local = tcpip.Address{}
@@ -197,8 +201,8 @@ func (e *wrappedEndpoint6) LinkAddressRequest(target, local tcpip.Address, mac t
 	return e.endpoint6.LinkAddressRequest(target, local, mac)
 }
 
-// interceptTransit passes a packet to Transit.Intercept if it is for another host, and belongs to no
-// connection.
+// interceptTransit passes a packet to Transit.Intercept if the packet is for another host and belongs to no connection,
+// and reports whether it has done so.
 func (d *transportDispatcher) interceptTransit(transport tcpip.TransportProtocolNumber, pkt *stack.PacketBuffer) (taken bool) {
 	if d.transit == nil || transport != header.TCPProtocolNumber && transport != header.UDPProtocolNumber {
 		return false

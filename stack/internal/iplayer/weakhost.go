@@ -16,8 +16,8 @@ func (e *wrappedEndpoint6) Forwarding() bool {
 	return e.endpoint6.Forwarding() || usesWeakHostModel(e.endpoint6, e.nic)
 }
 
-// Forwards reports whether an endpoint made through [Wrapper] forwards packets. The stack's
-// NICForwarding would return true for every interface with the weak host model.
+// Forwards reports whether an IP endpoint that a [Wrapper] has wrapped forwards packets. Use it instead of the stack's
+// NICForwarding, which returns true for every interface that uses the weak host model.
 func Forwards(ep stack.NetworkEndpoint) bool {
 	switch e := ep.(type) {
 	case *wrappedEndpoint4:
@@ -28,13 +28,13 @@ func Forwards(ep stack.NetworkEndpoint) bool {
 	return false
 }
 
-// usesWeakHostModel reports whether packets with the address of another interface may leave by this
-// one, as on Linux: the weak host model of RFC 1122, section 3.3.4.2. Without it, a host with two
-// interfaces and one default route could not answer remote packets that arrive at the other
-// interface. gVisor has this model for routers only.
+// usesWeakHostModel reports whether an interface may send packets whose source address belongs to another interface, as
+// on Linux. This is the weak host model of RFC 1122, section 3.3.4.2, which gVisor applies to routers only. Without it,
+// a host with two interfaces and one default route could not respond to remote packets that arrive at the interface
+// without that route.
 //
-// It does not apply to an interface without an address: gVisor would choose an address of any other
-// interface, even of loopback.
+// The model does not apply to an interface without an address: gVisor would choose a source address from any other
+// interface, even from loopback.
 func usesWeakHostModel(ep stack.AddressableEndpoint, nic stack.NetworkInterface) bool {
 	return !nic.IsLoopback() && ep.MainAddress() != (tcpip.AddressWithPrefix{})
 }

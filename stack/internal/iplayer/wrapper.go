@@ -11,36 +11,39 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// Wrapper wraps gVisor's IP protocols, to correct the packets that they send ([ipInterface]) and those that they
-// deliver ([transportDispatcher]).
+// A Wrapper wraps the IP protocols of one stack, to fix the packets that they send and deliver. The zero value is ready
+// for use. A Wrapper must not be copied after first use.
 type Wrapper struct {
-	// Foreign is true if gVisor has goroutines of its own. They may be using an established connection, so
-	// [CorrectEstablished] is not called. Set it before the stack has interfaces.
+	// Foreign is true if gVisor runs goroutines of its own. These goroutines may be using an established connection at
+	// any time, so [CorrectEstablished] is not called. Set Foreign before the stack has interfaces.
 	Foreign bool
 
-	// Layer, if set, returns what a protocol gets in place of an interface. Set it before the stack has interfaces.
+	// Layer, if set, wraps each interface: the IP protocols send their packets through its result. Set Layer before the
+	// stack has interfaces.
 	Layer func(stack.NetworkInterface) stack.NetworkInterface
 
-	// Keeps, if set, is asked before a packet goes to a socket. If it returns false, another core has got the packet.
+	// Keeps, if set, is called before a unicast packet goes to a socket, and reports whether this core processes the
+	// packet. If it returns false, it has passed the packet to another core.
 	Keeps func(Arrival) bool
 
 	paths   pathMTUs
-	routes  atomic.Pointer[[]route] // see RoutesChanged; nil: they are those of the start
-	flows   Diverter                // nil: none
+	routes  atomic.Pointer[[]route] // see RoutesChanged; nil while the routes have not changed
+	flows   Diverter                // may be nil
 	muted   bool
 	cookies sentCookies
 
-	echoWatchers sync.Map // of tcpip.Endpoint to EchoWatcher
+	echoWatchers sync.Map // from tcpip.Endpoint to EchoWatcher
 }
 
-// SetFlows sets the flows that get segments and errors before gVisor. Call SetFlows before the stack has interfaces.
+// SetFlows sets the Diverter, which receives TCP segments and ICMP errors before gVisor's TCP does. Call SetFlows before
+// the stack has interfaces.
 func (d *Wrapper) SetFlows(f Diverter) { d.flows = f }
 
-// Mute drops all packets that gVisor sends, until it is called with false. There is no lock: the
-// caller is the goroutine in which gVisor sends.
+// Mute(true) drops all IP packets that gVisor's transport protocols send, until Mute(false). Mute takes no lock, so the
+// caller must be the goroutine in which gVisor sends.
 func (d *Wrapper) Mute(on bool) { d.muted = on }
 
-// Wrap returns an IPv4 or IPv6 protocol with the corrections.
+// Wrap returns a factory for the wrapped version of gVisor's IPv4 or IPv6 protocol. Other protocols stay as they are.
 func (d *Wrapper) Wrap(f stack.NetworkProtocolFactory) stack.NetworkProtocolFactory {
 	return func(s *stack.Stack) stack.NetworkProtocol {
 		out := wrapping{shared: d, stack: s}
@@ -138,8 +141,8 @@ type wrapping struct {
 	nic    *ipInterface
 }
 
-// forInterface returns o for an interface, and the dispatcher to which the protocol must
-// deliver received packets. minMTU is the least MTU of the protocol.
+// forInterface returns a copy of o for one interface, and the dispatcher to which the protocol must deliver received
+// packets. minMTU is the protocol's minimum MTU in bytes.
 func (o wrapping) forInterface(nic stack.NetworkInterface, t stack.TransportDispatcher, minMTU uint32) (wrapping, stack.TransportDispatcher) {
 	o.nic = &ipInterface{NetworkInterface: nic, shared: o.shared, paths: &o.shared.paths, stack: o.stack, minMTU: minMTU}
 	if all, ok := t.(stack.TransportDispatcherWithDefaultHandlerResult); ok {
@@ -148,6 +151,7 @@ func (o wrapping) forInterface(nic stack.NetworkInterface, t stack.TransportDisp
 	return o, t
 }
 
+// layered returns the interface through which gVisor's protocol sends: see Wrapper.Layer.
 func (o wrapping) layered() stack.NetworkInterface {
 	if o.shared.Layer == nil {
 		return o.nic
@@ -190,15 +194,15 @@ func (o wrapping) writeUnlessMuted(e endpoint, r *stack.Route, p stack.NetworkHe
 	return e.WritePacket(r, p, pkt)
 }
 
-// An ipInterface is an interface as an IP protocol sees it. It gets every packet that the protocol routes, after the
-// packet filters. It reroutes the packet, and fragments it.
+// An ipInterface is an interface as an IP protocol sees it. Every packet that the protocol routes passes through it,
+// after the packet filters. It reroutes and fragments the packet if necessary.
 type ipInterface struct {
 	stack.NetworkInterface
 	shared   *Wrapper
 	paths    *pathMTUs
 	stack    *stack.Stack
-	minMTU   uint32        // the least MTU of the protocol; it also applies if the device's MTU is less
-	mtuLimit atomic.Uint32 // 0: none; see LimitMTU
+	minMTU   uint32        // the protocol's minimum MTU, which applies even if the device's MTU is smaller
+	mtuLimit atomic.Uint32 // in bytes, or 0 for no limit; see LimitMTU
 }
 
 // ipInterfaceOf returns the ipInterface below the endpoint of an IP protocol, or nil if [Wrapper] has not wrapped it.
@@ -212,8 +216,8 @@ func ipInterfaceOf(ep stack.NetworkEndpoint) *ipInterface {
 	return nil
 }
 
-// LimitMTU lowers the MTU of an interface for one IP protocol, given that protocol's endpoint on
-// the interface. Zero: the interface's MTU.
+// LimitMTU lowers the MTU of an interface for one IP protocol. ep is that protocol's endpoint on the interface. mtu is
+// in bytes of an IP packet, and 0 removes the limit. Any goroutine may call LimitMTU.
 func LimitMTU(ep stack.NetworkEndpoint, mtu int) {
 	if i := ipInterfaceOf(ep); i != nil {
 		i.mtuLimit.Store(uint32(mtu))

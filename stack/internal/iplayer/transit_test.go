@@ -1,0 +1,42 @@
+package iplayer
+
+import (
+	"testing"
+
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
+	"gvisor.dev/gvisor/pkg/waiter"
+)
+
+func TestBorrowedAddressIsBindableOnlyWithinBind(t *testing.T) {
+	st, _ := newStack(t, new(Wrapper))
+	transit := NewTransit(st)
+	transit.Attach(1)
+	other := tcpip.AddrFrom4([4]byte{192, 0, 2, 1})
+	canBind := func() bool {
+		ep, err := st.NewEndpoint(udp.ProtocolNumber, ipv4.ProtocolNumber, new(waiter.Queue))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer ep.Close()
+		return ep.Bind(tcpip.FullAddress{Addr: other}) == nil
+	}
+
+	giveBack := transit.Borrow(1, other)
+	if !transit.IsBorrowed(1, other) {
+		t.Error("the address is not borrowed after Borrow")
+	}
+	if canBind() {
+		t.Error("a socket was bound to the borrowed address outside Bind")
+	}
+	transit.Bind(other, func() {
+		if !canBind() {
+			t.Error("no socket can be bound to the borrowed address within Bind")
+		}
+	})
+	giveBack()
+	if transit.IsBorrowed(1, other) {
+		t.Error("the address is still borrowed after giveBack")
+	}
+}
