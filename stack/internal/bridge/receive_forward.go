@@ -27,12 +27,11 @@ func (r *receiver) merges() bool { return r.merge.Limit > 0 && !r.forwards }
 
 // needsSegmentation reports whether a packet may be forwarded, and is a GSO packet or has a partial
 // checksum.
-func (br *Bridge) needsSegmentation(h *offload.Headers, m *hal.Meta) bool {
-	return (m.GSO != hal.GSONone || m.NeedsCsum) && br.mayForward(h)
+func (r *receiver) needsSegmentation(h *offload.Headers, m *hal.Meta) bool {
+	return (m.GSO != hal.GSONone || m.NeedsCsum) && r.mayForward(h)
 }
 
 // mayForward reports whether gVisor may forward a packet.
-func (br *Bridge) mayForward(h *offload.Headers) bool {
-	f := &br.rx.forwarding
-	return f.forwards && (f.isLocal == nil || !f.isLocal(h.Dst))
+func (r *receiver) mayForward(h *offload.Headers) bool {
+	return r.forwards && (r.isLocal == nil || !r.isLocal(h.Dst))
 }

@@ -56,7 +56,7 @@ func (br *Bridge) deliverFragment(d stack.NetworkDispatcher, frame []byte, pkt *
 	h, f := &br.rx.headers, &br.rx.incomplete
 	br.unverified.Store(true)
 	defer br.unverified.Store(false)
-	if f.stack == nil || br.mayForward(h) {
+	if f.stack == nil || br.rx.mayForward(h) {
 		inject(d, pkt, h.EtherType, kind)
 		return
 	}

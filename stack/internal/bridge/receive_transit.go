@@ -17,17 +17,17 @@ func (br *Bridge) SetTransit(nic tcpip.NICID, t *iplayer.Transit) {
 
 // deliverTransit gives a packet to the transport protocols if it is for another host, and returns false
 // if the IP layer has to process it. The packet is no fragment.
-func (br *Bridge) deliverTransit(d stack.NetworkDispatcher, h *offload.Headers, id stack.TransportEndpointID, pkt *stack.PacketBuffer) (taken bool) {
-	t, size := br.rx.transit, h.Total-h.Payload
+func (r *receiver) deliverTransit(d stack.NetworkDispatcher, h *offload.Headers, id stack.TransportEndpointID, pkt *stack.PacketBuffer) (taken bool) {
+	t, size := r.transit, h.Total-h.Payload
 	if t == nil || h.Version == 0 || size < 0 || !t.Includes(id.RemoteAddress, id.LocalAddress) {
 		return false
 	}
 	switch {
 	case isForSocket(h):
-		consumeHeaders(h, pkt, size, br.rx.nic)
-		t.Deliver(br.rx.nic, pkt)
-	case isError(h) && t.IsBorrowed(br.rx.nic, id.LocalAddress):
-		defer br.lendDestination(h)()
+		consumeHeaders(h, pkt, size, r.nic)
+		t.Deliver(r.nic, pkt)
+	case isError(h) && t.IsBorrowed(r.nic, id.LocalAddress):
+		defer r.lendDestination(h)()
 		inject(d, pkt.IncRef(), h.EtherType, tcpip.PacketHost) // finds the connection that the error is about
 	default:
 		return false
@@ -37,12 +37,12 @@ func (br *Bridge) deliverTransit(d stack.NetworkDispatcher, h *offload.Headers, 
 
 // lendDestination makes the IP layer accept a packet to another host: the interface has the destination
 // address until giveBack is called.
-func (br *Bridge) lendDestination(h *offload.Headers) (giveBack func()) {
-	t, dst := br.rx.transit, gv.ExactAddress(h.Dst)
+func (r *receiver) lendDestination(h *offload.Headers) (giveBack func()) {
+	t, dst := r.transit, gv.ExactAddress(h.Dst)
 	if t == nil || !t.Includes(gv.ExactAddress(h.Src), dst) {
 		return func() {}
 	}
-	return t.Lend(br.rx.nic, dst)
+	return t.Lend(r.nic, dst)
 }
 
 // isForSocket reports whether a packet is a segment, a datagram, or a fragment of one.
