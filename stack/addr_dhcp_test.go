@@ -19,7 +19,6 @@ import (
 	"github.com/insomniacslk/dhcp/dhcpv4"
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -148,7 +147,7 @@ func TestDHCPOverBadLinks(t *testing.T) {
 						lost++
 					}
 				}
-				if addrs := h.interfaces[0].prefixes(); had && (len(addrs) != 1 || l[0].Expires.Before(w.now)) {
+				if addrs := h.net.Stats(h.links[0].id).Addrs; had && (len(addrs) != 1 || l[0].Expires.Before(w.now)) {
 					t.Fatalf("seed %d: addresses %v, leases %+v", seed, addrs, l)
 				}
 			}
@@ -445,34 +444,6 @@ func TestConfiguredAndLeased(t *testing.T) {
 	w.until("the lease is lost", time.Hour, func() bool { l, _ := h.Leases(); return len(l) == 0 })
 	if !d.answers(leased) {
 		t.Error("the configured address is gone")
-	}
-}
-
-func TestClientIDs(t *testing.T) {
-	da, db, err := loopback.Pair(loopback.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer da.Close()
-	defer db.Close()
-	id := func(host, name string, dev hal.Device) string {
-		cfg := Config{Name: host, Interfaces: []Interface{{Name: name, Device: dev}}}
-		return string(clientID(identifierSecret(cfg), name))
-	}
-	first := id("a", "eth0", da)
-	if first != id("a", "eth0", da) {
-		t.Error("a client has two identifiers")
-	}
-	mac := da.Info().MAC
-	if len(first) != 23 || first[0] != 255 || strings.Contains(first, string(mac[:])) {
-		t.Errorf("identifier % x", first)
-	}
-	for what, other := range map[string]string{
-		"host": id("b", "eth0", da), "interface": id("a", "eth1", da), "link address": id("a", "eth0", db),
-	} {
-		if other == first {
-			t.Errorf("another %s has the same identifier", what)
-		}
 	}
 }
 

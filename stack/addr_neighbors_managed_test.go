@@ -8,8 +8,6 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
-	"github.com/ringtail-net/ringtail/stack/internal/gv"
-	"gvisor.dev/gvisor/pkg/tcpip"
 )
 
 // manyNeighbors are neighbours on the cable of a world. They request the host's link
@@ -121,45 +119,5 @@ func TestManyNeighbors(t *testing.T) {
 				t.Errorf("%d neighbours are known that are gone", n)
 			}
 		})
-	}
-}
-
-// More neighbours are managed than the host probes in reachableTime. It probes each of them. When all are gone, its
-// timer ends.
-func TestAllNeighborsAreProbed(t *testing.T) {
-	testenv.Slow(t, "thousands of neighbours")
-	w := newWorld(t, 1)
-	const size = probeBurst*int(reachableTime/time.Second) + 2*probeBurst
-	c := w.addNeighbors(false, size)
-	h := w.open(Config{}, Interface{Addrs: []netip.Prefix{netip.PrefixFrom(host4, 16)}})
-	h.do(func() {
-		h.neighbors.managed = map[neighbor]*managedNeighbor{}
-		for a, mac := range c.macs {
-			k := neighbor{h.interfaces[0].id, gv.Address(a)}
-			h.neighbors.managed[k] = &managedNeighbor{mac: tcpip.LinkAddress(mac[:])}
-			if err := h.st.AddStaticNeighbor(k.nic, gv.Protocol(a), k.addr, tcpip.LinkAddress(mac[:])); err != nil {
-				t.Fatal(err)
-			}
-		}
-		h.manageNeighbors()
-	})
-	probed := map[netip.Addr]bool{}
-	w.stations = append(w.stations, func(p []byte) {
-		if p[12] == 8 && p[13] == 6 {
-			probed[netip.AddrFrom4([4]byte(p[38:42]))] = true
-		}
-	})
-	w.pass(reachableTime + 5*time.Second)
-	if len(probed) < size {
-		t.Errorf("%d of %d neighbours are probed", len(probed), size)
-	}
-	h.do(func() {
-		for a := range c.macs {
-			h.st.RemoveNeighbor(h.interfaces[0].id, gv.Protocol(a), gv.Address(a))
-		}
-	})
-	w.pass(retransTimer)
-	if h.neighbors.timer != nil {
-		t.Error("the timer goes on without a neighbour")
 	}
 }

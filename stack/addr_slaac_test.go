@@ -1,8 +1,10 @@
 package stack
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -274,6 +276,12 @@ func TestInvalidAdvertisements(t *testing.T) {
 	}
 }
 
+// identifierKey returns the key of the host's generated addresses (RFC 7217). If it changed, hosts would change their addresses.
+func (w *world) identifierKey() []byte {
+	key := sha256.Sum256(fmt.Appendf(nil, "ringtail link-local %s\neth0 %v\n", w.h.Name(), w.mac()))
+	return key[:]
+}
+
 // TestMulticastPrefix: the host forms no address under a multicast prefix, and takes the other prefixes of the
 // advertisement. gVisor would panic at a neighbour advertisement for such an address.
 func TestMulticastPrefix(t *testing.T) {
@@ -282,12 +290,13 @@ func TestMulticastPrefix(t *testing.T) {
 	r := w.serveRA(prefixInfo(group, 0xc0, 7200, 3600), prefixInfo(subnet6, 0xc0, 7200, 3600))
 	h := w.open(Config{}, Interface{SLAAC: true})
 	w.until("a global address", time.Minute, w.isReady)
-	id := header.AppendOpaqueInterfaceIdentifier(group.Addr().AsSlice()[:8], gv.Subnet(group), "eth0", 0, h.interfaces[0].identifierKey)
+	id := header.AppendOpaqueInterfaceIdentifier(group.Addr().AsSlice()[:8], gv.Subnet(group), "eth0", 0, w.identifierKey())
 	body := append([]byte{136, 0, 0, 0, 0x20, 0, 0, 0}, id...)
 	w.send(ether(hal.MAC{0x33, 0x33, 0, 0, 0, 1}, r.mac, 0x86dd, icmp6(r.ip, allNodes, body)))
 	w.pass(time.Minute)
-	if auto := h.interfaces[0].auto; len(auto) != 2 || auto[1].Masked() != subnet6 {
-		t.Errorf("generated addresses: %v", auto)
+	all := slices.DeleteFunc(h.st.AllAddresses()[h.links[0].id], func(a tcpip.ProtocolAddress) bool { return a.Protocol != header.IPv6ProtocolNumber })
+	if global := advertisedOf(h).Addrs; len(all) != 2 || len(global) != 1 || global[0].Masked() != subnet6 {
+		t.Errorf("generated addresses: %v", all)
 	}
 }
 
@@ -323,7 +332,7 @@ func TestLifetimesOfAddresses(t *testing.T) {
 	r.life = 9000
 	h := w.open(Config{}, Interface{SLAAC: true})
 	w.until("two addresses", time.Minute, func() bool { return len(advertisedOf(h).Addrs) == 2 })
-	id := header.AppendOpaqueInterfaceIdentifier(subnet6.Addr().AsSlice()[:8], gv.Subnet(subnet6), "eth0", 0, h.interfaces[0].identifierKey)
+	id := header.AppendOpaqueInterfaceIdentifier(subnet6.Addr().AsSlice()[:8], gv.Subnet(subnet6), "eth0", 0, w.identifierKey())
 	first := netip.AddrFrom16([16]byte(id))
 	source := func() netip.Addr {
 		route, err := h.st.FindRoute(0, tcpip.Address{}, gv.Address(netip.MustParseAddr("fd77::9")), header.IPv6ProtocolNumber, false)
@@ -411,7 +420,7 @@ func TestAddressesOfOthers(t *testing.T) {
 		h := w.open(Config{}, Interface{SLAAC: true})
 		w.until("the end", time.Minute, func() bool {
 			select {
-			case <-h.readiness.done:
+			case <-h.net.Ready():
 				return true
 			default:
 				return false

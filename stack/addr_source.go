@@ -25,21 +25,11 @@ import (
 func (h *Host) localAddress(m *tcpip.ReceivableControlMessages) netip.Addr {
 	switch {
 	case m.HasIPv6PacketInfo:
-		return h.ownAddress(m.IPv6PacketInfo.Addr)
+		return h.net.OwnAddress(m.IPv6PacketInfo.Addr)
 	case m.HasIPPacketInfo:
-		return h.ownAddress(m.PacketInfo.LocalAddr)
+		return h.net.OwnAddress(m.PacketInfo.LocalAddr)
 	}
 	return netip.Addr{}
-}
-
-// ownAddress converts a destination address. It returns none for a group or a broadcast address.
-func (h *Host) ownAddress(to tcpip.Address) netip.Addr {
-	a := gv.IP(to)
-	// A broadcast address ends in at least two one bits. Most others are not looked up.
-	if a.IsMulticast() || to.Len() == 4 && a.As4()[3]&3 == 3 && (to == header.IPv4Broadcast || h.st.IsSubnetBroadcast(0, header.IPv4ProtocolNumber, to)) {
-		return netip.Addr{}
-	}
-	return a
 }
 
 // choosesSource reports whether a datagram to an address can have another source address

@@ -159,7 +159,7 @@ func TestCloseSendsAllResets(t *testing.T) {
 						full.is.Store(true)
 						time.AfterFunc(time.Second, func() { full.is.Store(false) })
 					case "neighbour":
-						server.do(func() { server.forgetNeighbors(server.interfaces[0].id) })
+						server.do(func() { server.net.ForgetNeighbors(server.links[0].id) })
 					}
 					if err := server.Close(); err != nil {
 						t.Error(err)

@@ -149,6 +149,11 @@ func (i *Interface) validate(names map[string]bool) error {
 	return nil
 }
 
+// has6 reports whether the interface has IPv6 addresses, or will get them.
+func (i *Interface) has6() bool {
+	return i.SLAAC || slices.ContainsFunc(i.Addrs, func(p netip.Prefix) bool { return p.Addr().Is6() })
+}
+
 // errMapped is the error for a prefix of IPv4-mapped IPv6 addresses. Its length counts from another bit than that of an
 // IPv4 prefix.
 func errMapped(p netip.Prefix) error {

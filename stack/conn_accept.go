@@ -33,7 +33,7 @@ func (s *socket) accept(op *api.Op) bool {
 	n.beginAccepted(s, peerOf(gv.IP(peer.Addr)))
 	op.NewSock = n
 	n.names(op)
-	op.Peer = s.h.addrPort(peer)
+	op.Peer = s.h.net.AddrPort(peer)
 	return true
 }
 

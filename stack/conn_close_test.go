@@ -116,7 +116,7 @@ func testLinger(t *testing.T, cfg Config) {
 		"the device fails": {bytes: moreThanFits, takes: time.Second, run: func(l *lingerConn) flight {
 			f := l.close()
 			time.Sleep(time.Second)
-			l.a.interfaces[0].dev.Close()
+			l.a.links[0].dev.Close()
 			return f
 		}},
 	} {

@@ -81,10 +81,10 @@ func (s *socket) dial(op *api.Op) bool {
 	if stream && s.awaitsBacklog() {
 		return false
 	}
-	to := s.h.fullAddress(s.network, remote)
-	switch broadcast := s.h.isBroadcast(to); {
-	case s.h.hasUnknownZone(remote.Addr()):
-		op.Err = s.h.errZone(remote.Addr(), syscall.ENETUNREACH)
+	to := s.fullAddress(remote)
+	switch broadcast, badZone := s.h.net.IsBroadcast(to), s.h.net.CheckZone(remote.Addr(), syscall.ENETUNREACH); {
+	case badZone != nil:
+		op.Err = badZone
 		return true
 	case s.leavesLoopback(remote.Addr()), stream && (broadcast || remote.Addr().Unmap().IsMulticast()):
 		op.Err = syscall.ENETUNREACH // gVisor would send a SYN all the same, and wait
@@ -92,7 +92,7 @@ func (s *socket) dial(op *api.Op) bool {
 	case broadcast && !s.ep.SocketOptions().GetBroadcast():
 		op.Err = syscall.EACCES // as a write returns
 		return true
-	case stream && !s.h.neighbors.mayResolve(remote.Addr()):
+	case stream && !s.h.net.MayResolve(remote.Addr()):
 		op.Err = syscall.EHOSTUNREACH
 		return true
 	case stream && s.hasFlowTo(to), s.claimed != 0 && !s.claimPort(binding{at: s.name(s.localAddress()), peer: s.name(to)}):

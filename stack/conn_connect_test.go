@@ -140,7 +140,7 @@ func testAddressesOfOurOwnStayOurs(t *testing.T, cfg Config) {
 
 	// A socket cannot be bound to an address that was removed.
 	own := netip.MustParseAddr("10.0.0.2")
-	if err := b.withStack(func(st *stack.Stack) { st.RemoveAddress(b.interfaces[0].id, gv.Address(own)) }); err != nil {
+	if err := b.withStack(func(st *stack.Stack) { st.RemoveAddress(b.links[0].id, gv.Address(own)) }); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range []api.Network{api.UDP4, api.TCP4} {
@@ -158,7 +158,7 @@ func TestOwnAddressesBypassIPLayer(t *testing.T) {
 	ready(t, a, b)
 	near, far := listen(t, b, api.UDP4, "10.0.0.2:0"), listen(t, a, api.UDP4, "10.0.0.1:7")
 	ok(t, a, api.Request{Kind: api.KindConnect, Sock: socketOf(t, a, api.UDP4), Addr: netip.MustParseAddrPort("10.0.0.1:81")})
-	ep, err := a.st.GetNetworkEndpoint(a.interfaces[0].id, ipv4.ProtocolNumber)
+	ep, err := a.st.GetNetworkEndpoint(a.links[0].id, ipv4.ProtocolNumber)
 	if err != nil {
 		t.Fatal(err)
 	}

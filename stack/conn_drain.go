@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/internal/draining"
+	"github.com/ringtail-net/ringtail/stack/internal/netconf"
 	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -136,11 +137,11 @@ func (h *Host) awaitConns(ctx context.Context) error {
 // awaitPackets waits until no packet of a core waits for a neighbour or a device. It does not wait for address resolution
 // that begins later, because peers can cause that without end.
 func (h *Host) awaitPackets(ctx context.Context) error {
-	resolving := h.neighbors.beingResolved()
+	resolving := h.net.Resolving()
 	isSent := func() bool {
 		if len(resolving) > 0 {
-			still := h.neighbors.beingResolved()
-			resolving = slices.DeleteFunc(resolving, func(k neighbor) bool { return !slices.Contains(still, k) })
+			still := h.net.Resolving()
+			resolving = slices.DeleteFunc(resolving, func(k netconf.Neighbor) bool { return !slices.Contains(still, k) })
 		}
 		return len(resolving) == 0 && !h.hasBacklog.Load()
 	}
@@ -148,7 +149,7 @@ func (h *Host) awaitPackets(ctx context.Context) error {
 		switch {
 		case ctx.Err() == nil:
 		case len(resolving) > 0:
-			return fmt.Errorf("the last packets were not sent, because the neighbour %v has not replied: %w", resolving[0].addr, ctx.Err())
+			return fmt.Errorf("the last packets were not sent, because the neighbour %v has not replied: %w", resolving[0], ctx.Err())
 		default:
 			return fmt.Errorf("the device did not take the last packets: %w", ctx.Err())
 		}

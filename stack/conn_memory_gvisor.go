@@ -109,7 +109,7 @@ func (h *Host) activateID(id stack.TransportEndpointID) {
 		h.activate(c)
 		return
 	}
-	for _, i := range h.interfaces {
+	for _, i := range h.links {
 		if e, ok := h.st.FindTransportEndpoint(gv.Protocol(gv.IP(id.RemoteAddress)), tcp.ProtocolNumber, id, i.id).(*tcp.Endpoint); ok {
 			if e.EndpointState() != tcp.StateListen {
 				h.activate(h.listEndpoint(e, id))

@@ -74,6 +74,6 @@ func (s *socket) read(op *api.Op) bool {
 		return true
 	}
 	op.Truncated = res.Total > res.Count
-	op.From = s.h.addrPort(res.RemoteAddr)
+	op.From = s.h.net.AddrPort(res.RemoteAddr)
 	return true
 }

@@ -43,20 +43,20 @@ type core struct {
 	inCopy       bool          // a frame from another core is being processed
 	passed       atomic.Uint64 // packets that this core has passed to others
 	awaitsOthers atomic.Bool   // its next packets may arrive at other cores: it has dialed, or has got such packets
-	followed     *addresses    // of a core that is not the first one
 }
 
 // newCores returns the cores of a host, and the configurations by which they have to be built.
 func newCores(cfg Config) (hosts []*Host, configs []Config, err error) {
 	timeWaits := &timers.TimeWaitLimit{Max: cfg.Limits.TimeWait}
 	if cfg.Cores == 1 {
-		h, err := newUnbuilt(cfg, timeWaits)
+		h, err := newUnbuilt(cfg, timeWaits, nil)
 		return []*Host{h}, []Config{cfg}, err
 	}
 	shared := &cores{ports: ports.NewPortManager(), bound: map[uint16][]binding{}}
 	configs = splitConfig(cfg, shared)
+	var first *Host
 	for i, c := range configs {
-		h, err := newUnbuilt(c, timeWaits)
+		h, err := newUnbuilt(c, timeWaits, first)
 		if err != nil {
 			for _, h := range shared.all {
 				err = errors.Join(err, h.sleeper.Close())
@@ -66,7 +66,7 @@ func newCores(cfg Config) (hosts []*Host, configs []Config, err error) {
 		h.core, h.lastNumber = &core{cores: shared, index: i}, uint64(i)
 		shared.all = append(shared.all, h)
 		h.newFlows.On, h.newSockets.On = true, true
-		first := shared.all[0]
+		first = shared.all[0]
 		h.peers.counts, h.memory.ledger = first.peers.counts, first.memory.ledger
 	}
 	return shared.all, configs, nil

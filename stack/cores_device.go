@@ -138,7 +138,7 @@ func (r *relay) Flush() error {
 	r.inFlight.Add(int64(len(frames)))
 	h.mailbox.post(task{do: func() {
 		for _, f := range frames {
-			h.interfaces[r.index].bridge.WriteFrame(f)
+			h.links[r.index].bridge.WriteFrame(f)
 		}
 		r.inFlight.Add(-int64(len(frames)))
 		if f := r.writable.Load(); f != nil && *f != nil {

@@ -60,8 +60,8 @@ func (h *Host) pass(to int, p passedPacket) {
 	}
 	in.mu.Unlock()
 	switch {
-	case !fits && len(h.interfaces) > 0:
-		h.interfaces[p.index].bridge.Drop(dropInboxFull)
+	case !fits && len(h.links) > 0:
+		h.links[p.index].bridge.Drop(dropInboxFull)
 	case fits && first:
 		c.due.add(duePassed)
 		c.requestTurn()
@@ -80,9 +80,9 @@ func (h *Host) receivePassed() {
 		case h.closed:
 		case p.frame == nil:
 			h.deliverPassed(p.packet, p.search)
-		case h.interfaces[p.index].failed == nil:
+		case h.links[p.index].failed == nil:
 			h.core.inCopy = true
-			h.interfaces[p.index].bridge.ReceiveFrame(p.frame)
+			h.links[p.index].bridge.ReceiveFrame(p.frame)
 			h.core.inCopy = false
 		}
 		p.packet.Release()
@@ -117,7 +117,7 @@ func (h *Host) shareFrame(index int, p *offload.Headers, chain []hal.Frame) (kee
 	if p.Version == 6 {
 		request, reply = uint8(header.ICMPv6EchoRequest), uint8(header.ICMPv6EchoReply)
 	}
-	i := h.interfaces[index]
+	i := h.links[index]
 	// The link address does not decide: an access point may send a packet for a group to each member.
 	isGroup := p.Version != 0 && (p.Dst.IsMulticast() || i.bridge.IsBroadcast(h.st, i.id, p.Dst))
 	forFirst := p.Version == 4 && p.Proto == uint8(header.UDPProtocolNumber) && p.DstPort == dhcp.ClientPort || isICMP && p.ICMPType == request && isGroup ||
@@ -198,12 +198,12 @@ func (h *Host) continueSearch(p bridge.Arrival, v search) (keep bool) {
 
 // spreads reports whether a SYN goes to another core because the device has fewer queues than the host has cores.
 func (h *Host) spreads(p bridge.Arrival, hash uint64) bool {
-	i := h.interfaceOf(p.NIC)
+	i := h.linkOf(p.NIC)
 	return i != nil && i.shared().queues < len(h.core.all) && int(hash%uint64(len(h.core.all))) != h.core.index
 }
 
 // shared returns the device of an interface of a core.
-func (i *iface) shared() *splitDevice {
+func (i *link) shared() *splitDevice {
 	if v, ok := i.dev.(firstView); ok {
 		return v.splitDevice
 	}

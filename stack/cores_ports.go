@@ -102,7 +102,7 @@ func (s *socket) choosePort(to tcpip.FullAddress) {
 	id := stack.TransportEndpointID{LocalAddress: r.LocalAddress(), RemoteAddress: r.RemoteAddress(), RemotePort: to.Port}
 	nic, n, spreader := r.OutgoingNIC(), len(h.core.all), hal.Spreader(nil)
 	r.Release()
-	if i := h.interfaceOf(nic); i != nil && i.shared().queues >= n {
+	if i := h.linkOf(nic); i != nil && i.shared().queues >= n {
 		spreader, _ = hal.As[hal.Spreader](i.shared().Device)
 	}
 	first, last := h.st.PortRange()

@@ -142,7 +142,7 @@ func lockWaits() map[string]int64 {
 // isolate takes the locks that a core shares with the others, and theirs. The core loses the search and the port manager,
 // whose lock is private to gVisor.
 func isolate(h *Host) (restore func()) {
-	locks := []*sync.Mutex{&h.peers.counts.mu, &h.memory.ledger.mu, &h.core.mu, &h.core.all[0].interfaces[0].dev.(firstView).mu}
+	locks := []*sync.Mutex{&h.peers.counts.mu, &h.memory.ledger.mu, &h.core.mu, &h.core.all[0].links[0].dev.(firstView).mu}
 	for _, c := range h.core.all {
 		if locks = append(locks, &c.core.accepting, &c.core.inbox.mu); c != h {
 			locks = append(locks, &c.turn, &c.mailbox.mu, &c.readySockets.mu)

@@ -305,7 +305,7 @@ func TestCoresClose(t *testing.T) {
 func TestCoresFailWithTheirDevice(t *testing.T) {
 	forEachLayout(t, func(t *testing.T, l layout) {
 		h, _, _, _, waiting := busyCores(t, l, testCores)
-		h.interfaces[0].shared().Device.Close()
+		h.links[0].shared().Device.Close()
 		for _, f := range waiting {
 			isDown(t, "an op that waited", await(t, h, f).Err)
 		}

@@ -170,7 +170,7 @@ func TestBatchAllocatesNoMoreThanGVisor(t *testing.T) {
 	if op.N != n || op.Err != nil {
 		t.Fatalf("%+v", op.Result)
 	}
-	to := h.fullAddress(api.UDP4, ms[0].Addr)
+	to := h.net.FullAddress(ms[0].Addr, false)
 	bare := testing.AllocsPerRun(200, func() {
 		h.turn.Lock()
 		for i := range ms {
@@ -235,7 +235,7 @@ func framesOf(t *testing.T, wire loopback.Config, at string) (frames [][]byte) {
 	if to.Addr().Is6() {
 		proto = ipv6.ProtocolNumber
 	}
-	h.st.AddStaticNeighbor(h.interfaces[0].id, proto, tcpip.AddrFromSlice(to.Addr().AsSlice()), tcpip.LinkAddress(peer[:]))
+	h.st.AddStaticNeighbor(h.links[0].id, proto, tcpip.AddrFromSlice(to.Addr().AsSlice()), tcpip.LinkAddress(peer[:]))
 	h.turn.Unlock()
 	rx, _, err := far.Queue(0)
 	if err != nil {

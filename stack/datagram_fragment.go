@@ -59,7 +59,7 @@ func (s *socket) mustFragment(dst netip.Addr, to *tcpip.FullAddress, n int) bool
 // every interface.
 func (h *Host) maxUnfragmented() int {
 	mtu := header.IPv4MaximumPayloadSize
-	for _, i := range h.interfaces {
+	for _, i := range h.links {
 		mtu = min(mtu, int(i.bridge.MTU()))
 	}
 	return mtu - header.IPv4MinimumSize - header.UDPMinimumSize

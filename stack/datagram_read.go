@@ -87,7 +87,7 @@ func (d *datagramReads) Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddr
 	if c, ok := s.ep.Stats().(*tcpip.TransportEndpointStats); ok {
 		c.PacketsReceived.Increment()
 	}
-	peer := d.h.addrPort(from)
+	peer := d.h.net.AddrPort(from)
 	if op.Batch == nil {
 		fillOne(op, peer, payload)
 	} else if d.fillNext(op, peer, to.Addr, payload); op.N < len(op.Batch) {
@@ -113,7 +113,7 @@ func (d *datagramReads) fillNext(op *api.Op, from netip.AddrPort, to tcpip.Addre
 	m := &op.Batch[op.N]
 	w := opbuf.NewSink(m.Buffers)
 	m.N, _ = w.Write(payload)
-	m.Truncated, m.Addr, m.Local = m.N < len(payload), from, d.h.ownAddress(to)
+	m.Truncated, m.Addr, m.Local = m.N < len(payload), from, d.h.net.OwnAddress(to)
 	op.N++
 }
 

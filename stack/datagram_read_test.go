@@ -33,7 +33,7 @@ func TestDatagramsGoToWaitingReads(t *testing.T) {
 	h := w.open(Config{}, Interface{Addrs: []netip.Prefix{netip.PrefixFrom(host4, 24)}})
 	w.until("the host is ready", time.Minute, w.isReady)
 	past := &countedReads{DatagramReads: &h.datagrams}
-	h.interfaces[0].bridge.SetDatagramReads(past)
+	h.links[0].bridge.SetDatagramReads(past)
 	peer := netip.AddrPortFrom(movable4, 9)
 
 	type read struct {

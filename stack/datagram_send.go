@@ -2,6 +2,7 @@ package stack
 
 import (
 	"net/netip"
+	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
@@ -34,11 +35,11 @@ func (s *socket) fastRoute(to netip.AddrPort, from netip.Addr) (key bridge.Route
 		}
 		to, from = s.peer, netip.Addr{}
 	}
-	if a := to.Addr().Unmap(); !a.IsValid() || a.IsUnspecified() || s.loopback || !hasFamily(s.network, a) || h.hasUnknownZone(a) ||
-		h.neighbors.needsResolution(a) {
+	if a := to.Addr().Unmap(); !a.IsValid() || a.IsUnspecified() || s.loopback || !hasFamily(s.network, a) ||
+		h.net.CheckZone(a, syscall.ENETUNREACH) != nil || h.net.NeedsResolution(a) {
 		return key, 0, false
 	}
-	h.to = h.fullAddress(s.network, to)
+	h.to = s.fullAddress(to)
 	if h.ipWrapper.PathMTU(h.st, h.to.Addr) != 0 {
 		return key, 0, false // it may have to be fragmented
 	}
@@ -169,16 +170,8 @@ func (h *Host) ringDoorbells() {
 
 // sendFrames is bridge.Bridge.SendFrames for all devices.
 func (h *Host) sendFrames() (waiting bool) {
-	for _, i := range h.interfaces {
+	for _, i := range h.links {
 		waiting = i.failed == nil && i.bridge.SendFrames() || waiting
 	}
 	return waiting
-}
-
-// bridgeOf returns the bridge of an interface, or nil if it has no working device.
-func (h *Host) bridgeOf(id tcpip.NICID) *bridge.Bridge {
-	if i := h.interfaceOf(id); i != nil && i.failed == nil {
-		return i.bridge
-	}
-	return nil
 }

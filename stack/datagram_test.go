@@ -87,9 +87,9 @@ func TestDatagramsEqualThoseOfEndpoint(t *testing.T) {
 	h := host(t, Config{Interfaces: []Interface{left}, Routes: []Route{around}}, "h", near[1], "10.1.0.1/24", "fd01::1/64")
 	ready(t, h)
 	for _, a := range []string{"10.0.0.2", "10.1.0.2", "fd00::2", "fd01::2"} {
-		i, network := h.interfaces[0], ipv4.ProtocolNumber
+		i, network := h.links[0], ipv4.ProtocolNumber
 		if strings.Contains(a, "1.0.2") || strings.Contains(a, "fd01") {
-			i = h.interfaces[1]
+			i = h.links[1]
 		}
 		if strings.Contains(a, ":") {
 			network = ipv6.ProtocolNumber
@@ -112,7 +112,7 @@ func TestDatagramsEqualThoseOfEndpoint(t *testing.T) {
 					if p, err := offload.Parse(f.Data); err == nil && p.Proto == 17 {
 						clear(f.Data[p.L4 : p.L4+2])
 						clear(f.Data[p.L4+6 : p.L4+8])
-						list = append(list, fmt.Sprintf("%s: %x", h.interfaces[i].name, f.Data))
+						list = append(list, fmt.Sprintf("%s: %x", h.links[i].name, f.Data))
 					}
 				}
 				rx.Release(fs[:n])
@@ -240,7 +240,7 @@ func TestCachedRoutesEndWithTheirAddresses(t *testing.T) {
 	h := w.open(Config{}, Interface{DHCP: true})
 	w.until("a lease", time.Minute, w.isReady)
 	peer := netip.MustParseAddrPort("10.0.0.9:7")
-	if err := h.st.AddStaticNeighbor(h.interfaces[0].id, ipv4.ProtocolNumber, gv.Address(peer.Addr()), "\x02\x00\x00\x00\x00\x09"); err != nil {
+	if err := h.st.AddStaticNeighbor(h.links[0].id, ipv4.ProtocolNumber, gv.Address(peer.Addr()), "\x02\x00\x00\x00\x00\x09"); err != nil {
 		t.Fatal(err)
 	}
 	s := listen(t, h, api.UDP4, "0.0.0.0:7")
@@ -253,13 +253,4 @@ func TestCachedRoutesEndWithTheirAddresses(t *testing.T) {
 	if h.st.IsSubnetBroadcast(0, ipv4.ProtocolNumber, gv.Address(netip.MustParseAddr("10.0.0.255"))) {
 		t.Errorf("10.0.0.255 is still a broadcast address; %v", h.Stats().Interfaces[0].Addrs)
 	}
-
-	// A configured address is usable when it has been checked, and datagrams may have left from another before.
-	h.do(func() {
-		h.due.take(dueReconfigure)
-		ndp{h}.OnDuplicateAddressDetectionResult(h.interfaces[0].id, gv.Address(leased), &stack.DADSucceeded{})
-		if !h.due.has(dueReconfigure) {
-			t.Error("no reconfiguration is due when an address has become usable")
-		}
-	})
 }

@@ -140,11 +140,10 @@ func TestFlowsFollowTheRouter(t *testing.T) {
 		for i := range uint32(3) {
 			router, c.mac = router.Next(), hal.MAC{2, 0, 0, 0, 1, byte(i)}
 			c.h.do(func() {
-				c.h.st.AddStaticNeighbor(c.h.interfaces[0].id, gv.Protocol(router), gv.Address(router), tcpip.LinkAddress(c.mac[:]))
-				c.h.routes = nil
-				if err := c.h.resolveRoutes([]Route{{To: netip.PrefixFrom(c.peerAddr.Addr(), 0).Masked(), Via: router}}); err != nil {
-					t.Fatal(err)
-				}
+				c.h.st.AddStaticNeighbor(c.h.links[0].id, gv.Protocol(router), gv.Address(router), tcpip.LinkAddress(c.mac[:]))
+				anywhere := gv.Subnet(netip.PrefixFrom(c.peerAddr.Addr(), 0).Masked())
+				c.h.st.ReplaceRoute(tcpip.Route{Destination: anywhere, Gateway: gv.Address(router), NIC: c.h.links[0].id})
+				c.h.ipWrapper.RoutesChanged(c.h.st.GetRouteTable())
 				c.h.reconfigure()
 			})
 			if i == 0 {

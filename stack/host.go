@@ -2,12 +2,10 @@ package stack
 
 import (
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -16,6 +14,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/backoff"
 	"github.com/ringtail-net/ringtail/internal/leader"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/netconf"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 	"github.com/ringtail-net/ringtail/stack/internal/settle"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
@@ -38,7 +37,8 @@ type Host struct {
 	clock  *timers.Clock
 	core   *core // nil: the host has one core
 
-	interfaces    []*iface
+	net           *netconf.Manager // addresses, routes and neighbours
+	links         []*link
 	down          error // why no device is left; nil while there is one
 	sleeper       hal.Sleeper
 	patient       bool          // the background poller leads soon after the last leader has left: see Patient
@@ -63,34 +63,27 @@ type Host struct {
 
 	capturing atomic.Bool // see Capture
 
-	due               dueSet      // the work for the next turn
-	mailbox           mailbox     // posted ops and cancels
-	readySockets      readyList   // sockets whose waiting ops can perhaps continue
-	foreign           bool        // Config.Foreign
-	foreignFilters    bool        // foreign code may have added filters to gVisor
-	hasBacklog        atomic.Bool // packets wait for a device to become writable
-	neighbors         neighbors
-	readiness         readiness // of the addresses: see Ready
-	noAddressCheck    bool      // Config.NoAddressCheck
-	membershipReports *reports  // of IGMP and MLD, in a simulation only
-	leases            leases
-	ackTracker        ackTracker
-	deferred          deferredWork // left for a later turn, such as delayed ACKs
-	flows             flows
-	datagrams         datagramReads
-	watchdog          stallWatchdog
-	drain             drain
-	memory            memory
-	ipWrapper         bridge.IPWrapper  // corrects gVisor's IP layer
-	inspected         bool              // something in the IP layer may inspect packets: neither early demux nor datagrams bypass it
-	bypassesIP        bool              // flows and datagrams may bypass the IP layer, and gVisor's locks
-	routeCache        bridge.RouteCache // of datagrams and flows, cleared by reconfigure
+	due          dueSet      // the work for the next turn
+	mailbox      mailbox     // posted ops and cancels
+	readySockets readyList   // sockets whose waiting ops can perhaps continue
+	foreign      bool        // Config.Foreign
+	hasBacklog   atomic.Bool // packets wait for a device to become writable
+	ackTracker   ackTracker
+	deferred     deferredWork // left for a later turn, such as delayed ACKs
+	flows        flows
+	datagrams    datagramReads
+	watchdog     stallWatchdog
+	drain        drain
+	memory       memory
+	ipWrapper    bridge.IPWrapper  // corrects gVisor's IP layer
+	inspected    bool              // something in the IP layer may inspect packets: neither early demux nor datagrams bypass it
+	inline       bool              // gVisor's TCP is processed inline: see chooseSettler
+	bypassesIP   bool              // flows and datagrams may bypass the IP layer, and gVisor's locks
+	routeCache   bridge.RouteCache // of datagrams and flows, cleared by reconfigure
 
 	turn           sync.Mutex
 	turns          uint64
 	firstTurns     backoff.Backoff // see receiveFirst
-	devicesChecked int64           // when checkDevices last ran
-	shrunk         bool            // an interface's MTU has shrunk since the last reconfigure
 	tasks          []task          // being executed
 	spare          []*socket       // memory for the next list of readySockets
 	blockedWriters []*socket       // sockets with writes that wait until the backlog is empty
@@ -110,8 +103,6 @@ type Host struct {
 	sink       opbuf.Sink        // of the current read
 	source     opbuf.Source      // of the current write
 	to         tcpip.FullAddress // of the current write
-	routes     []tcpip.Route     // configured ones
-	table      []tcpip.Route     // that reconfigure has set last
 }
 
 var (
@@ -164,7 +155,6 @@ func newHost(cfg Config) (*Host, error) {
 		}
 		return nil, err
 	}
-	hosts[0].startQuietly(hosts, cfg)
 	for _, h := range hosts {
 		if cfg.Sim != nil {
 			close(h.pollerEnded) // the simulation calls Drive instead
@@ -175,8 +165,8 @@ func newHost(cfg Config) (*Host, error) {
 	return hosts[0], nil
 }
 
-// newUnbuilt returns a host or a core that has no stack yet.
-func newUnbuilt(cfg Config, timeWaits *timers.TimeWaitLimit) (*Host, error) {
+// newUnbuilt returns a host or a core that has no stack yet. first is nil for the first core.
+func newUnbuilt(cfg Config, timeWaits *timers.TimeWaitLimit, first *Host) (*Host, error) {
 	devices := make([]hal.Device, len(cfg.Interfaces))
 	for i := range cfg.Interfaces {
 		devices[i] = cfg.Interfaces[i].Device
@@ -186,18 +176,20 @@ func newUnbuilt(cfg Config, timeWaits *timers.TimeWaitLimit) (*Host, error) {
 		return nil, err
 	}
 	h := &Host{
-		name: cfg.Name, log: cfg.Logger, limits: cfg.Limits, noAddressCheck: cfg.NoAddressCheck, sleeper: sleeper,
+		name: cfg.Name, log: cfg.Logger, limits: cfg.Limits, sleeper: sleeper,
 		pollerEnded: make(chan struct{}), ended: make(chan struct{}),
 	}
 	h.datagrams = datagramReads{h: h, sockets: map[stack.TransportEndpoint]*socket{}}
 	h.readySockets.due, h.flows.h = &h.due, h
 	h.peers.counts, h.memory.accounts = new(peerCounts), newAccounts(cfg.Limits, cfg.Cores)
-	h.readiness.init()
 	clock := timers.Config{Wake: sleeper.Wake, Foreign: cfg.Foreign, TimeWaits: timeWaits}
 	if cfg.Sim != nil {
 		clock.Now = cfg.Sim.Now
 	}
 	h.clock, h.foreign = timers.New(clock), cfg.Foreign
+	if err := h.newNetwork(cfg, first); err != nil {
+		return nil, errors.Join(err, sleeper.Close())
+	}
 	h.deferred.allowed.Store(cfg.Sim == nil && !cfg.Foreign && !cfg.Forward && !cfg.Prompt)
 	h.ipWrapper.Foreign = cfg.Foreign
 	h.inspected = cfg.Foreign || cfg.Forward
@@ -226,32 +218,6 @@ func (h *Host) do(f func()) {
 	}
 	h.turn.Unlock()
 	h.runPending()
-}
-
-// fail records and logs that a device has failed. The host does not use the device again,
-// and connections over it will time out. If no device is left, fail ends all connections at
-// once. fail also closes the device: frames that it still holds are not received any more,
-// and its descriptor would wake the sleeper for ever.
-func (h *Host) fail(i *iface, err error) {
-	if i.failed != nil {
-		return
-	}
-	if h.core != nil {
-		err = i.shared().firstError(err)
-	}
-	i.failed = err
-	h.onOtherCores(func(c *Host) { c.fail(c.interfaceOf(i.id), err) })
-	h.routeCache.InvalidateNeighbors()
-	if closing := i.dev.Close(); closing != nil {
-		h.log.Warn("failed device", "host", h.name, "interface", i.name, "err", closing)
-	}
-	if !h.isSecondary() {
-		h.log.Error("device failed", "host", h.name, "interface", i.name, "err", err)
-	}
-	if !slices.ContainsFunc(h.interfaces, func(i *iface) bool { return i.failed == nil }) {
-		h.down = fmt.Errorf("%w: %w", syscall.ENETDOWN, err) // drivers' errors name the device
-		h.abort(h.down)
-	}
 }
 
 // abort ends every op and every connection because no device is left. err wraps

@@ -64,7 +64,7 @@ func (h *Host) beginClose() {
 	}
 	h.closing = true
 	h.deferred.allowed.Store(false)
-	for _, i := range h.interfaces {
+	for _, i := range h.links {
 		i.bridge.LiftLimit() // each connection adds one reset, and admit drops the packets that would add more
 	}
 }
@@ -93,12 +93,7 @@ func (h *Host) closeSockets() {
 			t.Abort() // made by the program through package gvisorlink
 		}
 	}
-	for _, i := range h.interfaces {
-		if i.dhcp != nil {
-			i.dhcp.stop()
-		}
-	}
-	h.leases.set(nil)
+	h.net.Release()
 }
 
 // awaitLastPackets waits until the cores have sent their packets. The turns of the background pollers send them. It polls,
@@ -111,7 +106,7 @@ func awaitLastPackets(cores []*Host, owes bool) error {
 		for _, c := range cores {
 			c.do(func() {
 				unsent += c.unsent()
-				resolving = resolving || len(c.neighbors.beingResolved()) > 0
+				resolving = resolving || len(c.net.Resolving()) > 0
 			})
 		}
 		switch now := time.Now(); {
@@ -129,7 +124,7 @@ func awaitLastPackets(cores []*Host, owes bool) error {
 
 // unsent returns how many packets wait for the devices or inside of them.
 func (h *Host) unsent() (packets int) {
-	for _, i := range h.interfaces {
+	for _, i := range h.links {
 		if i.failed == nil {
 			packets += i.bridge.Unsent()
 		}
@@ -156,7 +151,7 @@ func (h *Host) stop() error {
 	err := h.sleeper.Close()
 	<-h.pollerEnded
 	h.st.Wait()
-	for _, i := range h.interfaces {
+	for _, i := range h.links {
 		i.bridge.Discard()
 		err = errors.Join(err, i.dev.Close())
 	}
@@ -176,10 +171,8 @@ func (h *Host) shut() {
 	h.settle.Close()
 	h.settle = unsettled{}
 	h.flush()
-	if h.membershipReports != nil { // a simulation: no other goroutine reads it
-		h.membershipReports = nil // no more reports are sent
-	}
-	for _, i := range h.interfaces {
+	h.net.Close()
+	for _, i := range h.links {
 		i.bridge.Discard()
 		i.bridge.Share() // Close calls it again outside the turn
 	}

@@ -16,7 +16,7 @@ import (
 // The host waits for w and for the functions of o, so they must not block or call the host. Capture fails while another
 // one runs. Before and after it the host has no cost.
 func (h *Host) Capture(ctx context.Context, w *pcapng.Writer, o wrap.PcapOptions) (ended <-chan struct{}, err error) {
-	if len(h.interfaces) == 0 {
+	if len(h.links) == 0 {
 		return nil, errors.New("the host has no device")
 	}
 	if !h.capturing.CompareAndSwap(false, true) {
@@ -40,7 +40,7 @@ func (h *Host) Capture(ctx context.Context, w *pcapng.Writer, o wrap.PcapOptions
 func (h *Host) setLayer(layer func(hal.Device) hal.Device) {
 	for _, c := range h.allCores() {
 		c.inTurn(func() {
-			for _, i := range c.interfaces {
+			for _, i := range c.links {
 				if v, ok := i.dev.(*view); !ok || v.relay == nil { // the frames of a relay pass another core's layer
 					i.bridge.SetLayer(layer)
 				}

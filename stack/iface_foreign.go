@@ -33,12 +33,12 @@ func (h *Host) withStack(f func(*stack.Stack)) (err error) {
 		h.inspected, h.bypassesIP, h.flows.on = true, false, false
 		h.flows.invalidate()
 		h.routeCache.Clear()
-		for _, i := range h.interfaces {
+		for _, i := range h.links {
 			i.bridge.StopEarlyDemux()
 			i.bridge.Share()
 		}
 		f(h.st)
-		h.updateForwarding(true)
+		h.net.MarkForeign()
 	})
 	return err
 }

@@ -56,7 +56,8 @@ func (w *world) configuration() string {
 	for _, a := range l.Addrs {
 		generated = append(generated, a.Masked())
 	}
-	return fmt.Sprint(leased, generated, w.h.interfaces[0].ra.onLink.values(), l.DNS)
+	onLink := slices.DeleteFunc(w.h.net.OnLink(w.h.links[0].id), func(p netip.Prefix) bool { return p.Addr().Is4() })
+	return fmt.Sprint(leased, generated, onLink, l.DNS)
 }
 
 // TestMove: after each sign of a move the host has the configuration of the new network, and nothing of the old one.

@@ -2,7 +2,6 @@ package stack
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"net"
 	"net/netip"
@@ -133,29 +132,12 @@ func (h *Host) beginTransit() error {
 	if h.intercepts.transit != nil {
 		return nil
 	}
-	var errs []error
-	for _, i := range h.interfaces {
-		if h.forwards(i, ipv4.ProtocolNumber) || h.forwards(i, ipv6.ProtocolNumber) {
-			return fmt.Errorf("%w: the host forwards packets to other hosts itself", syscall.EOPNOTSUPP)
-		}
-		i.anyAddr = true
-		if err := h.steer(i); err != nil {
-			i.anyAddr = false
-			errs = append(errs, err)
-		}
-	}
-	switch {
-	case len(h.interfaces) == 0:
-		return fmt.Errorf("%w: the host has no interface", syscall.EOPNOTSUPP)
-	case len(errs) == len(h.interfaces):
-		return fmt.Errorf("%w: %w", syscall.EOPNOTSUPP, errs[0])
-	}
-	for _, err := range errs {
-		h.log.Warn("packets to other hosts are not intercepted on an interface", "host", h.name, "err", err)
+	if err := h.net.AcceptAny(); err != nil {
+		return err
 	}
 	t := bridge.NewTransit(h.st)
 	t.Intercept, t.HandshakeReset = h.interceptPacket, h.interceptReset
-	for _, i := range h.interfaces {
+	for _, i := range h.links {
 		i.bridge.SetTransit(i.id, t)
 	}
 	h.intercepts = intercepts{transit: t, sockets: map[interceptKey]*interceptor{}}

@@ -45,8 +45,8 @@ func (in *interceptor) newRequest(id stack.TransportEndpointID, nic tcpip.NICID)
 	in.open.Add(1)
 	r := &request{
 		in: in, number: in.made, id: id, nic: nic,
-		local: h.addrPort(tcpip.FullAddress{NIC: nic, Addr: id.LocalAddress, Port: id.LocalPort}),
-		peer:  h.addrPort(tcpip.FullAddress{NIC: nic, Addr: id.RemoteAddress, Port: id.RemotePort}),
+		local: h.net.AddrPort(tcpip.FullAddress{NIC: nic, Addr: id.LocalAddress, Port: id.LocalPort}),
+		peer:  h.net.AddrPort(tcpip.FullAddress{NIC: nic, Addr: id.RemoteAddress, Port: id.RemotePort}),
 	}
 	r.timer = h.clock.AfterFunc(in.cfg.Timeout, func() { r.refuse(syscall.ETIMEDOUT) })
 	in.requests[id] = r

@@ -189,7 +189,7 @@ func TestInterceptOnTwoInterfaces(t *testing.T) {
 	datagram := udp4(netip.MustParseAddrPort("203.0.113.5:9"), netip.MustParseAddrPort("198.51.100.7:53"), []byte("?"))
 	w.send(ether(w.mac(), routerMAC, 0x0800, datagram))
 	w.settle()
-	h.do(func() { h.fail(h.interfaces[0], syscall.ENODEV) })
+	h.do(func() { h.fail(h.links[0], syscall.ENODEV) })
 	for range heldDatagrams {
 		sendFrame(t, tx, ether(dev.Info().MAC, routerMAC, 0x0800, datagram))
 	}

@@ -162,6 +162,15 @@ var (
 	host4, host6       = netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("fd77::1")
 )
 
+// The limits and groups of package netconf, as peers and programs see them.
+const (
+	maxUnresolved = 60
+	maxAdvertised = 16
+	quietStart    = 10 * time.Second
+)
+
+var allSystems, allNodes = netip.MustParseAddr("224.0.0.1"), netip.MustParseAddr("ff02::1")
+
 var leased = netip.MustParseAddr("10.0.0.50")
 
 var (

@@ -3,6 +3,7 @@ package stack
 import (
 	"bytes"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 	"net/netip"
@@ -14,6 +15,9 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
@@ -52,7 +56,7 @@ func testSegmentsAreMerged(t *testing.T, at string, chunk int) {
 	if !bytes.Equal(<-got, sent) {
 		t.Error("other bytes arrived than were sent")
 	}
-	frames, segments := hal.StatsOf(b.interfaces[0].dev).RxPackets, b.Stats().TCP.SegmentsIn
+	frames, segments := hal.StatsOf(b.links[0].dev).RxPackets, b.Stats().TCP.SegmentsIn
 	if frames < 4*segments {
 		t.Errorf("%d frames reached TCP as %d segments", frames, segments)
 	}
@@ -135,7 +139,10 @@ func testRouterDoesNotMerge(t *testing.T, at string, wire loopback.Config, later
 	right := Interface{Name: "right", Device: rb, Addrs: []netip.Prefix{prefix("10.0.1.254/24"), prefix("fd00:1::254/64")}}
 	r := host(t, Config{Forward: !later, Interfaces: []Interface{right}}, "router", ra, "10.0.0.254/24", "fd00::254/64")
 	if later {
-		if err := r.withStack(func(*stack.Stack) { err = r.forward() }); err != nil {
+		if err := r.withStack(func(st *stack.Stack) {
+			err = errors.Join(gv.Errno(st.SetForwardingDefaultAndAllNICs(ipv4.ProtocolNumber, true)),
+				gv.Errno(st.SetForwardingDefaultAndAllNICs(ipv6.ProtocolNumber, true)))
+		}); err != nil {
 			t.Fatal(err)
 		}
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 // A crowd is a world whose host has many connections. It counts how many of them the host visits.
 type crowd struct {
 	*testPeer
+	wire  *shrinking
 	conns []*socket
 	next  int // the number of the next connection
 
@@ -21,7 +22,10 @@ type crowd struct {
 }
 
 func newCrowd(t *testing.T, cfg Config) *crowd {
-	c := &crowd{testPeer: newWorld(t, 1).newPeer(cfg, "IPv4")}
+	w := newWorld(t, 1)
+	wire := &shrinking{Device: w.dev, mtu: w.dev.Info().MTU}
+	w.dev = wire
+	c := &crowd{testPeer: w.newPeer(cfg, "IPv4"), wire: wire}
 	c.listen()
 	c.do(api.Request{Kind: api.KindListen, Sock: c.listener, Backlog: 1000})
 	c.onClock = c.observe
@@ -129,7 +133,13 @@ var chores = []struct {
 			c.t.Errorf("%d sockets are listed", n)
 		}
 	}},
-	{"smaller MTU", true, func(c *crowd) { c.h.do(func() { c.h.updateMTU(c.h.interfaces[0], 1300) }) }},
+	{"smaller MTU", true, func(c *crowd) {
+		c.wire.mtu = 1300
+		c.pass(time.Second)
+		if mtu := c.h.links[0].bridge.MTU(); mtu != 1300 {
+			c.t.Errorf("the MTU is %d", mtu)
+		}
+	}},
 	{"loss of another address", true, func(c *crowd) { c.h.do(func() { c.h.abortConnections(netip.MustParseAddr("fd00::1")) }) }},
 	{"refused SYNs beside closed connections", true, func(c *crowd) {
 		c.closeAll()

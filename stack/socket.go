@@ -72,9 +72,9 @@ type socket struct {
 type endpointOnly struct {
 	wq        *waiter.Queue
 	entry     waiter.Entry
-	joined    map[membership]bool
-	peer      netip.AddrPort    // of a connected datagram socket
-	localAddr tcpip.FullAddress // if allowsFastSend, once the socket has a port
+	joined    map[membership]func() error // with the functions of netconf.Manager.Join that end them
+	peer      netip.AddrPort              // of a connected datagram socket
+	localAddr tcpip.FullAddress           // if allowsFastSend, once the socket has a port
 
 	portIsIPv4 bool // its port is reserved for IPv4 only, even if the socket is of both IP versions
 
@@ -183,17 +183,17 @@ func (s *socket) bind(op *api.Op) {
 		finish(op, syscall.EISCONN)
 		return
 	}
-	if s.h.hasUnknownZone(op.Addr.Addr()) {
-		finish(op, s.h.errZone(op.Addr.Addr(), syscall.ENODEV))
+	if err := s.h.net.CheckZone(op.Addr.Addr(), syscall.ENODEV); err != nil {
+		finish(op, err)
 		return
 	}
 	if s.network.Stream() && (s.isTaken(op.Addr) || !s.claimPort(binding{at: op.Addr})) {
 		finish(op, syscall.EADDRINUSE)
 		return
 	}
-	at := s.h.fullAddress(s.network, op.Addr)
+	at := s.fullAddress(op.Addr)
 	if at.NIC == 0 {
-		at.NIC = s.h.owner(op.Addr.Addr())
+		at.NIC = s.h.net.Owner(op.Addr.Addr())
 	}
 	s.reuseByDefault()
 	err := s.ep.Bind(at)
@@ -234,7 +234,7 @@ func (s *socket) addresses() (local, peer netip.AddrPort) {
 // name translates an address of the socket. If there is none it returns the
 // wildcard of the socket's family.
 func (s *socket) name(a tcpip.FullAddress) netip.AddrPort {
-	ap := s.h.addrPort(a)
+	ap := s.h.net.AddrPort(a)
 	if !ap.Addr().IsValid() {
 		any := netip.IPv6Unspecified()
 		if s.network == api.TCP4 || s.network == api.UDP4 || s.network == api.ICMP4 {

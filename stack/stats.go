@@ -2,15 +2,12 @@ package stack
 
 import (
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/netconf"
 	"github.com/ringtail-net/ringtail/stack/internal/roster"
-	"gvisor.dev/gvisor/pkg/tcpip"
-	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
-	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
 )
 
 // Stats is a snapshot of a host's counters and state. It marshals to JSON.
@@ -172,7 +169,7 @@ func (h *Host) Counters() Stats {
 }
 
 func (h *Host) coreCounters() Stats {
-	s := Stats{Host: h.name, Posted: int(h.mailbox.count.Load()), Unresolved: h.neighbors.count()}
+	s := Stats{Host: h.name, Posted: int(h.mailbox.count.Load()), Unresolved: len(h.net.Resolving())}
 	h.updateEndpointCounts()
 	h.inTurn(func() {
 		s.Settle, s.Turns = h.settle.Name(), h.turns
@@ -185,16 +182,17 @@ func (h *Host) coreCounters() Stats {
 		_, s.PeerConns = h.peers.counts.count(netip.Addr{})
 		s.TimeWaits, _ = h.clock.TimeWaits()
 		s.Memory, s.SmallBuffers = h.memory.total.bytes, h.memory.small.Len()+h.memory.endpoints.small
-		for _, i := range h.interfaces {
-			s.Interfaces = append(s.Interfaces, i.stats())
+		for _, i := range h.links {
+			s.Interfaces = append(s.Interfaces, h.linkStats(i))
 		}
 		s.Routes = h.routeStats()
 		if h.protocolStats(&s); h.core != nil {
 			s.Cores = []CoreStats{{s.Turns, s.Sockets, s.TCP.SegmentsIn, s.TCP.SegmentsOut, h.core.passed.Load()}}
 		}
 	})
-	for n, i := range h.interfaces {
-		s.Interfaces[n].Neighbors = h.neighborStats(i) // there may be thousands, and their tables have locks of their own
+	for n, i := range h.links {
+		list := h.net.Neighbors(i.id) // there may be thousands, and their tables have locks of their own
+		s.Interfaces[n].Neighbors = convertAll(list, func(e netconf.NeighborStats) NeighborStats { return NeighborStats(e) })
 	}
 	return s
 }
@@ -233,67 +231,14 @@ func (h *Host) inTurn(f func()) {
 	h.runPending()
 }
 
-func (i *iface) stats() InterfaceStats {
-	info, st := i.dev.Info(), hal.StatsOf(i.dev)
-	s := InterfaceStats{
-		Name: i.name, Addrs: i.prefixes(), Driver: info.Driver, Mode: info.Mode, MAC: info.MAC.String(),
-		MTU: int(i.bridge.MTU()), Link: info.Link.String(),
-		RxPackets: st.RxPackets, RxBytes: st.RxBytes, TxPackets: st.TxPackets, TxBytes: st.TxBytes, RxBlank: st.RxBlank,
-		Drops: i.bridge.Drops(), Backlog: i.bridge.Backlog(), Peers: st.Peers,
-	}
-	for reason, n := range st.Drops {
-		s.Drops[reason] += n
-	}
-	if i.dhcp != nil {
-		s.DHCP = i.dhcp.stats()
-	}
-	if i.failed != nil {
-		s.Failure = i.failed.Error()
-	}
-	return s
-}
-
 // routeStats lists the routes, without those for loopback and multicast that every host has.
 func (h *Host) routeStats() []RouteStats {
 	list := []RouteStats{}
 	for _, r := range h.st.GetRouteTable() {
 		to := netip.PrefixFrom(gv.IP(r.Destination.ID()), r.Destination.Prefix())
-		if i := h.interfaceOf(r.NIC); i != nil && to.String() != "224.0.0.0/4" && to.String() != "ff00::/8" {
+		if i := h.linkOf(r.NIC); i != nil && to.String() != "224.0.0.0/4" && to.String() != "ff00::/8" {
 			list = append(list, RouteStats{To: to, Via: gv.IP(r.Gateway), Interface: i.name})
 		}
 	}
 	return list
-}
-
-var neighborStates = [...]string{"unknown", "incomplete", "reachable", "stale", "delay", "probe", "static", "unreachable"}
-
-func (h *Host) neighborStats(i *iface) []NeighborStats {
-	list := []NeighborStats{}
-	for _, protocol := range []tcpip.NetworkProtocolNumber{ipv4.ProtocolNumber, ipv6.ProtocolNumber} {
-		entries, err := h.st.Neighbors(i.id, protocol)
-		if err != nil {
-			continue // the interface does not have that family
-		}
-		for _, e := range entries {
-			n := NeighborStats{Addr: gv.IP(e.Addr), State: "unknown"}
-			if len(e.LinkAddr) > 0 {
-				n.MAC = e.LinkAddr.String()
-			}
-			if int(e.State) < len(neighborStates) {
-				n.State = neighborStates[e.State]
-			}
-			if h.neighbors.isManaged(neighbor{i.id, e.Addr}) {
-				n.State = "reachable"
-			}
-			list = append(list, n)
-		}
-	}
-	slices.SortFunc(list, func(a, b NeighborStats) int { return a.Addr.Compare(b.Addr) })
-	return list
-}
-
-func (n *neighbors) count() int {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return len(n.unresolved)
 }

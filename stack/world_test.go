@@ -158,8 +158,8 @@ func (w *world) until(what string, limit time.Duration, cond func() bool) time.D
 // isReady reports whether Ready would return nil.
 func (w *world) isReady() bool {
 	select {
-	case <-w.h.readiness.done:
-		return w.h.readiness.result() == nil
+	case <-w.h.net.Ready():
+		return w.h.net.Err() == nil
 	default:
 		return false
 	}

@@ -1,16 +1,13 @@
-package stack
+package netconf
 
 import (
 	"net/netip"
-	"slices"
 	"sync"
 	"sync/atomic"
 
-	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip"
-	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
@@ -25,30 +22,39 @@ import (
 //
 // Its lock is a leaf; gVisor calls the methods of stack.NUDDispatcher under its own.
 type neighbors struct {
+	st     *stack.Stack
+	clock  *timers.Clock
+	events Events
+
 	mu         sync.Mutex
-	unresolved map[neighbor]bool              // address resolution is under way
-	resolved   map[neighbor]bool              // packets can be sent at once
-	macs       map[neighbor]tcpip.LinkAddress // the latest ones; empty: not known
-	moved      func()                         // called when a link address changes; may be nil
+	unresolved map[Neighbor]bool              // address resolution is under way
+	resolved   map[Neighbor]bool              // packets can be sent at once
+	macs       map[Neighbor]tcpip.LinkAddress // the latest ones; empty: not known
 	links      []onLink
 	// admitted are next hops that mayResolve has allowed, and whose resolution has
 	// perhaps not begun: gVisor writes the replies to a burst only when TCP settles.
 	admitted map[netip.Addr]bool
 	dirty    atomic.Bool // the turn has to call clearAdmitted
 
-	// For addr_neighbors_managed.go: gVisor's entries that are not static, and those of them that are
+	// For neighbors_managed.go: gVisor's entries that are not static, and those of them that are
 	// resolved.
-	dynamic    map[neighbor]bool
-	manageable map[neighbor]tcpip.LinkAddress
-	managed    map[neighbor]*managedNeighbor
+	dynamic    map[Neighbor]bool
+	manageable map[Neighbor]tcpip.LinkAddress
+	managed    map[Neighbor]*managedNeighbor
 	limit      int // of managed
 	timer      *timers.Timer
 }
 
-type neighbor struct {
+// A Neighbor identifies an entry of the neighbour table. Neighbors are comparable.
+type Neighbor struct {
 	nic  tcpip.NICID
 	addr tcpip.Address
 }
+
+// String returns the IP address of the neighbour.
+func (k Neighbor) String() string { return k.addr.String() }
+
+func (k Neighbor) ip() netip.Addr { return gv.IP(k.addr) }
 
 const maxUnresolved = 60
 
@@ -61,34 +67,27 @@ func (n *neighbors) OnNeighborChanged(id tcpip.NICID, e stack.NeighborEntry) { n
 func (n *neighbors) OnNeighborRemoved(id tcpip.NICID, e stack.NeighborEntry) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	delete(n.unresolved, neighbor{id, e.Addr})
-	delete(n.resolved, neighbor{id, e.Addr})
-	delete(n.dynamic, neighbor{id, e.Addr})
-	delete(n.manageable, neighbor{id, e.Addr})
-	delete(n.managed, neighbor{id, e.Addr})
+	delete(n.unresolved, Neighbor{id, e.Addr})
+	delete(n.resolved, Neighbor{id, e.Addr})
+	delete(n.dynamic, Neighbor{id, e.Addr})
+	delete(n.manageable, Neighbor{id, e.Addr})
+	delete(n.managed, Neighbor{id, e.Addr})
 	n.dirty.Store(true)
-	n.setMAC(neighbor{id, e.Addr}, "")
-	delete(n.macs, neighbor{id, e.Addr})
+	n.setMAC(Neighbor{id, e.Addr}, "")
+	delete(n.macs, Neighbor{id, e.Addr})
 }
 
 // isKnown reports whether gVisor has an entry for a neighbour.
-func (n *neighbors) isKnown(k neighbor) bool {
+func (n *neighbors) isKnown(k Neighbor) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.resolved[k] || n.unresolved[k] || n.dynamic[k]
 }
 
-// beingResolved returns the neighbours whose address resolution is under way. Packets to them wait in gVisor.
-func (n *neighbors) beingResolved() []neighbor {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return sortedNeighbors(n.unresolved)
-}
-
 // setMAC records the link address of a neighbour. The caller holds n.mu.
-func (n *neighbors) setMAC(k neighbor, mac tcpip.LinkAddress) {
-	if old := n.macs[k]; old != "" && old != mac && n.moved != nil {
-		n.moved()
+func (n *neighbors) setMAC(k Neighbor, mac tcpip.LinkAddress) {
+	if old := n.macs[k]; old != "" && old != mac {
+		n.events.NeighborChanged()
 	}
 	n.macs[k] = mac
 }
@@ -99,12 +98,12 @@ func (n *neighbors) update(id tcpip.NICID, e stack.NeighborEntry) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.resolved == nil {
-		n.resolved, n.unresolved = map[neighbor]bool{}, map[neighbor]bool{}
-		n.dynamic, n.manageable = map[neighbor]bool{}, map[neighbor]tcpip.LinkAddress{}
-		n.macs = map[neighbor]tcpip.LinkAddress{}
+		n.resolved, n.unresolved = map[Neighbor]bool{}, map[Neighbor]bool{}
+		n.dynamic, n.manageable = map[Neighbor]bool{}, map[Neighbor]tcpip.LinkAddress{}
+		n.macs = map[Neighbor]tcpip.LinkAddress{}
 	}
 	n.dirty.Store(true)
-	key := neighbor{id, e.Addr}
+	key := Neighbor{id, e.Addr}
 	n.setMAC(key, e.LinkAddr)
 	delete(n.admitted, gv.IP(e.Addr))
 	delete(n.unresolved, key)
@@ -176,7 +175,7 @@ func (n *neighbors) needsResolution(a netip.Addr) bool {
 
 func (n *neighbors) isResolved(a netip.Addr) bool {
 	for _, l := range n.links {
-		if n.resolved[neighbor{l.nic, gv.Address(a)}] {
+		if n.resolved[Neighbor{l.nic, gv.Address(a)}] {
 			return true
 		}
 	}
@@ -198,7 +197,7 @@ func (n *neighbors) isOnLink(a netip.Addr) bool {
 }
 
 // clearAdmitted clears admitted: after TCP has settled, gVisor resolves all next hops that it
-// needs. It reports whether there are entries for manageNeighbors.
+// needs. It reports whether there are entries for manage.
 func (n *neighbors) clearAdmitted() (crowded bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -208,54 +207,27 @@ func (n *neighbors) clearAdmitted() (crowded bool) {
 	return crowded
 }
 
-// admit checks a received packet against the host's limits. The bridge calls it for every
-// packet that is meant for gVisor. If it returns a reason, the bridge drops the packet and counts
-// it under that.
-func (h *Host) admit(p *offload.Headers) (drop string) {
-	if p.Version == 0 {
-		return "" // ARP resolves next hops and needs none
-	}
-	if h.closing && !isDiscovery(p) {
-		return dropClosed // replies would keep the devices busy, and Close waits until they are idle
-	}
-	h.limitArriving(p)
-	isSYN := p.Proto == uint8(header.TCPProtocolNumber) && p.TCPFlags&(flagSYN|flagACK) == flagSYN
-	if isSYN && !p.Fragment && !h.mayOpen(p.Src) && !h.isForwarded(p) {
-		return dropConnections
-	}
-	// A reply would need a next hop. Neighbour discovery is always admitted,
-	// because it resolves next hops.
-	if !isDiscovery(p) && !h.neighbors.mayResolve(p.Src) {
-		return dropUnresolved
-	}
-	return ""
+// MayResolve reports whether the limit of unresolved next hops allows a packet to an address. If the address needs
+// resolution, MayResolve reserves a place for it until EndTurn, so the caller must send the packet in this turn.
+func (m *Manager) MayResolve(a netip.Addr) bool { return m.neighbors.mayResolve(a) }
+
+// NeedsResolution reports whether an address is on-link and its MAC address is unknown.
+func (m *Manager) NeedsResolution(a netip.Addr) bool { return m.neighbors.needsResolution(a) }
+
+// Resolving returns the neighbours whose address resolution is in progress. gVisor queues the packets to them. Any goroutine
+// may call Resolving.
+func (m *Manager) Resolving() []Neighbor {
+	m.neighbors.mu.Lock()
+	defer m.neighbors.mu.Unlock()
+	return sortedNeighbors(m.neighbors.unresolved)
 }
 
-// isForwarded reports whether a received packet is for another host, and this one forwards it. Filters of foreign code may
-// redirect such a packet to this host, so with these it returns false.
-func (h *Host) isForwarded(p *offload.Headers) bool {
-	if h.foreignFilters {
-		return false
+// ForgetNeighbors removes the resolved neighbours of an interface. It is how a follower reacts to Events.Moved.
+func (m *Manager) ForgetNeighbors(nic tcpip.NICID) { m.neighbors.forget(nic) }
+
+// endTurn ends the reservations of mayResolve, and takes over entries before gVisor's table would evict some that are in use.
+func (n *neighbors) endTurn() {
+	if n.clearAdmitted() {
+		n.manage()
 	}
-	network := gv.Protocol(p.Dst)
-	return h.st.CheckLocalAddress(0, network, gv.Address(p.Dst)) == 0 &&
-		slices.ContainsFunc(h.interfaces, func(i *iface) bool { return h.forwards(i, network) })
 }
-
-// The drop reasons of admit.
-const (
-	dropClosed      = "closed"
-	dropConnections = "connection-limit"
-	dropUnresolved  = "unresolved-next-hops"
-)
-
-// isDiscovery reports whether p is a message of RFC 4861.
-func isDiscovery(p *offload.Headers) bool {
-	return p.Version == 6 && p.Proto == uint8(header.ICMPv6ProtocolNumber) && !p.Fragment &&
-		p.ICMPType >= uint8(header.ICMPv6RouterSolicit) && p.ICMPType <= uint8(header.ICMPv6RedirectMsg)
-}
-
-const (
-	flagSYN = uint8(header.TCPFlagSyn)
-	flagACK = uint8(header.TCPFlagAck)
-)

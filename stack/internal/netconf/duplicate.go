@@ -1,7 +1,8 @@
-package stack
+package netconf
 
 import (
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"syscall"
 	"time"
@@ -17,7 +18,7 @@ import (
 // a wire in memory it does not, because tests would wait for a second: see claim. In a simulation
 // it does not either, so that stored decision lists still match its frames.
 func (c *Config) checksIPv4(i Interface) bool {
-	return !c.NoAddressCheck && c.Sim == nil && !i.Device.Info().InProcess
+	return !c.NoAddressCheck && !c.Simulated && !i.Device.Info().InProcess
 }
 
 // An addrClaimer is a device of a wire in memory, which has a table of its hosts' addresses.
@@ -27,35 +28,35 @@ type addrClaimer interface {
 
 // claim enters a configured address in the table of a wire in memory, and reports whether the host
 // may use it. If another host of the wire has it, Ready fails.
-func (h *Host) claim(i *iface, a netip.Addr) bool {
-	wire, ok := hal.As[addrClaimer](i.dev)
-	if !ok || !i.dev.Info().InProcess {
+func (i *iface) claim(a netip.Addr) bool {
+	wire, ok := hal.As[addrClaimer](i.cfg.Device)
+	if !ok || !i.cfg.Device.Info().InProcess {
 		return true
 	}
 	holder, taken := wire.ClaimAddr(a)
-	if !taken || h.noAddressCheck {
+	if !taken || i.m.noAddressCheck {
 		return true
 	}
-	h.readiness.expect(requirement{nic: i.id, kind: needAddress, addr: a})
-	h.reportDuplicate(i, a, tcpip.LinkAddress(holder[:]))
+	i.m.readiness.expect(requirement{nic: i.id, kind: needAddress, addr: a})
+	i.reportDuplicate(a, tcpip.LinkAddress(holder[:]))
 	return false
 }
 
 // checkDuplicate probes whether another host of the link has a configured IPv4 address (RFC
 // 5227, section 2.1). The host uses the address meanwhile, as the kernel does. If another host
 // has it, this host removes it, as it does for IPv6, and Ready fails.
-func (h *Host) checkDuplicate(i *iface, a netip.Addr) {
+func (i *iface) checkDuplicate(a netip.Addr) {
 	a = a.Unmap()
 	// gVisor reports the result with a lock of ARP held, so later calls f without it.
-	later := func(f func()) { h.clock.AfterFunc(0, f) }
+	later := func(f func()) { i.m.clock.AfterFunc(0, f) }
 	free := func() {
-		h.readiness.satisfy(requirement{nic: i.id, kind: needAddress, addr: a})
-		h.announce(i, a)
+		i.m.readiness.satisfy(requirement{nic: i.id, kind: needAddress, addr: a})
+		i.announce(a)
 	}
-	_, err := h.st.CheckDuplicateAddress(i.id, ipv4.ProtocolNumber, gv.Address(a), func(r stack.DADResult) {
+	_, err := i.m.st.CheckDuplicateAddress(i.id, ipv4.ProtocolNumber, gv.Address(a), func(r stack.DADResult) {
 		// If the kernel shares the MAC it may have the same address, too.
 		if d, ok := r.(*stack.DADDupAddrDetected); ok && d.HolderLinkAddress != i.bridge.LinkAddress() {
-			later(func() { h.removeDuplicate(i, a, d.HolderLinkAddress) })
+			later(func() { i.removeDuplicate(a, d.HolderLinkAddress) })
 			return
 		}
 		later(free)
@@ -66,26 +67,26 @@ func (h *Host) checkDuplicate(i *iface, a netip.Addr) {
 }
 
 // removeDuplicate removes a configured address that another host of the link has.
-func (h *Host) removeDuplicate(i *iface, a netip.Addr, holder tcpip.LinkAddress) {
-	h.routeCache.Clear() // a cached route would keep the address in gVisor
-	if err := h.st.RemoveAddress(i.id, gv.Address(a)); err != nil {
-		h.log.Error("the address cannot be removed", "host", h.name, "interface", i.name, "addr", a, "err", gv.Errno(err))
+func (i *iface) removeDuplicate(a netip.Addr, holder tcpip.LinkAddress) {
+	i.m.events.DropRoutes() // a cached route would keep the address in gVisor
+	if err := i.m.st.RemoveAddress(i.id, gv.Address(a)); err != nil {
+		i.log(slog.LevelError, "the address cannot be removed", "addr", a, "err", gv.Errno(err))
 	}
-	h.reportDuplicate(i, a, holder)
+	i.reportDuplicate(a, holder)
 }
 
 // reportDuplicate records that another host has a configured address, and makes Ready fail.
-func (h *Host) reportDuplicate(i *iface, a netip.Addr, holder tcpip.LinkAddress) {
-	h.log.Error("an address is used by another station", "host", h.name, "interface", i.name, "addr", a, "mac", holder)
-	h.release(i, a)
-	h.readiness.fail(requirement{nic: i.id, kind: needAddress, addr: a}, errDuplicate(a, holder))
+func (i *iface) reportDuplicate(a netip.Addr, holder tcpip.LinkAddress) {
+	i.log(slog.LevelError, "an address is used by another station", "addr", a, "mac", holder)
+	i.release(a)
+	i.m.readiness.fail(requirement{nic: i.id, kind: needAddress, addr: a}, errDuplicate(a, holder))
 }
 
 // release records that gVisor does not have a configured address.
-func (h *Host) release(i *iface, a netip.Addr) {
+func (i *iface) release(a netip.Addr) {
 	i.taken = append(i.taken, a)
-	h.resteer(i)
-	h.due.add(dueReconfigure)
+	i.resteer()
+	i.m.events.Dirty()
 }
 
 func errDuplicate(a netip.Addr, holder tcpip.LinkAddress) error {
@@ -99,13 +100,13 @@ const announceInterval = 2 * time.Second
 // announce announces an address on its link, so that the other hosts replace the link address
 // that it had before (RFC 5227, section 2.3, and RFC 4861, section 7.2.6). It may be called
 // with locks of gVisor held.
-func (h *Host) announce(i *iface, a netip.Addr) {
-	if !h.clock.IsReal() || h.isSecondary() {
+func (i *iface) announce(a netip.Addr) {
+	if !i.m.clock.IsReal() || i.m.follower {
 		return // a simulation, for the reason in checksIPv4
 	}
 	for _, d := range []time.Duration{0, announceInterval} {
-		h.clock.AfterFunc(d, func() {
-			if i.failed == nil && h.st.CheckLocalAddress(0, gv.Protocol(a), gv.Address(a)) != 0 {
+		i.m.clock.AfterFunc(d, func() {
+			if i.failed == nil && i.m.st.CheckLocalAddress(0, gv.Protocol(a), gv.Address(a)) != 0 {
 				i.bridge.Announce(a)
 			}
 		})

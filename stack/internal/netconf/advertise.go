@@ -1,11 +1,10 @@
-package stack
+package netconf
 
 import (
 	"errors"
 	"net"
 	"net/netip"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
@@ -23,28 +22,16 @@ const (
 
 var allRouters = netip.MustParseAddr("ff02::2")
 
-// Advertise makes the host the IPv6 router and name server of its first interface's link, until stop is called. It advertises
-// the MTU and the configured prefixes of 64 bits, from which other hosts take addresses: at once, every 200 seconds, and
-// to each host that solicits. It neither forwards packets nor answers queries; package gateway does, and calls it.
-//
-// Advertise fails without such a prefix, if the host advertises already, or if it is closed.
-func (h *Host) Advertise() (stop func(), err error) {
-	var end func()
-	if h.do(func() { end, err = h.beginAdvertising() }); err != nil {
-		return nil, err
-	}
-	return sync.OnceFunc(func() { h.do(end) }), nil
-}
-
-func (h *Host) beginAdvertising() (stop func(), err error) {
-	if h.closed {
+// Advertise sends router advertisements on the first interface until stop is called: see stack.Host.Advertise.
+func (m *Manager) Advertise() (stop func(), err error) {
+	if m.closed {
 		return nil, net.ErrClosed
 	}
 	var i *iface
 	var addrs []netip.Addr
-	if len(h.interfaces) > 0 {
-		i = h.interfaces[0]
-		for _, p := range i.addrs {
+	if len(m.interfaces) > 0 {
+		i = m.interfaces[0]
+		for _, p := range i.cfg.Addrs {
 			if p.Bits() == 64 && p.Addr().IsGlobalUnicast() {
 				addrs = append(addrs, p.Addr())
 			}
@@ -56,10 +43,10 @@ func (h *Host) beginAdvertising() (stop func(), err error) {
 	if i.bridge.IsRouter() {
 		return nil, errors.New("the host advertises already")
 	}
-	if err := h.countGroup(membership{i, allRouters}, +1); err != nil {
+	if err := i.countGroup(allRouters, +1); err != nil {
 		return nil, err
 	}
-	h.st.JoinGroup(ipv6.ProtocolNumber, i.id, header.IPv6AllRoutersLinkLocalMulticastAddress) // for switches that snoop
+	m.st.JoinGroup(ipv6.ProtocolNumber, i.id, header.IPv6AllRoutersLinkLocalMulticastAddress) // for switches that snoop
 	send := func(to hal.MAC) bool {
 		k := slices.IndexFunc(i.auto, func(a autoAddr) bool { return a.usable && a.Addr().IsLinkLocalUnicast() })
 		if k >= 0 && i.failed == nil {
@@ -70,7 +57,7 @@ func (h *Host) beginAdvertising() (stop func(), err error) {
 	// Only the station that solicits gets the answer, so a flood of solicitations reaches no other.
 	i.bridge.OnSolicitation(func(from hal.MAC) { send(from) })
 	var repeat *timers.Timer
-	repeat = h.clock.AfterFunc(0, func() {
+	repeat = m.clock.AfterFunc(0, func() {
 		if send(hal.MAC{}) {
 			repeat.Reset(advertiseInterval)
 		} else {
@@ -78,11 +65,11 @@ func (h *Host) beginAdvertising() (stop func(), err error) {
 		}
 	})
 	return func() {
-		if !h.closed {
+		if !m.closed {
 			repeat.Stop()
 			i.bridge.OnSolicitation(nil)
-			h.st.LeaveGroup(ipv6.ProtocolNumber, i.id, header.IPv6AllRoutersLinkLocalMulticastAddress)
-			h.countGroup(membership{i, allRouters}, -1)
+			m.st.LeaveGroup(ipv6.ProtocolNumber, i.id, header.IPv6AllRoutersLinkLocalMulticastAddress)
+			i.countGroup(allRouters, -1)
 		}
 	}, nil
 }

@@ -1,4 +1,4 @@
-package stack
+package netconf
 
 import (
 	"net/netip"
@@ -11,8 +11,8 @@ import (
 
 // Only the first core checks addresses for duplicates, runs DHCP and SLAAC, and probes routers. The others follow it.
 
-// addresses is the configuration that the first core has at one time. It is never changed.
-type addresses struct {
+// State is the configuration that the first core has at one time. It is never changed.
+type State struct {
 	interfaces []interfaceAddresses
 	routes     []tcpip.Route
 }
@@ -24,19 +24,19 @@ type interfaceAddresses struct {
 }
 
 // shareAddresses gives the other cores the present configuration, if h is the first of several.
-func (h *Host) shareAddresses() {
-	if h.core == nil || h.isSecondary() {
+func (m *Manager) shareAddresses() {
+	if len(m.shared.neighbors) == 1 || m.follower {
 		return
 	}
-	all := &addresses{routes: h.table}
-	for _, i := range h.interfaces {
+	all := &State{routes: m.table}
+	for _, i := range m.interfaces {
 		a := interfaceAddresses{onLink: i.onLink(), mtu: int(i.bridge.MTU()), mtu6: i.ra.mtu}
 		own := i.configured()
 		if l := i.lease(); l != nil {
 			own = append(own, l.Addr)
 		}
 		for _, p := range own {
-			if h.st.CheckLocalAddress(0, gv.Protocol(p.Addr()), gv.Address(p.Addr())) != 0 {
+			if m.st.CheckLocalAddress(0, gv.Protocol(p.Addr()), gv.Address(p.Addr())) != 0 {
 				a.addrs = append(a.addrs, autoAddr{Prefix: p, usable: true})
 			}
 		}
@@ -47,37 +47,41 @@ func (h *Host) shareAddresses() {
 		}
 		all.interfaces = append(all.interfaces, a)
 	}
-	h.onOtherCores(func(c *Host) { c.follow(all) })
+	m.events.Share(all)
 }
 
-// follow applies the configuration of the first core.
-func (h *Host) follow(all *addresses) {
-	if h.closed {
-		return
-	}
-	h.core.followed = all
-	h.routeCache.Clear() // a cached route would keep an address in gVisor
-	for n, i := range h.interfaces {
+// Follow adopts the configuration of the first core. The caller must call Apply next.
+func (m *Manager) Follow(all *State) {
+	m.followed = all
+	m.events.DropRoutes() // a cached route would keep an address in gVisor
+	for n, i := range m.interfaces {
 		now := all.interfaces[n]
 		for _, a := range i.auto {
 			if !slices.ContainsFunc(now.addrs, func(b autoAddr) bool { return a.Prefix == b.Prefix }) {
-				h.st.RemoveAddress(i.id, gv.Address(a.Addr()))
+				m.st.RemoveAddress(i.id, gv.Address(a.Addr()))
 			}
 		}
 		for _, a := range now.addrs {
 			lifetimes := stack.AddressLifetimes{Deprecated: a.deprecated}
-			if h.st.AddProtocolAddress(i.id, gv.ProtocolAddress(a.Prefix), stack.AddressProperties{Lifetimes: lifetimes}) != nil {
-				h.st.SetAddressLifetimes(i.id, gv.Address(a.Addr()), lifetimes) // it has the address already
+			if m.st.AddProtocolAddress(i.id, gv.ProtocolAddress(a.Prefix), stack.AddressProperties{Lifetimes: lifetimes}) != nil {
+				m.st.SetAddressLifetimes(i.id, gv.Address(a.Addr()), lifetimes) // it has the address already
 			}
 		}
 		i.auto, i.followedOnLink, i.mtu = slices.Clone(now.addrs), now.onLink, now.mtu
-		h.updateMTU(i, now.mtu)
-		h.limitMTU6(i, now.mtu6)
+		i.updateMTU(now.mtu)
+		i.limitMTU6(now.mtu6)
 	}
-	h.reconfigure()
+}
+
+// shared is what the Managers of a host's cores have in common. It does not change after the last of them is created.
+type shared struct {
+	neighbors []*neighbors    // the table of each core
+	ready     <-chan struct{} // of the first core
+	quiet     bool            // see startQuietly
 }
 
 // onlyOthersKnow reports whether another core has asked for a neighbour's link address, and this one has not.
-func (h *Host) onlyOthersKnow(k neighbor) bool {
-	return !h.neighbors.isKnown(k) && slices.ContainsFunc(h.core.all, func(c *Host) bool { return c.neighbors.isKnown(k) })
+func (m *Manager) onlyOthersKnow(k Neighbor) bool {
+	tables := m.shared.neighbors
+	return len(tables) > 1 && !m.neighbors.isKnown(k) && slices.ContainsFunc(tables, func(n *neighbors) bool { return n.isKnown(k) })
 }

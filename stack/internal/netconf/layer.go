@@ -1,4 +1,4 @@
-package stack
+package netconf
 
 import (
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -9,16 +9,16 @@ import (
 // interfaceLayer wraps an interface for a network protocol of gVisor.
 type interfaceLayer struct {
 	stack.NetworkInterface
-	h *Host
+	m *Manager
 }
 
 // WritePacketToRemote implements stack.NetworkInterface. Protocols call it for their own
 // messages: membership reports and neighbour discovery.
 func (l *interfaceLayer) WritePacketToRemote(to tcpip.LinkAddress, pkt *stack.PacketBuffer) tcpip.Error {
-	if l.h.isSecondary() && isNeighborAnswer(pkt) {
+	if l.m.follower && isNeighborAnswer(pkt) {
 		return nil
 	}
-	if r := l.h.membershipReports; r != nil {
+	if r := l.m.reports; r != nil {
 		if isReport(pkt) {
 			r.hold(l.NetworkInterface, to, pkt)
 			return nil
@@ -31,10 +31,10 @@ func (l *interfaceLayer) WritePacketToRemote(to tcpip.LinkAddress, pkt *stack.Pa
 // WritePacket implements stack.NetworkInterface.
 func (l *interfaceLayer) WritePacket(r *stack.Route, pkt *stack.PacketBuffer) tcpip.Error {
 	if isNeighborAnswer(pkt) {
-		if l.h.isSecondary() {
+		if l.m.follower {
 			return nil
 		}
-		if br := l.h.bridgeOf(l.ID()); br != nil && br.IsRouter() && pkt.NetworkProtocolNumber == header.IPv6ProtocolNumber {
+		if i := l.m.interfaceOf(l.ID()); i != nil && i.failed == nil && i.bridge.IsRouter() && pkt.NetworkProtocolNumber == header.IPv6ProtocolNumber {
 			setRouterFlag(r, pkt)
 		}
 	}

@@ -1,6 +1,7 @@
-package stack
+package netconf
 
 import (
+	"log/slog"
 	"net/netip"
 	"slices"
 
@@ -37,9 +38,9 @@ func (i *iface) router(a netip.Addr) *router {
 
 // learnedRoutes returns the routes through routers, from DHCP and from advertisements. The routes whose routers are
 // silent, are hosts now or are on a link that is down come last. It also updates the routers of the interfaces.
-func (h *Host) learnedRoutes() []tcpip.Route {
+func (m *Manager) learnedRoutes() []tcpip.Route {
 	var working, others []tcpip.Route
-	for _, i := range h.interfaces {
+	for _, i := range m.interfaces {
 		var routers []*router
 		add := func(to netip.Prefix, via netip.Addr) {
 			r, route := i.router(via), tcpip.Route{Destination: gv.Subnet(to), Gateway: gv.Address(via), NIC: i.id}
@@ -73,7 +74,7 @@ func (h *Host) learnedRoutes() []tcpip.Route {
 
 // probeRouters sends the probes that are due. If the last router of IPv4 or of IPv6 that has answered falls silent,
 // the host may be in another network.
-func (h *Host) probeRouters(i *iface) {
+func (i *iface) probeRouters() {
 	for _, r := range i.routers {
 		if r.wait--; r.wait > 0 {
 			continue
@@ -82,7 +83,7 @@ func (h *Host) probeRouters(i *iface) {
 		if r.probes > 0 {
 			mac = "" // to all stations: another one may have the address now
 		}
-		if h.probe(neighbor{i.id, gv.Address(r.addr)}, mac) != nil {
+		if i.m.neighbors.probe(Neighbor{i.id, gv.Address(r.addr)}, mac) != nil {
 			continue // there is no source address yet
 		}
 		if r.probes++; r.isSilent() {
@@ -91,8 +92,8 @@ func (h *Host) probeRouters(i *iface) {
 		if r.probes != maxProbes+1 {
 			continue
 		}
-		h.log.Warn("a router does not answer", "host", h.name, "interface", i.name, "router", r.addr)
-		h.due.add(dueReconfigure)
+		i.log(slog.LevelWarn, "a router does not answer", "router", r.addr)
+		i.m.events.Dirty()
 		i.moved = i.moved || r.mac != "" && i.allSilent(r.addr)
 	}
 }
@@ -103,12 +104,12 @@ func (i *iface) allSilent(like netip.Addr) bool {
 }
 
 // routerAnswered records an ARP packet or a neighbour advertisement, if it is from a router. mac may be empty.
-func (h *Host) routerAnswered(k neighbor, mac tcpip.LinkAddress, isRouter bool) {
-	i := h.interfaceOf(k.nic)
+func (m *Manager) routerAnswered(k Neighbor, mac tcpip.LinkAddress, isRouter bool) {
+	i := m.interfaceOf(k.nic)
 	if i == nil {
 		return
 	}
-	r := i.router(gv.IP(k.addr))
+	r := i.router(k.ip())
 	if r == nil {
 		return
 	}
@@ -122,7 +123,7 @@ func (h *Host) routerAnswered(k neighbor, mac tcpip.LinkAddress, isRouter bool) 
 	i.moved = i.moved || i.allSilent(r.addr) // the network is back, or another one is there
 	isHost := r.addr.Is6() && !isRouter
 	if r.isSilent() || r.isHost != isHost {
-		h.due.add(dueReconfigure)
+		m.events.Dirty()
 	}
 	r.wait, r.probes, r.isHost = probeEvery, 0, isHost
 }

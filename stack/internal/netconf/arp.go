@@ -1,4 +1,4 @@
-package stack
+package netconf
 
 import (
 	"bytes"
@@ -15,15 +15,15 @@ import (
 // (docs/upstream.md, "ARP announcements are ignored").
 type arpProtocol struct {
 	stack.NetworkProtocol
-	h *Host
+	m *Manager
 }
 
-func (h *Host) updatingARP(f stack.NetworkProtocolFactory) stack.NetworkProtocolFactory {
-	return func(s *stack.Stack) stack.NetworkProtocol { return arpProtocol{f(s), h} }
+func (m *Manager) updatingARP(f stack.NetworkProtocolFactory) stack.NetworkProtocolFactory {
+	return func(s *stack.Stack) stack.NetworkProtocol { return arpProtocol{f(s), m} }
 }
 
 func (p arpProtocol) NewEndpoint(nic stack.NetworkInterface, t stack.TransportDispatcher) stack.NetworkEndpoint {
-	nic = &interfaceLayer{nic, p.h}
+	nic = &interfaceLayer{nic, p.m}
 	ep := p.NetworkProtocol.NewEndpoint(nic, t)
 	if all, ok := ep.(resolver); ok {
 		return &arpEndpoint{all, nic}
@@ -70,7 +70,7 @@ func isReply(p header.ARP, kind tcpip.PacketType) bool {
 }
 
 // update changes the neighbour entry of a packet's sender, if there is one. A static entry stays,
-// unless the host manages it (addr_neighbors_managed.go).
+// unless the host manages it (neighbors_managed.go).
 func (e *arpEndpoint) update(p header.ARP) {
 	mac := hal.MAC(p.HardwareAddressSender())
 	if mac.IsMulticast() || mac == (hal.MAC{}) {

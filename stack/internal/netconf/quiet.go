@@ -1,7 +1,6 @@
-package stack
+package netconf
 
 import (
-	"slices"
 	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -16,21 +15,19 @@ const quietStart = 10 * time.Second
 // startQuietly makes the host ignore segments and datagrams to closed ports until it is ready. A service listens only then,
 // so a reset or an ICMP error would refuse its clients at every restart. A client that gets no answer repeats its SYN.
 // Simulations, wires in memory and hosts without the address check answer at once.
-func (h *Host) startQuietly(cores []*Host, cfg Config) {
-	if !slices.ContainsFunc(cfg.Interfaces, cfg.checksIPv4) {
+func (m *Manager) startQuietly() {
+	if !m.shared.quiet {
 		return
 	}
-	for _, c := range cores {
-		ignores := func(id stack.TransportEndpointID, pkt *stack.PacketBuffer) bool {
-			select {
-			case <-h.readiness.done:
-				return false
-			default:
-				isOwn := c.st.CheckLocalAddress(0, pkt.NetworkProtocolNumber, id.RemoteAddress) != 0
-				return !isOwn && c.clock.Nanos() < int64(quietStart)
-			}
+	ignores := func(id stack.TransportEndpointID, pkt *stack.PacketBuffer) bool {
+		select {
+		case <-m.shared.ready:
+			return false
+		default:
+			isOwn := m.st.CheckLocalAddress(0, pkt.NetworkProtocolNumber, id.RemoteAddress) != 0
+			return !isOwn && m.clock.Nanos() < int64(quietStart)
 		}
-		c.st.SetTransportProtocolHandler(tcp.ProtocolNumber, ignores)
-		c.st.SetTransportProtocolHandler(udp.ProtocolNumber, ignores)
 	}
+	m.st.SetTransportProtocolHandler(tcp.ProtocolNumber, ignores)
+	m.st.SetTransportProtocolHandler(udp.ProtocolNumber, ignores)
 }

@@ -1,6 +1,8 @@
-package stack
+package netconf
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"net/netip"
 	"slices"
 
@@ -25,17 +27,17 @@ const (
 
 // updateAutoAddrs gives an interface an address under each of its valid prefixes, and removes the other generated
 // ones. moved is true if those belong to a network that the host has left.
-func (h *Host) updateAutoAddrs(i *iface, moved bool) {
+func (i *iface) updateAutoAddrs(moved bool) {
 	for _, a := range slices.Clone(i.auto) {
 		if a.Addr().IsLinkLocalUnicast() || i.ra.valid.find(a.Masked()) != nil {
 			continue
 		}
-		h.routeCache.Clear() // a cached route would keep the address in gVisor
-		h.st.RemoveAddress(i.id, gv.Address(a.Addr()))
-		h.dropAutoAddr(i, a.Addr())
+		i.m.events.DropRoutes() // a cached route would keep the address in gVisor
+		i.m.st.RemoveAddress(i.id, gv.Address(a.Addr()))
+		i.dropAutoAddr(a.Addr())
 		delete(i.ra.duplicates, a.Masked())
 		if moved {
-			h.abortConnections(a.Addr())
+			i.m.events.AddressLost(a.Addr())
 		}
 	}
 	for _, e := range i.ra.valid {
@@ -43,32 +45,32 @@ func (h *Host) updateAutoAddrs(i *iface, moved bool) {
 		lifetimes := stack.AddressLifetimes{Deprecated: i.ra.preferred.find(e.value) == nil}
 		switch {
 		case k < 0 && i.ra.duplicates[e.value] <= idRetries:
-			h.addAutoAddr(i, e.value, lifetimes)
+			i.addAutoAddr(e.value, lifetimes)
 		case k >= 0 && i.auto[k].deprecated != lifetimes.Deprecated:
 			i.auto[k].deprecated = lifetimes.Deprecated
-			h.st.SetAddressLifetimes(i.id, gv.Address(i.auto[k].Addr()), lifetimes)
+			i.m.st.SetAddressLifetimes(i.id, gv.Address(i.auto[k].Addr()), lifetimes)
 		}
 	}
 }
 
 // addAutoAddr generates an address under a prefix (RFC 7217). It is usable when gVisor reports that no other host has it.
-func (h *Host) addAutoAddr(i *iface, p netip.Prefix, lifetimes stack.AddressLifetimes) {
+func (i *iface) addAutoAddr(p netip.Prefix, lifetimes stack.AddressLifetimes) {
 	upper := p.Addr().AsSlice()[:header.IIDOffsetInIPv6Address]
-	id := header.AppendOpaqueInterfaceIdentifier(upper, gv.Subnet(p), i.name, uint8(i.ra.duplicates[p]), i.identifierKey)
+	id := header.AppendOpaqueInterfaceIdentifier(upper, gv.Subnet(p), i.cfg.Name, uint8(i.ra.duplicates[p]), i.m.secret)
 	a := netip.PrefixFrom(gv.IP(tcpip.AddrFrom16Slice(id)), p.Bits())
 	i.auto = append(i.auto, autoAddr{Prefix: a, deprecated: lifetimes.Deprecated})
-	h.resteer(i)
-	if h.st.AddProtocolAddress(i.id, gv.ProtocolAddress(a), stack.AddressProperties{PEB: stack.FirstPrimaryEndpoint, Lifetimes: lifetimes}) != nil {
-		h.dropAutoAddr(i, a.Addr()) // it is a configured one
+	i.resteer()
+	if i.m.st.AddProtocolAddress(i.id, gv.ProtocolAddress(a), stack.AddressProperties{PEB: stack.FirstPrimaryEndpoint, Lifetimes: lifetimes}) != nil {
+		i.dropAutoAddr(a.Addr()) // it is a configured one
 		i.ra.exhausted(a.Addr())
 	}
 }
 
 // dropAutoAddr records that gVisor no longer has a generated address.
-func (h *Host) dropAutoAddr(i *iface, a netip.Addr) {
+func (i *iface) dropAutoAddr(a netip.Addr) {
 	i.auto = slices.DeleteFunc(i.auto, func(o autoAddr) bool { return o.Addr() == a })
-	h.resteer(i)
-	h.due.add(dueReconfigure)
+	i.resteer()
+	i.m.events.Dirty()
 }
 
 // exhausted counts a duplicate address for its prefix. It reports whether no further address is generated there.
@@ -79,4 +81,17 @@ func (ra *advertised) exhausted(a netip.Addr) bool {
 	p := netip.PrefixFrom(a, 64).Masked()
 	ra.duplicates[p]++
 	return ra.duplicates[p] > idRetries
+}
+
+// identifierSecret returns the key of the interface identifiers that the host generates
+// (RFC 7217). It makes them opaque, and stable for the host and its devices. So they
+// differ from the kernel's if both share a MAC. The key is no real secret: it is derived from names
+// and link addresses, so that addresses survive a restart.
+func identifierSecret(cfg Config) []byte {
+	sum := sha256.New()
+	fmt.Fprintln(sum, "ringtail link-local", cfg.Name)
+	for _, i := range cfg.Interfaces {
+		fmt.Fprintln(sum, i.Name, i.Device.Info().MAC)
+	}
+	return sum.Sum(nil)
 }

@@ -1,4 +1,4 @@
-package stack
+package netconf
 
 import (
 	"cmp"
@@ -33,24 +33,24 @@ type managedNeighbor struct {
 	probes int   // since the last message that confirmed the entry
 }
 
-// isCrowded reports whether there are entries for manageNeighbors. The caller holds n.mu.
+// isCrowded reports whether there are entries for manage. The caller holds n.mu.
 func (n *neighbors) isCrowded() bool {
 	return len(n.dynamic) > manageFrom && len(n.manageable) > 0 && len(n.managed) < n.limit
 }
 
 // isManaged reports whether the host manages the static entry of a neighbour.
-func (n *neighbors) isManaged(k neighbor) bool {
+func (n *neighbors) isManaged(k Neighbor) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.managed[k] != nil
 }
 
-// manageNeighbors replaces resolved entries by static ones. It is called within the turn,
+// manage replaces resolved entries by static ones. It is called within the turn,
 // with no lock of gVisor held.
-func (h *Host) manageNeighbors() {
-	n, now := &h.neighbors, h.clock.Nanos()
+func (n *neighbors) manage() {
+	now := n.clock.Nanos()
 	n.mu.Lock()
-	room, macs := n.limit-len(n.managed), map[neighbor]tcpip.LinkAddress{}
+	room, macs := n.limit-len(n.managed), map[Neighbor]tcpip.LinkAddress{}
 	list := sortedNeighbors(n.manageable)
 	list = list[:min(room, len(list))]
 	for _, k := range list {
@@ -58,40 +58,40 @@ func (h *Host) manageNeighbors() {
 	}
 	n.mu.Unlock()
 	for _, k := range list {
-		if h.st.AddStaticNeighbor(k.nic, gv.Protocol(gv.IP(k.addr)), k.addr, macs[k]) != nil {
+		if n.st.AddStaticNeighbor(k.nic, gv.Protocol(k.ip()), k.addr, macs[k]) != nil {
 			continue
 		}
 		n.mu.Lock()
 		if n.managed == nil {
-			n.managed = map[neighbor]*managedNeighbor{}
+			n.managed = map[Neighbor]*managedNeighbor{}
 		}
 		n.managed[k] = &managedNeighbor{mac: macs[k], due: now + int64(reachableTime)}
 		n.mu.Unlock()
 	}
 	if n.timer == nil {
-		n.timer = h.clock.AfterFunc(retransTimer, h.probeNeighbors)
+		n.timer = n.clock.AfterFunc(retransTimer, n.probeManaged)
 	}
 }
 
 // sortedNeighbors returns the keys of a map, sorted: runs of a simulation are then equal.
-func sortedNeighbors[T any](m map[neighbor]T) []neighbor {
-	list := make([]neighbor, 0, len(m))
+func sortedNeighbors[T any](m map[Neighbor]T) []Neighbor {
+	list := make([]Neighbor, 0, len(m))
 	for k := range m {
 		list = append(list, k)
 	}
-	slices.SortFunc(list, func(a, b neighbor) int {
-		return cmp.Or(cmp.Compare(a.nic, b.nic), gv.IP(a.addr).Compare(gv.IP(b.addr)))
+	slices.SortFunc(list, func(a, b Neighbor) int {
+		return cmp.Or(cmp.Compare(a.nic, b.nic), a.ip().Compare(b.ip()))
 	})
 	return list
 }
 
-// probeNeighbors sends a unicast probe to each managed neighbour that is due, and removes
+// probeManaged sends a unicast probe to each managed neighbour that is due, and removes
 // the entries of those that do not reply. The next packet to them starts address
 // resolution again.
-func (h *Host) probeNeighbors() {
-	n, now := &h.neighbors, h.clock.Nanos()
-	var probed, gone []neighbor
-	macs := map[neighbor]tcpip.LinkAddress{}
+func (n *neighbors) probeManaged() {
+	now := n.clock.Nanos()
+	var probed, gone []Neighbor
+	macs := map[Neighbor]tcpip.LinkAddress{}
 	n.mu.Lock()
 	for _, k := range sortedNeighbors(n.managed) {
 		switch e := n.managed[k]; {
@@ -103,7 +103,7 @@ func (h *Host) probeNeighbors() {
 		}
 	}
 	if len(probed) > probeBurst { // those that have waited longest: with many neighbours, the others are always due again
-		slices.SortStableFunc(probed, func(a, b neighbor) int { return cmp.Compare(n.managed[a].due, n.managed[b].due) })
+		slices.SortStableFunc(probed, func(a, b Neighbor) int { return cmp.Compare(n.managed[a].due, n.managed[b].due) })
 		probed = probed[:probeBurst]
 	}
 	for _, k := range probed {
@@ -114,45 +114,45 @@ func (h *Host) probeNeighbors() {
 	}
 	n.mu.Unlock()
 	for _, k := range gone {
-		h.st.RemoveNeighbor(k.nic, gv.Protocol(gv.IP(k.addr)), k.addr)
+		n.st.RemoveNeighbor(k.nic, gv.Protocol(k.ip()), k.addr)
 	}
 	for _, k := range probed {
-		h.probe(k, macs[k])
+		n.probe(k, macs[k])
 	}
 	n.mu.Lock()
 	left := len(n.managed)
 	n.mu.Unlock()
 	if left == 0 {
-		n.timer = nil // manageNeighbors makes another one
+		n.timer = nil // manage makes another one
 		return
 	}
 	n.timer.Reset(retransTimer)
 }
 
 // probe sends an ARP request or a neighbour solicitation to a link address, or with an empty one to all stations.
-func (h *Host) probe(k neighbor, mac tcpip.LinkAddress) tcpip.Error {
+func (n *neighbors) probe(k Neighbor, mac tcpip.LinkAddress) tcpip.Error {
 	protocol := arp.ProtocolNumber
 	if k.addr.Len() == 16 {
 		protocol = ipv6.ProtocolNumber
 	}
-	ep, err := h.st.GetNetworkEndpoint(k.nic, protocol)
+	ep, err := n.st.GetNetworkEndpoint(k.nic, protocol)
 	if err != nil {
 		return err
 	}
 	return ep.(stack.LinkAddressResolver).LinkAddressRequest(k.addr, tcpip.Address{}, mac)
 }
 
-// forgetNeighbors removes the link addresses that gVisor has resolved on an interface. If there are more than the
+// forget removes the link addresses that gVisor has resolved on an interface. If there are more than the
 // host resolves at a time, they stay until their probes fail.
-func (h *Host) forgetNeighbors(nic tcpip.NICID) {
-	h.neighbors.mu.Lock()
-	list := slices.DeleteFunc(sortedNeighbors(h.neighbors.manageable), func(k neighbor) bool { return k.nic != nic })
-	h.neighbors.mu.Unlock()
+func (n *neighbors) forget(nic tcpip.NICID) {
+	n.mu.Lock()
+	list := slices.DeleteFunc(sortedNeighbors(n.manageable), func(k Neighbor) bool { return k.nic != nic })
+	n.mu.Unlock()
 	if len(list) >= maxUnresolved {
 		return
 	}
 	for _, k := range list {
-		h.st.RemoveNeighbor(k.nic, gv.Protocol(gv.IP(k.addr)), k.addr)
+		n.st.RemoveNeighbor(k.nic, gv.Protocol(k.ip()), k.addr)
 	}
 }
 
@@ -160,8 +160,8 @@ func (h *Host) forgetNeighbors(nic tcpip.NICID) {
 // discovery. It returns false if the host does not manage the entry. If the message has
 // another link address and override is false, the entry keeps its link address, and is due
 // for a probe at once.
-func (h *Host) updateManaged(k neighbor, mac tcpip.LinkAddress, override bool) bool {
-	n, now := &h.neighbors, h.clock.Nanos()
+func (n *neighbors) updateManaged(k Neighbor, mac tcpip.LinkAddress, override bool) bool {
+	now := n.clock.Nanos()
 	n.mu.Lock()
 	e := n.managed[k]
 	if e == nil {
@@ -180,24 +180,24 @@ func (h *Host) updateManaged(k neighbor, mac tcpip.LinkAddress, override bool) b
 	}
 	n.mu.Unlock()
 	if moved {
-		h.st.AddStaticNeighbor(k.nic, gv.Protocol(gv.IP(k.addr)), k.addr, mac)
+		n.st.AddStaticNeighbor(k.nic, gv.Protocol(k.ip()), k.addr, mac)
 	}
 	return true
 }
 
 func (l *interfaceLayer) HandleNeighborProbe(p tcpip.NetworkProtocolNumber, a tcpip.Address, mac tcpip.LinkAddress) tcpip.Error {
-	if l.h.updateManaged(neighbor{l.ID(), a}, mac, true) {
+	if l.m.neighbors.updateManaged(Neighbor{l.ID(), a}, mac, true) {
 		return nil
 	}
 	return l.NetworkInterface.HandleNeighborProbe(p, a, mac)
 }
 
 func (l *interfaceLayer) HandleNeighborConfirmation(p tcpip.NetworkProtocolNumber, a tcpip.Address, mac tcpip.LinkAddress, f stack.ReachabilityConfirmationFlags) tcpip.Error {
-	l.h.routerAnswered(neighbor{l.ID(), a}, mac, f.IsRouter)
-	if l.h.updateManaged(neighbor{l.ID(), a}, mac, f.Override) {
+	l.m.routerAnswered(Neighbor{l.ID(), a}, mac, f.IsRouter)
+	if l.m.neighbors.updateManaged(Neighbor{l.ID(), a}, mac, f.Override) {
 		return nil
 	}
-	if l.h.core != nil && mac != "" && l.h.onlyOthersKnow(neighbor{l.ID(), a}) {
+	if mac != "" && l.m.onlyOthersKnow(Neighbor{l.ID(), a}) {
 		l.NetworkInterface.HandleNeighborProbe(p, a, mac) // another core has asked, and gVisor would ignore an answer or an announcement
 	}
 	return l.NetworkInterface.HandleNeighborConfirmation(p, a, mac, f)

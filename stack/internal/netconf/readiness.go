@@ -1,14 +1,11 @@
-package stack
+package netconf
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"maps"
-	"net"
 	"net/netip"
 	"slices"
-	"strings"
 	"sync"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -87,12 +84,6 @@ func (r *readiness) check() {
 	}
 }
 
-func (r *readiness) result() error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.err
-}
-
 // missing returns the pending requirements in a stable order.
 func (r *readiness) missing() []requirement {
 	r.mu.Lock()
@@ -102,45 +93,24 @@ func (r *readiness) missing() []requirement {
 	})
 }
 
-// Ready waits until the host can be used: its addresses have passed duplicate address
-// detection (RFC 4862 section 5.4 and RFC 5227; see [Config].NoAddressCheck), and every
-// interface with [Interface].DHCP or [Interface].SLAAC has its first address from the
-// network. It fails if another host has one of the addresses. If ctx ends before, the
-// error wraps that of ctx and lists what is missing and why.
-func (h *Host) Ready(ctx context.Context) error {
-	if h.core != nil {
-		defer h.inTurn(func() {}) // the turn that has found the host ready gives the addresses to the other cores
-	}
-	select {
-	case <-h.readiness.done: // checked first: if ctx has ended, Ready returns the present state
-		return h.readiness.result()
-	default:
-	}
-	select {
-	case <-h.readiness.done:
-		return h.readiness.result()
-	case <-h.ended:
-		return net.ErrClosed
-	case <-ctx.Done():
-		return h.unready(ctx.Err())
-	}
+// Ready returns a channel that is closed when the addresses can be used, or when Err has an error. Any goroutine may call it.
+func (m *Manager) Ready() <-chan struct{} { return m.readiness.done }
+
+// Err returns why the host cannot become ready, such as a duplicate address, or nil. Any goroutine may call it.
+func (m *Manager) Err() error {
+	m.readiness.mu.Lock()
+	defer m.readiness.mu.Unlock()
+	return m.readiness.err
 }
 
-// unready returns err with the pending requirements.
-func (h *Host) unready(err error) error {
-	h.turn.Lock()
-	defer h.runPending()
-	defer h.turn.Unlock()
-	var missing []string
-	for _, q := range h.readiness.missing() {
-		if i := h.interfaceOf(q.nic); i != nil {
-			missing = append(missing, i.name+": "+i.missing(q))
+// Pending describes each requirement that Ready still waits for.
+func (m *Manager) Pending() (list []string) {
+	for _, q := range m.readiness.missing() {
+		if i := m.interfaceOf(q.nic); i != nil {
+			list = append(list, i.cfg.Name+": "+i.missing(q))
 		}
 	}
-	if missing == nil {
-		return err
-	}
-	return fmt.Errorf("%s: %w", strings.Join(missing, "; "), err)
+	return list
 }
 
 func (i *iface) missing(q requirement) string {
@@ -161,4 +131,37 @@ func (i *iface) missing(q requirement) string {
 		return i.dhcp.machine.Trouble()
 	}
 	return fmt.Sprintf("address %v is being checked for other users", q.addr)
+}
+
+// expect records the requirements of an interface for Ready.
+func (i *iface) expect() {
+	for _, p := range i.cfg.Addrs {
+		if p.Addr().Is6() || i.checksIPv4 {
+			i.m.readiness.expect(requirement{nic: i.id, kind: needAddress, addr: p.Addr().Unmap()})
+		}
+	}
+	if i.has6 {
+		i.m.readiness.expect(requirement{nic: i.id, kind: needLinkLocal})
+	}
+	if i.cfg.SLAAC {
+		i.m.readiness.expect(requirement{nic: i.id, kind: needAdvertised})
+	}
+	if i.cfg.DHCP {
+		i.m.readiness.expect(requirement{nic: i.id, kind: needLease})
+	}
+}
+
+// satisfy marks the requirements as satisfied that the interface's lease and generated addresses meet.
+func (i *iface) satisfy() {
+	if i.lease() != nil {
+		i.m.readiness.satisfy(requirement{nic: i.id, kind: needLease})
+	}
+	for _, a := range i.auto {
+		switch {
+		case a.usable && a.Addr().IsLinkLocalUnicast():
+			i.m.readiness.satisfy(requirement{nic: i.id, kind: needLinkLocal})
+		case a.usable:
+			i.m.readiness.satisfy(requirement{nic: i.id, kind: needAdvertised})
+		}
+	}
 }

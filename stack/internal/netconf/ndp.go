@@ -1,4 +1,4 @@
-package stack
+package netconf
 
 import (
 	"net/netip"
@@ -18,17 +18,17 @@ import (
 // gVisor calls the methods of ndp within a turn, with locks of gVisor held. So they do
 // not call gVisor. They record the event, and pass new and removed addresses to the
 // device. The turn calls gVisor later, for example to set routes: see reconfigure.
-type ndp struct{ h *Host }
+type ndp struct{ m *Manager }
 
 var _ ipv6.NDPDispatcher = ndp{}
 
 // iface returns an interface, or nil if the host is closed: while gVisor's stack
 // closes, it reports the removal of every address and route outside of turns.
 func (n ndp) iface(id tcpip.NICID) *iface {
-	if n.h.closed {
+	if n.m.closed {
 		return nil
 	}
-	return n.h.interfaceOf(id)
+	return n.m.interfaceOf(id)
 }
 
 func (n ndp) OnDuplicateAddressDetectionResult(id tcpip.NICID, at tcpip.Address, r stack.DADResult) {
@@ -37,7 +37,7 @@ func (n ndp) OnDuplicateAddressDetectionResult(id tcpip.NICID, at tcpip.Address,
 		return
 	}
 	need := requirement{nic: id, kind: needAddress, addr: a}
-	auto := !slices.ContainsFunc(i.addrs, func(p netip.Prefix) bool { return p.Addr() == a })
+	auto := !slices.ContainsFunc(i.cfg.Addrs, func(p netip.Prefix) bool { return p.Addr() == a })
 	switch {
 	case auto && a.IsLinkLocalUnicast():
 		need = requirement{nic: id, kind: needLinkLocal}
@@ -47,23 +47,23 @@ func (n ndp) OnDuplicateAddressDetectionResult(id tcpip.NICID, at tcpip.Address,
 	switch r := r.(type) {
 	case *stack.DADDupAddrDetected:
 		if !auto {
-			n.h.release(i, a)
-		} else if n.h.dropAutoAddr(i, a); !i.ra.exhausted(a) {
+			i.release(a)
+		} else if i.dropAutoAddr(a); !i.ra.exhausted(a) {
 			return // another one is generated
 		}
-		n.h.readiness.fail(need, errDuplicate(a, r.HolderLinkAddress))
+		n.m.readiness.fail(need, errDuplicate(a, r.HolderLinkAddress))
 	case *stack.DADAborted: // the address was removed
 	default:
-		n.h.announce(i, a)
+		i.announce(a)
 		if !auto {
-			n.h.readiness.satisfy(need)
+			n.m.readiness.satisfy(need)
 		}
 		for k := range i.auto {
 			if i.auto[k].Addr() == a {
 				i.auto[k].usable = true
 			}
 		}
-		n.h.due.add(dueReconfigure) // also for a configured address: it can be a source address from now on
+		n.m.events.Dirty() // also for a configured address: it can be a source address from now on
 	}
 }
 
@@ -72,16 +72,16 @@ func (n ndp) OnDuplicateAddressDetectionResult(id tcpip.NICID, at tcpip.Address,
 // has reported the result before, so the address is usable now.
 func (n ndp) OnAutoGenAddress(id tcpip.NICID, a tcpip.AddressWithPrefix) stack.AddressDispatcher {
 	if i := n.iface(id); i != nil {
-		i.auto = append(i.auto, autoAddr{Prefix: gv.Prefix(a), usable: n.h.noAddressCheck})
-		n.h.due.add(dueReconfigure)
-		n.h.resteer(i)
+		i.auto = append(i.auto, autoAddr{Prefix: gv.Prefix(a), usable: n.m.noAddressCheck})
+		n.m.events.Dirty()
+		i.resteer()
 	}
 	return nil
 }
 
 func (n ndp) OnAutoGenAddressInvalidated(id tcpip.NICID, a tcpip.AddressWithPrefix) {
 	if i := n.iface(id); i != nil {
-		n.h.dropAutoAddr(i, gv.IP(a.Address))
+		i.dropAutoAddr(gv.IP(a.Address))
 	}
 }
 

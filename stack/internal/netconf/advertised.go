@@ -1,4 +1,4 @@
-package stack
+package netconf
 
 import (
 	"net/netip"
@@ -18,7 +18,7 @@ import (
 type advertised struct {
 	onLink    expiring[netip.Prefix]
 	routes    expiring[advertisedRoute] // the most preferred first
-	valid     expiring[netip.Prefix]    // the host has an address under each: see addr_slaac.go
+	valid     expiring[netip.Prefix]    // the host has an address under each: see slaac.go
 	preferred expiring[netip.Prefix]    // those of them whose addresses are not deprecated
 	dns       expiring[netip.Addr]
 	domains   expiring[string]
@@ -44,15 +44,15 @@ type advertisedRoute struct {
 }
 
 // takeAdvertisement applies a router advertisement (RFC 4861, section 6.3.4; RFC 4191; RFC 8106).
-func (h *Host) takeAdvertisement(i *iface, a bridge.Advertisement) {
-	ra, now := &i.ra, h.Now()
+func (i *iface) takeAdvertisement(a bridge.Advertisement) {
+	ra, now := &i.ra, i.m.clock.Now()
 	if ra.answered.IsZero() {
 		ra.answered = now
 	}
 	ra.route(netip.PrefixFrom(netip.IPv6Unspecified(), 0), a.Router, a.DefaultRouterPreference(), now, a.RouterLifetime())
 	if a.MTU >= header.IPv6MinimumMTU && a.MTU <= int(i.bridge.MTU()) {
 		ra.mtuSeen = now
-		h.limitMTU6(i, a.MTU)
+		i.limitMTU6(a.MTU)
 	}
 	for _, o := range a.Options {
 		switch o := o.(type) {
@@ -75,8 +75,8 @@ func (h *Host) takeAdvertisement(i *iface, a bridge.Advertisement) {
 			}
 		}
 	}
-	h.expireAdvertised(i, now)
-	h.due.add(dueReconfigure)
+	i.expireAdvertised(now)
+	i.m.events.Dirty()
 }
 
 // isMapped reports whether a prefix is one of IPv4-mapped addresses. Routers of IPv6 have no say in those.
@@ -131,7 +131,7 @@ func (ra *advertised) prefix(o header.NDPPrefixInformation, now time.Time) {
 // expireAdvertised removes the values whose lifetimes have ended. After a move it also removes those of the
 // former network. Only a new prefix confirms a move. Without one, a router that has not answered may be restarting,
 // or its answer was lost.
-func (h *Host) expireAdvertised(i *iface, now time.Time) {
+func (i *iface) expireAdvertised(now time.Time) {
 	ra, before := &i.ra, time.Time{}
 	if !ra.moved.IsZero() && i.hasAllAnswers(now) {
 		if ra.learned.After(ra.moved.Add(-latestSign)) {
@@ -142,12 +142,12 @@ func (h *Host) expireAdvertised(i *iface, now time.Time) {
 	}
 	if ra.onLink.prune(now, before)+ra.routes.prune(now, before)+ra.valid.prune(now, before)+
 		ra.preferred.prune(now, before)+ra.dns.prune(now, before)+ra.domains.prune(now, before) > 0 {
-		h.due.add(dueReconfigure)
+		i.m.events.Dirty()
 	}
 	if ra.mtuSeen.Before(before) {
-		h.limitMTU6(i, 0)
+		i.limitMTU6(0)
 	}
-	h.updateAutoAddrs(i, !before.IsZero())
+	i.updateAutoAddrs(!before.IsZero())
 }
 
 // latestSign is how long after a move the host may see a sign of it. A router may have advertised by then.
@@ -178,7 +178,7 @@ const (
 )
 
 // solicitRouters sends a router solicitation if one is due, and the interface has no default router or has moved.
-func (h *Host) solicitRouters(i *iface, now time.Time) {
+func (i *iface) solicitRouters(now time.Time) {
 	ra := &i.ra
 	isDefault := func(e entry[advertisedRoute]) bool { return e.value.to.Bits() == 0 }
 	if now.Before(ra.solicitAt) || ra.moved.IsZero() && slices.ContainsFunc(ra.routes, isDefault) {
@@ -192,6 +192,6 @@ func (h *Host) solicitRouters(i *iface, now time.Time) {
 	}
 	i.bridge.SolicitRouters(from)
 	d := min(max(ra.solicitDelay, firstSolicitDelay), longestSolicitDelay)
-	ra.solicitAt = now.Add(d + time.Duration(h.st.InsecureRNG().Int63n(int64(d/10))))
+	ra.solicitAt = now.Add(d + time.Duration(i.m.st.InsecureRNG().Int63n(int64(d/10))))
 	ra.solicitDelay = 2 * d
 }

@@ -1,8 +1,9 @@
-package stack
+package netconf
 
 import (
 	"bytes"
 	"crypto/sha256"
+	"log/slog"
 	"net/netip"
 	"time"
 
@@ -18,15 +19,14 @@ import (
 	"gvisor.dev/gvisor/pkg/waiter"
 )
 
-// client is the DHCP client of an interface. It drives the protocol's state machine
+// dhcpClient is the DHCP client of an interface. It drives the protocol's state machine
 // within turns, and executes the steps that the machine returns.
 //
 // A socket needs an address, and there is none yet. So the bridge sends the messages as
 // frames, and while a reply is expected it takes the replies before gVisor gets them.
 // Only a renewal is sent through a socket: it is for one server, which may be behind a
 // router.
-type client struct {
-	h       *Host
+type dhcpClient struct {
 	i       *iface
 	machine *dhcp.Client
 	timer   *timers.Timer
@@ -53,16 +53,16 @@ func (i *iface) lease() *dhcp.Lease {
 	return i.dhcp.bound
 }
 
-func (h *Host) newClient(i *iface, cfg Config, secret []byte) *client {
-	c := &client{h: h, i: i}
-	id := dhcp.Config{MAC: i.dev.Info().MAC, ID: clientID(secret, i.name)}
-	if cfg.Name != defaultName && dhcp.IsHostName(cfg.Name) {
-		id.HostName = cfg.Name
+func (i *iface) newClient() *dhcpClient {
+	c := &dhcpClient{i: i}
+	id := dhcp.Config{MAC: i.cfg.Device.Info().MAC, ID: clientID(i.m.secret, i.cfg.Name)}
+	if dhcp.IsHostName(i.m.dhcpHostName) {
+		id.HostName = i.m.dhcpHostName
 	}
-	rng := h.st.SecureRNG()
+	rng := i.m.st.SecureRNG()
 	id.Rand = rng.Uint32
-	c.machine = dhcp.NewClient(id, h.Now())
-	c.timer = h.clock.AfterFunc(0, c.tick)
+	c.machine = dhcp.NewClient(id, i.m.clock.Now())
+	c.timer = i.m.clock.AfterFunc(0, c.tick)
 	return c
 }
 
@@ -78,14 +78,14 @@ func clientID(secret []byte, name string) []byte {
 	return append(append(id, 0, 4), uuid...) // a DUID by UUID (RFC 6355)
 }
 
-func (c *client) tick() {
+func (c *dhcpClient) tick() {
 	if c.i.failed == nil {
-		c.do(c.machine.Tick(c.h.Now()))
+		c.do(c.machine.Tick(c.i.m.clock.Now()))
 	}
 }
 
-func (c *client) receive(d bridge.Datagram) {
-	s := c.machine.Receive(c.h.Now(), d.Payload)
+func (c *dhcpClient) receive(d bridge.Datagram) {
+	s := c.machine.Receive(c.i.m.clock.Now(), d.Payload)
 	if s.Event == dhcp.Check || s.Event == dhcp.Leased {
 		c.replier = d.LinkAddr
 	}
@@ -93,7 +93,7 @@ func (c *client) receive(d bridge.Datagram) {
 }
 
 // do executes a step. The bridge starts to take replies before the message is sent.
-func (c *client) do(s dhcp.Step) {
+func (c *dhcpClient) do(s dhcp.Step) {
 	if waiting := c.machine.Waiting(); waiting != c.waiting {
 		c.waiting = waiting
 		if waiting {
@@ -101,7 +101,7 @@ func (c *client) do(s dhcp.Step) {
 		} else {
 			c.i.bridge.HandleDatagrams(0, nil)
 		}
-		c.h.resteer(c.i)
+		c.i.resteer()
 	}
 	if s.Message != nil {
 		c.send(s)
@@ -115,23 +115,23 @@ func (c *client) do(s dhcp.Step) {
 		c.lose()
 	}
 	if at, ok := c.machine.Deadline(); ok {
-		c.timer.Reset(at.Sub(c.h.Now()))
+		c.timer.Reset(at.Sub(c.i.m.clock.Now()))
 	} else {
 		c.timer.Stop()
 	}
 }
 
-func (c *client) send(s dhcp.Step) {
+func (c *dhcpClient) send(s dhcp.Step) {
 	if s.To == dhcp.Broadcast {
 		c.sendFrame(hal.Broadcast, s)
 	} else if err := c.sendUnicast(s); err != nil {
 		c.unsent++
-		c.h.log.Warn("DHCP: the request for more time cannot be sent", "host", c.h.name, "interface", c.i.name, "server", s.To, "err", gv.Errno(err))
+		c.i.log(slog.LevelWarn, "DHCP: the request for more time cannot be sent", "server", s.To, "err", gv.Errno(err))
 	}
 }
 
 // sendFrame sends a message as a frame of the bridge, without a socket.
-func (c *client) sendFrame(to hal.MAC, s dhcp.Step) {
+func (c *dhcpClient) sendFrame(to hal.MAC, s dhcp.Step) {
 	c.i.bridge.Send(bridge.Datagram{
 		LinkAddr: to, Payload: s.Message,
 		From: netip.AddrPortFrom(s.From, dhcp.ClientPort), To: netip.AddrPortFrom(s.To, dhcp.ServerPort),
@@ -139,11 +139,11 @@ func (c *client) sendFrame(to hal.MAC, s dhcp.Step) {
 }
 
 // sendUnicast sends a message through a socket. The bridge takes the reply.
-func (c *client) sendUnicast(s dhcp.Step) tcpip.Error {
-	if !c.h.neighbors.mayResolve(s.To) {
+func (c *dhcpClient) sendUnicast(s dhcp.Step) tcpip.Error {
+	if !c.i.m.neighbors.mayResolve(s.To) {
 		return &tcpip.ErrHostUnreachable{}
 	}
-	ep, err := c.h.st.NewEndpoint(udp.ProtocolNumber, ipv4.ProtocolNumber, new(waiter.Queue))
+	ep, err := c.i.m.st.NewEndpoint(udp.ProtocolNumber, ipv4.ProtocolNumber, new(waiter.Queue))
 	if err != nil {
 		return err
 	}
@@ -157,39 +157,39 @@ func (c *client) sendUnicast(s dhcp.Step) tcpip.Error {
 }
 
 // probe checks whether another host of the link has the address already.
-func (c *client) probe() {
+func (c *dhcpClient) probe() {
 	l := c.machine.Lease()
 	c.candidate = l.Addr.Addr()
 	c.check++
 	n, inUse := c.check, c.bound != nil && c.bound.Addr.Addr() == c.candidate
-	c.h.resteer(c.i)
-	_, err := c.h.st.CheckDuplicateAddress(c.i.id, ipv4.ProtocolNumber, gv.Address(c.candidate), func(r stack.DADResult) {
+	c.i.resteer()
+	_, err := c.i.m.st.CheckDuplicateAddress(c.i.id, ipv4.ProtocolNumber, gv.Address(c.candidate), func(r stack.DADResult) {
 		d, taken := r.(*stack.DADDupAddrDetected)
 		if taken && inUse && d.HolderLinkAddress == c.i.bridge.LinkAddress() {
 			taken = false // an access point with proxy ARP answers for this host
 		}
 		// gVisor holds its lock here, so the next step runs later.
-		c.h.clock.AfterFunc(0, func() { c.probed(n, !taken) })
+		c.i.m.clock.AfterFunc(0, func() { c.probed(n, !taken) })
 	})
 	if err != nil {
-		c.h.clock.AfterFunc(0, func() { c.probed(n, true) })
+		c.i.m.clock.AfterFunc(0, func() { c.probed(n, true) })
 	}
 }
 
-func (c *client) probed(n uint64, free bool) {
-	if n != c.check || c.h.closed {
+func (c *dhcpClient) probed(n uint64, free bool) {
+	if n != c.check || c.i.m.closed {
 		return
 	}
 	c.candidate = netip.Addr{}
 	if !free {
-		c.h.log.Warn("DHCP: an address is used by another station", "host", c.h.name, "interface", c.i.name, "addr", c.machine.Lease().Addr)
-		c.h.resteer(c.i)
+		c.i.log(slog.LevelWarn, "DHCP: an address is used by another station", "addr", c.machine.Lease().Addr)
+		c.i.resteer()
 	}
-	c.do(c.machine.Checked(c.h.Now(), free))
+	c.do(c.machine.Checked(c.i.m.clock.Now(), free))
 }
 
 // use applies a new lease, or the changes in a renewed one.
-func (c *client) use(l dhcp.Lease) {
+func (c *dhcpClient) use(l dhcp.Lease) {
 	old := c.bound
 	c.bound = &l
 	if old != nil && old.Addr != l.Addr {
@@ -197,52 +197,52 @@ func (c *client) use(l dhcp.Lease) {
 	}
 	if a := l.Addr.Addr(); c.former != a {
 		if c.former.IsValid() && c.added {
-			c.h.abortConnections(c.former)
+			c.i.m.events.AddressLost(c.former)
 		}
 		c.former = a
 	}
 	if old == nil || old.Addr != l.Addr {
-		c.h.resteer(c.i) // before the host answers for the address
-		err := c.h.st.AddProtocolAddress(c.i.id, gv.ProtocolAddress(l.Addr), stack.AddressProperties{})
+		c.i.resteer() // before the host answers for the address
+		err := c.i.m.st.AddProtocolAddress(c.i.id, gv.ProtocolAddress(l.Addr), stack.AddressProperties{})
 		_, configured := err.(*tcpip.ErrDuplicateAddress)
 		if c.added = err == nil; !c.added && !configured {
-			c.h.log.Error("DHCP: the address cannot be used", "host", c.h.name, "interface", c.i.name, "addr", l.Addr, "err", gv.Errno(err))
+			c.i.log(slog.LevelError, "DHCP: the address cannot be used", "addr", l.Addr, "err", gv.Errno(err))
 		}
-		if c.h.clock.IsReal() {
-			c.h.announce(c.i, l.Addr.Addr())
+		if c.i.m.clock.IsReal() {
+			c.i.announce(l.Addr.Addr())
 		} else {
 			c.i.bridge.Announce(l.Addr.Addr()) // only once, so that stored decision lists still match a simulation's frames
 		}
-		c.h.log.Info("DHCP: lease", "host", c.h.name, "interface", c.i.name, "addr", l.Addr, "server", l.Server, "expires", l.Expires)
+		c.i.log(slog.LevelInfo, "DHCP: lease", "addr", l.Addr, "server", l.Server, "expires", l.Expires)
 	}
-	c.h.updateMTU(c.i, c.i.dev.Info().MTU)
-	c.h.due.add(dueReconfigure)
+	c.i.updateMTU(c.i.cfg.Device.Info().MTU)
+	c.i.m.events.Dirty()
 }
 
 // lose removes the lease and its address.
-func (c *client) lose() {
+func (c *dhcpClient) lose() {
 	l := c.bound
 	c.bound = nil
 	c.remove(l)
-	c.h.resteer(c.i)
-	c.h.updateMTU(c.i, c.i.dev.Info().MTU)
-	c.h.due.add(dueReconfigure)
-	c.h.log.Warn("DHCP: the lease is lost", "host", c.h.name, "interface", c.i.name, "addr", l.Addr, "why", c.machine.Trouble())
+	c.i.resteer()
+	c.i.updateMTU(c.i.cfg.Device.Info().MTU)
+	c.i.m.events.Dirty()
+	c.i.log(slog.LevelWarn, "DHCP: the lease is lost", "addr", l.Addr, "why", c.machine.Trouble())
 }
 
-func (c *client) remove(l *dhcp.Lease) {
+func (c *dhcpClient) remove(l *dhcp.Lease) {
 	if !c.added {
 		return
 	}
-	c.h.routeCache.Clear() // gVisor keeps an address and its prefix as long as a cached route uses it
-	if err := c.h.st.RemoveAddress(c.i.id, gv.Address(l.Addr.Addr())); err != nil {
-		c.h.log.Error("DHCP: the address cannot be removed", "host", c.h.name, "interface", c.i.name, "addr", l.Addr, "err", gv.Errno(err))
+	c.i.m.events.DropRoutes() // gVisor keeps an address and its prefix as long as a cached route uses it
+	if err := c.i.m.st.RemoveAddress(c.i.id, gv.Address(l.Addr.Addr())); err != nil {
+		c.i.log(slog.LevelError, "DHCP: the address cannot be removed", "addr", l.Addr, "err", gv.Errno(err))
 	}
 }
 
 // stop releases the lease. The host is closing and cannot resolve the server's link
 // address any more, so the message goes to the link address that the lease came from.
-func (c *client) stop() {
+func (c *dhcpClient) stop() {
 	if s := c.machine.Stop(); s.Message != nil && c.i.failed == nil {
 		c.sendFrame(c.replier, s)
 	}
@@ -253,19 +253,19 @@ func (c *client) stop() {
 // DHCPStats are those of an interface's DHCP client.
 type DHCPStats struct {
 	// State is a state of RFC 2131, section 4.4, in lower case, or "checking" or "stopped".
-	State string `json:"state"`
+	State string
 	// Trouble is the reason why there is no lease.
-	Trouble string `json:"trouble,omitempty"`
+	Trouble string
 	// Sent and Received count messages by type, in lower case. Ignored counts the
 	// received messages that were ignored, by reason; messages for other clients are
 	// among them. Unsent counts renewals that could not be sent.
-	Sent     map[string]uint64 `json:"sent"`
-	Received map[string]uint64 `json:"received"`
-	Ignored  map[string]uint64 `json:"ignored"`
-	Unsent   uint64            `json:"unsent"`
+	Sent     map[string]uint64
+	Received map[string]uint64
+	Ignored  map[string]uint64
+	Unsent   uint64
 }
 
-func (c *client) stats() *DHCPStats {
+func (c *dhcpClient) stats() *DHCPStats {
 	n := c.machine.Counters()
 	return &DHCPStats{
 		State: c.machine.State().String(), Trouble: c.machine.Trouble(),

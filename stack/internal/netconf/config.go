@@ -1,0 +1,79 @@
+package netconf
+
+import (
+	"log/slog"
+	"net/netip"
+
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
+	"gvisor.dev/gvisor/pkg/tcpip"
+)
+
+// Config is the configuration of a Manager. Package stack has validated it.
+type Config struct {
+	// Name is the host's name. It appears in the log, and generated addresses and DHCP client identifiers depend on it.
+	Name string
+	// DHCPHostName is sent to DHCP servers if it is a valid host name.
+	DHCPHostName string
+	Log          *slog.Logger
+	Clock        *timers.Clock
+	// IP wraps the IP protocols of the core's stack.
+	IP *iplayer.Wrapper
+
+	// Interfaces get the NIC IDs that follow gv.Loopback, in this order.
+	Interfaces []Interface
+	Routes     []Route
+	// MaxNeighbors limits the neighbours that the Manager keeps in addition to gVisor's own table.
+	MaxNeighbors int
+
+	Forward        bool // forward packets between the interfaces
+	Foreign        bool // other code may use gVisor's stack at any time
+	NoAddressCheck bool // skip duplicate address detection, except for addresses from DHCP
+	Simulated      bool // each run must send the same frames
+
+	// First is the Manager of the host's first core, or nil for that core itself. The new Manager follows it: see
+	// [Manager.Follow]. All Managers of a host must be created before any is started.
+	First *Manager
+}
+
+// An Interface is the configuration of an interface. stack.Interface documents the fields.
+type Interface struct {
+	Name        string
+	Device      hal.Device
+	Addrs       []netip.Prefix
+	DHCP, SLAAC bool
+	MTU         int
+	Neighbors   []StaticNeighbor
+}
+
+// A StaticNeighbor is a neighbour whose MAC address is configured.
+type StaticNeighbor struct {
+	Addr netip.Addr
+	MAC  hal.MAC
+}
+
+// A Route is a configured route. stack.Route documents the fields.
+type Route struct {
+	To        netip.Prefix
+	Via       netip.Addr
+	Interface string
+}
+
+// Events are the calls from a Manager to its core. gVisor may hold locks during Dirty and NeighborChanged, so those two must
+// not call gVisor.
+type Events interface {
+	// Dirty asks for a call of Apply soon.
+	Dirty()
+	// DropRoutes precedes the removal of an address. The core must release its cached routes, because gVisor keeps an
+	// address for as long as a route uses it.
+	DropRoutes()
+	// AddressLost reports that an address belongs to a network that the host has left. Its connections can only time out.
+	AddressLost(netip.Addr)
+	// NeighborChanged reports that a neighbour's MAC address has changed or is forgotten, so cached headers are stale.
+	NeighborChanged()
+	// Moved reports that an interface may be on another network now. The other cores must call ForgetNeighbors.
+	Moved(tcpip.NICID)
+	// Share is called by Apply on the first of several cores. The other cores must pass the State to Follow.
+	Share(*State)
+}

@@ -1,0 +1,90 @@
+package netconf
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"syscall"
+
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
+)
+
+// forward makes the host a router. Each interface then joins the group of all routers, and draws a random delay for
+// its next report. SetForwardingDefaultAndAllNICs sets the interfaces in the order of a Go map. So forward sets them
+// one by one before, and a simulated router draws the same delays in each run.
+func (m *Manager) forward() error {
+	for _, p := range []tcpip.NetworkProtocolNumber{ipv4.ProtocolNumber, ipv6.ProtocolNumber} {
+		for id := range len(m.interfaces) + 1 {
+			if _, err := m.st.SetNICForwarding(tcpip.NICID(gv.Loopback+id), p, true); err != nil {
+				return gv.Errno(err)
+			}
+		}
+		if err := m.st.SetForwardingDefaultAndAllNICs(p, true); err != nil {
+			return gv.Errno(err)
+		}
+	}
+	return nil
+}
+
+// updateForwarding sets whether the bridges receive packets for a stack that forwards them. foreign is true if the
+// program's code uses the stack. That code may have changed the forwarding, and may have added filters that change
+// addresses. So with foreign set, no address counts as the host's own.
+func (m *Manager) updateForwarding(foreign bool) {
+	m.foreignFilters = foreign
+	isOwn := func(a netip.Addr) bool { return m.st.CheckLocalAddress(0, gv.Protocol(a), gv.Address(a)) != 0 }
+	if foreign {
+		isOwn = nil
+	}
+	for _, i := range m.interfaces {
+		i.bridge.SetForwarding(i.forwards(ipv4.ProtocolNumber) || i.forwards(ipv6.ProtocolNumber), isOwn)
+	}
+}
+
+func (i *iface) forwards(p tcpip.NetworkProtocolNumber) bool {
+	ep, err := i.m.st.GetNetworkEndpoint(i.id, p)
+	return err == nil && iplayer.Forwards(ep)
+}
+
+// MarkForeign must be called after the program's own code has used gVisor's stack: see updateForwarding.
+func (m *Manager) MarkForeign() { m.updateForwarding(true) }
+
+// IsForwarded reports whether the host forwards a received packet with this destination to another host. Filters of
+// foreign code may redirect such a packet to this host, so IsForwarded returns false if there can be any.
+func (m *Manager) IsForwarded(dst netip.Addr) bool {
+	if m.foreignFilters {
+		return false
+	}
+	network := gv.Protocol(dst)
+	return m.st.CheckLocalAddress(0, network, gv.Address(dst)) == 0 &&
+		slices.ContainsFunc(m.interfaces, func(i *iface) bool { return i.forwards(network) })
+}
+
+// AcceptAny asks the devices to deliver packets for any address, so that the host can intercept them. It fails with
+// EOPNOTSUPP if no device can do that, or if the host forwards such packets itself.
+func (m *Manager) AcceptAny() error {
+	var errs []error
+	for _, i := range m.interfaces {
+		if i.forwards(ipv4.ProtocolNumber) || i.forwards(ipv6.ProtocolNumber) {
+			return fmt.Errorf("%w: the host forwards packets to other hosts itself", syscall.EOPNOTSUPP)
+		}
+		i.anyAddr = true
+		if err := i.steer(); err != nil {
+			i.anyAddr = false
+			errs = append(errs, err)
+		}
+	}
+	switch {
+	case len(m.interfaces) == 0:
+		return fmt.Errorf("%w: the host has no interface", syscall.EOPNOTSUPP)
+	case len(errs) == len(m.interfaces):
+		return fmt.Errorf("%w: %w", syscall.EOPNOTSUPP, errs[0])
+	}
+	for _, err := range errs {
+		m.log.Warn("packets to other hosts are not intercepted on an interface", "host", m.name, "err", err)
+	}
+	return nil
+}

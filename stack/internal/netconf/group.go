@@ -1,0 +1,108 @@
+package netconf
+
+import (
+	"errors"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"slices"
+	"syscall"
+
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+)
+
+// groups counts the memberships of sockets on an interface, by group. A device that is
+// shared with the kernel gets the list, to pass on the packets to these groups.
+type groups map[netip.Addr]int
+
+// Join counts a socket's membership of a multicast group on an interface, and returns the function that ends the membership.
+// The device receives the group at the first join, and Join fails if the device refuses it. Joining the group in gVisor
+// is left to the caller.
+func (m *Manager) Join(nic tcpip.NICID, group netip.Addr) (leave func() error, err error) {
+	i := m.interfaceOf(nic)
+	if err := i.countGroup(group, +1); err != nil {
+		return nil, err
+	}
+	return func() error { return i.countGroup(group, -1) }, nil
+}
+
+// countGroup changes the number of a group's members. The device gets the first join and the last leave.
+// If it refuses the join, the number stays 0.
+func (i *iface) countGroup(group netip.Addr, by int) error {
+	if i.groups == nil {
+		i.groups = groups{}
+	}
+	was := i.groups[group]
+	i.groups[group] = was + by
+	if was+by <= 0 {
+		delete(i.groups, group)
+	}
+	if (was > 0) == (was+by > 0) {
+		return nil
+	}
+	err := i.steer()
+	if err != nil && was == 0 {
+		delete(i.groups, group) // the next join must ask the device again
+	}
+	return err
+}
+
+// resteer calls steer and logs an error, for callers that cannot handle it. If the device refuses the first address
+// from DHCP or SLAAC because another host of this machine has it, Ready fails.
+func (i *iface) resteer() {
+	err := i.steer()
+	if err != nil {
+		i.log(slog.LevelWarn, "the device does not accept the host's addresses and groups", "err", err)
+	}
+	if errors.Is(err, syscall.EADDRINUSE) {
+		i.m.readiness.fail(requirement{nic: i.id, kind: needLease}, err)
+		i.m.readiness.fail(requirement{nic: i.id, kind: needAdvertised}, err)
+	}
+}
+
+// The groups that every host is a member of (RFC 1112, RFC 4291 section 2.7.1).
+var (
+	allSystems = netip.MustParseAddr("224.0.0.1")
+	allNodes   = netip.MustParseAddr("ff02::1")
+)
+
+// steer gives a device that is shared with the kernel the host's addresses and groups:
+// the device passes their traffic to the host.
+func (i *iface) steer() error {
+	if i.failed != nil {
+		return nil // the device is closed
+	}
+	l := hal.Local{AnyAddr: i.anyAddr}
+	wanted := maps.Clone(i.groups)
+	if wanted == nil {
+		wanted = groups{}
+	}
+	for _, p := range i.configured() {
+		l.Addrs = append(l.Addrs, p.Addr().Unmap())
+	}
+	for _, a := range i.auto {
+		l.Addrs = append(l.Addrs, a.Addr())
+	}
+	if c := i.dhcp; c != nil {
+		l.DHCP = c.waiting
+		if c.bound != nil {
+			l.Addrs = append(l.Addrs, c.bound.Addr.Addr())
+		}
+		if c.candidate.IsValid() {
+			l.Addrs = append(l.Addrs, c.candidate)
+		}
+	}
+	for _, a := range l.Addrs {
+		if a.Is4() {
+			wanted[allSystems]++
+			continue
+		}
+		wanted[allNodes]++
+		wanted[gv.IP(header.SolicitedNodeAddr(gv.Address(a)))]++
+	}
+	l.Groups = slices.SortedFunc(maps.Keys(wanted), netip.Addr.Compare)
+	return hal.SetLocal(i.cfg.Device, l)
+}

@@ -1,0 +1,176 @@
+// Package netconf configures the network of one core of a host: the addresses of its interfaces (static, DHCP and SLAAC,
+// with duplicate address detection), routes, neighbours, multicast groups and MTUs. It is for package stack, which owns
+// the devices and the sockets.
+//
+// A [Manager] has no goroutine. It works in the timers of the core's clock, in hooks that gVisor and the bridges call for
+// received packets, and in a few calls from the core's turn:
+//
+//	m, err := netconf.New(cfg, events)
+//	m.Protocols(&opts)
+//	err = m.Start(stack.New(opts), links)
+//	m.Apply()
+//	for { // each turn
+//		m.Poll(now)
+//		… // receive, and run timers
+//		if dirty { // set by Events.Dirty
+//			m.Apply()
+//		}
+//		m.EndTurn()
+//		m.SendReports()
+//		… // flush the bridges
+//	}
+//
+// gVisor reports most changes while it holds its own locks. The Manager therefore only records a change, and
+// [Manager.Apply] updates the route table later.
+//
+// A host with several cores has a Manager for each. Only the first runs the protocols, and the others copy its [State].
+package netconf
+
+import (
+	"log/slog"
+	"net/netip"
+	"slices"
+
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+)
+
+// A Manager owns the network configuration of one core. Its methods must be called within the core's turn, unless their
+// comments say otherwise.
+type Manager struct {
+	name         string
+	dhcpHostName string
+	secret       []byte // see identifierSecret
+	log          *slog.Logger
+	clock        *timers.Clock
+	events       Events
+	ip           *iplayer.Wrapper
+	st           *stack.Stack
+	shared       *shared
+
+	// From the configuration.
+	follower       bool // this is not the first core
+	forwarding     bool
+	foreign        bool
+	noAddressCheck bool
+	routes         []tcpip.Route
+
+	interfaces []*iface
+	neighbors  neighbors
+	readiness  readiness
+	leases     leases
+	reports    *reports // nil outside of simulations
+
+	table          []tcpip.Route // the route table that Apply has set last
+	followed       *State        // the last argument of Follow
+	polled         int64         // when Poll last checked the devices
+	shrunk         bool          // an MTU has shrunk since the last Apply
+	foreignFilters bool          // foreign code may have added packet filters to gVisor
+	closed         bool
+}
+
+// New returns a Manager that has not been started. It fails if a route fits no interface.
+func New(cfg Config, events Events) (*Manager, error) {
+	m := &Manager{
+		name: cfg.Name, dhcpHostName: cfg.DHCPHostName, secret: identifierSecret(cfg),
+		log: cfg.Log, clock: cfg.Clock, events: events, ip: cfg.IP,
+		follower: cfg.First != nil, forwarding: cfg.Forward, foreign: cfg.Foreign, noAddressCheck: cfg.NoAddressCheck,
+		neighbors: neighbors{clock: cfg.Clock, events: events, limit: cfg.MaxNeighbors},
+	}
+	m.readiness.init()
+	if cfg.Simulated {
+		m.reports = new(reports)
+	}
+	for n, c := range cfg.Interfaces {
+		m.interfaces = append(m.interfaces, &iface{
+			m: m, id: tcpip.NICID(gv.Loopback + 1 + n), cfg: c, mtu: c.MTU,
+			has6:       c.SLAAC || slices.ContainsFunc(c.Addrs, func(p netip.Prefix) bool { return p.Addr().Is6() }),
+			checksIPv4: cfg.checksIPv4(c),
+		})
+	}
+	if err := m.resolveRoutes(cfg.Routes); err != nil {
+		return nil, err
+	}
+	if m.follower {
+		m.shared = cfg.First.shared
+	} else {
+		m.shared = &shared{ready: m.Ready(), quiet: slices.ContainsFunc(cfg.Interfaces, cfg.checksIPv4)}
+	}
+	m.shared.neighbors = append(m.shared.neighbors, &m.neighbors)
+	return m, nil
+}
+
+// Apply brings gVisor's route table, the other cores, Leases and Ready up to date with the recorded changes, in this order.
+// It reports whether an MTU has shrunk since the last call. The caller must hold no lock of gVisor, and must drop its cached
+// routes afterwards.
+func (m *Manager) Apply() (mtuShrank bool) {
+	if table := m.routeTable(); !slices.Equal(table, m.table) {
+		m.st.SetRouteTable(table)
+		if m.table != nil {
+			m.ip.RoutesChanged(m.st.GetRouteTable())
+		}
+		m.table = table
+	}
+	for _, i := range m.interfaces {
+		m.neighbors.setPrefixes(i.id, i.onLink())
+	}
+	m.shareAddresses()
+	m.publish()
+	for _, i := range m.interfaces {
+		i.satisfy()
+	}
+	mtuShrank, m.shrunk = m.shrunk, false
+	return mtuShrank
+}
+
+// OnLink returns the prefixes that an interface reaches without a router.
+func (m *Manager) OnLink(nic tcpip.NICID) []netip.Prefix { return m.interfaceOf(nic).onLink() }
+
+// EndTurn maintains the neighbour table. The core calls it in each turn, after TCP has sent its segments.
+func (m *Manager) EndTurn() {
+	if m.neighbors.dirty.Load() {
+		m.neighbors.endTurn()
+	}
+}
+
+// SendReports passes the IGMP and MLD reports that a simulated host has held back to the bridges. The core calls it before
+// it flushes them.
+func (m *Manager) SendReports() {
+	if m.reports != nil {
+		m.reports.send()
+	}
+}
+
+// Fail records that the device of an interface has failed. The Manager does not use the device again.
+func (m *Manager) Fail(nic tcpip.NICID, err error) { m.interfaceOf(nic).failed = err }
+
+// Release stops the DHCP clients, gives their leases back to the servers, and empties Leases. It may be called again.
+func (m *Manager) Release() {
+	for _, i := range m.interfaces {
+		if i.dhcp != nil {
+			i.dhcp.stop()
+		}
+	}
+	m.leases.set(nil)
+}
+
+// Close makes the Manager ignore gVisor's events. The core calls it just before it closes gVisor's stack.
+func (m *Manager) Close() {
+	m.closed = true
+	if m.reports != nil { // only a simulation writes the field, and it has no other goroutine that reads it
+		m.reports = nil
+	}
+}
+
+// interfaceOf returns the interface with an ID, or nil.
+func (m *Manager) interfaceOf(id tcpip.NICID) *iface {
+	for _, i := range m.interfaces {
+		if i.id == id {
+			return i
+		}
+	}
+	return nil
+}

@@ -1,0 +1,143 @@
+package netconf
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/link/loopback"
+	"gvisor.dev/gvisor/pkg/tcpip/network/arp"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+)
+
+// Protocols sets the network protocols in the options for gVisor's stack, with the hooks through which the Manager follows
+// ARP and NDP.
+func (m *Manager) Protocols(opts *stack.Options) {
+	dad := stack.DefaultDADConfigurations()
+	if m.noAddressCheck {
+		dad = stack.DADConfigurations{}
+	}
+	m.ip.Layer = func(nic stack.NetworkInterface) stack.NetworkInterface { return &interfaceLayer{nic, m} }
+	opts.NUDDisp = &m.neighbors
+	opts.NetworkProtocols = []stack.NetworkProtocolFactory{
+		m.ip.Wrap(ipv4.NewProtocolWithOptions(ipv4.Options{IGMP: ipv4.IGMPOptions{Enabled: true}})),
+		m.updatingARP(arp.NewProtocolWithOptions(arp.Options{DADConfigs: probes})),
+		m.ip.Wrap(ipv6.NewProtocolWithOptions(ipv6.Options{
+			AutoGenLinkLocal: slices.ContainsFunc(m.interfaces, func(i *iface) bool { return i.has6 }),
+			MLD:              ipv6.MLDOptions{Enabled: true},
+			NDPDisp:          ndp{m},
+			NDPConfigs:       ipv6.NDPConfigurations{AutoGenAddressConflictRetries: idRetries},
+			DADConfigs:       dad,
+			OpaqueIIDOpts: ipv6.OpaqueInterfaceIdentifierOptions{
+				NICNameFromID: func(id tcpip.NICID, name string) string { return name },
+				SecretKey:     m.secret,
+			},
+		})),
+	}
+}
+
+// A Link connects an interface to its device.
+type Link struct {
+	Bridge *bridge.Bridge
+	// Endpoint, if set, is a wrapper of Bridge that gVisor uses instead.
+	Endpoint stack.LinkEndpoint
+}
+
+// Start creates the loopback interface and the configured interfaces in st, which was made with the options of Protocols.
+// It adds their addresses, and starts duplicate address detection, DHCP and SLAAC. links has an entry for each of
+// Config.Interfaces. The caller must call Apply next.
+func (m *Manager) Start(st *stack.Stack, links []Link) error {
+	m.st, m.neighbors.st = st, st
+	if err := m.addLoopback(); err != nil {
+		return err
+	}
+	for n, i := range m.interfaces {
+		if err := i.start(links[n]); err != nil {
+			return fmt.Errorf("interface %s: %w", i.cfg.Name, err)
+		}
+	}
+	m.readiness.seal()
+	if m.forwarding {
+		if err := m.forward(); err != nil {
+			return err
+		}
+	}
+	m.updateForwarding(m.foreign)
+	m.startQuietly()
+	return nil
+}
+
+func (i *iface) start(l Link) error {
+	i.bridge = l.Bridge
+	// A shared device gets the addresses before the host answers for them.
+	if err := i.steer(); err != nil {
+		return err
+	}
+	ep, opts := l.Endpoint, stack.NICOptions{Name: i.cfg.Name}
+	if ep == nil {
+		ep, opts.QDisc = l.Bridge, bridge.Unqueued{Bridge: l.Bridge}
+	}
+	i.expect()
+	if err := i.m.st.CreateNICWithOptions(i.id, ep, opts); err != nil {
+		return gv.Errno(err)
+	}
+	if i.cfg.SLAAC {
+		i.bridge.OnAdvertisement(i.takeAdvertisement)
+	}
+	if err := i.addAddresses(); err != nil {
+		return err
+	}
+	if i.cfg.DHCP {
+		i.dhcp = i.newClient()
+	}
+	i.beginWatch()
+	return nil
+}
+
+func (m *Manager) addLoopback() error {
+	if err := m.st.CreateNICWithOptions(gv.Loopback, loopback.New(), stack.NICOptions{Name: "lo"}); err != nil {
+		return gv.Errno(err)
+	}
+	// The interface would receive its own probes for duplicate addresses, and gVisor
+	// would take them for those of another host.
+	ep, err := m.st.GetNetworkEndpoint(gv.Loopback, ipv6.ProtocolNumber)
+	if err != nil {
+		return gv.Errno(err)
+	}
+	ep.(stack.DuplicateAddressDetector).SetDADConfigurations(stack.DADConfigurations{})
+	for _, p := range []netip.Prefix{netip.MustParsePrefix("127.0.0.1/8"), netip.MustParsePrefix("::1/128")} {
+		if err := m.st.AddProtocolAddress(gv.Loopback, gv.ProtocolAddress(p), stack.AddressProperties{}); err != nil {
+			return gv.Errno(err)
+		}
+	}
+	return nil
+}
+
+func (i *iface) addAddresses() error {
+	for _, p := range i.cfg.Addrs {
+		if !i.claim(p.Addr()) {
+			continue
+		}
+		if err := i.m.st.AddProtocolAddress(i.id, gv.ProtocolAddress(p), stack.AddressProperties{}); err != nil {
+			return fmt.Errorf("address %v: %w", p, gv.Errno(err))
+		}
+		switch {
+		case !p.Addr().Unmap().Is4(): // ndp announces it after gVisor's check, if there is one
+		case i.checksIPv4:
+			i.checkDuplicate(p.Addr())
+		default:
+			i.announce(p.Addr().Unmap())
+		}
+	}
+	for _, n := range i.cfg.Neighbors {
+		if err := i.m.st.AddStaticNeighbor(i.id, gv.Protocol(n.Addr), gv.Address(n.Addr), tcpip.LinkAddress(n.MAC[:])); err != nil {
+			return fmt.Errorf("neighbour %v: %w", n.Addr, gv.Errno(err))
+		}
+	}
+	return nil
+}

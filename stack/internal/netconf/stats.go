@@ -1,0 +1,69 @@
+package netconf
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
+)
+
+// Stats is a snapshot of an interface's configuration.
+type Stats struct {
+	Addrs    []netip.Prefix // without generated link-local addresses
+	DHCP     *DHCPStats     // nil without a DHCP client
+	LinkDown bool           // at the last Poll
+	Routers  int            // learned routers that have answered a probe since the last move
+}
+
+// Stats returns a snapshot of an interface's configuration.
+func (m *Manager) Stats(nic tcpip.NICID) Stats {
+	i := m.interfaceOf(nic)
+	s := Stats{Addrs: i.prefixes(), LinkDown: i.linkDown}
+	if i.dhcp != nil {
+		s.DHCP = i.dhcp.stats()
+	}
+	for _, r := range i.routers {
+		if r.mac != "" {
+			s.Routers++
+		}
+	}
+	return s
+}
+
+// NeighborStats is an entry of a neighbour table. It converts to stack.NeighborStats, which documents the fields.
+type NeighborStats struct {
+	Addr  netip.Addr
+	MAC   string
+	State string
+}
+
+var neighborStates = [...]string{"unknown", "incomplete", "reachable", "stale", "delay", "probe", "static", "unreachable"}
+
+// Neighbors lists the neighbour table of an interface, sorted by address. Any goroutine may call it.
+func (m *Manager) Neighbors(nic tcpip.NICID) []NeighborStats {
+	list := []NeighborStats{}
+	for _, protocol := range []tcpip.NetworkProtocolNumber{ipv4.ProtocolNumber, ipv6.ProtocolNumber} {
+		entries, err := m.st.Neighbors(nic, protocol)
+		if err != nil {
+			continue // the interface does not have that family
+		}
+		for _, e := range entries {
+			n := NeighborStats{Addr: gv.IP(e.Addr), State: "unknown"}
+			if len(e.LinkAddr) > 0 {
+				n.MAC = e.LinkAddr.String()
+			}
+			if int(e.State) < len(neighborStates) {
+				n.State = neighborStates[e.State]
+			}
+			if m.neighbors.isManaged(Neighbor{nic, e.Addr}) {
+				n.State = "reachable"
+			}
+			list = append(list, n)
+		}
+	}
+	slices.SortFunc(list, func(a, b NeighborStats) int { return a.Addr.Compare(b.Addr) })
+	return list
+}
