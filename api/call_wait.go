@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 
+	"github.com/ringtail-net/ringtail/internal/direct"
 	"github.com/ringtail-net/ringtail/internal/leader"
 )
 
@@ -26,7 +27,7 @@ const maxIdle = 1024
 // newGroup returns the group of the goroutines that wait for t: the group of a host, or a new one
 // that uses the interfaces of t.
 func newGroup(t Transport) *leader.Group {
-	if g := leader.Of(t); g != nil {
+	if g := direct.Of(t).Leaders; g != nil {
 		return g
 	}
 	var c leader.Config

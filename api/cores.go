@@ -29,7 +29,11 @@ func (l *LibOS) PerCore() []*LibOS {
 }
 
 func (l *LibOS) newPerCore() (libs []*LibOS) {
-	for _, t := range direct.Cores(l.transport) {
+	cores := direct.Of(l.transport).Cores
+	if len(cores) < 2 {
+		return nil
+	}
+	for _, t := range cores {
 		core := l.newOther(t.(Transport))
 		core.calls, core.adjacent = new(sync.Pool), adjacent.Count
 		core.newSockets.On, core.newConns.On = true, true

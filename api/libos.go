@@ -133,7 +133,7 @@ func newLibOS(t Transport, cfg Config) *LibOS {
 	l.failedWatches = new(throttle)
 	l.turner, _ = t.(Turner)
 	l.poster, _ = t.(Poster)
-	l.direct = direct.Of(t)
+	l.direct = direct.Of(t).Transport
 	if timers, ok := t.(Timers); ok {
 		l.timers = timers
 	}

@@ -31,7 +31,7 @@ func (h *Host) hasRoute(to, via string) bool {
 	if via != "" {
 		gateway = gv.Address(netip.MustParseAddr(via))
 	}
-	return slices.ContainsFunc(h.st.GetRouteTable(), func(r tcpip.Route) bool {
+	return slices.ContainsFunc(h.own.st.GetRouteTable(), func(r tcpip.Route) bool {
 		return r.Destination.Equal(gv.Subnet(netip.MustParsePrefix(to))) && r.NIC == gv.Loopback+1 && r.Gateway == gateway
 	})
 }
@@ -76,7 +76,7 @@ func testDHCP(t *testing.T, cfg Config) {
 		t.Errorf("statistics: %+v, %+v", s, s.DHCP)
 	}
 	if !d.answers(leased) || !h.hasRoute("10.0.0.0/24", "") || !h.hasRoute("0.0.0.0/0", "10.0.0.1") {
-		t.Errorf("the address answers: %v; routes %v", d.answers(leased), h.st.GetRouteTable())
+		t.Errorf("the address answers: %v; routes %v", d.answers(leased), h.own.st.GetRouteTable())
 	}
 	if name := d.received[0].HostName(); name != "box" {
 		t.Errorf("the host calls itself %q", name)
@@ -147,7 +147,7 @@ func TestDHCPOverBadLinks(t *testing.T) {
 						lost++
 					}
 				}
-				if addrs := h.net.Stats(h.links[0].id).Addrs; had && (len(addrs) != 1 || l[0].Expires.Before(w.now)) {
+				if addrs := h.own.net.Stats(h.own.links[0].id).Addrs; had && (len(addrs) != 1 || l[0].Expires.Before(w.now)) {
 					t.Fatalf("seed %d: addresses %v, leases %+v", seed, addrs, l)
 				}
 			}
@@ -248,7 +248,7 @@ func TestDHCPExpiry(t *testing.T) {
 	w.pass(1)
 	<-changed
 	if l, _ := h.Leases(); len(l) != 0 || d.answers(leased) || h.hasRoute("0.0.0.0/0", "10.0.0.1") || h.hasRoute("10.0.0.0/24", "") {
-		t.Errorf("an hour later: leases %+v, the address answers: %v, routes %v", l, d.answers(leased), h.st.GetRouteTable())
+		t.Errorf("an hour later: leases %+v, the address answers: %v, routes %v", l, d.answers(leased), h.own.st.GetRouteTable())
 	}
 	if s := h.Stats().Interfaces[0]; s.MTU != 1500 || len(s.Addrs) != 0 || !strings.Contains(s.DHCP.Trouble, "expired") {
 		t.Errorf("statistics: %+v, %+v", s, s.DHCP)
@@ -380,7 +380,7 @@ func TestDHCPOptions(t *testing.T) {
 		}
 		if !h.hasRoute("192.0.2.0/24", "10.0.0.7") || !h.hasRoute("198.51.100.1/32", "") || !h.hasRoute("0.0.0.0/0", "198.51.100.1") ||
 			h.hasRoute("0.0.0.0/0", "10.0.0.1") {
-			t.Errorf("routes: %v", h.st.GetRouteTable())
+			t.Errorf("routes: %v", h.own.st.GetRouteTable())
 		}
 		h.Close()
 	}
@@ -395,7 +395,7 @@ func TestConfiguredRoutesComeFirst(t *testing.T) {
 		Interface{DHCP: true, Addrs: []netip.Prefix{netip.MustParsePrefix("10.9.0.2/24")}})
 	w.until("a lease", time.Minute, w.isReady)
 	var via []tcpip.Address
-	for _, r := range h.st.GetRouteTable() {
+	for _, r := range h.own.st.GetRouteTable() {
 		if r.Destination.Equal(gv.Subnet(all)) {
 			via = append(via, r.Gateway)
 		}

@@ -133,7 +133,7 @@ func TestDNSMasqLease(t *testing.T) {
 		t.Errorf("lease: %+v", l)
 	}
 	if !h.hasRoute("192.0.2.0/24", "10.77.0.7") || !h.hasRoute("0.0.0.0/0", "10.77.0.1") {
-		t.Errorf("routes: %v", h.st.GetRouteTable())
+		t.Errorf("routes: %v", h.own.st.GetRouteTable())
 	}
 	ns.Run("ping", "-c", "1", "-W", "5", addr.String())
 	served := serveHTTP(t, h)

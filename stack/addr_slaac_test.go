@@ -173,7 +173,7 @@ func testSLAAC(t *testing.T, cfg Config) {
 		t.Errorf("advertised:\n%+v, want\n%+v", l, want)
 	}
 	if !h.hasRoute("::/0", "fe80::a") || !h.hasRoute("fd77::/64", "") || !h.hasRoute("2001:db8::/32", "fe80::a") {
-		t.Errorf("routes: %v", h.st.GetRouteTable())
+		t.Errorf("routes: %v", h.own.st.GetRouteTable())
 	}
 	if got := h.Stats().Interfaces[0].Addrs; len(got) != 2 || got[1] != l.Addrs[0] || !w.has6(got[0].Addr()) {
 		t.Errorf("addresses: %v", got)
@@ -205,7 +205,7 @@ func testSLAAC(t *testing.T, cfg Config) {
 		}
 		w.pass(10 * time.Second)
 		if !c.gone() {
-			t.Errorf("%s: not gone after %v; %+v, routes %v", c.what, c.after, advertisedOf(h), h.st.GetRouteTable())
+			t.Errorf("%s: not gone after %v; %+v, routes %v", c.what, c.after, advertisedOf(h), h.own.st.GetRouteTable())
 		}
 	}
 	if list, _ := h.Leases(); len(list) != 0 {
@@ -257,7 +257,7 @@ func TestInvalidAdvertisements(t *testing.T) {
 	w.serveRA(prefixInfo(subnet6, 0xc0, 7200, 3600))
 	h := w.open(Config{}, Interface{SLAAC: true})
 	w.until("a global address", time.Minute, w.isReady)
-	before := h.st.GetRouteTable()
+	before := h.own.st.GetRouteTable()
 	mapped := netip.PrefixFrom(netip.AddrFrom16([16]byte{10: 0xff, 11: 0xff, 12: 10}), 104)
 	for _, o := range [][]byte{
 		prefixInfo(mapped, 0xc0, 7200, 3600), routeInfo(mapped, 900), rdnss(900, "::ffff:10.0.0.1"),
@@ -268,7 +268,7 @@ func TestInvalidAdvertisements(t *testing.T) {
 		w.send(advertisement(routerMAC, routerLL, 1800, 0, o))
 		w.pass(2 * time.Second)
 	}
-	if got := h.st.GetRouteTable(); len(got) != len(before) {
+	if got := h.own.st.GetRouteTable(); len(got) != len(before) {
 		t.Errorf("routes: %v", got)
 	}
 	if l := advertisedOf(h); len(l.Addrs) != 1 || l.Domains != nil {
@@ -294,7 +294,7 @@ func TestMulticastPrefix(t *testing.T) {
 	body := append([]byte{136, 0, 0, 0, 0x20, 0, 0, 0}, id...)
 	w.send(ether(hal.MAC{0x33, 0x33, 0, 0, 0, 1}, r.mac, 0x86dd, icmp6(r.ip, allNodes, body)))
 	w.pass(time.Minute)
-	all := slices.DeleteFunc(h.st.AllAddresses()[h.links[0].id], func(a tcpip.ProtocolAddress) bool { return a.Protocol != header.IPv6ProtocolNumber })
+	all := slices.DeleteFunc(h.own.st.AllAddresses()[h.own.links[0].id], func(a tcpip.ProtocolAddress) bool { return a.Protocol != header.IPv6ProtocolNumber })
 	if global := advertisedOf(h).Addrs; len(all) != 2 || len(global) != 1 || global[0].Masked() != subnet6 {
 		t.Errorf("generated addresses: %v", all)
 	}
@@ -335,7 +335,7 @@ func TestLifetimesOfAddresses(t *testing.T) {
 	id := header.AppendOpaqueInterfaceIdentifier(subnet6.Addr().AsSlice()[:8], gv.Subnet(subnet6), "eth0", 0, w.identifierKey())
 	first := netip.AddrFrom16([16]byte(id))
 	source := func() netip.Addr {
-		route, err := h.st.FindRoute(0, tcpip.Address{}, gv.Address(netip.MustParseAddr("fd77::9")), header.IPv6ProtocolNumber, false)
+		route, err := h.own.st.FindRoute(0, tcpip.Address{}, gv.Address(netip.MustParseAddr("fd77::9")), header.IPv6ProtocolNumber, false)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -384,11 +384,11 @@ func TestAdvertisementsWithoutSLAAC(t *testing.T) {
 	r := w.serveRA(prefixInfo(subnet6, 0xc0, 7200, 3600))
 	h := w.open(Config{}, Interface{Addrs: []netip.Prefix{netip.MustParsePrefix("fd01::2/64")}})
 	w.until("the address is checked", time.Minute, w.isReady)
-	routes := len(h.st.GetRouteTable())
+	routes := len(h.own.st.GetRouteTable())
 	r.advertise()
 	w.pass(time.Minute)
-	if list, _ := h.Leases(); len(list) != 0 || len(h.st.GetRouteTable()) != routes || r.asked != 0 {
-		t.Errorf("leases %+v, %d solicitations, routes %v", list, r.asked, h.st.GetRouteTable())
+	if list, _ := h.Leases(); len(list) != 0 || len(h.own.st.GetRouteTable()) != routes || r.asked != 0 {
+		t.Errorf("leases %+v, %d solicitations, routes %v", list, r.asked, h.own.st.GetRouteTable())
 	}
 }
 
@@ -420,7 +420,7 @@ func TestAddressesOfOthers(t *testing.T) {
 		h := w.open(Config{}, Interface{SLAAC: true})
 		w.until("the end", time.Minute, func() bool {
 			select {
-			case <-h.net.Ready():
+			case <-h.own.net.Ready():
 				return true
 			default:
 				return false

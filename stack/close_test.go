@@ -36,11 +36,11 @@ func TestCloseEndsAllThatWasPosted(t *testing.T) {
 	s := socketOf(t, h, api.UDP4)
 	var done atomic.Int64
 	const posted = 100 * turnTasks
-	h.turn.Lock() // so that posting is all that Submit does
+	h.own.turn.Lock() // so that posting is all that Submit does
 	for range posted {
 		h.Submit(nameOp(s, &done))
 	}
-	h.turn.Unlock()
+	h.own.turn.Unlock()
 	h.Close()
 	if n := done.Load(); n != posted {
 		t.Errorf("%d of %d ops are complete after Close", n, posted)
@@ -159,7 +159,7 @@ func TestCloseSendsAllResets(t *testing.T) {
 						full.is.Store(true)
 						time.AfterFunc(time.Second, func() { full.is.Store(false) })
 					case "neighbour":
-						server.do(func() { server.net.ForgetNeighbors(server.links[0].id) })
+						server.own.do(func() { server.own.net.ForgetNeighbors(server.own.links[0].id) })
 					}
 					if err := server.Close(); err != nil {
 						t.Error(err)

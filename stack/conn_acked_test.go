@@ -10,6 +10,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack/internal/gvtcp"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
@@ -36,11 +37,15 @@ func joinAcked(t *testing.T, a, b *Host, at string) (atA, atB api.Socket) {
 		if r := call(t, x.Host, api.Request{Kind: api.KindOption, Sock: x.Socket, Opt: api.Accepted}); !errors.Is(r.Err, syscall.EISCONN) {
 			t.Errorf("setting it too late: %v", r.Err)
 		}
-		if got := x.Socket.(*socket).completion(); got != api.Acked {
+		if got := query(t, x.Host, x.Socket, api.Accepted); got != api.Acked {
 			t.Errorf("pushes are complete when %v", got)
 		}
 	}
 	return s, r.NewSock
+}
+
+func trackedConns(h *Host) map[tcp.TCPEndpointID]*gvtcp.Conn {
+	return *private[map[tcp.TCPEndpointID]*gvtcp.Conn](&h.own.endpoints, "acks.conns")
 }
 
 func TestAckedTransfer(t *testing.T) {
@@ -60,7 +65,7 @@ func TestAckedTransfer(t *testing.T) {
 			ok(t, a, api.Request{Kind: api.KindClose, Sock: sa})
 			ok(t, b, api.Request{Kind: api.KindClose, Sock: sb})
 		}
-		if n := len(a.ackTracker.sockets) + len(b.ackTracker.sockets); n != 0 {
+		if n := len(trackedConns(a)) + len(trackedConns(b)); n != 0 {
 			t.Errorf("%d flows are left", n)
 		}
 	})
@@ -85,7 +90,7 @@ func TestAckedWaits(t *testing.T) {
 		a, b := pair(t, cfg, loopback.Config{})
 		ready(t, a, b)
 		sa, _ := joinAcked(t, a, b, "10.0.0.2:7")
-		b.turn.Lock() // b receives and sends nothing
+		b.own.turn.Lock() // b receives and sends nothing
 		first, second, third := write(a, sa, make([]byte, 10)), write(a, sa, make([]byte, 20)), write(a, sa, nil)
 		ok(t, a, api.Request{Kind: api.KindShutdown, Sock: sa, How: api.ShutWrite})
 		late := write(a, sa, make([]byte, 5)) // fails at once, and completes after the writes before it
@@ -96,7 +101,7 @@ func TestAckedWaits(t *testing.T) {
 		if r := await(t, a, second); !errors.Is(r.Err, syscall.ECANCELED) || r.N != 20 {
 			t.Errorf("cancelled: %+v", r)
 		}
-		b.turn.Unlock()
+		b.own.turn.Unlock()
 		b.Turn()
 		if r := await(t, a, first); r.Err != nil || r.N != 10 {
 			t.Errorf("acknowledged: %+v", r)
@@ -109,28 +114,28 @@ func TestAckedWaits(t *testing.T) {
 		}
 
 		sa, sb := joinAcked(t, a, b, "10.0.0.2:8")
-		b.turn.Lock()
+		b.own.turn.Lock()
 		first, second = write(a, sa, make([]byte, 10)), write(a, sa, make([]byte, 4<<20))
 		socketOf(t, a, api.UDP4) // the writes are executed before this, and so before the reset arrives
-		sb.(*socket).reset(nil)
-		b.settle.Settle()
-		b.flush()
+		sb.(*socket).conn.reset(nil)
+		b.own.settle.Settle()
+		b.own.flush()
 		for i, f := range []flight{first, second} {
 			if r := await(t, a, f); !errors.Is(r.Err, syscall.ECONNRESET) || r.N < 10 {
 				t.Errorf("%d, of a connection that was reset: %+v", i, r)
 			}
 		}
-		b.turn.Unlock()
+		b.own.turn.Unlock()
 
 		sa, _ = joinAcked(t, a, b, "10.0.0.2:9")
-		b.turn.Lock()
+		b.own.turn.Lock()
 		first = write(a, sa, make([]byte, 10))
 		stillWaits(t, first)
 		ok(t, a, api.Request{Kind: api.KindClose, Sock: sa})
 		if r := await(t, a, first); !errors.Is(r.Err, net.ErrClosed) || r.N != 10 {
 			t.Errorf("closed: %+v", r)
 		}
-		b.turn.Unlock()
+		b.own.turn.Unlock()
 	})
 }
 
@@ -158,7 +163,7 @@ func TestAckedMany(t *testing.T) {
 		sa, _ := joinAcked(t, a, b, at)
 		s := sa.(*socket)
 		var failed, done int
-		a.turn.Lock()
+		a.own.turn.Lock()
 		for range count {
 			op := api.NewOp()
 			op.Kind, op.Sock = api.KindWrite, s
@@ -168,17 +173,19 @@ func TestAckedMany(t *testing.T) {
 					failed++
 				}
 			}
-			s.countAccepted(1)
-			s.completeWrite(op)
+			*private[int64](s.conn.stream, "acks.written")++
+			*private[int](s.conn.stream, "acks.unacked")++
+			s.conn.ackedWrites.accepted++
+			s.conn.completeWrite(op)
 		}
-		a.turn.Unlock()
+		a.own.turn.Unlock()
 		mustFinish(t, at, func() {
 			if acknowledged {
-				a.ackTracker.probe(&tcp.TCPEndpointState{ID: s.ackedWrites.id})
+				a.own.endpoints.Probe(&tcp.TCPEndpointState{ID: *private[tcp.TCPEndpointID](s.conn.stream, "acks.id")})
 				a.Turn() // another goroutine may run the turn instead
 				testenv.WaitUntil(t, "the writes are done", func() bool {
-					a.turn.Lock()
-					defer a.turn.Unlock()
+					a.own.turn.Lock()
+					defer a.own.turn.Unlock()
 					return done > 0
 				})
 			}

@@ -116,7 +116,7 @@ func testLinger(t *testing.T, cfg Config) {
 		"the device fails": {bytes: moreThanFits, takes: time.Second, run: func(l *lingerConn) flight {
 			f := l.close()
 			time.Sleep(time.Second)
-			l.a.links[0].dev.Close()
+			l.a.own.links[0].dev.Close()
 			return f
 		}},
 	} {
@@ -170,7 +170,7 @@ func testLingerEnds(t *testing.T, cfg Config) {
 			if r := await(t, l.a, f); r.Err != c.want {
 				t.Errorf("the close: %v, want %v", r.Err, c.want)
 			}
-			if n := l.a.lingers.Len(); n != 0 {
+			if n := l.a.own.sockets.lingers.Len(); n != 0 {
 				t.Errorf("%d closes wait", n)
 			}
 			if c.want != net.ErrClosed {

@@ -18,11 +18,11 @@ import (
 func cancelConnect(t *testing.T, a, b *Host, listener api.Socket, at netip.AddrPort) (near, far api.Socket) {
 	t.Helper()
 	near = socketOf(t, a, api.TCP)
-	if a.ackTracker.on {
+	if a.own.mode.acked {
 		ok(t, a, api.Request{Kind: api.KindOption, Sock: near, Opt: api.Acked})
 	}
 	accept := submit(b, api.Request{Kind: api.KindAccept, Sock: listener})
-	b.turn.Lock() // so that b does not answer yet
+	b.own.turn.Lock() // so that b does not answer yet
 	connect := submit(a, api.Request{Kind: api.KindConnect, Sock: near, Addr: at})
 	a.Cancel(connect.ticket, syscall.ECANCELED)
 	if r := await(t, a, connect); r.Err != syscall.ECANCELED {
@@ -31,7 +31,7 @@ func cancelConnect(t *testing.T, a, b *Host, listener api.Socket, at netip.AddrP
 	if r := call(t, a, api.Request{Kind: api.KindConnect, Sock: near, Addr: at}); r.Err != syscall.EALREADY {
 		t.Errorf("connect while the handshake goes on: %v", r.Err)
 	}
-	b.turn.Unlock()
+	b.own.turn.Unlock()
 	b.Turn()
 	r := await(t, b, accept)
 	if r.Err != nil {
@@ -89,12 +89,12 @@ func testConnectCancelledAndRefused(t *testing.T, cfg Config) {
 	a, b := pair(t, cfg, loopback.Config{})
 	at := netip.MustParseAddrPort("10.0.0.2:7")
 	s := socketOf(t, a, api.TCP)
-	b.turn.Lock()
+	b.own.turn.Lock()
 	connect := submit(a, api.Request{Kind: api.KindConnect, Sock: s, Addr: at})
 	read := submit(a, api.Request{Kind: api.KindRead, Sock: s, Bufs: [][]byte{make([]byte, 1)}})
 	a.Cancel(connect.ticket, syscall.ECANCELED)
 	await(t, a, connect)
-	b.turn.Unlock()
+	b.own.turn.Unlock()
 	b.Turn()
 	if r := await(t, a, read); r.Err == nil {
 		t.Errorf("read: %+v", r)
@@ -140,7 +140,7 @@ func testAddressesOfOurOwnStayOurs(t *testing.T, cfg Config) {
 
 	// A socket cannot be bound to an address that was removed.
 	own := netip.MustParseAddr("10.0.0.2")
-	if err := b.withStack(func(st *stack.Stack) { st.RemoveAddress(b.links[0].id, gv.Address(own)) }); err != nil {
+	if err := b.own.withStack(func(st *stack.Stack) { st.RemoveAddress(b.own.links[0].id, gv.Address(own)) }); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range []api.Network{api.UDP4, api.TCP4} {
@@ -158,14 +158,14 @@ func TestOwnAddressesBypassIPLayer(t *testing.T) {
 	ready(t, a, b)
 	near, far := listen(t, b, api.UDP4, "10.0.0.2:0"), listen(t, a, api.UDP4, "10.0.0.1:7")
 	ok(t, a, api.Request{Kind: api.KindConnect, Sock: socketOf(t, a, api.UDP4), Addr: netip.MustParseAddrPort("10.0.0.1:81")})
-	ep, err := a.st.GetNetworkEndpoint(a.links[0].id, ipv4.ProtocolNumber)
+	ep, err := a.own.st.GetNetworkEndpoint(a.own.links[0].id, ipv4.ProtocolNumber)
 	if err != nil {
 		t.Fatal(err)
 	}
 	layer := ep.Stats().(stack.IPNetworkEndpointStats).IPStats().PacketsReceived
 	before := layer.Value()
 	for range 20 { // gVisor visits its interfaces in random order
-		a.do(a.reconfigure) // all addresses are checked again
+		a.own.do(a.own.reconfigure) // all addresses are checked again
 		ok(t, b, api.Request{Kind: api.KindWrite, Sock: near, Addr: netip.MustParseAddrPort("10.0.0.1:7"), Bufs: [][]byte{{1}}})
 		ok(t, a, api.Request{Kind: api.KindRead, Sock: far, Bufs: [][]byte{make([]byte, 9)}})
 	}

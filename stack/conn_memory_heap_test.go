@@ -33,7 +33,7 @@ func TestHeapStaysWithinMemoryLimit(t *testing.T) {
 		},
 		"one byte is unread": func(c *crowd) {
 			c.upload(40 << 10)
-			c.read(c.s.unread() - 1)
+			c.read(c.s.flow.Unread() - 1)
 		},
 		"one byte behind a long gap": func(c *crowd) {
 			c.say(ack, "x") // the answer has a large window
@@ -71,11 +71,11 @@ func TestHeapStaysWithinMemoryLimit(t *testing.T) {
 				c.add(1, 2+i%50)
 				use(c)
 			}
-			c.pass(2 * reviewInterval)
+			c.pass(2 * time.Second)
 			c.segments = nil
 			heap, counted := liveHeap()-before, c.h.Counters().Memory
 			t.Logf("%d connections take %d KiB of the heap, and %d KiB count", n, heap>>10, counted>>10)
-			if most := limit + 2*c.h.memory.step + writeBuffer + n*perConn; heap > most {
+			if most := limit + 2**private[int](c.h.own.memory, "step") + writeBuffer + n*perConn; heap > most {
 				t.Errorf("the limit allows %d KiB", most>>10)
 			}
 			if max(heap-counted, counted-heap) > n*uncounted {

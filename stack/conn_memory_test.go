@@ -79,7 +79,7 @@ func testMemoryOfPeer(t *testing.T, cfg Config) {
 				}
 				time.Sleep(time.Minute)
 				s := b.Stats()
-				if most := limit + limit/4 + conns*2*smallBuffer + 4*each; s.Memory > most || s.Memory < limit/2 {
+				if most := limit + limit/4 + conns*2*(32<<10) + 4*each; s.Memory > most || s.Memory < limit/2 {
 					t.Errorf("%d connections hold %d KiB, at most %d should be held", conns, s.Memory>>10, most>>10)
 				}
 				if s.SmallBuffers == 0 || s.TCP.Shrunk == 0 {

@@ -29,10 +29,10 @@ func TestForeignUnfinishedStreamEnds(t *testing.T) {
 			n, _ = (&lingerConn{T: t, b: b, far: far}).readRest()
 		}()
 		for sending := true; sending; {
-			a.do(func() {
-				a.receive(false)
+			a.own.do(func() {
+				a.own.receive(false)
 				for range 300 {
-					sending = near.(*socket).hasUnacked()
+					sending = near.(*socket).conn.stream.AwaitAcks()
 				}
 			})
 		}

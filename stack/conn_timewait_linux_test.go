@@ -26,7 +26,7 @@ func TestKernelReopensTimeWait(t *testing.T) {
 		h := host(t, cfg, "server", openTAP(t, ns, "rt0?host=10.77.0.1/24&host=fd77::1/64"), "10.77.0.2/24", "fd77::2/64")
 		ns.Run("ip", "route", "add", "198.51.100.7", "via", "10.77.0.2")
 		ns.Run("ip", "route", "add", "2001:db8::7", "via", "fd77::2")
-		l, in := listen(t, h, api.TCP, "[::]:80"), intercept(t, h, api.TCP, api.InterceptConfig{})
+		l, in := listen(t, h, api.TCP, "[::]:80"), startIntercept(t, h, api.TCP, api.InterceptConfig{})
 		for timestamps := range 2 {
 			ns.Run("sysctl", "-w", fmt.Sprint("net.ipv4.tcp_timestamps=", timestamps))
 			for to, l := range map[string]api.Socket{"10.77.0.2:80": l, "[fd77::2]:80": l, "198.51.100.7:80": in, "[2001:db8::7]:80": in} {

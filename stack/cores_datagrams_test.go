@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
@@ -20,7 +19,7 @@ func TestCoresDeliverToTheBestSocket(t *testing.T) {
 			wildcards = append(wildcards, c.bound(k))
 		}
 		atAddress := func(core int) api.Socket {
-			s := socketOn(t, c.h.core.all[core], api.UDP)
+			s := socketOn(t, c.h.all[core], api.UDP)
 			c.do(api.Request{Kind: api.KindOption, Sock: s, Opt: api.ReuseAddr(true)})
 			c.do(api.Request{Kind: api.KindBind, Sock: s, Addr: netip.AddrPortFrom(host, 80)})
 			return s
@@ -70,26 +69,8 @@ func TestCoresDeliverToTheBestSocket(t *testing.T) {
 		mustReach("after the connected socket, the socket at the address", bound)
 		closeIt(bound)
 		mustReach("after all others, the wildcard socket", nil)
-		if n := len(c.h.core.sharedPorts.ids); n != len(wildcards) {
+		if n := len(*private[map[uint64]stack.TransportEndpointID](c.h.own.steer, "group.datagrams.ids")); n != len(wildcards) {
 			t.Errorf("the table has %d sockets", n)
 		}
 	})
-}
-
-func TestSharedPortLookupDoesNotAllocate(t *testing.T) {
-	var table sharedPorts
-	own := stack.TransportEndpointID{LocalAddress: gv.Address(host4), LocalPort: 80}
-	fromPeer := own
-	fromPeer.RemoteAddress, fromPeer.RemotePort = gv.Address(movable4), 1000
-	for core, id := range []stack.TransportEndpointID{{LocalPort: 80}, own, fromPeer} {
-		table.set(new(socket), core, id)
-	}
-	fromPeer.RemotePort++ // so that all three lookups are made
-	if n := testing.AllocsPerRun(100, func() {
-		if core, _ := table.otherCore(fromPeer, 0); core != 1 {
-			t.Errorf("the datagram is for core %d", core)
-		}
-	}); n > 0 {
-		t.Errorf("%v allocations", n)
-	}
 }

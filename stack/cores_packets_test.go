@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -52,8 +53,9 @@ func (c *testPeer) converse(d *movingDevice) {
 
 // forgetHints does what many other connections do to the hints.
 func forgetHints(h *Host) {
-	for i := range h.core.hints.slots {
-		if slot := &h.core.hints.slots[i]; slot.Load() != 0 {
+	slots := private[[1 << 14]atomic.Uint32](h.own.steer, "group.hints.slots")
+	for i := range slots {
+		if slot := &slots[i]; slot.Load() != 0 {
 			slot.Store(0)
 		}
 	}
@@ -101,7 +103,7 @@ func TestCoresCheckSYNCookies(t *testing.T) {
 			c.say(ack, "hello")
 			c.mustRead("hello")
 		}
-		if n := c.h.st.Stats().TCP.ListenOverflowSynCookieSent.Value(); n == 0 && d.Info().Queues > 1 {
+		if n := c.h.own.st.Stats().TCP.ListenOverflowSynCookieSent.Value(); n == 0 && d.Info().Queues > 1 {
 			t.Error("no cookie was sent")
 		}
 	})
@@ -207,7 +209,7 @@ func (c *testPeer) bound(core int) api.Socket {
 	if c.hostAddr.Addr().Is4() {
 		n, at = api.UDP4, "0.0.0.0:80"
 	}
-	s := socketOn(c.t, c.h.core.all[core], n)
+	s := socketOn(c.t, c.h.all[core], n)
 	c.do(api.Request{Kind: api.KindOption, Sock: s, Opt: api.ReuseAddr(true)})
 	c.do(api.Request{Kind: api.KindBind, Sock: s, Addr: netip.MustParseAddrPort(at)})
 	return s
@@ -315,14 +317,15 @@ func TestCoresBoundTheirInbox(t *testing.T) {
 	w := newWorldOn(t, 1, loopback.Config{NoGSO: true})
 	c := w.newPeer(Config{Cores: 2}, "IPv4")
 	w.settle()
-	other := c.h.core.all[1]
+	const maxInbox = 2048
+	other := c.h.all[1]
 	other.turn.Lock()
 	for range maxInbox + 10 {
 		c.send(c.datagramFrame(host4))
 		c.h.Turn()
 	}
 	other.turn.Unlock()
-	if n := c.h.Stats().Interfaces[0].Drops["rx-"+dropInboxFull]; n != 10 {
+	if n := c.h.Stats().Interfaces[0].Drops["rx-core-backlog"]; n != 10 {
 		t.Errorf("%d packets were dropped: %v", n, c.h.Stats().Interfaces[0].Drops)
 	}
 }
@@ -330,10 +333,10 @@ func TestCoresBoundTheirInbox(t *testing.T) {
 // No later turn sends what a core without a queue has held back at its close.
 func TestCoresWithoutAQueueResetAllConnections(t *testing.T) {
 	c := newWorld(t, 1).newPeer(Config{Cores: 2}, "IPv4")
-	const n = maxRelayed + 20
+	const n = 256 + 20 // more frames than may wait for another core
 	for range n {
 		c.nextPort()
-		connect := connectTo(c.h, socketOn(t, c.h.core.all[1], api.TCP), c.peerAddr.String())
+		connect := connectTo(c.h, socketOn(t, c.h.all[1], api.TCP), c.peerAddr.String())
 		c.settle()
 		c.say(syn|ack, "")
 		c.result(connect)
@@ -354,7 +357,7 @@ func TestCoresWithoutAQueueResetAllConnections(t *testing.T) {
 // coresWith returns on how many cores a stream can be bound to an address.
 func (w *world) coresWith(a netip.Addr) (n int) {
 	w.t.Helper()
-	for _, c := range w.h.allCores() {
+	for _, c := range w.h.all {
 		s := socketOn(w.t, c, api.TCP)
 		if err := call(w.t, w.h, api.Request{Kind: api.KindBind, Sock: s, Addr: netip.AddrPortFrom(a, 0)}).Err; err == nil {
 			n++
@@ -369,7 +372,7 @@ func (w *world) coresWith(a netip.Addr) (n int) {
 // mustRoute checks from which address each core sends to another network. Invalid: from none.
 func (w *world) mustRoute(to string, from netip.Addr) {
 	w.t.Helper()
-	for k, c := range w.h.allCores() {
+	for k, c := range w.h.all {
 		if r := await(w.t, w.h, connectTo(w.h, socketOn(w.t, c, api.UDP), to)); r.Local.Addr().Unmap() != from {
 			w.t.Errorf("core %d sends to %s from %v, want %v: %v", k, to, r.Local, from, r.Err)
 		}

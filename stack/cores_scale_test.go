@@ -15,7 +15,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
-	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 )
 
 // A wideDevice has more queues than a wire: each is the only one of a wire of its own.
@@ -40,7 +40,7 @@ func TestCoresShareNothingForASegment(t *testing.T) {
 			h, peers := connectEachCore(t, n)
 			before := h.Stats().Cores
 			const alone = 50
-			for k, core := range h.allCores() {
+			for k, core := range h.all {
 				done, restore := make(chan struct{}), isolate(core)
 				go func() {
 					defer close(done)
@@ -59,7 +59,7 @@ func TestCoresShareNothingForASegment(t *testing.T) {
 			defer runtime.SetMutexProfileFraction(runtime.SetMutexProfileFraction(1))
 			waitsBefore := lockWaits()
 			var all sync.WaitGroup
-			for k, core := range h.allCores() {
+			for k, core := range h.all {
 				all.Go(func() { peers[k].echoOn(core, together) })
 			}
 			all.Wait()
@@ -104,13 +104,13 @@ func connectEachCore(t *testing.T, n int) (*Host, []testPeer) {
 }
 
 // echoOn makes the host echo messages of the peer. It runs the turns of one core only.
-func (c *testPeer) echoOn(core *Host, rounds int) {
+func (c *testPeer) echoOn(core *engine, rounds int) {
 	for range rounds {
 		c.sendSegment(ack, []byte("hello"))
 		read := submit(c.h, api.Request{Kind: api.KindRead, Sock: c.s, Bufs: [][]byte{make([]byte, 5)}})
 		written := write(c.h, c.s, []byte("hello"))
-		for core.Turn(); c.deliver(); {
-			core.Turn()
+		for core.runAfterSleep(); c.deliver(); {
+			core.runAfterSleep()
 		}
 		<-read.done
 		<-written.done
@@ -132,7 +132,7 @@ func lockWaits() map[string]int64 {
 			at += path.Base(f.Function) + " < "
 		}
 		if strings.HasPrefix(at, "sync.") && strings.Contains(at, "(*Host)") && strings.Contains(at, "echoOn") &&
-			!strings.Contains(at, "sync.(*Pool)") && !strings.Contains(at, "(*accounts)") {
+			!strings.Contains(at, "sync.(*Pool)") && !strings.Contains(at, "(*Accounts)") {
 			waits[at] += r.Count
 		}
 	}
@@ -141,22 +141,24 @@ func lockWaits() map[string]int64 {
 
 // isolate takes the locks that a core shares with the others, and theirs. The core loses the search and the port manager,
 // whose lock is private to gVisor.
-func isolate(h *Host) (restore func()) {
-	locks := []*sync.Mutex{&h.peers.counts.mu, &h.memory.ledger.mu, &h.core.mu, &h.core.all[0].links[0].dev.(firstView).mu}
-	for _, c := range h.core.all {
-		if locks = append(locks, &c.core.accepting, &c.core.inbox.mu); c != h {
-			locks = append(locks, &c.turn, &c.mailbox.mu, &c.readySockets.mu)
+func isolate(e *engine) (restore func()) {
+	lock := private[sync.Mutex]
+	locks := []*sync.Mutex{lock(e.peers.counts, "mu"), lock(e.memory, "ledger.mu"), lock(e.steer, "group.bindings.mu"), lock(e.all[0].links[0].dev, "mu")}
+	for _, c := range e.all {
+		if locks = append(locks, &c.sockets.accepting, lock(c.steer, "inbox.mu")); c != e {
+			locks = append(locks, &c.turn, &c.mailbox.mu, &c.ready.mu)
 		}
 	}
 	for _, l := range locks {
 		l.Lock()
 	}
-	h.st.PortManager, h.ipWrapper.Keeps = nil, func(bridge.Arrival) bool { panic("a segment has missed its flow") }
+	ports, keeps := e.st.PortManager, e.ip.Keeps
+	e.st.PortManager, e.ip.Keeps = nil, func(iplayer.Arrival) bool { panic("a segment has missed its flow") }
 	return func() {
 		for _, l := range locks {
 			l.Unlock()
 		}
-		h.st.PortManager, h.ipWrapper.Keeps = h.core.ports, h.keepsPacket
+		e.st.PortManager, e.ip.Keeps = ports, keeps
 	}
 }
 

@@ -83,7 +83,7 @@ func TestCoresTalkToEachOther(t *testing.T) {
 				}
 
 				server := listen(t, h, api.UDP, at)
-				for k, c := range h.allCores() {
+				for k, c := range h.all {
 					client := socketOn(t, c, api.UDP)
 					succeeds(t, h, connectTo(h, client, at))
 					ok(t, h, api.Request{Kind: api.KindWrite, Sock: client, Bufs: [][]byte{{byte(k)}}})
@@ -100,17 +100,17 @@ func TestCoresTalkToEachOther(t *testing.T) {
 }
 
 // socketOn returns a socket of one core, as a LibOS of PerCore makes it.
-func socketOn(t *testing.T, core *Host, n api.Network) api.Socket {
+func socketOn(t *testing.T, core *engine, n api.Network) api.Socket {
 	t.Helper()
 	done := make(chan api.Socket, 1)
-	oneCore{core}.Submit(&api.Op{Request: api.Request{Kind: api.KindSocket, Network: n}, Done: func(op *api.Op) { done <- op.NewSock }})
+	coreTransport{&Host{all: core.all, own: core}}.Submit(&api.Op{Request: api.Request{Kind: api.KindSocket, Network: n}, Done: func(op *api.Op) { done <- op.NewSock }})
 	return <-done
 }
 
 func TestCoresIntercept(t *testing.T) {
 	forEachLayout(t, func(t *testing.T, l layout) {
 		h, peer := l.pair(t, Config{})
-		datagrams := intercept(t, h, api.UDP, api.InterceptConfig{}) // first, while no other interceptor has changed the cores
+		datagrams := startIntercept(t, h, api.UDP, api.InterceptConfig{}) // first, while no other interceptor has changed the cores
 		for i := range 16 {
 			to := []string{"198.51.100.7:53", "[2001:db8::7]:53"}[i%2]
 			out := socketOf(t, peer, api.UDP)
@@ -124,7 +124,7 @@ func TestCoresIntercept(t *testing.T) {
 				t.Errorf("%s answers %q", to, got)
 			}
 		}
-		streams := intercept(t, h, api.TCP, api.InterceptConfig{})
+		streams := startIntercept(t, h, api.TCP, api.InterceptConfig{})
 		var out, in []api.Socket
 		for i := range 16 {
 			s := socketOf(t, peer, api.TCP)
@@ -252,14 +252,14 @@ func TestCoresDialFromAPortOnce(t *testing.T) {
 		bind := func(s api.Socket) api.Request {
 			return api.Request{Kind: api.KindBind, Sock: s, Addr: netip.MustParseAddrPort("10.0.0.1:4000")}
 		}
-		first, second := socketOn(t, h.core.all[0], api.TCP), socketOn(t, h.core.all[1], api.TCP)
+		first, second := socketOn(t, h.all[0], api.TCP), socketOn(t, h.all[1], api.TCP)
 		ok(t, h, bind(first))
 		ok(t, h, bind(second))
 		succeeds(t, h, connectTo(h, first, "10.0.0.2:80"))
 		if err := await(t, h, connectTo(h, second, "10.0.0.2:80")).Err; !errors.Is(err, syscall.EADDRNOTAVAIL) {
 			t.Errorf("a second dial between the same ports: %v", err)
 		}
-		if err := call(t, h, bind(socketOn(t, h.core.all[2], api.TCP))).Err; !errors.Is(err, syscall.EADDRINUSE) {
+		if err := call(t, h, bind(socketOn(t, h.all[2], api.TCP))).Err; !errors.Is(err, syscall.EADDRINUSE) {
 			t.Errorf("a bind after the dial: %v", err)
 		}
 	})
@@ -305,7 +305,7 @@ func TestCoresClose(t *testing.T) {
 func TestCoresFailWithTheirDevice(t *testing.T) {
 	forEachLayout(t, func(t *testing.T, l layout) {
 		h, _, _, _, waiting := busyCores(t, l, testCores)
-		h.links[0].shared().Device.Close()
+		h.own.links[0].dev.Close()
 		for _, f := range waiting {
 			isDown(t, "an op that waited", await(t, h, f).Err)
 		}
@@ -354,7 +354,7 @@ func TestCoresDrainWaitsForALaterDial(t *testing.T) {
 		h, peer := layouts[0].pair(t, Config{})
 		l := listen(t, peer, api.TCP, "[::]:80")
 		dial := func(core int) api.Socket {
-			s := socketOn(t, h.core.all[core], api.TCP)
+			s := socketOn(t, h.all[core], api.TCP)
 			succeeds(t, h, connectTo(h, s, "10.0.0.2:80"))
 			succeeds(t, peer, write(peer, ok(t, peer, api.Request{Kind: api.KindAccept, Sock: l}).NewSock, []byte("unread")))
 			synctest.Wait()

@@ -170,17 +170,17 @@ func TestBatchAllocatesNoMoreThanGVisor(t *testing.T) {
 	if op.N != n || op.Err != nil {
 		t.Fatalf("%+v", op.Result)
 	}
-	to := h.net.FullAddress(ms[0].Addr, false)
+	to := h.own.net.FullAddress(ms[0].Addr, false)
 	bare := testing.AllocsPerRun(200, func() {
-		h.turn.Lock()
+		h.own.turn.Lock()
 		for i := range ms {
-			h.source, h.to = opbuf.NewSource(ms[i].Buffers), to
-			if n, err := s.(*socket).ep.Write(&h.source, tcpip.WriteOptions{To: &h.to}); n != 100 || err != nil {
+			h.own.datagrams.source, h.own.datagrams.to = opbuf.NewSource(ms[i].Buffers), to
+			if n, err := s.(*socket).kind.(*datagram).ep.Write(&h.own.datagrams.source, tcpip.WriteOptions{To: &h.own.datagrams.to}); n != 100 || err != nil {
 				t.Fatal(n, err)
 			}
 		}
-		h.flush()
-		h.turn.Unlock()
+		h.own.flush()
+		h.own.turn.Unlock()
 		drain()
 	})
 	if batch > bare {
@@ -230,13 +230,13 @@ func framesOf(t *testing.T, wire loopback.Config, at string) (frames [][]byte) {
 	h := host(t, Config{Interfaces: nil}, "h", dev, "10.0.0.1/24", "fd00::1/64")
 	ready(t, h)
 	peer := hal.MAC{2, 0, 0, 0, 0, 9}
-	h.turn.Lock()
+	h.own.turn.Lock()
 	proto := ipv4.ProtocolNumber
 	if to.Addr().Is6() {
 		proto = ipv6.ProtocolNumber
 	}
-	h.st.AddStaticNeighbor(h.links[0].id, proto, tcpip.AddrFromSlice(to.Addr().AsSlice()), tcpip.LinkAddress(peer[:]))
-	h.turn.Unlock()
+	h.own.st.AddStaticNeighbor(h.own.links[0].id, proto, tcpip.AddrFromSlice(to.Addr().AsSlice()), tcpip.LinkAddress(peer[:]))
+	h.own.turn.Unlock()
 	rx, _, err := far.Queue(0)
 	if err != nil {
 		t.Fatal(err)

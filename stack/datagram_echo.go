@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
@@ -12,25 +13,25 @@ import (
 // An echoEndpoint is the endpoint of an ICMP socket with api.EchoErrors. Other sockets pay nothing for the option.
 type echoEndpoint struct {
 	tcpip.Endpoint
-	h      *Host
+	ip     *iplayer.Wrapper
 	errors chan api.EchoError
 }
 
 // maxEchoErrors is how many errors wait for a read. As many requests can wait for one neighbour in gVisor.
 const maxEchoErrors = 256
 
-func (s *socket) setEchoErrors(on bool) {
-	switch e, isOn := s.ep.(*echoEndpoint); {
+func (d *datagram) setEchoErrors(on bool) {
+	switch e, isOn := d.ep.(*echoEndpoint); {
 	case isOn && !on:
-		s.ep = e.unwatch()
+		d.ep = e.unwatch()
 	case on && !isOn:
-		e := &echoEndpoint{s.ep, s.h, make(chan api.EchoError, maxEchoErrors)}
-		s.ep = e
-		s.h.ipWrapper.WatchEchoes(e.Endpoint, func(kind stack.TransportErrorKind, seq uint16) {
+		e := &echoEndpoint{d.ep, &d.s.e.ip, make(chan api.EchoError, maxEchoErrors)}
+		d.ep = e
+		e.ip.WatchEchoes(e.Endpoint, func(kind stack.TransportErrorKind, seq uint16) {
 			if number := gv.Unreachable(kind); number != 0 {
 				select {
 				case e.errors <- api.EchoError{Seq: seq, Err: number}:
-					s.h.readySockets.add(s)
+					d.s.wake()
 				default:
 				}
 			}
@@ -39,7 +40,7 @@ func (s *socket) setEchoErrors(on bool) {
 }
 
 func (e *echoEndpoint) unwatch() tcpip.Endpoint {
-	e.h.ipWrapper.WatchEchoes(e.Endpoint, nil)
+	e.ip.WatchEchoes(e.Endpoint, nil)
 	return e.Endpoint
 }
 

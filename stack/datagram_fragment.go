@@ -3,7 +3,6 @@ package stack
 import (
 	"net/netip"
 
-	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -15,28 +14,28 @@ import (
 // the socket has "don't fragment" set, which is its initial state, packets have no ID, and
 // a receiver would reassemble fragments of different datagrams into one. Datagrams that fit
 // every interface keep the bit, as on Linux.
-func (s *socket) allowFragments(n int) {
-	allow := n > s.h.maxUnfragmented()
-	if allow == s.fragments {
+func (d *datagram) allowFragments(n int) {
+	allow := n > d.s.e.links.maxUnfragmented()
+	if allow == d.fragments {
 		return
 	}
 	how := tcpip.PMTUDiscoveryWant
 	if allow {
 		how = tcpip.PMTUDiscoveryDont
 	}
-	if s.ep.SetSockOptInt(tcpip.MTUDiscoverOption, int(how)) == nil {
-		s.fragments = allow
+	if d.ep.SetSockOptInt(tcpip.MTUDiscoverOption, int(how)) == nil {
+		d.fragments = allow
 	}
 }
 
 // mustFragment reports whether a datagram of n bytes is longer than the MTU of its interface or its
 // path. It returns false for a datagram without a route: gVisor returns the error for that.
-func (s *socket) mustFragment(dst netip.Addr, to *tcpip.FullAddress, n int) bool {
-	nic := s.ep.Info().(*stack.TransportEndpointInfo).RegisterNICID
+func (d *datagram) mustFragment(dst netip.Addr, to *tcpip.FullAddress, n int) bool {
+	nic := d.ep.Info().(*stack.TransportEndpointInfo).RegisterNICID
 	if to != nil {
 		nic = to.NIC
 	}
-	r, err := s.h.st.FindRoute(nic, tcpip.Address{}, gv.Address(dst), gv.Protocol(dst), false)
+	r, err := d.s.e.st.FindRoute(nic, tcpip.Address{}, gv.Address(dst), gv.Protocol(dst), false)
 	if err != nil {
 		return false
 	}
@@ -46,10 +45,10 @@ func (s *socket) mustFragment(dst netip.Addr, to *tcpip.FullAddress, n int) bool
 		headers = header.IPv6MinimumSize
 	}
 	mtu := int(r.MTU()) + headers
-	if path := s.h.ipWrapper.PathMTU(s.h.st, r.RemoteAddress()); path != 0 {
+	if path := d.s.e.ip.PathMTU(d.s.e.st, r.RemoteAddress()); path != 0 {
 		mtu = min(mtu, path)
 	}
-	if s.network != api.ICMP4 && s.network != api.ICMP6 {
+	if d.isUDP() {
 		headers += header.UDPMinimumSize
 	}
 	return headers+n > mtu
@@ -57,9 +56,9 @@ func (s *socket) mustFragment(dst netip.Addr, to *tcpip.FullAddress, n int) bool
 
 // maxUnfragmented returns the longest payload of a datagram that fits one IPv4 packet on
 // every interface.
-func (h *Host) maxUnfragmented() int {
+func (ls links) maxUnfragmented() int {
 	mtu := header.IPv4MaximumPayloadSize
-	for _, i := range h.links {
+	for _, i := range ls {
 		mtu = min(mtu, int(i.bridge.MTU()))
 	}
 	return mtu - header.IPv4MinimumSize - header.UDPMinimumSize

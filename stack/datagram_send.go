@@ -1,177 +1,144 @@
 package stack
 
 import (
+	"cmp"
+	"io"
 	"net/netip"
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
+	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/checksum"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 )
 
-// The fast path of a host for sent datagrams. It is on if Host.bypassesIP is.
-//
-// A datagram is copied into a frame, behind the headers of a cached route. gVisor caches routes for connected sockets only,
-// and a connected endpoint for each peer would receive that peer's datagrams in place of the socket. The destinations behind
-// a router share one. The cache is emptied when an address or a route changes. The neighbour's entry ages as if gVisor had
-// sent the datagram.
-//
-// gVisor's endpoint sends the rest: multicast, broadcast, datagrams to the host itself or to an unresolved neighbour, those
-// with a TTL of their own, those that may need fragments, and those that would overtake others.
-// TestDatagramsEqualThoseOfEndpoint compares the frames of both paths.
+// The local address of a datagram: api.Message.Local. gVisor reports the destination of a
+// received datagram. It takes a source address for IPv6 only, so datagrams with a chosen
+// source are built here, unless the route cache can send them.
 
-// fastRoute returns the key of the cached route of a datagram, and its destination port. It returns false if gVisor has to
-// send the datagram.
-func (s *socket) fastRoute(to netip.AddrPort, from netip.Addr) (key bridge.RouteKey, port uint16, ok bool) {
-	h := s.h
-	if !h.bypassesIP || h.due.has(dueReconfigure) {
-		return key, 0, false
+// destinationOf returns the destination of a received datagram, or none if that is a group or a broadcast address.
+func (d *datagram) destinationOf(m *tcpip.ReceivableControlMessages) netip.Addr {
+	switch {
+	case m.HasIPv6PacketInfo:
+		return d.s.e.net.OwnAddress(m.IPv6PacketInfo.Addr)
+	case m.HasIPPacketInfo:
+		return d.s.e.net.OwnAddress(m.PacketInfo.LocalAddr)
 	}
-	if s.peer.IsValid() {
-		if to.IsValid() || s.ep.Readiness(0) != 0 {
-			return key, 0, false // gVisor handles an explicit address, and returns an error from an ICMP message
-		}
-		to, from = s.peer, netip.Addr{}
-	}
-	if a := to.Addr().Unmap(); !a.IsValid() || a.IsUnspecified() || s.loopback || !hasFamily(s.network, a) ||
-		h.net.CheckZone(a, syscall.ENETUNREACH) != nil || h.net.NeedsResolution(a) {
-		return key, 0, false
-	}
-	h.to = s.fullAddress(to)
-	if h.ipWrapper.PathMTU(h.st, h.to.Addr) != 0 {
-		return key, 0, false // it may have to be fragmented
-	}
-	key, ok = s.routeKey(&h.to, from)
-	return key, to.Port(), ok
+	return netip.Addr{}
 }
 
-// routeKey returns the key of the cached route of a datagram, or false if gVisor's endpoint has
-// to send it.
-func (s *socket) routeKey(to *tcpip.FullAddress, from netip.Addr) (key bridge.RouteKey, ok bool) {
-	if !s.allowsFastSend || s.fragments || to.Port == 0 || s.h.inspected {
-		return key, false
+// send sends one datagram through gVisor to an address, or to the socket's peer if to is
+// invalid. from is the source address. If from is invalid, or choosesSource returns false, gVisor
+// chooses the source address. Without an error, sent reports whether there was room.
+func (d *datagram) send(what opbuf.Source, to netip.AddrPort, from netip.Addr) (n int, sent bool, err error) {
+	e, opt, dst := d.s.e, tcpip.WriteOptions{}, d.peer.Addr()
+	if to.IsValid() {
+		dst = d.destination(to).Addr()
 	}
-	if s.localAddr.Port == 0 {
-		a, err := s.ep.GetLocalAddress()
-		if err != nil || a.Port == 0 {
-			return key, false // the endpoint chooses a port with the first datagram
+	if !e.net.MayResolve(dst) {
+		return 0, false, syscall.EHOSTUNREACH
+	}
+	if to.IsValid() {
+		if err := d.checkDestination(dst); err != nil {
+			return 0, false, err
 		}
-		s.localAddr = a
+		e.datagrams.to = d.fullAddress(d.destination(to))
+		opt.To = &e.datagrams.to
 	}
-	key = bridge.RouteKey{NIC: to.NIC, Local: s.localAddr.Addr, Remote: to.Addr}
+	if d.dontFragment && d.mustFragment(dst, opt.To, what.Len()) {
+		return 0, false, syscall.EMSGSIZE
+	}
+	d.allowFragments(what.Len())
+	if !d.choosesSource(to) {
+		from = netip.Addr{}
+	}
 	if from.IsValid() {
-		key.Local = gv.Address(from)
-	} else if key.NIC == 0 {
-		key.NIC = s.localAddr.NIC // a socket that is bound to an address sends by its interface
+		err = d.sendFrom(what, &e.datagrams.to, from)
+		return what.Len(), err == nil, err
 	}
-	return key, true
+	e.datagrams.source = what
+	k, terr := d.ep.Write(&e.datagrams.source, opt)
+	e.datagrams.source = opbuf.Source{}
+	switch terr.(type) {
+	case nil:
+		return int(k), k > 0 || what.Len() == 0, nil
+	case *tcpip.ErrWouldBlock:
+		return 0, false, nil
+	case *tcpip.ErrClosedForSend:
+		return 0, false, syscall.EPIPE
+	}
+	return 0, false, gv.Errno(terr)
 }
 
-// sendFast copies the datagram of a write from the caller's buffers into a frame of the device. It returns false if it
-// has copied nothing.
-func (s *socket) sendFast(op *api.Op) bool {
-	key, port, ok := s.fastRoute(op.Addr, netip.Addr{})
-	what := opbuf.NewSource(op.Bufs)
-	if !ok || !s.h.routeCache.Send(key, s.localAddr.Port, port, op.Bufs, what.Len()) {
-		return false
-	}
-	op.N = what.Len()
-	return true
+// choosesSource reports whether a datagram to an address can have another source address
+// than its socket.
+func (d *datagram) choosesSource(to netip.AddrPort) bool {
+	return d.isUDP() && to.IsValid() && !to.Addr().Unmap().IsMulticast()
 }
 
-// sendNextFast is sendFast for the next datagram of a batch, and for those after it that can leave in the same GSO packet.
-func (s *socket) sendNextFast(op *api.Op) bool {
-	rest := op.Batch[op.N:]
-	key, port, ok := s.fastRoute(rest[0].Addr, rest[0].Local)
-	if !ok {
-		return false
-	}
-	h, n, size := s.h, 1, opbuf.Len(rest[0].Buffers)
-	if total := 0; h.udpGSO {
-		if n, total = h.collectGSO(rest, size); n > 1 && !h.routeCache.SendBatch(key, s.localAddr.Port, port, h.scratch, n, size, total) {
-			n = 1
-		}
-		clear(h.scratch)
-	}
-	if n == 1 && !h.routeCache.Send(key, s.localAddr.Port, port, rest[0].Buffers, size) {
-		return false
-	}
-	for i := range rest[:n] {
-		rest[i].N = opbuf.Len(rest[i].Buffers)
-	}
-	op.N += n
-	return true
-}
-
-// A GSO packet has at most maxGSODatagrams datagrams, and maxGSOBytes bytes of payload.
-const (
-	maxGSODatagrams = 64
-	maxGSOBytes     = 65000
-)
-
-// collectGSO puts the buffers of the first datagrams that can leave as one GSO packet into h.scratch. It returns their
-// number and total length. They have the same addresses and the same size, except the last, which may be shorter.
-func (h *Host) collectGSO(ms []api.Message, size int) (n, total int) {
-	h.scratch = h.scratch[:0]
-	for i := range ms[:min(len(ms), maxGSODatagrams)] {
-		k := opbuf.Len(ms[i].Buffers)
-		if ms[i].Addr != ms[0].Addr || ms[i].Local != ms[0].Local || k > size || k == 0 || total+k > maxGSOBytes {
-			break
-		}
-		h.scratch = append(h.scratch, ms[i].Buffers...)
-		n, total = n+1, total+k
-		if k < size {
-			break
+// sendFrom sends a datagram with the given source address, which must be one of the host's.
+func (d *datagram) sendFrom(what opbuf.Source, to *tcpip.FullAddress, from netip.Addr) error {
+	e, network := d.s.e, gv.Protocol(from)
+	local, err := d.ep.GetLocalAddress()
+	if err == nil && local.Port == 0 {
+		if err = d.ep.Bind(tcpip.FullAddress{}); err == nil {
+			local, err = d.ep.GetLocalAddress()
 		}
 	}
-	return max(n, 1), total
-}
-
-// tryFastDatagrams is [Host.tryDirect] for a datagram socket.
-func (s *socket) tryFastDatagrams(op *api.Op) bool {
-	if s.request != nil || s.interceptor != nil || !s.h.bypassesIP {
-		return false
+	switch {
+	case err != nil:
+		return gv.Errno(err)
+	case d.shut&api.ShutWrite != 0:
+		return syscall.EPIPE
+	case what.Len() > header.UDPMaximumPacketSize-header.UDPMinimumSize:
+		return syscall.EMSGSIZE
+	case to.Port == 0:
+		return syscall.EINVAL
+	case network != gv.Protocol(gv.IP(to.Addr)):
+		return syscall.EAFNOSUPPORT
+	case e.st.CheckLocalAddress(0, network, gv.Address(from)) == 0:
+		return syscall.EADDRNOTAVAIL
 	}
-	if op.Kind == api.KindRead {
-		s.start(&s.reads, op, s.read)
-		if s.reads.Len() > 0 && s.h.deferred.datagrams.Load() {
-			s.h.ringDoorbells() // the caller has no datagram left to answer
-		}
-		return true
+	nic := to.NIC
+	if to.Addr == header.IPv4Broadcast { // as on Linux it needs no route, and leaves by the interface of its source
+		nic = e.st.CheckLocalAddress(0, network, gv.Address(from))
 	}
-	if s.writes.Len() > 0 {
-		return false
+	r, err := e.st.FindRoute(nic, gv.Address(from), to.Addr, network, false)
+	if err != nil {
+		return gv.Errno(err)
 	}
-	s.h.clock.Freeze()
-	if op.Batch == nil && !s.sendFast(op) {
-		return false
+	defer r.Release()
+	if r.IsOutboundBroadcast() && !d.ep.SocketOptions().GetBroadcast() {
+		return syscall.EACCES
 	}
-	for op.N < len(op.Batch) {
-		if !s.sendNextFast(op) {
-			return false
-		}
+	v := buffer.NewViewSize(what.Len())
+	if _, err := io.ReadFull(&what, v.AsSlice()); err != nil && err != io.EOF {
+		v.Release()
+		return err
 	}
-	op.Complete()
-	if !s.h.deferDatagrams(s) {
-		s.h.ringDoorbells()
+	sum := checksum.Checksum(v.AsSlice(), 0)
+	pkt := stack.NewPacketBuffer(stack.PacketBufferOptions{
+		ReserveHeaderBytes: header.UDPMinimumSize + int(r.MaxHeaderLength()), Payload: buffer.MakeWithView(v),
+	})
+	defer pkt.DecRef()
+	pkt.TransportProtocolNumber = udp.ProtocolNumber
+	u := header.UDP(pkt.TransportHeader().Push(header.UDPMinimumSize))
+	length := uint16(pkt.Size())
+	u.Encode(&header.UDPFields{SrcPort: local.Port, DstPort: to.Port, Length: length})
+	pseudo := r.PseudoHeaderChecksum(udp.ProtocolNumber, length)
+	if sum = ^u.CalculateChecksum(checksum.Combine(pseudo, sum)); sum == 0 {
+		sum = 0xffff // 0 means that there is no checksum (RFC 768)
 	}
-	return true
-}
-
-// ringDoorbells makes the devices send the datagrams that are in their frames.
-func (h *Host) ringDoorbells() {
-	reset(&h.deferred.datagrams)
-	if h.sendFrames() {
-		h.flush() // handles the packets that the devices have not sent
+	u.SetChecksum(sum)
+	ttl, _ := d.ep.GetSockOptInt(tcpip.IPv4TTLOption) // api.TTL sets it for IPv6 too; 0: not set
+	err = r.WritePacket(stack.NetworkHeaderParams{Protocol: udp.ProtocolNumber, TTL: cmp.Or(uint8(ttl), r.DefaultTTL()), DF: !d.fragments}, pkt)
+	if err == nil {
+		e.st.Stats().UDP.PacketsSent.Increment()
 	}
-}
-
-// sendFrames is bridge.Bridge.SendFrames for all devices.
-func (h *Host) sendFrames() (waiting bool) {
-	for _, i := range h.links {
-		waiting = i.failed == nil && i.bridge.SendFrames() || waiting
-	}
-	return waiting
+	return gv.Errno(err)
 }

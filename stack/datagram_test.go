@@ -23,7 +23,7 @@ import (
 
 // byEndpoint is how many datagrams gVisor's endpoint has sent for a socket.
 func byEndpoint(s api.Socket) uint64 {
-	return s.(*socket).ep.Stats().(*tcpip.TransportEndpointStats).PacketsSent.Value()
+	return s.(*socket).kind.(*datagram).ep.Stats().(*tcpip.TransportEndpointStats).PacketsSent.Value()
 }
 
 // Datagrams bypass gVisor's endpoint if it would only look up the route.
@@ -87,14 +87,14 @@ func TestDatagramsEqualThoseOfEndpoint(t *testing.T) {
 	h := host(t, Config{Interfaces: []Interface{left}, Routes: []Route{around}}, "h", near[1], "10.1.0.1/24", "fd01::1/64")
 	ready(t, h)
 	for _, a := range []string{"10.0.0.2", "10.1.0.2", "fd00::2", "fd01::2"} {
-		i, network := h.links[0], ipv4.ProtocolNumber
+		i, network := h.own.links[0], ipv4.ProtocolNumber
 		if strings.Contains(a, "1.0.2") || strings.Contains(a, "fd01") {
-			i = h.links[1]
+			i = h.own.links[1]
 		}
 		if strings.Contains(a, ":") {
 			network = ipv6.ProtocolNumber
 		}
-		if err := h.st.AddStaticNeighbor(i.id, network, gv.Address(netip.MustParseAddr(a)), "\x02\x00\x00\x00\x00\x09"); err != nil {
+		if err := h.own.st.AddStaticNeighbor(i.id, network, gv.Address(netip.MustParseAddr(a)), "\x02\x00\x00\x00\x00\x09"); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -112,7 +112,7 @@ func TestDatagramsEqualThoseOfEndpoint(t *testing.T) {
 					if p, err := offload.Parse(f.Data); err == nil && p.Proto == 17 {
 						clear(f.Data[p.L4 : p.L4+2])
 						clear(f.Data[p.L4+6 : p.L4+8])
-						list = append(list, fmt.Sprintf("%s: %x", h.links[i].name, f.Data))
+						list = append(list, fmt.Sprintf("%s: %x", h.own.links[i].name, f.Data))
 					}
 				}
 				rx.Release(fs[:n])
@@ -198,7 +198,7 @@ func TestCachedRoutesFollowRouters(t *testing.T) {
 	if from := write(); !second.Contains(from) {
 		t.Errorf("sent from %v; the router wants addresses of %v", from, second)
 	}
-	if err := h.withStack(func(st *stack.Stack) { st.SetRouteTable(nil) }); err != nil {
+	if err := h.own.withStack(func(st *stack.Stack) { st.SetRouteTable(nil) }); err != nil {
 		t.Fatal(err)
 	}
 	if got := call(t, h, api.Request{Kind: api.KindWrite, Sock: s, Addr: netip.MustParseAddrPort("[2001:db8::1]:7"), Bufs: [][]byte{{1}}}); got.Err == nil {
@@ -224,7 +224,7 @@ func TestDatagramsStayInOrder(t *testing.T) {
 	for i := range byte(3) {
 		ok(t, h, api.Request{Kind: api.KindWrite, Sock: s, Addr: netip.AddrPortFrom(movable4, 7), Bufs: [][]byte{{i}}})
 		w.deliver() // the station answers the request for its link address
-		h.due.add(dueReceive)
+		h.own.due.add(dueReceive)
 	}
 	w.settle()
 	if !slices.Equal(order, []byte{0, 1, 2}) || len(m.sent) != 3 {
@@ -240,7 +240,7 @@ func TestCachedRoutesEndWithTheirAddresses(t *testing.T) {
 	h := w.open(Config{}, Interface{DHCP: true})
 	w.until("a lease", time.Minute, w.isReady)
 	peer := netip.MustParseAddrPort("10.0.0.9:7")
-	if err := h.st.AddStaticNeighbor(h.links[0].id, ipv4.ProtocolNumber, gv.Address(peer.Addr()), "\x02\x00\x00\x00\x00\x09"); err != nil {
+	if err := h.own.st.AddStaticNeighbor(h.own.links[0].id, ipv4.ProtocolNumber, gv.Address(peer.Addr()), "\x02\x00\x00\x00\x00\x09"); err != nil {
 		t.Fatal(err)
 	}
 	s := listen(t, h, api.UDP4, "0.0.0.0:7")
@@ -250,7 +250,7 @@ func TestCachedRoutesEndWithTheirAddresses(t *testing.T) {
 	}
 	d.extra = []dhcpv4.Option{dhcpv4.OptSubnetMask(net.CIDRMask(16, 32))}
 	w.until("the other mask", time.Hour, func() bool { l, _ := h.Leases(); return len(l) == 1 && l[0].Addrs[0].Bits() == 16 })
-	if h.st.IsSubnetBroadcast(0, ipv4.ProtocolNumber, gv.Address(netip.MustParseAddr("10.0.0.255"))) {
+	if h.own.st.IsSubnetBroadcast(0, ipv4.ProtocolNumber, gv.Address(netip.MustParseAddr("10.0.0.255"))) {
 		t.Errorf("10.0.0.255 is still a broadcast address; %v", h.Stats().Interfaces[0].Addrs)
 	}
 }

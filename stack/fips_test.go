@@ -68,7 +68,7 @@ func TestPacketsInFIPSMode(t *testing.T) {
 					t.Errorf("the answer to flags %#x has %#x, want %#x", flags, a.TCPFlags, want)
 				}
 			}
-			if n := h.st.Stats().TCP.ListenOverflowSynCookieSent.Value(); n == 0 {
+			if n := h.own.st.Stats().TCP.ListenOverflowSynCookieSent.Value(); n == 0 {
 				t.Error("no cookie was sent")
 			}
 		})

@@ -21,7 +21,7 @@ func onWaitingPop(t *testing.T, f func(tk *connPair, h *Host, pop api.Token)) {
 		tk, _, h := newConnPair(t, Config{NoAddressCheck: true})
 		arrive()
 		pop := tk.token(tk.server.PopN(tk.far, 1))
-		if flows := h.flows.table.all(); len(flows) != 1 || flows[0].reader == nil {
+		if flows := &h.own.flows; flows.Len() != 1 || flows.Stats().Readers != 1 {
 			t.Fatal("the pop is not the reader of a flow")
 		}
 		f(tk, h, pop)
@@ -92,11 +92,11 @@ func TestWaitingPopIsCancelledOrDropped(t *testing.T) {
 				tk.must(tk.server.Cancel(pop))
 			}
 			if tk.must(tk.server.Drop(pop)); test.busy {
-				h.turn.Lock()
+				h.own.turn.Lock()
 			}
 			second, third := tk.token(tk.server.Pop(tk.far)), tk.token(tk.server.Pop(tk.far))
 			if test.busy {
-				h.leave()
+				h.own.leave()
 			}
 			tk.must(tk.server.Cancel(third))
 			tk.mustGet(third, "", syscall.ECANCELED)
@@ -109,11 +109,11 @@ func TestWaitingPopIsCancelledOrDropped(t *testing.T) {
 // A turn receives before it executes its mailbox, so bytes can overtake a cancel.
 func TestWaitingPopKeepsBytesThatOvertakeItsCancel(t *testing.T) {
 	onWaitingPop(t, func(tk *connPair, h *Host, pop api.Token) {
-		h.turn.Lock()
+		h.own.turn.Lock()
 		err := tk.server.Cancel(pop)
 		tk.send("abc")
-		h.runTurn(afterSleep)
-		h.leave()
+		h.own.runTurn(afterSleep)
+		h.own.leave()
 		tk.must(err)
 		tk.mustGet(pop, "a", nil)
 		tk.mustGet(tk.token(tk.server.Pop(tk.far)), "bc", nil)

@@ -173,9 +173,10 @@ func TestSendBufferGrowsAfterMemoryLimit(t *testing.T) {
 	if s := c.h.Stats(); s.SmallBuffers != 1 {
 		t.Fatalf("%d bytes are held, and %d buffers are small", s.Memory, s.SmallBuffers)
 	}
-	c.h.do(func() { c.h.memory.ledger.perPeer = defaultPeerMemory }) // as if other connections of the peer had ended
+	c.h.own.do(func() { *private[int](c.h.own.memory, "ledger.perPeer") = defaultPeerMemory }) // as if other connections of the peer had ended
 	roundTrips(40)
-	if s := c.h.Stats(); s.SmallBuffers != 0 || c.s.flow.WriteBuffer <= size {
-		t.Errorf("%d buffers are small, and the send buffer has %d bytes", s.SmallBuffers, c.s.flow.WriteBuffer)
+	buffer := query(t, c.h, c.s, api.WriteBuffer(0)).(api.WriteBuffer)
+	if s := c.h.Stats(); s.SmallBuffers != 0 || buffer <= size {
+		t.Errorf("%d buffers are small, and the send buffer has %d bytes", s.SmallBuffers, buffer)
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// stream returns the bytes of the peer's stream from a sequence number on.
-func stream(seq uint32, n int) []byte {
+// streamOf returns the bytes of the peer's stream from a sequence number on.
+func streamOf(seq uint32, n int) []byte {
 	b := make([]byte, n)
 	for i := range b {
 		at := seq + uint32(i)
@@ -27,7 +27,7 @@ func stream(seq uint32, n int) []byte {
 func (c *testPeer) sendStream(n, size int) {
 	for n > 0 {
 		k := min(n, size)
-		c.sendSegment(ack, stream(c.seq, k))
+		c.sendSegment(ack, streamOf(c.seq, k))
 		c.settle()
 		n -= k
 	}
@@ -38,7 +38,7 @@ func (c *testPeer) readStream(seq uint32, n int) (next uint32) {
 	c.t.Helper()
 	b := make([]byte, n)
 	r := c.result(submit(c.h, api.Request{Kind: api.KindRead, Sock: c.s, Bufs: [][]byte{b}}))
-	if !bytes.Equal(b[:r.N], stream(seq, r.N)) {
+	if !bytes.Equal(b[:r.N], streamOf(seq, r.N)) {
 		c.t.Fatalf("%d bytes from %d on are not what was sent", r.N, seq)
 	}
 	return seq + uint32(r.N)
@@ -78,10 +78,10 @@ func TestFlowsTakeGSOPackets(t *testing.T) {
 			for _, n := range []int{2000, 60_000, 30_000} {
 				b, begin := make([]byte, 20_000), c.seq
 				f := submit(c.h, api.Request{Kind: api.KindRead, Sock: c.s, Bufs: [][]byte{b}})
-				c.sendGSO(c.segment(psh|ack, stream(c.seq, n)))
+				c.sendGSO(c.segment(psh|ack, streamOf(c.seq, n)))
 				c.settle()
 				r := c.result(f)
-				if r.N != min(n, len(b)) || !bytes.Equal(b[:r.N], stream(begin, r.N)) {
+				if r.N != min(n, len(b)) || !bytes.Equal(b[:r.N], streamOf(begin, r.N)) {
 					t.Errorf("%s, frames of %d: a read of %d bytes returns %d, %v", family, chunk, n, r.N, r.Err)
 				}
 				for next := begin + uint32(r.N); next != c.seq; {
@@ -147,7 +147,7 @@ func (c *testPeer) sendRandom(dice *rand.Rand) {
 	if n <= 0 {
 		return
 	}
-	p, next := stream(c.seq, n), c.seq+uint32(n)
+	p, next := streamOf(c.seq, n), c.seq+uint32(n)
 	switch dice.IntN(50) {
 	case 0:
 	case 1:
@@ -198,7 +198,7 @@ func (r *reader) take() {
 	for len(r.reads) > 0 {
 		select {
 		case res := <-r.reads[0].done:
-			if got := (*r.bufs[0])[:res.N]; res.Err != nil || res.N == 0 || !bytes.Equal(got, stream(r.next, res.N)) {
+			if got := (*r.bufs[0])[:res.N]; res.Err != nil || res.N == 0 || !bytes.Equal(got, streamOf(r.next, res.N)) {
 				r.c.t.Fatalf("a read from %d on returns %d bytes, %v, and not what was sent", r.next, res.N, res.Err)
 			}
 			r.next += uint32(res.N)

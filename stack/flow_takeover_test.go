@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
@@ -48,12 +49,12 @@ func forEachHandshake(t *testing.T, f func(t *testing.T, c *testPeer, open func(
 // useCookies makes the host answer each SYN with a cookie.
 func (c *testPeer) useCookies() {
 	always := tcpip.TCPAlwaysUseSynCookies(true)
-	c.h.st.SetTransportProtocolOption(tcp.ProtocolNumber, &always)
+	c.h.own.st.SetTransportProtocolOption(tcp.ProtocolNumber, &always)
 }
 
 // endpoints returns how many endpoints gVisor has, without listeners.
 func (h *Host) endpoints() (n int) {
-	for _, e := range h.st.RegisteredEndpoints() {
+	for _, e := range h.own.st.RegisteredEndpoints() {
 		if ep, ok := e.(*tcp.Endpoint); ok && ep.EndpointState() != tcp.StateListen {
 			n++
 		}
@@ -100,7 +101,7 @@ func TestTakeoverGetsTheLastSegment(t *testing.T) {
 					if test.send(c); c.una != c.seq {
 						t.Errorf("before the accept %d is acknowledged, want %d", c.una, c.seq)
 					}
-					if n := c.h.st.Stats().TCP.CurrentConnected.Value(); n > 0 {
+					if n := c.h.own.st.Stats().TCP.CurrentConnected.Value(); n > 0 {
 						t.Errorf("gVisor has %d connections", n)
 					}
 					if c.accept(); test.want != "" {
@@ -206,8 +207,8 @@ func TestListenerResetsItsQueue(t *testing.T) {
 			c.listen()
 			c.say(syn, "")
 			c.say(ack, "question")
-			if end(c); c.last().flags&rst == 0 || c.last().seq != 0 || c.h.flows.table.n+len(c.h.flows.unaccepted) > 0 {
-				t.Errorf("sent %+v; %d flows are left", c.segments, c.h.flows.table.n)
+			if end(c); c.last().flags&rst == 0 || c.last().seq != 0 || c.h.own.flows.Len()+c.h.own.flows.Unaccepted().Len() > 0 {
+				t.Errorf("sent %+v; %d flows are left", c.segments, c.h.own.flows.Len())
 			}
 		})
 	}
@@ -267,7 +268,7 @@ func TestFlowsReserveTheirPort(t *testing.T) {
 		if open(); c.listener != nil {
 			c.do(api.Request{Kind: api.KindClose, Sock: c.listener})
 		}
-		c.h.st.SetPortRange(c.hostAddr.Port(), c.hostAddr.Port())
+		c.h.own.st.SetPortRange(c.hostAddr.Port(), c.hostAddr.Port())
 		check := func(when string, bind, connect error) {
 			t.Helper()
 			s := c.socket(api.ReuseAddr(false))
@@ -361,7 +362,7 @@ func TestTakeoverKeepsTheAgreement(t *testing.T) {
 		c.timestamps, c.acks, c.window = true, false, 100
 		c.pass(time.Hour)
 		open()
-		cookie, began := c.h.st.Stats().TCP.ListenOverflowSynCookieRcvd.Value() > 0, c.segments[0].TSVal
+		cookie, began := c.h.own.st.Stats().TCP.ListenOverflowSynCookieRcvd.Value() > 0, c.segments[0].TSVal
 		c.pass(time.Second)
 		c.say(ack, "")
 		c.write(13_000)
@@ -401,7 +402,7 @@ func TestTakeoverKeepsOptions(t *testing.T) {
 				t.Errorf("%T was set to %v and is %v", o, o, got)
 			}
 		}
-		if f := c.s.flow; c.last().ttl != 9 || c.end-c.una > 30_000 || f.MaxReadBuffer+f.MaxWriteBuffer > 0 {
+		if f := private[tcpconn.Conn](c.s.flow, "conn"); c.last().ttl != 9 || c.end-c.una > 30_000 || f.MaxReadBuffer+f.MaxWriteBuffer > 0 {
 			t.Errorf("TTL %d, window %d, %+v", c.last().ttl, c.end-c.una, f.Options)
 		}
 	})

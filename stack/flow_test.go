@@ -32,7 +32,7 @@ func TestFlowsAcknowledgeWhenThereIsRoom(t *testing.T) {
 		c.dev.(*stuck).is.Store(true)
 		c.say(ack, "question")
 		c.mustRead("question")
-		if c.una == c.seq || !c.h.hasBacklog.Load() {
+		if c.una == c.seq || !c.h.own.hasBacklog.Load() {
 			t.Error("the host does not wait for room")
 		}
 		c.dev.(*stuck).is.Store(false)
@@ -139,12 +139,12 @@ func TestFlowsFollowTheRouter(t *testing.T) {
 		c.listen()
 		for i := range uint32(3) {
 			router, c.mac = router.Next(), hal.MAC{2, 0, 0, 0, 1, byte(i)}
-			c.h.do(func() {
-				c.h.st.AddStaticNeighbor(c.h.links[0].id, gv.Protocol(router), gv.Address(router), tcpip.LinkAddress(c.mac[:]))
+			c.h.own.do(func() {
+				c.h.own.st.AddStaticNeighbor(c.h.own.links[0].id, gv.Protocol(router), gv.Address(router), tcpip.LinkAddress(c.mac[:]))
 				anywhere := gv.Subnet(netip.PrefixFrom(c.peerAddr.Addr(), 0).Masked())
-				c.h.st.ReplaceRoute(tcpip.Route{Destination: anywhere, Gateway: gv.Address(router), NIC: c.h.links[0].id})
-				c.h.ipWrapper.RoutesChanged(c.h.st.GetRouteTable())
-				c.h.reconfigure()
+				c.h.own.st.ReplaceRoute(tcpip.Route{Destination: anywhere, Gateway: gv.Address(router), NIC: c.h.own.links[0].id})
+				c.h.own.ip.RoutesChanged(c.h.own.st.GetRouteTable())
+				c.h.own.reconfigure()
 			})
 			if i == 0 {
 				c.connect()

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
@@ -20,7 +21,7 @@ const (
 )
 
 // Done returns a channel that is closed when the host is closed.
-func (h *Host) Done() <-chan struct{} { return h.ended }
+func (h *Host) Done() <-chan struct{} { return h.own.ended }
 
 // Close ends the host: pending ops complete with net.ErrClosed, connections are
 // reset, leases are released, and the devices are closed. When it returns, no
@@ -31,81 +32,85 @@ func (h *Host) Done() <-chan struct{} { return h.ended }
 // left are no error. A host with Config.Sim never waits.
 func (h *Host) Close() (err error) {
 	if h.closeCalled.Swap(true) {
-		<-h.ended
+		<-h.own.ended
 		return nil
 	}
-	cores := slices.Clone(h.allCores())
+	cores := slices.Clone(h.all)
 	slices.Reverse(cores) // a core may send through an earlier one, and the first has the devices
-	if h.clock.IsReal() {
+	if h.own.clock.IsReal() {
 		owes := false
-		for _, c := range cores { // all of them first, because one core's resets may enter the backlog of another
-			c.do(func() {
-				c.beginClose()
-				owes = owes || c.drain.begun || c.flows.count.Load() > 0 || c.st.Stats().TCP.CurrentConnected.Value() > 0
+		for _, e := range cores { // all of them first, because one core's resets may enter the backlog of another
+			e.do(func() {
+				e.beginClose()
+				owes = owes || e.drain.begun || e.flows.Len() > 0 || e.st.Stats().TCP.CurrentConnected.Value() > 0
 			})
 		}
-		for _, c := range cores {
-			c.do(c.closeSockets)
+		for _, e := range cores {
+			e.do(e.closeSockets)
 		}
 		err = awaitLastPackets(cores, owes)
 	}
-	for _, c := range cores {
-		err = errors.Join(err, c.stop())
+	for _, e := range cores {
+		err = errors.Join(err, e.stop())
 	}
 	return err
 }
 
 // beginClose executes the ops that were posted before Close, and makes later ones fail.
-func (h *Host) beginClose() {
-	h.runTasks()
-	h.settleTCP()
-	if h.drain.begun {
-		h.noteCutConns()
+func (e *engine) beginClose() {
+	e.runTasks()
+	e.settleTCP()
+	if e.drain.begun {
+		e.drain.noteCutConns(&e.sockets.open, &e.peers.closing)
 	}
-	h.closing = true
-	h.deferred.allowed.Store(false)
-	for _, i := range h.links {
+	e.closing = true
+	e.deferred.allowed.Store(false)
+	for _, i := range e.links {
 		i.bridge.LiftLimit() // each connection adds one reset, and admit drops the packets that would add more
 	}
 }
 
 // closeSockets closes all sockets, resets their connections and releases the leases. A connection that is over
-// is not reset (see isOver): the peer may not have read the end of the stream yet, and would
+// is not reset (see gv.IsOver): the peer may not have read the end of the stream yet, and would
 // get an error instead.
-func (h *Host) closeSockets() {
-	for s := range h.sockets.All() {
-		s.leaveAll()
-		if !s.network.Stream() || s.busy() {
-			s.reset(net.ErrClosed)
+func (e *engine) closeSockets() {
+	for s := range e.sockets.open.All() {
+		if d, ok := s.kind.(*datagram); ok {
+			d.leaveAll() // the reset would leave them in the order of a Go map
 		}
-		s.close()
+		if !s.network.Stream() || s.conn.busy() {
+			s.kind.reset(net.ErrClosed)
+		}
+		s.kind.close()
 	}
-	h.endLingers(net.ErrClosed)
-	h.flows.close(net.ErrClosed)
-	for s := range h.peers.closing.All() {
-		if s.flow == nil && s.busy() {
-			s.ep.Abort()
-			s.ep.Close() // the endpoint of an aborted stream is still open
+	for op := range e.sockets.lingers.All() {
+		op.Sock.(*socket).conn.endLinger(net.ErrClosed)
+	}
+	e.flows.Close(net.ErrClosed)
+	for s := range e.peers.closing.All() {
+		if s.conn.busy() {
+			s.conn.stream.Reset(net.ErrClosed)
+			s.conn.stream.Release() // the endpoint of an aborted connection is still open
 		}
 	}
-	for _, e := range h.st.RegisteredEndpoints() {
-		if t, ok := e.(*tcp.Endpoint); ok && !isOver(t.EndpointState()) {
+	for _, ep := range e.st.RegisteredEndpoints() {
+		if t, ok := ep.(*tcp.Endpoint); ok && !gv.IsOver(t.EndpointState()) {
 			t.Abort() // made by the program through package gvisorlink
 		}
 	}
-	h.net.Release()
+	e.net.Release()
 }
 
 // awaitLastPackets waits until the cores have sent their packets. The turns of the background pollers send them. It polls,
 // because a device does not report that it has become empty. owes selects the longer timeout, whose end is an error.
-func awaitLastPackets(cores []*Host, owes bool) error {
+func awaitLastPackets(cores []*engine, owes bool) error {
 	begin := time.Now()
 	lastUnsent := begin
 	for pause := 50 * time.Microsecond; ; pause = min(2*pause, 5*time.Millisecond) {
 		unsent, resolving := 0, false
 		for _, c := range cores {
 			c.do(func() {
-				unsent += c.unsent()
+				unsent += c.links.unsent()
 				resolving = resolving || len(c.net.Resolving()) > 0
 			})
 		}
@@ -122,59 +127,47 @@ func awaitLastPackets(cores []*Host, owes bool) error {
 	}
 }
 
-// unsent returns how many packets wait for the devices or inside of them.
-func (h *Host) unsent() (packets int) {
-	for _, i := range h.links {
-		if i.failed == nil {
-			packets += i.bridge.Unsent()
-		}
-	}
-	return packets
-}
-
 // stop ends the stack and the goroutines of a core, and closes its devices.
-func (h *Host) stop() error {
-	h.turn.Lock()
-	h.beginClose()
-	h.closed = true
-	h.shut()
-	h.turn.Unlock()
+func (e *engine) stop() error {
+	e.turn.Lock()
+	e.beginClose()
+	e.closed = true
+	e.shut()
+	e.turn.Unlock()
 
-	h.noLeader.Store(true) // from here on, the goroutine that posts an op also runs it
-	h.leaderGroup.Close()
-	h.turn.Lock()
-	for h.mailbox.count.Load() > 0 {
-		h.runTasks()
+	e.waiting.noLeader.Store(true) // from here on, the goroutine that posts an op also runs it
+	e.waiting.group.Close()
+	e.turn.Lock()
+	for e.mailbox.count.Load() > 0 {
+		e.runTasks()
 	}
-	h.turn.Unlock()
-	h.runPending()
-	err := h.sleeper.Close()
-	<-h.pollerEnded
-	h.st.Wait()
-	for _, i := range h.links {
+	e.turn.Unlock()
+	e.runPending()
+	err := e.waiting.sleeper.Close()
+	<-e.waiting.pollerEnded
+	e.st.Wait()
+	for _, i := range e.links {
 		i.bridge.Discard()
 		err = errors.Join(err, i.dev.Close())
 	}
-	h.clock.Clear()
-	close(h.ended)
+	e.clock.Clear()
+	close(e.ended)
 	return err
 }
 
 // shut closes the sockets that are still open, and the stack. It discards the packets that the devices do not take at once.
-func (h *Host) shut() {
-	if h.core != nil {
-		h.receivePassed()
-	}
-	h.closeSockets()
-	h.due.take(dueReconfigure)
-	h.settle.Settle()
-	h.settle.Close()
-	h.settle = unsettled{}
-	h.flush()
-	h.net.Close()
-	for _, i := range h.links {
+func (e *engine) shut() {
+	e.steer.Close()
+	e.closeSockets()
+	e.due.take(dueReconfigure)
+	e.settle.Settle()
+	e.settle.Close()
+	e.settle = unsettled{}
+	e.flush()
+	e.net.Close()
+	for _, i := range e.links {
 		i.bridge.Discard()
 		i.bridge.Share() // Close calls it again outside the turn
 	}
-	h.st.Close()
+	e.st.Close()
 }

@@ -505,7 +505,7 @@ func TestSYNInFragments(t *testing.T) {
 	}
 	send(0, 16, 1)
 	send(16, 20, 0)
-	testenv.WaitUntil(t, "the SYN is dropped", func() bool { return h.st.Stats().TCP.InvalidSegmentsReceived.Value() == 1 })
+	testenv.WaitUntil(t, "the SYN is dropped", func() bool { return h.own.st.Stats().TCP.InvalidSegmentsReceived.Value() == 1 })
 	if n := len(h.Stats().Conns); n != 1 {
 		t.Errorf("%d sockets, want the listener alone", n)
 	}

@@ -210,7 +210,7 @@ func TestLaptopAndVirtualMachine(t *testing.T) {
 		conns := s.connect(t, home, s.addrsIn(t, 1))
 		old = append(old, conns[0], conns[3])
 		testenv.WaitUntil(t, "the routers answer probes", func() (yes bool) {
-			s.do(func() { yes = s.Host.net.Stats(s.links[0].id).Routers == 2 })
+			s.own.do(func() { yes = s.own.net.Stats(s.own.links[0].id).Routers == 2 })
 			return yes
 		})
 	}
@@ -219,7 +219,10 @@ func TestLaptopAndVirtualMachine(t *testing.T) {
 		c.switches.Run("ip", "link", "set", "dev", s.Name(), "down", "master", "office")
 	}
 	for _, s := range laptops {
-		testenv.WaitUntil(t, "the link is down", func() (down bool) { s.do(func() { down = s.Host.net.Stats(s.links[0].id).LinkDown }); return down })
+		testenv.WaitUntil(t, "the link is down", func() (down bool) {
+			s.own.do(func() { down = s.own.net.Stats(s.own.links[0].id).LinkDown })
+			return down
+		})
 		c.switches.Run("ip", "link", "set", "dev", s.Name(), "up")
 	}
 	for _, s := range all {

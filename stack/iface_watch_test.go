@@ -56,7 +56,7 @@ func (w *world) configuration() string {
 	for _, a := range l.Addrs {
 		generated = append(generated, a.Masked())
 	}
-	onLink := slices.DeleteFunc(w.h.net.OnLink(w.h.links[0].id), func(p netip.Prefix) bool { return p.Addr().Is4() })
+	onLink := slices.DeleteFunc(w.h.own.net.OnLink(w.h.own.links[0].id), func(p netip.Prefix) bool { return p.Addr().Is4() })
 	return fmt.Sprint(leased, generated, onLink, l.DNS)
 }
 
@@ -156,7 +156,7 @@ func TestLinkComesUpLate(t *testing.T) {
 
 // gateway returns the next hop of the host's route to an address.
 func (w *world) gateway(to string) netip.Addr {
-	for _, r := range w.h.st.GetRouteTable() {
+	for _, r := range w.h.own.st.GetRouteTable() {
 		if r.Destination.Contains(gv.Address(netip.MustParseAddr(to))) {
 			return gv.IP(r.Gateway)
 		}

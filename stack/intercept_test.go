@@ -11,6 +11,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/intercept"
 )
 
 // behind returns a client, and a gateway that intercepts its connections.
@@ -26,7 +27,7 @@ func behind(t *testing.T, cfg Config) (client, gateway *Host) {
 	return client, host(t, cfg, "gateway", there, "10.0.0.2/24")
 }
 
-func intercept(t *testing.T, h *Host, n api.Network, cfg api.InterceptConfig) api.Socket {
+func startIntercept(t *testing.T, h *Host, n api.Network, cfg api.InterceptConfig) api.Socket {
 	t.Helper()
 	s := socketOf(t, h, n)
 	ok(t, h, api.Request{Kind: api.KindOption, Sock: s, Opt: cfg})
@@ -38,7 +39,7 @@ func TestInterceptedOnEachTCP(t *testing.T) {
 	for name, cfg := range map[string]Config{"ringtail": {}, "gvisor": {TCP: TCPGVisor}, "barrier": {Barrier: true}, "foreign": {Foreign: true}} {
 		t.Run(name, func(t *testing.T) {
 			client, gateway := behind(t, cfg)
-			in := intercept(t, gateway, api.TCP, api.InterceptConfig{})
+			in := startIntercept(t, gateway, api.TCP, api.InterceptConfig{})
 			out, to := socketOf(t, client, api.TCP), netip.MustParseAddrPort("198.51.100.7:80")
 			connect := submit(client, api.Request{Kind: api.KindConnect, Sock: out, Addr: to})
 			r := ok(t, gateway, api.Request{Kind: api.KindAccept, Sock: in})
@@ -57,7 +58,7 @@ func TestInterceptedOnEachTCP(t *testing.T) {
 					t.Errorf("the client reads %q", p[:n])
 				}
 			}
-			gateway.do(func() {
+			gateway.own.do(func() {
 				if f := r.NewSock.(*socket).flow; (f != nil) != (name == "ringtail") {
 					t.Errorf("the connection is a flow: %v", f != nil)
 				}
@@ -77,7 +78,7 @@ func TestBorrowedAddressHasNoListeners(t *testing.T) {
 	c.settle()
 	c.say(ack, "")
 	c.result(connect)
-	segments := c.h.st.Stats().TCP.ValidSegmentsReceived
+	segments := c.h.own.st.Stats().TCP.ValidSegmentsReceived
 	before := segments.Value()
 	c.peerAddr = netip.MustParseAddrPort("[fe80::99]:9000")
 	if c.say(syn, ""); segments.Value() != before {
@@ -88,15 +89,15 @@ func TestBorrowedAddressHasNoListeners(t *testing.T) {
 // The address of an intercepted connection is borrowed only until that ends.
 func TestInterceptedAddressIsReturned(t *testing.T) {
 	client, gateway := behind(t, Config{})
-	in := intercept(t, gateway, api.TCP, api.InterceptConfig{})
+	in := startIntercept(t, gateway, api.TCP, api.InterceptConfig{})
 	to := netip.MustParseAddrPort("198.51.100.7:80")
 	connect := submit(client, api.Request{Kind: api.KindConnect, Sock: socketOf(t, client, api.TCP), Addr: to})
 	r := ok(t, gateway, api.Request{Kind: api.KindAccept, Sock: in})
 	ok(t, gateway, api.Request{Kind: api.KindConnect, Sock: r.NewSock, Addr: r.Peer})
 	await(t, client, connect)
 	isBorrowed := func() (borrowed bool) {
-		gateway.do(func() {
-			route, err := gateway.st.FindRoute(0, gv.Address(to.Addr()), gv.Address(r.Peer.Addr()), gv.Protocol(to.Addr()), false)
+		gateway.own.do(func() {
+			route, err := gateway.own.st.FindRoute(0, gv.Address(to.Addr()), gv.Address(r.Peer.Addr()), gv.Protocol(to.Addr()), false)
 			if borrowed = err == nil; borrowed {
 				route.Release()
 			}
@@ -116,7 +117,7 @@ func TestInterceptedCount(t *testing.T) { forEachTCP(t, testInterceptedCount) }
 
 func testInterceptedCount(t *testing.T, cfg Config) {
 	client, gateway := behind(t, Config{TCP: cfg.TCP, Limits: Limits{ConnsPerPeer: 2}})
-	in := intercept(t, gateway, api.TCP, api.InterceptConfig{})
+	in := startIntercept(t, gateway, api.TCP, api.InterceptConfig{})
 	var connects []flight
 	for range 2 {
 		s := socketOf(t, client, api.TCP)
@@ -127,8 +128,8 @@ func testInterceptedCount(t *testing.T, cfg Config) {
 	if n := gateway.Stats().PeerConns; n != 2 {
 		t.Errorf("%d connections are counted", n)
 	}
-	gateway.do(func() {
-		if gateway.mayOpen(netip.MustParseAddr("10.0.0.1")) {
+	gateway.own.do(func() {
+		if gateway.own.mayOpen(netip.MustParseAddr("10.0.0.1")) {
 			t.Error("the peer may open a third connection")
 		}
 	})
@@ -185,16 +186,16 @@ func TestInterceptOnTwoInterfaces(t *testing.T) {
 	}
 	h := w.open(Config{Interfaces: []Interface{{Name: "eth1", Device: dev, Addrs: []netip.Prefix{netip.MustParsePrefix("10.1.0.1/24")}}}},
 		Interface{Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24")}})
-	intercept(t, h, api.UDP4, api.InterceptConfig{})
+	startIntercept(t, h, api.UDP4, api.InterceptConfig{})
 	datagram := udp4(netip.MustParseAddrPort("203.0.113.5:9"), netip.MustParseAddrPort("198.51.100.7:53"), []byte("?"))
 	w.send(ether(w.mac(), routerMAC, 0x0800, datagram))
 	w.settle()
-	h.do(func() { h.fail(h.links[0], syscall.ENODEV) })
-	for range heldDatagrams {
+	h.own.do(func() { h.own.fail(h.own.links[0], syscall.ENODEV) })
+	for range 16 { // as many as a request holds
 		sendFrame(t, tx, ether(dev.Info().MAC, routerMAC, 0x0800, datagram))
 	}
 	h.Drive()
-	if n := h.Stats().Interfaces[1].Drops["rx-"+dropInterceptFull]; n != 1 {
+	if n := h.Stats().Interfaces[1].Drops["rx-"+intercept.DropFull]; n != 1 {
 		t.Errorf("%d datagrams are dropped, want the last one", n)
 	}
 }
@@ -208,7 +209,7 @@ func TestFragmentToNewAddress(t *testing.T) {
 	addrs := func() []netip.Prefix { return h.Stats().Interfaces[0].Addrs }
 	w.until("an address", time.Minute, func() bool { return len(addrs()) > 0 })
 	own := addrs()[0].Addr()
-	intercept(t, h, api.UDP6, api.InterceptConfig{})
+	startIntercept(t, h, api.UDP6, api.InterceptConfig{})
 	r.off = true
 	w.until("the address has expired", time.Minute, func() bool { return len(addrs()) == 0 })
 	w.settle()

@@ -9,13 +9,14 @@ import (
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/intercept"
 	"github.com/ringtail-net/ringtail/stack/internal/netconf"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
 // A link is the data path of an interface on one core: the device, and the bridge through which the turn receives and
-// sends. Host.net has the interface's addresses and routes.
+// sends. engine.net has the interface's addresses and routes.
 type link struct {
 	id     tcpip.NICID
 	name   string
@@ -24,108 +25,135 @@ type link struct {
 	failed error // guarded by the turn
 }
 
-// mergeLimit is the longest packet, in bytes, into which received segments are merged;
-// it gets one acknowledgement. gVisor's memory for a packet is a power of two, and all
-// of it counts against the socket's buffer. 22 segments of 1448 bytes almost fill 32 KiB.
-const mergeLimit = 32 << 10
+// links are those of a core, in the order of their interfaces.
+type links []*link
 
-// addLink creates the bridge of the next interface.
-func (h *Host) addLink(cfg Config, i Interface) (netconf.Link, error) {
-	merge := mergeLimit
-	if h.flows.on {
-		merge = 0 // gVisor gets no payload
-	}
-	opt := bridge.Options{
-		MTU: i.MTU, Backlog: cfg.Limits.Backlog, Merge: merge, Settle: h.settleTCP, Serial: h.bypassesIP && !h.inspected,
-		Warn: h.log.Warn, Admit: h.admit, Reasons: []string{dropClosed, dropConnections, dropUnresolved, dropNotIntercepted, dropInterceptFull},
-	}
-	if index := len(h.links); h.core != nil {
-		opt.Share = func(p *offload.Headers, chain []hal.Frame) bool { return h.shareFrame(index, p, chain) }
-		opt.Reasons = append(opt.Reasons, dropInboxFull)
-	}
-	br, err := bridge.New(i.Device, opt)
-	if err != nil {
-		return netconf.Link{}, err
-	}
-	if h.flows.on {
-		br.SetFlows(&h.flows)
-	}
-	if h.bypassesIP {
-		br.SetDatagramReads(&h.datagrams)
-	}
-	br.CountFragments(h.st)
-	h.udpGSO = h.udpGSO || i.Device.Info().TxOffloads&hal.USO != 0
-	id := tcpip.NICID(gv.Loopback + 1 + len(h.links))
-	h.links = append(h.links, &link{id: id, name: i.Name, dev: i.Device, bridge: br})
-	if cfg.Foreign {
-		return netconf.Link{Bridge: br, Endpoint: foreignBridge{br, h}}, nil
-	}
-	return netconf.Link{Bridge: br}, nil
-}
-
-// linkOf returns the link of an interface, or nil.
-func (h *Host) linkOf(id tcpip.NICID) *link {
-	for _, i := range h.links {
-		if i.id == id {
-			return i
+// of returns the link of an interface, or nil.
+func (ls links) of(id tcpip.NICID) *link {
+	for _, l := range ls {
+		if l.id == id {
+			return l
 		}
 	}
 	return nil
 }
 
 // bridgeOf returns the bridge of an interface, or nil if it has no working device.
-func (h *Host) bridgeOf(id tcpip.NICID) *bridge.Bridge {
-	if i := h.linkOf(id); i != nil && i.failed == nil {
-		return i.bridge
+func (ls links) bridgeOf(id tcpip.NICID) *bridge.Bridge {
+	if l := ls.of(id); l != nil && l.failed == nil {
+		return l.bridge
 	}
 	return nil
+}
+
+// isCongested reports whether a device is congested (bridge.Bridge.Congested), so that no new send may start. Callers check
+// before each send, because any of them may exceed the limit. A short write that tryDirect executes checks only its own device.
+func (ls links) isCongested() bool {
+	for _, l := range ls {
+		if l.failed == nil && l.bridge.Congested() {
+			return true
+		}
+	}
+	return false
+}
+
+// sendFrames is bridge.Bridge.SendFrames for all devices.
+func (ls links) sendFrames() (waiting bool) {
+	for _, i := range ls {
+		waiting = i.failed == nil && i.bridge.SendFrames() || waiting
+	}
+	return waiting
+}
+
+// unsent returns how many packets wait for the devices or inside of them.
+func (ls links) unsent() (packets int) {
+	for _, i := range ls {
+		if i.failed == nil {
+			packets += i.bridge.Unsent()
+		}
+	}
+	return packets
+}
+
+// mergeLimit is the longest packet, in bytes, into which received segments are merged;
+// it gets one acknowledgement. gVisor's memory for a packet is a power of two, and all
+// of it counts against the socket's buffer. 22 segments of 1448 bytes almost fill 32 KiB.
+const mergeLimit = 32 << 10
+
+// addLink creates the bridge of the next interface.
+func (e *engine) addLink(i Interface) (netconf.Link, error) {
+	cfg := &e.cfg
+	merge := mergeLimit
+	if e.mode.ownTCP {
+		merge = 0 // gVisor gets no payload
+	}
+	opt := bridge.Options{
+		MTU: i.MTU, Backlog: cfg.Limits.Backlog, Merge: merge, Settle: e.settleTCP, Serial: e.mode.bypassesIP && !e.mode.inspected,
+		Warn: e.cfg.Logger.Warn, Admit: e.admit, Reasons: []string{dropClosed, dropConnections, dropUnresolved, intercept.DropNotIntercepted, intercept.DropFull},
+	}
+	br, err := e.steer.NewBridge(i.Device, opt)
+	if err != nil {
+		return netconf.Link{}, err
+	}
+	if e.mode.ownTCP {
+		br.SetFlows(&e.flows)
+	}
+	if e.mode.bypassesIP {
+		br.SetDatagramReads(&e.datagrams)
+	}
+	br.CountFragments(e.st)
+	e.datagrams.gso = e.datagrams.gso || i.Device.Info().TxOffloads&hal.USO != 0
+	id := tcpip.NICID(gv.Loopback + 1 + len(e.links))
+	e.links = append(e.links, &link{id: id, name: i.Name, dev: i.Device, bridge: br})
+	if cfg.Foreign {
+		return netconf.Link{Bridge: br, Endpoint: foreignBridge{br, e}}, nil
+	}
+	return netconf.Link{Bridge: br}, nil
 }
 
 // fail records and logs that a device has failed. The host does not use the device again,
 // and connections over it will time out. If no device is left, fail ends all connections at
 // once. fail also closes the device: frames that it still holds are not received any more,
 // and its descriptor would wake the sleeper for ever.
-func (h *Host) fail(i *link, err error) {
+func (e *engine) fail(i *link, err error) {
 	if i.failed != nil {
 		return
 	}
-	if h.core != nil {
-		err = i.shared().firstError(err)
-	}
+	err = e.steer.Fail(i.id, err)
 	i.failed = err
-	h.net.Fail(i.id, err)
-	h.onOtherCores(func(c *Host) { c.fail(c.linkOf(i.id), err) })
-	h.routeCache.InvalidateNeighbors()
+	e.net.Fail(i.id, err)
+	e.onOtherCores(func(c *engine) { c.fail(c.links.of(i.id), err) })
+	e.routeCache.InvalidateNeighbors()
 	if closing := i.dev.Close(); closing != nil {
-		h.log.Warn("failed device", "host", h.name, "interface", i.name, "err", closing)
+		e.cfg.Logger.Warn("failed device", "host", e.cfg.Name, "interface", i.name, "err", closing)
 	}
-	if !h.isSecondary() {
-		h.log.Error("device failed", "host", h.name, "interface", i.name, "err", err)
+	if e.index == 0 {
+		e.cfg.Logger.Error("device failed", "host", e.cfg.Name, "interface", i.name, "err", err)
 	}
-	if !slices.ContainsFunc(h.links, func(i *link) bool { return i.failed == nil }) {
-		h.down = fmt.Errorf("%w: %w", syscall.ENETDOWN, err) // drivers' errors name the device
-		h.abort(h.down)
+	if !slices.ContainsFunc(e.links, func(i *link) bool { return i.failed == nil }) {
+		e.down = fmt.Errorf("%w: %w", syscall.ENETDOWN, err) // drivers' errors name the device
+		e.abort(e.down)
 	}
 }
 
 // admit checks a received packet against the host's limits. The bridge calls it for every
 // packet that is meant for gVisor. If it returns a reason, the bridge drops the packet and counts
 // it under that.
-func (h *Host) admit(p *offload.Headers) (drop string) {
+func (e *engine) admit(p *offload.Headers) (drop string) {
 	if p.Version == 0 {
 		return "" // ARP resolves next hops and needs none
 	}
-	if h.closing && !isDiscovery(p) {
+	if e.closing && !isDiscovery(p) {
 		return dropClosed // replies would keep the devices busy, and Close waits until they are idle
 	}
-	h.limitArriving(p)
+	e.endpoints.Arriving(p)
 	isSYN := p.Proto == uint8(header.TCPProtocolNumber) && p.TCPFlags&(flagSYN|flagACK) == flagSYN
-	if isSYN && !p.Fragment && !h.mayOpen(p.Src) && !h.net.IsForwarded(p.Dst) {
+	if isSYN && !p.Fragment && !e.mayOpen(p.Src) && !e.net.IsForwarded(p.Dst) {
 		return dropConnections
 	}
 	// A reply would need a next hop. Neighbour discovery is always admitted,
 	// because it resolves next hops.
-	if !isDiscovery(p) && !h.net.MayResolve(p.Src) {
+	if !isDiscovery(p) && !e.net.MayResolve(p.Src) {
 		return dropUnresolved
 	}
 	return ""
@@ -140,7 +168,7 @@ func isDiscovery(p *offload.Headers) bool {
 // The drop reasons of admit.
 const (
 	dropClosed      = "closed"
-	dropConnections = "connection-limit"
+	dropConnections = intercept.DropConnections
 	dropUnresolved  = "unresolved-next-hops"
 )
 
@@ -149,20 +177,20 @@ const (
 	flagACK = uint8(header.TCPFlagAck)
 )
 
-// linkStats returns the statistics of an interface, without its neighbours. The caller holds the turn.
-func (h *Host) linkStats(i *link) InterfaceStats {
-	info, st, conf := i.dev.Info(), hal.StatsOf(i.dev), h.net.Stats(i.id)
+// stats returns the statistics of an interface, without its neighbours. The caller holds the turn.
+func (l *link) stats(conf netconf.Stats) InterfaceStats {
+	info, st := l.dev.Info(), hal.StatsOf(l.dev)
 	s := InterfaceStats{
-		Name: i.name, Addrs: conf.Addrs, Driver: info.Driver, Mode: info.Mode, MAC: info.MAC.String(),
-		MTU: int(i.bridge.MTU()), Link: info.Link.String(),
+		Name: l.name, Addrs: conf.Addrs, Driver: info.Driver, Mode: info.Mode, MAC: info.MAC.String(),
+		MTU: int(l.bridge.MTU()), Link: info.Link.String(),
 		RxPackets: st.RxPackets, RxBytes: st.RxBytes, TxPackets: st.TxPackets, TxBytes: st.TxBytes, RxBlank: st.RxBlank,
-		Drops: i.bridge.Drops(), Backlog: i.bridge.Backlog(), Peers: st.Peers, DHCP: (*DHCPStats)(conf.DHCP),
+		Drops: l.bridge.Drops(), Backlog: l.bridge.Backlog(), Peers: st.Peers, DHCP: (*DHCPStats)(conf.DHCP),
 	}
 	for reason, n := range st.Drops {
 		s.Drops[reason] += n
 	}
-	if i.failed != nil {
-		s.Failure = i.failed.Error()
+	if l.failed != nil {
+		s.Failure = l.failed.Error()
 	}
 	return s
 }

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
+	"reflect"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -370,7 +372,20 @@ func sum(init uint16, b []byte) uint16 {
 
 // newestSocket returns the open socket that was made last.
 func (h *Host) newestSocket() (newest *socket) {
-	for newest = range h.sockets.All() {
+	for newest = range h.own.sockets.open.All() {
 	}
 	return newest
+}
+
+// awaitTurn waits for the end of a turn that another goroutine runs, and then runs pending work.
+func (h *Host) awaitTurn() { h.own.inTurn(func() {}) }
+
+// private returns a pointer to a field of a part, by a path of names such as "ledger.mu". It is for the few tests that have to
+// take a part's lock or see its state, so that the parts export nothing for tests.
+func private[T any](part any, path string) *T {
+	v := reflect.ValueOf(part)
+	for name := range strings.SplitSeq(path, ".") {
+		v = reflect.Indirect(v).FieldByName(name)
+	}
+	return reflect.NewAt(v.Type(), v.Addr().UnsafePointer()).Interface().(*T)
 }

@@ -56,7 +56,7 @@ func testSegmentsAreMerged(t *testing.T, at string, chunk int) {
 	if !bytes.Equal(<-got, sent) {
 		t.Error("other bytes arrived than were sent")
 	}
-	frames, segments := hal.StatsOf(b.links[0].dev).RxPackets, b.Stats().TCP.SegmentsIn
+	frames, segments := hal.StatsOf(b.own.links[0].dev).RxPackets, b.Stats().TCP.SegmentsIn
 	if frames < 4*segments {
 		t.Errorf("%d frames reached TCP as %d segments", frames, segments)
 	}
@@ -74,7 +74,7 @@ func testSegmentsAreMerged(t *testing.T, at string, chunk int) {
 func checkRetransmits(t *testing.T, a, b *Host) {
 	t.Helper()
 	const closed = 4 // how often the window may close; no counter has it
-	if n, full := a.Stats().TCP.Retransmits, b.st.Stats().DroppedPackets.Value(); n > full+closed {
+	if n, full := a.Stats().TCP.Retransmits, b.own.st.Stats().DroppedPackets.Value(); n > full+closed {
 		t.Errorf("%d retransmissions over a wire that loses nothing, %d for want of memory", n, full)
 	}
 }
@@ -139,7 +139,7 @@ func testRouterDoesNotMerge(t *testing.T, at string, wire loopback.Config, later
 	right := Interface{Name: "right", Device: rb, Addrs: []netip.Prefix{prefix("10.0.1.254/24"), prefix("fd00:1::254/64")}}
 	r := host(t, Config{Forward: !later, Interfaces: []Interface{right}}, "router", ra, "10.0.0.254/24", "fd00::254/64")
 	if later {
-		if err := r.withStack(func(st *stack.Stack) {
+		if err := r.own.withStack(func(st *stack.Stack) {
 			err = errors.Join(gv.Errno(st.SetForwardingDefaultAndAllNICs(ipv4.ProtocolNumber, true)),
 				gv.Errno(st.SetForwardingDefaultAndAllNICs(ipv6.ProtocolNumber, true)))
 		}); err != nil {

@@ -1,39 +1,35 @@
 package stack
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"net"
 	"net/netip"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
-	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/netconf"
 	"gvisor.dev/gvisor/pkg/tcpip"
-	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
 // This file joins a core to its netconf.Manager, which owns the addresses, routes and neighbours.
 
-// newNetwork creates h.net. first is the host's first core, or nil if h is that core.
-func (h *Host) newNetwork(cfg Config, first *Host) (err error) {
+// newNetwork creates e.net.
+func (e *engine) newNetwork() (err error) {
+	cfg := &e.cfg
 	c := netconf.Config{
-		Name: cfg.Name, Log: cfg.Logger, Clock: h.clock, IP: &h.ipWrapper, MaxNeighbors: cfg.Limits.Neighbors,
+		Name: cfg.Name, Log: cfg.Logger, Clock: e.clock, IP: &e.ip, MaxNeighbors: cfg.Limits.Neighbors,
 		Forward: cfg.Forward, Foreign: cfg.Foreign, NoAddressCheck: cfg.NoAddressCheck, Simulated: cfg.Sim != nil,
 		Routes: convertAll(cfg.Routes, func(r Route) netconf.Route { return netconf.Route(r) }),
 	}
 	if cfg.Name != defaultName {
 		c.DHCPHostName = cfg.Name
 	}
-	if first != nil {
-		c.First = first.net
+	if e.index > 0 {
+		c.First = e.all[0].net
 	}
 	for _, i := range cfg.Interfaces {
 		c.Interfaces = append(c.Interfaces, netconf.Interface{
@@ -41,7 +37,7 @@ func (h *Host) newNetwork(cfg Config, first *Host) (err error) {
 			Neighbors: convertAll(i.Neighbors, func(n Neighbor) netconf.StaticNeighbor { return netconf.StaticNeighbor(n) }),
 		})
 	}
-	if h.net, err = netconf.New(c, netEvents{h}); err != nil {
+	if e.net, err = netconf.New(c, netEvents{e}); err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	return nil
@@ -59,37 +55,38 @@ func convertAll[From, To any](list []From, convert func(From) To) []To {
 	return out
 }
 
-// startNetwork creates the links, and starts h.net on them.
-func (h *Host) startNetwork(cfg Config) (err error) {
+// startNetwork creates the links, and starts e.net on them.
+func (e *engine) startNetwork() (err error) {
+	cfg := &e.cfg
 	links := make([]netconf.Link, len(cfg.Interfaces))
 	for n, i := range cfg.Interfaces {
-		if links[n], err = h.addLink(cfg, i); err != nil {
+		if links[n], err = e.addLink(i); err != nil {
 			return fmt.Errorf("interface %s: %w", i.Name, err)
 		}
 	}
-	return h.net.Start(h.st, links)
+	return e.net.Start(e.st, links)
 }
 
 // netEvents implements netconf.Events for a core.
-type netEvents struct{ h *Host }
+type netEvents struct{ e *engine }
 
-func (e netEvents) Dirty()                   { e.h.due.add(dueReconfigure) }
-func (e netEvents) DropRoutes()              { e.h.routeCache.Clear() }
-func (e netEvents) AddressLost(a netip.Addr) { e.h.abortConnections(a) }
+func (v netEvents) Dirty()                   { v.e.due.add(dueReconfigure) }
+func (v netEvents) DropRoutes()              { v.e.routeCache.Clear() }
+func (v netEvents) AddressLost(a netip.Addr) { v.e.abortConnections(a) }
 
-func (e netEvents) NeighborChanged() {
-	if e.h.inline { // otherwise no header is cached, and the caller may be a goroutine of gVisor
-		e.h.flows.invalidate()
-		e.h.routeCache.InvalidateNeighbors()
+func (v netEvents) NeighborChanged() {
+	if v.e.mode.inline { // otherwise no header is cached, and the caller may be a goroutine of gVisor
+		v.e.flows.Invalidate()
+		v.e.routeCache.InvalidateNeighbors()
 	}
 }
 
-func (e netEvents) Moved(nic tcpip.NICID) {
-	e.h.onOtherCores(func(c *Host) { c.net.ForgetNeighbors(nic) })
+func (v netEvents) Moved(nic tcpip.NICID) {
+	v.e.onOtherCores(func(c *engine) { c.net.ForgetNeighbors(nic) })
 }
 
-func (e netEvents) Share(s *netconf.State) {
-	e.h.onOtherCores(func(c *Host) {
+func (v netEvents) Share(s *netconf.State) {
+	v.e.onOtherCores(func(c *engine) {
 		if !c.closed {
 			c.net.Follow(s)
 			c.reconfigure()
@@ -99,47 +96,32 @@ func (e netEvents) Share(s *netconf.State) {
 
 // reconfigure applies the changes of addresses, routes and leases, and invalidates what the core has derived from the old
 // configuration. It is called within the turn, with no lock of gVisor held.
-func (h *Host) reconfigure() {
-	mtuShrank := h.net.Apply()
-	h.routeCache.Clear()
-	h.flows.invalidate()
-	if h.intercepts.transit != nil {
-		h.intercepts.transit.Renew()
+func (e *engine) reconfigure() {
+	mtuShrank := e.net.Apply()
+	e.routeCache.Clear()
+	e.flows.Invalidate()
+	if e.intercepts != nil {
+		e.intercepts.Transit().Renew()
 	}
 	if mtuShrank {
-		h.shrinkConnections()
+		e.endpoints.ShrinkSegments() // flows read the MTU with their route
 	}
-	if !h.inspected || h.bypassesIP {
-		for _, l := range h.links {
-			l.bridge.StartEarlyDemux(h.st, l.id, h.net.OnLink(l.id), !h.inspected)
+	if !e.mode.inspected || e.mode.bypassesIP {
+		for _, l := range e.links {
+			l.bridge.StartEarlyDemux(e.st, l.id, e.net.OnLink(l.id), !e.mode.inspected)
 		}
 	}
-}
-
-// shrinkConnections reduces the segment size of open connections after the MTU of an interface has shrunk. gVisor
-// reads the MTU when a connection begins, and changes it later only for an ICMP message. Flows read it with their route.
-func (h *Host) shrinkConnections() {
-	h.memory.endpoints.all.Walk().InTurns(h.clock, func(c *endpointConn) {
-		if hasEnded(c.ep) {
-			return
-		}
-		nic, local, remote := c.ep.Info().(*stack.TransportEndpointInfo).RegisterNICID, c.id.LocalAddress, c.id.RemoteAddress
-		if r, err := h.st.FindRoute(nic, local, remote, gv.Protocol(gv.IP(remote)), false); err == nil {
-			c.ep.HandleError(packetTooBig(r.MTU()), nil)
-			r.Release()
-		}
-	}, nil)
 }
 
 // abortConnections ends the TCP connections of an address that belongs to a network which the host has left. They
 // could only time out, and a client would wait that long before it connects again.
-func (h *Host) abortConnections(local netip.Addr) {
-	if !h.isSecondary() {
-		h.onOtherCores(func(c *Host) { c.abortConnections(local) })
+func (e *engine) abortConnections(local netip.Addr) {
+	if e.index == 0 {
+		e.onOtherCores(func(c *engine) { c.abortConnections(local) })
 	}
 	err := fmt.Errorf("%w: the host has moved to a network where it does not have the address %v", syscall.ECONNABORTED, local)
-	h.sockets.Walk().InTurns(h.clock, func(s *socket) {
-		if s.network.Stream() && (s.connected || s.dialed) && s.failure == nil && gv.IP(s.localAddress().Addr).Unmap() == local {
+	e.sockets.open.Walk().InTurns(e.clock, func(s *socket) {
+		if c := &s.conn; (c.connected || c.dialed) && s.failure == nil && gv.IP(c.stream.LocalAddress().Addr) == local {
 			s.abort(err)
 		}
 	}, nil)
@@ -151,30 +133,28 @@ func (h *Host) abortConnections(local netip.Addr) {
 // network. It fails if another host has one of the addresses. If ctx ends before, the
 // error wraps that of ctx and lists what is missing and why.
 func (h *Host) Ready(ctx context.Context) error {
-	if h.core != nil {
-		defer h.inTurn(func() {}) // the turn that has found the host ready gives the addresses to the other cores
+	if len(h.all) > 1 {
+		defer h.own.inTurn(func() {}) // the turn that has found the host ready gives the addresses to the other cores
 	}
 	select {
-	case <-h.net.Ready(): // checked first: if ctx has ended, Ready returns the present state
-		return h.net.Err()
+	case <-h.own.net.Ready(): // checked first: if ctx has ended, Ready returns the present state
+		return h.own.net.Err()
 	default:
 	}
 	select {
-	case <-h.net.Ready():
-		return h.net.Err()
-	case <-h.ended:
+	case <-h.own.net.Ready():
+		return h.own.net.Err()
+	case <-h.own.ended:
 		return net.ErrClosed
 	case <-ctx.Done():
-		return h.unready(ctx.Err())
+		return unready(h.own, ctx.Err())
 	}
 }
 
 // unready returns err with the pending requirements.
-func (h *Host) unready(err error) error {
-	h.turn.Lock()
-	defer h.runPending()
-	defer h.turn.Unlock()
-	missing := h.net.Pending()
+func unready(e *engine, err error) error {
+	var missing []string
+	e.inTurn(func() { missing = e.net.Pending() })
 	if missing == nil {
 		return err
 	}
@@ -222,7 +202,7 @@ type Lease struct {
 //		<-changed
 //	}
 func (h *Host) Leases() ([]Lease, <-chan struct{}) {
-	list, changed := h.net.Leases()
+	list, changed := h.own.net.Leases()
 	return convertAll(list, func(l netconf.Lease) Lease { return Lease(l) }), changed
 }
 
@@ -248,119 +228,8 @@ type DHCPStats struct {
 // Advertise fails without such a prefix, if the host advertises already, or if it is closed.
 func (h *Host) Advertise() (stop func(), err error) {
 	var end func()
-	if h.do(func() { end, err = h.net.Advertise() }); err != nil {
+	if h.own.do(func() { end, err = h.own.net.Advertise() }); err != nil {
 		return nil, err
 	}
-	return sync.OnceFunc(func() { h.do(end) }), nil
-}
-
-// A membership is a multicast group that a socket has joined on an interface.
-type membership struct {
-	nic   tcpip.NICID
-	group netip.Addr
-}
-
-// membership executes api.KindJoin and api.KindLeave. The zone of the group's
-// address names the interface; without a zone it is the first one.
-func (s *socket) membership(op *api.Op) error {
-	if s.network.Stream() {
-		return syscall.EPROTO
-	}
-	group := op.Addr.Addr().Unmap()
-	if !group.IsMulticast() {
-		return syscall.EINVAL
-	}
-	unknownZone := syscall.ENODEV
-	if op.Kind == api.KindLeave {
-		unknownZone = syscall.EADDRNOTAVAIL // the socket is not a member there
-	}
-	nic, err := s.h.net.Zone(group, unknownZone)
-	if err != nil {
-		return err
-	}
-	m := membership{nic, group.WithZone("")}
-	opt := tcpip.MembershipOption{NIC: nic, MulticastAddr: gv.Address(group)}
-	if op.Kind == api.KindLeave {
-		o := tcpip.RemoveMembershipOption(opt)
-		if err := s.ep.SetSockOpt(&o); err != nil {
-			return gv.Errno(err)
-		}
-		leave := s.joined[m]
-		delete(s.joined, m)
-		return leave()
-	}
-	// The device gets the group first: SetSockOpt sends a membership report, and packets
-	// to the group may arrive right after the report.
-	leave, err := s.h.net.Join(nic, m.group)
-	if err != nil {
-		return err
-	}
-	o := tcpip.AddMembershipOption(opt)
-	if err := s.ep.SetSockOpt(&o); err != nil {
-		leave()
-		return gv.Errno(err)
-	}
-	if s.joined == nil {
-		s.joined = map[membership]func() error{}
-	}
-	s.joined[m] = leave
-	return nil
-}
-
-// leaveAll ends the memberships of a socket that is being closed, in the order of their
-// interfaces and addresses. gVisor's close would end them in the order of a Go map, and in
-// a simulation the reports would differ from run to run.
-func (s *socket) leaveAll() {
-	if s.network.Stream() {
-		return
-	}
-	all := slices.SortedFunc(maps.Keys(s.joined), func(a, b membership) int {
-		return cmp.Or(cmp.Compare(a.nic, b.nic), a.group.Compare(b.group))
-	})
-	for _, m := range all {
-		o := tcpip.RemoveMembershipOption{NIC: m.nic, MulticastAddr: gv.Address(m.group)}
-		s.ep.SetSockOpt(&o) // fails if the endpoint is closed already, which has ended the membership
-		s.joined[m]()
-	}
-	s.joined = nil
-}
-
-// fullAddress converts an address that the socket binds to or sends to.
-func (s *socket) fullAddress(ap netip.AddrPort) tcpip.FullAddress {
-	return s.h.net.FullAddress(ap, s.network == api.TCP || s.network == api.UDP)
-}
-
-// destination returns the destination for an address. The unspecified address means
-// this host, as on Linux: the address that the socket is bound to, or loopback's.
-func (s *socket) destination(to netip.AddrPort) netip.AddrPort {
-	ip, port := to.Addr().Unmap(), to.Port()
-	if !ip.IsUnspecified() {
-		return to
-	}
-	if a, err := s.ep.GetLocalAddress(); err == nil {
-		if own := gv.IP(a.Addr); own.IsValid() && !own.IsUnspecified() && own.Is4() == ip.Is4() {
-			return netip.AddrPortFrom(own, port)
-		}
-	}
-	if ip.Is4() {
-		return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), port)
-	}
-	return netip.AddrPortFrom(netip.IPv6Loopback(), port)
-}
-
-// leavesLoopback reports whether the socket is bound to a loopback address and ip is not
-// the host's: no packet leaves a host with such a source (RFC 1122, section 3.2.1.3).
-func (s *socket) leavesLoopback(ip netip.Addr) bool {
-	return s.loopback && ip.IsValid() && !ip.Unmap().IsLoopback() && s.h.st.CheckLocalAddress(0, gv.Protocol(ip), gv.Address(ip)) == 0
-}
-
-// hasFamily reports whether a socket of n can be bound to a, or send to it.
-func hasFamily(n api.Network, a netip.Addr) bool {
-	switch n {
-	case api.TCP4, api.UDP4, api.ICMP4:
-		return a.Unmap().Is4()
-	case api.TCP6, api.UDP6, api.ICMP6:
-		return !a.Unmap().Is4()
-	}
-	return true
+	return sync.OnceFunc(func() { h.own.do(end) }), nil
 }

@@ -67,7 +67,7 @@ func TestMailbox(t *testing.T) {
 			posted++
 			m.post(task{op: op})
 		}
-		for _, got := range m.take(nil, rnd.IntN(200)) {
+		for _, got := range m.take(rnd.IntN(200)) {
 			if got.op.Seq != taken {
 				t.Fatalf("task %d was taken instead of %d", got.op.Seq, taken)
 			}
@@ -77,7 +77,7 @@ func TestMailbox(t *testing.T) {
 			t.Fatalf("%d tasks are left of %d", n, posted-taken)
 		}
 	}
-	for len(m.take(nil, turnTasks)) > 0 {
+	for len(m.take(turnTasks)) > 0 {
 	}
 	for i, left := range m.tasks[:cap(m.tasks)] {
 		if left.op != nil {
@@ -95,9 +95,9 @@ func TestMailboxOfMany(t *testing.T) {
 		m.post(task{})
 	}
 	mustFinish(t, "taking", func() {
-		taken, into := 0, make([]task, 0, turnTasks)
+		taken := 0
 		for m.count.Load() > 0 {
-			taken += len(m.take(into, turnTasks))
+			taken += len(m.take(turnTasks))
 		}
 		if taken != count {
 			t.Errorf("%d of %d tasks were taken", taken, count)

@@ -45,7 +45,11 @@ func matchPaths(t *testing.T, cfg Config, seed uint64, frames int) (same, ok boo
 	fast, slow := newRecordingHost(t, cfg, seed), newRecordingHost(t, cfg, seed)
 	defer fast.h.Close()
 	defer slow.h.Close()
-	if err := slow.h.withStack(func(*stack.Stack) { slow.h.flows.on = fast.h.flows.on }); err != nil {
+	keepTCP := func(*stack.Stack) {
+		e, own := slow.h.own, fast.h.own.mode.ownTCP
+		e.mode.ownTCP, *private[bool](&e.flows, "takeover.on"), *private[bool](&e.endpoints, "on") = own, own, !own
+	}
+	if err := slow.h.own.withStack(keepTCP); err != nil {
 		t.Fatal(err)
 	}
 	g := newFrames(seed, fast.mac())

@@ -33,23 +33,19 @@ func newCrowd(t *testing.T, cfg Config) *crowd {
 }
 
 func (c *crowd) visits() int {
-	h, blocked := c.h, 0
-	for _, l := range h.flows.blocked.lines {
-		blocked += l.Visits()
-	}
-	return blocked + h.sockets.Visits() + h.sockets.unconnected.Visits() + h.peers.closing.Visits() + h.flows.toAccept.Visits() +
-		h.memory.small.Visits() + h.memory.endpoints.all.Visits() + h.memory.endpoints.active.Visits()
+	e := c.h.own
+	return e.sockets.open.Visits() + e.sockets.unconnected.Visits() + e.peers.closing.Visits() + e.flows.Stats().Visits + e.endpoints.Stats().Visits
 }
 
 // observe is called whenever the host reads its clock, which it does at the start of a turn, and after it has unlocked one.
 func (c *crowd) observe() {
 	c.longest = max(c.longest, c.visits()-c.before)
-	free := c.h.turn.TryLock()
+	free := c.h.own.turn.TryLock()
 	if free {
-		c.h.turn.Unlock()
+		c.h.own.turn.Unlock()
 	}
-	if free || c.h.turns != c.turns {
-		c.turns, c.before = c.h.turns, c.visits()
+	if free || c.h.own.turns != c.turns {
+		c.turns, c.before = c.h.own.turns, c.visits()
 	}
 }
 
@@ -100,7 +96,7 @@ var chores = []struct {
 }{
 	{"one peer holds much", false, func(c *crowd) {
 		c.add(1, 250)
-		c.upload(c.h.limits.MemoryPerPeer)
+		c.upload(c.h.own.cfg.Limits.MemoryPerPeer)
 		if c.pass(3 * time.Second); c.h.Counters().SmallBuffers != 1 {
 			c.t.Errorf("%d connections have small buffers", c.h.Counters().SmallBuffers)
 		}
@@ -136,11 +132,11 @@ var chores = []struct {
 	{"smaller MTU", true, func(c *crowd) {
 		c.wire.mtu = 1300
 		c.pass(time.Second)
-		if mtu := c.h.links[0].bridge.MTU(); mtu != 1300 {
+		if mtu := c.h.own.links[0].bridge.MTU(); mtu != 1300 {
 			c.t.Errorf("the MTU is %d", mtu)
 		}
 	}},
-	{"loss of another address", true, func(c *crowd) { c.h.do(func() { c.h.abortConnections(netip.MustParseAddr("fd00::1")) }) }},
+	{"loss of another address", true, func(c *crowd) { c.h.own.do(func() { c.h.own.abortConnections(netip.MustParseAddr("fd00::1")) }) }},
 	{"refused SYNs beside closed connections", true, func(c *crowd) {
 		c.closeAll()
 		c.add(1, 250) // in place of the one with unread bytes, which was reset
@@ -186,7 +182,7 @@ func TestTurnsVisitFewBlockedFlows(t *testing.T) {
 	}
 	before := c.visits()
 	c.h.Turn()
-	if blocked, visits := c.h.flows.blocked.n, c.visits()-before; blocked < n/2 || visits > 10 {
+	if blocked, visits := *private[int](&c.h.own.flows, "blocked.n"), c.visits()-before; blocked < n/2 || visits > 10 {
 		t.Errorf("a turn makes %d visits to %d blocked flows", visits, blocked)
 	}
 	full.Store(false)
@@ -249,10 +245,10 @@ func TestLimitsReclaimClosedConnections(t *testing.T) {
 				c.knock(4)
 				return len(c.h.Stats().Unowned)
 			}
-			if left(abandonedAfter/2) != 1 {
+			if left(time.Minute/2) != 1 {
 				t.Fatal("the connection has ended too early")
 			}
-			if n, s := left(abandonedAfter), c.h.Stats(); n != test.left || s.Conns[1].State != "ESTABLISHED" || n == 0 && s.Memory > 1000 {
+			if n, s := left(time.Minute), c.h.Stats(); n != test.left || s.Conns[1].State != "ESTABLISHED" || n == 0 && s.Memory > 1000 {
 				t.Errorf("%d closed connections are left, %d bytes, and %+v", n, s.Memory, s.Conns[1])
 			}
 		})

@@ -19,8 +19,8 @@ type Sim struct {
 // simulations, which call it when frames have arrived, when ops were submitted, and at
 // the returned time. No other goroutine may be in a turn.
 func (h *Host) Drive() (next time.Time, ok bool) {
-	for _, c := range h.allCores() {
-		c.due.add(dueReceive)
+	for _, e := range h.all {
+		e.due.add(dueReceive)
 	}
 	return h.DriveOps()
 }
@@ -30,14 +30,14 @@ func (h *Host) Drive() (next time.Time, ok bool) {
 func (h *Host) DriveOps() (next time.Time, ok bool) {
 	for again := true; again; { // one core may make work for another
 		again, ok = false, false
-		for _, c := range h.allCores() {
-			ran, closed := c.runTurns()
+		for _, e := range h.all {
+			ran, closed := e.runTurns()
 			if closed {
 				return time.Time{}, false
 			}
-			again = again || ran && h.core != nil
-			if ns := c.clock.Next(); ns != timers.Never && (!ok || c.clock.Time(ns).Before(next)) {
-				next, ok = c.clock.Time(ns), true
+			again = again || ran && len(h.all) > 1
+			if ns := e.clock.Next(); ns != timers.Never && (!ok || e.clock.Time(ns).Before(next)) {
+				next, ok = e.clock.Time(ns), true
 			}
 		}
 	}
@@ -48,13 +48,13 @@ func (h *Host) DriveOps() (next time.Time, ok bool) {
 }
 
 // runTurns runs turns until there is no work, or until the host is closed and has no tasks: no turn does its other work.
-func (h *Host) runTurns() (ran, closed bool) {
-	for ; !closed && h.needsTurn(); ran = true {
-		h.turn.Lock()
-		h.runTurn(forWork)
-		h.clock.Unfreeze()
-		closed = h.closed && h.mailbox.count.Load() == 0
-		h.turn.Unlock()
+func (e *engine) runTurns() (ran, closed bool) {
+	for ; !closed && e.needsTurn(); ran = true {
+		e.turn.Lock()
+		e.runTurn(forWork)
+		e.clock.Unfreeze()
+		closed = e.closed && e.mailbox.count.Load() == 0
+		e.turn.Unlock()
 	}
 	return ran, closed
 }

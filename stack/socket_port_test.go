@@ -98,7 +98,7 @@ func TestConnectedSocketFreesItsPort(t *testing.T) {
 				if err := await(t, h, connect).Err; !errors.Is(err, e.want) {
 					t.Fatalf("%s: %v", name, err)
 				}
-				port := s.(*socket).localAddress().Port
+				port := ok(t, h, api.Request{Kind: api.KindName, Sock: s}).Local.Port()
 				if e.want == nil {
 					if err := bindExclusively(t, h, network, port); !errors.Is(err, syscall.EADDRINUSE) {
 						t.Errorf("%s: a bind to the port of the open socket: %v", name, err)

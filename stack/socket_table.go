@@ -2,50 +2,43 @@ package stack
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/adjacent"
 	"github.com/ringtail-net/ringtail/stack/internal/roster"
 )
 
-// A socketTable has the open sockets of a core. Its indexes and counts keep the cost of a bind and of statistics independent
-// of the number of connections. The zero value is empty. It is used under the lock of the turn only.
+// A socketTable has the sockets of a core. Its indexes and counts keep the cost of a bind and of statistics independent of the
+// number of connections. It is used under the lock of the turn only.
 type socketTable struct {
-	roster.List[socket]
-	unconnected roster.List[socket]  // listeners, and the other sockets that have no peer yet
-	byPort      map[uint16][]*socket // the streams that have a port and were not accepted
+	open        roster.List[socket]
+	unconnected roster.List[socket]  // listeners, and the other open sockets that have no peer
+	byPort      map[uint16][]*socket // the open TCP sockets that have a port and were not accepted
+	lingers     api.OpList           // closes that wait
 
-	copies  int // of listeners of other cores
-	waiting int // the ops in the lists of all sockets, and the readers of flows
+	callersRead callersRead // of the goroutine that holds the turn
+	allocator   adjacent.Allocator[socket]
+	lastNumber  uint64 // of the latest socket
+	copies      int    // of listeners of other cores
+	waiting     int    // the ops in the lists of all sockets
 
-	sharedAccepts int // ops that wait at listeners for all cores; guarded by core.accepting
+	accepting     sync.Mutex // guards the shared listeners of this core. It is taken after a turn, and before the APIs' locks
+	sharedAccepts int        // the ops that wait at them
 }
 
-// update brings the indexes up to date after the program has opened, bound or connected s, or has made it listen.
-func (t *socketTable) update(s *socket) {
-	if s.connected {
-		return // the call has failed
-	}
-	if s.dialed || s.peer.IsValid() {
-		t.unconnected.Remove(&s.inUnconnected)
-	} else {
-		t.unconnected.Add(&s.inUnconnected, s)
-	}
-	if s.network.Stream() {
-		t.setPort(s, s.localAddress().Port)
-	}
-}
-
-// setPort moves s to another entry of byPort, or for port 0 to none.
+// setPort moves a TCP socket to another entry of byPort, or for port 0 to none.
 func (t *socketTable) setPort(s *socket, port uint16) {
-	if port == s.port {
+	old := s.conn.port
+	if port == old {
 		return
 	}
-	if rest := slices.DeleteFunc(t.byPort[s.port], func(o *socket) bool { return o == s }); len(rest) > 0 {
-		t.byPort[s.port] = rest
+	if rest := slices.DeleteFunc(t.byPort[old], func(o *socket) bool { return o == s }); len(rest) > 0 {
+		t.byPort[old] = rest
 	} else {
-		delete(t.byPort, s.port)
+		delete(t.byPort, old)
 	}
-	if s.port = port; port == 0 {
+	if s.conn.port = port; port == 0 {
 		return
 	}
 	if t.byPort == nil {
@@ -54,16 +47,11 @@ func (t *socketTable) setPort(s *socket, port uint16) {
 	t.byPort[port] = append(t.byPort[port], s)
 }
 
-// forget removes s from the table and its indexes.
-func (t *socketTable) forget(s *socket) {
-	t.Remove(&s.listed)
-	t.setPort(s, 0)
-	if s.endpointOnly != nil {
-		t.unconnected.Remove(&s.inUnconnected)
-	}
-	if s.isCopy() {
-		t.copies--
-	}
+// countWaiting returns how many ops wait.
+func (t *socketTable) countWaiting() int {
+	t.accepting.Lock()
+	defer t.accepting.Unlock()
+	return t.waiting + t.sharedAccepts + t.lingers.Len()
 }
 
 // A waitList is a list of ops that adds its length to a count.
@@ -90,4 +78,11 @@ func (l *waitList) Remove(op *api.Op) (found bool) {
 		*l.count--
 	}
 	return found
+}
+
+// fail completes all ops with err.
+func (l *waitList) fail(err error) {
+	for op := l.Pop(); op != nil; op = l.Pop() {
+		finish(op, err)
+	}
 }

@@ -141,7 +141,7 @@ func TestUnreachableNeighborsAreAskedForAgain(t *testing.T) {
 		for _, hosts := range [][2]byte{{10, 65}, {70, 125}, {10, 125}} {
 			for i := hosts[0]; i < hosts[1]; i++ {
 				call(t, a, api.Request{Kind: api.KindWrite, Sock: s, Bufs: [][]byte{{1}}, Addr: testAddr(i)})
-				if n := len(a.net.Resolving()); n > maxUnresolved {
+				if n := len(a.own.net.Resolving()); n > maxUnresolved {
 					t.Fatalf("%d next hops are being resolved", n)
 				}
 			}

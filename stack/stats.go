@@ -7,7 +7,6 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/netconf"
-	"github.com/ringtail-net/ringtail/stack/internal/roster"
 )
 
 // Stats is a snapshot of a host's counters and state. It marshals to JSON.
@@ -151,9 +150,9 @@ type ConnStats struct {
 func (h *Host) Stats() Stats {
 	s := h.Counters()
 	s.Conns = make([]ConnStats, 0, s.Sockets)
-	for _, c := range h.allCores() {
-		s.Conns = appendConns(s.Conns, c, &c.sockets.List, (*socket).appendOpen)
-		s.Unowned = c.appendUnowned(s.Unowned)
+	for _, e := range h.all {
+		s.Conns = appendSockets(s.Conns, e, &e.sockets.open, appendOpen)
+		s.Unowned = appendUnowned(s.Unowned, e)
 	}
 	return s
 }
@@ -161,82 +160,46 @@ func (h *Host) Stats() Stats {
 // Counters returns [Host.Stats] without Conns and Unowned. Idle connections add nothing to its cost, so it suits a
 // monitor that calls it often.
 func (h *Host) Counters() Stats {
-	s := h.coreCounters()
-	for _, c := range h.allCores()[1:] {
-		s.addCore(c.coreCounters())
+	s := h.all[0].counters()
+	for _, e := range h.all[1:] {
+		s.addCore(e.counters())
 	}
 	return s
 }
 
-func (h *Host) coreCounters() Stats {
-	s := Stats{Host: h.name, Posted: int(h.mailbox.count.Load()), Unresolved: len(h.net.Resolving())}
-	h.updateEndpointCounts()
-	h.inTurn(func() {
-		s.Settle, s.Turns = h.settle.Name(), h.turns
-		s.Sockets, s.Waiting = h.sockets.Len()-h.sockets.copies, h.sockets.waiting+h.lingers.Len()
-		if h.core != nil {
-			h.core.accepting.Lock()
-			s.Waiting += h.sockets.sharedAccepts
-			h.core.accepting.Unlock()
+func (e *engine) counters() Stats {
+	s := Stats{Host: e.cfg.Name, Posted: int(e.mailbox.count.Load()), Unresolved: len(e.net.Resolving())}
+	// gVisor reports neither which closed connections are over, nor how much memory the active ones hold.
+	takeSteps(e, e.peers.sweepSteps, nil)
+	takeSteps(e, e.endpoints.WalkMeasuring, nil)
+	e.inTurn(func() {
+		s.Settle, s.Turns = e.settle.Name(), e.turns
+		flows := e.flows.Stats()
+		s.Sockets, s.Waiting = e.sockets.open.Len()-e.sockets.copies, e.sockets.countWaiting()+flows.Readers
+		_, s.PeerConns = e.peers.counts.Count(netip.Addr{})
+		s.TimeWaits, _ = e.clock.TimeWaits()
+		s.Memory, s.SmallBuffers = e.memory.Total(), flows.Small+e.endpoints.Stats().Small
+		for _, i := range e.links {
+			s.Interfaces = append(s.Interfaces, i.stats(e.net.Stats(i.id)))
 		}
-		_, s.PeerConns = h.peers.counts.count(netip.Addr{})
-		s.TimeWaits, _ = h.clock.TimeWaits()
-		s.Memory, s.SmallBuffers = h.memory.total.bytes, h.memory.small.Len()+h.memory.endpoints.small
-		for _, i := range h.links {
-			s.Interfaces = append(s.Interfaces, h.linkStats(i))
-		}
-		s.Routes = h.routeStats()
-		if h.protocolStats(&s); h.core != nil {
-			s.Cores = []CoreStats{{s.Turns, s.Sockets, s.TCP.SegmentsIn, s.TCP.SegmentsOut, h.core.passed.Load()}}
+		s.Routes = e.routeStats()
+		if e.protocolStats(&s); len(e.all) > 1 {
+			s.Cores = []CoreStats{{s.Turns, s.Sockets, s.TCP.SegmentsIn, s.TCP.SegmentsOut, e.steer.Passed()}}
 		}
 	})
-	for n, i := range h.links {
-		list := h.net.Neighbors(i.id) // there may be thousands, and their tables have locks of their own
+	for n, i := range e.links {
+		list := e.net.Neighbors(i.id) // there may be thousands, and their tables have locks of their own
 		s.Interfaces[n].Neighbors = convertAll(list, func(e netconf.NeighborStats) NeighborStats { return NeighborStats(e) })
 	}
 	return s
 }
 
-// updateEndpointCounts finds out what gVisor does not report: the memory of its active connections, and which closed ones
-// are over.
-func (h *Host) updateEndpointCounts() {
-	h.turn.Lock()
-	sweeps := h.peers.endpoints > 0
-	h.turn.Unlock()
-	if sweeps {
-		visitInSteps(h, &h.peers.closing, h.peers.removeIfOver, func() {})
-	}
-	visitInSteps(h, &h.memory.endpoints.active, h.measure, func() {})
-}
-
-// visitInSteps walks a roster of h for a caller that does not hold the turn. It takes the turn for one step at a time, and
-// calls between after each step.
-func visitInSteps[T any](h *Host, r *roster.List[T], visit func(*T), between func()) {
-	var w *roster.Walk[T]
-	for ended := false; !ended; between() {
-		h.inTurn(func() {
-			if w == nil {
-				w = r.Walk()
-			}
-			ended = w.Step(visit)
-		})
-	}
-}
-
-// inTurn calls f while it holds the turn. Then it does the work that has become due meanwhile.
-func (h *Host) inTurn(f func()) {
-	h.turn.Lock()
-	f()
-	h.turn.Unlock()
-	h.runPending()
-}
-
 // routeStats lists the routes, without those for loopback and multicast that every host has.
-func (h *Host) routeStats() []RouteStats {
+func (e *engine) routeStats() []RouteStats {
 	list := []RouteStats{}
-	for _, r := range h.st.GetRouteTable() {
+	for _, r := range e.st.GetRouteTable() {
 		to := netip.PrefixFrom(gv.IP(r.Destination.ID()), r.Destination.Prefix())
-		if i := h.linkOf(r.NIC); i != nil && to.String() != "224.0.0.0/4" && to.String() != "ff00::/8" {
+		if i := e.links.of(r.NIC); i != nil && to.String() != "224.0.0.0/4" && to.String() != "ff00::/8" {
 			list = append(list, RouteStats{To: to, Via: gv.IP(r.Gateway), Interface: i.name})
 		}
 	}

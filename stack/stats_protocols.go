@@ -85,27 +85,27 @@ func sumCounterMap(m *tcpip.IntegralStatCounterMap) (n uint64) {
 	return n
 }
 
-func (h *Host) protocolStats(s *Stats) {
-	st := h.st.Stats()
+func (e *engine) protocolStats(s *Stats) {
+	st := e.st.Stats()
 	t := &st.TCP
-	_, short := h.clock.TimeWaits()
+	_, short := e.clock.TimeWaits()
 	full := t.ListenOverflowSynDrop.Value() + t.ListenOverflowAckDrop.Value()
-	fs, own := &h.flows, &h.flows.shared.Totals
+	own, gvisor := e.flows.Stats(), e.endpoints.Stats()
 	s.TCP = TCPStats{
-		Implementation: TCPGVisor, AcceptQueueFull: full, ShortTimeWaits: short, Shrunk: h.memory.shrunk,
+		Implementation: TCPGVisor, AcceptQueueFull: full, ShortTimeWaits: short, Shrunk: own.Shrunk + gvisor.Shrunk,
 		ActiveOpens: t.ActiveConnectionOpenings.Value(), PassiveOpens: t.PassiveConnectionOpenings.Value(),
 		FailedOpens: t.FailedConnectionAttempts.Value(), Resets: own.Resets + t.ResetsReceived.Value(),
 		SegmentsIn: own.SegmentsIn + t.ValidSegmentsReceived.Value(), SegmentsOut: own.SegmentsOut + t.SegmentsSent.Value(),
 		Retransmits: own.Retransmits + t.Retransmits.Value(), FastRecoveries: own.Recoveries + sumCounters(t.FastRecovery, t.SACKRecovery),
 		Timeouts: own.Timeouts + t.Timeouts.Value(), TailProbes: own.TailProbes, Undone: own.Undone,
-		SilentSenders: h.watchdog.restarted, BadSegments: t.InvalidSegmentsReceived.Value(), BadChecksums: t.ChecksumErrors.Value(),
+		SilentSenders: gvisor.Restarted, BadSegments: t.InvalidSegmentsReceived.Value(), BadChecksums: t.ChecksumErrors.Value(),
 	}
-	if fs.on {
+	if e.mode.ownTCP {
 		s.TCP.Implementation = TCPRingtail
 	}
 	s.IP = IPStats{
-		PacketsIn: fs.packetsIn + st.IP.PacketsReceived.Value(), PacketsOut: fs.packetsOut + st.IP.PacketsSent.Value(),
-		Delivered: fs.packetsIn + st.IP.PacketsDelivered.Value(),
+		PacketsIn: own.PacketsIn + st.IP.PacketsReceived.Value(), PacketsOut: own.PacketsOut + st.IP.PacketsSent.Value(),
+		Delivered: own.PacketsIn + st.IP.PacketsDelivered.Value(),
 		Malformed: sumCounters(st.IP.MalformedPacketsReceived, st.ARP.MalformedPacketsReceived, st.IGMP.PacketsReceived.Invalid,
 			st.IGMP.PacketsReceived.ChecksumErrors, st.ICMP.V4.PacketsReceived.Invalid, st.ICMP.V6.PacketsReceived.Invalid,
 			st.NICs.MalformedL4RcvdPackets, st.UDP.MalformedPacketsReceived, st.UDP.ChecksumErrors),

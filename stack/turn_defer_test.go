@@ -271,7 +271,7 @@ func TestPostedOpsHaveATimeLimit(t *testing.T) {
 			a.Post(op)
 			time.Sleep(leader.PollerDelay / 3)
 		}
-		if n := a.mailbox.count.Load(); n != 0 {
+		if n := a.own.mailbox.count.Load(); n != 0 {
 			t.Errorf("%d ops wait", n)
 		}
 	})
@@ -333,7 +333,7 @@ func TestPostBeforeClose(t *testing.T) {
 	op, done := api.NewOp(), make(chan error, 1)
 	op.Request = api.Request{Kind: api.KindWrite, Sock: s, Addr: netip.MustParseAddrPort("10.0.0.2:9"), Bufs: [][]byte{{1}}}
 	op.Done = func(op *api.Op) { done <- op.Err }
-	a.mailbox.post(task{op: op})
+	a.own.mailbox.post(task{op: op})
 	a.Close()
 	if err := <-done; err != nil {
 		t.Error(err)

@@ -5,7 +5,6 @@ import (
 	"github.com/ringtail-net/ringtail/internal/direct"
 	"github.com/ringtail-net/ringtail/internal/draining"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
-	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 )
 
 // A read, or a write that can finish, is executed by its caller, under the lock of the turn but without the turn's other work.
@@ -15,23 +14,23 @@ var _ direct.Stream = (*socket)(nil)
 // enter locks the turn for a call on an open socket. It returns false if another goroutine is in a turn, or if other work
 // comes first.
 func (s *socket) enter() bool {
-	h := s.h
-	if h.mailbox.count.Load() > 0 || !h.turn.TryLock() {
+	e := s.e
+	if e.mailbox.count.Load() > 0 || !e.turn.TryLock() {
 		return false
 	}
-	if s.closed || s.failure != nil || s.linger.op != nil || h.due.has(dueSockets) {
-		h.leave()
+	if s.closed || s.failure != nil || s.conn.linger.op != nil || e.due.has(dueSockets) {
+		e.leave()
 		return false
 	}
 	return true
 }
 
 // leave unlocks the turn. It then does the work that the call has made, or that others have left to it meanwhile.
-func (h *Host) leave() {
-	now := h.clock.Unfreeze()
-	h.turn.Unlock()
-	if h.hasUrgentWork() || now != 0 && h.clock.Next() <= now {
-		h.runPending()
+func (e *engine) leave() {
+	now := e.clock.Unfreeze()
+	e.turn.Unlock()
+	if e.hasUrgentWork() || now != 0 && e.clock.Next() <= now {
+		e.runPending()
 	}
 }
 
@@ -41,48 +40,44 @@ func (s *socket) Write(p []byte, when direct.When) bool {
 		return false
 	}
 	ok := s.writeAtOnce(p, nil, len(p), when)
-	s.h.leave()
+	s.e.leave()
 	return ok
 }
 
 // writeAtOnce writes the n bytes of p and more if the socket has a flow that takes them all now. It sends them, or leaves
 // them for later.
 func (s *socket) writeAtOnce(p []byte, more [][]byte, n int, when direct.When) bool {
-	f, h := s.flow, s.h
-	if f == nil || n == 0 || f.State() > tcpconn.CloseWait || f.blocked || s.finPending || s.writes.Len() > 0 || s.ackedWrites != nil ||
-		n > f.MSS() && h.hasBacklog.Load() {
+	f, c, e := s.flow, &s.conn, s.e
+	if f == nil || n == 0 || c.finPending || s.writes.Len() > 0 || c.ackedWrites != nil || !f.HasRoom(n, e.hasBacklog.Load()) {
 		return false
 	}
-	if f.followLevel(); n > f.WriteRoom() {
-		return false
-	}
-	now := h.clock.Freeze()
+	now := e.clock.Freeze()
 	f.Append(p, now)
 	for _, b := range more {
 		f.Append(b, now)
 	}
-	s.idleAt = now + int64(draining.IdleAfterWrite)
-	if when != direct.Now && h.deferWrite(when, now) {
-		f.countMemory()
-		f.markChanged()
+	c.idleAt = now + int64(draining.IdleAfterWrite)
+	if when != direct.Now && e.deferred.deferWrite(when, now) {
+		f.SendLater()
 		return true
 	}
-	f.transmit(tcpconn.AckNow)
-	waits := f.path.Bridge() == nil || f.path.Bridge().SendFrames() // first, because the peer waits for it
-	f.countMemory()
-	if f.endStep(); h.flows.owed == 0 {
-		reset(&h.deferred.acks) // the segment of this write has carried the last delayed acknowledgement
+	waits := f.SendNow()
+	if !e.flows.OwesAcks() {
+		reset(&e.deferred.acks) // the segment of this write has carried the last delayed ACK
 	}
-	if waits || f.blocked || h.deferred.writes.Load() {
-		h.flush()
+	if waits || e.deferred.writes.Load() {
+		e.flush()
 	}
 	return true
 }
 
+// Core implements direct.Stream.
+func (s *socket) Core() int { return s.e.index }
+
 // Read implements direct.Stream.
 func (s *socket) Read(p []byte) int {
 	n, ok := s.readAtOnce(p, false)
-	if n == 0 && ok && s.h.spin() {
+	if n == 0 && ok && s.e.spin() {
 		n, _ = s.readAtOnce(p, true)
 	}
 	return n
@@ -90,17 +85,17 @@ func (s *socket) Read(p []byte) int {
 
 // readAtOnce reads stored bytes, or those of a turn that it runs. ok is false if the read needs an op.
 func (s *socket) readAtOnce(p []byte, arrived bool) (n int, ok bool) {
-	h, r := s.h, &s.h.flows.callersRead
+	e, r := s.e, &s.e.sockets.callersRead
 	if !s.enter() {
 		return 0, false
 	}
 	r.memory, r.n = p, 0
 	if ok = s.beginRead(r); ok && r.n == 0 {
-		h.receiveFirst(arrived)
-		s.flow.setReader(nil)
+		e.receiveFirst(arrived)
+		s.conn.endReader()
 	}
 	n, r.memory = r.n, nil
-	h.leave()
+	e.leave()
 	return n, ok
 }
 
@@ -121,10 +116,10 @@ func (s *socket) Pop(r direct.Reader, when direct.When) bool {
 		return false
 	}
 	ok := s.beginRead(r)
-	if ok && when == direct.Now && s.flow.reader != nil && !s.h.deferred.acks.Load() {
-		s.h.receiveFirst(false)
+	if ok && when == direct.Now && s.flow.HasReader() && !s.e.deferred.acks.Load() {
+		s.e.receiveFirst(false)
 	}
-	s.h.leave()
+	s.e.leave()
 	return ok
 }
 
@@ -132,56 +127,43 @@ func (s *socket) Pop(r direct.Reader, when direct.When) bool {
 // stream has ended.
 func (s *socket) beginRead(r direct.Reader) bool {
 	f := s.flow
-	switch {
-	case f == nil || f.reader != nil || s.reads.Len() > 0 || s.shut&api.ShutRead != 0:
+	if f == nil || s.reads.Len() > 0 || s.conn.shut&api.ShutRead != 0 || !f.BeginRead(r) {
 		return false
-	case !f.IsReadable():
-		f.setReader(r)
-	case f.Unread() == 0:
-		return false
-	default:
-		s.h.clock.Freeze()
-		f.setReader(r)
-		f.room = r.Alloc(f.Unread())
-		f.completeRead()
-		f.endReadAtOnce()
+	}
+	if !f.HasReader() && f.OwesWindowUpdate() {
+		s.e.flush()
 	}
 	return true
-}
-
-// endReadAtOnce follows a read outside of a turn.
-func (f *flow) endReadAtOnce() {
-	if f.AckNeed() >= tcpconn.AckSoon {
-		f.fs.h.flush() // the window has opened
-	}
 }
 
 // tryDirect executes the op of a read or a write without a turn. A read for which there are no bytes yet joins the reads
 // that wait, which also counts as executed. If tryDirect returns false it has done nothing, except that the first datagrams
 // of a batch may have been sent.
-func (h *Host) tryDirect(op *api.Op) bool {
+func (e *engine) tryDirect(op *api.Op) bool {
 	if op.Kind != api.KindRead && op.Kind != api.KindWrite {
 		return false
 	}
 	s, ok := op.Sock.(*socket)
-	if !ok || s.h != h || !s.enter() {
+	if !ok || s.e != e || !s.enter() {
 		return false
 	}
 	switch f := s.flow; {
 	case !s.network.Stream():
-		ok = s.tryFastDatagrams(op)
+		d, isDatagram := s.kind.(*datagram)
+		ok = isDatagram && d.tryDirect(op)
 	case f == nil || op.Addr.IsValid() || op.Batch != nil:
 		ok = false
 	case op.Kind == api.KindRead:
-		if s.endReader(); f.IsReadable() {
-			h.clock.Freeze()
+		if s.conn.endReader(); f.IsReadable() {
+			e.clock.Freeze()
 		}
-		if s.reads.Len() > 0 || !f.read(op) {
+		if s.reads.Len() > 0 || !s.conn.read(op) {
 			s.reads.Push(op)
 			break
 		}
-		op.Complete()
-		f.endReadAtOnce()
+		if op.Complete(); f.OwesWindowUpdate() {
+			e.flush()
+		}
 	default:
 		n := opbuf.Len(op.Bufs)
 		if ok = s.writeAtOnce(nil, op.Bufs, n, direct.Now); ok {
@@ -189,6 +171,6 @@ func (h *Host) tryDirect(op *api.Op) bool {
 			op.Complete()
 		}
 	}
-	h.leave()
+	e.leave()
 	return ok
 }

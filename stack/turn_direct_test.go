@@ -207,7 +207,7 @@ func TestDirectWriteWaitsIfAcked(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.links[0].dev.Close() // so the peer sends nothing, not even a reset
+		b.own.links[0].dev.Close() // so the peer sends nothing, not even a reset
 		c.SetDeadline(time.Now().Add(time.Second))
 		if _, err := c.Write([]byte("x")); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("a write that is not acknowledged: %v", err)

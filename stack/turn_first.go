@@ -4,50 +4,40 @@ import (
 	"runtime"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/internal/direct"
 )
 
 // A goroutine that would wait for packets first tries to receive them. If that succeeds, it has needed no op, no waiter
 // and no election of a leader.
 
-func init() {
-	direct.Of = func(transport any) direct.Transport {
-		if h := hostOf(transport); h != nil {
-			return firstReceiver{h}
-		}
-		return nil
-	}
-}
-
-type firstReceiver struct{ h *Host }
+type firstReceiver struct{ e *engine }
 
 // Receive implements direct.Transport.
 func (r firstReceiver) Receive() {
-	if r.h.receivesFirst && !r.receive(false) && r.h.spin() {
+	if r.e.waiting.receivesFirst && !r.receive(false) && r.e.spin() {
 		r.receive(true)
 	}
 }
 
 // receive returns true if a segment has come, or if another goroutine is in a turn and may receive it.
 func (r firstReceiver) receive(arrived bool) bool {
-	if !r.h.turn.TryLock() {
+	if !r.e.turn.TryLock() {
 		return true
 	}
-	defer r.h.leave()
-	return r.h.receiveFirst(arrived)
+	defer r.e.leave()
+	return r.e.receiveFirst(arrived)
 }
 
 // receiveFirst runs a turn, and reports whether a segment has come. If none has, the next calls do nothing, unless their
 // caller knows that a frame has arrived. The caller holds the turn.
-func (h *Host) receiveFirst(arrived bool) bool {
-	if !h.receivesFirst || h.closed || !arrived && !h.firstTurns.Try() || !h.leaderGroup.Touch() {
+func (e *engine) receiveFirst(arrived bool) bool {
+	if !e.waiting.receivesFirst || e.closed || !arrived && !e.waiting.firstTurns.Try() || !e.waiting.group.Touch() {
 		return false
 	}
-	before := h.flows.packetsIn
-	h.runTurn(beforeWait)
-	came := h.flows.packetsIn != before
+	before := e.flows.PacketsIn()
+	e.runTurn(beforeWait)
+	came := e.flows.PacketsIn() != before
 	if !arrived {
-		h.firstTurns.End(came)
+		e.waiting.firstTurns.End(came)
 	}
 	return came
 }
@@ -57,15 +47,17 @@ const maxSpins = 100
 
 // spin polls a device that asks for no pause between polls, and reports whether a frame has arrived. It gives up if the
 // host has other work, or a leader.
-func (h *Host) spin() (arrived bool) { return h.looker != nil && h.leaderGroup.Poll(h.look) }
+func (e *engine) spin() (arrived bool) {
+	return e.waiting.looker != nil && e.waiting.group.Poll(e.look)
+}
 
-func (h *Host) look() bool {
-	for i := 0; i < maxSpins && !h.hasWork() && !h.deferred.needsTurn() && h.looking.TryLock(); i++ {
-		ready, pause := h.looker.Look()
-		if h.looking.Unlock(); ready || pause > 0 {
+func (e *engine) look() bool {
+	for i := 0; i < maxSpins && !e.hasWork() && !e.deferred.needsTurn() && e.waiting.looking.TryLock(); i++ {
+		ready, pause := e.waiting.looker.Look()
+		if e.waiting.looking.Unlock(); ready || pause > 0 {
 			return ready
 		}
-		if i == 0 && h.blocker == nil {
+		if i == 0 && e.waiting.blocker == nil {
 			runtime.Gosched() // before the answer can arrive, so that the yield does not delay it
 		}
 	}

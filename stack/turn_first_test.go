@@ -67,9 +67,9 @@ func newPolledPair(t *testing.T) (tk *connPair, near, far net.Conn, h *Host, d *
 	tk.must(err)
 	far, err = ln.Accept()
 	tk.must(err)
-	h.noLeader.Store(true)
-	h.requestTurn()
-	<-h.pollerEnded
+	h.own.waiting.noLeader.Store(true)
+	h.own.waiting.requestTurn()
+	<-h.own.waiting.pollerEnded
 	h.Turn()
 	watchdog := time.AfterFunc(patience, func() { h.Close() })
 	t.Cleanup(func() { watchdog.Stop() })
@@ -102,10 +102,10 @@ func TestSpinEndsAndLooksAlone(t *testing.T) {
 			net.ErrClosed:          func(c net.Conn) { c.Close() },
 		} {
 			_, _, far, h, d := newPolledPair(t)
-			h.noLeader.Store(false)
+			h.own.waiting.noLeader.Store(false)
 			ended := make(chan struct{})
 			d.looksLeft, d.then = looks, func() {
-				h.spin()
+				h.own.spin()
 				go func() { end(far); close(ended) }()
 			}
 			if _, err := far.Read(make([]byte, 1)); !errors.Is(err, want) || d.overlapped.Load() {

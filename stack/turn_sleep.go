@@ -4,70 +4,85 @@ import (
 	"errors"
 	"net"
 	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/backoff"
 	"github.com/ringtail-net/ringtail/internal/leader"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 )
 
-func init() {
-	leader.Of = func(transport any) *leader.Group {
-		if h := hostOf(transport); h != nil {
-			return h.leaderGroup
-		}
-		return nil
+// waiting is how the goroutines of a core wait for its devices between turns. All its methods and atomic fields are for any goroutine.
+type waiting struct {
+	sleeper     hal.Sleeper
+	blocker     hal.ThreadBlocker // the sleeper, with Config.BlockThread; otherwise nil
+	group       *leader.Group     // waiters of the APIs, callers of Sleep, and the background poller
+	patient     bool              // the poller leads soon after a leader has left, so that leader may leave the role open
+	pollerEnded chan struct{}
+	noLeader    atomic.Bool // set by Close after engine.closed: no goroutine leads any more
+
+	// woken is true if a Wake has not ended a Sleep yet. The sleeper cannot hold this, because the background poller waits
+	// there too, and would consume it.
+	woken atomic.Bool
+
+	receivesFirst bool            // receiving takes no system call: see receiveFirst
+	firstTurns    backoff.Backoff // of receiveFirst; guarded by the turn
+	looker        hal.Looker      // nil, or the only queue, if it is polled: see spin
+	looking       sync.Mutex      // held during a call of looker or a wait of sleeper, which calls it too
+}
+
+func (w *waiting) init(cfg Config, t leaderTurner, allRan func()) (err error) {
+	devices := make([]hal.Device, len(cfg.Interfaces))
+	for i := range cfg.Interfaces {
+		devices[i] = cfg.Interfaces[i].Device
 	}
+	if w.sleeper, err = hal.NewSleeper(devices...); err != nil {
+		return err
+	}
+	w.pollerEnded, w.firstTurns = make(chan struct{}), backoff.Backoff{Min: 2, Max: 256}
+	w.patient = cfg.Sim == nil && slices.ContainsFunc(devices, isOutside)
+	if w.receivesFirst = cfg.Sim == nil && !slices.ContainsFunc(devices, hasDescriptor); w.receivesFirst {
+		w.looker = onlyLooker(devices)
+	}
+	if cfg.BlockThread {
+		w.blocker, _ = w.sleeper.(hal.ThreadBlocker)
+	}
+	w.group = leader.New(leader.Config{Turner: t, Open: w.patient, Eager: cfg.Cores > 1, AllRan: allRan})
+	return nil
 }
 
-// newLeaderGroup returns the group of goroutines that wait for the host: waiters of the APIs,
-// callers of Sleep, and the background poller. On a patient host the poller leads soon after a leader has
-// left, so that leader may leave the role open.
-func (h *Host) newLeaderGroup(eager bool) *leader.Group {
-	return leader.New(leader.Config{Turner: leaderTurner{h}, Open: h.patient, Eager: eager, AllRan: h.runPosted})
+// requestTurn makes the leader or the background poller run a turn.
+func (w *waiting) requestTurn() {
+	w.sleeper.Wake()
+	w.group.WakePoller()
 }
 
-type leaderTurner struct{ *Host }
+// leaderTurner is an engine as its leader drives it.
+type leaderTurner struct{ e *engine }
 
-func (h leaderTurner) Sleep(deadline time.Time) error {
-	if h.blocker != nil && !h.leaderGroup.HasFollowers() { // they may need the processor
-		h.blocker.BlockThread()
+func (t leaderTurner) Turn() bool { return t.e.runAfterSleep() }
+
+func (t leaderTurner) Sleep(deadline time.Time) error {
+	e := t.e
+	if e.waiting.blocker != nil && !e.waiting.group.HasFollowers() { // they may need the processor
+		e.waiting.blocker.BlockThread()
 	} else {
-		h.yield()
+		e.yield()
 	}
-	if h.noLeader.Load() {
+	if e.waiting.noLeader.Load() {
 		return net.ErrClosed
 	}
-	err := h.sleep(deadline)
+	err := e.sleep(deadline)
 	if errors.Is(err, hal.ErrClosed) {
 		return net.ErrClosed // the error of a closed host, instead of the sleeper's
 	}
 	return err
 }
 
-func (h leaderTurner) Wake() { h.sleeper.Wake() }
-
-// Sleep implements api.Turner.
-func (h *Host) Sleep(deadline time.Time) error {
-	slept, err := h.leaderGroup.Lead(func() error {
-		if h.woken.Swap(false) {
-			return nil
-		}
-		defer h.woken.Store(false) // a Wake during this Sleep has ended it
-		return leaderTurner{h}.Sleep(deadline)
-	})
-	if !slept {
-		return api.ErrBusy
-	}
-	return err
-}
-
-// Patient implements api.Patient: it reports whether a leader may leave without choosing the next
-// one, because the background poller leads after leader.PollerDelay. It returns false for a host
-// whose devices are all in memory: such a host may be in a testing/synctest bubble, where the delay may never
-// end.
-func (h *Host) Patient() bool { return h.patient }
+func (t leaderTurner) Wake() { t.e.waiting.sleeper.Wake() }
 
 // hasDescriptor reports whether a device signals received packets by a descriptor.
 func hasDescriptor(d hal.Device) bool {
@@ -85,75 +100,62 @@ func isOutside(d hal.Device) bool {
 
 // yield lets goroutines that were just woken submit their next op before the caller sleeps. If the op
 // is a write, its segment carries the delayed acknowledgement. The posted ops are executed with it.
-func (h *Host) yield() {
-	if h.deferred.acks.Load() || h.mailbox.count.Load() > 0 || h.deferred.writes.Load() {
+func (e *engine) yield() {
+	if e.deferred.acks.Load() || e.mailbox.count.Load() > 0 || e.deferred.writes.Load() {
 		runtime.Gosched()
 	}
-}
-
-// Wake implements api.Turner.
-func (h *Host) Wake() {
-	h.woken.Store(true)
-	h.sleeper.Wake()
 }
 
 // sleep waits until a turn has work, or until the deadline; the zero time is none. The caller is
 // the leader, and is not in a turn. The order ensures that no work is missed: sleep announces its
 // deadline, and then checks for work. A goroutine that makes work checks that deadline afterwards
-// (timer.Reset, Host.Post).
-func (h *Host) sleep(deadline time.Time) error {
+// (Timer.Reset, engine.post).
+func (e *engine) sleep(deadline time.Time) error {
 	until := int64(timers.Never)
 	if !deadline.IsZero() {
-		until = h.clock.Offset(deadline)
+		until = e.clock.Offset(deadline)
 	}
-	defer h.clock.EndSleep()
-	until = h.clock.BeginSleep(until)
-	if h.needsTurn() || h.deferred.needsTurn() {
-		h.clock.EndSleep() // turns may defer work again: this goroutine runs the next one
-		h.awaitTurn()
+	defer e.clock.EndSleep()
+	until = e.clock.BeginSleep(until)
+	if e.needsTurn() || e.deferred.needsTurn() {
+		e.clock.EndSleep() // turns may defer work again: this goroutine runs the next one
+		// Trying the lock again and again would take the CPU that the turn of another goroutine may need.
+		e.turn.Lock()
+		e.turn.Unlock() //lint:ignore SA2001 only the wait matters
+		e.runPending()  // posted ops are executed before the next packets are received
 		return nil
 	}
-	if h.core != nil && reset(&h.core.awaitsOthers) {
-		h.promoteOthers()
+	if e.steer.TakeAwaitsOthers() {
+		for _, other := range e.all {
+			if other != e { // its poller might stand by for a goroutine that waits here instead
+				other.waiting.group.PromoteIfOpen()
+			}
+		}
 	}
 	var wake time.Time
 	if until != timers.Never {
-		wake = h.clock.Time(until)
+		wake = e.clock.Time(until)
 	}
-	h.looking.Lock()
-	defer h.looking.Unlock()
-	return h.sleeper.Wait(wake)
-}
-
-// awaitTurn waits for the end of a turn that another goroutine runs, and then runs pending work.
-// Trying the lock again and again would take the processor that the turn may need.
-func (h *Host) awaitTurn() {
-	h.turn.Lock()
-	h.turn.Unlock() //lint:ignore SA2001 only the wait matters
-	h.runPending()  // posted ops are executed before the next packets are received
-}
-
-// requestTurn makes the leader or the background poller run a turn.
-func (h *Host) requestTurn() {
-	h.sleeper.Wake()
-	h.leaderGroup.WakePoller()
+	e.waiting.looking.Lock()
+	defer e.waiting.looking.Unlock()
+	return e.waiting.sleeper.Wait(wake)
 }
 
 // poll is the background poller. It leads while no caller does, so that packets and timers are
 // processed.
-func (h *Host) poll() {
-	defer close(h.pollerEnded)
-	sleep := func() error { return h.sleep(time.Time{}) }
-	for !h.noLeader.Load() {
-		h.yield()
-		slept, err := h.leaderGroup.StandBy(sleep)
+func (e *engine) poll() {
+	defer close(e.waiting.pollerEnded)
+	sleep := func() error { return e.sleep(time.Time{}) }
+	for !e.waiting.noLeader.Load() {
+		e.yield()
+		slept, err := e.waiting.group.StandBy(sleep)
 		switch {
 		case err != nil:
 			return // the sleeper is closed, and so is the host
 		case slept:
-			h.Turn()
+			e.runAfterSleep()
 		default:
-			h.runPending()
+			e.runPending()
 		}
 	}
 }

@@ -129,21 +129,21 @@ func TestSleepWaitsForTheTurn(t *testing.T) {
 	if err := h.Sleep(time.Now()); err != nil { // the poller naps now
 		t.Fatal(err)
 	}
-	h.turn.Lock()
-	h.due.add(dueReceive)
+	h.own.turn.Lock()
+	h.own.due.add(dueReceive)
 	slept := make(chan error, 1)
 	go func() { slept <- h.Sleep(time.Time{}) }()
 	select {
 	case <-slept:
 		t.Error("Sleep has ended, and the turn has not")
-		h.turn.Unlock()
+		h.own.turn.Unlock()
 		return
 	case <-time.After(20 * time.Millisecond):
 	}
 	testenv.WaitUntil(t, "a goroutine that waits for a turn does not count as asleep, since turns may defer work to it", func() bool {
-		return !h.clock.LeaderSleeps()
+		return !h.own.clock.LeaderSleeps()
 	})
-	h.turn.Unlock()
+	h.own.turn.Unlock()
 	h.Wake() // the poller may have run the turn before, and left no work
 	select {
 	case err := <-slept:

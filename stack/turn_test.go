@@ -130,7 +130,7 @@ func TestEarlierTimerEndsSleep(t *testing.T) {
 	defer h.Close()
 	far := h.AfterFunc(time.Hour, func() { t.Error("the far timer fired") })
 	testenv.WaitUntil(t, "the poller sleeps until the far timer", func() bool {
-		return h.clock.LeaderSleeps() && !h.clock.SleepsPast(timers.Never-1)
+		return h.own.clock.LeaderSleeps() && !h.own.clock.SleepsPast(timers.Never-1)
 	})
 	fired := make(chan struct{})
 	h.AfterFunc(time.Millisecond, func() { close(fired) })
@@ -196,7 +196,7 @@ func TestOneGoroutineLeadsAtATime(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	testenv.WaitUntil(t, "the background poller leads again", func() bool { return h.clock.LeaderSleeps() })
+	testenv.WaitUntil(t, "the background poller leads again", func() bool { return h.own.clock.LeaderSleeps() })
 	if err := h.Close(); err != nil {
 		t.Fatal(err)
 	}

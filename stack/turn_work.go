@@ -15,7 +15,7 @@ type workKind uint32
 const (
 	dueReceive     workKind = 1 << iota // from the devices
 	dueSockets                          // of the ready list, and blocked writers
-	dueDiverted                         // segments: see flows.Divert
+	dueDiverted                         // segments: see tcpflow.Set.Divert
 	duePassed                           // packets from other cores
 	dueReconfigure                      // addresses, routes or leases have changed
 	dueAcks                             // that are delayed must wait no longer
@@ -51,6 +51,7 @@ type mailbox struct {
 	tasks []task
 	taken int // tasks[:taken] have been taken
 	count atomic.Int64
+	batch []task // the result of take
 }
 
 func (m *mailbox) post(t task) {
@@ -69,15 +70,15 @@ func (m *mailbox) postAll(ops []*api.Op) {
 	m.mu.Unlock()
 }
 
-// take removes up to n tasks, oldest first, and returns them appended to the slice into. The
+// take removes up to n tasks, oldest first, and returns them. They are valid until the next call. The
 // remaining tasks are copied to the front of the mailbox's slice only when they are at most
 // half of it, so that taking all tasks costs time in proportion to their number.
-func (m *mailbox) take(into []task, n int) []task {
+func (m *mailbox) take(n int) []task {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	next := m.tasks[m.taken:]
 	next = next[:min(n, len(next))]
-	into = append(into, next...)
+	m.batch = append(m.batch[:0], next...)
 	clear(next)
 	m.taken += len(next)
 	if m.taken >= len(m.tasks)-m.taken {
@@ -86,15 +87,16 @@ func (m *mailbox) take(into []task, n int) []task {
 		m.tasks, m.taken = m.tasks[:rest], 0
 	}
 	m.count.Add(-int64(len(next)))
-	return into
+	return m.batch
 }
 
 // readyList holds the sockets whose waiting ops can perhaps continue. gVisor, flows
 // and some ops add them. Its lock is a leaf: it is taken under the locks of gVisor's endpoints.
 type readyList struct {
-	mu   sync.Mutex
-	list []*socket
-	due  *dueSet // has dueSockets while the list is not empty
+	mu    sync.Mutex
+	list  []*socket
+	spare []*socket // memory for the next list
+	due   *dueSet   // has dueSockets while the list is not empty
 	// added, if set, is called after a socket was added. It is set with
 	// Config.Foreign, where goroutines outside turns add sockets.
 	added func()
@@ -118,13 +120,12 @@ func (r *readyList) put(s *socket) bool {
 	return true
 }
 
-// take returns the sockets that are ready, and empties the list. The list continues in
-// the memory of spare.
-func (r *readyList) take(spare []*socket) []*socket {
+// take returns the sockets that are ready, and empties the list. The result is valid until the next call.
+func (r *readyList) take() []*socket {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	list := r.list
-	r.list = spare[:0]
+	r.list, r.spare = r.spare[:0], list
 	for _, s := range list {
 		s.queued = false
 	}
@@ -134,12 +135,11 @@ func (r *readyList) take(spare []*socket) []*socket {
 
 // serveReady executes, as far as possible, the ops that wait on the sockets of the ready
 // list, and before them those that have waited for a backlog.
-func (h *Host) serveReady() {
-	list := h.readySockets.take(h.spare)
-	h.serveBlockedWriters()
+func (e *engine) serveReady() {
+	list := e.ready.take()
+	e.writers.serveBlocked(e.links)
 	for i, s := range list {
 		s.serve()
 		list[i] = nil
 	}
-	h.spare = list[:0]
 }

@@ -84,10 +84,10 @@ func (w *world) readClock() time.Time {
 func (w *world) settle() {
 	w.t.Helper()
 	for range 1000 {
-		for _, c := range w.h.allCores() {
-			c.Turn()
+		for _, c := range w.h.all {
+			c.runAfterSleep()
 		}
-		if !w.deliver() && !slices.ContainsFunc(w.h.allCores(), (*Host).needsTurn) {
+		if !w.deliver() && !slices.ContainsFunc(w.h.all, (*engine).needsTurn) {
 			return
 		}
 	}
@@ -126,7 +126,7 @@ func (w *world) send(p []byte) {
 func (w *world) step(end time.Time) (more bool) {
 	w.settle()
 	next := end
-	for _, c := range w.h.allCores() {
+	for _, c := range w.h.all {
 		if ns := c.clock.Next(); ns != timers.Never && c.clock.Time(ns).Before(next) {
 			next = c.clock.Time(ns)
 		}
@@ -158,8 +158,8 @@ func (w *world) until(what string, limit time.Duration, cond func() bool) time.D
 // isReady reports whether Ready would return nil.
 func (w *world) isReady() bool {
 	select {
-	case <-w.h.net.Ready():
-		return w.h.net.Err() == nil
+	case <-w.h.own.net.Ready():
+		return w.h.own.net.Err() == nil
 	default:
 		return false
 	}

@@ -10,6 +10,8 @@
 // result.
 package direct
 
+import "github.com/ringtail-net/ringtail/internal/leader"
+
 // A Stream is an api.Socket of a [Transport]. It executes calls within the caller's goroutine. All methods are safe for
 // concurrent use. They may complete ops, so the caller holds no lock that an op's Done takes.
 type Stream interface {
@@ -19,7 +21,7 @@ type Stream interface {
 	Read(p []byte) int
 	// Pop gives the next bytes to r, now or when they arrive. Otherwise it does nothing and returns false.
 	Pop(r Reader, when When) bool
-	// Core returns the index of the stream's core among those that Cores returns.
+	// Core returns the index of the stream's core among Parts.Cores.
 	Core() int
 }
 
@@ -53,10 +55,16 @@ type Transport interface {
 	Receive()
 }
 
-// Of returns the Transport of an api.Transport, or nil. A type that wraps a host has none, so it sees every call. Package
-// stack sets this variable when it is initialised.
-var Of = func(transport any) Transport { return nil }
+// Parts are what the APIs use of a host beyond the interfaces of package api.
+type Parts struct {
+	Transport Transport
+	// Leaders are the goroutines that wait for the host, so that the host and the APIs on it elect one leader.
+	Leaders *leader.Group
+	// Cores has an api.Transport for each core. Each makes its sockets on its core, and takes the ops of all sockets that are
+	// there. It is not closed, and has no Cores itself.
+	Cores []any
+}
 
-// Cores returns an api.Transport for each core of an api.Transport that has several, and otherwise nil. Each makes its sockets
-// on its core, and takes the ops of all sockets that are there. It is not closed. Package stack sets this variable too.
-var Cores = func(transport any) []any { return nil }
+// Of returns the Parts of an api.Transport. They are zero unless it is a host or a core. So a type that wraps a host sees
+// every call. Package stack sets this variable when it is initialised.
+var Of = func(transport any) Parts { return Parts{} }

@@ -91,6 +91,3 @@ func (g *Group) Close() {
 	g.WakePoller()
 }
 
-// Of returns the group of a transport, or nil if it has none. Package stack sets this variable when it
-// is initialised, so that a host and the APIs on it elect one leader.
-var Of = func(transport any) *Group { return nil }

@@ -135,6 +135,12 @@ func (w *Walk[T]) Step(visit func(*T)) (ended bool) {
 	return false
 }
 
+// Steps starts a walk, and returns a function that takes its next [Walk.Step].
+func (r *List[T]) Steps(visit func(*T)) (step func() (ended bool)) {
+	w := r.Walk()
+	return func() bool { return w.Step(visit) }
+}
+
 // InTurns takes one step now and one in each later turn. After the last step it calls done, unless that is nil.
 func (w *Walk[T]) InTurns(c *timers.Clock, visit func(*T), done func()) {
 	if !w.Step(visit) {

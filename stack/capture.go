@@ -1,0 +1,51 @@
+package stack
+
+import (
+	"context"
+	"errors"
+
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/wrap"
+	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
+	"github.com/ringtail-net/ringtail/stack/internal/steer"
+)
+
+// Capture records the packets of the host's devices from now on, as [wrap.Pcap] does, until ctx ends or the host is
+// closed. Then it closes the channel, and w is no longer used. Each device is an interface of the capture, once for each
+// core with a queue of it. Packets that the host sends to itself pass no device.
+//
+// The host waits for w and for the functions of o, so they must not block or call the host. Capture fails while another
+// one runs. Before and after it the host has no cost.
+func (h *Host) Capture(ctx context.Context, w *pcapng.Writer, o wrap.PcapOptions) (ended <-chan struct{}, err error) {
+	if len(h.own.links) == 0 {
+		return nil, errors.New("the host has no device")
+	}
+	if !h.capturing.CompareAndSwap(false, true) {
+		return nil, errors.New("another capture of this host is running")
+	}
+	h.setLayer(func(d hal.Device) hal.Device { return wrap.Pcap(d, w, o) })
+	done := make(chan struct{})
+	go func() {
+		select {
+		case <-ctx.Done():
+		case <-h.Done():
+		}
+		h.setLayer(nil)
+		h.capturing.Store(false)
+		close(done)
+	}()
+	return done, nil
+}
+
+// setLayer calls [bridge.Bridge.SetLayer] for the devices of all cores.
+func (h *Host) setLayer(layer func(hal.Device) hal.Device) {
+	for _, e := range h.all {
+		e.inTurn(func() {
+			for _, i := range e.links {
+				if !steer.IsRelayed(i.dev) { // otherwise its frames pass the layer of another core
+					i.bridge.SetLayer(layer)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,145 @@
+package stack
+
+import (
+	"net/netip"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
+	"github.com/ringtail-net/ringtail/stack/internal/steer"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/waiter"
+)
+
+// datagramPaths is what the datagram sockets of a core share. It is used under the lock of the turn only.
+//
+// It is also the fast path for received datagrams, which is on if mode.bypassesIP is: they are copied from the device into the
+// waiting read. That saves gVisor's packet buffer, queue and notification. gVisor gets a datagram if no read waits, or if it has an
+// earlier one or an error for the socket. So the order is kept. A receive queue of our own would have to repeat gVisor's limits and errors.
+type datagramPaths struct {
+	steer   *steer.Member
+	sockets map[stack.TransportEndpoint]*datagram // UDP sockets
+	filled  []*datagram                           // sockets whose first read is a batch with datagrams and with room
+	owners  [4]portOwner                          // by port; they save gVisor's search in three maps
+
+	gso     bool     // a device sends equal datagrams as one packet
+	scratch [][]byte // memory for the buffers of such a packet
+
+	// gVisor gets pointers to these during a read or a write, so local variables would be allocated.
+	sink   opbuf.Sink
+	source opbuf.Source
+	to     tcpip.FullAddress
+}
+
+var _ bridge.DatagramReads = (*datagramPaths)(nil)
+
+// A portOwner is a socket that gets all datagrams for an address: it is not connected, and shares its port with no other.
+type portOwner struct {
+	at tcpip.FullAddress
+	d  *datagram
+	ep stack.TransportEndpoint
+}
+
+// Owner implements bridge.DatagramReads.
+func (p *datagramPaths) Owner(to tcpip.FullAddress) stack.TransportEndpoint {
+	if o := p.ownerOf(to); o.at == to {
+		return o.ep
+	}
+	return nil
+}
+
+func (p *datagramPaths) ownerOf(to tcpip.FullAddress) *portOwner {
+	return &p.owners[int(to.Port)%len(p.owners)]
+}
+
+// add turns the fast path on for a UDP socket.
+func (p *datagramPaths) add(d *datagram) {
+	if ep, ok := d.ep.(stack.TransportEndpoint); ok {
+		p.sockets[ep] = d
+	}
+}
+
+func (p *datagramPaths) remove(d *datagram) {
+	if ep, ok := d.ep.(stack.TransportEndpoint); ok {
+		delete(p.sockets, ep)
+	}
+	p.disown(d)
+}
+
+// disown removes a socket from the owners, when it is closed or connected.
+func (p *datagramPaths) disown(d *datagram) {
+	for i, o := range p.owners {
+		if o.d == d {
+			p.owners[i] = portOwner{}
+		}
+	}
+}
+
+// Fill implements bridge.DatagramReads. A read of one datagram completes at once. A batch completes when it is full, or
+// by complete.
+func (p *datagramPaths) Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddress, payload []byte) bool {
+	o := p.ownerOf(to)
+	d := o.d
+	if o.ep != ep || o.at != to {
+		if d = p.sockets[ep]; d == nil {
+			return false
+		}
+		if !d.reuseSet && !d.peer.IsValid() && !bridge.IsConnected(ep) { // a socket that is connected to port 0 has no peer
+			*o = portOwner{to, d, ep}
+		}
+	}
+	op := d.s.reads.Front()
+	if op == nil || d.ep.Readiness(waiter.ReadableEvents) != 0 {
+		return false // gVisor's queue comes first: datagrams, an error, the end after a shutdown
+	}
+	d.s.e.st.Stats().UDP.PacketsReceived.Increment()
+	if c, ok := d.ep.Stats().(*tcpip.TransportEndpointStats); ok {
+		c.PacketsReceived.Increment()
+	}
+	peer := d.s.e.net.AddrPort(from)
+	if op.Batch == nil {
+		fillOne(op, peer, payload)
+	} else if d.fillNext(op, peer, to.Addr, payload); op.N < len(op.Batch) {
+		if op.N == 1 {
+			p.filled = append(p.filled, d)
+		}
+		return true
+	}
+	d.s.reads.Pop()
+	op.Complete()
+	return true
+}
+
+// fillOne puts a datagram into a read of one datagram.
+func fillOne(op *api.Op, from netip.AddrPort, payload []byte) {
+	w := opbuf.SinkOf(op, len(payload))
+	n, _ := w.Write(payload)
+	op.N, op.Truncated, op.From = n, n < len(payload), from
+}
+
+// fillNext adds a datagram to a batch.
+func (d *datagram) fillNext(op *api.Op, from netip.AddrPort, to tcpip.Address, payload []byte) {
+	m := &op.Batch[op.N]
+	w := opbuf.NewSink(m.Buffers)
+	m.N, _ = w.Write(payload)
+	m.Truncated, m.Addr, m.Local = m.N < len(payload), from, d.s.e.net.OwnAddress(to)
+	op.N++
+}
+
+// complete completes the batches that have received datagrams. It runs before any op: a cancel would end a read that is
+// not complete, and its datagrams would be lost.
+func (p *datagramPaths) complete() {
+	for i, d := range p.filled {
+		if op := d.s.reads.Front(); op != nil && op.N > 0 {
+			d.s.progress(&d.s.reads, d.read) // the read also takes datagrams that gVisor has received after them
+		}
+		p.filled[i] = nil
+	}
+	p.filled = p.filled[:0]
+}
+
+// IsForOtherCore implements bridge.DatagramReads.
+func (p *datagramPaths) IsForOtherCore(id stack.TransportEndpointID) bool {
+	return p.steer.IsForOtherCore(id)
+}

@@ -1,0 +1,181 @@
+package stack
+
+import (
+	"fmt"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+)
+
+// countedReads counts the datagrams that bypass gVisor.
+type countedReads struct {
+	bridge.DatagramReads
+	n int
+}
+
+func (c *countedReads) Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddress, payload []byte) bool {
+	filled := c.DatagramReads.Fill(ep, from, to, payload)
+	if filled {
+		c.n++
+	}
+	return filled
+}
+
+// TestDatagramsGoToWaitingReads: datagrams bypass gVisor while reads wait, and their order is kept.
+func TestDatagramsGoToWaitingReads(t *testing.T) {
+	w := newWorld(t, 1)
+	h := w.open(Config{}, Interface{Addrs: []netip.Prefix{netip.PrefixFrom(host4, 24)}})
+	w.until("the host is ready", time.Minute, w.isReady)
+	past := &countedReads{DatagramReads: &h.own.datagrams}
+	h.own.links[0].bridge.SetDatagramReads(past)
+	peer := netip.AddrPortFrom(movable4, 9)
+
+	type read struct {
+		api.Request
+		memory []byte // of a read of one
+	}
+	one := func(size int) read {
+		b := make([]byte, size)
+		return read{api.Request{Kind: api.KindRead, Bufs: [][]byte{b}}, b}
+	}
+	allocates := func(most int) read {
+		b := make([]byte, 9)
+		return read{api.Request{Kind: api.KindRead, Max: most, Alloc: func(_ *api.Op, n int) [][]byte { return [][]byte{b[:n]} }}, b}
+	}
+	batch := func(n int) read { return read{api.Request{Kind: api.KindRead, Batch: messages(n, 9, "")}, nil} }
+	for i, c := range []struct {
+		name  string
+		reads []read
+		sent  []string
+		want  []string
+		past  int
+	}{
+		{"one", []read{one(9)}, []string{"a"}, []string{"a"}, 1},
+		{"more than reads", []read{one(9)}, []string{"a", "b"}, []string{"a"}, 1},
+		{"two reads", []read{one(9), one(9)}, []string{"a", "b", "c"}, []string{"a", "b"}, 2},
+		{"cut", []read{one(2)}, []string{"abc"}, []string{"ab, cut"}, 1},
+		{"no room", []read{one(0), one(9)}, []string{"abc", "d"}, []string{", cut", "d"}, 2},
+		{"memory for it", []read{allocates(0)}, []string{"abc"}, []string{"abc"}, 1},
+		{"less memory", []read{allocates(2)}, []string{"abc"}, []string{"ab, cut"}, 1},
+		{"empty", []read{allocates(0), one(9)}, []string{"", "b"}, []string{"", "b"}, 2},
+		{"a batch with room", []read{batch(3)}, []string{"a", "b"}, []string{"a b"}, 2},
+		{"a full batch", []read{batch(2), batch(9)}, []string{"a", "b", "c"}, []string{"a b", "c"}, 3},
+		{"a batch and one", []read{batch(2), one(9)}, []string{"a", "b", "c", "d"}, []string{"a b", "c"}, 3},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			at := netip.AddrPortFrom(host4, uint16(100+i))
+			s := listen(t, h, api.UDP4, at.String())
+			var reads []flight
+			for _, r := range c.reads {
+				r.Sock = s
+				reads = append(reads, submit(h, r.Request))
+			}
+			past.n = 0
+			before := h.Stats()
+			for _, b := range c.sent {
+				w.send(ether(w.mac(), hal.MAC{2, 0, 0, 0, 0, 9}, 0x0800, udp4(peer, at, []byte(b))))
+			}
+			w.settle()
+			for k, f := range reads {
+				if got := text(await(t, h, f), c.reads[k].Batch, c.reads[k].memory, peer, at.Addr()); got != c.want[k] {
+					t.Errorf("read %d: %q, want %q", k, got, c.want[k])
+				}
+			}
+			if past.n != c.past {
+				t.Errorf("%d datagrams passed by gVisor, want %d", past.n, c.past)
+			}
+			if after, n := h.Stats(), uint64(len(c.sent)); after.UDP.In-before.UDP.In != n || after.IP.Delivered-before.IP.Delivered != n {
+				t.Errorf("counted %+v after %+v, want %d more", after.UDP, before.UDP, n)
+			}
+		})
+	}
+}
+
+// The host caches the socket of a port only as long as that socket gets all its datagrams.
+func TestDatagramsFollowTheirPort(t *testing.T) {
+	w := newWorld(t, 1)
+	h := w.open(Config{}, Interface{Addrs: []netip.Prefix{netip.PrefixFrom(host4, 24)}})
+	a, b, at := netip.AddrPortFrom(movable4, 8), netip.AddrPortFrom(movable4, 9), netip.AddrPortFrom(host4, 100)
+	bound := func(reuse bool) api.Socket {
+		s := socketOf(t, h, api.UDP4)
+		if reuse {
+			ok(t, h, api.Request{Kind: api.KindOption, Sock: s, Opt: api.ReuseAddr(true)})
+		}
+		ok(t, h, api.Request{Kind: api.KindBind, Sock: s, Addr: at})
+		return s
+	}
+	// gets sends a datagram from each peer while a read waits, which has to get that of the last one.
+	gets := func(s api.Socket, from ...netip.AddrPort) {
+		t.Helper()
+		read := submit(h, api.Request{Kind: api.KindRead, Sock: s, Bufs: [][]byte{{0}}})
+		for _, p := range from {
+			w.send(ether(w.mac(), routerMAC, 0x0800, udp4(p, at, []byte{1})))
+		}
+		w.settle()
+		if r := await(t, h, read); r.From != from[len(from)-1] {
+			t.Errorf("of datagrams from %v: %+v", from, r)
+		}
+	}
+	s := bound(false)
+	gets(s, a)
+	ok(t, h, api.Request{Kind: api.KindClose, Sock: s})
+
+	s = bound(false)
+	gets(s, a)
+	succeeds(t, h, connectTo(h, s, b.String()))
+	gets(s, a, b)
+	ok(t, h, api.Request{Kind: api.KindClose, Sock: s})
+
+	s = bound(false)
+	gets(s, a)
+	noPort := netip.AddrPortFrom(movable4, 0) // gVisor reports no peer for it, and still filters
+	succeeds(t, h, connectTo(h, s, noPort.String()))
+	gets(s, a, noPort)
+	gets(s, a, noPort)
+	ok(t, h, api.Request{Kind: api.KindClose, Sock: s})
+
+	s = bound(true)
+	gets(s, a)
+	connected := bound(true)
+	succeeds(t, h, connectTo(h, connected, b.String()))
+	gets(s, b, a)
+}
+
+// A read without room takes a datagram that gVisor has queued, and reports its sender.
+func TestReadWithoutRoom(t *testing.T) {
+	w := newWorld(t, 1)
+	h := w.open(Config{}, Interface{Addrs: []netip.Prefix{netip.PrefixFrom(host4, 24)}})
+	peer, at := netip.AddrPortFrom(movable4, 9), netip.AddrPortFrom(host4, 100)
+	s := listen(t, h, api.UDP4, at.String())
+	w.send(ether(w.mac(), routerMAC, 0x0800, udp4(peer, at, []byte("abc"))))
+	w.settle()
+	if r := ok(t, h, api.Request{Kind: api.KindRead, Sock: s, Bufs: [][]byte{{}}}); r.N != 0 || !r.Truncated || r.From != peer {
+		t.Errorf("%+v", r)
+	}
+}
+
+// text returns the datagrams of a read. It adds their addresses if they differ from those given.
+func text(r api.Result, batch []api.Message, memory []byte, from netip.AddrPort, to netip.Addr) (s string) {
+	if batch == nil {
+		batch, r.N = []api.Message{{Buffers: [][]byte{memory}, N: r.N, Truncated: r.Truncated, Addr: r.From, Local: to}}, 1
+	}
+	for i, m := range batch[:r.N] {
+		if i > 0 {
+			s += " "
+		}
+		s += string(m.Buffers[0][:m.N])
+		if m.Truncated {
+			s += ", cut"
+		}
+		if m.Addr != from || m.Local != to {
+			s += fmt.Sprintf(" from %v to %v", m.Addr, m.Local)
+		}
+	}
+	return s
+}

@@ -1,0 +1,270 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/ringtail-net/ringtail/internal/draining"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/netconf"
+	"github.com/ringtail-net/ringtail/stack/internal/roster"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+)
+
+// Traffic continues during a drain, so no turn may visit all connections. The caller of Drain walks them, a few in each
+// turn. If it finds a busy connection it sleeps, and the turns check only that one.
+
+// drain is the state of the calls of Drain on one core. It is used under the lock of the turn only.
+type drain struct {
+	begun   bool          // there are no listeners, and new ones fail
+	grace   time.Duration // see draining.Shutdown
+	cut     bool          // Close has reset a connection for which Drain would have waited
+	waiting []*drainWait  // one for each caller that sleeps
+}
+
+// A drainWait is a caller of Drain that sleeps.
+type drainWait struct {
+	isOver func() bool // called within the turn
+	wake   chan struct{}
+}
+
+// drainPollInterval is how often a drain checks for changes without a turn: a connection becomes
+// idle, or with Config.Foreign a goroutine of gVisor ends it.
+const drainPollInterval = 100 * time.Millisecond
+
+// Drain closes all listeners, for good, and then waits until no TCP connection is
+// left. A connection has ended when the program has closed it and the peer has
+// acknowledged all data and the FIN. A connection that the peer has reset has ended
+// when the program has closed it or read all its data. Connections that wait to be
+// accepted are reset. Open ones go on as before, and new ones may be dialed.
+//
+// Drain also waits until the devices have taken the last packets. That includes datagrams that
+// wait for ARP or neighbour discovery, which takes 3 s to fail if the neighbour does not reply.
+//
+// Drain does not wait for idle connections that the host has dialed, such as those of pools.
+// They have no unacknowledged or unread bytes, and were not used for 0.5 s, or for 5 s if the
+// last use was a write. They stay open.
+//
+// If ctx ends first, Drain returns an error that wraps that of ctx, and counts and names the
+// connections left. They go on: only Close resets them. If only the last packets are
+// left, the error reports that. If Close resets connections meanwhile, the error wraps
+// [net.ErrClosed].
+// Several goroutines may call Drain at once.
+func (h *Host) Drain(ctx context.Context) error {
+	if h.closeCalled.Load() {
+		return nil
+	}
+	shutdown := draining.FromContext(ctx)
+	for _, e := range h.all {
+		e.beginDrain(shutdown.Grace)
+	}
+	err := h.awaitConns(ctx)
+	for _, e := range h.all {
+		if err == nil {
+			err = e.awaitPackets(ctx)
+		}
+	}
+	if err == nil {
+		err = h.awaitConns(ctx) // the program may have dialed meanwhile, or behind the last walk
+	}
+	for _, e := range h.all {
+		walkStreams(e, func(s *connection) {
+			if s.isIdle() && s.isReading() {
+				shutdown.Waiting = append(shutdown.Waiting, s.describe())
+			}
+		})
+		e.inTurn(func() {
+			if e.drain.cut {
+				err = fmt.Errorf("the host was closed before its connections: %w", net.ErrClosed)
+			}
+		})
+	}
+	return err
+}
+
+// beginDrain executes the ops that were posted before, and closes the listeners.
+func (e *engine) beginDrain(grace time.Duration) {
+	e.do(func() {
+		e.runTasks()
+		e.drain.begun, e.drain.grace = true, grace
+	})
+	walkInTurns(e, &e.sockets.unconnected, func(s *socket) {
+		if s.isListening() {
+			s.kind.close()
+		}
+	})
+}
+
+// awaitConns waits until a walk of all cores finds no connection that delays the drain.
+func (h *Host) awaitConns(ctx context.Context) error {
+	for {
+		var last *connection // the newest connection is likely to end last
+		var left []draining.Conn
+		isFinal := ctx.Err() != nil
+		for _, e := range h.all {
+			walkStreams(e, func(s *connection) {
+				if s.isOutgoing() && s.isSending() {
+					s.idleAfter(draining.IdleAfterWrite) // the peer's time begins when it has all bytes
+				}
+				if !s.delaysDrain() {
+					return
+				}
+				if last = s; isFinal {
+					left = append(left, s.describe())
+				}
+			})
+		}
+		switch {
+		case last == nil:
+			return nil
+		case isFinal:
+			return draining.Error(left, ctx.Err())
+		}
+		last.s.e.sleepInDrain(ctx, func() bool { return !last.delaysDrain() })
+	}
+}
+
+// awaitPackets waits until no packet of a core waits for a neighbour or a device. It does not wait for address resolution
+// that begins later, because peers can cause that without end.
+func (e *engine) awaitPackets(ctx context.Context) error {
+	resolving := e.net.Resolving()
+	isSent := func() bool {
+		if len(resolving) > 0 {
+			still := e.net.Resolving()
+			resolving = slices.DeleteFunc(resolving, func(k netconf.Neighbor) bool { return !slices.Contains(still, k) })
+		}
+		return len(resolving) == 0 && !e.hasBacklog.Load()
+	}
+	for !e.sleepInDrain(ctx, isSent) {
+		switch {
+		case ctx.Err() == nil:
+		case len(resolving) > 0:
+			return fmt.Errorf("the last packets were not sent, because the neighbour %v has not replied: %w", resolving[0], ctx.Err())
+		default:
+			return fmt.Errorf("the device did not take the last packets: %w", ctx.Err())
+		}
+	}
+	return nil
+}
+
+// sleepInDrain waits until isOver returns true at the end of a turn or the core closes, and reports whether that has
+// happened. It returns earlier if ctx ends, and after drainPollInterval.
+func (e *engine) sleepInDrain(ctx context.Context, isOver func() bool) (over bool) {
+	w := &drainWait{isOver: func() bool { return e.closing || isOver() }, wake: make(chan struct{}, 1)}
+	defer e.clock.AfterFunc(drainPollInterval, w.signal).Stop()
+	e.do(func() { e.drain.waiting = append(e.drain.waiting, w) })
+	select {
+	case <-w.wake:
+	case <-e.ended:
+	case <-ctx.Done():
+	}
+	e.inTurn(func() {
+		e.drain.waiting = slices.DeleteFunc(e.drain.waiting, func(o *drainWait) bool { return o == w })
+		over = w.isOver()
+	})
+	return over
+}
+
+func (w *drainWait) signal() {
+	select {
+	case w.wake <- struct{}{}:
+	default:
+	}
+}
+
+// check wakes the callers of Drain whose wait is over. It runs at the end of a turn, after everything that may have
+// ended a connection.
+func (d *drain) check() {
+	for _, w := range d.waiting {
+		if w.isOver() {
+			w.signal()
+		}
+	}
+}
+
+// noteCutConns records whether Close, which is about to begin, resets a connection that delays a drain.
+func (d *drain) noteCutConns(lists ...*roster.List[socket]) {
+	for _, l := range lists {
+		for s := range l.All() {
+			d.cut = d.cut || s.network.Stream() && s.conn.delaysDrain()
+		}
+	}
+}
+
+// walkStreams calls visit for the open TCP sockets of a core and the closed ones that are still sending, as walkInTurns does,
+// until the core closes.
+func walkStreams(e *engine, visit func(*connection)) {
+	for _, l := range []*roster.List[socket]{&e.sockets.open, &e.peers.closing} {
+		walkInTurns(e, l, func(s *socket) {
+			if s.network.Stream() && !e.closing {
+				visit(&s.conn)
+			}
+		})
+	}
+}
+
+// walkInTurns calls visit for the sockets of a list, a few in each turn. The caller does not hold the turn.
+func walkInTurns(e *engine, l *roster.List[socket], visit func(*socket)) {
+	var step func() bool
+	e.inTurn(func() { step = l.Steps(visit) })
+	for ended := false; !ended; runtime.Gosched() { // the leader may need the CPU
+		e.do(func() { ended = step() })
+	}
+}
+
+// describe returns the connection as errors and warnings name it.
+func (c *connection) describe() draining.Conn {
+	s := c.s.stats()
+	if !s.Peer.IsValid() { // s has the peer only while it is connected
+		peer, _ := c.stream.PeerAddress()
+		s.Peer = c.s.name(peer)
+	}
+	return draining.Conn{Local: s.Local, Peer: s.Peer, State: s.State, Unacked: s.SendQueue, Unread: s.RecvQueue}
+}
+
+// isReading reports whether a read is pending.
+func (c *connection) isReading() bool {
+	return c.s.reads.Len() > 0 || c.s.flow != nil && c.s.flow.HasReader()
+}
+
+// isSending reports whether the connection has bytes that the peer has not acknowledged.
+func (c *connection) isSending() bool { return c.isWriting() || c.stream.HasUnacked() }
+
+// delaysDrain reports whether a drain waits for a TCP socket.
+func (c *connection) delaysDrain() bool { return c.busy() && !c.isIdle() }
+
+// idleAfter records a use of the socket.
+func (c *connection) idleAfter(d time.Duration) { c.idleAt = c.s.e.clock.Present() + int64(d) }
+
+// isIdle reports whether a socket is an idle connection in the sense of package draining.
+func (c *connection) isIdle() bool {
+	return c.isOutgoing() && c.s.e.clock.Present()-c.idleAt >= int64(c.s.e.drain.grace) && !c.isSending() && c.stream.Unread() == 0
+}
+
+// isOutgoing reports whether a socket is a connection that the program has dialed, and has not begun to end.
+func (c *connection) isOutgoing() bool {
+	if !c.connected || c.countedPeer.IsValid() || c.s.closed {
+		return false
+	}
+	state := c.state()
+	return state == tcp.StateEstablished || state == tcp.StateCloseWait
+}
+
+// busy reports whether a TCP socket is a connection that has not ended: the program has not
+// closed it, or the peer has not acknowledged all of it. A connection that was reset has
+// ended when the program has read all data that arrived before.
+func (c *connection) busy() bool {
+	switch state := c.state(); {
+	case state == tcp.StateInitial || state == tcp.StateBound || state == tcp.StateListen:
+		return c.s.connects.Front() != nil
+	case state == tcp.StateError:
+		return !c.s.closed && c.stream.Unread() > 0
+	case gv.IsOver(state):
+		return !c.s.closed
+	}
+	return true
+}

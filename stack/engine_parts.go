@@ -1,0 +1,106 @@
+package stack
+
+import (
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/intercept"
+	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+)
+
+// The parts of an engine call it through small interfaces. This file has those of tcpflow, steer and intercept, and network.go
+// has that of netconf.
+
+// flowEnv implements tcpflow.Env.
+type flowEnv struct{ e *engine }
+
+func (v flowEnv) Settle()        { v.e.settle.Settle() }
+func (v flowEnv) SendFrames()    { v.e.links.sendFrames() }
+func (v flowEnv) MayDefer() bool { return v.e.deferred.allowed.Load() }
+
+func (v flowEnv) Route(k bridge.RouteKey) *stack.Route {
+	e := v.e
+	if e.mode.bypassesIP && e.intercepts == nil { // a cached route would keep a borrowed address
+		if r := e.routeCache.Acquire(k); r != nil {
+			return r
+		}
+	}
+	r, _ := e.st.FindRoute(k.NIC, k.Local, k.Remote, gv.Protocol(gv.IP(k.Remote)), false)
+	return r
+}
+
+func (v flowEnv) Link(nic tcpip.NICID) *bridge.Bridge {
+	if !v.e.mode.bypassesIP {
+		return nil
+	}
+	return v.e.links.bridgeOf(nic)
+}
+
+func (v flowEnv) Diverted(waiting bool) {
+	if waiting {
+		v.e.due.add(dueDiverted)
+	} else {
+		v.e.due.take(dueDiverted)
+	}
+}
+
+// steeredCore implements steer.Core.
+type steeredCore struct{ e *engine }
+
+func (c steeredCore) HasFlow(id stack.TransportEndpointID) bool { return c.e.flows.Has(id) }
+func (c steeredCore) Settle()                                   { c.e.settleTCP() }
+
+func (c steeredCore) Wake() {
+	c.e.due.add(duePassed)
+	c.e.waiting.requestTurn()
+}
+
+func (c steeredCore) Post(f func()) {
+	c.e.mailbox.post(task{do: f})
+	c.e.waiting.requestTurn()
+}
+
+func (c steeredCore) HasSocket(p iplayer.Arrival, isSYN bool) bool {
+	e, isTCP := c.e, p.Transport == tcp.ProtocolNumber
+	if isTCP && e.flows.Has(p.ID) {
+		return true
+	}
+	ep := e.st.FindTransportEndpoint(p.NetworkProtocolNumber, p.Transport, p.ID, p.NIC)
+	if t := e.intercepts; t != nil && t.Transit().Includes(p.ID.RemoteAddress, p.ID.LocalAddress) && !iplayer.IsConnected(ep) {
+		return t.Wants(p, isSYN)
+	}
+	return ep != nil && (isSYN || !isTCP || iplayer.IsConnected(ep))
+}
+
+// interceptEnv implements intercept.Env.
+type interceptEnv struct{ e *engine }
+
+func (v interceptEnv) Drop(nic tcpip.NICID, reason string)       { v.e.links.bridgeOf(nic).Drop(reason) }
+func (v interceptEnv) HasFlow(id stack.TransportEndpointID) bool { return v.e.flows.Has(id) }
+func (v interceptEnv) Reject(ep tcpip.Endpoint)                  { v.e.flows.Reject(ep) }
+
+// beginIntercepting makes the bridges pass on packets to other hosts. It fails if no device delivers them, or if the host
+// forwards them itself.
+func (e *engine) beginIntercepting() error {
+	if e.intercepts != nil {
+		return nil
+	}
+	if err := e.net.AcceptAny(); err != nil {
+		return err
+	}
+	e.intercepts = intercept.New(intercept.Config{
+		Env: interceptEnv{e}, Stack: e.st, Clock: e.clock, Peers: e.peers.counts,
+		Sessions: e.cfg.Limits.Conns, SessionsPerPeer: e.cfg.Limits.ConnsPerPeer,
+	})
+	for _, l := range e.links {
+		l.bridge.SetTransit(l.id, e.intercepts.Transit())
+	}
+	e.onOtherCores(func(other *engine) { // their IP layer would drop what they have to pass to this one
+		if !other.closed {
+			other.beginIntercepting()
+		}
+	})
+	return nil
+}

@@ -1,0 +1,62 @@
+package stack
+
+import (
+	"net"
+
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/hostaccess"
+	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+)
+
+func init() {
+	hostaccess.Do = func(host any, f func(*stack.Stack)) error {
+		for _, c := range host.(*Host).all {
+			if err := c.withStack(f); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// withStack calls f within a turn. f may add packet filters, or remove an address, and then send: see setMode.
+func (e *engine) withStack(f func(*stack.Stack)) (err error) {
+	e.do(func() {
+		if e.closed {
+			err = net.ErrClosed
+			return
+		}
+		e.flows.Send(tcpconn.AckLater) // delayed acknowledgements are not for the filters that f sets
+		e.setMode(e.mode.inline, true)
+		e.flows.Invalidate()
+		e.routeCache.Clear()
+		for _, i := range e.links {
+			i.bridge.StopEarlyDemux()
+			i.bridge.Share()
+		}
+		f(e.st)
+		e.net.MarkForeign()
+	})
+	return err
+}
+
+// foreignBridge is the bridge of a host with Config.Foreign. gVisor's own goroutines write
+// packets, too, and no turn flushes the bridge after them. So each write flushes. If the
+// device does not take everything, a turn sends the rest.
+type foreignBridge struct {
+	*bridge.Bridge
+	e *engine
+}
+
+// WritePackets implements stack.LinkWriter.
+func (br foreignBridge) WritePackets(pkts stack.PacketBufferList) (int, tcpip.Error) {
+	n, err := br.Bridge.WritePackets(pkts)
+	waiting, failed := br.Flush()
+	if _, delayed := br.Pending(); waiting || delayed || failed != nil {
+		br.e.due.add(dueReceive)
+		br.e.waiting.requestTurn()
+	}
+	return n, err
+}

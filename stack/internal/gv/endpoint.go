@@ -1,0 +1,173 @@
+package gv
+
+import (
+	"math"
+	"net/netip"
+	"syscall"
+	"time"
+
+	"github.com/ringtail-net/ringtail/api"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+)
+
+// SetOption sets an option that gVisor's endpoints have. The value must be valid. For another option it returns ENOPROTOOPT.
+func SetOption(ep tcpip.Endpoint, o api.Option) error {
+	so := ep.SocketOptions()
+	switch o := o.(type) {
+	case api.NoDelay:
+		so.SetDelayOption(!bool(o))
+	case api.KeepAlive:
+		return Errno(setKeepAlive(ep, o))
+	case api.Linger:
+		so.SetLinger(tcpip.LingerOption{Enabled: o >= 0, Timeout: max(time.Duration(o), 0)})
+	case api.UserTimeout:
+		timeout := tcpip.TCPUserTimeoutOption(o)
+		return Errno(ep.SetSockOpt(&timeout))
+	case api.ReadBuffer:
+		so.SetReceiveBufferSize(int64(BufferSize(int(o))), true)
+	case api.WriteBuffer:
+		so.SetSendBufferSize(int64(BufferSize(int(o))), true)
+	case api.ReuseAddr:
+		so.SetReuseAddress(bool(o))
+	case api.Broadcast:
+		so.SetBroadcast(bool(o))
+	case api.TTL:
+		if err := ep.SetSockOptInt(tcpip.IPv4TTLOption, int(o)); err != nil {
+			return Errno(err)
+		}
+		return Errno(ep.SetSockOptInt(tcpip.IPv6HopLimitOption, int(o)))
+	case api.MulticastTTL:
+		return Errno(ep.SetSockOptInt(tcpip.MulticastTTLOption, int(o)))
+	case api.MaxSegment:
+		return Errno(ep.SetSockOptInt(tcpip.MaxSegOption, int(o)))
+	case api.Congestion:
+		c := tcpip.CongestionControlOption(o)
+		return Errno(ep.SetSockOpt(&c))
+	default:
+		return syscall.ENOPROTOOPT
+	}
+	return nil
+}
+
+// BufferSize returns the nearest size in bytes with which a buffer works. With less, gVisor would accept no write or no datagram.
+func BufferSize(n int) int { return min(max(n, tcp.MinBufferSize), math.MaxInt32) }
+
+func setKeepAlive(ep tcpip.Endpoint, k api.KeepAlive) (err tcpip.Error) {
+	if idle := tcpip.KeepaliveIdleOption(k.Idle); idle > 0 {
+		err = ep.SetSockOpt(&idle)
+	}
+	if interval := tcpip.KeepaliveIntervalOption(k.Interval); interval > 0 && err == nil {
+		err = ep.SetSockOpt(&interval)
+	}
+	if k.Count > 0 && err == nil {
+		err = ep.SetSockOptInt(tcpip.KeepaliveCountOption, k.Count)
+	}
+	if err == nil {
+		ep.SocketOptions().SetKeepAlive(k.On)
+	}
+	return err
+}
+
+// Option returns the value of an option that [SetOption] sets.
+func Option(ep tcpip.Endpoint, o api.Option) (api.Option, error) {
+	so := ep.SocketOptions()
+	switch o.(type) {
+	case api.NoDelay:
+		return api.NoDelay(!so.GetDelayOption()), nil
+	case api.KeepAlive:
+		return KeepAlive(ep), nil
+	case api.Linger:
+		return Linger(ep), nil
+	case api.UserTimeout:
+		var timeout tcpip.TCPUserTimeoutOption
+		err := ep.GetSockOpt(&timeout)
+		return api.UserTimeout(timeout), Errno(err)
+	case api.ReadBuffer:
+		return api.ReadBuffer(so.GetReceiveBufferSize()), nil
+	case api.WriteBuffer:
+		return api.WriteBuffer(so.GetSendBufferSize()), nil
+	case api.ReuseAddr:
+		return api.ReuseAddr(so.GetReuseAddress()), nil
+	case api.Broadcast:
+		return api.Broadcast(so.GetBroadcast()), nil
+	case api.TTL:
+		n, err := ep.GetSockOptInt(tcpip.IPv4TTLOption)
+		return api.TTL(n), Errno(err)
+	case api.MulticastTTL:
+		n, err := ep.GetSockOptInt(tcpip.MulticastTTLOption)
+		return api.MulticastTTL(n), Errno(err)
+	case api.MaxSegment:
+		n, err := ep.GetSockOptInt(tcpip.MaxSegOption)
+		return api.MaxSegment(n), Errno(err)
+	case api.Congestion:
+		var c tcpip.CongestionControlOption
+		err := ep.GetSockOpt(&c)
+		return api.Congestion(c), Errno(err)
+	}
+	return o, syscall.ENOPROTOOPT
+}
+
+// KeepAlive returns that option of a TCP endpoint.
+func KeepAlive(ep tcpip.Endpoint) api.KeepAlive {
+	var idle tcpip.KeepaliveIdleOption
+	var interval tcpip.KeepaliveIntervalOption
+	ep.GetSockOpt(&idle)
+	ep.GetSockOpt(&interval)
+	count, _ := ep.GetSockOptInt(tcpip.KeepaliveCountOption)
+	return api.KeepAlive{On: ep.SocketOptions().GetKeepAlive(), Idle: time.Duration(idle), Interval: time.Duration(interval), Count: count}
+}
+
+// Linger returns that option of an endpoint. It is -1 if the option is off.
+func Linger(ep tcpip.Endpoint) api.Linger {
+	if l := ep.SocketOptions().GetLinger(); l.Enabled {
+		return api.Linger(l.Timeout)
+	}
+	return -1
+}
+
+// IsOver reports whether the peer of a connection in that state has acknowledged everything, including the FIN, or never will.
+func IsOver(state tcp.EndpointState) bool {
+	switch state {
+	case tcp.StateFinWait2, tcp.StateTimeWait, tcp.StateClose, tcp.StateError:
+		return true
+	}
+	return false
+}
+
+// Reject answers a packet for which there is no socket: a segment with a reset, and a datagram with an ICMP error.
+func Reject(st *stack.Stack, transport tcpip.TransportProtocolNumber, id stack.TransportEndpointID, pkt *stack.PacketBuffer) {
+	if transport == header.UDPProtocolNumber {
+		switch p := st.NetworkProtocolInstance(pkt.NetworkProtocolNumber).(type) {
+		case stack.RejectIPv4WithHandler:
+			p.SendRejectionError(pkt, stack.RejectIPv4WithICMPPortUnreachable, true)
+			return
+		case stack.RejectIPv6WithHandler:
+			p.SendRejectionError(pkt, stack.RejectIPv6WithICMPPortUnreachable, true)
+			return
+		}
+	}
+	st.TransportProtocolInstance(transport).HandleUnknownDestinationPacket(id, pkt)
+}
+
+// TCPInfo is the state of one connection on either TCP. The fields mean what those of stack.ConnStats mean.
+type TCPInfo struct {
+	SendQueue, Cwnd, Ssthresh, InFlight, PeerWindow              int
+	RTT, RTTVar, RTO, MinRTT, ReorderWindow                      time.Duration
+	SegmentsIn, SegmentsOut, Retransmits, Timeouts, QueueDropped uint64
+	PacingRate, DeliveryRate                                     int64
+	Congestion, Phase                                            string
+}
+
+// HasFamily reports whether a socket of n can be bound to a, or send to it.
+func HasFamily(n api.Network, a netip.Addr) bool {
+	switch n {
+	case api.TCP4, api.UDP4, api.ICMP4:
+		return a.Unmap().Is4()
+	case api.TCP6, api.UDP6, api.ICMP6:
+		return !a.Unmap().Is4()
+	}
+	return true
+}

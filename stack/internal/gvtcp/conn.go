@@ -1,0 +1,282 @@
+package gvtcp
+
+import (
+	"io"
+	"math"
+	"syscall"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
+	"github.com/ringtail-net/ringtail/stack/internal/workaround"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+	"gvisor.dev/gvisor/pkg/waiter"
+)
+
+// A Listener is the socket of a Conn.
+type Listener interface {
+	// NotifyEvent is called when an op that waits may be able to continue. It may be called under gVisor's locks.
+	waiter.EventListener
+	// DidRead is called after each read, with the clock's time.
+	DidRead(now int64)
+}
+
+// A Conn is a TCP endpoint of gVisor in any state, from before its bind until its end.
+type Conn struct {
+	set      *Set
+	ep       tcpip.Endpoint
+	wq       *waiter.Queue
+	waiter   waiter.Entry
+	listener Listener
+	entry    *entry // in the Set, once the connection is dialed or accepted
+	acks     *ackCount
+
+	watching  bool // waiter is in wq
+	dialed    bool
+	connected bool // it is, or was, connected
+	orphaned  bool // its socket is closed
+}
+
+// NewConn wraps an endpoint that was made with wq.
+func (s *Set) NewConn(ep tcpip.Endpoint, wq *waiter.Queue, l Listener) *Conn {
+	c := &Conn{set: s, ep: ep, wq: wq, listener: l}
+	c.waiter.Init(l, waiter.ReadableEvents|waiter.WritableEvents|waiter.EventErr|waiter.EventHUp)
+	c.watch(true)
+	return c
+}
+
+func (c *Conn) watch(on bool) {
+	switch {
+	case on == c.watching:
+	case on:
+		c.wq.EventRegister(&c.waiter)
+	default:
+		c.wq.EventUnregister(&c.waiter)
+	}
+	c.watching = on
+}
+
+// SetDialed records that the endpoint has sent a SYN.
+func (c *Conn) SetDialed() {
+	c.dialed = true
+	c.activate()
+}
+
+// SetConnected records that the handshake has succeeded.
+func (c *Conn) SetConnected() {
+	if c.connected = true; !c.dialed {
+		c.activate()
+	}
+}
+
+// activate lists the connection in its Set as one whose buffers may grow.
+func (c *Conn) activate() {
+	s := c.set
+	if c.entry == nil || !c.entry.inAll.IsListed() {
+		ep := c.ep.(*tcp.Endpoint)
+		if !s.on || !c.connected && !c.dialed || hasEnded(ep) {
+			return
+		}
+		c.entry = s.list(ep, c.id())
+		c.entry.conn = c
+	}
+	s.activate(c.entry)
+	if id := c.entry.id; id.LocalAddress == id.RemoteAddress || gv.IP(id.RemoteAddress).IsLoopback() { // no device sees these packets
+		s.activateID(stack.TransportEndpointID{LocalPort: id.RemotePort, LocalAddress: id.RemoteAddress, RemotePort: id.LocalPort, RemoteAddress: id.LocalAddress})
+	}
+}
+
+func (c *Conn) id() stack.TransportEndpointID {
+	if c.set.cfg.Meter != nil {
+		return c.ep.(*tcp.Endpoint).TransportEndpointInfo.ID // Info allocates a copy
+	}
+	return c.ep.Info().(*stack.TransportEndpointInfo).ID
+}
+
+// State returns the state of the endpoint.
+func (c *Conn) State() tcp.EndpointState { return tcp.EndpointState(c.ep.State()) }
+
+// LocalAddress returns the address to which the endpoint is bound.
+func (c *Conn) LocalAddress() tcpip.FullAddress {
+	local, _ := c.ep.GetLocalAddress() // no endpoint returns an error
+	return local
+}
+
+// PeerAddress returns the address of the other end, and whether the endpoint is connected to it now.
+func (c *Conn) PeerAddress() (peer tcpip.FullAddress, connected bool) {
+	if peer, err := c.ep.GetRemoteAddress(); err == nil {
+		return peer, true
+	}
+	id := c.id()
+	return tcpip.FullAddress{Addr: id.RemoteAddress, Port: id.RemotePort}, false
+}
+
+// ConnectError returns the result of a handshake that has ended.
+func (c *Conn) ConnectError() error {
+	err := gv.Errno(c.ep.LastError())
+	if err == nil && c.State() == tcp.StateError {
+		return syscall.ECONNABORTED
+	}
+	return err
+}
+
+// Unread returns how many bytes are queued for reading.
+func (c *Conn) Unread() int {
+	n, _ := c.ep.GetSockOptInt(tcpip.ReceiveQueueSizeOption) // 0 for a listener
+	return n
+}
+
+// ReadOp executes a read, and returns false if it has to wait.
+func (c *Conn) ReadOp(op *api.Op) (done bool) {
+	if op.WaitOnly {
+		return c.ep.Readiness(waiter.ReadableEvents) != 0
+	}
+	size, err := c.ep.GetSockOptInt(tcpip.ReceiveQueueSizeOption)
+	if err == nil && size == 0 {
+		// The queue is empty, so this read only returns the state of the stream. With Config.Foreign bytes may arrive
+		// meanwhile: a peek leaves them in the queue.
+		if _, err = c.ep.Read(io.Discard, tcpip.ReadOptions{Peek: true}); err == nil {
+			size, err = c.ep.GetSockOptInt(tcpip.ReceiveQueueSizeOption)
+		}
+	}
+	var res tcpip.ReadResult
+	if err == nil {
+		c.set.sink = opbuf.SinkOf(op, size)
+		res, err = c.ep.Read(&c.set.sink, tcpip.ReadOptions{})
+		c.set.sink = opbuf.Sink{}
+	}
+	switch err.(type) {
+	case nil:
+		op.N = res.Count
+		c.ep.ModerateRecvBuf(res.Count)
+		c.listener.DidRead(c.set.cfg.Clock.Present())
+	case *tcpip.ErrWouldBlock:
+		return false
+	case *tcpip.ErrClosedForReceive:
+		if op.EOF = c.connected; !op.EOF {
+			op.Err = syscall.ENOTCONN
+		}
+	case *tcpip.ErrBadBuffer: // the buffers have no room
+	default:
+		op.Err = gv.Errno(err)
+	}
+	return true
+}
+
+// WriteFrom adds as many bytes of data to the stream as there is room for, and returns their number.
+func (c *Conn) WriteFrom(data opbuf.Source) (int, error) {
+	c.activate()
+	c.set.source = data // a copy, because gVisor may read more than it accepts
+	n, err := c.ep.Write(&c.set.source, tcpip.WriteOptions{})
+	c.set.source = opbuf.Source{}
+	switch err.(type) {
+	case *tcpip.ErrWouldBlock:
+		return 0, nil
+	case *tcpip.ErrClosedForSend:
+		if !c.connected {
+			return 0, syscall.ENOTCONN
+		}
+	}
+	c.set.passed += int(n)
+	c.countWritten(int(n))
+	return int(n), gv.Errno(err)
+}
+
+// Shutdown shuts the given directions down. Of a connection it shuts down only the send direction, because gVisor would reset
+// it for unread bytes: see RefuseData.
+func (c *Conn) Shutdown(how api.Shut) error {
+	var f tcpip.ShutdownFlags
+	if how&api.ShutRead != 0 && !c.connected {
+		f |= tcpip.ShutdownRead
+	}
+	if how&api.ShutWrite != 0 {
+		f |= tcpip.ShutdownWrite
+	}
+	return gv.Errno(c.ep.Shutdown(f))
+}
+
+// RefuseData makes bytes that arrive from now on reset the connection. No bytes may be unread.
+func (c *Conn) RefuseData() { c.ep.Shutdown(tcpip.ShutdownRead) }
+
+// Reset ends the connection with a reset. gVisor chooses the error of later calls.
+func (c *Conn) Reset(error) { c.ep.Abort() }
+
+// Release closes the endpoint. The bytes that were written are still sent, unless api.Linger is 0.
+func (c *Conn) Release() {
+	c.watch(false)
+	c.ep.Close()
+}
+
+// Detach ends the notifications, because a flow has replaced the endpoint.
+func (c *Conn) Detach() {
+	c.watch(false)
+	c.untrackAcks()
+}
+
+// Orphan is called when the socket was closed. It returns false, because gVisor does not report when a connection is over.
+func (c *Conn) Orphan() (reportsEnd bool) {
+	c.orphaned = true
+	c.untrackAcks()
+	c.activate()
+	return false
+}
+
+// Reclaim does nothing, because gVisor does not tell for how long a connection has made no progress.
+func (c *Conn) Reclaim() {}
+
+// Linger returns that option without an allocation. It is -1 if the option is off.
+func (c *Conn) Linger() api.Linger { return gv.Linger(c.ep) }
+
+// SetOption sets an option, whose value must be valid.
+func (c *Conn) SetOption(o api.Option) error {
+	if size, ok := o.(api.ReadBuffer); ok && c.connected {
+		// The buffer keeps room beyond the segments behind a gap. Otherwise gVisor would drop the segment that fills the gap, for ever.
+		if n := workaround.OutOfOrder(c.ep.(*tcp.Endpoint)); n > 0 {
+			o = max(size, api.ReadBuffer(min(n+smallBuffer, int(c.ep.SocketOptions().GetReceiveBufferSize()))))
+		}
+	}
+	return gv.SetOption(c.ep, o)
+}
+
+// Option returns the value of an option.
+func (c *Conn) Option(o api.Option) (api.Option, error) {
+	switch o.(type) {
+	case api.MaxSegment:
+		if !c.connected {
+			break
+		}
+		if n := workaround.SegmentSize(c.ep.(*tcp.Endpoint)); n > 0 {
+			return api.MaxSegment(n), nil
+		}
+	case api.RACK: // it is set for the whole stack
+		var r tcpip.TCPRecovery
+		err := c.set.cfg.Stack.TransportProtocolOption(tcp.ProtocolNumber, &r)
+		return api.RACK(r&tcpip.TCPRACKLossDetection != 0), gv.Errno(err)
+	}
+	return gv.Option(c.ep, o)
+}
+
+// Info returns the state of the sender and the counters.
+func (c *Conn) Info() (i gv.TCPInfo) {
+	if c.State() != tcp.StateListen {
+		i.SendQueue = c.set.sentBy(c.ep.(*tcp.Endpoint))
+	}
+	var name tcpip.CongestionControlOption
+	if c.ep.GetSockOpt(&name) == nil {
+		i.Congestion = string(name)
+	}
+	var info tcpip.TCPInfoOption
+	if c.ep.GetSockOpt(&info) == nil {
+		i.RTT, i.RTTVar, i.RTO, i.Cwnd = info.RTT, info.RTTVar, info.RTO, int(info.SndCwnd)
+		if info.SndSsthresh < math.MaxInt32 { // above: slow start has no threshold yet
+			i.Ssthresh = int(info.SndSsthresh)
+		}
+	}
+	s := c.ep.Stats().(*tcp.Stats)
+	i.SegmentsIn, i.SegmentsOut = s.SegmentsReceived.Value(), s.SegmentsSent.Value()
+	i.Retransmits, i.Timeouts = s.SendErrors.Retransmits.Value(), s.SendErrors.Timeouts.Value()
+	i.QueueDropped = s.ReceiveErrors.SegmentQueueDropped.Value()
+	return i
+}

@@ -1,0 +1,145 @@
+// Package intercept accepts connections and datagrams that are addressed to other hosts, for api.InterceptConfig. A [Table]
+// has the listeners of one core, their pending requests, and the UDP sessions that were accepted.
+//
+//	l, err := table.Listen(ep, api.TCP, cfg, wake)
+//	…
+//	r := l.Next() // after wake was called
+//	r.Take(owner)
+//	r.Accept()    // or r.Refuse(err); the owner gets the endpoint of the connection
+//
+// The design:
+//
+//   - gVisor's Forwarder is not used, because it starts a goroutine for each SYN, and a simulation would not repeat.
+//     The table keeps the SYN. When the program accepts, a listener of gVisor on a loopback address gets it.
+//   - The address is borrowed for its connections only. gVisor's way, a promiscuous interface that spoofs, has every
+//     address: it answers all pings, and cannot connect to the real destination. Segments and datagrams bypass the IP
+//     layer, which has the address only while it processes a fragment or an ICMP error.
+//   - UDP sessions count apart from TCP, and an idle one gives way to a new one. UDP has no close, so a resolver
+//     reaches any limit within seconds, and behind a TUN all programs of a machine are one peer.
+//
+// The price is that the peer's handshake waits for the program, and that one port of a loopback address is in use. A host
+// that forwards packets cannot intercept them. Everything here runs under the lock of the core's turn.
+package intercept
+
+import (
+	"net/netip"
+	"syscall"
+
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
+	"github.com/ringtail-net/ringtail/stack/internal/limit"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+)
+
+// The reasons for which packets to other hosts are dropped.
+const (
+	DropNotIntercepted = "not-intercepted"
+	DropFull           = "intercept-backlog"
+	DropConnections    = "connection-limit"
+)
+
+// Env is what a Table needs of its core.
+type Env interface {
+	// Drop counts a packet that was received on an interface and dropped.
+	Drop(nic tcpip.NICID, reason string)
+	// HasFlow reports whether the core has a connection with these addresses that gVisor does not know.
+	HasFlow(stack.TransportEndpointID) bool
+	// Reject resets a connection that a listening endpoint has returned.
+	Reject(tcpip.Endpoint)
+}
+
+// Config has the parts of a core that a Table uses.
+type Config struct {
+	Env   Env
+	Stack *stack.Stack
+	Clock *timers.Clock
+	// Peers counts TCP requests together with the host's connections.
+	Peers *limit.Peers
+	// Sessions and SessionsPerPeer limit the UDP sessions. SessionsPerPeer also limits a peer's UDP requests.
+	Sessions, SessionsPerPeer int
+}
+
+// A Table has the listeners of one core that intercept.
+type Table struct {
+	cfg         Config
+	transit     *iplayer.Transit
+	listeners   map[key]*Listener
+	udpRequests limit.Peers
+	sessions    byLastUse
+	ofPeer      map[netip.Addr]*byLastUse // the same sessions, by limit.PeerOf
+}
+
+// A key is a pair of a transport and an IP protocol. Only one listener at a time can intercept the packets of a pair.
+type key struct {
+	transport tcpip.TransportProtocolNumber
+	network   tcpip.NetworkProtocolNumber
+}
+
+// New returns a Table without listeners. The caller gives its Transit to the bridges of the core.
+func New(cfg Config) *Table {
+	t := &Table{cfg: cfg, transit: iplayer.NewTransit(cfg.Stack), listeners: map[key]*Listener{}, ofPeer: map[netip.Addr]*byLastUse{}}
+	t.transit.Intercept, t.transit.HandshakeReset = t.receive, t.receiveReset
+	return t
+}
+
+// Transit returns the way by which packets to other hosts reach the table.
+func (t *Table) Transit() *iplayer.Transit { return t.transit }
+
+// Wants reports whether a listener would take a packet to another host that belongs to no established connection.
+func (t *Table) Wants(p iplayer.Arrival, isSYN bool) bool {
+	l := t.listeners[key{p.Transport, p.NetworkProtocolNumber}]
+	return l != nil && (isSYN || !l.isTCP() || l.requests[p.ID] != nil)
+}
+
+// receive gets a segment or a datagram to another host that belongs to no connection.
+func (t *Table) receive(transport tcpip.TransportProtocolNumber, id stack.TransportEndpointID, pkt *stack.PacketBuffer) {
+	l := t.listeners[key{transport, pkt.NetworkProtocolNumber}]
+	if l == nil {
+		t.cfg.Env.Drop(pkt.NICID, DropNotIntercepted)
+		return
+	}
+	if l.isTCP() && header.TCP(pkt.TransportHeader().Slice()).Flags()&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn {
+		t.refuse(transport, id, pkt) // it is of a connection that has ended
+		return
+	}
+	r := l.requests[id]
+	if r != nil && r.shaking {
+		r.end(syscall.ECONNRESET) // its connection has ended in the handshake, and the peer tries again
+		r = nil
+	}
+	if r == nil {
+		if l.open.Load() >= int64(l.cfg.Backlog) {
+			t.cfg.Env.Drop(pkt.NICID, DropFull)
+			return
+		}
+		if own, _ := l.peers().Count(limit.PeerOf(gv.IP(id.RemoteAddress))); !l.isTCP() && own >= t.cfg.SessionsPerPeer {
+			t.cfg.Env.Drop(pkt.NICID, DropConnections)
+			return
+		}
+		r = l.newRequest(id, pkt.NICID)
+	}
+	r.hold(pkt)
+}
+
+// receiveReset gets the addresses of a handshake in which the peer has sent a reset. Collect ends the request when TCP has
+// processed the segment.
+func (t *Table) receiveReset(id stack.TransportEndpointID) {
+	l := t.listeners[key{tcp.ProtocolNumber, gv.Protocol(gv.IP(id.RemoteAddress))}]
+	if l == nil {
+		return
+	}
+	if r := l.requests[id]; r != nil && r.shaking {
+		l.resetRequests = append(l.resetRequests, r)
+		l.wake()
+	}
+}
+
+// refuse answers a packet to another host as that host would if nothing listened there.
+func (t *Table) refuse(transport tcpip.TransportProtocolNumber, id stack.TransportEndpointID, pkt *stack.PacketBuffer) {
+	defer t.transit.Borrow(pkt.NICID, id.LocalAddress)()
+	gv.Reject(t.cfg.Stack, transport, id, pkt)
+}

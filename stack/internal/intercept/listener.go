@@ -1,0 +1,139 @@
+package intercept
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/limit"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
+)
+
+// The defaults of api.InterceptConfig.
+const (
+	defaultBacklog = 1024
+	defaultTimeout = 30 * time.Second
+)
+
+// A Listener intercepts the packets of one transport protocol. For TCP its endpoint listens at a loopback address, which no
+// peer can reach. The endpoint gets the SYNs of the requests that the program accepts, and gVisor makes their connections
+// as for any listener.
+type Listener struct {
+	table *Table
+	ep    tcpip.Endpoint
+	cfg   api.InterceptConfig
+	wake  func()
+	keys  []key
+
+	requests      map[stack.TransportEndpointID]*Request // without an answer, or in their handshake
+	waiting       []*Request                             // those that no owner has taken, the oldest first
+	resetRequests []*Request                             // those whose peer has sent a reset during the handshake
+	open          *atomic.Int64                          // counts the requests for the backlog: see ShareBacklog
+	made          uint64                                 // counts all requests
+}
+
+// Listen makes a new endpoint of network n intercept. wake is called when Next or Collect has work. Listen returns EADDRINUSE
+// if another listener has the same packets.
+func (t *Table) Listen(ep tcpip.Endpoint, n api.Network, cfg api.InterceptConfig, wake func()) (*Listener, error) {
+	cfg.Backlog, cfg.Timeout = cmp.Or(cfg.Backlog, defaultBacklog), cmp.Or(cfg.Timeout, defaultTimeout)
+	l := &Listener{table: t, ep: ep, cfg: cfg, wake: wake, open: new(atomic.Int64), requests: map[stack.TransportEndpointID]*Request{}}
+	transport, loopback := udp.ProtocolNumber, netip.IPv6Loopback()
+	if n.Stream() {
+		transport = tcp.ProtocolNumber
+	}
+	if gv.HasFamily(n, netip.IPv4Unspecified()) {
+		l.keys = append(l.keys, key{transport, header.IPv4ProtocolNumber})
+	}
+	if gv.HasFamily(n, netip.IPv6Unspecified()) {
+		l.keys = append(l.keys, key{transport, header.IPv6ProtocolNumber})
+	} else {
+		loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
+	}
+	for _, k := range l.keys {
+		if t.listeners[k] != nil {
+			return nil, syscall.EADDRINUSE
+		}
+	}
+	if err := ep.Bind(tcpip.FullAddress{Addr: gv.Address(loopback)}); err != nil {
+		return nil, gv.Errno(err)
+	}
+	if l.isTCP() {
+		// gVisor uses SYN cookies for the last place but one, and would not find the connection again.
+		if err := ep.Listen(cfg.Backlog + 2); err != nil {
+			return nil, gv.Errno(err)
+		}
+	}
+	for _, k := range l.keys {
+		t.listeners[k] = l
+	}
+	return l, nil
+}
+
+// ShareBacklog makes a new listener count its requests together with a listener of another core.
+func (l *Listener) ShareBacklog(other *Listener) { l.open = other.open }
+
+func (l *Listener) isTCP() bool { return l.keys[0].transport == tcp.ProtocolNumber }
+
+// peers returns where the requests are counted: those of TCP as connections, and those of UDP apart.
+func (l *Listener) peers() *limit.Peers {
+	if l.isTCP() {
+		return l.table.cfg.Peers
+	}
+	return &l.table.udpRequests
+}
+
+// Waiting returns the requests that no owner has taken, the oldest first. The caller must not change or keep the slice.
+func (l *Listener) Waiting() []*Request { return l.waiting }
+
+// Next removes the oldest request from Waiting and returns it, or returns nil.
+func (l *Listener) Next() *Request {
+	if len(l.waiting) == 0 {
+		return nil
+	}
+	r := l.waiting[0]
+	l.waiting = l.waiting[1:]
+	return r
+}
+
+// Collect passes the connections whose handshake has ended to their owners, and ends the requests whose peer has reset the handshake.
+func (l *Listener) Collect() {
+	for l.isTCP() {
+		ep, wq, err := l.ep.Accept(nil)
+		if err != nil {
+			break
+		}
+		if r := l.requests[ep.Info().(*stack.TransportEndpointInfo).ID]; r != nil && r.shaking {
+			r.establish(ep, wq, nil)
+		} else {
+			l.table.cfg.Env.Reject(ep) // its request has ended, or this host has connected to the loopback address
+		}
+	}
+	for _, r := range l.resetRequests {
+		if l.requests[r.id] == r {
+			r.endIfFailed()
+		}
+	}
+	clear(l.resetRequests)
+	l.resetRequests = l.resetRequests[:0]
+}
+
+// Close refuses all requests, the oldest first. It leaves the endpoint open.
+func (l *Listener) Close() {
+	for _, k := range l.keys {
+		delete(l.table.listeners, k)
+	}
+	for _, r := range slices.SortedFunc(maps.Values(l.requests), func(a, b *Request) int { return cmp.Compare(a.number, b.number) }) {
+		r.Refuse(syscall.ECONNABORTED)
+	}
+	l.waiting = nil
+}

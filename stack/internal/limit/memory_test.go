@@ -1,0 +1,54 @@
+package limit
+
+import (
+	"net/netip"
+	"testing"
+
+	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
+)
+
+func TestAccountsAddTheCores(t *testing.T) {
+	const mb = 1 << 20
+	ledger := NewLedger(400*mb, 100*mb, 2)
+	cores := [2]*Accounts{ledger.NewAccounts(), ledger.NewAccounts()}
+	var shares [2][8]Share
+	for core := range cores {
+		for peer := range shares[core] {
+			shares[core][peer] = cores[core].Open(netip.AddrFrom4([4]byte{10, 0, 0, byte(peer)}))
+		}
+	}
+	for i, step := range []struct {
+		core, peer, held int // in MiB
+		want             tcpconn.Pressure
+	}{
+		{0, 0, 45, 0}, // one core may have more than its share
+		{1, 0, 10, tcpconn.Scarce},
+		{1, 0, 60, tcpconn.Exhausted},
+		{1, 0, 35, tcpconn.Exhausted}, // until a quarter is free
+		{1, 0, 20, tcpconn.Scarce},
+		{0, 0, 0, 0},
+		{1, 0, 0, 0},
+		{0, 1, 90, tcpconn.Scarce},
+		{0, 2, 90, tcpconn.Scarce},
+		{1, 3, 90, tcpconn.Scarce},
+		{1, 4, 80, tcpconn.Exhausted}, // the host is crowded, and each of four peers gets 75
+		{0, 5, 2, 0},
+		{0, 6, 50, tcpconn.Critical},
+		{0, 5, 4, tcpconn.Critical},
+		{1, 3, 0, 0},
+	} {
+		as, s := cores[step.core], &shares[step.core][step.peer]
+		if as.Set(s, step.held*mb); as.Level(s, 0) != step.want {
+			t.Errorf("step %d: level %d, want %d", i, s.account.level, step.want)
+		}
+	}
+	for core := range cores {
+		for peer := range shares[core] {
+			cores[core].Close(&shares[core][peer])
+			cores[core].Set(&shares[core][peer], 0)
+		}
+	}
+	if l := cores[0].ledger; len(l.held)+len(cores[0].byPeer)+len(cores[1].byPeer) > 0 || l.total != (usage{}) {
+		t.Errorf("all connections have ended, and the ledger has %v, in all %+v", l.held, l.total)
+	}
+}

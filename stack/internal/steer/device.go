@@ -1,0 +1,164 @@
+package steer
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/ringtail-net/ringtail/hal"
+)
+
+// A splitDevice is a device whose queues belong to several cores.
+type splitDevice struct {
+	hal.Device
+	queues int
+
+	mu     sync.Mutex
+	locals []hal.Local // by core
+	failed error
+}
+
+// firstError returns the error of the first call. Other cores may only find that the failed device is closed.
+func (d *splitDevice) firstError(err error) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.failed == nil {
+		d.failed = err
+	}
+	return d.failed
+}
+
+// A view is the part of a device that one core has: of n cores, every nth queue. A core without a queue receives only what
+// others pass to it, and sends through the queue of another.
+type view struct {
+	*splitDevice
+	core  int
+	relay *relay // of a core without a queue
+}
+
+// firstView is the view of the first core. It has the device's counters and its other optional interfaces, and closes it.
+type firstView struct{ *view }
+
+func (v firstView) Unwrap() hal.Device { return v.Device }
+func (v firstView) Close() error       { return v.Device.Close() }
+
+// IsRelayed reports whether a result of Views has no queue. Its frames then pass the bridge of another core.
+func IsRelayed(d hal.Device) bool {
+	v, ok := d.(*view)
+	return ok && v.relay != nil
+}
+
+// Views divides the device of the host's next interface, and returns the part of each core. Closing the first part closes the device.
+func (g *Group) Views(d hal.Device) []hal.Device {
+	n, index := len(g.members), len(g.devices)
+	shared := &splitDevice{Device: d, queues: d.Info().Queues, locals: make([]hal.Local, n)}
+	if g.devices = append(g.devices, shared); n == 1 {
+		return []hal.Device{d}
+	}
+	views := []hal.Device{firstView{&view{splitDevice: shared}}}
+	for k := 1; k < n; k++ {
+		v := &view{splitDevice: shared, core: k}
+		if k >= shared.queues {
+			v.relay = &relay{from: g.members[k], through: g.members[k%shared.queues], index: index}
+		}
+		views = append(views, v)
+	}
+	return views
+}
+
+func (v *view) Info() hal.Info {
+	i, n := v.Device.Info(), len(v.locals)
+	if i.Queues = (v.queues - v.core + n - 1) / n; v.relay != nil {
+		i.Queues, i.TxOffloads, i.GSOMax, i.Headroom = 1, 0, 0, 0
+	}
+	return i
+}
+
+func (v *view) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
+	if v.relay != nil {
+		return noPackets{}, v.relay, nil
+	}
+	return v.Device.Queue(v.core + i*len(v.locals))
+}
+
+func (v *view) Close() error { return nil }
+
+// SetLocal implements hal.Steerer. The first core has all addresses, but each has groups of its own.
+func (v *view) SetLocal(l hal.Local) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	before := v.locals[v.core]
+	v.locals[v.core] = l
+	all, groups := v.locals[0], map[netip.Addr]bool{}
+	for _, l := range v.locals {
+		all.AnyAddr = all.AnyAddr || l.AnyAddr
+		for _, g := range l.Groups {
+			groups[g] = true
+		}
+	}
+	all.Groups = slices.SortedFunc(maps.Keys(groups), netip.Addr.Compare)
+	err := hal.SetLocal(v.Device, all)
+	if err != nil {
+		v.locals[v.core] = before
+	}
+	return err
+}
+
+// noPackets is the receive queue of a core that has none. It is a hal.Notifier, so that the sleeper does not poll it.
+type noPackets struct{}
+
+func (noPackets) Rx([]hal.Frame) (int, error) { return 0, nil }
+func (noPackets) Release([]hal.Frame)         {}
+func (noPackets) Notify(func())               {}
+
+// A relay is the transmit queue of a core that has none. Another core sends its frames.
+type relay struct {
+	from, through *Member
+	index         int // of the interface
+	frames        [][]byte
+	inFlight      atomic.Int64 // frames that were flushed, and that the other core has not taken yet
+	writable      atomic.Pointer[func()]
+}
+
+// maxRelayed is how many frames of a relay may wait for the other core. The resets of a simulated host's Close may be more: no
+// later turn would send the rest.
+const maxRelayed = 256
+
+func (r *relay) Alloc(fs []hal.Frame, size int) (int, error) {
+	if int(r.inFlight.Load())+len(r.frames) >= maxRelayed && !r.from.closed {
+		return 0, nil
+	}
+	fs[0].Lend(make([]byte, size), 0, size, 0)
+	return 1, nil
+}
+
+func (r *relay) Tx(fs []hal.Frame) (int, error) {
+	for i := range fs {
+		r.frames = append(r.frames, fs[i].Data)
+	}
+	return len(fs), nil
+}
+
+func (r *relay) Flush() error {
+	frames := r.frames
+	r.frames = nil
+	r.inFlight.Add(int64(len(frames)))
+	r.through.core.Post(func() {
+		for _, f := range frames {
+			r.through.links[r.index].bridge.WriteFrame(f)
+		}
+		r.inFlight.Add(-int64(len(frames)))
+		if f := r.writable.Load(); f != nil && *f != nil {
+			(*f)()
+		}
+	})
+	return nil
+}
+
+// Unsent implements hal.Buffered.
+func (r *relay) Unsent() int { return len(r.frames) + int(r.inFlight.Load()) }
+
+func (r *relay) Release([]hal.Frame) {}
+func (r *relay) Notify(f func())     { r.writable.Store(&f) }

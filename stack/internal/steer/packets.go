@@ -1,0 +1,199 @@
+package steer
+
+import (
+	"sync"
+
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/stack/internal/dhcp"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
+)
+
+// A segment that finds its flow never gets here. Of the other packets, those that concern the link are copied to all cores
+// (shareFrame), and those for a socket go to one core after the other until one has it (keeps).
+
+// A passedPacket is a frame or a packet that one core has given to another.
+type passedPacket struct {
+	frame  []hal.Frame // nil: a packet
+	index  int         // of the frame's interface
+	packet iplayer.Arrival
+	search
+}
+
+// A search is how far a packet has got in finding its socket. The zero value is that of a packet from the device.
+type search struct {
+	isPassed bool
+	left     int // cores to ask after this one; negative: none has the socket, and this one answers
+	last     int // the core that answers then
+}
+
+// An inbox has what other cores have passed to one. Its lock is a leaf.
+type inbox struct {
+	mu      sync.Mutex
+	waiting []passedPacket
+	closed  bool
+	taken   []passedPacket // memory for the next waiting; used within the turn
+}
+
+// maxInbox is how many packets may wait for a core: about as many as for a device's queue.
+const maxInbox = 2048
+
+// dropInboxFull is the reason for which further ones are dropped.
+const dropInboxFull = "core-backlog"
+
+// pass puts p into the inbox of another core. It may be called with locks of gVisor held.
+func (m *Member) pass(to int, p passedPacket) {
+	other := m.group.members[to]
+	in := &other.inbox
+	m.passed.Add(1)
+	in.mu.Lock()
+	first, fits := len(in.waiting) == 0, len(in.waiting) < maxInbox && !in.closed
+	if fits {
+		p.packet.Keep()
+		in.waiting = append(in.waiting, p)
+	}
+	in.mu.Unlock()
+	switch {
+	case !fits && len(m.links) > 0:
+		m.links[p.index].bridge.Drop(dropInboxFull)
+	case fits && first:
+		other.core.Wake()
+	}
+}
+
+// Drain processes the packets that other cores have passed to this one. A core that is closed only empties it.
+func (m *Member) Drain() {
+	in := &m.inbox
+	in.mu.Lock()
+	list := in.waiting
+	in.waiting, in.closed = in.taken[:0], m.closed
+	in.mu.Unlock()
+	for _, p := range list {
+		switch {
+		case m.closed:
+		case p.frame == nil:
+			m.deliverPassed(p.packet, p.search)
+		case !m.links[p.index].failed:
+			m.inCopy = true
+			m.links[p.index].bridge.ReceiveFrame(p.frame)
+			m.inCopy = false
+		}
+		p.packet.Release()
+	}
+	clear(list)
+	in.taken = list
+}
+
+func (m *Member) deliverPassed(p iplayer.Arrival, v search) {
+	if p.NIC == gv.Loopback && !m.core.HasFlow(p.ID) {
+		// gVisor answers over loopback, which has the address of another interface only while a route uses it.
+		if r, err := m.st.FindRoute(0, p.ID.LocalAddress, p.ID.RemoteAddress, p.NetworkProtocolNumber, false); err == nil {
+			defer r.Release()
+		}
+	}
+	m.awaitsOthers.Store(true)
+	m.search = v
+	delivered := p.DeliverTo(m.st)
+	if m.search = (search{}); !delivered {
+		gv.Reject(m.st, p.Transport, p.ID, p.PacketBuffer)
+	}
+	m.core.Settle() // the next segment may be for the connection that this one makes
+}
+
+// shareFrame copies a received frame to the other cores if each of them needs it. It reports whether this core
+// processes the frame too. Replies of DHCP, and pings to a group, are only for the first core. So are fragments, which a
+// NIC may put into different queues.
+func (m *Member) shareFrame(index int, p *offload.Headers, chain []hal.Frame) (keep bool) {
+	isICMP := !p.Fragment && (p.Proto == uint8(header.ICMPv4ProtocolNumber) || p.Proto == uint8(header.ICMPv6ProtocolNumber))
+	request, reply := uint8(header.ICMPv4Echo), uint8(header.ICMPv4EchoReply)
+	if p.Version == 6 {
+		request, reply = uint8(header.ICMPv6EchoRequest), uint8(header.ICMPv6EchoReply)
+	}
+	// The MAC address does not decide: an access point may send a packet for a group to each member.
+	isGroup := p.Version != 0 && (p.Dst.IsMulticast() || m.links[index].bridge.IsBroadcast(m.st, tcpip.NICID(gv.Loopback+1+index), p.Dst))
+	forFirst := p.Version == 4 && p.Proto == uint8(header.UDPProtocolNumber) && p.DstPort == dhcp.ClientPort || isICMP && p.ICMPType == request && isGroup ||
+		p.Fragment && !isGroup
+	forAll := p.EtherType == uint16(header.ARPProtocolNumber) || isGroup || isICMP && p.ICMPType != request && p.ICMPType != reply
+	if m.inCopy || !forFirst && !forAll {
+		return true
+	}
+	for to := range m.group.members {
+		if to != m.index && (to == 0 || !forFirst) {
+			m.pass(to, passedPacket{frame: copyOf(chain), index: index})
+		}
+	}
+	return !forFirst || m.index == 0
+}
+
+// copyOf returns a packet as one frame in memory of its own.
+func copyOf(chain []hal.Frame) []hal.Frame {
+	b := make([]byte, 0, hal.PacketLen(chain))
+	for i := range chain {
+		b = append(b, chain[i].Data...)
+	}
+	return []hal.Frame{{Data: b, Meta: chain[0].Meta}}
+}
+
+// keeps reports whether this core processes a packet for a socket. Otherwise it has passed the packet on. It may be
+// called with locks of gVisor held. With the barrier several goroutines call it while TCP settles; no search is set then.
+func (m *Member) keeps(p iplayer.Arrival) bool {
+	v := m.search
+	if v.isPassed {
+		m.search = search{} // an answer of this core to the host itself begins a search of its own
+	}
+	return m.continueSearch(p, v)
+}
+
+func (m *Member) continueSearch(p iplayer.Arrival, v search) (keep bool) {
+	n := len(m.group.members)
+	if v.isPassed && v.left < 0 {
+		return true
+	}
+	isTCP := p.Transport == tcp.ProtocolNumber
+	isSYN := isTCP && header.TCP(p.TransportHeader().Slice()).Flags()&(header.TCPFlagSyn|header.TCPFlagAck) == header.TCPFlagSyn
+	hash := m.group.hints.hash(p.ID)
+	next, hinted := m.group.hints.find(hash)
+	// Linux may send a SYN again over another queue. Two cores would then answer with different numbers.
+	belongsElsewhere := isSYN && !v.isPassed && (hinted && next != m.index || !hinted && m.spreads(p, hash))
+	if p.Transport == udp.ProtocolNumber && !v.isPassed {
+		if better, ok := m.group.datagrams.otherCore(p.ID, m.index); ok {
+			next, belongsElsewhere = better, true
+		}
+	}
+	if !belongsElsewhere && m.core.HasSocket(p, isSYN) {
+		if v.isPassed || isSYN {
+			m.group.hints.set(hash, m.index)
+		}
+		return true
+	}
+	switch {
+	case v.isPassed && v.left == 0:
+		v.left, next = -1, v.last
+	case v.isPassed:
+		v.left, next = v.left-1, (m.index+1)%n
+	default:
+		v.left, v.last = n-1, m.index
+		if !hinted && isTCP {
+			next = int(hash % uint64(n))
+		}
+		if isTCP && (hinted || m.spreads(p, hash)) {
+			v.last = next // only the core that has sent a SYN cookie can check it
+		}
+	}
+	if v.isPassed = true; next == m.index {
+		return m.continueSearch(p, v)
+	}
+	m.pass(next, passedPacket{packet: p, search: v})
+	return false
+}
+
+// spreads reports whether a SYN goes to another core because the device has fewer queues than the host has cores.
+func (m *Member) spreads(p iplayer.Arrival, hash uint64) bool {
+	d := m.group.deviceOf(p.NIC)
+	return d != nil && d.queues < len(m.group.members) && int(hash%uint64(len(m.group.members))) != m.index
+}

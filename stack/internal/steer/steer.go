@@ -1,0 +1,145 @@
+// Package steer lets the cores of a host share its devices and ports. It divides the queues of each device among the cores,
+// passes packets to the core that has their socket, and keeps the tables by which a port is taken for the whole host.
+//
+//	group := steer.NewGroup(cores)
+//	views := group.Views(device)     // one device for each core
+//	m := group.Member(k)             // on core k
+//	m.Attach(core, st, ip)
+//	br, err := m.NewBridge(views[k], options)
+//	…
+//	m.Drain()                        // in a turn, after Core.Wake
+//
+// A Group of one core steers nothing: it takes no lock and draws no random number, so its caller needs no special case.
+// A Member is used under the lock of its core's turn, unless a comment says otherwise. See docs/design.md, "Cores".
+package steer
+
+import (
+	"sync/atomic"
+
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/ports"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+)
+
+// Core is what a Member needs of its core.
+type Core interface {
+	// HasSocket reports whether the core has the connection of a packet, or a socket that takes the packet.
+	HasSocket(p iplayer.Arrival, isSYN bool) bool
+	// HasFlow reports whether the core has a connection with these addresses that gVisor does not know.
+	HasFlow(stack.TransportEndpointID) bool
+	// Settle makes TCP process the segments that it has.
+	Settle()
+	// Wake makes a later turn call [Member.Drain]. Any goroutine may call it, also under gVisor's locks.
+	Wake()
+	// Post makes a later turn call f. Any goroutine may call it, also under gVisor's locks.
+	Post(f func())
+}
+
+// A Group is what the cores of a host share. It is used when a socket begins or ends, and for packets that arrive at another
+// core than that of their socket.
+type Group struct {
+	members []*Member
+	devices []*splitDevice     // by interface
+	ports   *ports.PortManager // of all stacks, so a port is taken for the whole host
+	hints   *hints
+
+	bindings  bindings
+	datagrams datagramSockets
+}
+
+// A Member is one core of a Group.
+type Member struct {
+	group *Group
+	index int
+	core  Core
+	st    *stack.Stack
+	links []link // by interface
+
+	inbox        inbox
+	search       search        // of the passed packet that is being delivered
+	inCopy       bool          // a frame from another core is being processed
+	closed       bool          // the core delivers no more packets
+	passed       atomic.Uint64 // packets that this core has passed to others
+	awaitsOthers atomic.Bool   // its next packets may arrive at other cores: it has dialed, or has got such packets
+}
+
+type link struct {
+	bridge *bridge.Bridge
+	failed bool
+}
+
+// NewGroup returns the Group of a host with n cores.
+func NewGroup(n int) *Group {
+	g := new(Group)
+	for k := range n {
+		g.members = append(g.members, &Member{group: g, index: k})
+	}
+	if n > 1 {
+		g.ports, g.hints, g.bindings.byPort = ports.NewPortManager(), new(hints), map[uint16][]Binding{}
+	}
+	return g
+}
+
+// Member returns the member of core k.
+func (g *Group) Member(k int) *Member { return g.members[k] }
+
+func (m *Member) isAlone() bool { return len(m.group.members) == 1 }
+
+// Attach gives the member its core, whose stack has no interfaces or sockets yet.
+func (m *Member) Attach(core Core, st *stack.Stack, ip *iplayer.Wrapper) {
+	if m.core, m.st = core, st; m.isAlone() {
+		return
+	}
+	st.PortManager, ip.Keeps = m.group.ports, m.keeps
+	rng := st.SecureRNG()
+	m.group.hints.secret = [4]uint64{rng.Uint64(), rng.Uint64(), rng.Uint64(), rng.Uint64()}
+}
+
+// NewBridge is [bridge.New] for the core's next interface. The bridge copies frames to the other cores if they need them.
+func (m *Member) NewBridge(view hal.Device, opt bridge.Options) (*bridge.Bridge, error) {
+	if index := len(m.links); !m.isAlone() {
+		opt.Share = func(p *offload.Headers, chain []hal.Frame) bool { return m.shareFrame(index, p, chain) }
+		opt.Reasons = append(opt.Reasons, dropInboxFull)
+	}
+	br, err := bridge.New(view, opt)
+	if err == nil {
+		m.links = append(m.links, link{bridge: br})
+	}
+	return br, err
+}
+
+// Fail records that the device of an interface has failed. It returns the first error of any core, because the others may
+// only find that the device is closed.
+func (m *Member) Fail(nic tcpip.NICID, err error) error {
+	m.links[indexOf(nic)].failed = true
+	return m.group.devices[indexOf(nic)].firstError(err)
+}
+
+// Passed returns how many packets the core has given to other cores. Any goroutine may call it.
+func (m *Member) Passed() uint64 { return m.passed.Load() }
+
+// TakeAwaitsOthers reports whether, since the last call, the core has come to expect packets that arrive at other cores. Any
+// goroutine may call it.
+func (m *Member) TakeAwaitsOthers() bool { return m.awaitsOthers.Load() && m.awaitsOthers.Swap(false) }
+
+// Close drops the packets that wait for the core, and all later ones.
+func (m *Member) Close() {
+	m.closed = true
+	m.Drain()
+}
+
+// indexOf returns the index of an interface. It is negative for the loopback interface.
+func indexOf(nic tcpip.NICID) int { return int(nic) - gv.Loopback - 1 }
+
+// deviceOf returns the device of an interface, or nil for the loopback interface.
+func (g *Group) deviceOf(nic tcpip.NICID) *splitDevice {
+	if i := indexOf(nic); i >= 0 && i < len(g.devices) {
+		return g.devices[i]
+	}
+	return nil
+}

@@ -1,0 +1,198 @@
+package tcpflow
+
+import (
+	"io"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/direct"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
+	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
+)
+
+const (
+	// bulkBytes is how many bytes make a turn part of a bulk transfer: the reads that it has filled complete before more
+	// frames are received. A single GSO packet of such a transfer is usually longer.
+	bulkBytes = 32 << 10
+	// maxTurnBytes is the most memory, in bytes, that a read without buffers gets for a turn.
+	maxTurnBytes = 64 << 10
+)
+
+// waitingRead is the first waiting read of a flow, as a writer.
+type waitingRead Flow
+
+// Write copies the next bytes of the stream from a frame into the read, as far as that has room. The read
+// completes when the turn has received its frames, so it gets the bytes of all of them.
+func (r *waitingRead) Write(b []byte) (int, error) {
+	f := (*Flow)(r)
+	if f.filled == 0 {
+		if f.reader == nil && !f.takeOp() {
+			return 0, io.ErrShortWrite
+		}
+		f.room = f.reader.Alloc(min(max(f.fs.arriving, f.lastTurnBytes), maxTurnBytes))
+		f.fs.filled = append(f.fs.filled, f)
+	}
+	n := copy(f.room[f.filled:], b)
+	f.filled += n
+	return n, nil
+}
+
+func (f *Flow) setReader(r direct.Reader) {
+	if f.reader != nil {
+		f.fs.readers--
+	}
+	if f.reader = r; r != nil {
+		f.fs.readers++
+	}
+}
+
+// takeOp makes the first op that waits the flow's reader, unless that op has no room.
+func (f *Flow) takeOp() bool {
+	if f.owner == nil {
+		return false
+	}
+	op := f.owner.NextRead(hasRoom)
+	if op != nil {
+		f.setReader((*opReader)(op))
+	}
+	return op != nil
+}
+
+func hasRoom(op *api.Op) bool {
+	return len(op.Bufs) > 0 && len(op.Bufs[0]) > 0 || op.Bufs == nil && op.Alloc != nil
+}
+
+// An opReader is an op as a direct.Reader.
+type opReader api.Op
+
+func (r *opReader) Alloc(n int) []byte {
+	w := opbuf.SinkOf((*api.Op)(r), n)
+	w.Allocate()
+	return w.Next()
+}
+
+func (r *opReader) Filled(n int) {
+	r.N = n
+	(*api.Op)(r).Complete()
+}
+
+func (r *opReader) Op() any { return (*api.Op)(r) }
+
+// BeginRead gives r the stored bytes, or makes r the flow's reader, which gets the next bytes that arrive. It returns false
+// if the flow has a reader, or if the result is an error or EOF.
+func (f *Flow) BeginRead(r direct.Reader) bool {
+	switch {
+	case f.reader != nil:
+		return false
+	case !f.conn.IsReadable():
+		f.setReader(r)
+	case f.conn.Unread() == 0:
+		return false
+	default:
+		f.fs.clock.Freeze()
+		f.setReader(r)
+		f.room = r.Alloc(f.conn.Unread())
+		f.completeRead()
+	}
+	return true
+}
+
+// HasReader reports whether a read waits in the flow.
+func (f *Flow) HasReader() bool { return f.reader != nil }
+
+// HasEmptyReader reports whether a read waits in the flow, and has no bytes yet.
+func (f *Flow) HasEmptyReader() bool { return f.reader != nil && f.filled == 0 }
+
+// EndReader completes the flow's reader if that has bytes. Otherwise it removes the reader, and returns the op that replaces
+// it, if there is one. The flow must have a reader.
+func (f *Flow) EndReader() *api.Op {
+	if f.filled > 0 {
+		f.completeRead()
+		return nil
+	}
+	op, _ := f.reader.Op().(*api.Op)
+	f.setReader(nil)
+	return op
+}
+
+// IsReadable reports whether a read would not wait.
+func (f *Flow) IsReadable() bool { return f.conn.IsReadable() }
+
+// Unread returns how many bytes are queued for reading.
+func (f *Flow) Unread() int { return f.conn.Unread() }
+
+// OwesWindowUpdate reports whether reads have opened the window so far that the peer should learn of it now.
+func (f *Flow) OwesWindowUpdate() bool { return f.conn.AckNeed() >= tcpconn.AckSoon }
+
+// ReadOp executes a read, and returns false if it has to wait.
+func (f *Flow) ReadOp(op *api.Op) (done bool) {
+	if !f.conn.IsReadable() {
+		return false
+	}
+	if op.WaitOnly {
+		return true
+	}
+	w := opbuf.SinkOf(op, f.conn.Unread())
+	w.Allocate()
+	err := f.readInto(&w)
+	if op.N, op.EOF = w.Len(), err == io.EOF; !op.EOF {
+		op.Err = err
+	}
+	f.recordRead(w.Len())
+	return true
+}
+
+// HasBulkRead implements bridge.Flows.
+func (fs *Set) HasBulkRead() bool {
+	return fs.turnBytes >= bulkBytes && len(fs.filled) > 0 && fs.env.MayDefer()
+}
+
+// CompleteReads completes the reads that Receive has filled in this turn.
+func (fs *Set) CompleteReads() {
+	for i, f := range fs.filled {
+		if f.filled > 0 {
+			f.completeRead()
+		}
+		fs.filled[i] = nil
+	}
+	fs.filled, fs.turnBytes = fs.filled[:0], 0
+}
+
+// completeRead adds the bytes of the flow's buffer to its reader, such as those behind a gap that the turn has filled, and
+// completes the reader.
+func (f *Flow) completeRead() {
+	r, n := f.reader, f.filled
+	if f.conn.Unread() > 0 {
+		w := opbuf.NewSink([][]byte{f.room})
+		if op, ok := r.(*opReader); ok {
+			w = opbuf.NewSink(op.Bufs)
+		}
+		w.Next()
+		w.Advance(n)
+		f.readInto(&w)
+		n = w.Len()
+	}
+	f.setReader(nil)
+	f.room, f.filled = nil, 0
+	f.recordRead(n)
+	r.Filled(n)
+}
+
+// readInto moves received bytes to w. It returns the error of the connection if there are none.
+func (f *Flow) readInto(w *opbuf.Sink) error {
+	for {
+		n, err := f.conn.Read(w.Next(), f.now())
+		if w.Advance(n); n == 0 || f.conn.Unread() == 0 {
+			return err
+		}
+	}
+}
+
+// recordRead follows a read of n bytes.
+func (f *Flow) recordRead(n int) {
+	f.lastTurnBytes = n + f.conn.Unread()
+	f.owner.DidRead(f.now())
+	f.countMemory()
+	if f.OwesWindowUpdate() {
+		f.markDue()
+	}
+}

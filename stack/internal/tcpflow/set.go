@@ -1,0 +1,158 @@
+// Package tcpflow runs the connections of one core that are on Ringtail's TCP. A [Flow] joins the state machine of package
+// tcpconn to a route, a timer and the memory limits. A [Set] has the flows of a core: it finds the flow of a segment, takes
+// connections over from gVisor, and sends the ACKs that are pending. Package stack uses it like this:
+//
+//	set.Init(cfg)
+//	set.Start(congestion.Default, maxBuffer)
+//	br.SetFlows(&set) // the bridge passes segments to Receive
+//	…
+//	f := set.Claim(ep) // after a listener has returned the endpoint ep
+//	f.Adopt(socket, options)
+//	f.WriteFrom(opbuf.NewSource(bufs))
+//	set.Send(tcpconn.AckLater) // at the end of a turn
+//
+// Everything here runs under the lock of the core's turn, unless its comment says otherwise.
+package tcpflow
+
+import (
+	"sync/atomic"
+
+	"github.com/ringtail-net/ringtail/internal/adjacent"
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
+	"github.com/ringtail-net/ringtail/stack/internal/limit"
+	"github.com/ringtail-net/ringtail/stack/internal/roster"
+	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+)
+
+// Env is what a Set needs of its core.
+type Env interface {
+	// Route returns a route, which the caller releases, or nil if there is none.
+	Route(bridge.RouteKey) *stack.Route
+	// Link returns the bridge of an interface, or nil if segments have to pass gVisor's IP layer.
+	Link(tcpip.NICID) *bridge.Bridge
+	// Settle makes gVisor's TCP process the segments that it has.
+	Settle()
+	// SendFrames makes the devices send the frames that were written.
+	SendFrames()
+	// Diverted reports whether segments wait for [Set.ReceiveDiverted]. It may be called under gVisor's locks.
+	Diverted(waiting bool)
+	// MayDefer reports whether received frames may wait for a later turn.
+	MayDefer() bool
+}
+
+// Config has the parts of a core that a Set uses.
+type Config struct {
+	Env    Env
+	Stack  *stack.Stack
+	IP     *iplayer.Wrapper
+	Clock  *timers.Clock
+	Memory *limit.Accounts
+	// Adjacent allocates flows in blocks, so that the flows of different cores share no cache line.
+	Adjacent bool
+}
+
+// A Set has all flows of a core. It must not be copied after Init.
+type Set struct {
+	env    Env
+	st     *stack.Stack
+	ip     *iplayer.Wrapper
+	clock  *timers.Clock
+	memory *limit.Accounts
+
+	table    table
+	count    atomic.Int64 // of the table, for other cores
+	epoch    uint64       // incremented when a route or the MAC address of a neighbour changes
+	takeover takeover
+	newFlows adjacent.Allocator[Flow]
+	closed   bool
+
+	diverted        []iplayer.Diverted // wait until TCP settles
+	divertedSegment tcpconn.Segment    // the current one
+
+	due       []*Flow // have changed
+	blocked   blockedFlows
+	owing     []*Flow // owe an ACK, or have owed one since owed was last 0
+	owed      int     // how many owe one now
+	filled    []*Flow // have a read that the current turn fills
+	readers   int     // how many flows have a reader
+	arriving  int     // bytes of payload in the current segment
+	turnBytes int     // bytes of payload that the current turn has received
+
+	small     roster.List[Flow] // the flows whose buffers are limited, because memory is short
+	shrunk    uint64            // how many flows have ever joined small
+	reviewing bool              // a review of small is under way, or its timer is armed
+
+	out                   tcpconn.Segment // the segment that is being sent
+	shared                tcpconn.Shared
+	packetsIn, packetsOut uint64 // that have bypassed the IP layer
+}
+
+var (
+	_ bridge.Flows     = (*Set)(nil)
+	_ iplayer.Diverter = (*Set)(nil)
+)
+
+// Init prepares an empty Set. Connections stay with gVisor until Start is called.
+func (fs *Set) Init(cfg Config) {
+	fs.env, fs.st, fs.ip, fs.clock, fs.memory, fs.newFlows.On = cfg.Env, cfg.Stack, cfg.IP, cfg.Clock, cfg.Memory, cfg.Adjacent
+}
+
+// Len returns the number of flows. Any goroutine may call it.
+func (fs *Set) Len() int { return int(fs.count.Load()) }
+
+// Has reports whether there is a flow with these addresses.
+func (fs *Set) Has(id stack.TransportEndpointID) bool { return fs.find(id) != nil }
+
+func (fs *Set) find(id stack.TransportEndpointID) *Flow {
+	key := bridge.KeyOf(id)
+	return fs.table.find(&key)
+}
+
+// Invalidate makes all flows look up their route, their neighbour and the bridge of their peer again.
+func (fs *Set) Invalidate() { fs.epoch++ }
+
+// Stats are the counters of a Set.
+type Stats struct {
+	tcpconn.Totals
+	PacketsIn, PacketsOut uint64 // packets that have bypassed the IP layer
+	Readers               int    // reads that wait in a flow
+	Small                 int    // flows whose buffers are limited now
+	Shrunk                uint64 // flows whose buffers were ever limited
+	Visits                int    // see [roster.List.Visits]
+}
+
+// Stats returns the counters. It visits no flow.
+func (fs *Set) Stats() Stats {
+	s := Stats{fs.shared.Totals, fs.packetsIn, fs.packetsOut, fs.readers, fs.small.Len(), fs.shrunk, fs.small.Visits() + fs.takeover.toAccept.Visits()}
+	for _, l := range fs.blocked.lines {
+		s.Visits += l.Visits()
+	}
+	return s
+}
+
+// PacketsIn returns that field of Stats, and is cheap enough for every read.
+func (fs *Set) PacketsIn() uint64 { return fs.packetsIn }
+
+// Close removes all flows, because the host closes. It resets the connections that are not over with err.
+func (fs *Set) Close(err error) {
+	fs.closed = true
+	for _, f := range fs.table.inOrder() {
+		if !gv.IsOver(f.State()) {
+			f.Reset(err)
+		}
+		if f.send(tcpconn.AckLater); f.blocked {
+			f.queueLastSegment()
+		}
+		f.remove()
+	}
+	for _, p := range fs.diverted {
+		p.DecRef()
+	}
+	fs.diverted = nil
+	fs.env.Diverted(false)
+}

@@ -1,0 +1,106 @@
+package tcpflow
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+)
+
+// A table finds flows by their keys. It is a hash table whose chains run through the flows, because a map with
+// such a key takes more instructions and cache lines for each segment. The zero value is empty.
+type table struct {
+	buckets []*Flow // a power of two, at least twice as many as flows
+	n       int
+	old     []*Flow   // the buckets from before the table grew; nil when all of them have been moved
+	moved   int       // how many have
+	secret  [4]uint64 // nothing depends on the order of the buckets, so a simulation repeats
+}
+
+// find returns the flow with a key, or nil.
+func (t *table) find(k *bridge.FlowKey) *Flow {
+	if t.n == 0 {
+		return nil
+	}
+	f := *t.bucket(k)
+	for f != nil && !f.key.Equal(k) {
+		f = f.inBucket
+	}
+	return f
+}
+
+func (t *table) bucket(k *bridge.FlowKey) **Flow {
+	hash := k.Hash(&t.secret)
+	if t.old != nil {
+		if i := int(hash & uint64(len(t.old)-1)); i >= t.moved {
+			return &t.old[i]
+		}
+	}
+	return &t.buckets[hash&uint64(len(t.buckets)-1)]
+}
+
+// add adds a flow whose key is not in the table.
+func (t *table) add(f *Flow) {
+	switch {
+	case t.buckets == nil:
+		t.buckets, t.secret = make([]*Flow, 4), [4]uint64{rand.Uint64(), rand.Uint64(), rand.Uint64(), rand.Uint64()}
+	case 2*t.n >= len(t.buckets):
+		t.old, t.moved, t.buckets = t.buckets, 0, make([]*Flow, 2*len(t.buckets))
+	}
+	t.moveSome()
+	t.link(f)
+	t.n++
+}
+
+func (t *table) link(f *Flow) {
+	first := t.bucket(&f.key)
+	f.inBucket, *first = *first, f
+}
+
+// moveSome moves the flows of a few old buckets, because moving all at once would stop the traffic of a large host. With two
+// buckets for each new flow, the last one would be moved just before the table grows again.
+func (t *table) moveSome() {
+	for i := 0; i < 4 && t.old != nil; i++ {
+		f := t.old[t.moved]
+		t.old[t.moved] = nil
+		if t.moved++; t.moved == len(t.old) {
+			t.old = nil
+		}
+		for f != nil {
+			next := f.inBucket
+			t.link(f)
+			f = next
+		}
+	}
+}
+
+// remove removes a flow that is in the table.
+func (t *table) remove(f *Flow) {
+	link := t.bucket(&f.key)
+	for *link != f {
+		link = &(*link).inBucket
+	}
+	*link, f.inBucket = f.inBucket, nil
+	t.n--
+}
+
+// all returns the flows in any order.
+func (t *table) all() []*Flow {
+	all := make([]*Flow, 0, t.n)
+	for _, buckets := range [][]*Flow{t.old, t.buckets} {
+		for _, f := range buckets {
+			for ; f != nil; f = f.inBucket {
+				all = append(all, f)
+			}
+		}
+	}
+	return all
+}
+
+// inOrder returns the flows, the oldest first.
+func (t *table) inOrder() []*Flow {
+	all := t.all()
+	slices.SortFunc(all, func(a, b *Flow) int { return cmp.Compare(a.number, b.number) })
+	return all
+}

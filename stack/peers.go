@@ -1,0 +1,135 @@
+package stack
+
+import (
+	"net/netip"
+	"time"
+
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/limit"
+	"github.com/ringtail-net/ringtail/stack/internal/roster"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
+)
+
+// peers counts the accepted connections of each peer, until their endpoints have ended or only
+// wait for a timer: a closed socket holds its data until the peer has acknowledged it. The struct
+// is used under the lock of the turn only.
+//
+// Connections that wait to be accepted are bounded by the listener's backlog, and
+// count towards Limits.Conns only.
+type peers struct {
+	clock  *timers.Clock
+	counts *limit.Peers // of all cores
+	// closing has the closed TCP sockets whose connections are not over, including those that this host opened. A flow
+	// leaves it when it is over. gVisor does not report that moment, so its endpoints leave it in a sweep.
+	closing   roster.List[socket]
+	endpoints int   // how many of these are gVisor's
+	swept     int   // endpoints after the last sweep
+	sweeping  bool  // a sweep is under way
+	sweepAt   int64 // when a refused SYN may begin another
+	reclaimAt int64 // when one may begin to reclaim connections again
+}
+
+// sweepInterval bounds the work that a flood of refused SYNs makes.
+const sweepInterval = time.Millisecond
+
+// addClosing adds a socket that was closed. It sweeps whenever the number of endpoints has doubled, so each socket is
+// checked a constant number of times on average.
+func (p *peers) addClosing(s *socket) {
+	if p.closing.Add(&s.listed, s); s.conn.swept {
+		p.endpoints++
+	}
+	if p.removeIfOver(s); p.endpoints > 2*p.swept+64 {
+		p.sweep()
+	}
+}
+
+// removeIfOver stops counting a closed socket if its connection has ended, or only waits for a timer.
+func (p *peers) removeIfOver(s *socket) {
+	if !s.closed || !s.listed.IsListed() || !gv.IsOver(s.conn.state()) {
+		return
+	}
+	if p.closing.Remove(&s.listed); s.conn.swept {
+		p.endpoints--
+	}
+	if s.conn.countedPeer.IsValid() {
+		p.counts.Remove(s.conn.countedPeer)
+	}
+}
+
+// sweep begins to remove the endpoints that are over. If there are many, later turns continue.
+func (p *peers) sweep() {
+	if p.sweeping || p.endpoints == 0 {
+		return
+	}
+	p.sweeping = true
+	p.closing.Walk().InTurns(p.clock, p.removeIfOver, func() { p.sweeping, p.swept = false, p.endpoints })
+}
+
+// sweepSteps starts a sweep whose steps the caller takes.
+func (p *peers) sweepSteps() (step func() (ended bool)) {
+	if p.endpoints == 0 {
+		return func() bool { return true }
+	}
+	return p.closing.Steps(p.removeIfOver)
+}
+
+// reclaim is called at a limit. It resets the connection of a closed socket if its peer has vanished or has stopped reading.
+func reclaim(s *socket) {
+	if s.closed && s.conn.linger.op == nil {
+		s.conn.stream.Reclaim()
+	}
+}
+
+// reclaimConns makes all cores call reclaim for their closed sockets, at most once a second. A peer whose SYN was refused
+// finds room when it retransmits.
+func (e *engine) reclaimConns() {
+	now := e.clock.Present()
+	if now < e.peers.reclaimAt {
+		return
+	}
+	e.peers.reclaimAt = now + int64(time.Second)
+	walk := func(c *engine) {
+		if c.peers.closing.Len() > c.peers.endpoints {
+			c.peers.closing.Walk().InTurns(c.clock, reclaim, nil)
+		}
+	}
+	e.clock.AfterFunc(0, func() { walk(e) }) // the bridge is calling, and cannot send now
+	e.onOtherCores(walk)
+}
+
+// mayOpen reports whether a peer may open one more connection.
+func (e *engine) mayOpen(a netip.Addr) bool {
+	fits := func() bool {
+		own, total := e.peers.counts.Count(limit.PeerOf(a))
+		return total < e.cfg.Limits.Conns && own < e.cfg.Limits.ConnsPerPeer
+	}
+	if !fits() {
+		now := e.clock.Present()
+		if now < e.peers.sweepAt {
+			return false
+		}
+		e.peers.sweep()
+		e.onOtherCores(func(c *engine) { c.peers.sweep() }) // a core that is busy does that before the peer tries again
+		if !fits() {
+			e.peers.sweepAt = now + int64(sweepInterval)
+			if _, total := e.peers.counts.Count(netip.Addr{}); total >= e.cfg.Limits.Conns {
+				e.reclaimConns()
+			}
+			return false
+		}
+	}
+	open := 0
+	for _, c := range e.all {
+		open += int(c.st.Stats().TCP.CurrentConnected.Value()) + c.flows.Len()
+	}
+	for _, c := range e.all {
+		if open >= e.cfg.Limits.Conns {
+			waits, _ := c.clock.TimeWaits()
+			open -= waits
+		}
+	}
+	if open >= e.cfg.Limits.Conns {
+		e.reclaimConns()
+	}
+	return open < e.cfg.Limits.Conns
+}

@@ -1,0 +1,145 @@
+package stack
+
+import (
+	"net/netip"
+	"syscall"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/roster"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
+	"gvisor.dev/gvisor/pkg/tcpip/ports"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
+)
+
+// An endpoint is gVisor's side of a socket that can be bound and connected: an unconnected TCP socket, or a datagram socket.
+type endpoint struct {
+	s  *socket
+	ep tcpip.Endpoint
+
+	inUnconnected roster.Place[socket] // see socketTable
+	reuseSet      bool                 // the program has set api.ReuseAddr
+	loopback      bool                 // it is bound to a loopback address
+	portIsIPv4    bool                 // its port is reserved for IPv4 only, even if the socket is of both IP versions
+}
+
+func (p *endpoint) localAddress() tcpip.FullAddress {
+	local, _ := p.ep.GetLocalAddress() // no endpoint returns an error
+	return local
+}
+
+// fullAddress converts an address that the socket binds to or sends to.
+func (p *endpoint) fullAddress(ap netip.AddrPort) tcpip.FullAddress {
+	return p.s.e.net.FullAddress(ap, p.s.network == api.TCP || p.s.network == api.UDP)
+}
+
+// bind binds the endpoint to an address whose zone is known.
+func (p *endpoint) bind(to netip.AddrPort) error {
+	e := p.s.e
+	at := p.fullAddress(to)
+	if at.NIC == 0 {
+		at.NIC = e.net.Owner(to.Addr())
+	}
+	err := p.ep.Bind(at)
+	if err == nil {
+		p.portIsIPv4, p.loopback = to.Addr().Is4(), to.Addr().Unmap().IsLoopback()
+	}
+	return gv.PortErrno(err, syscall.EADDRINUSE)
+}
+
+// destination returns the destination for an address. The unspecified address means this host, as on Linux: the address that
+// the socket is bound to, or the loopback address.
+func (p *endpoint) destination(to netip.AddrPort) netip.AddrPort {
+	ip, port := to.Addr().Unmap(), to.Port()
+	if !ip.IsUnspecified() {
+		return to
+	}
+	if own := gv.IP(p.localAddress().Addr); own.IsValid() && !own.IsUnspecified() && own.Is4() == ip.Is4() {
+		return netip.AddrPortFrom(own, port)
+	}
+	if ip.Is4() {
+		return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), port)
+	}
+	return netip.AddrPortFrom(netip.IPv6Loopback(), port)
+}
+
+// checkDestination returns ENETUNREACH if ip has an unknown zone. It does so too if the socket is bound to a loopback address
+// and ip is not the host's, because no packet leaves a host with such a source (RFC 1122, section 3.2.1.3).
+func (p *endpoint) checkDestination(ip netip.Addr) error {
+	e := p.s.e
+	if err := e.net.CheckZone(ip, syscall.ENETUNREACH); err != nil {
+		return err
+	}
+	if p.loopback && ip.IsValid() && !ip.Unmap().IsLoopback() && e.st.CheckLocalAddress(0, gv.Protocol(ip), gv.Address(ip)) == 0 {
+		return syscall.ENETUNREACH
+	}
+	return nil
+}
+
+// gVisor reserves a port for the address and the IP versions of the bind, but releases it for those that the endpoint has
+// when it ends. A connect changes them if the endpoint is bound to the wildcard, so the reservation would stay for ever
+// (docs/upstream.md, "A connect leaks a wildcard port"). The following methods move the reservation along with the endpoint.
+
+// connectStream connects a TCP endpoint. If that is bound to the wildcard, it gets the source address of its route.
+func (p *endpoint) connectStream(to tcpip.FullAddress) tcpip.Error {
+	bound := p.localAddress()
+	if bound.Port == 0 || bound.Addr.Len() != 0 || tcp.EndpointState(p.ep.State()) != tcp.StateBound {
+		return p.ep.Connect(to)
+	}
+	st, n, version, port := p.s.e.st, p.s.network, gv.Protocol(gv.IP(to.Addr)), bound.Port
+	r, err := st.FindRoute(to.NIC, tcpip.Address{}, to.Addr, version, false)
+	if err != nil {
+		return p.ep.Connect(to) // fails too
+	}
+	source := r.LocalAddress()
+	r.Release()
+
+	// The new reservation comes first, because the handshake may fail on another goroutine before Connect returns.
+	st.ReserveTuple(p.reservation(version, source, port))
+	err = p.ep.Connect(to)
+	if p.localAddress().Addr != source {
+		st.ReleasePort(p.reservation(version, source, port))
+		return err
+	}
+	_, started := err.(*tcpip.ErrConnectStarted)
+	dualStack := n == api.TCP && !p.portIsIPv4
+	if dualStack || n == api.TCP6 {
+		st.ReleasePort(p.reservation(ipv6.ProtocolNumber, tcpip.Address{}, port))
+	}
+	if n != api.TCP6 && !(dualStack && started) { // in that one case gVisor has released it
+		st.ReleasePort(p.reservation(ipv4.ProtocolNumber, tcpip.Address{}, port))
+	}
+	return err
+}
+
+// connectDatagrams connects a datagram endpoint. One of both IP versions that is bound to the wildcard keeps the wildcard, but
+// is for IPv4 only while its peer is an IPv4 address.
+func (p *endpoint) connectDatagrams(to tcpip.FullAddress) tcpip.Error {
+	port := p.localAddress().Port
+	isDualStack := port != 0 && p.s.network == api.UDP && p.ep.Info().(*stack.TransportEndpointInfo).ID.LocalAddress.Len() == 0
+	err := p.ep.Connect(to)
+	if is4 := gv.IP(to.Addr).Is4(); isDualStack && err == nil && is4 != p.portIsIPv4 {
+		r := p.reservation(ipv6.ProtocolNumber, tcpip.Address{}, port)
+		if p.portIsIPv4 = is4; is4 {
+			p.s.e.st.ReleasePort(r)
+		} else {
+			p.s.e.st.ReserveTuple(r)
+		}
+	}
+	return err
+}
+
+// reservation returns the entry in gVisor's table of ports that a bind of the socket makes for one IP version.
+func (p *endpoint) reservation(version tcpip.NetworkProtocolNumber, at tcpip.Address, port uint16) ports.Reservation {
+	r := ports.Reservation{Networks: []tcpip.NetworkProtocolNumber{version}, Addr: at, Port: port}
+	if reuses := p.ep.SocketOptions().GetReuseAddress(); p.s.network.Stream() {
+		r.Transport, r.Flags.TupleOnly = tcp.ProtocolNumber, reuses
+	} else {
+		r.Transport, r.Flags.MostRecent = udp.ProtocolNumber, reuses
+	}
+	return r
+}

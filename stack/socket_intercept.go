@@ -1,0 +1,181 @@
+package stack
+
+import (
+	"net"
+	"net/netip"
+	"syscall"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/intercept"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+	"gvisor.dev/gvisor/pkg/waiter"
+)
+
+// interceptor is the kind of a socket with api.InterceptConfig. Its accepts return requests.
+type interceptor struct {
+	s        *socket
+	base     kind // a listener or a datagram socket, which has the endpoint and the options
+	requests *intercept.Listener
+}
+
+// intercept makes the socket an interceptor.
+func (u *unconnected) intercept(cfg api.InterceptConfig) error {
+	if u.s.e.drain.begun {
+		return net.ErrClosed // as for any listener
+	}
+	l := newListener(u)
+	in, err := u.beginIntercept(cfg, l)
+	if err == nil {
+		l.take = in.takeRequest
+	}
+	return err
+}
+
+func (p *endpoint) beginIntercept(cfg api.InterceptConfig, base kind) (*interceptor, error) {
+	s := p.s
+	if err := s.e.beginIntercepting(); err != nil {
+		return nil, err
+	}
+	requests, err := s.e.intercepts.Listen(p.ep, s.network, cfg, s.wake)
+	if err != nil {
+		return nil, err
+	}
+	in := &interceptor{s, base, requests}
+	s.kind = in
+	return in, nil
+}
+
+func (in *interceptor) execute(op *api.Op) {
+	_, again := op.Opt.(api.InterceptConfig)
+	switch s := in.s; {
+	case op.Kind == api.KindOption && again:
+		finish(op, syscall.EINVAL)
+	case op.Kind == api.KindAccept && !s.network.Stream():
+		s.start(&s.accepts, op, in.takeRequest)
+	case op.Kind == api.KindAccept, op.Kind == api.KindClose, op.Kind == api.KindName, op.Kind == api.KindOption, op.Kind == api.KindQuery:
+		in.base.execute(op)
+	default:
+		finish(op, syscall.ENOTCONN)
+	}
+}
+
+func (in *interceptor) serve() {
+	in.requests.Collect()
+	in.s.progress(&in.s.accepts, in.takeRequest)
+	in.base.serve()
+}
+
+func (in *interceptor) reset(err error) { in.base.reset(err) }
+
+func (in *interceptor) close() {
+	in.requests.Close()
+	in.base.close()
+}
+
+func (in *interceptor) addresses() (local, peer netip.AddrPort) {
+	return in.s.name(tcpip.FullAddress{}), peer
+}
+
+func (in *interceptor) addStats(c *ConnStats) { in.base.addStats(c) }
+
+// takeRequest executes api.KindAccept. It returns false if no request waits.
+func (in *interceptor) takeRequest(op *api.Op) (done bool) {
+	next := in.requests.Next()
+	if next == nil {
+		return false
+	}
+	e := in.s.e
+	local, peer := next.Addresses()
+	s, err := e.newEndpointSocket(in.s.network, gv.Protocol(gv.IP(peer.Addr)))
+	if op.Err = err; err != nil {
+		return true
+	}
+	r := &request{s: s, base: s.kind, from: in.s.listener(), request: next, local: e.net.AddrPort(local), peer: e.net.AddrPort(peer)}
+	next.Take(r)
+	s.kind, op.NewSock, op.Local, op.Peer = r, s, r.local, r.peer
+	return true
+}
+
+// request is the kind of a socket that an interceptor has returned. It has no connection yet. Connect accepts the request
+// and Close refuses it, so transports and simulations need no new op.
+type request struct {
+	s           *socket
+	base        kind      // its kind if the request fails; the endpoint of that is never used
+	from        *listener // of the interceptor; nil for UDP
+	request     *intercept.Request
+	local, peer netip.AddrPort
+}
+
+func (r *request) execute(op *api.Op) {
+	unmapped := func(a netip.AddrPort) netip.AddrPort {
+		return netip.AddrPortFrom(a.Addr().Unmap().WithZone(""), a.Port())
+	}
+	switch {
+	case op.Kind == api.KindClose:
+		r.close()
+		finish(op, nil)
+	case op.Kind == api.KindName:
+		r.s.names(op)
+		finish(op, nil)
+	case op.Kind != api.KindConnect:
+		finish(op, syscall.ENOTCONN)
+	case unmapped(op.Addr) != unmapped(r.peer):
+		finish(op, syscall.EINVAL)
+	case r.s.connects.Len() > 0:
+		finish(op, syscall.EALREADY)
+	default:
+		r.s.connects.Push(op)
+		r.request.Accept()
+	}
+}
+
+func (r *request) serve() {} // its ops end with the request
+
+func (r *request) reset(err error) { r.base.reset(err) }
+
+func (r *request) close() {
+	r.request.Refuse(net.ErrClosed)
+	r.base.close()
+}
+
+func (r *request) addresses() (local, peer netip.AddrPort) { return r.local, r.peer }
+
+func (r *request) addStats(c *ConnStats) {
+	if r.base.addStats(c); r.from != nil {
+		c.State = tcp.StateSynRecv.String()
+	}
+}
+
+// Established implements intercept.Owner. The socket gets the endpoint of the connection.
+func (r *request) Established(ep tcpip.Endpoint, wq *waiter.Queue, session *intercept.Session) {
+	s := r.s
+	if r.from != nil {
+		s.conn.stream.Release()
+		r.from.pass(&s.conn, ep, wq, r.peer.Addr().WithZone(""))
+	} else {
+		r.base.(*datagram).release()
+		d := newDatagram(s, ep, wq)
+		d.peer, d.session, s.kind = r.peer, session, d
+		s.e.datagrams.add(d)
+	}
+	if op := s.connects.Pop(); op != nil {
+		op.Local, op.Peer = r.local, r.peer
+		finish(op, nil)
+	}
+	s.wake()
+}
+
+// Failed implements intercept.Owner.
+func (r *request) Failed(cause error) {
+	s := r.s
+	if d, expired := s.kind.(*datagram); expired {
+		d.session = nil
+		s.abort(cause)
+		return
+	}
+	s.kind, s.failure = r.base, cause
+	s.end(cause)
+	s.e.sockets.open.Remove(&s.listed) // the program may never close it
+}
