@@ -1,6 +1,10 @@
 package stack
 
 import (
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
 	"runtime"
 	"testing"
 	"time"
@@ -17,9 +21,27 @@ func liveHeap() int {
 	return int(m.HeapAlloc)
 }
 
+// isAlone reports whether the process runs only the test t. Otherwise it runs t in a process of its own. The runtime may
+// keep hosts of earlier tests for a while, and freeing them would count against the heap that t measures.
+func isAlone(t *testing.T) bool {
+	only := "^" + t.Name() + "$"
+	if flag.Lookup("test.run").Value.String() == only {
+		return true
+	}
+	args := []string{"-test.run=" + only, "-test.v", fmt.Sprint("-test.short=", testing.Short()), fmt.Sprint("-ringtail.long=", testenv.Long())}
+	out, err := exec.Command(os.Args[0], args...).CombinedOutput()
+	if t.Logf("%s", out); err != nil {
+		t.Error(err)
+	}
+	return false
+}
+
 // Whatever the peers do, the heap stays within the formula of docs/use.md, and Stats.Memory has all of it but a small
 // constant for each connection.
 func TestHeapStaysWithinMemoryLimit(t *testing.T) {
+	if !isAlone(t) {
+		return
+	}
 	const (
 		limit, writeBuffer = 1 << 20, 128 << 10
 		perConn, uncounted = 40 << 10, 5 << 10 // bytes; the test's pending writes are part of both

@@ -53,7 +53,7 @@
 //	}
 //	leases, changed := h.Leases()
 //
-// # Traps
+// # Notes
 //
 // Op.Done runs under the lock of the turn: it may record the result and wake a goroutine, and
 // must not call the host.
