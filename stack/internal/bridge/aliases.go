@@ -1,11 +1,7 @@
 package bridge
 
 import (
-	"net/netip"
-
-	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
@@ -37,6 +33,3 @@ func LimitMTU(ep stack.NetworkEndpoint, mtu int) { iplayer.LimitMTU(ep, mtu) }
 
 // Forwards is [iplayer.Forwards].
 func Forwards(ep stack.NetworkEndpoint) bool { return iplayer.Forwards(ep) }
-
-// addressOf is for announce.go and router.go.
-func addressOf(a netip.Addr) tcpip.Address { return gv.ExactAddress(a) }

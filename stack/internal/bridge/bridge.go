@@ -47,7 +47,7 @@ type Options struct {
 	// than one acknowledgement during a long burst.
 	Settle func()
 	// Admit is called for every valid packet before it is delivered. Packets that a flow or
-	// the handler of [Bridge.HandleDatagrams] takes are the exceptions. If Admit returns a reason, the
+	// the handler of [Bridge.SetControl] takes are the exceptions. If Admit returns a reason, the
 	// packet is dropped and counted under "rx-" and the reason. Nil admits all.
 	Admit func(*offload.Headers) (drop string)
 	// Share, if set, gets the same packets before Admit and before the handlers, and may copy them to other cores. If it

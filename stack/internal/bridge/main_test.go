@@ -1,11 +1,14 @@
 package bridge
 
 import (
+	"encoding/binary"
 	"math/rand"
 	"net/netip"
 	"testing"
 
+	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -77,4 +80,27 @@ func newWrappedStack(t *testing.T, from, to string) wrappedStack {
 		t.Fatal(err)
 	}
 	return wrappedStack{st, br, r, ep}
+}
+
+// discardStack takes the place of a stack, and drops all packets.
+type discardStack struct{}
+
+func (discardStack) DeliverNetworkPacket(tcpip.NetworkProtocolNumber, *stack.PacketBuffer) {}
+func (discardStack) DeliverLinkPacket(tcpip.NetworkProtocolNumber, *stack.PacketBuffer)    {}
+
+func flush(t *testing.T, br *Bridge) {
+	t.Helper()
+	if waiting, err := br.Flush(); waiting || err != nil {
+		t.Fatalf("Flush: %v, %v", waiting, err)
+	}
+}
+
+func mac(br *Bridge) hal.MAC { return hal.MAC([]byte(br.LinkAddress())) }
+
+// fixIP sets the checksum of an IPv4 header.
+func fixIP(p []byte) {
+	p[24], p[25] = 0, 0
+	var s offload.Sum
+	s.Add(p[14:34])
+	binary.BigEndian.PutUint16(p[24:], ^s.Fold())
 }

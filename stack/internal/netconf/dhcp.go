@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/dhcp"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
@@ -27,14 +26,15 @@ import (
 // Only a renewal is sent through a socket: it is for one server, which may be behind a
 // router.
 type dhcpClient struct {
-	i       *iface
-	machine *dhcp.Client
-	timer   *timers.Timer
-	waiting bool        // for replies
-	replier hal.MAC     // link address that the lease came from: a server or a relay
-	bound   *dhcp.Lease // nil: none
-	added   bool        // the client has added its address; false if it was configured, too
-	former  netip.Addr  // of the last lease
+	i         *iface
+	machine   *dhcp.Client
+	timer     *timers.Timer
+	waiting   bool        // for replies
+	listening bool        // waiting, and not stopped: iface.receive passes replies to the client
+	replier   hal.MAC     // link address that the lease came from: a server or a relay
+	bound     *dhcp.Lease // nil: none
+	added     bool        // the client has added its address; false if it was configured, too
+	former    netip.Addr  // of the last lease
 	// candidate is the address that is being checked for duplicates. Invalid: none.
 	candidate netip.Addr
 	check     uint64 // number of the latest check
@@ -84,10 +84,10 @@ func (c *dhcpClient) tick() {
 	}
 }
 
-func (c *dhcpClient) receive(d bridge.Datagram) {
-	s := c.machine.Receive(c.i.m.clock.Now(), d.Payload)
+func (c *dhcpClient) receive(d datagram) {
+	s := c.machine.Receive(c.i.m.clock.Now(), d.payload)
 	if s.Event == dhcp.Check || s.Event == dhcp.Leased {
-		c.replier = d.LinkAddr
+		c.replier = d.mac
 	}
 	c.do(s)
 }
@@ -95,12 +95,7 @@ func (c *dhcpClient) receive(d bridge.Datagram) {
 // do executes a step. The bridge starts to take replies before the message is sent.
 func (c *dhcpClient) do(s dhcp.Step) {
 	if waiting := c.machine.Waiting(); waiting != c.waiting {
-		c.waiting = waiting
-		if waiting {
-			c.i.bridge.HandleDatagrams(dhcp.ClientPort, c.receive)
-		} else {
-			c.i.bridge.HandleDatagrams(0, nil)
-		}
+		c.waiting, c.listening = waiting, waiting
 		c.i.resteer()
 	}
 	if s.Message != nil {
@@ -132,9 +127,9 @@ func (c *dhcpClient) send(s dhcp.Step) {
 
 // sendFrame sends a message as a frame of the bridge, without a socket.
 func (c *dhcpClient) sendFrame(to hal.MAC, s dhcp.Step) {
-	c.i.bridge.Send(bridge.Datagram{
-		LinkAddr: to, Payload: s.Message,
-		From: netip.AddrPortFrom(s.From, dhcp.ClientPort), To: netip.AddrPortFrom(s.To, dhcp.ServerPort),
+	c.i.sendDatagram(datagram{
+		mac: to, payload: s.Message,
+		from: netip.AddrPortFrom(s.From, dhcp.ClientPort), to: netip.AddrPortFrom(s.To, dhcp.ServerPort),
 	})
 }
 
@@ -211,7 +206,7 @@ func (c *dhcpClient) use(l dhcp.Lease) {
 		if c.i.m.clock.IsReal() {
 			c.i.announce(l.Addr.Addr())
 		} else {
-			c.i.bridge.Announce(l.Addr.Addr()) // only once, so that stored decision lists still match a simulation's frames
+			c.i.sendAnnouncement(l.Addr.Addr()) // only once, so that stored decision lists still match a simulation's frames
 		}
 		c.i.log(slog.LevelInfo, "DHCP: lease", "addr", l.Addr, "server", l.Server, "expires", l.Expires)
 	}
@@ -246,7 +241,7 @@ func (c *dhcpClient) stop() {
 	if s := c.machine.Stop(); s.Message != nil && c.i.failed == nil {
 		c.sendFrame(c.replier, s)
 	}
-	c.i.bridge.HandleDatagrams(0, nil)
+	c.listening = false
 	c.timer.Stop()
 }
 

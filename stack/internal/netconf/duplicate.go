@@ -107,7 +107,7 @@ func (i *iface) announce(a netip.Addr) {
 	for _, d := range []time.Duration{0, announceInterval} {
 		i.m.clock.AfterFunc(d, func() {
 			if i.failed == nil && i.m.st.CheckLocalAddress(0, gv.Protocol(a), gv.Address(a)) != 0 {
-				i.bridge.Announce(a)
+				i.sendAnnouncement(a)
 			}
 		})
 	}

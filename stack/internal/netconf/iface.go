@@ -23,13 +23,14 @@ type iface struct {
 	checksIPv4 bool // see Config.checksIPv4
 	anyAddr    bool // the device delivers packets for any address: see AcceptAny
 
-	dhcp    *dhcpClient  // nil: DHCP is off
-	ra      advertised   // by routers
-	auto    []autoAddr   // generated addresses: link-local, and under advertised prefixes
-	taken   []netip.Addr // configured addresses that were removed because another host has them
-	routers []*router    // the next hops of the routes from dhcp and ra
-	groups  groups
-	failed  error // see Fail
+	dhcp       *dhcpClient  // nil: DHCP is off
+	ra         advertised   // by routers
+	auto       []autoAddr   // generated addresses: link-local, and under advertised prefixes
+	taken      []netip.Addr // configured addresses that were removed because another host has them
+	routers    []*router    // the next hops of the routes from dhcp and ra
+	advertiser *advertiser  // nil unless the host is a router of this link
+	groups     groups
+	failed     error // see Fail
 
 	followedOnLink []netip.Prefix // on a follower: the first core's on-link prefixes
 

@@ -34,7 +34,7 @@ func (l *interfaceLayer) WritePacket(r *stack.Route, pkt *stack.PacketBuffer) tc
 		if l.m.follower {
 			return nil
 		}
-		if i := l.m.interfaceOf(l.ID()); i != nil && i.failed == nil && i.bridge.IsRouter() && pkt.NetworkProtocolNumber == header.IPv6ProtocolNumber {
+		if i := l.m.interfaceOf(l.ID()); i != nil && i.failed == nil && i.isRouter() && pkt.NetworkProtocolNumber == header.IPv6ProtocolNumber {
 			setRouterFlag(r, pkt)
 		}
 	}

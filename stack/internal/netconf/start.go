@@ -86,9 +86,7 @@ func (i *iface) start(l Link) error {
 	if err := i.m.st.CreateNICWithOptions(i.id, ep, opts); err != nil {
 		return gv.Errno(err)
 	}
-	if i.cfg.SLAAC {
-		i.bridge.OnAdvertisement(i.takeAdvertisement)
-	}
+	i.bridge.SetControl(i.receive)
 	if err := i.addAddresses(); err != nil {
 		return err
 	}

@@ -1,17 +1,35 @@
-package bridge
+package netconf
 
 import (
 	"bytes"
 	"encoding/binary"
 	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/dhcp"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
+
+// pair returns interfaces at both ends of a wire. They have bridges and no stack.
+func pair(t *testing.T, c loopback.Config) (a, b *iface) {
+	t.Helper()
+	da, db, err := loopback.Pair(c)
+	must(t, err)
+	t.Cleanup(func() { da.Close(); db.Close() })
+	a, b = new(iface), new(iface)
+	a.bridge, err = bridge.New(da, bridge.Options{})
+	must(t, err)
+	b.bridge, err = bridge.New(db, bridge.Options{})
+	must(t, err)
+	b.bridge.Attach(discardStack{})
+	return a, b
+}
 
 // discardStack takes the place of a stack, and drops all packets.
 type discardStack struct{}
@@ -19,54 +37,62 @@ type discardStack struct{}
 func (discardStack) DeliverNetworkPacket(tcpip.NetworkProtocolNumber, *stack.PacketBuffer) {}
 func (discardStack) DeliverLinkPacket(tcpip.NetworkProtocolNumber, *stack.PacketBuffer)    {}
 
-func flush(t *testing.T, br *Bridge) {
+func flush(t *testing.T, i *iface) {
 	t.Helper()
-	if waiting, err := br.Flush(); waiting || err != nil {
+	if waiting, err := i.bridge.Flush(); waiting || err != nil {
 		t.Fatalf("Flush: %v, %v", waiting, err)
 	}
 }
 
-func mac(br *Bridge) hal.MAC { return hal.MAC([]byte(br.LinkAddress())) }
+func mac(i *iface) hal.MAC { return hal.MAC([]byte(i.bridge.LinkAddress())) }
+
+// onDatagram calls f with each datagram for the DHCP client's port that an interface receives.
+func onDatagram(i *iface, f func(datagram)) {
+	i.bridge.SetControl(func(h *offload.Headers, chain []hal.Frame) bool {
+		d, ok := parseDatagram(h, chain, dhcp.ClientPort)
+		if ok {
+			f(d)
+		}
+		return ok
+	})
+}
 
 // Datagrams can be sent without an address and received by their port, with payloads of any length,
 // in single frames and in chains.
 func TestDatagramsBypassTheStack(t *testing.T) {
 	for _, c := range []loopback.Config{{}, {Chunk: 256}} {
-		a, b := bridges(t, c)
-		var got []Datagram
-		b.HandleDatagrams(68, func(d Datagram) {
-			d.Payload = bytes.Clone(d.Payload)
-			got = append(got, d)
-		})
+		a, b := pair(t, c)
+		var got []datagram
+		onDatagram(b, func(d datagram) { got = append(got, d) })
 		from, to := netip.MustParseAddrPort("0.0.0.0:67"), netip.MustParseAddrPort("255.255.255.255:68")
 		for n := range 600 {
 			payload := bytes.Repeat([]byte{byte(n), 0xff}, 300)[:n]
 			got = nil
 			for _, station := range []hal.MAC{hal.Broadcast, mac(b), {2, 9, 9, 9, 9, 9}} {
-				a.Send(Datagram{LinkAddr: station, From: from, To: to, Payload: payload})
+				a.sendDatagram(datagram{mac: station, from: from, to: to, payload: payload})
 			}
-			a.Send(Datagram{LinkAddr: mac(b), From: from, To: netip.MustParseAddrPort("10.0.0.1:69"), Payload: payload})
+			a.sendDatagram(datagram{mac: mac(b), from: from, to: netip.MustParseAddrPort("10.0.0.1:69"), payload: payload})
 			flush(t, a)
-			if _, err := b.Receive(64, false); err != nil {
+			if _, err := b.bridge.Receive(64, false); err != nil {
 				t.Fatal(err)
 			}
 			if len(got) != 2 { // not those for another host and for another port
-				t.Fatalf("%d bytes: %d datagrams were taken; drops %v", n, len(got), b.Drops())
+				t.Fatalf("%d bytes: %d datagrams were taken; drops %v", n, len(got), b.bridge.Drops())
 			}
 			for _, d := range got {
-				if d.LinkAddr != mac(a) || d.From != from || d.To != to || !bytes.Equal(d.Payload, payload) {
+				if d.mac != mac(a) || d.from != from || d.to != to || !bytes.Equal(d.payload, payload) {
 					t.Fatalf("%d bytes arrived as %+v", n, d)
 				}
 			}
 		}
-		if d := b.Drops(); d["rx-bad-checksum"]+d["rx-malformed"] != 0 {
+		if d := b.bridge.Drops(); d["rx-bad-checksum"]+d["rx-malformed"] != 0 {
 			t.Errorf("drops: %v", d)
 		}
 		got = nil
-		b.HandleDatagrams(0, nil)
-		a.Send(Datagram{LinkAddr: mac(b), From: from, To: to})
+		b.bridge.SetControl(nil)
+		a.sendDatagram(datagram{mac: mac(b), from: from, to: to})
 		flush(t, a)
-		b.Receive(64, false)
+		b.bridge.Receive(64, false)
 		if len(got) != 0 {
 			t.Error("a datagram was taken after the end")
 		}
@@ -87,16 +113,16 @@ func TestHandlerGetsIntactDatagramsOnly(t *testing.T) {
 		"a header without payload": {func(p []byte) { p[38], p[39] = 0, 8; p[40], p[41] = 0, 0 }, 1},
 		"longer than its packet":   {func(p []byte) { p[39]++; p[40], p[41] = 0, 0 }, 0},
 	} {
-		a, b := bridges(t, loopback.Config{NoGSO: true})
+		a, b := pair(t, loopback.Config{NoGSO: true})
 		taken := 0
-		b.HandleDatagrams(68, func(d Datagram) { taken++ })
-		a.Send(Datagram{LinkAddr: mac(b), From: netip.MustParseAddrPort("10.0.0.1:67"), To: netip.MustParseAddrPort("10.0.0.2:68"), Payload: []byte("payload")})
-		if len(a.tx.out) != 1 {
-			t.Fatal("the datagram is not a frame")
-		}
-		c.change(a.tx.out[0].Data)
+		onDatagram(b, func(d datagram) { taken++ })
+		d := datagram{from: netip.MustParseAddrPort("10.0.0.1:67"), to: netip.MustParseAddrPort("10.0.0.2:68"), payload: []byte("payload")}
+		to, from := mac(b), mac(a)
+		frame := slices.Concat(to[:], from[:], []byte{8, 0}, d.packet())
+		c.change(frame)
+		a.bridge.WriteFrame(frame)
 		flush(t, a)
-		if _, err := b.Receive(64, false); err != nil {
+		if _, err := b.bridge.Receive(64, false); err != nil {
 			t.Fatal(err)
 		}
 		if taken != c.taken {
@@ -114,11 +140,11 @@ func fixIP(p []byte) {
 }
 
 func TestAnnounce(t *testing.T) {
-	a, b := bridges(t, loopback.Config{})
-	a.Announce(netip.MustParseAddr("10.0.0.7"))
+	a, b := pair(t, loopback.Config{})
+	a.sendAnnouncement(netip.MustParseAddr("10.0.0.7"))
 	flush(t, a)
 	fs := make([]hal.Frame, 1)
-	rx, _, _ := b.Device().Queue(0)
+	rx, _, _ := b.bridge.Device().Queue(0)
 	if n, err := rx.Rx(fs); n != 1 || err != nil {
 		t.Fatalf("%d frames, %v", n, err)
 	}

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/dhcp"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -44,23 +43,23 @@ type advertisedRoute struct {
 }
 
 // takeAdvertisement applies a router advertisement (RFC 4861, section 6.3.4; RFC 4191; RFC 8106).
-func (i *iface) takeAdvertisement(a bridge.Advertisement) {
+func (i *iface) takeAdvertisement(a advertisement) {
 	ra, now := &i.ra, i.m.clock.Now()
 	if ra.answered.IsZero() {
 		ra.answered = now
 	}
-	ra.route(netip.PrefixFrom(netip.IPv6Unspecified(), 0), a.Router, a.DefaultRouterPreference(), now, a.RouterLifetime())
-	if a.MTU >= header.IPv6MinimumMTU && a.MTU <= int(i.bridge.MTU()) {
+	ra.route(netip.PrefixFrom(netip.IPv6Unspecified(), 0), a.router, a.DefaultRouterPreference(), now, a.RouterLifetime())
+	if a.mtu >= header.IPv6MinimumMTU && a.mtu <= int(i.bridge.MTU()) {
 		ra.mtuSeen = now
-		i.limitMTU6(a.MTU)
+		i.limitMTU6(a.mtu)
 	}
-	for _, o := range a.Options {
+	for _, o := range a.options {
 		switch o := o.(type) {
 		case header.NDPPrefixInformation:
 			ra.prefix(o, now)
 		case header.NDPRouteInformation:
 			if to, err := o.Prefix(); err == nil && !isMapped(to) && o.RoutePreference() != header.ReservedRoutePreference {
-				ra.route(gv.SubnetPrefix(to), a.Router, o.RoutePreference(), now, o.RouteLifetime())
+				ra.route(gv.SubnetPrefix(to), a.router, o.RoutePreference(), now, o.RouteLifetime())
 			}
 		case header.NDPRecursiveDNSServer:
 			servers, _ := o.Addresses() // the bridge has checked them
@@ -190,7 +189,7 @@ func (i *iface) solicitRouters(now time.Time) {
 			from = a.Addr()
 		}
 	}
-	i.bridge.SolicitRouters(from)
+	i.sendSolicitation(from)
 	d := min(max(ra.solicitDelay, firstSolicitDelay), longestSolicitDelay)
 	ra.solicitAt = now.Add(d + time.Duration(i.m.st.InsecureRNG().Int63n(int64(d/10))))
 	ra.solicitDelay = 2 * d

@@ -1,0 +1,95 @@
+package netconf
+
+import (
+	"net/netip"
+
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/stack/internal/dhcp"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+)
+
+// This file has the frames that the Manager receives and sends without gVisor.
+
+// receive is the bridge's hook for received packets. It consumes the replies that the DHCP client waits for. gVisor also gets
+// router advertisements and solicitations, and learns the sender's MAC address from them.
+func (i *iface) receive(h *offload.Headers, chain []hal.Frame) (consumed bool) {
+	switch {
+	case i.cfg.SLAAC && h.ICMPType == uint8(header.ICMPv6RouterAdvert):
+		if a, ok := parseAdvertisement(h, chain); ok {
+			i.takeAdvertisement(a)
+		}
+	case i.isRouter() && isSolicitation(h, chain[0].Data):
+		// Only the host that solicits gets the reply, so a flood of solicitations reaches no other host.
+		if from := hal.MAC(chain[0].Data[6:]); !from.IsMulticast() && from != (hal.MAC{}) {
+			i.advertiser.send(from)
+		}
+	case i.dhcp != nil && i.dhcp.listening:
+		if d, ok := parseDatagram(h, chain, dhcp.ClientPort); ok {
+			i.dhcp.receive(d)
+			return true
+		}
+	}
+	return false
+}
+
+// send sends a packet in an Ethernet frame, after the packets that are already queued for the device.
+func (i *iface) send(to hal.MAC, protocol tcpip.NetworkProtocolNumber, packet []byte) {
+	eth := make(header.Ethernet, header.EthernetMinimumSize)
+	eth.Encode(&header.EthernetFields{SrcAddr: i.bridge.LinkAddress(), DstAddr: tcpip.LinkAddress(to[:]), Type: protocol})
+	i.bridge.WriteFrame(append(eth, packet...))
+}
+
+// sendNDP sends an NDP message to a multicast group. If only is not zero, the frame goes to that MAC address alone (RFC 6085).
+func (i *iface) sendNDP(kind header.ICMPv6Type, only hal.MAC, source netip.Addr, to tcpip.Address, body []byte, options ...header.NDPOption) {
+	from := gv.ExactAddress(source)
+	size := header.ICMPv6HeaderSize + len(body) + header.NDPOptionsSerializer(options).Length()
+	ip := make(header.IPv6, header.IPv6MinimumSize+size)
+	ip.Encode(&header.IPv6Fields{
+		PayloadLength: uint16(size), TransportProtocol: header.ICMPv6ProtocolNumber, HopLimit: header.NDPHopLimit, SrcAddr: from, DstAddr: to,
+	})
+	icmp := header.ICMPv6(ip.Payload())
+	icmp.SetType(kind)
+	n := copy(icmp.MessageBody(), body)
+	header.NDPOptions(icmp.MessageBody()[n:]).Serialize(options)
+	icmp.SetChecksum(header.ICMPv6Checksum(header.ICMPv6ChecksumParams{Header: icmp, Src: from, Dst: to}))
+	if only == (hal.MAC{}) {
+		only = hal.MAC([]byte(header.EthernetAddressFromMulticastIPv6Address(to)))
+	}
+	i.send(only, header.IPv6ProtocolNumber, ip)
+}
+
+// sendAnnouncement tells the neighbours that this host owns an address, so that they update their caches. It sends a
+// gratuitous ARP request (RFC 5227, section 2.3), or an unsolicited neighbour advertisement with the override flag
+// (RFC 4861, section 7.2.6).
+func (i *iface) sendAnnouncement(a netip.Addr) {
+	if a.Is4() {
+		arp := make(header.ARP, header.ARPSize)
+		arp.SetIPv4OverEthernet()
+		arp.SetOp(header.ARPRequest)
+		copy(arp.HardwareAddressSender(), i.bridge.LinkAddress())
+		copy(arp.ProtocolAddressSender(), a.AsSlice())
+		copy(arp.ProtocolAddressTarget(), a.AsSlice())
+		i.send(hal.Broadcast, header.ARPProtocolNumber, arp)
+		return
+	}
+	body := make(header.NDPNeighborAdvert, header.NDPNAMinimumSize)
+	body.SetTargetAddress(gv.ExactAddress(a))
+	body.SetOverrideFlag(true)
+	body.SetRouterFlag(i.isRouter())
+	i.sendNDP(header.ICMPv6NeighborAdvert, hal.MAC{}, a, header.IPv6AllNodesMulticastAddress, body,
+		header.NDPTargetLinkLayerAddressOption(i.bridge.LinkAddress()))
+}
+
+// sendSolicitation sends a router solicitation (RFC 4861, section 4.1). from is a link-local address or the unspecified
+// address.
+func (i *iface) sendSolicitation(from netip.Addr) {
+	var options []header.NDPOption
+	if !from.IsUnspecified() {
+		options = append(options, header.NDPSourceLinkLayerAddressOption(i.bridge.LinkAddress()))
+	}
+	i.sendNDP(header.ICMPv6RouterSolicit, hal.MAC{}, from, header.IPv6AllRoutersLinkLocalMulticastAddress,
+		make([]byte, header.NDPRSMinimumSize), options...)
+}

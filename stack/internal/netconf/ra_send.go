@@ -1,0 +1,110 @@
+package netconf
+
+import (
+	"encoding/binary"
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
+)
+
+// The timing of router advertisements (RFC 4861, section 6.2.1). The lifetime lets a host's routes survive the loss of several
+// advertisements. It must not exceed 9000 seconds.
+const (
+	advertiseInterval = 200 * time.Second
+	advertiseLifetime = 30 * time.Minute
+	advertiseRetry    = 100 * time.Millisecond // while the link-local address is checked for duplicates
+)
+
+var allRouters = netip.MustParseAddr("ff02::2")
+
+// An advertiser sends the router advertisements of an interface.
+type advertiser struct {
+	i     *iface
+	addrs []netip.Addr // the /64 of each is advertised, and the first is the DNS server
+	timer *timers.Timer
+}
+
+// Advertise makes the host the IPv6 router and DNS server of its first interface's link, until stop is called within a turn.
+// It fails if the interface has no configured /64 address, if the host advertises already, or after Close.
+func (m *Manager) Advertise() (stop func(), err error) {
+	if m.closed {
+		return nil, net.ErrClosed
+	}
+	a := new(advertiser)
+	if len(m.interfaces) > 0 {
+		a.i = m.interfaces[0]
+		for _, p := range a.i.cfg.Addrs {
+			if p.Bits() == 64 && p.Addr().IsGlobalUnicast() {
+				a.addrs = append(a.addrs, p.Addr())
+			}
+		}
+	}
+	if len(a.addrs) == 0 {
+		return nil, errors.New("no prefix to advertise: give the host an IPv6 address with a prefix of 64 bits, such as fd00::2/64")
+	}
+	if a.i.isRouter() {
+		return nil, errors.New("the host advertises already")
+	}
+	if err := a.i.countGroup(allRouters, +1); err != nil {
+		return nil, err
+	}
+	m.st.JoinGroup(ipv6.ProtocolNumber, a.i.id, header.IPv6AllRoutersLinkLocalMulticastAddress) // for switches with MLD snooping
+	a.i.advertiser, a.timer = a, m.clock.AfterFunc(0, a.tick)
+	return a.stop, nil
+}
+
+// isRouter reports whether the host advertises itself as a router. Its neighbour advertisements then need the router flag.
+// Without the flag, a neighbour removes its routes through this host (RFC 4861, section 7.2.5).
+func (i *iface) isRouter() bool { return i.advertiser != nil }
+
+func (a *advertiser) tick() {
+	if a.send(hal.MAC{}) {
+		a.timer.Reset(advertiseInterval)
+	} else {
+		a.timer.Reset(advertiseRetry)
+	}
+}
+
+func (a *advertiser) stop() {
+	if i := a.i; !i.m.closed {
+		a.timer.Stop()
+		i.advertiser = nil
+		i.m.st.LeaveGroup(ipv6.ProtocolNumber, i.id, header.IPv6AllRoutersLinkLocalMulticastAddress)
+		i.countGroup(allRouters, -1)
+	}
+}
+
+// send sends an advertisement to one host, or to all hosts if to is zero. It returns false if the interface has no link-local
+// address yet, which the message needs as its source.
+func (a *advertiser) send(to hal.MAC) bool {
+	i := a.i
+	k := slices.IndexFunc(i.auto, func(a autoAddr) bool { return a.usable && a.Addr().IsLinkLocalUnicast() })
+	if k >= 0 && i.failed == nil {
+		i.sendNDP(header.ICMPv6RouterAdvert, to, i.auto[k].Addr(), header.IPv6AllNodesMulticastAddress, a.body(),
+			header.NDPSourceLinkLayerAddressOption(i.bridge.LinkAddress()))
+	}
+	return k >= 0
+}
+
+// body returns the body of an advertisement (RFC 4861, section 4.2), with options for the MTU, the prefixes and the DNS server
+// (RFC 8106). gVisor can parse these parts, but cannot write them.
+func (a *advertiser) body() []byte {
+	be, seconds := binary.BigEndian, uint32(advertiseLifetime/time.Second)
+	b := make([]byte, header.NDPRAMinimumSize)
+	be.PutUint16(b[2:], uint16(seconds))
+	b = be.AppendUint32(append(b, optionMTU, 1, 0, 0), a.i.bridge.MTU())
+	for _, addr := range a.addrs {
+		const onLink, autonomous = 0x80, 0x40
+		b = append(b, optionPrefix, 4, 64, onLink|autonomous)
+		b = be.AppendUint32(be.AppendUint32(b, seconds), seconds) // the valid and the preferred lifetime
+		b = append(append(b, 0, 0, 0, 0), netip.PrefixFrom(addr, 64).Masked().Addr().AsSlice()...)
+	}
+	return append(be.AppendUint32(append(b, optionNameServers, 3, 0, 0), seconds), a.addrs[0].AsSlice()...)
+}
