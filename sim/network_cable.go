@@ -91,12 +91,12 @@ type frameArena struct{ rest []byte }
 
 const arenaChunk = 16 << 10
 
-func (p *frameArena) alloc(n int) []byte {
-	if n > len(p.rest) {
-		p.rest = make([]byte, max(n, arenaChunk))
+func (a *frameArena) alloc(n int) []byte {
+	if n > len(a.rest) {
+		a.rest = make([]byte, max(n, arenaChunk))
 	}
-	b := p.rest[:n:n]
-	p.rest = p.rest[n:]
+	b := a.rest[:n:n]
+	a.rest = a.rest[n:]
 	return b
 }
 

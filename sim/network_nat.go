@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
+	"github.com/ringtail-net/ringtail/sim/internal/nat"
 )
 
 // A NATKind is how a NAT chooses outside ports, and which packets it lets in. The names are those of
@@ -102,7 +103,13 @@ type NAT struct {
 	cable     *Cable
 	captureID int
 
-	table natTable // used by the event loop only
+	table *nat.Table[neighbor] // used by the event loop only
+}
+
+// A neighbor is the next hop to a socket behind a NAT: its host, or another NAT.
+type neighbor struct {
+	port *switchPort
+	mac  hal.MAC
 }
 
 // NAT makes a NAT, and a network behind it. It panics if the configuration is invalid.
@@ -128,13 +135,15 @@ func (w *World) newNAT(name string, cfg NATConfig) (*NAT, error) {
 	n := &NAT{w: w, name: name, hairpin: cfg.Hairpin, addr: out.Addrs[0].Addr(), inside: w.newSwitch(name), outside: out.Net}
 	n.inside.nat = n
 	n.mac = hal.MAC{2, 0xfe, 0, 0, 0, byte(n.inside.number)}
-	n.table = natTable{
-		kind:       cfg.Kind,
-		udpTimeout: cmp.Or(cfg.UDPTimeout, 2*time.Minute),
-		tcpTimeout: cmp.Or(cfg.TCPTimeout, 2*time.Hour+4*time.Minute),
-		rnd:        rand.New(rand.NewPCG(w.seed, mix(uint64(n.inside.number)))),
-	}
-	n.table.reset()
+	n.table = nat.New[neighbor](nat.Config{
+		Addr:        n.addr,
+		PortPerPeer: cfg.Kind == Symmetric,
+		AnyPort:     cfg.Kind == RestrictedCone,
+		AnySender:   cfg.Kind == FullCone,
+		UDPTimeout:  cmp.Or(cfg.UDPTimeout, 2*time.Minute),
+		TCPTimeout:  cmp.Or(cfg.TCPTimeout, 2*time.Hour+4*time.Minute),
+		Rand:        rand.New(rand.NewPCG(w.seed, mix(uint64(n.inside.number)))),
+	})
 	n.cable = w.newCable(name+"/outside", out.Link)
 	n.cable.down.to = n
 	at := n.outside.connect(&n.cable.up, &n.cable.down, nil)
@@ -164,17 +173,12 @@ func (n *NAT) Cable() *Cable { return n.cable }
 func (n *NAT) Restart() {
 	n.w.doAs("restart "+n.name, func() {
 		n.w.recordAction("restart %s", n.name)
-		n.table.reset()
+		n.table.Reset()
 	})
 }
 
-// Reasons for which a NAT drops a packet.
-const (
-	lostNoMapping = "nat: no mapping"
-	lostFiltered  = "nat: filtered"
-	lostNoPort    = "nat: no free port"
-	lostNoHairpin = "nat: no hairpin"
-)
+// lostNoHairpin is the reason for the loss of a packet from inside to the NAT's own outside address.
+const lostNoHairpin = "nat: no hairpin"
 
 // fromInside handles a frame that a port of the private network has sent to its gateway.
 func (n *NAT) fromInside(from *switchPort, f frame) {
@@ -186,24 +190,23 @@ func (n *NAT) fromInside(from *switchPort, f frame) {
 // sendOut translates a frame from inside and sends it. It returns the reason if it drops the frame.
 func (n *NAT) sendOut(from *switchPort, f frame) (lost string) {
 	sender := neighbor{from, hal.MAC(f.data[6:12])}
-	f, p := n.w.nextHop(f)
-	if p == nil || !p.isTranslatable() {
+	f, p, dst := n.w.arena.nextHop(f)
+	if p == nil || !nat.CanTranslate(p) {
 		return lostNotRouted
 	}
-	to := p.addr(destination)
-	if to == n.addr && !n.hairpin {
+	if dst == n.addr && !n.hairpin {
 		return lostNoHairpin
 	}
 	mac := gatewayMAC
-	if at := n.w.hostPorts[to]; at != nil && at.s.root() == n.outside.root() {
+	if at := n.w.hostPorts[dst]; at != nil && at.s.root() == n.outside.root() {
 		mac = at.mac()
 	} else if !n.outside.hasGateway() {
 		return lostNotRouted
 	}
-	if lost := n.table.translateOut(p, n.addr, sender, n.w.now); lost != "" {
+	if lost := n.table.Out(p, sender, n.w.now); lost != "" {
 		return lost
 	}
-	if to == n.addr {
+	if dst == n.addr {
 		return n.sendIn(f)
 	}
 	setMACs(f.data, mac, n.mac)
@@ -220,7 +223,7 @@ func (n *NAT) send(f frame) {
 func (n *NAT) receive(f frame) {
 	if target, ok := arpRequest(f.data); ok && target == n.addr {
 		n.capture(pcapng.In, f, f.note)
-		n.send(n.w.arpReply(f.data, n.mac))
+		n.send(n.w.arena.arpReply(f.data, n.mac))
 		return
 	}
 	if hal.MAC(f.data[:6]) != n.mac {
@@ -236,11 +239,11 @@ func (n *NAT) receive(f frame) {
 // sendIn translates a frame for the outside address, and sends it into the private network. It returns
 // the reason if it drops the frame.
 func (n *NAT) sendIn(f frame) (lost string) {
-	f, p := n.w.nextHop(f)
-	if p == nil || !p.isTranslatable() || p.addr(destination) != n.addr {
+	f, p, dst := n.w.arena.nextHop(f)
+	if p == nil || !nat.CanTranslate(p) || dst != n.addr {
 		return lostNotRouted
 	}
-	to, lost := n.table.translateIn(p, n.w.now)
+	to, lost := n.table.In(p, n.w.now)
 	if lost == "" {
 		setMACs(f.data, to.mac, gatewayMAC)
 		to.port.forward(f)

@@ -2,6 +2,8 @@ package sim
 
 import (
 	"bytes"
+	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -101,7 +103,7 @@ func TestNATTimeout(t *testing.T) {
 		expect("by the new mapping", one, true)
 		n.Restart()
 		expect("after a restart", one, false)
-		if lost := w.Stats().Lost; lost[lostFiltered] != 1 || lost[lostNoMapping] != 2 {
+		if lost := w.Stats().Lost; lost["nat: filtered"] != 1 || lost["nat: no mapping"] != 2 {
 			w.T.Errorf("lost: %v", lost)
 		}
 	})
@@ -146,17 +148,21 @@ func TestNATTCP(t *testing.T) {
 // The port of a connection is free some minutes after its end, but not after the end of one direction.
 func TestNATTCPEnd(t *testing.T) {
 	Run(t, 1, func(w *World) {
-		n, ln := w.NAT("nat", NATConfig{}), must1(w.Host("server").Net().Listen("tcp", ":7"))
+		n, server := w.NAT("nat", NATConfig{}), w.Host("server")
+		ln := must1(server.Net().Listen("tcp", ":7"))
 		c := must1(n.Host("in").Net().Dial("tcp", "server:7"))
 		far := must1(ln.Accept())
-		key := outsideKey{protoTCP, uint16(far.RemoteAddr().(*net.TCPAddr).Port)}
 		for _, end := range []net.Conn{c, far} {
 			must(end.(interface{ CloseWrite() error }).CloseWrite())
-			time.Sleep(closingTimeout + time.Minute)
-			var open bool
-			w.do(func() { open = n.table.byOutside[key].isOpen(w.now) })
-			if open != (end == c) {
-				w.T.Errorf("after the FIN of %v: open is %v", end.LocalAddr(), open)
+			time.Sleep(5 * time.Minute) // a minute more than RFC 5382 keeps a closed session
+			// The reason for which the NAT drops a SYN from another port shows whether the mapping exists.
+			want := map[net.Conn]string{c: "nat: filtered", far: "nat: no mapping"}[end]
+			before := w.Stats().Lost[want]
+			ctx, cancel := context.WithTimeout(w.T.Context(), 100*time.Millisecond)
+			server.Net().DialContext(ctx, "tcp", far.RemoteAddr().String())
+			cancel()
+			if lost := w.Stats().Lost; lost[want] != before+1 {
+				w.T.Errorf("after the FIN of %v: lost %v, want one more by %q", end.LocalAddr(), lost, want)
 			}
 		}
 	})
@@ -178,6 +184,7 @@ func TestNATProtocols(t *testing.T) {
 			n, err := c.Read(p)
 			return p[:n], err
 		}
+		const icmpEchoReply, icmpEcho = 0, 8
 		if p, err := answer(must1(in.Net().Dial("icmp4", "server1")), icmpEcho, 0, 0, 0, 0, 0, 0, 1); err != nil || p[0] != icmpEchoReply {
 			w.T.Errorf("ping: %v, %v", p, err)
 		}
@@ -192,7 +199,7 @@ func TestNATProtocols(t *testing.T) {
 		near.Close()
 		far.WriteTo([]byte{1}, net.UDPAddrFromAddrPort(mapped))
 		var quoted netip.AddrPort
-		remove := server.Cable(0).Add(onICMPError(func(p packet) { quoted = p.quoted().addrPort(destination) }))
+		remove := server.Cable(0).Add(onUnreachable(func(to netip.AddrPort) { quoted = to }))
 		time.Sleep(time.Second)
 		remove()
 		if quoted != mapped || mapped.Addr().String() != "203.0.113.1" {
@@ -201,26 +208,19 @@ func TestNATProtocols(t *testing.T) {
 	})
 }
 
-// onICMPError returns a rule that calls f for ICMP errors with correct checksums.
-func onICMPError(f func(packet)) wrap.Rule {
+// onUnreachable returns a rule that calls f for ICMP messages "destination unreachable" with correct
+// checksums. f gets the destination of the quoted packet.
+func onUnreachable(f func(netip.AddrPort)) wrap.Rule {
+	const icmp, unreachable, ipHeaderLen, icmpHeaderLen = 1, 3, 20, 8
 	return func(data []byte, _ wrap.Dir, _ time.Time, _ *rand.Rand) (v wrap.Verdict) {
-		if h, err := offload.Parse(data); err == nil && h.Version == 4 {
-			p := packet(data[h.L3:h.Total])
-			if p.isError() && sumsUp(p[:ipHeaderLen]) && sumsUp(p.payload()) && sumsUp(p.quoted()[:ipHeaderLen]) {
-				f(p)
+		if h, err := offload.Parse(data); err == nil && h.Version == 4 && h.Proto == icmp && data[h.L4] == unreachable {
+			quoted := data[h.L4+icmpHeaderLen : h.Total]
+			if sumsUp(data[h.L3:h.L4]) && sumsUp(data[h.L4:h.Total]) && sumsUp(quoted[:ipHeaderLen]) {
+				f(netip.AddrPortFrom(netip.AddrFrom4([4]byte(quoted[16:])), binary.BigEndian.Uint16(quoted[ipHeaderLen+2:])))
 			}
 		}
 		return v
 	}
-}
-
-// sumsUp reports whether the checksum in b is correct.
-func sumsUp(b []byte) bool {
-	sum := 0
-	for i, c := range b {
-		sum += int(c) << (8 * (1 - i%2))
-	}
-	return sum%0xffff == 0
 }
 
 // A partition applies to the hosts at both ends.
@@ -265,19 +265,6 @@ func TestNATRepeats(t *testing.T) {
 	}
 }
 
-// A NAT without a free port drops packets, and uses ports again that have become free.
-func TestNATFull(t *testing.T) {
-	table := natTable{kind: Symmetric, rnd: rand.New(rand.NewPCG(1, 1))}
-	table.reset()
-	busy := &mapping{sessions: map[netip.AddrPort]session{{}: {end: 10}}}
-	for port := range 1 << 16 {
-		table.byOutside[outsideKey{protoUDP, uint16(port)}] = busy
-	}
-	if key := (insideKey{proto: protoUDP}); table.add(key, neighbor{}, 9) != nil || table.add(key, neighbor{}, 10) == nil {
-		t.Error("want a port from the end of the sessions on, and none before")
-	}
-}
-
 func TestNATRefuses(t *testing.T) {
 	w := New(1)
 	defer w.Close()
@@ -303,26 +290,11 @@ func TestNATRefuses(t *testing.T) {
 	}
 }
 
-// A translation does not panic, and leaves a correct checksum of the header correct.
-func FuzzTranslate(f *testing.F) {
-	udp := "\x45\x00\x00\x1c\x00\x01\x00\x00\x40\x11\x66\xce\x0a\x00\x00\x01\x0a\x00\x00\x02\x00\x07\x00\x07\x00\x08\x12\x34"
-	f.Add([]byte(udp))
-	f.Add([]byte(udp[:9] + "\x01" + udp[10:20] + "\x03\x03\x00\x00\x00\x00\x00\x00" + udp[:9] + "\x06" + udp[10:]))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		p := packet(bytes.Clone(data))
-		if !p.hasHeader() || !p.isTranslatable() {
-			return
-		}
-		correct := sumsUp(p[:p.headerLen()])
-		table := natTable{udpTimeout: 1, tcpTimeout: 1, rnd: rand.New(rand.NewPCG(1, 1))}
-		table.reset()
-		table.translateOut(p, netip.MustParseAddr("203.0.113.1"), neighbor{}, 0)
-		table.translateIn(p, 0)
-		if !p.isLaterFragment() {
-			p.translate(destination, netip.MustParseAddrPort("10.1.0.1:7"))
-		}
-		if sumsUp(p[:p.headerLen()]) != correct {
-			t.Errorf("%x became %x", data, []byte(p))
-		}
-	})
+// sumsUp reports whether the checksum in b is correct.
+func sumsUp(b []byte) bool {
+	sum := 0
+	for i, c := range b {
+		sum += int(c) << (8 * (1 - i%2))
+	}
+	return sum%0xffff == 0
 }

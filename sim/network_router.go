@@ -94,12 +94,9 @@ func (s *Switch) route(from *switchPort, f frame) bool {
 		s.nat.fromInside(from, f)
 		return true
 	}
-	var to *switchPort
-	f, p := s.w.nextHop(f)
-	if p != nil {
-		to = s.w.hostPorts[p.addr(destination)]
-	}
-	if to == nil || to.s.nat != nil {
+	f, p, dst := s.w.arena.nextHop(f)
+	to := s.w.hostPorts[dst]
+	if p == nil || to == nil || to.s.nat != nil {
 		s.w.countLoss(lostNotRouted)
 		return true
 	}
@@ -108,17 +105,21 @@ func (s *Switch) route(from *switchPort, f frame) bool {
 	return true
 }
 
-// nextHop returns a copy of a frame with a lower TTL, and the packet in it. The packet is nil if the
-// frame is not well-formed IPv4, or if its TTL ends here.
-func (w *World) nextHop(f frame) (frame, packet) {
+// nextHop returns a copy of a frame with a lower TTL, the packet in it, and its destination. The packet
+// is nil if the frame is not well-formed IPv4, or if its TTL expires here.
+func (a *frameArena) nextHop(f frame) (_ frame, packet []byte, dst netip.Addr) {
+	const ipTTL, ipChecksum = 8, 10 // offsets in the header
 	h, err := offload.Parse(f.data)
 	if err != nil || h.Version != 4 || f.data[h.L3+ipTTL] <= 1 {
-		return f, nil
+		return f, nil, dst
 	}
-	f.data = append(w.arena.alloc(len(f.data))[:0], f.data...)
-	p := packet(f.data[h.L3:])
-	p.decrementTTL()
-	return f, p
+	f.data = append(a.alloc(len(f.data))[:0], f.data...)
+	packet = f.data[h.L3:]
+	packet[ipTTL]--
+	// The checksum is adjusted (RFC 1141), so the receiver still detects a bit that a cable has flipped.
+	sum := uint32(binary.BigEndian.Uint16(packet[ipChecksum:])) + 0x100
+	binary.BigEndian.PutUint16(packet[ipChecksum:], uint16(sum+sum>>16))
+	return f, packet, h.Dst
 }
 
 func setMACs(data []byte, to, from hal.MAC) {
@@ -148,7 +149,7 @@ func arpRequest(data []byte) (target netip.Addr, ok bool) {
 // forwarded only to that host. One for a host behind a trunk is flooded.
 func (s *Switch) answer(from *switchPort, f frame, target netip.Addr) bool {
 	if target == s.gateway() {
-		from.forward(s.w.arpReply(f.data, gatewayMAC))
+		from.forward(s.w.arena.arpReply(f.data, gatewayMAC))
 		return true
 	}
 	to, known := s.w.hostPorts[target]
@@ -162,8 +163,8 @@ func (s *Switch) answer(from *switchPort, f frame, target netip.Addr) bool {
 }
 
 // arpReply returns the reply to an ARP request, from the owner of a link address.
-func (w *World) arpReply(request []byte, mac hal.MAC) frame {
-	data := w.arena.alloc(arpEnd)
+func (a *frameArena) arpReply(request []byte, mac hal.MAC) frame {
+	data := a.alloc(arpEnd)
 	setMACs(data, hal.MAC(request[6:12]), mac)
 	copy(data[12:], request[12:arpOp])
 	data[arpOp], data[arpOp+1] = 0, 2

@@ -1,4 +1,4 @@
-package sim
+package nat
 
 import (
 	"encoding/binary"
@@ -6,11 +6,10 @@ import (
 	"slices"
 )
 
-// A packet is an IPv4 packet that the router or a NAT changes in place. Unlike [offload.Headers] it also
+// A packet is an IPv4 packet that a NAT changes in place. Unlike the parser of hal/offload it also
 // reads the ports of a first fragment, and of the shortened packet that an ICMP error quotes.
 //
-// Checksums are adjusted and never computed anew. So the receiver still finds a bit that a cable has
-// flipped.
+// Checksums are adjusted and never recomputed, so the receiver still detects a bit that a cable has flipped.
 type packet []byte
 
 // A side is the source or the destination of a packet.
@@ -27,7 +26,7 @@ func (s side) other() side { return 1 - s }
 const (
 	protoICMP, protoTCP, protoUDP = 1, 6, 17
 
-	ipID, ipFragment, ipTTL, ipProto, ipChecksum, ipAddrs, ipHeaderLen = 4, 6, 8, 9, 10, 12, 20
+	ipID, ipFragment, ipProto, ipChecksum, ipAddrs, ipHeaderLen = 4, 6, 9, 10, 12, 20
 )
 
 // Types of ICMP messages, and the length of their header.
@@ -58,14 +57,10 @@ func (p packet) setAddr(s side, a netip.Addr) {
 	copy(p.addrField(s), a.AsSlice())
 }
 
-func (p packet) decrementTTL() {
-	p[ipTTL]--
-	sum := uint32(binary.BigEndian.Uint16(p[ipChecksum:])) + 0x100 // RFC 1141
-	binary.BigEndian.PutUint16(p[ipChecksum:], uint16(sum+sum>>16))
-}
-
-// isTranslatable reports whether a NAT can translate p. The methods below need that.
-func (p packet) isTranslatable() bool {
+// CanTranslate reports whether a [Table] can translate an IPv4 packet: TCP, UDP, ICMP echo, an ICMP error
+// about one of these, or a fragment other than the first. The packet must have a whole IP header.
+func CanTranslate(ipv4 []byte) bool {
+	p := packet(ipv4)
 	if p.isError() {
 		return p.quoted().hasHeader() && p.quoted().hasPorts()
 	}
@@ -90,7 +85,7 @@ func (p packet) isError() bool {
 // quoted returns the packet that an ICMP error is about.
 func (p packet) quoted() packet { return p.payload()[icmpHeaderLen:] }
 
-// portField returns the bytes of a port. The identifier of an echo is the port of the side that asks.
+// portField returns the bytes of a port. The identifier of an echo is the port of the side that sends the request.
 // The other side has none, and the result is nil.
 func (p packet) portField(s side) []byte {
 	switch {
@@ -108,7 +103,7 @@ func (p packet) addrPort(s side) netip.AddrPort {
 	return netip.AddrPortFrom(p.addr(s), binary.BigEndian.Uint16(port[:]))
 }
 
-// flow returns the protocol and the two ends. An ICMP error counts as the answer to the packet that it
+// flow returns the protocol and the two ends. An ICMP error counts as the response to the packet that it
 // quotes.
 func (p packet) flow() (proto uint8, from, to netip.AddrPort) {
 	if p.isError() {
