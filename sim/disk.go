@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math/rand/v2"
 	"os"
-	"strings"
-	"syscall"
+	"sync"
+
+	"github.com/ringtail-net/ringtail/sim/internal/volume"
 )
 
 // A Disk is the disk of a host. It is in memory, and survives crashes. [Process].Disk belongs to
@@ -31,8 +33,34 @@ import (
 // use a disk. The trap: if several of them create, rename or remove files at the same moment, the
 // scheduler decides about the order, and so about what a crash keeps.
 type Disk struct {
-	*volume
+	*storage
 	run int // number of crashes before this run of the program; -1: the disk of the test
+}
+
+// storage is what all Disks of a host share. It survives crashes.
+type storage struct {
+	host *Host
+
+	mu      sync.Mutex // a leaf lock
+	files   *volume.Volume
+	crashes int
+	fault   func(op, name string) error
+}
+
+// nextRun returns the disk for a run of the program.
+func (s *storage) nextRun() *Disk {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return &Disk{s, s.crashes}
+}
+
+// crash changes the files as a power failure could, and ends the disk of the program's run.
+func (s *storage) crash() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.crashes++
+	label := fmt.Sprintf("disk of %s after crash %d: ", s.host.name, s.crashes)
+	s.files.Crash(func(name string) *rand.Rand { return s.host.w.Rand(label + name) })
 }
 
 var (
@@ -44,7 +72,7 @@ var (
 // Disk returns the host's disk for the test: to prepare it, to read it after a crash, and to break
 // it. A crash can also lose data that the test has written, until [Disk.Sync]. The end of the test
 // is a crash.
-func (h *Host) Disk() *Disk { return &Disk{h.volume, -1} }
+func (h *Host) Disk() *Disk { return &Disk{h.storage, -1} }
 
 // SetSize sets the size of the disk: how many bytes all files together can have. It is 1 GiB by
 // default, and with 0 the disk is full. A write that does not fit writes as much as fits, and fails
@@ -52,7 +80,7 @@ func (h *Host) Disk() *Disk { return &Disk{h.volume, -1} }
 func (d *Disk) SetSize(bytes int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.size = bytes
+	d.files.SetSize(bytes)
 }
 
 // SetFault makes calls of the program fail. Before each call f gets the operation and the name, and
@@ -109,7 +137,7 @@ func (d *Disk) hasCrashed() bool {
 	return d.isOver()
 }
 
-// isOver is hasCrashed with the volume locked.
+// isOver is hasCrashed with the storage locked.
 func (d *Disk) isOver() bool { return d.run >= 0 && d.run != d.crashes }
 
 // call executes a call, unless the function of SetFault makes it fail.
@@ -120,7 +148,7 @@ func (d *Disk) call(op, name string, do func() error) error {
 	return d.execute(op, name, do)
 }
 
-// execute calls do with the volume locked, unless the host has crashed.
+// execute calls do with the storage locked, unless the host has crashed.
 func (d *Disk) execute(op, name string, do func() error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -152,23 +180,8 @@ func (d *Disk) Create(name string) (*File, error) {
 // not checked.
 func (d *Disk) OpenFile(name string, flag int, perm fs.FileMode) (*File, error) {
 	f := &File{disk: d, name: name, flag: flag}
-	err := d.call("open", name, func() error {
-		e, err := d.find(name)
-		switch {
-		case err != nil:
-			return err
-		case e.node == nil && flag&os.O_CREATE == 0:
-			return fs.ErrNotExist
-		case e.node == nil:
-			e.node = d.make(e, perm.Perm())
-		case flag&(os.O_CREATE|os.O_EXCL) == os.O_CREATE|os.O_EXCL:
-			return fs.ErrExist
-		case e.node.mode.IsDir() && flag&(os.O_WRONLY|os.O_RDWR|os.O_CREATE|os.O_TRUNC) != 0:
-			return syscall.EISDIR
-		case flag&os.O_TRUNC != 0:
-			err = d.truncate(e.node, 0)
-		}
-		f.node = e.node
+	err := d.call("open", name, func() (err error) {
+		f.node, err = d.files.Open(name, flag, perm, d.host.Now())
 		return err
 	})
 	if err != nil {
@@ -200,108 +213,37 @@ func (d *Disk) WriteFile(name string, data []byte, perm fs.FileMode) error {
 
 // Truncate changes the length of a file.
 func (d *Disk) Truncate(name string, size int64) error {
-	return d.call("truncate", name, func() error {
-		e, err := d.existing(name)
-		switch {
-		case err != nil:
-			return err
-		case e.node.mode.IsDir():
-			return syscall.EISDIR
-		}
-		return d.truncate(e.node, size)
-	})
+	return d.call("truncate", name, func() error { return d.files.Truncate(name, size, d.host.Now()) })
 }
 
 // Remove removes a file or an empty directory.
 func (d *Disk) Remove(name string) error {
-	return d.call("remove", name, func() error {
-		e, err := d.existing(name)
-		switch {
-		case err != nil:
-			return err
-		case e.dir == nil:
-			return syscall.EBUSY
-		case len(e.node.entries) > 0:
-			return syscall.ENOTEMPTY
-		}
-		d.remove(e)
-		return nil
-	})
+	return d.call("remove", name, func() error { return d.files.Remove(name, d.host.Now()) })
 }
 
 // RemoveAll removes a file, or a directory with everything in it, if it exists. A crash may leave a
 // part of that.
 func (d *Disk) RemoveAll(name string) error {
-	return d.call("remove", name, func() error {
-		e, err := d.find(name)
-		switch {
-		case err != nil && err != fs.ErrNotExist:
-			return err
-		case err != nil || e.node == nil:
-			return nil
-		case e.dir == nil:
-			return syscall.EBUSY
-		}
-		d.remove(e)
-		return nil
-	})
+	return d.call("remove", name, func() error { return d.files.RemoveAll(name, d.host.Now()) })
 }
 
 // Rename gives a file or a directory another name, and replaces a file or an empty directory of
 // that name. After a crash the file has the old name or the new one.
 func (d *Disk) Rename(from, to string) error {
-	return d.call("rename", from, func() error {
-		old, err := d.existing(from)
-		if err != nil {
-			return err
-		}
-		e, err := d.find(to)
-		switch {
-		case err != nil:
-			return err
-		case old.node == e.node:
-			return nil
-		case old.dir == nil || e.dir == nil || strings.HasPrefix(to, from+"/"):
-			return fs.ErrInvalid
-		case e.node != nil && e.node.mode.IsDir() && !old.node.mode.IsDir():
-			return syscall.EISDIR
-		case e.node != nil && !e.node.mode.IsDir() && old.node.mode.IsDir():
-			return syscall.ENOTDIR
-		case e.node != nil && len(e.node.entries) > 0:
-			return syscall.ENOTEMPTY
-		}
-		d.change(dirEntry{dir: old.dir, name: old.name}, dirEntry{e.dir, e.name, old.node})
-		return nil
-	})
+	return d.call("rename", from, func() error { return d.files.Rename(from, to, d.host.Now()) })
 }
 
 // MkdirAll makes a directory and those that it is in, if they do not exist.
 func (d *Disk) MkdirAll(name string, perm fs.FileMode) error {
-	return d.call("mkdir", name, func() error {
-		for at := range len(name) + 1 {
-			if at < len(name) && name[at] != '/' {
-				continue
-			}
-			e, err := d.find(name[:at])
-			switch {
-			case err != nil:
-				return err
-			case e.node == nil:
-				d.make(e, fs.ModeDir|perm.Perm())
-			case !e.node.mode.IsDir():
-				return syscall.ENOTDIR
-			}
-		}
-		return nil
-	})
+	return d.call("mkdir", name, func() error { return d.files.MkdirAll(name, perm, d.host.Now()) })
 }
 
 // Stat describes a file or a directory. Its time is that of the host's clock.
 func (d *Disk) Stat(name string) (info fs.FileInfo, err error) {
 	err = d.call("stat", name, func() error {
-		e, err := d.existing(name)
+		node, err := d.files.Open(name, os.O_RDONLY, 0, d.host.Now())
 		if err == nil {
-			info = e.info()
+			info = node.Info(name)
 		}
 		return err
 	})
@@ -311,9 +253,9 @@ func (d *Disk) Stat(name string) (info fs.FileInfo, err error) {
 // ReadDir returns the entries of a directory, sorted by name.
 func (d *Disk) ReadDir(name string) (list []fs.DirEntry, err error) {
 	err = d.call("readdir", name, func() error {
-		e, err := d.existing(name)
+		node, err := d.files.Open(name, os.O_RDONLY, 0, d.host.Now())
 		if err == nil {
-			list, err = e.node.list()
+			list, err = node.List()
 		}
 		return err
 	})
@@ -323,8 +265,7 @@ func (d *Disk) ReadDir(name string) (list []fs.DirEntry, err error) {
 // Sync syncs all files and names, as the command sync does.
 func (d *Disk) Sync() error {
 	return d.call("sync", ".", func() error {
-		d.root.walk(".", func(_ string, n *inode) { d.sync(n) })
-		d.journal = nil
+		d.files.SyncAll()
 		return nil
 	})
 }

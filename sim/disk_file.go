@@ -4,9 +4,9 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path"
 	"syscall"
-	"time"
+
+	"github.com/ringtail-net/ringtail/sim/internal/volume"
 )
 
 // A File is an open file or directory of a [Disk]. Its methods are those of [*os.File], and may be
@@ -15,9 +15,9 @@ type File struct {
 	disk *Disk
 	name string
 	flag int
-	node *inode
+	node *volume.Inode
 
-	// Guarded by the volume's lock.
+	// Guarded by the storage's lock.
 	closed bool
 	offset int64
 	rest   []fs.DirEntry // entries that ReadDir has not returned yet
@@ -81,14 +81,14 @@ func (f *File) ReadAt(p []byte, at int64) (n int, err error) {
 // read reads at an offset, and returns io.EOF if the file ends before p is full.
 func (f *File) read(p []byte, at int64) (int, error) {
 	switch {
-	case f.node.mode.IsDir():
+	case f.node.IsDir():
 		return 0, syscall.EISDIR
 	case f.flag&os.O_WRONLY != 0:
 		return 0, syscall.EBADF
 	case at < 0:
 		return 0, fs.ErrInvalid
 	}
-	n := copy(p, f.node.data[min(at, int64(len(f.node.data))):])
+	n := f.node.Read(p, at)
 	if n < len(p) {
 		return n, io.EOF
 	}
@@ -100,7 +100,7 @@ func (f *File) read(p []byte, at int64) (int, error) {
 func (f *File) Write(p []byte) (n int, err error) {
 	err = f.call("write", func() (err error) {
 		if f.flag&os.O_APPEND != 0 {
-			f.offset = int64(len(f.node.data))
+			f.offset = f.node.Size()
 		}
 		n, err = f.write(p, f.offset)
 		f.offset += int64(n)
@@ -128,9 +128,9 @@ func (f *File) write(p []byte, at int64) (int, error) {
 	case at < 0:
 		return 0, fs.ErrInvalid
 	}
-	n, err := f.disk.write(f.node, p, at)
+	n, err := f.disk.files.Write(f.node, p, at, f.disk.host.Now())
 	if f.flag&os.O_SYNC == os.O_SYNC {
-		f.disk.sync(f.node)
+		f.disk.files.Sync(f.node)
 	}
 	return n, err
 }
@@ -145,7 +145,7 @@ func (f *File) Seek(offset int64, whence int) (at int64, err error) {
 			case io.SeekCurrent:
 				offset += f.offset
 			case io.SeekEnd:
-				offset += int64(len(f.node.data))
+				offset += f.node.Size()
 			}
 			if offset < 0 || whence < io.SeekStart || whence > io.SeekEnd {
 				return fs.ErrInvalid
@@ -163,7 +163,7 @@ func (f *File) Truncate(size int64) error {
 		if !f.isWritable() {
 			return fs.ErrInvalid
 		}
-		return f.disk.truncate(f.node, size)
+		return f.disk.files.Resize(f.node, size, f.disk.host.Now())
 	})
 }
 
@@ -178,10 +178,10 @@ func (f *File) Sync() error {
 	return f.disk.execute("sync", f.name, func() error {
 		return f.ifOpen(func() error {
 			if fault != nil {
-				f.node.failSync()
+				f.node.FailSync()
 				return fault
 			}
-			f.disk.sync(f.node)
+			f.disk.files.Sync(f.node)
 			return nil
 		})
 	})
@@ -190,7 +190,7 @@ func (f *File) Sync() error {
 // Stat describes the file.
 func (f *File) Stat() (info fs.FileInfo, err error) {
 	err = f.call("stat", func() error {
-		info = dirEntry{name: path.Base(f.name), node: f.node}.info()
+		info = f.node.Info(f.name)
 		return nil
 	})
 	return info, err
@@ -200,7 +200,7 @@ func (f *File) Stat() (info fs.FileInfo, err error) {
 func (f *File) ReadDir(n int) (list []fs.DirEntry, err error) {
 	err = f.call("readdir", func() (err error) {
 		if !f.listed {
-			f.rest, err = f.node.list()
+			f.rest, err = f.node.List()
 			f.listed = err == nil
 		}
 		if n > 0 && len(f.rest) == 0 && err == nil {
@@ -214,23 +214,3 @@ func (f *File) ReadDir(n int) (list []fs.DirEntry, err error) {
 	})
 	return list, err
 }
-
-// A fileInfo is the result of Stat.
-type fileInfo struct {
-	name     string
-	size     int64
-	mode     fs.FileMode
-	modified time.Time
-}
-
-func (e dirEntry) info() fs.FileInfo {
-	return fileInfo{e.name, int64(len(e.node.data)), e.node.mode, e.node.modified}
-}
-
-func (i fileInfo) Name() string       { return i.name }
-func (i fileInfo) Size() int64        { return i.size }
-func (i fileInfo) Mode() fs.FileMode  { return i.mode }
-func (i fileInfo) ModTime() time.Time { return i.modified }
-func (i fileInfo) IsDir() bool        { return i.mode.IsDir() }
-func (i fileInfo) Sys() any           { return nil }
-func (i fileInfo) String() string     { return fs.FormatFileInfo(i) }

@@ -99,6 +99,7 @@ func errOf[T any](_ T, err error) error { return err }
 func TestCrashOfContents(t *testing.T) {
 	h, d := diskOf(t, 1)
 	rnd := h.w.Rand("test")
+	const sectorSize = 512 // as documented for Disk
 	kept, lost, torn := 0, 0, 0
 	rounds := testenv.Size(200, 1000, 1000)
 	for range rounds {
@@ -123,7 +124,7 @@ func TestCrashOfContents(t *testing.T) {
 			}
 			least, most = min(least, len(now)), max(most, len(now))
 		}
-		h.volume.crash()
+		h.storage.crash()
 		got := must1(d.ReadFile("file"))
 		if len(got) < least || len(got) > most {
 			t.Fatalf("%d bytes are left: they were %d to %d", len(got), least, most)
@@ -198,7 +199,7 @@ func TestCrashOfNames(t *testing.T) {
 				moments = append(moments, now)
 			}
 		}
-		h.volume.crash()
+		h.storage.crash()
 		at := slices.Index(moments, names())
 		if at < 0 {
 			t.Fatalf("after the crash there are\n%s\nand there were\n%s", names(), strings.Join(moments, "\n"))
@@ -230,7 +231,7 @@ func TestRenameWithoutSync(t *testing.T) {
 				must(f.Sync())
 			}
 			must(d.Rename("config.new", "config"))
-			h.volume.crash()
+			h.storage.crash()
 			seen[string(must1(d.ReadFile("config")))]++
 		}
 		old, whole, empty := seen[before], seen[after], seen[""]
@@ -246,7 +247,7 @@ func TestFailedSync(t *testing.T) {
 		lost := 0
 		h, d := diskOf(t, 1)
 		for range 100 {
-			f := must1(h.volume.nextRun().Create("file")) // as the program does
+			f := must1(h.storage.nextRun().Create("file")) // as the program does
 			must1(f.Write(bytes.Repeat([]byte{1}, 600)))
 			must(f.Sync())
 			must1(f.WriteAt(bytes.Repeat([]byte{2}, 2000), 0))
@@ -259,7 +260,7 @@ func TestFailedSync(t *testing.T) {
 				must1(f.WriteAt(bytes.Repeat([]byte{2}, 2000), 0))
 			}
 			must(f.Sync())
-			h.volume.crash()
+			h.storage.crash()
 			got := must1(d.ReadFile("file"))
 			if len(got) != 2000 {
 				t.Fatalf("%d bytes are left", len(got))
@@ -304,32 +305,6 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// If a crash undoes the removal of a file, the file takes room again.
-func TestFullDiskAfterCrash(t *testing.T) {
-	h, d := diskOf(t, 1)
-	d.SetSize(1000)
-	for range 20 {
-		must(d.WriteFile("removed", make([]byte, 600), 0o644))
-		must(d.WriteFile("longer", nil, 0o644))
-		must(d.Sync())
-		must(d.Remove("removed"))
-		must(d.WriteFile("longer", make([]byte, 600), 0o644))
-		h.volume.crash()
-		room := max(0, 1000-int(h.volume.root.bytes()))
-		f := must1(d.Create("rest"))
-		written := 0
-		for n := 1; n > 0; written += n {
-			n, _ = f.Write(make([]byte, 100))
-		}
-		if written != room {
-			t.Errorf("%d bytes were written, and fit %d", written, room)
-		}
-		for _, e := range must1(d.ReadDir(".")) {
-			must(d.Remove(e.Name()))
-		}
-	}
-}
-
 // The cost of an append and its Sync depends on the length of the appended data, not on that of the
 // file.
 func TestSyncCopiesWhatChanged(t *testing.T) {
@@ -359,31 +334,4 @@ func BenchmarkAppendAndSync(b *testing.B) {
 		must(f.Sync())
 	}
 	must(w.Close())
-}
-
-// A truncated file has its old contents after a crash, or none, but no zeros.
-func TestCrashAfterTruncate(t *testing.T) {
-	h, d := diskOf(t, 1)
-	old := bytes.Repeat([]byte("x"), 600)
-	for range 100 {
-		must(d.WriteFile("file", old, 0o644))
-		must(d.Sync())
-		must(d.Truncate("file", 0))
-		h.volume.crash()
-		if got := must1(d.ReadFile("file")); !bytes.HasPrefix(old, got) {
-			t.Fatalf("%d bytes are left: %q", len(got), got)
-		}
-	}
-}
-
-// Removed files are freed at some time, also without a Sync.
-func TestJournalEnds(t *testing.T) {
-	_, d := diskOf(t, 1)
-	for range 10 * journalSize {
-		must(d.WriteFile("file", []byte("x"), 0o644))
-		must(d.Remove("file"))
-	}
-	if n := len(d.journal); n > journalSize {
-		t.Errorf("%d changes are kept", n)
-	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/sim/internal/volume"
 	"github.com/ringtail-net/ringtail/stack"
 )
 
@@ -65,13 +66,13 @@ type HostConfig struct {
 
 // A Host is a host of a world. Its methods may be called by any goroutine.
 type Host struct {
-	w      *World
-	name   string
-	number int // from 1
-	cfg    HostConfig
-	ports  []*port
-	boots  uint64
-	volume *volume
+	w       *World
+	name    string
+	number  int // from 1
+	cfg     HostConfig
+	ports   []*port
+	boots   uint64
+	storage *storage
 
 	// Used by the event loop only.
 	stack      *stack.Host // nil: the host is down
@@ -116,7 +117,7 @@ func (w *World) newHost(name string, cfg HostConfig) (*Host, error) {
 	}
 	h := &Host{w: w, name: name, number: len(w.hosts) + 1, cfg: cfg}
 	h.clockEvent = &event{class: classClock, host: h.number, run: func() { w.schedule(h) }, index: -1}
-	h.volume = newVolume(h)
+	h.storage = &storage{host: h, files: volume.New(h.Now())}
 	for i, p := range cfg.Ports {
 		if err := h.addPort(i, p); err != nil {
 			return nil, err

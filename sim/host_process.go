@@ -28,7 +28,7 @@ func (h *Host) bootProcess() {
 		return
 	}
 	lib := h.LibOS()
-	h.process = &Process{Host: h, Net: lib.Net(), LibOS: lib, Disk: h.volume.nextRun()}
+	h.process = &Process{Host: h, Net: lib.Net(), LibOS: lib, Disk: h.storage.nextRun()}
 	h.post(h.startProcess)
 }
 
@@ -98,7 +98,7 @@ func (h *Host) endProcess(p *Process, err error) {
 
 // crashProcess crashes the host's disk, and ends the context of the program.
 func (h *Host) crashProcess() {
-	h.volume.crash()
+	h.storage.crash()
 	p := h.process
 	h.process = nil
 	if p == nil || p.cancel == nil {

@@ -1,4 +1,4 @@
-package sim
+package volume
 
 import (
 	"bytes"
@@ -65,9 +65,9 @@ func (c *contents) isSynced() bool {
 	return len(c.old) == 0 && c.minLen == c.maxLen && c.synced == c.maxLen
 }
 
-// failSync records that a Sync has failed. As on Linux, the sectors then count as written although
+// FailSync records that a Sync has failed. As on Linux, the sectors then count as written although
 // they are not.
-func (c *contents) failSync() {
+func (c *contents) FailSync() {
 	if c.old == nil {
 		c.old = map[int][]byte{}
 	}
