@@ -64,7 +64,7 @@ func TestChild(t *testing.T) {
 	what := os.Getenv(childVariable)
 	for _, s := range scenarios {
 		if what == "identity of "+s.name {
-			t.Logf("identity=%s", run(t, 7, s.run).identity())
+			t.Logf("identity=%s", run(t, 7, s.run).Identity())
 		}
 	}
 	if file, ok := strings.CutPrefix(what, "repeats "); ok {

@@ -10,33 +10,34 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal/wrap"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/sim/internal/decision"
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
 // The list of a busy cluster is short, although every link has jitter.
 func TestJitterIsOneDecision(t *testing.T) {
-	w := run(t, 1, leases).w
-	l := must1(w.record.list(w))
-	if n := len(l.decisions); w.stats.Sent < 2000 || n > 100 {
+	w := run(t, 1, leases)
+	l := must1(w.decisions.List(""))
+	if n := len(l.Decisions); w.stats.Sent < 2000 || n > 100 {
 		t.Errorf("a list of %d decisions for %d frames", n, w.stats.Sent)
 	}
-	if n := countOf(l.decisions, decision.isDrawn); n != 10 {
+	if n := countDrawn(l.Decisions); n != 10 {
 		t.Errorf("%d decisions are the jitter of a direction, want one for each of 10", n)
 	}
 }
 
 // A list with the jitter of each frame, as version 1 has it, gives the same run.
 func TestJitterOfEachFrame(t *testing.T) {
-	defer func(was bool) { recordsAllJitter = was }(recordsAllJitter)
 	for _, program := range []func(*World){crashAndRestart, datagrams}[:testenv.Size(1, 2, 2)] {
 		first := run(t, 7, program)
-		recordsAllJitter = true
-		list := recordedList(t, run(t, 7, program))
-		recordsAllJitter = false
+		w := newWorld(runner.NewRun(7))
+		w.decisions = decision.NewLog(7, decision.EveryFrame)
+		list := recordedList(t, runIn(t, w, program))
 		if strings.Contains(list, " all jitter") || strings.Count(list, " jitter ") < 20 {
 			t.Errorf("this list lacks the jitter of each frame:\n%s", list)
 		}
 		second := replayWith(t, list, program)
-		if first.identity() != second.identity() {
+		if first.Identity() != second.Identity() {
 			t.Error(difference(first, second, 2))
 		}
 		if recordedList(t, second) != list {
@@ -116,8 +117,8 @@ func TestShrinkJitter(t *testing.T) {
 		{"-sim.budget=1000", "2 of 2 decisions are enough, and none of them can be left out", false},
 	} {
 		out, _ := child(t, "is overtaken", "-sim.shrink="+found, c.budget)
-		ds := must1(readListFile(least)).decisions
-		if !strings.Contains(out, c.want) || len(ds) != 2 || !isJitter(ds[0]) || !isJitter(ds[1]) || slices.ContainsFunc(ds, decision.isDrawn) != c.drawn {
+		ds := must1(decision.ReadFile(least)).Decisions
+		if !strings.Contains(out, c.want) || len(ds) != 2 || !ds[0].IsJitter() || !ds[1].IsJitter() || (countDrawn(ds) > 0) != c.drawn {
 			t.Errorf("%s leaves %v:\n%s", c.budget, ds, out)
 		}
 		found = least

@@ -35,8 +35,8 @@ func TestStale(t *testing.T) {
 			ls = append(ls, fifth[l])
 		}
 		var took []time.Duration
-		w := replayWith(t, lines(1, ls...), askEcho(&took)).w
-		all, stale, first := w.stale()
+		w := replayWith(t, lines(1, ls...), askEcho(&took))
+		all, stale, first := w.decisions.Stale()
 		if all != len(ls) || stale != c.stale || !strings.Contains(first, c.first) || c.stale > 0 && !strings.Contains(first, fifth[c.lines[1]]) {
 			t.Errorf("%q: %d of %d are stale, want %d; the first: %s", c.lines, stale, all, c.stale, first)
 		}

@@ -1,10 +1,15 @@
 package sim
 
 import (
+	"errors"
+	"fmt"
+	"io"
 	"testing"
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal/wrap"
+	"github.com/ringtail-net/ringtail/sim/internal/decision"
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
 // Replay runs f as [Test] does, in a world with the seed of a file of decisions. The decisions of
@@ -22,103 +27,98 @@ func Replay(t *testing.T, file string, f func(w *World)) {
 	if runFromFlags(t, f) {
 		return
 	}
-	l, err := readListFile(file)
+	l, err := decision.ReadFile(file)
 	if err != nil {
 		t.Fatalf("sim: decisions: %v", err)
 	}
-	w := newWorld(l.seed)
+	w := newWorld(runner.NewRun(l.Seed))
 	w.applyList(l)
 	runIn(t, w, f)
 }
 
-// runFromFlags runs the test for the flags -sim.replay and -sim.shrink, and reports whether one of
-// them was given.
-func runFromFlags(t *testing.T, f func(w *World)) bool {
-	t.Helper()
-	if flags.shrink != "" {
-		shrink(t)
-	}
-	if flags.replay != "" {
-		run(t, readFlagFile(t, flags.replay).seed, f)
-	}
-	return flags.replay != ""
+// applyList makes a world apply the decisions of a list, and no others.
+func (w *World) applyList(l *decision.List) {
+	w.decisions.Replay(l)
+	w.minDelay = 0 // a decision may have any delay
 }
 
-func readFlagFile(t *testing.T, file string) *decisionList {
-	t.Helper()
-	l, err := readListFile(file)
+// WriteDecisions writes the decisions about frames so far, in the format that [World.Replay] and
+// the flag -sim.replay read. Each fault of a frame is a line. The jitter of all frames in one
+// direction of a cable is one line.
+func (w *World) WriteDecisions(to io.Writer) error {
+	var l *decision.List
+	var err error
+	test := ""
+	if w.T != nil {
+		test = w.T.Name()
+	}
+	w.do(func() { l, err = w.decisions.List(test) })
 	if err != nil {
-		t.Fatalf("sim: decisions: %v", err)
+		return err
 	}
-	if l.test != t.Name() {
-		t.Fatalf("sim: the decisions of %s are those of %s: run no other test with them", file, l.test)
-	}
-	return l
+	return l.Write(to, runner.Versions())
 }
 
-// applyReplayFlag makes a world repeat the decisions of -sim.replay, if they are of its seed.
-func (w *World) applyReplayFlag(t *testing.T) {
-	t.Helper()
-	if flags.replay == "" {
-		return
+// Replay reads decisions that were written by a world of the same seed. They are applied to the
+// frames of the same numbers on the same cables. Frames have no other faults by chance, rules, full
+// queues, cuts or partitions. The delay, the rate and the MTU of a link still apply. Hosts use the
+// TCP of the list: see [World.SetTCP]. Call Replay before the first host is made. If no decision
+// matches the frame that it was made for, Close returns an error.
+func (w *World) Replay(from io.Reader) error {
+	l, err := decision.Read(from)
+	if err != nil {
+		return fmt.Errorf("sim: decisions: %w", err)
 	}
-	if l := readFlagFile(t, flags.replay); l.seed == w.seed {
-		w.applyList(l)
-	}
+	w.do(func() {
+		switch {
+		case l.Seed != w.seed:
+			err = fmt.Errorf("sim: the decisions are those of seed %d, and this is a world of seed %d", l.Seed, w.seed)
+		case len(w.hosts) > 0:
+			err = errors.New("sim: Replay must come before the first host")
+		default:
+			w.applyList(l)
+		}
+	})
+	return err
 }
 
 // decide makes the decisions about a frame, and records them. They are random, or those of the list
-// that is repeated.
+// that is replayed.
 func (l *linkDirection) decide(f frame, partitioned bool) (fate wrap.Fate, lost string) {
 	w := l.cable.w
 	now := w.at(w.now)
-	listed := false // the list has jitter for this frame
-	if reportsFailure {
-		l.identify(f.data)
-	}
+	listed := l.decisions.Next(f.data)
 	switch {
-	case w.replay != nil:
-		fate, lost, listed = l.replayed(f, partitioned, now)
+	case w.decisions.IsReplay():
+		fate, lost = l.replayed(f, listed, partitioned, now)
 	case partitioned:
-		lost = lostPartition
+		lost = decision.LostPartition
 	case l.cut:
-		lost = lostCut
+		lost = decision.LostCut
 	default:
 		if fate = l.link.Fate(f.data, now, l.rnd); fate.Lost != wrap.Arrives {
 			lost = fate.Lost.String()
 		}
 	}
-	v := frameDecisions{lost, fate.Decision}
-	if !listed {
-		l.recordDrawnJitter(&v)
-	}
-	w.record.add(l, v, f.data)
+	l.decisions.Record(f.data, decision.Faults{Lost: lost, Decision: fate.Decision}, w.now)
 	return fate, lost
 }
 
-// replayed returns the decisions about a frame from the list that is repeated. It calls rules as in
-// the first run, because some of them have side effects; their decisions are ignored.
-func (l *linkDirection) replayed(f frame, partitioned bool, now time.Time) (fate wrap.Fate, lost string, listed bool) {
-	v, decided := l.cable.w.replay[frameID{direction: l.name, frame: l.frames}]
-	if decided {
-		l.cable.w.matched[frameID{direction: l.name, frame: l.frames}] = summary(f.data)
+// replayed applies the faults that the replayed list has for a frame. It calls rules as in the first run,
+// because some of them have side effects; their decisions are ignored.
+func (l *linkDirection) replayed(f frame, v decision.Faults, partitioned bool, now time.Time) (fate wrap.Fate, lost string) {
+	if v.Lost == decision.LostCut || v.Lost == decision.LostPartition {
+		return fate, v.Lost
 	}
-	if !decided && l.fingerprintID.fingerprint != 0 {
-		v = l.cable.w.replay[l.fingerprintID]
-	}
-	if v.lost == lostCut || v.lost == lostPartition {
-		return fate, v.lost, false
-	}
-	listed = v.Jitter != 0
 	if l.firstRun != nil && !partitioned && !l.cut { // the first run drew no jitter in these cases either
-		if drawn := l.firstRun.Fate(f.data, now, l.rnd); !listed && !v.Ruled {
+		if drawn := l.firstRun.Fate(f.data, now, l.rnd); v.Jitter == 0 && !v.Ruled {
 			v.Jitter = drawn.Jitter
 		}
 	} else {
 		l.cable.rules.Verdict(f.data, l.dir, now, l.rnd)
 	}
-	if v.lost != "" {
-		return fate, v.lost, false
+	if v.Lost != "" {
+		return fate, v.Lost
 	}
-	return l.link.Apply(v.Decision, f.data, now), "", listed
+	return l.link.Apply(v.Decision, f.data, now), ""
 }

@@ -10,21 +10,28 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal/wrap"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/sim/internal/decision"
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
 // recordedList returns the decisions of a finished run as text.
-func recordedList(t *testing.T, tr *trace) string {
+func recordedList(t *testing.T, w *World) string {
 	t.Helper()
-	l := must1(tr.w.record.list(tr.w))
 	var b bytes.Buffer
-	must(l.write(&b))
+	must(w.WriteDecisions(&b))
 	return b.String()
 }
 
-func replayWith(t *testing.T, decisions string, f func(*World)) *trace {
+// The files of a failed run end in these suffixes.
+const listSuffix, shrunkSuffix = ".decisions", ".shrunk.decisions"
+
+// countDrawn returns how many decisions are the jitter of a whole direction.
+func countDrawn(ds []decision.Decision) int { return strings.Count(fmt.Sprint(ds), " all jitter ") }
+
+func replayWith(t *testing.T, decisions string, f func(*World)) *World {
 	t.Helper()
-	l := must1(readList(strings.NewReader(decisions)))
-	w := newWorld(l.seed)
+	l := must1(decision.Read(strings.NewReader(decisions)))
+	w := newWorld(runner.NewRun(l.Seed))
 	w.applyList(l)
 	return runIn(t, w, f)
 }
@@ -40,7 +47,7 @@ func TestReplayIsTheSame(t *testing.T) {
 			first := run(t, 7, s.run)
 			list := recordedList(t, first)
 			second := replayWith(t, list, s.run)
-			if first.identity() != second.identity() {
+			if first.Identity() != second.Identity() {
 				t.Error(difference(first, second, 2))
 			}
 			if l := recordedList(t, second); l != list {
@@ -105,7 +112,7 @@ func TestReplayAppliesOnlyTheList(t *testing.T) {
 	// Frames 1 and 2 of a are ARP and the first datagram.
 	w := replayWith(t, lines(1,
 		"0s a/eth0 up 5 lost drop", "0s a/eth0 up 6 jitter 70ms", "0s a/eth0 up 7 late", "0s a/eth0 up 8 after 200ms",
-		"0s b/eth0 down 9 flip 336", "0s a/eth0 down 99 lost queue"), askEcho(&took)).w
+		"0s b/eth0 down 9 flip 336", "0s a/eth0 down 99 lost queue"), askEcho(&took))
 	for i, d := range took {
 		want := good
 		switch i + 3 {
@@ -125,8 +132,8 @@ func TestReplayAppliesOnlyTheList(t *testing.T) {
 	if n := w.stats.Lost["drop"]; n != 1 || len(w.stats.Lost) != 1 {
 		t.Errorf("lost: %v", w.stats.Lost)
 	}
-	if l := must1(w.record.list(w)); len(l.decisions) != 5 {
-		t.Errorf("5 decisions have met a frame, not %v", l.decisions)
+	if l := must1(w.decisions.List("")); len(l.Decisions) != 5 {
+		t.Errorf("5 decisions have met a frame, not %v", l.Decisions)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
 const allChaos = chaosEnd - 1
@@ -221,10 +222,10 @@ func TestChaosShrinks(t *testing.T) {
 	if err == nil || !strings.Contains(out, "s partition server | client") && !strings.Contains(out, "s block ") {
 		t.Fatalf("no seed finds it, or the report has no chaos:\n%s", out)
 	}
-	want := signatureOf(out)
+	want := runner.SignatureOf(out)
 	for _, file := range []string{found, strings.TrimSuffix(found, listSuffix) + shrunkSuffix} {
 		out, err := child(t, what, "-sim.dir="+dir, "-sim.replay="+file)
-		if got := signatureOf(out); err == nil || maskNumbers(string(got)) != maskNumbers(string(want)) {
+		if got := runner.SignatureOf(out); err == nil || maskNumbers(string(got)) != maskNumbers(string(want)) {
 			t.Errorf("repeated: %v, %s, want %s", err, got, want)
 		}
 		if file != found {

@@ -163,7 +163,7 @@ func TestHoldIsRepeated(t *testing.T) {
 		}
 	}
 	first := run(t, 7, held)
-	if second := replayWith(t, recordedList(t, first), held); first.identity() != second.identity() {
+	if second := replayWith(t, recordedList(t, first), held); first.Identity() != second.Identity() {
 		t.Error(difference(first, second, 2))
 	}
 }

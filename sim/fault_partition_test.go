@@ -33,7 +33,7 @@ func TestPartitionGroups(t *testing.T) {
 		if got, want := reached(w, hosts...), "a>b a>client b>a b>client c>client client>a client>b client>c"; got != want {
 			w.T.Errorf("these reach each other: %s, want %s", got, want)
 		}
-		if w.Stats().Lost[lostPartition] == 0 {
+		if w.Stats().Lost["partition"] == 0 {
 			w.T.Error("the partition has lost nothing")
 		}
 		heal()

@@ -173,7 +173,7 @@ func (h *Host) boot() error {
 	}
 	h.boots++
 	cfg := h.cfg.Stack
-	cfg.Name, cfg.TCP = h.name, cmp.Or(cfg.TCP, h.w.tcp())
+	cfg.Name, cfg.TCP = h.name, cmp.Or(cfg.TCP, h.w.decisions.TCP())
 	seed := mix(h.w.seed, uint64(h.number), h.boots)
 	cfg.Sim = &stack.Sim{Now: func() time.Time { return h.hostTime(h.w.now) }, Seed: seed} // w.now and not w.clock(), because the event loop reads it often
 	cfg.Interfaces = nil

@@ -16,7 +16,7 @@ func TestIdentity(t *testing.T) {
 	switch {
 	case testing.Short():
 		runs, processors = 1, []int{2}
-		identityOf = func(t *testing.T, s scenario) string { return run(t, 7, s.run).identity() }
+		identityOf = func(t *testing.T, s scenario) string { return run(t, 7, s.run).Identity() }
 	case testenv.Race: // it takes twenty times as long
 		runs = 1
 	default:
@@ -28,7 +28,7 @@ func TestIdentity(t *testing.T) {
 			for _, procs := range processors {
 				was := runtime.GOMAXPROCS(procs)
 				for i := range runs {
-					if got := run(t, 7, s.run).identity(); got != want {
+					if got := run(t, 7, s.run).Identity(); got != want {
 						t.Errorf("run %d with %d processors: %s, want %s as in the first run", i, procs, got, want)
 					}
 				}
@@ -47,7 +47,7 @@ func TestSeeds(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			seen := map[string]uint64{}
 			for seed := range seeds {
-				id := run(t, seed, s.run).identity()
+				id := run(t, seed, s.run).Identity()
 				if was, ok := seen[id]; ok {
 					t.Errorf("the seeds %d and %d have one identity", was, seed)
 				}

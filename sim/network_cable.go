@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/wrap"
+	"github.com/ringtail-net/ringtail/sim/internal/decision"
 )
 
 // A Link describes how a cable treats the frames of one direction, or of both. The zero Link has a
@@ -55,21 +56,18 @@ type Cable struct {
 }
 
 type linkDirection struct {
-	cable          *Cable
-	name           string // the name of the cable, and up or down
-	dir            wrap.Dir
-	base           Link           // set by the program
-	added          []*wrap.Faults // added by Chaos
-	link           *wrap.Link     // base with added
-	firstRun       *wrap.Link     // draws the jitter of the first run while that is repeated; nil: no jitter is drawn
-	rnd            *rand.Rand
-	maxLen         int // of a frame, in bytes
-	cut            bool
-	frames         uint64 // sent so far
-	fingerprints   fingerprintCounts
-	fingerprintID  frameID // of the last frame, by its fingerprint; zero: fingerprints are not in use
-	jitterRecorded bool    // the record has the line for the jitter of all frames
-	to             frameReceiver
+	cable     *Cable
+	name      string // the name of the cable, and up or down
+	dir       wrap.Dir
+	base      Link           // set by the program
+	added     []*wrap.Faults // added by Chaos
+	link      *wrap.Link     // base with added
+	firstRun  *wrap.Link     // draws the jitter of the first run while that is repeated; nil: no jitter is drawn
+	rnd       *rand.Rand
+	maxLen    int // of a frame, in bytes
+	cut       bool
+	decisions *decision.Direction
+	to        frameReceiver
 }
 
 // A frameReceiver receives frames at the end of a cable.
@@ -106,6 +104,7 @@ func (w *World) newCable(name string, l Link) *Cable {
 	for i, direction := range []*linkDirection{&c.up, &c.down} {
 		direction.cable = c
 		direction.name = name + []string{" up", " down"}[i]
+		direction.decisions = w.decisions.Direction(direction.name)
 		direction.dir = []wrap.Dir{wrap.Tx, wrap.Rx}[i]
 		direction.rnd = rand.New(rand.NewPCG(w.seed, uint64(w.cables)<<1|uint64(i)))
 		direction.set(l)
@@ -127,7 +126,7 @@ func (l *linkDirection) rebuild() {
 	faults := withAdded(link.Faults, l.added)
 	l.cable.w.minDelay = max(0, min(l.cable.w.minDelay, int64(faults.Delay-faults.Jitter)))
 	l.link, l.firstRun = wrap.NewLink(faults, &l.cable.rules, l.dir), nil
-	if _, draws := l.cable.w.replay[frameID{direction: l.name}]; draws {
+	if l.decisions.DrawsJitter() {
 		l.firstRun = wrap.NewLink(faults, &l.cable.rules, l.dir)
 	}
 	l.maxLen = hal.EthernetHeaderLen + link.MTU
@@ -209,8 +208,8 @@ func (c *Cable) Add(r wrap.Rule) (remove func()) {
 // sender from the host at the end.
 func (l *linkDirection) send(f frame, partitioned bool) (note string) {
 	w := l.cable.w
-	l.frames++
 	if len(f.data) > l.maxLen {
+		l.decisions.Skip()
 		return w.countLoss("mtu")
 	}
 	fate, lost := l.decide(f, partitioned)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal/wrap"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
 	"github.com/ringtail-net/ringtail/stack"
 )
 
@@ -216,7 +217,7 @@ func TestClocks(t *testing.T) {
 		ask(w, client(a), "http://b/", 1000)
 	})
 	for _, drift := range []int64{-500_000, -3, 0, 7, 1_000_000} {
-		h := &Host{w: newWorld(1), cfg: HostConfig{Drift: drift, Skew: time.Minute}}
+		h := &Host{w: newWorld(runner.NewRun(1)), cfg: HostConfig{Drift: drift, Skew: time.Minute}}
 		for _, ns := range []int64{0, 1, 999_999, 1_000_001, 1 << 50} {
 			at := h.worldTime(h.w.at(ns))
 			if h.hostTime(at).Before(h.w.at(ns)) || !h.hostTime(at-2).Before(h.w.at(ns)) {

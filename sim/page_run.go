@@ -13,18 +13,17 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
+	"github.com/ringtail-net/ringtail/sim/internal/decision"
 	"github.com/ringtail-net/ringtail/sim/internal/page"
 	"github.com/ringtail-net/ringtail/sim/internal/recent"
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
 // pageRun returns the data of a world's page, without the test's output. The event loop has ended, or
 // does not run meanwhile.
 func (w *World) pageRun(t *testing.T, failed bool) page.Run {
 	r := page.Run{Test: t.Name(), Seed: w.seed, Failed: failed,
-		Command: command(t, "sim.seed", fmt.Sprint(w.seed)), Identity: fmt.Sprintf("%s (%s)", w.trace.identity(), versions())}
-	if flags.replay != "" {
-		r.Command = command(t, "sim.replay", flags.replay)
-	}
+		Command: runner.RepeatCommand(t, w.seed), Identity: fmt.Sprintf("%s (%s)", w.trace.identity(), runner.Versions())}
 	if tail := w.trace.tail; tail.Dropped() > 0 {
 		r.Note = fmt.Sprintf("The capture was too long to be kept: a part before %v is missing here.", time.Duration(tail.Items[0].when))
 	}
@@ -35,7 +34,7 @@ func (w *World) pageRun(t *testing.T, failed bool) page.Run {
 	l := page.NewTimeline(w.actions.Items, failure)
 	w.readTrace(l)
 	l.Finish(&r)
-	r.Decisions, r.Hosts = w.record.lines(r.End), w.pageHosts()
+	r.Decisions, r.Hosts = decisionLines(w.decisions, r.End), w.pageHosts()
 	if w.page != nil {
 		r.Strays = w.page.strays.list(w)
 	}
@@ -94,16 +93,12 @@ func (w *World) addressee(data []byte) string {
 	return ""
 }
 
-// lines returns the last decisions up to a time, for a page.
-func (r *record) lines(until time.Duration) (lines recent.List[page.Line]) {
-	for _, chunk := range r.chunks {
-		for _, e := range chunk {
-			for _, d := range e.allDecisions() {
-				if d.when <= until {
-					_, text, _ := strings.Cut(d.String(), " ") // without the time
-					lines.Add(page.Line{At: d.when, Text: text}, page.MaxListed)
-				}
-			}
+// decisionLines returns the last decisions up to a time, for a page.
+func decisionLines(log *decision.Log, until time.Duration) (lines recent.List[page.Line]) {
+	for d := range log.All {
+		if d.When() <= until {
+			_, text, _ := strings.Cut(d.String(), " ") // without the time
+			lines.Add(page.Line{At: d.When(), Text: text}, page.MaxListed)
 		}
 	}
 	return lines.Cut(page.MaxListed)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal/wrap"
 	"github.com/ringtail-net/ringtail/sim/internal/page"
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
 func init() {
@@ -102,7 +103,7 @@ func TestPageWithEachFlag(t *testing.T) {
 		}
 		text := textOfPage(t, "loses a question", append(args, "-sim.dir="+dir)...)
 		hasInOrder(t, text, append([]string{"TestChild fails with seed 2"}, c.want...)...)
-		if strings.Contains(text, "second run") || strings.Contains(text, reportBegin) {
+		if strings.Contains(text, "second run") || strings.Contains(text, runner.ReportBegin) {
 			t.Errorf("%s: it has more than the error:\n%s", c.flag, text)
 		}
 	}
@@ -233,8 +234,7 @@ func TestPageCountsConnections(t *testing.T) {
 func TestPageOfALongCapture(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		w.do(func() {
-			w.page, w.trace.size = &pageState{}, maxTraceBytes
-			defer func() { w.page = nil }() // so that no file is written
+			w.trace.keepsTail, w.trace.size = true, maxTraceBytes
 			for i := range 2*maxTail + 1 {
 				w.trace.log(fmt.Sprint("line ", i))
 			}

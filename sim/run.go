@@ -1,50 +1,22 @@
 package sim
 
 import (
-	"flag"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ringtail-net/ringtail/sim/internal/page"
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
-// The flags exist in test binaries only.
-var flags struct {
-	seed uint64
-	runs int
-	dir  string
+// progressInterval is how often a search of -sim.for prints its progress. A test shortens it.
+var progressInterval = 10 * time.Second
 
-	shard shard
-
-	replay, record, shrink string // files
-	budget                 int
-
-	search time.Duration
-}
-
-// seedValue is the flag that sets flags.seed.
-var seedValue = seedFlag{n: &flags.seed}
-
-func init() {
-	flags.seed, flags.runs, flags.dir, flags.budget = 1, 1, os.TempDir(), 1000
-	if testing.Testing() {
-		flag.Var(&seedValue, "sim.seed", "the seed of simulated worlds: a `number`, or random, which picks one and prints it")
-		flag.IntVar(&flags.runs, "sim.runs", 1, "how many worlds each simulation makes, with seeds from -sim.seed on")
-		flag.Func("sim.shard", "run only part `i/n` of the seeds of -sim.runs or -sim.for, on one of n machines; i counts from 0 or from 1", flags.shard.set)
-		flag.StringVar(&flags.dir, "sim.dir", os.TempDir(), "where captures and decisions of failed simulations go")
-		flag.StringVar(&flags.replay, "sim.replay", "", "a `file` with the decisions of a simulation, which happen again")
-		flag.StringVar(&flags.record, "sim.record", "", "a `file` that gets the decisions of each simulation as they are made, for one that ends its process")
-		flag.StringVar(&flags.shrink, "sim.shrink", "", "a `file` with the decisions of a failed simulation, to find out which of them it takes to fail")
-		flag.IntVar(&flags.budget, "sim.budget", flags.budget, "how many runs -sim.shrink makes at most")
-		flag.Func("sim.for", "run seed after seed for so long, on all processors, until one fails; without -sim.seed the first one is random", func(s string) (err error) {
-			flags.search, err = time.ParseDuration(s)
-			return err
-		})
-	}
-}
+// overlay controls Go's runtime if hasOverlay is true, as under "ringtail sim test".
+var overlay, hasOverlay = runner.FindOverlay()
 
 // Test runs f in a world of its own, whose time, randomness and network are simulated: once, with
 // the seed of the flag -sim.seed, or, with -sim.runs, with several seeds. With -sim.for=10m it runs
@@ -75,80 +47,62 @@ func init() {
 // its lookups fail. f may set it to the Resolver of a host's Net, until the world ends.
 func Test(t *testing.T, f func(w *World)) {
 	t.Helper()
-	if flags.search != 0 {
-		searchSeeds(t)
+	if runner.Search(t, progressInterval) {
 		return
 	}
 	defer useOneProcessor()()
-	if runFromFlags(t, f) {
-		return
+	if !runFromFlags(t, f) {
+		runner.EachSeed(t, func(r *runner.Run) { runIn(t, newWorld(r), f) })
 	}
-	own, err := ownSeeds()
-	if err != nil {
-		t.Fatal(err)
+}
+
+// runFromFlags runs the test for the flags -sim.replay and -sim.shrink, and reports whether one of
+// them was given.
+func runFromFlags(t *testing.T, f func(w *World)) bool {
+	t.Helper()
+	if l := runner.ShrinkList(t); l != nil {
+		runner.Shrink(t, l)
 	}
-	cases := caseCounts{}
-	for i, seed := range own.inTime(t) {
-		if orphaned() {
-			t.Fatal("sim: the process that searches has ended")
-		}
-		if (flags.runs > 1 || inSearch) && testing.Verbose() {
-			t.Logf("sim: seed %d", seed) // printed at once, because a goroutine that panics ends the process
-		}
-		w := newWorld(seed)
-		w.followed = i < own.n-1
-		if i > 0 {
-			w.alone, w.passed = untried, i
-		}
-		runIn(t, w, f)
-		if t.Failed() {
-			return
-		}
-		cases.addWorld(w)
+	l := runner.ReplayList(t)
+	if l != nil {
+		run(t, l.Seed, f)
 	}
-	cases.endRuns(t, own.n)
+	return l != nil
 }
 
 // Run is Test in one world with the given seed. Use it to keep a seed that has found a bug.
 func Run(t *testing.T, seed uint64, f func(w *World)) {
 	t.Helper()
 	defer useOneProcessor()()
-	if flags.shrink != "" && readFlagFile(t, flags.shrink).seed == seed {
-		shrink(t)
+	if l := runner.ShrinkList(t); l != nil && l.Seed == seed {
+		runner.Shrink(t, l)
 	}
 	run(t, seed, f)
 }
 
-// run is Run without the flag -sim.shrink, and returns the capture.
-func run(t *testing.T, seed uint64, f func(w *World)) *trace {
+// run is Run without the flag -sim.shrink, and returns the world that has ended.
+func run(t *testing.T, seed uint64, f func(w *World)) *World {
 	t.Helper()
-	w := newWorld(seed)
-	w.applyReplayFlag(t)
+	w := newWorld(runner.NewRun(seed))
+	if l := runner.ReplayList(t); l != nil && l.Seed == seed {
+		w.applyList(l)
+	}
 	return runIn(t, w, f)
 }
 
 // runIn runs f in a world that the caller has made.
-func runIn(t *testing.T, w *World, f func(w *World)) *trace {
+func runIn(t *testing.T, w *World, f func(w *World)) *World {
 	t.Helper()
-	defer w.reportStale(t)
+	defer w.run.ReportStale(t)
 	initLibrary()
 	seedGlobals(t, w.seed)
 	defer closeResolver()()
-	if failed := t.Failed(); !failed {
+	if !t.Failed() {
 		w.startPage(t)
-		defer func() {
-			if t.Failed() {
-				if w.alone == untried {
-					w.alone = tryAlone(t, w.seed)
-				}
-				t.Log(report(t, w) + w.failedPage(t))
-			} else {
-				w.passedPage(t)
-			}
-		}()
+		defer w.reportEnd(t)
 	}
 	defer startWatchdog(t, w)()
-	defer w.streamDecisions(t)()
+	defer w.run.Record(t)()
 	defer overlay.RingtailEnd()
 	w.inBubble(t, func(t *testing.T) {
 		// The goroutines that have started this one may have been preempted. If they ran in the
@@ -169,7 +123,7 @@ func runIn(t *testing.T, w *World, f func(w *World)) *trace {
 		defer w.reportPanic()
 		f(w)
 	})
-	return &w.trace
+	return w
 }
 
 // reportPanic is deferred around each call of a function of the program. If that function panics,
@@ -200,25 +154,44 @@ func (w *World) end() {
 	time.Sleep(closeTime)
 }
 
+// reportEnd logs the report of a run that has failed, and writes the page of -sim.report.
+func (w *World) reportEnd(t *testing.T) {
+	switch {
+	case t.Failed():
+		w.run.TryAlone(t)
+		text := report(t, w)
+		if w.page != nil {
+			text += w.page.save(w.run.Errors(t, w.trace.identity()))
+		}
+		t.Log(text)
+	case w.page != nil:
+		w.run.PassedPage(t, func() page.Run { return w.pageRun(t, false) })
+	}
+}
+
 // report writes the capture and the decisions of a failed run to files. It returns a text with
 // their names and with the command that repeats the run.
 func report(t *testing.T, w *World) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s %s\n", reportBegin, w.repeatText(t))
+	fmt.Fprintf(&b, "%s %s\n", runner.ReportBegin, w.run.RepeatText(t))
 	if n := w.stats.Ambiguous; n > 0 {
 		fmt.Fprintf(&b, "it may not repeat: "+ambiguousText+"\n", n)
 	}
-	name := filepath.Join(flags.dir, reportName(t, w.seed))
-	_ = os.MkdirAll(flags.dir, 0o777) // if it fails, WriteFile reports an error
-	if err := os.WriteFile(name+".pcapng", w.trace.bytes(), 0o666); err != nil {
-		fmt.Fprintf(&b, "its capture could not be written: %v\n", err)
-	} else {
-		fmt.Fprintf(&b, "its capture: %s.pcapng\n", name)
-	}
-	if w.alone != passesAlone { // otherwise they repeat nothing
-		b.WriteString(saveDecisions(t, w, name+listSuffix))
-	}
+	b.WriteString(w.run.Save(t, w.trace.bytes()))
 	b.WriteString(w.actions.report())
-	fmt.Fprintf(&b, "its identity: %s (%s)", w.trace.identity(), versions())
+	fmt.Fprintf(&b, "its identity: %s (%s)", w.trace.identity(), runner.Versions())
 	return b.String()
 }
+
+// Sometimes names a case that a search has to reach, and records whether this run has reached it:
+//
+//	w.Sometimes(retries > 0, "the client retries")
+//
+// A search of -sim.runs or -sim.for whose seeds all pass prints how many of them reached each case.
+// It fails if none did, because it has not tested that case then. A run of a single seed never
+// fails by Sometimes, and each part of -sim.shard counts for itself. Any goroutine may call it, also
+// with a mutex held.
+//
+// The trap: a call that no run executes is unknown to the search. If the call is inside of the rare
+// branch, also call Sometimes(false, name) at the start.
+func (w *World) Sometimes(reached bool, name string) { w.run.Sometimes(reached, name) }

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
+	"github.com/ringtail-net/ringtail/internal/packettext"
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
 // Verify runs f n times in worlds of the seed -sim.seed. It fails if a run differs from the first
@@ -18,18 +20,18 @@ import (
 func Verify(t *testing.T, n int, f func(w *World)) {
 	t.Helper()
 	defer useOneProcessor()()
-	seed := flags.seed
-	switch {
-	case flags.shrink != "":
-		shrink(t)
-	case flags.replay != "":
-		seed = readFlagFile(t, flags.replay).seed
+	if l := runner.ShrinkList(t); l != nil {
+		runner.Shrink(t, l)
+	}
+	seed := runner.Seed()
+	if l := runner.ReplayList(t); l != nil {
+		seed = l.Seed
 	}
 	first := run(t, seed, f)
 	for i := 1; i < n; i++ {
 		failed := t.Failed() // one more run shows whether the failure repeats
 		again := run(t, seed, f)
-		if first.identity() != again.identity() {
+		if first.trace.identity() != again.trace.identity() {
 			t.Error(difference(first, again, i+1))
 			return
 		}
@@ -40,12 +42,12 @@ func Verify(t *testing.T, n int, f func(w *World)) {
 }
 
 // difference describes the first difference between two runs.
-func difference(a, b *trace, number int) string {
+func difference(a, b *World, number int) string {
 	var s strings.Builder
-	fmt.Fprintf(&s, "sim: run %d of seed %d is not the first one again (%s)\n", number, a.w.seed, versions())
-	at, one, other := firstDifference(a.bytes(), b.bytes())
+	fmt.Fprintf(&s, "sim: run %d of seed %d is not the first one again (%s)\n", number, a.seed, runner.Versions())
+	at, one, other := firstDifference(a.trace.bytes(), b.trace.bytes())
 	fmt.Fprintf(&s, "event %d was\n\t%s\nand is now\n\t%s", at, one, other)
-	if n := max(a.w.stats.Ambiguous, b.w.stats.Ambiguous); n > 0 {
+	if n := max(a.stats.Ambiguous, b.stats.Ambiguous); n > 0 {
 		fmt.Fprintf(&s, "\n"+ambiguousText, n)
 	}
 	if !hasOverlay {
@@ -88,5 +90,6 @@ func nextEvent(r *pcapng.Reader) (text string, ok bool) {
 }
 
 func describe(frame []byte) string {
-	return fmt.Sprintf("%s, %d bytes, sum %08x", summary(frame), len(frame), crc32.ChecksumIEEE(frame))
+	summary, _ := packettext.Describe(frame)
+	return fmt.Sprintf("%s, %d bytes, sum %08x", summary, len(frame), crc32.ChecksumIEEE(frame))
 }

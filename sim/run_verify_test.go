@@ -21,7 +21,7 @@ func TestVerify(t *testing.T) { Verify(t, 3, partitionAndHeal) }
 // If a program has a random source that does not depend on the seed, Verify finds it and shows the
 // place.
 func TestDifference(t *testing.T) {
-	say := func(word string) *trace {
+	say := func(word string) *World {
 		return run(t, 3, func(w *World) {
 			w.Logf("first")
 			time.Sleep(time.Second)
@@ -29,7 +29,7 @@ func TestDifference(t *testing.T) {
 		})
 	}
 	a, b := say("this"), say("that")
-	if a.identity() == b.identity() {
+	if a.Identity() == b.Identity() {
 		t.Fatal("two runs that differ have one identity")
 	}
 	text := difference(a, b, 2)
@@ -90,20 +90,20 @@ func TestLabels(t *testing.T) {
 		time.Sleep(time.Second)
 	}
 	want := run(t, 1, func(w *World) { dialers(w, true) })
-	if n := want.w.stats.Ambiguous; n != 0 {
+	if n := want.stats.Ambiguous; n != 0 {
 		t.Errorf("with labels %d sockets are taken for ambiguous", n)
 	}
 	for range testenv.Size(1, 10, 10) {
-		if got := run(t, 1, func(w *World) { dialers(w, true) }); got.identity() != want.identity() {
+		if got := run(t, 1, func(w *World) { dialers(w, true) }); got.Identity() != want.Identity() {
 			t.Fatal(difference(want, got, 2))
 		}
 	}
 	plain := run(t, 1, func(w *World) { dialers(w, false) })
-	if n := plain.w.stats.Ambiguous; n == 0 {
+	if n := plain.stats.Ambiguous; n == 0 {
 		t.Error("without labels nobody notices that sockets are ambiguous")
 	}
 	for range 100 {
-		if other := run(t, 1, func(w *World) { dialers(w, false) }); other.identity() != plain.identity() {
+		if other := run(t, 1, func(w *World) { dialers(w, false) }); other.Identity() != plain.Identity() {
 			if text := difference(plain, other, 2); !strings.Contains(text, "times several goroutines of a host opened sockets for one address at the same moment: see api.WithLabel") {
 				t.Errorf("what is said of two runs that differ: %s", text)
 			}
@@ -130,11 +130,11 @@ func TestDialsToPeersRepeat(t *testing.T) {
 		all.Wait()
 	}
 	want := run(t, 1, program)
-	if n := want.w.stats.Ambiguous; n != 0 {
+	if n := want.stats.Ambiguous; n != 0 {
 		t.Errorf("%d sockets are taken for ambiguous", n)
 	}
 	for range testenv.Size(1, 10, 10) {
-		if got := run(t, 1, program); got.identity() != want.identity() {
+		if got := run(t, 1, program); got.Identity() != want.Identity() {
 			t.Fatal(difference(want, got, 2))
 		}
 	}
@@ -160,7 +160,7 @@ func TestCloseInAnyOrder(t *testing.T) {
 	}
 	want := run(t, 1, program)
 	for range testenv.Size(1, 10, 10) {
-		if got := run(t, 1, program); got.identity() != want.identity() {
+		if got := run(t, 1, program); got.Identity() != want.Identity() {
 			t.Fatal(difference(want, got, 2))
 		}
 	}
@@ -184,11 +184,11 @@ func TestLogfUnderMutex(t *testing.T) {
 		all.Wait()
 	}
 	want := run(t, 1, program)
-	if got := run(t, 1, program); got.identity() != want.identity() {
+	if got := run(t, 1, program); got.Identity() != want.Identity() {
 		t.Error(difference(want, got, 2))
 	}
 	var words []string
-	for _, c := range want.kept[0] {
+	for _, c := range want.trace.kept[0] {
 		if !c.declares {
 			words = append(words, c.note)
 		}
@@ -200,7 +200,7 @@ func TestLogfUnderMutex(t *testing.T) {
 
 // Other programs can read the capture, and it shows the path of a frame.
 func TestCapture(t *testing.T) {
-	tr := run(t, 1, func(w *World) {
+	w := run(t, 1, func(w *World) {
 		a, b := w.Host("a"), w.Host("b")
 		defer w.Partition(b)()
 		c, err := a.Net().Dial("udp", "b:9")
@@ -211,7 +211,7 @@ func TestCapture(t *testing.T) {
 		time.Sleep(time.Second)
 		w.Logf("done")
 	})
-	r := pcapng.NewReader(bytes.NewReader(tr.bytes()))
+	r := pcapng.NewReader(bytes.NewReader(w.trace.bytes()))
 	var events []string
 	for {
 		text, ok := nextEvent(r)

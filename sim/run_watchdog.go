@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
 // startWatchdog starts a goroutine outside of the bubble. It checks by the machine's clock whether
@@ -29,8 +31,7 @@ func startWatchdog(t *testing.T, w *World) (stop func()) {
 	end := make(chan struct{})
 	var timeout <-chan time.Time // nil without a limit
 	if limit, limited := t.Deadline(); limited {
-		left := time.Until(limit)
-		timeout = time.After(left - min(left/10, reportTime))
+		timeout = time.After(time.Until(limit) - runner.ReportTime(limit))
 	}
 	// The first timer of a process takes a mutex, which the world's timers take too. With the overlay,
 	// time would pass if the watchdog were preempted while it holds that mutex.
@@ -45,11 +46,11 @@ func startWatchdog(t *testing.T, w *World) (stop func()) {
 			case <-timeout:
 				overlay.RingtailFreeze() // otherwise the event loop's wait for the mutex is a deadlock
 				w.loopMu.Lock()
-				fmt.Fprintf(os.Stderr, timeoutText, report(t, w), time.Duration(w.now), w.passed, w.waiting(), strings.Join(w.remaining(), "\n\n"))
+				fmt.Fprintf(os.Stderr, timeoutText, report(t, w), time.Duration(w.now), w.run.Passed(), w.waiting(), strings.Join(w.remaining(), "\n\n"))
 				w.page.abort("The time limit of go test is nearly over. These calls wait:\n" + w.waiting())
 				panic("sim: the time limit of go test is nearly over")
 			case <-ticks.C:
-				if orphaned() {
+				if runner.Orphaned() {
 					panic("sim: the process that searches has ended")
 				}
 			}
@@ -67,7 +68,7 @@ func startWatchdog(t *testing.T, w *World) (stop func()) {
 				}
 			}
 			if now != "" && now == before {
-				fmt.Fprintf(os.Stderr, stalledText, stallAdvice(now), now, w.waiting(), w.repeatText(t))
+				fmt.Fprintf(os.Stderr, stalledText, stallAdvice(now), now, w.waiting(), w.run.RepeatText(t))
 				w.page.abort("Virtual time stands still, because of these goroutines:\n" + now)
 				panic("sim: virtual time stands still")
 			}
@@ -83,9 +84,6 @@ var watchInterval = 5 * time.Second
 
 // watchCPU is the watchdog's clock for CPU time, which a test replaces. It returns 0 if that time is unknown.
 var watchCPU = cpu
-
-// reportTime is how much of the time limit of go test is reserved for the report, at most.
-const reportTime = 5 * time.Second
 
 const timeoutText = `%s
 

@@ -5,11 +5,13 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
 // A releaseCounter is an overlay that counts how often the watchdog lets other goroutines run.
 type releaseCounter struct {
-	noOverlay
+	runner.Overlay
 	releases atomic.Int64
 }
 
@@ -17,7 +19,7 @@ func (c *releaseCounter) RingtailRelease() { c.releases.Add(1) }
 
 func init() {
 	misuse["gets no CPU time"] = func(t *testing.T) {
-		var counter releaseCounter
+		counter := releaseCounter{Overlay: overlay}
 		var used, checks atomic.Int64
 		used.Store(1)
 		overlay, watchInterval = &counter, 10*time.Millisecond

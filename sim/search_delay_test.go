@@ -2,11 +2,13 @@ package sim
 
 import (
 	"math/rand/v2"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal/wrap"
+	"github.com/ringtail-net/ringtail/sim/internal/decision"
 )
 
 func init() {
@@ -51,12 +53,12 @@ func missLease(w *World) {
 func TestShrinkDelays(t *testing.T) {
 	dir := t.TempDir()
 	found, least := dir+"/found"+listSuffix, dir+"/found"+shrunkSuffix
-	if out, err := child(t, "misses its lease", "-sim.dir="+dir, "-sim.record="+found); err == nil || len(must1(readListFile(found)).decisions) != 4 {
+	if out, err := child(t, "misses its lease", "-sim.dir="+dir, "-sim.record="+found); err == nil || len(must1(decision.ReadFile(found)).Decisions) != 4 {
 		t.Fatalf("want a failure with four losses:\n%s", out)
 	}
 	out, _ := child(t, "misses its lease", "-sim.shrink="+found)
-	ds := must1(readListFile(least)).decisions
-	if len(ds) != 2 || !isDelay(ds[0]) || ds[1].what != whatLost || !strings.Contains(ds[1].note, "notice") || !strings.Contains(out, "only cost time: 3 by rule") {
+	ds := must1(decision.ReadFile(least)).Decisions
+	if len(ds) != 2 || !regexp.MustCompile(` \d+ jitter [1-9]`).MatchString(ds[0].String()) || !strings.Contains(ds[1].String(), " lost rule ") || !strings.Contains(ds[1].String(), "notice") || !strings.Contains(out, "only cost time: 3 by rule") {
 		t.Errorf("want a late frame and the lost notice:\n%s", out)
 	}
 	if out, err := child(t, "misses its lease", "-sim.dir="+dir, "-sim.replay="+least); err == nil || !strings.Contains(out, "no notice") || strings.Contains(out, "no longer match") {

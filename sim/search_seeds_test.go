@@ -3,6 +3,7 @@ package sim
 import (
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -11,7 +12,7 @@ import (
 
 func init() {
 	misuse["passes"] = func(t *testing.T) {
-		progressTime = 10 * time.Millisecond
+		progressInterval = 10 * time.Millisecond
 		Test(t, func(w *World) { w.Host("a") })
 	}
 	for name, fail := range map[string]func(*World){
@@ -29,10 +30,18 @@ func init() {
 		}
 	}
 	misuse["makes no world there"] = func(t *testing.T) {
-		if !inSearch {
+		if !isSearchChild() {
 			Test(t, func(w *World) {})
 		}
 	}
+}
+
+// isSearchChild reports whether -sim.for or -sim.shrink has started this process. The tests that ask give
+// one of these flags to the parent, which does not pass it on.
+func isSearchChild() bool {
+	return !slices.ContainsFunc(os.Args, func(arg string) bool {
+		return strings.HasPrefix(arg, "-sim.for=") || strings.HasPrefix(arg, "-sim.shrink=")
+	})
 }
 
 // A search ends at the first seed that fails, with the output of its process. If a goroutine has

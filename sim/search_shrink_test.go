@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
+	"github.com/ringtail-net/ringtail/sim/internal/decision"
 )
 
 // Programs that fail because of faults of frames, or for other reasons.
@@ -133,12 +135,12 @@ func TestShrink(t *testing.T) {
 			if out, err := child(t, what, "-sim.dir="+dir, "-sim.runs=200", "-sim.record="+found); err == nil {
 				t.Fatalf("no seed finds it:\n%s", out)
 			}
-			full := must1(readListFile(found))
-			if len(full.decisions) < 5 {
-				t.Errorf("there were only %d decisions", len(full.decisions))
+			full := must1(decision.ReadFile(found))
+			if len(full.Decisions) < 5 {
+				t.Errorf("there were only %d decisions", len(full.Decisions))
 			}
 			if what != "indexes" { // the process did not end by a panic
-				left := fmt.Sprintf("%s/TestChild-seed-%d%s", dir, full.seed, listSuffix)
+				left := fmt.Sprintf("%s/TestChild-seed-%d%s", dir, full.Seed, listSuffix)
 				if string(must1(os.ReadFile(left))) != string(must1(os.ReadFile(found))) {
 					t.Error("the list that was left is not that which was recorded")
 				}
@@ -151,15 +153,15 @@ func TestShrink(t *testing.T) {
 				t.Errorf("the progress lacks the last step:\n%s", out)
 			}
 			least := strings.TrimSuffix(found, listSuffix) + shrunkSuffix
-			if l := must1(readListFile(least)); len(l.decisions) == 0 || len(l.decisions) > c.most || !strings.Contains(l.decisions[0].note, c.note) {
-				t.Errorf("%d decisions are left: %v", len(l.decisions), l.decisions)
+			if l := must1(decision.ReadFile(least)); len(l.Decisions) == 0 || len(l.Decisions) > c.most || !strings.Contains(l.Decisions[0].String(), c.note) {
+				t.Errorf("%d decisions are left: %v", len(l.Decisions), l.Decisions)
 			}
 			if !strings.Contains(out, fmt.Sprintf("go test -run '^TestChild$' -sim.replay=%s", least)) {
 				t.Errorf("it does not say how to repeat it:\n%s", out)
 			}
 			before := must1(os.ReadFile(least))
 			out, err = child(t, what, "-sim.dir="+dir, "-sim.replay="+least)
-			if got := signatureOf(out); err == nil || maskNumbers(string(got)) != maskNumbers(want) {
+			if got := runner.SignatureOf(out); err == nil || maskNumbers(string(got)) != maskNumbers(want) {
 				t.Errorf("repeated: %v, %s", err, got)
 			}
 			if string(must1(os.ReadFile(least))) != string(before) {
@@ -181,12 +183,12 @@ func TestShrinkContinues(t *testing.T) {
 	if want := "to go on:\n        \tgo test -run '^TestChild$' -sim.shrink=" + least; !strings.Contains(out, want) {
 		t.Errorf("it lacks %q:\n%s", want, out)
 	}
-	some := len(must1(readListFile(least)).decisions)
-	if all := len(must1(readListFile(found)).decisions); some < 2 || some >= all {
+	some := len(must1(decision.ReadFile(least)).Decisions)
+	if all := len(must1(decision.ReadFile(found)).Decisions); some < 2 || some >= all {
 		t.Errorf("after 4 runs %d of %d decisions are left", some, all)
 	}
 	child(t, "counts twice", "-sim.shrink="+least)
-	if n := len(must1(readListFile(least)).decisions); n != 1 {
+	if n := len(must1(decision.ReadFile(least)).Decisions); n != 1 {
 		t.Errorf("in the end %d decisions are left", n)
 	}
 }
@@ -197,9 +199,8 @@ func TestShrinkKilled(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("a process does not learn there that its parent has ended")
 	}
-	l := decisionList{test: "TestChild", seed: 1, tcp: "ringtail"}
 	name := filepath.Join(t.TempDir(), "some"+listSuffix)
-	must(l.writeFile(name))
+	writeList(name, "TestChild", 1)
 	for _, flag := range []string{"-sim.shrink=" + name, "-sim.for=1h"} {
 		ln := must1(net.Listen("tcp", "127.0.0.1:0"))
 		defer ln.Close()
@@ -219,7 +220,7 @@ func TestShrinkKilled(t *testing.T) {
 // reportTo never ends. It opens a connection that ends with the process.
 func reportTo(t *testing.T, addr string) {
 	watchInterval = 100 * time.Millisecond
-	if reportsFailure || inSearch {
+	if isSearchChild() {
 		defer must1(net.Dial("tcp", addr)).Close()
 	}
 	Test(t, func(w *World) {
@@ -230,16 +231,23 @@ func reportTo(t *testing.T, addr string) {
 	})
 }
 
-// maskNumbers replaces numbers and times, also those in signatures.
-func maskNumbers(s string) string { return mask(s) }
+// numbers matches numbers and durations.
+var numbers = regexp.MustCompile(`(?:\d+(?:\.\d+)?(?:ms|µs|ns|h|m|s)?)+`)
+
+// maskNumbers replaces numbers and durations, also those in signatures.
+func maskNumbers(s string) string { return numbers.ReplaceAllString(s, "#") }
+
+// writeList writes a file of decisions.
+func writeList(name, test string, seed uint64, decisions ...string) {
+	must(os.WriteFile(name, fmt.Appendf(nil, "test %q\ntcp ringtail\n%s", test, lines(seed, decisions...)), 0o666))
+}
 
 // A list that cannot be shrunk is reported, with the reason.
 func TestShrinkErrors(t *testing.T) {
 	dir := t.TempDir()
 	file := func(test string) string {
-		l := decisionList{test: test, seed: 1, tcp: "ringtail", decisions: []decision{{frameID: frameID{direction: "client/eth0 up", frame: 1}, what: whatTwice}}}
 		name := filepath.Join(dir, test+listSuffix)
-		must(l.writeFile(name))
+		writeList(name, test, 1, "0s client/eth0 up 1 twice")
 		return name
 	}
 	for _, c := range []struct{ what, file, want string }{
@@ -259,9 +267,8 @@ func TestShrinkErrors(t *testing.T) {
 
 // A list applies only to worlds of its seed, however the test makes them.
 func TestReplayFlag(t *testing.T) {
-	l := decisionList{test: "TestChild", seed: 2, tcp: "ringtail", decisions: []decision{{frameID: frameID{direction: "a/eth0 up", frame: 1}, what: whatTwice}}}
 	name := filepath.Join(t.TempDir(), "some"+listSuffix)
-	must(l.writeFile(name))
+	writeList(name, "TestChild", 2, "0s a/eth0 up 1 twice")
 	for what, want := range map[string][]string{
 		"one world":    {"seed 2 repeats: true"},
 		"some worlds":  {"seed 1 repeats: false", "seed 2 repeats: true", "seed 3 repeats: false"},
@@ -281,7 +288,7 @@ func TestReplayFlag(t *testing.T) {
 }
 
 func init() {
-	logSeed := func(w *World) { w.T.Logf("seed %d repeats: %v", w.Seed(), w.replay != nil) }
+	logSeed := func(w *World) { w.T.Logf("seed %d repeats: %v", w.Seed(), w.decisions.IsReplay()) }
 	misuse["one world"] = func(t *testing.T) { Test(t, logSeed) }
 	misuse["some worlds"] = func(t *testing.T) {
 		for seed := range uint64(3) {

@@ -30,7 +30,7 @@ type cell struct {
 	scenario scenario
 	way      string
 	runs     int
-	run      func(t *testing.T, s scenario) (identity string, tr *trace)
+	run      func(t *testing.T, s scenario) (identity string, world *World)
 }
 
 func (c cell) String() string { return c.scenario.name + ", " + c.way }
@@ -40,15 +40,15 @@ func (c cell) String() string { return c.scenario.name + ", " + c.way }
 // twentieth of that.
 func sweep(s scenario, part int) (cells []cell) {
 	for _, procs := range []int{1, 2, 4} {
-		cells = append(cells, cell{s, fmt.Sprintf("with %d processors", procs), 1000 / part, func(t *testing.T, s scenario) (string, *trace) {
+		cells = append(cells, cell{s, fmt.Sprintf("with %d processors", procs), 1000 / part, func(t *testing.T, s scenario) (string, *World) {
 			defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(procs))
-			tr := run(t, 7, s.run)
-			return tr.identity(), tr
+			world := run(t, 7, s.run)
+			return world.Identity(), world
 		}})
 	}
 	return append(cells,
-		cell{s, "in processes", 50 / part, func(t *testing.T, s scenario) (string, *trace) { return identityOf(t, s), nil }},
-		cell{s, "under the race detector", 50 / part, func(t *testing.T, s scenario) (string, *trace) { return identityIn(t, s, detector(t)), nil }})
+		cell{s, "in processes", 50 / part, func(t *testing.T, s scenario) (string, *World) { return identityOf(t, s), nil }},
+		cell{s, "under the race detector", 50 / part, func(t *testing.T, s scenario) (string, *World) { return identityIn(t, s, detector(t)), nil }})
 }
 
 // withDetector is the file of this test with the race detector, once it is built.
@@ -102,15 +102,15 @@ func (p *progress) sweep(t *testing.T, c cell) {
 
 // check makes one run.
 func (p *progress) check(t *testing.T, c cell) {
-	got, tr := c.run(t, c.scenario)
+	got, world := c.run(t, c.scenario)
 	want := p.Identities[c.scenario.name]
 	switch {
 	case want == "":
 		p.Identities[c.scenario.name] = got
 	case got != want:
 		t.Errorf("%v, run %d: %s, want %s", c, p.Runs[c.String()], got, want)
-		if other := run(t, 7, c.scenario.run); tr != nil && other.identity() == want {
-			t.Error(difference(other, tr, p.Runs[c.String()]))
+		if other := run(t, 7, c.scenario.run); world != nil && other.Identity() == want {
+			t.Error(difference(other, world, p.Runs[c.String()]))
 		}
 		t.FailNow()
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
@@ -17,6 +18,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/hal/wrap"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
 	"github.com/ringtail-net/ringtail/stack"
 	"github.com/ringtail-net/ringtail/stack/gvisorlink" // must not change the TCP of a world
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -35,12 +37,12 @@ import (
 func TestBothTCPsReadTheSame(t *testing.T) {
 	const ours, theirs = stack.TCPRingtail, stack.TCPGVisor
 	seeds := uint64(testenv.Size(2, 40, 5000))
-	if flags.runs > 1 {
-		seeds = uint64(flags.runs)
+	if runs := flag.Lookup("sim.runs").Value.(flag.Getter).Get().(int); runs > 1 {
+		seeds = uint64(runs)
 	} else if testenv.Race {
 		seeds = 4
 	}
-	for seed := flags.seed; seed < flags.seed+seeds; seed++ {
+	for seed := runner.Seed(); seed < runner.Seed()+seeds; seed++ {
 		opinion := runProgram(t, seed, theirs, theirs)
 		var p *program
 		for _, tcp := range [][2]string{{ours, theirs}, {theirs, ours}, {ours, ours}} {

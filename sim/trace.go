@@ -8,12 +8,10 @@ import (
 	"hash"
 	"io"
 	"iter"
-	"runtime"
 	"strings"
 
 	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
 	"github.com/ringtail-net/ringtail/sim/internal/recent"
-	"github.com/ringtail-net/ringtail/stack"
 )
 
 // maxTraceBytes is about how many bytes of a capture are kept in memory. The identity covers the
@@ -42,6 +40,7 @@ type trace struct {
 	interfaces []pcapng.Interface
 	kept       [][]capture          // all of the same capacity
 	tail       recent.List[capture] // the last blocks of those that were not kept
+	keepsTail  bool                 // for -sim.report
 	size       int                  // bytes of the capture so far
 	finished   bool
 }
@@ -93,7 +92,7 @@ func (t *trace) add(c capture) {
 	if t.size += len(c.data) + blockSize; t.size > maxTraceBytes {
 		t.startHash()
 		t.put(t.file, &c)
-		if t.w.page != nil {
+		if t.keepsTail {
 			t.tail.Add(c, maxTail)
 		}
 		return
@@ -252,13 +251,4 @@ func (w *World) postLog(caller string) {
 			delete(w.logs, caller)
 		}
 	}})
-}
-
-// versions returns the versions that an identity depends on beside the seed.
-func versions() string {
-	goVersion := runtime.Version()
-	if hasOverlay {
-		goVersion += " by ringtail sim test"
-	}
-	return fmt.Sprintf("%s, gVisor %s, %s/%s", goVersion, stack.GVisorVersion(), runtime.GOOS, runtime.GOARCH)
 }

@@ -189,7 +189,7 @@ func TestCryptoRandInOrder(t *testing.T) {
 				}()
 				<-done
 			}
-		}).identity()
+		}).Identity()
 	}
 	if draw([]int{1, 2}) == draw([]int{2, 1}) {
 		t.Error("crypto/rand gives everyone the same")
@@ -232,7 +232,7 @@ func TestHandshakesAtOneMoment(t *testing.T) {
 	}
 	want := run(t, 1, program)
 	for range testenv.Size(1, 5, 5) {
-		if got := run(t, 1, program); got.identity() != want.identity() {
+		if got := run(t, 1, program); got.Identity() != want.Identity() {
 			t.Fatal(difference(want, got, 2))
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/sim/internal/decision"
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
 // A World is a simulated network of hosts with a clock of its own. One goroutine, the event loop, does
@@ -24,13 +26,13 @@ type World struct {
 	T *testing.T
 
 	seed  uint64
+	run   *runner.Run
 	begin time.Time
 	clock func() int64 // nanoseconds since begin
 
 	// Used by the event loop only.
 	now        int64
-	idle       bool   // all goroutines of the program wait
-	chosenTCP  string // by SetTCP; empty: it was not called
+	idle       bool // all goroutines of the program wait
 	hosts      []*Host
 	switches   []*Switch
 	hostPorts  map[netip.Addr]*switchPort // by the address of the host
@@ -48,10 +50,7 @@ type World struct {
 	arena      frameArena
 	buffers    portBuffers
 	trace      trace
-	record     record
-	replay     map[frameID]frameDecisions // the decisions to repeat; nil: the run repeats none
-	list       *decisionList              // the list that replay is made of
-	matched    map[frameID]string         // frames with an entry in replay that were sent, and their summaries
+	decisions  *decision.Log
 	stats      Stats
 	inRule     atomic.Bool // a cable's rule runs, and nothing else does
 
@@ -59,19 +58,14 @@ type World struct {
 	active int64 // when a call was last executed or completed
 
 	// Used in a world of Test only.
-	wakeup          chan struct{} // nil in a stepped world
-	timer           *time.Timer   // wakes the event loop for the next event
-	stuck           bool          // the limit has been reached, or nothing could happen any more
-	ended           bool          // the function of the test has returned
-	alone           aloneResult   // whether the seed repeats a failure of this world
-	passed          int           // how many seeds of the test have passed before this one
-	followed        bool          // more seeds of the test follow if this one passes
-	failureReported bool          // the test's log has the line hasFailed
-	onlyIgnored     atomic.Bool   // goroutines remain after the test, and all of them are ignored
-	idleCount       atomic.Uint64 // how often the event loop has found that all goroutines wait
-	bubble          atomic.Value  // the name of the bubble in stack traces
-	page            *pageState    // nil without -sim.report
-	cases           sync.Map      // the names of Sometimes, and whether each was reached
+	wakeup      chan struct{} // nil in a stepped world
+	timer       *time.Timer   // wakes the event loop for the next event
+	stuck       bool          // the limit has been reached, or nothing could happen any more
+	ended       bool          // the function of the test has returned
+	onlyIgnored atomic.Bool   // goroutines remain after the test, and all of them are ignored
+	idleCount   atomic.Uint64 // how often the event loop has found that all goroutines wait
+	bubble      atomic.Value  // the name of the bubble in stack traces
+	page        *pageState    // nil without -sim.report
 
 	// loopMu is held by the event loop, except while it waits. It lets a goroutine outside of
 	// the bubble read what belongs to the event loop.
@@ -112,8 +106,8 @@ const ambiguousText = "%d times several goroutines of a host opened sockets for 
 var beginning = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // newWorld makes a world without an event loop.
-func newWorld(seed uint64) *World {
-	w := &World{seed: seed, minDelay: int64(time.Hour), begin: beginning, pendingOps: map[api.Ticket]*pendingOp{}, names: map[string][]netip.Addr{}, logs: map[string][]string{}, hostPorts: map[netip.Addr]*switchPort{}}
+func newWorld(r *runner.Run) *World {
+	w := &World{seed: r.Seed(), run: r, decisions: r.Decisions(), minDelay: int64(time.Hour), begin: beginning, pendingOps: map[api.Ticket]*pendingOp{}, names: map[string][]netip.Addr{}, logs: map[string][]string{}, hostPorts: map[netip.Addr]*switchPort{}}
 	w.stats.Lost = map[string]uint64{}
 	w.trace.init(w)
 	w.newSwitch("lan")

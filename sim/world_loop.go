@@ -53,7 +53,7 @@ func (w *World) drive(end <-chan struct{}) {
 				}
 			}
 			w.idleCount.Add(1)
-			w.reportFailure()
+			w.run.NoteFailure(w.T)
 			w.page.noteFailure(w)
 		}
 		if w.step() {

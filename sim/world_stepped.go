@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
 // New makes a stepped world. It is for programs of one goroutine that use the queue API, in tests
@@ -15,7 +16,7 @@ import (
 //
 // Package time does not follow this world: timers and the deadlines of contexts use the real time.
 func New(seed uint64) *World {
-	w := newWorld(seed)
+	w := newWorld(runner.NewRun(seed))
 	w.clock = func() int64 { return w.now }
 	w.limit = int64(defaultLimit)
 	return w
@@ -75,10 +76,7 @@ func (w *World) Close() error {
 	}
 	for w.step() {
 	}
-	if all, stale, first := w.stale(); stale > 0 && stale == all {
-		return staleError(all, first)
-	}
-	return nil
+	return w.run.StaleError()
 }
 
 func (w *World) mustBeStepped(call string) {

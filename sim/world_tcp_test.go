@@ -1,11 +1,14 @@
 package sim
 
 import (
+	"flag"
 	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/ringtail-net/ringtail/sim/internal/decision"
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
 	"github.com/ringtail-net/ringtail/stack"
 )
 
@@ -13,8 +16,9 @@ import (
 // kinds of record name the world's. This test binary links gvisorlink.
 func TestChoiceOfTCP(t *testing.T) {
 	const ours, theirs = stack.TCPRingtail, stack.TCPGVisor
-	defer func(was string) { flags.record = was }(flags.record)
-	flags.record = filepath.Join(t.TempDir(), "streamed"+listSuffix)
+	streamed := filepath.Join(t.TempDir(), "streamed"+listSuffix)
+	defer flag.Set("sim.record", flag.Lookup("sim.record").Value.String())
+	must(flag.Set("sim.record", streamed))
 	for _, c := range []struct{ list, set, config, world, host string }{
 		{world: ours, host: ours},
 		{set: theirs, world: theirs, host: theirs},
@@ -26,9 +30,9 @@ func TestChoiceOfTCP(t *testing.T) {
 		{list: lines(1), set: ours, world: ours, host: ours},
 		{list: lines(1), config: ours, world: theirs, host: ours},
 	} {
-		w := newWorld(1)
+		w := newWorld(runner.NewRun(1))
 		if c.list != "" {
-			w.applyList(must1(readList(strings.NewReader(c.list))))
+			w.applyList(must1(decision.Read(strings.NewReader(c.list))))
 		}
 		list := recordedList(t, runIn(t, w, func(w *World) {
 			if c.set != "" {
@@ -40,9 +44,9 @@ func TestChoiceOfTCP(t *testing.T) {
 				w.T.Errorf("%+v: the host has %q", c, got)
 			}
 		}))
-		for _, l := range []*decisionList{must1(readList(strings.NewReader(list))), must1(readListFile(flags.record))} {
-			if l.tcp != c.world {
-				t.Errorf("%+v: a list names %q", c, l.tcp)
+		for _, l := range []*decision.List{must1(decision.Read(strings.NewReader(list))), must1(decision.ReadFile(streamed))} {
+			if l.TCP != c.world {
+				t.Errorf("%+v: a list names %q", c, l.TCP)
 			}
 		}
 	}

@@ -1,4 +1,4 @@
-package sim
+package runner
 
 import (
 	"cmp"
@@ -22,6 +22,13 @@ const (
 	passesAlone
 	untried
 )
+
+// TryAlone finds out whether a run that has failed after other seeds also fails in a process of its own.
+func (r *Run) TryAlone(t *testing.T) {
+	if r.alone == untried {
+		r.alone = tryAlone(t, r.seed)
+	}
+}
 
 // tryAlone runs the test with one seed, and with args, in a child.
 func tryAlone(t *testing.T, seed uint64, args ...string) aloneResult {
@@ -51,26 +58,33 @@ func rerun(t *testing.T, args ...string) (output string, err error) {
 // toRepeat is in every text that has the command to repeat a run.
 const toRepeat = "to repeat it, in the directory of the test:"
 
-// repeatText returns the seed of the world, and the command that repeats it.
-func (w *World) repeatText(t *testing.T) string {
+// RepeatText returns the seed of the run, and the command that repeats it.
+func (r *Run) RepeatText(t *testing.T) string {
 	// Other tests of this process may have left state, too. So the command selects the same tests.
 	own, _ := ownSeeds()
-	return repeatText(t, w.seed, w.alone, rangeCommand(flag.Lookup("test.run").Value.String(), own.first, own.n))
+	return repeatText(t, r.seed, r.alone, rangeCommand(flag.Lookup("test.run").Value.String(), own.first, own.n))
 }
 
 // repeatText returns a seed, and the command that repeats its failure. whole is the command that
 // repeats the process in which it failed.
 func repeatText(t *testing.T, seed uint64, alone aloneResult, whole string) string {
-	c := command(t, "sim.seed", fmt.Sprint(seed))
+	c := RepeatCommand(t, seed)
 	switch {
-	case flags.replay != "":
-		c = command(t, "sim.replay", flags.replay)
+	case flags.replay != "": // a replay runs one seed only
 	case alone == passesAlone:
 		return fmt.Sprintf("%d, which passes in a process of its own: it may need state that earlier worlds left in a library; %s\n\t%s", seed, toRepeat, whole)
 	case alone == untried:
 		c += "\nif that passes, it may need state that earlier worlds left in a library:\n\t" + whole
 	}
 	return fmt.Sprintf("%d; %s\n\t%s", seed, toRepeat, c)
+}
+
+// RepeatCommand returns the command that runs the test with a seed, or with the list of -sim.replay.
+func RepeatCommand(t *testing.T, seed uint64) string {
+	if flags.replay != "" {
+		return command(t, "sim.replay", flags.replay)
+	}
+	return command(t, "sim.seed", fmt.Sprint(seed))
 }
 
 // command returns the command that runs the test with a flag of this package.

@@ -1,4 +1,4 @@
-package sim
+package decision
 
 import (
 	"fmt"
@@ -9,17 +9,17 @@ import (
 
 // Many losses matter only by the time that they cost: the frame is sent again, and the program goes on
 // later. No such line can be left out, because a timeout would not end, or two events would not meet. So
-// the shrinker replaces them by a late frame, and joins the delays of several frames in one line.
+// Shrink replaces them by a late frame, and joins the delays of several frames in one line.
 //
 // The late frame gets a line "jitter", because the frames behind it then wait. With "after" or "late"
 // its retransmission would overtake it, and no time would be lost.
 
 // delayLosses replaces lost frames of a minimal list by late ones, as far as the program fails in the same
-// way. The function allFrames is that of a shrinker. The other arguments and the results are as for
+// way. For allFrames see Program. The other arguments and the results are as for
 // minimize.
-func delayLosses(ds []decision, allFrames func([]decision) []decision, fails func([]decision) ([]decision, bool), more func() bool) (least []decision, done bool) {
-	var frames []decision // of the run with ds; nil: not known yet
-	try := func(other []decision) bool {
+func delayLosses(ds []Decision, allFrames func([]Decision) []Decision, fails func([]Decision) ([]Decision, bool), more func() bool) (least []Decision, done bool) {
+	var frames []Decision // of the run with ds; nil: not known yet
+	try := func(other []Decision) bool {
 		if !more() {
 			return false
 		}
@@ -53,7 +53,7 @@ func delayLosses(ds []decision, allFrames func([]decision) []decision, fails fun
 
 // costs returns the times that a loss may have cost, the likeliest first. frames has a line for each
 // frame of the run.
-func costs(lost decision, frames []decision) (delays []time.Duration) {
+func costs(lost Decision, frames []Decision) (delays []time.Duration) {
 	var again, next time.Duration // until the first frame that arrives: with the same fingerprint, and any
 	resent := false
 	for _, f := range frames {
@@ -77,27 +77,27 @@ func costs(lost decision, frames []decision) (delays []time.Duration) {
 
 // withDelay returns ds with a delay in place of the loss at index i. It leaves out the losses of the
 // frames that wait behind the late one.
-func withDelay(ds []decision, i int, delay time.Duration) []decision {
+func withDelay(ds []Decision, i int, delay time.Duration) []Decision {
 	late := ds[i]
 	late.what, late.arg = whatJitter, delay.String()
-	rest := slices.DeleteFunc(slices.Clone(ds[i+1:]), func(d decision) bool {
+	rest := slices.DeleteFunc(slices.Clone(ds[i+1:]), func(d Decision) bool {
 		return d.what == whatLost && d.direction == late.direction && d.when < late.when+delay
 	})
-	return slices.Concat(ds[:i], []decision{late}, rest)
+	return slices.Concat(ds[:i], []Decision{late}, rest)
 }
 
 // joinDelays returns ds without the delay at index from, which is added to the one at index to.
-func joinDelays(ds []decision, to, from int) []decision {
+func joinDelays(ds []Decision, to, from int) []Decision {
 	ds = slices.Clone(ds)
 	ds[to].arg = (ds[to].delay() + ds[from].delay()).String()
 	return slices.Delete(ds, from, from+1)
 }
 
 // fewerLosses returns how many more losses one list has than another, by reason, as in "3 by drop".
-func fewerLosses(before, after []decision) string {
+func fewerLosses(before, after []Decision) string {
 	var counts []string
 	for _, reason := range losses {
-		is := func(d decision) bool { return d.what == whatLost && d.arg == reason }
+		is := func(d Decision) bool { return d.what == whatLost && d.arg == reason }
 		if n := countOf(before, is) - countOf(after, is); n > 0 {
 			counts = append(counts, fmt.Sprintf("%d by %s", n, reason))
 		}
@@ -106,10 +106,10 @@ func fewerLosses(before, after []decision) string {
 }
 
 // isDelay reports whether d makes one frame take longer.
-func isDelay(d decision) bool { return isJitter(d) && d.delay() > 0 }
+func isDelay(d Decision) bool { return d.IsJitter() && d.delay() > 0 }
 
 // delay returns the argument of a line "jitter", and 0 for the jitter of all frames.
-func (d decision) delay() time.Duration {
+func (d Decision) delay() time.Duration {
 	delay, _ := time.ParseDuration(d.arg)
 	return delay
 }

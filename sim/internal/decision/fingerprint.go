@@ -1,4 +1,4 @@
-package sim
+package decision
 
 import (
 	"encoding/binary"
@@ -6,18 +6,6 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal/offload"
 )
-
-type fingerprintCounts map[uint32]uint64
-
-// identify sets fingerprintID for the frame that is sent.
-func (l *linkDirection) identify(data []byte) {
-	if l.fingerprints == nil {
-		l.fingerprints = fingerprintCounts{}
-	}
-	sum := fingerprint(data)
-	l.fingerprints[sum]++
-	l.fingerprintID = frameID{l.name, l.fingerprints[sum], sum}
-}
 
 // fingerprint hashes the parts of a frame that do not change when earlier frames are lost. Of a TCP
 // segment with data or with a SYN, FIN or RST it hashes the sequence number and the data, of any

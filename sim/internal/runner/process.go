@@ -1,4 +1,4 @@
-package sim
+package runner
 
 import (
 	"context"
@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringtail-net/ringtail/sim/internal/decision"
 )
 
 // The searches of -sim.shrink and -sim.for run a test in child processes, because crypto/rand has
@@ -23,10 +25,9 @@ const (
 var (
 	failureID, jitterID, seedsID = take(failureVariable), take(jitterVariable), take(searchVariable)
 
-	reportsFailure   = failureID != "" || recordsAllJitter
-	recordsAllJitter = jitterID != ""
-	inSearch         = seedsID != ""
-	searchID         = failureID + jitterID + seedsID // one of them
+	reportsFailure = failureID != "" || jitterID != ""
+	inSearch       = seedsID != ""
+	searchID       = failureID + jitterID + seedsID // one of them
 )
 
 // take returns a variable of the environment, and removes it there, so that processes that the test
@@ -37,9 +38,20 @@ func take(name string) string {
 	return value
 }
 
-// orphaned reports whether the process is a child whose parent has ended. On Windows it always
+// detail returns what the parent process needs to know about frames.
+func detail() decision.Detail {
+	switch {
+	case jitterID != "":
+		return decision.EveryFrame
+	case reportsFailure:
+		return decision.Fingerprints
+	}
+	return decision.ByNumber
+}
+
+// Orphaned reports whether the process is a child whose parent has ended. On Windows it always
 // returns false.
-func orphaned() bool { return searchID != "" && strconv.Itoa(os.Getppid()) != searchID }
+func Orphaned() bool { return searchID != "" && strconv.Itoa(os.Getppid()) != searchID }
 
 // testCommand returns a command that runs exactly the test t in a child, for limit at most,
 // with args and the program's own flags. The child is killed when ctx ends.

@@ -1,4 +1,4 @@
-package sim
+package decision
 
 import (
 	"bytes"
@@ -12,19 +12,21 @@ import (
 
 // A list can be written as text and read again.
 func TestListText(t *testing.T) {
-	at := func(direction string, frame uint64, v frameDecisions, note string) []decision {
-		return v.decisions(decision{frameID: frameID{direction: direction, frame: frame}, when: 90_000_000_012, note: note})
+	at := func(direction string, frame uint64, v Faults, note string) []Decision {
+		return v.decisions(Decision{frameID: frameID{direction: direction, frame: frame}, when: 90_000_000_012, note: note})
 	}
-	l := decisionList{test: "TestOrders/with two words", seed: 1<<64 - 1, tcp: "ringtail"}
-	l.decisions = append(l.decisions, at("server/eth0 up", 1, frameDecisions{lost: "drop"}, "")...)
-	l.decisions = append(l.decisions, at("my host/eth0 down", 2, frameDecisions{lost: lostPartition}, `UDP "#1"`)...)
-	l.decisions = append(l.decisions, at(`"#ü=lan up`, 3, frameDecisions{Decision: wrap.Decision{Ruled: true, After: time.Second}}, "")...)
-	l.decisions = append(l.decisions, at("left=right#7 up", 4, frameDecisions{Decision: wrap.Decision{Flip: 431, Twice: true, Jitter: -1234567, Late: true}}, "")...)
-	liked := at("a up", 5, frameDecisions{lost: lostCut}, "")[0]
+	l := List{Test: "TestOrders/with two words", Seed: 1<<64 - 1, TCP: "ringtail"}
+	l.Decisions = append(l.Decisions, at("server/eth0 up", 1, Faults{Lost: "drop"}, "")...)
+	l.Decisions = append(l.Decisions, at("my host/eth0 down", 2, Faults{Lost: LostPartition}, `UDP "#1"`)...)
+	l.Decisions = append(l.Decisions, at(`"#ü=lan up`, 3, Faults{Decision: wrap.Decision{Ruled: true, After: time.Second}}, "")...)
+	l.Decisions = append(l.Decisions, at("left=right#7 up", 4, Faults{Decision: wrap.Decision{Flip: 431, Twice: true, Jitter: -1234567, Late: true}}, "")...)
+	liked := at("a up", 5, Faults{Lost: LostCut}, "")[0]
 	liked.byFingerprint = frameID{"a up", 2, 0xabc}
-	l.decisions = append(l.decisions, liked, drawnJitter("a down", time.Second), drawnJitter("a up", time.Second))
+	l.Decisions = append(l.Decisions, liked, drawnJitter("a down", time.Second), drawnJitter("a up", time.Second))
 	var text bytes.Buffer
-	must(l.write(&text))
+	if err := l.Write(&text, "go1.26"); err != nil {
+		t.Fatal(err)
+	}
 	for _, want := range []string{
 		"\nversion 3\n", `test "TestOrders/with two words"`, "seed 18446744073709551615\ntcp ringtail\n",
 		"90.000000012s server/eth0 up 1 lost drop\n", `90.000000012s "my host/eth0" down 2 lost partition  # UDP "#1"` + "\n",
@@ -34,12 +36,12 @@ func TestListText(t *testing.T) {
 			t.Errorf("it lacks %q", want)
 		}
 	}
-	got, err := readList(&text)
+	got, err := Read(&text)
 	if err != nil || !reflect.DeepEqual(*got, l) {
 		t.Errorf("read again, it is %+v, %v", got, err)
 	}
 	v := got.byFrame()[frameID{direction: "left=right#7 up", frame: 4}]
-	if v != (frameDecisions{Decision: wrap.Decision{Flip: 431, Twice: true, Jitter: -1234567, Late: true}}) {
+	if v != (Faults{Decision: wrap.Decision{Flip: 431, Twice: true, Jitter: -1234567, Late: true}}) {
 		t.Errorf("together, the decisions over a frame are %+v", v)
 	}
 }
@@ -72,7 +74,7 @@ func TestListErrors(t *testing.T) {
 		"version 3":               "no line that names the TCP",
 		"version 4":               "line 2: version 4: must be 3 at most; a later release has written it",
 	} {
-		if _, err := readList(strings.NewReader("seed 1\n" + line + "\n")); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Read(strings.NewReader("seed 1\n" + line + "\n")); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", line, err, want)
 		}
 	}
@@ -80,11 +82,11 @@ func TestListErrors(t *testing.T) {
 		"\x00\x00":                              "binary: want a text in UTF-8 of at most 4096 MiB",
 		"seed 1\n" + strings.Repeat("x", 1<<17): "line 2 is too long",
 	} {
-		if _, err := readList(strings.NewReader(text)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Read(strings.NewReader(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
-	if _, err := readList(strings.NewReader("# nothing\n")); err == nil || !strings.Contains(err.Error(), "seed") {
+	if _, err := Read(strings.NewReader("# nothing\n")); err == nil || !strings.Contains(err.Error(), "seed") {
 		t.Errorf("without a seed: %v", err)
 	}
 }
@@ -94,19 +96,21 @@ func FuzzList(f *testing.F) {
 	f.Add("seed 7\nversion 2\n1s a up all jitter\n")
 	f.Add("version 3\nseed 7\ntcp ringtail\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		l, err := readList(strings.NewReader(text))
+		l, err := Read(strings.NewReader(text))
 		if err != nil {
 			return
 		}
 		l.byFrame()
 		var again bytes.Buffer
-		must(l.write(&again))
-		l2, err := readList(&again)
-		if err != nil || l2.seed != l.seed || l2.tcp != l.tcp || len(l2.decisions) != len(l.decisions) {
+		if err := l.Write(&again, "go1.26"); err != nil {
+			t.Fatal(err)
+		}
+		l2, err := Read(&again)
+		if err != nil || l2.Seed != l.Seed || l2.TCP != l.TCP || len(l2.Decisions) != len(l.Decisions) {
 			t.Fatalf("of %q: %+v, and again %+v, %v", text, l, l2, err)
 		}
-		for i, d := range l.decisions {
-			if e := l2.decisions[i]; d.frameID != e.frameID || d.byFingerprint != e.byFingerprint || d.what != e.what || d.arg != e.arg || d.when != e.when {
+		for i, d := range l.Decisions {
+			if e := l2.Decisions[i]; d.frameID != e.frameID || d.byFingerprint != e.byFingerprint || d.what != e.what || d.arg != e.arg || d.when != e.when {
 				t.Fatalf("%q, and again %q", d, e)
 			}
 		}
@@ -117,11 +121,11 @@ func FuzzList(f *testing.F) {
 func TestListAsSaved(t *testing.T) {
 	const text = "seed 3\n1s a/eth0 up 4 late\n"
 	for _, saved := range []string{text, "\ufeff" + text, strings.ReplaceAll(text, "\n", "\r\n") + "\r\n"} {
-		if l, err := readList(strings.NewReader(saved)); err != nil || l.seed != 3 || len(l.decisions) != 1 {
+		if l, err := Read(strings.NewReader(saved)); err != nil || l.Seed != 3 || len(l.Decisions) != 1 {
 			t.Errorf("%q: %+v, %v", saved, l, err)
 		}
 	}
-	if _, err := readList(strings.NewReader("\xff\xfes\x00e\x00")); err == nil || !strings.Contains(err.Error(), "UTF-8") {
+	if _, err := Read(strings.NewReader("\xff\xfes\x00e\x00")); err == nil || !strings.Contains(err.Error(), "UTF-8") {
 		t.Error(err)
 	}
 }

@@ -1,4 +1,4 @@
-package sim
+package runner
 
 import (
 	"errors"
@@ -56,12 +56,15 @@ func ownSeeds() (seedRange, error) {
 	return flags.shard.of(seedRange{first: flags.seed, n: flags.runs})
 }
 
+// ReportTime returns how much of the time until the limit of go test is reserved for a report.
+func ReportTime(limit time.Time) time.Duration { return min(time.Until(limit)/10, 5*time.Second) }
+
 // inTime yields the seeds, and how many came before each. If the time limit of go test leaves no room for the next one, it
 // fails the test with the command that continues.
 func (r seedRange) inTime(t *testing.T) iter.Seq2[int, uint64] {
 	return func(yield func(int, uint64) bool) {
 		limit, limited := t.Deadline()
-		reserve, longest := min(time.Until(limit)/10, reportTime), time.Duration(0)
+		reserve, longest := ReportTime(limit), time.Duration(0)
 		for i := range r.n {
 			seed, begin := r.first+uint64(i), time.Now()
 			if i > 0 && limited && !inSearch && limit.Sub(begin) < reserve+2*longest {

@@ -1,4 +1,27 @@
-package sim
+// Package decision records, replays and shrinks the faults of a simulated run, for package sim. A seed repeats a
+// failure, but does not explain it. So a world's [Log] records its decisions, a [List] is their file, and [Shrink]
+// finds the few that the failure needs.
+//
+//	log := decision.NewLog(seed, decision.ByNumber)
+//	up := log.Direction("client/eth0 up")
+//	up.Next(frame) // in a replay, this returns the frame's faults
+//	up.Record(frame, decision.Faults{Lost: decision.LostCut}, now)
+//	list, err := log.List("TestOrders")
+//
+// A decision is one fault of one frame, which is identified by cable, direction and number. A position in a stream of
+// random numbers would not work: if one decision were left out, all later ones would change.
+//
+//   - wrap.Link separates the random choice from its effect, so a replay runs the same code with recorded choices.
+//   - For partitions, cuts, full queues and rules, the list has the frames that they dropped. So shrinking shows which of
+//     these frames matter.
+//   - The list has neither what a link does to every frame (delay, rate, MTU) nor the program's actions. Both happen again.
+//   - The jitter of all frames of a direction is one decision, because nearly every frame has jitter and few failures need
+//     it.
+//   - During shrinking a frame is identified by a fingerprint of its content. Otherwise a retransmission that is no longer
+//     needed would change the numbers of all later frames.
+//
+// This costs memory for each frame with a decision, and a list only fits the frames of one program.
+package decision
 
 import (
 	"errors"
@@ -11,39 +34,21 @@ import (
 	"github.com/ringtail-net/ringtail/hal/wrap"
 )
 
-// A seed repeats a failure, but does not explain it. So a run records its decisions. Each is one fault of one frame, which
-// is identified by cable, direction and number. A position in a stream of random numbers would not do: if one were left out,
-// all later ones would change.
-//
-//   - wrap.Link separates the random choice from its effect, so a replay runs the same code with recorded choices.
-//   - For partitions, cuts, full queues and rules, the list has the frames that they dropped. So the search shows which of
-//     these frames matter.
-//   - The list has neither what a link does to every frame (delay, rate, MTU) nor the program's actions. Both happen again.
-//   - The jitter of all frames of a direction is one decision, because nearly every frame has jitter and few failures need
-//     it.
-//   - The search for a short list is delta debugging. Each run is a process, so panics and deadlocks can be shrunk too.
-//   - During the search a frame is identified by a fingerprint of its content. Otherwise a retransmission that is no longer
-//     needed would change the numbers of all later frames.
-//   - Two failures are the same if their first errors have the same place and text, without numbers, times and quoted words.
-//
-// The price: memory for each frame with a decision, and a list belongs to the frames of one program. Package testing does
-// not distinguish errors from log lines, so the first error is the last line before the loop noticed the failure.
-
-// frameDecisions are all decisions about one frame. With the zero value the frame passes without a
+// Faults are all decisions about one frame. With the zero value the frame passes without a
 // fault.
-type frameDecisions struct {
-	lost string // the reason; empty: the frame arrives
+type Faults struct {
+	Lost string // the reason; empty: the frame arrives
 	wrap.Decision
 }
 
 // Reasons for losses that do not come from a wrap.Link.
 const (
-	lostCut       = "cut"
-	lostPartition = "partition"
+	LostCut       = "cut"
+	LostPartition = "partition"
 )
 
 // losses are all reasons that a decision can have.
-var losses = []string{lostCut, lostPartition, wrap.LostByFault.String(), wrap.LostInQueue.String(), wrap.LostByRule.String()}
+var losses = []string{LostCut, LostPartition, wrap.LostByFault.String(), wrap.LostInQueue.String(), wrap.LostByRule.String()}
 
 // A frameID identifies a frame across several runs: by the direction of a cable, as in "client/eth0
 // up", and its number there, from 1.
@@ -57,9 +62,9 @@ type frameID struct {
 	fingerprint uint32 // 0: the number counts all frames
 }
 
-// A decision is one fault of one frame, or the jitter of all frames of a direction. It can be left
+// A Decision is one fault of one frame, or the jitter of all frames of a direction. It can be left
 // out by itself, and is a line of a list.
-type decision struct {
+type Decision struct {
 	frameID
 	byFingerprint frameID // the same frame, by its fingerprint; zero: not known
 	what          string  // one of the constants below
@@ -79,13 +84,13 @@ const (
 )
 
 // decisions returns one decision for each fault, with the frame of the argument.
-func (v frameDecisions) decisions(of decision) (ds []decision) {
+func (v Faults) decisions(of Decision) (ds []Decision) {
 	add := func(what, arg string) {
 		of.what, of.arg = what, arg
 		ds = append(ds, of)
 	}
-	if v.lost != "" {
-		add(whatLost, v.lost)
+	if v.Lost != "" {
+		add(whatLost, v.Lost)
 		return ds
 	}
 	if v.Ruled {
@@ -107,10 +112,10 @@ func (v frameDecisions) decisions(of decision) (ds []decision) {
 	return ds
 }
 
-func (v *frameDecisions) add(d decision) (err error) {
+func (v *Faults) add(d Decision) (err error) {
 	switch d.what {
 	case whatLost:
-		if v.lost = d.arg; !slices.Contains(losses, d.arg) {
+		if v.Lost = d.arg; !slices.Contains(losses, d.arg) {
 			err = fmt.Errorf("must be one of %s", strings.Join(losses, ", "))
 		}
 	case whatFlip:
@@ -138,7 +143,11 @@ func (v *frameDecisions) add(d decision) (err error) {
 	return nil
 }
 
-func (d decision) String() string {
+// When returns the time at which the frame was sent, since the beginning of the world.
+func (d Decision) When() time.Duration { return d.when }
+
+// String returns the decision as a line of a list.
+func (d Decision) String() string {
 	cable, dir := d.direction, ""
 	if at := strings.LastIndexByte(d.direction, ' '); at >= 0 {
 		cable, dir = d.direction[:at], d.direction[at+1:]
@@ -165,7 +174,7 @@ func (d decision) String() string {
 }
 
 // parseDecision parses a line of a list. It may be written by hand.
-func parseDecision(line string) (d decision, err error) {
+func parseDecision(line string) (d Decision, err error) {
 	fields, note, err := split(line)
 	if err != nil {
 		return d, err
@@ -194,11 +203,11 @@ func parseDecision(line string) (d decision, err error) {
 	if takes != (d.arg != "") {
 		return d, fmt.Errorf("%s: a word is missing behind it, or is too many", d.what)
 	}
-	return d, new(frameDecisions).add(d)
+	return d, new(Faults).add(d)
 }
 
 // parseFrame parses the frame's number, and its fingerprint if there is one.
-func (d *decision) parseFrame(text string) (err error) {
+func (d *Decision) parseFrame(text string) (err error) {
 	if text == everyFrame {
 		return nil
 	}

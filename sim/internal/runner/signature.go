@@ -1,19 +1,20 @@
-package sim
+package runner
 
 import (
 	"regexp"
 	"strings"
 )
 
-// A signature identifies a failure, so that two failures can be compared. It has the last line that
+// A Signature identifies a failure, so that two failures can be compared. It has the last line that
 // the test had logged when its event loop found the failure, which is usually the first error: the place
 // in the source, and the text without numbers, times and quoted words, because these change with
 // fewer faults. If a panic ended the process before that, it has the text and place of the panic.
 // It is empty if the test has not failed.
 //
 // The place alone is not enough: many tests have one line for all errors of a call, and a search
-// for the cause of one would end at the cause of another.
-type signature string
+// for the cause of one would end at the cause of another. The last line has to stand for the error, because
+// package testing does not distinguish errors from log lines.
+type Signature string
 
 // hasFailed is the line that a child prints when its event loop finds that the test has failed. The
 // line before it is the error. (It may also be another text that the test has logged.)
@@ -28,22 +29,22 @@ var (
 	numbers     = regexp.MustCompile(`(?:0x[0-9a-fA-F]+|\d+(?:\.\d+)?(?:h|m|s|ms|µs|ns)?)+`)
 )
 
-// signatureOf returns the signature from the output of a test that was run with -test.v.
-func signatureOf(output string) signature {
-	last := signature("")
+// SignatureOf returns the signature from the output of a test that was run with -test.v.
+func SignatureOf(output string) Signature {
+	last := Signature("")
 	lines := strings.Split(output, "\n")
 	for i, line := range lines {
 		m := errorLine.FindStringSubmatch(line)
 		switch {
-		case m != nil && (strings.HasPrefix(m[2], hasFailed) || strings.HasPrefix(m[2], reportBegin)):
+		case m != nil && (strings.HasPrefix(m[2], hasFailed) || strings.HasPrefix(m[2], ReportBegin)):
 			if last != "" {
 				return last
 			}
 		case m != nil:
-			last = signature(m[1] + ": " + mask(m[2]))
+			last = Signature(m[1] + ": " + mask(m[2]))
 		case fatalLine.MatchString(line):
 			text, _, _ := strings.Cut(line, " [recovered")
-			return signature(mask(text) + panicPlace(lines[i+1:]))
+			return Signature(mask(text) + panicPlace(lines[i+1:]))
 		}
 	}
 	return last

@@ -1,4 +1,4 @@
-package sim
+package decision
 
 import (
 	"bufio"
@@ -13,13 +13,13 @@ import (
 	"github.com/ringtail-net/ringtail/stack"
 )
 
-// A decisionList has the decisions of a run: the faults of single frames, without what a link does
+// A List has the decisions of a run: the faults of single frames, without what a link does
 // to every frame.
-type decisionList struct {
-	test      string // name of the test; empty: a stepped world
-	seed      uint64
-	tcp       string // of the hosts whose configuration names none
-	decisions []decision
+type List struct {
+	Test      string // name of the test; empty: a stepped world
+	Seed      uint64
+	TCP       string // of the hosts whose configuration names none
+	Decisions []Decision
 }
 
 // listVersion is the version of decision lists: see CONTRIBUTING.md, "Compatibility". Version 2 has
@@ -32,18 +32,15 @@ const listHeader = `# What was done to frames in a simulated run. If it is repea
 # is the frame as it was: the run reports lines whose frame is another one now.
 `
 
-func (l *decisionList) header() string {
-	s := fmt.Sprintf("%s# %s\nversion %d\n", listHeader, versions(), listVersion)
-	if l.test != "" {
-		s += fmt.Sprintf("test %q\n", l.test)
-	}
-	return s + fmt.Sprintf("seed %d\ntcp %s\n", l.seed, l.tcp)
-}
-
-func (l *decisionList) write(to io.Writer) error {
+// Write writes the list as text. versions becomes a comment that tells readers what has made the run.
+func (l *List) Write(to io.Writer, versions string) error {
 	b := bufio.NewWriter(to)
-	b.WriteString(l.header())
-	for _, d := range l.decisions {
+	fmt.Fprintf(b, "%s# %s\nversion %d\n", listHeader, versions, listVersion)
+	if l.Test != "" {
+		fmt.Fprintf(b, "test %q\n", l.Test)
+	}
+	fmt.Fprintf(b, "seed %d\ntcp %s\n", l.Seed, l.TCP)
+	for _, d := range l.Decisions {
 		fmt.Fprintln(b, d)
 	}
 	return b.Flush()
@@ -53,9 +50,9 @@ func (l *decisionList) write(to io.Writer) error {
 // (maxRecordBytes) has four million frames.
 const maxListFile = 4 << 30
 
-// readList parses the text of a list. It reads line by line, so another kind of file fails early.
-func readList(from io.Reader) (*decisionList, error) {
-	l, seeded, version := &decisionList{}, false, 1
+// Read parses the text of a list. It reads line by line, so another kind of file fails early.
+func Read(from io.Reader) (*List, error) {
+	l, seeded, version := &List{}, false, 1
 	from, err := textfile.Limit(from, maxListFile)
 	if err != nil {
 		return nil, err
@@ -71,20 +68,20 @@ func readList(from io.Reader) (*decisionList, error) {
 		switch {
 		case err != nil || len(fields) == 0:
 		case fields[0] == "test" && len(fields) == 2:
-			l.test = fields[1]
+			l.Test = fields[1]
 		case fields[0] == "seed" && len(fields) == 2:
-			l.seed, err = strconv.ParseUint(fields[1], 10, 64)
+			l.Seed, err = strconv.ParseUint(fields[1], 10, 64)
 			seeded = true
 		case fields[0] == "tcp" && len(fields) == 2:
-			l.tcp, err = fields[1], checkTCP(fields[1])
+			l.TCP, err = fields[1], CheckTCP(fields[1])
 		case fields[0] == "version" && len(fields) == 2:
 			if version, err = strconv.Atoi(fields[1]); err != nil || version < 1 || version > listVersion {
 				err = fmt.Errorf("version %s: must be %d at most; a later release has written it", fields[1], listVersion)
 			}
 		default:
-			var d decision
+			var d Decision
 			d, err = parseDecision(string(text))
-			l.decisions = append(l.decisions, d)
+			l.Decisions = append(l.Decisions, d)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("line %d: %w", n, err)
@@ -98,35 +95,36 @@ func readList(from io.Reader) (*decisionList, error) {
 	if !seeded {
 		return nil, errors.New("it has no line that says the seed")
 	}
-	if l.tcp == "" && version >= 3 {
+	if l.TCP == "" && version >= 3 {
 		return nil, errors.New(`it has no line that names the TCP, such as "tcp ringtail"`)
 	}
-	l.tcp = cmp.Or(l.tcp, stack.TCPGVisor)
+	l.TCP = cmp.Or(l.TCP, stack.TCPGVisor)
 	return l, nil
 }
 
-func readListFile(name string) (*decisionList, error) {
+// ReadFile is Read for a file.
+func ReadFile(name string) (*List, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	l, err := readList(f)
+	l, err := Read(f)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return l, nil
 }
 
-// writeFile writes the list to a file. If the process ends during that, the file keeps its old
+// WriteFile writes the list to a file. If the process ends during that, the file keeps its old
 // contents.
-func (l *decisionList) writeFile(name string) error {
+func (l *List) WriteFile(name, versions string) error {
 	part := name + ".part"
 	f, err := os.Create(part)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(l.write(f), f.Close()); err != nil {
+	if err := errors.Join(l.Write(f, versions), f.Close()); err != nil {
 		return err
 	}
 	return os.Rename(part, name)
@@ -134,16 +132,24 @@ func (l *decisionList) writeFile(name string) error {
 
 // byFrame returns the decisions by frame. It uses the fingerprint of a frame if the list has it,
 // else the number.
-func (l *decisionList) byFrame() map[frameID]frameDecisions {
-	s := map[frameID]frameDecisions{}
-	for _, d := range l.decisions {
+func (l *List) byFrame() map[frameID]Faults {
+	s := map[frameID]Faults{}
+	for _, d := range l.Decisions {
 		at := d.frameID
 		if d.byFingerprint.fingerprint != 0 {
 			at = d.byFingerprint
 		}
 		v := s[at]
-		must(v.add(d)) // the list was parsed without an error
+		_ = v.add(d) // parseDecision has checked the same call
 		s[at] = v
 	}
 	return s
+}
+
+// CheckTCP returns an error unless name is a TCP that a list can name.
+func CheckTCP(name string) error {
+	if name != stack.TCPRingtail && name != stack.TCPGVisor {
+		return fmt.Errorf("tcp %q: must be %s or %s", name, stack.TCPRingtail, stack.TCPGVisor)
+	}
+	return nil
 }

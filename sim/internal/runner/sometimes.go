@@ -1,4 +1,4 @@
-package sim
+package runner
 
 import (
 	"fmt"
@@ -10,30 +10,20 @@ import (
 	"testing"
 )
 
-// Sometimes names a case that a search has to reach, and records whether this run has reached it:
-//
-//	w.Sometimes(retries > 0, "the client retries")
-//
-// A search of -sim.runs or -sim.for whose seeds all pass prints how many of them reached each case.
-// It fails if none did, because it has not tested that case then. A run of a single seed never
-// fails by Sometimes, and each part of -sim.shard counts for itself. Any goroutine may call it, also
-// with a mutex held.
-//
-// The trap: a call that no run executes is unknown to the search. If the call is inside of the rare
-// branch, also call Sometimes(false, name) at the start.
-func (w *World) Sometimes(reached bool, name string) {
+// Sometimes records whether the run has reached a case. Once reached, the case stays reached.
+func (r *Run) Sometimes(reached bool, name string) {
 	if reached {
-		w.cases.Store(name, true)
+		r.cases.Store(name, true)
 	} else {
-		w.cases.LoadOrStore(name, false)
+		r.cases.LoadOrStore(name, false)
 	}
 }
 
 // caseCounts has the number of seeds that have reached each case of Sometimes, by name.
 type caseCounts map[string]uint64
 
-func (c caseCounts) addWorld(w *World) {
-	for name, reached := range w.cases.Range {
+func (c caseCounts) addRun(r *Run) {
+	for name, reached := range r.cases.Range {
 		n := c[name.(string)]
 		if reached.(bool) {
 			n++

@@ -1,4 +1,4 @@
-package sim
+package decision
 
 import (
 	"math/rand/v2"
@@ -8,15 +8,15 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-func makeDecisions(n int) (ds []decision) {
+func makeDecisions(n int) (ds []Decision) {
 	for i := range n {
 		what := []string{whatJitter, whatJitter, whatJitter, whatLost, whatTwice}[i%5]
-		ds = append(ds, decision{frameID: frameID{direction: "a up", frame: uint64(i + 1)}, what: what})
+		ds = append(ds, Decision{frameID: frameID{direction: "a up", frame: uint64(i + 1)}, what: what})
 	}
 	return ds
 }
 
-func frames(ds []decision) (ns []uint64) {
+func frames(ds []Decision) (ns []uint64) {
 	for _, d := range ds {
 		ns = append(ns, d.frame)
 	}
@@ -37,7 +37,7 @@ func TestMinimize(t *testing.T) {
 			}
 			slices.Sort(want)
 			runs := 0
-			least, done := minimize(makeDecisions(size), func(ds []decision) ([]decision, bool) {
+			least, done := minimize(makeDecisions(size), func(ds []Decision) ([]Decision, bool) {
 				runs++
 				for _, n := range want {
 					if !slices.Contains(frames(ds), n) {
@@ -58,7 +58,7 @@ func TestMinimize(t *testing.T) {
 
 // If any three decisions cause a failure, three are left. It does not matter which.
 func TestMinimizeAny(t *testing.T) {
-	least, done := minimize(makeDecisions(99), func(ds []decision) ([]decision, bool) { return ds, len(ds) >= 3 }, unlimited)
+	least, done := minimize(makeDecisions(99), func(ds []Decision) ([]Decision, bool) { return ds, len(ds) >= 3 }, unlimited)
 	if len(least) != 3 || !done {
 		t.Errorf("%d decisions are left, %v", len(least), done)
 	}
@@ -69,11 +69,11 @@ func TestMinimizeAny(t *testing.T) {
 func TestMinimizeBesideJitter(t *testing.T) {
 	testenv.Slow(t, "searches over many seeds")
 	all, runs := makeDecisions(40_000), 0
-	jitter := countOf(all, isJitter)
-	least, done := minimize(all, func(ds []decision) ([]decision, bool) {
+	jitter := countOf(all, Decision.IsJitter)
+	least, done := minimize(all, func(ds []Decision) ([]Decision, bool) {
 		runs++
 		ns := frames(ds)
-		return ds, countOf(ds, isJitter) == jitter && slices.Contains(ns, 4) && slices.Contains(ns, 39_995)
+		return ds, countOf(ds, Decision.IsJitter) == jitter && slices.Contains(ns, 4) && slices.Contains(ns, 39_995)
 	}, func() bool { return runs < 100 })
 	if len(least) != jitter+2 || done {
 		t.Errorf("%d decisions are left, %v; want %d", len(least), done, jitter+2)
@@ -83,9 +83,9 @@ func TestMinimizeBesideJitter(t *testing.T) {
 // Decisions that matched no frame are removed at once.
 func TestMinimizeDropsUnmatched(t *testing.T) {
 	runs := 0
-	least, done := minimize(makeDecisions(1000), func(ds []decision) ([]decision, bool) {
+	least, done := minimize(makeDecisions(1000), func(ds []Decision) ([]Decision, bool) {
 		runs++
-		at := slices.IndexFunc(ds, func(d decision) bool { return d.frame == 777 })
+		at := slices.IndexFunc(ds, func(d Decision) bool { return d.frame == 777 })
 		if at < 0 {
 			return nil, false
 		}
@@ -101,7 +101,7 @@ func TestMinimizeBudget(t *testing.T) {
 	whole := 0
 	for budget := range 60 {
 		runs := 0
-		least, done := minimize(makeDecisions(64), func(ds []decision) ([]decision, bool) {
+		least, done := minimize(makeDecisions(64), func(ds []Decision) ([]Decision, bool) {
 			runs++
 			ns := frames(ds)
 			return ds, slices.Contains(ns, 4) && slices.Contains(ns, 60)

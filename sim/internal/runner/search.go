@@ -1,4 +1,4 @@
-package sim
+package runner
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 )
 
 // A search runs a test with one seed after the other, until a seed fails or the time is over: this
-// is -sim.for. There is a child process for each processor, which runs a range of seeds.
+// is -sim.for. There is a child process for each CPU, which runs a range of seeds.
 type search struct {
 	t        *testing.T
 	begin    time.Time
@@ -56,13 +56,13 @@ const (
 	reportReserve = 2 * time.Second         // reserved after them, for the report
 )
 
-// progressTime is how often a search reports its progress.
-var progressTime = 10 * time.Second
-
-// searchSeeds searches for a seed with which the test fails. If there is one, it fails the test
-// with the report of that seed.
-func searchSeeds(t *testing.T) {
+// Search implements -sim.for, and reports whether that flag was given. It runs the test in child processes,
+// and prints its progress at each interval. If a seed fails, Search ends the test with that seed's report.
+func Search(t *testing.T, interval time.Duration) bool {
 	t.Helper()
+	if flags.search == 0 {
+		return false
+	}
 	if err := checkSearch(); err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func searchSeeds(t *testing.T) {
 		defer cancel()
 	}
 	fmt.Fprintf(os.Stderr, "sim: %s: seeds from %d on, for %v\n", t.Name(), s.first, max(0, time.Until(s.end)).Round(time.Second))
-	s.run(ctx)
+	s.run(ctx, interval)
 	switch {
 	case s.failed != nil:
 		t.Fatal(s.report() + s.page())
@@ -95,6 +95,7 @@ func searchSeeds(t *testing.T) {
 	all := seedRange{first: s.first, n: int(s.assigned)}
 	fmt.Fprintf(os.Stderr, "sim: %s: %s, %v%s%s\n", t.Name(), s.speed(), all, s.unfinished(), limited)
 	s.cases.check(t, s.passed)
+	return true
 }
 
 // checkSearch returns an error if a flag contradicts -sim.for.
@@ -114,10 +115,10 @@ func checkSearch() error {
 }
 
 // run runs children until one fails or the time is over.
-func (s *search) run(ctx context.Context) {
+func (s *search) run(ctx context.Context, interval time.Duration) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	ticks := time.NewTicker(progressTime)
+	ticks := time.NewTicker(interval)
 	defer ticks.Stop()
 	done := make(chan seedRange)
 	for running := 0; ; {
@@ -155,7 +156,7 @@ func (s *search) next() seedRange {
 }
 
 // limit returns how long a child may take. A test that takes much longer than others never ends,
-// which is a failure with a report: see startWatchdog.
+// which is a failure with a report: see sim's watchdog.
 func (s *search) limit() time.Duration {
 	if s.longest == 0 {
 		return firstLimit
@@ -237,7 +238,7 @@ func (s *search) report() string {
 	}
 	name := filepath.Join(flags.dir, reportName(s.t, seed)+listSuffix)
 	alone := tryAlone(s.t, seed, "-sim.record="+name)
-	text += fmt.Sprintf("\n%s %s\n", reportBegin, repeatText(s.t, seed, alone, rangeCommand(exactPattern(s.t.Name()), r.first, r.n)))
+	text += fmt.Sprintf("\n%s %s\n", ReportBegin, repeatText(s.t, seed, alone, rangeCommand(exactPattern(s.t.Name()), r.first, r.n)))
 	if alone == failsAlone {
 		text += fmt.Sprintf("its decisions: %s; to find out which of them it takes:\n\t%s", name, command(s.t, "sim.shrink", name))
 	}

@@ -1,4 +1,4 @@
-package sim
+package decision
 
 import "slices"
 
@@ -12,8 +12,8 @@ import "slices"
 // parts alone. Before that, minimize tries to leave out whole kinds: most decisions are jitter, and
 // most failures do not need it. If a failure needs jitter, the other kinds are reduced first. If
 // every frame has its jitter in the list, each part of the list has some, and cannot be left out.
-func minimize(all []decision, fails func([]decision) ([]decision, bool), more func() bool) (least []decision, done bool) {
-	try := func(ds []decision) bool {
+func minimize(all []Decision, fails func([]Decision) ([]Decision, bool), more func() bool) (least []Decision, done bool) {
+	try := func(ds []Decision) bool {
 		if len(ds) == len(all) || !more() {
 			return false
 		}
@@ -31,11 +31,11 @@ func minimize(all []decision, fails func([]decision) ([]decision, bool), more fu
 		return nil, true
 	}
 	for _, what := range []string{whatJitter, whatLate, whatFlip, whatTwice, whatAfter, whatLost} {
-		try(slices.DeleteFunc(slices.Clone(all), func(d decision) bool { return d.what == what }))
+		try(slices.DeleteFunc(slices.Clone(all), func(d Decision) bool { return d.what == what }))
 	}
 	// reduce leaves out smaller and smaller parts of the decisions for which the function of
 	// returns true. It returns false if no more runs are allowed.
-	reduce := func(of func(decision) bool) (done bool) {
+	reduce := func(of func(Decision) bool) (done bool) {
 		n := countOf(all, of)
 		for size := (n + 1) / 2; more(); size = max(1, min(size, n+1)/2) {
 			some := false
@@ -52,16 +52,17 @@ func minimize(all []decision, fails func([]decision) ([]decision, bool), more fu
 		}
 		return false
 	}
-	if slices.ContainsFunc(all, isJitter) {
-		reduce(func(d decision) bool { return !isJitter(d) })
+	if slices.ContainsFunc(all, Decision.IsJitter) {
+		reduce(func(d Decision) bool { return !d.IsJitter() })
 	}
-	done = reduce(func(decision) bool { return true })
+	done = reduce(func(Decision) bool { return true })
 	return all, done
 }
 
-func isJitter(d decision) bool { return d.what == whatJitter }
+// IsJitter reports whether d is a line "jitter", about one frame or about all.
+func (d Decision) IsJitter() bool { return d.what == whatJitter }
 
-func countOf(ds []decision, of func(decision) bool) (n int) {
+func countOf(ds []Decision, of func(Decision) bool) (n int) {
 	for _, d := range ds {
 		if of(d) {
 			n++
@@ -72,9 +73,9 @@ func countOf(ds []decision, of func(decision) bool) (n int) {
 
 // without returns ds without some of the decisions for which the function of returns true: those
 // with the indexes from begin to end-1 among them.
-func without(ds []decision, of func(decision) bool, begin, end int) []decision {
+func without(ds []Decision, of func(Decision) bool, begin, end int) []Decision {
 	n := -1
-	return slices.DeleteFunc(slices.Clone(ds), func(d decision) bool {
+	return slices.DeleteFunc(slices.Clone(ds), func(d Decision) bool {
 		if !of(d) {
 			return false
 		}

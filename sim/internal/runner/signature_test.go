@@ -1,4 +1,4 @@
-package sim
+package runner
 
 import "testing"
 
@@ -11,17 +11,17 @@ func TestSignature(t *testing.T) {
 	for name, c := range map[string]struct{ output, want string }{
 		"the error, and not what was said before and after it": {
 			"=== RUN   TestX\n    x_test.go:9: hello\n    x_test.go:12: 11 of 10 orders after 1m2.5s: \"no \\\"such\\\" key\"\n    replay.go:3: " + hasFailed +
-				"\n    x_test.go:14: something else\n    y.go:1: " + reportBegin + " 4; to repeat\n",
+				"\n    x_test.go:14: something else\n    y.go:1: " + ReportBegin + " 4; to repeat\n",
 			`x_test.go:12: # of # orders after #: "#"`},
 		"without an event loop that has noticed": {
-			"    x_test.go:12: oh\n        more of it\n    bubble.go:110: " + reportBegin + " 4; to repeat\n    x_test.go:14: else\n", "x_test.go:12: oh"},
+			"    x_test.go:12: oh\n        more of it\n    bubble.go:110: " + ReportBegin + " 4; to repeat\n    x_test.go:14: else\n", "x_test.go:12: oh"},
 		"in a subtest":         {"=== RUN   TestX/a\n        x_test.go:12: oh\n", "x_test.go:12: oh"},
 		"a panic":              {panics, "panic: index out of range [#] with length # at shop.go:41"},
 		"a panic after errors": {"    x_test.go:12: oh\n    x.go:1: " + hasFailed + "\n" + panics, "x_test.go:12: oh"},
 		"no stack":             {"fatal error: all goroutines are asleep - deadlock!\n", "fatal error: all goroutines are asleep - deadlock!"},
 		"nothing":              {"ok\n", ""},
 	} {
-		if got := signatureOf(c.output); string(got) != c.want {
+		if got := SignatureOf(c.output); string(got) != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}

@@ -1,0 +1,116 @@
+package runner
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/sim/internal/decision"
+)
+
+// flags are the flags -sim.*, which exist in test binaries only.
+var flags struct {
+	seed   uint64
+	runs   int
+	shard  shard
+	search time.Duration
+	budget int
+
+	dir, replay, record, shrink string
+
+	// report is -sim.report. In a child it is a directory, to which the child writes its failed run as
+	// JSON. The parent makes the page, because it alone has the child's output.
+	report string
+}
+
+// seedValue is the flag that sets flags.seed.
+var seedValue = seedFlag{n: &flags.seed}
+
+func init() {
+	flags.seed, flags.runs, flags.dir, flags.budget = 1, 1, os.TempDir(), 1000
+	if testing.Testing() {
+		flag.Var(&seedValue, "sim.seed", "the seed of simulated worlds: a `number`, or random, which picks one and prints it")
+		flag.IntVar(&flags.runs, "sim.runs", 1, "how many worlds each simulation makes, with seeds from -sim.seed on")
+		flag.Func("sim.shard", "run only part `i/n` of the seeds of -sim.runs or -sim.for, on one of n machines; i counts from 0 or from 1", flags.shard.set)
+		flag.StringVar(&flags.dir, "sim.dir", os.TempDir(), "where captures and decisions of failed simulations go")
+		flag.StringVar(&flags.replay, "sim.replay", "", "a `file` with the decisions of a simulation, which happen again")
+		flag.StringVar(&flags.record, "sim.record", "", "a `file` that gets the decisions of each simulation as they are made, for one that ends its process")
+		flag.StringVar(&flags.shrink, "sim.shrink", "", "a `file` with the decisions of a failed simulation, to find out which of them it takes to fail")
+		flag.IntVar(&flags.budget, "sim.budget", flags.budget, "how many runs -sim.shrink makes at most")
+		flag.StringVar(&flags.report, "sim.report", "", "an HTML `file` that shows the first simulation that fails, or else the last one")
+		flag.Func("sim.for", "run seed after seed for so long, on all processors, until one fails; without -sim.seed the first one is random", func(s string) (err error) {
+			flags.search, err = time.ParseDuration(s)
+			return err
+		})
+	}
+}
+
+// Seed returns the value of -sim.seed.
+func Seed() uint64 { return flags.seed }
+
+// ReplayList returns the list of -sim.replay, or nil without that flag. It ends the test if the file
+// cannot be read, or belongs to another test.
+func ReplayList(t *testing.T) *decision.List {
+	t.Helper()
+	return readFlagFile(t, flags.replay)
+}
+
+// ShrinkList is ReplayList for -sim.shrink.
+func ShrinkList(t *testing.T) *decision.List {
+	t.Helper()
+	return readFlagFile(t, flags.shrink)
+}
+
+func readFlagFile(t *testing.T, file string) *decision.List {
+	t.Helper()
+	if file == "" {
+		return nil
+	}
+	l, err := decision.ReadFile(file)
+	if err != nil {
+		t.Fatalf("sim: decisions: %v", err)
+	}
+	if l.Test != t.Name() {
+		t.Fatalf("sim: the decisions of %s are those of %s: run no other test with them", file, l.Test)
+	}
+	return l
+}
+
+// A seedFlag is the value of -sim.seed: a number, or the word random. For random it picks a number
+// for the process. It prints the number at once, because a goroutine that panics ends the process
+// without a report.
+type seedFlag struct {
+	n     *uint64
+	given bool // by the command line
+}
+
+func (s *seedFlag) String() string {
+	if s.n == nil {
+		return "" // package flag calls String on a zero value, to find out whether the default is one
+	}
+	return strconv.FormatUint(*s.n, 10)
+}
+
+func (s *seedFlag) Set(text string) (err error) {
+	s.given = true
+	if text == "random" {
+		*s.n = randomSeed()
+		fmt.Fprintf(os.Stderr, "sim: the random seed is %d\n", *s.n)
+		return nil
+	}
+	if *s.n, err = strconv.ParseUint(text, 0, 64); err != nil {
+		return errors.New("must be a number from 0 to 2^64-1, or random")
+	}
+	return nil
+}
+
+func (s *seedFlag) Get() any { return *s.n }
+
+// randomSeed returns a seed of 32 bits. That is short enough to be copied, and two searches hardly
+// ever get the same.
+func randomSeed() uint64 { return uint64(rand.Uint32()) }

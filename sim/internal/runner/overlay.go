@@ -1,0 +1,43 @@
+package runner
+
+import (
+	"fmt"
+	"runtime"
+
+	"github.com/ringtail-net/ringtail/stack"
+)
+
+// Overlay has the methods that "ringtail sim test" adds to a type of package runtime. They are
+// described in cmd/ringtail/internal/overlay/added/runtime.go.txt.
+type Overlay interface {
+	RingtailBegin(seed uint64)
+	RingtailEnd()
+	RingtailRelease()
+	RingtailFreeze()
+}
+
+var _, hasOverlay = FindOverlay()
+
+// FindOverlay returns the controls of Go's runtime, and whether they exist. If not, the methods do nothing.
+func FindOverlay() (Overlay, bool) {
+	if o, ok := any(new(runtime.Func)).(Overlay); ok {
+		return o, true
+	}
+	return noOverlay{}, false
+}
+
+type noOverlay struct{}
+
+func (noOverlay) RingtailBegin(uint64) {}
+func (noOverlay) RingtailEnd()         {}
+func (noOverlay) RingtailRelease()     {}
+func (noOverlay) RingtailFreeze()      {}
+
+// Versions returns the versions that an identity depends on beside the seed.
+func Versions() string {
+	goVersion := runtime.Version()
+	if hasOverlay {
+		goVersion += " by ringtail sim test"
+	}
+	return fmt.Sprintf("%s, gVisor %s, %s/%s", goVersion, stack.GVisorVersion(), runtime.GOOS, runtime.GOARCH)
+}

@@ -1,0 +1,134 @@
+package runner
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/ringtail-net/ringtail/sim/internal/page"
+)
+
+// pageHasFailure is true once the page shows a failed run. Later runs do not replace it.
+var pageHasFailure atomic.Bool
+
+// WantsPage reports whether -sim.report was given, and its page does not show a failed run yet.
+func WantsPage() bool { return flags.report != "" && !pageHasFailure.Load() }
+
+// PassedPage writes the page of a run that has passed, unless more seeds follow.
+func (r *Run) PassedPage(t *testing.T, data func() page.Run) {
+	if searchID == "" && !r.followed {
+		// The log of a test that passes is not shown.
+		fmt.Fprintf(os.Stderr, "sim: %s passes with seed %d; %s\n", t.Name(), r.seed, writePage(t, data()))
+	}
+}
+
+// FailedPage writes the page of a failed run, or in a child its data. It returns a line to append to the report.
+func (r *Run) FailedPage(t *testing.T, data page.Run) string {
+	if searchID == "" {
+		return "\n" + writePage(t, data)
+	}
+	pageHasFailure.Store(true)
+	text, err := json.Marshal(data)
+	must(err)
+	_ = os.WriteFile(runFile(flags.report, r.seed), text, 0o666) // childRun reports a missing file
+	return ""
+}
+
+func runFile(dir string, seed uint64) string { return filepath.Join(dir, fmt.Sprintf("%d.json", seed)) }
+
+// Errors returns the errors of a failed run with the identity, for its page. Package testing does not give
+// a test its own log, so a child repeats the run.
+func (r *Run) Errors(t *testing.T, identity string) string {
+	if searchID != "" {
+		return "" // the parent has them
+	}
+	output, err := rerun(t, fmt.Sprintf("-sim.seed=%d", r.seed), "-sim.replay="+flags.replay)
+	switch {
+	case err == nil:
+		return "The error is in the output of go test: the seed passed when it was repeated for this page."
+	case !strings.Contains(output, identity):
+		return testLog(output) + "\n\nThat is the error of a second run of the seed, which differs from the run below."
+	}
+	return testLog(output)
+}
+
+// reportLine matches the beginning of the report, which follows the errors of a run.
+var reportLine = regexp.MustCompile(`(?m)^\s*(?:\S+\.go:\d+: )?` + ReportBegin)
+
+// testLog returns what the test has printed in a child during its last seed.
+func testLog(output string) string {
+	seeds := seedLine.Split(output, -1)
+	output = reportLine.Split(seeds[len(seeds)-1], 2)[0]
+	return strings.TrimSpace(strings.ReplaceAll(testingLine.ReplaceAllString(output, ""), "\n    ", "\n"))
+}
+
+// pageDir returns the value of -sim.report for children.
+func pageDir(t *testing.T) string {
+	if !WantsPage() {
+		return ""
+	}
+	return t.TempDir()
+}
+
+// childRun returns the failed run that a child has saved in dir, with the child's output.
+func childRun(t *testing.T, dir string, seed uint64, output string) page.Run {
+	var r page.Run
+	if data, err := os.ReadFile(runFile(dir, seed)); err != nil || json.Unmarshal(data, &r) != nil {
+		r = page.Run{Test: t.Name(), Seed: seed, Failed: true, Note: "The run left no messages: it ended its process, or did not fail again."}
+	}
+	r.Output = testLog(output)
+	return r
+}
+
+// page writes the page of the seed that has failed, and returns a line for the report.
+func (s *search) page() string {
+	seeds := seedLine.FindAllStringSubmatch(s.failed.output, -1)
+	if s.pageDir == "" || len(seeds) == 0 {
+		return ""
+	}
+	seed, err := strconv.ParseUint(seeds[len(seeds)-1][1], 10, 64)
+	must(err)
+	return "\n" + writePage(s.t, childRun(s.t, s.pageDir, seed, s.failed.output))
+}
+
+// startShrinkPage replays the file of -sim.shrink, before the search may replace it. The returned
+// function replays the shrunk file, writes the page of both runs, and returns a line for the report.
+func startShrinkPage(t *testing.T, seed uint64) (finish func() string) {
+	if !WantsPage() {
+		return func() string { return "" }
+	}
+	replay := func(title, file string) page.Run {
+		dir := pageDir(t)
+		output, _ := rerun(t, "-sim.replay="+file, "-sim.report="+dir) // childRun finds out how it ended
+		r := childRun(t, dir, seed, output)
+		r.Title = title
+		return r
+	}
+	full := replay("The full run", flags.shrink)
+	return func() string { return "\n" + writePage(t, replay("The shrunk run", resultFile()), full) }
+}
+
+// writePage writes the file of -sim.report, and returns a line with its name. It fails the test if
+// it cannot.
+func writePage(t *testing.T, runs ...page.Run) string {
+	pageHasFailure.Store(runs[0].Failed)
+	var b bytes.Buffer
+	must(page.Write(&b, runs...))
+	name, err := filepath.Abs(flags.report)
+	if err == nil {
+		_ = os.MkdirAll(filepath.Dir(name), 0o777) // if it fails, WriteFile reports an error
+		err = os.WriteFile(name, b.Bytes(), 0o666)
+	}
+	if err != nil {
+		t.Fail()
+		return fmt.Sprintf("its page (-sim.report) could not be written: %v", err)
+	}
+	return "its page: " + name
+}

@@ -1,0 +1,137 @@
+// Package runner implements the flags -sim.* for package sim. It chooses the seeds of a test, searches and
+// shrinks in child processes, and writes the files and commands that repeat a failure. It never sees a world:
+// the caller simulates each [Run]. Flags and environment belong to the process, so they are package variables.
+//
+//	if !runner.Search(t, 10*time.Second) {
+//		runner.EachSeed(t, func(r *runner.Run) { simulate(t, r.Seed(), r.Decisions()) })
+//	}
+package runner
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"testing"
+
+	"github.com/ringtail-net/ringtail/sim/internal/decision"
+)
+
+// A Run is one run of a program with one seed. Any goroutine may call Seed and Sometimes. The other
+// methods must not run concurrently with each other or with the world's event loop.
+type Run struct {
+	seed            uint64
+	decisions       *decision.Log
+	alone           aloneResult // whether the seed repeats a failure of this run
+	passed          int         // how many seeds of the test have passed before this one
+	followed        bool        // more seeds of the test follow if this one passes
+	failureReported bool        // the test's log has the line hasFailed
+	cases           sync.Map    // the names of Sometimes, and whether each was reached
+}
+
+// NewRun returns a run that is not part of a range of seeds.
+func NewRun(seed uint64) *Run { return &Run{seed: seed, decisions: decision.NewLog(seed, detail())} }
+
+// Seed returns the run's seed.
+func (r *Run) Seed() uint64 { return r.seed }
+
+// Decisions returns the log for the faults of the run's frames.
+func (r *Run) Decisions() *decision.Log { return r.decisions }
+
+// Passed returns how many seeds of the test have passed before this run.
+func (r *Run) Passed() int { return r.passed }
+
+// EachSeed calls simulate for the seeds of -sim.seed, -sim.runs and -sim.shard, until the test has failed.
+func EachSeed(t *testing.T, simulate func(*Run)) {
+	t.Helper()
+	own, err := ownSeeds()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cases := caseCounts{}
+	for i, seed := range own.inTime(t) {
+		if Orphaned() {
+			t.Fatal("sim: the process that searches has ended")
+		}
+		if (flags.runs > 1 || inSearch) && testing.Verbose() {
+			t.Logf("sim: seed %d", seed) // printed at once, because a goroutine that panics ends the process
+		}
+		r := NewRun(seed)
+		r.followed = i < own.n-1
+		if i > 0 {
+			r.alone, r.passed = untried, i
+		}
+		simulate(r)
+		if t.Failed() {
+			return
+		}
+		cases.addRun(r)
+	}
+	cases.endRuns(t, own.n)
+}
+
+// NoteFailure marks the test's first error in the log, in a child of [Shrink]. Call it whenever all goroutines wait.
+func (r *Run) NoteFailure(t *testing.T) {
+	if reportsFailure && !r.failureReported && t.Failed() {
+		r.failureReported = true
+		t.Log(hasFailed)
+	}
+}
+
+// Record writes the decisions to the file of -sim.record as they are made, until stop is called. So the file
+// exists even if the process ends without a report. With -sim.replay only the replaying run writes the file.
+func (r *Run) Record(t *testing.T) (stop func()) {
+	t.Helper()
+	if flags.record == "" || flags.replay != "" && !r.decisions.IsReplay() {
+		return func() {}
+	}
+	var stopStream func()
+	f, err := os.Create(flags.record)
+	if err == nil {
+		stopStream, err = r.decisions.Stream(f, t.Name(), Versions())
+	}
+	if err != nil {
+		t.Fatalf("sim: -sim.record: %v", err)
+	}
+	return func() {
+		stopStream()
+		must(f.Close())
+	}
+}
+
+// ReportStale logs the replayed decisions that matched no frame. A test of sim.Replay fails if all are stale, because it
+// tests nothing then. With -sim.replay the text also goes to standard error if the test passes
+// without -v.
+func (r *Run) ReportStale(t *testing.T) {
+	t.Helper()
+	all, stale, first := r.decisions.Stale()
+	if stale == 0 || reportsFailure { // frames are identified by fingerprint while a list is shrunk
+		return
+	}
+	if stale == all && flags.replay == "" && !t.Failed() {
+		t.Error(r.StaleError())
+		return
+	}
+	words := fmt.Sprintf("sim: decisions that no longer match their frames: %d of %d; the first:\n%s", stale, all, first)
+	t.Log(words)
+	if flags.replay != "" && !t.Failed() && !testing.Verbose() {
+		fmt.Fprintln(os.Stderr, words) // the log of a test that passes is not shown
+	}
+}
+
+// StaleError returns an error if the run has replayed decisions about single frames, and none matched its frame.
+func (r *Run) StaleError() error {
+	all, stale, first := r.decisions.Stale()
+	if stale == 0 || stale < all {
+		return nil
+	}
+	return errors.New(fmt.Sprintf("sim: the list no longer matches: it has %s, and none meets the frame that it was made for. The first:\n%s\n", plural(all, "decision"), first) +
+		"Make the list anew from a run that fails. If the numbers are right all the same, remove what is behind # in its lines.")
+}
+
+// must panics at an error that only a bug in this package can cause.
+func must(err error) {
+	if err != nil {
+		panic(err)
+	}
+}

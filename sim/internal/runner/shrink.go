@@ -1,0 +1,192 @@
+package runner
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/sim/internal/decision"
+)
+
+// A shrinker searches for the decisions that a failure needs. Each run is a process of its own,
+// because some failures end their process.
+type shrinker struct {
+	t        *testing.T
+	list     *decision.List
+	dir      string // for the files of the runs
+	want     Signature
+	runs     int
+	begin    time.Time
+	firstRun time.Duration // how long the first run took
+	longest  time.Duration
+	shortest []decision.Decision // the shortest list with which the test failed so far
+}
+
+// Shrink implements -sim.shrink, whose list is l. It searches for a minimal list of decisions with which the
+// test fails, and reports that list by t.Fatal. So Shrink does not return.
+func Shrink(t *testing.T, l *decision.List) {
+	t.Helper()
+	s := &shrinker{t: t, list: l, dir: t.TempDir(), begin: time.Now()}
+	matched, got, output := s.run(decision.WithoutFingerprints(l.Decisions), failureVariable)
+	if s.want = got; got == "" {
+		t.Fatalf("sim: with the decisions of %s the test does not fail:\n%s", flags.shrink, output)
+	}
+	finishPage := startShrinkPage(t, l.Seed)
+	shrunk := decision.Shrink(matched, s)
+	if shrunk.Unreliable {
+		t.Errorf("sim: found by their numbers, the following do not bring it about; that should not be")
+	}
+	t.Fatal(s.result(shrunk) + finishPage())
+}
+
+// AllFrames implements [decision.Program].
+func (s *shrinker) AllFrames(ds []decision.Decision) []decision.Decision {
+	each, got, _ := s.run(ds, jitterVariable)
+	if got != s.want {
+		return nil
+	}
+	return each
+}
+
+// Fails implements [decision.Program]. It also saves the shortest list so far.
+func (s *shrinker) Fails(ds []decision.Decision) (matched []decision.Decision, same bool) {
+	matched, got, _ := s.run(ds, failureVariable)
+	if got != s.want {
+		return nil, false
+	}
+	fmt.Fprintf(os.Stderr, "sim: run %d, %v: the test still fails with %s\n", s.runs, time.Since(s.begin).Round(time.Millisecond), plural(len(matched), "decision"))
+	if s.shortest == nil || len(matched) <= len(s.shortest) {
+		s.shortest = matched
+		_ = s.write(resultFile(), decision.WithoutFingerprints(matched)) // result reports an error
+	}
+	return matched, true
+}
+
+// plural returns a number with a noun whose plural ends in s, such as "1 run" or "2 runs".
+func plural(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// resultFile returns the name of the file with the shortest list. It exists from the first success
+// on. An interrupted search can be continued with that file.
+func resultFile() string {
+	if strings.HasSuffix(flags.shrink, shrunkSuffix) {
+		return flags.shrink
+	}
+	return strings.TrimSuffix(flags.shrink, listSuffix) + shrunkSuffix
+}
+
+// More implements [decision.Program].
+func (s *shrinker) More() bool {
+	const reserve = 2 * time.Second
+	end, limited := s.t.Deadline()
+	return s.runs < flags.budget && (!limited || time.Until(end) > s.longest+reserve)
+}
+
+// result writes the shortest list to its file, and returns the text for the test's log.
+func (s *shrinker) result(shrunk decision.Shrunk) string {
+	of, least, done := len(s.list.Decisions), shrunk.Decisions, shrunk.Done
+	var b strings.Builder
+	runs := fmt.Sprintf("%s, %v", plural(s.runs, "run"), time.Since(s.begin).Round(time.Millisecond))
+	enough := fmt.Sprintf("%d of %d decisions are enough", len(least), of)
+	if len(least) == 1 {
+		enough = fmt.Sprintf("one of %s is enough", plural(of, "decision"))
+	}
+	switch {
+	case len(least) == 1 && done:
+		fmt.Fprintf(&b, "sim: %s (%s)\n", enough, runs)
+	case len(least) == 0:
+		fmt.Fprintf(&b, "sim: it fails if nothing is done to any frame (%s): decisions have no part in this\n", runs)
+	case !done:
+		fmt.Fprintf(&b, "sim: %s; there was no more time or budget to look for fewer (%s); to go on:\n\t%s\n",
+			enough, runs, command(s.t, "sim.shrink", resultFile()))
+	default:
+		fmt.Fprintf(&b, "sim: %s, and none of them can be left out (%s)\n", enough, runs)
+	}
+	shown := slices.Concat( // jitter last, because there may be very much of it
+		slices.DeleteFunc(slices.Clone(least), decision.Decision.IsJitter),
+		slices.DeleteFunc(slices.Clone(least), func(d decision.Decision) bool { return !d.IsJitter() }))
+	for _, d := range shown[:min(len(least), 20)] {
+		fmt.Fprintf(&b, "\t%v\n", d)
+	}
+	if n := len(least) - 20; n > 0 {
+		fmt.Fprintf(&b, "\tand %d more\n", n)
+	}
+	if shrunk.Delayed != "" {
+		fmt.Fprintf(&b, "jitter, which also delays the frames behind it, replaces losses that only cost time: %s\n", shrunk.Delayed)
+	}
+	fmt.Fprintf(&b, "the failure: %s\n", s.want)
+	name := resultFile()
+	if err := s.write(name, least); err != nil {
+		fmt.Fprintf(&b, "they could not be written: %v", err)
+		return b.String()
+	}
+	fmt.Fprintf(&b, "they are in %s; to see them happen, in the directory of the test:\n\t%s\n", name, command(s.t, "sim.replay", name))
+	b.WriteString("to keep them, put that file into testdata/sim, and repeat it with sim.Replay")
+	return b.String()
+}
+
+// write writes a list of the test with other decisions to a file.
+func (s *shrinker) write(name string, ds []decision.Decision) error {
+	l := *s.list
+	l.Decisions = ds
+	return l.WriteFile(name, Versions())
+}
+
+// matchedFile is the file with the decisions of a run that matched a frame.
+const matchedFile = "met" + listSuffix
+
+// run runs the test with some decisions, in a child with the environment variable. It returns the decisions
+// that matched a frame, and the signature of the failure, if there is one.
+func (s *shrinker) run(ds []decision.Decision, variable string) (left []decision.Decision, got Signature, output string) {
+	s.runs++
+	name := filepath.Join(s.dir, "candidate"+listSuffix)
+	out := filepath.Join(s.dir, "out")
+	if err := errors.Join(os.RemoveAll(out), os.Mkdir(out, 0o777), s.write(name, ds)); err != nil {
+		s.t.Fatal(err)
+	}
+	begin := time.Now()
+	c, err := testCommand(s.t.Context(), s.t, variable, s.limit(),
+		"-sim.replay="+name, "-sim.dir="+out, "-sim.record="+filepath.Join(out, matchedFile))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	p, err := c.CombinedOutput()
+	s.longest = max(s.longest, time.Since(begin))
+	if s.firstRun == 0 {
+		s.firstRun = s.longest
+	}
+	output = string(p)
+	var exit *exec.ExitError
+	switch {
+	case err == nil:
+		return nil, "", output
+	case !errors.As(err, &exit):
+		s.t.Fatalf("sim: run %d: %v", s.runs, err)
+	}
+	if l, err := decision.ReadFile(filepath.Join(out, matchedFile)); err == nil {
+		ds, s.list.TCP = l.Decisions, l.TCP // the test may have chosen another TCP than the list
+	}
+	if got = SignatureOf(output); got == "" {
+		got = Signature(exit.String())
+	}
+	return ds, got, output
+}
+
+// limit returns how long a run may take. A run that takes much longer than the first one is stuck,
+// which is another failure.
+func (s *shrinker) limit() time.Duration {
+	if s.firstRun == 0 {
+		return 5 * time.Minute
+	}
+	return 10 * (time.Second + s.firstRun)
+}
