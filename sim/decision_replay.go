@@ -39,7 +39,7 @@ func Replay(t *testing.T, file string, f func(w *World)) {
 // applyList makes a world apply the decisions of a list, and no others.
 func (w *World) applyList(l *decision.List) {
 	w.decisions.Replay(l)
-	w.minDelay = 0 // a decision may have any delay
+	w.loop.minDelay = 0 // a decision may have any delay
 }
 
 // WriteDecisions writes the decisions about frames so far, in the format that [World.Replay] and
@@ -52,7 +52,7 @@ func (w *World) WriteDecisions(to io.Writer) error {
 	if w.T != nil {
 		test = w.T.Name()
 	}
-	w.do(func() { l, err = w.decisions.List(test) })
+	w.loop.do(func() { l, err = w.decisions.List(test) })
 	if err != nil {
 		return err
 	}
@@ -69,11 +69,11 @@ func (w *World) Replay(from io.Reader) error {
 	if err != nil {
 		return fmt.Errorf("sim: decisions: %w", err)
 	}
-	w.do(func() {
+	w.loop.do(func() {
 		switch {
 		case l.Seed != w.seed:
 			err = fmt.Errorf("sim: the decisions are those of seed %d, and this is a world of seed %d", l.Seed, w.seed)
-		case len(w.hosts) > 0:
+		case len(w.topology.hosts) > 0:
 			err = errors.New("sim: Replay must come before the first host")
 		default:
 			w.applyList(l)
@@ -86,7 +86,7 @@ func (w *World) Replay(from io.Reader) error {
 // that is replayed.
 func (l *linkDirection) decide(f frame, partitioned bool) (fate wrap.Fate, lost string) {
 	w := l.cable.w
-	now := w.at(w.now)
+	now := w.loop.at(w.loop.now)
 	listed := l.decisions.Next(f.data)
 	switch {
 	case w.decisions.IsReplay():
@@ -100,7 +100,7 @@ func (l *linkDirection) decide(f frame, partitioned bool) (fate wrap.Fate, lost 
 			lost = fate.Lost.String()
 		}
 	}
-	l.decisions.Record(f.data, decision.Faults{Lost: lost, Decision: fate.Decision}, w.now)
+	l.decisions.Record(f.data, decision.Faults{Lost: lost, Decision: fate.Decision}, w.loop.now)
 	return fate, lost
 }
 

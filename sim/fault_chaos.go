@@ -63,7 +63,7 @@ const (
 func (w *World) Chaos(c Chaos) (stop func()) {
 	r := &chaos{Chaos: c, w: w}
 	var err error
-	w.do(func() {
+	w.loop.do(func() {
 		if err = r.prepare(); err == nil {
 			r.scheduleNext()
 		}
@@ -81,7 +81,7 @@ type chaos struct {
 	jobs  sync.WaitGroup // goroutines that break or repair something now
 
 	// Used by the event loop only.
-	next    *event
+	next    timer
 	faults  []*fault // to be repaired, in the order of their beginnings
 	down    int
 	stopped bool
@@ -90,7 +90,7 @@ type chaos struct {
 // A fault is one that has begun.
 type fault struct {
 	repair func()
-	end    *event
+	end    timer
 }
 
 // hasProgram reports whether a restart of the host also starts its program.
@@ -101,8 +101,8 @@ func (c *chaos) prepare() error {
 	without := func(h *Host) bool { return !hasProgram(h) }
 	hosts := slices.Clone(c.Hosts)
 	if c.Hosts == nil {
-		if hosts = slices.DeleteFunc(slices.Clone(c.w.hosts), without); len(hosts) == 0 {
-			hosts = slices.Clone(c.w.hosts)
+		if hosts = slices.DeleteFunc(slices.Clone(c.w.topology.hosts), without); len(hosts) == 0 {
+			hosts = slices.Clone(c.w.topology.hosts)
 		}
 	}
 	slices.SortFunc(hosts, func(a, b *Host) int { return cmp.Compare(a.number, b.number) })
@@ -147,19 +147,9 @@ func (c *chaos) check() error {
 // randomDelay returns a random time in nanoseconds, d on average.
 func (c *chaos) randomDelay(d time.Duration) int64 { return 1 + c.rnd.Int64N(2*int64(d)) }
 
-func (c *chaos) schedule(when int64, f func()) *event {
-	c.w.mu.Lock()
-	defer c.w.mu.Unlock()
-	return c.w.events.add(when, classAction, 0, f)
+func (c *chaos) scheduleNext() {
+	c.next = c.w.loop.addEvent(c.w.loop.now+c.randomDelay(c.Every), classAction, 0, c.inject)
 }
-
-func (c *chaos) cancel(e *event) {
-	c.w.mu.Lock()
-	defer c.w.mu.Unlock()
-	c.w.events.remove(e)
-}
-
-func (c *chaos) scheduleNext() { c.next = c.schedule(c.w.now+c.randomDelay(c.Every), c.inject) }
 
 // run calls a function that breaks or repairs something, outside of the event loop, as a call of the
 // program would be.
@@ -173,7 +163,7 @@ func (c *chaos) run(f func()) {
 
 // inject starts a fault. It draws the same numbers whatever the state of the hosts.
 func (c *chaos) inject() {
-	if c.w.ended {
+	if c.w.test.ended {
 		return
 	}
 	kind := c.kinds[c.rnd.IntN(len(c.kinds))]
@@ -181,11 +171,11 @@ func (c *chaos) inject() {
 	c.rnd.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
 	some := 1 + c.rnd.IntN(max(1, len(hosts)-1))
 	faults := randomFaults(c.rnd)
-	end := c.w.now + c.randomDelay(c.Lasts)
+	end := c.w.loop.now + c.randomDelay(c.Lasts)
 	c.scheduleNext()
 	c.run(func() {
 		if repair := c.start(kind, hosts, some, faults); repair != nil {
-			c.w.do(func() { c.scheduleRepair(repair, end) })
+			c.w.loop.do(func() { c.scheduleRepair(repair, end) })
 		}
 	})
 }
@@ -213,7 +203,7 @@ func (c *chaos) start(kind ChaosKinds, hosts []*Host, some int, faults wrap.Faul
 // it, unless the program has done that.
 func (c *chaos) crash(h *Host) (restart func()) {
 	boots := uint64(0)
-	c.w.do(func() {
+	c.w.loop.do(func() {
 		if h.stack != nil && c.down < c.Down {
 			c.down++
 			boots = h.boots
@@ -225,7 +215,7 @@ func (c *chaos) crash(h *Host) (restart func()) {
 	h.Crash()
 	return func() {
 		still := false
-		c.w.do(func() {
+		c.w.loop.do(func() {
 			c.down--
 			still = h.stack == nil && h.boots == boots
 		})
@@ -237,8 +227,8 @@ func (c *chaos) crash(h *Host) (restart func()) {
 
 func (c *chaos) scheduleRepair(repair func(), end int64) {
 	f := &fault{repair: repair}
-	f.end = c.schedule(end, func() {
-		if !c.stopped && !c.w.ended {
+	f.end = c.w.loop.addEvent(end, classAction, 0, func() {
+		if !c.stopped && !c.w.test.ended {
 			c.faults = slices.DeleteFunc(c.faults, func(o *fault) bool { return o == f })
 			c.run(repair)
 		}
@@ -249,18 +239,18 @@ func (c *chaos) scheduleRepair(repair func(), end int64) {
 // stop ends the chaos. It makes the repairs one after the other, so that their order is always the
 // same.
 func (c *chaos) stop() {
-	c.w.do(func() {
+	c.w.loop.do(func() {
 		c.stopped = true
-		c.cancel(c.next)
+		c.next.Stop()
 	})
 	c.jobs.Wait()
 	var faults []*fault
-	c.w.do(func() {
+	c.w.loop.do(func() {
 		faults, c.faults = c.faults, nil
 		for _, f := range faults {
-			c.cancel(f.end)
+			f.end.Stop()
 		}
-		if c.w.ended || c.w.stuck {
+		if c.w.test.ended || c.w.loop.stuck {
 			faults = nil // hosts stay down
 		}
 	})

@@ -15,7 +15,7 @@ import (
 const allChaos = chaosEnd - 1
 
 func actionsOf(w *World) (lines []string) {
-	w.do(func() { lines = w.actions.lines() })
+	w.loop.do(func() { lines = w.actions.lines() })
 	return lines
 }
 
@@ -73,8 +73,8 @@ func TestChaosRepeats(t *testing.T) {
 			w.T.Errorf("afterwards these reach each other: %s", got)
 		}
 		left := 0
-		w.do(func() {
-			left = len(w.partitions) + len(w.holds) + len(w.held)
+		w.loop.do(func() {
+			left = len(w.barriers.partitions) + len(w.barriers.holds) + len(w.barriers.held)
 			for _, h := range hosts {
 				left += len(h.ports[0].cable.up.added) + len(h.ports[0].cable.down.added)
 			}
@@ -124,8 +124,8 @@ func TestChaosDown(t *testing.T) {
 			for range 300 {
 				time.Sleep(time.Second)
 				down := 0
-				w.do(func() {
-					for _, h := range w.hosts {
+				w.loop.do(func() {
+					for _, h := range w.topology.hosts {
 						if h.stack == nil {
 							down++
 						}
@@ -191,7 +191,7 @@ func init() {
 	misuse["counts under chaos"] = func(t *testing.T) {
 		Test(t, func(w *World) {
 			w.At(time.Nanosecond, func() { // when tally has made its hosts
-				w.hosts[1].Cable(0).Set(Link{})
+				w.topology.hosts[1].Cable(0).Set(Link{})
 				w.Chaos(Chaos{Every: time.Second, Kinds: ChaosPartition | ChaosBlock})
 			})
 			tally(w)
@@ -264,7 +264,7 @@ func TestChaosStepped(t *testing.T) {
 	if w.actions.All < 500*minutes/60 {
 		t.Errorf("there were %d actions in %d minutes", w.actions.All, minutes)
 	}
-	for _, h := range w.hosts {
+	for _, h := range w.topology.hosts {
 		if h.stack == nil {
 			t.Errorf("%s is down", h.name)
 		}

@@ -19,11 +19,11 @@ import (
 func (w *World) Hold(from, to *Host) (release func()) {
 	h := &hold{from, to}
 	words := from.name + " > " + to.name
-	w.doAs("hold "+words, func() {
+	w.loop.doAs("hold "+words, func() {
 		w.recordAction("hold %s", words)
-		w.holds = append(w.holds, h)
+		w.barriers.holds = append(w.barriers.holds, h)
 	})
-	return func() { w.doAs("release "+words, func() { w.release(h) }) }
+	return func() { w.loop.doAs("release "+words, func() { w.release(h) }) }
 }
 
 // A hold delays the packets from one host to another.
@@ -36,16 +36,16 @@ type heldFrame struct {
 }
 
 func (w *World) release(h *hold) {
-	if i := slices.Index(w.holds, h); i >= 0 {
+	if i := slices.Index(w.barriers.holds, h); i >= 0 {
 		w.recordAction("release %s > %s", h.from.name, h.to.name)
-		w.holds = slices.Delete(w.holds, i, i+1)
-		w.deliverHeld()
+		w.barriers.holds = slices.Delete(w.barriers.holds, i, i+1)
+		w.barriers.deliverHeld()
 	}
 }
 
 // isHeld reports whether a frame has to wait at the port of a host.
-func (w *World) isHeld(f frame, p *port) bool {
-	for _, h := range w.holds {
+func (b *barriers) isHeld(f frame, p *port) bool {
+	for _, h := range b.holds {
 		if h.from == f.from && h.to == p.host {
 			return !isAddressResolution(f.data)
 		}
@@ -53,19 +53,14 @@ func (w *World) isHeld(f frame, p *port) bool {
 	return false
 }
 
-func (w *World) hold(f frame, p *port) {
-	w.trace.forwarded(p, f, "held")
-	w.held = append(w.held, heldFrame{f, p})
-}
-
 // deliverHeld delivers the frames that no hold applies to any more, and drops those whose host is
 // down.
-func (w *World) deliverHeld() {
-	held := w.held
-	w.held = nil
+func (b *barriers) deliverHeld() {
+	held := b.held
+	b.held = nil
 	for _, f := range held {
-		if f.port.far != nil && w.isHeld(f.frame, f.port) {
-			w.held = append(w.held, f)
+		if f.port.far != nil && b.isHeld(f.frame, f.port) {
+			b.held = append(b.held, f)
 			continue
 		}
 		f.port.receive(f.frame)

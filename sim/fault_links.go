@@ -12,7 +12,7 @@ import (
 // sets a link meanwhile, the faults are added to that one, and it stays after restore.
 func (w *World) degradeLinks(hosts []*Host, by wrap.Faults) (restore func()) {
 	change := func(verb string, change func(*linkDirection)) {
-		w.doAs(verb+" links of "+names(hosts), func() {
+		w.loop.doAs(verb+" links of "+names(hosts), func() {
 			w.recordAction("%s links of %s by %v", verb, names(hosts), by)
 			for _, h := range hosts {
 				for _, p := range h.ports {

@@ -47,12 +47,19 @@ func (w *World) Block(from, to *Host) (heal func()) {
 
 // Heal ends all partitions and blocks.
 func (w *World) Heal() {
-	w.doAs("heal all", func() {
-		if len(w.partitions) > 0 {
+	w.loop.doAs("heal all", func() {
+		if len(w.barriers.partitions) > 0 {
 			w.recordAction("heal all")
 		}
-		w.partitions = nil
+		w.barriers.partitions = nil
 	})
+}
+
+// barriers are the faults between pairs of hosts, whatever cables join the hosts.
+type barriers struct {
+	partitions []*partition
+	holds      []*hold
+	held       []heldFrame // in the order of their arrival
 }
 
 // A partition defines which hosts cannot reach which.
@@ -64,27 +71,27 @@ type partition struct {
 // addPartition adds a partition. The report of a failed test shows it as verb and words.
 func (w *World) addPartition(verb, words string, separates func(from, to *Host) bool) (heal func()) {
 	p := &partition{separates, words}
-	w.doAs(verb+" "+words, func() {
+	w.loop.doAs(verb+" "+words, func() {
 		w.recordAction("%s %s", verb, words)
-		w.partitions = append(w.partitions, p)
+		w.barriers.partitions = append(w.barriers.partitions, p)
 	})
-	return func() { w.doAs("heal "+words, func() { w.heal(p) }) }
+	return func() { w.loop.doAs("heal "+words, func() { w.heal(p) }) }
 }
 
 func (w *World) heal(p *partition) {
-	if i := slices.Index(w.partitions, p); i >= 0 {
+	if i := slices.Index(w.barriers.partitions, p); i >= 0 {
 		w.recordAction("heal %s", p.words)
-		w.partitions = slices.Delete(w.partitions, i, i+1)
+		w.barriers.partitions = slices.Delete(w.barriers.partitions, i, i+1)
 	}
 }
 
 // isCut reports whether a partition separates two hosts. from is nil for frames of the router
 // itself.
-func (w *World) isCut(from, to *Host) bool {
+func (b *barriers) isCut(from, to *Host) bool {
 	if from == nil {
 		return false
 	}
-	for _, p := range w.partitions {
+	for _, p := range b.partitions {
 		if p.separates(from, to) {
 			return true
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
 	"github.com/ringtail-net/ringtail/sim/internal/volume"
 	"github.com/ringtail-net/ringtail/stack"
 )
@@ -95,28 +96,24 @@ func (w *World) Host(name string) *Host { return w.NewHost(name, HostConfig{}) }
 // NewHost makes a host. It panics if the configuration is invalid, because a test cannot go on
 // without its host.
 func (w *World) NewHost(name string, cfg HostConfig) *Host {
-	var h *Host
-	var err error
-	w.do(func() { h, err = w.newHost(name, cfg) })
-	must(err)
-	return h
+	return create(&w.loop, func() (*Host, error) { return w.newHost(name, cfg) })
 }
 
 func (w *World) newHost(name string, cfg HostConfig) (*Host, error) {
-	if err := w.checkName("host", name); err != nil {
+	if err := w.topology.checkName("host", name); err != nil {
 		return nil, err
 	}
 	if cfg.Drift < minDrift || cfg.Drift > maxDrift {
 		return nil, fmt.Errorf("sim: host %q with a drift of %d: must be from %d to %d, of half and twice the speed", name, cfg.Drift, minDrift, maxDrift)
 	}
-	if cfg.Program != nil && w.isStepped() {
+	if cfg.Program != nil && w.loop.isStepped() {
 		return nil, fmt.Errorf("sim: host %q has a Program, which takes goroutines: make its world by Test, not by New", name)
 	}
 	if len(cfg.Ports) == 0 {
 		cfg.Ports = []Port{{}}
 	}
-	h := &Host{w: w, name: name, number: len(w.hosts) + 1, cfg: cfg}
-	h.clockEvent = &event{class: classClock, host: h.number, run: func() { w.schedule(h) }, index: -1}
+	h := &Host{w: w, name: name, number: len(w.topology.hosts) + 1, cfg: cfg}
+	h.clockEvent = &event{class: classClock, host: h.number, run: func() { w.loop.schedule(h) }, index: -1}
 	h.storage = &storage{host: h, files: volume.New(h.Now())}
 	for i, p := range cfg.Ports {
 		if err := h.addPort(i, p); err != nil {
@@ -126,9 +123,9 @@ func (w *World) newHost(name string, cfg HostConfig) (*Host, error) {
 	if err := h.boot(); err != nil {
 		return nil, err
 	}
-	w.hosts = append(w.hosts, h)
+	w.topology.hosts = append(w.topology.hosts, h)
 	for _, p := range h.ports {
-		w.addNames(name, p.addrs)
+		w.topology.addNames(name, p.addrs)
 	}
 	return h, nil
 }
@@ -142,12 +139,12 @@ const (
 // addPort connects the host to a switch.
 func (h *Host) addPort(i int, c Port) error {
 	if len(c.Addrs) == 0 && h.cfg.Stack.Routes == nil && len(h.cfg.Ports) == 1 {
-		h.cfg.Stack.Routes = cmp.Or(c.Net, h.w.switches[0]).routes()
+		h.cfg.Stack.Routes = cmp.Or(c.Net, h.w.topology.switches[0]).routes()
 	}
 	if h.number > maxHosts {
 		return fmt.Errorf("sim: host %q is one more than the %d there are addresses for", h.name, maxHosts)
 	}
-	c, err := h.w.completePort(h.name, c)
+	c, err := h.w.topology.completePort(h.name, c)
 	if err != nil {
 		return err
 	}
@@ -159,23 +156,23 @@ func (h *Host) addPort(i int, c Port) error {
 	p.cable.down.to = p
 	at := c.Net.connect(&p.cable.up, &p.cable.down, p)
 	for _, a := range c.Addrs {
-		h.w.hostPorts[a.Addr()] = at
+		h.w.topology.hostPorts[a.Addr()] = at
 	}
 	h.ports = append(h.ports, p)
-	h.w.trace.declarePort(p)
+	p.captureID = h.w.trace.declare(pcapng.Interface{Name: p.String(), Description: fmt.Sprint(p.addrs)})
 	return nil
 }
 
 // boot starts the host's stack and APIs.
 func (h *Host) boot() error {
-	if h.w.isOver() {
+	if h.w.loop.isOver() {
 		return fmt.Errorf("sim: host %q cannot start: its world has ended, with the function that got it", h.name)
 	}
 	h.boots++
 	cfg := h.cfg.Stack
 	cfg.Name, cfg.TCP = h.name, cmp.Or(cfg.TCP, h.w.decisions.TCP())
 	seed := mix(h.w.seed, uint64(h.number), h.boots)
-	cfg.Sim = &stack.Sim{Now: func() time.Time { return h.hostTime(h.w.now) }, Seed: seed} // w.now and not w.clock(), because the event loop reads it often
+	cfg.Sim = &stack.Sim{Now: func() time.Time { return h.hostTime(h.w.loop.now) }, Seed: seed} // now and not clock(), because the event loop reads it often
 	cfg.Interfaces = nil
 	for _, p := range h.ports {
 		dev, err := p.openDevice()
@@ -192,8 +189,8 @@ func (h *Host) boot() error {
 	h.ready.Store(newReadiness())
 	h.lib.Store(h.newLibOS(seed))
 	h.bootProcess()
-	h.w.schedule(h)
-	if h.w.ended || h.w.stuck {
+	h.w.loop.schedule(h)
+	if h.w.test.ended || h.w.loop.stuck {
 		h.crash() // so that every call fails with net.ErrClosed
 	}
 	return nil
@@ -202,13 +199,13 @@ func (h *Host) boot() error {
 // newLibOS makes the host's APIs, with a sequencer in front of each transport.
 func (h *Host) newLibOS(seed uint64) *api.LibOS {
 	c := h.cfg.LibOS
-	c.Names.Known = h.w.lookup
+	c.Names.Known = h.w.topology.lookup
 	c.Names = h.withNameServer(c.Names)
 	c.Rand = &lockedRand{r: rand.New(rand.NewSource(int64(seed) ^ 0xd15))}
 	h.stackSequencer, h.memorySequencer = newSequencer(h, h.stack), newSequencer(h, api.NewMemory())
 	h.memorySequencer.memory = true
 	c.Memory = h.memorySequencer
-	if h.w.isStepped() {
+	if h.w.loop.isStepped() {
 		return api.New(stepper{h.stackSequencer}, c)
 	}
 	return api.New(h.stackSequencer, c)
@@ -244,15 +241,15 @@ func (h *Host) sendFrames() (full bool) {
 // arm schedules the next timer of the host's stack; ok is false if there is none.
 func (h *Host) arm(next time.Time, ok bool) {
 	w := h.w
-	w.mu.Lock()
-	defer w.mu.Unlock()
+	w.loop.mu.Lock()
+	defer w.loop.mu.Unlock()
 	if !ok {
-		w.events.remove(h.clockEvent)
+		w.loop.events.remove(h.clockEvent)
 		return
 	}
-	when := max(h.worldTime(next), w.now)
+	when := max(h.worldTime(next), w.loop.now)
 	if h.clockEvent.index < 0 || h.clockEvent.when != when {
-		w.events.move(h.clockEvent, when)
+		w.loop.events.move(h.clockEvent, when)
 	}
 }
 
@@ -278,7 +275,7 @@ func (h *Host) LibOS() *api.LibOS { return h.lib.Load() }
 
 // Stats returns the statistics of the host's stack, or zeros if the host is down.
 func (h *Host) Stats() (s stack.Stats) {
-	h.w.do(func() {
+	h.w.loop.do(func() {
 		if h.stack != nil {
 			s = h.stack.Stats()
 		}
@@ -291,7 +288,7 @@ func (h *Host) Stats() (s stack.Stats) {
 // Its program ends, and its disk can lose what was not synced: see [Disk].
 func (h *Host) Crash() {
 	lib := h.LibOS()
-	h.w.doAs("crash "+h.name, func() {
+	h.w.loop.doAs("crash "+h.name, func() {
 		if h.stack != nil {
 			h.w.recordAction("crash %s", h.name)
 		}
@@ -326,7 +323,7 @@ func (h *Host) Restart() {
 	h.Crash()
 	var lib *api.LibOS
 	var err error
-	h.w.doAs("restart "+h.name, func() {
+	h.w.loop.doAs("restart "+h.name, func() {
 		h.w.recordAction("restart %s", h.name)
 		lib = h.LibOS()
 		h.crash() // another goroutine may have restarted it at the same moment

@@ -8,11 +8,11 @@ import (
 )
 
 // Now returns the time by the host's own clock: see [HostConfig].Skew.
-func (h *Host) Now() time.Time { return h.hostTime(h.w.clock()) }
+func (h *Host) Now() time.Time { return h.hostTime(h.w.loop.clock()) }
 
 // hostTime returns the time of the host's clock at ns nanoseconds of the world.
 func (h *Host) hostTime(ns int64) time.Time {
-	return h.w.at(ns + gain(ns, h.cfg.Drift) + int64(h.cfg.Skew))
+	return h.w.loop.at(ns + gain(ns, h.cfg.Drift) + int64(h.cfg.Skew))
 }
 
 // gain returns how far a clock with a drift is ahead after ns.
@@ -26,7 +26,7 @@ func gain(ns, drift int64) int64 {
 
 // worldTime returns the first time of the world at which the host's clock shows t.
 func (h *Host) worldTime(t time.Time) int64 {
-	ns := h.w.ns(t.Add(-h.cfg.Skew))
+	ns := h.w.loop.ns(t.Add(-h.cfg.Skew))
 	if h.cfg.Drift == 0 {
 		return ns
 	}
@@ -69,7 +69,7 @@ func (r *readiness) finish(w *World, err error) {
 		return
 	}
 	r.over, r.err = true, err
-	w.queueWake(func() { close(r.done) })
+	w.loop.queueWake(func() { close(r.done) })
 }
 
 // Ready waits until the addresses of the host can be used: see [stack.Host.Ready]. IPv4 addresses
@@ -77,7 +77,7 @@ func (r *readiness) finish(w *World, err error) {
 // steps.
 func (h *Host) Ready(ctx context.Context) error {
 	r := h.ready.Load()
-	if h.w.isStepped() {
+	if h.w.loop.isStepped() {
 		if !h.w.RunUntil(func() bool { return r.over || ctx.Err() != nil }) {
 			return errors.Join(errors.New("sim: nothing happens any more"), h.stack.Ready(canceledContext))
 		}
@@ -86,7 +86,7 @@ func (h *Host) Ready(ctx context.Context) error {
 		}
 		return r.err
 	}
-	if h.w.isOver() {
+	if h.w.loop.isOver() {
 		return net.ErrClosed // the channel belongs to a bubble that has ended
 	}
 	select {

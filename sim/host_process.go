@@ -35,9 +35,9 @@ func (h *Host) bootProcess() {
 // post adds a task that starts or ends the host's program. These come before the calls of all hosts, in the order
 // of the hosts.
 func (h *Host) post(run func()) {
-	h.w.mu.Lock()
-	defer h.w.mu.Unlock()
-	h.w.postLocked(&task{key: key{host: programTasks, seq: uint64(h.number)}, run: run})
+	h.w.loop.mu.Lock()
+	defer h.w.loop.mu.Unlock()
+	h.w.loop.postLocked(&task{key: key{host: programTasks, seq: uint64(h.number)}, run: run})
 }
 
 // startProcess starts the program, unless it has started, or has not returned since a crash.
@@ -52,7 +52,7 @@ func (h *Host) startProcess() {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	p.cancel, h.running = cancel, p
-	h.w.queueWake(func() { go p.run(ctx) })
+	h.w.loop.queueWake(func() { go p.run(ctx) })
 }
 
 // checkPreviousRun fails the test if the previous run has not returned a minute from now, because p
@@ -60,14 +60,12 @@ func (h *Host) startProcess() {
 func (h *Host) checkPreviousRun(p *Process) {
 	w, before := h.w, h.running
 	check := func() {
-		if h.process == p && p.cancel == nil && !w.ended {
+		if h.process == p && p.cancel == nil && !w.test.ended {
 			w.T.Errorf("sim: host %s runs again, but its program has not returned since the crash at %v: it has to when its context ends, or when calls on its network and disk fail",
 				h.name, time.Duration(before.crashed))
 		}
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.events.add(w.now+int64(closeTime), classDeadline, h.number, check)
+	w.loop.addEvent(w.loop.now+int64(closeTime), classDeadline, h.number, check)
 }
 
 func (p *Process) run(ctx context.Context) {
@@ -86,10 +84,10 @@ func (p *Process) run(ctx context.Context) {
 // endProcess is called when the program has returned.
 func (h *Host) endProcess(p *Process, err error) {
 	w := h.w
-	w.mu.Lock()
-	w.ending = slices.DeleteFunc(w.ending, func(o *Process) bool { return o == p })
-	w.mu.Unlock()
-	if err != nil && h.process == p && !w.ended {
+	w.loop.mu.Lock()
+	w.loop.ending = slices.DeleteFunc(w.loop.ending, func(o *Process) bool { return o == p })
+	w.loop.mu.Unlock()
+	if err != nil && h.process == p && !w.test.ended {
 		w.T.Errorf("sim: the program of host %s has failed: %v", h.name, err)
 	}
 	h.running = nil
@@ -104,11 +102,11 @@ func (h *Host) crashProcess() {
 	if p == nil || p.cancel == nil {
 		return
 	}
-	h.w.queueWake(p.cancel)
+	h.w.loop.queueWake(p.cancel)
 	if h.running == p {
-		h.w.mu.Lock()
-		defer h.w.mu.Unlock()
-		p.crashed = h.w.now
-		h.w.ending = append(h.w.ending, p)
+		h.w.loop.mu.Lock()
+		defer h.w.loop.mu.Unlock()
+		p.crashed = h.w.loop.now
+		h.w.loop.ending = append(h.w.loop.ending, p)
 	}
 }

@@ -162,7 +162,7 @@ func restarts(w *World) {
 		}})
 	}
 	w.Logf("lost %d times", countLosses(w, false, 10))
-	w.Logf("left: %x", must1(w.hosts[3].Disk().ReadFile("log")))
+	w.Logf("left: %x", must1(w.topology.hosts[3].Disk().ReadFile("log")))
 }
 
 // The network and the disk of a run fail after the crash, also when the host runs again.
@@ -248,7 +248,7 @@ func TestProgramThatDoesNotEnd(t *testing.T) {
 		h.Restart()
 		h.Restart()
 		waitForPrograms(w)
-		if text := w.waiting(); text != "\thost a: its program has not ended since the crash at 3s" {
+		if text := w.loop.waiting(); text != "\thost a: its program has not ended since the crash at 3s" {
 			w.T.Errorf("the list of what waits is\n%s", text)
 		}
 		if runs != 1 {
@@ -256,7 +256,7 @@ func TestProgramThatDoesNotEnd(t *testing.T) {
 		}
 		close(end)
 		waitForPrograms(w)
-		if text := w.waiting(); runs != 2 || strings.Contains(text, "host a") {
+		if text := w.loop.waiting(); runs != 2 || strings.Contains(text, "host a") {
 			w.T.Errorf("there were %d runs, and the list of what waits is\n%s", runs, text)
 		}
 	})
@@ -265,7 +265,7 @@ func TestProgramThatDoesNotEnd(t *testing.T) {
 // waitForPrograms returns when all programs wait, so that the test can read their results.
 func waitForPrograms(w *World) {
 	time.Sleep(time.Nanosecond)
-	w.do(func() {})
+	w.loop.do(func() {})
 }
 
 // A crash at a call of the disk does not wait for a mutex that the caller holds.

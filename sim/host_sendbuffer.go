@@ -10,7 +10,7 @@ import (
 )
 
 // A sendBuffer counts the bytes of a stream socket whose writes have returned, and that TCP has not
-// taken yet: see HostConfig.SendBuffer. Guarded by World.mu.
+// taken yet: see HostConfig.SendBuffer. Guarded by eventLoop.mu.
 type sendBuffer struct {
 	queued   int       // bytes that TCP has not taken yet
 	err      error     // all further writes return it at once
@@ -25,17 +25,17 @@ func (s *sequencer) buffer(op *api.Op) *api.Op {
 		return op
 	}
 	w, sock := s.host.w, op.Sock.Number()
-	w.mu.Lock()
+	w.loop.mu.Lock()
 	e := s.sendBuffers[sock]
 	if op.Kind == api.KindWrite {
 		own := s.bufferWrite(sock, op)
-		w.mu.Unlock()
+		w.loop.mu.Unlock()
 		if own != op {
 			op.Complete()
 		}
 		return own
 	}
-	defer w.mu.Unlock()
+	defer w.loop.mu.Unlock()
 	ends, shuts := op.Kind == api.KindClose, op.Kind == api.KindShutdown && op.How != api.ShutRead
 	if shuts {
 		e = s.sendBufferOf(sock)
@@ -55,7 +55,7 @@ func (s *sequencer) buffer(op *api.Op) *api.Op {
 	return op
 }
 
-// bufferWrite is buffer for a write. If it does not return op itself, the caller completes op. w.mu
+// bufferWrite is buffer for a write. If it does not return op itself, the caller completes op. w.loop.mu
 // is held.
 func (s *sequencer) bufferWrite(sock uint64, op *api.Op) *api.Op {
 	e := s.sendBufferOf(sock)
@@ -79,7 +79,7 @@ func (s *sequencer) bufferWrite(sock uint64, op *api.Op) *api.Op {
 	return own
 }
 
-// sendBufferOf returns the send buffer of a socket, and creates it if necessary. w.mu is held.
+// sendBufferOf returns the send buffer of a socket, and creates it if necessary. w.loop.mu is held.
 func (s *sequencer) sendBufferOf(sock uint64) *sendBuffer {
 	e := s.sendBuffers[sock]
 	if e == nil {
@@ -90,7 +90,7 @@ func (s *sequencer) sendBufferOf(sock uint64) *sendBuffer {
 }
 
 // recordReadError records that a read has returned the error that ended the connection. Later writes
-// return EPIPE, as on Linux. w.mu is held.
+// return EPIPE, as on Linux. w.loop.mu is held.
 func (s *sequencer) recordReadError(op *api.Op) {
 	if s.bufferSize == 0 || s.memory || op.Kind != api.KindRead || !op.Network.Stream() {
 		return
@@ -104,7 +104,7 @@ func (s *sequencer) recordReadError(op *api.Op) {
 // deferred ops.
 func (s *sequencer) writeDone(e *sendBuffer, n int, own *api.Op) {
 	w := s.host.w
-	w.mu.Lock()
+	w.loop.mu.Lock()
 	e.queued -= n
 	if own.Err != nil {
 		e.err = own.Err
@@ -113,16 +113,16 @@ func (s *sequencer) writeDone(e *sendBuffer, n int, own *api.Op) {
 	if e.queued == 0 {
 		next, e.deferred = e.deferred, nil
 	}
-	w.mu.Unlock()
+	w.loop.mu.Unlock()
 	own.Free()
 	for _, op := range next {
 		s.Submit(op)
 	}
 }
 
-// cancelReads ends the pending reads of a socket that is about to be closed. w.mu is held.
+// cancelReads ends the pending reads of a socket that is about to be closed. w.loop.mu is held.
 func (s *sequencer) cancelReads(sock uint64) {
-	for _, f := range s.host.w.pendingOps {
+	for _, f := range s.host.w.loop.pendingOps {
 		if f.s == s && f.op.Kind == api.KindRead && f.task.key.sock == sock {
 			f.postCancel(net.ErrClosed)
 		}

@@ -167,9 +167,9 @@ func TestWritesThatDoNotWait(t *testing.T) {
 		server, client := w.Host("server"), w.NewHost("client", HostConfig{SendBuffer: 64 << 10})
 		ln := must1(server.Net().Listen("tcp", ":7"))
 		write := func(what string, c net.Conn, data string, want error) {
-			before := w.idleCount.Load()
-			if _, err := c.Write([]byte(data)); !errors.Is(err, want) || w.idleCount.Load() != before {
-				w.T.Errorf("%s: %v after %d rounds of the event loop, want %v at once", what, err, w.idleCount.Load()-before, want)
+			before := w.loop.idleCount.Load()
+			if _, err := c.Write([]byte(data)); !errors.Is(err, want) || w.loop.idleCount.Load() != before {
+				w.T.Errorf("%s: %v after %d rounds of the event loop, want %v at once", what, err, w.loop.idleCount.Load()-before, want)
 			}
 		}
 		c := must1(dial(client, "server:7"))

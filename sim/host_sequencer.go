@@ -19,9 +19,9 @@ type sequencer struct {
 	inner       api.Transport
 	memory      bool
 	bufferSize  int                    // HostConfig.SendBuffer
-	linger      map[uint64]bool        // sockets whose close waits for the peer; guarded by World.mu
-	sendBuffers map[uint64]*sendBuffer // by socket; guarded by World.mu
-	closed      bool                   // guarded by World.mu
+	linger      map[uint64]bool        // sockets whose close waits for the peer; guarded by eventLoop.mu
+	sendBuffers map[uint64]*sendBuffer // by socket; guarded by eventLoop.mu
+	closed      bool                   // guarded by eventLoop.mu
 }
 
 func newSequencer(h *Host, inner api.Transport) *sequencer {
@@ -47,11 +47,11 @@ type pendingOp struct {
 	onComplete func()
 }
 
-// newPendingOp returns an unused one. w.mu is held.
-func (w *World) newPendingOp() *pendingOp {
-	if n := len(w.freeOps); n > 0 {
-		f := w.freeOps[n-1]
-		w.freeOps = w.freeOps[:n-1]
+// newPendingOp returns an unused one. l.mu is held.
+func (l *eventLoop) newPendingOp() *pendingOp {
+	if n := len(l.freeOps); n > 0 {
+		f := l.freeOps[n-1]
+		l.freeOps = l.freeOps[:n-1]
 		return f
 	}
 	f := new(pendingOp)
@@ -67,22 +67,22 @@ func (s *sequencer) Submit(op *api.Op) {
 	if op = s.buffer(op); op == nil {
 		return
 	}
-	w.mu.Lock()
+	w.loop.mu.Lock()
 	s.recordLinger(op)
 	if s.closed {
-		w.wake() // the event loop ends programs that call closed hosts for ever
-		w.mu.Unlock()
+		w.loop.wake() // the event loop ends programs that call closed hosts for ever
+		w.loop.mu.Unlock()
 		op.Err = net.ErrClosed
 		op.Complete()
 		return
 	}
-	f := w.newPendingOp()
-	f.s, f.op, f.ticket, f.done, f.since, f.detached = s, op, op.Ticket(), op.Done, w.clock(), op != asked
+	f := w.loop.newPendingOp()
+	f.s, f.op, f.ticket, f.done, f.since, f.detached = s, op, op.Ticket(), op.Done, w.loop.clock(), op != asked
 	f.task.key = s.key(op)
 	op.Done = f.onDone
-	w.pendingOps[f.ticket] = f
-	w.postLocked(&f.task)
-	w.mu.Unlock()
+	w.loop.pendingOps[f.ticket] = f
+	w.loop.postLocked(&f.task)
+	w.loop.mu.Unlock()
 }
 
 // detach completes a close for its caller, and returns a copy to be executed.
@@ -104,7 +104,7 @@ func (s *sequencer) key(op *api.Op) key {
 	return k
 }
 
-// recordLinger records which sockets have api.Linger. w.mu is held.
+// recordLinger records which sockets have api.Linger. w.loop.mu is held.
 func (s *sequencer) recordLinger(op *api.Op) {
 	if l, ok := op.Opt.(api.Linger); ok && op.Kind == api.KindOption {
 		s.linger[op.Sock.Number()] = l > 0
@@ -113,71 +113,71 @@ func (s *sequencer) recordLinger(op *api.Op) {
 
 func (s *sequencer) lingers(op *api.Op) bool {
 	w := s.host.w
-	w.mu.Lock()
-	defer w.mu.Unlock()
+	w.loop.mu.Lock()
+	defer w.loop.mu.Unlock()
 	return s.linger[op.Sock.Number()]
 }
 
 // execute submits the op to the inner transport.
 func (f *pendingOp) execute() {
-	f.s.host.w.page.noteDestinations(f.s.host, f.op)
+	f.s.host.w.test.page.noteDestinations(f.s.host, f.op)
 	f.s.inner.Submit(f.op)
-	f.s.host.w.schedule(f.s.host)
+	f.s.host.w.loop.schedule(f.s.host)
 }
 
 // transportDone is the Done that the inner transport calls. It queues the op's own Done.
-func (f *pendingOp) transportDone(*api.Op) { f.s.host.w.queueWake(f.onComplete) }
+func (f *pendingOp) transportDone(*api.Op) { f.s.host.w.loop.queueWake(f.onComplete) }
 
 // complete calls the op's own Done.
 func (f *pendingOp) complete() {
 	w, op, done := f.s.host.w, f.op, f.done
-	w.mu.Lock()
-	delete(w.pendingOps, f.ticket)
+	w.loop.mu.Lock()
+	delete(w.loop.pendingOps, f.ticket)
 	f.s.recordReadError(op)
 	f.op, f.done = nil, nil
-	w.freeOps = append(w.freeOps, f)
-	w.mu.Unlock()
+	w.loop.freeOps = append(w.loop.freeOps, f)
+	w.loop.mu.Unlock()
 	op.Done = done
 	done(op)
 }
 
 func (s *sequencer) Cancel(t api.Ticket, cause error) {
 	w := s.host.w
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if f := w.pendingOps[t]; f != nil {
+	w.loop.mu.Lock()
+	defer w.loop.mu.Unlock()
+	if f := w.loop.pendingOps[t]; f != nil {
 		f.postCancel(cause)
 	}
 }
 
-// postCancel posts a task that cancels the op. w.mu is held.
+// postCancel posts a task that cancels the op. w.loop.mu is held.
 func (f *pendingOp) postCancel(cause error) {
 	k, t := f.task.key, f.ticket
 	k.canceled, k.kind = k.kind, api.KindCancel
-	f.s.host.w.postLocked(&task{key: k, run: func() { f.cancel(t, cause) }})
+	f.s.host.w.loop.postLocked(&task{key: k, run: func() { f.cancel(t, cause) }})
 }
 
 // cancel cancels an op, in the queue of tasks or in the transport. It does nothing if the op has
 // ended.
 func (f *pendingOp) cancel(t api.Ticket, cause error) {
 	w := f.s.host.w
-	w.mu.Lock()
-	if w.pendingOps[t] != f {
-		w.mu.Unlock()
+	w.loop.mu.Lock()
+	if w.loop.pendingOps[t] != f {
+		w.loop.mu.Unlock()
 		return
 	}
 	waiting := f.task.index >= 0
 	if waiting {
-		heap.Remove(&w.tasks, f.task.index)
+		heap.Remove(&w.loop.tasks, f.task.index)
 	}
-	w.mu.Unlock()
+	w.loop.mu.Unlock()
 	if waiting {
 		f.op.Err = cause
 		f.op.Complete()
 		return
 	}
 	f.s.inner.Cancel(f.ticket, cause)
-	w.schedule(f.s.host)
+	w.loop.schedule(f.s.host)
 }
 
 // Close implements api.Transport. After a crash in a world of Test, ops that were posted at the same
@@ -185,17 +185,17 @@ func (f *pendingOp) cancel(t api.Ticket, cause error) {
 func (s *sequencer) Close() error {
 	w := s.host.w
 	var err error
-	w.do(func() {
-		w.mu.Lock()
+	w.loop.do(func() {
+		w.loop.mu.Lock()
 		crashed := s.closed
-		w.mu.Unlock()
+		w.loop.mu.Unlock()
 		err = s.close()
-		if !crashed || w.isStepped() {
+		if !crashed || w.loop.isStepped() {
 			s.executeWaiting()
 		}
 	})
-	if w.isStepped() {
-		w.wakeCallers()
+	if w.loop.isStepped() {
+		w.loop.wakeCallers()
 	}
 	return err
 }
@@ -205,14 +205,14 @@ func (s *sequencer) Close() error {
 func (s *sequencer) executeWaiting() {
 	w := s.host.w
 	var waiting taskHeap
-	w.mu.Lock()
-	for _, f := range w.pendingOps {
+	w.loop.mu.Lock()
+	for _, f := range w.loop.pendingOps {
 		if f.s == s && f.task.index >= 0 {
-			heap.Remove(&w.tasks, f.task.index)
+			heap.Remove(&w.loop.tasks, f.task.index)
 			heap.Push(&waiting, &f.task)
 		}
 	}
-	w.mu.Unlock()
+	w.loop.mu.Unlock()
 	for len(waiting) > 0 {
 		heap.Pop(&waiting).(*task).run()
 	}
@@ -220,17 +220,17 @@ func (s *sequencer) executeWaiting() {
 
 func (s *sequencer) close() error {
 	w := s.host.w
-	w.mu.Lock()
+	w.loop.mu.Lock()
 	again := s.closed
 	s.closed = true
-	w.mu.Unlock()
+	w.loop.mu.Unlock()
 	if again {
 		return nil
 	}
 	// Ops that were posted before are still executed, and fail because the inner transport is
 	// closed.
 	err := s.inner.Close()
-	w.schedule(s.host)
+	w.loop.schedule(s.host)
 	return err
 }
 
@@ -239,5 +239,5 @@ func (s *sequencer) Now() time.Time { return s.host.Now() }
 // AfterFunc implements api.Timers. d is measured by the host's clock.
 func (s *sequencer) AfterFunc(d time.Duration, f func()) api.Timer {
 	h := s.host
-	return h.w.deadline(h.number, h.worldTime(h.Now().Add(d)), f)
+	return h.w.loop.postEvent(max(h.worldTime(h.Now().Add(d)), h.w.loop.clock()), classDeadline, h.number, f)
 }

@@ -62,7 +62,7 @@ func TestBadLink(t *testing.T) {
 	lost, again := map[string]uint64{}, uint64(0)
 	run(t, 7, func(w *World) {
 		lossyQueues(w)
-		lost, again = w.Stats().Lost, w.hosts[0].Stats().TCP.Retransmits
+		lost, again = w.Stats().Lost, w.topology.hosts[0].Stats().TCP.Retransmits
 	})
 	if lost["drop"] == 0 || again == 0 {
 		t.Errorf("lost on a bad link: %v, retransmitted: %d", lost, again)

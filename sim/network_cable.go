@@ -99,14 +99,14 @@ func (a *frameArena) alloc(n int) []byte {
 }
 
 func (w *World) newCable(name string, l Link) *Cable {
-	w.cables++
+	w.topology.cables++
 	c := &Cable{w: w}
 	for i, direction := range []*linkDirection{&c.up, &c.down} {
 		direction.cable = c
 		direction.name = name + []string{" up", " down"}[i]
 		direction.decisions = w.decisions.Direction(direction.name)
 		direction.dir = []wrap.Dir{wrap.Tx, wrap.Rx}[i]
-		direction.rnd = rand.New(rand.NewPCG(w.seed, uint64(w.cables)<<1|uint64(i)))
+		direction.rnd = rand.New(rand.NewPCG(w.seed, uint64(w.topology.cables)<<1|uint64(i)))
 		direction.set(l)
 	}
 	return c
@@ -124,7 +124,7 @@ func (l *linkDirection) rebuild() {
 		link.Faults = wrap.Faults{Delay: link.Delay}
 	}
 	faults := withAdded(link.Faults, l.added)
-	l.cable.w.minDelay = max(0, min(l.cable.w.minDelay, int64(faults.Delay-faults.Jitter)))
+	l.cable.w.loop.minDelay = max(0, min(l.cable.w.loop.minDelay, int64(faults.Delay-faults.Jitter)))
 	l.link, l.firstRun = wrap.NewLink(faults, &l.cable.rules, l.dir), nil
 	if l.decisions.DrawsJitter() {
 		l.firstRun = wrap.NewLink(faults, &l.cable.rules, l.dir)
@@ -160,7 +160,7 @@ func (c *Cable) SetDown(l Link) { c.set(c.down.name, l, &c.down) }
 
 func (c *Cable) set(name string, l Link, directions ...*linkDirection) {
 	must(l.check())
-	c.w.doAs("set "+name, func() {
+	c.w.loop.doAs("set "+name, func() {
 		c.w.recordAction("set %s to %s", name, l.text())
 		for _, direction := range directions {
 			direction.set(l)
@@ -175,7 +175,7 @@ func (c *Cable) Cut() { c.cut("cut", true) }
 func (c *Cable) Mend() { c.cut("mend", false) }
 
 func (c *Cable) cut(verb string, cut bool) {
-	c.w.doAs(verb+" "+c.name(), func() {
+	c.w.loop.doAs(verb+" "+c.name(), func() {
 		c.w.recordAction("%s %s", verb, c.name())
 		c.up.cut, c.down.cut = cut, cut
 	})
@@ -191,16 +191,16 @@ func (c *Cable) name() string { return strings.TrimSuffix(c.up.name, " up") }
 func (c *Cable) Add(r wrap.Rule) (remove func()) {
 	w := c.w
 	asked := func(packet []byte, dir wrap.Dir, now time.Time, rnd *rand.Rand) wrap.Verdict {
-		w.inRule.Store(true)
-		defer w.inRule.Store(false)
+		w.loop.inRule.Store(true)
+		defer w.loop.inRule.Store(false)
 		return r(packet, dir, now, rnd)
 	}
 	var out func()
-	w.do(func() {
-		w.minDelay = 0 // the rule may choose any delay, and read the time
+	w.loop.do(func() {
+		w.loop.minDelay = 0 // the rule may choose any delay, and read the time
 		out = c.rules.Add(asked)
 	})
-	return func() { w.do(out) }
+	return func() { w.loop.do(out) }
 }
 
 // send puts a frame on the cable. It returns a comment for the capture: why the frame was lost, or
@@ -226,14 +226,14 @@ func (l *linkDirection) send(f frame, partitioned bool) (note string) {
 		note = joinNotes(note, "held back")
 	}
 	// At least 1 ns, because a rule may have chosen a delay of 0.
-	at := max(w.ns(fate.At), w.now+1)
+	at := max(w.loop.ns(fate.At), w.loop.now+1)
 	copies := 1
 	if fate.Twice {
 		copies = 2
 		note = joinNotes(note, "twice")
 	}
 	for range copies {
-		w.scheduleArrival(at, f, l.to)
+		w.loop.scheduleArrival(at, f, l.to)
 	}
 	return note
 }

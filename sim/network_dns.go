@@ -34,7 +34,7 @@ type DNS struct {
 	// Host runs the server as its Program. Faults of its cable, crashes and [World.Chaos] apply to it.
 	Host *Host
 
-	answers map[string]Answer // by name, in lower case; guarded by World.mu
+	answers map[string]Answer // by name, in lower case; guarded by eventLoop.mu
 }
 
 // An Answer is how a [DNS] answers the queries for a name. The zero Answer is the true one, at once.
@@ -75,16 +75,16 @@ func (a Answer) text() string {
 func (w *World) DNS(name string) *DNS {
 	d := &DNS{answers: map[string]Answer{}}
 	var err error
-	w.do(func() {
-		if w.nameServer.IsValid() || w.isStepped() {
+	w.loop.do(func() {
+		if w.topology.nameServer.IsValid() || w.loop.isStepped() {
 			err = fmt.Errorf("sim: name server %q: only a world of Test can have one, and only one", name)
 			return
 		}
 		if d.Host, err = w.newHost(name, HostConfig{Program: d.serve}); err != nil {
 			return
 		}
-		w.nameServer = d.Host.Addr()
-		for _, h := range w.hosts {
+		w.topology.nameServer = d.Host.Addr()
+		for _, h := range w.topology.hosts {
 			h.Net().SetNames(h.withNameServer(h.Net().Names()))
 		}
 	})
@@ -95,15 +95,15 @@ func (w *World) DNS(name string) *DNS {
 // withNameServer returns names that use the world's name server. It returns them unchanged if there is
 // none, or if they have servers.
 func (h *Host) withNameServer(names api.Names) api.Names {
-	if !h.w.nameServer.IsValid() || len(names.Servers) > 0 {
+	if !h.w.topology.nameServer.IsValid() || len(names.Servers) > 0 {
 		return names
 	}
-	names.Servers = []netip.AddrPort{netip.AddrPortFrom(h.w.nameServer, 53)}
+	names.Servers = []netip.AddrPort{netip.AddrPortFrom(h.w.topology.nameServer, 53)}
 	names.Known = func(name string) []netip.Addr {
 		if !strings.EqualFold(name, h.name) {
 			return nil
 		}
-		return h.w.lookup(name)
+		return h.w.topology.lookup(name)
 	}
 	return names
 }
@@ -116,10 +116,10 @@ func (d *DNS) Set(name string, a Answer) {
 	}
 	w, name := d.Host.w, dnsName(name)
 	a.Addrs = slices.Clone(a.Addrs)
-	w.doAs("answer "+name, func() {
+	w.loop.doAs("answer "+name, func() {
 		w.recordAction("answer %s with %s", name, a.text())
-		w.mu.Lock()
-		defer w.mu.Unlock()
+		w.loop.mu.Lock()
+		defer w.loop.mu.Unlock()
 		if d.answers[name] = a; a.Delay == 0 && len(a.Addrs) == 0 && a.Fault == "" {
 			delete(d.answers, name)
 		}
@@ -131,14 +131,15 @@ func dnsName(name string) string { return strings.ToLower(strings.TrimSuffix(nam
 // answer returns the answer for a name. It has addresses or a fault.
 func (d *DNS) answer(name string) Answer {
 	w := d.Host.w
-	w.mu.Lock()
-	defer w.mu.Unlock()
+	known := w.topology.lookup(name)
+	w.loop.mu.Lock()
+	defer w.loop.mu.Unlock()
 	a, set := d.answers[name]
 	if !set {
 		a = d.answers["*"]
 	}
 	if len(a.Addrs) == 0 {
-		a.Addrs = w.names[name]
+		a.Addrs = known
 	}
 	if len(a.Addrs) == 0 && a.Fault == "" {
 		a.Fault = NXDomain

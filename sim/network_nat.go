@@ -114,21 +114,17 @@ type neighbor struct {
 
 // NAT makes a NAT, and a network behind it. It panics if the configuration is invalid.
 func (w *World) NAT(name string, cfg NATConfig) *NAT {
-	var n *NAT
-	var err error
-	w.do(func() { n, err = w.newNAT(name, cfg) })
-	must(err)
-	return n
+	return create(&w.loop, func() (*NAT, error) { return w.newNAT(name, cfg) })
 }
 
 func (w *World) newNAT(name string, cfg NATConfig) (*NAT, error) {
 	if err := cfg.check(); err != nil {
 		return nil, fmt.Errorf("sim: NAT %q with %w", name, err)
 	}
-	if err := w.checkName("NAT", name); err != nil {
+	if err := w.topology.checkName("NAT", name); err != nil {
 		return nil, err
 	}
-	out, err := w.completePort(name, cfg.Outside)
+	out, err := w.topology.completePort(name, cfg.Outside)
 	if err != nil {
 		return nil, err
 	}
@@ -148,8 +144,8 @@ func (w *World) newNAT(name string, cfg NATConfig) (*NAT, error) {
 	n.cable.down.to = n
 	at := n.outside.connect(&n.cable.up, &n.cable.down, nil)
 	at.nat = n
-	w.hostPorts[n.addr] = at
-	w.addNames(name, out.Addrs)
+	w.topology.hostPorts[n.addr] = at
+	w.topology.addNames(name, out.Addrs)
 	n.captureID = w.trace.declare(pcapng.Interface{Name: n.cable.name(), Description: fmt.Sprint(out.Addrs)})
 	return n, nil
 }
@@ -171,7 +167,7 @@ func (n *NAT) Cable() *Cable { return n.cable }
 
 // Restart ends all mappings, as the restart of a real NAT does. It takes no time.
 func (n *NAT) Restart() {
-	n.w.doAs("restart "+n.name, func() {
+	n.w.loop.doAs("restart "+n.name, func() {
 		n.w.recordAction("restart %s", n.name)
 		n.table.Reset()
 	})
@@ -198,12 +194,12 @@ func (n *NAT) sendOut(from *switchPort, f frame) (lost string) {
 		return lostNoHairpin
 	}
 	mac := gatewayMAC
-	if at := n.w.hostPorts[dst]; at != nil && at.s.root() == n.outside.root() {
+	if at := n.w.topology.hostPorts[dst]; at != nil && at.s.root() == n.outside.root() {
 		mac = at.mac()
 	} else if !n.outside.hasGateway() {
 		return lostNotRouted
 	}
-	if lost := n.table.Out(p, sender, n.w.now); lost != "" {
+	if lost := n.table.Out(p, sender, n.w.loop.now); lost != "" {
 		return lost
 	}
 	if dst == n.addr {
@@ -243,7 +239,7 @@ func (n *NAT) sendIn(f frame) (lost string) {
 	if p == nil || !nat.CanTranslate(p) || dst != n.addr {
 		return lostNotRouted
 	}
-	to, lost := n.table.In(p, n.w.now)
+	to, lost := n.table.In(p, n.w.loop.now)
 	if lost == "" {
 		setMACs(f.data, to.mac, gatewayMAC)
 		to.port.forward(f)
@@ -253,5 +249,5 @@ func (n *NAT) sendIn(f frame) (lost string) {
 
 // capture adds a frame to the capture, at the NAT's interface.
 func (n *NAT) capture(dir pcapng.Direction, f frame, note string) {
-	n.w.trace.write(n.captureID, dir, f, note)
+	n.w.trace.write(n.w.loop.now, n.captureID, dir, f, note)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
 )
 
 // A Port connects a host to a switch. The zero Port is on the world's own network, with an IPv4
@@ -70,7 +71,7 @@ func (p *port) closeDevice() {
 	if p.far != nil {
 		p.far.Close()
 		p.far = nil
-		p.host.w.deliverHeld()
+		p.host.w.barriers.deliverHeld()
 	}
 }
 
@@ -108,7 +109,7 @@ func (p *port) send(chain []hal.Frame) {
 		x.cutter.Next(out[:])
 		w.stats.Sent++
 		f := frame{data: buf, from: p.host, number: uint32(w.stats.Sent)}
-		w.trace.sent(p, f, p.cable.up.send(f, false))
+		p.capture(pcapng.Out, f, p.cable.up.send(f, false))
 	}
 	clear(x.pieces)
 }
@@ -117,24 +118,25 @@ func (p *port) send(chain []hal.Frame) {
 func (p *port) receive(f frame) {
 	w := p.host.w
 	if p.far == nil {
-		w.trace.forwarded(p, f, w.countLoss("host down"))
+		p.capture(pcapng.Unknown, f, w.countLoss("host down"))
 		return
 	}
-	if w.isHeld(f, p) {
-		w.hold(f, p)
+	if w.barriers.isHeld(f, p) {
+		p.capture(pcapng.Unknown, f, "held")
+		w.barriers.held = append(w.barriers.held, heldFrame{f, p})
 		return
 	}
 	if !p.put(f.data) {
 		p.host.drive() // this empties the ring
 		if p.far == nil || !p.put(f.data) {
-			w.trace.forwarded(p, f, w.countLoss("ring full"))
+			p.capture(pcapng.Unknown, f, w.countLoss("ring full"))
 			return
 		}
 	}
 	w.stats.Received++
-	w.trace.received(p, f)
+	p.capture(pcapng.In, f, f.note)
 	p.host.rxPending = true
-	w.schedule(p.host)
+	w.loop.schedule(p.host)
 }
 
 // put writes a frame to the host's device. It returns false if the device is full.
@@ -156,6 +158,12 @@ func (p *port) put(data []byte) bool {
 		return false
 	}
 	return true
+}
+
+// capture adds a frame to the capture, with a comment on what happened to it. The direction is unknown
+// for a frame that is still on its way from the switch to the host.
+func (p *port) capture(dir pcapng.Direction, f frame, note string) {
+	p.host.w.trace.write(p.host.w.loop.now, p.captureID, dir, f, note)
 }
 
 func (p *port) String() string { return fmt.Sprintf("%s/%s", p.host.name, p.name) }

@@ -28,11 +28,7 @@ const hostsPerNetwork = 100
 // IPv4 only, and not into the network behind a [NAT]. An ARP request for a host's address reaches
 // only that host, unless the host is behind a trunk.
 func (w *World) Hosts(name string, n int, cfg HostConfig) []*Host {
-	var all []*Host
-	var err error
-	w.do(func() { all, err = w.newHosts(name, n, cfg) })
-	must(err)
-	return all
+	return create(&w.loop, func() ([]*Host, error) { return w.newHosts(name, n, cfg) })
 }
 
 func (w *World) newHosts(name string, n int, cfg HostConfig) (all []*Host, err error) {
@@ -43,7 +39,7 @@ func (w *World) newHosts(name string, n int, cfg HostConfig) (all []*Host, err e
 	if len(cfg.Ports) > 1 || port.Net != nil || len(port.Addrs) > 0 {
 		return nil, fmt.Errorf("sim: hosts %q with networks or addresses of their own: World.Hosts chooses them; make such hosts by World.NewHost", name)
 	}
-	w.routed = true
+	w.topology.routed = true
 	for i := range n {
 		if i%hostsPerNetwork == 0 {
 			port.Net = w.newSwitch(fmt.Sprintf("%s%d", name, i+1))
@@ -62,7 +58,7 @@ func (w *World) newHosts(name string, n int, cfg HostConfig) (all []*Host, err e
 var gatewayMAC = hal.MAC{2, 0xff, 0, 0, 0, 1}
 
 // hasGateway reports whether a NAT or the router forwards packets from the network of a switch.
-func (s *Switch) hasGateway() bool { return s.nat != nil || s.w.routed }
+func (s *Switch) hasGateway() bool { return s.nat != nil || s.w.topology.routed }
 
 // gateway is the gateway's address in the network of a switch: the last one.
 func (s *Switch) gateway() netip.Addr {
@@ -95,7 +91,7 @@ func (s *Switch) route(from *switchPort, f frame) bool {
 		return true
 	}
 	f, p, dst := s.w.arena.nextHop(f)
-	to := s.w.hostPorts[dst]
+	to := s.w.topology.hostPorts[dst]
 	if p == nil || to == nil || to.s.nat != nil {
 		s.w.countLoss(lostNotRouted)
 		return true
@@ -152,7 +148,7 @@ func (s *Switch) answer(from *switchPort, f frame, target netip.Addr) bool {
 		from.forward(s.w.arena.arpReply(f.data, gatewayMAC))
 		return true
 	}
-	to, known := s.w.hostPorts[target]
+	to, known := s.w.topology.hostPorts[target]
 	if known && to.s != s && to.s.root() == s.root() {
 		return false // behind a trunk
 	}

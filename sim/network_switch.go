@@ -47,16 +47,16 @@ func (p *switchPort) mac() hal.MAC {
 // that network.
 func (w *World) Switch(name string) *Switch {
 	var s *Switch
-	w.do(func() { s = w.newSwitch(name) })
+	w.loop.do(func() { s = w.newSwitch(name) })
 	return s
 }
 
 func (w *World) newSwitch(name string) *Switch {
-	s := &Switch{w: w, name: name, number: len(w.switches), table: map[hal.MAC]*switchPort{}}
+	s := &Switch{w: w, name: name, number: len(w.topology.switches), table: map[hal.MAC]*switchPort{}}
 	if s.number > 255 {
 		panic(fmt.Errorf("sim: switch %q would be the 257th: the addresses of 10.0.0.0/8 are used up", name))
 	}
-	w.switches = append(w.switches, s)
+	w.topology.switches = append(w.topology.switches, s)
 	return s
 }
 
@@ -72,32 +72,27 @@ func (s *Switch) root() *Switch {
 // are joined already, also through others: broadcasts would circulate for ever.
 func (s *Switch) Trunk(to *Switch, l Link) *Cable {
 	must(l.check())
-	var c *Cable
-	var err error
-	s.w.do(func() {
+	return create(&s.w.loop, func() (*Cable, error) {
 		if s.w != to.w {
-			err = fmt.Errorf("sim: a trunk between %q and %q, of another world", s.name, to.name)
-			return
+			return nil, fmt.Errorf("sim: a trunk between %q and %q, of another world", s.name, to.name)
 		}
 		if s.root() == to.root() {
-			err = fmt.Errorf("sim: a trunk between %q and %q would be a loop", s.name, to.name)
-			return
+			return nil, fmt.Errorf("sim: a trunk between %q and %q would be a loop", s.name, to.name)
 		}
 		to.root().parent = s.root()
-		c = s.w.newCable(s.w.trunkName(s, to), l)
+		c := s.w.newCable(s.w.topology.trunkName(s, to), l)
 		s.connect(&c.down, &c.up, nil)
 		to.connect(&c.up, &c.down, nil)
+		return c, nil
 	})
-	must(err)
-	return c
 }
 
 // trunkName returns a name that no other cable has.
-func (w *World) trunkName(a, b *Switch) string {
+func (t *topology) trunkName(a, b *Switch) string {
 	name := a.name + "=" + b.name
-	for _, s := range w.switches {
+	for _, s := range t.switches {
 		if s != a && s.name == a.name || s != b && s.name == b.name {
-			return fmt.Sprintf("%s#%d", name, w.cables+1)
+			return fmt.Sprintf("%s#%d", name, t.cables+1)
 		}
 	}
 	return name
@@ -147,7 +142,7 @@ func (p *switchPort) forward(f frame) {
 		}
 		return
 	}
-	if note := p.out.send(f, w.isCut(f.from, p.port.host)); note != "" {
-		w.trace.forwarded(p.port, f, note)
+	if note := p.out.send(f, w.barriers.isCut(f.from, p.port.host)); note != "" {
+		p.port.capture(pcapng.Unknown, f, note)
 	}
 }

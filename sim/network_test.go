@@ -23,7 +23,7 @@ func delay(d time.Duration) Link { return Link{Faults: wrap.Faults{Delay: d}} }
 func TestDelay(t *testing.T) {
 	Test(t, func(w *World) {
 		far := w.Switch("far")
-		trunk := w.switches[0].Trunk(far, delay(10*time.Millisecond))
+		trunk := w.topology.switches[0].Trunk(far, delay(10*time.Millisecond))
 		a := w.NewHost("a", HostConfig{Ports: []Port{{Link: delay(time.Millisecond)}}})
 		addr := netip.MustParsePrefix("10.0.0.9/16") // of the first switch's network
 		b := w.NewHost("b", HostConfig{Ports: []Port{{Net: far, Addrs: []netip.Prefix{addr}, Link: delay(100 * time.Millisecond)}}})
@@ -219,9 +219,9 @@ func TestClocks(t *testing.T) {
 	for _, drift := range []int64{-500_000, -3, 0, 7, 1_000_000} {
 		h := &Host{w: newWorld(runner.NewRun(1)), cfg: HostConfig{Drift: drift, Skew: time.Minute}}
 		for _, ns := range []int64{0, 1, 999_999, 1_000_001, 1 << 50} {
-			at := h.worldTime(h.w.at(ns))
-			if h.hostTime(at).Before(h.w.at(ns)) || !h.hostTime(at-2).Before(h.w.at(ns)) {
-				t.Errorf("drift %d: the clock shows %v at %d, and %v two ns before, want %v", drift, h.hostTime(at), at, h.hostTime(at-2), h.w.at(ns))
+			at := h.worldTime(h.w.loop.at(ns))
+			if h.hostTime(at).Before(h.w.loop.at(ns)) || !h.hostTime(at-2).Before(h.w.loop.at(ns)) {
+				t.Errorf("drift %d: the clock shows %v at %d, and %v two ns before, want %v", drift, h.hostTime(at), at, h.hostTime(at-2), h.w.loop.at(ns))
 			}
 		}
 	}
@@ -306,8 +306,8 @@ func TestRefused(t *testing.T) {
 	})
 	left, right := w.Switch("left"), w.Switch("right")
 	left.Trunk(right, Link{})
-	left.Trunk(w.switches[0], Link{})
-	refused("a loop", func() { right.Trunk(w.switches[0], Link{}) })
+	left.Trunk(w.topology.switches[0], Link{})
+	refused("a loop", func() { right.Trunk(w.topology.switches[0], Link{}) })
 	refused("not an address of a host", func() {
 		w.NewHost("b", HostConfig{Ports: []Port{{Addrs: []netip.Prefix{netip.MustParsePrefix("224.0.0.1/8")}}}})
 	})

@@ -28,18 +28,11 @@ type pageState struct {
 func (w *World) ErrorfAt(when time.Time, format string, args ...any) {
 	w.T.Helper()
 	text := fmt.Sprintf(format, args...)
-	if w.page != nil {
+	if w.test.page != nil {
 		first, _, _ := strings.Cut(text, "\n")
-		w.page.failure.CompareAndSwap(nil, &page.Line{At: when.Sub(w.begin), Text: first})
+		w.test.page.failure.CompareAndSwap(nil, &page.Line{At: when.Sub(w.loop.begin), Text: first})
 	}
 	w.T.Error(text)
-}
-
-// noteFailure records the time at which the event loop first finds that the test has failed.
-func (p *pageState) noteFailure(w *World) {
-	if p != nil && !w.ended && p.failure.Load() == nil && w.T.Failed() {
-		p.failure.CompareAndSwap(nil, &page.Line{At: time.Duration(w.now)})
-	}
 }
 
 // abort writes the page of a run that is about to end its process.
@@ -52,10 +45,10 @@ func (p *pageState) abort(why string) {
 // startPage makes a world record for -sim.report, if its run may get the page.
 func (w *World) startPage(t *testing.T) {
 	if runner.WantsPage() {
-		w.page = &pageState{strays: strays{}, save: func(output string) string {
+		w.test.page = &pageState{strays: strays{}, save: func(output string) string {
 			data := w.pageRun(t, true)
 			data.Output = output
-			return w.run.FailedPage(t, data)
+			return w.test.run.FailedPage(t, data)
 		}}
 		w.trace.keepsTail = true
 	}

@@ -33,10 +33,10 @@ func (p *pageState) noteDestinations(h *Host, op *api.Op) {
 
 func (s strays) add(from *Host, to netip.AddrPort) {
 	addr := to.Addr().Unmap()
-	if _, seen := s[addr]; seen || len(s) >= maxStrays || !addr.IsGlobalUnicast() || from.w.hostPorts[addr] != nil || from.isBroadcast(addr) {
+	if _, seen := s[addr]; seen || len(s) >= maxStrays || !addr.IsGlobalUnicast() || from.w.topology.hostPorts[addr] != nil || from.isBroadcast(addr) {
 		return
 	}
-	s[addr] = page.Stray{At: time.Duration(from.w.now), Host: from.name, To: netip.AddrPortFrom(addr, to.Port())}
+	s[addr] = page.Stray{At: time.Duration(from.w.loop.now), Host: from.name, To: netip.AddrPortFrom(addr, to.Port())}
 }
 
 // isBroadcast reports whether an address is the broadcast address of one of the host's networks.
@@ -56,7 +56,7 @@ func (s strays) list(w *World) []page.Stray {
 		return nil
 	}
 	left := maps.Clone(s)
-	maps.DeleteFunc(left, func(addr netip.Addr, _ page.Stray) bool { return w.hostPorts[addr] != nil })
+	maps.DeleteFunc(left, func(addr netip.Addr, _ page.Stray) bool { return w.topology.hostPorts[addr] != nil })
 	for c := range w.trace.blocksOfPage() {
 		h, _ := offload.Parse(c.data)
 		if h.EtherType == etherTypeARP && len(c.data) >= arpEnd {
@@ -68,10 +68,10 @@ func (s strays) list(w *World) []page.Stray {
 }
 
 // pageHosts returns the hosts and NATs of the world, in the order of their lowest addresses.
-func (w *World) pageHosts() (hosts []page.Host) {
+func (t *topology) pageHosts() (hosts []page.Host) {
 	index := map[string]int{}
-	for _, addr := range slices.SortedFunc(maps.Keys(w.hostPorts), netip.Addr.Compare) {
-		name := w.hostPorts[addr].owner()
+	for _, addr := range slices.SortedFunc(maps.Keys(t.hostPorts), netip.Addr.Compare) {
+		name := t.hostPorts[addr].owner()
 		i, ok := index[name]
 		if !ok {
 			i = len(hosts)

@@ -29,14 +29,14 @@ func (w *World) pageRun(t *testing.T, failed bool) page.Run {
 	}
 	var failure *page.Line
 	if failed {
-		failure = cmp.Or(w.page.failure.Load(), &page.Line{At: page.AtEnd})
+		failure = cmp.Or(w.test.page.failure.Load(), &page.Line{At: page.AtEnd})
 	}
 	l := page.NewTimeline(w.actions.Items, failure)
 	w.readTrace(l)
 	l.Finish(&r)
-	r.Decisions, r.Hosts = decisionLines(w.decisions, r.End), w.pageHosts()
-	if w.page != nil {
-		r.Strays = w.page.strays.list(w)
+	r.Decisions, r.Hosts = decisionLines(w.decisions, r.End), w.topology.pageHosts()
+	if w.test.page != nil {
+		r.Strays = w.test.page.strays.list(w)
 	}
 	return r
 }
@@ -49,7 +49,7 @@ func (t *trace) blocksOfPage() iter.Seq[*capture] {
 // readTrace passes the blocks of the capture to a timeline.
 func (w *World) readTrace(l *page.Timeline) {
 	ports, isHost := map[int32]*port{}, map[string]bool{}
-	for _, h := range w.hosts {
+	for _, h := range w.topology.hosts {
 		isHost[h.name] = true
 		for _, p := range h.ports {
 			ports[int32(p.captureID)] = p
@@ -71,8 +71,8 @@ func (w *World) readTrace(l *page.Timeline) {
 		case p == nil: // of a NAT
 			l.Note(f)
 		case c.dir == pcapng.Out:
-			l.Send(f, w.addressee(c.data), isAddressResolution(c.data))
-		case hal.MAC(c.data) != p.mac && w.addressee(c.data) != f.Host: // a copy of a flooded frame
+			l.Send(f, w.topology.addressee(c.data), isAddressResolution(c.data))
+		case hal.MAC(c.data) != p.mac && w.topology.addressee(c.data) != f.Host: // a copy of a flooded frame
 		case c.dir == pcapng.In:
 			l.Arrive(f)
 		default:
@@ -82,12 +82,12 @@ func (w *World) readTrace(l *page.Timeline) {
 }
 
 // addressee returns the name of the host or NAT that has the destination of an IP or ARP packet, or "".
-func (w *World) addressee(data []byte) string {
+func (t *topology) addressee(data []byte) string {
 	h, _ := offload.Parse(data)
 	if h.EtherType == etherTypeARP && len(data) >= arpEnd {
 		h.Dst = netip.AddrFrom4([4]byte(data[arpTarget+6 : arpEnd]))
 	}
-	if at := w.hostPorts[h.Dst]; at != nil {
+	if at := t.hostPorts[h.Dst]; at != nil {
 		return at.owner()
 	}
 	return ""

@@ -144,7 +144,7 @@ func TestPageHasAddresses(t *testing.T) {
 
 // eventsOf returns the rows of a world's page that are shown at first, and ends its capture.
 func eventsOf(w *World) (r page.Run, text string) {
-	w.do(func() { r = w.pageRun(w.T, false) })
+	w.loop.do(func() { r = w.pageRun(w.T, false) })
 	for _, e := range r.Events.Items {
 		if !e.Minor {
 			text += fmt.Sprintf("%s %s>%s %s (%s) arrives=%t\n", e.Kind, e.From, e.To, e.Text, e.Fault, e.Took != 0)
@@ -233,10 +233,10 @@ func TestPageCountsConnections(t *testing.T) {
 // The page has the end of a run whose capture is too long to be kept.
 func TestPageOfALongCapture(t *testing.T) {
 	Run(t, 1, func(w *World) {
-		w.do(func() {
+		w.loop.do(func() {
 			w.trace.keepsTail, w.trace.size = true, maxTraceBytes
 			for i := range 2*maxTail + 1 {
-				w.trace.log(fmt.Sprint("line ", i))
+				w.trace.log(w.loop.now, fmt.Sprint("line ", i))
 			}
 		})
 		r, text := eventsOf(w)

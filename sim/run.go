@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +13,26 @@ import (
 	"github.com/ringtail-net/ringtail/sim/internal/page"
 	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
+
+// A testRun is the state of a world as part of a test. A stepped world uses only run.
+type testRun struct {
+	run         *runner.Run
+	page        *pageState   // nil without -sim.report
+	ended       bool         // the function of the test has returned; used by the event loop only
+	bubble      atomic.Value // the name of the bubble in stack traces
+	onlyIgnored atomic.Bool  // goroutines remain after the test, and all of them are ignored
+
+	mu      sync.Mutex // guards ignored
+	ignored []string   // by IgnoreGoroutines
+}
+
+// noteFailure records when the event loop first finds that the test has failed, for -sim.shrink and -sim.report.
+func (r *testRun) noteFailure(t *testing.T, now int64) {
+	r.run.NoteFailure(t)
+	if r.page != nil && !r.ended && r.page.failure.Load() == nil && t.Failed() {
+		r.page.failure.CompareAndSwap(nil, &page.Line{At: time.Duration(now)})
+	}
+}
 
 // progressInterval is how often a search of -sim.for prints its progress. A test shortens it.
 var progressInterval = 10 * time.Second
@@ -93,7 +115,7 @@ func run(t *testing.T, seed uint64, f func(w *World)) *World {
 // runIn runs f in a world that the caller has made.
 func runIn(t *testing.T, w *World, f func(w *World)) *World {
 	t.Helper()
-	defer w.run.ReportStale(t)
+	defer w.test.run.ReportStale(t)
 	initLibrary()
 	seedGlobals(t, w.seed)
 	defer closeResolver()()
@@ -102,21 +124,20 @@ func runIn(t *testing.T, w *World, f func(w *World)) *World {
 		defer w.reportEnd(t)
 	}
 	defer startWatchdog(t, w)()
-	defer w.run.Record(t)()
+	defer w.test.run.Record(t)()
 	defer overlay.RingtailEnd()
-	w.inBubble(t, func(t *testing.T) {
+	w.test.inBubble(t, func(t *testing.T) {
 		// The goroutines that have started this one may have been preempted. If they ran in the
 		// world, they would take another goroutine's turn at a random moment.
 		synctest.Wait()
 		overlay.RingtailBegin(w.seed)
-		w.T, w.begin, w.wakeup = t, time.Now(), make(chan struct{}, 1)
-		w.bubble.Store(bubbleName())
-		w.limit = int64(defaultLimit)
-		w.clock = func() int64 { return int64(time.Since(w.begin)) }
+		w.T, w.loop.begin, w.loop.wakeup = t, time.Now(), make(chan struct{}, 1)
+		w.test.bubble.Store(bubbleName())
+		w.loop.clock = func() int64 { return int64(time.Since(w.loop.begin)) }
 		end := make(chan struct{})
 		go w.drive(end)
 		t.Cleanup(func() { // cleanups run in reverse order: by now the others, or the context, may have ended goroutines
-			w.reportRemaining()
+			w.test.reportRemaining(t)
 			close(end)
 		})
 		defer w.end()
@@ -131,9 +152,9 @@ func runIn(t *testing.T, w *World, f func(w *World)) *World {
 func (w *World) reportPanic() {
 	if v := recover(); v != nil { // not after FailNow and SkipNow
 		fmt.Fprintf(os.Stderr, "sim: a panic ends this run: %v\n", v) // first, because the report may have to wait for a goroutine
-		w.do(func() {
+		w.loop.do(func() {
 			fmt.Fprintln(os.Stderr, report(w.T, w))
-			w.page.abort(fmt.Sprint("panic: ", v))
+			w.test.page.abort(fmt.Sprint("panic: ", v))
 		})
 		panic(v)
 	}
@@ -143,10 +164,10 @@ func (w *World) reportPanic() {
 // which ends the calls that wait for them.
 func (w *World) end() {
 	var hosts []*Host
-	w.do(func() {
+	w.loop.do(func() {
 		w.trace.finish()
-		w.ended, w.limit = true, forever
-		hosts = w.hosts
+		w.test.ended, w.loop.limit = true, forever
+		hosts = w.topology.hosts
 	})
 	for _, h := range hosts {
 		h.Crash()
@@ -158,14 +179,14 @@ func (w *World) end() {
 func (w *World) reportEnd(t *testing.T) {
 	switch {
 	case t.Failed():
-		w.run.TryAlone(t)
+		w.test.run.TryAlone(t)
 		text := report(t, w)
-		if w.page != nil {
-			text += w.page.save(w.run.Errors(t, w.trace.identity()))
+		if w.test.page != nil {
+			text += w.test.page.save(w.test.run.Errors(t, w.trace.identity()))
 		}
 		t.Log(text)
-	case w.page != nil:
-		w.run.PassedPage(t, func() page.Run { return w.pageRun(t, false) })
+	case w.test.page != nil:
+		w.test.run.PassedPage(t, func() page.Run { return w.pageRun(t, false) })
 	}
 }
 
@@ -173,11 +194,11 @@ func (w *World) reportEnd(t *testing.T) {
 // their names and with the command that repeats the run.
 func report(t *testing.T, w *World) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s %s\n", runner.ReportBegin, w.run.RepeatText(t))
-	if n := w.stats.Ambiguous; n > 0 {
+	fmt.Fprintf(&b, "%s %s\n", runner.ReportBegin, w.test.run.RepeatText(t))
+	if n := w.loop.ambiguous; n > 0 {
 		fmt.Fprintf(&b, "it may not repeat: "+ambiguousText+"\n", n)
 	}
-	b.WriteString(w.run.Save(t, w.trace.bytes()))
+	b.WriteString(w.test.run.Save(t, w.trace.bytes()))
 	b.WriteString(w.actions.report())
 	fmt.Fprintf(&b, "its identity: %s (%s)", w.trace.identity(), runner.Versions())
 	return b.String()
@@ -194,4 +215,4 @@ func report(t *testing.T, w *World) string {
 //
 // The trap: a call that no run executes is unknown to the search. If the call is inside of the rare
 // branch, also call Sometimes(false, name) at the start.
-func (w *World) Sometimes(reached bool, name string) { w.run.Sometimes(reached, name) }
+func (w *World) Sometimes(reached bool, name string) { w.test.run.Sometimes(reached, name) }

@@ -26,21 +26,21 @@ type actions struct{ recent.List[page.Line] }
 // recordAction adds an action at the present time. After the end of the test's function it does
 // nothing.
 func (w *World) recordAction(format string, args ...any) {
-	if !w.ended {
-		w.actions.Add(page.Line{At: time.Duration(w.now), Text: fmt.Sprintf(format, args...)}, keptActions)
+	if !w.test.ended {
+		w.actions.Add(page.Line{At: time.Duration(w.loop.now), Text: fmt.Sprintf(format, args...)}, keptActions)
 	}
 }
 
 // postAction is recordAction for goroutines that must not wait.
 func (w *World) postAction(text string) {
-	if w.isStepped() {
+	if w.loop.isStepped() {
 		w.recordAction("%s", text)
 		return
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if !w.over {
-		w.postLocked(&task{key: key{host: worldTasks, label: text}, run: func() { w.recordAction("%s", text) }})
+	w.loop.mu.Lock()
+	defer w.loop.mu.Unlock()
+	if !w.loop.over {
+		w.loop.postLocked(&task{key: key{host: worldTasks, label: text}, run: func() { w.recordAction("%s", text) }})
 	}
 }
 

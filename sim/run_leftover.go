@@ -18,26 +18,26 @@ import (
 // name. The goroutines go on for the last hour of the world. Then its time stops, and they wait until
 // the process ends, so goleak finds them. The trap: a later world must not use their channels and timers.
 func (w *World) IgnoreGoroutines(function string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.ignored = append(w.ignored, function)
+	w.test.mu.Lock()
+	defer w.test.mu.Unlock()
+	w.test.ignored = append(w.test.ignored, function)
 }
 
 // isIgnored reports whether IgnoreGoroutines has named a function of this stack.
-func (w *World) isIgnored(stack string) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return slices.ContainsFunc(w.ignored, func(function string) bool {
+func (r *testRun) isIgnored(stack string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.ContainsFunc(r.ignored, func(function string) bool {
 		return strings.Contains(stack, "\n"+function) || strings.Contains(stack, "\ncreated by "+function)
 	})
 }
 
 // inBubble is synctest.Test, but does not end the process if only ignored goroutines remain.
-func (w *World) inBubble(t *testing.T, f func(t *testing.T)) {
+func (r *testRun) inBubble(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	var inner *testing.T
 	defer func() {
-		if !w.onlyIgnored.Load() {
+		if !r.onlyIgnored.Load() {
 			return
 		}
 		if v := recover(); v != nil && !strings.HasPrefix(fmt.Sprint(v), "deadlock: main bubble goroutine has exited") {
@@ -54,17 +54,17 @@ func (w *World) inBubble(t *testing.T, f func(t *testing.T)) {
 }
 
 // reportRemaining fails the test if goroutines of the program do not end.
-func (w *World) reportRemaining() {
+func (r *testRun) reportRemaining(t *testing.T) {
 	time.Sleep(cleanupTime)
-	all := w.remaining()
-	left := strings.Join(slices.DeleteFunc(slices.Clone(all), w.isIgnored), "\n\n")
+	all := r.remaining()
+	left := strings.Join(slices.DeleteFunc(slices.Clone(all), r.isIgnored), "\n\n")
 	if left == "" {
-		w.onlyIgnored.Store(len(all) > 0)
+		r.onlyIgnored.Store(len(all) > 0)
 		return
 	}
 	hint := ""
 	if strings.Contains(left, "net/http.(*persistConn)") {
 		hint = " (those of persistConn do when the body of their response is closed)"
 	}
-	w.T.Errorf("sim: the test is over, and goroutines of it go on; they have to end when a call on a host fails with net.ErrClosed, with World.T.Context, or by a cleanup%s; if a library cannot end them, see World.IgnoreGoroutines:\n\n%s", hint, left)
+	t.Errorf("sim: the test is over, and goroutines of it go on; they have to end when a call on a host fails with net.ErrClosed, with World.T.Context, or by a cleanup%s; if a library cannot end them, see World.IgnoreGoroutines:\n\n%s", hint, left)
 }

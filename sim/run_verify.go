@@ -47,7 +47,7 @@ func difference(a, b *World, number int) string {
 	fmt.Fprintf(&s, "sim: run %d of seed %d is not the first one again (%s)\n", number, a.seed, runner.Versions())
 	at, one, other := firstDifference(a.trace.bytes(), b.trace.bytes())
 	fmt.Fprintf(&s, "event %d was\n\t%s\nand is now\n\t%s", at, one, other)
-	if n := max(a.stats.Ambiguous, b.stats.Ambiguous); n > 0 {
+	if n := max(a.loop.ambiguous, b.loop.ambiguous); n > 0 {
 		fmt.Fprintf(&s, "\n"+ambiguousText, n)
 	}
 	if !hasOverlay {

@@ -90,7 +90,7 @@ func TestLabels(t *testing.T) {
 		time.Sleep(time.Second)
 	}
 	want := run(t, 1, func(w *World) { dialers(w, true) })
-	if n := want.stats.Ambiguous; n != 0 {
+	if n := want.loop.ambiguous; n != 0 {
 		t.Errorf("with labels %d sockets are taken for ambiguous", n)
 	}
 	for range testenv.Size(1, 10, 10) {
@@ -99,7 +99,7 @@ func TestLabels(t *testing.T) {
 		}
 	}
 	plain := run(t, 1, func(w *World) { dialers(w, false) })
-	if n := plain.stats.Ambiguous; n == 0 {
+	if n := plain.loop.ambiguous; n == 0 {
 		t.Error("without labels nobody notices that sockets are ambiguous")
 	}
 	for range 100 {
@@ -130,7 +130,7 @@ func TestDialsToPeersRepeat(t *testing.T) {
 		all.Wait()
 	}
 	want := run(t, 1, program)
-	if n := want.stats.Ambiguous; n != 0 {
+	if n := want.loop.ambiguous; n != 0 {
 		t.Errorf("%d sockets are taken for ambiguous", n)
 	}
 	for range testenv.Size(1, 10, 10) {

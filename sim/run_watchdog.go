@@ -45,20 +45,20 @@ func startWatchdog(t *testing.T, w *World) (stop func()) {
 				return
 			case <-timeout:
 				overlay.RingtailFreeze() // otherwise the event loop's wait for the mutex is a deadlock
-				w.loopMu.Lock()
-				fmt.Fprintf(os.Stderr, timeoutText, report(t, w), time.Duration(w.now), w.run.Passed(), w.waiting(), strings.Join(w.remaining(), "\n\n"))
-				w.page.abort("The time limit of go test is nearly over. These calls wait:\n" + w.waiting())
+				w.loop.running.Lock()
+				fmt.Fprintf(os.Stderr, timeoutText, report(t, w), time.Duration(w.loop.now), w.test.run.Passed(), w.loop.waiting(), strings.Join(w.test.remaining(), "\n\n"))
+				w.test.page.abort("The time limit of go test is nearly over. These calls wait:\n" + w.loop.waiting())
 				panic("sim: the time limit of go test is nearly over")
 			case <-ticks.C:
 				if runner.Orphaned() {
 					panic("sim: the process that searches has ended")
 				}
 			}
-			beats, now := w.idleCount.Load(), ""
+			beats, now := w.loop.idleCount.Load(), ""
 			if used := watchCPU(); beats != last {
 				cpuBefore = used
 			} else {
-				bubble, _ := w.bubble.Load().(string)
+				bubble, _ := w.test.bubble.Load().(string)
 				blocking, running := blockingStacks(stacks(), bubble)
 				if !running {
 					now = blocking
@@ -68,8 +68,8 @@ func startWatchdog(t *testing.T, w *World) (stop func()) {
 				}
 			}
 			if now != "" && now == before {
-				fmt.Fprintf(os.Stderr, stalledText, stallAdvice(now), now, w.waiting(), w.run.RepeatText(t))
-				w.page.abort("Virtual time stands still, because of these goroutines:\n" + now)
+				fmt.Fprintf(os.Stderr, stalledText, stallAdvice(now), now, w.loop.waiting(), w.test.run.RepeatText(t))
+				w.test.page.abort("Virtual time stands still, because of these goroutines:\n" + now)
 				panic("sim: virtual time stands still")
 			}
 			last, before = beats, now
@@ -202,9 +202,9 @@ func goroutineName() string {
 
 // remaining returns the stacks of the goroutines in the world's bubble, without those of the
 // caller, the event loop and package synctest.
-func (w *World) remaining() []string {
+func (r *testRun) remaining() []string {
 	var left []string
-	bubble := w.bubble.Load()
+	bubble := r.bubble.Load()
 	for _, g := range stacks()[1:] {
 		if m := stackHeader.FindStringSubmatch(g); m != nil && m[2] == bubble && !simStack.MatchString(g) {
 			left = append(left, g)

@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
-	"github.com/ringtail-net/ringtail/sim/internal/runner"
 	"github.com/ringtail-net/ringtail/sim/internal/decision"
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
 // Programs that fail because of faults of frames, or for other reasons.

@@ -96,7 +96,7 @@ func runProgram(t *testing.T, seed uint64, tcp ...string) *program {
 			e.cut = true
 		}
 	}
-	for w.step() || w.advance(int64(badTime+goodTime)) {
+	for w.loop.step() || w.loop.advance(int64(badTime+goodTime)) {
 		for ; len(p.todo) > 0; p.todo = p.todo[1:] {
 			p.todo[0]()
 		}
@@ -173,7 +173,7 @@ func (p *program) host(tcp string) {
 			return wrap.Deliver(DefaultDelay) // three lost ARP requests would end a connect
 		case dir == wrap.Tx && headers.Total-headers.L3 > mtu:
 			answer := frame{data: tooBig(data, &headers, mtu), from: h}
-			p.w.scheduleArrival(p.w.now+int64(DefaultDelay), answer, h.ports[0])
+			p.w.loop.scheduleArrival(p.w.loop.now+int64(DefaultDelay), answer, h.ports[0])
 			return wrap.Drop
 		}
 		return wrap.Pass
@@ -338,7 +338,7 @@ func (e *programEnd) submit(r api.Request, then func(api.Result)) {
 		e.p.todo = append(e.p.todo, func() { then(result) })
 	}
 	e.stack.Submit(op) // the host's sequencer would sort the ops of a moment by their kind
-	e.p.w.schedule(e.h)
+	e.p.w.loop.schedule(e.h)
 }
 
 // ask executes an op on the connection, if there is one, and ignores its result.
@@ -440,7 +440,7 @@ func (e *programEnd) receive() {
 			e.ended = r.Err.Error()
 		case r.EOF:
 			e.ended = "EOF"
-		case e.pause > 0 && e.p.w.now < int64(badTime):
+		case e.pause > 0 && e.p.w.loop.now < int64(badTime):
 			e.p.w.At(e.pause, e.receive)
 		default:
 			e.receive()

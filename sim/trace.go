@@ -9,6 +9,7 @@ import (
 	"io"
 	"iter"
 	"strings"
+	"time"
 
 	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
 	"github.com/ringtail-net/ringtail/sim/internal/recent"
@@ -34,7 +35,6 @@ const application = "ringtail sim"
 // for these and for [World.WriteCapture]. Most runs need none of them. When a capture becomes too
 // long to be kept, the rest is hashed as it comes.
 type trace struct {
-	w          *World
 	hash       hash.Hash
 	file       *pcapng.Writer // writes to hash; nil: nothing has been hashed yet
 	interfaces []pcapng.Interface
@@ -61,11 +61,6 @@ const (
 	blockSize    = 64 // about the size of a block without its data
 )
 
-func (t *trace) init(w *World) {
-	t.w = w
-	t.declare(pcapng.Interface{Name: "events", Description: "words of the program"})
-}
-
 // declare adds an interface and returns its number.
 func (t *trace) declare(i pcapng.Interface) int {
 	n := len(t.interfaces)
@@ -76,14 +71,10 @@ func (t *trace) declare(i pcapng.Interface) int {
 	return n
 }
 
-func (t *trace) declarePort(p *port) {
-	p.captureID = t.declare(pcapng.Interface{Name: p.String(), Description: fmt.Sprint(p.addrs)})
-}
-
 // write adds a frame or a line of Logf.
-func (t *trace) write(on int, dir pcapng.Direction, f frame, note string) {
+func (t *trace) write(now int64, on int, dir pcapng.Direction, f frame, note string) {
 	if !t.finished {
-		t.add(capture{when: t.w.now, data: f.data, frame: f.number, note: note, iface: int32(on), dir: dir})
+		t.add(capture{when: now, data: f.data, frame: f.number, note: note, iface: int32(on), dir: dir})
 	}
 }
 
@@ -139,7 +130,7 @@ func (t *trace) put(file *pcapng.Writer, c *capture) {
 		file.AddInterface(t.interfaces[c.iface])
 		return
 	}
-	p := pcapng.Packet{Interface: int(c.iface), Time: t.w.at(c.when), Data: c.data, Dir: c.dir}
+	p := pcapng.Packet{Interface: int(c.iface), Time: beginning.Add(time.Duration(c.when)), Data: c.data, Dir: c.dir}
 	if c.dir == pcapng.Unknown && c.iface != logInterface {
 		p.Comments = append(p.Comments, "for "+t.interfaces[c.iface].Name)
 	}
@@ -149,20 +140,10 @@ func (t *trace) put(file *pcapng.Writer, c *capture) {
 	must(file.Write(p))
 }
 
-// sent adds a frame that a host has sent, with a comment on what the cable did to it.
-func (t *trace) sent(p *port, f frame, note string) { t.write(p.captureID, pcapng.Out, f, note) }
-
-// received adds a frame that has reached a host.
-func (t *trace) received(p *port, f frame) { t.write(p.captureID, pcapng.In, f, f.note) }
-
-// forwarded adds a frame on its way from the switch to a host, with a comment on what happened to
-// it there.
-func (t *trace) forwarded(p *port, f frame, note string) {
-	t.write(p.captureID, pcapng.Unknown, f, note)
-}
-
 // log adds a line of Logf.
-func (t *trace) log(text string) { t.write(logInterface, pcapng.Unknown, frame{}, text) }
+func (t *trace) log(now int64, text string) {
+	t.write(now, logInterface, pcapng.Unknown, frame{}, text)
+}
 
 // finish ends the capture: later frames are left out. After the function of the test they are caused
 // by the end of the world, and not by the program.
@@ -190,7 +171,7 @@ func (t *trace) identity() string {
 // the architecture, are part of the program.
 func (w *World) Identity() string {
 	var id string
-	w.do(func() { id = w.trace.identity() })
+	w.loop.do(func() { id = w.trace.identity() })
 	return id
 }
 
@@ -198,7 +179,7 @@ func (w *World) Identity() string {
 // 256 MiB, only the beginning is written.
 func (w *World) WriteCapture(to io.Writer) error {
 	var b []byte
-	w.do(func() { b = w.trace.bytes() })
+	w.loop.do(func() { b = w.trace.bytes() })
 	_, err := to.Write(b)
 	return err
 }
@@ -208,15 +189,15 @@ func (w *World) WriteCapture(to io.Writer) error {
 // Lines that several goroutines write at one moment are sorted.
 func (w *World) Logf(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
-	if w.isStepped() || w.inRule.Load() {
-		w.trace.log(text)
+	if w.loop.isStepped() || w.loop.inRule.Load() {
+		w.trace.log(w.loop.now, text)
 		return
 	}
 	caller := goroutineName()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.logs[caller] = append(w.logs[caller], text)
-	if len(w.logs[caller]) == 1 {
+	w.loop.mu.Lock()
+	defer w.loop.mu.Unlock()
+	w.loop.logs[caller] = append(w.loop.logs[caller], text)
+	if len(w.loop.logs[caller]) == 1 {
 		w.postLog(caller)
 	}
 }
@@ -238,17 +219,17 @@ func (l hostLog) Write(p []byte) (int, error) {
 }
 
 // postLog posts the next line of a goroutine. The line behind it is posted when this one is
-// written, so that they keep their order. w.mu is held.
+// written, so that they keep their order. w.loop.mu is held.
 func (w *World) postLog(caller string) {
-	text := w.logs[caller][0]
-	w.postLocked(&task{key: key{host: logTasks, label: text}, run: func() {
-		w.trace.log(text)
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		if w.logs[caller] = w.logs[caller][1:]; len(w.logs[caller]) > 0 {
+	text := w.loop.logs[caller][0]
+	w.loop.postLocked(&task{key: key{host: logTasks, label: text}, run: func() {
+		w.trace.log(w.loop.now, text)
+		w.loop.mu.Lock()
+		defer w.loop.mu.Unlock()
+		if w.loop.logs[caller] = w.loop.logs[caller][1:]; len(w.loop.logs[caller]) > 0 {
 			w.postLog(caller)
 		} else {
-			delete(w.logs, caller)
+			delete(w.loop.logs, caller)
 		}
 	}})
 }

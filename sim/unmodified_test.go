@@ -44,7 +44,7 @@ func certificate(name string) (tls.Certificate, *x509.CertPool) {
 func https(w *World) {
 	pool := secureWeb(w, w.Host("server"))
 	w.At(2*time.Hour, func() {
-		_, err := secure(w.hosts[1], pool).Get("https://server/")
+		_, err := secure(w.topology.hosts[1], pool).Get("https://server/")
 		w.Logf("two hours later: %v", err)
 		if invalid := (x509.CertificateInvalidError{}); !errors.As(err, &invalid) || invalid.Reason != x509.Expired {
 			w.T.Errorf("with a certificate that has expired: %v", err)

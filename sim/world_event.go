@@ -192,3 +192,77 @@ func (h eventHeap) set(at int, e *event) {
 	h[at] = e
 	e.index = at
 }
+
+// addEvent schedules run. Only the event loop calls it.
+func (l *eventLoop) addEvent(when int64, c class, host int, run func()) timer {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return timer{l, l.events.add(when, c, host, run)}
+}
+
+// postEvent is addEvent for goroutines of the program. It wakes the event loop.
+func (l *eventLoop) postEvent(when int64, c class, host int, run func()) timer {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.wake()
+	return timer{l, l.events.add(when, c, host, run)}
+}
+
+// A timer is a scheduled event. It implements api.Timer.
+type timer struct {
+	loop  *eventLoop
+	event *event
+}
+
+func (t timer) Stop() bool {
+	t.loop.mu.Lock()
+	defer t.loop.mu.Unlock()
+	return t.loop.events.remove(t.event)
+}
+
+// scheduleArrival schedules the arrival of a frame. Only the event loop calls it.
+func (l *eventLoop) scheduleArrival(when int64, f frame, to frameReceiver) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.events.addArrival(when, f, to)
+}
+
+// fireEvents fires the events that are due, up to the first that is neither a frame nor a host's
+// timer, and then drives the hosts that are concerned. It reports whether there was any.
+func (l *eventLoop) fireEvents() bool {
+	var last *event
+	for last == nil || last.class <= classClock {
+		e := l.takeEvent(last, l.now)
+		if e == nil {
+			break
+		}
+		last = e
+		l.eventsFired++
+		e.fire()
+	}
+	l.driveScheduled()
+	return last != nil
+}
+
+// forward forwards the frames that have reached switches while the event loop slept, each at its time.
+// The event loop does not wake for them, because waking costs more than forwarding. The program cannot
+// notice the difference before the first of them arrives behind its switch.
+func (l *eventLoop) forward() {
+	now := l.now
+	for e := l.takeEvent(nil, now-1); e != nil; e = l.takeEvent(e, now-1) {
+		l.now = e.when
+		l.eventsFired++
+		e.fire()
+	}
+	l.now = now
+}
+
+// takeEvent removes the next event that is due and returns it. It recycles the last one.
+func (l *eventLoop) takeEvent(last *event, now int64) *event {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if last != nil && last.to != nil {
+		l.events.recycle(last)
+	}
+	return l.events.take(now)
+}

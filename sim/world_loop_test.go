@@ -10,13 +10,13 @@ import (
 func TestLoopWaitsOncePerCall(t *testing.T) {
 	run(t, 1, func(w *World) {
 		const moments = 100
-		before := w.idleCount.Load()
+		before := w.loop.idleCount.Load()
 		for range moments {
-			w.do(func() {})
-			w.do(func() {})
+			w.loop.do(func() {})
+			w.loop.do(func() {})
 			time.Sleep(time.Millisecond)
 		}
-		if n := w.idleCount.Load() - before; n > 3*moments+5 {
+		if n := w.loop.idleCount.Load() - before; n > 3*moments+5 {
 			w.T.Errorf("the event loop waited %d times for %d calls", n, 2*moments)
 		}
 	})

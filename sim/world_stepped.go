@@ -17,8 +17,7 @@ import (
 // Package time does not follow this world: timers and the deadlines of contexts use the real time.
 func New(seed uint64) *World {
 	w := newWorld(runner.NewRun(seed))
-	w.clock = func() int64 { return w.now }
-	w.limit = int64(defaultLimit)
+	w.loop.clock = func() int64 { return w.loop.now }
 	return w
 }
 
@@ -26,32 +25,32 @@ func New(seed uint64) *World {
 // there was one.
 func (w *World) Step() bool {
 	w.mustBeStepped("Step")
-	return w.step() || w.advance(forever) && w.step()
+	return w.loop.step() || w.loop.advance(forever) && w.loop.step()
 }
 
 const forever = 1<<63 - 1
 
 // advance lets time pass until the next event, and reports whether there is one. It does nothing if
 // the event is later than end.
-func (w *World) advance(end int64) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	when, ok := w.events.next(0)
+func (l *eventLoop) advance(end int64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	when, ok := l.events.next(0)
 	if !ok || when > end {
 		return false
 	}
-	w.now = max(w.now, when)
+	l.now = max(l.now, when)
 	return true
 }
 
 // RunFor lets d pass, or more if a function of At waits longer in a call.
 func (w *World) RunFor(d time.Duration) {
 	w.mustBeStepped("RunFor")
-	end := w.now + int64(d)
-	for w.step() || w.advance(end) {
+	end := w.loop.now + int64(d)
+	for w.loop.step() || w.loop.advance(end) {
 	}
-	w.now = max(w.now, end)
-	w.active = w.now
+	w.loop.now = max(w.loop.now, end)
+	w.loop.active = w.loop.now
 }
 
 // RunUntil takes steps until cond returns true. It returns false if nothing can happen any more and
@@ -71,16 +70,16 @@ func (w *World) RunUntil(cond func() bool) bool {
 // if a repeated list no longer matches: see [World.Replay].
 func (w *World) Close() error {
 	w.mustBeStepped("Close")
-	for _, h := range w.hosts {
+	for _, h := range w.topology.hosts {
 		h.Crash()
 	}
-	for w.step() {
+	for w.loop.step() {
 	}
-	return w.run.StaleError()
+	return w.test.run.StaleError()
 }
 
 func (w *World) mustBeStepped(call string) {
-	if !w.isStepped() {
+	if !w.loop.isStepped() {
 		panic("sim: " + call + " is for worlds of New: in a test, time goes on when everybody waits, as in time.Sleep")
 	}
 }
@@ -91,22 +90,22 @@ type stepper struct{ *sequencer }
 var _ api.Turner = stepper{}
 
 func (s stepper) Turn() bool {
-	s.host.w.step()
+	s.host.w.loop.step()
 	return true
 }
 
 func (s stepper) Sleep(deadline time.Time) error {
 	w := s.host.w
-	w.mu.Lock()
-	busy := len(w.wakes) > 0 || len(w.tasks) > 0
-	w.mu.Unlock()
+	w.loop.mu.Lock()
+	busy := len(w.loop.wakes) > 0 || len(w.loop.tasks) > 0
+	w.loop.mu.Unlock()
 	switch {
-	case busy || w.advance(w.active+w.limit):
+	case busy || w.loop.advance(w.loop.active+w.loop.limit):
 		return nil
-	case w.advance(forever):
-		return fmt.Errorf("%w: %v have passed (see World.Limit) since anybody was answered:\n%s", api.ErrDeadlock, time.Duration(w.limit), w.waiting())
+	case w.loop.advance(forever):
+		return fmt.Errorf("%w: %v have passed (see World.Limit) since anybody was answered:\n%s", api.ErrDeadlock, time.Duration(w.loop.limit), w.loop.waiting())
 	}
-	return fmt.Errorf("%w on the network:\n%s", api.ErrDeadlock, w.waiting())
+	return fmt.Errorf("%w on the network:\n%s", api.ErrDeadlock, w.loop.waiting())
 }
 
 func (s stepper) Wake() {}
@@ -115,14 +114,14 @@ func (s stepper) Wake() {}
 // could take the step.
 func (s stepper) Cancel(t api.Ticket, cause error) {
 	s.sequencer.Cancel(t, cause)
-	for t.Op() != nil && s.host.w.step() {
+	for t.Op() != nil && s.host.w.loop.step() {
 	}
-	s.host.w.wakeCallers()
+	s.host.w.loop.wakeCallers()
 }
 
 // wakeCallers completes the ops that have ended.
-func (w *World) wakeCallers() {
-	for len(w.wakes) > 0 {
-		w.step()
+func (l *eventLoop) wakeCallers() {
+	for len(l.wakes) > 0 {
+		l.step()
 	}
 }

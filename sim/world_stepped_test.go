@@ -84,13 +84,13 @@ func TestDeadlock(t *testing.T) {
 	if _, err := lib.Wait(context.Background(), must1(lib.Pop(qd))); !errors.Is(err, api.ErrDeadlock) {
 		t.Errorf("Wait: %v", err)
 	}
-	ln := must1(w.hosts[0].Net().Listen("tcp", ":1"))
+	ln := must1(w.topology.hosts[0].Net().Listen("tcp", ":1"))
 	if _, err := ln.Accept(); !errors.Is(err, api.ErrDeadlock) {
 		t.Errorf("Accept: %v", err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	if _, err := w.hosts[0].Net().DialContext(ctx, "tcp", "10.0.9.9:1"); !errors.Is(err, context.Canceled) {
+	if _, err := w.topology.hosts[0].Net().DialContext(ctx, "tcp", "10.0.9.9:1"); !errors.Is(err, context.Canceled) {
 		t.Errorf("Dial: %v", err)
 	}
 }

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"cmp"
+	"container/heap"
 	"net/netip"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -35,7 +36,7 @@ type key struct {
 // capture.
 const (
 	logTasks     = -2 // by World.Logf
-	worldTasks   = -1 // by World.do
+	worldTasks   = -1 // by eventLoop.do
 	programTasks = 0  // starts and ends of programs; hosts count from 1
 )
 
@@ -88,5 +89,65 @@ func (h *taskHeap) Pop() any {
 	old[len(old)-1] = nil
 	*h = old[:len(old)-1]
 	t.index = -1
+	return t
+}
+
+// do runs f as a task of the event loop, and returns when f is done. In a stepped world, inside of a
+// rule and after the end of the world it calls f directly.
+func (l *eventLoop) do(f func()) { l.doAs("", f) }
+
+// doAs is do for functions that change the world. Of those that are posted at one moment, the one
+// with the lowest label runs first.
+func (l *eventLoop) doAs(label string, f func()) {
+	if l.inRule.Load() {
+		f() // called by the rule
+		return
+	}
+	if l.isStepped() {
+		f()
+		l.driveScheduled()
+		return
+	}
+	done := make(chan struct{})
+	l.mu.Lock()
+	if l.over {
+		l.mu.Unlock()
+		f()
+		return
+	}
+	l.postLocked(&task{key: key{host: worldTasks, label: label}, run: func() {
+		f()
+		l.queueWake(func() { close(done) })
+	}})
+	l.mu.Unlock()
+	<-done
+}
+
+// create runs a constructor as a task of the event loop. If the constructor fails, the caller panics.
+func create[T any](l *eventLoop, construct func() (T, error)) (v T) {
+	var err error
+	l.do(func() { v, err = construct() })
+	must(err)
+	return v
+}
+
+// postLocked adds a task. l.mu is held.
+func (l *eventLoop) postLocked(t *task) {
+	l.taskCount++
+	t.key.arrival = l.taskCount
+	heap.Push(&l.tasks, t)
+	l.wake()
+}
+
+func (l *eventLoop) nextTask() *task {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.tasks) == 0 {
+		return nil
+	}
+	t := heap.Pop(&l.tasks).(*task)
+	if len(l.tasks) > 0 && t.key.createsSocket && t.key.compare(&l.tasks[0].key) == 0 {
+		l.ambiguous++
+	}
 	return t
 }

@@ -70,7 +70,7 @@ type Decision struct {
 	what          string  // one of the constants below
 	arg           string  // of some kinds
 	when          time.Duration
-	note          string // the summary of the frame, which stale compares; the time is for readers only
+	note          string // the summary of the frame, which Log.Stale compares; the time is for readers only
 }
 
 // The kinds of decisions.

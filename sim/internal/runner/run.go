@@ -99,9 +99,9 @@ func (r *Run) Record(t *testing.T) (stop func()) {
 	}
 }
 
-// ReportStale logs the replayed decisions that matched no frame. A test of sim.Replay fails if all are stale, because it
-// tests nothing then. With -sim.replay the text also goes to standard error if the test passes
-// without -v.
+// ReportStale logs the replayed decisions that matched no frame. A test of sim.Replay fails if all
+// are stale, because it tests nothing then. With -sim.replay the text also goes to standard error if
+// the test passes without -v.
 func (r *Run) ReportStale(t *testing.T) {
 	t.Helper()
 	all, stale, first := r.decisions.Stale()

@@ -145,7 +145,7 @@ func (s *shrinker) write(name string, ds []decision.Decision) error {
 // matchedFile is the file with the decisions of a run that matched a frame.
 const matchedFile = "met" + listSuffix
 
-// run runs the test with some decisions, in a child with the environment variable. It returns the decisions
+// run runs the test with some decisions, in a child whose role the variable selects. It returns the decisions
 // that matched a frame, and the signature of the failure, if there is one.
 func (s *shrinker) run(ds []decision.Decision, variable string) (left []decision.Decision, got Signature, output string) {
 	s.runs++
