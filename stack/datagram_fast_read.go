@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 	"github.com/ringtail-net/ringtail/stack/internal/steer"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -85,7 +86,7 @@ func (p *datagramPaths) Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddr
 		if d = p.sockets[ep]; d == nil {
 			return false
 		}
-		if !d.reuseSet && !d.peer.IsValid() && !bridge.IsConnected(ep) { // a socket that is connected to port 0 has no peer
+		if !d.reuseSet && !d.peer.IsValid() && !iplayer.IsConnected(ep) { // a socket that is connected to port 0 has no peer
 			*o = portOwner{to, d, ep}
 		}
 	}
