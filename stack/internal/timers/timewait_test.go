@@ -1,0 +1,67 @@
+package timers
+
+import (
+	"testing"
+	"time"
+)
+
+func (r *rig) checkTimeWaits(want int, wantEarly uint64) {
+	r.t.Helper()
+	if n, early := r.TimeWaits(); n != want || early != wantEarly {
+		r.t.Errorf("%d connections are in TIME-WAIT and %d have ended early, want %d and %d", n, early, want, wantEarly)
+	}
+}
+
+func TestOldestTimeWaitEndsAtTheLimit(t *testing.T) {
+	r := newRig(t, Config{TimeWaits: &TimeWaitLimit{Max: 2}})
+	r.AfterFunc(TimeWait-1, r.record("x")) // another duration does not count
+	a := r.ForStack().AfterFunc(TimeWait, r.record("a"))
+	r.ForStack().AfterFunc(TimeWait, r.record("b"))
+	a.Reset(TimeWait) // a late segment has arrived, so b is the oldest
+	r.checkTimeWaits(2, 0)
+
+	r.BeginSleep(Never)
+	var flow Timer
+	flow.Init(r.Clock, r.record("c"))
+	if flow.Set(int64(time.Hour), true); r.wakes != 1 {
+		t.Errorf("the leader was woken %d times for the connection that ends early", r.wakes)
+	}
+	r.EndSleep()
+	r.checkTimeWaits(2, 1)
+	r.run(0, 10, "b")
+	r.run(time.Hour, 10, "xac")
+	r.checkTimeWaits(0, 1)
+}
+
+func TestClocksShareTheTimeWaitLimit(t *testing.T) {
+	cfg := Config{TimeWaits: &TimeWaitLimit{Max: 1}}
+	first, second := newRig(t, cfg), newRig(t, cfg)
+	a := first.AfterFunc(TimeWait, first.record("a"))
+	second.AfterFunc(TimeWait, second.record("b"))
+	first.run(0, 10, "")
+	second.run(0, 10, "b") // a clock ends only its own connections
+
+	a.Stop()
+	second.AfterFunc(TimeWait, second.record("c"))
+	second.run(0, 10, "")
+	first.checkTimeWaits(0, 0)
+	second.checkTimeWaits(1, 1)
+}
+
+func TestReopenNeedsANewSYNOrTwoOldOnes(t *testing.T) {
+	r := newRig(t, Config{TimeWaits: &TimeWaitLimit{Max: 2}})
+	a, b := r.AfterFunc(TimeWait, r.record("a")), r.AfterFunc(TimeWait, r.record("b"))
+	if !a.Reopen(true) || r.called != "a" {
+		t.Error("a new SYN has not ended the connection")
+	}
+	if b.Reopen(false) || r.called != "a" {
+		t.Error("the first old SYN has ended the connection")
+	}
+	if !b.Reopen(false) || r.called != "ab" {
+		t.Error("the second old SYN has not ended the connection")
+	}
+	if a.Reopen(true); r.called != "ab" {
+		t.Errorf("the timers %q were called, want each once", r.called)
+	}
+	r.checkTimeWaits(0, 0)
+}
