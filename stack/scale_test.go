@@ -169,20 +169,27 @@ func TestTurnsVisitFewConnections(t *testing.T) {
 	})
 }
 
-// A host writes to all its connections while its device is full. The turns that follow do not try each of them.
+// A host answers a request on all its connections while its device is full. The turns that follow do not try each of them.
 func TestTurnsVisitFewBlockedFlows(t *testing.T) {
 	const n = 5 * roster.StepSize
 	c := newCrowd(t, Config{})
-	c.add(n, 2)
+	var peers []testPeer
+	for range n {
+		c.add(1, 2)
+		peers = append(peers, *c.testPeer)
+	}
 	c.acks = false
 	full := &c.dev.(*stuck).is
 	full.Store(true)
-	for _, s := range c.conns {
-		c.do(api.Request{Kind: api.KindWrite, Sock: s, Bufs: [][]byte{make([]byte, 1000)}})
+	for _, p := range peers {
+		c.peerAddr, c.seq, c.ack = p.peerAddr, p.seq, p.ack
+		c.say(ack, "request")
+		c.do(api.Request{Kind: api.KindWrite, Sock: p.s, Bufs: [][]byte{make([]byte, 1000)}})
 	}
 	before := c.visits()
 	c.h.Turn()
-	if blocked, visits := *private[int](&c.h.own.flows, "blocked.n"), c.visits()-before; blocked < n/2 || visits > 10 {
+	owing := *private[int](&c.h.own.flows, "owed") // each turn visits these
+	if blocked, visits := *private[int](&c.h.own.flows, "blocked.n"), c.visits()-before+owing; blocked < n/2 || visits > 10 {
 		t.Errorf("a turn makes %d visits to %d blocked flows", visits, blocked)
 	}
 	full.Store(false)

@@ -33,7 +33,7 @@ func (f *Flow) endStep() {
 	if f.conn.OnlyWaits() || f.conn.IsDueBefore(f.timerAt) {
 		f.armTimer()
 	}
-	if owes := f.conn.AckNeed() != tcpconn.NoAck; owes != f.owes {
+	if owes := f.conn.AckNeed() != tcpconn.NoAck && !f.blocked; owes != f.owes { // a blocked flow waits in its line instead
 		f.setOwes(owes)
 	}
 }
