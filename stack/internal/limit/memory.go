@@ -64,7 +64,8 @@ type budget struct {
 type Ledger struct {
 	mu              sync.Mutex // a leaf
 	memory, perPeer int        // Limits.Memory and Limits.MemoryPerPeer
-	step            int        // of the reports of each core
+	cores           int
+	step            int // of the reports of each core
 	held            map[netip.Addr]int
 	total           usage
 	crowded         bool
@@ -79,7 +80,7 @@ const ReviewInterval = time.Second
 // NewLedger returns the ledger of a host with so many cores. All connections together may hold memory bytes, and those
 // with one peer may hold perPeer bytes.
 func NewLedger(memory, perPeer, cores int) *Ledger {
-	return &Ledger{memory: memory, perPeer: perPeer, step: min(min(memory, perPeer)/64/cores, maxStep), held: map[netip.Addr]int{}}
+	return &Ledger{memory: memory, perPeer: perPeer, cores: cores, step: min(min(memory, perPeer)/64/cores, maxStep), held: map[netip.Addr]int{}}
 }
 
 // NewAccounts returns the accounts of one core. It is called before any core reports.
@@ -167,7 +168,8 @@ func (l *Ledger) budget() budget {
 	least := min(l.memory, l.perPeer)
 	b := budget{crowded: l.crowded, full: l.total.bytes > l.memory, perPeer: l.perPeer, room: max(least/2-l.total.bytes, least/16)}
 	if b.crowded {
-		b.perPeer = min(b.perPeer, (l.memory-l.memory/4)/max(l.total.holders, 1))
+		peers := max(len(l.held), l.total.holders/l.cores, 1) // held lacks the small peers, and holders counts a peer on each core
+		b.perPeer = min(b.perPeer, (l.memory-l.memory/4)/peers)
 	}
 	return b
 }

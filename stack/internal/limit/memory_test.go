@@ -7,6 +7,25 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 )
 
+// A peer whose connections are on all cores gets the same share as on a host with one core.
+func TestEqualShareCountsEachPeerOnce(t *testing.T) {
+	const mb, cores = 1 << 20, 4
+	ledger := NewLedger(400*mb, 400*mb, cores)
+	var light Share
+	var last *Accounts
+	for range cores {
+		last = ledger.NewAccounts()
+		heavy := last.Open(netip.MustParseAddr("10.0.0.1"))
+		last.Set(&heavy, 70*mb)
+		light = last.Open(netip.MustParseAddr("10.0.0.2"))
+		last.Set(&light, 15*mb)
+	}
+	// The host is crowded, so each of two peers may hold 150 MiB.
+	if level := last.Level(&light, 0); level != 0 || !last.crowded {
+		t.Errorf("a peer with 60 MiB has the level %d; crowded: %v", level, last.crowded)
+	}
+}
+
 func TestAccountsAddTheCores(t *testing.T) {
 	const mb = 1 << 20
 	ledger := NewLedger(400*mb, 100*mb, 2)
