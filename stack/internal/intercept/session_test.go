@@ -1,0 +1,82 @@
+package intercept
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"gvisor.dev/gvisor/pkg/tcpip"
+)
+
+// open returns both ends of a new UDP session.
+func (r *rig) open(l *Listener, datagrams ...string) (client tcpip.Endpoint, o *owner) {
+	r.t.Helper()
+	client = r.dial(api.UDP4, datagrams...)
+	o = r.take(l)
+	if o.Accept(); o.session == nil {
+		r.t.Fatalf("Accept has made no session: %v", o.err)
+	}
+	return client, o
+}
+
+func TestSessionBeginsWithTheHeldDatagrams(t *testing.T) {
+	const letters = "abcdefghijklmnopqrstuvwxyz"
+	r := newRig(t, 1, 1)
+	client, o := r.open(r.listen(api.UDP4, api.InterceptConfig{}), strings.Split(letters, "")...)
+	r.send(client, "!")
+	if got := received(o.ep); got != letters[:heldDatagrams]+"!" || r.drops[DropFull] != len(letters)-heldDatagrams {
+		t.Errorf("the session has received %q, with the drops %v", got, r.drops)
+	}
+	if r.send(o.ep, "reply"); received(client) != "reply" {
+		t.Error("the peer has no reply from the address to which it is connected")
+	}
+	o.session.Refuse()
+	r.run()
+	if err := gv.Errno(client.LastError()); err != syscall.ECONNREFUSED {
+		t.Errorf("after Refuse the peer has %v", err)
+	}
+}
+
+func TestIdleSessionExpires(t *testing.T) {
+	const idle = time.Second
+	r := newRig(t, 2, 2)
+	l := r.listen(api.UDP4, api.InterceptConfig{Idle: idle})
+	client, o := r.open(l, "a")
+	_, closed := r.open(l, "a")
+	closed.session.Close()
+	for _, sender := range []tcpip.Endpoint{client, o.ep, client, o.ep} {
+		r.send(sender, "a")
+		if r.pass(idle); o.err != nil {
+			t.Fatalf("a session in use has ended with %v", o.err)
+		}
+	}
+	if r.pass(idle); o.err != syscall.ETIMEDOUT || closed.err != nil {
+		t.Errorf("the idle session has %v and the closed one %v, want ETIMEDOUT and nil", o.err, closed.err)
+	}
+}
+
+func TestLongestIdleSessionGivesWay(t *testing.T) {
+	for name, r := range map[string]*rig{"Sessions": newRig(t, 2, 9), "SessionsPerPeer": newRig(t, 9, 2)} {
+		l := r.listen(api.UDP4, api.InterceptConfig{})
+		client, oldest := r.open(l, "a")
+		_, idle := r.open(l, "a")
+		r.send(client, "a")
+		if r.open(l, "a"); oldest.err != nil || idle.err != syscall.ETIMEDOUT {
+			t.Errorf("%s: the session in use has %v and the idle one %v, want nil and ETIMEDOUT", name, oldest.err, idle.err)
+		}
+	}
+}
+
+func TestUDPRequestsOfAPeerAreLimitedApartFromTCP(t *testing.T) {
+	r := newRig(t, 9, 2)
+	l := r.listen(api.UDP4, api.InterceptConfig{})
+	for range 3 {
+		r.dial(api.UDP4, "a")
+	}
+	if len(l.Waiting()) != 2 || r.drops[DropConnections] != 1 || r.counted() != 0 {
+		t.Errorf("%d requests wait and %d count as connections, with the drops %v; want 2, 0 and one drop", len(l.Waiting()), r.counted(), r.drops)
+	}
+}
