@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -33,17 +34,12 @@ const (
 
 // validate checks the configuration and fills in its defaults.
 func (c *Config) validate() error {
-	setDefault(&c.Name, defaultName)
-	setDefault(&c.Cores, 1)
-	setDefault(&c.Limits.Conns, defaultConns)
-	setDefault(&c.Limits.ConnsPerPeer, defaultConnsPerPeer)
-	setDefault(&c.Limits.TimeWait, defaultTimeWait)
-	setDefault(&c.Limits.Memory, defaultMemory)
-	setDefault(&c.Limits.MemoryPerPeer, defaultPeerMemory)
-	setDefault(&c.Limits.Backlog, defaultBacklog)
-	setDefault(&c.Limits.Neighbors, defaultNeighbors)
-	setDefault(&c.ReadBuffer, defaultBuffer)
-	setDefault(&c.WriteBuffer, defaultBuffer)
+	l := &c.Limits
+	c.Name, c.Cores = cmp.Or(c.Name, defaultName), cmp.Or(c.Cores, 1)
+	c.ReadBuffer, c.WriteBuffer = cmp.Or(c.ReadBuffer, defaultBuffer), cmp.Or(c.WriteBuffer, defaultBuffer)
+	l.Conns, l.ConnsPerPeer = cmp.Or(l.Conns, defaultConns), cmp.Or(l.ConnsPerPeer, defaultConnsPerPeer)
+	l.Memory, l.MemoryPerPeer = cmp.Or(l.Memory, defaultMemory), cmp.Or(l.MemoryPerPeer, defaultPeerMemory)
+	l.TimeWait, l.Backlog, l.Neighbors = cmp.Or(l.TimeWait, defaultTimeWait), cmp.Or(l.Backlog, defaultBacklog), cmp.Or(l.Neighbors, defaultNeighbors)
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -56,7 +52,6 @@ func (c *Config) validate() error {
 	if c.Cores > 1 && (c.Forward || c.Foreign) {
 		return fmt.Errorf("%w: a host with Forward or Foreign has one core", ErrConfig)
 	}
-	l := c.Limits
 	if min(l.Conns, l.ConnsPerPeer, l.TimeWait, l.Memory, l.MemoryPerPeer, l.Backlog, l.Neighbors, c.ReadBuffer, c.WriteBuffer) < 0 {
 		return fmt.Errorf("%w: a limit or a buffer size is negative", ErrConfig)
 	}
@@ -111,8 +106,7 @@ func (i *Interface) validate(names map[string]bool) error {
 		return fmt.Errorf("%w: interface %q has no device", ErrConfig, i.Name)
 	}
 	info := i.Device.Info()
-	setDefault(&i.Name, info.Driver+":"+info.Name)
-	setDefault(&i.MTU, info.MTU)
+	i.Name, i.MTU = cmp.Or(i.Name, info.Driver+":"+info.Name), cmp.Or(i.MTU, info.MTU)
 	if names[i.Name] {
 		return fmt.Errorf("%w: two interfaces are called %q; give them names", ErrConfig, i.Name)
 	}
@@ -158,11 +152,4 @@ func (i *Interface) has6() bool {
 // IPv4 prefix.
 func errMapped(p netip.Prefix) error {
 	return fmt.Errorf("it is an IPv4 address in the form of IPv6; write %v with the prefix length of IPv4", p.Addr().Unmap())
-}
-
-func setDefault[T comparable](v *T, def T) {
-	var zero T
-	if *v == zero {
-		*v = def
-	}
 }

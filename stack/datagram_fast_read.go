@@ -100,7 +100,9 @@ func (p *datagramPaths) Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddr
 	}
 	peer := d.s.e.net.AddrPort(from)
 	if op.Batch == nil {
-		fillOne(op, peer, payload)
+		w := opbuf.SinkOf(op, len(payload))
+		op.N, _ = w.Write(payload)
+		op.Truncated, op.From = op.N < len(payload), peer
 	} else if d.fillNext(op, peer, to.Addr, payload); op.N < len(op.Batch) {
 		if op.N == 1 {
 			p.filled = append(p.filled, d)
@@ -110,13 +112,6 @@ func (p *datagramPaths) Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddr
 	d.s.reads.Pop()
 	op.Complete()
 	return true
-}
-
-// fillOne puts a datagram into a read of one datagram.
-func fillOne(op *api.Op, from netip.AddrPort, payload []byte) {
-	w := opbuf.SinkOf(op, len(payload))
-	n, _ := w.Write(payload)
-	op.N, op.Truncated, op.From = n, n < len(payload), from
 }
 
 // fillNext adds a datagram to a batch.

@@ -117,7 +117,10 @@ func (e *engine) open(op *api.Op) {
 			k.forAllCores = op.Mark == forAllCores && len(e.all) > 1
 			k.updateTable()
 		case *datagram:
-			k.begin()
+			if k.allowsFastSend = k.isUDP(); k.isUDP() {
+				e.datagrams.add(k)
+			}
+			e.sockets.unconnected.Add(&k.inUnconnected, s)
 		}
 		op.NewSock = s
 	}

@@ -73,6 +73,7 @@ func (l *listener) execute(op *api.Op) {
 }
 
 func (l *listener) serve() {
+	l.s.connects.fail(syscall.EOPNOTSUPP) // one may have waited for a device's backlog since before the listen
 	l.s.progress(&l.s.accepts, l.take)
 	if l.shared != nil {
 		l.shared.serve(l)

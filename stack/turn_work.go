@@ -103,21 +103,15 @@ type readyList struct {
 }
 
 func (r *readyList) add(s *socket) {
-	if r.put(s) && r.added != nil {
+	r.mu.Lock()
+	isNew := !s.queued
+	if isNew {
+		s.queued, r.list = true, append(r.list, s)
+		r.due.add(dueSockets)
+	}
+	if r.mu.Unlock(); isNew && r.added != nil {
 		r.added()
 	}
-}
-
-func (r *readyList) put(s *socket) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if s.queued {
-		return false
-	}
-	s.queued = true
-	r.list = append(r.list, s)
-	r.due.add(dueSockets)
-	return true
 }
 
 // take returns the sockets that are ready, and empties the list. The result is valid until the next call.

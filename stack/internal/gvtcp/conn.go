@@ -187,14 +187,10 @@ func (c *Conn) WriteFrom(data opbuf.Source) (int, error) {
 // Shutdown shuts the given directions down. Of a connection it shuts down only the send direction, because gVisor would reset
 // it for unread bytes: see RefuseData.
 func (c *Conn) Shutdown(how api.Shut) error {
-	var f tcpip.ShutdownFlags
-	if how&api.ShutRead != 0 && !c.connected {
-		f |= tcpip.ShutdownRead
+	if c.connected {
+		how &^= api.ShutRead
 	}
-	if how&api.ShutWrite != 0 {
-		f |= tcpip.ShutdownWrite
-	}
-	return gv.Errno(c.ep.Shutdown(f))
+	return gv.Errno(c.ep.Shutdown(tcpip.ShutdownFlags(how))) // the bits are the same
 }
 
 // RefuseData makes bytes that arrive from now on reset the connection. No bytes may be unread.

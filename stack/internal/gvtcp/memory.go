@@ -154,10 +154,7 @@ func (s *Set) receivedBy(e *tcp.Endpoint) int {
 	if s.cfg.Meter != nil {
 		return s.cfg.Meter.Received(e)
 	}
-	n, err := e.GetSockOptInt(tcpip.ReceiveQueueSizeOption)
-	if err != nil {
-		return 0
-	}
+	n, _ := e.GetSockOptInt(tcpip.ReceiveQueueSizeOption) // 0 with an error
 	return n
 }
 

@@ -98,12 +98,8 @@ func (s *Set) checkSender(c *entry) {
 	sender.mtu, sender.since = cmp.Or(sender.mtu/2, watchdogMTU), now
 	ep.HandleError(packetTooBig(sender.mtu), nil)
 	s.watchdog.restarted++
-	s.cfg.Log.Debug("a silent sender was told of a smaller path", "connection", connName(c.id), "mtu", sender.mtu)
-}
-
-// connName returns the addresses of a connection.
-func connName(id stack.TransportEndpointID) string {
-	return fmt.Sprintf("%v:%d-%v:%d", id.LocalAddress, id.LocalPort, id.RemoteAddress, id.RemotePort)
+	name := fmt.Sprintf("%v:%d-%v:%d", c.id.LocalAddress, c.id.LocalPort, c.id.RemoteAddress, c.id.RemotePort)
+	s.cfg.Log.Debug("a silent sender was told of a smaller path", "connection", name, "mtu", sender.mtu)
 }
 
 // packetTooBig is the error that an ICMP message "packet too big" reports to an endpoint, with the MTU of the path,

@@ -2,14 +2,17 @@ package steer
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/dhcp"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 )
@@ -196,4 +199,35 @@ func (m *Member) continueSearch(p iplayer.Arrival, v search) (keep bool) {
 func (m *Member) spreads(p iplayer.Arrival, hash uint64) bool {
 	d := m.group.deviceOf(p.NIC)
 	return d != nil && d.queues < len(m.group.members) && int(hash%uint64(len(m.group.members))) != m.index
+}
+
+// hints records which core had the socket of a conversation, so that the next packet goes there first. A wrong or lost
+// hint only makes a search longer.
+type hints struct {
+	secret [4]uint64
+	slots  [1 << 14]atomic.Uint32 // bits of the hash, and the core plus one in the lowest byte
+}
+
+func (t *hints) hash(id stack.TransportEndpointID) uint64 {
+	key := bridge.KeyOf(id)
+	return key.Hash(&t.secret)
+}
+
+func (t *hints) slot(hash uint64) (*atomic.Uint32, uint32) {
+	return &t.slots[hash>>50], uint32(hash>>26) << 8
+}
+
+// find returns the core of a hint. If there is none it returns the first core, which has the datagram sockets.
+func (t *hints) find(hash uint64) (core int, ok bool) {
+	slot, tag := t.slot(hash)
+	if v := slot.Load(); v&^0xff == tag && v&0xff != 0 {
+		return int(v&0xff) - 1, true
+	}
+	return 0, false
+}
+
+func (t *hints) set(hash uint64, core int) {
+	if slot, tag := t.slot(hash); slot.Load() != tag|uint32(core+1) {
+		slot.Store(tag | uint32(core+1))
+	}
 }

@@ -52,8 +52,7 @@ type Clock struct {
 
 	// sleepUntil is the deadline of the leader while it sleeps, and the constant awake
 	// otherwise. A timer that is armed for an earlier time calls wake. Both sides store
-	// their own variable first and
-	// then read the other's, so one of them sees the other.
+	// their own variable first and then read the other's, so one of them sees the other.
 	sleepUntil atomic.Int64
 	wake       func()
 }
