@@ -1,0 +1,137 @@
+package tcpflow
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/limit"
+	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+)
+
+func TestFlowsWaitForAFullDeviceWithoutLoss(t *testing.T) {
+	r := newRig(t, plenty)
+	want := make([]byte, 200_000)
+	rand.NewChaCha8([32]byte{}).Read(want)
+	var clients, servers [3]*socket
+	for i := range clients {
+		clients[i], servers[i] = r.connect()
+	}
+	for _, c := range clients {
+		c.write(want)
+	}
+	r.run() // no time passes, so no timer can repair a loss or restart a flow
+	for i, c := range clients {
+		if got, _ := servers[i].read(); !bytes.Equal(got, want) || c.Acked() != int64(len(want)) || c.Info().Retransmits != 0 {
+			t.Errorf("flow %d: %d of %d bytes have arrived and %d are acknowledged: %+v", i, len(got), len(want), c.Acked(), c.Info())
+		}
+	}
+}
+
+func TestWaitingReadGetsAllSegmentsOfATurn(t *testing.T) {
+	r := newRig(t, plenty)
+	client, server := r.connect()
+	op, completed := new(api.Op), 0
+	op.Bufs, op.Done = [][]byte{make([]byte, 4)}, func(*api.Op) { completed++ }
+	server.waiting = op
+	for _, text := range []string{"ab", "c", "def"} {
+		client.write([]byte(text))
+	}
+	r.run()
+	if rest, _ := server.read(); completed != 1 || string(op.Bufs[0][:op.N]) != "abcd" || string(rest) != "ef" || server.HasReader() {
+		t.Errorf("the read was completed %d times with %q, and has left %q", completed, op.Bufs[0][:op.N], rest)
+	}
+}
+
+func TestACKOfAShortMessageWaitsForTheAnswerOrForSend(t *testing.T) {
+	r := newRig(t, plenty)
+	client, server := r.connect()
+	for name, acknowledge := range map[string]func(){
+		"an answer": func() { server.write([]byte("pong")) },
+		"Send":      func() { r.server.set.Send(tcpconn.AckLater) },
+	} {
+		exchange := func() {
+			for _, c := range []*core{r.client, r.server, r.client} {
+				r.turn(c, tcpconn.AckSoon)
+			}
+		}
+		client.write([]byte("ping"))
+		if exchange(); !r.server.set.OwesAcks() || !client.HasUnacked() {
+			t.Errorf("before %s the ACK is not pending", name)
+		}
+		client.changes = 0
+		acknowledge()
+		if exchange(); r.server.set.OwesAcks() || client.HasUnacked() || client.changes == 0 {
+			t.Errorf("after %s the client's owner has not learned of an ACK", name)
+		}
+	}
+}
+
+func TestReleasedFlowKeepsItsPortUntilTimeWaitEnds(t *testing.T) {
+	r := newRig(t, plenty)
+	ep := r.client.endpoint()
+	client, server := r.dial(ep), r.claim()
+	isFree := func() bool {
+		return r.client.endpoint().Bind(tcpip.FullAddress{Port: client.LocalAddress().Port}) == nil
+	}
+	client.write([]byte("bye"))
+	client.Release()
+	ep.Close()
+	r.run()
+	got, _ := server.read()
+	if _, last := server.read(); string(got) != "bye" || !last.EOF {
+		t.Errorf("the server has read %q and then %+v, want the bytes and EOF", got, last)
+	}
+	server.Release()
+	r.run()
+	if n, _ := r.clock.TimeWaits(); client.State() != tcp.StateTimeWait || n != 1 || client.over == 0 || r.server.set.Len() != 0 || isFree() {
+		t.Errorf("the client is in state %v after %d calls of Over, %d timers count as TIME-WAIT, and the port is free: %v", client.State(), client.over, n, isFree())
+	}
+	if r.pass(timers.TimeWait + time.Second); r.client.set.Len() != 0 || !isFree() {
+		t.Error("the flow or its port is still in use after TIME-WAIT")
+	}
+}
+
+func TestCloseResetsFlowsAlsoIfTheDeviceIsFull(t *testing.T) {
+	r := newRig(t, plenty)
+	_, first := r.connect()
+	_, second := r.connect()
+	client, server := r.connect()
+	first.write(make([]byte, 100_000))
+	second.write(make([]byte, 100_000)) // two initial windows fill the wire
+	r.server.set.Close(syscall.ENETDOWN)
+	r.run()
+	_, own := server.read()
+	if _, peer := client.read(); own.Err != syscall.ENETDOWN || peer.Err != syscall.ECONNRESET {
+		t.Errorf("the owner has %v and the peer %v, want ENETDOWN and ECONNRESET", own.Err, peer.Err)
+	}
+	if flows, held := r.server.set.Len(), r.server.memory.Total(); flows != 0 || held != 0 {
+		t.Errorf("%d flows and %d bytes are left", flows, held)
+	}
+}
+
+func TestBuffersAreSmallWhileAPeerIsAboveItsLimit(t *testing.T) {
+	const perPeer = 64 << 10
+	r := newRig(t, perPeer)
+	client, server := r.connect()
+	must(t, client.SetOption(api.ReadBuffer(4096))) // so the bytes stay with the server
+	left := server.write(make([]byte, 8*perPeer))
+	r.pass(2 * limit.ReviewInterval)
+	if n, s := server.write([]byte{1}), r.server.set.Stats(); n != 0 || s.Small != 1 || server.exhausted == 0 {
+		t.Fatalf("with %d bytes held a write takes %d more, %d flows are small, and Exhausted was called %d times", r.server.memory.Total(), n, s.Small, server.exhausted)
+	}
+	for i := 0; i < 1000 && left > 0; i++ {
+		got, _ := client.read()
+		left -= len(got)
+		r.pass(limit.ReviewInterval)
+	}
+	if held, s := r.server.memory.Total(), r.server.set.Stats(); left != 0 || held != 0 || s.Small != 0 || !server.IsWritable() {
+		t.Errorf("%d bytes are missing, %d are held, and %d flows are small", left, held, s.Small)
+	}
+}

@@ -1,0 +1,225 @@
+package tcpflow
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
+	"github.com/ringtail-net/ringtail/stack/internal/limit"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
+	"github.com/ringtail-net/ringtail/stack/internal/settle"
+	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
+	"go.uber.org/goleak"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/network/arp"
+	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+	"gvisor.dev/gvisor/pkg/waiter"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+const (
+	nic    = gv.Loopback + 1
+	plenty = 1 << 30 // a limit of memory that no test reaches
+)
+
+var serverAddr = tcpip.FullAddress{Addr: tcpip.AddrFrom4([4]byte{10, 0, 0, 2}), Port: 80}
+
+// A rig is two cores, with a wire in memory and a virtual clock. The server listens at serverAddr.
+type rig struct {
+	t              *testing.T
+	now            time.Time
+	clock          *timers.Clock
+	client, server *core
+	listener       tcpip.Endpoint
+}
+
+// A core is a Set on a gVisor stack with a bridge. It implements Env.
+type core struct {
+	set     Set
+	t       *testing.T
+	st      *stack.Stack
+	br      *bridge.Bridge
+	settler settle.Settler
+	memory  *limit.Accounts
+}
+
+func (c *core) Link(tcpip.NICID) *bridge.Bridge { return c.br }
+func (c *core) Settle()                         { c.settler.Settle() }
+func (c *core) SendFrames()                     { c.br.SendFrames() }
+func (c *core) Diverted(bool)                   {}
+func (c *core) MayDefer() bool                  { return false }
+
+func (c *core) Route(k bridge.RouteKey) *stack.Route {
+	r, _ := c.st.FindRoute(k.NIC, k.Local, k.Remote, ipv4.ProtocolNumber, false)
+	return r
+}
+
+// newRig returns a rig in which the flows of the server may hold so many bytes for each peer. Its wire holds 16 frames, so
+// that a short transfer fills it.
+func newRig(t *testing.T, perPeer int) *rig {
+	near, far, err := loopback.Pair(loopback.Config{NoGSO: true, Frames: 16})
+	must(t, err)
+	t.Cleanup(func() { near.Close(); far.Close() })
+	r := &rig{t: t, now: time.Unix(1e9, 0)}
+	r.clock = timers.New(timers.Config{Now: func() time.Time { return r.now }, TimeWaits: &timers.TimeWaitLimit{Max: 8}})
+	r.client, r.server = r.newCore(near, "10.0.0.1/24", plenty), r.newCore(far, "10.0.0.2/24", perPeer)
+	r.listener = r.server.endpoint()
+	must(t, gv.Errno(r.listener.Bind(serverAddr)))
+	must(t, gv.Errno(r.listener.Listen(8)))
+	return r
+}
+
+func (r *rig) newCore(d hal.Device, addr string, perPeer int) *core {
+	t, ip := r.t, new(iplayer.Wrapper)
+	c := &core{t: t, memory: limit.NewLedger(plenty, perPeer, 1).NewAccounts()}
+	c.st = stack.New(stack.Options{
+		NetworkProtocols:   []stack.NetworkProtocolFactory{ip.Wrap(ipv4.NewProtocol), arp.NewProtocol},
+		TransportProtocols: []stack.TransportProtocolFactory{tcp.NewProtocolProbe(c.set.Probe)},
+		Clock:              r.clock.ForStack(),
+	})
+	var err error
+	c.settler, err = settle.Inline(c.st)
+	must(t, err)
+	c.br, err = bridge.New(d, bridge.Options{})
+	must(t, err)
+	c.set.Init(Config{Env: c, Stack: c.st, IP: ip, Clock: r.clock, Memory: c.memory})
+	c.set.Start("", 4<<20)
+	c.br.SetFlows(&c.set)
+	t.Cleanup(func() { c.set.Close(nil); c.settler.Close(); c.st.Destroy(); c.br.Discard() })
+	prefix := netip.MustParsePrefix(addr)
+	must(t, gv.Errno(c.st.CreateNIC(nic, c.br)))
+	must(t, gv.Errno(c.st.AddProtocolAddress(nic, gv.ProtocolAddress(prefix), stack.AddressProperties{})))
+	c.st.AddRoute(tcpip.Route{Destination: gv.Subnet(prefix), NIC: nic})
+	c.br.StartEarlyDemux(c.st, nic, []netip.Prefix{prefix.Masked()}, false)
+	return c
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// turn does what a core's turn does, and sends the ACKs that are at least as urgent as need. It reports whether the core has
+// sent a packet or has some left.
+func (r *rig) turn(c *core, need tcpconn.AckNeed) (busy bool) {
+	before := c.st.Stats().NICs.Tx.Packets.Value()
+	_, err := c.br.Receive(64, false)
+	must(r.t, err)
+	c.set.ReceiveDiverted()
+	c.Settle()
+	c.set.CompleteReads()
+	r.clock.Run(256)
+	sent := c.set.Send(need)
+	waiting, err := c.br.Flush()
+	must(r.t, err)
+	return sent || waiting || c.st.Stats().NICs.Tx.Packets.Value() > before
+}
+
+// run runs turns of both cores until both have been idle twice in a row. No time passes.
+func (r *rig) run() {
+	for idle := 0; idle < 2; {
+		before := r.client.set.PacketsIn() + r.server.set.PacketsIn()
+		client, server := r.turn(r.client, tcpconn.AckLater), r.turn(r.server, tcpconn.AckLater)
+		if idle++; client || server || r.client.set.PacketsIn()+r.server.set.PacketsIn() > before {
+			idle = 0
+		}
+	}
+}
+
+// pass advances the clock by d, and runs turns at each timer on the way.
+func (r *rig) pass(d time.Duration) {
+	end := r.clock.Nanos() + int64(d)
+	for r.run(); r.clock.Nanos() < end; r.run() {
+		r.now = r.clock.Time(min(max(r.clock.Next(), r.clock.Nanos()), end))
+	}
+}
+
+func (c *core) endpoint() tcpip.Endpoint {
+	ep, err := c.st.NewEndpoint(tcp.ProtocolNumber, ipv4.ProtocolNumber, new(waiter.Queue))
+	must(c.t, gv.Errno(err))
+	c.t.Cleanup(ep.Close)
+	return ep
+}
+
+// A socket is the Owner of a flow, and counts its calls.
+type socket struct {
+	*Flow
+	t                        *testing.T
+	waiting                  *api.Op // a read for NextRead
+	changes, over, exhausted int
+}
+
+func (s *socket) Established(f *Flow) { s.Flow = f; f.Adopt(s, Presets{}) }
+func (s *socket) Changed() bool       { s.changes++; return true }
+func (s *socket) DidRead(int64)       {}
+func (s *socket) Over()               { s.over++ }
+func (s *socket) Exhausted()          { s.exhausted++ }
+
+func (s *socket) NextRead(accept func(*api.Op) bool) (op *api.Op) {
+	if s.waiting != nil && accept(s.waiting) {
+		op, s.waiting = s.waiting, nil
+	}
+	return op
+}
+
+// dial connects an endpoint of the client. The socket has no flow if the connection has stayed with gVisor.
+func (r *rig) dial(ep tcpip.Endpoint) *socket {
+	s := &socket{t: r.t}
+	ep.Connect(serverAddr)
+	r.client.set.Dial(ep, s)
+	r.run()
+	return s
+}
+
+// accept returns the next endpoint of the listener.
+func (r *rig) accept() tcpip.Endpoint {
+	r.t.Helper()
+	ep, _, err := r.listener.Accept(nil)
+	must(r.t, gv.Errno(err))
+	r.t.Cleanup(ep.Close)
+	return ep
+}
+
+// claim returns the socket of the listener's next flow.
+func (r *rig) claim() *socket {
+	r.t.Helper()
+	s := &socket{Flow: r.server.set.Claim(r.accept()), t: r.t}
+	if s.Flow == nil {
+		r.t.Fatal("the accepted connection has no flow")
+	}
+	s.Adopt(s, Presets{Listener: r.listener})
+	return s
+}
+
+func (r *rig) connect() (client, server *socket) {
+	r.t.Helper()
+	return r.dial(r.client.endpoint()), r.claim()
+}
+
+// write returns how many bytes the flow has accepted.
+func (s *socket) write(b []byte) int {
+	s.t.Helper()
+	n, err := s.WriteFrom(opbuf.NewSource([][]byte{b}))
+	must(s.t, err)
+	return n
+}
+
+// read returns the queued bytes, and the result of a read that takes them. The result is empty if the read has to wait.
+func (s *socket) read() ([]byte, api.Result) {
+	op := new(api.Op)
+	op.Bufs = [][]byte{make([]byte, s.Unread()+1)}
+	s.ReadOp(op)
+	return op.Bufs[0][:op.N], op.Result
+}
