@@ -18,7 +18,7 @@ func TestStreamUntilEOF(t *testing.T) {
 	if r.run(); server.events == 0 {
 		t.Error("the listener was not notified of the bytes")
 	}
-	must(t, server.Shutdown(api.ShutRead)) // gVisor would reset the connection for the unread bytes
+	must(t, server.Shutdown(api.ShutRead|api.ShutWrite)) // gVisor would reset the connection for the unread bytes
 	must(t, client.Shutdown(api.ShutWrite))
 	r.run()
 	if op := server.read(); op == nil || op.Err != nil || string(op.Bufs[0][:op.N]) != "hello, world" || server.reads != 1 {
