@@ -11,7 +11,7 @@ import (
 
 // arpProtocol adds to gVisor's ARP what it lacks of RFC 826: every request and every
 // announcement updates the sender's entry, whatever its target is. So when an address moves
-// to another link address, its first announcement updates the entry
+// to another MAC address, its first announcement updates the entry
 // (docs/upstream.md, "ARP announcements are ignored").
 type arpProtocol struct {
 	stack.NetworkProtocol
@@ -54,7 +54,7 @@ func (e *arpEndpoint) HandlePacket(pkt *stack.PacketBuffer) {
 }
 
 // LinkAddressRequest implements stack.LinkAddressResolver. A packet of an intercepted connection has the
-// source address of another host (intercept.go). The ARP request for its next hop has an address of this host.
+// source address of another host (see package intercept). The ARP request for its next hop has an address of this host.
 func (e *arpEndpoint) LinkAddressRequest(target, local tcpip.Address, mac tcpip.LinkAddress) tcpip.Error {
 	if local.BitLen() > 0 && !e.nic.CheckLocalAddress(header.IPv4ProtocolNumber, local) {
 		local = tcpip.Address{}

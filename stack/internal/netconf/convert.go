@@ -1,7 +1,11 @@
 package netconf
 
 import (
+	"cmp"
+	"fmt"
 	"net/netip"
+	"strings"
+	"syscall"
 
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -10,7 +14,7 @@ import (
 )
 
 // AddrPort converts the address of a socket or a peer. A link-local address gets its
-// interface as its zone (RFC 4007, section 6), as in package net: without a zone an answer
+// interface as its zone (RFC 4007, section 6), as in package net: without a zone a response
 // could leave on another link.
 func (m *Manager) AddrPort(a tcpip.FullAddress) netip.AddrPort {
 	ip := gv.IP(a.Addr)
@@ -50,8 +54,8 @@ func (m *Manager) FullAddress(ap netip.AddrPort, dualStack bool) tcpip.FullAddre
 // own, gVisor adds that address there
 // (docs/upstream.md, "Own addresses move to the loopback interface").
 func (m *Manager) Owner(a netip.Addr) tcpip.NICID {
-	if m.st.CheckLocalAddress(0, gv.Protocol(a), gv.Address(a)) == 0 {
-		return 0 // the host does not have it; if a bind names an interface, gVisor accepts any IPv4 address
+	if !m.hasAddress(a) {
+		return 0 // if a bind names an interface, gVisor accepts any IPv4 address
 	}
 	for _, i := range m.interfaces {
 		for _, p := range i.prefixes() {
@@ -61,6 +65,11 @@ func (m *Manager) Owner(a netip.Addr) tcpip.NICID {
 		}
 	}
 	return 0
+}
+
+// hasAddress reports whether any interface has an address that has passed duplicate address detection.
+func (m *Manager) hasAddress(a netip.Addr) bool {
+	return m.st.CheckLocalAddress(0, gv.Protocol(a), gv.Address(a)) != 0
 }
 
 // IsBroadcast reports whether an address is an IPv4 broadcast address.
@@ -82,6 +91,58 @@ func (m *Manager) OwnAddress(to tcpip.Address) netip.Addr {
 	// A broadcast address ends in at least two one bits. Most others are not looked up.
 	if a.IsMulticast() || to.Len() == 4 && a.As4()[3]&3 == 3 && (to == header.IPv4Broadcast || m.st.IsSubnetBroadcast(0, header.IPv4ProtocolNumber, to)) {
 		return netip.Addr{}
+	}
+	return a
+}
+
+// interfaceOfZone returns the interface that a zone names, the first one if the zone is empty, or
+// nil. A zone is the name of an interface, or that name without its driver: rt0 for tap:rt0.
+func (m *Manager) interfaceOfZone(zone string) *iface {
+	var short *iface
+	for _, i := range m.interfaces {
+		if zone == "" || zone == i.cfg.Name {
+			return i
+		}
+		if _, target, _ := strings.Cut(i.cfg.Name, ":"); zone == target && short == nil {
+			short = i
+		}
+	}
+	return short
+}
+
+// CheckZone returns an error that wraps number if ip is a link-local address whose zone names no interface.
+func (m *Manager) CheckZone(ip netip.Addr, number syscall.Errno) error {
+	if ip.Zone() == "" || !ip.IsLinkLocalUnicast() && !ip.IsLinkLocalMulticast() {
+		return nil
+	}
+	_, err := m.Zone(ip, number)
+	return err
+}
+
+// Zone returns the interface that the zone of ip names, or the first interface if ip has no zone. If there is no such
+// interface, the error wraps number, which is what Linux returns for the call.
+func (m *Manager) Zone(ip netip.Addr, number syscall.Errno) (tcpip.NICID, error) {
+	if i := m.interfaceOfZone(ip.Zone()); i != nil {
+		return i.id, nil
+	}
+	if ip.Zone() == "" {
+		return 0, number // a host without interfaces
+	}
+	var known []string
+	for _, i := range m.interfaces {
+		if _, target, _ := strings.Cut(i.cfg.Name, ":"); target != "" && m.interfaceOfZone(target) == i {
+			known = append(known, target)
+		} else {
+			known = append(known, i.cfg.Name)
+		}
+	}
+	return 0, fmt.Errorf("unknown zone %q (known: %s): %w", ip.Zone(), cmp.Or(strings.Join(known, ", "), "none"), number)
+}
+
+// zoned adds the interface as zone to a link-local IPv6 address.
+func (i *iface) zoned(a netip.Addr) netip.Addr {
+	if a.Is6() && a.IsLinkLocalUnicast() {
+		return a.WithZone(i.cfg.Name)
 	}
 	return a
 }

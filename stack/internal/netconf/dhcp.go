@@ -5,13 +5,13 @@ import (
 	"crypto/sha256"
 	"log/slog"
 	"net/netip"
-	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/stack/internal/dhcp"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
@@ -21,8 +21,8 @@ import (
 // dhcpClient is the DHCP client of an interface. It drives the protocol's state machine
 // within turns, and executes the steps that the machine returns.
 //
-// A socket needs an address, and there is none yet. So the bridge sends the messages as
-// frames, and while a reply is expected it takes the replies before gVisor gets them.
+// A socket needs an address, and there is none yet. So the client sends its messages as
+// frames, and while it expects a reply, iface.receive takes the replies before gVisor gets them.
 // Only a renewal is sent through a socket: it is for one server, which may be behind a
 // router.
 type dhcpClient struct {
@@ -31,7 +31,7 @@ type dhcpClient struct {
 	timer     *timers.Timer
 	waiting   bool        // for replies
 	listening bool        // waiting, and not stopped: iface.receive passes replies to the client
-	replier   hal.MAC     // link address that the lease came from: a server or a relay
+	replier   hal.MAC     // MAC address that the lease came from: a server or a relay
 	bound     *dhcp.Lease // nil: none
 	added     bool        // the client has added its address; false if it was configured, too
 	former    netip.Addr  // of the last lease
@@ -40,10 +40,6 @@ type dhcpClient struct {
 	check     uint64 // number of the latest check
 	unsent    uint64
 }
-
-// probes configures the check of an IPv4 address for duplicates. RFC 5227 has three
-// probes within about five seconds; these take one second, as the check does for IPv6.
-var probes = stack.DADConfigurations{DupAddrDetectTransmits: 2, RetransmitTimer: 500 * time.Millisecond}
 
 // lease returns the lease of DHCP that is in force, or nil.
 func (i *iface) lease() *dhcp.Lease {
@@ -56,8 +52,8 @@ func (i *iface) lease() *dhcp.Lease {
 func (i *iface) newClient() *dhcpClient {
 	c := &dhcpClient{i: i}
 	id := dhcp.Config{MAC: i.cfg.Device.Info().MAC, ID: clientID(i.m.secret, i.cfg.Name)}
-	if dhcp.IsHostName(i.m.dhcpHostName) {
-		id.HostName = i.m.dhcpHostName
+	if dhcp.IsHostName(i.m.cfg.DHCPHostName) {
+		id.HostName = i.m.cfg.DHCPHostName
 	}
 	rng := i.m.st.SecureRNG()
 	id.Rand = rng.Uint32
@@ -68,7 +64,7 @@ func (i *iface) newClient() *dhcpClient {
 
 // clientID returns the identifier of an interface for DHCP servers (RFC 4361). It is
 // the same after a restart. It is derived from the names of the host and its interfaces
-// and from their link addresses. So hosts that share a link address need different names.
+// and from their MAC addresses. So hosts that share a MAC address need different names.
 func clientID(secret []byte, name string) []byte {
 	host := sha256.Sum256(append([]byte("ringtail DHCP "), secret...))
 	uuid := host[:16]
@@ -84,15 +80,16 @@ func (c *dhcpClient) tick() {
 	}
 }
 
-func (c *dhcpClient) receive(d datagram) {
-	s := c.machine.Receive(c.i.m.clock.Now(), d.payload)
+// receive processes a message that has arrived in a frame from a MAC address.
+func (c *dhcpClient) receive(from hal.MAC, message []byte) {
+	s := c.machine.Receive(c.i.m.clock.Now(), message)
 	if s.Event == dhcp.Check || s.Event == dhcp.Leased {
-		c.replier = d.mac
+		c.replier = from
 	}
 	c.do(s)
 }
 
-// do executes a step. The bridge starts to take replies before the message is sent.
+// do executes a step. The client starts to listen for replies before the message is sent.
 func (c *dhcpClient) do(s dhcp.Step) {
 	if waiting := c.machine.Waiting(); waiting != c.waiting {
 		c.waiting, c.listening = waiting, waiting
@@ -127,15 +124,13 @@ func (c *dhcpClient) send(s dhcp.Step) {
 
 // sendFrame sends a message as a frame of the bridge, without a socket.
 func (c *dhcpClient) sendFrame(to hal.MAC, s dhcp.Step) {
-	c.i.sendDatagram(datagram{
-		mac: to, payload: s.Message,
-		from: netip.AddrPortFrom(s.From, dhcp.ClientPort), to: netip.AddrPortFrom(s.To, dhcp.ServerPort),
-	})
+	from, server := netip.AddrPortFrom(s.From, dhcp.ClientPort), netip.AddrPortFrom(s.To, dhcp.ServerPort)
+	c.i.send(to, header.IPv4ProtocolNumber, udpPacket(from, server, s.Message))
 }
 
-// sendUnicast sends a message through a socket. The bridge takes the reply.
+// sendUnicast sends a message through a socket. The reply still comes through iface.receive.
 func (c *dhcpClient) sendUnicast(s dhcp.Step) tcpip.Error {
-	if !c.i.m.neighbors.mayResolve(s.To) {
+	if !c.i.m.MayResolve(s.To) {
 		return &tcpip.ErrHostUnreachable{}
 	}
 	ep, err := c.i.m.st.NewEndpoint(udp.ProtocolNumber, ipv4.ProtocolNumber, new(waiter.Queue))
@@ -158,17 +153,10 @@ func (c *dhcpClient) probe() {
 	c.check++
 	n, inUse := c.check, c.bound != nil && c.bound.Addr.Addr() == c.candidate
 	c.i.resteer()
-	_, err := c.i.m.st.CheckDuplicateAddress(c.i.id, ipv4.ProtocolNumber, gv.Address(c.candidate), func(r stack.DADResult) {
-		d, taken := r.(*stack.DADDupAddrDetected)
-		if taken && inUse && d.HolderLinkAddress == c.i.bridge.LinkAddress() {
-			taken = false // an access point with proxy ARP answers for this host
-		}
-		// gVisor holds its lock here, so the next step runs later.
-		c.i.m.clock.AfterFunc(0, func() { c.probed(n, !taken) })
+	c.i.probeAddress(c.candidate, func(conflict *stack.DADDupAddrDetected) {
+		// An access point with proxy ARP replies for this host, if the host uses the address already.
+		c.probed(n, conflict == nil || inUse && conflict.HolderLinkAddress == c.i.bridge.LinkAddress())
 	})
-	if err != nil {
-		c.i.m.clock.AfterFunc(0, func() { c.probed(n, true) })
-	}
 }
 
 func (c *dhcpClient) probed(n uint64, free bool) {
@@ -197,7 +185,7 @@ func (c *dhcpClient) use(l dhcp.Lease) {
 		c.former = a
 	}
 	if old == nil || old.Addr != l.Addr {
-		c.i.resteer() // before the host answers for the address
+		c.i.resteer() // before the host responds for the address
 		err := c.i.m.st.AddProtocolAddress(c.i.id, gv.ProtocolAddress(l.Addr), stack.AddressProperties{})
 		_, configured := err.(*tcpip.ErrDuplicateAddress)
 		if c.added = err == nil; !c.added && !configured {
@@ -229,41 +217,17 @@ func (c *dhcpClient) remove(l *dhcp.Lease) {
 	if !c.added {
 		return
 	}
-	c.i.m.events.DropRoutes() // gVisor keeps an address and its prefix as long as a cached route uses it
-	if err := c.i.m.st.RemoveAddress(c.i.id, gv.Address(l.Addr.Addr())); err != nil {
+	if err := c.i.removeAddress(l.Addr.Addr()); err != nil {
 		c.i.log(slog.LevelError, "DHCP: the address cannot be removed", "addr", l.Addr, "err", gv.Errno(err))
 	}
 }
 
-// stop releases the lease. The host is closing and cannot resolve the server's link
-// address any more, so the message goes to the link address that the lease came from.
+// stop releases the lease. The host is closing and cannot resolve the server's MAC
+// address any more, so the message goes to the MAC address that the lease came from.
 func (c *dhcpClient) stop() {
 	if s := c.machine.Stop(); s.Message != nil && c.i.failed == nil {
 		c.sendFrame(c.replier, s)
 	}
 	c.listening = false
 	c.timer.Stop()
-}
-
-// DHCPStats are those of an interface's DHCP client.
-type DHCPStats struct {
-	// State is a state of RFC 2131, section 4.4, in lower case, or "checking" or "stopped".
-	State string
-	// Trouble is the reason why there is no lease.
-	Trouble string
-	// Sent and Received count messages by type, in lower case. Ignored counts the
-	// received messages that were ignored, by reason; messages for other clients are
-	// among them. Unsent counts renewals that could not be sent.
-	Sent     map[string]uint64
-	Received map[string]uint64
-	Ignored  map[string]uint64
-	Unsent   uint64
-}
-
-func (c *dhcpClient) stats() *DHCPStats {
-	n := c.machine.Counters()
-	return &DHCPStats{
-		State: c.machine.State().String(), Trouble: c.machine.Trouble(),
-		Sent: n.Sent, Received: n.Received, Ignored: n.Ignored, Unsent: c.unsent,
-	}
 }

@@ -34,7 +34,7 @@ func (i *iface) claim(a netip.Addr) bool {
 		return true
 	}
 	holder, taken := wire.ClaimAddr(a)
-	if !taken || i.m.noAddressCheck {
+	if !taken || i.m.cfg.NoAddressCheck {
 		return true
 	}
 	i.m.readiness.expect(requirement{nic: i.id, kind: needAddress, addr: a})
@@ -42,37 +42,37 @@ func (i *iface) claim(a netip.Addr) bool {
 	return false
 }
 
-// checkDuplicate probes whether another host of the link has a configured IPv4 address (RFC
-// 5227, section 2.1). The host uses the address meanwhile, as the kernel does. If another host
-// has it, this host removes it, as it does for IPv6, and Ready fails.
-func (i *iface) checkDuplicate(a netip.Addr) {
-	a = a.Unmap()
-	// gVisor reports the result with a lock of ARP held, so later calls f without it.
-	later := func(f func()) { i.m.clock.AfterFunc(0, f) }
-	free := func() {
-		i.m.readiness.satisfy(requirement{nic: i.id, kind: needAddress, addr: a})
-		i.announce(a)
+// probes configures the check of an IPv4 address for duplicates. RFC 5227 has three
+// probes within about five seconds; these take one second, as the check does for IPv6.
+var probes = stack.DADConfigurations{DupAddrDetectTransmits: 2, RetransmitTimer: 500 * time.Millisecond}
+
+// probeAddress sends ARP probes for an IPv4 address (RFC 5227, section 2.1). It calls done from a timer, because gVisor reports
+// the result with a lock held. conflict is nil if no host has replied, or if the probes cannot be sent.
+func (i *iface) probeAddress(a netip.Addr, done func(conflict *stack.DADDupAddrDetected)) {
+	report := func(r stack.DADResult) {
+		conflict, _ := r.(*stack.DADDupAddrDetected)
+		i.m.clock.AfterFunc(0, func() { done(conflict) })
 	}
-	_, err := i.m.st.CheckDuplicateAddress(i.id, ipv4.ProtocolNumber, gv.Address(a), func(r stack.DADResult) {
-		// If the kernel shares the MAC it may have the same address, too.
-		if d, ok := r.(*stack.DADDupAddrDetected); ok && d.HolderLinkAddress != i.bridge.LinkAddress() {
-			later(func() { i.removeDuplicate(a, d.HolderLinkAddress) })
-			return
-		}
-		later(free)
-	})
-	if err != nil {
-		later(free)
+	if _, err := i.m.st.CheckDuplicateAddress(i.id, ipv4.ProtocolNumber, gv.Address(a), report); err != nil {
+		report(nil)
 	}
 }
 
-// removeDuplicate removes a configured address that another host of the link has.
-func (i *iface) removeDuplicate(a netip.Addr, holder tcpip.LinkAddress) {
-	i.m.events.DropRoutes() // a cached route would keep the address in gVisor
-	if err := i.m.st.RemoveAddress(i.id, gv.Address(a)); err != nil {
-		i.log(slog.LevelError, "the address cannot be removed", "addr", a, "err", gv.Errno(err))
-	}
-	i.reportDuplicate(a, holder)
+// checkDuplicate probes whether another host of the link has a configured IPv4 address. The host uses the address meanwhile, as
+// the kernel does. If another host has it, this host removes it, as it does for IPv6, and Ready fails.
+func (i *iface) checkDuplicate(a netip.Addr) {
+	i.probeAddress(a, func(conflict *stack.DADDupAddrDetected) {
+		// If the kernel shares the MAC address, it may have the same IP address, too.
+		if conflict == nil || conflict.HolderLinkAddress == i.bridge.LinkAddress() {
+			i.m.readiness.satisfy(requirement{nic: i.id, kind: needAddress, addr: a})
+			i.announce(a)
+			return
+		}
+		if err := i.removeAddress(a); err != nil {
+			i.log(slog.LevelError, "the address cannot be removed", "addr", a, "err", gv.Errno(err))
+		}
+		i.reportDuplicate(a, conflict.HolderLinkAddress)
+	})
 }
 
 // reportDuplicate records that another host has a configured address, and makes Ready fail.
@@ -97,7 +97,7 @@ func errDuplicate(a netip.Addr, holder tcpip.LinkAddress) error {
 // section 1.1).
 const announceInterval = 2 * time.Second
 
-// announce announces an address on its link, so that the other hosts replace the link address
+// announce announces an address on its link, so that the other hosts replace the MAC address
 // that it had before (RFC 5227, section 2.3, and RFC 4861, section 7.2.6). It may be called
 // with locks of gVisor held.
 func (i *iface) announce(a netip.Addr) {
@@ -106,7 +106,7 @@ func (i *iface) announce(a netip.Addr) {
 	}
 	for _, d := range []time.Duration{0, announceInterval} {
 		i.m.clock.AfterFunc(d, func() {
-			if i.failed == nil && i.m.st.CheckLocalAddress(0, gv.Protocol(a), gv.Address(a)) != 0 {
+			if i.failed == nil && i.m.hasAddress(a) {
 				i.sendAnnouncement(a)
 			}
 		})

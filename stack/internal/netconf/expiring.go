@@ -8,13 +8,13 @@ import (
 // expiring is a list of advertised values, each with a lifetime of its own.
 type expiring[T comparable] []entry[T]
 
-// An entry is a value of an expiring list. A lifetime without an end is one of 136 years.
+// An entry is a value of an expiring list. An infinite lifetime counts as 136 years.
 type entry[T comparable] struct {
 	value       T
 	seen, until time.Time // when it was last advertised, and when it expires
 }
 
-// maxAdvertised is the most values of a list. It bounds what the stations of a link can make a host keep.
+// maxAdvertised limits the length of a list, and so the memory that other hosts of the link can make this host use.
 const maxAdvertised = 16
 
 // find returns the entry of a value, or nil.

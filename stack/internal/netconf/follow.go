@@ -23,7 +23,7 @@ type interfaceAddresses struct {
 	mtu, mtu6 int
 }
 
-// shareAddresses gives the other cores the present configuration, if h is the first of several.
+// shareAddresses gives the other cores the present configuration, if this core is the first of several.
 func (m *Manager) shareAddresses() {
 	if len(m.shared.neighbors) == 1 || m.follower {
 		return
@@ -36,7 +36,7 @@ func (m *Manager) shareAddresses() {
 			own = append(own, l.Addr)
 		}
 		for _, p := range own {
-			if m.st.CheckLocalAddress(0, gv.Protocol(p.Addr()), gv.Address(p.Addr())) != 0 {
+			if m.hasAddress(p.Addr()) {
 				a.addrs = append(a.addrs, autoAddr{Prefix: p, usable: true})
 			}
 		}
@@ -80,7 +80,7 @@ type shared struct {
 	quiet     bool            // see startQuietly
 }
 
-// onlyOthersKnow reports whether another core has asked for a neighbour's link address, and this one has not.
+// onlyOthersKnow reports whether another core has asked for a neighbour's MAC address, and this one has not.
 func (m *Manager) onlyOthersKnow(k Neighbor) bool {
 	tables := m.shared.neighbors
 	return len(tables) > 1 && !m.neighbors.isKnown(k) && slices.ContainsFunc(tables, func(n *neighbors) bool { return n.isKnown(k) })

@@ -35,7 +35,7 @@ func (m *Manager) forward() error {
 // addresses. So with foreign set, no address counts as the host's own.
 func (m *Manager) updateForwarding(foreign bool) {
 	m.foreignFilters = foreign
-	isOwn := func(a netip.Addr) bool { return m.st.CheckLocalAddress(0, gv.Protocol(a), gv.Address(a)) != 0 }
+	isOwn := m.hasAddress
 	if foreign {
 		isOwn = nil
 	}
@@ -55,12 +55,8 @@ func (m *Manager) MarkForeign() { m.updateForwarding(true) }
 // IsForwarded reports whether the host forwards a received packet with this destination to another host. Filters of
 // foreign code may redirect such a packet to this host, so IsForwarded returns false if there can be any.
 func (m *Manager) IsForwarded(dst netip.Addr) bool {
-	if m.foreignFilters {
-		return false
-	}
-	network := gv.Protocol(dst)
-	return m.st.CheckLocalAddress(0, network, gv.Address(dst)) == 0 &&
-		slices.ContainsFunc(m.interfaces, func(i *iface) bool { return i.forwards(network) })
+	return !m.foreignFilters && !m.hasAddress(dst) &&
+		slices.ContainsFunc(m.interfaces, func(i *iface) bool { return i.forwards(gv.Protocol(dst)) })
 }
 
 // AcceptAny asks the devices to deliver packets for any address, so that the host can intercept them. It fails with
@@ -84,7 +80,7 @@ func (m *Manager) AcceptAny() error {
 		return fmt.Errorf("%w: %w", syscall.EOPNOTSUPP, errs[0])
 	}
 	for _, err := range errs {
-		m.log.Warn("packets to other hosts are not intercepted on an interface", "host", m.name, "err", err)
+		m.cfg.Log.Warn("packets to other hosts are not intercepted on an interface", "host", m.cfg.Name, "err", err)
 	}
 	return nil
 }

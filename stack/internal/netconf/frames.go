@@ -1,13 +1,16 @@
 package netconf
 
 import (
+	"cmp"
 	"net/netip"
+	"slices"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack/internal/dhcp"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/checksum"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
@@ -16,19 +19,19 @@ import (
 // receive is the bridge's hook for received packets. It consumes the replies that the DHCP client waits for. gVisor also gets
 // router advertisements and solicitations, and learns the sender's MAC address from them.
 func (i *iface) receive(h *offload.Headers, chain []hal.Frame) (consumed bool) {
-	switch {
+	switch from := hal.MAC(chain[0].Data[6:]); {
 	case i.cfg.SLAAC && h.ICMPType == uint8(header.ICMPv6RouterAdvert):
 		if a, ok := parseAdvertisement(h, chain); ok {
 			i.takeAdvertisement(a)
 		}
 	case i.isRouter() && isSolicitation(h, chain[0].Data):
 		// Only the host that solicits gets the reply, so a flood of solicitations reaches no other host.
-		if from := hal.MAC(chain[0].Data[6:]); !from.IsMulticast() && from != (hal.MAC{}) {
+		if !from.IsMulticast() && from != (hal.MAC{}) {
 			i.advertiser.send(from)
 		}
 	case i.dhcp != nil && i.dhcp.listening:
-		if d, ok := parseDatagram(h, chain, dhcp.ClientPort); ok {
-			i.dhcp.receive(d)
+		if message, ok := udpPayload(h, chain, dhcp.ClientPort); ok {
+			i.dhcp.receive(from, message)
 			return true
 		}
 	}
@@ -92,4 +95,31 @@ func (i *iface) sendSolicitation(from netip.Addr) {
 	}
 	i.sendNDP(header.ICMPv6RouterSolicit, hal.MAC{}, from, header.IPv6AllRoutersLinkLocalMulticastAddress,
 		make([]byte, header.NDPRSMinimumSize), options...)
+}
+
+// udpPayload returns a copy of the payload of a received packet if the packet is an IPv4 datagram for a port, whatever its
+// destination address. The bridge has verified its lengths and checksums. Fragments are left to gVisor.
+func udpPayload(h *offload.Headers, chain []hal.Frame, port uint16) (payload []byte, ok bool) {
+	if h.Version != 4 || h.Proto != uint8(header.UDPProtocolNumber) || h.DstPort != port || h.Fragment || chain[0].Meta.GSO != hal.GSONone {
+		return nil, false
+	}
+	frame := slices.Concat(offload.Frames(chain, nil)...)
+	return frame[h.Payload : h.L4+int(header.UDP(frame[h.L4:]).Length())], true
+}
+
+// udpPacket returns an IPv4 packet with a datagram. The DHCP client needs it, because no socket can send before the
+// interface has an address.
+func udpPacket(from, to netip.AddrPort, payload []byte) []byte {
+	src, dst := gv.Address(from.Addr()), gv.Address(to.Addr())
+	ip := make(header.IPv4, header.IPv4MinimumSize+header.UDPMinimumSize+len(payload))
+	ip.Encode(&header.IPv4Fields{
+		TotalLength: uint16(len(ip)), TTL: 64, Protocol: uint8(header.UDPProtocolNumber), SrcAddr: src, DstAddr: dst,
+	})
+	ip.SetChecksum(^ip.CalculateChecksum())
+	udp := header.UDP(ip.Payload())
+	udp.Encode(&header.UDPFields{SrcPort: from.Port(), DstPort: to.Port(), Length: uint16(len(udp))})
+	copy(udp.Payload(), payload)
+	sum := ^checksum.Checksum(udp, header.PseudoHeaderChecksum(header.UDPProtocolNumber, src, dst, uint16(len(udp))))
+	udp.SetChecksum(cmp.Or(sum, 0xffff)) // 0 would mean that there is no checksum (RFC 768)
+	return ip
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/dhcp"
 	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
@@ -46,12 +47,23 @@ func flush(t *testing.T, i *iface) {
 
 func mac(i *iface) hal.MAC { return hal.MAC([]byte(i.bridge.LinkAddress())) }
 
+// A datagram is what a test sends or has received. mac is that of the other end.
+type datagram struct {
+	mac      hal.MAC
+	from, to netip.AddrPort
+	payload  []byte
+}
+
+func (i *iface) sendDatagram(d datagram) {
+	i.send(d.mac, header.IPv4ProtocolNumber, udpPacket(d.from, d.to, d.payload))
+}
+
 // onDatagram calls f with each datagram for the DHCP client's port that an interface receives.
 func onDatagram(i *iface, f func(datagram)) {
 	i.bridge.SetControl(func(h *offload.Headers, chain []hal.Frame) bool {
-		d, ok := parseDatagram(h, chain, dhcp.ClientPort)
+		payload, ok := udpPayload(h, chain, dhcp.ClientPort)
 		if ok {
-			f(d)
+			f(datagram{hal.MAC(chain[0].Data[6:]), netip.AddrPortFrom(h.Src, h.SrcPort), netip.AddrPortFrom(h.Dst, h.DstPort), payload})
 		}
 		return ok
 	})
@@ -116,9 +128,9 @@ func TestHandlerGetsIntactDatagramsOnly(t *testing.T) {
 		a, b := pair(t, loopback.Config{NoGSO: true})
 		taken := 0
 		onDatagram(b, func(d datagram) { taken++ })
-		d := datagram{from: netip.MustParseAddrPort("10.0.0.1:67"), to: netip.MustParseAddrPort("10.0.0.2:68"), payload: []byte("payload")}
+		packet := udpPacket(netip.MustParseAddrPort("10.0.0.1:67"), netip.MustParseAddrPort("10.0.0.2:68"), []byte("payload"))
 		to, from := mac(b), mac(a)
-		frame := slices.Concat(to[:], from[:], []byte{8, 0}, d.packet())
+		frame := slices.Concat(to[:], from[:], []byte{8, 0}, packet)
 		c.change(frame)
 		a.bridge.WriteFrame(frame)
 		flush(t, a)

@@ -14,10 +14,6 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
-// groups counts the memberships of sockets on an interface, by group. A device that is
-// shared with the kernel gets the list, to pass on the packets to these groups.
-type groups map[netip.Addr]int
-
 // Join counts a socket's membership of a multicast group on an interface, and returns the function that ends the membership.
 // The device receives the group at the first join, and Join fails if the device refuses it. Joining the group in gVisor
 // is left to the caller.
@@ -32,9 +28,6 @@ func (m *Manager) Join(nic tcpip.NICID, group netip.Addr) (leave func() error, e
 // countGroup changes the number of a group's members. The device gets the first join and the last leave.
 // If it refuses the join, the number stays 0.
 func (i *iface) countGroup(group netip.Addr, by int) error {
-	if i.groups == nil {
-		i.groups = groups{}
-	}
 	was := i.groups[group]
 	i.groups[group] = was + by
 	if was+by <= 0 {
@@ -77,9 +70,6 @@ func (i *iface) steer() error {
 	}
 	l := hal.Local{AnyAddr: i.anyAddr}
 	wanted := maps.Clone(i.groups)
-	if wanted == nil {
-		wanted = groups{}
-	}
 	for _, p := range i.configured() {
 		l.Addrs = append(l.Addrs, p.Addr().Unmap())
 	}

@@ -49,7 +49,7 @@ func setRouterFlag(r *stack.Route, pkt *stack.PacketBuffer) {
 }
 
 // isNeighborAnswer reports whether a packet is an ARP reply or a neighbour advertisement. Each core learns from a request,
-// and only the first one answers it.
+// but only the first core responds.
 func isNeighborAnswer(pkt *stack.PacketBuffer) bool {
 	if pkt.NetworkProtocolNumber == header.ARPProtocolNumber {
 		return header.ARP(pkt.NetworkHeader().Slice()).Op() == header.ARPReply

@@ -86,11 +86,3 @@ func (i *iface) advertisedLease() Lease {
 	}
 	return l
 }
-
-// zoned adds the interface as zone to a link-local IPv6 address.
-func (i *iface) zoned(a netip.Addr) netip.Addr {
-	if a.Is6() && a.IsLinkLocalUnicast() {
-		return a.WithZone(i.cfg.Name)
-	}
-	return a
-}

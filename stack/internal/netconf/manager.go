@@ -27,12 +27,10 @@
 package netconf
 
 import (
-	"log/slog"
 	"net/netip"
 	"slices"
 
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
-	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -41,22 +39,14 @@ import (
 // A Manager owns the network configuration of one core. Its methods must be called within the core's turn, unless their
 // comments say otherwise.
 type Manager struct {
-	name         string
-	dhcpHostName string
-	secret       []byte // see identifierSecret
-	log          *slog.Logger
-	clock        *timers.Clock
-	events       Events
-	ip           *iplayer.Wrapper
-	st           *stack.Stack
-	shared       *shared
-
-	// From the configuration.
-	follower       bool // this is not the first core
-	forwarding     bool
-	foreign        bool
-	noAddressCheck bool
-	routes         []tcpip.Route
+	cfg      Config
+	clock    *timers.Clock // cfg.Clock
+	follower bool          // this is not the first core
+	secret   []byte        // see identifierSecret
+	routes   []tcpip.Route // cfg.Routes, resolved to interfaces
+	events   Events
+	st       *stack.Stack
+	shared   *shared
 
 	interfaces []*iface
 	neighbors  neighbors
@@ -75,24 +65,26 @@ type Manager struct {
 // New returns a Manager that has not been started. It fails if a route fits no interface.
 func New(cfg Config, events Events) (*Manager, error) {
 	m := &Manager{
-		name: cfg.Name, dhcpHostName: cfg.DHCPHostName, secret: identifierSecret(cfg),
-		log: cfg.Log, clock: cfg.Clock, events: events, ip: cfg.IP,
-		follower: cfg.First != nil, forwarding: cfg.Forward, foreign: cfg.Foreign, noAddressCheck: cfg.NoAddressCheck,
-		neighbors: neighbors{clock: cfg.Clock, events: events, limit: cfg.MaxNeighbors},
+		cfg: cfg, clock: cfg.Clock, follower: cfg.First != nil, secret: identifierSecret(cfg), events: events,
+		neighbors: newNeighbors(cfg, events),
+		readiness: readiness{pending: map[requirement]bool{{kind: needStart}: true}, done: make(chan struct{})},
 	}
-	m.readiness.init()
 	if cfg.Simulated {
 		m.reports = new(reports)
 	}
 	for n, c := range cfg.Interfaces {
 		m.interfaces = append(m.interfaces, &iface{
-			m: m, id: tcpip.NICID(gv.Loopback + 1 + n), cfg: c, mtu: c.MTU,
+			m: m, id: tcpip.NICID(gv.Loopback + 1 + n), cfg: c, mtu: c.MTU, groups: map[netip.Addr]int{},
 			has6:       c.SLAAC || slices.ContainsFunc(c.Addrs, func(p netip.Prefix) bool { return p.Addr().Is6() }),
 			checksIPv4: cfg.checksIPv4(c),
 		})
 	}
-	if err := m.resolveRoutes(cfg.Routes); err != nil {
-		return nil, err
+	for _, r := range cfg.Routes {
+		i, err := m.routeInterface(r)
+		if err != nil {
+			return nil, err
+		}
+		m.routes = append(m.routes, tcpip.Route{Destination: gv.Subnet(r.To), Gateway: gv.Address(r.Via), NIC: i.id})
 	}
 	if m.follower {
 		m.shared = cfg.First.shared
@@ -110,13 +102,11 @@ func (m *Manager) Apply() (mtuShrank bool) {
 	if table := m.routeTable(); !slices.Equal(table, m.table) {
 		m.st.SetRouteTable(table)
 		if m.table != nil {
-			m.ip.RoutesChanged(m.st.GetRouteTable())
+			m.cfg.IP.RoutesChanged(m.st.GetRouteTable())
 		}
 		m.table = table
 	}
-	for _, i := range m.interfaces {
-		m.neighbors.setPrefixes(i.id, i.onLink())
-	}
+	m.neighbors.setLinks(m.interfaces)
 	m.shareAddresses()
 	m.publish()
 	for _, i := range m.interfaces {

@@ -17,7 +17,7 @@ import (
 //
 // gVisor calls the methods of ndp within a turn, with locks of gVisor held. So they do
 // not call gVisor. They record the event, and pass new and removed addresses to the
-// device. The turn calls gVisor later, for example to set routes: see reconfigure.
+// device. The turn calls gVisor later, for example to set routes: see [Manager.Apply].
 type ndp struct{ m *Manager }
 
 var _ ipv6.NDPDispatcher = ndp{}
@@ -72,7 +72,7 @@ func (n ndp) OnDuplicateAddressDetectionResult(id tcpip.NICID, at tcpip.Address,
 // has reported the result before, so the address is usable now.
 func (n ndp) OnAutoGenAddress(id tcpip.NICID, a tcpip.AddressWithPrefix) stack.AddressDispatcher {
 	if i := n.iface(id); i != nil {
-		i.auto = append(i.auto, autoAddr{Prefix: gv.Prefix(a), usable: n.m.noAddressCheck})
+		i.auto = append(i.auto, autoAddr{Prefix: gv.Prefix(a), usable: n.m.cfg.NoAddressCheck})
 		n.m.events.Dirty()
 		i.resteer()
 	}

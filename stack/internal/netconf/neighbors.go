@@ -13,9 +13,9 @@ import (
 
 // neighbors follows gVisor's neighbour tables, to bound the number of next hops that
 // are resolved at the same time. gVisor starts a goroutine for the 65th (gVisor's
-// stack/pending_packets.go), and a host may have only its background poller. From
+// stack/pending_packets.go), but a host must have no goroutine except its background poller. From
 // maxUnresolved on, the host refuses packets and connections that need another next hop. A connect or a datagram fails
-// with EHOSTUNREACH, and a received packet whose answer needs one is dropped (rx-unresolved-next-hops).
+// with EHOSTUNREACH, and a received packet whose response needs one is dropped (rx-unresolved-next-hops).
 //
 // gVisor still starts the goroutine if more than 60 neighbours with connections disappear at once. The only effect is
 // that the run is not deterministic. A packet filter could prevent that, but it would slow down every packet.
@@ -31,10 +31,10 @@ type neighbors struct {
 	resolved   map[Neighbor]bool              // packets can be sent at once
 	macs       map[Neighbor]tcpip.LinkAddress // the latest ones; empty: not known
 	links      []onLink
-	// admitted are next hops that mayResolve has allowed, and whose resolution has
+	// admitted are next hops that MayResolve has allowed, and whose resolution has
 	// perhaps not begun: gVisor writes the replies to a burst only when TCP settles.
 	admitted map[netip.Addr]bool
-	dirty    atomic.Bool // the turn has to call clearAdmitted
+	dirty    atomic.Bool // the turn has to call endTurn
 
 	// For neighbors_managed.go: gVisor's entries that are not static, and those of them that are
 	// resolved.
@@ -43,6 +43,14 @@ type neighbors struct {
 	managed    map[Neighbor]*managedNeighbor
 	limit      int // of managed
 	timer      *timers.Timer
+}
+
+func newNeighbors(cfg Config, events Events) neighbors {
+	return neighbors{
+		clock: cfg.Clock, events: events, limit: cfg.MaxNeighbors,
+		unresolved: map[Neighbor]bool{}, resolved: map[Neighbor]bool{}, macs: map[Neighbor]tcpip.LinkAddress{}, admitted: map[netip.Addr]bool{},
+		dynamic: map[Neighbor]bool{}, manageable: map[Neighbor]tcpip.LinkAddress{}, managed: map[Neighbor]*managedNeighbor{},
+	}
 }
 
 // A Neighbor identifies an entry of the neighbour table. Neighbors are comparable.
@@ -67,14 +75,15 @@ func (n *neighbors) OnNeighborChanged(id tcpip.NICID, e stack.NeighborEntry) { n
 func (n *neighbors) OnNeighborRemoved(id tcpip.NICID, e stack.NeighborEntry) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	delete(n.unresolved, Neighbor{id, e.Addr})
-	delete(n.resolved, Neighbor{id, e.Addr})
-	delete(n.dynamic, Neighbor{id, e.Addr})
-	delete(n.manageable, Neighbor{id, e.Addr})
-	delete(n.managed, Neighbor{id, e.Addr})
+	key := Neighbor{id, e.Addr}
+	delete(n.unresolved, key)
+	delete(n.resolved, key)
+	delete(n.dynamic, key)
+	delete(n.manageable, key)
+	delete(n.managed, key)
 	n.dirty.Store(true)
-	n.setMAC(Neighbor{id, e.Addr}, "")
-	delete(n.macs, Neighbor{id, e.Addr})
+	n.setMAC(key, "")
+	delete(n.macs, key)
 }
 
 // isKnown reports whether gVisor has an entry for a neighbour.
@@ -84,7 +93,7 @@ func (n *neighbors) isKnown(k Neighbor) bool {
 	return n.resolved[k] || n.unresolved[k] || n.dynamic[k]
 }
 
-// setMAC records the link address of a neighbour. The caller holds n.mu.
+// setMAC records the MAC address of a neighbour. The caller holds n.mu.
 func (n *neighbors) setMAC(k Neighbor, mac tcpip.LinkAddress) {
 	if old := n.macs[k]; old != "" && old != mac {
 		n.events.NeighborChanged()
@@ -97,11 +106,6 @@ func (n *neighbors) setMAC(k Neighbor, mac tcpip.LinkAddress) {
 func (n *neighbors) update(id tcpip.NICID, e stack.NeighborEntry) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.resolved == nil {
-		n.resolved, n.unresolved = map[Neighbor]bool{}, map[Neighbor]bool{}
-		n.dynamic, n.manageable = map[Neighbor]bool{}, map[Neighbor]tcpip.LinkAddress{}
-		n.macs = map[Neighbor]tcpip.LinkAddress{}
-	}
 	n.dirty.Store(true)
 	key := Neighbor{id, e.Addr}
 	n.setMAC(key, e.LinkAddr)
@@ -131,23 +135,21 @@ type onLink struct {
 	prefixes []netip.Prefix
 }
 
-// setPrefixes replaces the prefixes on the link of an interface.
-func (n *neighbors) setPrefixes(id tcpip.NICID, prefixes []netip.Prefix) {
+// setLinks copies the on-link prefixes of the interfaces.
+func (n *neighbors) setLinks(interfaces []*iface) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for k := range n.links {
-		if n.links[k].nic == id {
-			n.links[k].prefixes = prefixes
-			return
-		}
+	n.links = nil
+	for _, i := range interfaces {
+		n.links = append(n.links, onLink{i.id, i.onLink()})
 	}
-	n.links = append(n.links, onLink{id, prefixes})
 }
 
-// mayResolve reports whether the limit of next hops allows a packet to an address: the
-// address is behind a router, is resolved already, or can be one more to resolve. In the last
-// case mayResolve adds it to admitted, so the packet must be sent in this turn.
-func (n *neighbors) mayResolve(a netip.Addr) bool {
+// MayResolve reports whether the limit of unresolved next hops allows a packet to an address: the address is behind a
+// router, is resolved already, or can be one more to resolve. In the last case MayResolve reserves a place for the address
+// until EndTurn, so the caller must send the packet in this turn.
+func (m *Manager) MayResolve(a netip.Addr) bool {
+	n := &m.neighbors
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	a = a.Unmap().WithZone("")
@@ -157,16 +159,14 @@ func (n *neighbors) mayResolve(a netip.Addr) bool {
 	if len(n.unresolved)+len(n.admitted) >= maxUnresolved {
 		return false
 	}
-	if n.admitted == nil {
-		n.admitted = map[netip.Addr]bool{}
-	}
 	n.admitted[a] = true
 	n.dirty.Store(true)
 	return true
 }
 
-// needsResolution reports whether an address is on a link, and its link address is not known.
-func (n *neighbors) needsResolution(a netip.Addr) bool {
+// NeedsResolution reports whether an address is on-link and its MAC address is unknown.
+func (m *Manager) NeedsResolution(a netip.Addr) bool {
+	n := &m.neighbors
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	a = a.Unmap().WithZone("")
@@ -196,23 +196,18 @@ func (n *neighbors) isOnLink(a netip.Addr) bool {
 	return a.IsLinkLocalUnicast()
 }
 
-// clearAdmitted clears admitted: after TCP has settled, gVisor resolves all next hops that it
-// needs. It reports whether there are entries for manage.
-func (n *neighbors) clearAdmitted() (crowded bool) {
+// endTurn ends the reservations of MayResolve: after TCP has settled, gVisor has begun to resolve all next hops that it needs.
+// It also takes over entries before gVisor's table would evict some that are in use.
+func (n *neighbors) endTurn() {
 	n.mu.Lock()
-	defer n.mu.Unlock()
 	clear(n.admitted)
-	crowded = n.isCrowded()
+	crowded := len(n.dynamic) > manageFrom && len(n.manageable) > 0 && len(n.managed) < n.limit
 	n.dirty.Store(crowded)
-	return crowded
+	n.mu.Unlock()
+	if crowded {
+		n.manage()
+	}
 }
-
-// MayResolve reports whether the limit of unresolved next hops allows a packet to an address. If the address needs
-// resolution, MayResolve reserves a place for it until EndTurn, so the caller must send the packet in this turn.
-func (m *Manager) MayResolve(a netip.Addr) bool { return m.neighbors.mayResolve(a) }
-
-// NeedsResolution reports whether an address is on-link and its MAC address is unknown.
-func (m *Manager) NeedsResolution(a netip.Addr) bool { return m.neighbors.needsResolution(a) }
 
 // Resolving returns the neighbours whose address resolution is in progress. gVisor queues the packets to them. Any goroutine
 // may call Resolving.
@@ -220,14 +215,4 @@ func (m *Manager) Resolving() []Neighbor {
 	m.neighbors.mu.Lock()
 	defer m.neighbors.mu.Unlock()
 	return sortedNeighbors(m.neighbors.unresolved)
-}
-
-// ForgetNeighbors removes the resolved neighbours of an interface. It is how a follower reacts to Events.Moved.
-func (m *Manager) ForgetNeighbors(nic tcpip.NICID) { m.neighbors.forget(nic) }
-
-// endTurn ends the reservations of mayResolve, and takes over entries before gVisor's table would evict some that are in use.
-func (n *neighbors) endTurn() {
-	if n.clearAdmitted() {
-		n.manage()
-	}
 }

@@ -2,6 +2,7 @@ package netconf
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -16,7 +17,7 @@ import (
 // longest ago, also if a connection uses it (docs/upstream.md, "Tables of 512 neighbours").
 // gVisor does not count static entries. So above manageFrom dynamic entries, the host
 // replaces the resolved ones by static ones and manages these as gVisor manages dynamic
-// entries: it updates a link address that changes, and probes whether the neighbour is
+// entries: it updates a MAC address that changes, and probes whether the neighbour is
 // reachable (RFC 4861, section 7.3).
 const (
 	manageFrom    = 128
@@ -33,11 +34,6 @@ type managedNeighbor struct {
 	probes int   // since the last message that confirmed the entry
 }
 
-// isCrowded reports whether there are entries for manage. The caller holds n.mu.
-func (n *neighbors) isCrowded() bool {
-	return len(n.dynamic) > manageFrom && len(n.manageable) > 0 && len(n.managed) < n.limit
-}
-
 // isManaged reports whether the host manages the static entry of a neighbour.
 func (n *neighbors) isManaged(k Neighbor) bool {
 	n.mu.Lock()
@@ -50,21 +46,13 @@ func (n *neighbors) isManaged(k Neighbor) bool {
 func (n *neighbors) manage() {
 	now := n.clock.Nanos()
 	n.mu.Lock()
-	room, macs := n.limit-len(n.managed), map[Neighbor]tcpip.LinkAddress{}
-	list := sortedNeighbors(n.manageable)
-	list = list[:min(room, len(list))]
-	for _, k := range list {
-		macs[k] = n.manageable[k]
-	}
+	room, macs := n.limit-len(n.managed), maps.Clone(n.manageable)
 	n.mu.Unlock()
-	for _, k := range list {
+	for _, k := range sortedNeighbors(macs)[:min(room, len(macs))] {
 		if n.st.AddStaticNeighbor(k.nic, gv.Protocol(k.ip()), k.addr, macs[k]) != nil {
 			continue
 		}
 		n.mu.Lock()
-		if n.managed == nil {
-			n.managed = map[Neighbor]*managedNeighbor{}
-		}
 		n.managed[k] = &managedNeighbor{mac: macs[k], due: now + int64(reachableTime)}
 		n.mu.Unlock()
 	}
@@ -73,16 +61,11 @@ func (n *neighbors) manage() {
 	}
 }
 
-// sortedNeighbors returns the keys of a map, sorted: runs of a simulation are then equal.
+// sortedNeighbors returns the keys of a map in a fixed order, so that a simulation repeats.
 func sortedNeighbors[T any](m map[Neighbor]T) []Neighbor {
-	list := make([]Neighbor, 0, len(m))
-	for k := range m {
-		list = append(list, k)
-	}
-	slices.SortFunc(list, func(a, b Neighbor) int {
+	return slices.SortedFunc(maps.Keys(m), func(a, b Neighbor) int {
 		return cmp.Or(cmp.Compare(a.nic, b.nic), a.ip().Compare(b.ip()))
 	})
-	return list
 }
 
 // probeManaged sends a unicast probe to each managed neighbour that is due, and removes
@@ -129,7 +112,7 @@ func (n *neighbors) probeManaged() {
 	n.timer.Reset(retransTimer)
 }
 
-// probe sends an ARP request or a neighbour solicitation to a link address, or with an empty one to all stations.
+// probe sends an ARP request or a neighbour solicitation to a MAC address, or to all hosts if mac is empty.
 func (n *neighbors) probe(k Neighbor, mac tcpip.LinkAddress) tcpip.Error {
 	protocol := arp.ProtocolNumber
 	if k.addr.Len() == 16 {
@@ -142,9 +125,10 @@ func (n *neighbors) probe(k Neighbor, mac tcpip.LinkAddress) tcpip.Error {
 	return ep.(stack.LinkAddressResolver).LinkAddressRequest(k.addr, tcpip.Address{}, mac)
 }
 
-// forget removes the link addresses that gVisor has resolved on an interface. If there are more than the
-// host resolves at a time, they stay until their probes fail.
-func (n *neighbors) forget(nic tcpip.NICID) {
+// ForgetNeighbors removes the MAC addresses that gVisor has resolved on an interface; a follower calls it for Events.Moved. If
+// there are more neighbours than the host can resolve at a time, they stay until their probes fail.
+func (m *Manager) ForgetNeighbors(nic tcpip.NICID) {
+	n := &m.neighbors
 	n.mu.Lock()
 	list := slices.DeleteFunc(sortedNeighbors(n.manageable), func(k Neighbor) bool { return k.nic != nic })
 	n.mu.Unlock()
@@ -158,7 +142,7 @@ func (n *neighbors) forget(nic tcpip.NICID) {
 
 // updateManaged updates the entry of a managed neighbour from a message of ARP or neighbour
 // discovery. It returns false if the host does not manage the entry. If the message has
-// another link address and override is false, the entry keeps its link address, and is due
+// another MAC address and override is false, the entry keeps its MAC address, and is due
 // for a probe at once.
 func (n *neighbors) updateManaged(k Neighbor, mac tcpip.LinkAddress, override bool) bool {
 	now := n.clock.Nanos()
@@ -198,7 +182,7 @@ func (l *interfaceLayer) HandleNeighborConfirmation(p tcpip.NetworkProtocolNumbe
 		return nil
 	}
 	if mac != "" && l.m.onlyOthersKnow(Neighbor{l.ID(), a}) {
-		l.NetworkInterface.HandleNeighborProbe(p, a, mac) // another core has asked, and gVisor would ignore an answer or an announcement
+		l.NetworkInterface.HandleNeighborProbe(p, a, mac) // another core has asked, and gVisor would ignore a response or an announcement
 	}
 	return l.NetworkInterface.HandleNeighborConfirmation(p, a, mac, f)
 }

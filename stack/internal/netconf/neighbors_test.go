@@ -18,7 +18,6 @@ func TestAllNeighborsAreProbed(t *testing.T) {
 	const size = probeBurst*int(reachableTime/time.Second) + 2*probeBurst
 	r := newRig(t, Config{MaxNeighbors: 8192}, Interface{Addrs: prefixes("10.0.0.1/16")})
 	n, macs := &r.neighbors, map[netip.Addr]hal.MAC{}
-	n.managed = map[Neighbor]*managedNeighbor{}
 	for i, a := 0, netip.MustParseAddr("10.0.1.0"); i < size; i, a = i+1, a.Next() {
 		mac := hal.MAC{2, 0, 0, 1, byte(i >> 8), byte(i)}
 		macs[a] = mac

@@ -1,11 +1,14 @@
 package netconf
 
 import (
+	"encoding/binary"
 	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack/internal/dhcp"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -62,7 +65,7 @@ func (i *iface) takeAdvertisement(a advertisement) {
 				ra.route(gv.SubnetPrefix(to), a.router, o.RoutePreference(), now, o.RouteLifetime())
 			}
 		case header.NDPRecursiveDNSServer:
-			servers, _ := o.Addresses() // the bridge has checked them
+			servers, _ := o.Addresses() // parseAdvertisement has checked them
 			for _, s := range servers {
 				ra.dns.renew(i.zoned(gv.IP(s)), now, o.Lifetime())
 			}
@@ -78,7 +81,7 @@ func (i *iface) takeAdvertisement(a advertisement) {
 	i.m.events.Dirty()
 }
 
-// isMapped reports whether a prefix is one of IPv4-mapped addresses. Routers of IPv6 have no say in those.
+// isMapped reports whether a prefix is one of IPv4-mapped addresses. IPv6 routers must not configure such prefixes.
 func isMapped(p tcpip.Subnet) bool { return header.IsV4MappedAddress(p.ID()) }
 
 // route adds, renews or withdraws a route.
@@ -128,8 +131,8 @@ func (ra *advertised) prefix(o header.NDPPrefixInformation, now time.Time) {
 }
 
 // expireAdvertised removes the values whose lifetimes have ended. After a move it also removes those of the
-// former network. Only a new prefix confirms a move. Without one, a router that has not answered may be restarting,
-// or its answer was lost.
+// former network. Only a new prefix confirms a move. Without one, a router that has not responded may be restarting,
+// or its response was lost.
 func (i *iface) expireAdvertised(now time.Time) {
 	ra, before := &i.ra, time.Time{}
 	if !ra.moved.IsZero() && i.hasAllAnswers(now) {
@@ -153,7 +156,7 @@ func (i *iface) expireAdvertised(now time.Time) {
 const latestSign = 15 * time.Second
 
 // hasAllAnswers reports whether every router of the link has advertised since the move: a first one has, the
-// others have had time to, and the known routers that have not are silent. On a link without an answer nothing
+// others have had time to, and the known routers that have not are silent. On a link without a response nothing
 // is removed: the host may be where it was, and its router may be down.
 func (i *iface) hasAllAnswers(now time.Time) bool {
 	ra := &i.ra
@@ -170,7 +173,7 @@ func (i *iface) hasAllAnswers(now time.Time) bool {
 }
 
 // The time between two router solicitations doubles from the first to the longest (RFC 7559, section 2). The
-// first is also longer than a router may delay its answer (RFC 4861, section 6.2.6).
+// first is also longer than a router may delay its response (RFC 4861, section 6.2.6).
 const (
 	firstSolicitDelay   = 4 * time.Second
 	longestSolicitDelay = time.Hour
@@ -194,3 +197,51 @@ func (i *iface) solicitRouters(now time.Time) {
 	ra.solicitAt = now.Add(d + time.Duration(i.m.st.InsecureRNG().Int63n(int64(d/10))))
 	ra.solicitDelay = 2 * d
 }
+
+// An advertisement is a valid router advertisement (RFC 4861, section 4.2).
+type advertisement struct {
+	header.NDPRouterAdvert
+	router  netip.Addr         // link-local, without a zone
+	options []header.NDPOption // those that gVisor has types for; the names of a search list are not checked
+	mtu     int                // of the option that gVisor cannot read; 0: none
+}
+
+// parseAdvertisement checks a router advertisement as a host has to (RFC 4861, section 6.1.2). Its checksum has been
+// verified, unless it has extension headers. So it refuses those, which routers do not send (RFC 7113, section 2).
+func parseAdvertisement(h *offload.Headers, chain []hal.Frame) (a advertisement, ok bool) {
+	const options = header.ICMPv6HeaderSize + header.NDPRAMinimumSize
+	if h.Version != 6 || h.Proto != uint8(header.ICMPv6ProtocolNumber) || h.L4 != h.L3+header.IPv6MinimumSize || h.Total < h.L4+options ||
+		chain[0].Data[h.L3+7] != header.NDPHopLimit || !h.Src.IsLinkLocalUnicast() || h.Src.Is4In6() {
+		return a, false
+	}
+	icmp := header.ICMPv6(slices.Concat(offload.Frames(chain, nil)...)[h.L4:h.Total])
+	a = advertisement{NDPRouterAdvert: icmp.MessageBody(), router: h.Src}
+	for rest := icmp[options:]; len(rest) > 0; {
+		if len(rest) < 8 || rest[1] == 0 || 8*int(rest[1]) > len(rest) {
+			return a, false
+		}
+		o := rest[:8*int(rest[1])]
+		switch rest = rest[len(o):]; {
+		case o[0] == optionMTU && o[1] == 1:
+			a.mtu = int(binary.BigEndian.Uint32(o[4:]))
+		case o[0] == optionSearchList: // docs/upstream.md, "A search domain with a digit voids an advertisement"
+			a.options = append(a.options, header.NDPDNSSearchList(o[2:]))
+		default:
+			one, _ := header.NDPOptions(o).Iter(false)
+			if option, unknown, err := one.Next(); err != nil {
+				return a, false
+			} else if !unknown {
+				a.options = append(a.options, option)
+			}
+		}
+	}
+	return a, icmp.Code() == 0
+}
+
+// Types of options.
+const (
+	optionPrefix      = 3
+	optionMTU         = 5
+	optionNameServers = 25
+	optionSearchList  = 31
+)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
@@ -107,4 +108,11 @@ func (a *advertiser) body() []byte {
 		b = append(append(b, 0, 0, 0, 0), netip.PrefixFrom(addr, 64).Masked().Addr().AsSlice()...)
 	}
 	return append(be.AppendUint32(append(b, optionNameServers, 3, 0, 0), seconds), a.addrs[0].AsSlice()...)
+}
+
+// isSolicitation reports whether a packet is a router solicitation from this link (RFC 4861, section 6.1.1). The response
+// does not depend on its options, so they are not read.
+func isSolicitation(h *offload.Headers, frame []byte) bool {
+	return h.ICMPType == uint8(header.ICMPv6RouterSolicit) && h.Version == 6 && h.Proto == uint8(header.ICMPv6ProtocolNumber) &&
+		frame[h.L3+7] == header.NDPHopLimit
 }

@@ -7,8 +7,12 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 )
 
 // readiness has the requirements that a host must satisfy before its addresses can be
@@ -16,7 +20,6 @@ import (
 type readiness struct {
 	mu      sync.Mutex
 	pending map[requirement]bool
-	sealed  bool // there will be no more requirements
 	err     error
 	done    chan struct{} // closed when all are satisfied, or one has failed
 }
@@ -35,12 +38,8 @@ const (
 	needLinkLocal                         // any link-local address
 	needAdvertised                        // an address under an advertised prefix
 	needLease                             // a DHCP lease
+	needStart                             // Start has added all other requirements; it belongs to no interface
 )
-
-func (r *readiness) init() {
-	r.pending = map[requirement]bool{}
-	r.done = make(chan struct{})
-}
 
 func (r *readiness) expect(q requirement) {
 	r.mu.Lock()
@@ -66,15 +65,8 @@ func (r *readiness) fail(q requirement, err error) {
 	}
 }
 
-func (r *readiness) seal() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.sealed = true
-	r.check()
-}
-
 func (r *readiness) check() {
-	if r.err == nil && (!r.sealed || len(r.pending) > 0) {
+	if r.err == nil && len(r.pending) > 0 {
 		return
 	}
 	select {
@@ -82,15 +74,6 @@ func (r *readiness) check() {
 	default:
 		close(r.done)
 	}
-}
-
-// missing returns the pending requirements in a stable order.
-func (r *readiness) missing() []requirement {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return slices.SortedFunc(maps.Keys(r.pending), func(a, b requirement) int {
-		return cmp.Or(cmp.Compare(a.nic, b.nic), cmp.Compare(a.kind, b.kind), a.addr.Compare(b.addr))
-	})
 }
 
 // Ready returns a channel that is closed when the addresses can be used, or when Err has an error. Any goroutine may call it.
@@ -105,7 +88,12 @@ func (m *Manager) Err() error {
 
 // Pending describes each requirement that Ready still waits for.
 func (m *Manager) Pending() (list []string) {
-	for _, q := range m.readiness.missing() {
+	m.readiness.mu.Lock()
+	pending := slices.SortedFunc(maps.Keys(m.readiness.pending), func(a, b requirement) int {
+		return cmp.Or(cmp.Compare(a.nic, b.nic), cmp.Compare(a.kind, b.kind), a.addr.Compare(b.addr))
+	})
+	m.readiness.mu.Unlock()
+	for _, q := range pending {
 		if i := m.interfaceOf(q.nic); i != nil {
 			list = append(list, i.cfg.Name+": "+i.missing(q))
 		}
@@ -164,4 +152,28 @@ func (i *iface) satisfy() {
 			i.m.readiness.satisfy(requirement{nic: i.id, kind: needAdvertised})
 		}
 	}
+}
+
+// quietStart is how long a host that is not ready ignores packets to closed ports. The address checks take up to five
+// seconds. The limit is for a host that waits in vain for a router or a DHCP server.
+const quietStart = 10 * time.Second
+
+// startQuietly makes the host ignore segments and datagrams to closed ports until it is ready. A service listens only then,
+// so a reset or an ICMP error would refuse its clients at every restart. A client that gets no response repeats its SYN.
+// Simulations, wires in memory and hosts without the address check respond at once.
+func (m *Manager) startQuietly() {
+	if !m.shared.quiet {
+		return
+	}
+	ignores := func(id stack.TransportEndpointID, pkt *stack.PacketBuffer) bool {
+		select {
+		case <-m.shared.ready:
+			return false
+		default:
+			isOwn := m.st.CheckLocalAddress(0, pkt.NetworkProtocolNumber, id.RemoteAddress) != 0
+			return !isOwn && m.clock.Nanos() < int64(quietStart)
+		}
+	}
+	m.st.SetTransportProtocolHandler(tcp.ProtocolNumber, ignores)
+	m.st.SetTransportProtocolHandler(udp.ProtocolNumber, ignores)
 }

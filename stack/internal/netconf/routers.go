@@ -10,18 +10,18 @@ import (
 )
 
 // A router is the next hop of a route from DHCP or from an advertisement. The host probes each one, by ARP or by a
-// neighbour solicitation, and prefers those that answer (RFC 4861, section 6.3.6; RFC 1122, section 3.3.1.4).
+// neighbour solicitation, and prefers those that respond (RFC 4861, section 6.3.6; RFC 1122, section 3.3.1.4).
 // gVisor's own probes would not do: they begin up to 50 s after a router has failed, and only for one in use.
 type router struct {
 	addr   netip.Addr
-	mac    tcpip.LinkAddress // empty: it has not answered since the last move
+	mac    tcpip.LinkAddress // empty: it has not responded since the last move
 	wait   int               // calls of watch until its next probe
-	probes int               // since its last answer
+	probes int               // since its last response
 	isHost bool              // its last neighbour advertisement had no router flag (RFC 4861, section 7.2.5)
 }
 
-// probeEvery is the number of calls of watch, so of seconds, between two probes of a router. A probe without an
-// answer is repeated each second, until the router counts as silent.
+// probeEvery is the number of calls of watch, so of seconds, between two probes of a router. A probe without a
+// response is repeated each second, until the router counts as silent.
 const probeEvery = 5
 
 func (r *router) isSilent() bool { return r.probes > maxProbes }
@@ -72,7 +72,7 @@ func (m *Manager) learnedRoutes() []tcpip.Route {
 	return append(working, others...)
 }
 
-// probeRouters sends the probes that are due. If the last router of IPv4 or of IPv6 that has answered falls silent,
+// probeRouters sends the probes that are due. If the last router of IPv4 or of IPv6 that has responded falls silent,
 // the host may be in another network.
 func (i *iface) probeRouters() {
 	for _, r := range i.routers {
@@ -81,7 +81,7 @@ func (i *iface) probeRouters() {
 		}
 		mac := r.mac
 		if r.probes > 0 {
-			mac = "" // to all stations: another one may have the address now
+			mac = "" // to all hosts: another host may have the address now
 		}
 		if i.m.neighbors.probe(Neighbor{i.id, gv.Address(r.addr)}, mac) != nil {
 			continue // there is no source address yet
@@ -115,7 +115,7 @@ func (m *Manager) routerAnswered(k Neighbor, mac tcpip.LinkAddress, isRouter boo
 	}
 	if mac != "" && mac != r.mac {
 		if r.mac != "" && r.probes < 2 {
-			return // a router can have several link addresses, and the known one has not failed
+			return // a router can have several MAC addresses, and the known one has not failed
 		}
 		i.moved = i.moved || r.mac != "" // many networks have the same router address (RFC 4436, RFC 6059)
 		r.mac = mac

@@ -10,18 +10,6 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
-// resolveRoutes converts the configured routes for gVisor.
-func (m *Manager) resolveRoutes(routes []Route) error {
-	for _, r := range routes {
-		i, err := m.routeInterface(r)
-		if err != nil {
-			return err
-		}
-		m.routes = append(m.routes, tcpip.Route{Destination: gv.Subnet(r.To), Gateway: gv.Address(r.Via), NIC: i.id})
-	}
-	return nil
-}
-
 // routeTable returns the routes for gVisor, which takes the longest prefix that contains
 // the destination, and the first one if there are several. So on-link prefixes
 // come first, also those from DHCP. Then come configured routes, and then routes through routers, from
@@ -56,6 +44,7 @@ func (m *Manager) routeTable() []tcpip.Route {
 	return slices.Concat(table, down, m.routes, m.learnedRoutes())
 }
 
+// routeInterface returns the interface through which a configured route leads.
 func (m *Manager) routeInterface(r Route) (*iface, error) {
 	for _, i := range m.interfaces {
 		if r.Interface == i.cfg.Name {

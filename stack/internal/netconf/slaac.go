@@ -32,8 +32,7 @@ func (i *iface) updateAutoAddrs(moved bool) {
 		if a.Addr().IsLinkLocalUnicast() || i.ra.valid.find(a.Masked()) != nil {
 			continue
 		}
-		i.m.events.DropRoutes() // a cached route would keep the address in gVisor
-		i.m.st.RemoveAddress(i.id, gv.Address(a.Addr()))
+		i.removeAddress(a.Addr())
 		i.dropAutoAddr(a.Addr())
 		delete(i.ra.duplicates, a.Masked())
 		if moved {
@@ -86,7 +85,7 @@ func (ra *advertised) exhausted(a netip.Addr) bool {
 // identifierSecret returns the key of the interface identifiers that the host generates
 // (RFC 7217). It makes them opaque, and stable for the host and its devices. So they
 // differ from the kernel's if both share a MAC. The key is no real secret: it is derived from names
-// and link addresses, so that addresses survive a restart.
+// and MAC addresses, so that addresses survive a restart.
 func identifierSecret(cfg Config) []byte {
 	sum := sha256.New()
 	fmt.Fprintln(sum, "ringtail link-local", cfg.Name)

@@ -19,15 +19,15 @@ import (
 // ARP and NDP.
 func (m *Manager) Protocols(opts *stack.Options) {
 	dad := stack.DefaultDADConfigurations()
-	if m.noAddressCheck {
+	if m.cfg.NoAddressCheck {
 		dad = stack.DADConfigurations{}
 	}
-	m.ip.Layer = func(nic stack.NetworkInterface) stack.NetworkInterface { return &interfaceLayer{nic, m} }
+	m.cfg.IP.Layer = func(nic stack.NetworkInterface) stack.NetworkInterface { return &interfaceLayer{nic, m} }
 	opts.NUDDisp = &m.neighbors
 	opts.NetworkProtocols = []stack.NetworkProtocolFactory{
-		m.ip.Wrap(ipv4.NewProtocolWithOptions(ipv4.Options{IGMP: ipv4.IGMPOptions{Enabled: true}})),
+		m.cfg.IP.Wrap(ipv4.NewProtocolWithOptions(ipv4.Options{IGMP: ipv4.IGMPOptions{Enabled: true}})),
 		m.updatingARP(arp.NewProtocolWithOptions(arp.Options{DADConfigs: probes})),
-		m.ip.Wrap(ipv6.NewProtocolWithOptions(ipv6.Options{
+		m.cfg.IP.Wrap(ipv6.NewProtocolWithOptions(ipv6.Options{
 			AutoGenLinkLocal: slices.ContainsFunc(m.interfaces, func(i *iface) bool { return i.has6 }),
 			MLD:              ipv6.MLDOptions{Enabled: true},
 			NDPDisp:          ndp{m},
@@ -61,20 +61,20 @@ func (m *Manager) Start(st *stack.Stack, links []Link) error {
 			return fmt.Errorf("interface %s: %w", i.cfg.Name, err)
 		}
 	}
-	m.readiness.seal()
-	if m.forwarding {
+	m.readiness.satisfy(requirement{kind: needStart})
+	if m.cfg.Forward {
 		if err := m.forward(); err != nil {
 			return err
 		}
 	}
-	m.updateForwarding(m.foreign)
+	m.updateForwarding(m.cfg.Foreign)
 	m.startQuietly()
 	return nil
 }
 
 func (i *iface) start(l Link) error {
 	i.bridge = l.Bridge
-	// A shared device gets the addresses before the host answers for them.
+	// A shared device gets the addresses before the host responds for them.
 	if err := i.steer(); err != nil {
 		return err
 	}
@@ -127,7 +127,7 @@ func (i *iface) addAddresses() error {
 		switch {
 		case !p.Addr().Unmap().Is4(): // ndp announces it after gVisor's check, if there is one
 		case i.checksIPv4:
-			i.checkDuplicate(p.Addr())
+			i.checkDuplicate(p.Addr().Unmap())
 		default:
 			i.announce(p.Addr().Unmap())
 		}

@@ -3,6 +3,7 @@ package netconf
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -15,15 +16,26 @@ type Stats struct {
 	Addrs    []netip.Prefix // without generated link-local addresses
 	DHCP     *DHCPStats     // nil without a DHCP client
 	LinkDown bool           // at the last Poll
-	Routers  int            // learned routers that have answered a probe since the last move
+	Routers  int            // learned routers that have responded to a probe since the last move
+}
+
+// DHCPStats has the state and the counters of a DHCP client. It converts to stack.DHCPStats, which documents the fields.
+type DHCPStats struct {
+	State, Trouble          string
+	Sent, Received, Ignored map[string]uint64
+	Unsent                  uint64
 }
 
 // Stats returns a snapshot of an interface's configuration.
 func (m *Manager) Stats(nic tcpip.NICID) Stats {
 	i := m.interfaceOf(nic)
 	s := Stats{Addrs: i.prefixes(), LinkDown: i.linkDown}
-	if i.dhcp != nil {
-		s.DHCP = i.dhcp.stats()
+	if c := i.dhcp; c != nil {
+		n := c.machine.Counters()
+		s.DHCP = &DHCPStats{
+			State: c.machine.State().String(), Trouble: c.machine.Trouble(),
+			Sent: n.Sent, Received: n.Received, Ignored: n.Ignored, Unsent: c.unsent,
+		}
 	}
 	for _, r := range i.routers {
 		if r.mac != "" {
@@ -40,8 +52,6 @@ type NeighborStats struct {
 	State string
 }
 
-var neighborStates = [...]string{"unknown", "incomplete", "reachable", "stale", "delay", "probe", "static", "unreachable"}
-
 // Neighbors lists the neighbour table of an interface, sorted by address. Any goroutine may call it.
 func (m *Manager) Neighbors(nic tcpip.NICID) []NeighborStats {
 	list := []NeighborStats{}
@@ -51,13 +61,7 @@ func (m *Manager) Neighbors(nic tcpip.NICID) []NeighborStats {
 			continue // the interface does not have that family
 		}
 		for _, e := range entries {
-			n := NeighborStats{Addr: gv.IP(e.Addr), State: "unknown"}
-			if len(e.LinkAddr) > 0 {
-				n.MAC = e.LinkAddr.String()
-			}
-			if int(e.State) < len(neighborStates) {
-				n.State = neighborStates[e.State]
-			}
+			n := NeighborStats{Addr: gv.IP(e.Addr), MAC: e.LinkAddr.String(), State: strings.ToLower(e.State.String())}
 			if m.neighbors.isManaged(Neighbor{nic, e.Addr}) {
 				n.State = "reachable"
 			}

@@ -11,14 +11,14 @@ import (
 // is migrated. No device reports that. So these signs make the host ask its network again:
 //
 //   - The link comes up.
-//   - The routers fall silent or answer again, or one has another link address (routers.go).
+//   - The routers fall silent or respond again, or one has another MAC address (see [router]).
 //   - The host has not run for a while.
 //
 // A sign can mislead. So the host keeps its addresses and routes until a server or a router has others for it.
 
 const (
 	watchInterval = time.Second
-	longestPause  = 10 * time.Second // of the calendar, between two calls of watch; a longer one is a sign of a move
+	longestPause  = 10 * time.Second // of wall-clock time, between two calls of watch; a longer one is a sign of a move
 )
 
 // beginWatch calls watch for an interface from now on, unless it can neither move nor get addresses from its network.
@@ -72,7 +72,7 @@ func (i *iface) setLinkDown(down bool) {
 // section 6.3.7), and announces the configured addresses there.
 func (i *iface) reattach(now time.Time) {
 	i.log(slog.LevelInfo, "the network may be another one")
-	i.m.neighbors.forget(i.id)
+	i.m.ForgetNeighbors(i.id)
 	i.m.events.Moved(i.id)
 	for _, p := range i.configured() {
 		i.announce(p.Addr())
@@ -101,7 +101,7 @@ func (m *Manager) Poll(now int64) {
 
 func (m *Manager) pollDevices(now int64) {
 	m.polled = now
-	if m.foreign {
+	if m.cfg.Foreign {
 		m.updateForwarding(true) // the program's code may use the stack at any time
 	}
 	for _, i := range m.interfaces {
