@@ -33,7 +33,7 @@ func (a Arrival) Release() {
 // DeliverTo passes the packet to the transport protocols of another core's stack. It returns false if the destination
 // port is closed. The caller then has to send the ICMP error, as the IP layer would.
 func (a Arrival) DeliverTo(st *stack.Stack) bool {
-	d := transitOf(st, a.NIC, a.NetworkProtocolNumber).dispatcher
+	d := endpointAt(st, a.NIC, a.NetworkProtocolNumber).dispatcher
 	return d.DeliverTransportPacket(a.Transport, a.PacketBuffer) != stack.TransportPacketDestinationPortUnreachable
 }
 

@@ -4,6 +4,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
 // A transportDispatcher stands between the IP layer of one interface and gVisor's transport protocols. It passes packets
@@ -11,12 +12,59 @@ import (
 // report.
 type transportDispatcher struct {
 	stack.TransportDispatcherWithDefaultHandlerResult
-	shared *Wrapper
-	stack  *stack.Stack
-	nic    tcpip.NICID
+	wrapping
+	nic tcpip.NICID
 
 	isLoopback bool
 	transit    *Transit // nil unless the interface intercepts packets to other hosts
+}
+
+// DeliverTransportPacket implements stack.TransportDispatcher.
+func (d *transportDispatcher) DeliverTransportPacket(transport tcpip.TransportProtocolNumber, pkt *stack.PacketBuffer) stack.TransportPacketDisposition {
+	if transport == header.TCPProtocolNumber && !d.isLoopback && isReassembledSYN(pkt) {
+		d.stack.Stats().TCP.InvalidSegmentsReceived.Increment()
+		return stack.TransportPacketHandled
+	}
+	if !pkt.RXChecksumValidated && pkt.NetworkProtocolNumber == header.IPv4ProtocolNumber {
+		// gVisor changes the header of a reassembled packet but not its checksum, and an ICMP error would quote it.
+		ip := header.IPv4(pkt.NetworkHeader().Slice())
+		ip.SetChecksum(0)
+		ip.SetChecksum(^ip.CalculateChecksum())
+	}
+	switch {
+	case d.isForOtherCore(transport, pkt):
+	case transport == header.TCPProtocolNumber && len(pkt.TransportHeader().Slice()) >= header.TCPMinimumSize:
+		if d.shared.flows == nil || !d.divert(pkt) {
+			d.deliverSegment(pkt, segmentID(pkt))
+		}
+	case !d.interceptTransit(transport, pkt):
+		return d.TransportDispatcherWithDefaultHandlerResult.DeliverTransportPacket(transport, pkt)
+	}
+	return stack.TransportPacketHandled
+}
+
+// isReassembledSYN reports whether a received segment is a SYN that arrived in fragments. Such a SYN is dropped: no host
+// sends one, and it would evade the host's connection limits, which are checked before reassembly.
+func isReassembledSYN(pkt *stack.PacketBuffer) bool {
+	h := header.TCP(pkt.TransportHeader().Slice())
+	return !pkt.RXChecksumValidated && len(h) >= header.TCPMinimumSize && h.Flags()&(header.TCPFlagSyn|header.TCPFlagAck) == header.TCPFlagSyn
+}
+
+// endpointOf returns the connection or listener that would receive a segment, or nil.
+func (d *transportDispatcher) endpointOf(pkt *stack.PacketBuffer, id stack.TransportEndpointID) *tcp.Endpoint {
+	if h := header.TCP(pkt.TransportHeader().Slice()); int(h.DataOffset()) != len(h) {
+		return nil // gVisor drops a segment with an impossible offset
+	}
+	ep, _ := d.stack.FindTransportEndpoint(pkt.NetworkProtocolNumber, header.TCPProtocolNumber, id, d.nic).(*tcp.Endpoint)
+	return ep
+}
+
+// segmentID returns the addresses and ports of a received segment or datagram.
+func segmentID(pkt *stack.PacketBuffer) stack.TransportEndpointID {
+	ports, ip := header.UDP(pkt.TransportHeader().Slice()), pkt.Network() // TCP has the ports in the same place
+	return stack.TransportEndpointID{
+		LocalPort: ports.DestinationPort(), LocalAddress: ip.DestinationAddress(), RemotePort: ports.SourcePort(), RemoteAddress: ip.SourceAddress(),
+	}
 }
 
 // quotedLen is how many bytes of the original packet's payload an ICMP error quotes at least (RFC 792). These bytes

@@ -65,7 +65,7 @@ type Input struct{ to *transportDispatcher }
 
 // InputOf returns the Input of an interface of st. It serves both IP versions.
 func InputOf(st *stack.Stack, nic tcpip.NICID) Input {
-	return Input{transitOf(st, nic, header.IPv4ProtocolNumber).dispatcher}
+	return Input{endpointAt(st, nic, header.IPv4ProtocolNumber).dispatcher}
 }
 
 // Divert passes a segment that has bypassed the IP layer to another core, to the [Diverter], or else to gVisor's TCP. The

@@ -12,7 +12,7 @@ import (
 // write sends a packet, in fragments if it is longer than its path MTU. gVisor fragments to the interface's MTU only.
 func (i *ipInterface) write(r *stack.Route, pkt *stack.PacketBuffer) tcpip.Error {
 	markForwardedFragment(r, pkt)
-	if i.paths.nonEmpty.Load() {
+	if i.shared.paths.nonEmpty.Load() {
 		if mtu := i.fragmentMTU(r, pkt); mtu > 0 {
 			return i.writeFragments(r, pkt, mtu)
 		}
@@ -27,7 +27,7 @@ func (i *ipInterface) fragmentMTU(r *stack.Route, pkt *stack.PacketBuffer) int {
 	if pkt.TransportProtocolNumber == header.TCPProtocolNumber || pkt.NetworkPacketInfo.IsForwardedPacket {
 		return 0
 	}
-	mtu := int(i.paths.lookup(r.RemoteAddress(), i.stack.Clock().NowMonotonic()))
+	mtu := int(i.shared.paths.lookup(r.RemoteAddress(), i.stack.Clock().NowMonotonic()))
 	if pkt.Size() <= mtu {
 		return 0
 	}

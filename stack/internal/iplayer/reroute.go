@@ -54,9 +54,13 @@ func (i *ipInterface) reroute(old *stack.Route, pkt *stack.PacketBuffer) tcpip.E
 	out := i
 	if r.OutgoingNIC() != i.ID() { // rare, and GetNetworkEndpoint locks out all other users of the stack
 		ep, _ := i.stack.GetNetworkEndpoint(r.OutgoingNIC(), r.NetProto())
-		out = ipInterfaceOf(ep)
+		e := wrapperOf(ep)
+		if e == nil { // the interface was removed meanwhile
+			return i.write(old, pkt)
+		}
+		out = e.nic
 	}
-	if out == nil || out.IsLoopback() || out == i && r.NextHop() == old.NextHop() {
+	if out.IsLoopback() || out == i && r.NextHop() == old.NextHop() {
 		return i.write(old, pkt) // the old route may still have the MAC address of a neighbour that is not resolved
 	}
 	return out.write(r, pkt)

@@ -3,36 +3,11 @@ package iplayer
 import (
 	"github.com/ringtail-net/ringtail/stack/internal/workaround"
 	"gvisor.dev/gvisor/pkg/buffer"
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
-
-// DeliverTransportPacket implements stack.TransportDispatcher.
-func (d *transportDispatcher) DeliverTransportPacket(transport tcpip.TransportProtocolNumber, pkt *stack.PacketBuffer) stack.TransportPacketDisposition {
-	if transport == header.TCPProtocolNumber && !d.isLoopback && isReassembledSYN(pkt) {
-		d.stack.Stats().TCP.InvalidSegmentsReceived.Increment()
-		return stack.TransportPacketHandled
-	}
-	if !pkt.RXChecksumValidated && pkt.NetworkProtocolNumber == header.IPv4ProtocolNumber {
-		// gVisor changes the header of a reassembled packet but not its checksum, and an ICMP error would quote it.
-		ip := header.IPv4(pkt.NetworkHeader().Slice())
-		ip.SetChecksum(0)
-		ip.SetChecksum(^ip.CalculateChecksum())
-	}
-	switch {
-	case d.isForOtherCore(transport, pkt):
-	case transport == header.TCPProtocolNumber && len(pkt.TransportHeader().Slice()) >= header.TCPMinimumSize:
-		if d.shared.flows == nil || !d.divert(pkt) {
-			d.deliverSegment(pkt, segmentID(pkt))
-		}
-	case !d.interceptTransit(transport, pkt):
-		return d.TransportDispatcherWithDefaultHandlerResult.DeliverTransportPacket(transport, pkt)
-	}
-	return stack.TransportPacketHandled
-}
 
 // deliverSegment passes a segment to gVisor's TCP. gVisor processes some segments wrongly, so these are rewritten first.
 // A segment that the host has sent to itself needs rewriting only in TIME-WAIT.
@@ -65,30 +40,6 @@ func (d *transportDispatcher) deliverSegment(pkt *stack.PacketBuffer, id stack.T
 		}
 	}
 	d.TransportDispatcherWithDefaultHandlerResult.DeliverTransportPacket(header.TCPProtocolNumber, pkt)
-}
-
-// isReassembledSYN reports whether a received segment is a SYN that arrived in fragments. Such a SYN is dropped: no host
-// sends one, and it would evade the host's connection limits, which are checked before reassembly.
-func isReassembledSYN(pkt *stack.PacketBuffer) bool {
-	h := header.TCP(pkt.TransportHeader().Slice())
-	return !pkt.RXChecksumValidated && len(h) >= header.TCPMinimumSize && h.Flags()&(header.TCPFlagSyn|header.TCPFlagAck) == header.TCPFlagSyn
-}
-
-// endpointOf returns the connection or listener that would receive a segment, or nil.
-func (d *transportDispatcher) endpointOf(pkt *stack.PacketBuffer, id stack.TransportEndpointID) *tcp.Endpoint {
-	if h := header.TCP(pkt.TransportHeader().Slice()); int(h.DataOffset()) != len(h) {
-		return nil // gVisor drops a segment with an impossible offset
-	}
-	ep, _ := d.stack.FindTransportEndpoint(pkt.NetworkProtocolNumber, header.TCPProtocolNumber, id, d.nic).(*tcp.Endpoint)
-	return ep
-}
-
-// segmentID returns the addresses and ports of a received segment or datagram.
-func segmentID(pkt *stack.PacketBuffer) stack.TransportEndpointID {
-	ports, ip := header.UDP(pkt.TransportHeader().Slice()), pkt.Network() // TCP has the ports in the same place
-	return stack.TransportEndpointID{
-		LocalPort: ports.DestinationPort(), LocalAddress: ip.DestinationAddress(), RemotePort: ports.SourcePort(), RemoteAddress: ip.SourceAddress(),
-	}
 }
 
 // corrected returns the segment that the endpoint has to receive in place of pkt, or nil if pkt needs no rewriting.
@@ -139,4 +90,74 @@ func QueueSegment(st *stack.Stack, ep stack.TransportEndpoint, id stack.Transpor
 		QueuePacket(stack.TransportEndpoint, stack.TransportEndpointID, *stack.PacketBuffer)
 	}
 	st.TransportProtocolInstance(tcp.ProtocolNumber).(segmentQueue).QueuePacket(ep, id, pkt)
+}
+
+// A reopener is the timer of a connection in TIME-WAIT, on the host's clock.
+type reopener interface {
+	// Reopen is called for each SYN to the connection, and reports whether it has closed the connection. isNew is the
+	// result of isNewSYN.
+	Reopen(isNew bool) (ended bool)
+}
+
+// correctTimeWait processes a SYN for a connection in TIME-WAIT, because gVisor drops most such SYNs
+// (docs/upstream.md, "SYN in TIME-WAIT is dropped"). If the SYN closes the old connection, correctTimeWait returns nil,
+// and the SYN opens a new connection like any other. Otherwise the response must be an ACK (RFC 9293, section 3.10.7.4),
+// and correctTimeWait returns a replacement segment that makes gVisor send that ACK.
+func correctTimeWait(ep *tcp.Endpoint, pkt *stack.PacketBuffer) *stack.PacketBuffer {
+	h := header.TCP(pkt.TransportHeader().Slice())
+	if h.Flags()&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn {
+		return nil
+	}
+	old := workaround.TimeWaitOf(ep)
+	if timer, ok := old.Timer.(reopener); !ok || timer.Reopen(isNewSYN(h, old)) {
+		return nil
+	}
+	late := header.TCP(append([]byte(nil), h[:header.TCPMinimumSize]...))
+	late.SetDataOffset(header.TCPMinimumSize)
+	late.SetFlags(uint8(header.TCPFlagAck))
+	late.SetSequenceNumber(uint32(old.Next - 1))
+	return withTransport(pkt, late, buffer.Buffer{})
+}
+
+// isNewSYN reports whether a SYN's sequence number or timestamp shows that it is not a duplicate from the old connection
+// (RFC 6191, section 2).
+func isNewSYN(h header.TCP, old workaround.TimeWait) bool {
+	o := h.ParsedOptions()
+	return old.Next.LessThanEq(seqnum.Value(h.SequenceNumber())) || o.TS && (!old.HasTimestamps || int32(o.TSVal-old.Timestamp) > 0)
+}
+
+// timestampOptionLen is the length of TCP's timestamp option in bytes, with two NOPs of padding.
+const timestampOptionLen = 12
+
+// isFinalAckWithoutTimestamp reports whether a segment for an endpoint in SYN-RECEIVED acknowledges
+// this host's SYN, has no timestamp, and has room for one. A peer may offer timestamps and then send
+// this segment without one. gVisor drops it and all that follow, so the connection is never established
+// on this side. Linux accepts it, and so does gVisor on an established connection
+// (docs/upstream.md, "Handshake without a timestamp").
+func isFinalAckWithoutTimestamp(h header.TCP) bool {
+	return len(h)+timestampOptionLen <= header.TCPHeaderMaximumSize &&
+		h.Flags()&(header.TCPFlagSyn|header.TCPFlagRst|header.TCPFlagAck) == header.TCPFlagAck && !h.ParsedOptions().TS
+}
+
+// withTimestamp returns a copy of a segment with a timestamp of 0. TCP ignores it if no timestamps
+// were negotiated.
+func withTimestamp(pkt *stack.PacketBuffer) *stack.PacketBuffer {
+	segment := append([]byte(nil), pkt.TransportHeader().Slice()...)
+	segment = append(segment, header.TCPOptionNOP, header.TCPOptionNOP, header.TCPOptionTS, header.TCPOptionTSLength, 0, 0, 0, 0, 0, 0, 0, 0)
+	header.TCP(segment).SetDataOffset(uint8(len(segment)))
+	return withTransport(pkt, segment, pkt.Data().ToBuffer())
+}
+
+// withTransport returns a copy of a packet with another transport header and payload. The copy's checksum counts as
+// verified. The caller must call DecRef on the copy.
+func withTransport(pkt *stack.PacketBuffer, transport []byte, payload buffer.Buffer) *stack.PacketBuffer {
+	network := pkt.NetworkHeader().Slice()
+	whole := buffer.MakeWithData(append(append([]byte(nil), network...), transport...))
+	whole.Merge(&payload)
+	c := stack.NewPacketBuffer(stack.PacketBufferOptions{Payload: whole})
+	c.NetworkHeader().Consume(len(network))
+	c.TransportHeader().Consume(len(transport))
+	c.NetworkProtocolNumber, c.TransportProtocolNumber = pkt.NetworkProtocolNumber, pkt.TransportProtocolNumber
+	c.NICID, c.PktType, c.RXChecksumValidated = pkt.NICID, pkt.PktType, true
+	return c
 }

@@ -46,8 +46,8 @@ func NewTransit(st *stack.Stack) *Transit {
 // receives on that interface.
 func (t *Transit) Attach(nic tcpip.NICID) {
 	for _, network := range []tcpip.NetworkProtocolNumber{header.IPv4ProtocolNumber, header.IPv6ProtocolNumber} {
-		in := transitOf(t.stack, nic, network)
-		in.borrowed.binding, in.dispatcher.transit = &t.binding, t
+		e := endpointAt(t.stack, nic, network)
+		e.borrowed.binding, e.dispatcher.transit = &t.binding, t
 	}
 }
 
@@ -61,18 +61,18 @@ func (t *Transit) Renew() {
 // Borrow makes the address of another host usable as the local address of connections on an interface. The caller
 // releases its reference to the address by calling giveBack. Each connection holds a reference of its own.
 func (t *Transit) Borrow(nic tcpip.NICID, a tcpip.Address) (giveBack func()) {
-	return t.transitOf(nic, a).borrowed.AcquireAssignedAddress(a, true, stack.NeverPrimaryEndpoint, false).DecRef
+	return t.endpointFor(nic, a).borrowed.AcquireAssignedAddress(a, true, stack.NeverPrimaryEndpoint, false).DecRef
 }
 
 // IsBorrowed reports whether an interface has borrowed an address.
 func (t *Transit) IsBorrowed(nic tcpip.NICID, a tcpip.Address) bool {
-	return t.transitOf(nic, a).borrowed.GetAddress(a) != nil
+	return t.endpointFor(nic, a).borrowed.GetAddress(a) != nil
 }
 
 // Lend gives an interface the address of another host until giveBack is called, so that gVisor's IP layer accepts a
 // fragment or an ICMP error that is addressed to that host. Unlike [Transit.Borrow], it makes the address the host's own.
 func (t *Transit) Lend(nic tcpip.NICID, dst tcpip.Address) (giveBack func()) {
-	ip := t.transitOf(nic, dst).ip
+	ip := t.endpointFor(nic, dst).endpoint
 	if slices.ContainsFunc(ip.PermanentAddresses(), func(a tcpip.AddressWithPrefix) bool { return a.Address == dst }) {
 		return func() {} // the host has acquired the address since the last Renew; gVisor panics if it is added again
 	}
@@ -82,7 +82,7 @@ func (t *Transit) Lend(nic tcpip.NICID, dst tcpip.Address) (giveBack func()) {
 // Deliver passes a segment or a datagram for another host to its connection, or else to Intercept. The caller has
 // consumed the packet's headers and set its protocol numbers, and keeps its reference to pkt.
 func (t *Transit) Deliver(nic tcpip.NICID, pkt *stack.PacketBuffer) {
-	transitOf(t.stack, nic, pkt.NetworkProtocolNumber).dispatcher.DeliverTransportPacket(pkt.TransportProtocolNumber, pkt)
+	endpointAt(t.stack, nic, pkt.NetworkProtocolNumber).dispatcher.DeliverTransportPacket(pkt.TransportProtocolNumber, pkt)
 }
 
 // Bind calls f, which may bind an endpoint to the borrowed address a. Outside Bind, gVisor refuses to bind to a borrowed
@@ -128,32 +128,17 @@ func IsRoutable(a tcpip.Address) bool {
 	return ip.IsGlobalUnicast() && !ip.Is4In6() || ip.Is4() && ip.IsLinkLocalUnicast()
 }
 
-// transitInput is what an IP endpoint of an interface needs for packets to other hosts.
-type transitInput struct {
-	ip         stack.AddressableEndpoint // gVisor's endpoint
-	dispatcher *transportDispatcher      // to which the endpoint delivers packets
-	borrowed   borrowed
-}
-
-func (in *transitInput) init(ip stack.AddressableEndpoint, d stack.TransportDispatcher) {
-	in.ip = ip
-	in.dispatcher, _ = d.(*transportDispatcher)
-	in.borrowed.Init(nil, stack.AddressableEndpointStateOptions{})
-}
-
-func (in *transitInput) transit() *transitInput { return in }
-
-// transitOf returns the transitInput of an interface. Every interface of a host has both IP protocols.
-func transitOf(st *stack.Stack, nic tcpip.NICID, network tcpip.NetworkProtocolNumber) *transitInput {
+// endpointAt returns the endpoint of an IP protocol on an interface. Every interface of a host has both protocols.
+func endpointAt(st *stack.Stack, nic tcpip.NICID, network tcpip.NetworkProtocolNumber) *wrappedEndpoint {
 	ep, err := st.GetNetworkEndpoint(nic, network)
 	if err != nil {
-		panic("bridge: an interface without IP")
+		panic("iplayer: an interface without IP")
 	}
-	return ep.(interface{ transit() *transitInput }).transit()
+	return wrapperOf(ep)
 }
 
-func (t *Transit) transitOf(nic tcpip.NICID, a tcpip.Address) *transitInput {
-	return transitOf(t.stack, nic, gv.ProtocolOf(a))
+func (t *Transit) endpointFor(nic tcpip.NICID, a tcpip.Address) *wrappedEndpoint {
+	return endpointAt(t.stack, nic, gv.ProtocolOf(a))
 }
 
 // borrowed holds the addresses of other hosts at which an interface has connections. They are kept apart from the
@@ -163,42 +148,26 @@ type borrowed struct {
 	binding *atomic.Pointer[tcpip.Address] // Transit.binding; nil until Transit.Attach
 }
 
-// acquire is AcquireAssignedAddress for an address that gVisor's endpoint does not have. The stack
+// AcquireAssignedAddress implements stack.AddressableEndpoint, and adds the borrowed addresses to gVisor's. The stack
 // passes CanBePrimaryEndpoint if it needs the source of a route, and NeverPrimaryEndpoint if it checks
 // whether an address is the host's own. A borrowed address is the host's own only within [Transit.Bind].
-func (b *borrowed) acquire(a tcpip.Address, peb stack.PrimaryEndpointBehavior, readOnly bool) stack.AddressEndpoint {
-	if b.binding == nil {
-		return nil
-	}
-	if bound := b.binding.Load(); !readOnly && peb == stack.NeverPrimaryEndpoint && (bound == nil || *bound != a) {
-		return nil
-	}
-	return b.AcquireAssignedAddress(a, false, peb, readOnly)
-}
-
-// AcquireAssignedAddress implements stack.AddressableEndpoint.
-func (e *wrappedEndpoint4) AcquireAssignedAddress(a tcpip.Address, allowTemp bool, peb stack.PrimaryEndpointBehavior, readOnly bool) stack.AddressEndpoint {
-	if own := e.endpoint4.AcquireAssignedAddress(a, allowTemp, peb, readOnly); own != nil {
+func (e *wrappedEndpoint) AcquireAssignedAddress(a tcpip.Address, allowTemp bool, peb stack.PrimaryEndpointBehavior, readOnly bool) stack.AddressEndpoint {
+	if own := e.endpoint.AcquireAssignedAddress(a, allowTemp, peb, readOnly); own != nil || e.borrowed.binding == nil {
 		return own
 	}
-	return e.borrowed.acquire(a, peb, readOnly)
-}
-
-// AcquireAssignedAddress implements stack.AddressableEndpoint.
-func (e *wrappedEndpoint6) AcquireAssignedAddress(a tcpip.Address, allowTemp bool, peb stack.PrimaryEndpointBehavior, readOnly bool) stack.AddressEndpoint {
-	if own := e.endpoint6.AcquireAssignedAddress(a, allowTemp, peb, readOnly); own != nil {
-		return own
+	if bound := e.borrowed.binding.Load(); !readOnly && peb == stack.NeverPrimaryEndpoint && (bound == nil || *bound != a) {
+		return nil
 	}
-	return e.borrowed.acquire(a, peb, readOnly)
+	return e.borrowed.AcquireAssignedAddress(a, false, peb, readOnly)
 }
 
 // LinkAddressRequest implements stack.LinkAddressResolver. If the packet that needs the next hop's MAC address has a
 // borrowed source address, the neighbour solicitation is sent from one of the host's own addresses instead.
 func (e *wrappedEndpoint6) LinkAddressRequest(target, local tcpip.Address, mac tcpip.LinkAddress) tcpip.Error {
-	if local.BitLen() > 0 && e.endpoint6.AcquireAssignedAddress(local, false, stack.NeverPrimaryEndpoint, true) == nil {
+	if local.BitLen() > 0 && e.endpoint.AcquireAssignedAddress(local, false, stack.NeverPrimaryEndpoint, true) == nil {
 		local = tcpip.Address{}
 	}
-	return e.endpoint6.LinkAddressRequest(target, local, mac)
+	return e.onlyIPv6.LinkAddressRequest(target, local, mac)
 }
 
 // interceptTransit passes a packet to Transit.Intercept if the packet is for another host and belongs to no connection,

@@ -92,9 +92,13 @@ type (
 
 	endpoint6 interface {
 		endpoint
+		onlyIPv6
+	}
+
+	onlyIPv6 interface {
 		ipv6.MLDEndpoint
 		ipv6.NDPEndpoint
-		stack.NDPEndpoint
+		InvalidateDefaultRouter(tcpip.Address) // what stack.NDPEndpoint adds to stack.NetworkEndpoint
 		stack.DuplicateAddressDetector
 		stack.LinkAddressResolver
 	}
@@ -105,122 +109,130 @@ type wrappedProtocol4 struct {
 	wrapping
 }
 
-// NewEndpoint implements stack.NetworkProtocol.
-func (p *wrappedProtocol4) NewEndpoint(nic stack.NetworkInterface, t stack.TransportDispatcher) stack.NetworkEndpoint {
-	out, t := p.forInterface(nic, t, header.IPv4MinimumMTU)
-	ep := p.protocol4.NewEndpoint(out.layered(), t)
-	if all, ok := ep.(endpoint4); ok {
-		e := &wrappedEndpoint4{all, out, transitInput{}}
-		e.transitInput.init(all, t)
-		return e
-	}
-	return ep
-}
-
 type wrappedProtocol6 struct {
 	protocol6
 	wrapping
 }
 
+// wrapping is what every wrapper within one stack refers to.
+type wrapping struct {
+	shared *Wrapper
+	stack  *stack.Stack
+}
+
 // NewEndpoint implements stack.NetworkProtocol.
-func (p *wrappedProtocol6) NewEndpoint(nic stack.NetworkInterface, t stack.TransportDispatcher) stack.NetworkEndpoint {
-	out, t := p.forInterface(nic, t, header.IPv6MinimumMTU)
-	ep := p.protocol6.NewEndpoint(out.layered(), t)
-	if all, ok := ep.(endpoint6); ok {
-		e := &wrappedEndpoint6{all, out, transitInput{}}
-		e.transitInput.init(all, t)
+func (p *wrappedProtocol4) NewEndpoint(nic stack.NetworkInterface, t stack.TransportDispatcher) stack.NetworkEndpoint {
+	e := new(wrappedEndpoint4)
+	ep := p.protocol4.NewEndpoint(e.init(p.wrapping, nic, t, header.IPv4MinimumMTU))
+	if all, ok := ep.(endpoint4); ok {
+		e.endpoint, e.IGMPEndpoint = all, all
 		return e
 	}
 	return ep
 }
 
-// wrapping is what the wrappers of a protocol and of its endpoints have in common.
-type wrapping struct {
-	shared *Wrapper
-	stack  *stack.Stack
-	nic    *ipInterface
-}
-
-// forInterface returns a copy of o for one interface, and the dispatcher to which the protocol must deliver received
-// packets. minMTU is the protocol's minimum MTU in bytes.
-func (o wrapping) forInterface(nic stack.NetworkInterface, t stack.TransportDispatcher, minMTU uint32) (wrapping, stack.TransportDispatcher) {
-	o.nic = &ipInterface{NetworkInterface: nic, shared: o.shared, paths: &o.shared.paths, stack: o.stack, minMTU: minMTU}
-	if all, ok := t.(stack.TransportDispatcherWithDefaultHandlerResult); ok {
-		t = &transportDispatcher{all, o.shared, o.stack, nic.ID(), nic.IsLoopback(), nil}
+// NewEndpoint implements stack.NetworkProtocol.
+func (p *wrappedProtocol6) NewEndpoint(nic stack.NetworkInterface, t stack.TransportDispatcher) stack.NetworkEndpoint {
+	e := new(wrappedEndpoint6)
+	ep := p.protocol6.NewEndpoint(e.init(p.wrapping, nic, t, header.IPv6MinimumMTU))
+	if all, ok := ep.(endpoint6); ok {
+		e.endpoint, e.onlyIPv6 = all, all
+		return e
 	}
-	return o, t
-}
-
-// layered returns the interface through which gVisor's protocol sends: see Wrapper.Layer.
-func (o wrapping) layered() stack.NetworkInterface {
-	if o.shared.Layer == nil {
-		return o.nic
-	}
-	return o.shared.Layer(o.nic)
+	return ep
 }
 
 type wrappedEndpoint4 struct {
-	endpoint4
-	wrapping
-	transitInput
+	wrappedEndpoint
+	ipv4.IGMPEndpoint
 }
 
 type wrappedEndpoint6 struct {
-	endpoint6
-	wrapping
-	transitInput
+	wrappedEndpoint
+	onlyIPv6
+}
+
+// A wrappedEndpoint wraps gVisor's endpoint of one IP protocol on one interface.
+type wrappedEndpoint struct {
+	endpoint
+	nic        *ipInterface         // through which the endpoint sends packets
+	dispatcher *transportDispatcher // to which the endpoint delivers packets
+	borrowed   borrowed
+}
+
+// init returns the wrappers of the interface and of the dispatcher, for gVisor's endpoint. minMTU is the protocol's minimum
+// MTU in bytes.
+func (e *wrappedEndpoint) init(o wrapping, nic stack.NetworkInterface, t stack.TransportDispatcher, minMTU uint32) (stack.NetworkInterface, stack.TransportDispatcher) {
+	e.nic = &ipInterface{NetworkInterface: nic, wrapping: o, minMTU: minMTU}
+	e.borrowed.Init(nil, stack.AddressableEndpointStateOptions{})
+	if all, ok := t.(stack.TransportDispatcherWithDefaultHandlerResult); ok {
+		e.dispatcher = &transportDispatcher{all, o, nic.ID(), nic.IsLoopback(), nil}
+		t = e.dispatcher
+	}
+	if o.shared.Layer != nil {
+		return o.shared.Layer(e.nic), t
+	}
+	return e.nic, t
+}
+
+// wrapperOf returns the wrappedEndpoint in an endpoint, or nil if no [Wrapper] has wrapped the endpoint.
+func wrapperOf(ep stack.NetworkEndpoint) *wrappedEndpoint {
+	switch e := ep.(type) {
+	case *wrappedEndpoint4:
+		return &e.wrappedEndpoint
+	case *wrappedEndpoint6:
+		return &e.wrappedEndpoint
+	}
+	return nil
 }
 
 // WritePacket implements stack.NetworkEndpoint. It drops the packet while the Wrapper is muted.
-func (e *wrappedEndpoint4) WritePacket(r *stack.Route, p stack.NetworkHeaderParams, pkt *stack.PacketBuffer) tcpip.Error {
-	return e.writeUnlessMuted(e.endpoint4, r, p, pkt)
-}
-
-// WritePacket implements stack.NetworkEndpoint, as above.
-func (e *wrappedEndpoint6) WritePacket(r *stack.Route, p stack.NetworkHeaderParams, pkt *stack.PacketBuffer) tcpip.Error {
-	if p.Protocol == header.ICMPv6ProtocolNumber {
-		fillMTU(e.stack, pkt)
-	}
-	return e.writeUnlessMuted(e.endpoint6, r, p, pkt)
-}
-
-func (o wrapping) writeUnlessMuted(e endpoint, r *stack.Route, p stack.NetworkHeaderParams, pkt *stack.PacketBuffer) tcpip.Error {
-	if o.shared.muted {
+func (e *wrappedEndpoint) WritePacket(r *stack.Route, p stack.NetworkHeaderParams, pkt *stack.PacketBuffer) tcpip.Error {
+	switch {
+	case e.nic.shared.muted:
 		return &tcpip.ErrAborted{} // so it does not count as sent
+	case p.Protocol == header.TCPProtocolNumber:
+		e.nic.recordCookie(r, pkt)
+	case p.Protocol == header.ICMPv6ProtocolNumber:
+		fillMTU(e.nic.stack, pkt)
 	}
-	if p.Protocol == header.TCPProtocolNumber {
-		o.recordCookie(r, pkt)
-	}
-	return e.WritePacket(r, p, pkt)
+	return e.endpoint.WritePacket(r, p, pkt)
+}
+
+// Forwarding implements stack.ForwardingNetworkEndpoint for gVisor's route selection only. To decide whether to forward a
+// packet, gVisor asks its own endpoint.
+//
+// The result lets an interface send packets whose source address belongs to another interface, as on Linux. This is the weak
+// host model of RFC 1122, section 3.3.4.2, which gVisor applies to routers only. Without it, a host with two interfaces and
+// one default route could not respond to remote packets that arrive at the interface without that route.
+//
+// The model does not apply to an interface without an address: gVisor would choose a source address from any other
+// interface, even from loopback.
+func (e *wrappedEndpoint) Forwarding() bool {
+	return e.endpoint.Forwarding() || !e.nic.IsLoopback() && e.MainAddress() != (tcpip.AddressWithPrefix{})
+}
+
+// Forwards reports whether an IP endpoint that a [Wrapper] has wrapped forwards packets. Use it instead of the stack's
+// NICForwarding, which returns true for every interface that uses the weak host model.
+func Forwards(ep stack.NetworkEndpoint) bool {
+	e := wrapperOf(ep)
+	return e != nil && e.endpoint.Forwarding()
 }
 
 // An ipInterface is an interface as an IP protocol sees it. Every packet that the protocol routes passes through it,
 // after the packet filters. It reroutes and fragments the packet if necessary.
 type ipInterface struct {
 	stack.NetworkInterface
-	shared   *Wrapper
-	paths    *pathMTUs
-	stack    *stack.Stack
+	wrapping
 	minMTU   uint32        // the protocol's minimum MTU, which applies even if the device's MTU is smaller
 	mtuLimit atomic.Uint32 // in bytes, or 0 for no limit; see LimitMTU
-}
-
-// ipInterfaceOf returns the ipInterface below the endpoint of an IP protocol, or nil if [Wrapper] has not wrapped it.
-func ipInterfaceOf(ep stack.NetworkEndpoint) *ipInterface {
-	switch e := ep.(type) {
-	case *wrappedEndpoint4:
-		return e.nic
-	case *wrappedEndpoint6:
-		return e.nic
-	}
-	return nil
 }
 
 // LimitMTU lowers the MTU of an interface for one IP protocol. ep is that protocol's endpoint on the interface. mtu is
 // in bytes of an IP packet, and 0 removes the limit. Any goroutine may call LimitMTU.
 func LimitMTU(ep stack.NetworkEndpoint, mtu int) {
-	if i := ipInterfaceOf(ep); i != nil {
-		i.mtuLimit.Store(uint32(mtu))
+	if e := wrapperOf(ep); e != nil {
+		e.nic.mtuLimit.Store(uint32(mtu))
 	}
 }
 

@@ -23,7 +23,7 @@ func TestWrapperHidesNoMethod(t *testing.T) {
 	}
 	p4, p6 := st.NetworkProtocolInstance(ipv4.ProtocolNumber), st.NetworkProtocolInstance(ipv6.ProtocolNumber)
 	for outer, inner := range map[any]any{
-		ep4: ep4.(*wrappedEndpoint4).endpoint4, ep6: ep6.(*wrappedEndpoint6).endpoint6, p4: p4.(*wrappedProtocol4).protocol4, p6: p6.(*wrappedProtocol6).protocol6,
+		ep4: ep4.(*wrappedEndpoint4).endpoint, ep6: ep6.(*wrappedEndpoint6).endpoint, p4: p4.(*wrappedProtocol4).protocol4, p6: p6.(*wrappedProtocol6).protocol6,
 	} {
 		have := reflect.TypeOf(outer)
 		for m := range reflect.TypeOf(inner).Methods() {
