@@ -11,16 +11,17 @@
 //
 // A packet is copied once each way between the device's memory and gVisor's, because gVisor
 // cannot borrow foreign memory. The bridge verifies checksums that the device has not verified, and
-// cuts GSO packets that the device does not take. A device may also read a GSO packet from the
+// segments GSO packets that the device does not take. A device may also read a GSO packet from the
 // stack's memory (hal.Packer).
 //
-// The trap: gVisor writes packets under endpoint locks, and takes an error for a lost segment. So a
+// gVisor writes packets under endpoint locks, and treats an error as a lost segment. So a
 // bridge accepts every packet. If the device is full, packets wait in the backlog, in
 // order, and the owner starts no new sends while Congested returns true.
 package bridge
 
 import (
 	"fmt"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -44,7 +45,7 @@ type Options struct {
 	// [Bridge.SetForwarding]). Zero: never.
 	Merge int
 	// Settle, if set, is called within Receive after every few segments, so that TCP sends more
-	// than one acknowledgement during a long burst.
+	// than one ACK during a long burst.
 	Settle func()
 	// Admit is called for every valid packet before it is delivered. Packets that a flow or
 	// the handler of [Bridge.SetControl] takes are the exceptions. If Admit returns a reason, the
@@ -171,7 +172,7 @@ func (br *Bridge) Capabilities() stack.LinkEndpointCapabilities {
 func (*Bridge) GSOMaxSize() uint32 { return 65535 }
 
 // SupportedGSO implements stack.GSOEndpoint. It does not depend on the device: if the device does
-// not take GSO packets, the bridge cuts them, and gVisor still processes one packet instead of
+// not take GSO packets, the bridge segments them, and gVisor still processes one packet instead of
 // many segments.
 func (*Bridge) SupportedGSO() stack.SupportedGSO { return stack.HostGSOSupported }
 
@@ -231,8 +232,12 @@ func (br *Bridge) Pending() (at time.Time, ok bool) {
 	return at, ok
 }
 
-// dropTCPBroadcast is for TCP segments in broadcast and multicast frames.
-const dropTCPBroadcast = "rx-tcp-broadcast"
+// Reasons for drops whose names do not explain them.
+const (
+	dropTCPBroadcast  = "rx-tcp-broadcast"        // a TCP segment in a broadcast or multicast frame
+	dropImpossibleMTU = "rx-icmp-mtu"             // see reportsImpossibleMTU
+	dropFragment      = "rx-incomplete-fragments" // a fragment of a packet that was never complete
+)
 
 // drops counts packets that the bridge dropped, by reason.
 type drops struct {
@@ -280,10 +285,35 @@ func (br *Bridge) Drop(reason string) { br.drops.add("rx-" + reason) }
 func (br *Bridge) Drops() map[string]uint64 {
 	br.drops.mu.Lock()
 	defer br.drops.mu.Unlock()
-	m := make(map[string]uint64, len(br.drops.n)+1)
-	for reason, n := range br.drops.n {
-		m[reason] = n
-	}
+	m := maps.Clone(br.drops.n)
 	m[dropFragment] = br.rx.incomplete.drops()
 	return m
+}
+
+// SetLayer makes the bridge use its device through the wrapper that layer returns, or directly again if layer is nil. The
+// wrapper must pass frames on unchanged and at once: those on loan go back by either way. It is never closed. The caller is
+// the goroutine that calls Receive.
+func (br *Bridge) SetLayer(layer func(hal.Device) hal.Device) {
+	dev := br.dev
+	if layer != nil {
+		dev = layer(dev)
+	}
+	rx, tx, err := queuesOf(dev, len(br.rx.queues))
+	if err != nil { // the device is closed
+		return
+	}
+	br.rx.setQueues(rx...)
+	br.tx.mu.Lock()
+	defer br.tx.mu.Unlock()
+	br.tx.queue = tx[0]
+	_, br.tx.packs = tx[0].(hal.Packer)
+}
+
+// queuesOf returns the first n queues of a device.
+func queuesOf(dev hal.Device, n int) (rx []hal.RxQueue, tx []hal.TxQueue, err error) {
+	rx, tx = make([]hal.RxQueue, n), make([]hal.TxQueue, n)
+	for i := 0; i < n && err == nil; i++ {
+		rx[i], tx[i], err = dev.Queue(i)
+	}
+	return rx, tx, err
 }

@@ -103,6 +103,3 @@ func isFragmentWithoutAllHeaders(h *offload.Headers, first []byte) bool {
 	return ok && (isExtension(proto) || proto == uint8(header.IPv6FragmentExtHdrIdentifier) || proto == uint8(header.IPv6ExperimentExtHdrIdentifier) ||
 		at+8 > min(h.Total, len(first)))
 }
-
-// dropImpossibleMTU counts the dropped messages for which reportsImpossibleMTU returns true.
-const dropImpossibleMTU = "rx-icmp-mtu"

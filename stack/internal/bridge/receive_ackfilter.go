@@ -11,22 +11,22 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// filteredWindow is the least number of bytes in flight for which acknowledgements are filtered.
+// filteredWindow is the least number of bytes in flight for which ACKs are filtered.
 const filteredWindow = 512 << 10
 
-// ackFilter is the acknowledgement that was checked last: its connection and number.
+// ackFilter is the ACK that was checked last: its connection and number.
 type ackFilter struct {
 	id     stack.TransportEndpointID
 	number uint32
 }
 
 // supersedes is an ACK filter (RFC 3449, section 5.2.1). It reports whether gVisor need not see the current packet:
-// the packet is an acknowledgement, and the next one in the burst acknowledges the same bytes or more, also selectively.
-// The first of several acknowledgements with one number is always delivered: TCP counts only those after it as duplicates.
+// the packet is an ACK, and the next one in the burst acknowledges the same bytes or more, also selectively.
+// The first of several ACKs with one number is always delivered: TCP counts only those after it as duplicates.
 //
-// After a loss the peer acknowledges each segment that arrives, and for each acknowledgement gVisor reads the list of all
-// segments in flight: a millisecond for 4 MiB. While it does, more acknowledgements arrive, and the next burst has them
-// side by side. So a loss takes no more processor time than the recovery lasts on the wire. The filter ignores short
+// After a loss the peer acknowledges each segment that arrives, and for each ACK gVisor reads the list of all
+// segments in flight: a millisecond for 4 MiB. While it does, more ACKs arrive, and the next burst has them
+// side by side. So a loss takes no more CPU time than the recovery lasts on the wire. The filter ignores short
 // windows, because their lists are short.
 func (f *ackFilter) supersedes(next []hal.Frame, chain []hal.Frame, h *offload.Headers) bool {
 	if len(next) == 0 || !isPureACK(h) || h.Payload > len(chain[0].Data) {

@@ -25,7 +25,7 @@ import (
 // This is correct only if nothing else inspects packets on their way: no packet filters, no raw
 // sockets, no forwarding. So it is off with a host's Config.Forward or Config.Foreign, and after gvisorlink.Do.
 //
-// The price: code that depends on how gVisor's IP layer passes packets on. TestFastPathsMatchIPLayer gives random frames to
+// This code depends on how gVisor's IP layer passes packets on. TestFastPathsMatchIPLayer gives random frames to
 // a host that bypasses the IP layer and to one that does not, and compares everything that is read, sent and counted.
 type earlyDemux struct {
 	stack      *stack.Stack // nil: neither early demux nor flows
@@ -216,4 +216,12 @@ func endpointIDOf(h *offload.Headers) stack.TransportEndpointID {
 	return stack.TransportEndpointID{
 		LocalPort: h.DstPort, LocalAddress: gv.ExactAddress(h.Dst), RemotePort: h.SrcPort, RemoteAddress: gv.ExactAddress(h.Src),
 	}
+}
+
+// IsBroadcast reports whether a received packet's destination is a broadcast address. The bridge is interface nic of st.
+func (br *Bridge) IsBroadcast(st *stack.Stack, nic tcpip.NICID, a netip.Addr) bool {
+	if !a.Is4() || a == br.rx.demux.lastDst { // saves the search for most packets
+		return false
+	}
+	return a == broadcast || st.IsSubnetBroadcast(nic, header.IPv4ProtocolNumber, gv.ExactAddress(a))
 }

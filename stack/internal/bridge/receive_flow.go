@@ -8,8 +8,8 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
-// ackBytes is after how many bytes of a burst the flows acknowledge. A GSO packet counts as at most its share of
-// a full burst: each acknowledgement costs the peer as much as a packet.
+// ackBytes is the number of bytes within a burst after which the flows send ACKs. A GSO packet counts as at most its share of
+// a full burst: each ACK costs the peer as much as a packet.
 const ackBytes = 32 << 10
 
 // receiveFlow passes a valid TCP segment to the flows, and reports whether they have taken it. more are the further

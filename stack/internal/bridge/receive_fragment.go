@@ -11,9 +11,6 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// dropFragment is for fragments of packets that were never complete.
-const dropFragment = "rx-incomplete-fragments"
-
 const (
 	// reassemblyTime is how long gVisor waits for the other fragments of an IPv6 packet. gVisor drops the
 	// fragments of an IPv4 packet after half of this time, but they are counted after all of it.

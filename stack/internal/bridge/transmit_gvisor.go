@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -28,17 +29,11 @@ func (u Unqueued) WritePacket(pkt *stack.PacketBuffer) tcpip.Error {
 // Close implements stack.QueueingDiscipline. The bridge is closed later.
 func (Unqueued) Close() {}
 
-// writePacket accepts a packet from gVisor.
+// writePacket moves a packet into device frames. If earlier packets wait for the device, it appends the packet to the backlog.
 func (br *Bridge) writePacket(pkt *stack.PacketBuffer) {
-	br.tx.mu.Lock()
-	defer br.tx.mu.Unlock()
-	br.sendInOrder(pkt)
-}
-
-// sendInOrder moves a packet into device frames. If earlier packets wait for the device, it appends
-// the packet to the backlog.
-func (br *Bridge) sendInOrder(pkt *stack.PacketBuffer) {
 	t := &br.tx
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	switch {
 	case t.err != nil:
 		br.drops.add("tx-device-gone")
@@ -50,7 +45,7 @@ func (br *Bridge) sendInOrder(pkt *stack.PacketBuffer) {
 		br.enqueue(pkt)
 	case !t.begin(br, pkt): // it was dropped
 	case !br.sendHead():
-		t.keepHead(parcel{pkt.IncRef()}, pkt.Size()) // it may be cut in part, and continues from there
+		t.keepHead(parcel{pkt.IncRef()}, pkt.Size()) // it may be segmented in part, and continues from there
 	}
 }
 
@@ -105,7 +100,7 @@ func (t *transmitter) appendBacklog(pkt *stack.PacketBuffer) {
 }
 
 // backlogLimit returns the size up to which pkt may fill the backlog. It is lower for packets that
-// only answer the peer, or that the peer can make this host send again: pure ACKs, resets, ICMP.
+// only respond to the peer, or that the peer can make this host send again: pure ACKs, resets, ICMP.
 // These are dropped first.
 func (t *transmitter) backlogLimit(pkt *stack.PacketBuffer) int {
 	if pkt.Data().Size() == 0 || pkt.TransportProtocolNumber == header.ICMPv4ProtocolNumber ||
@@ -129,4 +124,11 @@ func pieces(to [][]byte, pkt *stack.PacketBuffer) [][]byte {
 		skip = 0
 	}
 	return to
+}
+
+// WriteFrame sends a frame that is complete, after the packets that already wait.
+func (br *Bridge) WriteFrame(frame []byte) {
+	pkt := newPacket(buffer.MakeWithData(frame))
+	defer pkt.DecRef()
+	br.writePacket(pkt)
 }

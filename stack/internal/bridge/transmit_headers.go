@@ -20,7 +20,7 @@ type ipHeaders struct {
 	pseudoSum offload.Sum
 }
 
-// isResolved reports whether a route leaves by a device, and the link address of its next hop is known. If that is stale,
+// isResolved reports whether a route leaves by a device, and the MAC address of its next hop is known. If that is stale,
 // gVisor begins to check it.
 func isResolved(r *stack.Route) bool { return r.IsResolutionRequired() && r.ResolvedFields(nil) == nil }
 
