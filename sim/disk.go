@@ -148,6 +148,17 @@ func (d *Disk) call(op, name string, do func() error) error {
 	return d.execute(op, name, do)
 }
 
+// callOn is call for an operation on a file or directory that exists. flag is the access mode, such as os.O_RDONLY.
+func (d *Disk) callOn(op, name string, flag int, do func(*volume.Inode) error) error {
+	return d.call(op, name, func() error {
+		node, err := d.files.Open(name, flag, 0, d.host.Now())
+		if err != nil {
+			return err
+		}
+		return do(node)
+	})
+}
+
 // execute calls do with the storage locked, unless the host has crashed.
 func (d *Disk) execute(op, name string, do func() error) error {
 	d.mu.Lock()
@@ -213,7 +224,7 @@ func (d *Disk) WriteFile(name string, data []byte, perm fs.FileMode) error {
 
 // Truncate changes the length of a file.
 func (d *Disk) Truncate(name string, size int64) error {
-	return d.call("truncate", name, func() error { return d.files.Truncate(name, size, d.host.Now()) })
+	return d.callOn("truncate", name, os.O_WRONLY, func(node *volume.Inode) error { return d.files.Resize(node, size, d.host.Now()) })
 }
 
 // Remove removes a file or an empty directory.
@@ -240,23 +251,17 @@ func (d *Disk) MkdirAll(name string, perm fs.FileMode) error {
 
 // Stat describes a file or a directory. Its time is that of the host's clock.
 func (d *Disk) Stat(name string) (info fs.FileInfo, err error) {
-	err = d.call("stat", name, func() error {
-		node, err := d.files.Open(name, os.O_RDONLY, 0, d.host.Now())
-		if err == nil {
-			info = node.Info(name)
-		}
-		return err
+	err = d.callOn("stat", name, os.O_RDONLY, func(node *volume.Inode) error {
+		info = node.Info(name)
+		return nil
 	})
 	return info, err
 }
 
 // ReadDir returns the entries of a directory, sorted by name.
 func (d *Disk) ReadDir(name string) (list []fs.DirEntry, err error) {
-	err = d.call("readdir", name, func() error {
-		node, err := d.files.Open(name, os.O_RDONLY, 0, d.host.Now())
-		if err == nil {
-			list, err = node.List()
-		}
+	err = d.callOn("readdir", name, os.O_RDONLY, func(node *volume.Inode) (err error) {
+		list, err = node.List()
 		return err
 	})
 	return list, err

@@ -33,14 +33,17 @@ var (
 
 // call executes a call, unless the function of SetFault makes it fail.
 func (f *File) call(op string, do func() error) error {
-	return f.disk.call(op, f.name, func() error { return f.ifOpen(do) })
+	return f.disk.call(op, f.name, f.ifOpen(do))
 }
 
-func (f *File) ifOpen(do func() error) error {
-	if f.closed {
-		return fs.ErrClosed
+// ifOpen returns a function that calls do, or fails if the file is closed.
+func (f *File) ifOpen(do func() error) func() error {
+	return func() error {
+		if f.closed {
+			return fs.ErrClosed
+		}
+		return do()
 	}
-	return do()
 }
 
 // Name returns the name that the file was opened with.
@@ -48,12 +51,10 @@ func (f *File) Name() string { return f.name }
 
 // Close closes the file. It does not sync.
 func (f *File) Close() error {
-	return f.disk.execute("close", f.name, func() error {
-		return f.ifOpen(func() error {
-			f.closed = true
-			return nil
-		})
-	})
+	return f.disk.execute("close", f.name, f.ifOpen(func() error {
+		f.closed = true
+		return nil
+	}))
 }
 
 // Read implements [io.Reader].
@@ -139,21 +140,19 @@ func (f *File) isWritable() bool { return f.flag&(os.O_WRONLY|os.O_RDWR) != 0 }
 
 // Seek implements [io.Seeker].
 func (f *File) Seek(offset int64, whence int) (at int64, err error) {
-	err = f.disk.execute("seek", f.name, func() error {
-		return f.ifOpen(func() error {
-			switch whence {
-			case io.SeekCurrent:
-				offset += f.offset
-			case io.SeekEnd:
-				offset += f.node.Size()
-			}
-			if offset < 0 || whence < io.SeekStart || whence > io.SeekEnd {
-				return fs.ErrInvalid
-			}
-			f.offset, at = offset, offset
-			return nil
-		})
-	})
+	err = f.disk.execute("seek", f.name, f.ifOpen(func() error {
+		switch whence {
+		case io.SeekCurrent:
+			offset += f.offset
+		case io.SeekEnd:
+			offset += f.node.Size()
+		}
+		if offset < 0 || whence < io.SeekStart || whence > io.SeekEnd {
+			return fs.ErrInvalid
+		}
+		f.offset, at = offset, offset
+		return nil
+	}))
 	return at, err
 }
 
@@ -175,16 +174,14 @@ func (f *File) Truncate(size int64) error {
 // after the failure. So a program must write the data again, or end.
 func (f *File) Sync() error {
 	fault := f.disk.checkFault("sync", f.name)
-	return f.disk.execute("sync", f.name, func() error {
-		return f.ifOpen(func() error {
-			if fault != nil {
-				f.node.FailSync()
-				return fault
-			}
-			f.disk.files.Sync(f.node)
-			return nil
-		})
-	})
+	return f.disk.execute("sync", f.name, f.ifOpen(func() error {
+		if fault != nil {
+			f.node.FailSync()
+			return fault
+		}
+		f.disk.files.Sync(f.node)
+		return nil
+	}))
 }
 
 // Stat describes the file.

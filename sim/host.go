@@ -186,7 +186,7 @@ func (h *Host) boot() error {
 		return err
 	}
 	h.stack, h.rxPending = st, true
-	h.ready.Store(newReadiness())
+	h.ready.Store(&readiness{done: make(chan struct{})})
 	h.lib.Store(h.newLibOS(seed))
 	h.bootProcess()
 	h.w.loop.schedule(h)

@@ -44,8 +44,6 @@ type readiness struct {
 	err  error
 }
 
-func newReadiness() *readiness { return &readiness{done: make(chan struct{})} }
-
 // canceledContext has ended: with it [stack.Host.Ready] returns at once.
 var canceledContext = func() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())

@@ -54,7 +54,7 @@ func (w *World) newHosts(name string, n int, cfg HostConfig) (all []*Host, err e
 	return all, nil
 }
 
-// gatewayMAC is the link address of the gateway in every network: of the router, or of a NAT.
+// gatewayMAC is the MAC address of the gateway in every network: of the router, or of a NAT.
 var gatewayMAC = hal.MAC{2, 0xff, 0, 0, 0, 1}
 
 // hasGateway reports whether a NAT or the router forwards packets from the network of a switch.
@@ -158,7 +158,7 @@ func (s *Switch) answer(from *switchPort, f frame, target netip.Addr) bool {
 	return known
 }
 
-// arpReply returns the reply to an ARP request, from the owner of a link address.
+// arpReply returns the reply to an ARP request, from the owner of a MAC address.
 func (a *frameArena) arpReply(request []byte, mac hal.MAC) frame {
 	data := a.alloc(arpEnd)
 	setMACs(data, hal.MAC(request[6:12]), mac)

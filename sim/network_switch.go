@@ -35,7 +35,7 @@ func (p *switchPort) owner() string {
 	return p.port.host.name
 }
 
-// mac returns the link address of the host or NAT at the other end.
+// mac returns the MAC address of the host or NAT at the other end.
 func (p *switchPort) mac() hal.MAC {
 	if p.nat != nil {
 		return p.nat.mac

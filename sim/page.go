@@ -1,14 +1,23 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
+	"iter"
+	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
+	"github.com/ringtail-net/ringtail/sim/internal/decision"
 	"github.com/ringtail-net/ringtail/sim/internal/page"
+	"github.com/ringtail-net/ringtail/sim/internal/recent"
 	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
@@ -52,4 +61,89 @@ func (w *World) startPage(t *testing.T) {
 		}}
 		w.trace.keepsTail = true
 	}
+}
+
+// pageRun returns the data of a world's page, without the test's output. The event loop has ended, or
+// does not run meanwhile.
+func (w *World) pageRun(t *testing.T, failed bool) page.Run {
+	r := page.Run{Test: t.Name(), Seed: w.seed, Failed: failed,
+		Command: runner.RepeatCommand(t, w.seed), Identity: fmt.Sprintf("%s (%s)", w.trace.identity(), runner.Versions())}
+	if tail := w.trace.tail; tail.Dropped() > 0 {
+		r.Note = fmt.Sprintf("The capture was too long to be kept: a part before %v is missing here.", time.Duration(tail.Items[0].when))
+	}
+	var failure *page.Line
+	if failed {
+		failure = cmp.Or(w.test.page.failure.Load(), &page.Line{At: page.AtEnd})
+	}
+	l := page.NewTimeline(w.actions.Items, failure)
+	w.readTrace(l)
+	l.Finish(&r)
+	r.Decisions, r.Hosts = decisionLines(w.decisions, r.End), w.topology.pageHosts()
+	if w.test.page != nil {
+		r.Strays = w.test.page.strays.list(w)
+	}
+	return r
+}
+
+// blocksOfPage returns the blocks that were kept, and then the last ones of a capture that is too long.
+func (t *trace) blocksOfPage() iter.Seq[*capture] {
+	return blocks(append(slices.Clip(t.kept), t.tail.Items)...)
+}
+
+// readTrace passes the blocks of the capture to a timeline.
+func (w *World) readTrace(l *page.Timeline) {
+	ports, isHost := map[int32]*port{}, map[string]bool{}
+	for _, h := range w.topology.hosts {
+		isHost[h.name] = true
+		for _, p := range h.ports {
+			ports[int32(p.captureID)] = p
+		}
+	}
+	for c := range w.trace.blocksOfPage() {
+		p, f := ports[c.iface], page.Frame{At: time.Duration(c.when), Number: c.frame, Data: c.data, Note: c.note}
+		if p != nil {
+			f.Host = p.host.name
+		}
+		switch {
+		case c.declares:
+		case c.iface == logInterface:
+			host, text, found := strings.Cut(c.note, ": ")
+			if !found || !isHost[host] {
+				host, text = "", c.note
+			}
+			l.Log(host, page.Line{At: f.At, Text: text})
+		case p == nil: // of a NAT
+			l.Note(f)
+		case c.dir == pcapng.Out:
+			l.Send(f, w.topology.addressee(c.data), isAddressResolution(c.data))
+		case hal.MAC(c.data) != p.mac && w.topology.addressee(c.data) != f.Host: // a copy of a flooded frame
+		case c.dir == pcapng.In:
+			l.Arrive(f)
+		default:
+			l.Note(f)
+		}
+	}
+}
+
+// addressee returns the name of the host or NAT that has the destination of an IP or ARP packet, or "".
+func (t *topology) addressee(data []byte) string {
+	h, _ := offload.Parse(data)
+	if h.EtherType == etherTypeARP && len(data) >= arpEnd {
+		h.Dst = netip.AddrFrom4([4]byte(data[arpTarget+6 : arpEnd]))
+	}
+	if at := t.hostPorts[h.Dst]; at != nil {
+		return at.owner()
+	}
+	return ""
+}
+
+// decisionLines returns the last decisions up to a time, for a page.
+func decisionLines(log *decision.Log, until time.Duration) (lines recent.List[page.Line]) {
+	for d := range log.All {
+		if d.When() <= until {
+			_, text, _ := strings.Cut(d.String(), " ") // without the time
+			lines.Add(page.Line{At: d.When(), Text: text}, page.MaxListed)
+		}
+	}
+	return lines.Cut(page.MaxListed)
 }

@@ -15,8 +15,7 @@ import (
 // its retransmission would overtake it, and no time would be lost.
 
 // delayLosses replaces lost frames of a minimal list by late ones, as far as the program fails in the same
-// way. For allFrames see Program. The other arguments and the results are as for
-// minimize.
+// way. For allFrames see [Program]. The other arguments and the results are as for minimize.
 func delayLosses(ds []Decision, allFrames func([]Decision) []Decision, fails func([]Decision) ([]Decision, bool), more func() bool) (least []Decision, done bool) {
 	var frames []Decision // of the run with ds; nil: not known yet
 	try := func(other []Decision) bool {

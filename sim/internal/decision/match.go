@@ -64,7 +64,7 @@ func stablePart(summary string) string { return randomNumbers.ReplaceAllString(s
 
 // fingerprint hashes the parts of a frame that do not change when earlier frames are lost. Of a TCP
 // segment with data or with a SYN, FIN or RST it hashes the sequence number and the data, of any
-// other the acknowledgement number. Timestamps and windows are left out. The result is never 0.
+// other the ACK number. Timestamps and windows are left out. The result is never 0.
 func fingerprint(data []byte) uint32 {
 	const fin, syn, rst = 1, 2, 4
 	sum := fnv.New32a()
@@ -78,7 +78,7 @@ func fingerprint(data []byte) uint32 {
 		payload := data[h.Payload:max(h.Payload, min(h.Total, len(data)))]
 		if h.Proto == 6 {
 			flags := h.TCPFlags & (fin | syn | rst)
-			at := data[h.L4+8:] // the acknowledgement number
+			at := data[h.L4+8:] // the ACK number
 			if len(payload) > 0 || flags != 0 {
 				at = data[h.L4+4:]
 			}

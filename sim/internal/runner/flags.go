@@ -15,7 +15,7 @@ import (
 
 // flags are the flags -sim.*, which exist in test binaries only.
 var flags struct {
-	seed   uint64
+	seed   seedFlag
 	runs   int
 	shard  shard
 	search time.Duration
@@ -28,13 +28,10 @@ var flags struct {
 	report string
 }
 
-// seedValue is the flag that sets flags.seed.
-var seedValue = seedFlag{n: &flags.seed}
-
 func init() {
-	flags.seed, flags.runs, flags.dir, flags.budget = 1, 1, os.TempDir(), 1000
+	flags.seed.n, flags.runs, flags.dir, flags.budget = 1, 1, os.TempDir(), 1000
 	if testing.Testing() {
-		flag.Var(&seedValue, "sim.seed", "the seed of simulated worlds: a `number`, or random, which picks one and prints it")
+		flag.Var(&flags.seed, "sim.seed", "the seed of simulated worlds: a `number`, or random, which picks one and prints it")
 		flag.IntVar(&flags.runs, "sim.runs", 1, "how many worlds each simulation makes, with seeds from -sim.seed on")
 		flag.Func("sim.shard", "run only part `i/n` of the seeds of -sim.runs or -sim.for, on one of n machines; i counts from 0 or from 1", flags.shard.set)
 		flag.StringVar(&flags.dir, "sim.dir", os.TempDir(), "where captures and decisions of failed simulations go")
@@ -51,7 +48,7 @@ func init() {
 }
 
 // Seed returns the value of -sim.seed.
-func Seed() uint64 { return flags.seed }
+func Seed() uint64 { return flags.seed.n }
 
 // ReplayList returns the list of -sim.replay, or nil without that flag. It ends the test if the file
 // cannot be read, or belongs to another test.
@@ -85,31 +82,26 @@ func readFlagFile(t *testing.T, file string) *decision.List {
 // for the process. It prints the number at once, because a goroutine that panics ends the process
 // without a report.
 type seedFlag struct {
-	n     *uint64
+	n     uint64
 	given bool // by the command line
 }
 
-func (s *seedFlag) String() string {
-	if s.n == nil {
-		return "" // package flag calls String on a zero value, to find out whether the default is one
-	}
-	return strconv.FormatUint(*s.n, 10)
-}
+func (s *seedFlag) String() string { return strconv.FormatUint(s.n, 10) }
 
 func (s *seedFlag) Set(text string) (err error) {
 	s.given = true
 	if text == "random" {
-		*s.n = randomSeed()
-		fmt.Fprintf(os.Stderr, "sim: the random seed is %d\n", *s.n)
+		s.n = randomSeed()
+		fmt.Fprintf(os.Stderr, "sim: the random seed is %d\n", s.n)
 		return nil
 	}
-	if *s.n, err = strconv.ParseUint(text, 0, 64); err != nil {
+	if s.n, err = strconv.ParseUint(text, 0, 64); err != nil {
 		return errors.New("must be a number from 0 to 2^64-1, or random")
 	}
 	return nil
 }
 
-func (s *seedFlag) Get() any { return *s.n }
+func (s *seedFlag) Get() any { return s.n }
 
 // randomSeed returns a seed of 32 bits. That is short enough to be copied, and two searches hardly
 // ever get the same.

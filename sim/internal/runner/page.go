@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -64,8 +63,8 @@ var reportLine = regexp.MustCompile(`(?m)^\s*(?:\S+\.go:\d+: )?` + ReportBegin)
 
 // testLog returns what the test has printed in a child during its last seed.
 func testLog(output string) string {
-	seeds := seedLine.Split(output, -1)
-	output = reportLine.Split(seeds[len(seeds)-1], 2)[0]
+	_, output, _ = lastSeed(output)
+	output = reportLine.Split(output, 2)[0]
 	return strings.TrimSpace(strings.ReplaceAll(testingLine.ReplaceAllString(output, ""), "\n    ", "\n"))
 }
 
@@ -89,12 +88,10 @@ func childRun(t *testing.T, dir string, seed uint64, output string) page.Run {
 
 // page writes the page of the seed that has failed, and returns a line for the report.
 func (s *search) page() string {
-	seeds := seedLine.FindAllStringSubmatch(s.failed.output, -1)
-	if s.pageDir == "" || len(seeds) == 0 {
+	seed, _, ok := lastSeed(s.failed.output)
+	if s.pageDir == "" || !ok {
 		return ""
 	}
-	seed, err := strconv.ParseUint(seeds[len(seeds)-1][1], 10, 64)
-	must(err)
 	return "\n" + writePage(s.t, childRun(s.t, s.pageDir, seed, s.failed.output))
 }
 

@@ -53,12 +53,12 @@ func detail() decision.Detail {
 // returns false.
 func Orphaned() bool { return searchID != "" && strconv.Itoa(os.Getppid()) != searchID }
 
-// testCommand returns a command that runs exactly the test t in a child, for limit at most,
-// with args and the program's own flags. The child is killed when ctx ends.
-func testCommand(ctx context.Context, t *testing.T, variable string, limit time.Duration, args ...string) (*exec.Cmd, error) {
+// runChild runs exactly the test t in a child, for limit at most, with args and the program's own flags. The variable
+// selects the child's role. The child is killed when ctx ends.
+func runChild(ctx context.Context, t *testing.T, variable string, limit time.Duration, args ...string) (output string, err error) {
 	binary, err := os.Executable()
 	if err != nil {
-		return nil, err
+		return "", err
 	}
 	args = append([]string{"-test.run=" + exactPattern(t.Name()), "-test.v", "-test.count=1", "-test.timeout=" + limit.String()}, args...)
 	if testing.Short() {
@@ -66,7 +66,8 @@ func testCommand(ctx context.Context, t *testing.T, variable string, limit time.
 	}
 	c := exec.CommandContext(ctx, binary, append(append(args, programFlags()...), flag.Args()...)...)
 	c.Env = append(os.Environ(), variable+"="+strconv.Itoa(os.Getpid()))
-	return c, nil
+	p, err := c.CombinedOutput()
+	return string(p), err
 }
 
 // programFlags returns the flags of the program under test, as they were given.

@@ -52,7 +52,7 @@ func rerun(t *testing.T, args ...string) (output string, err error) {
 		ctx, cancel = context.WithDeadline(ctx, limit.Add(-reportReserve))
 		defer cancel()
 	}
-	output, err = runChild(ctx, t, firstLimit, append(args, "-sim.dir="+t.TempDir())...)
+	output, err = runChild(ctx, t, searchVariable, firstLimit, append(args, "-sim.dir="+t.TempDir())...)
 	return output, cmp.Or(ctx.Err(), err)
 }
 

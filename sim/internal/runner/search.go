@@ -66,8 +66,8 @@ func Search(t *testing.T, interval time.Duration) bool {
 	if err := checkSearch(); err != nil {
 		t.Fatal(err)
 	}
-	s := &search{t: t, begin: time.Now(), first: flags.seed, nextSize: 1, cases: caseCounts{}, pageDir: pageDir(t)}
-	if !seedValue.given {
+	s := &search{t: t, begin: time.Now(), first: flags.seed.n, nextSize: 1, cases: caseCounts{}, pageDir: pageDir(t)}
+	if !flags.seed.given {
 		s.first = randomSeed() // so that each search tries other seeds
 	}
 	s.first += uint64(flags.shard.index) * shardSeeds
@@ -166,18 +166,9 @@ func (s *search) limit() time.Duration {
 
 func (s *search) runRange(ctx context.Context, r *seedRange, limit time.Duration) {
 	begin := time.Now()
-	r.output, r.err = runChild(ctx, s.t, limit, fmt.Sprintf("-sim.seed=%d", r.first), fmt.Sprintf("-sim.runs=%d", r.n), "-sim.dir="+flags.dir, "-sim.report="+s.pageDir)
+	r.output, r.err = runChild(ctx, s.t, searchVariable, limit,
+		fmt.Sprintf("-sim.seed=%d", r.first), fmt.Sprintf("-sim.runs=%d", r.n), "-sim.dir="+flags.dir, "-sim.report="+s.pageDir)
 	r.took = time.Since(begin)
-}
-
-// runChild runs the test in a child that prints each seed.
-func runChild(ctx context.Context, t *testing.T, limit time.Duration, args ...string) (output string, err error) {
-	c, err := testCommand(ctx, t, searchVariable, limit, args...)
-	if err != nil {
-		return "", err
-	}
-	p, err := c.CombinedOutput()
-	return string(p), err
 }
 
 // add records the result of a child. ended is true if the search was over before the child.
@@ -216,6 +207,18 @@ func (s *search) unfinished() string {
 // seedLine matches what a child prints before each seed.
 var seedLine = regexp.MustCompile(`\S+\.go:\d+: sim: seed (\d+)\n`)
 
+// lastSeed returns the last seed that a child has begun, and the output since then. If it has begun none, rest is the whole output.
+func lastSeed(output string) (seed uint64, rest string, ok bool) {
+	all := seedLine.FindAllStringSubmatchIndex(output, -1)
+	if len(all) == 0 {
+		return 0, output, false
+	}
+	last := all[len(all)-1]
+	seed, err := strconv.ParseUint(output[last[2]:last[3]], 10, 64)
+	must(err)
+	return seed, output[last[1]:], true
+}
+
 // testingLine matches the lines that package testing prints around the output of a test.
 var testingLine = regexp.MustCompile(`(?m)^(?:=== |\s*--- |FAIL$).*\n`)
 
@@ -224,14 +227,11 @@ var testingLine = regexp.MustCompile(`(?m)^(?:=== |\s*--- |FAIL$).*\n`)
 func (s *search) report() string {
 	r := s.failed
 	var exit *exec.ExitError
-	all := seedLine.FindAllStringSubmatchIndex(r.output, -1)
-	if len(all) == 0 || !errors.As(r.err, &exit) {
+	seed, output, ok := lastSeed(r.output)
+	if !ok || !errors.As(r.err, &exit) {
 		return fmt.Sprintf("sim: seeds %v: %v\n%s", r, r.err, r.output)
 	}
-	last := all[len(all)-1]
-	seed, err := strconv.ParseUint(r.output[last[2]:last[3]], 10, 64)
-	must(err)
-	output := "\n" + strings.TrimSpace(testingLine.ReplaceAllString(r.output[last[1]:], ""))
+	output = "\n" + strings.TrimSpace(testingLine.ReplaceAllString(output, ""))
 	text := fmt.Sprintf("sim: seed %d fails, and %d others have passed:%s", seed, s.passed+seed-r.first, strings.ReplaceAll(output, "\n    ", "\n"))
 	if strings.Contains(output, toRepeat) {
 		return text

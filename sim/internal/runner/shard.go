@@ -53,7 +53,7 @@ func ownSeeds() (seedRange, error) {
 	if flags.runs < 1 {
 		return seedRange{}, fmt.Errorf("sim: -sim.runs=%d must be at least 1", flags.runs)
 	}
-	return flags.shard.of(seedRange{first: flags.seed, n: flags.runs})
+	return flags.shard.of(seedRange{first: flags.seed.n, n: flags.runs})
 }
 
 // ReportTime returns how much of the time until the limit of go test is reserved for a report.

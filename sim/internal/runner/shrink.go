@@ -87,9 +87,8 @@ func resultFile() string {
 
 // More implements [decision.Program].
 func (s *shrinker) More() bool {
-	const reserve = 2 * time.Second
 	end, limited := s.t.Deadline()
-	return s.runs < flags.budget && (!limited || time.Until(end) > s.longest+reserve)
+	return s.runs < flags.budget && (!limited || time.Until(end) > s.longest+reportReserve)
 }
 
 // result writes the shortest list to its file, and returns the text for the test's log.
@@ -155,17 +154,12 @@ func (s *shrinker) run(ds []decision.Decision, variable string) (left []decision
 		s.t.Fatal(err)
 	}
 	begin := time.Now()
-	c, err := testCommand(s.t.Context(), s.t, variable, s.limit(),
+	output, err := runChild(s.t.Context(), s.t, variable, s.limit(),
 		"-sim.replay="+name, "-sim.dir="+out, "-sim.record="+filepath.Join(out, matchedFile))
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	p, err := c.CombinedOutput()
 	s.longest = max(s.longest, time.Since(begin))
 	if s.firstRun == 0 {
 		s.firstRun = s.longest
 	}
-	output = string(p)
 	var exit *exec.ExitError
 	switch {
 	case err == nil:
@@ -186,7 +180,7 @@ func (s *shrinker) run(ds []decision.Decision, variable string) (left []decision
 // which is another failure.
 func (s *shrinker) limit() time.Duration {
 	if s.firstRun == 0 {
-		return 5 * time.Minute
+		return firstLimit
 	}
 	return 10 * (time.Second + s.firstRun)
 }

@@ -28,18 +28,6 @@ func (v *Volume) Open(name string, flag int, perm fs.FileMode, now time.Time) (*
 	return e.node, err
 }
 
-// Truncate is Resize for a name.
-func (v *Volume) Truncate(name string, size int64, now time.Time) error {
-	e, err := v.existing(name)
-	switch {
-	case err != nil:
-		return err
-	case e.node.mode.IsDir():
-		return syscall.EISDIR
-	}
-	return v.Resize(e.node, size, now)
-}
-
 // Remove removes a file or an empty directory.
 func (v *Volume) Remove(name string, now time.Time) error {
 	e, err := v.existing(name)
@@ -57,12 +45,12 @@ func (v *Volume) Remove(name string, now time.Time) error {
 
 // RemoveAll removes a file or a whole directory, if it exists. Each removed name is a change of its own in the journal.
 func (v *Volume) RemoveAll(name string, now time.Time) error {
-	e, err := v.find(name)
+	e, err := v.existing(name)
 	switch {
-	case err != nil && err != fs.ErrNotExist:
-		return err
-	case err != nil || e.node == nil:
+	case err == fs.ErrNotExist:
 		return nil
+	case err != nil:
+		return err
 	case e.dir == nil:
 		return syscall.EBUSY
 	}

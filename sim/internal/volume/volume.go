@@ -121,11 +121,10 @@ func (v *Volume) remove(e dirEntry, now time.Time) {
 // longest returns how long a file can become on this disk. If that seems to be less than end, it
 // first counts the used bytes again.
 func (v *Volume) longest(n *Inode, end int64) int64 {
-	length := int64(len(n.data))
-	if length+v.size-v.used < end {
+	if n.Size()+v.size-v.used < end {
 		v.used = v.root.bytes()
 	}
-	return length + max(0, v.size-v.used)
+	return n.Size() + max(0, v.size-v.used)
 }
 
 // Write writes as much as fits to a file, at an offset that is not negative. If that is not all, it returns ENOSPC.
@@ -147,10 +146,10 @@ func (v *Volume) Resize(n *Inode, size int64, now time.Time) error {
 	switch {
 	case size < 0:
 		return fs.ErrInvalid
-	case size > int64(len(n.data)) && size > v.longest(n, size):
+	case size > n.Size() && size > v.longest(n, size):
 		return syscall.ENOSPC
 	}
-	v.used += max(0, size-int64(len(n.data)))
+	v.used += max(0, size-n.Size())
 	n.resize(int(size))
 	n.modified = now
 	return nil

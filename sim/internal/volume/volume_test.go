@@ -69,7 +69,7 @@ func TestCrashAfterTruncate(t *testing.T) {
 	for range 100 {
 		file := v.writeFile("file", old)
 		v.SyncAll()
-		v.must(v.Truncate("file", 0, now))
+		v.must(v.Resize(file, 0, now))
 		v.crash()
 		if !bytes.HasPrefix(old, file.data) {
 			t.Fatalf("%d bytes are left: %q", file.Size(), file.data)
