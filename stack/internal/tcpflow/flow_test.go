@@ -100,11 +100,14 @@ func TestReleasedFlowKeepsItsPortUntilTimeWaitEnds(t *testing.T) {
 
 func TestCloseResetsFlowsAlsoIfTheDeviceIsFull(t *testing.T) {
 	r := newRig(t, plenty)
-	_, first := r.connect()
-	_, second := r.connect()
+	var senders [5]*socket // their initial windows fill the device
+	for i := range senders {
+		_, senders[i] = r.connect()
+	}
 	client, server := r.connect()
-	first.write(make([]byte, 100_000))
-	second.write(make([]byte, 100_000)) // two initial windows fill the wire
+	for _, s := range senders {
+		s.write(make([]byte, 100_000))
+	}
 	r.server.set.Close(syscall.ENETDOWN)
 	r.run()
 	_, own := server.read()
