@@ -77,7 +77,7 @@ var bannedCalls = []struct {
 	from       []string // packages that may
 	why        string
 }{
-	{"runtime", "GOMAXPROCS", []string{"sim", "core", "capi"}, "how many processors the process uses is its owner's decision; sim decides during a test, and puts it back; core only reads it; capi has a runtime of its own"},
+	{"runtime", "GOMAXPROCS", []string{"sim", "sim/internal/runner", "core", "capi"}, "how many processors the process uses is its owner's decision; sim decides during a test, and puts it back; its runner and core only read it; capi has a runtime of its own"},
 	{"os", "Exit", []string{"cmd/*", "examples/*", "hal/wireguard/example", "bench"}, "only main ends the process"},
 	{"fmt", "Print", []string{"cmd/*"}, "standard output belongs to the program"},
 	{"fmt", "Println", []string{"cmd/*"}, "standard output belongs to the program"},
