@@ -187,7 +187,7 @@ func (c *connection) cancel(t api.Ticket, cause error) (done bool) {
 	switch {
 	case op == nil:
 		return true
-	case c.ackedWrites.remove(op):
+	case c.ackedWrites != nil && c.ackedWrites.waiting.Remove(op):
 		finish(op, cause)
 		return true
 	case c.writing.op == op:

@@ -247,6 +247,3 @@ func (l *ackedWrites) fail(err error) {
 		finish(op, cmp.Or(op.Err, err))
 	}
 }
-
-// remove removes a cancelled write, and reports whether it was waiting. l may be nil.
-func (l *ackedWrites) remove(op *api.Op) bool { return l != nil && l.waiting.Remove(op) }

@@ -55,11 +55,7 @@ func (p *datagramPaths) ownerOf(to tcpip.FullAddress) *portOwner {
 }
 
 // add turns the fast path on for a UDP socket.
-func (p *datagramPaths) add(d *datagram) {
-	if ep, ok := d.ep.(stack.TransportEndpoint); ok {
-		p.sockets[ep] = d
-	}
-}
+func (p *datagramPaths) add(d *datagram) { p.sockets[d.ep.(stack.TransportEndpoint)] = d }
 
 func (p *datagramPaths) remove(d *datagram) {
 	if ep, ok := d.ep.(stack.TransportEndpoint); ok {

@@ -8,7 +8,6 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/waiter"
 )
 
@@ -27,7 +26,7 @@ import (
 // send the datagram.
 func (d *datagram) fastRoute(to netip.AddrPort, from netip.Addr) (key bridge.RouteKey, port uint16, ok bool) {
 	e := d.s.e
-	if !e.mode.bypassesIP || e.due.has(dueReconfigure) {
+	if !e.mode.bypassesIP || e.mode.inspected || e.due.has(dueReconfigure) || !d.allowsFastSend || d.fragments {
 		return key, 0, false
 	}
 	if d.peer.IsValid() {
@@ -44,30 +43,18 @@ func (d *datagram) fastRoute(to netip.AddrPort, from netip.Addr) (key bridge.Rou
 	if e.ip.PathMTU(e.st, e.datagrams.to.Addr) != 0 {
 		return key, 0, false // it may have to be fragmented
 	}
-	key, ok = d.routeKey(&e.datagrams.to, from)
-	return key, to.Port(), ok
-}
-
-// routeKey returns the key of the cached route of a datagram, or false if gVisor's endpoint has
-// to send it.
-func (d *datagram) routeKey(to *tcpip.FullAddress, from netip.Addr) (key bridge.RouteKey, ok bool) {
-	if !d.allowsFastSend || d.fragments || to.Port == 0 || d.s.e.mode.inspected {
-		return key, false
-	}
 	if d.local.Port == 0 {
-		a, err := d.ep.GetLocalAddress()
-		if err != nil || a.Port == 0 {
-			return key, false // the endpoint chooses a port with the first datagram
+		if d.local = d.localAddress(); d.local.Port == 0 {
+			return key, 0, false // the endpoint chooses a port with the first datagram
 		}
-		d.local = a
 	}
-	key = bridge.RouteKey{NIC: to.NIC, Local: d.local.Addr, Remote: to.Addr}
+	key = bridge.RouteKey{NIC: e.datagrams.to.NIC, Local: d.local.Addr, Remote: e.datagrams.to.Addr}
 	if from.IsValid() {
 		key.Local = gv.Address(from)
 	} else if key.NIC == 0 {
 		key.NIC = d.local.NIC // a socket that is bound to an address sends by its interface
 	}
-	return key, true
+	return key, to.Port(), to.Port() != 0
 }
 
 // sendFast copies the datagram of a write from the caller's buffers into a frame of the device. It returns false if it

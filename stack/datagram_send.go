@@ -2,7 +2,6 @@ package stack
 
 import (
 	"cmp"
-	"io"
 	"net/netip"
 	"syscall"
 
@@ -33,8 +32,8 @@ func (d *datagram) destinationOf(m *tcpip.ReceivableControlMessages) netip.Addr 
 }
 
 // send sends one datagram through gVisor to an address, or to the socket's peer if to is
-// invalid. from is the source address. If from is invalid, or choosesSource returns false, gVisor
-// chooses the source address. Without an error, sent reports whether there was room.
+// invalid. from, if it is valid, is the source address of a UDP datagram to a unicast or broadcast
+// address. Without an error, sent reports whether there was room.
 func (d *datagram) send(what opbuf.Source, to netip.AddrPort, from netip.Addr) (n int, sent bool, err error) {
 	e, opt, dst := d.s.e, tcpip.WriteOptions{}, d.peer.Addr()
 	if to.IsValid() {
@@ -54,10 +53,7 @@ func (d *datagram) send(what opbuf.Source, to netip.AddrPort, from netip.Addr) (
 		return 0, false, syscall.EMSGSIZE
 	}
 	d.allowFragments(what.Len())
-	if !d.choosesSource(to) {
-		from = netip.Addr{}
-	}
-	if from.IsValid() {
+	if from.IsValid() && d.isUDP() && to.IsValid() && !to.Addr().Unmap().IsMulticast() {
 		err = d.sendFrom(what, &e.datagrams.to, from)
 		return what.Len(), err == nil, err
 	}
@@ -75,24 +71,15 @@ func (d *datagram) send(what opbuf.Source, to netip.AddrPort, from netip.Addr) (
 	return 0, false, gv.Errno(terr)
 }
 
-// choosesSource reports whether a datagram to an address can have another source address
-// than its socket.
-func (d *datagram) choosesSource(to netip.AddrPort) bool {
-	return d.isUDP() && to.IsValid() && !to.Addr().Unmap().IsMulticast()
-}
-
 // sendFrom sends a datagram with the given source address, which must be one of the host's.
 func (d *datagram) sendFrom(what opbuf.Source, to *tcpip.FullAddress, from netip.Addr) error {
 	e, network := d.s.e, gv.Protocol(from)
-	local, err := d.ep.GetLocalAddress()
-	if err == nil && local.Port == 0 {
-		if err = d.ep.Bind(tcpip.FullAddress{}); err == nil {
-			local, err = d.ep.GetLocalAddress()
+	if d.localAddress().Port == 0 {
+		if err := d.ep.Bind(tcpip.FullAddress{}); err != nil {
+			return gv.Errno(err)
 		}
 	}
 	switch {
-	case err != nil:
-		return gv.Errno(err)
 	case d.shut&api.ShutWrite != 0:
 		return syscall.EPIPE
 	case what.Len() > header.UDPMaximumPacketSize-header.UDPMinimumSize:
@@ -117,10 +104,7 @@ func (d *datagram) sendFrom(what opbuf.Source, to *tcpip.FullAddress, from netip
 		return syscall.EACCES
 	}
 	v := buffer.NewViewSize(what.Len())
-	if _, err := io.ReadFull(&what, v.AsSlice()); err != nil && err != io.EOF {
-		v.Release()
-		return err
-	}
+	what.Read(v.AsSlice())
 	sum := checksum.Checksum(v.AsSlice(), 0)
 	pkt := stack.NewPacketBuffer(stack.PacketBufferOptions{
 		ReserveHeaderBytes: header.UDPMinimumSize + int(r.MaxHeaderLength()), Payload: buffer.MakeWithView(v),
@@ -129,7 +113,7 @@ func (d *datagram) sendFrom(what opbuf.Source, to *tcpip.FullAddress, from netip
 	pkt.TransportProtocolNumber = udp.ProtocolNumber
 	u := header.UDP(pkt.TransportHeader().Push(header.UDPMinimumSize))
 	length := uint16(pkt.Size())
-	u.Encode(&header.UDPFields{SrcPort: local.Port, DstPort: to.Port, Length: length})
+	u.Encode(&header.UDPFields{SrcPort: d.localAddress().Port, DstPort: to.Port, Length: length})
 	pseudo := r.PseudoHeaderChecksum(udp.ProtocolNumber, length)
 	if sum = ^u.CalculateChecksum(checksum.Combine(pseudo, sum)); sum == 0 {
 		sum = 0xffff // 0 means that there is no checksum (RFC 768)

@@ -83,13 +83,12 @@ const mergeLimit = 32 << 10
 // addLink creates the bridge of the next interface.
 func (e *engine) addLink(i Interface) (netconf.Link, error) {
 	cfg := &e.cfg
-	merge := mergeLimit
-	if e.mode.ownTCP {
-		merge = 0 // gVisor gets no payload
-	}
 	opt := bridge.Options{
-		MTU: i.MTU, Backlog: cfg.Limits.Backlog, Merge: merge, Settle: e.settleTCP, Serial: e.mode.bypassesIP && !e.mode.inspected,
+		MTU: i.MTU, Backlog: cfg.Limits.Backlog, Settle: e.settleTCP, Serial: e.mode.bypassesIP && !e.mode.inspected,
 		Warn: e.cfg.Logger.Warn, Admit: e.admit, Reasons: []string{dropClosed, dropConnections, dropUnresolved, intercept.DropNotIntercepted, intercept.DropFull},
+	}
+	if !e.mode.ownTCP { // otherwise gVisor gets no payload
+		opt.Merge = mergeLimit
 	}
 	br, err := e.steer.NewBridge(i.Device, opt)
 	if err != nil {
@@ -147,7 +146,7 @@ func (e *engine) admit(p *offload.Headers) (drop string) {
 		return dropClosed // replies would keep the devices busy, and Close waits until they are idle
 	}
 	e.endpoints.Arriving(p)
-	isSYN := p.Proto == uint8(header.TCPProtocolNumber) && p.TCPFlags&(flagSYN|flagACK) == flagSYN
+	isSYN := p.Proto == uint8(header.TCPProtocolNumber) && header.TCPFlags(p.TCPFlags)&(header.TCPFlagSyn|header.TCPFlagAck) == header.TCPFlagSyn
 	if isSYN && !p.Fragment && !e.mayOpen(p.Src) && !e.net.IsForwarded(p.Dst) {
 		return dropConnections
 	}
@@ -170,11 +169,6 @@ const (
 	dropClosed      = "closed"
 	dropConnections = intercept.DropConnections
 	dropUnresolved  = "unresolved-next-hops"
-)
-
-const (
-	flagSYN = uint8(header.TCPFlagSyn)
-	flagACK = uint8(header.TCPFlagAck)
 )
 
 // stats returns the statistics of an interface, without its neighbours. The caller holds the turn.

@@ -147,18 +147,12 @@ func (h *Host) Ready(ctx context.Context) error {
 	case <-h.own.ended:
 		return net.ErrClosed
 	case <-ctx.Done():
-		return unready(h.own, ctx.Err())
 	}
-}
-
-// unready returns err with the pending requirements.
-func unready(e *engine, err error) error {
 	var missing []string
-	e.inTurn(func() { missing = e.net.Pending() })
-	if missing == nil {
-		return err
+	if h.own.inTurn(func() { missing = h.own.net.Pending() }); missing == nil {
+		return ctx.Err()
 	}
-	return fmt.Errorf("%s: %w", strings.Join(missing, "; "), err)
+	return fmt.Errorf("%s: %w", strings.Join(missing, "; "), ctx.Err())
 }
 
 // A Lease is the configuration that an interface got from its network: from a DHCP

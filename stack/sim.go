@@ -29,7 +29,7 @@ func (h *Host) Drive() (next time.Time, ok bool) {
 // turn, because [Host.Submit] has executed the op.
 func (h *Host) DriveOps() (next time.Time, ok bool) {
 	for again := true; again; { // one core may make work for another
-		again, ok = false, false
+		again, next, ok = false, time.Time{}, false
 		for _, e := range h.all {
 			ran, closed := e.runTurns()
 			if closed {
@@ -40,9 +40,6 @@ func (h *Host) DriveOps() (next time.Time, ok bool) {
 				next, ok = e.clock.Time(ns), true
 			}
 		}
-	}
-	if !ok {
-		next = time.Time{}
 	}
 	return next, ok
 }

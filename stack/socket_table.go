@@ -38,13 +38,9 @@ func (t *socketTable) setPort(s *socket, port uint16) {
 	} else {
 		delete(t.byPort, old)
 	}
-	if s.conn.port = port; port == 0 {
-		return
+	if s.conn.port = port; port != 0 {
+		t.byPort[port] = append(t.byPort[port], s)
 	}
-	if t.byPort == nil {
-		t.byPort = map[uint16][]*socket{}
-	}
-	t.byPort[port] = append(t.byPort[port], s)
 }
 
 // countWaiting returns how many ops wait.

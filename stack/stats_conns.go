@@ -26,19 +26,12 @@ func (h *Host) Listeners() []ConnStats {
 }
 
 // takeSteps starts a walk within a turn of e, and takes the turn for one step at a time. The caller does not hold the turn.
-// between, unless it is nil, is called after each step.
+// between is called after each step.
 func takeSteps(e *engine, start func() (step func() (ended bool)), between func()) {
 	var step func() bool
-	for ended := false; !ended; {
-		e.inTurn(func() {
-			if step == nil {
-				step = start()
-			}
-			ended = step()
-		})
-		if between != nil {
-			between()
-		}
+	e.inTurn(func() { step = start() })
+	for ended := false; !ended; between() {
+		e.inTurn(func() { ended = step() })
 	}
 }
 

@@ -35,10 +35,7 @@ type waiting struct {
 }
 
 func (w *waiting) init(cfg Config, t leaderTurner, allRan func()) (err error) {
-	devices := make([]hal.Device, len(cfg.Interfaces))
-	for i := range cfg.Interfaces {
-		devices[i] = cfg.Interfaces[i].Device
-	}
+	devices := convertAll(cfg.Interfaces, func(i Interface) hal.Device { return i.Device })
 	if w.sleeper, err = hal.NewSleeper(devices...); err != nil {
 		return err
 	}

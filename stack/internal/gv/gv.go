@@ -20,19 +20,14 @@ const Loopback = 1
 // Address converts an address to gVisor's type. An IPv4-mapped address becomes an IPv4 address, and an invalid address
 // becomes the empty one, which is gVisor's wildcard.
 func Address(a netip.Addr) tcpip.Address {
-	switch a = a.Unmap(); {
-	case a.Is4():
-		return tcpip.AddrFrom4(a.As4())
-	case a.Is6():
-		return tcpip.AddrFrom16(a.As16())
+	if !a.IsValid() {
+		return tcpip.Address{}
 	}
-	return tcpip.Address{}
+	return ExactAddress(a.Unmap())
 }
 
 // IP converts an address from gVisor's type. An IPv4-mapped address becomes an IPv4 address.
-func IP(a tcpip.Address) netip.Addr {
-	return ExactIP(a).Unmap()
-}
+func IP(a tcpip.Address) netip.Addr { return ExactIP(a).Unmap() }
 
 // ExactAddress converts a valid address to gVisor's type. An IPv4-mapped address stays an IPv6 address, so this is the
 // conversion for the addresses in a packet: an IPv6 packet must not pass for one from an IPv4 peer.

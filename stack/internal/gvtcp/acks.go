@@ -42,9 +42,6 @@ func (c *Conn) TrackAcks() {
 	t, id := &c.set.acks, tcp.TCPEndpointID(c.id())
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.conns == nil {
-		t.conns = map[tcp.TCPEndpointID]*Conn{}
-	}
 	c.acks, t.conns[id] = &ackCount{id: id}, c
 }
 

@@ -86,7 +86,9 @@ type entry struct {
 }
 
 // Init prepares a Set, which must not be copied afterwards. It lists no connection until Start is called.
-func (s *Set) Init(cfg Config) { s.cfg, s.byID = cfg, map[stack.TransportEndpointID]*entry{} }
+func (s *Set) Init(cfg Config) {
+	s.cfg, s.byID, s.acks.conns = cfg, map[stack.TransportEndpointID]*entry{}, map[tcp.TCPEndpointID]*Conn{}
+}
 
 // Start makes the Set list connections, because they stay on gVisor's TCP from now on.
 func (s *Set) Start() { s.on = true }

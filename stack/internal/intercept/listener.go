@@ -123,8 +123,7 @@ func (l *Listener) Collect() {
 			r.endIfFailed()
 		}
 	}
-	clear(l.resetRequests)
-	l.resetRequests = l.resetRequests[:0]
+	l.resetRequests = nil
 }
 
 // Close refuses all requests, the oldest first. It leaves the endpoint open.

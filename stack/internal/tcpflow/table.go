@@ -85,8 +85,8 @@ func (t *table) remove(f *Flow) {
 	t.n--
 }
 
-// all returns the flows in any order.
-func (t *table) all() []*Flow {
+// inOrder returns the flows, the oldest first.
+func (t *table) inOrder() []*Flow {
 	all := make([]*Flow, 0, t.n)
 	for _, buckets := range [][]*Flow{t.old, t.buckets} {
 		for _, f := range buckets {
@@ -95,12 +95,6 @@ func (t *table) all() []*Flow {
 			}
 		}
 	}
-	return all
-}
-
-// inOrder returns the flows, the oldest first.
-func (t *table) inOrder() []*Flow {
-	all := t.all()
 	slices.SortFunc(all, func(a, b *Flow) int { return cmp.Compare(a.number, b.number) })
 	return all
 }

@@ -37,7 +37,7 @@ func TestFlowTableIsAMap(t *testing.T) {
 			oldestFirst = slices.DeleteFunc(oldestFirst, func(o *Flow) bool { return o == f })
 		}
 		if n := len(table.buckets); table.n != len(model) || n < 2*table.n || n&(n-1) != 0 || !slices.Equal(table.inOrder(), oldestFirst) {
-			t.Fatalf("step %d: %d buckets have %d flows, counted as %d; want %d, oldest first", step, n, len(table.all()), table.n, len(model))
+			t.Fatalf("step %d: %d buckets have %d flows, counted as %d; want %d, oldest first", step, n, len(table.inOrder()), table.n, len(model))
 		}
 	}
 }

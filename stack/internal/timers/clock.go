@@ -231,12 +231,10 @@ func (t *Timer) Stop() bool {
 // Reset arms the timer again, d from now.
 func (t *Timer) Reset(d time.Duration) {
 	c := t.c
-	var now int64
-	if t.gvisor {
-		// From the time that gVisor reads, so that a delay of 0 is due in this turn. Otherwise
-		// a datagram of this turn could overtake those that waited for their next hop.
-		now = c.Present()
-	} else {
+	// gVisor's timers count from the time that it reads, so that a delay of 0 is due in this turn. Otherwise
+	// a datagram of this turn could overtake those that waited for their next hop.
+	now := c.frozen.Load()
+	if now == 0 || !t.gvisor {
 		now = c.Nanos()
 	}
 	when := now + int64(max(d, 0))
@@ -271,10 +269,7 @@ type timerHeap []*Timer
 
 func (h timerHeap) Len() int { return len(h) }
 func (h timerHeap) Less(i, j int) bool {
-	if h[i].when != h[j].when {
-		return h[i].when < h[j].when
-	}
-	return h[i].seq < h[j].seq
+	return h[i].when < h[j].when || h[i].when == h[j].when && h[i].seq < h[j].seq
 }
 func (h timerHeap) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
