@@ -90,4 +90,3 @@ func (g *Group) Close() {
 	}
 	g.WakePoller()
 }
-
