@@ -1,4 +1,4 @@
-// Package gv translates between gVisor's types and the standard library's: addresses, errors and log messages. It is for
+// Package gv translates between gVisor's types and the standard library's: addresses, options, errors and logs. It is for
 // the packages below stack, and holds no state of a host.
 //
 //	r, err := st.FindRoute(0, tcpip.Address{}, gv.Address(peer), gv.Protocol(peer), false)

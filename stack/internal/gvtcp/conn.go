@@ -214,8 +214,9 @@ func (c *Conn) Detach() {
 // Orphan is called when the socket was closed. It returns false, because gVisor does not report when a connection is over.
 func (c *Conn) Orphan() (reportsEnd bool) {
 	c.orphaned = true
-	c.untrackAcks()
-	c.activate()
+	if c.untrackAcks(); !hasEnded(c.ep.(*tcp.Endpoint)) {
+		c.activate()
+	}
 	return false
 }
 

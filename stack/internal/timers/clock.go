@@ -200,7 +200,7 @@ type Timer struct {
 	when     int64
 	seq      uint64
 	at       int           // index in the heap; -1: not armed
-	timeWait *list.Element // in clock.timeWaits
+	timeWait *list.Element // in Clock.timeWaits
 	gvisor   bool          // gVisor has armed it
 	gotSYN   bool          // see Reopen
 }

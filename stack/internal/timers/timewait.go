@@ -32,9 +32,9 @@ type TimeWaitLimit struct {
 	total atomic.Int64
 }
 
-// timeWaits are the timers of these connections, the oldest first. Guarded by clock.mu.
+// timeWaits are the timers of these connections, the oldest first. Guarded by Clock.mu.
 type timeWaits struct {
-	list  list.List // of *timer
+	list  list.List // of *Timer
 	limit *TimeWaitLimit
 	early uint64 // how many connections ended early because of the limit
 }
