@@ -48,6 +48,8 @@ type Handshake struct {
 	ClockZero                 uint32        // this end's timestamp at time 0; it counts milliseconds
 	PeerTimestamp             uint32        // the last one
 	RTT                       time.Duration // 0: unknown
+	TimedOut                  bool          // the SYN was repeated after a timeout
+	OwesAck                   bool          // the peer's SYN is not acknowledged yet
 	Congestion                string        // one of congestion.Names
 }
 
@@ -120,6 +122,12 @@ func (c *Conn) Init(h Handshake, o Options, shared *Shared, now int64) {
 	c.rcv.init(h, &shared.spares, now)
 	c.snd.init(h, &shared.spares, c.payloadOf(h.MSS))
 	c.SetCongestion(h.Congestion, now)
+	if h.TimedOut && h.RTT == 0 {
+		c.snd.path.RTO = 3 * time.Second // RFC 6298, section 5.7
+	}
+	if h.OwesAck {
+		c.rcv.ack = AckNow
+	}
 }
 
 // minMSS is the least MSS, as on Linux. With a smaller one a peer could make each byte cost a segment (CVE-2019-11479).

@@ -1,6 +1,7 @@
 package tcpconn
 
 import (
+	"cmp"
 	"io"
 	"math"
 	"syscall"
@@ -30,12 +31,16 @@ type receiver struct {
 	tunedFrom int64 // the start of the queue then
 }
 
+// assumedRTT stands in for the RTT of a handshake that gave no sample. It is long, so the buffer may grow as a long path needs.
+// The first timestamp corrects it.
+const assumedRTT = 200 * time.Millisecond
+
 func (r *receiver) init(h Handshake, spares *spares, now int64) {
 	at := int64(h.ReceiveNext)
 	*r = receiver{
 		next: at, acked: at, edge: at + int64(h.ReceiveWindow), fin: Never,
 		scale: h.ReceiveScale, most: math.MaxUint16 << h.ReceiveScale,
-		timestamp: h.PeerTimestamp, timestampAt: now, rtt: h.RTT, tunedAt: now, tunedFrom: at,
+		timestamp: h.PeerTimestamp, timestampAt: now, rtt: cmp.Or(h.RTT, assumedRTT), tunedAt: now, tunedFrom: at,
 	}
 	r.queue.init(at, spares)
 }

@@ -1,0 +1,31 @@
+package tcpconn
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+)
+
+// An ID identifies the addresses and ports of a connection. Its encoding is the owner's choice.
+type ID [5]uint64
+
+// A Secret is a random key. It keeps the numbers of a connection from anybody who cannot see its packets.
+type Secret [32]byte
+
+// hash is a pseudorandom function of an ID and a number.
+func (k *Secret) hash(id *ID, more uint64) uint64 {
+	var memory [len(k) + 8*len(id) + 8]byte
+	b := append(memory[:0], k[:]...)
+	for _, word := range id {
+		b = binary.LittleEndian.AppendUint64(b, word)
+	}
+	sum := sha256.Sum256(binary.LittleEndian.AppendUint64(b, more))
+	return binary.LittleEndian.Uint64(sum[:])
+}
+
+// initialNumbers returns the initial sequence number of a connection (RFC 6528, section 3), and its timestamp at time 0
+// (RFC 7323, section 7.1). Both are larger for a later connection with the same ID, so its SYN can end a TIME-WAIT. The
+// sequence number grows every 64 ns, as on Linux.
+func (k *Secret) initialNumbers(id *ID, now int64) (iss, clockZero uint32) {
+	h := k.hash(id, 0)
+	return uint32(h) + uint32(now>>6), uint32(h >> 32)
+}
