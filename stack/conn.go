@@ -17,8 +17,8 @@ import (
 	"gvisor.dev/gvisor/pkg/waiter"
 )
 
-// A stream is the TCP of one socket: a *tcpflow.Flow, or a *gvtcp.Conn. Every TCP socket begins with the latter. Which one a
-// connection keeps is decided once, when its handshake ends: see listener.pass and connection.Established.
+// A stream is the TCP of one socket. On Ringtail's TCP that is a *tcpflow.Endpoint until the handshake has succeeded, and then a
+// *tcpflow.Flow. On gVisor's it is a *gvtcp.Conn. engine.newEndpointSocket decides.
 type stream interface {
 	State() tcp.EndpointState
 	LocalAddress() tcpip.FullAddress
@@ -78,10 +78,10 @@ var (
 func (c *connection) begin(s stream) { c.stream, c.connected, c.s.kind = s, true, c }
 
 // adopt makes the socket a connection on a flow.
-func (c *connection) adopt(f *tcpflow.Flow, p tcpflow.Presets) {
+func (c *connection) adopt(f *tcpflow.Flow) {
 	c.s.flow = f
 	c.begin(f)
-	f.Adopt(c, p)
+	f.Adopt(c)
 }
 
 func (c *connection) execute(op *api.Op) {
@@ -240,14 +240,6 @@ func (c *connection) NotifyEvent(waiter.EventMask) { c.s.wake() }
 // DidRead implements gvtcp.Listener and tcpflow.Owner.
 func (c *connection) DidRead(now int64) {
 	c.idleAt, c.s.e.deferred.readDone = now+int64(draining.IdleAfter), true
-}
-
-// Established implements tcpflow.Owner.
-func (c *connection) Established(f *tcpflow.Flow) {
-	u := c.s.kind.(*unconnected)
-	u.conn.Detach()
-	c.adopt(f, u.presets)
-	c.s.wake()
 }
 
 // Changed implements tcpflow.Owner. It wakes the socket if an op that waits can continue.

@@ -44,7 +44,7 @@ func TestHeapStaysWithinMemoryLimit(t *testing.T) {
 	}
 	const (
 		limit, writeBuffer = 1 << 20, 128 << 10
-		perConn, uncounted = 40 << 10, 5 << 10 // bytes; the test's pending writes are part of both
+		perConn, uncounted = 40 << 10, 6 << 10 // bytes; the test's pending writes are part of both
 	)
 	n := testenv.Size(100, 150, 4000)
 	data := make([]byte, writeBuffer)

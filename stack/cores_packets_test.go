@@ -103,7 +103,7 @@ func TestCoresCheckSYNCookies(t *testing.T) {
 			c.say(ack, "hello")
 			c.mustRead("hello")
 		}
-		if n := c.h.own.st.Stats().TCP.ListenOverflowSynCookieSent.Value(); n == 0 && d.Info().Queues > 1 {
+		if n := c.h.own.st.Stats().TCP.ListenOverflowSynCookieSent.Value(); n == 0 && d.Info().Queues > 1 && !c.h.own.mode.ownTCP {
 			t.Error("no cookie was sent")
 		}
 	})

@@ -28,9 +28,8 @@
 //
 // # TCP
 //
-// gVisor has listeners and handshakes. Then the host takes the connection over as a flow, which a
-// state machine of its own steps until the end of TIME-WAIT. With [TCPGVisor] in Config.TCP the
-// connection stays with gVisor.
+// The host has a TCP of its own, from the SYN to the end of TIME-WAIT, and calls its connections flows. gVisor provides IP,
+// routes, neighbours, ICMP, UDP and the table of ports. With [TCPGVisor] in Config.TCP it provides TCP too.
 //
 // # Back-pressure
 //

@@ -68,7 +68,7 @@ type mode struct {
 	inline     bool // gVisor's TCP is processed by the goroutine of the turn
 	inspected  bool // something in the IP layer may inspect packets: neither the early demux nor datagrams bypass it
 	bypassesIP bool // flows and datagrams may bypass the IP layer, and gVisor's locks
-	ownTCP     bool // new connections become flows
+	ownTCP     bool // new sockets are on Ringtail's TCP, and gVisor's gets no segment to process
 	acked      bool // api.Acked works
 	defers     bool // work may be left for a later turn: see deferredWork
 }
@@ -77,16 +77,17 @@ type mode struct {
 // have added packet filters, so all packets go through the IP layer from then on, and new connections stay with gVisor.
 func (e *engine) setMode(inline, exposed bool) {
 	c := &e.cfg
+	own := c.TCP == TCPRingtail && !exposed
 	m := mode{
-		foreign: c.Foreign, inline: inline, inspected: c.Foreign || c.Forward || exposed, bypassesIP: inline && !exposed,
-		ownTCP: c.TCP == TCPRingtail && inline && !exposed, acked: c.Acked && !c.Foreign,
+		foreign: c.Foreign, inline: inline, inspected: c.Foreign || c.Forward || exposed, bypassesIP: (inline || own) && !exposed,
+		ownTCP: own, acked: c.Acked && !c.Foreign,
 		defers: c.Sim == nil && !c.Foreign && !c.Forward && !c.Prompt,
 	}
 	if m != e.mode { // foreign goroutines read it, and their mode never changes
 		e.mode = m
 	}
 	if m.ownTCP {
-		e.flows.Start(c.Congestion, c.Limits.largestBuffer())
+		e.flows.Start(tcpflow.Defaults{Congestion: c.Congestion, ReadBuffer: c.ReadBuffer, WriteBuffer: c.WriteBuffer, MaxBuffer: c.Limits.largestBuffer()})
 	} else {
 		e.flows.Stop()
 		e.endpoints.Start()

@@ -1,6 +1,8 @@
 package stack
 
 import (
+	"net/netip"
+
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/intercept"
@@ -10,25 +12,33 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// The parts of an engine call it through small interfaces. This file has those of tcpflow, steer and intercept, and network.go
-// has that of netconf.
+// The parts of an engine call it through small interfaces. This file has those of tcpflow and steer, and network.go has that of
+// netconf.
 
 // flowEnv implements tcpflow.Env.
 type flowEnv struct{ e *engine }
 
-func (v flowEnv) Settle()        { v.e.settle.Settle() }
-func (v flowEnv) SendFrames()    { v.e.links.sendFrames() }
 func (v flowEnv) MayDefer() bool { return v.e.deferred.allowed.Load() }
 
-func (v flowEnv) Route(k bridge.RouteKey) *stack.Route {
+func (v flowEnv) ArrivesHere(id stack.TransportEndpointID, nic tcpip.NICID) bool {
+	return v.e.steer.ArrivesHere(id, nic)
+}
+
+// AdmitsEarly has the checks of engine.admit. A listener for all addresses must not get the SYNs that the host intercepts.
+func (v flowEnv) AdmitsEarly(peer netip.Addr, isSYN bool) bool {
+	e := v.e
+	return len(e.all) == 1 && e.intercepts == nil && !e.closing && (!isSYN || e.mayOpen(peer)) && e.net.MayResolve(peer)
+}
+
+func (v flowEnv) Route(k bridge.RouteKey) (*stack.Route, error) {
 	e := v.e
 	if e.mode.bypassesIP && e.intercepts == nil { // a cached route would keep a borrowed address
 		if r := e.routeCache.Acquire(k); r != nil {
-			return r
+			return r, nil
 		}
 	}
-	r, _ := e.st.FindRoute(k.NIC, k.Local, k.Remote, gv.Protocol(gv.IP(k.Remote)), false)
-	return r
+	r, err := e.st.FindRoute(k.NIC, k.Local, k.Remote, gv.Protocol(gv.IP(k.Remote)), false)
+	return r, gv.Errno(err)
 }
 
 func (v flowEnv) Link(nic tcpip.NICID) *bridge.Bridge {
@@ -74,13 +84,6 @@ func (c steeredCore) HasSocket(p iplayer.Arrival, isSYN bool) bool {
 	return ep != nil && (isSYN || !isTCP || iplayer.IsConnected(ep))
 }
 
-// interceptEnv implements intercept.Env.
-type interceptEnv struct{ e *engine }
-
-func (v interceptEnv) Drop(nic tcpip.NICID, reason string)       { v.e.links.bridgeOf(nic).Drop(reason) }
-func (v interceptEnv) HasFlow(id stack.TransportEndpointID) bool { return v.e.flows.Has(id) }
-func (v interceptEnv) Reject(ep tcpip.Endpoint)                  { v.e.flows.Reject(ep) }
-
 // beginIntercepting makes the bridges pass on packets to other hosts. It fails if no device delivers them, or if the host
 // forwards them itself.
 func (e *engine) beginIntercepting() error {
@@ -91,7 +94,8 @@ func (e *engine) beginIntercepting() error {
 		return err
 	}
 	e.intercepts = intercept.New(intercept.Config{
-		Env: interceptEnv{e}, Stack: e.st, Clock: e.clock, Peers: e.peers.counts,
+		Drop:  func(nic tcpip.NICID, reason string) { e.links.bridgeOf(nic).Drop(reason) },
+		Stack: e.st, Clock: e.clock, Peers: e.peers.counts,
 		Sessions: e.cfg.Limits.Conns, SessionsPerPeer: e.cfg.Limits.ConnsPerPeer,
 	})
 	for _, l := range e.links {

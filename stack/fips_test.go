@@ -11,6 +11,8 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
 // No packet ends the process in FIPS mode, where SHA-1 panics, which gVisor uses for SYN cookies. The test runs
@@ -68,7 +70,10 @@ func TestPacketsInFIPSMode(t *testing.T) {
 					t.Errorf("the answer to flags %#x has %#x, want %#x", flags, a.TCPFlags, want)
 				}
 			}
-			if n := h.own.st.Stats().TCP.ListenOverflowSynCookieSent.Value(); n == 0 {
+			if h.own.flows.Has(stack.TransportEndpointID{LocalAddress: gv.Address(own), LocalPort: 80, RemoteAddress: gv.Address(peer), RemotePort: 0x9003}) {
+				t.Error("the last SYN has left state")
+			}
+			if n := h.own.st.Stats().TCP.ListenOverflowSynCookieSent.Value(); n == 0 && !h.own.mode.ownTCP {
 				t.Error("no cookie was sent")
 			}
 		})

@@ -173,7 +173,7 @@ func TestFlowsGrowTheReceiveWindow(t *testing.T) {
 	})
 }
 
-// Stats counts each segment once, from the SYN on. The takeover adds nothing.
+// Stats counts each segment once, from the SYN on.
 func TestFlowsAreCounted(t *testing.T) {
 	forEachTCP(t, func(t *testing.T, cfg Config) {
 		for _, dials := range []bool{false, true} {

@@ -75,7 +75,7 @@ func (v netEvents) DropRoutes()              { v.e.routeCache.Clear() }
 func (v netEvents) AddressLost(a netip.Addr) { v.e.abortConnections(a) }
 
 func (v netEvents) NeighborChanged() {
-	if v.e.mode.inline { // otherwise no header is cached, and the caller may be a goroutine of gVisor
+	if v.e.mode.bypassesIP { // otherwise no header is cached, and the caller may be a goroutine of gVisor
 		v.e.flows.Invalidate()
 		v.e.routeCache.InvalidateNeighbors()
 	}

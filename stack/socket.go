@@ -79,8 +79,30 @@ func (e *engine) newSocket(n api.Network) *socket {
 	return s
 }
 
-// newEndpointSocket returns an unconnected TCP socket or a datagram socket, on a new endpoint of an IP version.
+// newEndpointSocket returns an unconnected TCP socket or a datagram socket of an IP version. This decides on which TCP a socket is.
 func (e *engine) newEndpointSocket(n api.Network, version tcpip.NetworkProtocolNumber) (*socket, error) {
+	if n.Stream() && e.mode.ownTCP {
+		s := e.newSocket(n)
+		u := &unconnected{endpoint: endpoint{s: s}, own: e.flows.NewEndpoint()}
+		s.kind, s.conn.stream = u, u.own
+		return s, nil
+	}
+	ep, wq, err := e.newEndpoint(n, version)
+	if err != nil {
+		return nil, err
+	}
+	s := e.newSocket(n)
+	if n.Stream() {
+		u := &unconnected{endpoint: endpoint{s: s, ep: ep}, conn: e.endpoints.NewConn(ep, wq, &s.conn)}
+		s.kind, s.conn.stream = u, u.conn
+	} else {
+		s.kind = newDatagram(s, ep, wq)
+	}
+	return s, nil
+}
+
+// newEndpoint returns an endpoint of gVisor.
+func (e *engine) newEndpoint(n api.Network, version tcpip.NetworkProtocolNumber) (tcpip.Endpoint, *waiter.Queue, error) {
 	transport := udp.ProtocolNumber
 	switch n {
 	case api.TCP, api.TCP4, api.TCP6:
@@ -91,21 +113,15 @@ func (e *engine) newEndpointSocket(n api.Network, version tcpip.NetworkProtocolN
 	case api.ICMP6:
 		transport = icmp.ProtocolNumber6
 	default:
-		return nil, syscall.EAFNOSUPPORT
+		return nil, nil, syscall.EAFNOSUPPORT
 	}
 	wq := new(waiter.Queue)
 	ep, err := e.st.NewEndpoint(transport, version, wq)
 	if err != nil {
-		return nil, gv.Errno(err)
+		return nil, nil, gv.Errno(err)
 	}
 	ep.SocketOptions().SetV6Only(n == api.TCP6 || n == api.UDP6)
-	s := e.newSocket(n)
-	if n.Stream() {
-		s.kind = newUnconnected(s, ep, wq)
-	} else {
-		s.kind = newDatagram(s, ep, wq)
-	}
-	return s, nil
+	return ep, wq, nil
 }
 
 // open executes api.KindSocket.
@@ -114,7 +130,7 @@ func (e *engine) open(op *api.Op) {
 	if err == nil {
 		switch k := s.kind.(type) {
 		case *unconnected:
-			k.forAllCores = op.Mark == forAllCores && len(e.all) > 1
+			k.forAllCores, k.dialsTo = op.Mark == forAllCores && len(e.all) > 1, op.Addr
 			k.updateTable()
 		case *datagram:
 			if k.allowsFastSend = k.isUDP(); k.isUDP() {

@@ -19,7 +19,7 @@ import (
 // An endpoint is gVisor's side of a socket that can be bound and connected: an unconnected TCP socket, or a datagram socket.
 type endpoint struct {
 	s  *socket
-	ep tcpip.Endpoint
+	ep tcpip.Endpoint // may be nil on Ringtail's TCP: see unconnected
 
 	inUnconnected roster.Place[socket] // see socketTable
 	reuseSet      bool                 // the program has set api.ReuseAddr
@@ -27,8 +27,10 @@ type endpoint struct {
 	portIsIPv4    bool                 // its port is reserved for IPv4 only, even if the socket is of both IP versions
 }
 
-func (p *endpoint) localAddress() tcpip.FullAddress {
-	local, _ := p.ep.GetLocalAddress() // no endpoint returns an error
+func (p *endpoint) localAddress() (local tcpip.FullAddress) {
+	if p.ep != nil {
+		local, _ = p.ep.GetLocalAddress() // no endpoint returns an error
+	}
 	return local
 }
 

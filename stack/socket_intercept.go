@@ -8,7 +8,9 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/intercept"
+	"github.com/ringtail-net/ringtail/stack/internal/tcpflow"
 	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 	"gvisor.dev/gvisor/pkg/waiter"
 )
@@ -25,12 +27,18 @@ func (u *unconnected) intercept(cfg api.InterceptConfig) error {
 	if u.s.e.drain.begun {
 		return net.ErrClosed // as for any listener
 	}
+	if err := u.needEndpoint(); err != nil {
+		return err
+	}
 	l := newListener(u)
 	in, err := u.beginIntercept(cfg, l)
-	if err == nil {
-		l.take = in.takeRequest
+	if err != nil {
+		return err
 	}
-	return err
+	if l.take = in.takeRequest; u.own != nil {
+		u.own.Listen(nil, 0, u)
+	}
+	return nil
 }
 
 func (p *endpoint) beginIntercept(cfg api.InterceptConfig, base kind) (*interceptor, error) {
@@ -102,7 +110,7 @@ func (in *interceptor) takeRequest(op *api.Op) (done bool) {
 // and Close refuses it, so transports and simulations need no new op.
 type request struct {
 	s           *socket
-	base        kind      // its kind if the request fails; the endpoint of that is never used
+	base        kind      // its kind if the request fails
 	from        *listener // of the interceptor; nil for UDP
 	request     *intercept.Request
 	local, peer netip.AddrPort
@@ -131,7 +139,42 @@ func (r *request) execute(op *api.Op) {
 	}
 }
 
-func (r *request) serve() {} // its ops end with the request
+// serve ends the request if its handshake on Ringtail's TCP has failed. Its ops end with the request.
+func (r *request) serve() {
+	if own := r.own(); own != nil && own.State() == tcp.StateError {
+		r.request.End(syscall.ECONNRESET)
+	}
+}
+
+// own returns the endpoint that makes the handshake, or nil if the request is not for Ringtail's TCP.
+func (r *request) own() *tcpflow.Endpoint {
+	own, _ := r.s.conn.stream.(*tcpflow.Endpoint)
+	return own
+}
+
+// Answer implements intercept.Owner.
+func (r *request) Answer(id stack.TransportEndpointID, nic tcpip.NICID, synHeader []byte) bool {
+	own := r.own()
+	if own == nil {
+		return false
+	}
+	if err := own.Answer(id, nic, synHeader, r.from.own, answered{r}); err != nil {
+		r.request.End(err)
+	}
+	return true
+}
+
+// answered implements tcpflow.Opener for a request.
+type answered struct{ r *request }
+
+func (a answered) Wake() { a.r.s.wake() }
+
+func (a answered) Established(f *tcpflow.Flow) {
+	r := a.r
+	r.from.passFlow(&r.s.conn, f, r.peer.Addr().WithZone(""))
+	r.request.End(nil)
+	r.completeConnect()
+}
 
 func (r *request) reset(err error) { r.base.reset(err) }
 
@@ -153,18 +196,22 @@ func (r *request) Established(ep tcpip.Endpoint, wq *waiter.Queue, session *inte
 	s := r.s
 	if r.from != nil {
 		s.conn.stream.Release()
-		r.from.pass(&s.conn, ep, wq, r.peer.Addr().WithZone(""))
+		r.from.passEndpoint(&s.conn, ep, wq, r.peer.Addr().WithZone(""))
 	} else {
 		r.base.(*datagram).release()
 		d := newDatagram(s, ep, wq)
 		d.peer, d.session, s.kind = r.peer, session, d
 		s.e.datagrams.add(d)
 	}
-	if op := s.connects.Pop(); op != nil {
+	r.completeConnect()
+}
+
+func (r *request) completeConnect() {
+	if op := r.s.connects.Pop(); op != nil {
 		op.Local, op.Peer = r.local, r.peer
 		finish(op, nil)
 	}
-	s.wake()
+	r.s.wake()
 }
 
 // Failed implements intercept.Owner.
@@ -174,6 +221,9 @@ func (r *request) Failed(cause error) {
 		d.session = nil
 		s.abort(cause)
 		return
+	}
+	if own := r.own(); own != nil {
+		own.Reset(cause)
 	}
 	s.kind, s.failure = r.base, cause
 	s.end(cause)

@@ -8,6 +8,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
+	"github.com/ringtail-net/ringtail/stack/internal/tcpflow"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 	"gvisor.dev/gvisor/pkg/waiter"
@@ -51,8 +52,8 @@ func (l *listener) execute(op *api.Op) {
 	case api.KindRead:
 		finish(op, syscall.ENOTCONN)
 	case api.KindShutdown:
-		if op.How&api.ShutRead != 0 {
-			l.resetUnaccepted()
+		if l.own != nil {
+			l.conn.Shutdown(op.How)
 		}
 		err := s.conn.shutdown(op.How)
 		if s.isListening() {
@@ -82,14 +83,12 @@ func (l *listener) serve() {
 }
 
 func (l *listener) reset(err error) {
-	l.resetUnaccepted()
 	l.unconnected.reset(err)
 	l.failShared(err)
 }
 
 func (l *listener) close() {
 	l.failShared(net.ErrClosed)
-	l.resetUnaccepted()
 	l.unconnected.close()
 	if l.shared != nil {
 		l.shared.serve(l) // the next accept may be waiting for this socket
@@ -97,50 +96,57 @@ func (l *listener) close() {
 }
 
 func (l *listener) takeConnection(op *api.Op) (done bool) {
-	var peer tcpip.FullAddress // if the peer has reset the connection since, only Accept returns its address
-	ep, wq, err := l.ep.Accept(&peer)
-	if _, waits := err.(*tcpip.ErrWouldBlock); waits {
-		return false
+	var s *socket
+	var peer tcpip.FullAddress
+	e := l.s.e
+	if f := l.acceptFlow(); f != nil {
+		peer, _ = f.PeerAddress()
+		s = e.newSocket(l.s.network)
+		l.passFlow(&s.conn, f, gv.IP(peer.Addr))
+	} else {
+		ep, wq, err := l.ep.Accept(&peer) // if the peer has reset the connection since, only Accept returns its address
+		if _, waits := err.(*tcpip.ErrWouldBlock); waits {
+			return false
+		}
+		if op.Err = gv.Errno(err); err != nil {
+			return true
+		}
+		s = e.newSocket(l.s.network)
+		l.passEndpoint(&s.conn, ep, wq, gv.IP(peer.Addr))
 	}
-	if op.Err = gv.Errno(err); err == nil {
-		e := l.s.e
-		s := e.newSocket(l.s.network)
-		l.pass(&s.conn, ep, wq, gv.IP(peer.Addr))
-		op.NewSock, op.Local, op.Peer = s, s.name(s.conn.stream.LocalAddress()), e.net.AddrPort(peer)
-	}
+	op.NewSock, op.Local, op.Peer = s, s.name(s.conn.stream.LocalAddress()), e.net.AddrPort(peer)
 	return true
 }
 
-// pass makes c the connection whose endpoint the listener has returned. This decides on which TCP the connection runs. It
-// inherits the listener's options, as on Linux.
-func (l *listener) pass(c *connection, ep tcpip.Endpoint, wq *waiter.Queue, peer netip.Addr) {
-	e := l.s.e
-	c.countedPeer = limit.PeerOf(peer)
-	e.peers.counts.Add(c.countedPeer)
-	if l.s.conn.ackedWrites != nil {
-		c.ackedWrites = new(ackedWrites)
+func (l *listener) acceptFlow() *tcpflow.Flow {
+	if l.own == nil {
+		return nil
 	}
-	if f := e.flows.Claim(ep); f != nil {
-		presets := l.presets
-		presets.Listener = l.ep
-		c.adopt(f, presets)
-		return
-	}
+	return l.own.Accept()
+}
+
+// passFlow makes c a connection that the listener has accepted on Ringtail's TCP.
+func (l *listener) passFlow(c *connection, f *tcpflow.Flow, peer netip.Addr) {
+	l.count(c, peer)
+	c.adopt(f)
+}
+
+// passEndpoint makes c a connection that the listener has accepted on gVisor's TCP.
+func (l *listener) passEndpoint(c *connection, ep tcpip.Endpoint, wq *waiter.Queue, peer netip.Addr) {
+	l.count(c, peer)
 	ep.SocketOptions().SetLinger(l.ep.SocketOptions().GetLinger()) // gVisor copies only the other options
-	conn := e.endpoints.NewConn(ep, wq, c)
+	conn := l.s.e.endpoints.NewConn(ep, wq, c)
 	if conn.SetConnected(); c.ackedWrites != nil {
 		conn.TrackAcks()
 	}
 	c.begin(conn)
 }
 
-// resetUnaccepted resets the flows in the accept queue before the listener ends, because gVisor would only abort their endpoints.
-func (l *listener) resetUnaccepted() {
-	for flows := &l.s.e.flows; flows.Unaccepted().Len() > 0; {
-		ep, _, err := l.ep.Accept(nil)
-		if err != nil {
-			return
-		}
-		flows.Reject(ep)
+// count counts an accepted connection towards its peer's limit, and gives it the one option that no stream has.
+func (l *listener) count(c *connection, peer netip.Addr) {
+	c.countedPeer = limit.PeerOf(peer)
+	l.s.e.peers.counts.Add(c.countedPeer)
+	if l.s.conn.ackedWrites != nil {
+		c.ackedWrites = new(ackedWrites)
 	}
 }

@@ -5,11 +5,9 @@ import (
 	"math"
 	"net"
 	"net/netip"
-	"slices"
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/stack/internal/congestion"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/gvtcp"
 	"github.com/ringtail-net/ringtail/stack/internal/steer"
@@ -17,27 +15,63 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
-	"gvisor.dev/gvisor/pkg/waiter"
 )
 
 // unconnected is the kind of a TCP socket from its creation until it listens, or until its handshake has succeeded. It binds and
 // dials. Reads, writes and the close are those of socket.conn, because they may wait for the handshake.
+//
+// Its stream is own on Ringtail's TCP, and conn on gVisor's. On Ringtail's it has an endpoint of gVisor only while it is bound or
+// listens. That endpoint holds the port. It gets all options too, because it takes the new connections after gvisorlink.Do.
 type unconnected struct {
 	endpoint
-	conn    *gvtcp.Conn     // socket.conn.stream
-	presets tcpflow.Presets // for the flows that it dials or accepts
+	own  *tcpflow.Endpoint // nil on gVisor's TCP
+	conn *gvtcp.Conn       // of endpoint.ep
 
 	// These are for a host with several cores.
 	forAllCores bool         // if it listens, it does so on all of them
 	options     []api.Option // that the program has set, if forAllCores
 	shared      *sharedListener
+	dialsTo     netip.AddrPort // if the API has announced it
 }
 
-func newUnconnected(s *socket, ep tcpip.Endpoint, wq *waiter.Queue) *unconnected {
-	u := &unconnected{endpoint: endpoint{s: s, ep: ep}, conn: s.e.endpoints.NewConn(ep, wq, &s.conn)}
-	s.conn.stream = u.conn
-	return u
+// needEndpoint makes sure that the socket has an endpoint of gVisor. It fails once the socket has dialed.
+func (u *unconnected) needEndpoint() error {
+	if u.ep != nil {
+		return nil
+	}
+	if u.own.State() != tcp.StateInitial {
+		return syscall.EINVAL
+	}
+	s := u.s
+	ep, wq, err := s.e.newEndpoint(s.network, gv.Protocol(wildcardOf(s.network)))
+	if err != nil {
+		return err
+	}
+	u.ep, u.conn = ep, s.e.endpoints.NewConn(ep, wq, &s.conn)
+	for _, o := range u.own.Options() {
+		u.conn.SetOption(o) // gVisor lacks some, such as BBR
+	}
+	return nil
 }
+
+// releasePort closes the endpoint of gVisor that a socket on Ringtail's TCP may have.
+func (u *unconnected) releasePort() {
+	if u.own != nil && u.ep != nil {
+		u.conn.Release()
+		u.ep, u.conn = nil, nil
+	}
+}
+
+func (u *unconnected) localAddress() tcpip.FullAddress { return u.s.conn.stream.LocalAddress() }
+
+// Established implements tcpflow.Opener.
+func (u *unconnected) Established(f *tcpflow.Flow) {
+	u.s.conn.adopt(f)
+	u.s.wake()
+}
+
+// Wake implements tcpflow.Opener.
+func (u *unconnected) Wake() { u.s.wake() }
 
 func (u *unconnected) execute(op *api.Op) {
 	s := u.s
@@ -49,8 +83,7 @@ func (u *unconnected) execute(op *api.Op) {
 	case api.KindBind:
 		finish(op, u.executeBind(op))
 	case api.KindListen:
-		// As on Linux, one connection more than the backlog may wait, and so at least one.
-		u.finishAndShare(op, u.listen(min(max(op.Backlog, 0), math.MaxInt32-1)+1))
+		u.finishAndShare(op, u.listen(min(max(op.Backlog, 0), math.MaxInt32-1)))
 	case api.KindConnect:
 		// A cancelled connect leaves its handshake under way. As on Linux, the next connect returns EALREADY during the
 		// handshake, and the result afterwards.
@@ -61,8 +94,6 @@ func (u *unconnected) execute(op *api.Op) {
 		}
 	case api.KindOption:
 		u.finishAndShare(op, s.setOption(op.Opt, u.setOption))
-	case api.KindQuery:
-		s.query(op, u.option)
 	default:
 		s.conn.execute(op)
 	}
@@ -79,7 +110,10 @@ func (u *unconnected) serve() {
 	u.s.conn.serve()
 }
 
-func (u *unconnected) reset(err error) { u.s.conn.reset(err) }
+func (u *unconnected) reset(err error) {
+	u.s.conn.reset(err)
+	u.releasePort()
+}
 
 func (u *unconnected) close() {
 	e := u.s.e
@@ -87,31 +121,55 @@ func (u *unconnected) close() {
 	if u.isCopy() {
 		e.sockets.copies--
 	}
-	e.flows.Dial(u.ep, nil)
 	u.s.conn.close()
+	u.releasePort()
 }
 
 func (u *unconnected) addresses() (local, peer netip.AddrPort) { return u.s.conn.addresses() }
 
-func (u *unconnected) addStats(c *ConnStats) {
-	u.s.conn.addStats(c)
-	name, _ := u.option(api.Congestion(""))
-	c.Congestion = string(name.(api.Congestion))
-}
+func (u *unconnected) addStats(c *ConnStats) { u.s.conn.addStats(c) }
 
 func (u *unconnected) executeBind(op *api.Op) error {
 	if err := u.s.e.net.CheckZone(op.Addr.Addr(), syscall.ENODEV); err != nil {
+		return err
+	}
+	if err := u.needEndpoint(); err != nil {
 		return err
 	}
 	if b := u.bindingTo(op.Addr); u.isTaken(b) || !u.claim(b) {
 		return syscall.EADDRINUSE
 	}
 	u.reuseByDefault()
-	err := u.bind(op.Addr)
+	var err error
+	if op.Addr.Port() != 0 || u.dialsTo.Port() == 0 || u.reuseSet || !u.bindForDial(op.Addr.Addr(), u.fullAddress(u.dialsTo)) {
+		err = u.bind(op.Addr)
+	}
+	if err == nil && u.own != nil {
+		u.own.Bind(u.endpoint.localAddress())
+	}
 	u.updateTable()
 	u.updateClaim()
 	u.s.names(op)
 	return err
+}
+
+// bindForDial binds the socket to a port whose replies from a peer arrive at this core, and reports whether it has found one. It
+// finds none on a host with one core.
+func (u *unconnected) bindForDial(from netip.Addr, to tcpip.FullAddress) bool {
+	var source tcpip.Address
+	if !from.IsUnspecified() {
+		source = gv.Address(from)
+	}
+	so := u.ep.SocketOptions()
+	reuses := so.GetReuseAddress()
+	for port := range u.s.e.steer.Ports(source, to) {
+		so.SetReuseAddress(true) // connections to other peers may have the port too
+		if u.bind(netip.AddrPortFrom(from, port)) == nil {
+			return true
+		}
+	}
+	so.SetReuseAddress(reuses)
+	return false
 }
 
 func (u *unconnected) listen(backlog int) error {
@@ -119,25 +177,34 @@ func (u *unconnected) listen(backlog int) error {
 	if s.e.drain.begun {
 		return net.ErrClosed
 	}
+	if err := u.needEndpoint(); err != nil {
+		return err
+	}
 	defer u.updateClaim()
 	defer u.updateTable()
 	b := u.bindingTo(s.name(u.localAddress()))
 	if b.Listening = true; u.isTaken(b) || !u.claim(b) {
 		return syscall.EADDRINUSE // it was free when the socket was bound
 	}
-	u.reuseByDefault() // for a socket that Listen binds
-	err := u.ep.Listen(backlog)
-	if err == nil && s.kind == u {
+	u.reuseByDefault()                               // for a socket that Listen binds
+	if err := u.ep.Listen(backlog + 1); err != nil { // as on Linux, one connection more than the backlog may wait
+		return gv.PortErrno(err, syscall.EADDRINUSE)
+	}
+	if u.own != nil {
+		u.own.Bind(u.endpoint.localAddress())
+		u.own.Listen(u.ep.(stack.TransportEndpoint), backlog, u)
+	}
+	if s.kind == u {
 		s.kind = newListener(u)
 	}
-	return gv.PortErrno(err, syscall.EADDRINUSE)
+	return nil
 }
 
 // reuseByDefault sets SO_REUSEADDR, unless the program has set api.ReuseAddr. So connections of an earlier listener do not
 // prevent a bind. gVisor needs the option on both listeners, before they are bound.
 func (u *unconnected) reuseByDefault() {
 	if !u.reuseSet {
-		u.ep.SocketOptions().SetReuseAddress(true)
+		u.passOption(api.ReuseAddr(true))
 	}
 }
 
@@ -215,19 +282,36 @@ func (u *unconnected) dial(remote netip.AddrPort) error {
 		return syscall.ENETUNREACH // gVisor would send a SYN all the same, and wait
 	case !e.net.MayResolve(remote.Addr()):
 		return syscall.EHOSTUNREACH
-	case !u.mayDialFromPort(to):
+	case u.ep != nil && !u.mayDialFromPort(to):
 		return syscall.EADDRNOTAVAIL
 	}
-	e.steer.ChoosePort(u.ep, to)
+	if u.own != nil && !e.mode.ownTCP && u.needEndpoint() == nil { // gvisorlink.Do was called since the socket was made
+		u.own, s.conn.stream = nil, u.conn
+	}
+	e.steer.ExpectReplies()
 	defer u.updateTable()
+	if u.own == nil {
+		return u.dialByGVisor(to)
+	}
+	if err := u.own.Dial(to, u); err != nil {
+		return err
+	}
+	s.conn.dialed = true
+	u.releasePort() // the handshake has reserved it
+	return nil
+}
+
+func (u *unconnected) dialByGVisor(to tcpip.FullAddress) error {
+	s := u.s
+	if u.localAddress().Port == 0 {
+		u.bindForDial(wildcardOf(s.network), to) // otherwise gVisor chooses a port
+	}
 	err := u.connectStream(to)
 	if _, started := err.(*tcpip.ErrConnectStarted); !started {
 		return cmp.Or(gv.PortErrno(err, syscall.EADDRNOTAVAIL), error(syscall.EISCONN))
 	}
 	s.conn.dialed = true
-	e.flows.Dial(u.ep, &s.conn)
-	u.conn.SetDialed()
-	if s.conn.ackedWrites != nil {
+	if u.conn.SetDialed(); s.conn.ackedWrites != nil {
 		u.conn.TrackAcks()
 	}
 	s.wake() // a connection to this host may be established already
@@ -253,14 +337,14 @@ func (u *unconnected) mayDialFromPort(to tcpip.FullAddress) bool {
 }
 
 func (u *unconnected) isConnecting() bool {
-	state := u.conn.State()
+	state := u.s.conn.state()
 	return state == tcp.StateConnecting || state == tcp.StateSynSent || state == tcp.StateSynRecv
 }
 
 // updateConnected reports whether a handshake has succeeded on gVisor's TCP. The socket is a connection then, even if the connect
 // was cancelled.
 func (u *unconnected) updateConnected() bool {
-	if !u.s.conn.dialed || u.isConnecting() || u.conn.State() == tcp.StateError || u.conn.State() == tcp.StateClose {
+	if !u.s.conn.dialed || u.own != nil || u.isConnecting() || u.conn.State() == tcp.StateError || u.conn.State() == tcp.StateClose {
 		return false
 	}
 	u.setConnected()
@@ -268,39 +352,25 @@ func (u *unconnected) updateConnected() bool {
 }
 
 func (u *unconnected) setConnected() {
-	u.s.e.flows.Dial(u.ep, nil)
 	u.conn.SetConnected()
 	u.s.conn.begin(u.conn)
 }
 
 func (u *unconnected) setOption(o api.Option) error {
 	switch o := o.(type) {
-	case api.ReadBuffer:
-		u.presets.FixedReadBuffer = true
-	case api.WriteBuffer:
-		u.presets.FixedWriteBuffer = true
 	case api.ReuseAddr:
 		u.reuseSet = true
 	case api.InterceptConfig:
 		return u.intercept(o)
-	case api.Congestion:
-		if u.s.e.mode.ownTCP && slices.Contains(congestion.Names, string(o)) {
-			u.presets.Congestion = string(o)
-			u.conn.SetOption(o) // in case the connection stays with gVisor, which has no BBR
-			return nil
-		}
 	}
-	return u.s.conn.setOption(o)
+	return u.passOption(o)
 }
 
-func (u *unconnected) option(o api.Option) (api.Option, error) {
-	if e := u.s.e; e.mode.ownTCP {
-		switch o.(type) {
-		case api.Congestion:
-			return api.Congestion(cmp.Or(u.presets.Congestion, e.flows.Congestion())), nil
-		case api.RACK:
-			return api.RACK(true), nil
-		}
+// passOption sets an option of the stream, and of the endpoint that holds its port.
+func (u *unconnected) passOption(o api.Option) error {
+	err := u.s.conn.setOption(o)
+	if err == nil && u.own != nil && u.conn != nil {
+		u.conn.SetOption(o) // gVisor lacks some, such as BBR
 	}
-	return u.s.conn.option(o)
+	return err
 }

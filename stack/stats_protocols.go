@@ -92,9 +92,9 @@ func (e *engine) protocolStats(s *Stats) {
 	full := t.ListenOverflowSynDrop.Value() + t.ListenOverflowAckDrop.Value()
 	own, gvisor := e.flows.Stats(), e.endpoints.Stats()
 	s.TCP = TCPStats{
-		Implementation: TCPGVisor, AcceptQueueFull: full, ShortTimeWaits: short, Shrunk: own.Shrunk + gvisor.Shrunk,
-		ActiveOpens: t.ActiveConnectionOpenings.Value(), PassiveOpens: t.PassiveConnectionOpenings.Value(),
-		FailedOpens: t.FailedConnectionAttempts.Value(), Resets: own.Resets + t.ResetsReceived.Value(),
+		Implementation: TCPGVisor, AcceptQueueFull: own.Opens.Overflows + full, ShortTimeWaits: short, Shrunk: own.Shrunk + gvisor.Shrunk,
+		ActiveOpens: own.Opens.Active + t.ActiveConnectionOpenings.Value(), PassiveOpens: own.Opens.Passive + t.PassiveConnectionOpenings.Value(),
+		FailedOpens: own.Opens.Failed + t.FailedConnectionAttempts.Value(), Resets: own.Resets + t.ResetsReceived.Value(),
 		SegmentsIn: own.SegmentsIn + t.ValidSegmentsReceived.Value(), SegmentsOut: own.SegmentsOut + t.SegmentsSent.Value(),
 		Retransmits: own.Retransmits + t.Retransmits.Value(), FastRecoveries: own.Recoveries + sumCounters(t.FastRecovery, t.SACKRecovery),
 		Timeouts: own.Timeouts + t.Timeouts.Value(), TailProbes: own.TailProbes, Undone: own.Undone,

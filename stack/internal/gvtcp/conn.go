@@ -205,12 +205,6 @@ func (c *Conn) Release() {
 	c.ep.Close()
 }
 
-// Detach ends the notifications, because a flow has replaced the endpoint.
-func (c *Conn) Detach() {
-	c.watch(false)
-	c.untrackAcks()
-}
-
 // Orphan is called when the socket was closed. It returns false, because gVisor does not report when a connection is over.
 func (c *Conn) Orphan() (reportsEnd bool) {
 	c.orphaned = true

@@ -8,8 +8,8 @@
 //	…
 //	set.CheckMemory() // at the end of a turn
 //
-// Every TCP socket begins with a Conn, because gVisor makes the handshakes. On Ringtail's TCP a flow then replaces the Conn,
-// and the Set stays empty. Everything here runs under the lock of the core's turn, unless its comment says otherwise.
+// On Ringtail's TCP a Conn only holds the port of a bound socket, and the Set stays empty.
+// Everything here runs under the lock of the core's turn, unless its comment says otherwise.
 package gvtcp
 
 import (

@@ -10,7 +10,8 @@
 // The design:
 //
 //   - gVisor's Forwarder is not used, because it starts a goroutine for each SYN, and a simulation would not repeat.
-//     The table keeps the SYN. When the program accepts, a listener of gVisor on a loopback address gets it.
+//     The table keeps the SYN. When the program accepts, the socket answers it. On gVisor's TCP a listener at a loopback
+//     address gets it instead.
 //   - The address is borrowed for its connections only. gVisor's way, a promiscuous interface that spoofs, has every
 //     address: it answers all pings, and cannot connect to the real destination. Segments and datagrams bypass the IP
 //     layer, which has the address only while it processes a fragment or an ICMP error.
@@ -42,19 +43,10 @@ const (
 	DropConnections    = "connection-limit"
 )
 
-// Env is what a Table needs of its core.
-type Env interface {
-	// Drop counts a packet that was received on an interface and dropped.
-	Drop(nic tcpip.NICID, reason string)
-	// HasFlow reports whether the core has a connection with these addresses that gVisor does not know.
-	HasFlow(stack.TransportEndpointID) bool
-	// Reject resets a connection that a listening endpoint has returned.
-	Reject(tcpip.Endpoint)
-}
-
 // Config has the parts of a core that a Table uses.
 type Config struct {
-	Env   Env
+	// Drop counts a packet that was received on an interface and dropped.
+	Drop  func(nic tcpip.NICID, reason string)
 	Stack *stack.Stack
 	Clock *timers.Clock
 	// Peers counts TCP requests together with the host's connections.
@@ -99,7 +91,7 @@ func (t *Table) Wants(p iplayer.Arrival, isSYN bool) bool {
 func (t *Table) receive(transport tcpip.TransportProtocolNumber, id stack.TransportEndpointID, pkt *stack.PacketBuffer) {
 	l := t.listeners[key{transport, pkt.NetworkProtocolNumber}]
 	if l == nil {
-		t.cfg.Env.Drop(pkt.NICID, DropNotIntercepted)
+		t.cfg.Drop(pkt.NICID, DropNotIntercepted)
 		return
 	}
 	if l.isTCP() && header.TCP(pkt.TransportHeader().Slice()).Flags()&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn {
@@ -108,16 +100,16 @@ func (t *Table) receive(transport tcpip.TransportProtocolNumber, id stack.Transp
 	}
 	r := l.requests[id]
 	if r != nil && r.shaking {
-		r.end(syscall.ECONNRESET) // its connection has ended in the handshake, and the peer tries again
+		r.End(syscall.ECONNRESET) // its connection has ended in the handshake, and the peer tries again
 		r = nil
 	}
 	if r == nil {
 		if l.open.Load() >= int64(l.cfg.Backlog) {
-			t.cfg.Env.Drop(pkt.NICID, DropFull)
+			t.cfg.Drop(pkt.NICID, DropFull)
 			return
 		}
 		if own, _ := l.peers().Count(limit.PeerOf(gv.IP(id.RemoteAddress))); !l.isTCP() && own >= t.cfg.SessionsPerPeer {
-			t.cfg.Env.Drop(pkt.NICID, DropConnections)
+			t.cfg.Drop(pkt.NICID, DropConnections)
 			return
 		}
 		r = l.newRequest(id, pkt.NICID)

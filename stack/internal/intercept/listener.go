@@ -26,8 +26,8 @@ const (
 )
 
 // A Listener intercepts the packets of one transport protocol. For TCP its endpoint listens at a loopback address, which no
-// peer can reach. The endpoint gets the SYNs of the requests that the program accepts, and gVisor makes their connections
-// as for any listener.
+// peer can reach. On gVisor's TCP the endpoint gets the SYNs of the requests that the program accepts, and gVisor makes their
+// connections as for any listener.
 type Listener struct {
 	table *Table
 	ep    tcpip.Endpoint
@@ -115,7 +115,8 @@ func (l *Listener) Collect() {
 		if r := l.requests[ep.Info().(*stack.TransportEndpointInfo).ID]; r != nil && r.shaking {
 			r.establish(ep, wq, nil)
 		} else {
-			l.table.cfg.Env.Reject(ep) // its request has ended, or this host has connected to the loopback address
+			ep.Abort() // its request has ended, or this host has connected to the loopback address
+			ep.Close()
 		}
 	}
 	for _, r := range l.resetRequests {

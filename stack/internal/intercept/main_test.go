@@ -35,7 +35,7 @@ const nic = gv.Loopback + 1
 // farAway is the address of another host, which the peer tries to reach.
 var farAway = tcpip.FullAddress{NIC: nic, Addr: tcpip.AddrFrom4([4]byte{192, 0, 2, 1}), Port: 80}
 
-// A rig is a Table on the router of a peer, with a wire in memory and a virtual clock. It implements Env.
+// A rig is a Table on the router of a peer, with a wire in memory and a virtual clock.
 type rig struct {
 	*Table
 	t            *testing.T
@@ -54,9 +54,7 @@ type node struct {
 	settler settle.Settler
 }
 
-func (r *rig) Drop(_ tcpip.NICID, reason string)      { r.drops[reason]++ }
-func (r *rig) HasFlow(stack.TransportEndpointID) bool { return false }
-func (r *rig) Reject(ep tcpip.Endpoint)               { ep.Abort() }
+func (r *rig) Drop(_ tcpip.NICID, reason string) { r.drops[reason]++ }
 
 // newRig returns a rig whose Table has the given limits of sessions.
 func newRig(t *testing.T, sessions, perPeer int) *rig {
@@ -67,7 +65,7 @@ func newRig(t *testing.T, sessions, perPeer int) *rig {
 	r.clock = timers.New(timers.Config{Now: func() time.Time { return r.now }})
 	r.router, r.peer = r.newNode(near, "10.0.0.1/24"), r.newNode(far, "10.0.0.2/24")
 	r.peer.st.AddRoute(tcpip.Route{Destination: farAway.Addr.WithPrefix().Subnet(), Gateway: tcpip.AddrFrom4([4]byte{10, 0, 0, 1}), NIC: nic})
-	r.Table = New(Config{Env: r, Stack: r.router.st, Clock: r.clock, Peers: &r.peers, Sessions: sessions, SessionsPerPeer: perPeer})
+	r.Table = New(Config{Drop: r.Drop, Stack: r.router.st, Clock: r.clock, Peers: &r.peers, Sessions: sessions, SessionsPerPeer: perPeer})
 	r.router.br.SetTransit(nic, r.Transit())
 	return r
 }
@@ -180,6 +178,8 @@ type owner struct {
 	session *Session
 	err     error
 }
+
+func (o *owner) Answer(stack.TransportEndpointID, tcpip.NICID, []byte) bool { return false }
 
 func (o *owner) Failed(err error) { o.err = err }
 

@@ -19,6 +19,9 @@ import (
 
 // An Owner is the socket of a request.
 type Owner interface {
+	// Answer is called when a TCP request is accepted. It returns true if the owner makes the handshake itself, and then calls
+	// [Request.End]. Otherwise gVisor makes it.
+	Answer(id stack.TransportEndpointID, nic tcpip.NICID, synHeader []byte) bool
 	// Established passes the connected endpoint of an accepted request, which was made with wq. s is nil for TCP.
 	Established(ep tcpip.Endpoint, wq *waiter.Queue, s *Session)
 	// Failed is called when the request has ended without a connection, and when its UDP session has expired.
@@ -76,7 +79,7 @@ func (r *Request) hold(pkt *stack.PacketBuffer) {
 	case r.l.isTCP():
 		r.release()
 	case len(r.packets) == heldDatagrams || len(r.packets) > 0 && r.bytes+size > heldBytes:
-		r.l.table.cfg.Env.Drop(pkt.NICID, DropFull) // not r.nic, which may have failed
+		r.l.table.cfg.Drop(pkt.NICID, DropFull) // not r.nic, which may have failed
 		return
 	}
 	r.packets = append(r.packets, pkt.Clone())
@@ -99,7 +102,7 @@ func (r *Request) Accept() {
 	r.giveBack = t.transit.Borrow(r.nic, r.id.LocalAddress)
 	route, err := t.cfg.Stack.FindRoute(r.nic, r.id.LocalAddress, r.id.RemoteAddress, gv.Protocol(gv.IP(r.id.RemoteAddress)), false)
 	if err != nil {
-		r.end(gv.Errno(err))
+		r.End(gv.Errno(err))
 		return
 	}
 	route.Release()
@@ -108,6 +111,9 @@ func (r *Request) Accept() {
 		return
 	}
 	r.shaking = true
+	if r.timer.Reset(r.l.cfg.Timeout); r.owner.Answer(r.id, r.nic, r.packets[0].TransportHeader().Slice()) {
+		return
+	}
 	r.timer.Stop()
 	r.checkHandshake(r.l.cfg.Timeout)
 	iplayer.QueueSegment(t.cfg.Stack, r.l.ep.(stack.TransportEndpoint), r.id, r.packets[0])
@@ -131,10 +137,10 @@ func (r *Request) checkHandshake(left time.Duration) {
 }
 
 func (r *Request) endIfFailed() bool {
-	if t := r.l.table; t.transit.Connection(r.nic, tcp.ProtocolNumber, r.id) != nil || t.cfg.Env.HasFlow(r.id) {
+	if t := r.l.table; t.transit.Connection(r.nic, tcp.ProtocolNumber, r.id) != nil {
 		return false
 	}
-	r.end(syscall.ECONNRESET)
+	r.End(syscall.ECONNRESET)
 	return true
 }
 
@@ -147,7 +153,7 @@ func (r *Request) acceptDatagrams() {
 		ep, err = udp.NewForwarderRequest(t.cfg.Stack, r.id, r.packets[0]).CreateEndpoint(wq)
 	})
 	if err != nil {
-		r.end(gv.Errno(err))
+		r.End(gv.Errno(err))
 		return
 	}
 	for _, pkt := range r.packets[1:] {
@@ -184,12 +190,12 @@ func (r *Request) Refuse(cause error) {
 		}
 	}
 	t.refuse(r.l.keys[0].transport, r.id, r.packets[0])
-	r.end(cause)
+	r.End(cause)
 }
 
-// end ends the request without a connection.
-func (r *Request) end(cause error) {
-	if r.forget(); r.owner != nil {
+// End ends the request without a packet to the peer. The owner gets cause, unless that is nil because it has its connection.
+func (r *Request) End(cause error) {
+	if r.forget(); r.owner != nil && cause != nil {
 		r.owner.Failed(cause)
 	}
 }

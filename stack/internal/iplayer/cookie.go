@@ -75,7 +75,7 @@ func (c *sentCookies) mayBeShifted(segment header.TCP) bool {
 func (o wrapping) recordCookie(r *stack.Route, pkt *stack.PacketBuffer) {
 	const synAck = header.TCPFlagSyn | header.TCPFlagAck
 	h := header.TCP(pkt.TransportHeader().Slice())
-	if len(h) < header.TCPMinimumSize || !h.Flags().Contains(synAck) {
+	if o.shared.ownSYNs || len(h) < header.TCPMinimumSize || !h.Flags().Contains(synAck) {
 		return
 	}
 	id := stack.TransportEndpointID{

@@ -1,7 +1,7 @@
 package iplayer
 
 import (
-	"gvisor.dev/gvisor/pkg/buffer"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -18,9 +18,9 @@ type Diverter interface {
 	Error(id stack.TransportEndpointID, seq uint32, e stack.TransportError)
 }
 
-// A Diverted is a TCP segment with a valid checksum, in gVisor's memory. Most segments of established connections go
-// from the device straight to their connection. A segment is diverted instead if it belongs to a handshake, was
-// reassembled, or comes from the host itself. While filters inspect packets, every segment is diverted.
+// A Diverted is a TCP segment with a valid checksum, in gVisor's memory. Most segments go from the device straight to their
+// connection or listener. A segment is diverted instead if it has neither on this core, was reassembled, or comes from the host
+// itself. While filters inspect packets, every segment is diverted.
 type Diverted struct {
 	*stack.PacketBuffer // to keep the packet after Divert returns, call IncRef
 	ID                  stack.TransportEndpointID
@@ -46,19 +46,13 @@ func (p Diverted) Header() header.TCP { return p.TransportHeader().Slice() }
 // Deliver passes the segment on to gVisor's TCP. The caller keeps its reference to the packet.
 func (p Diverted) Deliver() { p.to.deliverSegment(p.PacketBuffer, p.ID) }
 
-// Bare returns the segment without its payload and its FIN flag. The caller must call DecRef on the result.
-func (p Diverted) Bare() Diverted {
-	if p.Data().Size() == 0 && !p.Header().Flags().Contains(header.TCPFlagFin) {
-		p.IncRef()
-		return p
-	}
-	p.PacketBuffer = withTransport(p.PacketBuffer, p.Header(), buffer.Buffer{})
-	p.Header().SetFlags(uint8(p.Header().Flags() &^ header.TCPFlagFin))
-	return p
+// IsForListener reports whether a listener may get the segment: it comes from a single host, and is for this host alone
+// (RFC 1122, section 4.2.3.10).
+func (p Diverted) IsForListener() bool {
+	src, dst := p.ID.RemoteAddress, p.ID.LocalAddress
+	return !p.NetworkPacketInfo.LocalAddressBroadcast && !gv.ExactIP(dst).IsMulticast() && !src.Unspecified() &&
+		(p.to.transit == nil || !p.to.transit.Includes(src, dst))
 }
-
-// Endpoint returns the connection or listener of gVisor that would receive the segment, or nil if there is none.
-func (p Diverted) Endpoint() *tcp.Endpoint { return p.to.endpointOf(p.PacketBuffer, p.ID) }
 
 // An Input is where the IP layer of one interface passes packets to the transport protocols.
 type Input struct{ to *transportDispatcher }

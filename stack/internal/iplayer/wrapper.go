@@ -29,19 +29,18 @@ type Wrapper struct {
 	paths   pathMTUs
 	routes  atomic.Pointer[[]route] // see RoutesChanged; nil while the routes have not changed
 	flows   Diverter                // may be nil
-	muted   bool
 	cookies sentCookies
+	ownSYNs bool // the Diverter answers all SYNs, so gVisor sends no cookies
 
 	echoWatchers sync.Map // from tcpip.Endpoint to EchoWatcher
 }
 
 // SetFlows sets the Diverter, which receives TCP segments and ICMP errors before gVisor's TCP does. Call SetFlows before
 // the stack has interfaces.
-func (d *Wrapper) SetFlows(f Diverter) { d.flows = f }
+func (d *Wrapper) SetFlows(f Diverter) { d.flows, d.ownSYNs = f, true }
 
-// Mute(true) drops all IP packets that gVisor's transport protocols send, until Mute(false). Mute takes no lock, so the
-// caller must be the goroutine in which gVisor sends.
-func (d *Wrapper) Mute(on bool) { d.muted = on }
+// PassSYNs is called when the Diverter begins to leave SYNs to gVisor's listeners.
+func (d *Wrapper) PassSYNs() { d.ownSYNs = false }
 
 // Wrap returns a factory for the wrapped version of gVisor's IPv4 or IPv6 protocol. Other protocols stay as they are.
 func (d *Wrapper) Wrap(f stack.NetworkProtocolFactory) stack.NetworkProtocolFactory {
@@ -186,14 +185,12 @@ func wrapperOf(ep stack.NetworkEndpoint) *wrappedEndpoint {
 	return nil
 }
 
-// WritePacket implements stack.NetworkEndpoint. It drops the packet while the Wrapper is muted.
+// WritePacket implements stack.NetworkEndpoint.
 func (e *wrappedEndpoint) WritePacket(r *stack.Route, p stack.NetworkHeaderParams, pkt *stack.PacketBuffer) tcpip.Error {
-	switch {
-	case e.nic.shared.muted:
-		return &tcpip.ErrAborted{} // so it does not count as sent
-	case p.Protocol == header.TCPProtocolNumber:
+	switch p.Protocol {
+	case header.TCPProtocolNumber:
 		e.nic.recordCookie(r, pkt)
-	case p.Protocol == header.ICMPv6ProtocolNumber:
+	case header.ICMPv6ProtocolNumber:
 		fillMTU(e.nic.stack, pkt)
 	}
 	return e.endpoint.WritePacket(r, p, pkt)

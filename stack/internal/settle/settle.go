@@ -90,6 +90,21 @@ func versionOf(info *debug.BuildInfo, file string) string {
 
 const module = "gvisor.dev/gvisor"
 
+// Stop ends the processor goroutines of a stack whose TCP endpoints will never get a segment, by exported calls only. Its Settler
+// has nothing to do.
+func Stop(st *stack.Stack) Settler {
+	proto := st.TransportProtocolInstance(tcp.ProtocolNumber)
+	proto.Close()
+	proto.Wait()
+	return stopped{}
+}
+
+type stopped struct{}
+
+func (stopped) Settle()      {}
+func (stopped) Close()       {}
+func (stopped) Name() string { return "inline" }
+
 // barrier keeps the stack paused, and resumes it only during Settle. gVisor's Pause stops each
 // processor when its queue is empty.
 type barrier struct{ st *stack.Stack }

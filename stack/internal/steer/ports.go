@@ -1,6 +1,7 @@
 package steer
 
 import (
+	"iter"
 	"net/netip"
 	"slices"
 	"sync"
@@ -101,43 +102,52 @@ func (t *bindings) has(port uint16) bool {
 	return len(t.byPort[port]) > 0
 }
 
-// ChoosePort binds a TCP endpoint that is about to dial, and has no port yet, to a port whose replies arrive at this core, if
-// the device reports that. No other core chooses the same port for that peer. If the chosen ports are all taken, gVisor chooses.
-func (m *Member) ChoosePort(ep tcpip.Endpoint, to tcpip.FullAddress) {
+// ExpectReplies is called before a dial, whose replies may arrive at other cores: at least that of ARP.
+func (m *Member) ExpectReplies() {
+	if !m.isAlone() {
+		m.awaitsOthers.Store(true)
+	}
+}
+
+// ArrivesHere reports whether the packets of a connection through an interface arrive at this core. If the device does not report
+// that, a hash decides, so no two cores prefer the same addresses.
+func (m *Member) ArrivesHere(id stack.TransportEndpointID, nic tcpip.NICID) bool {
 	if m.isAlone() {
-		return
+		return true
 	}
-	m.awaitsOthers.Store(true) // at least the ARP reply may arrive elsewhere
-	if local, _ := ep.GetLocalAddress(); local.Port != 0 {
-		return
-	}
-	g, peer := m.group, gv.IP(to.Addr)
-	r, err := m.st.FindRoute(to.NIC, tcpip.Address{}, gv.Address(peer), gv.Protocol(peer), false)
-	if err != nil {
-		return // the dial fails with the reason
-	}
-	id := stack.TransportEndpointID{LocalAddress: r.LocalAddress(), RemoteAddress: r.RemoteAddress(), RemotePort: to.Port}
-	nic, n, spreader := r.OutgoingNIC(), len(g.members), hal.Spreader(nil)
-	r.Release()
+	g, n, core := m.group, len(m.group.members), -1
 	if d := g.deviceOf(nic); d != nil && d.queues >= n {
-		spreader, _ = hal.As[hal.Spreader](d.Device)
+		if s, ok := hal.As[hal.Spreader](d.Device); ok {
+			core = s.QueueOf(netip.AddrPortFrom(gv.IP(id.RemoteAddress), id.RemotePort), netip.AddrPortFrom(gv.IP(id.LocalAddress), id.LocalPort))
+		}
 	}
-	first, last := m.st.PortRange()
-	reuses := ep.SocketOptions().GetReuseAddress()
-	ep.SocketOptions().SetReuseAddress(true) // connections to other peers may have the port too
-	for range 32 * n {
-		id.LocalPort = first + uint16(m.st.InsecureRNG().Intn(int(last-first)+1))
-		core := -1
-		if spreader != nil {
-			core = spreader.QueueOf(netip.AddrPortFrom(peer, to.Port), netip.AddrPortFrom(gv.IP(id.LocalAddress), id.LocalPort))
-		}
-		if core < 0 {
-			core = int(g.hints.hash(id) % uint64(n))
-		}
-		if core%n == m.index && !m.core.HasFlow(id) && m.st.FindTransportEndpoint(gv.Protocol(peer), tcp.ProtocolNumber, id, nic) == nil &&
-			!g.bindings.has(id.LocalPort) && ep.Bind(tcpip.FullAddress{Port: id.LocalPort}) == nil {
+	if core < 0 {
+		core = int(g.hints.hash(id) % uint64(n))
+	}
+	return core%n == m.index
+}
+
+// Ports returns some random ports for a dial from an address, which may be empty. The replies arrive at this core, and none of
+// its connections to that peer has the port. There are none if the host has one core, or no route.
+func (m *Member) Ports(from tcpip.Address, to tcpip.FullAddress) iter.Seq[uint16] {
+	return func(yield func(uint16) bool) {
+		if m.isAlone() {
 			return
 		}
+		peer := gv.IP(to.Addr)
+		r, err := m.st.FindRoute(to.NIC, from, gv.Address(peer), gv.Protocol(peer), false)
+		if err != nil {
+			return
+		}
+		id, nic := stack.TransportEndpointID{LocalAddress: r.LocalAddress(), RemoteAddress: r.RemoteAddress(), RemotePort: to.Port}, r.OutgoingNIC()
+		r.Release()
+		first, last := m.st.PortRange()
+		for range 32 * len(m.group.members) {
+			id.LocalPort = first + uint16(m.st.InsecureRNG().Intn(int(last-first)+1))
+			if m.ArrivesHere(id, nic) && !m.core.HasFlow(id) && m.st.FindTransportEndpoint(gv.Protocol(peer), tcp.ProtocolNumber, id, nic) == nil &&
+				!m.group.bindings.has(id.LocalPort) && !yield(id.LocalPort) {
+				return
+			}
+		}
 	}
-	ep.SocketOptions().SetReuseAddress(reuses)
 }

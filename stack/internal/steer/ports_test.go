@@ -52,7 +52,11 @@ func TestRepliesToAChosenPortArriveAtItsCore(t *testing.T) {
 	for i := range 20 {
 		c := n.cores[i%2]
 		ep := c.socket(tcp.ProtocolNumber, tcpip.FullAddress{})
-		c.ChoosePort(ep, to)
+		for port := range c.Ports(tcpip.Address{}, to) {
+			must(t, gv.Errno(ep.Bind(tcpip.FullAddress{Port: port})))
+			break
+		}
+		c.ExpectReplies()
 		ep.Connect(to)
 		n.run()
 		if state := tcp.EndpointState(ep.State()); state != tcp.StateEstablished || n.passed() != before {

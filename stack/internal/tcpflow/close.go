@@ -67,7 +67,7 @@ func (f *Flow) remove() {
 	f.timer.Stop()
 	f.reportIfOver()
 	f.endShare()
-	fs.st.ReleasePort(f.reservation())
+	fs.release(&f.key, f.hold)
 	f.path.Route.Release()
 	f.path, f.blocked = bridge.Path{}, false
 	fs.blocked.remove(f)

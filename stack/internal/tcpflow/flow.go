@@ -18,8 +18,6 @@ import (
 
 // An Owner is the socket of a flow.
 type Owner interface {
-	// Established passes the flow of a connection that the owner has dialed: see [Set.Dial].
-	Established(*Flow)
 	// Changed is called when a segment or a timer has changed the flow. If it returns false, the owner gets no more calls.
 	Changed() (keep bool)
 	// NextRead removes and returns the first read that waits, or returns nil if there is none or accept returns false for it.
@@ -32,7 +30,7 @@ type Owner interface {
 	Exhausted()
 }
 
-// A Flow is a connection on Ringtail's TCP. It begins when gVisor has completed the handshake, and may outlive its owner.
+// A Flow is a connection on Ringtail's TCP. It begins at the end of the handshake, and may outlive its owner.
 type Flow struct {
 	conn     tcpconn.Conn
 	fs       *Set
@@ -41,7 +39,7 @@ type Flow struct {
 	key      bridge.FlowKey
 	inBucket *Flow       // the next flow of its bucket: see table
 	nic      tcpip.NICID // to which it is bound, or 0
-	reuses   bool        // others may bind its port with SO_REUSEADDR
+	hold     hold        // of its addresses
 
 	path        bridge.Path    // its route is nil when the flow has ended
 	rxBridge    *bridge.Bridge // on which packets of the peer may arrive; nil: to be checked
@@ -72,6 +70,9 @@ type Flow struct {
 	linger                    api.Linger
 	handshakeIn, handshakeOut uint32 // segments
 }
+
+// Adopt gives a flow its owner.
+func (f *Flow) Adopt(o Owner) { f.owner = o }
 
 // State returns the state of the connection by gVisor's name.
 func (f *Flow) State() tcp.EndpointState { return endpointStates[f.conn.State()] }

@@ -75,14 +75,12 @@ func TestACKOfAShortMessageWaitsForTheAnswerOrForSend(t *testing.T) {
 
 func TestReleasedFlowKeepsItsPortUntilTimeWaitEnds(t *testing.T) {
 	r := newRig(t, plenty)
-	ep := r.client.endpoint()
-	client, server := r.dial(ep), r.claim()
+	client, server := r.connect()
 	isFree := func() bool {
 		return r.client.endpoint().Bind(tcpip.FullAddress{Port: client.LocalAddress().Port}) == nil
 	}
 	client.write([]byte("bye"))
 	client.Release()
-	ep.Close()
 	r.run()
 	got, _ := server.read()
 	if _, last := server.read(); string(got) != "bye" || !last.EOF {
@@ -122,8 +120,9 @@ func TestCloseResetsFlowsAlsoIfTheDeviceIsFull(t *testing.T) {
 func TestBuffersAreSmallWhileAPeerIsAboveItsLimit(t *testing.T) {
 	const perPeer = 64 << 10
 	r := newRig(t, perPeer)
-	client, server := r.connect()
-	must(t, client.SetOption(api.ReadBuffer(4096))) // so the bytes stay with the server
+	ep := r.client.set.NewEndpoint()
+	must(t, ep.SetOption(api.ReadBuffer(4096))) // so the bytes stay with the server
+	client, server := r.dial(ep), r.accept()
 	left := server.write(make([]byte, 8*perPeer))
 	r.pass(2 * limit.ReviewInterval)
 	if n, s := server.write([]byte{1}), r.server.set.Stats(); n != 0 || s.Small != 1 || server.exhausted == 0 {

@@ -40,7 +40,8 @@ type rig struct {
 	now            time.Time
 	clock          *timers.Clock
 	client, server *core
-	listener       tcpip.Endpoint
+	listener       *Endpoint
+	port           tcpip.Endpoint // of the listener
 }
 
 // A core is a Set on a gVisor stack with a bridge. It implements Env.
@@ -53,15 +54,16 @@ type core struct {
 	memory  *limit.Accounts
 }
 
-func (c *core) Link(tcpip.NICID) *bridge.Bridge { return c.br }
-func (c *core) Settle()                         { c.settler.Settle() }
-func (c *core) SendFrames()                     { c.br.SendFrames() }
-func (c *core) Diverted(bool)                   {}
-func (c *core) MayDefer() bool                  { return false }
+func (c *core) Link(tcpip.NICID) *bridge.Bridge   { return c.br }
+func (c *core) AdmitsEarly(netip.Addr, bool) bool { return true }
+func (c *core) Diverted(bool)                     {}
+func (c *core) MayDefer() bool                    { return false }
 
-func (c *core) Route(k bridge.RouteKey) *stack.Route {
-	r, _ := c.st.FindRoute(k.NIC, k.Local, k.Remote, ipv4.ProtocolNumber, false)
-	return r
+func (c *core) ArrivesHere(stack.TransportEndpointID, tcpip.NICID) bool { return true }
+
+func (c *core) Route(k bridge.RouteKey) (*stack.Route, error) {
+	r, err := c.st.FindRoute(k.NIC, k.Local, k.Remote, ipv4.ProtocolNumber, false)
+	return r, gv.Errno(err)
 }
 
 // newRig returns a rig in which the flows of the server may hold so many bytes for each peer. Its wire holds 16 frames, so
@@ -73,9 +75,10 @@ func newRig(t *testing.T, perPeer int) *rig {
 	r := &rig{t: t, now: time.Unix(1e9, 0)}
 	r.clock = timers.New(timers.Config{Now: func() time.Time { return r.now }, TimeWaits: &timers.TimeWaitLimit{Max: 8}})
 	r.client, r.server = r.newCore(near, "10.0.0.1/24", plenty), r.newCore(far, "10.0.0.2/24", perPeer)
-	r.listener = r.server.endpoint()
-	must(t, gv.Errno(r.listener.Bind(serverAddr)))
-	must(t, gv.Errno(r.listener.Listen(8)))
+	r.port, r.listener = r.server.endpoint(), r.server.set.NewEndpoint()
+	must(t, gv.Errno(r.port.Bind(serverAddr)))
+	must(t, gv.Errno(r.port.Listen(8)))
+	r.listener.Listen(r.port.(*tcp.Endpoint), 8, new(socket))
 	return r
 }
 
@@ -84,7 +87,7 @@ func (r *rig) newCore(d hal.Device, addr string, perPeer int) *core {
 	c := &core{t: t, memory: limit.NewLedger(plenty, perPeer, 1).NewAccounts()}
 	c.st = stack.New(stack.Options{
 		NetworkProtocols:   []stack.NetworkProtocolFactory{ip.Wrap(ipv4.NewProtocol), arp.NewProtocol},
-		TransportProtocols: []stack.TransportProtocolFactory{tcp.NewProtocolProbe(c.set.Probe)},
+		TransportProtocols: []stack.TransportProtocolFactory{tcp.NewProtocol},
 		Clock:              r.clock.ForStack(),
 	})
 	var err error
@@ -92,8 +95,8 @@ func (r *rig) newCore(d hal.Device, addr string, perPeer int) *core {
 	must(t, err)
 	c.br, err = bridge.New(d, bridge.Options{})
 	must(t, err)
-	c.set.Init(Config{Env: c, Stack: c.st, IP: ip, Clock: r.clock, Memory: c.memory})
-	c.set.Start("", 4<<20)
+	c.set.Init(Config{Env: c, Stack: c.st, IP: ip, Clock: r.clock, Memory: c.memory, Tuples: new(Tuples)})
+	c.set.Start(Defaults{ReadBuffer: 1 << 20, WriteBuffer: 1 << 20, MaxBuffer: 4 << 20})
 	c.br.SetFlows(&c.set)
 	t.Cleanup(func() { c.set.Close(nil); c.settler.Close(); c.st.Destroy(); c.br.Discard() })
 	prefix := netip.MustParsePrefix(addr)
@@ -118,7 +121,7 @@ func (r *rig) turn(c *core, need tcpconn.AckNeed) (busy bool) {
 	_, err := c.br.Receive(64, false)
 	must(r.t, err)
 	c.set.ReceiveDiverted()
-	c.Settle()
+	c.settler.Settle()
 	c.set.CompleteReads()
 	r.clock.Run(256)
 	sent := c.set.Send(need)
@@ -161,7 +164,8 @@ type socket struct {
 	changes, over, exhausted int
 }
 
-func (s *socket) Established(f *Flow) { s.Flow = f; f.Adopt(s, Presets{}) }
+func (s *socket) Established(f *Flow) { s.Flow = f; f.Adopt(s) }
+func (s *socket) Wake()               {}
 func (s *socket) Changed() bool       { s.changes++; return true }
 func (s *socket) DidRead(int64)       {}
 func (s *socket) Over()               { s.over++ }
@@ -174,38 +178,29 @@ func (s *socket) NextRead(accept func(*api.Op) bool) (op *api.Op) {
 	return op
 }
 
-// dial connects an endpoint of the client. The socket has no flow if the connection has stayed with gVisor.
-func (r *rig) dial(ep tcpip.Endpoint) *socket {
+// dial connects an endpoint of the client. The socket has no flow unless the handshake has succeeded.
+func (r *rig) dial(ep *Endpoint) *socket {
+	r.t.Helper()
 	s := &socket{t: r.t}
-	ep.Connect(serverAddr)
-	r.client.set.Dial(ep, s)
+	must(r.t, ep.Dial(serverAddr, s))
 	r.run()
 	return s
 }
 
-// accept returns the next endpoint of the listener.
-func (r *rig) accept() tcpip.Endpoint {
+// accept returns the socket of the listener's next flow.
+func (r *rig) accept() *socket {
 	r.t.Helper()
-	ep, _, err := r.listener.Accept(nil)
-	must(r.t, gv.Errno(err))
-	r.t.Cleanup(ep.Close)
-	return ep
-}
-
-// claim returns the socket of the listener's next flow.
-func (r *rig) claim() *socket {
-	r.t.Helper()
-	s := &socket{Flow: r.server.set.Claim(r.accept()), t: r.t}
+	s := &socket{Flow: r.listener.Accept(), t: r.t}
 	if s.Flow == nil {
-		r.t.Fatal("the accepted connection has no flow")
+		r.t.Fatal("no connection waits")
 	}
-	s.Adopt(s, Presets{Listener: r.listener})
+	s.Adopt(s)
 	return s
 }
 
 func (r *rig) connect() (client, server *socket) {
 	r.t.Helper()
-	return r.dial(r.client.endpoint()), r.claim()
+	return r.dial(r.client.set.NewEndpoint()), r.accept()
 }
 
 // write returns how many bytes the flow has accepted.

@@ -8,55 +8,62 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
-	"gvisor.dev/gvisor/pkg/tcpip"
 )
 
-// copyOptions gives a new flow the options of its endpoint, or of its listener.
-func (f *Flow) copyOptions(ep tcpip.Endpoint) {
-	o := ep.SocketOptions()
-	var timeout tcpip.TCPUserTimeoutOption
-	ep.GetSockOpt(&timeout)
-	ttl, _ := ep.GetSockOptInt(tcpip.IPv4TTLOption) // api.TTL sets it for IPv6 too
-	f.conn.Options = tcpconn.Options{
-		ReadBuffer: int(o.GetReceiveBufferSize()), WriteBuffer: int(o.GetSendBufferSize()),
-		UserTimeout: time.Duration(timeout), Nagle: o.GetDelayOption(), Pressure: f.conn.Pressure,
+// inherit gives a flow the options of the endpoint that has opened it.
+func (f *Flow) inherit(ep *Endpoint) {
+	if len(ep.options) == 0 {
+		return
 	}
-	f.linger, f.path.TTL = gv.Linger(ep), uint8(ttl)
-	f.path.Resolve(nil)
-	f.conn.SetKeepAlive(tcpconn.KeepAlive(gv.KeepAlive(ep)), f.now())
+	for _, o := range ep.options {
+		f.setOption(o)
+	}
 	f.armTimer()
 }
 
 // SetOption sets an option, whose value must be valid.
 func (f *Flow) SetOption(o api.Option) error {
+	if err := f.setOption(o); err != nil {
+		return err
+	}
+	if _, ok := o.(api.ReadBuffer); ok {
+		f.conn.UpdateWindow()
+	}
+	f.markChanged()
+	return nil
+}
+
+func (f *Flow) setOption(o api.Option) error {
 	switch o := o.(type) {
 	case api.NoDelay:
 		f.conn.Nagle = !bool(o)
 	case api.KeepAlive:
-		k := f.conn.KeepAlive()
-		f.conn.SetKeepAlive(tcpconn.KeepAlive{On: o.On, Idle: cmp.Or(o.Idle, k.Idle), Interval: cmp.Or(o.Interval, k.Interval), Count: cmp.Or(o.Count, k.Count)}, f.now())
+		f.conn.SetKeepAlive(tcpconn.KeepAlive(mergeKeepAlive(o, api.KeepAlive(f.conn.KeepAlive()))), f.now())
 	case api.Linger:
 		f.linger = max(o, -1)
 	case api.UserTimeout:
 		f.conn.UserTimeout = time.Duration(o)
 	case api.ReadBuffer:
 		f.conn.ReadBuffer, f.conn.MaxReadBuffer = gv.BufferSize(int(o)), 0
-		f.conn.UpdateWindow()
 	case api.WriteBuffer:
 		f.conn.WriteBuffer, f.conn.MaxWriteBuffer = gv.BufferSize(int(o)), 0
 	case api.TTL:
 		f.path.TTL = uint8(o)
 		f.path.Resolve(nil)
 	case api.Congestion:
-		if !f.conn.SetCongestion(string(o), f.now()) {
+		if string(o) != f.conn.Stats().Congestion && !f.conn.SetCongestion(string(o), f.now()) {
 			return syscall.ENOENT
 		}
 	case api.ReuseAddr, api.MaxSegment: // they matter before the handshake only
 	default:
 		return syscall.ENOPROTOOPT
 	}
-	f.markChanged()
 	return nil
+}
+
+// mergeKeepAlive returns k with the values of old in its zero fields.
+func mergeKeepAlive(k, old api.KeepAlive) api.KeepAlive {
+	return api.KeepAlive{On: k.On, Idle: cmp.Or(k.Idle, old.Idle), Interval: cmp.Or(k.Interval, old.Interval), Count: cmp.Or(k.Count, old.Count)}
 }
 
 // Linger returns that option without an allocation. It is -1 if the option is off.
@@ -78,7 +85,7 @@ func (f *Flow) Option(o api.Option) (api.Option, error) {
 	case api.Linger:
 		return f.linger, nil
 	case api.ReuseAddr:
-		return api.ReuseAddr(f.reuses), nil
+		return api.ReuseAddr(f.hold == heldOpen), nil
 	case api.TTL:
 		return api.TTL(f.path.TTL), nil
 	case api.MaxSegment:

@@ -11,6 +11,7 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"gvisor.dev/gvisor/pkg/buffer"
+	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
@@ -18,7 +19,10 @@ import (
 // Receive implements bridge.Flows.
 func (fs *Set) Receive(br *bridge.Bridge, key *bridge.FlowKey, s *tcpconn.Segment) (taken bool) {
 	f := fs.table.find(key)
-	if f == nil || (f.rxBridge != br || f.epoch != fs.epoch) && !f.mayArriveOn(br) {
+	if f == nil {
+		return fs.receiveEarly(br, key, s)
+	}
+	if (f.rxBridge != br || f.epoch != fs.epoch) && !f.mayArriveOn(br) {
 		return false
 	}
 	if fs.arriving = s.Len; !f.receive(s, (*waitingRead)(f)) {
@@ -27,6 +31,32 @@ func (fs *Set) Receive(br *bridge.Bridge, key *bridge.FlowKey, s *tcpconn.Segmen
 	fs.packetsIn++
 	fs.turnBytes += s.Len
 	return true
+}
+
+// receiveEarly is Receive for a segment of a handshake. The segment must not overtake diverted ones.
+func (fs *Set) receiveEarly(br *bridge.Bridge, key *bridge.FlowKey, s *tcpconn.Segment) (taken bool) {
+	if fs.closed || len(fs.diverted) > 0 || !br.HasValidAddresses(key) {
+		return false
+	}
+	if o := fs.handshakes.openings[*key]; o != nil {
+		o.receive(s)
+	} else if l, _ := fs.findListener(key, br.NIC()); l != nil && fs.env.AdmitsEarly(gv.IP(key.ID().RemoteAddress), s.Flags&tcpconn.ACK == 0) {
+		l.receiveListening(key, br.NIC(), s)
+	} else {
+		return false
+	}
+	fs.packetsIn++
+	return true
+}
+
+// findListener returns the listener for a segment to one of the host's addresses, or nil. exists reports whether gVisor has one.
+func (fs *Set) findListener(key *bridge.FlowKey, nic tcpip.NICID) (l *Endpoint, exists bool) {
+	if !fs.handshakes.on {
+		return nil, false
+	}
+	id := key.ID()
+	at := fs.st.FindTransportEndpoint(gv.ProtocolOf(id.LocalAddress), header.TCPProtocolNumber, id, nic)
+	return fs.handshakes.listeners[at], at != nil
 }
 
 // mayArriveOn reports whether a packet of the flow may bypass the IP layer. Without the check of the bridge, a host on one
@@ -39,7 +69,7 @@ func (f *Flow) mayArriveOn(br *bridge.Bridge) bool {
 	return f.rxBridge == br
 }
 
-// receive steps the flow with a segment. It returns false if that is for gVisor.
+// receive steps the flow with a segment. It returns false if the connection is over.
 func (f *Flow) receive(s *tcpconn.Segment, read io.Writer) bool {
 	now, acked := f.fs.clock.Present(), f.conn.Acked()
 	f.followLevel()
@@ -67,9 +97,11 @@ func (f *Flow) receive(s *tcpconn.Segment, read io.Writer) bool {
 
 // Divert implements iplayer.Diverter.
 func (fs *Set) Divert(p iplayer.Diverted) (taken bool) {
-	if fs.closed || !fs.takeover.on && fs.find(p.ID) == nil {
+	if fs.closed || !fs.handshakes.on && !fs.Has(p.ID) {
 		return false
 	}
+	fs.diverting.Lock()
+	defer fs.diverting.Unlock()
 	p.IncRef()
 	fs.diverted = append(fs.diverted, p)
 	fs.env.Diverted(true)
@@ -84,34 +116,51 @@ func (fs *Set) ReceiveDiverted() {
 	n := len(fs.diverted)
 	fs.env.Diverted(false)
 	for _, p := range fs.diverted[:n] { // answers to this host are appended meanwhile
-		if f := fs.find(p.ID); f == nil || !f.receiveDiverted(p) {
-			fs.handshake(p)
-		}
+		fs.receiveDiverted(p)
 		p.DecRef()
 	}
 	fs.diverted = slices.Delete(fs.diverted, 0, n)
 }
 
-func (f *Flow) receiveDiverted(p iplayer.Diverted) (taken bool) {
-	s, payload := &f.fs.divertedSegment, p.Data().ToBuffer()
+func (fs *Set) receiveDiverted(p iplayer.Diverted) {
+	s, key, payload := &fs.divertedSegment, bridge.KeyOf(p.ID), p.Data().ToBuffer()
 	defer payload.Release()
 	s.ParseHeader(p.Header())
 	s.Len, s.Payload = int(payload.Size()), s.Payload[:0]
 	payload.Apply(func(v *buffer.View) { s.Payload = append(s.Payload, v.AsSlice()) })
-	return f.receive(s, nil)
+	if f := fs.table.find(&key); f != nil && f.receive(s, nil) {
+		return
+	}
+	if o := fs.handshakes.openings[key]; o != nil {
+		o.receive(s)
+		return
+	}
+	switch l, exists := fs.findListener(&key, p.NICID); {
+	case !exists || !p.IsForListener():
+		p.Deliver() // gVisor refuses it, or the host intercepts it
+	case l != nil:
+		l.receiveListening(&key, p.NICID, s)
+	default: // gVisor's listener would never answer
+		gv.Reject(fs.st, header.TCPProtocolNumber, p.ID, p.PacketBuffer)
+	}
 }
 
-// Error implements iplayer.Diverter. The timer brings the error into a turn.
+// Error implements iplayer.Diverter. The timer brings the error into a turn. "Destination unreachable" ends a handshake, as on
+// Linux, but not a connection (RFC 5461, section 4).
 func (fs *Set) Error(id stack.TransportEndpointID, seq uint32, e stack.TransportError) {
-	kind, mtu := e.Kind(), int(e.Info())
+	key, isTooBig, mtu := bridge.KeyOf(id), e.Kind() == stack.PacketTooBigTransportError, int(e.Info())
+	err := cmp.Or(gv.Unreachable(e.Kind()), syscall.EHOSTUNREACH)
 	fs.clock.ForStack().AfterFunc(0, func() {
-		switch f := fs.find(id); {
+		if o := fs.handshakes.openings[key]; o != nil && o.Quotes(seq) && !isTooBig {
+			o.fail(err)
+		}
+		switch f := fs.table.find(&key); {
 		case f == nil || !f.conn.Quotes(seq):
-		case kind == stack.PacketTooBigTransportError:
+		case isTooBig:
 			f.conn.ShrinkMSS(mtu - header.TCPMinimumSize)
 			f.markChanged()
 		default:
-			f.conn.Unreachable(cmp.Or(gv.Unreachable(kind), syscall.EHOSTUNREACH))
+			f.conn.Unreachable(err)
 		}
 	})
 }

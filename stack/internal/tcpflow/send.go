@@ -8,6 +8,7 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
+	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
@@ -122,23 +123,28 @@ func (f *Flow) resolve(now int64) {
 	f.path.Resolve(f.fs.env.Link(f.path.Route.OutgoingNIC()))
 }
 
-// followRoutes finds the flow's route again if the routes may have changed. If there is none, the old one stays.
+// followRoutes finds the flow's route again if the routes may have changed.
 func (f *Flow) followRoutes() {
 	if f.epoch == f.fs.epoch {
 		return
 	}
 	f.epoch, f.rxBridge = f.fs.epoch, nil
 	f.path.Resolve(nil)
-	if r := f.findRoute(); r != nil {
-		f.path.Route.Release()
-		f.path.Route = r
-		f.conn.ShrinkMSS(int(r.MTU()) - header.TCPMinimumSize)
+	f.fs.reroute(&f.path, &f.key, f.nic)
+	f.conn.ShrinkMSS(int(f.path.Route.MTU()) - header.TCPMinimumSize)
+}
+
+// reroute gives a path the present route of its connection. If there is none, the old one stays.
+func (fs *Set) reroute(p *bridge.Path, key *bridge.FlowKey, nic tcpip.NICID) {
+	if r, err := fs.routeOf(key, nic); err == nil {
+		p.Route.Release()
+		p.Route = r
 	}
 }
 
-func (f *Flow) findRoute() *stack.Route {
-	id := f.key.ID()
-	return f.fs.env.Route(bridge.RouteKey{NIC: f.nic, Local: id.LocalAddress, Remote: id.RemoteAddress})
+func (fs *Set) routeOf(key *bridge.FlowKey, nic tcpip.NICID) (*stack.Route, error) {
+	id := key.ID()
+	return fs.env.Route(bridge.RouteKey{NIC: nic, Local: id.LocalAddress, Remote: id.RemoteAddress})
 }
 
 // blockedFlows are the flows that have segments for which their device had no room. All flows of a host may be blocked at

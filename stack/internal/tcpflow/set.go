@@ -1,13 +1,14 @@
-// Package tcpflow runs the connections of one core that are on Ringtail's TCP. A [Flow] joins the state machine of package
-// tcpconn to a route, a timer and the memory limits. A [Set] has the flows of a core: it finds the flow of a segment, takes
-// connections over from gVisor, and sends the ACKs that are pending. Package stack uses it like this:
+// Package tcpflow runs Ringtail's TCP on one core. It joins the state machines of package tcpconn to routes, ports, timers and
+// the memory limits. An [Endpoint] is a socket that dials or listens, and a [Flow] is a connection. A [Set] has those of a core:
+// it finds the flow, the handshake or the listener of a segment, and sends the ACKs that are pending. Package stack uses it like this:
 //
 //	set.Init(cfg)
-//	set.Start(congestion.Default, maxBuffer)
+//	set.Start(defaults)
 //	br.SetFlows(&set) // the bridge passes segments to Receive
 //	…
-//	f := set.Claim(ep) // after a listener has returned the endpoint ep
-//	f.Adopt(socket, options)
+//	err := set.NewEndpoint().Dial(to, socket) // later calls socket.Established(f)
+//	…
+//	f.Adopt(socket)
 //	f.WriteFrom(opbuf.NewSource(bufs))
 //	set.Send(tcpconn.AckLater) // at the end of a turn
 //
@@ -15,6 +16,8 @@
 package tcpflow
 
 import (
+	"net/netip"
+	"sync"
 	"sync/atomic"
 
 	"github.com/ringtail-net/ringtail/internal/adjacent"
@@ -31,14 +34,15 @@ import (
 
 // Env is what a Set needs of its core.
 type Env interface {
-	// Route returns a route, which the caller releases, or nil if there is none.
-	Route(bridge.RouteKey) *stack.Route
+	// Route returns a route, which the caller releases, or an errno.
+	Route(bridge.RouteKey) (*stack.Route, error)
 	// Link returns the bridge of an interface, or nil if segments have to pass gVisor's IP layer.
 	Link(tcpip.NICID) *bridge.Bridge
-	// Settle makes gVisor's TCP process the segments that it has.
-	Settle()
-	// SendFrames makes the devices send the frames that were written.
-	SendFrames()
+	// ArrivesHere reports whether the packets of a connection through an interface would arrive at this core.
+	ArrivesHere(stack.TransportEndpointID, tcpip.NICID) bool
+	// AdmitsEarly reports whether a listener may get a segment of a peer straight from its frame. Otherwise the segment takes
+	// the way of other packets, where limits drop it, and where it may go to another core.
+	AdmitsEarly(peer netip.Addr, isSYN bool) bool
 	// Diverted reports whether segments wait for [Set.ReceiveDiverted]. It may be called under gVisor's locks.
 	Diverted(waiting bool)
 	// MayDefer reports whether received frames may wait for a later turn.
@@ -52,6 +56,7 @@ type Config struct {
 	IP     *iplayer.Wrapper
 	Clock  *timers.Clock
 	Memory *limit.Accounts
+	Tuples *Tuples // of all cores
 	// Adjacent allocates flows in blocks, so that the flows of different cores share no cache line.
 	Adjacent bool
 }
@@ -63,14 +68,17 @@ type Set struct {
 	ip     *iplayer.Wrapper
 	clock  *timers.Clock
 	memory *limit.Accounts
+	tuples *Tuples
 
 	table    table
 	count    atomic.Int64 // of the table, for other cores
 	epoch    uint64       // incremented when a route or the MAC address of a neighbour changes
-	takeover takeover
 	newFlows adjacent.Allocator[Flow]
 	closed   bool
 
+	handshakes handshakes
+
+	diverting       sync.Mutex         // guards Divert against itself, because gVisor's goroutines may call it while TCP settles
 	diverted        []iplayer.Diverted // wait until TCP settles
 	divertedSegment tcpconn.Segment    // the current one
 
@@ -97,20 +105,19 @@ var (
 	_ iplayer.Diverter = (*Set)(nil)
 )
 
-// Init prepares an empty Set. Connections stay with gVisor until Start is called.
+// Init prepares an empty Set. It gets no segments until Start is called.
 func (fs *Set) Init(cfg Config) {
-	fs.env, fs.st, fs.ip, fs.clock, fs.memory, fs.newFlows.On = cfg.Env, cfg.Stack, cfg.IP, cfg.Clock, cfg.Memory, cfg.Adjacent
+	fs.env, fs.st, fs.ip, fs.clock = cfg.Env, cfg.Stack, cfg.IP, cfg.Clock
+	fs.memory, fs.tuples, fs.newFlows.On = cfg.Memory, cfg.Tuples, cfg.Adjacent
 }
 
 // Len returns the number of flows. Any goroutine may call it.
 func (fs *Set) Len() int { return int(fs.count.Load()) }
 
-// Has reports whether there is a flow with these addresses.
-func (fs *Set) Has(id stack.TransportEndpointID) bool { return fs.find(id) != nil }
-
-func (fs *Set) find(id stack.TransportEndpointID) *Flow {
+// Has reports whether there is a flow or a handshake with these addresses.
+func (fs *Set) Has(id stack.TransportEndpointID) bool {
 	key := bridge.KeyOf(id)
-	return fs.table.find(&key)
+	return fs.table.find(&key) != nil || fs.handshakes.openings[key] != nil
 }
 
 // Invalidate makes all flows look up their route, their neighbour and the bridge of their peer again.
@@ -119,6 +126,7 @@ func (fs *Set) Invalidate() { fs.epoch++ }
 // Stats are the counters of a Set.
 type Stats struct {
 	tcpconn.Totals
+	Opens                 Opens
 	PacketsIn, PacketsOut uint64 // packets that have bypassed the IP layer
 	Readers               int    // reads that wait in a flow
 	Small                 int    // flows whose buffers are limited now
@@ -128,7 +136,7 @@ type Stats struct {
 
 // Stats returns the counters. It visits no flow.
 func (fs *Set) Stats() Stats {
-	s := Stats{fs.shared.Totals, fs.packetsIn, fs.packetsOut, fs.readers, fs.small.Len(), fs.shrunk, fs.small.Visits() + fs.takeover.toAccept.Visits()}
+	s := Stats{fs.shared.Totals, fs.handshakes.Opens, fs.packetsIn, fs.packetsOut, fs.readers, fs.small.Len(), fs.shrunk, fs.small.Visits() + fs.handshakes.unaccepted.Visits()}
 	for _, l := range fs.blocked.lines {
 		s.Visits += l.Visits()
 	}
@@ -138,7 +146,8 @@ func (fs *Set) Stats() Stats {
 // PacketsIn returns that field of Stats, and is cheap enough for every read.
 func (fs *Set) PacketsIn() uint64 { return fs.packetsIn }
 
-// Close removes all flows, because the host closes. It resets the connections that are not over with err.
+// Close removes all flows, because the host closes. It resets the connections that are not over with err. The caller has
+// released the endpoints.
 func (fs *Set) Close(err error) {
 	fs.closed = true
 	for _, f := range fs.table.inOrder() {

@@ -1,0 +1,198 @@
+package tcpflow
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+	"syscall"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/congestion"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+)
+
+// An Opener is the socket of an Endpoint that dials or listens.
+type Opener interface {
+	// Established passes the flow of a successful [Endpoint.Dial] or [Endpoint.Answer]. The Endpoint has no further use.
+	Established(*Flow)
+	// Wake is called when such a handshake has failed, and when a listener has a connection to accept.
+	Wake()
+}
+
+// An Endpoint is a TCP socket that has no connection. It keeps the options for its future flows, and it dials or listens. For
+// reads, writes and the close it has the methods of a [Flow], with the results of a socket that is not connected.
+type Endpoint struct {
+	fs      *Set
+	opener  Opener
+	options []api.Option // that were set, each type once
+
+	state       tcp.EndpointState // except during a handshake
+	local, peer tcpip.FullAddress
+	// Why the handshake has failed. A connect returns that once. So does a read or a write that comes before it.
+	connectErr, err error
+
+	opening  *opening  // while it dials or answers
+	listener *listener // while it listens
+}
+
+// NewEndpoint returns an Endpoint without an address.
+func (fs *Set) NewEndpoint() *Endpoint { return &Endpoint{fs: fs, state: tcp.StateInitial} }
+
+// Bind records the address that the caller has reserved for the endpoint in gVisor's table of ports.
+func (ep *Endpoint) Bind(local tcpip.FullAddress) { ep.local, ep.state = local, tcp.StateBound }
+
+// State returns the state by gVisor's name.
+func (ep *Endpoint) State() tcp.EndpointState {
+	switch {
+	case ep.opening == nil:
+		return ep.state
+	case ep.opening.GotSYN():
+		return tcp.StateSynRecv
+	}
+	return tcp.StateSynSent
+}
+
+// LocalAddress returns the address of the bind or of the dial.
+func (ep *Endpoint) LocalAddress() tcpip.FullAddress { return ep.local }
+
+// PeerAddress returns the address that was dialed. The endpoint is never connected to it.
+func (ep *Endpoint) PeerAddress() (peer tcpip.FullAddress, connected bool) { return ep.peer, false }
+
+// ConnectError returns why the handshake has failed. Later calls return ECONNABORTED.
+func (ep *Endpoint) ConnectError() error {
+	err := cmp.Or(ep.connectErr, error(syscall.ECONNABORTED))
+	ep.connectErr, ep.err = nil, nil
+	return err
+}
+
+func (ep *Endpoint) takeError() error {
+	err := cmp.Or(ep.err, error(syscall.ENOTCONN))
+	ep.err = nil
+	return err
+}
+
+// Info returns the congestion control, and the segments of a handshake that is under way.
+func (ep *Endpoint) Info() gv.TCPInfo {
+	i := gv.TCPInfo{Congestion: string(optionOf[api.Congestion](ep))}
+	if o := ep.opening; o != nil {
+		i.SegmentsIn, i.SegmentsOut = uint64(o.segmentsIn), uint64(o.segmentsOut)
+	}
+	return i
+}
+
+// ReadOp fails a read, unless that may wait for a handshake (RFC 9293, section 3.10.3).
+func (ep *Endpoint) ReadOp(op *api.Op) (done bool) {
+	if ep.opening == nil && !op.WaitOnly {
+		op.Err = ep.takeError()
+	}
+	return ep.opening == nil
+}
+
+// WriteFrom fails a write, unless that may wait for a handshake (RFC 9293, section 3.10.2).
+func (ep *Endpoint) WriteFrom(opbuf.Source) (int, error) {
+	if ep.opening != nil {
+		return 0, nil
+	}
+	return 0, ep.takeError()
+}
+
+// Shutdown ends a handshake with ECONNRESET, as on Linux. With api.ShutRead it ends the listening.
+func (ep *Endpoint) Shutdown(how api.Shut) error {
+	switch {
+	case ep.opening != nil:
+		ep.opening.abort(syscall.ECONNRESET)
+	case ep.state != tcp.StateListen:
+		return syscall.ENOTCONN
+	case how&api.ShutRead != 0:
+		ep.stopListening()
+		ep.state = tcp.StateBound
+	}
+	return nil
+}
+
+// Reset ends the handshake or the listening.
+func (ep *Endpoint) Reset(err error) {
+	if ep.opening != nil {
+		ep.opening.abort(err)
+	}
+	ep.stopListening()
+	ep.state = tcp.StateClose
+}
+
+// Release is Reset, because there is nothing left to send.
+func (ep *Endpoint) Release() { ep.Reset(nil) }
+
+// An endpoint has no bytes, and ends with its socket.
+
+func (ep *Endpoint) Unread() int               { return 0 }
+func (ep *Endpoint) Acked() int64              { return 0 }
+func (ep *Endpoint) HasUnacked() bool          { return false }
+func (ep *Endpoint) AwaitAcks() (unacked bool) { return false }
+func (ep *Endpoint) AwaitFinAck()              {}
+func (ep *Endpoint) RefuseData()               {}
+func (ep *Endpoint) Reclaim()                  {}
+func (ep *Endpoint) Orphan() (reportsEnd bool) { return true }
+
+// SetOption keeps an option, whose value must be valid, for the endpoint's flows.
+func (ep *Endpoint) SetOption(o api.Option) error {
+	switch v := o.(type) {
+	case api.KeepAlive:
+		o = mergeKeepAlive(v, optionOf[api.KeepAlive](ep))
+	case api.Linger:
+		o = max(v, -1)
+	case api.ReadBuffer:
+		o = api.ReadBuffer(gv.BufferSize(int(v)))
+	case api.WriteBuffer:
+		o = api.WriteBuffer(gv.BufferSize(int(v)))
+	case api.Congestion:
+		if !slices.Contains(congestion.Names, string(v)) {
+			return syscall.ENOENT
+		}
+	case api.RACK:
+		return syscall.ENOPROTOOPT
+	}
+	_, err := ep.fs.handshakes.blank.Option(o)
+	if i := ep.indexOf(o); i >= 0 {
+		ep.options[i] = o
+	} else if err == nil {
+		ep.options = append(ep.options, o)
+	}
+	return err
+}
+
+func (ep *Endpoint) indexOf(o api.Option) int {
+	return slices.IndexFunc(ep.options, func(set api.Option) bool { return reflect.TypeOf(set) == reflect.TypeOf(o) })
+}
+
+// Option returns the value of an option.
+func (ep *Endpoint) Option(o api.Option) (api.Option, error) {
+	if i := ep.indexOf(o); i >= 0 {
+		return ep.options[i], nil
+	}
+	return ep.fs.handshakes.blank.Option(o)
+}
+
+// Options returns the options that were set. The caller must not change the slice.
+func (ep *Endpoint) Options() []api.Option { return ep.options }
+
+// Linger returns that option. It is -1 if the option is off.
+func (ep *Endpoint) Linger() api.Linger { return setOr(ep, api.Linger(-1)) }
+
+// optionOf returns the value of an option that flows have.
+func optionOf[T api.Option](ep *Endpoint) (value T) {
+	o, _ := ep.Option(value)
+	return o.(T)
+}
+
+// setOr returns the value of an option if it was set, and otherwise def. It does not allocate.
+func setOr[T api.Option](ep *Endpoint, def T) T {
+	for _, o := range ep.options {
+		if v, ok := o.(T); ok {
+			return v
+		}
+	}
+	return def
+}

@@ -1,0 +1,108 @@
+package tcpflow
+
+import (
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+)
+
+func TestFlowWorksBeforeTheAccept(t *testing.T) {
+	r := newRig(t, plenty)
+	must(t, r.listener.SetOption(api.TTL(7)))
+	client := r.dial(r.client.set.NewEndpoint())
+	client.write([]byte("early"))
+	if r.run(); r.server.set.Unaccepted().Len() != 1 {
+		t.Errorf("%d flows wait for an accept, want 1", r.server.set.Unaccepted().Len())
+	}
+	server := r.accept()
+	if got, _ := server.read(); string(got) != "early" || r.server.set.Unaccepted().Len() != 0 {
+		t.Errorf("the server has read %q, and %d flows still wait", got, r.server.set.Unaccepted().Len())
+	}
+	if ttl, _ := server.Option(api.TTL(0)); ttl != api.TTL(7) {
+		t.Errorf("the flow has the TTL %v, want the listener's", ttl)
+	}
+	if c, s := r.client.set.Stats().Opens, r.server.set.Stats().Opens; c != (Opens{Active: 1}) || s != (Opens{Passive: 1}) {
+		t.Errorf("the client counts %+v, and the server %+v", c, s)
+	}
+}
+
+func TestStopLeavesNewConnectionsToGVisor(t *testing.T) {
+	r := newRig(t, plenty)
+	oldClient, oldServer := r.connect()
+	r.server.set.Stop()
+	r.dial(r.client.set.NewEndpoint())
+	ep, _, err := r.port.Accept(nil)
+	must(t, gv.Errno(err))
+	defer ep.Close()
+	oldServer.write([]byte("old"))
+	r.run()
+	if got, _ := oldClient.read(); string(got) != "old" || r.server.set.Len() != 1 {
+		t.Errorf("the old connection has carried %q, and the server has %d flows", got, r.server.set.Len())
+	}
+}
+
+func TestEndOfListenerResetsItsQueue(t *testing.T) {
+	r := newRig(t, plenty)
+	client := r.dial(r.client.set.NewEndpoint())
+	r.listener.Release()
+	r.run()
+	if err := client.ConnectError(); err != syscall.ECONNRESET || r.client.set.Len()+r.server.set.Len() != 0 {
+		t.Errorf("the client has %v, and %d and %d flows are left", err, r.client.set.Len(), r.server.set.Len())
+	}
+	ep := r.client.set.NewEndpoint()
+	if r.dial(ep); ep.State() != tcp.StateError || ep.ConnectError() != syscall.ECONNREFUSED {
+		t.Errorf("the next dial is in state %v", ep.State())
+	}
+}
+
+// A dial finds the last free port, skips those that are bound, and fails when none is left. It gets a port again when a
+// connection has ended.
+func TestDialUsesEveryPort(t *testing.T) {
+	const first, last = 40_000, 41_999 // not at the borders of the blocks of 64
+	r := newRig(t, plenty)
+	must(t, gv.Errno(r.client.st.SetPortRange(first, last)))
+	must(t, gv.Errno(r.client.endpoint().Bind(tcpip.FullAddress{Port: first + 7})))
+	var oldest *socket
+	for n := range last - first {
+		client, _ := r.connect()
+		if port := client.LocalAddress().Port; port < first || port > last || port == first+7 {
+			t.Fatalf("connection %d has the port %d", n, port)
+		}
+		if n == 0 {
+			oldest = client
+		}
+	}
+	if err := r.client.set.NewEndpoint().Dial(serverAddr, new(socket)); err != syscall.EADDRNOTAVAIL {
+		t.Fatalf("with all ports in use a dial returns %v", err)
+	}
+	oldest.Reset(nil)
+	if client, _ := r.connect(); client.LocalAddress() != oldest.LocalAddress() {
+		t.Errorf("the next dial has %v, want %v", client.LocalAddress(), oldest.LocalAddress())
+	}
+}
+
+// A handshake that fails leaves nothing behind.
+func TestTimeoutFreesThePort(t *testing.T) {
+	r := newRig(t, plenty)
+	r.listener.Listen(r.port.(*tcp.Endpoint), 0, new(socket))
+	r.dial(r.client.set.NewEndpoint()) // fills the accept queue
+	ep := r.client.set.NewEndpoint()
+	must(t, ep.SetOption(api.UserTimeout(5*time.Second)))
+	r.dial(ep)
+	if r.pass(5*time.Second - 1); ep.State() != tcp.StateSynSent {
+		t.Fatalf("before its timeout the dial is in state %v", ep.State())
+	}
+	r.pass(1)
+	if err := ep.ConnectError(); err != syscall.ETIMEDOUT || len(r.client.set.handshakes.openings) != 0 || len(r.client.set.tuples.inUse) != 1 {
+		t.Errorf("the dial ends with %v, and the client has %v", err, r.client.set.tuples.inUse)
+	}
+	must(t, gv.Errno(r.client.endpoint().Bind(ep.LocalAddress())))
+	if n := r.server.set.Stats().Opens.Overflows; n != 3 {
+		t.Errorf("the server has dropped %d SYNs, want those after 0, 1 and 3 s", n)
+	}
+}
