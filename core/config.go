@@ -84,7 +84,7 @@ type Config struct {
 	// socket's buffers. Zero: 1 MiB each.
 	ReadBuffer, WriteBuffer int
 
-	// TCP selects which TCP has a connection after its handshake: "ringtail" or "gvisor".
+	// TCP selects the implementation of TCP: "ringtail" or "gvisor".
 	// Empty: Ringtail's, but gVisor's in a program that links package gvisorlink.
 	TCP string
 

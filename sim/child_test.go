@@ -181,7 +181,7 @@ var misuse = map[string]func(*testing.T){
 			h := w.Host("a")
 			for {
 				h.Net().Dial("tcp", "10.0.0.9:1")
-				time.Sleep(time.Second)
+				time.Sleep(time.Millisecond) // the limit comes during a dial
 			}
 		})
 	},

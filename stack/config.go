@@ -35,7 +35,7 @@ type Config struct {
 	// Off by default: the host drops packets for other hosts.
 	Forward bool
 
-	// TCP selects which TCP has a connection after its handshake: [TCPRingtail] or [TCPGVisor]. Empty: Ringtail's, but
+	// TCP selects the implementation of TCP: [TCPRingtail] or [TCPGVisor]. Empty: Ringtail's, but
 	// gVisor's in a program that links package gvisorlink. With Foreign or Barrier it is always gVisor's.
 	TCP string
 

@@ -34,7 +34,7 @@ func startIntercept(t *testing.T, h *Host, n api.Network, cfg api.InterceptConfi
 	return s
 }
 
-// An intercepted connection works with each way to process TCP, and is taken over like any other.
+// An intercepted connection works with each way to process TCP.
 func TestInterceptedOnEachTCP(t *testing.T) {
 	for name, cfg := range map[string]Config{"ringtail": {}, "gvisor": {TCP: TCPGVisor}, "barrier": {Barrier: true}, "foreign": {Foreign: true}} {
 		t.Run(name, func(t *testing.T) {

@@ -158,6 +158,6 @@ func withTransport(pkt *stack.PacketBuffer, transport []byte, payload buffer.Buf
 	c.NetworkHeader().Consume(len(network))
 	c.TransportHeader().Consume(len(transport))
 	c.NetworkProtocolNumber, c.TransportProtocolNumber = pkt.NetworkProtocolNumber, pkt.TransportProtocolNumber
-	c.NICID, c.PktType, c.RXChecksumValidated = pkt.NICID, pkt.PktType, true
+	c.NICID, c.PktType, c.NetworkPacketInfo, c.RXChecksumValidated = pkt.NICID, pkt.PktType, pkt.NetworkPacketInfo, true
 	return c
 }

@@ -1,6 +1,7 @@
-// Package tcpconn is the state machine of a TCP connection, from the end of its handshake to the end of TIME-WAIT
-// (RFC 9293). It is for a host that leaves listeners, handshakes and IP to other code. It has no device, no clock and no
-// goroutine: its owner steps it with segments, the program's calls and the time, and takes the segments to send.
+// Package tcpconn is the state machine of a TCP connection, from the SYN to the end of TIME-WAIT (RFC 9293). It is for a
+// host that leaves IP and ports to other code. It has no device, no clock and no goroutine: its owner steps it with segments,
+// the program's calls and the time, and takes the segments to send. A [Listener] answers SYNs, an [Opening] is a handshake, and
+// its result begins a [Conn]:
 //
 //	c.Init(handshake, options, &shared, now)
 //
@@ -36,8 +37,6 @@
 //     alone.
 //   - Short messages are predicted, as in BSD and Linux (message.go). Without that an echo in memory takes 15 % longer.
 //     The price is a second form of two functions, which a test compares with the first.
-//
-// There is no ECN, because gVisor's handshake does not agree on it.
 //
 // The trap: no method sends. After each call that changes a Conn, its owner has to call Next and Deadline again.
 package tcpconn

@@ -63,7 +63,7 @@ func (h *Host) endpoints() (n int) {
 }
 
 // The segment that completes a handshake may have payload and a FIN. So it is if the peer's first ACK was lost.
-func TestTakeoverGetsTheLastSegment(t *testing.T) {
+func TestHandshakeGetsTheLastSegment(t *testing.T) {
 	for name, test := range map[string]struct {
 		send     func(c *testPeer)
 		want     string
@@ -234,7 +234,7 @@ func TestEndpointEndsSilently(t *testing.T) {
 }
 
 // Both ends of a host's connection to itself are flows. So is a socket that is connected to its own port.
-func TestTakeoverWithinAHost(t *testing.T) {
+func TestHandshakeWithinAHost(t *testing.T) {
 	for _, at := range []string{"127.0.0.1:80", "[::1]:80", "10.0.0.1:80", "[fd00::1]:80"} {
 		for _, own := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, own port %v", at, own), func(t *testing.T) {
@@ -357,7 +357,7 @@ func TestFlowsGetICMPErrors(t *testing.T) {
 }
 
 // A flow goes on with what the handshake has agreed on. A cookie has no room for window scaling and SACK.
-func TestTakeoverKeepsTheAgreement(t *testing.T) {
+func TestHandshakeKeepsTheAgreement(t *testing.T) {
 	forEachHandshake(t, func(t *testing.T, c *testPeer, open func(...api.Option)) {
 		c.timestamps, c.acks, c.window = true, false, 100
 		c.pass(time.Hour)
@@ -388,7 +388,7 @@ func TestTakeoverKeepsTheAgreement(t *testing.T) {
 }
 
 // A flow has the options that were set before the connect, or on the listener.
-func TestTakeoverKeepsOptions(t *testing.T) {
+func TestHandshakeKeepsOptions(t *testing.T) {
 	options := []api.Option{
 		api.NoDelay(false), api.UserTimeout(time.Minute), api.Linger(time.Second), api.TTL(9), api.Congestion("bbr"),
 		api.ReadBuffer(30_000), api.WriteBuffer(20_000), api.KeepAlive{On: true, Idle: time.Minute, Interval: 7 * time.Second, Count: 3},
