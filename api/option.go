@@ -49,6 +49,16 @@ type (
 	ReadBuffer  int
 	WriteBuffer int
 
+	// UnsentLimit makes writes wait while this many written bytes have not been sent yet, as
+	// TCP_NOTSENT_LOWAT does on Linux. It bounds how long an urgent message is queued behind a bulk
+	// transfer. Unlike WriteBuffer it does not count the bytes in flight, so it does not limit the
+	// throughput of a long path. Package stack allows at least two segments.
+	//
+	// Zero, the default, leaves the limit to the transport. Ringtail's TCP derives it from the path's
+	// throughput, unless WriteBuffer is set or the peer has stopped reading. Linux uses
+	// net.ipv4.tcp_notsent_lowat. gVisor's TCP lacks the option.
+	UnsentLimit int
+
 	// ReuseAddr lets a bind share an address that is in TIME-WAIT, or a
 	// multicast port. A TCP socket on which it was never set can still bind the
 	// address of an earlier listener, whatever is left of its connections.
@@ -125,6 +135,7 @@ func (Linger) option()         {}
 func (UserTimeout) option()    {}
 func (ReadBuffer) option()     {}
 func (WriteBuffer) option()    {}
+func (UnsentLimit) option()    {}
 func (ReuseAddr) option()      {}
 func (Broadcast) option()      {}
 func (TTL) option()            {}

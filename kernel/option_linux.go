@@ -47,6 +47,11 @@ func (s *socket) setOption(o api.Option) error {
 		return set(unix.SOL_SOCKET, unix.SO_RCVBUF, clampSize(int(o)))
 	case api.WriteBuffer:
 		return set(unix.SOL_SOCKET, unix.SO_SNDBUF, clampSize(int(o)))
+	case api.UnsentLimit:
+		if o < 0 {
+			return syscall.EINVAL // Linux would take it for a huge limit
+		}
+		return set(unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, clampSize(int(o)))
 	case api.ReuseAddr:
 		s.reuseSet = true
 		return set(unix.SOL_SOCKET, unix.SO_REUSEADDR, boolInt(bool(o)))
@@ -127,6 +132,9 @@ func (s *socket) option(o api.Option) (api.Option, error) {
 	case api.WriteBuffer:
 		v, err := get(unix.SOL_SOCKET, unix.SO_SNDBUF)
 		return api.WriteBuffer(v / 2), err
+	case api.UnsentLimit:
+		v, err := get(unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT)
+		return api.UnsentLimit(v), err
 	case api.ReuseAddr:
 		v, err := get(unix.SOL_SOCKET, unix.SO_REUSEADDR)
 		return api.ReuseAddr(v != 0), err

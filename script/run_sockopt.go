@@ -55,6 +55,7 @@ func keepAlive(set func(*api.KeepAlive, int64), get func(api.KeepAlive) int64) *
 var optionsByName = map[string]*sockopt{
 	"TCP_NODELAY":       boolOption[api.NoDelay](),
 	"TCP_MAXSEG":        numberOption[api.MaxSegment](),
+	"TCP_NOTSENT_LOWAT": numberOption[api.UnsentLimit](),
 	"SO_RCVBUF":         numberOption[api.ReadBuffer](),
 	"SO_SNDBUF":         numberOption[api.WriteBuffer](),
 	"SO_REUSEADDR":      boolOption[api.ReuseAddr](),

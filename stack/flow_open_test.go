@@ -391,7 +391,7 @@ func TestHandshakeKeepsTheAgreement(t *testing.T) {
 func TestHandshakeKeepsOptions(t *testing.T) {
 	options := []api.Option{
 		api.NoDelay(false), api.UserTimeout(time.Minute), api.Linger(time.Second), api.TTL(9), api.Congestion("bbr"),
-		api.ReadBuffer(30_000), api.WriteBuffer(20_000), api.KeepAlive{On: true, Idle: time.Minute, Interval: 7 * time.Second, Count: 3},
+		api.ReadBuffer(30_000), api.WriteBuffer(20_000), api.UnsentLimit(15_000), api.KeepAlive{On: true, Idle: time.Minute, Interval: 7 * time.Second, Count: 3},
 	}
 	forEachHandshake(t, func(t *testing.T, c *testPeer, open func(...api.Option)) {
 		open(options...)

@@ -274,6 +274,8 @@ func isValid(o api.Option) bool {
 		return o.Idle >= 0 && o.Interval >= 0 && o.Count >= 0
 	case api.UserTimeout:
 		return o >= 0
+	case api.UnsentLimit:
+		return o >= 0
 	case api.TTL:
 		return o >= 1 && o <= 255
 	case api.MulticastTTL:

@@ -35,6 +35,8 @@ func (t Transport) Has(n api.Network, o api.Option) bool {
 		return udp || icmp
 	case api.UserTimeout, api.MaxSegment, api.Congestion:
 		return tcp && on(Stack|Linux)
+	case api.UnsentLimit: // not on gVisor's TCP
+		return tcp && on(Stack|Linux)
 	case api.DontFragment:
 		return (udp || icmp) && on(Stack|Linux)
 	case api.EchoErrors:

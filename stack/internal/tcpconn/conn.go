@@ -59,6 +59,8 @@ type Options struct {
 	// written and not acknowledged. The connection enlarges each, up to its maximum, if its path needs that.
 	ReadBuffer, WriteBuffer       int
 	MaxReadBuffer, MaxWriteBuffer int
+	// UnsentLimit bounds the bytes that are written and not sent. Zero: the connection chooses, if MaxWriteBuffer is set.
+	UnsentLimit int
 
 	// UserTimeout ends the connection if no written byte is acknowledged for so long (RFC 5482). Zero: after
 	// a quarter of an hour, but not while the peer answers the probes of its closed window.

@@ -218,6 +218,8 @@ func (z *fuzzer) call() {
 		if z.Quotes(uint32(z.near(z.snd.acked))) {
 			z.Unreachable(syscall.EHOSTUNREACH)
 		}
+	case 20:
+		z.UnsentLimit = z.size()
 	default:
 		z.must(z.Memory() >= z.Unacked()+z.Unread() && z.Acked() <= z.sentEnd-z.snd.first && z.Stats().Window > 0, "the figures are possible")
 	}

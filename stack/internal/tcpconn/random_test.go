@@ -120,7 +120,7 @@ func (h *host) change(segment int) {
 	case 7:
 		h.SetCongestion(oneOf(m, congestion.Names...), m.now)
 	case 8:
-		h.Nagle = !h.Nagle
+		h.Nagle, h.UnsentLimit = !h.Nagle, sometimes(m, 0.5, between(m, 1, 100*segment))
 	}
 	h.UpdateWindow()
 	h.turn()

@@ -1,6 +1,7 @@
 package tcpconn
 
 import (
+	"math"
 	"syscall"
 	"time"
 
@@ -82,9 +83,19 @@ func (s *sender) acceptableSeq() int64 {
 	return s.next
 }
 
-// maxUnsent is how many bytes may wait for a near peer that reads, like Linux's TCP_NOTSENT_LOWAT. More would leave the
-// processor's cache before they are copied again.
-const maxUnsent = 256 << 10
+// nearUnsent is how many bytes may be queued for a near peer. More would leave the CPU's cache before they are copied again.
+const nearUnsent = 256 << 10
+
+// unsentLimit returns how many written bytes may be unsent, like Linux's TCP_NOTSENT_LOWAT.
+func (s *sender) unsentLimit(o *Options) int {
+	switch p := &s.path; {
+	case o.UnsentLimit > 0:
+		return max(o.UnsentLimit, 2*p.MSS)
+	case o.MaxWriteBuffer > 0 && p.SRTT <= nearRTT && s.rtt.backoff == 0 && s.edge-s.acked >= int64(p.MSS):
+		return nearUnsent
+	}
+	return math.MaxInt
+}
 
 // WriteRoom returns how many bytes Write accepts.
 func (c *Conn) WriteRoom() int {
@@ -92,17 +103,13 @@ func (c *Conn) WriteRoom() int {
 	if c.Pressure >= Exhausted {
 		size = min(size, c.smallBuffer()-len(s.board.records.items())*recordSize) // those of tiny writes outweigh their bytes
 	}
-	room := size - s.size()
-	if c.MaxWriteBuffer > 0 && s.path.SRTT <= nearRTT && s.rtt.backoff == 0 && s.edge-s.acked >= int64(s.path.MSS) {
-		room = min(room, maxUnsent-s.unsent())
-	}
-	return max(room, 0)
+	return max(min(size-s.size(), s.unsentLimit(&c.Options)-s.unsent()), 0)
 }
 
 // IsWritable reports whether Write would fail, or has so much room that a waiting writer should continue.
 func (c *Conn) IsWritable() bool {
-	room := c.WriteRoom()
-	return c.state > CloseWait || room > 0 && room >= min(c.snd.size(), maxUnsent/2)
+	s, room := &c.snd, c.WriteRoom()
+	return c.state > CloseWait || room > 0 && (room >= s.size() || room >= min(s.unsentLimit(&c.Options), nearUnsent)/2)
 }
 
 // Write copies as much of p into the buffer as there is room for. It fails after CloseWrite, and if the connection

@@ -47,6 +47,8 @@ func (f *Flow) setOption(o api.Option) error {
 		f.conn.ReadBuffer, f.conn.MaxReadBuffer = gv.BufferSize(int(o)), 0
 	case api.WriteBuffer:
 		f.conn.WriteBuffer, f.conn.MaxWriteBuffer = gv.BufferSize(int(o)), 0
+	case api.UnsentLimit:
+		f.conn.UnsentLimit = int(o)
 	case api.TTL:
 		f.path.TTL = uint8(o)
 		f.path.Resolve(nil)
@@ -82,6 +84,8 @@ func (f *Flow) Option(o api.Option) (api.Option, error) {
 		return api.ReadBuffer(f.conn.ReadBuffer), nil
 	case api.WriteBuffer:
 		return api.WriteBuffer(f.conn.WriteBuffer), nil
+	case api.UnsentLimit:
+		return api.UnsentLimit(f.conn.UnsentLimit), nil
 	case api.Linger:
 		return f.linger, nil
 	case api.ReuseAddr:
