@@ -9,9 +9,12 @@ import (
 // bottleneck's bandwidth and the round trip without a queue, and paces at that bandwidth. Their product, the BDP, is
 // what the path holds. The window is twice that, so it limits only a sender whose estimate is wrong.
 //
-// Three parts are from version 3 (draft-ietf-ccwg-bbr): the allowance for aggregated acknowledgements, half a BDP in
-// flight during probeRTT, and a bound on the window after heavy loss. That bound is simpler here. It replaces packet
-// conservation, which holds a sender back in every other round if a long path loses 1 % at random.
+// Two parts are from version 3 (draft-ietf-ccwg-bbr): the allowance for aggregated acknowledgements, and a bound on
+// the window after heavy loss. That bound is simpler here. It replaces packet conservation, which holds a sender back
+// in every other round if a long path loses 1 % at random.
+//
+// Unlike a kernel, a process may be off the CPU for many milliseconds. BBR would measure the rate that its late pacer
+// has reached, pace at that rate, and so spiral down. So the pacer may catch up on all that it has missed in such a pause.
 type bbr struct {
 	state    bbrState
 	phase    uint8 // of probeBW: an index of phaseGains
@@ -64,6 +67,10 @@ const (
 	maxRate      = 1 << 35  // bytes a second: 275 Gbit/s
 )
 
+// maxPause is the longest pause, of the ACKs or of the sender, that the window and the pacer make up for.
+// It is also the default period of Linux's CPU quota.
+const maxPause = 100 * time.Millisecond
+
 // A maxFilter holds the largest sample of the present period and of the one before.
 type maxFilter [2]int64
 
@@ -73,6 +80,7 @@ func (f *maxFilter) max() int64  { return max(f[0], f[1]) }
 
 func newBBR(p *Path, seed uint32, now int64) *bbr {
 	b := &bbr{seed: seed, headroom: maxWindow, minRTT: p.MinRTT, minRTTAt: now, aheadAt: now}
+	p.CatchUp = maxPause
 	b.pace(p)
 	return b
 }
@@ -153,8 +161,8 @@ func (b *bbr) sampleAggregation(p *Path, a Ack) {
 	b.aggregated.add(b.ahead)
 }
 
-// bound ends a round. The allowances in the window may be more than a short queue holds, so they shrink
-// after a round with heavy loss, and grow back slowly. Loss never lowers the rate.
+// bound ends a round. The window beyond what is needed may be more than a short queue holds, so it shrinks
+// after a round with heavy loss, and grows back slowly. Loss never lowers the rate.
 func (b *bbr) bound(p *Path) {
 	w, needed := int64(p.Window), b.needed()
 	if b.lost > max(int64(p.Peak)/16, p.segments(2)) {
@@ -226,22 +234,27 @@ func (b *bbr) bdp(gain int64) int64 { return b.bytesIn(b.minRTT) * gain / 100 }
 // packet returns how much the sender sends at once: the send quantum.
 func (b *bbr) packet(p *Path) int64 { return max(min(b.bytesIn(timerSlack), maxPacket), p.segments(2)) }
 
-// needed returns the bytes in flight at the highest rate of this state, without any allowance.
+// inFlight returns the bytes in flight at a gain, up to the end of a pause between aggregated acknowledgements.
+func (b *bbr) inFlight(gain int64) int64 {
+	return b.bdp(gain) + min(b.aggregated.max(), b.bytesIn(maxPause))
+}
+
+// needed returns the bytes in flight at the highest rate of this state. A smaller window would lower the measured bandwidth.
 func (b *bbr) needed() int64 {
 	if b.state == startup {
-		return b.bdp(startupGain)
+		return b.inFlight(startupGain)
 	}
-	return b.bdp(probeGain)
+	return b.inFlight(probeGain)
 }
 
 // target returns the window that the estimates call for.
 func (b *bbr) target(p *Path) int64 {
 	least, needed := p.segments(minSegments), b.needed()
 	if b.state == probeRTT {
-		return max(b.bdp(50), least)
+		return least // a part of the BDP would not drain the queue if minRTT includes that queue
 	}
 	// A packet each may wait at the sender, at the receiver and for a timer.
-	w := max(b.bdp(windowGain), needed) + 3*b.packet(p) + min(b.aggregated.max(), b.bytesIn(100*time.Millisecond))
+	w := max(b.inFlight(windowGain), needed) + 3*b.packet(p)
 	return max(min(w, needed+int64(b.headroom)), least)
 }
 

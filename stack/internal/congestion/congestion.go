@@ -55,6 +55,9 @@ type Path struct {
 	Window    int   // the most that InFlight may be: cwnd
 	Threshold int   // of slow start: ssthresh, or NoThreshold
 	Rate      int64 // of pacing, in bytes a second; 0: no pacing
+
+	// CatchUp is how far a late sender may fall behind Rate, and still send what it has missed. 0: the pacer decides.
+	CatchUp time.Duration
 }
 
 // NoThreshold is the Threshold of a sender that is in its first slow start, or whose controller has none.
@@ -106,7 +109,7 @@ func New(name string, p *Path, seed uint32, now int64) Controller {
 	if p.Window == 0 {
 		p.setWindow(p.segments(InitialWindow))
 	}
-	p.Threshold = NoThreshold
+	p.Threshold, p.CatchUp = NoThreshold, 0
 	if name == "bbr" {
 		return newBBR(p, seed, now)
 	}

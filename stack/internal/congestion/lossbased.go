@@ -14,6 +14,7 @@ type lossBased struct {
 	clock     int64 // when curve.age was last brought up to date
 	remainder int64 // of the division in grow
 	reduction reduction
+	train     train
 
 	// The state before the last recovery, for Undone.
 	priorWindow, priorThreshold int32
@@ -41,6 +42,7 @@ func (c *lossBased) Acked(p *Path, a Ack) {
 	default:
 		c.grow(p, int64(p.MSS), a.Delivered)
 	}
+	c.train.acked(p, &a)
 	c.clock = a.Now
 	c.pace(p)
 }
@@ -107,15 +109,21 @@ func (c *lossBased) lowerThreshold(p *Path) {
 }
 
 // Resumed halves the window for each RTO of idleness, down to the initial one (RFC 2861, 3.1).
+//
+// Spreading the next window over a round trip would delay the end of each response by that time. So until the next ACK the
+// sender paces at the bottleneck's capacity. That is as fast as a burst, and does not overflow a short queue.
 func (c *lossBased) Resumed(p *Path, idle time.Duration, now int64) {
 	c.clock = now
-	if idle <= p.RTO || p.RTO <= 0 || p.Window <= InitialWindow*p.MSS {
-		return
+	c.train.begin(p, now)
+	if idle > p.RTO && p.RTO > 0 && p.Window > InitialWindow*p.MSS {
+		p.Threshold = max(p.Threshold, p.Window/4*3)
+		p.Window = max(p.Window>>(idle/p.RTO), InitialWindow*p.MSS)
+		c.curve.started, c.hystart = false, hystart{}
+		c.pace(p)
 	}
-	p.Threshold = max(p.Threshold, p.Window/4*3)
-	p.Window = max(p.Window>>(idle/p.RTO), InitialWindow*p.MSS)
-	c.curve.started, c.hystart = false, hystart{}
-	c.pace(p)
+	if p.Rate != 0 {
+		p.Rate = max(p.Rate, c.train.capacity)
+	}
 }
 
 // pace spreads a window over a little less than a round trip, so that the window stays the limit while it grows.
@@ -131,8 +139,16 @@ func (c *lossBased) pace(p *Path) {
 	} else if !c.avoiding {
 		gain = int64(2 * time.Second)
 	}
-	p.Rate = max(w*gain/int64(p.SRTT), 1)
+	rtt := p.SRTT
+	if p.MinRTT != 0 {
+		rtt = min(rtt, p.MinRTT+max(p.MinRTT, pacedQueue))
+	}
+	p.Rate = max(w*gain/int64(rtt), 1)
 }
+
+// Pacing counts the delay of a queue only up to MinRTT or pacedQueue, whichever is longer. A deeper queue absorbs bursts.
+// And after a stall of the process or the link, SRTT stays far too long for dozens of samples.
+const pacedQueue = 25 * time.Millisecond
 
 func (c *lossBased) Phase() string {
 	switch {

@@ -252,17 +252,24 @@ type link struct {
 	delay  time.Duration
 	jitter time.Duration // the most that is added to the delay, which reorders frames
 
+	arrival func(time.Duration) time.Duration // postpones the time since the start at which a frame arrives
+
 	// The chances of a frame. A damaged frame is a lost one, because its checksum is wrong.
 	loss, bursts, duplicates, reorders float64
 	lateBy                             time.Duration // the most, for a reordered frame
 	drops                              func(*Segment) bool
 
 	downUntil, heldUntil int64
-	busyUntil            int64
-	queued               []int64 // when frames leave
 	burstLeft            int
+	*transmitter
 
 	lostBytes, sentBytes int // of payload
+}
+
+// A transmitter is the queue of a link. Several links may share one.
+type transmitter struct {
+	busyUntil int64
+	queued    []int64 // when frames leave
 }
 
 // send cuts a packet into frames, and puts them on the link. They refer to the packet's memory until they arrive.
@@ -327,6 +334,9 @@ func (h *host) carry(s *Segment) (time.Duration, bool) {
 		})
 		return 0, false
 	}
+	if l.transmitter == nil {
+		l.transmitter = new(transmitter)
+	}
 	for len(l.queued) > 0 && l.queued[0] <= m.now {
 		l.queued = l.queued[1:]
 	}
@@ -348,6 +358,9 @@ func (h *host) carry(s *Segment) (time.Duration, bool) {
 	wait := time.Duration(l.busyUntil-m.now) + l.delay + m.upTo(l.jitter)
 	if m.chance(l.reorders) {
 		wait += m.upTo(l.lateBy)
+	}
+	if l.arrival != nil {
+		wait = l.arrival(m.elapsed()+wait) - m.elapsed()
 	}
 	return wait, true
 }

@@ -43,14 +43,14 @@ func (p *pacer) allows(path *congestion.Path, now int64) bool {
 }
 
 // count records that n bytes have left. Timers are late on a busy machine, which would keep the sender
-// far below its rate. So the pacer catches up, by at most an eighth of the round trip.
+// far below its rate. So the pacer catches up, by an eighth of the round trip or by what the controller allows.
 func (p *pacer) count(path *congestion.Path, n int, now int64) {
 	free := min(n, p.free)
 	if p.free -= free; path.Rate == 0 || n == free {
 		return
 	}
 	if p.behind {
-		now -= int64(max(2*quantum, path.MinRTT/8))
+		now -= int64(max(2*quantum, path.MinRTT/8, path.CatchUp))
 	}
 	p.at = max(p.at, now) + int64(n-free)*int64(time.Second)/path.Rate
 }
