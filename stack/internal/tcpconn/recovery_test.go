@@ -56,6 +56,7 @@ func TestRecoveryWastesLittle(t *testing.T) {
 		{"1 % lost", both, func(a, _ *host) { a.loss = 0.01 }, cost{time: 1100 * ms}},
 		{"a short queue", both, func(a, _ *host) { a.queue = 20 }, cost{time: 220 * ms}},
 		{"a lost tail", both, lose(1, size-2000, size-1, size), cost{time: 260 * ms}},
+		{"a loss, and a lost FIN", both, lose(1, size/2, size), cost{time: 360 * ms}},
 		{"a lost retransmission", both, lose(2, size/2), cost{time: 220 * ms}},
 		{"three losses without SACK", noSACK, lose(1, size/2, size/2+5000, size/2+10000), cost{time: 230 * ms}},
 		{"reordering", both, reorder, cost{215 * ms, 4, 0, many}},

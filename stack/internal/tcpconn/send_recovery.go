@@ -197,6 +197,10 @@ func (c *Conn) endRecovery(seg *Segment, isDuplicate bool, now int64) {
 // a probe.
 const minProbeTimeout = 10 * time.Millisecond
 
+// isFINAtRisk reports whether the FIN was sent on a path that has lost segments. It follows the last bytes at once, into a queue
+// that may be full. Its probe does not wait for a delayed ACK, because a needless one costs only an empty segment.
+func (s *sender) isFINAtRisk() bool { return s.next > s.fin && s.recovery.until >= s.first }
+
 // probeAt returns when a tail loss probe is due, or Never (RFC 8985, section 7.2). A recovery may have probes too, as in
 // QUIC: otherwise the loss of its last retransmission costs a timeout.
 func (c *Conn) probeAt() int64 {
@@ -207,7 +211,7 @@ func (c *Conn) probeAt() int64 {
 		return Never
 	}
 	wait := max(2*s.path.SRTT, s.path.SRTT+minProbeTimeout)
-	if s.board.inFlight <= s.path.MSS && r.state == open {
+	if s.board.inFlight <= s.path.MSS && r.state == open && !s.isFINAtRisk() {
 		wait += ackDelay
 	}
 	return max(s.sentAt, s.timerFrom) + int64(wait)
