@@ -1,6 +1,7 @@
 package host_test
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"runtime"
@@ -12,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/wrap"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 )
@@ -47,6 +49,9 @@ type delayLine struct {
 type direction struct {
 	tap        int
 	link       *wrap.Link
+	delay      time.Duration    // of the link, without its queue
+	period     time.Duration    // above zero: frames arrive in bursts, at multiples of it
+	queued     atomic.Int64     // how long the last frame had to wait in the queue, in nanoseconds
 	ring       [1 << 16]delayed // in the order of their times
 	head, tail uint16
 }
@@ -56,11 +61,14 @@ type delayed struct {
 	frame []byte
 }
 
-func joinByDelayLine(b *testing.B, near, far *netlab.Namespace, faults wrap.Faults, seed uint64) *delayLine {
+func joinByDelayLine(b *testing.B, near, far *netlab.Namespace, w way, seed uint64) *delayLine {
 	l := new(delayLine)
+	l.directions[1].period = w.ackPeriod
 	for i, ns := range []*netlab.Namespace{near, far} {
 		d := &l.directions[i]
-		d.link = wrap.NewLink(faults, nil, wrap.Tx)
+		faults, err := wrap.ParseFaults([]string{w.link, cmp.Or(w.back, w.link)}[i])
+		must(b, err)
+		d.link, d.delay = wrap.NewLink(faults, nil, wrap.Tx), faults.Delay
 		must(b, ns.Do(func() (err error) {
 			if d.tap, err = unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0); err != nil {
 				return err
@@ -97,6 +105,16 @@ func (l *delayLine) run(rnd *rand.Rand) {
 	}
 }
 
+// epoch is when all periods begin.
+var epoch = time.Now()
+
+// noFaults draws the middle of every range: no jitter, and no fault whose probability is below a half.
+var noFaults = rand.New(middle{})
+
+type middle struct{}
+
+func (middle) Uint64() uint64 { return 1<<63 | 1<<52 } // Float64 uses the lower 53 bits
+
 // read takes a burst of frames from the TAP.
 func (l *delayLine) read(d *direction, rnd *rand.Rand) {
 	for range 32 {
@@ -108,13 +126,19 @@ func (l *delayLine) read(d *direction, rnd *rand.Rand) {
 		if err != nil {
 			return
 		}
-		// Short frames, such as acknowledgements, get only the rate and the delay. They draw no random number. So
+		// Short frames, such as ACKs, get only the rate, the queue and the delay. They draw no random number. So
 		// a seed loses the same segments of every sender.
-		var fate wrap.Fate
+		source, now := rnd, time.Now()
 		if frame = frame[:n]; n <= 160 {
-			fate = d.link.Apply(wrap.Decision{}, frame, time.Now())
-		} else if fate = d.link.Fate(frame, time.Now(), rnd); fate.Lost != wrap.Arrives {
+			source = noFaults
+		}
+		fate := d.link.Fate(frame, now, source)
+		if fate.Lost != wrap.Arrives {
 			continue
+		}
+		d.queued.Store(int64(fate.At.Sub(now) - d.delay))
+		if d.period > 0 {
+			fate.At = fate.At.Add(d.period - fate.At.Sub(epoch)%d.period)
 		}
 		l.free = l.free[:len(l.free)-1]
 		i := d.tail
@@ -156,4 +180,34 @@ func (l *delayLine) String() string {
 		return ""
 	}
 	return fmt.Sprintf("; link: %.1f %% of frames over 1 ms late", 100*float64(l.late.Load())/float64(l.frames.Load()))
+}
+
+// A throttle lets a host run only at the start of each period, as a busy machine or a CPU quota does.
+type throttle struct{ runs, period time.Duration }
+
+// A throttledDevice stops the event loop of its host, timers included, when that polls for frames.
+type throttledDevice struct {
+	hal.Device
+	throttle
+}
+
+func (d throttledDevice) Unwrap() hal.Device { return d.Device }
+
+func (d throttledDevice) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
+	rx, tx, err := d.Device.Queue(i)
+	return throttledRx{rx, d.throttle}, tx, err
+}
+
+type throttledRx struct {
+	hal.RxQueue
+	throttle
+}
+
+func (q throttledRx) Unwrap() hal.RxQueue { return q.RxQueue }
+
+func (q throttledRx) Rx(fs []hal.Frame) (int, error) {
+	if into := time.Since(epoch) % q.period; into > q.runs {
+		time.Sleep(q.period - into)
+	}
+	return q.RxQueue.Rx(fs)
 }

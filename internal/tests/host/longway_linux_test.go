@@ -3,12 +3,9 @@ package host_test
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"net"
-	"os"
 	"runtime"
 	"slices"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -16,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/hal"
 	_ "github.com/ringtail-net/ringtail/hal/packet"
-	"github.com/ringtail-net/ringtail/hal/wrap"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack"
@@ -25,14 +22,21 @@ import (
 
 // A way is a link, and what is sent over it.
 type way struct {
-	name       string
-	link       string        // for wrap.ParseFaults; the delay is that of each direction. Empty: a switch
+	name      string
+	link      string        // for wrap.ParseFaults; the delay is that of each direction. Empty: a switch
+	back      string        // the direction of the ACKs, if it differs
+	ackPeriod time.Duration // above zero: ACKs arrive in bursts, so far apart
+	throttle  throttle      // of the host; it would not affect Linux's TCP, which runs in the kernel
+
 	congestion string        // empty: CUBIC and BBR
 	rounds     int           // measurements of Linux, and as many of the host
 	lasts      time.Duration // of a measurement, with slow start
-	size       int64         // above zero: a measurement ends after so many bytes
+	size       int64         // above zero: the bytes of a transfer
+	write      int           // the bytes of each write; zero: 128 KiB
+	joiners    int           // further streams of the sender, which start one after the other
 	receives   bool          // the host receives; Linux sends in both measurements
 	shared     bool          // a CUBIC stream of Linux uses the same queue
+	metric     *metric       // nil: throughput
 }
 
 var ways = []way{
@@ -44,17 +48,26 @@ var ways = []way{
 	{name: "receive", link: "rate=1gbit,delay=50ms,queue=8300,drop=1%", congestion: "bbr", rounds: 1, lasts: 10 * time.Second, receives: true},
 	{name: "short", link: "rate=1gbit,delay=5ms,queue=2000,drop=1%", rounds: 20, lasts: time.Minute, size: 2 << 20},
 	{name: "jitter", link: "rate=100mbit,delay=5ms,queue=200,jitter=3ms,reorder=1%", rounds: 1, lasts: 4 * time.Second},
-	{name: "share", link: "rate=50mbit,delay=10ms,queue=100", rounds: 1, lasts: 10 * time.Second, shared: true},
+	{name: "share", link: "rate=50mbit,delay=10ms,queue=100", rounds: 1, lasts: 10 * time.Second, shared: true, metric: share},
+	{name: "writes", link: "rate=1mbit,delay=20ms,queue=50", congestion: "cubic", rounds: 3, lasts: time.Minute, size: 5000 * 14, write: 14},
+	{name: "backlog", link: "rate=500kbit,delay=20ms,queue=10", congestion: "cubic", rounds: 1, lasts: 25 * time.Second, write: 4096, metric: messageDelay},
+	{name: "uplink", link: "rate=10mbit,delay=10ms,queue=100", back: "rate=250kbit,delay=10ms,queue=2000", congestion: "cubic", rounds: 1, lasts: 15 * time.Second, receives: true, metric: ackQueueDelay},
+	{name: "busy", link: "rate=10mbit,delay=20ms,queue=200", throttle: throttle{2 * time.Millisecond, 15 * time.Millisecond}, congestion: "bbr", rounds: 1, lasts: 10 * time.Second},
+	{name: "quota", link: "rate=10mbit,delay=50ms,queue=200", throttle: throttle{50 * time.Millisecond, 100 * time.Millisecond}, congestion: "bbr", rounds: 1, lasts: 15 * time.Second},
+	{name: "deep", link: "rate=10mbit,delay=20ms,queue=1000", congestion: "bbr", rounds: 1, lasts: 90 * time.Second, joiners: 4, metric: queueDelay},
+	{name: "bursts", link: "rate=10mbit,delay=10ms,queue=200,drop=10%", ackPeriod: 40 * time.Millisecond, congestion: "bbr", rounds: 1, lasts: 15 * time.Second},
+	{name: "warm", link: "rate=1gbit,delay=50ms,queue=8300", rounds: 1, lasts: 3 * time.Second, size: 100_000, metric: responseTime},
+	{name: "file", link: "rate=100mbit,delay=1ms,queue=100", rounds: 3, lasts: time.Minute, size: 10_000_000},
 }
 
 // BenchmarkLongWayBesideKernel compares a host with Linux on links that queue, delay, lose and reorder. Both use the
-// same congestion control and their default buffers. Their peer is Linux. It takes four minutes, as root:
+// same congestion control and their default buffers. Their peer is Linux. It takes ten minutes, as root:
 //
 //	go test ./internal/tests/host -run '^$' -bench LongWayBesideKernel -benchtime 1x
 //	go test ./internal/tests/host -run '^$' -bench LongWayBesideKernel/lossy/bbr -benchtime 3x -v
 //
-// The figures are medians of the received rate, or of the share of a link. A ratio above 1 means that the host gets
-// more. With -v every measurement is logged, with the sender's retransmissions and the link's own error.
+// The figures are medians of the throughput, of the share of a link, or of a delay. A ratio above 1 means that the host
+// does better. With -v every measurement is logged, with the sender's retransmissions and the link's own error.
 // With -ringtail.tcp gvisor the host has gVisor's TCP, which sends with Reno in the rows of BBR.
 func BenchmarkLongWayBesideKernel(b *testing.B) {
 	testenv.Need(b, "tap", netlab.Available())
@@ -62,7 +75,7 @@ func BenchmarkLongWayBesideKernel(b *testing.B) {
 	for _, w := range ways {
 		for _, congestion := range []string{"cubic", "bbr"} {
 			if w := w; cmp.Or(w.congestion, congestion) == congestion {
-				w.congestion = congestion
+				w.congestion, w.metric, w.write = congestion, cmp.Or(w.metric, throughput), cmp.Or(w.write, 128<<10)
 				b.Run(w.name+"/"+congestion, w.compare)
 			}
 		}
@@ -83,23 +96,24 @@ func (w way) compare(b *testing.B) {
 	}
 	slices.Sort(linux)
 	slices.Sort(ours)
-	unit, n := "Mbit/s", len(ours)
-	if w.shared {
-		unit = "%"
-	}
+	unit, n := w.metric.unit, len(ours)
 	report := func(prefix string, linux, ours float64) {
 		b.ReportMetric(linux, prefix+"linux-"+unit)
 		b.ReportMetric(ours, prefix+"ours-"+unit)
-		b.ReportMetric(ours/linux, prefix+"ratio")
+		ratio := ours / linux
+		if unit == "ms" {
+			ratio = linux / ours
+		}
+		b.ReportMetric(ratio, prefix+"ratio")
 	}
 	report("", (linux[(n-1)/2]+linux[n/2])/2, (ours[(n-1)/2]+ours[n/2])/2)
-	if w.size > 0 {
+	if w.rounds >= 20 {
 		report("slow-", linux[n/20], ours[n/20]) // a twentieth of the transfers are slower
 	}
 	b.ReportMetric(0, "ns/op")
 }
 
-// measure returns the rate in Mbit/s, or the share in percent. It makes new namespaces, because the kernel keeps
+// measure returns one value of the way's metric. It makes new namespaces, because the kernel keeps
 // metrics of earlier connections.
 func (w way) measure(b *testing.B, seed uint64, hosted bool) float64 {
 	lab := netlab.New(b)
@@ -108,9 +122,7 @@ func (w way) measure(b *testing.B, seed uint64, hosted bool) float64 {
 	if w.link == "" {
 		joinBySwitch(lab, near, far)
 	} else {
-		faults, err := wrap.ParseFaults(w.link)
-		must(b, err)
-		link = joinByDelayLine(b, near, far, faults, seed)
+		link = joinByDelayLine(b, near, far, w, seed)
 		defer link.close()
 	}
 
@@ -121,7 +133,7 @@ func (w way) measure(b *testing.B, seed uint64, hosted bool) float64 {
 		if w.receives {
 			ns = far
 		}
-		host = hostOn(b, ns, w.congestion)
+		host = hostOn(b, ns, w.congestion, w.throttle)
 		defer host.Close()
 		if w.receives {
 			listen, to = host.Net().Listen, "10.99.0.3:5300"
@@ -139,49 +151,27 @@ func (w way) measure(b *testing.B, seed uint64, hosted bool) float64 {
 		must(b, err)
 		return stream{out, in}
 	}
-	streams := []stream{connect(dial, to)}
+	t := &trial{way: w, b: b, link: link, connect: func() stream { return connect(dial, to) }}
+	t.open = append(t.open, t.connect())
 	if w.shared {
-		streams = append(streams, connect(kernelDialer("cubic"), "10.99.0.2:5301"))
+		t.open = append(t.open, connect(kernelDialer("cubic"), "10.99.0.2:5301"))
 	}
+	defer func() {
+		for _, s := range t.open {
+			s.close()
+		}
+	}()
 
 	runtime.GC()
-	var rates [2]float64
-	var running sync.WaitGroup
-	for i, s := range streams {
-		defer s.close()
-		running.Go(func() { rates[i] = s.rate(b, w.size, w.lasts) })
-	}
-	running.Wait()
+	value := w.metric.measure(t)
 	if testing.Verbose() {
-		b.Logf("seed %d, %-5s %6.1f Mbit/s; %s%v", seed, map[bool]string{false: "linux", true: "ours"}[hosted], rates[0], streams[0].sent(host), link)
+		b.Logf("seed %d, %-5s %6.1f %s; %s%v", seed, map[bool]string{false: "linux", true: "ours"}[hosted], value, w.metric.unit, t.open[0].sent(host), link)
 	}
-	if w.shared {
-		return 100 * rates[0] / (rates[0] + rates[1])
-	}
-	return rates[0]
+	return value
 }
 
 // A stream is both ends of a connection.
 type stream struct{ out, in net.Conn }
-
-// rate sends size bytes, or for some time if size is zero. It returns the received rate in Mbit/s.
-func (s stream) rate(b *testing.B, size int64, lasts time.Duration) float64 {
-	size, start := cmp.Or(size, 1<<60), time.Now()
-	s.in.SetReadDeadline(start.Add(lasts))
-	go func() { // until the stream is closed
-		data := make([]byte, 128<<10)
-		for sent := int64(0); sent < size; sent += int64(len(data)) {
-			if _, err := s.out.Write(data); err != nil {
-				return
-			}
-		}
-	}()
-	n, err := io.CopyBuffer(struct{ io.Writer }{io.Discard}, io.LimitReader(s.in, size), make([]byte, 256<<10))
-	if n < size && !os.IsTimeout(err) {
-		b.Errorf("the stream ended after %d bytes: %v", n, err)
-	}
-	return float64(n) * 8e-6 / time.Since(start).Seconds()
-}
 
 // close resets the connection. Otherwise the kernel would go on sending during the next measurement.
 func (s stream) close() {
@@ -219,12 +209,17 @@ func kernelDialer(congestion string) func(network, address string) (net.Conn, er
 }
 
 // hostOn opens a host at 10.99.0.3, beside the kernel and on the same interface.
-func hostOn(b *testing.B, ns *netlab.Namespace, congestion string) *ringtail.Host {
+func hostOn(b *testing.B, ns *netlab.Namespace, congestion string, t throttle) *ringtail.Host {
 	if testenv.TCP() == stack.TCPGVisor && congestion == "bbr" {
 		congestion = "reno"
 	}
+	dev, err := hal.Open("packet:way0?netns=" + ns.Path())
+	must(b, err)
+	if t.period > 0 {
+		dev = throttledDevice{dev, t}
+	}
 	h, err := ringtail.Open(ringtail.Config{
-		HAL: "packet:way0?netns=" + ns.Path(), Addrs: prefixes("10.99.0.3/24"), NoAddressCheck: true,
+		Device: dev, Addrs: prefixes("10.99.0.3/24"), NoAddressCheck: true,
 		TCP: testenv.TCP(), Congestion: congestion,
 	})
 	must(b, err)
