@@ -41,7 +41,8 @@ type (
 
 	// UserTimeout ends a connection with ETIMEDOUT if written bytes are not acknowledged for this
 	// time: TCP_USER_TIMEOUT, RFC 5482. Package kernel rounds it up to milliseconds. Zero, the default,
-	// is the transport's own limit, about a quarter of an hour.
+	// is the transport's own limit, about a quarter of an hour. On Ringtail's TCP and on Linux it also
+	// replaces the Count of [KeepAlive]: probes continue until the peer was silent for this time.
 	UserTimeout time.Duration
 
 	// ReadBuffer and WriteBuffer are sizes in bytes. A size that is too small to work is raised: by

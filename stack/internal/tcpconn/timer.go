@@ -99,7 +99,7 @@ func (c *Conn) giveUpAt() int64 {
 func after(t int64, d time.Duration) int64 { return t + min(int64(d), Never-1-t) }
 
 // KeepAlive makes a connection that was silent for Idle probe its peer every Interval. It fails after Count probes
-// without an answer (RFC 9293, section 3.8.4).
+// without an answer (RFC 9293, section 3.8.4). Options.UserTimeout replaces Count if it is set, as on Linux.
 type KeepAlive struct {
 	On       bool
 	Idle     time.Duration
@@ -132,7 +132,11 @@ func (c *Conn) keepAliveAt() int64 {
 
 func (c *Conn) sendKeepAlive(now int64) {
 	k := &c.keepAlive
-	if k.probes >= k.Count || k.probes > 0 && c.UserTimeout > 0 && now-c.heardAt >= int64(c.UserTimeout) {
+	isDead := k.probes >= k.Count
+	if c.UserTimeout > 0 {
+		isDead = k.probes > 0 && now-c.heardAt >= int64(c.UserTimeout)
+	}
+	if isDead {
 		c.failByTimeout()
 		return
 	}
