@@ -211,10 +211,15 @@ func (c *Conn) probeAt() int64 {
 		return Never
 	}
 	wait := max(2*s.path.SRTT, s.path.SRTT+minProbeTimeout)
-	if s.board.inFlight <= s.path.MSS && r.state == open && !s.isFINAtRisk() {
+	if s.hasOneSegment() && r.state == open && !s.isFINAtRisk() {
 		wait += ackDelay
 	}
 	return max(s.sentAt, s.timerFrom) + int64(wait)
+}
+
+// hasOneSegment reports whether a single segment is unacknowledged, whose ACK the peer may delay.
+func (s *sender) hasOneSegment() bool {
+	return len(s.board.records.items()) == 1 && s.board.inFlight <= s.path.MSS
 }
 
 // probe makes the next segment a tail loss probe: a lost one, a new one, or else the last one again.

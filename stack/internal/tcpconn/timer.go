@@ -36,7 +36,7 @@ func (c *Conn) Deadline() int64 {
 // IsDueBefore reports whether Deadline is before a time. For a single segment in flight it seldom has to compute that.
 func (c *Conn) IsDueBefore(t int64) bool {
 	s := &c.snd
-	if s.path.InFlight > 0 && s.fin == Never && s.board.inFlight <= s.path.MSS && t <= s.timerFrom+int64(ackDelay) && t-s.progressAt <= int64(giveUp) &&
+	if s.path.InFlight > 0 && s.fin == Never && s.hasOneSegment() && t <= s.timerFrom+int64(ackDelay) && t-s.progressAt <= int64(giveUp) &&
 		s.recovery.state == open && s.board.sacked == 0 && s.recovery.reorderAt == Never && !s.pacer.waits && c.UserTimeout == 0 {
 		return false
 	}
