@@ -65,8 +65,10 @@ type Options struct {
 	// UserTimeout ends the connection if no written byte is acknowledged for so long (RFC 5482). Zero: after
 	// a quarter of an hour, but not while the peer answers the probes of its closed window.
 	UserTimeout time.Duration
-	Nagle       bool // short segments wait while others are unacknowledged (RFC 9293, section 3.7.4)
-	Pressure    Pressure
+	// Nagle makes a short segment wait while another short one is unacknowledged (RFC 9293, section 3.7.4 and
+	// appendix A.3).
+	Nagle    bool
+	Pressure Pressure
 }
 
 // Pressure is how scarce memory is.

@@ -67,6 +67,9 @@ func (c *Conn) nextMessage(seg *Segment, now int64) bool {
 	s.stamp(s.board.add(span{s.next, s.end}), now)
 	p.Sent, p.InFlight, p.Peak = p.Sent+n, int(n), int(n)
 	s.next, s.peakUntil, s.sentAt, s.timerFrom = s.end, s.end, now, now
+	if n < int64(p.MSS) {
+		s.short = s.end
+	}
 	c.begin(seg, s.acked, ACK|PSH, now)
 	seg.Len, seg.chunks = int(n), s.chunks
 	seg.Payload = append(seg.Payload, s.chunks[0].from(s.acked)[:n])

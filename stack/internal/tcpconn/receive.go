@@ -34,7 +34,7 @@ func (c *Conn) receiveAny(s *Segment, read io.Writer, now int64) bool {
 	case ack > c.snd.next || ack < max(c.snd.acked-c.snd.largestWindow, c.snd.first):
 		c.challenge(now) // RFC 5961, section 5.2; CVE-2023-52881
 	case seq < r.next && end <= r.next:
-		c.receiveDuplicate(s, seq, end, now)
+		c.receiveDuplicate(s, seq, end, ack, now)
 	case c.isOutdated(s, now):
 		if end > seq { // an empty one is most often an acknowledgement that another has overtaken
 			c.challenge(now)
@@ -63,14 +63,18 @@ func (c *Conn) reopens(s *Segment, seq int64) bool {
 	return again || seq >= r.next || s.HasTimestamps && (!c.timestamps || int32(s.TSVal-r.timestamp) > 0)
 }
 
-// receiveReset accepts only a reset with the next sequence number (RFC 5961, section 3.2).
+// receiveReset accepts only a reset with the next sequence number (RFC 5961, section 3.2), or with one of two others, as on
+// Linux. macOS resets with the number of its FIN. A peer whose segments were lost resets with the end of the highest SACK
+// block, and a middlebox may then drop the challenge ACK.
 func (c *Conn) receiveReset(seq, now int64) {
 	c.shared.Resets++
-	switch r := &c.rcv; {
+	r := &c.rcv
+	exact := seq == r.next || seq == r.fin && r.next > r.fin || c.sack && len(r.spans) > 0 && seq == r.spans[len(r.spans)-1].end
+	switch {
 	case c.state == TimeWait:
-	case seq == r.next && c.state == CloseWait:
+	case exact && c.state == CloseWait:
 		c.fail(syscall.EPIPE) // as on Linux
-	case seq == r.next:
+	case exact:
 		c.fail(syscall.ECONNRESET)
 	case seq > r.next && seq < r.edge:
 		c.challenge(now)
@@ -90,17 +94,19 @@ func (c *Conn) challenge(now int64) {
 }
 
 // receiveDuplicate answers a segment without anything new: a retransmission, a keep-alive or a window probe.
-func (c *Conn) receiveDuplicate(s *Segment, seq, end, now int64) {
+func (c *Conn) receiveDuplicate(s *Segment, seq, end, ack, now int64) {
 	r := &c.rcv
 	if seq < r.next-int64(max(c.ReadBuffer, c.MaxReadBuffer))-1 || end == seq && seq != r.next-1 {
 		c.challenge(now)
 		return
 	}
 	c.heardAt, c.keepAlive.probes = now, 0
-	// Only a duplicate of the last segment updates the timestamp, as on Linux. Otherwise PAWS would drop the segments that
-	// a needless retransmission has overtaken.
+	// The timestamp and the ACK count only in a duplicate of the last segment, as on Linux. Otherwise PAWS would drop the
+	// segments that a needless retransmission has overtaken.
 	if end >= r.acked && !c.isOutdated(s, now) {
-		c.recordTimestamp(s, seq, now)
+		if c.recordTimestamp(s, seq, now); end > seq && c.state < TimeWait {
+			c.receiveAck(s, seq, ack, now)
+		}
 	}
 	r.ack, r.duplicate = AckNow, span{seq, end}
 	if c.state == TimeWait && s.Flags&FIN != 0 {

@@ -15,6 +15,7 @@ type sender struct {
 	acked int64 // SND.UNA
 	next  int64 // SND.NXT
 	fin   int64 // the position of the FIN, or Never
+	short int64 // the end of the last new segment that was not full
 
 	edge          int64 // of the peer's window
 	edgeSeq       int64 // SND.WL1
@@ -40,7 +41,7 @@ type sender struct {
 func (s *sender) init(h Handshake, spares *spares, mss int) {
 	at, window := int64(h.SendNext), int64(h.SendWindow)
 	*s = sender{
-		first: at, acked: at, next: at, fin: Never,
+		first: at, acked: at, next: at, fin: Never, short: at,
 		edge: at + window, edgeSeq: int64(h.ReceiveNext) - 1, largestWindow: window, scale: h.SendScale,
 		recovery: recovery{until: at - 1, reorderAt: Never}, path: congestion.Path{MSS: mss},
 	}
@@ -219,7 +220,9 @@ func (c *Conn) nextPayload(seg *Segment, now int64) bool {
 	}
 	if isNew {
 		s.stamp(s.board.add(part), now)
-		s.next = part.end
+		if s.next = part.end; int(part.end-part.start)%p.MSS != 0 {
+			s.short = part.end
+		}
 	} else {
 		sent := record{start: part.start, size: int32(part.end - part.start)}
 		s.stamp(&sent, now)
@@ -249,7 +252,7 @@ func (c *Conn) sendable(most int) int {
 	switch n := min(s.unsent(), window, most); {
 	case n <= 0 || len(s.board.records.items()) >= maxRecords:
 		return 0
-	case n == s.unsent() && (idle || !c.Nagle || s.fin != Never):
+	case n == s.unsent() && (!c.Nagle || s.short <= s.acked || s.fin != Never):
 		return n
 	case n >= mss:
 		return n - n%mss
