@@ -18,6 +18,7 @@ type receiver struct {
 	fin   int64 // the position of the peer's FIN, or Never
 	gaps
 
+	delayed     delayedAck
 	ack         AckNeed
 	scale       uint8
 	gotSYN      bool   // see reopens
@@ -38,7 +39,7 @@ const assumedRTT = 200 * time.Millisecond
 func (r *receiver) init(h Handshake, spares *spares, now int64) {
 	at := int64(h.ReceiveNext)
 	*r = receiver{
-		next: at, acked: at, edge: at + int64(h.ReceiveWindow), fin: Never,
+		next: at, acked: at, edge: at + int64(h.ReceiveWindow), fin: Never, delayed: delayedAck{at: Never, quick: quickAcks},
 		scale: h.ReceiveScale, most: math.MaxUint16 << h.ReceiveScale,
 		timestamp: h.PeerTimestamp, timestampAt: now, rtt: cmp.Or(h.RTT, assumedRTT), tunedAt: now, tunedFrom: at,
 	}
@@ -72,11 +73,14 @@ func (c *Conn) receivePayload(s *Segment, seq int64, read io.Writer, now int64) 
 	}
 	switch {
 	case from > r.next || seq < r.next || to < end || len(r.spans) > 0:
-		r.ack = AckNow // RFC 5681, section 4.2
-	case r.ack == NoAck && s.Len < longSegment:
+		r.ack, r.delayed.quick = AckNow, quickAcks // RFC 5681, section 4.2
+	case r.ack != NoAck || r.delayed.at != Never:
+		r.ack = max(r.ack, AckSoon)
+	case r.expectsAnother(s, c.snd.path.MSS) && r.delayed.begin(now):
+	case s.Len < longSegment:
 		r.ack = AckLater
 	default:
-		r.ack = max(r.ack, AckSoon)
+		r.ack = AckSoon
 	}
 	if seq < r.next {
 		r.duplicate = span{seq, r.next}

@@ -4,7 +4,7 @@ package tcpconn
 type AckNeed uint8
 
 const (
-	// NoAck means that all received bytes are acknowledged.
+	// NoAck means that all received bytes are acknowledged, or that their ACK waits for another segment or the deadline.
 	NoAck AckNeed = iota
 	// AckLater is for one short segment. The program's answer may acknowledge it.
 	AckLater
@@ -39,7 +39,7 @@ func (c *Conn) begin(s *Segment, seq int64, flags Flags, now int64) {
 	s.Seq, s.Ack, s.Flags, s.Window = uint32(seq), uint32(r.next), flags, uint16(r.window()>>(r.scale&63))
 	s.HasTimestamps, s.TSVal, s.TSEcr = c.timestamps, c.timestamp(now), r.timestamp
 	s.Blocks, s.Len, s.Payload = 0, 0, s.Payload[:0]
-	r.ack, r.acked = NoAck, r.next
+	r.ack, r.acked, r.delayed.at = NoAck, r.next, Never
 	c.counters.SegmentsOut++
 	c.shared.SegmentsOut++
 }

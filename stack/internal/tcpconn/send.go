@@ -171,9 +171,9 @@ func (c *Conn) nextAny(seg *Segment, now int64) bool {
 	case c.state >= TimeWait:
 		return false
 	case c.probeDue:
-		need := c.rcv.ack
+		need, dueAt := c.rcv.ack, c.rcv.delayed.at
 		c.begin(seg, s.acked-1, ACK, now)
-		c.probeDue, c.rcv.ack = false, need // the peer ignores what an old segment acknowledges
+		c.probeDue, c.rcv.ack, c.rcv.delayed.at = false, need, dueAt // the peer ignores what an old segment acknowledges
 		return true
 	case !s.hasPayload():
 		s.pacer.rest()

@@ -24,9 +24,9 @@ func (c *Conn) Deadline() int64 {
 	case c.state >= TimeWait || c.endAt != Never:
 		return c.endAt
 	case !s.isWaiting():
-		return c.keepAliveAt()
+		return min(c.keepAliveAt(), c.rcv.delayed.at)
 	}
-	at := min(c.giveUpAt(), s.timeoutAt(), c.probeAt(), s.recovery.reorderAt)
+	at := min(c.rcv.delayed.at, c.giveUpAt(), s.timeoutAt(), c.probeAt(), s.recovery.reorderAt)
 	if s.pacer.waits {
 		at = min(at, s.pacer.at)
 	}
@@ -37,7 +37,8 @@ func (c *Conn) Deadline() int64 {
 func (c *Conn) IsDueBefore(t int64) bool {
 	s := &c.snd
 	if s.path.InFlight > 0 && s.fin == Never && s.hasOneSegment() && t <= s.timerFrom+int64(ackDelay) && t-s.progressAt <= int64(giveUp) &&
-		s.recovery.state == open && s.board.sacked == 0 && s.recovery.reorderAt == Never && !s.pacer.waits && c.UserTimeout == 0 {
+		s.recovery.state == open && s.board.sacked == 0 && s.recovery.reorderAt == Never && !s.pacer.waits && c.UserTimeout == 0 &&
+		t <= c.rcv.delayed.at {
 		return false
 	}
 	return c.Deadline() < t
@@ -47,6 +48,9 @@ func (c *Conn) IsDueBefore(t int64) bool {
 func (c *Conn) Tick(now int64) {
 	s := &c.snd
 	s.pacer.waits = false // Next finds out again
+	if r := &c.rcv; now >= r.delayed.at && c.state < TimeWait {
+		r.ack, r.delayed.at = max(r.ack, AckSoon), Never
+	}
 	switch {
 	case c.state >= TimeWait || c.endAt != Never:
 		if now >= c.endAt {
