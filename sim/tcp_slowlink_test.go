@@ -44,3 +44,50 @@ func TestAcksFitAsymmetricLink(t *testing.T) {
 		}
 	})
 }
+
+// Bursts of short writes do not overflow a queue of 50 frames (RFC 5681, section 3.1).
+func TestShortWritesAreMerged(t *testing.T) {
+	Test(t, func(w *World) {
+		const writes, size = 1000, 14
+		out, in, cable := connectOver(w, wrap.Faults{Delay: 20 * time.Millisecond, Rate: 1e6, Queue: 50})
+		frames := countFrames(cable)
+		for burst := range 5 {
+			start, before := time.Now(), frames[wrap.Tx]
+			for range writes {
+				must1(out.Write(make([]byte, size)))
+			}
+			must1(io.ReadFull(in, make([]byte, writes*size)))
+			n, took := frames[wrap.Tx]-before, time.Since(start)
+			w.T.Logf("burst %d: %d frames in %v", burst, n, took)
+			if n > 50 || took > 200*time.Millisecond { // the bytes need 120 ms, and the first window 40 ms more
+				w.T.Error("too many frames, or too slow")
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+	})
+}
+
+// A steady stream of short messages, a hundred in each round trip, does not wait for ACKs.
+func TestShortMessagesKeepTheirLatency(t *testing.T) {
+	Test(t, func(w *World) {
+		const delay, messages = 50 * time.Millisecond, 1000
+		out, in, _ := connectOver(w, wrap.Faults{Delay: delay})
+		start := time.Now()
+		go func() {
+			for range messages {
+				out.Write(make([]byte, 50))
+				time.Sleep(time.Millisecond)
+			}
+		}()
+		var worst time.Duration
+		for i := range messages {
+			must1(io.ReadFull(in, make([]byte, 50)))
+			if i >= messages/4 {
+				worst = max(worst, time.Since(start)-time.Duration(i)*time.Millisecond-delay)
+			}
+		}
+		if worst > 2*delay/10 {
+			w.T.Errorf("a message waited for %v, more than a tenth of the RTT", worst)
+		}
+	})
+}

@@ -84,6 +84,7 @@ func TestGapsAreBounded(t *testing.T) {
 
 func TestTinyWritesMakeBoundedRecords(t *testing.T) {
 	c := newPeered(t, 1460)
+	c.snd.path.Window = 2 * maxRecords * c.MSS()
 	c.send(maxRecords+100, 1)
 	if got := len(c.snd.board.records.items()); got != maxRecords || c.Memory() < 64*maxRecords {
 		t.Errorf("%d records, which count as %d bytes", got, c.Memory())

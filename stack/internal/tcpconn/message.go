@@ -63,6 +63,7 @@ func (c *Conn) nextMessage(seg *Segment, now int64) bool {
 	s.control.Resumed(p, time.Duration(now-s.sentAt), now)
 	s.pacer.resume(p)
 	s.pacer.free, s.pacer.waits = s.pacer.free-int(n), false
+	s.spacing = false
 	s.delivery.begin(now)
 	s.stamp(s.board.add(span{s.next, s.end}), now)
 	p.Sent, p.InFlight, p.Peak = p.Sent+n, int(n), int(n)

@@ -21,6 +21,7 @@ type sender struct {
 	edgeSeq       int64 // SND.WL1
 	largestWindow int64
 	scale         uint8
+	spacing       bool // new bytes wait for spacedAt
 
 	board    scoreboard
 	recovery recovery
@@ -189,6 +190,10 @@ const maxPacket = 1<<16 - 1 - 14 - 40 - MaxHeaderLen
 func (c *Conn) nextPayload(seg *Segment, now int64) bool {
 	s := &c.snd
 	p, r := &s.path, &s.recovery
+	if s.spacing = s.isCrowded() && now < s.spacedAt(); s.spacing {
+		s.pacer.rest()
+		return false
+	}
 	if s.next == s.acked && s.edge > s.next {
 		s.control.Resumed(p, time.Duration(now-s.sentAt), now)
 		s.pacer.resume(p)
@@ -233,6 +238,27 @@ func (c *Conn) nextPayload(seg *Segment, now int64) bool {
 	s.countSent(int(part.end-part.start), now)
 	c.putPayload(seg, part, now)
 	return true
+}
+
+// segmentWindow returns the congestion window in segments.
+func (s *sender) segmentWindow() int { return max(s.path.Window/s.path.MSS, congestion.InitialWindow) }
+
+// isCrowded reports whether new bytes are next, and as many packets are in flight as the window has segments. That happens
+// with short writes. Many queues count packets, and a window of bytes alone would allow thousands.
+func (s *sender) isCrowded() bool {
+	b, r := &s.board, &s.recovery
+	n := len(b.records.items()) - b.sacked
+	return n >= congestion.InitialWindow && n-r.duplicateBytes/s.path.MSS >= s.segmentWindow() && b.lost == 0 && s.unsent() > 0 && !r.probeDue
+}
+
+// spacedAt returns when a crowded sender may send the writes that have waited, in one packet. The initial window waits for an
+// ACK (RFC 5681, section 3.1). Later, packets are spaced at one window for each RTT. Waiting for an ACK would cost a program
+// with many short messages a round trip each time, because its few bytes never enlarge the window.
+func (s *sender) spacedAt() int64 {
+	if s.acked == s.first {
+		return Never
+	}
+	return s.sentAt + int64(s.path.SRTT)/int64(s.segmentWindow())
 }
 
 // stamp records when a packet is sent, and the state that its sample of the delivery rate needs.

@@ -30,6 +30,9 @@ func (c *Conn) Deadline() int64 {
 	if s.pacer.waits {
 		at = min(at, s.pacer.at)
 	}
+	if s.spacing {
+		at = min(at, s.spacedAt())
+	}
 	return at
 }
 
@@ -38,7 +41,7 @@ func (c *Conn) IsDueBefore(t int64) bool {
 	s := &c.snd
 	if s.path.InFlight > 0 && s.fin == Never && s.hasOneSegment() && t <= s.timerFrom+int64(ackDelay) && t-s.progressAt <= int64(giveUp) &&
 		s.recovery.state == open && s.board.sacked == 0 && s.recovery.reorderAt == Never && !s.pacer.waits && c.UserTimeout == 0 &&
-		t <= c.rcv.delayed.at {
+		!s.spacing && t <= c.rcv.delayed.at {
 		return false
 	}
 	return c.Deadline() < t
@@ -47,7 +50,7 @@ func (c *Conn) IsDueBefore(t int64) bool {
 // Tick does what is due.
 func (c *Conn) Tick(now int64) {
 	s := &c.snd
-	s.pacer.waits = false // Next finds out again
+	s.pacer.waits, s.spacing = false, false // Next finds out again
 	if r := &c.rcv; now >= r.delayed.at && c.state < TimeWait {
 		r.ack, r.delayed.at = max(r.ack, AckSoon), Never
 	}
