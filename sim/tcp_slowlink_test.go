@@ -1,12 +1,14 @@
 package sim
 
 import (
+	"encoding/binary"
 	"io"
 	"math/rand/v2"
 	"net"
 	"testing"
 	"time"
 
+	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal/wrap"
 )
 
@@ -90,4 +92,54 @@ func TestShortMessagesKeepTheirLatency(t *testing.T) {
 			w.T.Errorf("a message waited for %v, more than a tenth of the RTT", worst)
 		}
 	})
+}
+
+// A message behind a bulk stream does not wait for the whole write buffer. On Linux it takes 2.5 s over this link.
+func TestUnsentBytesAreBounded(t *testing.T) {
+	for _, c := range []struct {
+		option      api.Option
+		least, most time.Duration
+	}{
+		{api.UnsentLimit(0), 0, 2500 * time.Millisecond},
+		{api.Congestion("bbr"), 0, 2500 * time.Millisecond},
+		{api.UnsentLimit(8192), 0, 1200 * time.Millisecond},
+		{api.WriteBuffer(1 << 20), 10 * time.Second, time.Minute},
+	} {
+		Test(t, func(w *World) {
+			out, in, _ := connectOver(w, wrap.Faults{Delay: 20 * time.Millisecond, Rate: 500e3, Queue: 10})
+			must(out.(api.OptionSetter).SetOption(c.option))
+			start := time.Now()
+			go func() {
+				for m, err := make([]byte, 4096), error(nil); err == nil; _, err = out.Write(m) {
+					binary.BigEndian.PutUint64(m, uint64(time.Since(start)))
+				}
+			}()
+			age, n := time.Duration(0), 0
+			for m := make([]byte, 4096); time.Since(start) < 25*time.Second; {
+				n += must1(io.ReadFull(in, m))
+				age = max(age, time.Since(start)-time.Duration(binary.BigEndian.Uint64(m)))
+			}
+			rate := 8 * float64(n) / time.Since(start).Seconds()
+			w.T.Logf("%T(%[1]v): a message took %v at %.0f bit/s", c.option, age, rate)
+			if age < c.least || age > c.most || rate < 450e3 {
+				w.T.Errorf("want %v to %v, and a full link", c.least, c.most)
+			}
+		})
+	}
+}
+
+// A write that fits the buffers returns although the peer does not read, or cannot be reached.
+func TestUnsentBoundDoesNotDeadlock(t *testing.T) {
+	for loss, size := range []int{1800 << 10, 900 << 10} {
+		Test(t, func(w *World) {
+			f := wrap.Faults{Delay: 20 * time.Millisecond}
+			out, _, cable := connectOver(w, f)
+			f.Drop = float64(loss)
+			cable.Set(Link{Faults: f})
+			out.SetWriteDeadline(time.Now().Add(10 * time.Second))
+			if n, err := out.Write(make([]byte, size)); err != nil {
+				w.T.Errorf("loss %d: %d of %d bytes are written: %v", loss, n, size, err)
+			}
+		})
+	}
 }

@@ -85,18 +85,32 @@ func (s *sender) acceptableSeq() int64 {
 	return s.next
 }
 
-// nearUnsent is how many bytes may be queued for a near peer. More would leave the CPU's cache before they are copied again.
-const nearUnsent = 256 << 10
+const (
+	// nearUnsent is how many bytes may be queued for a near peer. More would leave the CPU's cache before they are copied again.
+	nearUnsent = 256 << 10
+	// Other peers get the bytes of two round trips, or of unsentTime if that is longer, so that a late writer does not leave
+	// the path idle. They get at least minUnsent bytes, so that a usual message is written at once.
+	unsentTime = 100 * time.Millisecond
+	minUnsent  = 64 << 10
+	// outageTimeouts is after how many timeouts in a row the path counts as down. Fewer are common on a full link.
+	outageTimeouts = 3
+)
 
-// unsentLimit returns how many written bytes may be unsent, like Linux's TCP_NOTSENT_LOWAT.
+// unsentLimit returns how many written bytes may be unsent, like Linux's TCP_NOTSENT_LOWAT. A message waits behind all of them.
+// The default limit holds only while the stream moves. Otherwise two programs that both write before they read would deadlock,
+// although their bytes fit the buffers.
 func (s *sender) unsentLimit(o *Options) int {
-	switch p := &s.path; {
+	p := &s.path
+	switch {
 	case o.UnsentLimit > 0:
 		return max(o.UnsentLimit, 2*p.MSS)
-	case o.MaxWriteBuffer > 0 && p.SRTT <= nearRTT && s.rtt.backoff == 0 && s.edge-s.acked >= int64(p.MSS):
+	case o.MaxWriteBuffer == 0 || s.rtt.backoff >= outageTimeouts || s.edge-s.acked < int64(p.MSS):
+		return math.MaxInt
+	case p.SRTT <= nearRTT:
 		return nearUnsent
 	}
-	return math.MaxInt
+	window := int64(p.Window)
+	return int(min(max(minUnsent, 2*window, window*int64(unsentTime)/int64(p.SRTT)), math.MaxInt32))
 }
 
 // WriteRoom returns how many bytes Write accepts.
