@@ -25,6 +25,7 @@ type Conn struct {
 
 	snd sender
 	rcv receiver
+	ecn ecn
 
 	heardAt     int64 // when the last acceptable segment came
 	challengeAt int64 // the earliest time for another challenge
@@ -44,7 +45,7 @@ type Handshake struct {
 	SendWindow, ReceiveWindow int    // in bytes
 	SendScale, ReceiveScale   uint8  // of the windows that the peer, and this end, advertise
 	MSS                       int    // the longest segment for the peer and the path, in bytes, with its options
-	SACK, Timestamps          bool
+	SACK, Timestamps, ECN     bool
 	ClockZero                 uint32        // this end's timestamp at time 0; it counts milliseconds
 	PeerTimestamp             uint32        // the last one
 	RTT                       time.Duration // 0: unknown
@@ -121,7 +122,7 @@ const (
 func (c *Conn) Init(h Handshake, o Options, shared *Shared, now int64) {
 	*c = Conn{
 		Options: o, timestamps: h.Timestamps, sack: h.SACK, clockZero: h.ClockZero,
-		heardAt: now, endAt: Never, shared: shared,
+		ecn: ecn{on: h.ECN}, heardAt: now, endAt: Never, shared: shared,
 	}
 	c.rcv.init(h, &shared.spares, now)
 	c.snd.init(h, &shared.spares, c.payloadOf(h.MSS))

@@ -34,8 +34,10 @@ type Stats struct {
 	Phase           string // "recovery", "timeout", or that of the congestion control
 	RTTVar          time.Duration
 	ReorderWindow   time.Duration
-	PeerWindow      int   // in bytes
-	DeliveryRate    int64 // in bytes a second
+	PeerWindow      int    // in bytes
+	DeliveryRate    int64  // in bytes a second
+	ECN             bool   // both ends have agreed on it
+	CEMarks         uint64 // received segments that a router has marked as congested; a GRO packet counts as one
 }
 
 // Stats returns a snapshot.
@@ -46,6 +48,7 @@ func (c *Conn) Stats() Stats {
 		Phase:  [...]string{open: s.control.Phase(), recovering: "recovery", timedOut: "timeout"}[s.recovery.state],
 		RTTVar: s.rtt.variation, ReorderWindow: s.reorderWindow(), PeerWindow: int(max(s.edge-s.acked, 0)), DeliveryRate: s.delivery.last,
 	}
+	st.ECN, st.CEMarks = c.ecn.on, uint64(c.ecn.marks)
 	st.RTO = s.rtt.timeout(&s.path)
 	return st
 }
