@@ -55,13 +55,18 @@ type checked struct {
 }
 
 func newChecked(t testing.TB, h Handshake, o Options, now int64) *checked {
-	c := &checked{
-		t: t, written: int64(h.SendNext), read: sink{t: t, at: int64(h.ReceiveNext)}, sentEnd: int64(h.SendNext),
+	c := &checked{t: t}
+	c.init(h, o, now)
+	return c
+}
+
+func (c *checked) init(h Handshake, o Options, now int64) {
+	*c = checked{
+		t: c.t, written: int64(h.SendNext), read: sink{t: c.t, at: int64(h.ReceiveNext)}, sentEnd: int64(h.SendNext),
 		peerEdge: int64(h.SendNext) + int64(h.SendWindow), ownEdge: int64(h.ReceiveNext) + int64(h.ReceiveWindow),
 		mostRead: max(h.ReceiveWindow, 1<<h.ReceiveScale), chunks: map[*chunk]bool{},
 	}
 	c.Init(h, o, &c.totals, now)
-	return c
 }
 
 func (c *checked) must(ok bool, what string) {

@@ -16,7 +16,7 @@ import (
 func FuzzParseHeader(f *testing.F) {
 	for _, options := range []string{
 		"", "\x01\x01\x08\x0aabcdefgh", "\x08\x0aabcdefgh\x05\x12abcdefghijklmnop", "\x05\x22" + string(pattern[:32]),
-		"\x05\x00", "\x05\x01", "\x08\xff", "\x01\x08", "\x00\x08\x0aabcdefgh", "\x08\x06abcd\x05\x06abcd",
+		"\x02\x04ab\x04\x02\x08\x0aabcdefgh\x01\x03\x03\xff", "\x05\x00", "\x05\x01", "\x08\xff", "\x01\x08", "\x00\x08\x0aabcdefgh", "\x08\x06abcd\x05\x06abcd",
 	} {
 		f.Add([]byte(string(pattern[:MinHeaderLen]) + options))
 	}
@@ -35,8 +35,8 @@ func FuzzParseHeader(f *testing.F) {
 	})
 }
 
-// FuzzConn steps a connection with segments, calls and time. Most numbers of a segment are relative to the connection's
-// state, or it would refuse nearly all.
+// FuzzConn steps a connection with segments, calls and time, from LISTEN, SYN-SENT or ESTABLISHED. Most numbers of a segment
+// are relative to the connection's state, or it would refuse nearly all.
 func FuzzConn(f *testing.F) {
 	random := rand.NewChaCha8([32]byte{1})
 	for range 64 {
@@ -49,7 +49,13 @@ func FuzzConn(f *testing.F) {
 
 func fuzzConn(t *testing.T, input []byte) {
 	z := fuzzer{input: input[:min(len(input), 4000)]}
-	z.begin(t)
+	first := z.byte()
+	z.now = [...]int64{0, 1e9, 1e17}[first%3]
+	if from := first / 3 % 3; from == 0 {
+		z.begin(t)
+	} else if !z.open(t, from == 1) {
+		return
+	}
 	for len(z.input) > 0 {
 		z.step()
 		z.check()
@@ -103,8 +109,8 @@ func (z *fuzzer) near(at int64) int64 {
 	return at + int64(int8(z.byte()))<<24
 }
 
+// begin makes a connection without a handshake, so that its numbers can be about to wrap.
 func (z *fuzzer) begin(t *testing.T) {
-	z.now = choose[int64](z, 0, 1e9, 1e17)
 	h := Handshake{
 		SendNext: choose[uint32](z, 0, 1<<31-3000, 1<<32-3000), ReceiveNext: choose[uint32](z, 0, 1<<31-3000, 1<<32-3000),
 		SendWindow: choose(z, 65535, 3000, 0), ReceiveWindow: choose(z, 65535, 3000, 0),
@@ -174,12 +180,17 @@ func (z *fuzzer) segment() {
 		start := z.near(choose(z, snd.acked, snd.acked, snd.next-int64(z.MSS())))
 		s.SACK[i] = Block{uint32(start), uint32(z.near(start + int64(z.MSS())))}
 	}
-	seq = unwrap(s.Seq, rcv.next)
+	z.deliver(&s)
+}
+
+// deliver gives a segment its payload, and passes it to the connection.
+func (z *fuzzer) deliver(s *Segment) {
+	seq := unwrap(s.Seq, z.rcv.next)
 	payload := bytesAt(seq, s.Len)
 	s.Payload = [][]byte{payload[:s.Len/3], payload[s.Len/3:]}
 	i, _ := slices.BinarySearchFunc(z.offered, seq, func(s span, at int64) int { return cmp.Compare(s.start, at) })
 	z.offered = slices.Insert(z.offered, i, span{seq, seq + int64(s.Len)})
-	z.receive(&s, choose(z, 0, 0, 100, period), z.now)
+	z.receive(s, choose(z, 0, 0, 100, period), z.now)
 }
 
 // checkRead checks that segments have brought all bytes that were read. The right value of a byte is no proof: pooled

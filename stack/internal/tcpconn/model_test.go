@@ -21,6 +21,10 @@ type model struct {
 	events     events
 	scheduled  int
 	hosts      [2]*host
+
+	byCookie bool // the listener has made its connection from a cookie
+	mayReset bool // it has reset a segment for a good reason
+	isReset  bool // that has ended the run
 }
 
 func newModel(t testing.TB, seed int) *model {
@@ -42,7 +46,7 @@ func (m *model) after(d time.Duration, do func()) {
 	heap.Push(&m.events, &event{m.now + int64(d), m.scheduled, do})
 }
 
-// connect makes the hosts. Of the second handshake it takes only what does not follow from the first.
+// connect makes two hosts that are already connected. Of the second handshake it takes only what does not follow from the first.
 func (m *model) connect(a, b Handshake, o [2]Options) {
 	b.SendNext, b.SendWindow, b.SendScale = a.ReceiveNext, a.ReceiveWindow, a.ReceiveScale
 	b.ReceiveNext, b.ReceiveWindow, b.ReceiveScale = a.SendNext, a.SendWindow, a.SendScale
@@ -59,7 +63,7 @@ func (m *model) run(limit time.Duration) {
 	a, b := m.hosts[0], m.hosts[1]
 	a.turn()
 	b.turn()
-	for {
+	for !m.isReset {
 		h := a
 		if b.wakeAt < a.wakeAt {
 			h = b
@@ -70,7 +74,9 @@ func (m *model) run(limit time.Duration) {
 			e.do()
 		} else if h.wakeAt != Never {
 			m.now, h.wakeAt = h.wakeAt, Never
-			h.tick(m.now)
+			if h.opener == nil {
+				h.tick(m.now)
+			}
 			h.turn()
 		} else {
 			break
@@ -78,6 +84,9 @@ func (m *model) run(limit time.Duration) {
 		if m.elapsed() > limit && !(a.IsOver() && b.IsOver()) {
 			m.t.Fatalf("not over after %v:\n%+v\n%+v", m.elapsed(), a.Stats(), b.Stats())
 		}
+	}
+	if m.isReset {
+		return
 	}
 	for _, h := range m.hosts {
 		// A host whose TIME-WAIT has ended resets a peer that has missed every acknowledgement of its FIN.
@@ -119,6 +128,11 @@ type host struct {
 	name rune
 	peer *host
 
+	opener    *opener // until it has a Conn
+	agreed    Handshake
+	announced Offer
+	lacked    lacks
+
 	late      time.Duration // the most that a timer is
 	ackDelay  time.Duration // for AckLater
 	burst     time.Duration // for AckSoon
@@ -145,6 +159,13 @@ type program struct {
 // turn runs the program, sends, and sets the timer.
 func (h *host) turn() {
 	m := h.m
+	if h.opener != nil {
+		h.turnOpening()
+		return
+	}
+	if m.isReset = m.isReset || m.mayReset && h.State() == Failed && !h.resetInLastAck; m.isReset {
+		return
+	}
 	h.runProgram()
 	if h.State() == Failed && !h.resetInLastAck {
 		h.t.Fatalf("%c has failed after %v: %v\n%+v", h.name, m.elapsed(), h.err, h.Stats())
@@ -226,12 +247,16 @@ func (h *host) runProgram() {
 func (h *host) deliver(header []byte, payload [][]byte, size int) {
 	s := Segment{Payload: payload, Len: size}
 	s.ParseHeader(header)
+	if h.opener != nil && !h.receiveOpening(&s) {
+		h.turn()
+		return
+	}
 	direct := 0
 	if h.direct && !h.reading && h.eofAt == 0 && h.Unread() == 0 {
 		direct = h.callSize(h.readSize)
 	}
 	before, state := h.read.at, h.State()
-	if !h.receive(&s, direct, h.m.now) && s.Flags&RST == 0 {
+	if !h.receive(&s, direct, h.m.now) && s.Flags&(RST|ACK) == ACK {
 		h.send(&Segment{Seq: s.Ack, Flags: RST})
 	}
 	if state == LastAck || state == Closing {
@@ -344,11 +369,12 @@ func (h *host) carry(s *Segment) (time.Duration, bool) {
 		l.burstLeft = 1 + m.IntN(30)
 		m.after(between(m, time.Millisecond, time.Second), func() { l.burstLeft = 0 })
 	}
-	if l.burstLeft > 0 {
+	switch {
+	case m.isOpening() && m.elapsed() > patience:
+	case l.burstLeft > 0:
 		l.burstLeft--
 		return 0, false
-	}
-	if m.now < l.downUntil || l.queue > 0 && len(l.queued) >= l.queue || m.chance(l.loss) || l.drops != nil && l.drops(s) {
+	case m.now < l.downUntil || l.queue > 0 && len(l.queued) >= l.queue || m.chance(l.loss) || l.drops != nil && l.drops(s):
 		return 0, false
 	}
 	if l.busyUntil = max(l.busyUntil, l.heldUntil, m.now); l.rate > 0 {

@@ -9,8 +9,8 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/congestion"
 )
 
-// TestEveryByteArrives runs random programs over random links. A subtest's name is its seed. The flag -tcpconn.trace
-// logs the segments of the seeds that -run selects.
+// TestEveryByteArrives runs random handshakes and programs over random links. A subtest's name is its seed. The flag
+// -tcpconn.trace logs the segments of the seeds that -run selects.
 func TestEveryByteArrives(t *testing.T) {
 	for seed := range testenv.Size(100, 1500, 100_000) {
 		if !t.Run(strconv.Itoa(seed), func(t *testing.T) { randomModel(t, seed).run(randomLimit) }) {
@@ -39,28 +39,24 @@ func randomModel(t *testing.T, seed int) *model {
 	mss := oneOf(m, 1460, 1460, 1440, 536, 8960, 65495, between(m, 1, 200), between(m, 200, 65535))
 	segment := min(max(mss, minMSS), 4000) // the unit of sizes, so that each seed takes about the same time
 	delay := sometimes(m, 0.95, between(m, time.Microsecond, 300*time.Millisecond))
-	scales := m.chance(0.8)
-	var h [2]Handshake
+	var openers [2]*opener
 	var o [2]Options
-	for i := range h {
+	for i := range o {
 		buffer := func() int { return oneOf(m, 1<<16, 1<<20, between(m, segment/4, 300*segment)) }
 		o[i] = Options{ReadBuffer: buffer(), WriteBuffer: buffer(), Nagle: m.chance(0.3)}
 		if m.chance(0.5) {
 			o[i].MaxReadBuffer, o[i].MaxWriteBuffer = 4<<20, 4<<20
 		}
-		h[i] = Handshake{
+		openers[i] = &opener{
+			offer:  Offer{MSS: oneOf(m, mss, mss, mss, 1460), ReadBuffer: o[i].ReadBuffer, MaxReadBuffer: 1<<(16+m.IntN(15)) - 1},
+			lacks:  lacks{mss: m.chance(0.03), scale: m.chance(0.1), sack: m.chance(0.13), timestamps: m.chance(0.16)},
+			secret: Secret{byte(i), byte(seed), byte(seed >> 8)}, congestion: oneOf(m, congestion.Names...),
 			// Most streams and clocks soon pass 2³¹ or 2³².
-			SendNext: oneOf[uint32](m, 0, 1<<31, m.Uint32()) - uint32(between(m, 1, 100*segment)), ReceiveWindow: min(o[i].ReadBuffer, 1<<16-1),
-			ClockZero:    oneOf[uint32](m, 0, 1<<31, m.Uint32()) - uint32(m.now/1e6) - uint32(between(m, 1, 2000)),
-			ReceiveScale: uint8(m.IntN(15)), MSS: mss, SACK: m.chance(0.75), Timestamps: m.chance(0.7),
-			RTT: sometimes(m, 0.8, 2*delay), Congestion: oneOf(m, congestion.Names...),
-		}
-		if !scales {
-			h[i].ReceiveScale = 0
+			firstSeq:   oneOf[uint32](m, 0, 1<<31, m.Uint32()) - uint32(between(m, 1, 100*segment)),
+			firstClock: oneOf[uint32](m, 0, 1<<31, m.Uint32()) - uint32(m.now/1e6) - uint32(between(m, 1, 2000)),
 		}
 	}
-	h[0].ReceiveNext, h[0].SendWindow, h[0].SendScale = h[1].SendNext, h[1].ReceiveWindow, h[1].ReceiveScale
-	m.connect(h[0], h[1], o)
+	m.prepare(openers, o)
 	closesLast := m.IntN(4)
 	for i, h := range m.hosts {
 		h.program = randomProgram(m, sometimes(m, 1-0.4*float64(i), between(m, 1, oneOf(m, 30, 30, 300, 300, 300, 1500))*segment-m.IntN(segment)))
@@ -69,14 +65,41 @@ func randomModel(t *testing.T, seed int) *model {
 		h.late = sometimes(m, 0.5, between(m, time.Microsecond, 50*time.Millisecond))
 		h.ackDelay, h.burst = oneOf(m, 0, time.Millisecond, 40*time.Millisecond, ackDelay), sometimes(m, 0.5, between(m, 1, time.Millisecond))
 		h.fills = sometimes(m, 0.3, m.Float64()/4)
-		if m.chance(0.3) {
-			h.SetKeepAlive(KeepAlive{true, between(m, 50*time.Millisecond, time.Minute), 10 * time.Second, 60}, m.now)
-		}
-		for range m.IntN(6) {
-			m.after(between(m, delay+1, 100*delay+time.Second), func() { h.change(segment) })
+		h.opener.opened = func() {
+			if m.chance(0.3) {
+				h.SetKeepAlive(KeepAlive{true, between(m, 50*time.Millisecond, time.Minute), 10 * time.Second, 60}, m.now)
+			}
+			for range m.IntN(6) {
+				m.after(between(m, delay+1, 100*delay+time.Second), func() { h.change(segment) })
+			}
 		}
 	}
+	randomHandshake(m, delay)
 	return m
+}
+
+// randomHandshake makes the first host dial. The second one listens, or it dials too.
+func randomHandshake(m *model, delay time.Duration) {
+	a, b := m.hosts[0], m.hosts[1]
+	soon := func() time.Duration { return oneOf(m, m.upTo(3*delay), m.upTo(patience)) }
+	for _, h := range m.hosts {
+		loss := sometimes(m, 0.3, 0.5)
+		h.drops = func(*Segment) bool { return m.isOpening() && m.chance(loss) }
+	}
+	m.after(0, a.dial)
+	if m.chance(0.2) {
+		m.after(soon(), b.dial)
+		return
+	}
+	l := b.listen(1)
+	if m.chance(0.3) { // another client has the only place for a handshake, so this one gets a cookie
+		l.halfOpen++
+	}
+	if m.chance(0.2) { // other clients fill the accept queue for a while
+		from := soon()
+		m.after(from, func() { l.Push(true); l.Push(true) })
+		m.after(from+soon(), func() { l.Accept() })
+	}
 }
 
 func randomProgram(m *model, size int) program {
