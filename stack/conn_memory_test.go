@@ -126,7 +126,7 @@ func TestMemoryOfResetConnections(t *testing.T) {
 			}
 			first := c.seq
 			for c.una == c.seq && c.seq-first < limit/2-2000 {
-				c.say(ack, string(make([]byte, 1000)))
+				c.say(ack|psh, string(make([]byte, 1000)))
 			}
 			held += int(c.una - first)
 			c.seq = c.una

@@ -57,7 +57,7 @@ func TestFlowsServeSlowReaders(t *testing.T) {
 			for i := 0; read != c.seq; i++ {
 				read = c.readStream(read, 1500+i*i*200)
 				if i == 1 {
-					c.sendStream(1, 1)
+					c.say(ack|psh, string(streamOf(c.seq, 1)))
 					c.seq = c.una
 				}
 			}
