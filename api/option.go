@@ -93,6 +93,15 @@ type (
 	// no BBR, and the kernel has names of its own. New sockets have the host's (stack.Config.Congestion).
 	Congestion string
 
+	// ECN makes a dial request Explicit Congestion Notification (RFC 3168), so that routers may mark
+	// the connection's packets instead of dropping them. Set it before Connect; it is off for new
+	// sockets. A listener accepts a peer's request whatever its value. The value of a connection
+	// reports whether both ends have agreed on ECN.
+	//
+	// Only Ringtail's TCP has the option. gVisor's TCP lacks ECN. Linux has no socket option for
+	// it: set the sysctl net.ipv4.tcp_ecn to 1, or give a route the attribute "features ecn".
+	ECN bool
+
 	// RACK detects losses by time (RFC 8985). It is a setting of the host, not of
 	// the socket: it can be read, and setting it fails with ENOPROTOOPT. It is always true on
 	// Ringtail's TCP, and stack.Config.RACK on gVisor's.
@@ -145,5 +154,6 @@ func (DontFragment) option()   {}
 func (EchoErrors) option()     {}
 func (MaxSegment) option()     {}
 func (Congestion) option()     {}
+func (ECN) option()            {}
 func (RACK) option()           {}
 func (PushCompletion) option() {}

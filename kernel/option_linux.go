@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"fmt"
 	"math"
 	"syscall"
 	"time"
@@ -28,7 +29,12 @@ func (s *socket) setDefaults() error {
 	return nil
 }
 
+var errNoECN = fmt.Errorf("the kernel requests ECN only if the sysctl net.ipv4.tcp_ecn is 1: %w", syscall.ENOPROTOOPT)
+
 func (s *socket) setOption(o api.Option) error {
+	if _, ok := o.(api.ECN); ok && s.network.Stream() {
+		return errNoECN
+	}
 	if !optiontable.Linux.Has(s.network, o) {
 		return syscall.ENOPROTOOPT
 	}

@@ -62,7 +62,7 @@ func TestOptions(t *testing.T) {
 	if got := must1(r.lib.Option(qd, api.KeepAlive{})); got != want {
 		t.Errorf("after one and a half seconds, and nothing else: %+v", got)
 	}
-	for _, o := range []api.Option{api.Acked, api.RACK(true)} {
+	for _, o := range []api.Option{api.Acked, api.RACK(true), api.ECN(true)} {
 		if err := r.lib.SetOption(qd, o); !errors.Is(err, syscall.ENOPROTOOPT) {
 			t.Errorf("%T: %v", o, err)
 		}

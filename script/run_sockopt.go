@@ -72,6 +72,7 @@ var optionsByName = map[string]*sockopt{
 		func(o api.Option) string { return fmt.Sprint(time.Duration(o.(api.UserTimeout)).Milliseconds()) }},
 	"SO_LINGER":          {linger, api.Linger(0), showLinger},
 	"RINGTAIL_PUSHACKED": {func(a arg, _ api.Option) api.Option { return api.PushCompletion(a.value()) }, api.Accepted, number},
+	"RINGTAIL_ECN":       boolOption[api.ECN](),
 	"SO_KEEPALIVE": keepAlive(func(k *api.KeepAlive, v int64) { k.On = v != 0 }, func(k api.KeepAlive) int64 {
 		if k.On {
 			return 1

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
@@ -26,11 +27,12 @@ func (br *Bridge) receiveFlow(first *hal.Frame, more []hal.Frame) (taken bool) {
 		return false
 	}
 	var ips, l4, end int // where the addresses and the TCP header begin, and where the padding does
+	var tos uint8
 	switch kind := be.Uint32(b[12:]); {
 	case kind>>8 == 0x0800_45 && be.Uint32(b[l3+6:])&0x3fff_00_ff == uint32(tcp) && isValidIPv4((*[ipv4 - l3]byte)(b[l3:])):
-		ips, l4, end = l3+12, ipv4, l3+int(be.Uint16(b[l3+2:]))
+		ips, l4, end, tos = l3+12, ipv4, l3+int(be.Uint16(b[l3+2:])), uint8(kind)
 	case kind>>12 == 0x86dd_6 && b[l3+6] == byte(tcp) && len(b) >= ipv6+header.TCPMinimumSize:
-		ips, l4, end = l3+8, ipv6, ipv6+int(be.Uint16(b[l3+4:]))
+		ips, l4, end, tos = l3+8, ipv6, ipv6+int(be.Uint16(b[l3+4:])), uint8(kind>>4)
 	default:
 		return false
 	}
@@ -39,7 +41,7 @@ func (br *Bridge) receiveFlow(first *hal.Frame, more []hal.Frame) (taken bool) {
 		return false
 	}
 	s, left := &r.segment, end-len(b)
-	s.Len, s.Payload = end-payload, s.Payload[:1]
+	s.ECN, s.Len, s.Payload = tcpconn.CodepointOf(tos), end-payload, s.Payload[:1]
 	s.Payload[0] = b[payload:]
 	for i := 0; i < len(more) && left > 0; i++ {
 		piece := more[i].Data[:min(left, len(more[i].Data))]

@@ -94,6 +94,9 @@ func FuzzReceiveFlow(f *testing.F) {
 			if got := br.receiveFlow(&chain[0], chain[1:]); got != want {
 				t.Fatalf("taken: %v, want %v: %x", got, want, pieces)
 			}
+			if want && flow.segment.ECN != tcpconn.CodepointOf(p[15]>>(2*(h.Version-4))) {
+				t.Fatalf("the flow got the ECN field %d of %x", flow.segment.ECN, pieces)
+			}
 			if s := &flow.segment; want && (flow.key != KeyOf(endpointIDOf(&h)) || byte(s.Flags) != h.TCPFlags ||
 				s.Len != h.Total-h.Payload || !bytes.Equal(bytes.Join(s.Payload, nil), p[h.Payload:h.Total])) {
 				t.Fatalf("the flow %v got %+v of %x", flow.key.ID(), s, pieces)

@@ -15,7 +15,7 @@ import (
 // fragment" set.
 type ipHeaders struct {
 	bytes     [hal.EthernetHeaderLen + header.IPv6MinimumSize]byte
-	ipSum     uint16 // of the IPv4 header without its length
+	ipSum     uint16 // of the IPv4 header without its length and its type of service
 	l4        int    // how many of them are in use
 	pseudoSum offload.Sum
 }
@@ -56,16 +56,19 @@ func (h *ipHeaders) setDestination(to tcpip.Address, protocol tcpip.TransportPro
 	h.pseudoSum.AddUint16(uint16(protocol))
 }
 
-// write writes the headers of a packet with size bytes after them. It returns the sum of the pseudo-header.
-func (h *ipHeaders) write(frame []byte, size int) offload.Sum {
+// write writes the headers of a packet with size bytes after them. tos is IPv4's type of service or IPv6's traffic class. It
+// returns the sum of the pseudo-header.
+func (h *ipHeaders) write(frame []byte, size int, tos uint8) offload.Sum {
 	const l4 = hal.EthernetHeaderLen + header.IPv4MinimumSize
 	if h.l4 == l4 {
 		b, length := (*[l4]byte)(frame), uint16(header.IPv4MinimumSize+size)
 		*b = [l4]byte(h.bytes[:])
+		b[hal.EthernetHeaderLen+1] = tos
 		binary.BigEndian.PutUint16(b[hal.EthernetHeaderLen+2:], length)
-		binary.BigEndian.PutUint16(b[hal.EthernetHeaderLen+10:], ^checksum.Combine(h.ipSum, length))
+		binary.BigEndian.PutUint16(b[hal.EthernetHeaderLen+10:], ^checksum.Combine(checksum.Combine(h.ipSum, uint16(tos)), length))
 	} else {
 		copy(frame, h.bytes[:])
+		binary.BigEndian.PutUint16(frame[hal.EthernetHeaderLen:], header.IPv6Version<<12|uint16(tos)<<4)
 		binary.BigEndian.PutUint16(frame[hal.EthernetHeaderLen+4:], uint16(size))
 	}
 	sum := h.pseudoSum

@@ -17,6 +17,7 @@ type Path struct {
 	Route            *stack.Route
 	SrcPort, DstPort uint16
 	TTL              uint8 // 0: the route's
+	DSCP             uint8
 
 	bridge  *Bridge // nil: the IP layer
 	headers ipHeaders
@@ -38,6 +39,9 @@ func (p *Path) ttl() uint8 {
 	}
 	return p.TTL
 }
+
+// tos returns the type of service, or the traffic class, of a segment.
+func (p *Path) tos(s *tcpconn.Segment) uint8 { return p.DSCP<<2 | uint8(s.ECN) }
 
 // Bridge returns the bridge that the path uses, or nil.
 func (p *Path) Bridge() *Bridge { return p.bridge }
@@ -64,7 +68,7 @@ func (p *Path) Send(s *tcpconn.Segment, mss int) {
 	l4, size := p.headers.l4, s.HeaderLen()+s.Len
 	if s.Len <= mss {
 		if frame := p.bridge.frame(l4 + size); frame != nil {
-			sum, segment := p.headers.write(frame, size), frame[l4:]
+			sum, segment := p.headers.write(frame, size, p.tos(s)), frame[l4:]
 			s.PutHeader(segment, p.SrcPort, p.DstPort)
 			at := size - s.Len
 			for _, b := range s.Payload {
@@ -76,7 +80,7 @@ func (p *Path) Send(s *tcpconn.Segment, mss int) {
 		}
 	}
 	packet := s.Packet(l4 + s.HeaderLen())
-	sum := p.headers.write(packet.Head, size)
+	sum := p.headers.write(packet.Head, size, p.tos(s))
 	s.PutHeader(packet.Head[l4:], p.SrcPort, p.DstPort)
 	binary.BigEndian.PutUint16(packet.Head[l4+header.TCPChecksumOffset:], sum.Fold())
 	p.bridge.sendPacket(packet, metaOf(p.gso(mss), len(packet.Head), s.Len))
@@ -110,7 +114,7 @@ func (p *Path) sendByIP(s *tcpconn.Segment, mss int) {
 		pkt.GSOOptions.NeedsCsum, sum = false, ^h.CalculateChecksum(checksum.Combine(sum, pkt.Data().Checksum()))
 	}
 	h.SetChecksum(sum)
-	r.WritePacket(stack.NetworkHeaderParams{Protocol: header.TCPProtocolNumber, TTL: p.ttl(), DF: true}, pkt)
+	r.WritePacket(stack.NetworkHeaderParams{Protocol: header.TCPProtocolNumber, TTL: p.ttl(), TOS: p.tos(s), DF: true}, pkt)
 }
 
 // metaOf converts gVisor's GSO options into metadata of the device, for a packet with so many bytes of headers and payload.

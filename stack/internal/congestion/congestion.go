@@ -92,6 +92,9 @@ const (
 	Recovered
 	// Undone reports that the last recovery was needless. It ends that recovery, or comes after its Recovered.
 	Undone
+	// Marked begins a reduction without a loss, because a router has marked a segment (RFC 3168). Recovered ends it, unless Loss
+	// or Timeout continues it as a recovery. BBR ignores marks, as on Linux.
+	Marked
 )
 
 // Default is the name of the controller that a host has unless its configuration names another.

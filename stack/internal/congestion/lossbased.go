@@ -6,7 +6,7 @@ import "time"
 // window grows above the threshold, and in that only CUBIC has HyStart++.
 type lossBased struct {
 	isCubic   bool
-	fast      bool // in a fast recovery
+	fast      bool // in a fast recovery, or in the reduction after a mark
 	timedOut  bool // in a recovery that a timeout began or interrupted
 	avoiding  bool // the window has reached the threshold
 	hystart   hystart
@@ -71,8 +71,10 @@ func (c *lossBased) grow(p *Path, gain int64, delivered int) {
 
 func (c *lossBased) Changed(p *Path, e Event, now int64) {
 	switch e {
-	case Loss:
-		c.lowerThreshold(p)
+	case Loss, Marked:
+		if !c.fast { // a loss after a mark is the same congestion
+			c.lowerThreshold(p)
+		}
 		c.reduction = reduction{sentBefore: p.Sent}
 	case Timeout:
 		if !c.fast && !c.timedOut { // one congestion counts once
@@ -90,7 +92,7 @@ func (c *lossBased) Changed(p *Path, e Event, now int64) {
 		}
 		p.Threshold = max(p.Threshold, int(c.priorThreshold))
 	}
-	c.fast, c.timedOut, c.clock = e == Loss, e == Timeout, now
+	c.fast, c.timedOut, c.clock = e == Loss || e == Marked, e == Timeout, now
 	c.pace(p)
 }
 

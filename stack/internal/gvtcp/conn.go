@@ -1,6 +1,7 @@
 package gvtcp
 
 import (
+	"fmt"
 	"io"
 	"math"
 	"syscall"
@@ -220,6 +221,8 @@ func (c *Conn) Reclaim() {}
 // Linger returns that option without an allocation. It is -1 if the option is off.
 func (c *Conn) Linger() api.Linger { return gv.Linger(c.ep) }
 
+var errNoECN = fmt.Errorf("ECN needs Ringtail's TCP, and this socket has gVisor's: %w", syscall.ENOPROTOOPT)
+
 // SetOption sets an option, whose value must be valid.
 func (c *Conn) SetOption(o api.Option) error {
 	if size, ok := o.(api.ReadBuffer); ok && c.connected {
@@ -227,6 +230,9 @@ func (c *Conn) SetOption(o api.Option) error {
 		if n := workaround.OutOfOrder(c.ep.(*tcp.Endpoint)); n > 0 {
 			o = max(size, api.ReadBuffer(min(n+smallBuffer, int(c.ep.SocketOptions().GetReceiveBufferSize()))))
 		}
+	}
+	if _, ok := o.(api.ECN); ok {
+		return errNoECN
 	}
 	return gv.SetOption(c.ep, o)
 }

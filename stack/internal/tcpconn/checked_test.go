@@ -127,6 +127,9 @@ func (c *checked) next(acks bool, now int64) *Segment {
 	}
 	at := unwrap(s.Seq, c.sentEnd)
 	end := at + int64(s.Len)
+	c.must((s.ECN == ECT0) == (c.rcv.ecn.on && s.Len > 0 && at == c.sentEnd), "exactly the new payload has ECT (RFC 3168, section 6.1.5)")
+	c.must(s.Flags&CWR == 0 || s.ECN == ECT0 && s.Len <= c.MSS(), "CWR is in a single new segment")
+	c.must(s.Flags&ECE == 0 || c.rcv.ecn.marks > 0, "only marks are echoed")
 	if s.Len > 0 {
 		c.must(at >= c.snd.first && at <= c.sentEnd && end <= int64(c.written), "only written bytes are sent, and none is left out")
 		c.must(end <= c.peerEdge && (end <= c.sentEnd || end <= c.snd.edge), "the payload is within the peer's window")

@@ -25,7 +25,6 @@ type Conn struct {
 
 	snd sender
 	rcv receiver
-	ecn ecn
 
 	heardAt     int64 // when the last acceptable segment came
 	challengeAt int64 // the earliest time for another challenge
@@ -122,7 +121,7 @@ const (
 func (c *Conn) Init(h Handshake, o Options, shared *Shared, now int64) {
 	*c = Conn{
 		Options: o, timestamps: h.Timestamps, sack: h.SACK, clockZero: h.ClockZero,
-		ecn: ecn{on: h.ECN}, heardAt: now, endAt: Never, shared: shared,
+		heardAt: now, endAt: Never, shared: shared,
 	}
 	c.rcv.init(h, &shared.spares, now)
 	c.snd.init(h, &shared.spares, c.payloadOf(h.MSS))

@@ -19,7 +19,8 @@
 //
 // The sender finds losses by RACK with a tail loss probe (RFC 8985), and without SACK by NewReno (RFC 6582). It undoes
 // needless recoveries (RFC 3522, RFC 3708), and paces. Package congestion decides the window and the rate. The receiver
-// reports gaps and duplicates (RFC 2018, RFC 2883). It has PAWS (RFC 7323) and the defences of RFC 5961.
+// reports gaps and duplicates (RFC 2018, RFC 2883). It has PAWS (RFC 7323) and the defences of RFC 5961. Both have
+// ECN (RFC 3168).
 //
 // Its choices:
 //

@@ -120,6 +120,7 @@ func (z *fuzzer) begin(t *testing.T) {
 		RTT: choose(z, 10*time.Millisecond, time.Microsecond, 0), Congestion: choose(z, congestion.Names...),
 	}
 	most := choose(z, 0, 1<<18)
+	h.ECN = choose(z, false, true)
 	z.received = int64(h.ReceiveNext)
 	z.checked = newChecked(t, h, Options{ReadBuffer: 1 << 16, WriteBuffer: 1 << 16, MaxReadBuffer: most, MaxWriteBuffer: most}, z.now)
 }
@@ -171,6 +172,8 @@ func (z *fuzzer) segment() {
 		s.Flags, s.Len, seq = ACK|FIN, 0, z.near(seq)
 	case 12:
 		s.Flags, s.Len, seq = Flags(z.byte()), 0, z.near(seq)
+	case 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24:
+		s.Flags, s.ECN = ACK|choose(z, ECE, CWR, PSH), Codepoint(z.byte()%4)
 	}
 	s.Seq, s.Ack = uint32(seq), uint32(ack)
 	s.TSVal = rcv.timestamp + choose[uint32](z, 0, 0, 1, 1, 100, 1<<31-1, 1<<32-1)

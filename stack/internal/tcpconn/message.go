@@ -22,7 +22,8 @@ func (s *sender) isCalm() bool {
 func (c *Conn) receiveMessage(seg *Segment, read io.Writer, now int64) bool {
 	s, r := &c.snd, &c.rcv
 	records, seq := s.board.records.all, r.next
-	if c.state != Established || seg.Flags != ACK|PSH || seg.Seq != uint32(seq) || seg.Ack != uint32(s.next) || seg.Blocks > 0 ||
+	if c.state != Established || seg.Flags != ACK|PSH || seg.ECN == CE || s.ecn.reducing ||
+		seg.Seq != uint32(seq) || seg.Ack != uint32(s.next) || seg.Blocks > 0 ||
 		seg.Len == 0 || seg.Len >= longSegment || len(seg.Payload) != 1 || seq+int64(seg.Len) > r.edge || len(r.spans) > 0 ||
 		r.delayed.at != Never || c.refuses || c.Pressure >= Exhausted || c.isOutdated(seg, now) || !s.isCalm() ||
 		len(records) > 1 || len(records) == 1 && (records[0].resent || records[0].sacked > 0 || records[0].order < s.recovery.rackOrder) {
@@ -74,5 +75,6 @@ func (c *Conn) nextMessage(seg *Segment, now int64) bool {
 	c.begin(seg, s.acked, ACK|PSH, now)
 	seg.Len, seg.chunks = int(n), s.chunks
 	seg.Payload = append(seg.Payload, s.chunks[0].from(s.acked)[:n])
+	s.ecn.mark(seg)
 	return true
 }

@@ -50,7 +50,7 @@ func (m *model) after(d time.Duration, do func()) {
 func (m *model) connect(a, b Handshake, o [2]Options) {
 	b.SendNext, b.SendWindow, b.SendScale = a.ReceiveNext, a.ReceiveWindow, a.ReceiveScale
 	b.ReceiveNext, b.ReceiveWindow, b.ReceiveScale = a.SendNext, a.SendWindow, a.SendScale
-	b.SACK, b.Timestamps = a.SACK, a.Timestamps
+	b.SACK, b.Timestamps, b.ECN = a.SACK, a.Timestamps, a.ECN
 	a.PeerTimestamp, b.PeerTimestamp = b.ClockZero+uint32(m.now/1e6), a.ClockZero+uint32(m.now/1e6)
 	for i, h := range []Handshake{a, b} {
 		m.hosts[i] = &host{checked: newChecked(m.t, h, o[i], m.now), m: m, name: 'a' + rune(i), wakeAt: Never, ackAt: Never}
@@ -244,8 +244,8 @@ func (h *host) runProgram() {
 }
 
 // deliver passes a segment to the connection, or answers it by a reset if that is closed.
-func (h *host) deliver(header []byte, payload [][]byte, size int) {
-	s := Segment{Payload: payload, Len: size}
+func (h *host) deliver(ecn Codepoint, header []byte, payload [][]byte, size int) {
+	s := Segment{ECN: ecn, Payload: payload, Len: size}
 	s.ParseHeader(header)
 	if h.opener != nil && !h.receiveOpening(&s) {
 		h.turn()
@@ -283,6 +283,8 @@ type link struct {
 	loss, bursts, duplicates, reorders float64
 	lateBy                             time.Duration // the most, for a reordered frame
 	drops                              func(*Segment) bool
+
+	marks func(*Segment) bool // reports whether a frame with ECT gets CE
 
 	downUntil, heldUntil int64
 	burstLeft            int
@@ -324,6 +326,9 @@ func (h *host) send(s *Segment) {
 		}
 		left -= size
 		l.sentBytes += size
+		if frame.ECN != NotECT && l.marks != nil && l.marks(&frame) {
+			frame.ECN = CE
+		}
 		wait, ok := h.carry(&frame)
 		if *trace {
 			h.t.Logf("%12v %c %05b seq %d+%d ack %d window %d SACK %d arrives %v in %v; %s cwnd %d flight %d", m.elapsed(), h.name, frame.Flags,
@@ -335,7 +340,7 @@ func (h *host) send(s *Segment) {
 		}
 		for ; ok; ok, wait = m.chance(l.duplicates), wait+m.upTo(l.lateBy) {
 			users++
-			m.after(wait, func() { h.peer.deliver(header, payload, size); release() })
+			m.after(wait, func() { h.peer.deliver(frame.ECN, header, payload, size); release() })
 		}
 	}
 }

@@ -26,6 +26,7 @@ type Opening struct {
 	clockZero     uint32
 	peerTimestamp uint32
 	timestamps    bool
+	ecn           bool // this end wants it, and so does the peer if its SYN has come
 
 	dialed, gotSYN bool
 	due            Flags  // of the segment that Next returns: SYN, ACK, RST, or RST|ACK; 0: none
@@ -46,6 +47,8 @@ type Offer struct {
 	ReadBuffer, MaxReadBuffer int
 	// UserTimeout ends a dial after this time, as on Linux. Zero: after 127 s.
 	UserTimeout time.Duration
+	// ECN makes a dial request ECN. The request of a peer that dials is always accepted.
+	ECN bool
 }
 
 // A Verdict is what a segment has done to a handshake.
@@ -66,7 +69,7 @@ const synRetries, synAckRetries = 6, 5
 // Dial makes o a connection in SYN-SENT.
 func (o *Opening) Dial(id *ID, offer Offer, secret *Secret, now int64) {
 	o.begin(id, offer, secret, now)
-	if o.dialed = true; offer.UserTimeout > 0 {
+	if o.dialed, o.ecn = true, offer.ECN; offer.UserTimeout > 0 {
 		o.giveUpAt = after(now, offer.UserTimeout)
 	}
 }
@@ -74,6 +77,7 @@ func (o *Opening) Dial(id *ID, offer Offer, secret *Secret, now int64) {
 // Answer makes o a connection in SYN-RECEIVED. The payload of the SYN is not acknowledged, so the peer sends it again.
 func (o *Opening) Answer(id *ID, syn *Segment, offer Offer, secret *Secret, now int64) {
 	o.begin(id, offer, secret, now)
+	o.ecn = syn.ECN == NotECT // otherwise the path probably overwrites the field (RFC 3168, section 6.1.1)
 	o.takeSYN(syn)
 }
 
@@ -101,6 +105,16 @@ func (o *Opening) takeSYN(s *Segment) {
 	if o.own.SACK, o.own.HasScale = s.Syn.SACK, s.Syn.HasScale; !s.Syn.HasScale {
 		o.own.Scale = 0
 	}
+	o.ecn = o.ecn && s.Flags&(ECE|CWR) == ecnSetup(s.Flags)
+}
+
+// ecnSetup returns the flags that request ECN in a SYN, or accept it in a SYN-ACK. They differ, so a peer that reflects unknown
+// flags does not seem to accept (RFC 3168, section 6.1.1).
+func ecnSetup(f Flags) Flags {
+	if f&ACK != 0 {
+		return ECE
+	}
+	return ECE | CWR
 }
 
 func (o *Opening) peerMSS() int { return int(cmp.Or(o.peer.MSS, o.assumedMSS)) }
@@ -185,6 +199,9 @@ func (o *Opening) Next(out *Segment, now int64) bool {
 		return false
 	case SYN:
 		out.Seq, out.Window, out.Syn = o.iss, o.window, o.own
+		if o.ecn && (o.gotSYN || o.sent == 0) { // a firewall may have dropped the request (RFC 3168, section 6.1.1.1)
+			out.Flags |= ecnSetup(out.Flags)
+		}
 		o.sent, o.sentAt = min(o.sent+1, 2), now
 	case ACK:
 		out.Window = o.window >> o.own.Scale
@@ -211,7 +228,7 @@ func (o *Opening) Agreed(last *Segment, now int64) Handshake {
 	h := Handshake{
 		SendNext: o.iss + 1, SendWindow: window, SendScale: o.peer.Scale,
 		ReceiveNext: o.irs + 1, ReceiveWindow: int(o.window), ReceiveScale: o.own.Scale,
-		MSS: min(o.peerMSS(), int(o.own.MSS)), SACK: o.peer.SACK, Timestamps: o.timestamps,
+		MSS: min(o.peerMSS(), int(o.own.MSS)), SACK: o.peer.SACK, Timestamps: o.timestamps, ECN: o.ecn,
 		ClockZero: o.clockZero, PeerTimestamp: o.peerTimestamp, OwesAck: last.Flags&SYN != 0, TimedOut: o.timeouts > 0,
 	}
 	// Karn's algorithm: after a repeated SYN, only the echo of its last timestamp gives a sample (RFC 6298, section 3). The echo

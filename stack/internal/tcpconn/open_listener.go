@@ -89,8 +89,8 @@ func (l *Listener[C]) Receive(o *Opening, id *ID, s *Segment, offer Offer, now i
 // section 3.6). The lowest three bits select the peer's MSS. The other 29 are a hash of the addresses, of those bits, and of the
 // peer's sequence number, so no cookie fits a segment that begins at another byte.
 //
-// The window scale and SACK are in the lowest bits of the SYN-ACK's timestamp, which the peer echoes. A peer without timestamps
-// gets neither, as on Linux.
+// The window scale, SACK and ECN are in the lowest bits of the SYN-ACK's timestamp, which the peer echoes. A peer without
+// timestamps gets none of them, as on Linux.
 
 // cookiePeriod is how long cookies are made with one key. They are accepted during the next period too. A key exists only for a
 // period in which a cookie was sent, so nobody can guess a cookie of a listener that is not overloaded.
@@ -109,6 +109,7 @@ var cookieMSS = [8]uint16{minMSS, 536, 1220, 1360, 1380, 1440, 1460, 8940}
 const (
 	cookieScale = 0x0f // all of them set: the peer has no window scale
 	cookieSACK  = 0x10
+	cookieECN   = 0x20
 	cookieBits  = 0x3f
 )
 
@@ -135,7 +136,7 @@ func (l *Listener[C]) putCookie(o *Opening, id *ID, period, now int64) {
 		i--
 	}
 	if o.iss = cookie(l.key(period), id, o.irs, i); !o.timestamps {
-		o.own = SynOptions{MSS: o.own.MSS}
+		o.own, o.ecn = SynOptions{MSS: o.own.MSS}, false
 		return
 	}
 	bits := uint32(cookieScale)
@@ -144,6 +145,9 @@ func (l *Listener[C]) putCookie(o *Opening, id *ID, period, now int64) {
 	}
 	if o.peer.SACK {
 		bits |= cookieSACK
+	}
+	if o.ecn {
+		bits |= cookieECN
 	}
 	o.clockZero -= (o.timestamp(now) - bits) & cookieBits // never forwards, or PAWS would drop the connection's first segments
 }
@@ -157,6 +161,9 @@ func (l *Listener[C]) readCookie(id *ID, s *Segment, period int64) (syn Segment,
 	syn = Segment{Seq: s.Seq - 1, HasTimestamps: s.HasTimestamps, TSVal: s.TSVal, Syn: SynOptions{MSS: cookieMSS[i]}}
 	if s.HasTimestamps {
 		syn.Syn.SACK = s.TSEcr&cookieSACK != 0
+		if s.TSEcr&cookieECN != 0 {
+			syn.Flags = ECE | CWR
+		}
 		if scale := uint8(s.TSEcr & cookieScale); scale != cookieScale {
 			syn.Syn.HasScale, syn.Syn.Scale = true, scale
 		}

@@ -48,7 +48,7 @@ func randomModel(t *testing.T, seed int) *model {
 			o[i].MaxReadBuffer, o[i].MaxWriteBuffer = 4<<20, 4<<20
 		}
 		openers[i] = &opener{
-			offer:  Offer{MSS: oneOf(m, mss, mss, mss, 1460), ReadBuffer: o[i].ReadBuffer, MaxReadBuffer: 1<<(16+m.IntN(15)) - 1},
+			offer:  Offer{MSS: oneOf(m, mss, mss, mss, 1460), ReadBuffer: o[i].ReadBuffer, MaxReadBuffer: 1<<(16+m.IntN(15)) - 1, ECN: seed%3 == 0},
 			lacks:  lacks{mss: m.chance(0.03), scale: m.chance(0.1), sack: m.chance(0.13), timestamps: m.chance(0.16)},
 			secret: Secret{byte(i), byte(seed), byte(seed >> 8)}, congestion: oneOf(m, congestion.Names...),
 			// Most streams and clocks soon pass 2³¹ or 2³².
@@ -62,6 +62,7 @@ func randomModel(t *testing.T, seed int) *model {
 		h.program = randomProgram(m, sometimes(m, 1-0.4*float64(i), between(m, 1, oneOf(m, 30, 30, 300, 300, 300, 1500))*segment-m.IntN(segment)))
 		h.closesLast = i == closesLast
 		h.link = randomLink(m, delay)
+		h.marks = func(*Segment) bool { return m.chance([]float64{0, 0.01, 0.1, 1}[seed%4]) }
 		h.late = sometimes(m, 0.5, between(m, time.Microsecond, 50*time.Millisecond))
 		h.ackDelay, h.burst = oneOf(m, 0, time.Millisecond, 40*time.Millisecond, ackDelay), sometimes(m, 0.5, between(m, 1, time.Millisecond))
 		h.fills = sometimes(m, 0.3, m.Float64()/4)

@@ -45,6 +45,9 @@ func (c *Conn) receiveAny(s *Segment, read io.Writer, now int64) bool {
 	default:
 		c.heardAt, c.keepAlive.probes = now, 0
 		c.recordTimestamp(s, seq, now)
+		if r.ecn.on && r.ecn.receive(s) {
+			r.ack = max(r.ack, AckSoon)
+		}
 		c.receiveAck(s, seq, ack, now)
 		if end > seq && c.state < Closed {
 			c.receivePayload(s, seq, read, now)

@@ -18,6 +18,7 @@ type receiver struct {
 	fin   int64 // the position of the peer's FIN, or Never
 	gaps
 
+	ecn         ecnReceiver
 	delayed     delayedAck
 	ack         AckNeed
 	scale       uint8
@@ -40,7 +41,7 @@ func (r *receiver) init(h Handshake, spares *spares, now int64) {
 	at := int64(h.ReceiveNext)
 	*r = receiver{
 		next: at, acked: at, edge: at + int64(h.ReceiveWindow), fin: Never, delayed: delayedAck{at: Never, quick: quickAcks},
-		scale: h.ReceiveScale, most: math.MaxUint16 << h.ReceiveScale,
+		scale: h.ReceiveScale, most: math.MaxUint16 << h.ReceiveScale, ecn: ecnReceiver{on: h.ECN},
 		timestamp: h.PeerTimestamp, timestampAt: now, rtt: cmp.Or(h.RTT, assumedRTT), tunedAt: now, tunedFrom: at,
 	}
 	r.queue.init(at, spares)

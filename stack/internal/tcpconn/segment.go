@@ -6,6 +6,7 @@ import "encoding/binary"
 type Segment struct {
 	Seq, Ack      uint32
 	Flags         Flags
+	ECN           Codepoint // of its IP header
 	HasTimestamps bool
 	Window        uint16
 	TSVal, TSEcr  uint32
@@ -41,6 +42,9 @@ const (
 	RST
 	PSH
 	ACK
+	_ // URG
+	ECE
+	CWR
 )
 
 // The lengths of a header, in bytes.
@@ -66,7 +70,7 @@ const (
 	sackStart       = optionNOP<<24 | optionNOP<<16 | optionSACK<<8 | 2
 )
 
-// ParseHeader sets all fields but Len and Payload. h is the whole header, so it has at least MinHeaderLen bytes. An option
+// ParseHeader sets all fields but ECN, Len and Payload. h is the whole header, so it has at least MinHeaderLen bytes. An option
 // with an impossible length ends the options, as on Linux.
 func (s *Segment) ParseHeader(h []byte) {
 	be := binary.BigEndian

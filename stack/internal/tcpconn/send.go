@@ -25,6 +25,7 @@ type sender struct {
 
 	board    scoreboard
 	recovery recovery
+	ecn      ecnSender
 	rtt      rttEstimate
 	delivery deliveryRate
 	pacer    pacer
@@ -45,6 +46,9 @@ func (s *sender) init(h Handshake, spares *spares, mss int) {
 		first: at, acked: at, next: at, fin: Never, short: at,
 		edge: at + window, edgeSeq: int64(h.ReceiveNext) - 1, largestWindow: window, scale: h.SendScale,
 		recovery: recovery{until: at - 1, reorderAt: Never}, path: congestion.Path{MSS: mss},
+	}
+	if h.ECN {
+		s.ecn = ecnSender{ect: ECT0, until: at - 1}
 	}
 	s.queue.init(at, spares)
 	s.board.clear()
@@ -179,7 +183,7 @@ func (c *Conn) nextAny(seg *Segment, now int64) bool {
 	case c.resetDue:
 		c.resetDue = false
 		c.begin(seg, s.acceptableSeq(), RST|ACK, now)
-		seg.Window = 0
+		seg.Flags, seg.Window = RST|ACK, 0
 		return true
 	case c.rcv.ack == AckNow:
 		return c.NextAck(seg, now)
@@ -219,6 +223,9 @@ func (c *Conn) nextPayload(seg *Segment, now int64) bool {
 		most = max(most, p.MSS)
 	}
 	isNew := s.board.lost == 0
+	if isNew && s.ecn.cwr != 0 {
+		most = min(most, p.MSS) // some NICs would copy CWR into each segment of a GSO packet
+	}
 	part := span{s.next, s.next + int64(c.sendable(most))}
 	if !isNew {
 		part = s.board.firstLost(most, s.retransmitEdge())
@@ -250,7 +257,9 @@ func (c *Conn) nextPayload(seg *Segment, now int64) bool {
 	}
 	r.probeDue = false
 	s.countSent(int(part.end-part.start), now)
-	c.putPayload(seg, part, now)
+	if c.putPayload(seg, part, now); isNew {
+		s.ecn.mark(seg)
+	}
 	return true
 }
 

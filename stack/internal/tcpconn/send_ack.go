@@ -69,7 +69,9 @@ func (c *Conn) receiveAck(seg *Segment, seq, ack, now int64) {
 		s.delivery.sample(&a, &d.newest, s.path.MinRTT)
 	}
 	s.recovery.learn(&d, probably, &s.path)
-	c.endRecovery(seg, isDuplicate, now)
+	if c.endRecovery(seg, isDuplicate, now); s.ecn.ect != NotECT {
+		s.ecn.acked(s, seg.Flags, ack, now)
+	}
 	c.findLosses(&a)
 	c.tuneWriteBuffer()
 	if s.acked > s.fin {

@@ -139,6 +139,7 @@ func (s *sender) beginRecovery(state recoveryState, e congestion.Event, now int6
 			r.reorderWindow = 0
 		}
 	}
+	s.ecn.beginRecovery(s)
 	r.state, r.until, r.probeEnd = state, s.next, 0
 	s.control.Changed(&s.path, e, now)
 }
@@ -175,6 +176,7 @@ func (c *Conn) endRecovery(seg *Segment, isDuplicate bool, now int64) {
 			s.board.unmarkLost()
 			s.countInFlight()
 			s.control.Changed(&s.path, congestion.Undone, now)
+			s.ecn.undone(s, now)
 		}
 	}
 	switch {

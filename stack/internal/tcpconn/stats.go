@@ -48,7 +48,7 @@ func (c *Conn) Stats() Stats {
 		Phase:  [...]string{open: s.control.Phase(), recovering: "recovery", timedOut: "timeout"}[s.recovery.state],
 		RTTVar: s.rtt.variation, ReorderWindow: s.reorderWindow(), PeerWindow: int(max(s.edge-s.acked, 0)), DeliveryRate: s.delivery.last,
 	}
-	st.ECN, st.CEMarks = c.ecn.on, uint64(c.ecn.marks)
+	st.ECN, st.CEMarks = c.rcv.ecn.on, uint64(c.rcv.ecn.marks)
 	st.RTO = s.rtt.timeout(&s.path)
 	return st
 }

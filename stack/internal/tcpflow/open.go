@@ -160,7 +160,7 @@ func (o *opening) offer() tcpconn.Offer {
 	return tcpconn.Offer{
 		MSS: min(mss, int(setOr(ep, api.MaxSegment(mss)))), IPv6: r.NetProto() == header.IPv6ProtocolNumber,
 		ReadBuffer: int(setOr(ep, api.ReadBuffer(d.ReadBuffer))), MaxReadBuffer: d.MaxBuffer,
-		UserTimeout: time.Duration(setOr(ep, api.UserTimeout(0))),
+		UserTimeout: time.Duration(setOr(ep, api.UserTimeout(0))), ECN: bool(setOr(ep, api.ECN(false))),
 	}
 }
 

@@ -56,7 +56,7 @@ func (f *Flow) setOption(o api.Option) error {
 		if string(o) != f.conn.Stats().Congestion && !f.conn.SetCongestion(string(o), f.now()) {
 			return syscall.ENOENT
 		}
-	case api.ReuseAddr, api.MaxSegment: // they matter before the handshake only
+	case api.ReuseAddr, api.MaxSegment, api.ECN: // they matter before the handshake only
 	default:
 		return syscall.ENOPROTOOPT
 	}
@@ -96,6 +96,8 @@ func (f *Flow) Option(o api.Option) (api.Option, error) {
 		return api.MaxSegment(f.conn.MSS()), nil
 	case api.Congestion:
 		return api.Congestion(f.conn.Stats().Congestion), nil
+	case api.ECN:
+		return api.ECN(f.conn.Stats().ECN), nil
 	case api.RACK:
 		return api.RACK(true), nil
 	}

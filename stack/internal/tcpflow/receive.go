@@ -126,7 +126,8 @@ func (fs *Set) receiveDiverted(p iplayer.Diverted) {
 	s, key, payload := &fs.divertedSegment, bridge.KeyOf(p.ID), p.Data().ToBuffer()
 	defer payload.Release()
 	s.ParseHeader(p.Header())
-	s.Len, s.Payload = int(payload.Size()), s.Payload[:0]
+	tos, _ := p.Network().TOS()
+	s.ECN, s.Len, s.Payload = tcpconn.CodepointOf(tos), int(payload.Size()), s.Payload[:0]
 	payload.Apply(func(v *buffer.View) { s.Payload = append(s.Payload, v.AsSlice()) })
 	if f := fs.table.find(&key); f != nil && f.receive(s, nil) {
 		return
