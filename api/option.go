@@ -74,6 +74,13 @@ type (
 	TTL          int
 	MulticastTTL int
 
+	// DSCP is the Differentiated Services codepoint (RFC 2474) of the socket's packets, from 0, the
+	// default, to 63. It is the upper six bits of IP_TOS and IPV6_TCLASS: DSCP(46), Expedited
+	// Forwarding, is the TOS 0xb8. Accepted connections have the value of their listener. On gVisor's
+	// TCP they get it when they are accepted, so their SYN-ACK lacks it. Package kernel has the
+	// option only on Linux.
+	DSCP int
+
 	// DontFragment makes the write of a datagram fail with EMSGSIZE if it is longer than the MTU of
 	// its interface, or than the path MTU that a router has reported, as IP_PMTUDISC_DO does on
 	// Linux. Off for new sockets: such a datagram is fragmented.
@@ -150,6 +157,7 @@ func (ReuseAddr) option()      {}
 func (Broadcast) option()      {}
 func (TTL) option()            {}
 func (MulticastTTL) option()   {}
+func (DSCP) option()           {}
 func (DontFragment) option()   {}
 func (EchoErrors) option()     {}
 func (MaxSegment) option()     {}

@@ -69,6 +69,11 @@ func (s *socket) setOption(o api.Option) error {
 		return s.setBoth(unix.IP_TTL, unix.IPV6_UNICAST_HOPS, int(o))
 	case api.MulticastTTL:
 		return s.setBoth(unix.IP_MULTICAST_TTL, unix.IPV6_MULTICAST_HOPS, int(o))
+	case api.DSCP:
+		if o < 0 || o > 63 {
+			return syscall.EINVAL // Linux would drop the upper bits of IP_TOS
+		}
+		return s.setBoth(unix.IP_TOS, unix.IPV6_TCLASS, int(o)<<2)
 	case api.DontFragment:
 		discover := unix.IP_PMTUDISC_WANT
 		if o {
@@ -153,6 +158,9 @@ func (s *socket) option(o api.Option) (api.Option, error) {
 	case api.MulticastTTL:
 		v, err := s.getBoth(unix.IP_MULTICAST_TTL, unix.IPV6_MULTICAST_HOPS)
 		return api.MulticastTTL(v), err
+	case api.DSCP:
+		v, err := s.getBoth(unix.IP_TOS, unix.IPV6_TCLASS)
+		return api.DSCP(v >> 2), err
 	case api.DontFragment:
 		v, err := s.getBoth(unix.IP_MTU_DISCOVER, unix.IPV6_MTU_DISCOVER)
 		return api.DontFragment(v == unix.IP_PMTUDISC_DO), err

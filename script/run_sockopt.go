@@ -42,6 +42,10 @@ func boolOption[T interface {
 		func(o api.Option) string { return boolText(bool(o.(T))) }}
 }
 
+// tosOption is api.DSCP as a byte of the IP header. Its lowest two bits are the ECN field, and are ignored.
+var tosOption = &sockopt{func(a arg, _ api.Option) api.Option { return api.DSCP(a.value() >> 2) }, api.DSCP(0),
+	func(o api.Option) string { return fmt.Sprint(o.(api.DSCP) << 2) }}
+
 // keepAlive returns the option for one field of api.KeepAlive.
 func keepAlive(set func(*api.KeepAlive, int64), get func(api.KeepAlive) int64) *sockopt {
 	return &sockopt{func(a arg, was api.Option) api.Option {
@@ -62,6 +66,8 @@ var optionsByName = map[string]*sockopt{
 	"SO_BROADCAST":      boolOption[api.Broadcast](),
 	"IP_TTL":            numberOption[api.TTL](),
 	"IPV6_UNICAST_HOPS": numberOption[api.TTL](),
+	"IP_TOS":            tosOption,
+	"IPV6_TCLASS":       tosOption,
 	"IP_DONTFRAG":       boolOption[api.DontFragment](),
 	"IPV6_DONTFRAG":     boolOption[api.DontFragment](),
 	"IP_MULTICAST_TTL":  numberOption[api.MulticastTTL](),

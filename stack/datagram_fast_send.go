@@ -62,7 +62,7 @@ func (d *datagram) fastRoute(to netip.AddrPort, from netip.Addr) (key bridge.Rou
 func (d *datagram) sendFast(op *api.Op) bool {
 	key, port, ok := d.fastRoute(op.Addr, netip.Addr{})
 	what := opbuf.NewSource(op.Bufs)
-	if !ok || !d.s.e.routeCache.Send(key, d.local.Port, port, op.Bufs, what.Len()) {
+	if !ok || !d.s.e.routeCache.Send(key, d.local.Port, port, d.tos, op.Bufs, what.Len()) {
 		return false
 	}
 	op.N = what.Len()
@@ -78,12 +78,12 @@ func (d *datagram) sendNextFast(op *api.Op) bool {
 	}
 	e, n, size := d.s.e, 1, opbuf.Len(rest[0].Buffers)
 	if total := 0; e.datagrams.gso {
-		if n, total = e.datagrams.collectGSO(rest, size); n > 1 && !e.routeCache.SendBatch(key, d.local.Port, port, e.datagrams.scratch, n, size, total) {
+		if n, total = e.datagrams.collectGSO(rest, size); n > 1 && !e.routeCache.SendBatch(key, d.local.Port, port, d.tos, e.datagrams.scratch, n, size, total) {
 			n = 1
 		}
 		clear(e.datagrams.scratch)
 	}
-	if n == 1 && !e.routeCache.Send(key, d.local.Port, port, rest[0].Buffers, size) {
+	if n == 1 && !e.routeCache.Send(key, d.local.Port, port, d.tos, rest[0].Buffers, size) {
 		return false
 	}
 	for i := range rest[:n] {

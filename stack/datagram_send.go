@@ -120,7 +120,9 @@ func (d *datagram) sendFrom(what opbuf.Source, to *tcpip.FullAddress, from netip
 	}
 	u.SetChecksum(sum)
 	ttl, _ := d.ep.GetSockOptInt(tcpip.IPv4TTLOption) // api.TTL sets it for IPv6 too; 0: not set
-	err = r.WritePacket(stack.NetworkHeaderParams{Protocol: udp.ProtocolNumber, TTL: cmp.Or(uint8(ttl), r.DefaultTTL()), DF: !d.fragments}, pkt)
+	err = r.WritePacket(stack.NetworkHeaderParams{
+		Protocol: udp.ProtocolNumber, TTL: cmp.Or(uint8(ttl), r.DefaultTTL()), TOS: d.tos, DF: !d.fragments,
+	}, pkt)
 	if err == nil {
 		e.st.Stats().UDP.PacketsSent.Increment()
 	}

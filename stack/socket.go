@@ -278,6 +278,8 @@ func isValid(o api.Option) bool {
 		return o >= 0
 	case api.TTL:
 		return o >= 1 && o <= 255
+	case api.DSCP:
+		return o >= 0 && o <= 63
 	case api.MulticastTTL:
 		return o >= 0 && o <= 255
 	case api.MaxSegment:

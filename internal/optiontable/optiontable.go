@@ -29,6 +29,8 @@ func (t Transport) Has(n api.Network, o api.Option) bool {
 	switch o.(type) {
 	case api.Linger, api.ReadBuffer, api.WriteBuffer, api.ReuseAddr, api.TTL:
 		return true
+	case api.DSCP:
+		return on(Stack | Linux)
 	case api.NoDelay, api.KeepAlive:
 		return tcp
 	case api.Broadcast, api.MulticastTTL:

@@ -39,6 +39,11 @@ func SetOption(ep tcpip.Endpoint, o api.Option) error {
 			return Errno(err)
 		}
 		return Errno(ep.SetSockOptInt(tcpip.IPv6HopLimitOption, int(o)))
+	case api.DSCP:
+		if err := ep.SetSockOptInt(tcpip.IPv4TOSOption, int(o)<<2); err != nil {
+			return Errno(err)
+		}
+		return Errno(ep.SetSockOptInt(tcpip.IPv6TrafficClassOption, int(o)<<2))
 	case api.MulticastTTL:
 		return Errno(ep.SetSockOptInt(tcpip.MulticastTTLOption, int(o)))
 	case api.MaxSegment:
@@ -96,6 +101,9 @@ func Option(ep tcpip.Endpoint, o api.Option) (api.Option, error) {
 	case api.TTL:
 		n, err := ep.GetSockOptInt(tcpip.IPv4TTLOption)
 		return api.TTL(n), Errno(err)
+	case api.DSCP:
+		n, err := ep.GetSockOptInt(tcpip.IPv4TOSOption)
+		return api.DSCP(n >> 2), Errno(err)
 	case api.MulticastTTL:
 		n, err := ep.GetSockOptInt(tcpip.MulticastTTLOption)
 		return api.MulticastTTL(n), Errno(err)

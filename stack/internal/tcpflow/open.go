@@ -152,6 +152,7 @@ func (ep *Endpoint) begin(o *opening, opener Opener) {
 func (o *opening) setPath(id stack.TransportEndpointID, r *stack.Route) {
 	o.key = bridge.KeyOf(id)
 	o.path = bridge.Path{Route: r, SrcPort: id.LocalPort, DstPort: id.RemotePort, TTL: uint8(setOr(o.ep, api.TTL(0)))}
+	o.path.DSCP = uint8(setOr(o.ep, api.DSCP(0)))
 }
 
 func (o *opening) offer() tcpconn.Offer {

@@ -52,6 +52,8 @@ func (f *Flow) setOption(o api.Option) error {
 	case api.TTL:
 		f.path.TTL = uint8(o)
 		f.path.Resolve(nil)
+	case api.DSCP:
+		f.path.DSCP = uint8(o)
 	case api.Congestion:
 		if string(o) != f.conn.Stats().Congestion && !f.conn.SetCongestion(string(o), f.now()) {
 			return syscall.ENOENT
@@ -92,6 +94,8 @@ func (f *Flow) Option(o api.Option) (api.Option, error) {
 		return api.ReuseAddr(f.hold == heldOpen), nil
 	case api.TTL:
 		return api.TTL(f.path.TTL), nil
+	case api.DSCP:
+		return api.DSCP(f.path.DSCP), nil
 	case api.MaxSegment:
 		return api.MaxSegment(f.conn.MSS()), nil
 	case api.Congestion:
