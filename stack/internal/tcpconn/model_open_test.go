@@ -50,6 +50,7 @@ func (m *model) prepare(openers [2]*opener, o [2]Options) {
 
 func (h *host) dial() {
 	o := h.opener
+	h.m.dials++
 	o.Dial(&ID{}, o.offer, &o.secret, h.m.now)
 	o.activate()
 	h.turn()
@@ -129,6 +130,9 @@ func (h *host) checkAgreement() {
 	h.must(own.Timestamps == (!a.timestamps && !b.timestamps), "timestamps are used if both ends have them")
 	keeps := own.Timestamps || !h.m.byCookie
 	h.must(own.SACK == (keeps && !a.sack && !b.sack), "SACK is used if both ends have it")
+	// After a simultaneous open with a repeated SYN, only one end may have ECN, as on Linux.
+	h.must(own.ECN == peer.ECN || h.m.dials == 2, "both ends have ECN, or neither")
+	h.must(!own.ECN || keeps && h.announced.ECN, "ECN is used only on request")
 	needsScale := max(h.announced.ReadBuffer, h.announced.MaxReadBuffer) > 1<<16-1
 	h.must(own.ReceiveScale > 0 == (keeps && !a.scale && !b.scale && needsScale), "the window is scaled if both ends can do that")
 	peerMSS := h.peer.announced.MSS

@@ -19,6 +19,7 @@ type model struct {
 	t          testing.TB
 	start, now int64
 	events     events
+	dials      int // 2 in a simultaneous open
 	scheduled  int
 	hosts      [2]*host
 
