@@ -162,3 +162,33 @@ func ExampleLibOS_Close() {
 	// <nil> true
 	// close QD 1: bad file descriptor
 }
+
+// A server reads the state of a connection, for example for its access log.
+func ExampleNet_TCPInfo() {
+	server, client := open("info", "10.0.0.1/24"), open("info", "10.0.0.2/24")
+	defer server.Exit()
+	defer client.Exit()
+	ln, err := server.Net().Listen("tcp", ":80")
+	if err != nil {
+		log.Fatal(err)
+	}
+	dialed, err := client.Net().Dial("tcp", "10.0.0.1:80")
+	if err != nil {
+		log.Fatal(err)
+	}
+	io.WriteString(dialed, "hello")
+	dialed.Close()
+
+	conn, err := ln.Accept()
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer conn.Close()
+	io.Copy(io.Discard, conn)
+	info, err := server.Net().TCPInfo(conn)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(info.State, "after", info.BytesReceived, "bytes; SACK:", info.SACK)
+	// Output: CLOSE-WAIT after 5 bytes; SACK: true
+}

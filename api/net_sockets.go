@@ -11,7 +11,7 @@ import (
 
 // NetSockets is a [Transport] over the operating system's own sockets, such as the one of package
 // kernel. On it the net API returns the types of package net: *net.TCPConn, *net.TCPListener and
-// *net.UDPConn.
+// *net.UDPConn. For [Net.TCPInfo] it may also have the method NetTCPInfo(*net.TCPConn) (TCPInfo, error).
 type NetSockets interface {
 	// DialNet is the method DialContext of d. ListenNet and ListenPacketNet are the methods Listen
 	// and ListenPacket of c.

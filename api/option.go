@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// An Option is a typed socket option: one of the types below, [MemoryLimit] or
+// An Option is a typed socket option: one of the types below, [TCPInfo], [MemoryLimit] or
 // [InterceptConfig]. To set it, pass its value; to get it, pass any value of its
 // type. A socket that lacks an option fails with syscall.ENOPROTOOPT. The table of which
 // socket has which option is [github.com/ringtail-net/ringtail/internal/optiontable.Transport.Has].

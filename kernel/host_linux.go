@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"net"
 	"syscall"
 	"time"
 
@@ -32,6 +33,18 @@ func (h *Host) SetNetOption(c syscall.RawConn, network string, o api.Option) err
 		return closed
 	}
 	return err
+}
+
+// NetTCPInfo returns the state of a connection of package net, for [api.Net.TCPInfo].
+func (h *Host) NetTCPInfo(c *net.TCPConn) (info api.TCPInfo, err error) {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return info, err
+	}
+	if raw.Control(func(fd uintptr) { info, err = tcpInfo(int(fd)) }) != nil {
+		return info, net.ErrClosed
+	}
+	return info, err
 }
 
 func connOf(s netSocket) (Conn, error) {

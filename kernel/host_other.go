@@ -23,6 +23,11 @@ func (mark) abort(int)                               {}
 // net's sockets do.
 func (h *Host) SetNetOption(syscall.RawConn, string, api.Option) error { return syscall.ENOPROTOOPT }
 
+// NetTCPInfo fails with ENOPROTOOPT.
+func (h *Host) NetTCPInfo(*net.TCPConn) (api.TCPInfo, error) {
+	return api.TCPInfo{}, syscall.ENOPROTOOPT
+}
+
 // Info fails with errors.ErrUnsupported.
 func Info(syscall.RawConn) (Conn, error) { return Conn{}, errors.ErrUnsupported }
 

@@ -101,24 +101,78 @@ func (c *Conn) fill(fd int, stream bool) error {
 	if err != nil {
 		return err
 	}
-	if int(i.State) < len(stateNames) {
-		c.State = stateNames[i.State]
-	}
-	if i.State == tcpListen {
+	if c.State = stateName(i); i.State == tcpListen {
 		return nil // for a listener, other fields contain its backlog
 	}
 	if n, err := unix.IoctlGetUint32(fd, unix.SIOCOUTQ); err == nil {
 		c.SendQueue = int(n)
 	}
 	c.RTT, c.RTTVar, c.RTO = micros(i.Rtt), micros(i.Rttvar), micros(i.Rto)
-	c.Cwnd = int(i.Snd_cwnd)
-	if i.Snd_ssthresh < math.MaxInt32 { // the maximum means that there is no threshold yet
-		c.Ssthresh = int(i.Snd_ssthresh)
-	}
+	c.Cwnd, c.Ssthresh = int(i.Snd_cwnd), orZero(i.Snd_ssthresh)
 	c.SegmentsIn, c.SegmentsOut, c.Retransmits = uint64(i.Segs_in), uint64(i.Segs_out), uint64(i.Total_retrans)
 	c.idleFor, c.wroteLast = idleTime(i)
 	c.idle = (i.State == tcpEstablished || i.State == tcpCloseWait) && c.SendQueue+c.RecvQueue == 0 && c.idleFor >= 0
 	return nil
+}
+
+func stateName(i *unix.TCPInfo) string {
+	if int(i.State) < len(stateNames) {
+		return stateNames[i.State]
+	}
+	return ""
+}
+
+// orZero returns a figure of TCP_INFO, or 0 for the large numbers that mean that there is no value yet.
+func orZero(n uint32) int {
+	if n >= math.MaxInt32 {
+		return 0
+	}
+	return int(n)
+}
+
+// Bits of the options in TCP_INFO (include/uapi/linux/tcp.h).
+const optionTimestamps, optionSACK, optionECN = 1, 2, 8
+
+// tcpInfo returns the option api.TCPInfo of a socket.
+func tcpInfo(fd int) (api.TCPInfo, error) {
+	i, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err != nil {
+		return api.TCPInfo{}, err
+	}
+	if i.State == tcpListen || i.State == tcpSynSent || i.State == tcpSynRecv || i.State == tcpClose && i.Rtt == 0 {
+		return api.TCPInfo{State: stateName(i)}, nil
+	}
+	queued, err := unix.IoctlGetUint32(fd, unix.SIOCOUTQ)
+	info := api.TCPInfo{
+		State: stateName(i), Timestamps: i.Options&optionTimestamps != 0, SACK: i.Options&optionSACK != 0,
+		WindowScaling: windowScales(i) != 0, ECN: i.Options&optionECN != 0,
+		RTT: micros(i.Rtt), RTTVar: micros(i.Rttvar), MinRTT: time.Duration(orZero(i.Min_rtt)) * time.Microsecond, RTO: micros(i.Rto),
+		MSS: int(i.Snd_mss), Cwnd: int(i.Snd_cwnd), Ssthresh: orZero(i.Snd_ssthresh), PeerWindow: int(i.Snd_wnd),
+		Retransmits: uint64(i.Total_retrans), DeliveryRate: int64(i.Delivery_rate),
+	}
+	countBytes(&info, i, int64(queued))
+	return info, err
+}
+
+// countBytes sets the counts of bytes. Linux counts sequence numbers, of which the SYN and the FIN take one each. queued is how
+// many of them are not acknowledged.
+func countBytes(info *api.TCPInfo, i *unix.TCPInfo, queued int64) {
+	unsent, received := int64(i.Notsent_bytes), int64(i.Bytes_received)
+	switch i.State {
+	case tcpFinWait1, tcpClosing, tcpLastAck: // the FIN is queued
+		queued, unsent = queued-1, max(unsent-1, 0)
+	}
+	switch i.State {
+	case tcpCloseWait, tcpClosing, tcpLastAck, tcpClose: // the peer's FIN has arrived
+		received = max(received-1, 0)
+	}
+	// Bytes_acked includes the SYN only if this end has dialed, which Linux does not report. The count of sent bytes is
+	// without SYN and FIN, but it was not read at the same moment as queued, so it only decides about those two.
+	unacked, acked := max(queued-unsent, 0), int64(i.Bytes_acked)
+	info.BytesAcked, info.BytesReceived = min(max(int64(i.Bytes_sent-i.Bytes_retrans)-unacked, acked-2, 0), acked), received
+	if i.State != tcpClose {
+		info.BytesUnsent, info.BytesUnacked = unsent, unacked
+	}
 }
 
 // idleTime returns how long ago a connection without queued bytes became idle, which is negative if it is not idle yet.

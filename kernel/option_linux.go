@@ -173,6 +173,8 @@ func (s *socket) option(o api.Option) (api.Option, error) {
 	case api.Congestion:
 		v, err := unix.GetsockoptString(s.fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION)
 		return api.Congestion(v), err
+	case api.TCPInfo:
+		return tcpInfo(s.fd)
 	case api.PushCompletion:
 		return api.Accepted, nil
 	default:

@@ -65,7 +65,7 @@ func TestOptions(t *testing.T) {
 	if got := must1(r.lib.Option(qd, api.KeepAlive{})); got != want {
 		t.Errorf("after one and a half seconds, and nothing else: %+v", got)
 	}
-	for _, o := range []api.Option{api.Acked, api.RACK(true), api.ECN(true)} {
+	for _, o := range []api.Option{api.Acked, api.RACK(true), api.ECN(true), api.TCPInfo{}} {
 		if err := r.lib.SetOption(qd, o); !errors.Is(err, syscall.ENOPROTOOPT) {
 			t.Errorf("%T: %v", o, err)
 		}

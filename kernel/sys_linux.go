@@ -175,3 +175,8 @@ func pollEvents(ep int, events []unix.EpollEvent) int {
 	}
 	return int(n)
 }
+
+// windowScales returns the byte of TCP_INFO that has both window scales. Package unix omits it, because they are bit fields.
+func windowScales(i *unix.TCPInfo) uint8 {
+	return *(*uint8)(unsafe.Add(unsafe.Pointer(i), unsafe.Offsetof(i.Options)+1))
+}

@@ -225,13 +225,29 @@ func (c *connection) setOption(o api.Option) error {
 }
 
 func (c *connection) option(o api.Option) (api.Option, error) {
-	if _, ok := o.(api.PushCompletion); !ok {
-		return c.stream.Option(o)
+	switch o.(type) {
+	case api.PushCompletion:
+		if c.ackedWrites != nil {
+			return api.Acked, nil
+		}
+		return api.Accepted, nil
+	case api.TCPInfo:
+		return c.info(), nil
 	}
-	if c.ackedWrites != nil {
-		return api.Acked, nil
+	return c.stream.Option(o)
+}
+
+func (c *connection) info() (i api.TCPInfo) {
+	if c.connected {
+		i = c.stream.Info().TCPInfo
 	}
-	return api.Accepted, nil
+	switch state := c.state(); state {
+	case tcp.StateInitial, tcp.StateBound, tcp.StateConnecting, tcp.StateError: // only gVisor has these
+		i.State = tcp.StateClose.String()
+	default:
+		i.State = state.String()
+	}
+	return i
 }
 
 // NotifyEvent implements gvtcp.Listener.

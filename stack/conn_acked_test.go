@@ -173,7 +173,7 @@ func TestAckedMany(t *testing.T) {
 					failed++
 				}
 			}
-			*private[int64](s.conn.stream, "acks.written")++
+			*private[int64](s.conn.stream, "written")++
 			*private[int](s.conn.stream, "acks.unacked")++
 			s.conn.ackedWrites.accepted++
 			s.conn.completeWrite(op)

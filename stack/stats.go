@@ -143,7 +143,7 @@ type ConnStats struct {
 	MinRTT        time.Duration `json:"min_rtt_ns,omitempty"`
 	ReorderWindow time.Duration `json:"reorder_window_ns,omitempty"` // how late a segment may be before it counts as lost
 	InFlight      int           `json:"in_flight,omitempty"`         // bytes
-	PeerWindow    int           `json:"peer_window,omitempty"`       // bytes
+	PeerWindow    int           `json:"peer_window,omitempty"`       // bytes; gVisor's TCP reports it too
 	PacingRate    int64         `json:"pacing_rate,omitempty"`       // bytes a second; 0: not paced
 	DeliveryRate  int64         `json:"delivery_rate,omitempty"`     // bytes a second, by the last sample
 }

@@ -49,6 +49,8 @@ func (t Transport) Has(n api.Network, o api.Option) bool {
 		return (tcp || udp) && on(Linux)
 	case api.ECN: // not on gVisor's TCP
 		return tcp && on(Stack)
+	case api.TCPInfo: // it can only be read
+		return tcp && on(Stack|Linux)
 	case api.RACK: // it can only be read
 		return tcp && on(Stack)
 	case api.InterceptConfig: // it can only be set

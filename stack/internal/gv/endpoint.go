@@ -160,13 +160,14 @@ func Reject(st *stack.Stack, transport tcpip.TransportProtocolNumber, id stack.T
 	st.TransportProtocolInstance(transport).HandleUnknownDestinationPacket(id, pkt)
 }
 
-// TCPInfo is the state of one connection on either TCP. The fields mean what those of stack.ConnStats mean.
+// TCPInfo is the state of one connection on either TCP. State is not set. The further fields are those of stack.ConnStats.
 type TCPInfo struct {
-	SendQueue, Cwnd, Ssthresh, InFlight, PeerWindow              int
-	RTT, RTTVar, RTO, MinRTT, ReorderWindow                      time.Duration
-	SegmentsIn, SegmentsOut, Retransmits, Timeouts, QueueDropped uint64
-	PacingRate, DeliveryRate                                     int64
-	Congestion, Phase                                            string
+	api.TCPInfo
+	SendQueue, InFlight                             int
+	ReorderWindow                                   time.Duration
+	SegmentsIn, SegmentsOut, Timeouts, QueueDropped uint64
+	PacingRate                                      int64
+	Congestion, Phase                               string
 }
 
 // HasFamily reports whether a socket of n can be bound to a, or send to it.

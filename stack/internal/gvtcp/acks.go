@@ -22,7 +22,6 @@ type ackTracker struct {
 
 type ackCount struct {
 	id      tcp.TCPEndpointID
-	written int64
 	unacked int // of the written bytes; guarded by ackTracker.mu
 }
 
@@ -57,11 +56,11 @@ func (c *Conn) untrackAcks() {
 	}
 }
 
-// countWritten adds the bytes of a write to the last number from the probe. No segment is processed within a write.
+// countWritten counts the bytes of a write, and adds them to the last number from the probe. No segment is processed within a write.
 func (c *Conn) countWritten(n int) {
-	if c.acks != nil {
+	if c.written += int64(n); c.acks != nil {
 		c.set.acks.mu.Lock()
-		c.acks.written, c.acks.unacked = c.acks.written+int64(n), c.acks.unacked+n
+		c.acks.unacked += n
 		c.set.acks.mu.Unlock()
 	}
 }
@@ -73,7 +72,7 @@ func (c *Conn) Acked() int64 {
 	}
 	c.set.acks.mu.Lock()
 	defer c.set.acks.mu.Unlock()
-	return c.acks.written - int64(c.acks.unacked)
+	return c.written - int64(c.acks.unacked)
 }
 
 // HasUnacked reports whether the peer has not acknowledged all bytes that were written.

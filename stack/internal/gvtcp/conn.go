@@ -11,6 +11,7 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 	"github.com/ringtail-net/ringtail/stack/internal/workaround"
 	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 	"gvisor.dev/gvisor/pkg/waiter"
@@ -33,6 +34,9 @@ type Conn struct {
 	listener Listener
 	entry    *entry // in the Set, once the connection is dialed or accepted
 	acks     *ackCount
+
+	read, written int64        // bytes
+	first         seqnum.Value // of the first written byte
 
 	watching  bool // waiter is in wq
 	dialed    bool
@@ -151,6 +155,7 @@ func (c *Conn) ReadOp(op *api.Op) (done bool) {
 	switch err.(type) {
 	case nil:
 		op.N = res.Count
+		c.read += int64(res.Count)
 		c.ep.ModerateRecvBuf(res.Count)
 		c.listener.DidRead(c.set.cfg.Clock.Present())
 	case *tcpip.ErrWouldBlock:
@@ -168,7 +173,14 @@ func (c *Conn) ReadOp(op *api.Op) (done bool) {
 
 // WriteFrom adds as many bytes of data to the stream as there is room for, and returns their number.
 func (c *Conn) WriteFrom(data opbuf.Source) (int, error) {
-	c.activate()
+	if c.activate(); c.written == 0 {
+		switch c.State() {
+		case tcp.StateSynSent, tcp.StateSynRecv: // with Config.Foreign the handshake might end before the write
+			return 0, nil
+		case tcp.StateEstablished, tcp.StateCloseWait:
+			c.first = workaround.ConnectionOf(c.ep.(*tcp.Endpoint)).Next
+		}
+	}
 	c.set.source = data // a copy, because gVisor may read more than it accepts
 	n, err := c.ep.Write(&c.set.source, tcpip.WriteOptions{})
 	c.set.source = opbuf.Source{}
@@ -244,7 +256,7 @@ func (c *Conn) Option(o api.Option) (api.Option, error) {
 		if !c.connected {
 			break
 		}
-		if n := workaround.SegmentSize(c.ep.(*tcp.Endpoint)); n > 0 {
+		if n := workaround.ConnectionOf(c.ep.(*tcp.Endpoint)).MSS; n > 0 { // gVisor returns 536 for TCP_MAXSEG
 			return api.MaxSegment(n), nil
 		}
 	case api.RACK: // it is set for the whole stack
@@ -275,5 +287,23 @@ func (c *Conn) Info() (i gv.TCPInfo) {
 	i.SegmentsIn, i.SegmentsOut = s.SegmentsReceived.Value(), s.SegmentsSent.Value()
 	i.Retransmits, i.Timeouts = s.SendErrors.Retransmits.Value(), s.SendErrors.Timeouts.Value()
 	i.QueueDropped = s.ReceiveErrors.SegmentQueueDropped.Value()
+	if c.connected {
+		c.addStream(&i.TCPInfo)
+	}
 	return i
+}
+
+// addStream sets the figures of a connection that gVisor's TCP_INFO lacks.
+func (c *Conn) addStream(i *api.TCPInfo) {
+	i.BytesReceived = c.read + int64(c.Unread())
+	s := workaround.ConnectionOf(c.ep.(*tcp.Endpoint))
+	i.Timestamps, i.SACK, i.WindowScaling, i.MSS, i.PeerWindow = s.Timestamps, s.SACK, s.WindowScaling, s.MSS, s.PeerWindow
+	if s.MSS == 0 || c.written == 0 {
+		return
+	}
+	// bytesFrom returns how many written bytes have this sequence number or a later one. The FIN's number follows theirs.
+	bytesFrom := func(seq seqnum.Value) int64 { return int64(max(int32(c.first.Add(seqnum.Size(c.written))-seq), 0)) }
+	if i.BytesAcked = c.written - bytesFrom(s.Unacked); !gv.IsOver(c.State()) {
+		i.BytesUnsent, i.BytesUnacked = bytesFrom(s.Next), bytesFrom(s.Unacked)-bytesFrom(s.Next)
+	}
 }

@@ -27,6 +27,8 @@ type receiver struct {
 	timestampAt int64
 	admitAt     int64 // see acceptUpTo
 
+	first int64 // the position of the stream's first byte
+
 	// For the size of the buffer.
 	rtt       time.Duration
 	tunedAt   int64
@@ -40,7 +42,7 @@ const assumedRTT = 200 * time.Millisecond
 func (r *receiver) init(h Handshake, spares *spares, now int64) {
 	at := int64(h.ReceiveNext)
 	*r = receiver{
-		next: at, acked: at, edge: at + int64(h.ReceiveWindow), fin: Never, delayed: delayedAck{at: Never, quick: quickAcks},
+		first: at, next: at, acked: at, edge: at + int64(h.ReceiveWindow), fin: Never, delayed: delayedAck{at: Never, quick: quickAcks},
 		scale: h.ReceiveScale, most: math.MaxUint16 << h.ReceiveScale, ecn: ecnReceiver{on: h.ECN},
 		timestamp: h.PeerTimestamp, timestampAt: now, rtt: cmp.Or(h.RTT, assumedRTT), tunedAt: now, tunedFrom: at,
 	}

@@ -34,10 +34,15 @@ type Stats struct {
 	Phase           string // "recovery", "timeout", or that of the congestion control
 	RTTVar          time.Duration
 	ReorderWindow   time.Duration
-	PeerWindow      int    // in bytes
-	DeliveryRate    int64  // in bytes a second
-	ECN             bool   // both ends have agreed on it
-	CEMarks         uint64 // received segments that a router has marked as congested; a GRO packet counts as one
+	PeerWindow      int   // in bytes
+	DeliveryRate    int64 // in bytes a second
+	Unsent          int   // written bytes that were never sent
+	Received        int64 // bytes that have arrived in order
+
+	Timestamps, SACK bool   // both ends have agreed on them
+	WindowScaling    bool   // either end scales its window
+	ECN              bool   // both ends have agreed on it
+	CEMarks          uint64 // received segments that a router has marked as congested; a GRO packet counts as one
 }
 
 // Stats returns a snapshot.
@@ -47,6 +52,8 @@ func (c *Conn) Stats() Stats {
 		Counters: c.counters, Path: s.path, Congestion: s.controlName,
 		Phase:  [...]string{open: s.control.Phase(), recovering: "recovery", timedOut: "timeout"}[s.recovery.state],
 		RTTVar: s.rtt.variation, ReorderWindow: s.reorderWindow(), PeerWindow: int(max(s.edge-s.acked, 0)), DeliveryRate: s.delivery.last,
+		Unsent: min(s.unsent(), s.size()), Received: min(c.rcv.next, c.rcv.fin) - c.rcv.first,
+		Timestamps: c.timestamps, SACK: c.sack, WindowScaling: s.scale > 0 || c.rcv.scale > 0,
 	}
 	st.ECN, st.CEMarks = c.rcv.ecn.on, uint64(c.rcv.ecn.marks)
 	st.RTO = s.rtt.timeout(&s.path)

@@ -1,6 +1,7 @@
 package tcpflow
 
 import (
+	"cmp"
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -112,11 +113,15 @@ func (f *Flow) ConnectError() error {
 func (f *Flow) Info() gv.TCPInfo {
 	s := f.conn.Stats()
 	i := gv.TCPInfo{
-		SendQueue: f.conn.Unacked(), Cwnd: s.Window / s.MSS, InFlight: s.InFlight, PeerWindow: s.PeerWindow,
-		RTT: s.SRTT, RTTVar: s.RTTVar, RTO: s.RTO, MinRTT: s.MinRTT, ReorderWindow: s.ReorderWindow,
+		TCPInfo: api.TCPInfo{
+			Timestamps: s.Timestamps, SACK: s.SACK, WindowScaling: s.WindowScaling, ECN: s.ECN,
+			RTT: s.SRTT, RTTVar: s.RTTVar, RTO: s.RTO, MinRTT: cmp.Or(s.MinRTT, s.SRTT), // at first the handshake's
+			MSS: s.MSS, Cwnd: s.Window / s.MSS, PeerWindow: s.PeerWindow, Retransmits: s.Retransmits, DeliveryRate: s.DeliveryRate,
+			BytesUnsent: int64(s.Unsent), BytesUnacked: int64(f.conn.Unacked() - s.Unsent), BytesAcked: f.conn.Acked(), BytesReceived: s.Received,
+		},
+		SendQueue: f.conn.Unacked(), InFlight: s.InFlight, ReorderWindow: s.ReorderWindow,
 		SegmentsIn: s.SegmentsIn + uint64(f.handshakeIn), SegmentsOut: s.SegmentsOut + uint64(f.handshakeOut),
-		Retransmits: s.Retransmits, Timeouts: s.Timeouts, QueueDropped: s.Dropped,
-		PacingRate: s.Rate, DeliveryRate: s.DeliveryRate, Congestion: s.Congestion, Phase: s.Phase,
+		Timeouts: s.Timeouts, QueueDropped: s.Dropped, PacingRate: s.Rate, Congestion: s.Congestion, Phase: s.Phase,
 	}
 	if s.Threshold != congestion.NoThreshold {
 		i.Ssthresh = s.Threshold / s.MSS

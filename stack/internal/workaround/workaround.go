@@ -49,14 +49,25 @@ func AllowFastRetransmit(ep *tcp.Endpoint) {
 	}
 }
 
-// SegmentSize returns the number of bytes in a full segment of a connection, or 0. gVisor returns 536 for TCP_MAXSEG.
-func SegmentSize(ep *tcp.Endpoint) int {
+// A Connection is the part of a connection's state that gVisor's TCP_INFO lacks. The zero value means that it is unknown.
+type Connection struct {
+	Unacked, Next                   seqnum.Value // SND.UNA and SND.NXT
+	MSS, PeerWindow                 int          // in bytes
+	Timestamps, SACK, WindowScaling bool
+}
+
+// ConnectionOf returns the state of a connection.
+func ConnectionOf(ep *tcp.Endpoint) Connection {
 	if errLayout != nil {
-		return 0
+		return Connection{}
 	}
 	ep.LockUser()
 	defer ep.UnlockUser()
-	return sender.of(ep).MaxPayloadSize
+	snd := sender.of(ep)
+	return Connection{
+		Unacked: snd.SndUna, Next: snd.SndNxt, MSS: snd.MaxPayloadSize, PeerWindow: int(snd.SndWnd),
+		Timestamps: ep.SendTSOk, SACK: ep.SACKPermitted, WindowScaling: snd.SndWndScale > 0 || receiver.of(ep).RcvWndScale > 0,
+	}
 }
 
 // OutOfOrder returns the memory, in bytes, of the received segments that wait behind a gap.
