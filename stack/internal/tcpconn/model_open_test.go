@@ -42,8 +42,8 @@ func (m *model) isOpening() bool { return m.hosts[0].opener != nil || m.hosts[1]
 // prepare makes two hosts in CLOSED. They drop all segments until they dial or listen.
 func (m *model) prepare(openers [2]*opener, o [2]Options) {
 	for i := range m.hosts {
-		m.hosts[i] = &host{checked: &checked{t: m.t}, opener: openers[i], m: m, name: 'a' + rune(i), wakeAt: Never, ackAt: Never}
-		m.hosts[i].Options = o[i]
+		unused := newChecked(m.t, Handshake{Congestion: openers[i].congestion}, o[i], m.now) // for traces and failures
+		m.hosts[i] = &host{checked: unused, opener: openers[i], m: m, name: 'a' + rune(i), wakeAt: Never, ackAt: Never}
 	}
 	m.hosts[0].peer, m.hosts[1].peer = m.hosts[1], m.hosts[0]
 }

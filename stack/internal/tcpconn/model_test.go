@@ -164,7 +164,7 @@ func (h *host) turn() {
 		h.turnOpening()
 		return
 	}
-	if m.isReset = m.isReset || m.mayReset && h.State() == Failed && !h.resetInLastAck; m.isReset {
+	if m.isReset = m.isReset || m.mayReset && h.State() == Failed; m.isReset {
 		return
 	}
 	h.runProgram()

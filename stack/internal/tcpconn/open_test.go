@@ -1,0 +1,159 @@
+package tcpconn
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+)
+
+var usualOffer = Offer{MSS: 1460, ReadBuffer: 1 << 20, MaxReadBuffer: 4 << 20}
+
+// RFC 6528, section 3: the number is a clock plus a keyed hash of the addresses.
+func TestInitialSequenceNumbers(t *testing.T) {
+	dial := func(id ID, secret Secret, at time.Duration) (s Segment) {
+		var o Opening
+		o.Dial(&id, usualOffer, &secret, int64(at))
+		o.Next(&s, int64(at))
+		return s
+	}
+	first := dial(ID{}, Secret{}, 0)
+	if later := dial(ID{}, Secret{}, time.Second); later.Seq-first.Seq != 1e9/64 || later.TSVal-first.TSVal != 1000 {
+		t.Errorf("in a second the number grows by %d, and the timestamp by %d", later.Seq-first.Seq, later.TSVal-first.TSVal)
+	}
+	others := []Segment{dial(ID{}, Secret{0: 1}, 0), dial(ID{}, Secret{31: 1}, 0)}
+	for word := range len(ID{}) {
+		var id ID
+		id[word] = 1
+		others = append(others, dial(id, Secret{}, 0))
+	}
+	isNear := func(a, b uint32) bool { return a-b+1<<16 < 1<<17 }
+	for i, s := range others {
+		if isNear(s.Seq, first.Seq) || isNear(s.TSVal, first.TSVal) {
+			t.Errorf("change %d of the secret or the ID gives %d and %d, after %d and %d", i, s.Seq, s.TSVal, first.Seq, first.TSVal)
+		}
+	}
+}
+
+// A cookieListener has no backlog, so it answers each SYN with a cookie.
+type cookieListener struct{ Listener[bool] }
+
+func newCookieListener() *cookieListener {
+	return &cookieListener{Listener[bool]{Secret: new(Secret), Random: rand.NewChaCha8([32]byte{})}}
+}
+
+// answer passes a SYN to the listener, and returns its SYN-ACK and the peer's ACK.
+func (l *cookieListener) answer(syn Segment, at time.Duration) (synAck, ack Segment) {
+	var o Opening
+	syn.Flags = SYN
+	l.Receive(&o, &ID{}, &syn, usualOffer, int64(at))
+	o.Next(&synAck, int64(at))
+	return synAck, Segment{Seq: synAck.Ack, Ack: synAck.Seq + 1, Flags: ACK, Window: 100, HasTimestamps: synAck.HasTimestamps, TSEcr: synAck.TSVal}
+}
+
+func (l *cookieListener) accepts(id ID, ack Segment, at time.Duration) bool {
+	return l.Receive(new(Opening), &id, &ack, usualOffer, int64(at)) == Opened
+}
+
+func TestCookieKeysRotateAndExpire(t *testing.T) {
+	l := newCookieListener()
+	_, first := l.answer(Segment{}, cookiePeriod-1)
+	_, second := l.answer(Segment{}, cookiePeriod)
+	if first.Ack == second.Ack {
+		t.Error("two periods have the same cookie")
+	}
+	for _, c := range []struct {
+		at            time.Duration
+		first, second bool
+	}{{2*cookiePeriod - 1, true, true}, {2 * cookiePeriod, false, true}, {3*cookiePeriod - 1, false, true}, {3 * cookiePeriod, false, false}} {
+		if a, b := l.accepts(ID{}, first, c.at), l.accepts(ID{}, second, c.at); a != c.first || b != c.second {
+			t.Errorf("after %v the cookies are accepted: %v and %v, want %v and %v", c.at, a, b, c.first, c.second)
+		}
+	}
+	if l.answer(Segment{}, 4*cookiePeriod); l.accepts(ID{}, first, 4*cookiePeriod) {
+		t.Error("a later cookie has made an old one valid again")
+	}
+}
+
+// A listener that has sent no cookie has no key, not even one of zeros.
+func TestNoCookieIsAcceptedUnlessOneWasSent(t *testing.T) {
+	l := newCookieListener()
+	l.Backlog = 1
+	l.answer(Segment{Seq: 77}, 0)
+	_, ofAnother := newCookieListener().answer(Segment{}, 0)
+	for _, ack := range []Segment{ofAnother, {Seq: 1, Ack: cookie(new(Secret), &ID{}, 0, 1) + 1, Flags: ACK}} {
+		if l.accepts(ID{}, ack, 0) {
+			t.Errorf("%+v is accepted", ack)
+		}
+	}
+}
+
+// RFC 9293, section 3.4: a stream begins at the byte after the SYN.
+func TestCookieFitsOnlyItsSegment(t *testing.T) {
+	l := newCookieListener()
+	_, ack := l.answer(Segment{Seq: 1<<32 - 5, Syn: SynOptions{MSS: 1380}}, 0)
+	for d := int32(-64); d <= 64; d++ {
+		for _, by := range [][2]int32{{d, 0}, {0, d}, {d, d}, {d, -d}} {
+			s := ack
+			s.Seq, s.Ack = s.Seq+uint32(by[0]), s.Ack+uint32(by[1])
+			if got := l.accepts(ID{}, s, 0); got != (d == 0) {
+				t.Errorf("with Seq and Ack changed by %d the cookie is accepted: %v", by, got)
+			}
+		}
+	}
+	if l.accepts(ID{1}, ack, 0) {
+		t.Error("the cookie fits other addresses")
+	}
+}
+
+// RFC 4987, section 3.6: the echo of the timestamp brings back SACK and the window scale.
+func TestCookieKeepsOptions(t *testing.T) {
+	for i := range 4 * (maxScale + 2) {
+		timestamps, scale, at := i&1 != 0, uint8(i>>2), time.Duration(i)*time.Millisecond
+		offered := SynOptions{MSS: 1400, SACK: i&2 != 0}
+		if scale <= maxScale {
+			offered.HasScale, offered.Scale = true, scale
+		}
+		l := newCookieListener()
+		synAck, ack := l.answer(Segment{HasTimestamps: timestamps, Syn: offered}, at)
+		checkRoundTrip(t, &synAck)
+		var o Opening
+		verdict := l.Receive(&o, &ID{}, &ack, usualOffer, int64(at))
+		h, want := o.Agreed(&ack, int64(at)), offered
+		if !timestamps {
+			want = SynOptions{}
+		}
+		if verdict != Opened || h.MSS != 1380 || h.SACK != want.SACK || h.SendScale != want.Scale || h.SendWindow != 100<<want.Scale ||
+			synAck.Syn.SACK != want.SACK || synAck.Syn.HasScale != want.HasScale || h.ReceiveScale != synAck.Syn.Scale || h.Timestamps != timestamps {
+			t.Errorf("%+v with timestamps %v is answered by %+v, and gives %+v", offered, timestamps, synAck.Syn, h)
+		}
+		if timestamps && h.ClockZero+uint32(i)-synAck.TSVal > cookieBits {
+			t.Errorf("the timestamp goes from %d to %d", synAck.TSVal, h.ClockZero+uint32(i))
+		}
+	}
+}
+
+func TestSYNSurvivesTheCodec(t *testing.T) {
+	for i := range 16 {
+		s := Segment{Seq: 1, Ack: 2, Flags: SYN | ACK, Window: 3, HasTimestamps: i&1 != 0, TSVal: 4, TSEcr: 5}
+		s.Syn = SynOptions{SACK: i&2 != 0, HasScale: i&4 != 0, Scale: uint8(i & 4), MSS: uint16(i&8) * 100}
+		checkRoundTrip(t, &s)
+	}
+}
+
+// Without timestamps a repeated SYN gives no RTT (RFC 6298, section 3). An end that only receives never gets another sample,
+// and its window must still grow on a long path.
+func TestWindowGrowsAfterLostSYN(t *testing.T) {
+	m := newModel(t, 1)
+	o := Options{ReadBuffer: 1 << 20, WriteBuffer: 1 << 20, MaxReadBuffer: 4 << 20, MaxWriteBuffer: 4 << 20}
+	plain := opener{offer: usualOffer, lacks: lacks{timestamps: true}, congestion: "cubic"}
+	client, server := plain, plain
+	m.prepare([2]*opener{&client, &server}, [2]Options{o, o})
+	a, b := m.hosts[0], m.hosts[1]
+	a.delay, a.downUntil, a.closesLast = 50*time.Millisecond, m.now+1, true
+	b.delay, b.toWrite = a.delay, 8<<20
+	b.listen(1)
+	a.dial()
+	if m.run(time.Hour); !a.agreed.TimedOut || a.agreed.RTT != 0 || a.ReadBuffer <= 2<<20 {
+		t.Errorf("after %+v the buffer has %d bytes", a.agreed, a.ReadBuffer)
+	}
+}
