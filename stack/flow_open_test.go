@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
-	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
@@ -19,7 +19,7 @@ import (
 func forEachHandshake(t *testing.T, f func(t *testing.T, c *testPeer, open func(...api.Option))) {
 	for name, open := range map[string]func(*testPeer, ...api.Option){
 		"accepted": func(c *testPeer, o ...api.Option) { c.listen(o...); c.connect() },
-		"cookie":   func(c *testPeer, o ...api.Option) { c.useCookies(); c.listen(o...); c.connect() },
+		"cookie":   func(c *testPeer, o ...api.Option) { c.listen(o...); c.useCookies(); c.connect() },
 		"dialed":   (*testPeer).answer,
 		"simultaneous": func(c *testPeer, o ...api.Option) {
 			f := c.dial(o...)
@@ -38,7 +38,7 @@ func forEachHandshake(t *testing.T, f func(t *testing.T, c *testPeer, open func(
 				f(t, c, func(o ...api.Option) {
 					t.Helper()
 					if open(c, o...); c.s.flow == nil {
-						t.Fatal("the connection has stayed with gVisor")
+						t.Fatal("the connection is not on Ringtail's TCP")
 					}
 				})
 			})
@@ -46,10 +46,18 @@ func forEachHandshake(t *testing.T, f func(t *testing.T, c *testPeer, open func(
 	}
 }
 
-// useCookies makes the host answer each SYN with a cookie.
+// useCookies takes the listener's backlog away, so that it answers each SYN with a cookie. It checks that with a SYN from another
+// port: a listener that keeps no state does not repeat its SYN-ACK.
 func (c *testPeer) useCookies() {
-	always := tcpip.TCPAlwaysUseSynCookies(true)
-	c.h.own.st.SetTransportProtocolOption(tcp.ProtocolNumber, &always)
+	c.t.Helper()
+	c.do(api.Request{Kind: api.KindListen, Sock: c.listener})
+	other := *c
+	other.nextPort()
+	c.stations = append(c.stations, other.receive)
+	other.say(syn, "")
+	if c.pass(2 * time.Second); len(other.segments) != 1 {
+		c.t.Fatalf("the host has sent %+v, want one SYN-ACK with a cookie", other.segments)
+	}
 }
 
 // endpoints returns how many endpoints gVisor has, without listeners.
@@ -214,8 +222,8 @@ func TestListenerResetsItsQueue(t *testing.T) {
 	}
 }
 
-// gVisor's endpoint sends no reset, no FIN and no keep-alive: each probe is the flow's.
-func TestEndpointEndsSilently(t *testing.T) {
+// A handshake leaves no endpoint in gVisor, and keep-alives that were set before it begin with the connection.
+func TestHandshakeStartsKeepAlives(t *testing.T) {
 	forEachHandshake(t, func(t *testing.T, c *testPeer, open func(...api.Option)) {
 		open(api.KeepAlive{On: true, Idle: time.Minute, Interval: time.Second, Count: 2})
 		if n := c.h.endpoints(); n > 0 || slices.ContainsFunc(c.segments, func(s hostSegment) bool { return s.flags&(rst|fin) != 0 }) {
@@ -356,21 +364,24 @@ func TestFlowsGetICMPErrors(t *testing.T) {
 	}
 }
 
-// A flow goes on with what the handshake has agreed on. A cookie has no room for window scaling and SACK.
+// A flow goes on with what the handshake has agreed on. A cookie's timestamp may be up to 63 ms early.
 func TestHandshakeKeepsTheAgreement(t *testing.T) {
 	forEachHandshake(t, func(t *testing.T, c *testPeer, open func(...api.Option)) {
 		c.timestamps, c.acks, c.window = true, false, 100
 		c.pass(time.Hour)
 		open()
-		cookie, began := c.h.own.st.Stats().TCP.ListenOverflowSynCookieRcvd.Value() > 0, c.segments[0].TSVal
+		began, early := c.segments[0].TSVal, uint32(0)
+		if strings.Contains(t.Name(), "cookie") {
+			early = 63
+		}
 		c.pass(time.Second)
 		c.say(ack, "")
 		c.write(13_000)
 		c.pass(time.Millisecond)
-		if want := map[bool]uint32{true: 100, false: 100 << 7}[cookie]; c.sent() > want || c.sent() < want*7/8 {
+		if want := uint32(100 << 7); c.sent() > want || c.sent() < want*7/8 {
 			t.Errorf("%d bytes were sent into a window of %d", c.sent(), want)
 		}
-		if n := c.last(); !cookie && n.end-n.seq != map[bool]uint32{true: 1448, false: 1428}[c.peerAddr.Addr().Is4()] {
+		if n := c.last(); n.end-n.seq != map[bool]uint32{true: 1448, false: 1428}[c.peerAddr.Addr().Is4()] {
 			t.Errorf("a full segment has %d bytes", n.end-n.seq)
 		}
 		c.say(ack, "first")
@@ -378,10 +389,10 @@ func TestHandshakeKeepsTheAgreement(t *testing.T) {
 		c.seq++
 		c.say(ack, "behind a gap")
 		s := c.last()
-		if (len(s.SACKBlocks) == 0) != cookie || (c.scale == 0) != cookie || c.end-c.una < 60_000 {
+		if len(s.SACKBlocks) == 0 || c.scale == 0 || c.end-c.una < 60_000 {
 			t.Errorf("sent %+v with a window of %d, scale %d", s, c.end-c.una, c.scale)
 		}
-		if !s.TS || s.TSVal-began != 1001 || s.TSEcr != echo {
+		if !s.TS || s.TSVal-began-1001 > early || s.TSEcr != echo {
 			t.Errorf("1001 ms after %d the timestamp is %d; it echoes %d, want %d", began, s.TSVal, s.TSEcr, echo)
 		}
 	})
