@@ -91,9 +91,9 @@ type (
 	// new sockets: such a request only gets no reply.
 	EchoErrors bool
 
-	// MaxSegment bounds the segment size announced to the peer. Set it
-	// before Listen or Connect. The value of a connection is the number of bytes in a full segment
-	// to the peer, without TCP's options.
+	// MaxSegment bounds the segment size announced to the peer. Except on gVisor's TCP, it also bounds the
+	// segments that are sent. Set it before Listen or Connect. The value of a connection is the number of bytes
+	// in a full segment to the peer, without TCP's options.
 	MaxSegment int
 
 	// Congestion is the name of the congestion control: "cubic", "bbr" or "reno". gVisor's TCP has

@@ -291,12 +291,18 @@ func TestCoresLearnPathMTU(t *testing.T) {
 				last = p[hal.EthernetHeaderLen:]
 			}
 		})
-		for range testCores {
+		for i := range testCores {
 			c.nextPort()
 			c.answer()
 			d.moveTo(c.s.Core() + 1)
 			c.acks = false
-			if c.write(1400); len(last) <= 1400 {
+			if c.write(1400); i > 0 && c.h.all[0].cfg.TCP == TCPRingtail {
+				if len(last) != 1300 {
+					t.Errorf("a new connection on core %d sends a packet of %d bytes", c.s.Core(), len(last))
+				}
+				continue
+			}
+			if len(last) <= 1400 {
 				t.Fatalf("the first packet has %d bytes", len(last))
 			}
 			c.acks = true

@@ -19,6 +19,10 @@ type Path struct {
 	TTL              uint8 // 0: the route's
 	DSCP             uint8
 
+	// MayFragment clears "don't fragment", for IPv4 only. The packets then need IDs (RFC 6864), which count from NextID.
+	MayFragment bool
+	NextID      uint16
+
 	bridge  *Bridge // nil: the IP layer
 	headers ipHeaders
 }
@@ -58,15 +62,18 @@ func (p *Path) IsFree() bool {
 	return free
 }
 
-// Send sends a segment, as a GSO packet if it is longer than mss. A short one is copied into a frame at once. The device
-// reads a long one from the connection's memory.
+// Send sends a segment, as a GSO packet if it is longer than mss and no MTU probe. A short one is copied into a frame at
+// once. The device reads a long one from the connection's memory.
 func (p *Path) Send(s *tcpconn.Segment, mss int) {
+	if s.IsMTUProbe {
+		mss = s.Len
+	}
 	if p.bridge == nil {
 		p.sendByIP(s, mss)
 		return
 	}
 	l4, size := p.headers.l4, s.HeaderLen()+s.Len
-	if s.Len <= mss {
+	if s.Len <= mss && !p.MayFragment {
 		if frame := p.bridge.frame(l4 + size); frame != nil {
 			sum, segment := p.headers.write(frame, size, p.tos(s)), frame[l4:]
 			s.PutHeader(segment, p.SrcPort, p.DstPort)
@@ -81,9 +88,21 @@ func (p *Path) Send(s *tcpconn.Segment, mss int) {
 	}
 	packet := s.Packet(l4 + s.HeaderLen())
 	sum := p.headers.write(packet.Head, size, p.tos(s))
+	if p.MayFragment {
+		p.allowFragments(packet.Head[hal.EthernetHeaderLen:l4], max((s.Len+mss-1)/mss, 1))
+	}
 	s.PutHeader(packet.Head[l4:], p.SrcPort, p.DstPort)
 	binary.BigEndian.PutUint16(packet.Head[l4+header.TCPChecksumOffset:], sum.Fold())
 	p.bridge.sendPacket(packet, metaOf(p.gso(mss), len(packet.Head), s.Len))
+}
+
+// allowFragments clears "don't fragment" in the header of a packet with so many segments, and gives each of them an ID.
+func (p *Path) allowFragments(ip header.IPv4, segments int) {
+	ip.SetFlagsFragmentOffset(0, 0)
+	ip.SetID(p.NextID)
+	p.NextID += uint16(segments)
+	ip.SetChecksum(0)
+	ip.SetChecksum(^ip.CalculateChecksum())
 }
 
 func (p *Path) gso(mss int) stack.GSO {
@@ -114,7 +133,7 @@ func (p *Path) sendByIP(s *tcpconn.Segment, mss int) {
 		pkt.GSOOptions.NeedsCsum, sum = false, ^h.CalculateChecksum(checksum.Combine(sum, pkt.Data().Checksum()))
 	}
 	h.SetChecksum(sum)
-	r.WritePacket(stack.NetworkHeaderParams{Protocol: header.TCPProtocolNumber, TTL: p.ttl(), TOS: p.tos(s), DF: true}, pkt)
+	r.WritePacket(stack.NetworkHeaderParams{Protocol: header.TCPProtocolNumber, TTL: p.ttl(), TOS: p.tos(s), DF: !p.MayFragment}, pkt)
 }
 
 // metaOf converts gVisor's GSO options into metadata of the device, for a packet with so many bytes of headers and payload.

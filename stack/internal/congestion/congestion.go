@@ -43,7 +43,7 @@ type Controller interface {
 // Path is what a sender and its controller share. All amounts are bytes of payload.
 type Path struct {
 	// The sender sets these.
-	MSS      int           // of a full segment; it may shrink
+	MSS      int           // of a full segment; it may change
 	InFlight int           // sent, and neither delivered nor lost
 	Peak     int           // the largest InFlight of about the last round trip: below Window, something else limits the sender
 	Sent     int64         // since the connection began, with retransmissions

@@ -75,11 +75,7 @@ const quotedLen = 8
 // of the quoted packet belongs to this host.
 func (d *transportDispatcher) DeliverTransportError(local, remote tcpip.Address, network tcpip.NetworkProtocolNumber, transport tcpip.TransportProtocolNumber, e stack.TransportError, pkt *stack.PacketBuffer) {
 	if e.Kind() == stack.PacketTooBigTransportError && d.isPlausible(local, remote, network, transport, pkt) {
-		mtu := e.Info() + header.IPv4MinimumSize // gVisor has subtracted the header
-		if network == header.IPv6ProtocolNumber {
-			mtu = e.Info() + header.IPv6MinimumSize
-		}
-		d.shared.paths.record(remote, mtu, d.stack.Clock().NowMonotonic())
+		d.shared.RecordPathMTU(d.stack, remote, e)
 	}
 	if d.shared.flows != nil && transport == header.TCPProtocolNumber {
 		if quoted, ok := pkt.Data().PullUp(quotedLen); ok {
@@ -94,7 +90,7 @@ func (d *transportDispatcher) DeliverTransportError(local, remote tcpip.Address,
 }
 
 // isPlausible reports whether this host can have sent the quoted packet: an ICMP message, or a datagram from the port of
-// a socket. It returns false for TCP segments, because each connection tracks its own path MTU. An error that quotes any
+// a socket. It returns false for TCP segments, because only their connection can check them. An error that quotes any
 // other packet is forged.
 func (d *transportDispatcher) isPlausible(local, remote tcpip.Address, network tcpip.NetworkProtocolNumber, transport tcpip.TransportProtocolNumber, pkt *stack.PacketBuffer) bool {
 	switch transport {

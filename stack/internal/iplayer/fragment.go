@@ -12,7 +12,7 @@ import (
 // write sends a packet, in fragments if it is longer than its path MTU. gVisor fragments to the interface's MTU only.
 func (i *ipInterface) write(r *stack.Route, pkt *stack.PacketBuffer) tcpip.Error {
 	markForwardedFragment(r, pkt)
-	if i.shared.paths.nonEmpty.Load() {
+	if i.shared.Paths.nonEmpty.Load() {
 		if mtu := i.fragmentMTU(r, pkt); mtu > 0 {
 			return i.writeFragments(r, pkt, mtu)
 		}
@@ -21,13 +21,13 @@ func (i *ipInterface) write(r *stack.Route, pkt *stack.PacketBuffer) tcpip.Error
 }
 
 // fragmentMTU returns the path MTU if the packet exceeds it and has to be fragmented, and 0 otherwise. TCP segments are
-// exempt, because each connection tracks its own path MTU. Forwarded packets are exempt too: a router fragments only if
+// exempt, because each connection adjusts its own MSS. Forwarded packets are exempt too: a router fragments only if
 // the sender allows it.
 func (i *ipInterface) fragmentMTU(r *stack.Route, pkt *stack.PacketBuffer) int {
 	if pkt.TransportProtocolNumber == header.TCPProtocolNumber || pkt.NetworkPacketInfo.IsForwardedPacket {
 		return 0
 	}
-	mtu := int(i.shared.paths.lookup(r.RemoteAddress(), i.stack.Clock().NowMonotonic()))
+	mtu := i.shared.PathMTU(i.stack, r.RemoteAddress())
 	if pkt.Size() <= mtu {
 		return 0
 	}

@@ -11,21 +11,23 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// pathMTUs holds the path MTUs that routers have reported, by destination (RFC 1191, RFC 8201). gVisor stores path MTUs
-// for TCP connections only, so longer datagrams and ICMP messages would always be lost
+// PathMTUs holds the path MTUs that routers have reported, by destination (RFC 1191, RFC 8201). gVisor stores path MTUs
+// only in its own TCP connections, so longer datagrams and ICMP messages would always be lost
 // (docs/upstream.md, "Datagrams ignore the path MTU").
 //
 // The first datagram that exceeds a path MTU is lost, as on Linux. Later datagrams are fragmented, or fail with EMSGSIZE
 // under api.DontFragment. A datagram that also exceeds the interface's MTU is fragmented twice. A router's message about
 // a datagram counts only if a socket is bound to the quoted port.
-type pathMTUs struct {
+//
+// The zero value is empty. The cores of a host share one PathMTUs, and may use it at the same time.
+type PathMTUs struct {
 	nonEmpty atomic.Bool // entries is not empty; lets most hosts skip the lock
 	mu       sync.Mutex  // no other lock is taken while it is held
 	entries  map[tcpip.Address]pathMTU
 }
 
 type pathMTU struct {
-	mtu   uint32
+	mtu   uint32 // as reported, so it may be below minPathMTU
 	until tcpip.MonotonicTime
 }
 
@@ -33,15 +35,15 @@ const (
 	// pathMTUTimeout is how long a path MTU is used before longer packets are tried again (RFC
 	// 1191, section 6.3).
 	pathMTUTimeout = 10 * time.Minute
-	// minPathMTU is the smallest path MTU, in bytes, that is used for datagrams over IPv4, as on Linux (min_pmtu). It
-	// keeps a forged message from causing tiny fragments.
+	// minPathMTU is the smallest path MTU, in bytes, that is used over IPv4, as on Linux (min_pmtu). It keeps a forged
+	// message from causing tiny packets. Over IPv6, the bridge drops messages with an MTU below 1280.
 	minPathMTU = 552
 	// maxPathMTUs limits the number of entries. When the limit is reached, all entries are dropped.
 	maxPathMTUs = 4096
 )
 
 // record stores the MTU of the path to an address.
-func (p *pathMTUs) record(to tcpip.Address, mtu uint32, now tcpip.MonotonicTime) {
+func (p *PathMTUs) record(to tcpip.Address, mtu uint32, now tcpip.MonotonicTime) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if old, ok := p.entries[to]; ok && old.mtu < mtu && now.Before(old.until) {
@@ -50,30 +52,61 @@ func (p *pathMTUs) record(to tcpip.Address, mtu uint32, now tcpip.MonotonicTime)
 	if p.entries == nil || len(p.entries) >= maxPathMTUs {
 		p.entries = map[tcpip.Address]pathMTU{}
 	}
-	p.entries[to] = pathMTU{mtu: max(mtu, minPathMTU), until: now.Add(pathMTUTimeout)}
+	p.entries[to] = pathMTU{mtu: mtu, until: now.Add(pathMTUTimeout)}
 	p.nonEmpty.Store(true)
 }
 
-// lookup returns the MTU of the path to an address, or 0 if no router has reported one.
-func (p *pathMTUs) lookup(to tcpip.Address, now tcpip.MonotonicTime) uint32 {
+// lookup returns the MTU of the path to an address, or 0 if no router has reported one. isRaised reports whether the
+// router's MTU was below minPathMTU.
+func (p *PathMTUs) lookup(to tcpip.Address, now tcpip.MonotonicTime) (mtu uint32, isRaised bool) {
 	if !p.nonEmpty.Load() {
-		return 0
+		return 0, false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	known, ok := p.entries[to]
-	if !ok || now.Before(known.until) {
-		return known.mtu
+	if !ok {
+		return 0, false
+	}
+	if now.Before(known.until) {
+		return max(known.mtu, minPathMTU), known.mtu < minPathMTU
 	}
 	delete(p.entries, to)
 	p.nonEmpty.Store(len(p.entries) > 0)
-	return 0
+	return 0, false
 }
 
 // PathMTU returns the MTU of the path to an address, in bytes of an IP packet, or 0 if no router has reported one. st
 // provides the clock. Any goroutine may call PathMTU.
 func (d *Wrapper) PathMTU(st *stack.Stack, to tcpip.Address) int {
-	return int(d.paths.lookup(to, st.Clock().NowMonotonic()))
+	mtu, _ := d.Paths.lookup(to, st.Clock().NowMonotonic())
+	return int(mtu)
+}
+
+// MaxPayload returns how many bytes an IP packet on a route can carry, by the MTUs of its interface and of its path. If
+// mayFragment is true, the path is narrower than that, and packets arrive only without "don't fragment". st provides the clock.
+// Any goroutine may call MaxPayload.
+func (d *Wrapper) MaxPayload(st *stack.Stack, r *stack.Route) (n int, mayFragment bool) {
+	if d.Paths.nonEmpty.Load() {
+		if mtu, isRaised := d.Paths.lookup(r.RemoteAddress(), st.Clock().NowMonotonic()); mtu != 0 {
+			return int(min(r.MTU(), mtu-headerLen(r.RemoteAddress()))), isRaised
+		}
+	}
+	return int(r.MTU()), false
+}
+
+// RecordPathMTU stores the MTU of a "packet too big" error about a packet to an address. The caller has checked that this host
+// has sent the packet. st provides the clock. Any goroutine may call RecordPathMTU.
+func (d *Wrapper) RecordPathMTU(st *stack.Stack, to tcpip.Address, tooBig stack.TransportError) {
+	d.Paths.record(to, tooBig.Info()+headerLen(to), st.Clock().NowMonotonic()) // gVisor has subtracted the header
+}
+
+// headerLen returns the length of the IP header of a packet to an address.
+func headerLen(to tcpip.Address) uint32 {
+	if to.Len() == header.IPv6AddressSize {
+		return header.IPv6MinimumSize
+	}
+	return header.IPv4MinimumSize
 }
 
 // fillMTU writes the MTU of the next link into a "packet too big" that gVisor is about to send, because gVisor leaves it

@@ -14,7 +14,7 @@ import (
 )
 
 func TestPathMTUs(t *testing.T) {
-	var paths pathMTUs
+	var paths PathMTUs
 	var now tcpip.MonotonicTime
 	for _, step := range []struct {
 		name           string
@@ -32,8 +32,8 @@ func TestPathMTUs(t *testing.T) {
 		if step.reported != 0 {
 			paths.record(peer, step.reported, now)
 		}
-		if got := paths.lookup(peer, now); got != step.want {
-			t.Errorf("%s: the path MTU is %d, want %d", step.name, got, step.want)
+		if got, isRaised := paths.lookup(peer, now); got != step.want || isRaised != (got == minPathMTU) {
+			t.Errorf("%s: the path MTU is %d (raised: %t), want %d", step.name, got, isRaised, step.want)
 		}
 	}
 }
@@ -41,7 +41,7 @@ func TestPathMTUs(t *testing.T) {
 func TestDatagramIsFragmentedToPathMTU(t *testing.T) {
 	var w Wrapper
 	st, link := newStack(t, &w)
-	w.paths.record(peer, 600, st.Clock().NowMonotonic())
+	w.Paths.record(peer, 600, st.Clock().NowMonotonic())
 	ep, err := st.NewEndpoint(udp.ProtocolNumber, ipv4.ProtocolNumber, new(waiter.Queue))
 	if err != nil {
 		t.Fatal(err)

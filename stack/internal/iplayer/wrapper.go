@@ -26,7 +26,9 @@ type Wrapper struct {
 	// packet. If it returns false, it has passed the packet to another core.
 	Keeps func(Arrival) bool
 
-	paths   pathMTUs
+	// Paths, if set before Wrap is called, is shared with other Wrappers.
+	Paths *PathMTUs
+
 	routes  atomic.Pointer[[]route] // see RoutesChanged; nil while the routes have not changed
 	flows   Diverter                // may be nil
 	cookies sentCookies
@@ -44,6 +46,9 @@ func (d *Wrapper) PassSYNs() { d.ownSYNs = false }
 
 // Wrap returns a factory for the wrapped version of gVisor's IPv4 or IPv6 protocol. Other protocols stay as they are.
 func (d *Wrapper) Wrap(f stack.NetworkProtocolFactory) stack.NetworkProtocolFactory {
+	if d.Paths == nil {
+		d.Paths = new(PathMTUs)
+	}
 	return func(s *stack.Stack) stack.NetworkProtocol {
 		out := wrapping{shared: d, stack: s}
 		switch p := f(s).(type) {

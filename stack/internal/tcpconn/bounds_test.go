@@ -158,7 +158,7 @@ func TestSplitAcksGainNoWindow(t *testing.T) {
 func TestShrunkMSSResendsOneSegmentAfterATimeout(t *testing.T) {
 	c := newPeered(t, 8960)
 	c.send(1, 8000)
-	c.ShrinkMSS(1460)
+	c.SetPathMSS(1460)
 	c.send(1, 0)
 	for c.totals.Timeouts == 0 {
 		c.now = c.Deadline()

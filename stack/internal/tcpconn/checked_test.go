@@ -46,6 +46,7 @@ type checked struct {
 	buffer  []byte // of reads
 	seg     Segment
 
+	agreedMSS int
 	sentEnd   int64 // of the payload that was sent
 	peerEdge  int64 // of the largest window that a segment has brought
 	ownEdge   int64 // of the largest window that was sent
@@ -64,7 +65,7 @@ func (c *checked) init(h Handshake, o Options, now int64) {
 	*c = checked{
 		t: c.t, written: int64(h.SendNext), read: sink{t: c.t, at: int64(h.ReceiveNext)}, sentEnd: int64(h.SendNext),
 		peerEdge: int64(h.SendNext) + int64(h.SendWindow), ownEdge: int64(h.ReceiveNext) + int64(h.ReceiveWindow),
-		mostRead: max(h.ReceiveWindow, 1<<h.ReceiveScale), chunks: map[*chunk]bool{},
+		mostRead: max(h.ReceiveWindow, 1<<h.ReceiveScale), chunks: map[*chunk]bool{}, agreedMSS: max(h.MSS, minMSS),
 	}
 	c.Init(h, o, &c.totals, now)
 }
@@ -140,6 +141,8 @@ func (c *checked) next(acks bool, now int64) *Segment {
 		at += int64(len(b))
 	}
 	c.must(at == end && s.Len <= maxPacket && s.HeaderLen() <= MaxHeaderLen, "the lengths are right")
+	c.must(c.MSS() <= int(c.snd.mtu.limit) && (!s.IsMTUProbe || s.Len > c.MSS() && s.Len <= int(c.snd.mtu.limit)), "segments fit the known path MTU")
+	c.must(!s.IsMTUProbe || s.Len+s.HeaderLen()-20 <= c.agreedMSS, "a probe fits the peer's MSS")
 	c.must(s.Flags&FIN == 0 || end == int64(c.written), "the FIN follows the last byte")
 	c.must(s.Flags&FIN == 0 || end < c.peerEdge, "the FIN is within the peer's window")
 	if edge := unwrap(s.Ack, c.rcv.next) + int64(s.Window)<<c.rcv.scale; s.Flags&RST == 0 {

@@ -43,7 +43,8 @@ type Handshake struct {
 	SendNext, ReceiveNext     uint32 // the sequence numbers after the SYNs
 	SendWindow, ReceiveWindow int    // in bytes
 	SendScale, ReceiveScale   uint8  // of the windows that the peer, and this end, advertise
-	MSS                       int    // the longest segment for the peer and the path, in bytes, with its options
+	MSS                       int    // the longest segment that both ends allow, in bytes, with its options
+	PathMSS                   int    // see [Conn.SetPathMSS]; 0: no limit
 	SACK, Timestamps, ECN     bool
 	ClockZero                 uint32        // this end's timestamp at time 0; it counts milliseconds
 	PeerTimestamp             uint32        // the last one
@@ -124,7 +125,7 @@ func (c *Conn) Init(h Handshake, o Options, shared *Shared, now int64) {
 		heardAt: now, endAt: Never, shared: shared,
 	}
 	c.rcv.init(h, &shared.spares, now)
-	c.snd.init(h, &shared.spares, c.payloadOf(h.MSS))
+	c.snd.init(h, &shared.spares)
 	c.SetCongestion(h.Congestion, now)
 	if h.TimedOut && h.RTT == 0 {
 		c.snd.path.RTO = 3 * time.Second // RFC 6298, section 5.7
@@ -132,17 +133,6 @@ func (c *Conn) Init(h Handshake, o Options, shared *Shared, now int64) {
 	if h.OwesAck {
 		c.rcv.ack = AckNow
 	}
-}
-
-// minMSS is the least MSS, as on Linux. With a smaller one a peer could make each byte cost a segment (CVE-2019-11479).
-const minMSS = 48
-
-// payloadOf returns how many bytes fit into a segment beside the timestamps. Only segments without payload have SACK blocks.
-func (c *Conn) payloadOf(mss int) int {
-	if mss = min(max(mss, minMSS), maxPacket); c.timestamps {
-		mss -= timestampsLen
-	}
-	return mss
 }
 
 // SetCongestion replaces the congestion control. It returns false if the name is unknown.

@@ -29,7 +29,9 @@
 //   - A recovery may have tail loss probes too, as in QUIC. Otherwise a lost last retransmission costs 200 ms.
 //   - A GSO packet is one record of the scoreboard until something is lost. Then each segment is one. No
 //     acknowledgement reads all records, so a large window costs no more time than a small one.
-//   - Only segments without payload have SACK blocks. So the MSS is constant, and leaves no room unused for them.
+//   - Only segments without payload have SACK blocks. So the MSS leaves no room unused for them.
+//   - The MSS rises only by a probe (RFC 4821), also when a reported path MTU has expired. A wrong guess then loses one
+//     segment, and not a window.
 //   - Pacing forgives late timers. A packet has the bytes of a millisecond. If the timer is late, the sender catches up
 //     by at most an eighth of the round trip. Without that a busy machine sends a hundredth of the rate.
 //   - CUBIC is the default, as on Linux. It shares a queue evenly with Linux's streams, and BBR does not:

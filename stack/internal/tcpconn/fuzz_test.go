@@ -227,7 +227,7 @@ func (z *fuzzer) call() {
 	case 15, 16:
 		z.SetCongestion(choose(z, congestion.Names...), z.now)
 	case 17, 18:
-		z.ShrinkMSS(z.size())
+		z.SetPathMSS(z.size())
 	case 19:
 		if z.Quotes(uint32(z.near(z.snd.acked))) {
 			z.Unreachable(syscall.EHOSTUNREACH)

@@ -11,11 +11,12 @@ import (
 // The functions here have the effect of the general ones for that case, with fewer instructions. For any other
 // case they do nothing and return false. TestPredictionChangesNothing compares both.
 
-// isCalm reports whether no loss is suspected or being repaired, and only a DSACK could still undo the last recovery.
+// isCalm reports whether no loss is suspected or being repaired, no MTU probe is in flight, and only a DSACK could
+// still undo the last recovery.
 func (s *sender) isCalm() bool {
 	r := &s.recovery
 	return r.state == open && (!r.mayUndo || r.resentBytes > 0 && r.resentFrom == Never) &&
-		!r.probeDue && r.probeEnd == 0 && r.duplicates == 0 && r.duplicateBytes == 0 && s.board.lost == 0
+		!r.probeDue && r.probeEnd == 0 && r.duplicates == 0 && r.duplicateBytes == 0 && s.board.lost == 0 && !s.mtu.isProbing()
 }
 
 // receiveMessage is receiveAny for the next bytes of the stream, if they acknowledge all that was sent: at most one segment.

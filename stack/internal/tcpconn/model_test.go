@@ -274,6 +274,7 @@ type link struct {
 	rate   int64 // in bytes a second; 0: unlimited
 	queue  int   // in frames; 0: unlimited
 	mss    int   // that its MTU allows; 0: any
+	silent bool  // it drops longer frames without an ICMP error
 	gso    bool  // it carries packets without cutting them
 	delay  time.Duration
 	jitter time.Duration // the most that is added to the delay, which reorders frames
@@ -313,7 +314,7 @@ func (h *host) send(s *Segment) {
 	defer release()
 	for left, first := s.Len, true; left > 0 || first; first = false {
 		frame := *s
-		if frame.Seq, frame.Len = s.Seq+uint32(s.Len-left), left; !l.gso && left > h.MSS() {
+		if frame.Seq, frame.Len = s.Seq+uint32(s.Len-left), left; !l.gso && !s.IsMTUProbe && left > h.MSS() {
 			frame.Flags, frame.Len = s.Flags&^(FIN|PSH), h.MSS()
 		}
 		size, header := frame.Len, make([]byte, len(p.Head))
@@ -356,10 +357,14 @@ func (h *host) relative(blocks []Block) (from0 []Block) {
 // carry returns how long a frame takes, or false if it is lost.
 func (h *host) carry(s *Segment) (time.Duration, bool) {
 	m, l := h.m, &h.link
-	if mss, seq := l.mss, s.Seq; mss > 0 && min(s.Len, h.MSS()) > h.payloadOf(mss) {
+	size := s.Len
+	if !s.IsMTUProbe {
+		size = min(size, h.MSS())
+	}
+	if mss, seq := l.mss, s.Seq; mss > 0 && size > int(h.snd.mtu.payloadOf(mss)) {
 		m.after(l.delay, func() { // an ICMP error
-			if h.Quotes(seq) {
-				h.ShrinkMSS(mss)
+			if !l.silent && h.Quotes(seq) {
+				h.SetPathMSS(mss)
 				h.turn()
 			}
 		})

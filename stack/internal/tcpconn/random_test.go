@@ -1,6 +1,7 @@
 package tcpconn
 
 import (
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -136,6 +137,10 @@ func (h *host) change(segment int) {
 		h.delay = min(between(m, h.delay/4+1, h.delay*4+1), time.Second)
 	case 4:
 		h.mss = between(m, segment/4, segment)
+		h.silent = h.mss >= slices.Min(fallbackMSS[:]) && m.chance(0.5)
+		if m.chance(0.5) { // the path widens again, or only the reported MTU expires
+			m.after(lasts, func() { h.mss = sometimes(m, 0.5, h.mss); h.SetPathMSS(maxPacket); h.turn() })
+		}
 	case 5:
 		h.Pressure = oneOf(m, Scarce, Exhausted)
 		m.after(5*lasts, func() { h.Pressure = 0; h.UpdateWindow(); h.turn() })

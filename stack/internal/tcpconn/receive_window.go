@@ -38,7 +38,7 @@ func (c *Conn) begin(s *Segment, seq int64, flags Flags, now int64) {
 	}
 	s.Seq, s.Ack, s.Flags, s.Window = uint32(seq), uint32(r.next), flags|r.ecn.echo, uint16(r.window()>>(r.scale&63))
 	s.HasTimestamps, s.TSVal, s.TSEcr = c.timestamps, c.timestamp(now), r.timestamp
-	s.ECN, s.Blocks, s.Len, s.Payload = NotECT, 0, 0, s.Payload[:0]
+	s.ECN, s.IsMTUProbe, s.Blocks, s.Len, s.Payload = NotECT, false, 0, 0, s.Payload[:0]
 	r.ack, r.acked, r.delayed.at = NoAck, r.next, Never
 	c.counters.SegmentsOut++
 	c.shared.SegmentsOut++

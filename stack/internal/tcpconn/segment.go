@@ -13,6 +13,7 @@ type Segment struct {
 	Blocks        int // how many of SACK are valid
 	SACK          [4]Block
 	Syn           SynOptions // only if the flag SYN is set
+	IsMTUProbe    bool       // a segment to send is longer than the MSS, and must not be cut
 
 	Len     int      // of the payload, in bytes
 	Payload [][]byte // in pieces; of a segment to send, valid until the next call of its Conn: see [Segment.Packet]

@@ -29,6 +29,7 @@ type sender struct {
 	rtt      rttEstimate
 	delivery deliveryRate
 	pacer    pacer
+	mtu      mtuSearch
 
 	path        congestion.Path
 	control     congestion.Controller
@@ -40,16 +41,17 @@ type sender struct {
 	progressAt int64 // since when written bytes wait for an acknowledgement
 }
 
-func (s *sender) init(h Handshake, spares *spares, mss int) {
+func (s *sender) init(h Handshake, spares *spares) {
 	at, window := int64(h.SendNext), int64(h.SendWindow)
 	*s = sender{
 		first: at, acked: at, next: at, fin: Never, short: at,
 		edge: at + window, edgeSeq: int64(h.ReceiveNext) - 1, largestWindow: window, scale: h.SendScale,
-		recovery: recovery{until: at - 1, reorderAt: Never}, path: congestion.Path{MSS: mss},
+		recovery: recovery{until: at - 1, reorderAt: Never},
 	}
 	if h.ECN {
 		s.ecn = ecnSender{ect: ECT0, until: at - 1}
 	}
+	s.path.MSS = s.mtu.init(h)
 	s.queue.init(at, spares)
 	s.board.clear()
 	s.rtt.init(&s.path, h.RTT)
@@ -58,7 +60,7 @@ func (s *sender) init(h Handshake, spares *spares, mss int) {
 // discard drops all that was to be sent.
 func (s *sender) discard() {
 	s.drop(s.end)
-	s.path.InFlight = 0
+	s.path.InFlight, s.mtu.probe = 0, span{}
 	s.freeMemory()
 }
 
@@ -162,7 +164,8 @@ func (c *Conn) Unacked() int { return c.snd.size() }
 // Acked returns how many bytes the peer has acknowledged since the handshake.
 func (c *Conn) Acked() int64 { return min(c.snd.acked, c.snd.end) - c.snd.first }
 
-// MSS returns the payload of a full segment, in bytes. A longer segment from Next has to be cut into such segments.
+// MSS returns the payload of a full segment, in bytes. A longer segment from Next has to be cut into such segments,
+// unless it is an MTU probe.
 func (c *Conn) MSS() int { return c.snd.path.MSS }
 
 // MaySend is a cheap check before Next: if it returns false, the call has no effect.
@@ -226,9 +229,11 @@ func (c *Conn) nextPayload(seg *Segment, now int64) bool {
 	if isNew && s.ecn.cwr != 0 {
 		most = min(most, p.MSS) // some NICs would copy CWR into each segment of a GSO packet
 	}
-	part := span{s.next, s.next + int64(c.sendable(most))}
+	part, isProbe := s.nextProbe(now)
 	if !isNew {
 		part = s.board.firstLost(most, s.retransmitEdge())
+	} else if !isProbe {
+		part = span{s.next, s.next + int64(c.sendable(most))}
 	}
 	if part.start == part.end {
 		s.pacer.rest()
@@ -259,6 +264,9 @@ func (c *Conn) nextPayload(seg *Segment, now int64) bool {
 	s.countSent(int(part.end-part.start), now)
 	if c.putPayload(seg, part, now); isNew {
 		s.ecn.mark(seg)
+	}
+	if isProbe {
+		s.mtu.probe, seg.IsMTUProbe = part, true
 	}
 	return true
 }

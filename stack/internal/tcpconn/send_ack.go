@@ -47,6 +47,7 @@ func (c *Conn) receiveAck(seg *Segment, seq, ack, now int64) {
 		s.acked, s.progressAt, c.softErr = ack, now, nil
 		s.timerFrom = now // RFC 6298, section 5.3; a SACK does not restart the timer
 		s.drop(min(ack, s.end))
+		s.confirmProbe()
 	}
 	fillsGap := d.resent
 	if c.sack && seg.Blocks > 0 {

@@ -102,8 +102,11 @@ func (c *Conn) findLosses(a *congestion.Ack) {
 		a.Lost = s.markOvertaken(a.Now)
 	case r.state == open && r.duplicates >= duplicateThreshold && s.acked > r.until, r.state == recovering && a.Advanced:
 		if b.cut(s.path.MSS); b.at(b.base).isInFlight() && (r.state == open || !b.at(b.base).resent) {
-			a.Lost = b.markLost(b.base) // RFC 6582, section 3.2
+			a.Lost = s.markLost(b.base) // RFC 6582, section 3.2
 		}
+	}
+	if a.Lost > 0 {
+		s.suspectBlackHole(a.Now)
 	}
 	s.countInFlight()
 	if a.Lost > 0 && r.state == open {
@@ -124,7 +127,7 @@ func (s *sender) markOvertaken(now int64) (lost int) {
 			break
 		}
 		b.cut(s.path.MSS)
-		lost += b.markLost(number)
+		lost += s.markLost(number)
 	}
 	return lost
 }
@@ -238,7 +241,7 @@ func (c *Conn) probe(now int64) {
 	for !b.at(last).isInFlight() {
 		last--
 	}
-	b.markLost(last)
+	r.probeDue = s.markLost(last) > 0 // the repair of an MTU probe must not count as that of a loss
 	s.countInFlight()
 }
 
@@ -254,9 +257,14 @@ func (c *Conn) timeOut(now int64) {
 	if s.acked == s.next {
 		return
 	}
+	if s.mtu.isProbing() { // RFC 4821, section 7.6.3
+		s.mtu.probeFailed(now)
+		s.abandonProbe()
+	}
 	b.cut(s.path.MSS)
 	b.forgetSACKs()
 	b.markAllLost(0)
+	s.suspectBlackHole(now)
 	s.path.InFlight, r.duplicates, r.duplicateBytes, r.reorderAt, r.probeDue = 0, 0, 0, Never, false
 	s.beginRecovery(timedOut, congestion.Timeout, now)
 }
@@ -271,14 +279,3 @@ func (c *Conn) Quotes(seq uint32) bool {
 // Unreachable records an ICMP error. It does not end the connection (RFC 1122, section 4.2.3.9), but is returned in place
 // of ETIMEDOUT if the peer stays silent.
 func (c *Conn) Unreachable(err error) { c.softErr = err }
-
-// ShrinkMSS lowers the MSS for a smaller path MTU, and sends the longer segments again (RFC 1191, section 6.4).
-func (c *Conn) ShrinkMSS(mss int) {
-	s := &c.snd
-	if mss = c.payloadOf(mss); mss >= s.path.MSS {
-		return
-	}
-	s.board.shrink(mss)
-	s.path.MSS = mss
-	s.countInFlight()
-}

@@ -153,6 +153,17 @@ func (b *scoreboard) markLost(number int64) int {
 	return int(r.size)
 }
 
+// markSpanLost marks the records in flight that begin within a span, and returns their bytes.
+func (b *scoreboard) markSpanLost(s span) (n int) {
+	all := b.records.items()
+	for i := sort.Search(len(all), func(i int) bool { return all[i].start >= s.start }); i < len(all) && all[i].start < s.end; i++ {
+		if all[i].isInFlight() {
+			n += b.markLost(b.base + int64(i))
+		}
+	}
+	return n
+}
+
 // markAllLost marks the records in flight that are longer than n bytes.
 func (b *scoreboard) markAllLost(n int) {
 	b.toResend = fifo[int64]{}

@@ -270,12 +270,13 @@ func (o *opening) establish(last *tcpconn.Segment) {
 	fs.handshakes.lastNumber++
 	f := fs.newFlows.New()
 	*f = Flow{
-		number: fs.handshakes.lastNumber, key: o.key, nic: o.nic, hold: o.hold, path: o.path, epoch: o.epoch,
+		fs: fs, number: fs.handshakes.lastNumber, key: o.key, nic: o.nic, hold: o.hold, path: o.path, epoch: o.epoch,
 		resolvedAt: fs.clock.Present() - int64(resolveInterval), handshakeIn: o.segmentsIn, handshakeOut: o.segmentsOut,
 	}
-	fs.initFlow(f, o.Agreed(last, fs.clock.Present()))
+	h := o.Agreed(last, fs.clock.Present())
+	h.PathMSS = f.followPathMTU()
+	fs.initFlow(f, h)
 	f.timer.Init(fs.clock, f.expire)
-	f.conn.ShrinkMSS(int(f.path.Route.MTU()) - header.TCPMinimumSize) // the route may have changed since the SYN
 	f.path.Route.ConfirmReachable()
 	f.share = fs.memory.Open(gv.IP(id.RemoteAddress))
 	f.inherit(ep)

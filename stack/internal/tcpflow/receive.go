@@ -149,16 +149,21 @@ func (fs *Set) receiveDiverted(p iplayer.Diverted) {
 // Error implements iplayer.Diverter. The timer brings the error into a turn. "Destination unreachable" ends a handshake, as on
 // Linux, but not a connection (RFC 5461, section 4).
 func (fs *Set) Error(id stack.TransportEndpointID, seq uint32, e stack.TransportError) {
-	key, isTooBig, mtu := bridge.KeyOf(id), e.Kind() == stack.PacketTooBigTransportError, int(e.Info())
+	key, isTooBig := bridge.KeyOf(id), e.Kind() == stack.PacketTooBigTransportError
 	err := cmp.Or(gv.Unreachable(e.Kind()), syscall.EHOSTUNREACH)
 	fs.clock.ForStack().AfterFunc(0, func() {
-		if o := fs.handshakes.openings[key]; o != nil && o.Quotes(seq) && !isTooBig {
+		switch o := fs.handshakes.openings[key]; {
+		case o == nil || !o.Quotes(seq):
+		case isTooBig:
+			fs.ip.RecordPathMTU(fs.st, id.RemoteAddress, e)
+		default:
 			o.fail(err)
 		}
 		switch f := fs.table.find(&key); {
 		case f == nil || !f.conn.Quotes(seq):
 		case isTooBig:
-			f.conn.ShrinkMSS(mtu - header.TCPMinimumSize)
+			fs.ip.RecordPathMTU(fs.st, id.RemoteAddress, e)
+			f.conn.SetPathMSS(f.followPathMTU())
 			f.markChanged()
 		default:
 			f.conn.Unreachable(err)

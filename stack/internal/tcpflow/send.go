@@ -119,6 +119,7 @@ const resolveInterval = time.Second
 // resolve brings the flow's path up to date.
 func (f *Flow) resolve(now int64) {
 	f.followRoutes()
+	f.conn.SetPathMSS(f.followPathMTU()) // it may have expired, or another flow may have learned it
 	f.resolvedAt = now
 	f.path.Resolve(f.fs.env.Link(f.path.Route.OutgoingNIC()))
 }
@@ -131,7 +132,17 @@ func (f *Flow) followRoutes() {
 	f.epoch, f.rxBridge = f.fs.epoch, nil
 	f.path.Resolve(nil)
 	f.fs.reroute(&f.path, &f.key, f.nic)
-	f.conn.ShrinkMSS(int(f.path.Route.MTU()) - header.TCPMinimumSize)
+	f.conn.SetPathMSS(f.followPathMTU())
+}
+
+// followPathMTU sets or clears "don't fragment" as the path MTU requires, and returns the longest segment for the path.
+func (f *Flow) followPathMTU() (mss int) {
+	n, mayFragment := f.fs.ip.MaxPayload(f.fs.st, f.path.Route)
+	if mayFragment && !f.path.MayFragment {
+		f.path.NextID = uint16(f.fs.handshakes.random.Uint64())
+	}
+	f.path.MayFragment = mayFragment
+	return n - header.TCPMinimumSize
 }
 
 // reroute gives a path the present route of its connection. If there is none, the old one stays.
