@@ -49,6 +49,35 @@ func TestHandshakesWithTheKernel(t *testing.T) {
 	}
 }
 
+// While the kernel's end receives nothing, both ends report their bytes as in flight, and count retransmissions.
+func TestTCPInfoOfBytesInFlight(t *testing.T) {
+	for tcp, hostDials := range map[string]bool{stack.TCPRingtail: false, stack.TCPGVisor: true} {
+		t.Run(tcp, func(t *testing.T) {
+			l := newHandshakeLab(t, tcp)
+			client, server, err := l.open(handshake{hostDials: hostDials, timestamps: true, sack: true})
+			l.check(err)
+			defer client.Close()
+			defer server.Close()
+			l.check(errors.Join(transfer(client, server, 10), transfer(server, client, 10)))
+			testenv.WaitUntil(t, "the response is acknowledged", func() bool { return l.info(server).BytesAcked == 10 })
+			raw, _ := choose(hostDials, server, client).(*net.TCPConn).SyscallConn()
+			raw.Control(func(fd uintptr) { err = dropAll(int(fd)) })
+			l.check(err)
+			ends := []net.Conn{client, server}
+			for _, c := range ends {
+				_, err := c.Write(make([]byte, 100))
+				l.check(err)
+			}
+			for _, c := range ends {
+				testenv.WaitUntil(t, "a retransmission", func() bool { return l.info(c).Retransmits > 0 })
+				if i := l.info(c); i.BytesAcked != 10 || i.BytesUnacked != 100 || i.BytesUnsent != 0 {
+					t.Errorf("a %T reports %+v", c, i)
+				}
+			}
+		})
+	}
+}
+
 type handshakeLab struct {
 	*coresLab
 	tcp                          string   // of the host
@@ -76,8 +105,7 @@ func newHandshakeLab(t *testing.T, tcp string) *handshakeLab {
 			return err
 		}
 		t.Cleanup(func() { unix.Close(fd) })
-		dropAll := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET}}
-		if err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &dropAll); err != nil {
+		if err := dropAll(fd); err != nil {
 			return err
 		}
 		if err := unix.Connect(fd, &unix.SockaddrInet4{Addr: netip.MustParseAddr(hostIPs[0]).As4(), Port: 9}); err != unix.EINPROGRESS {
@@ -90,6 +118,11 @@ func newHandshakeLab(t *testing.T, tcp string) *handshakeLab {
 		return c.Close()
 	}))
 	return l
+}
+
+// dropAll makes a socket of the kernel drop every segment that it receives.
+func dropAll(fd int) error {
+	return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET}})
 }
 
 func choose[T any](condition bool, yes, no T) T {
