@@ -43,14 +43,17 @@ func TestStale(t *testing.T) {
 	}
 }
 
-// A test fails if all decisions of its list are stale.
+// A test fails if all decisions of its list are stale, and prints the command that makes a new list.
 func TestStaleListFails(t *testing.T) {
 	for line, fails := range map[string]bool{"matches": false, "other frame": true, "not sent": true} {
 		file := filepath.Join(t.TempDir(), "a.decisions")
-		must(os.WriteFile(file, []byte(lines(1, fifth[line])), 0o666))
+		must(os.WriteFile(file, []byte("test \"TestFirst\"\n"+lines(1, fifth[line])), 0o666))
 		out, err := child(t, "repeats "+file)
 		if (err != nil) != fails || fails != strings.Contains(out, "it has 1 decision, and none meets the frame") {
 			t.Errorf("%s: %v\n%s", line, err, out)
+		}
+		if fails != (strings.Contains(out, "go test -run '^TestFirst$'") && strings.Contains(out, " -sim.seed=1 -sim.for=1m")) {
+			t.Errorf("%s: the command that makes a new list is wrong:\n%s", line, out)
 		}
 	}
 }

@@ -89,7 +89,7 @@ func (l *linkDirection) decide(f frame, partitioned bool) (fate wrap.Fate, lost 
 	now := w.loop.at(w.loop.now)
 	listed := l.decisions.Next(f.data)
 	switch {
-	case w.decisions.IsReplay():
+	case w.decisions.Replayed() != nil:
 		fate, lost = l.replayed(f, listed, partitioned, now)
 	case partitioned:
 		lost = decision.LostPartition

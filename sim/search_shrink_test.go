@@ -288,7 +288,7 @@ func TestReplayFlag(t *testing.T) {
 }
 
 func init() {
-	logSeed := func(w *World) { w.T.Logf("seed %d repeats: %v", w.Seed(), w.decisions.IsReplay()) }
+	logSeed := func(w *World) { w.T.Logf("seed %d repeats: %v", w.Seed(), w.decisions.Replayed() != nil) }
 	misuse["one world"] = func(t *testing.T) { Test(t, logSeed) }
 	misuse["some worlds"] = func(t *testing.T) {
 		for seed := range uint64(3) {

@@ -12,6 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	gvisor "gvisor.dev/gvisor/pkg/tcpip/stack"
+
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/hal/offload"
@@ -19,7 +21,6 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack"
 	"github.com/ringtail-net/ringtail/stack/gvisorlink"
-	gvisor "gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
 // endings are the ways in which the client ends a connection of a storm. The client has
@@ -171,12 +172,19 @@ func TestStormWithLostPeers(t *testing.T) {
 			return wrap.Pass
 		})
 		wg.Wait()
+		var half, cookies uint64
+		must(gvisorlink.Do(hosts[0], func(st *gvisor.Stack) {
+			half += uint64(len(st.RegisteredEndpoints()))
+			cookies += st.Stats().TCP.ListenOverflowSynCookieSent.Value()
+		}))
+		if half < 4096 || cookies == 0 {
+			t.Errorf("it was no storm: %d endpoints, %d handshakes too many", half, cookies)
+		}
 		time.Sleep(time.Hour)
 		if n := stop(); n < len(dead)+len(endings) {
 			t.Errorf("%d connections were served", n)
 		}
-		// The handshakes of the flood have timed out, except those beyond the backlog, which got cookies.
-		if s := hosts[0].Stats(); s.TCP.PassiveOpens < 50 || s.TCP.Timeouts == 0 || s.TCP.FailedOpens < 4000 || s.TCP.FailedOpens > 4500 {
+		if s := hosts[0].Stats(); s.TCP.PassiveOpens < 50 || s.TCP.Timeouts == 0 {
 			t.Errorf("it was no storm: %+v", s.TCP)
 		}
 		checkStackEmpty(t, hosts[0])

@@ -13,8 +13,8 @@ import (
 // Replay makes the run replay a list: [Direction.Next] returns its decisions from now on.
 func (g *Log) Replay(l *List) { g.list, g.replay, g.matched = l, l.byFrame(), map[frameID]string{} }
 
-// IsReplay reports whether Replay was called.
-func (g *Log) IsReplay() bool { return g.list != nil }
+// Replayed returns the list of Replay, or nil if that was not called.
+func (g *Log) Replayed() *List { return g.list }
 
 // Stale compares the decisions of the replayed list with the frames that were sent. It
 // returns the number of decisions about single frames, how many of them are stale, and a text about the first stale one.

@@ -8,7 +8,6 @@
 package runner
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"sync"
@@ -82,7 +81,7 @@ func (r *Run) NoteFailure(t *testing.T) {
 // exists even if the process ends without a report. With -sim.replay only the replaying run writes the file.
 func (r *Run) Record(t *testing.T) (stop func()) {
 	t.Helper()
-	if flags.record == "" || flags.replay != "" && !r.decisions.IsReplay() {
+	if flags.record == "" || flags.replay != "" && r.decisions.Replayed() == nil {
 		return func() {}
 	}
 	var stopStream func()
@@ -112,7 +111,7 @@ func (r *Run) ReportStale(t *testing.T) {
 		t.Error(r.StaleError())
 		return
 	}
-	words := fmt.Sprintf("sim: decisions that no longer match their frames: %d of %d; the first:\n%s", stale, all, first)
+	words := fmt.Sprintf("sim: decisions that no longer match their frames: %d of %d; the first:\n%s\n%s", stale, all, first, r.howToRenew())
 	t.Log(words)
 	if flags.replay != "" && !t.Failed() && !testing.Verbose() {
 		fmt.Fprintln(os.Stderr, words) // the log of a test that passes is not shown
@@ -125,8 +124,18 @@ func (r *Run) StaleError() error {
 	if stale == 0 || stale < all {
 		return nil
 	}
-	return errors.New(fmt.Sprintf("sim: the list no longer matches: it has %s, and none meets the frame that it was made for. The first:\n%s\n", plural(all, "decision"), first) +
-		"Make the list anew from a run that fails. If the numbers are right all the same, remove what is behind # in its lines.")
+	return fmt.Errorf("sim: the list no longer matches: it has %s, and none meets the frame that it was made for. The first:\n%s\n"+
+		"If the numbers are right all the same, remove what is behind # in its lines. %s", plural(all, "decision"), first, r.howToRenew())
+}
+
+// howToRenew tells how to replace the replayed list. A list names the test that has made it.
+func (r *Run) howToRenew() string {
+	l := r.decisions.Replayed()
+	if l.Test == "" {
+		return "To make a new list, call World.WriteDecisions after a run that fails."
+	}
+	return "To make a new list, search for a seed that fails. Its report names the new file:\n\t" +
+		goTest(exactPattern(l.Test), fmt.Sprintf("-sim.seed=%d", l.Seed), "-sim.for=1m")
 }
 
 // must panics at an error that only a bug in this package can cause.
