@@ -265,6 +265,58 @@ func TestCoresDialFromAPortOnce(t *testing.T) {
 	})
 }
 
+// A dial between the ports of a connection in TIME-WAIT ends in the same way on each core. It must not send a SYN whose answer
+// the TIME-WAIT of another core would take.
+func TestCoresDialIntoTimeWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, peer := layouts[0].pair(t, Config{TCP: TCPRingtail})
+		l := listen(t, peer, api.TCP, "[::]:80")
+		dial := func(core *engine) (api.Socket, error) {
+			s := socketOn(t, core, api.TCP)
+			ok(t, h, api.Request{Kind: api.KindOption, Sock: s, Opt: api.ReuseAddr(true)})
+			ok(t, h, api.Request{Kind: api.KindBind, Sock: s, Addr: netip.MustParseAddrPort("10.0.0.1:4000")})
+			return s, await(t, h, connectTo(h, s, "10.0.0.2:80")).Err
+		}
+		for _, first := range h.all {
+			s, err := dial(first)
+			if err != nil {
+				t.Fatal(err)
+			}
+			accepted := ok(t, peer, api.Request{Kind: api.KindAccept, Sock: l}).NewSock
+			closeSocket(t, h, s)
+			time.Sleep(time.Second)
+			closeSocket(t, peer, accepted)
+			time.Sleep(time.Second)
+			for i, core := range h.all {
+				s, err := dial(core)
+				if closeSocket(t, h, s); !errors.Is(err, syscall.EADDRNOTAVAIL) {
+					t.Errorf("a dial on core %d during TIME-WAIT: %v", i, err)
+				}
+			}
+			time.Sleep(2 * time.Minute)
+		}
+	})
+}
+
+// A dial with a local address, but without a port, gets a port whose packets arrive at its core.
+func TestCoresSteerDialWithLocalAddr(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, peer := layouts[0].pair(t, Config{})
+		connectMany(t, h, peer, listen(t, peer, api.TCP, "[::]:80"), "10.0.0.2:80", testCores) // ARP replies are passed to all cores
+		lib := api.New(h, api.Config{})
+		defer lib.Exit()
+		d, before := api.Dialer{Net: lib.Net(), LocalAddr: netip.MustParseAddrPort("10.0.0.1:0")}, passedBy(h)
+		for range 2 * testCores {
+			if _, err := d.Dial("tcp", "10.0.0.2:80"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if n := passedBy(h) - before; n != 0 {
+			t.Errorf("%d answers have arrived at another core", n)
+		}
+	})
+}
+
 // busyCores returns a host with connections on all cores, and a read on each of these and an accept that wait.
 func busyCores(t *testing.T, l layout, n int) (h, peer *Host, atHost, atPeer []api.Socket, waiting []flight) {
 	t.Helper()
