@@ -172,19 +172,16 @@ func TestStormWithLostPeers(t *testing.T) {
 			return wrap.Pass
 		})
 		wg.Wait()
-		var half, cookies uint64
-		must(gvisorlink.Do(hosts[0], func(st *gvisor.Stack) {
-			half += uint64(len(st.RegisteredEndpoints()))
-			cookies += st.Stats().TCP.ListenOverflowSynCookieSent.Value()
-		}))
-		if half < 4096 || cookies == 0 {
-			t.Errorf("it was no storm: %d endpoints, %d handshakes too many", half, cookies)
+		// The listener repeats the SYN-ACKs of the handshakes that it has kept. The rest of the flood has got cookies.
+		time.Sleep(10 * time.Second)
+		if s := hosts[0].Stats().TCP; s.SegmentsOut < 5000+4000 {
+			t.Errorf("it was no storm: %+v", s)
 		}
 		time.Sleep(time.Hour)
 		if n := stop(); n < len(dead)+len(endings) {
 			t.Errorf("%d connections were served", n)
 		}
-		if s := hosts[0].Stats(); s.TCP.PassiveOpens < 50 || s.TCP.Timeouts == 0 {
+		if s := hosts[0].Stats(); s.TCP.PassiveOpens < 50 || s.TCP.Timeouts == 0 || s.TCP.FailedOpens > 100 {
 			t.Errorf("it was no storm: %+v", s.TCP)
 		}
 		checkStackEmpty(t, hosts[0])

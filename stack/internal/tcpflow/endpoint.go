@@ -125,15 +125,28 @@ func (ep *Endpoint) Reset(err error) {
 // Release is Reset, because there is nothing left to send.
 func (ep *Endpoint) Release() { ep.Reset(nil) }
 
-// An endpoint has no bytes, and ends with its socket.
+// Unread returns 0, because an endpoint has no bytes.
+func (ep *Endpoint) Unread() int { return 0 }
 
-func (ep *Endpoint) Unread() int               { return 0 }
-func (ep *Endpoint) Acked() int64              { return 0 }
-func (ep *Endpoint) HasUnacked() bool          { return false }
+// Acked returns 0.
+func (ep *Endpoint) Acked() int64 { return 0 }
+
+// HasUnacked returns false.
+func (ep *Endpoint) HasUnacked() bool { return false }
+
+// AwaitAcks returns false.
 func (ep *Endpoint) AwaitAcks() (unacked bool) { return false }
-func (ep *Endpoint) AwaitFinAck()              {}
-func (ep *Endpoint) RefuseData()               {}
-func (ep *Endpoint) Reclaim()                  {}
+
+// AwaitFinAck does nothing.
+func (ep *Endpoint) AwaitFinAck() {}
+
+// RefuseData does nothing.
+func (ep *Endpoint) RefuseData() {}
+
+// Reclaim does nothing.
+func (ep *Endpoint) Reclaim() {}
+
+// Orphan returns true, because an endpoint ends with its socket.
 func (ep *Endpoint) Orphan() (reportsEnd bool) { return true }
 
 // SetOption keeps an option, whose value must be valid, for the endpoint's flows.

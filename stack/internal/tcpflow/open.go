@@ -43,8 +43,9 @@ type handshakes struct {
 
 // Opens counts the handshakes of a Set.
 type Opens struct {
-	Active, Passive, Failed uint64 // dials that were begun, connections that peers have opened, and handshakes without a flow
-	Overflows               uint64 // segments that were dropped because an accept queue was full
+	Active, Passive uint64 // dials that were begun, and connections that peers have opened
+	Failed          uint64 // dials and answers without a flow. As in gVisor and Linux, a client that gives up does not count.
+	Overflows       uint64 // segments that were dropped because an accept queue was full
 }
 
 // Start makes the Set receive segments, and lets it make endpoints. All its randomness comes from the stack's. The stack must
@@ -87,10 +88,19 @@ type opening struct {
 
 // Dial sends a SYN. The opener learns the result. The errors are those of connect(2).
 func (ep *Endpoint) Dial(to tcpip.FullAddress, opener Opener) error {
+	if ep.state != tcp.StateInitial && ep.state != tcp.StateBound {
+		return ep.ConnectError()
+	}
+	err := ep.dial(to, opener)
+	if err != nil {
+		ep.fs.handshakes.Failed++
+	}
+	return err
+}
+
+func (ep *Endpoint) dial(to tcpip.FullAddress, opener Opener) error {
 	fs, from, peer := ep.fs, ep.local, gv.IP(to.Addr)
 	switch {
-	case ep.state != tcp.StateInitial && ep.state != tcp.StateBound:
-		return ep.ConnectError()
 	case from.Addr.Len() == header.IPv4AddressSize && peer.Is6():
 		return syscall.EINVAL
 	case from.Addr.Len() == header.IPv6AddressSize && peer.Is4():
@@ -252,9 +262,9 @@ func (o *opening) abort(err error) {
 func (o *opening) fail(err error) {
 	ep := o.ep
 	o.end()
-	ep.fs.handshakes.Failed++
 	ep.fs.release(&o.key, o.hold)
 	if o.path.Route.Release(); ep.listener == nil {
+		ep.fs.handshakes.Failed++
 		ep.state, ep.connectErr, ep.err = tcp.StateError, err, err
 		ep.opener.Wake()
 	}

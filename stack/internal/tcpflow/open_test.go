@@ -77,8 +77,8 @@ func TestDialUsesEveryPort(t *testing.T) {
 			oldest = client
 		}
 	}
-	if err := r.client.set.NewEndpoint().Dial(serverAddr, new(socket)); err != syscall.EADDRNOTAVAIL {
-		t.Fatalf("with all ports in use a dial returns %v", err)
+	if err := r.client.set.NewEndpoint().Dial(serverAddr, new(socket)); err != syscall.EADDRNOTAVAIL || r.client.set.Stats().Opens.Failed != 1 {
+		t.Fatalf("with all ports in use a dial returns %v, and the client counts %+v", err, r.client.set.Stats().Opens)
 	}
 	oldest.Reset(nil)
 	if client, _ := r.connect(); client.LocalAddress() != oldest.LocalAddress() {
