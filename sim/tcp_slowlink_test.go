@@ -130,13 +130,16 @@ func TestUnsentBytesAreBounded(t *testing.T) {
 
 // A write that fits the buffers returns although the peer does not read, or cannot be reached.
 func TestUnsentBoundDoesNotDeadlock(t *testing.T) {
-	for loss, size := range []int{1800 << 10, 900 << 10} {
+	const size = 900 << 10
+	for loss, patience := range []time.Duration{2 * time.Second, 10 * time.Second} {
 		Test(t, func(w *World) {
-			f := wrap.Faults{Delay: 20 * time.Millisecond}
-			out, _, cable := connectOver(w, f)
+			f := wrap.Faults{Delay: 100 * time.Millisecond}
+			out, in, cable := connectOver(w, f)
+			// A larger window would let the congestion window grow, and with it the bound.
+			must(in.(api.OptionSetter).SetOption(api.ReadBuffer(16 << 10)))
 			f.Drop = float64(loss)
 			cable.Set(Link{Faults: f})
-			out.SetWriteDeadline(time.Now().Add(10 * time.Second))
+			out.SetWriteDeadline(time.Now().Add(patience))
 			if n, err := out.Write(make([]byte, size)); err != nil {
 				w.T.Errorf("loss %d: %d of %d bytes are written: %v", loss, n, size, err)
 			}
