@@ -124,6 +124,27 @@ func TestHandshakeGetsTheLastSegment(t *testing.T) {
 	}
 }
 
+// A SYN gets a cookie, and its duplicate finds room in the backlog. The peer answers the first SYN-ACK, and Linux accepts that.
+func TestCookieReplacesLaterHandshake(t *testing.T) {
+	for _, family := range families {
+		c := newWorld(t, 1).newPeer(Config{}, family)
+		c.listen()
+		c.useCookies()
+		c.say(syn, "")
+		cookie := c.first
+		c.do(api.Request{Kind: api.KindListen, Sock: c.listener, Backlog: 1})
+		c.seq--
+		c.say(syn, "")
+		c.first, c.ack, c.segments = cookie, cookie, nil
+		c.say(ack, "question")
+		if c.pass(time.Minute); len(c.segments) != 1 || c.last().flags != ack {
+			t.Fatalf("the host has sent %+v, want one ACK", c.segments)
+		}
+		c.accept()
+		c.mustRead("question")
+	}
+}
+
 // sendFragments sends a segment in two fragments.
 func (c *testPeer) sendFragments(flags byte, payload string) {
 	id, whole := c.seq, c.segment(flags, []byte(payload))

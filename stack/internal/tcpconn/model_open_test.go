@@ -83,6 +83,12 @@ func (h *host) turnOpening() {
 func (h *host) receiveOpening(s *Segment) bool {
 	m, o, l := h.m, h.opener, h.opener.listener
 	o.lacks.strip(s)
+	if o.isActive && l != nil && l.Supersedes(&o.Opening, &ID{}, s, m.now) {
+		o.isActive = false
+		l.Forget()
+	}
+	// A cookie fits only the first byte. The listener cannot tell a later segment from one of an unknown connection.
+	defer func() { m.mayReset = m.mayReset || l != nil && o.due == RST && s.Seq != h.peer.agreed.SendNext }()
 	switch {
 	case o.isActive:
 		verdict := o.Receive(s, m.now)
@@ -103,8 +109,6 @@ func (h *host) receiveOpening(s *Segment) bool {
 		case Opened:
 			m.byCookie = true
 		default:
-			// A cookie fits only the first byte. The listener cannot tell a later segment from one of an unknown connection.
-			m.mayReset = m.mayReset || o.due == RST && s.Seq != h.peer.agreed.SendNext
 			return false
 		}
 	}

@@ -85,6 +85,15 @@ func (l *Listener[C]) Receive(o *Opening, id *ID, s *Segment, offer Offer, now i
 	return Stateless
 }
 
+// Supersedes reports whether a segment for one of the listener's handshakes has a valid cookie instead. So it is if a SYN got a
+// cookie, and its duplicate found room in the backlog. The owner then ends o, and passes the segment to Receive.
+func (l *Listener[C]) Supersedes(o *Opening, id *ID, s *Segment, now int64) (ok bool) {
+	if s.Flags&(SYN|ACK|RST) == ACK && s.Ack != o.iss+1 {
+		_, ok = l.readCookie(id, s, now/int64(cookiePeriod))
+	}
+	return ok
+}
+
 // A SYN cookie is an initial sequence number from which the listener can restore the handshake, so it keeps no state (RFC 4987,
 // section 3.6). The lowest three bits select the peer's MSS. The other 29 are a hash of the addresses, of those bits, and of the
 // peer's sequence number, so no cookie fits a segment that begins at another byte.

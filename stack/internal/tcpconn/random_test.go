@@ -96,6 +96,9 @@ func randomHandshake(m *model, delay time.Duration) {
 	l := b.listen(1)
 	if m.chance(0.3) { // another client has the only place for a handshake, so this one gets a cookie
 		l.halfOpen++
+		if m.chance(0.5) {
+			m.after(soon(), l.Forget)
+		}
 	}
 	if m.chance(0.2) { // other clients fill the accept queue for a while
 		from := soon()

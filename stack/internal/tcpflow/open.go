@@ -215,6 +215,11 @@ func (o *opening) send() {
 
 func (o *opening) receive(s *tcpconn.Segment) {
 	fs, l := o.ep.fs, o.ep.listener
+	if l != nil && l.Supersedes(&o.Opening, o.key.Words(), s, fs.clock.Present()) {
+		o.fail(nil)
+		o.ep.receiveListening(&o.key, o.nic, s)
+		return
+	}
 	verdict := o.Receive(s, fs.clock.Present())
 	if verdict == tcpconn.Opened && (l == nil || !l.IsFull()) {
 		o.end()
