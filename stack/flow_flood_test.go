@@ -2,61 +2,68 @@ package stack
 
 import (
 	"encoding/binary"
-	"fmt"
 	"net/netip"
 	"testing"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // RFC 4987: each client connects during a flood of SYNs from forged addresses, and the flood takes bounded memory. A quarter of
 // the flood arrives between each client's SYN and its ACK.
 func TestClientsConnectDuringSYNFlood(t *testing.T) {
-	for _, cores := range []int{1, testCores} {
-		for _, from := range []struct {
-			name    string
-			network byte // the first byte of the addresses
-		}{{"on-link", 10}, {"behind a gateway", 100}} {
-			t.Run(fmt.Sprintf("%d cores, %s", cores, from.name), func(t *testing.T) {
-				const clients = 4
-				syns := testenv.Size(2000, 4000, 1_000_000)
-				c := newFloodedHost(t, cores)
-				before, began := liveHeap(), time.Now()
-				for i := range byte(clients) {
-					c.nextPort()
-					c.peerAddr = netip.AddrPortFrom(netip.AddrFrom4([4]byte{from.network, 0, 1, i}), c.peerAddr.Port())
-					c.flood(from.network, syns/clients/10)
-					if from.network == 10 { // a new neighbour first asks for the host's MAC address
-						c.send(ether(hal.Broadcast, c.mac, 0x0806, arpPacket(1, c.mac, c.peerAddr.Addr(), hal.MAC{}, c.hostAddr.Addr())))
-						c.settle()
-					}
-					if c.say(syn, ""); c.last().flags != syn|ack {
-						t.Fatalf("client %d gets %+v for its SYN", i, c.segments)
-					}
-					c.flood(from.network, syns/clients)
-					c.say(ack, "question")
-					c.accept()
-					c.mustRead("question")
-					c.write(10)
-					c.delivers(10)
-				}
-				took, after := time.Since(began), liveHeap()
-				t.Logf("the heap grows from %d to %d KiB; a SYN takes %v with the test's work", before>>10, after>>10, took/time.Duration(syns*11/10))
-				if most := testenv.Size(8, 8, 32) << 20; after-before > most {
-					t.Errorf("the heap has grown by %d bytes, want at most %d", after-before, most)
-				}
+	for name, network := range map[string]byte{"on-link": onLinkNetwork, "behind a gateway": 100} {
+		t.Run(name, func(t *testing.T) {
+			t.Run("one core", func(t *testing.T) { newFloodedHost(newWorld(t, 1), 1).connectDuringFlood(network, func(int) {}) })
+			forEachQueueCount(t, func(t *testing.T, w *world, d *movingDevice) {
+				newFloodedHost(w, testCores).connectDuringFlood(network, func(q int) { d.moveTo(q) })
 			})
+		})
+	}
+}
+
+// onLinkNetwork is the first byte of the addresses on the link of a flooded host.
+const onLinkNetwork = 10
+
+// connectDuringFlood calls moveTo to spread the flood over the queues, and to make a client's ACK arrive in another queue than
+// its SYN.
+func (c *testPeer) connectDuringFlood(network byte, moveTo func(queue int)) {
+	const clients = 4
+	syns, before := testenv.Size(2000, 2000, 1_000_000), liveHeap()
+	for i := range clients {
+		c.nextPort()
+		c.peerAddr = netip.AddrPortFrom(netip.AddrFrom4([4]byte{network, 0, 1, byte(i)}), c.peerAddr.Port())
+		moveTo(i)
+		c.flood(network, syns/clients/10)
+		if network == onLinkNetwork { // a new neighbour first asks for the host's MAC address
+			c.send(ether(hal.Broadcast, c.mac, 0x0806, arpPacket(1, c.mac, c.peerAddr.Addr(), hal.MAC{}, c.hostAddr.Addr())))
+			c.settle()
 		}
+		if c.say(syn, ""); c.last().flags != syn|ack {
+			c.t.Fatalf("client %d gets %+v for its SYN", i, c.segments)
+		}
+		for queue := range testCores {
+			moveTo(queue)
+			c.flood(network, syns/clients/testCores)
+		}
+		moveTo(i + 1)
+		c.say(ack, "question")
+		c.accept()
+		c.mustRead("question")
+		c.write(10)
+		c.delivers(10)
+	}
+	after := liveHeap()
+	c.t.Logf("the heap grows from %d to %d KiB", before>>10, after>>10)
+	if most := testenv.Size(8, 8, 32) << 20; after-before > most {
+		c.t.Errorf("the heap has grown by %d bytes, want at most %d", after-before, most)
 	}
 }
 
 // newFloodedHost returns the peer of a listener on a large link. Only that peer and the gateway answer ARP requests.
-func newFloodedHost(t *testing.T, cores int) *testPeer {
-	w := newWorldOn(t, 1, loopback.Config{NoGSO: true})
+func newFloodedHost(w *world, cores int) *testPeer {
 	c := &testPeer{world: w, mac: hal.MAC{2, 0, 0, 0, 0, 0x77}, window: 1 << 15, acks: true, timestamps: true}
 	c.hostAddr, c.peerAddr = netip.MustParseAddrPort("10.0.0.1:80"), netip.MustParseAddrPort("10.0.0.2:9000")
 	gateway := *c

@@ -1,7 +1,6 @@
 package tcpconn
 
 import (
-	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -35,7 +34,7 @@ func (z *fuzzer) open(t *testing.T, listens bool) bool {
 		MaxReadBuffer: choose(z, 0, 1<<18, 1<<30), UserTimeout: choose(z, 0, 2*time.Second, Never),
 	}}
 	if listens {
-		f.listener = &Listener[bool]{Backlog: choose(z, 1, 0), Secret: &f.secret, Random: rand.NewChaCha8([32]byte{})}
+		f.listener = &Listener[bool]{Backlog: choose(z, 1, 0), Secret: &f.secret, CookieSecret: &Secret{1}}
 	}
 	for len(z.input) > 0 {
 		if !listens && !f.isActive {

@@ -1,9 +1,6 @@
 package tcpconn
 
-import (
-	"math/rand/v2"
-	"time"
-)
+import "time"
 
 // An opener is a host's part in the handshake. It dials, or it listens.
 type opener struct {
@@ -58,7 +55,7 @@ func (h *host) dial() {
 
 func (h *host) listen(backlog int) *Listener[bool] {
 	o := h.opener
-	o.listener = &Listener[bool]{Backlog: backlog, Secret: &o.secret, Random: rand.NewChaCha8(o.secret)}
+	o.listener = &Listener[bool]{Backlog: backlog, Secret: &o.secret, CookieSecret: &Secret{1}}
 	return o.listener
 }
 

@@ -1,9 +1,6 @@
 package tcpconn
 
-import (
-	"io"
-	"time"
-)
+import "time"
 
 // A Listener is the state LISTEN (RFC 9293, section 3.10.7.2) with its accept queue. C is the owner's type for a connection.
 // The owner passes it each segment that belongs to no [Opening] and no [Conn]:
@@ -20,9 +17,9 @@ type Listener[C any] struct {
 	// Backlog is how many handshakes the listener keeps, up to 4096. It answers further SYNs by cookies. One connection more than
 	// Backlog may wait to be accepted, as on Linux. Backlog may be changed at any time.
 	Backlog int
-	Secret  *Secret
-	// Random is the source of the keys of cookies. It must not fail.
-	Random io.Reader
+	// Secret is that of initial sequence numbers. The keys of cookies are derived from CookieSecret. Overloaded listeners with the
+	// same CookieSecret and the same clock accept each other's cookies.
+	Secret, CookieSecret *Secret
 
 	halfOpen int
 	queue    []C
@@ -137,8 +134,7 @@ func cookie(key *Secret, id *ID, irs, mssIndex uint32) uint32 {
 // putCookie changes the SYN-ACK that is due in o to one with a cookie.
 func (l *Listener[C]) putCookie(o *Opening, id *ID, period, now int64) {
 	if k := &l.keys[period&1]; l.key(period) == nil {
-		k.period, k.isSet = period, true
-		io.ReadFull(l.Random, k.Secret[:])
+		*k = cookieKey{Secret: l.CookieSecret.derive(period), period: period, isSet: true}
 	}
 	i := uint32(len(cookieMSS) - 1)
 	for i > 0 && int(cookieMSS[i]) > o.peerMSS() {

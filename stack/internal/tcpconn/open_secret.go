@@ -22,6 +22,13 @@ func (k *Secret) hash(id *ID, more uint64) uint64 {
 	return binary.LittleEndian.Uint64(sum[:])
 }
 
+// derive returns the key with a number. It reveals neither k nor the keys with other numbers.
+func (k *Secret) derive(number int64) Secret {
+	var b [len(k) + 8]byte
+	binary.LittleEndian.PutUint64(b[copy(b[:], k[:]):], uint64(number))
+	return sha256.Sum256(b[:])
+}
+
 // initialNumbers returns the initial sequence number of a connection (RFC 6528, section 3), and its timestamp at time 0
 // (RFC 7323, section 7.1). Both are larger for a later connection with the same ID, so its SYN can end a TIME-WAIT. The
 // sequence number grows every 64 ns, as on Linux.

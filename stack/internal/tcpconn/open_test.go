@@ -1,7 +1,6 @@
 package tcpconn
 
 import (
-	"math/rand/v2"
 	"testing"
 	"time"
 )
@@ -38,7 +37,7 @@ func TestInitialSequenceNumbers(t *testing.T) {
 type cookieListener struct{ Listener[bool] }
 
 func newCookieListener() *cookieListener {
-	return &cookieListener{Listener[bool]{Secret: new(Secret), Random: rand.NewChaCha8([32]byte{})}}
+	return &cookieListener{Listener[bool]{Secret: new(Secret), CookieSecret: &Secret{1}}}
 }
 
 // answer passes a SYN to the listener, and returns its SYN-ACK and the peer's ACK.

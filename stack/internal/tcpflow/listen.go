@@ -27,7 +27,7 @@ func (ep *Endpoint) Listen(at stack.TransportEndpoint, backlog int, opener Opene
 	}
 	if fs := ep.fs; ep.listener == nil {
 		ep.listener = &listener{at: at}
-		ep.listener.Secret, ep.listener.Random = &fs.tuples.secret, fs.handshakes.random
+		ep.listener.Secret, ep.listener.CookieSecret = &fs.tuples.secret, &fs.tuples.cookieSecret
 		fs.handshakes.listeners[at] = ep
 	}
 	ep.listener.Backlog = backlog

@@ -2,6 +2,7 @@ package tcpflow
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"io"
 	"math/rand/v2"
 	"syscall"
@@ -58,7 +59,7 @@ func (fs *Set) Start(d Defaults) {
 		Defaults: d, on: true, random: rand.NewChaCha8(seed),
 		openings: map[bridge.FlowKey]*opening{}, listeners: map[stack.TransportEndpoint]*Endpoint{},
 	}
-	fs.tuples.start(fs.handshakes.random)
+	fs.tuples.start(fs.handshakes.random, sha256.Sum256(seed[:]))
 	fs.initFlow(&fs.handshakes.blank, tcpconn.Handshake{MSS: header.TCPDefaultMSS})
 	fs.ip.SetFlows(fs)
 }

@@ -16,18 +16,19 @@ import (
 // Each flow reserves its port in gVisor's table, so a bind sees it. That table cannot tell which ports to a destination are
 // free, except by trying each. It also lets two sockets with SO_REUSEADDR have the same addresses. Tuples fills both gaps.
 
-// Tuples has the addresses and ports of the connections of all cores of a host, and the secret of their initial sequence
-// numbers. The zero value is empty. It is safe for concurrent use once the Sets have started.
+// Tuples has the addresses and ports of the connections of all cores of a host, and the secrets of their initial sequence
+// numbers and SYN cookies. The zero value is empty. It is safe for concurrent use once the Sets have started.
 type Tuples struct {
-	secret tcpconn.Secret
+	// The cores share the secret of cookies, because a client's ACK may arrive in another queue than its SYN.
+	secret, cookieSecret tcpconn.Secret
 
 	mu    sync.Mutex                // a leaf
 	inUse map[bridge.FlowKey]uint64 // a bit for each of 64 local ports, under the key of the first
 }
 
-func (t *Tuples) start(random io.Reader) {
+func (t *Tuples) start(random io.Reader, cookieSecret tcpconn.Secret) {
 	if t.inUse == nil {
-		t.inUse = map[bridge.FlowKey]uint64{}
+		t.inUse, t.cookieSecret = map[bridge.FlowKey]uint64{}, cookieSecret
 		io.ReadFull(random, t.secret[:])
 	}
 }
