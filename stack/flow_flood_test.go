@@ -48,6 +48,9 @@ func (c *testPeer) connectDuringFlood(network byte, moveTo func(queue int)) {
 			moveTo(queue)
 			c.flood(network, syns/clients/testCores)
 		}
+		if len(c.h.all) > 1 {
+			forgetHints(c.h) // as a longer flood would
+		}
 		moveTo(i + 1)
 		c.say(ack, "question")
 		c.accept()
