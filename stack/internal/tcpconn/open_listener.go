@@ -17,8 +17,8 @@ type Listener[C any] struct {
 	// Backlog is how many handshakes the listener keeps, up to 4096. It answers further SYNs by cookies. One connection more than
 	// Backlog may wait to be accepted, as on Linux. Backlog may be changed at any time.
 	Backlog int
-	// Secret is that of initial sequence numbers. The keys of cookies are derived from CookieSecret. Overloaded listeners with the
-	// same CookieSecret and the same clock accept each other's cookies.
+	// Secret is the key of initial sequence numbers. The keys of cookies are derived from CookieSecret. Overloaded listeners with
+	// the same CookieSecret and the same clock accept each other's cookies.
 	Secret, CookieSecret *Secret
 
 	halfOpen int
@@ -82,7 +82,7 @@ func (l *Listener[C]) Receive(o *Opening, id *ID, s *Segment, offer Offer, now i
 	return Stateless
 }
 
-// Supersedes reports whether a segment for one of the listener's handshakes has a valid cookie instead. So it is if a SYN got a
+// Supersedes reports whether a segment for one of the listener's handshakes has a valid cookie instead. That happens if a SYN got a
 // cookie, and its duplicate found room in the backlog. The owner then ends o, and passes the segment to Receive.
 func (l *Listener[C]) Supersedes(o *Opening, id *ID, s *Segment, now int64) (ok bool) {
 	if s.Flags&(SYN|ACK|RST) == ACK && s.Ack != o.iss+1 {
@@ -99,7 +99,7 @@ func (l *Listener[C]) Supersedes(o *Opening, id *ID, s *Segment, now int64) (ok 
 // timestamps gets none of them, as on Linux.
 
 // cookiePeriod is how long cookies are made with one key. They are accepted during the next period too. A key exists only for a
-// period in which a cookie was sent, so nobody can guess a cookie of a listener that is not overloaded.
+// period in which a cookie was sent, so a listener that is not overloaded accepts no guessed cookie.
 const cookiePeriod = 64 * time.Second
 
 type cookieKey struct {
