@@ -1,8 +1,10 @@
 package e2e
 
 import (
+	"bytes"
 	"io"
 	"net"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -107,14 +109,18 @@ func TestStartedTwiceWithAddressFromTheNetwork(t *testing.T) {
 			t.Parallel()
 			w := wire{driver: "packet"}
 			w.needs(t, "dnsmasq")
-			s := w.lab(t)
+			s, log := w.lab(t), filepath.Join(t.TempDir(), "log")
 			s.background(s.ns.Command("dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--user=root",
-				"--pid-file=", "--log-facility="+filepath.Join(t.TempDir(), "log"), "--dhcp-leasefile="+filepath.Join(t.TempDir(), "leases"),
+				"--pid-file=", "--log-facility="+log, "--dhcp-leasefile="+filepath.Join(t.TempDir(), "leases"),
 				"--interface=veth1", "--bind-dynamic", "--no-ping", "--dhcp-range=10.77.0.100,10.77.0.150,1h",
 				"--enable-ra", "--dhcp-range=::,constructor:veth1,ra-only", "--ra-param=veth1,4,0"))
 			s.run(nil, "serve", "--addr", from)
 			s.beside(w).mustNotStart("is in use by another Ringtail host", "--addr", from)
 			s.beside(w).run(nil, "serve", "--addr", from, "--name", "other")
+			// The host that has failed must not release the first one's lease.
+			if b, err := os.ReadFile(log); err != nil || bytes.Contains(b, []byte("DHCPRELEASE")) {
+				t.Errorf("the DHCP server's log: %v\n%s", err, b)
+			}
 		})
 	}
 }

@@ -34,6 +34,7 @@ type dhcpClient struct {
 	replier   hal.MAC     // MAC address that the lease came from: a server or a relay
 	bound     *dhcp.Lease // nil: none
 	added     bool        // the client has added its address; false if it was configured, too
+	foreign   bool        // another host of this machine has the same identifier, and uses the lease
 	former    netip.Addr  // of the last lease
 	// candidate is the address that is being checked for duplicates. Invalid: none.
 	candidate netip.Addr
@@ -222,10 +223,10 @@ func (c *dhcpClient) remove(l *dhcp.Lease) {
 	}
 }
 
-// stop releases the lease. The host is closing and cannot resolve the server's MAC
+// stop releases the lease, unless another host uses it. The host is closing and cannot resolve the server's MAC
 // address any more, so the message goes to the MAC address that the lease came from.
 func (c *dhcpClient) stop() {
-	if s := c.machine.Stop(); s.Message != nil && c.i.failed == nil {
+	if s := c.machine.Stop(); s.Message != nil && c.i.failed == nil && !c.foreign {
 		c.sendFrame(c.replier, s)
 	}
 	c.listening = false

@@ -50,7 +50,11 @@ func (i *iface) resteer() {
 	if err != nil {
 		i.log(slog.LevelWarn, "the device does not accept the host's addresses and groups", "err", err)
 	}
-	if errors.Is(err, syscall.EADDRINUSE) {
+	inUse := errors.Is(err, syscall.EADDRINUSE)
+	if i.dhcp != nil {
+		i.dhcp.foreign = inUse
+	}
+	if inUse {
 		i.m.readiness.fail(requirement{nic: i.id, kind: needLease}, err)
 		i.m.readiness.fail(requirement{nic: i.id, kind: needAdvertised}, err)
 	}
