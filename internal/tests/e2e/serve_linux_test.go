@@ -105,7 +105,7 @@ func (s *server) run(out *os.File, command string, args ...string) {
 	}
 	s.t.Cleanup(s.stop)
 	s.log.read(pipe)
-	if !s.log.wait("ready") {
+	if !s.log.wait("ready:") {
 		s.t.Fatalf("the server did not become ready:\n%s", s.log.String())
 	}
 	if want := " (" + s.wire.mode; s.wire.mode != "" && !strings.Contains(s.log.String(), want) {
