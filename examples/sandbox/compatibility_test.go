@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ringtail-net/ringtail/internal/sandbox"
 )
 
 // TestFlagsOfEarlierReleases parses the arguments that earlier releases accepted. The flag -h after them ends the
@@ -25,8 +27,8 @@ func TestFlagsOfEarlierReleases(t *testing.T) {
 			}
 			var out strings.Builder
 			args := strings.Fields(line)
-			if code, err := run(t.Context(), append(args, "-h"), &out, &policy{}); code != 0 || err != nil {
-				t.Errorf("%s: %q must keep working, but gives exit code %d, %v:\n%s", file, args, code, err, &out)
+			if code := sandbox.Main(append(args, "-h"), &out); code != 0 {
+				t.Errorf("%s: %q must keep working, but gives exit code %d:\n%s", file, args, code, &out)
 			}
 		}
 	}

@@ -1,8 +1,10 @@
-package main
+package sandbox
 
 import (
+	"bufio"
 	"bytes"
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
@@ -13,12 +15,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/examples/internal/exampletest"
 	"github.com/ringtail-net/ringtail/gateway"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
@@ -67,6 +69,35 @@ func twoRecords(r string) string {
 
 func get(host string) string { return "GET / HTTP/1.1\r\nHost: " + host + "\r\n\r\n" }
 
+// startWithGuest runs a sandbox on a wire in memory until the test ends, and returns a host that is its guest.
+func startWithGuest(t *testing.T, p *policy, args ...string) *ringtail.Host {
+	wire := "loopback:" + rand.Text()
+	out, in := io.Pipe()
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	running.Go(func() {
+		defer in.Close()
+		if _, err := run(t.Context(), append([]string{"--hal", wire}, args...), in, p); err != nil {
+			t.Errorf("the sandbox has ended with: %v", err)
+		}
+	})
+	if line, _ := bufio.NewReader(out).ReadString('\n'); !strings.HasPrefix(line, "ready") {
+		t.Fatalf("the sandbox is not ready: %q", line)
+	}
+	running.Go(func() { io.Copy(io.Discard, out) })
+	router := gatewayAddrs[0].Addr()
+	guest, err := ringtail.Open(ringtail.Config{HAL: wire, Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.2.9/24")}, NoAddressCheck: true,
+		Gateways: []netip.Addr{router}, Names: api.Names{Servers: []netip.AddrPort{netip.AddrPortFrom(router, 53)}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { guest.Close() })
+	if err := guest.Ready(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return guest
+}
+
 // Every server is an echo in memory, so no case dials for real.
 func TestRules(t *testing.T) {
 	p := &policy{resolve: resolve, connect: func(_ context.Context, _, address string) (net.Conn, error) {
@@ -77,21 +108,8 @@ func TestRules(t *testing.T) {
 		go io.Copy(theirs, theirs)
 		return ours, nil
 	}}
-	wire, file := exampletest.NewWire(t), filepath.Join(t.TempDir(), "record")
-	wire.Start("10.0.2.2/24", func(ctx context.Context, args []string, out io.Writer) error {
-		_, err := run(ctx, args, out, p)
-		return err
-	}, "--record", file, "--allow", "A.test.", "--allow", "*.b.test", "--allow", "ssh.test:22", "--allow", "192.168.88.0/24", "--fake", "fake.test=.")
-	router := gatewayAddrs[0].Addr()
-	guest, err := ringtail.Open(ringtail.Config{HAL: wire.Flags("")[1], Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.2.9/24")},
-		Gateways: []netip.Addr{router}, Names: api.Names{Servers: []netip.AddrPort{netip.AddrPortFrom(router, 53)}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer guest.Close()
-	if err := guest.Ready(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	file := filepath.Join(t.TempDir(), "record")
+	guest := startWithGuest(t, p, "--record", file, "--allow", "A.test.", "--allow", "*.b.test", "--allow", "ssh.test:22", "--allow", "192.168.88.0/24", "--fake", "fake.test=.")
 
 	// The cases run in order: an address stays open once its name was resolved.
 	for _, c := range []struct{ why, network, to, send, denial string }{
