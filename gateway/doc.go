@@ -28,8 +28,8 @@
 //
 // # Denied destinations
 //
-// The gateway connects with the rights of the machine. So it refuses these destinations, unless Gateway.Allow or
-// Gateway.Loopback opens them:
+// The gateway connects with the rights of the machine. So it refuses these destinations, unless Gateway.Allow,
+// Gateway.AllowPorts or Gateway.Loopback opens them:
 //
 //   - the machine's own addresses, as of 100 ms ago at most, and the broadcast addresses of its networks;
 //   - 0.0.0.0/8, 127.0.0.0/8 and ::/96, which lead to the machine;

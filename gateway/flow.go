@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -98,7 +99,7 @@ func (s *server) forward(ctx context.Context, f *Flow) error {
 func (s *server) dial(ctx context.Context, f *Flow) (net.Conn, error) {
 	if s.Loopback && f.Destination.Addr() == loopbackAddr {
 		f.Target = netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), f.Destination.Port())
-	} else if err := s.rules.check(f.Destination.Addr()); err != nil {
+	} else if err := s.rules.check(f.Destination.Addr()); err != nil && !slices.Contains(s.AllowPorts, f.Destination) {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)

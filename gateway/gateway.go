@@ -48,6 +48,9 @@ type Gateway struct {
 	// machine's address in it, and 0.0.0.0/0 opens nothing.
 	Allow []netip.Prefix
 
+	// AllowPorts has further exceptions. Each opens one port of an address, for TCP and UDP.
+	AllowPorts []netip.AddrPort
+
 	// Loopback lets guests reach all ports of the machine's 127.0.0.1, as [LoopbackName] or [LoopbackAddr].
 	Loopback bool
 

@@ -57,6 +57,16 @@ func TestDeniedFlowIsNotDialed(t *testing.T) {
 	}
 }
 
+func TestAllowPorts(t *testing.T) {
+	g := start(t, Gateway{AllowPorts: []netip.AddrPort{netip.MustParseAddrPort("192.168.1.1:22")}, Dial: dialTo(echo(t, "tcp"))})
+	checkEcho(t, g.dial("tcp", "192.168.1.1:22"), "open")
+	for _, closed := range []string{"192.168.1.1:80", "192.168.1.2:22"} {
+		if _, err := g.Net().Dial("tcp", closed); !errors.Is(err, syscall.ECONNREFUSED) {
+			t.Errorf("%s: %v", closed, err)
+		}
+	}
+}
+
 func TestPeek(t *testing.T) {
 	dial := dialTo(echo(t, "tcp"))
 	g := start(t, Gateway{Timeout: time.Hour, Dial: func(ctx context.Context, f *Flow) (net.Conn, error) {
