@@ -110,7 +110,8 @@ type Config struct {
 	Strict bool
 
 	// Faults are the faults of a simulated bad link, such as losses and delays (see
-	// [wrap.ParseFaults]). Seed seeds their random choices. Empty: none.
+	// [wrap.ParseFaults]). Seed seeds their random choices. Empty: none. With any other text, also
+	// "off", [Host.SetFaults] can change them later, and the host is slower: it copies each wire frame.
 	Faults string
 	Seed   uint64
 

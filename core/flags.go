@@ -63,7 +63,7 @@ func (c *Config) RegisterFlagsWithPrefix(prefix string, fs *flag.FlagSet) {
 		"let no address, or /64 of IPv6, open another TCP connection when it has `N` (default: 4096)")
 	fs.BoolVar(&c.RACK, prefix+"rack", c.RACK, "let gVisor's TCP detect losses by time (RFC 8985), as Ringtail's always does; a transfer can then stall for ever")
 	fs.StringVar(&c.Faults, prefix+"faults", c.Faults,
-		"damage frames on purpose, by a `list` such as drop=1%,delay=5ms,jitter=1ms,dup=1%,reorder=1%,corrupt=1%,rate=10mbit")
+		"damage frames on purpose, by a `list` such as drop=1%,delay=5ms,jitter=1ms,dup=1%,reorder=1%,corrupt=1%,rate=10mbit; off: none until they are changed")
 	fs.Uint64Var(&c.Seed, prefix+"seed", c.Seed, "`seed` of the faults' random choices")
 	fs.StringVar(&c.Pcap, prefix+"pcap", c.Pcap, "write all frames to a pcapng `file`; - is standard output")
 	if c.Logger == nil {

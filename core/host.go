@@ -250,6 +250,16 @@ func (h *Host) Capture(ctx context.Context, w *pcapng.Writer, o wrap.PcapOptions
 	return h.stack.Capture(ctx, w, o)
 }
 
+// SetFaults replaces the faults of a running host's link by a spec such as "drop=5%,delay=40ms", or removes them by
+// "off": see [stack.Host.SetFaults]. It fails unless the host was opened with [Config].Faults, which may be "off".
+// [Host.Stats] has the current faults in the statistics of the interface.
+func (h *Host) SetFaults(spec string) error {
+	if h.transport != nil {
+		return errors.New("a host on kernel: or rdma: has no link of its own; start it on a device, with --faults off (Config.Faults)")
+	}
+	return h.stack.SetFaults(spec)
+}
+
 // Close ends the host at once: connections are reset, the device is closed and the capture is
 // complete. Pending calls of the net API fail with [net.ErrClosed], and pending ops of the queue API
 // with ECANCELED. If the capture could not be written, the error reports that. Close may be called

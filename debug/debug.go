@@ -1,5 +1,6 @@
 // Package debug shows the connections, devices and counters of a running host over HTTP: as a page for
-// people and `ringtail ss`, as JSON, and as metrics for Prometheus. [Dump] shows its packets.
+// people and `ringtail ss`, as JSON, and as metrics for Prometheus. [Dump] shows its packets. [Faults]
+// changes the faults of its link, and is the only handler that changes anything.
 //
 //	ln, err := debug.Listen("unix:/run/shop.sock") // then: ringtail ss --host unix:/run/shop.sock
 //	if err != nil { … }
@@ -7,6 +8,7 @@
 //
 //	mux.Handle("/metrics", debug.Metrics(host))
 //	mux.Handle("/dump", debug.Dump(host))
+//	mux.Handle("/faults", debug.Faults(host))
 //
 // It is a package of its own so that only programs that import it link net/http: package ringtail
 // does not.
@@ -84,11 +86,15 @@ func Handler(h Host) http.Handler {
 // Metrics returns a handler with the counters of the host as Prometheus text. Their names are those that
 // `ringtail serve` has at /metrics. Two hosts of one process need a path each, because the names are equal.
 func Metrics(h Host) http.Handler {
-	counters := h.Stats
+	return readOnly(metrics.Page(func(t *metrics.Text) { t.Host(counters(h)) }).ServeHTTP)
+}
+
+// counters returns the statistics of a host, without its connections if that is cheaper.
+func counters(h Host) stack.Stats {
 	if large, ok := asLarge(h); ok {
-		counters = large.Counters
+		return large.Counters()
 	}
-	return readOnly(metrics.Page(func(t *metrics.Text) { t.Host(counters()) }).ServeHTTP)
+	return h.Stats()
 }
 
 // asLarge returns h as a largeHost if its type is one of ours. A program's type that embeds a host has the same methods, but

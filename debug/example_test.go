@@ -43,6 +43,7 @@ func show(host *ringtail.Host, path string) (*http.Server, error) {
 	mux.Handle("/", debug.Handler(host))
 	mux.Handle("/metrics", debug.Metrics(host)) // for Prometheus
 	mux.Handle("/dump", debug.Dump(host))       // for ringtail dump
+	mux.Handle("/faults", debug.Faults(host))   // for ringtail faults
 	server := &http.Server{Handler: mux}
 	go server.Serve(ln)
 	return server, nil

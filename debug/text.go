@@ -137,6 +137,9 @@ func writeInterfaces(w io.Writer, all []stack.InterfaceStats) {
 		if i.Failure != "" {
 			fmt.Fprintf(w, "%s has failed: %s\n", i.Name, i.Failure)
 		}
+		if i.Faults != "" {
+			fmt.Fprintf(w, "faults of %s: %s\n", i.Name, i.Faults)
+		}
 		writePeers(w, i)
 	}
 }

@@ -178,7 +178,7 @@ func (l *link) stats(conf netconf.Stats) InterfaceStats {
 		Name: l.name, Addrs: conf.Addrs, Driver: info.Driver, Mode: info.Mode, MAC: info.MAC.String(),
 		MTU: int(l.bridge.MTU()), Link: info.Link.String(),
 		RxPackets: st.RxPackets, RxBytes: st.RxBytes, TxPackets: st.TxPackets, TxBytes: st.TxBytes, RxBlank: st.RxBlank,
-		Drops: l.bridge.Drops(), Backlog: l.bridge.Backlog(), Peers: st.Peers, DHCP: (*DHCPStats)(conf.DHCP),
+		Drops: l.bridge.Drops(), Backlog: l.bridge.Backlog(), Faults: faultsOf(l.dev), Peers: st.Peers, DHCP: (*DHCPStats)(conf.DHCP),
 	}
 	for reason, n := range st.Drops {
 		s.Drops[reason] += n

@@ -80,6 +80,9 @@ type InterfaceStats struct {
 	// Backlog is how many bytes wait for the device.
 	Backlog   int             `json:"backlog"`
 	Neighbors []NeighborStats `json:"neighbors"`
+	// Faults are the current faults of the link, as [Host.SetFaults] takes them, or "off". The text is empty if
+	// the device has no layer that injects faults.
+	Faults string `json:"faults,omitempty"`
 	// Peers are the other ends, if the device is a tunnel.
 	Peers []hal.Peer `json:"peers,omitempty"`
 	// DHCP is nil if the interface has no DHCP client.

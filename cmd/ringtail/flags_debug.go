@@ -18,7 +18,7 @@ import (
 	"github.com/ringtail-net/ringtail/debug"
 )
 
-// defaultDebug is where ringtail ss and dump look for a host.
+// defaultDebug is where ringtail ss, dump and faults look for a host.
 const defaultDebug = "unix:/run/ringtail.sock"
 
 // debugAddress adds "unix:" to a text that can only be meant as the path of a socket. Other words stay
@@ -42,7 +42,7 @@ type debugFlag struct {
 
 // register adds the flag to a command that runs a host. The server ends with the command.
 func (d *debugFlag) register(c *cobra.Command) {
-	c.Flags().StringVar(&d.address, "debug", "", "show the host to ringtail ss and dump at this `address`: a path such as "+defaultDebug+", or 127.0.0.1:6060, with /metrics and without dump")
+	c.Flags().StringVar(&d.address, "debug", "", "show the host to ringtail ss, dump and faults at this `address`: a path such as "+defaultDebug+", or 127.0.0.1:6060, with /metrics and without dump and faults")
 	completeChoice(c, "debug", []string{defaultDebug}, cobra.ShellCompDirectiveDefault) // another socket's path is a file
 	run := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -75,6 +75,7 @@ func (d *debugFlag) serve(host *ringtail.Host, log *slog.Logger) {
 	mux.Handle("/metrics", debug.Metrics(host))
 	if d.ln.Addr().Network() == "unix" { // other users reach a loopback address
 		mux.Handle("/dump", debug.Dump(host))
+		mux.Handle("/faults", debug.Faults(host))
 	}
 	d.server = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug)}
 	d.served = make(chan error, 1)

@@ -21,8 +21,13 @@ func (d *debugClient) register(c *cobra.Command) {
 	completeChoice(c, "host", []string{defaultDebug}, cobra.ShellCompDirectiveDefault)
 }
 
-// get requests a path with its query. The caller checks the answer, and closes its body.
+// get requests a path with its query. The caller checks the response, and closes its body.
 func (d *debugClient) get(ctx context.Context, target string) (*http.Response, error) {
+	return d.do(ctx, http.MethodGet, target, "")
+}
+
+// do is get with any method and a body.
+func (d *debugClient) do(ctx context.Context, method, target, body string) (*http.Response, error) {
 	d.address = debugAddress(d.address)
 	network, address := "tcp", d.address
 	if path, ok := strings.CutPrefix(d.address, "unix:"); ok {
@@ -33,7 +38,7 @@ func (d *debugClient) get(ctx context.Context, target string) (*http.Response, e
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}}
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://ringtail"+target, nil)
+	r, err := http.NewRequestWithContext(ctx, method, "http://ringtail"+target, strings.NewReader(body))
 	if err != nil {
 		return nil, err
 	}

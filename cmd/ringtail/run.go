@@ -120,7 +120,7 @@ Exit codes: 0 all went well, 1 something failed, 2 bad usage or bad input.`,
 	root.SetFlagErrorFunc(explainFlag)
 	// Not cobra's own Version: its template makes the linker keep all exported methods, 7 MB of them.
 	root.Flags().BoolVar(&version, "version", false, "print the versions of ringtail, gVisor and Go")
-	root.AddCommand(newDemo(con), newServe(con), newProxy(con), newPing(con), newNC(con), newSS(con), newDump(con), newDrivers(con), newScript(con), newVersion(con))
+	root.AddCommand(newDemo(con), newServe(con), newProxy(con), newPing(con), newNC(con), newSS(con), newDump(con), newFaults(con), newDrivers(con), newScript(con), newVersion(con))
 	for _, c := range root.Commands() {
 		addOptionSources(c, con)
 	}

@@ -114,11 +114,11 @@ var faultKeys = []faultKey{
 //
 // Probabilities are percentages with a percent sign, or fractions of one. Durations are Go's
 // (500us, 2ms, 1.5s). A rate has one of the units bit, kbit, mbit, gbit (per second, powers of
-// ten). The direction is both (the default), tx or rx. The empty text means no faults. All errors
-// wrap ErrFaults, fit on one line and name the allowed values.
+// ten). The direction is both (the default), tx or rx. The empty text and "off" mean no faults. All
+// errors wrap ErrFaults, fit on one line and name the allowed values.
 func ParseFaults(text string) (Faults, error) {
 	var f Faults
-	if text == "" {
+	if text == "" || text == "off" {
 		return f, nil
 	}
 	seen := map[string]bool{}
@@ -126,6 +126,8 @@ func ParseFaults(text string) (Faults, error) {
 		name, value, _ := strings.Cut(strings.TrimSpace(pair), "=")
 		k := findFault(name)
 		switch {
+		case name == "off":
+			return Faults{}, fmt.Errorf("%w %q: off means no faults at all, so it stands alone", ErrFaults, text)
 		case k == nil:
 			return Faults{}, fmt.Errorf("%w %q: unknown key %q%s; known: %s", ErrFaults, text, name, typo.Hint(name, faultNames()), strings.Join(faultNames(), ", "))
 		case seen[name]:

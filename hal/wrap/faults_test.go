@@ -15,6 +15,7 @@ func TestParseFaults(t *testing.T) {
 		want Faults
 	}{
 		{"", Faults{}},
+		{"off", Faults{}},
 		{"drop=2%", Faults{Drop: 0.02}},
 		{"drop=0.02", Faults{Drop: 0.02}},
 		{"drop=100%", Faults{Drop: 1}},
@@ -60,6 +61,7 @@ func TestParseFaultsErrors(t *testing.T) {
 		{"drop", "0% to 100%"},
 		{"loss=1%", `unknown key "loss"; known: drop, burst, dup, corrupt, reorder, delay, jitter, rate, queue, dir`},
 		{"dorp=1%", `unknown key "dorp" (did you mean drop?); known: drop`},
+		{"off,drop=1%", "stands alone"},
 		{"drop=1%,", `unknown key ""`},
 		{"drop=1%,drop=2%", "drop stands twice"},
 		{"delay=2", "duration from 0s to 1h0m0s"},

@@ -15,7 +15,7 @@ import (
 
 // InjectOptions configure the faults of a device. The zero value has none, until a rule is added.
 type InjectOptions struct {
-	// Faults are the standard faults.
+	// Faults are the standard faults, until [Injector.SetFaults] replaces them.
 	Faults Faults
 
 	// Seed determines all random decisions. Each direction of each queue has a random number
@@ -45,10 +45,11 @@ const (
 
 // An Injector is a device with faults: see [Inject].
 type Injector struct {
-	inner hal.Device
-	now   func() time.Time
-	opts  InjectOptions
-	rules Rules
+	inner  hal.Device
+	now    func() time.Time
+	opts   InjectOptions
+	rules  Rules
+	faults atomic.Pointer[Faults]
 
 	mu     sync.Mutex // guards queues
 	queues map[int]*injectQueue
@@ -84,7 +85,26 @@ func Inject(dev hal.Device, o InjectOptions) *Injector {
 	if o.Hold <= 0 {
 		o.Hold = defaultHold
 	}
-	return &Injector{inner: dev, now: o.Now, opts: o, queues: map[int]*injectQueue{}}
+	d := &Injector{inner: dev, now: o.Now, opts: o, queues: map[int]*injectQueue{}}
+	d.faults.Store(&o.Faults)
+	return d
+}
+
+// Faults returns the current standard faults. It is safe for concurrent use.
+func (d *Injector) Faults() Faults { return *d.faults.Load() }
+
+// SetFaults replaces the standard faults of all queues, from their next call on. It returns the error of
+// [Faults.Check], and is safe for concurrent use.
+//
+// Packets that are held back still arrive, in their order. If the delay, the jitter or the rate changes, they are
+// due after the new delay at the latest. So the caller has to wake a goroutine that waits for the device
+// ([hal.Sleeper]). A host's own SetFaults does that.
+func (d *Injector) SetFaults(f Faults) error {
+	if err := f.Check(); err != nil {
+		return err
+	}
+	d.faults.Store(&f)
+	return nil
 }
 
 // Add adds a rule. It is called after the rules already there, and before the standard faults
@@ -127,14 +147,17 @@ func (d *Injector) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 }
 
 func (d *Injector) newDirection(dir Dir, queue, longest int) *direction {
-	return &direction{
+	faults := d.faults.Load()
+	result := &direction{
 		maxFrame: longest,
 		dev:      d,
-		link:     NewLink(d.opts.Faults, &d.rules, dir),
+		link:     NewLink(*faults, &d.rules, dir),
 		rnd:      rand.New(rand.NewPCG(d.opts.Seed, uint64(dir)<<32|uint64(queue))),
 		delayed:  delayQueue{limit: d.opts.Hold},
 		loans:    newLoans(injectLoans),
 	}
+	result.faults.Store(faults)
+	return result
 }
 
 // Close drops and counts the packets that are held back, and closes the device.
@@ -208,4 +231,4 @@ func (d *Injector) Injected(dir Dir) Injected {
 	}
 }
 
-func (d *Injector) String() string { return fmt.Sprintf("faults(%v)", d.opts.Faults) }
+func (d *Injector) String() string { return fmt.Sprintf("faults(%v)", d.Faults()) }

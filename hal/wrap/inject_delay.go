@@ -73,6 +73,15 @@ func (q *delayQueue) putBack(ps []delayedPacket, retry time.Time) (ok bool) {
 	return true
 }
 
+// advance makes all packets due at the deadline or earlier. Their order stays the same.
+func (q *delayQueue) advance(deadline time.Time) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for i := len(q.queue) - 1; i >= 0 && q.queue[i].at.After(deadline); i-- {
+		q.queue[i].at = deadline
+	}
+}
+
 // next returns when the first packet can go on.
 func (q *delayQueue) next() (time.Time, bool) {
 	q.mu.Lock()

@@ -10,14 +10,15 @@ import (
 )
 
 // A direction is the common part of the rx and tx queue of an Injector: it cuts packets, applies
-// the faults and fills the delay queue. Only one goroutine uses it, except for delayed, count and
-// unqueued.
+// the faults and fills the delay queue. Only one goroutine uses it, except for faults, delayed,
+// count and unqueued.
 type direction struct {
 	dev      *Injector
 	link     *Link
 	rnd      *rand.Rand
 	maxFrame int // most bytes of a wire frame
 
+	faults   atomic.Pointer[Faults] // the value of dev.faults that link applies
 	delayed  delayQueue
 	count    faultCounts
 	unqueued atomic.Int64 // packets taken that are not, or not completely, in the delay queue
@@ -28,6 +29,18 @@ type direction struct {
 	cutting bool         // the cutter has begun the packet that enqueue was called with
 	pieces  [][]byte     // scratch
 	out     [1]hal.Frame // scratch
+}
+
+// now returns the time for a call of the queue. It first passes new faults of [Injector.SetFaults] to the link.
+func (d *direction) now() time.Time {
+	now := d.dev.now()
+	if f := d.dev.faults.Load(); f != d.faults.Load() {
+		if deadline, retimed := d.link.setFaults(*f, now); retimed {
+			d.delayed.advance(deadline)
+		}
+		d.faults.Store(f)
+	}
+	return now
 }
 
 // enqueue cuts a packet into wire frames with complete checksums, applies the faults, and adds them
@@ -110,6 +123,9 @@ func (d *direction) Pending() (at time.Time, ok bool) {
 		return time.Time{}, false
 	}
 	if d.unqueued.Load() > 0 && !d.delayed.full() {
+		return time.Time{}, true
+	}
+	if d.faults.Load() != d.dev.faults.Load() && d.delayed.len() > 0 { // the new faults may make packets due
 		return time.Time{}, true
 	}
 	return d.delayed.next()

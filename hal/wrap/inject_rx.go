@@ -29,7 +29,7 @@ func (r *injectRx) Rx(fs []hal.Frame) (int, error) {
 	case len(fs) == 0:
 		return 0, hal.ErrShortBurst
 	}
-	now := r.dev.now()
+	now := r.now()
 	for n := 0; ; {
 		n += r.lendDue(fs[n:], now)
 		if n == len(fs) || r.loans.available() == 0 {

@@ -83,7 +83,7 @@ func (t *injectTx) Tx(fs []hal.Frame) (int, error) {
 	if t.dev.closed.Load() {
 		return 0, hal.ErrClosed
 	}
-	now := t.dev.now()
+	now := t.now()
 	n, err := 0, t.makeRoom()
 	for err == nil && n < len(fs) && !t.refused {
 		n += t.accept(fs[n:], now)
@@ -143,7 +143,7 @@ func (t *injectTx) makeRoom() (err error) {
 
 // sendDue gives the device the packets that are due.
 func (t *injectTx) sendDue() error {
-	err := t.stage(t.dev.now())
+	err := t.stage(t.now())
 	return errors.Join(err, t.transmit())
 }
 

@@ -45,16 +45,38 @@ type Link struct {
 // NewLink returns a link for the direction dir. If f.Dir is the other one, the link has no standard
 // faults. Rules may be nil.
 func NewLink(f Faults, rules *Rules, dir Dir) *Link {
+	if rules == nil {
+		rules = new(Rules)
+	}
+	return &Link{rules: rules, dir: dir, faults: f.inDirection(dir)}
+}
+
+// inDirection returns the faults that apply to the frames of one direction, with the default for Queue.
+func (f Faults) inDirection(dir Dir) Faults {
 	if f.Dir != Both && f.Dir != dir {
 		f = Faults{}
 	}
 	if f.Queue == 0 {
 		f.Queue = DefaultQueue
 	}
-	if rules == nil {
-		rules = new(Rules)
+	return f
+}
+
+// setFaults replaces the standard faults. If the delay, the jitter or the rate changes, it returns true and
+// the time by which the caller has to deliver the frames that are in flight. Otherwise new frames would
+// have to wait behind them, and a link with a delay of an hour could not be restored.
+func (l *Link) setFaults(f Faults, now time.Time) (deadline time.Time, retimed bool) {
+	old := l.faults
+	l.faults, l.inBurst = f.inDirection(l.dir), false
+	if l.faults.Delay == old.Delay && l.faults.Jitter == old.Jitter && l.faults.Rate == old.Rate {
+		return time.Time{}, false
 	}
-	return &Link{rules: rules, dir: dir, faults: f}
+	deadline = now.Add(l.faults.Delay)
+	if l.lastArrival.After(deadline) {
+		l.lastArrival = deadline
+	}
+	l.busyUntil, l.departures, l.departed = time.Time{}, nil, 0
+	return deadline, true
 }
 
 // A Decision is what a rule or the random numbers decided for one frame. The zero Decision is a

@@ -1,0 +1,103 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ringtail-net/ringtail/hal/wrap"
+)
+
+// A faultState is the response of debug.Faults, and the output of --json.
+type faultState struct {
+	Faults     string `json:"faults"`
+	Changeable bool   `json:"changeable"`
+}
+
+func newFaults(con console) *cobra.Command {
+	var host debugClient
+	var asJSON bool
+	c := &cobra.Command{
+		Use:   "faults [--host PATH] [LIST | off]",
+		Short: "Show or change the faults of a running host's link",
+		Long: `Faults makes the link of another process's host bad, or good again. That process runs
+with --debug unix:PATH and with --faults, which may be off. A LIST replaces all earlier
+faults, and off removes them. The command then prints the current faults; without an
+argument it only does that.
+
+  drop, dup, corrupt, reorder  the probability for each frame, as 2% or 0.02
+  burst                        the mean number of frames that are lost in a row
+  delay, jitter                durations, which apply in each direction
+  rate, queue                  a rate such as 10mbit, and the frames that may wait for it
+  dir                          both (the default), or tx or rx as seen from the host
+
+The new faults apply when the command returns. Frames that are in flight still arrive.`,
+		Example: `  ringtail serve --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 --faults off --debug unix:/run/ringtail.sock
+  ringtail faults drop=5%,delay=40ms
+  ringtail faults drop=100%
+  ringtail faults off
+  ringtail faults --json --host /run/shop.sock`,
+		ValidArgs: []string{"off"},
+		RunE: func(c *cobra.Command, args []string) error {
+			spec := joinFaults(args)
+			if len(args) > 0 && spec == "" {
+				return usageError("the list of faults is empty: want one such as drop=5%%,delay=40ms, or off")
+			}
+			if _, err := wrap.ParseFaults(spec); err != nil {
+				return asUsage(err)
+			}
+			state, err := requestFaults(c.Context(), &host, spec)
+			switch {
+			case err != nil:
+				return err
+			case asJSON:
+				return writeJSON(con.out, state)
+			case !state.Changeable:
+				fmt.Fprintln(con.err, "the host was started without --faults, so it accepts no changes")
+			}
+			_, err = fmt.Fprintln(con.out, state.Faults)
+			return err
+		},
+	}
+	host.register(c)
+	jsonFlag(c, &asJSON)
+	return c
+}
+
+// joinFaults returns the spec of arguments that are separated by spaces, with or without commas.
+func joinFaults(args []string) string {
+	return strings.Join(strings.Fields(strings.ReplaceAll(strings.Join(args, " "), ",", " ")), ",")
+}
+
+// requestFaults sets the faults of a host, unless spec is empty, and returns its current faults.
+func requestFaults(ctx context.Context, host *debugClient, spec string) (state faultState, err error) {
+	if !strings.HasPrefix(debugAddress(host.address), "unix:") {
+		return state, usageError("--host %q: faults are changed through a Unix socket only; run the host with --debug unix:PATH, and name that here", host.address)
+	}
+	method := http.MethodPut
+	if spec == "" {
+		method = http.MethodGet
+	}
+	resp, err := host.do(ctx, method, "/faults", spec)
+	if err != nil {
+		return state, err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, 8192))
+	switch reason := strings.TrimSpace(string(body)); {
+	case err != nil:
+		return state, fmt.Errorf("%s: %w", host.address, err)
+	case resp.StatusCode == http.StatusBadRequest:
+		return state, usageError("%s", reason)
+	case resp.StatusCode == http.StatusConflict, resp.StatusCode == http.StatusForbidden:
+		return state, fmt.Errorf("%s: %s", host.address, reason)
+	case resp.StatusCode != http.StatusOK || json.Unmarshal(body, &state) != nil || state.Faults == "":
+		return state, fmt.Errorf("%s does not serve faults: update its ringtail, or let its program serve debug.Faults at /faults", host.address)
+	}
+	return state, nil
+}

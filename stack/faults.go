@@ -1,0 +1,49 @@
+package stack
+
+import (
+	"cmp"
+	"errors"
+	"net"
+
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/wrap"
+)
+
+// SetFaults replaces the faults of each device that has a [wrap.Injector]. The spec is that of [wrap.ParseFaults], such as
+// "drop=5%,delay=40ms" or "off". The faults apply to all frames that the host sends or receives after the call. See
+// [wrap.Injector.SetFaults] for the frames that are in flight.
+//
+// SetFaults fails if no device has an Injector, with [wrap.ErrFaults] for a bad spec, and with [net.ErrClosed] on a closed
+// host. It is safe for concurrent use.
+func (h *Host) SetFaults(spec string) error {
+	faults, err := wrap.ParseFaults(spec)
+	if err != nil {
+		return err
+	}
+	select {
+	case <-h.Done():
+		return net.ErrClosed
+	default:
+	}
+	err = errors.New("the faults of this host cannot be changed: start it with --faults off (Config.Faults), or with other faults")
+	for _, i := range h.own.links {
+		if injector, ok := hal.As[*wrap.Injector](i.dev); ok {
+			err = injector.SetFaults(faults)
+		}
+	}
+	if err == nil {
+		for _, e := range h.all {
+			e.waiting.requestTurn() // a core may sleep until the old time of a delayed frame
+		}
+	}
+	return err
+}
+
+// faultsOf returns the value of [InterfaceStats].Faults for a device.
+func faultsOf(dev hal.Device) string {
+	injector, ok := hal.As[*wrap.Injector](dev)
+	if !ok {
+		return ""
+	}
+	return cmp.Or(injector.Faults().String(), "off")
+}
