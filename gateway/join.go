@@ -3,12 +3,10 @@ package gateway
 import (
 	"context"
 	"errors"
-	"io"
 	"net"
 	"sync"
 	"sync/atomic"
 	"syscall"
-	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 )
@@ -20,11 +18,17 @@ type Counters struct {
 }
 
 // Join copies between two connections in both directions until both have ended, and closes them. It adds to n as it
-// copies. It may change their read deadlines.
+// copies. It may change their read deadlines and their keep-alives.
 //
 // The end of a stream is passed on by CloseWrite, and the other direction stays open. A connection without that method
-// is closed instead, which is an error for the other direction unless that has ended. After an error, or when ctx ends,
-// Join resets both, so that neither side takes a part of the data for the whole. It returns that error.
+// is closed instead, which is an error for the other direction unless that has ended. The peer that has ended its stream
+// may have closed its socket, so Join probes it with keep-alives. If that peer resets the connection, or answers no probe
+// for a minute, Join closes both connections and returns nil.
+//
+// After an error, or when ctx ends, Join resets both connections, so that neither side takes a part of the data for the
+// whole. It returns that error. The bytes that a connection has received before its error are delivered first, because
+// they may explain it: a server can refuse an upload and close. The reset waits up to 5 seconds for that. Join can
+// wait for the ACKs of a host's connection on every system, and for those of a [net.TCPConn] on Linux.
 //
 // If client is a UDP socket, Join copies datagrams, also empty ones, until a read fails.
 func Join(ctx context.Context, client, target net.Conn, n *Counters) error {
@@ -33,42 +37,47 @@ func Join(ctx context.Context, client, target net.Conn, n *Counters) error {
 
 // join is Join for a client from which the bytes in first were read already.
 func join(ctx context.Context, client, target net.Conn, first []byte, n *Counters) error {
-	_, udp := client.LocalAddr().(*net.UDPAddr)
-	var once sync.Once
-	var result error
-	end := func(err error) {
-		once.Do(func() {
-			if udp && errors.Is(err, syscall.ETIMEDOUT) { // the conversation has expired
-				err = nil
-			}
-			if result = err; err != nil {
-				Reset(client)
-				Reset(target)
-				return
-			}
-			client.Close()
-			target.Close()
-		})
-	}
-	defer context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })()
-	pass := func(to, from side, first []byte, count *atomic.Uint64) {
-		var err error
-		if udp {
-			err = copyDatagrams(to.Conn, from.Conn, count, &n.Dropped)
-		} else {
-			err = copyStream(to, from, first, count, end)
-		}
-		if err != nil {
-			end(err)
-		}
-	}
+	j := &joint{client: client, target: target, closed: make(chan struct{})}
+	defer context.AfterFunc(ctx, func() { j.end(context.Cause(ctx)) })()
 	var up sync.WaitGroup
-	c, t := side{client, make(chan struct{}, 1)}, side{target, make(chan struct{}, 1)}
-	up.Go(func() { pass(t, c, first, &n.ToTarget) })
-	pass(c, t, nil, &n.ToClient)
+	if _, udp := client.LocalAddr().(*net.UDPAddr); udp {
+		up.Go(func() { j.end(unlessExpired(copyDatagrams(target, client, &n.ToTarget, &n.Dropped))) })
+		j.end(unlessExpired(copyDatagrams(client, target, &n.ToClient, &n.Dropped)))
+	} else {
+		c, t := newSide(client), newSide(target)
+		up.Go(func() { j.passStream(t, c, first, &n.ToTarget) })
+		j.passStream(c, t, nil, &n.ToClient)
+	}
 	up.Wait()
-	end(nil)
-	return result
+	j.end(nil)
+	return j.err
+}
+
+// A joint is the two connections of one call of Join. Its methods are safe for concurrent use.
+type joint struct {
+	client, target net.Conn
+	closed         chan struct{} // is closed together with the connections
+
+	decided, closing sync.Once
+	err              error // the result of Join
+}
+
+// decide sets the result, unless an earlier call has.
+func (j *joint) decide(err error) { j.decided.Do(func() { j.err = err }) }
+
+// end calls decide, and closes both connections. It resets them if the result is an error.
+func (j *joint) end(err error) {
+	j.decide(err)
+	j.closing.Do(func() {
+		defer close(j.closed)
+		if j.err != nil {
+			Reset(j.client)
+			Reset(j.target)
+			return
+		}
+		j.client.Close()
+		j.target.Close()
+	})
 }
 
 // Reset closes a connection so that its peer gets an error: a reset, or for an intercepted UDP conversation "port
@@ -85,62 +94,12 @@ func Reset(c net.Conn) {
 	c.Close()
 }
 
-// A side is one of the two connections of a join.
-type side struct {
-	net.Conn
-	writing chan struct{} // full during a write, and until its error has reset both sides
-}
-
-// writeWait is how long the end of a stream waits for a write to its sender. One that takes longer is blocked.
-const writeWait = time.Second
-
-// awaitWrite is called when a read has returned the end. A socket reports a reset to one call only. If a write was
-// that call, the end is false, and must not overtake the error.
-func (s side) awaitWrite() {
-	if len(s.writing) == 0 {
-		return
+// unlessExpired returns nil for the error with which an idle UDP conversation ends, and otherwise err.
+func unlessExpired(err error) error {
+	if errors.Is(err, syscall.ETIMEDOUT) {
+		return nil
 	}
-	select {
-	case s.writing <- struct{}{}:
-		<-s.writing
-	case <-time.After(writeWait):
-	}
-}
-
-// copyStream copies one direction, and its end. It calls fail with the error of a write.
-func copyStream(to, from side, first []byte, count *atomic.Uint64, fail func(error)) (err error) {
-	w := writerFunc(func(b []byte) (int, error) {
-		to.writing <- struct{}{}
-		n, err := to.Write(b)
-		count.Add(uint64(n))
-		if err != nil {
-			fail(err)
-		}
-		<-to.writing
-		return n, err
-	})
-	if len(first) > 0 {
-		if _, err := w(first); err != nil {
-			return err
-		}
-	}
-	if c, ok := from.Conn.(*api.Conn); ok {
-		err = readHost(c, w)
-	} else {
-		err = readEach(from.Conn, w)
-	}
-	if err != nil && err != io.EOF {
-		return err
-	}
-	from.awaitWrite()
-	half, ok := to.Conn.(interface{ CloseWrite() error })
-	if !ok {
-		return to.Close()
-	}
-	if err := half.CloseWrite(); !errors.Is(err, syscall.ENOTCONN) { // a peer that has closed its connection needs no end
-		return err
-	}
-	return nil
+	return err
 }
 
 // copyDatagrams copies one direction until it fails.

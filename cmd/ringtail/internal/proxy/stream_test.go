@@ -205,3 +205,22 @@ func TestHostGone(t *testing.T) {
 		t.Errorf("Serve: %v", err)
 	}
 }
+
+// A server refuses an upload, and closes with unread data. The client gets the answer before the reset.
+func TestAnswerBeforeReset(t *testing.T) {
+	b := newTestNet(t)
+	server := b.serve(Kernel, "127.0.0.1:0", func(c net.Conn) {
+		io.CopyN(io.Discard, c, 200_000)
+		io.WriteString(c, "too large")
+		c.Close()
+	})
+	b.start(Config{Publish: []Route{{Network: "tcp", Listen: ":80", Target: server}}})
+	body := make([]byte, 32<<20)
+	for i := range 15 {
+		c := b.dial(b.far.Net(), "tcp", "10.0.0.1:80")
+		_, failed := c.Write(body)
+		if answer, _ := io.ReadAll(c); string(answer) != "too large" || failed == nil {
+			t.Fatalf("upload %d ends with %v, and the answer %q", i, failed, answer)
+		}
+	}
+}

@@ -1,0 +1,12 @@
+//go:build !linux
+
+package gateway
+
+import (
+	"net"
+	"syscall"
+)
+
+func socketHasUnacked(syscall.Conn) bool { return false }
+
+func shortenFinWait(net.Conn) {}
