@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -46,8 +47,12 @@ func (d *datagrams) reply(b []byte, key conversationKey) (int, error) {
 	return d.pc.WriteTo(b, net.UDPAddrFromAddrPort(key.client))
 }
 
-// conversationQueue is how many datagrams can wait in a conversation, mainly while its target is dialed.
-const conversationQueue = 16
+// A conversation queues up to maxQueued bytes, mainly while its target is dialed. That is the default receive buffer of a
+// socket on Linux. Each datagram counts datagramOverhead bytes more than its length, so that empty ones are bounded too.
+const (
+	maxQueued        = 208 << 10
+	datagramOverhead = 64
+)
 
 // defaultConversations is the default of Forwarder.MaxConversations.
 const defaultConversations = 1024
@@ -66,7 +71,11 @@ type datagrams struct {
 type conversation struct {
 	d     *datagrams
 	key   conversationKey
-	queue chan []byte
+	ready chan struct{} // is full while the queue has a datagram
+
+	// The mutex of d guards these.
+	queue  [][]byte
+	queued int // bytes, with datagramOverhead
 
 	answered atomic.Bool // the target has replied since the last check
 }
@@ -113,16 +122,31 @@ func (d *datagrams) send(ctx context.Context, running *sync.WaitGroup, key conve
 		if !ok {
 			return false
 		}
-		c = &conversation{d: d, key: key, queue: make(chan []byte, conversationQueue)}
+		c = &conversation{d: d, key: key, ready: make(chan struct{}, 1)}
 		d.conversations[key] = c
 		running.Go(func() { done(c.run(ctx)) })
 	}
-	select {
-	case c.queue <- append([]byte(nil), b...):
-		return true
-	default:
+	if c.queued >= maxQueued {
 		return false
 	}
+	c.queue, c.queued = append(c.queue, slices.Clone(b)), c.queued+len(b)+datagramOverhead
+	if len(c.queue) == 1 {
+		c.ready <- struct{}{}
+	}
+	return true
+}
+
+// pop removes the oldest datagram from the queue. The caller has received from c.ready.
+func (c *conversation) pop() []byte {
+	c.d.mu.Lock()
+	defer c.d.mu.Unlock()
+	b := c.queue[0]
+	c.queue[0] = nil
+	c.queue, c.queued = c.queue[1:], c.queued-len(b)-datagramOverhead
+	if len(c.queue) > 0 {
+		c.ready <- struct{}{}
+	}
+	return b
 }
 
 // run passes on datagrams until the conversation is idle, through one socket after the other.
@@ -148,8 +172,8 @@ func (c *conversation) relayBy(ctx context.Context, conn net.Conn) (next net.Con
 	go func() { replies <- c.relayReplies(conn) }()
 	for checked := time.Now(); next == nil; {
 		select {
-		case b := <-c.queue:
-			now := time.Now()
+		case <-c.ready:
+			b, now := c.pop(), time.Now()
 			conn.SetReadDeadline(now.Add(c.d.idle)) // fails only once conn is closed
 			sent := c.write(conn, b)
 			// Over IPv6 Linux sends from an address that it has lost, without an error. Only the replies are missing.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ringtail-net/ringtail/core"
@@ -102,5 +103,34 @@ func TestConversationWithPipe(t *testing.T) {
 		if _, err := guarded(t, there).Read(make([]byte, 1)); err != nil || dials.Load() != 1 {
 			t.Fatalf("%v, after %d dials", err, dials.Load())
 		}
+	}
+}
+
+// A burst arrives while the target is dialed. Time is virtual.
+func TestFirstBurstIsBoundedByBytes(t *testing.T) {
+	for size, want := range map[int]int{0: 3328, 1200: 169} {
+		synctest.Test(t, func(t *testing.T) {
+			const sent = 4000
+			n := open(t, core.Config{}).Net()
+			pc := must(n.ListenPacket("udp", "127.0.0.1:7"))
+			here, there := net.Pipe()
+			f := Forwarder{Dial: func(context.Context, string, string) (net.Conn, error) {
+				time.Sleep(time.Second)
+				return here, nil
+			}}
+			background(t, func(ctx context.Context) error { return f.ServePackets(ctx, pc) })
+			c := must(n.Dial("udp", "127.0.0.1:7"))
+			for range sent {
+				c.Write(make([]byte, size))
+				synctest.Wait()
+			}
+			got, b := 0, make([]byte, size+1)
+			for _, err := guarded(t, there).Read(b); err == nil; _, err = there.Read(b) {
+				got++
+			}
+			if got != want || int(f.Dropped.Load()) != sent-want {
+				t.Errorf("%d datagrams of %d bytes have arrived, and %d were dropped; want %d", got, size, f.Dropped.Load(), want)
+			}
+		})
 	}
 }

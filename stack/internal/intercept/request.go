@@ -37,17 +37,15 @@ type Request struct {
 	id       stack.TransportEndpointID
 	nic      tcpip.NICID
 	packets  []*stack.PacketBuffer // the last SYN, or the first datagrams
-	bytes    int                   // in packets
+	bytes    int                   // of memory, in packets
 	timer    *timers.Timer
 	shaking  bool   // the program has accepted it, and the handshake of TCP is under way
 	giveBack func() // ends the use of the borrowed address in the handshake
 }
 
-// A request holds at most heldDatagrams, and heldBytes. Further datagrams are dropped.
-const (
-	heldDatagrams = 16
-	heldBytes     = 64 << 10
-)
+// heldBytes bounds the memory of the datagrams that a request holds. Further datagrams are dropped. It is the receive buffer
+// of the socket that gets them.
+const heldBytes = stack.DefaultBufferSize
 
 func (l *Listener) newRequest(id stack.TransportEndpointID, nic tcpip.NICID) *Request {
 	l.made++
@@ -74,11 +72,11 @@ func (r *Request) countedPeer() netip.Addr { return limit.PeerOf(gv.IP(r.id.Remo
 
 // hold keeps a packet for the answer. Of several SYNs it keeps the last one, so that the peer measures the RTT by its timestamp.
 func (r *Request) hold(pkt *stack.PacketBuffer) {
-	size := pkt.Data().Size()
+	size := pkt.MemSize()
 	switch {
 	case r.l.isTCP():
 		r.release()
-	case len(r.packets) == heldDatagrams || len(r.packets) > 0 && r.bytes+size > heldBytes:
+	case r.bytes+size > heldBytes:
 		r.l.table.cfg.Drop(pkt.NICID, DropFull) // not r.nic, which may have failed
 		return
 	}

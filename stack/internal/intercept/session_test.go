@@ -23,11 +23,12 @@ func (r *rig) open(l *Listener, datagrams ...string) (client tcpip.Endpoint, o *
 }
 
 func TestSessionBeginsWithTheHeldDatagrams(t *testing.T) {
-	const letters = "abcdefghijklmnopqrstuvwxyz"
+	letters := strings.Repeat("abcdefghijklmnopqrstuvwxyz", 40)
 	r := newRig(t, 1, 1)
 	client, o := r.open(r.listen(api.UDP4, api.InterceptConfig{}), strings.Split(letters, "")...)
 	r.send(client, "!")
-	if got := received(o.ep); got != letters[:heldDatagrams]+"!" || r.drops[DropFull] != len(letters)-heldDatagrams {
+	// A socket of Linux holds 256 such datagrams.
+	if got, held := received(o.ep), len(letters)-r.drops[DropFull]; got != letters[:held]+"!" || held < 256 || held == len(letters) {
 		t.Errorf("the session has received %q, with the drops %v", got, r.drops)
 	}
 	if r.send(o.ep, "reply"); received(client) != "reply" {
