@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringtail-net/ringtail/hal"
+	_ "github.com/ringtail-net/ringtail/hal/wgquick" // the only driver that package ringtail does not link
 	"github.com/ringtail-net/ringtail/internal/transports"
 	"github.com/ringtail-net/ringtail/internal/typo"
 )

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -12,7 +14,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/transports"
 )
 
-// completeSpec returns how a spec can go on: with a driver, with an interface after the colon, and
+// completeSpec returns how a spec can go on: with a driver, with an interface or a file after the colon, and
 // with a key after the question mark.
 func completeSpec(_ *cobra.Command, _ []string, text string) ([]string, cobra.ShellCompDirective) {
 	// A spec can go on after each part, so no space follows.
@@ -35,7 +37,7 @@ func completeSpec(_ *cobra.Command, _ []string, text string) ([]string, cobra.Sh
 	}
 	_, query, hasQuery := strings.Cut(target, "?")
 	if !hasQuery {
-		return interfaceSpecs(name), more
+		return append(interfaceSpecs(name), fileSpecs(name, target)...), more
 	}
 	pairs := strings.Split(query, "&")
 	last := pairs[len(pairs)-1]
@@ -56,6 +58,25 @@ func interfaceSpecs(driver string) (specs []string) {
 			continue
 		}
 		specs = append(specs, driver+":"+i.Name)
+	}
+	return specs
+}
+
+// fileSpecs returns the specs with the wg-quick files and the directories whose paths begin with a text.
+func fileSpecs(driver, begin string) (specs []string) {
+	if driver != "wireguard" {
+		return nil
+	}
+	dir, _ := filepath.Split(begin)
+	entries, _ := os.ReadDir(cmp.Or(dir, ".")) // without a list there is nothing to complete
+	for _, e := range entries {
+		switch path := dir + e.Name(); {
+		case !strings.HasPrefix(path, begin):
+		case e.IsDir():
+			specs = append(specs, driver+":"+path+"/")
+		case strings.HasSuffix(path, ".conf"):
+			specs = append(specs, driver+":"+path)
+		}
 	}
 	return specs
 }

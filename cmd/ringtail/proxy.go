@@ -71,7 +71,10 @@ listener. "ready" also has the device, with the mode that it has got.`,
 
   # the kernel's clients, out by the host
   ringtail proxy --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 --socks 1080 --forward udp/5353=10.77.0.1:53
-  curl --socks5-hostname 127.0.0.1:1080 http://10.77.0.1/`,
+  curl --socks5-hostname 127.0.0.1:1080 http://10.77.0.1/
+
+  # SOCKS into a WireGuard network, without root; the file has the addresses
+  ringtail proxy --hal wireguard:wg0.conf --socks 1080`,
 		Args: nArgs(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := p.parse(&host); err != nil {

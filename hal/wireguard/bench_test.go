@@ -2,51 +2,25 @@ package wireguard
 
 import (
 	"bytes"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"net"
-	"net/netip"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 	"time"
-
-	"golang.zx2c4.com/wireguard/conn"
-	wg "golang.zx2c4.com/wireguard/device"
-	"golang.zx2c4.com/wireguard/tun/netstack"
-
-	"github.com/ringtail-net/ringtail/core"
 )
 
-// A pair starts both ends of a tunnel over 127.0.0.1, with an MTU of 1420. It returns a listener of the server, and the
-// client's way to connect to it.
-type pair func(testing.TB) (net.Listener, func() (net.Conn, error))
+const (
+	slice = 500 * time.Millisecond // how long one stack works at a time
+	guard = 20 * time.Second       // how long it may take before the benchmark fails
+)
 
-func ringtailPair(t testing.TB) (net.Listener, func() (net.Conn, error)) {
-	server := openHost(t, core.Config{HAL: specOf(t, serverFile)})
-	client := openHost(t, core.Config{HAL: specOf(t, clientFile+"Endpoint = 127.0.0.1:"+portOf(server))})
-	return must(server.Net().Listen("tcp", ":7")), func() (net.Conn, error) { return client.Net().Dial("tcp", "10.9.0.1:7") }
-}
-
-// netstackPair is set up as the examples of wireguard-go's package netstack are.
-func netstackPair(t testing.TB) (net.Listener, func() (net.Conn, error)) {
-	end := func(addr string, own, other keyPair, endpoint string) (*netstack.Net, string) {
-		packets, stack, err := netstack.CreateNetTUN([]netip.Addr{netip.MustParseAddr(addr)}, nil, wg.DefaultMTU)
-		if err != nil {
-			t.Fatal(err)
-		}
-		d := wg.NewDevice(packets, conn.NewDefaultBind(), wg.NewLogger(wg.LogLevelSilent, ""))
-		t.Cleanup(d.Close)
-		return stack, bringUp(d, own, other, endpoint)
-	}
-	server, port := end("10.9.0.1", serverKeys, clientKeys, "")
-	client, _ := end("10.9.0.2", clientKeys, serverKeys, "127.0.0.1:"+port)
-	return must(server.ListenTCP(&net.TCPAddr{Port: 7})), func() (net.Conn, error) { return client.Dial("tcp", "10.9.0.1:7") }
-}
-
-// slice is how long one stack works at a time.
-const slice = 500 * time.Millisecond
+// block is what a transfer repeats.
+var block = []byte(strings.Repeat(rand.Text(), 3000)[:64<<10])
 
 // BenchmarkAgainstNetstack runs Ringtail and wireguard-go's netstack alternately, each at both ends. It reports their
 // rates, the ratio, and by how much the heap of both ends together has grown.
@@ -54,6 +28,9 @@ const slice = 500 * time.Millisecond
 // Most of the ratio in bulk comes from batches, and not from TCP. netstack hands wireguard-go one packet at a time, so
 // each costs a system call. The driver hands it up to 128, which Linux sends as one (UDP GSO). With batches of one packet
 // the ratio of the upload was 1.7 instead of 6. Other systems have no such call, so expect less there.
+//
+// The benchmark is in this module so that the tests of the root module do not need wireguard-go's netstack, which is
+// written for another version of gVisor.
 //
 //	go test -run '^$' -bench AgainstNetstack -benchtime 5x
 func BenchmarkAgainstNetstack(b *testing.B) {
@@ -153,7 +130,7 @@ func receiveBulk(c net.Conn) (gigabits float64, err error) {
 }
 
 func answer(c net.Conn) (float64, error) {
-	echo(c)
+	io.Copy(struct{ io.Writer }{c}, struct{ io.Reader }{c})
 	return 0, nil
 }
 

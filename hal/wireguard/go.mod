@@ -6,7 +6,6 @@ replace github.com/ringtail-net/ringtail => ../../
 
 require (
 	github.com/ringtail-net/ringtail v0.0.0
-	go.uber.org/goleak v1.3.0
 	golang.zx2c4.com/wireguard v0.0.0-20260522210424-ecfc5a8d5446
 )
 

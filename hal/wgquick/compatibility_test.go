@@ -1,20 +1,13 @@
-package wireguard
+package wgquick
 
 import (
 	"fmt"
 	"os"
-	"slices"
 	"testing"
-
-	"github.com/ringtail-net/ringtail/hal"
 )
 
-// TestFileOfEarlierReleases checks what programs rely on, since the package exports no name: the import registers
-// the driver, and the driver reads a file with every setting of release 8dffdc1.
+// The driver reads a file with every setting of release 8dffdc1.
 func TestFileOfEarlierReleases(t *testing.T) {
-	if !slices.ContainsFunc(hal.Drivers(), func(d hal.Driver) bool { return d.Name == "wireguard" }) {
-		t.Error("the package does not register the driver wireguard")
-	}
 	r, err := os.Open("../../testdata/compatibility/8dffdc1/wg0.conf")
 	if err != nil {
 		t.Fatal(err)

@@ -1,8 +1,11 @@
-package wireguard
+package wgquick
 
 import (
+	"errors"
+	"fmt"
 	"net"
 	"net/http"
+	"strings"
 	"testing"
 
 	"golang.zx2c4.com/wireguard/conn"
@@ -69,6 +72,19 @@ func TestAgainstKernel(t *testing.T) {
 	ours.Run("ip", "address", "del", "192.0.2.2/24", "dev", "wan")
 	ours.Run("ip", "address", "add", "192.0.2.3/24", "dev", "wan")
 	mustEcho(t, host, "10.9.0.1:7", 1)
+}
+
+// bringUp gives a device of wireguard-go one peer, and returns its port.
+func bringUp(d *wg.Device, own, other keyPair, endpoint string) (port string) {
+	config := fmt.Sprintf("private_key=%x\npublic_key=%x\nallowed_ip=0.0.0.0/0\nallowed_ip=::/0\n", own.private, other.public)
+	if endpoint != "" {
+		config += "endpoint=" + endpoint + "\n"
+	}
+	if err := errors.Join(d.IpcSet(config), d.Up()); err != nil {
+		panic(err)
+	}
+	_, port, _ = strings.Cut(must(d.IpcGet()), "listen_port=")
+	return strings.Fields(port)[0]
 }
 
 // quiet hides the events of a TUN. After one, a goroutine outside of the namespace would open the sockets.

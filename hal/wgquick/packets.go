@@ -1,4 +1,4 @@
-package wireguard
+package wgquick
 
 import (
 	"os"

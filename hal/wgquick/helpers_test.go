@@ -1,11 +1,10 @@
-package wireguard
+package wgquick
 
 import (
 	"context"
 	"crypto/ecdh"
 	"crypto/rand"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -16,7 +15,6 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
-	wg "golang.zx2c4.com/wireguard/device"
 
 	"github.com/ringtail-net/ringtail/core"
 )
@@ -96,19 +94,6 @@ func serveEcho(t testing.TB, ln net.Listener) {
 }
 
 func echo(c net.Conn) { io.Copy(struct{ io.Writer }{c}, struct{ io.Reader }{c}) }
-
-// bringUp gives a device of wireguard-go one peer, and returns its port.
-func bringUp(d *wg.Device, own, other keyPair, endpoint string) (port string) {
-	config := fmt.Sprintf("private_key=%x\npublic_key=%x\nallowed_ip=0.0.0.0/0\nallowed_ip=::/0\n", own.private, other.public)
-	if endpoint != "" {
-		config += "endpoint=" + endpoint + "\n"
-	}
-	if err := errors.Join(d.IpcSet(config), d.Up()); err != nil {
-		panic(err)
-	}
-	_, port, _ = strings.Cut(must(d.IpcGet()), "listen_port=")
-	return strings.Fields(port)[0]
-}
 
 // block is what a transfer repeats.
 var block = []byte(strings.Repeat(rand.Text(), 3000)[:64<<10])

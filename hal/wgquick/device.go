@@ -1,0 +1,228 @@
+package wgquick
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.zx2c4.com/wireguard/conn"
+	wg "golang.zx2c4.com/wireguard/device"
+	"golang.zx2c4.com/wireguard/tun"
+
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
+)
+
+func init() {
+	hal.Register(hal.Driver{
+		Name:     "wireguard",
+		Summary:  "a WireGuard network, without root and without an interface of the kernel",
+		Target:   "a file of wg-quick, such as wg0.conf",
+		Proposes: true,
+		Open:     open,
+	})
+}
+
+func open(s hal.Spec) (hal.Device, error) {
+	if s.Target == "" {
+		return nil, errors.New("which file? name one of wg-quick, as in wireguard:wg0.conf")
+	}
+	r, err := os.Open(s.Target)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	f, err := parseFile(r)
+	if err != nil {
+		return nil, err
+	}
+	d := newDevice(strings.TrimSuffix(filepath.Base(s.Target), ".conf"), f)
+	if err := d.start(); err != nil {
+		d.Close()
+		return nil, err
+	}
+	return d, nil
+}
+
+const (
+	minMTU  = 68   // RFC 791
+	minMTU6 = 1280 // RFC 8200
+
+	// maxMTU fills a UDP datagram over IPv4, or a buffer of wireguard-go. That has 2 KB on Windows.
+	maxMTU = min(65535-20-8-wg.MessageTransportSize, wg.MaxContentSize)
+
+	// maxChosenMTU is the largest MTU that Propose takes, unless the file has a larger one.
+	maxChosenMTU = 1500
+)
+
+// The gateways of all routes. Without them the host would keep a neighbour for every destination. They must not be
+// addresses that a file gives to the host, as fe80::1 is.
+var gateway4, gateway6 = netip.MustParseAddr("169.254.255.254"), netip.MustParseAddr("fe80::ffff:fffe")
+
+// device is a tunnel.
+type device struct {
+	*netif.BlockingDevice
+	ethernet netif.Ethernet
+	file     *file
+	mtu      atomic.Int32
+
+	tunnel   *wg.Device
+	events   chan tun.Event // for the tunnel
+	in, out  *window        // to the host, and from it
+	sessions sessions
+	port     uint16 // of UDP
+
+	lookup     func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	ticks      <-chan time.Time // for follow
+	unresolved error            // the first error of lookup in start
+	ctx        context.Context  // of follow and its lookups
+	cancel     context.CancelFunc
+	following  sync.WaitGroup
+
+	log      atomic.Pointer[slog.Logger] // nil before Propose
+	warnedAt atomic.Int64                // the time of the last warning of warnf, in Unix seconds
+}
+
+// newDevice returns a device that has no peers and no sockets until start. The caller closes it.
+func newDevice(name string, f *file) *device {
+	d := &device{
+		ethernet: netif.NewEthernet(), file: f, events: make(chan tun.Event, 1), in: newWindow(), out: newWindow(),
+		lookup: net.DefaultResolver.LookupNetIP, ticks: time.Tick(resolveEvery),
+	}
+	d.ctx, d.cancel = context.WithCancel(context.Background())
+	info := hal.Info{
+		Driver: "wireguard", Name: name, MTU: max(f.mtu, maxChosenMTU),
+		RxOffloads: hal.Csum, // Poly1305 has verified every byte. Linux's WireGuard verifies no checksums either
+		InProcess:  true,     // the link has no stations
+	}
+	d.BlockingDevice = netif.NewBlockingDevice(info, netif.BlockingConfig{
+		Name: "wireguard:" + name, Batch: conn.IdealBatchSize, Buffer: hal.EthernetHeaderLen + info.MTU, Accept: netif.AcceptIP,
+	}, closer(d.stop), "tx-no-peer")
+	d.setMTU(cmp.Or(f.mtu, wg.DefaultMTU))
+	d.tunnel = wg.NewDevice(packets{d}, bind{conn.NewDefaultBind(), d.in, d.out}, &wg.Logger{Verbosef: d.debugf, Errorf: d.warnf})
+	return d
+}
+
+// start configures wireguard-go (https://www.wireguard.com/xplatform/), and opens its sockets.
+func (d *device) start() error {
+	var b strings.Builder
+	fmt.Fprintf(&b, "private_key=%x\nlisten_port=%d\n", d.file.privateKey, d.file.listenPort)
+	for _, p := range d.file.peers {
+		fmt.Fprintf(&b, "public_key=%x\npreshared_key=%x\npersistent_keepalive_interval=%d\n", p.publicKey, p.presharedKey, p.keepalive)
+		if a, err := netip.ParseAddr(p.host); err == nil {
+			fmt.Fprintf(&b, "endpoint=%v\n", netip.AddrPortFrom(a.Unmap(), p.port))
+		}
+		for _, a := range p.allowed {
+			fmt.Fprintf(&b, "allowed_ip=%v\n", a)
+		}
+	}
+	if err := d.tunnel.IpcSet(b.String()); err != nil {
+		return err
+	}
+	d.sessions.init(d.tunnel, d.file.peers)
+	for _, p := range d.file.peers {
+		err := d.resolve(p, netip.AddrPort{})
+		if dns, ok := errors.AsType[*net.DNSError](err); ok && dns.IsNotFound {
+			return err
+		}
+		d.unresolved = cmp.Or(d.unresolved, err)
+	}
+	if err := d.tunnel.Up(); err != nil {
+		return fmt.Errorf("ListenPort: %w", err)
+	}
+	d.port, _ = d.state()
+	d.following.Go(d.follow)
+	return nil
+}
+
+// Propose implements [hal.Proposer].
+func (d *device) Propose(mtu int, log *slog.Logger) hal.Proposal {
+	if mtu >= minMTU && !d.Rx.Closed() {
+		d.setMTU(mtu)
+		d.events <- tun.EventMTUUpdate // wireguard-go pads packets up to the MTU
+	}
+	if log != nil {
+		d.log.Store(log)
+		d.warnOfFile(log)
+	}
+	p := hal.Proposal{Addrs: d.file.addrs, DNS: d.file.dns, Search: d.file.search}
+	if d.mtu.Load() < minMTU6 { // Linux too removes the addresses of IPv6
+		p.Addrs = slices.DeleteFunc(slices.Clone(p.Addrs), func(a netip.Prefix) bool { return a.Addr().Is6() })
+		if len(p.Addrs) < len(d.file.addrs) {
+			d.warnf("the IPv6 addresses are not used: they need an MTU of %d", minMTU6)
+		}
+	}
+	for _, peer := range d.file.peers {
+		for _, to := range peer.allowed {
+			via := gateway6
+			if to.Addr().Is4() {
+				via = gateway4
+			}
+			p.Routes = append(p.Routes, hal.Route{To: to, Via: via})
+		}
+	}
+	return p
+}
+
+// setMTU changes the MTU, at most to what the buffers hold. The queues must not be in use.
+func (d *device) setMTU(mtu int) {
+	mtu = min(mtu, d.BlockingDevice.Info().MTU)
+	d.mtu.Store(int32(mtu))
+	d.Tx.MaxFrame = hal.EthernetHeaderLen + mtu
+}
+
+// Info implements [hal.Device].
+func (d *device) Info() hal.Info {
+	info := d.BlockingDevice.Info()
+	info.Mode, info.MAC, info.MTU = fmt.Sprint("port ", d.port), d.ethernet.MAC, int(d.mtu.Load())
+	return info
+}
+
+// Stats implements [hal.Counting].
+func (d *device) Stats() hal.Stats {
+	s := d.BlockingDevice.Stats()
+	_, states := d.state()
+	for _, p := range d.file.peers {
+		state, ok := states[p.publicKey]
+		if !ok {
+			continue // wireguard-go skips the host's own key, which a list for all members of a mesh has
+		}
+		s.Peers = append(s.Peers, hal.Peer{Name: p.name, Endpoint: state.endpoint, HandshakeAge: state.age(time.Now())})
+	}
+	return s
+}
+
+// Close implements [hal.Device]. It first lets wireguard-go send the packets that it has read, such as the resets of a host
+// that closes.
+func (d *device) Close() error {
+	if !d.Tx.Closed() {
+		d.out.flush()
+	}
+	return d.BlockingDevice.Close()
+}
+
+// stop ends the goroutines and closes the sockets. Close calls it.
+func (d *device) stop() {
+	d.log.Store(nil) // packets that are under way fail now
+	d.cancel()
+	d.following.Wait()
+	d.tunnel.Close()
+}
+
+type closer func()
+
+func (c closer) Close() error {
+	c()
+	return nil
+}
