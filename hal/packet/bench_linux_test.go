@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
 	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
@@ -35,7 +36,7 @@ func bareSocket(b *testing.B, ns *netlab.Namespace, protocol uint16) int {
 		if err != nil {
 			return err
 		}
-		if fd, err = socket(); err != nil {
+		if fd, err = afpacket.Open(); err != nil {
 			return err
 		}
 		growBuffer(fd)
@@ -50,10 +51,10 @@ func bareSocket(b *testing.B, ns *netlab.Namespace, protocol uint16) int {
 }
 
 // bareMessages returns arguments for a system call, with a buffer for each message.
-func bareMessages(size int) *messages {
-	m := new(messages)
-	for i := range batch {
-		m.set(i, make([]byte, size))
+func bareMessages(size int) *afpacket.Messages {
+	m := new(afpacket.Messages)
+	for i := range afpacket.Batch {
+		m.Set(i, make([]byte, size))
 	}
 	return m
 }
@@ -65,8 +66,8 @@ func BenchmarkTx(b *testing.B) {
 			ours, _ := cable(b)
 			dev := netiftest.Open(b, ours, "packet:veth0")
 			_, tx := netiftest.Queues(b, dev)
-			fs := make([]hal.Frame, batch)
-			b.SetBytes(int64(batch * c.size))
+			fs := make([]hal.Frame, afpacket.Batch)
+			b.SetBytes(int64(afpacket.Batch * c.size))
 			b.ReportAllocs()
 			for b.Loop() {
 				for i := range fs {
@@ -76,7 +77,7 @@ func BenchmarkTx(b *testing.B) {
 					copy(fs[i].Data, packet[:60])
 					fs[i].Meta = c.meta
 				}
-				for at := 0; at < batch; {
+				for at := 0; at < afpacket.Batch; {
 					n, err := tx.Tx(fs[at:])
 					if err != nil {
 						b.Fatal(err)
@@ -84,23 +85,23 @@ func BenchmarkTx(b *testing.B) {
 					at += n
 				}
 			}
-			if s := hal.StatsOf(dev); s.TxPackets < batch*uint64(b.N) {
+			if s := hal.StatsOf(dev); s.TxPackets < afpacket.Batch*uint64(b.N) {
 				b.Fatal(s)
 			}
 		})
 		b.Run("bare/"+c.name, func(b *testing.B) {
 			ours, _ := cable(b)
 			fd := bareSocket(b, ours, 0)
-			m := new(messages)
-			b.SetBytes(int64(batch * c.size))
-			for i := range batch {
+			m := new(afpacket.Messages)
+			b.SetBytes(int64(afpacket.Batch * c.size))
+			for i := range afpacket.Batch {
 				buf := make([]byte, offload.VirtioLen, offload.VirtioLen+c.size)
 				offload.PutVirtio(buf, c.meta)
-				m.set(i, append(buf, packet...))
+				m.Set(i, append(buf, packet...))
 			}
 			for b.Loop() {
-				for left := batch; left > 0; {
-					n, err := m.send(fd, left)
+				for left := afpacket.Batch; left > 0; {
+					n, err := m.Send(fd, left)
 					if err != nil && err != unix.EAGAIN {
 						b.Fatal(err)
 					}
@@ -120,7 +121,7 @@ func BenchmarkRx(b *testing.B) {
 				ours, theirs := cable(b)
 				dev := netiftest.Open(b, ours, how.spec)
 				rx, _ := netiftest.Queues(b, dev)
-				fs := make([]hal.Frame, batch)
+				fs := make([]hal.Frame, afpacket.Batch)
 				measureRx(b, theirs, dev.Info().MAC, c.size, c.meta, func() int {
 					n, err := rx.Rx(fs)
 					if err != nil {
@@ -137,7 +138,7 @@ func BenchmarkRx(b *testing.B) {
 			fd := bareSocket(b, ours, unix.ETH_P_ALL)
 			m := bareMessages(readSize)
 			measureRx(b, theirs, mac, c.size, c.meta, func() int {
-				n, err := m.receive(fd, batch)
+				n, err := m.Receive(fd, afpacket.Batch)
 				if err != nil && err != unix.EAGAIN {
 					b.Fatal(err)
 				}
@@ -151,18 +152,18 @@ func BenchmarkRx(b *testing.B) {
 func measureRx(b *testing.B, theirs *netlab.Namespace, mac hal.MAC, size int, m hal.Meta, rx func() int) {
 	far := theirs.PacketSocket(b, "veth0")
 	packet := netiftest.PacketFor(mac, size, m)
-	b.SetBytes(int64(batch * size))
+	b.SetBytes(int64(afpacket.Batch * size))
 	b.ReportAllocs()
 	b.ResetTimer()
 	b.StopTimer()
 	for range b.N {
-		for range batch {
+		for range afpacket.Batch {
 			if err := far.SendMeta(packet, m); err != nil {
 				b.Fatal(err)
 			}
 		}
 		b.StartTimer()
-		for got, tries := 0, 0; got < batch; tries++ {
+		for got, tries := 0, 0; got < afpacket.Batch; tries++ {
 			if got += rx(); tries > 1<<24 {
 				b.Fatal("the kernel loses what is sent")
 			}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
@@ -25,7 +26,7 @@ type receiver interface {
 // A queue is two sockets, one for each direction.
 type queue struct {
 	rx   receiver
-	tx   *txQueue
+	tx   *afpacket.TxQueue
 	rxFD int
 }
 

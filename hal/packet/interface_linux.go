@@ -10,10 +10,6 @@ import (
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
-// offloads are what the kernel does for packet sockets on every interface, in software if
-// the card does not. Since Linux 6.2 it also does USO.
-const offloads = hal.Csum | hal.TSO4 | hal.TSO6
-
 // interfaceState is the state of the interface that the queues share.
 type interfaceState struct {
 	ifname      string
@@ -23,8 +19,8 @@ type interfaceState struct {
 	addressLost atomic.Bool // it has another MAC address, and does not receive for ours
 }
 
-// maxPacket is the length of the longest packet that is not a GSO packet.
-func (s *interfaceState) maxPacket() int { return int(s.mtu.Load()) + hal.EthernetHeaderLen }
+// MaxPacket implements [afpacket.Interface].
+func (s *interfaceState) MaxPacket() int { return int(s.mtu.Load()) + hal.EthernetHeaderLen }
 
 func (s *interfaceState) errGone() error {
 	if s.addressLost.Load() {
@@ -49,9 +45,17 @@ func (s *interfaceState) checkGone(fd int) bool {
 	return s.gone.Load()
 }
 
-// ioError returns the error for a failed system call.
-func (s *interfaceState) ioError(op string, err error) error {
-	return fmt.Errorf("packet: %s interface %s: %w", op, s.ifname, err)
+// CheckGone implements [afpacket.Interface].
+func (s *interfaceState) CheckGone(fd int) error {
+	if s.checkGone(fd) {
+		return s.errGone()
+	}
+	return nil
+}
+
+// errReceive returns the error for a failed system call of a receive queue.
+func (s *interfaceState) errReceive(err error) error {
+	return fmt.Errorf("packet: receive from interface %s: %w", s.ifname, err)
 }
 
 // rxBase is the common part of both kinds of receive queue. Receive and transmit queues have

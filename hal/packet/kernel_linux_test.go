@@ -239,7 +239,7 @@ func TestInterfaceFull(t *testing.T) {
 			t.Fatalf("neither sent nor lost: %+v", hal.StatsOf(dev))
 		}
 	}
-	if tries < maxRefused-1 {
+	if tries < 63 {
 		t.Errorf("given up after %d tries", tries)
 	}
 }
@@ -305,7 +305,7 @@ func TestReceiverIsNotifiedAfterSenderError(t *testing.T) {
 	dev := netiftest.Open(t, ours, "packet:veth0").(*device)
 	notified := make(chan struct{}, 8)
 	dev.queues[0].rx.(*rxQueue).Notify(func() { notified <- struct{}{} })
-	dev.gone.Store(true)                                  // as txQueue does
+	dev.gone.Store(true)                                  // as the transmit queue does
 	ours.Run("ip", "link", "set", "veth0", "mtu", "1400") // causes a notification
 	select {
 	case <-notified:

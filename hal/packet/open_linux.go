@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
@@ -82,11 +83,8 @@ func (o *opening) checkLink() error {
 		return fmt.Errorf("interface %s has MTU %d (ip link set %s mtu %d, or leave out mtu=%d): %w",
 			o.Name, a.MTU, o.Name, o.MTU, o.MTU, unix.EINVAL)
 	}
-	o.interfaceState = &interfaceState{ifname: a.Name, offload: offloads}
+	o.interfaceState = &interfaceState{ifname: a.Name, offload: afpacket.Offloads()}
 	o.mtu.Store(int64(a.MTU))
-	if supportsUSO() {
-		o.offload |= hal.USO
-	}
 	o.index, o.ring = a.Index, o.Ring
 	return nil
 }
@@ -120,7 +118,7 @@ func (o *opening) sockets() (err error) {
 // addQueue opens a queue: one socket for receiving and one for sending. The kernel stores a receive
 // error in the socket and returns it from the next call, even if that call sends.
 func (o *opening) addQueue() error {
-	in, err := socket()
+	in, err := afpacket.Open()
 	if err != nil {
 		return err
 	}
@@ -129,7 +127,7 @@ func (o *opening) addQueue() error {
 		unix.Close(in)
 		return err
 	}
-	tx := newTx(o.interfaceState)
+	tx := afpacket.NewTxQueue("packet", o.ifname, o.interfaceState)
 	tx.Open(-1)
 	o.queues = append(o.queues, queue{rx: rx, tx: tx, rxFD: in})
 	if err := attachFilter(in, filterRules{ignore: true}.compile()); err != nil {
@@ -138,30 +136,12 @@ func (o *opening) addQueue() error {
 	if err := o.bind(in, unix.ETH_P_ALL); err != nil {
 		return err
 	}
-	out, err := socket()
+	out, err := afpacket.OpenSender(o.index)
 	if err != nil {
 		return err
 	}
 	tx.Open(out)
-	return o.bind(out, 0) // no protocol: it receives nothing
-}
-
-// socket opens a packet socket with virtio-net headers.
-func socket() (int, error) {
-	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
-	switch {
-	case err == unix.EPERM:
-		return -1, fmt.Errorf("packet sockets need the capability CAP_NET_RAW (run as root, or setcap cap_net_raw+ep on the program's file): %w", err)
-	case err == unix.EAFNOSUPPORT:
-		return -1, fmt.Errorf("the kernel has no packet sockets (modprobe af_packet): %w: %w", hal.ErrNotSupported, err)
-	case err != nil:
-		return -1, fmt.Errorf("packet socket: %w", err)
-	}
-	if err := unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_VNET_HDR, 1); err != nil {
-		unix.Close(fd)
-		return -1, fmt.Errorf("packet socket: virtio-net headers: %w", err)
-	}
-	return fd, nil
+	return nil
 }
 
 // receiver returns the receive queue of a socket that is not bound yet.
@@ -254,20 +234,8 @@ func (o *opening) abandon() {
 	}
 }
 
-// supportsUSO reports whether the kernel's packet sockets carry GSO packets of UDP, which are new
-// in Linux 6.2. It compares the kernel's version, because the only other test is to send one.
-func supportsUSO() bool {
-	var u unix.Utsname
-	if unix.Uname(&u) != nil {
-		return false
-	}
-	major, minor := 0, 0
-	_, err := fmt.Sscanf(unix.ByteSliceToString(u.Release[:]), "%d.%d", &major, &minor)
-	return err == nil && (major > 6 || major == 6 && minor >= 2)
-}
-
 func probe() error {
-	fd, err := socket()
+	fd, err := afpacket.Open()
 	if err != nil {
 		return err
 	}

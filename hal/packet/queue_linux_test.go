@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
 	"github.com/ringtail-net/ringtail/hal/offload"
@@ -15,12 +16,12 @@ import (
 
 // openSocketPair returns queues on one end of a socket pair. The test is the kernel at the other
 // end, and can send malformed packets.
-func openSocketPair(t *testing.T) (rx *rxQueue, tx *txQueue, kernel *os.File) {
+func openSocketPair(t *testing.T) (rx *rxQueue, tx *afpacket.TxQueue, kernel *os.File) {
 	t.Helper()
 	queue, kernel := netiftest.SocketPair(t)
-	w := &interfaceState{ifname: "test0", offload: offloads | hal.USO}
+	w := &interfaceState{ifname: "test0", offload: afpacket.Offloads()}
 	w.mtu.Store(1500)
-	rx, tx = newRx(w), newTx(w)
+	rx, tx = newRx(w), afpacket.NewTxQueue("packet", w.ifname, w)
 	rx.Open(queue)
 	tx.Open(queue)
 	t.Cleanup(func() { unix.Close(rx.Retire()) })
@@ -170,50 +171,6 @@ func TestSentDrops(t *testing.T) {
 	netiftest.SentDrops(t, tx, kernel, func() map[string]uint64 {
 		return sumStats(nil, []*netif.Counters{&tx.Counters}, 0).Drops
 	})
-}
-
-// parcel is a hal.Parcel in two pieces.
-type parcel []byte
-
-func (p parcel) Len() int                     { return len(p) }
-func (p parcel) Pieces(buf [][]byte) [][]byte { return append(buf, p[:66], p[66:]) }
-func (parcel) Release()                       {}
-
-// TestSentParcelsAreForgotten: the queue does not keep the memory of parcels that were sent.
-func TestSentParcelsAreForgotten(t *testing.T) {
-	_, tx, kernel := openSocketPair(t)
-	fs := make([]hal.Frame, 3)
-	for i := range fs {
-		if n, err := tx.Pack(fs[i:], make(parcel, 1000)); n != 1 || err != nil {
-			t.Fatal(n, err)
-		}
-	}
-	if n, err := tx.Tx(fs); n != len(fs) || err != nil {
-		t.Fatal(n, err)
-	}
-	for range fs {
-		if n, err := kernel.Read(make([]byte, 2000)); n != offload.VirtioLen+1000 || err != nil {
-			t.Fatal(n, err)
-		}
-	}
-	if tx.pieces != [batch][hal.MaxPieces + 1]unix.Iovec{} {
-		t.Error("the queue refers to memory of the sender")
-	}
-}
-
-// TestRefusedPacketIsDroppedInTheEnd: if the socket has room but the interface has not, a packet is
-// dropped after maxRefused attempts.
-func TestRefusedPacketIsDroppedInTheEnd(t *testing.T) {
-	_, tx, _ := openSocketPair(t)
-	for i := range 3 * maxRefused {
-		why, drop, err := tx.classify(-1, unix.ENOBUFS)
-		if drop != (i%maxRefused == maxRefused-1) || err != nil || drop && why != txNoBuffer {
-			t.Fatalf("try %d: dropped %v for %v, %v", i, drop, why, err)
-		}
-		if drop {
-			tx.drop([]hal.Frame{netiftest.Alloc(t, tx, 60)}, why)
-		}
-	}
 }
 
 func TestMisusePanics(t *testing.T) {

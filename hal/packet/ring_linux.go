@@ -169,11 +169,11 @@ func (q *ringQueue) takeError(fd int) error {
 	errno, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ERROR)
 	switch {
 	case err != nil:
-		return q.ioError("receive from", err)
+		return q.errReceive(err)
 	case errno == 0:
 		return nil
 	case unix.Errno(errno) != unix.ENETDOWN:
-		return q.ioError("receive from", unix.Errno(errno))
+		return q.errReceive(unix.Errno(errno))
 	case q.checkGone(fd):
 		return q.errGone()
 	}

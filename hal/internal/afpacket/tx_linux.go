@@ -1,6 +1,8 @@
-package packet
+package afpacket
 
 import (
+	"fmt"
+
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
@@ -8,20 +10,31 @@ import (
 	"github.com/ringtail-net/ringtail/hal/offload"
 )
 
-// txQueue sends a burst by one system call: from the buffers that Alloc lent, with the
-// virtio-net headers before the packets, or from the sender's memory.
+// Interface is what a [TxQueue] asks its driver about the interface.
+type Interface interface {
+	// MaxPacket returns the present length of the longest packet that is not a GSO packet.
+	MaxPacket() int
+
+	// CheckGone is called when the kernel refuses to send through the socket fd. It returns the device's
+	// error if the interface is gone, and nil if the interface is only down.
+	CheckGone(fd int) error
+}
+
+// TxQueue is a [hal.TxQueue] on a packet socket. It sends a burst by one system call: from the
+// buffers that Alloc lent, with the virtio-net headers before the packets, or from the sender's memory.
 // It uses no ring, whose frames have a fixed size: too short for GSO packets, or mostly unused.
 //
 // The device is full when SO_SNDBUF bytes of this socket (the kernel's default) are on their
 // way through the kernel. It is writable again when half of them have left. On a veth
 // pair that limit is below what the other interface's queue holds, so no packet is lost there.
-type txQueue struct {
-	*interfaceState
+type TxQueue struct {
 	netif.TxQueue
-	refused int // times in a row that the interface had no room for the first packet
+	iface        Interface
+	driver, name string // of the driver and the interface, for errors
+	refused      int    // times in a row that the interface had no room for the first packet
 
-	messages
-	pieces [batch][hal.MaxPieces + 1]unix.Iovec // of the messages that are parcels
+	messages Messages
+	pieces   [Batch][hal.MaxPieces + 1]unix.Iovec // of the messages that are parcels
 }
 
 // maxRefused is how often a packet is tried again if the socket has room but the interface has
@@ -30,15 +43,16 @@ type txQueue struct {
 // must not keep a CPU busy for ever.
 const maxRefused = 64
 
-func newTx(s *interfaceState) *txQueue {
-	return &txQueue{interfaceState: s, TxQueue: netif.NewTxQueue(netif.TxConfig{
-		Driver: "packet", Header: offload.VirtioLen, MaxPacket: s.maxPacket(), GSOMax: netif.GSOMax, Offloads: s.offload,
+// NewTxQueue returns a queue without a socket. Its method Open takes a socket from [OpenSender].
+func NewTxQueue(driver, name string, iface Interface) *TxQueue {
+	return &TxQueue{iface: iface, driver: driver, name: name, TxQueue: netif.NewTxQueue(netif.TxConfig{
+		Driver: driver, Header: offload.VirtioLen, MaxPacket: iface.MaxPacket(), GSOMax: netif.GSOMax, Offloads: Offloads(),
 	})}
 }
 
 // Tx implements [hal.TxQueue]. Packets sent while the interface is down are dropped and
 // counted, as on an unplugged cable. That is no error.
-func (q *txQueue) Tx(fs []hal.Frame) (int, error) {
+func (q *TxQueue) Tx(fs []hal.Frame) (int, error) {
 	fd := q.Lock()
 	defer q.Unlock()
 	if fd < 0 {
@@ -52,7 +66,7 @@ func (q *txQueue) Tx(fs []hal.Frame) (int, error) {
 			at += q.drop(fs[at:], why)
 			continue
 		}
-		sent, err := q.send(fd, n)
+		sent, err := q.messages.Send(fd, n)
 		q.forgetPieces(n)
 		for i := range sent {
 			bytes += q.Len(&fs[at+i])
@@ -77,17 +91,17 @@ func (q *txQueue) Tx(fs []hal.Frame) (int, error) {
 
 // prepare fills messages with the first frames, up to one that cannot be sent, and returns how
 // many. If that is the first frame, why is the reason to drop it.
-func (q *txQueue) prepare(fs []hal.Frame) (n int, why netif.Drop) {
-	maxPacket := q.maxPacket()
-	for n < min(len(fs), batch) {
+func (q *TxQueue) prepare(fs []hal.Frame) (n int, why netif.Drop) {
+	maxPacket := q.iface.MaxPacket()
+	for n < min(len(fs), Batch) {
 		why, ok := q.Check(&fs[n], maxPacket)
 		if !ok {
 			return n, why
 		}
 		if pieces := q.Pieces(&fs[n]); pieces != nil {
-			q.setVector(n, netif.AppendIovecs(q.pieces[n][:0], pieces))
+			q.messages.setVector(n, netif.AppendIovecs(q.pieces[n][:0], pieces))
 		} else {
-			q.set(n, q.Bytes(&fs[n]))
+			q.messages.Set(n, q.Bytes(&fs[n]))
 		}
 		n++
 	}
@@ -96,23 +110,23 @@ func (q *txQueue) prepare(fs []hal.Frame) (n int, why netif.Drop) {
 
 // forgetPieces removes the references of the first n messages to the senders' memory, which could
 // not be freed otherwise until a burst of that length follows.
-func (q *txQueue) forgetPieces(n int) {
+func (q *TxQueue) forgetPieces(n int) {
 	for i := range n {
-		if h := &q.msgs[i].Hdr; h.Iov == &q.pieces[i][0] {
+		if h := &q.messages.msgs[i].Hdr; h.Iov == &q.pieces[i][0] {
 			clear(q.pieces[i][:h.Iovlen])
 		}
 	}
 }
 
 // drop drops the first packet of fs and returns how many frames it had.
-func (q *txQueue) drop(fs []hal.Frame, why netif.Drop) (frames int) {
+func (q *TxQueue) drop(fs []hal.Frame, why netif.Drop) (frames int) {
 	q.refused = 0
 	return q.Drop(fs, why)
 }
 
 // classify returns what an error of the first packet of a burst means: drop it, for a reason,
 // try it again later, or return an error of the device.
-func (q *txQueue) classify(fd int, err error) (why netif.Drop, drop bool, _ error) {
+func (q *TxQueue) classify(fd int, err error) (why netif.Drop, drop bool, _ error) {
 	switch err {
 	case unix.EAGAIN:
 		return 0, false, nil
@@ -120,16 +134,16 @@ func (q *txQueue) classify(fd int, err error) (why netif.Drop, drop bool, _ erro
 		if q.refused++; q.refused < maxRefused {
 			return 0, false, nil
 		}
-		return txNoBuffer, true, nil
+		return TxNoBuffer, true, nil
 	case unix.EINVAL:
 		return netif.TxRejected, true, nil
-	case unix.EMSGSIZE: // the MTU was lowered, and updateLink has not read it yet
+	case unix.EMSGSIZE: // the MTU was lowered, and the driver has not noticed yet
 		return netif.TxTooLong, true, nil
 	case unix.ENETDOWN, unix.ENXIO:
-		if q.checkGone(fd) {
-			return 0, false, q.errGone()
+		if err := q.iface.CheckGone(fd); err != nil {
+			return 0, false, err
 		}
 		return netif.TxLinkDown, true, nil
 	}
-	return 0, false, q.ioError("send to", err)
+	return 0, false, fmt.Errorf("%s: send to interface %s: %w", q.driver, q.name, err)
 }
