@@ -28,6 +28,9 @@
 // for receiving. A packet that does not fit one buffer is a chain. If the line is slower than
 // the sender, packets wait in the ring until the device is full. Every lost packet is counted.
 //
+// AF_XDP carries no GSO packets. With gso=on the device sends through packet sockets, which do: see
+// [Config.GSO].
+//
 // Senders on this machine leave partial checksums, and a veth pair carries them unchanged. By
 // default, a packet with such a checksum is accepted on veth pairs only (trust-checksum=). All
 // other checksums are verified by the receiver, as on any wire.
@@ -114,6 +117,14 @@ type Config struct {
 	// calling thread.
 	NetNS string
 
+	// GSO makes the device send through packet sockets, which take GSO packets of up to 64 KiB. The kernel or the NIC
+	// segments them, which costs much less than the kernel's copy of each frame in the transmit ring. All other packets
+	// take the same path, so that they cannot overtake a GSO packet. They pass the interface's queueing discipline, and
+	// tcpdump shows them. Packets are still received through AF_XDP.
+	//
+	// Open refuses GSO with Copy "zero", and on an interface that chooses its transmit queue by the sender's CPU (XPS).
+	GSO bool
+
 	// Force opens an interface even if it carries the default route.
 	Force bool
 }
@@ -137,6 +148,7 @@ func init() {
 			key("queues", "number of queues, from the first one, or all (default)", checkQueues),
 			hal.EnumKey("mode", "where the filter runs: native is in the interface's driver", modes...),
 			hal.EnumKey("copy", "whether the card writes to our memory itself (default: the kernel copies)", copyings...),
+			hal.BoolKey("gso", "send through a packet socket, which takes GSO packets: for bulk transfers in copy mode"),
 			key("wait", "how arrivals are noticed: poll, coalesce[:TIME], spin or busy-poll", func(v string) error { _, err := parseWait(v); return err }),
 			key("frames", "packet buffers of each queue, a power of two", checkFrames),
 			hal.EnumKey("trust-checksum", "accept checksums left blank by this machine (default: on virtual cables)", trusts...),
@@ -174,6 +186,7 @@ func fromSpec(s hal.Spec) Config {
 		TrustChecksum: s.Text("trust-checksum", ""),
 		Filter:        s.Text("filter", ""),
 		NetNS:         s.Text("netns", ""),
+		GSO:           s.Bool("gso", false),
 		Force:         s.Bool("force", false),
 	}
 }
@@ -204,6 +217,9 @@ func (c Config) check() error {
 	}
 	if c.Mode == "generic" && c.Copy == "zero" {
 		return fmt.Errorf("in generic mode the kernel copies: copy=zero does not go with mode=generic")
+	}
+	if c.GSO && c.Copy == "zero" {
+		return fmt.Errorf("with gso=on the kernel copies every packet that is sent: leave out gso=on or copy=zero")
 	}
 	if _, err := parseWait(c.Wait); err != nil {
 		return fmt.Errorf("wait %q: %w", c.Wait, err)

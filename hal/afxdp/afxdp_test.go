@@ -12,6 +12,7 @@ import (
 func TestSpec(t *testing.T) {
 	for spec, want := range map[string]Config{
 		"afxdp:eth1":            {Name: "eth1"},
+		"afxdp:eth1?gso=on":     {Name: "eth1", GSO: true},
 		"afxdp:eth1?queues=all": {Name: "eth1"},
 		"afxdp:eth1?queues=2&mode=native&copy=zero&wait=coalesce:100us&frames=4096&trust-checksum=off&filter=tcp/80%2Budp/53&netns=blue&force": {
 			Name: "eth1", Queues: 2, Mode: "native", Copy: "zero", Wait: "coalesce:100us", Frames: 4096,
@@ -39,6 +40,7 @@ func TestBadSpec(t *testing.T) {
 		"afxdp:eth1?mode=fast":                    "auto, native, generic",
 		"afxdp:eth1?copy=never":                   "auto, zero, copy",
 		"afxdp:eth1?mode=generic&copy=zero":       "does not go with",
+		"afxdp:eth1?gso=on&copy=zero":             "leave out gso=on or copy=zero",
 		"afxdp:eth1?wait=sometimes":               "coalesce:TIME",
 		"afxdp:eth1?wait=spin:1ms":                "coalesce:TIME",
 		"afxdp:eth1?wait=coalesce:1h":             "up to 10ms",

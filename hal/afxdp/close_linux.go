@@ -24,6 +24,9 @@ func (d *device) wakeSleepers() {
 	for _, q := range d.queues {
 		q.rx.CallNotify()
 		q.tx.descriptor.CallNotify()
+		if q.gso != nil {
+			q.gso.CallNotify()
+		}
 	}
 }
 
@@ -54,6 +57,9 @@ func (d *device) free() (err error) {
 	for _, q := range d.queues {
 		if fd := q.rx.epollFD; fd >= 0 {
 			err = errors.Join(err, unix.Close(fd))
+		}
+		if q.gso != nil {
+			err = errors.Join(err, unix.Close(q.gso.Retire()))
 		}
 		err = errors.Join(err, q.sock.close())
 		loans += q.rx.onLoan() + q.tx.onLoan()

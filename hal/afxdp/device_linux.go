@@ -9,6 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
 	"github.com/ringtail-net/ringtail/hal/internal/rss"
 )
 
@@ -24,6 +26,7 @@ type common struct {
 	link         linkState
 	wait         waitMode
 	offload      hal.Offload // what Tx takes
+	gsoMax       int         // length of the longest GSO packet that Tx takes; 0: none
 	trustPartial bool        // partial checksums are accepted
 	busyPolls    bool
 	zero         bool // the card reads and writes our memory by itself
@@ -37,8 +40,16 @@ func (s *common) currentMTU() int {
 	return s.mtu
 }
 
-// maxPacket returns the length of the longest packet to send.
-func (s *common) maxPacket() int { return s.currentMTU() + hal.EthernetHeaderLen }
+// MaxPacket returns the length of the longest packet to send that is not a GSO packet.
+func (s *common) MaxPacket() int { return s.currentMTU() + hal.EthernetHeaderLen }
+
+// CheckGone implements [afpacket.Interface].
+func (s *common) CheckGone(int) error {
+	if s.link.gone.Load() {
+		return s.errGone()
+	}
+	return nil
+}
 
 func (s *common) errGone() error {
 	if cause := s.link.cause.Load(); cause != nil {
@@ -70,6 +81,7 @@ type queue struct {
 	rx   rxQueue
 	tx   txQueue
 	sock *socket
+	gso  *gsoQueue // with Config.GSO it is used in place of tx; otherwise nil
 }
 
 // device is an open interface.
@@ -141,12 +153,20 @@ func (d *device) open(c Config, i *iface, p *program) error {
 		if err := p.register(k, s.fd); err != nil {
 			return err
 		}
+		if c.GSO {
+			if q.gso, err = openGSOQueue(&d.common, i.index); err != nil {
+				return err
+			}
+		}
 	}
 	var err error
 	if d.zero, err = zeroCopy(d.queues[0].sock.fd); err != nil {
 		return fmt.Errorf("mode of interface %s: %w", d.name, err)
 	}
-	if d.meta > 0 && !d.zero && completesChecksums(i.driver) {
+	switch {
+	case c.GSO:
+		d.offload, d.gsoMax = afpacket.Offloads(), netif.GSOMax
+	case d.meta > 0 && !d.zero && completesChecksums(i.driver):
 		d.offload = hal.Csum
 	}
 	return nil
@@ -180,7 +200,7 @@ func (d *device) startQueue(q *queue, k int) error {
 func (d *device) Info() hal.Info {
 	mac, shared := d.program.mac()
 	return hal.Info{
-		Driver: "afxdp", Name: d.name, Mode: d.mode(), MAC: mac, MTU: d.currentMTU(), Queues: len(d.queues),
+		Driver: "afxdp", Name: d.name, Mode: d.mode(), MAC: mac, MTU: d.currentMTU(), GSOMax: d.gsoMax, Queues: len(d.queues),
 		Link: d.linkNow(), TxOffloads: d.offload, Loans: d.loans, Headroom: headroom, MaxChain: d.maxChain(),
 		RxOffloads: hal.Csum, // also without trust: the kernel marks copies with a partial checksum
 		SharedMAC:  shared,
@@ -194,6 +214,9 @@ func (d *device) mode() string {
 	}
 	if d.zero {
 		copying = "zero-copy"
+	}
+	if d.gsoMax > 0 {
+		copying += ", gso"
 	}
 	if d.fewFrames {
 		return fmt.Sprintf("%s, %s, %d frames to fit ulimit -l", how, copying, d.rx+d.tx)
@@ -224,6 +247,11 @@ func (d *device) Stats() hal.Stats {
 	for why, n := range d.lost {
 		s.Drops[why] += n
 	}
+	for _, q := range d.queues {
+		if q.gso != nil {
+			q.gso.addStats(&s)
+		}
+	}
 	return s
 }
 
@@ -250,7 +278,11 @@ func (d *device) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 	if i < 0 || i >= len(d.queues) {
 		return nil, nil, fmt.Errorf("afxdp: interface %s has no queue %d open: there are %d", d.name, i, len(d.queues))
 	}
-	return &d.queues[i].rx, &d.queues[i].tx, nil
+	q := d.queues[i]
+	if q.gso != nil {
+		return &q.rx, q.gso, nil
+	}
+	return &q.rx, &q.tx, nil
 }
 
 func (d *device) SetLocal(l hal.Local) error {

@@ -56,6 +56,7 @@ func (i *iface) findings(c Config) []finding {
 		{name: "kernel driver", value: i.driver},
 		i.nativeFinding(c.Mode),
 		i.zeroCopyFinding(c.Copy),
+		i.gsoFinding(c.GSO),
 		i.queuesFinding(c.Queues),
 		{name: "most queues", value: fmt.Sprintf("%d (ethtool -L %s sets their number; the key queues= uses fewer)", i.mostQueues, i.name)},
 		i.mtuFinding(),
@@ -161,6 +162,27 @@ func (i *iface) zeroCopyFinding(copying string) finding {
 	f := finding{name: "zero-copy", value: i.xdp.describe(xdpZeroCopy)}
 	if f.value == "yes" && copying != "zero" {
 		f.value = "possible (copy=zero)"
+	}
+	return f
+}
+
+// gsoFinding reports whether a packet socket would keep the packets of a connection in order. With XPS the kernel
+// chooses the transmit queue by the sender's CPU, and goroutines move between CPUs all the time.
+func (i *iface) gsoFinding(gso bool) finding {
+	f := finding{name: "GSO", value: "possible (gso=on)"}
+	remedy := fmt.Sprintf("echo 0 | tee /sys/class/net/%s/queues/tx-*/xps_cpus", i.name)
+	switch xps, err := usesXPS(i.name, i.mac); {
+	case i.link.NumTxQueues == 1:
+	case err != nil:
+		f.value = "unknown: " + err.Error()
+		if gso {
+			f.err = fmt.Errorf("gso=on has to check the XPS settings of interface %s: mount the sysfs of its network namespace, as ip netns exec does: %w", i.name, err)
+		}
+	case xps:
+		f.value = "possible (gso=on) after " + remedy
+		if gso {
+			f.err = fmt.Errorf("interface %s chooses its transmit queue by the sender's CPU (XPS), so gso=on would reorder packets: turn XPS off (%s), or leave out gso=on: %w", i.name, remedy, hal.ErrNotSupported)
+		}
 	}
 	return f
 }

@@ -22,13 +22,14 @@ const testTimeout = 15 * time.Second
 // wakes.
 func TestInterfaceGone(t *testing.T) {
 	for name, remove := range map[string]func(c cable){
-		"deleted":      func(c cable) { c.near.Run("ip", "link", "delete", "veth0") },
-		"peer deleted": func(c cable) { c.far.Run("ip", "link", "delete", "eth0") },
-		"moved":        func(c cable) { c.near.Run("ip", "link", "set", "veth0", "netns", c.far.Name()) },
+		"deleted":           func(c cable) { c.near.Run("ip", "link", "delete", "veth0") },
+		"peer deleted":      func(c cable) { c.far.Run("ip", "link", "delete", "eth0") },
+		"deleted, with GSO": func(c cable) { c.near.Run("ip", "link", "delete", "veth0") },
+		"moved":             func(c cable) { c.near.Run("ip", "link", "set", "veth0", "netns", c.far.Name()) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := variant{}.cable(t)
-			dev := c.open(t, "?filter=all")
+			dev := c.open(t, keysOfCase(name))
 			rx, tx := firstQueue(t, dev)
 			s := sleeper(t, dev)
 			done := make(chan error, 1)
@@ -73,6 +74,14 @@ func TestInterfaceGone(t *testing.T) {
 	}
 }
 
+// keysOfCase returns the keys of the spec for a subtest of that name.
+func keysOfCase(name string) string {
+	if strings.HasSuffix(name, "with GSO") {
+		return "?filter=all&gso=on"
+	}
+	return "?filter=all"
+}
+
 func wantGone(t *testing.T, call string, err error) {
 	t.Helper()
 	if !errors.Is(err, unix.ENODEV) || !strings.Contains(err.Error(), "veth0 is gone") {
@@ -84,12 +93,13 @@ func wantGone(t *testing.T, call string, err error) {
 // works again when the interface is up, and the sleeper wakes.
 func TestInterfaceDown(t *testing.T) {
 	for name, set := range map[string]func(c cable, how string){
-		"interface": func(c cable, how string) { c.near.Run("ip", "link", "set", "veth0", how) },
-		"carrier":   func(c cable, how string) { c.far.Run("ip", "link", "set", "eth0", how) },
+		"interface":         func(c cable, how string) { c.near.Run("ip", "link", "set", "veth0", how) },
+		"carrier, with GSO": func(c cable, how string) { c.far.Run("ip", "link", "set", "eth0", how) },
+		"carrier":           func(c cable, how string) { c.far.Run("ip", "link", "set", "eth0", how) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := variant{}.cable(t)
-			dev := c.open(t, "?filter=all")
+			dev := c.open(t, keysOfCase(name))
 			rx, tx := firstQueue(t, dev)
 			far := c.far.PacketSocket(t, "eth0")
 			linkIs(t, dev, hal.LinkUp)

@@ -38,7 +38,7 @@ func (q *txQueue) Alloc(fs []hal.Frame, size int) (int, error) {
 		return 0, hal.ErrClosed
 	case q.link.gone.Load():
 		return 0, q.errGone()
-	case size > q.maxPacket():
+	case size > q.MaxPacket():
 		return 0, hal.ErrTooLong
 	case len(fs) < n:
 		return 0, hal.ErrShortBurst
@@ -141,7 +141,7 @@ func (q *txQueue) checkPacket(chain []hal.Frame, size int) (reason, bool) {
 		return txOffload, false
 	case m.NeedsCsum && (m.CsumStart < hal.EthernetHeaderLen || int(m.CsumStart)+int(m.CsumOffset)+2 > len(chain[0].Data)):
 		return txOffload, false
-	case size > q.maxPacket() || len(chain) > q.maxChain() || chain[len(chain)-1].More:
+	case size > q.MaxPacket() || len(chain) > q.maxChain() || chain[len(chain)-1].More:
 		return txTooLong, false
 	}
 	return 0, true

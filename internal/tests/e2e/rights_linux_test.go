@@ -27,6 +27,7 @@ var documented = []rights{
 	{wire{driver: "afxdp", keys: "filter=tcp/80", mode: "native, copy, 2048 frames", queues: 2, variant: true}, xdpRights},
 	{wire{driver: "afxdp", keys: "filter=mac:02:00:00:00:07:07", variant: true}, xdpRights},
 	{wire{driver: "afxdp", keys: "filter=all", variant: true}, xdpRights},
+	{wire{driver: "afxdp", keys: "gso=on", mode: "native, copy, gso", variant: true}, xdpRights},
 	{wire{driver: "afxdp", keys: "mode=generic", mode: "generic", whole: true, variant: true}, xdpRights},
 	{wire{driver: "afxdp", keys: "mode=generic&filter=tcp/80", whole: true, variant: true}, xdpRights},
 	{wire{driver: "afxdp", keys: "mode=generic&filter=mac:02:00:00:00:07:07", whole: true, variant: true}, xdpRights},

@@ -1,0 +1,70 @@
+package afxdp
+
+import (
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
+)
+
+// gsoQueue is the transmit queue with Config.GSO: a packet socket that follows the state of the device.
+//
+// Short packets do not take the transmit ring either. The ring bypasses the interface's queueing discipline and has a
+// fixed queue of the NIC, so its packets would overtake those of the socket. Waiting until the socket's packets have left
+// is no remedy: netem, for example, stops charging a packet to its socket while it still holds the packet.
+type gsoQueue struct {
+	*afpacket.TxQueue
+	device *common
+}
+
+// openGSOQueue has to be called in the namespace of the interface.
+func openGSOQueue(device *common, index int) (*gsoQueue, error) {
+	fd, err := afpacket.OpenSender(index)
+	if err != nil {
+		return nil, err
+	}
+	q := &gsoQueue{TxQueue: afpacket.NewTxQueue("afxdp", device.name, device), device: device}
+	q.Open(fd)
+	return q, nil
+}
+
+// failure returns the error of a device that is closed or has failed, and otherwise nil.
+func (q *gsoQueue) failure() error {
+	if q.Closed() {
+		return hal.ErrClosed
+	}
+	return q.device.CheckGone(-1)
+}
+
+func (q *gsoQueue) Alloc(fs []hal.Frame, size int) (int, error) {
+	if q.device.link.gone.Load() {
+		return 0, q.failure()
+	}
+	return q.TxQueue.Alloc(fs, size)
+}
+
+// Tx implements [hal.TxQueue]. If the interface is down, or has no carrier, packets are lost and counted, without an error.
+func (q *gsoQueue) Tx(fs []hal.Frame) (int, error) {
+	if link := &q.device.link; !link.gone.Load() && !link.down.Load() {
+		return q.TxQueue.Tx(fs)
+	}
+	if err := q.failure(); err != nil {
+		return 0, err
+	}
+	for at := 0; at < len(fs); {
+		at += q.Drop(fs[at:], netif.TxLinkDown)
+	}
+	return len(fs), nil
+}
+
+// Flush implements [hal.TxQueue]. Tx has sent the packets already.
+func (q *gsoQueue) Flush() error { return q.failure() }
+
+// addStats adds the queue's counters to the statistics of the device.
+func (q *gsoQueue) addStats(s *hal.Stats) {
+	sent := netif.SumStats(nil, []*netif.Counters{&q.Counters}, afpacket.TxNoBufferName)
+	s.TxPackets += sent.TxPackets
+	s.TxBytes += sent.TxBytes
+	for why, n := range sent.Drops {
+		s.Drops[why] += n
+	}
+}

@@ -1,0 +1,145 @@
+package afxdp
+
+import (
+	"encoding/binary"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
+)
+
+// The offsets in a packet of netiftest.PacketFor, and the length of its headers.
+const (
+	tcpPortAt  = 14 + 20
+	tcpSeqAt   = 14 + 20 + 4
+	tcpHeaders = 14 + 20 + 32
+)
+
+// TestGSOKeepsOrder sends GSO packets and single segments of several connections in turn, each from another CPU than the
+// one before. The far end must receive the bytes of each connection in order.
+func TestGSOKeepsOrder(t *testing.T) {
+	const slow = " tbf rate 200mbit burst 4k limit 10m"
+	for _, test := range []struct {
+		name   string
+		queues int
+		qdiscs []string
+	}{
+		{"no queueing discipline", 1, nil},
+		{"tbf", 1, []string{"root" + slow}},
+		{"several queues", 4, nil},
+		{"several queues, two of them slow", 4, []string{"root handle 1: mq", "parent 1:1" + slow, "parent 1:4" + slow}},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			c := variant{queues: test.queues}.cable(t)
+			for _, qdisc := range test.qdiscs {
+				c.near.Run("tc", strings.Fields("qdisc add dev veth0 "+qdisc)...)
+			}
+			c.checkOrder(t, c.open(t, "?gso=on"))
+		})
+	}
+}
+
+func (c cable) checkOrder(t *testing.T, dev hal.Device) {
+	const connections, rounds = 8, 12
+	far, s := c.far.PacketSocket(t, "eth0"), sleeper(t, dev)
+	s.SetWritable(true)
+	nextCPU := cpuHopper(t)
+	sent := 0 // bytes of each connection
+	for round := range rounds {
+		size := []int{20_000, 100, 1448, 3000}[round%4]
+		nextCPU()
+		for conn := range connections {
+			_, tx, err := dev.Queue(conn % dev.Info().Queues)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for !sendSegment(t, tx, conn, sent, size) {
+				if err := s.Wait(time.Now().Add(testTimeout)); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		sent += size
+	}
+	var received [connections]int
+	for left := connections * sent; left > 0; {
+		p, err := far.Recv(testTimeout)
+		if err != nil {
+			t.Fatalf("%d bytes are missing: %v; %+v", left, err, hal.StatsOf(dev))
+		}
+		if len(p) < tcpHeaders || binary.BigEndian.Uint16(p[12:]) != unix.ETH_P_IP {
+			continue // the kernel's own IPv6 packets
+		}
+		conn, seq := binary.BigEndian.Uint16(p[tcpPortAt:]), int(binary.BigEndian.Uint32(p[tcpSeqAt:]))
+		if seq != received[conn] {
+			t.Fatalf("connection %d: byte %d arrived when byte %d was due", conn, seq, received[conn])
+		}
+		received[conn] += len(p) - tcpHeaders
+		left -= len(p) - tcpHeaders
+	}
+	if got := hal.StatsOf(dev).TxPackets; got != connections*rounds {
+		t.Errorf("%d packets are counted as sent, want %d", got, connections*rounds)
+	}
+}
+
+// sendSegment sends size bytes of a TCP connection, as a GSO packet if they exceed the MSS. It reports whether the queue
+// took the packet.
+func sendSegment(t *testing.T, tx hal.TxQueue, conn, seq, size int) bool {
+	t.Helper()
+	meta := netiftest.GSOMeta
+	f := netiftest.Alloc(t, tx, tcpHeaders+size)
+	copy(f.Data, netiftest.PacketFor(hal.MAC{2, 0, 0, 0, 0, 9}, len(f.Data), meta))
+	binary.BigEndian.PutUint16(f.Data[tcpPortAt:], uint16(conn))
+	binary.BigEndian.PutUint32(f.Data[tcpSeqAt:], uint32(seq))
+	if size > int(meta.GSOSize) {
+		f.Meta = meta
+	}
+	fs := []hal.Frame{f}
+	n, err := tx.Tx(fs)
+	if err == nil {
+		err = tx.Flush()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	tx.Release(fs[n:])
+	return n == 1
+}
+
+// cpuHopper returns a function that moves the test's goroutine to the next CPU.
+func cpuHopper(t *testing.T) func() {
+	runtime.LockOSThread() // for good, so that the thread ends with the goroutine
+	var allowed unix.CPUSet
+	if err := unix.SchedGetaffinity(0, &allowed); err != nil {
+		t.Fatal(err)
+	}
+	cpu := 0
+	return func() {
+		for cpu = (cpu + 1) % 1024; !allowed.IsSet(cpu); {
+			cpu = (cpu + 1) % 1024
+		}
+		var one unix.CPUSet
+		one.Set(cpu)
+		if err := unix.SchedSetaffinity(0, &one); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// With XPS the kernel would spread the packets of a connection over the transmit queues. So gso=on is refused until the
+// command in the error has been run.
+func TestGSOIsRefusedWithXPS(t *testing.T) {
+	c := variant{queues: 2}.cable(t)
+	shell := func(command string) { c.near.Run("ip", "netns", "exec", c.near.Name(), "sh", "-ec", command) }
+	const remedy = "echo 0 | tee /sys/class/net/veth0/queues/tx-*/xps_cpus"
+	shell("echo 1 >/sys/class/net/veth0/queues/tx-1/xps_cpus")
+	c.checkRefusal(t, "veth0?gso=on", remedy, "GSO")
+	c.checkRefusal(t, "veth0", "", "")
+	shell(remedy)
+	c.checkRefusal(t, "veth0?gso=on", "", "")
+}
