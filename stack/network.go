@@ -215,6 +215,27 @@ type DHCPStats struct {
 	Unsent   uint64            `json:"unsent"`
 }
 
+// RefusePings makes the host answer each echo request that is addressed to another host with the ICMP error "administratively
+// prohibited" (RFC 1812, section 5.2.7.1; RFC 4443, section 3.1). Otherwise a host that intercepts connections drops such
+// requests silently. report is called for each request within the host's turn, so it must neither block nor call the host.
+//
+// RefusePings fails if the host is closed, or cannot intercept: see [api.LibOS.Intercept].
+func (h *Host) RefusePings(report func(from, to netip.Addr)) (err error) {
+	for _, e := range h.all {
+		e.do(func() {
+			if e.closed {
+				err = net.ErrClosed
+			} else if err = e.beginIntercepting(); err == nil {
+				e.intercepts.Transit().RefusedPing = report
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Advertise makes the host the IPv6 router and name server of its first interface's link, until stop is called. It advertises
 // the MTU and the configured prefixes of 64 bits, from which other hosts take addresses: at once, every 200 seconds, and
 // to each host that solicits. It neither forwards packets nor answers queries; package gateway does, and calls it.

@@ -27,13 +27,18 @@ func (h *hostFlags) register(c *cobra.Command, con console) {
 	fs.SetOutput(con.err)
 	h.cfg.RegisterAllFlags("", fs)
 	c.Flags().AddGoFlagSet(fs)
+	completeHostFlags(c)
+	h.debug.register(c)
+}
+
+// completeHostFlags registers the values that a shell offers for the flags of package ringtail.
+func completeHostFlags(c *cobra.Command) {
 	_ = c.RegisterFlagCompletionFunc("hal", completeSpec) // it fails only for a flag that is not there
 	completeChoice(c, "addr", []string{"dhcp", "slaac"}, cobra.ShellCompDirectiveNoFileComp)
 	completeChoice(c, "sleep", []string{"adapt", "never"}, cobra.ShellCompDirectiveNoFileComp)
 	completeChoice(c, "cores", []string{"auto"}, cobra.ShellCompDirectiveNoFileComp)
 	completeChoice(c, "tcp", tcps, cobra.ShellCompDirectiveNoFileComp)
 	completeChoice(c, "congestion", []string{"cubic", "bbr", "reno"}, cobra.ShellCompDirectiveNoFileComp)
-	h.debug.register(c)
 }
 
 // moveOutput returns con with its output on standard error if the capture is written to

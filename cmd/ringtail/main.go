@@ -22,6 +22,8 @@ import (
 	"os/signal"
 	"syscall"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/sandbox"
 )
 
 func main() {
@@ -35,7 +37,7 @@ func main() {
 		getenv: os.LookupEnv, terminal: isTerminal(os.Stderr), exec: syscall.Exec,
 	})
 	stop()
-	os.Exit(code)
+	sandbox.Exit(code)
 }
 
 // isTerminal reports whether lines on f may be redrawn.

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/internal/sandbox"
 )
 
 // A console is what a command uses of its process.
@@ -44,7 +45,8 @@ type usage struct{ error }
 func (u usage) Unwrap() error        { return u.error }
 func (u usage) Is(target error) bool { return target == errUsage }
 
-// An exitCode is the failure of another program, which has printed the reason itself.
+// An exitCode is the failure of another program, which has printed the reason itself. A negative code is the
+// signal that has killed the program: see sandbox.Exit.
 type exitCode int
 
 func (e exitCode) Error() string { return fmt.Sprint("exit code ", int(e)) }
@@ -64,7 +66,8 @@ func run(ctx context.Context, args []string, con console) (code int) {
 	root.SetArgs(args)
 	parsed := false // cobra has accepted the command line
 	root.PersistentPreRun = func(*cobra.Command, []string) { parsed = true }
-	err := root.ExecuteContext(ctx)
+	root.SetContext(ctx)
+	c, err := root.ExecuteC()
 	if err == nil {
 		return 0
 	}
@@ -72,6 +75,9 @@ func run(ctx context.Context, args []string, con console) (code int) {
 		return int(code)
 	}
 	fmt.Fprintf(con.err, "ringtail: %s\n", oneLine(explainValue(err)))
+	if c.Name() == "sandbox" { // the lower codes are those of its command
+		return sandbox.ExitFailed
+	}
 	if !parsed || errors.Is(err, errUsage) || errors.Is(err, ringtail.ErrConfig) {
 		return 2
 	}
@@ -120,7 +126,7 @@ Exit codes: 0 all went well, 1 something failed, 2 bad usage or bad input.`,
 	root.SetFlagErrorFunc(explainFlag)
 	// Not cobra's own Version: its template makes the linker keep all exported methods, 7 MB of them.
 	root.Flags().BoolVar(&version, "version", false, "print the versions of ringtail, gVisor and Go")
-	root.AddCommand(newDemo(con), newServe(con), newProxy(con), newPing(con), newNC(con), newSS(con), newDump(con), newFaults(con), newDrivers(con), newScript(con), newVersion(con))
+	root.AddCommand(newDemo(con), newServe(con), newProxy(con), newSandbox(con), newPing(con), newNC(con), newSS(con), newDump(con), newFaults(con), newDrivers(con), newScript(con), newVersion(con))
 	for _, c := range root.Commands() {
 		addOptionSources(c, con)
 	}

@@ -1,81 +1,123 @@
 package sandbox
 
 import (
+	"cmp"
+	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
-	"os/signal"
 	"runtime"
-	"strconv"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 )
 
-// runCommand runs a command in new namespaces and returns its exit code. serve gets the spec of the TAP
-// that is the command's only link, and a function that starts the command and waits for its end.
-func runCommand(args []string, mtu int, serve func(spec string, command func()) error) (int, error) {
-	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+// runCommand runs a command in new namespaces, serves its only link, and returns its exit code as [Sandbox.Run] does.
+func (s *Sandbox) runCommand(ctx context.Context, args []string) (code int, err error) {
+	localhost, err := s.policy.localhostPorts()
 	if err != nil {
 		return 0, err
 	}
-	ours := os.NewFile(uintptr(pair[0]), "socket")
-	defer ours.Close()
-	unix.FcntlInt(uintptr(pair[1]), unix.F_SETFD, 0) // the child inherits it: ExtraFiles would replace the caller's descriptor 3
-	uid, gid := os.Getuid(), os.Getgid()
-	cmd := &exec.Cmd{
+	runtime.LockOSThread() // Pdeathsig is sent when the starting thread ends
+	defer runtime.UnlockOSThread()
+	cfg := s.config
+	mtu := cmp.Or(cfg.MTU, 1500)
+	c, err := startChild(setup{MTU: mtu, Localhost: localhost, Copies: sshIncludes()}, args)
+	if err != nil {
+		return 0, err
+	}
+	defer c.close()
+	tap, ok := receiveDescriptor(int(c.socket.Fd()))
+	if !ok { // the child has failed, and has printed the reason
+		return c.wait(), nil
+	}
+	sockets, err := openSocketTable(fmt.Sprint(c.Process.Pid), "tcp", "tcp6")
+	if err != nil {
+		unix.Close(tap)
+		return 0, err
+	}
+	defer sockets.close()
+
+	cfg.HAL = fmt.Sprintf("tap:?fd=%d&mtu=%d", tap, mtu)
+	serving, stop := context.WithCancel(context.WithoutCancel(ctx)) // after a signal the command may need the network to clean up
+	defer stop()
+	var failed error
+	err = s.serve(serving, cfg, func() {
+		defer stop()
+		signals := catchSignals()
+		defer signals.close()
+		if failed = context.Cause(ctx); failed != nil {
+			return
+		}
+		code = signals.relay(c.Process, c.run)
+		var signal syscall.Signal
+		signal, failed = s.drain(func() int { return sockets.unsent(localhost) }, signals.caught)
+		if signal != 0 {
+			code = -int(signal)
+		}
+	})
+	return code, errors.Join(err, failed)
+}
+
+// A child is the process in the new namespaces. It begins as a copy of this program, and then becomes the command.
+type child struct {
+	*exec.Cmd
+	socket *os.File // carries the TAP from the child, and then one byte that lets the child start the command
+}
+
+// startChild starts a child that prepares its namespaces for a command. The calling thread must outlive the child.
+func startChild(s setup, args []string) (*child, error) {
+	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(pair[1])
+	s.Socket = pair[1]
+	unix.FcntlInt(uintptr(s.Socket), unix.F_SETFD, 0) // the child inherits it: ExtraFiles would replace the caller's descriptor 3
+	text, _ := json.Marshal(s)
+	c := &child{socket: os.NewFile(uintptr(pair[0]), "socket"), Cmd: &exec.Cmd{
 		// A Go process has threads, so it cannot enter a user namespace. This program starts again in one.
-		Path: "/proc/self/exe", Args: append([]string{insideName, strconv.Itoa(pair[1]), strconv.Itoa(mtu)}, args...),
+		Path: "/proc/self/exe", Args: append([]string{insideName, string(text)}, args...),
 		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr,
 		SysProcAttr: &syscall.SysProcAttr{
+			// Root needs the user namespace too: without it the command could enter the machine's network namespace.
 			Cloneflags:  unix.CLONE_NEWUSER | unix.CLONE_NEWNET | unix.CLONE_NEWNS,
-			UidMappings: []syscall.SysProcIDMap{{ContainerID: uid, HostID: uid, Size: 1}},
-			GidMappings: []syscall.SysProcIDMap{{ContainerID: gid, HostID: gid, Size: 1}},
 			AmbientCaps: []uintptr{unix.CAP_NET_ADMIN, unix.CAP_SYS_ADMIN},
 			Pdeathsig:   unix.SIGKILL,
 		},
+	}}
+	mapIDs(c.SysProcAttr)
+	keepSignalsIgnored()
+	if err := c.Start(); err != nil {
+		c.socket.Close()
+		return nil, withRemedy(fmt.Errorf("new namespaces: %w", err))
 	}
-	runtime.LockOSThread() // Pdeathsig is sent when the starting thread ends
-	defer runtime.UnlockOSThread()
-	signals := make(chan os.Signal, 4)
-	for _, s := range []os.Signal{unix.SIGINT, unix.SIGQUIT, unix.SIGTERM, unix.SIGHUP} {
-		if !signal.Ignored(s) { // as after nohup, which the command inherits
-			signal.Notify(signals, s)
-		}
-	}
-	defer close(signals)
-	defer signal.Stop(signals)
-	err = cmd.Start()
-	unix.Close(pair[1])
-	if err != nil {
-		return 0, withRemedy(fmt.Errorf("new namespaces: %w", err))
-	}
-	go func() {
-		for s := range signals {
-			// The terminal sends the other two to the command itself, which may need the network to clean up.
-			if s == unix.SIGTERM || s == unix.SIGHUP {
-				cmd.Process.Signal(s)
-			}
-		}
-	}()
+	return c, nil
+}
 
-	// Without a descriptor the child has failed, and has printed the reason.
-	if tap, ok := receiveDescriptor(pair[0]); ok {
-		err = serve(fmt.Sprintf("tap:?fd=%d&mtu=%d", tap, mtu), func() {
-			ours.Write([]byte{0})
-			cmd.Wait()
-		})
+// run lets the child start the command, and waits for its end.
+func (c *child) run() (code int) {
+	c.socket.Write([]byte{0})
+	return c.wait()
+}
+
+// wait returns the exit code of the child, or the negative number of the signal that has killed it.
+func (c *child) wait() (code int) {
+	c.Wait()
+	if status := c.ProcessState.Sys().(syscall.WaitStatus); status.Signaled() {
+		return -int(status.Signal())
 	}
-	if cmd.ProcessState == nil {
-		ours.Close() // a child that waits for the byte ends
-		cmd.Wait()
-		return exitFailed, err
+	return c.ProcessState.ExitCode()
+}
+
+// close ends a child that has not started the command.
+func (c *child) close() {
+	c.socket.Close()
+	if c.ProcessState == nil {
+		c.Wait()
 	}
-	if status := cmd.ProcessState.Sys().(syscall.WaitStatus); status.Signaled() {
-		return 128 + int(status.Signal()), err
-	}
-	return cmd.ProcessState.ExitCode(), err
 }
 
 func receiveDescriptor(socket int) (fd int, ok bool) {

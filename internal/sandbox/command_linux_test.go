@@ -4,14 +4,12 @@ import (
 	"bufio"
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -24,7 +22,13 @@ import (
 // Under the name "sandbox-under-test" the test is the program, with the resolver of the tests.
 func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == "sandbox-under-test" {
-		exit(run(context.Background(), os.Args[1:], os.Stderr, &policy{resolve: resolve, connect: new(net.Dialer).DialContext}))
+		if limit, err := time.ParseDuration(os.Getenv("drainTime")); err == nil {
+			drainTime = limit
+		}
+		if limit, err := time.ParseDuration(os.Getenv("stallTime")); err == nil {
+			stallTime = limit
+		}
+		Exit(newSandbox(os.Stderr, &policy{resolve: resolve, connect: new(net.Dialer).DialContext}).main(context.Background(), os.Args[1:]))
 	}
 	m.Run()
 }
@@ -38,7 +42,8 @@ type machine struct {
 
 func newMachine(t *testing.T) machine {
 	testenv.Need(t, "tap", netlab.Available())
-	testenv.Programs(t, "tap", "curl", "/usr/bin/python3", "setpriv", "unshare")
+	testenv.Programs(t, "tap", "curl", "/usr/bin/python3", "setpriv", "unshare", "ping")
+	t.Parallel()
 	lab := netlab.New(t)
 	m := machine{lab.Namespace("machine"), lab.Namespace("servers"), t.TempDir()}
 	lab.Veth(netlab.Port{NS: m.Namespace, Name: "eth0", Addrs: []string{"198.51.100.1/24", "2001:db8::1/64"}},
@@ -59,28 +64,39 @@ func (m machine) command(script string) *exec.Cmd {
 	return cmd
 }
 
-func (m machine) listen(t *testing.T, address string) (ln net.Listener) {
-	if err := m.servers.Do(func() (err error) { ln, err = net.Listen("tcp", address); return err }); err != nil {
+// listen returns a listener in a namespace.
+func listen(t *testing.T, ns *netlab.Namespace, address string) (ln net.Listener) {
+	if err := ns.Do(func() (err error) { ln, err = net.Listen("tcp", address); return err }); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { ln.Close() })
 	return ln
 }
 
+// dial connects from a namespace.
+func dial(t *testing.T, ns *netlab.Namespace, network, address string) (conn net.Conn, err error) {
+	if err = ns.Do(func() (err error) { conn, err = net.Dial(network, address); return err }); err == nil {
+		t.Cleanup(func() { conn.Close() })
+		conn.SetDeadline(time.Now().Add(time.Minute))
+	}
+	return conn, err
+}
+
 func TestCommands(t *testing.T) {
 	m := newMachine(t)
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "hello ", r.Host) })
-	go http.Serve(m.listen(t, ":80"), handler)
-	secure := &httptest.Server{Listener: m.listen(t, ":443"), Config: &http.Server{Handler: handler}}
+	plain := &http.Server{Handler: handler, Protocols: new(http.Protocols)}
+	plain.Protocols.SetHTTP1(true)
+	plain.Protocols.SetUnencryptedHTTP2(true)
+	go plain.Serve(listen(t, m.servers, ":80"))
+	secure := &httptest.Server{Listener: listen(t, m.servers, ":443"), Config: &http.Server{Handler: handler}}
 	secure.StartTLS()
 	defer secure.Close()
 
-	for _, c := range []struct {
-		why, script, want string
-		code              int
-	}{
+	m.check(t, []scriptCase{
 		{"curl", `$sandbox --allow a.test curl -sS a.test`, "hello a.test", 0},
 		{"curl with TLS and IPv6", `$sandbox --allow six.test curl -sSk https://six.test`, "hello six.test", 0},
+		{"curl with HTTP/2 and no TLS", `$sandbox --allow a.test curl -sS --http2-prior-knowledge a.test`, "hello a.test", 0},
 		{"Python", `$sandbox --allow a.test python3 -c 'import urllib.request as u; print(u.urlopen("http://a.test").read())'`, "hello a.test", 0},
 		{"a denied name", `$sandbox --allow a.test curl -sS shared.test`, `no --allow has the name "shared.test"`, 6},
 		{"a denied address", `$sandbox curl -sS 198.51.100.7`, "tcp 198.51.100.7:80 denied", 7},
@@ -93,18 +109,34 @@ func TestCommands(t *testing.T) {
 		{"inherited descriptors", `echo third >f3 && $sandbox sh -c 'cat <&3' 3<f3`, "third", 0},
 		{"a sandbox in a sandbox", `$sandbox ./sandbox-under-test whoami`, "nobody", 0},
 		{"input", `echo in | $sandbox cat`, "in", 0},
-		{"a signal's exit code", `$sandbox sh -c 'kill -KILL $$'`, "", 137},
+		{"a signal's exit code", `$sandbox sh -c 'kill -KILL $$'; exit $?`, "", 137},
 		{"no such command", `$sandbox no-such-command`, "not found", exitNotFound},
 		{"no program", `$sandbox /etc/passwd`, "permission denied", exitCannotRun},
-		{"a bad host", `$sandbox --faults nonsense touch ran; code=$?; test ! -e ran && exit $code`, "nonsense", exitFailed},
-		{"no TAP", `rm /dev/net/tun; $sandbox true`, "--device /dev/net/tun", exitFailed},
-		{"no namespaces", `unshare -r sh -c 'echo 0 >/proc/sys/user/max_user_namespaces; ./sandbox-under-test true'`, "userns,", exitFailed},
+		{"a bad host", `$sandbox --faults nonsense touch ran; code=$?; test ! -e ran && exit $code`, "nonsense", ExitFailed},
+		{"no TAP", `rm /dev/net/tun; $sandbox true`, "--device /dev/net/tun", ExitFailed},
+		{"no namespaces", `unshare -r sh -c 'echo 0 >/proc/sys/user/max_user_namespaces; ./sandbox-under-test true'`, "userns,", ExitFailed},
 		{"the machine replaces its files", `mkfifo -m 666 started replaced; mount -t tmpfs none /etc; cd /etc
 			echo old | tee resolv.conf >other; printf 'hosts: resolve\npasswd: files\n' >nsswitch.conf; ln -s ../etc/other link; cd - >/dev/null
 			$sandbox sh -c 'echo >started; cat replaced; cd /etc; echo $(cat resolv.conf nsswitch.conf link)' &
 			cat started; for f in resolv.conf other; do echo new >/etc/new; mv /etc/new /etc/$f; done; echo >replaced; wait $!`,
 			"nameserver 10.0.2.2 hosts: files dns passwd: files new", 0},
-	} {
+		{"a script without #!", `echo 'echo ran $1' >plain; chmod 755 plain; $sandbox ./plain it && PATH=.:$PATH $sandbox plain again`, "ran it\nran again", 0},
+		{"a relative link that leaves /etc", `mount -t tmpfs none /etc; mkdir /etc/sub; ln -s ../../usr/bin/env /etc/sub/link; $sandbox /etc/sub/link echo found`, "found", 0},
+		{"a ping", `$sandbox --allow a.test sh -c 'ping -c 1 a.test; ping -c 1 2001:db8::7' 2>err | grep -c 'filtered\|prohibited'; cat err`,
+			"2\nsandbox: ping 198.51.100.7 denied: the sandbox forwards no pings, only TCP and UDP\nsandbox: ping 2001:db8::7 denied", 0},
+		{"a ping to the gateway", `$sandbox ping -c 1 10.0.2.2`, "1 received", 0},
+		{"a rule without effect", `$sandbox --allow 127.0.0.53 true`, "has no effect", 0},
+	})
+}
+
+// A scriptCase is a script for machine.command, with a part of its output and its exit code.
+type scriptCase struct {
+	why, script, want string
+	code              int
+}
+
+func (m machine) check(t *testing.T, cases []scriptCase) {
+	for _, c := range cases {
 		t.Run(c.why, func(t *testing.T) {
 			cmd := m.command(c.script)
 			out, _ := cmd.CombinedOutput()
@@ -115,11 +147,33 @@ func TestCommands(t *testing.T) {
 	}
 }
 
+func TestUsers(t *testing.T) {
+	m := newMachine(t)
+	testenv.Programs(t, "tap", "ssh", "nsenter")
+	// The user is not nobody, to whom root's files seem to belong.
+	const ssh = `mount -t tmpfs none /etc/ssh; cd /etc/ssh; mkdir d; echo 'Include d/*.conf' >ssh_config; echo Include /etc/ssh/more >d/a.conf; echo Port 2222 >more; cd - >/dev/null
+		daemon="setpriv --reuid=1 --regid=1 --clear-groups ./sandbox-under-test"; `
+	const private = `mkdir -p private; echo secret >private/f; chown -R 1234 private; chmod 700 private; `
+	m.check(t, []scriptCase{
+		{"ssh accepts root's configuration", ssh + `$daemon ssh -G a.test`, "port 2222", 0},
+		{"ssh refuses that of another user", ssh + `chown 1234 /etc/ssh/more; $daemon ssh -G a.test`, "Bad owner", 255},
+		{"root changes its user and groups", `umask 77; ./sandbox-under-test setpriv --reuid=42 --regid=43 --groups=44 sh -c 'echo $(id -u; id -G; cat /etc/resolv.conf)'`, "42 43 44 nameserver", 0},
+		{"root reads the files of other users", private + `./sandbox-under-test cat private/f`, "secret", 0},
+		{"an ordinary user does not", private + `$sandbox cat private/f`, "Permission denied", 1},
+		{"root without the capability to map", `setpriv --bounding-set=-setuid,-setgid ./sandbox-under-test cat /proc/self/uid_map`, "0          1\n", 0},
+		{"root of a container", `unshare --map-root-user ./sandbox-under-test id -u`, "0", 0},
+		{"root cannot enter the machine's network", `nsenter --net=` + m.Path() + ` true && ./sandbox-under-test nsenter --net=` + m.Path() + ` true`, "Operation not permitted", 1},
+		{"nor that of the sandbox's process", `./sandbox-under-test sh -c 'nsenter --net=/proc/$PPID/ns/net true'`, "Permission denied", 1},
+		{"nor move a link there", `./sandbox-under-test ip link set eth0 netns ` + m.Name(), "Operation not permitted", 2},
+	})
+}
+
 // start starts a script, and returns after its first line of output.
-func (m machine) start(t *testing.T, script string) (*exec.Cmd, io.Reader) {
+func (m machine) start(t *testing.T, script string) (*exec.Cmd, *bufio.Reader) {
 	cmd := m.command(script)
 	pipe, _ := cmd.StdoutPipe()
 	cmd.Stderr = t.Output()
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // as a shell starts a job
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -128,56 +182,4 @@ func (m machine) start(t *testing.T, script string) (*exec.Cmd, io.Reader) {
 		t.Fatal(err)
 	}
 	return cmd, out
-}
-
-func TestSignals(t *testing.T) {
-	m := newMachine(t)
-	// SIGINT must neither end the network nor reach the command, which has it from the terminal.
-	cmd, out := m.start(t, `echo faked >f; exec $sandbox --fake api.test=. sh -c '
-		trap "curl -sS api.test/f; exit 3" TERM; echo; while sleep 0.01; do :; done'`)
-	cmd.Process.Signal(syscall.SIGINT)
-	cmd.Process.Signal(syscall.SIGTERM)
-	got, _ := io.ReadAll(out)
-	if err := cmd.Wait(); string(got) != "faked\n" || cmd.ProcessState.ExitCode() != 3 {
-		t.Errorf("after SIGINT and SIGTERM: %q, %v", got, err)
-	}
-
-	cmd, out = m.start(t, `exec $sandbox sh -c 'echo; for i in $(seq 600); do sleep 0.1; done; echo survived'`)
-	cmd.Process.Kill()
-	if got, _ := io.ReadAll(out); len(got) > 0 {
-		t.Errorf("the command outlives the sandbox: %q", got)
-	}
-	cmd.Wait()
-}
-
-// The command fills all buffers and exits. Only then the server reads.
-func TestLastBytesArrive(t *testing.T) {
-	m := newMachine(t)
-	ln := m.listen(t, ":9")
-	cmd, out := m.start(t, `exec $sandbox --allow a.test:9 --record r python3 -uc '
-import os, socket
-s, sent = socket.create_connection(("a.test", 9)), 0
-s.settimeout(0.3)
-print()
-try:
-    while True: sent += s.send(bytes(65536))
-except TimeoutError: print(os.getpid(), sent)'`)
-	var pid, sent int64
-	if _, err := fmt.Fscan(out, &pid, &sent); err != nil {
-		t.Fatal(err)
-	}
-	testenv.WaitUntil(t, "the command has ended", func() bool { return syscall.Kill(int(pid), 0) != nil })
-	time.Sleep(200 * time.Millisecond) // a sandbox that does not wait has ended by now
-	conn, err := ln.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	got, err := io.Copy(io.Discard, conn)
-	conn.Close()
-	if failed := cmd.Wait(); got != sent || err != nil || failed != nil {
-		t.Errorf("%d of %d bytes have arrived: %v, %v", got, sent, err, failed)
-	}
-	if record := entries(t, m.dir+"/r"); !slices.ContainsFunc(record, func(e entry) bool { return e.Sent == uint64(sent) && e.Error == "" }) {
-		t.Errorf("the record lacks the connection: %+v", record)
-	}
 }

@@ -2,8 +2,14 @@
 
 package sandbox
 
-import "errors"
+import (
+	"context"
+	"errors"
+	"syscall"
+)
 
-func runCommand([]string, int, func(string, func()) error) (int, error) {
-	return 0, errors.New("only Linux has namespaces for a command: start a virtual machine, with --hal vm:PATH")
+func (*Sandbox) runCommand(context.Context, []string) (int, error) {
+	return 0, errors.New("the sandbox can run a command only on Linux; on this system it serves a virtual machine, with --hal vm:PATH")
 }
+
+func raise(syscall.Signal) {}

@@ -2,58 +2,84 @@ package sandbox
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
-	"regexp"
-	"strconv"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/ringtail-net/ringtail/gateway"
 )
 
-// insideName is os.Args[0] of this program in the new namespaces. The descriptor of a socket to the parent, the MTU
-// and the command follow.
+// insideName is os.Args[0] of this program in the new namespaces. A setup in JSON and the command follow.
 const insideName = "sandbox-inside"
+
+// A setup is what the sandbox passes to its copy in the new namespaces.
+type setup struct {
+	Socket    int // the descriptor of a socket to the parent
+	MTU       int
+	Localhost []netip.AddrPort // see redirectLocalhost
+	Copies    []string         // see replaceEtc
+}
 
 // init runs on the first thread. Only that one has the signal of Pdeathsig, and can pass it on by Exec.
 func init() {
-	if os.Args[0] != insideName {
+	if len(os.Args) < 3 || os.Args[0] != insideName {
 		return
 	}
-	socket, _ := strconv.Atoi(os.Args[1])
-	mtu, _ := strconv.Atoi(os.Args[2])
-	if err := prepare(socket, mtu); err != nil {
-		exit(exitFailed, withRemedy(err))
-	}
-	path, err := exec.LookPath(os.Args[3])
+	var s setup
+	err := json.Unmarshal([]byte(os.Args[1]), &s)
 	if err == nil {
-		err = fmt.Errorf("%s: %w", path, unix.Exec(path, os.Args[3:], os.Environ()))
+		err = s.prepare()
 	}
+	if err != nil {
+		os.Exit(report(os.Stderr, ExitFailed, withRemedy(err)))
+	}
+	err = execute(os.Args[2:])
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, os.ErrNotExist) {
-		exit(exitNotFound, err)
+		os.Exit(report(os.Stderr, exitNotFound, err))
 	}
-	exit(exitCannotRun, err)
+	os.Exit(report(os.Stderr, exitCannotRun, err))
+}
+
+// execute replaces this process by a command, as execvp(3) does. It returns only if that fails.
+func execute(args []string) error {
+	path, err := exec.LookPath(args[0])
+	if err != nil && !errors.Is(err, exec.ErrDot) { // the user has put that relative directory into PATH
+		return err
+	}
+	err = unix.Exec(path, args, os.Environ())
+	if err == unix.ENOEXEC { // a script without #!
+		err = unix.Exec("/bin/sh", append([]string{"/bin/sh", path}, args[1:]...), os.Environ())
+	}
+	return fmt.Errorf("%s: %w", path, err)
 }
 
 // prepare sets up the namespaces, passes the TAP to the parent, and waits until that serves it.
-func prepare(socket, mtu int) error {
-	tap, err := makeTAP(mtu)
+func (s setup) prepare() error {
+	tap, err := makeTAP(s.MTU)
 	if err != nil {
 		return fmt.Errorf("the command's interface: %w", err)
 	}
-	if err := replaceEtc(); err != nil {
+	if err := replaceEtc(s.Copies); err != nil {
 		return fmt.Errorf("the command's /etc: %w", err)
 	}
-	parent := os.NewFile(uintptr(socket), "socket")
+	if err := redirectLocalhost(s.Localhost); err != nil {
+		fmt.Fprintf(os.Stderr, "sandbox: the command reaches the machine's ports as %s, but not as localhost, which needs nftables with NAT: %v\n",
+			gateway.LoopbackName, err)
+	}
+	parent := os.NewFile(uintptr(s.Socket), "socket")
 	defer parent.Close()
-	if err := unix.Sendmsg(socket, []byte{0}, unix.UnixRights(tap), nil, 0); err != nil {
+	if err := unix.Sendmsg(s.Socket, []byte{0}, unix.UnixRights(tap), nil, 0); err != nil {
 		return err
 	}
 	if n, _ := parent.Read(make([]byte, 1)); n == 0 {
-		os.Exit(exitFailed) // the parent prints the reason
+		os.Exit(ExitFailed) // the parent prints the reason
 	}
 	return unix.Prctl(unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_CLEAR_ALL, 0, 0, 0) // or the command inherits them
 }
@@ -84,44 +110,8 @@ func makeTAP(mtu int) (int, error) {
 			err = cmp.Or(err, failed)
 		}
 	}
+	// As in Docker, the command may listen on any port, and ping needs no capability. A container may have /proc/sys read-only.
+	os.WriteFile("/proc/sys/net/ipv4/ip_unprivileged_port_start", []byte("0"), 0)
+	os.WriteFile("/proc/sys/net/ipv4/ping_group_range", fmt.Appendln(nil, os.Getgid(), os.Getgid()), 0)
 	return tap, err
-}
-
-// replaceEtc makes the gateway the only source of names. A mount on resolv.conf alone would vanish when
-// the machine replaces that file. So /etc becomes a new directory, with links to the machine's files.
-func replaceEtc() error {
-	const outside = "/etc/.outside/"
-	entries, err := os.ReadDir("/etc")
-	if err != nil {
-		return err
-	}
-	tree, err := unix.OpenTree(unix.AT_FDCWD, "/etc", unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_RECURSIVE)
-	if err != nil {
-		return err
-	}
-	// Other sources of hosts, such as systemd-resolved, are reached by Unix sockets, which cross the namespace.
-	sources, _ := os.ReadFile("/etc/nsswitch.conf")
-	hostname, _ := os.Hostname()
-	files := map[string]string{
-		"hosts":         "127.0.0.1 localhost " + hostname + "\n::1 localhost\n", // the gateway resolves the machine's other entries
-		"nsswitch.conf": "hosts: files dns\n" + regexp.MustCompile(`(?m)^\s*hosts\b.*`).ReplaceAllString(string(sources), ""),
-		"resolv.conf":   fmt.Sprintln("nameserver", gatewayAddrs[0].Addr()),
-	}
-	if err := unix.Mount("tmpfs", "/var/run/nscd", "tmpfs", unix.MS_RDONLY, ""); err != nil && err != unix.ENOENT {
-		return err // glibc asks nscd whatever nsswitch.conf has
-	}
-	if err := unix.Mount("tmpfs", "/etc", "tmpfs", 0, "mode=755"); err != nil {
-		return err
-	}
-	err = cmp.Or(os.Mkdir(outside, 0o755), unix.MoveMount(tree, "", unix.AT_FDCWD, outside, unix.MOVE_MOUNT_F_EMPTY_PATH))
-	for name, text := range files {
-		err = cmp.Or(err, os.WriteFile("/etc/"+name, []byte(text), 0o644))
-	}
-	for _, e := range entries {
-		if name := e.Name(); files[name] == "" && name != ".outside" {
-			target, _ := os.Readlink(outside + name) // a link is copied, because it may be relative
-			err = cmp.Or(err, os.Symlink(cmp.Or(target, ".outside/"+name), "/etc/"+name))
-		}
-	}
-	return cmp.Or(err, unix.Mount("", "/etc", "", unix.MS_REMOUNT|unix.MS_RDONLY, ""))
 }

@@ -30,6 +30,7 @@ func resolve(_ context.Context, _, name string) ([]netip.Addr, error) {
 	addr, ok := map[string]string{
 		"a.test": "198.51.100.7", "shared.test": "198.51.100.7", "x.b.test": "::ffff:198.51.100.8", "ssh.test": "198.51.100.9",
 		"dead.b.test": "198.51.100.10", "rebind.b.test": "192.168.77.1", "six.test": "2001:db8::7",
+		"alias.b.test": gateway.LoopbackAddr, "alias6.b.test": aliases[localhost6].String(),
 	}[canonical(name)]
 	if !ok {
 		return nil, errors.New("the resolver was asked")
@@ -77,8 +78,8 @@ func startWithGuest(t *testing.T, p *policy, args ...string) *ringtail.Host {
 	t.Cleanup(running.Wait)
 	running.Go(func() {
 		defer in.Close()
-		if _, err := run(t.Context(), append([]string{"--hal", wire}, args...), in, p); err != nil {
-			t.Errorf("the sandbox has ended with: %v", err)
+		if code := newSandbox(in, p).main(t.Context(), append([]string{"--hal", wire}, args...)); code != 0 {
+			t.Errorf("the sandbox has ended with exit code %d", code)
 		}
 	})
 	if line, _ := bufio.NewReader(out).ReadString('\n'); !strings.HasPrefix(line, "ready") {
@@ -86,8 +87,8 @@ func startWithGuest(t *testing.T, p *policy, args ...string) *ringtail.Host {
 	}
 	running.Go(func() { io.Copy(io.Discard, out) })
 	router := gatewayAddrs[0].Addr()
-	guest, err := ringtail.Open(ringtail.Config{HAL: wire, Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.2.9/24")}, NoAddressCheck: true,
-		Gateways: []netip.Addr{router}, Names: api.Names{Servers: []netip.AddrPort{netip.AddrPortFrom(router, 53)}}})
+	guest, err := ringtail.Open(ringtail.Config{HAL: wire, Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.2.9/24"), netip.MustParsePrefix("fd72:7467::9/64")}, NoAddressCheck: true,
+		Gateways: []netip.Addr{router, gatewayAddrs[1].Addr()}, Names: api.Names{Servers: []netip.AddrPort{netip.AddrPortFrom(router, 53)}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,9 +99,9 @@ func startWithGuest(t *testing.T, p *policy, args ...string) *ringtail.Host {
 	return guest
 }
 
-// Every server is an echo in memory, so no case dials for real.
-func TestRules(t *testing.T) {
-	p := &policy{resolve: resolve, connect: func(_ context.Context, _, address string) (net.Conn, error) {
+// newEchoPolicy returns a policy for which every server is an echo in memory, so no test dials for real.
+func newEchoPolicy() *policy {
+	return &policy{resolve: resolve, connect: func(_ context.Context, _, address string) (net.Conn, error) {
 		if address == "198.51.100.10:443" {
 			return nil, errors.New("dead")
 		}
@@ -108,6 +109,24 @@ func TestRules(t *testing.T) {
 		go io.Copy(theirs, theirs)
 		return ours, nil
 	}}
+}
+
+// echoes reports whether a guest gets its text back from an address.
+func echoes(guest *ringtail.Host, network, address, text string) (bool, error) {
+	conn, err := guest.Net().Dial(network, address)
+	if err != nil {
+		return false, err
+	}
+	defer conn.Close()
+	conn.SetDeadline(time.Now().Add(time.Minute))
+	io.WriteString(conn, text)
+	echo := make([]byte, len(text))
+	_, err = io.ReadFull(conn, echo)
+	return err == nil && string(echo) == text, err
+}
+
+func TestRules(t *testing.T) {
+	p := newEchoPolicy()
 	file := filepath.Join(t.TempDir(), "record")
 	guest := startWithGuest(t, p, "--record", file, "--allow", "A.test.", "--allow", "*.b.test", "--allow", "ssh.test:22", "--allow", "192.168.88.0/24", "--fake", "fake.test=.")
 
@@ -118,6 +137,7 @@ func TestRules(t *testing.T) {
 		{"an address after its name", "tcp", "198.51.100.7:80", get("a.test"), ""},
 		{"TLS", "tcp", "a.test:443", hello("a.test"), ""},
 		{"TLS in two records", "tcp", "a.test:443", twoRecords(hello("a.test")), ""},
+		{"HTTP/2 without TLS", "tcp", "a.test:80", http2Preface + settings + headers(":authority", "a.test:80"), ""},
 		{"a wildcard", "tcp", "x.b.test:443", hello("x.b.test"), ""},
 		{"a port", "tcp", "ssh.test:22", "anything", ""},
 		{"a prefix", "tcp", "192.168.88.1:443", "anything", ""},
@@ -130,6 +150,7 @@ func TestRules(t *testing.T) {
 		{"QUIC", "udp", "a.test:443", "anything", "no --allow has this address"},
 		{"another resolver", "udp", "203.0.113.53:53", "anything", "no --allow has this address"},
 		{"another Host", "tcp", "a.test:80", get("shared.test"), `"shared.test" is no allowed name`},
+		{"another authority", "tcp", "a.test:80", http2Preface + settings + headers(":authority", "shared.test"), `"shared.test" is no allowed name`},
 		{"another TLS name", "tcp", "a.test:443", hello("shared.test"), `"shared.test" is no allowed name`},
 		{"the name of another address", "tcp", "a.test:443", hello("x.b.test"), `"x.b.test" is no allowed name`},
 		{"no TLS name", "tcp", "a.test:443", hello(""), `"" is no allowed name`},
@@ -140,15 +161,7 @@ func TestRules(t *testing.T) {
 	} {
 		t.Run(c.why, func(t *testing.T) {
 			before := len(entries(t, file))
-			conn, err := guest.Net().Dial(c.network, c.to)
-			echo := make([]byte, len(c.send))
-			if err == nil {
-				defer conn.Close()
-				conn.SetDeadline(time.Now().Add(time.Minute))
-				io.WriteString(conn, c.send)
-				_, err = io.ReadFull(conn, echo)
-			}
-			if passed := err == nil && string(echo) == c.send; passed != (c.denial == "") {
+			if passed, err := echoes(guest, c.network, c.to, c.send); passed != (c.denial == "") {
 				t.Fatalf("passed: %v, with error %v", passed, err)
 			}
 			testenv.WaitUntil(t, "the denial is recorded", func() bool {
@@ -165,6 +178,56 @@ func TestRules(t *testing.T) {
 	for _, e := range entries(t, file) {
 		if strings.Contains(e.Error, "the resolver was asked") {
 			t.Errorf("the resolver got a denied name: %+v", e)
+		}
+	}
+}
+
+// Each set of rules opens what it names, and none of the other destinations.
+func TestRulesOpenOnlyWhatTheyName(t *testing.T) {
+	const (
+		name, alias = gateway.LoopbackName, gateway.LoopbackAddr
+		alias6      = "[fd72:7467:0:1::1]"
+	)
+	tcp4 := []string{"tcp " + name + ":8000", "tcp " + alias + ":8000", "tcp alias.b.test:8000"}
+	tcp6 := []string{"tcp " + alias6 + ":8000", "tcp alias6.b.test:8000"}
+	udp4, udp6, otherPort := "udp "+alias+":8000", "udp "+alias6+":8000", "tcp "+alias+":8001"
+	private := []string{"tcp 192.168.77.1:22", "udp 192.168.77.1:22"}
+	all := slices.Concat(tcp4, tcp6, private, []string{udp4, udp6, otherPort, "tcp 192.168.77.1:8000", "tcp rebind.b.test:8000", "tcp 192.168.77.2:22"})
+	for rules, open := range map[string][]string{
+		"": nil,
+		"*.ringtail.internal:8000 *:8001 192.0.0.0/24 fd00::/8 126.0.0.0/7 ::/96": nil,
+		"localhost":                       nil, // ports 80 and 443
+		"localhost:8000":                  slices.Concat(tcp4, tcp6),
+		name + ":8000":                    tcp4,
+		"127.0.0.1:8000":                  append([]string{udp4}, tcp4...),
+		"[::1]:8000":                      append([]string{udp6}, tcp6...),
+		"127.0.0.1":                       append([]string{udp4, otherPort}, tcp4...),
+		"localhost:9 192.0.0.0/24 *:8001": nil,
+		"192.168.77.1:22":                 private,
+	} {
+		t.Run(rules, func(t *testing.T) {
+			var args []string
+			for rule := range strings.FieldsSeq(rules + " *:8000 0.0.0.0/0 ::/0") { // these three open only public addresses
+				args = append(args, "--allow", rule)
+			}
+			guest := startWithGuest(t, newEchoPolicy(), args...)
+			for _, to := range all {
+				network, address, _ := strings.Cut(to, " ")
+				if passed, err := echoes(guest, network, address, "anything"); passed != slices.Contains(open, to) {
+					t.Errorf("%s: passed: %v, with error %v", to, passed, err)
+				}
+			}
+		})
+	}
+}
+
+func TestAllPublicAddressesResolveNames(t *testing.T) {
+	for rule, open := range map[string][]string{"0.0.0.0/0": {"a.test:9"}, "::/0": {"six.test:9"}, "198.51.100.0/24": nil} {
+		guest := startWithGuest(t, newEchoPolicy(), "--allow", rule)
+		for _, to := range []string{"a.test:9", "six.test:9", "rebind.b.test:9"} {
+			if passed, err := echoes(guest, "tcp", to, "anything"); passed != slices.Contains(open, to) {
+				t.Errorf("--allow %s: %s: passed: %v, with error %v", rule, to, passed, err)
+			}
 		}
 	}
 }
@@ -206,17 +269,19 @@ func TestBadFlags(t *testing.T) {
 		"--allow https://a.test true":      "want a name",
 		"--allow a.test:65536 true":        "want a name",
 		"--allow *a.test true":             "want a name",
-		"--allow 10.0.0.1:80 true":         "without a port",
+		"--allow 10.0.0.0/8:80 true":       "without a port",
+		"--allow localhost:0 true":         "want a name",
+		"--allow 127.0.0.2:80 true":        "only at 127.0.0.1 and ::1",
+		"--allow 0.0.0.0:80 true":          "only at 127.0.0.1 and ::1",
+		"-p 80 true":                       "want [ADDRESS:]PORT:GUEST_PORT",
+		"-p 80:65536 true":                 "want [ADDRESS:]PORT:GUEST_PORT",
+		"-p ::1:80:80 true":                "want [ADDRESS:]PORT:GUEST_PORT",
 		"--fake a.test true":               "want NAME=DIRECTORY",
 		"--fake a.test=. --fake A.test=. ": "once for each name",
 	} {
 		var out strings.Builder
-		code, err := run(t.Context(), strings.Fields(args), &out, &policy{})
-		if err != nil {
-			code = exitFailed
-			out.WriteString(err.Error())
-		}
-		if code != exitFailed || !strings.Contains(out.String(), want) {
+		code := newSandbox(&out, &policy{}).main(t.Context(), strings.Fields(args))
+		if code != ExitFailed || !strings.Contains(out.String(), want) {
 			t.Errorf("%q: code %d, %.200q, want %q", args, code, &out, want)
 		}
 	}

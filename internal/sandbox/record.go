@@ -17,7 +17,7 @@ import (
 // An entry is a line of the record.
 type entry struct {
 	Time     time.Time      `json:"time"`
-	Network  string         `json:"network"` // "tcp", "udp", or "dns" for a lookup
+	Network  string         `json:"network"` // "tcp", "udp", "icmp" for a ping, or "dns" for a lookup
 	To       netip.AddrPort `json:"to,omitzero"`
 	Names    []string       `json:"names,omitempty"` // that was looked up, or all that have led to the address
 	Addrs    []netip.Addr   `json:"addrs,omitempty"` // the answer of a lookup
@@ -45,7 +45,9 @@ func (r *record) add(e entry, err error) {
 		e.Error = err.Error()
 	}
 	text := e.Error
-	if e.To.IsValid() {
+	if e.Network == "icmp" {
+		text = fmt.Sprint("ping ", e.To.Addr(), " ", err)
+	} else if e.To.IsValid() {
 		text = fmt.Sprint(e.Network, " ", e.To, " ", err)
 	}
 	if r.file != nil {

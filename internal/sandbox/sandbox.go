@@ -1,5 +1,6 @@
 // Package sandbox is the whole network of one guest, a command or a virtual machine, and needs no root. The guest
 // reaches only what its rules allow. Package gateway forwards the traffic, and policy.go makes every decision.
+// `ringtail sandbox` and examples/sandbox run it, and docs/sandbox.md is its manual.
 //
 // Note: a program that imports this package starts itself again to run a command. See inside_linux.go.
 package sandbox
@@ -18,8 +19,8 @@ import (
 	"os/signal"
 	"reflect"
 	"slices"
+	"sync"
 	"syscall"
-	"time"
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/gateway"
@@ -27,56 +28,67 @@ import (
 
 // The sandbox's own exit codes are those of env(1).
 const (
-	exitFailed    = 125
+	ExitFailed    = 125 // the sandbox itself has failed, or has lost data of the command
 	exitCannotRun = 126
 	exitNotFound  = 127
 )
 
-// drainTime is how long connections may continue after the command has ended.
-const drainTime = 5 * time.Second
-
 // gatewayAddrs are the addresses of the guest's router and name server. A command has the next ones.
 var gatewayAddrs = []netip.Prefix{netip.MustParsePrefix("10.0.2.2/24"), netip.MustParsePrefix("fd72:7467::2/64")}
 
-// Main runs a sandbox by the arguments of a command line, and returns the exit code. It prints errors and denials to messages.
-func Main(args []string, messages io.Writer) int {
-	p := &policy{resolve: net.DefaultResolver.LookupNetIP, connect: new(net.Dialer).DialContext}
-	code, err := run(context.Background(), args, messages, p)
-	return report(messages, code, err)
+// A Sandbox is the network of one guest. Its flags configure it, and then Run is called once.
+type Sandbox struct {
+	config       ringtail.Config
+	policy       *policy
+	publications []publication
+	recordName   string
+	messages     io.Writer
 }
 
-// report prints an error, if there is one, and returns the exit code.
-func report(messages io.Writer, code int, err error) int {
-	if err != nil {
-		fmt.Fprintln(messages, "sandbox:", err)
-		code = cmp.Or(code, exitFailed)
-	}
-	return code
+// New returns a sandbox that denies everything. It prints denials and warnings to messages. It writes nothing to standard
+// output, which is the command's.
+func New(messages io.Writer) *Sandbox {
+	return newSandbox(messages, &policy{resolve: net.DefaultResolver.LookupNetIP, connect: new(net.Dialer).DialContext})
 }
 
-func exit(code int, err error) { os.Exit(report(os.Stderr, code, err)) }
-
-// run returns the exit code of the command. It writes nothing to standard output, which is the command's.
-func run(ctx context.Context, args []string, messages io.Writer, p *policy) (code int, err error) {
-	fs := flag.NewFlagSet("sandbox", flag.ContinueOnError)
-	fs.SetOutput(messages)
-	fs.Usage = func() {
-		fmt.Fprintln(messages, "usage: sandbox [flags] COMMAND…, or sandbox [flags] --hal vm:PATH; -h lists the flags")
+func newSandbox(messages io.Writer, p *policy) *Sandbox {
+	p.fakes, p.record.denials = map[string]http.Handler{}, messages
+	return &Sandbox{
+		config: ringtail.Config{Addrs: gatewayAddrs, NoAddressCheck: true}, // the check would take a second
+		policy: p, messages: messages,
 	}
-	fs.Func("allow", "let the guest reach a `destination`: NAME, *.NAME or *, each with an optional :PORT, or a prefix; repeatable", p.allow)
-	p.fakes = map[string]http.Handler{}
-	fs.Func("fake", "serve http://NAME/ from a directory: `NAME=DIRECTORY`; repeatable", p.fake)
-	recordName := fs.String("record", "", "append all lookups and connections to this `file`, as lines of JSON (default: print denials)")
-	cfg := ringtail.Config{Addrs: gatewayAddrs, NoAddressCheck: true} // the check would take a second
-	cfg.RegisterAllFlags("", fs)
-	switch err := fs.Parse(args); {
-	case err == flag.ErrHelp:
-		fs.PrintDefaults()
-		return 0, nil
-	case err != nil: // Parse has printed it
-		return exitFailed, nil
-	case (cfg.HAL == "") == (fs.NArg() == 0):
-		return 0, errors.New("give either a command, as in --allow example.com curl example.com, or --hal vm:PATH")
+}
+
+// RegisterFlags defines the flags of the sandbox, and those of its host, in fs.
+func (s *Sandbox) RegisterFlags(fs *flag.FlagSet) {
+	fs.Func("allow", "let the guest reach a `destination`: NAME, *.NAME, *, localhost or an address, each with an optional :PORT, or a prefix; repeatable", s.policy.allow)
+	fs.Func("publish", "forward a port of the machine to the guest: `[ADDRESS:]PORT:GUEST_PORT[/udp]`, on localhost without an address; repeatable", func(text string) error {
+		p, err := parsePublication(text)
+		s.publications = append(s.publications, p)
+		return err
+	})
+	fs.Func("fake", "serve http://NAME/ from a directory: `NAME=DIRECTORY`; repeatable", s.policy.fake)
+	fs.StringVar(&s.recordName, "record", "", "append all lookups and connections to this `file`, as lines of JSON (default: print denials)")
+	s.config.RegisterAllFlags("", fs)
+}
+
+// Run runs a command in the sandbox, and returns its exit code, or the negative number of the signal that has killed it. It
+// passes signals on to the command. The end of ctx only keeps the command from starting.
+//
+// With --hal there is no command: Run serves the virtual machine on that device until ctx ends.
+//
+// If the sandbox has failed, Run prints the reason, and returns [ExitFailed] unless the command has failed too.
+func (s *Sandbox) Run(ctx context.Context, command []string) (code int) {
+	code, err := s.run(ctx, command)
+	return report(s.messages, code, err)
+}
+
+func (s *Sandbox) run(ctx context.Context, command []string) (code int, err error) {
+	switch cfg := &s.config; {
+	case cfg.HAL == "" && len(command) == 0:
+		return 0, errors.New("give either a command, as in --allow example.com -- curl example.com, or --hal vm:PATH")
+	case cfg.HAL != "" && len(command) > 0:
+		return 0, fmt.Errorf("give either a command or --hal, which is %q: a command has a device of its own", cfg.HAL)
 	case cfg.HAL == "" && !slices.Equal(cfg.Addrs, gatewayAddrs):
 		return 0, errors.New("--addr needs --hal: a command's addresses are fixed")
 	case !reflect.ValueOf(cfg.Names).IsZero():
@@ -84,47 +96,114 @@ func run(ctx context.Context, args []string, messages io.Writer, p *policy) (cod
 	case cfg.HAL == "" && cfg.MTU != 0 && (cfg.MTU < 1280 || cfg.MTU > 65520):
 		return 0, errors.New("--mtu must be from 1280 to 65520")
 	}
-	p.record.denials = messages
-	if *recordName != "" {
-		if p.record.file, err = os.OpenFile(*recordName, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600); err != nil {
+	for _, prefix := range s.policy.prefixes {
+		if prefix.Masked().Addr().IsLoopback() {
+			fmt.Fprintf(s.messages, "sandbox: --allow %v has no effect: %v\n", prefix, errLoopback)
+		}
+	}
+	if s.recordName != "" {
+		record := &s.policy.record
+		if record.file, err = os.OpenFile(s.recordName, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600); err != nil {
 			return 0, err
 		}
-		defer func() { err = errors.Join(err, p.record.close()) }()
+		defer func() { err = errors.Join(err, record.close()) }()
 	}
-	if cfg.HAL != "" {
-		ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
-		defer stop()
-		return 0, serve(ctx, cfg, p, true, func() { fmt.Fprintln(messages, "ready: start the guest") })
+	if len(command) > 0 {
+		return s.runCommand(ctx, command)
 	}
-	return runCommand(fs.Args(), cmp.Or(cfg.MTU, 1500), func(spec string, command func()) error {
-		cfg.HAL = spec
-		ctx, stop := context.WithCancel(ctx)
-		defer stop()
-		return serve(ctx, cfg, p, false, func() {
-			defer stop()
-			command()
-			if !p.drain(drainTime) {
-				fmt.Fprintln(messages, "sandbox: resetting connections that are still open", drainTime, "after the command")
-			}
-		})
-	})
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	return 0, s.serve(ctx, s.config, func() { fmt.Fprintln(s.messages, "ready: start the guest") })
 }
 
-// serve opens a host, calls ready when a guest may start, and serves that guest until ctx ends.
-func serve(ctx context.Context, cfg ringtail.Config, p *policy, machine bool, ready func()) error {
+// serve opens a host, calls ready when the guest may start, and serves that guest until ctx ends.
+func (s *Sandbox) serve(ctx context.Context, cfg ringtail.Config, ready func()) error {
 	host, err := ringtail.Open(cfg)
 	if err != nil {
 		return err
 	}
 	defer host.Close()
+	p := s.policy
 	ln, err := host.Net().Listen("tcp", fakeListener) // on the host, not on the machine
 	if err != nil {
 		return err
 	}
 	go http.Serve(ln, http.HandlerFunc(p.serveFake))
 	p.connectHost = host.Net().DialContext
+
+	var background sync.WaitGroup
+	defer background.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	publisher := publisher{guest: s.guestAddr(), dial: p.connectHost, open: &p.open, messages: s.messages, running: &background}
+	for _, pub := range s.publications {
+		if err := publisher.start(ctx, pub); err != nil {
+			return fmt.Errorf("--publish: %w", err)
+		}
+	}
+	background.Go(p.denyPings(ctx, host))
+
+	machine := s.config.HAL != ""
 	slaac := slices.ContainsFunc(cfg.Addrs, func(a netip.Prefix) bool { return a.Bits() == 64 })
-	g := gateway.Gateway{Lookup: p.lookup, Dial: p.dial, Done: p.done, Allow: p.prefixes,
-		DHCP: machine, RA: machine && slaac, Ready: ready}
+	g := gateway.Gateway{Lookup: p.lookup, Dial: p.dial, Done: p.done, DHCP: machine, RA: machine && slaac, Ready: ready}
+	p.exempt(&g)
 	return g.Serve(ctx, host)
+}
+
+// guestAddr returns the guest's IPv4 address. That of a virtual machine is the first one that the DHCP server leases.
+func (s *Sandbox) guestAddr() netip.Addr {
+	if s.config.HAL == "" {
+		return gatewayAddrs[0].Addr().Next()
+	}
+	for _, own := range s.config.Addrs {
+		if first := own.Masked().Addr().Next(); first.Is4() {
+			if first == own.Addr() {
+				return first.Next()
+			}
+			return first
+		}
+	}
+	return netip.Addr{} // the DHCP server will fail
+}
+
+// Main is [Sandbox.Run] for the arguments of a command line, which package flag parses.
+func Main(args []string, messages io.Writer) (code int) {
+	return New(messages).main(context.Background(), args)
+}
+
+func (s *Sandbox) main(ctx context.Context, args []string) (code int) {
+	fs := flag.NewFlagSet("sandbox", flag.ContinueOnError)
+	fs.SetOutput(s.messages)
+	fs.Usage = func() {
+		fmt.Fprintln(s.messages, "usage: sandbox [flags] COMMAND…, or sandbox [flags] --hal vm:PATH; -h lists the flags")
+	}
+	s.RegisterFlags(fs)
+	fs.Var(fs.Lookup("publish").Value, "p", "the same as -publish `PORT:GUEST_PORT`")
+	switch err := fs.Parse(args); {
+	case err == flag.ErrHelp:
+		fs.PrintDefaults()
+		return 0
+	case err != nil: // Parse has printed it
+		return ExitFailed
+	}
+	return s.Run(ctx, fs.Args())
+}
+
+// report prints an error, if there is one, and returns the exit code.
+func report(messages io.Writer, code int, err error) int {
+	if err != nil {
+		fmt.Fprintln(messages, "sandbox:", err)
+		code = cmp.Or(code, ExitFailed)
+	}
+	return code
+}
+
+// Exit ends the process with a code that Run has returned. If a signal has killed the command, that signal ends the process,
+// because a shell continues a loop after a program that has survived Ctrl-C.
+func Exit(code int) {
+	if code < 0 {
+		raise(syscall.Signal(-code))
+		code = 128 - code
+	}
+	os.Exit(code)
 }

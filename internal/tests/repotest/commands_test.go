@@ -75,6 +75,9 @@ func (k checker) check(c command) error {
 func (k checker) checkRingtail(args []string) error {
 	line := strings.Join(args, " ")
 	runs := strings.HasPrefix(line, "script ") && strings.Contains(line, " testdata/")
+	if i := slices.Index(args, "--"); i >= 0 { // the rest is the command of a sandbox
+		args = args[:i]
+	}
 	c := exec.Command(k.ringtail, args...)
 	if c.Dir = k.root; !runs {
 		c.Args = append(c.Args, "--help")

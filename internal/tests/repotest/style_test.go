@@ -78,7 +78,7 @@ var bannedCalls = []struct {
 	why        string
 }{
 	{"runtime", "GOMAXPROCS", []string{"sim", "sim/internal/runner", "core", "capi"}, "how many processors the process uses is its owner's decision; sim decides during a test, and puts it back; its runner and core only read it; capi has a runtime of its own"},
-	{"os", "Exit", []string{"cmd/*", "examples/*", "hal/wireguard/example", "bench", "internal/sandbox"}, "only main ends the process; the sandbox also ends the copy of the program that it has started"},
+	{"os", "Exit", []string{"cmd/*", "examples/*", "hal/wireguard/example", "bench", "internal/sandbox"}, "only main ends the process; the sandbox does it for main, by the signal of its command, and ends the copy of the program that it has started"},
 	{"fmt", "Print", []string{"cmd/*"}, "standard output belongs to the program"},
 	{"fmt", "Println", []string{"cmd/*"}, "standard output belongs to the program"},
 	{"fmt", "Printf", []string{"cmd/*"}, "standard output belongs to the program"},

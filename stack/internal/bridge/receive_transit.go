@@ -29,6 +29,9 @@ func (r *receiver) deliverTransit(d stack.NetworkDispatcher, h *offload.Headers,
 	case isError(h) && t.IsBorrowed(r.nic, id.LocalAddress):
 		defer r.lendDestination(h)()
 		inject(d, pkt.IncRef(), h.EtherType, tcpip.PacketHost) // finds the connection that the error is about
+	case isEchoRequest(h) && t.RefusedPing != nil:
+		consumeHeaders(h, pkt, size, r.nic)
+		t.RefusePing(r.nic, pkt)
 	default:
 		return false
 	}
@@ -48,6 +51,13 @@ func (r *receiver) lendDestination(h *offload.Headers) (giveBack func()) {
 // isForSocket reports whether a packet is a segment, a datagram, or a fragment of one.
 func isForSocket(h *offload.Headers) bool {
 	return h.Proto == uint8(header.TCPProtocolNumber) || h.Proto == uint8(header.UDPProtocolNumber)
+}
+
+func isEchoRequest(h *offload.Headers) bool {
+	if h.Version == 4 {
+		return h.Proto == uint8(header.ICMPv4ProtocolNumber) && h.ICMPType == uint8(header.ICMPv4Echo)
+	}
+	return h.Proto == uint8(header.ICMPv6ProtocolNumber) && h.ICMPType == uint8(header.ICMPv6EchoRequest)
 }
 
 // isError reports whether a packet is an ICMP error (RFC 792, RFC 4443).

@@ -1,6 +1,7 @@
 package iplayer
 
 import (
+	"net/netip"
 	"slices"
 	"sync/atomic"
 
@@ -20,7 +21,7 @@ import (
 // host would reply to pings for all hosts, would drop packets from other hosts as its own, and could not connect to
 // them. A borrowed address belongs to its connections only.
 //
-// Set both functions before the first call of Attach.
+// Set Intercept and HandshakeReset before the first call of Attach.
 type Transit struct {
 	// Intercept receives each segment and datagram to another host that belongs to no connection. It is called by the
 	// goroutine that receives packets. To keep pkt, Intercept has to clone it.
@@ -29,6 +30,9 @@ type Transit struct {
 	// HandshakeReset is called, by the same goroutine, for each reset that arrives during the handshake of a connection
 	// at a borrowed address. TCP has not processed the reset yet, and may ignore it.
 	HandshakeReset func(id stack.TransportEndpointID)
+
+	// RefusedPing, if set, is called by the same goroutine for each echo request to another host: see [Transit.RefusePing].
+	RefusedPing func(from, to netip.Addr)
 
 	stack   *stack.Stack
 	own     atomic.Pointer[LocalAddresses]
@@ -83,6 +87,20 @@ func (t *Transit) Lend(nic tcpip.NICID, dst tcpip.Address) (giveBack func()) {
 // consumed the packet's headers and set its protocol numbers, and keeps its reference to pkt.
 func (t *Transit) Deliver(nic tcpip.NICID, pkt *stack.PacketBuffer) {
 	endpointAt(t.stack, nic, pkt.NetworkProtocolNumber).dispatcher.DeliverTransportPacket(pkt.TransportProtocolNumber, pkt)
+}
+
+// RefusePing answers an echo request to another host with "administratively prohibited", in that host's name, and calls
+// RefusedPing. The caller has prepared pkt as for Deliver.
+func (t *Transit) RefusePing(nic tcpip.NICID, pkt *stack.PacketBuffer) {
+	from, to := pkt.Network().SourceAddress(), pkt.Network().DestinationAddress()
+	t.RefusedPing(gv.ExactIP(from), gv.ExactIP(to))
+	defer t.Borrow(nic, to)()
+	switch p := t.stack.NetworkProtocolInstance(pkt.NetworkProtocolNumber).(type) {
+	case stack.RejectIPv4WithHandler:
+		p.SendRejectionError(pkt, stack.RejectIPv4WithICMPAdminProhibited, true)
+	case stack.RejectIPv6WithHandler:
+		p.SendRejectionError(pkt, stack.RejectIPv6WithICMPAdminProhibited, true)
+	}
 }
 
 // Bind calls f, which may bind an endpoint to the borrowed address a. Outside Bind, gVisor refuses to bind to a borrowed

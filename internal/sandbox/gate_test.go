@@ -1,0 +1,153 @@
+package sandbox
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/net/http2/hpack"
+
+	"github.com/ringtail-net/ringtail/gateway"
+)
+
+func encodeFrame(kind, flags byte, payload string) string {
+	return string([]byte{0, byte(len(payload) >> 8), byte(len(payload)), kind, flags, 0, 0, 0, 1}) + payload
+}
+
+var settings = encodeFrame(frameSettings, 0, "")
+
+// headerBlock compresses names and values.
+func headerBlock(fields ...string) string {
+	var block bytes.Buffer
+	for e := hpack.NewEncoder(&block); len(fields) > 0; fields = fields[2:] {
+		e.WriteField(hpack.HeaderField{Name: fields[0], Value: fields[1]})
+	}
+	return block.String()
+}
+
+func headers(fields ...string) string {
+	return encodeFrame(frameHeaders, flagEndHeaders, headerBlock(fields...))
+}
+
+// throughGate sends a stream through a gate for a.test, in writes of a given size. It returns what the server has received.
+func throughGate(readName nameReader, stream string, size int) (received string, err error) {
+	ours, server := net.Pipe()
+	all := make(chan []byte)
+	go func() {
+		b, _ := io.ReadAll(server)
+		all <- b
+	}()
+	g := newGate(ours, readName, func(name string) bool { return name == "a.test" })
+	for ; stream != "" && err == nil; stream = stream[min(size, len(stream)):] {
+		_, err = io.WriteString(g, stream[:min(size, len(stream))])
+	}
+	err = g.CloseWrite()
+	g.Close()
+	return string(<-all), err
+}
+
+func TestGatePassesOnlyAllowedRequests(t *testing.T) {
+	const start = http2Preface + "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
+	block := headerBlock(":method", "GET", ":authority", "a.test")
+	for _, c := range []struct{ why, passes, denied string }{
+		{"no request", "", ""},
+		{"HTTP", get("a.test") + "more", ""},
+		{"another host", "", get("b.test")},
+		{"half of a request", "", "GET / HTTP/1.1\r\nHost: a.test\r\n"},
+		{"endless headers", "", "GET / HTTP/1.1\r\nHost: a.test\r\nX: " + strings.Repeat("x", maxGreeting) + "\r\n\r\n"},
+		{"HTTP/2", start + headers(":authority", "a.test", "host", "A.test:80") + "more", ""},
+		{"HTTP/2 without a request", start, ""},
+		{"padding, priority and continuation", start + encodeFrame(frameHeaders, flagPadded|flagPriority, "\x02prio!"+block[:3]+"..") +
+			encodeFrame(frameContinuation, flagEndHeaders, block[3:]), ""},
+		{"another authority", start, headers(":authority", "b.test")},
+		{"no authority", start, headers(":method", "GET")},
+		{"two hosts", start, headers("host", "b.test", ":authority", "a.test")},
+		{"data before headers", start, encodeFrame(0, 0, "data") + headers(":authority", "a.test")},
+		{"too much padding", start, encodeFrame(frameHeaders, flagEndHeaders|flagPadded, "\xff"+block)},
+	} {
+		for _, size := range []int{1, 1 << 20} {
+			got, err := throughGate(readHTTPName, c.passes+c.denied, size)
+			if got != c.passes || errors.Is(err, gateway.ErrDenied) != (c.denied != "") {
+				t.Errorf("%s, in writes of %d bytes: the server receives %.100q, with error %v", c.why, size, got, err)
+			}
+		}
+	}
+}
+
+// A client opens a connection, and uses it an hour later. It receives nothing from the server before that. Time is virtual.
+func TestSilentConnectionWorks(t *testing.T) {
+	for port, request := range map[string]string{"80": get("a.test"), "443": hello("a.test")} {
+		synctest.Test(t, func(t *testing.T) {
+			ours, server := net.Pipe()
+			p := &policy{resolve: resolve, record: record{denials: io.Discard},
+				connect: func(context.Context, string, string) (net.Conn, error) { return ours, nil }}
+			p.allow("a.test")
+			p.lookup(t.Context(), netip.Addr{}, "a.test")
+			ctx, cancel := context.WithCancel(t.Context())
+			conn, err := p.dial(ctx, &gateway.Flow{Network: "tcp", Target: netip.MustParseAddrPort("198.51.100.7:" + port)})
+			if cancel(); err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			go func() {
+				io.WriteString(server, "banner")
+				io.CopyN(server, server, int64(len(request)))
+				server.Close()
+			}()
+			var sent atomic.Bool
+			time.AfterFunc(time.Hour, func() {
+				sent.Store(true)
+				io.WriteString(conn, request)
+			})
+			reply := bufio.NewReader(conn)
+			if reply.Peek(1); !sent.Load() {
+				t.Error("the first read ends before the client has named a server")
+			}
+			if got, err := io.ReadAll(reply); string(got) != "banner"+request {
+				t.Errorf("the client receives %.50q, %v", got, err)
+			}
+		})
+	}
+}
+
+// A server's idle timeout reaches a silent client. A client of gRPC receives the server's settings before its first request.
+func TestGateBeforeTheFirstRequest(t *testing.T) {
+	for send, want := range map[string]string{"": "", http2Preface: settings} {
+		synctest.Test(t, func(t *testing.T) {
+			ours, server := net.Pipe()
+			g := newGate(ours, readHTTPName, func(string) bool { return false })
+			defer g.Close()
+			go func() {
+				if io.CopyN(io.Discard, server, int64(len(send))); want != "" {
+					io.WriteString(server, want)
+				}
+				server.Close()
+			}()
+			io.WriteString(g, send)
+			if got, err := io.ReadAll(g); string(got) != want || err != nil {
+				t.Errorf("after %q the client receives %q, %v", send, got, err)
+			}
+		})
+	}
+}
+
+// The size of the guest's writes does not change what a gate passes.
+func FuzzGate(f *testing.F) {
+	f.Add(get("a.test"))
+	f.Add(http2Preface + settings + headers(":authority", "a.test"))
+	f.Fuzz(func(t *testing.T, stream string) {
+		whole, _ := throughGate(readHTTPName, stream, len(stream))
+		if split, _ := throughGate(readHTTPName, stream, 3); split != whole || !strings.HasPrefix(stream, whole) {
+			t.Errorf("the server receives %q or %q", whole, split)
+		}
+	})
+}
