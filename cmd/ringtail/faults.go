@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringtail-net/ringtail/hal/wrap"
+	"github.com/ringtail-net/ringtail/internal/debugserver"
 )
 
 // A faultState is the response of debug.Faults, and the output of --json.
@@ -76,7 +77,7 @@ func joinFaults(args []string) string {
 
 // requestFaults sets the faults of a host, unless spec is empty, and returns its current faults.
 func requestFaults(ctx context.Context, host *debugClient, spec string) (state faultState, err error) {
-	if !strings.HasPrefix(debugAddress(host.address), "unix:") {
+	if !strings.HasPrefix(debugserver.Normalize(host.address), "unix:") {
 		return state, usageError("--host %q: faults are changed through a Unix socket only; run the host with --debug unix:PATH, and name that here", host.address)
 	}
 	method := http.MethodPut
@@ -94,7 +95,7 @@ func requestFaults(ctx context.Context, host *debugClient, spec string) (state f
 		return state, fmt.Errorf("%s: %w", host.address, err)
 	case resp.StatusCode == http.StatusBadRequest:
 		return state, usageError("%s", reason)
-	case resp.StatusCode == http.StatusConflict, resp.StatusCode == http.StatusForbidden:
+	case resp.StatusCode == http.StatusConflict:
 		return state, fmt.Errorf("%s: %s", host.address, reason)
 	case resp.StatusCode != http.StatusOK || json.Unmarshal(body, &state) != nil || state.Faults == "":
 		return state, fmt.Errorf("%s does not serve faults: update its ringtail, or let its program serve debug.Faults at /faults", host.address)

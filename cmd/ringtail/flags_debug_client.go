@@ -1,9 +1,11 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -11,14 +13,16 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+
+	"github.com/ringtail-net/ringtail/internal/debugserver"
 )
 
 // A debugClient is the flag --host, with the requests to the process that has it as --debug.
 type debugClient struct{ address string }
 
 func (d *debugClient) register(c *cobra.Command) {
-	c.Flags().StringVar(&d.address, "host", defaultDebug, "the `address` that the host's process has as --debug, or the path of its socket")
-	completeChoice(c, "host", []string{defaultDebug}, cobra.ShellCompDirectiveDefault)
+	c.Flags().StringVar(&d.address, "host", debugserver.Default, "the `address` that the host's process has as --debug, or the path of its socket")
+	completeChoice(c, "host", []string{debugserver.Default}, cobra.ShellCompDirectiveDefault)
 }
 
 // get requests a path with its query. The caller checks the response, and closes its body.
@@ -28,7 +32,7 @@ func (d *debugClient) get(ctx context.Context, target string) (*http.Response, e
 
 // do is get with any method and a body.
 func (d *debugClient) do(ctx context.Context, method, target, body string) (*http.Response, error) {
-	d.address = debugAddress(d.address)
+	d.address = debugserver.Normalize(d.address)
 	network, address := "tcp", d.address
 	if path, ok := strings.CutPrefix(d.address, "unix:"); ok {
 		network, address = "unix", path
@@ -50,6 +54,10 @@ func (d *debugClient) do(ctx context.Context, method, target, body string) (*htt
 		return nil, fmt.Errorf("%s belongs to another user: run this command as that user, or as root", d.address)
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", d.address, err)
+	case resp.StatusCode == http.StatusForbidden:
+		defer resp.Body.Close()
+		reason, _ := io.ReadAll(io.LimitReader(resp.Body, 1024))
+		return nil, fmt.Errorf("%s: %s", d.address, bytes.TrimSpace(reason))
 	}
 	return resp, nil
 }

@@ -13,13 +13,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/internal/debugserver"
 )
 
 // hostFlags are the options of every command with --hal: those of package ringtail,
 // and --debug.
 type hostFlags struct {
 	cfg   ringtail.Config
-	debug debugFlag
+	debug debugserver.Server
 }
 
 func (h *hostFlags) register(c *cobra.Command, con console) {
@@ -27,13 +28,14 @@ func (h *hostFlags) register(c *cobra.Command, con console) {
 	fs.SetOutput(con.err)
 	h.cfg.RegisterAllFlags("", fs)
 	c.Flags().AddGoFlagSet(fs)
+	registerDebug(c, &h.debug)
 	completeHostFlags(c)
-	h.debug.register(c)
 }
 
-// completeHostFlags registers the values that a shell offers for the flags of package ringtail.
+// completeHostFlags registers the values that a shell offers for the flags of package ringtail, and for --debug.
 func completeHostFlags(c *cobra.Command) {
-	_ = c.RegisterFlagCompletionFunc("hal", completeSpec) // it fails only for a flag that is not there
+	completeChoice(c, "debug", []string{debugserver.Default}, cobra.ShellCompDirectiveDefault) // another socket's path is a file
+	_ = c.RegisterFlagCompletionFunc("hal", completeSpec)                                      // it fails only for a flag that is not there
 	completeChoice(c, "addr", []string{"dhcp", "slaac"}, cobra.ShellCompDirectiveNoFileComp)
 	completeChoice(c, "sleep", []string{"adapt", "never"}, cobra.ShellCompDirectiveNoFileComp)
 	completeChoice(c, "cores", []string{"auto"}, cobra.ShellCompDirectiveNoFileComp)
@@ -59,14 +61,14 @@ func (h *hostFlags) open(ctx context.Context, con console) (*ringtail.Host, erro
 	if h.cfg.Verbose {
 		h.cfg.Logger = slog.New(slog.NewTextHandler(con.err, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
-	if err := h.debug.listen(); err != nil {
-		return nil, err
+	if _, err := h.debug.Listen(); err != nil {
+		return nil, asUsage(err)
 	}
 	host, err := ringtail.Open(h.cfg)
 	if err != nil {
 		return nil, err
 	}
-	h.debug.serve(host, h.cfg.Logger)
+	h.debug.Serve(host, h.cfg.Logger)
 	if err := ready(ctx, host, con); err != nil {
 		if e := host.Close(); ctx.Err() != nil {
 			return nil, e

@@ -38,8 +38,9 @@ that the sandbox has failed or has lost data, 126 that the command cannot be run
   # a server in the sandbox, at the machine's localhost:8080
   ringtail sandbox -p 8080:8000 -- python3 -m http.server 8000
 
-  # a bad link between a test suite and a server on localhost
-  ringtail sandbox --allow localhost:6379 --faults drop=5%,delay=40ms -- python3 -m unittest`,
+  # a test suite whose link to a server on localhost is cut from a second terminal
+  ringtail sandbox --allow localhost:6379 --faults off --debug /tmp/box.sock -- python3 -m unittest
+  ringtail faults --host /tmp/box.sock drop=100%`,
 		RunE: func(c *cobra.Command, command []string) error {
 			if code := box.Run(c.Context(), command); code != 0 {
 				return exitCode(code)

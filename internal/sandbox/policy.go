@@ -29,9 +29,10 @@ type policy struct {
 	connect, connectHost func(ctx context.Context, network, address string) (net.Conn, error) // from the machine; from the host
 
 	rules
-	fakes  map[string]http.Handler // by name
-	record record
-	open   connections
+	fakes     map[string]http.Handler // by name
+	debugPort netip.AddrPort          // of --debug, which no rule opens
+	record    record
+	open      connections
 
 	mu      sync.Mutex
 	answers []answer // oldest first; they outlive their TTL, as they do in the caches of clients
@@ -116,6 +117,8 @@ func (p *policy) dial(ctx context.Context, f *gateway.Flow) (net.Conn, error) {
 		return nil, fmt.Errorf("%w: --fake serves only HTTP, on port 80", gateway.ErrDenied)
 	case addr == fakeAddr:
 		return p.connectHost(ctx, "tcp", fakeListener)
+	case f.Network == "tcp" && f.Target == p.debugPort:
+		return nil, fmt.Errorf("%w: this is the port of --debug", gateway.ErrDenied)
 	case p.opens(f.Network, f.Target):
 		return p.connectFlow(ctx, f)
 	case f.Network != "tcp" || addr.IsLoopback() || !slices.ContainsFunc(p.namesOf(addr), allowed):

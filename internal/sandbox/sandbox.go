@@ -24,6 +24,7 @@ import (
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/gateway"
+	"github.com/ringtail-net/ringtail/internal/debugserver"
 )
 
 // The sandbox's own exit codes are those of env(1).
@@ -42,6 +43,7 @@ type Sandbox struct {
 	policy       *policy
 	publications []publication
 	recordName   string
+	debug        debugserver.Server
 	messages     io.Writer
 }
 
@@ -69,6 +71,7 @@ func (s *Sandbox) RegisterFlags(fs *flag.FlagSet) {
 	})
 	fs.Func("fake", "serve http://NAME/ from a directory: `NAME=DIRECTORY`; repeatable", s.policy.fake)
 	fs.StringVar(&s.recordName, "record", "", "append all lookups and connections to this `file`, as lines of JSON (default: print denials)")
+	fs.StringVar(&s.debug.Address, "debug", "", debugserver.Usage)
 	s.config.RegisterAllFlags("", fs)
 }
 
@@ -108,12 +111,30 @@ func (s *Sandbox) run(ctx context.Context, command []string) (code int, err erro
 		}
 		defer func() { err = errors.Join(err, record.close()) }()
 	}
+	defer func() { err = errors.Join(err, s.debug.Close()) }()
+	if err := s.listenDebug(); err != nil {
+		return 0, err
+	}
 	if len(command) > 0 {
 		return s.runCommand(ctx, command)
 	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	return 0, s.serve(ctx, s.config, func() { fmt.Fprintln(s.messages, "ready: start the guest") })
+}
+
+// listenDebug opens the socket of --debug, and closes it to the guest.
+func (s *Sandbox) listenDebug() error {
+	ln, err := s.debug.Listen()
+	if ln == nil {
+		return err
+	}
+	if at, ok := ln.Addr().(*net.TCPAddr); ok {
+		s.policy.debugPort = netip.AddrPortFrom(at.AddrPort().Addr().Unmap(), at.AddrPort().Port())
+	} else if s.config.HAL == "" { // a virtual machine reaches no Unix socket
+		s.debug.Admit, err = outsideOnly(ln)
+	}
+	return err
 }
 
 // serve opens a host, calls ready when the guest may start, and serves that guest until ctx ends.
@@ -123,6 +144,7 @@ func (s *Sandbox) serve(ctx context.Context, cfg ringtail.Config, ready func()) 
 		return err
 	}
 	defer host.Close()
+	s.debug.Serve(host, cfg.Logger)
 	p := s.policy
 	ln, err := host.Net().Listen("tcp", fakeListener) // on the host, not on the machine
 	if err != nil {

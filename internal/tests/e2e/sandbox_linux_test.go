@@ -1,8 +1,11 @@
 package e2e
 
 import (
+	"cmp"
+	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"os/exec"
 	"strings"
 	"sync/atomic"
@@ -47,6 +50,74 @@ func (w workstation) expect(script string, code int, want string) {
 	if got := cmd.ProcessState.ExitCode(); got != code || !strings.Contains(string(out), want) {
 		w.t.Fatalf("%s\nexit code %d, want %d and %q:\n%s", script, got, code, want, out)
 	}
+}
+
+// redisSuite is a test suite in Python. It prints each step that it needs from the second terminal, and waits for a line.
+const redisSuite = `
+import socket, unittest
+
+class Link(unittest.TestCase):
+    def test_outage(self):
+        redis = socket.create_connection(("localhost", 6379), 20)
+        redis.sendall(b"INCR n\r\n")
+        self.assertEqual(redis.recv(99), b":1\r\n")
+        input("cut\n")
+        redis.settimeout(0.1)
+        redis.sendall(b"INCR n\r\n")
+        self.assertRaises(TimeoutError, redis.recv, 99)
+        self.assertRaises(TimeoutError, socket.create_connection, ("127.0.0.1", 6379), 0.1)
+        input("restore\n")
+        redis.settimeout(20)
+        self.assertEqual(redis.recv(99), b":2\r\n")
+        redis.close()
+`
+
+func TestSandboxWithRedis(t *testing.T) {
+	w := newWorkstation(t, "redis-server", "redis-cli", "/usr/bin/python3")
+	if err := cmp.Or(os.WriteFile(w.dir+"/test_link.py", []byte(redisSuite), 0o644), w.command(`exec redis-server --save ""`).Start()); err != nil {
+		t.Fatal(err)
+	}
+	testenv.WaitUntil(t, "Redis answers", func() bool { return w.command("redis-cli ping").Run() == nil })
+
+	suite := w.command("exec ringtail sandbox --allow localhost:6379 --faults off --debug box.sock -- python3 -um unittest")
+	suite.Stderr = t.Output()
+	proceed, _ := suite.StdinPipe()
+	steps, _ := suite.StdoutPipe()
+	if err := suite.Start(); err != nil {
+		t.Fatal(err)
+	}
+	await := func(want string) {
+		t.Helper()
+		var got string
+		if fmt.Fscanln(steps, &got); got != want {
+			t.Fatalf("the suite prints %q, and not %q", got, want)
+		}
+	}
+	await("cut")
+	w.expect("ringtail ss -t --host box.sock", 0, ":6379 ")
+	w.expect("ringtail faults --host box.sock drop=100%", 0, "")
+	fmt.Fprintln(proceed)
+	await("restore")
+	w.expect("redis-cli get n", 0, "1")
+	w.expect("ringtail faults --host box.sock off", 0, "")
+	fmt.Fprintln(proceed)
+	if err := suite.Wait(); err != nil {
+		t.Errorf("the suite ends with %v", err)
+	}
+}
+
+func TestSandboxKeepsItsCommandFromTheDebugSocket(t *testing.T) {
+	w := newWorkstation(t, "curl")
+	const (
+		sandbox = "ringtail sandbox --faults drop=100% --debug box.sock -- "
+		refusal = "not its command"
+	)
+	w.expect(sandbox+"ringtail faults --host box.sock off", 1, refusal)
+	w.expect(sandbox+"ringtail ss --host box.sock", 1, refusal)
+	w.expect(sandbox+"ringtail dump --host box.sock", 1, refusal)
+	w.expect(sandbox+"unshare --map-root-user --net ringtail faults --host box.sock off", 1, refusal)
+	w.expect("ringtail sandbox --allow localhost:6060 --debug 127.0.0.1:6060 -- curl -sS 127.0.0.1:6060/metrics", 7, "the port of --debug")
+	w.expect("test ! -e box.sock", 0, "")
 }
 
 func TestSandboxWithPipAndGit(t *testing.T) {
