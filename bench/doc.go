@@ -2,7 +2,7 @@
 // gVisor, and wireguard-go's netstack. It also measures devices without a stack. It is a module
 // of its own, because some of these stacks need other modules:
 //
-//	go -C bench run .                     # as root: the table, in six minutes
+//	go -C bench run .                     # as root: the table, in eleven minutes
 //	go -C bench run . raw --hal packet:   # a device without a stack
 //
 // The method is in README.md, the figures in docs/benchmarks.md. The program starts itself

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"os"
 	"strings"
 	"testing"
@@ -30,16 +31,29 @@ func TestBadUsage(t *testing.T) {
 		"raw --hal loopback: --time 1us":     "--time 1µs",
 		"raw --hal loopback: --size 63":      "--size 63",
 		"raw --hal loopback: --peer-netns x": "--peer-netns without --peer",
-		"--workload nope":                    "no workload \"nope\"; there are tcp-rtt",
+		"--workload nope":                    "no workload \"nope\"; there are json",
 		"--peer ours-tap --against nope":     "no peer \"nope\"",
 		"--peer ours-kernel":                 "--against",
 		"--rounds 0":                         "at least 1",
+		"--merge":                            "--merge needs --out",
+		"--merge --out x --base HEAD":        "neither --base",
+		"--time-wait 70000":                  "--time-wait must be",
 		"serve nope":                         "no role \"nope\"",
 	} {
 		var out bytes.Buffer
 		err := run(context.Background(), strings.Fields(args), console{out: &out, err: &out})
 		if !errors.As(err, new(usageError)) || !strings.Contains(err.Error(), want) || out.Len() > 0 {
 			t.Errorf("%s: %v, want a usage error with %q\n%s", args, err, want, out.String())
+		}
+	}
+}
+
+func TestMissingClientNamesItsPackage(t *testing.T) {
+	t.Setenv("PATH", t.TempDir())
+	for workload, want := range map[string]string{"json": "package wrk", "grpc": "package nghttp2-client", "dns": "package dnsperf"} {
+		err := run(t.Context(), []string{"--workload", workload}, console{out: io.Discard, err: io.Discard})
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", workload, err, want)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -26,8 +27,8 @@ import (
 func init() {
 	roles["gvisor-packet"], roles["gvisor-xdp"] = gvisor(openPacket), gvisor(openXDP)
 	peers = append(peers,
-		peer.Peer{Name: "gvisor-packet", Cable: peer.Veth, Offloads: true, Words: []string{"gvisor-packet", "{if}", "{addr}"}},
-		peer.Peer{Name: "gvisor-xdp", Cable: peer.Veth, Words: []string{"gvisor-xdp", "{if}", "{addr}"}},
+		peer.Peer{Name: "gvisor-packet", Net: true, Cable: peer.Veth, Offloads: true, Words: []string{"gvisor-packet", "{if}", "{addr}"}},
+		peer.Peer{Name: "gvisor-xdp", Net: true, Cable: peer.Veth, Words: []string{"gvisor-xdp", "{if}", "{addr}"}},
 	)
 }
 
@@ -57,10 +58,7 @@ func gvisor(open opener) serve.Role {
 		if err != nil {
 			return err
 		}
-		if err := serve.Net(bare{s, addr.Addr()}); err != nil {
-			return err
-		}
-		return serve.Ready(in, out)
+		return serve.Net(bare{s, addr.Addr()}, in, out)
 	}
 }
 
@@ -111,6 +109,10 @@ func (b bare) Listen(port int) (net.Listener, error) {
 func (b bare) ListenPacket(port int) (net.PacketConn, error) {
 	at := b.full(port)
 	return gonet.DialUDP(b.s, &at, nil, ipv4.ProtocolNumber)
+}
+
+func (b bare) Dial(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
+	return gonet.DialContextTCP(ctx, b.s, bare{addr: to.Addr()}.full(int(to.Port())), ipv4.ProtocolNumber)
 }
 
 // packetSocket opens a packet socket on an interface, as runsc does.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -17,7 +18,7 @@ import (
 func init() {
 	roles["wireguard"] = wireguard
 	peers = append(peers, peer.Peer{
-		Name: "wireguard-netstack", Cable: peer.Made, Offloads: true,
+		Name: "wireguard-netstack", Net: true, Cable: peer.Made, Offloads: true,
 		Words: []string{"wireguard", "{if}", "{addr}", "{host}"},
 	})
 }
@@ -49,10 +50,7 @@ func wireguard(words []string, in io.Reader, out io.Writer) error {
 	}
 	go forward(device, inner)
 	go forward(inner, device)
-	if err := serve.Net(inside{stack, addr.Addr()}); err != nil {
-		return err
-	}
-	return serve.Ready(in, out)
+	return serve.Net(inside{stack, addr.Addr()}, in, out)
 }
 
 // room is the space before a packet, for a header of the device.
@@ -90,4 +88,8 @@ func (i inside) Listen(port int) (net.Listener, error) {
 
 func (i inside) ListenPacket(port int) (net.PacketConn, error) {
 	return i.n.ListenUDPAddrPort(netip.AddrPortFrom(i.addr, uint16(port)))
+}
+
+func (i inside) Dial(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
+	return i.n.DialContextTCPAddrPort(ctx, to)
 }

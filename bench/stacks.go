@@ -33,17 +33,20 @@ func newStacks(con console) *cobra.Command {
 	cfg := stacks.Config{Peers: peers, Progress: con.err}
 	var only selection
 	var out string
+	var merge bool
 	c := &cobra.Command{
 		Use: "bench",
 		Long: `Bench measures the table of docs/benchmarks.md; bench/README.md has the method. Each row is
 the ratio of two peers at one workload. Above 1 the first peer, Ringtail, is better.
 It needs root, two processors without other work, gcc, iproute2, ethtool and taskset.
+The services need wrk, h2load (Debian's package nghttp2-client) and dnsperf.
 The rows over memif need DPDK and the build tag dpdk.
 
 Peers: ` + strings.Join(peerNames(), ", ") + `
 Workloads: ` + strings.Join(workloadNames(), ", "),
 		Example: `  ` + program + ` --out /tmp/after.json
-  ` + program + ` --base HEAD --peer ours-tap --workload bulk-up,bulk-down
+  ` + program + ` --workload json,dns --out figures.json --merge
+  ` + program + ` --base HEAD --peer ours-packet-net --workload json,close
   ` + program + ` --peer ours-tap --against wireguard-netstack --workload tcp-rtt`,
 		Args: noArgs,
 		RunE: func(c *cobra.Command, _ []string) (err error) {
@@ -53,8 +56,20 @@ Workloads: ` + strings.Join(workloadNames(), ", "),
 			if cfg.Rounds < 1 || cfg.Time < 10*time.Millisecond || cfg.Warm < 0 {
 				return usagef("--rounds must be at least 1, --time at least 10ms, and --warm not negative")
 			}
+			if cfg.TimeWait < 0 || cfg.TimeWait > mostTimeWait {
+				return usagef("--time-wait must be between 0 and %d: each connection needs a port of the client", mostTimeWait)
+			}
 			if !c.Flags().Changed("rounds") {
-				cfg.Limit = 6*time.Minute + 30*time.Second
+				cfg.Limit = timeLimit
+			}
+			var old *report.Result
+			if merge {
+				if out == "" || cfg.Base != "" || only.against != nil {
+					return usagef("--merge needs --out, and rows of the table: neither --base nor --against")
+				}
+				if old, err = loadOfThisMachine(out); err != nil {
+					return err
+				}
 			}
 			if cfg.Self, err = os.Executable(); err != nil {
 				return err
@@ -70,6 +85,9 @@ Workloads: ` + strings.Join(workloadNames(), ", "),
 				return err
 			}
 			fmt.Fprint(con.out, r.Table())
+			if merge {
+				r = r.Merge(old)
+			}
 			if out != "" {
 				err = errors.Join(err, r.Save(out))
 			}
@@ -81,12 +99,28 @@ Workloads: ` + strings.Join(workloadNames(), ", "),
 	f.StringSliceVar(&only.against, "against", nil, "instead of the table's rows, compare each --peer with these `names`")
 	f.StringSliceVar(&only.workloads, "workload", nil, "measure only rows with one of these `names`")
 	f.StringVar(&cfg.Base, "base", "", "compare Ringtail in each row with that of this `commit`, and fail if a row is worse")
-	f.IntVar(&cfg.Rounds, "rounds", 15, "`number` of rounds; without this flag a run also ends within 6m30s")
-	f.DurationVar(&cfg.Time, "time", 500*time.Millisecond, "measured `time` of a peer in a round")
-	f.DurationVar(&cfg.Warm, "warm", 200*time.Millisecond, "`time` of warming up before")
+	f.IntVar(&cfg.Rounds, "rounds", 15, "`number` of rounds; without this flag a run also ends within "+timeLimit.String())
+	f.DurationVar(&cfg.Time, "time", 300*time.Millisecond, "measured `time` of a peer in a round")
+	f.DurationVar(&cfg.Warm, "warm", 100*time.Millisecond, "`time` of warming up before")
+	f.IntVar(&cfg.TimeWait, "time-wait", 32768, "`number` of short connections that fill TIME-WAIT before the workload churn")
 	f.StringVar(&out, "out", "", "also write the result to this `file`, as JSON")
+	f.BoolVar(&merge, "merge", false, "keep the rows in the file of --out that this run does not measure")
 	f.Bool("goals", false, "the same as without this flag")
 	return c
+}
+
+const (
+	timeLimit    = 11 * time.Minute
+	mostTimeWait = 60000
+)
+
+// loadOfThisMachine reads a result. It refuses one of another machine, because a table names only one.
+func loadOfThisMachine(file string) (*report.Result, error) {
+	r, err := report.Load(file)
+	if err == nil && r.Machine != stacks.Machine() {
+		return nil, fmt.Errorf("%s was measured on %s, and this machine has %s: measure all rows, without --merge", file, r.Machine, stacks.Machine())
+	}
+	return r, err
 }
 
 const noDPDK = "the rows over memif are left out: \"go -C bench run -tags dpdk .\" measures them, with DPDK installed as in docs/dpdk.md"
@@ -143,10 +177,10 @@ func (s selection) pairs() (rows []report.Row) {
 	for _, w := range workload.All {
 		for _, a := range peers {
 			for _, b := range peers {
-				if slices.Contains(s.peers, a.Name) && slices.Contains(s.against, b.Name) && a.Name != b.Name && a.Does(w.Name) && b.Does(w.Name) {
+				if slices.Contains(s.peers, a.Name) && slices.Contains(s.against, b.Name) && a.Name != b.Name && a.Does(w) && b.Does(w) {
 					rows = append(rows, report.Row{Key: report.Key{Peer: a.Name, Against: b.Name, Workload: w.Name, Figure: w.Figure}})
-					if strings.HasSuffix(w.Name, "-64") { // the client is often the limit of these
-						rows = append(rows, report.Row{Key: report.Key{Peer: a.Name, Against: b.Name, Workload: w.Name, Figure: workload.ServerCPU}})
+					if w.Also != "" {
+						rows = append(rows, report.Row{Key: report.Key{Peer: a.Name, Against: b.Name, Workload: w.Name, Figure: w.Also}})
 					}
 				}
 			}
@@ -165,8 +199,7 @@ func known(kind string, names, all []string) error {
 	return nil
 }
 
-// newServe returns the command that a measurement starts as its server, or as its client if
-// the C client cannot reach the server.
+// newServe returns the command that a measurement starts as its server, or as its client in Go.
 func newServe(con console) *cobra.Command {
 	return &cobra.Command{
 		Use:    "serve ROLE [WORD…]",

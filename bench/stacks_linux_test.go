@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -13,7 +14,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/bench/internal/peer"
 	"github.com/ringtail-net/ringtail/bench/internal/report"
-	"github.com/ringtail-net/ringtail/bench/internal/workload"
+	"github.com/ringtail-net/ringtail/bench/internal/stacks"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
@@ -23,9 +24,9 @@ import (
 func measure(ctx context.Context, t *testing.T, args string) (*report.Result, error) {
 	t.Helper()
 	testenv.Need(t, "afxdp", netlab.Available())
-	testenv.Programs(t, "afxdp", "gcc", "ethtool", "taskset")
+	testenv.Programs(t, "afxdp", "gcc", "ethtool", "taskset", "wrk", "h2load", "dnsperf")
 	file := filepath.Join(t.TempDir(), "result.json")
-	words := append([]string{"--rounds=1", "--time=20ms", "--warm=5ms", "--out", file}, strings.Fields(args)...)
+	words := append([]string{"--rounds=1", "--time=20ms", "--warm=0", "--time-wait=100", "--out", file}, strings.Fields(args)...)
 	err := run(ctx, words, console{out: io.Discard, err: t.Output()})
 	for _, dir := range []string{"/run/netns/", "/sys/fs/cgroup/cpuacct/", "/sys/fs/cgroup/"} {
 		for _, suffix := range []string{"", "-server", "-client", "-spinner"} {
@@ -40,28 +41,70 @@ func measure(ctx context.Context, t *testing.T, args string) (*report.Result, er
 	return report.Load(file)
 }
 
-// TestEveryRowIsMeasured checks that each row gets a figure, also with the peers that the table lacks.
-func TestEveryRowIsMeasured(t *testing.T) {
-	all := slices.Clone(report.Rows)
-	if probe("dpdk") != nil {
-		all = slices.DeleteFunc(all, overMemif)
+// measured returns the rows of a run, each of which must have a figure. On a busy machine a short
+// measurement may end before the first response, so such a row is measured again for longer.
+func measured(t *testing.T, args string) []report.Ratio {
+	t.Helper()
+	r, err := measure(t.Context(), t, args)
+	if err != nil {
+		t.Fatalf("%s: %v", args, err)
 	}
+	for _, row := range r.Ratios {
+		if row.Median > 0 {
+			continue
+		}
+		again, err := measure(t.Context(), t, fmt.Sprintf("--time=1s --peer %s --against %s --workload %s", row.Peer, row.Against, row.Workload))
+		if err != nil || slices.ContainsFunc(again.Ratios, func(r report.Ratio) bool { return r.Median <= 0 }) {
+			t.Errorf("no figure for %+v: %v", row.Key, err)
+		}
+	}
+	return r.Ratios
+}
+
+// TestEveryRowIsMeasured checks that each row gets a figure: with the tag dpdk the rows over memif,
+// and without it all others.
+func TestEveryRowIsMeasured(t *testing.T) {
+	args, dpdk := "", probe("dpdk") == nil
+	if dpdk {
+		args = "--peer ours-memif,ours-memif-net"
+	}
+	want := slices.DeleteFunc(slices.Clone(report.Rows), func(r report.Row) bool { return overMemif(r) != dpdk })
+	if got := measured(t, args); !slices.EqualFunc(got, want, func(a report.Ratio, b report.Row) bool { return a.Key == b.Key }) {
+		t.Errorf("want %d rows: %+v", len(want), got)
+	}
+}
+
+// TestPeersOutsideOfTheTable also checks the second figure of a workload, and the warming up.
+func TestPeersOutsideOfTheTable(t *testing.T) {
 	for args, rows := range map[string]int{
-		"--goals":                            len(all),
-		"--peer ours-tap --workload bulk-up": 1,
-		"--peer ours-kernel --against wireguard-netstack --workload tcp-rtt,udp-rtt,bulk-up,bulk-down,idle": 5,
+		"--peer ours-kernel --against wireguard-netstack --workload tcp-rtt,udp-rtt,bulk-up,bulk-down,idle,dns": 5,
+		"--peer ours-loopback --against kernel-go-loopback --workload tcp-rtt,connect":                          2,
+		"--peer gvisor-packet --against wireguard-netstack --workload proxy --warm 5ms":                         2,
 	} {
-		r, err := measure(t.Context(), t, args)
-		if err != nil || len(r.Ratios) != rows {
-			t.Fatalf("%s: %v, want %d rows: %+v", args, err, rows, r)
+		if got := measured(t, args); len(got) != rows {
+			t.Errorf("%s: want %d rows: %+v", args, rows, got)
 		}
-		for _, ratio := range r.Ratios {
-			// On a busy machine a short cell may end before anything is acknowledged or accounted.
-			mayLack := ratio.Workload == "bulk-up" || ratio.Workload == "pipeline" || ratio.Figure == workload.ServerCPU
-			if ratio.Median <= 0 && !mayLack {
-				t.Errorf("no figure: %+v", ratio)
-			}
+	}
+}
+
+func TestMergeKeepsOtherRows(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "figures.json")
+	first, last := report.Ratio{Key: report.Rows[0].Key}, report.Ratio{Key: report.Rows[len(report.Rows)-1].Key}
+	first.Median = 7
+	for _, machine := range []string{"another", stacks.Machine()} {
+		if err := (&report.Result{Machine: machine, Ratios: []report.Ratio{last, first}}).Save(file); err != nil {
+			t.Fatal(err)
 		}
+		testenv.Need(t, "afxdp", netlab.Available())
+		args := []string{"--rounds=1", "--merge", "--out", file, "--workload", last.Workload}
+		err := run(t.Context(), args, console{out: io.Discard, err: t.Output()})
+		if refused := err != nil && strings.Contains(err.Error(), "was measured on another"); refused != (machine == "another") {
+			t.Fatalf("with the figures of %s: %v", machine, err)
+		}
+	}
+	r, err := report.Load(file)
+	if err != nil || len(r.Ratios) != 2 || r.Ratios[0] != first || r.Ratios[1].Key != last.Key || r.Ratios[1].Sides[0] == 0 {
+		t.Errorf("%+v, %v", r, err)
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/ringtail-net/ringtail/bench/internal/serve"
 )
 
-// Workloads are those that need only a [Dial].
+// Workloads are those on the echoes that need only a [Dial].
 var Workloads = []string{"tcp-rtt", "udp-rtt", "connect", "bulk-up", "bulk-down"}
 
 // A Dial connects to a service of the peer.
@@ -70,9 +70,17 @@ func Run(dial Dial, lib *api.LibOS, words []string, in io.Reader, out io.Writer)
 	case w == "connect":
 		err = c.connections()
 	case w == "up":
-		err = c.upload()
+		err = c.upload("tcp")
 	case w == "down":
-		err = c.download()
+		err = c.download("tcp")
+	case w == "quic-up":
+		err = c.upload("quic")
+	case w == "quic-down":
+		err = c.download("quic")
+	case w == "json", w == "close":
+		err = c.requests(users{number: number, path: "/json", reconnect: w == "close"})
+	case w == "random":
+		err = c.requests(randomUsers...)
 	default:
 		err = fmt.Errorf("no workload %q", words[0])
 	}
@@ -150,8 +158,8 @@ func (c *client) connections() error {
 	return nil
 }
 
-func (c *client) upload() error {
-	conn, err := c.dial("tcp", serve.DiscardPort)
+func (c *client) upload(network string) error {
+	conn, err := c.dial(network, serve.DiscardPort)
 	if err != nil {
 		return err
 	}
@@ -178,12 +186,17 @@ func (c *client) upload() error {
 	return nil
 }
 
-func (c *client) download() error {
-	conn, err := c.dial("tcp", serve.ChargenPort)
+func (c *client) download(network string) error {
+	conn, err := c.dial(network, serve.ChargenPort)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
+	if s, ok := conn.(quicStream); ok { // the server learns of a stream by its first frame
+		if err := s.CloseWrite(); err != nil {
+			return err
+		}
+	}
 	buf, got := make([]byte, bulk), 0
 	for start := time.Now(); !c.lap(start); {
 		n, err := conn.Read(buf)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/netip"
 	"strconv"
 
 	"github.com/ringtail-net/ringtail"
@@ -14,21 +13,9 @@ import (
 
 // Roles are clients. "ask-loopback" has two hosts on a wire in memory: a server on the queue API
 // of one, and the client on the other. "ask-kernel" has both on package net, on 127.0.0.1.
-// "ask-host SPEC CIDR" is a client on a host with a device, "ask-bare SPEC" one on a device without
-// a stack. The words of [Run] follow.
-var Roles = map[string]serve.Role{"ask-loopback": loopback, "ask-kernel": kernel, "ask-host": fromHost, "ask-bare": bare}
-
-func open(spec, addr string) (*ringtail.Host, error) {
-	prefix, err := netip.ParsePrefix(addr)
-	if err != nil {
-		return nil, err
-	}
-	h, err := ringtail.Open(ringtail.Config{HAL: spec, Addrs: []netip.Prefix{prefix}})
-	if err == nil {
-		err = h.Ready(context.Background())
-	}
-	return h, err
-}
+// "ask-net" is only a client, on package net. "ask-host SPEC CIDR" is a client on a host with a
+// device, "ask-bare SPEC" one on a device without a stack. The words of [Run] follow.
+var Roles = map[string]serve.Role{"ask-loopback": loopback, "ask-kernel": kernel, "ask-net": fromNet, "ask-host": fromHost, "ask-bare": bare}
 
 func from(h *ringtail.Host, server string) Dial {
 	return func(network string, port int) (io.ReadWriteCloser, error) {
@@ -37,12 +24,12 @@ func from(h *ringtail.Host, server string) Dial {
 }
 
 func loopback(words []string, in io.Reader, out io.Writer) error {
-	server, err := open("loopback:bench", "198.18.255.2/24")
+	server, err := serve.Open("loopback:bench", "198.18.255.2/24", "0")
 	if err != nil {
 		return err
 	}
 	defer server.Close()
-	client, err := open("loopback:bench", "198.18.255.1/24")
+	client, err := serve.Open("loopback:bench", "198.18.255.1/24", "0")
 	if err != nil {
 		return err
 	}
@@ -62,19 +49,35 @@ func loopback(words []string, in io.Reader, out io.Writer) error {
 }
 
 func kernel(words []string, in io.Reader, out io.Writer) error {
-	if err := serve.Net(serve.Kernel{}); err != nil {
+	if err := serve.Echoes(serve.Kernel{}); err != nil {
 		return err
 	}
-	return Run(func(network string, port int) (io.ReadWriteCloser, error) {
-		return net.Dial(network, net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
-	}, nil, words, in, out)
+	return Run(byNet("127.0.0.1"), nil, words, in, out)
+}
+
+func fromNet(words []string, in io.Reader, out io.Writer) error {
+	if len(words) < 2 {
+		return fmt.Errorf("want the words of a client, not %q", words)
+	}
+	return Run(byNet(words[1]), nil, words, in, out)
+}
+
+// byNet dials by package net, and also has the network "quic".
+func byNet(server string) Dial {
+	return func(network string, port int) (io.ReadWriteCloser, error) {
+		address := net.JoinHostPort(server, strconv.Itoa(port))
+		if network == "quic" {
+			return dialQUIC(address)
+		}
+		return net.Dial(network, address)
+	}
 }
 
 func fromHost(words []string, in io.Reader, out io.Writer) error {
 	if len(words) < 4 {
 		return fmt.Errorf("want a spec, an address and the words of a client, not %q", words)
 	}
-	h, err := open(words[0], words[1])
+	h, err := serve.Open(words[0], words[1], "0")
 	if err != nil {
 		return err
 	}

@@ -2,7 +2,7 @@
 // that serves on it.
 //
 //	lab, err := peer.NewLab(ctx, dir, peers) // network namespaces and a cable for each
-//	server, err := lab.Start(ctx, i, …)        // one process, bound to its processor
+//	server, err := lab.Start(ctx, i, w, …)     // one process, bound to its processor
 //	defer server.Stop()
 //
 // Every peer has a cable of its own, with its own offloads. The client's end always belongs to the
@@ -16,13 +16,15 @@ import (
 	"slices"
 
 	"github.com/ringtail-net/ringtail/bench/internal/goclient"
+	"github.com/ringtail-net/ringtail/bench/internal/workload"
 )
 
 // Kinds of cables.
 const (
-	Veth = "veth" // between two namespaces
-	Made = "made" // an interface that the server makes in the client's namespace: TAP, TUN
-	None = "none" // the C client cannot reach the peer: see Peer.Client
+	Veth  = "veth"  // between two namespaces
+	Made  = "made"  // an interface that the server makes in the client's namespace: TAP, TUN
+	Local = "local" // the kernel's loopback interface, between two processes
+	None  = "none"  // the C client cannot reach the peer: see Peer.Client
 )
 
 // A Peer is one side of a comparison.
@@ -32,22 +34,28 @@ type Peer struct {
 	// Kernel is set if the server uses the kernel's stack, which then has its address.
 	Kernel bool
 
+	// Net is set if the server uses package net's interfaces, so that it can run the ordinary services.
+	Net bool
+
 	// Cable is one of the kinds above. With Offloads a Veth has the kernel's default offloads,
 	// otherwise none at either end.
 	Cable    string
 	Offloads bool
 	Queues   int // of a Veth; zero: one
 
-	// Words are a role of this program and its arguments. If there are none, the server is the C
-	// server. {if}, {addr} and {host} stand for the interface, the server's address with its
-	// prefix length, and that of the client. {dir} is a folder of the run.
+	// Words are a role of this program and its arguments. {if}, {addr} and {host} stand for the
+	// interface, the server's address with its prefix length, and that of the client. {dir} is the
+	// folder of the run's [workload.Tools].
 	Words []string
+
+	// C is the command of a server in C, instead of Words and with the same placeholders.
+	C []string
 
 	// Build is a command that compiles the server, once in a run; nil: there is none. It has the placeholders of Words.
 	Build []string
 
-	// Client is the role and the arguments of another client, if the C client cannot reach the
-	// peer.
+	// Client is the role and the arguments of a client in Go, which replaces the client of every
+	// workload: those cannot reach a peer without a cable.
 	Client []string
 
 	// Only are the workloads that the peer can do; nil: all.
@@ -55,32 +63,39 @@ type Peer struct {
 }
 
 // Does reports whether a peer can do a workload.
-func (p Peer) Does(workload string) bool { return p.Only == nil || slices.Contains(p.Only, workload) }
+func (p Peer) Does(w workload.Workload) bool {
+	return (p.Net || w.Service == "") && (p.Only == nil || slices.Contains(p.Only, w.Name))
+}
 
 // Base are the peers that need no other module.
 var Base = []Peer{
-	{Name: "kernel-epoll", Kernel: true, Cable: Veth, Offloads: true},
-	{Name: "kernel-epoll-plain", Kernel: true, Cable: Veth},
-	{Name: "kernel-go", Kernel: true, Cable: Veth, Offloads: true, Words: []string{"kernel"}},
-	{Name: "kernel-go-plain", Kernel: true, Cable: Veth, Words: []string{"kernel"}},
+	{Name: "kernel-epoll", Kernel: true, Cable: Veth, Offloads: true, C: epoll},
+	{Name: "kernel-epoll-plain", Kernel: true, Cable: Veth, C: epoll},
+	{Name: "kernel-go", Net: true, Kernel: true, Cable: Veth, Offloads: true, Words: []string{"kernel"}},
+	{Name: "kernel-go-plain", Net: true, Kernel: true, Cable: Veth, Words: []string{"kernel"}},
 	{Name: "kernel-go-loopback", Cable: None, Words: []string{"wait"}, Client: []string{"ask-kernel"}, Only: goclient.Workloads},
+	{Name: "kernel-go-local", Net: true, Cable: Local, Words: []string{"kernel"}, Client: askNet, Only: append([]string{"json", "close"}, goclient.Workloads...)},
 	{Name: "ours-kernel", Kernel: true, Cable: Veth, Offloads: true, Words: []string{"queue", "kernel:", "{addr}"}},
 	{Name: "ours-tap", Cable: Made, Offloads: true, Words: []string{"queue", "tap:{if}?host={host}", "{addr}"}},
 	{Name: "ours-packet", Cable: Veth, Offloads: true, Words: []string{"queue", "packet:{if}", "{addr}"}},
+	{Name: "ours-packet-net", Net: true, Cable: Veth, Offloads: true, Words: []string{"net", "packet:{if}", "{addr}"}},
 	{Name: "ours-afxdp", Cable: Veth, Words: []string{"queue", "afxdp:{if}", "{addr}"}},
-	{Name: "ours-afxdp-net", Cable: Veth, Words: []string{"net", "afxdp:{if}", "{addr}"}},
-	{Name: "ours-tap-net", Cable: Made, Offloads: true, Words: []string{"net", "tap:{if}?host={host}", "{addr}"}},
+	{Name: "ours-afxdp-net", Net: true, Cable: Veth, Words: []string{"net", "afxdp:{if}", "{addr}"}},
+	{Name: "ours-afxdp-gso", Cable: Veth, Words: []string{"queue", "afxdp:{if}?gso=on", "{addr}"}},
+	{Name: "ours-afxdp-gso-net", Net: true, Cable: Veth, Words: []string{"net", "afxdp:{if}?gso=on", "{addr}"}},
+	{Name: "ours-tap-net", Net: true, Cable: Made, Offloads: true, Words: []string{"net", "tap:{if}?host={host}", "{addr}"}},
 	{
 		Name: "ours-tap-c", Cable: Made, Offloads: true, Only: []string{"tcp-rtt", "echo-64", "echo-512", "echo-1000", "pipeline"},
 		Build: []string{"make", "-C", "../capi", "OUT={dir}", "{dir}/echo"}, Words: []string{"demikernel", "{dir}/echo", "tap:{if}?host={host}", "{addr}"},
 	},
 	{Name: "ours-tap-2", Cable: Made, Offloads: true, Words: []string{"queue", "tap:{if}?host={host}", "{addr}", "2"}},
-	{Name: "ours-tap-net-2", Cable: Made, Offloads: true, Words: []string{"net", "tap:{if}?host={host}", "{addr}", "2"}},
+	{Name: "ours-tap-net-2", Net: true, Cable: Made, Offloads: true, Words: []string{"net", "tap:{if}?host={host}", "{addr}", "2"}},
 	{Name: "ours-afxdp-2", Cable: Veth, Queues: 2, Words: []string{"queue", "afxdp:{if}", "{addr}", "2"}},
-	{Name: "ours-afxdp-net-2", Cable: Veth, Queues: 2, Words: []string{"net", "afxdp:{if}", "{addr}", "2"}},
+	{Name: "ours-afxdp-net-2", Net: true, Cable: Veth, Queues: 2, Words: []string{"net", "afxdp:{if}", "{addr}", "2"}},
 	{Name: "ours-loopback", Cable: None, Words: []string{"wait"}, Client: []string{"ask-loopback"}, Only: goclient.Workloads},
 	{Name: "ours-memif", Cable: None, Words: []string{"queue", memif + "server", "{addr}"}, Client: askMemif, Only: overMemif},
-	{Name: "ours-memif-net", Cable: None, Words: []string{"net", memif + "server", "{addr}"}, Client: askMemif, Only: overMemif},
+	{Name: "ours-memif-net", Net: true, Cable: None, Words: []string{"net", memif + "server", "{addr}"}, Client: askMemif, Only: overMemif},
+	{Name: "bare-packet", Cable: Veth, Offloads: true, C: []string{"{dir}/reflector", "{if}"}, Only: []string{"udp-rtt"}},
 	{Name: "bare-memif", Cable: None, Words: []string{"bare", memif + "server"}, Client: []string{"ask-bare", memif + "client"}, Only: []string{"tcp-rtt"}},
 }
 
@@ -88,6 +103,8 @@ var Base = []Peer{
 const memif = "dpdk:net_memif0?huge=off&wait=spin&socket={dir}/memif&role="
 
 var (
+	epoll     = []string{"{dir}/server"}
+	askNet    = []string{"ask-net"}
 	askMemif  = []string{"ask-host", memif + "client", "{host}"}
-	overMemif = append([]string{"echo-64", "echo-512", "echo-1000"}, goclient.Workloads...)
+	overMemif = append([]string{"json", "close", "echo-64", "echo-512", "echo-1000"}, goclient.Workloads...)
 )

@@ -6,11 +6,10 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/ringtail-net/ringtail/bench/internal/place"
+	"github.com/ringtail-net/ringtail/bench/internal/workload"
 )
 
 // A Lab is two network namespaces, one for servers and one for the client, and the
@@ -19,6 +18,7 @@ type Lab struct {
 	Peers []Peer
 
 	dir, server, client string
+	steering            []steering // of each peer's Veth
 }
 
 // Name returns the name of the lab of this process. Other names of the run begin with it.
@@ -26,7 +26,7 @@ func Name() string { return fmt.Sprintf("rt%d", os.Getpid()) }
 
 // NewLab makes the namespaces and the cables. It needs root. Peers may leave files in dir.
 func NewLab(ctx context.Context, dir string, peers []Peer) (*Lab, error) {
-	l := &Lab{Peers: peers, dir: dir, server: Name() + "-server", client: Name() + "-client"}
+	l := &Lab{Peers: peers, dir: dir, server: Name() + "-server", client: Name() + "-client", steering: make([]steering, len(peers))}
 	for i, p := range peers {
 		if p.Build == nil {
 			continue
@@ -52,6 +52,10 @@ func (l *Lab) build(ctx context.Context) error {
 		if err := run(ctx, "ip", "-n", ns, "link", "set", "lo", "up"); err != nil {
 			return err
 		}
+	}
+	// A client that opens a connection for each request must not run out of ports.
+	if err := run(ctx, "ip", "netns", "exec", l.client, "sysctl", "-qw", "net.ipv4.tcp_tw_reuse=1", "net.ipv4.tcp_max_tw_buckets=1000"); err != nil {
+		return err
 	}
 	for i, p := range l.Peers {
 		if p.Cable != Veth {
@@ -86,7 +90,7 @@ func (l *Lab) cable(ctx context.Context, i int) error {
 		lines = append(lines, "ip -n "+l.server+" address add "+serverAddr(i)+"/24 dev "+near(i))
 	}
 	if !p.Offloads {
-		const off = " rx off tx off sg off tso off gso off gro off"
+		const off = " rx off tx off sg off tso off gso off gro off tx-udp-segmentation off"
 		lines = append(lines, "ip netns exec "+l.server+" ethtool -K "+near(i)+off, "ip netns exec "+l.client+" ethtool -K "+far(i)+off)
 	}
 	lines = append(lines, "ip -n "+l.server+" link set "+near(i)+" up", "ip -n "+l.client+" link set "+far(i)+" up")
@@ -95,18 +99,23 @@ func (l *Lab) cable(ctx context.Context, i int) error {
 			return err
 		}
 	}
-	return errors.Join(l.up(ctx, i), steer(ctx, l.server, near(i), place.ClientCPU), steer(ctx, l.client, far(i), place.ServerCPU))
+	return l.up(ctx, i)
 }
 
-// Check returns an error if the offloads of a peer's cable are not those of the peer. With offloads,
-// segmentation and checksums must be on. Without, all must be off.
-func (l *Lab) Check(ctx context.Context, i int) error {
+// Prepare sets up a peer's cable for a workload, and checks its offloads.
+func (l *Lab) Prepare(ctx context.Context, i int, w workload.Workload) error {
 	if l.Peers[i].Cable != Veth {
 		return nil
 	}
+	return errors.Join(l.steer(ctx, i, w), l.checkOffloads(ctx, i))
+}
+
+// checkOffloads returns an error if the offloads of a peer's Veth are not those of the peer. With
+// offloads, segmentation and checksums must be on. Without, all must be off.
+func (l *Lab) checkOffloads(ctx context.Context, i int) error {
 	features, want := []string{"tx-checksumming", "tcp-segmentation-offload"}, "on"
 	if !l.Peers[i].Offloads {
-		features = append(features, "rx-checksumming", "scatter-gather", "generic-segmentation-offload", "generic-receive-offload")
+		features = append(features, "rx-checksumming", "scatter-gather", "generic-segmentation-offload", "generic-receive-offload", "tx-udp-segmentation")
 		want = "off"
 	}
 	for netns, name := range map[string]string{l.server: near(i), l.client: far(i)} {
@@ -121,19 +130,6 @@ func (l *Lab) Check(ctx context.Context, i int) error {
 		}
 	}
 	return nil
-}
-
-// steer makes one processor, the sender's, handle all frames that an interface receives (RPS). The
-// kernel queues the frames of a Veth at the processor that sends them, and TCP sends on two: on
-// that of its program, and on that where an acknowledgement arrives. Segments would overtake each
-// other and be retransmitted.
-func steer(ctx context.Context, netns, name, cpu string) error {
-	n, err := strconv.ParseUint(cpu, 10, 5) // the file takes a mask, in words of 32
-	if err != nil {
-		return fmt.Errorf("processor: %w", err)
-	}
-	return run(ctx, "ip", "netns", "exec", netns, "sh", "-ec",
-		fmt.Sprintf("for q in /sys/class/net/%s/queues/rx-*; do echo %x >$q/rps_cpus; done", name, 1<<n))
 }
 
 // up waits until the cable carries frames, which is a moment after both ends are up.
@@ -162,11 +158,21 @@ func (l *Lab) Close() (err error) {
 	return err
 }
 
-// ClientNetNS returns the path of the namespace of the client.
-func (l *Lab) ClientNetNS() string { return "/run/netns/" + l.client }
+// ClientNetNS returns the path of the namespace of a peer's client.
+func (l *Lab) ClientNetNS(i int) string {
+	if l.Peers[i].Cable == Local {
+		return "/run/netns/" + l.server
+	}
+	return "/run/netns/" + l.client
+}
 
 // Address returns the address of a peer's server.
-func (l *Lab) Address(i int) string { return serverAddr(i) }
+func (l *Lab) Address(i int) string {
+	if l.Peers[i].Cable == Local {
+		return "127.0.0.1"
+	}
+	return serverAddr(i)
+}
 
 func run(ctx context.Context, words ...string) error {
 	_, err := output(ctx, words...)

@@ -3,6 +3,7 @@ package peer
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,13 +15,13 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/bench/internal/place"
+	"github.com/ringtail-net/ringtail/bench/internal/workload"
 )
 
 // A Launch has the options for starting a server.
 type Launch struct {
-	CServer string              // path of the C server
-	Self    []string            // the beginning of a command that runs a role
-	Joined  func(pid int) error // called before the server has work
+	Self   []string            // the beginning of a command that runs a role
+	Joined func(pid int) error // called before the server has work
 }
 
 // A Server is a running peer.
@@ -31,18 +32,30 @@ type Server struct {
 	cancel context.CancelFunc
 }
 
-// Start starts a peer's server and waits until it serves.
-func (l *Lab) Start(ctx context.Context, i int, how Launch) (s *Server, err error) {
+// Start starts a peer's server for a workload, and waits until it serves.
+func (l *Lab) Start(ctx context.Context, i int, w workload.Workload, how Launch) (*Server, error) {
 	p := l.Peers[i]
-	words := []string{how.CServer}
-	if len(p.Words) > 0 {
-		words = l.words(how.Self, p.Words, i)
+	words := l.words(how.Self, p.Words, i)
+	if p.C != nil {
+		words = l.words(nil, p.C, i)
 	}
-	netns := "/run/netns/" + l.server
+	cpus, netns := place.ServerCPU, "/run/netns/"+l.server
+	if w.TwoCPUs {
+		cpus = place.BothCPUs
+	}
 	if p.Cable == Made {
-		netns = "/run/netns/" + l.client
+		netns = l.ClientNetNS(i)
 	}
-	words = place.Command(place.ServerCPU, netns, words...)
+	return start(ctx, place.Command(cpus, netns, words...), cmp.Or(w.Service, "echoes")+" "+clientAddr(i), how.Joined)
+}
+
+// StartBackend starts the C server beside a peer's client, as the backend of a reverse proxy.
+func (l *Lab) StartBackend(ctx context.Context, i int, joined func(pid int) error) (*Server, error) {
+	return start(ctx, place.Command(place.ClientCPU, l.ClientNetNS(i), l.words(nil, epoll, i)...), "", joined)
+}
+
+// start starts a server, writes a line to it, and waits for its first line of output.
+func start(ctx context.Context, words []string, line string, joined func(pid int) error) (s *Server, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	s = &Server{cmd: exec.CommandContext(ctx, words[0], words[1:]...), cancel: cancel}
 	s.cmd.Stderr = &s.stderr
@@ -57,10 +70,9 @@ func (l *Lab) Start(ctx context.Context, i int, how Launch) (s *Server, err erro
 	if err := s.cmd.Start(); err != nil {
 		return nil, err
 	}
-	if err = how.Joined(s.cmd.Process.Pid); err == nil {
-		if p.Build != nil { // its role starts the program now, so that this is in the control group too
-			fmt.Fprintln(s.in) // after an error the server does not become ready
-		}
+	if err = joined(s.cmd.Process.Pid); err == nil {
+		// A role may start another program only now, so that this is in the control group too.
+		fmt.Fprintln(s.in, line) // after an error the server does not become ready
 		hung := time.AfterFunc(20*time.Second, s.cancel)
 		defer hung.Stop()
 		if !bufio.NewScanner(out).Scan() {
@@ -83,13 +95,16 @@ func (l *Lab) words(self, role []string, i int) []string {
 	return words
 }
 
-// Client returns the beginning of the command of a peer's own client, or nil if the C client is
-// used.
-func (l *Lab) Client(self []string, i int) []string {
-	if l.Peers[i].Client == nil {
-		return nil
+// Client returns the beginning of the command of the client in Go, or nil if a peer has another
+// client for a workload.
+func (l *Lab) Client(self []string, i int, w workload.Workload) []string {
+	switch {
+	case l.Peers[i].Client != nil:
+		return l.words(self, l.Peers[i].Client, i)
+	case w.InGo:
+		return l.words(self, askNet, i)
 	}
-	return l.words(self, l.Peers[i].Client, i)
+	return nil
 }
 
 // Resident returns the memory of the process, in bytes.

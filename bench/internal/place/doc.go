@@ -17,6 +17,10 @@ package place
 const (
 	ServerCPU = "0"
 	ClientCPU = "1"
+	BothCPUs  = ServerCPU + "," + ClientCPU
+
+	ServerMask = 1 << 0 // the same processors as bit masks
+	ClientMask = 1 << 1
 )
 
 // Command returns the words that run a command bound to processors, in a network namespace, given

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/ringtail-net/ringtail/bench/internal/stat"
 	"github.com/ringtail-net/ringtail/bench/internal/workload"
@@ -25,8 +26,8 @@ type Round map[CellKey]Cell
 
 // A Result is the outcome of a run, and the content of its file.
 type Result struct {
-	About  string  `json:"about"` // a sentence about the rounds and the machine
-	Ratios []Ratio `json:"ratios"`
+	Machine string  `json:"machine"` // its CPUs, and the versions of Linux and Go
+	Ratios  []Ratio `json:"ratios"`
 }
 
 // A Ratio has the figures of a row. They are 0 if its cells have failed.
@@ -85,6 +86,18 @@ func (k Key) Ratio(rounds []Round) Ratio {
 		fmt.Sscan(fmt.Sprintf("%.4g", *f), f) // further digits are noise
 	}
 	return r
+}
+
+// Merge returns the table's rows in their order: those of r, and from old those that r lacks. Both
+// results must be of the same machine.
+func (r *Result) Merge(old *Result) *Result {
+	merged, all := &Result{Machine: r.Machine}, slices.Concat(r.Ratios, old.Ratios)
+	for _, row := range Rows {
+		if i := slices.IndexFunc(all, func(r Ratio) bool { return r.Key == row.Key }); i >= 0 {
+			merged.Ratios = append(merged.Ratios, all[i])
+		}
+	}
+	return merged
 }
 
 // Save writes the result as JSON, with a line for each row.

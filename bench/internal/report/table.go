@@ -41,7 +41,7 @@ func (k Key) amount(f float64) string {
 		f, unit = f/1e3, " KB"
 	case k.Figure == workload.ServerCPU, k.Figure == workload.CPU:
 		f /= 1e3
-	case k.Figure == workload.Rate && strings.HasPrefix(k.Workload, "bulk"):
+	case k.Figure == workload.Rate && workload.Named(k.Workload).Bulk:
 		f, unit = f*8/1e9, " Gbit/s"
 	case k.Figure == workload.Rate:
 		f, unit = f/1e3, "k/s"
@@ -67,7 +67,13 @@ func (r Ratio) text() string {
 
 // notes returns the paragraph below a table.
 func (r *Result) notes(table string) string {
-	s := "\n" + r.About + "\n" +
+	least := 0 // of the rows that have a figure
+	for _, ratio := range r.Ratios {
+		if ratio.N > 0 && (least == 0 || ratio.N < least) {
+			least = ratio.N
+		}
+	}
+	s := fmt.Sprintf("\nMedians of at least %d rounds, on %s.\n", least, r.Machine) +
 		"A ratio is the median of the ratios of the single rounds, so it can differ from the ratio of the two medians beside it.\n"
 	if strings.Contains(table, "‡") {
 		s += "‡ The client used its whole processor: a faster server would not show.\n"
@@ -98,11 +104,12 @@ func (r *Result) Table() string {
 	return s + r.notes(s)
 }
 
-// Readme returns the rows of README.md in Markdown.
+// Readme returns the rows of README.md in Markdown: the chosen rows, and every service that loses
+// beyond its quartiles.
 func (r *Result) Readme() string {
 	s := "| workload, device, API | Ringtail | against | its result | ratio (quartiles); above 1 Ringtail is better |\n|---|---|---|---|---|\n"
 	for _, ratio := range r.Ratios {
-		if ratio.row().Readme {
+		if ratio.row().Readme || workload.Named(ratio.Workload).Service != "" && ratio.Q3 < 1 {
 			s += ratio.columns() + " |\n"
 		}
 	}

@@ -1,5 +1,8 @@
-// Package serve has the servers in Go of the benchmark: the same five services on package
-// net's interfaces, for any stack that implements them, and on the queue API.
+// Package serve has the benchmark's servers in Go. The ordinary services are programs on net/http,
+// gRPC, quic-go and miekg/dns. Only their sockets depend on the stack: see [Net].
+//
+// The echoes are small servers for microbenchmarks. They exist on package net's interfaces, for
+// any stack that implements them, and on the queue API:
 //
 //	echo      TCP and UDP port 7
 //	discard   TCP port 9: compares the data with the pattern, and sends the number of
@@ -9,7 +12,7 @@
 //
 // Byte i of the pattern is i modulo 251, so lost, duplicate and moved bytes are detected.
 //
-// The trap: these servers are as simple as users write them: one goroutine a connection
+// These servers are as simple as users write them: one goroutine a connection
 // on the net API, one goroutine for all connections on the queue API. With an optimized
 // server the figures would depend on the server more than on the stack.
 package serve
@@ -19,7 +22,10 @@ const (
 	EchoPort    = 7
 	DiscardPort = 9
 	ChargenPort = 19
+	DNSPort     = 53
 	HTTPPort    = 80
+	HTTPSPort   = 443
+	GRPCPort    = 50051
 
 	Page = "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: 12\r\n\r\nHello, world"
 )

@@ -8,15 +8,9 @@ import (
 	"strings"
 )
 
-// A NetAPI makes listeners of one stack: the kernel's, a host's, or another stack's.
-type NetAPI interface {
-	Listen(port int) (net.Listener, error)
-	ListenPacket(port int) (net.PacketConn, error)
-}
-
-// Net starts goroutines that serve on a NetAPI until the process ends. When it returns, all
-// services listen.
-func Net(f NetAPI) error {
+// Echoes starts goroutines that serve echo, discard, chargen and the page on a NetAPI until the
+// process ends. When it returns, all of them listen.
+func Echoes(f NetAPI) error {
 	for port, handle := range map[int]func(io.ReadWriter){
 		EchoPort: echo, DiscardPort: discard, ChargenPort: chargen, HTTPPort: web,
 	} {
@@ -120,17 +114,4 @@ func web(c io.ReadWriter) {
 			}
 		}
 	}
-}
-
-// Kernel is the NetAPI of package net itself, on all addresses.
-type Kernel struct{}
-
-// Listen listens by package net.
-func (Kernel) Listen(port int) (net.Listener, error) {
-	return net.Listen("tcp4", ":"+strconv.Itoa(port))
-}
-
-// ListenPacket listens by package net.
-func (Kernel) ListenPacket(port int) (net.PacketConn, error) {
-	return net.ListenPacket("udp4", ":"+strconv.Itoa(port))
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -23,7 +24,7 @@ type Role func(words []string, in io.Reader, out io.Writer) error
 // Roles are the servers of this package: "kernel" on package net; "queue" and "net" on the APIs of
 // a host with the device of a spec and an address: queue SPEC CIDR [CORES]. "bare SPEC" sends frames back
 // without a stack. "wait" serves nothing: the client of such a peer has the server in its own process.
-// "demikernel PROGRAM SPEC CIDR" runs the echo server of capi/examples, after an empty line of in.
+// "demikernel PROGRAM SPEC CIDR" runs the echo server of capi/examples, after the first byte of in.
 var Roles = map[string]Role{
 	"kernel": kernel, "queue": host(onQueues), "net": host(onNet), "bare": bare, "demikernel": demikernel,
 	"wait": func(_ []string, in io.Reader, out io.Writer) error { return Ready(in, out) },
@@ -36,12 +37,7 @@ func Ready(in io.Reader, out io.Writer) error {
 	return err
 }
 
-func kernel(_ []string, in io.Reader, out io.Writer) error {
-	if err := Net(Kernel{}); err != nil {
-		return err
-	}
-	return Ready(in, out)
-}
+func kernel(_ []string, in io.Reader, out io.Writer) error { return Net(Kernel{}, in, out) }
 
 func demikernel(words []string, in io.Reader, out io.Writer) error {
 	if len(words) != 3 {
@@ -64,29 +60,43 @@ func demikernel(words []string, in io.Reader, out io.Writer) error {
 	return nil
 }
 
+// Open opens a host with the device of a spec, an address with its prefix length, and a number of
+// cores ("0" is the default), and waits until the host is ready. It skips the check for address conflicts, which would
+// take longer than a measurement.
+func Open(spec, addr, cores string) (*ringtail.Host, error) {
+	prefix, err := netip.ParsePrefix(addr)
+	if err != nil {
+		return nil, err
+	}
+	cfg := ringtail.Config{HAL: spec, Addrs: []netip.Prefix{prefix}}
+	// By JSON, because --base builds this program with commits that lack these fields.
+	if err := json.Unmarshal([]byte(`{"NoAddressCheck":true,"Cores":`+cores+`}`), &cfg); err != nil {
+		return nil, err
+	}
+	h, err := ringtail.Open(cfg)
+	if err != nil {
+		return nil, err
+	}
+	if err := h.Ready(context.Background()); err != nil {
+		return nil, errors.Join(err, h.Close())
+	}
+	return h, nil
+}
+
 func host(serve func(*ringtail.Host, io.Reader, io.Writer) error) Role {
 	return func(words []string, in io.Reader, out io.Writer) error {
 		if len(words) != 2 && len(words) != 3 {
 			return fmt.Errorf("want a spec, an address and perhaps a number of cores, not %q", words)
 		}
-		addr, err := netip.ParsePrefix(words[1])
-		if err != nil {
-			return err
+		cores := "0"
+		if len(words) == 3 {
+			cores = words[2]
 		}
-		cfg := ringtail.Config{HAL: words[0], Addrs: []netip.Prefix{addr}}
-		if len(words) == 3 { // by JSON, because --base builds this program with commits that lack the field
-			if err := json.Unmarshal([]byte(`{"Cores":`+words[2]+`}`), &cfg); err != nil {
-				return err
-			}
-		}
-		h, err := ringtail.Open(cfg)
+		h, err := Open(words[0], words[1], cores)
 		if err != nil {
 			return err
 		}
 		defer h.Close()
-		if err := h.Ready(context.Background()); err != nil {
-			return err
-		}
 		return serve(h, in, out)
 	}
 }
@@ -95,7 +105,7 @@ func onQueues(h *ringtail.Host, in io.Reader, out io.Writer) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	libs := []*api.LibOS{h.LibOS()}
-	if l, ok := any(h.LibOS()).(interface{ PerCore() []*api.LibOS }); ok { // likewise
+	if l, ok := any(h.LibOS()).(interface{ PerCore() []*api.LibOS }); ok { // the commit of --base may lack the method
 		libs = l.PerCore()
 	}
 	served, ready := make(chan error, len(libs)), make(chan struct{})
@@ -116,10 +126,7 @@ func onQueues(h *ringtail.Host, in io.Reader, out io.Writer) error {
 }
 
 func onNet(h *ringtail.Host, in io.Reader, out io.Writer) error {
-	if err := Net(hostNet{h.Net()}); err != nil {
-		return err
-	}
-	return Ready(in, out)
+	return Net(hostNet{h.Net()}, in, out)
 }
 
 type hostNet struct{ n *api.Net }
@@ -130,4 +137,8 @@ func (f hostNet) Listen(port int) (net.Listener, error) {
 
 func (f hostNet) ListenPacket(port int) (net.PacketConn, error) {
 	return f.n.ListenPacket("udp4", ":"+strconv.Itoa(port))
+}
+
+func (f hostNet) Dial(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
+	return f.n.DialContext(ctx, "tcp4", to.String())
 }

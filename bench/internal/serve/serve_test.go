@@ -11,6 +11,7 @@ import (
 
 // A loopback is a NetAPI on 127.0.0.1, with free ports.
 type loopback struct {
+	Kernel
 	addrs map[int]string
 	udp   string
 	done  []io.Closer
@@ -36,7 +37,7 @@ func (s *loopback) ListenPacket(int) (net.PacketConn, error) {
 func served(t *testing.T) (dial func(network string, port int) net.Conn) {
 	t.Helper()
 	s := &loopback{addrs: map[int]string{}}
-	if err := Net(s); err != nil {
+	if err := Echoes(s); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {

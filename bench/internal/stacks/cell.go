@@ -3,6 +3,7 @@ package stacks
 import (
 	"context"
 	"errors"
+	"maps"
 	"runtime"
 	"strings"
 	"time"
@@ -10,7 +11,6 @@ import (
 	"github.com/ringtail-net/ringtail/bench/internal/peer"
 	"github.com/ringtail-net/ringtail/bench/internal/place"
 	"github.com/ringtail-net/ringtail/bench/internal/report"
-	"github.com/ringtail-net/ringtail/bench/internal/stat"
 	"github.com/ringtail-net/ringtail/bench/internal/workload"
 )
 
@@ -28,26 +28,31 @@ const leastWatched = 0.9
 
 // cell measures peer i at a workload, with a new server process.
 func (m *measure) cell(ctx context.Context, w workload.Workload, i int) (c report.Cell, err error) {
-	if err := m.lab.Check(ctx, i); err != nil {
+	if err := m.lab.Prepare(ctx, i, w); err != nil {
 		return c, err
 	}
 	self := []string{m.Self, "serve"}
 	if strings.Contains(m.Peers[i].Name, report.At) {
 		self[0] = m.base
 	}
-	server, err := m.lab.Start(ctx, i, peer.Launch{
-		CServer: m.tools.Server, Self: self,
-		Joined: func(pid int) error { return m.groups.Put(place.Server, pid) },
-	})
+	joinClient := func(pid int) error { return m.groups.Put(place.Client, pid) }
+	if w.Service == "proxy" {
+		backend, failed := m.lab.StartBackend(ctx, i, joinClient)
+		if failed != nil {
+			return c, failed
+		}
+		defer func() { err = errors.Join(err, backend.Stop()) }()
+	}
+	server, err := m.lab.Start(ctx, i, w, peer.Launch{Self: self, Joined: func(pid int) error { return m.groups.Put(place.Server, pid) }})
 	if err != nil {
 		return c, err
 	}
 	defer func() { err = errors.Join(err, server.Stop()) }()
 	var readings []reading // the first at the beginning, the second at the end or with all connections held
 	client := workload.Client{
-		Tools: m.tools, Program: m.lab.Client(self, i), Address: m.lab.Address(i), Time: m.Time, Warm: m.Warm,
-		Wrap:   func(words ...string) []string { return place.Command(place.ClientCPU, m.lab.ClientNetNS(), words...) },
-		Joined: func(pid int) error { return m.groups.Put(place.Client, pid) },
+		Tools: m.tools, Program: m.lab.Client(self, i, w), Address: m.lab.Address(i), Time: m.Time, Warm: m.Warm, TimeWait: m.TimeWait,
+		Wrap:   func(words ...string) []string { return place.Command(place.ClientCPU, m.lab.ClientNetNS(i), words...) },
+		Joined: joinClient,
 		Moment: func() error {
 			at := time.Now()
 			used, err := m.groups.Usage()
@@ -66,7 +71,7 @@ func (m *measure) cell(ctx context.Context, w workload.Workload, i int) (c repor
 		return c, nil
 	}
 	c = timed(r, end.used.Sub(begin.used), end.at.Sub(begin.at).Seconds())
-	if client.Program != nil { // it spins, or has the server too, so it is always busy
+	if m.Peers[i].Cable == peer.None { // its client spins, or has the server too, so it is always busy
 		c.ClientBusy = 0
 	}
 	return c, nil
@@ -85,10 +90,6 @@ func timed(r workload.Result, used place.Usage, watched float64) (c report.Cell)
 	c.Figures = map[workload.Figure]float64{
 		workload.Rate: r.Count / r.Seconds, workload.CPU: float64(used.Both()) / r.Count, workload.ServerCPU: float64(used.Server) / r.Count,
 	}
-	if r.Times != nil {
-		for f, q := range map[workload.Figure]float64{workload.P50: 0.5, workload.P99: 0.99, workload.P999: 0.999} {
-			c.Figures[f] = float64(stat.Percentile(r.Times, q)) / 1000
-		}
-	}
+	maps.Copy(c.Figures, r.Latency)
 	return c
 }

@@ -7,9 +7,9 @@ import (
 	"runtime"
 )
 
-// machine returns the processors and the versions of Linux and Go, in words. A fact that it cannot
+// Machine returns the processors and the versions of Linux and Go, in words. A fact that it cannot
 // read is a question mark.
-func machine() string {
+func Machine() string {
 	find := func(file, pattern string) string {
 		data, _ := os.ReadFile(file)
 		if m := regexp.MustCompile(pattern).FindSubmatch(data); m != nil {

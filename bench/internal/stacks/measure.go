@@ -31,6 +31,7 @@ type Config struct {
 	Rounds     int
 	Limit      time.Duration // no further round begins that would end later; zero: none
 	Time, Warm time.Duration // of a cell
+	TimeWait   int           // how many short connections fill a server's TIME-WAIT table
 
 	Progress io.Writer // gets a line about each round, and about each cell that fails
 }
@@ -61,13 +62,10 @@ func Measure(ctx context.Context, c Config) (r *report.Result, err error) {
 		longest = max(longest, time.Since(start))
 		fmt.Fprintf(m.Progress, "round %d ended after %v\n", len(rounds), time.Since(began).Round(time.Second))
 	}
-	r = new(report.Result)
-	least := len(rounds)
+	r = &report.Result{Machine: Machine()}
 	for _, row := range m.Rows {
-		ratio := row.Ratio(rounds)
-		r.Ratios, least = append(r.Ratios, ratio), min(least, ratio.N)
+		r.Ratios = append(r.Ratios, row.Ratio(rounds))
 	}
-	r.About = fmt.Sprintf("Medians of at least %d of %d rounds, on %s.", least, len(rounds), machine())
 	return r, errors.Join(m.failed, r.Worse())
 }
 
@@ -82,6 +80,11 @@ type measure struct {
 }
 
 func (m *measure) open(ctx context.Context) (err error) {
+	for _, row := range m.Rows {
+		if err := workload.Named(row.Workload).Installed(); err != nil {
+			return err
+		}
+	}
 	if runtime.NumCPU() < 2 {
 		return errors.New("server and client need a processor each, and this process has one")
 	}

@@ -16,6 +16,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ringtail-net/ringtail/bench/internal/stat"
 )
 
 // A Client has the options for running the client.
@@ -23,16 +25,33 @@ type Client struct {
 	Tools  *Tools
 	Wrap   func(words ...string) []string // adds the processor and the namespace to a command
 	Joined func(pid int) error            // called before the process has work
-	Moment func() error                   // called when the client writes "begin", "end" or "held"
+	Moment func() error                   // called at the beginning and at the end of the measured time
 
-	Program    []string // nil: the C client
+	Program    []string // a client in Go; nil: the workload's generator, or the C client
 	Address    string   // of the peer
 	Time, Warm time.Duration
+	TimeWait   int // how many short connections fill TIME-WAIT, for a workload that needs it full
 }
 
-// Run runs the client once.
-func (c *Client) Run(ctx context.Context, w Workload) (r Result, err error) {
-	ctx, cancel := context.WithTimeout(ctx, c.Time+c.Warm+30*time.Second)
+// patience is how much longer than its time a client may run.
+const patience = 30 * time.Second
+
+// Run measures a workload once.
+func (c *Client) Run(ctx context.Context, w Workload) (Result, error) {
+	if w.FullTimeWait {
+		if _, err := c.runOwn(ctx, Workload{client: "fill", Number: c.TimeWait}); err != nil {
+			return Result{}, err
+		}
+	}
+	if c.Program != nil || w.generator == nil {
+		return c.runOwn(ctx, w)
+	}
+	return c.generate(ctx, w)
+}
+
+// runOwn runs the client in C or in Go, which writes "begin", "end" or "held" at each moment.
+func (c *Client) runOwn(ctx context.Context, w Workload) (r Result, err error) {
+	ctx, cancel := context.WithTimeout(ctx, c.Time+c.Warm+patience)
 	defer cancel()
 	raw := filepath.Join(c.Tools.Dir, "raw")
 	program := c.Program
@@ -44,15 +63,8 @@ func (c *Client) Run(ctx context.Context, w Workload) (r Result, err error) {
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
-	in, err := cmd.StdinPipe()
+	in, out, err := start(cmd)
 	if err != nil {
-		return r, err
-	}
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		return r, err
-	}
-	if err := cmd.Start(); err != nil {
 		return r, err
 	}
 	line, err := c.converse(cmd.Process.Pid, in, out)
@@ -70,11 +82,22 @@ func (c *Client) Run(ctx context.Context, w Workload) (r Result, err error) {
 	return parse(line, raw)
 }
 
+// start starts a command, and returns pipes to its standard input and output.
+func start(cmd *exec.Cmd) (in io.WriteCloser, out io.Reader, err error) {
+	if in, err = cmd.StdinPipe(); err != nil {
+		return nil, nil, err
+	}
+	if out, err = cmd.StdoutPipe(); err != nil {
+		return nil, nil, err
+	}
+	return in, out, cmd.Start()
+}
+
 // A Result has the output of one run of the client.
 type Result struct {
-	Count   float64  `json:"count"` // of messages, connections or bytes
-	Seconds float64  `json:"seconds"`
-	Times   []uint64 `json:"-"` // of single messages in nanoseconds, sorted; some workloads have none
+	Count   float64            `json:"count"` // of messages, connections or bytes
+	Seconds float64            `json:"seconds"`
+	Latency map[Figure]float64 `json:"-"` // percentiles in microseconds; some workloads have none
 }
 
 // parse returns the result in the client's line and its file of raw times.
@@ -83,10 +106,15 @@ func parse(line []byte, rawFile string) (r Result, err error) {
 		return r, fmt.Errorf("what the client wrote is not understood: %w: %q", err, line)
 	}
 	data, err := os.ReadFile(rawFile)
+	var times []uint64 // in nanoseconds
 	for ; len(data) >= 8; data = data[8:] {
-		r.Times = append(r.Times, binary.NativeEndian.Uint64(data))
+		times = append(times, binary.NativeEndian.Uint64(data))
 	}
-	slices.Sort(r.Times)
+	if times != nil {
+		slices.Sort(times)
+		micros := func(q float64) float64 { return float64(stat.Percentile(times, q)) / 1000 }
+		r.Latency = map[Figure]float64{P50: micros(0.5), P99: micros(0.99), P999: micros(0.999)}
+	}
 	return r, err
 }
 

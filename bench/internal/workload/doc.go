@@ -1,11 +1,14 @@
-// Package workload has the workloads of the benchmark, and their client: one C program with
-// epoll on the kernel's sockets, which is compiled at the beginning of a run. It is the same
-// for all peers, so that only the peer differs. It compares the contents, so a peer that sends
-// wrong data fails.
+// Package workload has the workloads of the benchmark, and runs their clients. A workload has the
+// same client for all peers that the kernel can reach, so that only the peer differs. Services get
+// their load from wrk, h2load, dnsperf or a client in Go. Echoes and bulk transfers get it from one
+// C program with epoll, which is compiled at the beginning of a run. A wrong or missing response
+// fails the measurement.
 //
-// The trap: the client sends its next message when the last one is answered. So a pause of the
-// server delays few messages, and percentiles of latency are lower than at a fixed rate.
+// Every client sends its next message when the last one is answered. So a pause of the server
+// delays few messages, and percentiles of latency are lower than at a fixed rate.
 package workload
+
+import "slices"
 
 // A Figure is a quantity that is measured.
 type Figure string
@@ -25,21 +28,55 @@ const (
 type Workload struct {
 	Name   string
 	Figure Figure // the main one
-	client string // its name for the client
+	Also   Figure // a second one that --against shows; empty: none
 	Number int    // of connections, or of messages in flight
+
+	// Service is the name of an ordinary service of package serve. Without one the server has the echoes.
+	Service string
+
+	Bulk         bool // Rate counts bytes
+	TwoCPUs      bool // the server may use the client's CPU too
+	FullTimeWait bool // short connections fill the server's TIME-WAIT table first
+
+	// A peer with a client of its own always uses that. For other peers the client is the generator
+	// if there is one, the client in Go if InGo is set, and otherwise the C client.
+	generator generator
+	InGo      bool
+	client    string // the workload's name for the clients in C and Go
 }
 
 // All are the workloads. Up and down are seen from the client.
 var All = []Workload{
-	{"tcp-rtt", P50, "tcp-rtt", 1}, // an echo of 64 bytes at a time
-	{"udp-rtt", P50, "udp-rtt", 1},
-	{"echo-64", Rate, "echo", 64}, // the same on each of many connections
-	{"echo-512", Rate, "echo", 512},
-	{"echo-1000", Rate, "echo", 1000},
-	{"pipeline", Rate, "pipeline", 32}, // echoes of 1 KiB on one connection
-	{"http-64", Rate, "http", 64},
-	{"connect", Rate, "connect", 1}, // connect, one HTTP request, reset
-	{"bulk-up", Rate, "up", 1},
-	{"bulk-down", Rate, "down", 1},
-	{"idle", Memory, "idle", 1000}, // each connection has had one echo
+	{Name: "json", Figure: Rate, Also: P99, Number: 64, Service: "http", generator: wrk{"http", "/json", nil}, client: "json"},
+	{Name: "tls", Figure: Rate, Number: 16, Service: "https", generator: wrk{"https", "/json", nil}},
+	{Name: "h2", Figure: Rate, Number: 8, Service: "https", generator: h2load{}},
+	{Name: "grpc", Figure: Rate, Number: 8, Service: "grpc", generator: h2load{grpc: true}},
+	{Name: "close", Figure: Rate, Also: P99, Number: 32, Service: "http", generator: wrk{"http", "/json", []string{"--header=Connection: close"}}, client: "close"},
+	{Name: "proxy", Figure: Rate, Also: P99, Number: 64, Service: "proxy", generator: wrk{"http", "/proxy", nil}},
+	{Name: "churn", Figure: Rate, Also: P99, Number: 64, Service: "proxy", generator: wrk{"http", "/proxy", nil}, FullTimeWait: true},
+	{Name: "page", Figure: Rate, Also: P99, Number: 16, Service: "http", generator: wrk{"http", "/page", nil}},
+	{Name: "random", Figure: P50, Also: P99, Service: "http", InGo: true, client: "random", TwoCPUs: true},
+	{Name: "quic-down", Figure: Rate, Service: "quic", InGo: true, client: "quic-down", Bulk: true},
+	{Name: "quic-up", Figure: Rate, Service: "quic", InGo: true, client: "quic-up", Bulk: true},
+	{Name: "dns", Figure: Rate, Number: 64, Service: "dns", generator: dnsperf{}},
+
+	{Name: "tcp-rtt", Figure: P50, Number: 1, client: "tcp-rtt"}, // an echo of 64 bytes at a time
+	{Name: "udp-rtt", Figure: P50, Number: 1, client: "udp-rtt"},
+	{Name: "echo-64", Figure: Rate, Also: ServerCPU, Number: 64, client: "echo"}, // the same on each of many connections
+	{Name: "echo-512", Figure: Rate, Number: 512, client: "echo"},
+	{Name: "echo-1000", Figure: Rate, Number: 1000, client: "echo"},
+	{Name: "pipeline", Figure: Rate, Number: 32, client: "pipeline"},             // echoes of 1 KiB on one connection
+	{Name: "http-64", Figure: Rate, Also: ServerCPU, Number: 64, client: "http"}, // a constant response, without net/http
+	{Name: "connect", Figure: Rate, Number: 1, client: "connect"},                // connect, one such request, reset
+	{Name: "bulk-up", Figure: Rate, Number: 1, client: "up", Bulk: true},
+	{Name: "bulk-down", Figure: Rate, Number: 1, client: "down", Bulk: true},
+	{Name: "idle", Figure: Memory, Number: 1000, client: "idle"}, // each connection has had one echo
+}
+
+// Named returns the workload with a name, or the zero Workload if there is none.
+func Named(name string) Workload {
+	if i := slices.IndexFunc(All, func(w Workload) bool { return w.Name == name }); i >= 0 {
+		return All[i]
+	}
+	return Workload{}
 }

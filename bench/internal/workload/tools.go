@@ -2,34 +2,27 @@ package workload
 
 import (
 	"context"
-	_ "embed"
+	"embed"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 )
 
-var (
-	//go:embed c/client.c
-	clientSource []byte
-	//go:embed c/client.h
-	clientHeader []byte
-	//go:embed c/connections.h
-	connectionsHeader []byte
-	//go:embed c/server.c
-	serverSource []byte
-	//go:embed c/spinner.c
-	spinnerSource []byte
-)
+//go:embed c
+var sources embed.FS
 
-// Tools are the C programs, compiled.
+// Tools are the C programs, compiled, and the input files of the load generators.
 type Tools struct {
-	Dir                     string // has the programs, and the client's raw times
+	Dir                     string // also has the program "reflector", and the client's raw times
 	Client, Server, Spinner string // paths
 }
 
 // Build compiles the programs into a new folder, which the caller removes.
 func Build(ctx context.Context) (t *Tools, err error) {
+	if _, err := exec.LookPath("gcc"); err != nil {
+		return nil, fmt.Errorf("a client and two servers are C programs: install gcc and libc6-dev: %w", err)
+	}
 	dir, err := os.MkdirTemp("", "ringtail-bench")
 	if err != nil {
 		return nil, err
@@ -39,27 +32,19 @@ func Build(ctx context.Context) (t *Tools, err error) {
 			os.RemoveAll(dir)
 		}
 	}()
-	t = &Tools{Dir: dir}
-	if _, err := exec.LookPath("gcc"); err != nil {
-		return nil, fmt.Errorf("the client and one server are C programs: install gcc and libc6-dev: %w", err)
+	if err := os.CopyFS(dir, sources); err != nil {
+		return nil, err
 	}
-	for name, source := range map[string][]byte{"client.h": clientHeader, "connections.h": connectionsHeader} {
-		if err := os.WriteFile(filepath.Join(dir, name), source, 0o600); err != nil {
+	for name, text := range inputs {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			return nil, err
 		}
 	}
-	for _, p := range []struct {
-		path   *string
-		name   string
-		source []byte
-	}{{&t.Client, "client", clientSource}, {&t.Server, "server", serverSource}, {&t.Spinner, "spinner", spinnerSource}} {
-		*p.path = filepath.Join(dir, p.name)
-		if err := os.WriteFile(*p.path+".c", p.source, 0o600); err != nil {
-			return nil, err
-		}
-		if out, err := exec.CommandContext(ctx, "gcc", "-O2", "-o", *p.path, *p.path+".c").CombinedOutput(); err != nil {
-			return nil, fmt.Errorf("gcc %s.c: %w: %s", p.name, err, out)
+	path := func(name string) string { return filepath.Join(dir, name) }
+	for _, name := range []string{"client", "server", "reflector", "spinner"} {
+		if out, err := exec.CommandContext(ctx, "gcc", "-O2", "-o", path(name), path("c/"+name+".c")).CombinedOutput(); err != nil {
+			return nil, fmt.Errorf("gcc %s.c: %w: %s", name, err, out)
 		}
 	}
-	return t, nil
+	return &Tools{Dir: dir, Client: path("client"), Server: path("server"), Spinner: path("spinner")}, nil
 }

@@ -109,8 +109,8 @@ func TestNestedModules(t *testing.T) {
 			if dir == "interop/bugs" && r.Path == "github.com/pierrec/lz4/v4" {
 				continue // franz-go requires a newer one
 			}
-			if dir == "interop" && r.Path == "golang.org/x/crypto" {
-				continue // it tests a newer SSH, and does not link WireGuard
+			if (dir == "interop" || dir == "bench") && r.Path == "golang.org/x/crypto" {
+				continue // interop tests a newer SSH, bench shares its build of quic-go, and neither links WireGuard's ciphers
 			}
 			if got := mod.version(r.Path); got != "" && got != r.Version {
 				t.Errorf("%s: %s is %s, and %s in the root module: what needs it would be compiled twice", f.name, r.Path, got, r.Version)

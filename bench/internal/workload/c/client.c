@@ -1,5 +1,5 @@
 /*
- * The client of the benchmark: one thread, epoll, the kernel's own sockets. It is the
+ * The client of the echoes: one thread, epoll, the kernel's own sockets. It is the
  * same for every peer, so that only the peer differs.
  *
  *	client WORKLOAD ADDRESS SECONDS WARMUP RAWFILE [NUMBER]
@@ -165,7 +165,8 @@ int main(int argc, char **argv)
 		pattern[i] = i % PERIOD;
 	prctl(PR_SET_TIMERSLACK, 1);
 	await_line();
-	check();
+	if (strcmp(w, "udp-rtt") && strcmp(w, "fill")) /* their servers may have no TCP echo */
+		check();
 	if (!strcmp(w, "tcp-rtt"))
 		round_trips(SOCK_STREAM);
 	else if (!strcmp(w, "udp-rtt"))
@@ -184,6 +185,8 @@ int main(int argc, char **argv)
 		pipeline(1024, number);
 	else if (!strcmp(w, "idle"))
 		idle(number);
+	else if (!strcmp(w, "fill"))
+		fill(number);
 	else
 		errno = 0, die("no such workload");
 	fclose(raw);
