@@ -33,6 +33,7 @@ type dhcpServer struct {
 	mtu    int
 	pool   []netip.Addr
 	leases map[netip.Addr]lease // one that has expired stays, so that its client gets the address again
+	guest  uint64               // the virtual machine that has the leases: see hal.Info.Guests
 }
 
 type lease struct {
@@ -51,10 +52,14 @@ func (s *server) dhcp() (service, error) {
 	if err != nil {
 		return service{}, err
 	}
-	d := newDHCPServer(addrs[i], addrs, s.host.Stats().Interfaces[0].MTU)
+	link := s.host.Counters().Interfaces[0]
+	d := newDHCPServer(addrs[i], addrs, link.MTU)
 	c, b := pc.(*api.PacketConn), new(buffer)
 	return service{c, func(context.Context, *sync.WaitGroup) error {
 		n, _, err := c.ReadFromUDPAddrPort(b[:])
+		if err == nil && link.Driver == "vm" { // the statistics take too long to read them for devices without guests
+			d.setGuest(s.host.Counters().Interfaces[0].Guests)
+		}
 		if reply, to := d.replyTo(b[:n], time.Now()); reply != nil {
 			c.WriteToFrom(reply, to, d.own.Addr()) // if it fails, the client asks again
 		}
@@ -71,6 +76,14 @@ func newDHCPServer(own netip.Prefix, taken []netip.Prefix, mtu int) *dhcpServer 
 		}
 	}
 	return d
+}
+
+// setGuest ends all leases if another virtual machine has replaced their holder. So each machine gets the first address.
+func (d *dhcpServer) setGuest(number uint64) {
+	if number != d.guest {
+		d.guest = number
+		clear(d.leases)
+	}
 }
 
 // replyTo processes a message, and returns the reply and its destination. The reply is nil if the message gets none.
@@ -148,7 +161,7 @@ func (d *dhcpServer) choose(client string, asked netip.Addr, now time.Time) (bes
 	return best
 }
 
-// encode returns a reply to m. It has no search list: see lookupAddrs.
+// encode returns a reply to m. It has no search list, because the name server completes names.
 func (d *dhcpServer) encode(m *dhcpv4.DHCPv4, kind dhcpv4.MessageType, leased netip.Addr) []byte {
 	r := dhcpv4.DHCPv4{
 		OpCode: dhcpv4.OpcodeBootReply, HWType: m.HWType, ClientHWAddr: m.ClientHWAddr, TransactionID: m.TransactionID, Flags: m.Flags,

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -14,6 +15,8 @@ import (
 
 	"github.com/ringtail-net/ringtail/core"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	_ "github.com/ringtail-net/ringtail/hal/vm"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // smallServer has the addresses 10.0.2.1, .3, .4, .5 and .6.
@@ -118,6 +121,42 @@ func TestGuestStaysConfigured(t *testing.T) {
 		if want := "1400 [10.0.2.2:53 [fd00::2]:53] 10.0.2.1/24 2 5"; before != want || state() != want {
 			t.Errorf("the guest has %s, and later %s; want %s", before, state(), want)
 		}
+	})
+}
+
+// Virtual machines with different MAC addresses use one socket, one after the other. Each gets the first address, and
+// the host reaches it there.
+func TestNextGuestGetsSameAddress(t *testing.T) {
+	testenv.Slow(t, "the host checks its link once a second")
+	path := filepath.Join(t.TempDir(), "s")
+	host := open(t, core.Config{HAL: "vm:" + path, Addrs: gatewayAddrs[:1]})
+	serve(t, Gateway{DHCP: true}, host)
+	// A guest may have several stations, such as containers on a bridge.
+	lease := func(g *core.Host, client byte) string {
+		pc := must(g.Net().ListenPacket("udp4", ":68"))
+		defer pc.Close()
+		pc.SetDeadline(time.Now().Add(testTimeout))
+		must(pc.WriteTo(message(client, dhcpv4.MessageTypeDiscover), &net.UDPAddr{IP: net.IP{10, 0, 2, 255}, Port: 67}))
+		b := make([]byte, 1500)
+		n, _, _ := pc.ReadFrom(b)
+		return checkReply(t, b[:n]).YourIPAddr.String()
+	}
+	for i := range byte(2) {
+		g := open(t, core.Config{HAL: fmt.Sprintf("vm:%s?connect&mac=02:00:00:00:00:0%d", path, i), Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.2.1/24")}})
+		if got := lease(g, 2*i) + " " + lease(g, 2*i+1); got != "10.0.2.1 10.0.2.3" {
+			t.Fatalf("the stations of guest %d get %s", i, got)
+		}
+		ln := must(g.Net().Listen("tcp", ":80"))
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+		defer cancel()
+		Reset(must(host.Net().DialContext(ctx, "tcp", "10.0.2.1:80")))
+		if ln.Close(); i == 1 { // a guest that sends no ARP waits for its turn
+			guarded(t, must(net.Dial("unix", path)))
+		}
+		g.Close()
+	}
+	testenv.WaitUntil(t, "the host has forgotten the last guest's MAC address", func() bool {
+		return len(host.Counters().Interfaces[0].Neighbors) == 0
 	})
 }
 

@@ -26,6 +26,12 @@
 // that has been idle for longest ends. 1024 flows of each kind can wait for their dial. Each flow takes a descriptor of the
 // machine. While its receivers do not read, it also holds up to 320 KiB that the host's limits of memory do not count.
 //
+// # DHCP
+//
+// A lease lasts an hour. On a device of package [github.com/ringtail-net/ringtail/hal/vm] it also ends when the next
+// virtual machine connects. So each machine gets the first free address of the prefix, such as 10.0.2.1, and a Forwarder
+// can have that as its target.
+//
 // # Denied destinations
 //
 // The gateway connects with the rights of the machine. So it refuses these destinations, unless Gateway.Allow,

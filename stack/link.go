@@ -176,7 +176,7 @@ func (l *link) stats(conf netconf.Stats) InterfaceStats {
 	info, st := l.dev.Info(), hal.StatsOf(l.dev)
 	s := InterfaceStats{
 		Name: l.name, Addrs: conf.Addrs, Driver: info.Driver, Mode: info.Mode, MAC: info.MAC.String(),
-		MTU: int(l.bridge.MTU()), Link: info.Link.String(),
+		MTU: int(l.bridge.MTU()), Link: info.Link.String(), Guests: info.Guests,
 		RxPackets: st.RxPackets, RxBytes: st.RxBytes, TxPackets: st.TxPackets, TxBytes: st.TxBytes, RxBlank: st.RxBlank,
 		Drops: l.bridge.Drops(), Backlog: l.bridge.Backlog(), Faults: faultsOf(l.dev), Peers: st.Peers, DHCP: (*DHCPStats)(conf.DHCP),
 	}

@@ -85,6 +85,8 @@ type InterfaceStats struct {
 	Faults string `json:"faults,omitempty"`
 	// Peers are the other ends, if the device is a tunnel.
 	Peers []hal.Peer `json:"peers,omitempty"`
+	// Guests counts the virtual machines that have used the device, one after the other: see hal.Info.
+	Guests uint64 `json:"guests,omitempty"`
 	// DHCP is nil if the interface has no DHCP client.
 	DHCP    *DHCPStats `json:"dhcp,omitempty"`
 	Failure string     `json:"failure,omitempty"`

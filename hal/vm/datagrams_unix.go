@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -36,10 +37,36 @@ type datagrams struct {
 	frames [][]byte
 
 	stalled bool // the peer had no room for the last frame; only Write uses it
+
+	counted struct { // only countPeers uses it
+		sync.Mutex
+		peer  *syscall.SockaddrUnix
+		file  fs.FileInfo // of peer; nil if it has none
+		peers uint64
+	}
+}
+
+// countPeers returns how many peers it has seen. The next guest may bind the path of the last one, and then only the
+// socket's file shows the change. That check would be too slow for every datagram.
+func (d *datagrams) countPeers() uint64 {
+	c := &d.counted
+	c.Lock()
+	defer c.Unlock()
+	peer := d.peer.Load()
+	if peer == nil {
+		return 0
+	}
+	file, _ := os.Stat(peer.Name)
+	if peer != c.peer || file != nil && (c.file == nil || !os.SameFile(file, c.file) || !file.ModTime().Equal(c.file.ModTime())) {
+		c.peer, c.file = peer, file
+		c.peers++
+	}
+	return c.peers
 }
 
 func openDatagrams(w *wire, path string, connect bool) (Frames, error) {
 	d := &datagrams{wire: w, fixed: connect, buf: make([]byte, chunk+longest)}
+	w.guests = d.countPeers
 	local := path
 	if connect {
 		c, err := dial("unixgram", path)

@@ -120,3 +120,18 @@ func TestFormatsDiffer(t *testing.T) {
 		}
 	}
 }
+
+// QEMU binds the same path at each start.
+func TestGuestsOfOnePathAreCounted(t *testing.T) {
+	e := openEnd(t, "vm:"+socketPath(t)+"?dgram")
+	for want := uint64(1); want <= 3; want++ {
+		g := e.bind(".guest", false)
+		e.check(os.Chtimes(g.LocalAddr().String(), time.Time{}, time.Unix(int64(want), 0))) // no two guests start in one tick of the clock
+		for range 2 {
+			if g.isServed(); e.Info().Guests != want {
+				t.Fatalf("guest %d has the number %d", want, e.Info().Guests)
+			}
+		}
+		g.Close()
+	}
+}

@@ -24,7 +24,7 @@
 // A device has one guest at a time, and outlives it. Without a guest its link is down, and it drops what the host sends.
 // A second guest never displaces the first. Its stream waits until the first has ended. Its datagrams are dropped until
 // the socket of the first is closed. With "connect" the peer must exist when the device is opened, and may be
-// restarted later.
+// restarted later. [hal.Info].Guests counts the guests, so that a host can forget the neighbours and leases of the last one.
 //
 // A guest that has no room delays the host's writes. After 100 ms of that, as with a paused machine, the device drops
 // frames until the guest reads again, and counts them as "tx-stalled". The guest stays connected. A guest that only reads

@@ -39,8 +39,9 @@ const (
 // A wire is what a stream or a socket for datagrams reports to its device. Neither returns an error for anything
 // that a peer does.
 type wire struct {
-	netif.Counters             // of drops
-	up             atomic.Bool // there is a peer
+	netif.Counters               // of drops
+	up             atomic.Bool   // there is a peer
+	guests         func() uint64 // counts the peers so far
 	stallTime      time.Duration
 }
 
@@ -95,6 +96,7 @@ func (d *device) Info() hal.Info {
 	if info.Mode, info.Link = d.mode, hal.LinkDown; d.wire.up.Load() {
 		info.Link = hal.LinkUp
 	}
+	info.Guests = d.wire.guests()
 	return info
 }
 

@@ -23,6 +23,7 @@ type stream struct {
 	next  func() (*net.UnixConn, error) // accepts or dials
 
 	peer  atomic.Pointer[connection] // nil: there is none
+	begun atomic.Uint64              // counts the connections
 	tried time.Time                  // when begin was last called; only Read uses it
 	in    decoder                    // only Read uses it
 	out   []byte                     // only Write uses it
@@ -38,6 +39,7 @@ type connection struct {
 func openStream(w *wire, path string, connect bool) (Frames, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &stream{wire: w, ctx: ctx}
+	w.guests = s.begun.Load
 	if connect {
 		s.next = func() (*net.UnixConn, error) { return dial("unix", path) }
 		s.close = func() error { cancel(); return nil }
@@ -68,6 +70,7 @@ func (s *stream) begin() error {
 	}
 	growBuffers(c)
 	s.in.reset(c)
+	s.begun.Add(1)
 	s.peer.Store(&connection{UnixConn: c, stop: context.AfterFunc(s.ctx, func() { c.Close() })})
 	s.up.Store(true)
 	return nil

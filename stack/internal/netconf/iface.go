@@ -38,8 +38,9 @@ type iface struct {
 
 	followedOnLink []netip.Prefix // on a follower: the first core's on-link prefixes
 
-	linkDown   bool // at the last Poll
-	moved      bool // there is a sign of a move: see watch.go
+	linkDown   bool   // at the last Poll
+	guests     uint64 // hal.Info.Guests at the last Poll
+	moved      bool   // there is a sign of a move: see watch.go
 	watchTimer *timers.Timer
 }
 

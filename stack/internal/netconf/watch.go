@@ -109,6 +109,9 @@ func (m *Manager) pollDevices(now int64) {
 			info := i.cfg.Device.Info()
 			i.updateMTU(info.MTU)
 			i.setLinkDown(info.Link == hal.LinkDown)
+			if info.Guests != i.guests { // the link may have been down for too short a time to notice
+				i.guests, i.moved = info.Guests, i.moved || i.guests > 0
+			}
 		}
 	}
 }
