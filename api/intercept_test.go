@@ -574,3 +574,43 @@ func TestInterceptRefusesConversation(t *testing.T) {
 		}
 	})
 }
+
+func TestInterceptorOpensConversation(t *testing.T) {
+	withGateway(t, func(t *testing.T, r interceptRig) {
+		n := netOf(r.gateway)
+		in, pc := must1(n.Intercept("udp", api.InterceptConfig{Idle: time.Minute})), must1(netOf(r.client).ListenPacket("udp", ":7"))
+		defer pc.Close()
+		defer in.Close()
+		go in.Next() // must neither delay Open nor get its request
+		b := make([]byte, 10)
+		for i, client := range []string{"10.0.0.1:7", "[fd00::1]:7"} {
+			source, destination := netip.MustParseAddrPort(client), netip.MustParseAddrPort(elsewhere[i])
+			c := must1(in.Open(source, destination))
+			defer c.Close()
+			must1(c.Write([]byte("hello")))
+			size, from, err := pc.ReadFrom(b)
+			if string(b[:size]) != "hello" || from.String() != elsewhere[i] {
+				t.Fatalf("the client reads %q from %v: %v", b[:size], from, err)
+			}
+			must1(pc.WriteTo([]byte("hi"), from))
+			if size, err := c.Read(b); string(b[:size]) != "hi" {
+				t.Errorf("the gateway reads %q, %v", b[:size], err)
+			}
+			for to, want := range map[string]error{elsewhere[i]: syscall.EADDRINUSE, elsewhere[1-i]: syscall.EADDRNOTAVAIL, "10.0.0.2:53": syscall.EADDRNOTAVAIL} {
+				if _, err := in.Open(source, netip.MustParseAddrPort(to)); !errors.Is(err, want) {
+					t.Errorf("from %v to %s: %v, want %v", source, to, err, want)
+				}
+			}
+			if _, err := c.Read(b); !errors.Is(err, syscall.ETIMEDOUT) {
+				t.Errorf("an idle conversation ends with %v", err)
+			}
+		}
+		tcp := must1(n.Intercept("tcp", api.InterceptConfig{}))
+		defer tcp.Close()
+		for in, want := range map[*api.Interceptor]error{in: syscall.ENETUNREACH, tcp: syscall.EOPNOTSUPP} {
+			if _, err := in.Open(netip.MustParseAddrPort("192.0.2.1:7"), netip.MustParseAddrPort(elsewhere[0])); !errors.Is(err, want) {
+				t.Errorf("got %v, want %v", err, want)
+			}
+		}
+	})
+}

@@ -65,6 +65,37 @@ func (i *Interceptor) Next() (*PendingConn, error) {
 	}, nil
 }
 
+// Open begins a UDP conversation as if source had sent a datagram to destination, and accepts it. So a gateway can pass on
+// the datagrams of a host that its peer has not addressed yet. The result is as that of [PendingConn.Accept], and the
+// same limits apply to it. Open sends nothing.
+//
+// Open fails with EADDRINUSE if the conversation or a request for it exists, with EADDRNOTAVAIL if the interceptor would
+// not get such a datagram, with ENETUNREACH if there is no route to source, and with EOPNOTSUPP for TCP.
+func (i *Interceptor) Open(source, destination netip.AddrPort) (net.Conn, error) {
+	s, p := i.e.s, &PendingConn{source: unmap(source), destination: unmap(destination)}
+	err := error(syscall.EOPNOTSUPP)
+	if !s.net.Stream() {
+		c := s.call(KindAccept)
+		defer c.free()
+		c.op.Opt = conversation{p.source, p.destination}
+		if err = i.e.run(&i.e.writeDeadline, c); err == nil {
+			p.s = s.lib.addAccepted(c.op.NewSock, s.net)
+			return p.Accept()
+		}
+	}
+	return nil, opError("open", "accept", s.net.String(), netAddr(s.net, source), netAddr(s.net, destination), err)
+}
+
+// A conversation is the option of the accept of Open. Package stack recognizes it by its method Conversation.
+type conversation struct{ source, destination netip.AddrPort }
+
+func (conversation) option() {}
+
+// Conversation returns the arguments of Open.
+func (c conversation) Conversation() (source, destination netip.AddrPort) {
+	return c.source, c.destination
+}
+
 // Close ends the interceptor, and pending calls of Next with [net.ErrClosed]. Connections that were
 // neither accepted nor refused are refused. Accepted ones stay open.
 func (i *Interceptor) Close() error { return i.e.failHere("close", "close", i.e.close()) }

@@ -57,9 +57,12 @@ func (p *endpoint) beginIntercept(cfg api.InterceptConfig, base kind) (*intercep
 
 func (in *interceptor) execute(op *api.Op) {
 	_, again := op.Opt.(api.InterceptConfig)
+	opened, isOpen := op.Opt.(conversation)
 	switch s := in.s; {
 	case op.Kind == api.KindOption && again:
 		finish(op, syscall.EINVAL)
+	case op.Kind == api.KindAccept && isOpen:
+		finish(op, in.open(op, opened))
 	case op.Kind == api.KindAccept && !s.network.Stream():
 		s.start(&s.accepts, op, in.takeRequest)
 	case op.Kind == api.KindAccept, op.Kind == api.KindClose, op.Kind == api.KindName, op.Kind == api.KindOption, op.Kind == api.KindQuery:
@@ -94,16 +97,39 @@ func (in *interceptor) takeRequest(op *api.Op) (done bool) {
 	if next == nil {
 		return false
 	}
+	op.Err = in.returnRequest(op, next)
+	return true
+}
+
+// A conversation is the option of an accept that api.Interceptor.Open submits.
+type conversation interface {
+	Conversation() (source, destination netip.AddrPort)
+}
+
+// open executes an api.KindAccept that makes its own request.
+func (in *interceptor) open(op *api.Op, c conversation) error {
+	next, err := in.requests.Open(c.Conversation())
+	if err != nil {
+		return err
+	}
+	if err = in.returnRequest(op, next); err != nil {
+		next.End(nil)
+	}
+	return err
+}
+
+// returnRequest makes the socket of a request the result of an accept.
+func (in *interceptor) returnRequest(op *api.Op, next *intercept.Request) error {
 	e := in.s.e
 	local, peer := next.Addresses()
 	s, err := e.newEndpointSocket(in.s.network, gv.Protocol(gv.IP(peer.Addr)))
-	if op.Err = err; err != nil {
-		return true
+	if err != nil {
+		return err
 	}
 	r := &request{s: s, base: s.kind, from: in.s.listener(), request: next, local: e.net.AddrPort(local), peer: e.net.AddrPort(peer)}
 	next.Take(r)
 	s.kind, op.NewSock, op.Local, op.Peer = r, s, r.local, r.peer
-	return true
+	return nil
 }
 
 // request is the kind of a socket that an interceptor has returned. It has no connection yet. Connect accepts the request

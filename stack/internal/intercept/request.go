@@ -1,6 +1,7 @@
 package intercept
 
 import (
+	"io"
 	"net/netip"
 	"slices"
 	"syscall"
@@ -40,6 +41,7 @@ type Request struct {
 	bytes    int                   // of memory, in packets
 	timer    *timers.Timer
 	shaking  bool   // the program has accepted it, and the handshake of TCP is under way
+	opened   bool   // Listener.Open has made it, and its first datagram
 	giveBack func() // ends the use of the borrowed address in the handshake
 }
 
@@ -153,6 +155,9 @@ func (r *Request) acceptDatagrams() {
 	if err != nil {
 		r.End(gv.Errno(err))
 		return
+	}
+	if r.opened {
+		ep.Read(io.Discard, tcpip.ReadOptions{})
 	}
 	for _, pkt := range r.packets[1:] {
 		ep.(stack.TransportEndpoint).HandlePacket(r.id, pkt)

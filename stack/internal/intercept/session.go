@@ -6,11 +6,8 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
-	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip"
-	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 )
@@ -110,11 +107,8 @@ func (s *Session) expire() {
 
 // Refuse sends the peer an ICMP error, which quotes the headers of its first datagram.
 func (s *Session) Refuse() {
-	pkt := stack.NewPacketBuffer(stack.PacketBufferOptions{Payload: buffer.MakeWithData(s.headers)})
+	pkt := packetOf(s.headers, s.nic)
 	defer pkt.DecRef()
-	pkt.NetworkHeader().Consume(len(s.headers) - header.UDPMinimumSize)
-	pkt.TransportHeader().Consume(header.UDPMinimumSize)
-	pkt.NICID, pkt.NetworkProtocolNumber, pkt.TransportProtocolNumber = s.nic, gv.Protocol(s.peer), udp.ProtocolNumber
 	s.table.refuse(udp.ProtocolNumber, s.id, pkt)
 }
 

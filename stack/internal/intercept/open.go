@@ -1,0 +1,74 @@
+package intercept
+
+import (
+	"net/netip"
+	"syscall"
+
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"gvisor.dev/gvisor/pkg/buffer"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
+)
+
+// Open returns a UDP request that no datagram has caused, as Next would return it. api.Interceptor.Open lists the errors.
+func (l *Listener) Open(source, destination netip.AddrPort) (*Request, error) {
+	t, from, to := l.table, source.Addr(), destination.Addr()
+	if !from.IsValid() || from.BitLen() != to.BitLen() || source.Port() == 0 || destination.Port() == 0 {
+		return nil, syscall.EADDRNOTAVAIL
+	}
+	id := stack.TransportEndpointID{LocalAddress: gv.Address(to), LocalPort: destination.Port(), RemoteAddress: gv.Address(from), RemotePort: source.Port()}
+	if t.listeners[key{udp.ProtocolNumber, gv.Protocol(from)}] != l || !t.transit.Includes(id.RemoteAddress, id.LocalAddress) {
+		return nil, syscall.EADDRNOTAVAIL
+	}
+	route, err := t.cfg.Stack.FindRoute(0, tcpip.Address{}, id.RemoteAddress, gv.Protocol(from), false)
+	if err != nil {
+		return nil, syscall.ENETUNREACH
+	}
+	nic := route.NICID()
+	route.Release()
+	if l.requests[id] != nil || t.transit.Connection(nic, udp.ProtocolNumber, id) != nil {
+		return nil, syscall.EADDRINUSE
+	}
+	r := l.newRequest(id, nic)
+	l.waiting, r.opened = l.waiting[:len(l.waiting)-1], true
+	// gVisor makes an endpoint for another host's address only from a datagram.
+	pkt := packetOf(emptyDatagram(id), nic)
+	defer pkt.DecRef()
+	r.hold(pkt)
+	return r, nil
+}
+
+// emptyDatagram returns the IP and UDP headers of a datagram without payload from the remote address of id.
+func emptyDatagram(id stack.TransportEndpointID) []byte {
+	const ttl = 64
+	u := make(header.UDP, header.UDPMinimumSize)
+	u.Encode(&header.UDPFields{SrcPort: id.RemotePort, DstPort: id.LocalPort, Length: header.UDPMinimumSize})
+	if id.LocalAddress.Len() == header.IPv6AddressSize {
+		ip := make(header.IPv6, header.IPv6MinimumSize)
+		ip.Encode(&header.IPv6Fields{
+			PayloadLength: header.UDPMinimumSize, TransportProtocol: udp.ProtocolNumber, HopLimit: ttl, SrcAddr: id.RemoteAddress, DstAddr: id.LocalAddress,
+		})
+		return append(ip, u...)
+	}
+	ip := make(header.IPv4, header.IPv4MinimumSize)
+	ip.Encode(&header.IPv4Fields{
+		TotalLength: header.IPv4MinimumSize + header.UDPMinimumSize, Protocol: uint8(udp.ProtocolNumber), TTL: ttl, SrcAddr: id.RemoteAddress, DstAddr: id.LocalAddress,
+	})
+	ip.SetChecksum(^ip.CalculateChecksum())
+	return append(ip, u...)
+}
+
+// packetOf returns a received packet that has only the given IP and UDP headers.
+func packetOf(headers []byte, nic tcpip.NICID) *stack.PacketBuffer {
+	pkt := stack.NewPacketBuffer(stack.PacketBufferOptions{Payload: buffer.MakeWithData(headers)})
+	pkt.NetworkHeader().Consume(len(headers) - header.UDPMinimumSize)
+	pkt.TransportHeader().Consume(header.UDPMinimumSize)
+	pkt.NICID, pkt.NetworkProtocolNumber, pkt.TransportProtocolNumber = nic, header.IPv4ProtocolNumber, udp.ProtocolNumber
+	if header.IPVersion(headers) == header.IPv6Version {
+		pkt.NetworkProtocolNumber = header.IPv6ProtocolNumber
+	}
+	pkt.RXChecksumValidated = true
+	return pkt
+}
