@@ -15,8 +15,8 @@ import (
 
 // The limits of queries that wait for their answer. Further ones are dropped, and their guests ask again.
 const (
-	maxQueries        = 1024
-	maxQueriesOfGuest = 128
+	maxQueries        = 4096
+	maxQueriesOfGuest = 1024
 )
 
 // queries counts the queries that wait. Its methods are safe for concurrent use.
@@ -78,12 +78,7 @@ func (s *server) dnsByTCP() (service, error) {
 	return service{ln, func(ctx context.Context, running *sync.WaitGroup) error {
 		c, err := ln.Accept()
 		if err == nil {
-			running.Go(func() {
-				defer c.Close()
-				defer context.AfterFunc(ctx, func() { c.Close() })()
-				for s.answerByTCP(ctx, c) {
-				}
-			})
+			running.Go(func() { s.answerByTCP(ctx, c) })
 		}
 		return err
 	}}, nil
@@ -92,22 +87,31 @@ func (s *server) dnsByTCP() (service, error) {
 // maxQuery is the longest query by TCP, in bytes. A name has 255, and a client may add padding.
 const maxQuery = 4096
 
-// answerByTCP answers the next query of a connection (RFC 7766), and reports whether that has succeeded.
-func (s *server) answerByTCP(ctx context.Context, c net.Conn) bool {
-	c.SetDeadline(time.Now().Add(2 * s.Timeout)) // for the query, the lookup and the reply
-	var size uint16
-	if binary.Read(c, binary.BigEndian, &size) != nil || size > maxQuery {
-		return false
+// answerByTCP answers the queries of a connection, and closes it. A slow query does not delay the next ones (RFC 7766,
+// section 6.2.1.1).
+func (s *server) answerByTCP(ctx context.Context, c net.Conn) {
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { c.Close() })()
+	var answering sync.WaitGroup
+	defer answering.Wait()
+	for guest := c.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap(); ; {
+		c.SetReadDeadline(time.Now().Add(2 * s.Timeout))
+		var size uint16
+		if binary.Read(c, binary.BigEndian, &size) != nil || size > maxQuery {
+			return
+		}
+		query := make([]byte, size)
+		if _, err := io.ReadFull(c, query); err != nil || !s.queries.begin(guest) {
+			return
+		}
+		c.SetWriteDeadline(time.Now().Add(2 * s.Timeout)) // for the lookup and the reply
+		answering.Go(func() {
+			defer s.queries.end(guest)
+			if reply := s.replyTo(ctx, guest, query, false); reply == nil {
+				c.Close()
+			} else if _, err := c.Write(withLength(reply)); err != nil {
+				c.Close()
+			}
+		})
 	}
-	query, guest := make([]byte, size), c.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
-	if _, err := io.ReadFull(c, query); err != nil || !s.queries.begin(guest) {
-		return false
-	}
-	reply := s.replyTo(ctx, guest, query, false)
-	s.queries.end(guest)
-	if reply == nil {
-		return false
-	}
-	_, err := c.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(reply))), reply...))
-	return err == nil
 }

@@ -3,57 +3,144 @@ package gateway
 import (
 	"context"
 	"errors"
-	"math"
 	"net"
 	"net/netip"
-	"strings"
+	"slices"
 
 	dns "golang.org/x/net/dns/dnsmessage"
-)
-
-// The longest replies by UDP, in bytes: without EDNS, and with it (RFC 6891). The latter needs no fragments.
-const (
-	maxPlainReply = 512
-	maxEDNSReply  = 1232
 )
 
 // badVersion is the extended code for an unknown version of EDNS.
 const badVersion dns.RCode = 16
 
+// typeIXFR is the type of a query for the changes of a zone (RFC 1995).
+const typeIXFR dns.Type = 251
+
+// A response is the result of a query.
+type response struct {
+	code      dns.RCode
+	records   []dns.Resource // the answer section
+	truncated bool
+
+	// relayed, if not nil, is the message of a name server to the same question. The guest gets it in place of the above.
+	relayed []byte
+
+	// These are the results of Query.Forward.
+	addrs []netip.Addr
+	err   error
+}
+
 // replyTo returns the reply to a message of a guest, or nil if it gets none.
-func (s *server) replyTo(ctx context.Context, guest netip.Addr, query []byte, udp bool) []byte {
-	var p dns.Parser
-	h, err := p.Start(query)
+func (s *server) replyTo(ctx context.Context, guest netip.Addr, message []byte, udp bool) []byte {
+	h, err := new(dns.Parser).Start(message)
 	if err != nil || h.Response {
 		return nil
 	}
-	// Without "recursion available" Go's resolver takes an empty answer for an error.
-	m := dns.Message{Header: dns.Header{ID: h.ID, OpCode: h.OpCode, Response: true, RecursionDesired: h.RecursionDesired, RecursionAvailable: true}}
-	q, opt, err := parseQuery(&p)
-	var code dns.RCode
-	switch {
+	q := &Query{Guest: guest, header: h, udp: udp, hidesHTTPS: s.hidesHTTPS}
+	var r response
+	switch err := q.parse(message); {
 	case err != nil:
-		code = dns.RCodeFormatError
-	case opt.TTL>>16&0xff != 0:
-		code = badVersion
-	case h.OpCode != 0 || q.Class != dns.ClassINET:
-		code = dns.RCodeNotImplemented
+		r.code = dns.RCodeFormatError
+	case q.opt.TTL>>16&0xff != 0:
+		r.code = badVersion
+	case h.OpCode != 0 || q.question.Class != dns.ClassINET:
+		r.code = dns.RCodeNotImplemented
 	default:
-		m.Answers, code = s.answer(ctx, guest, q)
+		r = s.answer(ctx, q)
 	}
-	if m.RCode = code & 0xf; err == nil {
-		m.Questions = []dns.Question{q}
+	reply := r.relayed
+	if reply == nil || len(reply) > q.maxReply() {
+		reply = q.encode(r)
 	}
-	limit := maxPlainReply
-	if opt.Type == dns.TypeOPT {
-		limit = min(max(int(opt.Class), maxPlainReply), maxEDNSReply)
-		opt.SetEDNS0(maxEDNSReply, code, false) // never fails
-		m.Additionals = []dns.Resource{{Header: opt, Body: &dns.OPTResource{}}}
+	if reply != nil {
+		copy(reply, message[:2])        // the ID
+		copy(reply[headerLen:], q.sent) // restores the case and the dots
 	}
-	if !udp {
-		limit = math.MaxUint16
+	return reply
+}
+
+// answer returns the response to a valid query.
+func (s *server) answer(ctx context.Context, q *Query) response {
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	switch {
+	case s.Lookup != nil && (q.Name == "" || q.isEscaped()):
+		return response{code: dns.RCodeNameError}
+	case s.Lookup != nil && !q.isForAddrs():
+		return response{}
+	case q.Name == LoopbackName && s.Loopback:
+		return q.respond([]netip.Addr{loopbackAddr}, nil)
+	case q.Name == LoopbackName:
+		return response{code: dns.RCodeNameError}
+	case s.Lookup != nil:
+		return q.respond(s.Lookup(ctx, q.Guest, q.Name))
+	case q.question.Type == dns.TypeAXFR || q.question.Type == typeIXFR: // a transfer has the records of other names
+		return response{code: dns.RCodeNotImplemented}
+	case s.Resolve == nil:
+		return askMachine(ctx, q, func(string) bool { return true })
 	}
-	for {
+	addrs, err := s.Resolve(ctx, q)
+	if r := q.forwarded; r != nil && err == r.err && slices.Equal(addrs, r.addrs) {
+		return *r
+	}
+	return q.respond(addrs, err)
+}
+
+// respond returns the response for the results of a lookup. Its records have a TTL of 0, so the next lookup asks again.
+// A name that lacks the type gets no records and no error: musl fails its whole lookup after an NXDOMAIN for AAAA.
+func (q *Query) respond(addrs []netip.Addr, err error) (r response) {
+	if errors.Is(err, ErrDenied) || isNotFound(err) {
+		return response{code: dns.RCodeNameError, err: err}
+	} else if err != nil {
+		return response{code: dns.RCodeServerFailure, err: err}
+	}
+	for _, a := range addrs {
+		switch a = a.Unmap(); {
+		case q.question.Type == dns.TypeA && a.Is4():
+			r.add(q.record(&dns.AResource{A: a.As4()}))
+		case q.question.Type == dns.TypeAAAA && a.Is6():
+			r.add(q.record(&dns.AAAAResource{AAAA: a.As16()}))
+		}
+	}
+	return r
+}
+
+// record returns a record with the name of the query.
+func (q *Query) record(body dns.ResourceBody) dns.Resource {
+	return dns.Resource{Header: dns.ResourceHeader{Name: q.question.Name, Class: dns.ClassINET}, Body: body}
+}
+
+// add appends a record to the answer section.
+func (r *response) add(record dns.Resource) {
+	r.records = append(r.records, record)
+	switch body := record.Body.(type) {
+	case *dns.AResource:
+		r.addrs = append(r.addrs, netip.AddrFrom4(body.A))
+	case *dns.AAAAResource:
+		r.addrs = append(r.addrs, netip.AddrFrom16(body.AAAA))
+	}
+}
+
+func isNotFound(err error) bool {
+	e, ok := errors.AsType[*net.DNSError](err)
+	return ok && e.IsNotFound
+}
+
+// encode returns the message for a response, or nil if there is none. It truncates the answer section to the length
+// that the guest accepts.
+func (q *Query) encode(r response) []byte {
+	m := dns.Message{Answers: r.records, Header: dns.Header{
+		Response: true, OpCode: q.header.OpCode, RCode: r.code & 0xf, Truncated: r.truncated, RecursionDesired: q.header.RecursionDesired,
+		RecursionAvailable: true, // without it Go's resolver takes an empty answer for an error
+	}}
+	if q.sent != nil {
+		m.Questions = []dns.Question{q.question}
+	}
+	if q.opt.Type == dns.TypeOPT {
+		m.Additionals = []dns.Resource{{Body: &dns.OPTResource{}}}
+		m.Additionals[0].Header.SetEDNS0(maxEDNSReply, r.code, false) // never fails
+	}
+	for limit := q.maxReply(); ; {
 		reply, err := m.Pack() // compresses names
 		switch {
 		case err == nil && len(reply) <= limit:
@@ -66,118 +153,4 @@ func (s *server) replyTo(ctx context.Context, guest netip.Addr, query []byte, ud
 			m.Answers, m.Truncated = m.Answers[:len(m.Answers)*limit/len(reply)], true
 		}
 	}
-}
-
-// parseQuery returns the only question of a query, and the header of its record of EDNS if it has one.
-func parseQuery(p *dns.Parser) (q dns.Question, opt dns.ResourceHeader, err error) {
-	if q, err = p.Question(); err != nil {
-		return q, opt, err
-	}
-	if p.SkipQuestion() != dns.ErrSectionDone {
-		return q, opt, errors.New("several questions")
-	}
-	for err = errors.Join(p.SkipAllAnswers(), p.SkipAllAuthorities()); err == nil; err = p.SkipAdditional() {
-		if h, err := p.AdditionalHeader(); err == nil && h.Type == dns.TypeOPT {
-			return q, h, nil
-		}
-	}
-	if err == dns.ErrSectionDone {
-		err = nil
-	}
-	return q, opt, err
-}
-
-// answer returns the records for a question. They have a lifetime of 0, so the next lookup asks again. A name that lacks
-// the type gets no records and no error: musl fails its whole lookup after an NXDOMAIN for AAAA.
-func (s *server) answer(ctx context.Context, guest netip.Addr, q dns.Question) (records []dns.Resource, code dns.RCode) {
-	name := strings.TrimSuffix(q.Name.String(), ".")
-	if name == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' || r == ':' || r == '%' }) {
-		return nil, dns.RCodeNameError // so that a program can print every name, and no resolver takes ::1%.example for an address
-	}
-	name = strings.ToLower(name)
-	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
-	defer cancel()
-	add := func(b dns.ResourceBody) {
-		records = append(records, dns.Resource{Header: dns.ResourceHeader{Name: q.Name, Class: q.Class}, Body: b})
-	}
-	if q.Type != dns.TypeA && q.Type != dns.TypeAAAA {
-		if s.Lookup != nil {
-			return nil, dns.RCodeSuccess
-		}
-		// The resolver reports a missing type as a missing name.
-		if err := s.lookupOther(ctx, q.Type, name+".", add); err != nil && !isNotFound(err) {
-			return nil, dns.RCodeServerFailure
-		}
-		return records, dns.RCodeSuccess
-	}
-	addrs, err := s.lookupAddrs(ctx, guest, name)
-	if errors.Is(err, ErrDenied) || isNotFound(err) {
-		return nil, dns.RCodeNameError
-	} else if err != nil {
-		return nil, dns.RCodeServerFailure
-	}
-	for _, a := range addrs {
-		switch a = a.Unmap(); {
-		case q.Type == dns.TypeA && a.Is4():
-			add(&dns.AResource{A: a.As4()})
-		case q.Type == dns.TypeAAAA && a.Is6():
-			add(&dns.AAAAResource{AAAA: a.As16()})
-		}
-	}
-	return records, dns.RCodeSuccess
-}
-
-func isNotFound(err error) bool {
-	e, ok := errors.AsType[*net.DNSError](err)
-	return ok && e.IsNotFound
-}
-
-// lookupAddrs returns the addresses of both families. Only that tells a missing name from a missing family.
-func (s *server) lookupAddrs(ctx context.Context, guest netip.Addr, name string) ([]netip.Addr, error) {
-	switch {
-	case name == LoopbackName && s.Loopback:
-		return []netip.Addr{loopbackAddr}, nil
-	case name == LoopbackName:
-		return nil, ErrDenied
-	case s.Lookup != nil:
-		return s.Lookup(ctx, guest, name)
-	case strings.Contains(name, "."):
-		name += "." // the machine's search list completes single labels only, so guests need no list
-	}
-	return s.resolver.LookupNetIP(ctx, "ip", name)
-}
-
-// lookupOther adds the records of the types that programs need beside addresses. Those of HTTPS are not among them: they
-// would bring encrypted ClientHellos, which hide the name from Flow.Peek.
-func (s *server) lookupOther(ctx context.Context, t dns.Type, name string, add func(dns.ResourceBody)) error {
-	nameOf := func(text string) dns.Name {
-		n, _ := dns.NewName(text) // Pack refuses an empty one
-		return n
-	}
-	switch t {
-	case dns.TypeMX:
-		list, err := s.resolver.LookupMX(ctx, name)
-		for _, r := range list {
-			add(&dns.MXResource{Pref: r.Pref, MX: nameOf(r.Host)})
-		}
-		return err
-	case dns.TypeSRV:
-		_, list, err := s.resolver.LookupSRV(ctx, "", "", name)
-		for _, r := range list {
-			add(&dns.SRVResource{Priority: r.Priority, Weight: r.Weight, Port: r.Port, Target: nameOf(r.Target)})
-		}
-		return err
-	case dns.TypeTXT:
-		list, err := s.resolver.LookupTXT(ctx, name)
-		for _, text := range list { // the resolver has joined the strings of a record, which have 255 bytes at most
-			var r dns.TXTResource
-			for ; len(text) > 255; text = text[255:] {
-				r.TXT = append(r.TXT, text[:255])
-			}
-			r.TXT = append(r.TXT, text)
-			add(&r)
-		}
-		return err
-	}
-	return nil
 }

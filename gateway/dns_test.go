@@ -1,13 +1,13 @@
 package gateway
 
 import (
+	"bytes"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"io"
 	"net"
 	"net/netip"
-	"strings"
+	"slices"
 	"testing"
 	"time"
 
@@ -31,32 +31,11 @@ func query(name string, t dns.Type, size int, change ...func(*dns.Message)) []by
 
 func unpack(t *testing.T, b []byte) (m dns.Message) {
 	t.Helper()
-	if err := m.Unpack(b); err != nil || !m.Response || !m.RecursionAvailable {
+	masked, _ := maskDots(b)
+	if err := m.Unpack(masked); err != nil || !m.Response || !m.RecursionAvailable {
 		t.Fatalf("the reply %x: %v", b, err)
 	}
 	return m
-}
-
-// fakeResolver returns a resolver whose server has the record that answer returns, or none for nil.
-func fakeResolver(answer func(dns.Question) dns.ResourceBody) *net.Resolver {
-	return &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
-		here, there := net.Pipe()
-		go func() {
-			defer there.Close()
-			var m dns.Message
-			b := make([]byte, 512)
-			if n, err := there.Read(b); err != nil || m.Unpack(b[2:n]) != nil {
-				return
-			}
-			m.Response, m.RecursionAvailable = true, true
-			if q, r := m.Questions[0], answer(m.Questions[0]); r != nil {
-				m.Answers = []dns.Resource{{Header: dns.ResourceHeader{Name: q.Name, Class: q.Class}, Body: r}}
-			}
-			b = must(m.Pack())
-			there.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(b))), b...))
-		}()
-		return here, nil
-	}}
 }
 
 var nameServer = &server{Gateway: Gateway{Timeout: testTimeout, Lookup: func(_ context.Context, _ netip.Addr, name string) ([]netip.Addr, error) {
@@ -101,21 +80,6 @@ func TestDNSReplies(t *testing.T) {
 	}
 }
 
-func TestDNSOtherRecords(t *testing.T) {
-	mail, long := dns.MustNewName("mail.example."), strings.Repeat("x", 200)
-	r := start(t, Gateway{resolver: fakeResolver(func(q dns.Question) dns.ResourceBody {
-		return map[dns.Type]dns.ResourceBody{
-			dns.TypeMX: &dns.MXResource{Pref: 5, MX: mail}, dns.TypeSRV: &dns.SRVResource{Port: 25, Target: mail},
-			dns.TypeTXT: &dns.TXTResource{TXT: []string{long, long}},
-		}[q.Type]
-	})}).Net().Resolver()
-	_, srv, _ := r.LookupSRV(t.Context(), "smtp", "tcp", "a.example.")
-	got := fmt.Sprint(*must(r.LookupMX(t.Context(), "a.example."))[0], *srv[0], must(r.LookupTXT(t.Context(), "a.example.")))
-	if want := "{mail.example. 5} {mail.example. 25 0 0} [" + long + long + "]"; got != want {
-		t.Errorf("got %s, want %s", got, want)
-	}
-}
-
 // One guest sends garbage, and more slow queries than it may. Another is still answered.
 func TestBadGuestCostsItselfOnly(t *testing.T) {
 	slow := make(chan bool, maxQueries)
@@ -139,6 +103,57 @@ func TestBadGuestCostsItselfOnly(t *testing.T) {
 	if got, err := g.Net().Resolver().LookupHost(t.Context(), "me.example."); fmt.Sprint(got) != "[10.0.2.15]" || len(slow) > 0 {
 		t.Errorf("got %v, %v; %d lookups beyond the limit", got, err, len(slow))
 	}
+}
+
+// Resolve's own results count, also after it has changed those of Forward. It gets every name in a form that is safe.
+func TestResolve(t *testing.T) {
+	var asked string
+	s := &server{Gateway: Gateway{Timeout: testTimeout, Resolve: func(_ context.Context, q *Query) ([]netip.Addr, error) {
+		asked = q.Name
+		return nil, ErrDenied
+	}}}
+	for wire, want := range map[string]string{"Evil+A.test.": `evil\046a.test`, "::1%.test.": `\058\0581\037.test`, "a b\n.": `a\032b\010`, ".": ""} {
+		m := unpack(t, s.replyTo(t.Context(), netip.Addr{}, withDots(query(wire, dns.TypeTXT, 0)), true))
+		if asked != want || m.RCode != dns.RCodeNameError {
+			t.Errorf("Resolve gets %q, want %q; the guest gets %v", asked, want, m.RCode)
+		}
+	}
+	s.Lookup = nameServer.Lookup
+	if err := s.Serve(t.Context(), nil); err == nil {
+		t.Error("Serve accepts both Lookup and Resolve")
+	}
+}
+
+// withDots replaces each plus sign after the header of a message by a dot. Package dnsmessage puts no dot into a label.
+func withDots(message []byte) []byte {
+	return append(message[:headerLen], bytes.ReplaceAll(message[headerLen:], []byte("+"), []byte("."))...)
+}
+
+func TestResolverConfig(t *testing.T) {
+	c := parseResolverConfig("nameserver fe80::1%eth0 # first\nnameserver x\n;nameserver 192.0.2.9\nsearch A.test. . b..test\noptions ndots:99 timeout:0 use-vc",
+		"passwd: sss\nhosts:files mdns4_minimal [NOTFOUND=return] dns # resolve", "pc.c.test")
+	got := fmt.Sprintf("%v %q %v %v %v %v %v", c.servers, c.completions([]byte("\x02db\x00")), c.ndots, c.timeout, c.useTCP, c.needsSystem("a.test"), c.needsSystem("a.local"))
+	if want := `[[fe80::1%eth0]:53] ["\x02db\x01a\x04test\x00"] 15 1s true false true`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+// FuzzUpstream gives the gateway any configuration, and any reply of a name server.
+func FuzzUpstream(f *testing.F) {
+	f.Add("search a.test\noptions ndots:2", []byte{0, 1, 0, 0, 0, 0}, []byte("\xc0\x0c\x00\x01\x00\x01\x00\x00\x00\x00\x00\x04abcd"))
+	f.Fuzz(func(t *testing.T, config string, counts, records []byte) {
+		q := &Query{udp: true}
+		q.parse(query("www.example.", dns.TypeA, 0))
+		for _, name := range append(parseResolverConfig(config, config, "").completions(q.sent), q.sent) {
+			sent := q.upstream(name)
+			reply := slices.Concat(sent, records)
+			reply[2] |= flagQR
+			if copy(reply[6:headerLen], counts); !answers(reply, sent, len(name)) || answers(sent, sent, len(name)) {
+				t.Fatalf("%x is not the only reply to %x", reply, sent)
+			}
+			unpack(t, q.encode(q.relay(reply, name)))
+		}
+	})
 }
 
 func FuzzDNS(f *testing.F) {

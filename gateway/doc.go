@@ -26,6 +26,19 @@
 // that has been idle for longest ends. 1024 flows of each kind can wait for their dial. Each flow takes a descriptor of the
 // machine. While its receivers do not read, it also holds up to 320 KiB that the host's limits of memory do not count.
 //
+// # DNS
+//
+// Without Lookup a guest gets the answers of the machine's resolver, for all types of records. The gateway consults the
+// hosts file, and relays the replies of the name servers in /etc/resolv.conf. It applies the search list itself, so
+// guests need none. It has no cache, and follows a change of resolv.conf at once. The details:
+//
+//   - On macOS and Windows, and if /etc/nsswitch.conf has further sources such as systemd-resolved, the system's resolver
+//     looks up the addresses. Those answers have a TTL of 0 and no CNAME records.
+//   - If Dial is set, guests get no HTTPS and SVCB records. With them a client would encrypt the server's name in its
+//     ClientHello.
+//   - Zone transfers are refused.
+//   - 1024 queries of a guest, and 4096 of all guests, can wait for their answers. Further queries are dropped.
+//
 // # DHCP
 //
 // A lease lasts an hour. On a device of package [github.com/ringtail-net/ringtail/hal/vm] it also ends when the next

@@ -3,6 +3,7 @@ package gateway
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -37,8 +38,15 @@ type Gateway struct {
 	// no final dot. The guest gets NXDOMAIN for [ErrDenied] and for a [net.DNSError] with IsNotFound, and SERVFAIL for
 	// other errors. Queries for other records than addresses get empty answers, without a call.
 	//
-	// Nil: the machine's resolver is asked for each query, also for MX, SRV and TXT records.
+	// Nil: Resolve answers the queries.
 	Lookup func(ctx context.Context, guest netip.Addr, name string) ([]netip.Addr, error)
+
+	// Resolve is Lookup for queries of all types. Set at most one of them. Resolve returns the results of [Query.Forward]
+	// to give the guest the machine's answer, or else addresses or an error as Lookup does. No name server learns of a
+	// query that it does not forward.
+	//
+	// Nil: every query is forwarded, and the machine's search list completes every name.
+	Resolve func(ctx context.Context, q *Query) ([]netip.Addr, error)
 
 	// Ready, if set, is called by Serve when all services have started. Start guests then: an earlier query would be refused.
 	Ready func()
@@ -59,13 +67,11 @@ type Gateway struct {
 	// MTU. They need a device with Ethernet frames. Leave them off on a link that has another router.
 	DHCP, RA bool
 
-	// Timeout limits a call of Dial or of Lookup. Zero: 15 seconds.
+	// Timeout limits a call of Dial, Lookup or Resolve. Zero: 15 seconds.
 	Timeout time.Duration
 
 	// Idle is the time without a datagram after which a UDP conversation ends, at most twice as long. Zero: a minute.
 	Idle time.Duration
-
-	resolver *net.Resolver // nil: the machine's; tests replace it
 }
 
 // A server is one call of Serve.
@@ -74,6 +80,20 @@ type server struct {
 	host    *core.Host
 	rules   rules
 	queries queries
+
+	hidesHTTPS bool // the program's Dial may read server names, so guests get no keys to encrypt them
+}
+
+func newServer(g *Gateway, host *core.Host) *server {
+	s := &server{Gateway: *g, host: host, rules: rules{allowed: g.Allow, interfaceAddrs: net.InterfaceAddrs}, hidesHTTPS: g.Dial != nil}
+	s.queries.ofGuest = map[netip.Addr]int{}
+	if s.Dial == nil {
+		s.Dial = func(ctx context.Context, f *Flow) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, f.Network, f.Target.String())
+		}
+	}
+	s.Timeout, s.Idle = cmp.Or(s.Timeout, defaultTimeout), cmp.Or(s.Idle, defaultIdle)
+	return s
 }
 
 // A service is an open socket of a server, with the function that serveUntilError calls for it.
@@ -88,14 +108,10 @@ type service struct {
 //
 // Serve takes port 53 of the host, and port 67 for DHCP. The host's other ports stay the program's.
 func (g *Gateway) Serve(ctx context.Context, host *core.Host) error {
-	s := &server{Gateway: *g, host: host, rules: rules{allowed: g.Allow, interfaceAddrs: net.InterfaceAddrs}}
-	s.Timeout, s.Idle = cmp.Or(s.Timeout, defaultTimeout), cmp.Or(s.Idle, defaultIdle)
-	if s.Dial == nil {
-		s.Dial = func(ctx context.Context, f *Flow) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, f.Network, f.Target.String())
-		}
+	if g.Lookup != nil && g.Resolve != nil {
+		return errors.New("gateway: both Lookup and Resolve are set; Resolve can do the work of both")
 	}
-	s.queries.ofGuest = map[netip.Addr]int{}
+	s := newServer(g, host)
 	opens := []func() (service, error){s.intercept("tcp"), s.intercept("udp"), s.dnsByUDP, s.dnsByTCP}
 	if s.DHCP {
 		opens = append(opens, s.dhcp)

@@ -6,13 +6,11 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
 	"net/netip"
 	"os"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -23,24 +21,6 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/core"
 )
-
-// The machine's resolver has other answers after a VPN has come up.
-func TestReport1DNSFailsWithVPN(t *testing.T) {
-	var last atomic.Uint32
-	g := start(t, Gateway{resolver: fakeResolver(func(q dns.Question) dns.ResourceBody {
-		if q.Type != dns.TypeA {
-			return nil
-		}
-		return &dns.AResource{A: [4]byte{198, 51, 100, byte(last.Load())}}
-	})})
-	for i := range uint32(3) {
-		last.Store(i)
-		got, err := g.Net().Resolver().LookupHost(t.Context(), "intranet.example.")
-		if want := fmt.Sprintf("[198.51.100.%d]", i); fmt.Sprint(got) != want {
-			t.Errorf("got %v, %v, want %s", got, err, want)
-		}
-	}
-}
 
 func TestReport2BigDNSAnswersFail(t *testing.T) {
 	var addrs []netip.Addr
