@@ -10,7 +10,8 @@
 //	g := gateway.Gateway{DHCP: true, RA: true}
 //	err = g.Serve(ctx, host)
 //
-// The program decides where each flow leads by [Gateway].Dial, and what each name means by Gateway.Lookup.
+// The program decides where each flow leads by [Gateway].Dial, and what each name means by Gateway.Lookup or
+// Gateway.Resolve.
 //
 // A [Forwarder] forwards one port instead: from the machine to a guest, or between a host and a program that takes an
 // address and no listener. [Join] is the copy loop of both.
@@ -19,12 +20,22 @@
 //
 // The gateway dials first and accepts then. So a guest's connect fails if the target is dead, with ECONNREFUSED for all
 // causes. The end of each direction, resets, empty datagrams and "port unreachable" are passed on. Pings are not, and
-// only the host's own addresses answer them. A side that stops reading stops its sender.
+// only the host's own addresses answer them. A side that stops reading stops its sender. [Join] describes resets and
+// half-closed connections.
 //
 // The host's limits bound the flows: 4096 connections and 4096 UDP conversations of a guest, unless
 // [stack.Limits].ConnsPerPeer is another number. Over IPv6 all guests of a /64 count as one. At the limit the conversation
-// that has been idle for longest ends. 1024 flows of each kind can wait for their dial. Each flow takes a descriptor of the
-// machine. While its receivers do not read, it also holds up to 320 KiB that the host's limits of memory do not count.
+// that has been idle for longest ends. 1024 flows of each kind can wait for their dial. Each flow takes at most one
+// descriptor of the machine. While its receivers do not read, it also holds up to 320 KiB that the host's limits of memory do not count.
+//
+// # UDP
+//
+// On Linux the gateway is a NAT with endpoint-independent mapping (RFC 4787), unless Dial gets the UDP flows. All
+// destinations see one socket of a guest at the same port of the machine, until its last conversation has been idle for
+// three minutes. Every peer that the guest may reach can send to that port, so TFTP, STUN and hole punching work. Peers
+// can begin 64 conversations with a socket that the guest has not replied to. Gateway.AllowUDP narrows the peers.
+//
+// On other systems, and with Dial, each conversation has a socket of its own, which receives only from its target.
 //
 // # DNS
 //
@@ -61,8 +72,8 @@
 //
 // # Traps
 //
-// Lookup is no filter by itself. A guest can dial an address without a query, or ask a public name server. A program that
-// allows names records the answers of Lookup, and refuses all other addresses in Dial.
+// Lookup and Resolve are no filters by themselves. A guest can dial an address without a query, or ask a public name server.
+// A program that allows names records the addresses that it has returned, and refuses all others in Dial and AllowUDP.
 //
 // Guests of one link are not isolated from each other, and each can claim the address of another. Give each guest that
 // you do not trust a host of its own. A public address that a NAT leads to the machine is not known as its own.

@@ -15,7 +15,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 )
 
-// A Flow is a TCP connection or a UDP conversation that a guest opens.
+// A Flow is a TCP connection or a UDP conversation of a guest.
 type Flow struct {
 	Network     string         // "tcp" or "udp"
 	Source      netip.AddrPort // the guest; it can claim any address of its link
@@ -65,16 +65,45 @@ func (s *server) intercept(network string) func() (service, error) {
 			if err != nil {
 				return err
 			}
-			f := &Flow{Network: network, Source: p.Source(), Destination: p.Destination(), Target: p.Destination(), pending: p}
+			f := &Flow{Network: network, Source: p.Source(), Destination: p.Destination(), pending: p}
 			running.Go(func() {
-				err := s.forward(ctx, f)
-				p.Refuse() // does nothing after Accept
-				if s.Done != nil {
-					s.Done(f, err)
+				err := s.check(f)
+				switch {
+				case err != nil:
+				case s.isMapped(f):
+					err = s.mappings.forward(ctx, running, s, in, f)
+				default:
+					err = s.forward(ctx, f)
 				}
+				p.Refuse() // does nothing after Accept
+				s.done(f, err)
 			})
 			return nil
 		}}, err
+	}
+}
+
+// isMapped reports whether the gateway's own sockets carry a flow, and not a connection from Dial.
+func (s *server) isMapped(f *Flow) bool { return f.Network == "udp" && s.AllowUDP != nil }
+
+// check sets the target of a flow, and returns an error if the flow is denied.
+func (s *server) check(f *Flow) error {
+	if f.Target = f.Destination; s.Loopback && f.Destination.Addr() == loopbackAddr {
+		f.Target = netip.AddrPortFrom(localhost, f.Destination.Port())
+	} else if err := s.rules.check(f.Destination.Addr()); err != nil && !slices.Contains(s.AllowPorts, f.Destination) {
+		return err
+	}
+	if !s.isMapped(f) {
+		return nil
+	}
+	err := s.AllowUDP(f)
+	f.Target = netip.AddrPortFrom(f.Target.Addr().Unmap(), f.Target.Port())
+	return err
+}
+
+func (s *server) done(f *Flow, err error) {
+	if s.Done != nil {
+		s.Done(f, err)
 	}
 }
 
@@ -87,21 +116,10 @@ func (s *server) forward(ctx context.Context, f *Flow) error {
 		}
 		return err
 	}
-	if f.client == nil {
-		if f.client, err = f.pending.Accept(); err != nil { // the guest has given up
-			Reset(target)
-			return err
-		}
-	}
-	return join(ctx, f.client, target, f.peeked.Bytes(), &f.Counters)
+	return f.join(ctx, target)
 }
 
 func (s *server) dial(ctx context.Context, f *Flow) (net.Conn, error) {
-	if s.Loopback && f.Destination.Addr() == loopbackAddr {
-		f.Target = netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), f.Destination.Port())
-	} else if err := s.rules.check(f.Destination.Addr()); err != nil && !slices.Contains(s.AllowPorts, f.Destination) {
-		return nil, err
-	}
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
 	f.dialCtx = ctx
@@ -110,4 +128,15 @@ func (s *server) dial(ctx context.Context, f *Flow) (net.Conn, error) {
 		f.endPeek()
 	}
 	return target, err
+}
+
+// join accepts the flow unless Peek has, and copies its data to and from a connection.
+func (f *Flow) join(ctx context.Context, target net.Conn) (err error) {
+	if f.client == nil {
+		if f.client, err = f.pending.Accept(); err != nil { // the guest has given up
+			Reset(target)
+			return err
+		}
+	}
+	return join(ctx, f.client, target, f.peeked.Bytes(), &f.Counters)
 }

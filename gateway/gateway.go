@@ -30,6 +30,14 @@ type Gateway struct {
 	// The connection may lead anywhere, such as to a fake server that listens on the host. [Join] lists what it needs.
 	Dial func(ctx context.Context, f *Flow) (net.Conn, error)
 
+	// AllowUDP, if set, decides on UDP flows in place of Dial. It returns an error to refuse a flow, may change f.Target, and
+	// must not block. The gateway's own sockets carry the allowed flows, as they do if both functions are nil.
+	//
+	// On Linux all flows of one socket of a guest then share one port of the machine. When a new peer sends to that port,
+	// the gateway checks it as a destination, also by AllowUDP, and begins a flow with it. The datagrams of a peer that is
+	// denied are dropped, without a call of Done.
+	AllowUDP func(f *Flow) error
+
 	// Done, if set, is called once for each flow when it has ended, also if it was denied or refused. err is nil after
 	// an orderly end, and after a UDP conversation has expired.
 	Done func(f *Flow, err error)
@@ -70,9 +78,13 @@ type Gateway struct {
 	// Timeout limits a call of Dial, Lookup or Resolve. Zero: 15 seconds.
 	Timeout time.Duration
 
-	// Idle is the time without a datagram after which a UDP conversation ends, at most twice as long. Zero: a minute.
+	// Idle is the time without a datagram after which a UDP conversation ends, at most twice as long. Zero: three
+	// minutes, or one minute if Dial gets the UDP flows.
 	Idle time.Duration
 }
+
+// mappedIdle is the default of Gateway.Idle for the gateway's own sockets. RFC 4787 (REQ-5) requires two minutes.
+const mappedIdle = 3 * time.Minute
 
 // A server is one call of Serve.
 type server struct {
@@ -81,6 +93,7 @@ type server struct {
 	rules   rules
 	queries queries
 
+	mappings   mappings
 	hidesHTTPS bool // the program's Dial may read server names, so guests get no keys to encrypt them
 }
 
@@ -91,6 +104,12 @@ func newServer(g *Gateway, host *core.Host) *server {
 		s.Dial = func(ctx context.Context, f *Flow) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, f.Network, f.Target.String())
 		}
+		if s.AllowUDP == nil {
+			s.AllowUDP = func(*Flow) error { return nil }
+		}
+	}
+	if s.AllowUDP != nil {
+		s.Idle = cmp.Or(s.Idle, mappedIdle)
 	}
 	s.Timeout, s.Idle = cmp.Or(s.Timeout, defaultTimeout), cmp.Or(s.Idle, defaultIdle)
 	return s

@@ -32,9 +32,9 @@ var private = []netip.Prefix{
 	netip.MustParsePrefix("ff00::/8"),
 }
 
-var loopbackAddr = netip.MustParseAddr(LoopbackAddr)
+var loopbackAddr, localhost = netip.MustParseAddr(LoopbackAddr), netip.AddrFrom4([4]byte{127, 0, 0, 1})
 
-// ErrDenied is wrapped by the error of a flow to a denied destination. Dial and Lookup of a [Gateway] may return it too.
+// ErrDenied is wrapped by the error of a flow to a denied destination. The functions of a [Gateway] may return it too.
 var ErrDenied = errors.New("denied")
 
 // ownAddrsAge is how long a list of the machine's addresses is used. Reading it takes longer than a dial.

@@ -1,0 +1,113 @@
+package gateway
+
+import (
+	"encoding/binary"
+	"errors"
+	"net"
+	"net/netip"
+	"os"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// A sharedSocket is a UDP socket of the machine that is not connected, and still learns which destination has refused a
+// datagram: see IP_RECVERR in ip(7). Its methods are safe for concurrent use.
+type sharedSocket struct {
+	*net.UDPConn
+	refused func(to netip.AddrPort, err error) // is called by readEach and writeTo
+}
+
+func listenShared(is4 bool, refused func(netip.AddrPort, error)) (*sharedSocket, error) {
+	network, level, option := "udp6", unix.IPPROTO_IPV6, unix.IPV6_RECVERR
+	if is4 {
+		network, level, option = "udp4", unix.IPPROTO_IP, unix.IP_RECVERR
+	}
+	c, err := net.ListenUDP(network, nil)
+	if err != nil {
+		return nil, err
+	}
+	control(c, func(fd int) { unix.SetsockoptInt(fd, level, option, 1) }) // without it only the errors are lost
+	return &sharedSocket{c, refused}, nil
+}
+
+// writeTo sends a datagram. A write fails once for each ICMP error about any earlier datagram, so it is repeated.
+func (s *sharedSocket) writeTo(b []byte, to netip.AddrPort) (err error) {
+	for range 3 {
+		if _, err = s.WriteToUDPAddrPort(b, to); err == nil {
+			break
+		}
+		s.takeErrors()
+	}
+	return err
+}
+
+// readEach calls f with each datagram until the socket is closed. It holds no buffer while it waits.
+func (s *sharedSocket) readEach(f func(b []byte, from netip.AddrPort)) {
+	raw, _ := s.SyscallConn() // fails only for a nil connection
+	var b *buffer
+	var n int
+	var from syscall.Sockaddr
+	var errno error
+	try := func(fd uintptr) (done bool) {
+		b = buffers.Get().(*buffer)
+		if n, from, errno = syscall.Recvfrom(int(fd), b[:], 0); errno != nil {
+			buffers.Put(b)
+		}
+		return errno != syscall.EAGAIN
+	}
+	for {
+		switch err := raw.Read(try); {
+		case errors.Is(err, net.ErrClosed):
+			return
+		case err != nil || errno != nil:
+			s.takeErrors()
+		default:
+			f(b[:n], addrPortOf(from))
+			buffers.Put(b)
+		}
+	}
+}
+
+// takeErrors empties the socket's error queue, and calls refused for the errors that would end a connected socket.
+func (s *sharedSocket) takeErrors() {
+	for oob := make([]byte, 256); ; {
+		var n int
+		var to syscall.Sockaddr
+		err := net.ErrClosed
+		control(s, func(fd int) { _, n, _, to, err = syscall.Recvmsg(fd, make([]byte, 1), oob, unix.MSG_ERRQUEUE) })
+		if err != nil {
+			return
+		}
+		var e unix.SockExtendedErr
+		if messages, _ := syscall.ParseSocketControlMessage(oob[:n]); len(messages) > 0 {
+			binary.Decode(messages[0].Data, binary.NativeEndian, &e)
+		}
+		if isRefusal(e) {
+			target := addrPortOf(to)
+			s.refused(target, &net.OpError{
+				Op: "write", Net: "udp", Source: s.LocalAddr(), Addr: net.UDPAddrFromAddrPort(target), Err: os.NewSyscallError("sendto", syscall.Errno(e.Errno)),
+			})
+		}
+	}
+}
+
+// isRefusal reports whether an ICMP error means "port unreachable" or "administratively prohibited". The causes of other
+// errors may pass (RFC 1122, section 3.2.2.1).
+func isRefusal(e unix.SockExtendedErr) bool {
+	const unreachable, netProhibited, hostProhibited, filtered = 3, 9, 10, 13 // RFC 1812, section 5.2.7.1
+	if e.Origin == unix.SO_EE_ORIGIN_ICMP && e.Type == unreachable && (e.Code == netProhibited || e.Code == hostProhibited || e.Code == filtered) {
+		return true
+	}
+	return syscall.Errno(e.Errno) == syscall.ECONNREFUSED || syscall.Errno(e.Errno) == syscall.EACCES
+}
+
+func addrPortOf(a syscall.Sockaddr) netip.AddrPort {
+	switch a := a.(type) {
+	case *syscall.SockaddrInet4:
+		return netip.AddrPortFrom(netip.AddrFrom4(a.Addr), uint16(a.Port))
+	case *syscall.SockaddrInet6:
+		return netip.AddrPortFrom(netip.AddrFrom16(a.Addr), uint16(a.Port))
+	}
+	return netip.AddrPort{}
+}
