@@ -171,7 +171,7 @@ func (c *call) run(ctx context.Context) {
 func (c *call) submit() {
 	l := c.lib
 	mayPost := l.poster != nil && c.t == l.transport // memory queues, and those of SocketOn, have another transport
-	if mayPost && l.group.HasSignalledFollowers() {
+	if mayPost && l.group.MayDefer() {
 		l.poster.Post(&c.op)
 		if !l.group.HasSignalledFollowers() {
 			l.poster.RunPosted() // the last of them may have run before the Post

@@ -183,7 +183,7 @@ func (c *Conn) mayBeDirect(d *deadline) bool {
 // writeDirect writes without an op. The bytes wait for those of woken followers, as an op would: see call.submit.
 func (s *socket) writeDirect(p []byte) bool {
 	l := s.lib
-	if !l.group.HasSignalledFollowers() {
+	if !l.group.MayDefer() {
 		return s.stream.Write(p, direct.Now)
 	}
 	ok := s.stream.Write(p, direct.Soon)

@@ -15,7 +15,7 @@ func (realTime) Now() time.Time { return time.Now() }
 func (realTime) AfterFunc(d time.Duration, f func()) Timer { return time.AfterFunc(d, f) }
 
 // A deadline cancels calls of one direction of a connection. Its mutex is a leaf: it is not held
-// while the transport or its timers are called, because they may call expire under a lock of their
+// while the transport or its timers are called, because they may call fire under a lock of their
 // own.
 type deadline struct {
 	timers Timers
@@ -24,7 +24,7 @@ type deadline struct {
 	at      time.Time // zero: none
 	timer   Timer
 	number  uint64      // of the current timer; an older one has no effect
-	due     time.Time   // when timer is due: at, or earlier
+	due     time.Time   // when timer is due
 	expired atomic.Bool // also read without the mutex
 	closed  bool        // set has no effect any more
 	calls   list[call]
@@ -32,18 +32,19 @@ type deadline struct {
 
 // set changes the deadline; the zero time is none. A time in the past ends the pending calls.
 //
-// Programs change a deadline with every read, and most are never reached. So a timer that is due
-// before the new deadline stays, and is armed again when it is due.
+// Programs change a deadline with every read, and most deadlines are never reached. net/http sets a future one, a past one
+// and none for each request. So the timer stays unless the deadline is in the future and before it. When the timer is due, it
+// looks at the deadline that holds then.
 func (d *deadline) set(t time.Time) {
 	d.mu.Lock()
 	if !d.closed {
 		d.at = t
 		d.expired.Store(false)
 	}
-	stays := d.closed || d.timer != nil && !t.Before(d.due)
+	isCovered := d.closed || d.timer != nil && !t.Before(d.due)
 	d.mu.Unlock()
-	if !stays {
-		d.arm(d.disarm())
+	if !isCovered {
+		d.enforce(t)
 	}
 }
 
@@ -52,59 +53,70 @@ func (d *deadline) close() {
 	d.mu.Lock()
 	d.at, d.closed = time.Time{}, true
 	d.expired.Store(false)
-	d.mu.Unlock()
-	d.disarm()
+	d.dropTimerAndUnlock()
 }
 
-// disarm stops the timer. It returns the deadline and the number of the next timer.
-func (d *deadline) disarm() (at time.Time, number uint64) {
-	d.mu.Lock()
+// dropTimerAndUnlock stops the timer, also one that arm has not recorded yet. It returns the number of the next timer.
+func (d *deadline) dropTimerAndUnlock() (number uint64) {
 	d.number++
-	at, number = d.at, d.number
-	old := d.timer
+	old, number := d.timer, d.number
 	d.timer = nil
-	d.mu.Unlock()
-	if old != nil {
+	if d.mu.Unlock(); old != nil {
 		old.Stop()
 	}
-	return at, number
+	return number
 }
 
-// arm starts the timer for a deadline. It ends the pending calls if the deadline is in the past.
-func (d *deadline) arm(at time.Time, number uint64) {
+// enforce makes the pending calls end at the deadline at, now or later. It does nothing if the deadline has changed since,
+// because the goroutine that has changed it enforces the new one.
+func (d *deadline) enforce(at time.Time) {
 	if at.IsZero() {
 		return
 	}
-	left := at.Sub(d.timers.Now())
-	if left <= 0 {
-		d.expire(at, number)
+	if left := at.Sub(d.timers.Now()); left > 0 {
+		d.arm(at, left)
+	} else {
+		d.expire(at)
+	}
+}
+
+func (d *deadline) arm(at time.Time, left time.Duration) {
+	if d.mu.Lock(); !d.at.Equal(at) {
+		d.mu.Unlock()
 		return
 	}
-	timer := d.timers.AfterFunc(left, func() { d.expire(at, number) })
+	number := d.dropTimerAndUnlock()
+	timer := d.timers.AfterFunc(left, func() { d.fire(at, number) })
 	d.mu.Lock()
-	current := d.number == number
-	if current && !d.expired.Load() {
+	isCurrent := d.number == number
+	if isCurrent {
 		d.timer, d.due = timer, at
 	}
-	d.mu.Unlock()
-	if !current {
+	if d.mu.Unlock(); !isCurrent {
 		timer.Stop()
 	}
 }
 
-// expire ends the pending calls when the timer with that number is due. If the deadline has
-// changed since, it arms a new timer instead.
-func (d *deadline) expire(due time.Time, number uint64) {
+// fire is the function of the timer with that number.
+func (d *deadline) fire(due time.Time, number uint64) {
+	if d.mu.Lock(); d.number != number {
+		d.mu.Unlock()
+		return
+	}
+	at := d.at
+	d.timer, d.number = nil, number+1
+	if d.mu.Unlock(); at.Equal(due) {
+		d.expire(at)
+	} else {
+		d.enforce(at)
+	}
+}
+
+// expire ends the pending calls, for as long as the deadline is at, which has passed.
+func (d *deadline) expire(at time.Time) {
 	for {
-		d.mu.Lock()
-		if d.number != number {
+		if d.mu.Lock(); !d.at.Equal(at) {
 			d.mu.Unlock()
-			return
-		}
-		d.timer = nil
-		if !d.at.Equal(due) {
-			d.mu.Unlock()
-			d.arm(d.disarm())
 			return
 		}
 		d.expired.Store(true)

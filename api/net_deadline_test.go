@@ -135,6 +135,32 @@ func TestDeadlineByTheTransportsClock(t *testing.T) {
 	}
 }
 
+// net/http sets these deadlines for each request. They share one timer, which still ends a read at the last of them.
+func TestDeadlinesOfARequestKeepTheTimer(t *testing.T) {
+	clock := &manualClock{now: time.Now()}
+	l := api.New(clock, api.Config{})
+	defer l.Exit()
+	c := must1(l.Net().ListenPacket("udp", "127.0.0.1:0"))
+	expired := func() bool {
+		_, _, err := c.ReadFrom(make([]byte, 1))
+		return os.IsTimeout(err)
+	}
+	must(c.SetReadDeadline(clock.Now().Add(time.Minute)))
+	first := clock.armed[0]
+	clock.step(time.Second)
+	for _, at := range []time.Time{{}, time.Unix(1, 0), {}, clock.Now().Add(time.Minute)} {
+		if must(c.SetReadDeadline(at)); expired() != (at.Unix() == 1) || clock.timers() != 1 || clock.armed[0] != first {
+			t.Fatalf("with the deadline %v a read fails: %v, or the timer has changed", at, expired())
+		}
+	}
+	if clock.step(59 * time.Second); expired() {
+		t.Error("the first deadline has ended a read")
+	}
+	if clock.step(time.Second); !expired() || clock.timers() != 0 {
+		t.Error("the last deadline has not ended a read, or has left a timer")
+	}
+}
+
 // A deadline that is set while the connection is closed leaves no timer behind.
 func TestDeadlineRacesWithClose(t *testing.T) {
 	clock := &manualClock{now: time.Now()}

@@ -19,6 +19,7 @@ func opError(op, call, network string, source, addr net.Addr, err error) error {
 	switch {
 	case ok:
 		err = plain.error
+	case err == os.ErrDeadlineExceeded: // net/http gets one for each request, and errors.As allocates
 	case errors.As(err, new(*os.SyscallError)):
 	case errors.As(err, new(syscall.Errno)):
 		err = callError(call, err)
