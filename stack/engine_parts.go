@@ -41,6 +41,13 @@ func (v flowEnv) Route(k bridge.RouteKey) (*stack.Route, error) {
 	return r, gv.Errno(err)
 }
 
+func (v flowEnv) RouteBack(k bridge.RouteKey) (*stack.Route, error) {
+	if t := v.e.intercepts; t != nil && k.NIC != 0 && t.Transit().Includes(k.Remote, k.Local) {
+		defer t.Transit().Borrow(k.NIC, k.Local)() // the route has its own reference
+	}
+	return v.Route(k)
+}
+
 func (v flowEnv) Link(nic tcpip.NICID) *bridge.Bridge {
 	if !v.e.mode.bypassesIP {
 		return nil

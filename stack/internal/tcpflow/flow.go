@@ -152,6 +152,9 @@ func (f *Flow) notify() {
 // out when it fires.
 func (f *Flow) armTimer() {
 	if at := f.conn.Deadline(); at < f.timerAt || at != f.timerAt && f.conn.OnlyWaits() {
+		if f.conn.OnlyWaits() && !f.timer.IsTimeWait() {
+			f.fs.makeRoomToWait()
+		}
 		f.timerAt = at
 		f.timer.Set(at, f.conn.OnlyWaits())
 		f.reportIfOver()

@@ -54,6 +54,8 @@ type core struct {
 	memory  *limit.Accounts
 }
 
+func (c *core) RouteBack(k bridge.RouteKey) (*stack.Route, error) { return c.Route(k) }
+
 func (c *core) Link(tcpip.NICID) *bridge.Bridge   { return c.br }
 func (c *core) AdmitsEarly(netip.Addr, bool) bool { return true }
 func (c *core) Diverted(bool)                     {}

@@ -194,7 +194,7 @@ func (o *opening) expire() {
 	o.send()
 }
 
-// send sends the segment that is due. If the device is full, the segment waits in the backlog of gVisor's IP layer.
+// send sends the segment that is due.
 func (o *opening) send() {
 	fs, p := o.ep.fs, &o.path
 	if !o.Next(&fs.out, fs.clock.Present()) {
@@ -204,13 +204,19 @@ func (o *opening) send() {
 		o.epoch = fs.epoch
 		fs.reroute(p, &o.key, o.nic)
 	}
+	o.segmentsOut++
+	fs.shared.SegmentsOut++
+	fs.sendAlone(p)
+}
+
+// sendAlone sends fs.out for a connection that has no flow. If the device is full, the segment waits in the backlog of gVisor's
+// IP layer.
+func (fs *Set) sendAlone(p *bridge.Path) {
 	if p.Resolve(fs.env.Link(p.Route.OutgoingNIC())) && p.IsFree() {
 		fs.packetsOut++
 	} else {
 		p.Resolve(nil)
 	}
-	o.segmentsOut++
-	fs.shared.SegmentsOut++
 	p.Send(&fs.out, header.TCPDefaultMSS)
 }
 

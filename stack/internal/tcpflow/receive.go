@@ -33,17 +33,19 @@ func (fs *Set) Receive(br *bridge.Bridge, key *bridge.FlowKey, s *tcpconn.Segmen
 	return true
 }
 
-// receiveEarly is Receive for a segment of a handshake. The segment must not overtake diverted ones.
+// receiveEarly is Receive for a segment of a handshake or of a remnant. The segment must not overtake diverted ones.
 func (fs *Set) receiveEarly(br *bridge.Bridge, key *bridge.FlowKey, s *tcpconn.Segment) (taken bool) {
 	if fs.closed || len(fs.diverted) > 0 || !br.HasValidAddresses(key) {
 		return false
 	}
 	if o := fs.handshakes.openings[*key]; o != nil {
 		o.receive(s)
-	} else if l, _ := fs.findListener(key, br.NIC()); l != nil && fs.env.AdmitsEarly(gv.IP(key.ID().RemoteAddress), s.Flags&tcpconn.ACK == 0) {
+	} else if !fs.receiveLate(key, s) {
+		l, _ := fs.findListener(key, br.NIC())
+		if l == nil || !fs.env.AdmitsEarly(gv.IP(key.ID().RemoteAddress), s.Flags&tcpconn.ACK == 0) {
+			return false
+		}
 		l.receiveListening(key, br.NIC(), s)
-	} else {
-		return false
 	}
 	fs.packetsIn++
 	return true
@@ -129,7 +131,7 @@ func (fs *Set) receiveDiverted(p iplayer.Diverted) {
 	tos, _ := p.Network().TOS()
 	s.ECN, s.Len, s.Payload = tcpconn.CodepointOf(tos), int(payload.Size()), s.Payload[:0]
 	payload.Apply(func(v *buffer.View) { s.Payload = append(s.Payload, v.AsSlice()) })
-	if f := fs.table.find(&key); f != nil && f.receive(s, nil) {
+	if f := fs.table.find(&key); f != nil && f.receive(s, nil) || fs.receiveLate(&key, s) {
 		return
 	}
 	if o := fs.handshakes.openings[key]; o != nil {

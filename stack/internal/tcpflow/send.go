@@ -40,6 +40,9 @@ func (f *Flow) endStep() {
 	if owes := f.conn.AckNeed() != tcpconn.NoAck && !f.blocked; owes != f.owes { // a blocked flow waits in its line instead
 		f.setOwes(owes)
 	}
+	if f.conn.State() == tcpconn.TimeWait {
+		f.shrink()
+	}
 }
 
 func (f *Flow) transmit(need tcpconn.AckNeed) (sent bool) {

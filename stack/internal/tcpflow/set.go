@@ -36,6 +36,8 @@ import (
 type Env interface {
 	// Route returns a route, which the caller releases, or an errno.
 	Route(bridge.RouteKey) (*stack.Route, error)
+	// RouteBack is Route for a connection that has released its route. Its local address may have been borrowed.
+	RouteBack(bridge.RouteKey) (*stack.Route, error)
 	// Link returns the bridge of an interface, or nil if segments have to pass gVisor's IP layer.
 	Link(tcpip.NICID) *bridge.Bridge
 	// ArrivesHere reports whether the packets of a connection through an interface would arrive at this core.
@@ -71,12 +73,13 @@ type Set struct {
 	tuples *Tuples
 
 	table    table
-	count    atomic.Int64 // of the table, for other cores
+	count    atomic.Int64 // of the table and the remnants, for other cores
 	epoch    uint64       // incremented when a route or the MAC address of a neighbour changes
 	newFlows adjacent.Allocator[Flow]
 	closed   bool
 
 	handshakes handshakes
+	timeWaits  timeWaits
 
 	diverting       sync.Mutex         // guards Divert against itself, because gVisor's goroutines may call it while TCP settles
 	diverted        []iplayer.Diverted // wait until TCP settles
@@ -109,15 +112,16 @@ var (
 func (fs *Set) Init(cfg Config) {
 	fs.env, fs.st, fs.ip, fs.clock = cfg.Env, cfg.Stack, cfg.IP, cfg.Clock
 	fs.memory, fs.tuples, fs.newFlows.On = cfg.Memory, cfg.Tuples, cfg.Adjacent
+	fs.timeWaits.timer.Init(fs.clock, fs.expireRemnants)
 }
 
-// Len returns the number of flows. Any goroutine may call it.
+// Len returns the number of connections, including those in TIME-WAIT. Any goroutine may call it.
 func (fs *Set) Len() int { return int(fs.count.Load()) }
 
-// Has reports whether there is a flow or a handshake with these addresses.
+// Has reports whether there is a connection or a handshake with these addresses.
 func (fs *Set) Has(id stack.TransportEndpointID) bool {
 	key := bridge.KeyOf(id)
-	return fs.table.find(&key) != nil || fs.handshakes.openings[key] != nil
+	return fs.table.find(&key) != nil || fs.handshakes.openings[key] != nil || fs.timeWaits.remnants.find(key) != nil
 }
 
 // Invalidate makes all flows look up their route, their neighbour and the bridge of their peer again.
@@ -158,6 +162,9 @@ func (fs *Set) Close(err error) {
 			f.queueLastSegment()
 		}
 		f.remove()
+	}
+	for fs.timeWaits.remnants.len() > 0 {
+		fs.endRemnant(fs.timeWaits.remnants.oldest())
 	}
 	for _, p := range fs.diverted {
 		p.DecRef()

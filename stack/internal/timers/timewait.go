@@ -36,6 +36,7 @@ type TimeWaitLimit struct {
 type timeWaits struct {
 	list  list.List // of *Timer
 	limit *TimeWaitLimit
+	other int    // connections without a timer: see CountTimeWaits
 	early uint64 // how many connections ended early because of the limit
 }
 
@@ -65,6 +66,38 @@ func (w *timeWaits) remove(t *Timer) {
 	}
 }
 
+// IsTimeWait reports whether the timer counts towards the limit.
+func (t *Timer) IsTimeWait() bool {
+	t.c.mu.Lock()
+	defer t.c.mu.Unlock()
+	return t.timeWait != nil
+}
+
+// CountTimeWaits changes the number of connections in TIME-WAIT that have no timer of their own. They count towards the limit,
+// and their owner keeps it by [Clock.EndsEarly].
+func (c *Clock) CountTimeWaits(change int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.timeWaits.other += change
+	c.timeWaits.limit.total.Add(int64(change))
+}
+
+// EndsEarly reports whether such a connection, which would last until end, has to make room for one more. That is so if the limit is
+// reached and no timer is older. The connection then counts as ended early.
+func (c *Clock) EndsEarly(end int64) bool {
+	w := &c.timeWaits
+	if w.limit.total.Load() < int64(w.limit.Max) {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if oldest := w.list.Front(); oldest != nil && oldest.Value.(*Timer).when < end {
+		return false
+	}
+	w.early++
+	return true
+}
+
 // Reopen is called by the IP layer with each SYN for the connection in TIME-WAIT that has this timer. It
 // ends the connection if the SYN is new, or is the second one that seems old: such a peer has restarted, and
 // tries again. Linux waits for that peer's reset instead. But resets in TIME-WAIT are better ignored (RFC 1337),
@@ -84,7 +117,7 @@ func (t *Timer) Reopen(isNew bool) (ended bool) {
 func (c *Clock) TimeWaits() (n int, early uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.timeWaits.list.Len(), c.timeWaits.early
+	return c.timeWaits.list.Len() + c.timeWaits.other, c.timeWaits.early
 }
 
 // SetTimeWait gives gVisor's TCP the duration by which a Clock recognises the timers of these states.
