@@ -254,9 +254,7 @@ func (c *connection) info() (i api.TCPInfo) {
 func (c *connection) NotifyEvent(waiter.EventMask) { c.s.wake() }
 
 // DidRead implements gvtcp.Listener and tcpflow.Owner.
-func (c *connection) DidRead(now int64) {
-	c.idleAt, c.s.e.deferred.readDone = now+int64(draining.IdleAfter), true
-}
+func (c *connection) DidRead(now int64) { c.idleAt = now + int64(draining.IdleAfter) }
 
 // Changed implements tcpflow.Owner. It wakes the socket if an op that waits can continue.
 func (c *connection) Changed() (keep bool) {

@@ -144,15 +144,17 @@ func (e *engine) execute(t *task) {
 
 // cancel ends an op that waits. A valid ticket names an op that is not complete. Ops are completed under the lock of the turn
 // only, except for shared accepts. So no other goroutine completes this one while cancel runs.
-func (e *engine) cancel(t api.Ticket, cause error) {
+func (e *engine) cancel(t api.Ticket, cause error) (wasRead bool) {
 	if len(e.all) > 1 && cancelSharedAccept(e, t, cause) { // the check takes a lock
-		return
+		return false
 	}
 	if op := t.Op(); op != nil {
 		if s, ok := op.Sock.(*socket); ok && s.e == e {
+			wasRead = op.Kind == api.KindRead
 			s.cancel(t, cause)
 		}
 	}
+	return wasRead
 }
 
 // abort ends every op and every connection because no device is left. err wraps ENETDOWN and the device's error.

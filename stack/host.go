@@ -92,7 +92,7 @@ func (h *Host) RunPosted() {
 
 // Cancel implements api.Transport.
 func (h *Host) Cancel(t api.Ticket, cause error) {
-	h.all[t.Core()%len(h.all)].postAndRun(task{cancel: t, cause: cause})
+	h.all[t.Core()%len(h.all)].submitCancel(t, cause)
 }
 
 // Turn implements api.Turner: it runs a turn that receives from the devices, and up to four more

@@ -178,6 +178,36 @@ func (e *engine) tryDirect(op *api.Op) bool {
 	return ok
 }
 
+// executeAtOnce executes an op of a TCP socket that could be posted, other than a read or a write. Its caller goes on without a
+// wait, and only its segments are deferred, like those of a write. If executeAtOnce returns false it has done nothing.
+func (e *engine) executeAtOnce(op *api.Op) bool {
+	s, ok := op.Sock.(*socket)
+	if !ok || s.e != e || !s.network.Stream() || op.Kind == api.KindRead || op.Kind == api.KindWrite || !e.deferred.allowed.Load() || !s.enter() {
+		return false
+	}
+	now, ok := e.clock.Freeze(), e.mode.ownTCP && !e.closing // gVisor's TCP has to settle
+	if ok {
+		if s.execute(op); !e.deferred.deferWrite(direct.Soon, now) {
+			e.due.add(dueWrites)
+		}
+	}
+	e.leave()
+	return ok
+}
+
+// submitCancel cancels an op. For a read it runs no turn, which would send all that other goroutines have deferred: net/http
+// cancels a read after each request.
+func (e *engine) submitCancel(t api.Ticket, cause error) {
+	if e.mailbox.count.Load() > 0 || !e.turn.TryLock() {
+		e.postAndRun(task{cancel: t, cause: cause})
+		return
+	}
+	if wasRead := e.cancel(t, cause); !wasRead {
+		e.due.add(dueWrites) // a FIN or a close may have waited for the op
+	}
+	e.leave()
+}
+
 // A goroutine that would wait for packets first tries to receive them. If that succeeds, it has needed no op, no waiter
 // and no election of a leader.
 

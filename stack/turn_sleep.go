@@ -66,8 +66,8 @@ func (t leaderTurner) Sleep(deadline time.Time) error {
 	e := t.e
 	if e.waiting.blocker != nil && !e.waiting.group.HasFollowers() { // they may need the processor
 		e.waiting.blocker.BlockThread()
-	} else {
-		e.yield()
+	} else if e.expectsOps() {
+		e.waiting.group.Yield()
 	}
 	if e.waiting.noLeader.Load() {
 		return net.ErrClosed
@@ -95,12 +95,10 @@ func isOutside(d hal.Device) bool {
 	return err == nil && looks || hasDescriptor(d)
 }
 
-// yield lets goroutines that were just woken submit their next op before the caller sleeps. If the op
-// is a write, its segment carries the delayed acknowledgement. The posted ops are executed with it.
-func (e *engine) yield() {
-	if e.deferred.acks.Load() || e.mailbox.count.Load() > 0 || e.deferred.writes.Load() {
-		runtime.Gosched()
-	}
+// expectsOps reports whether a goroutine should yield before it sleeps, so that those that were just woken submit their next op.
+// If the op is a write, its segment carries the delayed acknowledgement. The posted ops are executed with it.
+func (e *engine) expectsOps() bool {
+	return e.deferred.acks.Load() || e.mailbox.count.Load() > 0 || e.deferred.writes.Load()
 }
 
 // sleep waits until a turn has work, or until the deadline; the zero time is none. The caller is
@@ -144,13 +142,15 @@ func (e *engine) poll() {
 	defer close(e.waiting.pollerEnded)
 	sleep := func() error { return e.sleep(time.Time{}) }
 	for !e.waiting.noLeader.Load() {
-		e.yield()
 		slept, err := e.waiting.group.StandBy(sleep)
 		switch {
 		case err != nil:
 			return // the sleeper is closed, and so is the host
 		case slept:
-			e.runAfterSleep()
+			// While followers are signalled the poller stands by instead, for their deferred writes.
+			if e.runAfterSleep(); e.expectsOps() && !e.waiting.group.HasSignalledFollowers() {
+				runtime.Gosched()
+			}
 		default:
 			e.runPending()
 		}

@@ -16,6 +16,7 @@ package leader
 
 import (
 	"context"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -58,6 +59,7 @@ type Group struct {
 	touched            atomic.Bool  // see Touch
 	polledAt           atomic.Int64 // when the last Poll began that has found a packet
 	signalledFollowers atomic.Int64 // how many followers were signalled and have not run since
+	deferredAt         atomic.Int64 // when MayDefer last returned true for these followers, or 0
 
 	mu            sync.Mutex // guards the following, and waiters
 	leader        *Waiter
@@ -70,12 +72,11 @@ type Group struct {
 	pollerParked  bool          // until there is no leader
 	timer         *time.Timer   // of the poller
 	openSince     time.Duration // when the role was left open; 0 if it is not open
-	lastRan       time.Duration // when a signalled follower last began to run, or the first was signalled
 	watched       watch         // the context whose end wakes the leader
 
 	// Two heuristics. They delay other goroutines if their assumption is wrong, so they back off.
 	leaveOpen      backoff.Backoff // assumes that a leader that leaves waits again soon
-	countSignalled backoff.Backoff // assumes that signalled followers run soon
+	countSignalled backoff.Backoff // assumes that signalled followers run soon, and do not compute for long
 }
 
 const (
@@ -83,9 +84,8 @@ const (
 	// time that it takes to wake a follower.
 	maxOpen = 100 * time.Microsecond
 
-	// If two woken followers start at least contended apart, the processor counts as busy with other
-	// goroutines. Go's time slice is 10 ms.
-	contended = time.Millisecond
+	// If no call follows a deferred one for this long, a goroutine computes, and the deferred call has waited for it.
+	contended = 500 * time.Microsecond
 )
 
 // New returns a group without waiters.
@@ -148,12 +148,7 @@ func (g *Group) Signal(w *Waiter) {
 	defer g.mu.Unlock()
 	w.signalled = true
 	if w.parked {
-		if g.AllRan != nil && !w.counted && g.countSignalled.Try() {
-			w.counted = true
-			if g.signalledFollowers.Add(1) == 1 {
-				g.lastRan = g.clock()
-			}
-		}
+		w.counted = w.counted || g.count()
 		w.wake()
 	}
 	if g.leader == w {
@@ -161,11 +156,55 @@ func (g *Group) Signal(w *Waiter) {
 	}
 }
 
-// HasSignalledFollowers reports whether a follower was signalled and has not run since. While it
-// returns true, a caller can queue its ops. Config.AllRan, which is called when the last of these
-// followers runs, executes the ops together. Followers that are signalled while the heuristic
-// countSignalled is turned off are not counted.
+// HasSignalledFollowers reports whether a follower was signalled and has not run since. Followers that are signalled while the
+// heuristic countSignalled is turned off are not counted.
 func (g *Group) HasSignalledFollowers() bool { return g.signalledFollowers.Load() > 0 }
+
+// MayDefer reports whether a caller may queue its op, because signalled followers will probably add theirs. Config.AllRan is
+// called when the last of these followers runs, and executes the ops together. So after it has queued the op, the caller checks
+// HasSignalledFollowers again. If the followers get no CPU, the background poller has its next round within [PollerDelay].
+func (g *Group) MayDefer() bool { return g.HasSignalledFollowers() && g.deferOne() }
+
+func (g *Group) deferOne() bool {
+	now, last := g.clock(), time.Duration(g.deferredAt.Load())
+	if last != 0 && now-last >= contended {
+		return false
+	}
+	g.deferredAt.Store(int64(now))
+	if g.touch(); last == 0 {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		if g.pollerParked {
+			g.pollerParked = false
+			g.poller.wake()
+		}
+	}
+	return true
+}
+
+// Yield lets the goroutines run that are ready but were not signalled, such as the handlers of new connections. Its caller is
+// about to sleep for the Turner. It counts as a signalled follower meanwhile, so the packets of those goroutines leave together.
+func (g *Group) Yield() {
+	g.mu.Lock()
+	counted := g.count()
+	g.mu.Unlock()
+	if runtime.Gosched(); counted {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.ran()
+	}
+}
+
+// count adds a goroutine to signalledFollowers, unless they are not counted now. g.mu is held.
+func (g *Group) count() (counted bool) {
+	if g.AllRan == nil || !g.countSignalled.Try() {
+		return false
+	}
+	if g.signalledFollowers.Add(1) == 1 {
+		g.deferredAt.Store(0)
+	}
+	return true
+}
 
 // Touch reports whether a goroutine should run a turn before it waits: no woken follower is about to submit ops. If so, the
 // background poller goes on standing by, as after an election. A poller that leads would be woken by every packet.
@@ -173,10 +212,14 @@ func (g *Group) Touch() bool {
 	if g.HasSignalledFollowers() {
 		return false
 	}
+	g.touch()
+	return true
+}
+
+func (g *Group) touch() {
 	if !g.touched.Load() {
 		g.touched.Store(true)
 	}
-	return true
 }
 
 // Poll calls poll, which polls for a packet as a leader would, if Touch allows it. It returns the result. While polls
@@ -252,14 +295,18 @@ func (g *Group) follow(ctx context.Context, w *Waiter) {
 	g.mu.Lock()
 	w.leave()
 	w.parked = false
-	if !w.counted {
-		return
+	if w.counted {
+		w.counted = false
+		g.ran()
 	}
-	w.counted = false
-	now := g.clock()
-	g.countSignalled.End(now-g.lastRan < contended)
-	g.lastRan = now
+}
+
+// ran records that a counted goroutine has begun to run. g.mu is held, and may be released meanwhile.
+func (g *Group) ran() {
 	if g.signalledFollowers.Add(-1) == 0 {
+		if last := time.Duration(g.deferredAt.Load()); last != 0 {
+			g.countSignalled.End(g.clock()-last < contended)
+		}
 		g.mu.Unlock()
 		g.AllRan()
 		g.mu.Lock()

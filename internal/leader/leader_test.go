@@ -143,6 +143,64 @@ func TestLeaderYieldsToSignalledFollowers(t *testing.T) {
 	}
 }
 
+// signalStarved counts a follower as signalled that gets no CPU. The result lets it run.
+func signalStarved(g *Group) (run func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.count() {
+		return nil
+	}
+	return func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.ran()
+	}
+}
+
+// The poller sleeps while one waiter leads for long. An op that is deferred then must not depend on the followers alone.
+func TestPollerStandsByForDeferredOps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := New(Config{AllRan: func() {}})
+		g.leader = new(Waiter)
+		var rounds atomic.Int64
+		go func() {
+			for rounds.Load() < 2 {
+				g.StandBy(nil)
+				rounds.Add(1)
+			}
+		}()
+		time.Sleep(time.Second)
+		if signalStarved(g); rounds.Load() != 0 || !g.MayDefer() {
+			t.Errorf("the poller had %d rounds before, or the op may not wait", rounds.Load())
+		}
+		time.Sleep(PollerDelay)
+		if synctest.Wait(); rounds.Load() != 2 { // the first one may come before the op is queued
+			t.Errorf("the poller had %d rounds after the op", rounds.Load())
+			rounds.Store(2)
+			g.WakePoller()
+		}
+	})
+}
+
+// A long batch of short calls goes on deferring them. A goroutine that computes ends that, also for the next batches.
+func TestDeferringBacksOffAfterAGap(t *testing.T) {
+	for _, gap := range []time.Duration{contended / 2, contended} {
+		synctest.Test(t, func(t *testing.T) {
+			g := New(Config{AllRan: func() {}})
+			run := signalStarved(g)
+			time.Sleep(time.Second) // the turn that has signalled the follower delays no op
+			deferred := 0
+			for ; deferred < 100 && g.MayDefer(); deferred++ {
+				time.Sleep(gap)
+			}
+			run()
+			if goesOn := signalStarved(g) != nil; goesOn != (gap < contended) || goesOn != (deferred == 100) {
+				t.Errorf("with gaps of %v, %d ops were deferred, and the next follower counts: %v", gap, deferred, goesOn)
+			}
+		})
+	}
+}
+
 // If the role was left open, the next waiter becomes the leader, or a follower after PollerDelay.
 func TestOpenRole(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -17,7 +17,7 @@ const PollerDelay = time.Millisecond
 // the host is idle.
 func (g *Group) StandBy(sleep func() error) (led bool, err error) {
 	g.mu.Lock()
-	idle := !g.touched.Swap(false) && g.seenElections == g.elections
+	idle := !g.touched.Swap(false) && g.seenElections == g.elections && !g.HasSignalledFollowers()
 	g.seenElections = g.elections
 	if idle && g.leader == nil {
 		if !g.hasFollowers() {

@@ -65,10 +65,18 @@ func (c *Conn) room() int64 {
 	return r.inUnits(int64(free))
 }
 
+// ampleWindow is the window, in bytes, with which the peer can wait for an ACK that is pending anyway. A handshake has a small
+// window, so the first read of each connection would otherwise send an ACK just before the answer.
+const ampleWindow = 16 << 10
+
 // UpdateWindow makes an acknowledgement due if that would more than double the peer's window.
 // Call it after the options have changed.
 func (c *Conn) UpdateWindow() {
-	if r := &c.rcv; r.ack < AckSoon && r.fin == Never && c.state < Closed && c.room() > 2*r.window() {
+	r := &c.rcv
+	if r.ack >= AckSoon || r.ack == AckLater && r.window() >= ampleWindow {
+		return
+	}
+	if r.fin == Never && c.state < Closed && c.room() > 2*r.window() {
 		r.ack = AckSoon
 	}
 }

@@ -309,6 +309,8 @@ func (c *Conn) sendable(most int) int {
 	switch n := min(s.unsent(), window, most); {
 	case n <= 0 || len(s.board.records.items()) >= maxRecords:
 		return 0
+	case n == s.unsent() && s.fin != Never && n < min(mss, window):
+		return n + 1 // the FIN joins the last bytes
 	case n == s.unsent() && (!c.Nagle || s.short <= s.acked || s.fin != Never):
 		return n
 	case n >= mss:

@@ -1,0 +1,140 @@
+package stack
+
+import (
+	"io"
+	"net/netip"
+	"os"
+	"runtime"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/direct"
+	"github.com/ringtail-net/ringtail/internal/leader"
+)
+
+// These tests use a host as net/http does. Their time is virtual.
+
+// A server with a goroutine for each short connection sends three segments for each: the SYN-ACK, the answer with the FIN, and
+// the last ACK.
+func TestShortConnectionsTakeThreeSegments(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // with more, the order of the goroutines changes the result
+	const conns = 16
+	synctest.Test(t, func(t *testing.T) {
+		tk, _, b := newConnPair(t, Config{})
+		ln, err := tk.server.Net().Listen("tcp4", ":8")
+		tk.must(err)
+		idle, err := tk.server.Net().Listen("tcp4", ":9")
+		tk.must(err)
+		go idle.Accept()
+		synctest.Wait() // that goroutine leads
+		go func() {
+			for c, err := ln.Accept(); err == nil; c, err = ln.Accept() {
+				go func() {
+					defer c.Close()
+					io.CopyN(struct{ io.Writer }{c}, c, 64)
+				}()
+			}
+		}()
+		before := b.Stats().TCP.SegmentsOut
+		connects, questions := make([]api.Submission, conns), make([]api.Submission, conns)
+		for i := range connects {
+			qd, err := tk.client.Socket(api.TCP4)
+			tk.must(err)
+			connects[i] = api.Submission{Op: api.OpConnect, QD: qd, Addr: netip.MustParseAddrPort("10.0.0.2:8")}
+			questions[i] = api.Submission{Op: api.OpPush, QD: qd, SGA: api.SGAOf(make([]byte, 64))}
+		}
+		_, err = tk.client.Submit(append(connects, questions...))
+		tk.must(err)
+		for _, q := range questions {
+			tk.pop(tk.client, q.QD)
+			tk.must(tk.client.Close(q.QD))
+		}
+		time.Sleep(time.Second)
+		if sent := b.Stats().TCP.SegmentsOut - before; sent > conns*7/2 {
+			t.Errorf("%d segments for %d connections", sent, conns)
+		}
+		tk.client.Exit()
+		tk.must(tk.server.Exit())
+	})
+}
+
+// net/http cancels a read after each request. A turn for that would send the deferred writes of all other connections.
+func TestCancelledReadRunsNoTurn(t *testing.T) {
+	for _, cores := range []int{1, testCores} {
+		synctest.Test(t, func(t *testing.T) {
+			_, a, _ := newConnPair(t, Config{Cores: cores})
+			time.Sleep(time.Second)
+			var s *socket
+			for _, e := range a.all {
+				e.inTurn(func() {
+					for only := range e.sockets.open.All() {
+						s = only
+					}
+				})
+			}
+			read := api.NewOp()
+			read.Request, read.Done = api.Request{Kind: api.KindRead, Sock: s, Bufs: [][]byte{make([]byte, 1)}}, func(*api.Op) {}
+			ticket := read.Ticket()
+			a.Submit(read)
+			synctest.Wait() // no other goroutine holds the turn
+			before := s.e.turns
+			a.Cancel(ticket, os.ErrDeadlineExceeded)
+			if turns := s.e.turns - before; read.Err != os.ErrDeadlineExceeded || turns != 0 {
+				t.Errorf("%d cores: the read has the error %v after %d turns", cores, read.Err, turns)
+			}
+		})
+	}
+}
+
+// While segments keep arriving for other connections, an ACK waits for its answer, but only for maxAckDelay.
+func TestSaturatedHostDelaysAnACKWithinItsBound(t *testing.T) {
+	c := newTestPeer(t, Config{}, "IPv4")
+	other := *c
+	other.usePort(9001)
+	c.stations = append(c.stations, other.receive)
+	other.connect()
+	c.h.own.deferred.allowed.Store(true) // as on a host with the machine's clock
+	c.sendSegment(ack|psh, []byte("question"))
+	var waited time.Duration
+	for ; waited < time.Second; waited += time.Millisecond {
+		other.sendSegment(ack, nil)
+		c.h.Turn()
+		if c.deliver(); c.una == c.seq {
+			break
+		}
+		c.now = c.now.Add(time.Millisecond)
+	}
+	if waited != time.Duration(maxAckDelay) {
+		t.Errorf("the ACK left after %v", waited)
+	}
+}
+
+// A write on an idle host is on the wire when the call returns. A deferred one follows within the poller's delay, although its
+// caller makes no other call.
+func TestWritesLeaveWithinTheirBound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tk, a, _ := newConnPair(t, Config{})
+		time.Sleep(time.Second)
+		sent := func() (n uint64) {
+			a.own.turn.Lock() // Stats would run a turn
+			defer a.own.turn.Unlock()
+			return a.own.flows.Stats().PacketsOut
+		}
+		before, s := sent(), a.newestSocket()
+		if s.Write([]byte{1}, direct.Now); sent() != before+1 {
+			t.Error("a single write waits")
+		}
+		time.Sleep(time.Second)
+		tk.must(a.Sleep(time.Now())) // as a leader that has just woken up
+		synctest.Wait()
+		if s.Write([]byte{2}, direct.Soon); sent() != before+1 {
+			t.Error("the write was not deferred")
+		}
+		time.Sleep(leader.PollerDelay)
+		if synctest.Wait(); sent() != before+2 {
+			t.Error("the deferred write still waits")
+		}
+	})
+}
