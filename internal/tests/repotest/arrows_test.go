@@ -151,6 +151,8 @@ var arrows = []arrow{
 		"services run on either API, and show the statistics of the stack"},
 	{"bench/internal/rawbench", []string{"hal", "hal/offload"},
 		"it measures devices, without a stack"},
+	{".ci/apicheck", nil,
+		"it reads versions of the module, and links none"},
 	{"bench/guests", nil,
 		"it has only benchmarks"},
 	{"bench/internal/stat", nil,
@@ -293,7 +295,7 @@ var foreignImports = []foreignImport{
 		"only tests search for leaked goroutines"},
 	{"testing", append([]string{"sim", "sim/internal/runner"}, testSupport...),
 		"package testing registers flags, which do not belong into programs"},
-	{"log", nil,
+	{"log", []string{".ci/apicheck"},
 		"a library logs to the *slog.Logger it was given, and is silent without one"},
 }
 

@@ -78,10 +78,10 @@ var bannedCalls = []struct {
 	why        string
 }{
 	{"runtime", "GOMAXPROCS", []string{"sim", "sim/internal/runner", "core", "capi"}, "how many processors the process uses is its owner's decision; sim decides during a test, and puts it back; its runner and core only read it; capi has a runtime of its own"},
-	{"os", "Exit", []string{"cmd/*", "examples/*", "hal/wireguard/example", "bench", "internal/sandbox"}, "only main ends the process; the sandbox does it for main, by the signal of its command, and ends the copy of the program that it has started"},
+	{"os", "Exit", []string{"cmd/*", ".ci/apicheck", "examples/*", "hal/wireguard/example", "bench", "internal/sandbox"}, "only main ends the process; the sandbox does it for main, by the signal of its command, and ends the copy of the program that it has started"},
 	{"fmt", "Print", []string{"cmd/*"}, "standard output belongs to the program"},
-	{"fmt", "Println", []string{"cmd/*"}, "standard output belongs to the program"},
-	{"fmt", "Printf", []string{"cmd/*"}, "standard output belongs to the program"},
+	{"fmt", "Println", []string{"cmd/*", ".ci/apicheck"}, "standard output belongs to the program"},
+	{"fmt", "Printf", []string{"cmd/*", ".ci/apicheck"}, "standard output belongs to the program"},
 	{"log/slog", "Default", []string{"cmd/*"}, "a library logs to the logger it was given, and is silent without one"},
 	{"log/slog", "SetDefault", []string{"cmd/*"}, "a library leaves global state alone"},
 	{"log/slog", "Debug", nil, "a library logs to the logger it was given"},
