@@ -3,11 +3,13 @@ package api
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api/internal/dns"
@@ -153,6 +155,8 @@ func lookupError(err error, name string, server netip.AddrPort) *net.DNSError {
 		e.IsTimeout, e.IsTemporary = true, true
 	case errors.Is(err, net.ErrClosed):
 		e.UnwrapErr = net.ErrClosed
+	case errors.Is(err, syscall.ENETUNREACH):
+		err, e.IsTemporary = fmt.Errorf("%w: this host has no route to the DNS server", err), true
 	default: // errors of the network
 		e.IsTemporary = true
 	}

@@ -55,16 +55,9 @@ func open(s hal.Spec) (hal.Device, error) {
 	return d, nil
 }
 
-const (
-	minMTU  = 68   // RFC 791
-	minMTU6 = 1280 // RFC 8200
-
-	// maxMTU fills a UDP datagram over IPv4, or a buffer of wireguard-go. That has 2 KB on Windows.
-	maxMTU = min(65535-20-8-wg.MessageTransportSize, wg.MaxContentSize)
-
-	// maxChosenMTU is the largest MTU that Propose takes, unless the file has a larger one.
-	maxChosenMTU = 1500
-)
+// maxRoutes is how many prefixes of AllowedIPs the host gets as routes. gVisor keeps routes in a list, so more would make the start
+// quadratic and each dial slow.
+const maxRoutes = 1024
 
 // The gateways of all routes. Without them the host would keep a neighbour for every destination. They must not be
 // addresses that a file gives to the host, as fe80::1 is.
@@ -76,6 +69,9 @@ type device struct {
 	ethernet netif.Ethernet
 	file     *file
 	mtu      atomic.Int32
+
+	path      pathMTU
+	endpoints endpoints
 
 	tunnel   *wg.Device
 	events   chan tun.Event // for the tunnel
@@ -110,7 +106,9 @@ func newDevice(name string, f *file) *device {
 		Name: "wireguard:" + name, Batch: conn.IdealBatchSize, Buffer: hal.EthernetHeaderLen + info.MTU, Accept: netif.AcceptIP,
 	}, closer(d.stop), "tx-no-peer")
 	d.setMTU(cmp.Or(f.mtu, wg.DefaultMTU))
-	d.tunnel = wg.NewDevice(packets{d}, bind{conn.NewDefaultBind(), d.in, d.out}, &wg.Logger{Verbosef: d.debugf, Errorf: d.warnf})
+	d.path.routes = openRouteTable()
+	sockets := bind{conn.NewDefaultBind(), d.in, d.out, &d.path, &d.endpoints}
+	d.tunnel = wg.NewDevice(packets{d}, sockets, &wg.Logger{Verbosef: d.debugf, Errorf: d.warnf})
 	return d
 }
 
@@ -138,6 +136,9 @@ func (d *device) start() error {
 		}
 		d.unresolved = cmp.Or(d.unresolved, err)
 	}
+	if d.file.mtu == 0 {
+		d.changeMTU(d.initialMTU())
+	}
 	if err := d.tunnel.Up(); err != nil {
 		return fmt.Errorf("ListenPort: %w", err)
 	}
@@ -146,33 +147,74 @@ func (d *device) start() error {
 	return nil
 }
 
+// initialMTU returns the MTU for a file that has none.
+func (d *device) initialMTU() int {
+	_, states := d.state()
+	var endpoints []netip.Addr
+	for _, s := range states {
+		if s.endpoint.IsValid() {
+			endpoints = append(endpoints, s.endpoint.Addr())
+		}
+	}
+	least := minMTU
+	if len(d.file.addrs) == 0 || slices.ContainsFunc(d.file.addrs, is6) { // fragments are better than no IPv6
+		least = minMTU6
+	}
+	return d.path.initial(endpoints, least)
+}
+
+func is6(p netip.Prefix) bool { return p.Addr().Is6() }
+
 // Propose implements [hal.Proposer].
 func (d *device) Propose(mtu int, log *slog.Logger) hal.Proposal {
 	if mtu >= minMTU && !d.Rx.Closed() {
-		d.setMTU(mtu)
-		d.events <- tun.EventMTUUpdate // wireguard-go pads packets up to the MTU
+		d.changeMTU(mtu)
 	}
 	if log != nil {
 		d.log.Store(log)
 		d.warnOfFile(log)
 	}
-	p := hal.Proposal{Addrs: d.file.addrs, DNS: d.file.dns, Search: d.file.search}
+	if most := int(d.mtu.Load()); mtu > most {
+		d.warnf("an MTU above %d has to be set in the file, as MTU = %d", most, mtu)
+	}
+	p := hal.Proposal{Addrs: d.file.addrs, Routes: routesOf(d.file.peers), DNS: d.file.dns, Search: d.file.search}
 	if d.mtu.Load() < minMTU6 { // Linux too removes the addresses of IPv6
-		p.Addrs = slices.DeleteFunc(slices.Clone(p.Addrs), func(a netip.Prefix) bool { return a.Addr().Is6() })
+		p.Addrs = slices.DeleteFunc(slices.Clone(p.Addrs), is6)
 		if len(p.Addrs) < len(d.file.addrs) {
 			d.warnf("the IPv6 addresses are not used: they need an MTU of %d", minMTU6)
 		}
 	}
-	for _, peer := range d.file.peers {
+	return p
+}
+
+// routesOf returns a route for each prefix of AllowedIPs. If they are too many, it returns a default route for each of their
+// families. [packets.Read] then refuses the destinations that no peer has.
+func routesOf(peers []*peer) (routes []hal.Route) {
+	for _, peer := range peers {
 		for _, to := range peer.allowed {
-			via := gateway6
-			if to.Addr().Is4() {
-				via = gateway4
+			via := gateway4
+			if is6(to) {
+				via = gateway6
 			}
-			p.Routes = append(p.Routes, hal.Route{To: to, Via: via})
+			routes = append(routes, hal.Route{To: to, Via: via})
 		}
 	}
-	return p
+	if len(routes) <= maxRoutes {
+		return routes
+	}
+	var defaults []hal.Route
+	for _, via := range []netip.Addr{gateway4, gateway6} {
+		if slices.ContainsFunc(routes, func(r hal.Route) bool { return r.Via == via }) {
+			defaults = append(defaults, hal.Route{To: netip.PrefixFrom(via, 0).Masked(), Via: via})
+		}
+	}
+	return defaults
+}
+
+// changeMTU is setMTU for a device that has its tunnel.
+func (d *device) changeMTU(mtu int) {
+	d.setMTU(mtu)
+	d.events <- tun.EventMTUUpdate // wireguard-go pads packets up to the MTU
 }
 
 // setMTU changes the MTU, at most to what the buffers hold. The queues must not be in use.
@@ -218,6 +260,7 @@ func (d *device) stop() {
 	d.cancel()
 	d.following.Wait()
 	d.tunnel.Close()
+	d.path.routes.close()
 }
 
 type closer func()

@@ -15,19 +15,36 @@
 //
 //	Address         the host's addresses, unless it has --addr
 //	DNS             its name servers, unless it has --dns, and its search domains, unless it has some
-//	MTU             1420 if it is missing. --mtu replaces it, up to 1500 or the file's value. Below 1280 there is no IPv6
+//	MTU             see below. --mtu replaces it, up to 1500 or the file's value. Below 1280 there is no IPv6
 //	AllowedIPs      its routes. Their gateways, 169.254.255.254 and fe80::ffff:fffe, are made up
 //	ListenPort      the UDP port, on all addresses of the machine. If it is missing, any free one
 //	PreUp, PostUp   never run, nor are PreDown and PostDown. There is one warning
 //	FwMark, Table   ignored, as is SaveConfig
 //
 // Sections of other programs, such as wireproxy's [Socks5], are skipped with a warning. Files of AmneziaWG are refused.
+// Settings without a value are ignored.
+//
+// The host reaches only AllowedIPs, so its DNS servers have to be among them. A dial to any other address fails at once. For
+// more than 1,024 prefixes the host gets default routes instead, and the driver rejects the other destinations by ICMP.
+//
+// # MTU
+//
+// If the file has no MTU, the driver subtracts 80 bytes from the MTU of the narrowest route to an endpoint, or else of the
+// default route, as wg-quick does. The result is at most 1420, and at least 1280 unless the file has IPv4 addresses only.
+//
+// The path may turn out to be narrower, for example behind a PPPoE router. The kernel then sends datagrams in fragments, and
+// the driver makes the host's TCP reduce its segments (RFC 1191, RFC 8201), but not below packets of 1280 bytes.
+//
+// Other systems than Linux take 1420, and fragment what does not fit.
 //
 // # Endpoints
 //
 // The machine's resolver resolves the name of an Endpoint, outside of the tunnel. Open fails if the name does not exist.
 // After any other error of the resolver the host starts, with a warning. Every 30 s the name is resolved again, if the
 // peer's last handshake is older than 135 s. So the tunnel follows a peer to a new address.
+//
+// If the name has several addresses, the first handshake and every repeated one go to up to eight of them. The address that
+// responds first becomes the endpoint.
 //
 // [hal.Stats] has the endpoint of each peer and the age of its last handshake. So have ringtail ss and the metric
 // ringtail_interface_handshake_age_seconds. A peer's name there is its first prefix of AllowedIPs.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,6 +33,8 @@ type file struct {
 
 	commands []int // the lines of PreUp, PostUp, PreDown and PostDown
 	skipped  []int // the first lines of the sections of other programs
+
+	privateKeyCommand, presharedKeyCommand int // the line of a command that sets such a key; 0: there is none
 }
 
 // A peer is a section [Peer].
@@ -55,6 +58,9 @@ var (
 	// amneziaSettings change the format of packets.
 	amneziaSettings = []string{"Jc", "Jmin", "Jmax", "S1", "S2", "S3", "S4", "H1", "H2", "H3", "H4", "I1", "I2", "I3", "I4", "I5"}
 )
+
+// privateKeyCommand matches the commands of wg(8) that can set the private key.
+var privateKeyCommand = regexp.MustCompile(`private-key|\b(set|add|sync)conf\b`)
 
 // parseFile reads a file. Its errors contain no text of the file, because a key can be in any place by mistake.
 func parseFile(r io.Reader) (*file, error) {
@@ -123,6 +129,9 @@ func setting(line string, known []string, set func(name, value string) error) er
 	case i < 0:
 		return fmt.Errorf("unknown setting%s; this section has %s", typo.Hint(name, known), strings.Join(known, ", "))
 	}
+	if strings.TrimSpace(value) == "" {
+		return nil // templates leave such lines, as wg-easy's "PreUp = " and "PresharedKey = "
+	}
 	if err := set(known[i], value); err != nil {
 		return fmt.Errorf("%s: %w", known[i], err)
 	}
@@ -131,9 +140,6 @@ func setting(line string, known []string, set func(name, value string) error) er
 
 // set takes a setting of [Interface]. FwMark, Table and SaveConfig are about an interface of the kernel, and have no effect.
 func (f *file) set(name, value string, line int) (err error) {
-	if strings.TrimSpace(value) == "" {
-		return nil // templates leave such lines, as wg-easy's "PreUp = "
-	}
 	switch name {
 	case "PrivateKey":
 		f.privateKey, err = parseKey(value)
@@ -159,6 +165,12 @@ func (f *file) set(name, value string, line int) (err error) {
 		}
 	case "PreUp", "PostUp", "PreDown", "PostDown":
 		f.commands = append(f.commands, line)
+		if privateKeyCommand.MatchString(value) {
+			f.privateKeyCommand = line
+		}
+		if strings.Contains(value, "preshared-key") {
+			f.presharedKeyCommand = line
+		}
 	}
 	return err
 }
@@ -180,7 +192,7 @@ func (p *peer) set(name, value string) (err error) {
 			p.allowed = append(p.allowed, a.Masked())
 		}
 	case "Endpoint":
-		host, port, _ := net.SplitHostPort(withoutSpace(value))
+		host, port := splitEndpoint(withoutSpace(value))
 		_, notAddr := netip.ParseAddr(host)
 		if p.port, err = parseNumber(port, 1, 65535); err != nil || notAddr != nil && !isDomain(host) {
 			return errors.New("want a name or an address, and a port, as in vpn.example:51820 or [2001:db8::1]:51820")
@@ -194,8 +206,21 @@ func (p *peer) set(name, value string) (err error) {
 	return err
 }
 
+// splitEndpoint returns the host and the port of an endpoint, or empty texts. As in wg(8), an IPv6 address needs no brackets: the
+// port follows the last colon.
+func splitEndpoint(text string) (host, port string) {
+	if i := strings.LastIndexByte(text, ':'); i >= 0 && text[0] != '[' {
+		return text[:i], text[i+1:]
+	}
+	host, port, _ = net.SplitHostPort(text)
+	return host, port
+}
+
 // check returns an error if a key is missing, or if two peers have the same one.
 func (f *file) check() error {
+	if f.privateKey == (key{}) && f.privateKeyCommand != 0 {
+		return fmt.Errorf("line %d: this command would set the private key, but commands are never run: write the key into [Interface] as PrivateKey", f.privateKeyCommand)
+	}
 	if f.privateKey == (key{}) {
 		return errors.New("there is no PrivateKey in [Interface]: wg genkey makes one")
 	}

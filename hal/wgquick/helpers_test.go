@@ -46,7 +46,7 @@ var (
 	b64 = base64.StdEncoding.EncodeToString
 
 	// More settings of the peer can be appended to these files.
-	serverFile = fmt.Sprintf("[Interface]\nPrivateKey = %s\nAddress = 10.9.0.1/24, fd09::1/64\n[Peer]\nPublicKey = %s\nAllowedIPs = 10.9.0.2, fd09::2\n",
+	serverFile = fmt.Sprintf("[Interface]\nPrivateKey = %s\nAddress = 10.9.0.1/24, fd09::1/64\nMTU = 1420\n[Peer]\nPublicKey = %s\nAllowedIPs = 10.9.0.2, fd09::2\n",
 		b64(serverKeys.private), b64(clientKeys.public))
 	clientFile = fmt.Sprintf("[Interface]\nPrivateKey = %s\nAddress = 10.9.0.2, fd09::2\n[Peer]\nPublicKey = %s\nAllowedIPs = 0.0.0.0/0, ::/0\n",
 		b64(clientKeys.private), b64(serverKeys.public))

@@ -13,7 +13,6 @@ import (
 	"golang.zx2c4.com/wireguard/tun"
 
 	"github.com/ringtail-net/ringtail/core"
-	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
@@ -51,13 +50,7 @@ func TestAgainstKernel(t *testing.T) {
 	theirs.Run("ip", "address", "add", "fd09::1/64", "dev", "wg0")
 	theirs.Run("ip", "link", "set", "wg0", "up")
 
-	var dev hal.Device // its sockets are in the namespace
-	spec := specOf(t, clientFile+"Endpoint = 192.0.2.1:"+port)
-	do(ours, func() (err error) {
-		dev, err = hal.Open(spec)
-		return err
-	})
-	host := openHost(t, core.Config{Device: dev})
+	host := openHost(t, core.Config{Device: openIn(t, ours, clientFile+"Endpoint = 192.0.2.1:"+port)})
 	go http.Serve(must(host.Net().Listen("tcp", ":80")), http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write(block) }))
 
 	mustEcho(t, host, "10.9.0.1:7", 4<<20)

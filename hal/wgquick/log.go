@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/netip"
+	"slices"
 	"time"
 
 	wg "golang.zx2c4.com/wireguard/device"
@@ -12,11 +14,18 @@ import (
 // warnEvery is the least time between two warnings of a running tunnel, in seconds. Without a network every packet causes one.
 const warnEvery = 60
 
-// warnOfFile logs the parts of the file that have no effect.
+// warnOfFile logs the parts of the file that have no effect, or cannot work.
 func (d *device) warnOfFile(log *slog.Logger) {
 	prefix := d.Rx.Name + ": "
 	if lines := d.file.commands; len(lines) > 0 {
 		log.Warn(prefix+"the commands of PreUp, PostUp, PreDown and PostDown are not run: a firewall that they set up is missing", "lines", lines)
+	}
+	if line := d.file.presharedKeyCommand; line != 0 {
+		log.Warn(fmt.Sprintf("%sthe command of line %d would set a preshared key, without which the handshake fails: write it into [Peer] as PresharedKey", prefix, line))
+	}
+	if servers := d.unreachableDNS(); len(servers) > 0 {
+		log.Warn(prefix+"no peer has the file's DNS servers in AllowedIPs, and queries never bypass the tunnel: add them to AllowedIPs, or name servers inside of it",
+			"servers", servers)
 	}
 	if lines := d.file.skipped; len(lines) > 0 {
 		log.Warn(prefix+"sections other than [Interface] and [Peer] are skipped", "lines", lines)
@@ -24,6 +33,17 @@ func (d *device) warnOfFile(log *slog.Logger) {
 	if d.unresolved != nil {
 		log.Warn(fmt.Sprintf("%s%v; the next try is in %v", prefix, d.unresolved, resolveEvery))
 	}
+}
+
+// unreachableDNS returns the DNS servers of the file that are neither behind a peer nor the host itself.
+func (d *device) unreachableDNS() []netip.Addr {
+	own := map[netip.Addr]bool{}
+	for _, p := range d.file.addrs {
+		own[p.Addr()] = true
+	}
+	return slices.DeleteFunc(slices.Clone(d.file.dns), func(a netip.Addr) bool {
+		return own[a] || d.sessions.routes.Lookup(a.Unmap().AsSlice()) != nil
+	})
 }
 
 func (d *device) debugf(format string, args ...any) {

@@ -2,6 +2,7 @@ package wgquick
 
 import (
 	"os"
+	"slices"
 	"time"
 
 	"golang.zx2c4.com/wireguard/conn"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/offload"
 )
 
 // packets is a device as wireguard-go's [tun.Device]. The goroutines of wireguard-go use the host's queues themselves.
@@ -23,7 +25,9 @@ func (p packets) Read(bufs [][]byte, sizes []int, offset int) (n int, err error)
 		return 0, os.ErrClosed
 	case i = <-p.Tx.Full:
 	}
-	for bytes, now := 0, time.Now(); ; i = <-p.Tx.Full {
+	now := time.Now()
+	limit := p.path.limit(now)
+	for bytes := 0; ; i = <-p.Tx.Full {
 		frame := p.Tx.Frame(i)
 		switch s := p.sessions.of(frame[hal.EthernetHeaderLen:]); {
 		case netif.IsResolution(frame):
@@ -31,7 +35,12 @@ func (p packets) Read(bufs [][]byte, sizes []int, offset int) (n int, err error)
 		case isListenerReport(frame):
 		case s == nil:
 			p.Tx.CountDrop(netif.DriverDrop)
+			p.report(noRoute, frame, 0, protoTCP, protoUDP)
 		default:
+			// TCP reduces its segments, which makes batches possible again. The packet itself is sent in fragments.
+			if limit != 0 && len(frame) > hal.EthernetHeaderLen+limit && p.report(tooBig, frame, limit, protoTCP) {
+				limit = 0 // one message for a batch is enough
+			}
 			if s.sends(now) {
 				p.out.enter(1)
 			}
@@ -45,6 +54,19 @@ func (p packets) Read(bufs [][]byte, sizes []int, offset int) (n int, err error)
 			return n, nil
 		}
 	}
+}
+
+// report sends the host an ICMP error about its frame, if that is a unicast packet of one of the protocols and the host has room.
+// It reports whether it has sent one.
+func (p packets) report(e icmpError, frame []byte, mtu int, protocols ...uint8) bool {
+	h, err := offload.Parse(frame)
+	if err != nil || h.Fragment || !slices.Contains(protocols, h.Proto) || hal.MAC(frame).IsMulticast() || len(p.Rx.Empty) == 0 {
+		return false
+	}
+	message := e.frame(frame, &h, mtu)
+	p.ethernet.PutHeader(message)
+	p.Receive([][]byte{message})
+	return true
 }
 
 // isListenerReport reports whether a frame is of MLD (RFC 3810): to an IPv6 group, with a hop-by-hop header. A host sends

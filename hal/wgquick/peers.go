@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -80,7 +81,8 @@ func (d *device) follow() {
 	}
 }
 
-// resolve replaces the current endpoint of a peer, if the file has a name for it. After an error the current one stays.
+// resolve looks up the name of a peer's endpoint, if the file has one. It replaces the current endpoint, unless the name still
+// has that address. After an error the current endpoint stays.
 func (d *device) resolve(p *peer, current netip.AddrPort) error {
 	if _, err := netip.ParseAddr(p.host); err == nil || p.host == "" {
 		return nil
@@ -91,10 +93,14 @@ func (d *device) resolve(p *peer, current netip.AddrPort) error {
 	if err != nil {
 		return fmt.Errorf("the Endpoint of the peer of line %d: %w", p.line, err)
 	}
-	endpoint := netip.AddrPortFrom(addrs[0].Unmap(), p.port) // the resolver puts reachable addresses first (RFC 6724)
-	if endpoint == current {
+	var list []netip.AddrPort
+	for _, a := range addrs[:min(len(addrs), maxEndpoints)] {
+		list = append(list, netip.AddrPortFrom(a.Unmap(), p.port))
+	}
+	if d.endpoints.set(p, list); slices.Contains(list, current) {
 		return nil
 	}
+	endpoint := list[0] // the resolver puts addresses with a route first (RFC 6724)
 	d.debugf("peer %s has the endpoint %v", p.name, endpoint)
 	return d.tunnel.IpcSet(fmt.Sprintf("public_key=%x\nupdate_only=true\nendpoint=%v\n", p.publicKey, endpoint))
 }

@@ -3,8 +3,6 @@ package wgquick
 import (
 	"sync/atomic"
 	"time"
-
-	"golang.zx2c4.com/wireguard/conn"
 )
 
 const (
@@ -68,31 +66,4 @@ func (w *window) endExit(packets int) {
 	default:
 	}
 	w.leaving.Add(-1)
-}
-
-// bind is the UDP sockets of wireguard-go, with the outer ends of both windows.
-type bind struct {
-	conn.Bind
-	in, out *window
-}
-
-// Open implements [conn.Bind]. While the window is full, datagrams wait in the socket.
-func (b bind) Open(port uint16) ([]conn.ReceiveFunc, uint16, error) {
-	receivers, port, err := b.Bind.Open(port)
-	for i, receive := range receivers {
-		receivers[i] = func(bufs [][]byte, sizes []int, from []conn.Endpoint) (int, error) {
-			b.in.wait()
-			n, err := receive(bufs, sizes, from)
-			b.in.enter(n)
-			return n, err
-		}
-	}
-	return receivers, port, err
-}
-
-// Send implements [conn.Bind].
-func (b bind) Send(bufs [][]byte, to conn.Endpoint) error {
-	b.out.beginExit()
-	defer b.out.endExit(len(bufs))
-	return b.Bind.Send(bufs, to)
 }
