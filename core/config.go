@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"net/netip"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -210,6 +212,27 @@ func (c *Config) validateSpec() error {
 		}
 	}
 	return nil
+}
+
+// driverHasKey reports whether the driver of a spec accepts a key.
+func driverHasKey(spec hal.Spec, key string) bool {
+	return slices.ContainsFunc(hal.Drivers(), func(d hal.Driver) bool {
+		return d.Name == spec.Driver && slices.ContainsFunc(d.Keys, func(k hal.Key) bool { return k.Name == key })
+	})
+}
+
+// mtuHint returns the remedy, for the end of an error, if MTU is above the device's and the spec can raise that.
+func (c *Config) mtuHint(dev hal.Device) string {
+	spec, _ := hal.ParseSpec(c.HAL) // the zero spec for an open device
+	switch {
+	case c.MTU <= dev.Info().MTU || !driverHasKey(spec, "mtu"):
+		return ""
+	case spec.Text("mtu", "") != "":
+		return "; to raise that, change mtu= in its spec (Config.HAL, --hal)"
+	case strings.Contains(c.HAL, "?"):
+		return fmt.Sprintf("; to raise that, add &mtu=%d to its spec (Config.HAL, --hal)", c.MTU)
+	}
+	return fmt.Sprintf("; to raise that, add ?mtu=%d to its spec (Config.HAL, --hal)", c.MTU)
 }
 
 func (c *Config) logger() *slog.Logger {

@@ -3,7 +3,6 @@ package core
 import (
 	"fmt"
 	"runtime"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -37,9 +36,7 @@ func (c *Config) coresFor(dev hal.Device) int {
 // for fewer. AF_XDP takes all queues of the card anyway. A TAP steers datagrams to the first core, which has their sockets.
 func (c *Config) openHAL() (hal.Device, error) {
 	spec, _ := hal.ParseSpec(c.HAL) // validate has checked it
-	hasKey := slices.ContainsFunc(hal.Drivers(), func(d hal.Driver) bool {
-		return d.Name == spec.Driver && d.Name != "afxdp" && slices.ContainsFunc(d.Keys, func(k hal.Key) bool { return k.Name == "queues" })
-	})
+	hasKey := spec.Driver != "afxdp" && driverHasKey(spec, "queues")
 	text, separator := c.HAL, "?"
 	if strings.Contains(text, "?") {
 		separator = "&"

@@ -84,6 +84,7 @@ func open(c Config) (*Host, error) {
 	config := c.stackConfig()
 	config.Logger = c.flags.hostLogger(config.Logger)
 	var dev hal.Device
+	var hint string // for an error of the stack
 	if c.hasDevice() {
 		if dev, err = h.openDevice(c, faults); err != nil {
 			return nil, errors.Join(err, h.closePcap())
@@ -91,12 +92,12 @@ func open(c Config) (*Host, error) {
 		if err := c.takeProposal(dev, &config); err != nil {
 			return nil, errors.Join(err, dev.Close(), h.closePcap())
 		}
-		h.addrs = slices.Clone(c.Addrs)
+		h.addrs, hint = slices.Clone(c.Addrs), c.mtuHint(dev)
 		config.Interfaces = []stack.Interface{{Device: dev, Addrs: c.Addrs, DHCP: c.DHCP, SLAAC: c.SLAAC, MTU: c.MTU}}
 	}
 	config.Cores = c.coresFor(dev)
 	if h.stack, err = stack.New(config); err != nil { // New has closed the device
-		return nil, errors.Join(err, h.closePcap())
+		return nil, errors.Join(fmt.Errorf("%w%s", err, hint), h.closePcap())
 	}
 	if !c.hasDevice() {
 		c.flags.warnWithoutDevice(config.Logger)

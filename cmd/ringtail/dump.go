@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -17,7 +17,6 @@ import (
 
 	"github.com/ringtail-net/ringtail/debug"
 	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
-	"github.com/ringtail-net/ringtail/internal/packettext"
 )
 
 type dumper struct {
@@ -26,20 +25,23 @@ type dumper struct {
 	path                      string
 	count, megabytes, snapLen uint
 	duration                  time.Duration
-	asJSON                    bool
+	format                    packetFormat
 
-	packets, bytes, lost uint // so far
+	packets, lost atomic.Uint64 // so far
 }
+
+// readerGrace is how long dump waits at its end for an output that blocks.
+const readerGrace = time.Second
 
 func newDump(con console) *cobra.Command {
 	d := dumper{con: con}
 	c := &cobra.Command{
-		Use:   "dump [-w FILE] [-c N] [--host ADDRESS] [FILTER]",
+		Use:   "dump [-AXv] [-w FILE] [-c N] [--host ADDRESS] [FILTER]",
 		Short: "Show or record the packets of a running host",
 		Long: `Dump is tcpdump for the host of another process, on any device: on afxdp: and dpdk:
 tcpdump sees nothing. That process runs with --debug unix:PATH, which every command
 with --hal has, or serves debug.Dump at /dump itself. Dump prints a line for each
-packet. With -w it writes pcapng, for Wireshark.
+packet, and with -A or -X its bytes. With -w it writes pcapng, for Wireshark.
 
 The filter is a part of tcpdump's language, without names:
 
@@ -52,14 +54,15 @@ is whole in each case. The host is slower meanwhile, but never waits: if dump is
 behind, packets are left out and counted. A filter or -s helps then.`,
 		Example: `  ringtail serve --hal afxdp:eth1 --addr 10.0.0.2/24 --debug unix:/run/ringtail.sock
   ringtail dump -c 10 tcp port 80
+  ringtail dump -A port 6379
   ringtail dump -w shop.pcapng --duration 1m --megabytes 100 host 10.0.0.1
   ringtail dump -w - | wireshark -k -i -`,
 		RunE: func(c *cobra.Command, filter []string) error {
 			switch f, isFile := con.out.(*os.File); {
 			case d.duration < 0:
 				return usageError("--duration %v: must not be negative", d.duration)
-			case d.path != "" && d.asJSON:
-				return usageError("--json and --write: the packets can have one format")
+			case d.format.json && (d.path != "" || d.format.ascii || d.format.hex):
+				return usageError("--json excludes --write, -A and -X: the packets can have one format")
 			case d.path == "-" && isFile && isTerminal(f):
 				return usageError("--write -: pcapng is no text; add a pipe, as in | wireshark -k -i -, or name a file")
 			}
@@ -74,7 +77,13 @@ behind, packets are left out and counted. A filter or -s helps then.`,
 	fs.Var((*secondsFlag)(&d.duration), "duration", "end after so many `seconds`, or a time such as 5m; 0s: no bound")
 	fs.UintVarP(&d.snapLen, "snaplen", "s", 0, "keep the first `N` bytes of each packet, but at least 128; 0: all")
 	numericFlag(c)
-	jsonFlag(c, &d.asJSON)
+	// The long name of -v is not --verbose: that variable and that key of the config file are for hosts.
+	fs.BoolVarP(&d.format.details, "details", "v", false, "also print the TTL, the TOS, the IP length and TCP's window")
+	fs.BoolVarP(&d.format.ascii, "ascii", "A", false, "also print each packet as ASCII, from its IP header on")
+	fs.BoolVarP(&d.format.hex, "hex", "X", false, "also print each packet in hex and ASCII, from its IP header on")
+	fs.BoolP("packet-buffered", "U", false, "no effect: each packet is written at once")
+	fs.BoolP("line-buffered", "l", false, "no effect: each line is written at once")
+	jsonFlag(c, &d.format.json)
 	return c
 }
 
@@ -86,8 +95,42 @@ func (d *dumper) run(ctx context.Context, filter string) (err error) {
 		return err
 	}
 	defer body.Close()
+	if d.duration > 0 {
+		defer time.AfterFunc(d.duration, stop).Stop()
+	}
+	// Opening a FIFO blocks until it has a reader, and a write blocks while the reader does not read. No call interrupts
+	// these on every system, so the goroutine may be left to the end of the process.
+	written := make(chan error, 1)
+	go func() { written <- d.write(body) }()
+	select {
+	case err = <-written:
+	case <-ctx.Done():
+		select {
+		case err = <-written:
+		case <-time.After(readerGrace):
+			fmt.Fprintln(d.con.err, "nobody reads the output, so it is incomplete")
+		}
+	}
+	switch {
+	case errors.Is(err, errUsage):
+		return err
+	case ctx.Err() != nil && errors.Is(err, ctx.Err()), errors.Is(err, syscall.EPIPE):
+		err = nil
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		fmt.Fprintln(d.con.err, "the host has ended")
+		err = nil
+	}
+	fmt.Fprintf(d.con.err, "packets: %d, left out: %d\n", d.packets.Load(), d.lost.Load())
+	return err
+}
+
+// write opens the output and copies the capture to it. The capture has started, so a wrong command line empties no file.
+func (d *dumper) write(capture io.Reader) error {
 	out := d.con.out
-	if d.path != "" && d.path != "-" { // only now, so that a wrong command line empties no file
+	if d.path != "" && d.path != "-" {
+		if info, err := os.Stat(d.path); err == nil && info.Mode().Type() == os.ModeNamedPipe {
+			fmt.Fprintf(d.con.err, "waiting: for a reader of %s\n", d.path)
+		}
 		file, err := os.OpenFile(d.path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 		if err != nil {
 			return asUsage(err)
@@ -95,19 +138,8 @@ func (d *dumper) run(ctx context.Context, filter string) (err error) {
 		defer file.Close()
 		out = file
 	}
-	if d.duration > 0 {
-		defer time.AfterFunc(d.duration, stop).Stop()
-	}
 	fmt.Fprintf(d.con.err, "ready: the packets of the host at %s\n", d.host.address)
-	switch err = d.copy(out, body); {
-	case ctx.Err() != nil && errors.Is(err, ctx.Err()), errors.Is(err, syscall.EPIPE):
-		err = nil
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		fmt.Fprintln(d.con.err, "the host has ended")
-		err = nil
-	}
-	fmt.Fprintf(d.con.err, "packets: %d, left out: %d\n", d.packets, d.lost)
-	return err
+	return d.copy(out, capture)
 }
 
 // request starts the capture, and returns it.
@@ -136,19 +168,19 @@ func (d *dumper) copy(out io.Writer, in io.Reader) error {
 	if d.path != "" && w.Flush() != nil { // Wireshark waits for the header
 		return w.Err()
 	}
-	for (d.count == 0 || d.packets < d.count) && (d.megabytes == 0 || d.bytes/1e6 < d.megabytes) {
+	for bytes := uint(0); (d.count == 0 || d.packets.Load() < uint64(d.count)) && (d.megabytes == 0 || bytes/1e6 < d.megabytes); {
 		p, err := r.Next()
 		if err != nil {
 			return err
 		}
 		for _, comment := range p.Comments {
-			var lost uint
+			var lost uint64
 			if _, err := fmt.Sscanf(comment, debug.LostFormat, &lost); err == nil {
-				d.lost += lost
+				d.lost.Add(lost)
 			}
 		}
 		if d.path == "" {
-			err = d.print(out, p)
+			err = d.format.print(out, p)
 		} else {
 			for ; interfaces <= p.Interface; interfaces++ {
 				w.AddInterface(r.Interfaces()[interfaces])
@@ -159,30 +191,8 @@ func (d *dumper) copy(out io.Writer, in io.Reader) error {
 		if err != nil {
 			return err
 		}
-		d.packets, d.bytes = d.packets+1, d.bytes+uint(len(p.Data))
+		d.packets.Add(1)
+		bytes += uint(len(p.Data))
 	}
 	return nil
-}
-
-// print writes a packet as a line of text or of JSON.
-func (d *dumper) print(out io.Writer, p pcapng.Packet) error {
-	line, fields := packettext.Describe(p.Data)
-	object := map[string]any{"time": p.Time, "dir": p.Dir.String()}
-	for i := 0; i < len(fields); i += 2 {
-		value := fields[i+1]
-		if text, ok := value.(fmt.Stringer); ok {
-			value = text.String()
-		}
-		object[fields[i].(string)] = value
-	}
-	if d.asJSON {
-		return json.NewEncoder(out).Encode(object)
-	}
-	if object["proto"] == "arp" { // the lines of ARP and ICMP are too short for a search for faults
-		line = fmt.Sprintf("%s %v > %v", line, object["src"], object["dst"])
-	} else if kind, ok := object["type"]; ok {
-		line = fmt.Sprintf("ICMP %v > %v type %v code %v len %v", object["src"], object["dst"], kind, object["code"], object["len"])
-	}
-	_, err := fmt.Fprintf(out, "%s %-3v %s\n", p.Time.Local().Format("15:04:05.000000"), p.Dir, line)
-	return err
 }

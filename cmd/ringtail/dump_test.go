@@ -34,6 +34,9 @@ func TestDump(t *testing.T) {
 	if got := dump("-nc 3 icmp and dst 10.0.0.1"); strings.Count(got.out, " in  ICMP 10.0.0.2 > 10.0.0.1 type 8 code 0 len 1400\n") != 3 || !strings.HasSuffix(got.err, "packets: 3, left out: 0\n") {
 		t.Errorf("text: %+v", got)
 	}
+	if got := dump("-lvX -c 1 icmp"); !strings.Contains(got.out, " ip_len 1428\n\t0x0000:  4500 0594 ") {
+		t.Errorf("hex: %+v", got)
+	}
 	var object struct{ Dir, Proto, Src string }
 	if got := dump("-c 1 --json icmp and src 10.0.0.1"); json.Unmarshal([]byte(got.out), &object) != nil || object.Dir+object.Proto+object.Src != "outicmp10.0.0.1" {
 		t.Errorf("JSON: %+v", got)

@@ -17,6 +17,10 @@ type option struct {
 	values []string
 }
 
+// maxConfigValues is how many values a config file may have. Each takes about 100 bytes of memory, however short it is. A file that
+// forwards and publishes every port of TCP and UDP has 262,140.
+const maxConfigValues = 300_000
+
 // parseOptions reads a JSON object whose values are texts, numbers, booleans or,
 // for a repeatable flag, lists of them. It returns the options sorted by name.
 func parseOptions(data []byte) ([]option, error) {
@@ -27,6 +31,9 @@ func parseOptions(data []byte) ([]option, error) {
 	text = strictJSON(text)
 	if len(bytes.TrimSpace(text)) == 0 {
 		return nil, errors.New("the file is empty: write {} if there are no options")
+	}
+	if bytes.Count(text, []byte(",")) >= maxConfigValues { // also those within a text, which a flag splits
+		return nil, fmt.Errorf("the file has more than %d values: shorten its lists", maxConfigValues)
 	}
 	var object map[string]json.RawMessage
 	if err := json.Unmarshal(text, &object); err != nil {

@@ -103,7 +103,7 @@ Options may also come from the environment (--hal is RINGTAIL_HAL, --addr is
 RINGTAIL_ADDR, …) or from a JSON file named by --config, whose keys are the
 names of flags. A flag beats the environment, and that beats the file. A key that is
 no flag is an error; of the environment only the names of the command's flags are read.
-The file may have comments and trailing commas, and at most 16 MiB.
+The file may have comments and trailing commas, and at most 16 MiB and 300,000 values.
 
 Exit codes: 0 all went well, 1 something failed, 2 bad usage or bad input.`,
 		Example: `  ringtail demo

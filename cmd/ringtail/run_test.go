@@ -48,6 +48,9 @@ func TestBadInput(t *testing.T) {
 		{"serve --hal loopback:x --addr 10.0.0.1/33", "want 10.77.0.2/24"},
 		{"serve --hal loopback:x --addr 224.0.0.1/24", "224.0.0.1"},
 		{"serve --mtu 20" + host, "MTU 20"},
+		{"serve --mtu 9000" + host, "the device's; to raise that, add ?mtu=9000 to its spec"},
+		{"serve --mtu 9000 --hal loopback:x?mtu=2000 --addr 10.0.0.1/24", "to raise that, change mtu= in its spec"},
+		{"dump -X --json", "--json"},
 		{"serve --mtu x" + host, "--mtu"},
 		{"serve --mtu 1000 --hal loopback:x --addr fd00::1/64", "MTU 1000"},
 		{"serve --faults drop=200%" + host, "200%"},
@@ -270,7 +273,9 @@ func TestOptionSources(t *testing.T) {
 		"\xd4\xc3\xb2\xa1\x02\x00": "the file is binary: want a text in UTF-8 of at most 16 MiB",
 		`["mtu"]`:                  "one JSON object",
 		``:                         "the file is empty: write {}",
-		`{"verbose": "perhaps"}`:   "perhaps",
+		`{"addr": [` + strings.Repeat("1,", maxConfigValues) + `1]}`:                      "more than 300000 values",
+		`{"addr": "` + strings.Repeat("1,", maxConfigValues) + `1"}`:                      "more than 300000 values",
+		`{"verbose": "perhaps"}`:                                                          "perhaps",
 		"\ufeff{\r\n\"mtu\": 24, \"hal\": \"loopback:x\", \"addr\": \"10.0.0.1/24\"}\r\n": "MTU 24", // as Windows saves it
 		"\xff\xfe{\x00}\x00": "the text is UTF-16: save it as UTF-8",
 	} {
