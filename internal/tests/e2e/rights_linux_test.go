@@ -41,7 +41,7 @@ func newUser() string { return fmt.Sprint(20000 + (int64(os.Getpid())<<10+server
 
 // asUser returns the start of a command line that runs a program as a user, with these capabilities alone
 // and with the limits that are usual.
-func asUser(t *testing.T, user string, capabilities ...string) []string {
+func asUser(t testing.TB, user string, capabilities ...string) []string {
 	set := strings.Join(append([]string{"-all"}, capabilities...), ",+")
 	return []string{
 		"env", "XDG_RUNTIME_DIR=" + publicDir(t), // otherwise DPDK leaves /tmp/dpdk behind
@@ -52,7 +52,7 @@ func asUser(t *testing.T, user string, capabilities ...string) []string {
 }
 
 // publicDir is t.TempDir for every user.
-func publicDir(t *testing.T) string {
+func publicDir(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "ringtail-e2e")
 	if err == nil {
