@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 	"unicode/utf16"
 
 	"github.com/ringtail-net/ringtail/internal/textfile"
@@ -90,10 +91,21 @@ func parseFile(r io.Reader) (*file, error) {
 			err = setting(line, peerSettings, f.peers[len(f.peers)-1].set)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("line %d: %w", number, err)
+			return nil, fmt.Errorf("line %d: %w%s", number, err, likelyCause(line))
 		}
 	}
 	return f, f.check()
+}
+
+// likelyCause returns a remark, for the end of an error, if a line has what editors, templates and web pages add.
+func likelyCause(line string) string {
+	switch {
+	case strings.ContainsAny(line, `"'“”‘’`):
+		return "; remove the quotes"
+	case strings.ContainsFunc(withoutSpace(line), func(r rune) bool { return r > unicode.MaxASCII }):
+		return "; the line has a character that is not ASCII, and may be invisible"
+	}
+	return ""
 }
 
 // readText returns a text in UTF-8, or in UTF-16 as PowerShell writes it, with LF as its line ends.
