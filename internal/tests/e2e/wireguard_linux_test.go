@@ -125,7 +125,7 @@ func TestWireGuard(t *testing.T) {
 // BenchmarkWireGuardNarrowPath downloads by curl through the SOCKS proxy, over three paths in turns. It reports the throughput
 // over 1,500 bytes, and the share of it that remains if the machines' links have 1,460 bytes, or only a router on the path.
 //
-//	go test ./internal/tests/e2e -run '^$' -bench WireGuard -benchtime 9x
+//	go test ./internal/tests/e2e -run '^$' -bench WireGuard -benchtime 7x
 func BenchmarkWireGuardNarrowPath(b *testing.B) {
 	paths := []*vpn{newVPN(b, 1500, 1500), newVPN(b, 1460, 1460), newVPN(b, 1500, 1460)}
 	for _, v := range paths {
