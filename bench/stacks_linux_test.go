@@ -19,12 +19,17 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
+func needLab(t *testing.T) {
+	t.Helper()
+	testenv.Need(t, "afxdp", netlab.Available())
+	testenv.Programs(t, "afxdp", "gcc", "ethtool", "taskset", "wrk", "h2load", "dnsperf")
+}
+
 // measure runs the command for one short round, and checks that it leaves no namespace and no
 // control group.
 func measure(ctx context.Context, t *testing.T, args string) (*report.Result, error) {
 	t.Helper()
-	testenv.Need(t, "afxdp", netlab.Available())
-	testenv.Programs(t, "afxdp", "gcc", "ethtool", "taskset", "wrk", "h2load", "dnsperf")
+	needLab(t)
 	file := filepath.Join(t.TempDir(), "result.json")
 	words := append([]string{"--rounds=1", "--time=20ms", "--warm=0", "--time-wait=100", "--out", file}, strings.Fields(args)...)
 	err := run(ctx, words, console{out: io.Discard, err: t.Output()})
@@ -78,6 +83,7 @@ func TestEveryRowIsMeasured(t *testing.T) {
 func TestPeersOutsideOfTheTable(t *testing.T) {
 	for args, rows := range map[string]int{
 		"--peer ours-kernel --against wireguard-netstack --workload tcp-rtt,udp-rtt,bulk-up,bulk-down,idle,dns": 5,
+		"--peer ours-afxdp --against kernel-epoll --workload pipeline,http-64,connect,echo-1000":                5,
 		"--peer ours-loopback --against kernel-go-loopback --workload tcp-rtt,connect":                          2,
 		"--peer gvisor-packet --against wireguard-netstack --workload proxy --warm 5ms":                         2,
 	} {
@@ -88,6 +94,7 @@ func TestPeersOutsideOfTheTable(t *testing.T) {
 }
 
 func TestMergeKeepsOtherRows(t *testing.T) {
+	needLab(t)
 	file := filepath.Join(t.TempDir(), "figures.json")
 	first, last := report.Ratio{Key: report.Rows[0].Key}, report.Ratio{Key: report.Rows[len(report.Rows)-1].Key}
 	first.Median = 7
@@ -95,7 +102,6 @@ func TestMergeKeepsOtherRows(t *testing.T) {
 		if err := (&report.Result{Machine: machine, Ratios: []report.Ratio{last, first}}).Save(file); err != nil {
 			t.Fatal(err)
 		}
-		testenv.Need(t, "afxdp", netlab.Available())
 		args := []string{"--rounds=1", "--merge", "--out", file, "--workload", last.Workload}
 		err := run(t.Context(), args, console{out: io.Discard, err: t.Output()})
 		if refused := err != nil && strings.Contains(err.Error(), "was measured on another"); refused != (machine == "another") {
