@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringtail-net/ringtail/gateway"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
@@ -28,7 +29,11 @@ func TestMain(m *testing.M) {
 		if limit, err := time.ParseDuration(os.Getenv("stallTime")); err == nil {
 			stallTime = limit
 		}
-		Exit(newSandbox(os.Stderr, &policy{resolve: resolve, connect: new(net.Dialer).DialContext}).main(context.Background(), os.Args[1:]))
+		p := &policy{forward: resolve, connect: new(net.Dialer).DialContext}
+		if os.Getenv("realResolver") != "" {
+			p.forward = (*gateway.Query).Forward
+		}
+		Exit(newSandbox(os.Stderr, p).main(context.Background(), os.Args[1:]))
 	}
 	m.Run()
 }

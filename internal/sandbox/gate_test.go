@@ -88,10 +88,10 @@ func TestSilentConnectionWorks(t *testing.T) {
 	for port, request := range map[string]string{"80": get("a.test"), "443": hello("a.test")} {
 		synctest.Test(t, func(t *testing.T) {
 			ours, server := net.Pipe()
-			p := &policy{resolve: resolve, record: record{denials: io.Discard},
+			p := &policy{forward: resolve, record: record{denials: io.Discard},
 				connect: func(context.Context, string, string) (net.Conn, error) { return ours, nil }}
 			p.allow("a.test")
-			p.lookup(t.Context(), netip.Addr{}, "a.test")
+			p.resolve(t.Context(), &gateway.Query{Name: "a.test"})
 			ctx, cancel := context.WithCancel(t.Context())
 			conn, err := p.dial(ctx, &gateway.Flow{Network: "tcp", Target: netip.MustParseAddrPort("198.51.100.7:" + port)})
 			if cancel(); err != nil {

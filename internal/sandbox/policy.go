@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,8 +26,9 @@ const maxAnswers = 1 << 14
 
 // A policy decides what one guest reaches. The flags fill it, and then many goroutines use it.
 type policy struct {
-	resolve              func(ctx context.Context, network, name string) ([]netip.Addr, error)
+	forward              func(q *gateway.Query, ctx context.Context, mayComplete func(string) bool) ([]netip.Addr, error)
 	connect, connectHost func(ctx context.Context, network, address string) (net.Conn, error) // from the machine; from the host
+	udpServer            netip.AddrPort                                                       // if valid, it gets all allowed datagrams; for tests
 
 	rules
 	fakes     map[string]http.Handler // by name
@@ -68,19 +70,18 @@ func (p *policy) serveFake(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// lookup answers a query of the guest.
-func (p *policy) lookup(ctx context.Context, _ netip.Addr, name string) (addrs []netip.Addr, err error) {
+// resolve answers a DNS query of the guest, of any type.
+func (p *policy) resolve(ctx context.Context, q *gateway.Query) (addrs []netip.Addr, err error) {
+	name := q.Name
 	switch {
 	case p.fakes[name] != nil:
 		addrs = []netip.Addr{fakeAddr}
 	case !p.resolves(name):
 		err = fmt.Errorf("%w: no --allow has the name %q", gateway.ErrDenied, name)
-	case strings.Contains(name, "."): // without a final dot the machine's search list would make it other names
-		addrs, err = p.resolve(ctx, "ip", name+".")
 	default:
-		addrs, err = p.resolve(ctx, "ip", name)
+		addrs, err = p.forward(q, ctx, func(completed string) bool { return p.mayComplete(name, completed) })
 	}
-	p.record.add(entry{Network: "dns", Names: []string{name}, Addrs: addrs}, err)
+	p.record.add(entry{Network: "dns", Type: recordType(q.Type), Names: []string{name}, Addrs: addrs}, err)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, addr := range addrs {
@@ -103,26 +104,41 @@ func (p *policy) namesOf(addr netip.Addr) (names []string) {
 	return names
 }
 
-// dial connects a flow of the guest. The gateway has refused private addresses already. dial connects to the
+var (
+	errNoRule = fmt.Errorf("%w: no --allow has this address and port", gateway.ErrDenied)
+	errFake   = fmt.Errorf("%w: --fake serves only HTTP, on port 80", gateway.ErrDenied)
+)
+
+// allowUDP decides on a UDP flow, whether the guest or its peer begins it. The gateway has refused private addresses already.
+func (p *policy) allowUDP(f *gateway.Flow) error {
+	switch f.Target = resolveAlias(f.Target); {
+	case f.Target.Addr() == fakeAddr:
+		return errFake
+	case !p.opens(f.Network, f.Target):
+		return errNoRule
+	}
+	f.Target = cmp.Or(p.udpServer, f.Target)
+	return nil
+}
+
+// dial connects a TCP flow of the guest. The gateway has refused private addresses already. dial connects to the
 // address that was checked, never to a name, whose next answer might be another one.
 func (p *policy) dial(ctx context.Context, f *gateway.Flow) (net.Conn, error) {
 	f.Target = resolveAlias(f.Target)
 	addr, port := f.Target.Addr(), f.Target.Port()
 	allowed := func(name string) bool { return slices.Contains(p.ports(name), port) }
-	if f.Network == "tcp" {
-		p.open.add(f, nil)
-	}
+	p.open.add(f, nil)
 	switch {
-	case addr == fakeAddr && (f.Network != "tcp" || port != 80):
-		return nil, fmt.Errorf("%w: --fake serves only HTTP, on port 80", gateway.ErrDenied)
+	case addr == fakeAddr && port != 80:
+		return nil, errFake
 	case addr == fakeAddr:
 		return p.connectHost(ctx, "tcp", fakeListener)
-	case f.Network == "tcp" && f.Target == p.debugPort:
+	case f.Target == p.debugPort:
 		return nil, fmt.Errorf("%w: this is the port of --debug", gateway.ErrDenied)
 	case p.opens(f.Network, f.Target):
 		return p.connectFlow(ctx, f)
-	case f.Network != "tcp" || addr.IsLoopback() || !slices.ContainsFunc(p.namesOf(addr), allowed):
-		return nil, fmt.Errorf("%w: no --allow has this address and port", gateway.ErrDenied)
+	case addr.IsLoopback() || !slices.ContainsFunc(p.namesOf(addr), allowed):
+		return nil, errNoRule
 	}
 	// The dial comes before the check of the name. So the guest's connect fails for a dead address, and it tries the next.
 	server, err := p.connectFlow(ctx, f)
@@ -139,7 +155,7 @@ func (p *policy) dial(ctx context.Context, f *gateway.Flow) (net.Conn, error) {
 // connectFlow connects to the target of a flow from the machine.
 func (p *policy) connectFlow(ctx context.Context, f *gateway.Flow) (net.Conn, error) {
 	conn, err := p.connect(ctx, f.Network, f.Target.String())
-	if err == nil && f.Network == "tcp" {
+	if err == nil {
 		p.open.add(f, conn)
 	}
 	return conn, err

@@ -22,16 +22,17 @@ import (
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/gateway"
+	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // resolve is the resolver of all tests.
-func resolve(_ context.Context, _, name string) ([]netip.Addr, error) {
+func resolve(q *gateway.Query, _ context.Context, _ func(string) bool) ([]netip.Addr, error) {
 	addr, ok := map[string]string{
 		"a.test": "198.51.100.7", "shared.test": "198.51.100.7", "x.b.test": "::ffff:198.51.100.8", "ssh.test": "198.51.100.9",
 		"dead.b.test": "198.51.100.10", "rebind.b.test": "192.168.77.1", "six.test": "2001:db8::7",
 		"alias.b.test": gateway.LoopbackAddr, "alias6.b.test": aliases[localhost6].String(),
-	}[canonical(name)]
+	}[q.Name]
 	if !ok {
 		return nil, errors.New("the resolver was asked")
 	}
@@ -72,6 +73,13 @@ func get(host string) string { return "GET / HTTP/1.1\r\nHost: " + host + "\r\n\
 
 // startWithGuest runs a sandbox on a wire in memory until the test ends, and returns a host that is its guest.
 func startWithGuest(t *testing.T, p *policy, args ...string) *ringtail.Host {
+	echo, err := net.ListenUDP("udp4", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { echo.Close() })
+	go echotest.ServePackets(echo)
+	p.udpServer = echo.LocalAddr().(*net.UDPAddr).AddrPort() // so that no datagram leaves the machine
 	wire := "loopback:" + rand.Text()
 	out, in := io.Pipe()
 	var running sync.WaitGroup
@@ -101,7 +109,7 @@ func startWithGuest(t *testing.T, p *policy, args ...string) *ringtail.Host {
 
 // newEchoPolicy returns a policy for which every server is an echo in memory, so no test dials for real.
 func newEchoPolicy() *policy {
-	return &policy{resolve: resolve, connect: func(_ context.Context, _, address string) (net.Conn, error) {
+	return &policy{forward: resolve, connect: func(_ context.Context, _, address string) (net.Conn, error) {
 		if address == "198.51.100.10:443" {
 			return nil, errors.New("dead")
 		}
@@ -234,28 +242,12 @@ func TestAllPublicAddressesResolveNames(t *testing.T) {
 
 // Go's resolver returns an address for its text, whatever zone follows. That must not pass for a name below a wildcard.
 func TestAddressIsNoName(t *testing.T) {
-	offline := net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, errors.ErrUnsupported }}
-	p := &policy{resolve: offline.LookupNetIP, record: record{denials: io.Discard}}
+	p := &policy{forward: resolve, record: record{denials: io.Discard}}
 	p.allow("*.b.test:22")
 	for _, name := range []string{"::ffff:203.0.113.9%.b.test", "2001:db8::9%x.b.test"} {
-		if addrs, err := p.lookup(t.Context(), netip.Addr{}, name); !errors.Is(err, gateway.ErrDenied) {
+		if addrs, err := p.resolve(t.Context(), &gateway.Query{Name: name}); !errors.Is(err, gateway.ErrDenied) {
 			t.Errorf("%s opens %v, %v", name, addrs, err)
 		}
-	}
-}
-
-// Without a final dot the machine's search list would carry the guest's labels to the name servers of other domains.
-func TestNoSearchList(t *testing.T) {
-	var asked []string
-	p := &policy{resolve: func(_ context.Context, _, name string) ([]netip.Addr, error) {
-		asked = append(asked, name)
-		return nil, nil
-	}}
-	p.allow("*")
-	p.lookup(t.Context(), netip.Addr{}, "secret.b.test")
-	p.lookup(t.Context(), netip.Addr{}, "printer")
-	if !slices.Equal(asked, []string{"secret.b.test.", "printer"}) {
-		t.Errorf("the resolver was asked for %q", asked)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/netip"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -19,12 +20,32 @@ type entry struct {
 	Time     time.Time      `json:"time"`
 	Network  string         `json:"network"` // "tcp", "udp", "icmp" for a ping, or "dns" for a lookup
 	To       netip.AddrPort `json:"to,omitzero"`
+	Type     string         `json:"type,omitzero"`   // of the records of a lookup, unless they are addresses
 	Names    []string       `json:"names,omitempty"` // that was looked up, or all that have led to the address
 	Addrs    []netip.Addr   `json:"addrs,omitempty"` // the answer of a lookup
 	Sent     uint64         `json:"sent,omitzero"`   // bytes, by the guest
 	Received uint64         `json:"received,omitzero"`
 	Denied   bool           `json:"denied,omitzero"`
 	Error    string         `json:"error,omitzero"`
+}
+
+// isReverseLookup reports whether an entry is a query for the name of an address. Many programs send such queries by
+// themselves and go on without an answer, so their denials are not printed.
+func (e entry) isReverseLookup() bool {
+	return e.Type == "PTR" && strings.HasSuffix(e.Names[0], ".arpa")
+}
+
+// recordTypes has the names of the usual types of DNS records. Those of addresses are empty.
+var recordTypes = map[uint16]string{
+	1: "", 28: "", 2: "NS", 5: "CNAME", 6: "SOA", 12: "PTR", 15: "MX", 16: "TXT", 33: "SRV", 64: "SVCB", 65: "HTTPS", 257: "CAA",
+}
+
+// recordType returns entry.Type for the type of a DNS query.
+func recordType(t uint16) string {
+	if name, ok := recordTypes[t]; ok {
+		return name
+	}
+	return fmt.Sprint("TYPE", t) // RFC 3597, section 5
 }
 
 // A record writes all entries to a file. Without one it prints the denials.
@@ -52,7 +73,7 @@ func (r *record) add(e entry, err error) {
 	}
 	if r.file != nil {
 		r.failed = cmp.Or(r.failed, json.NewEncoder(r.file).Encode(e))
-	} else if e.Denied && text != r.printed { // a client asks for a name twice, for IPv4 and IPv6
+	} else if e.Denied && !e.isReverseLookup() && text != r.printed { // a client asks for a name twice, for IPv4 and IPv6
 		fmt.Fprintln(r.denials, "sandbox:", text)
 		r.printed = text
 	}

@@ -126,9 +126,15 @@ func (r *rules) allowName(rule nameRule) {
 	}
 }
 
+// isName reports whether no resolver takes a name for an address, as they do "2001:db8::1%.example.com" and "3405803783".
+// Other labels than the last may have any text, as those of service instances do (RFC 6763, section 4.1.1).
+func isName(name string) bool {
+	return !strings.ContainsAny(name, ":%") && validPattern.MatchString(name[strings.LastIndexByte(name, '.')+1:])
+}
+
 // ports returns the ports that the rules allow for a name.
 func (r *rules) ports(name string) (ports []uint16) {
-	if !validPattern.MatchString(name) { // a resolver takes "2001:db8::1%.example.com" for an address
+	if !isName(name) {
 		return nil
 	}
 	for _, rule := range r.names {
@@ -143,7 +149,14 @@ func (r *rules) ports(name string) (ports []uint16) {
 // name server, so it may look up all names. That opens no further address.
 func (r *rules) resolves(name string) bool {
 	everywhere := slices.ContainsFunc(r.prefixes, func(p netip.Prefix) bool { return p.Bits() == 0 })
-	return r.ports(name) != nil || everywhere && validPattern.MatchString(name)
+	return r.ports(name) != nil || everywhere && isName(name)
+}
+
+// mayComplete reports whether the machine's search list may turn a name into another one. The rules must allow as much
+// for the result, whose addresses the guest receives under the first name.
+func (r *rules) mayComplete(name, completed string) bool {
+	ports := r.ports(completed)
+	return r.resolves(completed) && !slices.ContainsFunc(r.ports(name), func(port uint16) bool { return !slices.Contains(ports, port) })
 }
 
 // opens reports whether a rule allows an address and port, whichever name has led to it.

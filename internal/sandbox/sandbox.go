@@ -50,7 +50,7 @@ type Sandbox struct {
 // New returns a sandbox that denies everything. It prints denials and warnings to messages. It writes nothing to standard
 // output, which is the command's.
 func New(messages io.Writer) *Sandbox {
-	return newSandbox(messages, &policy{resolve: net.DefaultResolver.LookupNetIP, connect: new(net.Dialer).DialContext})
+	return newSandbox(messages, &policy{forward: (*gateway.Query).Forward, connect: new(net.Dialer).DialContext})
 }
 
 func newSandbox(messages io.Writer, p *policy) *Sandbox {
@@ -167,7 +167,7 @@ func (s *Sandbox) serve(ctx context.Context, cfg ringtail.Config, ready func()) 
 
 	machine := s.config.HAL != ""
 	slaac := slices.ContainsFunc(cfg.Addrs, func(a netip.Prefix) bool { return a.Bits() == 64 })
-	g := gateway.Gateway{Lookup: p.lookup, Dial: p.dial, Done: p.done, DHCP: machine, RA: machine && slaac, Ready: ready}
+	g := gateway.Gateway{Resolve: p.resolve, Dial: p.dial, AllowUDP: p.allowUDP, Done: p.done, DHCP: machine, RA: machine && slaac, Ready: ready}
 	p.exempt(&g)
 	return g.Serve(ctx, host)
 }
