@@ -120,10 +120,9 @@ const (
 
 // Init makes c an established connection. It adds its counts to shared.
 func (c *Conn) Init(h Handshake, o Options, shared *Shared, now int64) {
-	*c = Conn{
-		Options: o, timestamps: h.Timestamps, sack: h.SACK, clockZero: h.ClockZero,
-		heardAt: now, endAt: Never, shared: shared,
-	}
+	*c = Conn{} // a literal with fields would take as much of the stack
+	c.Options, c.timestamps, c.sack, c.clockZero = o, h.Timestamps, h.SACK, h.ClockZero
+	c.heardAt, c.endAt, c.shared = now, Never, shared
 	c.rcv.init(h, &shared.spares, now)
 	c.snd.init(h, &shared.spares)
 	c.SetCongestion(h.Congestion, now)

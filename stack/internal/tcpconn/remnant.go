@@ -34,10 +34,10 @@ func (m *Remnant) Save(c *Conn) bool {
 
 // Restore makes c the connection whose remnant m is. Only Receive and NextAck may be called for it.
 func (m *Remnant) Restore(c *Conn, shared *Shared) {
-	*c = Conn{
-		Options: Options{ReadBuffer: int(m.window), MaxReadBuffer: int(m.oldBytes)}, state: TimeWait, refuses: true, orphan: true,
-		timestamps: m.timestamps, sack: m.sack, clockZero: m.clockZero, challengeAt: m.challengeAt, endAt: m.endAt, shared: shared,
-	}
+	*c = Conn{}
+	c.ReadBuffer, c.MaxReadBuffer, c.state, c.refuses, c.orphan = int(m.window), int(m.oldBytes), TimeWait, true, true
+	c.timestamps, c.sack, c.clockZero = m.timestamps, m.sack, m.clockZero
+	c.challengeAt, c.endAt, c.shared = m.challengeAt, m.endAt, shared
 	s, r := &c.snd, &c.rcv
 	r.init(Handshake{ReceiveNext: m.receiveNext, ReceiveWindow: int(m.window), ReceiveScale: m.scale, PeerTimestamp: m.timestamp}, &shared.spares, m.timestampAt)
 	r.fin, r.gotSYN = r.next-1, m.gotSYN

@@ -41,13 +41,12 @@ type sender struct {
 	progressAt int64 // since when written bytes wait for an acknowledgement
 }
 
+// init prepares a sender that is zero.
 func (s *sender) init(h Handshake, spares *spares) {
 	at, window := int64(h.SendNext), int64(h.SendWindow)
-	*s = sender{
-		first: at, acked: at, next: at, fin: Never, short: at,
-		edge: at + window, edgeSeq: int64(h.ReceiveNext) - 1, largestWindow: window, scale: h.SendScale,
-		recovery: recovery{until: at - 1, reorderAt: Never},
-	}
+	s.first, s.acked, s.next, s.fin, s.short = at, at, at, Never, at
+	s.edge, s.edgeSeq, s.largestWindow, s.scale = at+window, int64(h.ReceiveNext)-1, window, h.SendScale
+	s.recovery.until, s.recovery.reorderAt = at-1, Never
 	if h.ECN {
 		s.ecn = ecnSender{ect: ECT0, until: at - 1}
 	}

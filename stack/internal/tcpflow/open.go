@@ -290,11 +290,9 @@ func (o *opening) establish(last *tcpconn.Segment) {
 		fs.handshakes.Passive++
 	}
 	fs.handshakes.lastNumber++
-	f := fs.newFlows.New()
-	*f = Flow{
-		fs: fs, number: fs.handshakes.lastNumber, key: o.key, nic: o.nic, hold: o.hold, path: o.path, epoch: o.epoch,
-		resolvedAt: fs.clock.Present() - int64(resolveInterval), handshakeIn: o.segmentsIn, handshakeOut: o.segmentsOut,
-	}
+	f := fs.newFlows.New() // a literal would be built on the stack, which each handler that runs a turn would have to grow
+	f.fs, f.number, f.key, f.nic, f.hold, f.path, f.epoch = fs, fs.handshakes.lastNumber, o.key, o.nic, o.hold, o.path, o.epoch
+	f.resolvedAt, f.handshakeIn, f.handshakeOut = fs.clock.Present()-int64(resolveInterval), o.segmentsIn, o.segmentsOut
 	h := o.Agreed(last, fs.clock.Present())
 	h.PathMSS = f.followPathMTU()
 	fs.initFlow(f, h)
