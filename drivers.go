@@ -5,6 +5,7 @@ import (
 	_ "github.com/ringtail-net/ringtail/hal/afxdp"
 	_ "github.com/ringtail-net/ringtail/hal/dpdk"
 	_ "github.com/ringtail-net/ringtail/hal/loopback"
+	_ "github.com/ringtail-net/ringtail/hal/npcap"
 	_ "github.com/ringtail-net/ringtail/hal/packet"
 	_ "github.com/ringtail-net/ringtail/hal/tap"
 	_ "github.com/ringtail-net/ringtail/hal/tun"

@@ -38,6 +38,11 @@ type Driver struct {
 	// if it prevents the use of the target. Inspect opens no device and changes
 	// nothing. Optional.
 	Inspect func(Spec) ([]Fact, error)
+
+	// Targets lists the targets that this machine has, for a driver whose users cannot
+	// easily find them otherwise. The Name of each Fact is a target, and its Value
+	// describes that target. Targets opens no device and changes nothing. Optional.
+	Targets func() []Fact
 }
 
 // A Fact is a property of a target, as a driver has found it.

@@ -32,7 +32,7 @@ type Key struct {
 }
 
 // ownDrivers are the drivers of this repository. Each is in the package of its name.
-var ownDrivers = []string{"afxdp", "dpdk", "loopback", "packet", "tap", "tun", "vm", "wireguard"}
+var ownDrivers = []string{"afxdp", "dpdk", "loopback", "npcap", "packet", "tap", "tun", "vm", "wireguard"}
 
 // ParseSpec reads a spec and checks it against the registered drivers: an
 // unknown driver, an unknown key or a value out of range is an error that lists

@@ -24,7 +24,7 @@ type driverRow struct {
 	Works   bool     `json:"works"`
 	Why     string   `json:"why,omitempty"` // it does not work, and the remedy
 
-	Facts []factRow `json:"facts,omitempty"` // of a transport, which has no target to inspect
+	Facts []factRow `json:"facts,omitempty"` // the targets of a driver, or the facts of a transport, which has no target
 }
 
 type keyRow struct {
@@ -40,9 +40,9 @@ func newDrivers(con console) *cobra.Command {
 		Short: "List the device drivers, and whether they work here",
 		Long: `Drivers lists what --hal can name: the drivers that this program was built
 with, whether they work on this machine for this user, and if not, why and what
-helps. With a NAME it lists the keys of that driver's specs. With a SPEC it tells
-what the driver finds at that target, and what stands in the way of opening it;
-it opens nothing and changes nothing.`,
+helps. With a NAME it lists the keys of that driver's specs, and for npcap also
+the adapters. With a SPEC it tells what the driver finds at that target, and what
+stands in the way of opening it; it opens nothing and changes nothing.`,
 		Example: `  ringtail drivers
   ringtail drivers tap
   ringtail drivers afxdp:eth1
@@ -105,6 +105,9 @@ func driverRows() []driverRow {
 			if err := d.Probe(); err != nil {
 				row.Works, row.Why = false, oneLine(err)
 			}
+		}
+		if d.Targets != nil {
+			row.Facts = newInspection(d.Name+":", d.Targets()).Facts
 		}
 		rows = append(rows, row)
 	}

@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -54,6 +55,10 @@ func interfaceSpecs(driver string) (specs []string) {
 				continue // no TAP, or not on Linux
 			}
 		case "packet", "afxdp":
+		case "npcap":
+			if runtime.GOOS != "windows" {
+				continue
+			}
 		default:
 			continue
 		}

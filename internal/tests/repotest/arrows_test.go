@@ -289,7 +289,7 @@ var foreignImports = []foreignImport{
 		"system calls are the business of drivers, and of code that uses the machine's sockets"},
 	{"C", []string{"hal/dpdk", "rdma/internal/verbs", "capi"},
 		"all but DPDK, RDMA and the C library is pure Go and builds with CGO_ENABLED=0"},
-	{"unsafe", []string{"hal", "hal/tap", "hal/packet", "hal/afxdp", "hal/dpdk", "hal/internal/afpacket", "kernel", "rdma/internal/verbs", "capi", "bench/internal/rawbench", "stack/internal/settle", "stack/internal/monotime", "stack/internal/workaround", "internal/sandbox"},
+	{"unsafe", []string{"hal", "hal/tap", "hal/packet", "hal/afxdp", "hal/dpdk", "hal/npcap", "hal/internal/afpacket", "kernel", "rdma/internal/verbs", "capi", "bench/internal/rawbench", "stack/internal/settle", "stack/internal/monotime", "stack/internal/workaround", "internal/sandbox"},
 		"memory is shared with the kernel, with C and with gVisor's processors, clock and connections, and nowhere else; the sandbox calls sigaction"},
 	{"go.uber.org/goleak", []string{"interop/internal/rig"},
 		"only tests search for leaked goroutines"},
