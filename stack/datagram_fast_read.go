@@ -10,19 +10,18 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/steer"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
-	"gvisor.dev/gvisor/pkg/waiter"
 )
 
 // datagramPaths is what the datagram sockets of a core share. It is used under the lock of the turn only.
 //
 // It is also the fast path for received datagrams, which is on if mode.bypassesIP is: they are copied from the device into the
-// waiting read. That saves gVisor's packet buffer, queue and notification. gVisor gets a datagram if no read waits, or if it has an
-// earlier one or an error for the socket. So the order is kept. A receive queue of our own would have to repeat gVisor's limits and errors.
+// waiting read, or else into the socket's datagramQueue. That saves gVisor's packet buffer, queue and notification.
 type datagramPaths struct {
 	steer   *steer.Member
 	sockets map[stack.TransportEndpoint]*datagram // UDP sockets
 	filled  []*datagram                           // sockets whose first read is a batch with datagrams and with room
 	owners  [4]portOwner                          // by port; they save gVisor's search in three maps
+	stats   tcpip.UDPStats                        // gVisor's counters; Stack.Stats would copy 1.4 KB for each datagram
 
 	gso     bool     // a device sends equal datagrams as one packet
 	scratch [][]byte // memory for the buffers of such a packet
@@ -73,9 +72,8 @@ func (p *datagramPaths) disown(d *datagram) {
 	}
 }
 
-// Fill implements bridge.DatagramReads. A read of one datagram completes at once. A batch completes when it is full, or
-// by complete.
-func (p *datagramPaths) Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddress, payload []byte) bool {
+// Fill implements bridge.DatagramReads.
+func (p *datagramPaths) Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddress, payload []byte, size int) bool {
 	o := p.ownerOf(to)
 	d := o.d
 	if o.ep != ep || o.at != to {
@@ -86,32 +84,46 @@ func (p *datagramPaths) Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddr
 			*o = portOwner{to, d, ep}
 		}
 	}
-	op := d.s.reads.Front()
-	if op == nil || d.ep.Readiness(waiter.ReadableEvents) != 0 {
+	if d.endpointEvents() != 0 {
 		return false // gVisor's queue comes first: datagrams, an error, the end after a shutdown
 	}
-	d.s.e.st.Stats().UDP.PacketsReceived.Increment()
-	if c, ok := d.ep.Stats().(*tcpip.TransportEndpointStats); ok {
-		c.PacketsReceived.Increment()
-	}
-	peer := d.s.e.net.AddrPort(from)
-	if op.Batch == nil {
-		w := opbuf.SinkOf(op, len(payload))
-		op.N, _ = w.Write(payload)
-		op.Truncated, op.From = op.N < len(payload), peer
-	} else if d.fillNext(op, peer, to.Addr, payload); op.N < len(op.Batch) {
-		if op.N == 1 {
-			p.filled = append(p.filled, d)
+	peer, own := d.s.e.net.AddrPort(from), d.ep.Stats().(*tcpip.TransportEndpointStats)
+	for more := true; more; more = len(payload) > 0 {
+		n := min(size, len(payload))
+		p.stats.PacketsReceived.Increment()
+		own.PacketsReceived.Increment()
+		if !p.deliver(d, peer, to.Addr, payload[:n]) {
+			p.stats.ReceiveBufferErrors.Increment()
+			own.ReceiveErrors.ReceiveBufferOverflow.Increment()
 		}
-		return true
+		payload = payload[n:]
 	}
-	d.s.reads.Pop()
-	op.Complete()
 	return true
 }
 
-// fillNext adds a datagram to a batch.
-func (d *datagram) fillNext(op *api.Op, from netip.AddrPort, to tcpip.Address, payload []byte) {
+// deliver copies a datagram into the first waiting read of a socket, or into its queue. It returns false if the queue is full. A
+// read of one datagram completes at once. A batch completes when it is full, or by complete.
+func (p *datagramPaths) deliver(d *datagram, from netip.AddrPort, to tcpip.Address, payload []byte) bool {
+	op := d.s.reads.Front()
+	if op == nil {
+		return d.enqueue(from, to, payload)
+	}
+	if d.fill(op, from, to, payload); op.Batch == nil || op.N == len(op.Batch) {
+		d.s.reads.Pop().Complete()
+	} else if op.N == 1 {
+		p.filled = append(p.filled, d)
+	}
+	return true
+}
+
+// fill copies a datagram into a read, or into the next message of its batch.
+func (d *datagram) fill(op *api.Op, from netip.AddrPort, to tcpip.Address, payload []byte) {
+	if op.Batch == nil {
+		w := opbuf.SinkOf(op, len(payload))
+		op.N, _ = w.Write(payload)
+		op.Truncated, op.From = op.N < len(payload), from
+		return
+	}
 	m := &op.Batch[op.N]
 	w := opbuf.NewSink(m.Buffers)
 	m.N, _ = w.Write(payload)

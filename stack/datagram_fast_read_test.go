@@ -19,15 +19,15 @@ type countedReads struct {
 	n int
 }
 
-func (c *countedReads) Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddress, payload []byte) bool {
-	filled := c.DatagramReads.Fill(ep, from, to, payload)
+func (c *countedReads) Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddress, payload []byte, size int) bool {
+	filled := c.DatagramReads.Fill(ep, from, to, payload, size)
 	if filled {
 		c.n++
 	}
 	return filled
 }
 
-// TestDatagramsGoToWaitingReads: datagrams bypass gVisor while reads wait, and their order is kept.
+// TestDatagramsGoToWaitingReads: datagrams bypass gVisor whether or not reads wait, and their order is kept.
 func TestDatagramsGoToWaitingReads(t *testing.T) {
 	w := newWorld(t, 1)
 	h := w.open(Config{}, Interface{Addrs: []netip.Prefix{netip.PrefixFrom(host4, 24)}})
@@ -54,19 +54,18 @@ func TestDatagramsGoToWaitingReads(t *testing.T) {
 		reads []read
 		sent  []string
 		want  []string
-		past  int
 	}{
-		{"one", []read{one(9)}, []string{"a"}, []string{"a"}, 1},
-		{"more than reads", []read{one(9)}, []string{"a", "b"}, []string{"a"}, 1},
-		{"two reads", []read{one(9), one(9)}, []string{"a", "b", "c"}, []string{"a", "b"}, 2},
-		{"cut", []read{one(2)}, []string{"abc"}, []string{"ab, cut"}, 1},
-		{"no room", []read{one(0), one(9)}, []string{"abc", "d"}, []string{", cut", "d"}, 2},
-		{"memory for it", []read{allocates(0)}, []string{"abc"}, []string{"abc"}, 1},
-		{"less memory", []read{allocates(2)}, []string{"abc"}, []string{"ab, cut"}, 1},
-		{"empty", []read{allocates(0), one(9)}, []string{"", "b"}, []string{"", "b"}, 2},
-		{"a batch with room", []read{batch(3)}, []string{"a", "b"}, []string{"a b"}, 2},
-		{"a full batch", []read{batch(2), batch(9)}, []string{"a", "b", "c"}, []string{"a b", "c"}, 3},
-		{"a batch and one", []read{batch(2), one(9)}, []string{"a", "b", "c", "d"}, []string{"a b", "c"}, 3},
+		{"one", []read{one(9)}, []string{"a"}, []string{"a"}},
+		{"more than reads", []read{one(9)}, []string{"a", "b"}, []string{"a"}},
+		{"two reads", []read{one(9), one(9)}, []string{"a", "b", "c"}, []string{"a", "b"}},
+		{"cut", []read{one(2)}, []string{"abc"}, []string{"ab, cut"}},
+		{"no room", []read{one(0), one(9)}, []string{"abc", "d"}, []string{", cut", "d"}},
+		{"memory for it", []read{allocates(0)}, []string{"abc"}, []string{"abc"}},
+		{"less memory", []read{allocates(2)}, []string{"abc"}, []string{"ab, cut"}},
+		{"empty", []read{allocates(0), one(9)}, []string{"", "b"}, []string{"", "b"}},
+		{"a batch with room", []read{batch(3)}, []string{"a", "b"}, []string{"a b"}},
+		{"a full batch", []read{batch(2), batch(9)}, []string{"a", "b", "c"}, []string{"a b", "c"}},
+		{"a batch and one", []read{batch(2), one(9)}, []string{"a", "b", "c", "d"}, []string{"a b", "c"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			at := netip.AddrPortFrom(host4, uint16(100+i))
@@ -87,8 +86,8 @@ func TestDatagramsGoToWaitingReads(t *testing.T) {
 					t.Errorf("read %d: %q, want %q", k, got, c.want[k])
 				}
 			}
-			if past.n != c.past {
-				t.Errorf("%d datagrams passed by gVisor, want %d", past.n, c.past)
+			if past.n != len(c.sent) {
+				t.Errorf("%d datagrams passed by gVisor, want %d", past.n, len(c.sent))
 			}
 			if after, n := h.Stats(), uint64(len(c.sent)); after.UDP.In-before.UDP.In != n || after.IP.Delivered-before.IP.Delivered != n {
 				t.Errorf("counted %+v after %+v, want %d more", after.UDP, before.UDP, n)

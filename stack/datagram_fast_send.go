@@ -30,7 +30,7 @@ func (d *datagram) fastRoute(to netip.AddrPort, from netip.Addr) (key bridge.Rou
 		return key, 0, false
 	}
 	if d.peer.IsValid() {
-		if to.IsValid() || d.ep.Readiness(0) != 0 {
+		if to.IsValid() || d.endpointEvents()&waiter.EventErr != 0 {
 			return key, 0, false // gVisor handles an explicit address, and returns an error from an ICMP message
 		}
 		to, from = d.peer, netip.Addr{}
@@ -142,7 +142,7 @@ func (d *datagram) tryDirect(op *api.Op) bool {
 		}
 	}
 	op.Complete()
-	if w := &d.s.e.deferred; !w.allowed.Load() || d.ep.Readiness(waiter.ReadableEvents) != waiter.ReadableEvents || !w.deferDatagrams() {
+	if w := &d.s.e.deferred; !w.allowed.Load() || !d.hasUnread() || !w.deferDatagrams() {
 		d.s.e.ringDoorbells()
 	}
 	return true

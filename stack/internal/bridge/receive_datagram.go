@@ -10,12 +10,12 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// DatagramReads is the host's fast path for received datagrams: the pending reads.
+// DatagramReads is the host's fast path for received datagrams: the pending reads, and the queues of its sockets.
 type DatagramReads interface {
-	// Fill copies the payload of a datagram into the pending read of a socket. If no read is
-	// pending it returns false, and gVisor gets the datagram. to is an address of the interface
-	// that received it.
-	Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddress, payload []byte) (filled bool)
+	// Fill copies datagrams into the pending reads of a socket, or into its queue. payload is that of one datagram, or of
+	// several with size bytes each, of which the last may be shorter. to is an address of the interface that received
+	// them. If Fill returns false it has taken none, and gVisor gets them.
+	Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddress, payload []byte, size int) (filled bool)
 
 	// Owner returns the socket that gets all datagrams for an address, or nil if the caller has to search.
 	Owner(to tcpip.FullAddress) stack.TransportEndpoint
@@ -29,12 +29,11 @@ type DatagramReads interface {
 // the IP layer: see [Bridge.StartEarlyDemux]. The caller is the goroutine that calls Receive.
 func (br *Bridge) SetDatagramReads(r DatagramReads) { br.rx.reads, br.rx.demux.reads = r, r }
 
-// fillDatagramRead copies the current datagram from the device's frame into the pending read of its
-// socket. It returns false if no read waits, or if gVisor has to process the packet.
+// fillDatagramRead passes the current datagram from the device's frame to [DatagramReads]. If the frame is a GSO packet, the
+// caller has checked its metadata. fillDatagramRead returns false if gVisor has to process the packet.
 func (br *Bridge) fillDatagramRead(chain []hal.Frame, kind tcpip.PacketType) bool {
 	r, h := &br.rx, &br.rx.headers
-	if r.reads == nil || h.Proto != uint8(header.UDPProtocolNumber) || len(chain) > 1 || chain[0].Meta.GSO != hal.GSONone ||
-		kind != tcpip.PacketHost {
+	if r.reads == nil || h.Proto != uint8(header.UDPProtocolNumber) || len(chain) > 1 || kind != tcpip.PacketHost {
 		return false
 	}
 	id := endpointIDOf(h)
@@ -44,10 +43,16 @@ func (br *Bridge) fillDatagramRead(chain []hal.Frame, kind tcpip.PacketType) boo
 		return false
 	}
 	from := tcpip.FullAddress{NIC: r.demux.nic, Addr: id.RemoteAddress, Port: id.RemotePort}
-	if !r.reads.Fill(ep, from, to, datagramOf(h, chain[0].Data)) {
+	payload := datagramOf(h, chain[0].Data)
+	size, datagrams := len(payload), 1
+	if m := &chain[0].Meta; m.GSO != hal.GSONone {
+		size = int(m.GSOSize)
+		datagrams = max((len(payload)+size-1)/size, 1)
+	}
+	if !r.reads.Fill(ep, from, to, payload, size) {
 		return false
 	}
-	r.demux.count()
+	r.demux.count(datagrams)
 	return true
 }
 

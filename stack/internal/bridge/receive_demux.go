@@ -105,11 +105,11 @@ func (d *earlyDemux) isBorrowed(a tcpip.Address) bool {
 	return d.transit != nil && !d.localAddrs.Contains(d.stack, a)
 }
 
-// count adds a packet that bypasses the IP layer to that layer's counters.
-func (d *earlyDemux) count() {
-	d.stats.PacketsReceived.Increment()
-	d.stats.ValidPacketsReceived.Increment()
-	d.stats.PacketsDelivered.Increment()
+// count adds n packets that bypass the IP layer to that layer's counters.
+func (d *earlyDemux) count(n int) {
+	d.stats.PacketsReceived.IncrementBy(uint64(n))
+	d.stats.ValidPacketsReceived.IncrementBy(uint64(n))
+	d.stats.PacketsDelivered.IncrementBy(uint64(n))
 }
 
 // deliver gives a packet that is addressed to this host to its socket, if find returns one. The
@@ -126,7 +126,7 @@ func (d *earlyDemux) deliver(h *offload.Headers, id stack.TransportEndpointID, p
 		return false
 	}
 	consumeHeaders(h, pkt, size, d.nic)
-	d.count()
+	d.count(1)
 	if pkt.TransportProtocolNumber == tcp.ProtocolNumber {
 		if c := iplayer.CorrectEstablished(ep.(*tcp.Endpoint), pkt); c != nil {
 			pkt = c
@@ -146,7 +146,7 @@ func (d *earlyDemux) divert(h *offload.Headers, id stack.TransportEndpointID, pk
 		return false
 	}
 	consumeHeaders(h, pkt, size, d.nic)
-	d.count()
+	d.count(1)
 	d.input.Divert(pkt, id)
 	return true
 }

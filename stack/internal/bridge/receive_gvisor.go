@@ -12,12 +12,12 @@ import (
 )
 
 // deliverUnmerged gives the current packet to gVisor as it was received. The packet is copied, unless
-// p is a packet that the gVisor of another host in this process has made: then both hosts share the payload. A
-// datagram for which a read waits is copied into that read instead.
+// p is a packet that the gVisor of another host in this process has made: then both hosts share the payload. Most
+// datagrams go to [DatagramReads] instead.
 func (br *Bridge) deliverUnmerged(d stack.NetworkDispatcher, chain []hal.Frame, p hal.Parcel) {
 	h := &br.rx.headers
 	kind, _ := br.packetType(chain[0].Data)
-	if br.fillDatagramRead(chain, kind) {
+	if chain[0].Meta.GSO == hal.GSONone && br.fillDatagramRead(chain, kind) {
 		return
 	}
 	if br.rx.needsSegmentation(h, &chain[0].Meta) {
@@ -84,6 +84,10 @@ func (br *Bridge) deliverSegments(d stack.NetworkDispatcher, chain []hal.Frame, 
 	r.pieces = offload.Frames(chain, r.pieces[:0])
 	if err := r.cut.Reset(r.pieces, chain[0].Meta, 0); err != nil {
 		br.drops.add("rx-malformed")
+		return
+	}
+	if br.fillDatagramRead(chain, kind) {
+		r.cut = offload.Cutter{} // it refers to the device's frames
 		return
 	}
 	for r.cut.More() {
