@@ -5,6 +5,8 @@ import (
 	"net"
 	"net/netip"
 	"syscall"
+
+	"github.com/ringtail-net/ringtail/internal/direct"
 )
 
 // A PacketConn is a UDP or ICMP socket, connected (by Dial) or not, with the methods of
@@ -18,6 +20,7 @@ import (
 type PacketConn struct {
 	netSocket
 	connected bool
+	direct    direct.PacketSocket // not nil: the handle, whose writes may need no op
 }
 
 var (
@@ -28,6 +31,9 @@ var (
 func newPacketConn(s *socket, local, peer netip.AddrPort) *PacketConn {
 	c := &PacketConn{connected: peer.IsValid()}
 	c.init(s, local, peer)
+	if l := s.lib; l.direct != nil && s.t == l.transport {
+		c.direct, _ = s.handle.(direct.PacketSocket)
+	}
 	return c
 }
 
@@ -116,6 +122,26 @@ func (c *PacketConn) WriteToUDPAddrPort(p []byte, addr netip.AddrPort) (int, err
 var errMissingAddress = errors.New("missing address")
 
 func (c *PacketConn) write(p []byte, addr netip.AddrPort, call string) (int, error) {
+	if c.direct != nil && !c.writeDeadline.expired.Load() && !c.closed.Load() && c.writeDirect(p, addr) {
+		return len(p), nil
+	}
+	return c.writeByOp(p, addr, call)
+}
+
+// writeDirect is socket.writeDirect for a datagram.
+func (c *PacketConn) writeDirect(p []byte, addr netip.AddrPort) bool {
+	l := c.s.lib
+	if !l.group.HasSignalledFollowers() {
+		return c.direct.WriteTo(p, addr, direct.Now)
+	}
+	ok := c.direct.WriteTo(p, addr, direct.Soon)
+	if !l.group.HasSignalledFollowers() {
+		l.poster.RunPosted()
+	}
+	return ok
+}
+
+func (c *PacketConn) writeByOp(p []byte, addr netip.AddrPort, call string) (int, error) {
 	wr := c.s.call(KindWrite)
 	defer wr.free()
 	wr.buffer(p)

@@ -54,7 +54,8 @@ type Config struct {
 
 	// Prompt defers nothing to the next turn. Off by default: pure acknowledgements wait a
 	// moment for the application's answer, which acknowledges too. Ops of a caller that has
-	// more to submit also wait (docs/design.md, "Delayed acknowledgements").
+	// more to submit also wait (docs/design.md, "Delayed acknowledgements"), and so do datagrams
+	// that are written in quick succession ("Datagram trains").
 	Prompt bool
 
 	// BlockThread lets a goroutine that waits alone keep its thread for a moment before it parks: see [hal.ThreadBlocker].

@@ -23,8 +23,9 @@ type datagramPaths struct {
 	owners  [4]portOwner                          // by port; they save gVisor's search in three maps
 	stats   tcpip.UDPStats                        // gVisor's counters; Stack.Stats would copy 1.4 KB for each datagram
 
-	gso     bool     // a device sends equal datagrams as one packet
-	scratch [][]byte // memory for the buffers of such a packet
+	// For sending.
+	last  lastSend
+	train train
 
 	// gVisor gets pointers to these during a read or a write, so local variables would be allocated.
 	sink   opbuf.Sink

@@ -5,9 +5,11 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/direct"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
+	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/waiter"
 )
 
@@ -22,136 +24,164 @@ import (
 // with a TTL of their own, those that may need fragments, and those that would overtake others.
 // TestDatagramsEqualThoseOfEndpoint compares the frames of both paths.
 
+// A lastSend is the last datagram that the fast path has sent on a core.
+type lastSend struct {
+	d    *datagram // nil: there is none, or an op may have changed its socket
+	to   netip.AddrPort
+	from netip.Addr
+
+	remote tcpip.Address // the destination, also of a connected socket
+}
+
+// sendFast copies a datagram from the caller's buffers into a frame of the device, and returns its length. to and from are
+// those of datagram.send. If it returns false it has copied nothing, and gVisor has to send the datagram.
+func (d *datagram) sendFast(bufs [][]byte, to netip.AddrPort, from netip.Addr, inBatch bool) (n int, ok bool) {
+	e := d.s.e
+	if !e.mode.bypassesIP || e.mode.inspected || e.due.has(dueReconfigure) || !d.allowsFastSend || d.fragments {
+		return 0, false
+	}
+	if d.peer.IsValid() && (to.IsValid() || d.endpointEvents()&waiter.EventErr != 0) {
+		return 0, false // gVisor handles an explicit address, and returns an error from an ICMP message
+	}
+	// The next datagram of a batch or a train needs no route lookup. In a simulation only a batch may become a GSO packet.
+	n, last := opbuf.Len(bufs), &e.datagrams.last
+	isNext := last.d == d && last.to == to && last.from == from && (inBatch || e.routeCache.JoinsAll)
+	if !isNext || e.ip.PathMTU(e.st, last.remote) != 0 || !e.routeCache.SendNext(bufs, n) {
+		last.d = nil
+		key, port, ok := d.fastRoute(to, from)
+		if !ok || !e.routeCache.Send(key, d.local.Port, port, d.tos, bufs, n) {
+			return 0, false
+		}
+		*last = lastSend{d, to, from, key.Remote}
+	}
+	if d.session != nil {
+		d.session.CountSent()
+	}
+	return n, true
+}
+
 // fastRoute returns the key of the cached route of a datagram, and its destination port. It returns false if gVisor has to
 // send the datagram.
 func (d *datagram) fastRoute(to netip.AddrPort, from netip.Addr) (key bridge.RouteKey, port uint16, ok bool) {
 	e := d.s.e
-	if !e.mode.bypassesIP || e.mode.inspected || e.due.has(dueReconfigure) || !d.allowsFastSend || d.fragments {
-		return key, 0, false
-	}
 	if d.peer.IsValid() {
-		if to.IsValid() || d.endpointEvents()&waiter.EventErr != 0 {
-			return key, 0, false // gVisor handles an explicit address, and returns an error from an ICMP message
-		}
 		to, from = d.peer, netip.Addr{}
 	}
 	if a := to.Addr().Unmap(); !a.IsValid() || a.IsUnspecified() || d.loopback || !gv.HasFamily(d.s.network, a) ||
 		e.net.CheckZone(a, syscall.ENETUNREACH) != nil || e.net.NeedsResolution(a) {
 		return key, 0, false
 	}
-	e.datagrams.to = d.fullAddress(to)
-	if e.ip.PathMTU(e.st, e.datagrams.to.Addr) != 0 {
-		return key, 0, false // it may have to be fragmented
-	}
 	if d.local.Port == 0 {
 		if d.local = d.localAddress(); d.local.Port == 0 {
 			return key, 0, false // the endpoint chooses a port with the first datagram
 		}
 	}
-	key = bridge.RouteKey{NIC: e.datagrams.to.NIC, Local: d.local.Addr, Remote: e.datagrams.to.Addr}
+	key = d.routeKey(to, from)
+	return key, to.Port(), to.Port() != 0 && e.ip.PathMTU(e.st, key.Remote) == 0 // otherwise it may have to be fragmented
+}
+
+// routeKey returns the key of the route to a destination. from is the source address, if the program has chosen one.
+func (d *datagram) routeKey(to netip.AddrPort, from netip.Addr) bridge.RouteKey {
+	remote := d.fullAddress(to)
+	key := bridge.RouteKey{NIC: remote.NIC, Local: d.local.Addr, Remote: remote.Addr}
 	if from.IsValid() {
 		key.Local = gv.Address(from)
 	} else if key.NIC == 0 {
 		key.NIC = d.local.NIC // a socket that is bound to an address sends by its interface
 	}
-	return key, to.Port(), to.Port() != 0
+	return key
 }
 
-// sendFast copies the datagram of a write from the caller's buffers into a frame of the device. It returns false if it
-// has copied nothing.
-func (d *datagram) sendFast(op *api.Op) bool {
-	key, port, ok := d.fastRoute(op.Addr, netip.Addr{})
-	what := opbuf.NewSource(op.Bufs)
-	if !ok || !d.s.e.routeCache.Send(key, d.local.Port, port, d.tos, op.Bufs, what.Len()) {
-		return false
+// forgetSessionRoute drops the cached route of a session, so that the route does not keep the borrowed address.
+func (d *datagram) forgetSessionRoute() {
+	if d.session != nil && d.local.Port != 0 && d.peer.IsValid() {
+		d.s.e.routeCache.Forget(d.routeKey(d.peer, netip.Addr{}))
 	}
-	op.N = what.Len()
-	return true
 }
 
-// sendNextFast is sendFast for the next datagram of a batch, and for those after it that can leave in the same GSO packet.
-func (d *datagram) sendNextFast(op *api.Op) bool {
-	rest := op.Batch[op.N:]
-	key, port, ok := d.fastRoute(rest[0].Addr, rest[0].Local)
-	if !ok {
-		return false
-	}
-	e, n, size := d.s.e, 1, opbuf.Len(rest[0].Buffers)
-	if total := 0; e.datagrams.gso {
-		if n, total = e.datagrams.collectGSO(rest, size); n > 1 && !e.routeCache.SendBatch(key, d.local.Port, port, d.tos, e.datagrams.scratch, n, size, total) {
-			n = 1
-		}
-		clear(e.datagrams.scratch)
-	}
-	if n == 1 && !e.routeCache.Send(key, d.local.Port, port, d.tos, rest[0].Buffers, size) {
-		return false
-	}
-	for i := range rest[:n] {
-		rest[i].N = opbuf.Len(rest[i].Buffers)
-	}
-	op.N += n
-	return true
+// writeFast is sendFast for a write of one datagram.
+func (d *datagram) writeFast(op *api.Op) (ok bool) {
+	op.N, ok = d.sendFast(op.Bufs, op.Addr, netip.Addr{}, false)
+	return ok
 }
 
-// A GSO packet has at most maxGSODatagrams datagrams, and maxGSOBytes bytes of payload.
-const (
-	maxGSODatagrams = 64
-	maxGSOBytes     = 65000
-)
-
-// collectGSO puts the buffers of the first datagrams that can leave as one GSO packet into p.scratch. It returns their
-// number and total length. They have the same addresses and the same size, except the last, which may be shorter.
-func (p *datagramPaths) collectGSO(ms []api.Message, size int) (n, total int) {
-	p.scratch = p.scratch[:0]
-	for i := range ms[:min(len(ms), maxGSODatagrams)] {
-		k := opbuf.Len(ms[i].Buffers)
-		if ms[i].Addr != ms[0].Addr || ms[i].Local != ms[0].Local || k > size || k == 0 || total+k > maxGSOBytes {
-			break
-		}
-		p.scratch = append(p.scratch, ms[i].Buffers...)
-		n, total = n+1, total+k
-		if k < size {
-			break
-		}
+// writeNextFast is sendFast for the next datagram of a batch.
+func (d *datagram) writeNextFast(op *api.Op) bool {
+	m := &op.Batch[op.N]
+	n, ok := d.sendFast(m.Buffers, m.Addr, m.Local, op.N > 0)
+	if ok {
+		m.N = n
+		op.N++
 	}
-	return max(n, 1), total
+	return ok
 }
 
 // tryDirect is engine.tryDirect for a datagram socket.
-func (d *datagram) tryDirect(op *api.Op) bool {
-	if !d.s.e.mode.bypassesIP {
+func (d *datagram) tryDirect(op *api.Op, when direct.When) bool {
+	switch {
+	case !d.s.e.mode.bypassesIP:
 		return false
+	case op.Kind == api.KindWrite:
+		return d.writeDirect(op, when)
 	}
-	if op.Kind == api.KindRead {
-		d.s.start(&d.s.reads, op, d.read)
-		if d.s.reads.Len() > 0 && d.s.e.deferred.datagrams.Load() {
-			d.s.e.ringDoorbells() // the caller has no datagram left to answer
+	if d.s.start(&d.s.reads, op, d.read); d.s.reads.Len() > 0 {
+		d.s.e.datagrams.train.length = 0 // requests and responses are no train, however quickly they alternate
+		if when == direct.Now && d.s.e.deferred.writes.Load() {
+			d.s.e.flush() // the caller has no datagram left to answer
 		}
-		return true
 	}
+	return true
+}
+
+// writeDirect executes the op of a write on the fast path.
+func (d *datagram) writeDirect(op *api.Op, when direct.When) bool {
+	isBatch := op.Batch != nil
 	if d.s.writes.Len() > 0 {
 		return false
 	}
 	d.s.e.clock.Freeze()
-	if op.Batch == nil && !d.sendFast(op) {
+	if !isBatch && !d.writeFast(op) {
 		return false
 	}
 	for op.N < len(op.Batch) {
-		if !d.sendNextFast(op) {
+		if !d.writeNextFast(op) {
 			return false
 		}
 	}
 	op.Complete()
-	if w := &d.s.e.deferred; !w.allowed.Load() || !d.hasUnread() || !w.deferDatagrams() {
-		d.s.e.ringDoorbells()
-	}
+	d.ringOrDefer(when, isBatch)
 	return true
 }
 
-// ringDoorbells makes the devices send the datagrams that are in their frames.
-func (e *engine) ringDoorbells() {
-	reset(&e.deferred.datagrams)
-	if e.links.sendFrames() {
-		e.flush() // handles the packets that the devices have not sent
+var _ direct.PacketSocket = (*socket)(nil)
+
+// WriteTo implements direct.PacketSocket.
+func (s *socket) WriteTo(p []byte, to netip.AddrPort, when direct.When) bool {
+	if !s.enter() {
+		return false
 	}
+	d, ok := s.kind.(*datagram)
+	if ok = ok && s.writes.Len() == 0; ok {
+		s.e.clock.Freeze()
+		if _, ok = d.sendFast([][]byte{p}, to, netip.Addr{}, false); ok {
+			d.ringOrDefer(when, false)
+		}
+	}
+	s.e.leave()
+	return ok
+}
+
+// ringOrDefer follows a write outside of a turn. It rings the doorbell, unless more datagrams are likely to follow: the write is
+// posted, its socket has requests left to answer, or it is part of a train. A batch begins no train, because its writer
+// has collected the datagrams already.
+func (d *datagram) ringOrDefer(when direct.When, isBatch bool) {
+	e := d.s.e
+	now := e.clock.Present()
+	if (when != direct.Now || d.hasUnread()) && e.deferred.deferWrite(direct.Soon, now) || !isBatch && e.extendTrain(now) {
+		return
+	}
+	if e.deferred.writes.Load() || e.links.sendFrames() {
+		e.flush() // also handles the packets that the devices have not taken
+	}
+	e.datagrams.train.lastWrite = e.clock.Nanos() // the doorbell's time is no pause of the program
 }

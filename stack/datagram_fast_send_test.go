@@ -1,14 +1,22 @@
 package stack
 
 import (
+	"encoding/binary"
+	"math"
+	"net"
+	"net/netip"
 	"runtime"
+	"runtime/debug"
 	"testing"
 	"testing/synctest"
 	"time"
+	"unsafe"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 )
 
 type doorbellCounter struct {
@@ -88,6 +96,31 @@ func TestAnswersToDatagramsLeaveTogether(t *testing.T) {
 	})
 }
 
+// A response that waits for the responses to other requests is sent within a millisecond, even if its writer makes no further call.
+func TestDeferredResponsesLeaveByThemselves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const at = "10.0.0.2:7"
+		a, b := pair4(t, Config{}, loopback.Config{})
+		client, server := datagrams(t, a, b, at)
+		ok(t, a, api.Request{Kind: api.KindWrite, Sock: client, Batch: messages(2, 10, at)})
+		request := ok(t, b, api.Request{Kind: api.KindRead, Sock: server, Bufs: [][]byte{{0}}})
+		respond := api.Request{Kind: api.KindWrite, Sock: server, Addr: request.From, Bufs: [][]byte{{1}}}
+		ok(t, b, respond) // resolves the client's MAC address
+		receive(t, a, client, 1)
+		synctest.Wait()
+		if err := b.Sleep(time.Now()); err != nil { // the poller stands by
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		begin := time.Now()
+		ok(t, b, respond)
+		deferred := b.own.deferred.writes.Load()
+		if receive(t, a, client, 1); !deferred || time.Since(begin) > time.Millisecond {
+			t.Errorf("deferred: %v; received after %v", deferred, time.Since(begin))
+		}
+	})
+}
+
 // TestDatagramsLeaveBeforeSleep: a goroutine does not sleep for the host while datagrams wait for a doorbell. Their sender
 // may never read again.
 func TestDatagramsLeaveBeforeSleep(t *testing.T) {
@@ -101,7 +134,7 @@ func TestDatagramsLeaveBeforeSleep(t *testing.T) {
 					return err
 				}
 			}
-			h.own.deferred.datagrams.Store(true)
+			h.own.deferred.writes.Store(true)
 			start := time.Now()
 			err := h.own.sleep(start.Add(time.Minute))
 			if d := time.Since(start); d > 0 {
@@ -113,4 +146,153 @@ func TestDatagramsLeaveBeforeSleep(t *testing.T) {
 			t.Error(slept, err)
 		}
 	})
+}
+
+// A server may send each response from a new goroutine. Its stack has about 3 KB of room after Go has grown it once, and growing
+// it again costs more than the whole write.
+func TestWriteToNeedsLittleStack(t *testing.T) {
+	if testenv.Race || testing.CoverMode() != "" {
+		t.Skip("instrumented functions have larger frames")
+	}
+	const limit = 2500
+	s := newSender(t, loopback.Config{NoGSO: true}, false)
+	c, err := api.New(s.h, api.Config{}).Net().ListenPacket("udp", ":7")
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, frames := make([]byte, 100), make([]hal.Frame, 4)
+	for _, peer := range []netip.Addr{movable4, movable6} {
+		to := &net.UDPAddr{IP: peer.AsSlice(), Port: 1}
+		write := func() {
+			to.Port++ // a repeated destination would skip the route lookup
+			if _, err := c.WriteTo(p, to); err != nil {
+				t.Error(err)
+			}
+			n, _ := s.rx.Rx(frames)
+			s.rx.Release(frames[:n])
+		}
+		write() // fills the route cache
+		if n := testing.AllocsPerRun(10, write); n > 0 {
+			t.Errorf("a write allocates %v times", n)
+		}
+		need := math.MaxInt
+		for range 3 { // a pool may miss at the deepest call
+			need = min(need, stackRoom(func() {})-stackRoom(write))
+		}
+		if t.Logf("a write to %v needs %d bytes of stack", peer, need); need > limit || need < 500 {
+			t.Errorf("that is not between 500 and %d bytes", limit)
+		}
+	}
+}
+
+// stackRoom calls f ever deeper in a stack of 32 KiB, and returns the depth in bytes at which Go has to move the stack.
+func stackRoom(f func()) int {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // the collector shrinks stacks
+	depth := make(chan uintptr)
+	go func() {
+		var top byte
+		growStack(0)
+		depth <- descend(f, &top, uintptr(unsafe.Pointer(&top)))
+	}()
+	return int(<-depth)
+}
+
+//go:noinline
+func growStack(i int) byte {
+	var b [20 << 10]byte
+	return b[i]
+}
+
+// descend is the recursion of stackRoom. at is the address that top had at the start.
+//
+//go:noinline
+func descend(f func(), top *byte, at uintptr) uintptr {
+	var here byte
+	if f(); uintptr(unsafe.Pointer(top)) != at {
+		return uintptr(unsafe.Pointer(top)) - uintptr(unsafe.Pointer(&here))
+	}
+	return descend(f, top, at)
+}
+
+// The fast path checks a neighbour only after its entry has changed. A stale entry must still be probed.
+func TestDatagramsProbeStaleNeighbors(t *testing.T) {
+	w := newWorld(t, 1)
+	w.addMovable(hal.MAC{2, 0, 0, 0, 0, 0x11})
+	h := w.open(Config{}, Interface{Addrs: []netip.Prefix{netip.PrefixFrom(host4, 24)}})
+	w.until("the host is ready", time.Minute, w.isReady)
+	h.own.routeCache.JoinsAll = true // as outside of simulations
+	requests := 0
+	w.stations = append(w.stations, func(p []byte) {
+		if p[12] == 8 && p[13] == 6 && netip.AddrFrom4([4]byte(p[38:])) == movable4 {
+			requests++
+		}
+	})
+	s := listen(t, h, api.UDP4, "0.0.0.0:0")
+	for range 120 {
+		ok(t, h, api.Request{Kind: api.KindWrite, Sock: s, Addr: netip.AddrPortFrom(movable4, 7), Bufs: [][]byte{{1}}})
+		w.pass(time.Second)
+	}
+	if requests < 3 || byEndpoint(s) != 1 { // an entry is stale after at most 45 s, and is probed 5 s later
+		t.Errorf("%d ARP requests in two minutes, and gVisor has sent %d datagrams", requests, byEndpoint(s))
+	}
+}
+
+// A datagram to the same destination as the last one skips the route lookup, but not the path MTU.
+func TestRepeatedDatagramsObeyThePathMTU(t *testing.T) {
+	s := newSender(t, loopback.Config{NoGSO: true}, true)
+	long := api.Request{Kind: api.KindWrite, Sock: s.sock, Addr: netip.AddrPortFrom(movable4, 7), Bufs: [][]byte{make([]byte, 1400)}}
+	ok(t, s.h, long)
+	s.waiting()
+	quoted := s.sent[len(s.sent)-1][hal.EthernetHeaderLen:][:28]
+
+	// "Fragmentation needed", with an MTU of 1,024 bytes (RFC 1191).
+	p := udp4(netip.AddrPortFrom(movable4, 0), netip.AddrPortFrom(host4, 0), quoted)
+	copy(p[9:], []byte{1, 0, 0})
+	binary.BigEndian.PutUint16(p[10:], ^sum(0, p[:20]))
+	copy(p[20:], []byte{3, 4, 0, 0, 0, 0, 4, 0})
+	binary.BigEndian.PutUint16(p[22:], ^sum(0, p[20:]))
+	s.send(ether(s.mac(), routerMAC, 0x0800, p))
+	s.settle()
+
+	s.sent = nil
+	ok(t, s.h, long)
+	if s.waiting(); len(s.sent) != 2 {
+		t.Errorf("the datagram was sent in %d frames, want 2 fragments", len(s.sent))
+	}
+}
+
+// An intercepted session sends on the fast path. Its datagrams keep it alive, and its cached route ends with it.
+func TestSessionsSendOnTheFastPath(t *testing.T) {
+	for _, expires := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			const idle = time.Second
+			client, gateway := behind(t, Config{})
+			in := startIntercept(t, gateway, api.UDP, api.InterceptConfig{Idle: idle})
+			out, to := socketOf(t, client, api.UDP4), netip.MustParseAddrPort("198.51.100.7:53")
+			ok(t, client, api.Request{Kind: api.KindWrite, Sock: out, Addr: to, Bufs: [][]byte{{0}}})
+			r := ok(t, gateway, api.Request{Kind: api.KindAccept, Sock: in})
+			ok(t, gateway, api.Request{Kind: api.KindConnect, Sock: r.NewSock, Addr: r.Peer})
+			for i := range byte(10) {
+				succeeds(t, gateway, write(gateway, r.NewSock, []byte{i}))
+				p := make([]byte, 9)
+				if got := ok(t, client, api.Request{Kind: api.KindRead, Sock: out, Bufs: [][]byte{p}}); got.From != to || got.N != 1 || p[0] != i {
+					t.Fatalf("datagram %d: %+v", i, got)
+				}
+				time.Sleep(idle / 2)
+			}
+			if n := byEndpoint(r.NewSock); n > 1 {
+				t.Errorf("gVisor has sent %d datagrams", n)
+			}
+			if expires {
+				time.Sleep(3 * idle)
+			} else {
+				closeSocket(t, gateway, r.NewSock)
+			}
+			gateway.own.do(func() {
+				if gateway.own.intercepts.Transit().IsBorrowed(gateway.own.links[0].id, gv.Address(to.Addr())) {
+					t.Errorf("expires %v: the address is still borrowed", expires)
+				}
+			})
+		})
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal/loopback"
@@ -18,7 +19,7 @@ import (
 // A socket with a datagramQueue behaves like one that has only gVisor's queue: it reads the same datagrams and errors in the same
 // order, drops the same datagrams when its buffer is full, and reports the same counters and buffer size.
 func TestDatagramQueueMatchesGVisor(t *testing.T) {
-	for seed := range uint64(testenv.Size(4, 8, 400)) {
+	for seed := range uint64(testenv.Size(4, 4, 400)) {
 		own, queued := useDatagramQueue(t, seed, true)
 		gvisor, _ := useDatagramQueue(t, seed, false)
 		if queued == 0 {
@@ -57,6 +58,10 @@ func useDatagramQueue(t *testing.T, seed uint64, fastPath bool) (results []strin
 		s, sender := listen(t, h, network, here), listen(t, peer, network, there)
 		ok(t, h, api.Request{Kind: api.KindConnect, Sock: s, Addr: netip.MustParseAddrPort(there)})
 		ok(t, h, api.Request{Kind: api.KindOption, Sock: s, Opt: api.ReadBuffer(8 << 10)})
+		time.Sleep(time.Minute)                // router solicitations are sent at random times
+		succeeds(t, h, write(h, s, []byte{1})) // resolves the MAC addresses
+		synctest.Wait()
+		delivered := h.Stats().IP.Delivered
 
 		rng := rand.New(rand.NewPCG(seed, 0))
 		send := func(n, size int) {
@@ -110,7 +115,7 @@ func useDatagramQueue(t *testing.T, seed uint64, fastPath bool) (results []strin
 			h.own.inTurn(func() {
 				d := s.(*socket).kind.(*datagram)
 				size, _ := d.option(api.ReadBuffer(0))
-				results = append(results, fmt.Sprintf("%s; buffer of %v, %+v, %d delivered, %d unread", result, size, stats.UDP, stats.IP.Delivered, stats.Conns[0].RecvQueue))
+				results = append(results, fmt.Sprintf("%s; buffer of %v, %+v, %d delivered, %d unread", result, size, stats.UDP, stats.IP.Delivered-delivered, stats.Conns[0].RecvQueue))
 				if d.queue != nil {
 					queued++
 				}

@@ -101,7 +101,6 @@ func (e *engine) addLink(i Interface) (netconf.Link, error) {
 		br.SetDatagramReads(&e.datagrams)
 	}
 	br.CountFragments(e.st)
-	e.datagrams.gso = e.datagrams.gso || i.Device.Info().TxOffloads&hal.USO != 0
 	id := tcpip.NICID(gv.Loopback + 1 + len(e.links))
 	e.links = append(e.links, &link{id: id, name: i.Name, dev: i.Device, bridge: br})
 	if cfg.Foreign {

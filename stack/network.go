@@ -74,10 +74,12 @@ func (v netEvents) Dirty()                   { v.e.due.add(dueReconfigure) }
 func (v netEvents) DropRoutes()              { v.e.routeCache.Clear() }
 func (v netEvents) AddressLost(a netip.Addr) { v.e.abortConnections(a) }
 
-func (v netEvents) NeighborChanged() {
-	if v.e.mode.bypassesIP { // otherwise no header is cached, and the caller may be a goroutine of gVisor
+func (v netEvents) NeighborChanged(newMAC bool) {
+	if !v.e.mode.bypassesIP { // no header is cached, and the caller may be a goroutine of gVisor
+		return
+	}
+	if v.e.routeCache.InvalidateNeighbors(); newMAC {
 		v.e.flows.Invalidate()
-		v.e.routeCache.InvalidateNeighbors()
 	}
 }
 

@@ -226,7 +226,7 @@ func (r *request) Established(ep tcpip.Endpoint, wq *waiter.Queue, session *inte
 	} else {
 		r.base.(*datagram).release()
 		d := newDatagram(s, ep, wq)
-		d.peer, d.session, s.kind = r.peer, session, d
+		d.peer, d.session, d.allowsFastSend, s.kind = r.peer, session, true, d
 		s.e.datagrams.add(d)
 	}
 	r.completeConnect()
@@ -244,6 +244,7 @@ func (r *request) completeConnect() {
 func (r *request) Failed(cause error) {
 	s := r.s
 	if d, expired := s.kind.(*datagram); expired {
+		d.forgetSessionRoute()
 		d.session = nil
 		s.abort(cause)
 		return

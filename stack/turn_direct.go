@@ -141,8 +141,8 @@ func (s *socket) beginRead(r direct.Reader) bool {
 
 // tryDirect executes the op of a read or a write without a turn. A read for which there are no bytes yet joins the reads
 // that wait, which also counts as executed. If tryDirect returns false it has done nothing, except that the first datagrams
-// of a batch may have been sent.
-func (e *engine) tryDirect(op *api.Op) bool {
+// of a batch may have been sent. when is Soon for an op that is posted, and Now otherwise.
+func (e *engine) tryDirect(op *api.Op, when direct.When) bool {
 	if op.Kind != api.KindRead && op.Kind != api.KindWrite {
 		return false
 	}
@@ -153,8 +153,8 @@ func (e *engine) tryDirect(op *api.Op) bool {
 	switch f := s.flow; {
 	case !s.network.Stream():
 		d, isDatagram := s.kind.(*datagram)
-		ok = isDatagram && d.tryDirect(op)
-	case f == nil || op.Addr.IsValid() || op.Batch != nil:
+		ok = isDatagram && d.tryDirect(op, when)
+	case f == nil || op.Addr.IsValid() || op.Batch != nil || op.Kind == api.KindWrite && when != direct.Now:
 		ok = false
 	case op.Kind == api.KindRead:
 		if s.conn.endReader(); f.IsReadable() {
@@ -173,6 +173,9 @@ func (e *engine) tryDirect(op *api.Op) bool {
 			op.N = n
 			op.Complete()
 		}
+	}
+	if ok && when == direct.Now && s.network.Stream() && e.deferred.writes.Load() {
+		e.due.add(dueWrites) // no further op follows
 	}
 	e.leave()
 	return ok

@@ -132,8 +132,10 @@ func (e *engine) sleep(deadline time.Time) error {
 		wake = e.clock.Time(until)
 	}
 	e.waiting.looking.Lock()
-	defer e.waiting.looking.Unlock()
-	return e.waiting.sleeper.Wait(wake)
+	err := e.waiting.sleeper.Wait(wake)
+	e.waiting.looking.Unlock()
+	e.awaitTrain()
+	return err
 }
 
 // poll is the background poller. It leads while no caller does, so that packets and timers are
@@ -152,6 +154,7 @@ func (e *engine) poll() {
 				runtime.Gosched()
 			}
 		default:
+			e.awaitTrain()
 			e.runPending()
 		}
 	}

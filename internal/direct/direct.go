@@ -1,4 +1,4 @@
-// Package direct lets the APIs execute a call on a stream without an op. It joins package api to package stack, whose
+// Package direct lets the APIs execute a call on a socket without an op. It joins package api to package stack, whose
 // exported names stay free of it:
 //
 //	if s, ok := socket.(direct.Stream); ok && s.Write(p, direct.Now) {
@@ -10,7 +10,11 @@
 // result.
 package direct
 
-import "github.com/ringtail-net/ringtail/internal/leader"
+import (
+	"net/netip"
+
+	"github.com/ringtail-net/ringtail/internal/leader"
+)
 
 // A Stream is an api.Socket of a [Transport]. It executes calls within the caller's goroutine. All methods are safe for
 // concurrent use. They may complete ops, so the caller holds no lock that an op's Done takes.
@@ -23,6 +27,13 @@ type Stream interface {
 	Pop(r Reader, when When) bool
 	// Core returns the index of the stream's core among Parts.Cores.
 	Core() int
+}
+
+// A PacketSocket is an api.Socket of a [Transport] that may send a datagram within the caller's goroutine. It is used like a
+// [Stream].
+type PacketSocket interface {
+	// WriteTo sends p as one datagram, or does nothing and returns false. to is the zero value for a connected socket.
+	WriteTo(p []byte, to netip.AddrPort, when When) bool
 }
 
 // A Reader is a read that waits for bytes. It gets Alloc and then Filled, or else Op, all under the transport's lock.

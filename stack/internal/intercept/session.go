@@ -23,6 +23,7 @@ type Session struct {
 	id            stack.TransportEndpointID
 	nic           tcpip.NICID
 	headers       []byte        // IP and UDP, of the first datagram: see Refuse
+	sent          uint64        // datagrams that have bypassed the endpoint
 	seen          uint64        // datagrams at the last call of wasUsed
 	idle          *timers.Timer // nil: InterceptConfig.Idle is zero
 	inAll, inPeer *list.Element
@@ -83,8 +84,11 @@ func (l *byLastUse) makeRoom(limit int) {
 // datagrams returns how many were received and sent.
 func (s *Session) datagrams() uint64 {
 	count := s.ep.Stats().(*tcpip.TransportEndpointStats)
-	return count.PacketsReceived.Value() + count.PacketsSent.Value()
+	return count.PacketsReceived.Value() + count.PacketsSent.Value() + s.sent
 }
+
+// CountSent records a datagram that the owner has sent without the endpoint, so that the session does not count as idle.
+func (s *Session) CountSent() { s.sent++ }
 
 // wasUsed reports whether there were datagrams since the last call. If so, it moves s to the end of its lists.
 func (s *Session) wasUsed() bool {

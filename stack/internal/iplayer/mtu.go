@@ -79,6 +79,9 @@ func (p *PathMTUs) lookup(to tcpip.Address, now tcpip.MonotonicTime) (mtu uint32
 // PathMTU returns the MTU of the path to an address, in bytes of an IP packet, or 0 if no router has reported one. st
 // provides the clock. Any goroutine may call PathMTU.
 func (d *Wrapper) PathMTU(st *stack.Stack, to tcpip.Address) int {
+	if !d.Paths.nonEmpty.Load() {
+		return 0 // saves each datagram a reading of the clock
+	}
 	mtu, _ := d.Paths.lookup(to, st.Clock().NowMonotonic())
 	return int(mtu)
 }

@@ -70,8 +70,9 @@ type Events interface {
 	DropRoutes()
 	// AddressLost reports that an address belongs to a network that the host has left. Its connections can only time out.
 	AddressLost(netip.Addr)
-	// NeighborChanged reports that a neighbour's MAC address has changed or is forgotten, so cached headers are stale.
-	NeighborChanged()
+	// NeighborChanged reports each change of a neighbour's entry. With newMAC its MAC address has changed or is forgotten, so
+	// cached headers are stale.
+	NeighborChanged(newMAC bool)
 	// Moved reports that an interface may be on another network now. The other cores must call ForgetNeighbors.
 	Moved(tcpip.NICID)
 	// Share is called by Apply on the first of several cores. The other cores must pass the State to Follow.

@@ -47,7 +47,7 @@ const nic = gv.Loopback + 1
 func (r *rig) Dirty()                   { r.dirty = true }
 func (r *rig) DropRoutes()              {}
 func (r *rig) AddressLost(a netip.Addr) { r.lost = append(r.lost, a) }
-func (r *rig) NeighborChanged()         {}
+func (r *rig) NeighborChanged(bool)     {}
 func (r *rig) Moved(tcpip.NICID)        { r.moves++ }
 func (r *rig) Share(s *State)           { r.state = s }
 

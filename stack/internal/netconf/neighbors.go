@@ -93,11 +93,10 @@ func (n *neighbors) isKnown(k Neighbor) bool {
 	return n.resolved[k] || n.unresolved[k] || n.dynamic[k]
 }
 
-// setMAC records the MAC address of a neighbour. The caller holds n.mu.
+// setMAC records the MAC address of a neighbour whose entry has changed, and reports the change. The caller holds n.mu.
 func (n *neighbors) setMAC(k Neighbor, mac tcpip.LinkAddress) {
-	if old := n.macs[k]; old != "" && old != mac {
-		n.events.NeighborChanged()
-	}
+	old := n.macs[k]
+	n.events.NeighborChanged(old != "" && old != mac)
 	n.macs[k] = mac
 }
 

@@ -1,0 +1,311 @@
+package stack
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+	"runtime"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+)
+
+// A sender is a host in a world, with a UDP socket and with resolved neighbours. It has no background poller, and its clock
+// advances only when the test sets it. So it shows what happens while a program computes and no other goroutine runs.
+type sender struct {
+	*world
+	sock    api.Socket
+	written int
+	sent    [][]byte // the datagrams that the device has got, as frames
+	packets int      // in which it has got them
+}
+
+// newSender returns a sender. With defers it defers writes like a host outside of a simulation.
+func newSender(t *testing.T, wire loopback.Config, defers bool) *sender {
+	wire.MAC = hal.MAC{2, 0, 0, 0, 0, 1}
+	s := &sender{world: newWorldOn(t, 1, wire)}
+	h := s.open(Config{}, Interface{
+		Addrs:     []netip.Prefix{netip.PrefixFrom(host4, 24), netip.PrefixFrom(host6, 64)},
+		Neighbors: []Neighbor{{movable4, routerMAC}, {movable6, routerMAC}},
+	})
+	s.until("the host is ready", time.Minute, s.isReady)
+	s.pass(time.Minute)
+	s.sock = listen(t, h, api.UDP, "[::]:99")
+	h.own.deferred.allowed.Store(defers)
+	h.own.routeCache.JoinsAll = defers
+	return s
+}
+
+// write writes n datagrams, each after a pause, and returns how many datagrams wait for the doorbell then.
+func (s *sender) write(n int, pause time.Duration) (waiting int) {
+	s.t.Helper()
+	for range n {
+		s.now = s.now.Add(pause)
+		ok(s.t, s.h, s.datagram())
+	}
+	return s.waiting()
+}
+
+func (s *sender) datagram() api.Request {
+	s.written++
+	return api.Request{Kind: api.KindWrite, Sock: s.sock, Addr: netip.AddrPortFrom(movable4, 7), Bufs: [][]byte{make([]byte, 100)}}
+}
+
+// waiting collects the sent datagrams, and returns how many of the written ones are missing.
+func (s *sender) waiting() int {
+	s.t.Helper()
+	fs := make([]hal.Frame, 1)
+	for n, _ := s.rx.Rx(fs); n > 0; n, _ = s.rx.Rx(fs) {
+		var cut offload.Cutter
+		if err := cut.Reset(offload.Frames(fs, nil), fs[0].Meta, 0); err != nil {
+			s.t.Fatal(err)
+		}
+		for s.packets++; cut.More(); {
+			p := make([]byte, cut.Len())
+			cut.Next([]hal.Frame{hal.NewFrame(p, 0, len(p), 0)})
+			s.sent = append(s.sent, p)
+		}
+		s.rx.Release(fs)
+	}
+	return s.written - len(s.sent)
+}
+
+// The bounds of a train, while its writer keeps all other goroutines from running.
+func TestTrainBounds(t *testing.T) {
+	const quick, delay = time.Duration(trainGap), time.Duration(maxPostDelay)
+	run := func(name string, f func(*testing.T, *sender)) {
+		t.Run(name, func(t *testing.T) { f(t, newSender(t, loopback.Config{}, true)) })
+	}
+	// longest returns the most datagrams that have waited during n writes.
+	longest := func(s *sender, n int, pause time.Duration) (most int) {
+		for range n {
+			most = max(most, s.write(1, pause))
+		}
+		return most
+	}
+	run("the first writes are sent at once", func(t *testing.T, s *sender) {
+		if head, next := longest(s, trainHead, 0), s.write(1, 0); head != 0 || next != 1 {
+			t.Errorf("%d of the first datagrams wait, and %d after the next", head, next)
+		}
+	})
+	run("writes with pauses are sent at once", func(t *testing.T, s *sender) {
+		if n := longest(s, 20, quick+1); n != 0 {
+			t.Errorf("%d datagrams wait", n)
+		}
+	})
+	run("responses are sent at once", func(t *testing.T, s *sender) {
+		for range 20 {
+			submit(s.h, api.Request{Kind: api.KindRead, Sock: s.sock, Bufs: [][]byte{{0}}})
+			if n := s.write(1, 0); n != 0 {
+				t.Fatalf("%d datagrams wait", n)
+			}
+		}
+	})
+	run("a batch is sent at once", func(t *testing.T, s *sender) {
+		for range 20 {
+			s.written += 2
+			if ok(t, s.h, api.Request{Kind: api.KindWrite, Sock: s.sock, Batch: messages(2, 9, "10.0.0.2:7")}); s.waiting() != 0 {
+				t.Fatalf("%d datagrams wait", s.waiting())
+			}
+		}
+	})
+	run("at most 64 datagrams", func(t *testing.T, s *sender) {
+		if n := longest(s, trainHead+3*maxPosted, 0); n != maxPosted-1 || s.packets != trainHead+3 {
+			t.Errorf("%d datagrams have waited, and were sent in %d packets", n, s.packets)
+		}
+	})
+	run("at most 200 µs", func(t *testing.T, s *sender) {
+		if n := longest(s, 100, quick); n != int(delay/quick) {
+			t.Errorf("%d datagrams have waited", n)
+		}
+	})
+	run("a late turn turns trains off", func(t *testing.T, s *sender) {
+		for _, late := range []bool{false, true} {
+			if s.write(10, 0) == 0 {
+				t.Fatal("no train has begun")
+			}
+			if s.now = s.now.Add(delay - 1); late {
+				s.now = s.now.Add(1)
+			}
+			s.h.Turn()
+		}
+		if off, on := longest(s, trainHead+trainBackoff.Min, 0), s.write(1, 0); off != 0 || on != 1 {
+			t.Errorf("%d datagrams wait after the late turn, and %d after the backoff", off, on)
+		}
+	})
+	run("few bursts before a computation are late", func(t *testing.T, s *sender) {
+		late := 0
+		for range 50 {
+			if s.write(100, 0) > 0 {
+				late++
+			}
+			s.now = s.now.Add(5 * time.Millisecond)
+			s.h.Turn()
+		}
+		if late != 7 { // each doubles the backoff
+			t.Errorf("%d of 50 bursts were late", late)
+		}
+	})
+	for name, end := range map[string]func(*sender){
+		"a read that waits":  func(s *sender) { submit(s.h, api.Request{Kind: api.KindRead, Sock: s.sock, Bufs: [][]byte{{0}}}) },
+		"the socket's close": func(s *sender) { closeSocket(s.t, s.h, s.sock) },
+		"Drain":              func(s *sender) { s.h.Drain(context.Background()) },
+		"Close":              func(s *sender) { s.h.Close() },
+	} {
+		run(name+" sends the train", func(t *testing.T, s *sender) {
+			before := s.write(10, 0)
+			if end(s); before == 0 || s.waiting() != 0 {
+				t.Errorf("%d datagrams waited before, and %d after", before, s.waiting())
+			}
+		})
+	}
+}
+
+// A posted write of a datagram is complete at once, and only its doorbell waits. If its goroutine had to wait, the leader
+// would leave its role to that goroutine. But the handler of a DNS query ends after its write, and then nothing leads.
+func TestPostedDatagramsDoNotWait(t *testing.T) {
+	s := newSender(t, loopback.Config{}, true)
+	op, done := api.NewOp(), false
+	op.Request, op.Done = s.datagram(), func(*api.Op) { done = true }
+	if s.h.Post(op); !done || s.waiting() != 1 {
+		t.Errorf("complete: %v; %d datagrams wait", done, s.waiting())
+	}
+	if s.h.RunPosted(); s.waiting() != 0 {
+		t.Error("RunPosted has not sent the datagram")
+	}
+}
+
+// A train is sent as soon as a CPU is free, without a timer, although its writer makes no further call. That holds for both APIs,
+// with several cores, and whoever waits for the device.
+func TestTrainsLeaveByThemselves(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // with two, the number of packets depends on the order of the goroutines
+	for i := range 12 {
+		leader, queueAPI, cores := []string{"the poller", "a reader", "no goroutine"}[i%3], i/3%2 == 1, 1+i/6
+		t.Run(fmt.Sprintf("%s leads, queue API %v, %d cores", leader, queueAPI, cores), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { testTrainLeaves(t, leader, queueAPI, cores) })
+		})
+	}
+}
+
+func testTrainLeaves(t *testing.T, leader string, queueAPI bool, cores int) {
+	const n, at = 40, "[fd00::2]:7"
+	a, b := pair(t, Config{Cores: cores, NoAddressCheck: true}, loopback.Config{})
+	_, far := datagrams(t, a, b, at)
+	l, to := api.New(a, api.Config{}), netip.MustParseAddrPort(at)
+	must := func(err error) {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	c, err := l.Net().ListenPacket("udp6", ":8")
+	must(err)
+	qd, err := l.Socket(api.UDP6)
+	must(err)
+	must(l.Bind(qd, netip.MustParseAddrPort("[::]:9")))
+	time.Sleep(time.Second)
+	switch leader {
+	case "a reader":
+		go c.ReadFrom(make([]byte, 9))
+	case "no goroutine":
+		must(a.Sleep(time.Now())) // the poller stands by for a millisecond
+	}
+	before := a.Stats().Interfaces[0].TxPackets
+	synctest.Wait()
+	var want []string
+	for i, m := range messages(n, 500, at) {
+		if want = append(want, fmt.Sprintf("500 of %d", i)); queueAPI {
+			id, err := l.PushTo(qd, api.SGAOf(m.Buffers[0]), to)
+			must(err)
+			_, err = l.Wait(t.Context(), id)
+			must(err)
+		} else {
+			_, err := c.(*api.PacketConn).WriteToUDPAddrPort(m.Buffers[0], to)
+			must(err)
+		}
+	}
+	begin := time.Now()
+	if got := receive(t, b, far, n); !slices.Equal(got, want) || time.Since(begin) > 0 {
+		t.Errorf("received after %v: %v", time.Since(begin), got)
+	}
+	if packets := a.Stats().Interfaces[0].TxPackets - before; packets > n/3 {
+		t.Errorf("%d packets for %d datagrams", packets, n)
+	}
+}
+
+// Joined datagrams, once they are segmented, are the frames that a host sends without trains, in the same order. The writes vary
+// in all that must end a GSO packet.
+func TestJoinedDatagramsEqualSingleOnes(t *testing.T) {
+	for seed := range uint64(testenv.Size(2, 4, 200)) {
+		joined, single := writeRandomDatagrams(t, seed, true), writeRandomDatagrams(t, seed, false)
+		if joined.packets > single.packets/2 || len(joined.sent) != len(single.sent) || single.packets != len(single.sent) {
+			t.Fatalf("seed %d: %d datagrams in %d packets, and without trains %d in %d", seed, len(joined.sent), joined.packets, len(single.sent), single.packets)
+		}
+		for i, p := range joined.sent {
+			q := single.sent[i]
+			if p[12] == 8 { // the segments of a GSO packet have IPv4 IDs, which change the header checksum
+				copy(p[18:20], q[18:])
+				copy(p[24:26], q[24:])
+			}
+			if !bytes.Equal(p, q) {
+				t.Fatalf("seed %d: frame %d is\n%x, and without trains\n%x", seed, i, p, q)
+			}
+		}
+	}
+}
+
+func writeRandomDatagrams(t *testing.T, seed uint64, defers bool) *sender {
+	s, rng := newSender(t, loopback.Config{}, defers), rand.New(rand.NewPCG(seed, 0))
+	socks := []api.Socket{s.sock, listen(t, s.h, api.UDP, "[::]:98"), listen(t, s.h, api.UDP, "[::]:97")}
+	ok(t, s.h, api.Request{Kind: api.KindOption, Sock: socks[2], Opt: api.TTL(9)}) // gVisor sends its datagrams
+	sock, peer, port, size := s.sock, movable4, uint16(7), 1400
+	for range 60 {
+		var ops []*api.Op
+		add := func(r api.Request) {
+			op := api.NewOp()
+			op.Request, op.Done = r, func(op *api.Op) {
+				if op.Err != nil {
+					t.Error(op.Err)
+				}
+			}
+			ops = append(ops, op)
+		}
+		for range 1 + rng.IntN(maxPosted/2)*rng.IntN(4) {
+			switch rng.IntN(80) {
+			case 0:
+				sock = socks[rng.IntN(2)]
+			case 1:
+				add(api.Request{Kind: api.KindWrite, Sock: socks[2], Addr: netip.AddrPortFrom(peer, port), Bufs: [][]byte{{1}}})
+			case 2:
+				peer = []netip.Addr{movable4, movable6}[rng.IntN(2)]
+			case 3:
+				port++
+			case 4, 5:
+				size = max(1450-rng.IntN(3)*rng.IntN(800), 0)
+			case 6:
+				add(api.Request{Kind: api.KindOption, Sock: sock, Opt: api.DSCP(rng.IntN(64))})
+			}
+			p := bytes.Repeat([]byte{byte(rng.Uint32())}, size)
+			add(api.Request{Kind: api.KindWrite, Sock: sock, Addr: netip.AddrPortFrom(peer, port), Bufs: [][]byte{p[:size/3], p[size/3:]}})
+		}
+		if rng.IntN(2) == 0 {
+			s.h.SubmitAll(ops) // one turn executes up to 64 of them
+		} else {
+			for _, op := range ops {
+				s.h.Submit(op)
+			}
+		}
+		s.waiting()
+	}
+	s.h.Turn()
+	s.waiting()
+	return s
+}
