@@ -129,6 +129,7 @@ func TestCommands(t *testing.T) {
 		{"a relative link that leaves /etc", `mount -t tmpfs none /etc; mkdir /etc/sub; ln -s ../../usr/bin/env /etc/sub/link; $sandbox /etc/sub/link echo found`, "found", 0},
 		{"a ping", `$sandbox --allow a.test sh -c 'ping -c 1 a.test; ping -c 1 2001:db8::7' 2>err | grep -c 'filtered\|prohibited'; cat err`,
 			"2\nsandbox: ping 198.51.100.7 denied: the sandbox forwards no pings, only TCP and UDP\nsandbox: ping 2001:db8::7 denied", 0},
+		{"a ping with several cores", `$sandbox --cores 2 --tcp gvisor ping -c 1 198.51.100.7`, "Packet filtered", 1},
 		{"a ping to the gateway", `$sandbox ping -c 1 10.0.2.2`, "1 received", 0},
 		{"a rule without effect", `$sandbox --allow 127.0.0.53 true`, "has no effect", 0},
 	})
