@@ -138,3 +138,30 @@ func TestWritesLeaveWithinTheirBound(t *testing.T) {
 		}
 	})
 }
+
+// A server that refuses an upload writes an error and closes. The reset must not overtake the deferred write.
+func TestDeferredWriteLeavesBeforeAReset(t *testing.T) {
+	nothing := func(*testPeer) {}
+	for name, at := range map[string]struct{ beforeWrite, afterClose func(*testPeer) }{
+		"unread data": {func(c *testPeer) { c.say(ack, "upload") }, nothing},
+		"no linger":   {func(c *testPeer) { c.option(api.Linger(0)) }, nothing},
+		"late data":   {nothing, func(c *testPeer) { c.sendSegment(ack, []byte("upload")) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newTestPeer(t, Config{}, "IPv4")
+			c.acks = false
+			at.beforeWrite(c)
+			c.h.own.deferred.allowed.Store(true) // as on a host with the machine's clock
+			op := api.NewOp()
+			op.Request, op.Done = api.Request{Kind: api.KindClose, Sock: c.s}, func(*api.Op) {}
+			if !c.s.Write([]byte("too large"), direct.Later) || !c.h.own.executeAtOnce(op) {
+				t.Fatal("the write or the close needs a turn")
+			}
+			at.afterClose(c)
+			c.h.Turn()
+			if c.settle(); c.sent() != 9 || c.last().flags&rst == 0 {
+				t.Errorf("the host has sent %+v, want 9 bytes and a reset", c.segments)
+			}
+		})
+	}
+}

@@ -175,6 +175,9 @@ func (c *Conn) CloseWrite(now int64) {
 // Refuse makes any more bytes from the peer reset the connection (RFC 1122, section 4.2.2.13).
 func (c *Conn) Refuse() { c.refuses = true }
 
+// Refuses reports whether Refuse or Close was called.
+func (c *Conn) Refuses() bool { return c.refuses }
+
 // Close ends the program's use of the connection. It sends a FIN after the written bytes, or a reset if received ones were
 // not read (RFC 2525, section 2.17).
 func (c *Conn) Close(now int64) {

@@ -27,6 +27,7 @@ func (f *Flow) RefuseData() { f.conn.Refuse() }
 
 // Reset ends the connection with a reset. Later calls return err.
 func (f *Flow) Reset(err error) {
+	f.sendBeforeReset()
 	f.conn.Abort(err)
 	f.markChanged()
 	f.send(tcpconn.AckNow)
@@ -38,8 +39,19 @@ func (f *Flow) Release() {
 		f.Reset(nil)
 		return
 	}
+	if f.conn.Unread() > 0 {
+		f.sendBeforeReset()
+	}
 	f.conn.Close(f.now())
 	f.markChanged()
+}
+
+// sendBeforeReset sends the bytes that [Flow.SendLater] has deferred, because a reset discards all that is not sent. On
+// Linux they would have left during the write, and servers rely on that to send an error before they close.
+func (f *Flow) sendBeforeReset() {
+	if f.isDue {
+		f.send(tcpconn.AckNow)
+	}
 }
 
 // Orphan is called when the socket was closed. It returns true, because a flow calls Owner.Over when its connection is over.

@@ -73,6 +73,9 @@ func (f *Flow) mayArriveOn(br *bridge.Bridge) bool {
 
 // receive steps the flow with a segment. It returns false if the connection is over.
 func (f *Flow) receive(s *tcpconn.Segment, read io.Writer) bool {
+	if f.conn.Refuses() && s.Len > 0 {
+		f.sendBeforeReset()
+	}
 	now, acked := f.fs.clock.Present(), f.conn.Acked()
 	f.followLevel()
 	taken := f.conn.Receive(s, read, now)
