@@ -121,7 +121,7 @@ func (t *Text) host(h stack.Stats) {
 }
 
 func (t *Text) interfaces(all []stack.InterfaceStats) {
-	var info, rxPackets, rxBytes, rxBlank, txPackets, txBytes, drops, backlog, ages []Sample
+	var info, rxPackets, rxBytes, rxBlank, txPackets, txBytes, drops, backlog, guests, ages []Sample
 	for _, i := range all {
 		info = append(info, Level(1, "interface", i.Name, "driver", i.Driver, "mode", i.Mode))
 		rxPackets = append(rxPackets, Count(i.RxPackets, "interface", i.Name))
@@ -132,6 +132,9 @@ func (t *Text) interfaces(all []stack.InterfaceStats) {
 		backlog = append(backlog, Level(float64(i.Backlog), "interface", i.Name))
 		for _, reason := range slices.Sorted(maps.Keys(i.Drops)) {
 			drops = append(drops, Count(i.Drops[reason], "interface", i.Name, "reason", reason))
+		}
+		if i.Guests > 0 {
+			guests = append(guests, Count(i.Guests, "interface", i.Name))
 		}
 		for _, p := range i.Peers {
 			ages = append(ages, Level(cmp.Or(p.HandshakeAge.Seconds(), math.Inf(1)), "interface", i.Name, "peer", p.Name))
@@ -145,6 +148,9 @@ func (t *Text) interfaces(all []stack.InterfaceStats) {
 	t.Counter("interface_transmit_bytes", "Bytes sent.", txBytes...)
 	t.Counter("interface_drops", "Packets lost, by reason.", drops...)
 	t.Gauge("interface_backlog_bytes", "Bytes that wait for the device.", backlog...)
+	if len(guests) > 0 {
+		t.Counter("interface_guests", "Virtual machines that have connected to the device.", guests...)
+	}
 	if len(ages) > 0 {
 		t.Gauge("interface_handshake_age_seconds", "Time since the last handshake with a peer of a tunnel; +Inf before the first.", ages...)
 	}
