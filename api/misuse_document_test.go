@@ -34,7 +34,7 @@ func TestMisuseRule(t *testing.T) {
 	}
 }
 
-// TestMisuseDocument compares docs/misuse.md with the cases that differ.
+// TestMisuseDocument compares docs/reference/misuse.md with the cases that differ.
 func TestMisuseDocument(t *testing.T) {
 	var rows bytes.Buffer
 	differ := 0
@@ -52,7 +52,7 @@ func TestMisuseDocument(t *testing.T) {
 		}
 		fmt.Fprintf(&rows, "| %s: %s | %s | %s | %s | %s |\n", m.call, m.name, shown(m.demikernel), linux, ours, m.why)
 	}
-	testenv.Document(t, "../docs/misuse.md", fmt.Appendf(nil, misuseDocument, len(misuses), differ, &rows))
+	testenv.Document(t, "../docs/reference/misuse.md", fmt.Appendf(nil, misuseDocument, len(misuses), differ, &rows))
 }
 
 var misuseDocument = strings.ReplaceAll(`# Misuse: the errors of wrong calls
@@ -60,7 +60,7 @@ var misuseDocument = strings.ReplaceAll(`# Misuse: the errors of wrong calls
 <!-- Generated from api/misuse_*_test.go by
     go test ./api -run TestMisuseDocument -ringtail.update -->
 
-[The tests](../api/misuse_test.go) make %d calls of the queue API that are wrong, or seem so. This page has the
+[The tests](../../api/misuse_test.go) make %d calls of the queue API that are wrong, or seem so. This page has the
 %d whose result differs from Demikernel's or from Linux's. The others agree with both, as far as they have the call.
 
 The rule: the result is Linux's error if Demikernel lacks the feature or differs from POSIX, and

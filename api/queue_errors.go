@@ -14,7 +14,7 @@ import (
 // syscall.ECONNREFUSED) works everywhere. It may also be the cause of a cancel, or [net.ErrClosed]
 // after [LibOS.Exit]. When the last device of a host has failed, it is ENETDOWN joined with the
 // device's error. The error for an unknown zone wraps its number too. The errors are those of
-// Linux and Demikernel, except as docs/misuse.md lists.
+// Linux and Demikernel, except as docs/reference/misuse.md lists.
 type Error struct {
 	Op   string         // "pop", "bind", …
 	QD   QD             // 0 if there is none

@@ -5,7 +5,7 @@
 //	go -C bench run .                     # as root: the table, in eleven minutes
 //	go -C bench run . raw --hal packet:   # a device without a stack
 //
-// The method is in README.md, the figures in docs/benchmarks.md. The program starts itself
+// The method is in README.md, the figures in docs/reference/benchmarks.md. The program starts itself
 // again for each measurement: "serve" is the server of a stack, "loop" sends or receives
 // frames.
 //

@@ -36,7 +36,7 @@ func newStacks(con console) *cobra.Command {
 	var merge bool
 	c := &cobra.Command{
 		Use: "bench",
-		Long: `Bench measures the table of docs/benchmarks.md; bench/README.md has the method. Each row is
+		Long: `Bench measures the table of docs/reference/benchmarks.md; bench/README.md has the method. Each row is
 the ratio of two peers at one workload. Above 1 the first peer, Ringtail, is better.
 It needs root, two processors without other work, gcc, iproute2, ethtool and taskset.
 The services need wrk, h2load (Debian's package nghttp2-client) and dnsperf.
@@ -123,7 +123,7 @@ func loadOfThisMachine(file string) (*report.Result, error) {
 	return r, err
 }
 
-const noDPDK = "the rows over memif are left out: \"go -C bench run -tags dpdk .\" measures them, with DPDK installed as in docs/dpdk.md"
+const noDPDK = "the rows over memif are left out: \"go -C bench run -tags dpdk .\" measures them, with DPDK installed as in docs/guides/dpdk.md"
 
 func overMemif(r report.Row) bool { return strings.Contains(r.Peer+r.Against, "memif") }
 

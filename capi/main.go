@@ -7,7 +7,7 @@
 //
 // There are two libraries. Programs link the small one, front/front.c, which checks pointers and has the layouts of
 // include/demi. This package is the other one. It has one function, ringtail_call. Each thread that calls demi_init has a
-// LibOS of its own. docs/demikernel.md is the manual.
+// LibOS of its own. docs/guides/demikernel.md is the manual.
 //
 // The trap: Go's runtime does not work in the child of a fork. So the small library loads this one only in demi_init.
 package main

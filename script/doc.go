@@ -9,7 +9,7 @@
 //	+0 TCP > .  seq 1(0) ack 1
 //
 // Scripts show and test which packets a host of package stack sends. It runs on a wire in memory, in
-// virtual time. The language is that of Demikernel's network simulator and more; docs/scripts.md
+// virtual time. The language is that of Demikernel's network simulator and more; docs/reference/scripts.md
 // describes it, and testdata/scripts has examples. The command "ringtail script" runs files.
 //
 //	s, err := script.Parse("mine.pkt", src)

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// docs/protocols.md lists exactly the scripts that depart from an RFC.
+// docs/reference/protocols.md lists exactly the scripts that depart from an RFC.
 func TestDeparturesAreListed(t *testing.T) {
-	doc, err := os.ReadFile("../docs/protocols.md")
+	doc, err := os.ReadFile("../docs/reference/protocols.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func TestDeparturesAreListed(t *testing.T) {
 			t.Errorf("%s names no TCP, so it runs on gVisor's only", name)
 		}
 		if departs := strings.Contains(head, "// Departure: "); departs != listed[name] {
-			t.Errorf("%s: departs from an RFC: %v, listed in docs/protocols.md: %v", name, departs, listed[name])
+			t.Errorf("%s: departs from an RFC: %v, listed in docs/reference/protocols.md: %v", name, departs, listed[name])
 		}
 		delete(listed, name)
 	})
@@ -38,18 +38,18 @@ func TestDeparturesAreListed(t *testing.T) {
 }
 
 func TestSettingsAndOptionsAreListed(t *testing.T) {
-	doc, err := os.ReadFile("../docs/scripts.md")
+	doc, err := os.ReadFile("../docs/reference/scripts.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, s := range settingTable {
 		if !strings.Contains(string(doc), "`"+s.name+"`") {
-			t.Errorf("docs/scripts.md lacks the setting %s", s.name)
+			t.Errorf("docs/reference/scripts.md lacks the setting %s", s.name)
 		}
 	}
 	for name := range optionsByName {
 		if !strings.Contains(string(doc), name) {
-			t.Errorf("docs/scripts.md lacks the option %s", name)
+			t.Errorf("docs/reference/scripts.md lacks the option %s", name)
 		}
 	}
 }

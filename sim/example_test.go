@@ -44,7 +44,7 @@ func ExampleNew() {
 	// Output: 7 of 10 have arrived in 10m0s
 }
 
-// A test of a service that was not written for a simulation: see docs/sim.md.
+// A test of a service that was not written for a simulation: see docs/guides/sim.md.
 func ExampleTest() {
 	_ = func(t *testing.T) { // TestService
 		sim.Test(t, func(w *sim.World) {

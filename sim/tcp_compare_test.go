@@ -122,7 +122,7 @@ func runProgram(t *testing.T, seed uint64, tcp ...string) *program {
 }
 
 // hasLostItsBuffer reports whether gVisor has leaked so much of the end's receive buffer that it receives no more
-// (docs/upstream.md, "Data that end a handshake leak buffer space"). The endpoint then has nothing to read, and counts
+// (docs/internals/upstream.md, "Data that end a handshake leak buffer space"). The endpoint then has nothing to read, and counts
 // more memory than its segments behind a gap have. Above half of the buffer a closed window stays closed, and above the
 // whole buffer all data are dropped.
 func (e *programEnd) hasLostItsBuffer() (lost bool) {

@@ -45,7 +45,7 @@ type Config struct {
 
 	// RACK turns on RFC 8985 loss detection in gVisor's TCP. Ringtail's always has it. Off by default:
 	// gVisor's version takes reordered segments for lost ones, and a transfer can stall for
-	// ever (docs/upstream.md, "RACK retransmits too much").
+	// ever (docs/internals/upstream.md, "RACK retransmits too much").
 	RACK bool
 
 	// Acked makes the socket option [api.Acked] available. On gVisor's TCP it costs a copy of the
@@ -54,7 +54,7 @@ type Config struct {
 
 	// Prompt defers nothing to the next turn. Off by default: pure acknowledgements wait a
 	// moment for the application's answer, which acknowledges too. Ops of a caller that has
-	// more to submit also wait (docs/design.md, "Delayed acknowledgements"), and so do datagrams
+	// more to submit also wait (docs/internals/design.md, "Delayed acknowledgements"), and so do datagrams
 	// that are written in quick succession ("Datagram trains").
 	Prompt bool
 

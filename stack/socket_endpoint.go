@@ -84,7 +84,7 @@ func (p *endpoint) checkDestination(ip netip.Addr) error {
 
 // gVisor reserves a port for the address and the IP versions of the bind, but releases it for those that the endpoint has
 // when it ends. A connect changes them if the endpoint is bound to the wildcard, so the reservation would stay for ever
-// (docs/upstream.md, "A connect leaks a wildcard port"). The following methods move the reservation along with the endpoint.
+// (docs/internals/upstream.md, "A connect leaks a wildcard port"). The following methods move the reservation along with the endpoint.
 
 // connectStream connects a TCP endpoint. If that is bound to the wildcard, it gets the source address of its route.
 func (p *endpoint) connectStream(to tcpip.FullAddress) tcpip.Error {

@@ -12,10 +12,10 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// The lists of docs/command.md have what the program has, and nothing else.
+// The lists of docs/reference/command.md have what the program has, and nothing else.
 func TestManualLists(t *testing.T) {
 	testenv.Slow(t, "an inventory of the whole command")
-	page, err := os.ReadFile("../../docs/command.md")
+	page, err := os.ReadFile("../../docs/reference/command.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func TestManualLists(t *testing.T) {
 		}
 		got := listed(string(page), heading)
 		if len(want) == 0 || !maps.Equal(got, want) {
-			t.Errorf("docs/command.md, %q, lists\n\t%s\nbut the program has\n\t%s", heading, slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(want)))
+			t.Errorf("docs/reference/command.md, %q, lists\n\t%s\nbut the program has\n\t%s", heading, slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(want)))
 		}
 	}
 }

@@ -61,7 +61,7 @@ the standard input.
 	+.1 TCP < S. seq 0(0) ack 1 win 65535 <mss 1460>
 	+0 TCP > .  seq 1(0) ack 1
 
-The language is described in docs/scripts.md. The exit code is 0 if all is as the
+The language is described in docs/reference/scripts.md. The exit code is 0 if all is as the
 scripts say, 1 if not, and 2 if a script cannot be read.`,
 		Example: `  ringtail script testdata/scripts/tcp/handshake/active.pkt
   ringtail script -v --pcap seen.pcapng mine.pkt

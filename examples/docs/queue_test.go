@@ -11,7 +11,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 )
 
-// echo is the server in docs/use.md: one goroutine for any number of connections.
+// echo is the server in docs/guides/use.md: one goroutine for any number of connections.
 func echo(ctx context.Context, lib *api.LibOS, addr netip.AddrPort) error {
 	ln, err := lib.Socket(api.TCP)
 	if err != nil {

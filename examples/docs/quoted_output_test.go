@@ -28,7 +28,7 @@ func TestOrderOutput(t *testing.T) {
 	for _, f := range figures.FindAllString(found+shrunk, -1) {
 		printed[f] = true
 	}
-	for _, name := range []string{"../../README.md", "../../docs/sim.md"} {
+	for _, name := range []string{"../../README.md", "../../docs/guides/sim.md"} {
 		doc, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)

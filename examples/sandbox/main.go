@@ -6,7 +6,7 @@
 //	sandbox --fake api.test=testdata --faults drop=5% curl http://api.test/users.json
 //
 // It is `ringtail sandbox` as a program of its own, which reads neither variables nor a config file. Their manual is
-// docs/sandbox.md, which also lists what the sandbox does not protect against.
+// docs/guides/sandbox.md, which also lists what the sandbox does not protect against.
 //
 // To look at: internal/sandbox/policy.go has every decision, in two functions of a gateway.Gateway.
 package main

@@ -11,7 +11,7 @@
 /*
  * net_af_packet puts its sockets into a fanout group, and asks the kernel to join the
  * fragments of IPv4 before it chooses a socket. Joined packets are longer than the frames
- * of its rings, so the kernel cuts them off. (DPDK 22.11; docs/upstream.md, "af_packet cuts
+ * of its rings, so the kernel cuts them off. (DPDK 22.11; docs/internals/upstream.md, "af_packet cuts
  * joined fragments off".)
  *
  * It has no option to change that. So this program has its own setsockopt, as it has its own

@@ -54,10 +54,10 @@ func cardRemedy(devices, name, option string) string {
 	name = withDomain(name)
 	driver, _ := os.Readlink(filepath.Join(devices, name, "driver"))
 	if filepath.Base(driver) != "vfio-pci" {
-		return fmt.Sprintf("bind it to vfio-pci first (dpdk-devbind.py --bind=vfio-pci %s; see docs/dpdk.md)", name)
+		return fmt.Sprintf("bind it to vfio-pci first (dpdk-devbind.py --bind=vfio-pci %s; see docs/guides/dpdk.md)", name)
 	}
 	if _, err := os.Stat(filepath.Join(devices, name, "iommu_group")); err != nil {
-		return "it is bound to vfio-pci, but this machine has no IOMMU, or it is off (intel_iommu=on or amd_iommu=on for the kernel; see docs/dpdk.md)"
+		return "it is bound to vfio-pci, but this machine has no IOMMU, or it is off (intel_iommu=on or amd_iommu=on for the kernel; see docs/guides/dpdk.md)"
 	}
 	if allowed, _ := os.ReadFile(option); strings.HasPrefix(string(allowed), "N") {
 		return fmt.Sprintf("it is bound to vfio-pci; if dmesg says that interrupts are not remapped, as in many virtual machines, echo Y > %s", option)

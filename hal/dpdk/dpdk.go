@@ -11,7 +11,7 @@
 //
 // It needs cgo, so it is optional: build with -tags dpdk, cgo
 // and the package libdpdk-dev. Without the tag or cgo, Open returns an error that names all
-// three. docs/dpdk.md has the rest: packages, hugepages, network cards, devices to try.
+// three. docs/guides/dpdk.md has the rest: packages, hugepages, network cards, devices to try.
 //
 // DPDK's environment (EAL) exists once in a process and cannot be ended. The first Open starts
 // it with its Huge, Lcores and EAL. A later Open with other values for them fails. Ports come

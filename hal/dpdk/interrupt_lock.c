@@ -19,7 +19,7 @@
  * leaves, this thread unmaps the memory and closes the descriptors that bursts use, without
  * waiting for the end of a burst. It also works on a port that is being stopped: then two
  * threads close the same descriptors, and the second time their numbers may belong to other
- * files. (DPDK 22.11; docs/upstream.md, "memif unmaps memory during a burst".)
+ * files. (DPDK 22.11; docs/internals/upstream.md, "memif unmaps memory during a burst".)
  *
  * So the interrupt thread holds this lock exclusively while it works, and bursts of a memif
  * port share it. DPDK does not take the lock itself; the program's own epoll_wait does. The

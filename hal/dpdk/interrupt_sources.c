@@ -20,7 +20,7 @@
 /*
  * The interrupt thread has a list of sources: descriptors with their callbacks. Memif leaves
  * some in the list although it has closed the descriptor or freed the memory (DPDK 22.11;
- * docs/upstream.md, "memif leaves interrupt sources behind"):
+ * docs/internals/upstream.md, "memif leaves interrupt sources behind"):
  *
  * - the control socket of a client that leaves before the server's hello: the thread finds
  *   a closed descriptor, and calls abort;

@@ -207,7 +207,7 @@ static int populate(struct rte_mempool *pool, const char *name, unsigned n)
  * net_af_xdp registers with the kernel as many bytes as all buffers have, from the first one
  * on. DPDK's own pools leave gaps, so that no buffer crosses a page, and the last buffers
  * are then outside of what is registered: the kernel drops them, one after the other, until
- * none is left. (DPDK 22.11; docs/upstream.md, "af_xdp registers too little memory".) Buffers of
+ * none is left. (DPDK 22.11; docs/internals/upstream.md, "af_xdp registers too little memory".) Buffers of
  * exactly one page leave no gaps, and zero-copy works with them in ordinary memory, too.
  */
 int rt_pool_new_pages(const char *name, unsigned n, struct rte_mempool **pool)

@@ -1,6 +1,6 @@
 // Package sandbox is the whole network of one guest, a command or a virtual machine, and needs no root. The guest
 // reaches only what its rules allow. Package gateway forwards the traffic, and policy.go makes every decision.
-// `ringtail sandbox` and examples/sandbox run it, and docs/sandbox.md is its manual.
+// `ringtail sandbox` and examples/sandbox run it, and docs/guides/sandbox.md is its manual.
 //
 // Note: a program that imports this package starts itself again to run a command. See inside_linux.go.
 package sandbox

@@ -1,5 +1,5 @@
 // Package bugs finds known bugs of published libraries again, on a simulated network. Each directory
-// has the test for one library, which is unchanged. docs/bugs.md has the list.
+// has the test for one library, which is unchanged. docs/reference/bugs.md has the list.
 //
 // The file go.mod requires the versions with the bugs, and mended.mod those without them:
 //

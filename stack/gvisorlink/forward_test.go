@@ -15,7 +15,7 @@ import (
 // A stack that forwards receives packets that fit the next link, also from a device with GSO packets.
 func TestForward(t *testing.T) {
 	if testenv.Race {
-		t.Skip("gVisor reads the TTL of a forwarded packet from freed memory: docs/upstream.md")
+		t.Skip("gVisor reads the TTL of a forwarded packet from freed memory: docs/internals/upstream.md")
 	}
 	da, ra := cable(t, loopback.Config{})
 	rb, db := cable(t, loopback.Config{})

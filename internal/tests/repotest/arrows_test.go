@@ -14,7 +14,7 @@ type arrow struct {
 	why  string
 }
 
-// arrows is the diagram of docs/architecture.md as a table.
+// arrows is the diagram of docs/internals/architecture.md as a table.
 var arrows = []arrow{
 	{"hal", []string{"internal/backoff", "internal/typo"},
 		"a driver needs no package but the contract of devices"},

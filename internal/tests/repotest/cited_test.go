@@ -17,7 +17,7 @@ var (
 	commentBreak = regexp.MustCompile(`\n\s*(?://|\*|#)\s*`)
 )
 
-// TestCitedHeadings checks what comments and messages cite, as in: docs/upstream.md, "Stalled sender".
+// TestCitedHeadings checks what comments and messages cite, as in: docs/internals/upstream.md, "Stalled sender".
 func TestCitedHeadings(t *testing.T) {
 	r := repo(t)
 	anchors, found := map[string]map[string]bool{}, 0
@@ -48,7 +48,7 @@ var (
 	codeName = regexp.MustCompile(`^(?:\w+\.)?[A-Za-z]\w*$`)
 )
 
-// TestCodeInArchitecture checks the tables of docs/architecture.md, which lead a reader through the source.
+// TestCodeInArchitecture checks the tables of docs/internals/architecture.md, which lead a reader through the source.
 func TestCodeInArchitecture(t *testing.T) {
 	r := repo(t)
 	declared := map[*goFile][]string{}
@@ -58,12 +58,12 @@ func TestCodeInArchitecture(t *testing.T) {
 		}
 	}
 	rows := 0
-	for line := range strings.Lines(prose(document(t, r, "docs/architecture.md"))) {
+	for line := range strings.Lines(prose(document(t, r, "docs/internals/architecture.md"))) {
 		if strings.HasPrefix(line, "|") && strings.Contains(line, ".go`") {
 			rows++
 		}
 		if err := checkRow(declared, line); err != nil {
-			t.Errorf("docs/architecture.md: %v\n\t%s", err, line)
+			t.Errorf("docs/internals/architecture.md: %v\n\t%s", err, line)
 		}
 	}
 	if rows < 5 {

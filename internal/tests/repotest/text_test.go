@@ -124,7 +124,7 @@ func TestCodeInDocumentsIsCompiled(t *testing.T) {
 			compiled.WriteString(flat(string(f.data)))
 		}
 	}
-	for _, name := range []string{"README.md", "docs/use.md", "docs/sim.md", "interop/README.md"} {
+	for _, name := range []string{"README.md", "docs/guides/use.md", "docs/guides/sim.md", "interop/README.md"} {
 		data, err := os.ReadFile(filepath.Join(r.root, filepath.FromSlash(name)))
 		if err != nil {
 			t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 // have: below 68 bytes for IPv4 (RFC 791), below 1280 for IPv6 (RFC 8201, section 4, requires
 // ignoring it). gVisor accepts it, and then sends one byte of TCP payload in each segment. To forge
 // such a message, an attacker needs only the addresses and ports of the connection
-// (docs/upstream.md, "One-byte segments after an ICMP message").
+// (docs/internals/upstream.md, "One-byte segments after an ICMP message").
 //
 // If the message is fragmented, checking the first fragment is enough: every fragment except the
 // last has at least 8 bytes, and gVisor drops overlapping fragments.

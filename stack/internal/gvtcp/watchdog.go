@@ -14,7 +14,7 @@ import (
 //
 // A sender of gVisor can stall: its retransmission timer expires, the segment to
 // retransmit is longer than the peer's window, which is less than a full segment, and the
-// sender neither splits the segment nor arms the timer again (docs/upstream.md, "Stalled
+// sender neither splits the segment nor arms the timer again (docs/internals/upstream.md, "Stalled
 // sender"). Such a connection would wait for ever.
 //
 // A sender counts as stalled if it is in recovery from a timeout, and for longer than its

@@ -15,7 +15,7 @@ import (
 
 // gVisor's SYN cookie adds the client's sequence number to an index into a table of four MSS values. So gVisor accepts a
 // segment whose sequence number is off by up to three, with another MSS, and the stream then begins at the wrong byte
-// (docs/upstream.md, "SYN cookie accepts a shifted segment"). Nothing in such a segment reveals the shift, so the host has
+// (docs/internals/upstream.md, "SYN cookie accepts a shifted segment"). Nothing in such a segment reveals the shift, so the host has
 // to remember the right sequence number of each cookie.
 
 const (

@@ -13,7 +13,7 @@ import (
 
 // PathMTUs holds the path MTUs that routers have reported, by destination (RFC 1191, RFC 8201). gVisor stores path MTUs
 // only in its own TCP connections, so longer datagrams and ICMP messages would always be lost
-// (docs/upstream.md, "Datagrams ignore the path MTU").
+// (docs/internals/upstream.md, "Datagrams ignore the path MTU").
 //
 // The first datagram that exceeds a path MTU is lost, as on Linux. Later datagrams are fragmented, or fail with EMSGSIZE
 // under api.DontFragment. A datagram that also exceeds the interface's MTU is fragmented twice. A router's message about
@@ -113,7 +113,7 @@ func headerLen(to tcpip.Address) uint32 {
 }
 
 // fillMTU writes the MTU of the next link into a "packet too big" that gVisor is about to send, because gVisor leaves it
-// at 0 (docs/upstream.md, "Router reports an MTU of 0"). pkt is an ICMPv6 message without an IP header.
+// at 0 (docs/internals/upstream.md, "Router reports an MTU of 0"). pkt is an ICMPv6 message without an IP header.
 func fillMTU(st *stack.Stack, pkt *stack.PacketBuffer) {
 	icmp := header.ICMPv6(pkt.TransportHeader().Slice())
 	if len(icmp) < header.ICMPv6PacketTooBigMinimumSize || icmp.Type() != header.ICMPv6PacketTooBig || icmp.MTU() != 0 {

@@ -8,7 +8,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// A connected endpoint of gVisor keeps the route that it found when it connected (docs/upstream.md, "Connections keep
+// A connected endpoint of gVisor keeps the route that it found when it connected (docs/internals/upstream.md, "Connections keep
 // their router"). So once the routes have changed, each packet's route is compared with the table.
 
 // A route is an entry of gVisor's route table, in a form that is quick to search.

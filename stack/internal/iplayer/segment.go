@@ -100,7 +100,7 @@ type reopener interface {
 }
 
 // correctTimeWait processes a SYN for a connection in TIME-WAIT, because gVisor drops most such SYNs
-// (docs/upstream.md, "SYN in TIME-WAIT is dropped"). If the SYN closes the old connection, correctTimeWait returns nil,
+// (docs/internals/upstream.md, "SYN in TIME-WAIT is dropped"). If the SYN closes the old connection, correctTimeWait returns nil,
 // and the SYN opens a new connection like any other. Otherwise the response must be an ACK (RFC 9293, section 3.10.7.4),
 // and correctTimeWait returns a replacement segment that makes gVisor send that ACK.
 func correctTimeWait(ep *tcp.Endpoint, pkt *stack.PacketBuffer) *stack.PacketBuffer {
@@ -133,7 +133,7 @@ const timestampOptionLen = 12
 // this host's SYN, has no timestamp, and has room for one. A peer may offer timestamps and then send
 // this segment without one. gVisor drops it and all that follow, so the connection is never established
 // on this side. Linux accepts it, and so does gVisor on an established connection
-// (docs/upstream.md, "Handshake without a timestamp").
+// (docs/internals/upstream.md, "Handshake without a timestamp").
 func isFinalAckWithoutTimestamp(h header.TCP) bool {
 	return len(h)+timestampOptionLen <= header.TCPHeaderMaximumSize &&
 		h.Flags()&(header.TCPFlagSyn|header.TCPFlagRst|header.TCPFlagAck) == header.TCPFlagAck && !h.ParsedOptions().TS

@@ -12,7 +12,7 @@ import (
 // arpProtocol adds to gVisor's ARP what it lacks of RFC 826: every request and every
 // announcement updates the sender's entry, whatever its target is. So when an address moves
 // to another MAC address, its first announcement updates the entry
-// (docs/upstream.md, "ARP announcements are ignored").
+// (docs/internals/upstream.md, "ARP announcements are ignored").
 type arpProtocol struct {
 	stack.NetworkProtocol
 	m *Manager

@@ -52,7 +52,7 @@ func (m *Manager) FullAddress(ap netip.AddrPort, dualStack bool) tcpip.FullAddre
 // address that gVisor has generated. gVisor may return the loopback interface instead,
 // from which only the host itself can be reached: while the host talks to an address of its
 // own, gVisor adds that address there
-// (docs/upstream.md, "Own addresses move to the loopback interface").
+// (docs/internals/upstream.md, "Own addresses move to the loopback interface").
 func (m *Manager) Owner(a netip.Addr) tcpip.NICID {
 	if !m.hasAddress(a) {
 		return 0 // if a bind names an interface, gVisor accepts any IPv4 address

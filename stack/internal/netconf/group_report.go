@@ -12,7 +12,7 @@ import (
 
 // reports sorts the membership reports of a simulated host (IGMP and MLD). gVisor
 // writes them in the order of a Go map, which differs from run to run
-// (docs/upstream.md, "Membership reports come in random order").
+// (docs/internals/upstream.md, "Membership reports come in random order").
 type reports struct{ held []report }
 
 // A report is a packet that waits to be sorted among others of the same moment.

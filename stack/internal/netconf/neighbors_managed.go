@@ -14,7 +14,7 @@ import (
 )
 
 // gVisor's neighbour table has 512 entries. One more evicts the entry that was looked up
-// longest ago, also if a connection uses it (docs/upstream.md, "Tables of 512 neighbours").
+// longest ago, also if a connection uses it (docs/internals/upstream.md, "Tables of 512 neighbours").
 // gVisor does not count static entries. So above manageFrom dynamic entries, the host
 // replaces the resolved ones by static ones and manages these as gVisor manages dynamic
 // entries: it updates a MAC address that changes, and probes whether the neighbour is

@@ -224,7 +224,7 @@ func parseAdvertisement(h *offload.Headers, chain []hal.Frame) (a advertisement,
 		switch rest = rest[len(o):]; {
 		case o[0] == optionMTU && o[1] == 1:
 			a.mtu = int(binary.BigEndian.Uint32(o[4:]))
-		case o[0] == optionSearchList: // docs/upstream.md, "A search domain with a digit voids an advertisement"
+		case o[0] == optionSearchList: // docs/internals/upstream.md, "A search domain with a digit voids an advertisement"
 			a.options = append(a.options, header.NDPDNSSearchList(o[2:]))
 		default:
 			one, _ := header.NDPOptions(o).Iter(false)

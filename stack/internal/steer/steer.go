@@ -10,7 +10,7 @@
 //	m.Drain()                        // in a turn, after Core.Wake
 //
 // A Group of one core steers nothing: its packets take no lock and it draws no random number, so its caller needs no special case.
-// A Member is used under the lock of its core's turn, unless a comment says otherwise. See docs/design.md, "Cores".
+// A Member is used under the lock of its core's turn, unless a comment says otherwise. See docs/internals/design.md, "Cores".
 package steer
 
 import (

@@ -35,7 +35,7 @@
 //   - Pacing forgives late timers. A packet has the bytes of a millisecond. If the timer is late, the sender catches up
 //     by at most an eighth of the round trip. Without that a busy machine sends a hundredth of the rate.
 //   - CUBIC is the default, as on Linux. It shares a queue evenly with Linux's streams, and BBR does not:
-//     docs/benchmarks.md has the figures. BBR is for long paths that lose packets by chance.
+//     docs/reference/benchmarks.md has the figures. BBR is for long paths that lose packets by chance.
 //   - A connection has one timer, for its earliest deadline. Most events only make that later, and leave the timer
 //     alone.
 //   - Short messages are predicted, as in BSD and Linux (message.go). Without that an echo in memory takes 15 % longer.

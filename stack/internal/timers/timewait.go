@@ -18,7 +18,7 @@ import (
 // They do not count towards Limits.Conns. Otherwise a server of short connections that
 // closes first would soon refuse new ones. Their own number is bounded by Limits.TimeWait:
 // beyond it the oldest ends early. Linux has such a bound too (tcp_max_tw_buckets), but closes
-// the newest. gVisor neither bounds nor counts these connections (docs/upstream.md, "TIME-WAIT
+// the newest. gVisor neither bounds nor counts these connections (docs/internals/upstream.md, "TIME-WAIT
 // has no bound"). But it arms their timers on the clock of this host, which identifies these
 // timers by their duration.
 

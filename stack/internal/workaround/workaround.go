@@ -1,4 +1,4 @@
-// Package workaround corrects faults of gVisor's TCP (docs/upstream.md) by means of its own state. It is for connections
+// Package workaround corrects faults of gVisor's TCP (docs/internals/upstream.md) by means of its own state. It is for connections
 // that stay with gVisor.
 //
 //	workaround.AcceptLastBytes(ep) // before the endpoint gets a segment
