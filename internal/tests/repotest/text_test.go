@@ -114,8 +114,8 @@ func headings(doc string) map[string]bool {
 	return m
 }
 
-// TestCodeInDocumentsIsCompiled checks that each block of Go code in a document is part of a
-// compiled file, apart from the indentation.
+// TestCodeInDocumentsIsCompiled checks that each block of Go code in the README and the guides is part
+// of a compiled file, apart from the indentation.
 func TestCodeInDocumentsIsCompiled(t *testing.T) {
 	r := repo(t)
 	var compiled strings.Builder
@@ -124,21 +124,21 @@ func TestCodeInDocumentsIsCompiled(t *testing.T) {
 			compiled.WriteString(flat(string(f.data)))
 		}
 	}
-	for _, name := range []string{"README.md", "docs/guides/use.md", "docs/guides/sim.md", "interop/README.md"} {
-		data, err := os.ReadFile(filepath.Join(r.root, filepath.FromSlash(name)))
-		if err != nil {
-			t.Fatal(err)
+	found := 0
+	for _, f := range r.texts {
+		if !isGuide(f.name) && f.name != "README.md" && f.name != "interop/README.md" {
+			continue
 		}
-		blocks := strings.Split(string(data), "```go\n")[1:]
-		if len(blocks) == 0 {
-			t.Errorf("%s shows no Go code", name)
-		}
-		for _, b := range blocks {
+		for _, b := range strings.Split(string(f.data), "```go\n")[1:] {
+			found++
 			code, _, _ := strings.Cut(b, "```")
 			if !strings.Contains(compiled.String(), flat(code)) {
-				t.Errorf("%s shows code that is in no example: quote a program of examples, or an Example\n%s", name, code)
+				t.Errorf("%s shows code that is in no example: quote a program of examples, or an Example\n%s", f.name, code)
 			}
 		}
+	}
+	if found < 10 {
+		t.Errorf("only %d blocks of Go code were found", found)
 	}
 }
 
