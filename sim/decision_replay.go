@@ -12,15 +12,15 @@ import (
 	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
-// Replay runs f as [Test] does, in a world with the seed of a file of decisions. The decisions of
-// the file are applied to frames, and no others: see [World.Replay]. Use it to keep a failure as a
-// test, after it was found and shrunk. Hosts use the TCP that the file names, and gVisor's if it
-// names none, unless f chooses: see [World.SetTCP].
+// Replay runs f as [Test] does, with the seed and the decisions recorded in file. Only those
+// decisions are applied to frames; see [World.Replay]. Use it to keep a failure as a regression
+// test after you have found and shrunk it. Unless f calls [World.SetTCP], hosts use the TCP
+// implementation named in the file, or gVisor's if the file names none.
 //
-// Decisions identify frames by their number on a cable. If the program, or a version of Go or
-// gVisor, sends other frames than before, they lose their meaning. The test logs the first decision
-// that no longer matches its frame, and fails if none does. Let f also check that the case of the
-// list still occurs.
+// Decisions identify frames by their number on a cable, so they lose their meaning if a change in
+// the program, Go or gVisor causes different frames to be sent. The test logs the first decision
+// that no longer matches its frame, and fails if no decision matches. f should also check that the
+// situation under test still occurs.
 func Replay(t *testing.T, file string, f func(w *World)) {
 	t.Helper()
 	defer useOneProcessor()()
@@ -42,9 +42,9 @@ func (w *World) applyList(l *decision.List) {
 	w.loop.minDelay = 0 // a decision may have any delay
 }
 
-// WriteDecisions writes the decisions about frames so far, in the format that [World.Replay] and
-// the flag -sim.replay read. Each fault of a frame is a line. The jitter of all frames in one
-// direction of a cable is one line.
+// WriteDecisions writes the decisions made so far, in the format that [World.Replay] and
+// -sim.replay read. It writes one line for each fault of a frame, and one line for the jitter of
+// all frames in one direction of a cable.
 func (w *World) WriteDecisions(to io.Writer) error {
 	var l *decision.List
 	var err error
@@ -59,11 +59,13 @@ func (w *World) WriteDecisions(to io.Writer) error {
 	return l.Write(to, runner.Versions())
 }
 
-// Replay reads decisions that were written by a world of the same seed. They are applied to the
-// frames of the same numbers on the same cables. Frames have no other faults by chance, rules, full
-// queues, cuts or partitions. The delay, the rate and the MTU of a link still apply. Hosts use the
-// TCP of the list: see [World.SetTCP]. Call Replay before the first host is made. If no decision
-// matches the frame that it was made for, Close returns an error.
+// Replay reads decisions that a world with the same seed has written, and applies them to the
+// frames with the same numbers on the same cables. Random faults, rules, full queues, cut cables
+// and partitions affect no other frames. The delay, bandwidth and MTU of each link still apply.
+// Hosts use the TCP implementation named in the decisions; see [World.SetTCP].
+//
+// Call Replay before creating the first host. [World.Close] returns an error if no decision matched
+// the frame that it was recorded for.
 func (w *World) Replay(from io.Reader) error {
 	l, err := decision.Read(from)
 	if err != nil {

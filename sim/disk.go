@@ -12,26 +12,27 @@ import (
 	"github.com/ringtail-net/ringtail/sim/internal/volume"
 )
 
-// A Disk is the disk of a host. It is in memory, and survives crashes. [Process].Disk belongs to
-// one run of the host's program, and fails after the crash. [Host.Disk] belongs to the test.
+// A Disk is a host's simulated disk. It is stored in memory and survives crashes of the host.
+// [Process].Disk is valid for one run of the host's program, and fails after a crash. [Host.Disk]
+// gives the test its own access.
 //
-// A crash keeps everything that was synced. Later changes are kept or lost as the seed decides:
+// A crash preserves everything that was synced. The seed decides which later changes survive:
 //
-//   - Data that was written to a file since its last Sync is kept or lost in sectors of 512 bytes. The
-//     length of the file is between the least and the greatest that it had since then. So the end can be
-//     torn or zeros, as on ext4 and XFS.
-//   - Names are journaled. A Sync of any file or directory makes all earlier changes of names
-//     permanent: files that were created, renamed or removed. Of later changes a crash keeps the first
-//     ones, up to any point. So a file that was written and renamed without a Sync may be empty under
-//     its new name.
+//   - Data written to a file since its last Sync is kept or lost in sectors of 512 bytes. The
+//     file's length ends up between the smallest and the largest length that it had since that
+//     Sync. The end of the file can therefore be torn or filled with zeros, as on ext4 and XFS.
+//   - Directory operations (create, rename and remove) are journaled. A Sync of any file or
+//     directory makes all earlier directory operations durable. Of the later operations, a crash
+//     preserves a prefix of any length. A file that was written and renamed without a Sync may
+//     therefore be empty under its new name.
 //
-// The methods are those of package os. Names are those of [io/fs]: relative to the root, with
-// slashes. Errors are of type [*fs.PathError]. With errors.Is they are [fs.ErrNotExist],
+// The methods mirror package os. Names follow [io/fs]: they are slash-separated and relative to the
+// root. Errors have type [*fs.PathError]. Use errors.Is to test for [fs.ErrNotExist],
 // [syscall.ENOSPC] on a full disk, or [fs.ErrClosed] after a crash.
 //
-// Calls take no virtual time and never wait, so a program may hold a mutex. Several goroutines may
-// use a disk. The trap: if several of them create, rename or remove files at the same moment, the
-// scheduler decides about the order, and so about what a crash keeps.
+// Calls take no virtual time and never block, so a program may hold a mutex during a call. A Disk
+// is safe for concurrent use. However, if several goroutines create, rename or remove files at the
+// same instant, the scheduler decides their order, and therefore what a crash preserves.
 type Disk struct {
 	*storage
 	run int // number of crashes before this run of the program; -1: the disk of the test
@@ -69,42 +70,43 @@ var (
 	_ fs.StatFS     = (*Disk)(nil)
 )
 
-// Disk returns the host's disk for the test: to prepare it, to read it after a crash, and to break
-// it. A crash can also lose data that the test has written, until [Disk.Sync]. The end of the test
-// is a crash.
+// Disk returns the host's disk, so that the test can populate it, inspect it after a crash, or
+// inject faults. Data that the test writes can be lost in a crash too, until [Disk.Sync] is called.
+// The end of the test counts as a crash.
 func (h *Host) Disk() *Disk { return &Disk{h.storage, -1} }
 
-// SetSize sets the size of the disk: how many bytes all files together can have. It is 1 GiB by
-// default, and with 0 the disk is full. A write that does not fit writes as much as fits, and fails
-// with [syscall.ENOSPC]. Holes in files count.
+// SetSize sets the capacity of the disk: the total size of all files, including holes. The default
+// is 1 GiB, and 0 makes the disk full. A write that does not fit writes as much as it can, and
+// fails with [syscall.ENOSPC].
 func (d *Disk) SetSize(bytes int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.files.SetSize(bytes)
 }
 
-// SetFault makes calls of the program fail. Before each call f gets the operation and the name, and
-// returns an error such as [syscall.EIO], or nil. A call that fails does nothing; for Sync see
-// [File.Sync]. The operations are open, read, write, sync, truncate, stat, readdir, mkdir, rename
-// and remove. Close, Seek and the calls of the test never fail by f. With a nil f no call does.
+// SetFault injects errors into the program's disk calls. Before each call, f receives the operation
+// and the file name, and returns nil or an error such as [syscall.EIO]. A call that fails has no
+// effect; for Sync, see [File.Sync]. The operations are open, read, write, sync, truncate, stat,
+// readdir, mkdir, rename and remove. f is not consulted for Close, for Seek, or for calls that the
+// test makes through [Host.Disk]. A nil f turns injection off.
 //
-// If f returns [ErrCrash], the host crashes at that call. Other crashes, such as one by [World.At],
-// come when all goroutines wait. So they come between a write and its Sync only if the program waits
-// there.
+// If f returns [ErrCrash], the host crashes at that call. Other crashes, such as one scheduled with
+// [World.At], happen only when all goroutines are blocked, so they fall between a write and its
+// Sync only if the program blocks there.
 //
-// f is called by the goroutines of the program. They may hold a mutex, so f must not wait. It may
-// use the disk of the test, and [World.At].
+// f runs on the program's goroutines, which may hold a mutex, so f must not block. It may use
+// [Host.Disk] and [World.At].
 func (d *Disk) SetFault(f func(op, name string) error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.fault = f
 }
 
-// ErrCrash, returned by the function of [Disk.SetFault], crashes the host. That call and all later
-// ones of this run fail with [fs.ErrClosed].
+// ErrCrash crashes the host when the function passed to [Disk.SetFault] returns it. That call, and
+// all later calls in this run of the program, fail with [fs.ErrClosed].
 //
-// Some programs panic if their disk fails, such as hashicorp/raft. To avoid that, let the functions
-// that they call on the disk end their goroutine by [runtime.Goexit] if the error is fs.ErrClosed.
+// Some programs, such as hashicorp/raft, panic when their disk fails. To avoid the panic, make
+// their storage functions call [runtime.Goexit] when the error is fs.ErrClosed.
 var ErrCrash = errors.New("sim: the host crashes at this call")
 
 var errCrashed = fmt.Errorf("%w: the host has crashed since then", fs.ErrClosed)
@@ -173,7 +175,7 @@ func (d *Disk) execute(op, name string, do func() error) error {
 	return &fs.PathError{Op: op, Path: name, Err: err}
 }
 
-// Open opens a file or a directory to read it, and returns a [*File].
+// Open opens a file or directory for reading. The result is a [*File].
 func (d *Disk) Open(name string) (fs.File, error) {
 	f, err := d.OpenFile(name, os.O_RDONLY, 0)
 	if err != nil {
@@ -182,13 +184,13 @@ func (d *Disk) Open(name string) (fs.File, error) {
 	return f, nil
 }
 
-// Create opens a file to read and write it. It creates the file, or empties it.
+// Create creates or truncates a file, and opens it for reading and writing.
 func (d *Disk) Create(name string) (*File, error) {
 	return d.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o666)
 }
 
-// OpenFile is [os.OpenFile]. With os.O_SYNC every write is synced. The permissions are kept, and
-// not checked.
+// OpenFile is like [os.OpenFile]. With os.O_SYNC, every write is synced. Permissions are stored but
+// not enforced.
 func (d *Disk) OpenFile(name string, flag int, perm fs.FileMode) (*File, error) {
 	f := &File{disk: d, name: name, flag: flag}
 	err := d.call("open", name, func() (err error) {
@@ -211,7 +213,7 @@ func (d *Disk) ReadFile(name string) ([]byte, error) {
 	return io.ReadAll(f)
 }
 
-// WriteFile creates a file or empties it, and writes data. It does not sync.
+// WriteFile creates or truncates a file, and writes data to it. It does not sync.
 func (d *Disk) WriteFile(name string, data []byte, perm fs.FileMode) error {
 	f, err := d.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, perm)
 	if err != nil {
@@ -232,24 +234,24 @@ func (d *Disk) Remove(name string) error {
 	return d.call("remove", name, func() error { return d.files.Remove(name, d.host.Now()) })
 }
 
-// RemoveAll removes a file, or a directory with everything in it, if it exists. A crash may leave a
-// part of that.
+// RemoveAll removes a file, or a directory and its contents, if it exists. A crash may leave some
+// of the contents behind.
 func (d *Disk) RemoveAll(name string) error {
 	return d.call("remove", name, func() error { return d.files.RemoveAll(name, d.host.Now()) })
 }
 
-// Rename gives a file or a directory another name, and replaces a file or an empty directory of
-// that name. After a crash the file has the old name or the new one.
+// Rename renames a file or directory, replacing any file or empty directory that has the new name.
+// It is atomic: after a crash, the file has either the old name or the new one.
 func (d *Disk) Rename(from, to string) error {
 	return d.call("rename", from, func() error { return d.files.Rename(from, to, d.host.Now()) })
 }
 
-// MkdirAll makes a directory and those that it is in, if they do not exist.
+// MkdirAll creates a directory along with any missing parents.
 func (d *Disk) MkdirAll(name string, perm fs.FileMode) error {
 	return d.call("mkdir", name, func() error { return d.files.MkdirAll(name, perm, d.host.Now()) })
 }
 
-// Stat describes a file or a directory. Its time is that of the host's clock.
+// Stat describes a file or directory. The modification time comes from the host's clock.
 func (d *Disk) Stat(name string) (info fs.FileInfo, err error) {
 	err = d.callOn("stat", name, os.O_RDONLY, func(node *volume.Inode) error {
 		info = node.Info(name)
@@ -267,7 +269,7 @@ func (d *Disk) ReadDir(name string) (list []fs.DirEntry, err error) {
 	return list, err
 }
 
-// Sync syncs all files and names, as the command sync does.
+// Sync makes all data and directory operations durable, like the sync command.
 func (d *Disk) Sync() error {
 	return d.call("sync", ".", func() error {
 		d.files.SyncAll()

@@ -9,8 +9,8 @@ import (
 	"github.com/ringtail-net/ringtail/sim/internal/volume"
 )
 
-// A File is an open file or directory of a [Disk]. Its methods are those of [*os.File], and may be
-// called by several goroutines.
+// A File is an open file or directory on a [Disk]. Its methods mirror [*os.File], and are safe for
+// concurrent use.
 type File struct {
 	disk *Disk
 	name string
@@ -166,12 +166,12 @@ func (f *File) Truncate(size int64) error {
 	})
 }
 
-// Sync protects from a crash what was written to the file, and all changes of names on the disk:
-// files that were created, renamed or removed until now. The file may be a directory.
+// Sync makes the file's data durable, together with all earlier directory operations (create,
+// rename and remove) on the disk. The file may be a directory.
 //
-// If Sync fails ([Disk.SetFault]), a crash can lose all data since the last Sync that succeeded. As
-// on Linux, a later Sync that returns nil does not change that: it protects only what was written
-// after the failure. So a program must write the data again, or end.
+// If Sync fails ([Disk.SetFault]), a crash can lose all data written since the last successful
+// Sync. As on Linux, a later Sync that succeeds protects only the data written after the failure. A
+// program must therefore write the data again, or exit.
 func (f *File) Sync() error {
 	fault := f.disk.checkFault("sync", f.name)
 	return f.disk.execute("sync", f.name, f.ifOpen(func() error {

@@ -1,6 +1,7 @@
-// Package sim runs hosts on a simulated network, in virtual time. They speak real TCP and UDP, by
-// package stack, and programs run on them unmodified. Hours take milliseconds, and the same seed
-// gives the same bytes.
+// Package sim is a deterministic network simulator for testing distributed programs. Simulated
+// hosts run the real TCP and UDP of package stack, so programs that accept a net.Conn, a listener
+// or a dialer run on them unmodified. Time is virtual: a test that covers hours runs in
+// milliseconds. A seed determines every fault, and the same seed reproduces a run byte for byte.
 //
 //	func TestOrders(t *testing.T) {
 //		sim.Test(t, func(w *sim.World) {
@@ -12,84 +13,105 @@
 //		})
 //	}
 //
-// A failed test prints its seed and the command that repeats it, and leaves a capture of the whole
-// network for Wireshark. go test -sim.runs=1000 tries a thousand seeds, and -sim.for=10m as many as
-// it can in ten minutes. -sim.report=FILE.html shows who sent what to whom around the failure.
-// [World.Sometimes] checks that a search reaches its interesting cases.
+// A [World] is one simulation: a network, its hosts and their clock. To test crash recovery, give a
+// host a program ([HostConfig].Program). The program is stopped when the host crashes and started
+// again when the host restarts. The host's [Disk] loses data that was not synced.
 //
-// A host can have a program ([HostConfig].Program), which ends at a crash and starts again at a
-// restart, and a [Disk], which loses data that was not synced.
+// # Finding and reproducing a failure
+//
+// By default a test runs with one seed. To search for a seed that fails, pass flags to go test:
+//
+//	go test -sim.runs=1000           # try 1,000 seeds
+//	go test -sim.for=10m             # try as many seeds as fit into ten minutes
+//	go test -sim.report=FILE.html    # draw the messages around the failure
+//
+// A failed test prints its seed and the command that reproduces the failure. It also writes a
+// packet capture of the whole network, which Wireshark can open. Use [World.Sometimes] to check
+// that a search reaches the cases that you care about.
+//
+// A failed test also writes its decisions to a file. A decision is a fault that was applied to a
+// single frame, such as a drop, and it identifies the frame by number. Effects that a link has on
+// every frame, such as its delay, are not decisions. -sim.replay=FILE applies the decisions in the
+// file and no others. -sim.shrink=FILE removes the decisions that the failure does not depend on.
+// If drops matter only through the retransmission delay, it replaces them with one delayed frame.
+// [Replay] turns the resulting file into a regression test.
 //
 // # The network
 //
-// Cables join hosts to switches: to the world's own switch, unless [HostConfig] names another. Each
-// direction of a [Cable] has a [Link]: delay, jitter, single losses and bursts, duplicates, flipped
-// bits, reordering, a rate with its queue, an MTU. Cables can be cut, and have rules. Hosts can be
-// separated ([World.Partition]) and blocked, they crash and start again, and their clocks can be
-// wrong. [World.At] schedules all of that, and [World.Chaos] does it at random. Trunks join
-// switches, and hosts that forward ([stack.Config].Forward) join networks. The many hosts of
-// [World.Hosts] have a router of their own. All hosts can look up each other's names, in a table or
-// at a name server that a test can break ([World.DNS]). [World.NAT] hides hosts behind one address.
+// A [Cable] connects a host to a [Switch]: to the world's default switch, unless [HostConfig] names
+// another. Each direction of a cable has a [Link], which sets the delay, jitter, random and burst
+// loss, duplication, bit errors, reordering, bandwidth, queue size and MTU. A test can also:
 //
-// # Time
+//   - cut a cable ([Cable.Cut]), or apply its own rule to each frame ([Cable.Add]);
+//   - partition the network ([World.Partition]), or block one direction ([World.Block]);
+//   - crash and restart hosts, and skew their clocks;
+//   - schedule any of these faults ([World.At]), or inject faults at random ([World.Chaos]).
 //
-// In a world of [Test] time is that of a [testing/synctest] bubble, also for package time: when
-// every goroutine waits, it advances to the next event. A stepped world, of [New], is for programs
-// on the queue API. One goroutine advances its time, and no test is needed.
+// For larger topologies, [Switch.Trunk] joins two switches, and a host with [stack.Config].Forward
+// routes between networks. [World.Hosts] creates many hosts together with a router, and [World.NAT]
+// puts hosts behind a NAT. Hosts resolve each other's names from a built-in table, or through a DNS
+// server that the test can break ([World.DNS]).
 //
-// A goroutine that waits for a mutex does not count as waiting. So if a goroutine holds a mutex
-// while it waits for the network, time stops as soon as another one waits for that mutex. The
-// process then ends with a report. If the mutex is held during a write only, as by net/rpc and
-// HTTP/2, set [HostConfig].SendBuffer. Under "ringtail sim test" such a goroutine counts as waiting.
+// # Virtual time
 //
-// # The same seed, the same bytes
+// [Test] runs the world in a [testing/synctest] bubble, so package time uses the virtual clock too.
+// When every goroutine is blocked, the clock jumps to the next event. [New] creates a stepped world
+// instead. A stepped world is for programs that use the queue API from one goroutine, which
+// advances the clock itself, and it works outside of tests.
 //
-// One goroutine, the event loop, does all work of the network, one thing after the other. Calls on hosts
-// wait until all goroutines wait. Then they are executed one by one, in the order of hosts, sockets
-// and kinds of calls, and each caller goes on alone. So the order in which goroutines ran does not
-// matter, with two exceptions.
+// Under plain go test, a goroutine that waits for a mutex does not count as blocked. If one
+// goroutine holds a mutex while it waits for the network, and a second goroutine waits for that
+// mutex, virtual time stops and the process exits with a report. If the mutex is held only during
+// writes, as in net/rpc and HTTP/2, set [HostConfig].SendBuffer. "ringtail sim test" does not have
+// this limitation.
 //
-// The trap: if goroutines of a host open sockets for one address in the same nanosecond without
-// different labels ([api.WithLabel]), the scheduler decides which of them gets which connection.
-// And the world cannot order what goroutines of a program do with each other at one moment, by
-// mutexes, maps, selects or the functions of math/rand/v2. The same is true of goroutines that draw
-// from crypto/rand or math/rand without a call on a host before, at that moment. [Verify] finds
-// such programs, and shows the first difference between two runs.
+// # Determinism
 //
-// Close of a socket returns at once, unless [api.Linger] makes it wait, and is executed in its place
-// in the order of calls.
+// A single goroutine, the event loop, does all the work of the network, one event at a time. A call
+// on a host is held until all goroutines are blocked. The event loop then executes the pending
+// calls one by one, sorted by host, socket and kind of call, and resumes one caller at a time.
+// Closing a socket returns at once, unless [api.Linger] makes it wait, but the close is executed in
+// the same sorted order. The order in which Go scheduled the goroutines therefore does not affect
+// the run, with two exceptions:
+//
+//   - If several goroutines of a host open sockets for the same address at the same virtual
+//     nanosecond, the scheduler decides which goroutine gets which connection. Give the goroutines
+//     different labels with [api.WithLabel].
+//   - The world cannot order what goroutines do among themselves within one instant, through
+//     mutexes, map iteration, select or the functions of math/rand/v2. The same applies to
+//     goroutines that read crypto/rand or math/rand without first making a call on a host in that
+//     instant.
+//
+// [Verify] detects such programs, and shows the first difference between two runs.
+//
+// The identity of a run is the SHA-256 of its packet capture. It depends on the program, the seed,
+// the versions of Go and gVisor, and the CPU architecture. The versions and the architecture are
+// printed with the identity.
 //
 // # ringtail sim test
 //
-// This command is go test with a changed runtime. Under it the seed also decides select, the order of
-// maps, math/rand/v2, hash/maphash, timers of one moment and the order of goroutines. So the exceptions
-// above do not apply. A seed has another run than under go test.
+// The command "ringtail sim test" runs go test with a patched Go runtime. The seed then also
+// controls select, map iteration order, math/rand/v2, hash/maphash, the order of timers that fire
+// at the same instant, and goroutine scheduling, so the two exceptions above do not apply. The same
+// seed produces a different run than it does under go test. The other differences are:
 //
-//   - A goroutine runs until it waits or yields; waiting for the garbage collector does not count. If one
-//     moment of the world takes more than five seconds of CPU time, or of real time in a system call, the
-//     others run too, and then the run may not repeat. On Windows, computing is measured in real time too.
+//   - A goroutine runs until it blocks or yields; waiting for the garbage collector does not count.
+//     If one virtual instant takes more than five seconds of CPU time, or of real time in a system
+//     call, other goroutines are allowed to run, and the run may not be reproducible. On Windows,
+//     computation is measured in real time too.
 //   - Every sync.Pool is emptied before and after a world.
-//   - Init functions get fixed random numbers, also from crypto/rand, and the date 2000-01-01.
-//   - Time passes while a goroutine waits for a mutex, also if it is held outside of the world.
-//   - Time passes while a goroutine waits for a channel or WaitGroup that is older than the world, such as
-//     a package-level variable. It stops if the last goroutine outside that has served such a wait, by the
-//     opposite operation on the channel or by Done, is still alive and is not that of a test.
-//   - Package net opens no socket in a world.
+//   - Init functions see fixed random numbers, including those of crypto/rand, and the date
+//     2000-01-01.
+//   - Time advances while a goroutine waits for a mutex, even if the mutex is held outside the
+//     world.
+//   - Time advances while a goroutine waits for a channel or WaitGroup that was created before the
+//     world, such as a package-level variable. There is one exception: time stops if the last
+//     goroutine outside the world that served such a wait (by the opposite channel operation, or by
+//     Done) is still alive and is not the goroutine of a test.
+//   - Package net cannot open sockets in a world.
 //
-// The seed still does not decide what comes from outside of the world: values that the test drew
-// before it, state of earlier worlds, files, finalizers, addresses as numbers, and the order of pointers
-// as keys of a sync.Map, or of a map that was filled before the world.
-//
-// # Decisions
-//
-// A list of decisions has every fault of a single frame, by the number of the frame. It does not have
-// the effects of a link on all frames, such as its delay. A failed test writes the list to a file.
-// -sim.replay applies its decisions again, and no others. -sim.shrink removes those that the failure
-// does not need, and replaces losses that only cost time by a late frame. [Replay] keeps the rest as
-// a test.
-//
-// # Identity
-//
-// The identity of a run is the SHA-256 of its capture. It depends on the program, the seed, the
-// versions of Go and of gVisor, and the architecture; the last three are printed with it.
+// The seed still does not control anything that comes from outside the world: random values that
+// the test drew beforehand, state left by earlier worlds, files, finalizers, the numeric values of
+// pointers, and the order of pointer keys in a sync.Map or in a map that was filled before the
+// world started.
 package sim

@@ -12,35 +12,38 @@ import (
 	"github.com/ringtail-net/ringtail/hal/wrap"
 )
 
-// Chaos breaks hosts and their network at random moments, and repairs them again. Faults
-// may overlap: a cluster may have no majority for some time. The zero Chaos is a useful one.
+// Chaos configures [World.Chaos], which injects faults into hosts and their network at random
+// times, and later repairs them. Faults may overlap, so a cluster may temporarily lose its quorum.
+// The zero value is ready to use.
 type Chaos struct {
-	// Hosts are the hosts to break. Nil: those that have a Program, or all if none has. Other
-	// hosts, such as clients, still reach both sides of a partition.
+	// Hosts are the hosts to inject faults into. Nil means the hosts that have a Program, or all
+	// hosts if none has one. Other hosts, such as clients, can still reach both sides of a
+	// partition.
 	Hosts []*Host
 
-	// Every is the time from the beginning of one fault to that of the next, and Lasts the duration
-	// of a fault. Both are averages: times are up to twice as long. Zero: 10 s, and half of Every.
+	// Every is the time between the starts of two faults, and Lasts is the duration of a fault.
+	// Both are averages; actual times are up to twice as long. The defaults are 10 seconds and half
+	// of Every.
 	Every, Lasts time.Duration
 
-	// Kinds are the kinds of faults. Zero: all, but without ChaosCrash if a host has no Program,
-	// because nothing would start again on it.
+	// Kinds selects the kinds of faults. Zero means all kinds, except that ChaosCrash is omitted if
+	// a host has no Program, because nothing would restart on that host.
 	Kinds ChaosKinds
 
-	// Down is the largest number of hosts that are down at one moment by crashes of this Chaos. A
-	// crash beyond that does not happen. Zero: fewer than half of Hosts, but at least one.
+	// Down is the maximum number of hosts that this Chaos keeps crashed at the same time. Crashes
+	// that would exceed it are skipped. Zero means fewer than half of Hosts, but at least one.
 	Down int
 }
 
-// ChaosKinds are kinds of faults, joined by |.
+// ChaosKinds is a set of kinds of faults. Combine them with |.
 type ChaosKinds uint
 
 // The kinds of faults.
 const (
 	ChaosCrash     ChaosKinds = 1 << iota // a host crashes, and is restarted
-	ChaosPartition                        // two groups of hosts do not reach each other
-	ChaosIsolate                          // a host reaches no other, and no other reaches it
-	ChaosBlock                            // a host does not reach another, which reaches it
+	ChaosPartition                        // two groups of hosts cannot reach each other
+	ChaosIsolate                          // a host is cut off from all others, in both directions
+	ChaosBlock                            // traffic from one host to another is blocked in one direction
 	ChaosLinks                            // the cables of some hosts lose, delay and reorder frames
 	ChaosHold                             // messages from a host to another are held, and released
 	chaosEnd
@@ -48,18 +51,20 @@ const (
 	chaosPairs = ChaosPartition | ChaosBlock | ChaosHold // need two hosts
 )
 
-// Chaos begins to break hosts and their network. Stop ends that, and repairs everything before it
-// returns: hosts are restarted, partitions healed, held frames released, and cables have their
-// links back. A test can then demand that its cluster recovers. If the function of the test
-// returns, chaos ends without repairs.
+// Chaos starts injecting random faults into hosts and their network. The returned function stops
+// the injection and repairs everything before it returns: it restarts hosts, heals partitions,
+// releases held frames and restores the links of cables. The test can then check that its cluster
+// recovers. If the test function returns first, the injection stops without repairs.
 //
-// The seed alone decides what happens when: after a change of the program the chaos is the same,
-// counted from this call. The report of a failed test lists it. When a run is repeated from its
-// decisions, chaos happens again, except for its effects on single frames: losses, also by
-// partitions, and reordering. These are in the list of decisions, and -sim.shrink can leave them out.
+// The seed alone decides which faults occur and when, counted from this call, so the faults stay
+// the same when the program changes. The report of a failed test lists them. When a run is replayed
+// from its decisions, the faults occur again, except for their effects on single frames: reordering
+// and drops, including drops by partitions. Those effects are recorded as decisions, so -sim.shrink
+// can remove them.
 //
-// Chaos goes on while the program waits. So a program whose wait never ends fails only by
-// [World.Limit], which is a week by default: set it to some hours if that takes too long.
+// Faults continue while the program is blocked. A program that blocks forever therefore fails only
+// at [World.Limit], which is a week by default. Set the limit to a few hours if that takes too
+// long.
 func (w *World) Chaos(c Chaos) (stop func()) {
 	r := &chaos{Chaos: c, w: w}
 	var err error

@@ -6,15 +6,14 @@ import (
 	"github.com/ringtail-net/ringtail/hal/offload"
 )
 
-// Hold holds the messages from one host to another in the network, until release. Then they arrive
-// at once, in the order in which they would have arrived. Messages that were in transit when Hold
-// was called are held, too. ARP and neighbour discovery are not held, because the other direction
-// needs them.
+// Hold keeps the packets from one host to another in the network until release is called. They then
+// arrive all at once, in their original order. Packets that are already in flight are held too. ARP
+// and neighbour discovery are not held, because the opposite direction needs them.
 //
-// The faults of links apply first: a frame that they lose is lost, and not held. TCP retransmits
-// unacknowledged data, and the retransmissions are held, too. Holds of the same two hosts add up:
-// frames arrive at the release of the last one. They are lost if the receiving host crashes before.
-// Packets that a host forwards count as sent by that host. The router of [World.Hosts] keeps the
+// Link faults apply first, so a frame that a link drops is not held. TCP retransmissions are held
+// like any other packet. If several holds apply to the same two hosts, frames arrive when the last
+// hold is released. Held frames are lost if the receiving host crashes first. A packet that a host
+// forwards counts as sent by that host, but the router of [World.Hosts] preserves the original
 // sender.
 func (w *World) Hold(from, to *Host) (release func()) {
 	h := &hold{from, to}

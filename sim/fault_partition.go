@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// Partition separates the hosts from all others, whatever switches are between them: until heal,
-// frames of one side do not reach the other. A host that is a router is on one of the sides.
-// Partitions add up.
+// Partition separates the given hosts from all other hosts until heal is called. Frames do not
+// cross the partition, whatever switches lie between the hosts. A host that acts as a router
+// belongs to one of the two sides. Several partitions can be in effect at once.
 func (w *World) Partition(side ...*Host) (heal func()) {
 	inside := map[*Host]bool{}
 	for _, h := range side {
@@ -17,10 +17,12 @@ func (w *World) Partition(side ...*Host) (heal func()) {
 	return w.addPartition("partition", names(side)+" | the others", func(from, to *Host) bool { return inside[from] != inside[to] })
 }
 
-// PartitionGroups separates groups of hosts from each other, until heal. Hosts in no group reach
-// all others: so clients can reach both halves of a cluster. It panics if a host is in two groups.
+// PartitionGroups separates groups of hosts from each other until heal is called. A host that is in
+// no group can reach all others, so clients can reach both halves of a cluster. PartitionGroups
+// panics if a host is in two groups.
 //
-// A router that forwards between two groups joins them, unless it is in a group itself.
+// A router that forwards between two groups keeps them connected, unless the router is in a group
+// itself.
 func (w *World) PartitionGroups(groups ...[]*Host) (heal func()) {
 	group := map[*Host]int{} // from 1
 	var words []string
@@ -40,12 +42,13 @@ func (w *World) PartitionGroups(groups ...[]*Host) (heal func()) {
 	})
 }
 
-// Block stops the frames from one host to another, until heal. The other direction stays open.
+// Block drops the frames from one host to another until heal is called. The opposite direction is
+// not affected.
 func (w *World) Block(from, to *Host) (heal func()) {
 	return w.addPartition("block", from.name+" > "+to.name, func(f, t *Host) bool { return f == from && t == to })
 }
 
-// Heal ends all partitions and blocks.
+// Heal removes all partitions and blocks.
 func (w *World) Heal() {
 	w.loop.doAs("heal all", func() {
 		if len(w.barriers.partitions) > 0 {

@@ -18,54 +18,57 @@ import (
 	"github.com/ringtail-net/ringtail/stack"
 )
 
-// HostConfig describes a host of a world. The zero value has one port on the world's own network,
-// with an IPv4 address.
+// HostConfig configures a simulated host. The zero value is a host with one port on the world's
+// default network and an IPv4 address.
 type HostConfig struct {
-	// Ports connect the host to switches. None: one zero Port.
+	// Ports connect the host to switches. If Ports is empty, the host has one zero Port.
 	Ports []Port
 
-	// Stack is the rest of the host's configuration: routes, buffers, Forward. The world sets Name,
-	// Interfaces and Sim. An empty TCP is the world's: see [World.SetTCP].
+	// Stack holds the rest of the host's configuration, such as routes, buffer sizes and Forward.
+	// The world sets Name, Interfaces and Sim. If TCP is empty, the world's default applies; see
+	// [World.SetTCP].
 	//
-	// Several Cores run one after the other, so a seed still repeats. A port has one queue, and the
-	// first core passes packets to the others. [api.LibOS.PerCore] returns one LibOS for all of them.
+	// If Cores is greater than one, the cores run one after the other, so the run stays
+	// deterministic. A port has one queue, and the first core forwards packets to the other cores.
+	// [api.LibOS.PerCore] returns a single LibOS for all cores.
 	Stack stack.Config
 
 	// LibOS configures the host's APIs. The world sets Rand, Memory and Names.Known.
 	LibOS api.Config
 
-	// SendBuffer, if not zero, is the size of a send buffer for each TCP connection, in bytes. A
-	// write that fits into it returns at once, and is executed in its place in the order of all
+	// SendBuffer, if not zero, adds a send buffer of this many bytes to each TCP connection. A
+	// write that fits into the buffer returns at once, and is executed later in the sorted order of
 	// calls. If it fails, the next write returns the error.
 	//
-	// It is for programs in which goroutines wait for a mutex that another one holds during a
-	// write, such as net/rpc and HTTP/2 with several calls at a time on a connection. Package
-	// synctest does not count that as waiting, so time would stand still. The price: goroutines
-	// that write at the same moment go on side by side, and not one at a time. It is not for the
-	// queue API.
+	// Use it for programs that hold a contended mutex during a write, such as net/rpc and HTTP/2
+	// with concurrent calls on one connection. Package synctest does not count a goroutine that
+	// waits for a mutex as blocked, so virtual time would stop. The drawback is that goroutines
+	// that write at the same instant continue concurrently instead of one at a time. SendBuffer is
+	// not intended for the queue API.
 	SendBuffer int
 
-	// Skew is how far the host's clock is ahead. Drift is how many nanoseconds it gains in a
-	// millisecond, which is in millionths: from half to twice the speed. They apply to the host's
-	// protocols, its deadlines and [Host.Now]. They do not apply to package time.
+	// Skew is how far the host's clock is ahead. Drift is how fast the clock gains, in parts per
+	// million; the clock can run at between half and twice the normal speed. Both affect the host's
+	// protocols, its deadlines and [Host.Now]. They do not affect package time.
 	Skew  time.Duration
 	Drift int64
 
-	// Program, if not nil, runs on the host, in a goroutine: when the host starts, and again after
-	// each Restart. At a crash ctx ends, and all calls on the network and the disk of p fail. The
-	// program must return then, because the next run starts only after that. The end of the test is
-	// a crash, too.
+	// Program, if not nil, runs in its own goroutine when the host starts, and again after each
+	// restart. When the host crashes, ctx is canceled and all calls on the network and disk of p
+	// fail. The program must then return, because the next run does not start until it has. The end
+	// of the test counts as a crash.
 	//
-	// If the program returns an error while its host runs, the test fails. If it returns nil, its
-	// sockets and goroutines stay, and ctx does not end. Programs that start at the same moment
-	// start one after the other, in the order of their hosts. Worlds of New have no programs.
+	// If the program returns an error while its host is up, the test fails. If it returns nil, its
+	// sockets and goroutines remain, and ctx is not canceled. Programs that start at the same
+	// instant start one at a time, in the order of their hosts. Stepped worlds ([New]) cannot run
+	// programs.
 	//
-	// The trap: variables from outside of the function survive a crash. Keep the program's state on
-	// p.Disk.
+	// Variables declared outside the function survive a crash, so keep the program's persistent
+	// state on p.Disk.
 	Program func(ctx context.Context, p *Process) error `json:"-"`
 }
 
-// A Host is a host of a world. Its methods may be called by any goroutine.
+// A Host is a simulated machine in a [World]. Its methods are safe for concurrent use.
 type Host struct {
 	w       *World
 	name    string
@@ -90,11 +93,11 @@ type Host struct {
 	lib   atomic.Pointer[api.LibOS]
 }
 
-// Host makes a host on the world's own network. All hosts can look up its name.
+// Host creates a host on the world's default network. All hosts can resolve its name.
 func (w *World) Host(name string) *Host { return w.NewHost(name, HostConfig{}) }
 
-// NewHost makes a host. It panics if the configuration is invalid, because a test cannot go on
-// without its host.
+// NewHost creates a host with the given configuration. It panics if the configuration is invalid,
+// because a test cannot continue without its host.
 func (w *World) NewHost(name string, cfg HostConfig) *Host {
 	return create(&w.loop, func() (*Host, error) { return w.newHost(name, cfg) })
 }
@@ -259,7 +262,7 @@ func (h *Host) Name() string { return h.name }
 // Addr returns the first address of the host.
 func (h *Host) Addr() netip.Addr { return h.ports[0].addrs[0].Addr() }
 
-// Cable returns the cable of a port. Ports count from 0.
+// Cable returns the cable attached to a port. Ports are numbered from 0.
 func (h *Host) Cable(port int) *Cable {
 	if port < 0 || port >= len(h.ports) {
 		panic(fmt.Errorf("sim: host %q has no port %d: it has %d, and the first is 0", h.name, port, len(h.ports)))
@@ -267,10 +270,12 @@ func (h *Host) Cable(port int) *Cable {
 	return h.ports[port].cable
 }
 
-// Net returns the net API of the host as it runs now. After a restart call it again.
+// Net returns the host's net API. The result is valid until the host crashes; call Net again after
+// a restart.
 func (h *Host) Net() *api.Net { return h.LibOS().Net() }
 
-// LibOS returns the queue API of the host as it runs now. After a restart call it again.
+// LibOS returns the host's queue API. The result is valid until the host crashes; call LibOS again
+// after a restart.
 func (h *Host) LibOS() *api.LibOS { return h.lib.Load() }
 
 // Stats returns the statistics of the host's stack, or zeros if the host is down.
@@ -283,9 +288,9 @@ func (h *Host) Stats() (s stack.Stats) {
 	return s
 }
 
-// Crash ends the host as a power failure does. Its connections and pending calls end with
-// [net.ErrClosed], in the queue API with ECANCELED. Its peers get no notice, and find out by TCP.
-// Its program ends, and its disk can lose what was not synced: see [Disk].
+// Crash stops the host as a power failure would. Its connections and pending calls fail with
+// [net.ErrClosed], or with ECANCELED in the queue API. Peers are not notified; they find out
+// through TCP. The host's program is stopped, and its [Disk] can lose data that was not synced.
 func (h *Host) Crash() {
 	lib := h.LibOS()
 	h.w.loop.doAs("crash "+h.name, func() {
@@ -313,12 +318,12 @@ func (h *Host) crash() {
 	h.arm(time.Time{}, false)
 }
 
-// Restart starts a host that has crashed. If the host is up, it crashes first. The host keeps its
-// addresses and its disk, and loses all memory. Call [Host.Net] and [Host.LibOS] again afterwards.
-// When the function of the test has returned, the host stays down.
+// Restart starts a crashed host. If the host is up, Restart crashes it first. The host keeps its
+// addresses and its disk, and loses everything in memory. Call [Host.Net] and [Host.LibOS] again
+// afterwards. Once the test function has returned, the host stays down.
 //
-// Restart does not wait until the program has ended and started again. So a program may restart its
-// own host.
+// Restart does not wait for the program to return and start again, so a program may restart its own
+// host.
 func (h *Host) Restart() {
 	h.Crash()
 	var lib *api.LibOS

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Now returns the time by the host's own clock: see [HostConfig].Skew.
+// Now returns the time on the host's own clock; see [HostConfig].Skew.
 func (h *Host) Now() time.Time { return h.hostTime(h.w.loop.clock()) }
 
 // hostTime returns the time of the host's clock at ns nanoseconds of the world.
@@ -70,9 +70,9 @@ func (r *readiness) finish(w *World, err error) {
 	w.loop.queueWake(func() { close(r.done) })
 }
 
-// Ready waits until the addresses of the host can be used: see [stack.Host.Ready]. IPv4 addresses
-// can be used at once, IPv6 addresses after a second or two. In a stepped world Ready takes the
-// steps.
+// Ready waits until the host's addresses are usable; see [stack.Host.Ready]. IPv4 addresses are
+// usable at once, and IPv6 addresses after a second or two. In a stepped world, Ready advances the
+// clock itself.
 func (h *Host) Ready(ctx context.Context) error {
 	r := h.ready.Load()
 	if h.w.loop.isStepped() {

@@ -7,10 +7,10 @@ import (
 	"net/http"
 )
 
-// StartHTTP serves HTTP on port 80 of the host, until the host crashes or the world ends,
-// and returns the URL, http://name. It is for tests, as [net/http/httptest.NewServer] is;
-// a [HostConfig].Program calls [http.Serve] with a listener of its [Process]. It panics if the
-// port is taken.
+// StartHTTP serves HTTP on port 80 of the host until the host crashes or the world ends, and
+// returns the URL, http://name. It is a convenience for tests, like [net/http/httptest.NewServer].
+// A [HostConfig].Program should instead call [http.Serve] with a listener from its [Process].
+// StartHTTP panics if the port is in use.
 func (h *Host) StartHTTP(handler http.Handler) (url string) {
 	ln, err := h.Net().Listen("tcp", ":80")
 	if !errors.Is(err, net.ErrClosed) { // else the host is down
@@ -20,8 +20,8 @@ func (h *Host) StartHTTP(handler http.Handler) (url string) {
 	return "http://" + h.name
 }
 
-// HTTPClient returns a client whose connections come from the host. After a restart of the
-// host it can still be used. It has no timeout; set one, as for any client.
+// HTTPClient returns an HTTP client that connects from the host. The client remains usable after
+// the host restarts. Like any [http.Client], it has no timeout unless you set one.
 func (h *Host) HTTPClient() *http.Client {
 	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 		return h.Net().DialContext(ctx, network, addr)

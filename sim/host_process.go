@@ -8,8 +8,8 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 )
 
-// A Process is one run of a host's program: see [HostConfig].Program. Its network and its disk
-// belong to this run. After a crash all calls on them fail, also when the host runs again.
+// A Process is one run of a host's program; see [HostConfig].Program. Its network and disk are
+// valid for this run only. After a crash, all calls on them fail, even if the host has restarted.
 type Process struct {
 	Host  *Host
 	Net   *api.Net

@@ -11,18 +11,19 @@ import (
 	"github.com/ringtail-net/ringtail/sim/internal/decision"
 )
 
-// A Link describes how a cable treats the frames of one direction, or of both. The zero Link has a
-// delay of half a millisecond and loses nothing.
+// A Link describes how a cable treats frames, in one direction or in both. The zero Link has a
+// delay of 0.5 ms and no loss.
 type Link struct {
-	// Faults are the delay, the losses, the rate and its queue: see [wrap.Faults]. Zero Faults have
-	// the DefaultDelay. All others need a Delay above zero: without a delay, cause and effect would
-	// have the same time, and no order. Dir, if set, is the direction that the faults apply to, as
-	// the host sees it; the other direction has only the delay.
+	// Faults sets the delay, loss, bandwidth and queue size; see [wrap.Faults]. The zero Faults has
+	// a delay of DefaultDelay. Any other value needs a Delay above zero, because cause and effect
+	// would otherwise share a timestamp and have no order. If Dir is set, the faults apply only to
+	// that direction, as seen from the host, and the other direction has just the delay.
 	//
-	// Bursts of losses are counted in frames, however much time passes between them.
+	// Loss bursts are counted in frames, regardless of the time between the frames.
 	wrap.Faults
 
-	// MTU is the size of the longest IP packet. Longer ones are lost. Zero: 1500.
+	// MTU is the size of the largest IP packet, in bytes. Larger packets are dropped. Zero means
+	// 1500.
 	MTU int
 }
 
@@ -42,12 +43,12 @@ func (l Link) withDefaults() Link {
 	return l
 }
 
-// A Cable joins a host and a switch, or two switches. Each direction has its own faults and its own
-// random numbers, so the traffic of one does not affect another. Whether a frame is lost, delayed
-// or damaged is decided when it is sent.
+// A Cable connects a host to a switch, or two switches. Each direction has its own faults and its
+// own random source, so traffic in one direction does not affect the other. Whether a frame is
+// dropped, delayed or corrupted is decided when the frame is sent.
 //
-// Up is from the host to the switch, or from the switch whose Trunk method made the cable. A
-// [wrap.Rule] gets wrap.Tx for up and wrap.Rx for down.
+// The "up" direction leads away from the host, or from the switch whose Trunk method created the
+// cable. A [wrap.Rule] sees wrap.Tx for up and wrap.Rx for down.
 type Cable struct {
 	w     *World
 	rules wrap.Rules
@@ -148,14 +149,14 @@ func (l Link) check() error {
 	return nil
 }
 
-// Set changes both directions. Frames in transit keep their time of arrival, so a frame that is
-// sent over a faster link may pass them. It panics if the link is invalid.
+// Set configures both directions. Frames in flight keep their arrival time, so a frame sent over
+// the new link may overtake them. Set panics if the link is invalid.
 func (c *Cable) Set(l Link) { c.set(c.name(), l, &c.up, &c.down) }
 
-// SetUp changes one direction; see Set.
+// SetUp is like [Cable.Set], but configures only the direction from the host to the switch.
 func (c *Cable) SetUp(l Link) { c.set(c.up.name, l, &c.up) }
 
-// SetDown changes one direction; see Set.
+// SetDown is like [Cable.Set], but configures only the direction from the switch to the host.
 func (c *Cable) SetDown(l Link) { c.set(c.down.name, l, &c.down) }
 
 func (c *Cable) set(name string, l Link, directions ...*linkDirection) {
@@ -168,7 +169,7 @@ func (c *Cable) set(name string, l Link, directions ...*linkDirection) {
 	})
 }
 
-// Cut cuts the cable: all frames that are sent over it are lost, until Mend.
+// Cut cuts the cable. All frames sent over it are dropped until [Cable.Mend] is called.
 func (c *Cable) Cut() { c.cut("cut", true) }
 
 // Mend undoes Cut.
@@ -184,10 +185,11 @@ func (c *Cable) cut(verb string, cut bool) {
 // name returns the name that both directions have in theirs.
 func (c *Cable) name() string { return strings.TrimSuffix(c.up.name, " up") }
 
-// Add puts a rule in front of the faults. The returned function removes it. The rule is called for
-// each frame in both directions, except those that the MTU, a cut or a partition loses, or that an
-// earlier rule has decided. The rule runs within the simulation: it may call Now, Stats, At and Logf
-// of a World, no other method of a World, and none of a host.
+// Add installs a rule that runs before the link's faults, and returns a function that removes the
+// rule. The rule is called for each frame in both directions, unless the MTU, a cut or a partition
+// has dropped the frame, or an earlier rule has decided its fate. The rule runs inside the event
+// loop: it may call the World's Now, Stats, At and Logf methods, but no other method of a World or
+// a Host.
 func (c *Cable) Add(r wrap.Rule) (remove func()) {
 	w := c.w
 	asked := func(packet []byte, dir wrap.Dir, now time.Time, rnd *rand.Rand) wrap.Verdict {

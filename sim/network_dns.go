@@ -13,9 +13,9 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 )
 
-// A DNS is the name server of a world. Without one, hosts find each other's names in a table, at once
-// and without fail. With one, their dialers and [api.Net.Resolver] query it over the network. Its methods
-// may be called by any goroutine.
+// A DNS is a world's simulated DNS server. Without a server, hosts resolve each other's names from
+// a table, instantly and reliably. With a server, their dialers and [api.Net.Resolver] query it
+// over the network. Its methods are safe for concurrent use.
 //
 //	dns := w.DNS("dns")
 //	dns.Set("db", sim.Answer{Delay: 3 * time.Second})           // slow
@@ -23,21 +23,22 @@ import (
 //	dns.Set("*", sim.Answer{Fault: sim.ServFail})               // failing
 //	dns.Host.Crash()                                            // gone
 //
-// It has the addresses of all hosts and NATs, and no other records. It answers by UDP only. Hosts do
-// not cache its answers, and [api.Names] has their timeouts. A host needs no query for its own name.
-// A host that has Servers of its own in its Names does not use it.
+// The server has address records for all hosts and NATs, and no other records. It serves UDP only.
+// Hosts do not cache its responses; see [api.Names] for their timeouts. A host resolves its own
+// name without a query. A host whose Names has its own Servers does not use this server.
 //
-// The trap: the server is a host on the world's own network. So a host on the other side of a partition
-// cannot look up names, and neither can one without a route to that network. Call [World.DNS] after
-// [World.Hosts].
+// The server is a host on the world's default network. A host that is partitioned from it, or has
+// no route to that network, cannot resolve names. Call [World.DNS] after [World.Hosts].
 type DNS struct {
-	// Host runs the server as its Program. Faults of its cable, crashes and [World.Chaos] apply to it.
+	// Host runs the server as its Program. Cable faults, crashes and [World.Chaos] affect it like
+	// any other host.
 	Host *Host
 
 	answers map[string]Answer // by name, in lower case; guarded by eventLoop.mu
 }
 
-// An Answer is how a [DNS] answers the queries for a name. The zero Answer is the true one, at once.
+// An Answer specifies how a [DNS] responds to queries for a name. The zero Answer returns the
+// correct addresses without delay.
 type Answer struct {
 	// Delay is the time from a query to its reply.
 	Delay time.Duration
@@ -70,8 +71,9 @@ func (a Answer) text() string {
 	return text
 }
 
-// DNS makes a host that is the world's name server, also for the hosts that exist already. It panics if
-// the world has one, and in a world of [New], which has no goroutine for it.
+// DNS creates a host that acts as the DNS server for all hosts, including existing ones. It panics
+// if the world already has a DNS server, or if the world is stepped ([New]) and so has no goroutine
+// to run the server.
 func (w *World) DNS(name string) *DNS {
 	d := &DNS{answers: map[string]Answer{}}
 	var err error
@@ -108,8 +110,8 @@ func (h *Host) withNameServer(names api.Names) api.Names {
 	return names
 }
 
-// Set sets the answer to later queries for a name. The name "*" stands for all names that have the zero
-// Answer. Answers survive a crash of the server. Set panics if the answer is invalid.
+// Set sets the response to later queries for a name. The name "*" matches all names that have the
+// zero Answer. Answers survive a crash of the server. Set panics if the answer is invalid.
 func (d *DNS) Set(name string, a Answer) {
 	if a.Delay < 0 || !slices.Contains([]DNSFault{"", NXDomain, ServFail, NoReply}, a.Fault) || slices.Contains(a.Addrs, netip.Addr{}) {
 		panic(fmt.Errorf("sim: the answer %+v for %q: want no negative Delay, valid Addrs, and one of the constants as Fault", a, name))

@@ -12,8 +12,8 @@ import (
 	"github.com/ringtail-net/ringtail/sim/internal/nat"
 )
 
-// A NATKind is how a NAT chooses outside ports, and which packets it lets in. The names are those of
-// RFC 3489, and the comments have the terms of RFC 4787.
+// A NATKind determines how a NAT chooses external ports and which inbound packets it admits. The
+// constants are named after RFC 3489, and their comments give the terms of RFC 4787.
 type NATKind int
 
 // The kinds of NATs. The three cones have endpoint-independent mapping: a socket has one outside port
@@ -40,26 +40,28 @@ func (k NATKind) String() string {
 	return [...]string{"port-restricted cone", "restricted cone", "full cone", "symmetric"}[k]
 }
 
-// NATConfig describes a NAT. The zero value is a port-restricted cone on the world's own network.
+// NATConfig configures a NAT. The zero value is a port-restricted cone NAT on the world's default
+// network.
 type NATConfig struct {
 	Kind NATKind
 
-	// Outside connects the NAT to a switch, as it does a host. It has at most one address, of IPv4.
-	// For two NATs in a row, its Net is [NAT.Inside] of the outer one.
+	// Outside connects the NAT to a switch, like the port of a host. It has at most one address,
+	// which must be IPv4. For a double NAT, set its Net to [NAT.Inside] of the outer NAT.
 	Outside Port
 
 	// Hairpin lets hosts behind the NAT reach each other at its outside address. The receiver sees the
 	// sender's outside address and port, and the filter applies (RFC 4787, section 6).
 	Hairpin bool
 
-	// UDPTimeout is how long the way back from a peer stays open after the last packet to that peer.
-	// Packets from outside do not extend it. A mapping ends with its last peer. It also applies to
-	// ICMP echo. Zero: 2 minutes, the minimum of RFC 4787. Many real NATs have 30 seconds.
+	// UDPTimeout is how long the NAT admits packets from a peer after the last outbound packet to
+	// that peer. Inbound packets do not extend it. A mapping expires when its last peer does. The
+	// timeout also applies to ICMP echo. Zero means 2 minutes, the minimum in RFC 4787. Many real
+	// NATs use 30 seconds.
 	UDPTimeout time.Duration
 
-	// TCPTimeout is the same for TCP. Zero: 2 hours and 4 minutes, the minimum of RFC 5382. After a
-	// reset, or a FIN from both sides, it is 4 minutes at most. Keep-alives count as packets, and
-	// connections of the net API have them by default.
+	// TCPTimeout is the same timeout for TCP. Zero means 2 hours and 4 minutes, the minimum in RFC
+	// 5382. After an RST, or a FIN from both sides, the timeout is at most 4 minutes. Keep-alives
+	// count as packets, and connections of the net API send them by default.
 	TCPTimeout time.Duration
 }
 
@@ -75,23 +77,25 @@ func (c NATConfig) check() error {
 	return nil
 }
 
-// A NAT is the gateway of a private network. It translates the addresses and ports of the hosts there
-// to its one outside address. Its methods may be called by any goroutine.
+// A NAT is the gateway of a private network. It translates the addresses and ports of the hosts on
+// that network to its single external address. Its methods are safe for concurrent use.
 //
 //	home := w.NAT("home", sim.NATConfig{Kind: sim.Symmetric, UDPTimeout: 30 * time.Second})
 //	laptop, server := home.Host("laptop"), w.Host("server")
 //
 // It translates UDP, TCP, ICMP echo, and ICMP errors about these (RFC 5508). The seed chooses each
-// outside port. A packet from inside makes a new mapping if the old one has ended, also in the middle
-// of a TCP connection: the peer then resets the connection. Fragments pass, except those from outside
-// that overtake the first of their datagram. IPv6, broadcasts and multicasts do not pass.
+// external port. If a mapping has expired, the next outbound packet creates a new one, even in the
+// middle of a TCP connection; the peer then resets the connection. Fragments pass, except inbound
+// fragments that arrive before the first fragment of their datagram. IPv6, broadcast and multicast
+// do not pass.
 //
-// The NAT drops packets silently, and sends no ICMP of its own. In the capture it is the interface
-// "name/outside", where a dropped packet has its reason as a comment, as in [Stats].Lost. The NAT is
-// not a host. So partitions and holds apply to the hosts at both ends.
+// The NAT drops packets silently and generates no ICMP messages. In the capture it appears as the
+// interface "name/outside", where each dropped packet has a comment with the reason, as in
+// [Stats].Lost. The NAT is not a host, so partitions and holds apply to the hosts at the two ends.
 //
-// The trap: the name of a host behind a NAT resolves to its private address, which hosts outside cannot
-// reach. The name of the NAT resolves to the outside address. Private addresses are unique in a world.
+// The name of a host behind a NAT resolves to its private address, which outside hosts cannot
+// reach. The name of the NAT resolves to the external address. Private addresses are unique within
+// a world.
 type NAT struct {
 	w         *World
 	name      string
@@ -112,7 +116,7 @@ type neighbor struct {
 	mac  hal.MAC
 }
 
-// NAT makes a NAT, and a network behind it. It panics if the configuration is invalid.
+// NAT creates a NAT and the private network behind it. It panics if the configuration is invalid.
 func (w *World) NAT(name string, cfg NATConfig) *NAT {
 	return create(&w.loop, func() (*NAT, error) { return w.newNAT(name, cfg) })
 }
@@ -150,7 +154,7 @@ func (w *World) newNAT(name string, cfg NATConfig) (*NAT, error) {
 	return n, nil
 }
 
-// Host makes a host behind the NAT.
+// Host creates a host behind the NAT.
 func (n *NAT) Host(name string) *Host {
 	return n.w.NewHost(name, HostConfig{Ports: []Port{{Net: n.inside}}})
 }
@@ -165,7 +169,7 @@ func (n *NAT) Addr() netip.Addr { return n.addr }
 // Cable returns the outside cable. Up is from the NAT.
 func (n *NAT) Cable() *Cable { return n.cable }
 
-// Restart ends all mappings, as the restart of a real NAT does. It takes no time.
+// Restart discards all mappings, as the reboot of a real NAT would. It takes no virtual time.
 func (n *NAT) Restart() {
 	n.w.loop.doAs("restart "+n.name, func() {
 		n.w.recordAction("restart %s", n.name)

@@ -10,13 +10,13 @@ import (
 	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
 )
 
-// A Port connects a host to a switch. The zero Port is on the world's own network, with an IPv4
+// A Port connects a host to a switch. The zero Port is on the world's default network, with an IPv4
 // address that the world chooses.
 type Port struct {
-	// Net is the switch. Nil: the world's own.
+	// Net is the switch. Nil means the world's default switch.
 	Net *Switch `json:"-"`
-	// Addrs are the addresses. None: 10.n.x.y/16, where n is the number of the switch, and x.y that
-	// of the host there.
+	// Addrs are the port's addresses. The default is 10.n.x.y/16, where n is the number of the
+	// switch and x.y is the number of the host on that switch.
 	Addrs []netip.Prefix
 	// Link applies to both directions of the cable; see [Cable.SetUp].
 	Link Link

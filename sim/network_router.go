@@ -13,20 +13,21 @@ import (
 // hostsPerNetwork is how many hosts of [World.Hosts] share a switch.
 const hostsPerNetwork = 100
 
-// Hosts makes n hosts, name1 to nameN, on networks of 100 hosts each, with a router between all
-// networks of the world. The router has no delay and loses nothing. The links of the hosts are set
-// in cfg.Ports, which has at most one Port, without Net and Addrs.
+// Hosts creates n hosts, named name1 to nameN, on networks of 100 hosts each. A router without
+// delay or loss connects all networks of the world. To set the hosts' links, put one Port without
+// Net and Addrs into cfg.Ports.
 //
-// Each switch of a world has the next network: 10.0.0.0/16 is the world's own, so the first of these hosts
-// is 10.1.0.1, unless another switch or a NAT was created before. The 101st is then 10.2.0.1. [Host.Addr]
-// returns a host's address, and all hosts can look up its name.
+// Each new switch gets the next /16 network, and 10.0.0.0/16 is the world's default network. The
+// first of these hosts is therefore 10.1.0.1 and the 101st is 10.2.0.1, unless another switch or a
+// NAT was created earlier. [Host.Addr] returns a host's address, and all hosts can resolve its
+// name.
 //
-// A host on the world's own network reaches these hosts if it is made after them, with one port, and
-// without addresses and routes of its own.
+// A host on the default network can reach these hosts if it is created after them, with one port
+// and without addresses or routes of its own.
 //
-// The router is not a host. So a partition applies to the hosts at both ends. The router forwards
-// IPv4 only, and not into the network behind a [NAT]. An ARP request for a host's address reaches
-// only that host, unless the host is behind a trunk.
+// The router is not a host, so a partition applies to the hosts at the two ends. The router
+// forwards IPv4 only, and does not forward into the network behind a [NAT]. An ARP request for a
+// host's address is delivered only to that host, unless the host is behind a trunk.
 func (w *World) Hosts(name string, n int, cfg HostConfig) []*Host {
 	return create(&w.loop, func() ([]*Host, error) { return w.newHosts(name, n, cfg) })
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
 )
 
-// A Switch joins cables. It forwards without delay, learns addresses from the frames that it
-// receives, and floods frames for unknown addresses.
+// A Switch is an Ethernet switch. It forwards without delay, learns MAC addresses from the frames
+// that it receives, and floods frames for unknown addresses.
 type Switch struct {
 	w      *World
 	name   string
@@ -43,8 +43,8 @@ func (p *switchPort) mac() hal.MAC {
 	return p.port.mac
 }
 
-// Switch makes a switch, which is a network of its own. Hosts with a [Port] there get addresses of
-// that network.
+// Switch creates a switch with its own IP network. Hosts with a [Port] on the switch get addresses
+// from that network.
 func (w *World) Switch(name string) *Switch {
 	var s *Switch
 	w.loop.do(func() { s = w.newSwitch(name) })
@@ -68,8 +68,9 @@ func (s *Switch) root() *Switch {
 	return s
 }
 
-// Trunk joins two switches to one network, in which hosts keep their addresses. It panics if they
-// are joined already, also through others: broadcasts would circulate for ever.
+// Trunk joins two switches into one Ethernet segment. Hosts keep their addresses. Trunk panics if
+// the switches are already connected, directly or indirectly, because broadcasts would loop
+// forever.
 func (s *Switch) Trunk(to *Switch, l Link) *Cable {
 	must(l.check())
 	return create(&s.w.loop, func() (*Cable, error) {

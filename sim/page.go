@@ -31,9 +31,10 @@ type pageState struct {
 	save func(output string) string
 }
 
-// ErrorfAt is T.Errorf for an error that is found later than it happened, such as by a check at the end
-// of the test. The page of -sim.report shows the messages around the time of the first such error.
-// The time is one of [World.Now]. Any goroutine in a world of [Test] may call it.
+// ErrorfAt is like T.Errorf, for an error that is detected after it happened, for example by a
+// check at the end of the test. when is a value from [World.Now]. The page written by -sim.report
+// shows the messages around the time of the first such error. Any goroutine in a world of [Test]
+// may call ErrorfAt.
 func (w *World) ErrorfAt(when time.Time, format string, args ...any) {
 	w.T.Helper()
 	text := fmt.Sprintf(format, args...)

@@ -40,33 +40,35 @@ var progressInterval = 10 * time.Second
 // overlay controls Go's runtime if hasOverlay is true, as under "ringtail sim test".
 var overlay, hasOverlay = runner.FindOverlay()
 
-// Test runs f in a world of its own, whose time, randomness and network are simulated: once, with
-// the seed of the flag -sim.seed, or, with -sim.runs, with several seeds. With -sim.for=10m it runs
-// seed after seed for that time, in processes of their own, on all processors. If f fails, the test
-// prints the seed and the command that repeats it. It leaves a capture of the whole network, and
-// the list of decisions about its frames. Libraries may keep state from world to world, so a seed
-// that fails after others is first tried in a process of its own. If it passes there, the command
-// runs the seeds before it, too.
+// Test runs f in a new world with simulated time, randomness and network. By default it runs f
+// once, with the seed from -sim.seed. -sim.runs runs several seeds. -sim.for=10m runs seeds for
+// that long, in separate processes on all CPUs.
 //
-// f runs in a bubble of [testing/synctest], whose time advances when all of its goroutines wait for
-// each other, for the network or for a time. The rules of that package hold: f uses World.T and not
-// the outer t, has no subtests, and does not wait for anything outside, such as a real socket. The
-// goroutines of f end before Test does. When f has returned, calls on hosts fail with
-// net.ErrClosed. Only the world calls synctest.Wait.
+// If f fails, the test prints the seed and the command that reproduces the failure, and writes a
+// capture of the whole network and a file of decisions. Libraries may carry state from one world to
+// the next, so a seed that fails after other seeds is first retried in a fresh process. If it
+// passes there, the printed command also runs the seeds before it.
 //
-// -sim.report=FILE.html writes a page with the messages around the failure, the faults, the
-// connections and the logs of [Host.Logf]. It shows the first run of the process that fails, or
-// else the last one; a search of -sim.for that passes writes none. With -sim.shrink it has the
-// shrunk run beside the full one. The text of the error comes from a second run, in a process of its
-// own. A panic in a goroutine that the program has started leaves no messages for the page.
+// f runs in a [testing/synctest] bubble, whose clock advances when all its goroutines are blocked
+// on each other, on the network or on a timer. The rules of that package apply: f must use World.T
+// instead of the outer t, cannot start subtests, and must not wait for anything outside the bubble,
+// such as a real socket. Do not call synctest.Wait; the world does. After f returns, calls on hosts
+// fail with net.ErrClosed. The goroutines that f started must exit before Test returns.
 //
-// crypto/rand and the functions of math/rand are seeded, too; therefore t must not be parallel. The
-// functions of math/rand/v2, the order of maps and the choice of a select have a seed only under
-// "ringtail sim test"; under go test, give the program [World.Rand]. During the test Go uses one
-// processor, so that goroutines that wake each other nearly always run in the same order.
+// -sim.report=FILE.html writes a page that shows the messages around the failure, the faults, the
+// connections and the logs of [Host.Logf]. The page shows the first failing run of the process, or
+// else the last run. A -sim.for search that passes writes no page. With -sim.shrink, the page shows
+// the shrunk run beside the full run. The error text comes from a second run in a separate process.
+// After a panic in a goroutine that the program started, the page has no messages.
 //
-// net.DefaultResolver asks no name server of the machine meanwhile: beyond the machine's hosts file,
-// its lookups fail. f may set it to the Resolver of a host's Net, until the world ends.
+// Test also seeds crypto/rand and the functions of math/rand, so t must not be parallel. The
+// functions of math/rand/v2, map iteration order and select are seeded only under "ringtail sim
+// test"; under go test, pass [World.Rand] to the program. GOMAXPROCS is 1 during the test, so
+// goroutines that wake each other nearly always run in the same order.
+//
+// During the test, net.DefaultResolver does not query the machine's DNS servers, and fails for any
+// name that is not in the machine's hosts file. f may set net.DefaultResolver to the Resolver of a
+// host's Net, until the world ends.
 func Test(t *testing.T, f func(w *World)) {
 	t.Helper()
 	if runner.Search(t, progressInterval) {
@@ -92,7 +94,8 @@ func runFromFlags(t *testing.T, f func(w *World)) bool {
 	return l != nil
 }
 
-// Run is Test in one world with the given seed. Use it to keep a seed that has found a bug.
+// Run is like [Test], but runs one world with the given seed. Use it to keep a seed that found a
+// bug as a regression test.
 func Run(t *testing.T, seed uint64, f func(w *World)) {
 	t.Helper()
 	defer useOneProcessor()()
@@ -204,15 +207,15 @@ func report(t *testing.T, w *World) string {
 	return b.String()
 }
 
-// Sometimes names a case that a search has to reach, and records whether this run has reached it:
+// Sometimes declares a case that a seed search must reach, and records whether this run reached it:
 //
 //	w.Sometimes(retries > 0, "the client retries")
 //
-// A search of -sim.runs or -sim.for whose seeds all pass prints how many of them reached each case.
-// It fails if none did, because it has not tested that case then. A run of a single seed never
-// fails by Sometimes, and each part of -sim.shard counts for itself. Any goroutine may call it, also
-// with a mutex held.
+// If all seeds of a -sim.runs or -sim.for search pass, the search prints how many seeds reached
+// each case. It fails if no seed reached a case, because that case is then untested. Sometimes
+// never fails a run of a single seed, and each -sim.shard shard counts separately. Any goroutine
+// may call Sometimes, even while it holds a mutex.
 //
-// The trap: a call that no run executes is unknown to the search. If the call is inside of the rare
-// branch, also call Sometimes(false, name) at the start.
+// The search learns of a case only when the call is executed. If the call is inside the rare
+// branch, also call Sometimes(false, name) at the start of the test.
 func (w *World) Sometimes(reached bool, name string) { w.test.run.Sometimes(reached, name) }

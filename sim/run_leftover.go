@@ -9,14 +9,15 @@ import (
 	"time"
 )
 
-// IgnoreGoroutines lets goroutines stay when the test is over, if function is in their stack or has
-// started them. It is for a library that has no way to end them:
+// IgnoreGoroutines allows goroutines to outlive the test if function is on their stack or started
+// them. Use it for a library that has no way to stop its goroutines:
 //
 //	w.IgnoreGoroutines("github.com/patrickmn/go-cache.(*janitor).Run")
 //
-// function is a name as the report of remaining goroutines prints it, or the beginning of such a
-// name. The goroutines go on for the last hour of the world. Then its time stops, and they wait until
-// the process ends, so goleak finds them. The trap: a later world must not use their channels and timers.
+// function is a name as printed in the report of leaked goroutines, or a prefix of such a name. The
+// goroutines keep running for the world's final hour. The clock then stops, and they stay blocked
+// until the process exits, so goleak reports them. A later world must not use their channels or
+// timers.
 func (w *World) IgnoreGoroutines(function string) {
 	w.test.mu.Lock()
 	defer w.test.mu.Unlock()

@@ -12,11 +12,11 @@ import (
 	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
-// Verify runs f n times in worlds of the seed -sim.seed. It fails if a run differs from the first
-// one by a single byte, and shows the first event that differs, as it was in both. Use it to find
-// out whether a program has a source of randomness that does not depend on the seed, such as
-// goroutines that dial one address at the same moment without [api.WithLabel]. If f fails, Verify
-// makes only one more run.
+// Verify checks that f is deterministic. It runs f n times with the seed from -sim.seed, and fails
+// if a run differs from the first run in any byte. It then shows the first differing event from
+// both runs. Use it to find randomness that the seed does not control, such as goroutines that dial
+// the same address at the same instant without [api.WithLabel]. If f fails, Verify runs it only
+// once more.
 func Verify(t *testing.T, n int, f func(w *World)) {
 	t.Helper()
 	defer useOneProcessor()()

@@ -166,17 +166,17 @@ func (t *trace) identity() string {
 	return hex.EncodeToString(t.hash.Sum(nil))
 }
 
-// Identity returns the SHA-256 of the capture so far, and ends the capture. It identifies a run:
-// the same program with the same seed has the same identity. The versions of Go and of gVisor, and
-// the architecture, are part of the program.
+// Identity stops the packet capture and returns its SHA-256. The hash identifies a run: the same
+// program with the same seed has the same identity, given the same CPU architecture and the same
+// versions of Go and gVisor.
 func (w *World) Identity() string {
 	var id string
 	w.loop.do(func() { id = w.trace.identity() })
 	return id
 }
 
-// WriteCapture writes the capture so far in the format pcapng, and ends it. If it is longer than
-// 256 MiB, only the beginning is written.
+// WriteCapture stops the packet capture and writes it in pcapng format. Only the first 256 MiB are
+// written.
 func (w *World) WriteCapture(to io.Writer) error {
 	var b []byte
 	w.loop.do(func() { b = w.trace.bytes() })
@@ -184,9 +184,9 @@ func (w *World) WriteCapture(to io.Writer) error {
 	return err
 }
 
-// Logf adds a line of text to the capture, at the present time. So decisions of the program can
-// become part of the run's identity. Logf returns at once, so it may be called with a mutex held.
-// Lines that several goroutines write at one moment are sorted.
+// Logf adds a line of text to the packet capture at the current virtual time, which makes the line
+// part of the run's identity. Logf never blocks, so it may be called with a mutex held. Lines that
+// several goroutines write at the same instant are sorted.
 func (w *World) Logf(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	if w.loop.isStepped() || w.loop.inRule.Load() {
@@ -202,8 +202,8 @@ func (w *World) Logf(format string, args ...any) {
 	}
 }
 
-// Logf is [World.Logf] with the host's name and a colon before the text. The page of -sim.report
-// shows such lines as the host's log.
+// Logf is like [World.Logf], but prefixes the text with the host's name and a colon. The page
+// written by -sim.report shows these lines as the host's log.
 func (h *Host) Logf(format string, args ...any) {
 	h.w.Logf("%s: %s", h.name, fmt.Sprintf(format, args...))
 }

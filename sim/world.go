@@ -15,14 +15,15 @@ import (
 	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
-// A World is a simulated network of hosts with a clock of its own. One goroutine, the event loop, does
-// all its work, one event after the other.
+// A World is a simulated network of hosts with its own virtual clock. A single goroutine, the event
+// loop, does all its work, one event at a time.
 //
-// In a world of [Test] any goroutine of the test may call all methods except Step, RunFor, RunUntil
-// and Close. Those are for worlds of [New], which belong to one goroutine.
+// In a world created by [Test], any goroutine of the test may call any method except Step, RunFor,
+// RunUntil and Close. Those four are for stepped worlds, which [New] creates and only one goroutine
+// may use.
 type World struct {
-	// T is the test inside of [Test]: use it instead of the outer one. In a world of [New] it is
-	// nil.
+	// T is the test inside the bubble of [Test]. Use it instead of the outer test. It is nil in a
+	// stepped world.
 	T *testing.T
 
 	seed uint64
@@ -41,7 +42,7 @@ type World struct {
 	stats      Stats // the counters of frames; loop has the others
 }
 
-// Stats has the counters of a world.
+// Stats holds the counters of a world.
 type Stats struct {
 	Events   uint64            // frame arrivals, host timers, deadlines, planned actions
 	Ops      uint64            // tasks that were executed, such as calls on hosts and on the world
@@ -78,9 +79,9 @@ func newWorld(r *runner.Run) *World {
 // Seed returns the seed of all random decisions.
 func (w *World) Seed() uint64 { return w.seed }
 
-// Rand returns a random source for the program, for instance to choose what to break or to send.
-// The seed and the label determine its numbers, and every call begins anew. It is not for several
-// goroutines: give each its own label.
+// Rand returns a random source for the program, for example to choose what to break or what to
+// send. The seed and the label determine the sequence, and each call returns a source that starts
+// from the beginning. The source is not safe for concurrent use; give each goroutine its own label.
 func (w *World) Rand(label string) *rand.Rand {
 	n := uint64(0)
 	for _, c := range []byte(label) {
@@ -89,14 +90,15 @@ func (w *World) Rand(label string) *rand.Rand {
 	return rand.New(rand.NewPCG(w.seed, n))
 }
 
-// Now returns the time of the world. It begins with the year 2000.
+// Now returns the world's virtual time, which starts in the year 2000.
 func (w *World) Now() time.Time { return w.loop.at(w.loop.clock()) }
 
-// SetTCP chooses the TCP of all hosts whose [HostConfig] names none: [stack.TCPRingtail] or
-// [stack.TCPGVisor]. It panics for another name, and if the world has a host already.
+// SetTCP selects the TCP implementation for all hosts whose [HostConfig] does not name one:
+// [stack.TCPRingtail] or [stack.TCPGVisor]. It panics on any other name, or if the world already
+// has a host.
 //
-// Without a call they use Ringtail's. That holds also in a program that links package gvisorlink, so
-// an import does not change the run of a seed. In a replay they use the TCP of the list.
+// The default is Ringtail's TCP, even in a program that links package gvisorlink, so that an import
+// does not change what a seed does. In a replay, the default is the TCP named in the decisions.
 func (w *World) SetTCP(tcp string) {
 	err := decision.CheckTCP(tcp)
 	w.loop.do(func() {
@@ -112,7 +114,7 @@ func (w *World) SetTCP(tcp string) {
 	}
 }
 
-// Stats returns the counters as they are now.
+// Stats returns the current counters.
 func (w *World) Stats() (s Stats) {
 	w.loop.do(func() {
 		s = w.stats
@@ -121,8 +123,8 @@ func (w *World) Stats() (s Stats) {
 	return s
 }
 
-// At calls f when d has passed: in a goroutine of its own, or, in a stepped world,
-// within Step. So f may change the network, crash hosts, and use them.
+// At schedules f to run after d of virtual time. f runs in its own goroutine, or inside Step in a
+// stepped world. It may change the network, crash hosts and make calls on them.
 func (w *World) At(d time.Duration, f func()) {
 	now := w.loop.clock()
 	w.loop.postEvent(now+min(int64(max(d, 0)), forever-now), classAction, 0, func() { w.callProgram(f) })

@@ -132,10 +132,9 @@ const (
 	cleanupTime  = time.Hour
 )
 
-// Limit changes how much time may pass in a world of Test before it counts as stuck. In a stepped
-// world it is the time that may pass while the program waits and no call of it completes. Without a
-// limit a program that waits for ever would never end if the keep-alives of a connection go on. The
-// default is a week.
+// Limit sets how much virtual time may pass before a world of [Test] counts as stuck. In a stepped
+// world, it limits how long the program may wait without any of its calls completing. The default
+// is a week. Without a limit, TCP keep-alives would keep a deadlocked program running forever.
 func (w *World) Limit(d time.Duration) { w.loop.do(func() { w.loop.limit = int64(d) }) }
 
 // drive runs the event loop of a world of Test. It does one thing after the other, each when all

@@ -8,21 +8,20 @@ import (
 	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
-// New makes a stepped world. It is for programs of one goroutine that use the queue API, in tests
-// or outside of them. Its time advances in Step, RunFor and RunUntil, and while the goroutine waits
-// in a call of one of the APIs, which takes the steps itself. If a call waits for something that
-// cannot happen any more, or has not happened in a week (see [World.Limit]), it fails with
+// New creates a stepped world, for single-goroutine programs that use the queue API. It works
+// inside and outside of tests. The clock advances in Step, RunFor and RunUntil, and while the
+// goroutine is blocked in a call of either API. If a call waits for something that can no longer
+// happen, or has not happened within a week (see [World.Limit]), the call fails with
 // [api.ErrDeadlock]. The error lists the pending calls.
 //
-// Package time does not follow this world: timers and the deadlines of contexts use the real time.
+// Package time does not follow a stepped world's clock: timers and context deadlines use real time.
 func New(seed uint64) *World {
 	w := newWorld(runner.NewRun(seed))
 	w.loop.clock = func() int64 { return w.loop.now }
 	return w
 }
 
-// Step does the next thing that can be done, after as much time as necessary. It reports whether
-// there was one.
+// Step advances the clock to the next event and runs the event. It reports whether there was one.
 func (w *World) Step() bool {
 	w.mustBeStepped("Step")
 	return w.loop.step() || w.loop.advance(forever) && w.loop.step()
@@ -43,7 +42,8 @@ func (l *eventLoop) advance(end int64) bool {
 	return true
 }
 
-// RunFor lets d pass, or more if a function of At waits longer in a call.
+// RunFor advances the clock by d, or further if a function scheduled with At blocks in a call for
+// longer.
 func (w *World) RunFor(d time.Duration) {
 	w.mustBeStepped("RunFor")
 	end := w.loop.now + int64(d)
@@ -53,9 +53,8 @@ func (w *World) RunFor(d time.Duration) {
 	w.loop.active = w.loop.now
 }
 
-// RunUntil takes steps until cond returns true. It returns false if nothing can happen any more and
-// cond is still false. Most hosts have timers that go on for ever, so cond should also check the
-// time.
+// RunUntil runs events until cond returns true. It returns false if no events remain and cond is
+// still false. Most hosts have timers that repeat forever, so cond should also check the time.
 func (w *World) RunUntil(cond func() bool) bool {
 	w.mustBeStepped("RunUntil")
 	for !cond() {
@@ -66,8 +65,8 @@ func (w *World) RunUntil(cond func() bool) bool {
 	return true
 }
 
-// Close ends all hosts of a stepped world. A world of Test ends by itself. Close returns an error
-// if a repeated list no longer matches: see [World.Replay].
+// Close shuts down all hosts of a stepped world. A world of [Test] is closed automatically. Close
+// returns an error if replayed decisions no longer match; see [World.Replay].
 func (w *World) Close() error {
 	w.mustBeStepped("Close")
 	for _, h := range w.topology.hosts {

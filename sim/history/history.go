@@ -1,8 +1,10 @@
-// Package history checks that the operations of a simulated service are linearizable. That holds if each
-// operation could have taken effect at one moment between its call and its return. The search for such
-// moments is that of [github.com/anishathalye/porcupine], which only tests that import this package link.
+// Package history checks that the operations on a simulated service are linearizable: that each
+// operation could have taken effect at a single instant between its call and its return. It uses
+// [github.com/anishathalye/porcupine] for the search, which is linked only into tests that import
+// this package.
 //
-// The model of the service is a function, as the service would be on one host without faults:
+// Describe the service by a model: a function that behaves as the service would on a single host
+// without faults. Then record each call and its result, and check the history at the end:
 //
 //	// An input is a value to write, or "" to read. The result is the value afterwards.
 //	h := history.New(w, "", func(value, input string) (next, result string) {
@@ -17,13 +19,13 @@
 //	…
 //	h.Check()
 //
-// An operation without Return, such as one with a timeout, has an unknown result. It may take effect
-// at any time after its call, or never. Calls and results are lines of their host's log, so they are
-// in the capture and on the page of -sim.report.
+// An operation that never returns, for example because it timed out, has an unknown result. It may
+// take effect at any time after its call, or never. Calls and results are written to the client
+// host's log, so they appear in the capture and on the page written by -sim.report.
 //
-// The trap: the search takes exponential time in the number of concurrent operations, and one with an
-// unknown result is concurrent with all later ones. So call [Op.Discard] for a read that has failed,
-// and give each key of a store its own History.
+// The search takes time exponential in the number of concurrent operations, and an operation with
+// an unknown result is concurrent with all later operations. To keep the search short, call
+// [Op.Discard] for a failed read, and give each key of a store its own History.
 package history
 
 import (
@@ -110,8 +112,8 @@ func (op *Op[In, Out]) Return(out Out) {
 	op.out, op.returned = out, op.h.now()
 }
 
-// Discard removes an operation that has no effect for certain, such as a failed read, or a write whose
-// dial has failed.
+// Discard removes an operation that certainly had no effect, such as a failed read, or a write
+// whose dial failed.
 func (op *Op[In, Out]) Discard() {
 	op.client.Logf("%v has no effect", op.in)
 	op.h.mu.Lock()
