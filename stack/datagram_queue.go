@@ -53,6 +53,10 @@ func (q *datagramQueue) size() int {
 	return q.payloads.Len()
 }
 
+// An empty datagram takes no space in the socket's buffer. It is dropped if this many datagrams are queued, so that a flood
+// cannot take all memory.
+const maxQueuedBeforeEmpty = 4096
+
 // enqueue queues a datagram. It returns false if the socket's buffer is full. As in gVisor only the payload counts, and the
 // last datagram may exceed the limit.
 func (d *datagram) enqueue(from netip.AddrPort, to tcpip.Address, payload []byte) bool {
@@ -61,6 +65,9 @@ func (d *datagram) enqueue(from netip.AddrPort, to tcpip.Address, payload []byte
 	}
 	if d.queue == nil {
 		d.queue = datagramQueues.Get().(*datagramQueue)
+	}
+	if len(payload) == 0 && len(d.queue.datagrams)-d.queue.first >= maxQueuedBeforeEmpty {
+		return false
 	}
 	d.queue.push(from, to, payload)
 	d.growEndpointBuffer(-len(payload))

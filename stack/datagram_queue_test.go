@@ -33,6 +33,28 @@ func TestDatagramQueueMatchesGVisor(t *testing.T) {
 	}
 }
 
+func TestFloodOfEmptyDatagramsIsBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		near, far, err := loopback.Pair(loopback.Config{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		cfg := Config{NoAddressCheck: true}
+		peer, h := host(t, cfg, "peer", far, "10.0.0.2/24"), host(t, cfg, "h", near, "10.0.0.1/24")
+		ready(t, h, peer)
+		listen(t, h, api.UDP4, "10.0.0.1:7")
+		sender := listen(t, peer, api.UDP4, "10.0.0.2:9")
+		const excess = 100
+		for range maxQueuedBeforeEmpty + excess {
+			ok(t, peer, api.Request{Kind: api.KindWrite, Sock: sender, Batch: messages(1, 0, "10.0.0.1:7")})
+			synctest.Wait()
+		}
+		if dropped := h.Stats().UDP.BufferFull; dropped != excess {
+			t.Errorf("%d datagrams were dropped, want %d", dropped, excess)
+		}
+	})
+}
+
 // useDatagramQueue makes random calls on a connected socket and on its peer. It returns the result of each step, and after how many
 // steps the socket had its own queue. The seed also selects the IP version and the number of cores.
 func useDatagramQueue(t *testing.T, seed uint64, fastPath bool) (results []string, queued int) {
