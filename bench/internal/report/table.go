@@ -76,10 +76,10 @@ func (r *Result) notes(table string) string {
 	s := fmt.Sprintf("\nMedians of at least %d rounds, on %s.\n", least, r.Machine) +
 		"A ratio is the median of the ratios of the single rounds, so it can differ from the ratio of the two medians beside it.\n"
 	if strings.Contains(table, "‡") {
-		s += "‡ The client used its whole processor: a faster server would not show.\n"
+		s += "‡ The client used its whole CPU, so a faster server would not show.\n"
 	}
 	if strings.Contains(table, "†") {
-		s += "† Other processes used the processors: measure again on a quiet machine.\n"
+		s += "† Other processes used the CPUs: measure again on a quiet machine.\n"
 	}
 	return s
 }
