@@ -38,7 +38,7 @@ func newStacks(con console) *cobra.Command {
 		Use: "bench",
 		Long: `Bench measures the table of docs/reference/benchmarks.md; bench/README.md has the method. Each row is
 the ratio of two peers at one workload. Above 1 the first peer, Ringtail, is better.
-It needs root, two processors without other work, gcc, iproute2, ethtool and taskset.
+It needs root, two CPUs without other work, gcc, iproute2, ethtool and taskset.
 The services need wrk, h2load (Debian's package nghttp2-client) and dnsperf.
 The rows over memif need DPDK and the build tag dpdk.
 

@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 
 // BenchmarkVM passes 512 MiB of TCP through a gateway on vm: and through gvproxy of gvisor-tap-vsock, in turns. Both
 // listen for QEMU's stream, with an MTU of 1500. The guest is a host on vm:?connect, and the server is on 127.0.0.1 of a
-// namespace. It reports medians: Gbit for each second of the gateway's processor time, their ratio in each round, and
+// namespace. It reports medians: Gbit for each second of the gateway's CPU time, their ratio in each round, and
 // Gbit/s. It needs root, for the namespace:
 //
 //	go -C bench/guests test -run '^$' -bench VM -benchtime 5x

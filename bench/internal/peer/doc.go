@@ -2,7 +2,7 @@
 // that serves on it.
 //
 //	lab, err := peer.NewLab(ctx, dir, peers) // network namespaces and a cable for each
-//	server, err := lab.Start(ctx, i, w, …)     // one process, bound to its processor
+//	server, err := lab.Start(ctx, i, w, …)     // one process, bound to its CPU
 //	defer server.Stop()
 //
 // Every peer has a cable of its own, with its own offloads. The client's end always belongs to the

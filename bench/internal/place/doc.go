@@ -1,6 +1,6 @@
-// Package place binds the processes of the benchmark to processors, and measures their
-// processor time. There is a control group for the server, one for the client, and one for the
-// processes that keep the processors awake.
+// Package place binds the processes of the benchmark to CPUs, and measures their
+// CPU time. There is a control group for the server, one for the client, and one for the
+// processes that keep the CPUs awake.
 //
 //	g, err := place.NewGroups("rt123")
 //	g.Put(place.Server, pid)
@@ -13,17 +13,17 @@
 // can be compared.
 package place
 
-// The processors of the two ends. On a common one a slow server could not be told from a slow client.
+// The CPUs of the two ends. On a common one a slow server could not be told from a slow client.
 const (
 	ServerCPU = "0"
 	ClientCPU = "1"
 	BothCPUs  = ServerCPU + "," + ClientCPU
 
-	ServerMask = 1 << 0 // the same processors as bit masks
+	ServerMask = 1 << 0 // the same CPUs as bit masks
 	ClientMask = 1 << 1
 )
 
-// Command returns the words that run a command bound to processors, in a network namespace, given
+// Command returns the words that run a command bound to CPUs, in a network namespace, given
 // as a path. The process that they start becomes the command, so its id is that of the command.
 func Command(cpus, netns string, words ...string) []string {
 	return append([]string{"nsenter", "--net=" + netns, "--", "taskset", "-c", cpus}, words...)

@@ -30,7 +30,7 @@ func NewGroups(name string) (*Groups, error) {
 	if _, err := os.Stat(filepath.Join(g.root, "cpuacct.usage")); err != nil {
 		g.root, g.v2 = "/sys/fs/cgroup", true
 		if _, err := os.Stat(filepath.Join(g.root, "cpu.stat")); err != nil {
-			return nil, errors.New("neither cpuacct of control groups version 1 nor version 2 is mounted at /sys/fs/cgroup: processor time cannot be measured")
+			return nil, errors.New("neither cpuacct of control groups version 1 nor version 2 is mounted at /sys/fs/cgroup: CPU time cannot be measured")
 		}
 	}
 	g.dir = filepath.Join(g.root, name)
@@ -54,7 +54,7 @@ func (g *Groups) path(group string) string {
 	return filepath.Join(g.dir, group)
 }
 
-// setLowest gives a group processor time only if no other group needs it. The class SCHED_IDLE of
+// setLowest gives a group CPU time only if no other group needs it. The class SCHED_IDLE of
 // its processes does not suffice: it counts within the group only, and the group would get an
 // equal share. If the group is none of the scheduler's, setLowest does nothing.
 func setLowest(dir string) error {
@@ -72,7 +72,7 @@ func setLowest(dir string) error {
 	return nil
 }
 
-// Put moves a process, with all its threads, into a group. Processor time that it has used before
+// Put moves a process, with all its threads, into a group. CPU time that it has used before
 // is not moved, so call Put before the process has work.
 func (g *Groups) Put(group string, pid int) error {
 	return os.WriteFile(filepath.Join(g.path(group), "cgroup.procs"), []byte(strconv.Itoa(pid)), 0)
@@ -95,11 +95,11 @@ func (g *Groups) Close() (err error) {
 	return err
 }
 
-// Usage is processor time. Softirq is that of the kernel's threads for the network, for both ends.
+// Usage is CPU time. Softirq is that of the kernel's threads for the network, for both ends.
 // Others is that of processes outside of the benchmark.
 type Usage struct{ Server, Client, Softirq, Others time.Duration }
 
-// Both returns the processor time of both ends.
+// Both returns the CPU time of both ends.
 func (u Usage) Both() time.Duration { return u.Server + u.Client + u.Softirq }
 
 // Sub returns the time used between v and u.
@@ -107,7 +107,7 @@ func (u Usage) Sub(v Usage) Usage {
 	return Usage{u.Server - v.Server, u.Client - v.Client, u.Softirq - v.Softirq, u.Others - v.Others}
 }
 
-// Usage returns the processor time used since the boot.
+// Usage returns the CPU time used since the boot.
 func (g *Groups) Usage() (u Usage, err error) {
 	all, err := g.read(g.root)
 	if err != nil {

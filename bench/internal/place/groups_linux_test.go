@@ -13,7 +13,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// TestUsageIsOfTheGroup checks that the processor time of a process counts for its group, and not
+// TestUsageIsOfTheGroup checks that the CPU time of a process counts for its group, and not
 // for others.
 func TestUsageIsOfTheGroup(t *testing.T) {
 	testenv.Need(t, "packet", netlab.Available()) // both need root

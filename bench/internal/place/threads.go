@@ -12,7 +12,7 @@ import (
 )
 
 // The kernel does a receiver's work in the system call that sends, until there is too much of
-// it. Threads of the kernel, ksoftirqd, one on each processor, do the rest. They are in no control
+// it. Threads of the kernel, ksoftirqd, one on each CPU, do the rest. They are in no control
 // group of the benchmark, and cannot be moved into one. On a machine that does nothing else their
 // time belongs to the benchmark.
 

@@ -1,4 +1,4 @@
-// Package rawbench measures the rate of frames over a device, and the processor time of a
+// Package rawbench measures the rate of frames over a device, and the CPU time of a
 // frame, without a stack: the command raw of module bench. It compares a device with a plain loop
 // over a packet socket, sendmmsg(2) and recvmmsg(2), on the same cable and in the same run.
 //
@@ -8,7 +8,7 @@
 //	r, err := rawbench.Send(ctx, dev, frame, time.Second)
 //	fmt.Println(r.PerSecond(), r.CPUPerFrame())
 //
-// A measurement is one loop in one process, so that the processor time of the process is that
+// A measurement is one loop in one process, so that the CPU time of the process is that
 // of the loop. The command starts itself again for each.
 //
 // The trap: on a veth the receiver's kernel code runs inside the sender's system call. So the

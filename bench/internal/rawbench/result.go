@@ -18,7 +18,7 @@ func (r Result) PerSecond() float64 {
 	return float64(r.Frames) / r.Time.Seconds()
 }
 
-// CPUPerFrame returns the processor time of a frame, in nanoseconds.
+// CPUPerFrame returns the CPU time of a frame, in nanoseconds.
 func (r Result) CPUPerFrame() float64 {
 	if r.Frames == 0 {
 		return 0

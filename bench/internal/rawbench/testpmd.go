@@ -140,7 +140,7 @@ func (t *Testpmd) Measure(ctx context.Context, receive bool, d time.Duration) (R
 		return Result{}, err
 	}
 	begin, cpu, after := time.Now(), t.cpu(), before
-	// On a busy machine it may get no processor for longer than d.
+	// On a busy machine it may get no CPU for longer than d.
 	for err == nil && after == before && time.Since(begin) < d+waitLimit {
 		select {
 		case <-time.After(d):
@@ -152,7 +152,7 @@ func (t *Testpmd) Measure(ctx context.Context, receive bool, d time.Duration) (R
 	return Result{Frames: after - before, Time: time.Since(begin), CPU: t.cpu() - cpu}, err
 }
 
-// cpu returns the processor time that the program has used.
+// cpu returns the CPU time that the program has used.
 func (t *Testpmd) cpu() (total time.Duration) {
 	tasks, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", t.cmd.Process.Pid))
 	for _, task := range tasks {

@@ -14,8 +14,8 @@ import (
 // A Cell is one measurement of a peer at a workload.
 type Cell struct {
 	Figures    map[workload.Figure]float64 // nil if it has failed
-	Others     float64                     // part of the machine's processor time that other processes used
-	ClientBusy float64                     // part of its processor that the client used
+	Others     float64                     // part of the machine's CPU time that other processes used
+	ClientBusy float64                     // part of its CPU that the client used
 }
 
 // A CellKey names a cell of a round.
@@ -38,7 +38,7 @@ type Ratio struct {
 	// Sides has the medians of Peer and of Against, in the figure's unit.
 	Sides [2]float64 `json:"sides,omitzero"`
 
-	// ClientLimits is set if the client of Peer used its whole processor.
+	// ClientLimits is set if the client of Peer used its whole CPU.
 	ClientLimits bool `json:"client_limits,omitempty"`
 
 	// Disturbed is set if too few rounds were quiet, so that the others count too.

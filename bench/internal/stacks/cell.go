@@ -22,7 +22,7 @@ type reading struct {
 }
 
 // leastWatched is the part of the measured time that must lie between the two readings. If this
-// process has to wait for a processor when the client begins, it reads late, and misses the time of
+// process has to wait for a CPU when the client begins, it reads late, and misses the time of
 // the processes for which it waited. The rest of the time then counts as theirs.
 const leastWatched = 0.9
 
@@ -77,7 +77,7 @@ func (m *measure) cell(ctx context.Context, w workload.Workload, i int) (c repor
 	return c, nil
 }
 
-// timed returns the cell of a client's result, and of the processor time used in the seconds watched.
+// timed returns the cell of a client's result, and of the CPU time used in the seconds watched.
 func timed(r workload.Result, used place.Usage, watched float64) (c report.Cell) {
 	c.Others = used.Others.Seconds() / watched / float64(runtime.NumCPU())
 	if watched < leastWatched*r.Seconds {

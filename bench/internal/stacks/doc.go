@@ -4,9 +4,9 @@
 //	result, err := stacks.Measure(ctx, stacks.Config{Rows: report.Rows, Peers: peer.Base, …})
 //
 // The parts: package workload has the client, package peer the servers, package place their
-// processors and processor time, package report the rows.
+// CPUs and CPU time, package report the rows.
 //
-// The trap is the machine. Which processors the two ends are on changes a round trip by a factor
-// of four, and an idle processor takes longer to wake than a stack takes to reply. So each end is
-// bound to a processor, and a process of the lowest class keeps the processors awake.
+// The trap is the machine. Which CPUs the two ends are on changes a round trip by a factor
+// of four, and an idle CPU takes longer to wake than a stack takes to reply. So each end is
+// bound to a CPU, and a process of the lowest class keeps the CPUs awake.
 package stacks

@@ -7,7 +7,7 @@ import (
 	"runtime"
 )
 
-// Machine returns the processors and the versions of Linux and Go, in words. A fact that it cannot
+// Machine returns the CPUs and the versions of Linux and Go, in words. A fact that it cannot
 // read is a question mark.
 func Machine() string {
 	find := func(file, pattern string) string {
@@ -18,6 +18,6 @@ func Machine() string {
 		return "?"
 	}
 	cpu := func(field string) string { return find("/proc/cpuinfo", `(?m)^`+field+`\s*: (.*)`) }
-	return fmt.Sprintf("%d processors: %s (family %s, model %s), Linux %s, %s", runtime.NumCPU(),
+	return fmt.Sprintf("%d CPUs: %s (family %s, model %s), Linux %s, %s", runtime.NumCPU(),
 		cpu("model name"), cpu("cpu family"), cpu("model"), find("/proc/sys/kernel/osrelease", `(\d+\.\d+)`), runtime.Version())
 }

@@ -86,7 +86,7 @@ func (m *measure) open(ctx context.Context) (err error) {
 		}
 	}
 	if runtime.NumCPU() < 2 {
-		return errors.New("server and client need a processor each, and this process has one")
+		return errors.New("server and client need a CPU each, and this process has one")
 	}
 	if m.tools, err = workload.Build(ctx); err != nil {
 		return err

@@ -23,7 +23,7 @@ import (
 // A Client has the options for running the client.
 type Client struct {
 	Tools  *Tools
-	Wrap   func(words ...string) []string // adds the processor and the namespace to a command
+	Wrap   func(words ...string) []string // adds the CPU and the namespace to a command
 	Joined func(pid int) error            // called before the process has work
 	Moment func() error                   // called at the beginning and at the end of the measured time
 

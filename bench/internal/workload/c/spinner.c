@@ -1,6 +1,6 @@
 /*
- * Keeps a virtual processor from halting. It runs only when no other process needs the
- * processor, and ends when its parent process has ended.
+ * Keeps a virtual CPU from halting. It runs only when no other process needs the
+ * CPU, and ends when its parent process has ended.
  *
  *	spinner PARENT-ID
  */
