@@ -13,7 +13,15 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api/internal/dns"
+	"github.com/ringtail-net/ringtail/internal/direct"
 )
+
+func init() {
+	direct.LookupIP = func(ctx context.Context, n any, network, name string) ([]netip.Addr, error) {
+		nw, _ := ParseNetwork(network)
+		return n.(*Net).lookup(ctx, earlier(ctx, time.Time{}), nw, name, dialing)
+	}
+}
 
 // lookup returns the addresses of a host, in the order in which to try them. For an empty host it
 // returns the invalid address. Its errors are of type [*net.DNSError].

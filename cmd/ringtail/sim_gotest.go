@@ -46,7 +46,7 @@ func goTestCommand(ctx context.Context, con console, args []string) (*exec.Cmd, 
 	if err != nil {
 		return nil, err
 	}
-	o := overlay.New(env.GOROOT)
+	o := overlay.ForSim(env.GOROOT, env.GOOS, env.GOARCH)
 	if warning := o.Warning(env.GOVERSION); warning != "" {
 		fmt.Fprintln(con.err, "ringtail:", warning)
 	}
@@ -95,11 +95,11 @@ func inDir(dir, name string) string {
 }
 
 // goEnv has variables of the command go env.
-type goEnv struct{ GOROOT, GOVERSION, GOMODCACHE, GOFLAGS string }
+type goEnv struct{ GOROOT, GOVERSION, GOMODCACHE, GOFLAGS, GOOS, GOARCH string }
 
 // readGoEnv returns the variables for dir, whose module may select a toolchain.
 func readGoEnv(ctx context.Context, dir string) (env goEnv, err error) {
-	c := exec.CommandContext(ctx, "go", "env", "-json", "GOROOT", "GOVERSION", "GOMODCACHE", "GOFLAGS")
+	c := exec.CommandContext(ctx, "go", "env", "-json", "GOROOT", "GOVERSION", "GOMODCACHE", "GOFLAGS", "GOOS", "GOARCH")
 	c.Dir = dir
 	out, err := c.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && len(exit.Stderr) > 0 {

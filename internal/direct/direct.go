@@ -11,6 +11,7 @@
 package direct
 
 import (
+	"context"
 	"net/netip"
 
 	"github.com/ringtail-net/ringtail/internal/leader"
@@ -79,3 +80,7 @@ type Parts struct {
 // Of returns the Parts of an api.Transport. They are zero unless it is a host or a core. So a type that wraps a host sees
 // every call. Package stack sets this variable when it is initialised.
 var Of = func(transport any) Parts { return Parts{} }
+
+// LookupIP returns the addresses of a name as a dial of an *api.Net finds them, without the files of the machine. network
+// is "tcp", "tcp4" or "tcp6". Package api sets this variable when it is initialised.
+var LookupIP func(ctx context.Context, net any, network, name string) ([]netip.Addr, error)

@@ -133,6 +133,8 @@ var arrows = []arrow{
 		"it gives package gateway a guest and rules"},
 	{"internal/debugserver", []string{"core", "debug"},
 		"the command and the sandbox serve the handlers of package debug alike"},
+	{"internal/plainnet", []string{"api", "internal/direct"},
+		"it executes the calls of package net on the net API, of a real host or of a simulated one"},
 	{"internal/adjacent", nil, "it allocates objects of any kind"},
 	{"internal/backoff", nil, "it counts attempts of any kind"},
 	{"internal/socketfile", nil, "it creates sockets for any purpose"},

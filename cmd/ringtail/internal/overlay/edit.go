@@ -95,6 +95,20 @@ func reads(field, text string) change {
 	}
 }
 
+// through replaces the field in each x.field.Method, if methods has the name of the method.
+func through(field, text string, methods []string) change {
+	return func(_ *file, d declaration) (edits []edit) {
+		for n := range ast.Preorder(d.body) {
+			if method, ok := n.(*ast.SelectorExpr); ok && slices.Contains(methods, method.Sel.Name) {
+				if x, ok := method.X.(*ast.SelectorExpr); ok && x.Sel.Name == field {
+					edits = append(edits, edit{x.Sel.Pos(), x.Sel.End(), text})
+				}
+			}
+		}
+		return edits
+	}
+}
+
 // expand replaces $0, $1, … in the text of e. It returns no edit if a value is missing.
 func expand(e edit, values []string) []edit {
 	complete := true

@@ -5,7 +5,7 @@
 // files from the installed standard library. It finds functions, types and calls by their names (places.go),
 // and makes them call a few added files (the directory added). The installation stays as it is.
 //
-//	o := overlay.New(goroot)
+//	o := overlay.ForSim(goroot, "linux", "amd64")
 //	file, err := o.Write(cache, nil) // for go test -overlay=file
 //
 // The trap: a program with the overlay is for tests only. Its maps have no secret hash, and crypto/rand
@@ -34,27 +34,64 @@ type Overlay struct {
 	missing []string          // names of features, with the reason
 }
 
-// New returns the overlay for the Go in goroot. It leaves out features whose places it does not find:
-// see [Overlay.Warning].
-func New(goroot string) *Overlay {
+// A feature works if all of its places are found. Otherwise none of them is changed.
+type feature struct {
+	name   string
+	places []place
+}
+
+// A part is a group of features, with the files that their changes call.
+type part struct {
+	features []feature
+	added    map[string][]byte // by their names below GOROOT/src
+
+	// whole leaves out the added files if a feature is missing, because they do not compile without its changes.
+	whole bool
+}
+
+// Supports reports whether package net can run on a host in programs for this system and architecture.
+func Supports(goos, goarch string) bool {
+	return goos == "linux" && (goarch == "amd64" || goarch == "arm64")
+}
+
+// ForSim returns the overlay of "ringtail sim test" for the Go in goroot, and for tests that are compiled for goos and
+// goarch. It leaves out features whose places it does not find: see [Overlay.Warning].
+func ForSim(goroot, goos, goarch string) *Overlay {
+	if !Supports(goos, goarch) {
+		return newOverlay(goroot, determinism)
+	}
+	return newOverlay(goroot, determinism, network)
+}
+
+func newOverlay(goroot string, parts ...part) *Overlay {
 	o := &Overlay{files: map[string][]byte{}}
 	s := source{filepath.Join(goroot, "src"), map[string]*file{}}
-	for _, f := range features {
-		if err := s.apply(f.places); err != nil {
-			o.missing = append(o.missing, fmt.Sprintf("%s (%v)", f.name, err))
-		} else {
-			o.works = append(o.works, f.name)
-		}
+	for _, p := range parts {
+		o.add(&s, p)
 	}
 	for path, f := range s.files {
 		if len(f.edits) > 0 {
 			o.files[path] = f.edited()
 		}
 	}
-	for name, text := range added {
-		o.files[filepath.Join(s.dir, name)] = text
-	}
 	return o
+}
+
+// add records the edits of a part in s, and its added files in o.
+func (o *Overlay) add(s *source, p part) {
+	complete := true
+	for _, f := range p.features {
+		if err := s.apply(f.places); err != nil {
+			o.missing, complete = append(o.missing, fmt.Sprintf("%s (%v)", f.name, err)), false
+		} else {
+			o.works = append(o.works, f.name)
+		}
+	}
+	if complete || !p.whole {
+		for name, text := range p.added {
+			o.files[filepath.Join(s.dir, name)] = text
+		}
+	}
 }
 
 // Warning returns a text for the user if goVersion is of an unknown release or if a feature is

@@ -31,7 +31,7 @@ func TestInstalledGoHasAllPlaces(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := New(strings.TrimSpace(string(root)))
+	o := ForSim(strings.TrimSpace(string(root)), "linux", "amd64")
 	if warning := o.Warning(known[0] + ".3"); warning != "" {
 		t.Error(warning)
 	}
@@ -75,7 +75,7 @@ func TestChanges(t *testing.T) {
 }
 
 func TestUnknownGoIsNamed(t *testing.T) {
-	o := New(goroot(t, map[string]string{"runtime/select.go": "package runtime\nfunc selectgo() { cheaprandn(2) }", "runtime/time.go": ""}))
+	o := ForSim(goroot(t, map[string]string{"runtime/select.go": "package runtime\nfunc selectgo() { cheaprandn(2) }", "runtime/time.go": ""}), "linux", "amd64")
 	warning := o.Warning("go1.99.1 X:new")
 	for _, want := range []string{"this is go1.99.1", "It still covers: select.\n", "does not cover: timers (runtime/time.go timer.maybeAdd has changed), maps", "GOTOOLCHAIN"} {
 		if !strings.Contains(warning, want) {

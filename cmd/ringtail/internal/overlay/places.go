@@ -12,19 +12,16 @@ var (
 	addedMaps []byte
 	//go:embed added/net.go.txt
 	addedNet []byte
+)
 
-	// added has the files that the overlay adds, by their names below GOROOT/src.
-	added = map[string][]byte{
+// determinism lets the seed of a world decide what Go leaves to chance. It works on every system.
+var determinism = part{
+	features: features,
+	added: map[string][]byte{
 		"runtime/ringtail.go":               addedRuntime,
 		"internal/runtime/maps/ringtail.go": addedMaps,
 		"net/ringtail.go":                   addedNet,
-	}
-)
-
-// A feature works if all of its places are found. Otherwise none of them is changed.
-type feature struct {
-	name   string
-	places []place
+	},
 }
 
 // draw replaces a call that returns the runtime's random number.

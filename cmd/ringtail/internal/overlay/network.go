@@ -1,0 +1,53 @@
+package overlay
+
+import (
+	_ "embed"
+	"strings"
+)
+
+var (
+	//go:embed added/net_socket.go.txt
+	addedNetSocket []byte
+	//go:embed added/syscall_socket.go.txt
+	addedSyscallSocket []byte
+)
+
+// descriptorCalls are the methods of ringtailCalls in added/net_socket.go.txt.
+var descriptorCalls = strings.Fields(`Close Shutdown Dup Read Write Writev SetDeadline SetReadDeadline SetWriteDeadline
+	ReadFromInet4 ReadFromInet6 ReadMsgInet4 ReadMsgInet6 WriteToInet4 WriteToInet6 WriteMsg WriteMsgInet4 WriteMsgInet6
+	GetsockoptInt SetsockoptInt SetsockoptLinger SetsockoptIPMreqn SetsockoptIPv6Mreq RawControl RawRead RawWrite`)
+
+// network lets package net use a host, which package plainnet selects for each call. It replaces the descriptor inside
+// of a connection, so the types, the parsing of addresses and the texts of errors remain those of package net.
+var network = part{
+	whole: true,
+	added: map[string][]byte{
+		"net/ringtail_socket.go":     addedNetSocket,
+		"syscall/ringtail_socket.go": addedSyscallSocket,
+	},
+	features: []feature{{"package net on a host", []place{
+		{"net/fd_posix.go", "netFD", addField("ringtailFD ringtailFD")},
+		{"net/*.go", "", through("pfd", "ringtailCalls()", descriptorCalls)},
+		// Function socket would be too late: package net probes the machine's IPv6 before it.
+		{"net/ipsock_posix.go", "internetSocket", first("if fd, err := ringtailOpen($1, $2, $3, $4, $5, $6, $8); fd != nil || err != nil { return fd, err }")},
+		{"net/fd_unix.go", "netFD.accept", first("if $0.ringtailOn() { return $0.ringtailAccept() }")},
+
+		// splice and sendfile need descriptors on both sides.
+		{"net/tcpsock_posix.go", "TCPConn.readFrom", first("if $0.fd.ringtailOn() || ringtailReadsHost($1) { return genericReadFrom($0, $1) }")},
+		{"net/tcpsock_posix.go", "TCPConn.writeTo", first("if $0.fd.ringtailOn() { return genericWriteTo($0, $1) }")},
+		{"net/rawconn.go", "rawConn.PollFD", first("if $0.ok() && $0.fd.ringtailOn() { return nil }")},
+
+		// Lookups leave before the resolver joins equal ones, which may come from different hosts.
+		{"net/lookup.go", "Resolver.lookupIPAddr", first("if h := ringtailResolves($0); h != nil { return ringtailLookupIP(h, $1, $2, $3) }")},
+		{"net/lookup.go", "Resolver.LookupHost", first("if h := ringtailResolves($0); h != nil { return ringtailLookupHost(h, $1, $2) }")},
+		{"net/lookup.go", "Resolver.dial", first("if h := ringtailResolves($0); h != nil { return h.DialDNS($1) }")},
+		{"net/conf.go", "conf.mustUseGoResolver", first("if ringtailCurrent() != nil { return true }")}, // the C library has its own sockets
+
+		{"net/interface_linux.go", "interfaceTable", first("if h := ringtailCurrent(); h != nil { return h.Interfaces($1), nil }")},
+		{"net/interface_linux.go", "interfaceAddrTable", first("if h := ringtailCurrent(); h != nil { return h.InterfaceAddrs($1), nil }")},
+
+		// System calls on the descriptor that a syscall.RawConn passes.
+		{"syscall/syscall_linux.go", "Syscall", first("if ringtailEmulates($1, $2) { return ringtailEmulate($1, $2, $3, $4, 0, 0, 0) }")},
+		{"syscall/syscall_linux.go", "Syscall6", first("if ringtailEmulates($1, $2) { return ringtailEmulate($1, $2, $3, $4, $5, $6, $7) }")},
+	}}},
+}

@@ -1,0 +1,191 @@
+// Package plainnet executes the calls of package net on a Ringtail host, so that programs use a host without knowing it.
+// It serves "ringtail build" and the processes of package sim, and needs the overlay that those commands add to the
+// standard library.
+//
+//	h := &plainnet.Host{Net: func() (*api.Net, error) { return n, nil }, Links: links, Enter: enter}
+//	ok := plainnet.Install(func() *plainnet.Host { return h })
+//
+// The overlay finds the methods of [Host] and of its sockets by type assertions, so the compiler does not check them. Their
+// signatures are in the directory added of the package overlay.
+package plainnet
+
+import (
+	"context"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/direct"
+)
+
+// Install sets the function that returns the host of the calling goroutine, or nil for the machine's network. It reports
+// whether the program has the overlay. Only init functions may call it.
+func Install(current func() *Host) bool {
+	r, ok := any(net.DefaultResolver).(interface{ RingtailHook(func() any) })
+	if ok {
+		r.RingtailHook(func() any {
+			if h := current(); h != nil {
+				return h
+			}
+			return nil
+		})
+	}
+	return ok
+}
+
+// A Host is the network of one process. Its methods are safe for concurrent use.
+type Host struct {
+	// Net returns the host's net API. It is first called when a socket or a lookup needs the host.
+	Net func() (*api.Net, error)
+
+	// Links returns the interfaces other than the loopback interface.
+	Links func() []Link
+
+	// Enter is called when a call of the program enters Ringtail, and leave when the call returns. leave may block for ever
+	// if the process has ended. Goroutines of this package start between the two.
+	Enter func() (leave func())
+
+	// Machine is nil if the host has a loopback interface of its own, as in a simulation. Otherwise loopback addresses belong
+	// to the kernel, and the garbage collector closes the sockets that the program has lost.
+	Machine *Machine
+
+	mu     sync.Mutex
+	open   map[closer]uint64 // the sockets, numbered in the order in which they were opened
+	opened uint64
+
+	ports ports
+}
+
+// A Machine is the operating system under a real host.
+type Machine struct {
+	// Warn reports that a socket on every address cannot be reached from localhost.
+	Warn func(error)
+}
+
+// A Link is an interface of a host.
+type Link struct {
+	Name     string // also the zone of its link-local addresses
+	MTU      int
+	MAC      net.HardwareAddr
+	Prefixes []netip.Prefix
+}
+
+// A closer is an open socket.
+type closer interface{ close() error }
+
+func (h *Host) add(s closer) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.open == nil {
+		h.open = map[closer]uint64{}
+	}
+	h.opened++
+	h.open[s] = h.opened
+}
+
+func (h *Host) remove(s closer) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	delete(h.open, s)
+}
+
+// CloseAll closes the open sockets, as a kernel does when a process exits, and ends the goroutines that serve them. It
+// does not call Enter.
+func (h *Host) CloseAll() {
+	h.mu.Lock()
+	open := h.open
+	h.open = nil
+	h.mu.Unlock()
+	for _, s := range slices.SortedFunc(maps.Keys(open), func(a, b closer) int { return int(open[a] - open[b]) }) {
+		_ = s.close()
+	}
+}
+
+var loopbacks = []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()}
+
+// LookupIP returns the addresses of a name or of a literal address. network ends with 4 or 6 if it has one family.
+func (h *Host) LookupIP(ctx context.Context, network, name string) ([]netip.Addr, error) {
+	if ip, err := netip.ParseAddr(name); err == nil {
+		return []netip.Addr{ip}, nil
+	}
+	if h.Machine != nil && strings.HasSuffix("."+strings.ToLower(strings.TrimSuffix(name, ".")), ".localhost") {
+		return loopbacks, nil // without opening the device (RFC 6761, section 6.3)
+	}
+	defer h.Enter()()
+	n, err := h.Net()
+	if err != nil {
+		return nil, &net.DNSError{Err: err.Error(), UnwrapErr: err, Name: name}
+	}
+	return direct.LookupIP(ctx, n, "tcp"+familySuffix(network), name)
+}
+
+// familySuffix returns the "4" or "6" at the end of a network, or "".
+func familySuffix(network string) string { return network[len(strings.TrimRight(network, "46")):] }
+
+// DialDNS returns a connection to the host's name servers, for lookups of other records than addresses.
+func (h *Host) DialDNS(ctx context.Context) (net.Conn, error) {
+	defer h.Enter()()
+	n, err := h.Net()
+	if err != nil {
+		return nil, err
+	}
+	c, err := n.Resolver().Dial(ctx, "", "")
+	return dnsConn{c, h}, err
+}
+
+// A dnsConn enters Ringtail for Read, which sends the query and waits for the response.
+type dnsConn struct {
+	net.Conn
+	h *Host
+}
+
+func (c dnsConn) Read(p []byte) (int, error) {
+	defer c.h.Enter()()
+	return c.Conn.Read(p)
+}
+
+// links returns all interfaces. The index of an interface is its position plus one.
+func (h *Host) links() []Link {
+	defer h.Enter()()
+	loopback := Link{Name: "lo", MTU: 65536, Prefixes: []netip.Prefix{netip.PrefixFrom(loopbacks[0], 8), netip.PrefixFrom(loopbacks[1], 128)}}
+	return append([]Link{loopback}, h.Links()...)
+}
+
+// Interfaces returns the interface with this index, or all interfaces for 0.
+func (h *Host) Interfaces(index int) (list []net.Interface) {
+	for i, l := range h.links() {
+		flags := net.FlagUp | net.FlagRunning | net.FlagBroadcast | net.FlagMulticast
+		if i == 0 {
+			flags = net.FlagUp | net.FlagRunning | net.FlagLoopback
+		}
+		if index == 0 || index == i+1 {
+			list = append(list, net.Interface{Index: i + 1, MTU: l.MTU, Name: l.Name, HardwareAddr: l.MAC, Flags: flags})
+		}
+	}
+	return list
+}
+
+// InterfaceAddrs returns the addresses of an interface, or of all interfaces for nil.
+func (h *Host) InterfaceAddrs(of *net.Interface) (list []net.Addr) {
+	for i, l := range h.links() {
+		if of != nil && of.Index != i+1 {
+			continue
+		}
+		for _, p := range l.Prefixes {
+			list = append(list, &net.IPNet{IP: net.IP(p.Addr().AsSlice()).To16(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())})
+		}
+	}
+	return list
+}
+
+// bare removes the *net.OpError that package net adds again.
+func bare(err error) error {
+	if op, ok := err.(*net.OpError); ok {
+		return op.Err
+	}
+	return err
+}

@@ -1,0 +1,123 @@
+package plainnet
+
+import (
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringtail-net/ringtail/api"
+)
+
+// A member is a socket of the program on a port. It has its own read deadline, and can be closed alone.
+type member struct {
+	port   *port
+	closed atomic.Bool
+
+	datagrams chan *datagram // nil for TCP
+	queued    atomic.Int64   // the bytes in datagrams
+
+	mu      sync.Mutex
+	timer   *time.Timer
+	stopped chan struct{} // closed while the deadline has passed, and when the member is closed
+}
+
+// newMember returns a new *sharedListener or *sharedPacketConn.
+func (p *port) newMember() any {
+	m := &member{port: p, stopped: make(chan struct{})}
+	var shared any = &sharedListener{m}
+	if c, ok := p.host.(*api.PacketConn); ok {
+		m.datagrams = make(chan *datagram, maxQueuedDatagrams)
+		shared = &sharedPacketConn{m, c}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.members = append(p.members, m)
+	return shared
+}
+
+// await returns the next value of c, unless the member is closed, its deadline passes or its port fails.
+func await[T any](m *member, c <-chan T) (value T, err error) {
+	m.mu.Lock()
+	stopped := m.stopped
+	m.mu.Unlock()
+	if !isClosed(stopped) {
+		select {
+		case value = <-c:
+			return value, nil
+		case <-m.port.ended:
+			return value, m.port.err
+		case <-stopped:
+		}
+	}
+	if m.closed.Load() {
+		return value, net.ErrClosed
+	}
+	return value, os.ErrDeadlineExceeded
+}
+
+func isClosed(c chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// SetReadDeadline bounds pending and future calls of await.
+func (m *member) SetReadDeadline(t time.Time) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.closed.Load() {
+		return net.ErrClosed
+	}
+	m.stopTimer()
+	if !t.IsZero() && time.Until(t) <= 0 {
+		m.stop()
+		return nil
+	}
+	if isClosed(m.stopped) {
+		m.stopped = make(chan struct{})
+	}
+	if !t.IsZero() {
+		var timer *time.Timer
+		timer = time.AfterFunc(time.Until(t), func() {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			if m.timer == timer { // not replaced meanwhile
+				m.stop()
+			}
+		})
+		m.timer = timer
+	}
+	return nil
+}
+
+// stop ends the calls of await. The caller holds m.mu.
+func (m *member) stop() {
+	if !isClosed(m.stopped) {
+		close(m.stopped)
+	}
+}
+
+func (m *member) stopTimer() {
+	if m.timer != nil {
+		m.timer.Stop()
+		m.timer = nil
+	}
+}
+
+// Close removes the member from its port.
+func (m *member) Close() error {
+	if m.closed.Swap(true) {
+		return net.ErrClosed
+	}
+	m.mu.Lock()
+	m.stopTimer()
+	m.stop()
+	m.mu.Unlock()
+	m.port.leave(m)
+	return nil
+}

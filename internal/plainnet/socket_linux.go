@@ -1,0 +1,245 @@
+package plainnet
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/ringtail-net/ringtail/api"
+)
+
+// A socket takes the place of a file descriptor in package net. Package net calls only the methods that suit the kind
+// of the socket. They are safe for concurrent use once Open has returned.
+type socket struct {
+	h           *Host
+	network     string
+	local, peer netip.AddrPort // as the program has passed them; zero: none
+	family      int
+
+	// Open sets the endpoint, and the one of the three fields below it that has the endpoint's type.
+	endpoint endpoint
+	stream   *api.Conn
+	listener listener
+	packets  packetConn
+
+	options options
+	ahead   readAhead
+}
+
+// An endpoint has the methods that all open sockets share.
+type endpoint interface {
+	Close() error
+	SetDeadline(time.Time) error
+}
+
+// A listener is an *api.Listener or a *sharedListener.
+type listener interface {
+	net.Listener
+	endpoint
+}
+
+// A packetConn is an *api.PacketConn or a *sharedPacketConn.
+type packetConn interface {
+	endpoint
+	api.OptionSetter
+	LocalAddr() net.Addr
+	RemoteAddr() net.Addr
+	SetReadDeadline(time.Time) error
+	SetWriteDeadline(time.Time) error
+	ReadBatch([]api.Message) (int, error)
+	WriteToFrom(p []byte, to netip.AddrPort, from netip.Addr) (int, error)
+	WriteToUDPAddrPort(p []byte, to netip.AddrPort) (int, error)
+	Write(p []byte) (int, error)
+	JoinGroup(netip.Addr) error
+	LeaveGroup(netip.Addr) error
+}
+
+var errProtocol = fmt.Errorf("package net on a Ringtail host has only TCP and UDP: %w", syscall.EPROTONOSUPPORT)
+
+// Socket returns a socket that is not open yet, or nil if the addresses belong to the kernel. Without a peer the socket
+// will listen.
+func (h *Host) Socket(network string, local, peer netip.AddrPort, protocol int) (any, error) {
+	if h.Machine != nil && (local.Addr().IsLoopback() || isLocalhost(peer.Addr())) {
+		return nil, nil
+	}
+	if protocol != 0 || strings.HasPrefix(network, "ip") { // after Multipath TCP, package net tries TCP
+		return nil, errProtocol
+	}
+	s := &socket{h: h, network: network, local: local, peer: peer, family: syscall.AF_INET6}
+	bothFamilies := !peer.IsValid() && local.Addr().IsUnspecified()
+	if suffix := familySuffix(network); suffix == "4" || suffix == "" && !bothFamilies && !local.Addr().Is6() && !peer.Addr().Is6() {
+		s.family = syscall.AF_INET
+	}
+	return s, nil
+}
+
+// isLocalhost reports whether a destination is the machine itself.
+func isLocalhost(ip netip.Addr) bool { return ip.IsLoopback() || ip.IsUnspecified() }
+
+func (s *socket) isTCP() bool { return strings.HasPrefix(s.network, "tcp") }
+
+// Open binds the socket, and connects it or listens, with the options that were set before.
+func (s *socket) Open(ctx context.Context) error {
+	defer s.h.Enter()()
+	n, err := s.h.Net()
+	if err != nil {
+		return err
+	}
+	opened, err := s.open(ctx, n)
+	if err != nil {
+		return bare(err)
+	}
+	s.adopt(opened)
+	return nil
+}
+
+func (s *socket) open(ctx context.Context, n *api.Net) (any, error) {
+	options := supported(ctx, n, s.network[:len("tcp")], s.options.early)
+	// Package net sets the keep-alives of each connection afterwards.
+	if s.peer.IsValid() {
+		d := api.Dialer{Net: n, KeepAlive: -1, LocalAddr: s.local, Options: options}
+		return d.DialContext(ctx, s.network, s.peer.String())
+	}
+	b := binding{api.ListenConfig{Net: n, KeepAlive: -1, Options: options}, s.network, s.local}
+	if familySuffix(b.network) == "" && s.family == syscall.AF_INET6 && s.options.isOn(syscall.IPPROTO_IPV6, syscall.IPV6_V6ONLY) {
+		b.network += "6"
+	}
+	reuse := s.options.isOn(syscall.SOL_SOCKET, soReusePort)
+	switch {
+	case reuse || s.h.Machine != nil && s.local.Addr().IsUnspecified():
+		return s.h.ports.join(ctx, b, reuse, s.h.Machine)
+	case s.isTCP():
+		return b.config.Listen(ctx, b.network, b.address.String())
+	}
+	return b.config.ListenPacket(ctx, b.network, b.address.String())
+}
+
+// adopt makes s the owner of a connection, listener or packet connection.
+func (s *socket) adopt(opened any) {
+	s.endpoint = opened.(endpoint)
+	switch opened := opened.(type) {
+	case *api.Conn:
+		s.stream = opened
+	case listener:
+		s.listener = opened
+	case packetConn:
+		s.packets = opened
+	}
+	s.h.add(s)
+}
+
+// Family returns syscall.AF_INET or syscall.AF_INET6.
+func (s *socket) Family() int { return s.family }
+
+// Collectable reports whether a finalizer may close the socket. In a simulation it would do so from outside of the world.
+func (s *socket) Collectable() bool { return s.h.Machine != nil }
+
+// Addrs returns the addresses of an open socket. peer is nil unless the socket is connected.
+func (s *socket) Addrs() (local, peer net.Addr) {
+	switch {
+	case s.stream != nil:
+		return s.stream.LocalAddr(), s.stream.RemoteAddr()
+	case s.packets != nil:
+		return s.packets.LocalAddr(), s.packets.RemoteAddr()
+	}
+	return s.listener.Addr(), nil
+}
+
+// Accept returns a *socket, or a *net.TCPConn of the kernel.
+func (s *socket) Accept() (any, error) {
+	defer s.h.Enter()()
+	c, err := s.listener.Accept()
+	if _, ours := c.(*api.Conn); !ours {
+		return c, bare(err)
+	}
+	accepted := &socket{h: s.h, network: s.network, family: s.family}
+	accepted.adopt(c)
+	return accepted, nil
+}
+
+// Close closes the socket, and ends its pending calls.
+func (s *socket) Close() error {
+	defer s.h.Enter()()
+	s.h.remove(s)
+	return s.close()
+}
+
+func (s *socket) close() error { return bare(s.endpoint.Close()) }
+
+// Shutdown closes one direction of a stream.
+func (s *socket) Shutdown(how int) error {
+	defer s.h.Enter()()
+	if how == syscall.SHUT_RD {
+		return bare(s.stream.CloseRead())
+	}
+	return bare(s.stream.CloseWrite())
+}
+
+// Read reads from a stream, or one datagram.
+func (s *socket) Read(p []byte) (n int, err error) {
+	if s.stream == nil {
+		if len(p) > 0 {
+			n, _, _, _, err = s.Receive(p, nil)
+		}
+		return n, err
+	}
+	defer s.h.Enter()()
+	if d, ok := s.ahead.take(len(p), true, false); ok {
+		return copy(p, d.data), d.err
+	}
+	n, err = s.stream.Read(p)
+	return n, bare(err)
+}
+
+// Write writes to a stream, or one datagram to the peer.
+func (s *socket) Write(p []byte) (int, error) {
+	if s.stream == nil {
+		return s.Send(p, nil, netip.AddrPort{})
+	}
+	defer s.h.Enter()()
+	n, err := s.stream.Write(p)
+	return n, bare(err)
+}
+
+// Writev is Write for several buffers. It removes the written bytes from v.
+func (s *socket) Writev(v *[][]byte) (int64, error) {
+	if s.stream == nil {
+		n, err := s.Write(slices.Concat(*v...))
+		if err == nil {
+			*v = nil
+		}
+		return int64(n), err
+	}
+	defer s.h.Enter()()
+	n, err := api.WriteBuffers(s.stream, (*net.Buffers)(v))
+	return n, bare(err)
+}
+
+// SetDeadline sets both deadlines, or that of a listener.
+func (s *socket) SetDeadline(t time.Time) error {
+	defer s.h.Enter()()
+	return bare(s.endpoint.SetDeadline(t))
+}
+
+// SetReadDeadline bounds reads.
+func (s *socket) SetReadDeadline(t time.Time) error {
+	defer s.h.Enter()()
+	if s.stream != nil {
+		return bare(s.stream.SetReadDeadline(t))
+	}
+	return bare(s.packets.SetReadDeadline(t))
+}
+
+// SetWriteDeadline bounds writes.
+func (s *socket) SetWriteDeadline(t time.Time) error {
+	defer s.h.Enter()()
+	if s.stream != nil {
+		return bare(s.stream.SetWriteDeadline(t))
+	}
+	return bare(s.packets.SetWriteDeadline(t))
+}
