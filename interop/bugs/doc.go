@@ -1,12 +1,12 @@
-// Package bugs finds known bugs of published libraries again, on a simulated network. Each directory
-// has the test for one library, which is unchanged. docs/reference/bugs.md has the list.
+// Package bugs reproduces known bugs in published libraries on a simulated network. Each directory
+// tests one unmodified library. docs/reference/bugs.md lists the bugs.
 //
-// The file go.mod requires the versions with the bugs, and mended.mod those without them:
+// The file go.mod requires the versions that have the bugs, and mended.mod requires the fixed
+// versions:
 //
 //	ringtail sim test ./redis -sim.runs=200
 //	ringtail sim test ./redis -sim.runs=200 -modfile=mended.mod
 //
-// The test of this package checks that the first command fails, and that the second passes.
-//
-// The trap: with go.mod, the tests in the directories are meant to fail. Do not copy its versions.
+// This package's test checks that the first command fails and the second passes. The tests in the
+// directories are meant to fail with go.mod, so do not copy its versions into your own module.
 package bugs

@@ -1,6 +1,5 @@
-// Package grpc contains only tests. They run grpc-go, with the cases of its own
-// interoperability suite, on a host of Ringtail. A server serves on a listener of the host,
-// and a client has an option with the host's dial function:
+// Package grpc tests grpc-go on Ringtail hosts, using the cases of gRPC's own interoperability
+// suite. The server needs a listener from the host, and the client needs the host's dial function:
 //
 //	ln, err := host.Net().Listen("tcp", ":443")
 //	server.Serve(ln)
@@ -10,6 +9,6 @@
 //			return host.Net().DialContext(ctx, "tcp", addr)
 //		}), …)
 //
-// The trap is in the target: without "passthrough:" gRPC resolves the name
-// itself, by the machine's resolver, before it dials.
+// Without "passthrough:" in the target, gRPC resolves the name with the machine's resolver before
+// it dials.
 package grpc

@@ -1,8 +1,9 @@
-// Package ice tests github.com/pion/ice, the ICE of WebRTC, behind the NATs of a simulated network.
-// Two agents connect or fail as the kinds of their NATs require.
+// Package ice tests github.com/pion/ice, the ICE implementation for WebRTC, behind the NATs of a
+// simulated network. It checks that two agents connect, or fail to connect, as their NAT types
+// dictate.
 //
-// An agent gets its network by an option. Net_test.go has the type hostNet, which any program with
-// pion needs:
+// An option gives an agent its network. The adapter hostNet in net_test.go works for any program
+// that uses pion:
 //
 //	agent, err := ice.NewAgentWithOptions(
 //		ice.WithNet(hostNet{host: host}),
@@ -10,6 +11,6 @@
 //		ice.WithMulticastDNSMode(ice.MulticastDNSModeDisabled),
 //	)
 //
-// The trap: pion's active TCP candidates use package net, whatever network the agent has. So allow
-// UDP only. Its mDNS needs a file descriptor, which a host's socket does not have.
+// Allow only UDP, because pion's active TCP candidates always use package net. Disable mDNS,
+// because it needs a file descriptor, which a host's sockets do not have.
 package ice

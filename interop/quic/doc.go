@@ -1,5 +1,4 @@
-// Package quic contains only tests. They run quic-go's server and client over packet
-// connections of Ringtail. Each needs one socket:
+// Package quic tests the server and client of quic-go on Ringtail hosts. Each needs one UDP socket:
 //
 //	pc, err := host.Net().ListenPacket("udp", ":443")
 //	transport := &quic.Transport{Conn: pc}
@@ -9,11 +8,11 @@
 //	transport := &quic.Transport{Conn: pc}
 //	conn, err := transport.Dial(ctx, addr, tlsConfig, quicConfig)
 //
-// If a connection has a file descriptor, quic-go uses the kernel's batches, segmentation
-// offload, ECN and path MTU discovery. Ringtail's connections have none. So packets are sent
-// one by one, and have the size of Config.InitialPacketSize, or 1280 bytes if that is not set:
-// set it to what the link carries. quic-go can set the sizes of the socket's buffers, and
-// prints no warning: a test checks that.
+// quic.DialAddr and quic.ListenAddr open kernel sockets instead.
 //
-// The trap: quic.DialAddr and quic.ListenAddr open sockets of the kernel.
+// quic-go uses batching, segmentation offload, ECN and path MTU discovery only on sockets with a
+// file descriptor, which Ringtail's sockets do not have. It therefore sends packets one at a time,
+// with the size Config.InitialPacketSize (1280 bytes by default). Set that to the largest size that
+// the link carries. quic-go can set the socket's buffer sizes, and a test checks that it prints no
+// warning about them.
 package quic

@@ -1,13 +1,13 @@
-// Package raft tests a cluster of github.com/hashicorp/raft in simulated networks, and finds
-// a bug that was planted in it.
+// Package raft tests a cluster of github.com/hashicorp/raft on simulated networks, and finds a
+// deliberately planted bug.
 //
-// Raft_test.go has the test, and the program that runs on each host. Log_test.go has the parts
-// that any program with raft needs: a log on disk, and a dial function. The flag -forget plants
-// the bug:
+// raft_test.go contains the test and the program that runs on each host. log_test.go contains the
+// parts that any raft program needs: a log on disk and a dial function. The flag -forget plants the
+// bug:
 //
 //	go test -run TestRaft -forget -sim.runs=100
 //
-// The trap: some decisions of raft are random and do not depend on the seed, such as which of
-// two channels it reads first. So two runs of one seed differ in some bytes, though a failure
-// nearly always repeats.
+// Some of raft's choices do not depend on the seed, such as which of two ready channels it reads
+// first. Two runs with the same seed can therefore differ in some bytes, although a failure nearly
+// always reproduces.
 package raft

@@ -1,6 +1,6 @@
-// Package redis contains only tests. They run go-redis as the client, redcon as the server,
-// and redis-server and redis-benchmark over a TAP. A server needs a listener of the host, and
-// a client an option:
+// Package redis tests Redis clients and servers on Ringtail hosts: go-redis as the client and
+// redcon as the server, and also against redis-server and redis-benchmark over a TAP device. The
+// server needs a listener from the host, and the client needs the host's dial function:
 //
 //	ln, err := host.Net().Listen("tcp", ":6379")
 //	redcon.Serve(ln, handler, accept, closed)
@@ -10,6 +10,6 @@
 //		Dialer: host.Net().DialContext,
 //	})
 //
-// The trap: Options.DialTimeout and the keep-alive of go-redis are settings of its own dialer.
-// With another dialer, only the context limits the time of a dial.
+// Options.DialTimeout and go-redis's keep-alive apply only to its default dialer. With a custom
+// dialer, only the context limits a dial.
 package redis

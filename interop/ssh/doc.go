@@ -1,6 +1,5 @@
-// Package ssh contains only tests. They run the server and the client of
-// golang.org/x/crypto/ssh on a host of Ringtail, and OpenSSH's client over a TAP. Both accept
-// an existing connection:
+// Package ssh tests the server and client of golang.org/x/crypto/ssh on Ringtail hosts, and
+// OpenSSH's client over a TAP device. Both the server and the client accept an existing connection:
 //
 //	ln, err := host.Net().Listen("tcp", ":22")
 //	conn, err := ln.Accept()
@@ -10,5 +9,5 @@
 //	c, channels, requests, err := ssh.NewClientConn(conn, "10.0.0.1:22", clientConfig)
 //	client := ssh.NewClient(c, channels, requests)
 //
-// The trap: ssh.Dial always uses the kernel.
+// ssh.Dial uses the kernel's network instead.
 package ssh

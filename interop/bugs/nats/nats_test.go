@@ -4,7 +4,7 @@
 // The server deletes a consumer that is inactive. After the reconnect the client gets "consumer not
 // found", and gives up. Version 1.31.0 creates the consumer again.
 //
-// The trap: nats.go holds a mutex while it dials, so with plain go test virtual time stops.
+// Note: nats.go holds a mutex while it dials, so with plain go test virtual time stops.
 //
 // https://github.com/nats-io/nats.go/issues/1370
 package nats

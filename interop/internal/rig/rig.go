@@ -13,7 +13,7 @@
 // both, the test has one. At the end the rig checks that all sockets are closed and that no
 // goroutine is left.
 //
-// The trap: the rig is closed at the end of the subtest, by Cleanup. A test must stop its
+// Note: the rig is closed at the end of the subtest, by Cleanup. A test must stop its
 // servers and clients before that. If it uses Cleanup, too, it must call it after the rig's
 // methods whose results it uses.
 package rig
