@@ -10,17 +10,20 @@ import (
 // A host with several cores takes every op at each of its LibOSes, so nothing here is needed for a right result. It keeps
 // the cores apart: each connection of the net API uses the lock and the waiters of a LibOS of its core.
 
-// PerCore returns a new LibOS for each core of the host, for a server with a loop for each. They have no lock in common.
-// Each makes its sockets on its core only. So each loop listens at the same port, and gets the connections that arrive at
-// its core. For UDP each socket needs [ReuseAddr], and a connected socket gets its peer's datagrams wherever they arrive.
-// A datagram that a socket sends to a group or as a broadcast reaches the sockets of its own core, but not those of the
-// others.
+// PerCore returns a new LibOS for each core of the host, so that a server can run one event loop
+// per core. The LibOSes share no locks, and each creates its sockets on its own core. Every loop
+// listens on the same port, and receives the connections that arrive at its core:
 //
 //	for _, lib := range host.LibOS().PerCore() {
 //		go serve(lib)
 //	}
 //
-// On any other transport it returns one LibOS. Otherwise they are like that of [LibOS.NewLibOS].
+// For UDP, each socket needs [ReuseAddr]. A connected socket receives its peer's datagrams
+// whichever core they arrive at. A multicast or broadcast datagram that a socket sends reaches the
+// sockets of the same core, but not those of other cores.
+//
+// On a transport without cores, PerCore returns one LibOS. In other respects, each result behaves
+// like the result of [LibOS.NewLibOS].
 func (l *LibOS) PerCore() []*LibOS {
 	if libs := l.newPerCore(); libs != nil {
 		return libs

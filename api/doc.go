@@ -1,13 +1,30 @@
-// Package api has the two APIs of a host: queues in the manner of Demikernel, and
-// the interfaces of package net. [New] returns both for a [Transport]: a host of
-// package stack, or the operating system's own sockets (package kernel).
+// Package api provides the two socket APIs of a Ringtail host. The net API, [Net], implements the
+// interfaces of package net, so existing code runs on it. The queue API, [LibOS], is an
+// asynchronous completion-queue API modelled on Demikernel.
+//
+// Most programs get both from a host that package ringtail has opened, as host.Net() and
+// host.LibOS(). [New] creates them for any [Transport], such as a host of package stack or the
+// operating system's sockets (package kernel).
+//
+// # Net API
+//
+// [Net] has Dial, Listen and ListenPacket, with the same errors and deadlines as package net:
+//
+//	ln, err := lib.Net().Listen("tcp", ":80")
+//	err = http.Serve(ln, handler)
+//
+// Use the net API by default. A blocked Read runs the stack itself, so with a single connection the
+// net API is about as fast as the queue API. Each blocked call needs a goroutine, however. Use the
+// queue API to serve many connections from one goroutine, to batch many small messages, or to
+// forward data without copying it.
 //
 // # Queue API
 //
-// A [LibOS] has sockets, called queues, with descriptors. Accept, Connect, Push
-// and Pop start an op and return its [Token] at once; later there is a
-// [Completion]. One goroutine serves any number of queues by taking completions
-// as they come. This is a whole echo server:
+// In the queue API, a socket is called a queue and is identified by a descriptor, a [QD]. Push
+// sends and Pop receives. Accept, Connect, Push and Pop do not block: each starts an operation (an
+// "op") and returns a [Token] for it. The result arrives later as a [Completion]. One goroutine can
+// serve any number of queues by handling completions as they arrive. This is a complete echo
+// server:
 //
 //	qd, err := lib.Socket(api.TCP)
 //	err = lib.Bind(qd, netip.MustParseAddrPort("[::]:7"))
@@ -15,7 +32,7 @@
 //	_, err = lib.Accept(qd)
 //	for c, err := range lib.Completions(ctx) {
 //		switch {
-//		case err != nil: // ctx has ended
+//		case err != nil: // ctx is done
 //			return err
 //		case c.Op == api.OpAccept && c.Err != nil:
 //			return c.Err
@@ -33,76 +50,62 @@
 //		}
 //	}
 //
-// To wait for one op, for one of several, or for all of them, pass their tokens to
-// Wait, WaitAny or WaitAll. These calls get the completions of their tokens. All
-// other completions go to the completion queue. Poll takes from it without waiting.
-// Drop gives up a token.
+// To wait for particular operations, pass their tokens to [LibOS.Wait], [LibOS.WaitAny] or
+// [LibOS.WaitAll]. All other completions go to the completion queue, which [LibOS.Completions],
+// [LibOS.WaitNext] and the non-blocking [LibOS.Poll] read. [LibOS.Drop] abandons a token. A busy
+// server can read a batch of completions with one WaitNext, and start all follow-up operations with
+// one [LibOS.Submit].
 //
-// A server that answers many requests at a time takes several completions with one
-// WaitNext, and starts all ops that follow from them with one [LibOS.Submit].
+// Three mistakes are easy to make:
+//
+//   - A wait succeeds even if the operation failed. Check Completion.Err, or you will not notice
+//     lost data.
+//   - Canceling a context stops the wait, not the operation. A pop whose wait was canceled still
+//     consumes the next bytes, and its completion goes to the completion queue. Use [LibOS.Cancel]
+//     to stop the operation.
+//   - Do not mix Completions and Wait for the same queue. Completions consumes every completion
+//     that no Wait is waiting for at that moment, even if another goroutine is about to call Wait
+//     for it.
+//
+// # Buffer ownership
+//
+// Pushes and pops carry their data in an [SGA], a scatter-gather array. A push borrows the caller's
+// SGA, and its completion returns the SGA, even after an error. A pop's completion returns a new
+// SGA. In both cases the caller owns the SGA in the completion, and must either free it exactly
+// once or push it.
+//
+// Freeing an SGA twice, or while a push has borrowed it, is counted and logged. In tests, set
+// [Config.Strict] to turn these mistakes into panics and to overwrite freed memory. [LibOS.Leaks]
+// lists the SGAs that were not freed.
 //
 // # Memory queues
 //
-// [LibOS.MemoryQueue] makes a queue within the process: a pipe whose messages
-// keep their boundaries, with the same Push, Pop, tokens and completions. So one
-// goroutine waits for the network and for the rest of the program at once, and
-// pushes to a full queue wait:
+// [LibOS.MemoryQueue] creates an in-process queue: a pipe that preserves message boundaries, and
+// uses the same Push, Pop, tokens and completions as sockets. One goroutine can therefore wait for
+// the network and for other goroutines at once. A push to a full queue waits, which provides
+// back-pressure.
 //
 //	jobs, err := lib.MemoryQueue(api.MemoryLimit{Messages: 64})
-//	lib.Push(jobs, api.SGAOf(job)) // anywhere
-//	lib.Pop(jobs)                  // where Completions are served
+//	lib.Push(jobs, api.SGAOf(job)) // in any goroutine
+//	lib.Pop(jobs)                  // in the loop that reads Completions
 //
-// # Memory
+// # Name resolution
 //
-// The bytes of a push or pop are an [SGA]. A push borrows it until its completion,
-// which returns it, also after an error. A pop returns a new one. So every
-// completion of a push or a pop has an SGA that belongs to the caller. The caller
-// frees it once, or pushes it.
-//
-// Memory that is freed twice, or while a push borrows it, is counted and logged.
-// With [Config.Strict], which is for tests, this panics, and freed memory is
-// overwritten. [LibOS.Leaks] lists the arrays that were not freed.
-//
-// # Net API
-//
-// [LibOS.Net] returns the other API: Dial, Listen and ListenPacket, for code that is
-// written for package net, with the same errors and the same deadlines.
-//
-//	ln, err := lib.Net().Listen("tcp", ":80")
-//	err = http.Serve(ln, handler)
-//
-// It costs a goroutine for each connection and a switch between goroutines for
-// most reads. Use queues where that counts, and the net API everywhere else.
-//
-// # Gateways
-//
-// [Net.Intercept] and [LibOS.Intercept] accept connections and datagrams that are addressed to other
-// hosts.
-//
-// # Names
-//
-// The net API takes names where package net does. It resolves them by its [Names]:
-// known hosts, and DNS servers, which it asks over the transport. It reads nothing
-// from the machine, except on the operating system's own sockets: see [Names].
+// The net API accepts host names wherever package net does. It resolves them as configured by
+// [Names]: from a table of static hosts, and from DNS servers that it queries over the transport.
+// It does not read the machine's resolver configuration, unless the transport is the operating
+// system's sockets.
 //
 //	lib.Net().SetNames(api.Names{Servers: []netip.AddrPort{netip.MustParseAddrPort("10.0.0.53:53")}})
 //	c, err := lib.Net().Dial("tcp", "www.example.com:http")
 //
-// # Transports
+// # Transparent proxies
 //
-// [Transport], [Op] and the types that they refer to are only for programs that write a
-// transport. Other programs can skip them.
+// [Net.Intercept] and [LibOS.Intercept] accept connections and datagrams that are addressed to
+// other hosts, for gateways and transparent proxies.
 //
-// # Traps
+// # Writing a transport
 //
-// An op that failed is not an error of Wait. Check Completion.Err, or lost bytes go
-// unnoticed.
-//
-// The end of a context ends a wait, not the op. A pop whose wait has ended still
-// takes the next bytes, and its completion goes to the completion queue. Cancel ends
-// the op.
-//
-// Serve a queue in one way only. A goroutine in Completions takes every completion
-// whose token is in no Wait at that moment, also if another goroutine is about to
-// call Wait for it.
+// [Transport], [Op] and the types that they refer to are needed only to implement a transport.
+// Other programs can ignore them.
 package api

@@ -14,30 +14,31 @@ import (
 	"github.com/ringtail-net/ringtail/internal/leader"
 )
 
-// Config configures a [LibOS]. The zero value works.
+// Config configures a [LibOS]. The zero value is ready to use.
 type Config struct {
-	// Logger gets reports of misuse, such as memory freed twice. Nil: they are not logged.
+	// Logger receives reports of misuse, such as a double free. If it is nil, misuse is not logged.
 	Logger *slog.Logger `json:"-"`
 
-	// PopSize is the maximum size of one Pop in bytes. Zero: 64 KiB.
+	// PopSize is the maximum number of bytes that one Pop returns. Zero means 64 KiB.
 	PopSize int
 
-	// MaxOps bounds the pending ops and the completions that were not taken yet, together. At the
-	// bound, calls that return a token fail with ENOBUFS, except AsyncClose. Zero: 1<<20.
+	// MaxOps limits the total number of pending operations and unread completions. At the limit,
+	// calls that return a token fail with ENOBUFS, except AsyncClose. Zero means 1<<20.
 	MaxOps int
 
-	// Spin is the number of turns of the transport that a waiting goroutine runs before it sleeps.
-	// Zero: it sleeps at once. It has no effect on a transport that is no Turner.
+	// Spin is the number of event-loop iterations that a waiting goroutine runs before it sleeps.
+	// With zero it sleeps at once. Spin has no effect unless the transport is a [Turner].
 	Spin int
 
-	// Memory is the transport of memory queues. Exit closes it, too. Nil: one of [NewMemory].
+	// Memory is the transport for memory queues. Exit closes it too. Nil means a new one from
+	// [NewMemory].
 	Memory Transport `json:"-"`
 
 	// Names configures how the net API resolves names. [Net.SetNames] changes it.
 	Names Names
 
-	// Rand is the source of the IDs of DNS queries. An attacker must not be able to guess them, so
-	// replace the default in simulations only. Several goroutines read it at once. Nil:
+	// Rand is the source of DNS query IDs. The IDs must be unpredictable to an attacker, so replace
+	// the default only in simulations. Rand must be safe for concurrent use. Nil means
 	// [rand.Reader].
 	Rand io.Reader `json:"-"`
 
@@ -45,21 +46,22 @@ type Config struct {
 	// were not freed. Tracking costs about a microsecond for each SGA.
 	TrackMemory bool
 
-	// Strict makes misuse of memory panic, fills freed memory with 0xdb, so that its use shows, and
-	// turns on TrackMemory. It is for tests.
+	// Strict panics on misuse of an SGA, fills freed memory with 0xdb to expose use after free, and
+	// enables TrackMemory. It is intended for tests.
 	Strict bool
 }
 
-// A LibOS is both APIs of one transport: its methods are the queue API, Net returns the net API.
-// All methods are safe for concurrent use.
+// A LibOS (Demikernel's term, for "library operating system") provides both APIs on one transport.
+// Its methods are the queue API, and [LibOS.Net] returns the net API. All methods are safe for
+// concurrent use.
 //
-// A LibOS has one completion queue. Two servers that use the same LibOS would take each other's
-// completions, so each gets one of its own: see [LibOS.NewLibOS].
+// A LibOS has a single completion queue. Two servers that shared a LibOS would consume each other's
+// completions, so give each server its own with [LibOS.NewLibOS].
 //
-// Methods of the queue API fail with an [*Error]. Waits also return the plain error of the context,
-// [ErrDeadlock] or [net.ErrClosed]. With an unknown or closed descriptor methods fail with EBADF.
-// After Exit new calls fail with net.ErrClosed. Close still succeeds. Completions can still be taken,
-// and tokens can be cancelled and dropped. Other errors are documented at each method.
+// Methods of the queue API return errors of type [*Error]. Waits can also return the context's
+// error, [ErrDeadlock] or [net.ErrClosed], unwrapped. An unknown or closed descriptor causes EBADF.
+// After Exit, new calls fail with net.ErrClosed, but Close still succeeds, remaining completions
+// can be read, and tokens can be canceled and dropped. Each method documents its other errors.
 type LibOS struct {
 	cfg        Config
 	first      *LibOS // which closes the transport; nil: this one
@@ -104,7 +106,8 @@ type LibOS struct {
 	tookUnsent      bool // see unlockAndSend
 }
 
-// New returns the APIs of t. Exit closes t; the caller must not.
+// New returns the APIs for the transport t. The LibOS takes ownership of t: Exit closes it, and the
+// caller must not.
 func New(t Transport, cfg Config) *LibOS {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
@@ -142,17 +145,19 @@ func newLibOS(t Transport, cfg Config) *LibOS {
 	return l
 }
 
-// NewLibOS returns another LibOS on the same transport. It has descriptors, tokens and a completion
-// queue of its own, so two servers with a loop each can share a host:
+// NewLibOS returns another LibOS on the same transport, with its own descriptors, tokens and
+// completion queue. Two servers with separate event loops can then share a host:
 //
 //	go serveEcho(lib)
 //	go serveStats(lib.NewLibOS())
 //
-// Its configuration is that of l. Both have the same [Names]: SetNames of one changes them for both.
+// The new LibOS has the same configuration as l. The two share their [Names], so SetNames on either
+// affects both.
 //
-// Its Exit ends only its own sockets and ops, and the transport stays open. Written bytes are still
-// sent, as after Close. Sockets of package net ([NetSockets]) stay open until the program closes
-// them. Exit of the LibOS that [New] has returned closes the transport, and is an Exit of all others.
+// Exit on the new LibOS closes only its own sockets and operations, and leaves the transport open.
+// Written bytes are still sent, as after Close. Sockets of package net ([NetSockets]) stay open
+// until the program closes them. Exit on the original LibOS, the one from [New], closes the
+// transport and exits all the others.
 func (l *LibOS) NewLibOS() *LibOS {
 	n := l.newOther(l.transport)
 	n.group = l.group
@@ -184,12 +189,13 @@ func (l *LibOS) register() *LibOS {
 // Net returns the net API. Its sockets and the queues can be used side by side.
 func (l *LibOS) Net() *Net { return &l.net }
 
-// Exit closes the transport, and with it every socket of both APIs. Queues of other transports
-// ([LibOS.SocketOn]) are closed as by AsyncClose. Pending ops end, in the queue API with ECANCELED,
-// and their completions can still be taken. When all are taken, waiting fails with [net.ErrClosed].
-// New calls fail with it at once. Exit may be called more than once.
+// Exit closes the transport, and with it every socket of both APIs. Queues on other transports
+// ([LibOS.SocketOn]) are closed as by AsyncClose. Pending operations fail, in the queue API with
+// ECANCELED, and their completions can still be read. Once all completions are read, waits fail
+// with [net.ErrClosed]. New calls fail with that error at once. Exit may be called more than once.
 //
-// A LibOS of [LibOS.NewLibOS] leaves the transport open, and closes only its own sockets.
+// On a LibOS from [LibOS.NewLibOS], Exit closes only that LibOS's sockets and leaves the transport
+// open.
 func (l *LibOS) Exit() error {
 	l.mu.Lock()
 	again := l.exiting
@@ -269,7 +275,7 @@ func (l *LibOS) wakeAnyWaiter() { l.anyWaiters.pop().signal() }
 type Stats struct {
 	Queues    int    // open descriptors
 	Pending   int    // ops in flight
-	Unclaimed int    // completions that were not taken yet
+	Unclaimed int    // completions that have not been read yet
 	Refused   uint64 // calls refused because of MaxOps
 
 	SGAs     int64  // arrays from Alloc or Pop that were not freed
@@ -277,7 +283,7 @@ type Stats struct {
 	Misused  uint64 // arrays freed twice, freed during a push, or pushed after they were freed
 }
 
-// Stats returns the present counters.
+// Stats returns the current counters.
 func (l *LibOS) Stats() Stats {
 	l.mu.Lock()
 	s := Stats{Queues: l.queues.n, Pending: l.pending, Unclaimed: l.completionQueue.n, Refused: l.refused}

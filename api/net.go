@@ -9,38 +9,38 @@ import (
 	"time"
 )
 
-// Net is the net API: the functions of package net, on the sockets of a transport. Code that is
-// written for package net accepts what they return:
+// Net is the net API: it provides the functions of package net on a transport's sockets. The
+// connections and listeners that it returns work with any code written for package net:
 //
 //	http.Serve(listener, handler)
 //	&http.Transport{DialContext: n.DialContext}
 //	grpc.WithContextDialer(…)
 //
-// Errors are those of package net: a [*net.OpError] around a [*os.SyscallError] around a
-// syscall.Errno, [net.ErrClosed], [os.ErrDeadlineExceeded], or an error for which errors.Is reports
-// the error of the context. Deadlines are times of the transport's clock. All methods are safe for
-// concurrent use.
+// Errors are the same as in package net: a [*net.OpError] that wraps a [*os.SyscallError] with a
+// syscall.Errno, [net.ErrClosed], [os.ErrDeadlineExceeded], or an error that matches the context's
+// error. Deadlines refer to the transport's clock. All methods are safe for concurrent use.
 //
-// Networks are "tcp" and "udp", also with a 4 or a 6 appended, and "icmp4" and "icmp6". Hosts are
-// literal addresses, or names that n resolves by its [Names]. An empty host, or an unspecified one,
-// is every local address to a listener and the loopback address to a dialer. An empty address, or
-// an empty port, is any free port to a listener. Ports are numbers, or "http" and a few other
-// names. An ICMP socket sends and receives echo messages; its addresses have no port, or the echo
-// identifier as one.
+// The supported networks are "tcp", "tcp4", "tcp6", "udp", "udp4", "udp6", "icmp4" and "icmp6". The
+// host in an address is an IP address, or a name that is resolved as configured by [Names]. An
+// empty or unspecified host means all local addresses when listening, and the loopback address when
+// dialing. When listening, an empty address or port selects a free port. A port is a number, or one
+// of a few service names such as "http". An ICMP socket sends and receives echo messages; its
+// addresses have either no port, or the echo identifier as the port.
 //
-// On a transport with [NetSockets] all networks of package net can be used, and the methods return
-// the types of package net, except for "icmp4" and "icmp6".
+// On a transport that implements [NetSockets], all networks of package net are available, and the
+// methods return the types of package net, except for "icmp4" and "icmp6".
 type Net struct {
 	lib   *LibOS
 	names *atomic.Pointer[Names] // the same for all LibOSes of a transport
 }
 
-// Dial connects to an address. It is Dialer{Net: n}.Dial.
+// Dial connects to the address on the named network. It is shorthand for Dialer{Net: n}.Dial.
 func (n *Net) Dial(network, address string) (net.Conn, error) {
 	return n.DialContext(context.Background(), network, address)
 }
 
-// DialContext is Dial until ctx ends. ctx has no effect on the connection once it is made.
+// DialContext is like Dial, but gives up when ctx is done. Once the connection is established, ctx
+// no longer affects it.
 func (n *Net) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	d := Dialer{Net: n}
 	return d.DialContext(ctx, network, address)
@@ -60,39 +60,41 @@ func (n *Net) ListenPacket(network, address string) (net.PacketConn, error) {
 	return c.ListenPacket(context.Background(), network, address)
 }
 
-// A Dialer connects, with options. It is like [net.Dialer], but it needs a Net.
+// A Dialer holds options for connecting to an address. It is like [net.Dialer], but requires a Net.
 type Dialer struct {
 	Net *Net // required
 
-	// Timeout bounds a dial: the lookup of the name and all its addresses together. Zero: only the
-	// context and the transport bound it. Negative: the dial fails at once, as in package net.
+	// Timeout limits the whole dial, including name resolution and all addresses. With zero, only
+	// the context and the transport limit the dial. With a negative value the dial fails at once,
+	// as in package net.
 	Timeout time.Duration
 
-	// FallbackDelay is the time after which a dial of "tcp" also tries the addresses of the other
-	// family, most often IPv4 (RFC 8305). Zero: 300 ms. Negative: it tries them when those of the
-	// first family have failed.
+	// FallbackDelay is how long a "tcp" dial waits before it also tries the other address family,
+	// usually IPv4 (Happy Eyeballs, RFC 8305). Zero means 300 ms. With a negative value, the other
+	// family is tried only after the first has failed.
 	FallbackDelay time.Duration
 
 	// LocalAddr, if valid, is the local address; port 0 selects a free port.
 	LocalAddr netip.AddrPort
 
-	// KeepAlive is the time for which a TCP connection is idle before it is probed. KeepAliveConfig
-	// has all settings of the probes. Both are as in package net: zero means 15 seconds, and 15
-	// between probes; a negative KeepAlive means no probes; if KeepAliveConfig is enabled,
-	// KeepAlive is ignored.
+	// KeepAlive is how long a TCP connection is idle before keep-alive probes start, and
+	// KeepAliveConfig holds all keep-alive settings. Both work as in package net: zero means 15
+	// seconds of idle time and 15 seconds between probes, a negative KeepAlive disables probes, and
+	// KeepAlive is ignored if KeepAliveConfig is enabled.
 	KeepAlive       time.Duration
 	KeepAliveConfig net.KeepAliveConfig
 
 	// Options are set on the socket before it is bound and connected.
 	Options []Option
 
-	// Control, if set, is called for every address that is tried, after Options are set and before
-	// the socket is bound and connected. network is that of the address ("tcp4", "udp6", "icmp4"),
-	// and address is resolved. Control may set options by set, which is valid until Control
-	// returns. If Control returns an error, the attempt fails with it.
+	// Control, if not nil, is called for each address that is tried, after Options are applied and
+	// before the socket is bound and connected. network includes the address family ("tcp4",
+	// "udp6", "icmp4"), and address is already resolved. Control may set options by calling set,
+	// which is valid until Control returns. If Control returns an error, the attempt fails with
+	// that error.
 	//
-	// There is no syscall.RawConn, here or on connections, because a socket of a host has no file
-	// descriptor. Options take its place.
+	// A host's sockets have no file descriptors, so there is no syscall.RawConn here or on
+	// connections. Use options instead.
 	Control func(ctx context.Context, network, address string, set func(Option) error) error
 }
 
@@ -101,13 +103,13 @@ func (d *Dialer) Dial(network, address string) (net.Conn, error) {
 	return d.DialContext(context.Background(), network, address)
 }
 
-// DialContext connects to an address until ctx ends or the Timeout is over. The connection is a
-// [*Conn] or a [*PacketConn], or one of package net: see [NetSockets].
+// DialContext connects to the address, and gives up when ctx is done or Timeout expires. The
+// connection is a [*Conn] or a [*PacketConn], or a type of package net; see [NetSockets].
 //
-// If a name has several addresses, it returns the first connection that succeeds. It tries the
-// addresses of one family one after the other, each with a share of the time that is left, and the
-// two families in parallel (see FallbackDelay). If all fail, it returns the error of the first
-// address. When DialContext returns, all other attempts have ended.
+// If a name resolves to several addresses, DialContext returns the first connection that succeeds.
+// It tries the addresses of one family in sequence, giving each a share of the remaining time, and
+// tries the two families in parallel (see FallbackDelay). If all attempts fail, it returns the
+// error for the first address. No attempt is still running when DialContext returns.
 func (d *Dialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	nw, ip := ParseNetwork(network)
 	if sockets := d.Net.netSockets(network); sockets != nil && (!ip || d.Net.names.Load().isEmpty()) {
@@ -237,12 +239,14 @@ func (n *Net) conn(s *socket, local, peer netip.AddrPort, keepAlive net.KeepAliv
 	return newConn(s, local, peer)
 }
 
-// A ListenConfig listens, with options. It is like [net.ListenConfig], but it needs a Net.
+// A ListenConfig holds options for listening on an address. It is like [net.ListenConfig], but
+// requires a Net.
 type ListenConfig struct {
 	Net *Net // required
 
-	// Up to Backlog+1 connections wait for an Accept, on each core of the host. Accept keeps their order only within
-	// a core. Zero: 4096. With [NetSockets] it is the operating system's limit.
+	// Backlog sets the length of the accept queue: up to Backlog+1 connections can wait on each
+	// core of the host. Accept preserves their order only within a core. Zero means 4096, or the
+	// operating system's limit with [NetSockets].
 	Backlog int
 
 	// KeepAlive and KeepAliveConfig are for accepted connections: see [Dialer].
@@ -253,12 +257,13 @@ type ListenConfig struct {
 	// knows the address, and options are all that Control could set.
 	Options []Option
 
-	// NoNetSockets makes the methods return a [*Listener] or a [*PacketConn] on every transport, also on one with
-	// [NetSockets]. So accepted connections have [Conn.AfterReadable]. A host name then needs [Names].
+	// NoNetSockets makes the methods return a [*Listener] or a [*PacketConn] even on a transport
+	// that implements [NetSockets], so that accepted connections have [Conn.AfterReadable]. Host
+	// names are then resolved only through [Names].
 	NoNetSockets bool
 }
 
-// Listen is as [Net.Listen]. ctx bounds the call, not the lifetime of the listener.
+// Listen is like [Net.Listen]. ctx limits the call, not the lifetime of the listener.
 func (c *ListenConfig) Listen(ctx context.Context, network, address string) (net.Listener, error) {
 	if sockets := c.Net.netSockets(network); sockets != nil && !c.NoNetSockets {
 		address, err := c.address(ctx, network, address)
@@ -285,9 +290,10 @@ func (c *ListenConfig) Listen(ctx context.Context, network, address string) (net
 	return newListener(s, local, keepAlive(c.KeepAlive, c.KeepAliveConfig)), nil
 }
 
-// ListenPacket is as [Net.ListenPacket]. ctx bounds the call, not the lifetime of the connection.
-// As in package net, a multicast address as the local address means its port on every address,
-// which other sockets may share. To join the group, call [PacketConn.JoinGroup].
+// ListenPacket is like [Net.ListenPacket]. ctx limits the call, not the lifetime of the connection.
+//
+// As in package net, listening on a multicast address binds its port on all addresses, and other
+// sockets may share that port. To join the group, call [PacketConn.JoinGroup].
 func (c *ListenConfig) ListenPacket(ctx context.Context, network, address string) (net.PacketConn, error) {
 	if sockets := c.Net.netSockets(network); sockets != nil && !c.NoNetSockets {
 		address, err := c.address(ctx, network, address)

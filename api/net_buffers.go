@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// WriteBuffers writes all of v to a connection, and removes the written buffers from v. With a [*Conn] this is one write,
-// so that a header and a body leave in one segment. With any other connection it is v.WriteTo(c), which calls Write for
-// each buffer unless c is a connection of package net.
+// WriteBuffers writes all of v to c, and removes the written buffers from v. On a [*Conn] it is a
+// single vectored write, so a header and a body are sent in one segment. On any other connection it
+// calls v.WriteTo(c), which makes one Write call per buffer unless c comes from package net.
 func WriteBuffers(c net.Conn, v *net.Buffers) (int64, error) {
 	if c, ok := c.(*Conn); ok {
 		return c.writeBuffers(v)

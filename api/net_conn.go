@@ -125,9 +125,9 @@ func (e *netSocket) SetWriteBuffer(bytes int) error {
 	return e.failHere("set", "setsockopt", e.setOption(WriteBuffer(bytes)))
 }
 
-// A Conn is a TCP connection, with the methods of [net.TCPConn] except those for file descriptors
-// and Multipath TCP. Its methods are safe for concurrent use; reads, and writes, are executed one
-// after the other.
+// A Conn is a TCP connection. It has the methods of [net.TCPConn], except those for file
+// descriptors and Multipath TCP. Its methods are safe for concurrent use. Concurrent reads are
+// serialized, and so are concurrent writes.
 type Conn struct{ netSocket }
 
 var _ net.Conn = (*Conn)(nil)
@@ -141,8 +141,7 @@ func newConn(s *socket, local, peer netip.AddrPort) *Conn {
 // RemoteAddr returns the address of the peer, a [*net.TCPAddr].
 func (c *Conn) RemoteAddr() net.Addr { return c.peer }
 
-// Read reads at least one byte, if p is not empty. The end of the stream is
-// [io.EOF].
+// Read reads at least one byte, unless p is empty. It returns [io.EOF] at the end of the stream.
 func (c *Conn) Read(p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, c.check("read")
@@ -162,8 +161,8 @@ func (c *Conn) Read(p []byte) (int, error) {
 	return rd.op.N, c.fail("read", "read", err)
 }
 
-// Write writes all of p, or returns the number of bytes written and an error. With an empty p it
-// reports whether the connection can still be written to.
+// Write writes all of p, or returns the number of bytes written and an error. With an empty p, it
+// reports whether the connection is still writable.
 func (c *Conn) Write(p []byte) (int, error) {
 	if c.mayBeDirect(&c.writeDeadline) && c.s.writeDirect(p) {
 		return len(p), nil
@@ -200,12 +199,12 @@ func (e *netSocket) check(op string) error {
 	return nil
 }
 
-// CloseRead ends the receiving direction: a read returns what has arrived, or the end of the stream if
-// nothing has arrived.
+// CloseRead shuts down the reading side. Reads then return the bytes that have arrived, or EOF if
+// there are none.
 func (c *Conn) CloseRead() error { return c.shutdown(ShutRead) }
 
-// CloseWrite ends the sending direction, after all written bytes. The peer reads the end of the
-// stream, and can still send.
+// CloseWrite shuts down the writing side by sending a FIN after all written bytes. The peer reads
+// EOF, and can still send.
 func (c *Conn) CloseWrite() error { return c.shutdown(ShutWrite) }
 
 func (c *Conn) shutdown(how Shut) error {
@@ -215,18 +214,19 @@ func (c *Conn) shutdown(how Shut) error {
 	return c.fail("close", "shutdown", c.s.shutdown(how))
 }
 
-// SetNoDelay sets whether small segments leave at once. The default is true.
+// SetNoDelay controls whether small segments are sent at once, without Nagle's algorithm. The
+// default is true.
 func (c *Conn) SetNoDelay(on bool) error { return c.SetOption(NoDelay(on)) }
 
-// SetLinger sets what Close does with bytes that the peer has not acknowledged: see [Linger]. The
-// unit is seconds. It is as in package net on Linux.
+// SetLinger sets what Close does with unacknowledged bytes; see [Linger]. sec is in seconds. The
+// behaviour matches package net on Linux.
 func (c *Conn) SetLinger(sec int) error { return c.SetOption(Linger(time.Duration(sec) * time.Second)) }
 
-// SetKeepAlive turns probes of an idle connection on or off.
+// SetKeepAlive enables or disables keep-alive probes.
 func (c *Conn) SetKeepAlive(on bool) error { return c.SetOption(KeepAlive{On: on}) }
 
-// SetKeepAlivePeriod sets the time for which a connection is idle before it is probed. Zero means
-// 15 s, and a negative time changes nothing. It does not turn on keep-alives.
+// SetKeepAlivePeriod sets how long the connection is idle before keep-alive probes start. Zero
+// means 15 s, and a negative value leaves the setting unchanged. It does not enable keep-alives.
 func (c *Conn) SetKeepAlivePeriod(d time.Duration) error {
 	o, err := c.s.option(KeepAlive{})
 	if k, ok := o.(KeepAlive); ok && err == nil {
@@ -235,8 +235,8 @@ func (c *Conn) SetKeepAlivePeriod(d time.Duration) error {
 	return c.fail("set", "setsockopt", err)
 }
 
-// SetKeepAliveConfig sets all settings of keep-alives. Zero fields mean 15 s, 15 s and 9; negative
-// ones change nothing.
+// SetKeepAliveConfig configures keep-alives. A zero Idle or Interval means 15 s, and a zero Count
+// means 9. Negative fields leave their settings unchanged.
 func (c *Conn) SetKeepAliveConfig(config net.KeepAliveConfig) error {
 	return c.SetOption(keepAliveOption(config))
 }
@@ -259,8 +259,8 @@ func keepAliveOption(c net.KeepAliveConfig) KeepAlive {
 // copyBuffer is the maximum number of bytes that ReadFrom and WriteTo move at a time.
 const copyBuffer = 64 << 10
 
-// WriteTo reads until the end of the stream and writes the bytes to w. While it waits for bytes it
-// holds no memory.
+// WriteTo implements [io.WriterTo]: it copies from the connection to w until EOF. It holds no
+// buffer while it waits for data.
 func (c *Conn) WriteTo(w io.Writer) (n int64, err error) {
 	for end := false; !end && err == nil; {
 		var m int
@@ -308,7 +308,7 @@ func (c *Conn) writeSome(w io.Writer) (n int, end bool, err error) {
 	return n, false, nil
 }
 
-// ReadFrom reads r until its end and writes the bytes to the connection.
+// ReadFrom implements [io.ReaderFrom]: it copies from r to the connection until EOF.
 func (c *Conn) ReadFrom(r io.Reader) (int64, error) {
 	n, err := c.readFrom(r)
 	return n, c.copyError("readfrom", err)

@@ -65,12 +65,13 @@ func (i *Interceptor) Next() (*PendingConn, error) {
 	}, nil
 }
 
-// Open begins a UDP conversation as if source had sent a datagram to destination, and accepts it. So a gateway can pass on
-// the datagrams of a host that its peer has not addressed yet. The result is as that of [PendingConn.Accept], and the
-// same limits apply to it. Open sends nothing.
+// Open starts and accepts a UDP conversation, as if source had sent a datagram to destination. A
+// gateway uses it to deliver datagrams from a remote host that its peer has not contacted yet. The
+// result and the limits are the same as for [PendingConn.Accept]. Open sends no packets.
 //
-// Open fails with EADDRINUSE if the conversation or a request for it exists, with EADDRNOTAVAIL if the interceptor would
-// not get such a datagram, with ENETUNREACH if there is no route to source, and with EOPNOTSUPP for TCP.
+// Open fails with EADDRINUSE if the conversation or a request for it already exists, with
+// EADDRNOTAVAIL if the interceptor would not receive such a datagram, with ENETUNREACH if there is
+// no route to source, and with EOPNOTSUPP for TCP.
 func (i *Interceptor) Open(source, destination netip.AddrPort) (net.Conn, error) {
 	s, p := i.e.s, &PendingConn{source: unmap(source), destination: unmap(destination)}
 	err := error(syscall.EOPNOTSUPP)
@@ -96,16 +97,17 @@ func (c conversation) Conversation() (source, destination netip.AddrPort) {
 	return c.source, c.destination
 }
 
-// Close ends the interceptor, and pending calls of Next with [net.ErrClosed]. Connections that were
-// neither accepted nor refused are refused. Accepted ones stay open.
+// Close closes the interceptor. Pending calls of Next fail with [net.ErrClosed], and undecided
+// connections are refused. Accepted connections stay open.
 func (i *Interceptor) Close() error { return i.e.failHere("close", "close", i.e.close()) }
 
-// SetDeadline bounds pending and future calls of Next; the zero time is no bound.
+// SetDeadline sets the deadline for pending and future calls of Next. The zero time means no
+// deadline.
 func (i *Interceptor) SetDeadline(t time.Time) error { return i.e.SetReadDeadline(t) }
 
-// A PendingConn is a connection that a peer opens to another host. The peer waits for the answer, which
-// is a call of Accept or of Refuse. If there is none within [InterceptConfig].Timeout, the host refuses
-// the connection.
+// A PendingConn is an intercepted connection request. The peer waits until the program calls Accept
+// or Refuse. If neither is called within [InterceptConfig].Timeout, the host refuses the
+// connection.
 type PendingConn struct {
 	s                   *socket
 	source, destination netip.AddrPort
@@ -119,12 +121,14 @@ func (p *PendingConn) Source() netip.AddrPort { return p.source }
 // Destination returns the address that the peer has dialed.
 func (p *PendingConn) Destination() netip.AddrPort { return p.destination }
 
-// Accept completes the handshake and returns the connection: a [*Conn], or for UDP a connected
-// [*PacketConn], whose first reads return the datagrams that have arrived. Its local address is the
-// destination. Accept fails with ETIMEDOUT if the request has ended, with ECONNRESET if the peer has
-// given up, and with ECONNABORTED if the interceptor was closed. A peer that gives up before the answer
-// sends nothing, so only Accept reports it, after one round trip if its host still answers.
-// A second call fails with EALREADY.
+// Accept completes the handshake and returns the connection, whose local address is the original
+// destination. For TCP it is a [*Conn]. For UDP it is a connected [*PacketConn], whose first reads
+// return the datagrams that have already arrived.
+//
+// Accept fails with ETIMEDOUT if the request has expired, with ECONNRESET if the peer has given up,
+// with ECONNABORTED if the interceptor was closed, and with EALREADY on a second call. A peer that
+// gives up while it waits sends nothing, so only Accept can detect that, after one RTT and only if
+// the peer's host still responds.
 func (p *PendingConn) Accept() (net.Conn, error) {
 	if err := p.accept(); err != nil {
 		source, destination := netAddr(p.s.net, p.source), netAddr(p.s.net, p.destination)
@@ -149,9 +153,9 @@ func (p *PendingConn) accept() error {
 	return nil
 }
 
-// Refuse reports to the peer that nothing listens at the destination: by a reset, or for UDP by an
-// ICMP message. The peer gets ECONNREFUSED. After Accept has returned, and after another Refuse, it
-// does nothing. So it may be deferred.
+// Refuse rejects the connection with an RST, or for UDP with an ICMP error, so the peer gets
+// ECONNREFUSED. It does nothing after Accept has returned or after an earlier Refuse, so it is safe
+// to defer.
 func (p *PendingConn) Refuse() error {
 	if p.answered.Swap(true) {
 		return nil

@@ -5,7 +5,7 @@ import "net"
 // A program that needs more than the methods of net.Conn often asserts *net.TCPConn. It finds none on a host of package
 // stack. The interfaces below have the same methods, and both *net.TCPConn and [*Conn] implement them.
 
-// HalfCloser ends one direction of a TCP connection.
+// HalfCloser shuts down one direction of a TCP connection.
 type HalfCloser interface {
 	CloseRead() error
 	CloseWrite() error
@@ -25,8 +25,9 @@ type BufferOptions interface {
 	SetWriteBuffer(bytes int) error
 }
 
-// OptionSetter sets every other [Option], such as [UserTimeout]. Connections of package net do not have it: there, set
-// the option by [Dialer].Options or [ListenConfig].Options, which work on every transport.
+// OptionSetter sets any other [Option], such as [UserTimeout]. Connections of package net do not
+// implement it. For those, use [Dialer].Options or [ListenConfig].Options, which work on every
+// transport.
 type OptionSetter interface {
 	SetOption(o Option) error
 	Option(o Option) (Option, error)

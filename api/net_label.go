@@ -4,11 +4,13 @@ import "context"
 
 type labelKey struct{}
 
-// WithLabel returns a context that gives its dials and listens a label. A simulation
-// orders sockets that several goroutines of a host open at the same moment by label
-// and then by address. If both are the same, the scheduler decides which goroutine gets
-// which socket. So goroutines that may dial one address at the same moment need
-// different labels. Outside of a simulation a label has no effect.
+// WithLabel returns a context that attaches a label to the dials and listens that use it. Labels
+// keep simulations deterministic, and have no effect elsewhere.
+//
+// When several goroutines of a simulated host open sockets at the same instant, the simulation
+// orders the sockets by label and then by address. If both are equal, the scheduler decides which
+// goroutine gets which socket. Goroutines that may dial the same address at the same instant
+// therefore need different labels.
 func WithLabel(ctx context.Context, label string) context.Context {
 	return context.WithValue(ctx, labelKey{}, label)
 }

@@ -31,12 +31,12 @@ func (l *Listener) Accept() (net.Conn, error) {
 	return s.lib.net.conn(s.lib.addAccepted(c.op.NewSock, s.net), unmap(c.op.Local), unmap(c.op.Peer), l.keepAlive), nil
 }
 
-// Close ends the listener, and pending accepts with [net.ErrClosed]. Accepted connections stay
-// open; those still in the backlog are reset.
+// Close closes the listener. Pending accepts fail with [net.ErrClosed], and connections still in
+// the accept queue are reset. Accepted connections stay open.
 func (l *Listener) Close() error { return l.e.failHere("close", "close", l.e.close()) }
 
 // Addr returns the local address, a [*net.TCPAddr].
 func (l *Listener) Addr() net.Addr { return l.e.local }
 
-// SetDeadline bounds pending and future accepts; the zero time is no bound.
+// SetDeadline sets the deadline for pending and future accepts. The zero time means no deadline.
 func (l *Listener) SetDeadline(t time.Time) error { return l.e.SetReadDeadline(t) }

@@ -9,14 +9,15 @@ import (
 	"github.com/ringtail-net/ringtail/internal/direct"
 )
 
-// A PacketConn is a UDP or ICMP socket, connected (by Dial) or not, with the methods of
-// [net.UDPConn] except those for file descriptors and control messages. A datagram that is longer
-// than the buffer of a read is cut. Broadcast is allowed. All methods are safe for concurrent use.
+// A PacketConn is a UDP or ICMP socket, either connected (from Dial) or unconnected. It has the
+// methods of [net.UDPConn], except those for file descriptors and control messages. A datagram that
+// is longer than the read buffer is truncated. Broadcast is enabled. All methods are safe for
+// concurrent use.
 //
-// ReadBatch and WriteBatch move many datagrams at a time. On a host with several addresses, use
-// ReadFromTo and WriteToFrom to answer from the address that a datagram was sent to.
+// ReadBatch and WriteBatch transfer many datagrams per call. On a host with several addresses, use
+// ReadFromTo and WriteToFrom to reply from the address that a request was sent to.
 //
-// An IPv4 address of a sender is returned as an IPv4 address, also by a socket of both families.
+// An IPv4 sender is reported with a plain IPv4 address, even on a dual-stack socket.
 type PacketConn struct {
 	netSocket
 	connected bool
@@ -157,11 +158,10 @@ func (c *PacketConn) writeByOp(p []byte, addr netip.AddrPort, call string) (int,
 	return wr.op.N, opError("write", call, c.network, c.local, to, err)
 }
 
-// JoinGroup makes the socket receive what is sent to a multicast group: see
-// [LibOS.Join].
+// JoinGroup joins a multicast group; see [LibOS.Join].
 func (c *PacketConn) JoinGroup(group netip.Addr) error { return c.membership(KindJoin, group) }
 
-// LeaveGroup ends a membership.
+// LeaveGroup leaves a multicast group.
 func (c *PacketConn) LeaveGroup(group netip.Addr) error { return c.membership(KindLeave, group) }
 
 func (c *PacketConn) membership(kind Kind, group netip.Addr) error {

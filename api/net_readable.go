@@ -9,23 +9,28 @@ import (
 	"time"
 )
 
-// AfterReadable calls f once, in a goroutine of its own, when a Read would not wait: bytes have arrived, the stream has
-// ended or failed, the read deadline has passed, or c or its transport is closed. Until then c needs neither a goroutine
-// nor a buffer. A server reads and answers in f, and then calls AfterReadable again.
+// AfterReadable calls f once, in its own goroutine, as soon as a Read would not block: when data
+// has arrived, the stream has reached EOF or failed, the read deadline has passed, or c or its
+// transport is closed. Until then, c needs neither a goroutine nor a buffer, which makes idle
+// connections cheap. A server reads a request and responds in f, and then calls AfterReadable
+// again.
 //
-// stop prevents the call, and reports whether it did. It does not wait for f. Several calls of AfterReadable are
-// independent, as those of [context.AfterFunc] are.
+// Calling stop prevents the call of f, and reports whether it did so. stop does not wait for f.
+// Multiple calls of AfterReadable are independent, as with [context.AfterFunc].
 //
-// All connections fail at once when their host is closed or loses its device, and each f may allocate a buffer. So for
-// failed and closed connections, a host runs at most 256 functions at a time. A function that has run for 0.1 s no longer
-// counts, so functions may wait for each other.
+// A bufio.Reader or tls.Conn on top of c has its own buffer, and f does not run for bytes in that
+// buffer. Drain it first: read until Buffered returns 0, or until a Read on the tls.Conn fails
+// because of a deadline in the past.
 //
-// AfterReadable waits behind pending reads, and takes nothing from the stream. The Read in f still waits if another
-// goroutine has taken the bytes or moved the deadline, or if the transport ignores [Request].WaitOnly. A *net.TCPConn has
-// no such method: see [ListenConfig].NoNetSockets.
+// AfterReadable is queued behind pending reads, and consumes nothing from the stream. The Read in f
+// can still block if another goroutine has consumed the bytes or moved the deadline, or if the
+// transport ignores [Request].WaitOnly. A *net.TCPConn does not have this method; see
+// [ListenConfig].NoNetSockets.
 //
-// The trap: a bufio.Reader or a tls.Conn on top of c has a buffer of its own, and f does not run for the bytes in it.
-// Empty it first: until Buffered returns 0, or until a Read of the tls.Conn fails by a deadline in the past.
+// When a host is closed or loses its device, all its connections fail at once, and each f may
+// allocate a buffer. A host therefore runs at most 256 functions at a time for failed and closed
+// connections. A function that has run for 0.1 s no longer counts towards this limit, so the
+// functions may wait for each other.
 func (c *Conn) AfterReadable(f func()) (stop func() bool) {
 	l := c.s.lib
 	w := &watch{deadline: &c.readDeadline, f: f}

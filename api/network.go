@@ -2,8 +2,8 @@ package api
 
 import "fmt"
 
-// A Network is a family of sockets. TCP and UDP without a number take both
-// IPv4 and IPv6.
+// A Network is a kind of socket. TCP and UDP without a number are dual-stack: they accept both IPv4
+// and IPv6.
 type Network uint8
 
 // The networks. ICMP sockets send and receive echo messages as datagrams whose
@@ -46,7 +46,7 @@ func (n Network) String() string {
 // Stream reports whether sockets of n carry bytes without boundaries.
 func (n Network) Stream() bool { return n <= TCP6 }
 
-// Shut is the directions that a shutdown ends.
+// Shut selects the directions that a shutdown closes.
 type Shut uint8
 
 // The directions of a shutdown.

@@ -6,19 +6,40 @@ import (
 	"time"
 )
 
-// An Option is a typed socket option: one of the types below, [TCPInfo], [MemoryLimit] or
-// [InterceptConfig]. To set it, pass its value; to get it, pass any value of its
-// type. A socket that lacks an option fails with syscall.ENOPROTOOPT. The table of which
-// socket has which option is [github.com/ringtail-net/ringtail/internal/optiontable.Transport.Has].
+// An Option is a typed socket option, such as [NoDelay] or [KeepAlive]. To set an option, pass a
+// value to [LibOS.SetOption]. To read an option, pass any value of its type to [LibOS.Option]. A
+// socket that does not support an option fails with syscall.ENOPROTOOPT.
+//
+// The table shows which sockets support each option. "stack" means a host on a device or in a
+// simulation, "Linux" means package kernel on Linux, and "all" also includes package kernel on
+// other systems.
+//
+//	option                                            sockets     transports
+//	Linger, ReadBuffer, WriteBuffer, ReuseAddr, TTL   all         all
+//	DSCP                                              all         stack, Linux
+//	NoDelay, KeepAlive                                TCP         all
+//	UserTimeout, MaxSegment, Congestion               TCP         stack, Linux
+//	UnsentLimit                                       TCP         stack (not gVisor's TCP), Linux
+//	PushCompletion                                    TCP         stack, Linux (read-only)
+//	TCPInfo (read-only)                               TCP         stack, Linux
+//	ECN                                               TCP         stack (not gVisor's TCP)
+//	RACK (read-only)                                  TCP         stack
+//	Broadcast, MulticastTTL                           UDP, ICMP   all
+//	DontFragment                                      UDP, ICMP   stack, Linux
+//	EchoErrors                                        ICMP        stack, Linux
+//	InterceptConfig (write-only)                      TCP, UDP    stack
+//
+// Memory queues have one option, [MemoryLimit]. Package rdma documents its own options.
 type Option interface{ option() }
 
 type (
-	// NoDelay sends small segments at once, without Nagle's algorithm. On for new sockets, as in
-	// package net. It does not change when a push is complete: see [LibOS.Push].
+	// NoDelay disables Nagle's algorithm, so that small segments are sent at once. It is on by
+	// default, as in package net. It does not affect when a push completes; see [LibOS.Push].
 	NoDelay bool
 
-	// KeepAlive probes a connection that was idle for Idle, every Interval, and ends it after Count
-	// unanswered probes. Zero fields keep their values.
+	// KeepAlive configures TCP keep-alives. After a connection has been idle for Idle, a probe is
+	// sent every Interval, and the connection is aborted after Count unanswered probes. Zero fields
+	// keep their current values.
 	KeepAlive struct {
 		On       bool
 		Idle     time.Duration
@@ -26,43 +47,46 @@ type (
 		Count    int
 	}
 
-	// Linger selects what a close does with bytes that the peer has not acknowledged:
+	// Linger selects what closing a socket does with unacknowledged bytes:
 	//
-	//   - Negative, the default: the close returns, and the rest is sent in the background.
-	//   - 0: the connection is reset, and the rest is lost.
-	//   - Positive: the close waits until the peer has acknowledged everything, the end of the
-	//     stream included, until the connection has failed, or for this time. After this time the
-	//     rest is sent in the background.
+	//   - Negative (the default): the close returns at once, and the remaining bytes are sent in
+	//     the background.
+	//   - Zero: the connection is reset, and the remaining bytes are discarded.
+	//   - Positive: the close waits until the peer has acknowledged all data and the FIN, the
+	//     connection fails, or this much time has passed. After a timeout, the remaining bytes are
+	//     sent in the background.
 	//
-	// The close succeeds in all of these cases. While it waits, pending pushes of the queue go on.
-	// [LibOS.Close] documents what happens to them afterwards. Linger has an effect on TCP sockets,
-	// and on the UDP conversations of [LibOS.Intercept].
+	// The close succeeds in all these cases. While it waits, the queue's pending pushes continue;
+	// [LibOS.Close] describes what happens to them afterwards. Linger affects TCP sockets and the
+	// UDP conversations of [LibOS.Intercept].
 	Linger time.Duration
 
-	// UserTimeout ends a connection with ETIMEDOUT if written bytes are not acknowledged for this
-	// time: TCP_USER_TIMEOUT, RFC 5482. Package kernel rounds it up to milliseconds. Zero, the default,
-	// is the transport's own limit, about a quarter of an hour. On Ringtail's TCP and on Linux it also
-	// replaces the Count of [KeepAlive]: probes continue until the peer was silent for this time.
+	// UserTimeout aborts a connection with ETIMEDOUT if written bytes remain unacknowledged for
+	// this long (TCP_USER_TIMEOUT, RFC 5482). Package kernel rounds it up to milliseconds. Zero,
+	// the default, means the transport's own limit of about 15 minutes. On Ringtail's TCP and on
+	// Linux, it also overrides the Count of [KeepAlive]: probes continue until the peer has been
+	// silent for this long.
 	UserTimeout time.Duration
 
-	// ReadBuffer and WriteBuffer are sizes in bytes. A size that is too small to work is raised: by
-	// package stack to 4096, and above the segments that wait behind a gap.
+	// ReadBuffer and WriteBuffer are the socket's buffer sizes, in bytes. A size that is too small
+	// to work is raised. Package stack raises it to at least 4096, and to more than the
+	// out-of-order segments that are already queued.
 	ReadBuffer  int
 	WriteBuffer int
 
-	// UnsentLimit makes writes wait while this many written bytes have not been sent yet, as
-	// TCP_NOTSENT_LOWAT does on Linux. It bounds how long an urgent message is queued behind a bulk
-	// transfer. Unlike WriteBuffer it does not count the bytes in flight, so it does not limit the
-	// throughput of a long path. Package stack allows at least two segments.
+	// UnsentLimit blocks writes while this many written bytes are still unsent, like
+	// TCP_NOTSENT_LOWAT on Linux. It limits how long an urgent message is queued behind a bulk
+	// transfer. Unlike WriteBuffer, it does not count bytes in flight, so it does not limit
+	// throughput on a path with a long RTT. Package stack allows at least two segments.
 	//
-	// Zero, the default, leaves the limit to the transport. Ringtail's TCP derives it from the path's
-	// throughput, unless WriteBuffer is set or the peer has stopped reading. Linux uses
-	// net.ipv4.tcp_notsent_lowat. gVisor's TCP lacks the option.
+	// Zero, the default, leaves the limit to the transport. Ringtail's TCP derives it from the
+	// path's throughput, unless WriteBuffer is set or the peer has stopped reading. Linux uses
+	// net.ipv4.tcp_notsent_lowat. gVisor's TCP does not support the option.
 	UnsentLimit int
 
-	// ReuseAddr lets a bind share an address that is in TIME-WAIT, or a
-	// multicast port. A TCP socket on which it was never set can still bind the
-	// address of an earlier listener, whatever is left of its connections.
+	// ReuseAddr allows binding to an address that is in TIME-WAIT, or sharing a multicast port
+	// (SO_REUSEADDR). A TCP socket on which the option was never set can still bind to the address
+	// of an earlier listener, even if connections of that listener remain.
 	ReuseAddr bool
 
 	// Broadcast allows writes to broadcast addresses. Off for new sockets of the queue API, on for
@@ -91,13 +115,14 @@ type (
 	// new sockets: such a request only gets no reply.
 	EchoErrors bool
 
-	// MaxSegment bounds the segment size announced to the peer. Except on gVisor's TCP, it also bounds the
-	// segments that are sent. Set it before Listen or Connect. The value of a connection is the number of bytes
-	// in a full segment to the peer, without TCP's options.
+	// MaxSegment limits the MSS announced to the peer. Except on gVisor's TCP, it also limits the
+	// size of sent segments. Set it before Listen or Connect. On a connection, reading the option
+	// returns the payload size of a full segment to the peer, excluding TCP options.
 	MaxSegment int
 
-	// Congestion is the name of the congestion control: "cubic", "bbr" or "reno". gVisor's TCP has
-	// no BBR, and the kernel has names of its own. New sockets have the host's (stack.Config.Congestion).
+	// Congestion names the congestion control algorithm: "cubic", "bbr" or "reno". gVisor's TCP
+	// does not support BBR, and the kernel has its own names. The default is the host's setting
+	// (stack.Config.Congestion).
 	Congestion string
 
 	// ECN makes a dial request Explicit Congestion Notification (RFC 3168), so that routers may mark
@@ -114,10 +139,10 @@ type (
 	// Ringtail's TCP, and stack.Config.RACK on gVisor's.
 	RACK bool
 
-	// PushCompletion selects when a push is complete. Set it before Listen or
-	// Connect; afterwards it fails with EISCONN. Accepted connections have the value of their
-	// listener. A host that is not configured for Acked (stack.Config.Acked) fails with
-	// ENOPROTOOPT.
+	// PushCompletion selects when a push completes: [Accepted] or [Acked]. Set it before Listen or
+	// Connect; setting it later fails with EISCONN. Accepted connections inherit the listener's
+	// value. Setting the option fails with ENOPROTOOPT unless the host enables it
+	// (stack.Config.Acked).
 	PushCompletion uint8
 )
 
@@ -135,14 +160,15 @@ func (e EchoError) Unwrap() error { return e.Err }
 
 // The values of PushCompletion.
 const (
-	// Accepted, the default: the transport has accepted every byte.
+	// Accepted, the default, completes a push when the transport has accepted every byte.
 	Accepted PushCompletion = iota
 
-	// Acked: the peer's host has acknowledged every byte. That takes a round trip, and longer if
-	// the peer delays its acknowledgement because it has nothing to send (RFC 1122: up to 500 ms;
-	// usually 40 ms). So have several pushes in flight. Until then the push borrows its SGA. If the
-	// connection fails first, the push fails with the connection's error, and N counts the accepted
-	// bytes. An acknowledgement does not mean that the peer's program has read the bytes.
+	// Acked completes a push when the peer's host has acknowledged every byte. That takes one RTT,
+	// or longer if the peer has nothing to send and delays its ACK (usually by 40 ms; RFC 1122
+	// allows 500 ms), so keep several pushes in flight. The push borrows its SGA until it
+	// completes. If the connection fails first, the push fails with the connection's error, and N
+	// is the number of accepted bytes. An ACK does not mean that the peer's program has read the
+	// bytes.
 	Acked
 )
 

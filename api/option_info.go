@@ -32,13 +32,13 @@ type TCPInfo struct {
 	// PeerWindow is the receive window that the peer has last advertised, in bytes.
 	PeerWindow int
 
-	// Each written byte is in one of these counts: it waits to be sent, it is in flight, or the peer has acknowledged it and all
-	// bytes before it. A reset or a timeout discards the first two.
+	// Every written byte is in exactly one of these counts: queued and not yet sent, in flight, or
+	// cumulatively acknowledged. A reset or a timeout clears the first two counts.
 	BytesUnsent, BytesUnacked, BytesAcked int64
 	// BytesReceived counts the bytes that have arrived in order, whether or not the program has read them.
 	BytesReceived int64
 
-	// Retransmits counts the segments that were sent again. Package stack counts a GSO packet as one segment.
+	// Retransmits counts retransmitted segments. Package stack counts a GSO packet as one segment.
 	Retransmits uint64
 	// DeliveryRate is the last sample of the throughput to the peer, in bytes a second. It is low if the program writes
 	// little. gVisor's TCP does not report it.

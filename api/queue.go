@@ -7,20 +7,20 @@ import (
 	"syscall"
 )
 
-// A QD is a queue descriptor: a socket of the queue API. Descriptors are positive, so the zero QD
-// is none. At most 1,048,575 are open at a time. A call with the descriptor of a closed queue fails
-// with EBADF. A number is used again after two million other queues at the earliest, unless almost
-// all descriptors are open.
+// A QD is a queue descriptor, which identifies a socket in the queue API. Descriptors are positive,
+// so the zero QD is never valid. At most 1,048,575 can be open at a time. Calls with the descriptor
+// of a closed queue fail with EBADF. A number is not reused until at least two million other queues
+// have been created, unless almost all descriptors are open.
 type QD int32
 
-// Socket makes a socket. It fails with EPROTONOSUPPORT if n is not one of the networks from TCP to
-// ICMP6, and with EMFILE if there are too many sockets.
+// Socket creates a socket. It fails with EPROTONOSUPPORT if n is not a TCP, UDP or ICMP network,
+// and with EMFILE if too many sockets are open.
 func (l *LibOS) Socket(n Network) (QD, error) { return l.SocketOn(l.transport, n) }
 
-// SocketOn makes a socket of another transport than the LibOS's own, so that one goroutine can wait
-// for the queues of several hosts. The caller closes that transport after Exit. A waiting goroutine
-// drives only the LibOS's own transport. The others are driven by other goroutines, which costs a
-// switch between goroutines for each completion.
+// SocketOn creates a socket on a transport other than the LibOS's own, so that one goroutine can
+// wait on the queues of several hosts. The caller closes that transport after Exit. A waiting
+// goroutine runs only the LibOS's own transport. Other goroutines run the other transports, which
+// costs a goroutine switch for each completion.
 func (l *LibOS) SocketOn(t Transport, n Network) (QD, error) {
 	if n < TCP || n > ICMP6 {
 		return 0, &Error{Op: "socket", Err: syscall.EPROTONOSUPPORT}
@@ -55,11 +55,13 @@ func (l *LibOS) addQueue(s *socket) QD {
 	return s.qd
 }
 
-// Bind gives the socket a local address. Port 0 selects a free port. The wildcards are
-// [netip.IPv4Unspecified] and [netip.IPv6Unspecified]. On a socket of both families the latter
-// includes IPv4. Bind fails with EADDRINUSE, with EADDRNOTAVAIL for an address of another host, with
-// EAFNOSUPPORT for an address of another family than the socket's, with EINVAL if the socket is bound
-// already or listens, and with EISCONN if it is connected.
+// Bind assigns a local address to the socket. Port 0 selects a free port. The wildcard addresses
+// are [netip.IPv4Unspecified] and [netip.IPv6Unspecified]; on a dual-stack socket, the IPv6
+// wildcard includes IPv4.
+//
+// Bind fails with EADDRINUSE if the address is in use, EADDRNOTAVAIL if it is not the host's,
+// EAFNOSUPPORT if its family does not match the socket, EINVAL if the socket is already bound or
+// listening, and EISCONN if the socket is connected.
 func (l *LibOS) Bind(qd QD, addr netip.AddrPort) error {
 	s, err := l.socket("bind", qd)
 	if err != nil {
@@ -72,9 +74,10 @@ func (l *LibOS) Bind(qd QD, addr netip.AddrPort) error {
 	return l.fail("bind", qd, addr, err)
 }
 
-// Listen makes a TCP socket accept connections. Up to backlog+1 of them wait for an Accept, as on
-// Linux, on each core of the host. A socket that is not bound is bound to a free port. Listen fails with EADDRINUSE, with EINVAL
-// if the socket is connected, and with EOPNOTSUPP if it is not a TCP socket.
+// Listen makes a TCP socket accept connections. As on Linux, up to backlog+1 connections can wait
+// for an Accept; the limit applies to each core of the host. An unbound socket is bound to a free
+// port. Listen fails with EADDRINUSE if the address is in use, EINVAL if the socket is connected,
+// and EOPNOTSUPP if it is not a TCP socket.
 func (l *LibOS) Listen(qd QD, backlog int) error {
 	s, err := l.socket("listen", qd)
 	if err != nil {
@@ -83,11 +86,10 @@ func (l *LibOS) Listen(qd QD, backlog int) error {
 	return l.fail("listen", qd, netip.AddrPort{}, s.listen(backlog))
 }
 
-// Shutdown ends one direction of a connection, or both. After ShutWrite the peer's pops return the
-// pushes that were pending, and then the end of the stream. Later pushes fail with EPIPE. After
-// ShutRead a pop that finds no bytes returns the end of the stream. Bytes that arrive later can still
-// be popped, as on Linux. Shutdown fails with ENOTCONN if there is no connection, and with EINVAL if
-// how is not a direction.
+// Shutdown closes one or both directions of a connection. After ShutWrite, the peer receives the
+// pushes that were pending and then EOF, and later pushes fail with EPIPE. After ShutRead, a pop
+// returns EOF if no bytes are queued; bytes that arrive later can still be popped, as on Linux.
+// Shutdown fails with ENOTCONN if the socket is not connected, and with EINVAL if how is invalid.
 func (l *LibOS) Shutdown(qd QD, how Shut) error {
 	s, err := l.socket("shutdown", qd)
 	if err != nil {
@@ -96,19 +98,19 @@ func (l *LibOS) Shutdown(qd QD, how Shut) error {
 	return l.fail("shutdown", qd, netip.AddrPort{}, s.shutdown(how))
 }
 
-// Close ends the queue. Its pending ops complete with ECANCELED, and the descriptor becomes void: a
-// second Close fails with EBADF. Bytes of completed pushes are still sent, in the background. With
-// a [Linger] above zero Close waits until the peer has acknowledged them, at most for that time;
-// Exit ends the wait. To close without waiting, call [LibOS.AsyncClose].
+// Close closes the queue. Its pending operations complete with ECANCELED, and the descriptor
+// becomes invalid, so a second Close fails with EBADF. Bytes of completed pushes are still sent in
+// the background. With a positive [Linger], Close waits up to that long for the peer to acknowledge
+// them; Exit interrupts the wait. To close without waiting, call [LibOS.AsyncClose].
 //
-// If a push is pending on a TCP connection, Close cuts it off. The peer reads what was sent and
-// then ECONNRESET, so that it does not take a part for the whole. There are three ways to let
-// pushes finish: wait for their completions, call Shutdown with ShutWrite first and pop up to EOF,
-// or set a Linger above zero, which is the time that pending pushes have.
+// If a push is pending on a TCP connection, Close aborts it. The peer reads what was sent and then
+// gets ECONNRESET, so that it cannot mistake truncated data for a complete stream. There are three
+// ways to let pushes finish: wait for their completions; call Shutdown with ShutWrite and pop until
+// EOF; or set a positive Linger, which gives pending pushes that much time.
 //
-// If received bytes were not popped, Close resets the connection (RFC 2525, section 2.17), as on
-// Linux, and bytes that were not sent yet are lost. To be sure that they arrive, call Shutdown with
-// ShutWrite, pop up to EOF, and then close.
+// If received bytes have not been popped, Close resets the connection as Linux does (RFC 2525,
+// section 2.17), and unsent bytes are lost. To make sure that they arrive, call Shutdown with
+// ShutWrite, pop until EOF, and then close.
 func (l *LibOS) Close(qd QD) error {
 	s, err := l.removeQueue(qd)
 	if err != nil {
@@ -155,8 +157,8 @@ func (l *LibOS) SetOption(qd QD, o Option) error {
 	return l.fail("setoption", qd, netip.AddrPort{}, s.setOption(o))
 }
 
-// Option returns the present value of the option that has o's type; the value
-// of o does not matter. It fails as [LibOS.SetOption].
+// Option returns the current value of the option that has the type of o. The value of o is ignored.
+// The errors are those of [LibOS.SetOption].
 func (l *LibOS) Option(qd QD, o Option) (Option, error) {
 	s, err := l.socket("option", qd)
 	if err != nil {
@@ -166,8 +168,8 @@ func (l *LibOS) Option(qd QD, o Option) (Option, error) {
 	return o, l.fail("option", qd, netip.AddrPort{}, err)
 }
 
-// LocalAddr returns the local address: that of Bind, or the one that the transport has chosen. For
-// a queue that is not bound it returns the wildcard and port 0.
+// LocalAddr returns the local address, as set by Bind or chosen by the transport. For an unbound
+// queue, it returns the wildcard address and port 0.
 func (l *LibOS) LocalAddr(qd QD) (netip.AddrPort, error) {
 	local, _, err := l.name("localaddr", qd)
 	return local, err
@@ -191,17 +193,16 @@ func (l *LibOS) name(op string, qd QD) (local, peer netip.AddrPort, err error) {
 	return local, peer, l.fail(op, qd, netip.AddrPort{}, err)
 }
 
-// Join makes a datagram socket receive what is sent to a multicast group; Leave ends that. The zone
-// of an IPv6 group names the interface, as in "ff02::fb%eth0". Without a zone, and for IPv4, it is
-// the host's first interface. Join fails with ENODEV if there is no such interface, with EINVAL if
-// group is not a multicast address, with EADDRINUSE if the socket is a member already, and with
-// EPROTO on a TCP socket.
+// Join adds a datagram socket to a multicast group. The zone of an IPv6 group names the interface,
+// as in "ff02::fb%eth0". Without a zone, and for IPv4, the host's first interface is used. Join
+// fails with ENODEV if the interface does not exist, EINVAL if group is not a multicast address,
+// EADDRINUSE if the socket is already a member, and EPROTO on a TCP socket.
 func (l *LibOS) Join(qd QD, group netip.Addr) error {
 	return l.membership("join", qd, KindJoin, group)
 }
 
-// Leave ends a membership. group is the same as for [LibOS.Join]. It fails with EADDRNOTAVAIL if
-// the socket is not a member.
+// Leave removes a socket from a multicast group. group is interpreted as in [LibOS.Join]. Leave
+// fails with EADDRNOTAVAIL if the socket is not a member.
 func (l *LibOS) Leave(qd QD, group netip.Addr) error {
 	return l.membership("leave", qd, KindLeave, group)
 }

@@ -11,37 +11,38 @@ import (
 // Linux's UDP_GRO, would be a format that every program has to parse. The price: a batch that waits holds the caller's
 // memory.
 
-// A Message is one datagram of a batch, in memory of the caller.
+// A Message is one datagram of a batch, stored in the caller's memory.
 type Message struct {
-	// Buffers are the bytes to send, in order, or the memory for received bytes. Bytes that do not
-	// fit are lost.
+	// Buffers hold the bytes to send, in order, or provide space for received bytes. Received bytes
+	// that do not fit are discarded.
 	Buffers [][]byte
 	// Addr is the destination, or the zero AddrPort for the peer of a connected socket. In a
 	// received message it is the sender.
 	Addr netip.AddrPort
-	// Local is the local address: in a received message the one that it was sent to, otherwise the
-	// one to send from. So if a received message is sent back, its source is the address that the
-	// peer has sent to. Zero: the transport chooses the address, or the message was sent to a group.
-	// Only UDP has it, and connected sockets send from their own address.
+	// Local is the local address: the destination of a received message, or the source of a message
+	// to send. Sending a received message back therefore replies from the address that the peer
+	// used. The zero value lets the transport choose the source; in a received message, it means
+	// that the destination was a multicast group. Only UDP uses Local, and a connected socket
+	// always sends from its own address.
 	Local netip.Addr
 
 	N         int  // result: the number of bytes moved to or from Buffers
 	Truncated bool // result: the datagram was longer than Buffers
 }
 
-// PopBatch receives several datagrams: it completes when there is at least one, with as many as
-// there are, and at most len(ms). The completion's N is their number, and its Batch is ms, which
-// belongs to the caller again. Pops and batches on one queue complete in the order in which they
-// were submitted. Unlike a Pop, a PopBatch that waits holds memory: that of the caller.
+// PopBatch starts receiving up to len(ms) datagrams. It completes as soon as at least one datagram
+// is available. In the completion, N is the number of datagrams, and Batch returns ms to the
+// caller. Pops and batches on one queue complete in submission order. Unlike a pending Pop, a
+// pending PopBatch holds memory: the caller's buffers.
 //
-// On streams and memory queues the completion has EOPNOTSUPP. PopBatch fails as [LibOS.Pop], and
-// with EINVAL if ms is empty.
+// On streams and memory queues, the completion reports EOPNOTSUPP. PopBatch fails like [LibOS.Pop],
+// and with EINVAL if ms is empty.
 func (l *LibOS) PopBatch(qd QD, ms []Message) (Token, error) { return l.submitBatch(qd, OpPop, ms) }
 
-// PushBatch sends datagrams, in order. Datagrams of equal length to one destination leave as one
-// GSO packet if the device takes these. The completion's N is the number of datagrams sent; an
-// error is about ms[N]. Until the completion, ms and the memory that it refers to are borrowed.
-// Otherwise it is as [LibOS.PopBatch].
+// PushBatch starts sending datagrams, in order. Datagrams of equal length to the same destination
+// are sent as one GSO packet if the device supports it. In the completion, N is the number of
+// datagrams sent, and an error refers to ms[N]. The push borrows ms and its buffers until it
+// completes. In other respects it is like [LibOS.PopBatch].
 func (l *LibOS) PushBatch(qd QD, ms []Message) (Token, error) { return l.submitBatch(qd, OpPush, ms) }
 
 func (l *LibOS) submitBatch(qd QD, opcode Opcode, ms []Message) (Token, error) {
@@ -55,12 +56,11 @@ func (l *LibOS) submitBatch(qd QD, opcode Opcode, ms []Message) (Token, error) {
 	return id, err
 }
 
-// ReadBatch reads several datagrams: it waits until there is at least one, and reads as many as
-// there are, at most len(ms). [PacketConn.ReadFrom] needs a call for each. ReadBatch returns the number
-// of datagrams, possibly together with an error.
+// ReadBatch waits for at least one datagram, and reads as many as are available, up to len(ms). It
+// returns the number of datagrams, which may be positive even with an error.
 //
-// ReadBatch and [PacketConn.WriteBatch] correspond to the methods of these names of ipv4.PacketConn
-// in golang.org/x/net, without flags, and with addresses that are not allocated.
+// ReadBatch and [PacketConn.WriteBatch] are like the methods of ipv4.PacketConn in
+// golang.org/x/net, but take no flags and do not allocate addresses.
 func (c *PacketConn) ReadBatch(ms []Message) (int, error) {
 	if len(ms) == 0 {
 		return 0, c.check("read")
@@ -79,9 +79,9 @@ func unmapAll(ms []Message) {
 	}
 }
 
-// WriteBatch sends datagrams, in order, and returns the number sent. An error is about the next
-// one. Datagrams of equal length to one destination leave as one GSO packet if the device takes
-// these.
+// WriteBatch sends datagrams in order, and returns the number sent. An error refers to the first
+// datagram that was not sent. Datagrams of equal length to the same destination are sent as one GSO
+// packet if the device supports it.
 func (c *PacketConn) WriteBatch(ms []Message) (int, error) {
 	if len(ms) == 0 {
 		return 0, c.check("write")

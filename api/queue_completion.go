@@ -10,7 +10,7 @@ import (
 	"syscall"
 )
 
-// An Opcode is the call that a completion belongs to.
+// An Opcode identifies the call that a completion belongs to.
 type Opcode Kind
 
 // The opcodes.
@@ -32,8 +32,8 @@ func (o Opcode) String() string {
 	return Kind(o).String()
 }
 
-// A Completion is the result of an op. If the op failed, Err is set; the call that waited for it
-// still succeeds.
+// A Completion is the result of an operation. If the operation failed, Err is set, but the call
+// that waited for it still succeeds.
 type Completion struct {
 	Token Token
 	QD    QD
@@ -45,24 +45,25 @@ type Completion struct {
 	SGA       SGA            // of a pop: the received bytes; of a push: the sent ones. The caller frees it
 	Batch     []Message      // of a PopBatch or PushBatch: its argument
 	N         int            // bytes moved, also before an error; of a batch: datagrams
-	EOF       bool           // of a pop: the stream has ended
-	Truncated bool           // of a pop: the datagram was longer
+	EOF       bool           // of a pop: the peer has closed the stream
+	Truncated bool           // of a pop: the datagram did not fit
 
-	// Err is nil or an [*Error]. Its cause is ECANCELED if the queue was closed or the op
-	// cancelled, else the error of the transport.
+	// Err is nil or an [*Error]. It wraps ECANCELED if the queue was closed or the operation was
+	// canceled, and otherwise the transport's error.
 	Err error
 }
 
-// Wait waits for the completion of one op. Completions for which no Wait, WaitAny or WaitAll is
-// waiting go to the completion queue. Wait finds them there, too, until [LibOS.Completions],
-// [LibOS.WaitNext] or [LibOS.Poll] has returned them.
+// Wait waits for one operation and returns its completion. A completion that no Wait, WaitAny or
+// WaitAll is waiting for goes to the completion queue. Wait also finds it there, until
+// [LibOS.Completions], [LibOS.WaitNext] or [LibOS.Poll] has returned it.
 //
-// The end of ctx ends the wait, not the op: the token stays valid. If ctx has ended already, Wait
-// polls once. It fails with EINVAL if the token is void, because it never existed, was dropped or its
-// completion was taken, with EBUSY if another goroutine waits for it, with the error of ctx, and with
-// [ErrDeadlock].
+// If ctx is done, Wait returns the context's error, but the operation continues and the token stays
+// valid. If ctx is already done, Wait polls once. Wait fails with EINVAL if the token is invalid
+// (it never existed, was dropped, or its completion was already returned), and with EBUSY if
+// another goroutine is waiting for it. It can also fail with [ErrDeadlock].
 //
-// So that a loop of waits does not allocate, the host keeps the context of the latest wait until that context ends.
+// To avoid allocating in a loop of waits, the host retains the context of the most recent wait
+// until that context is done.
 func (l *LibOS) Wait(ctx context.Context, id Token) (done Completion, err error) {
 	err = l.waitInto(ctx, id, &done)
 	return done, err
@@ -110,11 +111,13 @@ func (l *LibOS) unlockAndSend() {
 	l.poster.RunPosted()
 }
 
-// WaitAny waits until one of several ops is done, and returns its index and its completion. If
-// several are done, it returns the one that was done first. It fails with EINVAL also if ids is
-// empty or a token occurs twice. It takes time in proportion to the number of tokens: to serve many
-// queues use [LibOS.Completions]. Tokens belong to one LibOS: a second server on the same host gets a
-// LibOS of its own by [LibOS.NewLibOS]. Otherwise it is as [LibOS.Wait].
+// WaitAny waits until one of several operations completes, and returns its index and its
+// completion. If several have completed, it returns the one that completed first. It fails like
+// [LibOS.Wait], and with EINVAL if ids is empty or contains a token twice.
+//
+// Its cost is proportional to the number of tokens, so use [LibOS.Completions] to serve many
+// queues. Tokens belong to one LibOS; give a second server on the same host its own with
+// [LibOS.NewLibOS].
 func (l *LibOS) WaitAny(ctx context.Context, ids []Token) (int, Completion, error) {
 	l.mu.Lock()
 	defer l.unlockAndSend()
@@ -137,10 +140,10 @@ func (l *LibOS) WaitAny(ctx context.Context, ids []Token) (int, Completion, erro
 	return i, done, nil
 }
 
-// WaitAll waits until all of several ops are done, and returns their completions in the order of
-// ids. It takes all completions or none: if it fails, every token stays valid, also those of ops
-// that are done. Without tokens it returns at once. It allocates the slice that it returns.
-// Otherwise it is as [LibOS.WaitAny].
+// WaitAll waits until all the operations have completed, and returns their completions in a new
+// slice, in the order of ids. It consumes all completions or none: if it fails, every token stays
+// valid, including those of completed operations. If ids is empty, it returns at once. In other
+// respects it is like [LibOS.WaitAny].
 func (l *LibOS) WaitAll(ctx context.Context, ids []Token) ([]Completion, error) {
 	if len(ids) == 0 {
 		return nil, nil
@@ -220,10 +223,10 @@ func (l *LibOS) firstDone(ids []Token) int {
 	return first
 }
 
-// WaitNext takes up to len(out) completions from the completion queue, oldest first, and returns
-// their number. It waits if there are none; if out is empty, it returns at once. Its cost does not
-// depend on the number of pending ops. After [LibOS.Exit] it fails with [net.ErrClosed] once all
-// completions are taken. Otherwise it is as [LibOS.Wait].
+// WaitNext moves up to len(out) completions from the completion queue into out, oldest first, and
+// returns their number. It blocks until there is at least one, unless out is empty. Its cost does
+// not depend on the number of pending operations. After [LibOS.Exit], it fails with [net.ErrClosed]
+// once the queue is empty. In other respects it is like [LibOS.Wait].
 func (l *LibOS) WaitNext(ctx context.Context, out []Completion) (int, error) {
 	if len(out) == 0 {
 		return 0, nil
@@ -238,14 +241,14 @@ func (l *LibOS) WaitNext(ctx context.Context, out []Completion) (int, error) {
 	return l.takeReady(out), nil
 }
 
-// Poll takes completions from the completion queue, as [LibOS.WaitNext] does, but never waits: it
-// returns their number, which may be 0. If there are none, it runs one turn of a transport that can
-// be driven, and checks again. So a program that spins on a core of its own needs only a loop
-// around Poll. If there are still none, Poll lets other goroutines run before it returns. Without this
-// pause, goroutines that its turns have woken would wait until the scheduler preempts the loop.
+// Poll is like [LibOS.WaitNext], but never blocks, and may return 0. If the completion queue is
+// empty and the transport is a [Turner], Poll runs one iteration of the transport's event loop and
+// checks again. A program that busy-polls on a dedicated CPU therefore needs only a loop around
+// Poll. If the queue is still empty, Poll yields to other goroutines before it returns. Otherwise,
+// goroutines that the event loop has woken would not run until the scheduler preempted the loop.
 //
-// Poll does not report that the LibOS has exited, and cannot poll for one token. For these, call
-// [LibOS.WaitNext] or [LibOS.Wait] with a context that has ended.
+// Poll does not report that the LibOS has exited, and cannot poll a single token. For those cases,
+// call [LibOS.WaitNext] or [LibOS.Wait] with a canceled context.
 func (l *LibOS) Poll(out []Completion) int {
 	l.mu.Lock()
 	defer l.unlockAndSend()
@@ -294,11 +297,12 @@ func (l *LibOS) waitReady(ctx context.Context) error {
 	return nil
 }
 
-// Completions returns an iterator over the completion queue: the usual loop of a server. Its cost
-// does not depend on the number of pending ops. When waiting fails (see [LibOS.WaitNext]), most
-// often because ctx has ended, it yields that error and ends. Several iterators may run at once:
-// each completion goes to one of them. So this is for the goroutines of one server; another server
-// needs a LibOS of its own ([LibOS.NewLibOS]).
+// Completions returns an iterator over the completion queue, which is the usual main loop of a
+// server. Its cost does not depend on the number of pending operations. When waiting fails (see
+// [LibOS.WaitNext]), usually because ctx is done, the iterator yields the error and stops.
+//
+// Several goroutines of one server may iterate at once, and each completion goes to exactly one of
+// them. A separate server needs its own LibOS ([LibOS.NewLibOS]).
 func (l *LibOS) Completions(ctx context.Context) iter.Seq2[Completion, error] {
 	return func(yield func(Completion, error) bool) {
 		var out [1]Completion

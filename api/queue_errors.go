@@ -9,12 +9,12 @@ import (
 	"syscall"
 )
 
-// An Error is the error of calls and completions of the queue API. Err is a [syscall.Errno] with a
-// name that Linux, macOS, FreeBSD and Windows all have, so that errors.Is(err,
-// syscall.ECONNREFUSED) works everywhere. It may also be the cause of a cancel, or [net.ErrClosed]
-// after [LibOS.Exit]. When the last device of a host has failed, it is ENETDOWN joined with the
-// device's error. The error for an unknown zone wraps its number too. The errors are those of
-// Linux and Demikernel, except as docs/reference/misuse.md lists.
+// Error is the error type of the queue API's calls and completions. Err is usually a
+// [syscall.Errno] that Linux, macOS, FreeBSD and Windows all define, so errors.Is(err,
+// syscall.ECONNREFUSED) works everywhere. Err can also be the cause of a cancellation, or
+// [net.ErrClosed] after [LibOS.Exit]. When a host's last device has failed, Err is ENETDOWN joined
+// with the device's error. The error for an unknown zone also wraps an errno. The errors match
+// those of Linux and Demikernel, except as listed in docs/reference/misuse.md.
 type Error struct {
 	Op   string         // "pop", "bind", …
 	QD   QD             // 0 if there is none

@@ -6,31 +6,31 @@ import (
 	"syscall"
 )
 
-// MemoryQueue makes a queue in memory, within the process: a pipe whose messages keep their
-// boundaries. Every goroutine that has the descriptor may push and pop. Each push is one message,
-// also an empty one; each pop takes the oldest. The completions come with those of sockets, so one
-// goroutine serves both.
+// MemoryQueue creates an in-process queue: a pipe that preserves message boundaries. Any goroutine
+// that has the descriptor may push and pop. Each push is one message, even if it is empty, and each
+// pop returns the oldest message. Completions arrive in the same completion queue as those of
+// sockets, so one goroutine can serve both.
 //
-// A push is complete when the queue holds a copy of the message. This is the only copy, because the
-// pop gets the queue's memory. If the queue is full, pushes wait, in order. A message longer than
-// the queue's limit fails with EMSGSIZE. A PopN of less than the message cuts it and sets
-// Truncated.
+// A push completes when the queue holds a copy of the message. That is the only copy made, because
+// the pop receives the queue's memory. If the queue is full, pushes wait in order. A message larger
+// than the queue's limit fails with EMSGSIZE. A PopN that is smaller than the message truncates it
+// and sets Truncated.
 //
-// Shutdown with ShutWrite ends the messages: later pushes fail with EPIPE, pushes that wait are
-// still delivered, and pops return EOF after the last message. ShutRead discards the messages that
-// are left: pushes fail with EPIPE, and pops return EOF. Close ends pending ops with ECANCELED and
-// discards the messages that are left.
+// After Shutdown with ShutWrite, new pushes fail with EPIPE, waiting pushes are still delivered,
+// and pops return EOF after the last message. ShutRead discards the remaining messages; pushes then
+// fail with EPIPE, and pops return EOF. Close completes pending operations with ECANCELED and
+// discards the remaining messages.
 //
-// The only option of a memory queue is [MemoryLimit]. Calls about addresses and connections fail
-// with EOPNOTSUPP. MemoryQueue fails with EINVAL if the limit is negative, with EMFILE if there are
-// too many queues, and after [LibOS.Exit] with [net.ErrClosed]. It is safe for concurrent use.
+// A memory queue has one option, [MemoryLimit]. Calls that concern addresses or connections fail
+// with EOPNOTSUPP. MemoryQueue fails with EINVAL if the limit is negative, with EMFILE if too many
+// queues are open, and with [net.ErrClosed] after [LibOS.Exit]. It is safe for concurrent use.
 func (l *LibOS) MemoryQueue(limit MemoryLimit) (QD, error) {
 	return l.newQueue("memoryqueue", l.memory, Memory, limit)
 }
 
-// MemoryLimit is the option of memory queues: the maximum that a queue holds. Zero fields select
-// the default: 1 MiB and 1024 messages. It can be changed while the queue is in use; messages that
-// are in the queue stay.
+// MemoryLimit is the capacity of a memory queue. Zero fields select the defaults of 1 MiB and 1024
+// messages. It is an [Option] that can be changed while the queue is in use; queued messages are
+// kept.
 type MemoryLimit struct {
 	Bytes    int
 	Messages int

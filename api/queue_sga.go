@@ -2,18 +2,19 @@ package api
 
 import "fmt"
 
-// An SGA is a scatter-gather array: the bytes of one push or pop, in one or more buffers, in
-// order. It is a value; copies of it are the same array.
+// An SGA is a scatter-gather array: the data of one push or pop, as a sequence of one or more
+// buffers. An SGA is a small value, and its copies refer to the same memory.
 //
-// The caller owns the array of a pop, and one from [LibOS.Alloc], and must free it once. A push
-// borrows the array until its completion, which returns it: to be pushed again, read, or freed.
-// Meanwhile the caller must not write to it or free it. Several pushes may borrow it at once.
+// The caller owns an SGA that comes from a pop or from [LibOS.Alloc], and must free it exactly
+// once. A push borrows the SGA, and the caller must not modify or free it until the push completes.
+// After that, the caller can read it, push it again or free it. Several pushes may borrow the same
+// SGA at once.
 //
-// An SGA has no lock: one goroutine uses it at a time, and may pass it on. Free and the counters of
-// Alloc are safe for concurrent use.
+// An SGA is not safe for concurrent use, but may be handed from one goroutine to another. Free and
+// the counters of Alloc are safe for concurrent use.
 type SGA struct {
-	// Segs are the buffers. They may be shortened in place, to skip a header that was popped, or
-	// to push less than was allocated.
+	// Segs are the buffers. They may be resliced in place, for example to skip a received header,
+	// or to push fewer bytes than were allocated.
 	Segs [][]byte
 
 	block *block // nil if the memory belongs to the user
@@ -21,8 +22,8 @@ type SGA struct {
 	gen   uint32
 }
 
-// SGAOf makes an array of memory that belongs to the caller. A push borrows it like any other; Free
-// does nothing.
+// SGAOf returns an SGA that refers to the caller's own memory. A push borrows it like any other
+// SGA, and Free does nothing.
 func SGAOf(segs ...[]byte) SGA { return SGA{Segs: segs} }
 
 // Len returns the number of bytes.
@@ -42,18 +43,17 @@ func (s SGA) Append(p []byte) []byte {
 	return p
 }
 
-// Free frees the memory. It must not be used afterwards, through any copy of s. For the zero SGA,
-// an empty one, and one from [SGAOf] Free does nothing. A second Free, or one during a push, does
-// nothing, is counted in [Stats] and logged.
+// Free releases the memory, which must not be used afterwards through any copy of s. Free does
+// nothing for a zero or empty SGA, or for one from [SGAOf]. A double free, or a Free during a push,
+// releases nothing, and is logged and counted in [Stats].
 func (s SGA) Free() {
 	if s.block != nil {
 		s.free()
 	}
 }
 
-// Alloc returns an array of size bytes, in segments of at most 64 KiB. Its
-// content is undefined. It belongs to the caller until Free. A size of 0 or less
-// gives an empty array.
+// Alloc returns an SGA of size bytes, in segments of at most 64 KiB. Its contents are undefined.
+// The caller owns it and must free it. If size is zero or negative, the SGA is empty.
 func (l *LibOS) Alloc(size int) SGA {
 	if size <= 0 {
 		return SGA{}

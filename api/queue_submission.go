@@ -24,16 +24,16 @@ type Submission struct {
 	Token Token // set by Submit
 }
 
-// Submit starts several calls together, in order, and sets their tokens. If the transport can (see
-// [Batcher]), it executes them together. So a server that takes many completions with
-// [LibOS.WaitNext] and submits all ops that follow from them causes one turn and one doorbell for
-// each device, and the pushes on one stream leave in as few segments as hold their bytes. Each call
-// has a completion of its own, and the traps of [LibOS.Push], [LibOS.PushTo], [LibOS.PopN],
-// [LibOS.Accept], [LibOS.Connect] and [LibOS.AsyncClose] apply.
+// Submit starts several operations in order, and sets their tokens. If the transport is a
+// [Batcher], it executes them as one batch. A server that reads many completions with
+// [LibOS.WaitNext] and submits all follow-up operations together then causes just one event-loop
+// iteration and one doorbell per device, and its pushes on one stream are packed into as few
+// segments as possible. Each operation has its own completion, and behaves as described for
+// [LibOS.Push], [LibOS.PushTo], [LibOS.PopN], [LibOS.Accept], [LibOS.Connect] and
+// [LibOS.AsyncClose].
 //
-// If a call cannot be started, the calls before it are started and those after it are not. Submit
-// returns the number of started calls, and the error of the one that failed. A Submission with
-// another Op fails with EINVAL.
+// Submit stops at the first operation that cannot be started. It returns the number of operations
+// started, and the error of the one that failed. A Submission with any other Op fails with EINVAL.
 func (l *LibOS) Submit(subs []Submission) (n int, err error) {
 	s := submitters.Get().(*submitter)
 	defer submitters.Put(s)

@@ -8,8 +8,8 @@ import (
 	"github.com/ringtail-net/ringtail/internal/direct"
 )
 
-// A Token is the number of an op in flight. It is valid until its completion is taken or the token is
-// dropped. The zero Token is none.
+// A Token identifies an operation in flight. It is valid until its completion is returned or the
+// token is dropped. The zero Token is never valid.
 type Token uint64
 
 // queueOp is the part of a call for the queue API.
@@ -21,19 +21,21 @@ type queueOp struct {
 	dropped bool    // the token was dropped
 }
 
-// Accept starts to accept a connection of a listening queue. Its completion has the new descriptor
-// in New, which the caller must close, and the peer's address in From. Accept fails as [LibOS.Pop].
-// That the queue does not listen (EINVAL), or that all descriptors are in use (EMFILE), is an error
-// of the completion.
+// Accept starts accepting a connection on a listening queue. In the completion, New is the new
+// descriptor, which the caller must close, and From is the peer's address. Accept itself fails like
+// [LibOS.Pop]. The completion reports EINVAL if the queue is not listening, and EMFILE if all
+// descriptors are in use.
 func (l *LibOS) Accept(qd QD) (Token, error) {
 	return l.submit(&Submission{Op: OpAccept, QD: qd})
 }
 
-// Connect connects the queue to addr. A queue that is not bound yet is bound to a free port. On a
-// datagram socket, Push then sends to addr, and Pop returns only datagrams from addr. Connect fails
-// with EINVAL if addr is not valid, and otherwise as [LibOS.Pop]. A failure of the connection, such
-// as ECONNREFUSED, is an error of the completion. A cancel ends the op, not the handshake: another
-// Connect returns its result, or EALREADY. Close ends the handshake.
+// Connect starts connecting the queue to addr. An unbound queue is bound to a free port. On a
+// datagram socket, Push then sends to addr, and Pop returns only datagrams from addr.
+//
+// Connect fails like [LibOS.Pop], and with EINVAL if addr is invalid. Connection errors, such as
+// ECONNREFUSED, are reported in the completion. Canceling the operation does not abort the
+// handshake: another Connect returns the handshake's result, or EALREADY. Close aborts the
+// handshake.
 func (l *LibOS) Connect(qd QD, addr netip.AddrPort) (Token, error) {
 	if !addr.IsValid() {
 		return 0, &Error{Op: "connect", QD: qd, Err: syscall.EINVAL}
@@ -41,23 +43,23 @@ func (l *LibOS) Connect(qd QD, addr netip.AddrPort) (Token, error) {
 	return l.submit(&Submission{Op: OpConnect, QD: qd, Addr: addr})
 }
 
-// Push sends the bytes of s, which it borrows until the completion. Pushes on one queue complete in
-// the order in which they were submitted. A completion without an error means that the transport
-// has accepted every byte, or that the peer has acknowledged it: see [PushCompletion]. After an
-// error, N is the number of bytes accepted before. In both cases the completion's SGA is s, which
-// belongs to the caller again, to be freed or pushed once more. If Push itself fails, it has
-// borrowed nothing.
+// Push starts sending the bytes of s, and borrows s until the completion. Pushes on one queue
+// complete in submission order. A successful completion means that the transport has accepted every
+// byte or, depending on [PushCompletion], that the peer has acknowledged every byte. After an
+// error, N is the number of bytes that were accepted. In both cases the completion returns s to the
+// caller, who frees it or pushes it again. If Push itself returns an error, it has not borrowed s.
 //
-// On a datagram or memory queue each push is one message, also an empty one. On a
-// stream, pushes are bytes without boundaries, and an empty one does nothing.
-// With [NoDelay], which is on for new sockets, accepted bytes leave at once, as far as the peer's
-// window allows. To send a header and a body in one TCP segment, push them as two buffers of one SGA,
-// or [LibOS.Submit] them together. Without NoDelay less than a whole segment waits until all bytes
-// before it are acknowledged (RFC 9293, section 3.7.4); the push completes without this wait. There
-// is no equivalent of TCP_CORK.
+// On a datagram or memory queue, each push is one message, even if it is empty. On a stream, pushes
+// have no boundaries, and an empty push does nothing.
 //
-// Push fails with EINVAL if s was freed before, with EBADF, with ENOBUFS (see
-// [Config.MaxOps]), and after [LibOS.Exit] with [net.ErrClosed].
+// With [NoDelay], which is the default, accepted bytes are sent at once, as far as the peer's
+// window allows. To send a header and a body in one TCP segment, push them as two buffers of one
+// SGA, or pass both pushes to [LibOS.Submit]. Without NoDelay, a partial segment is held until all
+// earlier bytes are acknowledged (RFC 9293, section 3.7.4), but the push completes without waiting
+// for that. There is no equivalent of TCP_CORK.
+//
+// Push fails with EINVAL if s was already freed, with EBADF, with ENOBUFS (see [Config.MaxOps]),
+// and with [net.ErrClosed] after [LibOS.Exit].
 func (l *LibOS) Push(qd QD, s SGA) (Token, error) {
 	if id := l.pushDirect(qd, &s, direct.Now); id != 0 {
 		return id, nil
@@ -65,11 +67,10 @@ func (l *LibOS) Push(qd QD, s SGA) (Token, error) {
 	return l.submit(&Submission{Op: OpPush, QD: qd, SGA: s})
 }
 
-// PushTo is Push of one datagram to addr. A queue that is not bound yet is bound to a free port. On
-// a connected datagram queue addr takes precedence over the peer. On a stream addr is ignored, but it
-// must be of a family that the socket has. Memory queues fail with EOPNOTSUPP. PushTo fails as Push,
-// and with EINVAL if addr is not valid. If the network refuses the datagram, that is an error of the
-// completion.
+// PushTo is like Push, but sends one datagram to addr. An unbound queue is bound to a free port. On
+// a connected datagram queue, addr overrides the peer. On a stream, addr is ignored, but its family
+// must match the socket. Memory queues fail with EOPNOTSUPP. PushTo fails like Push, and with
+// EINVAL if addr is invalid. If the network refuses the datagram, the completion reports the error.
 func (l *LibOS) PushTo(qd QD, s SGA, addr netip.AddrPort) (Token, error) {
 	if !addr.IsValid() {
 		return 0, &Error{Op: "push", QD: qd, Err: syscall.EINVAL}
@@ -77,20 +78,21 @@ func (l *LibOS) PushTo(qd QD, s SGA, addr netip.AddrPort) (Token, error) {
 	return l.submit(&Submission{Op: OpPush, QD: qd, SGA: s, Addr: addr})
 }
 
-// Pop starts to receive: on a stream at least one byte and at most [Config.PopSize], on a datagram
-// queue one datagram, with its sender in From. The completion's SGA belongs to the caller, who
-// frees it. At the end of a stream the completion has EOF and an empty SGA; for an empty datagram
-// it has an empty SGA without EOF. A pop that waits holds no memory. Pops on one queue complete in
-// the order in which they were submitted.
+// Pop starts receiving. On a stream, it returns at least one byte and at most [Config.PopSize]
+// bytes. On a datagram queue, it returns one datagram, with the sender in From. The caller owns the
+// completion's SGA and must free it. At the end of a stream, the completion has EOF set and an
+// empty SGA; an empty datagram has an empty SGA without EOF. A pending pop holds no buffer. Pops on
+// one queue complete in submission order.
 //
-// On a datagram queue that is not bound yet a pop waits, as on Linux: the first PushTo or Connect
-// binds it to a free port, and the pop receives the answers. Pop fails with EBADF, with ENOBUFS
-// (see [Config.MaxOps]), and after [LibOS.Exit] with [net.ErrClosed]. All other errors, such as
-// ENOTCONN, are errors of the completion.
+// As on Linux, a pop on an unbound datagram queue waits. The first PushTo or Connect binds the
+// queue to a free port, and the pop then receives the replies.
+//
+// Pop fails with EBADF, with ENOBUFS (see [Config.MaxOps]), and with [net.ErrClosed] after
+// [LibOS.Exit]. All other errors, such as ENOTCONN, are reported in the completion.
 func (l *LibOS) Pop(qd QD) (Token, error) { return l.PopN(qd, l.cfg.PopSize) }
 
-// PopN is Pop of at most n bytes. A longer datagram is cut, and the completion has Truncated set.
-// It fails with EINVAL if n is not positive.
+// PopN is like Pop, but receives at most n bytes. A longer datagram is truncated, and the
+// completion has Truncated set. PopN fails with EINVAL if n is not positive.
 func (l *LibOS) PopN(qd QD, n int) (Token, error) {
 	if n <= 0 {
 		return 0, &Error{Op: "pop", QD: qd, Err: syscall.EINVAL}
@@ -101,11 +103,11 @@ func (l *LibOS) PopN(qd QD, n int) (Token, error) {
 	return l.submit(&Submission{Op: OpPop, QD: qd, N: n})
 }
 
-// AsyncClose is Close with a completion. The completion comes after those of the pending ops, and
-// with a [Linger] above zero when the wait has ended. It has the error of the close. A cancel ends
-// the wait, not the close. The descriptor becomes void at once: later calls with it fail with
-// EBADF, as AsyncClose does if it was void before. After [LibOS.Exit] it fails with
-// [net.ErrClosed].
+// AsyncClose is like Close, but reports its result as a completion. That completion follows the
+// completions of the queue's pending operations and, with a positive [Linger], the end of the wait.
+// Canceling the token stops the wait, but not the close. The descriptor becomes invalid at once, so
+// later calls with it fail with EBADF. AsyncClose fails with EBADF if the descriptor is already
+// invalid, and with [net.ErrClosed] after [LibOS.Exit].
 func (l *LibOS) AsyncClose(qd QD) (Token, error) {
 	return l.submit(&Submission{Op: OpClose, QD: qd})
 }
@@ -244,9 +246,10 @@ func (l *LibOS) wakeIfDrained() {
 	}
 }
 
-// Cancel ends an op early: a pending op completes with ECANCELED, and N counts what was moved
-// before. If the op is done, its completion does not change. In both cases the completion still has
-// to be taken. Cancel fails with EINVAL if the token is void.
+// Cancel aborts a pending operation, which then completes with ECANCELED. N is the number of bytes
+// transferred until then. If the operation has already completed, its completion is unchanged. In
+// both cases the caller must still read the completion. Cancel fails with EINVAL if the token is
+// invalid.
 func (l *LibOS) Cancel(id Token) error {
 	l.mu.Lock()
 	e := l.tokens.find(id)
@@ -265,14 +268,15 @@ func (l *LibOS) Cancel(id Token) error {
 	return nil
 }
 
-// Drop gives up a token. The op goes on. When it is done its completion is discarded, its SGA
-// freed, and a connection that it accepted closed. Drop does not cancel a push. Memory from
-// [LibOS.Alloc] is freed when the push completes. Memory of the caller, passed by [SGAOf], must
-// stay unchanged until then, and no completion reports when that is.
+// Drop abandons a token without canceling its operation. When the operation completes, the
+// completion is discarded, its SGA is freed, and any connection that it accepted is closed. For a
+// push, memory from [LibOS.Alloc] is freed when the push completes. Memory passed through [SGAOf]
+// must stay unchanged until then, and the caller is not told when that is.
 //
-// The token becomes void at once. Drop fails with EINVAL if it was void before, with EBUSY if a
-// goroutine waits for it in Wait, WaitAny or WaitAll, and with EBUSY if another push borrows the
-// same memory from [LibOS.Alloc], because then it would not be clear which push frees it.
+// The token becomes invalid at once. Drop fails with EINVAL if the token is already invalid, and
+// with EBUSY if a goroutine is waiting for it in Wait, WaitAny or WaitAll. It also fails with EBUSY
+// if another push has borrowed the same memory from [LibOS.Alloc], because it would then be unclear
+// which push frees the memory.
 func (l *LibOS) Drop(id Token) error {
 	l.mu.Lock()
 	place := l.tokens.find(id)

@@ -12,20 +12,21 @@ import (
 	"github.com/ringtail-net/ringtail/api/internal/dns"
 )
 
-// Resolver returns a resolver of package net that uses the servers and Hosts of n's [Names]. It is
-// for lookups other than those of a dial: LookupMX, LookupSRV, LookupTXT, LookupAddr, and for code
-// that takes a [*net.Resolver]. Methods of n do not use it.
+// Resolver returns a [*net.Resolver] that uses the Servers and Hosts of n's [Names]. Use it for
+// lookups such as LookupMX, LookupSRV, LookupTXT and LookupAddr, and for code that requires a
+// *net.Resolver. The methods of n do not use it.
 //
-// The code is that of package net, which also reads files of the machine. It first reads
-// nsswitch.conf and the hosts file. From resolv.conf it takes the search domains, the number of
-// attempts and the timeout. So pass names with a final dot, and expect the address of a server of
-// the machine in errors. But the queries go to the servers of n, by UDP and TCP over the transport.
+// Its queries go to n's servers, over the transport's UDP and TCP. However, the implementation is
+// that of package net, which also reads files on the machine. It consults nsswitch.conf and the
+// hosts file first, and takes the search domains, the number of attempts and the timeout from
+// resolv.conf. Pass fully qualified names with a trailing dot, and expect errors to mention one of
+// the machine's DNS servers.
 //
-// Package net's resolver keeps state of the process. So in a testing/synctest bubble it works only
-// if it was used outside of the bubble before.
+// Package net's resolver has process-wide state, so it works in a testing/synctest bubble only if
+// it was first used outside the bubble.
 //
-// On a transport with [NetSockets], if n has no [Names], Resolver returns the resolver of the
-// machine.
+// On a transport that implements [NetSockets], Resolver returns the machine's resolver if n has no
+// [Names].
 func (n *Net) Resolver() *net.Resolver {
 	if n.netSockets("") != nil && n.names.Load().isEmpty() {
 		return net.DefaultResolver

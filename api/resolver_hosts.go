@@ -16,17 +16,17 @@ import (
 // some million lines of 30 bytes.
 const maxHostsFile = 256 << 20
 
-// ParseHosts reads a hosts file, as in hosts(5), for [Names]: each line has an address and its
-// names; # begins a comment. A name may be in several lines and has the addresses of all of them.
-// Lines with a mistake are skipped, as by package net and glibc. A control character in a name or an
-// address is a mistake too. To report skipped lines, use [ParseHostsFunc]. The error is that of r, or
-// reports a file that is binary, in UTF-16, or larger than 256 MiB.
+// ParseHosts reads a file in the format of hosts(5), for use in [Names]. Each line has an address
+// followed by its names, and # starts a comment. A name that appears on several lines gets all
+// their addresses. Malformed lines, including those with a control character in a name or address,
+// are skipped, as package net and glibc do; use [ParseHostsFunc] to report them. ParseHosts fails
+// if reading fails, or if the file is binary, in UTF-16, or larger than 256 MiB.
 func ParseHosts(r io.Reader) (map[string][]netip.Addr, error) {
 	return ParseHostsFunc(r, func(error) {})
 }
 
-// ParseHostsFunc is ParseHosts for callers that report mistakes. It calls skipped for each line
-// that it skips, with an error that contains the number of the line.
+// ParseHostsFunc is like ParseHosts, but calls skipped for each malformed line, with an error that
+// includes the line number.
 func ParseHostsFunc(r io.Reader, skipped func(error)) (map[string][]netip.Addr, error) {
 	data, err := textfile.Read(r, maxHostsFile)
 	if err == nil {

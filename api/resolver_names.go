@@ -12,25 +12,25 @@ import (
 	"github.com/ringtail-net/ringtail/api/internal/dns"
 )
 
-// Names configures how a [Net] resolves names. With the zero value it resolves only localhost.
-// Literal addresses need no names.
+// Names configures how a [Net] resolves host names. The zero value resolves only localhost. IP
+// addresses work without any configuration.
 //
-// A name is looked up in Hosts, then by Known. If neither has it, the Servers are queried for the
-// families of the call's network: "tcp4" for IPv4 only. When there are IPv4 addresses that the host
-// can reach, the lookup waits 50 ms more for IPv6 addresses (RFC 8305). When there are IPv6 addresses
-// first, it waits 1 s more for IPv4 addresses. Nothing is read from the machine: not its hosts file,
-// resolv.conf or nsswitch.conf, and not /etc/services either. A program that needs them reads them, for
-// example by [ParseHosts]. On [NetSockets], the operating system's own sockets, this is different: there
-// the zero value resolves names as the machine does.
+// A name is looked up in Hosts, then with Known, and finally by querying Servers for the address
+// families of the call's network ("tcp4" queries only IPv4). Once the lookup has reachable IPv4
+// addresses, it waits another 50 ms for IPv6 addresses (RFC 8305). If IPv6 addresses arrive first,
+// it waits up to 1 s for IPv4 addresses. Responses are not cached, so programs that dial often
+// should reuse connections.
 //
-// localhost, and every name below it, is the loopback address unless Hosts or Known has another one
-// (RFC 6761). A name below .local is queried like any other, not by multicast. A name below .onion
-// is not queried at all (RFC 7686). Names are not case-sensitive.
+// The machine's hosts file, resolv.conf, nsswitch.conf and /etc/services are not read. A program
+// that needs them must read them itself, for example with [ParseHosts]. The exception is a
+// transport that implements [NetSockets], where the zero value uses the machine's resolver.
 //
-// Answers are not cached. Programs that dial often reuse connections.
+// Names are case-insensitive. localhost and its subdomains resolve to the loopback address, unless
+// Hosts or Known overrides them (RFC 6761). Names under .local are queried by unicast DNS like any
+// other name. Names under .onion are never queried (RFC 7686).
 type Names struct {
-	// Servers are recursive DNS servers, queried in order. The next one is queried if a server does
-	// not answer, or if its answer has no addresses and does not report that there are none. Port 0
+	// Servers are recursive DNS servers, queried in order. The next server is tried if one does not
+	// respond, or if its response neither contains addresses nor states that there are none. Port 0
 	// means 53.
 	Servers []netip.AddrPort
 
@@ -43,17 +43,17 @@ type Names struct {
 	// called by several goroutines.
 	Known func(name string) []netip.Addr `json:"-"`
 
-	// Search are domains in which a name is queried, in order, until a server returns an address.
-	// As in resolv.conf(5) with its default of ndots:1, a name with a dot is queried as it is before
-	// that, and a name without one after that. A name with a final dot is queried only as it is. A
-	// domain whose servers fail does not end the search.
+	// Search lists the search domains, which are tried in order until a server returns an address.
+	// As in resolv.conf(5) with the default ndots:1, a name that contains a dot is tried unmodified
+	// first, and a name without a dot is tried unmodified last. A name with a trailing dot is never
+	// completed. A server failure for one domain does not stop the search.
 	Search []string
 
 	// Timeout is how long a server may take to answer. Zero: 5 s. If a dial or a context has less
 	// time than all attempts would take, each attempt gets an equal share, and at least a second.
 	Timeout time.Duration
 
-	// Attempts is how often all servers are queried. Zero: 2.
+	// Attempts is the number of times that the list of servers is tried. Zero means 2.
 	Attempts int
 }
 
@@ -63,15 +63,15 @@ const (
 	dnsPort             = 53
 )
 
-// SetNames replaces the configuration of names. It copies names. A lookup under way goes on with
-// the old ones.
+// SetNames replaces the resolver configuration with a copy of names. Lookups in progress continue
+// with the old configuration.
 func (n *Net) SetNames(names Names) {
 	names = names.clone()
 	n.names.Store(&names)
 }
 
-// Names returns a copy of the configuration of names, with the names in lower case and without
-// final dots.
+// Names returns a copy of the resolver configuration, with names in lower case and without trailing
+// dots.
 func (n *Net) Names() Names { return n.names.Load().clone() }
 
 // NameServers returns copies of the Servers and of Search. Unlike [Net.Names] it does not copy Hosts,

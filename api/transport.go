@@ -5,13 +5,14 @@ import (
 	"time"
 )
 
-// A Transport executes ops, the socket calls of both APIs: a host of package stack, the operating
-// system's sockets (package kernel), or a type of the program's own. Submit gets every call as an
-// [Op], does what its [Kind] requires, fills in the [Result], and completes the op, at once or later.
-// All methods are safe for concurrent use. Package api/transport has an example.
+// A Transport executes the socket operations of both APIs. It can be a host of package stack, the
+// operating system's sockets (package kernel), or your own type. Submit receives each call as an
+// [Op], does what the op's [Kind] requires, fills in the [Result], and completes the op, either at
+// once or later. All methods must be safe for concurrent use. Package api/transport has an example.
 //
-// The APIs detect more methods by type assertions: [Turner], [Patient], [Batcher], [Poster], [Timers]
-// and [NetSockets]. The trap: a struct that embeds a Transport, to count ops for example, hides them.
+// The APIs detect optional interfaces by type assertion: [Turner], [Patient], [Batcher], [Poster],
+// [Timers] and [NetSockets]. A struct that embeds a Transport, for example to count operations,
+// hides these interfaces.
 type Transport interface {
 	// Submit starts op. It never blocks, and may complete op before it returns. Ops of one socket and
 	// kind are executed in the order of Submit. The APIs hold none of their locks when they call it.
@@ -26,9 +27,10 @@ type Transport interface {
 	Close() error
 }
 
-// A Turner is a [Transport] whose turns the waiting goroutines run. One of them does so at a time, the
-// leader. This saves the switch from a goroutine that receives a packet to the goroutine that waits
-// for it. On other transports all waiting goroutines are parked.
+// A Turner is a [Transport] whose event loop is run by the goroutines that wait for it. One
+// iteration of the loop is called a turn. Only one goroutine, the leader, runs turns at a time.
+// This avoids a switch from the goroutine that receives a packet to the goroutine that waits for
+// it. On other transports, all waiting goroutines are parked.
 type Turner interface {
 	// Turn runs one bounded turn: receive, process, execute, complete, send. It returns false if
 	// another goroutine is in a turn.

@@ -112,10 +112,10 @@ type Request struct {
 	// label are ordered by Addr, the address that the socket will connect to or listen on.
 	Label string
 
-	// Whole, in a shutdown or a close, requires that the peer does not take a part of the stream for all
-	// of it. The queue API sets it. The end of the stream comes after the writes that wait. A close that
-	// cuts off a write resets the connection instead of ending the stream, once the peer has received
-	// what was accepted.
+	// Whole, in a shutdown or close, requires that the peer cannot mistake a truncated stream for a
+	// complete one. The queue API sets it. EOF is sent after the pending writes. A close that
+	// aborts a write resets the connection instead of sending EOF, once the peer has received the
+	// bytes that were accepted.
 	Whole bool
 
 	// WaitOnly, in a read of a connected stream, makes the op complete when a read would not wait. It leaves the bytes, the

@@ -17,114 +17,123 @@ import (
 	"github.com/ringtail-net/ringtail/stack"
 )
 
-// Config describes a host. The zero value is a host without a device, which can connect to
-// itself only. Set its fields, or call [Config.RegisterAllFlags] and [Config.FromEnv], or both.
-// Package encoding/json writes and reads it, without Device, Logger and Names.Known.
+// Config configures a host. The zero value is a host without a device, which can connect only to
+// itself. Set the fields directly, or fill them with [Config.FromEnv] and
+// [Config.RegisterAllFlags], or both. A Config can be encoded as JSON, except for Device, Logger
+// and Names.Known.
 type Config struct {
-	// HAL names the device, as driver:target?key=value&… (see
-	// [hal.ParseSpec]). Empty: the host has none. "kernel:" means the operating
-	// system's own sockets instead of a device. The net API then returns those of package
-	// net, and Addrs is empty or has one address of the machine, to listen on. "rdma:" is
-	// the same with streams over RDMA devices: see package rdma.
+	// HAL names the device, in the form driver:target?key=value&… (see [hal.ParseSpec]). If HAL and
+	// Device are both empty, the host has no device.
+	//
+	// "kernel:" selects the operating system's sockets instead of a device. The net API then
+	// returns the types of package net, and Addrs is either empty or holds one address of the
+	// machine to listen on. "rdma:" is similar, but carries streams over RDMA devices; see package
+	// rdma.
 	HAL string
 
-	// Device is an open device, for programs that have one of their own. Then HAL is empty.
-	// Open takes it over: the host closes it, and Open does if it fails.
+	// Device is an already open device, as an alternative to HAL, which must then be empty. Open
+	// takes ownership: the device is closed with the host, or when Open fails.
 	Device hal.Device `json:"-"`
 
-	// Name appears in errors, logs and statistics. Empty: "host".
+	// Name identifies the host in errors, logs and statistics. The default is "host".
 	Name string
 
-	// Addrs are the addresses on the device, each with the prefix length of its link.
-	// Gateways are the default routers, at most one of each family. Each must be link-local
-	// or in the prefix of an address. The router of a /32 or /128 can have any address.
-	// A device may propose addresses, routes and name servers, as WireGuard does from its file
-	// ([hal.Proposer]). Addrs, Gateways, Names and MTU take precedence.
+	// Addrs are the host's static addresses, each with the prefix length of its subnet. Gateways
+	// are the default routers, at most one for each address family. A gateway must be link-local or
+	// within the prefix of an address, except that the gateway of a /32 or /128 address can be
+	// anywhere.
+	//
+	// A device may propose addresses, routes and DNS servers, as WireGuard does from its
+	// configuration file ([hal.Proposer]). Addrs, Gateways, Names and MTU take precedence over a
+	// proposal.
 	Addrs    []netip.Prefix
 	Gateways []netip.Addr
 
-	// DHCP and SLAAC get further addresses from the network: one of IPv4 from a DHCP server,
-	// and those of IPv6 from router advertisements. Routes and name servers come with them.
-	// Hosts that share a link address need different names. See [stack.Interface].
+	// DHCP requests an IPv4 address from a DHCP server, and SLAAC configures IPv6 addresses from
+	// router advertisements. Both add to Addrs, and also provide routes and DNS servers. Hosts that
+	// share a MAC address need different values of Name. See [stack.Interface].
 	DHCP, SLAAC bool
 
-	// Names are the DNS servers and known hosts of the net API. If there are no servers, or
-	// no search domains, the current ones by DHCP or SLAAC are used, until the program calls
-	// SetNames.
+	// Names configures name resolution for the net API. If it has no DNS servers, or no search
+	// domains, the host uses the current ones from DHCP or SLAAC until the program calls SetNames.
 	Names api.Names
 
-	// Cores is on how many processors the host can work at once: up to [stack.MaxCores], or [AutoCores].
-	// Zero: one. Each core gets a queue of the device, unless the spec has a number of queues. With fewer
-	// queues than cores the host works too, but more slowly.
+	// Cores is the number of CPUs that the host can use at once: up to [stack.MaxCores], or
+	// [AutoCores]. Zero means one. Each core gets its own device queue, unless the spec sets the
+	// number of queues. A host with fewer queues than cores works, but is slower.
 	Cores int `json:",omitempty"`
 
-	// MTU is the length, in bytes, of the longest IP packet. Zero: the
-	// device's.
+	// MTU is the size of the largest IP packet, in bytes. Zero means the device's MTU.
 	MTU int
 
-	// Sleep chooses how the host waits for packets. Zero: it sleeps until one arrives. While
-	// packets follow each other closely, it polls for a moment before it sleeps. The
-	// device's spec may choose another way. Above zero: wake-ups are at least that far apart,
-	// which adds latency and saves work if many packets arrive. More than a millisecond
-	// counts as a millisecond; the flag --sleep refuses it. Below zero: the host never
-	// sleeps, and uses a whole processor.
+	// Sleep selects how the host waits for packets:
+	//
+	//   - Zero is adaptive. The host sleeps until a packet arrives, but polls briefly before
+	//     sleeping while packets arrive in quick succession. The device spec may select another
+	//     mode.
+	//   - A positive value is the minimum interval between wake-ups, like interrupt moderation. It
+	//     adds latency, and saves CPU time at high packet rates. Values above a millisecond are
+	//     treated as a millisecond; the --sleep flag rejects them.
+	//   - A negative value selects busy polling. The host never sleeps, and occupies a whole CPU.
 	Sleep time.Duration
 
-	// BlockThread makes waits cheaper for goroutines that are locked to their threads, as in a
-	// library that C calls: see [stack.Config].
+	// BlockThread makes waiting cheaper for goroutines that are locked to their OS threads, as in a
+	// library called from C. See [stack.Config].
 	BlockThread bool `json:",omitempty"`
 
-	// ShutdownGrace makes [Host.Shutdown] wait longer for slow peers of dialed connections. It is added to the time after
-	// which such a connection is idle: 5 s after a write, and otherwise 0.5 s. Open connections of pools then delay Shutdown
-	// by that time too. It must not be negative.
+	// ShutdownGrace makes [Host.Shutdown] wait longer for slow peers on outbound connections. It is
+	// added to the time after which such a connection counts as idle: 5 s after a write, and 0.5 s
+	// otherwise. Idle connections in pools then delay Shutdown by the same amount. It must not be
+	// negative.
 	ShutdownGrace time.Duration `json:",omitempty"`
 
-	// Limits limit the memory and connections that peers can use. Zero fields have defaults.
+	// Limits bounds the memory and connections that peers can consume. Zero fields use defaults.
 	Limits stack.Limits
 
-	// ReadBuffer and WriteBuffer are the sizes, in bytes, of a new TCP
-	// socket's buffers. Zero: 1 MiB each.
+	// ReadBuffer and WriteBuffer are the initial buffer sizes of a TCP socket, in bytes. Zero means
+	// 1 MiB.
 	ReadBuffer, WriteBuffer int
 
-	// TCP selects the implementation of TCP: "ringtail" or "gvisor".
-	// Empty: Ringtail's, but gVisor's in a program that links package gvisorlink.
+	// TCP selects the TCP implementation: "ringtail" or "gvisor". The default is "ringtail", or
+	// "gvisor" in a program that links package gvisorlink.
 	TCP string
 
-	// Congestion is the congestion control of new sockets: "cubic", "bbr" or "reno". gVisor's
-	// TCP has no BBR. Empty: "cubic", but "reno" on gVisor's TCP.
+	// Congestion is the congestion control algorithm of new sockets: "cubic", "bbr" or "reno".
+	// gVisor's TCP does not support BBR. The default is "cubic", or "reno" on gVisor's TCP.
 	Congestion string
 
-	// RACK turns on RFC 8985 loss detection in gVisor's TCP. Ringtail's always has it. Off by
-	// default, because gVisor can stall a transfer for ever with it: see [stack.Config].
+	// RACK enables RACK loss detection (RFC 8985) in gVisor's TCP. It is off by default, because
+	// gVisor's implementation can stall a transfer forever; see [stack.Config]. Ringtail's TCP
+	// always uses RACK.
 	RACK bool
 
-	// NoAddressCheck turns off the check whether another host of the link has an address
-	// already. See [stack.Config].
+	// NoAddressCheck disables duplicate address detection. See [stack.Config].
 	NoAddressCheck bool
 
-	// Acked allows the socket option [api.Acked], with which pushes and writes complete when
-	// the peer has acknowledged them. On gVisor's TCP it makes each received segment more
-	// expensive: see [stack.Config].
+	// Acked enables the socket option [api.Acked], which makes pushes and writes complete only when
+	// the peer has acknowledged them. On gVisor's TCP, it adds a cost to every received segment;
+	// see [stack.Config].
 	Acked bool
 
-	// Strict makes misuse of memory on the queue API panic, and tracks all buffers. It is for
-	// tests: see [api.Config].
+	// Strict tracks all buffers of the queue API and panics when they are misused. It is intended
+	// for tests; see [api.Config].
 	Strict bool
 
-	// Faults are the faults of a simulated bad link, such as losses and delays (see
-	// [wrap.ParseFaults]). Seed seeds their random choices. Empty: none. With any other text, also
-	// "off", [Host.SetFaults] can change them later, and the host is slower: it copies each wire frame.
+	// Faults injects faults into the link, such as "drop=1%,delay=20ms"; see [wrap.ParseFaults].
+	// Seed seeds their random choices. An empty string disables fault injection. Any other value,
+	// including "off", allows [Host.SetFaults] to change the faults later, and slows the host down
+	// because every wire frame is copied.
 	Faults string
 	Seed   uint64
 
-	// Pcap is the name of a file for a capture in the format pcapng. It has the frames that the
-	// host receives after the faults, and sends before them. It may be a pipe; "-" is standard
-	// output. Empty: there is no capture. If a write fails, as on a full disk, the capture ends and
-	// the host continues. That is logged at once, and Close returns the error.
+	// Pcap names a file for a packet capture in pcapng format. It may be a pipe, or "-" for
+	// standard output. The capture shows the host's view: received frames after faults are applied,
+	// and sent frames before. If a write fails, for example on a full disk, the capture stops and
+	// the host continues. The error is logged at once, and Close returns it.
 	Pcap string
 
-	// Logger gets the log. Nil: there is none, unless Verbose is set, which logs everything to
-	// standard error.
+	// Logger receives the host's log. If it is nil, nothing is logged, unless Verbose is set, which
+	// logs everything to standard error.
 	Logger  *slog.Logger `json:"-"`
 	Verbose bool
 
@@ -132,8 +141,8 @@ type Config struct {
 	hostsSkipped string // a warning about mistakes in the file of --hosts; empty: there are none
 }
 
-// ErrConfig is wrapped by every error of [Open] and of [Config.FromEnv]: the Config is wrong, or
-// impossible on this machine. The text names the remedy if there is one.
+// ErrConfig is wrapped by every error from [Open] and [Config.FromEnv]. It means that the Config is
+// invalid, or cannot work on this machine. The error message names the remedy if there is one.
 var ErrConfig = errors.New("bad configuration")
 
 var errNoAddress = errors.New("which address? the host has none on its device (Config.Addrs, --addr): give it one, as in 10.77.0.2/24 or fd00::2/64, or have it ask for one: dhcp, slaac")

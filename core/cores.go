@@ -10,7 +10,8 @@ import (
 	"github.com/ringtail-net/ringtail/stack"
 )
 
-// AutoCores is the value of Config.Cores for as many cores as GOMAXPROCS and the queues of the device allow.
+// AutoCores, as the value of Config.Cores, selects as many cores as GOMAXPROCS and the device's
+// queues allow.
 const AutoCores = -1
 
 // wantedCores returns Cores, or its upper bound for AutoCores.

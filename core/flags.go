@@ -16,35 +16,36 @@ import (
 	"github.com/ringtail-net/ringtail/internal/textfile"
 )
 
-// RegisterFlags defines flags in fs for the fields of c that an operator chooses:
+// RegisterFlags defines flags in fs for the fields of c that an operator chooses. New programs
+// should call [Config.RegisterAllFlags], which defines these flags and the newer ones.
 //
 //	--hal tap:rt0?host=10.77.0.1/24   the device
 //	--addr 10.77.0.2/24               an address of the host; repeatable, or 10.77.0.2/24,fd00::2/64;
-//	                                  dhcp and slaac get one from the network
-//	--gateway 10.77.0.1               a default router, as --addr
-//	--dns 10.77.0.1                   a DNS server, with a port if it is not 53, as --addr
-//	--search lab.example              a domain that completes names, as --addr
-//	--hosts FILE                      known names, in the form of /etc/hosts
+//	                                  dhcp and slaac obtain an address from the network
+//	--gateway 10.77.0.1               a default router; repeatable like --addr
+//	--dns 10.77.0.1                   a DNS server, with a port if it is not 53; repeatable
+//	--search lab.example              a DNS search domain; repeatable
+//	--hosts FILE                      static names, in the format of /etc/hosts
 //	--sleep adapt                     or never, or 50us: how the host waits for packets
 //	--name, --mtu, --max-conns, --max-conns-per-peer, --max-time-wait, --max-neighbors, --rack, --no-address-check
 //	--max-memory 1G, --max-memory-per-peer, --read-buffer, --write-buffer: sizes
 //	--faults, --seed, --pcap          for tests
 //	--verbose                         unless c has a Logger
 //
-// Their defaults are the values in c. A list on the command line replaces its default. Like
-// package flag it panics if fs has a flag of one of these names already: see
-// RegisterFlagsWithPrefix. No later release adds to these flags, so every other name is the
-// program's. [Config.RegisterAllFlags] defines the newer ones too.
+// The current values in c are the defaults. A list on the command line replaces its default. Like
+// package flag, RegisterFlags panics if fs already has a flag with one of these names; see
+// [Config.RegisterFlagsWithPrefix]. Later releases will not add to this set, so the program may use
+// any other name.
 //
-// [Open] writes warnings to the Logger or, if there is none, to the output of fs, in one line each.
-// That output is standard error unless the program changes it. Open warns if c has no device, if a
-// gateway is an address of the host, and if lines of the file of --hosts were skipped. The warnings of
-// the running host go there too, such as those of a capture that ends early or of a lost lease.
+// [Open] writes one-line warnings to the Logger or, if there is none, to the output of fs, which is
+// standard error by default. It warns if c has no device, if a gateway is one of the host's own
+// addresses, and if lines of the --hosts file were skipped. Warnings from the running host, such as
+// a lost DHCP lease or a capture that stopped early, go to the same place.
 func (c *Config) RegisterFlags(fs *flag.FlagSet) { c.RegisterFlagsWithPrefix("", fs) }
 
-// RegisterFlagsWithPrefix is RegisterFlags with a prefix for each name: with
-// "lan-" the flags are --lan-hal, --lan-addr and so on. It is for programs with
-// several hosts, or with an --addr of their own.
+// RegisterFlagsWithPrefix is like RegisterFlags, but adds a prefix to each name: with "lan-", the
+// flags are --lan-hal, --lan-addr and so on. Use it in programs that have several hosts, or their
+// own --addr flag.
 func (c *Config) RegisterFlagsWithPrefix(prefix string, fs *flag.FlagSet) {
 	c.flags = definedFlags{prefix, fs.Output}
 	fs.StringVar(&c.HAL, prefix+"hal", c.HAL, "the device, by a `spec` driver:target?key=value&… (see ringtail drivers)")
@@ -82,14 +83,15 @@ func (c *Config) RegisterFlagsWithPrefix(prefix string, fs *flag.FlagSet) {
 	})
 }
 
-// RegisterAllFlags is RegisterFlagsWithPrefix, and also defines the flags that are newer. The prefix may be empty.
+// RegisterAllFlags defines the flags of [Config.RegisterFlags] and the following newer flags. Each
+// name gets the prefix, which may be empty.
 //
-//	--tcp ringtail       or gvisor: the TCP of established connections
+//	--tcp ringtail       or gvisor: the TCP implementation
 //	--congestion cubic   or bbr, or reno
 //	--cores 1            or more, or auto
 //
-// Later releases add more. So call it after the program has defined its own flags: if one of those has the name of a
-// newer flag, it stays the program's.
+// Later releases will add more flags, so call RegisterAllFlags after defining the program's own
+// flags. If the program already has a flag with the name of a newer flag, the program's flag wins.
 func (c *Config) RegisterAllFlags(prefix string, fs *flag.FlagSet) {
 	c.RegisterFlagsWithPrefix(prefix, fs)
 	defineIfFree(fs, func(fs *flag.FlagSet) {
@@ -111,17 +113,18 @@ func defineIfFree(fs *flag.FlagSet, define func(*flag.FlagSet)) {
 	})
 }
 
-// FromEnv sets the fields of c for which the environment has a variable:
-// RINGTAIL_HAL stands for --hal, RINGTAIL_MAX_CONNS for --max-conns, and so on
-// for all flags of [Config.RegisterAllFlags] (see [EnvName]). lookup is usually [os.LookupEnv].
-// Call FromEnv before the flags are defined: then a flag overrides the environment, and --help
-// shows the values of the environment as defaults. An empty variable counts as not set.
+// FromEnv sets fields of c from environment variables. Each flag of [Config.RegisterAllFlags] has a
+// variable: RINGTAIL_HAL for --hal, RINGTAIL_MAX_CONNS for --max-conns, and so on (see [EnvName]).
+// Empty variables are ignored. lookup is usually [os.LookupEnv].
+//
+// Call FromEnv before defining the flags, so that flags override the environment and --help shows
+// the environment's values as defaults.
 func (c *Config) FromEnv(lookup func(string) (string, bool)) error {
 	return c.FromEnvWithPrefix("", lookup)
 }
 
-// FromEnvWithPrefix is FromEnv for the flags of RegisterFlagsWithPrefix: with
-// "lan-" the variables are RINGTAIL_LAN_HAL and so on.
+// FromEnvWithPrefix is like FromEnv for flags with a prefix: with "lan-", the variables are
+// RINGTAIL_LAN_HAL and so on.
 func (c *Config) FromEnvWithPrefix(prefix string, lookup func(string) (string, bool)) (err error) {
 	fs := flag.NewFlagSet("", flag.ContinueOnError)
 	defined := c.flags

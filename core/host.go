@@ -1,5 +1,5 @@
-// Package core is package ringtail without drivers: a program links only those that it imports. It is
-// for programs that should be small.
+// Package core is package ringtail without the drivers. Use it to keep a binary small: the program
+// links only the drivers that it imports.
 //
 //	import (
 //		"github.com/ringtail-net/ringtail/core"
@@ -14,10 +14,11 @@
 //	defer host.Close()
 //	ln, err := host.Net().Listen("tcp", ":80") // a net.Listener
 //
-// The types of package ringtail are those of this package, so both can be used in one program.
+// Package ringtail's Config and Host are aliases of [Config] and [Host], so one program can use
+// both packages, and this package is the reference for both.
 //
-// The trap: the operator can choose only among the linked drivers, and kernel:, which needs no
-// import. With another driver Open fails, and the error names the import that is missing.
+// The operator can choose only among the linked drivers and "kernel:", which needs no import. For
+// any other driver, Open fails with an error that names the missing import.
 package core
 
 import (
@@ -39,7 +40,7 @@ import (
 	"github.com/ringtail-net/ringtail/stack"
 )
 
-// A Host is a running host. All methods are safe for concurrent use.
+// A Host is a running TCP/IP stack, created by [Open]. Its methods are safe for concurrent use.
 type Host struct {
 	name  string
 	addrs []netip.Prefix // configured
@@ -55,8 +56,9 @@ type Host struct {
 	names *leasedNames // nil: all names are configured
 }
 
-// Open opens the device, with the faults and the capture of c, and starts a host on it. The
-// caller closes the host. All errors wrap [ErrConfig].
+// Open opens the device that c names, adds fault injection and packet capture if c asks for them,
+// and starts a host on the device. It does not wait for the network; see [Host.Ready]. The caller
+// must close the host. All errors wrap [ErrConfig].
 func Open(c Config) (*Host, error) {
 	h, err := open(c)
 	if err != nil {
@@ -155,11 +157,10 @@ func (h *Host) closePcap() error {
 	return h.pcap()
 }
 
-// Ready waits until the host has its addresses and can use them. That takes a second or more,
-// because addresses are checked for duplicates. Configured IPv4 addresses take no time on a wire
-// in memory or on a TUN device. After Ready the name servers of DHCP and SLAAC are in use too.
-// Ready fails if another host has one of the addresses. If ctx ends first, the error names what is
-// missing.
+// Ready waits until the host's addresses are assigned and usable, and any DNS servers from DHCP and
+// SLAAC are in use. Duplicate address detection makes this take a second or more, except for static
+// IPv4 addresses on an in-memory link or a TUN device. Ready fails if another host has one of the
+// addresses. If ctx is done first, the error names what is still missing.
 func (h *Host) Ready(ctx context.Context) error {
 	if h.transport != nil {
 		return ctx.Err()
@@ -171,9 +172,9 @@ func (h *Host) Ready(ctx context.Context) error {
 	return err
 }
 
-// Addrs returns the current addresses of the host on its device: first those that were
-// configured, then those by DHCP and SLAAC. With kernel: or rdma: and no configured address it returns
-// those of the machine.
+// Addrs returns the host's current addresses on its device: the static addresses first, then those
+// from DHCP and SLAAC. On kernel: or rdma: without a configured address, it returns the machine's
+// addresses.
 func (h *Host) Addrs() []netip.Prefix {
 	if h.transport != nil {
 		return h.machineAddrs()
@@ -186,19 +187,21 @@ func (h *Host) Addrs() []netip.Prefix {
 	return addrs
 }
 
-// LibOS returns the queue API.
+// LibOS returns the host's queue API.
 func (h *Host) LibOS() *api.LibOS { return h.lib }
 
-// NewLibOS returns another LibOS on this host, with descriptors and a completion queue of its own:
-// one for each queue server. Its Exit leaves the host open. See [api.LibOS.NewLibOS].
+// NewLibOS returns an additional LibOS for this host, with its own descriptors and completion
+// queue. Use one for each server loop. Calling its Exit method leaves the host open. See
+// [api.LibOS.NewLibOS].
 func (h *Host) NewLibOS() *api.LibOS { return h.lib.NewLibOS() }
 
-// Net returns the net API.
+// Net returns the host's net API: Dial, Listen and ListenPacket, as in package net.
 func (h *Host) Net() *api.Net { return h.lib.Net() }
 
-// Transport returns the transport that executes the ops of both APIs. Another host's LibOS can
-// make queues on it ([api.LibOS.SocketOn]), so that one goroutine waits for several hosts. The
-// transport belongs to this host, which closes it.
+// Transport returns the transport that executes the operations of both APIs. For a host on a
+// device, it is a [*stack.Host]. Another host's LibOS can create sockets on it
+// ([api.LibOS.SocketOn]), so that one goroutine can wait on several hosts. The host owns the
+// transport and closes it.
 func (h *Host) Transport() api.Transport {
 	if h.transport != nil {
 		return h.transport
@@ -206,8 +209,8 @@ func (h *Host) Transport() api.Transport {
 	return h.stack
 }
 
-// Stats returns the host's current counters, routes and name servers. With kernel: or rdma: it has only
-// the connections and the name servers that were configured.
+// Stats returns the host's current counters, connections, routes and DNS servers. On kernel: and
+// rdma:, it reports only the connections and the configured DNS servers.
 func (h *Host) Stats() stack.Stats {
 	if h.transport != nil {
 		return h.withNames(h.transportStats())
@@ -215,8 +218,8 @@ func (h *Host) Stats() stack.Stats {
 	return h.withNames(h.stack.Stats())
 }
 
-// Counters returns [Host.Stats] without the lists of connections, and on a device is much cheaper if there are many: see
-// [stack.Host.Counters].
+// Counters is like [Host.Stats], but omits the lists of connections. On a device with many
+// connections, it is much cheaper; see [stack.Host.Counters].
 func (h *Host) Counters() stack.Stats {
 	if h.transport != nil {
 		s := h.Stats()
@@ -226,7 +229,8 @@ func (h *Host) Counters() stack.Stats {
 	return h.withNames(h.stack.Counters())
 }
 
-// Listeners returns the TCP sockets that listen and the datagram sockets that have no peer: see [stack.Host.Listeners].
+// Listeners returns the listening TCP sockets and the unconnected datagram sockets; see
+// [stack.Host.Listeners].
 func (h *Host) Listeners() []stack.ConnStats {
 	if h.transport == nil {
 		return h.stack.Listeners()
@@ -242,8 +246,8 @@ func (h *Host) withNames(s stack.Stats) stack.Stats {
 	return s
 }
 
-// Capture starts to record the packets of a host that runs already: see [stack.Host.Capture]. It fails with kernel: and rdma:,
-// which have no packets.
+// Capture starts a packet capture on a running host; see [stack.Host.Capture]. It fails on kernel:
+// and rdma:, where the host does not see packets.
 func (h *Host) Capture(ctx context.Context, w *pcapng.Writer, o wrap.PcapOptions) (ended <-chan struct{}, err error) {
 	if h.transport != nil {
 		return nil, errors.New("a host on kernel: or rdma: has no packets of its own; use tcpdump")
@@ -251,9 +255,10 @@ func (h *Host) Capture(ctx context.Context, w *pcapng.Writer, o wrap.PcapOptions
 	return h.stack.Capture(ctx, w, o)
 }
 
-// SetFaults replaces the faults of a running host's link by a spec such as "drop=5%,delay=40ms", or removes them by
-// "off": see [stack.Host.SetFaults]. It fails unless the host was opened with [Config].Faults, which may be "off".
-// [Host.Stats] has the current faults in the statistics of the interface.
+// SetFaults replaces the faults on a running host's link with a spec such as "drop=5%,delay=40ms".
+// The spec "off" removes them; see [stack.Host.SetFaults]. SetFaults fails unless the host was
+// opened with a non-empty [Config].Faults, which may be "off". [Host.Stats] reports the current
+// faults for the interface.
 func (h *Host) SetFaults(spec string) error {
 	if h.transport != nil {
 		return errors.New("a host on kernel: or rdma: has no link of its own; start it on a device, with --faults off (Config.Faults)")
@@ -261,19 +266,19 @@ func (h *Host) SetFaults(spec string) error {
 	return h.stack.SetFaults(spec)
 }
 
-// Close ends the host at once: connections are reset, the device is closed and the capture is
-// complete. Pending calls of the net API fail with [net.ErrClosed], and pending ops of the queue API
-// with ECANCELED. If the capture could not be written, the error reports that. Close may be called
-// more than once.
+// Close closes the host immediately. It resets all connections, closes the device and finishes the
+// packet capture. Pending calls fail with [net.ErrClosed] in the net API, and with ECANCELED in the
+// queue API. For a graceful stop, use [Host.Shutdown]. Close may be called more than once.
 //
-// Close waits up to 5 s until the device has sent the resets. If packets are left, the error counts them.
+// Close waits up to 5 s for the device to send the resets. It returns an error if packets remain
+// unsent, or if the capture could not be written.
 //
-// With kernel: a connection of the queue API that has no pending push is closed as by
-// [api.LibOS.Close]. The operating system still sends the bytes that it has accepted. Calls on
-// connections that the net API has accepted fail with other errors, and on other systems than Linux
-// Close does not end these connections: see [github.com/ringtail-net/ringtail/kernel.Host.Close].
+// On kernel:, a queue API connection without a pending push is closed as by [api.LibOS.Close], and
+// the operating system still sends the bytes that it has accepted. Calls on connections that the
+// net API accepted fail with different errors, and only on Linux does Close terminate those
+// connections; see [github.com/ringtail-net/ringtail/kernel.Host.Close].
 //
-// With rdma: Close first waits up to 5 s for the acknowledgement of accepted bytes.
+// On rdma:, Close first waits up to 5 s for accepted bytes to be acknowledged.
 func (h *Host) Close() error {
 	err := errors.Join(h.lib.Exit(), h.closePcap())
 	if h.names != nil {
@@ -282,30 +287,31 @@ func (h *Host) Close() error {
 	return err
 }
 
-// Shutdown closes the host when its connections have ended. First it closes all listeners: a
-// server's Accept returns [net.ErrClosed], and connections that wait to be accepted are reset.
-// Open connections continue, and new ones can be dialed. Shutdown waits until the program has
-// closed every TCP connection, and the peer has acknowledged all data and the end. It does not
-// wait for TIME-WAIT. Then it closes the host.
+// Shutdown closes the host gracefully. It first closes all listeners: Accept returns
+// [net.ErrClosed], and connections in the accept queue are reset. Established connections continue,
+// and the program can still dial. Shutdown then waits until the program has closed every TCP
+// connection and the peers have acknowledged all data and FINs. It does not wait for TIME-WAIT.
+// Finally it closes the host.
 //
-// Shutdown does not wait for idle connections that the host has dialed, such as those of pools,
-// and resets them. They have no unacknowledged or unread bytes, and were not used for 0.5 s, or
-// for 5 s if the last use was a write. A connection to a slow peer looks the same, so
-// [Config].ShutdownGrace adds to both times. Resetting idle connections is no error, but a warning in the
-// log names those on which a read was pending. With kernel: it names those whose last use was a write.
-//
-// If ctx ends first, the connections that are left are reset. The error then names them,
-// and wraps that of ctx. If the host is closed meanwhile, the error is [net.ErrClosed]. With
-// kernel: or rdma: there is no such error. Shutdown may be called more than once; on a closed host it
-// returns nil.
-//
-// A server has idle connections, which only the server itself can close. So shut it down first,
-// with the same context:
+// Only a server can close its own idle connections, so shut the server down first, with the same
+// context:
 //
 //	err := errors.Join(server.Shutdown(ctx), host.Shutdown(ctx))
 //
-// With kernel: Shutdown waits only until the program has closed its connections. The operating
-// system delivers the data. See [github.com/ringtail-net/ringtail/kernel.Host.Drain].
+// If ctx is done first, Shutdown resets the remaining connections, and returns an error that lists
+// them and wraps the context's error. If the host is closed in the meantime, Shutdown returns
+// [net.ErrClosed], except on kernel: and rdma:. Shutdown may be called more than once, and returns
+// nil on a closed host.
+//
+// Shutdown does not wait for idle outbound connections, such as those in a connection pool; it
+// resets them. A connection is idle if it has no unacknowledged or unread bytes and has not been
+// used for 0.5 s, or for 5 s if the last use was a write. A connection to a slow peer looks the
+// same, so [Config].ShutdownGrace extends both times. Resetting idle connections is not an error,
+// but a warning in the log lists those that had a pending read (on kernel:, those whose last use
+// was a write).
+//
+// On kernel:, Shutdown waits only until the program has closed its connections, and the operating
+// system delivers the remaining data. See [github.com/ringtail-net/ringtail/kernel.Host.Drain].
 func (h *Host) Shutdown(ctx context.Context) error {
 	drain := h.stack.Drain
 	if h.transport != nil {

@@ -1,6 +1,7 @@
-// Package debug shows the connections, devices and counters of a running host over HTTP: as a page for
-// people and `ringtail ss`, as JSON, and as metrics for Prometheus. [Dump] shows its packets. [Faults]
-// changes the faults of its link, and is the only handler that changes anything.
+// Package debug provides HTTP handlers for inspecting a running host. [Handler] shows its
+// connections, devices and counters as text or JSON, and is what "ringtail ss" reads. [Metrics]
+// exports the counters to Prometheus, and [Dump] streams a packet capture. [Faults] changes the
+// faults injected into the host's link, and is the only handler that modifies the host.
 //
 //	ln, err := debug.Listen("unix:/run/shop.sock") // then: ringtail ss --host unix:/run/shop.sock
 //	if err != nil { … }
@@ -10,11 +11,10 @@
 //	mux.Handle("/dump", debug.Dump(host))
 //	mux.Handle("/faults", debug.Faults(host))
 //
-// It is a package of its own so that only programs that import it link net/http: package ringtail
-// does not.
+// The handlers do not authenticate clients, and they reveal the addresses of the host's peers.
+// [Listen] therefore accepts only addresses that other machines cannot reach.
 //
-// The trap: a handler shows the addresses of the host's peers to every client. So [Listen] accepts only
-// addresses that other machines cannot reach.
+// The handlers are in a separate package so that package ringtail does not link net/http.
 package debug
 
 import (

@@ -23,17 +23,20 @@ const LostFormat = "%d packets before this one are missing: the reader was too s
 // minSnapLen leaves the headers that a filter reads.
 const minSnapLen = 128
 
-// Dump returns a handler that answers with the packets of the host's devices, as pcapng, until the client leaves or the
-// host is closed. `ringtail dump` asks for it at the path /dump. It serves one client at a time.
+// Dump returns a handler that streams the packets of the host's devices in pcapng format, until the
+// client disconnects or the host is closed. "ringtail dump" requests it at the path /dump. It
+// serves one client at a time.
 //
-// ?snaplen=N keeps the first N bytes of each packet, but at least 128. ?filter= selects packets by a part of tcpdump's
-// language: "[src|dst] host ADDRESS", "net PREFIX" and "port NUMBER"; tcp, udp, icmp, icmp6, arp, ip and ip6; and, or, not
-// and parentheses. It has at most 1,024 bytes, and no names. Fragments have no ports.
+// The client sees everything that the host sends and receives, so serve this handler only on a Unix
+// socket from [Listen]. Every user of the machine can reach a loopback address.
 //
-// The host never waits for the client. While 8 MiB wait for it, packets are left out: see [LostFormat].
+// ?snaplen=N keeps the first N bytes of each packet, but at least 128. ?filter= selects packets
+// with a subset of tcpdump's filter language: "[src|dst] host ADDRESS", "net PREFIX" and "port
+// NUMBER"; tcp, udp, icmp, icmp6, arp, ip and ip6; and, or, not and parentheses. A filter can have
+// up to 1,024 bytes, and cannot contain names. Fragments have no ports.
 //
-// The trap: the client reads all that the host sends and receives. Serve it only on a Unix socket of [Listen]. Every user of
-// the machine reaches a loopback address.
+// The host never waits for the client. While 8 MiB are queued for the client, packets are omitted
+// from the capture; see [LostFormat].
 func Dump(h Capturer) http.Handler {
 	return readOnly(func(w http.ResponseWriter, r *http.Request) {
 		selects, err := parseFilter(r.FormValue("filter"))

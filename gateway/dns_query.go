@@ -12,7 +12,8 @@ import (
 	dns "golang.org/x/net/dns/dnsmessage"
 )
 
-// A Query is a DNS query of a guest, for [Gateway].Resolve. Do not change its fields, and use it only within that call.
+// A Query is a guest's DNS query, as passed to [Gateway].Resolve. Do not modify it, or use it after
+// that call returns.
 type Query struct {
 	Guest netip.Addr
 
@@ -21,7 +22,7 @@ type Query struct {
 	// section 5.1). So every name is safe to print, every dot separates labels, and no name looks like an IPv6 address.
 	Name string
 
-	// Type is the type of the records, such as 1 for A, 28 for AAAA and 33 for SRV.
+	// Type is the record type, such as 1 for A, 28 for AAAA and 33 for SRV.
 	Type uint16
 
 	header     dns.Header
@@ -33,11 +34,13 @@ type Query struct {
 	forwarded  *response // the result of Forward
 }
 
-// Forward asks the machine's resolver, and returns the addresses in its answer. Its error is a [net.DNSError], with
-// IsNotFound if the name does not exist. If Resolve returns both results unchanged, the guest gets the whole answer.
+// Forward sends the query to the machine's resolver, and returns the addresses in the response. The
+// error is a [net.DNSError], with IsNotFound set if the name does not exist. If Resolve returns
+// both results unchanged, the guest receives the complete response.
 //
-// The machine's search list completes a name without a dot. It completes another name only to those names for which
-// mayComplete returns true, and not at all if mayComplete is nil. The guest gets the records under the name of its query.
+// The machine's search list always applies to a name without a dot. For other names, a search
+// domain is used only if mayComplete returns true for the completed name, and never if mayComplete
+// is nil. The guest receives the records under the name that it queried.
 func (q *Query) Forward(ctx context.Context, mayComplete func(name string) bool) ([]netip.Addr, error) {
 	r := askMachine(ctx, q, mayComplete)
 	q.forwarded = &r

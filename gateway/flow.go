@@ -18,7 +18,7 @@ import (
 // A Flow is a TCP connection or a UDP conversation of a guest.
 type Flow struct {
 	Network     string         // "tcp" or "udp"
-	Source      netip.AddrPort // the guest; it can claim any address of its link
+	Source      netip.AddrPort // the guest; it can spoof any address on its link
 	Destination netip.AddrPort // the address that the guest has dialed
 	Target      netip.AddrPort // the address to dial: Destination, or 127.0.0.1 for LoopbackAddr
 
@@ -34,11 +34,13 @@ type Flow struct {
 // maxPeek is how many bytes the reader of Peek returns. A ClientHello needs a few thousand.
 const maxPeek = 64 << 10
 
-// Peek accepts a TCP connection before its dial, and returns a reader of the guest's first 64 KiB, such as the
-// ClientHello of TLS. The target still gets all bytes. Call it at most once, and use the reader only within
-// [Gateway].Dial. Reads fail when the context of Dial ends.
+// Peek accepts the guest's TCP connection before the target is dialed, and returns a reader for the
+// first 64 KiB that the guest sends, such as a TLS ClientHello. The target still receives all
+// bytes. Call Peek at most once, and use the reader only inside [Gateway].Dial. Reads fail when
+// Dial's context is done.
 //
-// The price: the guest's connect succeeds even if the target is dead. An error of Dial then resets the connection.
+// After Peek, the guest's connect succeeds even if the target is unreachable. If Dial then returns
+// an error, the connection is reset.
 func (f *Flow) Peek() (io.Reader, error) {
 	if f.Network != "tcp" {
 		return nil, errors.ErrUnsupported

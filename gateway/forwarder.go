@@ -10,37 +10,42 @@ import (
 	"time"
 )
 
-// A Forwarder forwards one port to one target, from any network to any other. It puts a program that takes an address,
-// and no listener or dialer, on a host. It applies no rules, because the program chooses the target.
+// A Forwarder forwards a port on one network to a target on any other network. For example, it can
+// expose on a host a program that accepts only an address, and not a listener or dialer. It does
+// not filter destinations, because the calling program chooses the target.
 //
-// Do not change or copy a Forwarder while it serves. It can serve several ports at once.
+// A Forwarder can serve several ports at once. Do not modify or copy it while it is serving.
 type Forwarder struct {
-	// Target is the address that Dial gets, such as "127.0.0.1:4222". The target sees the forwarder's address, not the
-	// client's.
+	// Target is the address passed to Dial, such as "127.0.0.1:4222". The target sees the
+	// forwarder's address, not the client's.
 	Target string
 
-	// Dial connects to the target. Nil: that of a [net.Dialer]. For a target behind a host use host.Net().DialContext.
+	// Dial connects to the target. Nil means a [net.Dialer]. To reach a target through a host, use
+	// host.Net().DialContext.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
-	// Admit, if set, is called for each new connection or UDP conversation, and must not block. If it returns false the
-	// connection is reset, or the datagram dropped. Otherwise done is called at the end, with nil after an orderly one.
+	// Admit, if not nil, is called for each new connection or UDP conversation, and must not block.
+	// If ok is false, the connection is reset or the datagram is dropped. Otherwise done is called
+	// when the connection closes, with nil after an orderly close.
 	Admit func(client net.Addr) (done func(error), ok bool)
 
-	// Timeout limits a dial. Zero: 15 seconds.
+	// Timeout limits each dial. Zero means 15 seconds.
 	Timeout time.Duration
 
-	// Idle is the time without a datagram after which a UDP conversation ends. Zero: a minute.
+	// Idle is the idle timeout of a UDP conversation. Zero means one minute.
 	Idle time.Duration
 
-	// MaxConversations limits the UDP conversations of a port. Datagrams that would begin another are dropped. Zero: 1024.
+	// MaxConversations limits the number of UDP conversations per port. Datagrams that would start
+	// another conversation are dropped. Zero means 1024.
 	MaxConversations int
 
 	Counters // may be read at any time
 }
 
-// Serve accepts the connections of ln, and joins each with a new one to the target: see [Join]. A connection whose dial
-// fails is reset. Serve returns nil when ctx ends, or else the error of ln. Before that it closes ln, resets the
-// connections that are left, and waits for its goroutines.
+// Serve accepts connections from ln, and relays each over a new connection to the target; see
+// [Join]. If the dial fails, the client's connection is reset. Serve returns nil when ctx is done,
+// or the error from ln. Before it returns, it closes ln, resets the remaining connections and waits
+// for its goroutines.
 func (f *Forwarder) Serve(ctx context.Context, ln net.Listener) error {
 	return serveUntilError(ctx, ln, func(ctx context.Context, running *sync.WaitGroup) error {
 		client, err := ln.Accept()

@@ -83,10 +83,11 @@ type conversation struct {
 // checkInterval is how long the datagrams of a conversation may get no reply before its socket is checked. Tests change it.
 var checkInterval = time.Second
 
-// ServePackets is Serve for a UDP socket. Each client has a conversation of its own with the target, and gets its replies.
-// Empty datagrams are passed on, and ICMP errors are not. If the address from which a conversation sends is lost, the
-// conversation goes on from a new socket. To find that out, a conversation without replies calls Dial once a second, with
-// the IP address of the target.
+// ServePackets is like Serve for a UDP socket. Each client has its own conversation with the
+// target, and receives the target's replies. Empty datagrams are relayed, but ICMP errors are not.
+// If a conversation's source address disappears, the conversation continues from a new socket. To
+// detect that, a conversation that gets no replies calls Dial once a second with the target's IP
+// address.
 func (f *Forwarder) ServePackets(ctx context.Context, pc net.PacketConn) error {
 	d := &datagrams{Forwarder: f, pc: pc, idle: cmp.Or(f.Idle, defaultIdle), conversations: map[conversationKey]*conversation{}}
 	b := new(buffer)

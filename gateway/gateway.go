@@ -21,65 +21,78 @@ const (
 	LoopbackAddr = "192.0.0.127"
 )
 
-// A Gateway is the router and the name server of guests. The zero value lets them reach all public addresses, by the
-// machine's sockets and its resolver. Do not change the fields during Serve. Many goroutines call the functions at once.
+// A Gateway is a router and DNS server for guests. The zero value lets guests reach all public
+// addresses through the machine's sockets and resolver. Do not modify the fields while Serve is
+// running. The function fields are called concurrently from many goroutines.
 type Gateway struct {
-	// Dial returns the connection that carries a flow, or an error to refuse the flow. It gets only flows whose
-	// destination is not denied. The guest's connect waits meanwhile. Nil: a [net.Dialer] dials f.Target.
+	// Dial returns the outbound connection for a flow, or an error to refuse the flow. It is not
+	// called for denied destinations. The guest's connect waits until Dial returns. If Dial is nil,
+	// a [net.Dialer] dials f.Target.
 	//
-	// The connection may lead anywhere, such as to a fake server that listens on the host. [Join] lists what it needs.
+	// The connection may lead anywhere, for example to a fake server that listens on the host.
+	// [Join] lists the methods that it should have.
 	Dial func(ctx context.Context, f *Flow) (net.Conn, error)
 
-	// AllowUDP, if set, decides on UDP flows in place of Dial. It returns an error to refuse a flow, may change f.Target, and
-	// must not block. The gateway's own sockets carry the allowed flows, as they do if both functions are nil.
+	// AllowUDP, if not nil, is called for UDP flows instead of Dial. It returns an error to refuse
+	// a flow, may change f.Target, and must not block. Allowed flows use the gateway's own sockets,
+	// as they do when both functions are nil.
 	//
-	// On Linux all flows of one socket of a guest then share one port of the machine. When a new peer sends to that port,
-	// the gateway checks it as a destination, also by AllowUDP, and begins a flow with it. The datagrams of a peer that is
-	// denied are dropped, without a call of Done.
+	// On Linux, all flows from one guest socket then share one port of the machine. When a new peer
+	// sends to that port, the gateway checks the peer as it would a destination, including a call
+	// of AllowUDP, and starts a flow with it. Datagrams from a denied peer are dropped without a
+	// call of Done.
 	AllowUDP func(f *Flow) error
 
-	// Done, if set, is called once for each flow when it has ended, also if it was denied or refused. err is nil after
-	// an orderly end, and after a UDP conversation has expired.
+	// Done, if not nil, is called once for each flow when it terminates, including flows that were
+	// denied or refused. err is nil after an orderly close, or when a UDP conversation expires.
 	Done func(f *Flow, err error)
 
-	// Lookup returns the addresses of both families for a name that a guest asks for. The name is in lower case and has
-	// no final dot. The guest gets NXDOMAIN for [ErrDenied] and for a [net.DNSError] with IsNotFound, and SERVFAIL for
-	// other errors. Queries for other records than addresses get empty answers, without a call.
+	// Lookup returns the IPv4 and IPv6 addresses for a name that a guest queries. The name is in
+	// lower case, without a trailing dot. The guest receives NXDOMAIN for [ErrDenied] or a
+	// [net.DNSError] with IsNotFound, and SERVFAIL for any other error. Queries for other record
+	// types get an empty answer without a call of Lookup.
 	//
-	// Nil: Resolve answers the queries.
+	// If Lookup is nil, Resolve handles the queries.
 	Lookup func(ctx context.Context, guest netip.Addr, name string) ([]netip.Addr, error)
 
-	// Resolve is Lookup for queries of all types. Set at most one of them. Resolve returns the results of [Query.Forward]
-	// to give the guest the machine's answer, or else addresses or an error as Lookup does. No name server learns of a
-	// query that it does not forward.
+	// Resolve is like Lookup, but is called for queries of all types. Set at most one of the two.
+	// To give the guest the machine's answer, return the results of [Query.Forward]. Otherwise
+	// return addresses or an error, as Lookup does. A query that is not forwarded never reaches a
+	// DNS server.
 	//
-	// Nil: every query is forwarded, and the machine's search list completes every name.
+	// If Resolve is nil, every query is forwarded, and the machine's search list applies to every
+	// name.
 	Resolve func(ctx context.Context, q *Query) ([]netip.Addr, error)
 
-	// Ready, if set, is called by Serve when all services have started. Start guests then: an earlier query would be refused.
+	// Ready, if not nil, is called by Serve once all services have started. Start guests after
+	// that, because an earlier query would be refused.
 	Ready func()
 
-	// Allow has exceptions to the denied destinations, which the package comment lists. The longest prefix that
-	// contains a destination decides, and an allowed one wins a tie. So 192.168.1.0/24 opens that network, but not the
-	// machine's address in it, and 0.0.0.0/0 opens nothing.
+	// Allow lists exceptions to the denied destinations in the package comment. The longest
+	// matching prefix decides, and Allow wins a tie. For example, 192.168.1.0/24 allows that
+	// network except for the machine's own address in it, and 0.0.0.0/0 allows nothing that was
+	// denied.
 	Allow []netip.Prefix
 
-	// AllowPorts has further exceptions. Each opens one port of an address, for TCP and UDP.
+	// AllowPorts lists further exceptions. Each allows one port of one address, for both TCP and
+	// UDP.
 	AllowPorts []netip.AddrPort
 
 	// Loopback lets guests reach all ports of the machine's 127.0.0.1, as [LoopbackName] or [LoopbackAddr].
 	Loopback bool
 
-	// DHCP leases the other addresses of the host's first IPv4 prefix to guests. RA advertises the host's IPv6 prefixes
-	// of 64 bits, from which guests take addresses (SLAAC). Both announce the host as router and name server, and its
-	// MTU. They need a device with Ethernet frames. Leave them off on a link that has another router.
+	// DHCP runs a DHCP server that leases the other addresses of the host's first IPv4 prefix. RA
+	// sends router advertisements for the host's IPv6 /64 prefixes, from which guests configure
+	// addresses by SLAAC. Both announce the host as router and DNS server, along with its MTU. They
+	// require an Ethernet device. Leave them off on a link that has another router.
 	DHCP, RA bool
 
-	// Timeout limits a call of Dial, Lookup or Resolve. Zero: 15 seconds.
+	// Timeout limits each call of Dial, Lookup or Resolve. Zero means 15 seconds.
 	Timeout time.Duration
 
-	// Idle is the time without a datagram after which a UDP conversation ends, at most twice as long. Zero: three
-	// minutes, or one minute if Dial gets the UDP flows.
+	// Idle is the idle timeout of a UDP conversation, which expires after between one and two times
+	// Idle without a datagram. Zero means three minutes, or one minute if Dial handles the UDP
+	// flows.
 	Idle time.Duration
 }
 
@@ -121,11 +134,12 @@ type service struct {
 	next   func(context.Context, *sync.WaitGroup) error
 }
 
-// Serve serves the guests of a host until ctx ends, and then returns nil. It returns an error if a service cannot
-// start, or if the host is closed or fails. Before it returns it resets the flows that are left, and waits for their
-// calls of Done. The host stays open. A Gateway can serve several hosts at once.
+// Serve runs the gateway on host until ctx is done, and then returns nil. It returns an error if a
+// service cannot start, or if the host is closed or fails. Before it returns, it resets the
+// remaining flows and waits for their calls of Done. It does not close the host. One Gateway can
+// serve several hosts at once.
 //
-// Serve takes port 53 of the host, and port 67 for DHCP. The host's other ports stay the program's.
+// Serve binds port 53 of the host, and port 67 if DHCP is set. The program can use all other ports.
 func (g *Gateway) Serve(ctx context.Context, host *core.Host) error {
 	if g.Lookup != nil && g.Resolve != nil {
 		return errors.New("gateway: both Lookup and Resolve are set; Resolve can do the work of both")

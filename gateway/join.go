@@ -11,26 +11,29 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 )
 
-// Counters count what is forwarded. Several connections may share them.
+// Counters count forwarded traffic. Several connections may share one Counters.
 type Counters struct {
 	ToTarget, ToClient atomic.Uint64 // bytes
 	Dropped            atomic.Uint64 // datagrams that could not be passed on
 }
 
-// Join copies between two connections in both directions until both have ended, and closes them. It adds to n as it
-// copies. It may change their read deadlines and their keep-alives.
+// Join copies data between two connections in both directions until both directions reach EOF, and
+// then closes the connections. It updates n as it copies. It may change the connections' read
+// deadlines and keep-alive settings.
 //
-// The end of a stream is passed on by CloseWrite, and the other direction stays open. A connection without that method
-// is closed instead, which is an error for the other direction unless that has ended. The peer that has ended its stream
-// may have closed its socket, so Join probes it with keep-alives. If that peer resets the connection, or answers no probe
-// for a minute, Join closes both connections and returns nil.
+// EOF is relayed with CloseWrite, and the opposite direction stays open. A connection without a
+// CloseWrite method is closed instead, which is an error for the opposite direction unless that has
+// reached EOF too. A peer that has sent EOF may have closed its socket entirely, so Join probes it
+// with keep-alives. If that peer resets the connection, or answers no probe for a minute, Join
+// closes both connections and returns nil.
 //
-// After an error, or when ctx ends, Join resets both connections, so that neither side takes a part of the data for the
-// whole. It returns that error. The bytes that a connection has received before its error are delivered first, because
-// they may explain it: a server can refuse an upload and close. The reset waits up to 5 seconds for that. Join can
-// wait for the ACKs of a host's connection on every system, and for those of a [net.TCPConn] on Linux.
+// After an error, or when ctx is done, Join resets both connections, so that neither side mistakes
+// truncated data for a complete stream, and returns the error. Bytes that arrived before the error
+// are delivered first, because they may explain it: for example, a server can reject an upload and
+// then close. The reset is delayed by up to 5 seconds for this. Join can wait for the ACKs on a
+// Ringtail connection on every system, and on a [net.TCPConn] on Linux.
 //
-// If client is a UDP socket, Join copies datagrams, also empty ones, until a read fails.
+// If client is a UDP socket, Join copies datagrams, including empty ones, until a read fails.
 func Join(ctx context.Context, client, target net.Conn, n *Counters) error {
 	return join(ctx, client, target, nil, n)
 }
@@ -80,8 +83,9 @@ func (j *joint) end(err error) {
 	})
 }
 
-// Reset closes a connection so that its peer gets an error: a reset, or for an intercepted UDP conversation "port
-// unreachable". It needs the method SetLinger, SetOption, or NetConn as in TLS. Without one it only closes.
+// Reset aborts a connection so that its peer gets an error: an RST, or ICMP "port unreachable" for
+// an intercepted UDP conversation. The connection needs a SetLinger or SetOption method, or a
+// NetConn method like tls.Conn. Otherwise Reset only closes it.
 func Reset(c net.Conn) {
 	switch c := c.(type) { // the calls fail only if c is closed
 	case interface{ SetLinger(int) error }:

@@ -15,10 +15,10 @@ type Driver struct {
 	Target  string // describes the text after the colon: "interface name"
 	Keys    []Key  // the keys that are allowed after the question mark
 
-	// AnyTarget is true if a target is only a name, such as that of a test. A target
-	// with a malformed escape is then taken as it is. A target with a slash, as a
-	// subtest has, may contain question marks: the text after the last one is read
-	// as keys only if one of them is, or resembles, one of Keys.
+	// AnyTarget is true if the target is an arbitrary name, such as the name of a test. A target
+	// with a malformed escape is then used literally. A target that contains a slash, as the name
+	// of a subtest does, may also contain question marks: the text after the last question mark is
+	// parsed as keys only if one of them matches or resembles one of Keys.
 	AnyTarget bool
 
 	// Proposes is true if the devices are [Proposer]s, so that a host on one needs no
@@ -33,10 +33,9 @@ type Driver struct {
 	// nothing. A nil Probe means that the driver works everywhere.
 	Probe func() error
 
-	// Inspect returns facts about a target, which help a user to decide whether and
-	// how to open it. The names are the same for every target. A Fact has a Problem
-	// if it prevents the use of the target. Inspect opens no device and changes
-	// nothing. Optional.
+	// Inspect returns facts about a target that help a user decide whether and how to open it. It
+	// returns the same fact names for every target, and sets Problem on any fact that prevents
+	// using the target. Inspect opens no device and changes nothing. It is optional.
 	Inspect func(Spec) ([]Fact, error)
 
 	// Targets lists the targets that this machine has, for a driver whose users cannot
@@ -49,7 +48,7 @@ type Driver struct {
 type Fact struct {
 	Name    string // lower case: "kernel driver"
 	Value   string
-	Problem string // why it prevents the use, and the command that helps; empty: it does not
+	Problem string // why the target cannot be used, and the remedy; empty if there is no problem
 }
 
 var (
@@ -57,8 +56,8 @@ var (
 	drivers   = map[string]Driver{}
 )
 
-// Register makes a driver available under its name. It panics if the name is taken or Open is nil,
-// because both are mistakes in the program.
+// Register makes a driver available under its name. It panics if the name is already registered or
+// Open is nil, because both are programming errors.
 func Register(d Driver) {
 	driversMu.Lock()
 	defer driversMu.Unlock()
@@ -82,8 +81,8 @@ func Drivers() []Driver {
 	return list
 }
 
-// Open opens the device that a spec names; see [ParseSpec] for its form. The
-// device belongs to the caller.
+// Open opens the device that spec names; see [Spec] for the syntax. The caller must close the
+// device.
 func Open(spec string) (Device, error) {
 	s, err := ParseSpec(spec)
 	if err != nil {

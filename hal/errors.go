@@ -20,7 +20,7 @@ var (
 	// ErrSpec is wrapped by every error about the text of a spec.
 	ErrSpec = errors.New("bad device spec")
 
-	// ErrNotSupported is wrapped if the system, the build or the device lacks a
-	// feature. The text around it names the feature, and how to get it.
+	// ErrNotSupported is wrapped by errors that report a feature missing from the system, the build
+	// or the device. The wrapping error names the feature and how to get it.
 	ErrNotSupported = fmt.Errorf("not supported here: %w", errors.ErrUnsupported)
 )

@@ -1,7 +1,8 @@
 package hal
 
-// A Parcel is a packet in the sender's memory. Its bytes do not change until the parcel is released, and
-// its users must not write to them. One goroutine at a time may call its methods.
+// A Parcel is a zero-copy packet: a packet that stays in the sender's memory. Its bytes do not
+// change until the parcel is released, and its users must not modify them. Only one goroutine at a
+// time may call its methods.
 type Parcel interface {
 	// Len is the length of the packet in bytes.
 	Len() int
@@ -18,11 +19,11 @@ type Parcel interface {
 // MaxPieces is the largest number of pieces of a Parcel.
 const MaxPieces = 8
 
-// Packer is a TxQueue that sends packets from the sender's memory. That saves the copy into frames,
-// which pays for long packets.
+// Packer is a TxQueue that can send packets directly from the sender's memory. This avoids the copy
+// into frames, which is worthwhile for large packets.
 //
-// Find it by a plain type assertion and not by [As]: a wrapper has to process all packets, and can
-// process only frames.
+// Detect a Packer with a plain type assertion, not with [As]. A wrapper must see every packet, and
+// it can process only frames.
 type Packer interface {
 	// Pack lends a frame that represents a parcel. The sender sets its Meta and
 	// passes it to Tx or Release, like a frame from Alloc. Its Data is the first piece

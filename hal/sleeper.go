@@ -2,14 +2,15 @@ package hal
 
 import "time"
 
-// A Sleeper waits for devices. It is the only way to wait: drivers have no Wait of their own. One goroutine
-// at a time may be in Wait. Any goroutine may call Wake and SetWritable, and queues may be used during Wait.
+// A Sleeper waits for devices to become ready. It is the only way to wait, because drivers never
+// block. Only one goroutine at a time may be in Wait. Any goroutine may call Wake and SetWritable,
+// and the queues may be used during Wait.
 //
-// The trap: a [Notifier] reports only that its queue is no longer empty (edge-triggered). Before Wait,
-// release frames, and call Rx until it returns 0. For a [Pollable] queue, whose descriptor is
-// level-triggered, call Rx until it returns fewer frames than fit. If Tx or Alloc returned too little, call
-// SetWritable(true). If a goroutine sets an earlier deadline or delays a packet while another one is in
-// Wait, it calls Wake.
+// Drain the receive queues before calling Wait. A [Notifier] is edge-triggered and signals only
+// when its queue becomes non-empty, so release frames and call Rx until it returns 0. A [Pollable]
+// queue is level-triggered, so it is enough to call Rx until it returns fewer frames than would
+// fit. If Tx or Alloc found the device full, call SetWritable(true). A goroutine that sets an
+// earlier deadline or delays a packet while another goroutine is in Wait must call Wake.
 type Sleeper interface {
 	// Wait returns nil if there may be packets to receive, if a delayed packet is
 	// due, if the devices became writable after SetWritable(true), after Wake, or
@@ -21,7 +22,7 @@ type Sleeper interface {
 	// Wait.
 	Wait(deadline time.Time) error
 
-	// Wake ends the present Wait, or the next one if no goroutine is in Wait.
+	// Wake interrupts the current Wait, or the next one if no goroutine is waiting.
 	Wake()
 
 	// SetWritable sets whether Wait also returns when a transmit queue can take

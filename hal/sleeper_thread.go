@@ -5,12 +5,13 @@ import (
 	"time"
 )
 
-// A ThreadBlocker is a [Sleeper] that can wait without Go's scheduler, as those of [NewSleeper] can. That is for a goroutine
-// that is locked to its thread, such as one that C has called. To park or yield costs it two switches between threads.
+// A ThreadBlocker is a [Sleeper] that can wait without involving Go's scheduler. The sleepers from
+// [NewSleeper] implement it. It is for goroutines that are locked to their OS threads, such as
+// calls from C, for which parking or yielding costs two thread switches.
 type ThreadBlocker interface {
-	// BlockThread makes Wait keep its thread for the next 250 µs: it polls without yielding, and blocks in a system call
-	// if it has descriptors. Other goroutines cannot use its processor (GOMAXPROCS) meanwhile. The goroutine that calls
-	// Wait calls BlockThread before.
+	// BlockThread makes Wait keep its OS thread for the next 250 µs: Wait polls without yielding,
+	// or blocks in a system call if it has descriptors. Other goroutines cannot use that GOMAXPROCS
+	// slot in the meantime. Call BlockThread just before Wait, from the same goroutine.
 	BlockThread()
 }
 

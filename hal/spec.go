@@ -11,12 +11,13 @@ import (
 	"github.com/ringtail-net/ringtail/internal/typo"
 )
 
-// A Spec names a device in a text, such as a flag's value:
+// A Spec is a parsed device spec: a string, such as the value of a flag, that names a device. The
+// syntax is
 //
 //	driver:target?key=value&key=value…
 //
-// as in "tap:rt0?host=10.77.0.1/24" or "loopback:lan". A key without a value
-// means "on". A percent sign starts an escape as in a URL's path (%26 is &).
+// as in "tap:rt0?host=10.77.0.1/24" or "loopback:lan". A key without a value means "on". A percent
+// sign starts an escape, as in a URL path (%26 is &).
 type Spec struct {
 	Driver string
 	Target string
@@ -34,10 +35,9 @@ type Key struct {
 // ownDrivers are the drivers of this repository. Each is in the package of its name.
 var ownDrivers = []string{"afxdp", "dpdk", "loopback", "npcap", "packet", "tap", "tun", "vm", "wireguard"}
 
-// ParseSpec reads a spec and checks it against the registered drivers: an
-// unknown driver, an unknown key or a value out of range is an error that lists
-// the valid ones. If the program does not link the driver, the error names the
-// import that is missing. All errors wrap ErrSpec.
+// ParseSpec parses a spec and validates it against the registered drivers. For an unknown driver,
+// an unknown key or a value out of range, the error lists the valid choices. If the driver is not
+// linked into the program, the error names the missing import. All errors wrap ErrSpec.
 func ParseSpec(text string) (Spec, error) {
 	fail := func(format string, args ...any) (Spec, error) {
 		return Spec{}, fmt.Errorf("%w %q: %s", ErrSpec, text, fmt.Sprintf(format, args...))

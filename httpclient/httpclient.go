@@ -1,14 +1,15 @@
-// Package httpclient makes clients of net/http whose connections leave by a host:
+// Package httpclient creates net/http clients that connect through a Ringtail host:
 //
 //	web := httpclient.New(host.Net())
 //	defer web.CloseIdleConnections()
-//	reply, err := web.Get("http://10.77.0.1/")
+//	resp, err := web.Get("http://10.77.0.1/")
 //
-// It is a package of its own, not a method of the host, because a method would link net/http into
-// every program that opens a host.
+// The client keeps idle connections in a pool. The host's Shutdown waits for such a connection for
+// up to 5 s after its last use, and then resets it. Call CloseIdleConnections first to close them
+// at once.
 //
-// The trap: the client keeps idle connections. Shutdown of a host waits for one up to 5 s after its
-// last use, and then resets it. CloseIdleConnections ends them at once.
+// This is a separate package, rather than a method of the host, so that programs that only open a
+// host do not link net/http.
 package httpclient
 
 import (
@@ -18,14 +19,14 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 )
 
-// New returns a client that dials and resolves names by n. The caller owns it and may change its
-// fields, and those of its Transport, which is an [*http.Transport], before the first request.
+// New returns a client that uses n to dial and to resolve names. Before the first request, the
+// caller may change the client's fields and those of its Transport, which is an [*http.Transport].
 //
-// Everything has a limit: 10 s for a connection, 10 s for the TLS handshake, 30 s for the header of
-// a response, which has at most 1 MiB, and 5 minutes for a whole request, including the body of the
-// response. For longer downloads set Timeout to zero and give each request a context.
+// Every phase has a timeout: 10 s to connect, 10 s for the TLS handshake, 30 s for the response
+// header, and 5 minutes for the whole request including the response body. The response header is
+// limited to 1 MiB. For longer downloads, set Timeout to zero and give each request a context.
 //
-// The proxies that the environment names (HTTP_PROXY) are not used, because they are addresses of
+// The client ignores proxies from the environment (HTTP_PROXY), because their addresses belong to
 // the machine's network.
 func New(n *api.Net) *http.Client {
 	dialer := api.Dialer{Net: n, Timeout: 10 * time.Second}

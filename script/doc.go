@@ -1,5 +1,6 @@
-// Package script runs packet scripts. A script lists what a program does, what its peer sends, and
-// what the host in between must send, each with its time:
+// Package script runs packet scripts in the style of packetdrill, to show and test exactly which
+// packets a host of package stack sends. A script lists, each with a time, the calls that a program
+// makes, the packets that its peer sends, and the packets that the host must send:
 //
 //	set tcp ringtail
 //	+0 socket(..., SOCK_STREAM, IPPROTO_TCP) = 3
@@ -8,23 +9,25 @@
 //	+.1 TCP < S. seq 0(0) ack 1 win 65535 <mss 1460>
 //	+0 TCP > .  seq 1(0) ack 1
 //
-// Scripts show and test which packets a host of package stack sends. It runs on a wire in memory, in
-// virtual time. The language is that of Demikernel's network simulator and more; docs/reference/scripts.md
-// describes it, and testdata/scripts has examples. The command "ringtail script" runs files.
+// The language extends that of Demikernel's network simulator. docs/reference/scripts.md describes
+// it, and testdata/scripts has examples. Run script files with the command "ringtail script", or
+// from Go:
 //
 //	s, err := script.Parse("mine.pkt", src)
 //	_, err = s.Run(script.Options{Trace: os.Stdout})
 //
-// If a line fails, the error of both is an [Error]. It has the line, the place in it, and the packets
-// that were expected and seen.
+// If a line fails, both calls return an [Error] with the line, the position in the line, and the
+// expected and actual packets.
 //
-// The traps: packets must come in the order of the lines, also if several leave at one moment. And
-// fields that a line does not give are not compared: a segment may have any options if its line has
-// no list of them. A script without "set tcp" runs on gVisor's TCP, unlike other hosts.
+// The host runs on an in-memory link in virtual time. A run starts no goroutines, reads no clock,
+// and takes its random numbers from a seed, so the same script always produces the same bytes.
+// packetdrill itself can also drive a userspace stack, but it needs cgo and real time, and its
+// scripts test the behaviour of Linux.
 //
-// A run has no goroutine and reads no clock, and its random numbers come from a seed: the same script
-// gives the same bytes.
+// When you write a script, note that:
 //
-// packetdrill can drive a foreign stack too, but it needs cgo and real time, and its scripts test
-// the behaviour of Linux.
+//   - Packets must be sent in the order of the lines, even if several are sent at the same instant.
+//   - Fields that a line omits are not compared. For example, a line without an option list matches
+//     a segment with any options.
+//   - A script without "set tcp" runs on gVisor's TCP, unlike other hosts.
 package script

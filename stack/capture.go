@@ -10,12 +10,13 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/steer"
 )
 
-// Capture records the packets of the host's devices from now on, as [wrap.Pcap] does, until ctx ends or the host is
-// closed. Then it closes the channel, and w is no longer used. Each device is an interface of the capture, once for each
-// core with a queue of it. Packets that the host sends to itself pass no device.
+// Capture starts recording the packets of the host's devices, as [wrap.Pcap] does. When ctx is done
+// or the host is closed, it stops using w and closes the returned channel. Each device appears in
+// the capture as one interface for each core that has a queue of it. Packets that the host sends to
+// itself do not pass a device, and are not recorded.
 //
-// The host waits for w and for the functions of o, so they must not block or call the host. Capture fails while another
-// one runs. Before and after it the host has no cost.
+// The host calls w and the functions in o synchronously, so they must not block or call the host.
+// Capture fails if another capture is running. It adds no cost while no capture is running.
 func (h *Host) Capture(ctx context.Context, w *pcapng.Writer, o wrap.PcapOptions) (ended <-chan struct{}, err error) {
 	if len(h.own.links) == 0 {
 		return nil, errors.New("the host has no device")

@@ -8,54 +8,56 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// Config describes a host. The zero value is a host without an interface, which
-// reaches only itself.
+// Config configures a host. The zero value is a host without interfaces, which can reach only
+// itself.
 type Config struct {
-	// Name appears in errors, logs and statistics. Empty: "host".
+	// Name identifies the host in errors, logs and statistics. The default is "host".
 	Name string
 
-	// Interfaces are the devices of the host. It owns them from New on, and
-	// Close closes them.
+	// Interfaces are the host's network interfaces. New takes ownership of their devices, and Close
+	// closes them.
 	Interfaces []Interface
 
-	// Routes are added to those of the interfaces' own prefixes. The longest
-	// prefix wins. A default gateway is a route to 0.0.0.0/0 or ::/0.
+	// Routes are static routes, in addition to the routes for the interfaces' own prefixes. The
+	// longest matching prefix wins. A default gateway is a route to 0.0.0.0/0 or ::/0.
 	Routes []Route
 
-	// Cores is on how many processors the host can work at once, at most [MaxCores]. Zero: one. Each core has queues of its
-	// own of each device. A device with fewer queues works too, but more slowly. More than one core excludes Forward and
-	// Foreign.
+	// Cores is the number of CPUs that the host can use at once, up to [MaxCores]. Zero means one.
+	// Each core has its own queues on each device. A device with fewer queues works, but is slower.
+	// Forward and Foreign require a single core.
 	Cores int
 
 	// Limits bound the memory and connections that peers can make the host use.
 	Limits Limits
 
-	// Forward forwards packets between the interfaces, as a router does. The
-	// limits of connections and of their memory do not count forwarded packets.
-	// Off by default: the host drops packets for other hosts.
+	// Forward enables IP forwarding between the interfaces. Forwarded packets do not count towards
+	// the limits on connections and their memory. By default, the host drops packets that are
+	// addressed to other hosts.
 	Forward bool
 
-	// TCP selects the implementation of TCP: [TCPRingtail] or [TCPGVisor]. Empty: Ringtail's, but
-	// gVisor's in a program that links package gvisorlink. With Foreign or Barrier it is always gVisor's.
+	// TCP selects the TCP implementation: [TCPRingtail] or [TCPGVisor]. The default is Ringtail's,
+	// or gVisor's in a program that links package gvisorlink. Foreign and Barrier always use
+	// gVisor's.
 	TCP string
 
-	// Congestion is the congestion control of new sockets: "cubic", "bbr" or "reno". gVisor's TCP has no BBR.
-	// Empty: "cubic", but "reno" on gVisor's TCP.
+	// Congestion is the congestion control algorithm of new sockets: "cubic", "bbr" or "reno".
+	// gVisor's TCP does not support BBR. The default is "cubic", or "reno" on gVisor's TCP.
 	Congestion string
 
-	// RACK turns on RFC 8985 loss detection in gVisor's TCP. Ringtail's always has it. Off by default:
-	// gVisor's version takes reordered segments for lost ones, and a transfer can stall for
-	// ever (docs/internals/upstream.md, "RACK retransmits too much").
+	// RACK enables RACK loss detection (RFC 8985) in gVisor's TCP. Ringtail's TCP always uses RACK.
+	// It is off by default, because gVisor's implementation mistakes reordered segments for lost
+	// ones and can stall a transfer forever (docs/internals/upstream.md, "RACK retransmits too
+	// much").
 	RACK bool
 
 	// Acked makes the socket option [api.Acked] available. On gVisor's TCP it costs a copy of the
 	// connection's state, about 1.4 KB of garbage, for every received segment. With Foreign it does nothing.
 	Acked bool
 
-	// Prompt defers nothing to the next turn. Off by default: pure acknowledgements wait a
-	// moment for the application's answer, which acknowledges too. Ops of a caller that has
-	// more to submit also wait (docs/internals/design.md, "Delayed acknowledgements"), and so do datagrams
-	// that are written in quick succession ("Datagram trains").
+	// Prompt disables all deferral of work to the next turn. By default, a pure ACK is delayed
+	// briefly so that the application's response can carry it, and operations are deferred if their
+	// caller is about to submit more (docs/internals/design.md, "Delayed acknowledgements").
+	// Datagrams that are written in quick succession are batched too ("Datagram trains").
 	Prompt bool
 
 	// BlockThread lets a goroutine that waits alone keep its thread for a moment before it parks: see [hal.ThreadBlocker].
@@ -63,18 +65,17 @@ type Config struct {
 	// delays other goroutines.
 	BlockThread bool `json:",omitempty"`
 
-	// NoAddressCheck uses addresses without duplicate address detection. The host is
-	// ready a second earlier, and does not detect that another host has the same
-	// address. Addresses from DHCP are always checked (RFC 2131).
+	// NoAddressCheck disables duplicate address detection. The host is ready a second earlier, but
+	// does not notice if another host has the same address. Addresses from DHCP are always checked
+	// (RFC 2131).
 	NoAddressCheck bool
 
-	// ReadBuffer and WriteBuffer are the sizes, in bytes, of a new TCP
-	// socket's buffers. Zero: 1 MiB each. The host enlarges the buffers of a busy
-	// connection, up to a small part of Limits.MemoryPerPeer, unless the program
-	// has set their sizes by a socket option.
+	// ReadBuffer and WriteBuffer are the initial buffer sizes of a TCP socket, in bytes. Zero means
+	// 1 MiB. The host grows the buffers of a busy connection, up to a small fraction of
+	// Limits.MemoryPerPeer, unless the program has set their sizes with a socket option.
 	ReadBuffer, WriteBuffer int
 
-	// Logger gets the messages for operators. Nil: no log.
+	// Logger receives messages for operators. If it is nil, nothing is logged.
 	Logger *slog.Logger `json:"-"`
 
 	// Foreign lets other code call gVisor's stack from its own goroutines: see
@@ -100,8 +101,9 @@ const (
 
 // Interface is a device with its addresses.
 type Interface struct {
-	// Name of the interface, and the zone of link-local addresses on it. Empty: the device's driver
-	// and target, as in tap:rt0. Calls also take the target alone as a zone: fe80::1%rt0.
+	// Name is the name of the interface, and the zone of its link-local addresses. The default is
+	// the device's driver and target, as in tap:rt0. Calls also accept the target alone as a zone:
+	// fe80::1%rt0.
 	Name   string
 	Device hal.Device `json:"-"`
 	// Addrs are the addresses of the interface, each with the prefix length of
@@ -113,81 +115,81 @@ type Interface struct {
 	// MAC must have different names. If Config.Name is set and is a valid host name,
 	// servers get it as the host name. Closing the host releases the address.
 	DHCP bool
-	// SLAAC configures the interface from router advertisements: an address under
-	// every prefix that is advertised for that (RFC 4862), up to 10 of them, routes
-	// and DNS servers.
-	// The addresses are stable for a host and device, differ from the kernel's, and
-	// do not contain the MAC (RFC 7217). But they are derived without a secret, so a
-	// guessed MAC can be verified. Here too, hosts that share a MAC must have
-	// different names.
+	// SLAAC configures the interface from router advertisements: one address for each prefix that
+	// is advertised for autoconfiguration (RFC 4862), up to 10, plus routes and DNS servers. The
+	// addresses are stable for a given host and device, differ from the kernel's, and do not
+	// contain the MAC address (RFC 7217). They are derived without a secret, however, so an
+	// observer can verify a guessed MAC address. As with DHCP, hosts that share a MAC address must
+	// have different names.
 	SLAAC bool
 	// MTU lowers the device's MTU. Zero: the device's own. A DHCP server can lower
 	// it further.
 	MTU int
-	// Neighbors are neighbours with a known link address. The host does not resolve
-	// these addresses, and packets from the link do not change them.
+	// Neighbors are static ARP and NDP entries. The host does not resolve these addresses, and
+	// received packets do not change the entries.
 	Neighbors []Neighbor
 }
 
-// Neighbor is an address on an interface's link, with its link address.
+// Neighbor is a static neighbour entry: an IP address on an interface's link, and its MAC address.
 type Neighbor struct {
 	Addr netip.Addr
 	MAC  hal.MAC
 }
 
-// Route is a route to a prefix.
+// Route is a static route to a prefix.
 type Route struct {
 	To netip.Prefix
-	// Via is the next router, on the link of one of the interfaces. Invalid
-	// (the zero Addr): To is on the link itself.
+	// Via is the next hop, which must be on the link of one of the interfaces. The zero Addr means
+	// that To is directly on the link.
 	Via netip.Addr
-	// Interface is the name of the interface. If it is set, Via is on the link of that
-	// interface, whatever its prefixes are. Empty: the interface whose prefix contains
-	// Via. If there is none: the first interface if Via is link-local, and otherwise
-	// one that has a /32 or /128 address of Via's family. If Via is invalid: the first
-	// interface.
+	// Interface names the outgoing interface. If it is set, Via is treated as on that interface's
+	// link, regardless of the interface's prefixes. If it is empty, the host chooses the interface
+	// whose prefix contains Via. Failing that, it chooses the first interface for a link-local Via,
+	// and otherwise an interface with a /32 or /128 address of Via's family. If Via is the zero
+	// Addr, it chooses the first interface.
 	Interface string
 }
 
-// Limits bound the resources that other hosts can make a host use. Zero fields have defaults. They count for all
-// cores together. Each core has an equal share of Backlog, if possible of at least 128 KiB, and its own neighbours.
+// Limits bound the resources that other hosts can make a host use. Zero fields use defaults. The
+// limits apply to all cores together, with two exceptions: each core gets an equal share of Backlog
+// (at least 128 KiB if possible), and Neighbors applies to each core separately.
 type Limits struct {
-	// Conns is the maximum number of TCP connections. At the limit no peer can open
-	// another. Connections that TimeWait bounds do not count. Zero: 65536.
+	// Conns is the maximum number of TCP connections. At the limit, peers cannot open new ones.
+	// Connections that count towards TimeWait are excluded. Zero means 65536.
 	Conns int
-	// TimeWait is the maximum number of closed connections that only wait for late
-	// segments (TIME-WAIT) or for the peer's FIN (FIN-WAIT-2), for a minute each. Above
-	// it, the oldest of the same core is removed. Zero: 32768.
+	// TimeWait is the maximum number of closed connections in TIME-WAIT or FIN-WAIT-2, each of
+	// which lasts up to a minute. Above the limit, the oldest such connection on the same core is
+	// removed. Zero means 32768.
 	TimeWait int
-	// ConnsPerPeer is the maximum number of accepted connections from one address. A
-	// connection counts until the program has closed it and the peer has acknowledged its
-	// last byte. The addresses of an IPv6 /64 count as one. Zero: 4096.
+	// ConnsPerPeer is the maximum number of accepted connections from one address, where an IPv6
+	// /64 counts as one address. A connection counts until the program has closed it and the peer
+	// has acknowledged its last byte. Zero means 4096.
 	//
-	// Conns and ConnsPerPeer also bound intercepted UDP conversations, apart from TCP. At
-	// a limit the one that has been idle for longest ends.
+	// Conns and ConnsPerPeer also limit intercepted UDP conversations, which are counted separately
+	// from TCP. At a limit, the conversation that has been idle longest is closed.
 	ConnsPerPeer int
-	// Memory is how many bytes all TCP connections together may hold: received and
-	// not read, also before they are accepted, or written and not acknowledged. Above
-	// it, the connections of the peers that hold most get buffers of 32 KiB each, until
-	// they hold less. Zero: 1 GiB.
+	// Memory limits the total bytes buffered by TCP connections: received but unread bytes,
+	// including those of connections not yet accepted, and written but unacknowledged bytes. Above
+	// the limit, the connections of the peers that use the most memory get buffers of 32 KiB until
+	// their usage falls. Zero means 1 GiB.
 	Memory int
-	// MemoryPerPeer is the same for the connections with one address, or one IPv6
-	// /64, whichever side opened them. Zero: 256 MiB.
+	// MemoryPerPeer is the same limit for all connections with one address or IPv6 /64, whichever
+	// side opened them. Zero means 256 MiB.
 	MemoryPerPeer int
-	// Backlog limits the bytes that wait while the device is full. The host's own packets
-	// with data may exceed it by a quarter. Forwarded packets wait in a second queue, and are
-	// dropped when both queues together reach the limit. Zero: 8 MiB.
+	// Backlog limits the bytes that are queued for transmission while the device is full. The
+	// host's own data packets may exceed the limit by a quarter. Forwarded packets use a second
+	// queue, and are dropped when the two queues together reach the limit. Zero means 8 MiB.
 	Backlog int
-	// Neighbors is how many neighbours the host keeps as long as they are reachable.
-	// Of any others it keeps the last 512 of each interface and family, and resolves
-	// the rest again when needed. Zero: 8192.
+	// Neighbors is the number of neighbour entries that the host keeps for as long as they are
+	// reachable. Beyond those, it keeps the 512 most recent entries per interface and address
+	// family, and resolves other neighbours again when needed. Zero means 8192.
 	Neighbors int
 }
 
 // Buffers for paths with a long round trip.
 //
-// A stream can have one window in flight per round trip. The window is half of a buffer: with gVisor's largest, 4 MiB,
-// that gives 168 Mbit/s at 100 ms. gVisor lets a receive buffer grow as the program reads, and a send buffer with the
+// A stream can have one window in flight per round trip. On gVisor's TCP the window is half of a buffer, so its largest, 4 MiB,
+// gives 168 Mbit/s at 100 ms. gVisor lets a receive buffer grow as the program reads, and a send buffer with the
 // congestion window, so they only need a larger bound.
 
 const (

@@ -1,68 +1,68 @@
-// Package stack is a host: gVisor's netstack with addresses, routes and devices
-// of package hal, run in turns. It is for programs that assemble a host
-// themselves; most use package ringtail, which does it from one configuration.
+// Package stack implements a Ringtail host: Ringtail's TCP and gVisor's netstack on devices of
+// package hal. Use it directly for what ringtail.Config cannot express, such as several interfaces,
+// static routes or IP forwarding. Most programs use package ringtail instead.
 //
 //	dev, err := hal.Open("tap:rt0?host=10.77.0.1/24")
 //	…
 //	h, err := stack.New(stack.Config{Interfaces: []stack.Interface{{
-//		Device: dev, // the host's from here on
+//		Device: dev, // the host now owns the device
 //		Addrs:  []netip.Prefix{netip.MustParsePrefix("10.77.0.2/24")},
 //	}}})
 //	…
 //	defer h.Close()
-//	lib := api.New(h, api.Config{}) // both APIs
+//	lib := api.New(h, api.Config{}) // the queue API; lib.Net() is the net API
 //
-// # The turn
-//
-// A host works in turns: receive a burst, feed gVisor, settle TCP, run due timers
-// and posted ops, serve the sockets that became ready, send, ring the doorbells. A
-// turn is bounded and never blocks. One goroutine at a time runs it, under the lock
-// of the turn. A read or a short write of a flow needs only this lock, and no
-// turn. A goroutine that finds a turn under way posts its op and returns. The goroutine
-// that runs the turn checks for posted ops again after it has unlocked the turn.
-//
-// Waiting is separate from the turn: one goroutine at a time, the leader, sleeps
-// until a device has packets, without holding the turn. The leader is a caller that
-// waits for a completion, so that a packet is processed by a goroutine that needs
-// it. If no caller waits, it is the host's one background goroutine.
+// Always close a host. Otherwise its goroutines keep running and its devices stay open.
 //
 // # TCP
 //
-// The host has a TCP of its own, from the SYN to the end of TIME-WAIT, and calls its connections flows. gVisor provides IP,
-// routes, neighbours, ICMP, UDP and the table of ports. With [TCPGVisor] in Config.TCP it provides TCP too.
+// Ringtail's own TCP handles a connection from the SYN to the end of TIME-WAIT. gVisor provides IP,
+// routing, neighbour resolution, ICMP, UDP and the port table. If Config.TCP is [TCPGVisor], gVisor
+// provides TCP too.
 //
-// # Back-pressure
+// # DHCP and SLAAC
 //
-// A packet that the device has no room for waits in the transmit backlog. The bytes
-// of a flow wait in its buffer. While more than 64 KiB wait in the backlog
-// of any device, no new write starts, to whichever device: it stays pending until that
-// backlog is shorter. Only a short write that its caller sends to another device at once
-// is exempt. Receiving, acknowledgements and timers go on meanwhile. Nothing is dropped
-// for a full device below Limits.Backlog.
-//
-// # Addresses from the network
-//
-// An interface can get its address by DHCP (Interface.DHCP) and from router
-// advertisements (Interface.SLAAC). Both run within turns and on the host's clock: in
-// a simulation a lease of a day is renewed in no time. [Host.Leases] returns what the
-// network has announced, and [Host.Ready] waits for the first addresses:
+// An interface can obtain addresses by DHCP (Interface.DHCP) and from router advertisements
+// (Interface.SLAAC). Both run in the host's event loop and on the host's clock, so in a simulation
+// even a one-day lease is renewed without any real wait. [Host.Ready] waits for the first
+// addresses, and [Host.Leases] returns what the network has announced:
 //
 //	if err := h.Ready(ctx); err != nil {
 //		return err // "eth0: no DHCP server has answered (3 requests): …"
 //	}
 //	leases, changed := h.Leases()
 //
-// # Notes
+// The network can withdraw such an address. Sockets that are bound to it can then no longer reach
+// any peer.
 //
-// Op.Done runs under the lock of the turn: it may record the result and wake a goroutine, and
-// must not call the host.
+// # The event loop
 //
-// A host logs only to the Logger of its Config. gVisor has one global logger for the
-// process. The first host redirects it from standard error to the Logger of the
-// latest host.
+// One iteration of a host's event loop is called a turn. A turn receives a burst of packets, passes
+// them to IP and TCP, runs expired timers and posted operations, serves the sockets that became
+// ready, and transmits. It does a bounded amount of work and never blocks.
 //
-// A host that is not closed keeps its goroutines and its devices.
+// Any goroutine can run a turn, but only one at a time on each core, under the turn lock. A read or
+// a short write on Ringtail's TCP needs only the lock, not a whole turn. A goroutine that finds a
+// turn in progress posts its operation and returns; the goroutine that runs the turn checks for
+// posted operations again after it releases the lock. Op.Done runs under the turn lock, so it may
+// record the result and wake a goroutine, but must not call the host.
 //
-// An address that came from the network can be withdrawn. Sockets bound to it then
-// reach no peer.
+// Waiting is separate from running turns. One goroutine per core, the leader, sleeps until a device
+// has packets, without holding the lock. The leader is normally a caller that is waiting for a
+// completion, so a packet is processed by a goroutine that needs it. If no caller is waiting, the
+// core's background goroutine leads.
+//
+// # Back-pressure
+//
+// A packet that does not fit into the device is queued in the transmit backlog, and the data of a
+// TCP connection stays in its send buffer. When the backlog of any device exceeds 64 KiB, new
+// writes on all interfaces stay pending until it drains. Only a short write that its caller sends
+// directly to another device is exempt. Receiving, ACKs and timers continue in the meantime.
+// Packets are not dropped for a full device until the backlog reaches Limits.Backlog.
+//
+// # Logging
+//
+// A host logs only to Config.Logger. gVisor has a single logger for the whole process. Creating the
+// first host redirects that logger from standard error to the Logger of the most recently created
+// host.
 package stack

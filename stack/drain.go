@@ -36,24 +36,24 @@ type drainWait struct {
 // idle, or with Config.Foreign a goroutine of gVisor ends it.
 const drainPollInterval = 100 * time.Millisecond
 
-// Drain closes all listeners, for good, and then waits until no TCP connection is
-// left. A connection has ended when the program has closed it and the peer has
-// acknowledged all data and the FIN. A connection that the peer has reset has ended
-// when the program has closed it or read all its data. Connections that wait to be
-// accepted are reset. Open ones go on as before, and new ones may be dialed.
+// Drain permanently closes all listeners, and then waits until no TCP connection remains.
+// Connections in the accept queue are reset. Established connections continue, and the program can
+// still dial. A connection is finished when the program has closed it and the peer has acknowledged
+// all data and the FIN. A connection that the peer has reset is finished when the program has
+// closed it or read all its data.
 //
-// Drain also waits until the devices have taken the last packets. That includes datagrams that
-// wait for ARP or neighbour discovery, which takes 3 s to fail if the neighbour does not reply.
+// Drain also waits until the devices have accepted the last packets. These include datagrams that
+// are waiting for ARP or neighbour discovery, which takes 3 s to fail if the neighbour does not
+// reply.
 //
-// Drain does not wait for idle connections that the host has dialed, such as those of pools.
-// They have no unacknowledged or unread bytes, and were not used for 0.5 s, or for 5 s if the
-// last use was a write. They stay open.
+// Drain does not wait for idle outbound connections, such as those in a connection pool, and leaves
+// them open. A connection is idle if it has no unacknowledged or unread bytes and has not been used
+// for 0.5 s, or for 5 s if the last use was a write.
 //
-// If ctx ends first, Drain returns an error that wraps that of ctx, and counts and names the
-// connections left. They go on: only Close resets them. If only the last packets are
-// left, the error reports that. If Close resets connections meanwhile, the error wraps
-// [net.ErrClosed].
-// Several goroutines may call Drain at once.
+// If ctx is done first, Drain returns an error that wraps the context's error, and that counts and
+// lists the remaining connections, or reports that only packets remain. The connections stay open
+// until Close resets them. If Close resets connections during Drain, the error wraps
+// [net.ErrClosed]. Drain is safe for concurrent use.
 func (h *Host) Drain(ctx context.Context) error {
 	if h.closeCalled.Load() {
 		return nil

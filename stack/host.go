@@ -9,11 +9,9 @@ import (
 	"github.com/ringtail-net/ringtail/internal/direct"
 )
 
-// A Host is one network stack with its addresses, routes and devices. It
-// executes the ops of package api, and all of its methods are safe for
-// concurrent use.
-//
-// It works in turns (see the package comment).
+// A Host is a network stack with its own addresses, routes and devices. It is an [api.Transport]:
+// it executes the operations of package api in the event loop that the package comment describes.
+// All methods are safe for concurrent use.
 type Host struct {
 	all []*engine // one for each core
 	own *engine   // the one whose turns Turn runs, and whose clock and addresses the Host reports
@@ -32,9 +30,9 @@ var (
 	_ api.Timers    = (*Host)(nil)
 )
 
-// New makes a host, which then owns its devices: Close closes them, and New does so if
-// it fails. Checking the addresses for duplicates takes about a second; IPv6 addresses
-// can be used only after that. Addresses from the network come later still. See Ready.
+// New creates a host. It takes ownership of the devices: Close closes them, and so does New if it
+// fails. Duplicate address detection takes about a second, and IPv6 addresses are unusable until it
+// finishes. Addresses from DHCP and SLAAC arrive later still. See [Host.Ready].
 func New(cfg Config) (*Host, error) {
 	all, err := newEngines(cfg)
 	if err != nil {
@@ -121,10 +119,10 @@ func (h *Host) Wake() {
 	h.own.waiting.sleeper.Wake()
 }
 
-// Patient implements api.Patient: it reports whether a leader may leave without choosing the next
-// one, because the background poller leads after leader.PollerDelay. It returns false for a host
-// whose devices are all in memory: such a host may be in a testing/synctest bubble, where the delay may never
-// end.
+// Patient implements api.Patient. It reports whether a leader may return without promoting another
+// waiter, because the background goroutine takes over after a short delay. It returns false if all
+// the host's devices are in memory, because such a host may be in a testing/synctest bubble, where
+// the delay might never expire.
 func (h *Host) Patient() bool { return h.own.waiting.patient }
 
 // forAllCores is the Mark of an op that makes a TCP socket which, if it listens, does so on all cores.

@@ -23,13 +23,14 @@ const (
 // Done returns a channel that is closed when the host is closed.
 func (h *Host) Done() <-chan struct{} { return h.own.ended }
 
-// Close ends the host: pending ops complete with net.ErrClosed, connections are
-// reset, leases are released, and the devices are closed. When it returns, no
-// goroutine of the host is left. It is idempotent.
+// Close closes the host. Pending operations complete with net.ErrClosed, connections are reset,
+// DHCP leases are released, and the devices are closed. When Close returns, all the host's
+// goroutines have exited. Close is idempotent.
 //
-// If the host has connections, or Drain was called, Close waits up to 5 s until the devices have sent the resets and the
-// packets before them. If some are left, the error counts them. Otherwise Close waits up to 0.2 s, and packets that are
-// left are no error. A host with Config.Sim never waits.
+// If the host has connections, or Drain was called, Close waits up to 5 s for the devices to send
+// the resets and all earlier packets, and returns an error with the number of packets that remain.
+// Otherwise Close waits up to 0.2 s, and remaining packets are not an error. A host with Config.Sim
+// never waits.
 func (h *Host) Close() (err error) {
 	if h.closeCalled.Swap(true) {
 		<-h.own.ended

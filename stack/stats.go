@@ -23,7 +23,7 @@ type Stats struct {
 	// that only wait for their acknowledgement. Posted counts ops that it has not started.
 	Waiting int `json:"waiting"`
 	Posted  int `json:"posted"`
-	// Unresolved counts next hops whose link address is being resolved.
+	// Unresolved counts next hops whose MAC address is being resolved.
 	Unresolved int `json:"unresolved"`
 	// PeerConns counts accepted connections, until their last byte is sent.
 	PeerConns int `json:"peer_conns"`
@@ -220,8 +220,8 @@ type CoreStats struct {
 	Sockets     int    `json:"sockets"`
 	SegmentsIn  uint64 `json:"segments_in"`
 	SegmentsOut uint64 `json:"segments_out"`
-	// Passed counts the packets that the core has given to another one: copies of broadcasts and of messages about the
-	// link, and packets that have arrived at a core without their socket.
+	// Passed counts the packets that the core forwarded to another core: copies of broadcasts and
+	// link control messages, and packets that arrived at a core that does not own their socket.
 	Passed uint64 `json:"passed"`
 }
 

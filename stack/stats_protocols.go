@@ -17,11 +17,12 @@ type TCPStats struct {
 	Retransmits    uint64 `json:"retransmits"`
 	FastRecoveries uint64 `json:"fast_recoveries"`
 	Timeouts       uint64 `json:"timeouts"`
-	// TailProbes counts tail loss probes (RFC 8985), and Undone the recoveries that turned out to be needless.
+	// TailProbes counts tail loss probes (RFC 8985), and Undone counts loss recoveries that turned
+	// out to be spurious.
 	TailProbes uint64 `json:"tail_probes"`
 	Undone     uint64 `json:"undone"`
-	// SilentSenders counts how often the host restarted a sender that had data to send
-	// and no timer, which is a fault of gVisor.
+	// SilentSenders counts how often the host restarted a sender that had data to send but no
+	// running timer, which is a bug in gVisor.
 	SilentSenders uint64 `json:"silent_senders"`
 	BadSegments   uint64 `json:"bad_segments"`
 	BadChecksums  uint64 `json:"bad_checksums"`

@@ -1,9 +1,9 @@
-// Package transport gathers the names of package api that a program needs to write a transport: the
-// part that executes the socket calls of the queue API and the net API. Programs that only use the
-// two APIs do not need it.
+// Package transport collects the names from package api that are needed to implement a transport:
+// the layer that executes the socket operations of the queue API and the net API. Programs that
+// only use the two APIs do not need this package.
 //
-// All names are aliases: a *transport.Op is an *api.Op. Their contract is documented in package api,
-// beginning at [api.Transport]. The example is a whole transport.
+// The types are aliases, so a *transport.Op is an *api.Op. Their contract is documented in package
+// api, starting at [api.Transport]. The example is a complete transport.
 package transport
 
 import "github.com/ringtail-net/ringtail/api"

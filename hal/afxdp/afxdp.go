@@ -1,49 +1,54 @@
-// Package afxdp is the driver of AF_XDP. It receives frames from a network card, or from one
-// end of a veth pair, before the kernel's stack does, and shares the interface with the kernel.
-// It needs Linux 5.18 or later.
+// Package afxdp is the AF_XDP driver. It receives frames from a NIC, or from one end of a veth
+// pair, before they reach the kernel's network stack, while the kernel keeps using the same
+// interface. It requires Linux 5.18 or later, and the capabilities CAP_NET_RAW, CAP_NET_ADMIN and
+// CAP_BPF.
 //
 //	import _ "github.com/ringtail-net/ringtail/hal/afxdp"
 //
-//	// eth1 keeps the kernel's addresses. Our host beside it has addresses of its
-//	// own and the same MAC address.
+//	// eth1 keeps the kernel's addresses. The Ringtail host has its own IP
+//	// addresses and the same MAC address.
 //	dev, err := hal.Open("afxdp:eth1?queues=2")
-//	if err != nil { … } // names the command or key that helps
-//	err = hal.SetLocal(dev, hal.Local{Addrs: addrs}) // a host does this by itself
+//	if err != nil { … } // the error names the remedy
+//	err = hal.SetLocal(dev, hal.Local{Addrs: addrs}) // a host does this automatically
 //
-// A BPF program in the kernel classifies every frame that arrives. A frame for us alone goes
-// into memory that this process shares with the kernel, past the kernel's stack. A frame for
-// both, such as a broadcast or a router advertisement, goes to the kernel, and we receive a
-// copy. All other frames go to the kernel, so its addresses, ping and ssh work as before. The
-// key filter= selects our frames; by default they are those to the addresses that
-// [hal.SetLocal] names.
+// The driver refuses the interface that has the default route unless the spec includes force,
+// because a mistake there would cut the machine off.
 //
-// Nothing is left behind: the kernel removes the program when this process ends, however it
-// ends.
+// The kernel and the Ringtail host are two hosts on one link, and neither receives what the other
+// sends. A ping from this machine to the host's address goes out on the wire and is lost. Test from
+// another machine, or from the other end of a veth pair.
 //
-// An interface with the default route is refused without force, because a mistake there cuts
-// the machine off. The driver needs the capabilities CAP_NET_RAW, CAP_NET_ADMIN and CAP_BPF.
+// # Sharing the interface
 //
-// Packets lie in memory that is shared with the kernel and counts as locked. Each queue has
-// frames= buffers of 2 KiB, or of 4 KiB if the MTU is above 1774; three quarters of them are
-// for receiving. A packet that does not fit one buffer is a chain. If the line is slower than
-// the sender, packets wait in the ring until the device is full. Every lost packet is counted.
+// An XDP program classifies every incoming frame. A frame for the Ringtail host is redirected into
+// memory shared with this process, and bypasses the kernel's stack. A frame for both, such as a
+// broadcast or a router advertisement, goes to the kernel, and the host receives a copy. All other
+// frames go to the kernel, so its addresses, ping and ssh keep working. The key filter= selects the
+// host's frames; by default, these are the frames for the addresses passed to [hal.SetLocal].
 //
-// AF_XDP carries no GSO packets. With gso=on the device sends through packet sockets, which do: see
-// [Config.GSO].
+// The kernel removes the XDP program when this process exits, even after a crash.
 //
-// Senders on this machine leave partial checksums, and a veth pair carries them unchanged. By
-// default, a packet with such a checksum is accepted on veth pairs only (trust-checksum=). All
-// other checksums are verified by the receiver, as on any wire.
+// # Buffers and offloads
 //
-// If an interface is deleted, or moved to another namespace, sleepers wake, and Rx, Alloc, Tx
-// and Flush fail with an error that names the reason. The same happens within a second if
-// another tool detaches or replaces the program. The device does not recover. While an
-// interface is down, sent packets are lost and counted. The device works again when the
-// interface is up.
+// Packets are stored in a UMEM, which is shared with the kernel and counts as locked memory. Each
+// queue has frames= buffers of 2 KiB, or 4 KiB if the MTU is above 1774, and uses three quarters of
+// them for receiving. A packet that does not fit into one buffer is a chain. If the link is slower
+// than the sender, packets are queued in the ring until the device is full. Every dropped packet is
+// counted.
 //
-// The trap: the kernel and our host are two hosts on one wire, and neither receives what the
-// other sends. A ping from this machine to our address goes out to the wire and is lost. Use
-// another machine, or the other end of a veth pair.
+// AF_XDP cannot carry GSO packets. With gso=on, the device transmits through packet sockets, which
+// can; see [Config.GSO].
+//
+// Senders on the same machine leave checksums partial, and a veth pair does not complete them. By
+// default, packets with partial checksums are accepted only on veth pairs (trust-checksum=). The
+// receiver verifies all other checksums, as on any link.
+//
+// # Interface changes
+//
+// While the interface is down, sent packets are dropped and counted, and the device resumes when
+// the interface comes up. If the interface is deleted or moved to another namespace, the device
+// fails permanently: sleepers wake, and Rx, Alloc, Tx and Flush return an error that gives the
+// reason. The same happens within a second if another tool detaches or replaces the XDP program.
 package afxdp
 
 import (

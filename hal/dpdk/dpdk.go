@@ -1,31 +1,31 @@
-// Package dpdk is the driver of DPDK's ports: network cards, which are taken from the kernel
-// altogether, and virtual devices. The fastest of these is memory that two processes share
-// (memif, vhost).
+// Package dpdk is the driver for DPDK ports: NICs, which DPDK takes over from the kernel entirely,
+// and virtual devices. The fastest virtual devices use memory shared between two processes (memif,
+// vhost).
 //
 //	import _ "github.com/ringtail-net/ringtail/hal/dpdk"
 //
 //	// Two processes share memory: this one is the server, the other the client.
 //	dev, err := hal.Open("dpdk:net_memif0?role=server&socket=/run/rt.sock")
-//	if err != nil { … } // names the package, key or command that helps
+//	if err != nil { … } // the error names the remedy
 //	defer dev.Close()
 //
-// It needs cgo, so it is optional: build with -tags dpdk, cgo
-// and the package libdpdk-dev. Without the tag or cgo, Open returns an error that names all
-// three. docs/guides/dpdk.md has the rest: packages, hugepages, network cards, devices to try.
+// The driver is optional because it needs cgo. Install the package libdpdk-dev, and build with cgo
+// and -tags dpdk. Without the tag or cgo, Open returns an error that lists these requirements.
+// docs/guides/dpdk.md covers packages, hugepages, NICs and devices to try.
 //
-// DPDK's environment (EAL) exists once in a process and cannot be ended. The first Open starts
-// it with its Huge, Lcores and EAL. A later Open with other values for them fails. Ports come
-// and go with Open and Close.
+// DPDK's Environment Abstraction Layer (EAL) is initialized once per process and cannot be shut
+// down. The first Open initializes it from its Huge, Lcores and EAL settings, and a later Open with
+// different values fails. Ports can be opened and closed at any time.
 //
-// Frames are views of DPDK's buffers (mbufs). A received packet is copied only if its buffers
-// cannot be lent as they are. A burst costs one call of C in each direction. The goroutine that
-// uses a queue is neither locked to a thread nor known to DPDK. Buffers are reused last in, first
-// out, so they stay in the processor's cache.
+// Frames point directly into DPDK's mbufs. A received packet is copied only if its mbufs cannot be
+// lent as they are. A burst costs one cgo call in each direction. The goroutine that uses a queue
+// is not locked to a thread or registered with DPDK. Buffers are reused in LIFO order, so they stay
+// in the CPU cache.
 //
-// The trap: only net_tap and net_virtio_user have a descriptor to sleep on. A sleeper polls all
-// other ports, every 20 µs after traffic and every millisecond after a long quiet time. So the
-// first packet after a quiet time is up to a millisecond late. Wait "spin" polls without a
-// pause, and occupies a core.
+// Only net_tap and net_virtio_user have a file descriptor to sleep on. All other ports are polled:
+// every 20 µs after traffic, backing off to every millisecond when idle. The first packet after an
+// idle period can therefore be delayed by up to a millisecond. wait=spin busy-polls instead, which
+// occupies a CPU.
 package dpdk
 
 import (
@@ -90,8 +90,8 @@ type Config struct {
 	// which is "on" if enough are free.
 	Huge string
 
-	// Lcores is EAL's --lcores. Empty: one lcore, which may use all processors of this process;
-	// nothing runs there.
+	// Lcores is EAL's --lcores argument. The default is one lcore that may use all CPUs of this
+	// process. Nothing runs on it.
 	Lcores string
 
 	// EAL are further arguments of EAL, as in "-m", "1024".

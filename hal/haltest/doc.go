@@ -1,4 +1,5 @@
-// Package haltest is the test that every driver of package hal must pass. A driver calls it in a few lines:
+// Package haltest is the conformance test for drivers of package hal. A driver runs it in a few
+// lines:
 //
 //	func TestDevice(t *testing.T) {
 //		haltest.Run(t, func(t *testing.T) haltest.Link {
@@ -7,14 +8,14 @@
 //		})
 //	}
 //
-// Every rule of the contract is a subtest, named after the rule. A failure prints the rule in a sentence. Rules
-// that need the other end of the link are skipped if Link.Far is nil.
+// Each rule of the driver contract is a subtest named after the rule, and a failure prints the
+// rule. Rules that need the other end of the link are skipped if Link.Far is nil.
 //
-// [Watch] is useful for other tests too. It wraps the device that a program's tests use, counts its loans,
-// overwrites released memory, and reports calls that break the contract, by the device or by its user.
+// The link may carry unrelated traffic, because the tests ignore everything but their own IPv4,
+// IPv6 and UDP packets. However, it must not drop packets while a sender has only a few in flight.
 //
-// The trap: a link may carry other packets, because the tests ignore all but their own IPv4, IPv6 and UDP packets.
-// But it must not lose packets of a sender that has only a few packets on the way at a time.
+// [Watch] is useful in other tests too. It wraps a device, counts the frames on loan, overwrites
+// released memory, and reports any call by which the device or its user violates the contract.
 package haltest
 
 import (

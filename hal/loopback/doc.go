@@ -1,33 +1,35 @@
-// Package loopback is a wire in memory, between devices of this process. It needs no privileges and
-// works on every system, so tests, demonstrations and simulations use it.
+// Package loopback connects devices in the same process through an in-memory link, called a wire.
+// It needs no privileges and works on every system, which makes it suitable for tests,
+// demonstrations and simulations. It is unrelated to the kernel's interface lo.
 //
-// A program names a wire in a spec. All devices with the same name are on one wire:
+// A spec names a wire, and all devices with the same name are connected:
 //
 //	a, err := hal.Open("loopback:lan")
 //	b, err := hal.Open("loopback:lan?queues=2")
 //
-// The name may be that of a test, also with percent signs and question marks ([hal.Driver].AnyTarget).
-//
-// A wire made by [New] is private:
+// The name can be the name of a test, even if that contains percent signs or question marks
+// ([hal.Driver].AnyTarget). [New] creates a private wire without a name:
 //
 //	w, err := loopback.New(loopback.Config{MTU: 9000})
 //	a, err := w.Device(loopback.Config{})
 //
-// Two devices are a cable: each receives everything that the other sends. More devices are a switch
-// with the addresses of all devices: a packet to the address of one device goes only there, every
-// other packet to all. With an empty name in the spec, or with Config.Reflect, a device receives
-// what it sent.
+// With two devices, the wire acts as a cable: each device receives everything that the other sends.
+// With more devices, it acts as a switch that knows all their MAC addresses: a packet for one
+// device goes only to that device, and any other packet is flooded. With an empty name in the spec,
+// or with Config.Reflect, a device receives what it sends.
 //
-// A packet with one receiver is moved, not copied: its buffers are lent to the receiver, and are
-// free again when the receiver releases them. Packets in the sender's memory can be moved in the
-// same way ([hal.Packer], [hal.Unpacker]). A valid packet with one receiver is lost only if the
-// receiver closes. If the receiver's ring is full, Tx takes fewer frames than it was given. The tx
-// queue is writable again when the receiver has fetched some. Packets with several receivers are
-// copied. A receiver whose ring is full does not get them (drop "rx-ring-full").
+// The wire has no clock, so a packet arrives as soon as Tx accepts it. To add latency, loss or a
+// bandwidth limit, use package wrap or package sim.
 //
-// The trap: if no program reads from a device, the devices that send to it stop. Close devices that
-// you no longer read.
+// # Flow control
 //
-// The package has no clock: a packet arrives as soon as Tx has taken it. For latency, loss or a
-// rate, wrap the device, or use the simulator.
+// A packet with a single receiver is not copied. Its buffers are lent to the receiver, and become
+// free when the receiver releases them. Packets in the sender's own memory can be passed in the
+// same way ([hal.Packer], [hal.Unpacker]). A valid packet with a single receiver is lost only if
+// the receiver closes. If the receiver's ring is full, Tx accepts fewer frames than it was given,
+// and the transmit queue becomes writable again when the receiver reads. A device that is never
+// read therefore stalls every device that sends to it, so close devices that you no longer read.
+//
+// A packet with several receivers is copied, and is dropped for any receiver whose ring is full
+// ("rx-ring-full").
 package loopback

@@ -1,24 +1,25 @@
-// Package npcap is the driver for raw Ethernet frames on Windows. It puts a second host on an adapter, beside Windows'
-// own stack, through the pcap API of Npcap (https://npcap.com). It needs no cgo. Users install Npcap themselves, under
-// its own licence.
+// Package npcap is the driver for raw Ethernet frames on Windows. It runs a Ringtail host on a
+// network adapter alongside the Windows stack, through the pcap API of Npcap (https://npcap.com).
+// It does not need cgo. Users install Npcap themselves, under its own licence. The driver has been
+// tested only against Wine's implementation of the pcap API, never on Windows.
 //
 //	import _ "github.com/ringtail-net/ringtail/hal/npcap"
 //
-//	// Windows keeps its addresses on the adapter. Our host has other IP addresses and
-//	// the same MAC address.
+//	// Windows keeps its addresses on the adapter. The Ringtail host has its own
+//	// IP addresses and the same MAC address.
 //	dev, err := hal.Open("npcap:Ethernet 2")
-//	if err != nil { … } // names the remedy
+//	if err != nil { … } // the error names the remedy
 //
-// The target is the adapter's friendly name, its description, its GUID in braces, or Npcap's name for it
+// The target is the adapter's friendly name, its description, its GUID in braces, or its Npcap name
 // (\Device\NPF_{GUID}). The command "ringtail drivers npcap" lists the adapters.
 //
-// This is no kernel bypass: Npcap copies every frame, and Windows receives the frames too. The device has one queue and no
-// offloads. It asks for promiscuous mode, because the pcap API has no other way to receive the multicast groups that
-// Windows has not joined, which IPv6 needs. For an adapter that refuses this mode, use promiscuous=off.
+// This is not kernel bypass: Npcap copies every frame, and Windows receives the frames too. The
+// device has one queue and no offloads. It requests promiscuous mode, because the pcap API has no
+// other way to receive multicast groups that Windows has not joined, which IPv6 requires. If an
+// adapter refuses promiscuous mode, use promiscuous=off.
 //
-// The driver has run only against wine's implementation of the pcap API, and never on Windows.
-//
-// Note: Windows and our host do not receive each other's frames. Use another machine as the client.
+// Windows and the Ringtail host do not receive each other's frames, so use another machine as the
+// client.
 package npcap
 
 import (

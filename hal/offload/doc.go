@@ -1,36 +1,36 @@
-// Package offload does in software what a network card does in hardware: Internet checksums, the
-// virtio-net header, cutting a GSO packet into segments of the wire's size, and merging such
-// segments. It is for drivers, for wrappers and for callers of a device. It is pure (no clock, no
-// system call, no goroutine) and allocates nothing on the data path.
+// Package offload implements NIC offloads in software: Internet checksums, the virtio-net header,
+// segmentation of GSO packets, and coalescing of received segments (GRO). It is for drivers,
+// wrappers and other code that uses a device directly. It uses no clock, system calls or
+// goroutines, and does not allocate on the data path.
 //
-// To send any packet on any device, copy it through a [Cutter]:
+// To send any packet on any device, copy it through a [Cutter], which applies the offloads that the
+// device lacks:
 //
 //	err := c.Reset(packet, meta, dev.Info().TxOffloads)
 //	for err == nil && c.More() {
 //		n, _ := tx.Alloc(frames, c.Len())
 //		if n == 0 {
-//			break // full: come back with the same Cutter when it is writable
+//			break // full: continue with the same Cutter when the device is writable
 //		}
 //		c.Next(frames[:n])
 //		if took, _ := tx.Tx(frames[:n]); took == 0 {
-//			break // full: the frames are still ours, offer them again later
+//			break // full: the caller still owns the frames, and retries later
 //		}
 //	}
 //
-// On the receiving side, [Verify] checks the checksums of a packet:
+// On the receive side, a [Merger] coalesces many small packets into a few large ones, and [Verify]
+// checks a packet's checksums:
 //
 //	if offload.Verify(chain) == offload.Bad {
 //		drops++
 //	}
 //
-// and a [Merger] makes a few long packets of many short ones.
+// If NeedsCsum is set in a packet's [hal.Meta], its checksum field holds only a partial checksum.
+// The device, [Complete] or a Cutter must complete the checksum before the packet reaches a wire, a
+// capture of wire packets, or a peer that verifies checksums.
 //
-// The trap: the checksum field of a packet with NeedsCsum in its [hal.Meta] holds a partial
-// checksum. Before such a packet reaches a wire, a capture of wire packets, or a peer that
-// verifies, a device, [Complete] or a Cutter must finish the checksum.
-//
-// Headers are parsed in the first frame of a chain only, which contains them by contract
-// ([hal.Contiguous]). Checksums run over all frames, also of odd lengths.
+// Headers are parsed only in the first frame of a chain, which must contain them
+// ([hal.Contiguous]). Checksums cover all frames, including frames of odd length.
 package offload
 
 import (

@@ -7,11 +7,12 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 )
 
-// A Merger merges consecutive TCP segments of one burst into long packets, as network cards and
-// kernels do (LRO, GRO): the cost of a stack is per packet, and hardly per byte.
+// A Merger coalesces consecutive TCP segments of one burst into large packets, as NICs and kernels
+// do (LRO, GRO). This helps because a stack's cost depends mostly on the number of packets, not
+// bytes.
 //
-// Call Add with the packets of a burst one by one, in the order in which they came. Deliver the
-// packets that Next returns before a packet that Add did not take:
+// Call Add for each packet of a burst, in arrival order. If Add does not accept a packet, deliver
+// the packets that Next returns before that packet:
 //
 //	for each chain of the burst, verified:
 //		took := m.Add(chain, &headers)
@@ -26,19 +27,19 @@ import (
 //		deliver(p)
 //	}
 //
-// Then release the burst. The packets of a stream stay in order. Packets of different streams may
-// be reordered.
+// Then release the burst. The packets of one stream stay in order, but packets of different streams
+// may be reordered.
 //
-// The receiver acknowledges a merged packet as one. So Limit bounds the bytes that one
-// acknowledgement covers. A stream whose segments have recently been out of order is not merged,
-// because its sender detects losses by counting acknowledgements.
+// The receiver sends one ACK for a coalesced packet, so Limit bounds the bytes that one ACK covers.
+// A stream whose segments have recently arrived out of order is not coalesced, because its sender
+// detects losses by counting ACKs.
 //
-// The trap: a merged packet can be longer than the MTU, and its transport checksum is wrong. It is
-// only for a stack that terminates the connection and does not verify checksums again. A host that
-// forwards packets must not merge them.
+// A coalesced packet can exceed the MTU, and its transport checksum is invalid. It is suitable only
+// for a stack that terminates the connection and does not verify checksums again. A host that
+// forwards packets must not coalesce them.
 //
-// The zero Merger is ready. It allocates only until it has seen its longest burst, and can be
-// reused after End. Only one goroutine at a time may use it.
+// The zero Merger is ready to use. It allocates only until it has seen its largest burst, and can
+// be reused after End. It is not safe for concurrent use.
 type Merger struct {
 	// Limit is the longest merged packet, in bytes. Zero: the maximum of the IP length field.
 	Limit int

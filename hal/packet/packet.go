@@ -1,69 +1,75 @@
-// Package packet is the driver of raw packet sockets (AF_PACKET). It puts a second host on an
-// interface of this machine, beside the kernel's own. It works on every Ethernet interface of
-// Linux but ipvlan, needs one capability (CAP_NET_RAW), and leaves no changes behind after Close.
+// Package packet is the driver for raw packet sockets (AF_PACKET). It runs a Ringtail host on an
+// existing interface, alongside the kernel's stack. It works on every Linux Ethernet interface
+// except ipvlan, needs only CAP_NET_RAW, and leaves no changes behind after Close.
 //
 //	import _ "github.com/ringtail-net/ringtail/hal/packet"
 //
-//	// The kernel keeps its addresses on eth1. Our host has other IP addresses and
-//	// the same MAC address.
+//	// The kernel keeps its addresses on eth1. The Ringtail host has its own IP
+//	// addresses and the same MAC address.
 //	dev, err := hal.Open("packet:eth1")
-//	if err != nil { … } // names the command or key that helps
-//	err = hal.SetLocal(dev, hal.Local{Addrs: addrs}) // a host does this by itself
+//	if err != nil { … } // the error names the remedy
+//	err = hal.SetLocal(dev, hal.Local{Addrs: addrs}) // a host does this automatically
 //
-// Packets cross as GSO packets with virtio-net headers in both directions: up to 64 KiB of TCP or
-// UDP payload at a time. The kernel cuts packets that we send and completes their checksums; it
-// merges received packets and verifies their checksums. A burst is one system call (sendmmsg,
-// recvmmsg). Several queues are several sockets, over which the kernel spreads conversations.
+// The kernel and the Ringtail host are two hosts on one link, and neither receives what the other
+// sends. A ping from this machine to the host's address goes out on the wire and is lost. Test from
+// another machine, or from the other end of a veth pair.
 //
-// # Beside the kernel
+// The driver exchanges GSO packets with virtio-net headers in both directions, each with up to 64
+// KiB of TCP or UDP payload. The kernel segments outgoing packets and completes their checksums,
+// and coalesces incoming packets and verifies their checksums. A burst takes one system call
+// (sendmmsg or recvmmsg). Each queue is a separate socket, and the kernel distributes connections
+// over the sockets.
 //
-// A packet socket gets a copy of every packet that the interface receives, and the kernel gets the
-// packet too. So the kernel's addresses, its ARP, its ping and its connections work as before. But
-// the kernel also gets the packets to us, and must ignore them. It does so under these conditions:
+// # Sharing the interface
 //
-//   - None of our addresses is one of the kernel's, on any interface of the same namespace.
-//     Otherwise both would answer, and the kernel would reset our connections. [hal.SetLocal]
-//     refuses such an address. Sharing one address by ports cannot work with a packet socket.
+// A packet socket receives a copy of every incoming packet, and the kernel processes the packet
+// too. The kernel's addresses, ARP, ping and connections therefore keep working. But the kernel
+// also sees the packets for the Ringtail host, and ignores them only if these conditions hold:
+//
+//   - The kernel has none of the host's addresses, on any interface in the same network namespace.
+//     Otherwise both would respond, and the kernel would reset the host's connections.
+//     [hal.SetLocal] rejects such an address. A packet socket cannot share one address with the
+//     kernel by port.
 //   - The kernel does not forward packets from this interface (net.ipv4.conf.IF.forwarding,
-//     net.ipv6.conf.all.forwarding). It would send packets for us out again.
-//   - The kernel does not answer ARP for other stations (net.ipv4.conf.IF.proxy_arp).
+//     net.ipv6.conf.all.forwarding). Otherwise it would send the host's packets out again.
+//   - Proxy ARP is off (net.ipv4.conf.IF.proxy_arp).
 //
-// The command "ringtail drivers packet:IF" checks these conditions. With mac= we have a MAC address
-// of our own, and the kernel ignores packets to it, even if it forwards. The interface must then be
-// able to receive for several addresses (or it is made to receive everything), and the network must
-// allow it. Virtual cables, most cards and most switches do; macvlan interfaces, wireless networks
-// and most clouds do not.
+// The command "ringtail drivers packet:IF" checks these conditions. With mac=, the host has its own
+// MAC address, and the kernel ignores packets to that address even if forwarding is on. The
+// interface must then accept several MAC addresses, or the kernel makes it promiscuous, and the
+// network must allow the extra address. Veth pairs, most NICs and most switches do; macvlan
+// interfaces, wireless networks and most clouds do not.
 //
-// Several devices can be open on one interface, also in different processes. Each needs IP addresses
-// of its own: SetLocal refuses an address that another device has, until that one is closed.
+// Several devices can be open on one interface, even in different processes. Each needs its own IP
+// addresses: SetLocal rejects an address that another open device uses.
 //
-// A filter in the kernel drops packets that are not for us. Before SetLocal is called, it passes all
-// packets to our MAC address and to groups. After that it passes only packets to our addresses and
-// groups, ARP, the broadcasts of IPv4, and the answers to a DHCP client while one waits. In three
-// cases it goes on to pass all packets to our MAC addresses and to groups: with Local.AnyAddr, with
-// more than 400 addresses and groups, and if the kernel lacks memory for the longer filter. The
-// filter saves work; it does not hide packets: those that are in the socket already when the filter
-// changes are still received.
+// # Filtering
 //
-// The driver does not ask for promiscuous mode. With a MAC address of our own, the kernel turns it on
-// if the interface cannot filter by several addresses. Packets to other stations are not received in
-// that mode either. Packets of a VLAN are not received: they belong to that VLAN's interface (ip link
-// add link IF type vlan id N), which can be opened by itself.
+// A socket filter in the kernel drops packets that are not for the host. Until SetLocal is called,
+// the filter passes all multicast and broadcast packets, and all packets to the host's MAC address.
+// Afterwards it passes only packets to the host's addresses and multicast groups, ARP, IPv4
+// broadcasts, and DHCP replies while a client is waiting for them. It keeps the wider filter in
+// three cases: with Local.AnyAddr, with more than 400 addresses and groups, and if the kernel lacks
+// memory for the longer filter. The filter saves CPU time but is not a security boundary: packets
+// that are already queued in the socket when the filter changes are still received.
 //
-// # The ring
+// The driver does not request promiscuous mode, although the kernel may enable it for mac=. Even
+// then, the device does not receive packets for other stations. It does not receive VLAN-tagged
+// packets either. These belong to the VLAN's own interface (ip link add link IF type vlan id N),
+// which you can open instead.
 //
-// With ring=on the kernel writes packets into memory that it shares with us (TPACKET_V3), in blocks
-// of many packets. It wakes us once for each block: when the block is full, or about a millisecond
-// after its first packet. That saves most of the cost of receiving many small packets. But a
-// request, an answer and an acknowledgement each wait for up to that millisecond. So use ring=on for
-// bulk receive, not for request and response. There are 64 blocks, and a few packets can fill one:
-// if the program does not read for 64 milliseconds, packets may be dropped (rx-queue-full). A frame
-// on loan holds its whole block, so release frames before you wait: while the newest block is held,
-// its socket reports that it is readable.
+// # The receive ring
 //
-// The trap: the kernel and our host are two hosts on one wire, and do not receive each other's
-// packets. A ping from this machine to our address goes out to the wire and is lost. Use another
-// machine, or the other end of a virtual cable.
+// With ring=on, the kernel writes packets into shared memory (TPACKET_V3), in blocks of many
+// packets. It wakes the host once per block: when the block is full, or about a millisecond after
+// the block's first packet. This removes most of the cost of receiving many small packets, but adds
+// up to a millisecond of latency to every request, response and ACK. Use ring=on for bulk
+// receiving, not for request-response traffic.
+//
+// The ring has 64 blocks, and a few packets can use up a block, so packets may be dropped
+// (rx-queue-full) if the program does not read for 64 milliseconds. A frame on loan holds its whole
+// block. Release frames before you wait, because the socket stays readable while the newest block
+// is held.
 package packet
 
 import (

@@ -1,42 +1,49 @@
-// Package tap is the driver of TAP devices: a virtual Ethernet cable between
-// this program and the operating system it runs on. It is the way to serve the
-// kernel's own clients, such as curl, without a network card.
+// Package tap is the driver for TAP devices. A TAP device is a virtual Ethernet link between this
+// program and the operating system. Use it to serve clients on the same machine, such as curl,
+// without a NIC.
 //
 //	import _ "github.com/ringtail-net/ringtail/hal/tap"
 //
-//	// The kernel's end is the interface rt0 with 10.77.0.1; ours is a host of
-//	// its own on the same subnet, with any other address.
+//	// The kernel's end is the interface rt0, with the address 10.77.0.1. The
+//	// Ringtail host needs a different address on the same subnet.
 //	dev, err := hal.Open("tap:rt0?host=10.77.0.1/24")
-//	if err != nil { … } // names the command or key that helps
+//	if err != nil { … } // the error names the remedy
 //	defer dev.Close()   // removes rt0
 //
-// On Linux packets cross as GSO packets with virtio-net headers: up to 64 KiB of TCP or UDP
-// payload in one system call, with partial checksums. That makes bulk traffic about ten times
-// as fast as vnet=off. Several queues are several descriptors, over which the kernel spreads
-// conversations. Other processes can open further queues of such an interface. A host needs all of
-// them, so [hal.SetLocal], which a host calls when it starts, then fails with EBUSY.
+// The link has two ends, each with its own MAC address and IP addresses. The key host= and the
+// output of ip-address(8) refer to the kernel's end. If both ends have the same address, neither
+// can reach the other.
 //
-// An interface that does not exist is created, and removed by Close unless persist is given. An
-// interface that exists is used and keeps its owner, its persistence and its MTU; Close removes
-// the addresses that host= added. Creating an interface needs the capability CAP_NET_ADMIN. For
-// a program without it, root creates the interface once:
+// Besides Linux, only Windows is supported, through OpenVPN's TAP adapter and with one packet per
+// system call; see [Open].
+//
+// # Privileges
+//
+// If the interface does not exist, Open creates it, which requires CAP_NET_ADMIN. Close then
+// removes the interface, unless the spec includes persist. If the interface exists, Open uses it
+// and leaves its owner, persistence and MTU unchanged; Close removes only the addresses that host=
+// added. To run without privileges, have root create the interface once:
 //
 //	ip tuntap add dev rt0 mode tap user alice
 //	ip address add 10.77.0.1/24 dev rt0 && ip link set rt0 txqueuelen 4096 up
 //
-// or a privileged process opens it and passes on the descriptor: tap:?fd=3.
+// Alternatively, a privileged process can open the device and pass on the file descriptor:
+// tap:?fd=3.
 //
-// Packets from the kernel wait in a queue until they are read. If the queue is full they are
-// dropped, which [hal.StatsOf] counts as rx-queue-full. The queue of a created interface has room
-// for 4096 packets, enough for two thousand connections that send at once. The kernel's default
-// of 1000 packets is too short for one thousand connections.
+// # Offloads and queues
 //
-// The trap: a TAP has two ends, each with its own MAC address and IP addresses. host= and the
-// output of ip-address(8) are about the kernel's end. If both ends have the same address, neither
-// reaches the other.
+// On Linux, the driver exchanges GSO packets with virtio-net headers and partial checksums, so one
+// system call carries up to 64 KiB of TCP or UDP payload. Bulk throughput is about ten times that
+// of vnet=off.
 //
-// Of the other systems only Windows is supported, by the TAP adapter of OpenVPN, with one packet
-// a call; see [Open].
+// Each queue is a separate file descriptor, and the kernel distributes connections over the queues.
+// Other processes can open further queues of a multi-queue interface. A host needs all the queues,
+// so in that case [hal.SetLocal], which a host calls at startup, fails with EBUSY.
+//
+// Packets from the kernel are queued until the program reads them. When the queue is full they are
+// dropped, which [hal.StatsOf] counts as rx-queue-full. An interface that the driver creates has a
+// queue of 4096 packets, which is enough for 2,000 connections that send at once. The kernel's
+// default of 1000 packets is too short for 1,000 connections.
 package tap
 
 import (

@@ -1,25 +1,25 @@
-// Package tun makes devices of plain IP packets, without Ethernet: a TUN interface of the kernel, a VPN, or
-// any two functions that read and write packets.
+// Package tun runs a host on a link that carries plain IP packets without Ethernet headers: a
+// kernel TUN interface, a VPN, or any type that reads and writes packets.
 //
-//	dev, err := tun.New(packets) // wireguard-go's tun.Device, or a type of your own
+//	dev, err := tun.New(packets) // wireguard-go's tun.Device, or your own type
 //	if err != nil { … }
 //	host, err := ringtail.Open(ringtail.Config{Device: dev, Addrs: …})
 //
-// [Packets] has the methods of wireguard-go's tun.Device that are needed. So that type fits as it is. A type of
-// your own needs the same five methods.
+// [Packets] is a subset of wireguard-go's tun.Device, so that type works without an adapter. Your
+// own type needs the same five methods.
 //
-// On Linux the driver "tun" opens an interface of the kernel. It creates the interface if it does not exist:
+// On Linux, the driver "tun" opens a kernel TUN interface, and creates it if it does not exist:
 //
 //	dev, err := hal.Open("tun:rt0?host=10.77.0.1/24")
 //
-// Devices of package hal carry Ethernet frames. The device adds an Ethernet header to each packet that it
-// receives, and removes it from each packet that it sends. It answers the host's ARP requests and neighbour
-// solicitations itself, for every address. The MAC addresses are made up, and no other host sees them. They appear
-// in captures of the device.
+// The peer receives every IP packet that the host sends to the device, but the host still needs a
+// route to each destination. To reach addresses outside its own prefixes, give the host a gateway,
+// which can be any other address in one of those prefixes.
 //
-// The trap: the peer receives every IP packet that the host sends to the device, but the host needs a route for
-// each destination. To reach more than the prefixes of its own addresses, give the host a gateway: any other
-// address of such a prefix.
+// Devices of package hal carry Ethernet frames, so this device adds an Ethernet header to each
+// received packet, and strips the header from each sent packet. It answers the host's ARP requests
+// and neighbour solicitations itself, for every address. The MAC addresses are synthetic. They
+// appear in packet captures of the device, but no other host sees them.
 package tun
 
 import (

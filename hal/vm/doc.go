@@ -1,46 +1,54 @@
-// Package vm makes a host the network of a virtual machine, through a Unix socket and without root. [New] makes a
-// device of any two functions that read and write Ethernet frames.
+// Package vm connects a host to a virtual machine through a Unix socket, without root privileges.
+// Together with package gateway, it gives the virtual machine network access. For other kinds of
+// connection, [New] creates a device from any two functions that read and write Ethernet frames.
 //
 //	dev, err := hal.Open("vm:/tmp/net.sock")
 //
-// The guest is then started with
+// Then start the guest:
 //
 //	qemu-system-x86_64 … -device virtio-net-pci,netdev=n \
 //		-netdev stream,id=n,server=off,addr.type=unix,addr.path=/tmp/net.sock
 //
-// The keys choose the format and the end:
+// Open the device before the guest starts. If nothing is listening, QEMU 7.2 continues without an
+// error and never reconnects. Later versions reconnect with reconnect=1, or from QEMU 9.2 with
+// reconnect-ms=1000.
+//
+// The keys of the spec select the framing and the role:
 //
 //	vm:PATH                 listens for a stream: QEMU's "stream", libkrun's unixstream
 //	vm:PATH?dgram           receives datagrams: QEMU's "dgram", vfkit, libkrun's unixgram; not on Windows
-//	vm:PATH?connect         is the guest of passt, or of a host on vm:PATH
-//	vm:PATH?connect&dgram   is the guest of a host on vm:PATH?dgram
+//	vm:PATH?connect         connects as the guest of passt, or of a host on vm:PATH
+//	vm:PATH?connect&dgram   connects as the guest of a host on vm:PATH?dgram
 //
-// On a stream each frame follows its length, in 4 bytes, big-endian. A datagram is one frame. Neither has a virtio-net
-// header, so a guest has no offloads, and a large MTU at both ends is what makes it faster. The sender of datagrams
-// must bind its socket to an absolute path, which is where the answers go.
+// On a stream, each frame is preceded by its length as a 4-byte big-endian number. With dgram, each
+// datagram is one frame, and the sender must bind its socket to an absolute path to receive
+// replies. Neither format has a virtio-net header, so the guest has no offloads. For higher
+// throughput, set a large MTU at both ends.
 //
-// # Guests come and go
+// # Connecting and disconnecting guests
 //
-// A device has one guest at a time, and outlives it. Without a guest its link is down, and it drops what the host sends.
-// A second guest never displaces the first. Its stream waits until the first has ended. Its datagrams are dropped until
-// the socket of the first is closed. With "connect" the peer must exist when the device is opened, and may be
-// restarted later. [hal.Info].Guests counts the guests, so that a host can forget the neighbours and leases of the last one.
+// A device serves one guest at a time, and stays open when the guest disconnects. Without a guest,
+// the link is down and sent frames are dropped. A second guest never displaces the first: its
+// stream waits until the first guest disconnects, and its datagrams are dropped until the first
+// guest's socket is closed. With "connect", the peer must exist when the device is opened, but may
+// restart later. [hal.Info].Guests counts the guests, so that a host can discard the previous
+// guest's neighbour entries and leases.
 //
-// A guest that has no room delays the host's writes. After 100 ms of that, as with a paused machine, the device drops
-// frames until the guest reads again, and counts them as "tx-stalled". The guest stays connected. A guest that only reads
-// slowly delays its host on all devices, so give each guest that you do not trust a host of its own.
+// If the guest stops reading, the host's writes are delayed. After 100 ms, for example because the
+// virtual machine is paused, the device drops frames until the guest reads again, and counts them
+// as "tx-stalled". The guest stays connected. A guest that merely reads slowly delays its host on
+// all devices, so give each untrusted guest its own host.
 //
-// A received frame may have up to 65,553 bytes whatever the MTU is, and its TCP or UDP checksum is not verified: libkrun
-// leaves both segmentation and checksums to its peer. A longer datagram is dropped. A greater length in a stream ends that
-// connection, because the next frame cannot be found.
+// A received frame can have up to 65,553 bytes regardless of the MTU, and its TCP or UDP checksum
+// is not verified, because libkrun leaves both segmentation and checksums to its peer. A longer
+// datagram is dropped. On a stream, a longer frame closes the connection, because the start of the
+// next frame cannot be found.
 //
-// # The socket's file
+// # The socket file
 //
-// Every process that can open the socket can be the guest. So the file has mode 0600; to admit another user, change its
-// owner or its mode after Open. Open replaces a socket on which no process listens. It fails with EADDRINUSE for a socket
-// that is in use and for any other kind of file. Close removes the file. With "connect" and "dgram" the
-// device has a socket of its own in [os.TempDir].
-//
-// The trap: open the device before the guest starts. Without a listener QEMU 7.2 runs on silently, and it never connects
-// again. Later versions do with reconnect=1, and from 9.2 on with reconnect-ms=1000.
+// Any process that can open the socket can act as the guest, so the file has mode 0600. To admit
+// another user, change the file's owner or mode after Open. Open replaces a stale socket that no
+// process listens on. It fails with EADDRINUSE if the socket is in use, or if the path is any other
+// kind of file. Close removes the file. With both "connect" and "dgram", the device creates its own
+// socket in [os.TempDir].
 package vm

@@ -4,7 +4,7 @@
 //	flows := adjacent.Allocator[flow]{On: cores > 1}
 //	f := flows.New()
 //
-// The trap: it relies on Go's allocator, which puts consecutive objects of one size into one span. A slice would be
+// Note: it relies on Go's allocator, which puts consecutive objects of one size into one span. A slice would be
 // surer, but one open connection would keep all of it alive.
 package adjacent
 

@@ -6,7 +6,7 @@
 //	}
 //	…submit an op…
 //
-// The trap: each method may do nothing, for any reason, and reports no error. The op that the caller submits then has the
+// Note: each method may do nothing, for any reason, and reports no error. The op that the caller submits then has the
 // result.
 package direct
 

@@ -6,7 +6,7 @@
 // Pools keep connections open that nothing will use again. So a host does not wait for an idle connection: one that it
 // has dialed, that has no unacknowledged or unread bytes, and on which no bytes have moved for some time.
 //
-// The trap: a host cannot distinguish a connection of a pool from one whose peer pauses for longer than that time. So
+// Note: a host cannot distinguish a connection of a pool from one whose peer pauses for longer than that time. So
 // a program can add to the time, and is warned of the connections that it may have lost: see [Shutdown].
 package draining
 

@@ -10,7 +10,7 @@
 // leaves the role open. In the latter case the next goroutine that waits becomes the leader. A Turner
 // may have a background poller, a goroutine that leads while no waiter does ([Group.StandBy]).
 //
-// The trap: Signal calls Turner.Wake with the lock of the group held, so Wake must not wait for a
+// Note: Signal calls Turner.Wake with the lock of the group held, so Wake must not wait for a
 // lock that is held where Signal is called.
 package leader
 

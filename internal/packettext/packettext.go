@@ -2,7 +2,7 @@
 // reports of a simulation. Packet scripts share only [Flags]: they print packets in their own language, with
 // wildcards and the script's sequence numbers, so that a line can be pasted into a script.
 //
-// The trap: a replay compares the line of a frame with the one in a stored decision list, and programs
+// Note: a replay compares the line of a frame with the one in a stored decision list, and programs
 // read the fields of the log. So neither may change.
 package packettext
 

@@ -3,7 +3,7 @@
 //
 //	func init() { transports.Register(transports.Transport{Name: "rdma", Summary: "…", Open: open}) }
 //
-// The trap: kernel: needs no import, because it was released so. Every program links it.
+// Note: kernel: needs no import, because it was released so. Every program links it.
 package transports
 
 import (

@@ -1,38 +1,43 @@
-// Package gvisorlink is for programs that use gVisor's netstack themselves. Its API
-// has gVisor's types and changes with them, so it is only as stable as gVisor's. No
-// other public package of Ringtail has such types.
+// Package gvisorlink is for programs that use gVisor's netstack directly. Its API contains gVisor's
+// types, so it is only as stable as gVisor's API. No other exported package of Ringtail exposes
+// those types.
 //
-// [New] runs a stack of your own on any device of package hal:
+// # Running your own netstack on a Ringtail device
+//
+// [New] turns any device of package hal into a gVisor link endpoint:
 //
 //	dev, err := hal.Open("tap:rt0?host=10.77.0.1/24")
 //	…
 //	link, err := gvisorlink.New(dev, gvisorlink.Options{CloseDevice: true})
 //	…
 //	st := stack.New(stack.Options{ … arp.NewProtocol among the protocols … })
-//	st.CreateNIC(1, link) // starts to receive
+//	st.CreateNIC(1, link) // starts receiving
 //	…                     // addresses, routes, sockets: as with any link
 //	st.Close()
-//	st.Wait()             // ends the link, and with it the device
+//	st.Wait()             // closes the link, and with it the device
 //
-// Such a stack runs as gVisor runs it: it keeps its processor goroutines, and there
-// are no turns. The link adds one goroutine, which receives. The goroutine that writes
-// packets also sends them, as GSO packets if the device takes these. While the device
-// is full, packets wait in a backlog.
+// Such a stack runs in gVisor's usual way, with its own TCP goroutines and without Ringtail's event
+// loop. The link adds one goroutine for receiving. Packets are sent by the goroutine that writes
+// them, as GSO packets if the device supports GSO. While the device is full, packets are queued in
+// a backlog.
 //
-// A device that is shared with the kernel (packet:, afxdp:) needs the addresses of such
-// a stack: call [hal.SetLocal] with them, and with their multicast groups, whenever they
-// change. AF_XDP receives nothing before that. If Info.SharedMAC is set, an address that
-// gVisor derives from the MAC address (AutoGenLinkLocal without OpaqueIIDOpts) is the
-// kernel's own.
+// A device that shares its interface with the kernel (packet:, afxdp:) must know the stack's
+// addresses. Call [hal.SetLocal] with the addresses and their multicast groups whenever they
+// change; AF_XDP receives nothing until then. If Info.SharedMAC is set, any address that gVisor
+// derives from the MAC address (AutoGenLinkLocal without OpaqueIIDOpts) collides with the kernel's.
 //
-// [Do] gives access to the gVisor stack of a Ringtail host, for features that Ringtail's
-// API does not have, such as packet filters.
+// # Reaching the netstack inside a Ringtail host
 //
-//	err := gvisorlink.Do(host, func(st *stack.Stack) { st.IPTables()… })
+// [Do] gives access to a host's gVisor stack, for features that Ringtail's API lacks, such as
+// packet filters. It takes a Host of Ringtail's package stack, imported here as rtstack. For a host
+// from ringtail.Open, that is the host's transport:
 //
-// The trap: a Ringtail host has no goroutines that process TCP. Code that blocks
-// (package gonet), or calls the stack from goroutines of its own (forwarders),
-// needs a host that was made with Config.Foreign, which keeps these goroutines.
+//	h := host.Transport().(*rtstack.Host)
+//	err := gvisorlink.Do(h, func(st *stack.Stack) { st.IPTables()… })
+//
+// A Ringtail host normally has no goroutines that process TCP. Code that blocks (package gonet), or
+// that calls the stack from its own goroutines (forwarders), needs a host created with Foreign set
+// in rtstack.Config, which keeps those goroutines.
 package gvisorlink
 
 import (
@@ -54,9 +59,9 @@ type Options struct {
 	// may exceed it by a quarter. Packets beyond that are dropped. Zero: 8 MiB.
 	Backlog int
 
-	// Forward must be set if the stack forwards packets that this link receives.
-	// GSO packets are then cut into their segments, which fit the next link, and
-	// have complete checksums. It makes the stack's own connections somewhat slower.
+	// Forward must be set if the stack forwards packets that this link receives. GSO packets are
+	// then segmented, so that they fit the next link and have complete checksums. This makes the
+	// stack's own connections somewhat slower.
 	Forward bool
 
 	// Logger gets the messages for operators. Nil: no log.

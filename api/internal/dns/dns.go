@@ -11,7 +11,7 @@
 // It uses no sockets, clocks or random numbers. Messages are parsed by
 // golang.org/x/net/dns/dnsmessage, which package net uses, too.
 //
-// The trap: any host can send a datagram that looks like a reply. Do not use a reply before
+// Note: any host can send a datagram that looks like a reply. Do not use a reply before
 // Answers has reported that it belongs to the query.
 package dns
 

@@ -18,6 +18,6 @@
 //		…
 //	}
 //
-// The trap: once a descriptor is closed, its number may belong to another file. So
+// Note: once a descriptor is closed, its number may belong to another file. So
 // every system call on it is made between Lock and Unlock.
 package netif

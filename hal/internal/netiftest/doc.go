@@ -6,5 +6,5 @@
 //	tx.Open(queue)
 //	netiftest.SentDrops(t, tx, kernel, func() map[string]uint64 { … })
 //
-// The trap: the socket pair is not a network interface. It keeps packets apart, but checks nothing.
+// Note: the socket pair is not a network interface. It keeps packets apart, but checks nothing.
 package netiftest

@@ -1,11 +1,13 @@
-// Command example is a web server on a WireGuard network. It needs no root, and the machine gets no interface.
+// Command example is a web server on a WireGuard network. It needs no root privileges, and creates
+// no interface on the machine.
 //
 //	example --hal wireguard:wg0.conf --debug unix:/tmp/wg0.sock &
 //	ringtail ss --host unix:/tmp/wg0.sock   # the peers, and their last handshakes
-//	ringtail dump --host unix:/tmp/wg0.sock # the packets inside of the tunnel
-//	curl http://10.9.0.1/                   # on a peer; the address is that of wg0.conf
+//	ringtail dump --host unix:/tmp/wg0.sock # the packets inside the tunnel
+//	curl http://10.9.0.1/                   # on a peer; the address comes from wg0.conf
 //
-// To look at: only the blank import is about WireGuard. With another --hal the program runs on another device.
+// Only the blank import is specific to WireGuard. With a different --hal, the same program runs on
+// another device.
 package main
 
 import (

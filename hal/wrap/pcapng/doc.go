@@ -1,18 +1,17 @@
-// Package pcapng writes and reads packet captures in the pcapng format, which Wireshark, tshark and
-// tcpdump open. It supports what Ethernet captures need, with nanoseconds, directions and comments.
+// Package pcapng reads and writes packet captures in the pcapng format (IETF
+// draft-ietf-opsawg-pcapng), which Wireshark, tshark and tcpdump can open. It supports what
+// Ethernet captures need, including nanosecond timestamps, packet directions and comments.
 //
 //	w := pcapng.NewWriter(file, "my program")
 //	eth0 := w.AddInterface(pcapng.Interface{Name: "eth0"})
 //	w.Write(pcapng.Packet{Interface: eth0, Time: now, Data: frame, Dir: pcapng.Out})
 //	w.Flush()
 //
-// One writer can have several interfaces, such as the devices of a simulated network, and several
-// goroutines may call it. The same calls give the same bytes on every machine.
+// A writer can record several interfaces, such as all devices of a simulated network, and is safe
+// for concurrent use. The same calls produce the same bytes on every machine.
 //
-// The trap: the writer buffers up to 64 KiB until Flush. To watch a capture live, flush it after
-// every burst. A capture that is never flushed may be empty.
-//
-// The format is draft-ietf-opsawg-pcapng of the IETF.
+// The writer buffers up to 64 KiB until Flush, so a capture that is never flushed may be empty. To
+// watch a capture live, flush after every burst.
 package pcapng
 
 import (

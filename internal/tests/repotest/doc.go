@@ -12,6 +12,6 @@
 // The rules cover the files of all systems and build tags, and those of nested modules.
 // Test files may import any package.
 //
-// The trap: these tests read the working tree, not the last commit. They can fail
+// Note: these tests read the working tree, not the last commit. They can fail
 // because of a file that will not be committed.
 package repotest

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// The least number of words of a package comment that describes the package, its users and the
-// trap. Internal packages have fewer readers.
+// The least number of words of a package comment that describes the package and its users, and gives
+// an example. Internal packages have fewer readers.
 const (
 	leastWords         = 40
 	leastWordsInternal = 25
@@ -31,7 +31,7 @@ func TestPackageComments(t *testing.T) {
 		case len(where) != 1:
 			t.Errorf("package %q has %d package comments %q, must have one: it is where a reader starts", or(pkg, "ringtail"), len(where), where)
 		case words < least:
-			t.Errorf("%s: the package comment has %d words, must have %d: what it is, for whom, an example, the trap", where[0], words, least)
+			t.Errorf("%s: the package comment has %d words, must have %d: what the package does, for whom, and an example", where[0], words, least)
 		}
 	}
 }

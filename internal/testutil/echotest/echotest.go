@@ -6,7 +6,7 @@
 //	…
 //	go echotest.Serve(ln)
 //
-// The trap: the servers set no deadline. A client that a test forgets to close keeps Serve running.
+// Note: the servers set no deadline. A client that a test forgets to close keeps Serve running.
 package echotest
 
 import (

@@ -20,7 +20,7 @@
 // namespaces of killed runs. The loopback interface is up, IPv6 is on, and
 // duplicate address detection is off: an address answers at once.
 //
-// The trap: a namespace belongs to a thread, not to a goroutine. [Namespace.Do] locks its
+// Note: a namespace belongs to a thread, not to a goroutine. [Namespace.Do] locks its
 // goroutine to a thread, but a goroutine started inside it runs in another namespace. Some
 // functions of the standard library start one. So dial addresses there, not names, and start
 // servers with a listener that was made inside.

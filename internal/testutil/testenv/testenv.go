@@ -9,7 +9,7 @@
 //
 // Tests have three sizes. Long forms (soaks, sweeps, fuzzing) run only if Long is true. With
 // go test -short only quick tests run: Need, and Slow at the beginning of a test, skip the
-// others, with the reason, and Size makes some smaller. The trap: the flag -ringtail.long exists only in test binaries that
+// others, with the reason, and Size makes some smaller. Note: the flag -ringtail.long exists only in test binaries that
 // import this package, so name packages when you pass it: go test ./stack -ringtail.long.
 package testenv
 

@@ -7,7 +7,7 @@
 //		})
 //	}
 //
-// The trap: the tests submit ops and wait for Done, and nothing else. If a transport
+// Note: the tests submit ops and wait for Done, and nothing else. If a transport
 // makes progress only while its Turn or its Step is called, the caller of Run must
 // start a goroutine that calls it until the test ends.
 package transporttest

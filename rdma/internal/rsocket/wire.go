@@ -10,7 +10,7 @@
 // later ones into a table of the other side. It also grants credits, which count messages of data. A message is an RDMA
 // write with 32 bits of immediate data.
 //
-// The trap: the peer can write the ring and the table at any time. So an entry is copied before it is checked, and no
+// Note: the peer can write the ring and the table at any time. So an entry is copied before it is checked, and no
 // length or position is kept in that memory.
 package rsocket
 

@@ -7,6 +7,6 @@
 //
 // No call waits for the network. The caller's lock guards all values.
 //
-// The trap: the garbage collector frees none of them. Close regions before their pair, and a pair before its queue and
+// Note: the garbage collector frees none of them. Close regions before their pair, and a pair before its queue and
 // its ID.
 package verbs

@@ -11,7 +11,7 @@
 //
 // All strings and frames may be hostile: package html/template escapes them, and long ones are cut.
 //
-// The trap: that package calls methods by reflection. In a program that can reach Write, the linker
+// Note: that package calls methods by reflection. In a program that can reach Write, the linker
 // keeps all exported methods.
 package page
 

@@ -4,7 +4,7 @@
 //	lines.Add(text, 100)
 //	show(lines.Last(100))
 //
-// The trap: a list has up to twice as many items as Add was asked to keep. Last and Cut return exactly
+// Note: a list has up to twice as many items as Add was asked to keep. Last and Cut return exactly
 // those.
 package recent
 

@@ -1,6 +1,6 @@
 // Package bridge connects a device of package hal to gVisor's netstack, which the comments here call
-// gVisor. No other package uses gVisor's LinkEndpoint interface, whose method set changes from year
-// to year.
+// gVisor. It implements gVisor's LinkEndpoint interface, whose method set changes from year to year.
+// Only package gvisorlink has another implementation, which wraps a Bridge.
 //
 // A Bridge never blocks and has no goroutine. Its owner, the turn of a host or package gvisorlink,
 // runs a loop:

@@ -17,7 +17,7 @@
 // A controller is for one goroutine at a time. It allocates nothing after New, reads no clock and computes in integers,
 // so a simulation has the same result on every architecture.
 //
-// The trap: a window that the sender does not use has not been tested, and must not grow. The sender has to keep
+// Note: a window that the sender does not use has not been tested, and must not grow. The sender has to keep
 // Path.Peak and Ack.AppLimited true, or a program that sends little gets a huge window or a tiny rate.
 package congestion
 

@@ -14,6 +14,6 @@
 // its own requests: with the transaction ID, its link address and, if the server
 // repeats that, its client identifier.
 //
-// The trap: [Client.Lease] may be used from the event Leased to the event Lost,
+// Note: [Client.Lease] may be used from the event Leased to the event Lost,
 // and not before: while an address is being checked it is only a candidate.
 package dhcp

@@ -6,7 +6,7 @@
 // gVisor can make such a value from a number only by Add, which converts it to a time.Time. TCP reads
 // the clock a dozen times for every packet, and Add would take 3 % of a busy server's time.
 //
-// The trap: the fast conversion depends on the memory layout of the type. The layout is checked once,
+// Note: the fast conversion depends on the memory layout of the type. The layout is checked once,
 // when the program starts. If gVisor has changed it, the package uses Add.
 package monotime
 

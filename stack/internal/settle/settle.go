@@ -18,7 +18,7 @@
 // stack has no goroutine besides the processors, so its code runs only in device delivery, clock callbacks and
 // calls of the application. So a turn needs one place for Settle.
 //
-// The trap: no other code may pause, save or restore a settled stack. gVisor's Pause would wait for
+// Note: no other code may pause, save or restore a settled stack. gVisor's Pause would wait for
 // goroutines that have ended.
 package settle
 

@@ -41,5 +41,5 @@
 //   - Short messages are predicted, as in BSD and Linux (message.go). Without that an echo in memory takes 15 % longer.
 //     The price is a second form of two functions, which a test compares with the first.
 //
-// The trap: no method sends. After each call that changes a Conn, its owner has to call Next and Deadline again.
+// Note: no method sends. After each call that changes a Conn, its owner has to call Next and Deadline again.
 package tcpconn

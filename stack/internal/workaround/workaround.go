@@ -3,7 +3,7 @@
 //
 //	workaround.AcceptLastBytes(ep) // before the endpoint gets a segment
 //
-// The trap: no other goroutine may use the endpoint meanwhile, and it has to be established. AcceptLastBytes is also for
+// Note: no other goroutine may use the endpoint meanwhile, and it has to be established. AcceptLastBytes is also for
 // FIN-WAIT-1 and FIN-WAIT-2. The functions that lock the endpoint are for any state after the handshake.
 package workaround
 

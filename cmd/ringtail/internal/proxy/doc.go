@@ -17,7 +17,7 @@
 // target are a conversation, which ends after Config.Idle without a datagram. If the address from
 // which a conversation sends changes, the conversation goes on from a new socket.
 //
-// The trap: a client that reaches a SOCKS listener reaches all that the host reaches, and a
+// Note: a client that reaches a SOCKS listener reaches all that the host reaches, and a
 // client that reaches the listener of a route reaches its target. On the kernel's side the
 // proxy therefore listens on loopback addresses only, unless Config.Public is set. Two things
 // are not passed on: ICMP errors, and the address of a client, since the target sees the

@@ -18,7 +18,7 @@
 // The bodies of /bytes/N and /sum are streamed, and never held as a whole. A client that
 // reads slowly delays only its own replies.
 //
-// The trap: echo over UDP does not answer ports below 1024. Two servers that
+// Note: echo over UDP does not answer ports below 1024. Two servers that
 // answer each other would never stop.
 package services
 
