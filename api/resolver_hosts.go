@@ -71,10 +71,10 @@ func parseHostsLine(line string) (addr netip.Addr, names []string, err error) {
 		}
 	}
 	if addr, err = netip.ParseAddr(fields[0]); err != nil {
-		return addr, nil, fmt.Errorf("%.60q is no address", fields[0])
+		return addr, nil, fmt.Errorf("%.60q is not an IP address", fields[0])
 	}
 	if len(fields) == 1 {
-		return addr, nil, fmt.Errorf("%v has no name: write it behind the address", addr)
+		return addr, nil, fmt.Errorf("%v has no name: add one after the address", addr)
 	}
 	for _, name := range fields[1:] {
 		if name = canonicalName(name); name == "" {

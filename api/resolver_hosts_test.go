@@ -45,11 +45,11 @@ fe80::1%eth0 router
 // A line with a mistake is skipped and reported, and the other lines count.
 func TestParseHostsSkipsMistakes(t *testing.T) {
 	for line, want := range map[string]string{
-		"web 10.0.0.1":     `line 2: "web" is no address`,
+		"web 10.0.0.1":     `line 2: "web" is not an IP address`,
 		"10.0.0.1 a .":     "line 2: a name is empty",
-		"10.0.0.1 # web":   "line 2: 10.0.0.1 has no name: write it behind the address",
-		"010.0.0.1 octal":  `line 2: "010.0.0.1" is no address`,
-		"10.0.0.0/8 range": `line 2: "10.0.0.0/8" is no address`,
+		"10.0.0.1 # web":   "line 2: 10.0.0.1 has no name: add one after the address",
+		"010.0.0.1 octal":  `line 2: "010.0.0.1" is not an IP address`,
+		"10.0.0.0/8 range": `line 2: "10.0.0.0/8" is not an IP address`,
 
 		"10.0.0.1 a b\x00c":    `line 2: "b\x00c" contains a control character`,
 		"10.0.0.1 \x1b[0mweb":  `line 2: "\x1b[0mweb" contains a control character`,

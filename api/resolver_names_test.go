@@ -280,7 +280,7 @@ func TestTruncated(t *testing.T) {
 		}
 		l.queried("a long answer", "udp A many.test.", "tcp A many.test.")
 		_, err := l.client.Dial("tcp4", "hangup.test:80")
-		if err == nil || !strings.Contains(err.Error(), "the server ended the connection without a reply") {
+		if err == nil || !strings.Contains(err.Error(), "the server closed the connection without a reply") {
 			t.Errorf("a server that hangs up: %v", err)
 		}
 		if _, err = l.client.Dial("udp4", "mixup.test:80"); !errors.As(err, new(*net.DNSError)) {

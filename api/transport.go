@@ -54,7 +54,7 @@ type Driver = Turner
 
 // Errors of [Turner].Sleep. Waiting for a completion fails with ErrDeadlock, too.
 var (
-	ErrBusy     = errors.New("api: another caller waits for the devices already")
+	ErrBusy     = errors.New("api: another caller is already waiting for the devices")
 	ErrDeadlock = errors.New("api: all wait and nothing can ever happen")
 )
 

@@ -23,7 +23,7 @@ func (l *OpList) Front() *Op {
 // Push adds op at the end. It panics if op is in a list.
 func (l *OpList) Push(op *Op) {
 	if op.place.in != nil {
-		panic("api: an op that is in a list is put into one")
+		panic("api: the op is already in a list")
 	}
 	op.place.of = op
 	l.ops.push(&op.place)

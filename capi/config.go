@@ -139,7 +139,7 @@ func (s *settings) address() (netip.Addr, error) {
 	}
 	addr, err := netip.ParseAddr(text)
 	if err != nil || !addr.Is4() {
-		return addr, fmt.Errorf("%s: %q is no IPv4 address: write the host's, as in 10.77.0.2, or set RINGTAIL_ADDR", where, text)
+		return addr, fmt.Errorf("%s: %q is not an IPv4 address: give the host's address, as in 10.77.0.2, or set RINGTAIL_ADDR", where, text)
 	}
 	return addr, nil
 }

@@ -145,7 +145,7 @@ type Config struct {
 // invalid, or cannot work on this machine. The error message names the remedy if there is one.
 var ErrConfig = errors.New("bad configuration")
 
-var errNoAddress = errors.New("which address? the host has none on its device (Config.Addrs, --addr): give it one, as in 10.77.0.2/24 or fd00::2/64, or have it ask for one: dhcp, slaac")
+var errNoAddress = errors.New("which address? the host has none on its device (Config.Addrs, --addr): give it one, as in 10.77.0.2/24 or fd00::2/64, or request one with dhcp or slaac")
 
 // A configError wraps ErrConfig without adding to the text.
 type configError struct{ error }
@@ -168,7 +168,7 @@ func (c *Config) validate() (wrap.Faults, error) {
 	case c.ShutdownGrace < 0:
 		return faults, fmt.Errorf("a grace of %v (Config.ShutdownGrace): must not be negative", c.ShutdownGrace)
 	case c.Device != nil && c.HAL != "":
-		return faults, fmt.Errorf("which device? there are an open one (Config.Device) and %s (Config.HAL, --hal, RINGTAIL_HAL): leave one out", c.HAL)
+		return faults, fmt.Errorf("which device? both are set, an open device (Config.Device) and %s (Config.HAL, --hal, RINGTAIL_HAL): set only one of them", c.HAL)
 	case c.transport() != nil:
 		return faults, errors.Join(c.validateTransport(c.transport()), c.Names.Validate())
 	case !c.hasDevice() && (c.hasAddr() || len(c.Gateways) > 0 || c.MTU != 0 || c.Faults != "" || c.Pcap != ""):
@@ -216,7 +216,7 @@ func (c *Config) validateSpec() error {
 	for _, kernel := range spec.Prefixes("host") {
 		for _, ours := range c.Addrs {
 			if kernel.Addr() == ours.Addr() {
-				return fmt.Errorf("address %v is given to the kernel's end by host=; give the host another one", ours.Addr())
+				return fmt.Errorf("address %v is given to the kernel's end by host=; give the host a different address", ours.Addr())
 			}
 		}
 	}

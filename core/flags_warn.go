@@ -67,7 +67,7 @@ func (f definedFlags) warnWithoutDevice(log *slog.Logger) {
 	if f.output == nil {
 		return
 	}
-	f.warn(log, fmt.Sprintf("the host has no device, so nobody else can reach it: choose one by --%shal or %s, "+
+	f.warn(log, fmt.Sprintf("the host has no device, so no other host can reach it: choose one by --%shal or %s, "+
 		"as in --%[1]shal 'tap:rt0?host=10.77.0.1/24' --%[1]saddr 10.77.0.2/24, or --%[1]shal kernel:", f.prefix, EnvName(f.prefix+"hal")))
 }
 

@@ -144,7 +144,7 @@ func (h *Host) openDevice(c Config, faults wrap.Faults) (dev hal.Device, err err
 	if capture != nil {
 		log := c.logger()
 		dev = wrap.Pcap(dev, capture, wrap.PcapOptions{Failed: func(err error) {
-			c.flags.warn(log, fmt.Sprintf("the capture ends here, and the host continues: %v", err))
+			c.flags.warn(log, fmt.Sprintf("the capture has stopped, and the host continues: %v", err))
 		}})
 	}
 	return dev, nil

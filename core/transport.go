@@ -61,7 +61,7 @@ func (c *Config) validateTransport(t *transports.Transport) error {
 	}
 	switch {
 	case len(needs) > 0:
-		return fmt.Errorf("%s: is the operating system's own network, which has no %s: leave that out, or name a device (ringtail drivers)",
+		return fmt.Errorf("%s: is the operating system's own network, which has no %s: remove that setting, or name a device (ringtail drivers)",
 			t.Name, strings.Join(needs, ", "))
 	case len(c.Addrs) > 1:
 		return fmt.Errorf("%s: listens on one address or, without --addr, on all of the machine's", t.Name)

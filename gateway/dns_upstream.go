@@ -18,7 +18,7 @@ import (
 // guest's transport, so a guest that gets a truncated reply asks again by TCP, as it would ask the server itself.
 func (c *resolverConfig) askServers(ctx context.Context, q *Query, name []byte) response {
 	var reply []byte
-	err := errors.New("the machine has no name server")
+	err := errors.New("the machine has no DNS server")
 	for attempt := 0; attempt < c.attempts && reply == nil; attempt++ {
 		for _, server := range c.servers {
 			var next []byte
@@ -136,7 +136,7 @@ func (q *Query) relay(reply, name []byte) response {
 	case dns.RCodeNameError:
 		r.err = &net.DNSError{Err: "no such host", Name: q.Name, IsNotFound: true}
 	default:
-		r.err = &net.DNSError{Err: "the name server has failed with " + r.code.String(), Name: q.Name, IsTemporary: true}
+		r.err = &net.DNSError{Err: "the DNS server failed with " + r.code.String(), Name: q.Name, IsTemporary: true}
 	}
 	masked, _ := maskDots(reply)
 	var p dns.Parser

@@ -142,7 +142,7 @@ type service struct {
 // Serve binds port 53 of the host, and port 67 if DHCP is set. The program can use all other ports.
 func (g *Gateway) Serve(ctx context.Context, host *core.Host) error {
 	if g.Lookup != nil && g.Resolve != nil {
-		return errors.New("gateway: both Lookup and Resolve are set; Resolve can do the work of both")
+		return errors.New("gateway: both Lookup and Resolve are set; set only Resolve, which can do the work of both")
 	}
 	s := newServer(g, host)
 	opens := []func() (service, error){s.intercept("tcp"), s.intercept("udp"), s.dnsByUDP, s.dnsByTCP}

@@ -87,7 +87,7 @@ func ParseSpec(text string) (Spec, error) {
 			return fail("driver %s has no key %q%s; known: %s", name, k, typo.Hint(k, names), list(names))
 		}
 		if len(s.values[k]) > 0 && !d.Keys[i].Many {
-			return fail("key %q stands twice", k)
+			return fail("key %q is given twice", k)
 		}
 		if check := d.Keys[i].Check; check != nil {
 			if err := check(v); err != nil {

@@ -85,7 +85,7 @@ func TestParseSpecErrors(t *testing.T) {
 		{"sample:?e=up", []string{"left, right"}},
 		{"sample:?t=", []string{"missing"}},
 		{"sample:?p=10.0.0.1", []string{"p=10.0.0.1", "prefix length"}},
-		{"sample:?n=1&n=1", []string{`"n" stands twice`}},
+		{"sample:?n=1&n=1", []string{`"n" is given twice`}},
 		{"sample:%zz", []string{"%zz"}},
 		{"sample:?t=%2", []string{"%2"}},
 	} {

@@ -169,7 +169,7 @@ func (p *packet) matchICMP(seen *packet) *mismatch {
 		return &mismatch{p.at, seen.quoteErr}
 	}
 	if p.icmp.hasMAC && p.icmp.mac != seen.icmp.mac {
-		return newMismatch(p.at, "the link address", p.icmp.mac, seen.icmp.mac)
+		return newMismatch(p.at, "the MAC address", p.icmp.mac, seen.icmp.mac)
 	}
 	return firstMismatch(
 		matchNum("id", p.icmp.id, seen.icmp.id), matchNum("seq", p.icmp.seq, seen.icmp.seq),
@@ -184,7 +184,7 @@ func (p *packet) matchARP(seen *packet) *mismatch {
 	case p.arp.target != seen.arp.target:
 		return newMismatch(p.at, "the address", p.arp.target, seen.arp.target)
 	case p.arp.hasMAC && p.arp.mac != seen.arp.mac:
-		return newMismatch(p.at, "the link address", p.arp.mac, seen.arp.mac)
+		return newMismatch(p.at, "the MAC address", p.arp.mac, seen.arp.mac)
 	}
 	return nil
 }

@@ -176,7 +176,7 @@ func (c *cursor) mac() hal.MAC {
 	at := c.at()
 	m, err := hal.ParseMAC(c.takeWhile(isLinkAddress))
 	if err != nil {
-		c.fail(at, "expected a link address, as 02:00:00:00:00:02")
+		c.fail(at, "expected a MAC address, such as 02:00:00:00:00:02")
 	}
 	return m
 }

@@ -91,7 +91,7 @@ func TestParseErrors(t *testing.T) {
 		{"set local 192.0.2.1", 1, 11, "with its prefix"},
 		{"set remote :80", 1, 12, "expected the address of a host"},
 		{"set family ipx", 1, 12, "expected ipv4 or ipv6"},
-		{"set local_mac 1", 1, 15, "expected a link address"},
+		{"set local_mac 1", 1, 15, "expected a MAC address"},
 		{"+0 close(3) = 0\nset mtu 1400", 2, 4, "settings stand before everything else"},
 		{"+0 `sysctl close(3) = 0", 1, 4, "a back quote that nothing ends"},
 		{"\xff\xfe+\x000\x00", 1, 1, "the text is UTF-16: save it as UTF-8"},

@@ -14,7 +14,7 @@ func (r *runner) receive(frame []byte) error {
 	p := decode(frame)
 	s := &r.s.settings
 	if src := hal.MAC(frame[6:12]); src != s.localMAC {
-		return fmt.Errorf("the host sent a frame from %v, and its link address is %v", src, s.localMAC)
+		return fmt.Errorf("the host sent a frame from %v, and its MAC address is %v", src, s.localMAC)
 	}
 	if r.isBackground(p) {
 		r.trace.background(r.now, p, frame)

@@ -283,7 +283,7 @@ func TestRefused(t *testing.T) {
 	refused("a link that takes no time", func() {
 		w.NewHost("b", HostConfig{Ports: []Port{{Link: Link{Faults: wrap.Faults{Jitter: time.Second}}}}})
 	})
-	refused("bad faults: Drop is 5: must be a chance from 0 to 1", func() {
+	refused("bad faults: Drop is 5: must be a probability from 0 to 1", func() {
 		a.Cable(0).SetDown(Link{Faults: wrap.Faults{Delay: 1, Drop: 5}})
 	})
 	refused("host \"a\" has no port 1", func() { a.Cable(1) })

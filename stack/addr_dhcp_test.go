@@ -176,12 +176,12 @@ func TestReadyReportsWhatIsMissing(t *testing.T) {
 	}{
 		"silence":   {func(d *dhcpd) { d.silent = true }, Interface{DHCP: true}, 20 * time.Second, "eth0: no DHCP server has answered (3 requests): context canceled"},
 		"refusal":   {func(d *dhcpd) { d.refuse = true }, Interface{DHCP: true}, 0, "eth0: DHCP server 10.0.0.1 refused 10.0.0.50: context canceled"},
-		"checking":  {func(*dhcpd) {}, Interface{DHCP: true}, 0, "eth0: address 10.0.0.50 is being checked for other users: context canceled"},
-		"conflict":  {func(d *dhcpd) { d.used = []netip.Addr{leased} }, Interface{DHCP: true}, 0, "eth0: address 10.0.0.50 of DHCP server 10.0.0.1 is used by another station: context canceled"},
+		"checking":  {func(*dhcpd) {}, Interface{DHCP: true}, 0, "eth0: address 10.0.0.50 is still in duplicate address detection: context canceled"},
+		"conflict":  {func(d *dhcpd) { d.used = []netip.Addr{leased} }, Interface{DHCP: true}, 0, "eth0: address 10.0.0.50 of DHCP server 10.0.0.1 is in use by another host: context canceled"},
 		"nonsense":  {func(d *dhcpd) { d.extra = []dhcpv4.Option{dhcpv4.OptSubnetMask(net.IPMask{1, 2, 3, 4})} }, Interface{DHCP: true}, 0, "eth0: the offer of DHCP server 10.0.0.1 cannot be used: the network mask is 01 02 03 04: context canceled"},
 		"no router": {func(*dhcpd) {}, Interface{SLAAC: true}, 20 * time.Second, "eth0: no router has advertised a prefix: context canceled"},
 		"both": {func(*dhcpd) {}, Interface{SLAAC: true, Addrs: []netip.Prefix{netip.MustParsePrefix("fd00::1/64")}}, 0,
-			"eth0: address fd00::1 is being checked for other users; eth0: the link-local address is being checked for other users; eth0: no router has advertised a prefix: context canceled"},
+			"eth0: address fd00::1 is still in duplicate address detection; eth0: the link-local address is still in duplicate address detection; eth0: no router has advertised a prefix: context canceled"},
 	} {
 		w := newWorld(t, 1)
 		c.prepare(w.serveDHCP(time.Hour))

@@ -250,7 +250,7 @@ func TestDNSMasqConflict(t *testing.T) {
 	testenv.WaitUntil(t, "the address is declined", func() bool { return strings.Contains(read(d.log), "DHCPDECLINE(br0) 10.77.0.50") })
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := h.Ready(ctx); err == nil || !strings.Contains(err.Error(), "10.77.0.50 of DHCP server 10.77.0.1 is used by another station") {
+	if err := h.Ready(ctx); err == nil || !strings.Contains(err.Error(), "10.77.0.50 of DHCP server 10.77.0.1 is in use by another host") {
 		t.Errorf("Ready: %v", err)
 	}
 	if l, _ := h.Leases(); len(l) != 0 {

@@ -134,7 +134,7 @@ func (i *Interface) validate(names map[string]bool) error {
 			return fmt.Errorf("%w: interface %s: the neighbour at %v has no valid address", ErrConfig, i.Name, n.MAC)
 		}
 		if n.Addr.IsMulticast() || n.MAC.IsMulticast() {
-			return fmt.Errorf("%w: interface %s: neighbour %v at %v: neither may be a group", ErrConfig, i.Name, n.Addr, n.MAC)
+			return fmt.Errorf("%w: interface %s: neighbour %v at %v: neither may be a multicast address", ErrConfig, i.Name, n.Addr, n.MAC)
 		}
 	}
 	if i.MTU < least || i.MTU > info.MTU {

@@ -145,7 +145,7 @@ func (e *engine) awaitPackets(ctx context.Context) error {
 		case len(resolving) > 0:
 			return fmt.Errorf("the last packets were not sent, because the neighbour %v has not replied: %w", resolving[0], ctx.Err())
 		default:
-			return fmt.Errorf("the device did not take the last packets: %w", ctx.Err())
+			return fmt.Errorf("the device did not accept the last packets: %w", ctx.Err())
 		}
 	}
 	return nil

@@ -33,7 +33,7 @@ func TestCaptureThatEnds(t *testing.T) {
 			if got := runLine("ping 10.0.0.1 -c 10 -i 1ms -s 4000 --addr 10.0.0.2/24 --hal " + wire); got.code != 0 {
 				t.Errorf("the host does not continue: %+v", got)
 			}
-			const report = "ringtail: the capture ends here, and the host continues: "
+			const report = "ringtail: the capture has stopped, and the host continues: "
 			testenv.WaitUntil(t, "a report", func() bool { return strings.Contains(errOut.String(), report) })
 			interrupt()
 			if code := <-ended; code != 1 || strings.Count(errOut.String(), report) != 1 || !strings.Contains(errOut.String(), "ringtail: the capture is incomplete: ") {

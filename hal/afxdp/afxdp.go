@@ -147,16 +147,16 @@ func Open(c Config) (hal.Device, error) {
 func init() {
 	hal.Register(hal.Driver{
 		Name:    "afxdp",
-		Summary: "an interface shared with the kernel, past its stack (AF_XDP)",
+		Summary: "an interface shared with the kernel, bypassing its stack (AF_XDP)",
 		Target:  "interface name",
 		Keys: []hal.Key{
 			key("queues", "number of queues, from the first one, or all (default)", checkQueues),
-			hal.EnumKey("mode", "where the filter runs: native is in the interface's driver", modes...),
-			hal.EnumKey("copy", "whether the card writes to our memory itself (default: the kernel copies)", copyings...),
-			hal.BoolKey("gso", "send through a packet socket, which takes GSO packets: for bulk transfers in copy mode"),
-			key("wait", "how arrivals are noticed: poll, coalesce[:TIME], spin or busy-poll", func(v string) error { _, err := parseWait(v); return err }),
+			hal.EnumKey("mode", "XDP mode: native runs the filter in the interface's driver", modes...),
+			hal.EnumKey("copy", "whether the NIC writes directly to this process's memory (default: the kernel copies)", copyings...),
+			hal.BoolKey("gso", "send through a packet socket, which supports GSO: for bulk transfers in copy mode"),
+			key("wait", "how to wait for packets: poll, coalesce[:TIME], spin or busy-poll", func(v string) error { _, err := parseWait(v); return err }),
 			key("frames", "packet buffers of each queue, a power of two", checkFrames),
-			hal.EnumKey("trust-checksum", "accept checksums left blank by this machine (default: on virtual cables)", trusts...),
+			hal.EnumKey("trust-checksum", "accept partial checksums from this machine (default: on veth pairs)", trusts...),
 			key("filter", "which frames are ours: local, all, mac:MAC, or ports as in tcp/80+udp/53", func(v string) error { _, err := parseFilter(v); return err }),
 			hal.TextKey("netns", "network namespace of the interface: a name or a path"),
 			hal.BoolKey("force", "open an interface even if it carries the default route"),
@@ -221,7 +221,7 @@ func (c Config) check() error {
 		}
 	}
 	if c.Mode == "generic" && c.Copy == "zero" {
-		return fmt.Errorf("in generic mode the kernel copies: copy=zero does not go with mode=generic")
+		return fmt.Errorf("in generic mode the kernel copies: copy=zero cannot be combined with mode=generic")
 	}
 	if c.GSO && c.Copy == "zero" {
 		return fmt.Errorf("with gso=on the kernel copies every packet that is sent: leave out gso=on or copy=zero")

@@ -39,7 +39,7 @@ func TestBadSpec(t *testing.T) {
 		"afxdp:eth1?queues=many":                  "must be all, or a whole number",
 		"afxdp:eth1?mode=fast":                    "auto, native, generic",
 		"afxdp:eth1?copy=never":                   "auto, zero, copy",
-		"afxdp:eth1?mode=generic&copy=zero":       "does not go with",
+		"afxdp:eth1?mode=generic&copy=zero":       "cannot be combined with",
 		"afxdp:eth1?gso=on&copy=zero":             "leave out gso=on or copy=zero",
 		"afxdp:eth1?wait=sometimes":               "coalesce:TIME",
 		"afxdp:eth1?wait=spin:1ms":                "coalesce:TIME",
@@ -50,9 +50,9 @@ func TestBadSpec(t *testing.T) {
 		"afxdp:eth1?trust-checksum=maybe":         "auto, on, off",
 		"afxdp:eth1?filter=mine":                  "local, all, mac:MAC, or ports",
 		"afxdp:eth1?filter=tcp/0":                 "local, all, mac:MAC, or ports",
-		"afxdp:eth1?filter=tcp/80+tcp/80":         "stands twice",
-		"afxdp:eth1?filter=mac:ff:ff:ff:ff:ff:ff": "of one station",
-		"afxdp:eth1?filter=mac:nobody":            "of one station",
+		"afxdp:eth1?filter=tcp/80+tcp/80":         "is given twice",
+		"afxdp:eth1?filter=mac:ff:ff:ff:ff:ff:ff": "unicast MAC address",
+		"afxdp:eth1?filter=mac:nobody":            "unicast MAC address",
 		"afxdp:eth1?speed=high":                   "known: queues",
 	} {
 		dev, err := hal.Open(spec)

@@ -101,7 +101,7 @@ func loadProgram(name string, typ ebpf.ProgramType, flags uint32, code asm.Instr
 	case strings.Contains(err.Error(), "invalid func"):
 		return nil, fmt.Errorf("this kernel lacks a function that the filter calls (Linux 5.18 or later is needed): %w", err)
 	}
-	return nil, fmt.Errorf("the kernel's verifier refuses the filter (a fault of this driver: report it with uname -r; the capability CAP_PERFMON may help, or use packet:): %w", err)
+	return nil, fmt.Errorf("the kernel's verifier refuses the filter (a bug in this driver: report it with uname -r; the capability CAP_PERFMON may help, or use packet:): %w", err)
 }
 
 // attach attaches the program in the best mode allowed.
@@ -164,7 +164,7 @@ func (p *program) attachError(err error, last bool) error {
 func (i *iface) attachHint(err error) string {
 	switch {
 	case i.driver == "veth" && (errors.Is(err, unix.ENOSPC) || i.xdp.lacks(xdpNative)):
-		return " (natively it needs as many receive queues as the other end has to transmit: ethtool -L, or make the cable anew)"
+		return " (native mode needs as many receive queues as the other end has transmit queues: ethtool -L, or recreate the veth pair)"
 	case !i.singleBuffer():
 		return fmt.Sprintf(" (it may at a smaller MTU: ip link set dev %s mtu 1500)", i.name)
 	}

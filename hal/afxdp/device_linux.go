@@ -59,7 +59,7 @@ func (s *common) errGone() error {
 }
 
 func (s *common) errBroken() error {
-	return fmt.Errorf("afxdp: interface %s: the indexes of a ring make no sense: open the device again: %w", s.name, unix.EIO)
+	return fmt.Errorf("afxdp: interface %s: the indexes of a ring are corrupt: open the device again: %w", s.name, unix.EIO)
 }
 
 // endLoans ends loans after Close. Close counts the open loans of each queue (countLoans) and passes

@@ -35,7 +35,7 @@ func parseFilter(text string) (filter, error) {
 	case isMAC:
 		m, err := hal.ParseMAC(mac)
 		if err != nil {
-			return filter{}, fmt.Errorf("must be the MAC address of one station, as in mac:02:00:00:00:00:01")
+			return filter{}, fmt.Errorf("must be a unicast MAC address, as in mac:02:00:00:00:00:01")
 		}
 		return filter{kind: byMAC, mac: m}, nil
 	}
@@ -46,7 +46,7 @@ func parseFilter(text string) (filter, error) {
 			return filter{}, err
 		}
 		if slices.Contains(f.ports, p) {
-			return filter{}, fmt.Errorf("port %s stands twice", word)
+			return filter{}, fmt.Errorf("port %s is given twice", word)
 		}
 		f.ports = append(f.ports, p)
 	}

@@ -89,7 +89,7 @@ func (i *iface) macFinding(filter string) finding {
 	case by.kind != byMAC:
 		f.err = i.checkReceives(false, by.kind == byAddress && by.ports == nil)
 	case by.mac == i.mac:
-		f.err = fmt.Errorf("%v is the kernel's address on interface %s, and with filter=mac: ours is another (filter=all takes everything): %w", i.mac, i.name, unix.EADDRINUSE)
+		f.err = fmt.Errorf("%v is the kernel's address on interface %s, and filter=mac: needs a different one (filter=all takes everything): %w", i.mac, i.name, unix.EADDRINUSE)
 	default:
 		f.value = fmt.Sprintf("%v (the kernel's is %v)", by.mac, i.mac)
 		f.err = i.checkReceives(true, true)
@@ -115,7 +115,7 @@ func (i *iface) routeFinding(force bool) finding {
 	case route != "":
 		f.value = route
 		if !force {
-			f.err = fmt.Errorf("interface %s carries the default route of this machine, and a mistake would cut it off: use another interface, or say force: %w", i.name, unix.EBUSY)
+			f.err = fmt.Errorf("interface %s carries the default route of this machine, and a mistake would cut it off: use another interface, or add the key force: %w", i.name, unix.EBUSY)
 		}
 	}
 	return f
@@ -136,7 +136,7 @@ func errProgramAttached(name string, id uint32, err error) error {
 	if id != 0 {
 		which = fmt.Sprintf(" (id %d)", id)
 	}
-	return fmt.Errorf("interface %s has an XDP program already%s: end the process that it belongs to, or ip link set dev %s xdp off; bpftool net shows it: %w", name, which, name, err)
+	return fmt.Errorf("interface %s has an XDP program already%s: stop the process that owns it, or ip link set dev %s xdp off; bpftool net shows it: %w", name, which, name, err)
 }
 
 func (i *iface) nativeFinding(mode string) finding {
@@ -191,10 +191,10 @@ func (i *iface) queuesFinding(want int) finding {
 	f := finding{name: "queues", value: fmt.Sprint(i.queues)}
 	switch {
 	case want > i.queues:
-		f.err = fmt.Errorf("interface %s has %d queues, and %d are wanted (queues=%d, or ethtool -L %s combined %d if the card has them): %w",
+		f.err = fmt.Errorf("interface %s has %d queues, and %d are wanted (queues=%d, or ethtool -L %s combined %d if the NIC has them): %w",
 			i.name, i.queues, want, i.queues, i.name, want, unix.EINVAL)
 	case want > 0 && want < i.queues:
-		f.value += fmt.Sprintf(", of which %d are used: what comes by the others takes a slow way", want)
+		f.value += fmt.Sprintf(", of which %d are used: packets on the other queues take a slower path", want)
 	}
 	return f
 }

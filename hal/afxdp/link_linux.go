@@ -176,7 +176,7 @@ func programID(data []byte) uint32 {
 
 // The causes for which a device fails while its interface exists.
 var (
-	errAddressLost = fmt.Errorf("has got another MAC address and receives for no other: open the device again: %w", unix.EADDRNOTAVAIL)
+	errAddressLost = fmt.Errorf("has changed its MAC address and cannot receive for a second one: open the device again: %w", unix.EADDRNOTAVAIL)
 	errDetached    = fmt.Errorf("has lost its filter (another tool has detached or replaced the XDP program): open the device again: %w", unix.ENODEV)
 )
 

@@ -54,7 +54,7 @@ func fixedOffloads(features string) bool {
 // only.
 func (i *iface) errGenericOnly(err error) error {
 	if i.driver == "veth" {
-		return fmt.Errorf("on the virtual cable %s the filter runs in generic mode only%s, which loses GSO packets of the other end: %s, and add mode=generic: %w",
+		return fmt.Errorf("on the veth interface %s the filter runs in generic mode only%s, which loses GSO packets of the other end: %s, and add mode=generic: %w",
 			i.name, i.attachHint(err), i.offloadsOffCommand(), err)
 	}
 	return fmt.Errorf("on interface %s (%s) the filter runs in generic mode only%s, which loses GSO packets and partial checksums of senders on this machine: use packet:%s, or %s, and add mode=generic: %w",

@@ -28,7 +28,7 @@ func denied(err error) error {
 	if !errors.Is(err, unix.EPERM) {
 		return err
 	}
-	return fmt.Errorf("not allowed in spite of the capabilities: a container must be privileged, and its user namespace the machine's: %w", unix.EPERM)
+	return fmt.Errorf("permission denied despite the capabilities: a container must be privileged, and must use the machine's user namespace: %w", unix.EPERM)
 }
 
 // probe checks what can be checked without an interface.

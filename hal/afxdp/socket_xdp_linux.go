@@ -108,7 +108,7 @@ func (s *socket) bind(c Config, i *iface, l *layout, queue int, first *socket) e
 	case err == unix.EINVAL && queue >= i.queues:
 		return fmt.Errorf("interface %s has no queue %d: it has %d (ethtool -L %s combined N, or queues=): %w", i.name, queue, i.queues, i.name, err)
 	case err == unix.EINVAL && l.maxChain() > 1:
-		return fmt.Errorf("interface %s has an MTU of %d, for which packets have to be in pieces; that needs Linux 6.6 (or ip link set %s mtu %d): %w",
+		return fmt.Errorf("interface %s has an MTU of %d, which requires multi-buffer packets; that needs Linux 6.6 (or ip link set %s mtu %d): %w",
 			i.name, i.mtu, i.name, l.chunk-kernelRoom-overhead, err)
 	case err == unix.ENETDOWN:
 		return fmt.Errorf("interface %s is down (ip link set %s up): %w", i.name, i.name, err)

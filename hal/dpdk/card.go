@@ -29,7 +29,7 @@ func inspect(devices string, p plan) []hal.Fact {
 		driver.Value = filepath.Base(link)
 	}
 	if _, err := os.Stat(card); p.card && err != nil {
-		driver.Problem = "there is no such card (dpdk-devbind.py --status lists them)"
+		driver.Problem = "there is no such NIC (dpdk-devbind.py --status lists them)"
 	} else if p.card && !slices.Contains(usableDrivers, driver.Value) {
 		driver.Problem = cardRemedy(devices, p.Name, "")
 	}

@@ -70,7 +70,7 @@ func TestBadSpecs(t *testing.T) {
 		"dpdk:net_null0?wait=never":              "poll:50us",
 		"dpdk:net_null0?wait=poll:1s":            "1ms",
 		"dpdk:net_null0?huge=2":                  "auto, on, off",
-		"dpdk:net_null0?mac=01:00:00:00:00:00":   "not the address of one station",
+		"dpdk:net_null0?mac=01:00:00:00:00:00":   "not a unicast MAC address",
 		"dpdk:net_null0?mbufs=10":                "from 2048",
 	} {
 		_, err := planOf(t, spec)

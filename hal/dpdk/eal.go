@@ -69,7 +69,7 @@ func startEAL(p plan) error {
 func (e environment) explain(err error, said string) error {
 	switch {
 	case errors.Is(err, unix.EALREADY):
-		return fmt.Errorf("DPDK's environment was started, or failed for good, by somebody else in this process: %w", err)
+		return fmt.Errorf("DPDK's environment was started, or failed permanently, in other code of this process: %w", err)
 	case e.huge && freeHuge() < enoughHuge:
 		return fmt.Errorf("DPDK's environment found too few hugepages (%s)%s: %w", hugeRemedy(0), said, unix.ENOMEM)
 	case errors.Is(err, unix.EACCES), errors.Is(err, unix.EPERM):
@@ -95,7 +95,7 @@ func keepAffinity(f func() error) error {
 func processors() ([]int, error) {
 	var set unix.CPUSet
 	if err := unix.SchedGetaffinity(os.Getpid(), &set); err != nil {
-		return nil, fmt.Errorf("looking which processors there are: %w", err)
+		return nil, fmt.Errorf("listing the CPUs: %w", err)
 	}
 	var cpus []int
 	for i := range 1024 {
@@ -114,7 +114,7 @@ func probe() error { return nil }
 func (p plan) probeError(err error, said string) error {
 	switch {
 	case p.card:
-		return fmt.Errorf("card %s: %s%s: %w", p.Name, cardRemedy(pciDevices, p.Name, "/sys/module/vfio_iommu_type1/parameters/allow_unsafe_interrupts"), said, err)
+		return fmt.Errorf("NIC %s: %s%s: %w", p.Name, cardRemedy(pciDevices, p.Name, "/sys/module/vfio_iommu_type1/parameters/allow_unsafe_interrupts"), said, err)
 	case errors.Is(err, unix.EEXIST):
 		return fmt.Errorf("device %s is open in this process already: use another number: %w", p.Name, err)
 	case !p.known():

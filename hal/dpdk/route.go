@@ -21,7 +21,7 @@ func (o *opening) checkDefaultRoute() error {
 		return fmt.Errorf("device %s: %w", o.Name, err)
 	}
 	if route != "" {
-		return fmt.Errorf("device %s takes interface %s from the kernel, and that carries the default route of this machine: use another interface, or say force: %w", o.Name, name, unix.EBUSY)
+		return fmt.Errorf("device %s takes interface %s from the kernel, and that carries the default route of this machine: use another interface, or add the key force: %w", o.Name, name, unix.EBUSY)
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func TestDefaultRouteStaysWithTheKernel(t *testing.T) {
 			if err == nil {
 				d.Close()
 			}
-			if refused != errors.Is(err, unix.EBUSY) || refused && !strings.Contains(err.Error(), "say force") || !refused && err != nil {
+			if refused != errors.Is(err, unix.EBUSY) || refused && !strings.Contains(err.Error(), "add the key force") || !refused && err != nil {
 				t.Errorf("%v, want it refused: %v", err, refused)
 			}
 		})

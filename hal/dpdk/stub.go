@@ -16,7 +16,7 @@ func probe() error {
 	const install = "apt-get install libdpdk-dev pkg-config gcc"
 	switch {
 	case runtime.GOOS != "linux":
-		return fmt.Errorf("this driver of DPDK is for Linux only: %w", hal.ErrNotSupported)
+		return fmt.Errorf("the DPDK driver is for Linux only: %w", hal.ErrNotSupported)
 	case !tagged:
 		return fmt.Errorf("this program was built without DPDK (build it with -tags dpdk and CGO_ENABLED=1, after %s): %w", install, hal.ErrNotSupported)
 	}

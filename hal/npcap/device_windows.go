@@ -173,7 +173,7 @@ func (d *device) SetLocal(l hal.Local) error {
 	for _, a := range all {
 		for _, addr := range l.Addrs {
 			if slices.Contains(a.addrs, addr.Unmap().WithZone("")) {
-				return fmt.Errorf("npcap: %v is Windows' own address, on adapter %q, so both would answer: take another address of that network: %w", addr, a.name, syscall.EADDRINUSE)
+				return fmt.Errorf("npcap: %v is Windows' own address, on adapter %q, so both would answer: use another address on that network: %w", addr, a.name, syscall.EADDRINUSE)
 			}
 		}
 	}

@@ -56,7 +56,7 @@ var (
 
 var (
 	errCsumRange  = fmt.Errorf("%w: the checksum lies outside of the packet's first frame", ErrMeta)
-	errUncut      = fmt.Errorf("%w: a GSO packet has no single checksum; cut it with a Cutter", ErrMeta)
+	errUncut      = fmt.Errorf("%w: a GSO packet has no single checksum; segment it with a Cutter", ErrMeta)
 	errGSOSize    = fmt.Errorf("%w: the GSO size is zero", ErrMeta)
 	errGSOCsum    = fmt.Errorf("%w: a GSO packet needs NeedsCsum, at its transport checksum", ErrMeta)
 	errGSOType    = fmt.Errorf("%w: the GSO type is not that of the headers", ErrMeta)

@@ -149,7 +149,7 @@ func (i *inspection) route() hal.Fact {
 
 // forwarding reports whether the kernel forwards what arrives at the interface.
 func (i *inspection) forwarding() hal.Fact {
-	return i.sysctls("forwarding", "the kernel would send packets for us out again",
+	return i.sysctls("forwarding", "the kernel would forward this host's packets",
 		"net/ipv4/conf/"+i.LinkAttrs.Name+"/forwarding", "net/ipv6/conf/all/forwarding")
 }
 
@@ -178,7 +178,7 @@ func (i *inspection) sysctls(name, harm string, files ...string) hal.Fact {
 	}
 	f.Value = "on"
 	if i.Config.MAC == (hal.MAC{}) {
-		f.Problem = fmt.Sprintf("%s: sysctl -w %s, or take a MAC address of our own with mac=", harm, strings.Join(off, " "))
+		f.Problem = fmt.Sprintf("%s: sysctl -w %s, or give the host its own MAC address with mac=", harm, strings.Join(off, " "))
 	}
 	return f
 }

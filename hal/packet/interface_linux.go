@@ -24,7 +24,7 @@ func (s *interfaceState) MaxPacket() int { return int(s.mtu.Load()) + hal.Ethern
 
 func (s *interfaceState) errGone() error {
 	if s.addressLost.Load() {
-		return fmt.Errorf("packet: interface %s has got another MAC address and receives for no other: open the device again: %w", s.ifname, unix.EADDRNOTAVAIL)
+		return fmt.Errorf("packet: interface %s has changed its MAC address and cannot receive for a second one: open the device again: %w", s.ifname, unix.EADDRNOTAVAIL)
 	}
 	return fmt.Errorf("packet: interface %s is gone (deleted, unplugged, or moved to another namespace): open the device again: %w", s.ifname, unix.ENODEV)
 }

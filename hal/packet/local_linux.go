@@ -47,7 +47,7 @@ func (d *device) checkAddrs(addrs []netip.Addr) error {
 	for _, a := range addrs {
 		a = a.Unmap().WithZone("")
 		if at, taken := has[a]; taken {
-			return fmt.Errorf("packet: %v is the kernel's own address, on %s: both would answer, and the kernel would reset our connections: take another address of that network: %w", a, netif.NameOf(d.nl, at), unix.EADDRINUSE)
+			return fmt.Errorf("packet: %v is the kernel's own address, on %s: both would answer, and the kernel would reset our connections: use another address on that network: %w", a, netif.NameOf(d.nl, at), unix.EADDRINUSE)
 		}
 	}
 	return nil

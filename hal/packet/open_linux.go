@@ -65,7 +65,7 @@ func (o *opening) open() error {
 func find(nl *netlink.Handle, name string) (netlink.Link, error) {
 	link, err := nl.LinkByName(name)
 	if errors.As(err, new(netlink.LinkNotFoundError)) {
-		return nil, fmt.Errorf("there is no interface %s (ip link shows those there are): %w", name, unix.ENODEV)
+		return nil, fmt.Errorf("there is no interface %s (ip link lists the interfaces): %w", name, unix.ENODEV)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("looking for interface %s: %w", name, err)

@@ -79,7 +79,7 @@ func TestRefused(t *testing.T) {
 		"packet:veth0?mtu=9000":                    "ip link set veth0 mtu 9000",
 		"packet:veth0?mtu=20":                      "from 68",
 		"packet:veth0?mac=junk":                    "02:00:00:00:00:01",
-		"packet:veth0?mac=01:00:5e:00:00:01":       "not the address of one station",
+		"packet:veth0?mac=01:00:5e:00:00:01":       "not a unicast MAC address",
 		"packet:veth0?mac=02:00:00:00:00:07":       "leave it out",
 		"packet:veth0?mac=02:00:00:00:00:08&x=1":   "no key",
 		"packet:veth0?mac=00:00:00:00:00:00":       "must not be zero",

@@ -135,7 +135,7 @@ func init() {
 		Target:  "interface name",
 		Keys: []hal.Key{
 			hal.IntKey("queues", 1, maxQueues, "number of queues"),
-			hal.BoolKey("ring", "receive by shared memory: less work, a millisecond of delay (default off)"),
+			hal.BoolKey("ring", "receive through a shared ring: less CPU time, up to a millisecond of latency (default off)"),
 			netif.MACKey("MAC address of our own beside the kernel's (default: the interface's)"),
 			hal.IntKey("mtu", minMTU, maxMTU, "the MTU that the interface must have"),
 			hal.TextKey("netns", "network namespace of the interface: a name or a path"),
@@ -177,7 +177,7 @@ func fromSpec(s hal.Spec) (Config, error) {
 // check finds values that no system accepts.
 func (c Config) check() error {
 	if c.Name == "" {
-		return fmt.Errorf("the name of an interface is missing, as in packet:eth1 (ip link shows those there are)")
+		return fmt.Errorf("the name of an interface is missing, as in packet:eth1 (ip link lists the interfaces)")
 	}
 	if err := netif.CheckName(c.Name); err != nil {
 		return err

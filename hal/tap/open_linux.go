@@ -185,7 +185,7 @@ func (o *opening) create() error {
 	}
 	if !netif.MayCreate() {
 		name := strings.Replace(o.Name, "%d", "0", 1)
-		return fmt.Errorf("creating interface %s needs the capability CAP_NET_ADMIN: run as root, or setcap cap_net_admin+ep on the program's file, or let root do: ip tuntap add dev %s mode tap user %s: %w",
+		return fmt.Errorf("creating interface %s needs the capability CAP_NET_ADMIN: run as root, or setcap cap_net_admin+ep on the program's file, or have root run: ip tuntap add dev %s mode tap user %s: %w",
 			name, name, netif.UserName(), unix.EPERM)
 	}
 	if fd, err := openClone(); err != nil {
@@ -223,7 +223,7 @@ func (o *opening) create() error {
 func onDescriptor(ifce *water.Interface, f func(fd int) error) error {
 	file, ok := ifce.ReadWriteCloser.(*os.File)
 	if !ok {
-		return errors.New("water does not give its descriptor away")
+		return errors.New("package water does not expose its descriptor")
 	}
 	conn, err := file.SyscallConn()
 	if err != nil {
@@ -293,7 +293,7 @@ func (o *opening) attachError(err error) error {
 	case unix.E2BIG:
 		return fmt.Errorf("interface %s has no more room for queues: %w", o.Name, err)
 	case unix.EPERM:
-		return fmt.Errorf("interface %s belongs to another user (ip -d link show %s): opening it needs the capability CAP_NET_ADMIN, or let root make it anew: ip tuntap add dev %s mode tap user %s: %w",
+		return fmt.Errorf("interface %s belongs to another user (ip -d link show %s): opening it needs the capability CAP_NET_ADMIN, or have root recreate it: ip tuntap add dev %s mode tap user %s: %w",
 			o.Name, o.Name, o.Name, netif.UserName(), err)
 	}
 	return fmt.Errorf("opening interface %s: %w", o.Name, err)

@@ -137,7 +137,7 @@ func Open(c Config) (hal.Device, error) {
 func init() {
 	hal.Register(hal.Driver{
 		Name:    "tap",
-		Summary: "a virtual cable to this machine's kernel (TAP)",
+		Summary: "a virtual Ethernet link to this machine's kernel (TAP)",
 		Target:  "interface name, or nothing: the kernel chooses",
 		Keys: []hal.Key{
 			hal.PrefixKey("host", "address of the kernel's end, which is brought up"),
@@ -220,7 +220,7 @@ func (c Config) check() error {
 		}
 	}
 	if len(c.FDs) > 0 && (len(c.Hosts) > 0 || c.Persist || c.Owner != "" || c.Queues > 0 || c.NetNS != "") {
-		return fmt.Errorf("an inherited descriptor (fd) is configured already: host, persist, owner, queues and netns do not go with it")
+		return fmt.Errorf("an inherited descriptor (fd) is configured already: host, persist, owner, queues and netns cannot be combined with it")
 	}
 	return nil
 }

@@ -231,13 +231,13 @@ func TestRefused(t *testing.T) {
 		"tap:single?mtu=1400":           "ip link set single mtu 1400",
 		"tap:rt0?mtu=20":                "from 68 to 65521",
 		"tap:rt0?mac=junk":              "02:00:00:00:00:01",
-		"tap:rt0?mac=01:00:5e:00:00:01": "not the address of one station",
+		"tap:rt0?mac=01:00:5e:00:00:01": "not a unicast MAC address",
 		"tap:rt0?queues=0":              "from 1 to 256",
 		"tap:rt0?host=10.0.0.0":         "10.77.0.1/24",
 		"tap:rt0?host=0.0.0.0/0":        "not the address of an interface",
 		"tap:rt0?host=224.0.0.1/24":     "not the address of an interface",
 		"tap:rt0?owner=no-such-user":    "no-such-user",
-		"tap:rt0?fd=3":                  "do not go with it",
+		"tap:rt0?fd=3":                  "cannot be combined with it",
 		"tap:single?mac=" + link(t, ns, "single").HardwareAddr.String(): "different ones",
 	} {
 		_, err := hal.Open(netiftest.SpecIn(ns, spec))
@@ -262,7 +262,7 @@ func TestRefused(t *testing.T) {
 		"tap:?fd=0":                       "not an open TAP",
 		"tap:?fd=9999":                    "not an open TAP",
 		"tap:?fd=9999&fd=9999":            "of its own",
-		"tap:?fd=9999&netns=" + ns.Name(): "do not go with it",
+		"tap:?fd=9999&netns=" + ns.Name(): "cannot be combined with it",
 	} {
 		if _, err := hal.Open(spec); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", spec, err, want)

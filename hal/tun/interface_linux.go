@@ -211,7 +211,7 @@ func (i *iface) errRights() error {
 	if name == "" {
 		name = "rt0"
 	}
-	return fmt.Errorf("interface %s needs the capability CAP_NET_ADMIN: run as root, or setcap cap_net_admin+ep on the program's file, or let root do: ip tuntap add dev %s mode tun user %s: %w",
+	return fmt.Errorf("interface %s needs the capability CAP_NET_ADMIN: run as root, or setcap cap_net_admin+ep on the program's file, or have root run: ip tuntap add dev %s mode tun user %s: %w",
 		name, name, netif.UserName(), unix.EPERM)
 }
 

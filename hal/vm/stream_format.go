@@ -13,7 +13,7 @@ const (
 	chunk     = 128 << 10 // about how many bytes one system call reads or writes; more than the longest frame
 )
 
-var errTooLong = errors.New("vm: the length of a frame is too great")
+var errTooLong = errors.New("vm: a frame is too long")
 
 // encode appends frames to b, each behind its length, until b has a chunk. It returns the frames that are left.
 func encode(b []byte, frames [][]byte) (_ []byte, left [][]byte) {

@@ -159,7 +159,7 @@ func TestSocketFile(t *testing.T) {
 			}
 			os.WriteFile(path, nil, 0o600)
 			first.Close()
-			refused("vm:"+path+keys, syscall.EADDRINUSE, "is no socket") // so Close has left it
+			refused("vm:"+path+keys, syscall.EADDRINUSE, "is not a socket") // so Close has left it
 			refused("vm:"+path+"3?connect&"+strings.TrimPrefix(keys, "?"), os.ErrNotExist, "start the program")
 			openDevice(t, "vm:"+path+"2"+keys).Close()
 			if _, err := os.Lstat(path + "2"); !errors.Is(err, os.ErrNotExist) {

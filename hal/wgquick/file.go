@@ -137,7 +137,7 @@ func setting(line string, known []string, set func(name, value string) error) er
 	case !found || strings.HasPrefix(name, ";"):
 		return errors.New("want NAME = VALUE, a [section], or a comment that begins with #")
 	case slices.ContainsFunc(amneziaSettings, is):
-		return errors.New("this setting is of AmneziaWG, which is another protocol: export the file for WireGuard")
+		return errors.New("this setting belongs to AmneziaWG, which is a different protocol: export the file for WireGuard")
 	case i < 0:
 		return fmt.Errorf("unknown setting%s; this section has %s", typo.Hint(name, known), strings.Join(known, ", "))
 	}

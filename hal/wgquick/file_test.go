@@ -107,7 +107,7 @@ func TestErrorsNameTheLineAndNoKey(t *testing.T) {
 		head + key1[:43]:                                                    "line 3: want NAME = VALUE",
 		head + "; MTU = 1400":                                               "line 3: want NAME = VALUE",
 		head + "Adress = 10.0.0.1":                                          "line 3: unknown setting (did you mean Address?)",
-		head + "Jc = 4":                                                     "line 3: this setting is of AmneziaWG",
+		head + "Jc = 4":                                                     "line 3: this setting belongs to AmneziaWG",
 		head + "PrivateKey = " + key1[:43]:                                  "line 3: PrivateKey: want 44",
 		head + "PrivateKey = " + key1[4:]:                                   "line 3: PrivateKey: want 44",
 		head + "Address = 10.0.0.1, " + key1:                                "line 3: Address: item 2",

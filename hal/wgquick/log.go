@@ -24,7 +24,7 @@ func (d *device) warnOfFile(log *slog.Logger) {
 		log.Warn(fmt.Sprintf("%sthe command of line %d would set a preshared key, without which the handshake fails: write it into [Peer] as PresharedKey", prefix, line))
 	}
 	if servers := d.unreachableDNS(); len(servers) > 0 {
-		log.Warn(prefix+"no peer has the file's DNS servers in AllowedIPs, and queries never bypass the tunnel: add them to AllowedIPs, or name servers inside of it",
+		log.Warn(prefix+"no peer has the file's DNS servers in AllowedIPs, and queries never bypass the tunnel: add them to AllowedIPs, or use DNS servers inside the tunnel",
 			"servers", servers)
 	}
 	if lines := d.file.skipped; len(lines) > 0 {

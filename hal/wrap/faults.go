@@ -43,7 +43,7 @@ func (f Faults) Check() error {
 		value float64
 	}{{"Drop", f.Drop}, {"Dup", f.Dup}, {"Corrupt", f.Corrupt}, {"Reorder", f.Reorder}} {
 		if !(c.value >= 0 && c.value <= 1) { // NaN is not
-			return fmt.Errorf("%w: %s is %g: must be a chance from 0 to 1", ErrFaults, c.name, c.value)
+			return fmt.Errorf("%w: %s is %g: must be a probability from 0 to 1", ErrFaults, c.name, c.value)
 		}
 	}
 	switch {
@@ -52,11 +52,11 @@ func (f Faults) Check() error {
 	case f.Burst > 1 && f.Drop == 0:
 		return fmt.Errorf("%w: Burst is %g, which has no meaning without losses: set Drop", ErrFaults, f.Burst)
 	case f.Delay < 0 || f.Jitter < 0:
-		return fmt.Errorf("%w: Delay is %v and Jitter %v: must not be less than nothing", ErrFaults, f.Delay, f.Jitter)
+		return fmt.Errorf("%w: Delay is %v and Jitter %v: must not be negative", ErrFaults, f.Delay, f.Jitter)
 	case f.Delay > maxTime || f.Jitter > maxTime:
 		return fmt.Errorf("%w: Delay is %v and Jitter %v: must be %v at most", ErrFaults, f.Delay, f.Jitter, maxTime)
 	case f.Rate < 0 || f.Queue < 0:
-		return fmt.Errorf("%w: Rate is %d and Queue %d: must not be less than nothing", ErrFaults, f.Rate, f.Queue)
+		return fmt.Errorf("%w: Rate is %d and Queue %d: must not be negative", ErrFaults, f.Rate, f.Queue)
 	case f.Queue > 0 && f.Rate == 0:
 		return fmt.Errorf("%w: Queue is %d, which has no meaning without a Rate", ErrFaults, f.Queue)
 	}
@@ -131,7 +131,7 @@ func ParseFaults(text string) (Faults, error) {
 		case k == nil:
 			return Faults{}, fmt.Errorf("%w %q: unknown key %q%s; known: %s", ErrFaults, text, name, typo.Hint(name, faultNames()), strings.Join(faultNames(), ", "))
 		case seen[name]:
-			return Faults{}, fmt.Errorf("%w %q: %s stands twice", ErrFaults, text, name)
+			return Faults{}, fmt.Errorf("%w %q: %s is given twice", ErrFaults, text, name)
 		}
 		seen[name] = true
 		if err := k.read(&f, value); err != nil {

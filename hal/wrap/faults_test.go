@@ -63,7 +63,7 @@ func TestParseFaultsErrors(t *testing.T) {
 		{"dorp=1%", `unknown key "dorp" (did you mean drop?); known: drop`},
 		{"off,drop=1%", "stands alone"},
 		{"drop=1%,", `unknown key ""`},
-		{"drop=1%,drop=2%", "drop stands twice"},
+		{"drop=1%,drop=2%", "drop is given twice"},
 		{"delay=2", "duration from 0s to 1h0m0s"},
 		{"delay=-2ms", "duration from"},
 		{"jitter=2h", "duration from"},
@@ -96,7 +96,7 @@ func TestCheckFaults(t *testing.T) {
 	}{
 		{Faults{}, ""},
 		{Faults{Drop: 1, Burst: 3, Dup: 1, Corrupt: 1, Reorder: 1, Delay: 48 * time.Hour, Jitter: 1, Rate: 1, Queue: 1}, ""},
-		{Faults{Drop: 2}, "Drop is 2: must be a chance from 0 to 1"},
+		{Faults{Drop: 2}, "Drop is 2: must be a probability from 0 to 1"},
 		{Faults{Dup: -0.1}, "Dup is -0.1"},
 		{Faults{Corrupt: math.NaN()}, "Corrupt is NaN"},
 		{Faults{Reorder: 5}, "Reorder is 5"},

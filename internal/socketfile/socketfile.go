@@ -72,7 +72,7 @@ func bind[S io.Closer](network, path string, listen func(*net.ListenConfig, cont
 	}
 	if old, err := os.Lstat(path); err == nil {
 		if old.Mode().Type() != fs.ModeSocket {
-			return s, nil, fmt.Errorf("the file exists and is no socket; choose another path: %w", syscall.EADDRINUSE)
+			return s, nil, fmt.Errorf("the file exists and is not a socket; choose another path: %w", syscall.EADDRINUSE)
 		}
 		if !IsStale(network, path) {
 			return s, nil, fmt.Errorf("another process or user has the socket; end that process, or choose another path: %w", syscall.EADDRINUSE)

@@ -19,8 +19,8 @@ type ServerError string
 const (
 	ServFail  ServerError = "the server answered SERVFAIL"
 	Malformed ServerError = "the server sent a malformed reply"
-	NoReply   ServerError = "the server ended the connection without a reply"
-	Referral  ServerError = "the server does not answer, it refers to others"
+	NoReply   ServerError = "the server closed the connection without a reply"
+	Referral  ServerError = "the server returned a referral instead of an answer"
 )
 
 func (e ServerError) Error() string { return string(e) }

@@ -36,7 +36,7 @@ func AddHost(nl *netlink.Handle, link netlink.Link, p netip.Prefix) (undo func()
 	case err == nil:
 		return func() { _ = nl.AddrDel(link, addr) }, nil
 	case errors.Is(err, unix.EPERM):
-		return nil, fmt.Errorf("address %v for interface %s needs the capability CAP_NET_ADMIN, or let root do: ip address add %v dev %s: %w", p, name, p, name, err)
+		return nil, fmt.Errorf("address %v for interface %s needs the capability CAP_NET_ADMIN, or have root run: ip address add %v dev %s: %w", p, name, p, name, err)
 	case p.Addr().Is6() && (errors.Is(err, unix.EACCES) || errors.Is(err, unix.EOPNOTSUPP)):
 		return nil, fmt.Errorf("address %v for interface %s: IPv6 is off (sysctl net.ipv6.conf.default.disable_ipv6=0): %w", p, name, err)
 	}

@@ -36,7 +36,7 @@ func tunError(err error) error {
 	case errors.Is(err, unix.ENODEV), errors.Is(err, unix.ENXIO):
 		return fmt.Errorf("the kernel has no TUN/TAP driver (modprobe tun): %w: %w", hal.ErrNotSupported, err)
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("%s may not be opened by this user (chmod 666 %s, which is safe: capabilities and owners decide): %w", TunFile, TunFile, err)
+		return fmt.Errorf("%s cannot be opened by this user (chmod 666 %s, which is safe: capabilities and owners decide): %w", TunFile, TunFile, err)
 	}
 	return fmt.Errorf("%s: %w", TunFile, err)
 }

@@ -60,11 +60,11 @@ func TestOpenDevice(t *testing.T) {
 // An Open that fails closes the device, at whichever step it fails.
 func TestOpenRefusesDevice(t *testing.T) {
 	for text, c := range map[string]ringtail.Config{
-		"leave one out": {HAL: "loopback:", Addrs: prefixes("10.0.0.1/24")},
-		"leave one":     {HAL: "kernel:"},
-		"which address": {},
-		"/nonexistent":  {Addrs: prefixes("10.0.0.1/24"), Pcap: "/nonexistent/x"},
-		"MTU 20":        {Addrs: prefixes("10.0.0.1/24"), MTU: 20},
+		"set only one of them": {HAL: "loopback:", Addrs: prefixes("10.0.0.1/24")},
+		"set only one":         {HAL: "kernel:"},
+		"which address":        {},
+		"/nonexistent":         {Addrs: prefixes("10.0.0.1/24"), Pcap: "/nonexistent/x"},
+		"MTU 20":               {Addrs: prefixes("10.0.0.1/24"), MTU: 20},
 	} {
 		dev, err := hal.Open("loopback:")
 		if err != nil {

@@ -196,7 +196,7 @@ func TestSkippedHostsAreReported(t *testing.T) {
 	if err := os.WriteFile(file, []byte("10.0.0.1 web\nweb 10.0.0.1\n10.0.0.1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	const want = `hosts: lines skipped: 2, the first one: line 2: \"web\" is no address`
+	const want = `hosts: lines skipped: 2, the first one: line 2: \"web\" is not an IP address`
 	for _, inEnvironment := range []bool{true, false} {
 		var log strings.Builder
 		cfg, args := ringtail.Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, []string{"--hosts", file}

@@ -65,7 +65,7 @@ type Pair struct {
 // OpenPair gives id a pair with rings of in and out bytes, and posts its receives. Its completions have that number.
 func OpenPair(id ID, q *Queue, number uint64, in, out int) (*Pair, error) {
 	if id.c.verbs.device.transport_type != C.IBV_TRANSPORT_IB {
-		return nil, fmt.Errorf("the device is neither of RoCE nor of InfiniBand: %w", syscall.EOPNOTSUPP)
+		return nil, fmt.Errorf("the device is neither RoCE nor InfiniBand: %w", syscall.EOPNOTSUPP)
 	}
 	p := &Pair{id: id, number: number}
 	if err := p.open(q, in+rsocket.Extra, out+rsocket.Extra); err != nil {

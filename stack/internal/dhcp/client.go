@@ -125,7 +125,7 @@ func (c *Client) Waiting() bool {
 func (c *Client) Trouble() string {
 	switch {
 	case c.state == Checking:
-		return fmt.Sprintf("address %v is being checked for other users", c.lease.Addr.Addr())
+		return fmt.Sprintf("address %v is still in duplicate address detection", c.lease.Addr.Addr())
 	case c.state > Checking:
 		return ""
 	case c.trouble != "":
@@ -202,7 +202,7 @@ func (c *Client) Checked(now time.Time, free bool) Step {
 		return c.bind()
 	}
 	s := Step{Message: c.decline(), From: unspecified, To: Broadcast, Event: c.giveUp()}
-	c.restart(now, fmt.Sprintf("address %v of DHCP server %v is used by another station", c.lease.Addr.Addr(), c.lease.Server))
+	c.restart(now, fmt.Sprintf("address %v of DHCP server %v is in use by another host", c.lease.Addr.Addr(), c.lease.Server))
 	if soonest := now.Add(afterDecline); c.at.Before(soonest) {
 		c.at = soonest
 	}

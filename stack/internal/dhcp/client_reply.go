@@ -61,7 +61,7 @@ func (c *Client) choose(now time.Time, m *dhcpv4.DHCPv4) Step {
 func (c *Client) acknowledged(m *dhcpv4.DHCPv4) Step {
 	var l Lease
 	if err := l.read(m, c.asked); err != nil {
-		c.trouble = fmt.Sprintf("what DHCP server %v confirms cannot be used: %v", nameOf(m), err)
+		c.trouble = fmt.Sprintf("the lease from DHCP server %v cannot be used: %v", nameOf(m), err)
 		return c.ignore(unusable)
 	}
 	if l.Addr.Addr() != c.lease.Addr.Addr() || c.state == Requesting && l.Server != c.lease.Server {

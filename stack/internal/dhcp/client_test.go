@@ -469,7 +469,7 @@ func TestConflict(t *testing.T) {
 	if r.c.Waiting() {
 		t.Error("nothing was asked, and the client waits")
 	}
-	if got := r.c.Trouble(); !strings.Contains(got, "10.0.0.50 of DHCP server 10.0.0.1 is used by another station") {
+	if got := r.c.Trouble(); !strings.Contains(got, "10.0.0.50 of DHCP server 10.0.0.1 is in use by another host") {
 		t.Errorf("trouble: %q", got)
 	}
 	if d := r.tick(); d < afterDecline {

@@ -51,7 +51,7 @@ func (l *Lease) read(m *dhcpv4.DHCPv4, from time.Time) error {
 		Domains: domainsOf(m), MTU: mtuOf(m), Obtained: from,
 	}
 	if isEdge(l.Addr) {
-		return fmt.Errorf("%v is the address of the network or of all its hosts", l.Addr)
+		return fmt.Errorf("%v is the network or broadcast address", l.Addr)
 	}
 	l.readRoutes(m)
 	return l.readTimes(m)

@@ -99,7 +99,7 @@ func (s *Set) checkSender(c *entry) {
 	ep.HandleError(packetTooBig(sender.mtu), nil)
 	s.watchdog.restarted++
 	name := fmt.Sprintf("%v:%d-%v:%d", c.id.LocalAddress, c.id.LocalPort, c.id.RemoteAddress, c.id.RemotePort)
-	s.cfg.Log.Debug("a silent sender was told of a smaller path", "connection", name, "mtu", sender.mtu)
+	s.cfg.Log.Debug("a stalled sender was restarted with a smaller path MTU", "connection", name, "mtu", sender.mtu)
 }
 
 // packetTooBig is the error that an ICMP message "packet too big" reports to an endpoint, with the MTU of the path,

@@ -119,7 +119,7 @@ func (c *dhcpClient) send(s dhcp.Step) {
 		c.sendFrame(hal.Broadcast, s)
 	} else if err := c.sendUnicast(s); err != nil {
 		c.unsent++
-		c.i.log(slog.LevelWarn, "DHCP: the request for more time cannot be sent", "server", s.To, "err", gv.Errno(err))
+		c.i.log(slog.LevelWarn, "DHCP: the renewal request cannot be sent", "server", s.To, "err", gv.Errno(err))
 	}
 }
 
@@ -166,7 +166,7 @@ func (c *dhcpClient) probed(n uint64, free bool) {
 	}
 	c.candidate = netip.Addr{}
 	if !free {
-		c.i.log(slog.LevelWarn, "DHCP: an address is used by another station", "addr", c.machine.Lease().Addr)
+		c.i.log(slog.LevelWarn, "DHCP: an address is in use by another host", "addr", c.machine.Lease().Addr)
 		c.i.resteer()
 	}
 	c.do(c.machine.Checked(c.i.m.clock.Now(), free))

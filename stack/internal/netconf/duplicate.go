@@ -77,7 +77,7 @@ func (i *iface) checkDuplicate(a netip.Addr) {
 
 // reportDuplicate records that another host has a configured address, and makes Ready fail.
 func (i *iface) reportDuplicate(a netip.Addr, holder tcpip.LinkAddress) {
-	i.log(slog.LevelError, "an address is used by another station", "addr", a, "mac", holder)
+	i.log(slog.LevelError, "an address is in use by another host", "addr", a, "mac", holder)
 	i.release(a)
 	i.m.readiness.fail(requirement{nic: i.id, kind: needAddress, addr: a}, errDuplicate(a, holder))
 }

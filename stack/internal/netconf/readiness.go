@@ -107,18 +107,18 @@ func (i *iface) missing(q requirement) string {
 	}
 	switch q.kind {
 	case needLinkLocal:
-		return "the link-local address is being checked for other users"
+		return "the link-local address is still in duplicate address detection"
 	case needAdvertised:
 		for _, a := range i.auto {
 			if !a.Addr().IsLinkLocalUnicast() {
-				return fmt.Sprintf("address %v is being checked for other users", a.Addr())
+				return fmt.Sprintf("address %v is still in duplicate address detection", a.Addr())
 			}
 		}
 		return "no router has advertised a prefix"
 	case needLease:
 		return i.dhcp.machine.Trouble()
 	}
-	return fmt.Sprintf("address %v is being checked for other users", q.addr)
+	return fmt.Sprintf("address %v is still in duplicate address detection", q.addr)
 }
 
 // expect records the requirements of an interface for Ready.

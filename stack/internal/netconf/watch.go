@@ -71,7 +71,7 @@ func (i *iface) setLinkDown(down bool) {
 // reattach asks the network of an interface for its configuration again (RFC 2131, section 3.7; RFC 4861,
 // section 6.3.7), and announces the configured addresses there.
 func (i *iface) reattach(now time.Time) {
-	i.log(slog.LevelInfo, "the network may be another one")
+	i.log(slog.LevelInfo, "the host may have moved to another network")
 	i.m.ForgetNeighbors(i.id)
 	i.m.events.Moved(i.id)
 	for _, p := range i.configured() {
