@@ -24,7 +24,7 @@ var misuseOfArrays = []misuse{
 			return 0, w.counts(s.Free)
 		}},
 	{call: "free", name: "during a push", demikernel: works, linux: errNone, ours: errCounted,
-		why: "the push has borrowed it; Demikernel counts references",
+		why: "the push has borrowed the array; Demikernel counts references",
 		run: func(w *testbed) (api.QD, error) {
 			push := must1(w.lib.Push(w.connecting(), w.alloc())) // stays pending
 			err := w.counts(w.allocated.Free)
@@ -33,7 +33,7 @@ var misuseOfArrays = []misuse{
 			return 0, err
 		}},
 	{call: "free", name: "the zero array", demikernel: syscall.EINVAL, linux: errNone, ours: works,
-		why: "a completion without bytes has one",
+		why: "a completion without data contains the zero array",
 		run: func(w *testbed) (api.QD, error) { return 0, w.counts(api.SGA{}.Free) }},
 	{call: "free", name: "the caller's own memory", demikernel: errNone, linux: errNone, ours: works,
 		why: "so the caller can free every array in the same way",

@@ -173,7 +173,7 @@ var misuseOfPop = []misuse{
 	{call: "pop", name: "after close", demikernel: syscall.EBADF, linux: syscall.EBADF, ours: syscall.EBADF,
 		run: func(w *testbed) (api.QD, error) { return w.pop(w.closed()) }},
 	{call: "pop", name: "size 0", demikernel: syscall.EINVAL, linux: works, ours: syscall.EINVAL,
-		why: "0 bytes mean the end of the stream",
+		why: "a result of 0 bytes would look like EOF",
 		run: func(w *testbed) (api.QD, error) {
 			qd, _ := w.connected()
 			return qd, w.result(w.lib.PopN(qd, 0))
@@ -185,7 +185,7 @@ var misuseOfPop = []misuse{
 			return qd, w.result(w.lib.PopN(qd, -1))
 		}},
 	{call: "pop", name: "size huge", demikernel: syscall.EINVAL, linux: works, ours: works, late: true,
-		why: "it is an upper bound: memory is allocated for the received bytes only",
+		why: "the argument is only an upper bound: memory is allocated for the received bytes only",
 		run: func(w *testbed) (api.QD, error) {
 			qd, c := w.connected()
 			must1(c.Write([]byte("hello")))
@@ -225,7 +225,7 @@ var misuseOfPop = []misuse{
 	{call: "pop", name: "again after the peer's reset", demikernel: errNone, linux: errEOF, ours: errEOF, late: true,
 		run: func(w *testbed) (api.QD, error) { return w.pop(w.reset()) }},
 	{call: "pop", name: "after the connect was refused", demikernel: syscall.EBADF, linux: errEOF, ours: syscall.ENOTCONN, late: true,
-		why: "a stream that never began has no end",
+		why: "the socket was never connected, so there is no EOF",
 		run: func(w *testbed) (api.QD, error) { return w.pop(w.refused()) }},
 	{call: "pop", name: "with as many ops open as MaxOps allows", demikernel: syscall.EAGAIN, linux: errNone, ours: syscall.ENOBUFS,
 		why: "a retry fails too until the program takes completions",
@@ -275,7 +275,7 @@ var misuseOfPop = []misuse{
 			return qd, w.lib.Shutdown(qd, api.ShutWrite)
 		}},
 	{call: "shutdown", name: "result of a pending push", op: "push", demikernel: errNone, linux: syscall.EPIPE, page: "send(2)", ours: works, late: true,
-		why: "the end of the stream is sent after it",
+		why: "the FIN is sent after the data of the push",
 		run: func(w *testbed) (api.QD, error) {
 			return w.cutPush(nil, func(qd api.QD) { must(w.lib.Shutdown(qd, api.ShutWrite)) })
 		}},

@@ -55,34 +55,38 @@ func TestMisuseDocument(t *testing.T) {
 	testenv.Document(t, "../docs/reference/misuse.md", fmt.Appendf(nil, misuseDocument, len(misuses), differ, &rows))
 }
 
-var misuseDocument = strings.ReplaceAll(`# Misuse: the errors of wrong calls
+var misuseDocument = strings.ReplaceAll(`# Misuse of the queue API
 
 <!-- Generated from api/misuse_*_test.go by
     go test ./api -run TestMisuseDocument -ringtail.update -->
 
-[The tests](../../api/misuse_test.go) make %d calls of the queue API that are wrong, or seem so. This page has the
-%d whose result differs from Demikernel's or from Linux's. The others agree with both, as far as they have the call.
+This page lists the invalid and unusual calls of the queue API whose result differs from Demikernel's or from Linux's.
+[The tests](../../api/misuse_test.go) make %d such calls, and %d of them differ. For the others, Ringtail agrees with
+both systems, as far as they have the call.
 
-The rule: the result is Linux's error if Demikernel lacks the feature or differs from POSIX, and
-Demikernel's error if both are justified.
+Where the two systems disagree, Ringtail returns Linux's error if Demikernel lacks the feature or departs from POSIX. It
+returns Demikernel's error if both are justified.
 
-- **Demikernel** is its source as of October 2024 (inetstack), which was read and not run. Its
-  ENOTSUP is EOPNOTSUPP on Linux.
-- **Linux** is measured by the tests, with non-blocking sockets on the loopback interface. A
-  result with the name of a manual page is from that page.
-- **ours** is tested on a wire in memory, and on a TAP, a packet socket and AF_XDP with the kernel
-  at the other end. Compare errors with ''errors.Is(err, syscall.EINVAL)''.
-- ✉: the call returns a token, and the error is in its completion. So are all errors that depend
-  on the state of a socket. Errors of the arguments, of the descriptor, and after Exit are returned
-  by the call itself.
-- "waits" is no error: the op is pending until an event completes it. "counted": the call only
-  increments Stats.Misused; with Config.Strict it panics. "–": there is no such call, or its result
-  is not known.
+Compare errors with ''errors.Is(err, syscall.EINVAL)''. Every error is an ''*api.Error'' that names the call and the
+descriptor, except for the error of a context, and ''net.ErrClosed'' from a wait.
 
-Every error is an ''*api.Error'' with the call and the descriptor, except the error of a context,
-and ''net.ErrClosed'' of a wait.
+The columns come from these sources:
 
-| case | Demikernel | Linux | ours | why |
+- **Demikernel**: its source code of October 2024 (inetstack), which was read but not run. Its ENOTSUP is EOPNOTSUPP on
+  Linux.
+- **Linux**: the tests, with non-blocking sockets on the loopback interface. If a result names a manual page, it is taken
+  from that page.
+- **Ringtail**: the tests, on an in-memory link, and on a TAP, a packet socket and AF_XDP with the kernel as the peer.
+
+The table uses these marks:
+
+- ✉: the call returns a token, and the error arrives in its completion. All errors that depend on the state of a socket
+  are reported in this way. The call itself returns errors about its arguments or its descriptor, and errors after Exit.
+- "waits": there is no error. The operation stays pending until an event completes it.
+- "counted": the call only increments Stats.Misused. With Config.Strict it panics.
+- "–": the system has no such call, or its result is not known.
+
+| Case | Demikernel | Linux | Ringtail | Reason |
 |---|---|---|---|---|
 %s`, "''", "`")
 

@@ -28,7 +28,7 @@ var misuseOfOptions = []misuse{
 			return qd, w.lib.SetOption(qd, api.NoDelay(true))
 		}},
 	{call: "setoption", name: "no option", demikernel: syscall.EINVAL, linux: syscall.EFAULT, page: "setsockopt(2)", ours: syscall.EINVAL,
-		why: "there is no bad pointer", run: setting(api.TCP, nil)},
+		why: "the argument is not a pointer, so EFAULT does not apply", run: setting(api.TCP, nil)},
 	{call: "setoption", name: "TTL 0", demikernel: syscall.EOPNOTSUPP, linux: syscall.EINVAL, ours: syscall.EINVAL,
 		why: whyMissing, run: setting(api.UDP, api.TTL(0))},
 	{call: "setoption", name: "TTL 256", demikernel: syscall.EOPNOTSUPP, linux: syscall.EINVAL, ours: syscall.EINVAL,
@@ -48,10 +48,10 @@ var misuseOfOptions = []misuse{
 	{call: "setoption", name: "negative keep-alive count", demikernel: errNone, linux: syscall.EINVAL, ours: syscall.EINVAL,
 		run: setting(api.TCP, api.KeepAlive{On: true, Count: -1})},
 	{call: "setoption", name: "128 keep-alive probes", demikernel: errNone, linux: syscall.EINVAL, ours: works,
-		why: "the bound of 127 is Linux's own",
+		why: "the limit of 127 is specific to Linux",
 		run: setting(api.TCP, api.KeepAlive{On: true, Count: 128})},
 	{call: "setoption", name: "negative buffer", demikernel: syscall.ENOPROTOOPT, linux: works, ours: works,
-		why: "the size is changed to the nearest valid one", run: setting(api.TCP, api.ReadBuffer(-1))},
+		why: "the size is clamped to the valid range", run: setting(api.TCP, api.ReadBuffer(-1))},
 	{call: "setoption", name: "NoDelay, UDP", demikernel: syscall.EOPNOTSUPP, linux: syscall.ENOPROTOOPT, ours: syscall.ENOPROTOOPT,
 		why: whyKind, run: setting(api.UDP, api.NoDelay(true))},
 	{call: "setoption", name: "MaxSegment, UDP", demikernel: syscall.EOPNOTSUPP, linux: syscall.ENOPROTOOPT, ours: syscall.ENOPROTOOPT,
@@ -70,7 +70,7 @@ var misuseOfOptions = []misuse{
 			return badQD, err
 		}},
 	{call: "option", name: "no option", demikernel: syscall.EINVAL, linux: syscall.EFAULT, page: "setsockopt(2)", ours: syscall.EINVAL,
-		why: "there is no bad pointer",
+		why: "the argument is not a pointer, so EFAULT does not apply",
 		run: func(w *testbed) (api.QD, error) {
 			qd := w.tcp()
 			_, err := w.lib.Option(qd, nil)

@@ -10,7 +10,7 @@ import (
 
 // Reasons of several cases.
 const (
-	whyMissing = "Demikernel lacks it"
+	whyMissing = "Demikernel does not support it"
 	whyPOSIX   = "as in POSIX"
 	whyFamily  = "there is an errno for the address family"
 )
@@ -23,7 +23,7 @@ const badQD api.QD = 12345
 
 var misuseOfSockets = []misuse{
 	{call: "socket", name: "unknown network", demikernel: syscall.EOPNOTSUPP, linux: syscall.EPROTONOSUPPORT, ours: syscall.EPROTONOSUPPORT,
-		why: "the protocol is unknown, and not the operation",
+		why: "it is the protocol that is unknown, not the operation",
 		run: func(w *testbed) (api.QD, error) {
 			_, err := w.lib.Socket(99)
 			return 0, err
@@ -233,7 +233,7 @@ var misuseOfListeners = []misuse{
 		why: whyPOSIX + ": the same as 0",
 		run: func(w *testbed) (api.QD, error) { return w.listen(-1) }},
 	{call: "listen", name: "backlog huge", demikernel: syscall.EINVAL, linux: works, ours: works,
-		why: "it is an upper bound",
+		why: "the argument is only an upper bound",
 		run: func(w *testbed) (api.QD, error) { return w.listen(math.MaxInt32) }},
 
 	{call: "accept", name: "bad descriptor", demikernel: syscall.EBADF, linux: syscall.EBADF, ours: syscall.EBADF,

@@ -14,7 +14,7 @@ func TestDeparturesAreListed(t *testing.T) {
 		t.Fatal(err)
 	}
 	listed := map[string]bool{}
-	for _, m := range regexp.MustCompile(`\(\.\./testdata/scripts/([^)]+\.pkt)\)`).FindAllStringSubmatch(string(doc), -1) {
+	for _, m := range regexp.MustCompile(`\(\.\./\.\./testdata/scripts/([^)]+\.pkt)\)`).FindAllStringSubmatch(string(doc), -1) {
 		listed[m[1]] = true
 	}
 	n := 0

@@ -24,7 +24,7 @@ library, in ringtail/overlay of your cache directory. Go and your module stay as
 are. The first run compiles all packages again. An -overlay of your own is kept.
 
 All arguments go to go test, and the exit code is that of go test. The flags of
-simulations are described in docs/guides/sim.md.`,
+simulations are described in docs/reference/sim.md.`,
 		Example: `  ringtail sim test ./...
   ringtail sim test ./shop -run TestOrder -sim.runs=1000
   ringtail sim test ./shop -run TestOrder -sim.seed=18 -v`,

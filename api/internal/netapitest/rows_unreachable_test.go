@@ -75,6 +75,6 @@ var routerRows = []row{
 			Read of UDP, unknown: waits`,
 		ours: `
 			Read of UDP, prohibited: waits`,
-		why: "gVisor reports only closed ports to UDP sockets: [upstream.md](upstream.md#icmp-errors-do-not-reach-udp-sockets)",
+		why: "gVisor reports only closed ports to UDP sockets: [upstream.md](../internals/upstream.md#icmp-errors-do-not-reach-udp-sockets)",
 	},
 }

@@ -39,6 +39,7 @@ func TestCommandsOfDocuments(t *testing.T) {
 		"go tset", "go -C none test ./...", "go test ./none", "go test ./sim -bench Gossip|None", "go test ./api -run TestGolden",
 		"go test ./script -run TestScripts/no_such_script", "go test ./api -sim.runs=2", "go test ./hal/dpdk -bench Null",
 		"go -C bench run . --none", "go run ./api", "go run ./cmd/ringtail none", "ringtail ss --none",
+		"go tool ringtail none",
 		"ringtail script testdata/none.pkt", ".ci/none", ".ci/run none",
 	} {
 		if k.check(command{dir: ".", words: strings.Fields(wrong)}) == nil {
@@ -105,6 +106,11 @@ func (k checker) checkGo(dir string, args []string) error {
 	verb := args[0]
 	switch verb {
 	case "get", "mod", "install", "doc": // in the reader's module
+		return nil
+	case "tool":
+		if len(args) > 1 && args[1] == "ringtail" {
+			return k.checkRingtail(args[2:])
+		}
 		return nil
 	case "test", "run", "build", "vet":
 	default:

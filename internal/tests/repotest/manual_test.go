@@ -16,7 +16,7 @@ const (
 )
 
 // beingSplit lists the guides that still cover several tasks.
-var beingSplit = map[string]bool{"docs/guides/use.md": true, "docs/guides/sim.md": true}
+var beingSplit = map[string]bool{"docs/guides/use.md": true}
 
 func TestGuidesAreShort(t *testing.T) {
 	for _, f := range repo(t).texts {
