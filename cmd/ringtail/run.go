@@ -130,7 +130,7 @@ Exit codes: 0 all went well, 1 something failed, 2 bad usage or bad input.`,
 	for _, c := range root.Commands() {
 		addOptionSources(c, con)
 	}
-	root.AddCommand(newSim(con)) // its flags are those of go test
+	root.AddCommand(newSim(con), newBuild(con), newRun(con)) // their flags are those of the go command
 	completeFiles(root)
 	root.InitDefaultCompletionCmd()
 	if c, _, err := root.Find([]string{"completion"}); err == nil {

@@ -1,14 +1,15 @@
-// Package overlay lets the seed of a simulated world decide what Go leaves to chance. It is for the
-// command "ringtail sim test".
+// Package overlay changes Go's standard library for one build. For "ringtail sim test" it lets the seed of a simulated
+// world decide what Go leaves to chance (places.go). For that command and for "ringtail build" it lets package net use a
+// host (network.go, program.go).
 //
 // The flag -overlay of the go command replaces source files for one build. This package makes such
-// files from the installed standard library. It finds functions, types and calls by their names (places.go),
+// files from the installed standard library. It finds functions, types and calls by their names,
 // and makes them call a few added files (the directory added). The installation stays as it is.
 //
 //	o := overlay.ForSim(goroot, "linux", "amd64")
 //	file, err := o.Write(cache, nil) // for go test -overlay=file
 //
-// The trap: a program with the overlay is for tests only. Its maps have no secret hash, and crypto/rand
+// A program with the overlay of [ForSim] is for tests only. Its maps have no secret hash, and crypto/rand
 // returns fixed bytes while packages are initialized.
 package overlay
 

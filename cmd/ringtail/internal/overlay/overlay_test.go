@@ -45,6 +45,28 @@ func TestInstalledGoHasAllPlaces(t *testing.T) {
 	}
 }
 
+func TestBuildLeavesTheRuntimeAlone(t *testing.T) {
+	out, err := exec.Command("go", "env", "GOROOT").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	root := strings.TrimSpace(string(out))
+	o, err := ForBuild(root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for path := range o.files {
+		switch pkg, _ := filepath.Rel(filepath.Join(root, "src"), filepath.Dir(path)); filepath.ToSlash(pkg) {
+		case "net", "syscall", "os/signal":
+		default:
+			t.Errorf("it changes %s", path)
+		}
+	}
+	if _, err := ForBuild(goroot(t, nil)); err == nil || !strings.Contains(err.Error(), "GOTOOLCHAIN") {
+		t.Errorf("for an unknown Go: %v", err)
+	}
+}
+
 func TestChanges(t *testing.T) {
 	const before = "package p\nfunc (r *T) m(a, b int) { r.x = r.x + f(a, 2) }\nfunc g(int) { y.f() }\ntype T struct {\nx int\n}\nfunc (T) n[A any]() { h() }"
 	for _, test := range []struct {

@@ -1,0 +1,132 @@
+package autohost
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/debugserver"
+	"github.com/ringtail-net/ringtail/internal/plainnet"
+	"github.com/ringtail-net/ringtail/internal/transports"
+)
+
+const (
+	readyLimit = 30 * time.Second // how long a socket waits for the host's addresses, as from DHCP
+	drainLimit = 10 * time.Second // how long the exit waits for the peers
+)
+
+// A program owns the one host of this process.
+type program struct {
+	sockets plainnet.Host
+	machine machineGoroutines
+	debug   debugserver.Server
+
+	config func() (ringtail.Config, error)
+	open   func() (*ringtail.Host, error) // only its first call opens the device
+
+	host    atomic.Pointer[ringtail.Host] // nil until the device is open
+	ready   atomic.Bool
+	exiting atomic.Bool
+}
+
+func newProgram(overlay hooks) *program {
+	p := &program{machine: machineGoroutines{overlay: overlay}, config: sync.OnceValues(readConfig)}
+	p.open = sync.OnceValues(func() (host *ringtail.Host, err error) {
+		p.machine.run(func() { host, err = p.openDevice() })
+		return host, err
+	})
+	leave := p.stopIfExiting
+	p.sockets = plainnet.Host{Net: p.net, Links: p.links, Enter: func() func() { return leave }, Machine: &plainnet.Machine{Warn: warn}}
+	return p
+}
+
+func warn(err error) { fmt.Fprintln(os.Stderr, "ringtail:", err) }
+
+func readConfig() (c ringtail.Config, err error) {
+	if err := c.FromEnv(os.LookupEnv); err != nil {
+		return c, err
+	}
+	if t, _ := transports.Find(c.HAL); t != nil {
+		return c, fmt.Errorf("RINGTAIL_HAL=%s: package net can run only on a device, such as tap:rt0", c.HAL)
+	}
+	c.RegisterAllFlags("", flag.NewFlagSet("ringtail", flag.ContinueOnError)) // the host writes its warnings to the output of its flags
+	return c, nil
+}
+
+func (p *program) openDevice() (*ringtail.Host, error) {
+	c, err := p.config()
+	if err != nil {
+		return nil, err
+	}
+	p.debug.Address = os.Getenv(ringtail.EnvName("debug"))
+	if _, err := p.debug.Listen(); err != nil {
+		return nil, err
+	}
+	host, err := ringtail.Open(c)
+	if err != nil {
+		return nil, errors.Join(err, p.debug.Close())
+	}
+	p.debug.Serve(host, nil)
+	p.host.Store(host)
+	p.machine.overlay.RingtailAtExit(sync.OnceFunc(p.drain))
+	return host, nil
+}
+
+// net opens the device if necessary, and waits until the host has its addresses.
+func (p *program) net() (*api.Net, error) {
+	host, err := p.open()
+	if err == nil && !p.ready.Load() {
+		ctx, cancel := context.WithTimeout(context.Background(), readyLimit)
+		defer cancel()
+		if err = host.Ready(ctx); err == nil {
+			p.ready.Store(true)
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("ringtail: %w", err)
+	}
+	return host.Net(), nil
+}
+
+// links returns the host's interface. It does not open the device, because libraries list interfaces while they are
+// initialized. Until the device is open, the interface has only the configured addresses.
+func (p *program) links() (links []plainnet.Link) {
+	host := p.host.Load()
+	if host == nil {
+		c, _ := p.config()
+		return []plainnet.Link{{Name: c.HAL, MTU: cmp.Or(c.MTU, 1500), Prefixes: c.Addrs}}
+	}
+	for _, i := range host.Counters().Interfaces {
+		mac, _ := net.ParseMAC(i.MAC) // a TUN device has none
+		links = append(links, plainnet.Link{Name: i.Name, MTU: i.MTU, MAC: mac, Prefixes: host.Addrs()})
+	}
+	return links
+}
+
+// drain does what the kernel would do after the process has ended: it closes the sockets and delivers their data.
+func (p *program) drain() {
+	p.exiting.Store(true)
+	ctx, cancel := context.WithTimeout(context.Background(), drainLimit)
+	defer cancel()
+	go p.sockets.CloseAll() // a socket with SO_LINGER may take longer than the limit
+	if err := errors.Join(p.host.Load().Shutdown(ctx), p.debug.Close()); err != nil {
+		warn(err)
+	}
+}
+
+// stopIfExiting keeps the program from seeing that drain has closed its sockets. Otherwise a server would report the
+// error of its listener, and change the exit code.
+func (p *program) stopIfExiting() {
+	if p.exiting.Load() {
+		select {}
+	}
+}
