@@ -36,7 +36,7 @@ func isAlone(t *testing.T) bool {
 	return false
 }
 
-// Whatever the peers do, the heap stays within the formula of docs/guides/use.md, and Stats.Memory has all of it but a small
+// Whatever the peers do, the heap stays within the formula of docs/reference/limits.md, and Stats.Memory has all of it but a small
 // constant for each connection.
 func TestHeapStaysWithinMemoryLimit(t *testing.T) {
 	if !isAlone(t) {

@@ -202,6 +202,8 @@ var arrows = []arrow{
 		"it is package gateway with flags"},
 	{"examples/sandbox", []string{"internal/sandbox"},
 		"it is the sandbox as a program of its own"},
+	{"examples/docs/*", []string{"", "api", "hal", "hal/tap", "stack"},
+		"a guide shows its program in full, so the program imports only what users can import"},
 	{"examples/*", []string{"", "api", "examples/internal/flags"},
 		"an example is a program as users write it: the root package and an API"},
 	{"interop/internal/*", []string{"", "internal/testutil/netlab", "internal/testutil/testenv"},
@@ -299,7 +301,7 @@ var foreignImports = []foreignImport{
 		"only tests search for leaked goroutines"},
 	{"testing", append([]string{"sim", "sim/internal/runner"}, testSupport...),
 		"package testing registers flags, which do not belong into programs"},
-	{"log", []string{".ci/apicheck"},
+	{"log", []string{".ci/apicheck", "examples/docs/*"},
 		"a library logs to the *slog.Logger it was given, and is silent without one"},
 }
 

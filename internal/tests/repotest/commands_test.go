@@ -60,6 +60,8 @@ func (k checker) check(c command) error {
 		return k.checkGo(c.dir, args)
 	case path.Base(program) == "ringtail":
 		return k.checkRingtail(args)
+	case strings.HasPrefix(program, "./") && k.filesOf(path.Join("examples/docs", program), false) != nil:
+		return nil // the program that a guide builds: a test in examples/docs runs the command
 	case strings.Contains(program, "/") && !path.IsAbs(program):
 		source, err := os.ReadFile(filepath.Join(k.root, c.dir, program))
 		for _, a := range args {

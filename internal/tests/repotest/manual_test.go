@@ -15,12 +15,9 @@ const (
 	mostWords   = 2750
 )
 
-// beingSplit lists the guides that still cover several tasks.
-var beingSplit = map[string]bool{"docs/guides/use.md": true}
-
 func TestGuidesAreShort(t *testing.T) {
 	for _, f := range repo(t).texts {
-		if !isGuide(f.name) || beingSplit[f.name] {
+		if !isGuide(f.name) {
 			continue
 		}
 		switch n := len(strings.Fields(string(f.data))); {
