@@ -1,0 +1,223 @@
+package examples_test
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+)
+
+// TestGuides runs the shell commands of the guides, as a reader would.
+func TestGuides(t *testing.T) {
+	testenv.Slow(t, "a build")
+	testenv.Need(t, "tap", netlab.Available())
+	for _, tool := range []string{"curl", "nc", "openssl", "ping", "setpriv", "unshare"} {
+		_, err := exec.LookPath(tool)
+		testenv.Need(t, "tap", err)
+	}
+	bin := publicDir(t)
+	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s", "-o", bin,
+		"./https-server", "./echo-server", "./two-interfaces", "../web-server")
+	command := exec.Command("go", "-C", "../..", "build", "-buildvcs=false", "-ldflags=-s", "-o", bin, "./cmd/ringtail")
+	for _, c := range []*exec.Cmd{build, command} {
+		if out, err := c.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %v\n%s", c, err, out)
+		}
+	}
+	createTAP := codeBlocks(t, "https.md", "sh", "Create the TAP")
+	guide := func(name string, f func(*testing.T, *shell)) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f(t, &shell{t: t, bin: bin, page: name + ".md"})
+		})
+	}
+
+	guide("https", func(t *testing.T, s *shell) {
+		s.follow("Create a certificate", "Create the TAP", "Run it")
+		s.run("ready: [10.77.0.2/24]", "hello over HTTP/2.0")
+		s.follow("Create a certificate", "Without any root access")
+		s.run("hello over HTTP/2.0")
+	})
+	guide("queues", func(t *testing.T, s *shell) {
+		s.follow("Run it")
+		s.add(createTAP...)
+		s.add("./echo-server --hal tap:rt0 --addr 10.77.0.2/24 &", "echo again | nc -N 10.77.0.2 7777")
+		if out := s.run(); !strings.Contains(out, "hello\n") || !strings.Contains(out, "again\n") {
+			t.Errorf("an echo is missing:\n%s", out)
+		}
+	})
+	guide("interfaces", func(t *testing.T, s *shell) {
+		s.root = true
+		s.follow("Try it", "Forward packets")
+		s.run("hello 10.10.0.1", "hello 10.20.0.1", "ttl=63")
+	})
+	guide("troubleshoot", func(t *testing.T, s *shell) {
+		s.add(createTAP...)
+		s.follow("Take a first look", "No packet arrives", "The connection is refused", "Transfers are slow")
+		s.add("ringtail dump -c 1 arp and host 10.77.0.9 &", "! ping -c 1 -W 0.1 10.77.0.9", "wait $!")
+		s.run("LISTEN", "RX PACKETS", "ROUTE", "out ICMP 10.77.0.2 > 10.77.0.1 type 0 code 0 len 56",
+			"PEER-WND", "IN-FLIGHT", "MIN-RTT", "in  ARP request 10.77.0.1 > ")
+	})
+	guide("tune", func(t *testing.T, s *shell) {
+		s.root = true
+		s.follow("Use several cores")
+		s.run("PASSED")
+	})
+	guide("deploy", func(t *testing.T, s *shell) {
+		unit := codeBlocks(t, s.page, "ini", "systemd")[0]
+		verifyUnit(t, strings.Replace(unit, "/usr/local/bin", bin, 1))
+		setting := func(key string) (values string) {
+			for _, m := range regexp.MustCompile(`(?m)^`+key+`=(.*)`).FindAllStringSubmatch(unit, -1) {
+				values += " " + m[1]
+			}
+			return values
+		}
+		caps := "-all" + strings.ReplaceAll(strings.ToLower(setting("AmbientCapabilities")), " cap_", ",+")
+		s.root = true
+		s.add("ip netns add router",
+			"ip link add eth1 up type veth peer name eth0 netns router",
+			"ip -n router address add 10.77.0.1/24 dev eth0",
+			"ip -n router address add 10.88.0.1/32 dev eth0",
+			"ip -n router link set eth0 up",
+			fmt.Sprintf("env%s %s --inh-caps=%s --ambient-caps=%[3]s web-server &", setting("Environment"), asNobody, caps),
+			"ip netns exec router curl -sS --noproxy '*' --interface 10.88.0.1 http://10.77.0.2/",
+			"kill $!; wait $!")
+		if out := s.run(); !strings.Contains(out, "hello 10.88.0.1") {
+			t.Errorf("a client behind the gateway got no response:\n%s", out)
+		}
+	})
+}
+
+// verifyUnit fails the test if systemd has any complaint about a unit.
+func verifyUnit(t *testing.T, unit string) {
+	_, err := exec.LookPath("systemd-analyze")
+	testenv.Need(t, "tap", err)
+	file := filepath.Join(t.TempDir(), "web-server.service")
+	if err := os.WriteFile(file, []byte(unit), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	// An unknown key is only a warning, which names the file.
+	out, err := exec.Command("systemd-analyze", "verify", file).CombinedOutput()
+	if err != nil || strings.Contains(string(out), filepath.Base(file)) {
+		t.Errorf("systemd-analyze verify: %v\n%s", err, out)
+	}
+}
+
+func readGuide(t *testing.T, page string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("../../docs/guides", page))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// codeBlocks returns the code blocks of one language between a heading and the next heading.
+func codeBlocks(t *testing.T, page, language, heading string) (blocks []string) {
+	t.Helper()
+	_, section, _ := strings.Cut(readGuide(t, page), "# "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n##")
+	for _, b := range strings.Split(section, "```"+language+"\n")[1:] {
+		code, _, _ := strings.Cut(b, "\n```")
+		blocks = append(blocks, code)
+	}
+	if blocks == nil {
+		t.Fatalf("%s has no %s block under the heading %q", page, language, heading)
+	}
+	return blocks
+}
+
+// publicDir is like t.TempDir, but every user can write to the directory.
+func publicDir(t *testing.T) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "ringtail-guide")
+	if err == nil {
+		t.Cleanup(func() { os.RemoveAll(dir) })
+		err = os.Chmod(dir, 0o777)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+const asNobody = "setpriv --reuid=65534 --regid=65534 --clear-groups"
+
+// A shell collects the commands of a guide, and runs them in namespaces of their own.
+type shell struct {
+	t      *testing.T
+	bin    string // the directory of the built programs
+	page   string
+	root   bool   // run all commands as root
+	setup  string // the sudo commands of an unprivileged script
+	script string
+}
+
+// follow adds the commands of some sections of the guide, except for builds.
+func (s *shell) follow(headings ...string) {
+	for _, heading := range headings {
+		for _, block := range codeBlocks(s.t, s.page, "sh", heading) {
+			if !strings.HasPrefix(block, "go ") {
+				s.add(block)
+			}
+		}
+	}
+}
+
+// add adds blocks of commands. After a block that starts a background job, the script waits until that job
+// reports that it is ready. If the script is unprivileged, the blocks with sudo run before it.
+func (s *shell) add(blocks ...string) {
+	for _, block := range blocks {
+		privileged := strings.HasPrefix(block, "sudo ")
+		block = strings.NewReplacer("sudo ", "", "$(id -un)", "65534", "/tmp/", "$PWD/").Replace(block)
+		if job, ok := strings.CutSuffix(block, " &"); ok {
+			block = "log=$(mktemp job.XXXXXX)\n" + job + " >$log 2>&1 &\n" +
+				"until grep -qE 'ready|listening' $log; do kill -0 $!; sleep 0.05; done"
+		}
+		if privileged && !s.root {
+			s.setup += block + "\n"
+		} else {
+			s.script += block + "\n"
+		}
+	}
+}
+
+const (
+	// setupPrelude mounts a private /run, which holds the names of network namespaces.
+	setupPrelude = "mount -t tmpfs none /run\nip link set lo up\n"
+	// scriptPrelude stops the background jobs at the end, and prints their output.
+	scriptPrelude = "trap 'set +e; kill $(jobs -p); wait; cat job.*' EXIT\n"
+)
+
+// run runs the commands that were added since the last call, and returns their output. Both the output
+// and the guide must contain each of the quoted texts.
+func (s *shell) run(quoted ...string) string {
+	t := s.t
+	t.Helper()
+	as := asNobody
+	if s.root {
+		as = ""
+	}
+	setup := fmt.Sprintf("%sln -s %s/* .\n%s%s bash -ec \"$1\"", setupPrelude, s.bin, s.setup, as)
+	// When the first process of a PID namespace exits, the kernel kills all others.
+	c := netlab.New(t).Namespace("guide").Command("unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
+		"timeout", "--signal=KILL", "120", "bash", "-ec", setup, "bash", scriptPrelude+s.script)
+	c.Dir, c.Env = publicDir(t), []string{"PATH=" + s.bin + ":" + os.Getenv("PATH")}
+	out, err := c.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v\n%s%s\noutput:\n%s", err, s.setup, s.script, out)
+	}
+	s.setup, s.script = "", ""
+	for _, text := range quoted {
+		if !strings.Contains(string(out), text) || !strings.Contains(readGuide(t, s.page), text) {
+			t.Errorf("%q must be both in %s and in the output:\n%s", text, s.page, out)
+		}
+	}
+	return string(out)
+}
