@@ -60,6 +60,9 @@ type Host struct {
 	ports ports
 }
 
+// Simulated reports whether h is a host of a simulation.
+func (h *Host) Simulated() bool { return h.Machine == nil }
+
 // A Machine is the operating system under a real host.
 type Machine struct {
 	// Warn reports that a socket on every address cannot be reached from localhost.
