@@ -17,6 +17,9 @@
 // host a program ([HostConfig].Program). The program is stopped when the host crashes and started
 // again when the host restarts. The host's [Disk] loses data that was not synced.
 //
+// A server that uses packages net and os directly, such as etcd, runs on a host through [Main], and
+// a test's client through [Host.Do]. Both need "ringtail sim test".
+//
 // # Finding and reproducing a failure
 //
 // By default a test runs with one seed. To search for a seed that fails, pass flags to go test:
@@ -108,7 +111,7 @@
 //     world, such as a package-level variable. There is one exception: time stops if the last
 //     goroutine outside the world that served such a wait (by the opposite channel operation, or by
 //     Done) is still alive and is not the goroutine of a test.
-//   - Package net cannot open sockets in a world.
+//   - Package net cannot open sockets in a world, except on a host through [Main] or [Host.Do].
 //
 // The seed still does not control anything that comes from outside the world: random values that
 // the test drew beforehand, state left by earlier worlds, files, finalizers, the numeric values of

@@ -49,7 +49,8 @@ type HostConfig struct {
 
 	// Skew is how far the host's clock is ahead. Drift is how fast the clock gains, in parts per
 	// million; the clock can run at between half and twice the normal speed. Both affect the host's
-	// protocols, its deadlines and [Host.Now]. They do not affect package time.
+	// protocols, its deadlines and [Host.Now]. They affect time.Now only under [Main] and
+	// [Host.Do], and they never affect the duration of a timer.
 	Skew  time.Duration
 	Drift int64
 
@@ -65,6 +66,8 @@ type HostConfig struct {
 	//
 	// Variables declared outside the function survive a crash, so keep the program's persistent
 	// state on p.Disk.
+	//
+	// [Main] creates a Program from a function that uses packages net and os.
 	Program func(ctx context.Context, p *Process) error `json:"-"`
 }
 
@@ -292,6 +295,7 @@ func (h *Host) Stats() (s stack.Stats) {
 // [net.ErrClosed], or with ECANCELED in the queue API. Peers are not notified; they find out
 // through TCP. The host's program is stopped, and its [Disk] can lose data that was not synced.
 func (h *Host) Crash() {
+	defer leaveProcess()()
 	lib := h.LibOS()
 	h.w.loop.doAs("crash "+h.name, func() {
 		if h.stack != nil {
@@ -325,6 +329,7 @@ func (h *Host) crash() {
 // Restart does not wait for the program to return and start again, so a program may restart its own
 // host.
 func (h *Host) Restart() {
+	defer leaveProcess()()
 	h.Crash()
 	var lib *api.LibOS
 	var err error

@@ -3,9 +3,11 @@ package sim
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/sim/internal/process"
 )
 
 // A Process is one run of a host's program; see [HostConfig].Program. Its network and disk are
@@ -19,6 +21,8 @@ type Process struct {
 	// Used by the event loop only.
 	cancel  context.CancelFunc // nil: the program has not started yet
 	crashed int64              // when the host crashed, in nanoseconds since the world began
+
+	main atomic.Pointer[process.Process] // nil unless the program has called the function of Main
 }
 
 // bootProcess schedules the start of the program, if there is one. Programs of one moment start in
@@ -101,6 +105,9 @@ func (h *Host) crashProcess() {
 	h.process = nil
 	if p == nil || p.cancel == nil {
 		return
+	}
+	if main := p.main.Load(); main != nil {
+		main.Kill() // before any of its calls fails
 	}
 	h.w.loop.queueWake(p.cancel)
 	if h.running == p {

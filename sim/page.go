@@ -100,7 +100,15 @@ func (w *World) readTrace(l *page.Timeline) {
 			ports[int32(p.captureID)] = p
 		}
 	}
+	output := w.output.lines()
+	logUntil := func(at time.Duration) {
+		for ; len(output) > 0 && output[0].At <= at; output = output[1:] {
+			l.Log(output[0].host, output[0].Line)
+		}
+	}
+	defer logUntil(page.AtEnd)
 	for c := range w.trace.blocksOfPage() {
+		logUntil(time.Duration(c.when))
 		p, f := ports[c.iface], page.Frame{At: time.Duration(c.when), Number: c.frame, Data: c.data, Note: c.note}
 		if p != nil {
 			f.Host = p.host.name

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/sim/internal/page"
+	"github.com/ringtail-net/ringtail/sim/internal/process"
 	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
@@ -21,6 +22,7 @@ type testRun struct {
 	ended       bool         // the function of the test has returned; used by the event loop only
 	bubble      atomic.Value // the name of the bubble in stack traces
 	onlyIgnored atomic.Bool  // goroutines remain after the test, and all of them are ignored
+	unsupported sync.Once    // reports that Main and Host.Do do not work in this binary
 
 	mu      sync.Mutex // guards ignored
 	ignored []string   // by IgnoreGoroutines
@@ -136,7 +138,10 @@ func runIn(t *testing.T, w *World, f func(w *World)) *World {
 		overlay.RingtailBegin(w.seed)
 		w.T, w.loop.begin, w.loop.wakeup = t, time.Now(), make(chan struct{}, 1)
 		w.test.bubble.Store(bubbleName())
-		w.loop.clock = func() int64 { return int64(time.Since(w.loop.begin)) }
+		w.loop.clock = func() int64 {
+			defer process.Leave()() // in a process, package time has the clock of its host
+			return int64(time.Since(w.loop.begin))
+		}
 		end := make(chan struct{})
 		go w.drive(end)
 		t.Cleanup(func() { // cleanups run in reverse order: by now the others, or the context, may have ended goroutines
@@ -202,6 +207,9 @@ func report(t *testing.T, w *World) string {
 		fmt.Fprintf(&b, "it may not repeat: "+ambiguousText+"\n", n)
 	}
 	b.WriteString(w.test.run.Save(t, w.trace.bytes()))
+	if output := w.output.bytes(); len(output) > 0 {
+		b.WriteString(w.test.run.SaveOutput(t, output))
+	}
 	b.WriteString(w.actions.report())
 	fmt.Fprintf(&b, "its identity: %s (%s)", w.trace.identity(), runner.Versions())
 	return b.String()

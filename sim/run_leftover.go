@@ -60,7 +60,7 @@ func (r *testRun) reportRemaining(t *testing.T) {
 	all := r.remaining()
 	left := strings.Join(slices.DeleteFunc(slices.Clone(all), r.isIgnored), "\n\n")
 	if left == "" {
-		r.onlyIgnored.Store(len(all) > 0)
+		r.onlyIgnored.Store(len(all) > 0 || r.run.Taints()) // the stacks do not include frozen goroutines
 		return
 	}
 	hint := ""

@@ -30,6 +30,8 @@ type World struct {
 	loop eventLoop
 	test testRun
 
+	output output // of the processes of Main
+
 	// Used by the event loop only, except for the names in topology.
 	topology   topology
 	barriers   barriers

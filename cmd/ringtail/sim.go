@@ -17,7 +17,8 @@ func newSim(con console) *cobra.Command {
 decides what Go leaves to chance: select, the order of maps, math/rand/v2, timers of
 one moment, and the order of goroutines. Init functions get the same random numbers
 and the same date in each process. A goroutine may hold a mutex while it uses the
-network. Package net cannot reach the machine's network from a world.
+network. Package net cannot reach the machine's network from a world. With sim.Main
+and Host.Do, packages net, os and time use a simulated host.
 
 For this, go test gets an overlay: changed copies of some files of Go's standard
 library, in ringtail/overlay of your cache directory. Go and your module stay as they

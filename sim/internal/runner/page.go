@@ -20,9 +20,9 @@ var pageHasFailure atomic.Bool
 // WantsPage reports whether -sim.report was given, and its page does not show a failed run yet.
 func WantsPage() bool { return flags.report != "" && !pageHasFailure.Load() }
 
-// PassedPage writes the page of a run that has passed, unless more seeds follow.
+// PassedPage writes the page of a run that has passed, unless more seeds follow in this process.
 func (r *Run) PassedPage(t *testing.T, data func() page.Run) {
-	if searchID == "" && !r.followed {
+	if searchID == "" && (!r.followed || r.taints.Load()) {
 		// The log of a test that passes is not shown.
 		fmt.Fprintf(os.Stderr, "sim: %s passes with seed %d; %s\n", t.Name(), r.seed, writePage(t, data()))
 	}
@@ -70,8 +70,11 @@ func testLog(output string) string {
 
 // pageDir returns the value of -sim.report for children.
 func pageDir(t *testing.T) string {
-	if !WantsPage() {
+	switch {
+	case !WantsPage():
 		return ""
+	case searchID != "":
+		return flags.report // the directory in which this child's parent looks
 	}
 	return t.TempDir()
 }
@@ -89,7 +92,7 @@ func childRun(t *testing.T, dir string, seed uint64, output string) page.Run {
 // page writes the page of the seed that has failed, and returns a line for the report.
 func (s *search) page() string {
 	seed, _, ok := lastSeed(s.failed.output)
-	if s.pageDir == "" || !ok {
+	if s.pageDir == "" || !ok || searchID != "" { // the parent of a child writes the page
 		return ""
 	}
 	return "\n" + writePage(s.t, childRun(s.t, s.pageDir, seed, s.failed.output))

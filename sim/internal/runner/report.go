@@ -46,14 +46,18 @@ func tryAlone(t *testing.T, seed uint64, args ...string) aloneResult {
 // rerun runs the test with args in a child, which ends before the time limit of go test and leaves no
 // capture.
 func rerun(t *testing.T, args ...string) (output string, err error) {
-	ctx := t.Context()
-	if limit, ok := t.Deadline(); ok {
-		var cancel func()
-		ctx, cancel = context.WithDeadline(ctx, limit.Add(-reportReserve))
-		defer cancel()
-	}
+	ctx, cancel := untilReport(t)
+	defer cancel()
 	output, err = runChild(ctx, t, searchVariable, firstLimit, append(args, "-sim.dir="+t.TempDir())...)
 	return output, cmp.Or(ctx.Err(), err)
+}
+
+// untilReport returns a context that ends early enough for a report before the time limit of go test.
+func untilReport(t *testing.T) (context.Context, context.CancelFunc) {
+	if limit, ok := t.Deadline(); ok {
+		return context.WithDeadline(t.Context(), limit.Add(-reportReserve))
+	}
+	return context.WithCancel(t.Context())
 }
 
 // toRepeat is in every text that has the command to repeat a run.
@@ -184,6 +188,15 @@ func (r *Run) Save(t *testing.T, capture []byte) string {
 		return text
 	}
 	return text + r.saveDecisions(t, name+listSuffix)
+}
+
+// SaveOutput writes what the simulated processes of a failed run have printed to -sim.dir, and returns a line for the report.
+func (r *Run) SaveOutput(t *testing.T, output []byte) string {
+	name := filepath.Join(flags.dir, reportName(t, r.seed)+".log")
+	if err := os.WriteFile(name, output, 0o666); err != nil {
+		return fmt.Sprintf("the output of its processes could not be written: %v\n", err)
+	}
+	return fmt.Sprintf("the output of its processes: %s\n", name)
 }
 
 func (r *Run) saveDecisions(t *testing.T, name string) string {

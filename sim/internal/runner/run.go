@@ -11,12 +11,13 @@ import (
 	"fmt"
 	"os"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/ringtail-net/ringtail/sim/internal/decision"
 )
 
-// A Run is one run of a program with one seed. Any goroutine may call Seed and Sometimes. The other
+// A Run is one run of a program with one seed. Any goroutine may call Seed, Sometimes and Taint. The other
 // methods must not run concurrently with each other or with the world's event loop.
 type Run struct {
 	seed            uint64
@@ -26,6 +27,7 @@ type Run struct {
 	followed        bool        // more seeds of the test follow if this one passes
 	failureReported bool        // the test's log has the line hasFailed
 	cases           sync.Map    // the names of Sometimes, and whether each was reached
+	taints          atomic.Bool // see Taint
 }
 
 // NewRun returns a run that is not part of a range of seeds.
@@ -41,13 +43,14 @@ func (r *Run) Decisions() *decision.Log { return r.decisions }
 func (r *Run) Passed() int { return r.passed }
 
 // EachSeed calls simulate for the seeds of -sim.seed, -sim.runs and -sim.shard, until the test has failed.
+// After a run that has called [Run.Taint], each of the remaining seeds runs in a child process.
 func EachSeed(t *testing.T, simulate func(*Run)) {
 	t.Helper()
 	own, err := ownSeeds()
 	if err != nil {
 		t.Fatal(err)
 	}
-	cases := caseCounts{}
+	cases, isolated := caseCounts{}, false
 	for i, seed := range own.inTime(t) {
 		if Orphaned() {
 			t.Fatal("sim: the process that searches has ended")
@@ -55,9 +58,13 @@ func EachSeed(t *testing.T, simulate func(*Run)) {
 		if (flags.runs > 1 || inSearch) && testing.Verbose() {
 			t.Logf("sim: seed %d", seed) // printed at once, because a goroutine that panics ends the process
 		}
+		if isolated {
+			runIsolated(t, seed, i, cases)
+			continue
+		}
 		r := NewRun(seed)
 		r.followed = i < own.n-1
-		if i > 0 {
+		if i > 0 || tainted.Load() && searchID == "" { // a child that tried its only seed alone would never end
 			r.alone, r.passed = untried, i
 		}
 		simulate(r)
@@ -65,6 +72,7 @@ func EachSeed(t *testing.T, simulate func(*Run)) {
 			return
 		}
 		cases.addRun(r)
+		isolated = r.taints.Load()
 	}
 	cases.endRuns(t, own.n)
 }

@@ -24,6 +24,7 @@ type search struct {
 	first    uint64    // the first seed
 	assigned uint64    // how many seeds were given to children
 	nextSize int       // how many seeds the next child gets
+	isolated bool      // a run has tainted its process, so each child gets one seed
 	longest  time.Duration
 	passed   uint64
 	killed   []seedRange // children that were still running at the end
@@ -147,6 +148,9 @@ func (s *search) run(ctx context.Context, interval time.Duration) {
 // next returns the seeds of the next child: fewer if the time is nearly over.
 func (s *search) next() seedRange {
 	n := s.nextSize
+	if s.isolated {
+		n = 1
+	}
 	if left := time.Until(s.end); left < rangeTime {
 		n = max(1, int(float64(n)*left.Seconds()/rangeTime.Seconds()))
 	}
@@ -167,7 +171,7 @@ func (s *search) limit() time.Duration {
 func (s *search) runRange(ctx context.Context, r *seedRange, limit time.Duration) {
 	begin := time.Now()
 	r.output, r.err = runChild(ctx, s.t, searchVariable, limit,
-		fmt.Sprintf("-sim.seed=%d", r.first), fmt.Sprintf("-sim.runs=%d", r.n), "-sim.dir="+flags.dir, "-sim.report="+s.pageDir)
+		fmt.Sprintf("-sim.seed=%d", r.first), fmt.Sprintf("-sim.runs=%d", r.n), "-sim.dir="+flags.dir, "-sim.report="+s.pageDir, "-sim.record="+flags.record)
 	r.took = time.Since(begin)
 }
 
@@ -180,6 +184,7 @@ func (s *search) add(r seedRange, ended bool) {
 	case r.err == nil:
 		s.passed += uint64(r.n)
 		s.cases.addOutput(r.output)
+		s.isolated = s.isolated || strings.Contains(r.output, taintedLine)
 		s.longest = max(s.longest, r.took)
 		// At most 8 times as many, as the first seeds may be quick ones.
 		s.nextSize = max(1, min(8*r.n, int(float64(r.n)*rangeTime.Seconds()/r.took.Seconds())))

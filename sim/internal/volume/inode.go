@@ -65,11 +65,15 @@ type fileInfo struct {
 	size     int64
 	mode     fs.FileMode
 	modified time.Time
+	node     *Inode
 }
+
+// InodeOf returns the inode that a result of [Inode.Info] describes.
+func InodeOf(info fs.FileInfo) *Inode { return info.(fileInfo).node }
 
 // Info describes n under the last element of a name.
 func (n *Inode) Info(name string) fs.FileInfo {
-	return fileInfo{path.Base(name), n.Size(), n.mode, n.modified}
+	return fileInfo{path.Base(name), n.Size(), n.mode, n.modified, n}
 }
 
 func (i fileInfo) Name() string       { return i.name }

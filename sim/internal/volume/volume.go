@@ -36,6 +36,9 @@ func New(now time.Time) *Volume {
 // SetSize sets how many bytes all files together can have.
 func (v *Volume) SetSize(bytes int64) { v.size = bytes }
 
+// Space returns the size of the volume and its unused part, in bytes.
+func (v *Volume) Space() (size, free int64) { return v.size, max(0, v.size-v.root.bytes()) }
+
 // A dirEntry is a name in a directory, and its file; nil: there is none.
 type dirEntry struct {
 	dir  *Inode // nil: this is the root

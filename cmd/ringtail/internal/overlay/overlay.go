@@ -61,7 +61,7 @@ func ForSim(goroot, goos, goarch string) *Overlay {
 	if !Supports(goos, goarch) {
 		return newOverlay(goroot, determinism)
 	}
-	return newOverlay(goroot, determinism, network)
+	return newOverlay(goroot, determinism, network, processes)
 }
 
 func newOverlay(goroot string, parts ...part) *Overlay {

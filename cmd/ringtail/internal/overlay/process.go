@@ -1,0 +1,79 @@
+package overlay
+
+import _ "embed"
+
+//go:embed added/process.go.txt
+var addedProcess []byte
+
+// Statements that several places of processes insert.
+const (
+	ifProcess = "if p := ringtail.RingtailProcess(); p != nil "
+	inherit   = "ringtailInherit($0($1, $2, $3, $4, $5), $2)"
+
+	// A call that cannot block never freezes its goroutine, which may hold a lock that other processes need.
+	freezeAfter = "getg().ringtailProcess != nil { defer ringtailFreezeIfDead() }"
+
+	ownTransport = "if RoundTripper($0) == DefaultTransport { $0 = ringtail.RingtailLocal($0, $0.Clone) }"
+	ownMux       = "ringtail.RingtailLocal($0, NewServeMux)"
+
+	ifHandled = "if r, errno, ok := ringtail.RingtailSyscall($1, &args); ok { return r, 0, Errno(errno) }"
+)
+
+// processes gives goroutines a simulated process, for sim.Main and sim.Host.Do. These places only call
+// out: the behaviour is in package sim/internal/process. They do nothing for a goroutine without a process.
+var processes = part{
+	whole: true,
+	added: map[string][]byte{"runtime/ringtail_process.go": addedProcess},
+	features: []feature{{"sim.Main and Host.Do", []place{
+		// Goroutines, timers and callbacks belong to the process that starts them.
+		{"runtime/runtime2.go", "g", addField("ringtailProcess *ringtailProcess")},
+		{"runtime/proc.go", "newproc", calls("newproc1", inherit)},
+		{"runtime/coro.go", "newcoro", calls("newproc1", inherit)},
+		{"runtime/proc.go", "gdestroy", first("$1.ringtailProcess = nil")},
+		{"runtime/time.go", "timer", addField("ringtailProcess *ringtailProcess")},
+		{"runtime/time.go", "timer.modify", first("if $0.isFake { $0.ringtailProcess = getg().ringtailProcess }")},
+		{"runtime/time.go", "timer.unlockAndRun", calls("f", "ringtailRunTimer(ringtailOwner, $0, $1, $2, $3)")},
+		{"runtime/time.go", "timer.unlockAndRun", first("ringtailOwner := $0.ringtailProcess")},
+		{"context/context.go", "AfterFunc", first("if ringtail.RingtailInWorld() { p, unbound := ringtail.RingtailProcess(), $2; " +
+			"$2 = func() { if ringtail.RingtailJoin(p) { unbound() } } }")},
+
+		// A goroutine of a dead process stops where its wait ends, and stack dumps leave it out.
+		{"runtime/chan.go", "chansend", first("if $3 && " + freezeAfter)},
+		{"runtime/chan.go", "chanrecv", first("if $3 && " + freezeAfter)},
+		{"runtime/select.go", "selectgo", first("if $6 && " + freezeAfter)},
+		{"runtime/time.go", "timeSleep", first("if " + freezeAfter)},
+		{"runtime/sema.go", "notifyListWait", first("if " + freezeAfter)},
+		{"runtime/traceback.go", "tracebacksomeothers", calls("isSystemGoroutine", "($0($1, $2) || ringtailDead($1))")},
+
+		// How a process ends.
+		{"os/proc.go", "Exit", first(ifProcess + "{ p.Exit($1) }")},
+		{"runtime/panic.go", "gopanic", calls("preprintpanics", "ringtailPanic(($1).arg); $0($1)")},
+
+		// What each process has for itself.
+		{"runtime/time.go", "time_runtimeNow", first("if gp := getg(); gp.ringtailProcess != nil && gp.bubble != nil { return ringtailHostNow(gp) }")},
+		{"os/sys.go", "Hostname", first(ifProcess + "{ return p.Hostname, nil }")},
+		{"os/exec.go", "Getpid", first(ifProcess + "{ return p.PID }")},
+		{"net/http/roundtrip.go", "Transport.RoundTrip", first(ownTransport)},
+		{"net/http/transport.go", "Transport.CloseIdleConnections", first(ownTransport)},
+		{"net/http/server.go", "ServeMux.registerErr", first("if $0 == DefaultServeMux { $0 = " + ownMux + " }")},
+		// The shared mux still serves the patterns that init functions have registered.
+		{"net/http/server.go", "ServeMux.findHandler", first("if $0 == DefaultServeMux { if own := " + ownMux +
+			`; own != $0 { if h, text, pattern, matches := own.findHandler($1); text != "" { return h, text, pattern, matches } } }`)},
+
+		// Files.
+		{"syscall/syscall_linux.go", "Syscall", first(ifProcess + "{ args := [6]uintptr{$2, $3, $4}; " + ifHandled +
+			"; $2, $3, $4 = args[0], args[1], args[2] }")},
+		{"syscall/syscall_linux.go", "Syscall6", first(ifProcess + "{ args := [6]uintptr{$2, $3, $4, $5, $6, $7}; " + ifHandled +
+			"; $2, $3, $4, $5, $6, $7 = args[0], args[1], args[2], args[3], args[4], args[5] }")},
+		{"os/file.go", "TempDir", first(ifProcess + `{ return "/tmp" }`)},
+		{"os/tempfile.go", "nextRandom", first(ifProcess + "{ return strconv.FormatUint(ringtail.RingtailRand()>>32, 10) }")},
+
+		// A process has nothing to do with the machine's processes, signals and HTTP proxy.
+		{"os/exec.go", "StartProcess", first(ifProcess + `{ return nil, &PathError{Op: "fork/exec", Path: $1, Err: errors.New("sim: a simulated process cannot start programs")} }`)},
+		{"os/signal/signal.go", "Notify", first(ifProcess + "{ return }")},
+		{"net/http/transport.go", "ProxyFromEnvironment", first(ifProcess + "{ return nil, nil }")},
+
+		// With -v, package testing prints the test's log at once. That is not output of the process.
+		{"testing/testing.go", "chattyPrinter.Printf", first("if own := ringtail.RingtailProcess(); own != nil { ringtail.RingtailJoin(nil); defer ringtail.RingtailJoin(own) }")},
+	}}},
+}

@@ -1,0 +1,37 @@
+package process
+
+import (
+	"io"
+	"io/fs"
+)
+
+// A Disk holds the files of a process. Its names are those of package io/fs. After a crash of the host, its calls
+// and those of its files fail with [fs.ErrClosed].
+type Disk interface {
+	Open(name string, flag int, perm fs.FileMode) (File, error)
+	Stat(name string) (fs.FileInfo, error)
+	Truncate(name string, size int64) error
+	MkdirAll(name string, perm fs.FileMode) error
+	Remove(name string) error
+	Rename(from, to string) error
+	Sync() error
+
+	// Peek is Stat for the checks of another call. No injected fault applies to it.
+	Peek(name string) (fs.FileInfo, error)
+
+	// Space returns the size of the disk and its unused part, in bytes.
+	Space() (size, free int64)
+}
+
+// A File is an open file or directory of a [Disk].
+type File interface {
+	fs.ReadDirFile
+	io.WriteSeeker
+	io.ReaderAt
+	io.WriterAt
+	Truncate(size int64) error
+	Sync() error
+
+	// Peek is Stat without injected faults.
+	Peek() fs.FileInfo
+}

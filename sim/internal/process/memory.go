@@ -1,0 +1,74 @@
+package process
+
+import "unsafe"
+
+// hooks is the runtime's view of a process. The overlay declares the same unnamed type, so the two must change together.
+type hooks = struct {
+	Dead     bool // the goroutines of the process are frozen, and its timers do not fire
+	Hostname string
+	PID      int
+	Owner    any
+	Clock    func(world int64) int64
+	Local    func(key any, create func() any) any // returns the process's value for a key, which its first call creates
+	Exit     func(status int)                     // if it returns, os.Exit continues
+	Panic    func(value any)                      // if it returns, the unrecovered panic continues
+	Syscall  func(number uintptr, args [6]uintptr, onStack [6]unsafe.Pointer) (result, errno uintptr, handled bool)
+}
+
+// A call is a system call with its arguments. An argument may point into the caller's stack, which moves when it
+// grows, and the runtime adjusts only pointers that are on the stack themselves. So a call must not escape to the
+// heap, and its memory is accessed only by the functions below, which copy.
+type call struct {
+	number  uintptr
+	args    [6]uintptr
+	onStack [6]unsafe.Pointer // the arguments that point into the stack; nil for the others
+}
+
+// syscall executes a system call of the process, or leaves it to the kernel.
+func (p *Process) syscall(number uintptr, args [6]uintptr, onStack [6]unsafe.Pointer) (result, errno uintptr, handled bool) {
+	back := Leave()
+	result, errno, handled, lost := p.files.execute(&call{number, args, onStack})
+	back()
+	if lost && p.ended != nil {
+		p.Kill() // a fault of the disk may just have crashed the host
+		select {}
+	}
+	return result, errno, handled
+}
+
+// pointer returns argument i, which is an address.
+func (c *call) pointer(i int) unsafe.Pointer {
+	if c.onStack[i] != nil {
+		return c.onStack[i]
+	}
+	return *(*unsafe.Pointer)(unsafe.Pointer(&c.args[i])) // the caller of the system call keeps the memory alive
+}
+
+// load returns a copy of the n bytes at argument i.
+func (c *call) load(i int, n uintptr) []byte {
+	b := make([]byte, n)
+	copy(b, unsafe.Slice((*byte)(c.pointer(i)), n))
+	return b
+}
+
+// store copies b to the address in argument i, and returns its length.
+func (c *call) store(i int, b []byte) int {
+	return copy(unsafe.Slice((*byte)(c.pointer(i)), len(b)), b)
+}
+
+// text returns a copy of the C string at argument i.
+func (c *call) text(i int) string {
+	n := uintptr(0)
+	for *(*byte)(unsafe.Add(c.pointer(i), n)) != 0 {
+		n++
+	}
+	return string(c.load(i, n))
+}
+
+// storeValue copies a struct without pointers to the address in argument i.
+func storeValue[T any](c *call, i int, v T) { *(*T)(c.pointer(i)) = v }
+
+// memoryAt returns the n bytes at an address that mmap has returned.
+func memoryAt(address, n uintptr) []byte {
+	return unsafe.Slice(*(**byte)(unsafe.Pointer(&address)), n)
+}

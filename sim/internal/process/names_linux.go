@@ -1,0 +1,156 @@
+//go:build amd64 || arm64
+
+package process
+
+import (
+	"cmp"
+	"io/fs"
+	"path"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	umask     = 0o022
+	blockSize = 4096
+)
+
+// onName executes a system call that takes the name of a file. It returns errKernel for all other calls.
+func (t *fileTable) onName(c *call) (int, error) {
+	switch c.number {
+	case unix.SYS_OPENAT, unix.SYS_NEWFSTATAT, unix.SYS_MKDIRAT, unix.SYS_UNLINKAT, unix.SYS_RENAMEAT, unix.SYS_READLINKAT,
+		unix.SYS_FACCESSAT, unix.SYS_FACCESSAT2, unix.SYS_FCHMODAT, unix.SYS_FCHMODAT2, unix.SYS_FCHOWNAT, unix.SYS_UTIMENSAT:
+		if c.args[1] == 0 {
+			return 0, nil // futimens
+		}
+		name, err := t.resolve(c.args[0], c.text(1))
+		if err != nil {
+			return 0, err
+		}
+		return t.onNameAt(c, name)
+	case unix.SYS_TRUNCATE:
+		name, err := t.resolve(0, c.text(0))
+		if err != nil {
+			return 0, err
+		}
+		return 0, t.disk.Truncate(name, int64(c.args[1]))
+	case unix.SYS_STATFS:
+		storeValue(c, 1, t.statfs())
+		return 0, nil
+	case unix.SYS_GETCWD:
+		if c.args[1] < 2 {
+			return 0, unix.ERANGE
+		}
+		return c.store(0, []byte("/\x00")), nil
+	case unix.SYS_LINKAT, unix.SYS_SYMLINKAT, unix.SYS_MKNODAT, unix.SYS_CHDIR, unix.SYS_CHROOT, unix.SYS_MOUNT, unix.SYS_UMOUNT2,
+		unix.SYS_STATX, unix.SYS_OPENAT2, unix.SYS_RENAMEAT2, unix.SYS_INOTIFY_ADD_WATCH,
+		unix.SYS_GETXATTR, unix.SYS_LGETXATTR, unix.SYS_SETXATTR, unix.SYS_LSETXATTR,
+		unix.SYS_LISTXATTR, unix.SYS_LLISTXATTR, unix.SYS_REMOVEXATTR, unix.SYS_LREMOVEXATTR:
+		return 0, unix.ENOSYS // the kernel would apply them to the machine's files
+	}
+	return 0, errKernel
+}
+
+// resolve returns the disk's name for a path, which may be relative to an open directory. The working
+// directory is the root.
+func (t *fileTable) resolve(dirfd uintptr, name string) (string, error) {
+	if name == "" {
+		return "", unix.ENOENT
+	}
+	if dir := t.file(dirfd); dir != nil && !path.IsAbs(name) {
+		name = dir.name + "/" + name
+	}
+	return cmp.Or(path.Clean("/" + name)[1:], "."), nil
+}
+
+// onNameAt executes a call whose first two arguments are a directory and a path, which resolve to name.
+func (t *fileTable) onNameAt(c *call, name string) (int, error) {
+	switch c.number {
+	case unix.SYS_OPENAT:
+		return t.openFile(name, int(c.args[2]), fs.FileMode(c.args[3]))
+	case unix.SYS_NEWFSTATAT:
+		info, err := t.disk.Stat(name)
+		if err == nil {
+			storeValue(c, 2, t.stat(info))
+		}
+		return 0, err
+	case unix.SYS_MKDIRAT:
+		return 0, t.mkdir(name, fs.FileMode(c.args[2]))
+	case unix.SYS_UNLINKAT:
+		return 0, t.unlink(name, c.args[2]&unix.AT_REMOVEDIR != 0)
+	case unix.SYS_RENAMEAT:
+		to, err := t.resolve(c.args[2], c.text(3))
+		if err != nil {
+			return 0, err
+		}
+		return 0, t.disk.Rename(name, to)
+	case unix.SYS_READLINKAT:
+		_, err := t.disk.Peek(name)
+		return 0, cmp.Or(err, error(unix.EINVAL)) // no file is a link
+	}
+	_, err := t.disk.Peek(name) // every access is allowed, and changes of modes, owners and times are ignored
+	return 0, err
+}
+
+func (t *fileTable) openFile(name string, flag int, perm fs.FileMode) (int, error) {
+	if name == "dev/null" {
+		return 0, errKernel
+	}
+	if flag&unix.O_DSYNC != 0 {
+		flag |= unix.O_SYNC
+	}
+	if flag&unix.O_DIRECTORY != 0 {
+		if info, err := t.disk.Peek(name); err == nil && !info.IsDir() {
+			return 0, unix.ENOTDIR
+		}
+	}
+	f, err := t.disk.Open(name, flag, perm&^umask)
+	if err != nil {
+		return 0, err
+	}
+	return t.add(&openFile{f, name}), nil
+}
+
+func (t *fileTable) mkdir(name string, perm fs.FileMode) error {
+	if _, err := t.disk.Peek(name); err == nil {
+		return unix.EEXIST
+	}
+	if _, err := t.disk.Peek(path.Dir(name)); err != nil {
+		return err
+	}
+	return t.disk.MkdirAll(name, perm&^umask)
+}
+
+// unlink removes a directory if isDir is true, and otherwise a file.
+func (t *fileTable) unlink(name string, isDir bool) error {
+	switch info, err := t.disk.Peek(name); {
+	case err != nil:
+		return err
+	case info.IsDir() && !isDir:
+		return unix.EISDIR
+	case !info.IsDir() && isDir:
+		return unix.ENOTDIR
+	}
+	return t.disk.Remove(name)
+}
+
+func (t *fileTable) stat(info fs.FileInfo) unix.Stat_t {
+	kind := uint32(unix.S_IFREG)
+	if info.IsDir() {
+		kind = unix.S_IFDIR
+	}
+	modified := unix.NsecToTimespec(info.ModTime().UnixNano())
+	return unix.Stat_t{
+		Ino: t.inodeNumber(info), Mode: kind | uint32(info.Mode().Perm()), Nlink: 1,
+		Size: info.Size(), Blksize: blockSize, Blocks: (info.Size() + 511) / 512,
+		Atim: modified, Mtim: modified, Ctim: modified,
+	}
+}
+
+func (t *fileTable) statfs() unix.Statfs_t {
+	size, free := t.disk.Space()
+	return unix.Statfs_t{
+		Bsize: blockSize, Frsize: blockSize, Namelen: unix.NAME_MAX,
+		Blocks: uint64(size / blockSize), Bfree: uint64(free / blockSize), Bavail: uint64(free / blockSize),
+	}
+}

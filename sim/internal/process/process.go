@@ -1,0 +1,149 @@
+// Package process is the operating system of a simulated process, for sim.Main and sim.Host.Do. Under
+// "ringtail sim test" each goroutine may belong to a [Process], and the standard library then asks that
+// process for the time, the host name and the files. The package knows no world: a [Config] connects it to a host.
+//
+//	p := process.New(config)
+//	go p.Run(main)
+//	…
+//	p.Kill() // the goroutines of main never run again
+//
+// The other half is in the runtime: see cmd/ringtail/internal/overlay/process.go.
+package process
+
+import (
+	"fmt"
+	"runtime"
+	"runtime/debug"
+	"sync"
+	"sync/atomic"
+)
+
+// swapper is the method that the overlay adds to the runtime. It is nil without the overlay.
+var swapper, _ = any(new(runtime.Func)).(interface{ RingtailSwap(*hooks) *hooks })
+
+// HasHooks reports whether the test binary was built with an overlay that supports processes. Without one,
+// only [Current] and [Leave] may be called.
+func HasHooks() bool { return swapper != nil }
+
+// A Config describes a process. Its functions are called by the goroutines of the process. Except for Clock, they run
+// outside of the process.
+type Config struct {
+	Hostname string
+	Number   int // distinguishes the process IDs of a host
+	Owner    any // returned by Current
+
+	// Clock converts the world's time to the host's, both in nanoseconds since 1970. It runs inside of the
+	// runtime, so it must only compute.
+	Clock func(world int64) int64
+
+	Disk Disk
+
+	// Output receives each line of standard output and standard error. Nil: they go to the test binary's.
+	Output func(line string)
+
+	// Ended is called once if the process ends itself, after it was killed. The error is nil after
+	// os.Exit(0). If Ended is nil, os.Exit and panics end the test binary as usual.
+	Ended func(err error)
+}
+
+// A Process is a set of goroutines with their open files. Any goroutine may call its methods.
+type Process struct {
+	hooks  hooks
+	ended  func(error)
+	files  *fileTable
+	dead   atomic.Bool // hooks.Dead is only for the runtime to read
+	locals sync.Map    // what replaces package variables, such as http.DefaultServeMux
+}
+
+// firstPID is above the process IDs of Linux, so a signal that a program sends to itself reaches no real process.
+const firstPID = 1<<22 + 1
+
+// New returns a process without goroutines.
+func New(c Config) *Process {
+	p := &Process{ended: c.Ended, files: newFileTable(c.Disk, c.Output)}
+	p.hooks = hooks{
+		Hostname: c.Hostname, PID: firstPID + c.Number, Owner: c.Owner, Clock: c.Clock,
+		Local: p.local, Exit: p.exit, Panic: p.panicked, Syscall: p.syscall,
+	}
+	return p
+}
+
+// Run calls f as part of the process. The goroutines that f starts stay in the process when f has returned.
+func (p *Process) Run(f func()) {
+	defer swapper.RingtailSwap(swapper.RingtailSwap(&p.hooks))
+	f()
+}
+
+// Kill ends the process. Each of its goroutines stops for ever where its current or next wait ends, or at its next
+// call on a file or socket, and runs no deferred calls. Kill reports whether the process was alive.
+func (p *Process) Kill() bool {
+	if p.dead.Swap(true) {
+		return false
+	}
+	p.hooks.Dead = true
+	defer Leave()()
+	p.files.close()
+	return true
+}
+
+// FreezeIfDead never returns if the process has ended.
+func (p *Process) FreezeIfDead() {
+	if p.dead.Load() {
+		select {}
+	}
+}
+
+// Current returns the Owner of the caller's process, or nil.
+func Current() any {
+	if swapper == nil {
+		return nil
+	}
+	h := swapper.RingtailSwap(nil)
+	if h == nil {
+		return nil
+	}
+	swapper.RingtailSwap(h)
+	return h.Owner
+}
+
+// Leave moves the caller out of its process, if it has one, until it calls back. Meanwhile it sees the world's
+// clock, and it is not frozen, so it may hold locks of the simulator.
+func Leave() (back func()) {
+	if swapper != nil {
+		if h := swapper.RingtailSwap(nil); h != nil {
+			return func() { swapper.RingtailSwap(h) }
+		}
+	}
+	return func() {}
+}
+
+func (p *Process) local(key any, create func() any) any {
+	v, ok := p.locals.Load(key)
+	if !ok {
+		v, _ = p.locals.LoadOrStore(key, create())
+	}
+	return v
+}
+
+func (p *Process) exit(status int) {
+	if status == 0 {
+		p.end(nil)
+		return
+	}
+	p.end(fmt.Errorf("exit status %d\n\n%s", status, debug.Stack()))
+}
+
+func (p *Process) panicked(value any) { p.end(fmt.Errorf("panic: %v\n\n%s", value, debug.Stack())) }
+
+// end ends the process from one of its goroutines, and returns only if the process cannot end by itself.
+func (p *Process) end(err error) {
+	if p.ended == nil {
+		return
+	}
+	back := Leave()
+	if p.Kill() {
+		p.ended(err)
+	}
+	back() // stack dumps leave out the goroutines of a dead process
+	select {}
+}

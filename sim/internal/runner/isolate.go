@@ -1,0 +1,52 @@
+package runner
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+)
+
+// tainted is true once a run of this process has called Taint.
+var tainted atomic.Bool
+
+// taintedLine is what a child of a search prints when a run taints it.
+const taintedLine = "sim: each seed needs a process of its own\n"
+
+// Taint records that the run leaves goroutines and package state behind, as a program of sim.Main does. The memory is
+// never freed, and the state may change later runs. So a search gives each further seed a process of its own.
+func (r *Run) Taint() {
+	if !r.taints.Swap(true) && inSearch {
+		fmt.Fprint(os.Stderr, taintedLine)
+	}
+	tainted.Store(true)
+}
+
+// Taints reports whether the run has called Taint.
+func (r *Run) Taints() bool { return r.taints.Load() }
+
+// runIsolated runs a seed of -sim.runs in a child, and adds the cases that it has reached. If the seed fails,
+// runIsolated ends the test with the child's report. passed is the number of seeds before this one.
+func runIsolated(t *testing.T, seed uint64, passed int, cases caseCounts) {
+	t.Helper()
+	ctx, cancel := untilReport(t)
+	defer cancel()
+	s, r := &search{t: t, passed: uint64(passed), cases: cases, pageDir: pageDir(t)}, seedRange{first: seed, n: 1}
+	s.runRange(ctx, &r, firstLimit)
+	if r.err != nil && ctx.Err() != nil {
+		t.Fatalf("sim: the time limit of go test (-timeout) is nearly over; %s passed, and seed %d has not ended; to run it:\n\t%s",
+			plural(passed, "seed"), seed, RepeatCommand(t, seed))
+	}
+	if s.add(r, false); s.failed != nil {
+		t.Fatal(s.report() + s.page())
+	}
+	log := countLine.ReplaceAllString(strings.ReplaceAll(r.output, taintedLine, ""), "")
+	if log = strings.TrimSpace(passLine.Split(testLog(log), 2)[0]); log != "" && testing.Verbose() {
+		fmt.Fprintln(t.Output(), log)
+	}
+}
+
+// passLine matches the line that ends the output of a test binary whose tests have passed.
+var passLine = regexp.MustCompile(`(?m)^PASS$`)

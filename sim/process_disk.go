@@ -1,0 +1,45 @@
+package sim
+
+import (
+	"io/fs"
+	"os"
+
+	"github.com/ringtail-net/ringtail/sim/internal/process"
+)
+
+// A processDisk is a Disk for the system calls of a process. It implements [process.Disk].
+type processDisk struct{ *Disk }
+
+func (d processDisk) Open(name string, flag int, perm fs.FileMode) (process.File, error) {
+	f, err := d.OpenFile(name, flag, perm)
+	if err != nil {
+		return nil, err
+	}
+	return processFile{f}, nil
+}
+
+func (d processDisk) Peek(name string) (info fs.FileInfo, err error) {
+	err = d.execute("stat", name, func() error {
+		node, err := d.files.Open(name, os.O_RDONLY, 0, d.host.Now())
+		if err == nil {
+			info = node.Info(name)
+		}
+		return err
+	})
+	return info, err
+}
+
+func (d processDisk) Space() (size, free int64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.files.Space()
+}
+
+// A processFile implements [process.File].
+type processFile struct{ *File }
+
+func (f processFile) Peek() fs.FileInfo {
+	f.disk.mu.Lock()
+	defer f.disk.mu.Unlock()
+	return f.node.Info(f.name)
+}

@@ -1,0 +1,124 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/sim/internal/process"
+)
+
+// Main turns a function that uses the ordinary packages net, os and time into a [HostConfig].Program. So a
+// server that knows nothing of Ringtail can run on a simulated host:
+//
+//	w.Hosts("web", 3, sim.HostConfig{Program: sim.Main(func() {
+//		log.Fatal(http.ListenAndServe(":80", http.FileServer(http.Dir("/srv"))))
+//	})})
+//
+// main and every goroutine that it starts form a process. Its sockets are the host's, its files are on the host's
+// [Disk], os.Hostname returns the host's name, and time.Now reads the host's clock. Unlike a real process, it keeps running
+// when main returns. Its standard output and standard error appear in the report of a failed test and on the page of
+// -sim.report. They are not part of the run's identity.
+//
+// A crash of the host freezes the goroutines of the process for ever, without running their deferred calls, and the disk
+// may lose what was not synced. [Host.Restart] calls main again. os.Exit and a panic end only the process: its
+// sockets are closed, and the host stays up. Except after os.Exit(0), the test then fails with a report.
+//
+// All processes share the package variables of the test binary, which also survive a crash. Because of that, and because
+// frozen goroutines are never freed, -sim.runs and -sim.for give each seed an operating-system process of its own.
+// Calls through cgo and syscall.RawSyscall reach the real machine. docs/guides/sim-servers.md lists all limits.
+//
+// Main needs "ringtail sim test" on Linux, on amd64 or arm64. Otherwise the test fails when the program starts.
+func Main(main func()) func(context.Context, *Process) error {
+	return func(ctx context.Context, p *Process) error {
+		h := p.Host
+		if !h.w.supportsProcesses() || p.Disk.hasCrashed() {
+			return nil
+		}
+		h.w.test.run.Taint()
+		owner := &hostProcess{net: h.plainNet(func() *api.Net { return p.Net })}
+		context.AfterFunc(ctx, owner.net.CloseAll) // after a crash, this ends the goroutines that serve the sockets
+		c := h.processConfig(owner, p.Disk)
+		c.Output = func(line string) { h.w.output.add(h.name, h.w.loop.clock(), line) }
+		c.Ended = func(err error) {
+			if !p.Disk.hasCrashed() { // otherwise a call has failed at the moment of a crash by ErrCrash
+				h.reportExit(err)
+				owner.net.CloseAll()
+			}
+		}
+		owner.Process = process.New(c)
+		p.main.Store(owner.Process)
+		go owner.Run(main)
+		return nil
+	}
+}
+
+// Do calls f, and lets it use the ordinary packages net, os and time on this host, like the function of [Main]. It
+// is for the clients of a test:
+//
+//	w.Host("client").Do(func() {
+//		resp, err := http.Get("http://web1/index.html")
+//		…
+//	})
+//
+// Do returns when f returns. The goroutines that f has started stay on the host, and must end with the test like any others.
+// A crash of the host does not freeze them: their sockets fail, and new sockets work after the restart. They use
+// [Host.Disk], and they print to the test's output. os.Exit and a panic end the test binary as usual.
+//
+// Any goroutine in a world of [Test] may call Do, also several at once. Like Main, Do needs "ringtail sim test", and
+// otherwise ends the test by T.FailNow.
+func (h *Host) Do(f func()) {
+	if h.w.loop.isStepped() {
+		panic(errors.New("sim: Host.Do needs goroutines: make its world by Test, not by New"))
+	}
+	h.w.T.Helper()
+	if !h.w.supportsProcesses() {
+		h.w.T.FailNow()
+	}
+	owner := &hostProcess{net: h.plainNet(h.Net)}
+	owner.Process = process.New(h.processConfig(owner, h.Disk()))
+	owner.Run(f)
+}
+
+// processConfig returns what the processes of Main and Do have in common. It also creates their directory for temporary files.
+func (h *Host) processConfig(owner *hostProcess, disk *Disk) process.Config {
+	defer process.Leave()()
+	_ = h.Disk().MkdirAll("tmp", 0o777) // if the test has made that a file, the program finds out
+	begin := h.w.loop.begin.UnixNano()
+	return process.Config{
+		Hostname: h.name, Number: disk.run + 1, Owner: owner, Disk: processDisk{disk},
+		Clock: func(now int64) int64 { return now + gain(now-begin, h.cfg.Drift) + int64(h.cfg.Skew) },
+	}
+}
+
+// reportExit records that the host's process has ended itself, and fails the test unless err is nil.
+func (h *Host) reportExit(err error) {
+	if err == nil {
+		h.w.postAction(fmt.Sprintf("the process of %s ends: exit status 0", h.name))
+		return
+	}
+	cause, stack, _ := strings.Cut(err.Error(), "\n")
+	h.w.postAction(fmt.Sprintf("the process of %s ends: %s", h.name, cause))
+	h.w.ErrorfAt(h.w.Now(), "sim: the process of host %s has ended: %s%s\n%s", h.name, cause, h.w.output.tail(h.name), stack)
+}
+
+// supportsProcesses reports whether Main and Do work in this test binary. If they do not, its first call fails the
+// test with the remedy.
+func (w *World) supportsProcesses() bool {
+	w.T.Helper()
+	var need string
+	switch {
+	case !process.Supported:
+		need = "Linux on amd64 or arm64: run the test there, for example in a container"
+	case !hasOverlay:
+		need = `a changed standard library: run "ringtail sim test" in place of "go test"`
+	case !process.HasHooks() || !hasPlainNet:
+		need = "an overlay that fits: use Go 1.26 or 1.27, and the ringtail command of the release that go.mod requires"
+	default:
+		return true
+	}
+	w.test.unsupported.Do(func() { w.T.Error("sim: sim.Main and Host.Do need " + need) })
+	return false
+}
