@@ -32,7 +32,8 @@ type Config struct {
 
 	// Forward enables IP forwarding between the interfaces. Forwarded packets do not count towards
 	// the limits on connections and their memory. By default, the host drops packets that are
-	// addressed to other hosts.
+	// addressed to other hosts. A device that shares a NIC with the kernel needs its own MAC address
+	// to receive such packets. Without one, the host logs a warning.
 	Forward bool
 
 	// TCP selects the TCP implementation: [TCPRingtail] or [TCPGVisor]. The default is Ringtail's,

@@ -27,7 +27,20 @@ func (m *Manager) forward() error {
 			return gv.Errno(err)
 		}
 	}
+	for _, i := range m.interfaces {
+		if err := i.acceptAny(); err != nil {
+			m.cfg.Log.Warn("packets that arrive on an interface are not forwarded", "host", m.cfg.Name, "err", err)
+		}
+	}
 	return nil
+}
+
+// acceptAny asks the device to deliver the packets for other hosts too. A device that has the kernel's MAC address refuses.
+func (i *iface) acceptAny() error {
+	i.anyAddr = true
+	err := i.steer()
+	i.anyAddr = err == nil
+	return err
 }
 
 // updateForwarding sets whether the bridges receive packets for a stack that forwards them. foreign is true if the
@@ -67,9 +80,7 @@ func (m *Manager) AcceptAny() error {
 		if i.forwards(ipv4.ProtocolNumber) || i.forwards(ipv6.ProtocolNumber) {
 			return fmt.Errorf("%w: the host forwards packets to other hosts itself", syscall.EOPNOTSUPP)
 		}
-		i.anyAddr = true
-		if err := i.steer(); err != nil {
-			i.anyAddr = false
+		if err := i.acceptAny(); err != nil {
 			errs = append(errs, err)
 		}
 	}

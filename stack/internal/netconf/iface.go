@@ -25,7 +25,7 @@ type iface struct {
 	mtu        int  // the upper limit: the configured MTU, or on a follower the first core's
 	has6       bool // the interface has IPv6 addresses, or will get them
 	checksIPv4 bool // see Config.checksIPv4
-	anyAddr    bool // the device delivers packets for any address: see AcceptAny
+	anyAddr    bool // the device delivers packets for any address: see acceptAny
 
 	dhcp       *dhcpClient        // nil: DHCP is off
 	ra         advertised         // by routers
