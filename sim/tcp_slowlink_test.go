@@ -146,3 +146,18 @@ func TestUnsentBoundDoesNotDeadlock(t *testing.T) {
 		})
 	}
 }
+
+// Pacing and slow start leave a short path with a shallow queue nearly full. Headers take 4 % of the link's rate.
+func TestShortPathIsFilled(t *testing.T) {
+	Test(t, func(w *World) {
+		const size = 10_000_000
+		out, in, _ := connectOver(w, wrap.Faults{Delay: time.Millisecond, Rate: 100e6, Queue: 100})
+		start := time.Now()
+		go out.Write(make([]byte, size))
+		must1(io.ReadFull(in, make([]byte, size)))
+		mbits := 8e-6 * size / time.Since(start).Seconds()
+		if w.T.Logf("%.1f Mbit/s", mbits); mbits < 85 {
+			w.T.Error("want at least 85 Mbit/s")
+		}
+	})
+}
