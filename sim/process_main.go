@@ -50,7 +50,7 @@ func Main(main func()) func(context.Context, *Process) error {
 		}
 		owner.Process = process.New(c)
 		p.main.Store(owner.Process)
-		go owner.Run(main)
+		owner.Start(main)
 		return nil
 	}
 }

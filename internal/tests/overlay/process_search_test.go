@@ -31,6 +31,7 @@ func TestProcessesFail(t *testing.T) {
 			w.T.Log("a line of the test")
 			os.Exit(3)
 		})
+		start(w, "d", func() { panic("in main") })
 		w.T.Log("the test goes on")
 	})
 }
@@ -42,6 +43,7 @@ func TestEndOfAProcessIsReported(t *testing.T) {
 	for _, want := range []string{
 		`host a has ended: exit status 1\s+its last output:\s+2000/01/01 \S+ no configuration`,
 		`host b has ended: panic: out of luck\s+goroutine (?s:.*)TestProcessesFail`,
+		`host d has ended: panic: in main`,
 		`host c has ended: exit status 3\s+its last output:\s+half a line\n`,
 		`_test.go:\d+: a line of the test\n`, `the test goes on`, `0.000s the process of a ends`,
 		`the output of its processes: \S+TestProcessesFail-seed-1.log`,

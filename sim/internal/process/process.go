@@ -3,7 +3,7 @@
 // process for the time, the host name and the files. The package knows no world: a [Config] connects it to a host.
 //
 //	p := process.New(config)
-//	go p.Run(main)
+//	p.Start(main)
 //	…
 //	p.Kill() // the goroutines of main never run again
 //
@@ -66,6 +66,15 @@ func New(c Config) *Process {
 		Local: p.local, Exit: p.exit, Panic: p.panicked, Syscall: p.syscall,
 	}
 	return p
+}
+
+// Start calls f in a new goroutine of the process. Unlike the caller of [Process.Run], that goroutine is still in the
+// process when a panic has run its deferred calls, so the panic ends only the process.
+func (p *Process) Start(f func()) {
+	go func() {
+		swapper.RingtailSwap(&p.hooks)
+		f()
+	}()
 }
 
 // Run calls f as part of the process. The goroutines that f starts stay in the process when f has returned.
