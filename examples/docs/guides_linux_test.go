@@ -21,6 +21,8 @@ func TestGuides(t *testing.T) {
 		_, err := exec.LookPath(tool)
 		testenv.Need(t, "tap", err)
 	}
+	probe := netlab.New(t).Namespace("probe").Command("sh", "-c", asNobody+" unshare --map-root-user --net true")
+	testenv.Need(t, "mount", probe.Run())
 	bin := publicDir(t)
 	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s", "-o", bin,
 		"./https-server", "./echo-server", "./two-interfaces", "../web-server")
@@ -189,8 +191,13 @@ func (s *shell) add(blocks ...string) {
 }
 
 const (
-	// setupPrelude mounts a private /run, which holds the names of network namespaces.
-	setupPrelude = "mount -t tmpfs none /run\nip link set lo up\n"
+	// setupPrelude mounts a private /run, which holds the names of network namespaces, and creates a
+	// /dev/net/tun that every user can open, as udev does.
+	setupPrelude = `mount -t tmpfs none /run
+mount -t tmpfs none /dev/net
+mknod -m 666 /dev/net/tun c 10 200
+ip link set lo up
+`
 	// scriptPrelude stops the background jobs at the end, and prints their output.
 	scriptPrelude = "trap 'set +e; kill $(jobs -p); wait; cat job.*' EXIT\n"
 )
