@@ -33,8 +33,8 @@ func Example() {
 	// tcp  LISTEN  0       0       127.0.0.1:80  *:*   -    -     -        -
 }
 
-// show serves the pages of a host at a Unix socket. `ringtail ss --host unix:PATH` reads them.
-func show(host *ringtail.Host, path string) (*http.Server, error) {
+// serveDebug serves the state of a host on a Unix socket, until the caller closes the server.
+func serveDebug(host *ringtail.Host, path string) (*http.Server, error) {
 	ln, err := debug.Listen("unix:" + path) // only this user can connect
 	if err != nil {
 		return nil, err
@@ -61,7 +61,7 @@ func ExampleListen() {
 	}
 	defer os.RemoveAll(dir)
 	path := filepath.Join(dir, "shop.sock")
-	server, err := show(host, path)
+	server, err := serveDebug(host, path)
 	if err != nil {
 		log.Fatal(err)
 	}

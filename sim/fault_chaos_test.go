@@ -231,7 +231,7 @@ func TestChaosShrinks(t *testing.T) {
 		if file != found {
 			break
 		}
-		if out, err = child(t, what, "-sim.shrink="+found); err == nil || !strings.Contains(out, "one of ") || !strings.Contains(out, "only cost time: 1 by partition") {
+		if out, err = child(t, what, "-sim.shrink="+found); err == nil || !strings.Contains(out, "one of ") || !strings.Contains(out, "has replaced them: 1 by partition") {
 			t.Fatalf("shrinking, %v:\n%s", err, out)
 		}
 	}

@@ -138,7 +138,7 @@ func (l Link) check() error {
 		return fmt.Errorf("sim: a delay of %v: what is sent cannot have arrived before", l.Delay)
 	}
 	if l.Delay == 0 && l.Faults != (wrap.Faults{}) {
-		return fmt.Errorf("sim: a link that takes no time: say its Delay, for instance sim.DefaultDelay (%v)", DefaultDelay)
+		return fmt.Errorf("sim: a link needs a Delay, for example sim.DefaultDelay (%v)", DefaultDelay)
 	}
 	if err := l.Faults.Check(); err != nil {
 		return fmt.Errorf("sim: a link with %w", err)

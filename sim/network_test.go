@@ -277,10 +277,10 @@ func TestRefused(t *testing.T) {
 	defer w.Close()
 	a := w.Host("a")
 	refused("cannot have arrived before", func() { a.Cable(0).Set(delay(-1)) })
-	refused("a link that takes no time: say its Delay, for instance sim.DefaultDelay (500µs)", func() {
+	refused("a link needs a Delay, for example sim.DefaultDelay (500µs)", func() {
 		a.Cable(0).SetUp(Link{Faults: wrap.Faults{Drop: 0.1}})
 	})
-	refused("a link that takes no time", func() {
+	refused("a link needs a Delay", func() {
 		w.NewHost("b", HostConfig{Ports: []Port{{Link: Link{Faults: wrap.Faults{Jitter: time.Second}}}}})
 	})
 	refused("bad faults: Drop is 5: must be a probability from 0 to 1", func() {

@@ -58,7 +58,7 @@ func TestShrinkDelays(t *testing.T) {
 	}
 	out, _ := child(t, "misses its lease", "-sim.shrink="+found)
 	ds := must1(decision.ReadFile(least)).Decisions
-	if len(ds) != 2 || !regexp.MustCompile(` \d+ jitter [1-9]`).MatchString(ds[0].String()) || !strings.Contains(ds[1].String(), " lost rule ") || !strings.Contains(ds[1].String(), "notice") || !strings.Contains(out, "only cost time: 3 by rule") {
+	if len(ds) != 2 || !regexp.MustCompile(` \d+ jitter [1-9]`).MatchString(ds[0].String()) || !strings.Contains(ds[1].String(), " lost rule ") || !strings.Contains(ds[1].String(), "notice") || !strings.Contains(out, "has replaced them: 3 by rule") {
 		t.Errorf("want a late frame and the lost notice:\n%s", out)
 	}
 	if out, err := child(t, "misses its lease", "-sim.dir="+dir, "-sim.replay="+least); err == nil || !strings.Contains(out, "no notice") || strings.Contains(out, "no longer match") {

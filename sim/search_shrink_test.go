@@ -146,7 +146,7 @@ func TestShrink(t *testing.T) {
 				}
 			}
 			out, err := child(t, what, "-sim.shrink="+found)
-			if err == nil || !strings.Contains(maskNumbers(out), maskNumbers("the failure: "+want)) || !strings.Contains(out, map[bool]string{true: "decisions is enough", false: "none of them can be left out"}[c.most == 1]) {
+			if err == nil || !strings.Contains(maskNumbers(out), maskNumbers("the failure, with # for each number: "+want)) || !strings.Contains(out, map[bool]string{true: "decisions is enough", false: "none of them can be left out"}[c.most == 1]) {
 				t.Fatalf("shrinking, %v:\n%s", err, out)
 			}
 			if c.most == 1 && !strings.Contains(out, "the test still fails with 1 decision\n") {

@@ -37,7 +37,7 @@ func inspect(spec string) (inspection, error) {
 	all := hal.Drivers()
 	d := all[slices.IndexFunc(all, func(d hal.Driver) bool { return d.Name == s.Driver })]
 	if d.Inspect == nil {
-		return inspection{}, usageError("the driver %s cannot say anything about %q before it is opened; see ringtail drivers %s", d.Name, s.Target, d.Name)
+		return inspection{}, usageError("the driver %s cannot check %q without opening it; for its options and privileges, see ringtail drivers %s", d.Name, s.Target, d.Name)
 	}
 	facts, err := d.Inspect(s)
 	if err != nil {

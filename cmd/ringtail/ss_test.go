@@ -43,7 +43,7 @@ func TestSS(t *testing.T) {
 		t.Errorf("the socket of a host that has ended: %v", err)
 	}
 	got := runLine("ss --host " + at)
-	if got.code != 1 || !strings.Contains(got.err, "ringtail serve --debug "+at) || strings.Count(got.err, "\n") != 1 {
+	if got.code != 1 || !strings.Contains(got.err, "pass --debug "+at) || strings.Count(got.err, "\n") != 1 {
 		t.Errorf("no host: %+v", got)
 	}
 }

@@ -98,7 +98,10 @@ func (s *shrinker) result(shrunk decision.Shrunk) string {
 	runs := fmt.Sprintf("%s, %v", plural(s.runs, "run"), time.Since(s.begin).Round(time.Millisecond))
 	enough := fmt.Sprintf("%d of %d decisions are enough", len(least), of)
 	if len(least) == 1 {
-		enough = fmt.Sprintf("one of %s is enough", plural(of, "decision"))
+		enough = fmt.Sprintf("one of %d decisions is enough", of)
+	}
+	if of == 1 {
+		enough = "the only decision is enough"
 	}
 	switch {
 	case len(least) == 1 && done:
@@ -121,9 +124,9 @@ func (s *shrinker) result(shrunk decision.Shrunk) string {
 		fmt.Fprintf(&b, "\tand %d more\n", n)
 	}
 	if shrunk.Delayed != "" {
-		fmt.Fprintf(&b, "jitter, which also delays the frames behind it, replaces losses that only cost time: %s\n", shrunk.Delayed)
+		fmt.Fprintf(&b, "a delay (jitter) causes the same failure as these losses, and has replaced them: %s\n", shrunk.Delayed)
 	}
-	fmt.Fprintf(&b, "the failure: %s\n", s.want)
+	fmt.Fprintf(&b, "the failure, with # for each number: %s\n", s.want)
 	name := resultFile()
 	if err := s.write(name, least); err != nil {
 		fmt.Fprintf(&b, "they could not be written: %v", err)

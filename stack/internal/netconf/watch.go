@@ -63,7 +63,11 @@ func (i *iface) setLinkDown(down bool) {
 	if down == i.linkDown || i.m.follower {
 		return
 	}
-	i.log(slog.LevelInfo, "the link has changed", "up", !down)
+	if down {
+		i.log(slog.LevelWarn, "the link is down")
+	} else {
+		i.log(slog.LevelInfo, "the link is up")
+	}
 	i.linkDown, i.moved = down, true
 	i.m.events.Dirty()
 }
