@@ -1,6 +1,9 @@
 package main
 
 import (
+	"errors"
+	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -34,6 +37,32 @@ func parseBuildArgs(words []string, onePackage bool) (args buildArgs) {
 	}
 	args.packages, args.rest = words[:n:n], words[n:]
 	return args
+}
+
+// check finds the mistakes that go would not report, or would report in terms of the temporary workspace.
+func (a buildArgs) check(run bool) error {
+	for _, f := range a.flags {
+		switch {
+		case slices.Contains(flagsWithValue, strings.TrimLeft(f, "-")):
+			return fmt.Errorf("flag needs an argument: %s", f)
+		case run && isFlag(f, "o"):
+			return errors.New("only ringtail build has the flag -o")
+		case isFlag(f, "cover") && !strings.HasSuffix(f, "=false"), isFlag(f, "covermode"), isFlag(f, "coverpkg"):
+			return errors.New("coverage is not supported, because Go's cover tool does not read overlays")
+		}
+	}
+	switch {
+	case run && len(a.packages) == 0:
+		return errors.New("no package to run")
+	case !run && len(a.rest) > 0:
+		return fmt.Errorf("%s must come before the packages", a.rest[0])
+	}
+	return nil
+}
+
+// hasVersion reports whether a package has the form PACKAGE@VERSION.
+func hasVersion(pkg string) bool {
+	return strings.Contains(pkg, "@") && !strings.HasPrefix(pkg, ".") && !filepath.IsAbs(pkg) && !isGoFile(pkg)
 }
 
 func isGoFile(word string) bool { return strings.HasSuffix(word, ".go") }
