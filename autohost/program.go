@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,7 +28,7 @@ const (
 // A program owns the one host of this process.
 type program struct {
 	sockets plainnet.Host
-	machine machineGoroutines
+	machine *machineGoroutines
 	debug   debugserver.Server
 
 	config func() (ringtail.Config, error)
@@ -39,13 +40,17 @@ type program struct {
 }
 
 func newProgram(overlay hooks) *program {
-	p := &program{machine: machineGoroutines{overlay: overlay}, config: sync.OnceValues(readConfig)}
+	p := &program{machine: newMachineGoroutines(overlay), config: sync.OnceValues(readConfig)}
 	p.open = sync.OnceValues(func() (host *ringtail.Host, err error) {
 		p.machine.run(func() { host, err = p.openDevice() })
 		return host, err
 	})
-	leave := p.stopIfExiting
-	p.sockets = plainnet.Host{Net: p.net, Links: p.links, Enter: func() func() { return leave }, Machine: &plainnet.Machine{Warn: warn}}
+	leave := p.stopIfExiting // a method value, which each call would allocate again
+	enter := func() func() {
+		p.stopIfExiting()
+		return leave
+	}
+	p.sockets = plainnet.Host{Net: p.net, Links: p.links, Enter: enter, Machine: &plainnet.Machine{Warn: warn}}
 	return p
 }
 
@@ -77,7 +82,7 @@ func (p *program) openDevice() (*ringtail.Host, error) {
 	}
 	p.debug.Serve(host, nil)
 	p.host.Store(host)
-	p.machine.overlay.RingtailAtExit(sync.OnceFunc(p.drain))
+	p.machine.overlay.RingtailAtExit(sync.OnceFunc(func() { p.machine.run(p.drain) }))
 	return host, nil
 }
 
@@ -91,10 +96,13 @@ func (p *program) net() (*api.Net, error) {
 			p.ready.Store(true)
 		}
 	}
-	if err != nil {
-		return nil, fmt.Errorf("ringtail: %w", err)
+	switch {
+	case err == nil:
+		return host.Net(), nil
+	case strings.Contains(err.Error(), "--"):
+		return nil, fmt.Errorf("ringtail: %w (in this program the flags are variables: --addr is RINGTAIL_ADDR, and so on)", err)
 	}
-	return host.Net(), nil
+	return nil, fmt.Errorf("ringtail: %w", err)
 }
 
 // links returns the host's interface. It does not open the device, because libraries list interfaces while they are
@@ -117,9 +125,17 @@ func (p *program) drain() {
 	p.exiting.Store(true)
 	ctx, cancel := context.WithTimeout(context.Background(), drainLimit)
 	defer cancel()
-	go p.sockets.CloseAll() // a socket with SO_LINGER may take longer than the limit
+	closed := make(chan struct{})
+	go func() {
+		defer close(closed)
+		p.sockets.CloseAll()
+	}()
+	select {
+	case <-closed: // Shutdown would reset the idle connections that are still open
+	case <-ctx.Done(): // a socket with SO_LINGER may take longer
+	}
 	if err := errors.Join(p.host.Load().Shutdown(ctx), p.debug.Close()); err != nil {
-		warn(err)
+		warn(fmt.Errorf("at exit: %w", err))
 	}
 }
 

@@ -56,6 +56,7 @@ type Host struct {
 	mu     sync.Mutex
 	open   map[closer]uint64 // the sockets, numbered in the order in which they were opened
 	opened uint64
+	ended  bool // CloseAll has been called
 
 	ports ports
 }
@@ -77,11 +78,17 @@ type Link struct {
 	Prefixes []netip.Prefix
 }
 
-// A closer is an open socket.
+// A closer is an open socket, or a pending dial.
 type closer interface{ close() error }
 
+// add records s for CloseAll, or closes s if CloseAll has already been called.
 func (h *Host) add(s closer) {
 	h.mu.Lock()
+	if h.ended {
+		h.mu.Unlock()
+		_ = s.close()
+		return
+	}
 	defer h.mu.Unlock()
 	if h.open == nil {
 		h.open = map[closer]uint64{}
@@ -96,12 +103,12 @@ func (h *Host) remove(s closer) {
 	delete(h.open, s)
 }
 
-// CloseAll closes the open sockets, as a kernel does when a process exits, and ends the goroutines that serve them. It
-// does not call Enter.
+// CloseAll closes the open sockets, as a kernel does when a process exits, and ends the goroutines that serve them. Sockets
+// that are opened later are closed at once. It does not call Enter.
 func (h *Host) CloseAll() {
 	h.mu.Lock()
 	open := h.open
-	h.open = nil
+	h.open, h.ended = nil, true
 	h.mu.Unlock()
 	for _, s := range slices.SortedFunc(maps.Keys(open), func(a, b closer) int { return int(open[a] - open[b]) }) {
 		_ = s.close()

@@ -90,11 +90,26 @@ func (s *socket) Open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if s.h.Machine != nil && s.peer.IsValid() { // the dial must not delay the exit of the program
+		d := new(pendingDial)
+		ctx, d.cancel = context.WithCancel(ctx)
+		defer d.cancel()
+		s.h.add(d)
+		defer s.h.remove(d)
+	}
 	opened, err := s.open(ctx, n)
 	if err != nil {
 		return bare(err)
 	}
 	s.adopt(opened)
+	return nil
+}
+
+// A pendingDial lets Host.CloseAll cancel a dial.
+type pendingDial struct{ cancel context.CancelFunc }
+
+func (d *pendingDial) close() error {
+	d.cancel()
 	return nil
 }
 

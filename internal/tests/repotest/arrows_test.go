@@ -124,7 +124,7 @@ var arrows = []arrow{
 		"the root package adds the drivers to core, under the same names"},
 	{"core", []string{"api", "hal", "hal/wrap", "hal/wrap/pcapng", "stack", "internal/draining", "internal/transports", "internal/textfile", "internal/typo"},
 		"it puts all others together, except drivers, which the program chooses"},
-	{"autohost", []string{"", "api", "internal/debugserver", "internal/plainnet", "internal/transports"},
+	{"autohost", []string{"", "api", "hal/wgquick", "internal/debugserver", "internal/plainnet", "internal/transports"},
 		"it opens a host as the command does, and gives it to package net"},
 	{"gateway", []string{"api", "core", "stack"},
 		"it serves the guests of a host on any device, so it imports no driver"},
