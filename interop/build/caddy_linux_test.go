@@ -54,7 +54,7 @@ func TestCaddy(t *testing.T) {
 		go http.Serve(l.listen(l.client, "10.77.0.1:8080"), backend)
 		go http.Serve(l.listen(l.program, "127.0.0.1:8081"), backend)
 		server := l.command(caddy, "run", "--config", config)
-		server.Env = append(server.Env, "XDG_DATA_HOME="+dir, "XDG_CONFIG_HOME="+dir)
+		server.Env = append(server.Env, "HOME="+dir)
 		l.start(server, "certificate obtained successfully")
 
 		for _, ip := range hostIPs {
@@ -68,8 +68,8 @@ func TestCaddy(t *testing.T) {
 			}
 		}
 
-		// Each request of the load has a new connection, so a gap between two listeners makes it fail. net/http closes
-		// a connection whose request arrives after Shutdown, also on the kernel, so EOF after the handshake is allowed.
+		// Each request of the load has a new connection, so a gap between two listeners makes it fail. An EOF after the TLS
+		// handshake is allowed: net/http closes a connection whose request arrives after Shutdown, on the kernel too.
 		ctx, stop := context.WithCancel(l.Context())
 		var load sync.WaitGroup
 		for _, ip := range hostIPs {
@@ -91,7 +91,9 @@ func TestCaddy(t *testing.T) {
 		defer stop()
 		for version := 1; version <= 5; version++ {
 			check(l.T, os.WriteFile(config, fmt.Appendf(nil, caddyfile, dir, version), 0o666))
-			output(l.T, l.command(caddy, "reload", "--config", config))
+			reload := l.command(caddy, "reload", "--config", config)
+			reload.Env = server.Env
+			output(l.T, reload)
 			for major := 1; major <= 3; major++ {
 				if body, err := get(l.transport(hostIPs[0], major), "/version", major); err != nil || string(body) != fmt.Sprint(version) {
 					l.Errorf("HTTP/%d after reload %d: %q, %v", major, version, body, err)
@@ -101,7 +103,7 @@ func TestCaddy(t *testing.T) {
 		stop()
 		load.Wait()
 		server.Process.Signal(syscall.SIGTERM)
-		check(l.T, server.Wait())
+		check(l.T, l.wait(server))
 	})
 }
 

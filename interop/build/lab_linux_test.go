@@ -45,33 +45,41 @@ func output(t *testing.T, c *exec.Cmd) string {
 	return string(out)
 }
 
-// command returns the command ringtail with these arguments.
+// command returns the command ringtail with these arguments. Its first call installs the command.
 func command(t *testing.T, args ...string) *exec.Cmd {
 	testenv.Slow(t, "a build of the standard library")
 	path := filepath.Join(bin, "ringtail")
 	if _, err := os.Stat(path); err != nil {
-		output(t, exec.Command("go", "-C", "../..", "build", "-o", path, "./cmd/ringtail"))
+		install := exec.Command("go", "-C", "../..", "install", "./cmd/ringtail")
+		install.Env = append(install.Environ(), "GOBIN="+bin)
+		output(t, install)
 	}
-	return exec.Command(path, args...)
+	c := exec.Command(path, args...)
+	if c.Env = c.Environ(); args[0] == "run" { // which would keep its programs in the user's cache
+		goCache := strings.TrimSpace(output(t, exec.Command("go", "env", "GOCACHE")))
+		c.Env = append(c.Env, "XDG_CACHE_HOME="+filepath.Join(bin, "cache"), "GOCACHE="+goCache)
+	}
+	return c
 }
-
-const probeGoMod = "module probe\n\ngo 1.21\n"
 
 // probeModule returns the directory of a module that has testdata/probe, an old go line, and no dependency.
 func probeModule(t *testing.T) string {
 	dir := filepath.Join(bin, "module")
 	if _, err := os.Stat(dir); err != nil {
 		check(t, os.CopyFS(dir, os.DirFS("testdata/probe")))
-		check(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte(probeGoMod), 0o666))
+		check(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module probe\n\ngo 1.21\n"), 0o666))
 	}
 	return dir
 }
 
-// compile runs "ringtail build" in that module, once for each name, and returns the program.
+func probe(t *testing.T) string { return compile(t, "probe", ".") }
+
+// compile runs "ringtail build" in that module, once for each name, and returns the program. The file with the suffix .log
+// has the command's output.
 func compile(t *testing.T, name, pkg string) string {
 	path := filepath.Join(bin, name)
 	if _, err := os.Stat(path); err != nil {
-		t.Log(output(t, command(t, "build", "-C", probeModule(t), "-o", path, pkg)))
+		writeFile(t, path+".log", output(t, command(t, "build", "-C", probeModule(t), "-o", path, pkg)))
 	}
 	return path
 }
@@ -79,7 +87,8 @@ func compile(t *testing.T, name, pkg string) string {
 // hostIPs are the addresses of a link's host.
 var hostIPs = []string{"10.77.0.2", "fd77::2"}
 
-// A link joins a program's host to the kernel's clients.
+// A link joins a program's host to the kernel's clients. Its namespaces have no other link, so the program cannot reach
+// anything else.
 type link struct {
 	*testing.T
 	hal             string
@@ -111,7 +120,7 @@ func newLink(t *testing.T, driver string) *link {
 // command returns a program with the variables of the link's host.
 func (l *link) command(program string, args ...string) *exec.Cmd {
 	c := l.program.Command(program, args...)
-	c.Env = append(c.Environ(), "RINGTAIL_HAL="+l.hal, "RINGTAIL_ADDR=10.77.0.2/24,fd77::2/64", "RINGTAIL_NO_ADDRESS_CHECK=true")
+	c.Env = []string{"PATH=" + os.Getenv("PATH"), "RINGTAIL_HAL=" + l.hal, "RINGTAIL_ADDR=10.77.0.2/24,fd77::2/64", "RINGTAIL_NO_ADDRESS_CHECK=true"}
 	return c
 }
 
@@ -147,6 +156,12 @@ func (l *link) start(c *exec.Cmd, ready string) *lockedLog {
 	})
 	testenv.WaitUntil(l.T, "the output "+ready, func() bool { return strings.Contains(log.String(), ready) })
 	return log
+}
+
+// wait waits for a command to exit, and kills it if it hangs.
+func (l *link) wait(c *exec.Cmd) error {
+	defer time.AfterFunc(rig.MaxWait, func() { c.Process.Kill() }).Stop()
+	return c.Wait()
 }
 
 // dialer returns a function that dials by the kernel of a namespace.

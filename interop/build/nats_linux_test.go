@@ -2,6 +2,7 @@ package build
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -9,7 +10,11 @@ import (
 
 func TestNATS(t *testing.T) {
 	eachLink(t, func(l *link) {
-		server := l.command(compile(l.T, "nats-server", "github.com/nats-io/nats-server/v2@v2.12.1"), "-m", "8222")
+		program := compile(l.T, "nats-server", "github.com/nats-io/nats-server/v2@v2.12.1")
+		if log, _ := os.ReadFile(program + ".log"); !strings.Contains(string(log), "raised golang.org/x/sys from v0.37.0 to ") {
+			l.Errorf("the build does not report the raised version:\n%s", log)
+		}
+		server := l.command(program, "-m", "8222")
 		l.start(server, "Server is ready")
 		const connect = "CONNECT {\"verbose\":false}\r\n"
 		subscriber, publisher := l.dial(l.client, "tcp", hostIPs[0], "4222"), l.dial(l.client, "tcp", hostIPs[1], "4222")
@@ -22,6 +27,6 @@ func TestNATS(t *testing.T) {
 		}
 		l.exchange(l.dial(l.program, "tcp", "127.0.0.1", "8222"), "GET /healthz HTTP/1.0\r\n\r\n", "HTTP/1.0 200")
 		server.Process.Signal(syscall.SIGINT)
-		check(l.T, server.Wait())
+		check(l.T, l.wait(server))
 	})
 }

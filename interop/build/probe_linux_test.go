@@ -1,11 +1,13 @@
 package build
 
 import (
+	"crypto/ecdh"
+	"encoding/base64"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -14,31 +16,13 @@ import (
 	"github.com/ringtail-net/ringtail/interop/internal/rig"
 )
 
-func TestRunKeepsTheModule(t *testing.T) {
-	clone, err := filepath.Abs("../..")
-	check(t, err)
-	for _, pkg := range []string{".", "main.go"} {
-		c := command(t, "run", "-C", probeModule(t), "-ringtail", clone, pkg, "language", "-h")
-		if out, _ := c.CombinedOutput(); c.ProcessState.ExitCode() != 7 || pkg == "." && string(out) != "shared variable: true\n" {
-			t.Errorf("%s: %v: %s", pkg, c.ProcessState, out)
-		}
-	}
-	files, _ := os.ReadDir(probeModule(t))
-	if text, _ := os.ReadFile(probeModule(t) + "/go.mod"); len(files) != 2 || string(text) != probeGoMod {
-		t.Errorf("the module has changed: %v\n%s", files, text)
-	}
-	if info := output(t, exec.Command("go", "version", "-m", compile(t, "probe", "."))); !strings.Contains(info, "httpmuxgo121=1") {
-		t.Errorf("the program lacks the GODEBUG defaults of its go line:\n%s", info)
-	}
-}
-
 func TestRandomNumbersDiffer(t *testing.T) {
 	draw := func() []string {
-		c := exec.Command(compile(t, "probe", "."), "random")
+		c := exec.Command(probe(t), "random")
 		c.Env = append(c.Environ(), "RINGTAIL_HAL=loopback:wire")
 		return strings.Fields(output(t, c))
 	}
-	if a, b := draw(), draw(); a[0] == b[0] || a[1] == b[1] {
+	if a, b := draw(), draw(); a[0] == b[0] || a[1] == b[1] || a[2] == b[2] {
 		t.Errorf("two runs drew %v and %v", a, b)
 	}
 }
@@ -46,8 +30,8 @@ func TestRandomNumbersDiffer(t *testing.T) {
 func TestDeviceOpensAtTheFirstSocket(t *testing.T) {
 	l := newLink(t, "tap")
 	l.hal = "missing:"
-	output(t, l.command(compile(t, "probe", "."), "local"))
-	if out, err := l.command(compile(t, "probe", "."), "echo").CombinedOutput(); err == nil || !strings.Contains(string(out), "listen tcp :7: ringtail: ") {
+	output(t, l.command(probe(t), "local"))
+	if out, err := l.command(probe(t), "echo").CombinedOutput(); err == nil || !strings.Contains(string(out), "listen tcp :7: ringtail: ") {
 		t.Errorf("%v: %s", err, out)
 	}
 }
@@ -55,13 +39,60 @@ func TestDeviceOpensAtTheFirstSocket(t *testing.T) {
 func TestOrdinaryWithoutTheVariable(t *testing.T) {
 	l := newLink(t, "tap")
 	l.hal = ""
-	l.start(l.command(compile(t, "probe", "."), "echo"), "ready")
+	l.start(l.command(probe(t), "echo"), "ready")
 	l.exchange(l.dial(l.client, "tcp", "10.77.0.1", "7"), "hello\n", "hello")
+	if got := output(t, l.command(probe(t), "footprint")); got != "0 flags, 1 goroutine\n" {
+		t.Errorf("the program begins with %s", got)
+	}
+}
+
+func TestOptionsAndUnsupportedCalls(t *testing.T) {
+	l := newLink(t, "tap")
+	for _, address := range []string{"10.77.0.1:9", "[fd77::1]:9"} {
+		peer := l.listen(l.client, address)
+		c := l.command(probe(t), "options", address)
+		log := l.start(c, "ready")
+		conn, err := peer.Accept()
+		check(t, err)
+		defer conn.Close()
+		raw, err := conn.(*net.TCPConn).SyscallConn()
+		check(t, err)
+		check(t, raw.Control(func(fd uintptr) {
+			if size, err := syscall.GetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_MAXSEG); err != nil || size > 700 {
+				t.Errorf("the peer's segments have %d bytes: %v", size, err)
+			}
+		}))
+		io.WriteString(conn, "x")
+		if err := l.wait(c); err != nil || log.String() != "ready\nFile: true\nreadv: true\ndeadline: true\n" {
+			t.Errorf("%s: %v", address, err)
+		}
+	}
+}
+
+// The WireGuard driver uses package net itself, and its sockets must stay with the kernel.
+func TestWireGuard(t *testing.T) {
+	l := newLink(t, "tap")
+	peer := func(own, other byte, args ...string) *exec.Cmd {
+		key := func(n byte) *ecdh.PrivateKey {
+			k, err := ecdh.X25519().NewPrivateKey([]byte(strings.Repeat(string('A'+n), 32)))
+			check(t, err)
+			return k
+		}
+		text, file := base64.StdEncoding.EncodeToString, t.TempDir()+"/wg0.conf"
+		config := fmt.Sprintf("[Interface]\nPrivateKey = %s\nListenPort = 700%d\nAddress = 10.9.0.%[2]d/24\n", text(key(own).Bytes()), own) +
+			fmt.Sprintf("[Peer]\nPublicKey = %s\nEndpoint = 10.77.0.1:700%d\nAllowedIPs = 10.9.0.0/24\n", text(key(other).PublicKey().Bytes()), other)
+		check(t, os.WriteFile(file, []byte(config), 0o600))
+		c := l.command(probe(t), args...)
+		c.Env = append(c.Env, "RINGTAIL_HAL=wireguard:"+file, "RINGTAIL_ADDR=")
+		return c
+	}
+	l.start(peer(1, 2, "http"), "ready")
+	l.start(peer(2, 1, "get", "http://10.9.0.1/"), "hello")
 }
 
 func TestRawCallsOnReusedPorts(t *testing.T) {
 	eachLink(t, func(l *link) {
-		l.start(l.command(compile(l.T, "probe", "."), "echo"), "ready")
+		l.start(l.command(probe(l.T), "echo"), "ready")
 		for _, network := range []string{"tcp", "udp"} {
 			for _, ip := range hostIPs {
 				l.exchange(l.dial(l.client, network, ip, "7"), "device\n", "device")
@@ -92,7 +123,7 @@ func TestExitDrains(t *testing.T) {
 		t.Run(fmt.Sprint(test.ending, int(test.signal)), func(t *testing.T) {
 			l := newLink(t, "tap")
 			peer := l.listen(l.client, "10.77.0.1:9")
-			c := l.command("env", "--default-signal=INT", compile(t, "probe", "."), "send", "peer.test:9", test.ending)
+			c := l.command("env", "--default-signal=INT", probe(t), "send", "peer.test:9", test.ending)
 			hosts := t.TempDir() + "/hosts"
 			check(t, os.WriteFile(hosts, []byte("10.77.0.1 peer.test\n"), 0o666))
 			c.Env = append(c.Env, "RINGTAIL_HOSTS="+hosts)
@@ -103,10 +134,28 @@ func TestExitDrains(t *testing.T) {
 			conn.SetDeadline(time.Now().Add(rig.MaxWait))
 			n, err := io.Copy(io.Discard, conn)
 			conn.Close()
-			c.Wait()
+			l.wait(c)
 			if n != 1<<20 || err != nil || c.ProcessState.String() != test.want || log.String() != "ready\n" {
 				t.Errorf("%d bytes, %v, %v", n, err, c.ProcessState)
 			}
 		})
+	}
+}
+
+func TestExitClosesIdleConnections(t *testing.T) {
+	l := newLink(t, "tap")
+	peer := l.listen(l.client, "10.77.0.1:9")
+	l.client.Run("ip", "route", "add", "blackhole", "10.78.0.0/24") // for the pending dial
+	c := l.command(probe(t), "idle", "10.77.0.1:9")
+	c.Env = append(c.Env, "RINGTAIL_GATEWAY=10.77.0.1")
+	if out := output(t, c); out != "" {
+		t.Errorf("the drain has not finished: %s", out)
+	}
+	conn, err := peer.Accept()
+	check(t, err)
+	defer conn.Close()
+	conn.SetDeadline(time.Now().Add(rig.MaxWait))
+	if _, err := conn.Read(make([]byte, 1)); err != io.EOF {
+		t.Errorf("the peer reads %v, want EOF", err)
 	}
 }

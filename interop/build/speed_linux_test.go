@@ -19,7 +19,7 @@ func TestSpeed(t *testing.T) {
 	if !*withSpeed {
 		t.Skip("it needs the flag -speed")
 	}
-	probe, direct := compile(t, "probe", "."), filepath.Join(bin, "direct")
+	plain, direct := probe(t), filepath.Join(bin, "direct")
 	output(t, exec.Command("go", "build", "-o", direct, "./testdata/direct"))
 	l := newLink(t, "tap")
 	measure := func(program string) float64 {
@@ -37,7 +37,7 @@ func TestSpeed(t *testing.T) {
 		const rounds = 8
 		var built, onHost float64
 		for range rounds {
-			built += measure(probe) / rounds
+			built += measure(plain) / rounds
 			onHost += measure(direct) / rounds
 		}
 		t.Logf("ringtail build %.0f, host.Net() %.0f requests a second", built, onHost)
