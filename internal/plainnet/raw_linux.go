@@ -19,12 +19,12 @@ import (
 
 // A readAhead holds what a socket has received and the program has not read yet.
 type readAhead struct {
+	full atomic.Bool // next is valid; ordinary reads check it without the lock
+	mu   sync.Mutex
+	next datagram
+
 	filling sync.Mutex // held while a goroutine waits for data; it guards buffer
 	buffer  []byte
-
-	mu   sync.Mutex
-	full atomic.Bool // next is valid; ordinary reads check it without the lock
-	next datagram
 }
 
 // take removes the datagram that was read ahead, or at most size bytes of a stream. With peek they stay.

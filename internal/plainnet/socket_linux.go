@@ -16,19 +16,20 @@ import (
 // A socket takes the place of a file descriptor in package net. Package net calls only the methods that suit the kind
 // of the socket. They are safe for concurrent use once Open has returned.
 type socket struct {
-	h           *Host
-	network     string
-	local, peer netip.AddrPort // as the program has passed them; zero: none
-	family      int
+	// Reads and writes of a stream touch only the first cache line: these two fields and the beginning of ahead.
+	h      *Host
+	stream *api.Conn
+	ahead  readAhead
 
-	// Open sets the endpoint, and the one of the three fields below it that has the endpoint's type.
+	// Open sets the endpoint, and the one of stream, listener and packets that has the endpoint's type.
 	endpoint endpoint
-	stream   *api.Conn
 	listener listener
 	packets  packetConn
 
-	options options
-	ahead   readAhead
+	network     string
+	local, peer netip.AddrPort // as the program has passed them; zero: none
+	family      int
+	options     options
 }
 
 // An endpoint has the methods that all open sockets share.
@@ -204,8 +205,10 @@ func (s *socket) Read(p []byte) (n int, err error) {
 		return n, err
 	}
 	defer s.h.Enter()()
-	if d, ok := s.ahead.take(len(p), true, false); ok {
-		return copy(p, d.data), d.err
+	if s.ahead.full.Load() {
+		if d, ok := s.ahead.take(len(p), true, false); ok {
+			return copy(p, d.data), d.err
+		}
 	}
 	n, err = s.stream.Read(p)
 	return n, bare(err)

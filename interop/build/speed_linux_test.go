@@ -19,7 +19,9 @@ func TestSpeed(t *testing.T) {
 	if !*withSpeed {
 		t.Skip("it needs the flag -speed")
 	}
-	plain, direct := probe(t), filepath.Join(bin, "direct")
+	// Both servers are built in this module, so that they have the same defaults of GODEBUG.
+	plain, direct := filepath.Join(bin, "plain"), filepath.Join(bin, "direct")
+	output(t, command(t, "build", "-o", plain, "./testdata/probe"))
 	output(t, exec.Command("go", "build", "-o", direct, "./testdata/direct"))
 	l := newLink(t, "tap")
 	measure := func(program string) float64 {
