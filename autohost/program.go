@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -50,7 +49,7 @@ func newProgram(overlay hooks) *program {
 		p.stopIfExiting()
 		return leave
 	}
-	p.sockets = plainnet.Host{Net: p.net, Links: p.links, Enter: enter, Machine: &plainnet.Machine{Warn: warn}}
+	p.sockets = plainnet.Host{Net: p.net, Links: p.links, Enter: enter, Machine: &plainnet.Machine{Warn: warn, Reword: reword}}
 	return p
 }
 
@@ -96,13 +95,10 @@ func (p *program) net() (*api.Net, error) {
 			p.ready.Store(true)
 		}
 	}
-	switch {
-	case err == nil:
-		return host.Net(), nil
-	case strings.Contains(err.Error(), "--"):
-		return nil, fmt.Errorf("ringtail: %w (in this program the flags are variables: --addr is RINGTAIL_ADDR, and so on)", err)
+	if err != nil {
+		return nil, rewordedError{err}
 	}
-	return nil, fmt.Errorf("ringtail: %w", err)
+	return host.Net(), nil
 }
 
 // links returns the host's interface. It does not open the device, because libraries list interfaces while they are

@@ -68,6 +68,9 @@ func (h *Host) Simulated() bool { return h.Machine == nil }
 type Machine struct {
 	// Warn reports that a socket on every address cannot be reached from localhost.
 	Warn func(error)
+
+	// Reword adapts the text of a failed lookup to the way in which the host is configured.
+	Reword func(string) string
 }
 
 // A Link is an interface of a host.
@@ -130,7 +133,13 @@ func (h *Host) LookupIP(ctx context.Context, network, name string) ([]netip.Addr
 	if err != nil {
 		return nil, &net.DNSError{Err: err.Error(), UnwrapErr: err, Name: name}
 	}
-	return direct.LookupIP(ctx, n, "tcp"+familySuffix(network), name)
+	addrs, err := direct.LookupIP(ctx, n, "tcp"+familySuffix(network), name)
+	if failure, ok := err.(*net.DNSError); ok && h.Machine != nil {
+		reworded := *failure // concurrent lookups may share the error
+		reworded.Err = h.Machine.Reword(failure.Err)
+		return nil, &reworded
+	}
+	return addrs, err
 }
 
 // familySuffix returns the "4" or "6" at the end of a network, or "".

@@ -36,6 +36,20 @@ func TestDeviceOpensAtTheFirstSocket(t *testing.T) {
 	}
 }
 
+func TestErrorsNameTheVariables(t *testing.T) {
+	for _, test := range []struct{ variable, want string }{
+		{"RINGTAIL_ADDR=", "(RINGTAIL_ADDR)"},
+		{"RINGTAIL_DEBUG=true", "ringtail: RINGTAIL_DEBUG: "},
+		{"RINGTAIL_DNS=", "(RINGTAIL_DNS)"},
+	} {
+		c := exec.Command(probe(t), "get", "http://peer.test/")
+		c.Env = []string{"RINGTAIL_HAL=loopback:wire", "RINGTAIL_ADDR=10.77.0.2/24", "RINGTAIL_NO_ADDRESS_CHECK=true", test.variable}
+		if out, _ := c.CombinedOutput(); !strings.Contains(string(out), test.want) {
+			t.Errorf("%s: %s", test.variable, out)
+		}
+	}
+}
+
 func TestOrdinaryWithoutTheVariable(t *testing.T) {
 	l := newLink(t, "tap")
 	l.hal = ""
