@@ -1,6 +1,14 @@
 package main
 
-import "github.com/spf13/cobra"
+import (
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+)
+
+// slowBuild is the time after which a build explains why it takes so long.
+const slowBuild = 15 * time.Second
 
 const buildHelp = `If RINGTAIL_HAL is set when the program starts, its package net runs on a Ringtail
 host, which the other RINGTAIL_ variables configure. Otherwise it is the ordinary
@@ -26,7 +34,7 @@ func newBuild(con console) *cobra.Command {
   RINGTAIL_HAL='tap:rt0?host=10.77.0.1/24' RINGTAIL_ADDR=10.77.0.2/24 ./server
 
   ringtail build github.com/nats-io/nats-server/v2@v2.12.1`,
-	}, (*builder).compile)
+	})
 }
 
 func newRun(con console) *cobra.Command {
@@ -38,11 +46,11 @@ program replaces this process, so it receives the signals and sets the exit code
 
 ` + buildHelp,
 		Example: `  RINGTAIL_HAL='tap:rt0?host=10.77.0.1/24' RINGTAIL_ADDR=10.77.0.2/24 ringtail run .`,
-	}, (*builder).run)
+	})
 }
 
 // buildCommand completes the command build or run.
-func buildCommand(con console, c *cobra.Command, do func(*builder) error) *cobra.Command {
+func buildCommand(con console, c *cobra.Command) *cobra.Command {
 	c.DisableFlagParsing, c.DisableFlagsInUseLine = true, true
 	c.RunE = func(c *cobra.Command, words []string) error {
 		args := parseBuildArgs(words, c.Name() == "run")
@@ -52,12 +60,24 @@ func buildCommand(con console, c *cobra.Command, do func(*builder) error) *cobra
 		if err := args.check(c.Name() == "run"); err != nil {
 			return usageError("%w; see ringtail %s --help", err, c.Name())
 		}
+		notice := time.AfterFunc(slowBuild, func() {
+			fmt.Fprintln(con.err, "ringtail: still building; a first build compiles most packages again, which can take minutes")
+		})
+		defer notice.Stop()
 		b, err := newBuilder(c.Context(), con, args)
 		if err != nil {
 			return err
 		}
 		defer b.close()
-		return do(b)
+		if c.Name() == "build" {
+			return b.compile()
+		}
+		program, err := b.compileToRun()
+		if notice.Stop(); program == nil {
+			return err
+		}
+		b.close() // no deferred call runs if the program replaces this process
+		return becomeIn(program, con)
 	}
 	return c
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/quic-go/quic-go"
 	"github.com/quic-go/quic-go/http3"
 
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/interop/internal/rig"
 )
 
@@ -95,9 +96,14 @@ func TestCaddy(t *testing.T) {
 			reload.Env = server.Env
 			output(l.T, reload)
 			for major := 1; major <= 3; major++ {
-				if body, err := get(l.transport(hostIPs[0], major), "/version", major); err != nil || string(body) != fmt.Sprint(version) {
-					l.Errorf("HTTP/%d after reload %d: %q, %v", major, version, body, err)
-				}
+				// The command returns before the old server has closed its listeners.
+				testenv.WaitUntil(l.T, fmt.Sprintf("version %d over HTTP/%d", version, major), func() bool {
+					body, err := get(l.transport(hostIPs[version%2], major), "/version", major)
+					if err != nil && !errors.Is(err, io.EOF) {
+						l.Errorf("HTTP/%d after reload %d: %v", major, version, err)
+					}
+					return string(body) == fmt.Sprint(version)
+				})
 			}
 		}
 		stop()

@@ -74,7 +74,8 @@ func TestProjects(t *testing.T) {
 			before := readTree(t, dir)
 			c := command(t, append(append([]string{"run", "-C", setup.Dir}, test.args...), "-h", "x")...)
 			c.Env = append(c.Env, "RINGTAIL_HAL=loopback:wire", "RINGTAIL_ADDR=10.77.0.2/24", "RINGTAIL_NO_ADDRESS_CHECK=true")
-			if out, _ := c.CombinedOutput(); c.ProcessState.ExitCode() != 7 || string(out) != test.origin+" true [-h x] <nil>\n" {
+			c.Stderr = t.Output()
+			if out, _ := c.Output(); c.ProcessState.ExitCode() != 7 || string(out) != test.origin+" true [-h x] <nil>\n" {
 				t.Errorf("%v: %s", c.ProcessState, out)
 			}
 			if after := readTree(t, dir); !maps.Equal(before, after) {

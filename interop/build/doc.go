@@ -4,5 +4,5 @@
 // so those two tests run only with a flag:
 //
 //	go -C interop test ./build -run Caddy -caddy -timeout 30m
-//	go -C interop test ./build -run Speed -speed -v
+//	go -C interop test ./build -run Speed -speed -count=1 -v
 package build
