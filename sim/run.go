@@ -203,7 +203,7 @@ func (w *World) reportEnd(t *testing.T) {
 func report(t *testing.T, w *World) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s %s\n", runner.ReportBegin, w.test.run.RepeatText(t))
-	if n := w.loop.ambiguous; n > 0 {
+	if n := w.loop.ambiguous; n > 0 && !hasOverlay { // with the overlay, the seed decides the order of such calls
 		fmt.Fprintf(&b, "it may not repeat: "+ambiguousText+"\n", n)
 	}
 	b.WriteString(w.test.run.Save(t, w.trace.bytes()))
