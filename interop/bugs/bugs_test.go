@@ -3,6 +3,7 @@ package bugs
 import (
 	"flag"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -27,6 +28,7 @@ var bugs = []struct {
 	{"raft", "the transfer of the leadership succeeded, and no node leads", 20, true},
 	{"kafka", "was acknowledged, and is not in the topic", 200, true},
 	{"nats", "after the outage, the consumer gets no message", 20, true},
+	{"etcd", "after the same writes, the members have different revisions", 10, false},
 }
 
 // report matches the report of a failed world: its seed, and the command that repeats it.
@@ -73,7 +75,11 @@ func TestOldVersionsFailAndMendedOnesPass(t *testing.T) {
 				}
 				next = seed + 1
 			}
-			if out, err := ringtail(fmt.Sprintf("sim test -modfile=../mended.mod -sim.runs=%d", bug.runs)); err != nil {
+			mended := "../mended.mod"
+			if _, err := os.Stat(filepath.Join(bug.dir, "go.mod")); err == nil {
+				mended = "mended.mod" // the directory is a module of its own
+			}
+			if out, err := ringtail(fmt.Sprintf("sim test -modfile=%s -sim.runs=%d", mended, bug.runs)); err != nil {
 				t.Errorf("the mended version: %v\n%s", err, out)
 			}
 		})

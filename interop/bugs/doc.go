@@ -7,6 +7,9 @@
 //	ringtail sim test ./redis -sim.runs=200
 //	ringtail sim test ./redis -sim.runs=200 -modfile=mended.mod
 //
+// The directory etcd tests a whole server through sim.Main. It is a module of its own, with its own
+// mended.mod, because it needs old versions of many other modules.
+//
 // This package's test checks that the first command fails and the second passes. The tests in the
 // directories are meant to fail with go.mod, so do not copy its versions into your own module.
 package bugs
