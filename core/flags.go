@@ -48,27 +48,27 @@ func (c *Config) RegisterFlags(fs *flag.FlagSet) { c.RegisterFlagsWithPrefix("",
 // own --addr flag.
 func (c *Config) RegisterFlagsWithPrefix(prefix string, fs *flag.FlagSet) {
 	c.flags = definedFlags{prefix, fs.Output}
-	fs.StringVar(&c.HAL, prefix+"hal", c.HAL, "the device, as a `spec` driver:target?key=value&… (see ringtail drivers)")
+	fs.StringVar(&c.HAL, prefix+"hal", c.HAL, "the device to run on; `spec` is driver:target?key=value&… (see ringtail drivers)")
 	fs.StringVar(&c.Name, prefix+"name", c.Name, "the host's `name` in logs and statistics")
-	fs.Var(&addrFlag{c: c}, prefix+"addr", "an `address` of the host with its prefix length, or dhcp, or slaac; repeatable")
+	fs.Var(&addrFlag{c: c}, prefix+"addr", "the host's IP `address` with its prefix length (10.77.0.2/24), or dhcp or slaac; repeatable")
 	fs.Var(newList(&c.Gateways, netip.ParseAddr, "10.77.0.1 or fd00::1"), prefix+"gateway",
 		"a default `router`; one for each of IPv4 and IPv6")
 	fs.Var(newList(&c.Names.Servers, parseServer, "10.77.0.1, 10.77.0.1:5353 or fd00::1"), prefix+"dns",
 		"a DNS `server`; repeatable (default: the servers from dhcp and slaac)")
 	fs.Var(newList(&c.Names.Search, parseDomain, "lab.example"), prefix+"search", "a DNS search `domain`, as in resolv.conf; repeatable")
 	fs.Var(&hostsFlag{c: c}, prefix+"hosts", "static host names, from a `file` in the format of /etc/hosts")
-	fs.IntVar(&c.MTU, prefix+"mtu", c.MTU, "largest IP packet in `bytes` (default: the device's)")
+	fs.IntVar(&c.MTU, prefix+"mtu", c.MTU, "MTU in `bytes` (default: the device's MTU)")
 	fs.Var((*sleepFlag)(&c.Sleep), prefix+"sleep", "how to wait for packets: adapt, never (busy polling), or a minimum `time` between wake-ups, such as 50us")
 	fs.IntVar(&c.Limits.Conns, prefix+"max-conns", c.Limits.Conns, "accept no new TCP connection while `N` are open (default: 65536)")
 	fs.IntVar(&c.Limits.ConnsPerPeer, prefix+"max-conns-per-peer", c.Limits.ConnsPerPeer,
 		"accept at most `N` TCP connections from one address or IPv6 /64 (default: 4096)")
 	fs.BoolVar(&c.RACK, prefix+"rack", c.RACK, "enable RACK (RFC 8985) in gVisor's TCP, where it can stall a transfer; Ringtail's TCP always uses it")
 	fs.StringVar(&c.Faults, prefix+"faults", c.Faults,
-		"inject faults, from a `list` such as drop=1%,delay=5ms,jitter=1ms,dup=1%,reorder=1%,corrupt=1%,rate=10mbit; off: none until they are changed")
+		"inject a `list` of faults, such as drop=1%,delay=5ms,jitter=1ms,dup=1%,reorder=1%,corrupt=1%,rate=10mbit; off injects none, but allows changes at run time")
 	fs.Uint64Var(&c.Seed, prefix+"seed", c.Seed, "`seed` of the faults' random choices")
 	fs.StringVar(&c.Pcap, prefix+"pcap", c.Pcap, "write all frames to a pcapng `file`; - is standard output")
 	if c.Logger == nil {
-		fs.BoolVar(&c.Verbose, prefix+"verbose", c.Verbose, "log to standard error what the host does")
+		fs.BoolVar(&c.Verbose, prefix+"verbose", c.Verbose, "log the host's activity to standard error")
 	}
 	defineIfFree(fs, func(fs *flag.FlagSet) { // the first release lacked these
 		fs.IntVar(&c.Limits.TimeWait, prefix+"max-time-wait", c.Limits.TimeWait,
@@ -79,7 +79,7 @@ func (c *Config) RegisterFlagsWithPrefix(prefix string, fs *flag.FlagSet) {
 		fs.Var((*sizeFlag)(&c.ReadBuffer), prefix+"read-buffer", "receive buffer of a new TCP socket in `bytes` (default: 1M)")
 		fs.Var((*sizeFlag)(&c.WriteBuffer), prefix+"write-buffer", "send buffer of a new TCP socket in `bytes` (default: 1M)")
 		fs.IntVar(&c.Limits.Neighbors, prefix+"max-neighbors", c.Limits.Neighbors, "keep up to `N` reachable neighbours in the ARP and NDP cache of each core (default: 8192)")
-		fs.BoolVar(&c.NoAddressCheck, prefix+"no-address-check", c.NoAddressCheck, "skip duplicate address detection, and be ready a second earlier")
+		fs.BoolVar(&c.NoAddressCheck, prefix+"no-address-check", c.NoAddressCheck, "skip duplicate address detection, which saves a second at startup")
 	})
 }
 
@@ -95,10 +95,10 @@ func (c *Config) RegisterFlagsWithPrefix(prefix string, fs *flag.FlagSet) {
 func (c *Config) RegisterAllFlags(prefix string, fs *flag.FlagSet) {
 	c.RegisterFlagsWithPrefix(prefix, fs)
 	defineIfFree(fs, func(fs *flag.FlagSet) {
-		fs.Var((*coresFlag)(&c.Cores), prefix+"cores", "use `N` CPUs at once, each with its own device queue; or auto (default: 1)")
+		fs.Var((*coresFlag)(&c.Cores), prefix+"cores", "use `N` CPUs at once, each with its own device queue; N can be auto (default: 1)")
 		fs.StringVar(&c.TCP, prefix+"tcp", c.TCP, "the `TCP` implementation: ringtail or gvisor (default: ringtail)")
 		fs.StringVar(&c.Congestion, prefix+"congestion", c.Congestion,
-			"the TCP congestion control `algorithm`: cubic, bbr or reno (default: cubic; gVisor's TCP has reno, and no bbr)")
+			"the TCP congestion control `algorithm`: cubic, bbr or reno (default: cubic; gVisor's TCP defaults to reno and has no bbr)")
 	})
 }
 

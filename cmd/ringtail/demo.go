@@ -88,23 +88,23 @@ func newDemo(con console) *cobra.Command {
 	d := demo{con: con}
 	c := &cobra.Command{
 		Use:   "demo",
-		Short: "Find a bug by its seed, and repair a bad link: no root, no device",
-		Long: `Demo needs no root, no device and no network. It has two parts, and takes a few
-seconds.
+		Short: "Find a bug in a simulation, then transfer data over a lossy link",
+		Long: `Demo runs two demonstrations, which take a few seconds. It needs no root, no device and
+no network.
 
-In virtual time, a client orders from a shop over a link that loses frames, and
-orders again if there is no answer within a second. Demo tries seeds until the shop
-has two orders, finds out which lost frames cause that, and repeats the seed. Your
-own tests do the same with package sim.
+The first is a simulation in virtual time. A client sends an order to a shop over a lossy
+link, and retries if there is no response within a second. Demo tries seeds until the shop
+receives the order twice, finds the lost frames that cause this, and runs the seed again
+to show that it repeats. Your own tests can do the same with package sim.
 
-In real time, two hosts of this process are joined by a link that loses 1 % of all
-frames and takes 5 ms each way. One downloads from the other with Go's own HTTP client
-and server (the net API), and checks the SHA-256; then it sends echoes (the queue
-API).
+The second runs in real time. Two hosts in this process are connected by a link with 1%
+loss and a delay of 5 ms each way. One host downloads data from the other with Go's
+standard HTTP client and server (on the net API), and checks the SHA-256. It then measures
+the round-trip latency of echo requests (on the queue API).
 
---seed is the first seed of the search, and the seed of the losses in real time. The
-search gives the same result each time. In real time the same frames are lost, but which
-frames there are depends on the clock.`,
+--seed sets the first seed of the search, and the seed of the losses in the second part.
+The search gives the same result every time. The second part can vary: the seed decides
+which frames in the sequence are lost, but the sequence itself depends on timing.`,
 		Example: `  ringtail demo
   ringtail demo --seed 7
   ringtail demo --json
@@ -112,8 +112,8 @@ frames there are depends on the clock.`,
 		Args: nArgs(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error { return d.run(c.Context()) },
 	}
-	c.Flags().Uint64Var(&d.seed, "seed", 1, "first `seed` of the search, and the seed of the losses")
-	c.Flags().StringVar(&d.pcap, "pcap", "", "write the frames of the server in real time to a pcapng `file`; - is standard output")
+	c.Flags().Uint64Var(&d.seed, "seed", 1, "first `seed` of the search, and the seed of the losses in the real-time part")
+	c.Flags().StringVar(&d.pcap, "pcap", "", "write the server's frames in the real-time part to a pcapng `file`; - is standard output")
 	jsonFlag(c, &d.asJSON)
 	return c
 }

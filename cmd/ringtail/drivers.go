@@ -37,12 +37,16 @@ func newDrivers(con console) *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use:   "drivers [NAME | SPEC]",
-		Short: "List the device drivers, and whether they work here",
-		Long: `Drivers lists what --hal can name: the drivers that this program was built
-with, whether they work on this machine for this user, and if not, why and what
-helps. With a NAME it lists the keys of that driver's specs, and for npcap also
-the adapters. With a SPEC it tells what the driver finds at that target, and what
-stands in the way of opening it; it opens nothing and changes nothing.`,
+		Short: "List the device drivers, and check which of them work on this machine",
+		Long: `Drivers lists the drivers that this program was built with, which are the choices for
+--hal. It shows whether each driver works on this machine for the current user. If a
+driver does not work, it prints the reason and the remedy.
+
+With a NAME, such as tap, it lists the keys that the driver accepts in a spec
+(driver:target?key=value&key=value). For npcap it also lists the network adapters.
+
+With a SPEC, such as afxdp:eth1, it inspects that target, and reports any problem that
+would prevent the driver from opening it. It does not open or change the device.`,
 		Example: `  ringtail drivers
   ringtail drivers tap
   ringtail drivers afxdp:eth1

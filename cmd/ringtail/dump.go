@@ -37,21 +37,26 @@ func newDump(con console) *cobra.Command {
 	d := dumper{con: con}
 	c := &cobra.Command{
 		Use:   "dump [-AXv] [-w FILE] [-c N] [--host ADDRESS] [FILTER]",
-		Short: "Show or record the packets of a running host",
-		Long: `Dump is tcpdump for the host of another process, on any device: on afxdp: and dpdk:
-tcpdump sees nothing. That process runs with --debug unix:PATH, which every command
-with --hal has, or serves debug.Dump at /dump itself. Dump prints a line for each
-packet, and with -A or -X its bytes. With -w it writes pcapng, for Wireshark.
+		Short: "Print or capture the packets of a running host, like tcpdump",
+		Long: `Dump captures the packets of a host that runs in another process. It works on every
+device, including afxdp: and dpdk:, which bypass tcpdump. Start that process with
+--debug unix:PATH, a flag of every command that has --hal. A Go program can serve the
+handler debug.Dump at /dump instead.
 
-The filter is a part of tcpdump's language, without names:
+Dump prints one line for each packet, and with -A or -X also the packet's contents. With
+-w, it writes a pcapng file for Wireshark.
+
+FILTER is a subset of tcpdump's filter syntax. Addresses and ports must be numeric.
 
   [src|dst] host ADDRESS, [src|dst] net PREFIX, [src|dst] port NUMBER
   tcp, udp, icmp, icmp6, arp, ip, ip6
   and, or, not, ( )
 
-It ends at the first bound that is reached, with the host, or by an interrupt. The file
-is whole in each case. The host is slower meanwhile, but never waits: if dump is 8 MiB
-behind, packets are left out and counted. A filter or -s helps then.`,
+Dump stops when it reaches a limit (-c, --megabytes or --duration), when the host exits,
+or when it is interrupted. In each case it leaves a valid file.
+
+A capture slows the host down, but never blocks it. If dump falls 8 MiB behind, packets
+are left out of the capture and counted. To avoid that, use a filter or -s.`,
 		Example: `  ringtail serve --hal afxdp:eth1 --addr 10.0.0.2/24 --debug unix:/run/ringtail.sock
   ringtail dump -c 10 tcp port 80
   ringtail dump -A port 6379
@@ -71,18 +76,18 @@ behind, packets are left out and counted. A filter or -s helps then.`,
 	}
 	d.host.register(c)
 	fs := c.Flags()
-	fs.StringVarP(&d.path, "write", "w", "", "write pcapng to this `file` or FIFO; -: standard output")
-	fs.UintVarP(&d.count, "count", "c", 0, "end after `N` packets; 0: no bound")
-	fs.UintVar(&d.megabytes, "megabytes", 0, "end after `N` million bytes of packets; 0: no bound")
-	fs.Var((*secondsFlag)(&d.duration), "duration", "end after so many `seconds`, or a time such as 5m; 0s: no bound")
-	fs.UintVarP(&d.snapLen, "snaplen", "s", 0, "keep the first `N` bytes of each packet, but at least 128; 0: all")
+	fs.StringVarP(&d.path, "write", "w", "", "write pcapng to this `file` or FIFO; - is standard output")
+	fs.UintVarP(&d.count, "count", "c", 0, "stop after `N` packets (default: no limit)")
+	fs.UintVar(&d.megabytes, "megabytes", 0, "stop after `N` million bytes of packets (default: no limit)")
+	fs.Var((*secondsFlag)(&d.duration), "duration", "stop after this time, in `seconds` or as a duration such as 5m; 0 means no limit")
+	fs.UintVarP(&d.snapLen, "snaplen", "s", 0, "capture only the first `N` bytes of each packet, at least 128 (default: the whole packet)")
 	numericFlag(c)
 	// The long name of -v is not --verbose: that variable and that key of the config file are for hosts.
-	fs.BoolVarP(&d.format.details, "details", "v", false, "also print the TTL, the TOS, the IP length and TCP's window")
-	fs.BoolVarP(&d.format.ascii, "ascii", "A", false, "also print each packet as ASCII, from its IP header on")
-	fs.BoolVarP(&d.format.hex, "hex", "X", false, "also print each packet in hex and ASCII, from its IP header on")
-	fs.BoolP("packet-buffered", "U", false, "no effect: each packet is written at once")
-	fs.BoolP("line-buffered", "l", false, "no effect: each line is written at once")
+	fs.BoolVarP(&d.format.details, "details", "v", false, "also print the TTL, TOS, IP length and TCP window")
+	fs.BoolVarP(&d.format.ascii, "ascii", "A", false, "also print each packet as ASCII, starting at the IP header")
+	fs.BoolVarP(&d.format.hex, "hex", "X", false, "also print each packet in hex and ASCII, starting at the IP header")
+	fs.BoolP("packet-buffered", "U", false, "ignored: packets are always written immediately")
+	fs.BoolP("line-buffered", "l", false, "ignored: lines are always written immediately")
 	jsonFlag(c, &d.format.json)
 	return c
 }

@@ -25,19 +25,23 @@ func newFaults(con console) *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use:   "faults [--host PATH] [LIST | off]",
-		Short: "Show or change the faults of a running host's link",
-		Long: `Faults makes the link of another process's host bad, or good again. That process runs
-with --debug unix:PATH and with --faults, which may be off. A LIST replaces all earlier
-faults, and off removes them. The command then prints the current faults; without an
-argument it only does that.
+		Short: "Show or change the faults that are injected into a running host's link",
+		Long: `Faults injects packet loss, delay and other faults into the link of a host that runs in
+another process. Start that process with --debug unix:PATH and with --faults. To start
+with a healthy link, use --faults off.
+
+A LIST of key=value pairs replaces all earlier faults, and "off" removes them. The command
+then prints the current faults. Without an argument, it only prints them. The keys are:
 
   drop, dup, corrupt, reorder  the probability for each frame, as 2% or 0.02
-  burst                        the mean number of frames that are lost in a row
-  delay, jitter                durations, which apply in each direction
-  rate, queue                  a rate such as 10mbit, and the frames that may wait for it
+  burst                        the mean number of consecutive frames that are dropped
+  delay, jitter                durations such as 40ms, which apply in each direction
+  rate                         a rate limit, such as 10mbit
+  queue                        the number of frames that can be queued at the rate limit
   dir                          both (the default), or tx or rx as seen from the host
 
-The new faults apply when the command returns. Frames that are in flight still arrive.`,
+The new faults are in effect when the command returns. Frames that are already in flight
+still arrive.`,
 		Example: `  ringtail serve --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 --faults off --debug unix:/run/ringtail.sock
   ringtail faults drop=5%,delay=40ms
   ringtail faults drop=100%

@@ -10,7 +10,7 @@ import (
 
 // numericFlag adds -n, which people type from habit.
 func numericFlag(c *cobra.Command) {
-	c.Flags().BoolP("numeric", "n", false, "no effect: addresses and ports are always shown as numbers")
+	c.Flags().BoolP("numeric", "n", false, "ignored: addresses and ports are always shown as numbers")
 }
 
 type familyFlags struct{ v4, v6 bool }

@@ -21,7 +21,7 @@ import (
 type debugClient struct{ address string }
 
 func (d *debugClient) register(c *cobra.Command) {
-	c.Flags().StringVar(&d.address, "host", debugserver.Default, "the `address` that the host's process has as --debug, or the path of its socket")
+	c.Flags().StringVar(&d.address, "host", debugserver.Default, "the `address` or socket path that was passed to the host's --debug")
 	completeChoice(c, "host", []string{debugserver.Default}, cobra.ShellCompDirectiveDefault)
 }
 

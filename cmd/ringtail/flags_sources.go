@@ -18,7 +18,7 @@ import (
 
 // addOptionSources makes a command read its flags from the environment and from a file too.
 func addOptionSources(c *cobra.Command, con console) {
-	c.Flags().String("config", "", "read options from the JSON `file`; its keys are names of flags")
+	c.Flags().String("config", "", "read options from a JSON `file`, whose keys are the long names of flags")
 	c.PreRunE = func(c *cobra.Command, _ []string) error {
 		if f := c.Flags().Lookup("config"); f.Changed && f.Value.String() == "" {
 			return usageError("--config is empty: want a file")

@@ -1,19 +1,20 @@
-// Command ringtail runs hosts of package ringtail from the command line: a
-// demonstration that needs nothing, a server for the classic small services, and
-// the tools to talk to it.
+// Command ringtail runs Ringtail hosts from the command line. It includes a demo, test
+// servers, a proxy, a sandbox, and tools that inspect a running host. "ringtail help"
+// lists all commands.
 //
 //	ringtail demo
 //	ringtail serve --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24
 //	ringtail ping 10.77.0.1 --hal tap:rt0 --addr 10.77.0.3/24
 //
-// It exits with 0 on success, 1 if something failed, and 2 if the command line asks
-// for something impossible: a wrong option, a missing device, a missing capability.
-// One line on standard error then names the problem and, if there is one, the remedy. Every option can also come from the environment
-// (--hal is RINGTAIL_HAL) or from a JSON file named by --config; a flag beats the
-// environment, and that beats the file.
+// The exit code is 0 on success, 1 if an operation failed, and 2 for wrong usage, invalid
+// input, a missing device or missing privileges. One line on standard error then names
+// the problem and, if there is one, the remedy.
 //
-// The trap: a host on a device shares nothing with the kernel's network stack, neither
-// addresses nor names nor firewall.
+// A flag can also be set by an environment variable (--hal is RINGTAIL_HAL), or in the JSON
+// file that --config names. A flag overrides its variable, and a variable overrides the file.
+//
+// A host on a device is independent of the kernel's network stack. It does not use the
+// kernel's addresses, name resolution or firewall.
 package main
 
 import (

@@ -40,18 +40,20 @@ func newNC(con console) *cobra.Command {
 	n := netcat{con: con, quit: -time.Second}
 	c := &cobra.Command{
 		Use:   "nc {HOST PORT | -l [ADDRESS] PORT} --hal SPEC --addr CIDR",
-		Short: "Join standard input and output to a connection",
-		Long: `Nc connects to HOST, an address or a name (--dns, --hosts), or with -l waits for one connection, and
-sends there what comes on standard input, and what arrives to standard output.
-With -u it is datagrams: one for each read of standard input; with -l they go to
-whoever sent the first, with -lk the latest.
+		Short: "Connect standard input and output to a TCP or UDP socket, like netcat",
+		Long: `Nc is netcat on a Ringtail host. It connects to HOST, or with -l it listens for one
+connection. It then sends standard input to the peer, and writes the data that it receives
+to standard output. HOST is an IP address or a name (see --dns and --hosts).
 
-It ends when both directions have ended; with -l, when the other side has; with
--lk, at an interrupt.
+With -u, nc uses UDP, and sends one datagram for each read from standard input. With -ul,
+the peer is the sender of the first datagram. With -ulk, it is the most recent sender.
 
-With -z it only connects, to PORT or to a range such as 20-25. The exit code is 0
-if a port is open. A UDP port counts as open unless it is refused within a second,
-or the time of -w.`,
+Nc exits when both directions of the connection have finished. With -l, it exits when the
+peer closes the connection. With -lk, it runs until it is interrupted.
+
+With -z, nc only checks whether PORT is open. PORT can then be a range, such as 20-25.
+The exit code is 0 if at least one port is open. A UDP port counts as open unless an
+ICMP error arrives within one second, or within the timeout of -w.`,
 		Example: `  printf 'GET / HTTP/1.0\r\n\r\n' | ringtail nc -N 10.77.0.1 80 --hal tap:rt0 --addr 10.77.0.2/24
   ringtail nc -l 5000 --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 >received
   ringtail nc -zv 10.77.0.1 22 --hal tap:rt0 --addr 10.77.0.2/24`,
@@ -70,16 +72,16 @@ or the time of -w.`,
 	n.family.register(c)
 	numericFlag(c)
 	fs := c.Flags()
-	fs.BoolVarP(&n.listen, "listen", "l", false, "wait for a connection to PORT")
-	fs.BoolVarP(&n.keep, "keep-open", "k", false, "with -l: wait for the next connection when one has ended")
-	fs.BoolVarP(&n.probe, "zero", "z", false, "only find out whether PORT is open")
-	fs.BoolVarP(&n.udp, "udp", "u", false, "datagrams instead of a stream")
-	fs.BoolVarP(&n.halfClose, "half-close", "N", false, "end our direction with standard input")
+	fs.BoolVarP(&n.listen, "listen", "l", false, "listen on PORT instead of connecting")
+	fs.BoolVarP(&n.keep, "keep-open", "k", false, "with -l, keep listening after a connection closes")
+	fs.BoolVarP(&n.probe, "zero", "z", false, "only check whether PORT is open")
+	fs.BoolVarP(&n.udp, "udp", "u", false, "use UDP instead of TCP")
+	fs.BoolVarP(&n.halfClose, "half-close", "N", false, "shut down the sending side of the connection at EOF on standard input")
 	fs.BoolVarP(&n.detach, "no-input", "d", false, "do not read standard input")
 	fs.BoolVarP(&n.status, "status", "v", false, "report each connection on standard error")
-	fs.Uint16VarP(&n.localPort, "local-port", "p", 0, "the `port` to connect from, or with -l to listen at")
-	fs.VarP((*secondsFlag)(&n.wait), "wait", "w", "give up after so many `seconds` without a byte, or a time such as 200ms; 0s: never")
-	fs.VarP((*secondsFlag)(&n.quit), "quit", "q", "as -N, and end the connection so many `seconds` after standard input; negative: never")
+	fs.Uint16VarP(&n.localPort, "local-port", "p", 0, "source `port`, or with -l the port to listen on")
+	fs.VarP((*secondsFlag)(&n.wait), "wait", "w", "connect and idle timeout, in `seconds` or as a duration such as 200ms; 0 means no timeout")
+	fs.VarP((*secondsFlag)(&n.quit), "quit", "q", "like -N, and close the connection this many `seconds` after EOF; negative means never")
 	return c
 }
 

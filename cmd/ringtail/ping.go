@@ -59,12 +59,13 @@ func newPing(con console) *cobra.Command {
 	p := pinger{con: con, interval: time.Second, wait: 5 * time.Second, pathMTU: choice{value: "want", of: []string{"want", "do"}}}
 	c := &cobra.Command{
 		Use:   "ping HOST --hal SPEC --addr CIDR",
-		Short: "Send ICMP echo requests from a host of our own",
-		Long: `Ping asks HOST, an address or a name (--dns, --hosts), for echoes (ICMP or ICMPv6).
-The exit code is 0 if at least one came back.
+		Short: "Send ICMP echo requests from a Ringtail host",
+		Long: `Ping sends ICMP or ICMPv6 echo requests to HOST, which is an IP address or a name (see
+--dns and --hosts). The exit code is 0 if at least one reply arrives.
 
-With -w it ends at that deadline, or at the first error, such as "Destination Host
-Unreachable". With -w and -c it asks until N replies have come, and fails without them.`,
+With -w, ping stops at that deadline, or at the first error, such as "Destination Host
+Unreachable". With both -w and -c N, it keeps sending until it has received N replies,
+and fails if it stops with fewer.`,
 		Example: `  ringtail ping 10.77.0.1 --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 -c 3
   ringtail ping fd00::1 -s 65000 -i 0.2 --hal tap:rt0 --addr fd00::2/64 --json`,
 		Args: nArgs(1, 1),
@@ -79,13 +80,13 @@ Unreachable". With -w and -c it asks until N replies have come, and fails withou
 		},
 	}
 	host.register(c, con)
-	c.Flags().IntVarP(&p.count, "count", "c", 0, "stop after `N` requests (default: at an interrupt)")
-	c.Flags().VarP((*secondsFlag)(&p.interval), "interval", "i", "`seconds` between requests, or a time such as 200ms")
-	c.Flags().IntVarP(&p.size, "size", "s", 56, "`bytes` of data in a request")
-	c.Flags().VarP((*secondsFlag)(&p.wait), "wait", "W", "`seconds` to wait for the last replies, or a time such as 200ms")
-	c.Flags().VarP((*secondsFlag)(&p.deadline), "deadline", "w", "end after so many `seconds`, or a time such as 200ms; 0s: never")
-	c.Flags().BoolVarP(&p.quiet, "quiet", "q", false, "print no line for each request")
-	c.Flags().VarP(&p.pathMTU, "pmtudisc", "M", "what to do with a request that exceeds the path MTU, by a `word`: want fragments it, do fails")
+	c.Flags().IntVarP(&p.count, "count", "c", 0, "stop after `N` requests (default: run until interrupted)")
+	c.Flags().VarP((*secondsFlag)(&p.interval), "interval", "i", "interval between requests, in `seconds` or as a duration such as 200ms")
+	c.Flags().IntVarP(&p.size, "size", "s", 56, "payload size of each request in `bytes`")
+	c.Flags().VarP((*secondsFlag)(&p.wait), "wait", "W", "time to wait for replies after the last request, in `seconds` or as a duration such as 200ms")
+	c.Flags().VarP((*secondsFlag)(&p.deadline), "deadline", "w", "stop after this time, in `seconds` or as a duration such as 200ms; 0 means no deadline")
+	c.Flags().BoolVarP(&p.quiet, "quiet", "q", false, "do not print a line for each reply or error")
+	c.Flags().VarP(&p.pathMTU, "pmtudisc", "M", "path MTU discovery `mode`: \"want\" fragments a request that exceeds the path MTU, \"do\" reports an error")
 	completeChoice(c, "pmtudisc", p.pathMTU.of, cobra.ShellCompDirectiveNoFileComp)
 	p.family.register(c)
 	numericFlag(c)

@@ -30,50 +30,58 @@ func newProxy(con console) *cobra.Command {
 	p := proxyRun{con: con, drain: 10 * time.Second, cfg: proxy.Config{Idle: time.Minute}}
 	c := &cobra.Command{
 		Use:   "proxy --hal SPEC --addr CIDR {--forward|--publish|--socks} …",
-		Short: "Let the kernel's programs use a host, by forwarded ports and SOCKS",
-		Long: `Proxy runs a host on a device, for programs that know the kernel's network only:
+		Short: "Forward ports between the kernel's network and a host, and serve SOCKS 5",
+		Long: `Proxy runs a host on a device, and connects ordinary programs, which use the kernel's
+network, to the host's network:
 
-  --forward 8080=10.77.0.1:80   the kernel listens at 127.0.0.1:8080, the host dials 10.77.0.1:80
-  --publish 80=127.0.0.1:8000   the host listens at port 80, the kernel dials 127.0.0.1:8000
-  --socks 1080                  SOCKS 5 at 127.0.0.1:1080: CONNECT and UDP ASSOCIATE by the host
+  --forward 8080=10.77.0.1:80   listen on the kernel's 127.0.0.1:8080, and connect
+                                through the host to 10.77.0.1:80
+  --publish 80=127.0.0.1:8000   listen on the host's port 80, and connect through the
+                                kernel to 127.0.0.1:8000
+  --socks 1080                  serve SOCKS 5 (CONNECT and UDP ASSOCIATE) on the kernel's
+                                127.0.0.1:1080, and connect through the host
 
-In front of a port may stand an address of the side that listens, as in
-127.0.0.1:8080, and in front of that udp/, for datagrams. Targets may be names,
-which the side that dials resolves. A target of --publish may be a port alone, of
-127.0.0.1. The forms of docker and ssh work too: -p 80:8000, -p 53:5353/udp,
--L 8080:10.77.0.1:80.
+A route has the form [udp/][ADDRESS:]PORT=TARGET[?OPTION&OPTION]. ADDRESS is an address of
+the side that listens. On the kernel's side it must be a loopback address, unless --public
+is given. TARGET is HOST:PORT, and a name in it is resolved by the side that connects.
+For --publish, TARGET can be just a port, which means that port of 127.0.0.1. The syntax
+of docker and ssh also works: -p 80:8000, -p 53:5353/udp, -L 8080:10.77.0.1:80.
 
-Options follow the target: with ?send-proxy=1, or 2, it gets the client's address
-by the PROXY protocol of that version. With ?accept-proxy the clients are load
-balancers that send such a header, and a connection without one is refused. Whoever
-reaches such a port can name any address.
+A TCP route can have these options:
 
-The kernel's side listens on loopback addresses only, unless --public is given. A
-connection is passed on as it is: each direction ends by itself, a reset stays a
-reset. Datagrams of one client are a conversation, which ends with
---udp-idle.
+  send-proxy=1, send-proxy=2   pass the client's address to the target, with version 1
+                               or 2 of the PROXY protocol
+  accept-proxy                 expect a PROXY header from a load balancer, and refuse
+                               connections without one. Anyone who can reach the port
+                               can then claim any client address.
 
-Of the --max-flows places one target gets at most half, so that a target which
-does not answer leaves places for the others. Beyond that, connections to it wait,
-SOCKS requests for it are refused, and datagrams that would begin a conversation
-are dropped. If there is one route and no --socks, its target may have all places.
+TCP half-closes and resets are passed on to the other side. The datagrams of one client
+form a UDP session, which expires when it has been idle for --udp-idle.
 
-When all listens, a line on standard error says "ready". SIGINT and SIGTERM end
-it: nothing new begins, and what there is may end for as long as --drain says; a
-second signal kills. With --json each line of standard output is an object, whose
-"event" is "ready", "report" (every --report) or "end", with the counters of every
-listener. "ready" also has the device, with the mode that it has got.`,
-		Example: `  # a web server of the kernel, at an address of the host
+--max-flows limits the total number of connections and UDP sessions. Each target may use
+at most half of the slots that the other targets are not using, so an unresponsive target
+cannot block the others. Beyond that share, new connections to the target wait, SOCKS
+requests for it are refused, and datagrams that would start a new session are dropped.
+If there is only one target and no --socks, that target may use all slots.
+
+Once all listeners are open, proxy prints a line that begins with "ready" to standard
+error. On SIGINT or SIGTERM it stops accepting clients, and waits up to --drain for open
+connections to finish. A second signal terminates it immediately.
+
+With --json, each line of standard output is a JSON object with the counters of every
+listener. Its "event" is "ready", "report" (at the interval of --report) or "end". The
+"ready" event also names the device and its mode.`,
+		Example: `  # publish a local web server on port 80 of the host
   ringtail proxy --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 --publish 80=127.0.0.1:8000
 
-  # the same, and the server gets the addresses of its clients
+  # the same, and pass the clients' addresses to the server
   ringtail proxy --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 --publish '80=127.0.0.1:8000?send-proxy=2'
 
-  # the kernel's clients, out by the host
+  # let local clients connect through the host
   ringtail proxy --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 --socks 1080 --forward udp/5353=10.77.0.1:53
   curl --socks5-hostname 127.0.0.1:1080 http://10.77.0.1/
 
-  # SOCKS into a WireGuard network, without root; the file has the addresses
+  # reach a WireGuard network through SOCKS, without root; wg0.conf sets the addresses
   ringtail proxy --hal wireguard:wg0.conf --socks 1080`,
 		Args: nArgs(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -85,15 +93,15 @@ listener. "ready" also has the device, with the mode that it has got.`,
 	}
 	host.register(c, con)
 	fs := c.Flags()
-	fs.StringSliceVarP(&p.forward, "forward", "L", nil, "a `route` [udp/]LISTEN=TARGET from the kernel to the host's network; repeatable")
-	fs.StringSliceVarP(&p.publish, "publish", "p", nil, "a `route` [udp/]LISTEN=TARGET from the host to the kernel's network; repeatable")
-	fs.StringSliceVarP(&p.socks, "socks", "D", nil, "serve SOCKS 5 at this `address`, or port of 127.0.0.1; repeatable")
-	fs.StringVar(&p.user, "socks-user", "", "ask SOCKS clients for `user:password` (in the clear; better given as "+ringtail.EnvName("socks-user")+")")
-	fs.BoolVar(&p.cfg.Public, "public", false, "let others than this machine use the kernel's side")
-	fs.IntVar(&p.cfg.MaxFlows, "max-flows", 1024, "serve `N` connections and UDP conversations at a time, of all ports together; others wait")
-	fs.Var((*secondsFlag)(&p.cfg.Idle), "udp-idle", "end a UDP conversation after so many `seconds` of silence, or a time such as 5m")
-	fs.Var((*secondsFlag)(&p.drain), "drain", "`seconds` that connections have to end before they are reset, or a time such as 5m")
-	fs.Var((*secondsFlag)(&p.report), "report", "`seconds` between reports of the counters, or a time such as 5m; 0s: only at the end")
+	fs.StringSliceVarP(&p.forward, "forward", "L", nil, "forward a port of the kernel to the host's network; `route` is [udp/]LISTEN=TARGET; repeatable")
+	fs.StringSliceVarP(&p.publish, "publish", "p", nil, "forward a port of the host to the kernel's network; `route` is [udp/]LISTEN=TARGET; repeatable")
+	fs.StringSliceVarP(&p.socks, "socks", "D", nil, "serve SOCKS 5 on this `address`, or on this port of 127.0.0.1; repeatable")
+	fs.StringVar(&p.user, "socks-user", "", "require this `user:password` from SOCKS clients, who send it unencrypted; prefer setting "+ringtail.EnvName("socks-user"))
+	fs.BoolVar(&p.cfg.Public, "public", false, "allow --forward and --socks to listen on addresses that other machines can reach")
+	fs.IntVar(&p.cfg.MaxFlows, "max-flows", 1024, "serve at most `N` connections and UDP sessions at a time, over all ports")
+	fs.Var((*secondsFlag)(&p.cfg.Idle), "udp-idle", "idle timeout of a UDP session, in `seconds` or as a duration such as 5m")
+	fs.Var((*secondsFlag)(&p.drain), "drain", "on shutdown, wait this long before resetting open connections, in `seconds` or as a duration such as 5m")
+	fs.Var((*secondsFlag)(&p.report), "report", "print the counters at this interval, in `seconds` or as a duration such as 5m; 0 means only on exit")
 	jsonFlag(c, &p.asJSON)
 	return c
 }

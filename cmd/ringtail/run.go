@@ -94,18 +94,22 @@ func newRoot(con console) *cobra.Command {
 	var version bool
 	root := &cobra.Command{
 		Use:   "ringtail",
-		Short: "A TCP/IP stack of your own, on any device",
-		Long: `Ringtail runs a TCP/IP host inside this process: gVisor's protocols over a
-device that you choose with --hal. "ringtail demo" shows one without root and
-without a device; "ringtail drivers" lists what there is and what works here.
+		Short: "Run a userspace TCP/IP stack on any device",
+		Long: `Ringtail runs a TCP/IP host inside this process, on a device that you select with --hal.
+The stack is gVisor's netstack with Ringtail's own TCP. To try it without root or a
+device, run "ringtail demo". To see which devices work on this machine, run
+"ringtail drivers".
 
-Options may also come from the environment (--hal is RINGTAIL_HAL, --addr is
-RINGTAIL_ADDR, …) or from a JSON file named by --config, whose keys are the
-names of flags. A flag beats the environment, and that beats the file. A key that is
-no flag is an error; of the environment only the names of the command's flags are read.
-The file may have comments and trailing commas, and at most 16 MiB and 300,000 values.
+A flag can also be set by an environment variable (--hal is RINGTAIL_HAL, --max-conns is
+RINGTAIL_MAX_CONNS), or in the JSON file that --config names. A flag overrides its
+variable, and a variable overrides the file. A command reads only the variables of its
+own flags.
 
-Exit codes: 0 all went well, 1 something failed, 2 bad usage or bad input.`,
+The keys of the file are the long names of flags, and an unknown key is an error. The
+file may contain comments and trailing commas. It is limited to 16 MiB and 300,000 values.
+
+Exit codes: 0 for success, 1 if an operation failed, 2 for wrong usage, invalid input,
+a missing device or missing privileges.`,
 		Example: `  ringtail demo
   ringtail serve --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24
   curl http://10.77.0.2/`,

@@ -13,7 +13,7 @@ func newSandbox(con console) *cobra.Command {
 	box := sandbox.New(con.err)
 	c := &cobra.Command{
 		Use:   "sandbox [flags] -- COMMAND…",
-		Short: "Run a command on a network of its own, with rules and faults",
+		Short: "Run a command on a private network, with allow rules and fault injection",
 		Long: `Sandbox runs a command in a network namespace whose only link leads to this
 process. It needs Linux, and no root. The command reaches only what --allow names:
 

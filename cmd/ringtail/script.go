@@ -49,10 +49,10 @@ func newScript(con console) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "script FILE…",
 		Short: "Run packet scripts against a host, in virtual time",
-		Long: `Script runs packet scripts: what a program does, what its peer sends, and what the
-host must send, each at its time. Every script gets a host of its own, on a wire in
-memory, and time that is virtual: an hour of it takes milliseconds. A file named - is
-the standard input.
+		Long: `Script runs packet scripts. A script is a timed list of the calls that a program makes,
+the packets that its peer sends, and the packets that the host is expected to send. Each
+script runs on a new host with an in-memory link. Time is virtual, so an hour passes in
+milliseconds. If FILE is -, the script is read from standard input.
 
 	set tcp ringtail
 	+0 socket(..., SOCK_STREAM, IPPROTO_TCP) = 3
@@ -61,8 +61,8 @@ the standard input.
 	+.1 TCP < S. seq 0(0) ack 1 win 65535 <mss 1460>
 	+0 TCP > .  seq 1(0) ack 1
 
-The language is described in docs/reference/scripts.md. The exit code is 0 if all is as the
-scripts say, 1 if not, and 2 if a script cannot be read.`,
+The language is described in docs/reference/scripts.md. The exit code is 0 if all scripts
+pass, 1 if a script fails, and 2 if a script cannot be read or parsed.`,
 		Example: `  ringtail script testdata/scripts/tcp/handshake/active.pkt
   ringtail script -v --pcap seen.pcapng mine.pkt
   ringtail script --json *.pkt | jq '.[] | select(.ok | not)'`,
@@ -76,9 +76,9 @@ scripts say, 1 if not, and 2 if a script cannot be read.`,
 		RunE:              func(c *cobra.Command, args []string) error { return s.run(c.Context(), args) },
 	}
 	c.Flags().BoolVarP(&s.verbose, "verbose", "v", false, "print every event with its time")
-	c.Flags().StringVar(&s.pcap, "pcap", "", "write all frames to the pcapng `file`, an interface for each script; - is standard output")
+	c.Flags().StringVar(&s.pcap, "pcap", "", "write all frames to a pcapng `file`, with one interface for each script; - is standard output")
 	// Not --tcp: a variable or a config file that is meant for hosts would change the meaning of scripts.
-	c.Flags().Var(&s.tcp, "force-tcp", "run on this `TCP`, ringtail or gvisor (default: those of the line \"set tcp\", without one gvisor)")
+	c.Flags().Var(&s.tcp, "force-tcp", "run on this `TCP`: ringtail or gvisor (default: as in the script's \"set tcp\" line, otherwise gvisor)")
 	completeChoice(c, "force-tcp", tcps, cobra.ShellCompDirectiveNoFileComp)
 	jsonFlag(c, &s.asJSON)
 	return c

@@ -12,20 +12,28 @@ import (
 func newSim(con console) *cobra.Command {
 	test := &cobra.Command{
 		Use:   "test [PACKAGES] [flags of go test]",
-		Short: "Run go test so that a seed also decides select, maps and goroutines",
-		Long: `Test runs go test, for tests that use package sim. In their worlds the seed then also
-decides what Go leaves to chance: select, the order of maps, math/rand/v2, timers of
-one moment, and the order of goroutines. Init functions get the same random numbers
-and the same date in each process. A goroutine may hold a mutex while it uses the
-network. Package net cannot reach the machine's network from a world. With sim.Main
-and Host.Do, packages net, os and time use a simulated host.
+		Short: "Run go test with deterministic select, map order and goroutine scheduling",
+		Long: `Test runs go test for tests that use package sim, and makes Go's runtime deterministic.
+Inside a simulation, the seed then also decides:
 
-For this, go test gets an overlay: changed copies of some files of Go's standard
-library, in ringtail/overlay of your cache directory. Go and your module stay as they
-are. The first run compiles all packages again. An -overlay of your own is kept.
+  - which ready case a select chooses
+  - the iteration order of maps
+  - the numbers from math/rand/v2
+  - the order of timers that expire at the same time
+  - the order in which goroutines run
 
-All arguments go to go test, and the exit code is that of go test. The flags of
-simulations are described in docs/reference/sim.md.`,
+Init functions see the same random numbers and the same date in every process. A goroutine
+may hold a mutex while it uses the network. Package net cannot reach the machine's real
+network from a simulation. Under sim.Main and Host.Do, packages net, os and time use a
+simulated host.
+
+To do this, the command passes go test an overlay: modified copies of a few files of Go's
+standard library, which it stores in ringtail/overlay in your cache directory. Your Go
+installation and your module are not changed. The first run recompiles all packages. If
+you pass your own -overlay, it is applied too.
+
+All arguments are passed to go test, and the exit code is the same as for go test. The
+-sim.* flags are described in docs/reference/sim.md.`,
 		Example: `  ringtail sim test ./...
   ringtail sim test ./shop -run TestOrder -sim.runs=1000
   ringtail sim test ./shop -run TestOrder -sim.seed=18 -v`,
@@ -45,7 +53,7 @@ simulations are described in docs/reference/sim.md.`,
 	}
 	c := &cobra.Command{
 		Use:     "sim",
-		Short:   "Run Go tests on a simulated network, so that a seed repeats them",
+		Short:   "Run Go tests on a simulated network, reproducibly from a seed",
 		Example: test.Example,
 		Args:    knownCommand,
 		RunE:    func(c *cobra.Command, _ []string) error { return c.Help() },

@@ -31,35 +31,38 @@ func newSS(con console) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "ss [-tulni46] [--host ADDRESS]",
 		Short: "Show the connections of a running host",
-		Long: `Ss shows the host of another process: its connections, interfaces, routes and name
-servers, and the packets that it dropped, by reason. That process runs with --debug,
-which every command with --hal has, or serves the handler of package debug itself.
+		Long: `Ss shows the state of a host that runs in another process: its connections, interfaces,
+routes, DNS servers, and dropped packets by reason. Start that process with --debug, a
+flag of every command that has --hal. A Go program can serve the handler of package debug
+instead.
 
-With -t, -u, -4, -6, -l, -a or -H it shows only sockets, and selects them as ss(8)
-does: the listening ones need -l or -a. These flags come from the command line only.
+With -t, -u, -4, -6, -l, -a or -H, ss shows only sockets, and selects them as ss(8) does:
+listening sockets appear only with -l or -a. These flags are not read from the environment
+or the config file. The table of sockets has these columns:
 
   RECV-Q   bytes received that the program has not read
   SEND-Q   bytes written that the peer has not acknowledged
   RTT      smoothed round-trip time
   CWND     congestion window, in segments
-  RETRANS  segments sent again
+  RETRANS  retransmitted segments
   DROPPED  segments dropped because the receive buffer was full
-  CORE     the socket's core, if the host has several; a listener may accept on all
+  CORE     the socket's core, if the host has several; a listener can accept on all cores
 
-Such a host also has a table of its cores. PASSED counts the packets that a core gave
-to another one: copies of broadcasts, and those that arrived at a core without their socket.
+A host with several cores also has a table of cores. Its column PASSED counts the packets
+that a core forwarded to another core: copies of broadcasts, and packets whose socket is
+on the other core.
 
-With -i the table has the state of TCP's sender too. gVisor's TCP has only the first two.
+-i adds the state of the TCP sender. gVisor's TCP reports only the first two columns.
 
-  CONGESTION  the congestion control
-  SSTHRESH    threshold of slow start, in segments
-  PHASE       recovery or timeout while losses are repaired, else the state of the algorithm
-  MIN-RTT     least round-trip time
-  REORDER     how late a segment may be before it counts as lost
-  IN-FLIGHT   bytes sent, and neither delivered nor lost
-  PEER-WND    the peer's window, in bytes
-  PACING      rate at which it sends at most
-  DELIVERY    rate at which the peer last received`,
+  CONGESTION  congestion control algorithm
+  SSTHRESH    slow start threshold, in segments
+  PHASE       "recovery" or "timeout" during loss recovery, or else the algorithm's state
+  MIN-RTT     minimum round-trip time
+  REORDER     reordering window: how late a segment may be before it counts as lost
+  IN-FLIGHT   bytes sent that are neither delivered nor lost
+  PEER-WND    the peer's receive window, in bytes
+  PACING      pacing rate: the maximum rate at which the host sends
+  DELIVERY    delivery rate: the latest measured rate at which the peer received data`,
 		Example: `  ringtail serve --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 --debug unix:/run/ringtail.sock
   ringtail ss
   ringtail ss -tln --host /run/shop.sock
@@ -81,17 +84,17 @@ With -i the table has the state of TCP's sender too. gVisor's TCP has only the f
 	}
 	v.host.register(c)
 	fs := c.Flags()
-	fs.Var((*secondsFlag)(&v.watch), "watch", "show it again every so many `seconds`, or a time such as 200ms, until an interrupt; 0s: once")
-	fs.BoolP("tcp", "t", false, "TCP sockets")
-	fs.BoolP("udp", "u", false, "UDP sockets")
-	fs.BoolP("ipv4", "4", false, "IPv4 sockets")
-	fs.BoolP("ipv6", "6", false, "IPv6 sockets")
-	fs.BoolP("listening", "l", false, "listening sockets instead of connected ones")
-	fs.BoolP("all", "a", false, "listening and connected sockets")
-	fs.BoolP("no-header", "H", false, "no line with the names of the columns")
+	fs.Var((*secondsFlag)(&v.watch), "watch", "refresh at this interval until interrupted, in `seconds` or as a duration such as 200ms; 0 means show once")
+	fs.BoolP("tcp", "t", false, "show TCP sockets")
+	fs.BoolP("udp", "u", false, "show UDP sockets")
+	fs.BoolP("ipv4", "4", false, "show IPv4 sockets")
+	fs.BoolP("ipv6", "6", false, "show IPv6 sockets")
+	fs.BoolP("listening", "l", false, "show listening sockets instead of connected sockets")
+	fs.BoolP("all", "a", false, "show both listening and connected sockets")
+	fs.BoolP("no-header", "H", false, "omit the header line")
 	numericFlag(c)
-	fs.BoolVarP(&v.info, "info", "i", false, "more columns: TCP's congestion control, its phase, windows and rates")
-	fs.BoolP("processes", "p", false, "no effect: all sockets belong to the host's process")
+	fs.BoolVarP(&v.info, "info", "i", false, "also show TCP's congestion control, its phase, windows and rates")
+	fs.BoolP("processes", "p", false, "ignored: all sockets belong to the host's process")
 	jsonFlag(c, &v.asJSON)
 	return c
 }

@@ -60,7 +60,7 @@ func readVersions() versions {
 }
 
 func jsonFlag(c *cobra.Command, p *bool) {
-	c.Flags().BoolVar(p, "json", false, "print JSON for a script")
+	c.Flags().BoolVar(p, "json", false, "print the output as JSON")
 }
 
 func writeJSON(w io.Writer, v any) error {

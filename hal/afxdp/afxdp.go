@@ -147,18 +147,18 @@ func Open(c Config) (hal.Device, error) {
 func init() {
 	hal.Register(hal.Driver{
 		Name:    "afxdp",
-		Summary: "an interface shared with the kernel, bypassing its stack (AF_XDP)",
+		Summary: "AF_XDP on a network interface, bypassing the kernel's stack",
 		Target:  "interface name",
 		Keys: []hal.Key{
-			key("queues", "number of queues, from the first one, or all (default)", checkQueues),
-			hal.EnumKey("mode", "XDP mode: native runs the filter in the interface's driver", modes...),
-			hal.EnumKey("copy", "whether the NIC writes directly to this process's memory (default: the kernel copies)", copyings...),
+			key("queues", "number of queues to use, starting at the first, or all (default)", checkQueues),
+			hal.EnumKey("mode", "XDP mode: auto (default), native (in the NIC's driver) or generic", modes...),
+			hal.EnumKey("copy", "zero for zero-copy mode if the NIC supports it; copy or auto (default) for copy mode", copyings...),
 			hal.BoolKey("gso", "send through a packet socket, which supports GSO: for bulk transfers in copy mode"),
 			key("wait", "how to wait for packets: poll, coalesce[:TIME], spin or busy-poll", func(v string) error { _, err := parseWait(v); return err }),
-			key("frames", "packet buffers of each queue, a power of two", checkFrames),
+			key("frames", "number of packet buffers for each queue, a power of two", checkFrames),
 			hal.EnumKey("trust-checksum", "accept partial checksums from this machine (default: on veth pairs)", trusts...),
-			key("filter", "which frames are ours: local, all, mac:MAC, or ports as in tcp/80+udp/53", func(v string) error { _, err := parseFilter(v); return err }),
-			hal.TextKey("netns", "network namespace of the interface: a name or a path"),
+			key("filter", "frames that the host receives: local (default), all, mac:MAC, or ports such as tcp/80+udp/53", func(v string) error { _, err := parseFilter(v); return err }),
+			hal.TextKey("netns", "the interface's network namespace, as a name or a path"),
 			hal.BoolKey("force", "open an interface even if it carries the default route"),
 		},
 		Open: func(s hal.Spec) (hal.Device, error) {

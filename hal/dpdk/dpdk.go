@@ -127,8 +127,8 @@ func Counters(d hal.Device) map[string]uint64 {
 func init() {
 	hal.Register(hal.Driver{
 		Name:    "dpdk",
-		Summary: "a DPDK port: a NIC without the kernel, or shared memory",
-		Target:  "device: a virtual one (net_memif0), or the PCI address of a NIC",
+		Summary: "a DPDK port: a dedicated NIC, or shared memory",
+		Target:  "a virtual device such as net_memif0, or the PCI address of a NIC",
 		Keys:    keys(),
 		Open: func(s hal.Spec) (hal.Device, error) {
 			c, err := fromSpec(s)

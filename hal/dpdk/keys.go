@@ -30,37 +30,37 @@ func keys() []hal.Key {
 	}
 	ks := []hal.Key{
 		check("role", "net_memif: server or client (default)", oneOf("server", "client")),
-		hal.TextKey("socket", "net_memif: file of the control socket"),
-		hal.IntKey("id", 0, 1<<30, "net_memif: number of the cable on this socket"),
+		hal.TextKey("socket", "net_memif: path of the control socket"),
+		hal.IntKey("id", 0, 1<<30, "net_memif: ID of the link, if several links share the socket"),
 		hal.TextKey("secret", "net_memif: a secret that both ends must share"),
-		hal.IntKey("bsize", 64, 65535, "net_memif: bytes of a buffer of the shared memory"),
-		hal.IntKey("rsize", 1, 14, "net_memif: buffers of a ring, as a power of two"),
-		check("zero-copy", "net_memif, client: its mbufs are the shared memory", oneOf("yes", "no")),
-		hal.TextKey("iface", "net_tap, net_af_packet, net_af_xdp: interface; net_vhost: file of the socket"),
+		hal.IntKey("bsize", 64, 65535, "net_memif: size of each shared-memory buffer in bytes"),
+		hal.IntKey("rsize", 1, 14, "net_memif: log2 of the number of buffers in a ring"),
+		check("zero-copy", "net_memif client: use the mbufs as the shared memory (yes or no)", oneOf("yes", "no")),
+		hal.TextKey("iface", "net_tap, net_af_packet, net_af_xdp: interface name; net_vhost: path of the socket"),
 		hal.TextKey("remote", "net_tap: interface whose traffic is mirrored"),
-		hal.TextKey("path", "net_virtio_user: file of net_vhost's socket"),
-		hal.TextKey("rx_pcap", "net_pcap: capture to receive from"),
-		hal.TextKey("tx_pcap", "net_pcap: capture to send to"),
+		hal.TextKey("path", "net_virtio_user: path of net_vhost's socket"),
+		hal.TextKey("rx_pcap", "net_pcap: capture file to read packets from"),
+		hal.TextKey("tx_pcap", "net_pcap: capture file to write packets to"),
 		hal.TextKey("rx_iface", "net_pcap: interface to receive from"),
 		hal.TextKey("tx_iface", "net_pcap: interface to send to"),
-		hal.TextKey("pair", "net_ring: the two ports that name it are the ends of one cable"),
+		hal.TextKey("pair", "net_ring: connect the two ports that have the same value"),
 	}
-	args := hal.TextKey("args", "further arguments of the device, key=value,key=value")
-	eal := hal.TextKey("eal", "further arguments of EAL, separated by spaces")
+	args := hal.TextKey("args", "additional device arguments, as key=value,key=value")
+	eal := hal.TextKey("eal", "additional EAL arguments, separated by spaces")
 	args.Many, eal.Many = true, true
 	return append(ks,
 		args,
 		hal.IntKey("queues", 1, maxQueues, "number of queues (default 1); if the port has fewer, the error names its limit"),
-		hal.IntKey("mtu", minMTU, maxMTU, "longest IP packet"),
-		check("mac", "our MAC address", func(v string) error { _, err := hal.ParseMAC(v); return err }),
+		hal.IntKey("mtu", minMTU, maxMTU, "MTU in bytes"),
+		check("mac", "the host's MAC address", func(v string) error { _, err := hal.ParseMAC(v); return err }),
 		hal.BoolKey("promiscuous", "promiscuous mode: also receive frames for other MAC addresses"),
-		hal.IntKey("mbufs", minMbufs, maxMbufs, "packet buffers of the port"),
-		hal.IntKey("room", minRoom, maxRoom, "bytes of a packet in a buffer; longer ones are chains"),
+		hal.IntKey("mbufs", minMbufs, maxMbufs, "number of packet buffers for the port"),
+		hal.IntKey("room", minRoom, maxRoom, "bytes of packet data in each buffer; longer packets use a chain of buffers"),
 		check("wait", "how to wait for packets: poll[:TIME] or spin", func(v string) error { _, err := parseWait(v); return err }),
-		hal.TextKey("netns", "network namespace of the kernel's interface: a name or a path"),
+		hal.TextKey("netns", "the kernel interface's network namespace, as a name or a path"),
 		hal.BoolKey("force", "take an interface from the kernel even if it carries the default route"),
-		hal.EnumKey("huge", "memory in hugepages (default: if enough are free)", hugeWords...),
-		hal.TextKey("lcores", "EAL's --lcores (default: one that floats)"),
+		hal.EnumKey("huge", "use hugepages: on, off or auto (default: if enough are free)", hugeWords...),
+		hal.TextKey("lcores", "EAL's --lcores argument (default: one lcore that is not pinned to a CPU)"),
 		eal,
 	)
 }

@@ -11,15 +11,15 @@ import (
 func init() {
 	hal.Register(hal.Driver{
 		Name:    "loopback",
-		Summary: "a wire in memory between devices of this process",
-		Target:  "name of the wire; empty: reflect",
+		Summary: "an in-memory link between hosts in this process",
+		Target:  "name of the link; without a name, the device receives what it sends",
 		Keys: []hal.Key{
-			hal.IntKey("mtu", minMTU, maxMTU, "longest IP packet (1500)"),
-			hal.IntKey("frames", minFrames, maxFrames, "frames for each direction of a queue (512)"),
-			hal.BoolKey("gso", "GSO packets and partial checksums (on)"),
-			hal.IntKey("chunk", minChunk, maxChunk, "size of a buffer; longer packets are chains (no limit)"),
-			hal.IntKey("queues", 1, maxQueues, "queues, picked by conversation (1)"),
-			{Name: "mac", Help: "address of the device (made of the name)", Check: func(v string) error {
+			hal.IntKey("mtu", minMTU, maxMTU, "MTU in bytes (default 1500)"),
+			hal.IntKey("frames", minFrames, maxFrames, "number of frames for each direction of a queue (default 512)"),
+			hal.BoolKey("gso", "GSO packets and partial checksums (default on)"),
+			hal.IntKey("chunk", minChunk, maxChunk, "buffer size in bytes; longer packets use a chain of buffers (default: no limit)"),
+			hal.IntKey("queues", 1, maxQueues, "number of queues, over which connections are spread (default 1)"),
+			{Name: "mac", Help: "the host's MAC address (default: derived from the name)", Check: func(v string) error {
 				_, err := parseMAC(v)
 				return err
 			}},

@@ -30,10 +30,10 @@ import (
 func init() {
 	hal.Register(hal.Driver{
 		Name:    "npcap",
-		Summary: "raw frames on an adapter of Windows, beside its own stack (Npcap)",
+		Summary: "Npcap on a Windows network adapter, alongside Windows' own stack",
 		Target:  "adapter name",
 		Keys: []hal.Key{
-			netif.MACKey("MAC address of our own beside that of Windows (default: the adapter's)"),
+			netif.MACKey("a separate MAC address for the host (default: the adapter's)"),
 			hal.BoolKey("promiscuous", "put the adapter into promiscuous mode, which IPv6 and mac= need (default on)"),
 		},
 		Open:    open,

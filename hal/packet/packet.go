@@ -131,14 +131,14 @@ func Open(c Config) (hal.Device, error) {
 func init() {
 	hal.Register(hal.Driver{
 		Name:    "packet",
-		Summary: "an interface shared with the kernel, by raw packet sockets (AF_PACKET)",
+		Summary: "packet sockets (AF_PACKET) on a network interface that is shared with the kernel",
 		Target:  "interface name",
 		Keys: []hal.Key{
 			hal.IntKey("queues", 1, maxQueues, "number of queues"),
 			hal.BoolKey("ring", "receive through a shared ring: less CPU time, up to a millisecond of latency (default off)"),
-			netif.MACKey("MAC address of our own beside the kernel's (default: the interface's)"),
+			netif.MACKey("a separate MAC address for the host (default: the interface's)"),
 			hal.IntKey("mtu", minMTU, maxMTU, "the MTU that the interface must have"),
-			hal.TextKey("netns", "network namespace of the interface: a name or a path"),
+			hal.TextKey("netns", "the interface's network namespace, as a name or a path"),
 		},
 		Open: func(s hal.Spec) (hal.Device, error) {
 			c, err := fromSpec(s)

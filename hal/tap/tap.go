@@ -116,7 +116,7 @@ type Config struct {
 	// have this MTU already. 0: the MTU of the interface.
 	MTU int
 
-	// MAC is the MAC address of our end. Zero: an address derived from the name, the
+	// MAC is the the host's MAC address. Zero: an address derived from the name, the
 	// namespace and the machine, so that it is the same each time while the namespace
 	// exists.
 	MAC hal.MAC
@@ -138,18 +138,18 @@ func init() {
 	hal.Register(hal.Driver{
 		Name:    "tap",
 		Summary: "a virtual Ethernet link to this machine's kernel (TAP)",
-		Target:  "interface name, or nothing: the kernel chooses",
+		Target:  "interface name; without a name, the kernel chooses one",
 		Keys: []hal.Key{
-			hal.PrefixKey("host", "address of the kernel's end, which is brought up"),
-			hal.BoolKey("persist", "the interface outlives the device"),
-			hal.TextKey("owner", "user (name or number) who may open a created interface later"),
+			hal.PrefixKey("host", "assign this address to the kernel's side, and bring the interface up"),
+			hal.BoolKey("persist", "keep the interface after the program exits"),
+			hal.TextKey("owner", "user (name or number) who may open the new interface later"),
 			hal.IntKey("queues", 1, maxQueues, "number of queues"),
-			hal.BoolKey("steer", "spread only TCP over the queues, and at less cost; needs CAP_BPF (default with --cores)"),
+			hal.BoolKey("steer", "choose the queue in BPF, which is cheaper but spreads only TCP; needs CAP_BPF (default with --cores)"),
 			hal.BoolKey("vnet", "GSO packets and checksum offload (default on)"),
-			hal.TextKey("netns", "network namespace of the interface: a name or a path"),
+			hal.TextKey("netns", "the interface's network namespace, as a name or a path"),
 			fdKey,
-			hal.IntKey("mtu", minMTU, maxMTU, "longest IP packet"),
-			netif.MACKey("MAC address of our end"),
+			hal.IntKey("mtu", minMTU, maxMTU, "MTU in bytes"),
+			netif.MACKey("the host's MAC address"),
 		},
 		Open: func(s hal.Spec) (hal.Device, error) {
 			c, err := fromSpec(s)
@@ -162,7 +162,7 @@ func init() {
 	})
 }
 
-var fdKey = hal.Key{Name: "fd", Help: "inherited descriptor of a TAP, one for each queue", Many: true, Check: func(v string) error {
+var fdKey = hal.Key{Name: "fd", Help: "inherited file descriptor of a TAP, one for each queue", Many: true, Check: func(v string) error {
 	if n, err := strconv.Atoi(v); err != nil || n < 0 {
 		return fmt.Errorf("must be the number of an open descriptor")
 	}

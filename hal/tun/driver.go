@@ -11,13 +11,13 @@ func init() {
 	hal.Register(hal.Driver{
 		Name:    "tun",
 		Summary: "IP packets to and from this machine's kernel, without Ethernet (TUN)",
-		Target:  "interface name, or nothing: the kernel chooses",
+		Target:  "interface name; without a name, the kernel chooses one",
 		Keys: []hal.Key{
-			hal.PrefixKey("host", "address of the kernel's end, which is brought up"),
-			hal.BoolKey("persist", "the interface outlives the device"),
-			hal.TextKey("owner", "user (name or number) who may open a created interface later"),
-			hal.TextKey("netns", "network namespace of the interface: a name or a path"),
-			hal.IntKey("mtu", minMTU, maxMTU, "longest IP packet"),
+			hal.PrefixKey("host", "assign this address to the kernel's side, and bring the interface up"),
+			hal.BoolKey("persist", "keep the interface after the program exits"),
+			hal.TextKey("owner", "user (name or number) who may open the new interface later"),
+			hal.TextKey("netns", "the interface's network namespace, as a name or a path"),
+			hal.IntKey("mtu", minMTU, maxMTU, "MTU in bytes"),
 		},
 		Open: func(s hal.Spec) (hal.Device, error) {
 			if err := netif.CheckName(s.Target); err != nil {

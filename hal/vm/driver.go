@@ -14,13 +14,13 @@ import (
 func init() {
 	hal.Register(hal.Driver{
 		Name:    "vm",
-		Summary: "a virtual machine on a Unix socket (QEMU, vfkit, libkrun), or the guest of passt",
+		Summary: "a Unix socket to a virtual machine (QEMU, vfkit, libkrun), or to passt",
 		Target:  "path of the socket",
 		Keys: []hal.Key{
-			hal.BoolKey("dgram", "one frame in each datagram, instead of a stream"),
-			hal.BoolKey("connect", "be the guest: connect to the socket instead of creating it"),
-			hal.IntKey("mtu", minMTU, maxMTU, "longest IP packet to send (default 1500)"),
-			netif.MACKey("MAC address of our end (default: derived from the path)"),
+			hal.BoolKey("dgram", "use a datagram socket, with one frame in each datagram, instead of a stream"),
+			hal.BoolKey("connect", "act as the guest: connect to the socket instead of creating it"),
+			hal.IntKey("mtu", minMTU, maxMTU, "MTU for sending, in bytes (default 1500)"),
+			netif.MACKey("the host's MAC address (default: derived from the path)"),
 		},
 		Open: open,
 	})

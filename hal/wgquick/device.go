@@ -27,8 +27,8 @@ import (
 func init() {
 	hal.Register(hal.Driver{
 		Name:     "wireguard",
-		Summary:  "a WireGuard network, without root and without an interface of the kernel",
-		Target:   "a file of wg-quick, such as wg0.conf",
+		Summary:  "a WireGuard tunnel, without root or a kernel interface",
+		Target:   "a wg-quick config file, such as wg0.conf",
 		Proposes: true,
 		Open:     open,
 	})

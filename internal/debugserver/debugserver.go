@@ -24,8 +24,8 @@ import (
 const Default = "unix:/run/ringtail.sock"
 
 // Usage is the help text of the flag.
-const Usage = "show the host to ringtail ss, dump and faults at this `address`: a path such as " + Default +
-	", or 127.0.0.1:6060, with /metrics and without dump and faults"
+const Usage = "serve ringtail ss, dump, faults and /metrics on this `address`: a socket such as " + Default +
+	", or a TCP address such as 127.0.0.1:6060 (without dump and faults)"
 
 // Normalize adds "unix:" to a text that can only be meant as the path of a socket. Other words stay
 // errors: --debug true is to make no file.

@@ -50,7 +50,7 @@ type Host interface {
 
 var all = []Transport{{
 	Name:    "kernel",
-	Summary: "the operating system's own sockets, no device",
+	Summary: "the operating system's own sockets, without a device",
 	Open:    func(c Config) (Host, error) { return kernel.Open(c.Addr) },
 }}
 

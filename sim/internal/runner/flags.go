@@ -31,16 +31,16 @@ var flags struct {
 func init() {
 	flags.seed.n, flags.runs, flags.dir, flags.budget = 1, 1, os.TempDir(), 1000
 	if testing.Testing() {
-		flag.Var(&flags.seed, "sim.seed", "the seed of simulated worlds: a `number`, or random, which picks one and prints it")
-		flag.IntVar(&flags.runs, "sim.runs", 1, "how many worlds each simulation makes, with seeds from -sim.seed on")
+		flag.Var(&flags.seed, "sim.seed", "the seed of each simulation: a `number`, or random to choose a seed and print it")
+		flag.IntVar(&flags.runs, "sim.runs", 1, "run each simulation with `N` seeds, starting at -sim.seed, until one fails")
 		flag.Func("sim.shard", "run only part `i/n` of the seeds of -sim.runs or -sim.for, on one of n machines; i counts from 0 or from 1", flags.shard.set)
-		flag.StringVar(&flags.dir, "sim.dir", os.TempDir(), "where captures and decisions of failed simulations go")
-		flag.StringVar(&flags.replay, "sim.replay", "", "a `file` with the decisions of a simulation, which happen again")
-		flag.StringVar(&flags.record, "sim.record", "", "a `file` that gets the decisions of each simulation as they are made, for one that ends its process")
-		flag.StringVar(&flags.shrink, "sim.shrink", "", "a `file` with the decisions of a failed simulation, to find out which of them it takes to fail")
-		flag.IntVar(&flags.budget, "sim.budget", flags.budget, "how many runs -sim.shrink makes at most")
-		flag.StringVar(&flags.report, "sim.report", "", "an HTML `file` that shows the first simulation that fails, or else the last one")
-		flag.Func("sim.for", "run seed after seed for so long, on all processors, until one fails; without -sim.seed the first one is random", func(s string) (err error) {
+		flag.StringVar(&flags.dir, "sim.dir", os.TempDir(), "write the captures, decision files and logs of failed simulations to this `directory`")
+		flag.StringVar(&flags.replay, "sim.replay", "", "replay the decisions in this `file`, and inject no other faults")
+		flag.StringVar(&flags.record, "sim.record", "", "write each decision to this `file` as soon as it is made, for failures that terminate the process")
+		flag.StringVar(&flags.shrink, "sim.shrink", "", "find which of the decisions in this `file` the failure needs")
+		flag.IntVar(&flags.budget, "sim.budget", flags.budget, "limit -sim.shrink to `N` runs")
+		flag.StringVar(&flags.report, "sim.report", "", "write an HTML report to this `file`, about the first run that fails, or the last run if none fails")
+		flag.Func("sim.for", "run seeds on all CPUs for this `duration`, or until one fails; the first seed is random unless -sim.seed is given", func(s string) (err error) {
 			flags.search, err = time.ParseDuration(s)
 			return err
 		})
