@@ -113,7 +113,7 @@ func TestShrinkJitter(t *testing.T) {
 		budget, want string
 		drawn        bool
 	}{
-		{"-sim.budget=18", "there was no more time or budget", true},
+		{"-sim.budget=18", "-sim.budget ended the search", true},
 		{"-sim.budget=1000", "2 of 2 decisions are enough, and none of them can be left out", false},
 	} {
 		out, _ := child(t, "is overtaken", "-sim.shrink="+found, c.budget)

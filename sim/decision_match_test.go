@@ -49,7 +49,7 @@ func TestStaleListFails(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "a.decisions")
 		must(os.WriteFile(file, []byte("test \"TestFirst\"\n"+lines(1, fifth[line])), 0o666))
 		out, err := child(t, "repeats "+file)
-		if (err != nil) != fails || fails != strings.Contains(out, "it has 1 decision, and none meets the frame") {
+		if (err != nil) != fails || fails != strings.Contains(out, "it has 1 decision, and none matches the frame") {
 			t.Errorf("%s: %v\n%s", line, err, out)
 		}
 		if fails != (strings.Contains(out, "go test -run '^TestFirst$'") && strings.Contains(out, " -sim.seed=1 -sim.for=1m")) {

@@ -50,7 +50,7 @@ func TestSearch(t *testing.T) {
 	for what, want := range map[string][]string{
 		"fails":                 {"sim: seed 4 fails, and ", "so it is\n", "sim: this was seed 4;", "-sim.seed=4\n", "its capture: DIR/TestChild-seed-4.pcapng\n"},
 		"panics in a goroutine": {"sim: seed 4 fails, and ", "panic: oh\n", "sim: this was seed 4;", "-sim.seed=4\n", "its decisions: DIR/TestChild-seed-4.decisions;", "-sim.shrink=DIR/TestChild-seed-4.decisions"},
-		"makes no world there":  {"sim: seeds ", "the test does not get to sim.Test in a process of its own"},
+		"makes no world there":  {"sim: seeds ", "the test does not reach sim.Test when it runs in its own process"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			dir := t.TempDir()
@@ -82,7 +82,7 @@ func TestSearch(t *testing.T) {
 func TestSearchPasses(t *testing.T) {
 	for _, c := range []struct{ args, want string }{
 		{"-sim.for=300ms", ""},
-		{"-sim.for=1h -test.timeout=12s", "the time limit of go test left no more than 0s of 1h0m0s: give it a longer one, or none by -timeout=0"},
+		{"-sim.for=1h -test.timeout=12s", "the time limit of go test allowed only 0s of 1h0m0s: raise -timeout, or disable it with -timeout=0"},
 	} {
 		out, err := child(t, "passes", append(strings.Fields(c.args), "-sim.seed=100")...)
 		m := regexp.MustCompile(`sim: TestChild: passed seeds: (\d+) \(.* a second\), (?:from 100 to )?(\d+)[;\n]`).FindStringSubmatch(out)
@@ -98,12 +98,12 @@ func TestSearchPasses(t *testing.T) {
 // A search with contradicting flags fails at once, with an error.
 func TestSearchErrors(t *testing.T) {
 	for args, want := range map[string]string{
-		"-sim.for=1h -sim.runs=2":      "-sim.runs until their number is reached: give one of them",
-		"-sim.for=1h -sim.replay=x":    "-sim.replay and -sim.shrink run the seed of their file: give one of them",
-		"-sim.for=1h -sim.shrink=x":    "-sim.replay and -sim.shrink run the seed of their file: give one of them",
-		"-sim.for=1h -sim.record=x":    "-sim.record is the file of one",
+		"-sim.for=1h -sim.runs=2":      "cannot be combined with -sim.runs",
+		"-sim.for=1h -sim.replay=x":    "cannot be combined with -sim.replay or -sim.shrink",
+		"-sim.for=1h -sim.shrink=x":    "cannot be combined with -sim.replay or -sim.shrink",
+		"-sim.for=1h -sim.record=x":    "cannot be combined with -sim.record",
 		"-sim.for=-1s":                 "must be above zero",
-		"-sim.for=1h -test.timeout=2s": "no seed has ended; the time limit of go test left no more than 0s",
+		"-sim.for=1h -test.timeout=2s": "no seed has finished; the time limit of go test allowed only 0s",
 	} {
 		if out, err := child(t, "passes", append(strings.Fields(args), "-sim.seed=100")...); err == nil || !strings.Contains(out, want) {
 			t.Errorf("%s: %v, want %q:\n%s", args, err, want, out)

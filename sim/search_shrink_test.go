@@ -180,7 +180,7 @@ func TestShrinkContinues(t *testing.T) {
 		t.Fatalf("no seed finds it:\n%s", out)
 	}
 	out, _ := child(t, "counts twice", "-sim.shrink="+found, "-sim.budget=4")
-	if want := "to go on:\n        \tgo test -run '^TestChild$' -sim.shrink=" + least; !strings.Contains(out, want) {
+	if want := "to continue:\n        \tgo test -run '^TestChild$' -sim.shrink=" + least; !strings.Contains(out, want) {
 		t.Errorf("it lacks %q:\n%s", want, out)
 	}
 	some := len(must1(decision.ReadFile(least)).Decisions)
@@ -251,9 +251,9 @@ func TestShrinkErrors(t *testing.T) {
 		return name
 	}
 	for _, c := range []struct{ what, file, want string }{
-		{"fails anyway", file("TestChild"), "it fails if nothing is done to any frame"},
+		{"fails anyway", file("TestChild"), "the test also fails without any decisions"},
 		{"is good", file("TestChild"), "the test does not fail"},
-		{"is good", file("TestOther"), "are those of TestOther"},
+		{"is good", file("TestOther"), "belong to TestOther"},
 		{"is good", dir + "/none", "no such file"},
 	} {
 		if out, err := child(t, c.what, "-sim.shrink="+c.file); err == nil || !strings.Contains(out, c.want) {

@@ -18,9 +18,9 @@ import (
 // Then it checks that the seed gives the same packets again.
 func (d *demo) findBug(ctx context.Context) error {
 	d.printf("1. Find a bug, in virtual time\n"+
-		"   Two hosts, a client and a shop. Their link takes %d ms each way and loses %.0f %% of\n"+
-		"   all frames, in bursts. The client orders one tea. If there is no answer within %.0f s\n"+
-		"   it orders again.\n",
+		"   A client and a shop are connected by a link that takes %d ms each way and loses %.0f%% of\n"+
+		"   all frames, in bursts. The client orders one tea. If there is no response within %.0f s,\n"+
+		"   the client sends the order again.\n",
 		orderLink.Delay.Milliseconds(), orderLink.Drop*100, orderTimeout.Seconds())
 	begin := time.Now()
 	seed, found, err := findOrder(ctx, d.seed)
@@ -30,7 +30,7 @@ func (d *demo) findBug(ctx context.Context) error {
 	r := orderResult{
 		Seed: seed, Tried: seed - d.seed + 1, Orders: found.orders, Lost: len(found.lost), Identity: found.identity,
 	}
-	d.printf("   Seed %d finds the bug: the shop has %d orders.\n", r.Seed, r.Orders)
+	d.printf("   Seed %d finds the bug: the shop receives %d orders.\n", r.Seed, r.Orders)
 	if r.Causes, err = shrink(ctx, seed, found.lost); err != nil {
 		return err
 	}
@@ -43,19 +43,19 @@ func (d *demo) findBug(ctx context.Context) error {
 		return err
 	}
 	if r.Repeated = again.identity == found.identity; !r.Repeated {
-		return fmt.Errorf("seed %d gave other packets the second time, which is a bug of ringtail: please report it", seed)
+		return fmt.Errorf("seed %d produced different packets in its second run, which is a bug in Ringtail: please report it", seed)
 	}
 	r.Seconds = time.Since(begin).Seconds()
 	d.result.Order = r
-	d.printf("   Seed %d, run again, gives the same packets, byte for byte.\n\n", r.Seed)
+	d.printf("   Running seed %d again produces the same packets, byte for byte.\n\n", r.Seed)
 	return nil
 }
 
 // download fetches a page with Go's HTTP client over the net API.
 func (d *demo) download(ctx context.Context) error {
-	d.printf("2. Repair a bad link, in real time\n"+
-		"   Two hosts, a client and a server. Their link takes 5 ms each way and loses 1 %% of\n"+
-		"   all frames. The client downloads %d MiB by HTTP.\n", demoBytes>>20)
+	d.printf("2. Transfer data over a lossy link, in real time\n"+
+		"   A client and a server are connected by a link that takes 5 ms each way and loses 1%% of\n"+
+		"   all frames. The client downloads %d MiB over HTTP.\n", demoBytes>>20)
 	web := &http.Client{Transport: &http.Transport{DialContext: d.client.Net().DialContext, DisableKeepAlives: true}}
 	url := fmt.Sprintf("http://%v/bytes/%d", demoServer.Addr(), demoBytes)
 	request, err := http.NewRequestWithContext(ctx, "GET", url, nil)
@@ -83,13 +83,13 @@ func (d *demo) download(ctx context.Context) error {
 		Bytes: n, SHA256: got, Matches: got == hex.EncodeToString(want.Sum(nil)), Seconds: time.Since(begin).Seconds(),
 	}
 	if !d.result.Bulk.Matches {
-		return fmt.Errorf("the SHA-256 of the download is wrong, which is a bug of ringtail: please report it: %s", got)
+		return fmt.Errorf("the SHA-256 of the download is wrong, which is a bug in Ringtail: please report it: %s", got)
 	}
 	h := hostStats(d.server, demoServer)
 	b := &d.result.Bulk
 	b.Lost, b.Retransmits = h.Drops, h.Retransmits
-	d.printf("   %d bytes arrived in %.1f s, with the right SHA-256. The link lost %d frames,\n"+
-		"   and TCP sent %d segments again.\n", b.Bytes, b.Seconds, b.Lost, b.Retransmits)
+	d.printf("   %d bytes arrived in %.1f s, with the correct SHA-256. The link lost %d frames,\n"+
+		"   and TCP retransmitted %d segments.\n", b.Bytes, b.Seconds, b.Lost, b.Retransmits)
 	return nil
 }
 
@@ -129,7 +129,7 @@ func (d *demo) echo(ctx context.Context) error {
 		d.show("echo %d of %d", i+1, demoEchoes)
 	}
 	d.result.Echo = summarize(times)
-	d.printf("   %d echoes on the queue API took %.1f ms (median), and %.1f ms at most.\n\n",
+	d.printf("   %d echo requests on the queue API had a median RTT of %.1f ms, and a maximum of %.1f ms.\n\n",
 		demoEchoes, milliseconds(d.result.Echo.Median), milliseconds(d.result.Echo.Max))
 	return nil
 }
@@ -177,8 +177,8 @@ func (d *demo) finish() error {
 	if d.asJSON {
 		return writeJSON(d.con.out, d.result)
 	}
-	d.printf("A seed has found a bug that only lost packets cause, and has repeated it; and TCP has\n" +
-		"delivered every byte over a link that loses packets.\n")
+	d.printf("The simulation found and reproduced a bug that appears only when packets are lost, and\n" +
+		"TCP delivered every byte over a lossy link.\n")
 	return d.outErr
 }
 

@@ -45,7 +45,7 @@ func parseDecisions(text string) (lost []lostFrame, err error) {
 		}
 		m := lostLine.FindStringSubmatch(line)
 		if m == nil {
-			return nil, fmt.Errorf("a decision of the simulation is none of a lost frame: %q", line)
+			return nil, fmt.Errorf("the simulation made a decision that is not a lost frame: %q", line)
 		}
 		f := lostFrame{Direction: m[2], Packet: m[4]}
 		f.Seconds, _ = strconv.ParseFloat(m[1], 64) // for display only
@@ -78,7 +78,7 @@ func findOrder(ctx context.Context, first uint64) (seed uint64, r orderRun, err 
 			return seed, r, err
 		}
 	}
-	return 0, r, fmt.Errorf("%d seeds from %d on have shown no double order: try another --seed", orderSeeds, first)
+	return 0, r, fmt.Errorf("none of the %d seeds starting at %d caused a duplicate order: try another --seed", orderSeeds, first)
 }
 
 // shrink removes lost frames while the shop still has two orders. It returns those that are

@@ -46,8 +46,8 @@ func TestDemoText(t *testing.T) {
 	}
 	rest := got.out
 	for _, part := range []string{
-		"no root", "takes 20 ms", "loses 10 %", "Seed 18 finds", "2 orders", "3 of the 9 lost frames",
-		`shop to client: "thank you"`, "Seed 18, run again", "takes 5 ms", "loses 1 %", "2097152 bytes", "SHA-256", "sent", "every byte",
+		"no root", "takes 20 ms", "loses 10%", "Seed 18 finds", "2 orders", "3 of the 9 lost frames",
+		`shop to client: "thank you"`, "seed 18 again", "takes 5 ms", "loses 1%", "2097152 bytes", "SHA-256", "retransmitted", "every byte",
 	} {
 		_, after, ok := strings.Cut(rest, part)
 		if !ok {

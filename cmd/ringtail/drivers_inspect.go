@@ -86,7 +86,7 @@ func (i inspection) write(w io.Writer) error {
 		}
 	}
 	if i.Ready {
-		fmt.Fprintln(w, "nothing stands in the way")
+		fmt.Fprintln(w, "no problems found")
 	}
 	return nil
 }

@@ -67,9 +67,9 @@ are left out of the capture and counted. To avoid that, use a filter or -s.`,
 			case d.duration < 0:
 				return usageError("--duration %v: must not be negative", d.duration)
 			case d.format.json && (d.path != "" || d.format.ascii || d.format.hex):
-				return usageError("--json excludes --write, -A and -X: the packets can have one format")
+				return usageError("--json cannot be used with --write, -A or -X: choose one output format")
 			case d.path == "-" && isFile && isTerminal(f):
-				return usageError("--write -: pcapng is no text; add a pipe, as in | wireshark -k -i -, or name a file")
+				return usageError("--write -: pcapng is binary and standard output is a terminal; add a pipe, as in | wireshark -k -i -, or name a file")
 			}
 			return d.run(c.Context(), strings.Join(filter, " "))
 		},
@@ -113,7 +113,7 @@ func (d *dumper) run(ctx context.Context, filter string) (err error) {
 		select {
 		case err = <-written:
 		case <-time.After(readerGrace):
-			fmt.Fprintln(d.con.err, "nobody reads the output, so it is incomplete")
+			fmt.Fprintln(d.con.err, "the output is incomplete, because nothing is reading it")
 		}
 	}
 	switch {
@@ -122,7 +122,7 @@ func (d *dumper) run(ctx context.Context, filter string) (err error) {
 	case ctx.Err() != nil && errors.Is(err, ctx.Err()), errors.Is(err, syscall.EPIPE):
 		err = nil
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		fmt.Fprintln(d.con.err, "the host has ended")
+		fmt.Fprintln(d.con.err, "the host has exited")
 		err = nil
 	}
 	fmt.Fprintf(d.con.err, "packets: %d, left out: %d\n", d.packets.Load(), d.lost.Load())
@@ -164,7 +164,7 @@ func (d *dumper) request(ctx context.Context, filter string) (io.ReadCloser, err
 	case http.StatusConflict:
 		return nil, fmt.Errorf("%s: %s", d.host.address, reason)
 	}
-	return nil, fmt.Errorf("%s shows no packets: run the host with --debug unix:PATH, or let its program serve debug.Dump at /dump", d.host.address)
+	return nil, fmt.Errorf("%s does not serve packet captures: run the host with --debug unix:PATH, or let its program serve debug.Dump at /dump", d.host.address)
 }
 
 // copy writes packets until a bound is reached. It reads and writes whole packets, so that a file is valid at any end.

@@ -33,7 +33,7 @@ func TestDumpEndsWithoutReader(t *testing.T) {
 				interrupt()
 			}
 			testenv.WaitUntil(t, "the end of dump", func() bool { return len(code) > 0 })
-			if code := <-code; code != 0 || !strings.Contains(log.String(), "nobody reads") {
+			if code := <-code; code != 0 || !strings.Contains(log.String(), "nothing is reading") {
 				t.Errorf("exit code %d: %s", code, log.String())
 			}
 			if _, err := os.ReadFile(fifo); err != nil { // this ends the goroutine that dump has left

@@ -51,7 +51,7 @@ still arrive.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			spec := joinFaults(args)
 			if len(args) > 0 && spec == "" {
-				return usageError("the list of faults is empty: want one such as drop=5%%,delay=40ms, or off")
+				return usageError("the list of faults is empty: want a list such as drop=5%%,delay=40ms, or off")
 			}
 			if _, err := wrap.ParseFaults(spec); err != nil {
 				return asUsage(err)
@@ -82,7 +82,7 @@ func joinFaults(args []string) string {
 // requestFaults sets the faults of a host, unless spec is empty, and returns its current faults.
 func requestFaults(ctx context.Context, host *debugClient, spec string) (state faultState, err error) {
 	if !strings.HasPrefix(debugserver.Normalize(host.address), "unix:") {
-		return state, usageError("--host %q: faults are changed through a Unix socket only; run the host with --debug unix:PATH, and name that here", host.address)
+		return state, usageError("--host %q: faults can be changed through a Unix socket only; run the host with --debug unix:PATH, and pass that path as --host", host.address)
 	}
 	method := http.MethodPut
 	if spec == "" {

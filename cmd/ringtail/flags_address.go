@@ -25,7 +25,7 @@ func (f familyFlags) check(host string) error {
 	a, _ := netip.ParseAddr(host) // invalid for a name
 	switch a = a.Unmap(); {
 	case f.v4 && f.v6:
-		return usageError("-4 and -6 exclude each other: leave out both for either family")
+		return usageError("-4 and -6 cannot be used together; omit both to allow IPv4 and IPv6")
 	case f.v4 && a.Is6():
 		return usageError("-4: %s is an IPv6 address", host)
 	case f.v6 && a.Is4():

@@ -74,7 +74,7 @@ func optionText(raw json.RawMessage) (string, error) {
 		err := json.Unmarshal(raw, &text)
 		return text, err
 	case '{', '[', 'n':
-		return "", errors.New("the value must be a text, a number or a boolean, or a list of them")
+		return "", errors.New("the value must be a string, a number or a boolean, or a list of them")
 	}
 	return string(raw), nil
 }

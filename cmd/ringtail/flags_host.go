@@ -56,7 +56,7 @@ func moveOutput(pcap string, con console) console {
 // returns nil, nil if ctx ends first.
 func (h *hostFlags) open(ctx context.Context, con console) (*ringtail.Host, error) {
 	if h.cfg.HAL == "" {
-		return nil, usageError("which device? --hal is missing, as in --hal tap:rt0?host=10.77.0.1/24 (see ringtail drivers)")
+		return nil, usageError("--hal is missing: select a device, as in --hal 'tap:rt0?host=10.77.0.1/24' (see ringtail drivers)")
 	}
 	if h.cfg.Verbose {
 		h.cfg.Logger = slog.New(slog.NewTextHandler(con.err, &slog.HandlerOptions{Level: slog.LevelDebug}))

@@ -63,7 +63,7 @@ ICMP error arrives within one second, or within the timeout of -w.`,
 				return err
 			}
 			if host.cfg.Pcap == "-" {
-				return usageError("--pcap -: standard output is for what arrives; name a file")
+				return usageError("--pcap -: nc writes the received data to standard output; write the capture to a file")
 			}
 			return n.run(c.Context(), &host)
 		},
@@ -92,13 +92,13 @@ func (n *netcat) parse(args []string) error {
 	}
 	switch {
 	case n.listen && (len(args) < 1 || len(args) > 2):
-		return usageError("which port? use: ringtail nc -l [ADDRESS] PORT")
+		return usageError("wrong number of arguments; use: ringtail nc -l [ADDRESS] PORT")
 	case !n.listen && len(args) != 2:
-		return usageError("which port? use: ringtail nc HOST PORT")
+		return usageError("wrong number of arguments; use: ringtail nc HOST PORT")
 	case n.keep && !n.listen:
 		return usageError("-k needs -l")
 	case n.probe && n.listen:
-		return usageError("-z connects and -l listens: leave one out")
+		return usageError("-z and -l cannot be used together")
 	case n.wait < 0:
 		return usageError("--wait %v: must not be negative", n.wait)
 	}

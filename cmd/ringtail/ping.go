@@ -132,7 +132,7 @@ func (p *pinger) ping(ctx context.Context, n *api.Net) error {
 	d := api.Dialer{Net: n, Options: []api.Option{api.EchoErrors(true), api.DontFragment(p.pathMTU.value == "do")}}
 	conn, err := d.DialContext(ctx, network, p.target.String())
 	if errors.Is(err, syscall.EACCES) {
-		return fmt.Errorf("this machine lets nobody send echo requests by sockets; allow it with sysctl -w net.ipv4.ping_group_range='0 2147483647': %w", err)
+		return fmt.Errorf("this user may not open ICMP echo sockets; allow them with sysctl -w net.ipv4.ping_group_range='0 2147483647': %w", err)
 	}
 	if err != nil {
 		return err

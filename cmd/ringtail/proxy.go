@@ -129,15 +129,15 @@ func (p *proxyRun) parse(host *hostFlags) (err error) {
 	}
 	switch {
 	case len(p.forward)+len(p.publish)+len(p.socks) == 0:
-		return errors.New("what for? name one at least of --forward, --publish and --socks (see ringtail help proxy)")
+		return errors.New("at least one of --forward, --publish and --socks is required (see ringtail help proxy)")
 	case p.cfg.MaxFlows < 1:
 		return fmt.Errorf("--max-flows %d: must be at least 1", p.cfg.MaxFlows)
 	case p.cfg.Idle <= 0:
-		return fmt.Errorf("--udp-idle %v: must be more than nothing", p.cfg.Idle)
+		return fmt.Errorf("--udp-idle %v: must be greater than zero", p.cfg.Idle)
 	case p.drain < 0 || p.report < 0:
 		return errors.New("--drain and --report must not be negative")
 	case p.asJSON && host.cfg.Pcap == "-":
-		return errors.New("--json and --pcap -: standard output can be for one of them; name a file")
+		return errors.New("--json and --pcap - cannot both use standard output; write the capture to a file")
 	}
 	return nil
 }
@@ -199,13 +199,13 @@ func (p *proxyRun) stop(px *proxy.Proxy, host *ringtail.Host) error {
 		open += s.Open
 	}
 	if open > 0 {
-		fmt.Fprintf(p.con.err, "draining: %d open, for %v at most; a second signal ends them at once\n", open, p.drain)
+		fmt.Fprintf(p.con.err, "draining: %d open, waiting up to %v; a second signal exits immediately\n", open, p.drain)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), p.drain)
 	defer cancel()
 	err := errors.Join(px.Shutdown(ctx), host.Shutdown(ctx))
 	if errors.Is(err, context.DeadlineExceeded) {
-		fmt.Fprintf(p.con.err, "ringtail: --drain %v is over: %s\n", p.drain, oneLine(err))
+		fmt.Fprintf(p.con.err, "ringtail: --drain %v has expired: %s\n", p.drain, oneLine(err))
 		err = host.Close() // the connections have had their time
 	}
 	return errors.Join(err, p.write("end", px))

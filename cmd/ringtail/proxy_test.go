@@ -126,7 +126,7 @@ func TestProxyDrain(t *testing.T) {
 		io.ReadFull(c, make([]byte, 1))
 	})
 	defer c.Close()
-	for _, want := range []string{"draining: 1 open, for 1ms at most", "1 connection was reset"} {
+	for _, want := range []string{"draining: 1 open, waiting up to 1ms", "1 connection was reset"} {
 		if !strings.Contains(errOut.String(), want) {
 			t.Errorf("%q is not in %q", want, errOut)
 		}

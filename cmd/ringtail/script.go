@@ -68,7 +68,7 @@ pass, 1 if a script fails, and 2 if a script cannot be read or parsed.`,
   ringtail script --json *.pkt | jq '.[] | select(.ok | not)'`,
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return usageError("which script? use: %s", c.UseLine())
+				return usageError("no script to run; use: %s", c.UseLine())
 			}
 			return nil
 		},

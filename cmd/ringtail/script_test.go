@@ -52,7 +52,7 @@ func TestScript(t *testing.T) {
 		{"a capture", []string{writeScript(t, "x.pcap", "\xd4\xc3\xb2\xa1\x02\x00")}, "", 2, "", "x.pcap: the file is binary: want a text in UTF-8 of at most 64 MiB\n"},
 		{"zeros", []string{"-"}, "\x00\x00", 2, "", "standard input: the file is binary"},
 		{"missing", []string{good + ".not"}, "", 2, "", "good.pkt.not: "},
-		{"none", nil, "", 2, "", "ringtail: which script? use: ringtail script FILE…"},
+		{"none", nil, "", 2, "", "ringtail: no script to run; use: ringtail script FILE…"},
 		{"capture nowhere", []string{"--pcap", filepath.Join(good, "x"), good}, "", 2, "", "open the capture: "},
 		{"two outputs", []string{"--json", "--pcap", "-", good}, "", 2, "", "cannot both go to standard output"},
 	} {

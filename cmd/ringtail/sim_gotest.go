@@ -36,7 +36,7 @@ func goTestCommand(ctx context.Context, con console, args []string) (*exec.Cmd, 
 	program, variables := "go", os.Environ()
 	if env.inModuleCache() {
 		if env.GOROOT, err = linkGoroot(cache, env.GOROOT); err != nil {
-			return nil, fmt.Errorf("go allows no overlay for a toolchain that it has downloaded, and a link to it failed: %w; install %s from go.dev/dl", err, env.GOVERSION)
+			return nil, fmt.Errorf("go does not allow an overlay for a toolchain that it has downloaded, and creating a symlink to the toolchain failed: %w; install %s from go.dev/dl", err, env.GOVERSION)
 		}
 		program = filepath.Join(env.GOROOT, "bin", "go")
 		variables = append(variables, "GOROOT="+env.GOROOT, "GOTOOLCHAIN=local")

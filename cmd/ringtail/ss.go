@@ -71,7 +71,7 @@ on the other core.
 		Args: func(c *cobra.Command, args []string) error {
 			v.readSelection(c) // before the environment and the file are read: their "udp" is for nc
 			if len(args) > 0 {
-				return usageError("ss takes no filter such as %q: select with -t, -u, -l, -4 and -6, or with --json and jq; a host is named by --host", args[0])
+				return usageError("ss takes no filter such as %q: select sockets with -t, -u, -l, -4 and -6, or with --json and jq; select the host with --host", args[0])
 			}
 			return nil
 		},
@@ -180,7 +180,7 @@ func (v *viewer) get(ctx context.Context) ([]byte, error) {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK || !strings.HasPrefix(resp.Header.Get("Content-Type"), want) {
-		return nil, fmt.Errorf("%s is served by another program: it answers %s", v.host.address, resp.Status)
+		return nil, fmt.Errorf("%s is not the debug address of a Ringtail host: it responded with %s", v.host.address, resp.Status)
 	}
 	return io.ReadAll(resp.Body)
 }

@@ -116,7 +116,7 @@ func TestSSOfAnotherProgram(t *testing.T) {
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<html>") })}
 	go server.Serve(ln)
 	defer server.Close()
-	if got := runLine("ss --host unix:" + path); got.code != 1 || !strings.Contains(got.err, "another program") {
+	if got := runLine("ss --host unix:" + path); got.code != 1 || !strings.Contains(got.err, "not the debug address of a Ringtail host") {
 		t.Errorf("%+v", got)
 	}
 }

@@ -73,7 +73,7 @@ func readFlagFile(t *testing.T, file string) *decision.List {
 		t.Fatalf("sim: decisions: %v", err)
 	}
 	if l.Test != t.Name() {
-		t.Fatalf("sim: the decisions of %s are those of %s: run no other test with them", file, l.Test)
+		t.Fatalf("sim: the decisions in %s belong to %s: select only that test with -run", file, l.Test)
 	}
 	return l
 }

@@ -36,7 +36,7 @@ func runIsolated(t *testing.T, seed uint64, passed int, cases caseCounts) {
 	s, r := &search{t: t, passed: uint64(passed), cases: cases, pageDir: pageDir(t)}, seedRange{first: seed, n: 1}
 	s.runRange(ctx, &r, firstLimit)
 	if r.err != nil && ctx.Err() != nil {
-		t.Fatalf("sim: the time limit of go test (-timeout) is nearly over; %s passed, and seed %d has not ended; to run it:\n\t%s",
+		t.Fatalf("sim: the time limit of go test (-timeout) is nearly over; %s passed, and seed %d has not finished; to run it:\n\t%s",
 			plural(passed, "seed"), seed, RepeatCommand(t, seed))
 	}
 	if s.add(r, false); s.failed != nil {

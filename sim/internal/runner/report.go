@@ -202,7 +202,7 @@ func (r *Run) SaveOutput(t *testing.T, output []byte) string {
 func (r *Run) saveDecisions(t *testing.T, name string) string {
 	l, err := r.decisions.List(t.Name())
 	if err == nil && len(l.Decisions) == 0 {
-		return "nothing was done to its frames, beyond delays\n"
+		return "no faults were injected into its frames, apart from delays\n"
 	}
 	if err == nil && sameFile(name, flags.replay) {
 		return "" // the file has them already
@@ -213,7 +213,7 @@ func (r *Run) saveDecisions(t *testing.T, name string) string {
 	if err != nil {
 		return fmt.Sprintf("its decisions could not be written: %v\n", err)
 	}
-	return fmt.Sprintf("its decisions, %d: %s; to find out which of them it takes:\n\t%s\n", len(l.Decisions), name, command(t, "sim.shrink", name))
+	return fmt.Sprintf("its decisions, %d: %s; to find out which of them cause the failure:\n\t%s\n", len(l.Decisions), name, command(t, "sim.shrink", name))
 }
 
 // sameFile reports whether two names are those of one file.

@@ -132,8 +132,8 @@ func (r *Run) StaleError() error {
 	if stale == 0 || stale < all {
 		return nil
 	}
-	return fmt.Errorf("sim: the list no longer matches: it has %s, and none meets the frame that it was made for. The first:\n%s\n"+
-		"If the numbers are right all the same, remove what is behind # in its lines. %s", plural(all, "decision"), first, r.howToRenew())
+	return fmt.Errorf("sim: the list no longer matches: it has %s, and none matches the frame that it was recorded for. The first:\n%s\n"+
+		"If the frame numbers are still correct, remove the text after # in each line. %s", plural(all, "decision"), first, r.howToRenew())
 }
 
 // howToRenew tells how to replace the replayed list. A list names the test that has made it.

@@ -78,7 +78,7 @@ func Search(t *testing.T, interval time.Duration) bool {
 		limit = limit.Add(-reportReserve)
 		if last := limit.Add(-lastRangeTime); last.Before(s.end) {
 			s.end = last
-			limited = fmt.Sprintf("; the time limit of go test left no more than %v of %v: give it a longer one, or none by -timeout=0",
+			limited = fmt.Sprintf("; the time limit of go test allowed only %v of %v: raise -timeout, or disable it with -timeout=0",
 				max(0, time.Until(last)).Round(time.Second), flags.search)
 		}
 		var cancel func()
@@ -91,7 +91,7 @@ func Search(t *testing.T, interval time.Duration) bool {
 	case s.failed != nil:
 		t.Fatal(s.report() + s.page())
 	case s.passed == 0:
-		t.Fatalf("sim: no seed has ended%s; to see where the first one is:\n\t%s", limited, command(t, "sim.seed", fmt.Sprint(s.first)))
+		t.Fatalf("sim: no seed has finished%s; to see where the first seed is stuck:\n\t%s", limited, command(t, "sim.seed", fmt.Sprint(s.first)))
 	}
 	all := seedRange{first: s.first, n: int(s.assigned)}
 	fmt.Fprintf(os.Stderr, "sim: %s: %s, %v%s%s\n", t.Name(), s.speed(), all, s.unfinished(), limited)
@@ -101,16 +101,16 @@ func Search(t *testing.T, interval time.Duration) bool {
 
 // checkSearch returns an error if a flag contradicts -sim.for.
 func checkSearch() error {
-	const begin = "sim: -sim.for runs seed after seed until its time is over"
+	const begin = "sim: -sim.for cannot be combined with "
 	switch {
 	case flags.search < 0:
 		return fmt.Errorf("sim: -sim.for=%v must be above zero", flags.search)
 	case flags.runs != 1:
-		return errors.New(begin + ", and -sim.runs until their number is reached: give one of them")
+		return errors.New(begin + "-sim.runs: limit the search either by time or by the number of seeds")
 	case flags.replay != "" || flags.shrink != "":
-		return errors.New(begin + ", and -sim.replay and -sim.shrink run the seed of their file: give one of them")
+		return errors.New(begin + "-sim.replay or -sim.shrink, which run only the seed in their file")
 	case flags.record != "":
-		return errors.New(begin + ", in several processes, and -sim.record is the file of one: leave it out, as a failure leaves its decisions")
+		return errors.New(begin + "-sim.record, because the search runs in several processes; a failing seed saves its decisions anyway")
 	}
 	return nil
 }
@@ -179,7 +179,7 @@ func (s *search) runRange(ctx context.Context, r *seedRange, limit time.Duration
 func (s *search) add(r seedRange, ended bool) {
 	switch {
 	case r.err == nil && !seedLine.MatchString(r.output):
-		r.err = errors.New("the test does not get to sim.Test in a process of its own")
+		r.err = errors.New("the test does not reach sim.Test when it runs in its own process")
 		s.failed = &r
 	case r.err == nil:
 		s.passed += uint64(r.n)
@@ -204,7 +204,7 @@ func (s *search) speed() string {
 func (s *search) unfinished() string {
 	text := ""
 	for _, r := range s.killed {
-		text += fmt.Sprintf("; %v had not ended", r)
+		text += fmt.Sprintf("; %v had not finished", r)
 	}
 	return text
 }
@@ -245,7 +245,7 @@ func (s *search) report() string {
 	alone := tryAlone(s.t, seed, "-sim.record="+name)
 	text += fmt.Sprintf("\n%s %s\n", ReportBegin, repeatText(s.t, seed, alone, rangeCommand(exactPattern(s.t.Name()), r.first, r.n)))
 	if alone == failsAlone {
-		text += fmt.Sprintf("its decisions: %s; to find out which of them it takes:\n\t%s", name, command(s.t, "sim.shrink", name))
+		text += fmt.Sprintf("its decisions: %s; to find out which of them cause the failure:\n\t%s", name, command(s.t, "sim.shrink", name))
 	}
 	return text
 }

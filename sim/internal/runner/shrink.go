@@ -40,7 +40,7 @@ func Shrink(t *testing.T, l *decision.List) {
 	finishPage := startShrinkPage(t, l.Seed)
 	shrunk := decision.Shrink(matched, s)
 	if shrunk.Unreliable {
-		t.Errorf("sim: found by their numbers, the following do not bring it about; that should not be")
+		t.Errorf("sim: the following decisions do not reproduce the failure when they are matched by frame number, although they should")
 	}
 	t.Fatal(s.result(shrunk) + finishPage())
 }
@@ -107,9 +107,9 @@ func (s *shrinker) result(shrunk decision.Shrunk) string {
 	case len(least) == 1 && done:
 		fmt.Fprintf(&b, "sim: %s (%s)\n", enough, runs)
 	case len(least) == 0:
-		fmt.Fprintf(&b, "sim: it fails if nothing is done to any frame (%s): decisions have no part in this\n", runs)
+		fmt.Fprintf(&b, "sim: the test also fails without any decisions (%s), so faults on frames are not the cause\n", runs)
 	case !done:
-		fmt.Fprintf(&b, "sim: %s; there was no more time or budget to look for fewer (%s); to go on:\n\t%s\n",
+		fmt.Fprintf(&b, "sim: %s; the time limit or -sim.budget ended the search for fewer (%s); to continue:\n\t%s\n",
 			enough, runs, command(s.t, "sim.shrink", resultFile()))
 	default:
 		fmt.Fprintf(&b, "sim: %s, and none of them can be left out (%s)\n", enough, runs)
@@ -129,11 +129,11 @@ func (s *shrinker) result(shrunk decision.Shrunk) string {
 	fmt.Fprintf(&b, "the failure, with # for each number: %s\n", s.want)
 	name := resultFile()
 	if err := s.write(name, least); err != nil {
-		fmt.Fprintf(&b, "they could not be written: %v", err)
+		fmt.Fprintf(&b, "the decisions could not be written: %v", err)
 		return b.String()
 	}
-	fmt.Fprintf(&b, "they are in %s; to see them happen, in the directory of the test:\n\t%s\n", name, command(s.t, "sim.replay", name))
-	b.WriteString("to keep them, put that file into testdata/sim, and repeat it with sim.Replay")
+	fmt.Fprintf(&b, "the decisions are in %s; to replay them, in the directory of the test:\n\t%s\n", name, command(s.t, "sim.replay", name))
+	b.WriteString("to keep them as a regression test, put that file into testdata/sim, and run it with sim.Replay")
 	return b.String()
 }
 

@@ -108,7 +108,7 @@ func (c *Config) validate() error {
 	case c.MaxFlows < 0 || c.Idle < 0 || c.Timeout < 0:
 		return fmt.Errorf("%w: a limit or a time is negative", ErrConfig)
 	case len(c.User) > 255 || len(c.Password) > 255:
-		return fmt.Errorf("%w: user and password have at most 255 bytes each (RFC 1929)", ErrConfig)
+		return fmt.Errorf("%w: the user name and the password are limited to 255 bytes each (RFC 1929)", ErrConfig)
 	case c.Password != "" && c.User == "":
 		return fmt.Errorf("%w: a password without a user", ErrConfig)
 	}
@@ -141,7 +141,7 @@ func (c *Config) validatePrivacy() error {
 		}
 		a, err := netip.ParseAddr(host)
 		if host != "localhost" && (err != nil || !a.IsLoopback()) {
-			return fmt.Errorf("%w: %s is no loopback address: everybody who reaches it could use the host; say --public if that is meant", ErrConfig, address)
+			return fmt.Errorf("%w: %s is not a loopback address, so anyone who can reach it could use the proxy; pass --public to allow that", ErrConfig, address)
 		}
 	}
 	return nil

@@ -132,8 +132,8 @@ func TestCannotListen(t *testing.T) {
 		{Config{Forward: []Route{free, {Network: "tcp", Listen: taken, Target: "10.0.0.2:7"}}}, syscall.EADDRINUSE, "forward tcp/" + taken},
 		{Config{Forward: []Route{free}, Socks: []string{taken}}, syscall.EADDRINUSE, "choose another port"},
 		{Config{Forward: []Route{free}, Publish: []Route{{Network: "tcp", Listen: ":80", Target: "127.0.0.1:80"}}}, syscall.EADDRINUSE, "publish tcp/:80"},
-		{Config{Publish: []Route{{Network: "udp", Listen: "10.0.0.9:53", Target: "127.0.0.1:53"}}}, syscall.EADDRNOTAVAIL, "its own side"},
-		{Config{Public: true, Forward: []Route{{Network: "tcp", Listen: "192.0.2.1:0", Target: "10.0.0.2:7"}}}, syscall.EADDRNOTAVAIL, "its own side"},
+		{Config{Publish: []Route{{Network: "udp", Listen: "10.0.0.9:53", Target: "127.0.0.1:53"}}}, syscall.EADDRNOTAVAIL, "the side that listens"},
+		{Config{Public: true, Forward: []Route{{Network: "tcp", Listen: "192.0.2.1:0", Target: "10.0.0.2:7"}}}, syscall.EADDRNOTAVAIL, "the side that listens"},
 	} {
 		test.cfg.Host = b.host.Net()
 		if _, err := New(test.cfg); !errors.Is(err, test.err) || !strings.Contains(err.Error(), test.want) {

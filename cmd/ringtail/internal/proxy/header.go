@@ -38,7 +38,7 @@ const (
 	longestRest = 4 << 10 // after the first 16 bytes of version 2; load balancers add some hundred bytes to the addresses
 )
 
-var errHeader = errors.New("no valid header of the PROXY protocol")
+var errHeader = errors.New("no valid PROXY protocol header")
 
 // readHeader reads a header of either version, and nothing behind it. It returns own, the ends of
 // the connection itself, if the header has none, as that of a health check.

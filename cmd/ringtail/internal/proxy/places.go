@@ -37,7 +37,7 @@ type noPlaceError struct {
 }
 
 func (e *noPlaceError) Error() string {
-	return fmt.Sprintf("no place for %s: it has %d of %d, and %d are free", e.target, e.held, e.max, e.free)
+	return fmt.Sprintf("no slot for %s: it uses %d of the %d slots of --max-flows, and %d are free", e.target, e.held, e.max, e.free)
 }
 
 // take waits for a place. It returns false if the places are closed.

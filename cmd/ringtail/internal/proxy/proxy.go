@@ -119,7 +119,7 @@ func (p *Proxy) admit(c *counters, client net.Addr) (done func(error), ok bool) 
 		c.end(err)
 		p.places.give(c.holder())
 		if err != nil {
-			p.cfg.Logger.Debug("conversation failed", "kind", c.kind, "client", client, "err", err)
+			p.cfg.Logger.Debug("UDP session failed", "kind", c.kind, "client", client, "err", err)
 		}
 	}, true
 }
@@ -131,11 +131,11 @@ func explain(what string, err error) error {
 	hint := ""
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		hint = "; somebody listens there: choose another port, or 0 for a free one"
+		hint = "; choose another port, or port 0 for any free port"
 	case errors.Is(err, syscall.EACCES):
-		hint = "; ports below 1024 take the capability CAP_NET_BIND_SERVICE: choose a higher one"
+		hint = "; ports below 1024 need CAP_NET_BIND_SERVICE: grant that capability, or choose a higher port"
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		hint = "; the listener's address must be one of its own side"
+		hint = "; the address must belong to the side that listens: the host for --publish, otherwise the kernel"
 	}
 	return fmt.Errorf("%s: %w%s", what, err, hint)
 }

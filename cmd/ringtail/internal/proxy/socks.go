@@ -76,7 +76,7 @@ func readGreeting(r io.Reader, method byte) (offered bool, err error) {
 		return false, err
 	}
 	if head[0] != socksVersion {
-		return false, fmt.Errorf("socks: the client speaks version %d, and only 5 is served", head[0])
+		return false, fmt.Errorf("socks: the client uses version %d, but only version 5 is supported", head[0])
 	}
 	methods := make([]byte, head[1])
 	if _, err := io.ReadFull(r, methods); err != nil {
@@ -95,7 +95,7 @@ func readUser(r io.Reader) (user, password []byte, err error) {
 		return nil, nil, err
 	}
 	if version[0] != userVersion {
-		return nil, nil, errors.New("socks: the client's user message has an unknown version")
+		return nil, nil, errors.New("socks: the client's authentication request has an unknown version")
 	}
 	if user, err = readShort(r); err != nil {
 		return nil, nil, err
@@ -122,7 +122,7 @@ func readRequest(r io.Reader) (command byte, to destination, err error) {
 		return 0, destination{}, err
 	}
 	if head[0] != socksVersion {
-		return 0, destination{}, fmt.Errorf("socks: a request of version %d", head[0])
+		return 0, destination{}, fmt.Errorf("socks: the request has version %d, not 5", head[0])
 	}
 	to, err = readDestination(r, head[3])
 	return head[1], to, err

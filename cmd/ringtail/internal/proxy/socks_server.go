@@ -62,7 +62,7 @@ func (s *stream) negotiate() (command byte, to destination, err error) {
 	return command, to, err
 }
 
-var errUnauthorized = errors.New("socks: the client has no right to be served")
+var errUnauthorized = errors.New("socks: authentication failed")
 
 // A repliedError is an error that the client has got as a reply. Its connection is closed
 // without a reset.
