@@ -138,7 +138,7 @@ func (f *File) write(p []byte, at int64) (int, error) {
 
 func (f *File) isWritable() bool { return f.flag&(os.O_WRONLY|os.O_RDWR) != 0 }
 
-// Seek implements [io.Seeker].
+// Seek implements [io.Seeker]. After a seek to the start of a directory, ReadDir lists it again.
 func (f *File) Seek(offset int64, whence int) (at int64, err error) {
 	err = f.disk.execute("seek", f.name, f.ifOpen(func() error {
 		switch whence {
@@ -149,6 +149,9 @@ func (f *File) Seek(offset int64, whence int) (at int64, err error) {
 		}
 		if offset < 0 || whence < io.SeekStart || whence > io.SeekEnd {
 			return fs.ErrInvalid
+		}
+		if offset == 0 && whence == io.SeekStart {
+			f.rest, f.listed = nil, false
 		}
 		f.offset, at = offset, offset
 		return nil

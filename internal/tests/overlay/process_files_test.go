@@ -52,6 +52,8 @@ func useFiles(dir string) (results []string) {
 	f.Write([]byte("!"))
 	note(mapped[:9])
 	note(f.Truncate(4), f.Truncate(9), mapped[:9])
+	note(os.Truncate(at("a/f"), 3), mapped[:9])
+	note(os.WriteFile(at("a/f"), []byte("h"), 0o600), mapped[:9])
 	note(unix.Munmap(mapped))
 
 	note(os.Rename(at("a/f"), at("g")), os.Rename(at("a/f"), at("g")), os.Truncate(at("g"), 3))
@@ -69,6 +71,18 @@ func useFiles(dir string) (results []string) {
 		return err
 	}))
 	read("copy/b/" + strings.Repeat("x", 100) + "65")
+
+	root, _ := os.OpenRoot(at("copy/b"))
+	defer root.Close()
+	note(os.Rename(at("copy"), at("moved")), root.WriteFile("new", []byte("follows"), 0o600), os.Rename(at("moved"), at("copy")))
+	read("copy/b/new")
+
+	listed, _ := os.Open(at("a"))
+	defer listed.Close()
+	for range 2 {
+		note(listed.Readdirnames(0))
+		note(listed.Seek(0, io.SeekStart))
+	}
 	note(os.RemoveAll(at("a")), os.RemoveAll(at("copy")))
 	note(os.ReadDir(dir))
 	return results

@@ -72,7 +72,7 @@ func (t *fileTable) written(f *openFile, b []byte, at int64, err error) (int, er
 	if len(b) == 0 {
 		return 0, err
 	}
-	t.eachMapping(f, func(m mapping) { m.write(b, at) })
+	t.eachMapping(f.Peek(), func(m mapping) { m.write(b, at) })
 	if errors.Is(err, unix.ENOSPC) {
 		err = nil
 	}
@@ -80,13 +80,11 @@ func (t *fileTable) written(f *openFile, b []byte, at int64, err error) (int, er
 }
 
 func (t *fileTable) truncate(f *openFile, size int64) error {
-	before := f.Peek().Size()
+	before := f.Peek()
 	if err := f.Truncate(size); err != nil {
 		return err
 	}
-	if size < before {
-		t.eachMapping(f, func(m mapping) { m.write(make([]byte, before-size), size) })
-	}
+	t.truncated(before, size)
 	return nil
 }
 

@@ -35,7 +35,7 @@ type fileTable struct {
 // An openFile is what a descriptor refers to.
 type openFile struct {
 	File
-	name string
+	name string // guarded by the table's lock
 }
 
 // Descriptors are numbered from firstDescriptor on, far beyond those of the kernel and below those of package

@@ -4,6 +4,7 @@ package process
 
 import (
 	"io"
+	"io/fs"
 	"slices"
 
 	"github.com/ringtail-net/ringtail/sim/internal/volume"
@@ -50,8 +51,15 @@ func (t *fileTable) forgetMapping(address uintptr) {
 	t.mappings = slices.DeleteFunc(t.mappings, func(m mapping) bool { return m.address == address })
 }
 
-func (t *fileTable) eachMapping(f *openFile, do func(mapping)) {
-	node := volume.InodeOf(f.Peek())
+// truncated clears the bytes that a file has lost in its mappings. before is nil if the file did not exist.
+func (t *fileTable) truncated(before fs.FileInfo, size int64) {
+	if before != nil && size < before.Size() {
+		t.eachMapping(before, func(m mapping) { m.write(make([]byte, before.Size()-size), size) })
+	}
+}
+
+func (t *fileTable) eachMapping(file fs.FileInfo, do func(mapping)) {
+	node := volume.InodeOf(file)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, m := range t.mappings {

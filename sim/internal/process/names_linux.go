@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"io/fs"
 	"path"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -33,7 +34,7 @@ func (t *fileTable) onName(c *call) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		return 0, t.disk.Truncate(name, int64(c.args[1]))
+		return 0, t.truncateName(name, int64(c.args[1]))
 	case unix.SYS_STATFS:
 		storeValue(c, 1, t.statfs())
 		return 0, nil
@@ -57,7 +58,9 @@ func (t *fileTable) resolve(dirfd uintptr, name string) (string, error) {
 	if name == "" {
 		return "", unix.ENOENT
 	}
-	if dir := t.file(dirfd); dir != nil && !path.IsAbs(name) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if dir := t.open[dirfd]; dir != nil && !path.IsAbs(name) {
 		name = dir.name + "/" + name
 	}
 	return cmp.Or(path.Clean("/" + name)[1:], "."), nil
@@ -83,7 +86,7 @@ func (t *fileTable) onNameAt(c *call, name string) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		return 0, t.disk.Rename(name, to)
+		return 0, t.rename(name, to)
 	case unix.SYS_READLINKAT:
 		_, err := t.disk.Peek(name)
 		return 0, cmp.Or(err, error(unix.EINVAL)) // no file is a link
@@ -99,16 +102,42 @@ func (t *fileTable) openFile(name string, flag int, perm fs.FileMode) (int, erro
 	if flag&unix.O_DSYNC != 0 {
 		flag |= unix.O_SYNC
 	}
-	if flag&unix.O_DIRECTORY != 0 {
-		if info, err := t.disk.Peek(name); err == nil && !info.IsDir() {
-			return 0, unix.ENOTDIR
-		}
+	before, _ := t.disk.Peek(name)
+	if flag&unix.O_DIRECTORY != 0 && before != nil && !before.IsDir() {
+		return 0, unix.ENOTDIR
 	}
 	f, err := t.disk.Open(name, flag, perm&^umask)
 	if err != nil {
 		return 0, err
 	}
+	if flag&unix.O_TRUNC != 0 {
+		t.truncated(before, 0)
+	}
 	return t.add(&openFile{f, name}), nil
+}
+
+func (t *fileTable) truncateName(name string, size int64) error {
+	before, _ := t.disk.Peek(name)
+	if err := t.disk.Truncate(name, size); err != nil {
+		return err
+	}
+	t.truncated(before, size)
+	return nil
+}
+
+// rename also changes the names of the open files, because paths may be relative to an open directory.
+func (t *fileTable) rename(from, to string) error {
+	if err := t.disk.Rename(from, to); err != nil {
+		return err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, f := range t.open {
+		if strings.HasPrefix(f.name+"/", from+"/") {
+			f.name = to + f.name[len(from):]
+		}
+	}
+	return nil
 }
 
 func (t *fileTable) mkdir(name string, perm fs.FileMode) error {
