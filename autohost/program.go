@@ -49,7 +49,7 @@ func newProgram(overlay hooks) *program {
 		p.stopIfExiting()
 		return leave
 	}
-	p.sockets = plainnet.Host{Net: p.net, Links: p.links, Enter: enter, Machine: &plainnet.Machine{Warn: warn, Reword: reword}}
+	p.sockets = plainnet.Host{Net: p.net, Links: p.links, Now: time.Now, Enter: enter, Machine: &plainnet.Machine{Warn: warn, Reword: reword}}
 	return p
 }
 
@@ -86,10 +86,10 @@ func (p *program) openDevice() (*ringtail.Host, error) {
 }
 
 // net opens the device if necessary, and waits until the host has its addresses.
-func (p *program) net() (*api.Net, error) {
+func (p *program) net(ctx context.Context) (*api.Net, error) {
 	host, err := p.open()
 	if err == nil && !p.ready.Load() {
-		ctx, cancel := context.WithTimeout(context.Background(), readyLimit)
+		ctx, cancel := context.WithTimeout(ctx, readyLimit)
 		defer cancel()
 		if err = host.Ready(ctx); err == nil {
 			p.ready.Store(true)

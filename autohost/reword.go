@@ -1,6 +1,8 @@
 package autohost
 
 import (
+	"context"
+	"errors"
 	"regexp"
 
 	"github.com/ringtail-net/ringtail"
@@ -20,3 +22,6 @@ type rewordedError struct{ error }
 
 func (e rewordedError) Error() string { return "ringtail: " + reword(e.error.Error()) }
 func (e rewordedError) Unwrap() error { return e.error }
+
+// Timeout lets package net report the end of the wait for the host's addresses as a timeout.
+func (e rewordedError) Timeout() bool { return errors.Is(e.error, context.DeadlineExceeded) }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"slices"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -46,7 +47,8 @@ func leaveProcess() (back func()) {
 // plainNet returns the host as package net sees it in a process. current returns the net API for a new socket.
 func (h *Host) plainNet(current func() *api.Net) *plainnet.Host {
 	return &plainnet.Host{
-		Net: func() (*api.Net, error) { return current(), nil },
+		Net: func(context.Context) (*api.Net, error) { return current(), nil },
+		Now: h.Now,
 		Links: func() (links []plainnet.Link) {
 			for _, p := range h.ports {
 				links = append(links, plainnet.Link{Name: p.name, MTU: p.mtu, MAC: slices.Clone(p.mac[:]), Prefixes: p.addrs})

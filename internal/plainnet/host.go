@@ -2,7 +2,7 @@
 // It serves "ringtail build" and the processes of package sim, and needs the overlay that those commands add to the
 // standard library.
 //
-//	h := &plainnet.Host{Net: func() (*api.Net, error) { return n, nil }, Links: links, Enter: enter}
+//	h := &plainnet.Host{Net: open, Links: links, Now: time.Now, Enter: enter}
 //	ok := plainnet.Install(func() *plainnet.Host { return h })
 //
 // The overlay finds the methods of [Host] and of its sockets by type assertions, so the compiler does not check them. Their
@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/direct"
@@ -39,11 +40,15 @@ func Install(current func() *Host) bool {
 
 // A Host is the network of one process. Its methods are safe for concurrent use.
 type Host struct {
-	// Net returns the host's net API. It is first called when a socket or a lookup needs the host.
-	Net func() (*api.Net, error)
+	// Net returns the host's net API. It is first called when a socket or a lookup needs the host. It may wait for the
+	// host's addresses until the context is done.
+	Net func(context.Context) (*api.Net, error)
 
 	// Links returns the interfaces other than the loopback interface.
 	Links func() []Link
+
+	// Now reads the host's clock, to which deadlines refer.
+	Now func() time.Time
 
 	// Enter is called when a call of the program enters Ringtail, and leave when the call returns. leave may block for ever
 	// if the process has ended. Goroutines of this package start between the two.
@@ -129,7 +134,7 @@ func (h *Host) LookupIP(ctx context.Context, network, name string) ([]netip.Addr
 		return loopbacks, nil // without opening the device (RFC 6761, section 6.3)
 	}
 	defer h.Enter()()
-	n, err := h.Net()
+	n, err := h.Net(ctx)
 	if err != nil {
 		return nil, &net.DNSError{Err: err.Error(), UnwrapErr: err, Name: name}
 	}
@@ -148,7 +153,7 @@ func familySuffix(network string) string { return network[len(strings.TrimRight(
 // DialDNS returns a connection to the host's name servers, for lookups of other records than addresses.
 func (h *Host) DialDNS(ctx context.Context) (net.Conn, error) {
 	defer h.Enter()()
-	n, err := h.Net()
+	n, err := h.Net(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 )
@@ -20,6 +21,7 @@ type binding struct {
 	config  api.ListenConfig
 	network string
 	address netip.AddrPort
+	now     func() time.Time // the host's clock
 }
 
 func (b binding) isTCP() bool { return strings.HasPrefix(b.network, "tcp") }
@@ -40,6 +42,7 @@ type port struct {
 	address netip.AddrPort // with the port number that was assigned
 	host    io.Closer      // an *api.Listener or an *api.PacketConn
 	kernel  []io.Closer    // *net.TCPListener or *net.UDPConn
+	now     func() time.Time
 
 	accepted chan acceptResult // for any member; not buffered
 
@@ -87,7 +90,7 @@ const portAttempts = 8
 
 func openPort(ctx context.Context, b binding, machine *Machine) (*port, error) {
 	for attempt := 1; ; attempt++ {
-		p := &port{network: b.network, accepted: make(chan acceptResult), ended: make(chan struct{})}
+		p := &port{network: b.network, now: b.now, accepted: make(chan acceptResult), ended: make(chan struct{})}
 		if err := p.bindHost(ctx, b); err != nil {
 			return nil, err
 		}

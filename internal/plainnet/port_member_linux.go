@@ -74,7 +74,8 @@ func (m *member) SetReadDeadline(t time.Time) error {
 		return net.ErrClosed
 	}
 	m.stopTimer()
-	if !t.IsZero() && time.Until(t) <= 0 {
+	left := t.Sub(m.port.now())
+	if !t.IsZero() && left <= 0 {
 		m.stop()
 		return nil
 	}
@@ -83,7 +84,7 @@ func (m *member) SetReadDeadline(t time.Time) error {
 	}
 	if !t.IsZero() {
 		var timer *time.Timer
-		timer = time.AfterFunc(time.Until(t), func() {
+		timer = time.AfterFunc(left, func() {
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			if m.timer == timer { // not replaced meanwhile

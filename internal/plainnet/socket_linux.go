@@ -87,7 +87,7 @@ func (s *socket) isTCP() bool { return strings.HasPrefix(s.network, "tcp") }
 // Open binds the socket, and connects it or listens, with the options that were set before.
 func (s *socket) Open(ctx context.Context) error {
 	defer s.h.Enter()()
-	n, err := s.h.Net()
+	n, err := s.h.Net(ctx)
 	if err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (s *socket) open(ctx context.Context, n *api.Net) (any, error) {
 		d := api.Dialer{Net: n, KeepAlive: -1, LocalAddr: s.local, Options: options}
 		return d.DialContext(ctx, s.network, s.peer.String())
 	}
-	b := binding{api.ListenConfig{Net: n, KeepAlive: -1, Options: options}, s.network, s.local}
+	b := binding{api.ListenConfig{Net: n, KeepAlive: -1, Options: options}, s.network, s.local, s.h.Now}
 	if familySuffix(b.network) == "" && s.family == syscall.AF_INET6 && s.options.isOn(syscall.IPPROTO_IPV6, syscall.IPV6_V6ONLY) {
 		b.network += "6"
 	}

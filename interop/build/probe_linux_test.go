@@ -173,3 +173,23 @@ func TestExitClosesIdleConnections(t *testing.T) {
 		t.Errorf("the peer reads %v, want EOF", err)
 	}
 }
+
+// A shell starts its background jobs with SIGINT ignored, and signal.Stop restores that.
+func TestIgnoredSignalStaysIgnored(t *testing.T) {
+	l := newLink(t, "tap")
+	c := l.command("env", "--ignore-signal=INT", probe(t), "stopped")
+	l.start(c, "ready")
+	check(t, c.Process.Signal(syscall.SIGINT))
+	l.exchange(l.dial(l.client, "tcp", hostIPs[0], "7"), "hello\n", "hello")
+	check(t, c.Process.Signal(syscall.SIGTERM))
+	if l.wait(c); c.ProcessState.String() != "signal: terminated" {
+		t.Errorf("the program ends with %v", c.ProcessState)
+	}
+}
+
+func TestContextEndsTheWaitForAddresses(t *testing.T) {
+	l := newLink(t, "tap")
+	c := l.command(probe(t), "impatient")
+	c.Env = append(c.Env, "RINGTAIL_ADDR=dhcp") // which has no server
+	output(t, c)
+}

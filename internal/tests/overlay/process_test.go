@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/sim"
+	"golang.org/x/sys/unix"
 )
 
 // start returns a new host whose process runs main, after main has had a moment to listen.
@@ -242,6 +243,28 @@ func TestProcessHasTheClockOfItsHost(t *testing.T) {
 			contains(w.T, time.Now().UTC().Format(clock), "01:01:39")
 		})
 	})
+}
+
+func TestDeadlineOfAReusedPortFollowsTheClockOfItsHost(t *testing.T) {
+	reuse := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
+		return c.Control(func(fd uintptr) { unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1) })
+	}}
+	for _, skew := range []time.Duration{time.Minute, -time.Minute} {
+		sim.Test(t, func(w *sim.World) {
+			w.NewHost("a", sim.HostConfig{Skew: skew}).Do(func() {
+				u, err := reuse.ListenPacket(w.T.Context(), "udp", ":9")
+				if err != nil {
+					w.T.Fatal(err)
+				}
+				defer u.Close()
+				begin := time.Now()
+				u.SetReadDeadline(begin.Add(time.Second))
+				if _, _, err := u.ReadFrom(nil); time.Since(begin) != time.Second {
+					w.T.Errorf("with a skew of %v, the read ends after %v: %v", skew, time.Since(begin), err)
+				}
+			})
+		})
+	}
 }
 
 func TestExitEndsOnlyItsProcess(t *testing.T) {
