@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -22,6 +24,8 @@ import (
 // when main returns. Its standard output and standard error appear in the report of a failed test and on the page of
 // -sim.report. They are not part of the run's identity.
 //
+// On a host with an IPv6 address, main starts after a second or two, when the address is usable; see [Host.Ready].
+//
 // A crash of the host freezes the goroutines of the process for ever, without running their deferred calls, and the disk
 // may lose what was not synced. [Host.Restart] calls main again. os.Exit and a panic end only the process: its
 // sockets are closed, and the host stays up. Except after os.Exit(0), the test then fails with a report.
@@ -34,6 +38,9 @@ import (
 func Main(main func()) func(context.Context, *Process) error {
 	return func(ctx context.Context, p *Process) error {
 		h := p.Host
+		if h.hasIPv6Address() { // a server could not bind it during duplicate address detection
+			_ = h.Ready(ctx) // if another host has the address, the server's own calls fail
+		}
 		if !h.w.supportsProcesses() || p.Disk.hasCrashed() {
 			return nil
 		}
@@ -53,6 +60,16 @@ func Main(main func()) func(context.Context, *Process) error {
 		owner.Start(main)
 		return nil
 	}
+}
+
+// hasIPv6Address reports whether a port of the host is configured with an IPv6 address.
+func (h *Host) hasIPv6Address() bool {
+	for _, p := range h.ports {
+		if slices.ContainsFunc(p.addrs, func(a netip.Prefix) bool { return a.Addr().Is6() }) {
+			return true
+		}
+	}
+	return false
 }
 
 // Do calls f, and lets it use the ordinary packages net, os and time on this host, like the function of [Main]. It

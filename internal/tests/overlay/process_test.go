@@ -119,6 +119,25 @@ func TestProcessSockets(t *testing.T) {
 	}
 }
 
+// An IPv6 address cannot be bound until duplicate address detection has finished.
+func TestProcessStartsWhenItsAddressIsUsable(t *testing.T) {
+	sim.Test(t, func(w *sim.World) {
+		listened := make(chan error, 1)
+		h := w.NewHost("a", sim.HostConfig{
+			Ports: []sim.Port{{Addrs: []netip.Prefix{netip.MustParsePrefix("fd00::1/64")}}},
+			Program: sim.Main(func() {
+				_, err := net.Listen("tcp", "[fd00::1]:80")
+				listened <- err
+			}),
+		})
+		contains(w.T, <-listened, "<nil>")
+		h.Restart()
+		time.Sleep(time.Millisecond)
+		h.Restart() // during the wait
+		contains(w.T, <-listened, "<nil>")
+	})
+}
+
 // serveEcho serves TCP and UDP on port 7.
 func serveEcho() {
 	l, err1 := net.ListenTCP("tcp", &net.TCPAddr{Port: 7})
