@@ -103,7 +103,7 @@ func (s *settings) device() (string, error) {
 	case "catnip":
 		return s.dpdkPort()
 	default:
-		return "", fmt.Errorf("which device? LIBOS is %q: set it to catnap, catpowder or catnip, or set RINGTAIL_HAL, as in tap:rt0?host=10.77.0.1/24", libos)
+		return "", fmt.Errorf("no device is selected: LIBOS is %q: set it to catnap, catpowder or catnip, or set RINGTAIL_HAL, as in tap:rt0?host=10.77.0.1/24", libos)
 	}
 }
 

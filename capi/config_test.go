@@ -64,7 +64,7 @@ func TestConfig(t *testing.T) {
 		{powder, edit("1200", "large"), packet + ` mss 0 c.yaml:14: the MSS "large" is ignored`},
 		{"LIBOS=catnap", file, "kernel: [] mss 0 <nil>"},
 
-		{"", file, `which device? LIBOS is "": set it to catnap,`},
+		{"", file, `no device is selected: LIBOS is "": set it to catnap,`},
 		{"LIBOS=catnap CONFIG_PATH=none.yaml", "", "open none.yaml: "},
 		{powder, "", `CONFIG_PATH is not set, so the configuration has no raw_socket.linux_interface_name: write`},
 		{powder, "\x00ELF", "c.yaml (CONFIG_PATH): the file is binary"},

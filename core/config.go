@@ -168,11 +168,11 @@ func (c *Config) validate() (wrap.Faults, error) {
 	case c.ShutdownGrace < 0:
 		return faults, fmt.Errorf("a grace of %v (Config.ShutdownGrace): must not be negative", c.ShutdownGrace)
 	case c.Device != nil && c.HAL != "":
-		return faults, fmt.Errorf("which device? both are set, an open device (Config.Device) and %s (Config.HAL, --hal, RINGTAIL_HAL): set only one of them", c.HAL)
+		return faults, fmt.Errorf("two devices are selected: an open device (Config.Device) and %s (Config.HAL, --hal, RINGTAIL_HAL): set only one of them", c.HAL)
 	case c.transport() != nil:
 		return faults, errors.Join(c.validateTransport(c.transport()), c.Names.Validate())
 	case !c.hasDevice() && (c.hasAddr() || len(c.Gateways) > 0 || c.MTU != 0 || c.Faults != "" || c.Pcap != ""):
-		return faults, errors.New("which device? the host has none (Config.HAL, --hal, Config.Device): name one, as in tap:rt0?host=10.77.0.1/24 or loopback:lan")
+		return faults, errors.New("no device is selected (Config.HAL, --hal, Config.Device): name one, as in tap:rt0?host=10.77.0.1/24 or loopback:lan")
 	case c.hasDevice() && !c.hasAddr() && !c.deviceProposes():
 		return faults, errNoAddress
 	}

@@ -135,13 +135,13 @@ func (c *chaos) prepare() error {
 func (c *chaos) check() error {
 	switch {
 	case len(c.Hosts) == 0:
-		return errors.New("sim: a chaos without hosts: make them before")
+		return errors.New("sim: Chaos has no hosts: create the hosts before you start it")
 	case slices.ContainsFunc(c.Hosts, func(h *Host) bool { return h.w != c.w }):
-		return errors.New("sim: a chaos with a host of another world")
+		return errors.New("sim: Chaos was given a host of another world")
 	case len(c.kinds) == 0:
-		return errors.New("sim: a chaos without a kind of faults that its hosts can have: some take two hosts")
+		return errors.New("sim: none of the fault kinds of Chaos applies to its hosts: some kinds need at least two hosts")
 	case c.Every < 0 || c.Lasts < 0 || max(c.Every, c.Lasts) > idleLimit || c.Down < 0:
-		return fmt.Errorf("sim: a chaos with Every %v, Lasts %v and Down %d: must be from 0, and at most a year", c.Every, c.Lasts, c.Down)
+		return fmt.Errorf("sim: Chaos has Every %v, Lasts %v and Down %d: none may be negative, and the durations may be at most a year", c.Every, c.Lasts, c.Down)
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func (w *World) PartitionGroups(groups ...[]*Host) (heal func()) {
 	for i, hosts := range groups {
 		for _, h := range hosts {
 			if was := group[h]; was != 0 && was != i+1 {
-				panic(fmt.Errorf("sim: host %q is in groups %d and %d of a partition: must be in one at most", h.name, was, i+1))
+				panic(fmt.Errorf("sim: host %q is in groups %d and %d of a partition: a host can be in only one group", h.name, was, i+1))
 			}
 			group[h] = i + 1
 		}

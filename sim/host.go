@@ -110,10 +110,10 @@ func (w *World) newHost(name string, cfg HostConfig) (*Host, error) {
 		return nil, err
 	}
 	if cfg.Drift < minDrift || cfg.Drift > maxDrift {
-		return nil, fmt.Errorf("sim: host %q with a drift of %d: must be from %d to %d, of half and twice the speed", name, cfg.Drift, minDrift, maxDrift)
+		return nil, fmt.Errorf("sim: host %q has a drift of %d: it must be from %d (half speed) to %d (double speed)", name, cfg.Drift, minDrift, maxDrift)
 	}
 	if cfg.Program != nil && w.loop.isStepped() {
-		return nil, fmt.Errorf("sim: host %q has a Program, which takes goroutines: make its world by Test, not by New", name)
+		return nil, fmt.Errorf("sim: host %q has a Program, which needs goroutines: create its world with sim.Test, not with sim.New", name)
 	}
 	if len(cfg.Ports) == 0 {
 		cfg.Ports = []Port{{}}
@@ -148,7 +148,7 @@ func (h *Host) addPort(i int, c Port) error {
 		h.cfg.Stack.Routes = cmp.Or(c.Net, h.w.topology.switches[0]).routes()
 	}
 	if h.number > maxHosts {
-		return fmt.Errorf("sim: host %q is one more than the %d there are addresses for", h.name, maxHosts)
+		return fmt.Errorf("sim: host %q gets no address: there are addresses for only %d hosts", h.name, maxHosts)
 	}
 	c, err := h.w.topology.completePort(h.name, c)
 	if err != nil {
@@ -172,7 +172,7 @@ func (h *Host) addPort(i int, c Port) error {
 // boot starts the host's stack and APIs.
 func (h *Host) boot() error {
 	if h.w.loop.isOver() {
-		return fmt.Errorf("sim: host %q cannot start: its world has ended, with the function that got it", h.name)
+		return fmt.Errorf("sim: host %q cannot start: its world ended when the test's function returned", h.name)
 	}
 	h.boots++
 	cfg := h.cfg.Stack

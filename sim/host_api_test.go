@@ -152,7 +152,7 @@ func TestAfterTheEnd(t *testing.T) {
 	for what, f := range map[string]func(){"Restart": h.Restart, "Host": func() { w.Host("b") }} {
 		func() {
 			defer func() {
-				if err, _ := recover().(error); err == nil || !strings.Contains(err.Error(), "its world has ended") {
+				if err, _ := recover().(error); err == nil || !strings.Contains(err.Error(), "its world ended") {
 					t.Errorf("%s: %v", what, err)
 				}
 			}()

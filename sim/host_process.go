@@ -65,7 +65,7 @@ func (h *Host) checkPreviousRun(p *Process) {
 	w, before := h.w, h.running
 	check := func() {
 		if h.process == p && p.cancel == nil && !w.test.ended {
-			w.T.Errorf("sim: host %s runs again, but its program has not returned since the crash at %v: it has to when its context ends, or when calls on its network and disk fail",
+			w.T.Errorf("sim: host %s runs again, but its program has not returned since the crash at %v: a program must return when its context is canceled, or when calls on its network and disk fail",
 				h.name, time.Duration(before.crashed))
 		}
 	}

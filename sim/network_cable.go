@@ -135,7 +135,7 @@ func (l *linkDirection) rebuild() {
 
 func (l Link) check() error {
 	if l.Delay < 0 {
-		return fmt.Errorf("sim: a delay of %v: what is sent cannot have arrived before", l.Delay)
+		return fmt.Errorf("sim: a delay of %v: it must not be negative", l.Delay)
 	}
 	if l.Delay == 0 && l.Faults != (wrap.Faults{}) {
 		return fmt.Errorf("sim: a link needs a Delay, for example sim.DefaultDelay (%v)", DefaultDelay)

@@ -79,7 +79,7 @@ func (w *World) DNS(name string) *DNS {
 	var err error
 	w.loop.do(func() {
 		if w.topology.nameServer.IsValid() || w.loop.isStepped() {
-			err = fmt.Errorf("sim: name server %q: only a world of Test can have one, and only one", name)
+			err = fmt.Errorf("sim: name server %q: a world can have only one name server, and must come from sim.Test", name)
 			return
 		}
 		if d.Host, err = w.newHost(name, HostConfig{Program: d.serve}); err != nil {

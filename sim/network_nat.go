@@ -72,7 +72,7 @@ func (c NATConfig) check() error {
 	case c.UDPTimeout < 0 || c.TCPTimeout < 0:
 		return fmt.Errorf("a timeout of %v: must not be negative", min(c.UDPTimeout, c.TCPTimeout))
 	case len(addrs) > 1 || len(addrs) == 1 && !addrs[0].Addr().Is4():
-		return fmt.Errorf("the outside addresses %v: must be one of IPv4, or none", addrs)
+		return fmt.Errorf("the outside addresses %v: must be a single IPv4 address, or empty", addrs)
 	}
 	return nil
 }

@@ -274,10 +274,10 @@ func TestNATRefuses(t *testing.T) {
 		"a NAT without a name":         func() { w.NAT("", NATConfig{}) },
 		"NATKind(9): must be FullCone": func() { w.NAT("a", NATConfig{Kind: 9}) },
 		"must not be negative":         func() { w.NAT("a", NATConfig{TCPTimeout: -1}) },
-		"must be one of IPv4": func() {
+		"must be a single IPv4 address": func() {
 			w.NAT("a", NATConfig{Outside: Port{Addrs: []netip.Prefix{netip.MustParsePrefix("fd00::1/64")}}})
 		},
-		"only a world of Test": func() { w.DNS("dns") },
+		"only one name server": func() { w.DNS("dns") },
 	} {
 		func() {
 			defer func() {

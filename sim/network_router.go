@@ -38,7 +38,7 @@ func (w *World) newHosts(name string, n int, cfg HostConfig) (all []*Host, err e
 		port = cfg.Ports[0]
 	}
 	if len(cfg.Ports) > 1 || port.Net != nil || len(port.Addrs) > 0 {
-		return nil, fmt.Errorf("sim: hosts %q with networks or addresses of their own: World.Hosts chooses them; make such hosts by World.NewHost", name)
+		return nil, fmt.Errorf("sim: hosts %q have their own networks or addresses, but World.Hosts assigns those: create such hosts with World.NewHost", name)
 	}
 	w.topology.routed = true
 	for i := range n {

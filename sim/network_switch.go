@@ -75,7 +75,7 @@ func (s *Switch) Trunk(to *Switch, l Link) *Cable {
 	must(l.check())
 	return create(&s.w.loop, func() (*Cable, error) {
 		if s.w != to.w {
-			return nil, fmt.Errorf("sim: a trunk between %q and %q, of another world", s.name, to.name)
+			return nil, fmt.Errorf("sim: a trunk between %q and %q: one of them belongs to another world", s.name, to.name)
 		}
 		if s.root() == to.root() {
 			return nil, fmt.Errorf("sim: a trunk between %q and %q would be a loop", s.name, to.name)

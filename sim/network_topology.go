@@ -28,7 +28,7 @@ const maxHosts = 1<<16 - 3
 func (t *topology) completePort(owner string, c Port) (Port, error) {
 	c.Net = cmp.Or(c.Net, t.switches[0])
 	if c.Net.number >= len(t.switches) || t.switches[c.Net.number] != c.Net {
-		return c, fmt.Errorf("sim: switch %q, of host %q, is one of another world", c.Net.name, owner)
+		return c, fmt.Errorf("sim: switch %q of host %q belongs to another world", c.Net.name, owner)
 	}
 	if err := c.Link.check(); err != nil {
 		return c, err
@@ -36,7 +36,7 @@ func (t *topology) completePort(owner string, c Port) (Port, error) {
 	c.Net.hosts++
 	n := c.Net.hosts
 	if n > maxHosts {
-		return c, fmt.Errorf("sim: host %q is one more than the %d there are addresses for", owner, maxHosts)
+		return c, fmt.Errorf("sim: host %q gets no address: there are addresses for only %d hosts", owner, maxHosts)
 	}
 	if len(c.Addrs) == 0 {
 		c.Addrs = []netip.Prefix{netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(c.Net.number), byte(n >> 8), byte(n)}), 16)}

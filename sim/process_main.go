@@ -88,7 +88,7 @@ func (h *Host) hasIPv6Address() bool {
 // otherwise ends the test by T.FailNow.
 func (h *Host) Do(f func()) {
 	if h.w.loop.isStepped() {
-		panic(errors.New("sim: Host.Do needs goroutines: make its world by Test, not by New"))
+		panic(errors.New("sim: Host.Do needs goroutines: create its world with sim.Test, not with sim.New"))
 	}
 	h.w.T.Helper()
 	if !h.w.supportsProcesses() {

@@ -68,7 +68,7 @@ func seedGlobals(t *testing.T, seed uint64) {
 	crand.Read(after[:])
 	defer func() {
 		if v := recover(); v != nil {
-			panic(fmt.Sprintf("sim: a test with a world cannot be parallel, as the seed of crypto/rand is that of the whole process; leave out t.Parallel, and see -sim.for (%v)", v))
+			panic(fmt.Sprintf("sim: a test with a world cannot be parallel, because the whole process shares the seed of crypto/rand; remove t.Parallel, and use -sim.for to search in parallel (%v)", v))
 		}
 	}()
 	cryptotest.SetGlobalRandom(t, seed)

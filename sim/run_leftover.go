@@ -67,5 +67,5 @@ func (r *testRun) reportRemaining(t *testing.T) {
 	if strings.Contains(left, "net/http.(*persistConn)") {
 		hint = " (those of persistConn do when the body of their response is closed)"
 	}
-	t.Errorf("sim: the test is over, and goroutines of it go on; they have to end when a call on a host fails with net.ErrClosed, with World.T.Context, or by a cleanup%s; if a library cannot end them, see World.IgnoreGoroutines:\n\n%s", hint, left)
+	t.Errorf("sim: the test is over, but some of its goroutines still run; they must exit when a call on a host fails with net.ErrClosed, when World.T.Context is canceled, or in a cleanup%s; if a library cannot stop them, see World.IgnoreGoroutines:\n\n%s", hint, left)
 }

@@ -44,7 +44,7 @@ func TestEvents(t *testing.T) {
 		}
 	}
 	if _, ok := q.next(0); ok {
-		t.Error("there are more")
+		t.Error("too many decisions")
 	}
 }
 

@@ -223,7 +223,7 @@ func (l *eventLoop) sleep(end <-chan struct{}) (stuck string, ended bool) {
 		l.timer.Stop()
 		l.timer = time.NewTimer(idleLimit)
 		if l.stuck && l.clock() > l.now+int64(cleanupTime) {
-			panic("sim: the program goes on though it was stuck and all its hosts were ended")
+			panic("sim: the program is still running, although it was stuck and all its hosts were closed")
 		}
 	case <-end:
 		l.running.Lock()

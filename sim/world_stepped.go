@@ -79,7 +79,7 @@ func (w *World) Close() error {
 
 func (w *World) mustBeStepped(call string) {
 	if !w.loop.isStepped() {
-		panic("sim: " + call + " is for worlds of New: in a test, time goes on when everybody waits, as in time.Sleep")
+		panic("sim: " + call + " works only in a world of sim.New: in a test, time advances when all goroutines wait, for example in time.Sleep")
 	}
 }
 
@@ -102,7 +102,7 @@ func (s stepper) Sleep(deadline time.Time) error {
 	case busy || w.loop.advance(w.loop.active+w.loop.limit):
 		return nil
 	case w.loop.advance(forever):
-		return fmt.Errorf("%w: %v have passed (see World.Limit) since anybody was answered:\n%s", api.ErrDeadlock, time.Duration(w.loop.limit), w.loop.waiting())
+		return fmt.Errorf("%w: %v have passed (see World.Limit) since the last call completed:\n%s", api.ErrDeadlock, time.Duration(w.loop.limit), w.loop.waiting())
 	}
 	return fmt.Errorf("%w on the network:\n%s", api.ErrDeadlock, w.loop.waiting())
 }

@@ -111,7 +111,7 @@ func TestDeadlockWithKeepAlives(t *testing.T) {
 	if d := w.Now().Sub(begin); !errors.Is(err, api.ErrDeadlock) || d < time.Hour || d > 2*time.Hour {
 		t.Errorf("Read: %v, after %v", err, d)
 	}
-	want := "1h0m0s have passed (see World.Limit) since anybody was answered:\n\thost client: read on tcp socket 1, since 24h"
+	want := "1h0m0s have passed (see World.Limit) since the last call completed:\n\thost client: read on tcp socket 1, since 24h"
 	if err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("Read: %v, want %q", err, want)
 	}

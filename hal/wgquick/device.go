@@ -36,7 +36,7 @@ func init() {
 
 func open(s hal.Spec) (hal.Device, error) {
 	if s.Target == "" {
-		return nil, errors.New("which file? name one of wg-quick, as in wireguard:wg0.conf")
+		return nil, errors.New("the file is missing: name a wg-quick file, as in wireguard:wg0.conf")
 	}
 	r, err := os.Open(s.Target)
 	if err != nil {

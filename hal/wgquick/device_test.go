@@ -183,7 +183,7 @@ func TestTextOfFileAsSpecIsNotQuoted(t *testing.T) {
 func TestOpenFails(t *testing.T) {
 	taken := portOf(openHost(t, core.Config{HAL: specOf(t, serverFile)}))
 	for spec, want := range map[string]string{
-		"wireguard:":             "which file?",
+		"wireguard:":             "the file is missing",
 		"wireguard:missing.conf": "missing.conf",
 		specOf(t, "[Interface]\nPrivateKey = "+key1):             "which address?",
 		specOf(t, serverFile+"[Interface]\nListenPort = "+taken): "ListenPort",

@@ -29,7 +29,7 @@ func Register(fs *flag.FlagSet) *ringtail.Config {
 // be used. The host belongs to the caller.
 func Open(ctx context.Context, cfg *ringtail.Config) (*ringtail.Host, error) {
 	if cfg.HAL == "" {
-		return nil, errors.New("which device? --hal is missing, as in --hal 'tap:rt0?host=10.77.0.1/24'")
+		return nil, errors.New("no device is selected: pass --hal, as in --hal 'tap:rt0?host=10.77.0.1/24'")
 	}
 	host, err := ringtail.Open(*cfg)
 	if err != nil {

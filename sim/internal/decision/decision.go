@@ -201,7 +201,7 @@ func parseDecision(line string) (d Decision, err error) {
 	}
 	takes := d.what != whatTwice && d.what != whatLate && d.frame != 0
 	if takes != (d.arg != "") {
-		return d, fmt.Errorf("%s: a word is missing behind it, or is too many", d.what)
+		return d, fmt.Errorf("%s: wrong number of words after it", d.what)
 	}
 	return d, new(Faults).add(d)
 }
@@ -245,7 +245,7 @@ func split(line string) (fields []string, comment string, err error) {
 		}
 		fields = append(fields, text)
 		if rest = rest[len(field):]; rest != "" && rest[0] != ' ' && rest[0] != '\t' {
-			return nil, "", fmt.Errorf("%s: must be behind a space", rest)
+			return nil, "", fmt.Errorf("%s: must follow a space", rest)
 		}
 	}
 	return fields, "", nil

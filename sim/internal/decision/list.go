@@ -76,7 +76,7 @@ func Read(from io.Reader) (*List, error) {
 			l.TCP, err = fields[1], CheckTCP(fields[1])
 		case fields[0] == "version" && len(fields) == 2:
 			if version, err = strconv.Atoi(fields[1]); err != nil || version < 1 || version > listVersion {
-				err = fmt.Errorf("version %s: must be %d at most; a later release has written it", fields[1], listVersion)
+				err = fmt.Errorf("version %s: must be %d at most; a later release wrote this file", fields[1], listVersion)
 			}
 		default:
 			var d Decision
@@ -93,7 +93,7 @@ func Read(from io.Reader) (*List, error) {
 		return nil, err
 	}
 	if !seeded {
-		return nil, errors.New("it has no line that says the seed")
+		return nil, errors.New("it has no line with the seed")
 	}
 	if l.TCP == "" && version >= 3 {
 		return nil, errors.New(`it has no line that names the TCP, such as "tcp ringtail"`)

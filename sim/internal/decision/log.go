@@ -88,7 +88,7 @@ func (g *Log) All(yield func(Decision) bool) {
 // List returns the recorded decisions as the list of a test. It fails if their frames exceed 256 MiB.
 func (g *Log) List(test string) (*List, error) {
 	if g.tooLong {
-		return nil, errors.New("sim: there are more than a record holds; the file of -sim.record has all of them")
+		return nil, errors.New("sim: there are too many decisions to keep in memory; the file of -sim.record has all of them")
 	}
 	return &List{Test: test, Seed: g.seed, TCP: g.TCP(), Decisions: slices.Collect(g.All)}, nil
 }
