@@ -231,13 +231,13 @@ func TestCrashFreezesEveryKindOfWait(t *testing.T) {
 func TestProcessRestartsItsOwnHost(t *testing.T) {
 	sim.Test(t, func(w *sim.World) {
 		var runs, continued atomic.Int32
-		var h *sim.Host
-		h = start(w, "a", func() {
+		var h atomic.Pointer[sim.Host]
+		h.Store(start(w, "a", func() {
 			if time.Sleep(time.Second); runs.Add(1) < 3 {
-				h.Restart()
+				h.Load().Restart()
 				continued.Add(1)
 			}
-		})
+		}))
 		time.Sleep(time.Minute)
 		contains(w.T, fmt.Sprint(runs.Load(), continued.Load()), "3 0")
 	})
