@@ -60,9 +60,10 @@ func newMachine(t *testing.T) machine {
 }
 
 // command returns a script that runs as root, with a /dev/net/tun as udev makes it. In the script, $sandbox starts
-// the sandbox as nobody.
+// the sandbox as nobody. The script ignores no signals, even if the test runs under nohup.
 func (m machine) command(script string) *exec.Cmd {
-	cmd := m.Command("unshare", "--mount", "sh", "-c", "mount -t tmpfs none /dev/net && mknod -m 666 /dev/net/tun c 10 200 && "+script)
+	cmd := m.Command("env", "--default-signal", "unshare", "--mount", "sh", "-c",
+		"mount -t tmpfs none /dev/net && mknod -m 666 /dev/net/tun c 10 200 && "+script)
 	cmd.Dir = m.dir
 	cmd.Env = []string{"PATH=/usr/bin:/usr/sbin:/bin:/sbin", "GORACE=atexit_sleep_ms=0",
 		"sandbox=setpriv --reuid=65534 --regid=65534 --clear-groups ./sandbox-under-test"}
