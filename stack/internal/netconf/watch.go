@@ -63,11 +63,7 @@ func (i *iface) setLinkDown(down bool) {
 	if down == i.linkDown || i.m.follower {
 		return
 	}
-	if down {
-		i.log(slog.LevelWarn, "the link is down")
-	} else {
-		i.log(slog.LevelInfo, "the link is up")
-	}
+	i.log(slog.LevelInfo, "the link has changed", "up", !down)
 	i.linkDown, i.moved = down, true
 	i.m.events.Dirty()
 }
