@@ -28,6 +28,8 @@ type waiting struct {
 	// there too, and would consume it.
 	woken atomic.Bool
 
+	receivedAt atomic.Int64 // about when a turn last received, in ns of the clock
+
 	receivesFirst bool            // receiving takes no system call: see receiveFirst
 	firstTurns    backoff.Backoff // of receiveFirst; guarded by the turn
 	looker        hal.Looker      // nil, or the only queue, if it is polled: see spin
@@ -155,7 +157,28 @@ func (e *engine) poll() {
 			}
 		default:
 			e.awaitTrain()
+			if e.devicesAreNeglected() {
+				e.due.add(dueReceive)
+			}
 			e.runPending()
 		}
+	}
+}
+
+// devicesAreNeglected reports whether the poller has to receive although it stands by. Goroutines
+// that keep waking each other can take turns as the leader without ever sleeping or receiving. They
+// also keep Go's scheduler from noticing that the devices of a sleeping leader are ready.
+func (e *engine) devicesAreNeglected() bool {
+	if e.clock.LeaderSleeps() && !e.waiting.group.HasSignalledFollowers() {
+		return false
+	}
+	return e.clock.Nanos()-e.waiting.receivedAt.Load() >= int64(leader.PollerDelay)
+}
+
+// noteReceive records that a turn receives from the devices. The record is coarse, which saves most
+// turns an atomic store.
+func (w *waiting) noteReceive(now int64) {
+	if now-w.receivedAt.Load() >= int64(leader.PollerDelay/4) {
+		w.receivedAt.Store(now)
 	}
 }

@@ -1,0 +1,165 @@
+package stack
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/netip"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/loopback"
+)
+
+// A localEnd is one end of a conversation within a host. Its functions report whether they succeeded.
+type localEnd struct{ send, receive func() bool }
+
+func netEnd(c io.ReadWriter) localEnd {
+	p := make([]byte, 1)
+	return localEnd{
+		send:    func() bool { _, err := c.Write(p); return err == nil },
+		receive: func() bool { _, err := c.Read(p); return err == nil },
+	}
+}
+
+func queueEnd(l *api.LibOS, in, out api.QD) localEnd {
+	wait := func(id api.Token, err error) bool {
+		if err != nil {
+			return false
+		}
+		c, err := l.Wait(context.Background(), id)
+		c.SGA.Free()
+		return err == nil && c.Err == nil
+	}
+	message := api.SGAOf([]byte{1})
+	return localEnd{
+		send:    func() bool { return wait(l.Push(out, message)) },
+		receive: func() bool { return wait(l.Pop(in)) },
+	}
+}
+
+// localPairs has a function for each kind of conversation that needs no device.
+var localPairs = map[string]func(tk *connPair, port uint16) (a, b localEnd){
+	"net TCP": func(tk *connPair, port uint16) (a, b localEnd) {
+		ln, err := tk.server.Net().Listen("tcp", localPort(port).String())
+		tk.must(err)
+		dialed, err := tk.server.Net().Dial("tcp", localPort(port).String())
+		tk.must(err)
+		accepted, err := ln.Accept()
+		tk.must(err)
+		return netEnd(dialed), netEnd(accepted)
+	},
+	"net UDP": func(tk *connPair, port uint16) (a, b localEnd) {
+		end := func(from, to uint16) localEnd {
+			c, err := tk.server.Net().ListenPacket("udp", localPort(from).String())
+			tk.must(err)
+			p := make([]byte, 1)
+			peer := net.UDPAddrFromAddrPort(localPort(to))
+			return localEnd{
+				send:    func() bool { _, err := c.WriteTo(p, peer); return err == nil },
+				receive: func() bool { _, _, err := c.ReadFrom(p); return err == nil },
+			}
+		}
+		return end(port, port+1), end(port+1, port)
+	},
+	"queue TCP": func(tk *connPair, port uint16) (a, b localEnd) {
+		self := &connPair{T: tk.T, client: tk.server, server: tk.server}
+		near, far := self.connect(port)
+		return queueEnd(tk.server, near, near), queueEnd(tk.server, far, far)
+	},
+	"memory queues": func(tk *connPair, _ uint16) (a, b localEnd) {
+		there, err := tk.server.MemoryQueue(api.MemoryLimit{})
+		tk.must(err)
+		back, err := tk.server.MemoryQueue(api.MemoryLimit{})
+		tk.must(err)
+		return queueEnd(tk.server, back, there), queueEnd(tk.server, there, back)
+	},
+}
+
+func localPort(port uint16) netip.AddrPort {
+	return netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), port)
+}
+
+// Goroutines that keep waking each other on one CPU never let the leader sleep. The host has to
+// read its device nevertheless. The test counts the local round trips that overtake a datagram from
+// outside. At most about a thousand fit into the poller's delay, and fewer on a busy machine.
+func TestLocalTrafficDoesNotStarveTheDevice(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	const limit = 5000
+	for name, newPair := range localPairs {
+		t.Run(name, func(t *testing.T) {
+			counts := overtakingRoundTrips(t, newPair, limit)
+			slices.Sort(counts)
+			if counts[len(counts)*3/4] >= limit {
+				t.Errorf("so many local round trips have overtaken each datagram: %d", counts)
+			}
+		})
+	}
+}
+
+// overtakingRoundTrips sends datagrams to a host that is busy with local conversations. For each
+// datagram it returns how many round trips ended before the host took it from the device, up to limit.
+func overtakingRoundTrips(t *testing.T, newPair func(*connPair, uint16) (a, b localEnd), limit int64) (counts []int64) {
+	a, b := pair4(t, Config{NoAddressCheck: true}, loopback.Config{})
+	tk := &connPair{T: t, client: api.New(a, api.Config{}), server: api.New(b, api.Config{})}
+	tk.connect(7) // resolves the MAC addresses
+	_, err := tk.server.Net().ListenPacket("udp", ":7")
+	tk.must(err)
+	probe, err := tk.client.Net().Dial("udp", "10.0.0.2:7")
+	tk.must(err)
+	const warmUp, probes = 3, 24
+	var (
+		mu     sync.Mutex // guards sent, trips and counts
+		sent   uint64
+		trips  int64
+		done   = make(chan struct{})
+		ends   [][2]localEnd
+		active sync.WaitGroup
+		stop   atomic.Bool
+	)
+	received := func() uint64 { return hal.StatsOf(b.own.links[0].dev).RxPackets }
+	before := received()
+	afterRoundTrip := func() {
+		mu.Lock()
+		defer mu.Unlock()
+		trips++
+		arrived := received()-before >= sent
+		if stop.Load() || (!arrived && trips < limit) {
+			return
+		}
+		counts = append(counts, trips)
+		if len(counts) == warmUp+probes {
+			stop.Store(true)
+			close(done)
+			return
+		}
+		trips = 0
+		sent++
+		probe.Write([]byte{1})
+	}
+	for i := range uint16(16) {
+		x, y := newPair(tk, 100+2*i)
+		ends = append(ends, [2]localEnd{x, y})
+	}
+	for _, e := range ends {
+		active.Go(func() {
+			for e[0].send() && e[0].receive() {
+				afterRoundTrip()
+			}
+		})
+		active.Go(func() {
+			for e[1].receive() && e[1].send() {
+			}
+		})
+	}
+	<-done
+	tk.client.Exit()
+	tk.server.Exit()
+	active.Wait()
+	return counts[warmUp:]
+}
