@@ -241,7 +241,7 @@ func (t *Timer) Reset(d time.Duration) {
 	if when < 0 {
 		when = Never - 1 // overflow
 	}
-	t.Set(when, d == TimeWait)
+	t.Set(when, t.gvisor && d == TimeWait)
 }
 
 // Set arms the timer for a time. isTimeWait makes it count towards Limits.TimeWait.

@@ -14,7 +14,8 @@ func (r *rig) checkTimeWaits(want int, wantEarly uint64) {
 
 func TestOldestTimeWaitEndsAtTheLimit(t *testing.T) {
 	r := newRig(t, Config{TimeWaits: &TimeWaitLimit{Max: 2}})
-	r.AfterFunc(TimeWait-1, r.record("x")) // another duration does not count
+	r.ForStack().AfterFunc(TimeWait-1, r.record("x")) // another duration does not count
+	r.AfterFunc(TimeWait, r.record("y"))              // nor does a timer that is not gVisor's
 	a := r.ForStack().AfterFunc(TimeWait, r.record("a"))
 	r.ForStack().AfterFunc(TimeWait, r.record("b"))
 	a.Reset(TimeWait) // a late segment has arrived, so b is the oldest
@@ -29,20 +30,20 @@ func TestOldestTimeWaitEndsAtTheLimit(t *testing.T) {
 	r.EndSleep()
 	r.checkTimeWaits(2, 1)
 	r.run(0, 10, "b")
-	r.run(time.Hour, 10, "xac")
+	r.run(time.Hour, 10, "xyac")
 	r.checkTimeWaits(0, 1)
 }
 
 func TestClocksShareTheTimeWaitLimit(t *testing.T) {
 	cfg := Config{TimeWaits: &TimeWaitLimit{Max: 1}}
 	first, second := newRig(t, cfg), newRig(t, cfg)
-	a := first.AfterFunc(TimeWait, first.record("a"))
-	second.AfterFunc(TimeWait, second.record("b"))
+	a := first.ForStack().AfterFunc(TimeWait, first.record("a"))
+	second.ForStack().AfterFunc(TimeWait, second.record("b"))
 	first.run(0, 10, "")
 	second.run(0, 10, "b") // a clock ends only its own connections
 
 	a.Stop()
-	second.AfterFunc(TimeWait, second.record("c"))
+	second.ForStack().AfterFunc(TimeWait, second.record("c"))
 	second.run(0, 10, "")
 	first.checkTimeWaits(0, 0)
 	second.checkTimeWaits(1, 1)
@@ -50,7 +51,8 @@ func TestClocksShareTheTimeWaitLimit(t *testing.T) {
 
 func TestReopenNeedsANewSYNOrTwoOldOnes(t *testing.T) {
 	r := newRig(t, Config{TimeWaits: &TimeWaitLimit{Max: 2}})
-	a, b := r.AfterFunc(TimeWait, r.record("a")), r.AfterFunc(TimeWait, r.record("b"))
+	a := r.ForStack().AfterFunc(TimeWait, r.record("a")).(*Timer)
+	b := r.ForStack().AfterFunc(TimeWait, r.record("b")).(*Timer)
 	if !a.Reopen(true) || r.called != "a" {
 		t.Error("a new SYN has not ended the connection")
 	}
