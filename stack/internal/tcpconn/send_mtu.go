@@ -11,9 +11,12 @@ import (
 type mtuSearch struct {
 	sack, timestamps bool // both ends have agreed on them
 
+	lostProbes  uint8  // how many probes in a row were lost
+	longestLost uint16 // the size of the longest of these probes
+
 	agreed   int32 // in the handshake
 	limit    int32 // what the known path MTU allows of that
-	tooLong  int32 // the size of the last probe that was lost
+	tooLong  int32 // a size that the path has repeatedly dropped
 	forgetAt int64 // when tooLong ceases to count
 	probe    span  // that is in flight, or the zero value
 }
@@ -25,6 +28,9 @@ const (
 	// 4821, section 7.3).
 	searchPrecision = 8
 	searchInterval  = 10 * time.Minute
+	// maxLostProbes is how many probes in a row must be lost before their size counts as too long.
+	// A single loss can have any cause (RFC 8899, section 5.1.2).
+	maxLostProbes = 3
 )
 
 // fallbackMSS are the steps in which the MSS falls (RFC 4821, section 7.2). An outage looks like a black hole, and a whole
@@ -64,13 +70,23 @@ func (c *Conn) SetPathMSS(mss int) {
 func (m *mtuSearch) isProbing() bool  { return m.probe.end != 0 }
 func (m *mtuSearch) probeSize() int32 { return int32(m.probe.end - m.probe.start) }
 
-// probeFailed records that the probe in flight counts as too long.
+// probeFailed records the loss of the probe in flight. The probes of short writes differ in size,
+// and a series of losses is evidence only against the longest probe.
 func (m *mtuSearch) probeFailed(now int64) {
-	m.tooLong, m.forgetAt = m.probeSize(), now+int64(searchInterval)
+	m.lostProbes++
+	m.longestLost = max(m.longestLost, uint16(m.probeSize()))
+	if m.lostProbes < maxLostProbes {
+		return
+	}
+	m.tooLong = int32(m.longestLost)
+	m.forgetAt = now + int64(searchInterval)
+	m.forgetLostProbes()
 }
 
+func (m *mtuSearch) forgetLostProbes() { m.lostProbes, m.longestLost = 0, 0 }
+
 // target returns the size that should be tried next, or mss if there is none. The first probe tries the limit, so one round
-// trip undoes a needless fall. After a loss, each probe halves the range.
+// trip undoes a needless fall. Once a size is too long, each further size halves the range.
 func (m *mtuSearch) target(mss int, now int64) int {
 	switch {
 	case now >= m.forgetAt || m.tooLong > m.limit:
@@ -106,6 +122,7 @@ func (s *sender) confirmProbe() {
 	if m := &s.mtu; m.isProbing() && s.acked >= m.probe.end {
 		s.board.cut(s.path.MSS) // as the GSO packets in flight were
 		s.path.MSS, m.probe = int(m.probeSize()), span{}
+		m.forgetLostProbes()
 	}
 }
 
@@ -148,6 +165,7 @@ func (s *sender) suspectBlackHole(now int64) {
 	for _, mss := range fallbackMSS {
 		if mss = int(s.mtu.payloadOf(mss)); mss < min(s.path.MSS, s.board.lost) {
 			s.mtu.forgetAt = now
+			s.mtu.forgetLostProbes()
 			s.shrinkMSS(mss)
 			return
 		}

@@ -25,7 +25,7 @@ func TestBlackHoleIsMeasured(t *testing.T) {
 	for mss, timeouts := range map[int]uint64{1459: 3, 1380: 3, 700: 4} {
 		t.Run(fmt.Sprint(mss), func(t *testing.T) {
 			forEachTransfer(t, func(t *testing.T, a *host) {
-				a.link.mss, a.silent, a.rate, a.toWrite = mss, true, 20e6/8, 3<<20 // so that the transfer outlasts the search
+				a.link.mss, a.silent, a.rate, a.toWrite = mss, true, 6e6/8, 3<<20 // so that the transfer outlasts the search
 				a.m.run(2 * timeWait)
 				if want := mss - timestampsLen; a.MSS() > want || a.MSS() <= want-searchPrecision {
 					t.Errorf("the MSS is %d, want %d or a little less", a.MSS(), want)
@@ -92,4 +92,27 @@ func TestExpiredMTUCostsOneProbe(t *testing.T) {
 			t.Errorf("the MSS is %d, %d bytes were lost: %+v", a.MSS(), a.lostBytes, a.totals.Totals)
 		}
 	})
+}
+
+// RFC 8899, section 5.1.2: after an outage, a short write is the first probe. Its loss does not
+// keep the MSS below its size.
+func TestOneLostProbeProvesNothing(t *testing.T) {
+	m := transfer(t, 1, 1448, Handshake{SACK: true, Timestamps: true, Congestion: "cubic"})
+	a := m.hosts[0]
+	a.downUntil = m.now + int64(20*time.Second)
+	lost := 0
+	a.drops = func(s *Segment) bool {
+		if s.IsMTUProbe && lost == 0 {
+			lost = s.Len
+			return true
+		}
+		return false
+	}
+	a.toWrite, a.writeSize, a.writePause = 20_000, 1448, time.Minute
+	m.after(30*time.Second, func() { a.writeSize = 600 })
+	m.after(90*time.Second, func() { a.writeSize = 5000 })
+	m.run(time.Hour)
+	if lost == 0 || lost > 600 || a.MSS() != 1448 {
+		t.Errorf("after a lost probe of %d bytes the MSS is %d, want a short probe and 1448", lost, a.MSS())
+	}
 }
