@@ -49,7 +49,7 @@ type Handshake struct {
 	ClockZero                 uint32        // this end's timestamp at time 0; it counts milliseconds
 	PeerTimestamp             uint32        // the last one
 	RTT                       time.Duration // 0: unknown
-	TimedOut                  bool          // the SYN was repeated after a timeout
+	Timeouts                  int           // how often the SYN was repeated after a timeout
 	OwesAck                   bool          // the peer's SYN is not acknowledged yet
 	Congestion                string        // one of congestion.Names
 }
@@ -125,8 +125,11 @@ func (c *Conn) Init(h Handshake, o Options, shared *Shared, now int64) {
 	c.heardAt, c.endAt, c.shared = now, Never, shared
 	c.rcv.init(h, &shared.spares, now)
 	c.snd.init(h, &shared.spares)
+	if h.Timeouts > 1 { // a single timeout may only show a long RTT (RFC 6928, section 2)
+		c.snd.path.Window = c.snd.path.MSS
+	}
 	c.SetCongestion(h.Congestion, now)
-	if h.TimedOut && h.RTT == 0 {
+	if h.Timeouts > 0 && h.RTT == 0 {
 		c.snd.path.RTO = 3 * time.Second // RFC 6298, section 5.7
 	}
 	if h.OwesAck {

@@ -33,6 +33,8 @@ type Opening struct {
 	wrongAck       uint32 // what a due RST answers
 
 	sent, timeouts            uint8 // how often the SYN was sent, and how often the timer has expired
+	earlyRetries              uint8 // how often retryEarly has advanced the timer
+	retryIsEarly              bool  // retryAt is such an early retry, and not a timeout
 	sentAt, retryAt, giveUpAt int64
 	challengeAt               int64
 }
@@ -140,6 +142,7 @@ func (o *Opening) Receive(s *Segment, now int64) Verdict {
 		}
 	case hasACK && s.Ack != o.iss+1:
 		o.due, o.wrongAck = RST, s.Ack
+		o.retryEarly(now)
 	case isSYN && hasACK && (!o.gotSYN || o.dialed && s.Seq == o.irs):
 		return Opened
 	case isSYN && !o.gotSYN: // a simultaneous open
@@ -159,6 +162,26 @@ func (o *Opening) Receive(s *Segment, now int64) Verdict {
 	return Pending
 }
 
+const (
+	// earlyRetryDelay gives the reset a head start, so that the repeated SYN does not overtake it.
+	earlyRetryDelay = 4 * time.Millisecond
+	// maxEarlyRetries bounds the SYNs that a peer which ignores the resets can provoke.
+	maxEarlyRetries = 3
+)
+
+// retryEarly advances the next SYN of a dial after the peer has acknowledged an older connection,
+// which is usually in TIME-WAIT. The SYN was not lost, and the reset ends that connection, so there
+// is no reason to wait for a timeout. Linux does the same.
+func (o *Opening) retryEarly(now int64) {
+	at := now + int64(earlyRetryDelay)
+	if o.gotSYN || o.earlyRetries == maxEarlyRetries || o.retryIsEarly || at >= o.retryAt {
+		return
+	}
+	o.earlyRetries++
+	o.retryAt = at
+	o.retryIsEarly = true
+}
+
 // challenge makes an answer due, unless the last one is too recent: see challengeInterval.
 func (o *Opening) challenge(answer Flags, now int64) {
 	if now >= o.challengeAt {
@@ -166,7 +189,7 @@ func (o *Opening) challenge(answer Flags, now int64) {
 	}
 }
 
-// Deadline returns when Tick has to be called.
+// Deadline returns when Tick has to be called. Receive may advance the deadline.
 func (o *Opening) Deadline() int64 { return min(o.retryAt, o.giveUpAt) }
 
 // Tick makes the SYN due again if its time has come. It returns false if the handshake has timed out.
@@ -174,7 +197,11 @@ func (o *Opening) Tick(now int64) (alive bool) {
 	if now < o.Deadline() {
 		return true
 	}
-	if o.timeouts++; now >= o.giveUpAt || o.timeouts > synRetries || !o.dialed && o.timeouts > synAckRetries {
+	if !o.retryIsEarly {
+		o.timeouts++
+	}
+	o.retryIsEarly = false
+	if now >= o.giveUpAt || o.timeouts > synRetries || !o.dialed && o.timeouts > synAckRetries {
 		return false
 	}
 	o.due, o.retryAt = SYN, now+int64(initialRTO)<<o.timeouts
@@ -199,7 +226,7 @@ func (o *Opening) Next(out *Segment, now int64) bool {
 		return false
 	case SYN:
 		out.Seq, out.Window, out.Syn = o.iss, o.window, o.own
-		if o.ecn && (o.gotSYN || o.sent == 0) { // a firewall may have dropped the request (RFC 3168, section 6.1.1.1)
+		if o.ecn && (o.gotSYN || o.timeouts == 0) { // a firewall may have dropped the request (RFC 3168, section 6.1.1.1)
 			out.Flags |= ecnSetup(out.Flags)
 		}
 		o.sent, o.sentAt = min(o.sent+1, 2), now
@@ -229,7 +256,7 @@ func (o *Opening) Agreed(last *Segment, now int64) Handshake {
 		SendNext: o.iss + 1, SendWindow: window, SendScale: o.peer.Scale,
 		ReceiveNext: o.irs + 1, ReceiveWindow: int(o.window), ReceiveScale: o.own.Scale,
 		MSS: min(o.peerMSS(), int(o.own.MSS)), SACK: o.peer.SACK, Timestamps: o.timestamps, ECN: o.ecn,
-		ClockZero: o.clockZero, PeerTimestamp: o.peerTimestamp, OwesAck: last.Flags&SYN != 0, TimedOut: o.timeouts > 0,
+		ClockZero: o.clockZero, PeerTimestamp: o.peerTimestamp, OwesAck: last.Flags&SYN != 0, Timeouts: int(o.timeouts),
 	}
 	// Karn's algorithm: after a repeated SYN, only the echo of its last timestamp gives a sample (RFC 6298, section 3). The echo
 	// of an earlier one may include the time for which the peer has waited.

@@ -152,7 +152,7 @@ func TestWindowGrowsAfterLostSYN(t *testing.T) {
 	b.delay, b.toWrite = a.delay, 8<<20
 	b.listen(1)
 	a.dial()
-	if m.run(time.Hour); !a.agreed.TimedOut || a.agreed.RTT != 0 || a.ReadBuffer <= 2<<20 {
+	if m.run(time.Hour); a.agreed.Timeouts == 0 || a.agreed.RTT != 0 || a.ReadBuffer <= 2<<20 {
 		t.Errorf("after %+v the buffer has %d bytes", a.agreed, a.ReadBuffer)
 	}
 }

@@ -241,6 +241,9 @@ func (o *opening) receive(s *tcpconn.Segment) {
 	case tcpconn.Refused:
 		o.fail(syscall.ECONNREFUSED)
 	default:
+		if !o.GotSYN() { // only a dial repeats its SYN early
+			o.timer.Set(o.Deadline(), false)
+		}
 		o.send()
 	}
 }
