@@ -2,12 +2,12 @@ package stack
 
 import (
 	"io"
+	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"gvisor.dev/gvisor/pkg/tcpip"
-	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
 // An echoEndpoint is the endpoint of an ICMP socket with api.EchoErrors. Other sockets pay nothing for the option.
@@ -27,13 +27,11 @@ func (d *datagram) setEchoErrors(on bool) {
 	case on && !isOn:
 		e := &echoEndpoint{d.ep, &d.s.e.ip, make(chan api.EchoError, maxEchoErrors)}
 		d.ep = e
-		e.ip.WatchEchoes(e.Endpoint, func(kind stack.TransportErrorKind, seq uint16) {
-			if number := gv.Unreachable(kind); number != 0 {
-				select {
-				case e.errors <- api.EchoError{Seq: seq, Err: number}:
-					d.s.wake()
-				default:
-				}
+		e.ip.WatchEchoes(e.Endpoint, func(errno syscall.Errno, seq uint16) {
+			select {
+			case e.errors <- api.EchoError{Seq: seq, Err: errno}:
+				d.s.wake()
+			default:
 			}
 		})
 	}

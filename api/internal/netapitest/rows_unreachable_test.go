@@ -73,8 +73,5 @@ var routerRows = []row{
 			Dial, unknown: dial tcp unknown: connect: ENETUNREACH
 			Write of UDP, unknown: 1, ok
 			Read of UDP, unknown: waits`,
-		ours: `
-			Read of UDP, prohibited: waits`,
-		why: "gVisor reports only closed ports to UDP sockets: [upstream.md](../internals/upstream.md#icmp-errors-do-not-reach-udp-sockets)",
 	},
 }

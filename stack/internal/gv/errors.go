@@ -4,7 +4,6 @@ import (
 	"syscall"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
-	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
 // Errno translates an error of gVisor into the errno that Linux returns in the
@@ -105,19 +104,4 @@ func Error(err error) tcpip.Error { return failure{err: err} }
 type failure struct {
 	*tcpip.ErrHostUnreachable // for the unexported method of tcpip.Error
 	err                       error
-}
-
-// Unreachable returns the errno that Linux reports for a kind of ICMP "destination unreachable", or 0 for another kind of error.
-func Unreachable(kind stack.TransportErrorKind) syscall.Errno {
-	switch kind {
-	case stack.DestinationHostUnreachableTransportError:
-		return syscall.EHOSTUNREACH
-	case stack.DestinationNetworkUnreachableTransportError:
-		return syscall.ENETUNREACH
-	case stack.DestinationPortUnreachableTransportError:
-		return syscall.ECONNREFUSED
-	case stack.DestinationHostDownTransportError:
-		return syscall.EHOSTDOWN
-	}
-	return 0
 }

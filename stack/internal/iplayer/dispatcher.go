@@ -1,6 +1,9 @@
 package iplayer
 
 import (
+	"syscall"
+
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -71,40 +74,41 @@ func segmentID(pkt *stack.PacketBuffer) stack.TransportEndpointID {
 // include the ports, and TCP's sequence number.
 const quotedLen = 8
 
-// DeliverTransportError implements stack.TransportDispatcher. The IP layer has already checked that the source address
-// of the quoted packet belongs to this host.
+// DeliverTransportError implements stack.TransportDispatcher. The payload of pkt begins with the
+// quoted transport header.
 func (d *transportDispatcher) DeliverTransportError(local, remote tcpip.Address, network tcpip.NetworkProtocolNumber, transport tcpip.TransportProtocolNumber, e stack.TransportError, pkt *stack.PacketBuffer) {
-	if e.Kind() == stack.PacketTooBigTransportError && d.isPlausible(local, remote, network, transport, pkt) {
-		d.shared.RecordPathMTU(d.stack, remote, e)
+	quoted, ok := pkt.Data().PullUp(quotedLen)
+	if !ok {
+		return
 	}
-	if d.shared.flows != nil && transport == header.TCPProtocolNumber {
-		if quoted, ok := pkt.Data().PullUp(quotedLen); ok {
-			tcp := header.TCP(quoted)
-			d.shared.flows.Error(stack.TransportEndpointID{
-				LocalPort: tcp.SourcePort(), LocalAddress: local, RemotePort: tcp.DestinationPort(), RemoteAddress: remote,
-			}, tcp.SequenceNumber(), e)
-		}
+	ports := header.UDP(quoted) // TCP has the ports in the same place
+	id := stack.TransportEndpointID{
+		LocalPort: ports.SourcePort(), LocalAddress: local, RemotePort: ports.DestinationPort(), RemoteAddress: remote,
 	}
-	d.reportEchoError(local, remote, network, transport, e, pkt)
-	d.TransportDispatcherWithDefaultHandlerResult.DeliverTransportError(local, remote, network, transport, e, pkt)
-}
+	meaning := meaningOf(pkt)
+	isTooBig := e.Kind() == stack.PacketTooBigTransportError
 
-// isPlausible reports whether this host can have sent the quoted packet: an ICMP message, or a datagram from the port of
-// a socket. It returns false for TCP segments, because only their connection can check them. An error that quotes any
-// other packet is forged.
-func (d *transportDispatcher) isPlausible(local, remote tcpip.Address, network tcpip.NetworkProtocolNumber, transport tcpip.TransportProtocolNumber, pkt *stack.PacketBuffer) bool {
 	switch transport {
-	case header.ICMPv4ProtocolNumber, header.ICMPv6ProtocolNumber:
-		return true
-	case header.UDPProtocolNumber:
-		quoted, ok := pkt.Data().PullUp(header.UDPMinimumSize)
-		if !ok {
-			return false
+	case header.TCPProtocolNumber:
+		// Only the connection can check the quoted segment, so the connection records a path MTU.
+		if d.shared.flows != nil {
+			d.shared.flows.Error(id, header.TCP(quoted).SequenceNumber(), e, meaning.errno)
 		}
-		udp := header.UDP(quoted)
-		return d.stack.FindTransportEndpoint(network, transport, stack.TransportEndpointID{
-			LocalPort: udp.SourcePort(), LocalAddress: local, RemotePort: udp.DestinationPort(), RemoteAddress: remote,
-		}, d.nic) != nil
+	case header.UDPProtocolNumber:
+		ep := d.stack.FindTransportEndpoint(network, transport, id, d.nic)
+		switch {
+		case ep == nil: // the error is forged, or its socket was closed
+		case isTooBig:
+			d.shared.RecordPathMTU(d.stack, remote, e)
+		case meaning.hard && meaning.errno != syscall.ECONNREFUSED:
+			failDatagramSocket(ep, gv.Error(meaning.errno), pkt)
+		}
+	case header.ICMPv4ProtocolNumber, header.ICMPv6ProtocolNumber:
+		if isTooBig {
+			d.shared.RecordPathMTU(d.stack, remote, e)
+		} else {
+			d.reportEchoError(local, remote, network, transport, quoted, meaning.errno)
+		}
 	}
-	return false
+	d.TransportDispatcherWithDefaultHandlerResult.DeliverTransportError(local, remote, network, transport, e, pkt)
 }

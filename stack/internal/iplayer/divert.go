@@ -1,6 +1,8 @@
 package iplayer
 
 import (
+	"syscall"
+
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -14,8 +16,9 @@ type Diverter interface {
 	// locks, so it must only queue the segment, and process it later.
 	Divert(Diverted) (taken bool)
 
-	// Error receives an ICMP error that quotes a segment with the sequence number seq. Any goroutine may call it.
-	Error(id stack.TransportEndpointID, seq uint32, e stack.TransportError)
+	// Error receives an ICMP error that quotes a segment with the sequence number seq. errno is
+	// what Linux reports for the error. Any goroutine may call Error.
+	Error(id stack.TransportEndpointID, seq uint32, e stack.TransportError, errno syscall.Errno)
 }
 
 // A Diverted is a TCP segment with a valid checksum, in gVisor's memory. Most segments go from the device straight to their

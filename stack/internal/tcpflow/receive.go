@@ -1,7 +1,6 @@
 package tcpflow
 
 import (
-	"cmp"
 	"io"
 	"slices"
 	"syscall"
@@ -151,11 +150,10 @@ func (fs *Set) receiveDiverted(p iplayer.Diverted) {
 	}
 }
 
-// Error implements iplayer.Diverter. The timer brings the error into a turn. "Destination unreachable" ends a handshake, as on
-// Linux, but not a connection (RFC 5461, section 4).
-func (fs *Set) Error(id stack.TransportEndpointID, seq uint32, e stack.TransportError) {
+// Error implements iplayer.Diverter. The timer brings the error into a turn. Any error but "packet too big" ends a handshake,
+// as on Linux, but not a connection (RFC 5461, section 4).
+func (fs *Set) Error(id stack.TransportEndpointID, seq uint32, e stack.TransportError, err syscall.Errno) {
 	key, isTooBig := bridge.KeyOf(id), e.Kind() == stack.PacketTooBigTransportError
-	err := cmp.Or(gv.Unreachable(e.Kind()), syscall.EHOSTUNREACH)
 	fs.clock.ForStack().AfterFunc(0, func() {
 		switch o := fs.handshakes.openings[key]; {
 		case o == nil || !o.Quotes(seq):
