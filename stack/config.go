@@ -162,9 +162,10 @@ type Limits struct {
 	// which lasts up to a minute. Above the limit, the oldest such connection on the same core is
 	// removed. Zero means 32768.
 	TimeWait int
-	// ConnsPerPeer is the maximum number of accepted connections from one address, where an IPv6
-	// /64 counts as one address. A connection counts until the program has closed it and the peer
-	// has acknowledged its last byte. Zero means 4096.
+	// ConnsPerPeer is the maximum number of connections that one address has opened, where an IPv6
+	// /64 counts as one address. A connection counts from the end of its handshake (on gVisor's TCP,
+	// from its accept) until the program has closed it and the peer has acknowledged its last byte.
+	// Zero means 4096.
 	//
 	// Conns and ConnsPerPeer also limit intercepted UDP conversations, which are counted separately
 	// from TCP. At a limit, the conversation that has been idle longest is closed.

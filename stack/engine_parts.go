@@ -7,6 +7,7 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/intercept"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
+	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
@@ -29,6 +30,16 @@ func (v flowEnv) AdmitsEarly(peer netip.Addr, isSYN bool) bool {
 	e := v.e
 	return len(e.all) == 1 && e.intercepts == nil && !e.closing && (!isSYN || e.mayOpen(peer)) && e.net.MayResolve(peer)
 }
+
+func (v flowEnv) AdmitConn(peer netip.Addr, nic tcpip.NICID) bool {
+	if v.e.admitConn(peer) {
+		return true
+	}
+	v.e.countRefusal(nic)
+	return false
+}
+
+func (v flowEnv) ForgetConn(peer netip.Addr) { v.e.peers.counts.Remove(limit.PeerOf(peer)) }
 
 func (v flowEnv) Route(k bridge.RouteKey) (*stack.Route, error) {
 	e := v.e
@@ -102,7 +113,7 @@ func (e *engine) beginIntercepting() error {
 	}
 	e.intercepts = intercept.New(intercept.Config{
 		Drop:  func(nic tcpip.NICID, reason string) { e.links.bridgeOf(nic).Drop(reason) },
-		Stack: e.st, Clock: e.clock, Peers: e.peers.counts,
+		Stack: e.st, Clock: e.clock, Peers: e.peers.counts, Admit: e.admitConn,
 		Sessions: e.cfg.Limits.Conns, SessionsPerPeer: e.cfg.Limits.ConnsPerPeer,
 	})
 	for _, l := range e.links {

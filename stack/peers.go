@@ -8,14 +8,16 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// peers counts the accepted connections of each peer, until their endpoints have ended or only
+// peers counts the connections that each peer has opened, until their endpoints have ended or only
 // wait for a timer: a closed socket holds its data until the peer has acknowledged it. The struct
 // is used under the lock of the turn only.
 //
-// Connections that wait to be accepted are bounded by the listener's backlog, and
-// count towards Limits.Conns only.
+// A connection counts from the end of its handshake, and an intercepted one from its SYN. gVisor
+// does not report the end of a handshake, so its connections count from their accept.
 type peers struct {
 	clock  *timers.Clock
 	counts *limit.Peers // of all cores
@@ -97,28 +99,96 @@ func (e *engine) reclaimConns() {
 	e.onOtherCores(walk)
 }
 
-// mayOpen reports whether a peer may open one more connection.
+// mayOpen reports whether a peer may open one more connection. It reserves nothing, so the limits
+// are checked again when the connection begins to count.
 func (e *engine) mayOpen(a netip.Addr) bool {
+	return e.peerHasRoom(a) && e.hostHasRoom()
+}
+
+// admitConn counts a new connection of a peer. At a limit it returns false, and the caller drops
+// the segment. The connections of the host to itself are counted, but are never refused.
+func (e *engine) admitConn(a netip.Addr) bool {
+	if e.hostHasRoom() && e.tryCount(a) {
+		return true
+	}
+	if e.isOwnAddress(gv.Address(a)) {
+		e.peers.counts.Add(limit.PeerOf(a))
+		return true
+	}
+	return e.mayOpen(a) && e.tryCount(a) // mayOpen stops counting the connections that are over
+}
+
+// admitAccepted is admitConn for a connection that gVisor has established already. It runs nothing
+// on other cores, because its caller may hold the lock of a shared listener.
+func (e *engine) admitAccepted(a netip.Addr) bool {
+	if e.tryCount(a) {
+		return true
+	}
+	if e.isOwnAddress(gv.Address(a)) {
+		e.peers.counts.Add(limit.PeerOf(a))
+		return true
+	}
+	e.peers.sweep()
+	return e.tryCount(a)
+}
+
+// mayComplete implements iplayer.Wrapper.MayComplete. It checks the addresses first, because only
+// the segments that the host sends to itself can arrive outside a turn.
+func (e *engine) mayComplete(id stack.TransportEndpointID, nic tcpip.NICID) bool {
+	if e.isOwnAddress(id.RemoteAddress) || e.mayOpen(gv.IP(id.RemoteAddress)) {
+		return true
+	}
+	if !e.isOwnAddress(id.LocalAddress) {
+		return true // an intercepted connection counts already
+	}
+	e.countRefusal(nic)
+	return false
+}
+
+// countRefusal counts a connection that a limit has refused, as a drop of an interface.
+func (e *engine) countRefusal(nic tcpip.NICID) {
+	if br := e.links.bridgeOf(nic); br != nil {
+		br.Drop(dropConnections)
+	}
+}
+
+func (e *engine) isOwnAddress(a tcpip.Address) bool {
+	return gv.IP(a).IsLoopback() || e.st.CheckLocalAddress(0, gv.ProtocolOf(a), a) != 0
+}
+
+func (e *engine) tryCount(a netip.Addr) bool {
+	return e.peers.counts.TryAdd(limit.PeerOf(a), e.cfg.Limits.ConnsPerPeer, e.cfg.Limits.Conns)
+}
+
+// peerHasRoom reports whether one more connection of a peer can be counted. At a limit it first
+// looks for closed connections that are over.
+func (e *engine) peerHasRoom(a netip.Addr) bool {
 	fits := func() bool {
 		own, total := e.peers.counts.Count(limit.PeerOf(a))
 		return total < e.cfg.Limits.Conns && own < e.cfg.Limits.ConnsPerPeer
 	}
-	if !fits() {
-		now := e.clock.Present()
-		if now < e.peers.sweepAt {
-			return false
-		}
-		e.peers.sweep()
-		e.onOtherCores(func(c *engine) { c.peers.sweep() }) // a core that is busy does that before the peer tries again
-		if !fits() {
-			e.peers.sweepAt = now + int64(sweepInterval)
-			if _, total := e.peers.counts.Count(netip.Addr{}); total >= e.cfg.Limits.Conns {
-				e.reclaimConns()
-			}
-			return false
-		}
+	if fits() {
+		return true
 	}
-	open := 0
+	now := e.clock.Present()
+	if now < e.peers.sweepAt {
+		return false
+	}
+	e.peers.sweep()
+	e.onOtherCores(func(c *engine) { c.peers.sweep() }) // a core that is busy does that before the peer tries again
+	if fits() {
+		return true
+	}
+	e.peers.sweepAt = now + int64(sweepInterval)
+	if _, total := e.peers.counts.Count(netip.Addr{}); total >= e.cfg.Limits.Conns {
+		e.reclaimConns()
+	}
+	return false
+}
+
+// hostHasRoom reports whether the host is below Limits.Conns, with the connections that it has dialed.
+func (e *engine) hostHasRoom() bool {
+	open := int(e.peers.counts.Requests.Load())
 	for _, c := range e.all {
 		open += int(c.st.Stats().TCP.CurrentConnected.Value()) + c.flows.Len()
 	}

@@ -1,7 +1,9 @@
 package stack
 
 import (
+	"fmt"
 	"net/netip"
+	"slices"
 	"testing"
 	"testing/synctest"
 
@@ -44,6 +46,139 @@ func testPrefixIsOnePeer(t *testing.T, cfg Config) {
 		other, _ := connect("fd00:0:0:1::1", "[fd00:0:0:1::b]:91")
 		if r := await(t, a, other); r.Err != nil {
 			t.Errorf("another /64: %v", r.Err)
+		}
+	})
+}
+
+// newClient returns another peer without a connection, which has the given address and its own port.
+func (c *testPeer) newClient(addr netip.Addr) *testPeer {
+	c.nextPort()
+	client := *c
+	client.peerAddr = netip.AddrPortFrom(addr, c.peerAddr.Port())
+	c.stations = append(c.stations, client.receive)
+	return &client
+}
+
+// acceptAll returns the sockets that a listener or an interceptor has ready.
+func (c *testPeer) acceptAll() (accepted []api.Result) {
+	for {
+		accept := submit(c.h, api.Request{Kind: api.KindAccept, Sock: c.listener})
+		c.settle()
+		if len(accept.done) == 0 {
+			return accepted
+		}
+		accepted = append(accepted, <-accept.done)
+	}
+}
+
+func (c *testPeer) refusals() uint64 {
+	return c.h.Counters().Interfaces[0].Drops["rx-connection-limit"]
+}
+
+// forEachConnLimit runs a test for both limits, both TCPs, both families, and one and several cores.
+func forEachConnLimit(t *testing.T, limit int, f func(t *testing.T, c *testPeer)) {
+	for name, limits := range map[string]Limits{"Conns": {Conns: limit}, "ConnsPerPeer": {ConnsPerPeer: limit}} {
+		for cores, family := range map[int]string{1: "IPv4", testCores: "IPv6"} {
+			t.Run(fmt.Sprintf("%s %s on %d cores", name, family, cores), func(t *testing.T) {
+				forEachTCP(t, func(t *testing.T, cfg Config) {
+					f(t, newWorld(t, 1).newPeer(Config{TCP: cfg.TCP, Cores: cores, Limits: limits}, family))
+				})
+			})
+		}
+	}
+}
+
+// All SYNs of a burst arrive while the host is below its limits, and all handshakes complete before the first accept.
+func TestBurstKeepsConnLimits(t *testing.T) {
+	const limit, burst = 5, 20
+	for name, backlog := range map[string]int{"backlog": 2 * burst, "cookies": limit + 1} {
+		t.Run(name, func(t *testing.T) {
+			forEachConnLimit(t, limit, func(t *testing.T, c *testPeer) {
+				c.listen()
+				c.do(api.Request{Kind: api.KindListen, Sock: c.listener, Backlog: backlog})
+				var clients []*testPeer
+				for range burst {
+					client := c.newClient(c.peerAddr.Addr())
+					client.say(syn, "")
+					clients = append(clients, client)
+				}
+				for _, client := range slices.Backward(clients) { // the last ones have the cookies
+					client.sendSegment(ack, nil)
+				}
+				c.settle()
+				if n := len(c.acceptAll()); n != limit {
+					t.Errorf("the program accepts %d connections, want %d", n, limit)
+				}
+				if c.refusals() == 0 {
+					t.Error("no refusal is counted")
+				}
+			})
+		})
+	}
+}
+
+// The final ACK of a handshake is dropped at a limit, and its retransmission succeeds when there is room again.
+func TestHandshakeWaitsAtConnLimit(t *testing.T) {
+	forEachConnLimit(t, 1, func(t *testing.T, c *testPeer) {
+		c.listen()
+		c.do(api.Request{Kind: api.KindListen, Sock: c.listener, Backlog: 8})
+		late := c.newClient(c.peerAddr.Addr())
+		late.say(syn, "")
+		c.nextPort()
+		c.connect()
+		late.say(ack, "")
+		if n := c.refusals(); n != 1 || late.last().flags != syn|ack {
+			t.Fatalf("%d refusals are counted, and the second client receives %+v", n, late.segments)
+		}
+		c.say(rst, "")
+		c.do(api.Request{Kind: api.KindClose, Sock: c.s})
+		c.h.Counters() // finds the endpoints of gVisor that have ended
+		late.say(ack, "request")
+		late.accept()
+		late.mustRead("request")
+	})
+}
+
+// A connection counts while it waits to be accepted, and no longer when its listener is closed.
+func TestAcceptQueueCountsForPeer(t *testing.T) {
+	c := newWorld(t, 1).newPeer(Config{}, "IPv4")
+	c.listen()
+	c.say(syn, "")
+	c.say(ack, "")
+	if n := c.h.Counters().PeerConns; n != 1 {
+		t.Errorf("%d connections count before the accept, want 1", n)
+	}
+	c.do(api.Request{Kind: api.KindClose, Sock: c.listener})
+	if n := c.h.Counters().PeerConns; n != 0 {
+		t.Errorf("%d connections count after the close, want 0", n)
+	}
+}
+
+// intercept makes the host intercept TCP, and the peer send to an address of another host.
+func (c *testPeer) intercept(cfg api.InterceptConfig) {
+	c.listener = c.socket(cfg)
+	c.hostAddr = netip.MustParseAddrPort("198.51.100.7:80")
+	if c.peerAddr.Addr().Is6() {
+		c.hostAddr = netip.MustParseAddrPort("[2001:db8::7]:80")
+	}
+}
+
+// The requests of one burst count together, and with the connections that the host has dialed.
+func TestInterceptedBurstKeepsConnLimits(t *testing.T) {
+	const limit = 3
+	forEachConnLimit(t, limit, func(t *testing.T, c *testPeer) {
+		c.answer()
+		want := limit
+		if c.h.own.cfg.Limits.Conns == limit {
+			want--
+		}
+		c.intercept(api.InterceptConfig{})
+		for range 4 * limit {
+			c.newClient(c.peerAddr.Addr()).sendSegment(syn, nil)
+		}
+		c.settle()
+		if n := len(c.acceptAll()); n != want || c.refusals() != uint64(4*limit-want) {
+			t.Errorf("the program gets %d requests, want %d; %d refusals are counted", n, want, c.refusals())
 		}
 	})
 }

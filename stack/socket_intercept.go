@@ -8,6 +8,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/intercept"
+	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpflow"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -197,9 +198,17 @@ func (a answered) Wake() { a.r.s.wake() }
 
 func (a answered) Established(f *tcpflow.Flow) {
 	r := a.r
-	r.from.passFlow(&r.s.conn, f, r.peer.Addr().WithZone(""))
+	r.from.passFlow(&r.s.conn, f, r.countConn())
 	r.request.End(nil)
 	r.completeConnect()
+}
+
+// countConn counts the request's connection, which takes the place of the request under the
+// limits. It returns the peer.
+func (r *request) countConn() netip.Addr {
+	peer := r.peer.Addr().WithZone("")
+	r.s.e.peers.counts.Add(limit.PeerOf(peer))
+	return peer
 }
 
 func (r *request) reset(err error) { r.base.reset(err) }
@@ -222,7 +231,7 @@ func (r *request) Established(ep tcpip.Endpoint, wq *waiter.Queue, session *inte
 	s := r.s
 	if r.from != nil {
 		s.conn.stream.Release()
-		r.from.passEndpoint(&s.conn, ep, wq, r.peer.Addr().WithZone(""))
+		r.from.passEndpoint(&s.conn, ep, wq, r.countConn())
 	} else {
 		r.base.(*datagram).release()
 		d := newDatagram(s, ep, wq)

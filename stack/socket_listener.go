@@ -104,7 +104,7 @@ func (l *listener) takeConnection(op *api.Op) (done bool) {
 		s = e.newSocket(l.s.network)
 		l.passFlow(&s.conn, f, gv.IP(peer.Addr))
 	} else {
-		ep, wq, err := l.ep.Accept(&peer) // if the peer has reset the connection since, only Accept returns its address
+		ep, wq, err := l.acceptEndpoint(&peer)
 		if _, waits := err.(*tcpip.ErrWouldBlock); waits {
 			return false
 		}
@@ -125,15 +125,30 @@ func (l *listener) acceptFlow() *tcpflow.Flow {
 	return l.own.Accept()
 }
 
+// acceptEndpoint returns gVisor's next connection, and counts it. It resets the connections that
+// exceed a limit, whose handshakes have completed while others were not yet counted.
+func (l *listener) acceptEndpoint(peer *tcpip.FullAddress) (tcpip.Endpoint, *waiter.Queue, tcpip.Error) {
+	e := l.s.e
+	for {
+		ep, wq, err := l.ep.Accept(peer) // if the peer has reset the connection since, only Accept returns its address
+		if err != nil || e.admitAccepted(gv.IP(peer.Addr)) {
+			return ep, wq, err
+		}
+		e.countRefusal(peer.NIC)
+		ep.Abort()
+		ep.Close()
+	}
+}
+
 // passFlow makes c a connection that the listener has accepted on Ringtail's TCP.
 func (l *listener) passFlow(c *connection, f *tcpflow.Flow, peer netip.Addr) {
-	l.count(c, peer)
+	l.markAccepted(c, peer)
 	c.adopt(f)
 }
 
 // passEndpoint makes c a connection that the listener has accepted on gVisor's TCP.
 func (l *listener) passEndpoint(c *connection, ep tcpip.Endpoint, wq *waiter.Queue, peer netip.Addr) {
-	l.count(c, peer)
+	l.markAccepted(c, peer)
 	ep.SocketOptions().SetLinger(l.ep.SocketOptions().GetLinger()) // gVisor copies neither this option nor the next
 	if dscp, err := gv.Option(l.ep, api.DSCP(0)); err == nil && dscp != api.DSCP(0) {
 		gv.SetOption(ep, dscp)
@@ -145,10 +160,10 @@ func (l *listener) passEndpoint(c *connection, ep tcpip.Endpoint, wq *waiter.Que
 	c.begin(conn)
 }
 
-// count counts an accepted connection towards its peer's limit, and gives it the one option that no stream has.
-func (l *listener) count(c *connection, peer netip.Addr) {
+// markAccepted makes c responsible for a connection that its peer's count includes already, and
+// gives c the one option that no stream has.
+func (l *listener) markAccepted(c *connection, peer netip.Addr) {
 	c.countedPeer = limit.PeerOf(peer)
-	l.s.e.peers.counts.Add(c.countedPeer)
 	if l.s.conn.ackedWrites != nil {
 		c.ackedWrites = new(ackedWrites)
 	}

@@ -25,7 +25,7 @@ type Stats struct {
 	Posted  int `json:"posted"`
 	// Unresolved counts next hops whose MAC address is being resolved.
 	Unresolved int `json:"unresolved"`
-	// PeerConns counts accepted connections, until their last byte is sent.
+	// PeerConns counts the connections that count towards Limits.ConnsPerPeer.
 	PeerConns int `json:"peer_conns"`
 	// TimeWaits counts closed TCP connections that only wait for late segments: see
 	// Limits.TimeWait.

@@ -51,6 +51,8 @@ type Config struct {
 	Clock *timers.Clock
 	// Peers counts TCP requests together with the host's connections.
 	Peers *limit.Peers
+	// Admit adds a peer's new TCP request to Peers. It returns false at a limit.
+	Admit func(peer netip.Addr) bool
 	// Sessions and SessionsPerPeer limit the UDP sessions. SessionsPerPeer also limits a peer's UDP requests.
 	Sessions, SessionsPerPeer int
 }
@@ -108,7 +110,7 @@ func (t *Table) receive(transport tcpip.TransportProtocolNumber, id stack.Transp
 			t.cfg.Drop(pkt.NICID, DropFull)
 			return
 		}
-		if own, _ := l.peers().Count(limit.PeerOf(gv.IP(id.RemoteAddress))); !l.isTCP() && own >= t.cfg.SessionsPerPeer {
+		if !l.admit(gv.IP(id.RemoteAddress)) {
 			t.cfg.Drop(pkt.NICID, DropConnections)
 			return
 		}

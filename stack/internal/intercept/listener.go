@@ -3,6 +3,7 @@ package intercept
 import (
 	"cmp"
 	"maps"
+	"math"
 	"net/netip"
 	"slices"
 	"sync/atomic"
@@ -84,12 +85,29 @@ func (l *Listener) ShareBacklog(other *Listener) { l.open = other.open }
 
 func (l *Listener) isTCP() bool { return l.keys[0].transport == tcp.ProtocolNumber }
 
-// peers returns where the requests are counted: those of TCP as connections, and those of UDP apart.
-func (l *Listener) peers() *limit.Peers {
-	if l.isTCP() {
-		return l.table.cfg.Peers
+// admit counts a new request of a peer, or returns false at a limit. The requests of TCP count as
+// connections, and those of UDP apart.
+func (l *Listener) admit(peer netip.Addr) bool {
+	t := l.table
+	if !l.isTCP() {
+		return t.udpRequests.TryAdd(limit.PeerOf(peer), t.cfg.SessionsPerPeer, math.MaxInt)
 	}
-	return &l.table.udpRequests
+	if !t.cfg.Admit(peer) {
+		return false
+	}
+	t.cfg.Peers.Requests.Add(1)
+	return true
+}
+
+// uncount undoes admit.
+func (l *Listener) uncount(peer netip.Addr) {
+	t := l.table
+	if !l.isTCP() {
+		t.udpRequests.Remove(limit.PeerOf(peer))
+		return
+	}
+	t.cfg.Peers.Remove(limit.PeerOf(peer))
+	t.cfg.Peers.Requests.Add(-1)
 }
 
 // Waiting returns the requests that no owner has taken, the oldest first. The caller must not change or keep the slice.

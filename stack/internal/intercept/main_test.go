@@ -65,7 +65,11 @@ func newRig(t *testing.T, sessions, perPeer int) *rig {
 	r.clock = timers.New(timers.Config{Now: func() time.Time { return r.now }})
 	r.router, r.peer = r.newNode(near, "10.0.0.1/24"), r.newNode(far, "10.0.0.2/24")
 	r.peer.st.AddRoute(tcpip.Route{Destination: farAway.Addr.WithPrefix().Subnet(), Gateway: tcpip.AddrFrom4([4]byte{10, 0, 0, 1}), NIC: nic})
-	r.Table = New(Config{Drop: r.Drop, Stack: r.router.st, Clock: r.clock, Peers: &r.peers, Sessions: sessions, SessionsPerPeer: perPeer})
+	admit := func(peer netip.Addr) bool {
+		r.peers.Add(limit.PeerOf(peer))
+		return true
+	}
+	r.Table = New(Config{Drop: r.Drop, Stack: r.router.st, Clock: r.clock, Peers: &r.peers, Admit: admit, Sessions: sessions, SessionsPerPeer: perPeer})
 	r.router.br.SetTransit(nic, r.Transit())
 	return r
 }

@@ -5,6 +5,7 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -31,6 +32,7 @@ func (l *Listener) Open(source, destination netip.AddrPort) (*Request, error) {
 	if l.requests[id] != nil || t.transit.Connection(nic, udp.ProtocolNumber, id) != nil {
 		return nil, syscall.EADDRINUSE
 	}
+	t.udpRequests.Add(limit.PeerOf(from))
 	r := l.newRequest(id, nic)
 	l.waiting, r.opened = l.waiting[:len(l.waiting)-1], true
 	// gVisor makes an endpoint for another host's address only from a datagram.

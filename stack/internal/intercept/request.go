@@ -49,6 +49,7 @@ type Request struct {
 // of the socket that gets them.
 const heldBytes = stack.DefaultBufferSize
 
+// newRequest returns a request that the caller has counted for its peer.
 func (l *Listener) newRequest(id stack.TransportEndpointID, nic tcpip.NICID) *Request {
 	l.made++
 	l.open.Add(1)
@@ -56,7 +57,6 @@ func (l *Listener) newRequest(id stack.TransportEndpointID, nic tcpip.NICID) *Re
 	r.timer = l.table.cfg.Clock.AfterFunc(l.cfg.Timeout, func() { r.Refuse(syscall.ETIMEDOUT) })
 	l.requests[id] = r
 	l.waiting = append(l.waiting, r)
-	l.peers().Add(r.countedPeer())
 	l.wake()
 	return r
 }
@@ -178,7 +178,7 @@ func (r *Request) forget() {
 	}
 	delete(r.l.requests, r.id)
 	r.l.open.Add(-1)
-	r.l.peers().Remove(r.countedPeer())
+	r.l.uncount(gv.IP(r.id.RemoteAddress))
 	if r.owner == nil {
 		r.l.waiting = slices.DeleteFunc(r.l.waiting, func(o *Request) bool { return o == r })
 	}

@@ -30,6 +30,9 @@ func (d *transportDispatcher) deliverSegment(pkt *stack.PacketBuffer, id stack.T
 		defer c.DecRef()
 	}
 	if ep != nil && !d.isLoopback {
+		if d.refusesHandshake(ep, pkt, id) {
+			return
+		}
 		if c := d.corrected(ep, pkt); c != nil {
 			pkt = c
 			defer c.DecRef()
@@ -40,6 +43,17 @@ func (d *transportDispatcher) deliverSegment(pkt *stack.PacketBuffer, id stack.T
 		}
 	}
 	d.TransportDispatcherWithDefaultHandlerResult.DeliverTransportPacket(header.TCPProtocolNumber, pkt)
+}
+
+// refusesHandshake reports whether a segment may complete a handshake that Wrapper.MayComplete does not allow.
+func (d *transportDispatcher) refusesHandshake(ep *tcp.Endpoint, pkt *stack.PacketBuffer, id stack.TransportEndpointID) bool {
+	state := ep.EndpointState()
+	if state != tcp.StateSynRecv && state != tcp.StateListen {
+		return false
+	}
+	flags := header.TCP(pkt.TransportHeader().Slice()).Flags()
+	isACK := flags&(header.TCPFlagSyn|header.TCPFlagRst|header.TCPFlagAck) == header.TCPFlagAck
+	return isACK && d.shared.MayComplete != nil && !d.shared.MayComplete(id, d.nic)
 }
 
 // corrected returns the segment that the endpoint has to receive in place of pkt, or nil if pkt needs no rewriting.

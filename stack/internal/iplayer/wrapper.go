@@ -26,6 +26,10 @@ type Wrapper struct {
 	// packet. If it returns false, it has passed the packet to another core.
 	Keeps func(Arrival) bool
 
+	// MayComplete, if set, is called before gVisor's TCP gets an ACK that may complete a peer's handshake. If it returns
+	// false, the segment is dropped.
+	MayComplete func(stack.TransportEndpointID, tcpip.NICID) bool
+
 	// Paths, if set before Wrap is called, is shared with other Wrappers.
 	Paths *PathMTUs
 

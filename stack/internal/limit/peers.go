@@ -3,6 +3,7 @@ package limit
 import (
 	"net/netip"
 	"sync"
+	"sync/atomic"
 )
 
 // nat64Prefix is the prefix under which a NAT64 translator represents IPv4 addresses to an
@@ -23,6 +24,9 @@ func PeerOf(a netip.Addr) netip.Addr {
 // Peers counts the connections of each peer. Its methods take a result of PeerOf. It is safe for concurrent use, and the zero
 // value is empty.
 type Peers struct {
+	// Requests is how many of the connections are intercepted requests, which no TCP counts yet.
+	Requests atomic.Int64
+
 	mu    sync.Mutex
 	conns map[netip.Addr]int // by PeerOf
 	total int
@@ -32,6 +36,22 @@ type Peers struct {
 func (p *Peers) Add(a netip.Addr) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.add(a)
+}
+
+// TryAdd is Add, unless the peer has perPeer connections already, or all peers together have total.
+// It reports whether it has counted the connection.
+func (p *Peers) TryAdd(a netip.Addr, perPeer, total int) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.total >= total || p.conns[a] >= perPeer {
+		return false
+	}
+	p.add(a)
+	return true
+}
+
+func (p *Peers) add(a netip.Addr) {
 	if p.conns == nil {
 		p.conns = map[netip.Addr]int{}
 	}

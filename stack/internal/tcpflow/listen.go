@@ -1,9 +1,11 @@
 package tcpflow
 
 import (
+	"net/netip"
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -47,7 +49,7 @@ func (ep *Endpoint) receiveListening(key *bridge.FlowKey, nic tcpip.NICID, s *tc
 	o := opening{ep: ep, nic: nic, epoch: fs.epoch}
 	o.setPath(key.ID(), r)
 	verdict := l.Receive(&o.Opening, key.Words(), s, o.offer(), fs.clock.Present())
-	if verdict == tcpconn.Opened {
+	if verdict == tcpconn.Opened && o.admit() {
 		o.establish(s)
 		return
 	}
@@ -66,6 +68,19 @@ func (ep *Endpoint) receiveListening(key *bridge.FlowKey, nic tcpip.NICID, s *tc
 	o.path.Route.Release()
 }
 
+// admit reports whether the listener and the host have room for the connection of a completed
+// handshake. Otherwise the final ACK is dropped and counted, and the peer sends it again.
+func (o *opening) admit() bool {
+	fs := o.ep.fs
+	if o.ep.listener.IsFull() {
+		fs.handshakes.Overflows++
+		return false
+	}
+	return fs.env.AdmitConn(o.peerAddr(), o.nic)
+}
+
+func (o *opening) peerAddr() netip.Addr { return gv.IP(o.key.ID().RemoteAddress) }
+
 func (ep *Endpoint) enqueue(f *Flow) {
 	ep.listener.Push(f)
 	ep.fs.handshakes.unaccepted.Add(&f.inToAccept, f)
@@ -73,7 +88,7 @@ func (ep *Endpoint) enqueue(f *Flow) {
 }
 
 // Accept returns the listener's oldest connection, or nil. The flow has the options that the listener has now. Its peer may
-// already have reset it.
+// already have reset it. The flow stays counted (see Env.AdmitConn), and the caller takes that count over.
 func (ep *Endpoint) Accept() *Flow {
 	if ep.listener == nil {
 		return nil
@@ -96,6 +111,7 @@ func (ep *Endpoint) stopListening() {
 		o.abort(nil)
 	}
 	for f := ep.Accept(); f != nil; f = ep.Accept() {
+		ep.fs.env.ForgetConn(gv.IP(f.key.ID().RemoteAddress))
 		f.Reset(syscall.ECONNABORTED)
 	}
 	delete(ep.fs.handshakes.listeners, l.at)

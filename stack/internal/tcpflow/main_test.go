@@ -61,6 +61,9 @@ func (c *core) AdmitsEarly(netip.Addr, bool) bool { return true }
 func (c *core) Diverted(bool)                     {}
 func (c *core) MayDefer() bool                    { return false }
 
+func (c *core) AdmitConn(netip.Addr, tcpip.NICID) bool { return true }
+func (c *core) ForgetConn(netip.Addr)                  {}
+
 func (c *core) ArrivesHere(stack.TransportEndpointID, tcpip.NICID) bool { return true }
 
 func (c *core) Route(k bridge.RouteKey) (*stack.Route, error) {

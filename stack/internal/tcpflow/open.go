@@ -228,7 +228,7 @@ func (o *opening) receive(s *tcpconn.Segment) {
 		return
 	}
 	verdict := o.Receive(s, fs.clock.Present())
-	if verdict == tcpconn.Opened && (l == nil || !l.IsFull()) {
+	if verdict == tcpconn.Opened && (l == nil || o.admit()) {
 		o.end()
 		o.establish(s)
 		return
@@ -236,8 +236,7 @@ func (o *opening) receive(s *tcpconn.Segment) {
 	o.segmentsIn++
 	fs.countReceived(s)
 	switch verdict {
-	case tcpconn.Opened:
-		fs.handshakes.Overflows++ // the peer answers the next SYN-ACK again
+	case tcpconn.Opened: // there is no room, and the peer answers the next SYN-ACK again
 	case tcpconn.Refused:
 		o.fail(syscall.ECONNREFUSED)
 	default:

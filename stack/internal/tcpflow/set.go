@@ -45,6 +45,11 @@ type Env interface {
 	// AdmitsEarly reports whether a listener may get a segment of a peer straight from its frame. Otherwise the segment takes
 	// the way of other packets, where limits drop it, and where it may go to another core.
 	AdmitsEarly(peer netip.Addr, isSYN bool) bool
+	// AdmitConn counts the connection that a listener is about to establish towards the limits. At a limit it counts a drop of
+	// the interface instead, and returns false.
+	AdmitConn(peer netip.Addr, nic tcpip.NICID) bool
+	// ForgetConn undoes AdmitConn for a connection that was never accepted.
+	ForgetConn(peer netip.Addr)
 	// Diverted reports whether segments wait for [Set.ReceiveDiverted]. It may be called under gVisor's locks.
 	Diverted(waiting bool)
 	// MayDefer reports whether received frames may wait for a later turn.
