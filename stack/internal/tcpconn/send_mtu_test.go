@@ -25,7 +25,7 @@ func TestBlackHoleIsMeasured(t *testing.T) {
 	for mss, timeouts := range map[int]uint64{1459: 3, 1380: 3, 700: 4} {
 		t.Run(fmt.Sprint(mss), func(t *testing.T) {
 			forEachTransfer(t, func(t *testing.T, a *host) {
-				a.link.mss, a.silent, a.rate, a.toWrite = mss, true, 6e6/8, 3<<20 // so that the transfer outlasts the search
+				a.link.mss, a.silent, a.rate, a.toWrite = mss, true, 6e6/8, 4<<20 // so that the transfer outlasts the search
 				a.m.run(2 * timeWait)
 				if want := mss - timestampsLen; a.MSS() > want || a.MSS() <= want-searchPrecision {
 					t.Errorf("the MSS is %d, want %d or a little less", a.MSS(), want)
