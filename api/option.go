@@ -70,7 +70,8 @@ type (
 
 	// ReadBuffer and WriteBuffer are the socket's buffer sizes, in bytes. A size that is too small
 	// to work is raised. Package stack raises it to at least 4096, and to more than the
-	// out-of-order segments that are already queued.
+	// out-of-order segments that are already queued. It charges each unread datagram 256 bytes in
+	// addition to its payload.
 	ReadBuffer  int
 	WriteBuffer int
 

@@ -1,7 +1,7 @@
 package stack
 
 import (
-	"net/netip"
+	"sync"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
@@ -23,12 +23,17 @@ type datagramPaths struct {
 	owners  [4]portOwner                          // by port; they save gVisor's search in three maps
 	stats   tcpip.UDPStats                        // gVisor's counters; Stack.Stats would copy 1.4 KB for each datagram
 
+	socketDrops *tcpip.StatCounter // gVisor's counter of the packets that ICMP sockets drop
+	foreign     bool               // see lockQueues
+	queuesMu    sync.Mutex
+	queued      int // the bytes that all queues are charged; guarded by lockQueues
+	maxQueued   int
+
 	// For sending.
 	last  lastSend
 	train train
 
-	// gVisor gets pointers to these during a read or a write, so local variables would be allocated.
-	sink   opbuf.Sink
+	// gVisor gets pointers to these during a write, so local variables would be allocated.
 	source opbuf.Source
 	to     tcpip.FullAddress
 }
@@ -85,40 +90,40 @@ func (p *datagramPaths) Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddr
 			*o = portOwner{to, d, ep}
 		}
 	}
-	if d.endpointEvents() != 0 {
-		return false // gVisor's queue comes first: datagrams, an error, the end after a shutdown
+	if d.readClosed || d.hasError() {
+		return false // gVisor drops the datagram, or it is queued behind the error
 	}
-	peer, own := d.s.e.net.AddrPort(from), d.ep.Stats().(*tcpip.TransportEndpointStats)
+	a := arrival{from: from.Addr, to: to.Addr, nic: from.NIC, fromPort: from.Port}
+	own := d.ep.Stats().(*tcpip.TransportEndpointStats)
 	for more := true; more; more = len(payload) > 0 {
 		n := min(size, len(payload))
 		p.stats.PacketsReceived.Increment()
 		own.PacketsReceived.Increment()
-		if !p.deliver(d, peer, to.Addr, payload[:n]) {
-			p.stats.ReceiveBufferErrors.Increment()
-			own.ReceiveErrors.ReceiveBufferOverflow.Increment()
-		}
+		p.deliver(d, &a, payload[:n])
 		payload = payload[n:]
 	}
 	return true
 }
 
-// deliver copies a datagram into the first waiting read of a socket, or into its queue. It returns false if the queue is full. A
-// read of one datagram completes at once. A batch completes when it is full, or by complete.
-func (p *datagramPaths) deliver(d *datagram, from netip.AddrPort, to tcpip.Address, payload []byte) bool {
+// deliver copies a datagram into the first waiting read of a socket, or into its queue. A read of
+// one datagram completes at once. A batch completes when it is full, or by complete.
+func (p *datagramPaths) deliver(d *datagram, a *arrival, payload []byte) {
 	op := d.s.reads.Front()
-	if op == nil {
-		return d.enqueue(from, to, payload)
+	if op == nil || d.queue != nil { // the read gets the queued datagrams when the socket is served
+		d.enqueue(*a, payload)
+		return
 	}
-	if d.fill(op, from, to, payload); op.Batch == nil || op.N == len(op.Batch) {
+	d.fill(op, a, payload)
+	if op.Batch == nil || op.N == len(op.Batch) {
 		d.s.reads.Pop().Complete()
 	} else if op.N == 1 {
 		p.filled = append(p.filled, d)
 	}
-	return true
 }
 
 // fill copies a datagram into a read, or into the next message of its batch.
-func (d *datagram) fill(op *api.Op, from netip.AddrPort, to tcpip.Address, payload []byte) {
+func (d *datagram) fill(op *api.Op, a *arrival, payload []byte) {
+	from := d.s.e.net.AddrPort(tcpip.FullAddress{NIC: a.nic, Addr: a.from, Port: a.fromPort})
 	if op.Batch == nil {
 		w := opbuf.SinkOf(op, len(payload))
 		op.N, _ = w.Write(payload)
@@ -128,7 +133,7 @@ func (d *datagram) fill(op *api.Op, from netip.AddrPort, to tcpip.Address, paylo
 	m := &op.Batch[op.N]
 	w := opbuf.NewSink(m.Buffers)
 	m.N, _ = w.Write(payload)
-	m.Truncated, m.Addr, m.Local = m.N < len(payload), from, d.s.e.net.OwnAddress(to)
+	m.Truncated, m.Addr, m.Local = m.N < len(payload), from, d.s.e.net.OwnAddress(a.to)
 	op.N++
 }
 

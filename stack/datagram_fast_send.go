@@ -10,7 +10,6 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 	"gvisor.dev/gvisor/pkg/tcpip"
-	"gvisor.dev/gvisor/pkg/waiter"
 )
 
 // The fast path of a host for sent datagrams. It is on if mode.bypassesIP is.
@@ -40,7 +39,7 @@ func (d *datagram) sendFast(bufs [][]byte, to netip.AddrPort, from netip.Addr, i
 	if !e.mode.bypassesIP || e.mode.inspected || e.due.has(dueReconfigure) || !d.allowsFastSend || d.fragments {
 		return 0, false
 	}
-	if d.peer.IsValid() && (to.IsValid() || d.endpointEvents()&waiter.EventErr != 0) {
+	if d.peer.IsValid() && (to.IsValid() || d.hasError()) {
 		return 0, false // gVisor handles an explicit address, and returns an error from an ICMP message
 	}
 	// The next datagram of a batch or a train needs no route lookup. In a simulation only a batch may become a GSO packet.
@@ -177,7 +176,7 @@ func (s *socket) WriteTo(p []byte, to netip.AddrPort, when direct.When) bool {
 func (d *datagram) ringOrDefer(when direct.When, isBatch bool) {
 	e := d.s.e
 	now := e.clock.Present()
-	if (when != direct.Now || d.hasUnread()) && e.deferred.deferWrite(direct.Soon, now) || !isBatch && e.extendTrain(now) {
+	if (when != direct.Now || d.queue != nil) && e.deferred.deferWrite(direct.Soon, now) || !isBatch && e.extendTrain(now) {
 		return
 	}
 	if e.deferred.writes.Load() || e.links.sendFrames() {

@@ -5,6 +5,7 @@ import (
 	"hash/crc32"
 	"math/rand/v2"
 	"net/netip"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -13,11 +14,14 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// A socket with a datagramQueue behaves like one that has only gVisor's queue: it reads the same datagrams and errors in the same
-// order, drops the same datagrams when its buffer is full, and reports the same counters and buffer size.
+// A socket behaves the same whether its datagrams take the fast path or pass through gVisor's
+// endpoint: it reads the same datagrams and errors in the same order, drops the same datagrams when
+// its buffer is full, and reports the same counters and buffer size.
 func TestDatagramQueueMatchesGVisor(t *testing.T) {
 	for seed := range uint64(testenv.Size(4, 4, 400)) {
 		own, queued := useDatagramQueue(t, seed, true)
@@ -27,32 +31,156 @@ func TestDatagramQueueMatchesGVisor(t *testing.T) {
 		}
 		for i := range own {
 			if own[i] != gvisor[i] {
-				t.Fatalf("seed %d, step %d:\n%s\nwith gVisor's queue:\n%s", seed, i, own[i], gvisor[i])
+				t.Fatalf("seed %d, step %d:\n%s\nthrough gVisor's endpoint:\n%s", seed, i, own[i], gvisor[i])
 			}
 		}
 	}
 }
 
-func TestFloodOfEmptyDatagramsIsBounded(t *testing.T) {
+// A socket that is not read keeps as many tiny datagrams as their overhead allows, whichever path
+// they take, and counts the others.
+func TestTinyDatagramsAreBounded(t *testing.T) {
+	const (
+		buffer = 8 << 10
+		sent   = 100
+	)
+	for _, test := range []struct {
+		name    string
+		cfg     Config
+		network api.Network
+		to      string
+		first   int // the size of a datagram that is sent before the tiny ones
+		size    int
+		self    bool // the host sends to itself
+	}{
+		{name: "empty", network: api.UDP4, to: "10.0.0.1:7"},
+		{name: "one byte", network: api.UDP4, to: "10.0.0.1:7", size: 1},
+		{name: "after fragments", network: api.UDP4, to: "10.0.0.1:7", first: 3000},
+		{name: "IPv6, after fragments", network: api.UDP6, to: "[fd00::1]:7", first: 3000},
+		{name: "broadcast", network: api.UDP4, to: "10.0.0.255:7"},
+		{name: "multicast", network: api.UDP6, to: "[ff02::1]:7"},
+		{name: "from the host itself", network: api.UDP4, to: "127.0.0.1:7", self: true},
+		{name: "two cores", cfg: Config{Cores: 2}, network: api.UDP4, to: "10.0.0.1:7"},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				h, peer := datagramPair(t, test.cfg)
+				if test.self {
+					peer = h
+				}
+				s := listen(t, h, test.network, netip.AddrPortFrom(wildcardOf(test.network), 7).String())
+				ok(t, h, api.Request{Kind: api.KindOption, Sock: s, Opt: api.ReadBuffer(buffer)})
+				for i := range sent {
+					size := test.size
+					if i == 0 {
+						size += test.first
+					}
+					sender := socketOf(t, peer, test.network) // each port may reach another core
+					ok(t, peer, api.Request{Kind: api.KindOption, Sock: sender, Opt: api.Broadcast(true)})
+					ok(t, peer, api.Request{Kind: api.KindWrite, Sock: sender, Batch: messages(1, size, test.to)})
+					synctest.Wait()
+				}
+				charge := datagramOverhead + test.size
+				want := (buffer - test.first + charge - 1) / charge
+				kept := ok(t, h, api.Request{Kind: api.KindRead, Sock: s, Batch: messages(sent, 1, "")}).N
+				if dropped := h.Stats().UDP.BufferFull; kept != want || int(dropped) != sent-want {
+					t.Errorf("kept %d datagrams and dropped %d, want %d and %d", kept, dropped, want, sent-want)
+				}
+			})
+		})
+	}
+}
+
+func TestEchoRepliesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		near, far, err := loopback.Pair(loopback.Config{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		cfg := Config{NoAddressCheck: true}
-		peer, h := host(t, cfg, "peer", far, "10.0.0.2/24"), host(t, cfg, "h", near, "10.0.0.1/24")
-		ready(t, h, peer)
-		listen(t, h, api.UDP4, "10.0.0.1:7")
-		sender := listen(t, peer, api.UDP4, "10.0.0.2:9")
-		const excess = 100
-		for range maxQueuedBeforeEmpty + excess {
-			ok(t, peer, api.Request{Kind: api.KindWrite, Sock: sender, Batch: messages(1, 0, "10.0.0.1:7")})
+		const (
+			buffer = 8 << 10
+			sent   = 100
+		)
+		h, _ := datagramPair(t, Config{})
+		s := socketOf(t, h, api.ICMP4)
+		ok(t, h, api.Request{Kind: api.KindOption, Sock: s, Opt: api.ReadBuffer(buffer)})
+		request := []byte{8, 0, 0, 0, 0, 0, 0, 0}
+		for range sent {
+			ok(t, h, api.Request{Kind: api.KindWrite, Sock: s, Bufs: [][]byte{request}, Addr: netip.MustParseAddrPort("10.0.0.2:0")})
 			synctest.Wait()
 		}
-		if dropped := h.Stats().UDP.BufferFull; dropped != excess {
-			t.Errorf("%d datagrams were dropped, want %d", dropped, excess)
+		want := buffer/(datagramOverhead+len(request)) + 1
+		kept := ok(t, h, api.Request{Kind: api.KindRead, Sock: s, Batch: messages(sent, 1, "")}).N
+		if dropped := h.Stats().IP.SocketDrops; kept != want || int(dropped) != sent-want {
+			t.Errorf("kept %d replies and dropped %d, want %d and %d", kept, dropped, want, sent-want)
 		}
 	})
+}
+
+// When the queues of all sockets together reach their limit, each socket still has a small queue.
+// Closing a socket returns its share.
+func TestDatagramQueuesShareALimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const (
+			limit  = 64 << 10
+			charge = 1 << 10
+			sent   = 100
+		)
+		h, peer := datagramPair(t, Config{Limits: Limits{Memory: limit * datagramMemoryShare}})
+		sender := socketOf(t, peer, api.UDP4)
+		flood := func(at string, want int) api.Socket {
+			t.Helper()
+			s := listen(t, h, api.UDP4, at)
+			before := h.Stats().UDP.BufferFull
+			ok(t, peer, api.Request{Kind: api.KindWrite, Sock: sender, Batch: messages(sent, charge-datagramOverhead, at)})
+			synctest.Wait()
+			if kept := sent - int(h.Stats().UDP.BufferFull-before); kept != want {
+				t.Errorf("%s kept %d datagrams, want %d", at, kept, want)
+			}
+			return s
+		}
+		first := flood("10.0.0.1:1", limit/charge)
+		flood("10.0.0.1:2", minDatagramQueue/charge)
+		closeSocket(t, h, first)
+		flood("10.0.0.1:3", (limit-minDatagramQueue)/charge)
+	})
+}
+
+// A foreign goroutine fills the queue outside a turn, while the program reads.
+func TestForeignGoroutineFillsDatagramQueue(t *testing.T) {
+	const sent = 2000
+	h, _ := datagramPair(t, Config{Foreign: true})
+	s := listen(t, h, api.UDP4, "127.0.0.1:7")
+	ep, _, err := h.own.newEndpoint(api.UDP4, header.IPv4ProtocolNumber)
+	if err != nil {
+		t.Fatal(err)
+	}
+	go func() {
+		defer ep.Close()
+		to := tcpip.FullAddress{Addr: tcpip.AddrFrom4([4]byte{127, 0, 0, 1}), Port: 7}
+		for range sent {
+			ep.Write(strings.NewReader("x"), tcpip.WriteOptions{To: &to})
+		}
+		submit(h, api.Request{Kind: api.KindShutdown, Sock: s, How: api.ShutRead})
+	}()
+	received := 0
+	for eof := false; !eof; {
+		r := ok(t, h, api.Request{Kind: api.KindRead, Sock: s, Batch: messages(8, 1, "")})
+		received += r.N
+		eof = r.EOF
+	}
+	if dropped := int(h.Stats().UDP.BufferFull); received+dropped != sent {
+		t.Errorf("received %d datagrams and dropped %d, want %d together", received, dropped, sent)
+	}
+}
+
+// datagramPair returns a host with cfg at 10.0.0.1 and fd00::1, and its peer.
+func datagramPair(t *testing.T, cfg Config) (h, peer *Host) {
+	near, far, err := loopback.Pair(loopback.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg.NoAddressCheck = true
+	peer = host(t, Config{NoAddressCheck: true}, "peer", far, "10.0.0.2/24", "fd00::2/64")
+	h = host(t, cfg, "h", near, "10.0.0.1/24", "fd00::1/64")
+	ready(t, h, peer)
+	return h, peer
 }
 
 // useDatagramQueue makes random calls on a connected socket and on its peer. It returns the result of each step, and after how many

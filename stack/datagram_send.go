@@ -20,17 +20,6 @@ import (
 // received datagram. It takes a source address for IPv6 only, so datagrams with a chosen
 // source are built here, unless the route cache can send them.
 
-// destinationOf returns the destination of a received datagram, or none if that is a group or a broadcast address.
-func (d *datagram) destinationOf(m *tcpip.ReceivableControlMessages) netip.Addr {
-	switch {
-	case m.HasIPv6PacketInfo:
-		return d.s.e.net.OwnAddress(m.IPv6PacketInfo.Addr)
-	case m.HasIPPacketInfo:
-		return d.s.e.net.OwnAddress(m.PacketInfo.LocalAddr)
-	}
-	return netip.Addr{}
-}
-
 // send sends one datagram through gVisor to an address, or to the socket's peer if to is
 // invalid. from, if it is valid, is the source address of a UDP datagram to a unicast or broadcast
 // address. Without an error, sent reports whether there was room.

@@ -74,7 +74,7 @@ func (r *Request) countedPeer() netip.Addr { return limit.PeerOf(gv.IP(r.id.Remo
 
 // hold keeps a packet for the answer. Of several SYNs it keeps the last one, so that the peer measures the RTT by its timestamp.
 func (r *Request) hold(pkt *stack.PacketBuffer) {
-	size := pkt.MemSize()
+	size := memorySize(pkt)
 	switch {
 	case r.l.isTCP():
 		r.release()
@@ -84,6 +84,18 @@ func (r *Request) hold(pkt *stack.PacketBuffer) {
 	}
 	r.packets = append(r.packets, pkt.Clone())
 	r.bytes += size
+}
+
+// memorySize returns how many bytes of heap a packet holds. gVisor's MemSize counts only the bytes
+// that are in use, but a reassembled datagram keeps a buffer for each of its fragments.
+func memorySize(pkt *stack.PacketBuffer) int {
+	const viewSize = 96 // a buffer.View and the header of its chunk
+	size := stack.PacketBufferStructSize
+	views, _ := pkt.AsViewList()
+	for v := views.Front(); v != nil; v = v.Next() {
+		size += viewSize + v.Capacity()
+	}
+	return size
 }
 
 func (r *Request) release() {
