@@ -180,8 +180,9 @@ type Limits struct {
 	// side opened them. Zero means 256 MiB.
 	MemoryPerPeer int
 	// Backlog limits the bytes that are queued for transmission while the device is full. The
-	// host's own data packets may exceed the limit by a quarter. Forwarded packets use a second
-	// queue, and are dropped when the two queues together reach the limit. Zero means 8 MiB.
+	// host's own data packets may exceed the limit by a quarter. Forwarded packets and pure ACKs use
+	// a second queue, and are dropped when the two queues together reach the limit. Replies that any
+	// peer can provoke, such as SYN-ACKs, use a third queue of an eighth of the limit. Zero means 8 MiB.
 	Backlog int
 	// Neighbors is the number of neighbour entries that the host keeps for as long as they are
 	// reachable. Beyond those, it keeps the 512 most recent entries per interface and address

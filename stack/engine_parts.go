@@ -28,7 +28,7 @@ func (v flowEnv) ArrivesHere(id stack.TransportEndpointID, nic tcpip.NICID) bool
 // AdmitsEarly has the checks of engine.admit. A listener for all addresses must not get the SYNs that the host intercepts.
 func (v flowEnv) AdmitsEarly(peer netip.Addr, isSYN bool) bool {
 	e := v.e
-	return len(e.all) == 1 && e.intercepts == nil && !e.closing && (!isSYN || e.mayOpen(peer)) && e.net.MayResolve(peer)
+	return len(e.all) == 1 && e.intercepts == nil && !e.closing && (!isSYN || e.mayOpen(peer)) && e.net.MayReply(peer)
 }
 
 func (v flowEnv) AdmitConn(peer netip.Addr, nic tcpip.NICID) bool {

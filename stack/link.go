@@ -65,6 +65,16 @@ func (ls links) sendFrames() (waiting bool) {
 	return waiting
 }
 
+// hasShared is bridge.Bridge.HasShared for all devices.
+func (ls links) hasShared() bool {
+	for _, l := range ls {
+		if l.failed == nil && l.bridge.HasShared() {
+			return true
+		}
+	}
+	return false
+}
+
 // unsent returns how many packets wait for the devices or inside of them.
 func (ls links) unsent() (packets int) {
 	for _, i := range ls {
@@ -84,7 +94,7 @@ const mergeLimit = 32 << 10
 func (e *engine) addLink(i Interface) (netconf.Link, error) {
 	cfg := &e.cfg
 	opt := bridge.Options{
-		MTU: i.MTU, Backlog: cfg.Limits.Backlog, Settle: e.settleTCP, Serial: e.mode.bypassesIP && !e.mode.inspected,
+		MTU: i.MTU, Backlog: cfg.Limits.Backlog, Now: e.clock.Present, Settle: e.settleTCP, Serial: e.mode.bypassesIP && !e.mode.inspected,
 		Warn: e.cfg.Logger.Warn, Admit: e.admit, Reasons: []string{dropClosed, dropConnections, dropUnresolved, intercept.DropNotIntercepted, intercept.DropFull},
 	}
 	if !e.mode.ownTCP { // otherwise gVisor gets no payload
@@ -151,7 +161,7 @@ func (e *engine) admit(p *offload.Headers) (drop string) {
 	}
 	// A reply would need a next hop. Neighbour discovery is always admitted,
 	// because it resolves next hops.
-	if !isDiscovery(p) && !e.net.MayResolve(p.Src) {
+	if !isDiscovery(p) && !e.net.MayReply(p.Src) {
 		return dropUnresolved
 	}
 	return ""

@@ -239,7 +239,16 @@ func TestSpoofedSourcesStartNoGoroutine(t *testing.T) {
 				if n := h.Stats().Interfaces[0].Drops["rx-unresolved-next-hops"]; n < 100-maxUnresolved {
 					t.Errorf("only %d packets were refused", n)
 				}
-				// An op that would need one more next hop fails, too, without waiting for it.
+				// The host's own sockets can resolve ten more next hops.
+				udp := socketOf(t, h, api.UDP4)
+				for i := range byte(10) {
+					to := netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, 10 + i}), 9)
+					if r := call(t, h, api.Request{Kind: api.KindWrite, Sock: udp, Addr: to}); r.Err != nil {
+						t.Errorf("write to %v: %v", to, r.Err)
+					}
+				}
+				checkUnresolved(t, h)
+				// An op that would need one more next hop fails, without waiting for it.
 				begin := time.Now()
 				c := socketOf(t, h, api.TCP)
 				to := "10.0.0.99:1"

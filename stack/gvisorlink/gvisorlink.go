@@ -42,6 +42,7 @@ package gvisorlink
 
 import (
 	"log/slog"
+	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
 	ringtail "github.com/ringtail-net/ringtail/stack"
@@ -88,7 +89,9 @@ func New(dev hal.Device, opt Options) (stack.LinkEndpoint, error) {
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
 	}
-	br, err := bridge.New(dev, bridge.Options{MTU: opt.MTU, Backlog: opt.Backlog, Warn: opt.Logger.Warn})
+	start := time.Now()
+	now := func() int64 { return int64(time.Since(start)) }
+	br, err := bridge.New(dev, bridge.Options{MTU: opt.MTU, Backlog: opt.Backlog, Now: now, Warn: opt.Logger.Warn})
 	if err != nil {
 		return nil, err
 	}

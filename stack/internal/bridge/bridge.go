@@ -15,8 +15,9 @@
 // stack's memory (hal.Packer).
 //
 // gVisor writes packets under endpoint locks, and treats an error as a lost segment. So a
-// bridge accepts every packet. If the device is full, packets wait in the backlog, in
-// order, and the owner starts no new sends while Congested returns true.
+// bridge accepts every packet. If the device is full, the host's own packets wait in the backlog, in
+// order, and the owner starts no new sends while Congested returns true. Packets whose rate
+// others decide get a bounded share of the device (transmit_share.go).
 package bridge
 
 import (
@@ -37,9 +38,12 @@ import (
 type Options struct {
 	// MTU lowers the device's MTU, in bytes of an IP packet. Zero: the device's.
 	MTU int
-	// Backlog limits the bytes that wait while the device is full. Packets with data may exceed it
-	// by a quarter. Zero: 8 MiB.
+	// Backlog limits the bytes that wait while the device is full. The host's own packets may exceed
+	// it by a quarter, and replies to strangers may use an eighth in addition. Zero: 8 MiB.
 	Backlog int
+	// Now returns a monotonic time in nanoseconds. It must be safe for concurrent use unless Serial is
+	// set. Nil: packets never wait too long for the device.
+	Now func() int64
 	// Merge is the longest packet, in bytes, into which TCP segments of one burst are merged, like
 	// Linux's GRO (see offload.Merger). Nothing is merged while gVisor forwards (see
 	// [Bridge.SetForwarding]). Zero: never.
@@ -105,6 +109,9 @@ func New(dev hal.Device, opt Options) (*Bridge, error) {
 	}
 	if opt.Backlog == 0 {
 		opt.Backlog = 8 << 20
+	}
+	if opt.Now == nil {
+		opt.Now = func() int64 { return 0 }
 	}
 	br := &Bridge{dev: dev, admit: opt.Admit, share: opt.Share, warn: opt.Warn}
 	br.drops.init(opt.Reasons)
@@ -237,6 +244,8 @@ const (
 	dropTCPBroadcast  = "rx-tcp-broadcast"        // a TCP segment in a broadcast or multicast frame
 	dropImpossibleMTU = "rx-icmp-mtu"             // see reportsImpossibleMTU
 	dropFragment      = "rx-incomplete-fragments" // a fragment of a packet that was never complete
+	dropBacklogFull   = "tx-backlog-full"         // the backlog or shareUnpaced was full, or the packet waited too long
+	dropReplies       = "tx-reply-share"          // the same for shareReplies
 )
 
 // drops counts packets that the bridge dropped, by reason.
@@ -248,17 +257,22 @@ type drops struct {
 func (d *drops) init(admission []string) {
 	d.n = map[string]uint64{
 		"rx-malformed": 0, "rx-other-host": 0, "rx-bad-checksum": 0, dropImpossibleMTU: 0, dropTCPBroadcast: 0,
-		"tx-malformed": 0, "tx-backlog-full": 0, "tx-device-gone": 0, "tx-closed": 0,
+		"tx-malformed": 0, dropBacklogFull: 0, dropReplies: 0, "tx-device-gone": 0, "tx-closed": 0,
 	}
 	for _, reason := range admission {
 		d.n["rx-"+reason] = 0
 	}
 }
 
-func (d *drops) add(reason string) {
+func (d *drops) add(reason string) { d.addMany(reason, 1) }
+
+func (d *drops) addMany(reason string, packets int) {
+	if packets == 0 {
+		return
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.n[reason]++
+	d.n[reason] += uint64(packets)
 }
 
 // dropBadChecksum counts a packet that offload.Verify has refused. It warns of the first one whose

@@ -3,7 +3,6 @@ package bridge
 import (
 	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip"
-	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
@@ -29,23 +28,38 @@ func (u Unqueued) WritePacket(pkt *stack.PacketBuffer) tcpip.Error {
 // Close implements stack.QueueingDiscipline. The bridge is closed later.
 func (Unqueued) Close() {}
 
-// writePacket moves a packet into device frames. If earlier packets wait for the device, it appends the packet to the backlog.
+// writePacket sends a packet of this core's gVisor stack.
 func (br *Bridge) writePacket(pkt *stack.PacketBuffer) {
+	br.write(pkt, pkt.NetworkPacketInfo.IsForwardedPacket)
+}
+
+// write moves a packet into device frames. If earlier packets wait for the device, the packet
+// joins the backlog or a [share]. unpaced is true if a full device does not slow its sender down.
+func (br *Bridge) write(pkt *stack.PacketBuffer, unpaced bool) {
 	t := &br.tx
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	switch {
-	case t.err != nil:
+	if t.err != nil {
 		br.drops.add("tx-device-gone")
-	case t.closed:
+		return
+	}
+	if t.closed {
 		br.drops.add("tx-closed")
-	case pkt.NetworkPacketInfo.IsForwardedPacket:
-		br.forward(pkt)
+		return
+	}
+	if t.waiting() || t.hasShared() {
+		if c, isShared := t.classify(pkt, unpaced); isShared {
+			br.enqueueShared(pkt, c)
+			return
+		}
+	}
+	t.ownBytes += int64(pkt.Size())
+	switch {
 	case t.waiting():
 		br.enqueue(pkt)
 	case !t.begin(br, pkt): // it was dropped
 	case !br.sendHead():
-		t.keepHead(parcel{pkt.IncRef()}, pkt.Size()) // it may be segmented in part, and continues from there
+		br.keepHead(parcel{pkt.IncRef()}, pkt.Size()) // it may be segmented in part, and continues from there
 	}
 }
 
@@ -76,16 +90,15 @@ func (p parcel) Len() int                     { return p.Size() }
 func (p parcel) Pieces(buf [][]byte) [][]byte { return pieces(buf, p.PacketBuffer) }
 func (p parcel) Release()                     { p.DecRef() }
 
-// enqueue appends a packet to the backlog, or drops it if the backlog is full.
+// enqueue appends one of the host's own packets to the backlog, or drops it if the backlog is full.
 func (br *Bridge) enqueue(pkt *stack.PacketBuffer) {
 	t := &br.tx
-	size := pkt.Size()
-	if t.bytes+size > t.backlogLimit(pkt) {
-		br.drops.add("tx-backlog-full")
+	if t.bytes+pkt.Size() > t.limit+t.limit/4 {
+		br.drops.add(dropBacklogFull)
 		return
 	}
 	t.appendBacklog(pkt.IncRef())
-	t.shareBacklog(size)
+	br.spendCredit()
 }
 
 // appendBacklog takes the caller's reference to pkt.
@@ -97,17 +110,6 @@ func (t *transmitter) appendBacklog(pkt *stack.PacketBuffer) {
 		t.backlog, t.first = t.backlog[:n], 0
 	}
 	t.backlog = append(t.backlog, pkt)
-}
-
-// backlogLimit returns the size up to which pkt may fill the backlog. It is lower for packets that
-// only respond to the peer, or that the peer can make this host send again: pure ACKs, resets, ICMP.
-// These are dropped first.
-func (t *transmitter) backlogLimit(pkt *stack.PacketBuffer) int {
-	if pkt.Data().Size() == 0 || pkt.TransportProtocolNumber == header.ICMPv4ProtocolNumber ||
-		pkt.TransportProtocolNumber == header.ICMPv6ProtocolNumber {
-		return t.limit
-	}
-	return t.limit + t.limit/4
 }
 
 // pieces appends the contiguous pieces of a packet to a slice. The first piece contains all
@@ -131,4 +133,12 @@ func (br *Bridge) WriteFrame(frame []byte) {
 	pkt := newPacket(buffer.MakeWithData(frame))
 	defer pkt.DecRef()
 	br.writePacket(pkt)
+}
+
+// RelayFrame is WriteFrame for a frame of another core, which does not wait while the device is
+// full. The frames of one conversation stay in order.
+func (br *Bridge) RelayFrame(frame []byte) {
+	pkt := newPacket(buffer.MakeWithData(frame))
+	defer pkt.DecRef()
+	br.write(pkt, true)
 }

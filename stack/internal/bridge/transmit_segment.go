@@ -62,6 +62,12 @@ func (p *Path) IsFree() bool {
 	return free
 }
 
+// IsIdle is like IsFree, but also returns false while packets wait in a [share] of the device. A
+// reply to a stranger must then go through the IP layer, so that it waits for its turn.
+func (p *Path) IsIdle() bool {
+	return p.IsFree() && (p.bridge == nil || !p.bridge.HasShared())
+}
+
 // Send sends a segment, as a GSO packet if it is longer than mss and no MTU probe. A short one is copied into a frame at
 // once. The device reads a long one from the connection's memory.
 func (p *Path) Send(s *tcpconn.Segment, mss int) {

@@ -15,7 +15,7 @@ import (
 // are resolved at the same time. gVisor starts a goroutine for the 65th (gVisor's
 // stack/pending_packets.go), but a host must have no goroutine except its background poller. From
 // maxUnresolved on, the host refuses packets and connections that need another next hop. A connect or a datagram fails
-// with EHOSTUNREACH, and a received packet whose response needs one is dropped (rx-unresolved-next-hops).
+// with EHOSTUNREACH. From maxProvoked on, a received packet whose response needs one is dropped (rx-unresolved-next-hops).
 //
 // gVisor still starts the goroutine if more than 60 neighbours with connections disappear at once. The only effect is
 // that the run is not deterministic. A packet filter could prevent that, but it would slow down every packet.
@@ -64,7 +64,13 @@ func (k Neighbor) String() string { return k.addr.String() }
 
 func (k Neighbor) ip() netip.Addr { return gv.IP(k.addr) }
 
-const maxUnresolved = 60
+const (
+	maxUnresolved = 60
+
+	// maxProvoked is how many of these next hops may be unresolved because of received packets. The
+	// rest is reserved, so that packets from forged addresses cannot make the host's own dials fail.
+	maxProvoked = 50
+)
 
 var _ stack.NUDDispatcher = (*neighbors)(nil)
 
@@ -147,15 +153,19 @@ func (n *neighbors) setLinks(interfaces []*iface) {
 // MayResolve reports whether the limit of unresolved next hops allows a packet to an address: the address is behind a
 // router, is resolved already, or can be one more to resolve. In the last case MayResolve reserves a place for the address
 // until EndTurn, so the caller must send the packet in this turn.
-func (m *Manager) MayResolve(a netip.Addr) bool {
-	n := &m.neighbors
+func (m *Manager) MayResolve(a netip.Addr) bool { return m.neighbors.admit(a, maxUnresolved) }
+
+// MayReply is MayResolve for the reply to a received packet, which has a lower limit.
+func (m *Manager) MayReply(a netip.Addr) bool { return m.neighbors.admit(a, maxProvoked) }
+
+func (n *neighbors) admit(a netip.Addr, limit int) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	a = a.Unmap().WithZone("")
 	if !n.isOnLink(a) || n.isResolved(a) || n.admitted[a] {
 		return true
 	}
-	if len(n.unresolved)+len(n.admitted) >= maxUnresolved {
+	if len(n.unresolved)+len(n.admitted) >= limit {
 		return false
 	}
 	n.admitted[a] = true

@@ -147,7 +147,7 @@ func (r *relay) Flush() error {
 	r.inFlight.Add(int64(len(frames)))
 	r.through.core.Post(func() {
 		for _, f := range frames {
-			r.through.links[r.index].bridge.WriteFrame(f)
+			r.through.links[r.index].bridge.RelayFrame(f)
 		}
 		r.inFlight.Add(-int64(len(frames)))
 		if f := r.writable.Load(); f != nil && *f != nil {

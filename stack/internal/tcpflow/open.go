@@ -209,10 +209,10 @@ func (o *opening) send() {
 	fs.sendAlone(p)
 }
 
-// sendAlone sends fs.out for a connection that has no flow. If the device is full, the segment waits in the backlog of gVisor's
-// IP layer.
+// sendAlone sends fs.out for a connection that has no flow. If the device is full, the segment goes through gVisor's
+// IP layer, and the bridge queues it.
 func (fs *Set) sendAlone(p *bridge.Path) {
-	if p.Resolve(fs.env.Link(p.Route.OutgoingNIC())) && p.IsFree() {
+	if p.Resolve(fs.env.Link(p.Route.OutgoingNIC())) && p.IsIdle() {
 		fs.packetsOut++
 	} else {
 		p.Resolve(nil)

@@ -1,0 +1,212 @@
+package bridge
+
+import (
+	"encoding/binary"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/loopback"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+)
+
+// A narrowQueue takes only as many frames as the test allows, and records them.
+type narrowQueue struct {
+	room int
+	sent [][]byte
+}
+
+func (q *narrowQueue) Alloc(frames []hal.Frame, size int) (int, error) {
+	if q.room == 0 {
+		return 0, nil
+	}
+	q.room--
+	frames[0].Lend(make([]byte, size), 0, size, 0)
+	return 1, nil
+}
+
+func (q *narrowQueue) Tx(frames []hal.Frame) (int, error) {
+	for _, f := range frames {
+		q.sent = append(q.sent, f.Data)
+	}
+	return len(frames), nil
+}
+
+func (q *narrowQueue) Flush() error        { return nil }
+func (q *narrowQueue) Release([]hal.Frame) {}
+
+// A fullBridge is a bridge whose device is full, and whose shares have used up their credit.
+type fullBridge struct {
+	*Bridge
+	queue *narrowQueue
+	now   time.Duration
+}
+
+func newFullBridge(t *testing.T) *fullBridge {
+	br, _ := bridges(t, loopback.Config{})
+	t.Cleanup(br.Discard)
+	f := &fullBridge{Bridge: br, queue: new(narrowQueue)}
+	br.tx.queue = f.queue
+	br.tx.now = func() int64 { return int64(f.now) }
+	f.WriteFrame(tcpFrame(0, push, 1, 1))
+	for i := range br.tx.shares {
+		br.tx.shares[i].credit = -100
+	}
+	return f
+}
+
+// send lets the device take n frames, and returns them.
+func (f *fullBridge) send(n int) [][]byte {
+	f.queue.room, f.queue.sent = n, nil
+	f.Flush()
+	return f.queue.sent
+}
+
+// tcpFrame returns a segment to the peer with that number.
+func tcpFrame(peer uint32, flags header.TCPFlags, seq, size int) []byte {
+	pkt := segment{port: 1, flags: flags, size: size}.packet(seq)
+	defer pkt.DecRef()
+	frame := slices.Concat(pieces(nil, pkt)...)
+	binary.BigEndian.PutUint32(frame[hal.EthernetHeaderLen+16:], peer)
+	return frame
+}
+
+func synAck(peer uint32) []byte { return tcpFrame(peer, header.TCPFlagSyn|ack, 1, 0) }
+
+func arpFrame(op header.ARPOp) []byte {
+	frame := make([]byte, hal.EthernetHeaderLen+header.ARPSize)
+	binary.BigEndian.PutUint16(frame[12:], uint16(header.ARPProtocolNumber))
+	arp := header.ARP(frame[hal.EthernetHeaderLen:])
+	arp.SetIPv4OverEthernet()
+	arp.SetOp(op)
+	return frame
+}
+
+func icmpFrame(version int, kind uint8) []byte {
+	if version == 4 {
+		frame := tcpFrame(1, 0, 0, 0)
+		frame[hal.EthernetHeaderLen+9] = uint8(header.ICMPv4ProtocolNumber)
+		frame[hal.EthernetHeaderLen+header.IPv4MinimumSize] = kind
+		return frame
+	}
+	frame := make([]byte, hal.EthernetHeaderLen+header.IPv6MinimumSize+32)
+	binary.BigEndian.PutUint16(frame[12:], uint16(header.IPv6ProtocolNumber))
+	header.IPv6(frame[hal.EthernetHeaderLen:]).Encode(&header.IPv6Fields{PayloadLength: 32, TransportProtocol: header.ICMPv6ProtocolNumber})
+	frame[hal.EthernetHeaderLen+header.IPv6MinimumSize] = kind
+	return frame
+}
+
+func count(frames [][]byte, frame []byte) (n int) {
+	for _, f := range frames {
+		if slices.Equal(f, frame) {
+			n++
+		}
+	}
+	return n
+}
+
+func TestOnlyProvokedPacketsWaitInAShare(t *testing.T) {
+	const backlog = -1
+	for _, c := range []struct {
+		name  string
+		frame []byte
+		want  int
+	}{
+		{"data", tcpFrame(1, push, 1, 10), backlog},
+		{"SYN", tcpFrame(1, header.TCPFlagSyn, 1, 0), backlog},
+		{"FIN", tcpFrame(1, header.TCPFlagFin|ack, 1, 0), backlog},
+		{"abort", tcpFrame(1, header.TCPFlagRst|ack, 1, 0), backlog},
+		{"ARP request", arpFrame(header.ARPRequest), backlog},
+		{"ping", icmpFrame(4, uint8(header.ICMPv4Echo)), backlog},
+		{"IPv6 ping", icmpFrame(6, uint8(header.ICMPv6EchoRequest)), backlog},
+		{"neighbour solicitation", icmpFrame(6, uint8(header.ICMPv6NeighborSolicit)), backlog},
+		{"pure ACK", tcpFrame(1, ack, 1, 0), shareUnpaced},
+		{"SYN-ACK", synAck(1), shareReplies},
+		{"reset of a SYN", tcpFrame(1, header.TCPFlagRst|ack, 0, 0), shareReplies},
+		{"reset of an ACK", tcpFrame(1, header.TCPFlagRst, 1, 0), shareReplies},
+		{"ARP reply", arpFrame(header.ARPReply), shareReplies},
+		{"echo reply", icmpFrame(4, uint8(header.ICMPv4EchoReply)), shareReplies},
+		{"ICMP error", icmpFrame(4, uint8(header.ICMPv4DstUnreachable)), shareReplies},
+		{"IPv6 echo reply", icmpFrame(6, uint8(header.ICMPv6EchoReply)), shareReplies},
+		{"ICMPv6 error", icmpFrame(6, uint8(header.ICMPv6DstUnreachable)), shareReplies},
+		{"neighbour advertisement", icmpFrame(6, uint8(header.ICMPv6NeighborAdvert)), shareReplies},
+	} {
+		f := newFullBridge(t)
+		f.WriteFrame(c.frame)
+		if got := slices.IndexFunc(f.tx.shares[:], func(s share) bool { return s.packets > 0 }); got != c.want {
+			t.Errorf("%s: the packet waits in share %d, want %d", c.name, got, c.want)
+		}
+	}
+}
+
+func TestFloodGetsASmallShareOfAFullDevice(t *testing.T) {
+	f := newFullBridge(t)
+	data, reply := tcpFrame(1, push, 1, 1000), synAck(2)
+	var sent [][]byte
+	for range 200 {
+		for range 50 {
+			f.WriteFrame(reply)
+		}
+		f.WriteFrame(data)
+		sent = append(sent, f.send(2)...)
+	}
+	own, replies := count(sent, data)*len(data), count(sent, reply)*len(reply)
+	if replies < own/10 || replies > own/6 {
+		t.Errorf("%d bytes of replies were sent beside %d of the host's own, want an eighth", replies, own)
+	}
+	if memory := f.tx.shares[shareReplies].memory(); memory > 1<<20 || f.Drops()[dropReplies] == 0 {
+		t.Errorf("the replies use %d bytes, and the drops are %v", memory, f.Drops())
+	}
+}
+
+func TestRepliesToOthersPassAFlood(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		flood  func(i uint32) []byte
+		honest []byte
+	}{
+		{"one peer floods", func(uint32) []byte { return synAck(1) }, synAck(2)},
+		{"forged addresses", synAck, arpFrame(header.ARPReply)},
+	} {
+		f := newFullBridge(t)
+		for i := range uint32(10_000) {
+			if i == 5000 {
+				f.WriteFrame(c.honest)
+			}
+			f.WriteFrame(c.flood(i))
+		}
+		if count(f.send(1+buckets), c.honest) != 1 {
+			t.Errorf("%s: the honest peer's reply was not sent in the first round", c.name)
+		}
+	}
+}
+
+func TestSharedPacketsExpire(t *testing.T) {
+	f := newFullBridge(t)
+	relayed := tcpFrame(2, push, 1, 10)
+	f.WriteFrame(synAck(1))
+	f.RelayFrame(relayed)
+	f.now = maxQueueDelay + 1
+	f.WriteFrame(synAck(3))
+	sent, drops := f.send(10), f.Drops()
+	if len(sent) != 2 || count(sent, synAck(3)) != 1 || drops[dropReplies] != 1 || drops[dropBacklogFull] != 1 {
+		t.Errorf("%d frames were sent, want the host's own and the new reply; drops: %v", len(sent), drops)
+	}
+}
+
+// The reset of another core follows that core's data, however long the device takes.
+func TestClosingHostKeepsRelayedPackets(t *testing.T) {
+	f := newFullBridge(t)
+	data, reset := tcpFrame(2, push, 1, 10), tcpFrame(2, header.TCPFlagRst|ack, 11, 0)
+	f.RelayFrame(data)
+	f.LiftLimit()
+	f.RelayFrame(reset)
+	f.now = time.Minute
+	if unsent := f.Unsent(); unsent != 3 {
+		t.Errorf("%d packets are unsent, want 3", unsent)
+	}
+	if sent := f.send(10); len(sent) != 3 || !slices.Equal(sent[2], reset) {
+		t.Errorf("the device got %x, want the reset as the third frame", sent)
+	}
+}
