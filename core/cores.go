@@ -42,7 +42,8 @@ func (c *Config) openHAL() (hal.Device, error) {
 	if strings.Contains(text, "?") {
 		separator = "&"
 	}
-	if spec.Driver == "tap" && c.wantedCores() > 1 && spec.Text("steer", "") == "" {
+	severalQueues := c.wantedCores() > 1 || spec.Int("queues", 1) > 1 || len(spec.Texts("fd")) > 1
+	if spec.Driver == "tap" && severalQueues && spec.Text("steer", "") == "" {
 		text, separator = text+separator+"steer", "&"
 	}
 	for n := c.wantedCores(); n > 1 && hasKey && spec.Text("queues", "") == ""; n-- {

@@ -49,6 +49,7 @@ type Fact struct {
 	Name    string // lower case: "kernel driver"
 	Value   string
 	Problem string // why the target cannot be used, and the remedy; empty if there is no problem
+	Warning string // why the target works worse than it could, and the remedy; may be empty
 }
 
 var (

@@ -43,10 +43,11 @@ func newDrivers(con console) *cobra.Command {
 driver does not work, it prints the reason and the remedy.
 
 With a NAME, such as tap, it lists the keys that the driver accepts in a spec
-(driver:target?key=value&key=value). For npcap it also lists the network adapters.
+(driver:target?key=value&key=value). For tap and npcap it also lists the interfaces.
 
 With a SPEC, such as afxdp:eth1, it inspects that target, and reports any problem that
-would prevent the driver from opening it. It does not open or change the device.`,
+would prevent the driver from opening it. It also warns of settings that would reorder
+packets. It does not open or change the device.`,
 		Example: `  ringtail drivers
   ringtail drivers tap
   ringtail drivers afxdp:eth1
@@ -155,6 +156,7 @@ func writeDriver(w io.Writer, d driverRow) error {
 	if err := writeFacts(w, d.Facts); err != nil {
 		return err
 	}
+	writeWarnings(w, d.Facts)
 	if len(d.Keys) == 0 {
 		fmt.Fprintln(w, "it has no keys")
 		return nil

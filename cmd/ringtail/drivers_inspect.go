@@ -21,6 +21,7 @@ type factRow struct {
 	Name    string `json:"name"`
 	Value   string `json:"value"`
 	Problem string `json:"problem,omitempty"` // and the remedy
+	Warning string `json:"warning,omitempty"` // and the remedy; the target can still be used
 }
 
 // inspect returns the report of the driver that a spec names.
@@ -56,7 +57,7 @@ func inspectTransport(t transports.Transport) inspection {
 func newInspection(spec string, facts []hal.Fact) inspection {
 	i := inspection{Spec: spec, Ready: true, Facts: []factRow{}}
 	for _, f := range facts {
-		i.Facts = append(i.Facts, factRow{f.Name, f.Value, f.Problem})
+		i.Facts = append(i.Facts, factRow(f))
 		i.Ready = i.Ready && f.Problem == ""
 	}
 	return i
@@ -66,7 +67,7 @@ func writeFacts(w io.Writer, facts []factRow) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, f := range facts {
 		mark := " "
-		if f.Problem != "" {
+		if f.Problem != "" || f.Warning != "" {
 			mark = "!"
 		}
 		fmt.Fprintf(t, "%s %s\t%s\n", mark, f.Name, f.Value)
@@ -74,7 +75,18 @@ func writeFacts(w io.Writer, facts []factRow) error {
 	return t.Flush()
 }
 
-// write prints the facts, and below them the problems.
+// writeWarnings prints the warnings of the facts, and reports whether there were any.
+func writeWarnings(w io.Writer, facts []factRow) (warned bool) {
+	for _, f := range facts {
+		if f.Warning != "" {
+			fmt.Fprintf(w, "warning: %s\n", f.Warning)
+			warned = true
+		}
+	}
+	return warned
+}
+
+// write prints the facts, and below them the problems and the warnings.
 func (i inspection) write(w io.Writer) error {
 	fmt.Fprintln(w, i.Spec)
 	if err := writeFacts(w, i.Facts); err != nil {
@@ -85,7 +97,8 @@ func (i inspection) write(w io.Writer) error {
 			fmt.Fprintf(w, "%s: %s\n", f.Name, f.Problem)
 		}
 	}
-	if i.Ready {
+	warned := writeWarnings(w, i.Facts)
+	if i.Ready && !warned {
 		fmt.Fprintln(w, "no problems found")
 	}
 	return nil

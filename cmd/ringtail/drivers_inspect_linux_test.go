@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"github.com/ringtail-net/ringtail/hal"
 )
 
 // Every machine has the loopback interface, and no driver of the kernel's devices can use
@@ -27,5 +29,18 @@ func TestInspect(t *testing.T) {
 	}
 	if got := runLine("drivers afxdp:no-such-if"); got.code != 2 || !strings.Contains(got.err, "there is no interface no-such-if") {
 		t.Errorf("%+v", got)
+	}
+}
+
+// A warning is printed with its remedy, and the target still counts as ready.
+func TestInspectionWithWarning(t *testing.T) {
+	i := newInspection("packet:eth1", []hal.Fact{{Name: "packet order", Value: "not kept", Warning: "turn XPS off"}})
+	var out strings.Builder
+	if err := i.write(&out); err != nil {
+		t.Fatal(err)
+	}
+	const want = "packet:eth1\n! packet order  not kept\nwarning: turn XPS off\n"
+	if out.String() != want || !i.Ready {
+		t.Errorf("ready: %v, output:\n%s", i.Ready, &out)
 	}
 }

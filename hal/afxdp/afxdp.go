@@ -127,7 +127,8 @@ type Config struct {
 	// take the same path, so that they cannot overtake a GSO packet. They pass the interface's queueing discipline, and
 	// tcpdump shows them. Packets are still received through AF_XDP.
 	//
-	// Open refuses GSO with Copy "zero", and on an interface that chooses its transmit queue by the sender's CPU (XPS).
+	// Open refuses GSO with Copy "zero". If the interface chooses its transmit queue by the sender's
+	// CPU (XPS), packets may be sent out of order, and [hal.Info.Warning] names the remedy.
 	GSO bool
 
 	// Force opens an interface even if it carries the default route.

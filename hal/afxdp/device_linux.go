@@ -91,7 +91,8 @@ type device struct {
 	queues []*queue
 	rss    rss.Config
 
-	fewFrames bool // the limit on locked memory allows fewer frames than the default
+	fewFrames bool   // the limit on locked memory allows fewer frames than the default
+	warning   string // see hal.Info.Warning
 
 	mu     sync.Mutex // guards the fields below; Close closes descriptors only while it holds mu
 	closed bool
@@ -107,6 +108,9 @@ func newDevice(c Config, i *iface, p *program) (hal.Device, error) {
 	d.wait, _ = parseWait(c.Wait)
 	d.busyPolls = d.wait.how == "busy-poll"
 	d.trustPartial = c.TrustChecksum == "on" || c.TrustChecksum != "off" && i.driver == "veth"
+	if c.GSO {
+		d.warning = afpacket.CheckOrder(i.link).Warning
+	}
 	if err := d.link.open(i.index); err != nil {
 		return nil, err
 	}
@@ -204,6 +208,7 @@ func (d *device) Info() hal.Info {
 		Link: d.linkNow(), TxOffloads: d.offload, Loans: d.loans, Headroom: headroom, MaxChain: d.maxChain(),
 		RxOffloads: hal.Csum, // also without trust: the kernel marks copies with a partial checksum
 		SharedMAC:  shared,
+		Warning:    d.warning,
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
@@ -19,6 +20,7 @@ const maxMTU = 9216
 // Open returns the first error; ringtail drivers shows all findings.
 type finding struct {
 	name, value string
+	warning     string // see hal.Fact.Warning
 	err         error
 }
 
@@ -35,7 +37,7 @@ func inspect(s hal.Spec) (facts []hal.Fact, err error) {
 		}
 		defer i.nl.Close()
 		for _, f := range i.findings(c) {
-			fact := hal.Fact{Name: f.name, Value: f.value}
+			fact := hal.Fact{Name: f.name, Value: f.value, Warning: f.warning}
 			if f.err != nil {
 				fact.Problem = f.err.Error()
 			}
@@ -166,23 +168,16 @@ func (i *iface) zeroCopyFinding(copying string) finding {
 	return f
 }
 
-// gsoFinding reports whether a packet socket would keep the packets of a connection in order. With XPS the kernel
-// chooses the transmit queue by the sender's CPU, and goroutines move between CPUs all the time.
+// gsoFinding reports whether the packet socket of gso=on would keep the packets of a connection in
+// order. Without gso=on they always stay in order, because each AF_XDP socket has a fixed queue.
 func (i *iface) gsoFinding(gso bool) finding {
 	f := finding{name: "GSO", value: "possible (gso=on)"}
-	remedy := fmt.Sprintf("echo 0 | tee /sys/class/net/%s/queues/tx-*/xps_cpus", i.name)
-	switch xps, err := usesXPS(i.name, i.mac); {
-	case i.link.NumTxQueues == 1:
-	case err != nil:
-		f.value = "unknown: " + err.Error()
-		if gso {
-			f.err = fmt.Errorf("gso=on has to check the XPS settings of interface %s: mount the sysfs of its network namespace, as ip netns exec does: %w", i.name, err)
-		}
-	case xps:
-		f.value = "possible (gso=on) after " + remedy
-		if gso {
-			f.err = fmt.Errorf("interface %s chooses its transmit queue by the sender's CPU (XPS), so gso=on would reorder packets: turn XPS off (%s), or leave out gso=on: %w", i.name, remedy, hal.ErrNotSupported)
-		}
+	order := afpacket.CheckOrder(i.link)
+	if order.Warning != "" {
+		f.value += ", but then the packet order is " + order.Value
+	}
+	if gso {
+		f.warning = order.Warning
 	}
 	return f
 }

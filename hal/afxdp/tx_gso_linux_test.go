@@ -131,15 +131,23 @@ func cpuHopper(t *testing.T) func() {
 	}
 }
 
-// With XPS the kernel would spread the packets of a connection over the transmit queues. So gso=on is refused until the
-// command in the error has been run.
-func TestGSOIsRefusedWithXPS(t *testing.T) {
+// With XPS the kernel spreads the packets of a connection over the transmit queues. So gso=on has a
+// warning until the command in the warning has been run.
+func TestGSOWarnsOfXPS(t *testing.T) {
 	c := variant{queues: 2}.cable(t)
-	shell := func(command string) { c.near.Run("ip", "netns", "exec", c.near.Name(), "sh", "-ec", command) }
-	const remedy = "echo 0 | tee /sys/class/net/veth0/queues/tx-*/xps_cpus"
-	shell("echo 1 >/sys/class/net/veth0/queues/tx-1/xps_cpus")
-	c.checkRefusal(t, "veth0?gso=on", remedy, "GSO")
-	c.checkRefusal(t, "veth0", "", "")
-	shell(remedy)
-	c.checkRefusal(t, "veth0?gso=on", "", "")
+	check := func(keys, want string) {
+		t.Helper()
+		facts, err := c.inspect(t, "veth0"+keys)
+		if err != nil {
+			t.Fatal(err)
+		}
+		dev := c.open(t, keys)
+		defer dev.Close()
+		netiftest.CheckWarning(t, dev, facts, want)
+	}
+	remedy := netiftest.EnableXPS(t, c.near, "veth0")
+	check("?gso=on", remedy)
+	check("", "")
+	netiftest.Shell(c.near, remedy)
+	check("?gso=on", "")
 }

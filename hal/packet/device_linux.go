@@ -36,6 +36,7 @@ type device struct {
 	index    int // of the interface
 	mac      hal.MAC
 	ring     bool
+	warning  string // see hal.Info.Warning
 	queues   []queue
 	watch    *linkWatch
 	notified bool // that the interface is gone; only watch's goroutine uses it
@@ -57,7 +58,7 @@ func (d *device) Info() hal.Info {
 		GSOMax: netif.GSOMax, Queues: len(d.queues), Link: link,
 		TxOffloads: d.offload, RxOffloads: d.offload,
 		Loans: netif.GSOLoans, Headroom: netif.Headroom, MaxChain: 1,
-		SharedMAC: shared,
+		SharedMAC: shared, Warning: d.warning,
 	}
 	if d.ring {
 		i.Mode = "vnet, ring"

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
@@ -26,7 +27,7 @@ func inspect(c Config) (facts []hal.Fact, err error) {
 			return err
 		}
 		i := inspection{Config: c, nl: nl, link: link, LinkAttrs: link.Attrs()}
-		for _, check := range []func() hal.Fact{i.state, i.kind, i.port, i.macAddress, i.mtu, i.gsoPackets, i.addrs, i.route, i.forwarding, i.proxyARP, i.capabilities, i.buffer} {
+		for _, check := range []func() hal.Fact{i.state, i.kind, i.port, i.macAddress, i.mtu, i.gsoPackets, i.order, i.addrs, i.route, i.forwarding, i.proxyARP, i.capabilities, i.buffer} {
 			facts = append(facts, check())
 		}
 		return nil
@@ -82,6 +83,10 @@ func (i *inspection) gsoPackets() hal.Fact {
 		f.Problem = "those longer than 64 KiB (BIG TCP) will be lost: " + cure
 	}
 	return f
+}
+
+func (i *inspection) order() hal.Fact {
+	return afpacket.CheckOrder(i.LinkAttrs)
 }
 
 func (i *inspection) capabilities() hal.Fact {

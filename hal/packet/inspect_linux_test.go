@@ -89,3 +89,23 @@ func TestInspect(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// XPS reorders the packets of a packet socket, also if the socket is on an interface above the NIC.
+func TestWarnsOfXPS(t *testing.T) {
+	ours, _ := cable(t)
+	netiftest.Shell(ours, `ip link add nic0 numtxqueues 2 numrxqueues 2 type veth peer name far0 numtxqueues 2 numrxqueues 2
+		ip link set far0 up; ip link set nic0 up`)
+	check := func(spec, want string) {
+		t.Helper()
+		order := facts(t, ours, spec)["packet order"]
+		netiftest.CheckWarning(t, netiftest.Open(t, ours, spec), []hal.Fact{order}, want)
+	}
+	check("packet:nic0", "")
+	remedy := netiftest.EnableXPS(t, ours, "nic0")
+	check("packet:nic0", remedy)
+	netiftest.Shell(ours, "ip link add link nic0 name upper0 up type macvlan")
+	check("packet:upper0", remedy)
+	netiftest.Shell(ours, remedy)
+	check("packet:nic0", "")
+	check("packet:upper0", "")
+}

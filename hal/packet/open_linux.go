@@ -86,6 +86,7 @@ func (o *opening) checkLink() error {
 	o.interfaceState = &interfaceState{ifname: a.Name, offload: afpacket.Offloads()}
 	o.mtu.Store(int64(a.MTU))
 	o.index, o.ring = a.Index, o.Ring
+	o.warning = afpacket.CheckOrder(a).Warning
 	return nil
 }
 

@@ -20,6 +20,9 @@
 // (sendmmsg or recvmmsg). Each queue is a separate socket, and the kernel distributes connections
 // over the sockets.
 //
+// If the interface chooses its transmit queue by the sender's CPU (XPS), the packets of a busy
+// connection may be sent out of order. [hal.Info.Warning] then names the remedy.
+//
 // # Sharing the interface
 //
 // A packet socket receives a copy of every incoming packet, and the kernel processes the packet

@@ -34,6 +34,9 @@ func adopt(c Config) (hal.Device, error) {
 		return nil, err
 	}
 	o.fds = c.FDs
+	if c.Steer && len(c.FDs) > 1 {
+		o.warning = reorderWarning(o.Name, "inherited descriptors get no steering program", "open the interface by its name")
+	}
 	return newDevice(o), nil
 }
 

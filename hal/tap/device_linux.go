@@ -27,9 +27,10 @@ type device struct {
 	mac        hal.MAC
 	rxOffloads hal.Offload
 	queues     []*queue
-	steered    bool // see Config.Steer
-	index      int  // of the interface; 0: not known
-	socket     int  // in the interface's namespace, for netif.LinkState; -1: none
+	steered    bool   // see Config.Steer
+	warning    string // see hal.Info.Warning
+	index      int    // of the interface; 0: not known
+	socket     int    // in the interface's namespace, for netif.LinkState; -1: none
 
 	mu     sync.Mutex      // guards the fields below
 	nl     *netlink.Handle // in the namespace of the interface; nil: not known or closed
@@ -42,7 +43,7 @@ type device struct {
 
 // newDevice returns the device of an opening that has succeeded.
 func newDevice(o *opening) *device {
-	d := &device{format: o.format, mac: o.MAC, rxOffloads: o.rxOffloads, steered: o.steered, socket: -1, nl: o.nl, undo: o.undo, usable: len(o.FDs) > 0}
+	d := &device{format: o.format, mac: o.MAC, rxOffloads: o.rxOffloads, steered: o.steered, warning: o.warning, socket: -1, nl: o.nl, undo: o.undo, usable: len(o.FDs) > 0}
 	if o.link != nil {
 		d.index = o.link.Index
 		if fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0); err == nil {
@@ -75,7 +76,7 @@ func (d *device) Info() hal.Info {
 	link, mtu := d.linkState()
 	i := hal.Info{
 		Driver: "tap", Name: d.ifname, Mode: "plain", MAC: d.mac, MTU: mtu,
-		Queues: len(d.queues), Link: link,
+		Queues: len(d.queues), Link: link, Warning: d.warning,
 		Loans: netif.PacketLoans, Headroom: netif.Headroom, MaxChain: 1,
 	}
 	if d.header > 0 {

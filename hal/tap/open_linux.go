@@ -65,6 +65,7 @@ type opening struct {
 	created    bool    // by this Open, or by a process that was killed while creating it
 	shared     bool    // other descriptors have queues of it open
 	steered    bool    // it has the steering program
+	warning    string  // see hal.Info.Warning
 	kernel     hal.MAC // of the kernel's end, for inherited descriptors
 	fds        []int   // of the queues that are attached so far
 	format     format

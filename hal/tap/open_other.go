@@ -16,3 +16,5 @@ func open(Config) (hal.Device, error) { return nil, probe() }
 func probe() error {
 	return fmt.Errorf("%s has no TAP that this driver knows (Linux and Windows have; use loopback: here): %w", runtime.GOOS, hal.ErrNotSupported)
 }
+
+func targets() []hal.Fact { return nil }

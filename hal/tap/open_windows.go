@@ -46,3 +46,5 @@ func stableMAC(name string) hal.MAC {
 
 // probe returns nil: only opening an adapter shows whether there is one.
 func probe() error { return nil }
+
+func targets() []hal.Fact { return nil }

@@ -1,6 +1,7 @@
 package tap
 
 import (
+	"fmt"
 	"net/netip"
 
 	"golang.org/x/sys/unix"
@@ -59,14 +60,47 @@ func steeringProgram() []instruction {
 	return p
 }
 
-// steer gives the interface the steering program, if the config asks for it and the process may load one.
+// steer attaches the steering program if the config asks for it. If that fails, the device works
+// without the program, and has a warning.
 func (o *opening) steer() error {
-	if !o.Steer || !o.created || o.Persist || len(o.fds) == 1 {
+	if o.shared || len(o.fds) == 1 {
+		return nil // a program would also steer the packets of other processes' queues
+	}
+	if !o.Steer {
+		o.detachSteering() // a process that was killed may have left its program
 		return nil
 	}
-	if program, err := loadSocketFilter(steeringProgram()); err == nil {
+	program, err := loadSocketFilter(steeringProgram())
+	if err == nil {
 		defer unix.Close(program)
-		o.steered = unix.IoctlSetPointerInt(o.fds[0], unix.TUNSETSTEERINGEBPF, program) == nil
+		err = unix.IoctlSetPointerInt(o.fds[0], unix.TUNSETSTEERINGEBPF, program)
 	}
+	if err != nil {
+		o.warning = steeringFailed(o.Name, err)
+		return nil
+	}
+	o.steered = true
+	o.undo = append(o.undo, o.detachSteering)
 	return nil
+}
+
+// detachSteering lets the kernel choose the queues again.
+func (o *opening) detachSteering() {
+	// This fails only on kernels that have no steering programs.
+	_ = unix.IoctlSetPointerInt(o.fds[0], unix.TUNSETSTEERINGEBPF, -1)
+}
+
+// steeringFailed returns the warning for an interface that cannot get the steering program.
+func steeringFailed(name string, err error) string {
+	return reorderWarning(name, fmt.Sprintf("the steering program cannot be loaded (%v)", err), "give the process CAP_BPF")
+}
+
+// reorderWarning returns the warning for an interface with several queues and no steering program.
+//
+// The kernel then delivers a conversation to a queue that it chooses by a hash, until we respond
+// through another queue. From then on it delivers to that queue, so later datagrams overtake those
+// that still wait in the first queue.
+func reorderWarning(name, cause, remedy string) string {
+	return fmt.Sprintf("with several queues, interface %s may reorder the first datagrams of a conversation, because %s: "+
+		"%s, use one queue, or set steer=off to accept this", name, cause, remedy)
 }

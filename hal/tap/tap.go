@@ -90,10 +90,14 @@ type Config struct {
 	// Queues is the number of queues, each with its own descriptor. 0: 1.
 	Queues int
 
-	// Steer replaces the kernel's choice of a queue by a program: a TCP segment arrives
-	// at a queue by its ports, and every other packet at the first. The kernel then keeps no table
-	// of conversations, which costs time for each packet in both directions. It applies only to
-	// an interface that is created and does not persist. It has no effect if the process may not load BPF programs (CAP_BPF).
+	// Steer replaces the kernel's choice of a queue by a BPF program: a TCP segment arrives at a
+	// queue that depends on its ports, and every other packet at the first queue. A conversation then
+	// never changes its queue, so its packets stay in order. The kernel also keeps no table of
+	// conversations, which costs time for each packet in both directions.
+	//
+	// Close detaches the program. Open replaces or detaches a program that the interface still has,
+	// unless another process has queues of the interface. Steer needs CAP_BPF, and has no effect
+	// with FDs. In these cases the device works without the program, and has a [hal.Info.Warning].
 	Steer bool
 
 	// Plain turns off GSO packets and checksum offload.
@@ -144,7 +148,7 @@ func init() {
 			hal.BoolKey("persist", "keep the interface after the program exits"),
 			hal.TextKey("owner", "user (name or number) who may open the new interface later"),
 			hal.IntKey("queues", 1, maxQueues, "number of queues"),
-			hal.BoolKey("steer", "choose the queue in BPF, which is cheaper but spreads only TCP; needs CAP_BPF (default with --cores)"),
+			hal.BoolKey("steer", "choose the queue in BPF, which keeps packets in order but spreads only TCP; needs CAP_BPF (default in a host)"),
 			hal.BoolKey("vnet", "GSO packets and checksum offload (default on)"),
 			hal.TextKey("netns", "the interface's network namespace, as a name or a path"),
 			fdKey,
@@ -158,7 +162,8 @@ func init() {
 			}
 			return Open(c)
 		},
-		Probe: probe,
+		Probe:   probe,
+		Targets: targets,
 	})
 }
 

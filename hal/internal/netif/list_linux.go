@@ -30,6 +30,11 @@ func AddrList(nl *netlink.Handle, link netlink.Link) ([]netlink.Addr, error) {
 	return readList(func() ([]netlink.Addr, error) { return nl.AddrList(link, netlink.FAMILY_ALL) })
 }
 
+// LinkList returns the interfaces of the calling thread's network namespace.
+func LinkList() ([]netlink.Link, error) {
+	return readList(netlink.LinkList)
+}
+
 func routeList(nl *netlink.Handle) ([]netlink.Route, error) {
 	all := &netlink.Route{} // its table is unspecified
 	return readList(func() (list []netlink.Route, err error) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -326,4 +327,35 @@ func TestConnectionsSurviveAChangeOfTheirQueue(t *testing.T) {
 			t.Errorf("core %d has passed %d packets for the %d connections of the others", q, n, elsewhere)
 		}
 	}
+}
+
+// A host logs the warning of its device, once for all cores.
+func TestCoresLogTheWarningOfTheDevice(t *testing.T) {
+	dev, err := hal.Open("loopback:" + t.Name())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var log strings.Builder
+	host, err := ringtail.Open(ringtail.Config{
+		Device: warningDevice{dev},
+		Addrs:  prefixes("10.77.0.2/24"),
+		Cores:  2,
+		Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn})),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	host.Close()
+	if n := strings.Count(log.String(), "turn it off"); n != 1 {
+		t.Errorf("the log has the warning %d times:\n%s", n, &log)
+	}
+}
+
+// A warningDevice adds a warning to a device.
+type warningDevice struct{ hal.Device }
+
+func (d warningDevice) Info() hal.Info {
+	info := d.Device.Info()
+	info.Warning = "turn it off"
+	return info
 }

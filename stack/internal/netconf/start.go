@@ -2,6 +2,7 @@ package netconf
 
 import (
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"slices"
 
@@ -74,6 +75,9 @@ func (m *Manager) Start(st *stack.Stack, links []Link) error {
 
 func (i *iface) start(l Link) error {
 	i.bridge = l.Bridge
+	if warning := i.cfg.Device.Info().Warning; warning != "" && !i.m.follower {
+		i.log(slog.LevelWarn, warning)
+	}
 	// A shared device gets the addresses before the host responds for them.
 	if err := i.steer(); err != nil {
 		return err
