@@ -131,6 +131,10 @@ type Config struct {
 	// CPU (XPS), packets may be sent out of order, and [hal.Info.Warning] names the remedy.
 	GSO bool
 
+	// NoUDPGSO removes [hal.USO] from the transmit offloads, so that a host sends each datagram as a
+	// separate packet. It is for kernels and NICs that corrupt UDP GSO packets. It matters only with GSO.
+	NoUDPGSO bool
+
 	// Force opens an interface even if it carries the default route.
 	Force bool
 }
@@ -155,6 +159,7 @@ func init() {
 			hal.EnumKey("mode", "XDP mode: auto (default), native (in the NIC's driver) or generic", modes...),
 			hal.EnumKey("copy", "zero for zero-copy mode if the NIC supports it; copy or auto (default) for copy mode", copyings...),
 			hal.BoolKey("gso", "send through a packet socket, which supports GSO: for bulk transfers in copy mode"),
+			netif.UDPGSOKey,
 			key("wait", "how to wait for packets: poll, coalesce[:TIME], spin or busy-poll", func(v string) error { _, err := parseWait(v); return err }),
 			key("frames", "number of packet buffers for each queue, a power of two", checkFrames),
 			hal.EnumKey("trust-checksum", "accept partial checksums from this machine (default: on veth pairs)", trusts...),
@@ -193,6 +198,7 @@ func fromSpec(s hal.Spec) Config {
 		Filter:        s.Text("filter", ""),
 		NetNS:         s.Text("netns", ""),
 		GSO:           s.Bool("gso", false),
+		NoUDPGSO:      !s.Bool("udp-gso", true),
 		Force:         s.Bool("force", false),
 	}
 }

@@ -110,6 +110,10 @@ func newDevice(c Config, i *iface, p *program) (hal.Device, error) {
 	d.trustPartial = c.TrustChecksum == "on" || c.TrustChecksum != "off" && i.driver == "veth"
 	if c.GSO {
 		d.warning = afpacket.CheckOrder(i.link).Warning
+		d.offload, d.gsoMax = afpacket.Offloads(), netif.GSOMax
+	}
+	if c.NoUDPGSO {
+		d.offload &^= hal.USO
 	}
 	if err := d.link.open(i.index); err != nil {
 		return nil, err
@@ -167,10 +171,7 @@ func (d *device) open(c Config, i *iface, p *program) error {
 	if d.zero, err = zeroCopy(d.queues[0].sock.fd); err != nil {
 		return fmt.Errorf("mode of interface %s: %w", d.name, err)
 	}
-	switch {
-	case c.GSO:
-		d.offload, d.gsoMax = afpacket.Offloads(), netif.GSOMax
-	case d.meta > 0 && !d.zero && completesChecksums(i.driver):
+	if !c.GSO && d.meta > 0 && !d.zero && completesChecksums(i.driver) {
 		d.offload = hal.Csum
 	}
 	return nil

@@ -22,7 +22,7 @@ func openGSOQueue(device *common, index int) (*gsoQueue, error) {
 	if err != nil {
 		return nil, err
 	}
-	q := &gsoQueue{TxQueue: afpacket.NewTxQueue("afxdp", device.name, device), device: device}
+	q := &gsoQueue{TxQueue: afpacket.NewTxQueue("afxdp", device.name, device, device.offload), device: device}
 	q.Open(fd)
 	return q, nil
 }

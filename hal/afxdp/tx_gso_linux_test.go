@@ -151,3 +151,7 @@ func TestGSOWarnsOfXPS(t *testing.T) {
 	netiftest.Shell(c.near, remedy)
 	check("?gso=on", "")
 }
+
+func TestNoUDPGSO(t *testing.T) {
+	netiftest.NoUDPGSO(t, variant{queues: 1}.cable(t).open(t, "?gso=on&udp-gso=off"))
+}

@@ -33,13 +33,14 @@ type queue struct {
 // device is open packet sockets on an interface.
 type device struct {
 	*interfaceState
-	index    int // of the interface
-	mac      hal.MAC
-	ring     bool
-	warning  string // see hal.Info.Warning
-	queues   []queue
-	watch    *linkWatch
-	notified bool // that the interface is gone; only watch's goroutine uses it
+	index      int // of the interface
+	mac        hal.MAC
+	ring       bool
+	txOffloads hal.Offload
+	warning    string // see hal.Info.Warning
+	queues     []queue
+	watch      *linkWatch
+	notified   bool // that the interface is gone; only watch's goroutine uses it
 
 	mu          sync.Mutex      // guards the fields below, and keeps the sockets open
 	nl          *netlink.Handle // in the namespace of the interface
@@ -56,7 +57,7 @@ func (d *device) Info() hal.Info {
 	i := hal.Info{
 		Driver: "packet", Name: d.ifname, Mode: "vnet", MAC: d.mac, MTU: int(d.mtu.Load()),
 		GSOMax: netif.GSOMax, Queues: len(d.queues), Link: link,
-		TxOffloads: d.offload, RxOffloads: d.offload,
+		TxOffloads: d.txOffloads, RxOffloads: d.offload,
 		Loans: netif.GSOLoans, Headroom: netif.Headroom, MaxChain: 1,
 		SharedMAC: shared, Warning: d.warning,
 	}

@@ -86,6 +86,10 @@ func (o *opening) checkLink() error {
 	o.interfaceState = &interfaceState{ifname: a.Name, offload: afpacket.Offloads()}
 	o.mtu.Store(int64(a.MTU))
 	o.index, o.ring = a.Index, o.Ring
+	o.txOffloads = o.offload
+	if o.NoUDPGSO {
+		o.txOffloads &^= hal.USO
+	}
 	o.warning = afpacket.CheckOrder(a).Warning
 	return nil
 }
@@ -128,7 +132,7 @@ func (o *opening) addQueue() error {
 		unix.Close(in)
 		return err
 	}
-	tx := afpacket.NewTxQueue("packet", o.ifname, o.interfaceState)
+	tx := afpacket.NewTxQueue("packet", o.ifname, o.interfaceState, o.txOffloads)
 	tx.Open(-1)
 	o.queues = append(o.queues, queue{rx: rx, tx: tx, rxFD: in})
 	if err := attachFilter(in, filterRules{ignore: true}.compile()); err != nil {

@@ -207,3 +207,8 @@ func TestProbe(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestNoUDPGSO(t *testing.T) {
+	ours, _ := cable(t)
+	netiftest.NoUDPGSO(t, netiftest.Open(t, ours, "packet:veth0?udp-gso=off"))
+}

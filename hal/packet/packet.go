@@ -107,6 +107,10 @@ type Config struct {
 	// of which only the filled parts use memory.
 	Ring bool
 
+	// NoUDPGSO removes [hal.USO] from the transmit offloads, so that a host sends each datagram as a
+	// separate packet. It is for kernels and NICs that corrupt UDP GSO packets.
+	NoUDPGSO bool
+
 	// MAC is a MAC address of our own beside the kernel's. Zero: the address of the
 	// interface, which we share with the kernel.
 	MAC hal.MAC
@@ -139,6 +143,7 @@ func init() {
 		Keys: []hal.Key{
 			hal.IntKey("queues", 1, maxQueues, "number of queues"),
 			hal.BoolKey("ring", "receive through a shared ring: less CPU time, up to a millisecond of latency (default off)"),
+			netif.UDPGSOKey,
 			netif.MACKey("a separate MAC address for the host (default: the interface's)"),
 			hal.IntKey("mtu", minMTU, maxMTU, "the MTU that the interface must have"),
 			hal.TextKey("netns", "the interface's network namespace, as a name or a path"),
@@ -166,11 +171,12 @@ func init() {
 
 func fromSpec(s hal.Spec) (Config, error) {
 	c := Config{
-		Name:   s.Target,
-		Queues: s.Int("queues", 0),
-		Ring:   s.Bool("ring", false),
-		MTU:    s.Int("mtu", 0),
-		NetNS:  s.Text("netns", ""),
+		Name:     s.Target,
+		Queues:   s.Int("queues", 0),
+		Ring:     s.Bool("ring", false),
+		NoUDPGSO: !s.Bool("udp-gso", true),
+		MTU:      s.Int("mtu", 0),
+		NetNS:    s.Text("netns", ""),
 	}
 	var err error
 	c.MAC, err = netif.MAC(s)

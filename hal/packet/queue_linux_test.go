@@ -21,7 +21,7 @@ func openSocketPair(t *testing.T) (rx *rxQueue, tx *afpacket.TxQueue, kernel *os
 	queue, kernel := netiftest.SocketPair(t)
 	w := &interfaceState{ifname: "test0", offload: afpacket.Offloads()}
 	w.mtu.Store(1500)
-	rx, tx = newRx(w), afpacket.NewTxQueue("packet", w.ifname, w)
+	rx, tx = newRx(w), afpacket.NewTxQueue("packet", w.ifname, w, afpacket.Offloads())
 	rx.Open(queue)
 	tx.Open(queue)
 	t.Cleanup(func() { unix.Close(rx.Retire()) })

@@ -103,6 +103,10 @@ type Config struct {
 	// Plain turns off GSO packets and checksum offload.
 	Plain bool
 
+	// NoUDPGSO removes [hal.USO] from the transmit offloads, so that a host sends each datagram as a
+	// separate packet. It is for kernels and NICs that corrupt UDP GSO packets.
+	NoUDPGSO bool
+
 	// NetNS is the network namespace of the interface: a name of
 	// ip-netns(8), or a path such as /proc/4711/ns/net. Empty: the namespace of
 	// the calling thread.
@@ -150,6 +154,7 @@ func init() {
 			hal.IntKey("queues", 1, maxQueues, "number of queues"),
 			hal.BoolKey("steer", "choose the queue in BPF, which keeps packets in order but spreads only TCP; needs CAP_BPF (default in a host)"),
 			hal.BoolKey("vnet", "GSO packets and checksum offload (default on)"),
+			netif.UDPGSOKey,
 			hal.TextKey("netns", "the interface's network namespace, as a name or a path"),
 			fdKey,
 			hal.IntKey("mtu", minMTU, maxMTU, "MTU in bytes"),
@@ -176,15 +181,16 @@ var fdKey = hal.Key{Name: "fd", Help: "inherited file descriptor of a TAP, one f
 
 func fromSpec(s hal.Spec) (Config, error) {
 	c := Config{
-		Name:    s.Target,
-		Hosts:   s.Prefixes("host"),
-		Persist: s.Bool("persist", false),
-		Owner:   s.Text("owner", ""),
-		Queues:  s.Int("queues", 0),
-		Steer:   s.Bool("steer", false),
-		Plain:   !s.Bool("vnet", true),
-		NetNS:   s.Text("netns", ""),
-		MTU:     s.Int("mtu", 0),
+		Name:     s.Target,
+		Hosts:    s.Prefixes("host"),
+		Persist:  s.Bool("persist", false),
+		Owner:    s.Text("owner", ""),
+		Queues:   s.Int("queues", 0),
+		Steer:    s.Bool("steer", false),
+		Plain:    !s.Bool("vnet", true),
+		NoUDPGSO: !s.Bool("udp-gso", true),
+		NetNS:    s.Text("netns", ""),
+		MTU:      s.Int("mtu", 0),
 	}
 	for _, v := range s.Texts("fd") {
 		n, err := strconv.Atoi(v)

@@ -439,3 +439,7 @@ func TestProbe(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestNoUDPGSO(t *testing.T) {
+	netiftest.NoUDPGSO(t, netiftest.Open(t, namespace(t), "tap:rt0?udp-gso=off"))
+}

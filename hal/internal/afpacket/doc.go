@@ -1,7 +1,7 @@
 // Package afpacket has the code for Linux's packet sockets that the drivers packet and afxdp share: it opens
 // sockets with virtio-net headers, makes system calls for bursts of packets, and has the transmit queue.
 //
-//	tx := afpacket.NewTxQueue("packet", "eth1", state)
+//	tx := afpacket.NewTxQueue("packet", "eth1", state, afpacket.Offloads())
 //	fd, err := afpacket.OpenSender(index)
 //	if err != nil { … }
 //	tx.Open(fd)

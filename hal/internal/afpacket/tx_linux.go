@@ -44,9 +44,10 @@ type TxQueue struct {
 const maxRefused = 64
 
 // NewTxQueue returns a queue without a socket. Its method Open takes a socket from [OpenSender].
-func NewTxQueue(driver, name string, iface Interface) *TxQueue {
+// The queue accepts packets with the given offloads, which must be among those of [Offloads].
+func NewTxQueue(driver, name string, iface Interface, offloads hal.Offload) *TxQueue {
 	return &TxQueue{iface: iface, driver: driver, name: name, TxQueue: netif.NewTxQueue(netif.TxConfig{
-		Driver: driver, Header: offload.VirtioLen, MaxPacket: iface.MaxPacket(), GSOMax: netif.GSOMax, Offloads: Offloads(),
+		Driver: driver, Header: offload.VirtioLen, MaxPacket: iface.MaxPacket(), GSOMax: netif.GSOMax, Offloads: offloads,
 	})}
 }
 

@@ -21,7 +21,7 @@ func (ethernet) CheckGone(int) error { return nil }
 func openSocketPair(t *testing.T) (tx *TxQueue, kernel *os.File) {
 	t.Helper()
 	fd, kernel := netiftest.SocketPair(t)
-	tx = NewTxQueue("test", "test0", ethernet{})
+	tx = NewTxQueue("test", "test0", ethernet{}, Offloads())
 	tx.Open(fd)
 	t.Cleanup(func() { unix.Close(tx.Retire()) })
 	return tx, kernel

@@ -17,3 +17,6 @@ func MAC(s hal.Spec) (hal.MAC, error) {
 	}
 	return hal.MAC{}, nil
 }
+
+// UDPGSOKey is the key "udp-gso" of the drivers that pass UDP GSO packets to the kernel.
+var UDPGSOKey = hal.BoolKey("udp-gso", "send batches of datagrams as GSO packets (default on); turn it off if the kernel or the NIC corrupts them")
