@@ -16,16 +16,20 @@ const (
 	maxPause = time.Millisecond
 )
 
+// epoch is the origin of the times in a backoff. They are read from the monotonic clock, because a
+// step of the wall clock would stop transmission for the length of the step.
+var epoch = time.Now()
+
 // A backoff is a pause in which the kernel is not called.
 type backoff struct {
-	until atomic.Int64 // in ns since 1970; 0: no pause
+	until atomic.Int64 // in ns since epoch; 0: no pause
 	pause time.Duration
 }
 
 // start begins a pause, twice as long as the last one, but at most maxPause.
 func (r *backoff) start() {
 	r.pause = min(max(2*r.pause, minPause), maxPause)
-	r.until.Store(time.Now().Add(r.pause).UnixNano())
+	r.until.Store(int64(time.Since(epoch) + r.pause))
 }
 
 // reset ends the pause after progress. The next one is the shortest again.
@@ -42,7 +46,7 @@ func (r *backoff) cancel() { r.until.Store(0) }
 // expired reports whether no pause is under way.
 func (r *backoff) expired() bool {
 	at := r.until.Load()
-	return at == 0 || time.Now().UnixNano() >= at
+	return at == 0 || time.Since(epoch) >= time.Duration(at)
 }
 
 // Flush implements [hal.TxQueue]. Packets that the kernel does not take stay in the ring; then
@@ -89,7 +93,7 @@ func (q *txQueue) Pending() (time.Time, bool) {
 	if at == 0 || other != 0 && other < at {
 		at = other
 	}
-	return time.Unix(0, at), at != 0
+	return epoch.Add(time.Duration(at)), at != 0
 }
 
 // Unsent implements [hal.Buffered]. In copy mode a packet is sent when the kernel has taken it from the ring. With

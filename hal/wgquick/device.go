@@ -87,7 +87,7 @@ type device struct {
 	following  sync.WaitGroup
 
 	log      atomic.Pointer[slog.Logger] // nil before Propose
-	warnedAt atomic.Int64                // the time of the last warning of warnf, in Unix seconds
+	warnedAt atomic.Pointer[time.Time]   // the time of the last warning of warnf; nil before the first
 }
 
 // newDevice returns a device that has no peers and no sockets until start. The caller closes it.

@@ -11,8 +11,8 @@ import (
 	wg "golang.zx2c4.com/wireguard/device"
 )
 
-// warnEvery is the least time between two warnings of a running tunnel, in seconds. Without a network every packet causes one.
-const warnEvery = 60
+// warnEvery is the least time between two warnings of a running tunnel. Without a network every packet causes one.
+const warnEvery = time.Minute
 
 // warnOfFile logs the parts of the file that have no effect, or cannot work.
 func (d *device) warnOfFile(log *slog.Logger) {
@@ -53,8 +53,10 @@ func (d *device) debugf(format string, args ...any) {
 
 // warnf logs a warning. If the last one is recent, it logs at the debug level.
 func (d *device) warnf(format string, args ...any) {
-	level, now := slog.LevelDebug, time.Now().Unix()
-	if last := d.warnedAt.Load(); now-last >= warnEvery && d.log.Load() != nil && d.warnedAt.CompareAndSwap(last, now) {
+	level, now := slog.LevelDebug, time.Now()
+	last := d.warnedAt.Load()
+	isDue := last == nil || now.Sub(*last) >= warnEvery
+	if isDue && d.log.Load() != nil && d.warnedAt.CompareAndSwap(last, new(now)) {
 		level = slog.LevelWarn
 	}
 	d.logf(level, format, args)
