@@ -14,6 +14,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/wrap"
 	"github.com/ringtail-net/ringtail/internal/transports"
+	"github.com/ringtail-net/ringtail/internal/typo"
 	"github.com/ringtail-net/ringtail/stack"
 )
 
@@ -150,6 +151,7 @@ var errNoAddress = errors.New("which address? the host has none on its device (C
 // A configError wraps ErrConfig without adding to the text.
 type configError struct{ error }
 
+func (e configError) Error() string        { return typo.Shorten(e.error.Error()) }
 func (e configError) Unwrap() error        { return e.error }
 func (e configError) Is(target error) bool { return target == ErrConfig }
 

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"sync"
+
+	"github.com/ringtail-net/ringtail/internal/typo"
 )
 
 // A Driver opens devices of one kind. A driver's package registers it in an
@@ -94,7 +96,7 @@ func Open(spec string) (Device, error) {
 	driversMu.RUnlock()
 	dev, err := d.Open(s)
 	if err != nil {
-		return nil, fmt.Errorf("open %s: %w", spec, err)
+		return nil, typo.ShortenError(fmt.Errorf("open %s: %w", spec, err))
 	}
 	return dev, nil
 }

@@ -40,7 +40,7 @@ var ownDrivers = []string{"afxdp", "dpdk", "loopback", "npcap", "packet", "tap",
 // linked into the program, the error names the missing import. All errors wrap ErrSpec.
 func ParseSpec(text string) (Spec, error) {
 	fail := func(format string, args ...any) (Spec, error) {
-		return Spec{}, fmt.Errorf("%w %q: %s", ErrSpec, text, fmt.Sprintf(format, args...))
+		return Spec{}, typo.ShortenError(fmt.Errorf("%w %q: %s", ErrSpec, text, fmt.Sprintf(format, args...)))
 	}
 	if strings.Contains(strings.ToLower(text), "[interface]") { // any other error would quote its private key
 		return Spec{}, fmt.Errorf("%w: this is the text of a WireGuard file: give its name, as in wireguard:wg0.conf", ErrSpec)

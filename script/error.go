@@ -3,6 +3,8 @@ package script
 import (
 	"fmt"
 	"strings"
+
+	"github.com/ringtail-net/ringtail/internal/typo"
 )
 
 // An Error is an error in a line of a script. If Parse returns it, the line itself is wrong. If Run
@@ -27,7 +29,8 @@ func (e *Error) Detail() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%v\n", e)
 	if e.Text != "" {
-		fmt.Fprintf(&b, "    %s\n    %s^\n", e.Text, indentation(e.Text, e.Col-1))
+		before, after := e.excerpt()
+		fmt.Fprintf(&b, "    %s%s\n    %s^\n", before, after, indentation(before))
 	}
 	if e.Want != "" {
 		fmt.Fprintf(&b, "  expected: %s\n", e.Want)
@@ -38,19 +41,35 @@ func (e *Error) Detail() string {
 	return b.String()
 }
 
-// indentation returns space that is as wide as the first n bytes of a line.
-func indentation(line string, n int) string {
+// maxExcerpt is how many bytes of a line Detail shows on each side of the error.
+const maxExcerpt = 200
+
+// excerpt returns the parts of the line before the error and from the error on, shortened if necessary.
+func (e *Error) excerpt() (before, after string) {
+	at := min(max(e.Col-1, 0), len(e.Text))
+	before, after = e.Text[:at], e.Text[at:]
+	if len(before) > maxExcerpt {
+		before = "…" + strings.ToValidUTF8(before[at-maxExcerpt:], "")
+	}
+	if len(after) > maxExcerpt {
+		after = strings.ToValidUTF8(after[:maxExcerpt], "") + "…"
+	}
+	return before, after
+}
+
+// indentation returns space that is as wide as text.
+func indentation(text string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '\t' {
 			return r
 		}
 		return ' '
-	}, line[:min(max(n, 0), len(line))])
+	}, text)
 }
 
 // errorAt makes an error about a line, from 1, and a byte in it, from 0.
 func (s *Script) errorAt(line, at int, msg string) *Error {
-	e := &Error{File: s.Name, Line: line, Col: at + 1, Msg: msg}
+	e := &Error{File: s.Name, Line: line, Col: at + 1, Msg: typo.Shorten(msg)}
 	if line >= 1 && line <= len(s.lines) {
 		e.Text = strings.ReplaceAll(s.lines[line-1], "\r", " ") // a terminal would overwrite the line
 	}

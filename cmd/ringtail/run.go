@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/internal/sandbox"
+	"github.com/ringtail-net/ringtail/internal/typo"
 )
 
 // A console is what a command uses of its process.
@@ -84,9 +85,10 @@ func run(ctx context.Context, args []string, con console) (code int) {
 	return 1
 }
 
-// oneLine returns the text of err without line ends.
+// oneLine returns the text of err without line ends, and with long quotations shortened.
 func oneLine(err error) string {
-	return strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' }), "; ")
+	lines := strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' })
+	return typo.Shorten(strings.Join(lines, "; "))
 }
 
 // newRoot returns the command ringtail, with its subcommands.

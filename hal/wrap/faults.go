@@ -117,6 +117,11 @@ var faultKeys = []faultKey{
 // ten). The direction is both (the default), tx or rx. The empty text and "off" mean no faults. All
 // errors wrap ErrFaults, fit on one line and name the allowed values.
 func ParseFaults(text string) (Faults, error) {
+	f, err := parseFaults(text)
+	return f, typo.ShortenError(err)
+}
+
+func parseFaults(text string) (Faults, error) {
 	var f Faults
 	if text == "" || text == "off" {
 		return f, nil

@@ -1,6 +1,8 @@
 // Package typo finds the word that a mistyped one was meant to be, for error messages:
 //
 //	fmt.Errorf("unknown driver %q%s", name, typo.Hint(name, known)) // unknown driver "tpa" (did you mean tap?)
+//
+// It also shortens error messages that quote a very long input: see [Shorten].
 package typo
 
 import "strings"

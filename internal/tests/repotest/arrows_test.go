@@ -118,7 +118,7 @@ var arrows = []arrow{
 	{"sim/internal/recent", nil, "it keeps items of any kind"},
 	{"sim/history", []string{"sim"},
 		"it is a user of worlds, so that only tests that import it link porcupine"},
-	{"script", []string{"api", "stack", "hal", "hal/offload", "hal/loopback", "hal/wrap/pcapng", "internal/packettext", "internal/textfile"},
+	{"script", []string{"api", "stack", "hal", "hal/offload", "hal/loopback", "hal/wrap/pcapng", "internal/packettext", "internal/textfile", "internal/typo"},
 		"a script is one host under test and its wire, without a simulated network"},
 	{"", []string{"core", "hal/*", "rdma"},
 		"the root package adds the drivers to core, under the same names"},
