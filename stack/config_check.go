@@ -115,16 +115,18 @@ func (i *Interface) validate(names map[string]bool) error {
 	if i.has6() {
 		least = header.IPv6MinimumMTU
 	}
-	for k, p := range i.Addrs {
+	listed := make(map[netip.Addr]bool, len(i.Addrs))
+	for _, p := range i.Addrs {
 		if !p.IsValid() {
 			return fmt.Errorf("%w: interface %s: an address is invalid", ErrConfig, i.Name)
 		}
 		if p.Addr().Is4In6() {
 			return fmt.Errorf("%w: interface %s: address %v: %w", ErrConfig, i.Name, p, errMapped(p))
 		}
-		if slices.ContainsFunc(i.Addrs[:k], func(o netip.Prefix) bool { return o.Addr() == p.Addr() }) {
+		if listed[p.Addr()] {
 			return fmt.Errorf("%w: interface %s: address %v is listed twice", ErrConfig, i.Name, p.Addr())
 		}
+		listed[p.Addr()] = true
 		if a := p.Addr(); a.IsMulticast() || a.IsUnspecified() || a.IsLoopback() {
 			return fmt.Errorf("%w: interface %s: %v is not an address of a host", ErrConfig, i.Name, a)
 		}

@@ -96,7 +96,7 @@ var arrows = []arrow{
 		"TCP as a state machine: segments and the time are arguments, so it depends on no device and no clock"},
 	{"stack/internal/dhcp", nil,
 		"a protocol as a state machine: time, randomness and messages are arguments"},
-	{"stack/internal/netconf", []string{"hal", "hal/offload", "stack/internal/bridge", "stack/internal/dhcp", "stack/internal/gv", "stack/internal/iplayer", "stack/internal/timers"},
+	{"stack/internal/netconf", []string{"hal", "hal/offload", "stack/internal/bridge", "stack/internal/dhcp", "stack/internal/gv", "stack/internal/iplayer", "stack/internal/timers", "stack/internal/workaround"},
 		"it configures addresses, routes and neighbours, and knows no socket"},
 	{"stack/internal/hostaccess", nil,
 		"a hook between two packages that depends on neither"},

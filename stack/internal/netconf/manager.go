@@ -32,6 +32,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
+	"github.com/ringtail-net/ringtail/stack/internal/workaround"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
@@ -100,7 +101,7 @@ func New(cfg Config, events Events) (*Manager, error) {
 // routes afterwards.
 func (m *Manager) Apply() (mtuShrank bool) {
 	if table := m.routeTable(); !slices.Equal(table, m.table) {
-		m.st.SetRouteTable(table)
+		workaround.SetRouteTable(m.st, table)
 		if m.table != nil {
 			m.cfg.IP.RoutesChanged(m.st.GetRouteTable())
 		}

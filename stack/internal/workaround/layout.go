@@ -6,8 +6,10 @@ import (
 	"reflect"
 	"unsafe"
 
+	"gvisor.dev/gvisor/pkg/sync"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
@@ -23,7 +25,15 @@ var (
 	errLayout = errors.Join(errSender, errReceiver, errWindow, errStart, errTimeWait)
 )
 
-// Supported returns an error if the linked gVisor has other fields. Then the functions of this package do nothing.
+// The fields for SetRouteTable, which does not depend on the fields of TCP.
+var (
+	routeTable, errRouteTable = find[stack.Stack, tcpip.RouteList]("routeTable")
+	routeMu, errRouteMu       = find[stack.Stack, sync.RWMutex]("routeMu", "mu")
+
+	errRouteLayout = errors.Join(errRouteTable, errRouteMu)
+)
+
+// Supported returns an error if the linked gVisor has other fields. Then the functions for connections do nothing.
 func Supported() error { return errLayout }
 
 // A field is the path from an S to a field of type T: offsets, with a pointer to follow after each but the last.

@@ -1,5 +1,5 @@
 // Package workaround corrects faults of gVisor's TCP (docs/internals/upstream.md) by means of its own state. It is for connections
-// that stay with gVisor.
+// that stay with gVisor. [SetRouteTable] is the exception: every host uses it.
 //
 //	workaround.AcceptLastBytes(ep) // before the endpoint gets a segment
 //
