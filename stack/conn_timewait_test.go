@@ -2,6 +2,7 @@ package stack
 
 import (
 	"net/netip"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -80,4 +81,57 @@ func testTimeWaitReopenedByOwnHost(t *testing.T, cfg Config) {
 			t.Errorf("connected only after %v", d)
 		}
 	})
+}
+
+// A dial from a fixed port takes over the TIME-WAIT of the previous connection, as on Linux.
+func TestDialReusesTimeWait(t *testing.T) {
+	forEachTCP(t, func(t *testing.T, cfg Config) {
+		t.Run("one core", func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				h, peer := pair(t, cfg, loopback.Config{})
+				ready(t, h, peer)
+				testDialReusesTimeWait(t, h, peer)
+			})
+		})
+		forEachLayout(t, func(t *testing.T, l layout) {
+			h, peer := l.pair(t, cfg)
+			testDialReusesTimeWait(t, h, peer)
+		})
+	})
+}
+
+func testDialReusesTimeWait(t *testing.T, h, peer *Host) {
+	l := listen(t, peer, api.TCP, "[::]:80")
+	for from, to := range map[string]string{"0.0.0.0:4000": "10.0.0.2:80", "[fd00::1]:4001": "[fd00::2]:80"} {
+		dial := func() (api.Socket, error) {
+			s := socketOf(t, h, api.TCP)
+			ok(t, h, api.Request{Kind: api.KindOption, Sock: s, Opt: api.ReuseAddr(true)})
+			ok(t, h, api.Request{Kind: api.KindBind, Sock: s, Addr: netip.MustParseAddrPort(from)})
+			return s, await(t, h, connectTo(h, s, to)).Err
+		}
+		begin := time.Now()
+		for i := range 2 * testCores {
+			near, err := dial()
+			if err != nil {
+				t.Fatalf("dial %d from %s: %v", i, from, err)
+			}
+			far := ok(t, peer, api.Request{Kind: api.KindAccept, Sock: l}).NewSock
+			second, err := dial()
+			if err != syscall.EADDRNOTAVAIL {
+				t.Fatalf("dial %d from %s beside an established connection: %v, want EADDRNOTAVAIL", i, from, err)
+			}
+			closeSocket(t, h, second)
+			closeSocket(t, h, socketOf(t, h, api.TCP)) // so that the dials visit all cores
+			transfer(t, h, peer, near, far, 1000, 1)
+			ok(t, h, api.Request{Kind: api.KindShutdown, Sock: near, How: api.ShutWrite})
+			readAll(t, peer, far)
+			closeSocket(t, peer, far)
+			readAll(t, h, near)
+			closeSocket(t, h, near)
+			synctest.Wait()
+		}
+		if d := time.Since(begin); d >= time.Second {
+			t.Errorf("the connections from %s took %v", from, d)
+		}
+	}
 }

@@ -265,8 +265,8 @@ func TestCoresDialFromAPortOnce(t *testing.T) {
 	})
 }
 
-// A dial between the ports of a connection in TIME-WAIT ends in the same way on each core. It must not send a SYN whose answer
-// the TIME-WAIT of another core would take.
+// A dial between the ports of a connection in TIME-WAIT ends that state, on whichever core it is. Otherwise that core
+// would take the response to the SYN.
 func TestCoresDialIntoTimeWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, peer := layouts[0].pair(t, Config{TCP: TCPRingtail})
@@ -277,23 +277,23 @@ func TestCoresDialIntoTimeWait(t *testing.T) {
 			ok(t, h, api.Request{Kind: api.KindBind, Sock: s, Addr: netip.MustParseAddrPort("10.0.0.1:4000")})
 			return s, await(t, h, connectTo(h, s, "10.0.0.2:80")).Err
 		}
-		for _, first := range h.all {
-			s, err := dial(first)
-			if err != nil {
-				t.Fatal(err)
-			}
-			accepted := ok(t, peer, api.Request{Kind: api.KindAccept, Sock: l}).NewSock
-			closeSocket(t, h, s)
-			time.Sleep(time.Second)
-			closeSocket(t, peer, accepted)
-			time.Sleep(time.Second)
-			for i, core := range h.all {
-				s, err := dial(core)
-				if closeSocket(t, h, s); !errors.Is(err, syscall.EADDRNOTAVAIL) {
-					t.Errorf("a dial on core %d during TIME-WAIT: %v", i, err)
+		for i, first := range h.all {
+			for j, second := range h.all {
+				for _, core := range []*engine{first, second} {
+					s, err := dial(core)
+					if err != nil {
+						t.Fatalf("dials on cores %d and %d: %v", i, j, err)
+					}
+					accepted := ok(t, peer, api.Request{Kind: api.KindAccept, Sock: l}).NewSock
+					closeSocket(t, h, s)
+					time.Sleep(time.Second)
+					closeSocket(t, peer, accepted)
+					time.Sleep(time.Second)
 				}
 			}
-			time.Sleep(2 * time.Minute)
+		}
+		if n := h.Stats().TimeWaits; n != 1 {
+			t.Errorf("%d connections are in TIME-WAIT, want only the last one", n)
 		}
 	})
 }

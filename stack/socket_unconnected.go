@@ -27,6 +27,9 @@ type unconnected struct {
 	own  *tcpflow.Endpoint // nil on gVisor's TCP
 	conn *gvtcp.Conn       // of endpoint.ep
 
+	fixedPort bool      // the program has bound the socket to a port of its choice
+	takeover  *takeover // precedes the dial from such a port; else nil
+
 	// These are for a host with several cores.
 	forAllCores bool         // if it listens, it does so on all of them
 	options     []api.Option // that the program has set, if forAllCores
@@ -143,6 +146,9 @@ func (u *unconnected) executeBind(op *api.Op) error {
 	var err error
 	if op.Addr.Port() != 0 || u.dialsTo.Port() == 0 || u.reuseSet || !u.bindForDial(op.Addr.Addr(), u.fullAddress(u.dialsTo)) {
 		err = u.bind(op.Addr)
+	}
+	if err == nil {
+		u.fixedPort = op.Addr.Port() != 0
 	}
 	if err == nil && u.own != nil {
 		u.own.Bind(u.endpoint.localAddress())
@@ -266,7 +272,18 @@ func (u *unconnected) tryConnect(op *api.Op) (done bool) {
 	case u.s.awaitsBacklog():
 		return false
 	}
-	op.Err = u.dial(u.destination(op.Addr))
+	remote := u.destination(op.Addr)
+	if u.fixedPort && u.s.conn.state() == tcp.StateBound {
+		done, inUse := u.takeOver(remote)
+		if !done {
+			return false
+		}
+		if inUse {
+			op.Err = syscall.EADDRNOTAVAIL
+			return true
+		}
+	}
+	op.Err = u.dial(remote)
 	return op.Err != nil
 }
 
@@ -318,18 +335,11 @@ func (u *unconnected) dialByGVisor(to tcpip.FullAddress) error {
 	return nil
 }
 
-// mayDialFromPort reports whether a connect of a bound socket would have other addresses than all flows and than the dials of
-// other cores. gVisor finds only its own connections.
+// mayDialFromPort reports whether a connect of a bound socket would have other addresses than the dials of other cores.
 func (u *unconnected) mayDialFromPort(to tcpip.FullAddress) bool {
-	e, local, peer := u.s.e, u.localAddress(), gv.IP(to.Addr)
+	local := u.localAddress()
 	if local.Port == 0 {
 		return true
-	}
-	if r, err := e.st.FindRoute(cmp.Or(local.NIC, to.NIC), local.Addr, gv.Address(peer), gv.Protocol(peer), false); err == nil {
-		defer r.Release()
-		if e.flows.Has(stack.TransportEndpointID{LocalAddress: r.LocalAddress(), LocalPort: local.Port, RemoteAddress: r.RemoteAddress(), RemotePort: to.Port}) {
-			return false
-		}
 	}
 	b := u.bindingTo(u.s.name(local))
 	b.Peer, b.PerCore = u.s.name(to), false

@@ -255,5 +255,18 @@ func (c *Conn) beginTimeWait(now int64) {
 	c.endAt = now + int64(timeWait)
 }
 
+// EndTimeWait closes a connection that is in TIME-WAIT and has used timestamps, and reports whether
+// it did. PAWS then protects a new connection with the same addresses from late segments.
+func (c *Conn) EndTimeWait() bool {
+	if c.state != TimeWait || !c.timestamps {
+		return false
+	}
+	c.end(Closed)
+	return true
+}
+
+// SendNext returns the sequence number that follows everything that was sent (SND.NXT).
+func (c *Conn) SendNext() uint32 { return uint32(c.snd.next) }
+
 // timestamp returns this end's timestamp at a time.
 func (c *Conn) timestamp(now int64) uint32 { return c.clockZero + uint32(now/int64(time.Millisecond)) }

@@ -101,6 +101,16 @@ func (o *Opening) begin(id *ID, offer Offer, secret *Secret, now int64) {
 	o.iss, o.clockZero = secret.initialNumbers(id, now)
 }
 
+// StartAbove makes sure that the initial sequence number is above next, which is SND.NXT of the
+// previous connection with the same addresses (RFC 9293, section 3.6.1). It leaves the same gap as
+// Linux. Call it before the first SYN is sent.
+func (o *Opening) StartAbove(next uint32) {
+	lowest := next + math.MaxUint16 + 2
+	if int32(o.iss-lowest) < 0 {
+		o.iss = lowest
+	}
+}
+
 // takeSYN records the peer's SYN. An option is used only if both ends have it.
 func (o *Opening) takeSYN(s *Segment) {
 	o.gotSYN, o.irs, o.peer, o.timestamps, o.peerTimestamp = true, s.Seq, s.Syn, s.HasTimestamps, s.TSVal

@@ -179,6 +179,9 @@ func (o *opening) offer() tcpconn.Offer {
 // begin enters the opening into its Set, and sends its SYN.
 func (o *opening) begin() {
 	fs := o.ep.fs
+	if next, ok := fs.tuples.reopened.take(&o.key); ok {
+		o.StartAbove(next)
+	}
 	fs.handshakes.openings[o.key] = o
 	o.timer.Init(fs.clock, o.expire)
 	o.timer.Set(o.Deadline(), false)

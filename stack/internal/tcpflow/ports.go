@@ -21,6 +21,7 @@ import (
 type Tuples struct {
 	// The cores share the secret of cookies, because a client's ACK may arrive in another queue than its SYN.
 	secret, cookieSecret tcpconn.Secret
+	reopened             reopened
 
 	mu    sync.Mutex                // a leaf
 	inUse map[bridge.FlowKey]uint64 // a bit for each of 64 local ports, under the key of the first

@@ -85,6 +85,9 @@ func (f *Flow) receive(s *tcpconn.Segment, read io.Writer) bool {
 	}
 	switch {
 	case !taken:
+		if s.Flags&tcpconn.SYN != 0 {
+			f.fs.tuples.reopened.add(f.key, f.conn.SendNext())
+		}
 		f.markChanged()
 		f.remove() // before a SYN opens a connection with its addresses
 	case f.conn.AckNeed() == tcpconn.AckLater && !f.conn.MaySend(): // it has nothing to send when TCP settles

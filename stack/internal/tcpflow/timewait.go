@@ -96,6 +96,7 @@ func (fs *Set) receiveLate(key *bridge.FlowKey, s *tcpconn.Segment) (taken bool)
 	}
 	m.Restore(&w.conn, &fs.shared)
 	if !w.conn.Receive(s, nil, now) {
+		fs.tuples.reopened.add(*key, w.conn.SendNext())
 		fs.endRemnant(m)
 		return false
 	}

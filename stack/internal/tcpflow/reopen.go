@@ -1,0 +1,75 @@
+package tcpflow
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+)
+
+// EndTimeWait ends the connection with these addresses if it is in TIME-WAIT and has used
+// timestamps, so that a dial can have the addresses. It reports whether it has ended a connection.
+func (fs *Set) EndTimeWait(id stack.TransportEndpointID) bool {
+	key := bridge.KeyOf(id)
+	if f := fs.table.find(&key); f != nil {
+		if !f.conn.EndTimeWait() {
+			return false
+		}
+		fs.tuples.reopened.add(key, f.conn.SendNext())
+		f.markChanged()
+		f.remove()
+		return true
+	}
+	m := fs.timeWaits.remnants.find(key)
+	if m == nil {
+		return false
+	}
+	conn := &fs.timeWaits.conn
+	m.Restore(conn, &fs.shared)
+	if !conn.EndTimeWait() {
+		return false
+	}
+	fs.tuples.reopened.add(key, conn.SendNext())
+	fs.endRemnant(m)
+	return true
+}
+
+// reopened holds the next sequence numbers of connections whose TIME-WAIT was ended for a new
+// connection. The new connection must start above that number (RFC 9293, section 3.6.1), and after a
+// fast transfer the clock of initial sequence numbers has not advanced that far. Its handshake may
+// begin on another core, or when the program has accepted an intercepted request.
+//
+// The zero value is empty. It is safe for concurrent use.
+type reopened struct {
+	nonEmpty atomic.Bool // lets most handshakes skip the lock
+	mu       sync.Mutex  // no other lock is taken while it is held
+	next     map[bridge.FlowKey]uint32
+}
+
+// maxReopened limits the number of entries. An entry remains only if no handshake follows, for
+// example because the listener was closed. When the limit is reached, all entries are dropped.
+const maxReopened = 1024
+
+func (r *reopened) add(key bridge.FlowKey, next uint32) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.next == nil || len(r.next) >= maxReopened {
+		r.next = map[bridge.FlowKey]uint32{}
+	}
+	r.next[key] = next
+	r.nonEmpty.Store(true)
+}
+
+// take removes and returns the entry of a connection.
+func (r *reopened) take(key *bridge.FlowKey) (next uint32, ok bool) {
+	if !r.nonEmpty.Load() {
+		return 0, false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	next, ok = r.next[*key]
+	delete(r.next, *key)
+	r.nonEmpty.Store(len(r.next) > 0)
+	return next, ok
+}

@@ -1,0 +1,53 @@
+package tcpflow
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/ringtail-net/ringtail/api"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+)
+
+// RFC 9293, section 3.6.1: a connection that reopens TIME-WAIT starts above the old connection's
+// last sequence number. No time passes here, so the clock alone would repeat the first number.
+func TestReopenedConnectionStartsAboveTheOldOne(t *testing.T) {
+	for _, waiter := range []string{"server", "client"} {
+		for _, isRemnant := range []bool{true, false} {
+			t.Run(fmt.Sprintf("%s/remnant=%t", waiter, isRemnant), func(t *testing.T) {
+				r := newRig(t, plenty)
+				client, server := r.connect()
+				first, second := server, client
+				if waiter == "client" {
+					first, second = client, server
+				}
+				first.write(make([]byte, 100_000))
+				must(t, first.Shutdown(api.ShutWrite))
+				r.run()
+				second.read()
+				second.Release()
+				r.run()
+				if first.State() != tcp.StateTimeWait {
+					t.Fatalf("the %s is in state %v", waiter, first.State())
+				}
+				last := first.conn.SendNext()
+				if isRemnant {
+					first.Release()
+				}
+				r.pass(2e6) // so that the SYN has a new timestamp
+
+				if waiter == "client" && !r.client.set.EndTimeWait(client.key.ID()) {
+					t.Fatal("the client cannot end its TIME-WAIT")
+				}
+				ep := r.client.set.NewEndpoint()
+				ep.Bind(client.LocalAddress())
+				next := r.dial(ep)
+				if accepted := r.accept(); waiter == "server" {
+					next = accepted
+				}
+				if ahead := int32(next.conn.SendNext() - last); ahead <= 0 {
+					t.Errorf("the new connection starts %d below the end of the old one", -ahead)
+				}
+			})
+		}
+	}
+}
