@@ -41,7 +41,7 @@ func (h *Host) Capture(ctx context.Context, w *pcapng.Writer, o wrap.PcapOptions
 // setLayer calls [bridge.Bridge.SetLayer] for the devices of all cores.
 func (h *Host) setLayer(layer func(hal.Device) hal.Device) {
 	for _, e := range h.all {
-		e.inTurn(func() {
+		e.loop.Do(func() {
 			for _, i := range e.links {
 				if !steer.IsRelayed(i.dev) { // otherwise its frames pass the layer of another core
 					i.bridge.SetLayer(layer)

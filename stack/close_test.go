@@ -16,6 +16,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/hal/wrap"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
 )
 
 // nameOp returns an op of kind KindName that increments done when it completes.
@@ -35,12 +36,12 @@ func TestCloseEndsAllThatWasPosted(t *testing.T) {
 	}
 	s := socketOf(t, h, api.UDP4)
 	var done atomic.Int64
-	const posted = 100 * turnTasks
-	h.own.turn.Lock() // so that posting is all that Submit does
+	const posted = 100 * loop.MaxTasks
+	h.own.loop.Lock() // so that posting is all that Submit does
 	for range posted {
 		h.Submit(nameOp(s, &done))
 	}
-	h.own.turn.Unlock()
+	h.own.loop.Unlock()
 	h.Close()
 	if n := done.Load(); n != posted {
 		t.Errorf("%d of %d ops are complete after Close", n, posted)

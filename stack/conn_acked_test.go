@@ -90,7 +90,7 @@ func TestAckedWaits(t *testing.T) {
 		a, b := pair(t, cfg, loopback.Config{})
 		ready(t, a, b)
 		sa, _ := joinAcked(t, a, b, "10.0.0.2:7")
-		b.own.turn.Lock() // b receives and sends nothing
+		b.own.loop.Lock() // b receives and sends nothing
 		first, second, third := write(a, sa, make([]byte, 10)), write(a, sa, make([]byte, 20)), write(a, sa, nil)
 		ok(t, a, api.Request{Kind: api.KindShutdown, Sock: sa, How: api.ShutWrite})
 		late := write(a, sa, make([]byte, 5)) // fails at once, and completes after the writes before it
@@ -101,7 +101,7 @@ func TestAckedWaits(t *testing.T) {
 		if r := await(t, a, second); !errors.Is(r.Err, syscall.ECANCELED) || r.N != 20 {
 			t.Errorf("cancelled: %+v", r)
 		}
-		b.own.turn.Unlock()
+		b.own.loop.Unlock()
 		b.Turn()
 		if r := await(t, a, first); r.Err != nil || r.N != 10 {
 			t.Errorf("acknowledged: %+v", r)
@@ -114,7 +114,7 @@ func TestAckedWaits(t *testing.T) {
 		}
 
 		sa, sb := joinAcked(t, a, b, "10.0.0.2:8")
-		b.own.turn.Lock()
+		b.own.loop.Lock()
 		first, second = write(a, sa, make([]byte, 10)), write(a, sa, make([]byte, 4<<20))
 		socketOf(t, a, api.UDP4) // the writes are executed before this, and so before the reset arrives
 		sb.(*socket).conn.reset(nil)
@@ -125,17 +125,17 @@ func TestAckedWaits(t *testing.T) {
 				t.Errorf("%d, of a connection that was reset: %+v", i, r)
 			}
 		}
-		b.own.turn.Unlock()
+		b.own.loop.Unlock()
 
 		sa, _ = joinAcked(t, a, b, "10.0.0.2:9")
-		b.own.turn.Lock()
+		b.own.loop.Lock()
 		first = write(a, sa, make([]byte, 10))
 		stillWaits(t, first)
 		ok(t, a, api.Request{Kind: api.KindClose, Sock: sa})
 		if r := await(t, a, first); !errors.Is(r.Err, net.ErrClosed) || r.N != 10 {
 			t.Errorf("closed: %+v", r)
 		}
-		b.own.turn.Unlock()
+		b.own.loop.Unlock()
 	})
 }
 
@@ -163,7 +163,7 @@ func TestAckedMany(t *testing.T) {
 		sa, _ := joinAcked(t, a, b, at)
 		s := sa.(*socket)
 		var failed, done int
-		a.own.turn.Lock()
+		a.own.loop.Lock()
 		for range count {
 			op := api.NewOp()
 			op.Kind, op.Sock = api.KindWrite, s
@@ -178,14 +178,14 @@ func TestAckedMany(t *testing.T) {
 			s.conn.ackedWrites.accepted++
 			s.conn.completeWrite(op)
 		}
-		a.own.turn.Unlock()
+		a.own.loop.Unlock()
 		mustFinish(t, at, func() {
 			if acknowledged {
 				a.own.endpoints.Probe(&tcp.TCPEndpointState{ID: *private[tcp.TCPEndpointID](s.conn.stream, "acks.id")})
 				a.Turn() // another goroutine may run the turn instead
 				testenv.WaitUntil(t, "the writes are done", func() bool {
-					a.own.turn.Lock()
-					defer a.own.turn.Unlock()
+					a.own.loop.Lock()
+					defer a.own.loop.Unlock()
 					return done > 0
 				})
 			}

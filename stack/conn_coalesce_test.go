@@ -185,10 +185,10 @@ func TestOpsAfterCoalescedWrites(t *testing.T) {
 	}
 	a, b := pair(t, Config{}, loopback.Config{})
 	near, _ := join(t, a, b, api.TCP4, "10.0.0.2:7")
-	a.own.turn.Lock() // so that one turn executes all of them
+	a.own.loop.Lock() // so that one turn executes all of them
 	fs, _ := submitAll(a, writes(near, 3, 100))
 	a.Cancel(fs[1].ticket, syscall.ECANCELED)
-	a.own.turn.Unlock()
+	a.own.loop.Unlock()
 	a.Turn()
 	for i, f := range fs {
 		if r := await(t, a, f); r.Err != nil || r.N != 100 {

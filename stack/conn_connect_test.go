@@ -22,7 +22,7 @@ func cancelConnect(t *testing.T, a, b *Host, listener api.Socket, at netip.AddrP
 		ok(t, a, api.Request{Kind: api.KindOption, Sock: near, Opt: api.Acked})
 	}
 	accept := submit(b, api.Request{Kind: api.KindAccept, Sock: listener})
-	b.own.turn.Lock() // so that b does not answer yet
+	b.own.loop.Lock() // so that b does not answer yet
 	connect := submit(a, api.Request{Kind: api.KindConnect, Sock: near, Addr: at})
 	a.Cancel(connect.ticket, syscall.ECANCELED)
 	if r := await(t, a, connect); r.Err != syscall.ECANCELED {
@@ -31,7 +31,7 @@ func cancelConnect(t *testing.T, a, b *Host, listener api.Socket, at netip.AddrP
 	if r := call(t, a, api.Request{Kind: api.KindConnect, Sock: near, Addr: at}); r.Err != syscall.EALREADY {
 		t.Errorf("connect while the handshake goes on: %v", r.Err)
 	}
-	b.own.turn.Unlock()
+	b.own.loop.Unlock()
 	b.Turn()
 	r := await(t, b, accept)
 	if r.Err != nil {
@@ -89,12 +89,12 @@ func testConnectCancelledAndRefused(t *testing.T, cfg Config) {
 	a, b := pair(t, cfg, loopback.Config{})
 	at := netip.MustParseAddrPort("10.0.0.2:7")
 	s := socketOf(t, a, api.TCP)
-	b.own.turn.Lock()
+	b.own.loop.Lock()
 	connect := submit(a, api.Request{Kind: api.KindConnect, Sock: s, Addr: at})
 	read := submit(a, api.Request{Kind: api.KindRead, Sock: s, Bufs: [][]byte{make([]byte, 1)}})
 	a.Cancel(connect.ticket, syscall.ECANCELED)
 	await(t, a, connect)
-	b.own.turn.Unlock()
+	b.own.loop.Unlock()
 	b.Turn()
 	if r := await(t, a, read); r.Err == nil {
 		t.Errorf("read: %+v", r)

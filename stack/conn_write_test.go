@@ -25,14 +25,14 @@ func TestWriteGoesOn(t *testing.T) {
 	var got []byte
 	passed := 0
 	for len(got) < len(want) {
-		a.own.turn.Lock()
+		a.own.loop.Lock()
 		if op := s.writes.Front(); op != nil {
 			for ; passed+len(bufs[0]) <= op.N; bufs = bufs[1:] {
 				passed += len(bufs[0])
 				bufs[0] = nil
 			}
 		}
-		a.own.turn.Unlock()
+		a.own.loop.Unlock()
 		p := make([]byte, 10_000)
 		r := ok(t, b, api.Request{Kind: api.KindRead, Sock: far, Bufs: [][]byte{p}})
 		got = append(got, p[:r.N]...)

@@ -325,12 +325,12 @@ func TestCoresBoundTheirInbox(t *testing.T) {
 	w.settle()
 	const maxInbox = 2048
 	other := c.h.all[1]
-	other.turn.Lock()
+	other.loop.Lock()
 	for range maxInbox + 10 {
 		c.send(c.datagramFrame(host4))
 		c.h.Turn()
 	}
-	other.turn.Unlock()
+	other.loop.Unlock()
 	if n := c.h.Stats().Interfaces[0].Drops["rx-core-backlog"]; n != 10 {
 		t.Errorf("%d packets were dropped: %v", n, c.h.Stats().Interfaces[0].Drops)
 	}

@@ -109,8 +109,8 @@ func (c *testPeer) echoOn(core *engine, rounds int) {
 		c.sendSegment(ack, []byte("hello"))
 		read := submit(c.h, api.Request{Kind: api.KindRead, Sock: c.s, Bufs: [][]byte{make([]byte, 5)}})
 		written := write(c.h, c.s, []byte("hello"))
-		for core.runAfterSleep(); c.deliver(); {
-			core.runAfterSleep()
+		for core.loop.Turn(); c.deliver(); {
+			core.loop.Turn()
 		}
 		<-read.done
 		<-written.done
@@ -146,7 +146,7 @@ func isolate(e *engine) (restore func()) {
 	locks := []*sync.Mutex{lock(e.peers.counts, "mu"), lock(e.memory, "ledger.mu"), lock(e.steer, "group.bindings.mu"), lock(e.all[0].links[0].dev, "mu")}
 	for _, c := range e.all {
 		if locks = append(locks, &c.sockets.accepting, lock(c.steer, "inbox.mu")); c != e {
-			locks = append(locks, &c.turn, &c.mailbox.mu, &c.ready.mu)
+			locks = append(locks, lock(&c.loop, "mu"), lock(&c.loop, "mailbox.mu"), &c.ready.mu)
 		}
 	}
 	for _, l := range locks {

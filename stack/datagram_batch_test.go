@@ -172,7 +172,7 @@ func TestBatchAllocatesNoMoreThanGVisor(t *testing.T) {
 	}
 	to := h.own.net.FullAddress(ms[0].Addr, false)
 	bare := testing.AllocsPerRun(200, func() {
-		h.own.turn.Lock()
+		h.own.loop.Lock()
 		for i := range ms {
 			h.own.datagrams.source, h.own.datagrams.to = opbuf.NewSource(ms[i].Buffers), to
 			if n, err := s.(*socket).kind.(*datagram).ep.Write(&h.own.datagrams.source, tcpip.WriteOptions{To: &h.own.datagrams.to}); n != 100 || err != nil {
@@ -180,7 +180,7 @@ func TestBatchAllocatesNoMoreThanGVisor(t *testing.T) {
 			}
 		}
 		h.own.flush()
-		h.own.turn.Unlock()
+		h.own.loop.Unlock()
 		drain()
 	})
 	if batch > bare {
@@ -230,13 +230,13 @@ func framesOf(t *testing.T, wire loopback.Config, at string) (frames [][]byte) {
 	h := host(t, Config{Interfaces: nil}, "h", dev, "10.0.0.1/24", "fd00::1/64")
 	ready(t, h)
 	peer := hal.MAC{2, 0, 0, 0, 0, 9}
-	h.own.turn.Lock()
+	h.own.loop.Lock()
 	proto := ipv4.ProtocolNumber
 	if to.Addr().Is6() {
 		proto = ipv6.ProtocolNumber
 	}
 	h.own.st.AddStaticNeighbor(h.own.links[0].id, proto, tcpip.AddrFromSlice(to.Addr().AsSlice()), tcpip.LinkAddress(peer[:]))
-	h.own.turn.Unlock()
+	h.own.loop.Unlock()
 	rx, _, err := far.Queue(0)
 	if err != nil {
 		t.Fatal(err)

@@ -30,8 +30,7 @@ type datagramPaths struct {
 	maxQueued   int
 
 	// For sending.
-	last  lastSend
-	train train
+	last lastSend
 
 	// gVisor gets pointers to these during a write, so local variables would be allocated.
 	source opbuf.Source

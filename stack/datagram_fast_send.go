@@ -8,6 +8,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/direct"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 	"gvisor.dev/gvisor/pkg/tcpip"
 )
@@ -36,7 +37,7 @@ type lastSend struct {
 // those of datagram.send. If it returns false it has copied nothing, and gVisor has to send the datagram.
 func (d *datagram) sendFast(bufs [][]byte, to netip.AddrPort, from netip.Addr, inBatch bool) (n int, ok bool) {
 	e := d.s.e
-	if !e.mode.bypassesIP || e.mode.inspected || e.due.has(dueReconfigure) || !d.allowsFastSend || d.fragments {
+	if !e.mode.bypassesIP || e.mode.inspected || e.loop.Has(loop.Reconfigure) || !d.allowsFastSend || d.fragments {
 		return 0, false
 	}
 	if d.peer.IsValid() && (to.IsValid() || d.hasError()) {
@@ -124,8 +125,8 @@ func (d *datagram) tryDirect(op *api.Op, when direct.When) bool {
 		return d.writeDirect(op, when)
 	}
 	if d.s.start(&d.s.reads, op, d.read); d.s.reads.Len() > 0 {
-		d.s.e.datagrams.train.length = 0 // requests and responses are no train, however quickly they alternate
-		if when == direct.Now && d.s.e.deferred.writes.Load() {
+		d.s.e.loop.EndBurst()
+		if when == direct.Now && d.s.e.loop.Has(loop.DeferredWrites) {
 			d.s.e.flush() // the caller has no datagram left to answer
 		}
 	}
@@ -156,7 +157,7 @@ var _ direct.PacketSocket = (*socket)(nil)
 
 // WriteTo implements direct.PacketSocket.
 func (s *socket) WriteTo(p []byte, to netip.AddrPort, when direct.When) bool {
-	if !s.enter() {
+	if !s.tryLock() {
 		return false
 	}
 	d, ok := s.kind.(*datagram)
@@ -166,7 +167,7 @@ func (s *socket) WriteTo(p []byte, to netip.AddrPort, when direct.When) bool {
 			d.ringOrDefer(when, false)
 		}
 	}
-	s.e.leave()
+	s.e.loop.Unlock()
 	return ok
 }
 
@@ -176,11 +177,11 @@ func (s *socket) WriteTo(p []byte, to netip.AddrPort, when direct.When) bool {
 func (d *datagram) ringOrDefer(when direct.When, isBatch bool) {
 	e := d.s.e
 	now := e.clock.Present()
-	if (when != direct.Now || d.queue != nil) && e.deferred.deferWrite(direct.Soon, now) || !isBatch && e.extendTrain(now) {
+	if (when != direct.Now || d.queue != nil) && e.loop.DeferWrite(now) || !isBatch && e.loop.BatchDatagram(now) {
 		return
 	}
-	if e.deferred.writes.Load() || e.links.sendFrames() {
+	if e.loop.Has(loop.DeferredWrites) || e.links.sendFrames() {
 		e.flush() // also handles the packets that the devices have not taken
 	}
-	e.datagrams.train.lastWrite = e.clock.Nanos() // the doorbell's time is no pause of the program
+	e.loop.DatagramSent()
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
 )
 
 type doorbellCounter struct {
@@ -114,36 +115,9 @@ func TestDeferredResponsesLeaveByThemselves(t *testing.T) {
 		synctest.Wait()
 		begin := time.Now()
 		ok(t, b, respond)
-		deferred := b.own.deferred.writes.Load()
+		deferred := b.own.loop.Has(loop.DeferredWrites)
 		if receive(t, a, client, 1); !deferred || time.Since(begin) > time.Millisecond {
 			t.Errorf("deferred: %v; received after %v", deferred, time.Since(begin))
-		}
-	})
-}
-
-// TestDatagramsLeaveBeforeSleep: a goroutine does not sleep for the host while datagrams wait for a doorbell. Their sender
-// may never read again.
-func TestDatagramsLeaveBeforeSleep(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		h, b := pair4(t, Config{}, loopback.Config{})
-		defer h.Close()
-		defer b.Close()
-		slept, err := h.own.waiting.group.Lead(func() error {
-			for start := time.Now(); time.Since(start) < time.Minute; h.Turn() {
-				if err := h.own.sleep(start.Add(time.Minute)); err != nil {
-					return err
-				}
-			}
-			h.own.deferred.writes.Store(true)
-			start := time.Now()
-			err := h.own.sleep(start.Add(time.Minute))
-			if d := time.Since(start); d > 0 {
-				t.Errorf("slept for %v", d)
-			}
-			return err
-		})
-		if !slept || err != nil {
-			t.Error(slept, err)
 		}
 	})
 }

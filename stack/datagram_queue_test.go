@@ -262,7 +262,7 @@ func useDatagramQueue(t *testing.T, seed uint64, fastPath bool) (results []strin
 			}
 			synctest.Wait()
 			stats := h.Stats()
-			h.own.inTurn(func() {
+			h.own.loop.Do(func() {
 				d := s.(*socket).kind.(*datagram)
 				size, _ := d.option(api.ReadBuffer(0))
 				results = append(results, fmt.Sprintf("%s; buffer of %v, %+v, %d delivered, %d unread", result, size, stats.UDP, stats.IP.Delivered-delivered, stats.Conns[0].RecvQueue))

@@ -15,6 +15,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
@@ -224,7 +225,7 @@ func TestDatagramsStayInOrder(t *testing.T) {
 	for i := range byte(3) {
 		ok(t, h, api.Request{Kind: api.KindWrite, Sock: s, Addr: netip.AddrPortFrom(movable4, 7), Bufs: [][]byte{{i}}})
 		w.deliver() // the station answers the request for its link address
-		h.own.due.add(dueReceive)
+		h.own.loop.Request(loop.Receive)
 	}
 	w.settle()
 	if !slices.Equal(order, []byte{0, 1, 2}) || len(m.sent) != 3 {

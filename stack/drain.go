@@ -77,7 +77,7 @@ func (h *Host) Drain(ctx context.Context) error {
 				shutdown.Waiting = append(shutdown.Waiting, s.describe())
 			}
 		})
-		e.inTurn(func() {
+		e.loop.Do(func() {
 			if e.drain.cut {
 				err = fmt.Errorf("the host was closed before its connections: %w", net.ErrClosed)
 			}
@@ -162,7 +162,7 @@ func (e *engine) sleepInDrain(ctx context.Context, isOver func() bool) (over boo
 	case <-e.ended:
 	case <-ctx.Done():
 	}
-	e.inTurn(func() {
+	e.loop.Do(func() {
 		e.drain.waiting = slices.DeleteFunc(e.drain.waiting, func(o *drainWait) bool { return o == w })
 		over = w.isOver()
 	})
@@ -210,7 +210,7 @@ func walkStreams(e *engine, visit func(*connection)) {
 // walkInTurns calls visit for the sockets of a list, a few in each turn. The caller does not hold the turn.
 func walkInTurns(e *engine, l *roster.List[socket], visit func(*socket)) {
 	var step func() bool
-	e.inTurn(func() { step = l.Steps(visit) })
+	e.loop.Do(func() { step = l.Steps(visit) })
 	for ended := false; !ended; runtime.Gosched() { // the leader may need the CPU
 		e.do(func() { ended = step() })
 	}

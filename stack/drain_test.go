@@ -32,8 +32,8 @@ func startDrain(t *testing.T, ctx context.Context, h *Host) <-chan error {
 }
 
 func (h *Host) drainWaiters() int {
-	h.own.turn.Lock()
-	defer h.own.turn.Unlock()
+	h.own.loop.Lock()
+	defer h.own.loop.Unlock()
 	return len(h.own.drain.waiting)
 }
 
@@ -403,7 +403,7 @@ func TestDrainVisitsFewConnsInATurn(t *testing.T) {
 		connectMany(t, a, b, listen(t, b, api.TCP, "[::]:80"), "10.0.0.2:80", 3*roster.StepSize)
 		for h, want := range map[*Host]string{a: "<nil>", b: fmt.Sprint(3*roster.StepSize, " connections were left")} {
 			var most, before int
-			h.own.inTurn(func() {
+			h.own.loop.Do(func() {
 				before = h.own.sockets.open.Visits()
 				h.own.drain.waiting = append(h.own.drain.waiting, &drainWait{isOver: func() bool { // called at the end of each turn
 					most, before = max(most, h.own.sockets.open.Visits()-before), h.own.sockets.open.Visits()
@@ -415,7 +415,7 @@ func TestDrainVisitsFewConnsInATurn(t *testing.T) {
 			if err := h.Drain(limit); !strings.HasPrefix(fmt.Sprint(err), want) {
 				t.Errorf("host %s: %v", h.Name(), err)
 			}
-			h.own.inTurn(func() {
+			h.own.loop.Do(func() {
 				if h.own.drain.waiting = nil; most == 0 || most > roster.StepSize {
 					t.Errorf("a turn of host %s has visited %d connections", h.Name(), most)
 				}

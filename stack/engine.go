@@ -2,7 +2,6 @@ package stack
 
 import (
 	"net"
-	"sync"
 	"sync/atomic"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -11,6 +10,7 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/intercept"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
 	"github.com/ringtail-net/ringtail/stack/internal/netconf"
 	"github.com/ringtail-net/ringtail/stack/internal/settle"
 	"github.com/ringtail-net/ringtail/stack/internal/steer"
@@ -20,7 +20,7 @@ import (
 )
 
 // An engine is one core of a host: a gVisor stack with its own turn, leader and queues. It joins the parts in stack/internal,
-// and runs them in turns (turn.go). The mutex turn guards all state that is not atomic and has no lock of its own.
+// and runs them in turns (turn.go). The loop's lock guards all state that is not atomic and has no lock of its own.
 type engine struct {
 	cfg   Config    // of this core
 	all   []*engine // of the host, including this one
@@ -43,13 +43,9 @@ type engine struct {
 	down       error       // why no device is left; nil while there is one
 	hasBacklog atomic.Bool // packets wait for a device to become writable
 
-	turn     sync.Mutex
-	turns    uint64
-	due      dueSet       // the work for the next turn
-	mailbox  mailbox      // posted ops and cancels
-	ready    readyList    // sockets whose waiting ops can perhaps continue
-	deferred deferredWork // left for a later turn, such as delayed ACKs
-	waiting  waiting      // for the devices, between turns
+	loop  loop.Loop
+	turns uint64    // the number of turns so far
+	ready readyList // sockets whose waiting ops may be able to continue
 
 	sockets   socketTable
 	writers   writers
@@ -70,7 +66,7 @@ type mode struct {
 	bypassesIP bool // flows and datagrams may bypass the IP layer, and gVisor's locks
 	ownTCP     bool // new sockets are on Ringtail's TCP, and gVisor's gets no segment to process
 	acked      bool // api.Acked works
-	defers     bool // work may be left for a later turn: see deferredWork
+	defers     bool // work may be left for a later turn: see package loop
 }
 
 // setMode computes the mode and tells the parts. exposed is true once the program has had the stack, by gvisorlink.Do: it may
@@ -96,7 +92,7 @@ func (e *engine) setMode(inline, exposed bool) {
 
 // do runs f within a turn, then settles TCP and sends the packets that result.
 func (e *engine) do(f func()) {
-	e.inTurn(func() {
+	e.loop.Do(func() {
 		if f(); !e.closed { // Close takes care of the devices and the stack
 			e.settleTCP()
 			e.flush()
@@ -105,39 +101,31 @@ func (e *engine) do(f func()) {
 	})
 }
 
-// inTurn calls f while it holds the turn. Then it does the work that has become due meanwhile.
-func (e *engine) inTurn(f func()) {
-	e.turn.Lock()
-	f()
-	e.turn.Unlock()
-	e.runPending()
-}
-
 // onOtherCores makes each other engine call f within its turn, after the ops that it has got before. It does not wait.
 func (e *engine) onOtherCores(f func(*engine)) {
 	for _, other := range e.all {
 		if other != e {
-			other.postAndRun(task{do: func() { f(other) }})
+			other.loop.Submit(loop.Task{Do: func() { f(other) }})
 		}
 	}
 }
 
 // execute runs a task within the turn.
-func (e *engine) execute(t *task) {
+func (e *engine) execute(t *loop.Task) {
 	switch {
-	case t.do != nil:
-		t.do()
-	case t.op == nil:
-		e.cancel(t.cancel, t.cause)
+	case t.Do != nil:
+		t.Do()
+	case t.Op == nil:
+		e.cancel(t.Cancel, t.Cause)
 	case e.closing:
-		finish(t.op, net.ErrClosed)
-	case t.op.Kind == api.KindSocket:
-		e.open(t.op)
+		finish(t.Op, net.ErrClosed)
+	case t.Op.Kind == api.KindSocket:
+		e.open(t.Op)
 	default:
-		if s, ok := t.op.Sock.(*socket); ok && s.e == e && !s.closed && s.conn.linger.op == nil {
-			s.execute(t.op)
+		if s, ok := t.Op.Sock.(*socket); ok && s.e == e && !s.closed && s.conn.linger.op == nil {
+			s.execute(t.Op)
 		} else {
-			finish(t.op, net.ErrClosed)
+			finish(t.Op, net.ErrClosed)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/intercept"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
@@ -19,7 +20,7 @@ import (
 // flowEnv implements tcpflow.Env.
 type flowEnv struct{ e *engine }
 
-func (v flowEnv) MayDefer() bool { return v.e.deferred.allowed.Load() }
+func (v flowEnv) MayDefer() bool { return v.e.loop.MayDefer() }
 
 func (v flowEnv) ArrivesHere(id stack.TransportEndpointID, nic tcpip.NICID) bool {
 	return v.e.steer.ArrivesHere(id, nic)
@@ -68,9 +69,9 @@ func (v flowEnv) Link(nic tcpip.NICID) *bridge.Bridge {
 
 func (v flowEnv) Diverted(waiting bool) {
 	if waiting {
-		v.e.due.add(dueDiverted)
+		v.e.loop.Request(loop.ReceiveDiverted)
 	} else {
-		v.e.due.take(dueDiverted)
+		v.e.loop.Take(loop.ReceiveDiverted)
 	}
 }
 
@@ -81,13 +82,12 @@ func (c steeredCore) HasFlow(id stack.TransportEndpointID) bool { return c.e.flo
 func (c steeredCore) Settle()                                   { c.e.settleTCP() }
 
 func (c steeredCore) Wake() {
-	c.e.due.add(duePassed)
-	c.e.waiting.requestTurn()
+	c.e.loop.Request(loop.ReceivePassed)
+	c.e.loop.RequestTurn()
 }
 
 func (c steeredCore) Post(f func()) {
-	c.e.mailbox.post(task{do: f})
-	c.e.waiting.requestTurn()
+	c.e.loop.Delegate(loop.Task{Do: f})
 }
 
 func (c steeredCore) HasSocket(p iplayer.Arrival, isSYN bool) bool {

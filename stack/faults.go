@@ -33,7 +33,7 @@ func (h *Host) SetFaults(spec string) error {
 	}
 	if err == nil {
 		for _, e := range h.all {
-			e.waiting.requestTurn() // a core may sleep until the old time of a delayed frame
+			e.loop.RequestTurn() // a core may sleep until the old time of a delayed frame
 		}
 	}
 	return err

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
 )
 
 // onWaitingPop runs a test in virtual time with a pop of one byte that waits without an op on h, the server's host. The test
@@ -92,11 +93,11 @@ func TestWaitingPopIsCancelledOrDropped(t *testing.T) {
 				tk.must(tk.server.Cancel(pop))
 			}
 			if tk.must(tk.server.Drop(pop)); test.busy {
-				h.own.turn.Lock()
+				h.own.loop.Lock()
 			}
 			second, third := tk.token(tk.server.Pop(tk.far)), tk.token(tk.server.Pop(tk.far))
 			if test.busy {
-				h.own.leave()
+				h.own.loop.Unlock()
 			}
 			tk.must(tk.server.Cancel(third))
 			tk.mustGet(third, "", syscall.ECANCELED)
@@ -109,11 +110,11 @@ func TestWaitingPopIsCancelledOrDropped(t *testing.T) {
 // A turn receives before it executes its mailbox, so bytes can overtake a cancel.
 func TestWaitingPopKeepsBytesThatOvertakeItsCancel(t *testing.T) {
 	onWaitingPop(t, func(tk *connPair, h *Host, pop api.Token) {
-		h.own.turn.Lock()
+		h.own.loop.Lock()
 		err := tk.server.Cancel(pop)
 		tk.send("abc")
-		h.own.runTurn(afterSleep)
-		h.own.leave()
+		h.own.RunTurn(loop.AfterSleep)
+		h.own.loop.Unlock()
 		tk.must(err)
 		tk.mustGet(pop, "a", nil)
 		tk.mustGet(tk.token(tk.server.Pop(tk.far)), "bc", nil)

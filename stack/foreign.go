@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/hostaccess"
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -55,8 +56,8 @@ func (br foreignBridge) WritePackets(pkts stack.PacketBufferList) (int, tcpip.Er
 	n, err := br.Bridge.WritePackets(pkts)
 	waiting, failed := br.Flush()
 	if _, delayed := br.Pending(); waiting || delayed || failed != nil {
-		br.e.due.add(dueReceive)
-		br.e.waiting.requestTurn()
+		br.e.loop.Request(loop.Receive)
+		br.e.loop.RequestTurn()
 	}
 	return n, err
 }

@@ -66,7 +66,7 @@ func (h *Host) SubmitAll(ops []*api.Op) {
 		if len(h.all) == 1 {
 			n = len(ops) // saves a lock for each op
 		}
-		e.mailbox.postAll(ops[:n])
+		e.loop.Enqueue(ops[:n])
 		ops = ops[n:]
 	}
 	h.RunPosted()
@@ -84,7 +84,7 @@ func (h *Host) Post(op *api.Op) {
 // RunPosted implements api.Poster.
 func (h *Host) RunPosted() {
 	for _, e := range h.all {
-		e.runPosted()
+		e.loop.RunPosted()
 	}
 }
 
@@ -95,35 +95,19 @@ func (h *Host) Cancel(t api.Ticket, cause error) {
 
 // Turn implements api.Turner: it runs a turn that receives from the devices, and up to four more
 // while there is work. If another goroutine is in a turn, that goroutine receives instead.
-func (h *Host) Turn() bool { return h.own.runAfterSleep() }
+func (h *Host) Turn() bool { return h.own.loop.Turn() }
 
 // Sleep implements api.Turner.
-func (h *Host) Sleep(deadline time.Time) error {
-	w := &h.own.waiting
-	slept, err := w.group.Lead(func() error {
-		if w.woken.Swap(false) {
-			return nil
-		}
-		defer w.woken.Store(false) // a Wake during this Sleep has ended it
-		return leaderTurner{h.own}.Sleep(deadline)
-	})
-	if !slept {
-		return api.ErrBusy
-	}
-	return err
-}
+func (h *Host) Sleep(deadline time.Time) error { return h.own.loop.Sleep(deadline) }
 
 // Wake implements api.Turner.
-func (h *Host) Wake() {
-	h.own.waiting.woken.Store(true)
-	h.own.waiting.sleeper.Wake()
-}
+func (h *Host) Wake() { h.own.loop.Wake() }
 
 // Patient implements api.Patient. It reports whether a leader may return without promoting another
 // waiter, because the background goroutine takes over after a short delay. It returns false if all
 // the host's devices are in memory, because such a host may be in a testing/synctest bubble, where
 // the delay might never expire.
-func (h *Host) Patient() bool { return h.own.waiting.patient }
+func (h *Host) Patient() bool { return h.own.loop.Patient() }
 
 // forAllCores is the Mark of an op that makes a TCP socket which, if it listens, does so on all cores.
 const forAllCores = 1
@@ -155,14 +139,14 @@ type coreTransport struct{ *Host }
 
 func (c coreTransport) Submit(op *api.Op) { op.SetCore(c.own.index); c.own.submit(op) }
 func (c coreTransport) Post(op *api.Op)   { op.SetCore(c.own.index); c.own.post(op) }
-func (c coreTransport) RunPosted()        { c.own.runPosted() }
+func (c coreTransport) RunPosted()        { c.own.loop.RunPosted() }
 
 func (c coreTransport) SubmitAll(ops []*api.Op) {
 	for _, op := range ops {
 		op.SetCore(c.own.index)
 	}
-	c.own.mailbox.postAll(ops)
-	c.own.runPending()
+	c.own.loop.Enqueue(ops)
+	c.own.loop.RunPending()
 }
 
 // The hook compares types, so that a program's type which embeds a Host sees every op.
@@ -180,7 +164,7 @@ func init() {
 		default:
 			return p
 		}
-		p.Transport, p.Leaders = firstReceiver{h.own}, h.own.waiting.group
+		p.Transport, p.Leaders = &h.own.loop, h.own.loop.Leaders()
 		return p
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
@@ -65,7 +66,7 @@ func (e *engine) beginClose() {
 		e.drain.noteCutConns(&e.sockets.open, &e.peers.closing)
 	}
 	e.closing = true
-	e.deferred.allowed.Store(false)
+	e.loop.AllowDeferring(false)
 	for _, i := range e.links {
 		i.bridge.LiftLimit() // each connection adds one reset, and admit drops the packets that would add more
 	}
@@ -130,22 +131,11 @@ func awaitLastPackets(cores []*engine, owes bool) error {
 
 // stop ends the stack and the goroutines of a core, and closes its devices.
 func (e *engine) stop() error {
-	e.turn.Lock()
-	e.beginClose()
-	e.closed = true
-	e.shut()
-	e.turn.Unlock()
-
-	e.waiting.noLeader.Store(true) // from here on, the goroutine that posts an op also runs it
-	e.waiting.group.Close()
-	e.turn.Lock()
-	for e.mailbox.count.Load() > 0 {
-		e.runTasks()
-	}
-	e.turn.Unlock()
-	e.runPending()
-	err := e.waiting.sleeper.Close()
-	<-e.waiting.pollerEnded
+	err := e.loop.Close(func() {
+		e.beginClose()
+		e.closed = true
+		e.shut()
+	})
 	e.st.Wait()
 	for _, i := range e.links {
 		i.bridge.Discard()
@@ -160,7 +150,7 @@ func (e *engine) stop() error {
 func (e *engine) shut() {
 	e.steer.Close()
 	e.closeSockets()
-	e.due.take(dueReconfigure)
+	e.loop.Take(loop.Reconfigure)
 	e.settle.Settle()
 	e.settle.Close()
 	e.settle = unsettled{}

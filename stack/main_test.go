@@ -378,7 +378,7 @@ func (h *Host) newestSocket() (newest *socket) {
 }
 
 // awaitTurn waits for the end of a turn that another goroutine runs, and then runs pending work.
-func (h *Host) awaitTurn() { h.own.inTurn(func() {}) }
+func (h *Host) awaitTurn() { h.own.loop.Do(func() {}) }
 
 // private returns a pointer to a field of a part, by a path of names such as "ledger.mu". It is for the few tests that have to
 // take a part's lock or see its state, so that the parts export nothing for tests.

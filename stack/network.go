@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
 	"github.com/ringtail-net/ringtail/stack/internal/netconf"
 	"gvisor.dev/gvisor/pkg/tcpip"
 )
@@ -70,7 +71,7 @@ func (e *engine) startNetwork() (err error) {
 // netEvents implements netconf.Events for a core.
 type netEvents struct{ e *engine }
 
-func (v netEvents) Dirty()                   { v.e.due.add(dueReconfigure) }
+func (v netEvents) Dirty()                   { v.e.loop.Request(loop.Reconfigure) }
 func (v netEvents) DropRoutes()              { v.e.routeCache.Clear() }
 func (v netEvents) AddressLost(a netip.Addr) { v.e.abortConnections(a) }
 
@@ -136,7 +137,7 @@ func (e *engine) abortConnections(local netip.Addr) {
 // error wraps that of ctx and lists what is missing and why.
 func (h *Host) Ready(ctx context.Context) error {
 	if len(h.all) > 1 {
-		defer h.own.inTurn(func() {}) // the turn that has found the host ready gives the addresses to the other cores
+		defer h.own.loop.Do(func() {}) // the turn that has found the host ready gives the addresses to the other cores
 	}
 	select {
 	case <-h.own.net.Ready(): // checked first: if ctx has ended, Ready returns the present state
@@ -151,7 +152,7 @@ func (h *Host) Ready(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	var missing []string
-	if h.own.inTurn(func() { missing = h.own.net.Pending() }); missing == nil {
+	if h.own.loop.Do(func() { missing = h.own.net.Pending() }); missing == nil {
 		return ctx.Err()
 	}
 	return fmt.Errorf("%s: %w", strings.Join(missing, "; "), ctx.Err())

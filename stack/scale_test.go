@@ -2,6 +2,7 @@ package stack
 
 import (
 	"net/netip"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -40,9 +41,10 @@ func (c *crowd) visits() int {
 // observe is called whenever the host reads its clock, which it does at the start of a turn, and after it has unlocked one.
 func (c *crowd) observe() {
 	c.longest = max(c.longest, c.visits()-c.before)
-	free := c.h.own.turn.TryLock()
+	mu := private[sync.Mutex](&c.h.own.loop, "mu") // Loop.Unlock would run turns
+	free := mu.TryLock()
 	if free {
-		c.h.own.turn.Unlock()
+		mu.Unlock()
 	}
 	if free || c.h.own.turns != c.turns {
 		c.turns, c.before = c.h.own.turns, c.visits()

@@ -3,6 +3,7 @@ package stack
 import (
 	"time"
 
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
 	"github.com/ringtail-net/ringtail/stack/internal/settle"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 )
@@ -20,7 +21,7 @@ type Sim struct {
 // the returned time. No other goroutine may be in a turn.
 func (h *Host) Drive() (next time.Time, ok bool) {
 	for _, e := range h.all {
-		e.due.add(dueReceive)
+		e.loop.Request(loop.Receive)
 	}
 	return h.DriveOps()
 }
@@ -31,7 +32,7 @@ func (h *Host) DriveOps() (next time.Time, ok bool) {
 	for again := true; again; { // one core may make work for another
 		again, next, ok = false, time.Time{}, false
 		for _, e := range h.all {
-			ran, closed := e.runTurns()
+			ran, closed := e.loop.RunUntilIdle()
 			if closed {
 				return time.Time{}, false
 			}
@@ -42,18 +43,6 @@ func (h *Host) DriveOps() (next time.Time, ok bool) {
 		}
 	}
 	return next, ok
-}
-
-// runTurns runs turns until there is no work, or until the host is closed and has no tasks: no turn does its other work.
-func (e *engine) runTurns() (ran, closed bool) {
-	for ; !closed && e.needsTurn(); ran = true {
-		e.turn.Lock()
-		e.runTurn(forWork)
-		e.clock.Unfreeze()
-		closed = e.closed && e.mailbox.count.Load() == 0
-		e.turn.Unlock()
-	}
-	return ran, closed
 }
 
 // GVisorVersion returns the version of gVisor in this program, or "" if it is not

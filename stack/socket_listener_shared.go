@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
 )
 
 // A sharedListener is a listener or an interceptor of TCP that has a copy on each other core. Its accepts wait in one
@@ -84,7 +85,7 @@ func executeNow(e *engine, s *socket, r api.Request) api.Result {
 	if s != nil {
 		op.Sock = s
 	}
-	e.execute(&task{op: op})
+	e.execute(&loop.Task{Op: op})
 	return op.Result
 }
 
@@ -116,7 +117,7 @@ func (l *sharedListener) serve(own *listener) {
 	l.unlock()
 	if next != nil {
 		next.wake()
-		next.e.runPending()
+		next.e.loop.RunPending()
 	}
 }
 
@@ -160,7 +161,7 @@ func (l *listener) finishUnshared(op *api.Op, err error) {
 		if c := shared.copies[e.index]; c != nil && !c.closed {
 			c.kind.close()
 		}
-		own.postAndRun(task{do: func() {
+		own.loop.Submit(loop.Task{Do: func() {
 			if left--; left == 0 {
 				finish(op, err)
 			}

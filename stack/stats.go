@@ -176,11 +176,11 @@ func (h *Host) Counters() Stats {
 }
 
 func (e *engine) counters() Stats {
-	s := Stats{Host: e.cfg.Name, Posted: int(e.mailbox.count.Load()), Unresolved: len(e.net.Resolving())}
+	s := Stats{Host: e.cfg.Name, Posted: e.loop.Posted(), Unresolved: len(e.net.Resolving())}
 	// gVisor reports neither which closed connections are over, nor how much memory the active ones hold.
 	takeSteps(e, e.peers.sweepSteps, func() {})
 	takeSteps(e, e.endpoints.WalkMeasuring, func() {})
-	e.inTurn(func() {
+	e.loop.Do(func() {
 		s.Settle, s.Turns = e.settle.Name(), e.turns
 		flows := e.flows.Stats()
 		s.Sockets, s.Waiting = e.sockets.open.Len()-e.sockets.copies, e.sockets.countWaiting()+flows.Readers

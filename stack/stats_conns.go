@@ -29,9 +29,9 @@ func (h *Host) Listeners() []ConnStats {
 // between is called after each step.
 func takeSteps(e *engine, start func() (step func() (ended bool)), between func()) {
 	var step func() bool
-	e.inTurn(func() { step = start() })
+	e.loop.Do(func() { step = start() })
 	for ended := false; !ended; between() {
-		e.inTurn(func() { ended = step() })
+		e.loop.Do(func() { ended = step() })
 	}
 }
 

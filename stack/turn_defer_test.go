@@ -204,7 +204,7 @@ func TestAcksLeaveByThemselves(t *testing.T) {
 			received := a.Stats().TCP.SegmentsIn
 			tk.push(tk.client, tk.near)
 			tk.pop(tk.server, tk.far)
-			time.Sleep(100 * time.Millisecond) // more than maxAckDelay, less than the retransmission timeout
+			time.Sleep(100 * time.Millisecond) // more than loop.MaxAckDelay, less than the retransmission timeout
 			if s := a.Stats(); s.TCP.Retransmits != 0 || s.TCP.SegmentsIn != received+1 {
 				t.Fatalf("not acknowledged: %+v", s)
 			}
@@ -271,7 +271,7 @@ func TestPostedOpsHaveATimeLimit(t *testing.T) {
 			a.Post(op)
 			time.Sleep(leader.PollerDelay / 3)
 		}
-		if n := a.own.mailbox.count.Load(); n != 0 {
+		if n := a.own.loop.Posted(); n != 0 {
 			t.Errorf("%d ops wait", n)
 		}
 	})
@@ -333,7 +333,7 @@ func TestPostBeforeClose(t *testing.T) {
 	op, done := api.NewOp(), make(chan error, 1)
 	op.Request = api.Request{Kind: api.KindWrite, Sock: s, Addr: netip.MustParseAddrPort("10.0.0.2:9"), Bufs: [][]byte{{1}}}
 	op.Done = func(op *api.Op) { done <- op.Err }
-	a.own.mailbox.post(task{op: op})
+	a.own.loop.Enqueue([]*api.Op{op})
 	a.Close()
 	if err := <-done; err != nil {
 		t.Error(err)

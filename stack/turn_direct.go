@@ -1,56 +1,80 @@
 package stack
 
 import (
-	"runtime"
-
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/direct"
 	"github.com/ringtail-net/ringtail/internal/draining"
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 )
 
-// A read, or a write that can finish, is executed by its caller, under the lock of the turn but without the turn's other work.
+// This file has the direct calls. A read, or a write that can finish, is executed by its caller, with
+// the loop's lock but without the other steps of a turn.
 
 var _ direct.Stream = (*socket)(nil)
 
-// enter locks the turn for a call on an open socket. It returns false if another goroutine is in a turn, or if other work
-// comes first.
-func (s *socket) enter() bool {
-	e := s.e
-	if e.mailbox.count.Load() > 0 || !e.turn.TryLock() {
+// submit is [Host.Submit] for this core.
+func (e *engine) submit(op *api.Op) {
+	if !e.tryDirect(op, direct.Now) {
+		e.loop.Submit(loop.Task{Op: op})
+	}
+}
+
+// post is [Host.Post] for this core.
+func (e *engine) post(op *api.Op) {
+	if e.tryDirect(op, direct.Soon) || e.executeAtOnce(op) {
+		return
+	}
+	e.loop.Post(loop.Task{Op: op})
+}
+
+// submitCancel is [Host.Cancel] for this core. It runs no turn for a read, because net/http cancels a
+// read after each request, and a turn would send everything that other goroutines have deferred.
+func (e *engine) submitCancel(t api.Ticket, cause error) {
+	if !e.loop.TryLock() {
+		e.loop.Submit(loop.Task{Cancel: t, Cause: cause})
+		return
+	}
+	wasRead := e.cancel(t, cause)
+	if !wasRead {
+		e.loop.Request(loop.SendWrites) // a FIN or a close may have waited for the op
+	}
+	e.loop.Unlock()
+}
+
+// tryLock acquires the loop's lock for a direct call. It returns false if the lock is held, if other
+// work comes first, or if the socket is not open.
+func (s *socket) tryLock() bool {
+	l := &s.e.loop
+	if !l.TryLock() {
 		return false
 	}
-	if s.closed || s.failure != nil || s.conn.linger.op != nil || e.due.has(dueSockets) {
-		e.leave()
+	if s.closed || s.failure != nil || s.conn.linger.op != nil || l.Has(loop.ServeSockets) {
+		l.Unlock()
 		return false
 	}
 	return true
 }
 
-// leave unlocks the turn. It then does the work that the call has made, or that others have left to it meanwhile.
-func (e *engine) leave() {
-	now := e.clock.Unfreeze()
-	e.turn.Unlock()
-	if e.hasUrgentWork() || now != 0 && e.clock.Next() <= now {
-		e.runPending()
-	}
-}
+// Core implements direct.Stream.
+func (s *socket) Core() int { return s.e.index }
 
 // Write implements direct.Stream.
 func (s *socket) Write(p []byte, when direct.When) bool {
-	if !s.enter() {
+	if !s.tryLock() {
 		return false
 	}
 	ok := s.writeAtOnce(p, nil, len(p), when)
-	s.e.leave()
+	s.e.loop.Unlock()
 	return ok
 }
 
-// writeAtOnce writes the n bytes of p and more if the socket has a flow that takes them all now. It sends them, or leaves
-// them for later.
+// writeAtOnce writes p and more, which have n bytes together, if the socket has a flow that can take
+// all of them now. It sends the bytes, or defers them.
 func (s *socket) writeAtOnce(p []byte, more [][]byte, n int, when direct.When) bool {
-	f, c, e := s.flow, &s.conn, s.e
+	e := s.e
+	f := s.flow
+	c := &s.conn
 	if f == nil || n == 0 || c.finPending || s.writes.Len() > 0 || c.ackedWrites != nil || !f.HasRoom(n, e.hasBacklog.Load()) {
 		return false
 	}
@@ -60,49 +84,57 @@ func (s *socket) writeAtOnce(p []byte, more [][]byte, n int, when direct.When) b
 		f.Append(b, now)
 	}
 	c.idleAt = now + int64(draining.IdleAfterWrite)
-	if when != direct.Now && e.deferred.deferWrite(when, now) {
+	switch when {
+	case direct.Later:
+		e.loop.AddWrite(now)
 		f.SendLater()
 		return true
+	case direct.Soon:
+		if e.loop.DeferWrite(now) {
+			f.SendLater()
+			return true
+		}
 	}
 	waits := f.SendNow()
 	if !e.flows.OwesAcks() {
-		reset(&e.deferred.acks) // the segment of this write has carried the last delayed ACK
+		e.loop.Take(loop.DeferredAcks) // the segment of this write has carried the last deferred ACK
 	}
-	if waits || e.deferred.writes.Load() {
+	if waits || e.loop.Has(loop.DeferredWrites) {
 		e.flush()
 	}
 	return true
 }
 
-// Core implements direct.Stream.
-func (s *socket) Core() int { return s.e.index }
-
 // Read implements direct.Stream.
 func (s *socket) Read(p []byte) int {
 	n, ok := s.readAtOnce(p, false)
-	if n == 0 && ok && s.e.spin() {
+	if n == 0 && ok && s.e.loop.Spin() {
 		n, _ = s.readAtOnce(p, true)
 	}
 	return n
 }
 
-// readAtOnce reads stored bytes, or those of a turn that it runs. ok is false if the read needs an op.
+// readAtOnce reads buffered bytes, or else runs a turn and reads the bytes that it receives. ok is
+// false if the read needs an op. For arrived, see loop.Loop.ReceiveFirst.
 func (s *socket) readAtOnce(p []byte, arrived bool) (n int, ok bool) {
-	e, r := s.e, &s.e.sockets.callersRead
-	if !s.enter() {
+	if !s.tryLock() {
 		return 0, false
 	}
-	r.memory, r.n = p, 0
-	if ok = s.beginRead(r); ok && r.n == 0 {
-		e.receiveFirst(arrived)
+	e := s.e
+	r := &e.sockets.callersRead
+	*r = callersRead{memory: p}
+	ok = s.beginRead(r)
+	if ok && r.n == 0 {
+		e.loop.ReceiveFirst(arrived)
 		s.conn.endReader()
 	}
-	n, r.memory = r.n, nil
-	e.leave()
+	n = r.n
+	r.memory = nil
+	e.loop.Unlock()
 	return n, ok
 }
 
-// A callersRead is the reader of a goroutine that holds the turn.
+// A callersRead is the direct.Reader of the goroutine that holds the loop's lock.
 type callersRead struct {
 	memory []byte
 	n      int
@@ -112,25 +144,29 @@ func (r *callersRead) Alloc(int) []byte { return r.memory }
 func (r *callersRead) Filled(n int)     { r.n = n }
 func (r *callersRead) Op() any          { return nil }
 
-// Pop implements direct.Stream. It does not receive while an acknowledgement is delayed: the turn would send it, and the
-// answer may follow the pop.
+// Pop implements direct.Stream. It does not receive while an ACK is deferred, because the turn would
+// send that ACK, and the response that can carry it may follow the pop.
 func (s *socket) Pop(r direct.Reader, when direct.When) bool {
-	if !s.enter() {
+	if !s.tryLock() {
 		return false
 	}
+	l := &s.e.loop
 	ok := s.beginRead(r)
-	if ok && when == direct.Now && s.flow.HasReader() && !s.e.deferred.acks.Load() {
-		s.e.receiveFirst(false)
+	if ok && when == direct.Now && s.flow.HasReader() && !l.Has(loop.DeferredAcks) {
+		l.ReceiveFirst(false)
 	}
-	s.e.leave()
+	l.Unlock()
 	return ok
 }
 
-// beginRead gives r the stored bytes, or makes it the flow's reader. It returns false if other reads wait, or if the
-// stream has ended.
+// beginRead gives r the buffered bytes, or makes r the flow's reader. It returns false if other reads
+// are waiting, or if the stream has ended.
 func (s *socket) beginRead(r direct.Reader) bool {
 	f := s.flow
-	if f == nil || s.reads.Len() > 0 || s.conn.shut&api.ShutRead != 0 || !f.BeginRead(r) {
+	if f == nil || s.reads.Len() > 0 || s.conn.shut&api.ShutRead != 0 {
+		return false
+	}
+	if !f.BeginRead(r) {
 		return false
 	}
 	if !f.HasReader() && f.OwesWindowUpdate() {
@@ -139,145 +175,86 @@ func (s *socket) beginRead(r direct.Reader) bool {
 	return true
 }
 
-// tryDirect executes the op of a read or a write without a turn. A read for which there are no bytes yet joins the reads
-// that wait, which also counts as executed. If tryDirect returns false it has done nothing, except that the first datagrams
-// of a batch may have been sent. when is Soon for an op that is posted, and Now otherwise.
+// tryDirect executes the op of a read or a write without a turn. A read that finds no bytes joins the
+// waiting reads, which also counts as executed. If tryDirect returns false it has done nothing, except
+// that it may have sent the first datagrams of a batch. when is Soon for a posted op, and otherwise Now.
 func (e *engine) tryDirect(op *api.Op, when direct.When) bool {
 	if op.Kind != api.KindRead && op.Kind != api.KindWrite {
 		return false
 	}
 	s, ok := op.Sock.(*socket)
-	if !ok || s.e != e || !s.enter() {
+	if !ok || s.e != e || !s.tryLock() {
 		return false
 	}
-	switch f := s.flow; {
-	case !s.network.Stream():
+	if s.network.Stream() {
+		ok = s.tryDirect(op, when)
+	} else {
 		d, isDatagram := s.kind.(*datagram)
 		ok = isDatagram && d.tryDirect(op, when)
-	case f == nil || op.Addr.IsValid() || op.Batch != nil || op.Kind == api.KindWrite && when != direct.Now:
-		ok = false
+	}
+	e.loop.Unlock()
+	return ok
+}
+
+// tryDirect is engine.tryDirect for a stream socket. The lock is held.
+func (s *socket) tryDirect(op *api.Op, when direct.When) bool {
+	switch {
+	case s.flow == nil || op.Addr.IsValid() || op.Batch != nil:
+		return false
 	case op.Kind == api.KindRead:
-		if s.conn.endReader(); f.IsReadable() {
-			e.clock.Freeze()
-		}
-		if s.reads.Len() > 0 || !s.conn.read(op) {
-			s.reads.Push(op)
-			break
-		}
-		if op.Complete(); f.OwesWindowUpdate() {
-			e.flush()
-		}
+		s.startRead(op)
+	case when != direct.Now:
+		return false
 	default:
 		n := opbuf.Len(op.Bufs)
-		if ok = s.writeAtOnce(nil, op.Bufs, n, direct.Now); ok {
-			op.N = n
-			op.Complete()
+		if !s.writeAtOnce(nil, op.Bufs, n, direct.Now) {
+			return false
 		}
+		op.N = n
+		op.Complete()
 	}
-	if ok && when == direct.Now && s.network.Stream() && e.deferred.writes.Load() {
-		e.due.add(dueWrites) // no further op follows
+	if l := &s.e.loop; when == direct.Now && l.Has(loop.DeferredWrites) {
+		l.Request(loop.SendWrites) // no further op follows
 	}
-	e.leave()
-	return ok
+	return true
 }
 
-// executeAtOnce executes an op of a TCP socket that could be posted, other than a read or a write. Its caller goes on without a
-// wait, and only its segments are deferred, like those of a write. If executeAtOnce returns false it has done nothing.
-func (e *engine) executeAtOnce(op *api.Op) bool {
-	s, ok := op.Sock.(*socket)
-	if !ok || s.e != e || !s.network.Stream() || op.Kind == api.KindRead || op.Kind == api.KindWrite || !e.deferred.allowed.Load() || !s.enter() {
-		return false
+// startRead completes a read from the buffer of the socket's flow, or adds it to the waiting reads.
+func (s *socket) startRead(op *api.Op) {
+	f := s.flow
+	s.conn.endReader()
+	if f.IsReadable() {
+		s.e.clock.Freeze()
 	}
-	now, ok := e.clock.Freeze(), e.mode.ownTCP && !e.closing // gVisor's TCP has to settle
-	if ok {
-		if s.execute(op); !e.deferred.deferWrite(direct.Soon, now) {
-			e.due.add(dueWrites)
-		}
-	}
-	e.leave()
-	return ok
-}
-
-// submitCancel cancels an op. For a read it runs no turn, which would send all that other goroutines have deferred: net/http
-// cancels a read after each request.
-func (e *engine) submitCancel(t api.Ticket, cause error) {
-	if e.mailbox.count.Load() > 0 || !e.turn.TryLock() {
-		e.postAndRun(task{cancel: t, cause: cause})
+	if s.reads.Len() > 0 || !s.conn.read(op) {
+		s.reads.Push(op)
 		return
 	}
-	if wasRead := e.cancel(t, cause); !wasRead {
-		e.due.add(dueWrites) // a FIN or a close may have waited for the op
-	}
-	e.leave()
-}
-
-// A goroutine that would wait for packets first tries to receive them. If that succeeds, it has needed no op, no waiter
-// and no election of a leader.
-
-type firstReceiver struct{ e *engine }
-
-// Receive implements direct.Transport.
-func (r firstReceiver) Receive() {
-	if r.e.waiting.receivesFirst && !r.receive(false) && r.e.spin() {
-		r.receive(true)
+	op.Complete()
+	if f.OwesWindowUpdate() {
+		s.e.flush()
 	}
 }
 
-// receive returns true if a segment has come, or if another goroutine is in a turn and may receive it.
-func (r firstReceiver) receive(arrived bool) bool {
-	if !r.e.turn.TryLock() {
-		return true
-	}
-	defer r.e.leave()
-	return r.e.receiveFirst(arrived)
-}
-
-// receiveFirst runs a turn, and reports whether a segment has come. If none has, the next calls do nothing, unless their
-// caller knows that a frame has arrived. The caller holds the turn.
-func (e *engine) receiveFirst(arrived bool) bool {
-	if !e.waiting.receivesFirst || e.closed || !arrived && !e.waiting.firstTurns.Try() || !e.waiting.group.Touch() {
+// executeAtOnce executes a posted op of a TCP socket, other than a read or a write. The caller can then
+// continue without waiting, and only the op's segments are deferred, like those of a write. If
+// executeAtOnce returns false it has done nothing.
+func (e *engine) executeAtOnce(op *api.Op) bool {
+	if op.Kind == api.KindRead || op.Kind == api.KindWrite || !e.loop.MayDefer() {
 		return false
 	}
-	before := e.flows.PacketsIn()
-	e.runTurn(beforeWait)
-	came := e.flows.PacketsIn() != before
-	if !arrived {
-		e.waiting.firstTurns.End(came)
+	s, ok := op.Sock.(*socket)
+	if !ok || s.e != e || !s.network.Stream() || !s.tryLock() {
+		return false
 	}
-	return came
-}
-
-// maxSpins is how often spin polls. Over memif that lasts longer than a peer needs to answer.
-const maxSpins = 100
-
-// spin polls a device that asks for no pause between polls, and reports whether a frame has arrived. It gives up if the
-// host has other work, or a leader.
-func (e *engine) spin() (arrived bool) {
-	return e.waiting.looker != nil && e.waiting.group.Poll(e.look)
-}
-
-func (e *engine) look() bool {
-	for i := 0; i < maxSpins && !e.hasWork() && !e.deferred.needsTurn() && e.waiting.looking.TryLock(); i++ {
-		ready, pause := e.waiting.looker.Look()
-		if e.waiting.looking.Unlock(); ready || pause > 0 {
-			return ready
-		}
-		if i == 0 && e.waiting.blocker == nil {
-			runtime.Gosched() // before the answer can arrive, so that the yield does not delay it
+	now := e.clock.Freeze()
+	ok = e.mode.ownTCP && !e.closing // gVisor's TCP needs a turn to process the op
+	if ok {
+		s.execute(op)
+		if !e.loop.DeferWrite(now) {
+			e.loop.Request(loop.SendWrites)
 		}
 	}
-	return false
-}
-
-// onlyLooker returns the queue of a host that has only one, if that has to be polled. Otherwise it returns nil.
-func onlyLooker(devices []hal.Device) hal.Looker {
-	if len(devices) != 1 || devices[0].Info().Queues != 1 {
-		return nil
-	}
-	rx, _, _ := devices[0].Queue(0)
-	if _, notifies := hal.As[hal.Notifier](rx); notifies {
-		return nil
-	}
-	l, _ := hal.As[hal.Looker](rx)
-	return l
+	e.loop.Unlock()
+	return ok
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
 )
 
 // polledDevice is an end of a wire whose rx queue is a hal.Looker that asks for no pause, and no hal.Notifier.
@@ -67,18 +68,20 @@ func newPolledPair(t *testing.T) (tk *connPair, near, far net.Conn, h *Host, d *
 	tk.must(err)
 	far, err = ln.Accept()
 	tk.must(err)
-	h.own.waiting.noLeader.Store(true)
-	h.own.waiting.requestTurn()
-	<-h.own.waiting.pollerEnded
+	refuseLeaders(h, true)
+	h.own.loop.RequestTurn()
+	<-*private[chan struct{}](&h.own.loop, "pollerEnded")
 	h.Turn()
 	watchdog := time.AfterFunc(patience, func() { h.Close() })
 	t.Cleanup(func() { watchdog.Stop() })
 	return tk, near, far, h, d
 }
 
+func refuseLeaders(h *Host, refuse bool) { private[atomic.Bool](&h.own.loop, "closed").Store(refuse) }
+
 func TestReadReceivesBySpin(t *testing.T) {
 	_, near, far, _, d := newPolledPair(t)
-	d.looksLeft, d.then = maxSpins/2, func() { near.Write([]byte("abc")) }
+	d.looksLeft, d.then = loop.MaxSpins/2, func() { near.Write([]byte("abc")) }
 	p := make([]byte, 8)
 	if n, err := far.Read(p); string(p[:n]) != "abc" {
 		t.Errorf("read %q: %v", p[:n], err)
@@ -87,7 +90,7 @@ func TestReadReceivesBySpin(t *testing.T) {
 
 func TestWaitNextReceivesBySpin(t *testing.T) {
 	tk, _, _, _, d := newPolledPair(t)
-	d.looksLeft, d.then = maxSpins/2, func() { tk.send("abc") }
+	d.looksLeft, d.then = loop.MaxSpins/2, func() { tk.send("abc") }
 	pop, done := tk.token(tk.server.Pop(tk.far)), make([]api.Completion, 1)
 	if _, err := tk.server.WaitNext(t.Context(), done); done[0].Token != pop || done[0].N != 3 {
 		t.Errorf("%+v: %v", done[0], err)
@@ -96,16 +99,16 @@ func TestWaitNextReceivesBySpin(t *testing.T) {
 
 // A Read polls first in spin and then as the leader. In both it can be ended, and a second spin stays out of Look.
 func TestSpinEndsAndLooksAlone(t *testing.T) {
-	for _, looks := range []int{1, 2 * maxSpins} {
+	for _, looks := range []int{1, 2 * loop.MaxSpins} {
 		for want, end := range map[error]func(net.Conn){
 			os.ErrDeadlineExceeded: func(c net.Conn) { c.SetReadDeadline(time.Now()) },
 			net.ErrClosed:          func(c net.Conn) { c.Close() },
 		} {
 			_, _, far, h, d := newPolledPair(t)
-			h.own.waiting.noLeader.Store(false)
+			refuseLeaders(h, false)
 			ended := make(chan struct{})
 			d.looksLeft, d.then = looks, func() {
-				h.own.spin()
+				h.own.loop.Spin()
 				go func() { end(far); close(ended) }()
 			}
 			if _, err := far.Read(make([]byte, 1)); !errors.Is(err, want) || d.overlapped.Load() {

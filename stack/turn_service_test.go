@@ -12,6 +12,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/direct"
 	"github.com/ringtail-net/ringtail/internal/leader"
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
 )
 
 // These tests use a host as net/http does. Their time is virtual.
@@ -81,7 +82,7 @@ func TestCancelledReadRunsNoTurn(t *testing.T) {
 			time.Sleep(time.Second)
 			var s *socket
 			for _, e := range a.all {
-				e.inTurn(func() {
+				e.loop.Do(func() {
 					for only := range e.sockets.open.All() {
 						s = only
 					}
@@ -101,14 +102,14 @@ func TestCancelledReadRunsNoTurn(t *testing.T) {
 	}
 }
 
-// While segments keep arriving for other connections, an ACK waits for its answer, but only for maxAckDelay.
+// While segments keep arriving for other connections, an ACK waits for its answer, but only for loop.MaxAckDelay.
 func TestSaturatedHostDelaysAnACKWithinItsBound(t *testing.T) {
 	c := newTestPeer(t, Config{}, "IPv4")
 	other := *c
 	other.usePort(9001)
 	c.stations = append(c.stations, other.receive)
 	other.connect()
-	c.h.own.deferred.allowed.Store(true) // as on a host with the machine's clock
+	c.h.own.loop.AllowDeferring(true) // as on a host with the machine's clock
 	c.sendSegment(ack|psh, []byte("question"))
 	var waited time.Duration
 	for ; waited < time.Second; waited += time.Millisecond {
@@ -119,7 +120,7 @@ func TestSaturatedHostDelaysAnACKWithinItsBound(t *testing.T) {
 		}
 		c.now = c.now.Add(time.Millisecond)
 	}
-	if waited != time.Duration(maxAckDelay) {
+	if waited != time.Duration(loop.MaxAckDelay) {
 		t.Errorf("the ACK left after %v", waited)
 	}
 }
@@ -131,8 +132,8 @@ func TestWritesLeaveWithinTheirBound(t *testing.T) {
 		tk, a, _ := newConnPair(t, Config{})
 		time.Sleep(time.Second)
 		sent := func() (n uint64) {
-			a.own.turn.Lock() // Stats would run a turn
-			defer a.own.turn.Unlock()
+			a.own.loop.Lock() // Stats would run a turn
+			defer a.own.loop.Unlock()
 			return a.own.flows.Stats().PacketsOut
 		}
 		before, s := sent(), a.newestSocket()
@@ -164,7 +165,7 @@ func TestDeferredWriteLeavesBeforeAReset(t *testing.T) {
 			c := newTestPeer(t, Config{}, "IPv4")
 			c.acks = false
 			at.beforeWrite(c)
-			c.h.own.deferred.allowed.Store(true) // as on a host with the machine's clock
+			c.h.own.loop.AllowDeferring(true) // as on a host with the machine's clock
 			op := api.NewOp()
 			op.Request, op.Done = api.Request{Kind: api.KindClose, Sock: c.s}, func(*api.Op) {}
 			if !c.s.Write([]byte("too large"), direct.Later) || !c.h.own.executeAtOnce(op) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
 )
 
 // TestWakeEndsNextSleep: a Wake without a Sleep ends the next Sleep, although the
@@ -129,21 +130,21 @@ func TestSleepWaitsForTheTurn(t *testing.T) {
 	if err := h.Sleep(time.Now()); err != nil { // the poller naps now
 		t.Fatal(err)
 	}
-	h.own.turn.Lock()
-	h.own.due.add(dueReceive)
+	h.own.loop.Lock()
+	h.own.loop.Request(loop.Receive)
 	slept := make(chan error, 1)
 	go func() { slept <- h.Sleep(time.Time{}) }()
 	select {
 	case <-slept:
 		t.Error("Sleep has ended, and the turn has not")
-		h.own.turn.Unlock()
+		h.own.loop.Unlock()
 		return
 	case <-time.After(20 * time.Millisecond):
 	}
 	testenv.WaitUntil(t, "a goroutine that waits for a turn does not count as asleep, since turns may defer work to it", func() bool {
-		return !h.own.clock.LeaderSleeps()
+		return !h.own.loop.LeaderSleeps()
 	})
-	h.own.turn.Unlock()
+	h.own.loop.Unlock()
 	h.Wake() // the poller may have run the turn before, and left no work
 	select {
 	case err := <-slept:

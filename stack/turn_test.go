@@ -16,7 +16,6 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
-	"github.com/ringtail-net/ringtail/stack/internal/timers"
 )
 
 // drive waits for f as an API does: it drives the host while no other goroutine does.
@@ -130,7 +129,7 @@ func TestEarlierTimerEndsSleep(t *testing.T) {
 	defer h.Close()
 	far := h.AfterFunc(time.Hour, func() { t.Error("the far timer fired") })
 	testenv.WaitUntil(t, "the poller sleeps until the far timer", func() bool {
-		return h.own.clock.LeaderSleeps() && !h.own.clock.SleepsPast(timers.Never-1)
+		return private[atomic.Int64](&h.own.loop, "sleepUntil").Load() == h.own.clock.Next()
 	})
 	fired := make(chan struct{})
 	h.AfterFunc(time.Millisecond, func() { close(fired) })
@@ -196,7 +195,7 @@ func TestOneGoroutineLeadsAtATime(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	testenv.WaitUntil(t, "the background poller leads again", func() bool { return h.own.clock.LeaderSleeps() })
+	testenv.WaitUntil(t, "the background poller leads again", func() bool { return h.own.loop.LeaderSleeps() })
 	if err := h.Close(); err != nil {
 		t.Fatal(err)
 	}

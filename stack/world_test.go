@@ -85,9 +85,9 @@ func (w *world) settle() {
 	w.t.Helper()
 	for range 1000 {
 		for _, c := range w.h.all {
-			c.runAfterSleep()
+			c.loop.Turn()
 		}
-		if !w.deliver() && !slices.ContainsFunc(w.h.all, (*engine).needsTurn) {
+		if !w.deliver() && !slices.ContainsFunc(w.h.all, func(e *engine) bool { return e.loop.NeedsTurn() }) {
 			return
 		}
 	}

@@ -2,7 +2,7 @@
 // heap, and bounds the connections in TIME-WAIT. No timer fires by itself: the core's turn runs them, and the next deadline
 // bounds every sleep. That makes a simulation repeatable, and saves a goroutine for each timer.
 //
-//	c := timers.New(timers.Config{Wake: sleeper.Wake, TimeWaits: limit})
+//	c := timers.New(timers.Config{WakeBy: loop.WakeBy, TimeWaits: limit})
 //	c.AfterFunc(time.Second, retransmit)
 //	…
 //	if now := c.Freeze(); c.Next() <= now { // in each turn
@@ -50,25 +50,19 @@ type Clock struct {
 	armed     uint64 // how many timers have been armed
 	timeWaits timeWaits
 
-	// sleepUntil is the deadline of the leader while it sleeps, and the constant awake
-	// otherwise. A timer that is armed for an earlier time calls wake. Both sides store
-	// their own variable first and then read the other's, so one of them sees the other.
-	sleepUntil atomic.Int64
-	wake       func()
+	wakeBy func(deadline int64)
 }
 
-const (
-	awake = math.MinInt64 // no goroutine sleeps: no timer is earlier
-	// Never is the deadline of a timer that is not armed.
-	Never = math.MaxInt64
-)
+// Never is the deadline of a timer that is not armed.
+const Never = math.MaxInt64
 
 // Config is the configuration of a Clock.
 type Config struct {
 	// Now is the time of a simulation. Nil means the machine's time.
 	Now func() time.Time
-	// Wake ends a sleep that BeginSleep has announced, because a timer was armed for an earlier time.
-	Wake func()
+	// WakeBy is called with the deadline of each timer that is armed, after Next reflects it. It ends a
+	// sleep that would last longer. It may be nil.
+	WakeBy func(deadline int64)
 	// Foreign is true if gVisor has goroutines outside of turns. Freeze then does not stop the time.
 	Foreign bool
 	// TimeWaits is shared by the clocks of a host.
@@ -77,12 +71,14 @@ type Config struct {
 
 // New returns a Clock without timers.
 func New(cfg Config) *Clock {
-	c := &Clock{now: cfg.Now, real: cfg.Now == nil, wake: cfg.Wake, foreign: cfg.Foreign}
+	c := &Clock{now: cfg.Now, real: cfg.Now == nil, wakeBy: cfg.WakeBy, foreign: cfg.Foreign}
 	if c.real {
 		c.now = time.Now
 	}
 	c.base, c.timeWaits.limit = c.now(), cfg.TimeWaits
-	c.sleepUntil.Store(awake)
+	if c.wakeBy == nil {
+		c.wakeBy = func(int64) {}
+	}
 	c.first.Store(Never)
 	return c
 }
@@ -95,28 +91,6 @@ func (c *Clock) Now() time.Time { return c.now() }
 
 // Offset is the inverse of Time.
 func (c *Clock) Offset(t time.Time) int64 { return int64(t.Sub(c.base)) }
-
-// BeginSleep announces that the leader is about to sleep. It returns when the sleep has to end: at the given time or at the
-// first timer, whichever is earlier. Until EndSleep, arming a timer for an earlier time calls Config.Wake.
-func (c *Clock) BeginSleep(until int64) int64 {
-	for {
-		c.sleepUntil.Store(until)
-		next := c.Next()
-		if next >= until {
-			return until
-		}
-		until = next
-	}
-}
-
-// EndSleep records that the leader is awake.
-func (c *Clock) EndSleep() { c.sleepUntil.Store(awake) }
-
-// LeaderSleeps reports whether the leader sleeps, or is about to.
-func (c *Clock) LeaderSleeps() bool { return c.sleepUntil.Load() != awake }
-
-// SleepsPast reports whether the leader sleeps until a time after ns.
-func (c *Clock) SleepsPast(ns int64) bool { return ns < c.sleepUntil.Load() }
 
 // Nanos returns the time since base.
 func (c *Clock) Nanos() int64 {
@@ -260,9 +234,7 @@ func (t *Timer) Set(when int64, isTimeWait bool) {
 	}
 	c.updateFirst()
 	c.mu.Unlock()
-	if when < c.sleepUntil.Load() {
-		c.wake()
-	}
+	c.wakeBy(when)
 }
 
 type timerHeap []*Timer

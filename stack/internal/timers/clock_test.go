@@ -6,19 +6,19 @@ import (
 	"time"
 )
 
-// A rig is a Clock in virtual time that records the calls of its timers and of Config.Wake.
+// A rig is a Clock in virtual time that records the calls of its timers and of Config.WakeBy.
 type rig struct {
 	*Clock
 	t       *testing.T
 	elapsed time.Duration
 	called  string // a letter for each timer
-	wakes   int
+	wakeBy  int64  // the last deadline
 }
 
 func newRig(t *testing.T, cfg Config) *rig {
 	r := &rig{t: t}
 	cfg.Now = func() time.Time { return time.Unix(1e9, 0).Add(r.elapsed) }
-	cfg.Wake = func() { r.wakes++ }
+	cfg.WakeBy = func(deadline int64) { r.wakeBy = deadline }
 	r.Clock = New(cfg)
 	return r
 }
@@ -118,23 +118,15 @@ func TestFreezeStopsOnlyTheTimeOfGVisor(t *testing.T) {
 	}
 }
 
-func TestOnlyAnEarlierTimerWakesTheLeader(t *testing.T) {
-	r := newRig(t, Config{})
-	r.AfterFunc(20, func() {})
-	if early, late := r.BeginSleep(5), r.BeginSleep(Never); early != 5 || late != 20 {
-		t.Fatalf("the sleeps end at %d and %d, want 5 and 20", early, late)
-	}
-	if !r.LeaderSleeps() || !r.SleepsPast(19) || r.SleepsPast(20) {
-		t.Error("the clock does not report a sleep until 20")
-	}
-	if r.AfterFunc(20, func() {}); r.wakes != 0 {
-		t.Error("a timer at the end of the sleep has woken the leader")
-	}
-	if r.AfterFunc(19, func() {}); r.wakes != 1 {
-		t.Errorf("an earlier timer has woken the leader %d times", r.wakes)
-	}
-	r.EndSleep()
-	if r.AfterFunc(0, func() {}); r.wakes != 1 || r.LeaderSleeps() {
-		t.Error("the leader counts as asleep after EndSleep")
+// A leader that misses the call of WakeBy must find the timer through Next.
+func TestTimerIsVisibleBeforeWakeBy(t *testing.T) {
+	var c *Clock
+	var deadline, next int64
+	c = New(Config{WakeBy: func(when int64) { deadline, next = when, c.Next() }})
+	var timer Timer
+	timer.Init(c, func() {})
+	timer.Set(20, false)
+	if deadline != 20 || next != 20 {
+		t.Errorf("WakeBy got %d while Next returned %d, want 20 for both", deadline, next)
 	}
 }

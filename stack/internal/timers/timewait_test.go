@@ -21,13 +21,12 @@ func TestOldestTimeWaitEndsAtTheLimit(t *testing.T) {
 	a.Reset(TimeWait) // a late segment has arrived, so b is the oldest
 	r.checkTimeWaits(2, 0)
 
-	r.BeginSleep(Never)
 	var flow Timer
 	flow.Init(r.Clock, r.record("c"))
-	if flow.Set(int64(time.Hour), true); r.wakes != 1 {
-		t.Errorf("the leader was woken %d times for the connection that ends early", r.wakes)
+	flow.Set(int64(time.Hour), true)
+	if r.wakeBy != 0 {
+		t.Errorf("the leader may sleep until %d, although a connection ends now", r.wakeBy)
 	}
-	r.EndSleep()
 	r.checkTimeWaits(2, 1)
 	r.run(0, 10, "b")
 	r.run(time.Hour, 10, "xyac")

@@ -17,6 +17,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
 )
 
 // A sender is a host in a world, with a UDP socket and with resolved neighbours. It has no background poller, and its clock
@@ -40,7 +41,7 @@ func newSender(t *testing.T, wire loopback.Config, defers bool) *sender {
 	s.until("the host is ready", time.Minute, s.isReady)
 	s.pass(time.Minute)
 	s.sock = listen(t, h, api.UDP, "[::]:99")
-	h.own.deferred.allowed.Store(defers)
+	h.own.loop.AllowDeferring(defers)
 	h.own.routeCache.JoinsAll = defers
 	return s
 }
@@ -81,7 +82,7 @@ func (s *sender) waiting() int {
 
 // The bounds of a train, while its writer keeps all other goroutines from running.
 func TestTrainBounds(t *testing.T) {
-	const quick, delay = time.Duration(trainGap), time.Duration(maxPostDelay)
+	const quick, delay = time.Duration(loop.BurstGap), time.Duration(loop.MaxDelay)
 	run := func(name string, f func(*testing.T, *sender)) {
 		t.Run(name, func(t *testing.T) { f(t, newSender(t, loopback.Config{}, true)) })
 	}
@@ -93,7 +94,7 @@ func TestTrainBounds(t *testing.T) {
 		return most
 	}
 	run("the first writes are sent at once", func(t *testing.T, s *sender) {
-		if head, next := longest(s, trainHead, 0), s.write(1, 0); head != 0 || next != 1 {
+		if head, next := longest(s, loop.BurstHead, 0), s.write(1, 0); head != 0 || next != 1 {
 			t.Errorf("%d of the first datagrams wait, and %d after the next", head, next)
 		}
 	})
@@ -119,7 +120,7 @@ func TestTrainBounds(t *testing.T) {
 		}
 	})
 	run("at most 64 datagrams", func(t *testing.T, s *sender) {
-		if n := longest(s, trainHead+3*maxPosted, 0); n != maxPosted-1 || s.packets != trainHead+3 {
+		if n := longest(s, loop.BurstHead+3*loop.MaxDeferred, 0); n != loop.MaxDeferred-1 || s.packets != loop.BurstHead+3 {
 			t.Errorf("%d datagrams have waited, and were sent in %d packets", n, s.packets)
 		}
 	})
@@ -138,7 +139,7 @@ func TestTrainBounds(t *testing.T) {
 			}
 			s.h.Turn()
 		}
-		if off, on := longest(s, trainHead+trainBackoff.Min, 0), s.write(1, 0); off != 0 || on != 1 {
+		if off, on := longest(s, loop.BurstHead+loop.MinBatchBackoff, 0), s.write(1, 0); off != 0 || on != 1 {
 			t.Errorf("%d datagrams wait after the late turn, and %d after the backoff", off, on)
 		}
 	})
@@ -278,7 +279,7 @@ func writeRandomDatagrams(t *testing.T, seed uint64, defers bool) *sender {
 			}
 			ops = append(ops, op)
 		}
-		for range 1 + rng.IntN(maxPosted/2)*rng.IntN(4) {
+		for range 1 + rng.IntN(loop.MaxDeferred/2)*rng.IntN(4) {
 			switch rng.IntN(80) {
 			case 0:
 				sock = socks[rng.IntN(2)]

@@ -1,0 +1,109 @@
+package loop
+
+import (
+	"runtime"
+	"time"
+
+	"github.com/ringtail-net/ringtail/internal/backoff"
+)
+
+const (
+	// BurstGap is the longest pause, in ns, between the writes of a burst.
+	BurstGap = int64(10 * time.Microsecond)
+	// BurstHead is how many writes of a burst are sent at once before a batch begins. Waking a
+	// goroutine for a batch costs more than a doorbell.
+	BurstHead = 3
+	// MinBatchBackoff is how many writes are sent at once after the first batch that was sent late.
+	MinBatchBackoff = 64
+)
+
+var batchBackoff = backoff.Backoff{Min: MinBatchBackoff, Max: 1 << 14}
+
+// A txBatch collects datagrams that a program writes one by one in a burst, as QUIC senders and the
+// handlers of a DNS server do. The datagrams are deferred writes. They share a doorbell, and a GSO
+// packet if they can.
+//
+// Unlike with other deferred writes, nothing indicates that another call will follow. The first
+// datagram of a batch therefore wakes the leader or the poller, which yields to the writers and then
+// runs a turn. If a writer goes on to compute while no other CPU is free, that turn has to wait until
+// Go preempts the writer. Batching backs off after such a delay.
+//
+// Times are in ns of the clock. The lock guards all fields except deadline.
+type txBatch struct {
+	burst     int         // the number of writes in the current burst
+	lastWrite int64       // when the last write was made
+	deadline  atomicInt64 // when the batch has waited for MaxDelay, or 0 if there is no batch
+	backoff   backoff.Backoff
+}
+
+// add records a write, and reports whether it belongs to a batch.
+func (b *txBatch) add(now int64) bool {
+	pause := now - b.lastWrite
+	b.lastWrite = now
+	if b.deadline.Load() != 0 {
+		return true
+	}
+	if pause > BurstGap {
+		b.burst = 0
+	}
+	b.burst++
+	if b.burst <= BurstHead {
+		return false
+	}
+	return b.backoff.Try()
+}
+
+// BatchDatagram reports whether the datagram that was just written waits for the next ones. If it does
+// not, the caller sends it with all deferred writes, and then calls DatagramSent. The lock must be
+// held.
+func (l *Loop) BatchDatagram(now int64) bool {
+	b := &l.batch
+	if !l.MayDefer() || !b.add(now) {
+		return false
+	}
+	if !l.AddWrite(now) {
+		// A full batch is no success for the backoff, because only the end of a burst can be late.
+		b.deadline.Store(0)
+		return false
+	}
+	if b.deadline.Load() != 0 {
+		return true
+	}
+	b.deadline.Store(now + MaxDelay)
+	if l.LeaderSleeps() {
+		l.sleeper.Wake()
+	} else {
+		l.leaders.WakePoller()
+	}
+	return true
+}
+
+// DatagramSent records that a datagram was sent at once, so that the time of its doorbell does not
+// count as a pause of the program. The lock must be held.
+func (l *Loop) DatagramSent() { l.batch.lastWrite = l.clock.Nanos() }
+
+// EndBurst records that the writer waits for a datagram. Requests and responses are not a burst,
+// however quickly they alternate. The lock must be held.
+func (l *Loop) EndBurst() { l.batch.burst = 0 }
+
+// endBatch records that the batch, if there is one, is being sent. The lock is held.
+func (l *Loop) endBatch() {
+	b := &l.batch
+	if b.deadline.Load() != 0 {
+		b.deadline.Store(0)
+		b.backoff.End(l.clock.Present()-b.lastWrite < MaxDelay)
+	}
+}
+
+// awaitBatch lets the writers finish their batch unless it is overdue, and then requests that it is
+// sent. The caller is a goroutine that BatchDatagram may have woken. The lock is not held.
+func (l *Loop) awaitBatch() {
+	deadline := l.batch.deadline.Load()
+	if deadline == 0 {
+		return
+	}
+	if l.clock.Nanos() < deadline {
+		runtime.Gosched()
+	}
+	l.Request(SendWrites)
+}

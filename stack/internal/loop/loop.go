@@ -1,0 +1,242 @@
+package loop
+
+import (
+	"runtime"
+	"slices"
+
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/leader"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
+)
+
+// A Core is the part of a host that a Loop drives.
+type Core interface {
+	// RunTurn runs one turn. It takes the work that it does from the loop, and may leave the clock
+	// frozen. The lock is held.
+	RunTurn(Reason)
+	// SegmentsIn returns the number of TCP segments that the core has received. The lock is held.
+	SegmentsIn() uint64
+	// BeforeSleep is called when the leader has found no work and is about to block. The lock is not
+	// held.
+	BeforeSleep()
+}
+
+// A Reason tells why a turn is run.
+type Reason uint8
+
+const (
+	// ForWork means that work is waiting. The turn receives only if [Receive] was requested.
+	ForWork Reason = iota
+	// BeforeWait means that the caller needs packets, and will wait unless the turn receives them.
+	BeforeWait
+	// AfterSleep means that the caller needs packets, and that a device may have woken it.
+	AfterSleep
+)
+
+// Config configures a Loop.
+type Config struct {
+	Core Core
+	// Clock is the core's clock. It must report the deadlines of new timers to [Loop.WakeBy].
+	Clock *timers.Clock
+	// Devices are the devices for which the leader waits.
+	Devices []hal.Device
+	// Simulated is true if a simulation calls [Loop.RunUntilIdle]. The loop then has no poller.
+	Simulated bool
+	// BlockThread makes a leader without followers block its thread, and not only its goroutine.
+	BlockThread bool
+	// SeveralCores is true if the packets of this core may be for goroutines that wait for another.
+	SeveralCores bool
+}
+
+// A Loop is the event loop of one core. Any goroutine may call its methods, except for those that
+// say that the lock must be held. A Loop must not be copied after Init.
+type Loop struct {
+	core  Core
+	clock *timers.Clock
+
+	mu      mutex        // the core's lock, which is held during a turn
+	work    atomicUint32 // the set of Work; one word, because every call on a socket checks it
+	mailbox mailbox
+	closed  atomicBool // no goroutine leads any more
+
+	deferral deferral
+	batch    txBatch
+	early    earlyReceive
+
+	leaders *leader.Group // the waiters of the APIs, the callers of Sleep, and the poller
+	patient bool          // see Patient
+	sleeper hal.Sleeper
+	blocker hal.ThreadBlocker // the sleeper with Config.BlockThread, and otherwise nil
+
+	// sleepUntil is the leader's deadline while it sleeps, and otherwise the constant awake.
+	sleepUntil atomicInt64
+	// woken is true if a call of Wake has not ended a call of Sleep yet. The sleeper cannot remember
+	// this, because the poller also waits there and would consume the wake-up.
+	woken atomicBool
+	// receivedAt is roughly when a turn last received, in ns of the clock.
+	receivedAt atomicInt64
+
+	started     bool
+	pollerEnded chan struct{} // nil in a simulation
+}
+
+// Init prepares the loop, and returns with the lock held. Other cores may already post tasks, which
+// must wait until the core is built. Call Start then, or Close if the core cannot be built.
+func (l *Loop) Init(cfg Config) error {
+	sleeper, err := hal.NewSleeper(cfg.Devices...)
+	if err != nil {
+		return err
+	}
+	l.core = cfg.Core
+	l.clock = cfg.Clock
+	l.sleeper = sleeper
+	l.sleepUntil.Store(awake)
+	l.batch.backoff = batchBackoff
+	if cfg.BlockThread {
+		l.blocker, _ = sleeper.(hal.ThreadBlocker)
+	}
+	if !cfg.Simulated {
+		l.pollerEnded = make(chan struct{})
+		l.patient = slices.ContainsFunc(cfg.Devices, isExternal)
+		l.early.init(cfg.Devices)
+	}
+	l.leaders = leader.New(leader.Config{
+		Turner: turner{l},
+		Open:   l.patient,
+		Eager:  cfg.SeveralCores,
+		AllRan: l.RunPosted,
+	})
+	l.mu.Lock()
+	return nil
+}
+
+// Start releases the lock that Init has acquired, and starts the background poller.
+func (l *Loop) Start() {
+	l.started = true
+	l.mu.Unlock()
+	if l.pollerEnded != nil {
+		go l.poll()
+	}
+}
+
+// Close calls shut with the lock held, runs turns until the mailbox is empty, and waits until the
+// poller has exited. From then on, the goroutine that posts a task also runs the turn for it. If the
+// loop was never started, Close only frees the sleeper.
+func (l *Loop) Close(shut func()) error {
+	if !l.started {
+		return l.sleeper.Close()
+	}
+	l.mu.Lock()
+	shut()
+	l.closed.Store(true)
+	l.mu.Unlock()
+	l.leaders.Close()
+
+	l.mu.Lock()
+	for l.Posted() > 0 {
+		l.core.RunTurn(ForWork)
+	}
+	l.mu.Unlock()
+	l.RunPending()
+
+	err := l.sleeper.Close()
+	if l.pollerEnded != nil {
+		<-l.pollerEnded
+	}
+	return err
+}
+
+// Lock waits for the lock and acquires it. Calls on sockets never wait, and use TryLock instead.
+func (l *Loop) Lock() { l.mu.Lock() }
+
+// TryLock acquires the lock for a call that needs no turn. It returns false if another goroutine
+// holds the lock, or if posted tasks have to be executed first.
+func (l *Loop) TryLock() bool {
+	return l.Posted() == 0 && l.mu.TryLock()
+}
+
+// Unlock releases the lock, and runs any work that was posted or requested while the lock was held.
+// Deferred work keeps waiting.
+func (l *Loop) Unlock() {
+	now := l.clock.Unfreeze()
+	l.mu.Unlock()
+	if l.has(requested) || l.timerWasDue(now) {
+		l.RunPending()
+	}
+}
+
+// Do waits for the lock and calls f with it. It then runs the pending work.
+func (l *Loop) Do(f func()) {
+	l.mu.Lock()
+	f()
+	l.mu.Unlock()
+	l.RunPending()
+}
+
+// maxTurns is how many turns in a row a goroutine runs for the work of others.
+const maxTurns = 4
+
+// RunPending runs turns while there is work and the lock is free. After maxTurns it leaves the rest
+// to the leader or the poller. It reports whether it ran a turn.
+func (l *Loop) RunPending() bool {
+	turns := 0
+	for more := l.NeedsTurn(); more; turns++ {
+		if turns >= maxTurns && !l.hasOrphanedTasks() {
+			l.RequestTurn()
+			break
+		}
+		if !l.mu.TryLock() {
+			break // the holder checks for work after it has released the lock
+		}
+		l.core.RunTurn(ForWork)
+		now := l.clock.Unfreeze()
+		l.mu.Unlock()
+		more = l.has(pending) || l.timerWasDue(now)
+	}
+	return turns > 0
+}
+
+// hasOrphanedTasks reports whether tasks are posted that no leader or poller will ever execute.
+func (l *Loop) hasOrphanedTasks() bool { return l.closed.Load() && l.Posted() > 0 }
+
+// timerWasDue reports whether a timer was due at the time that Clock.Unfreeze has returned. This
+// saves reading the clock again.
+func (l *Loop) timerWasDue(frozen int64) bool { return frozen != 0 && l.clock.Next() <= frozen }
+
+// NeedsTurn reports whether work is pending or a timer is due.
+func (l *Loop) NeedsTurn() bool { return l.has(pending) || l.clock.Next() <= l.clock.Nanos() }
+
+// Turn runs a turn that receives, for a goroutine that waits for packets. If another goroutine holds
+// the lock, Turn leaves the receiving to that goroutine. It reports whether it ran a turn.
+func (l *Loop) Turn() bool {
+	if l.mu.TryLock() {
+		l.core.RunTurn(AfterSleep)
+		l.Unlock()
+		return true
+	}
+	l.Request(Receive)
+	if l.Has(DeferredAcks) {
+		l.Request(SendAcks)
+	}
+	if l.RunPending() {
+		return true
+	}
+	if l.NeedsTurn() {
+		runtime.Gosched() // the holder of the lock may be waiting for this CPU
+	}
+	return false
+}
+
+// RunUntilIdle runs turns until there is no work, for a simulation. It stops early if the loop is
+// closed and has no tasks, because the turns of a closed core do no other work.
+func (l *Loop) RunUntilIdle() (ran, closed bool) {
+	for !closed && l.NeedsTurn() {
+		l.mu.Lock()
+		l.core.RunTurn(ForWork)
+		l.clock.Unfreeze()
+		closed = l.closed.Load() && l.Posted() == 0
+		l.mu.Unlock()
+		ran = true
+	}
+	return ran, closed
+}

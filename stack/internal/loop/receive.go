@@ -1,0 +1,125 @@
+package loop
+
+import (
+	"runtime"
+	"slices"
+
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/backoff"
+)
+
+// MaxSpins is how often Spin polls. Over memif, that takes longer than a peer needs to respond.
+const MaxSpins = 100
+
+// earlyReceive lets a goroutine receive before it waits for packets. If its packet has arrived, the
+// goroutine needs no op, no waiter and no leader election.
+type earlyReceive struct {
+	enabled bool            // receiving needs no system call
+	backoff backoff.Backoff // for ReceiveFirst; guarded by Loop.mu
+	looker  hal.Looker      // the only receive queue if it has to be polled, and otherwise nil
+	looking mutex           // held while calling looker, and while in the sleeper, which calls it too
+}
+
+func (r *earlyReceive) init(devices []hal.Device) {
+	if slices.ContainsFunc(devices, hasDescriptor) {
+		return
+	}
+	r.enabled = true
+	r.backoff = backoff.Backoff{Min: 2, Max: 256}
+	r.looker = onlyLooker(devices)
+}
+
+// Receive implements direct.Transport.
+func (l *Loop) Receive() {
+	if !l.early.enabled || l.tryReceive(false) {
+		return
+	}
+	if l.Spin() {
+		l.tryReceive(true)
+	}
+}
+
+// tryReceive is ReceiveFirst for a caller without the lock. It also returns true if another goroutine
+// holds the lock, since that goroutine may receive the segment.
+func (l *Loop) tryReceive(arrived bool) bool {
+	if !l.mu.TryLock() {
+		return true
+	}
+	received := l.ReceiveFirst(arrived)
+	l.Unlock()
+	return received
+}
+
+// ReceiveFirst runs a turn for a caller that would otherwise wait, and reports whether the turn has
+// received a segment. After a turn in vain it backs off, unless the caller knows that a frame has
+// arrived. The lock must be held.
+func (l *Loop) ReceiveFirst(arrived bool) bool {
+	if !l.early.enabled {
+		return false
+	}
+	if !arrived && !l.early.backoff.Try() {
+		return false
+	}
+	if !l.leaders.Touch() {
+		return false
+	}
+	before := l.core.SegmentsIn()
+	l.core.RunTurn(BeforeWait)
+	received := l.core.SegmentsIn() != before
+	if !arrived {
+		l.early.backoff.End(received)
+	}
+	return received
+}
+
+// Spin polls a device that asks for no pause between polls, and reports whether a frame has arrived.
+// It gives up if there is other work, or a sleeping leader. The lock must not be held.
+func (l *Loop) Spin() bool {
+	return l.early.looker != nil && l.leaders.Poll(l.look)
+}
+
+func (l *Loop) look() bool {
+	for i := range MaxSpins {
+		if l.has(anyWork) || !l.early.looking.TryLock() {
+			return false
+		}
+		ready, pause := l.early.looker.Look()
+		l.early.looking.Unlock()
+		if ready || pause > 0 {
+			return ready
+		}
+		if i == 0 && l.blocker == nil {
+			runtime.Gosched() // before the response can arrive, so that the yield does not delay it
+		}
+	}
+	return false
+}
+
+// onlyLooker returns the receive queue of a core that has only one, if that queue has to be polled.
+// Otherwise it returns nil.
+func onlyLooker(devices []hal.Device) hal.Looker {
+	if len(devices) != 1 || devices[0].Info().Queues != 1 {
+		return nil
+	}
+	rx, _, _ := devices[0].Queue(0)
+	if _, notifies := hal.As[hal.Notifier](rx); notifies {
+		return nil
+	}
+	looker, _ := hal.As[hal.Looker](rx)
+	return looker
+}
+
+// hasDescriptor reports whether a device signals received packets through a file descriptor.
+func hasDescriptor(d hal.Device) bool {
+	rx, _, err := d.Queue(0)
+	_, pollable := hal.As[hal.Pollable](rx)
+	return err == nil && pollable
+}
+
+// isExternal reports whether the packets of a device come from outside the process. Such a device
+// cannot be in a testing/synctest bubble.
+func isExternal(d hal.Device) bool {
+	rx, _, err := d.Queue(0)
+	_, polled := hal.As[hal.Looker](rx)
+	return (err == nil && polled) || hasDescriptor(d)
+}
