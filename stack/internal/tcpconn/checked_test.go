@@ -47,6 +47,7 @@ type checked struct {
 	seg     Segment
 
 	agreedMSS int
+	agreedECN bool
 	sentEnd   int64 // of the payload that was sent
 	peerEdge  int64 // of the largest window that a segment has brought
 	ownEdge   int64 // of the largest window that was sent
@@ -65,7 +66,7 @@ func (c *checked) init(h Handshake, o Options, now int64) {
 	*c = checked{
 		t: c.t, written: int64(h.SendNext), read: sink{t: c.t, at: int64(h.ReceiveNext)}, sentEnd: int64(h.SendNext),
 		peerEdge: int64(h.SendNext) + int64(h.SendWindow), ownEdge: int64(h.ReceiveNext) + int64(h.ReceiveWindow),
-		mostRead: max(h.ReceiveWindow, 1<<h.ReceiveScale), chunks: map[*chunk]bool{}, agreedMSS: max(h.MSS, minMSS),
+		mostRead: max(h.ReceiveWindow, 1<<h.ReceiveScale), chunks: map[*chunk]bool{}, agreedMSS: max(h.MSS, minMSS), agreedECN: h.ECN,
 	}
 	c.Init(h, o, &c.totals, now)
 }
@@ -128,7 +129,7 @@ func (c *checked) next(acks bool, now int64) *Segment {
 	}
 	at := unwrap(s.Seq, c.sentEnd)
 	end := at + int64(s.Len)
-	c.must((s.ECN == ECT0) == (c.rcv.ecn.on && s.Len > 0 && at == c.sentEnd), "exactly the new payload has ECT (RFC 3168, section 6.1.5)")
+	c.must((s.ECN == ECT0) == (c.agreedECN && s.Len > 0 && at == c.sentEnd), "exactly the new payload has ECT (RFC 3168, section 6.1.5)")
 	c.must(s.Flags&CWR == 0 || s.ECN == ECT0 && s.Len <= c.MSS(), "CWR is in a single new segment")
 	c.must(s.Flags&ECE == 0 || c.rcv.ecn.marks > 0, "only marks are echoed")
 	if s.Len > 0 {

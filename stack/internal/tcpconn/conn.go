@@ -46,6 +46,7 @@ type Handshake struct {
 	MSS                       int    // the longest segment that both ends allow, in bytes, with its options
 	PathMSS                   int    // see [Conn.SetPathMSS]; 0: no limit
 	SACK, Timestamps, ECN     bool
+	EchoesCE                  bool          // the peer may use ECN, even if this end does not
 	ClockZero                 uint32        // this end's timestamp at time 0; it counts milliseconds
 	PeerTimestamp             uint32        // the last one
 	RTT                       time.Duration // 0: unknown

@@ -132,7 +132,7 @@ func (h *host) checkAgreement() {
 	keeps := own.Timestamps || !h.m.byCookie
 	h.must(own.SACK == (keeps && !a.sack && !b.sack), "SACK is used if both ends have it")
 	// After a simultaneous open with a repeated SYN, only one end may have ECN, as on Linux.
-	h.must(own.ECN == peer.ECN || h.m.dials == 2, "both ends have ECN, or neither")
+	h.must(!own.ECN || peer.ECN || peer.EchoesCE || h.m.dials == 2, "the peer of an end with ECN echoes marks")
 	h.must(!own.ECN || keeps && h.announced.ECN, "ECN is used only on request")
 	needsScale := max(h.announced.ReadBuffer, h.announced.MaxReadBuffer) > 1<<16-1
 	h.must(own.ReceiveScale > 0 == (keeps && !a.scale && !b.scale && needsScale), "the window is scaled if both ends can do that")
@@ -141,5 +141,5 @@ func (h *host) checkAgreement() {
 		peerMSS = 536
 	}
 	most := min(h.announced.MSS, peerMSS)
-	h.must(own.MSS == most || h.m.byCookie && own.MSS <= max(most, minMSS), "the MSS suits both ends")
+	h.must(own.MSS == most || h.m.byCookie && own.MSS <= max(most, int(cookieMSS[0])), "the MSS suits both ends")
 }

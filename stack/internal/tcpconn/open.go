@@ -27,6 +27,7 @@ type Opening struct {
 	peerTimestamp uint32
 	timestamps    bool
 	ecn           bool // this end wants it, and so does the peer if its SYN has come
+	acceptedECN   bool // a SYN-ACK with ECE was sent
 
 	dialed, gotSYN bool
 	due            Flags  // of the segment that Next returns: SYN, ACK, RST, or RST|ACK; 0: none
@@ -134,6 +135,17 @@ func (o *Opening) peerMSS() int { return int(cmp.Or(o.peer.MSS, o.assumedMSS)) }
 // GotSYN reports whether the state is SYN-RECEIVED.
 func (o *Opening) GotSYN() bool { return o.gotSYN }
 
+// IsPassive reports whether the peer has begun the handshake.
+func (o *Opening) IsPassive() bool { return !o.dialed }
+
+// Timeouts returns how often the timer has repeated the SYN or the SYN-ACK.
+func (o *Opening) Timeouts() int { return int(o.timeouts) }
+
+// isOutdated is PAWS (RFC 7323, section 5.3), with the exceptions of [Conn.isOutdated].
+func (o *Opening) isOutdated(s *Segment) bool {
+	return o.timestamps && s.HasTimestamps && o.peerTimestamp != 0 && int32(s.TSVal-o.peerTimestamp) < 0
+}
+
 // Quotes reports whether an ICMP error that quotes this sequence number is about the SYN (RFC 5927, section 4.1).
 func (o *Opening) Quotes(seq uint32) bool { return seq == o.iss }
 
@@ -164,7 +176,7 @@ func (o *Opening) Receive(s *Segment, now int64) Verdict {
 			o.peerTimestamp = s.TSVal
 		}
 		o.challenge(SYN, now)
-	case isSYN || !isInWindow:
+	case isSYN || !isInWindow || o.isOutdated(s):
 		o.challenge(ACK, now)
 	case hasACK:
 		return Opened
@@ -235,6 +247,9 @@ func (o *Opening) Next(out *Segment, now int64) bool {
 	case 0:
 		return false
 	case SYN:
+		if o.gotSYN {
+			o.acceptECNOnce()
+		}
 		out.Seq, out.Window, out.Syn = o.iss, o.window, o.own
 		if o.ecn && (o.gotSYN || o.timeouts == 0) { // a firewall may have dropped the request (RFC 3168, section 6.1.1.1)
 			out.Flags |= ecnSetup(out.Flags)
@@ -247,6 +262,17 @@ func (o *Opening) Next(out *Segment, now int64) bool {
 	}
 	o.due = 0
 	return true
+}
+
+// acceptECNOnce is called for each SYN-ACK, and lets only the first one have ECE, because a firewall
+// may have dropped that one. After a SYN-ACK without ECE this end must not send ECT. It still echoes
+// marks, because the peer may have received the first SYN-ACK (RFC 3168, section 6.1.1).
+func (o *Opening) acceptECNOnce() {
+	if o.acceptedECN {
+		o.ecn = false
+	} else {
+		o.acceptedECN = o.ecn
+	}
 }
 
 func (o *Opening) timestamp(now int64) uint32 {
@@ -265,7 +291,7 @@ func (o *Opening) Agreed(last *Segment, now int64) Handshake {
 	h := Handshake{
 		SendNext: o.iss + 1, SendWindow: window, SendScale: o.peer.Scale,
 		ReceiveNext: o.irs + 1, ReceiveWindow: int(o.window), ReceiveScale: o.own.Scale,
-		MSS: min(o.peerMSS(), int(o.own.MSS)), SACK: o.peer.SACK, Timestamps: o.timestamps, ECN: o.ecn,
+		MSS: min(o.peerMSS(), int(o.own.MSS)), SACK: o.peer.SACK, Timestamps: o.timestamps, ECN: o.ecn, EchoesCE: o.acceptedECN,
 		ClockZero: o.clockZero, PeerTimestamp: o.peerTimestamp, OwesAck: last.Flags&SYN != 0, Timeouts: int(o.timeouts),
 	}
 	// Karn's algorithm: after a repeated SYN, only the echo of its last timestamp gives a sample (RFC 6298, section 3). The echo

@@ -32,6 +32,13 @@ const maxHalfOpen = 4096
 // IsFull reports whether the accept queue has no room.
 func (l *Listener[C]) IsFull() bool { return len(l.queue) > l.Backlog }
 
+// HasRoom reports whether the listener would keep another handshake, and not send a cookie.
+func (l *Listener[C]) HasRoom() bool { return l.halfOpen < min(l.Backlog, maxHalfOpen) }
+
+// IsCrowded reports whether handshakes take more than half of their room. As on Linux, four
+// handshakes are never a crowd.
+func (l *Listener[C]) IsCrowded() bool { return l.halfOpen > max(min(l.Backlog, maxHalfOpen)/2, 4) }
+
 // Push adds a connection to the accept queue.
 func (l *Listener[C]) Push(c C) { l.queue = append(l.queue, c) }
 
@@ -51,16 +58,20 @@ func (l *Listener[C]) Accept() (c C) {
 // Forget records the end of a handshake for which Receive has returned Pending.
 func (l *Listener[C]) Forget() { l.halfOpen-- }
 
+// RequestsConnection reports whether a segment is a SYN that a listener answers.
+func (s *Segment) RequestsConnection() bool { return s.Flags&(SYN|ACK|RST|FIN) == SYN }
+
 // Receive processes a segment, and sets o. It returns Pending, Opened, Stateless or Overflow.
 func (l *Listener[C]) Receive(o *Opening, id *ID, s *Segment, offer Offer, now int64) Verdict {
 	*o = Opening{}
 	period := now / int64(cookiePeriod)
 	switch kind := s.Flags & (SYN | ACK | RST); {
-	case kind == SYN && s.Flags&FIN == 0:
+	case s.RequestsConnection():
 		if l.IsFull() {
 			return Overflow
 		}
-		if o.Answer(id, s, offer, l.Secret, now); l.halfOpen < min(l.Backlog, maxHalfOpen) {
+		o.Answer(id, s, offer, l.Secret, now)
+		if l.HasRoom() {
 			l.halfOpen++
 			return Pending
 		}
@@ -108,8 +119,9 @@ type cookieKey struct {
 	isSet  bool
 }
 
-// cookieMSS has the MSS of the usual paths: the defaults of IPv4 and IPv6, WireGuard, Ethernet, and jumbo frames.
-var cookieMSS = [8]uint16{minMSS, 536, 1220, 1360, 1380, 1440, 1460, 8940}
+// cookieMSS has the MSS of the usual paths: the defaults of IPv4 and IPv6, tunnels, WireGuard, Ethernet, and jumbo frames. A
+// cookie rounds the peer's MSS down, but not below 536, as on Linux.
+var cookieMSS = [8]uint16{536, 1220, 1300, 1360, 1380, 1440, 1460, 8940}
 
 // The bits of a cookie's timestamp.
 const (

@@ -156,3 +156,14 @@ func TestWindowGrowsAfterLostSYN(t *testing.T) {
 		t.Errorf("after %+v the buffer has %d bytes", a.agreed, a.ReadBuffer)
 	}
 }
+
+// As on Linux, the least MSS of a cookie is the default of IPv4.
+func TestCookieWithSmallMSS(t *testing.T) {
+	l := newCookieListener()
+	_, ack := l.answer(Segment{Syn: SynOptions{MSS: 512}}, 0)
+	var o Opening
+	verdict := l.Receive(&o, &ID{}, &ack, usualOffer, 0)
+	if mss := o.Agreed(&ack, 0).MSS; verdict != Opened || mss != 536 {
+		t.Errorf("the verdict is %d and the MSS is %d, want Opened and 536", verdict, mss)
+	}
+}

@@ -43,7 +43,7 @@ func (r *receiver) init(h Handshake, spares *spares, now int64) {
 	at := int64(h.ReceiveNext)
 	*r = receiver{
 		first: at, next: at, acked: at, edge: at + int64(h.ReceiveWindow), fin: Never, delayed: delayedAck{at: Never, quick: quickAcks},
-		scale: h.ReceiveScale, most: math.MaxUint16 << h.ReceiveScale, ecn: ecnReceiver{on: h.ECN},
+		scale: h.ReceiveScale, most: math.MaxUint16 << h.ReceiveScale, ecn: ecnReceiver{on: h.ECN || h.EchoesCE},
 		timestamp: h.PeerTimestamp, timestampAt: now, rtt: cmp.Or(h.RTT, assumedRTT), tunedAt: now, tunedFrom: at,
 	}
 	r.queue.init(at, spares)

@@ -55,7 +55,7 @@ func (c *Conn) Stats() Stats {
 		Unsent: min(s.unsent(), s.size()), Received: min(c.rcv.next, c.rcv.fin) - c.rcv.first,
 		Timestamps: c.timestamps, SACK: c.sack, WindowScaling: s.scale > 0 || c.rcv.scale > 0,
 	}
-	st.ECN, st.CEMarks = c.rcv.ecn.on, uint64(c.rcv.ecn.marks)
+	st.ECN, st.CEMarks = c.snd.ecn.ect != NotECT, uint64(c.rcv.ecn.marks)
 	st.RTO = s.rtt.timeout(&s.path)
 	return st
 }
