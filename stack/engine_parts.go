@@ -36,7 +36,7 @@ func (v flowEnv) AdmitConn(peer netip.Addr, nic tcpip.NICID) bool {
 	if v.e.admitConn(peer) {
 		return true
 	}
-	v.e.countRefusal(nic)
+	v.e.countDrop(nic, dropConnections)
 	return false
 }
 
@@ -112,7 +112,7 @@ func (e *engine) beginIntercepting() error {
 		return err
 	}
 	e.intercepts = intercept.New(intercept.Config{
-		Drop:  func(nic tcpip.NICID, reason string) { e.links.bridgeOf(nic).Drop(reason) },
+		Drop: e.countDrop, Post: steeredCore{e}.Post,
 		Stack: e.st, Clock: e.clock, Peers: e.peers.counts, Admit: e.admitConn,
 		Sessions: e.cfg.Limits.Conns, SessionsPerPeer: e.cfg.Limits.ConnsPerPeer,
 	})

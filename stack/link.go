@@ -167,6 +167,13 @@ func (e *engine) admit(p *offload.Headers) (drop string) {
 	return ""
 }
 
+// countDrop counts a received packet that was dropped after admit, unless its interface has failed.
+func (e *engine) countDrop(nic tcpip.NICID, reason string) {
+	if br := e.links.bridgeOf(nic); br != nil {
+		br.Drop(reason)
+	}
+}
+
 // isDiscovery reports whether p is a message of RFC 4861.
 func isDiscovery(p *offload.Headers) bool {
 	return p.Version == 6 && p.Proto == uint8(header.ICMPv6ProtocolNumber) && !p.Fragment &&

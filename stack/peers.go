@@ -141,15 +141,8 @@ func (e *engine) mayComplete(id stack.TransportEndpointID, nic tcpip.NICID) bool
 	if !e.isOwnAddress(id.LocalAddress) {
 		return true // an intercepted connection counts already
 	}
-	e.countRefusal(nic)
+	e.countDrop(nic, dropConnections)
 	return false
-}
-
-// countRefusal counts a connection that a limit has refused, as a drop of an interface.
-func (e *engine) countRefusal(nic tcpip.NICID) {
-	if br := e.links.bridgeOf(nic); br != nil {
-		br.Drop(dropConnections)
-	}
 }
 
 func (e *engine) isOwnAddress(a tcpip.Address) bool {

@@ -134,7 +134,7 @@ func (l *listener) acceptEndpoint(peer *tcpip.FullAddress) (tcpip.Endpoint, *wai
 		if err != nil || e.admitAccepted(gv.IP(peer.Addr)) {
 			return ep, wq, err
 		}
-		e.countRefusal(peer.NIC)
+		e.countDrop(peer.NIC, dropConnections)
 		ep.Abort()
 		ep.Close()
 	}

@@ -27,6 +27,9 @@ type Stats struct {
 	Unresolved int `json:"unresolved"`
 	// PeerConns counts the connections that count towards Limits.ConnsPerPeer.
 	PeerConns int `json:"peer_conns"`
+	// HalfOpen counts the handshakes that Ringtail's TCP has answered and keeps state for, and
+	// whose final ACK is missing (SYN-RECEIVED). gVisor's TCP does not report its number.
+	HalfOpen int `json:"half_open"`
 	// TimeWaits counts closed TCP connections that only wait for late segments: see
 	// Limits.TimeWait.
 	TimeWaits int `json:"time_waits"`
@@ -185,6 +188,7 @@ func (e *engine) counters() Stats {
 		flows := e.flows.Stats()
 		s.Sockets, s.Waiting = e.sockets.open.Len()-e.sockets.copies, e.sockets.countWaiting()+flows.Readers
 		_, s.PeerConns = e.peers.counts.Count(netip.Addr{})
+		s.HalfOpen = flows.Opens.HalfOpen
 		s.TimeWaits, _ = e.clock.TimeWaits()
 		s.Memory, s.SmallBuffers = e.memory.Total(), flows.Small+e.endpoints.Stats().Small
 		for _, i := range e.links {
@@ -230,6 +234,7 @@ func (s *Stats) addCore(c Stats) {
 	s.Turns, s.Sockets, s.Waiting, s.Posted = s.Turns+c.Turns, s.Sockets+c.Sockets, s.Waiting+c.Waiting, s.Posted+c.Posted
 	s.Unresolved, s.TimeWaits, s.PeerConns = s.Unresolved+c.Unresolved, s.TimeWaits+c.TimeWaits, c.PeerConns
 	s.Memory, s.SmallBuffers = s.Memory+c.Memory, s.SmallBuffers+c.SmallBuffers
+	s.HalfOpen += c.HalfOpen
 	s.Cores = append(s.Cores, c.Cores...)
 	addCounters(&s.TCP, &c.TCP)
 	addCounters(&s.IP, &c.IP)

@@ -85,7 +85,7 @@ func appendUnlessOver(s *socket, list []ConnStats) []ConnStats {
 // appendRequests appends the connections that wait for the accept of an interceptor.
 func appendRequests(s *socket, list []ConnStats) []ConnStats {
 	if in, ok := s.kind.(*interceptor); ok && s.network.Stream() {
-		for _, r := range in.requests.Waiting() {
+		for r := range in.requests.Waiting().All() {
 			local, peer := r.Addresses()
 			list = append(list, ConnStats{Core: s.Core(), Network: s.network.String(), Local: s.name(local), Peer: s.name(peer), State: tcp.StateSynRecv.String()})
 		}

@@ -29,6 +29,13 @@ type TCPStats struct {
 	// AcceptQueueFull counts SYNs, and last acknowledgements of handshakes, that were dropped because the
 	// backlog of the listener was full. The peer sends again.
 	AcceptQueueFull uint64 `json:"accept_queue_full"`
+	// CookiesSent counts SYN-ACKs with a SYN cookie, which a listener sends while it has no room for
+	// another half-open connection. CookiesAccepted counts the connections that cookies have opened.
+	CookiesSent     uint64 `json:"cookies_sent"`
+	CookiesAccepted uint64 `json:"cookies_accepted"`
+	// HalfOpenEvicted counts half-open connections that a crowded listener gave up before their
+	// timeout.
+	HalfOpenEvicted uint64 `json:"half_open_evicted"`
 	// ShortTimeWaits counts connections that were removed early because of
 	// Limits.TimeWait.
 	ShortTimeWaits uint64 `json:"short_time_waits"`
@@ -99,7 +106,9 @@ func (e *engine) protocolStats(s *Stats) {
 		SegmentsIn: own.SegmentsIn + t.ValidSegmentsReceived.Value(), SegmentsOut: own.SegmentsOut + t.SegmentsSent.Value(),
 		Retransmits: own.Retransmits + t.Retransmits.Value(), FastRecoveries: own.Recoveries + sumCounters(t.FastRecovery, t.SACKRecovery),
 		Timeouts: own.Timeouts + t.Timeouts.Value(), TailProbes: own.TailProbes, Undone: own.Undone,
-		SilentSenders: gvisor.Restarted, BadSegments: t.InvalidSegmentsReceived.Value(), BadChecksums: t.ChecksumErrors.Value(),
+		CookiesSent: own.Opens.CookiesSent + t.ListenOverflowSynCookieSent.Value(), HalfOpenEvicted: own.Opens.Evicted,
+		CookiesAccepted: own.Opens.CookiesAccepted + t.ListenOverflowSynCookieRcvd.Value(),
+		SilentSenders:   gvisor.Restarted, BadSegments: t.InvalidSegmentsReceived.Value(), BadChecksums: t.ChecksumErrors.Value(),
 	}
 	if e.mode.ownTCP {
 		s.TCP.Implementation = TCPRingtail

@@ -115,6 +115,7 @@ func (t *Text) host(h stack.Stats) {
 	t.Gauge("next_hops_unresolved", "Next hops whose MAC address is being resolved.", Level(float64(h.Unresolved)))
 	t.Gauge("peer_connections", "TCP connections that peers opened.", Level(float64(h.PeerConns)))
 	t.Gauge("tcp_info", "Always 1: the label is the TCP that gets new connections.", Level(1, "implementation", cmp.Or(h.TCP.Implementation, "kernel")))
+	t.Gauge("tcp_half_open", "TCP handshakes that wait for the final ACK of a peer.", Level(float64(h.HalfOpen)))
 	t.Gauge("tcp_time_waits", "Closed TCP connections that only wait for late segments.", Level(float64(h.TimeWaits)))
 	t.Gauge("tcp_memory_bytes", "Bytes that the buffers of TCP connections take.", Level(float64(h.Memory)))
 	t.Gauge("tcp_small_buffers", "TCP connections with small buffers, since their peer holds too much memory.", Level(float64(h.SmallBuffers)))
@@ -176,6 +177,9 @@ func (t *Text) protocols(h stack.Stats) {
 		{"tcp_bad_segments", "Invalid TCP segments received.", h.TCP.BadSegments},
 		{"tcp_bad_checksums", "TCP segments with a wrong checksum.", h.TCP.BadChecksums},
 		{"tcp_accept_queue_full", "SYNs dropped because the backlog of the listener was full.", h.TCP.AcceptQueueFull},
+		{"tcp_cookies_sent", "SYN cookies sent, because a listener had no room for another handshake.", h.TCP.CookiesSent},
+		{"tcp_cookies_accepted", "TCP connections opened with a SYN cookie.", h.TCP.CookiesAccepted},
+		{"tcp_half_open_evicted", "TCP handshakes that a crowded listener gave up early.", h.TCP.HalfOpenEvicted},
 		{"tcp_short_time_waits", "Closed TCP connections forgotten before their time, for their number.", h.TCP.ShortTimeWaits},
 		{"tcp_shrunk", "TCP connections that got small buffers.", h.TCP.Shrunk},
 		{"ip_packets_in", "IP packets received.", h.IP.PacketsIn},

@@ -49,6 +49,8 @@ type Config struct {
 	Drop  func(nic tcpip.NICID, reason string)
 	Stack *stack.Stack
 	Clock *timers.Clock
+	// Post runs a function in a later turn of the core. Other cores may call it.
+	Post func(func())
 	// Peers counts TCP requests together with the host's connections.
 	Peers *limit.Peers
 	// Admit adds a peer's new TCP request to Peers. It returns false at a limit.
@@ -106,17 +108,11 @@ func (t *Table) receive(transport tcpip.TransportProtocolNumber, id stack.Transp
 		r = nil
 	}
 	if r == nil {
-		if l.open.Load() >= int64(l.cfg.Backlog) {
-			t.cfg.Drop(pkt.NICID, DropFull)
-			return
-		}
-		if !l.admit(gv.IP(id.RemoteAddress)) {
-			t.cfg.Drop(pkt.NICID, DropConnections)
-			return
-		}
-		r = l.newRequest(id, pkt.NICID)
+		r = l.receiveRequest(id, pkt.NICID)
 	}
-	r.hold(pkt)
+	if r != nil {
+		r.hold(pkt)
+	}
 }
 
 // receiveReset gets the addresses of a handshake in which the peer has sent a reset. Collect ends the request when TCP has

@@ -6,13 +6,13 @@ import (
 	"math"
 	"net/netip"
 	"slices"
-	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
+	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -37,9 +37,9 @@ type Listener struct {
 	keys  []key
 
 	requests      map[stack.TransportEndpointID]*Request // without an answer, or in their handshake
-	waiting       []*Request                             // those that no owner has taken, the oldest first
+	waiting       roster.List[Request]                   // those that no owner has taken, the oldest first
 	resetRequests []*Request                             // those whose peer has sent a reset during the handshake
-	open          *atomic.Int64                          // counts the requests for the backlog: see ShareBacklog
+	backlog       *backlog                               // see ShareBacklog
 	made          uint64                                 // counts all requests
 }
 
@@ -47,7 +47,7 @@ type Listener struct {
 // if another listener has the same packets.
 func (t *Table) Listen(ep tcpip.Endpoint, n api.Network, cfg api.InterceptConfig, wake func()) (*Listener, error) {
 	cfg.Backlog, cfg.Timeout = cmp.Or(cfg.Backlog, defaultBacklog), cmp.Or(cfg.Timeout, defaultTimeout)
-	l := &Listener{table: t, ep: ep, cfg: cfg, wake: wake, open: new(atomic.Int64), requests: map[stack.TransportEndpointID]*Request{}}
+	l := &Listener{table: t, ep: ep, cfg: cfg, wake: wake, backlog: new(backlog), requests: map[stack.TransportEndpointID]*Request{}}
 	transport, loopback := udp.ProtocolNumber, netip.IPv6Loopback()
 	if n.Stream() {
 		transport = tcp.ProtocolNumber
@@ -81,9 +81,25 @@ func (t *Table) Listen(ep tcpip.Endpoint, n api.Network, cfg api.InterceptConfig
 }
 
 // ShareBacklog makes a new listener count its requests together with a listener of another core.
-func (l *Listener) ShareBacklog(other *Listener) { l.open = other.open }
+func (l *Listener) ShareBacklog(other *Listener) { l.backlog = other.backlog }
 
 func (l *Listener) isTCP() bool { return l.keys[0].transport == tcp.ProtocolNumber }
+
+// receiveRequest returns the request that a peer's first packet begins. At a limit it counts the
+// packet as dropped, and returns nil.
+func (l *Listener) receiveRequest(id stack.TransportEndpointID, nic tcpip.NICID) *Request {
+	t, peer := l.table, gv.IP(id.RemoteAddress)
+	if !l.admit(peer) {
+		t.cfg.Drop(nic, DropConnections)
+		return nil
+	}
+	r := l.newRequest(id, nic, l.cfg.Backlog)
+	if r == nil {
+		l.uncount(peer)
+		t.cfg.Drop(nic, DropFull)
+	}
+	return r
+}
 
 // admit counts a new request of a peer, or returns false at a limit. The requests of TCP count as
 // connections, and those of UDP apart.
@@ -110,16 +126,15 @@ func (l *Listener) uncount(peer netip.Addr) {
 	t.cfg.Peers.Requests.Add(-1)
 }
 
-// Waiting returns the requests that no owner has taken, the oldest first. The caller must not change or keep the slice.
-func (l *Listener) Waiting() []*Request { return l.waiting }
+// Waiting returns the requests that no owner has taken, the oldest first. The caller must not change the list.
+func (l *Listener) Waiting() *roster.List[Request] { return &l.waiting }
 
 // Next removes the oldest request from Waiting and returns it, or returns nil.
 func (l *Listener) Next() *Request {
-	if len(l.waiting) == 0 {
-		return nil
+	r := l.waiting.First()
+	if r != nil {
+		l.waiting.Remove(&r.inWaiting)
 	}
-	r := l.waiting[0]
-	l.waiting = l.waiting[1:]
 	return r
 }
 
@@ -153,5 +168,4 @@ func (l *Listener) Close() {
 	for _, r := range slices.SortedFunc(maps.Values(l.requests), func(a, b *Request) int { return cmp.Compare(a.number, b.number) }) {
 		r.Refuse(syscall.ECONNABORTED)
 	}
-	l.waiting = nil
 }

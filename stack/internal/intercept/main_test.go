@@ -69,7 +69,11 @@ func newRig(t *testing.T, sessions, perPeer int) *rig {
 		r.peers.Add(limit.PeerOf(peer))
 		return true
 	}
-	r.Table = New(Config{Drop: r.Drop, Stack: r.router.st, Clock: r.clock, Peers: &r.peers, Admit: admit, Sessions: sessions, SessionsPerPeer: perPeer})
+	post := func(f func()) { r.clock.AfterFunc(0, f) }
+	r.Table = New(Config{
+		Drop: r.Drop, Post: post, Stack: r.router.st, Clock: r.clock, Peers: &r.peers, Admit: admit,
+		Sessions: sessions, SessionsPerPeer: perPeer,
+	})
 	r.router.br.SetTransit(nic, r.Transit())
 	return r
 }

@@ -1,6 +1,7 @@
 package intercept
 
 import (
+	"math"
 	"net/netip"
 	"syscall"
 
@@ -33,8 +34,9 @@ func (l *Listener) Open(source, destination netip.AddrPort) (*Request, error) {
 		return nil, syscall.EADDRINUSE
 	}
 	t.udpRequests.Add(limit.PeerOf(from))
-	r := l.newRequest(id, nic)
-	l.waiting, r.opened = l.waiting[:len(l.waiting)-1], true
+	r := l.newRequest(id, nic, math.MaxInt) // the backlog limits peers, not the program
+	r.opened = true
+	l.waiting.Remove(&r.inWaiting)
 	// gVisor makes an endpoint for another host's address only from a datagram.
 	pkt := packetOf(emptyDatagram(id), nic)
 	defer pkt.DecRef()

@@ -3,13 +3,13 @@ package intercept
 import (
 	"io"
 	"net/netip"
-	"slices"
 	"syscall"
 	"time"
 
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
+	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -43,20 +43,31 @@ type Request struct {
 	shaking  bool   // the program has accepted it, and the handshake of TCP is under way
 	opened   bool   // Listener.Open has made it, and its first datagram
 	giveBack func() // ends the use of the borrowed address in the handshake
+
+	inWaiting roster.Place[Request]
+	inBacklog limit.FairPlace[Request]
+	staleAt   int64 // from when on any new request may evict it from a full backlog, or timers.Never
 }
 
 // heldBytes bounds the memory of the datagrams that a request holds. Further datagrams are dropped. It is the receive buffer
 // of the socket that gets them.
 const heldBytes = stack.DefaultBufferSize
 
-// newRequest returns a request that the caller has counted for its peer.
-func (l *Listener) newRequest(id stack.TransportEndpointID, nic tcpip.NICID) *Request {
+// newRequest returns a request that the caller has counted for its peer, or nil if it finds no place in a backlog of the given
+// capacity.
+func (l *Listener) newRequest(id stack.TransportEndpointID, nic tcpip.NICID, capacity int) *Request {
 	l.made++
-	l.open.Add(1)
-	r := &Request{l: l, number: l.made, id: id, nic: nic}
+	r := &Request{l: l, number: l.made, id: id, nic: nic, staleAt: timers.Never}
+	victim, added := l.backlog.add(r, capacity, l.table.cfg.Clock.Present())
+	if !added {
+		return nil
+	}
+	if victim != nil {
+		victim.l.table.cfg.Post(victim.evict)
+	}
 	r.timer = l.table.cfg.Clock.AfterFunc(l.cfg.Timeout, func() { r.Refuse(syscall.ETIMEDOUT) })
 	l.requests[id] = r
-	l.waiting = append(l.waiting, r)
+	l.waiting.Add(&r.inWaiting, r)
 	l.wake()
 	return r
 }
@@ -123,6 +134,7 @@ func (r *Request) Accept() {
 		return
 	}
 	r.shaking = true
+	r.l.backlog.beginHandshake(r, t.cfg.Clock.Present())
 	if r.timer.Reset(r.l.cfg.Timeout); r.owner.Answer(r.id, r.nic, r.packets[0].TransportHeader().Slice()) {
 		return
 	}
@@ -189,11 +201,9 @@ func (r *Request) forget() {
 		r.giveBack()
 	}
 	delete(r.l.requests, r.id)
-	r.l.open.Add(-1)
+	r.l.backlog.remove(r)
 	r.l.uncount(gv.IP(r.id.RemoteAddress))
-	if r.owner == nil {
-		r.l.waiting = slices.DeleteFunc(r.l.waiting, func(o *Request) bool { return o == r })
-	}
+	r.l.waiting.Remove(&r.inWaiting)
 }
 
 // Refuse ends the request, and reports that to the peer by a reset or an ICMP error. The owner gets cause.

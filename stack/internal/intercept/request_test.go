@@ -22,8 +22,8 @@ func TestHandshakeWaitsForAccept(t *testing.T) {
 	l := r.listen(api.TCP4, api.InterceptConfig{})
 	client := r.dial(api.TCP4)
 	r.pass(5 * time.Second) // the peer repeats its SYN
-	if state := tcp.EndpointState(client.State()); state != tcp.StateSynSent || len(l.Waiting()) != 1 || r.wakes != 1 || r.counted() != 1 {
-		t.Fatalf("the peer is in state %v, with %d requests, %d wake-ups and %d counted; want SYN-SENT and one of each", state, len(l.Waiting()), r.wakes, r.counted())
+	if state := tcp.EndpointState(client.State()); state != tcp.StateSynSent || l.Waiting().Len() != 1 || r.wakes != 1 || r.counted() != 1 {
+		t.Fatalf("the peer is in state %v, with %d requests, %d wake-ups and %d counted; want SYN-SENT and one of each", state, l.Waiting().Len(), r.wakes, r.counted())
 	}
 	o := r.take(l)
 	from, _ := client.GetLocalAddress()

@@ -77,7 +77,7 @@ func TestUDPRequestsOfAPeerAreLimitedApartFromTCP(t *testing.T) {
 	for range 3 {
 		r.dial(api.UDP4, "a")
 	}
-	if len(l.Waiting()) != 2 || r.drops[DropConnections] != 1 || r.counted() != 0 {
-		t.Errorf("%d requests wait and %d count as connections, with the drops %v; want 2, 0 and one drop", len(l.Waiting()), r.counted(), r.drops)
+	if l.Waiting().Len() != 2 || r.drops[DropConnections] != 1 || r.counted() != 0 {
+		t.Errorf("%d requests wait and %d count as connections, with the drops %v; want 2, 0 and one drop", l.Waiting().Len(), r.counted(), r.drops)
 	}
 }

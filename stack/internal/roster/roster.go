@@ -53,6 +53,18 @@ func (r *List[T]) Len() int { return r.n }
 // Visits returns how many members all walks have visited so far. Tests bound the work of a turn with it.
 func (r *List[T]) Visits() int { return r.visits }
 
+// First returns the oldest member, or nil if the list is empty.
+func (r *List[T]) First() *T {
+	if r.n == 0 {
+		return nil
+	}
+	p := r.root.next
+	for p.of == nil { // the mark of a walk
+		p = p.next
+	}
+	return p.of
+}
+
 func (r *List[T]) last() *Place[T] {
 	if !r.root.IsListed() {
 		r.root.prev, r.root.next = &r.root, &r.root

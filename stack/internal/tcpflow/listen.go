@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -18,6 +19,9 @@ type listener struct {
 	tcpconn.Listener[*Flow]
 	at       stack.TransportEndpoint
 	openings roster.List[opening]
+	// unanswered has the openings that may be evicted. A client whose final ACK has met a full accept
+	// queue believes that it is connected, so its opening is not among them.
+	unanswered limit.FairQueue[opening]
 }
 
 // Listen makes the endpoint listen, or changes its backlog: see [tcpconn.Listener]. at is an endpoint of gVisor that listens at
@@ -48,8 +52,12 @@ func (ep *Endpoint) receiveListening(key *bridge.FlowKey, nic tcpip.NICID, s *tc
 	}
 	o := opening{ep: ep, nic: nic, epoch: fs.epoch}
 	o.setPath(key.ID(), r)
+	if s.RequestsConnection() && !l.HasRoom() && !l.IsFull() {
+		l.makeRoom(limit.PeerOf(o.peerAddr()))
+	}
 	verdict := l.Receive(&o.Opening, key.Words(), s, o.offer(), fs.clock.Present())
 	if verdict == tcpconn.Opened && o.admit() {
+		fs.handshakes.CookiesAccepted++
 		o.establish(s)
 		return
 	}
@@ -57,10 +65,13 @@ func (ep *Endpoint) receiveListening(key *bridge.FlowKey, nic tcpip.NICID, s *tc
 	case verdict == tcpconn.Pending:
 		kept := o // only now is it allocated
 		l.openings.Add(&kept.inListener, &kept)
+		l.unanswered.Add(&kept.inUnanswered, &kept, limit.PeerOf(kept.peerAddr()))
 		kept.begin()
 		return
 	case verdict == tcpconn.Overflow:
 		fs.handshakes.Overflows++
+	case s.RequestsConnection():
+		fs.handshakes.CookiesSent++
 	case s.Flags&tcpconn.RST != 0:
 		fs.shared.Dropped++
 	}
@@ -71,12 +82,52 @@ func (ep *Endpoint) receiveListening(key *bridge.FlowKey, nic tcpip.NICID, s *tc
 // admit reports whether the listener and the host have room for the connection of a completed
 // handshake. Otherwise the final ACK is dropped and counted, and the peer sends it again.
 func (o *opening) admit() bool {
-	fs := o.ep.fs
-	if o.ep.listener.IsFull() {
+	fs, l := o.ep.fs, o.ep.listener
+	if l.IsFull() {
+		l.unanswered.Remove(&o.inUnanswered)
 		fs.handshakes.Overflows++
 		return false
 	}
 	return fs.env.AdmitConn(o.peerAddr(), o.nic)
+}
+
+// A listener evicts a handshake only after it has repeated the SYN-ACK. Before that, the final ACK
+// is probably on its way and would get a reset, whereas a cookie costs a new client little.
+const (
+	overdueTimeouts = 1 // 1 s: the handshake gives way to a peer that has fewer
+	staleTimeouts   = 3 // 7 s, as on Linux: a crowded listener gives the handshake up
+)
+
+// makeRoom evicts a handshake for the SYN of a peer, if one is old enough.
+func (l *listener) makeRoom(peer netip.Addr) {
+	victim := l.unanswered.Victim()
+	if victim == nil || victim.Timeouts() < overdueTimeouts {
+		return
+	}
+	if victim.Timeouts() >= staleTimeouts || l.unanswered.IsBelowShare(peer) {
+		victim.evict()
+	}
+}
+
+// thinOut is called at each timeout of one of the listener's handshakes. If o is stale and the
+// listener is crowded, thinOut evicts a handshake of the peer that has the most, or else o. It
+// reports whether it has evicted o.
+func (l *listener) thinOut(o *opening) bool {
+	if o.Timeouts() < staleTimeouts || !l.IsCrowded() || !o.inUnanswered.IsQueued() {
+		return false
+	}
+	victim := l.unanswered.Victim()
+	if victim.Timeouts() < overdueTimeouts {
+		victim = o
+	}
+	victim.evict()
+	return victim == o
+}
+
+// evict ends a handshake without a segment, because the peer's address may be forged.
+func (o *opening) evict() {
+	o.ep.fs.handshakes.Evicted++
+	o.fail(nil)
 }
 
 func (o *opening) peerAddr() netip.Addr { return gv.IP(o.key.ID().RemoteAddress) }

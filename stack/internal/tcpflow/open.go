@@ -12,6 +12,7 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/congestion"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
@@ -47,6 +48,10 @@ type Opens struct {
 	Active, Passive uint64 // dials that were begun, and connections that peers have opened
 	Failed          uint64 // dials and answers without a flow. As in gVisor and Linux, a client that gives up does not count.
 	Overflows       uint64 // segments that were dropped because an accept queue was full
+	Evicted         uint64 // half-open connections that a listener has given up early
+	HalfOpen        int    // handshakes that peers have begun and that are under way now
+
+	CookiesSent, CookiesAccepted uint64
 }
 
 // Start makes the Set receive segments, and lets it make endpoints. All its randomness comes from the stack's. The stack must
@@ -84,6 +89,7 @@ type opening struct {
 	hold  hold
 
 	inListener              roster.Place[opening]
+	inUnanswered            limit.FairPlace[opening]
 	segmentsIn, segmentsOut uint32 // without the SYN that has begun it
 }
 
@@ -183,6 +189,9 @@ func (o *opening) begin() {
 		o.StartAbove(next)
 	}
 	fs.handshakes.openings[o.key] = o
+	if o.IsPassive() {
+		fs.handshakes.HalfOpen++
+	}
 	o.timer.Init(fs.clock, o.expire)
 	o.timer.Set(o.Deadline(), false)
 	o.send()
@@ -191,6 +200,9 @@ func (o *opening) begin() {
 func (o *opening) expire() {
 	if !o.Tick(o.ep.fs.clock.Present()) {
 		o.fail(syscall.ETIMEDOUT)
+		return
+	}
+	if l := o.ep.listener; l != nil && l.thinOut(o) {
 		return
 	}
 	o.timer.Set(o.Deadline(), false)
@@ -261,8 +273,12 @@ func (fs *Set) countReceived(s *tcpconn.Segment) {
 func (o *opening) end() {
 	o.timer.Stop()
 	delete(o.ep.fs.handshakes.openings, o.key)
+	if o.IsPassive() {
+		o.ep.fs.handshakes.HalfOpen--
+	}
 	if l := o.ep.listener; l != nil {
 		l.Forget()
+		l.unanswered.Remove(&o.inUnanswered)
 		l.openings.Remove(&o.inListener)
 	}
 	o.ep.opening = nil

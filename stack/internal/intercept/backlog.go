@@ -1,0 +1,68 @@
+package intercept
+
+import (
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/limit"
+)
+
+// A backlog has the pending requests of a listener, and of its copies on other cores. There are no
+// SYN cookies, because the program decides about each request before the peer gets a response. So a
+// full backlog evicts a request of the guest that has the most. A guest is one address here, because
+// all IPv6 guests of a link share a /64. A backlog is safe for concurrent use.
+type backlog struct {
+	mu       sync.Mutex // a leaf; it also guards Request.inBacklog and Request.staleAt
+	requests limit.FairQueue[Request]
+}
+
+// staleAfter is how long a handshake keeps its place in a full backlog. The SYN-ACK has been sent
+// twice by then.
+const staleAfter = 3 * time.Second
+
+// add adds a request, unless there are capacity requests already and none of them has to give way.
+// The caller evicts the victim, if there is one.
+func (b *backlog) add(r *Request, capacity int, now int64) (victim *Request, added bool) {
+	guest := gv.IP(r.id.RemoteAddress)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.requests.Len() >= capacity {
+		victim = b.requests.Victim()
+		if now < victim.staleAt && !b.requests.IsBelowShare(guest) {
+			return nil, false
+		}
+		b.requests.Remove(&victim.inBacklog)
+	}
+	b.requests.Add(&r.inBacklog, r, guest)
+	return victim, true
+}
+
+// beginHandshake records that the SYN-ACK of a request is sent now.
+func (b *backlog) beginHandshake(r *Request, now int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	r.staleAt = now + int64(staleAfter)
+}
+
+// remove removes a request, unless it was a victim.
+func (b *backlog) remove(r *Request) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.requests.Remove(&r.inBacklog)
+}
+
+// evict ends a request that has lost its place in the backlog, within a turn of the request's core.
+// A guest that has got no response yet gets none now either, so it retransmits.
+func (r *Request) evict() {
+	if r.l.requests[r.id] != r {
+		return // it has ended since
+	}
+	r.l.table.cfg.Drop(r.nic, DropFull)
+	if r.shaking {
+		r.Refuse(syscall.ECONNABORTED)
+	} else {
+		r.End(syscall.ECONNABORTED)
+	}
+}

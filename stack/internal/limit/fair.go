@@ -1,0 +1,115 @@
+package limit
+
+import (
+	"net/netip"
+
+	"github.com/ringtail-net/ringtail/stack/internal/roster"
+)
+
+// A FairQueue holds entries that peers have caused, and finds the entry to give up when there are
+// too many: the oldest entry of the peer that has the most. All methods take constant time, and
+// allocate only while the queue grows beyond its earlier size. The zero value is empty. It is not
+// safe for concurrent use.
+type FairQueue[T any] struct {
+	byPeer map[netip.Addr]*holder[T]
+	// bySize[n-1] lists the peers that have n entries, in the order in which they reached that number.
+	bySize []*roster.List[holder[T]]
+	most   int // the number of entries of the largest peer
+	len    int
+	spare  []*holder[T] // empty holders, for reuse
+}
+
+// A holder has the entries of one peer, the oldest first.
+type holder[T any] struct {
+	peer    netip.Addr
+	entries roster.List[T]
+	inSize  roster.Place[holder[T]]
+}
+
+// A FairPlace is the part of a T that links it into a FairQueue.
+type FairPlace[T any] struct {
+	holder   *holder[T] // nil: in no queue
+	inHolder roster.Place[T]
+}
+
+// IsQueued reports whether the entry is in a queue.
+func (p *FairPlace[T]) IsQueued() bool { return p.holder != nil }
+
+// Len returns the number of entries.
+func (q *FairQueue[T]) Len() int { return q.len }
+
+// Add appends v, whose place is p, as an entry of a peer. v must not be in a queue.
+func (q *FairQueue[T]) Add(p *FairPlace[T], v *T, peer netip.Addr) {
+	h := q.byPeer[peer]
+	if h == nil {
+		h = q.newHolder(peer)
+	} else {
+		q.bySize[h.entries.Len()-1].Remove(&h.inSize)
+	}
+	p.holder = h
+	h.entries.Add(&p.inHolder, v)
+	q.len++
+
+	size := h.entries.Len()
+	if size > len(q.bySize) {
+		q.bySize = append(q.bySize, new(roster.List[holder[T]]))
+	}
+	q.bySize[size-1].Add(&h.inSize, h)
+	q.most = max(q.most, size)
+}
+
+func (q *FairQueue[T]) newHolder(peer netip.Addr) *holder[T] {
+	var h *holder[T]
+	if last := len(q.spare) - 1; last >= 0 {
+		h = q.spare[last]
+		q.spare = q.spare[:last]
+	} else {
+		h = new(holder[T])
+	}
+	if q.byPeer == nil {
+		q.byPeer = map[netip.Addr]*holder[T]{}
+	}
+	h.peer = peer
+	q.byPeer[peer] = h
+	return h
+}
+
+// Remove removes the entry whose place is p, if it is in the queue.
+func (q *FairQueue[T]) Remove(p *FairPlace[T]) {
+	h := p.holder
+	if h == nil {
+		return
+	}
+	q.bySize[h.entries.Len()-1].Remove(&h.inSize)
+	if q.bySize[q.most-1].Len() == 0 {
+		q.most--
+	}
+	p.holder = nil
+	h.entries.Remove(&p.inHolder)
+	q.len--
+
+	if size := h.entries.Len(); size > 0 {
+		q.bySize[size-1].Add(&h.inSize, h)
+		return
+	}
+	delete(q.byPeer, h.peer)
+	q.spare = append(q.spare, h)
+}
+
+// Victim returns the oldest entry of the peer that has the most, or nil if the queue is empty.
+func (q *FairQueue[T]) Victim() *T {
+	if q.most == 0 {
+		return nil
+	}
+	return q.bySize[q.most-1].First().entries.First()
+}
+
+// IsBelowShare reports whether a peer would have no more entries than the victim's peer, if it took
+// the place of the [FairQueue.Victim].
+func (q *FairQueue[T]) IsBelowShare(peer netip.Addr) bool {
+	own := 0
+	if h := q.byPeer[peer]; h != nil {
+		own = h.entries.Len()
+	}
+	return own+1 < q.most
+}
