@@ -71,7 +71,7 @@ type (
 	// ReadBuffer and WriteBuffer are the socket's buffer sizes, in bytes. A size that is too small
 	// to work is raised. Package stack raises it to at least 4096, and to more than the
 	// out-of-order segments that are already queued. It charges each unread datagram 256 bytes in
-	// addition to its payload.
+	// addition to its payload, and lets at most 64 KiB of a socket's datagrams wait for a full device.
 	ReadBuffer  int
 	WriteBuffer int
 

@@ -55,15 +55,19 @@ func TestEqualDatagramsAreOneFrame(t *testing.T) {
 				{"the last is shorter", loopback.Config{}, func(ms []api.Message) []api.Message {
 					ms[15].Buffers[0] = ms[15].Buffers[0][:1]
 					return ms
-				}, 1},
+				}, 2}, // it may fit a path that the others do not
 				{"one in the middle is shorter", loopback.Config{}, func(ms []api.Message) []api.Message {
 					ms[7].Buffers[0] = ms[7].Buffers[0][:1]
 					return ms
-				}, 2},
+				}, 3},
 				{"one in the middle is longer", loopback.Config{}, func(ms []api.Message) []api.Message {
 					ms[7].Buffers = append(ms[7].Buffers, []byte{1})
 					return ms
-				}, 3}, // 0-6; 7, of which 8 is a shorter last; the others
+				}, 3},
+				{"the last follows an MTU probe", loopback.Config{}, func(ms []api.Message) []api.Message {
+					ms[14].Buffers = append(ms[14].Buffers, []byte{1})
+					return ms
+				}, 3},
 				{"more than go into one", loopback.Config{}, func(ms []api.Message) []api.Message {
 					return append(ms, messages(50, 900, ms[0].Addr.String())...)
 				}, 2},

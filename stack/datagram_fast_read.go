@@ -8,6 +8,7 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 	"github.com/ringtail-net/ringtail/stack/internal/steer"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
@@ -28,6 +29,10 @@ type datagramPaths struct {
 	queuesMu    sync.Mutex
 	queued      int // the bytes that all queues are charged; guarded by lockQueues
 	maxQueued   int
+
+	blocked   []*datagram   // sockets whose writes wait for room in their sendBuffer
+	mustPoll  bool          // a blocked socket waits for packets in a device's queue
+	pollTimer *timers.Timer // nil until the first poll
 
 	// For sending.
 	last lastSend

@@ -43,6 +43,9 @@ func (d *datagram) sendFast(bufs [][]byte, to netip.AddrPort, from netip.Addr, i
 	if d.peer.IsValid() && (to.IsValid() || d.hasError()) {
 		return 0, false // gVisor handles an explicit address, and returns an error from an ICMP message
 	}
+	if !d.hasSendRoom() {
+		return 0, false
+	}
 	// The next datagram of a batch or a train needs no route lookup. In a simulation only a batch may become a GSO packet.
 	n, last := opbuf.Len(bufs), &e.datagrams.last
 	isNext := last.d == d && last.to == to && last.from == from && (inBatch || e.routeCache.JoinsAll)
@@ -56,6 +59,9 @@ func (d *datagram) sendFast(bufs [][]byte, to netip.AddrPort, from netip.Addr, i
 	}
 	if d.session != nil {
 		d.session.CountSent()
+	}
+	if d.sendBuffer.charge(n) {
+		d.markSent(e.routeCache.LastNIC())
 	}
 	return n, true
 }

@@ -42,6 +42,11 @@ func (d *datagram) send(what opbuf.Source, to netip.AddrPort, from netip.Addr) (
 		return 0, false, syscall.EMSGSIZE
 	}
 	d.allowFragments(what.Len())
+	defer func() {
+		if sent && d.sendBuffer.charge(n) {
+			d.markSent(d.outgoingNIC(dst, opt.To))
+		}
+	}()
 	if from.IsValid() && d.isUDP() && to.IsValid() && !to.Addr().Unmap().IsMulticast() {
 		err = d.sendFrom(what, &e.datagrams.to, from)
 		return what.Len(), err == nil, err
@@ -137,14 +142,29 @@ func (d *datagram) allowFragments(n int) {
 	}
 }
 
-// mustFragment reports whether a datagram of n bytes is longer than the MTU of its interface or its
-// path. It returns false for a datagram without a route: gVisor returns the error for that.
-func (d *datagram) mustFragment(dst netip.Addr, to *tcpip.FullAddress, n int) bool {
+// findRoute returns the route to dst. to is the address of the write, or nil on a connected socket.
+func (d *datagram) findRoute(dst netip.Addr, to *tcpip.FullAddress) (*stack.Route, tcpip.Error) {
 	nic := d.ep.Info().(*stack.TransportEndpointInfo).RegisterNICID
 	if to != nil {
 		nic = to.NIC
 	}
-	r, err := d.s.e.st.FindRoute(nic, tcpip.Address{}, gv.Address(dst), gv.Protocol(dst), false)
+	return d.s.e.st.FindRoute(nic, tcpip.Address{}, gv.Address(dst), gv.Protocol(dst), false)
+}
+
+// outgoingNIC returns the interface of the route to dst, or 0 if there is no route.
+func (d *datagram) outgoingNIC(dst netip.Addr, to *tcpip.FullAddress) tcpip.NICID {
+	r, err := d.findRoute(dst, to)
+	if err != nil {
+		return 0
+	}
+	defer r.Release()
+	return r.OutgoingNIC()
+}
+
+// mustFragment reports whether a datagram of n bytes is longer than the MTU of its interface or its
+// path. It returns false for a datagram without a route: gVisor returns the error for that.
+func (d *datagram) mustFragment(dst netip.Addr, to *tcpip.FullAddress, n int) bool {
+	r, err := d.findRoute(dst, to)
 	if err != nil {
 		return false
 	}

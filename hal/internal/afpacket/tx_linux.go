@@ -90,6 +90,19 @@ func (q *TxQueue) Tx(fs []hal.Frame) (int, error) {
 	return at, nil
 }
 
+// Progress returns how many bytes Tx has accepted, and about how many of them the kernel has not
+// sent yet. The stack uses it for the write buffers of datagram sockets.
+func (q *TxQueue) Progress() (accepted, unsent uint64) {
+	fd := q.Lock()
+	defer q.Unlock()
+	charged, err := unix.IoctlGetInt(fd, unix.SIOCOUTQ)
+	if err != nil { // the queue is closed
+		return q.CountedBytes(), 0
+	}
+	// The kernel reports its memory. Like SO_SNDBUF, assume that half of that is overhead.
+	return q.CountedBytes(), uint64(charged / 2)
+}
+
 // prepare fills messages with the first frames, up to one that cannot be sent, and returns how
 // many. If that is the first frame, why is the reason to drop it.
 func (q *TxQueue) prepare(fs []hal.Frame) (n int, why netif.Drop) {

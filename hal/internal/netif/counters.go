@@ -49,6 +49,9 @@ func (c *Counters) Count(packets, bytes int) {
 	}
 }
 
+// CountedBytes returns the sum of the bytes that were passed to Count.
+func (c *Counters) CountedBytes() uint64 { return c.bytes.Load() }
+
 // CountDrop adds a packet that was dropped.
 func (c *Counters) CountDrop(why Drop) { c.drops[why].Add(1) }
 

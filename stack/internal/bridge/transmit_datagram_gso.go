@@ -12,7 +12,7 @@ import (
 type openPacket struct {
 	envelope
 	frames    int // len(transmitter.out) while the packet is the last one; 0: there is no open packet
-	size      int // of the first datagram's payload
+	size      int // of each datagram's payload
 	datagrams int
 }
 
@@ -22,19 +22,26 @@ const (
 	maxGSOBytes     = 65000
 )
 
+// Once maxJoinedBytes have joined GSO packets, the doorbell rings before the next packet begins. A
+// burst of full GSO packets would be megabytes, all of which could find the device full.
+const maxJoinedBytes = 96 << 10
+
 // openLast lets later datagrams join the last frame, which has a datagram with size bytes of payload. It does nothing if the
-// device does not take a GSO packet of UDP in one frame.
+// device does not take a GSO packet of UDP in one frame, or is full: the few frames that it lends then bound the queued bytes.
 func (t *transmitter) openLast(e *envelope, size int) {
-	if t.offloads&hal.USO != 0 && t.maxChain == 1 && t.err == nil {
+	if t.offloads&hal.USO != 0 && t.maxChain == 1 && t.err == nil && !t.refused {
 		t.open = openPacket{envelope: *e, frames: len(t.out), size: size, datagrams: 1}
 	}
 }
 
 // join appends a datagram with size bytes of payload to the open packet. It returns false if there is no open packet, or if the
-// datagram cannot be its next segment: all segments have the same headers and the same size, except that the last may be shorter.
+// datagram cannot be its next segment: all segments have the same headers and the same size.
+//
+// GSO would allow a shorter last segment. But a router drops the whole packet if its segments exceed
+// the path MTU, so a datagram that fits would be lost with the MTU probe before it.
 func (t *transmitter) join(e *envelope, bufs [][]byte, size int) bool {
 	o := &t.open
-	if o.frames == 0 || o.frames != len(t.out) || size == 0 || size > o.size || o.envelope != *e || t.waiting() {
+	if o.frames == 0 || o.frames != len(t.out) || size == 0 || size != o.size || o.envelope != *e || t.waiting() {
 		return false
 	}
 	f, l4 := &t.out[o.frames-1], e.route.l4
@@ -49,9 +56,11 @@ func (t *transmitter) join(e *envelope, bufs [][]byte, size int) bool {
 	pseudo := e.writeHeaders(f.Data, len(f.Data)-headers)
 	binary.BigEndian.PutUint16(f.Data[l4+udpChecksum:], pseudo.Fold())
 	f.Meta = hal.Meta{NeedsCsum: true, CsumStart: uint16(l4), CsumOffset: udpChecksum, GSO: hal.GSOUDP, GSOSize: uint16(o.size), HdrLen: uint16(headers)}
-	if o.datagrams++; size < o.size || o.datagrams == maxGSODatagrams {
+	o.datagrams++
+	if o.datagrams == maxGSODatagrams {
 		o.frames = 0
 	}
+	t.joined += size
 	return true
 }
 
