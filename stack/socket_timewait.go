@@ -7,6 +7,7 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/gvtcp"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
@@ -53,7 +54,7 @@ func (u *unconnected) startTakeover(remote netip.AddrPort) *takeover {
 	t.waiting = len(own.all) - 1
 	own.onOtherCores(func(e *engine) {
 		isFree := e.closed || e.vacate(id, nic)
-		own.postAndRun(task{do: func() {
+		own.loop.Submit(loop.Task{Do: func() {
 			t.inUse = t.inUse || !isFree
 			t.waiting--
 			if t.waiting == 0 {
