@@ -291,7 +291,8 @@ func (h *Host) Close() error {
 // [net.ErrClosed], and connections in the accept queue are reset. Established connections continue,
 // and the program can still dial. Shutdown then waits until the program has closed every TCP
 // connection and the peers have acknowledged all data and FINs. It does not wait for TIME-WAIT.
-// Finally it closes the host.
+// Finally it closes the host. If only the ACK of a FIN is missing, Shutdown waits for at most 2 s,
+// and reports no error.
 //
 // Only a server can close its own idle connections, so shut the server down first, with the same
 // context:

@@ -61,6 +61,8 @@ type connection struct {
 	coalescing  bool     // in engine.writers.coalescing
 	swept       bool     // it is closed, and only a sweep finds out that it is over: see peers
 
+	finWaitBegun bool // a drain waits for the ACK of the FIN, until idleAt
+
 	port        uint16      // under which socketTable.byPort has it, or 0
 	claim       steer.Claim // its binding, for the other cores
 	stream      stream

@@ -36,11 +36,18 @@ type drainWait struct {
 // idle, or with Config.Foreign a goroutine of gVisor ends it.
 const drainPollInterval = 100 * time.Millisecond
 
+// finWait is how long a drain waits for the ACK of a FIN, once the peer has acknowledged all data.
+// It allows for a retransmission even at the initial RTO of 1 s (RFC 6298, section 2.1).
+const finWait = 2 * time.Second
+
 // Drain permanently closes all listeners, and then waits until no TCP connection remains.
 // Connections in the accept queue are reset. Established connections continue, and the program can
 // still dial. A connection is finished when the program has closed it and the peer has acknowledged
 // all data and the FIN. A connection that the peer has reset is finished when the program has
 // closed it or read all its data.
+//
+// If only the ACK of the FIN is missing, the peer may have left the network. Drain then waits for
+// at most 2 s, and the connection never causes an error. Close does not reset such a connection.
 //
 // Drain also waits until the devices have accepted the last packets. These include datagrams that
 // are waiting for ARP or neighbour discovery, which takes 3 s to fail if the neighbour does not
@@ -99,7 +106,8 @@ func (e *engine) beginDrain(grace time.Duration) {
 	})
 }
 
-// awaitConns waits until a walk of all cores finds no connection that delays the drain.
+// awaitConns waits until a walk of all cores finds no connection that delays the drain. If ctx is
+// done first, it reports the connections that miss more than the ACK of their FIN.
 func (h *Host) awaitConns(ctx context.Context) error {
 	for {
 		var last *connection // the newest connection is likely to end last
@@ -107,19 +115,18 @@ func (h *Host) awaitConns(ctx context.Context) error {
 		isFinal := ctx.Err() != nil
 		for _, e := range h.all {
 			walkStreams(e, func(s *connection) {
-				if s.isOutgoing() && s.isSending() {
-					s.idleAfter(draining.IdleAfterWrite) // the peer's time begins when it has all bytes
-				}
+				s.updateIdleTime()
 				if !s.delaysDrain() {
 					return
 				}
-				if last = s; isFinal {
+				last = s
+				if isFinal && !s.onlyFinRemains() {
 					left = append(left, s.describe())
 				}
 			})
 		}
 		switch {
-		case last == nil:
+		case last == nil, isFinal && len(left) == 0:
 			return nil
 		case isFinal:
 			return draining.Error(left, ctx.Err())
@@ -190,7 +197,9 @@ func (d *drain) check() {
 func (d *drain) noteCutConns(lists ...*roster.List[socket]) {
 	for _, l := range lists {
 		for s := range l.All() {
-			d.cut = d.cut || s.network.Stream() && s.conn.delaysDrain()
+			if s.network.Stream() && s.conn.delaysDrain() && !s.conn.onlyFinRemains() {
+				d.cut = true
+			}
 		}
 	}
 }
@@ -235,7 +244,32 @@ func (c *connection) isReading() bool {
 func (c *connection) isSending() bool { return c.isWriting() || c.stream.HasUnacked() }
 
 // delaysDrain reports whether a drain waits for a TCP socket.
-func (c *connection) delaysDrain() bool { return c.busy() && !c.isIdle() }
+func (c *connection) delaysDrain() bool {
+	finWaitExpired := c.finWaitBegun && c.s.e.clock.Present() >= c.idleAt
+	return c.busy() && !c.isIdle() && !finWaitExpired
+}
+
+// onlyFinRemains reports whether the program has closed the socket, and the peer has acknowledged
+// all data but not the FIN. A zero window does not count: it holds back the FIN from a peer that
+// is reading slowly, and that peer would never see EOF.
+func (c *connection) onlyFinRemains() bool {
+	if !c.s.closed || !c.isFinUnacked() || c.stream.HasUnacked() {
+		return false
+	}
+	info := c.stream.Info() // without a meter, gVisor's HasUnacked is false after every close
+	return info.BytesUnsent+info.BytesUnacked == 0 && info.PeerWindow > 0
+}
+
+// updateIdleTime starts the waits that begin when the peer has acknowledged all data.
+func (c *connection) updateIdleTime() {
+	switch {
+	case c.isOutgoing() && c.isSending():
+		c.idleAfter(draining.IdleAfterWrite)
+	case !c.finWaitBegun && c.onlyFinRemains():
+		c.finWaitBegun = true
+		c.idleAfter(finWait)
+	}
+}
 
 // idleAfter records a use of the socket.
 func (c *connection) idleAfter(d time.Duration) { c.idleAt = c.s.e.clock.Present() + int64(d) }

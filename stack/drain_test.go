@@ -31,10 +31,13 @@ func startDrain(t *testing.T, ctx context.Context, h *Host) <-chan error {
 	return done
 }
 
-func (h *Host) drainWaiters() int {
-	h.own.loop.Lock()
-	defer h.own.loop.Unlock()
-	return len(h.own.drain.waiting)
+func (h *Host) drainWaiters() (n int) {
+	for _, e := range h.all {
+		e.loop.Lock()
+		n += len(e.drain.waiting)
+		e.loop.Unlock()
+	}
+	return n
 }
 
 // mustBeDraining checks that a Drain has not returned yet.

@@ -8,7 +8,10 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/gvtcp"
 	"github.com/ringtail-net/ringtail/stack/internal/loop"
+	"github.com/ringtail-net/ringtail/stack/internal/tcpflow"
+	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
@@ -74,7 +77,7 @@ func (e *engine) beginClose() {
 
 // closeSockets closes all sockets, resets their connections and releases the leases. A connection that is over
 // is not reset (see gv.IsOver): the peer may not have read the end of the stream yet, and would
-// get an error instead.
+// get an error instead. After a drain, the same holds if only the ACK of the FIN is missing.
 func (e *engine) closeSockets() {
 	for s := range e.sockets.open.All() {
 		if d, ok := s.kind.(*datagram); ok {
@@ -88,19 +91,41 @@ func (e *engine) closeSockets() {
 	for op := range e.sockets.lingers.All() {
 		op.Sock.(*socket).conn.endLinger(net.ErrClosed)
 	}
+	spared := e.spareFins()
 	e.flows.Close(net.ErrClosed)
 	for s := range e.peers.closing.All() {
-		if s.conn.busy() {
+		if s.conn.busy() && !e.isSpared(s) {
 			s.conn.stream.Reset(net.ErrClosed)
 			s.conn.stream.Release() // the endpoint of an aborted connection is still open
 		}
 	}
 	for _, ep := range e.st.RegisteredEndpoints() {
-		if t, ok := ep.(*tcp.Endpoint); ok && !gv.IsOver(t.EndpointState()) {
+		if t, ok := ep.(*tcp.Endpoint); ok && !gv.IsOver(t.EndpointState()) && !spared[t] {
 			t.Abort() // made by the program through package gvisorlink
 		}
 	}
 	e.net.Release()
+}
+
+// isSpared reports whether Close ends the connection of a closed socket without a reset.
+func (e *engine) isSpared(s *socket) bool { return e.drain.begun && s.conn.onlyFinRemains() }
+
+// spareFins removes the flows that Close does not reset, and returns the endpoints of gVisor that
+// Close does not reset. These endpoints end with the stack.
+func (e *engine) spareFins() map[tcpip.Endpoint]bool {
+	endpoints := map[tcpip.Endpoint]bool{}
+	for s := range e.peers.closing.All() {
+		if !e.isSpared(s) {
+			continue
+		}
+		switch stream := s.conn.stream.(type) {
+		case *tcpflow.Flow:
+			stream.Abandon()
+		case *gvtcp.Conn:
+			endpoints[stream.Endpoint()] = true
+		}
+	}
+	return endpoints
 }
 
 // awaitLastPackets waits until the cores have sent their packets. The turns of the background pollers send them. It polls,

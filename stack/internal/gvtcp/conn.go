@@ -227,6 +227,9 @@ func (c *Conn) Orphan() (reportsEnd bool) {
 	return false
 }
 
+// Endpoint returns gVisor's endpoint of the connection.
+func (c *Conn) Endpoint() tcpip.Endpoint { return c.ep }
+
 // Reclaim does nothing, because gVisor does not tell for how long a connection has made no progress.
 func (c *Conn) Reclaim() {}
 

@@ -68,6 +68,16 @@ func (f *Flow) Reclaim() {
 	}
 }
 
+// Abandon sends the segment that is due, if any, and removes the flow without a reset. It is for a
+// host that closes, and may be called more than once.
+func (f *Flow) Abandon() {
+	f.send(tcpconn.AckLater)
+	if f.blocked {
+		f.queueLastSegment()
+	}
+	f.remove()
+}
+
 // remove ends a flow whose connection is over, and frees its port.
 func (f *Flow) remove() {
 	fs := f.fs

@@ -163,10 +163,7 @@ func (fs *Set) Close(err error) {
 		if !gv.IsOver(f.State()) {
 			f.Reset(err)
 		}
-		if f.send(tcpconn.AckLater); f.blocked {
-			f.queueLastSegment()
-		}
-		f.remove()
+		f.Abandon()
 	}
 	for fs.timeWaits.remnants.len() > 0 {
 		fs.endRemnant(fs.timeWaits.remnants.oldest())
