@@ -213,6 +213,32 @@ func TestGuestGetsReplyOfNameServer(t *testing.T) {
 	}
 }
 
+// The guest's resolver gives up when the gateway's query to the first server does. The timeout is
+// longer than the test waits.
+func TestSilentNameServer(t *testing.T) {
+	t.Parallel()
+	if !onMachine(t) {
+		return
+	}
+	writeEtc("resolv.conf", "nameserver 127.0.0.2\nnameserver 127.0.0.1\nsearch other.test corp.test\noptions timeout:30\n")
+	silent := must(net.ListenPacket("udp", "127.0.0.2:53"))
+	defer silent.Close()
+	serveZone(t, "127.0.0.1:53")
+	if got := start(t, Gateway{}).lookup("printer.", dns.TypeA); got != "Success printer.=6" {
+		t.Errorf("the lookup returns %q", got)
+	}
+
+	// The second name of the search list does not wait for the silent server again.
+	must(silent.WriteTo([]byte("end"), silent.LocalAddr()))
+	b := make([]byte, 512)
+	for _, want := range []string{"other", "end"} {
+		n, _, err := silent.ReadFrom(b)
+		if !bytes.Contains(b[:n], []byte(want)) {
+			t.Errorf("the silent server has received %q, want %q: %v", b[:n], want, err)
+		}
+	}
+}
+
 func recursive(m *dns.Message) { m.RecursionDesired = true }
 
 // With systemd's nsswitch.conf the C library looks up addresses, unless cgo is off.

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"sync"
 	"time"
 
 	dns "golang.org/x/net/dns/dnsmessage"
@@ -18,17 +19,9 @@ import (
 // guest's transport, so a guest that gets a truncated reply asks again by TCP, as it would ask the server itself.
 func (c *resolverConfig) askServers(ctx context.Context, q *Query, name []byte) response {
 	var reply []byte
-	err := errors.New("the machine has no DNS server")
+	var err error
 	for attempt := 0; attempt < c.attempts && reply == nil; attempt++ {
-		for _, server := range c.servers {
-			var next []byte
-			if next, err = c.exchange(ctx, server, q, name); err != nil {
-				continue
-			}
-			if reply = next; codeOf(reply) == dns.RCodeSuccess || codeOf(reply) == dns.RCodeNameError {
-				break
-			}
-		}
+		reply, err = c.askEach(ctx, q, name)
 	}
 	if reply == nil {
 		timeout, _ := errors.AsType[net.Error](err)
@@ -38,6 +31,57 @@ func (c *resolverConfig) askServers(ctx context.Context, q *Query, name []byte) 
 		reply[3] &^= flagAD // as the C library does: the path to the server may not be secure
 	}
 	return q.relay(reply, name)
+}
+
+// nextServerDelay is how long a name server may be silent before the next one is asked too. A guest
+// usually gives up after 5 s, and by then all of the maxServers have been asked.
+const nextServerDelay = 2 * time.Second
+
+// askEach asks the name servers in their order, and returns the first reply that is an answer or
+// NXDOMAIN. Failing that it returns another reply, or else nil and the last error. A server that
+// overtakes a silent one moves to the front of c.servers, for the further names of a search list.
+func (c *resolverConfig) askEach(ctx context.Context, q *Query, name []byte) (reply []byte, err error) {
+	type result struct {
+		server int // an index of c.servers
+		reply  []byte
+		err    error
+	}
+	results := make(chan result, len(c.servers))
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	err = errors.New("the machine has no DNS server")
+	for asked, finished := 0, 0; finished < len(c.servers); {
+		var askNext <-chan time.Time
+		if asked < len(c.servers) {
+			server, address := asked, c.servers[asked]
+			running.Go(func() {
+				reply, err := c.exchange(ctx, address, q, name)
+				results <- result{server, reply, err}
+			})
+			asked++
+			askNext = time.After(nextServerDelay)
+		}
+		select {
+		case <-askNext:
+		case r := <-results:
+			finished++
+			switch {
+			case r.err != nil:
+				err = r.err
+			case codeOf(r.reply) != dns.RCodeSuccess && codeOf(r.reply) != dns.RCodeNameError:
+				reply = r.reply
+			default:
+				if finished < asked {
+					c.servers[0], c.servers[r.server] = c.servers[r.server], c.servers[0]
+				}
+				return r.reply, nil
+			}
+		}
+	}
+	return reply, err
 }
 
 // Flags in the third and the fourth byte of a message (RFC 1035, section 4.1.1; RFC 4035, section 3.2).

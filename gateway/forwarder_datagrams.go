@@ -88,7 +88,11 @@ var checkInterval = time.Second
 // If a conversation's source address disappears, the conversation continues from a new socket. To
 // detect that, a conversation that gets no replies calls Dial once a second with the target's IP
 // address.
+//
+// If pc listens on all addresses, each reply is sent from the address that its client has dialed.
+// That needs a socket of a host, or a *net.UDPConn on Linux.
 func (f *Forwarder) ServePackets(ctx context.Context, pc net.PacketConn) error {
+	pc = withLocalAddrs(pc)
 	d := &datagrams{Forwarder: f, pc: pc, idle: cmp.Or(f.Idle, defaultIdle), conversations: map[conversationKey]*conversation{}}
 	b := new(buffer)
 	return serveUntilError(ctx, pc, func(ctx context.Context, running *sync.WaitGroup) error {

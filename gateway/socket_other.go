@@ -10,3 +10,5 @@ import (
 func socketHasUnacked(syscall.Conn) bool { return false }
 
 func shortenFinWait(net.Conn) {}
+
+func withLocalAddrs(pc net.PacketConn) net.PacketConn { return pc }
