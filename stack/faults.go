@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"net"
+	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/wrap"
+	"github.com/ringtail-net/ringtail/internal/draining"
 )
 
 // SetFaults replaces the faults of each device that has a [wrap.Injector]. The spec is that of [wrap.ParseFaults], such as
@@ -37,6 +39,26 @@ func (h *Host) SetFaults(spec string) error {
 		}
 	}
 	return err
+}
+
+func init() { draining.LastRxDue = lastRxDue }
+
+// lastRxDue implements [draining.LastRxDue].
+func lastRxDue(transport any, match func(frame []byte) bool) (last time.Time) {
+	h, ok := transport.(*Host)
+	if !ok {
+		return last
+	}
+	for _, i := range h.own.links {
+		injector, ok := hal.As[*wrap.Injector](i.dev)
+		if !ok {
+			continue
+		}
+		if due := injector.LastRxDue(match); due.After(last) {
+			last = due
+		}
+	}
+	return last
 }
 
 // faultsOf returns the value of [InterfaceStats].Faults for a device.

@@ -204,6 +204,21 @@ func (d *Injector) Stats() hal.Stats {
 	return s
 }
 
+// LastRxDue returns when the last received frame that is held back and matches is due, or the zero
+// time if there is no such frame. match must not change or keep the frame, and must not call the
+// device. LastRxDue is safe for concurrent use.
+func (d *Injector) LastRxDue(match func(frame []byte) bool) time.Time {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var last time.Time
+	for _, q := range d.queues {
+		if due := q.rx.delayed.lastDue(match); due.After(last) {
+			last = due
+		}
+	}
+	return last
+}
+
 // Injected counts faults of frames that were not lost.
 type Injected struct {
 	Corrupted, Duplicated, Reordered uint64

@@ -1,6 +1,7 @@
 package wrap
 
 import (
+	"slices"
 	"sort"
 	"sync"
 	"time"
@@ -8,7 +9,7 @@ import (
 
 // A delayQueue keeps packets until they are due, in memory of its own. The goroutine that uses the
 // rx or tx queue fills and empties it. Other goroutines call next to wait for the first packet, and
-// close when the device is closed. So there is a lock; nothing else is called while it is held.
+// close when the device is closed. So there is a lock; only lastDue calls out while it is held.
 type delayQueue struct {
 	mu     sync.Mutex
 	queue  []delayedPacket // by time; packets with the same time in the order in which they were added
@@ -94,6 +95,18 @@ func (q *delayQueue) next() (time.Time, bool) {
 		at = q.retry
 	}
 	return at, true
+}
+
+// lastDue returns the time of the last packet that matches, or the zero time.
+func (q *delayQueue) lastDue(match func(packet []byte) bool) time.Time {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, p := range slices.Backward(q.queue) {
+		if match(p.packet) {
+			return p.at
+		}
+	}
+	return time.Time{}
 }
 
 // len returns how many packets wait.

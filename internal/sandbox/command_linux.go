@@ -12,6 +12,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ringtail-net/ringtail"
 )
 
 // runCommand runs a command in new namespaces, serves its only link, and returns its exit code as [Sandbox.Run] does.
@@ -44,16 +46,16 @@ func (s *Sandbox) runCommand(ctx context.Context, args []string) (code int, err 
 	serving, stop := context.WithCancel(context.WithoutCancel(ctx)) // after a signal the command may need the network to clean up
 	defer stop()
 	var failed error
-	err = s.serve(serving, cfg, func() {
+	err = s.serve(serving, cfg, func(host *ringtail.Host) {
 		defer stop()
 		signals := catchSignals()
 		defer signals.close()
 		if failed = context.Cause(ctx); failed != nil {
 			return
 		}
-		code = signals.relay(c.Process, c.run)
+		code = signals.relay(c.Process, func() int { return c.run(host.Counters().Interfaces[0].MAC) })
 		var signal syscall.Signal
-		signal, failed = s.drain(func() int { return sockets.unsent(localhost) }, signals.caught)
+		signal, failed = s.drain(host, func() int { return sockets.unsent(localhost) }, signals.caught)
 		if signal != 0 {
 			code = -int(signal)
 		}
@@ -64,7 +66,7 @@ func (s *Sandbox) runCommand(ctx context.Context, args []string) (code int, err 
 // A child is the process in the new namespaces. It begins as a copy of this program, and then becomes the command.
 type child struct {
 	*exec.Cmd
-	socket *os.File // carries the TAP from the child, and then one byte that lets the child start the command
+	socket *os.File // carries the TAP from the child, and then the MAC address that lets the child start the command
 }
 
 // startChild starts a child that prepares its namespaces for a command. The calling thread must outlive the child.
@@ -97,9 +99,9 @@ func startChild(s setup, args []string) (*child, error) {
 	return c, nil
 }
 
-// run lets the child start the command, and waits for its end.
-func (c *child) run() (code int) {
-	c.socket.Write([]byte{0})
+// run lets the child start the command, and waits for its end. mac is the gateway's MAC address.
+func (c *child) run(mac string) (code int) {
+	c.socket.WriteString(mac)
 	return c.wait()
 }
 

@@ -104,7 +104,7 @@ func TestCommands(t *testing.T) {
 		{"curl with TLS and IPv6", `$sandbox --allow six.test curl -sSk https://six.test`, "hello six.test", 0},
 		{"curl with HTTP/2 and no TLS", `$sandbox --allow a.test curl -sS --http2-prior-knowledge a.test`, "hello a.test", 0},
 		{"Python", `$sandbox --allow a.test python3 -c 'import urllib.request as u; print(u.urlopen("http://a.test").read())'`, "hello a.test", 0},
-		{"a denied name", `$sandbox --allow a.test curl -sS shared.test`, `no --allow has the name "shared.test"`, 6},
+		{"a denied name", `$sandbox --allow a.test curl -sS shared.test`, `no --allow rule matches the name "shared.test"`, 6},
 		{"a denied address", `$sandbox curl -sS 198.51.100.7`, "tcp 198.51.100.7:80 denied", 7},
 		{"a record", `$sandbox --allow a.test --record r curl -s a.test && cat r`, `"to":"198.51.100.7:80","names":["a.test"],"sent":`, 0},
 		{"a full disk", `$sandbox --record /dev/full curl -s a.test`, "no space left", 6},
@@ -125,7 +125,7 @@ func TestCommands(t *testing.T) {
 			echo old | tee resolv.conf >other; printf 'hosts: resolve\npasswd: files\n' >nsswitch.conf; ln -s ../etc/other link; cd - >/dev/null
 			$sandbox sh -c 'echo >started; cat replaced; cd /etc; echo $(cat resolv.conf nsswitch.conf link)' &
 			cat started; for f in resolv.conf other; do echo new >/etc/new; mv /etc/new /etc/$f; done; echo >replaced; wait $!`,
-			"nameserver 10.0.2.2 hosts: files dns passwd: files new", 0},
+			"nameserver 10.0.2.2 options timeout:7 hosts: files dns passwd: files new", 0},
 		{"a script without #!", `echo 'echo ran $1' >plain; chmod 755 plain; $sandbox ./plain it && PATH=.:$PATH $sandbox plain again`, "ran it\nran again", 0},
 		{"a relative link that leaves /etc", `mount -t tmpfs none /etc; mkdir /etc/sub; ln -s ../../usr/bin/env /etc/sub/link; $sandbox /etc/sub/link echo found`, "found", 0},
 		{"a ping", `$sandbox --allow a.test sh -c 'ping -c 1 a.test; ping -c 1 2001:db8::7' 2>err | grep -c 'filtered\|prohibited'; cat err`,
@@ -133,6 +133,9 @@ func TestCommands(t *testing.T) {
 		{"a ping with several cores", `$sandbox --cores 2 --tcp gvisor ping -c 1 198.51.100.7`, "Packet filtered", 1},
 		{"a ping to the gateway", `$sandbox ping -c 1 10.0.2.2`, "1 received", 0},
 		{"a rule without effect", `$sandbox --allow 127.0.0.53 true`, "has no effect", 0},
+		{"an address in the own subnet", `$sandbox --allow 10.0.2.50:80 true`, "10.0.2.50:80 overlaps the sandbox's own subnet 10.0.2.0/24", 0},
+		{"a prefix around the own subnet", `$sandbox --allow fd00::/8 true`, "fd00::/8 overlaps the sandbox's own subnet fd72:7467::/64", 0},
+		{"rules beside the own subnet", `test -z "$($sandbox --allow 0.0.0.0/0 --allow ::/0 --allow 10.0.3.0/24 --allow localhost true 2>&1)"`, "", 0},
 	})
 }
 

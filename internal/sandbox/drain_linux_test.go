@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 )
 
 // upload is a command that fills all buffers on the way to a.test:9, prints how many bytes it has sent, and exits.
@@ -72,6 +73,49 @@ func TestLostBytesAreNoSuccess(t *testing.T) {
 			t.Errorf("the sandbox ends with %v", cmd.ProcessState)
 		}
 	})
+}
+
+// The server has acknowledged all data, and then vanishes. Only the FIN is lost.
+func TestLostFinIsNoFailure(t *testing.T) {
+	m := newMachine(t)
+	listen(t, m.servers, ":9")
+	cmd, out := m.start(t, `mkfifo -m 666 vanished; drainTime=0 stallTime=1s $sandbox --allow a.test:9 python3 -uc '
+import socket
+s = socket.create_connection(("a.test", 9))
+print()
+open("vanished").read()' 2>&1`)
+	m.servers.Run("ip", "address", "flush", "dev", "eth0")
+	m.Run("sh", "-c", "echo >"+m.dir+"/vanished")
+	messages, _ := io.ReadAll(out)
+	if err := cmd.Wait(); err != nil {
+		t.Errorf("%v: %s", err, messages)
+	}
+}
+
+// The command sends one datagram, which is also its first packet, and exits.
+func TestDelayedDatagrams(t *testing.T) {
+	m := newMachine(t)
+	var server net.PacketConn
+	err := m.servers.Do(func() (err error) {
+		server, err = net.ListenPacket("udp", ":9")
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	const send = `$sandbox --allow %[1]s --faults %[2]s bash -c 'head -c %[3]d /dev/zero >/dev/udp/%[1]s/9'`
+	m.check(t, []scriptCase{
+		{"a long delay", fmt.Sprintf(send, "198.51.100.7", "delay=30s", 1), "are lost", ExitFailed},
+		{"a long delay of IPv6 fragments", fmt.Sprintf(send, "2001:db8::7", "delay=30s", 2000), "are lost", ExitFailed},
+		{"a long delay without datagrams", `$sandbox --faults delay=30s sh -c 'ping -c 1 -W 0.1 10.0.2.2; true'`, "", 0},
+		{"a cut link", fmt.Sprintf(send, "198.51.100.7", "drop=100%", 2), "", 0},
+		{"a short delay", fmt.Sprintf(send, "198.51.100.7", "delay=500ms", 3), "", 0},
+	})
+	server.SetDeadline(time.Now().Add(20 * time.Second))
+	if n, _, err := server.ReadFrom(make([]byte, 9)); n != 3 {
+		t.Errorf("the server has received %d bytes, want the datagram with the short delay: %v", n, err)
+	}
 }
 
 // The command cuts its own link, so what it sends afterwards stays in its namespace.

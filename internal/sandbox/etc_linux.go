@@ -20,6 +20,10 @@ const (
 	copiesDir  = "/etc/.copies"  // see replaceByCopy
 )
 
+// lookupTimeout is how many seconds the command waits for a DNS response. It exceeds the 5 s for
+// which the machine's C library, which the gateway may call, waits for a silent name server.
+const lookupTimeout = 7
+
 // replaceEtc makes the gateway the only source of names. A mount on resolv.conf alone would vanish when the machine replaces
 // that file. So /etc becomes a new directory that shows the machine's entries. The files in copies are replaced by copies.
 func replaceEtc(copies []string) error {
@@ -37,7 +41,7 @@ func replaceEtc(copies []string) error {
 	files := map[string]string{
 		"hosts":         "127.0.0.1 localhost " + hostname + "\n::1 localhost\n", // the gateway resolves the machine's other entries
 		"nsswitch.conf": "hosts: files dns\n" + regexp.MustCompile(`(?m)^\s*hosts\b.*`).ReplaceAllString(string(sources), ""),
-		"resolv.conf":   fmt.Sprintln("nameserver", gatewayAddrs[0].Addr()),
+		"resolv.conf":   fmt.Sprintf("nameserver %v\noptions timeout:%d\n", gatewayAddrs[0].Addr(), lookupTimeout),
 	}
 	if err := unix.Mount("tmpfs", "/var/run/nscd", "tmpfs", unix.MS_RDONLY, ""); err != nil && err != unix.ENOENT {
 		return err // glibc asks nscd whatever nsswitch.conf has

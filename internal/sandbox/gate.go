@@ -66,7 +66,7 @@ func (g *gate) check(greeting io.Reader, readName nameReader, allowed func(strin
 	case err != nil:
 		return fmt.Errorf("%w: no server name: %v", gateway.ErrDenied, err)
 	case !allowed(name):
-		return fmt.Errorf("%w: the server name %q is no allowed name of this address", gateway.ErrDenied, name)
+		return fmt.Errorf("%w: the server name %q is not allowed for this address", gateway.ErrDenied, name)
 	}
 	markPassed()
 	_, err = g.Conn.Write(held.Bytes())

@@ -78,10 +78,41 @@ func (s setup) prepare() error {
 	if err := unix.Sendmsg(s.Socket, []byte{0}, unix.UnixRights(tap), nil, 0); err != nil {
 		return err
 	}
-	if n, _ := parent.Read(make([]byte, 1)); n == 0 {
+	mac := make([]byte, 64)
+	n, _ := parent.Read(mac)
+	if n == 0 {
 		os.Exit(ExitFailed) // the parent prints the reason
 	}
+	if err := addGatewayNeighbors(string(mac[:n])); err != nil {
+		return fmt.Errorf("the gateway's MAC address: %w", err)
+	}
 	return unix.Prctl(unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_CLEAR_ALL, 0, 0, 0) // or the command inherits them
+}
+
+// addGatewayNeighbors adds permanent neighbour entries for the gateway. Otherwise --faults would
+// delay ARP and neighbour discovery too, and the command's last datagrams could wait behind them
+// in the kernel, where the sandbox cannot see them.
+func addGatewayNeighbors(macText string) error {
+	mac, err := net.ParseMAC(macText)
+	if err != nil {
+		return err
+	}
+	eth0, err := netlink.LinkByName("eth0")
+	if err != nil {
+		return err
+	}
+	for _, p := range gatewayAddrs {
+		err := netlink.NeighSet(&netlink.Neigh{
+			LinkIndex:    eth0.Attrs().Index,
+			IP:           p.Addr().AsSlice(),
+			HardwareAddr: mac,
+			State:        netlink.NUD_PERMANENT,
+		})
+		if err != nil && p.Addr().Is4() { // the machine may have IPv6 turned off
+			return err
+		}
+	}
+	return nil
 }
 
 // makeTAP makes the interface eth0, with addresses and routes, and returns its other end.

@@ -77,7 +77,7 @@ func (p *policy) resolve(ctx context.Context, q *gateway.Query) (addrs []netip.A
 	case p.fakes[name] != nil:
 		addrs = []netip.Addr{fakeAddr}
 	case !p.resolves(name):
-		err = fmt.Errorf("%w: no --allow has the name %q", gateway.ErrDenied, name)
+		err = fmt.Errorf("%w: no --allow rule matches the name %q", gateway.ErrDenied, name)
 	default:
 		addrs, err = p.forward(q, ctx, func(completed string) bool { return p.mayComplete(name, completed) })
 	}
@@ -105,7 +105,7 @@ func (p *policy) namesOf(addr netip.Addr) (names []string) {
 }
 
 var (
-	errNoRule = fmt.Errorf("%w: no --allow has this address and port", gateway.ErrDenied)
+	errNoRule = fmt.Errorf("%w: no --allow rule matches this address and port", gateway.ErrDenied)
 	errFake   = fmt.Errorf("%w: --fake serves only HTTP, on port 80", gateway.ErrDenied)
 )
 

@@ -90,7 +90,12 @@ func startWithGuest(t *testing.T, p *policy, args ...string) *ringtail.Host {
 			t.Errorf("the sandbox has ended with exit code %d", code)
 		}
 	})
-	if line, _ := bufio.NewReader(out).ReadString('\n'); !strings.HasPrefix(line, "ready") {
+	messages := bufio.NewReader(out)
+	line, _ := messages.ReadString('\n')
+	for strings.Contains(line, "overlaps the sandbox's own subnet") {
+		line, _ = messages.ReadString('\n')
+	}
+	if !strings.HasPrefix(line, "ready") {
 		t.Fatalf("the sandbox is not ready: %q", line)
 	}
 	running.Go(func() { io.Copy(io.Discard, out) })
@@ -140,7 +145,7 @@ func TestRules(t *testing.T) {
 
 	// The cases run in order: an address stays open once its name was resolved.
 	for _, c := range []struct{ why, network, to, send, denial string }{
-		{"an address before its name", "tcp", "198.51.100.7:80", get("a.test"), "no --allow has this address"},
+		{"an address before its name", "tcp", "198.51.100.7:80", get("a.test"), "no --allow rule matches this address"},
 		{"HTTP", "tcp", "a.test:80", get("A.Test:80"), ""},
 		{"an address after its name", "tcp", "198.51.100.7:80", get("a.test"), ""},
 		{"TLS", "tcp", "a.test:443", hello("a.test"), ""},
@@ -149,19 +154,19 @@ func TestRules(t *testing.T) {
 		{"a wildcard", "tcp", "x.b.test:443", hello("x.b.test"), ""},
 		{"a port", "tcp", "ssh.test:22", "anything", ""},
 		{"a prefix", "tcp", "192.168.88.1:443", "anything", ""},
-		{"another name", "tcp", "shared.test:80", "", "no --allow has the name"},
-		{"a part of a label", "tcp", "xb.test:80", "", "no --allow has the name"},
-		{"the wildcard's parent", "tcp", "b.test:80", "", "no --allow has the name"},
-		{"below a name", "tcp", "x.a.test:80", "", "no --allow has the name"},
-		{"another port", "tcp", "a.test:22", "anything", "no --allow has this address"},
-		{"a usual port beside a given one", "tcp", "ssh.test:80", get("ssh.test"), "no --allow has this address"},
-		{"QUIC", "udp", "a.test:443", "anything", "no --allow has this address"},
-		{"another resolver", "udp", "203.0.113.53:53", "anything", "no --allow has this address"},
-		{"another Host", "tcp", "a.test:80", get("shared.test"), `"shared.test" is no allowed name`},
-		{"another authority", "tcp", "a.test:80", http2Preface + settings + headers(":authority", "shared.test"), `"shared.test" is no allowed name`},
-		{"another TLS name", "tcp", "a.test:443", hello("shared.test"), `"shared.test" is no allowed name`},
-		{"the name of another address", "tcp", "a.test:443", hello("x.b.test"), `"x.b.test" is no allowed name`},
-		{"no TLS name", "tcp", "a.test:443", hello(""), `"" is no allowed name`},
+		{"another name", "tcp", "shared.test:80", "", "no --allow rule matches the name"},
+		{"a part of a label", "tcp", "xb.test:80", "", "no --allow rule matches the name"},
+		{"the wildcard's parent", "tcp", "b.test:80", "", "no --allow rule matches the name"},
+		{"below a name", "tcp", "x.a.test:80", "", "no --allow rule matches the name"},
+		{"another port", "tcp", "a.test:22", "anything", "no --allow rule matches this address"},
+		{"a usual port beside a given one", "tcp", "ssh.test:80", get("ssh.test"), "no --allow rule matches this address"},
+		{"QUIC", "udp", "a.test:443", "anything", "no --allow rule matches this address"},
+		{"another resolver", "udp", "203.0.113.53:53", "anything", "no --allow rule matches this address"},
+		{"another Host", "tcp", "a.test:80", get("shared.test"), `"shared.test" is not allowed`},
+		{"another authority", "tcp", "a.test:80", http2Preface + settings + headers(":authority", "shared.test"), `"shared.test" is not allowed`},
+		{"another TLS name", "tcp", "a.test:443", hello("shared.test"), `"shared.test" is not allowed`},
+		{"the name of another address", "tcp", "a.test:443", hello("x.b.test"), `"x.b.test" is not allowed`},
+		{"no TLS name", "tcp", "a.test:443", hello(""), `"" is not allowed`},
 		{"no TLS", "tcp", "a.test:443", get("a.test"), "no server name"},
 		{"no HTTP", "tcp", "a.test:80", "anything\r\n\r\n", "no server name"},
 		{"rebinding", "tcp", "rebind.b.test:80", get("rebind.b.test"), "private"},

@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"errors"
+	"fmt"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -124,6 +125,30 @@ func (r *rules) allowName(rule nameRule) {
 			r.loopback = append(r.loopback, loopbackRule{addr: localhost6, port: port})
 		}
 	}
+}
+
+// warnings describes the rules that permit less than they name. own has the sandbox's addresses.
+func (r *rules) warnings(own []netip.Prefix) (warnings []string) {
+	checkOverlap := func(rule fmt.Stringer, prefix netip.Prefix) {
+		for _, subnet := range own {
+			if subnet.Overlaps(prefix) {
+				warnings = append(warnings, fmt.Sprintf("--allow %v overlaps the sandbox's own subnet %v: "+
+					"the guest cannot reach outside servers in that subnet", rule, subnet.Masked()))
+			}
+		}
+	}
+	for _, prefix := range r.prefixes {
+		if prefix.Masked().Addr().IsLoopback() {
+			warnings = append(warnings, fmt.Sprintf("--allow %v has no effect: %v", prefix, errLoopback))
+		}
+		if prefix.Bits() > 0 { // a default route stands for the public addresses only
+			checkOverlap(prefix, prefix)
+		}
+	}
+	for _, to := range r.addrPorts {
+		checkOverlap(to, netip.PrefixFrom(to.Addr(), to.Addr().BitLen()))
+	}
+	return warnings
 }
 
 // isName reports whether no resolver takes a name for an address, as they do "2001:db8::1%.example.com" and "3405803783".

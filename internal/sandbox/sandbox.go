@@ -99,10 +99,8 @@ func (s *Sandbox) run(ctx context.Context, command []string) (code int, err erro
 	case cfg.HAL == "" && cfg.MTU != 0 && (cfg.MTU < 1280 || cfg.MTU > 65520):
 		return 0, errors.New("--mtu must be from 1280 to 65520")
 	}
-	for _, prefix := range s.policy.prefixes {
-		if prefix.Masked().Addr().IsLoopback() {
-			fmt.Fprintf(s.messages, "sandbox: --allow %v has no effect: %v\n", prefix, errLoopback)
-		}
+	for _, warning := range s.policy.warnings(s.config.Addrs) {
+		fmt.Fprintln(s.messages, "sandbox:", warning)
 	}
 	if s.recordName != "" {
 		record := &s.policy.record
@@ -120,7 +118,7 @@ func (s *Sandbox) run(ctx context.Context, command []string) (code int, err erro
 	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	return 0, s.serve(ctx, s.config, func() { fmt.Fprintln(s.messages, "ready: start the guest") })
+	return 0, s.serve(ctx, s.config, func(*ringtail.Host) { fmt.Fprintln(s.messages, "ready: start the guest") })
 }
 
 // listenDebug opens the socket of --debug, and closes it to the guest.
@@ -138,7 +136,7 @@ func (s *Sandbox) listenDebug() error {
 }
 
 // serve opens a host, calls ready when the guest may start, and serves that guest until ctx ends.
-func (s *Sandbox) serve(ctx context.Context, cfg ringtail.Config, ready func()) error {
+func (s *Sandbox) serve(ctx context.Context, cfg ringtail.Config, ready func(*ringtail.Host)) error {
 	host, err := ringtail.Open(cfg)
 	if err != nil {
 		return err
@@ -167,7 +165,8 @@ func (s *Sandbox) serve(ctx context.Context, cfg ringtail.Config, ready func()) 
 
 	machine := s.config.HAL != ""
 	slaac := slices.ContainsFunc(cfg.Addrs, func(a netip.Prefix) bool { return a.Bits() == 64 })
-	g := gateway.Gateway{Resolve: p.resolve, Dial: p.dial, AllowUDP: p.allowUDP, Done: p.done, DHCP: machine, RA: machine && slaac, Ready: ready}
+	g := gateway.Gateway{Resolve: p.resolve, Dial: p.dial, AllowUDP: p.allowUDP, Done: p.done, DHCP: machine, RA: machine && slaac}
+	g.Ready = func() { ready(host) }
 	p.exempt(&g)
 	return g.Serve(ctx, host)
 }

@@ -97,12 +97,23 @@ func (t socketTable) unsent(redirected []netip.AddrPort) (n int) {
 		if row.remote.Addr().IsLoopback() && !slices.Contains(redirected, row.remote) {
 			continue
 		}
-		switch row.state {
-		case stateEstablished, stateCloseWait:
-			n += row.sendQueue
-		case stateFinWait1, stateClosing, stateLastAck:
-			n += max(0, row.sendQueue-1) // without the FIN
-		}
+		n += unackedBytes(row.state, row.sendQueue)
 	}
 	return n
+}
+
+// unackedBytes returns how many bytes of data are in the send queue of a TCP socket. The FIN has a
+// sequence number too, but its loss is no loss of data.
+func unackedBytes(state, sendQueue int) int {
+	switch {
+	case state == stateEstablished || state == stateCloseWait:
+		return sendQueue
+	case isFinUnacked(state):
+		return max(0, sendQueue-1)
+	}
+	return 0
+}
+
+func isFinUnacked(state int) bool {
+	return state == stateFinWait1 || state == stateClosing || state == stateLastAck
 }

@@ -145,9 +145,9 @@ func TestSandboxWithPipAndGit(t *testing.T) {
 		return sandbox + "pip download --isolated --disable-pip-version-check --retries 0 --trusted-host " + name + " -i http://" + name + "/simple hello"
 	}
 	w.expect(pip("allowed.test"), 0, "Successfully downloaded hello")
-	w.expect(pip("other.test"), 1, `no --allow has the name "other.test"`)
+	w.expect(pip("other.test"), 1, `no --allow rule matches the name "other.test"`)
 	w.expect(sandbox+"git clone -q http://allowed.test/repo/.git clone && git -C clone log", 0, "the first commit")
-	w.expect(sandbox+"git clone -q http://other.test/repo/.git other", 128, `no --allow has the name "other.test"`)
+	w.expect(sandbox+"git clone -q http://other.test/repo/.git other", 128, `no --allow rule matches the name "other.test"`)
 	if leaked.Load() {
 		t.Error("the server has received a request for the denied name")
 	}

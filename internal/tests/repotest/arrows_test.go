@@ -134,7 +134,7 @@ var arrows = []arrow{
 		"it needs the net API, of whichever host"},
 	{"debug", []string{"stack", "hal/offload", "hal/wrap", "hal/wrap/pcapng", "internal/metrics", "internal/socketfile"},
 		"it shows the statistics and packets of any host; programs without it do not link net/http"},
-	{"internal/sandbox", []string{"", "gateway", "stack", "internal/debugserver"},
+	{"internal/sandbox", []string{"", "gateway", "stack", "internal/debugserver", "internal/draining"},
 		"it gives package gateway a guest and rules"},
 	{"internal/debugserver", []string{"core", "debug"},
 		"the command and the sandbox serve the handlers of package debug alike"},
