@@ -12,6 +12,9 @@
 // WireGuard does not respond to a peer with the wrong key. In that case Open and Ready succeed,
 // dials time out, and the last handshake is shown as "never".
 //
+// A peer without an Endpoint for the host can reach it only after the host has sent a packet. So a
+// server behind such a peer needs PersistentKeepalive.
+//
 // Every peer can reach every port on which the host listens. Firewall rules in PostUp are not
 // applied.
 //
