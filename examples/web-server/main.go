@@ -76,6 +76,8 @@ func site() http.Handler {
 		fmt.Fprintln(w, "hello", r.RemoteAddr)
 	})
 	mux.HandleFunc("POST /echo", func(w http.ResponseWriter, r *http.Request) {
+		// Otherwise an HTTP/1 server discards the rest of the request when the response begins.
+		http.NewResponseController(w).EnableFullDuplex()
 		io.Copy(w, r.Body) // an error means that the client has gone
 	})
 	return mux

@@ -40,6 +40,19 @@ func TestSite(t *testing.T) {
 	if err != nil || !strings.HasPrefix(string(body), "hello 10.0.0.2:") {
 		t.Errorf("%q, %v", body, err)
 	}
+
+	for _, size := range []int{100_000, 4 << 20} {
+		sent := strings.Repeat("x", size)
+		reply, err := web.Post("http://10.0.0.1/echo", "text/plain", strings.NewReader(sent))
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, err := io.ReadAll(reply.Body)
+		reply.Body.Close()
+		if err != nil || string(body) != sent {
+			t.Errorf("%d of %d bytes were echoed: %v", len(body), size, err)
+		}
+	}
 }
 
 // A signal ends the context of run: a request that has begun is finished, and no
