@@ -109,7 +109,7 @@ func (s *settings) device() (string, error) {
 
 // dpdkPort returns the spec of the first card that DPDK's arguments allow.
 func (s *settings) dpdkPort() (string, error) {
-	const remedy = `name a card, as in eal_init: ["-a", "0000:01:00.0"], or set RINGTAIL_HAL`
+	const remedy = `name a NIC, as in eal_init: ["-a", "0000:01:00.0"], or set RINGTAIL_HAL`
 	args, err := s.find("dpdk.eal_init")
 	if err != nil {
 		return "", err

@@ -76,8 +76,8 @@ func TestConfig(t *testing.T) {
 		{powder, edit(`"eth1"`, "[eth1, eth2]"), "c.yaml:6: want one value"},
 		{powder, edit("local_link_addr", "local_ipv4_addr"), "c.yaml:4: local_ipv4_addr is also in line 3: remove one"},
 		{powder, edit("  local_", "local_"), `c.yaml has no demikernel.local_ipv4_addr: write "local_ipv4_addr: 10.77.0.2" indented below`},
-		{"LIBOS=catnip", edit(`"-a", `, ""), "c.yaml:9: name a card"},
-		{"LIBOS=catnip", edit("03:00.1", "WW:WW.W"), "c.yaml:9: name a card"},
+		{"LIBOS=catnip", edit(`"-a", `, ""), "c.yaml:9: name a NIC"},
+		{"LIBOS=catnip", edit("03:00.1", "WW:WW.W"), "c.yaml:9: name a NIC"},
 		{"LIBOS=catnip", "# empty\n", "c.yaml has no dpdk.eal_init"},
 	} {
 		if got := describe(t, c.env, c.file); !strings.HasPrefix(got, c.want) {

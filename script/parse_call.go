@@ -188,7 +188,7 @@ func (c *cursor) bytes() []byte {
 	data := []byte(text)
 	if isHex {
 		if data, err = hex.DecodeString(strings.ReplaceAll(text, " ", "")); err != nil {
-			c.fail(at, "these are no bytes in hexadecimal")
+			c.fail(at, "these are not bytes in hexadecimal")
 		}
 	}
 	if c.accept("*") {

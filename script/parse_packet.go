@@ -149,7 +149,7 @@ func (p *packet) parseFlags(c *cursor) {
 			n = 7
 		}
 		if n < 0 {
-			c.fail(p.flagsAt+i, "%q is no flag: the flags are F S R P . (ACK) U E (ECE) C (CWR), or - for none", text[i:i+1])
+			c.fail(p.flagsAt+i, "%q is not a flag: the flags are F S R P . (ACK) U E (ECE) C (CWR), or - for none", text[i:i+1])
 		}
 		p.flags |= 1 << n
 	}

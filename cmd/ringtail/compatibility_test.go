@@ -110,8 +110,8 @@ func keep(t *testing.T, file string, lines map[string]bool) {
 func TestConfigOfEarlierReleases(t *testing.T) {
 	testenv.Slow(t, "duplicate address detection")
 	for _, c := range []struct{ release, wire, ready, host string }{
-		{"b3c4ae2", "compatibility", "ready: 10.0.0.1/24, fd00::1/64, net face", "kept, MTU 1400"},
-		{"8dffdc1", "commented", "ready: 10.0.0.1/24, net face", "commented, MTU 1300"},
+		{"b3c4ae2", "compatibility", "ready: 10.0.0.1/24, fd00::1/64, net API", "kept, MTU 1400"},
+		{"8dffdc1", "commented", "ready: 10.0.0.1/24, net API", "commented, MTU 1300"},
 	} {
 		t.Run(c.release, func(t *testing.T) {
 			_, errOut := background(t, nil, "serve", "--config", filepath.Join(keptDir, c.release, "config.json"))

@@ -49,7 +49,7 @@ func (d *debugClient) do(ctx context.Context, method, target, body string) (*htt
 	resp, err := transport.RoundTrip(r)
 	switch {
 	case errors.Is(err, os.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
-		return nil, fmt.Errorf("no debug socket answers at %s: name another with --host, or make the host serve one: "+
+		return nil, fmt.Errorf("no debug socket is listening at %s: name another with --host, or make the host serve one: "+
 			"pass --debug %[1]s to a ringtail command, set RINGTAIL_DEBUG=%[1]s for a program of ringtail build, "+
 			"or use package debug in your own program", d.address)
 	case errors.Is(err, os.ErrPermission):

@@ -23,7 +23,7 @@ func TestServe(t *testing.T) {
 			wire := newWire()
 			_, errOut := background(t, nil, "serve", "--hal", wire, "--addr", "10.0.0.1/24,fd00::1/64", "--api", apiName)
 			// On a busy machine there is a line before it: see longStart.
-			if want := "ready: 10.0.0.1/24, fd00::1/64, " + apiName + " face, " + wire + " (wire of 1)\n"; !strings.HasSuffix(errOut.String(), want) {
+			if want := "ready: 10.0.0.1/24, fd00::1/64, " + apiName + " API, " + wire + " (wire of 1)\n"; !strings.HasSuffix(errOut.String(), want) {
 				t.Errorf("it prints %q, want %q", errOut, want)
 			}
 			client := strings.Fields("--hal " + wire + " --addr 10.0.0.2/24")

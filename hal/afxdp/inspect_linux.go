@@ -200,7 +200,7 @@ func (i *iface) mtuFinding() finding {
 	case i.mtu > maxMTU:
 		f.err = fmt.Errorf("interface %s has MTU %d, and at most %d is supported (ip link set dev %s mtu 9000): %w", i.name, i.mtu, maxMTU, i.name, unix.EMSGSIZE)
 	case !i.singleBuffer() && i.xdp.has(xdpNative) && i.xdp.lacks(xdpRxSG):
-		f.value += ", in pieces, which its driver may not do natively"
+		f.value += ", in multi-buffer packets, which its driver may not do natively"
 	case !i.singleBuffer():
 		f.value += ", in pieces"
 	}
@@ -211,12 +211,12 @@ func (i *iface) mtuFinding() finding {
 // takes them for untagged ones. It matters only where there are VLANs, so it refuses nothing.
 // Only a program under the GPL may read such a tag (bpf_xdp_metadata_rx_vlan_tag).
 func (i *iface) vlansFinding() finding {
-	f := finding{name: "VLANs", value: "kept apart"}
+	f := finding{name: "VLANs", value: "separated"}
 	switch {
 	case i.driver == "veth":
-		f.value = "those of the other end are not kept apart, unless " + i.peerCommand("txvlan off")
+		f.value = "the peer's VLANs are not separated, unless " + i.peerCommand("txvlan off")
 	case i.stripsTags:
-		f.value = fmt.Sprintf("not kept apart, unless ethtool -K %s rxvlan off", i.name)
+		f.value = fmt.Sprintf("not separated, unless ethtool -K %s rxvlan off", i.name)
 	}
 	return f
 }

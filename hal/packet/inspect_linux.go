@@ -68,7 +68,7 @@ func (i *inspection) mtu() hal.Fact {
 func (i *inspection) gsoPackets() hal.Fact {
 	const most = 1 << 16
 	longest := max(i.GROMaxSize, i.GROIPv4MaxSize)
-	f := hal.Fact{Name: "super-frames", Value: fmt.Sprintf("up to %d bytes", longest)}
+	f := hal.Fact{Name: "GRO packets", Value: fmt.Sprintf("up to %d bytes", longest)}
 	cure := "ip link set " + i.LinkAttrs.Name
 	if i.GROMaxSize > most {
 		cure += fmt.Sprintf(" gro_max_size %d", most)
@@ -78,9 +78,9 @@ func (i *inspection) gsoPackets() hal.Fact {
 	}
 	switch {
 	case longest == 0:
-		f.Value = "of a length that this kernel does not tell"
+		f.Value = "this kernel does not report their maximum size"
 	case longest > most:
-		f.Problem = "those longer than 64 KiB (BIG TCP) will be lost: " + cure
+		f.Problem = "packets longer than 64 KiB (BIG TCP) will be lost: " + cure
 	}
 	return f
 }
@@ -103,21 +103,21 @@ func (i *inspection) state() hal.Fact {
 	case i.RawFlags&unix.IFF_UP == 0:
 		f.Problem = fmt.Sprintf("the interface is down: ip link set %s up", i.LinkAttrs.Name)
 	case i.RawFlags&unix.IFF_RUNNING == 0:
-		f.Problem = "it has no carrier: look at the cable and at its other end"
+		f.Problem = "it has no carrier: check the cable and its other end"
 	}
 	return f
 }
 
 // port reports the bridge or bond that the interface belongs to.
 func (i *inspection) port() hal.Fact {
-	f := hal.Fact{Name: "port of", Value: "nothing"}
+	f := hal.Fact{Name: "bridge or bond", Value: "none"}
 	if i.MasterIndex == 0 {
 		return f
 	}
 	f.Value = fmt.Sprintf("interface %d", i.MasterIndex)
 	if m, err := i.nl.LinkByIndex(i.MasterIndex); err == nil {
 		f.Value = m.Attrs().Name + ", a " + m.Type()
-		f.Problem = fmt.Sprintf("what arrives belongs to %s, which passes it on as well: open packet:%s instead", m.Attrs().Name, m.Attrs().Name)
+		f.Problem = fmt.Sprintf("received packets belong to %s, which also forwards them: open packet:%s instead", m.Attrs().Name, m.Attrs().Name)
 	}
 	return f
 }
@@ -134,7 +134,7 @@ func (i *inspection) addrs() hal.Fact {
 		text = append(text, a.IPNet.String())
 	}
 	if text != nil {
-		f.Value = strings.Join(text, ", ") + " (ours must be others)"
+		f.Value = strings.Join(text, ", ") + " (the host needs a different address)"
 	}
 	return f
 }
@@ -164,7 +164,7 @@ func (i *inspection) proxyARP() hal.Fact {
 	for _, name := range []string{"all", i.LinkAttrs.Name} {
 		files = append(files, "net/ipv4/conf/"+name+"/proxy_arp", "net/ipv4/conf/"+name+"/proxy_arp_pvlan")
 	}
-	return i.sysctls("proxy ARP", "the kernel may answer ARP requests for our addresses", files...)
+	return i.sysctls("proxy ARP", "the kernel may answer ARP requests for the host's addresses", files...)
 }
 
 // sysctls returns a fact about settings that must be off if we share the kernel's MAC address. A

@@ -100,7 +100,7 @@ func (t *Text) cores(all []stack.CoreStats) {
 		out = append(out, Count(c.SegmentsOut, "core", core))
 		passed = append(passed, Count(c.Passed, "core", core))
 	}
-	t.Counter("core_turns", "Turns of the core.", turns...)
+	t.Counter("core_turns", "Event-loop iterations of the core.", turns...)
 	t.Gauge("core_sockets", "Sockets of the core.", sockets...)
 	t.Counter("core_segments_in", "Valid TCP segments that the core received.", in...)
 	t.Counter("core_segments_out", "TCP segments that the core sent.", out...)
@@ -108,7 +108,7 @@ func (t *Text) cores(all []stack.CoreStats) {
 }
 
 func (t *Text) host(h stack.Stats) {
-	t.Counter("turns", "Turns of the host.", Count(h.Turns))
+	t.Counter("turns", "Event-loop iterations of the host.", Count(h.Turns))
 	t.Gauge("sockets", "Sockets.", Level(float64(h.Sockets)))
 	t.Gauge("ops_waiting", "Ops that wait in the host.", Level(float64(h.Waiting)))
 	t.Gauge("ops_posted", "Ops not looked at yet.", Level(float64(h.Posted)))
