@@ -104,7 +104,7 @@ func (c *checked) readUpTo(n int, now int64) (int, error) {
 // receive lets a waiting read take up to direct bytes of the segment.
 func (c *checked) receive(s *Segment, direct int, now int64) bool {
 	defer c.noteChunks(&c.rcv.queue)
-	c.peerEdge = max(c.peerEdge, unwrap(s.Ack, c.snd.acked)+int64(s.Window)<<c.snd.scale)
+	c.peerEdge = max(c.peerEdge, unwrap(s.Ack, c.snd.una)+int64(s.Window)<<c.snd.scale)
 	var read io.Writer
 	if c.read.room = direct; direct > 0 {
 		read = &c.read
@@ -134,7 +134,7 @@ func (c *checked) next(acks bool, now int64) *Segment {
 	c.must(s.Flags&ECE == 0 || c.rcv.ecn.marks > 0, "only marks are echoed")
 	if s.Len > 0 {
 		c.must(at >= c.snd.first && at <= c.sentEnd && end <= int64(c.written), "only written bytes are sent, and none is left out")
-		c.must(end <= c.peerEdge && (end <= c.sentEnd || end <= c.snd.edge), "the payload is within the peer's window")
+		c.must(end <= c.peerEdge && (end <= c.sentEnd || end <= c.snd.windowEnd), "the payload is within the peer's window")
 		c.sentEnd = max(c.sentEnd, end)
 	}
 	for _, b := range s.Payload {
@@ -146,7 +146,7 @@ func (c *checked) next(acks bool, now int64) *Segment {
 	c.must(!s.IsMTUProbe || s.Len+s.HeaderLen()-20 <= c.agreedMSS, "a probe fits the peer's MSS")
 	c.must(s.Flags&FIN == 0 || end == int64(c.written), "the FIN follows the last byte")
 	c.must(s.Flags&FIN == 0 || end < c.peerEdge, "the FIN is within the peer's window")
-	if edge := unwrap(s.Ack, c.rcv.next) + int64(s.Window)<<c.rcv.scale; s.Flags&RST == 0 {
+	if edge := unwrap(s.Ack, c.rcv.nxt) + int64(s.Window)<<c.rcv.scale; s.Flags&RST == 0 {
 		c.must(edge > c.ownEdge-1<<c.rcv.scale || s.Window == 1<<16-1, "the window does not shrink")
 		c.ownEdge = max(c.ownEdge, edge)
 	}
@@ -179,9 +179,9 @@ func (c *checked) check() {
 	}
 	c.checkQueue(&r.queue)
 	c.checkQueue(&s.queue)
-	at := r.next
+	at := r.nxt
 	for _, p := range r.spans {
-		c.must(at < p.start && p.start < p.end && p.end <= r.edge+1, "the spans are apart, in order and within the window")
+		c.must(at < p.start && p.start < p.end && p.end <= r.windowEnd+1, "the spans are apart, in order and within the window")
 		at = p.end
 	}
 	c.must(len(r.spans) <= maxSpans, "the spans are few")
@@ -205,11 +205,11 @@ func (c *checked) checkScoreboard() {
 	s, b := &c.snd, &c.snd.board
 	all := b.records.items()
 	toResend := b.toResend.items()
-	at, inFlight, lost, sacked, sackedUntil := s.acked, 0, 0, 0, 0
+	at, inFlight, lost, sacked, sackedUntil := s.una, 0, 0, 0, 0
 	for i := range all {
 		r, number := &all[i], b.base+int64(i)
 		c.must(r.start == at && r.size > 0, "the records follow each other")
-		c.must(number < b.uncut || r.isInFlight() && !r.resent, "a record is cut before it is marked")
+		c.must(number < b.unsplit || r.isInFlight() && !r.resent, "a record is cut before it is marked")
 		c.must(r.sacked > 0 || i >= sackedUntil, "only acknowledged records are skipped")
 		switch at = r.end(); {
 		case r.sacked > 0:
@@ -225,7 +225,7 @@ func (c *checked) checkScoreboard() {
 			c.must(r.resent || number >= b.unchecked, "RACK will look at a record in flight")
 		}
 	}
-	c.must(at == s.next && sackedUntil <= len(all), "the records end with what was sent")
+	c.must(at == s.nxt && sackedUntil <= len(all), "the records end with what was sent")
 	c.must(inFlight == b.inFlight && lost == b.lost && sacked == b.sacked, "the sums agree with the records")
 	c.must(s.path.InFlight >= 0 && s.path.InFlight <= inFlight && (!c.sack || s.path.InFlight == inFlight), "the path agrees with the records")
 	c.must(len(all) <= 2*maxRecords, "the records are few")

@@ -8,102 +8,109 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/congestion"
 )
 
-// A Conn is one end of a connection. Only one goroutine at a time may use it, and it must not be copied after Init.
+// A Conn is one end of an established connection. It is not safe for concurrent use, and must not
+// be copied after Init.
 type Conn struct {
 	Options
 
 	state      State
-	timestamps bool // both ends have agreed on them
-	sack       bool // likewise
-	refuses    bool // the program reads no more, so new bytes reset the connection
-	orphan     bool // the program has closed it
-	resetDue   bool
-	probeDue   bool   // a segment that only asks for an acknowledgement: a keep-alive or a window probe
-	clockZero  uint32 // the timestamp at time 0
-	err        error  // why it has failed, until a call has returned that
-	softErr    error  // see [Conn.Unreachable]
+	timestamps bool   // timestamps were negotiated
+	sack       bool   // SACK was negotiated
+	refuses    bool   // the application reads no more, so new data resets the connection
+	orphan     bool   // the application has closed the connection
+	resetDue   bool   // the next segment is a reset
+	probeDue   bool   // the next segment is a keep-alive or a zero-window probe
+	clockZero  uint32 // value of the timestamp clock at time 0
+	err        error  // why the connection has failed; cleared once a call has returned it
+	softErr    error  // the last ICMP error; see [Conn.Unreachable]
 
 	snd sender
 	rcv receiver
 
-	heardAt     int64 // when the last acceptable segment came
-	challengeAt int64 // the earliest time for another challenge
-	endAt       int64 // when TIME-WAIT ends, or the FIN-WAIT-2 of an orphan
+	receivedAt  int64 // when the last acceptable segment arrived
+	challengeAt int64 // earliest time for the next challenge ACK
+	endAt       int64 // when TIME-WAIT or an orphan's FIN-WAIT-2 expires; Never in other states
 	keepAlive   keepAlive
 
 	counters Counters
 	shared   *Shared
 }
 
-// Never is a time that does not come, and a position that no stream reaches.
+// Never is a time that never comes, and a position that no stream reaches.
 const Never = math.MaxInt64
 
-// A Handshake is what both ends have agreed on.
+// A Handshake holds the parameters that the two ends have negotiated.
 type Handshake struct {
-	SendNext, ReceiveNext     uint32 // the sequence numbers after the SYNs
+	SendNext, ReceiveNext     uint32 // the sequence numbers that follow the SYNs
 	SendWindow, ReceiveWindow int    // in bytes
-	SendScale, ReceiveScale   uint8  // of the windows that the peer, and this end, advertise
-	MSS                       int    // the longest segment that both ends allow, in bytes, with its options
-	PathMSS                   int    // see [Conn.SetPathMSS]; 0: no limit
+	SendScale, ReceiveScale   uint8  // window scales of the peer and of this end
+	MSS                       int    // largest segment that both ends allow, in bytes, with options
+	PathMSS                   int    // see [Conn.SetPathMSS]; 0 means no limit
 	SACK, Timestamps, ECN     bool
 	EchoesCE                  bool          // the peer may use ECN, even if this end does not
-	ClockZero                 uint32        // this end's timestamp at time 0; it counts milliseconds
-	PeerTimestamp             uint32        // the last one
-	RTT                       time.Duration // 0: unknown
-	Timeouts                  int           // how often the SYN was repeated after a timeout
+	ClockZero                 uint32        // this end's millisecond timestamp clock at time 0
+	PeerTimestamp             uint32        // the last timestamp that the peer has sent
+	RTT                       time.Duration // 0 if unknown
+	Timeouts                  int           // number of SYN retransmissions after a timeout
 	OwesAck                   bool          // the peer's SYN is not acknowledged yet
 	Congestion                string        // one of congestion.Names
 }
 
-// Options may be changed at any time.
+// Options are the settings of a connection. They may be changed at any time.
 type Options struct {
-	// ReadBuffer bounds the bytes that are received and not read, and so the window. WriteBuffer bounds those that are
-	// written and not acknowledged. The connection enlarges each, up to its maximum, if its path needs that.
+	// ReadBuffer limits the bytes that are received but not read, and thus the receive window.
+	// WriteBuffer limits the bytes that are written but not acknowledged. The connection enlarges
+	// each buffer, up to its maximum, if the path requires it.
 	ReadBuffer, WriteBuffer       int
 	MaxReadBuffer, MaxWriteBuffer int
-	// UnsentLimit bounds the bytes that are written and not sent. Zero: the connection chooses, if MaxWriteBuffer is set.
+	// UnsentLimit limits the bytes that are written but not sent. If it is zero and MaxWriteBuffer
+	// is set, the connection chooses a limit.
 	UnsentLimit int
 
-	// UserTimeout ends the connection if no written byte is acknowledged for so long (RFC 5482). Zero: after
-	// a quarter of an hour, but not while the peer answers the probes of its closed window.
+	// UserTimeout makes the connection fail if no written data is acknowledged for this long
+	// (RFC 5482). Zero means about 15 minutes, or no limit while the peer responds to zero-window
+	// probes.
 	UserTimeout time.Duration
-	// Nagle makes a short segment wait while another short one is unacknowledged (RFC 9293, section 3.7.4 and
-	// appendix A.3).
+	// Nagle delays a short segment while another short segment is unacknowledged (RFC 9293,
+	// section 3.7.4 and appendix A.3).
 	Nagle    bool
 	Pressure Pressure
 }
 
-// Pressure is how scarce memory is.
+// Pressure is the level of memory pressure. Zero means that there is none.
 type Pressure uint8
 
 const (
-	// Scarce makes new windows small. The peer may still fill a window that it has got.
+	// Scarce limits new receive windows to a small buffer. The peer may still fill a window that
+	// was already advertised.
 	Scarce Pressure = iota + 1
-	// Exhausted also makes writes wait, and drops received bytes, beyond a small buffer.
+	// Exhausted also blocks writes, and drops received data, beyond the small buffer.
 	Exhausted
-	// Critical makes that buffer as small as a stream can work with.
+	// Critical also reduces the small buffer to the minimum with which a stream works.
 	Critical
 )
 
 const (
-	// The sizes of buffers under pressure, in bytes: see [Conn.smallBuffer].
-	smallBuffer, leastBuffer = 32 << 10, 4 << 10
+	// The buffer sizes under memory pressure, in bytes. See [Conn.smallBuffer].
+	smallBuffer = 32 << 10
+	leastBuffer = 4 << 10
 
-	// Buffers for a near peer grow only to nearBuffer bytes. That is enough for 4 Gbit/s, and a larger buffer would not
-	// fit the processor's cache.
+	// If the RTT is at most nearRTT, buffers grow only to nearBuffer bytes. That is enough for 4
+	// Gbit/s, and a larger buffer would not fit into the CPU's cache.
 	nearRTT    = 2 * time.Millisecond
 	nearBuffer = 1 << 20
 )
 
-// grown returns the new size of a buffer, in bytes: wanted, within most and the bound for a near peer. It never shrinks.
-func grown(size int, wanted int64, most int, rtt time.Duration) int {
+// grownSize returns the new size of a buffer, in bytes. The buffer grows to wanted, but not beyond
+// limit, and for a nearby peer not beyond nearBuffer. It never shrinks.
+func grownSize(size int, wanted int64, limit int, rtt time.Duration) int {
 	if rtt <= nearRTT {
-		most = min(most, nearBuffer)
+		limit = min(limit, nearBuffer)
 	}
-	return max(size, int(min(wanted, int64(most))))
+	return max(size, int(min(wanted, int64(limit))))
 }
 
-// State is a state of RFC 9293, section 3.3.2.
+// State is the state of a connection (RFC 9293, section 3.3.2).
 type State uint8
 
 // The states. Failed is CLOSED after a reset or a timeout.
@@ -119,11 +126,16 @@ const (
 	Failed
 )
 
-// Init makes c an established connection. It adds its counts to shared.
+// Init initializes c as an established connection. The connection adds its counts to shared.
 func (c *Conn) Init(h Handshake, o Options, shared *Shared, now int64) {
-	*c = Conn{} // a literal with fields would take as much of the stack
-	c.Options, c.timestamps, c.sack, c.clockZero = o, h.Timestamps, h.SACK, h.ClockZero
-	c.heardAt, c.endAt, c.shared = now, Never, shared
+	*c = Conn{} // a literal with fields would need a temporary Conn on the stack
+	c.Options = o
+	c.timestamps = h.Timestamps
+	c.sack = h.SACK
+	c.clockZero = h.ClockZero
+	c.receivedAt = now
+	c.endAt = Never
+	c.shared = shared
 	c.rcv.init(h, &shared.spares, now)
 	c.snd.init(h, &shared.spares)
 	if h.Timeouts > 1 { // a single timeout may only show a long RTT (RFC 6928, section 2)
@@ -145,24 +157,28 @@ func (c *Conn) SetCongestion(name string, now int64) bool {
 	if control == nil {
 		return false
 	}
-	s.control, s.controlName, s.recovery.mayUndo = control, name, false
+	s.control = control
+	s.controlName = name
+	s.recovery.mayUndo = false
 	if s.recovery.state != open {
 		control.Changed(&s.path, congestion.Loss, now)
 	}
 	return true
 }
 
-// State returns the state.
+// State returns the state of the connection.
 func (c *Conn) State() State { return c.state }
 
-// IsOver reports whether the connection has ended, and has nothing left to send. Received bytes can still be read.
+// IsOver reports whether the connection is in CLOSED and has nothing left to send. Received data
+// can still be read.
 func (c *Conn) IsOver() bool { return c.state >= Closed && !c.resetDue && c.rcv.ack == NoAck }
 
-// OnlyWaits reports whether the connection is in TIME-WAIT, or is a closed one that waits for the peer's FIN. Its deadline
-// is its end then. An owner that has too many such connections may call Tick with that time at once.
+// OnlyWaits reports whether the connection is in TIME-WAIT, or is an orphan in FIN-WAIT-2. Its
+// deadline is then the time at which it closes. An owner with too many such connections may close
+// one early, by calling Tick with that time.
 func (c *Conn) OnlyWaits() bool { return c.endAt != Never }
 
-// CloseWrite sends a FIN after the written bytes.
+// CloseWrite queues a FIN behind the written data.
 func (c *Conn) CloseWrite(now int64) {
 	switch c.state {
 	case Established:
@@ -176,50 +192,57 @@ func (c *Conn) CloseWrite(now int64) {
 	c.snd.fin = c.snd.end
 }
 
-// Refuse makes any more bytes from the peer reset the connection (RFC 1122, section 4.2.2.13).
+// Refuse makes the connection respond to any further data with a reset (RFC 1122,
+// section 4.2.2.13).
 func (c *Conn) Refuse() { c.refuses = true }
 
 // Refuses reports whether Refuse or Close was called.
 func (c *Conn) Refuses() bool { return c.refuses }
 
-// Close ends the program's use of the connection. It sends a FIN after the written bytes, or a reset if received ones were
-// not read (RFC 2525, section 2.17).
+// Close ends the application's use of the connection. It queues a FIN behind the written data, or a
+// reset if received data is still unread (RFC 2525, section 2.17).
 func (c *Conn) Close(now int64) {
 	if c.Unread() > 0 {
 		c.Abort(syscall.ECONNABORTED)
 	}
-	c.refuses, c.orphan = true, true
+	c.refuses = true
+	c.orphan = true
 	c.CloseWrite(now)
 	if c.state == FinWait2 {
 		c.endAt = now + int64(timeWait)
 	}
 }
 
-// Abort drops all bytes, and resets the connection unless the peer has ended it too.
+// Abort discards all buffered data. Unless the connection is already closed or in TIME-WAIT, Abort
+// also makes it fail with err, and queues a reset.
 func (c *Conn) Abort(err error) {
 	if c.state < TimeWait {
 		c.fail(err)
 		c.resetDue = true
 	}
-	c.rcv.drop(max(c.rcv.end, c.rcv.next))
+	c.rcv.drop(max(c.rcv.end, c.rcv.nxt))
 }
 
 func (c *Conn) fail(err error) {
 	c.end(Failed)
-	c.err, c.rcv.ack = err, NoAck
+	c.err = err
+	c.rcv.ack = NoAck
 }
 
-// end drops all but the bytes that can be read.
+// end moves the connection to a final state, and discards all data except what can still be read.
 func (c *Conn) end(state State) {
-	c.state, c.endAt = state, Never
+	c.state = state
+	c.endAt = Never
 	c.snd.discard()
 	c.rcv.dropGaps()
 }
 
-// takeError returns why the connection has failed, once. Later calls get the other error, as on Linux.
+// takeError returns the error with which the connection has failed, but only once, as on Linux.
+// Later calls return other.
 func (c *Conn) takeError(other error) error {
 	err := c.err
-	if c.err = nil; err == nil {
+	c.err = nil
+	if err == nil {
 		return other
 	}
 	return err
@@ -229,7 +252,8 @@ func (c *Conn) takeError(other error) error {
 func (c *Conn) finAcked(now int64) {
 	switch c.state {
 	case FinWait1:
-		if c.state = FinWait2; c.orphan {
+		c.state = FinWait2
+		if c.orphan {
 			c.endAt = now + int64(timeWait)
 		}
 	case Closing:
@@ -239,7 +263,7 @@ func (c *Conn) finAcked(now int64) {
 	}
 }
 
-// finReceived changes the state when all bytes before the peer's FIN have arrived.
+// finReceived changes the state when the peer's FIN and all data before it have arrived.
 func (c *Conn) finReceived(now int64) {
 	switch c.state {
 	case Established:
@@ -267,7 +291,9 @@ func (c *Conn) EndTimeWait() bool {
 }
 
 // SendNext returns the sequence number that follows everything that was sent (SND.NXT).
-func (c *Conn) SendNext() uint32 { return uint32(c.snd.next) }
+func (c *Conn) SendNext() uint32 { return uint32(c.snd.nxt) }
 
-// timestamp returns this end's timestamp at a time.
-func (c *Conn) timestamp(now int64) uint32 { return c.clockZero + uint32(now/int64(time.Millisecond)) }
+// timestamp returns the value of this end's timestamp clock at the time now.
+func (c *Conn) timestamp(now int64) uint32 {
+	return c.clockZero + uint32(now/int64(time.Millisecond))
+}

@@ -1,45 +1,56 @@
-// Package tcpconn is the state machine of a TCP connection, from the SYN to the end of TIME-WAIT (RFC 9293). It is for a
-// host that leaves IP and ports to other code. It has no device, no clock and no goroutine: its owner steps it with segments,
-// the program's calls and the time, and takes the segments to send. A [Listener] answers SYNs, an [Opening] is a handshake, and
-// its result begins a [Conn]:
+// Package tcpconn implements the state machine of a TCP connection, from the SYN to the end of
+// TIME-WAIT (RFC 9293). It leaves IP and ports to its caller, and uses no device, clock or
+// goroutine. The owner of a connection feeds it with segments, the application's calls and the
+// current time, and then asks it for the segments to send.
+//
+// A [Listener] responds to SYNs, and an [Opening] performs one handshake. The result of the
+// handshake initializes a [Conn]:
 //
 //	c.Init(handshake, options, &shared, now)
 //
 //	c.Receive(&s, nil, now)          // a segment has arrived, or
-//	n, err := c.Write(p, now)        // the program writes, reads or closes, or
-//	c.Tick(now)                      // the deadline has come
+//	n, err := c.Write(p, now)        // the application writes, reads or closes, or
+//	c.Tick(now)                      // the deadline has passed
 //
 //	for deviceHasRoom() && (c.Next(&s, now) || c.NextAck(&s, now)) {
 //		send(&s)
 //	}
 //	wakeAt(c.Deadline())
 //
-// Times are nanoseconds of a monotonic clock. Inside, a sequence number is a position of 64 bits whose lower half is on
-// the wire, so no comparison wraps.
+// No method sends anything by itself. After each call that changes a Conn, the owner must call Next
+// and Deadline again.
 //
-// The sender finds losses by RACK with a tail loss probe (RFC 8985), and without SACK by NewReno (RFC 6582). It undoes
-// needless recoveries (RFC 3522, RFC 3708), and paces. Package congestion decides the window and the rate. The receiver
-// reports gaps and duplicates (RFC 2018, RFC 2883). It has PAWS (RFC 7323) and the defences of RFC 5961. Both have
+// Times are in nanoseconds of a monotonic clock. Internally, sequence numbers are extended to 64
+// bits, so that comparisons need not handle wraparound. An extended sequence number is called a
+// position. Its lower 32 bits are the sequence number on the wire.
+//
+// The sender detects losses with RACK-TLP (RFC 8985), or with NewReno (RFC 6582) if the peer lacks
+// SACK. It undoes spurious recoveries (RFC 3522, RFC 3708), and paces its packets. Package
+// congestion chooses the window and the pacing rate. The receiver sends SACKs and DSACKs (RFC 2018,
+// RFC 2883), and implements PAWS (RFC 7323) and the defences of RFC 5961. Both directions support
 // ECN (RFC 3168).
 //
-// Its choices:
+// # Design choices
 //
-//   - Losses are found by time (RACK). Its reordering window grows at once to the lateness of an overtaken segment. RFC
-//     8985 adds only a quarter of the round trip for each needless recovery, and under jitter each of these costs rate.
-//   - A recovery may have tail loss probes too, as in QUIC. Otherwise a lost last retransmission costs 200 ms.
-//   - A GSO packet is one record of the scoreboard until something is lost. Then each segment is one. No
-//     acknowledgement reads all records, so a large window costs no more time than a small one.
-//   - Only segments without payload have SACK blocks. So the MSS leaves no room unused for them.
-//   - The MSS rises only by a probe (RFC 4821), also when a reported path MTU has expired. A wrong guess then loses one
-//     segment, and not a window.
-//   - Pacing forgives late timers. A packet has the bytes of a millisecond. If the timer is late, the sender catches up
-//     by at most an eighth of the round trip. Without that a busy machine sends a hundredth of the rate.
-//   - CUBIC is the default, as on Linux. It shares a queue evenly with Linux's streams, and BBR does not:
-//     docs/reference/benchmarks.md has the figures. BBR is for long paths that lose packets by chance.
-//   - A connection has one timer, for its earliest deadline. Most events only make that later, and leave the timer
-//     alone.
-//   - Short messages are predicted, as in BSD and Linux (message.go). Without that an echo in memory takes 15 % longer.
-//     The price is a second form of two functions, which a test compares with the first.
-//
-// Note: no method sends. After each call that changes a Conn, its owner has to call Next and Deadline again.
+//   - RACK's reordering window grows immediately to the delay of a reordered segment. RFC 8985 adds
+//     only a quarter of the RTT for each spurious recovery, and on a path with jitter each of these
+//     recoveries costs throughput.
+//   - Tail loss probes are also sent during a recovery, as in QUIC. Otherwise the loss of the last
+//     retransmission would cost 200 ms.
+//   - A GSO packet is a single record in the scoreboard until a loss occurs, and is then split into
+//     one record per segment. No ACK scans all records, so an ACK takes no longer with a large
+//     window than with a small one.
+//   - Only segments without payload carry SACK blocks, so the MSS need not reserve room for them.
+//   - The MSS rises only after a successful probe (RFC 4821), even when a reported path MTU has
+//     expired. A wrong guess then loses one segment instead of a whole window.
+//   - Pacing tolerates late timers. A packet carries one millisecond's worth of data, and after a
+//     late timer the sender catches up by at most an eighth of the RTT. Without that, a busy
+//     machine would reach a hundredth of the pacing rate.
+//   - CUBIC is the default, as on Linux. It shares a queue evenly with Linux's connections, and BBR
+//     does not (see docs/reference/benchmarks.md). BBR is meant for long paths with random loss.
+//   - A connection has one timer, for its earliest deadline. Most events only postpone that
+//     deadline, and do not touch the timer.
+//   - Short messages use header prediction, as in BSD and Linux (message.go). Without it, an echo
+//     in memory takes 15 % longer. The price is a fast version of two functions, which a test
+//     compares with the general version.
 package tcpconn

@@ -158,14 +158,14 @@ func (z *fuzzer) step() {
 func (z *fuzzer) segment() {
 	snd, rcv := &z.snd, &z.rcv
 	kind := z.byte()
-	seq, ack := rcv.next, z.near(snd.acked)
+	seq, ack := rcv.nxt, z.near(snd.una)
 	s := Segment{Flags: ACK, Window: choose[uint16](z, 65535, 65535, 65535, 2000, 10, 1, 0), HasTimestamps: kind < 240}
 	if kind&1 != 0 {
-		seq, s.Len = z.near(choose(z, rcv.next, rcv.next, rcv.end, rcv.edge)), cmp.Or(z.size(), z.MSS())
+		seq, s.Len = z.near(choose(z, rcv.nxt, rcv.nxt, rcv.end, rcv.windowEnd)), cmp.Or(z.size(), z.MSS())
 	}
 	switch z.byte() {
 	case 1, 2, 3, 4, 5, 6, 7, 8:
-		ack = snd.next
+		ack = snd.nxt
 	case 9, 10:
 		s.Flags |= FIN
 	case 11:
@@ -180,7 +180,7 @@ func (z *fuzzer) segment() {
 	s.TSEcr = z.timestamp(z.now) - choose[uint32](z, 0, 10, 1000, 1<<31)
 	s.Blocks = [...]int{0, 0, 0, 1, 1, 2, 3, 4}[kind>>1&7]
 	for i := range s.Blocks {
-		start := z.near(choose(z, snd.acked, snd.acked, snd.next-int64(z.MSS())))
+		start := z.near(choose(z, snd.una, snd.una, snd.nxt-int64(z.MSS())))
 		s.SACK[i] = Block{uint32(start), uint32(z.near(start + int64(z.MSS())))}
 	}
 	z.deliver(&s)
@@ -188,7 +188,7 @@ func (z *fuzzer) segment() {
 
 // deliver gives a segment its payload, and passes it to the connection.
 func (z *fuzzer) deliver(s *Segment) {
-	seq := unwrap(s.Seq, z.rcv.next)
+	seq := unwrap(s.Seq, z.rcv.nxt)
 	payload := bytesAt(seq, s.Len)
 	s.Payload = [][]byte{payload[:s.Len/3], payload[s.Len/3:]}
 	i, _ := slices.BinarySearchFunc(z.offered, seq, func(s span, at int64) int { return cmp.Compare(s.start, at) })
@@ -229,7 +229,7 @@ func (z *fuzzer) call() {
 	case 17, 18:
 		z.SetPathMSS(z.size())
 	case 19:
-		if z.Quotes(uint32(z.near(z.snd.acked))) {
+		if z.Quotes(uint32(z.near(z.snd.una))) {
 			z.Unreachable(syscall.EHOSTUNREACH)
 		}
 	case 20:

@@ -8,52 +8,61 @@ import (
 	"sync/atomic"
 )
 
-// A queue holds the bytes of a stream from start to end. Bytes behind a gap are at their place already, so it takes the
-// same memory however a peer cuts them into segments. An empty queue holds no memory. The memory is pooled and never
-// cleared: only bytes that were written may be read.
+// A queue buffers the bytes of a stream from the position start up to the position end.
+// Out-of-order data is stored at its final place, so the queue uses the same memory however the
+// peer divides the stream into segments. An empty queue holds no memory.
+//
+// The memory is pooled and never cleared, so only bytes that were written may be read.
 type queue struct {
 	chunks     []*chunk
 	start, end int64
-	held       int // the memory of the chunks, in bytes
+	held       int // memory of all chunks, in bytes
 	spares     *spares
-	one        [1]*chunk // the memory of chunks, while that is enough
+	one        [1]*chunk // backs chunks while there is at most one
 }
 
 func (q *queue) init(at int64, spares *spares) {
-	q.chunks, q.start, q.end, q.spares = q.one[:0], at, at, spares
+	q.chunks = q.one[:0]
+	q.start = at
+	q.end = at
+	q.spares = spares
 }
 
 func (q *queue) size() int { return int(q.end - q.start) }
 
-// extend moves the end forward.
+// extend advances the end of the queue to the position to, and adds chunks as needed.
 func (q *queue) extend(to int64) {
 	at := q.end
 	if len(q.chunks) > 0 {
 		at = q.chunks[len(q.chunks)-1].end()
 	}
 	for at < to {
-		at = q.addChunk(int(max(to-at, at-q.start)), at) // so about half of the memory is in use
+		// A new chunk is about as large as the queue, so about half of the memory is in use.
+		at = q.addChunk(int(max(to-at, at-q.start)), at)
 	}
 	q.end = max(q.end, to)
 }
 
-// addChunk appends a chunk for n bytes from a position on, and returns its end.
+// addChunk appends a chunk for n bytes that start at the position at. It returns the chunk's end.
 func (q *queue) addChunk(n int, at int64) int64 {
 	c := q.spares.newChunk(n, at)
-	if q.chunks, q.held = append(q.chunks, c), q.held+c.memory(); cap(q.chunks) > len(q.one) {
+	q.chunks = append(q.chunks, c)
+	q.held += c.memory()
+	if cap(q.chunks) > len(q.one) {
 		q.one[0] = nil
 	}
 	return c.end()
 }
 
-// reserveByte makes room for one more byte in a queue that is not empty, with as little memory as possible.
+// reserveByte makes room for one more byte, with as little memory as possible. The queue must not
+// be empty.
 func (q *queue) reserveByte() {
 	if q.chunks[len(q.chunks)-1].end() == q.end {
 		q.addChunk(1, q.end)
 	}
 }
 
-// find returns the index of the chunk that has a position.
+// find returns the index of the chunk that contains the position at.
 func (q *queue) find(at int64) int {
 	if at < q.chunks[0].end() {
 		return 0
@@ -65,10 +74,14 @@ func (q *queue) search(at int64) int {
 	return sort.Search(len(q.chunks), func(i int) bool { return q.chunks[i].end() > at })
 }
 
+// writeAt copies b into the queue at the position at, and extends the queue if necessary.
 func (q *queue) writeAt(b []byte, at int64) {
-	if len(q.chunks) == 0 && at == q.end && len(b) <= 1<<maxChunk { // a message, and the queue is empty
+	if len(q.chunks) == 0 && at == q.end && len(b) <= 1<<maxChunk {
+		// Fast path: the queue is empty, and b fits into one chunk.
 		c := q.spares.newChunk(len(b), at)
-		q.chunks, q.end, q.held = q.chunks[:1], at+int64(len(b)), c.memory()
+		q.chunks = q.chunks[:1]
+		q.end = at + int64(len(b))
+		q.held = c.memory()
 		q.chunks[0] = c
 		copy(c.data, b)
 		return
@@ -79,7 +92,7 @@ func (q *queue) writeAt(b []byte, at int64) {
 	}
 }
 
-// read moves the first bytes to p, which they fill.
+// read moves the first len(p) bytes of the queue to p. The queue must hold that many bytes.
 func (q *queue) read(p []byte) {
 	for i, n := 0, 0; n < len(p); i++ {
 		n += copy(p[n:], q.chunks[i].from(q.start+int64(n)))
@@ -87,13 +100,16 @@ func (q *queue) read(p []byte) {
 	q.drop(q.start + int64(len(p)))
 }
 
-// drop moves the start forward, also beyond the end.
+// drop discards the bytes before the position to, which may lie beyond the end of the queue.
 func (q *queue) drop(to int64) {
-	if q.start, q.end = to, max(q.end, to); len(q.chunks) > 0 {
+	q.start = to
+	q.end = max(q.end, to)
+	if len(q.chunks) > 0 {
 		q.releaseUnused()
 	}
 }
 
+// releaseUnused releases the chunks that no longer hold any data.
 func (q *queue) releaseUnused() {
 	for i, c := range q.chunks {
 		if q.start < q.end && q.start < c.end() {
@@ -107,36 +123,40 @@ func (q *queue) releaseUnused() {
 	q.chunks = q.chunks[:0]
 }
 
-// A chunk is memory of a queue. Packets refer to it as well, until they are sent or copied by a receiver in the same
-// process.
+// A chunk is a reference-counted block of a queue's memory. A Packet also holds references to
+// chunks, until the packet has been sent, or has been copied by a receiver in the same process.
 type chunk struct {
 	data  []byte
 	start int64 // the position of data[0]
 	refs  atomic.Int32
-	next  *chunk // in spares
+	next  *chunk // next free chunk in spares
 }
 
-// Chunks have from 1<<minChunk to 1<<maxChunk bytes.
+// The size of a chunk is a power of two from 1<<minChunk to 1<<maxChunk bytes.
 const minChunk, maxChunk = 8, 16
 
 var chunks [maxChunk + 1]sync.Pool
 
-// spares are free chunks of the smallest size. The connections of one goroutine share them, which is cheaper than a pool.
+// spares is a free list of chunks of the smallest size. The connections that share it are never
+// used concurrently, so it is cheaper than a sync.Pool.
 type spares struct {
 	first *chunk
 	n     int
 }
 
-// maxSpares is enough for the answers to several bursts.
+// maxSpares limits the free list. It is enough for the responses to several bursts of requests.
 const maxSpares = 256
 
-// newChunk returns a chunk with room for n bytes from a position on, or the largest one.
+// newChunk returns a chunk for n bytes that begin at the position start. If n exceeds the largest
+// size, the chunk has that size.
 func (s *spares) newChunk(n int, start int64) *chunk {
 	c := s.first
 	if c == nil || n > 1<<minChunk {
 		return pooledChunk(n, start)
 	}
-	s.first, s.n, c.start = c.next, s.n-1, start
+	s.first = c.next
+	s.n--
+	c.start = start
 	return c
 }
 
@@ -151,24 +171,26 @@ func pooledChunk(n int, start int64) *chunk {
 	return c
 }
 
-// release ends a queue's reference to a chunk.
+// release drops a queue's reference to c, and keeps c in the free list if possible.
 func (s *spares) release(c *chunk) {
 	if len(c.data) > 1<<minChunk || s.n == maxSpares || c.refs.Load() > 1 {
 		c.release()
 		return
 	}
-	c.next, s.first, s.n = s.first, c, s.n+1
+	c.next = s.first
+	s.first = c
+	s.n++
 }
 
-// memory returns the bytes that the chunk takes, with its own fields and its place in a queue.
+// memory returns the chunk's size in bytes, including its struct and its slot in a queue.
 func (c *chunk) memory() int { return len(c.data) + 64 }
 
 func (c *chunk) end() int64 { return c.start + int64(len(c.data)) }
 
-// from returns the memory from a position on.
+// from returns the chunk's data from the position at onwards.
 func (c *chunk) from(at int64) []byte { return c.data[at-c.start:] }
 
-// release ends a reference to a chunk.
+// release drops a reference to the chunk. The last reference returns the chunk to its pool.
 func (c *chunk) release() {
 	if c.refs.Add(-1) == 0 {
 		c.next = nil

@@ -8,66 +8,79 @@ import (
 	"time"
 )
 
-// receiver is the receiving half of a connection. Its queue starts with the first byte that is not read.
+// A receiver is the receiving half of a connection. Its queue starts at the first unread byte.
 type receiver struct {
 	queue
-	next  int64 // RCV.NXT
-	acked int64 // next, as it was last sent
-	edge  int64 // the right edge of the largest window that was advertised
-	most  int64 // the largest window that the header can have: 16 bits, scaled
-	fin   int64 // the position of the peer's FIN, or Never
+	nxt         int64 // RCV.NXT
+	lastAckSent int64 // RCV.NXT when the last segment was sent (Last.ACK.sent in RFC 7323)
+	windowEnd   int64 // highest right window edge (RCV.NXT+RCV.WND) that was advertised
+	maxWindow   int64 // largest window that the header's 16 bits can express, in bytes
+	fin         int64 // position of the peer's FIN, or Never
 	gaps
 
 	ecn         ecnReceiver
 	delayed     delayedAck
 	ack         AckNeed
-	scale       uint8
-	gotSYN      bool   // see reopens
+	scale       uint8  // window scale of this end
+	gotSYN      bool   // a SYN has arrived in TIME-WAIT; see reopens
 	timestamp   uint32 // TS.Recent
-	timestampAt int64
-	admitAt     int64 // see acceptUpTo
+	timestampAt int64  // when timestamp was recorded
+	admitAt     int64  // when a full buffer next accepts one more byte; see admitInterval
 
-	first int64 // the position of the stream's first byte
+	first int64 // position of the stream's first byte
 
-	// For the size of the buffer.
-	rtt       time.Duration
-	tunedAt   int64
-	tunedFrom int64 // the start of the queue then
+	// The state of receive buffer auto-tuning.
+	rtt       time.Duration // the receiver's own estimate of the RTT
+	tunedAt   int64         // when the current measurement began
+	tunedFrom int64         // start of the queue at that time
 }
 
-// assumedRTT stands in for the RTT of a handshake that gave no sample. It is long, so the buffer may grow as a long path needs.
-// The first timestamp corrects it.
+// assumedRTT replaces the RTT of a handshake that gave no sample. It is long, so that the buffer
+// may grow as much as a long path needs. The first echoed timestamp corrects it.
 const assumedRTT = 200 * time.Millisecond
 
 func (r *receiver) init(h Handshake, spares *spares, now int64) {
 	at := int64(h.ReceiveNext)
 	*r = receiver{
-		first: at, next: at, acked: at, edge: at + int64(h.ReceiveWindow), fin: Never, delayed: delayedAck{at: Never, quick: quickAcks},
-		scale: h.ReceiveScale, most: math.MaxUint16 << h.ReceiveScale, ecn: ecnReceiver{on: h.ECN || h.EchoesCE},
-		timestamp: h.PeerTimestamp, timestampAt: now, rtt: cmp.Or(h.RTT, assumedRTT), tunedAt: now, tunedFrom: at,
+		first:       at,
+		nxt:         at,
+		lastAckSent: at,
+		windowEnd:   at + int64(h.ReceiveWindow),
+		maxWindow:   math.MaxUint16 << h.ReceiveScale,
+		fin:         Never,
+		ecn:         ecnReceiver{on: h.ECN || h.EchoesCE},
+		delayed:     delayedAck{at: Never, quick: quickAcks},
+		scale:       h.ReceiveScale,
+		timestamp:   h.PeerTimestamp,
+		timestampAt: now,
+		rtt:         cmp.Or(h.RTT, assumedRTT),
+		tunedAt:     now,
+		tunedFrom:   at,
 	}
 	r.queue.init(at, spares)
 }
 
-// A segment with longSegment bytes or more usually belongs to a longer transfer. Its sender waits for the
-// acknowledgement, and not for an answer.
+// longSegment is the payload size, in bytes, from which a segment usually belongs to a bulk
+// transfer. The sender of such a segment waits for the ACK, and not for a response.
 const longSegment = 1000
 
-// receivePayload takes the payload and the FIN of an acceptable segment.
+// receivePayload processes the payload and the FIN of an acceptable segment.
 func (c *Conn) receivePayload(s *Segment, seq int64, read io.Writer, now int64) {
 	r := &c.rcv
 	end := seq + int64(s.Len)
-	if r.next > r.fin {
+	if r.nxt > r.fin {
 		c.challenge(now)
 		return
 	}
-	if c.refuses && s.Len > 0 && end > r.next {
+	if c.refuses && s.Len > 0 && end > r.nxt {
 		c.Abort(syscall.ECONNABORTED)
 		return
 	}
-	from, to := max(seq, r.next), min(end, c.acceptUpTo(seq, end, now), r.fin)
+	from := max(seq, r.nxt)
+	to := min(end, c.acceptUpTo(seq, end, now), r.fin)
 	got := span{from, to}
-	if s.Flags&FIN != 0 && to == end && end >= r.end { // a FIN before bytes that have arrived is not the peer's
+	// A FIN that lies before data which has already arrived cannot come from the peer.
+	if s.Flags&FIN != 0 && to == end && end >= r.end {
 		got.end++
 	}
 	if to < end {
@@ -75,33 +88,44 @@ func (c *Conn) receivePayload(s *Segment, seq int64, read io.Writer, now int64) 
 		c.shared.Dropped++
 	}
 	switch {
-	case from > r.next || seq < r.next || to < end || len(r.spans) > 0:
-		r.ack, r.delayed.quick = AckNow, quickAcks // RFC 5681, section 4.2
+	case from > r.nxt || seq < r.nxt || to < end || len(r.spans) > 0:
+		// The segment is out of order, fills a gap, or was trimmed (RFC 5681, section 4.2).
+		r.ack = AckNow
+		r.delayed.quick = quickAcks
 	case r.ack != NoAck || r.delayed.at != Never:
 		r.ack = max(r.ack, AckSoon)
-	case r.expectsAnother(s, c.snd.path.MSS) && r.delayed.begin(now):
+	case r.expectsAnother(s, c.snd.path.MSS) && r.delayed.tryDelay(now):
+		// The ACK waits for a second segment, or for the delayed-ACK timer.
 	case s.Len < longSegment:
 		r.ack = AckLater
 	default:
 		r.ack = AckSoon
 	}
-	if seq < r.next {
-		r.duplicate = span{seq, r.next}
+	if seq < r.nxt {
+		r.duplicate = span{seq, r.nxt}
 	}
-	if got.end <= from || from > r.next && !r.addSpan(got, c.spanLimit()) {
+	if got.end <= from {
 		return
 	}
+	if from > r.nxt {
+		added := r.addSpan(got, c.spanLimit())
+		if !added {
+			return
+		}
+	}
 	if len(r.spans) > 0 {
-		read = nil // a read sized for this segment would have no room for the bytes behind the gap
+		// A read that is sized for this segment would have no room for the data after the gap.
+		read = nil
 	}
 	r.store(s, seq, span{from, to}, read)
 	if got.end > to {
 		r.fin = to
 	}
-	if from > r.next {
+	if from > r.nxt {
 		return
 	}
-	if r.next = r.joinSpans(got.end); r.next > r.fin {
+	r.nxt = r.joinSpans(got.end)
+	if r.nxt > r.fin {
 		c.finReceived(now)
 	}
 	if s.Len >= longSegment {
@@ -110,27 +134,30 @@ func (c *Conn) receivePayload(s *Segment, seq int64, read io.Writer, now int64) 
 	}
 }
 
-// admitInterval is how often a full buffer takes one byte more although memory is exhausted. The peer has a window
-// for it, and gives up if nothing is acknowledged for long (RFC 9293, section 3.8.3).
+// admitInterval is how often a full buffer accepts one more byte although memory is exhausted. The
+// byte is within the advertised window, and the peer would give up if none of its data were
+// acknowledged for a long time (RFC 9293, section 3.8.3).
 const admitInterval = time.Minute
 
-// acceptUpTo returns the position before which the bytes of a segment are accepted.
+// acceptUpTo returns the position up to which the segment from seq to end is accepted. That is the
+// end of the window, unless memory is exhausted.
 func (c *Conn) acceptUpTo(seq, end, now int64) int64 {
 	r := &c.rcv
 	if c.Pressure < Exhausted {
 		r.admitAt = now + int64(admitInterval)
-		return r.edge
+		return r.windowEnd
 	}
-	limit := max(r.start+int64(c.smallBuffer()), r.end) // a gap takes its memory already
-	if limit == r.next && seq <= limit && limit < min(end, r.edge) && now >= r.admitAt {
+	limit := max(r.start+int64(c.smallBuffer()), r.end) // the memory for gaps is already allocated
+	if limit == r.nxt && seq <= limit && limit < min(end, r.windowEnd) && now >= r.admitAt {
 		r.reserveByte()
-		r.admitAt, limit = now+int64(admitInterval), limit+1
+		r.admitAt = now + int64(admitInterval)
+		limit++
 	}
-	return min(r.edge, limit)
+	return min(r.windowEnd, limit)
 }
 
-// smallBuffer returns the size of each buffer under pressure, in bytes. It holds two segments, so that the window holds one
-// after it is rounded down.
+// smallBuffer returns the size of each buffer under memory pressure, in bytes. The buffer holds two
+// segments, so that the window still holds one segment after it is rounded down.
 func (c *Conn) smallBuffer() int {
 	if c.Pressure < Critical {
 		return smallBuffer
@@ -138,6 +165,7 @@ func (c *Conn) smallBuffer() int {
 	return min(max(leastBuffer, 2*c.snd.path.MSS), smallBuffer)
 }
 
+// spanLimit returns how many out-of-order spans the receiver may keep.
 func (c *Conn) spanLimit() int {
 	if c.Pressure >= Exhausted {
 		return fewSpans
@@ -145,16 +173,21 @@ func (c *Conn) spanLimit() int {
 	return maxSpans
 }
 
-// store copies a part of a segment's payload, which begins at a position.
+// store delivers the bytes of the segment that lie within part. The segment's payload begins at the
+// position at.
 func (r *receiver) store(s *Segment, at int64, part span, read io.Writer) {
 	for _, b := range s.Payload {
-		if from, to := max(at, part.start), min(at+int64(len(b)), part.end); from < to {
+		from := max(at, part.start)
+		to := min(at+int64(len(b)), part.end)
+		if from < to {
 			r.storePiece(b[from-at:to-at], from, read)
 		}
 		at += int64(len(b))
 	}
 }
 
+// storePiece delivers b, which begins at the position at. If b is the next unread data, it is
+// offered to read first. The rest is copied into the queue.
 func (r *receiver) storePiece(b []byte, at int64, read io.Writer) {
 	n := 0
 	if read != nil && at == r.start {
@@ -167,21 +200,21 @@ func (r *receiver) storePiece(b []byte, at int64, read io.Writer) {
 }
 
 // Unread returns how many bytes can be read.
-func (c *Conn) Unread() int { return int(max(min(c.rcv.next, c.rcv.end)-c.rcv.start, 0)) }
+func (c *Conn) Unread() int { return int(max(min(c.rcv.nxt, c.rcv.end)-c.rcv.start, 0)) }
 
 // IsReadable reports whether Read would return bytes or an error.
 func (c *Conn) IsReadable() bool {
-	return c.rcv.next > c.rcv.start || c.rcv.next > c.rcv.fin || c.state >= Closed
+	return c.rcv.nxt > c.rcv.start || c.rcv.nxt > c.rcv.fin || c.state >= Closed
 }
 
-// Read moves received bytes to p. If there are none, the error is io.EOF after the peer's
-// FIN, that of a failed connection, and nil if more may come.
+// Read moves received data to p. If there is no data, Read returns io.EOF after the peer's FIN, the
+// connection's error after a failure, and nil if more data may arrive.
 func (c *Conn) Read(p []byte, now int64) (n int, err error) {
 	r := &c.rcv
 	switch unread := c.Unread(); {
 	case unread > 0:
 		n = min(len(p), unread)
-	case r.next > r.fin:
+	case r.nxt > r.fin:
 		return 0, io.EOF
 	case c.state >= Closed:
 		return 0, c.takeError(io.EOF)
@@ -194,24 +227,29 @@ func (c *Conn) Read(p []byte, now int64) (n int, err error) {
 	return n, nil
 }
 
-// measureByEcho estimates the round trip by the timestamp that the peer echoes: an end that only receives has no other
-// samples. A pause of the peer makes one too long, so the estimate rises slowly.
+// measureByEcho estimates the RTT from the timestamp that the peer echoes, because an end that only
+// receives has no other samples. A pause of the peer inflates a sample, so the estimate rises only
+// slowly.
 func (c *Conn) measureByEcho(s *Segment, now int64) {
 	if !c.timestamps || !s.HasTimestamps {
 		return
 	}
-	if r, sample := &c.rcv, time.Duration(int32(c.timestamp(now)-s.TSEcr))*time.Millisecond; sample >= 0 {
+	r := &c.rcv
+	sample := time.Duration(int32(c.timestamp(now)-s.TSEcr)) * time.Millisecond
+	if sample >= 0 {
 		r.rtt = min(sample, r.rtt+max(r.rtt, time.Millisecond)/1024)
 	}
 }
 
-// tuneReadBuffer enlarges the buffer to four times what the program reads in a round trip. A sender in slow start
-// doubles that, and a loss keeps the bytes of another round trip in the buffer.
+// tuneReadBuffer enlarges the receive buffer to four times what the application reads per RTT. One
+// factor of two allows for a sender in slow start. The other allows for a loss, which keeps the
+// data of one more RTT in the buffer.
 func (c *Conn) tuneReadBuffer(now int64) {
 	r := &c.rcv
 	rtt := int64(max(r.rtt, time.Millisecond))
 	if elapsed := now - r.tunedAt; elapsed >= rtt {
-		c.ReadBuffer = grown(c.ReadBuffer, 4*(r.start-r.tunedFrom)/(elapsed/rtt), c.MaxReadBuffer, r.rtt)
-		r.tunedAt, r.tunedFrom = now, r.start
+		c.ReadBuffer = grownSize(c.ReadBuffer, 4*(r.start-r.tunedFrom)/(elapsed/rtt), c.MaxReadBuffer, r.rtt)
+		r.tunedAt = now
+		r.tunedFrom = r.start
 	}
 }

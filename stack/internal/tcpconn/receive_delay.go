@@ -2,34 +2,39 @@ package tcpconn
 
 import "time"
 
-// delayedAck makes the receiver of a bulk transfer acknowledge every second segment (RFC 9293, section 3.8.6.3). An ACK for
-// each one would fill the slow direction of an asymmetric link.
+// delayedAck makes the receiver of a bulk transfer acknowledge only every second segment (RFC 9293,
+// section 3.8.6.3). An ACK for every segment would saturate the slow direction of an asymmetric
+// link.
 type delayedAck struct {
 	at     int64 // when the ACK for a single segment is due, or Never
-	lastAt int64 // when the last segment came whose ACK could have been delayed
-	quick  int   // so many of those are still acknowledged at once
+	lastAt int64 // arrival time of the last segment that was eligible for a delayed ACK
+	quick  int   // number of eligible segments that are still acknowledged immediately
 }
 
 const (
 	// bulkAckDelay is how long an ACK waits for the second segment, as on Linux.
 	bulkAckDelay = 40 * time.Millisecond
-	// quickAcks is how many segments are acknowledged singly while the sender's window is probably small: at the start,
-	// after a loss, and after a pause that may have been a timeout. Linux uses as many.
+	// quickAcks is how many segments are acknowledged individually while the sender's window is
+	// probably small: at the start, after a loss, and after a pause that may have been a timeout.
+	// Linux uses the same number.
 	quickAcks = 16
 )
 
-// expectsAnother reports whether the sender of an in-order segment will send the next one without waiting for an ACK. It
-// will if it has more bytes, which a missing PSH shows, and the window has room. A GRO packet is two segments already.
+// expectsAnother reports whether the sender of an in-order segment will send another segment
+// without waiting for an ACK. That is the case if the sender has more data, as a missing PSH
+// indicates, and the window has room. A GRO packet already counts as two segments.
 func (r *receiver) expectsAnother(s *Segment, mss int) bool {
 	return s.Flags&(PSH|FIN) == 0 && s.Len <= mss && r.window() >= 2*int64(s.Len)
 }
 
-// begin delays the ACK for a segment, and reports whether it has done so.
-func (d *delayedAck) begin(now int64) bool {
+// tryDelay starts the delayed-ACK timer for a segment. It returns false instead if the segment must
+// get a quick ACK.
+func (d *delayedAck) tryDelay(now int64) bool {
 	if now-d.lastAt >= int64(ackDelay) {
 		d.quick = quickAcks
 	}
-	if d.lastAt = now; d.quick > 0 {
+	d.lastAt = now
+	if d.quick > 0 {
 		d.quick--
 		return false
 	}

@@ -1,59 +1,77 @@
 package tcpconn
 
-// AckNeed is how soon the peer needs an acknowledgement. The owner decides how long the less urgent ones wait.
+// AckNeed is how urgently the peer needs an ACK. The connection's owner decides how long the less
+// urgent ACKs wait.
 type AckNeed uint8
 
 const (
-	// NoAck means that all received bytes are acknowledged, or that their ACK waits for another segment or the deadline.
+	// NoAck means that all received data is acknowledged, or that a delayed ACK is waiting for a
+	// second segment or for its timer.
 	NoAck AckNeed = iota
-	// AckLater is for one short segment. The program's answer may acknowledge it.
+	// AckLater follows a single short segment. The ACK may wait for the application's response.
 	AckLater
-	// AckSoon may wait for the other segments of a burst, but not for the program.
+	// AckSoon means that the ACK may wait for the rest of a burst, but not for the application.
 	AckSoon
-	// AckNow reports a gap or a duplicate. [Conn.Next] returns it, and should be called before the next Receive: senders
-	// count such acknowledgements.
+	// AckNow means that the ACK reports a gap or a duplicate. [Conn.Next] returns such an ACK. Call
+	// Next before the next Receive, because the peer counts duplicate ACKs.
 	AckNow
 )
 
 // AckNeed returns how soon [Conn.NextAck] should be called.
 func (c *Conn) AckNeed() AckNeed { return c.rcv.ack }
 
-// NextAck makes s an acknowledgement without payload. It returns false if none is needed.
+// NextAck sets s to a pure ACK. It returns false if no ACK is needed.
 func (c *Conn) NextAck(s *Segment, now int64) bool {
 	if c.rcv.ack == NoAck {
 		return false
 	}
-	c.begin(s, c.snd.acceptableSeq(), ACK, now)
+	c.initSegment(s, c.snd.acceptableSeq(), ACK, now)
 	if c.sack {
 		c.rcv.putBlocks(s, (MaxHeaderLen-s.HeaderLen()-4)/blockLen)
 	}
 	return true
 }
 
-// begin makes s a segment without payload that acknowledges all received bytes.
-func (c *Conn) begin(s *Segment, seq int64, flags Flags, now int64) {
+// initSegment sets s to a segment without payload that acknowledges all received data and
+// advertises the current window. It counts the segment as sent.
+func (c *Conn) initSegment(s *Segment, seq int64, flags Flags, now int64) {
 	r := &c.rcv
 	if room := c.room(); room > 0 {
-		r.edge = max(r.edge, r.next+room)
+		r.windowEnd = max(r.windowEnd, r.nxt+room)
 	}
-	s.Seq, s.Ack, s.Flags, s.Window = uint32(seq), uint32(r.next), flags|r.ecn.echo, uint16(r.window()>>(r.scale&63))
-	s.HasTimestamps, s.TSVal, s.TSEcr = c.timestamps, c.timestamp(now), r.timestamp
-	s.ECN, s.IsMTUProbe, s.Blocks, s.Len, s.Payload = NotECT, false, 0, 0, s.Payload[:0]
-	r.ack, r.acked, r.delayed.at = NoAck, r.next, Never
+	s.Seq = uint32(seq)
+	s.Ack = uint32(r.nxt)
+	s.Flags = flags | r.ecn.echo
+	s.Window = uint16(r.window() >> (r.scale & 63))
+	s.HasTimestamps = c.timestamps
+	s.TSVal = c.timestamp(now)
+	s.TSEcr = r.timestamp
+	s.ECN = NotECT
+	s.IsMTUProbe = false
+	s.Blocks = 0
+	s.Len = 0
+	s.Payload = s.Payload[:0]
+
+	r.ack = NoAck
+	r.lastAckSent = r.nxt
+	r.delayed.at = Never
 	c.counters.SegmentsOut++
 	c.shared.SegmentsOut++
 }
 
-// window returns the window that the peer has, in bytes. It is rounded down to whole units, so its edge may move back by
-// less than one. The bytes up to r.edge are still accepted (RFC 7323, section 2.4).
-func (r *receiver) window() int64 { return r.inUnits(r.edge - r.next) }
+// window returns the advertised window (RCV.WND), in bytes. The window is rounded down to a
+// multiple of the scale factor, so its right edge may move back by less than that factor. Data up
+// to windowEnd is still accepted (RFC 7323, section 2.4).
+func (r *receiver) window() int64 { return r.inUnits(r.windowEnd - r.nxt) }
 
-func (r *receiver) inUnits(n int64) int64 { return min(max(n, 0), r.most) & r.most }
+// inUnits rounds n down to a window that the header can express.
+func (r *receiver) inUnits(n int64) int64 { return min(max(n, 0), r.maxWindow) & r.maxWindow }
 
-// room returns the window for which the buffer has room. It returns 0 if that is so small that the peer would send short
-// segments (RFC 9293, section 3.8.6.2.2).
+// room returns the window that the free space in the buffer allows. To avoid the silly window
+// syndrome, it returns 0 if that window is too small (RFC 9293, section 3.8.6.2.2).
 func (c *Conn) room() int64 {
-	r, size := &c.rcv, c.ReadBuffer
+	r := &c.rcv
+	size := c.ReadBuffer
 	if c.Pressure > 0 {
 		size = min(size, c.smallBuffer())
 	}
@@ -65,15 +83,16 @@ func (c *Conn) room() int64 {
 	return r.inUnits(int64(free))
 }
 
-// ampleWindow is the window, in bytes, with which the peer can wait for an ACK that is pending anyway. A handshake has a small
-// window, so the first read of each connection would otherwise send an ACK just before the answer.
+// ampleWindow is the window, in bytes, above which a window update can wait for an ACK that is
+// already pending. The handshake advertises a small window, so without this rule the first read on
+// each connection would send an ACK just before the response.
 const ampleWindow = 16 << 10
 
-// UpdateWindow makes an acknowledgement due if that would more than double the peer's window.
-// Call it after the options have changed.
+// UpdateWindow schedules a window update if it would more than double the advertised window. Call
+// it after changing the options.
 func (c *Conn) UpdateWindow() {
 	r := &c.rcv
-	if r.ack >= AckSoon || r.ack == AckLater && r.window() >= ampleWindow {
+	if r.ack >= AckSoon || (r.ack == AckLater && r.window() >= ampleWindow) {
 		return
 	}
 	if r.fin == Never && c.state < Closed && c.room() > 2*r.window() {

@@ -38,7 +38,7 @@ func TestRemnantAnswersLikeItsConnection(t *testing.T) {
 		for m.Save(whole); whole.State() == TimeWait && now < int64(5*time.Second); now += rng.Int64N(int64(time.Second)) {
 			size := rng.IntN(3)
 			s := Segment{
-				Seq: near(whole.rcv.next), Ack: near(whole.snd.next), Flags: []Flags{ACK, ACK | FIN, ACK | FIN, RST, SYN, SYN | ACK, 0}[rng.IntN(7)],
+				Seq: near(whole.rcv.nxt), Ack: near(whole.snd.nxt), Flags: []Flags{ACK, ACK | FIN, ACK | FIN, RST, SYN, SYN | ACK, 0}[rng.IntN(7)],
 				Len: size, Payload: [][]byte{make([]byte, size)}, HasTimestamps: rng.IntN(4) > 0, TSVal: near(1001),
 			}
 			var restored Conn

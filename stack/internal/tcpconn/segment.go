@@ -2,27 +2,30 @@ package tcpconn
 
 import "encoding/binary"
 
-// A Segment is a TCP segment without its ports and checksum. It may be longer than the MSS: a GSO packet.
+// A Segment is a TCP segment without its ports and checksum. A Segment that is longer than the MSS
+// is a GSO or GRO packet.
 type Segment struct {
 	Seq, Ack      uint32
 	Flags         Flags
-	ECN           Codepoint // of its IP header
+	ECN           Codepoint // the ECN field of the IP header
 	HasTimestamps bool
 	Window        uint16
 	TSVal, TSEcr  uint32
-	Blocks        int // how many of SACK are valid
+	Blocks        int // number of valid entries in SACK
 	SACK          [4]Block
-	Syn           SynOptions // only if the flag SYN is set
-	IsMTUProbe    bool       // a segment to send is longer than the MSS, and must not be cut
+	Syn           SynOptions // valid only if the SYN flag is set
+	IsMTUProbe    bool       // the outgoing segment exceeds the MSS, but must not be split
 
-	Len     int      // of the payload, in bytes
-	Payload [][]byte // in pieces; of a segment to send, valid until the next call of its Conn: see [Segment.Packet]
-	chunks  []*chunk // whose first ones have the pieces of a segment to send
+	Len int // length of the payload, in bytes
+	// Payload holds the payload in pieces. In an outgoing segment, the pieces are valid only until
+	// the next call of a method of the Conn. Use [Segment.Packet] to keep them longer.
+	Payload [][]byte
+	chunks  []*chunk // in an outgoing segment, chunks[i] holds Payload[i]
 }
 
-// SynOptions are the options that only a SYN has.
+// SynOptions are the TCP options that only a SYN carries.
 type SynOptions struct {
-	MSS            uint16 // 0: none
+	MSS            uint16 // 0 if the option is absent
 	Scale          uint8
 	HasScale, SACK bool
 }
@@ -30,7 +33,7 @@ type SynOptions struct {
 // maxScale is the largest window scale (RFC 7323, section 2.3).
 const maxScale = 14
 
-// A Block is a range of sequence numbers in a SACK option. End is the first one after it.
+// A Block is the half-open range of sequence numbers [Start, End) in a SACK option.
 type Block struct{ Start, End uint32 }
 
 // Flags are the control bits of a segment.
@@ -48,13 +51,13 @@ const (
 	CWR
 )
 
-// The lengths of a header, in bytes.
+// The lengths of the header and of its options, in bytes.
 const (
 	MinHeaderLen = 20
 	MaxHeaderLen = 60
 
-	timestampsLen = 12 // of the option, with its padding (RFC 7323, appendix A)
-	blockLen      = 8
+	timestampsLen = 12 // the timestamps option with its padding (RFC 7323, appendix A)
+	blockLen      = 8  // one SACK block
 )
 
 const (
@@ -71,15 +74,24 @@ const (
 	sackStart       = optionNOP<<24 | optionNOP<<16 | optionSACK<<8 | 2
 )
 
-// ParseHeader sets all fields but ECN, Len and Payload. h is the whole header, so it has at least MinHeaderLen bytes. An option
-// with an impossible length ends the options, as on Linux.
+// ParseHeader sets all fields of s except ECN, Len and Payload from the TCP header h. h must be the
+// complete header, and thus at least MinHeaderLen bytes long. Parsing stops at an option with an
+// invalid length, as on Linux.
 func (s *Segment) ParseHeader(h []byte) {
 	be := binary.BigEndian
 	fixed := (*[MinHeaderLen]byte)(h)
-	s.Seq, s.Ack, s.Flags, s.Window = be.Uint32(fixed[4:]), be.Uint32(fixed[8:]), Flags(fixed[13]), be.Uint16(fixed[14:])
-	s.HasTimestamps, s.Blocks, s.Syn = false, 0, SynOptions{}
-	if len(h) == MinHeaderLen+timestampsLen && be.Uint32(h[20:24]) == timestampsStart { // RFC 7323, appendix A
-		s.HasTimestamps, s.TSVal, s.TSEcr = true, be.Uint32(h[24:28]), be.Uint32(h[28:32])
+	s.Seq = be.Uint32(fixed[4:])
+	s.Ack = be.Uint32(fixed[8:])
+	s.Flags = Flags(fixed[13])
+	s.Window = be.Uint16(fixed[14:])
+	s.HasTimestamps = false
+	s.Blocks = 0
+	s.Syn = SynOptions{}
+	if len(h) == MinHeaderLen+timestampsLen && be.Uint32(h[20:24]) == timestampsStart {
+		// Fast path: timestamps are the only option, in the layout of RFC 7323, appendix A.
+		s.HasTimestamps = true
+		s.TSVal = be.Uint32(h[24:28])
+		s.TSEcr = be.Uint32(h[28:32])
 		return
 	}
 	for o := h[MinHeaderLen:]; len(o) >= 2 && o[0] != optionEnd; {
@@ -93,7 +105,9 @@ func (s *Segment) ParseHeader(h []byte) {
 		}
 		switch value := o[2:size]; {
 		case o[0] == optionTimestamps && len(value) == 8:
-			s.HasTimestamps, s.TSVal, s.TSEcr = true, be.Uint32(value), be.Uint32(value[4:])
+			s.HasTimestamps = true
+			s.TSVal = be.Uint32(value)
+			s.TSEcr = be.Uint32(value[4:])
 		case s.Flags&SYN != 0:
 			s.Syn.parse(o[0], value)
 		case o[0] == optionSACK && len(value)%blockLen == 0:
@@ -111,13 +125,15 @@ func (o *SynOptions) parse(kind byte, value []byte) {
 	case kind == optionMSS && len(value) == 2:
 		o.MSS = binary.BigEndian.Uint16(value)
 	case kind == optionScale && len(value) == 1:
-		o.HasScale, o.Scale = true, min(value[0], maxScale)
+		o.HasScale = true
+		o.Scale = min(value[0], maxScale)
 	case kind == optionMaySACK && len(value) == 0:
 		o.SACK = true
 	}
 }
 
-// size returns how many bytes the options add to a header. That of SACK fits into the padding of timestamps.
+// size returns how many bytes the options add to a header. The SACK-permitted option fits into the
+// padding of the timestamps option.
 func (o *SynOptions) size(timestamps bool) (n int) {
 	if o.MSS != 0 {
 		n += 4
@@ -131,7 +147,8 @@ func (o *SynOptions) size(timestamps bool) (n int) {
 	return n
 }
 
-// appendSynOptions appends the options of a SYN in the order of Linux, which middleboxes know.
+// appendSynOptions appends the options of a SYN in the same order as Linux, because middleboxes are
+// used to that order.
 func (s *Segment) appendSynOptions(b []byte) []byte {
 	be := binary.BigEndian
 	if s.Syn.MSS != 0 {
@@ -167,10 +184,11 @@ func (s *Segment) HeaderLen() int {
 	return n
 }
 
-// PutHeader writes the header, with a checksum of 0.
+// PutHeader writes the TCP header to h, and leaves the checksum 0.
 func (s *Segment) PutHeader(h []byte, srcPort, dstPort uint16) {
 	be := binary.BigEndian
-	fixed, at := (*[MinHeaderLen]byte)(h), MinHeaderLen
+	fixed := (*[MinHeaderLen]byte)(h)
+	at := MinHeaderLen
 	be.PutUint32(fixed[0:], uint32(srcPort)<<16|uint32(dstPort))
 	be.PutUint64(fixed[4:], uint64(s.Seq)<<32|uint64(s.Ack))
 	be.PutUint64(fixed[12:], uint64(s.HeaderLen()>>2)<<60|uint64(s.Flags)<<48|uint64(s.Window)<<32)
@@ -192,5 +210,5 @@ func (s *Segment) PutHeader(h []byte, srcPort, dstPort uint16) {
 	}
 }
 
-// unwrap returns the position with a sequence number that is nearest to another position.
+// unwrap extends the sequence number seq to 64 bits. It returns the position closest to near.
 func unwrap(seq uint32, near int64) int64 { return near + int64(int32(seq-uint32(near))) }

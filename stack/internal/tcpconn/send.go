@@ -1,27 +1,26 @@
 package tcpconn
 
 import (
-	"math"
-	"syscall"
 	"time"
 
 	"github.com/ringtail-net/ringtail/stack/internal/congestion"
 )
 
-// sender is the sending half of a connection. Its queue has the bytes that are written and not acknowledged.
+// A sender is the sending half of a connection. Its queue holds the data that is written but not
+// acknowledged.
 type sender struct {
 	queue
-	first int64 // the position of the stream's first byte
-	acked int64 // SND.UNA
-	next  int64 // SND.NXT
-	fin   int64 // the position of the FIN, or Never
-	short int64 // the end of the last new segment that was not full
+	first int64 // position of the stream's first byte
+	una   int64 // SND.UNA
+	nxt   int64 // SND.NXT
+	fin   int64 // position of the FIN, or Never
+	short int64 // end of the last new segment that was not full, for Nagle's algorithm
 
-	edge          int64 // of the peer's window
-	edgeSeq       int64 // SND.WL1
-	largestWindow int64
-	scale         uint8
-	spacing       bool // new bytes wait for spacedAt
+	windowEnd     int64 // right edge of the peer's window (SND.UNA+SND.WND)
+	wl1           int64 // SND.WL1
+	largestWindow int64 // MAX.SND.WND of RFC 5961
+	scale         uint8 // window scale of the peer
+	spacing       bool  // new data is held back until spacedAt
 
 	board    scoreboard
 	recovery recovery
@@ -36,17 +35,26 @@ type sender struct {
 	controlName string
 	peakUntil   int64 // path.Peak is valid until this position is acknowledged
 
-	sentAt     int64 // when the last bytes were sent
+	sentAt     int64 // when data was last sent
 	timerFrom  int64 // when the retransmission timer was started
-	progressAt int64 // since when written bytes wait for an acknowledgement
+	progressAt int64 // when the wait for the next ACK of new data began
 }
 
-// init prepares a sender that is zero.
+// init initializes a zeroed sender.
 func (s *sender) init(h Handshake, spares *spares) {
-	at, window := int64(h.SendNext), int64(h.SendWindow)
-	s.first, s.acked, s.next, s.fin, s.short = at, at, at, Never, at
-	s.edge, s.edgeSeq, s.largestWindow, s.scale = at+window, int64(h.ReceiveNext)-1, window, h.SendScale
-	s.recovery.until, s.recovery.reorderAt = at-1, Never
+	at := int64(h.SendNext)
+	window := int64(h.SendWindow)
+	s.first = at
+	s.una = at
+	s.nxt = at
+	s.fin = Never
+	s.short = at
+	s.windowEnd = at + window
+	s.wl1 = int64(h.ReceiveNext) - 1
+	s.largestWindow = window
+	s.scale = h.SendScale
+	s.recovery.until = at - 1
+	s.recovery.reorderAt = Never
 	if h.ECN {
 		s.ecn = ecnSender{ect: ECT0, until: at - 1}
 	}
@@ -56,145 +64,84 @@ func (s *sender) init(h Handshake, spares *spares) {
 	s.rtt.init(&s.path, h.RTT)
 }
 
-// discard drops all that was to be sent.
+// discard drops all unsent and unacknowledged data.
 func (s *sender) discard() {
 	s.drop(s.end)
-	s.path.InFlight, s.mtu.probe = 0, span{}
+	s.path.InFlight = 0
+	s.mtu.probe = span{}
 	s.freeMemory()
 }
 
-// freeMemory drops the memory of an empty queue, and the records.
+// freeMemory frees the list of chunks and the scoreboard. The queue must be empty.
 func (s *sender) freeMemory() {
 	s.chunks = s.one[:0]
 	s.board.clear()
 }
 
-// isWaiting reports whether bytes or the FIN are not acknowledged.
-func (s *sender) isWaiting() bool { return s.acked < s.end || s.acked == s.fin }
+// isWaiting reports whether any written data or the FIN is still unacknowledged.
+func (s *sender) isWaiting() bool { return s.una < s.end || s.una == s.fin }
 
-// beginWaiting is called before bytes or the FIN are added.
+// beginWaiting starts the retransmission timer and the user timeout, unless they are already
+// running. Call it before adding data or the FIN.
 func (s *sender) beginWaiting(now int64) {
 	if !s.isWaiting() {
-		s.progressAt, s.timerFrom = now, now
+		s.progressAt = now
+		s.timerFrom = now
 	}
 }
 
 // unsent returns how many written bytes were never sent.
-func (s *sender) unsent() int { return int(max(s.end-s.next, 0)) }
+func (s *sender) unsent() int { return int(max(s.end-s.nxt, 0)) }
 
-// acceptableSeq returns the number for a segment without payload: it has to be within a window that has shrunk.
+// acceptableSeq returns the sequence number for a segment without payload. That is SND.NXT, unless
+// the peer has shrunk its window and would not accept SND.NXT.
 func (s *sender) acceptableSeq() int64 {
-	if s.next > s.retransmitEdge() {
-		return s.edge
+	if s.nxt > s.retransmitLimit() {
+		return s.windowEnd
 	}
-	return s.next
+	return s.nxt
 }
 
-const (
-	// nearUnsent is how many bytes may be queued for a near peer. More would leave the CPU's cache before they are copied again.
-	nearUnsent = 256 << 10
-	// Other peers get the bytes of two round trips, or of unsentTime if that is longer, so that a late writer does not leave
-	// the path idle. They get at least minUnsent bytes, so that a usual message is written at once.
-	unsentTime = 100 * time.Millisecond
-	minUnsent  = 64 << 10
-	// outageTimeouts is after how many timeouts in a row the path counts as down. Fewer are common on a full link.
-	outageTimeouts = 3
-)
-
-// unsentLimit returns how many written bytes may be unsent, like Linux's TCP_NOTSENT_LOWAT. A message waits behind all of them.
-// The default limit holds only while the stream moves. Otherwise two programs that both write before they read would deadlock,
-// although their bytes fit the buffers.
-func (s *sender) unsentLimit(o *Options) int {
-	p := &s.path
-	switch {
-	case o.UnsentLimit > 0:
-		return max(o.UnsentLimit, 2*p.MSS)
-	case o.MaxWriteBuffer == 0 || s.rtt.backoff >= outageTimeouts || s.edge-s.acked < int64(p.MSS):
-		return math.MaxInt
-	case p.SRTT <= nearRTT:
-		return nearUnsent
-	}
-	window := int64(p.Window)
-	return int(min(max(minUnsent, 2*window, window*int64(unsentTime)/int64(p.SRTT)), math.MaxInt32))
-}
-
-// WriteRoom returns how many bytes Write accepts.
-func (c *Conn) WriteRoom() int {
-	s, size := &c.snd, c.WriteBuffer
-	if c.Pressure >= Exhausted {
-		size = min(size, c.smallBuffer()-len(s.board.records.items())*recordSize) // those of tiny writes outweigh their bytes
-	}
-	return max(min(size-s.size(), s.unsentLimit(&c.Options)-s.unsent()), 0)
-}
-
-// IsWritable reports whether Write would fail, or has so much room that a waiting writer should continue.
-func (c *Conn) IsWritable() bool {
-	s, room := &c.snd, c.WriteRoom()
-	return c.state > CloseWait || room > 0 && (room >= s.size() || room >= min(s.unsentLimit(&c.Options), nearUnsent)/2)
-}
-
-// Write copies as much of p into the buffer as there is room for. It fails after CloseWrite, and if the connection
-// has failed.
-func (c *Conn) Write(p []byte, now int64) (int, error) {
-	if c.state > CloseWait {
-		return 0, c.takeError(syscall.EPIPE)
-	}
-	n := min(len(p), c.WriteRoom())
-	c.Append(p[:n], now)
-	return n, nil
-}
-
-// Append is Write for a caller that has checked the state, and that WriteRoom allows all of p.
-func (c *Conn) Append(p []byte, now int64) {
-	s := &c.snd
-	if len(p) == 0 {
-		return
-	}
-	if s.unsent() < s.path.MSS && s.path.InFlight < s.path.Window && s.board.lost == 0 {
-		s.delivery.markAppLimited(s.path.InFlight)
-	}
-	s.beginWaiting(now)
-	s.writeAt(p, s.end)
-}
-
-// Unacked returns how many bytes are in the send buffer.
-func (c *Conn) Unacked() int { return c.snd.size() }
-
-// Acked returns how many bytes the peer has acknowledged since the handshake.
-func (c *Conn) Acked() int64 { return min(c.snd.acked, c.snd.end) - c.snd.first }
-
-// MSS returns the payload of a full segment, in bytes. A longer segment from Next has to be cut into such segments,
-// unless it is an MTU probe.
+// MSS returns the payload size of a full segment, in bytes. If Next returns a longer segment that
+// is not an MTU probe, the caller must split it into segments of this size.
 func (c *Conn) MSS() int { return c.snd.path.MSS }
 
-// MaySend is a cheap check before Next: if it returns false, the call has no effect.
+// MaySend is a cheap check before Next. If it returns false, a call of Next would have no effect.
 func (c *Conn) MaySend() bool {
 	return c.snd.hasPayload() || c.snd.pacer.behind || c.resetDue || c.probeDue || c.rcv.ack == AckNow
 }
 
-// hasPayload reports whether bytes or the FIN have to be sent, for the first time or again.
-func (s *sender) hasPayload() bool { return s.next < s.end || s.next == s.fin || s.board.lost > 0 }
+// hasPayload reports whether data or the FIN is waiting to be sent or retransmitted.
+func (s *sender) hasPayload() bool { return s.nxt < s.end || s.nxt == s.fin || s.board.lost > 0 }
 
-// Next makes seg the next segment, which then counts as sent. It returns false if none may be sent now.
+// Next sets seg to the next segment to send, and counts that segment as sent. It returns false if
+// nothing may be sent now.
 func (c *Conn) Next(seg *Segment, now int64) bool {
 	return c.nextMessage(seg, now) || c.nextAny(seg, now)
 }
 
+// nextAny is the general path of Next.
 func (c *Conn) nextAny(seg *Segment, now int64) bool {
 	switch s := &c.snd; {
 	case c.resetDue:
 		c.resetDue = false
-		c.begin(seg, s.acceptableSeq(), RST|ACK, now)
-		seg.Flags, seg.Window = RST|ACK, 0
+		c.initSegment(seg, s.acceptableSeq(), RST|ACK, now)
+		seg.Flags = RST | ACK
+		seg.Window = 0
 		return true
 	case c.rcv.ack == AckNow:
 		return c.NextAck(seg, now)
 	case c.state >= TimeWait:
 		return false
 	case c.probeDue:
-		need, dueAt := c.rcv.ack, c.rcv.delayed.at
-		c.begin(seg, s.acked-1, ACK, now)
-		c.probeDue, c.rcv.ack, c.rcv.delayed.at = false, need, dueAt // the peer ignores what an old segment acknowledges
+		// A probe has an old sequence number, so the peer ignores its ACK field. A pending ACK must
+		// therefore stay pending.
+		need := c.rcv.ack
+		dueAt := c.rcv.delayed.at
+		c.initSegment(seg, s.una-1, ACK, now)
+		c.probeDue = false
+		c.rcv.ack = need
+		c.rcv.delayed.at = dueAt
 		return true
 	case !s.hasPayload():
 		s.pacer.rest()
@@ -203,54 +150,64 @@ func (c *Conn) nextAny(seg *Segment, now int64) bool {
 	return c.nextPayload(seg, now)
 }
 
-// maxPacket is the most payload of a GSO packet, in bytes. It leaves room for the headers in 64 KiB.
+// maxPacket is the largest payload of a GSO packet, in bytes. Together with the Ethernet, IPv6 and
+// TCP headers, it stays below 64 KiB.
 const maxPacket = 1<<16 - 1 - 14 - 40 - MaxHeaderLen
 
-// nextPayload is Next for lost bytes, new ones, or the FIN, in this order.
+// nextPayload sets seg to the next segment with data or a FIN. Retransmissions come first, then new
+// data, and then the FIN.
 func (c *Conn) nextPayload(seg *Segment, now int64) bool {
 	s := &c.snd
 	p, r := &s.path, &s.recovery
-	if s.spacing = s.isCrowded() && now < s.spacedAt(); s.spacing {
+	s.spacing = s.isCrowded() && now < s.spacedAt()
+	if s.spacing {
 		s.pacer.rest()
 		return false
 	}
-	if s.next == s.acked && s.edge > s.next {
+	if s.nxt == s.una && s.windowEnd > s.nxt {
 		s.control.Resumed(p, time.Duration(now-s.sentAt), now)
 		s.pacer.resume(p)
 	}
-	most := min(p.Window-p.InFlight, s.pacer.packetSize(p), maxPacket)
+
+	maxLen := min(p.Window-p.InFlight, s.pacer.packetSize(p), maxPacket)
 	if r.probeDue {
-		most = p.MSS
+		maxLen = p.MSS
 	} else if p.InFlight == 0 {
-		most = max(most, p.MSS)
+		maxLen = max(maxLen, p.MSS)
 	}
 	isNew := s.board.lost == 0
 	if isNew && s.ecn.cwr != 0 {
-		most = min(most, p.MSS) // some NICs would copy CWR into each segment of a GSO packet
+		maxLen = min(maxLen, p.MSS) // some NICs would copy CWR into each segment of a GSO packet
 	}
 	part, isProbe := s.nextProbe(now)
 	if !isNew {
-		part = s.board.firstLost(most, s.retransmitEdge())
+		part = s.board.firstLost(maxLen, s.retransmitLimit())
 	} else if !isProbe {
-		part = span{s.next, s.next + int64(c.sendable(most))}
+		part = span{s.nxt, s.nxt + int64(c.sendable(maxLen))}
 	}
 	if part.start == part.end {
 		s.pacer.rest()
 		r.probeDue = false
 		return false
 	}
-	if !r.probeDue && !s.pacer.allows(p, now) {
-		return false
+	if !r.probeDue { // a tail loss probe is not paced
+		allowed := s.pacer.allows(p, now)
+		if !allowed {
+			return false
+		}
 	}
-	if part.start == s.acked { // the timer runs for the last transmission of the first byte, as on Linux
+
+	// As on Linux, the retransmission timer runs from the last transmission of SND.UNA.
+	if part.start == s.una {
 		s.timerFrom = now
 	}
-	if s.next == s.acked {
+	if s.nxt == s.una {
 		s.delivery.begin(now)
 	}
 	if isNew {
 		s.stamp(s.board.add(part), now)
-		if s.next = part.end; int(part.end-part.start)%p.MSS != 0 {
+		s.nxt = part.end
+		if int(part.end-part.start)%p.MSS != 0 {
 			s.short = part.end
 		}
 	} else {
@@ -261,56 +218,69 @@ func (c *Conn) nextPayload(seg *Segment, now int64) bool {
 	}
 	r.probeDue = false
 	s.countSent(int(part.end-part.start), now)
-	if c.putPayload(seg, part, now); isNew {
+	c.putPayload(seg, part, now)
+	if isNew {
 		s.ecn.mark(seg)
 	}
 	if isProbe {
-		s.mtu.probe, seg.IsMTUProbe = part, true
+		s.mtu.probe = part
+		seg.IsMTUProbe = true
 	}
 	return true
 }
 
 // segmentWindow returns the congestion window in segments.
-func (s *sender) segmentWindow() int { return max(s.path.Window/s.path.MSS, congestion.InitialWindow) }
+func (s *sender) segmentWindow() int {
+	return max(s.path.Window/s.path.MSS, congestion.InitialWindow)
+}
 
-// isCrowded reports whether new bytes are next, and as many packets are in flight as the window has segments. That happens
-// with short writes. Many queues count packets, and a window of bytes alone would allow thousands.
+// isCrowded reports whether new data is next to be sent while the packets in flight already equal
+// the congestion window in segments. That happens with short writes. Many queues are limited in
+// packets, and a window that counts only bytes would allow thousands of tiny packets.
 func (s *sender) isCrowded() bool {
 	b, r := &s.board, &s.recovery
 	n := len(b.records.items()) - b.sacked
-	return n >= congestion.InitialWindow && n-r.duplicateBytes/s.path.MSS >= s.segmentWindow() && b.lost == 0 && s.unsent() > 0 && !r.probeDue
+	return n >= congestion.InitialWindow && n-r.duplicateBytes/s.path.MSS >= s.segmentWindow() &&
+		b.lost == 0 && s.unsent() > 0 && !r.probeDue
 }
 
-// spacedAt returns when a crowded sender may send the writes that have waited, in one packet. The initial window waits for an
-// ACK (RFC 5681, section 3.1). Later, packets are spaced at one window for each RTT. Waiting for an ACK would cost a program
-// with many short messages a round trip each time, because its few bytes never enlarge the window.
+// spacedAt returns when a crowded sender may send its accumulated writes as one packet. After the
+// initial window, the sender waits for an ACK (RFC 5681, section 3.1). Later, it spaces its packets
+// at one window per RTT. Always waiting for an ACK would add an RTT of latency for an application
+// with many short messages, because its few bytes never enlarge the window.
 func (s *sender) spacedAt() int64 {
-	if s.acked == s.first {
+	if s.una == s.first {
 		return Never
 	}
 	return s.sentAt + int64(s.path.SRTT)/int64(s.segmentWindow())
 }
 
-// stamp records when a packet is sent, and the state that its sample of the delivery rate needs.
+// stamp stores the transmission time in a packet's record, together with the state for a later
+// sample of the delivery rate.
 func (s *sender) stamp(r *record, now int64) {
-	r.order, r.sentAt, r.before = s.path.Sent, now, s.delivery.deliveryState
+	r.order = s.path.Sent
+	r.sentAt = now
+	r.before = s.delivery.deliveryState
 }
 
-// sendable returns how many new positions to send in one packet, if the congestion window allows most.
-func (c *Conn) sendable(most int) int {
+// sendable returns how many bytes of new data to send in the next packet, counting a FIN as one
+// byte. maxLen is the amount that the congestion window and the pacer allow.
+func (c *Conn) sendable(maxLen int) int {
 	s := &c.snd
-	if s.next == s.fin {
-		// The FIN needs room too. A peer may drop one beyond its window, and then every acknowledgement behind it.
-		return int(min(max(s.edge-s.next, 0), 1))
+	if s.nxt == s.fin {
+		// The FIN needs room in the window too. A peer may drop a FIN beyond its window, and then
+		// also every ACK that follows the FIN.
+		return int(min(max(s.windowEnd-s.nxt, 0), 1))
 	}
-	mss, idle := s.path.MSS, s.next == s.acked
-	window := int(max(min(s.edge, s.acked+maxRecords*int64(mss))-s.next, 0))
-	switch n := min(s.unsent(), window, most); {
+	mss := s.path.MSS
+	idle := s.nxt == s.una
+	window := int(max(min(s.windowEnd, s.una+maxRecords*int64(mss))-s.nxt, 0))
+	switch n := min(s.unsent(), window, maxLen); {
 	case n <= 0 || len(s.board.records.items()) >= maxRecords:
 		return 0
 	case n == s.unsent() && s.fin != Never && n < min(mss, window):
-		return n + 1 // the FIN joins the last bytes
-	case n == s.unsent() && (!c.Nagle || s.short <= s.acked || s.fin != Never):
+		return n + 1 // the FIN is sent with the last data
+	case n == s.unsent() && (!c.Nagle || s.short <= s.una || s.fin != Never):
 		return n
 	case n >= mss:
 		return n - n%mss
@@ -320,35 +290,39 @@ func (c *Conn) sendable(most int) int {
 	return 0
 }
 
-// retransmitEdge returns the position up to which bytes may be sent again. An edge that has moved back by less than a
-// unit has only been rounded (RFC 7323, section 2.4).
-func (s *sender) retransmitEdge() int64 { return s.edge + 1<<s.scale - 1 }
+// retransmitLimit returns the position up to which data may be retransmitted. If the window's right
+// edge has moved back by less than the scale factor, the peer has only rounded its window down
+// (RFC 7323, section 2.4).
+func (s *sender) retransmitLimit() int64 { return s.windowEnd + 1<<s.scale - 1 }
 
-// countInFlight is called after the scoreboard has changed.
+// countInFlight updates path.InFlight. Call it after each change to the scoreboard.
 func (s *sender) countInFlight() {
 	s.path.InFlight = max(s.board.inFlight-s.recovery.duplicateBytes, 0)
 }
 
+// countSent updates the path and the pacer after n bytes have been sent.
 func (s *sender) countSent(n int, now int64) {
 	p := &s.path
 	p.Sent += int64(n)
 	s.countInFlight()
-	if p.InFlight >= p.Peak || s.acked >= s.peakUntil {
-		p.Peak, s.peakUntil = p.InFlight, s.next
+	if p.InFlight >= p.Peak || s.una >= s.peakUntil {
+		p.Peak = p.InFlight
+		s.peakUntil = s.nxt
 	}
 	s.sentAt = now
 	s.pacer.count(p, n, now)
 }
 
-// putPayload makes seg the segment with a part of the stream.
+// putPayload sets seg to the segment that carries the given part of the stream.
 func (c *Conn) putPayload(seg *Segment, part span, now int64) {
 	s := &c.snd
-	c.begin(seg, part.start, ACK, now)
+	c.initSegment(seg, part.start, ACK, now)
 	if part.end > s.fin {
 		seg.Flags |= FIN
 		part.end--
 	}
-	if seg.Len = int(part.end - part.start); seg.Len == 0 {
+	seg.Len = int(part.end - part.start)
+	if seg.Len == 0 {
 		return
 	}
 	if part.end == s.end {
@@ -358,6 +332,7 @@ func (c *Conn) putPayload(seg *Segment, part span, now int64) {
 	for i, at := 0, part.start; at < part.end; i++ {
 		b := seg.chunks[i].from(at)
 		b = b[:min(int64(len(b)), part.end-at)]
-		seg.Payload, at = append(seg.Payload, b), at+int64(len(b))
+		seg.Payload = append(seg.Payload, b)
+		at += int64(len(b))
 	}
 }

@@ -6,24 +6,25 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/congestion"
 )
 
-// delivered collects the records that one acknowledgement reports for the first time.
+// delivered summarizes the records that one ACK newly acknowledges, cumulatively or by SACK.
 type delivered struct {
 	now       int64
-	rackOrder int64 // recovery.rackOrder before this acknowledgement
+	rackOrder int64 // recovery.rackOrder before this ACK
 
-	bytes     int
-	newest    record // the one that was sent last; its size is 0 if there is none
-	resent    bool   // one of them was retransmitted
-	overtaken bool   // one arrived after another that was sent later
-	slowest   int64  // the longest round trip of those
+	bytes     int    // total size of the records
+	newest    record // the most recently sent record; its size is 0 if there is none
+	resent    bool   // at least one record was retransmitted
+	reordered bool   // at least one record arrived after a record that was sent later
+	slowest   int64  // longest RTT of a reordered record, in nanoseconds
 }
 
-// add adds the first n bytes of a record.
+// add counts the first n bytes of r as delivered.
 func (d *delivered) add(r *record, n int32) {
 	d.bytes += int(n)
 	d.resent = d.resent || r.resent
 	if !r.resent && r.order < d.rackOrder {
-		d.overtaken, d.slowest = true, max(d.slowest, d.now-r.sentAt)
+		d.reordered = true
+		d.slowest = max(d.slowest, d.now-r.sentAt)
 	}
 	if r.order >= d.newest.order {
 		d.newest = *r
@@ -31,20 +32,23 @@ func (d *delivered) add(r *record, n int32) {
 	}
 }
 
-// receiveAck processes the acknowledgement, the SACK blocks and the window of an acceptable segment.
+// receiveAck processes the ACK field, the SACK blocks and the window of an acceptable segment.
 func (c *Conn) receiveAck(seg *Segment, seq, ack, now int64) {
 	s := &c.snd
 	sameWindow := s.updateWindow(seg, seq, ack, now)
-	isDuplicate := ack == s.acked && sameWindow && seg.Len == 0 && seg.Flags&FIN == 0 &&
-		(s.next > s.acked || s.recovery.probeEnd != 0) // a needless probe is answered when all is acknowledged
-	if ack <= s.acked && seg.Blocks == 0 && !isDuplicate {
+	// The duplicate ACK for a spurious tail loss probe arrives when everything is acknowledged.
+	isDuplicate := ack == s.una && sameWindow && seg.Len == 0 && seg.Flags&FIN == 0 &&
+		(s.nxt > s.una || s.recovery.probeEnd != 0)
+	if ack <= s.una && seg.Blocks == 0 && !isDuplicate {
 		return
 	}
-	a := congestion.Ack{Now: now, Advanced: ack > s.acked}
+	a := congestion.Ack{Now: now, Advanced: ack > s.una}
 	d := delivered{now: now, rackOrder: s.recovery.rackOrder}
 	if a.Advanced {
 		s.board.ack(ack, &d)
-		s.acked, s.progressAt, c.softErr = ack, now, nil
+		s.una = ack
+		s.progressAt = now
+		c.softErr = nil
 		s.timerFrom = now // RFC 6298, section 5.3; a SACK does not restart the timer
 		s.drop(min(ack, s.end))
 		s.confirmProbe()
@@ -53,87 +57,100 @@ func (c *Conn) receiveAck(seg *Segment, seq, ack, now int64) {
 	if c.sack && seg.Blocks > 0 {
 		c.receiveBlocks(seg, ack, &d)
 	}
-	if a.Delivered = d.bytes; !c.sack {
+	a.Delivered = d.bytes
+	if !c.sack {
 		a.Delivered = s.countDuplicates(isDuplicate, d.bytes)
 	}
 	if d.bytes > 0 {
 		s.recovery.probed = false
 	}
-	probably, surely := c.answers(seg, &d.newest, now)
-	if surely && (c.sack || !fillsGap || d.newest.resent) { // without SACK, the bytes behind a gap are acknowledged late
+	probably, surely := c.acksLastTransmission(seg, &d.newest, now)
+	// Without SACK, the data after a gap is acknowledged late, which would inflate the RTT sample.
+	if surely && (c.sack || !fillsGap || d.newest.resent) {
 		a.RTT = time.Duration(max(now-d.newest.sentAt, 1))
 		s.rtt.add(&s.path, a.RTT, now)
 	} else if a.Advanced && s.recovery.state == timedOut {
-		s.rtt.progress(s.acked >= s.recovery.until)
+		s.rtt.progress(s.una >= s.recovery.until)
 	}
 	if a.Delivered > 0 {
 		s.delivery.sample(&a, &d.newest, s.path.MinRTT)
 	}
-	s.recovery.learn(&d, probably, &s.path)
-	if c.endRecovery(seg, isDuplicate, now); s.ecn.ect != NotECT {
+	s.recovery.updateRACK(&d, probably, &s.path)
+	c.endRecovery(seg, isDuplicate, now)
+	if s.ecn.ect != NotECT {
 		s.ecn.acked(s, seg.Flags, ack, now)
 	}
 	c.findLosses(&a)
 	c.tuneWriteBuffer()
-	if s.acked > s.fin {
+	if s.una > s.fin {
 		c.finAcked(now)
 	}
 }
 
-// tuneWriteBuffer enlarges the buffer to three windows, because a recovery keeps more than two.
+// tuneWriteBuffer enlarges the send buffer to three congestion windows, because the buffer holds
+// more than two windows during a recovery.
 func (c *Conn) tuneWriteBuffer() {
 	if wanted := 3 * int64(c.snd.path.Window); wanted > int64(c.WriteBuffer) {
-		c.WriteBuffer = grown(c.WriteBuffer, wanted, c.MaxWriteBuffer, c.snd.path.MinRTT)
+		c.WriteBuffer = grownSize(c.WriteBuffer, wanted, c.MaxWriteBuffer, c.snd.path.MinRTT)
 	}
 }
 
-// answers reports whether a segment answers the last transmission of a record that it delivers. Probably is enough
-// for RACK (RFC 8985, section 6.2). A sample of the round trip needs surely (Karn's algorithm).
-func (c *Conn) answers(seg *Segment, r *record, now int64) (probably, surely bool) {
+// acksLastTransmission reports whether seg, which acknowledges the record r, was caused by the last
+// transmission of r. RACK needs only the result probably (RFC 8985, section 6.2). An RTT sample
+// requires the result surely (Karn's algorithm).
+func (c *Conn) acksLastTransmission(seg *Segment, r *record, now int64) (probably, surely bool) {
 	s := &c.snd
 	if r.size == 0 || !r.resent {
 		return r.size > 0, r.size > 0
 	}
 	inTime := now-r.sentAt+1 >= int64(s.path.MinRTT)
-	if !c.timestamps || !seg.HasTimestamps || r.start >= s.acked { // a segment behind a gap is not echoed
+	// The peer does not echo the timestamp of a segment that arrives out of order.
+	if !c.timestamps || !seg.HasTimestamps || r.start >= s.una {
 		return inTime, false
 	}
-	// Two transmissions may have the same timestamp, but not with a timeout between them.
+	// Two transmissions may carry the same timestamp, but not if a timeout lies between them.
 	surely = c.echoes(seg, r.sentAt) && (inTime || s.rtt.backoff > 0)
 	return surely, surely
 }
 
-// echoes reports whether a segment echoes the timestamp of a time, or a later one.
+// echoes reports whether seg echoes a timestamp from the time at or later.
 func (c *Conn) echoes(seg *Segment, at int64) bool {
 	return c.timestamps && seg.HasTimestamps && int32(seg.TSEcr-c.timestamp(at)) >= 0
 }
 
-// updateWindow takes the window of a segment unless a later one has arrived (RFC 9293, section 3.10.7.4). It reports
-// whether the edge stays where it was.
+// updateWindow updates the send window from seg, unless a later segment has already arrived
+// (RFC 9293, section 3.10.7.4). It reports whether seg confirms the current right edge.
 func (s *sender) updateWindow(seg *Segment, seq, ack, now int64) (same bool) {
 	window := int64(seg.Window) << s.scale
-	if ack < s.acked || ack == s.acked && seq < s.edgeSeq {
+	if ack < s.una || (ack == s.una && seq < s.wl1) {
 		return false
 	}
-	if s.edge <= s.acked && window > 0 { // the probes of a closed window end
-		s.rtt.backoff, s.timerFrom, s.progressAt = 0, now, now
+	if s.windowEnd <= s.una && window > 0 {
+		// A zero window has opened, so probing ends.
+		s.rtt.backoff = 0
+		s.timerFrom = now
+		s.progressAt = now
 	}
-	same = s.edge == ack+window
-	s.edge, s.edgeSeq, s.largestWindow = ack+window, seq, max(s.largestWindow, window)
+	same = s.windowEnd == ack+window
+	s.windowEnd = ack + window
+	s.wl1 = seq
+	s.largestWindow = max(s.largestWindow, window)
 	return same
 }
 
-// receiveBlocks processes the SACK blocks of a segment. It ignores those that no receiver can have sent.
+// receiveBlocks processes the SACK blocks of a segment.
 func (c *Conn) receiveBlocks(seg *Segment, ack int64, d *delivered) {
 	s := &c.snd
-	spanOf := func(b Block) span { return span{unwrap(b.Start, s.acked), unwrap(b.End, s.acked)} }
+	spanOf := func(b Block) span { return span{unwrap(b.Start, s.una), unwrap(b.End, s.una)} }
 	for i, block := range seg.SACK[:seg.Blocks] {
 		switch b := spanOf(block); {
-		case b.start >= b.end || b.end > s.next || b.start < s.acked-s.largestWindow:
-		case i == 0 && (b.end <= ack || seg.Blocks > 1 && spanOf(seg.SACK[1]).contains(b)): // RFC 2883, section 5
+		case b.start >= b.end || b.end > s.nxt || b.start < s.una-s.largestWindow:
+		// No correct receiver sends such a block.
+		case i == 0 && (b.end <= ack || (seg.Blocks > 1 && spanOf(seg.SACK[1]).contains(b))):
+			// The block is a DSACK (RFC 2883, section 5).
 			s.receiveDSACK(b)
-		case b.end > s.acked:
-			s.board.cut(s.path.MSS)
+		case b.end > s.una:
+			s.board.splitGSO(s.path.MSS)
 			s.board.sack(b, d)
 		}
 	}
@@ -141,19 +158,24 @@ func (c *Conn) receiveBlocks(seg *Segment, ack int64, d *delivered) {
 
 func (s span) contains(o span) bool { return s.start <= o.start && o.end <= s.end }
 
-// countDuplicates estimates what has arrived at a peer without SACK: a segment for each duplicate acknowledgement. It
-// returns how many bytes this one delivers (RFC 6937, section 3). acked is how many it acknowledges for the first time.
+// countDuplicates estimates how many bytes an ACK delivers if the peer lacks SACK. Each duplicate
+// ACK counts as one segment (RFC 6937, section 3). acked is the number of bytes by which the
+// cumulative ACK has advanced.
 func (s *sender) countDuplicates(isDuplicate bool, acked int) int {
-	r, mss := &s.recovery, s.path.MSS
+	r := &s.recovery
+	mss := s.path.MSS
 	before := r.duplicateBytes
 	switch {
 	case isDuplicate && r.state != timedOut:
 		r.duplicates++
 		r.duplicateBytes += mss
-	case acked > 0 && s.acked < r.until:
-		r.duplicates, r.duplicateBytes = 0, max(before-max(acked-mss, 0), 0) // one segment has filled the gap
+	case acked > 0 && s.una < r.until:
+		// One segment has filled the gap. The rest was already counted for duplicate ACKs.
+		r.duplicates = 0
+		r.duplicateBytes = max(before-max(acked-mss, 0), 0)
 	case acked > 0:
-		r.duplicates, r.duplicateBytes = 0, 0
+		r.duplicates = 0
+		r.duplicateBytes = 0
 	}
 	r.duplicateBytes = min(r.duplicateBytes, s.board.inFlight)
 	return max(acked+r.duplicateBytes-before, 0)

@@ -5,27 +5,29 @@ import (
 	"time"
 )
 
-// mtuSearch finds the longest segment that a path carries (RFC 4821). The MSS falls at once if the owner reports a smaller path
-// MTU, or if the path seems to drop long packets silently. It rises only when a probe is acknowledged: a segment of new bytes
-// that is longer than the MSS. All sizes are bytes of payload.
+// mtuSearch implements packetization layer path MTU discovery (RFC 4821). The MSS falls immediately
+// if the owner reports a smaller path MTU, or if the path seems to drop large packets silently. It
+// rises only when a probe is acknowledged. A probe is a segment of new data that is larger than the
+// MSS. All sizes are in bytes of payload.
 type mtuSearch struct {
-	sack, timestamps bool // both ends have agreed on them
+	sack, timestamps bool // the option was negotiated
 
 	lostProbes  uint8  // how many probes in a row were lost
 	longestLost uint16 // the size of the longest of these probes
 
-	agreed   int32 // in the handshake
-	limit    int32 // what the known path MTU allows of that
+	agreed   int32 // the MSS that the handshake has negotiated
+	limit    int32 // agreed, or less if the known path MTU requires it
 	tooLong  int32 // a size that the path has repeatedly dropped
-	forgetAt int64 // when tooLong ceases to count
-	probe    span  // that is in flight, or the zero value
+	forgetAt int64 // when tooLong expires
+	probe    span  // the probe in flight, or the zero value
 }
 
 const (
-	// blackHoleRTOs is after how many RTOs without progress the MSS falls. That is at the third timeout in a row.
+	// blackHoleRTOs is the time without progress, in RTOs, after which the MSS falls. With backoff,
+	// that is at the third consecutive timeout.
 	blackHoleRTOs = 6
-	// The search ends when the MSS is within searchPrecision bytes of a lost probe. It begins again after searchInterval (RFC
-	// 4821, section 7.3).
+	// The search ends when the MSS is within searchPrecision bytes of a size that is too long. It
+	// restarts after searchInterval (RFC 4821, section 7.3).
 	searchPrecision = 8
 	searchInterval  = 10 * time.Minute
 	// maxLostProbes is how many probes in a row must be lost before their size counts as too long.
@@ -33,11 +35,12 @@ const (
 	maxLostProbes = 3
 )
 
-// fallbackMSS are the steps in which the MSS falls (RFC 4821, section 7.2). An outage looks like a black hole, and a whole
-// window is then sent again at that size. So there is no smaller step.
+// fallbackMSS lists the steps by which the MSS falls (RFC 4821, section 7.2). There is no smaller
+// step, because an outage looks like a black hole, and a whole window is then retransmitted at the
+// reduced size.
 var fallbackMSS = [...]int{1024, 512}
 
-// init returns the first MSS.
+// init initializes the search, and returns the initial MSS.
 func (m *mtuSearch) init(h Handshake) (mss int) {
 	*m = mtuSearch{sack: h.SACK, timestamps: h.Timestamps}
 	m.agreed = m.payloadOf(h.MSS)
@@ -45,19 +48,23 @@ func (m *mtuSearch) init(h Handshake) (mss int) {
 	return int(m.limit)
 }
 
-// minMSS is the least MSS, as on Linux. With a smaller one a peer could make each byte cost a segment (CVE-2019-11479).
+// minMSS is the smallest MSS, as on Linux. With a smaller MSS, a peer could force a separate
+// segment for every few bytes (CVE-2019-11479).
 const minMSS = 48
 
-// payloadOf returns how many bytes fit into a segment beside the timestamps. Only segments without payload have SACK blocks.
+// payloadOf returns how much payload fits into a segment of mss bytes, after the timestamps option.
+// No room is needed for SACK blocks, because only segments without payload carry them.
 func (m *mtuSearch) payloadOf(mss int) int32 {
-	if mss = min(max(mss, minMSS), maxPacket); m.timestamps {
+	mss = min(max(mss, minMSS), maxPacket)
+	if m.timestamps {
 		mss -= timestampsLen
 	}
 	return int32(mss)
 }
 
-// SetPathMSS sets the longest segment, in bytes with its options, that the MTUs of the interface and of the path allow. Longer
-// segments in flight are sent again (RFC 1191, section 6.4). A limit that has risen is tried by a probe.
+// SetPathMSS sets the largest segment that the MTUs of the interface and the path allow, in bytes
+// including options. Larger segments in flight are retransmitted (RFC 1191, section 6.4). If the
+// limit has risen, the MSS follows only after a successful probe.
 func (c *Conn) SetPathMSS(mss int) {
 	s, m := &c.snd, &c.snd.mtu
 	m.limit = min(m.agreed, m.payloadOf(mss))
@@ -83,10 +90,14 @@ func (m *mtuSearch) probeFailed(now int64) {
 	m.forgetLostProbes()
 }
 
-func (m *mtuSearch) forgetLostProbes() { m.lostProbes, m.longestLost = 0, 0 }
+func (m *mtuSearch) forgetLostProbes() {
+	m.lostProbes = 0
+	m.longestLost = 0
+}
 
-// target returns the size that should be tried next, or mss if there is none. The first probe tries the limit, so one round
-// trip undoes a needless fall. Once a size is too long, each further size halves the range.
+// target returns the size of the next probe, or mss if the search is complete. The first probe
+// tries the limit, so that an unnecessary reduction is undone within one RTT. Once a size has
+// proved too long, the search continues as a binary search.
 func (m *mtuSearch) target(mss int, now int64) int {
 	switch {
 	case now >= m.forgetAt || m.tooLong > m.limit:
@@ -97,37 +108,48 @@ func (m *mtuSearch) target(mss int, now int64) int {
 	return (mss + int(m.tooLong)) / 2
 }
 
-// nextProbe reports whether the next new bytes are sent as a probe. part is empty while the windows have no room for it.
+// nextProbe reports whether the next new data should be sent as an MTU probe, and returns the part
+// of the stream to send. The part is empty while the probe does not fit into the congestion window
+// or the peer's window.
 func (s *sender) nextProbe(now int64) (part span, isDue bool) {
-	m, p, r := &s.mtu, &s.path, &s.recovery
+	m := &s.mtu
+	p := &s.path
+	r := &s.recovery
 	if p.MSS >= int(m.limit) || m.isProbing() || r.state != open || r.probeDue || s.board.lost > 0 ||
 		s.ecn.cwr != 0 || len(s.board.records.items()) >= maxRecords {
 		return span{}, false
 	}
-	room := min(s.unsent(), p.Window, int(s.edge-s.acked))
-	if !m.sack { // only duplicate ACKs would report its loss before a timeout (RFC 4821, section 7.4)
-		if room -= duplicateThreshold * p.MSS; s.acked <= r.until {
+	room := min(s.unsent(), p.Window, int(s.windowEnd-s.una))
+	if !m.sack {
+		// Only duplicate ACKs can report the probe's loss before a timeout, so enough segments must
+		// follow the probe (RFC 4821, section 7.4).
+		room -= duplicateThreshold * p.MSS
+		if s.una <= r.until {
 			return span{}, false
 		}
 	}
 	size := min(m.target(p.MSS, now), room)
-	if part = (span{s.next, s.next + int64(size)}); p.InFlight+size > p.Window || part.end > s.edge {
+	part = span{s.nxt, s.nxt + int64(size)}
+	if p.InFlight+size > p.Window || part.end > s.windowEnd {
 		part.end = part.start
 	}
 	return part, size > p.MSS
 }
 
-// confirmProbe raises the MSS if the probe is acknowledged. The congestion window keeps its bytes (RFC 4821, section 7.6.1).
+// confirmProbe raises the MSS if the probe has been acknowledged. The congestion window keeps its
+// size in bytes (RFC 4821, section 7.6.1).
 func (s *sender) confirmProbe() {
-	if m := &s.mtu; m.isProbing() && s.acked >= m.probe.end {
-		s.board.cut(s.path.MSS) // as the GSO packets in flight were
-		s.path.MSS, m.probe = int(m.probeSize()), span{}
+	if m := &s.mtu; m.isProbing() && s.una >= m.probe.end {
+		s.board.splitGSO(s.path.MSS) // the GSO packets in flight were segmented with the old MSS
+		s.path.MSS = int(m.probeSize())
+		m.probe = span{}
 		m.forgetLostProbes()
 	}
 }
 
-// markLost marks a record that is in flight, and returns how many lost bytes are a sign of congestion. A probe that is the only
-// loss is none (RFC 4821, section 7.6.2). After other losses, its loss shows nothing about its size (section 7.6.4).
+// markLost marks a record in flight as lost, and returns how many lost bytes indicate congestion.
+// The isolated loss of an MTU probe does not indicate congestion (RFC 4821, section 7.6.2). If
+// other segments were lost too, the probe's loss proves nothing about its size (section 7.6.4).
 func (s *sender) markLost(number int64) int {
 	b, r := &s.board, &s.recovery
 	lost := b.at(number)
@@ -142,28 +164,33 @@ func (s *sender) markLost(number int64) int {
 	return 0
 }
 
-// abandonProbe marks the probe as lost, to be sent again in segments of the MSS. It returns how many bytes it has marked.
+// abandonProbe marks the MTU probe as lost, so that its data is retransmitted in segments of the
+// current MSS. It returns how many bytes it has marked.
 func (s *sender) abandonProbe() int {
 	b := &s.board
-	b.cut(s.path.MSS)
+	b.splitGSO(s.path.MSS)
 	n := b.markSpanLost(s.mtu.probe)
 	if r := &s.recovery; !s.mtu.sack {
-		r.until = max(r.until, s.mtu.probe.start) // its duplicate ACKs must not begin a recovery
+		// The duplicate ACKs that the lost probe causes must not begin a recovery.
+		r.until = max(r.until, s.mtu.probe.start)
 	}
 	s.mtu.probe = span{}
 	s.countInFlight()
 	return n
 }
 
-// suspectBlackHole is called when bytes have been marked as lost. It lowers the MSS by a step if the first unacknowledged byte
-// is among them, and has waited long (RFC 4821, section 7.7). It goes by time and not by the number of timeouts, because the
-// timer never expires while short segments arrive and cause retransmissions of a long one.
+// suspectBlackHole lowers the MSS by one step if the segment at SND.UNA is lost and has made no
+// progress for a long time (RFC 4821, section 7.7). Call it after marking data as lost.
+//
+// The test uses the elapsed time instead of the number of timeouts, because the timer never expires
+// while short segments get through and trigger retransmissions of a long segment.
 func (s *sender) suspectBlackHole(now int64) {
 	if now-s.progressAt < blackHoleRTOs*int64(s.path.RTO) || !s.board.isLost(s.board.base) {
 		return
 	}
 	for _, mss := range fallbackMSS {
-		if mss = int(s.mtu.payloadOf(mss)); mss < min(s.path.MSS, s.board.lost) {
+		mss = int(s.mtu.payloadOf(mss))
+		if mss < min(s.path.MSS, s.board.lost) {
 			s.mtu.forgetAt = now
 			s.mtu.forgetLostProbes()
 			s.shrinkMSS(mss)
@@ -172,7 +199,7 @@ func (s *sender) suspectBlackHole(now int64) {
 	}
 }
 
-// shrinkMSS lowers the MSS if it is larger than mss, and marks the longer segments as lost.
+// shrinkMSS lowers the MSS to mss if it is larger, and marks longer segments in flight as lost.
 func (s *sender) shrinkMSS(mss int) {
 	if mss >= s.path.MSS {
 		return

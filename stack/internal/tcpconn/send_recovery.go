@@ -6,66 +6,76 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/congestion"
 )
 
-// recovery finds lost segments, and records whether the sender is repairing some.
+// recovery holds the state of loss detection and loss recovery.
 type recovery struct {
 	state   recoveryState
-	mayUndo bool  // the last recovery may still prove needless
-	from    int64 // what was acknowledged when the last recovery began
-	until   int64 // it ends when this position is acknowledged
+	mayUndo bool  // the last recovery may still prove spurious
+	from    int64 // SND.UNA when the last recovery began
+	until   int64 // the recovery ends when this position is acknowledged (RecoveryPoint)
 
-	// RACK (RFC 8985, section 6).
-	rackOrder     int64         // a record in flight with a lower order has been overtaken
-	rackRTT       time.Duration // of the record that has done so
-	reorderAt     int64         // when the oldest such record counts as lost, or Never
-	reorderWindow time.Duration // that the path has shown to need
-	windowUntil   int64         // a DSACK does not enlarge it again until this position is acknowledged
-	windowLife    uint8         // recoveries after which it is reset
-	reorders      bool          // the path has reordered segments
+	// RACK (RFC 8985, section 6). The RACK segment is the most recently sent segment that was
+	// delivered.
+	rackOrder     int64         // records with a lower order were sent before the RACK segment
+	rackRTT       time.Duration // RTT of the RACK segment (RACK.rtt)
+	reorderAt     int64         // when the reordering timer expires, or Never
+	reorderWindow time.Duration // reordering window that the path has proved to need
+	windowUntil   int64         // DSACKs do not enlarge reorderWindow until SND.UNA gets here
+	windowLife    uint8         // recoveries left until reorderWindow is reset
+	reorders      bool          // the path has reordered segments (RACK.reordering_seen)
 
-	// The tail loss probe (section 7).
-	probeDue bool  // the next segment is the probe, which the congestion window does not hold back
+	// The tail loss probe (RFC 8985, section 7).
+	probeDue bool  // the next segment is a probe, which may exceed the congestion window
 	probed   bool  // nothing was delivered since the last probe
-	probeEnd int64 // SND.NXT after a probe that was a retransmission, until its result is known; else 0
+	probeEnd int64 // SND.NXT after a retransmitted probe whose outcome is unknown, or 0
 
-	// For an undo.
+	// The detection of spurious recoveries.
 	resentAt    int64 // when the first retransmission was sent, or Never
-	resentFrom  int64 // its position while it is not acknowledged, or Never
-	resentBytes int   // that no DSACK has reported
+	resentFrom  int64 // position of that retransmission until it is acknowledged, or Never
+	resentBytes int   // retransmitted bytes that no DSACK has reported
 
-	// Without SACK.
-	duplicates     int // acknowledgements in a row
-	duplicateBytes int // that they stand for
+	// NewReno, for a peer without SACK.
+	duplicates     int // number of consecutive duplicate ACKs
+	duplicateBytes int // bytes that the duplicate ACKs are assumed to have delivered
 }
 
 type recoveryState uint8
 
 const (
-	open recoveryState = iota
-	recovering
-	timedOut
+	open       recoveryState = iota // no recovery is in progress
+	recovering                      // in a fast recovery
+	timedOut                        // in the recovery after a retransmission timeout
 )
 
-// duplicateThreshold is by how many segments one has to be overtaken to count as lost (RFC 5681, section 3.2).
+// duplicateThreshold is how many later segments must arrive before a segment counts as lost
+// (DupThresh; RFC 5681, section 3.2).
 const duplicateThreshold = 3
 
-// learn updates RACK from delivered records. The reordering window grows at once to the lateness of an overtaken one.
-func (r *recovery) learn(d *delivered, answersNewest bool, p *congestion.Path) {
-	if n := &d.newest; answersNewest && n.order >= r.rackOrder {
-		r.rackOrder, r.rackRTT = n.orderEnd(), time.Duration(d.now-n.sentAt)
+// updateRACK updates RACK's state from the records that an ACK has delivered. acksNewest reports
+// whether the ACK is for the last transmission of d.newest. If a record was reordered, the
+// reordering window immediately grows to cover its delay.
+func (r *recovery) updateRACK(d *delivered, acksNewest bool, p *congestion.Path) {
+	if n := &d.newest; acksNewest && n.order >= r.rackOrder {
+		r.rackOrder = n.orderEnd()
+		r.rackRTT = time.Duration(d.now - n.sentAt)
 	}
-	if d.overtaken && r.state != timedOut {
+	if d.reordered && r.state != timedOut {
 		late := time.Duration(d.slowest) - r.rackRTT
-		r.widen(late+late/4, p)
+		r.widenReorderWindow(late+late/4, p)
 	}
 }
 
-func (r *recovery) widen(window time.Duration, p *congestion.Path) {
-	if r.reorders = true; window > r.reorderWindow {
-		r.reorderWindow, r.windowLife = min(window, p.SRTT), 16
+// widenReorderWindow records that the path reorders segments, and raises the reordering window to
+// the given value, but at most to the SRTT.
+func (r *recovery) widenReorderWindow(window time.Duration, p *congestion.Path) {
+	r.reorders = true
+	if window > r.reorderWindow {
+		r.reorderWindow = min(window, p.SRTT)
+		r.windowLife = 16
 	}
 }
 
-// reorderWindow returns how much longer than the round trip an overtaken segment may take (RFC 8985, section 6.2).
+// reorderWindow returns how much longer than the RTT a reordered segment may take before it counts
+// as lost (RFC 8985, section 6.2).
 func (s *sender) reorderWindow() time.Duration {
 	r := &s.recovery
 	if !r.reorders && (r.state != open || s.board.sacked >= duplicateThreshold) {
@@ -74,7 +84,7 @@ func (s *sender) reorderWindow() time.Duration {
 	return min(max(s.path.MinRTT/4, r.reorderWindow), s.path.SRTT)
 }
 
-// receiveDSACK processes the report that the peer has got a span twice.
+// receiveDSACK processes a DSACK, which reports that the peer has received the span b twice.
 func (s *sender) receiveDSACK(b span) {
 	r := &s.recovery
 	if r.probeEnd != 0 && b.end == r.probeEnd {
@@ -82,16 +92,17 @@ func (s *sender) receiveDSACK(b span) {
 		return
 	}
 	if b.start < r.from || b.end > r.until || r.resentBytes <= 0 {
-		return // the network has duplicated it
+		return // the network has duplicated the segment
 	}
 	r.resentBytes -= int(b.end - b.start)
-	if s.acked >= r.windowUntil {
-		r.windowUntil = s.next
-		r.widen(max(s.path.MinRTT/4, r.reorderWindow)+s.path.MinRTT/4, &s.path)
+	if s.una >= r.windowUntil {
+		r.windowUntil = s.nxt
+		r.widenReorderWindow(max(s.path.MinRTT/4, r.reorderWindow)+s.path.MinRTT/4, &s.path)
 	}
 }
 
-// findLosses marks lost records, begins a recovery for them, and passes a to the congestion control.
+// findLosses marks lost records, and begins a recovery if there are any. It then reports the ACK a
+// to the congestion control.
 func (c *Conn) findLosses(a *congestion.Ack) {
 	s := &c.snd
 	r, b := &s.recovery, &s.board
@@ -99,10 +110,15 @@ func (c *Conn) findLosses(a *congestion.Ack) {
 	switch {
 	case b.inFlight == 0:
 	case c.sack:
-		a.Lost = s.markOvertaken(a.Now)
-	case r.state == open && r.duplicates >= duplicateThreshold && s.acked > r.until, r.state == recovering && a.Advanced:
-		if b.cut(s.path.MSS); b.at(b.base).isInFlight() && (r.state == open || !b.at(b.base).resent) {
-			a.Lost = s.markLost(b.base) // RFC 6582, section 3.2
+		a.Lost = s.markLostByRACK(a.Now)
+	case r.state == open && r.duplicates >= duplicateThreshold && s.una > r.until,
+		r.state == recovering && a.Advanced:
+		// NewReno retransmits the first unacknowledged segment after three duplicate ACKs, and
+		// after each partial ACK (RFC 6582, section 3.2).
+		b.splitGSO(s.path.MSS)
+		first := b.at(b.base)
+		if first.isInFlight() && (r.state == open || !first.resent) {
+			a.Lost = s.markLost(b.base)
 		}
 	}
 	if a.Lost > 0 {
@@ -118,24 +134,34 @@ func (c *Conn) findLosses(a *congestion.Ack) {
 	}
 }
 
-// markOvertaken marks the records that were sent long enough before one that has arrived, and returns their bytes.
-func (s *sender) markOvertaken(now int64) (lost int) {
+// markLostByRACK marks the records that were sent before the RACK segment and whose reordering
+// window has passed. It returns the lost bytes, and sets the reordering timer for the next record.
+func (s *sender) markLostByRACK(now int64) (lost int) {
 	r, b := &s.recovery, &s.board
-	for number, ok := b.oldest(); ok && b.at(number).order < r.rackOrder; number, ok = b.oldest() {
+	for {
+		number, ok := b.oldest()
+		if !ok || b.at(number).order >= r.rackOrder {
+			break
+		}
 		if at := b.at(number).sentAt + int64(r.rackRTT+s.reorderWindow()); at > now {
 			r.reorderAt = at
 			break
 		}
-		b.cut(s.path.MSS)
+		b.splitGSO(s.path.MSS)
 		lost += s.markLost(number)
 	}
 	return lost
 }
 
+// beginRecovery enters the given recovery state, and reports the event e to the congestion control.
 func (s *sender) beginRecovery(state recoveryState, e congestion.Event, now int64) {
 	r := &s.recovery
 	if r.state == open {
-		r.from, r.mayUndo, r.resentAt, r.resentFrom, r.resentBytes = s.acked, true, Never, Never, 0
+		r.from = s.una
+		r.mayUndo = true
+		r.resentAt = Never
+		r.resentFrom = Never
+		r.resentBytes = 0
 		if r.windowLife > 0 {
 			r.windowLife--
 		} else {
@@ -143,39 +169,49 @@ func (s *sender) beginRecovery(state recoveryState, e congestion.Event, now int6
 		}
 	}
 	s.ecn.beginRecovery(s)
-	r.state, r.until, r.probeEnd = state, s.next, 0
+	r.state = state
+	r.until = s.nxt
+	r.probeEnd = 0
 	s.control.Changed(&s.path, e, now)
 }
 
+// recordRetransmission counts a retransmission, and saves what is needed to find out later whether
+// it was spurious.
 func (c *Conn) recordRetransmission(part span, now int64) {
 	c.counters.Retransmits++
 	c.shared.Retransmits++
 	switch r := &c.snd.recovery; {
 	case r.state != open:
 		if r.resentAt == Never {
-			r.resentAt, r.resentFrom = now, part.start
+			r.resentAt = now
+			r.resentFrom = part.start
 		}
 		r.resentBytes += int(part.end - part.start)
 	case r.probeDue:
-		r.probeEnd = c.snd.next
+		r.probeEnd = c.snd.nxt
 	}
 }
 
-// endRecovery ends a recovery that is complete, and undoes one that was needless: the peer has got every retransmitted
-// byte twice (RFC 3708), or it echoes a timestamp from before the first retransmission (RFC 3522).
+// endRecovery ends a recovery that is complete, and undoes a recovery that was spurious. A recovery
+// was spurious if the peer has received every retransmitted byte twice (RFC 3708), or if the peer
+// echoes a timestamp from before the first retransmission (RFC 3522).
 func (c *Conn) endRecovery(seg *Segment, isDuplicate bool, now int64) {
 	s := &c.snd
 	r := &s.recovery
 	if r.mayUndo {
-		needless := r.resentBytes <= 0 && s.board.lost == 0
-		if s.acked > r.resentFrom {
+		spurious := r.resentBytes <= 0 && s.board.lost == 0
+		if s.una > r.resentFrom {
 			r.resentFrom = Never
-			needless = needless || c.timestamps && seg.HasTimestamps && seg.TSEcr != 0 && !c.echoes(seg, r.resentAt)
+			hasEcho := c.timestamps && seg.HasTimestamps && seg.TSEcr != 0
+			if hasEcho && !c.echoes(seg, r.resentAt) {
+				spurious = true
+			}
 		}
-		if needless {
+		if spurious {
 			c.shared.Undone++
 			r.reorders = r.reorders || r.state == recovering
-			r.state, r.mayUndo = open, false
+			r.state = open
+			r.mayUndo = false
 			s.board.unmarkLost()
 			s.countInFlight()
 			s.control.Changed(&s.path, congestion.Undone, now)
@@ -183,13 +219,16 @@ func (c *Conn) endRecovery(seg *Segment, isDuplicate bool, now int64) {
 		}
 	}
 	switch {
-	case r.state != open && s.acked >= r.until:
-	case r.probeEnd != 0 && s.acked > r.probeEnd: // the probe has repaired a loss (RFC 8985, section 7.4)
+	case r.state != open && s.una >= r.until:
+	// The recovery is complete.
+	case r.probeEnd != 0 && s.una > r.probeEnd:
+		// A tail loss probe has repaired a loss, so the window must be reduced (RFC 8985,
+		// section 7.4).
 		s.beginRecovery(recovering, congestion.Loss, now)
 		r.mayUndo = false
 	default:
-		if isDuplicate && seg.Blocks == 0 && s.acked == r.probeEnd {
-			r.probeEnd = 0 // the peer has got the probe twice
+		if isDuplicate && seg.Blocks == 0 && s.una == r.probeEnd {
+			r.probeEnd = 0 // the peer has received the probe's data twice
 		}
 		return
 	}
@@ -198,21 +237,23 @@ func (c *Conn) endRecovery(seg *Segment, isDuplicate bool, now int64) {
 	s.control.Changed(&s.path, congestion.Recovered, now)
 }
 
-// minProbeTimeout is the least wait beyond the round trip. Without it each pause of a near peer's scheduler would cause
-// a probe.
+// minProbeTimeout is the minimum time by which the probe timeout exceeds the RTT. Without it, every
+// scheduling delay of a nearby peer would cause a probe.
 const minProbeTimeout = 10 * time.Millisecond
 
-// isFINAtRisk reports whether the FIN was sent on a path that has lost segments. It follows the last bytes at once, into a queue
-// that may be full. Its probe does not wait for a delayed ACK, because a needless one costs only an empty segment.
-func (s *sender) isFINAtRisk() bool { return s.next > s.fin && s.recovery.until >= s.first }
+// isFINAtRisk reports whether the FIN was sent on a path that has lost segments before. The FIN
+// closely follows the last data, into a queue that may be full. Its tail loss probe does not allow
+// for a delayed ACK, because a spurious probe costs only an empty segment.
+func (s *sender) isFINAtRisk() bool { return s.nxt > s.fin && s.recovery.until >= s.first }
 
-// probeAt returns when a tail loss probe is due, or Never (RFC 8985, section 7.2). A recovery may have probes too, as in
-// QUIC: otherwise the loss of its last retransmission costs a timeout.
+// probeAt returns when a tail loss probe is due, or Never (RFC 8985, section 7.2). Probes are also
+// sent during a recovery, as in QUIC. Otherwise the loss of the last retransmission would cost a
+// timeout.
 func (c *Conn) probeAt() int64 {
 	s := &c.snd
 	r := &s.recovery
-	if !c.sack || r.probed || r.state == timedOut || r.reorderAt != Never || s.board.inFlight == 0 || s.path.SRTT == 0 ||
-		s.board.isReneged() {
+	if !c.sack || r.probed || r.state == timedOut || r.reorderAt != Never ||
+		s.board.inFlight == 0 || s.path.SRTT == 0 || s.board.isReneged() {
 		return Never
 	}
 	wait := max(2*s.path.SRTT, s.path.SRTT+minProbeTimeout)
@@ -222,60 +263,71 @@ func (c *Conn) probeAt() int64 {
 	return max(s.sentAt, s.timerFrom) + int64(wait)
 }
 
-// hasOneSegment reports whether a single segment is unacknowledged, whose ACK the peer may delay.
+// hasOneSegment reports whether exactly one segment is unacknowledged. The peer may delay the ACK
+// for a single segment.
 func (s *sender) hasOneSegment() bool {
 	return len(s.board.records.items()) == 1 && s.board.inFlight <= s.path.MSS
 }
 
-// probe makes the next segment a tail loss probe: a lost one, a new one, or else the last one again.
+// probe schedules a tail loss probe. The probe is a lost segment or new data if there is any, and
+// otherwise a retransmission of the last segment in flight.
 func (c *Conn) probe(now int64) {
 	s := &c.snd
 	r, b := &s.recovery, &s.board
 	c.shared.TailProbes++
-	r.probeDue, r.probed, s.timerFrom = true, true, now
+	r.probeDue = true
+	r.probed = true
+	s.timerFrom = now
 	if b.lost > 0 || c.sendable(s.path.MSS) > 0 {
 		return
 	}
-	b.cut(s.path.MSS)
+	b.splitGSO(s.path.MSS)
 	last := b.limit() - 1
 	for !b.at(last).isInFlight() {
 		last--
 	}
-	r.probeDue = s.markLost(last) > 0 // the repair of an MTU probe must not count as that of a loss
+	// If the last segment is an MTU probe, its retransmission is not a tail loss probe, because it
+	// must not count as the repair of a congestion loss.
+	r.probeDue = s.markLost(last) > 0
 	s.countInFlight()
 }
 
-// timeOut is called when the retransmission timer expires (RFC 6298, section 5). It is the timer for the probes of a
-// closed window too (RFC 9293, section 3.8.6.1).
+// timeOut handles the expiry of the retransmission timer (RFC 6298, section 5). The same timer
+// schedules zero-window probes (RFC 9293, section 3.8.6.1).
 func (c *Conn) timeOut(now int64) {
 	s := &c.snd
 	r, b := &s.recovery, &s.board
-	s.timerFrom, s.rtt.backoff = now, min(s.rtt.backoff, 254)+1
-	c.probeDue = s.acked == s.next || s.retransmitEdge() <= s.acked
-	c.counters.Timeouts++ // also for a window probe, as gVisor's TCP counts
+	s.timerFrom = now
+	s.rtt.backoff = min(s.rtt.backoff, 254) + 1
+	c.probeDue = s.una == s.nxt || s.retransmitLimit() <= s.una
+	c.counters.Timeouts++ // includes zero-window probes, as in gVisor's TCP
 	c.shared.Timeouts++
-	if s.acked == s.next {
+	if s.una == s.nxt {
 		return
 	}
 	if s.mtu.isProbing() { // RFC 4821, section 7.6.3
 		s.mtu.probeFailed(now)
 		s.abandonProbe()
 	}
-	b.cut(s.path.MSS)
+	b.splitGSO(s.path.MSS)
 	b.forgetSACKs()
 	b.markAllLost(0)
 	s.suspectBlackHole(now)
-	s.path.InFlight, r.duplicates, r.duplicateBytes, r.reorderAt, r.probeDue = 0, 0, 0, Never, false
+	s.path.InFlight = 0
+	r.duplicates = 0
+	r.duplicateBytes = 0
+	r.reorderAt = Never
+	r.probeDue = false
 	s.beginRecovery(timedOut, congestion.Timeout, now)
 }
 
-// Quotes reports whether an ICMP error that quotes a sequence number is about a segment in flight. Others are old or
-// forged (RFC 5927, section 4.1).
+// Quotes reports whether seq, the sequence number that an ICMP error quotes, belongs to a segment
+// in flight. Any other ICMP error is stale or forged (RFC 5927, section 4.1).
 func (c *Conn) Quotes(seq uint32) bool {
-	at := unwrap(seq, c.snd.acked)
-	return c.state < TimeWait && at >= c.snd.acked && at <= c.snd.next
+	at := unwrap(seq, c.snd.una)
+	return c.state < TimeWait && at >= c.snd.una && at <= c.snd.nxt
 }
 
-// Unreachable records an ICMP error. It does not end the connection (RFC 1122, section 4.2.3.9), but is returned in place
-// of ETIMEDOUT if the peer stays silent.
+// Unreachable records an ICMP error as a soft error, which does not abort the connection (RFC 1122,
+// section 4.2.3.9). If the connection later times out, it fails with err instead of ETIMEDOUT.
 func (c *Conn) Unreachable(err error) { c.softErr = err }

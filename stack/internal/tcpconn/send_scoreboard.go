@@ -5,44 +5,46 @@ import (
 	"sort"
 )
 
-// A record is a packet that was sent and is not acknowledged cumulatively.
+// A record describes a packet that was sent and is not yet acknowledged cumulatively.
 type record struct {
 	start  int64
 	size   int32
-	sacked int32 // 0, or at least so many records from this one on are acknowledged selectively
-	order  int64 // how many bytes were sent before its last transmission
-	sentAt int64
-	before deliveryState // then
-	lost   bool
-	resent bool
+	sacked int32         // 0 if not SACKed; otherwise at least this many records from here on are SACKed
+	order  int64         // total bytes sent before the last transmission; it orders transmissions
+	sentAt int64         // time of the last transmission
+	before deliveryState // delivery state at the last transmission
+	lost   bool          // the packet is waiting to be retransmitted
+	resent bool          // the packet was retransmitted
 }
 
 func (r *record) end() int64      { return r.start + int64(r.size) }
 func (r *record) orderEnd() int64 { return r.order + int64(r.size) }
 
-// maxRecords bounds the segments in flight, and so the memory of a scoreboard if they are tiny.
+// maxRecords limits the segments in flight, which bounds the scoreboard's memory when the segments
+// are tiny.
 const maxRecords = 1 << 16
 
-// A scoreboard has the records of a sender. While nothing is lost, a whole GSO packet is one record. At the first sign of a
-// loss, cut makes each segment a record. From then on a record keeps its number, unless the MSS shrinks.
+// A scoreboard tracks the packets that a sender has sent, with one numbered record for each. While
+// nothing is lost, a whole GSO packet is one record. At the first sign of a loss, splitGSO creates
+// one record per segment. From then on, a record keeps its number unless the MSS shrinks.
 //
-// No operation reads all records, so an acknowledgement takes the same time however large the window is. The exceptions are
-// a timeout, an undo and a smaller MSS.
+// Only a timeout, an undo and a reduction of the MSS scan all records. An ACK therefore takes the
+// same time however large the window is.
 type scoreboard struct {
-	records fifo[record] // in the order of the stream
-	base    int64        // the number of the first one
-	uncut   int64        // records from this number on may be GSO packets, and have no mark
+	records fifo[record] // in sequence order
+	base    int64        // number of the first record
+	unsplit int64        // records from this number on may be GSO packets, and are unmarked
 
-	unchecked int64              // records before this number are not in flight for the first time
-	resent    fifo[transmission] // in the order of sending; some are outdated
-	toResend  fifo[int64]        // the numbers of lost records, the lowest first; some are outdated
-	resentTo  int64              // where the last retransmission ends
+	unchecked int64              // no record before this number has its first transmission in flight
+	resent    fifo[transmission] // retransmissions in the order of sending; some are stale
+	toResend  fifo[int64]        // numbers of the lost records, ascending; some are stale
+	resentTo  int64              // end of the last retransmission
 
-	// The bytes of the records, by their state.
-	inFlight, lost int
-	sacked         int // records, not bytes
+	inFlight int // bytes in records that are neither lost nor SACKed
+	lost     int // bytes in lost records
+	sacked   int // number of SACKed records
 
-	one [1]record // the memory of records, while that is enough
+	one [1]record // backs records while there is at most one
 }
 
 func (b *scoreboard) clear() {
@@ -50,27 +52,31 @@ func (b *scoreboard) clear() {
 	b.records.all = b.one[:0]
 }
 
-// A transmission is one of the record with that number. The record is sent again later if its orderEnd differs.
+// A transmission identifies one retransmission of a record. If the record's orderEnd differs, the
+// record has since been retransmitted again.
 type transmission struct{ number, orderEnd int64 }
 
 func (b *scoreboard) at(number int64) *record { return &b.records.items()[number-b.base] }
 
-// limit returns the number of the next record.
+// limit returns the number that the next record will get.
 func (b *scoreboard) limit() int64 { return b.base + int64(len(b.records.items())) }
 
-// add adds the record of a new packet, for the caller to complete.
+// add appends a record for a new packet. The caller must fill in the rest with sender.stamp.
 func (b *scoreboard) add(s span) *record {
 	b.records.all = append(b.records.all, record{})
 	r := &b.records.all[len(b.records.all)-1]
-	r.start, r.size = s.start, int32(s.end-s.start)
+	r.start = s.start
+	r.size = int32(s.end - s.start)
 	b.inFlight += int(r.size)
 	return r
 }
 
-// cut cuts the GSO packets into segments. It has to be called before a record is marked.
-func (b *scoreboard) cut(mss int) {
-	from := max(b.uncut, b.base) - b.base
-	if whole := b.records.items()[from:]; slices.ContainsFunc(whole, func(r record) bool { return int(r.size) > mss }) {
+// splitGSO splits the records of GSO packets into one record per segment. It must be called before
+// a record is marked as lost or SACKed.
+func (b *scoreboard) splitGSO(mss int) {
+	from := max(b.unsplit, b.base) - b.base
+	whole := b.records.items()[from:]
+	if slices.ContainsFunc(whole, func(r record) bool { return int(r.size) > mss }) {
 		var few [8]record
 		whole = append(few[:0], whole...)
 		b.records.truncate(int(from))
@@ -83,15 +89,17 @@ func (b *scoreboard) cut(mss int) {
 			}
 		}
 	}
-	b.uncut = b.limit()
+	b.unsplit = b.limit()
 }
 
 // trim removes the first n bytes of a record.
 func (r *record) trim(n int32) {
-	r.start, r.order, r.size = r.start+int64(n), r.order+int64(n), r.size-n
+	r.start += int64(n)
+	r.order += int64(n)
+	r.size -= n
 }
 
-// uncount removes n bytes of a record that is not acknowledged selectively from the sums.
+// uncount subtracts n bytes of r from the scoreboard's totals. r must not be SACKed.
 func (b *scoreboard) uncount(r *record, n int32) {
 	if r.lost {
 		b.lost -= int(n)
@@ -100,7 +108,8 @@ func (b *scoreboard) uncount(r *record, n int32) {
 	}
 }
 
-// ack removes what lies before a position, and adds to d what was not delivered before.
+// ack processes a cumulative ACK. It removes everything before the position to, and adds the newly
+// delivered data to d.
 func (b *scoreboard) ack(to int64, d *delivered) {
 	for f := &b.records; f.head < len(f.all) && f.all[f.head].start < to; b.base++ {
 		r := &f.all[f.head]
@@ -110,8 +119,10 @@ func (b *scoreboard) ack(to int64, d *delivered) {
 			d.add(r, n)
 		}
 		if n < r.size {
-			if r.trim(n); to == b.resentTo && r.isInFlight() {
-				b.markLost(b.base) // the window had no room for the rest
+			r.trim(n)
+			if to == b.resentTo && r.isInFlight() {
+				// Only this part was retransmitted, because the window had no room for the rest.
+				b.markLost(b.base)
 			}
 			return
 		}
@@ -122,7 +133,7 @@ func (b *scoreboard) ack(to int64, d *delivered) {
 	}
 }
 
-// sack marks the records that lie within a span, and adds to d those that were not delivered before.
+// sack marks the records within s as SACKed, and adds the newly delivered records to d.
 func (b *scoreboard) sack(s span, d *delivered) {
 	all := b.records.items()
 	first := sort.Search(len(all), func(i int) bool { return all[i].start >= s.start })
@@ -131,32 +142,40 @@ func (b *scoreboard) sack(s span, d *delivered) {
 		if r := &all[i]; r.sacked == 0 {
 			b.uncount(r, r.size)
 			d.add(r, r.size)
-			r.sacked, r.lost = 1, false
+			r.sacked = 1
+			r.lost = false
 			b.sacked++
 		}
 		i += int(all[i].sacked)
 	}
-	for k := first; k < i; { // the next block over these records skips them in one step
+	// Point the visited records at the end of the run, so that the next SACK block skips the run in
+	// one step.
+	for k := first; k < i; {
 		r := &all[k]
-		k, r.sacked = k+int(r.sacked), int32(i-k)
+		next := k + int(r.sacked)
+		r.sacked = int32(i - k)
+		k = next
 	}
 }
 
-// markLost marks a record that is in flight, and returns its size.
+// markLost marks a record in flight as lost, and returns its size.
 func (b *scoreboard) markLost(number int64) int {
 	r := b.at(number)
 	r.lost = true
-	b.inFlight, b.lost = b.inFlight-int(r.size), b.lost+int(r.size)
+	b.inFlight -= int(r.size)
+	b.lost += int(r.size)
 	if at, listed := slices.BinarySearch(b.toResend.items(), number); !listed {
 		b.toResend.insert(at, number)
 	}
 	return int(r.size)
 }
 
-// markSpanLost marks the records in flight that begin within a span, and returns their bytes.
+// markSpanLost marks the records in flight that begin within s as lost, and returns their total
+// size.
 func (b *scoreboard) markSpanLost(s span) (n int) {
 	all := b.records.items()
-	for i := sort.Search(len(all), func(i int) bool { return all[i].start >= s.start }); i < len(all) && all[i].start < s.end; i++ {
+	first := sort.Search(len(all), func(i int) bool { return all[i].start >= s.start })
+	for i := first; i < len(all) && all[i].start < s.end; i++ {
 		if all[i].isInFlight() {
 			n += b.markLost(b.base + int64(i))
 		}
@@ -164,7 +183,7 @@ func (b *scoreboard) markSpanLost(s span) (n int) {
 	return n
 }
 
-// markAllLost marks the records in flight that are longer than n bytes.
+// markAllLost marks all records in flight that are longer than n bytes as lost.
 func (b *scoreboard) markAllLost(n int) {
 	b.toResend = fifo[int64]{}
 	for number := b.base; number < b.limit(); number++ {
@@ -176,12 +195,16 @@ func (b *scoreboard) markAllLost(n int) {
 	}
 }
 
-// shrink marks the records that are longer than a new MSS as lost, and cuts them. The records get new numbers, so the
-// retransmissions in flight count as lost too.
+// shrink adapts the scoreboard to a smaller MSS. It marks longer records as lost, and splits them.
+// Splitting renumbers the records, so the retransmissions in flight are marked as lost too.
 func (b *scoreboard) shrink(mss int) {
 	b.markAllLost(mss)
-	b.uncut, b.unchecked, b.sacked, b.resent, b.toResend = 0, 0, 0, fifo[transmission]{}, fifo[int64]{}
-	b.cut(mss)
+	b.unsplit = 0
+	b.unchecked = 0
+	b.sacked = 0
+	b.resent = fifo[transmission]{}
+	b.toResend = fifo[int64]{}
+	b.splitGSO(mss)
 	for number := b.base; number < b.limit(); number++ {
 		switch r := b.at(number); {
 		case r.sacked > 0:
@@ -195,22 +218,24 @@ func (b *scoreboard) shrink(mss int) {
 	}
 }
 
-// unmarkLost makes the lost records that were sent only once count as in flight again.
+// unmarkLost counts the lost records that were never retransmitted as in flight again.
 func (b *scoreboard) unmarkLost() {
 	for _, number := range b.toResend.items() {
 		if b.isLost(number) && !b.at(number).resent {
 			r := b.at(number)
-			r.lost, b.unchecked = false, min(b.unchecked, number)
-			b.inFlight, b.lost = b.inFlight+int(r.size), b.lost-int(r.size)
+			r.lost = false
+			b.unchecked = min(b.unchecked, number)
+			b.inFlight += int(r.size)
+			b.lost -= int(r.size)
 		}
 	}
 }
 
-// isReneged reports whether the peer seems to have dropped bytes that it had reported by SACK (RFC 2018, section 8): its
-// cumulative ACK stops at them.
+// isReneged reports whether the peer seems to have discarded data that it had SACKed (RFC 2018,
+// section 8). The evidence is a cumulative ACK that stops at SACKed data.
 func (b *scoreboard) isReneged() bool { return b.sacked > 0 && b.at(b.base).sacked > 0 }
 
-// forgetSACKs makes all records unacknowledged if the peer has reneged.
+// forgetSACKs counts all SACKed records as in flight again if the peer has reneged.
 func (b *scoreboard) forgetSACKs() {
 	if !b.isReneged() {
 		return
@@ -231,13 +256,15 @@ func (b *scoreboard) isLost(number int64) bool {
 
 func (r *record) isInFlight() bool { return r.sacked == 0 && !r.lost }
 
-// oldest returns the number of the record in flight that was sent first.
+// oldest returns the number of the record in flight whose last transmission is the oldest. It
+// returns false if nothing is in flight.
 func (b *scoreboard) oldest() (number int64, ok bool) {
 	number = max(b.unchecked, b.base)
 	for number < b.limit() && (!b.at(number).isInFlight() || b.at(number).resent) {
 		number++
 	}
-	b.unchecked, ok = number, number < b.limit()
+	b.unchecked = number
+	ok = number < b.limit()
 	for ; len(b.resent.items()) > 0; b.resent.pop() {
 		t := b.resent.items()[0]
 		if t.number < b.base || !b.at(t.number).isInFlight() || b.at(t.number).orderEnd() != t.orderEnd {
@@ -251,39 +278,46 @@ func (b *scoreboard) oldest() (number int64, ok bool) {
 	return number, ok
 }
 
-// firstLost returns the lowest lost records that follow each other, have at most n bytes, and end by the edge. If not
-// even one does, and nothing is in flight, it returns what the edge allows of the first.
-func (b *scoreboard) firstLost(n int, edge int64) span {
+// firstLost returns the data to retransmit next. That is the first run of consecutive lost records,
+// limited to n bytes and to the records that end by windowEnd. If no record fits and nothing is in
+// flight, firstLost returns the part of the first lost record that lies before windowEnd.
+func (b *scoreboard) firstLost(n int, windowEnd int64) span {
 	for !b.isLost(b.toResend.items()[0]) {
 		b.toResend.pop()
 	}
 	number := b.toResend.items()[0]
 	first := b.at(number)
 	s := span{first.start, first.start}
-	for limit := min(first.start+int64(n), edge); b.isLost(number) && b.at(number).end() <= limit; number++ {
+	limit := min(first.start+int64(n), windowEnd)
+	for ; b.isLost(number) && b.at(number).end() <= limit; number++ {
 		s.end = b.at(number).end()
 	}
 	if s.end == s.start && b.inFlight == 0 {
-		s.end = max(min(first.end(), edge), s.start)
+		s.end = max(min(first.end(), windowEnd), s.start)
 	}
 	return s
 }
 
-// resend records that the span from firstLost was sent again, as a packet with the record p.
+// resend records that the data from firstLost was retransmitted, in the packet that p describes.
 func (b *scoreboard) resend(p record) {
 	b.resentTo = p.end()
 	for len(b.resent.items()) > 0 && b.resent.items()[0].number < b.base {
-		b.resent.pop() // without SACK nothing else removes them
+		b.resent.pop() // without SACK, nothing else removes acknowledged entries
 	}
 	for number := b.toResend.items()[0]; number < b.limit() && b.at(number).start < p.end(); number++ {
 		r := b.at(number)
-		r.order, r.sentAt, r.before, r.lost, r.resent = p.order+r.start-p.start, p.sentAt, p.before, false, true
-		b.inFlight, b.lost = b.inFlight+int(r.size), b.lost-int(r.size)
+		r.order = p.order + r.start - p.start
+		r.sentAt = p.sentAt
+		r.before = p.before
+		r.lost = false
+		r.resent = true
+		b.inFlight += int(r.size)
+		b.lost -= int(r.size)
 		b.resent.push(transmission{number, r.orderEnd()})
 	}
 }
 
-// A fifo is a list that is added to at its end and removed from at its start.
+// A fifo is a first-in, first-out queue in a slice. Its items are all[head:].
 type fifo[T any] struct {
 	all  []T
 	head int
@@ -295,9 +329,13 @@ func (f *fifo[T]) insert(i int, v T) { f.all = slices.Insert(f.all, f.head+i, v)
 func (f *fifo[T]) truncate(n int)    { f.all = f.all[:f.head+n] }
 
 func (f *fifo[T]) pop() {
-	if f.head++; f.head == len(f.all) {
-		f.all, f.head = f.all[:0], 0
-	} else if f.head >= len(f.all)-f.head { // so no more items are moved than were removed
-		f.all, f.head = f.all[:copy(f.all, f.all[f.head:])], 0
+	f.head++
+	if f.head == len(f.all) {
+		f.all = f.all[:0]
+		f.head = 0
+	} else if f.head >= len(f.all)-f.head {
+		// Compact the slice. This moves no more items than were popped since the last compaction.
+		f.all = f.all[:copy(f.all, f.all[f.head:])]
+		f.head = 0
 	}
 }

@@ -6,21 +6,23 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/congestion"
 )
 
-// Counters count for one connection, or for all of a host. A GSO packet counts as one segment.
+// Counters are the segment counts of one connection or of a whole host. A GSO packet counts as one
+// segment.
 type Counters struct {
 	SegmentsIn, SegmentsOut uint64
 	Retransmits, Timeouts   uint64
 	Dropped                 uint64 // received segments for which the buffer had no room
 }
 
-// Totals count for all connections of a host.
+// Totals are the counts of all connections of a host.
 type Totals struct {
 	Counters
-	Resets                         uint64 // received ones
+	Resets                         uint64 // received resets
 	Recoveries, Undone, TailProbes uint64
 }
 
-// Shared is what the connections of a host have in common. They are used by one goroutine at a time. The zero value works.
+// Shared is the state that the connections of a host share. Connections with the same Shared must
+// not be used concurrently. The zero value is ready to use.
 type Shared struct {
 	Totals
 	spares spares
@@ -29,49 +31,67 @@ type Shared struct {
 // Stats is a snapshot of a connection.
 type Stats struct {
 	Counters
-	congestion.Path // its RTO is with the backoff
+	congestion.Path // Path.RTO includes the backoff
 	Congestion      string
-	Phase           string // "recovery", "timeout", or that of the congestion control
+	Phase           string // "recovery", "timeout", or the phase of the congestion control
 	RTTVar          time.Duration
 	ReorderWindow   time.Duration
 	PeerWindow      int   // in bytes
-	DeliveryRate    int64 // in bytes a second
+	DeliveryRate    int64 // in bytes per second
 	Unsent          int   // written bytes that were never sent
 	Received        int64 // bytes that have arrived in order
 
-	Timestamps, SACK bool   // both ends have agreed on them
-	WindowScaling    bool   // either end scales its window
-	ECN              bool   // both ends have agreed on it
-	CEMarks          uint64 // received segments that a router has marked as congested; a GRO packet counts as one
+	Timestamps, SACK bool   // the option was negotiated
+	WindowScaling    bool   // at least one end scales its window
+	ECN              bool   // ECN was negotiated
+	CEMarks          uint64 // received segments with a CE mark; a GRO packet counts as one
 }
 
-// Stats returns a snapshot.
+// Stats returns a snapshot of the connection.
 func (c *Conn) Stats() Stats {
 	s := &c.snd
+	phases := [...]string{open: s.control.Phase(), recovering: "recovery", timedOut: "timeout"}
 	st := Stats{
-		Counters: c.counters, Path: s.path, Congestion: s.controlName,
-		Phase:  [...]string{open: s.control.Phase(), recovering: "recovery", timedOut: "timeout"}[s.recovery.state],
-		RTTVar: s.rtt.variation, ReorderWindow: s.reorderWindow(), PeerWindow: int(max(s.edge-s.acked, 0)), DeliveryRate: s.delivery.last,
-		Unsent: min(s.unsent(), s.size()), Received: min(c.rcv.next, c.rcv.fin) - c.rcv.first,
-		Timestamps: c.timestamps, SACK: c.sack, WindowScaling: s.scale > 0 || c.rcv.scale > 0,
+		Counters:      c.counters,
+		Path:          s.path,
+		Congestion:    s.controlName,
+		Phase:         phases[s.recovery.state],
+		RTTVar:        s.rtt.variation,
+		ReorderWindow: s.reorderWindow(),
+		PeerWindow:    int(max(s.windowEnd-s.una, 0)),
+		DeliveryRate:  s.delivery.last,
+		Unsent:        min(s.unsent(), s.size()),
+		Received:      min(c.rcv.nxt, c.rcv.fin) - c.rcv.first,
+		Timestamps:    c.timestamps,
+		SACK:          c.sack,
+		WindowScaling: s.scale > 0 || c.rcv.scale > 0,
+		ECN:           c.snd.ecn.ect != NotECT,
+		CEMarks:       uint64(c.rcv.ecn.marks),
 	}
-	st.ECN, st.CEMarks = c.snd.ecn.ect != NotECT, uint64(c.rcv.ecn.marks)
 	st.RTO = s.rtt.timeout(&s.path)
 	return st
 }
 
-// The sizes of a record, a transmission, the number of a record and a span, in bytes.
-const recordSize, transmissionSize, numberSize, spanSize = 72, 16, 8, 16
+// The sizes of the elements that Memory counts, in bytes.
+const (
+	recordSize       = 72
+	transmissionSize = 16
+	numberSize       = 8 // a record's number
+	spanSize         = 16
+)
 
-// Memory returns how many bytes of the heap the connection holds beside the Conn itself: whole chunks, however few of
-// their bytes are in use, and the records of segments in flight and of gaps. It is 0 for an idle connection.
+// Memory returns how many bytes of heap the connection holds, not counting the Conn itself. The
+// result includes whole chunks, however little of them is in use, the scoreboard, and the list of
+// out-of-order spans. It is 0 for an idle connection.
 func (c *Conn) Memory() int {
 	b := &c.snd.board
 	return c.snd.held + c.rcv.held + cap(c.rcv.spans)*spanSize +
-		(cap(b.records.all)-len(b.one))*recordSize + cap(b.resent.all)*transmissionSize + cap(b.toResend.all)*numberSize
+		(cap(b.records.all)-len(b.one))*recordSize +
+		cap(b.resent.all)*transmissionSize + cap(b.toResend.all)*numberSize
 }
 
-// Stalled returns for how long the peer has acknowledged none of the bytes that wait, or not the FIN. It is 0 if nothing waits.
+// Stalled returns for how long written data or the FIN has been waiting without any progress of the
+// peer's ACKs. It returns 0 if everything is acknowledged.
 func (c *Conn) Stalled(now int64) time.Duration {
 	if c.state >= TimeWait || !c.snd.isWaiting() {
 		return 0

@@ -8,16 +8,18 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/congestion"
 )
 
-// A connection has no timers that are started and stopped. Each deadline follows from its state.
+// A connection does not start or stop timers. Instead, each deadline is computed from its state.
 
 const (
-	// timeWait is how long TIME-WAIT lasts, and how long a closed connection waits for the peer's FIN, as on Linux.
+	// timeWait is how long TIME-WAIT lasts, and how long an orphan waits for the peer's FIN. Linux
+	// uses the same value for both.
 	timeWait = time.Minute
-	// giveUp is how long a connection waits for an acknowledgement: as long as Linux's 15 retransmissions take.
+	// giveUp is how long a connection waits for an ACK before it fails. It is the time that Linux's
+	// 15 retransmissions take.
 	giveUp = 924600 * time.Millisecond
 )
 
-// Deadline returns when Tick has to be called, or Never. An earlier call does no harm.
+// Deadline returns when Tick must be called next, or Never. An earlier call is harmless.
 func (c *Conn) Deadline() int64 {
 	s := &c.snd
 	switch {
@@ -36,23 +38,31 @@ func (c *Conn) Deadline() int64 {
 	return at
 }
 
-// IsDueBefore reports whether Deadline is before a time. For a single segment in flight it seldom has to compute that.
+// IsDueBefore reports whether Deadline is before t. When a single segment is in flight, it can
+// usually rule that out without computing the deadline.
 func (c *Conn) IsDueBefore(t int64) bool {
 	s := &c.snd
-	if s.path.InFlight > 0 && s.fin == Never && s.hasOneSegment() && t <= s.timerFrom+int64(ackDelay) && t-s.progressAt <= int64(giveUp) &&
-		s.recovery.state == open && s.board.sacked == 0 && s.recovery.reorderAt == Never && !s.pacer.waits && c.UserTimeout == 0 &&
+	if s.path.InFlight > 0 && s.fin == Never && s.hasOneSegment() &&
+		// Neither a retransmission, a tail loss probe nor giving up is due before t.
+		t <= s.timerFrom+int64(ackDelay) && t-s.progressAt <= int64(giveUp) &&
+		s.recovery.state == open && s.board.sacked == 0 &&
+		// No other timer is due before t.
+		s.recovery.reorderAt == Never && !s.pacer.waits && c.UserTimeout == 0 &&
 		!s.spacing && t <= c.rcv.delayed.at {
 		return false
 	}
 	return c.Deadline() < t
 }
 
-// Tick does what is due.
+// Tick handles the timers that have expired by now.
 func (c *Conn) Tick(now int64) {
 	s := &c.snd
-	s.pacer.waits, s.spacing = false, false // Next finds out again
+	// The next call of Next sets these two flags again if the sender must still wait.
+	s.pacer.waits = false
+	s.spacing = false
 	if r := &c.rcv; now >= r.delayed.at && c.state < TimeWait {
-		r.ack, r.delayed.at = max(r.ack, AckSoon), Never
+		r.ack = max(r.ack, AckSoon)
+		r.delayed.at = Never
 	}
 	switch {
 	case c.state >= TimeWait || c.endAt != Never:
@@ -60,7 +70,7 @@ func (c *Conn) Tick(now int64) {
 			c.end(Closed)
 		}
 	case !s.isWaiting():
-		s.freeMemory() // an idle connection keeps no memory of a large window
+		s.freeMemory() // an idle connection must not keep the memory of a large window
 		if now >= c.keepAliveAt() {
 			c.sendKeepAlive(now)
 		}
@@ -68,7 +78,8 @@ func (c *Conn) Tick(now int64) {
 		c.failByTimeout()
 	case now >= s.recovery.reorderAt:
 		c.findLosses(&congestion.Ack{Now: now})
-	case c.probeAt() != Never && now >= min(c.probeAt(), s.timeoutAt()): // RFC 8985, section 7.2: in place of a timeout too
+	case c.probeAt() != Never && now >= min(c.probeAt(), s.timeoutAt()):
+		// A pending probe also replaces a timeout that comes first (RFC 8985, section 7.2).
 		c.probe(now)
 	case now >= s.timeoutAt():
 		c.timeOut(now)
@@ -77,36 +88,40 @@ func (c *Conn) Tick(now int64) {
 
 func (c *Conn) failByTimeout() { c.fail(cmp.Or(c.softErr, error(syscall.ETIMEDOUT))) }
 
-// timeoutAt returns when the retransmission timer expires. It runs while segments are unacknowledged or the peer's window
-// is closed, and not while bytes only wait for the device.
+// timeoutAt returns when the retransmission timer expires. The timer runs while segments are
+// unacknowledged or the peer's window is zero, but not while data merely waits for the device.
 func (s *sender) timeoutAt() int64 {
-	if s.acked == s.next && s.edge > s.next {
+	if s.una == s.nxt && s.windowEnd > s.nxt {
 		return Never
 	}
-	if s.board.isReneged() { // a peer may also acknowledge such bytes in several ACKs, so Linux waits this long too
+	if s.board.isReneged() {
+		// The peer may just be acknowledging the SACKed data in several steps, so wait a little, as
+		// Linux does.
 		return s.timerFrom + int64(max(s.path.SRTT/2, minProbeTimeout))
 	}
 	return s.timerFrom + int64(s.rtt.timeout(&s.path))
 }
 
-// giveUpAt returns when a connection whose bytes are not acknowledged fails. A window may stay closed for as long as the
-// peer answers (RFC 9293, section 3.8.6.1), unless the program has closed the connection and memory is short (RFC 6429).
+// giveUpAt returns when the connection fails if its data stays unacknowledged. A zero window may
+// last for as long as the peer responds to probes (RFC 9293, section 3.8.6.1), unless the
+// connection is an orphan and memory is scarce (RFC 6429).
 func (c *Conn) giveUpAt() int64 {
 	s := &c.snd
 	switch {
 	case c.UserTimeout > 0:
 		return after(s.progressAt, c.UserTimeout)
-	case s.edge <= s.acked && (!c.orphan || c.Pressure == 0):
-		return max(s.progressAt, c.heardAt) + int64(giveUp)
+	case s.windowEnd <= s.una && (!c.orphan || c.Pressure == 0):
+		return max(s.progressAt, c.receivedAt) + int64(giveUp)
 	}
 	return s.progressAt + int64(giveUp)
 }
 
-// after returns the time that is d later, or the last one before Never.
+// after returns t+d, or the last time before Never if the sum would be larger.
 func after(t int64, d time.Duration) int64 { return t + min(int64(d), Never-1-t) }
 
-// KeepAlive makes a connection that was silent for Idle probe its peer every Interval. It fails after Count probes
-// without an answer (RFC 9293, section 3.8.4). Options.UserTimeout replaces Count if it is set, as on Linux.
+// KeepAlive configures keep-alive probes (RFC 9293, section 3.8.4). When nothing has arrived for
+// Idle, the connection probes its peer every Interval, and fails after Count unanswered probes. If
+// Options.UserTimeout is set, it replaces Count, as on Linux.
 type KeepAlive struct {
 	On       bool
 	Idle     time.Duration
@@ -116,14 +131,14 @@ type KeepAlive struct {
 
 type keepAlive struct {
 	KeepAlive
-	probes int   // without an answer
-	since  int64 // when the last one was sent, or the option was set
+	probes int   // number of unanswered probes
+	since  int64 // when the last probe was sent, or the option was set
 }
 
 // KeepAlive returns what SetKeepAlive has set.
 func (c *Conn) KeepAlive() KeepAlive { return c.keepAlive.KeepAlive }
 
-// SetKeepAlive sets the option. The idle time begins now.
+// SetKeepAlive configures keep-alive probes, and restarts the idle time.
 func (c *Conn) SetKeepAlive(k KeepAlive, now int64) { c.keepAlive = keepAlive{k, 0, now} }
 
 func (c *Conn) keepAliveAt() int64 {
@@ -133,7 +148,7 @@ func (c *Conn) keepAliveAt() int64 {
 	case k.probes > 0:
 		return after(k.since, k.Interval)
 	default:
-		return after(max(k.since, c.heardAt), k.Idle)
+		return after(max(k.since, c.receivedAt), k.Idle)
 	}
 }
 
@@ -141,11 +156,13 @@ func (c *Conn) sendKeepAlive(now int64) {
 	k := &c.keepAlive
 	isDead := k.probes >= k.Count
 	if c.UserTimeout > 0 {
-		isDead = k.probes > 0 && now-c.heardAt >= int64(c.UserTimeout)
+		isDead = k.probes > 0 && now-c.receivedAt >= int64(c.UserTimeout)
 	}
 	if isDead {
 		c.failByTimeout()
 		return
 	}
-	k.probes, k.since, c.probeDue = k.probes+1, now, true
+	k.probes++
+	k.since = now
+	c.probeDue = true
 }

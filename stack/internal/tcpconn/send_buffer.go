@@ -1,0 +1,93 @@
+package tcpconn
+
+import (
+	"math"
+	"syscall"
+	"time"
+)
+
+const (
+	// nearUnsent limits the unsent bytes for a nearby peer. More data would be evicted from the
+	// CPU's cache before it is copied again.
+	nearUnsent = 256 << 10
+	// For other peers, the limit is the data of two RTTs or of unsentTime, whichever is more, so
+	// that a late writer does not leave the path idle. The limit is at least minUnsent bytes, so
+	// that a typical message fits into one write.
+	unsentTime = 100 * time.Millisecond
+	minUnsent  = 64 << 10
+	// outageTimeouts is the number of consecutive timeouts after which the path counts as down.
+	// Fewer timeouts are common on a saturated link.
+	outageTimeouts = 3
+)
+
+// unsentLimit returns how many written bytes may be unsent, like Linux's TCP_NOTSENT_LOWAT. The
+// limit reduces latency, because a new message waits behind all unsent data.
+//
+// The default limit applies only while the stream makes progress. Otherwise two applications that
+// both write before they read would deadlock, even though their data fits into the buffers.
+func (s *sender) unsentLimit(o *Options) int {
+	p := &s.path
+	switch {
+	case o.UnsentLimit > 0:
+		return max(o.UnsentLimit, 2*p.MSS)
+	case o.MaxWriteBuffer == 0 || s.rtt.backoff >= outageTimeouts || s.windowEnd-s.una < int64(p.MSS):
+		return math.MaxInt
+	case p.SRTT <= nearRTT:
+		return nearUnsent
+	}
+	window := int64(p.Window)
+	return int(min(max(minUnsent, 2*window, window*int64(unsentTime)/int64(p.SRTT)), math.MaxInt32))
+}
+
+// WriteRoom returns how many bytes Write accepts.
+func (c *Conn) WriteRoom() int {
+	s := &c.snd
+	size := c.WriteBuffer
+	if c.Pressure >= Exhausted {
+		// Count the scoreboard too, because the records of tiny writes outweigh their data.
+		size = min(size, c.smallBuffer()-len(s.board.records.items())*recordSize)
+	}
+	return max(min(size-s.size(), s.unsentLimit(&c.Options)-s.unsent()), 0)
+}
+
+// IsWritable reports whether a blocked writer should continue, either because Write would fail or
+// because enough room has become free.
+func (c *Conn) IsWritable() bool {
+	if c.state > CloseWait {
+		return true
+	}
+	s := &c.snd
+	room := c.WriteRoom()
+	return room > 0 && (room >= s.size() || room >= min(s.unsentLimit(&c.Options), nearUnsent)/2)
+}
+
+// Write copies as much of p as fits into the send buffer. It returns an error after CloseWrite, and
+// after the connection has failed.
+func (c *Conn) Write(p []byte, now int64) (int, error) {
+	if c.state > CloseWait {
+		return 0, c.takeError(syscall.EPIPE)
+	}
+	n := min(len(p), c.WriteRoom())
+	c.Append(p[:n], now)
+	return n, nil
+}
+
+// Append copies p into the send buffer, without the checks of Write. The caller must have checked
+// that the state allows writing, and that WriteRoom is at least len(p).
+func (c *Conn) Append(p []byte, now int64) {
+	s := &c.snd
+	if len(p) == 0 {
+		return
+	}
+	if s.unsent() < s.path.MSS && s.path.InFlight < s.path.Window && s.board.lost == 0 {
+		s.delivery.markAppLimited(s.path.InFlight)
+	}
+	s.beginWaiting(now)
+	s.writeAt(p, s.end)
+}
+
+// Unacked returns how many bytes are in the send buffer.
+func (c *Conn) Unacked() int { return c.snd.size() }
+
+// Acked returns how many bytes the peer has acknowledged since the handshake.
+func (c *Conn) Acked() int64 { return min(c.snd.una, c.snd.end) - c.snd.first }
