@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// An Opening is a connection in SYN-SENT or SYN-RECEIVED (RFC 9293, section 3.5). It is no [Conn], so a flood of SYNs takes
-// little memory, and an established connection carries no state of its handshake. Its owner steps it as it steps a Conn:
+// An Opening is a connection in SYN-SENT or SYN-RECEIVED (RFC 9293, section 3.5). It is separate
+// from [Conn], so that a SYN flood uses little memory, and an established connection carries no
+// handshake state. Its owner drives it in the same way as a Conn:
 //
 //	o.Dial(&id, offer, &secret, now)
 //	for o.Next(&out, now) { // after each call that changes o
@@ -21,77 +22,96 @@ import (
 type Opening struct {
 	own, peer     SynOptions
 	iss, irs      uint32 // the initial sequence numbers of this end and of the peer
-	window        uint16 // in the SYN, so it is not scaled
-	assumedMSS    uint16 // of a peer that announces none
-	clockZero     uint32
-	peerTimestamp uint32
-	timestamps    bool
-	ecn           bool // this end wants it, and so does the peer if its SYN has come
-	acceptedECN   bool // a SYN-ACK with ECE was sent
+	window        uint16 // receive window in the SYN, which is never scaled
+	assumedMSS    uint16 // the peer's MSS if its SYN has no MSS option
+	clockZero     uint32 // value of the timestamp clock at time 0
+	peerTimestamp uint32 // the timestamp to echo
+	timestamps    bool   // timestamps are offered, or were negotiated
+	ecn           bool   // this end wants ECN, and so does the peer if its SYN has arrived
+	acceptedECN   bool   // a SYN-ACK with ECE was sent
 
-	dialed, gotSYN bool
-	due            Flags  // of the segment that Next returns: SYN, ACK, RST, or RST|ACK; 0: none
-	wrongAck       uint32 // what a due RST answers
+	dialed   bool   // this is an active open
+	gotSYN   bool   // the peer's SYN has arrived
+	due      Flags  // the segment that Next returns: SYN, ACK, RST, RST|ACK, or 0 for none
+	wrongAck uint32 // the unacceptable ACK number that a due RST responds to
 
-	sent, timeouts            uint8 // how often the SYN was sent, and how often the timer has expired
-	earlyRetries              uint8 // how often retryEarly has advanced the timer
-	retryIsEarly              bool  // retryAt is such an early retry, and not a timeout
-	sentAt, retryAt, giveUpAt int64
-	challengeAt               int64
+	sent         uint8 // number of SYNs sent, counted only up to 2
+	timeouts     uint8 // how often the timer has expired
+	earlyRetries uint8 // how often retryEarly has advanced the timer
+	retryIsEarly bool  // retryAt is such an early retry, and not a timeout
+	sentAt       int64 // when the last SYN was sent
+	retryAt      int64 // when the SYN is retransmitted
+	giveUpAt     int64 // when the user timeout expires, or Never
+	challengeAt  int64 // earliest time for the next response to an unacceptable segment
 }
 
 // An Offer is what one end proposes in a handshake.
 type Offer struct {
-	// MSS is the longest segment, in bytes, that this end sends and wants to receive.
+	// MSS is the largest segment that this end sends and wants to receive, in bytes.
 	MSS int
-	// IPv6 selects the MSS of a peer that announces none (RFC 9293, section 3.7.1).
+	// IPv6 selects the default MSS for a peer that sends no MSS option (RFC 9293, section 3.7.1).
 	IPv6 bool
-	// The first window follows from ReadBuffer, and the window scale from MaxReadBuffer. Both are in bytes.
+	// ReadBuffer determines the initial receive window, and MaxReadBuffer determines the window
+	// scale. Both are in bytes.
 	ReadBuffer, MaxReadBuffer int
-	// UserTimeout ends a dial after this time, as on Linux. Zero: after 127 s.
+	// UserTimeout makes a dial fail after this time, as on Linux. Zero means 127 s.
 	UserTimeout time.Duration
-	// ECN makes a dial request ECN. The request of a peer that dials is always accepted.
+	// ECN makes a dial request ECN. A listener always accepts a peer's request.
 	ECN bool
 }
 
-// A Verdict is what a segment has done to a handshake.
+// A Verdict is the effect of a segment on a handshake.
 type Verdict uint8
 
 // The verdicts of [Opening.Receive] and [Listener.Receive].
 const (
 	Pending   Verdict = iota // the handshake is under way
-	Opened                   // the segment ends the handshake: call Agreed
-	Refused                  // the segment is a reset that ends the handshake
-	Stateless                // the listener keeps nothing, but Next may have an answer
+	Opened                   // the segment completes the handshake; call Agreed
+	Refused                  // the segment is a reset that aborts the handshake
+	Stateless                // the listener keeps no state, but Next may return a response
 	Overflow                 // the segment is dropped because the accept queue is full
 )
 
-// How often the timer repeats a SYN and a SYN-ACK, as on Linux. The handshake ends after 127 s and 63 s.
-const synRetries, synAckRetries = 6, 5
+// The numbers of retransmissions of a SYN and of a SYN-ACK are the same as on Linux.
+const (
+	synRetries    = 6 // the handshake fails after 127 s
+	synAckRetries = 5 // the handshake fails after 63 s
+)
 
-// Dial makes o a connection in SYN-SENT.
+// Dial initializes o as a connection in SYN-SENT.
 func (o *Opening) Dial(id *ID, offer Offer, secret *Secret, now int64) {
 	o.begin(id, offer, secret, now)
-	if o.dialed, o.ecn = true, offer.ECN; offer.UserTimeout > 0 {
+	o.dialed = true
+	o.ecn = offer.ECN
+	if offer.UserTimeout > 0 {
 		o.giveUpAt = after(now, offer.UserTimeout)
 	}
 }
 
-// Answer makes o a connection in SYN-RECEIVED. The payload of the SYN is not acknowledged, so the peer sends it again.
+// Answer initializes o as a connection in SYN-RECEIVED. It does not acknowledge any payload of the
+// SYN, so the peer retransmits that data.
 func (o *Opening) Answer(id *ID, syn *Segment, offer Offer, secret *Secret, now int64) {
 	o.begin(id, offer, secret, now)
-	o.ecn = syn.ECN == NotECT // otherwise the path probably overwrites the field (RFC 3168, section 6.1.1)
+	// A SYN must be Not-ECT. Any other value suggests that the path overwrites the ECN field
+	// (RFC 3168, section 6.1.1).
+	o.ecn = syn.ECN == NotECT
 	o.takeSYN(syn)
 }
 
 func (o *Opening) begin(id *ID, offer Offer, secret *Secret, now int64) {
-	mss, window := min(max(offer.MSS, 1), math.MaxUint16), min(offer.ReadBuffer, math.MaxUint16)
+	mss := min(max(offer.MSS, 1), math.MaxUint16)
+	window := min(offer.ReadBuffer, math.MaxUint16)
 	if window > mss {
 		window -= window % mss
 	}
 	*o = Opening{
-		own: SynOptions{MSS: uint16(mss), HasScale: true, SACK: true}, timestamps: true, window: uint16(window), assumedMSS: 536,
-		due: SYN, retryAt: now + int64(initialRTO), giveUpAt: Never,
+		own:        SynOptions{MSS: uint16(mss), HasScale: true, SACK: true},
+		timestamps: true,
+		window:     uint16(window),
+		assumedMSS: 536,
+		due:        SYN,
+		retryAt:    now + int64(initialRTO),
+		giveUpAt:   Never,
 	}
 	if offer.IPv6 {
 		o.assumedMSS = 1220
@@ -112,17 +132,24 @@ func (o *Opening) StartAbove(next uint32) {
 	}
 }
 
-// takeSYN records the peer's SYN. An option is used only if both ends have it.
+// takeSYN records the peer's SYN. An option is used only if both ends support it.
 func (o *Opening) takeSYN(s *Segment) {
-	o.gotSYN, o.irs, o.peer, o.timestamps, o.peerTimestamp = true, s.Seq, s.Syn, s.HasTimestamps, s.TSVal
-	if o.own.SACK, o.own.HasScale = s.Syn.SACK, s.Syn.HasScale; !s.Syn.HasScale {
+	o.gotSYN = true
+	o.irs = s.Seq
+	o.peer = s.Syn
+	o.timestamps = s.HasTimestamps
+	o.peerTimestamp = s.TSVal
+	o.own.SACK = s.Syn.SACK
+	o.own.HasScale = s.Syn.HasScale
+	if !s.Syn.HasScale {
 		o.own.Scale = 0
 	}
 	o.ecn = o.ecn && s.Flags&(ECE|CWR) == ecnSetup(s.Flags)
 }
 
-// ecnSetup returns the flags that request ECN in a SYN, or accept it in a SYN-ACK. They differ, so a peer that reflects unknown
-// flags does not seem to accept (RFC 3168, section 6.1.1).
+// ecnSetup returns the flags that request ECN in a SYN, or that accept it in a SYN-ACK. The two
+// differ, so that a peer which reflects unknown flags does not appear to accept ECN (RFC 3168,
+// section 6.1.1).
 func ecnSetup(f Flags) Flags {
 	if f&ACK != 0 {
 		return ECE
@@ -141,36 +168,44 @@ func (o *Opening) IsPassive() bool { return !o.dialed }
 // Timeouts returns how often the timer has repeated the SYN or the SYN-ACK.
 func (o *Opening) Timeouts() int { return int(o.timeouts) }
 
-// isOutdated is PAWS (RFC 7323, section 5.3), with the exceptions of [Conn.isOutdated].
+// isOutdated reports whether PAWS rejects the segment (RFC 7323, section 5.3). It makes the same
+// exceptions as [Conn.isOutdated].
 func (o *Opening) isOutdated(s *Segment) bool {
 	return o.timestamps && s.HasTimestamps && o.peerTimestamp != 0 && int32(s.TSVal-o.peerTimestamp) < 0
 }
 
-// Quotes reports whether an ICMP error that quotes this sequence number is about the SYN (RFC 5927, section 4.1).
+// Quotes reports whether seq, the sequence number that an ICMP error quotes, belongs to this end's
+// SYN (RFC 5927, section 4.1).
 func (o *Opening) Quotes(seq uint32) bool { return seq == o.iss }
 
-// Receive processes a segment (RFC 9293, sections 3.10.7.3 and 3.10.7.4). It returns Pending, Opened or Refused. After Opened
-// o is unchanged, so an owner without room for the connection may drop the segment.
+// Receive processes a segment (RFC 9293, sections 3.10.7.3 and 3.10.7.4), and returns Pending,
+// Opened or Refused. If it returns Opened, o is unchanged, so an owner that has no room for the
+// connection may simply drop the segment.
 func (o *Opening) Receive(s *Segment, now int64) Verdict {
-	hasACK, isSYN := s.Flags&ACK != 0, s.Flags&SYN != 0
+	hasACK := s.Flags&ACK != 0
+	isSYN := s.Flags&SYN != 0
 	isInWindow := s.Seq-(o.irs+1) <= uint32(o.window)
 	switch {
 	case s.Flags&RST != 0:
-		if o.gotSYN && s.Seq == o.irs+1 || !o.gotSYN && hasACK && s.Ack == o.iss+1 {
+		validInSynReceived := o.gotSYN && s.Seq == o.irs+1
+		validInSynSent := !o.gotSYN && hasACK && s.Ack == o.iss+1
+		if validInSynReceived || validInSynSent {
 			return Refused
 		}
 		if o.gotSYN && isInWindow {
 			o.challenge(ACK, now) // RFC 5961, section 3.2
 		}
 	case hasACK && s.Ack != o.iss+1:
-		o.due, o.wrongAck = RST, s.Ack
+		o.due = RST
+		o.wrongAck = s.Ack
 		o.retryEarly(now)
-	case isSYN && hasACK && (!o.gotSYN || o.dialed && s.Seq == o.irs):
+	case isSYN && hasACK && (!o.gotSYN || (o.dialed && s.Seq == o.irs)):
 		return Opened
 	case isSYN && !o.gotSYN: // a simultaneous open
 		o.takeSYN(s)
 		o.due = SYN
 	case !o.gotSYN:
+		// In SYN-SENT, a segment without SYN is dropped.
 	case isSYN && !hasACK && s.Seq == o.irs: // the peer has missed the SYN-ACK
 		if s.HasTimestamps {
 			o.peerTimestamp = s.TSVal
@@ -204,17 +239,20 @@ func (o *Opening) retryEarly(now int64) {
 	o.retryIsEarly = true
 }
 
-// challenge makes an answer due, unless the last one is too recent: see challengeInterval.
+// challenge schedules a response to an unacceptable segment, unless the last response is too
+// recent. See challengeInterval.
 func (o *Opening) challenge(answer Flags, now int64) {
 	if now >= o.challengeAt {
-		o.due, o.challengeAt = answer, now+int64(challengeInterval)
+		o.due = answer
+		o.challengeAt = now + int64(challengeInterval)
 	}
 }
 
 // Deadline returns when Tick has to be called. Receive may advance the deadline.
 func (o *Opening) Deadline() int64 { return min(o.retryAt, o.giveUpAt) }
 
-// Tick makes the SYN due again if its time has come. It returns false if the handshake has timed out.
+// Tick schedules a retransmission of the SYN or SYN-ACK if the timer has expired. It returns false
+// if the handshake has timed out.
 func (o *Opening) Tick(now int64) (alive bool) {
 	if now < o.Deadline() {
 		return true
@@ -223,25 +261,37 @@ func (o *Opening) Tick(now int64) (alive bool) {
 		o.timeouts++
 	}
 	o.retryIsEarly = false
-	if now >= o.giveUpAt || o.timeouts > synRetries || !o.dialed && o.timeouts > synAckRetries {
+	retriesExhausted := o.timeouts > synRetries || (!o.dialed && o.timeouts > synAckRetries)
+	if now >= o.giveUpAt || retriesExhausted {
 		return false
 	}
-	o.due, o.retryAt = SYN, now+int64(initialRTO)<<o.timeouts
+	o.due = SYN
+	o.retryAt = now + int64(initialRTO)<<o.timeouts
 	return true
 }
 
-// Abort makes a reset due if the peer has sent a SYN (RFC 9293, section 3.10.5). That peer may already be waiting for data.
+// Abort ends the handshake. If the peer has sent a SYN, Abort schedules a reset, because the peer
+// may already be waiting for data (RFC 9293, section 3.10.5).
 func (o *Opening) Abort() {
-	if o.due = 0; o.gotSYN {
+	o.due = 0
+	if o.gotSYN {
 		o.due = RST | ACK
 	}
 }
 
-// Next makes out the segment that is due, and returns false if there is none.
+// Next sets out to the segment that is due. It returns false if there is none.
 func (o *Opening) Next(out *Segment, now int64) bool {
-	*out = Segment{Seq: o.iss + 1, Flags: o.due, Payload: out.Payload[:0], HasTimestamps: o.timestamps, TSVal: o.timestamp(now)}
+	*out = Segment{
+		Seq:           o.iss + 1,
+		Flags:         o.due,
+		HasTimestamps: o.timestamps,
+		TSVal:         o.timestamp(now),
+		Payload:       out.Payload[:0],
+	}
 	if o.gotSYN {
-		out.Ack, out.TSEcr, out.Flags = o.irs+1, o.peerTimestamp, o.due|ACK
+		out.Ack = o.irs + 1
+		out.TSEcr = o.peerTimestamp
+		out.Flags |= ACK
 	}
 	switch o.due {
 	case 0:
@@ -250,11 +300,16 @@ func (o *Opening) Next(out *Segment, now int64) bool {
 		if o.gotSYN {
 			o.acceptECNOnce()
 		}
-		out.Seq, out.Window, out.Syn = o.iss, o.window, o.own
-		if o.ecn && (o.gotSYN || o.timeouts == 0) { // a firewall may have dropped the request (RFC 3168, section 6.1.1.1)
+		out.Seq = o.iss
+		out.Window = o.window
+		out.Syn = o.own
+		// After a timeout, a SYN no longer requests ECN, because a firewall may have dropped the
+		// request (RFC 3168, section 6.1.1.1).
+		if o.ecn && (o.gotSYN || o.timeouts == 0) {
 			out.Flags |= ecnSetup(out.Flags)
 		}
-		o.sent, o.sentAt = min(o.sent+1, 2), now
+		o.sent = min(o.sent+1, 2)
+		o.sentAt = now
 	case ACK:
 		out.Window = o.window >> o.own.Scale
 	case RST:
@@ -264,9 +319,10 @@ func (o *Opening) Next(out *Segment, now int64) bool {
 	return true
 }
 
-// acceptECNOnce is called for each SYN-ACK, and lets only the first one have ECE, because a firewall
-// may have dropped that one. After a SYN-ACK without ECE this end must not send ECT. It still echoes
-// marks, because the peer may have received the first SYN-ACK (RFC 3168, section 6.1.1).
+// acceptECNOnce is called for each SYN-ACK. It allows ECE only in the first SYN-ACK, because a
+// firewall may have dropped that segment. After a SYN-ACK without ECE, this end must not send ECT.
+// It still echoes marks, because the peer may have received the first SYN-ACK (RFC 3168,
+// section 6.1.1).
 func (o *Opening) acceptECNOnce() {
 	if o.acceptedECN {
 		o.ecn = false
@@ -279,8 +335,8 @@ func (o *Opening) timestamp(now int64) uint32 {
 	return o.clockZero + uint32(now/int64(time.Millisecond))
 }
 
-// Agreed returns the result of the handshake that the segment last has ended. Unless that is a SYN, the owner passes it to the
-// new Conn too, because it may have payload.
+// Agreed returns the negotiated parameters. last is the segment that has completed the handshake.
+// Unless last is a SYN, the owner must also pass it to the new Conn, because it may carry data.
 func (o *Opening) Agreed(last *Segment, now int64) Handshake {
 	window := int(last.Window)
 	if last.Flags&SYN != 0 {
@@ -289,14 +345,27 @@ func (o *Opening) Agreed(last *Segment, now int64) Handshake {
 		window <<= o.peer.Scale
 	}
 	h := Handshake{
-		SendNext: o.iss + 1, SendWindow: window, SendScale: o.peer.Scale,
-		ReceiveNext: o.irs + 1, ReceiveWindow: int(o.window), ReceiveScale: o.own.Scale,
-		MSS: min(o.peerMSS(), int(o.own.MSS)), SACK: o.peer.SACK, Timestamps: o.timestamps, ECN: o.ecn, EchoesCE: o.acceptedECN,
-		ClockZero: o.clockZero, PeerTimestamp: o.peerTimestamp, OwesAck: last.Flags&SYN != 0, Timeouts: int(o.timeouts),
+		SendNext:      o.iss + 1,
+		SendWindow:    window,
+		SendScale:     o.peer.Scale,
+		ReceiveNext:   o.irs + 1,
+		ReceiveWindow: int(o.window),
+		ReceiveScale:  o.own.Scale,
+		MSS:           min(o.peerMSS(), int(o.own.MSS)),
+		SACK:          o.peer.SACK,
+		Timestamps:    o.timestamps,
+		ECN:           o.ecn,
+		EchoesCE:      o.acceptedECN,
+		ClockZero:     o.clockZero,
+		PeerTimestamp: o.peerTimestamp,
+		OwesAck:       last.Flags&SYN != 0,
+		Timeouts:      int(o.timeouts),
 	}
-	// Karn's algorithm: after a repeated SYN, only the echo of its last timestamp gives a sample (RFC 6298, section 3). The echo
-	// of an earlier one may include the time for which the peer has waited.
-	if o.sent == 1 || o.sent > 1 && o.timestamps && last.HasTimestamps && last.TSEcr == o.timestamp(o.sentAt) {
+	// By Karn's algorithm, a retransmitted SYN gives an RTT sample only if the peer echoes the
+	// timestamp of the last transmission (RFC 6298, section 3). The echo of an earlier timestamp
+	// may include time that the peer has spent waiting.
+	echoesLastSYN := o.timestamps && last.HasTimestamps && last.TSEcr == o.timestamp(o.sentAt)
+	if o.sent == 1 || (o.sent > 1 && echoesLastSYN) {
 		h.RTT = time.Duration(max(now-o.sentAt, 1))
 	}
 	return h

@@ -2,31 +2,35 @@ package tcpconn
 
 import "time"
 
-// A Listener is the state LISTEN (RFC 9293, section 3.10.7.2) with its accept queue. C is the owner's type for a connection.
-// The owner passes it each segment that belongs to no [Opening] and no [Conn]:
+// A Listener implements the state LISTEN (RFC 9293, section 3.10.7.2) and the accept queue. C is
+// the owner's type for a connection. The owner passes the Listener each segment that belongs to
+// neither an [Opening] nor a [Conn]:
 //
 //	var o Opening
 //	switch l.Receive(&o, &id, &s, offer, now) {
 //	case Pending: // keep o, and call l.Forget when its handshake ends in any way
-//	case Opened:  // s has a valid SYN cookie: make a connection of o.Agreed, and call l.Push
+//	case Opened:  // s has a valid SYN cookie: create a connection from o.Agreed, and call l.Push
 //	}
 //	for o.Next(&out, now) {
 //		send(&out)
 //	}
 type Listener[C any] struct {
-	// Backlog is how many handshakes the listener keeps, up to 4096. It answers further SYNs by cookies. One connection more than
-	// Backlog may wait to be accepted, as on Linux. Backlog may be changed at any time.
+	// Backlog is how many half-open connections the listener keeps, up to 4096. It responds to
+	// further SYNs with SYN cookies. The accept queue holds Backlog+1 connections, as on Linux.
+	// Backlog may be changed at any time.
 	Backlog int
-	// Secret is the key of initial sequence numbers. The keys of cookies are derived from CookieSecret. Overloaded listeners with
-	// the same CookieSecret and the same clock accept each other's cookies.
+	// Secret is the key for initial sequence numbers. The keys for SYN cookies are derived from
+	// CookieSecret. Overloaded listeners with the same CookieSecret and the same clock accept each
+	// other's cookies.
 	Secret, CookieSecret *Secret
 
-	halfOpen int
-	queue    []C
+	halfOpen int          // number of handshakes in progress
+	queue    []C          // the accept queue, oldest first
 	keys     [2]cookieKey // for even and odd periods
 }
 
-// maxHalfOpen bounds the memory and the retransmissions that a flood of SYNs causes at a listener with a long backlog.
+// maxHalfOpen limits the memory and the retransmissions that a SYN flood can cause at a listener
+// with a large backlog.
 const maxHalfOpen = 4096
 
 // IsFull reports whether the accept queue has no room.
@@ -35,8 +39,8 @@ func (l *Listener[C]) IsFull() bool { return len(l.queue) > l.Backlog }
 // HasRoom reports whether the listener would keep another handshake, and not send a cookie.
 func (l *Listener[C]) HasRoom() bool { return l.halfOpen < min(l.Backlog, maxHalfOpen) }
 
-// IsCrowded reports whether handshakes take more than half of their room. As on Linux, four
-// handshakes are never a crowd.
+// IsCrowded reports whether more than half of the room for handshakes is in use. As on Linux, up to
+// four handshakes never count as crowded.
 func (l *Listener[C]) IsCrowded() bool { return l.halfOpen > max(min(l.Backlog, maxHalfOpen)/2, 4) }
 
 // Push adds a connection to the accept queue.
@@ -47,7 +51,10 @@ func (l *Listener[C]) Accept() (c C) {
 	if len(l.queue) == 0 {
 		return c
 	}
-	if c, l.queue[0] = l.queue[0], c; len(l.queue) == 1 {
+	var zero C
+	c = l.queue[0]
+	l.queue[0] = zero
+	if len(l.queue) == 1 {
 		l.queue = l.queue[:0] // keeps the memory
 	} else {
 		l.queue = l.queue[1:]
@@ -61,7 +68,8 @@ func (l *Listener[C]) Forget() { l.halfOpen-- }
 // RequestsConnection reports whether a segment is a SYN that a listener answers.
 func (s *Segment) RequestsConnection() bool { return s.Flags&(SYN|ACK|RST|FIN) == SYN }
 
-// Receive processes a segment, and sets o. It returns Pending, Opened, Stateless or Overflow.
+// Receive processes a segment, and initializes o with the resulting handshake or response. It
+// returns Pending, Opened, Stateless or Overflow.
 func (l *Listener[C]) Receive(o *Opening, id *ID, s *Segment, offer Offer, now int64) Verdict {
 	*o = Opening{}
 	period := now / int64(cookiePeriod)
@@ -77,24 +85,28 @@ func (l *Listener[C]) Receive(o *Opening, id *ID, s *Segment, offer Offer, now i
 		}
 		l.putCookie(o, id, period, now)
 	case kind == ACK && (l.key(period) != nil || l.key(period-1) != nil):
-		// While the queue is full, a client's first bytes are dropped. Its next ones have no valid cookie, and deserve no reset.
+		// While the accept queue is full, a client's first data segment is dropped. Its later
+		// segments carry no valid cookie, but must not cause a reset.
 		if l.IsFull() {
 			return Overflow
 		}
 		if syn, ok := l.readCookie(id, s, period); ok {
 			o.Answer(id, &syn, offer, l.Secret, now)
-			o.iss, o.due = s.Ack-1, 0
+			o.iss = s.Ack - 1
+			o.due = 0
 			return Opened
 		}
 		fallthrough
 	case kind&^SYN == ACK:
-		o.due, o.wrongAck = RST, s.Ack
+		o.due = RST
+		o.wrongAck = s.Ack
 	}
 	return Stateless
 }
 
-// Supersedes reports whether a segment for one of the listener's handshakes has a valid cookie instead. That happens if a SYN got a
-// cookie, and its duplicate found room in the backlog. The owner then ends o, and passes the segment to Receive.
+// Supersedes reports whether s does not complete the handshake o, but carries a valid SYN cookie
+// instead. That happens if a SYN received a cookie, and a duplicate of that SYN then found room in
+// the backlog. The owner must then end o, and pass s to Receive.
 func (l *Listener[C]) Supersedes(o *Opening, id *ID, s *Segment, now int64) (ok bool) {
 	if s.Flags&(SYN|ACK|RST) == ACK && s.Ack != o.iss+1 {
 		_, ok = l.readCookie(id, s, now/int64(cookiePeriod))
@@ -102,15 +114,18 @@ func (l *Listener[C]) Supersedes(o *Opening, id *ID, s *Segment, now int64) (ok 
 	return ok
 }
 
-// A SYN cookie is an initial sequence number from which the listener can restore the handshake, so it keeps no state (RFC 4987,
-// section 3.6). The lowest three bits select the peer's MSS. The other 29 are a hash of the addresses, of those bits, and of the
-// peer's sequence number, so no cookie fits a segment that begins at another byte.
+// A SYN cookie is an initial sequence number from which the listener can reconstruct the handshake,
+// so that it need not keep any state (RFC 4987, section 3.6). The lowest three bits select the
+// peer's MSS. The other 29 bits are a hash of the addresses, of those three bits, and of the peer's
+// sequence number. A cookie is therefore valid only for a segment that begins at the peer's first
+// byte.
 //
-// The window scale, SACK and ECN are in the lowest bits of the SYN-ACK's timestamp, which the peer echoes. A peer without
-// timestamps gets none of them, as on Linux.
+// The window scale, SACK and ECN are encoded in the lowest bits of the SYN-ACK's timestamp, which
+// the peer echoes. As on Linux, a peer without timestamps gets none of these options.
 
-// cookiePeriod is how long cookies are made with one key. They are accepted during the next period too. A key exists only for a
-// period in which a cookie was sent, so a listener that is not overloaded accepts no guessed cookie.
+// cookiePeriod is how long one key is used for new cookies. The cookies remain valid during the
+// next period. A key exists only for periods in which a cookie was sent, so a listener that is not
+// overloaded accepts no guessed cookies.
 const cookiePeriod = 64 * time.Second
 
 type cookieKey struct {
@@ -119,13 +134,14 @@ type cookieKey struct {
 	isSet  bool
 }
 
-// cookieMSS has the MSS of the usual paths: the defaults of IPv4 and IPv6, tunnels, WireGuard, Ethernet, and jumbo frames. A
-// cookie rounds the peer's MSS down, but not below 536, as on Linux.
+// cookieMSS lists the MSS values that a cookie can encode: the defaults of IPv4 and IPv6, and the
+// values for tunnels, WireGuard, Ethernet and jumbo frames. A cookie rounds the peer's MSS down,
+// but not below 536, as on Linux.
 var cookieMSS = [8]uint16{536, 1220, 1300, 1360, 1380, 1440, 1460, 8940}
 
-// The bits of a cookie's timestamp.
+// The bits of the timestamp that accompanies a cookie.
 const (
-	cookieScale = 0x0f // all of them set: the peer has no window scale
+	cookieScale = 0x0f // all ones if the peer sent no window scale
 	cookieSACK  = 0x10
 	cookieECN   = 0x20
 	cookieBits  = 0x3f
@@ -143,7 +159,7 @@ func cookie(key *Secret, id *ID, irs, mssIndex uint32) uint32 {
 	return uint32(key.hash(id, uint64(mssIndex)<<32|uint64(irs)))<<3 | mssIndex
 }
 
-// putCookie changes the SYN-ACK that is due in o to one with a cookie.
+// putCookie turns the SYN-ACK that is due in o into a SYN-ACK with a cookie.
 func (l *Listener[C]) putCookie(o *Opening, id *ID, period, now int64) {
 	if k := &l.keys[period&1]; l.key(period) == nil {
 		*k = cookieKey{Secret: l.CookieSecret.derive(period), period: period, isSet: true}
@@ -152,8 +168,10 @@ func (l *Listener[C]) putCookie(o *Opening, id *ID, period, now int64) {
 	for i > 0 && int(cookieMSS[i]) > o.peerMSS() {
 		i--
 	}
-	if o.iss = cookie(l.key(period), id, o.irs, i); !o.timestamps {
-		o.own, o.ecn = SynOptions{MSS: o.own.MSS}, false
+	o.iss = cookie(l.key(period), id, o.irs, i)
+	if !o.timestamps {
+		o.own = SynOptions{MSS: o.own.MSS}
+		o.ecn = false
 		return
 	}
 	bits := uint32(cookieScale)
@@ -166,23 +184,36 @@ func (l *Listener[C]) putCookie(o *Opening, id *ID, period, now int64) {
 	if o.ecn {
 		bits |= cookieECN
 	}
-	o.clockZero -= (o.timestamp(now) - bits) & cookieBits // never forwards, or PAWS would drop the connection's first segments
+	// Move the clock backwards, and never forwards, until its low bits match. Otherwise PAWS would
+	// drop the connection's first segments.
+	o.clockZero -= (o.timestamp(now) - bits) & cookieBits
 }
 
-// readCookie returns the SYN that a segment with a valid cookie follows.
+// readCookie reconstructs the peer's SYN from the cookie that s acknowledges, and reports whether
+// the cookie is valid.
 func (l *Listener[C]) readCookie(id *ID, s *Segment, period int64) (syn Segment, ok bool) {
-	iss, i := s.Ack-1, (s.Ack-1)%uint32(len(cookieMSS))
+	iss := s.Ack - 1
+	i := iss % uint32(len(cookieMSS))
 	for _, key := range [...]*Secret{l.key(period), l.key(period - 1)} {
-		ok = ok || key != nil && iss == cookie(key, id, s.Seq-1, i)
+		if key != nil && iss == cookie(key, id, s.Seq-1, i) {
+			ok = true
+			break
+		}
 	}
-	syn = Segment{Seq: s.Seq - 1, HasTimestamps: s.HasTimestamps, TSVal: s.TSVal, Syn: SynOptions{MSS: cookieMSS[i]}}
+	syn = Segment{
+		Seq:           s.Seq - 1,
+		HasTimestamps: s.HasTimestamps,
+		TSVal:         s.TSVal,
+		Syn:           SynOptions{MSS: cookieMSS[i]},
+	}
 	if s.HasTimestamps {
 		syn.Syn.SACK = s.TSEcr&cookieSACK != 0
 		if s.TSEcr&cookieECN != 0 {
 			syn.Flags = ECE | CWR
 		}
 		if scale := uint8(s.TSEcr & cookieScale); scale != cookieScale {
-			syn.Syn.HasScale, syn.Syn.Scale = true, scale
+			syn.Syn.HasScale = true
+			syn.Syn.Scale = scale
 		}
 	}
 	return syn, ok

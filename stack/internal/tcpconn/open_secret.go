@@ -8,7 +8,8 @@ import (
 // An ID identifies the addresses and ports of a connection. Its encoding is the owner's choice.
 type ID [5]uint64
 
-// A Secret is a random key. It keeps the numbers of a connection from anybody who cannot see its packets.
+// A Secret is a random key. It makes a connection's sequence numbers and timestamps unpredictable
+// to an off-path attacker.
 type Secret [32]byte
 
 // hash is a pseudorandom function of an ID and a number.
@@ -22,16 +23,17 @@ func (k *Secret) hash(id *ID, more uint64) uint64 {
 	return binary.LittleEndian.Uint64(sum[:])
 }
 
-// derive returns the key with a number. It reveals neither k nor the keys with other numbers.
+// derive returns the subkey with the given number. A subkey reveals neither k nor other subkeys.
 func (k *Secret) derive(number int64) Secret {
 	var b [len(k) + 8]byte
 	binary.LittleEndian.PutUint64(b[copy(b[:], k[:]):], uint64(number))
 	return sha256.Sum256(b[:])
 }
 
-// initialNumbers returns the initial sequence number of a connection (RFC 6528, section 3), and its timestamp at time 0
-// (RFC 7323, section 7.1). Both are larger for a later connection with the same ID, so its SYN can end a TIME-WAIT. The
-// sequence number grows every 64 ns, as on Linux.
+// initialNumbers returns a connection's initial sequence number (RFC 6528, section 3), and the
+// value of its timestamp clock at time 0 (RFC 7323, section 7.1). A later connection with the same
+// ID has higher sequence numbers and timestamps, so its SYN can end a TIME-WAIT. The initial
+// sequence number grows by one every 64 ns, as on Linux.
 func (k *Secret) initialNumbers(id *ID, now int64) (iss, clockZero uint32) {
 	h := k.hash(id, 0)
 	return uint32(h) + uint32(now>>6), uint32(h >> 32)
