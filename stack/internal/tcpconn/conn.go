@@ -52,7 +52,7 @@ type Handshake struct {
 	PeerTimestamp             uint32        // the last timestamp that the peer has sent
 	RTT                       time.Duration // 0 if unknown
 	Timeouts                  int           // number of SYN retransmissions after a timeout
-	OwesAck                   bool          // the peer's SYN is not acknowledged yet
+	AckPending                bool          // the peer's SYN is not acknowledged yet
 	Congestion                string        // one of congestion.Names
 }
 
@@ -145,7 +145,7 @@ func (c *Conn) Init(h Handshake, o Options, shared *Shared, now int64) {
 	if h.Timeouts > 0 && h.RTT == 0 {
 		c.snd.path.RTO = 3 * time.Second // RFC 6298, section 5.7
 	}
-	if h.OwesAck {
+	if h.AckPending {
 		c.rcv.ack = AckNow
 	}
 }
@@ -169,14 +169,14 @@ func (c *Conn) SetCongestion(name string, now int64) bool {
 // State returns the state of the connection.
 func (c *Conn) State() State { return c.state }
 
-// IsOver reports whether the connection is in CLOSED and has nothing left to send. Received data
+// IsClosed reports whether the connection is in CLOSED and has nothing left to send. Received data
 // can still be read.
-func (c *Conn) IsOver() bool { return c.state >= Closed && !c.resetDue && c.rcv.ack == NoAck }
+func (c *Conn) IsClosed() bool { return c.state >= Closed && !c.resetDue && c.rcv.ack == NoAck }
 
-// OnlyWaits reports whether the connection is in TIME-WAIT, or is an orphan in FIN-WAIT-2. Its
-// deadline is then the time at which it closes. An owner with too many such connections may close
-// one early, by calling Tick with that time.
-func (c *Conn) OnlyWaits() bool { return c.endAt != Never }
+// InTimeWaitOrOrphaned reports whether the connection is in TIME-WAIT, or is an orphan in
+// FIN-WAIT-2. Its deadline is then the time at which it closes. An owner with too many such
+// connections may close one early, by calling Tick with that time.
+func (c *Conn) InTimeWaitOrOrphaned() bool { return c.endAt != Never }
 
 // CloseWrite queues a FIN behind the written data.
 func (c *Conn) CloseWrite(now int64) {

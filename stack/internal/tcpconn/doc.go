@@ -3,7 +3,7 @@
 // goroutine. The owner of a connection feeds it with segments, the application's calls and the
 // current time, and then asks it for the segments to send.
 //
-// A [Listener] responds to SYNs, and an [Opening] performs one handshake. The result of the
+// A [Listener] responds to SYNs, and a [HalfOpen] performs one handshake. The result of the
 // handshake initializes a [Conn]:
 //
 //	c.Init(handshake, options, &shared, now)

@@ -12,7 +12,7 @@ import (
 type fuzzedOpening struct {
 	*fuzzer
 	t        *testing.T
-	o        Opening
+	o        HalfOpen
 	listener *Listener[bool] // nil: it dials
 	isActive bool            // o is in use
 	offer    Offer

@@ -4,9 +4,9 @@ import "time"
 
 // An opener is a host's part in the handshake. It dials, or it listens.
 type opener struct {
-	Opening
+	HalfOpen
 	listener *Listener[bool] // nil: the host dials
-	isActive bool            // the Opening is in use
+	isActive bool            // the HalfOpen is in use
 	secret   Secret
 	offer    Offer
 	lacks    lacks
@@ -80,7 +80,7 @@ func (h *host) turnOpening() {
 func (h *host) receiveOpening(s *Segment) bool {
 	m, o, l := h.m, h.opener, h.opener.listener
 	o.lacks.strip(s)
-	if o.isActive && l != nil && l.Supersedes(&o.Opening, &ID{}, s, m.now) {
+	if o.isActive && l != nil && l.Supersedes(&o.HalfOpen, &ID{}, s, m.now) {
 		o.isActive = false
 		l.Forget()
 	}
@@ -99,7 +99,7 @@ func (h *host) receiveOpening(s *Segment) bool {
 	case l == nil:
 		return false
 	default:
-		switch l.Receive(&o.Opening, &ID{}, s, o.offer, m.now) {
+		switch l.Receive(&o.HalfOpen, &ID{}, s, o.offer, m.now) {
 		case Pending:
 			o.activate()
 			return false

@@ -82,7 +82,7 @@ func (m *model) run(limit time.Duration) {
 		} else {
 			break
 		}
-		if m.elapsed() > limit && !(a.IsOver() && b.IsOver()) {
+		if m.elapsed() > limit && !(a.IsClosed() && b.IsClosed()) {
 			m.t.Fatalf("not over after %v:\n%+v\n%+v", m.elapsed(), a.Stats(), b.Stats())
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// An Opening is a connection in SYN-SENT or SYN-RECEIVED (RFC 9293, section 3.5). It is separate
+// A HalfOpen is a connection in SYN-SENT or SYN-RECEIVED (RFC 9293, section 3.5). It is separate
 // from [Conn], so that a SYN flood uses little memory, and an established connection carries no
 // handshake state. Its owner drives it in the same way as a Conn:
 //
@@ -19,7 +19,7 @@ import (
 //	if o.Receive(&s, now) == Opened {
 //		c.Init(o.Agreed(&s, now), options, &shared, now)
 //	}
-type Opening struct {
+type HalfOpen struct {
 	own, peer     SynOptions
 	iss, irs      uint32 // the initial sequence numbers of this end and of the peer
 	window        uint16 // receive window in the SYN, which is never scaled
@@ -63,7 +63,7 @@ type Offer struct {
 // A Verdict is the effect of a segment on a handshake.
 type Verdict uint8
 
-// The verdicts of [Opening.Receive] and [Listener.Receive].
+// The verdicts of [HalfOpen.Receive] and [Listener.Receive].
 const (
 	Pending   Verdict = iota // the handshake is under way
 	Opened                   // the segment completes the handshake; call Agreed
@@ -79,7 +79,7 @@ const (
 )
 
 // Dial initializes o as a connection in SYN-SENT.
-func (o *Opening) Dial(id *ID, offer Offer, secret *Secret, now int64) {
+func (o *HalfOpen) Dial(id *ID, offer Offer, secret *Secret, now int64) {
 	o.begin(id, offer, secret, now)
 	o.dialed = true
 	o.ecn = offer.ECN
@@ -90,7 +90,7 @@ func (o *Opening) Dial(id *ID, offer Offer, secret *Secret, now int64) {
 
 // Answer initializes o as a connection in SYN-RECEIVED. It does not acknowledge any payload of the
 // SYN, so the peer retransmits that data.
-func (o *Opening) Answer(id *ID, syn *Segment, offer Offer, secret *Secret, now int64) {
+func (o *HalfOpen) Answer(id *ID, syn *Segment, offer Offer, secret *Secret, now int64) {
 	o.begin(id, offer, secret, now)
 	// A SYN must be Not-ECT. Any other value suggests that the path overwrites the ECN field
 	// (RFC 3168, section 6.1.1).
@@ -98,13 +98,13 @@ func (o *Opening) Answer(id *ID, syn *Segment, offer Offer, secret *Secret, now 
 	o.takeSYN(syn)
 }
 
-func (o *Opening) begin(id *ID, offer Offer, secret *Secret, now int64) {
+func (o *HalfOpen) begin(id *ID, offer Offer, secret *Secret, now int64) {
 	mss := min(max(offer.MSS, 1), math.MaxUint16)
 	window := min(offer.ReadBuffer, math.MaxUint16)
 	if window > mss {
 		window -= window % mss
 	}
-	*o = Opening{
+	*o = HalfOpen{
 		own:        SynOptions{MSS: uint16(mss), HasScale: true, SACK: true},
 		timestamps: true,
 		window:     uint16(window),
@@ -125,7 +125,7 @@ func (o *Opening) begin(id *ID, offer Offer, secret *Secret, now int64) {
 // StartAbove makes sure that the initial sequence number is above next, which is SND.NXT of the
 // previous connection with the same addresses (RFC 9293, section 3.6.1). It leaves the same gap as
 // Linux. Call it before the first SYN is sent.
-func (o *Opening) StartAbove(next uint32) {
+func (o *HalfOpen) StartAbove(next uint32) {
 	lowest := next + math.MaxUint16 + 2
 	if int32(o.iss-lowest) < 0 {
 		o.iss = lowest
@@ -133,7 +133,7 @@ func (o *Opening) StartAbove(next uint32) {
 }
 
 // takeSYN records the peer's SYN. An option is used only if both ends support it.
-func (o *Opening) takeSYN(s *Segment) {
+func (o *HalfOpen) takeSYN(s *Segment) {
 	o.gotSYN = true
 	o.irs = s.Seq
 	o.peer = s.Syn
@@ -157,31 +157,31 @@ func ecnSetup(f Flags) Flags {
 	return ECE | CWR
 }
 
-func (o *Opening) peerMSS() int { return int(cmp.Or(o.peer.MSS, o.assumedMSS)) }
+func (o *HalfOpen) peerMSS() int { return int(cmp.Or(o.peer.MSS, o.assumedMSS)) }
 
 // GotSYN reports whether the state is SYN-RECEIVED.
-func (o *Opening) GotSYN() bool { return o.gotSYN }
+func (o *HalfOpen) GotSYN() bool { return o.gotSYN }
 
 // IsPassive reports whether the peer has begun the handshake.
-func (o *Opening) IsPassive() bool { return !o.dialed }
+func (o *HalfOpen) IsPassive() bool { return !o.dialed }
 
 // Timeouts returns how often the timer has repeated the SYN or the SYN-ACK.
-func (o *Opening) Timeouts() int { return int(o.timeouts) }
+func (o *HalfOpen) Timeouts() int { return int(o.timeouts) }
 
 // isOutdated reports whether PAWS rejects the segment (RFC 7323, section 5.3). It makes the same
 // exceptions as [Conn.isOutdated].
-func (o *Opening) isOutdated(s *Segment) bool {
+func (o *HalfOpen) isOutdated(s *Segment) bool {
 	return o.timestamps && s.HasTimestamps && o.peerTimestamp != 0 && int32(s.TSVal-o.peerTimestamp) < 0
 }
 
 // Quotes reports whether seq, the sequence number that an ICMP error quotes, belongs to this end's
 // SYN (RFC 5927, section 4.1).
-func (o *Opening) Quotes(seq uint32) bool { return seq == o.iss }
+func (o *HalfOpen) Quotes(seq uint32) bool { return seq == o.iss }
 
 // Receive processes a segment (RFC 9293, sections 3.10.7.3 and 3.10.7.4), and returns Pending,
 // Opened or Refused. If it returns Opened, o is unchanged, so an owner that has no room for the
 // connection may simply drop the segment.
-func (o *Opening) Receive(s *Segment, now int64) Verdict {
+func (o *HalfOpen) Receive(s *Segment, now int64) Verdict {
 	hasACK := s.Flags&ACK != 0
 	isSYN := s.Flags&SYN != 0
 	isInWindow := s.Seq-(o.irs+1) <= uint32(o.window)
@@ -229,7 +229,7 @@ const (
 // retryEarly advances the next SYN of a dial after the peer has acknowledged an older connection,
 // which is usually in TIME-WAIT. The SYN was not lost, and the reset ends that connection, so there
 // is no reason to wait for a timeout. Linux does the same.
-func (o *Opening) retryEarly(now int64) {
+func (o *HalfOpen) retryEarly(now int64) {
 	at := now + int64(earlyRetryDelay)
 	if o.gotSYN || o.earlyRetries == maxEarlyRetries || o.retryIsEarly || at >= o.retryAt {
 		return
@@ -241,7 +241,7 @@ func (o *Opening) retryEarly(now int64) {
 
 // challenge schedules a response to an unacceptable segment, unless the last response is too
 // recent. See challengeInterval.
-func (o *Opening) challenge(answer Flags, now int64) {
+func (o *HalfOpen) challenge(answer Flags, now int64) {
 	if now >= o.challengeAt {
 		o.due = answer
 		o.challengeAt = now + int64(challengeInterval)
@@ -249,11 +249,11 @@ func (o *Opening) challenge(answer Flags, now int64) {
 }
 
 // Deadline returns when Tick has to be called. Receive may advance the deadline.
-func (o *Opening) Deadline() int64 { return min(o.retryAt, o.giveUpAt) }
+func (o *HalfOpen) Deadline() int64 { return min(o.retryAt, o.giveUpAt) }
 
 // Tick schedules a retransmission of the SYN or SYN-ACK if the timer has expired. It returns false
 // if the handshake has timed out.
-func (o *Opening) Tick(now int64) (alive bool) {
+func (o *HalfOpen) Tick(now int64) (alive bool) {
 	if now < o.Deadline() {
 		return true
 	}
@@ -272,7 +272,7 @@ func (o *Opening) Tick(now int64) (alive bool) {
 
 // Abort ends the handshake. If the peer has sent a SYN, Abort schedules a reset, because the peer
 // may already be waiting for data (RFC 9293, section 3.10.5).
-func (o *Opening) Abort() {
+func (o *HalfOpen) Abort() {
 	o.due = 0
 	if o.gotSYN {
 		o.due = RST | ACK
@@ -280,7 +280,7 @@ func (o *Opening) Abort() {
 }
 
 // Next sets out to the segment that is due. It returns false if there is none.
-func (o *Opening) Next(out *Segment, now int64) bool {
+func (o *HalfOpen) Next(out *Segment, now int64) bool {
 	*out = Segment{
 		Seq:           o.iss + 1,
 		Flags:         o.due,
@@ -323,7 +323,7 @@ func (o *Opening) Next(out *Segment, now int64) bool {
 // firewall may have dropped that segment. After a SYN-ACK without ECE, this end must not send ECT.
 // It still echoes marks, because the peer may have received the first SYN-ACK (RFC 3168,
 // section 6.1.1).
-func (o *Opening) acceptECNOnce() {
+func (o *HalfOpen) acceptECNOnce() {
 	if o.acceptedECN {
 		o.ecn = false
 	} else {
@@ -331,13 +331,13 @@ func (o *Opening) acceptECNOnce() {
 	}
 }
 
-func (o *Opening) timestamp(now int64) uint32 {
+func (o *HalfOpen) timestamp(now int64) uint32 {
 	return o.clockZero + uint32(now/int64(time.Millisecond))
 }
 
 // Agreed returns the negotiated parameters. last is the segment that has completed the handshake.
 // Unless last is a SYN, the owner must also pass it to the new Conn, because it may carry data.
-func (o *Opening) Agreed(last *Segment, now int64) Handshake {
+func (o *HalfOpen) Agreed(last *Segment, now int64) Handshake {
 	window := int(last.Window)
 	if last.Flags&SYN != 0 {
 		o.takeSYN(last)
@@ -358,7 +358,7 @@ func (o *Opening) Agreed(last *Segment, now int64) Handshake {
 		EchoesCE:      o.acceptedECN,
 		ClockZero:     o.clockZero,
 		PeerTimestamp: o.peerTimestamp,
-		OwesAck:       last.Flags&SYN != 0,
+		AckPending:    last.Flags&SYN != 0,
 		Timeouts:      int(o.timeouts),
 	}
 	// By Karn's algorithm, a retransmitted SYN gives an RTT sample only if the peer echoes the

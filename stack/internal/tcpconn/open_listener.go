@@ -4,9 +4,9 @@ import "time"
 
 // A Listener implements the state LISTEN (RFC 9293, section 3.10.7.2) and the accept queue. C is
 // the owner's type for a connection. The owner passes the Listener each segment that belongs to
-// neither an [Opening] nor a [Conn]:
+// neither a [HalfOpen] nor a [Conn]:
 //
-//	var o Opening
+//	var o HalfOpen
 //	switch l.Receive(&o, &id, &s, offer, now) {
 //	case Pending: // keep o, and call l.Forget when its handshake ends in any way
 //	case Opened:  // s has a valid SYN cookie: create a connection from o.Agreed, and call l.Push
@@ -70,8 +70,8 @@ func (s *Segment) RequestsConnection() bool { return s.Flags&(SYN|ACK|RST|FIN) =
 
 // Receive processes a segment, and initializes o with the resulting handshake or response. It
 // returns Pending, Opened, Stateless or Overflow.
-func (l *Listener[C]) Receive(o *Opening, id *ID, s *Segment, offer Offer, now int64) Verdict {
-	*o = Opening{}
+func (l *Listener[C]) Receive(o *HalfOpen, id *ID, s *Segment, offer Offer, now int64) Verdict {
+	*o = HalfOpen{}
 	period := now / int64(cookiePeriod)
 	switch kind := s.Flags & (SYN | ACK | RST); {
 	case s.RequestsConnection():
@@ -107,7 +107,7 @@ func (l *Listener[C]) Receive(o *Opening, id *ID, s *Segment, offer Offer, now i
 // Supersedes reports whether s does not complete the handshake o, but carries a valid SYN cookie
 // instead. That happens if a SYN received a cookie, and a duplicate of that SYN then found room in
 // the backlog. The owner must then end o, and pass s to Receive.
-func (l *Listener[C]) Supersedes(o *Opening, id *ID, s *Segment, now int64) (ok bool) {
+func (l *Listener[C]) Supersedes(o *HalfOpen, id *ID, s *Segment, now int64) (ok bool) {
 	if s.Flags&(SYN|ACK|RST) == ACK && s.Ack != o.iss+1 {
 		_, ok = l.readCookie(id, s, now/int64(cookiePeriod))
 	}
@@ -160,7 +160,7 @@ func cookie(key *Secret, id *ID, irs, mssIndex uint32) uint32 {
 }
 
 // putCookie turns the SYN-ACK that is due in o into a SYN-ACK with a cookie.
-func (l *Listener[C]) putCookie(o *Opening, id *ID, period, now int64) {
+func (l *Listener[C]) putCookie(o *HalfOpen, id *ID, period, now int64) {
 	if k := &l.keys[period&1]; l.key(period) == nil {
 		*k = cookieKey{Secret: l.CookieSecret.derive(period), period: period, isSet: true}
 	}

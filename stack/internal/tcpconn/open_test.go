@@ -10,7 +10,7 @@ var usualOffer = Offer{MSS: 1460, ReadBuffer: 1 << 20, MaxReadBuffer: 4 << 20}
 // RFC 6528, section 3: the number is a clock plus a keyed hash of the addresses.
 func TestInitialSequenceNumbers(t *testing.T) {
 	dial := func(id ID, secret Secret, at time.Duration) (s Segment) {
-		var o Opening
+		var o HalfOpen
 		o.Dial(&id, usualOffer, &secret, int64(at))
 		o.Next(&s, int64(at))
 		return s
@@ -42,7 +42,7 @@ func newCookieListener() *cookieListener {
 
 // answer passes a SYN to the listener, and returns its SYN-ACK and the peer's ACK.
 func (l *cookieListener) answer(syn Segment, at time.Duration) (synAck, ack Segment) {
-	var o Opening
+	var o HalfOpen
 	syn.Flags = SYN
 	l.Receive(&o, &ID{}, &syn, usualOffer, int64(at))
 	o.Next(&synAck, int64(at))
@@ -50,7 +50,7 @@ func (l *cookieListener) answer(syn Segment, at time.Duration) (synAck, ack Segm
 }
 
 func (l *cookieListener) accepts(id ID, ack Segment, at time.Duration) bool {
-	return l.Receive(new(Opening), &id, &ack, usualOffer, int64(at)) == Opened
+	return l.Receive(new(HalfOpen), &id, &ack, usualOffer, int64(at)) == Opened
 }
 
 func TestCookieKeysRotateAndExpire(t *testing.T) {
@@ -115,7 +115,7 @@ func TestCookieKeepsOptions(t *testing.T) {
 		l := newCookieListener()
 		synAck, ack := l.answer(Segment{HasTimestamps: timestamps, Syn: offered}, at)
 		checkRoundTrip(t, &synAck)
-		var o Opening
+		var o HalfOpen
 		verdict := l.Receive(&o, &ID{}, &ack, usualOffer, int64(at))
 		h, want := o.Agreed(&ack, int64(at)), offered
 		if !timestamps {
@@ -161,7 +161,7 @@ func TestWindowGrowsAfterLostSYN(t *testing.T) {
 func TestCookieWithSmallMSS(t *testing.T) {
 	l := newCookieListener()
 	_, ack := l.answer(Segment{Syn: SynOptions{MSS: 512}}, 0)
-	var o Opening
+	var o HalfOpen
 	verdict := l.Receive(&o, &ID{}, &ack, usualOffer, 0)
 	if mss := o.Agreed(&ack, 0).MSS; verdict != Opened || mss != 536 {
 		t.Errorf("the verdict is %d and the MSS is %d, want Opened and 536", verdict, mss)

@@ -151,12 +151,12 @@ func (f *Flow) notify() {
 // armTimer arms the timer if the deadline has become earlier. Most deadlines only become later, and the timer finds that
 // out when it fires.
 func (f *Flow) armTimer() {
-	if at := f.conn.Deadline(); at < f.timerAt || at != f.timerAt && f.conn.OnlyWaits() {
-		if f.conn.OnlyWaits() && !f.timer.IsTimeWait() {
+	if at := f.conn.Deadline(); at < f.timerAt || at != f.timerAt && f.conn.InTimeWaitOrOrphaned() {
+		if f.conn.InTimeWaitOrOrphaned() && !f.timer.IsTimeWait() {
 			f.fs.makeRoomToWait()
 		}
 		f.timerAt = at
-		f.timer.Set(at, f.conn.OnlyWaits())
+		f.timer.Set(at, f.conn.InTimeWaitOrOrphaned())
 		f.reportIfOver()
 	}
 }
@@ -169,7 +169,7 @@ func (f *Flow) reportIfOver() {
 
 func (f *Flow) expire() {
 	now := f.now()
-	if f.timerAt = timers.Never; f.conn.OnlyWaits() {
+	if f.timerAt = timers.Never; f.conn.InTimeWaitOrOrphaned() {
 		now = max(now, f.conn.Deadline()) // the timer is early if too many connections are in TIME-WAIT
 	}
 	if f.conn.Stalled(now) > 0 {

@@ -55,7 +55,7 @@ func (ep *Endpoint) receiveListening(key *bridge.FlowKey, nic tcpip.NICID, s *tc
 	if s.RequestsConnection() && !l.HasRoom() && !l.IsFull() {
 		l.makeRoom(limit.PeerOf(o.peerAddr()))
 	}
-	verdict := l.Receive(&o.Opening, key.Words(), s, o.offer(), fs.clock.Present())
+	verdict := l.Receive(&o.HalfOpen, key.Words(), s, o.offer(), fs.clock.Present())
 	if verdict == tcpconn.Opened && o.admit() {
 		fs.handshakes.CookiesAccepted++
 		o.establish(s)

@@ -79,7 +79,7 @@ func (fs *Set) Stop() {
 
 // An opening is a handshake that is under way.
 type opening struct {
-	tcpconn.Opening
+	tcpconn.HalfOpen
 	ep    *Endpoint // that dials, answers or listens
 	key   bridge.FlowKey
 	nic   tcpip.NICID
@@ -237,7 +237,7 @@ func (fs *Set) sendAlone(p *bridge.Path) {
 
 func (o *opening) receive(s *tcpconn.Segment) {
 	fs, l := o.ep.fs, o.ep.listener
-	if l != nil && l.Supersedes(&o.Opening, o.key.Words(), s, fs.clock.Present()) {
+	if l != nil && l.Supersedes(&o.HalfOpen, o.key.Words(), s, fs.clock.Present()) {
 		o.fail(nil)
 		o.ep.receiveListening(&o.key, o.nic, s)
 		return

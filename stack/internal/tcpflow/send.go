@@ -30,11 +30,11 @@ func (f *Flow) send(need tcpconn.AckNeed) (sent bool) {
 
 // endStep brings the timer and the lists of the Set up to date with the connection.
 func (f *Flow) endStep() {
-	if f.conn.IsOver() {
+	if f.conn.IsClosed() {
 		f.remove()
 		return
 	}
-	if f.conn.OnlyWaits() || f.conn.IsDueBefore(f.timerAt) {
+	if f.conn.InTimeWaitOrOrphaned() || f.conn.IsDueBefore(f.timerAt) {
 		f.armTimer()
 	}
 	if owes := f.conn.AckNeed() != tcpconn.NoAck && !f.blocked; owes != f.owes { // a blocked flow waits in its line instead

@@ -14,7 +14,7 @@ import (
 
 // A remnant keeps the addresses of its connection reserved, and answers late segments.
 type remnant struct {
-	tcpconn.Remnant
+	tcpconn.TimeWaitState
 	key       bridge.FlowKey
 	nic       tcpip.NICID
 	hold      hold

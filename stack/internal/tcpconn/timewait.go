@@ -1,9 +1,9 @@
 package tcpconn
 
-// A Remnant is the compact form of a connection in TIME-WAIT that the application has closed. It is
-// a twentieth of the size of a [Conn], and contains no pointers, so the garbage collector does not
-// scan it. To process a segment, restore the connection and then save it again.
-type Remnant struct {
+// A TimeWaitState is the compact form of a connection in TIME-WAIT that the application has closed.
+// It is a twentieth of the size of a [Conn], and contains no pointers, so the garbage collector
+// does not scan it. To process a segment, restore the connection and then save it again.
+type TimeWaitState struct {
 	endAt, challengeAt, timestampAt int64
 
 	sendNext, receiveNext uint32
@@ -17,16 +17,16 @@ type Remnant struct {
 }
 
 // End returns when TIME-WAIT ends.
-func (m *Remnant) End() int64 { return m.endAt }
+func (m *TimeWaitState) End() int64 { return m.endAt }
 
 // Save stores the TIME-WAIT state of c in m. It returns false unless c is in TIME-WAIT, was closed
 // by the application, and has nothing to send.
-func (m *Remnant) Save(c *Conn) bool {
+func (m *TimeWaitState) Save(c *Conn) bool {
 	s, r := &c.snd, &c.rcv
 	if c.state != TimeWait || !c.orphan || r.ack != NoAck {
 		return false
 	}
-	*m = Remnant{
+	*m = TimeWaitState{
 		endAt:       c.endAt,
 		challengeAt: c.challengeAt,
 		timestampAt: r.timestampAt,
@@ -47,7 +47,7 @@ func (m *Remnant) Save(c *Conn) bool {
 
 // Restore rebuilds c from the saved TIME-WAIT state m. The restored connection supports only
 // Receive and NextAck.
-func (m *Remnant) Restore(c *Conn, shared *Shared) {
+func (m *TimeWaitState) Restore(c *Conn, shared *Shared) {
 	*c = Conn{}
 	c.ReadBuffer = int(m.window)
 	c.MaxReadBuffer = int(m.oldBytes)

@@ -26,7 +26,7 @@ func newTimeWait(t *testing.T, rng *rand.Rand) *Conn {
 	return c
 }
 
-func TestRemnantAnswersLikeItsConnection(t *testing.T) {
+func TestTimeWaitStateAnswersLikeItsConnection(t *testing.T) {
 	var answers, restarts, reopens int
 	for seed := range uint64(2000) {
 		rng := rand.New(rand.NewPCG(seed, 0))
@@ -34,7 +34,7 @@ func TestRemnantAnswersLikeItsConnection(t *testing.T) {
 			return uint32(n) + []uint32{0, 0, ^uint32(0), 1, rng.Uint32N(10_000) - 5000}[rng.IntN(5)]
 		}
 		whole, now := newTimeWait(t, rng), int64(0)
-		var m Remnant
+		var m TimeWaitState
 		for m.Save(whole); whole.State() == TimeWait && now < int64(5*time.Second); now += rng.Int64N(int64(time.Second)) {
 			size := rng.IntN(3)
 			s := Segment{
@@ -46,10 +46,10 @@ func TestRemnantAnswersLikeItsConnection(t *testing.T) {
 			m.Restore(&restored, new(Shared))
 			end, taken := m.End(), whole.Receive(&s, nil, now)
 			if restored.Receive(&s, nil, now) != taken || whole.NextAck(&want, now) != restored.NextAck(&got, now) || !reflect.DeepEqual(got, want) {
-				t.Fatalf("seed %d: the remnant answers %+v with\n%+v, and the connection with\n%+v", seed, s, got, want)
+				t.Fatalf("seed %d: the saved state answers %+v with\n%+v, and the connection with\n%+v", seed, s, got, want)
 			}
 			if m.Save(&restored) != taken || taken && m.End() != whole.Deadline() {
-				t.Fatalf("seed %d: after %+v the remnant ends at %d, and the connection at %d", seed, s, m.End(), whole.Deadline())
+				t.Fatalf("seed %d: after %+v the saved state ends at %d, and the connection at %d", seed, s, m.End(), whole.Deadline())
 			}
 			switch {
 			case !taken:
