@@ -17,6 +17,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
 // forEachPeer runs a test with a peer of a host with several cores, on each TCP and in each family.
@@ -388,17 +389,17 @@ func (w *world) mustRoute(to string, from netip.Addr) {
 func TestCoresShareALease(t *testing.T) {
 	forEachQueueCount(t, func(t *testing.T, w *world, d *movingDevice) {
 		d.moveTo(2)
-		server := w.serveDHCP(2 * time.Minute)
+		server := stacktest.NewDHCPServer(w.link(), 2*time.Minute)
 		w.open(Config{Cores: testCores}, Interface{DHCP: true})
 		w.until("a lease", time.Minute, w.isReady)
 		w.pass(80 * time.Second)
 		want := []dhcpv4.MessageType{dhcpv4.MessageTypeDiscover, dhcpv4.MessageTypeRequest, dhcpv4.MessageTypeRequest}
-		if got := server.kinds(); !slices.Equal(got, want) || w.coresWith(leased) != testCores {
+		if got := server.Kinds(); !slices.Equal(got, want) || w.coresWith(leased) != testCores {
 			t.Errorf("the server has got %v, and %d cores have the address", got, w.coresWith(leased))
 		}
 		w.mustRoute("198.51.100.7:53", leased)
-		server.silent = true
-		if w.pass(2 * time.Minute); w.coresWith(leased) != 0 || server.answers(leased) {
+		server.Silent = true
+		if w.pass(2 * time.Minute); w.coresWith(leased) != 0 || server.Answers(leased) {
 			t.Errorf("%d cores have the address after the lease", w.coresWith(leased))
 		}
 		w.mustRoute("198.51.100.7:53", netip.Addr{})
@@ -408,9 +409,9 @@ func TestCoresShareALease(t *testing.T) {
 func TestCoresShareAdvertisedAddresses(t *testing.T) {
 	forEachQueueCount(t, func(t *testing.T, w *world, d *movingDevice) {
 		d.moveTo(2)
-		router := w.serveRA(prefixInfo(subnet6, 0xc0, 100, 100))
+		router := stacktest.NewRouter(w.link(), prefixInfo(subnet6, 0xc0, 100, 100))
 		probes := map[netip.Addr]int{}
-		router.used = func(a netip.Addr) bool { probes[a]++; return false }
+		router.Used = func(a netip.Addr) bool { probes[a]++; return false }
 		h := w.open(Config{Cores: testCores}, Interface{SLAAC: true})
 		w.until("an address", time.Minute, w.isReady)
 		a := advertisedOf(h).Addrs[0].Addr()
@@ -418,10 +419,10 @@ func TestCoresShareAdvertisedAddresses(t *testing.T) {
 			t.Errorf("%d cores have the address", w.coresWith(a))
 		}
 		w.mustRoute("[2001:db8::7]:53", a)
-		if w.pass(time.Minute); router.asked != 1 || probes[a] != 1 || len(probes) != 2 {
-			t.Errorf("the host has sent %d solicitations and the probes %v", router.asked, probes)
+		if w.pass(time.Minute); router.Asked != 1 || probes[a] != 1 || len(probes) != 2 {
+			t.Errorf("the host has sent %d solicitations and the probes %v", router.Asked, probes)
 		}
-		router.off = true
+		router.Off = true
 		if w.pass(time.Minute); w.coresWith(a) != 0 {
 			t.Errorf("%d cores have the address after its lifetime", w.coresWith(a))
 		}
@@ -439,7 +440,7 @@ func TestCoresDropADuplicateAddress(t *testing.T) {
 					}
 					ready(t, host(t, Config{}, "first", far, at))
 					p := netip.MustParsePrefix(at)
-					h, err := New(Config{Cores: testCores, Interfaces: []Interface{{Device: cable{l.wrap(near)}, Addrs: []netip.Prefix{p}}}})
+					h, err := New(Config{Cores: testCores, Interfaces: []Interface{{Device: stacktest.External{Device: l.wrap(near)}, Addrs: []netip.Prefix{p}}}})
 					if err != nil {
 						t.Fatal(err)
 					}

@@ -18,6 +18,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/loop"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
 type doorbellCounter struct {
@@ -191,7 +192,7 @@ func descend(f func(), top *byte, at uintptr) uintptr {
 // The fast path checks a neighbour only after its entry has changed. A stale entry must still be probed.
 func TestDatagramsProbeStaleNeighbors(t *testing.T) {
 	w := newWorld(t, 1)
-	w.addMovable(hal.MAC{2, 0, 0, 0, 0, 0x11})
+	stacktest.NewMovable(w.link(), hal.MAC{2, 0, 0, 0, 0, 0x11})
 	h := w.open(Config{}, Interface{Addrs: []netip.Prefix{netip.PrefixFrom(host4, 24)}})
 	w.until("the host is ready", time.Minute, w.isReady)
 	h.own.routeCache.JoinsAll = true // as outside of simulations

@@ -16,6 +16,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/loop"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
@@ -166,7 +167,7 @@ func TestDatagramsEqualThoseOfEndpoint(t *testing.T) {
 // withdraws its prefix, and advertises another.
 func TestCachedRoutesFollowRouters(t *testing.T) {
 	w := newWorld(t, 1)
-	r := w.serveRA(prefixInfo(subnet6, 0xc0, 7200, 3600))
+	r := stacktest.NewRouter(w.link(), prefixInfo(subnet6, 0xc0, 7200, 3600))
 	h := w.open(Config{}, Interface{SLAAC: true})
 	w.until("a global address", time.Minute, w.isReady)
 
@@ -193,8 +194,8 @@ func TestCachedRoutesFollowRouters(t *testing.T) {
 		t.Errorf("the second datagram came from %v, and the endpoint sent %d", from, byEndpoint(s)-known)
 	}
 	second := netip.MustParsePrefix("fd88::/64")
-	r.options = slices.Concat(prefixInfo(subnet6, 0xc0, 7200, 0), prefixInfo(second, 0xc0, 7200, 3600))
-	r.advertise()
+	r.Options = slices.Concat(prefixInfo(subnet6, 0xc0, 7200, 0), prefixInfo(second, 0xc0, 7200, 3600))
+	r.Advertise()
 	w.pass(5 * time.Second)
 	if from := write(); !second.Contains(from) {
 		t.Errorf("sent from %v; the router wants addresses of %v", from, second)
@@ -211,7 +212,7 @@ func TestCachedRoutesFollowRouters(t *testing.T) {
 // is written in the turn that receives the address.
 func TestDatagramsStayInOrder(t *testing.T) {
 	w := newWorld(t, 1)
-	m := w.addMovable(hal.MAC{2, 0, 0, 0, 0, 0x11})
+	m := stacktest.NewMovable(w.link(), hal.MAC{2, 0, 0, 0, 0, 0x11})
 	var order []byte
 	w.stations = append(w.stations, func(p []byte) {
 		if p[12] == 8 && p[13] == 0 && p[23] == 17 {
@@ -228,7 +229,7 @@ func TestDatagramsStayInOrder(t *testing.T) {
 		h.own.loop.Request(loop.Receive)
 	}
 	w.settle()
-	if !slices.Equal(order, []byte{0, 1, 2}) || len(m.sent) != 3 {
+	if !slices.Equal(order, []byte{0, 1, 2}) || len(m.Sent) != 3 {
 		t.Errorf("datagrams arrived in order %v, want 0, 1, 2", order)
 	}
 }
@@ -237,7 +238,7 @@ func TestDatagramsStayInOrder(t *testing.T) {
 // an address when its lease changes.
 func TestCachedRoutesEndWithTheirAddresses(t *testing.T) {
 	w := newWorld(t, 1)
-	d := w.serveDHCP(time.Hour)
+	d := stacktest.NewDHCPServer(w.link(), time.Hour)
 	h := w.open(Config{}, Interface{DHCP: true})
 	w.until("a lease", time.Minute, w.isReady)
 	peer := netip.MustParseAddrPort("10.0.0.9:7")
@@ -249,7 +250,7 @@ func TestCachedRoutesEndWithTheirAddresses(t *testing.T) {
 	if byEndpoint(s) > 0 {
 		t.Fatal("no route was cached")
 	}
-	d.extra = []dhcpv4.Option{dhcpv4.OptSubnetMask(net.CIDRMask(16, 32))}
+	d.Extra = []dhcpv4.Option{dhcpv4.OptSubnetMask(net.CIDRMask(16, 32))}
 	w.until("the other mask", time.Hour, func() bool { l, _ := h.Leases(); return len(l) == 1 && l[0].Addrs[0].Bits() == 16 })
 	if h.own.st.IsSubnetBroadcast(0, ipv4.ProtocolNumber, gv.Address(netip.MustParseAddr("10.0.0.255"))) {
 		t.Errorf("10.0.0.255 is still a broadcast address; %v", h.Stats().Interfaces[0].Addrs)

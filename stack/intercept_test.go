@@ -12,6 +12,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/intercept"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
 // behind returns a client, and a gateway that intercepts its connections.
@@ -204,18 +205,18 @@ func TestInterceptOnTwoInterfaces(t *testing.T) {
 // An intercepting host must not take it for the address of another host.
 func TestFragmentToNewAddress(t *testing.T) {
 	w := newWorld(t, 1)
-	r := w.serveRA(prefixInfo(subnet6, 0xc0, 10, 10))
+	r := stacktest.NewRouter(w.link(), prefixInfo(subnet6, 0xc0, 10, 10))
 	h := w.open(Config{}, Interface{SLAAC: true})
 	addrs := func() []netip.Prefix { return h.Stats().Interfaces[0].Addrs }
 	w.until("an address", time.Minute, func() bool { return len(addrs()) > 0 })
 	own := addrs()[0].Addr()
 	startIntercept(t, h, api.UDP6, api.InterceptConfig{})
-	r.off = true
+	r.Off = true
 	w.until("the address has expired", time.Minute, func() bool { return len(addrs()) == 0 })
 	w.settle()
 	fragment := append([]byte{17, 0, 0, 1, 0, 0, 0, 1}, make([]byte, 8)...) // of a datagram, and more follow
 	ip := append([]byte{0x60, 0, 0, 0, 0, byte(len(fragment)), 44, 64}, netip.MustParseAddr("2001:db8::1").AsSlice()...)
-	r.advertise()
+	r.Advertise()
 	w.send(ether(w.mac(), routerMAC, 0x86dd, append(append(ip, own.AsSlice()...), fragment...)))
 	w.settle()
 	w.until("the address is there again", time.Minute, func() bool { return len(addrs()) > 0 })

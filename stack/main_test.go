@@ -18,6 +18,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack/internal/hostaccess"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 	"go.uber.org/goleak"
 )
 
@@ -159,35 +160,26 @@ func ready(t *testing.T, hosts ...*Host) {
 	}
 }
 
+// maxUnresolved is the limit of package netconf, as peers and programs see it.
+const maxUnresolved = 60
+
+// Short names for the addresses and packets of the fake peers.
 var (
-	movable4, movable6 = netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("fd77::2")
-	host4, host6       = netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("fd77::1")
-)
-
-// The limits and groups of package netconf, as peers and programs see them.
-const (
-	maxUnresolved = 60
-	maxAdvertised = 16
-	quietStart    = 10 * time.Second
-)
-
-var allSystems, allNodes = netip.MustParseAddr("224.0.0.1"), netip.MustParseAddr("ff02::1")
-
-var leased = netip.MustParseAddr("10.0.0.50")
-
-var (
-	routerMAC = hal.MAC{2, 0, 0, 0, 0, 0xa}
-	routerLL  = netip.MustParseAddr("fe80::a")
+	host4     = stacktest.Host4
+	host6     = stacktest.Host6
+	movable4  = stacktest.Movable4
+	movable6  = stacktest.Movable6
+	leased    = stacktest.Leased
+	routerMAC = stacktest.RouterMAC
 	subnet6   = netip.MustParsePrefix("fd77::/64")
-)
 
-// prefixInfo returns a prefix information option. Flags: 0x80 on-link, 0x40 autonomous (SLAAC).
-func prefixInfo(p netip.Prefix, flags byte, valid, preferred uint32) []byte {
-	o := []byte{3, 4, byte(p.Bits()), flags}
-	o = binary.BigEndian.AppendUint32(o, valid)
-	o = binary.BigEndian.AppendUint32(o, preferred)
-	return append(append(o, 0, 0, 0, 0), p.Addr().AsSlice()...)
-}
+	ether      = stacktest.Ether
+	udp4       = stacktest.UDP4
+	arpPacket  = stacktest.ARP
+	icmp6      = stacktest.ICMP6
+	prefixInfo = stacktest.PrefixInfo
+	sum        = stacktest.Sum
+)
 
 // advertisedOf returns the configuration that a host got from routers.
 func advertisedOf(h *Host) Lease {
@@ -357,17 +349,6 @@ func synFrame(to hal.MAC, src, dst netip.Addr) []byte {
 	binary.BigEndian.PutUint16(tcp[14:], 65535)
 	binary.BigEndian.PutUint16(tcp[16:], ^sum(sum(6+20, ip[12:20]), tcp))
 	return p
-}
-
-func sum(init uint16, b []byte) uint16 {
-	s := uint32(init)
-	for i := 0; i < len(b); i += 2 {
-		s += uint32(b[i])<<8 | uint32(b[i+1])
-	}
-	for s > 0xffff {
-		s = s>>16 + s&0xffff
-	}
-	return uint16(s)
 }
 
 // newestSocket returns the open socket that was made last.

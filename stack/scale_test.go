@@ -9,12 +9,13 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/roster"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
 // A crowd is a world whose host has many connections. It counts how many of them the host visits.
 type crowd struct {
 	*testPeer
-	wire  *shrinking
+	wire  *stacktest.Shrinking
 	conns []*socket
 	next  int // the number of the next connection
 
@@ -24,7 +25,7 @@ type crowd struct {
 
 func newCrowd(t *testing.T, cfg Config) *crowd {
 	w := newWorld(t, 1)
-	wire := &shrinking{Device: w.dev, mtu: w.dev.Info().MTU}
+	wire := &stacktest.Shrinking{Device: w.dev, MTU: w.dev.Info().MTU}
 	w.dev = wire
 	c := &crowd{testPeer: w.newPeer(cfg, "IPv4"), wire: wire}
 	c.listen()
@@ -132,7 +133,7 @@ var chores = []struct {
 		}
 	}},
 	{"smaller MTU", true, func(c *crowd) {
-		c.wire.mtu = 1300
+		c.wire.MTU = 1300
 		c.pass(time.Second)
 		if mtu := c.h.own.links[0].bridge.MTU(); mtu != 1300 {
 			c.t.Errorf("the MTU is %d", mtu)

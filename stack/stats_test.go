@@ -12,6 +12,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack/internal/roster"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
 // The bytes that a program has written, and the peer does not acknowledge since it does not read,
@@ -99,12 +100,12 @@ func TestPendingBatch(t *testing.T) {
 // The routes are those of the present lease.
 func TestStatsHaveCurrentRoutes(t *testing.T) {
 	w := newWorld(t, 1)
-	d := w.serveDHCP(time.Hour)
+	d := stacktest.NewDHCPServer(w.link(), time.Hour)
 	h := w.open(Config{}, Interface{DHCP: true})
 	routesAre := func(want string) func() bool { return func() bool { return fmt.Sprint(h.Stats().Routes) == want } }
 	w.until("the server as router", time.Minute, routesAre("[{10.0.0.0/24 invalid IP eth0} {0.0.0.0/0 10.0.0.1 eth0}]"))
-	d.extra = []dhcpv4.Option{dhcpv4.OptRouter([]byte{10, 0, 0, 9})}
+	d.Extra = []dhcpv4.Option{dhcpv4.OptRouter([]byte{10, 0, 0, 9})}
 	w.until("another router", time.Hour, routesAre("[{10.0.0.0/24 invalid IP eth0} {0.0.0.0/0 10.0.0.9 eth0}]"))
-	d.silent = true
+	d.Silent = true
 	w.until("no routes", 2*time.Hour, routesAre("[]"))
 }

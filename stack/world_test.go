@@ -1,15 +1,14 @@
 package stack
 
 import (
-	"encoding/binary"
 	"math/rand/v2"
-	"net/netip"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 )
 
@@ -167,51 +166,13 @@ func (w *world) isReady() bool {
 
 func (w *world) mac() hal.MAC { return w.dev.Info().MAC }
 
-func ether(to, from hal.MAC, etherType uint16, payload []byte) []byte {
-	p := append(append([]byte(nil), to[:]...), from[:]...)
-	return append(binary.BigEndian.AppendUint16(p, etherType), payload...)
-}
-
-// udp4 returns a UDP datagram over IPv4 with valid checksums.
-func udp4(from, to netip.AddrPort, payload []byte) []byte {
-	p := make([]byte, 28, 28+len(payload))
-	p[0], p[8], p[9] = 0x45, 64, 17
-	binary.BigEndian.PutUint16(p[2:], uint16(28+len(payload)))
-	copy(p[12:], from.Addr().AsSlice())
-	copy(p[16:], to.Addr().AsSlice())
-	binary.BigEndian.PutUint16(p[10:], ^sum(0, p[:20]))
-	binary.BigEndian.PutUint16(p[20:], from.Port())
-	binary.BigEndian.PutUint16(p[22:], to.Port())
-	binary.BigEndian.PutUint16(p[24:], uint16(8+len(payload)))
-	p = append(p, payload...)
-	even := append([]byte(nil), p[20:]...)
-	if len(even)%2 > 0 {
-		even = append(even, 0)
+// link returns the world's cable, for a fake peer.
+func (w *world) link() stacktest.Link {
+	return stacktest.Link{
+		T:       w.t,
+		HostMAC: w.mac(),
+		Send:    w.send,
+		Attach:  func(receive func([]byte)) { w.stations = append(w.stations, receive) },
+		Settle:  w.settle,
 	}
-	binary.BigEndian.PutUint16(p[26:], ^sum(sum(17+uint16(len(p)-20), p[12:20]), even))
-	return p
-}
-
-// arpPacket returns an ARP request (1) or reply (2).
-func arpPacket(op byte, from hal.MAC, fromIP netip.Addr, to hal.MAC, toIP netip.Addr) []byte {
-	p := append([]byte{0, 1, 8, 0, 6, 4, 0, op}, from[:]...)
-	p = append(append(p, fromIP.AsSlice()...), to[:]...)
-	return append(p, toIP.AsSlice()...)
-}
-
-// icmp6 returns an ICMPv6 message with a valid checksum and hop limit 255, as neighbour
-// discovery requires.
-func icmp6(from, to netip.Addr, body []byte) []byte {
-	if len(body)%2 > 0 {
-		panic("odd")
-	}
-	p := make([]byte, 40, 40+len(body))
-	p[0], p[6], p[7] = 0x60, 58, 255
-	binary.BigEndian.PutUint16(p[4:], uint16(len(body)))
-	copy(p[8:], from.AsSlice())
-	copy(p[24:], to.AsSlice())
-	p = append(p, body...)
-	p[42], p[43] = 0, 0
-	binary.BigEndian.PutUint16(p[42:], ^sum(sum(58+uint16(len(body)), p[8:40]), p[40:]))
-	return p
 }

@@ -98,6 +98,8 @@ var arrows = []arrow{
 		"TCP as a state machine: segments and the time are arguments, so it depends on no device and no clock"},
 	{"stack/internal/dhcp", nil,
 		"a protocol as a state machine: time, randomness and messages are arguments"},
+	{"stack/internal/stacktest", []string{"hal", "hal/tap", "internal/testutil/netlab", "internal/testutil/testenv"},
+		"the internal tests of stack use its fake peers, so it cannot import stack"},
 	{"stack/internal/netconf", []string{"hal", "hal/offload", "stack/internal/bridge", "stack/internal/dhcp", "stack/internal/gv", "stack/internal/iplayer", "stack/internal/timers", "stack/internal/workaround"},
 		"it configures addresses, routes and neighbours, and knows no socket"},
 	{"stack/internal/hostaccess", nil,
@@ -215,7 +217,7 @@ var arrows = []arrow{
 }
 
 // testSupport lists packages that import "testing". No program may import them.
-var testSupport = []string{"hal/haltest", "hal/internal/netiftest", "internal/testutil/transporttest", "internal/testutil/netlab", "internal/testutil/testenv", "internal/tests/repotest", "examples/internal/exampletest", "interop/internal/rig"}
+var testSupport = []string{"hal/haltest", "hal/internal/netiftest", "stack/internal/stacktest", "internal/testutil/transporttest", "internal/testutil/netlab", "internal/testutil/testenv", "internal/tests/repotest", "examples/internal/exampletest", "interop/internal/rig"}
 
 func TestArrows(t *testing.T) {
 	for _, f := range repo(t).files {
@@ -290,7 +292,7 @@ var foreignImports = []foreignImport{
 		"only drivers of the kernel's devices, the sandbox and tests configure the kernel"},
 	{"golang.org/x/net", []string{"api/internal/dns", "sim", "gateway", "internal/sandbox"},
 		"its parsers of DNS messages and of HPACK are the ones that the standard library uses, and import nothing; the rest of that module is for tests"},
-	{"github.com/insomniacslk/dhcp", []string{"stack/internal/dhcp", "gateway"},
+	{"github.com/insomniacslk/dhcp", []string{"stack/internal/dhcp", "stack/internal/stacktest", "gateway"},
 		"it encodes and decodes the messages of the DHCP client and server; the rest of that module is not needed"},
 	{"github.com/anishathalye/porcupine", []string{"sim/history"},
 		"only tests that check a history link its checker"},

@@ -2,6 +2,7 @@ package netconf
 
 import (
 	"errors"
+	"flag"
 	"log/slog"
 	"net/netip"
 	"slices"
@@ -21,7 +22,10 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	flag.Set("test.parallel", "8") // the tests with the kernel wait more than they compute
+	goleak.VerifyTestMain(m)
+}
 
 // A rig is a Manager on a gVisor stack, with a bridge to a wire in memory and a virtual clock. The rig plays the core, and
 // the test plays the other hosts on the wire.

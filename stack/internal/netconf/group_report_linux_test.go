@@ -1,4 +1,4 @@
-package stack
+package netconf_test
 
 import (
 	"net/netip"
@@ -8,18 +8,21 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
 // TestKernelSwitchLearnsGroups: a bridge of the kernel with IGMP and MLD snooping sends a
 // group's packets only to ports where it has received a membership report.
 func TestKernelSwitchLearnsGroups(t *testing.T) {
-	needs(t, "bridge")
+	stacktest.NeedTAP(t, "bridge")
+	t.Parallel()
 	ns := netlab.New(t).Namespace("a")
 	addBridge(ns)
 	ns.Run("ip", "link", "set", "br0", "type", "bridge", "mcast_snooping", "1", "mcast_querier", "1")
-	dev := openTAP(t, ns, "rt0")
+	dev := stacktest.OpenTAP(t, ns, "rt0")
 	ns.Run("ip", "link", "set", "rt0", "master", "br0", "up")
-	h, err := New(Config{Interfaces: []Interface{{Device: dev, Addrs: []netip.Prefix{
+	h, err := stack.New(stack.Config{Interfaces: []stack.Interface{{Device: dev, Addrs: []netip.Prefix{
 		netip.MustParsePrefix("10.77.0.2/24"), netip.MustParsePrefix("fd77::12:3456/64")}}}})
 	if err != nil {
 		t.Fatal(err)

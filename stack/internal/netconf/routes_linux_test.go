@@ -1,4 +1,4 @@
-package stack
+package netconf_test
 
 import (
 	"net"
@@ -8,15 +8,18 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/stack"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
 // TestAnswersFromTheOtherInterface: only one of two interfaces has default routes. The host
 // also answers packets that arrive on the other interface from outside of its link, as the
 // kernel does.
 func TestAnswersFromTheOtherInterface(t *testing.T) {
-	needs(t, "ping")
+	stacktest.NeedTAP(t, "ping")
+	t.Parallel()
 	ns := netlab.New(t).Namespace("a")
-	first, second := openTAP(t, ns, "rt0"), openTAP(t, ns, "rt1")
+	first, second := stacktest.OpenTAP(t, ns, "rt0"), stacktest.OpenTAP(t, ns, "rt1")
 	for _, args := range [][]string{
 		{"address", "add", "10.1.0.1/24", "dev", "rt0"}, {"address", "add", "10.2.0.1/24", "dev", "rt1"},
 		{"address", "add", "fd01::1/64", "dev", "rt0", "nodad"}, {"address", "add", "fd02::1/64", "dev", "rt1", "nodad"},
@@ -27,12 +30,12 @@ func TestAnswersFromTheOtherInterface(t *testing.T) {
 	}
 	// The answers arrive on another interface than the one by which the questions left.
 	ns.Run("ip", "netns", "exec", ns.Name(), "sh", "-ec", "for f in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 0 >$f; done")
-	h, err := New(Config{
-		Interfaces: []Interface{
+	h, err := stack.New(stack.Config{
+		Interfaces: []stack.Interface{
 			{Name: "eth0", Device: first, Addrs: []netip.Prefix{netip.MustParsePrefix("10.1.0.2/24"), netip.MustParsePrefix("fd01::2/64")}},
 			{Name: "eth1", Device: second, Addrs: []netip.Prefix{netip.MustParsePrefix("10.2.0.2/24"), netip.MustParsePrefix("fd02::2/64")}},
 		},
-		Routes: []Route{
+		Routes: []stack.Route{
 			{To: netip.MustParsePrefix("0.0.0.0/0"), Via: netip.MustParseAddr("10.1.0.1")},
 			{To: netip.MustParsePrefix("::/0"), Via: netip.MustParseAddr("fd01::1")},
 		},
@@ -83,9 +86,10 @@ func TestAnswersFromTheOtherInterface(t *testing.T) {
 // TestRouterOutsideOfThePrefix: the host has /32 and /128 addresses, and its routers are on
 // the link.
 func TestRouterOutsideOfThePrefix(t *testing.T) {
-	needs(t, "ping")
+	stacktest.NeedTAP(t, "ping")
+	t.Parallel()
 	ns := netlab.New(t).Namespace("a")
-	dev := openTAP(t, ns, "rt0")
+	dev := stacktest.OpenTAP(t, ns, "rt0")
 	for _, args := range [][]string{
 		{"address", "add", "10.1.0.1/32", "dev", "rt0"}, {"address", "add", "fd01::1/128", "dev", "rt0", "nodad"},
 		{"address", "add", "192.0.2.1/32", "dev", "lo"}, {"address", "add", "2001:db8::1/128", "dev", "lo"},
@@ -94,9 +98,9 @@ func TestRouterOutsideOfThePrefix(t *testing.T) {
 	} {
 		ns.Run("ip", args...)
 	}
-	h, err := New(Config{
-		Interfaces: []Interface{{Device: dev, Addrs: []netip.Prefix{netip.MustParsePrefix("203.0.113.5/32"), netip.MustParsePrefix("2001:db8:5::5/128")}}},
-		Routes: []Route{
+	h, err := stack.New(stack.Config{
+		Interfaces: []stack.Interface{{Device: dev, Addrs: []netip.Prefix{netip.MustParsePrefix("203.0.113.5/32"), netip.MustParsePrefix("2001:db8:5::5/128")}}},
+		Routes: []stack.Route{
 			{To: netip.MustParsePrefix("0.0.0.0/0"), Via: netip.MustParseAddr("10.1.0.1")},
 			{To: netip.MustParsePrefix("::/0"), Via: netip.MustParseAddr("fd01::1")},
 		},

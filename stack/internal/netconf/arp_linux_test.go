@@ -1,4 +1,4 @@
-package stack
+package netconf_test
 
 import (
 	"net"
@@ -8,20 +8,23 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
 // TestKernelMoves: the kernel gets another link address and announces it. Established
 // connections continue, over both families.
 func TestKernelMoves(t *testing.T) {
-	needs(t)
+	stacktest.NeedTAP(t)
+	t.Parallel()
 	ns := netlab.New(t).Namespace("a")
 	addBridge(ns)
 	ns.Run("ip", "netns", "exec", ns.Name(), "sh", "-ec",
 		"echo 1 >/proc/sys/net/ipv4/conf/br0/arp_notify; echo 1 >/proc/sys/net/ipv6/conf/br0/ndisc_notify")
 	ns.Run("ip", "link", "set", "br0", "address", "02:00:00:00:00:11")
-	dev := openTAP(t, ns, "rt0")
+	dev := stacktest.OpenTAP(t, ns, "rt0")
 	ns.Run("ip", "link", "set", "rt0", "master", "br0", "up")
-	h, err := New(Config{Interfaces: []Interface{{Device: dev, Addrs: []netip.Prefix{
+	h, err := stack.New(stack.Config{Interfaces: []stack.Interface{{Device: dev, Addrs: []netip.Prefix{
 		netip.MustParsePrefix("10.77.0.2/24"), netip.MustParsePrefix("fd77::2/64")}}}})
 	if err != nil {
 		t.Fatal(err)

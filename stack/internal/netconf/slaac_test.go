@@ -1,4 +1,4 @@
-package stack
+package netconf_test
 
 import (
 	"crypto/sha256"
@@ -14,79 +14,13 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/stack"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/netconf"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
-
-// radvd is a router on the cable of a world.
-type radvd struct {
-	w       *world
-	mac     hal.MAC
-	ip      netip.Addr
-	isHost  bool   // its neighbour advertisements have no router flag
-	options []byte // of its advertisements
-	life    uint16 // as a default router, in seconds
-	flags   byte   // preference
-	// used reports whether another host has an address. That host then replies to probes.
-	used  func(netip.Addr) bool
-	asked int // solicitations
-	off   bool
-}
-
-func (w *world) serveRA(options ...[]byte) *radvd {
-	r := &radvd{w: w, mac: routerMAC, ip: routerLL, options: slices.Concat(options...), life: 1800, used: func(netip.Addr) bool { return false }}
-	w.stations = append(w.stations, r.frame)
-	return r
-}
-
-func (r *radvd) frame(p []byte) {
-	if p[12] != 0x86 || p[13] != 0xdd || p[20] != 58 {
-		return
-	}
-	body := p[54:]
-	if r.off {
-		return
-	}
-	switch body[0] {
-	case 133:
-		r.asked++
-		r.advertise()
-	case 135:
-		target := netip.AddrFrom16([16]byte(body[8:24]))
-		check := netip.AddrFrom16([16]byte(p[22:38])).IsUnspecified()
-		switch {
-		case check && r.used(target):
-			r.w.send(r.neighbor(hal.MAC{2, 0, 0, 0, 0, 0xee}, target, allNodes))
-		case target == r.ip && (p[0] == 0x33 || hal.MAC(p[:6]) == r.mac):
-			r.w.send(r.neighbor(r.mac, target, netip.AddrFrom16([16]byte(p[22:38]))))
-		}
-	}
-}
-
-// neighbor returns a neighbour advertisement of target with the link address mac.
-func (r *radvd) neighbor(mac hal.MAC, target, to netip.Addr) []byte {
-	body := append([]byte{136, 0, 0, 0, 0x60, 0, 0, 0}, target.AsSlice()...)
-	body = append(append(body, 2, 1), mac[:]...)
-	if target == r.ip && !r.isHost {
-		body[4] |= 0x80
-	}
-	station := r.w.mac()
-	if to.IsMulticast() {
-		station = hal.MAC{0x33, 0x33, 0, 0, 0, 1}
-	}
-	return ether(station, mac, 0x86dd, icmp6(target, to, body))
-}
-
-// advertise sends a router advertisement.
-func (r *radvd) advertise() { r.w.send(advertisement(r.mac, r.ip, r.life, r.flags, r.options)) }
-
-func advertisement(mac hal.MAC, from netip.Addr, life uint16, flags byte, options []byte) []byte {
-	body := []byte{134, 0, 0, 0, 64, flags, byte(life >> 8), byte(life), 0, 0, 0, 0, 0, 0, 0, 0}
-	body = append(append(body, 1, 1), mac[:]...)
-	body = append(body, options...)
-	return ether(hal.MAC{0x33, 0x33, 0, 0, 0, 1}, mac, 0x86dd, icmp6(from, allNodes, body))
-}
 
 func rdnss(life uint32, servers ...string) []byte {
 	o := binary.BigEndian.AppendUint32([]byte{25, byte(1 + 2*len(servers)), 0, 0}, life)
@@ -129,8 +63,8 @@ func (w *world) has6(a netip.Addr) (yes bool) {
 	group := gv.IP(header.SolicitedNodeAddr(gv.Address(a)))
 	g := group.As16()
 	body := append([]byte{135, 0, 0, 0, 0, 0, 0, 0}, a.AsSlice()...)
-	body = append(append(body, 1, 1), routerMAC[:]...)
-	w.send(ether(hal.MAC{0x33, 0x33, g[12], g[13], g[14], g[15]}, routerMAC, 0x86dd, icmp6(routerLL, group, body)))
+	body = append(append(body, 1, 1), stacktest.RouterMAC[:]...)
+	w.send(stacktest.Ether(hal.MAC{0x33, 0x33, g[12], g[13], g[14], g[15]}, stacktest.RouterMAC, 0x86dd, stacktest.ICMP6(stacktest.RouterIP, group, body)))
 	w.settle()
 	w.stations = w.stations[:len(w.stations)-1]
 	return yes
@@ -138,20 +72,20 @@ func (w *world) has6(a netip.Addr) (yes bool) {
 
 func TestSLAAC(t *testing.T) { forEachSettler(t, testSLAAC) }
 
-func testSLAAC(t *testing.T, cfg Config) {
+func testSLAAC(t *testing.T, cfg stack.Config) {
 	w := newWorld(t, 1)
-	r := w.serveRA(prefixInfo(subnet6, 0xc0, 7200, 3600), rdnss(600, "fd77::53", "fe80::53"), dnssl(600, "lan", "example"),
+	r := stacktest.NewRouter(w.link(), stacktest.PrefixInfo(subnet6, 0xc0, 7200, 3600), rdnss(600, "fd77::53", "fe80::53"), dnssl(600, "lan", "example"),
 		routeInfo(netip.MustParsePrefix("2001:db8::/32"), 900))
 	dev := &steerRecorder{Device: w.dev}
-	h := w.open(cfg, Interface{SLAAC: true, Device: dev, Addrs: []netip.Prefix{netip.MustParsePrefix("fd01::2/64")}})
+	h := w.open(cfg, stack.Interface{SLAAC: true, Device: dev, Addrs: []netip.Prefix{netip.MustParsePrefix("fd01::2/64")}})
 	w.stations = append(w.stations, func(p []byte) {
 		if p[12] == 0x86 && p[54] == 135 && p[22] == 0 && !slices.Contains(dev.last.Addrs, netip.AddrFrom16([16]byte(p[62:78]))) {
 			t.Errorf("the device learns too late of an address that is being checked: % x", p)
 		}
 	})
 	took := w.until("a global address", time.Minute, w.isReady)
-	if took < time.Second || took > 3*time.Second || r.asked == 0 {
-		t.Errorf("ready after %v, %d solicitations", took, r.asked)
+	if took < time.Second || took > 3*time.Second || r.Asked == 0 {
+		t.Errorf("ready after %v, %d solicitations", took, r.Asked)
 	}
 	l := advertisedOf(h)
 	if len(l.Addrs) != 1 || l.Addrs[0].Masked() != subnet6 {
@@ -164,28 +98,28 @@ func testSLAAC(t *testing.T, cfg Config) {
 	if !w.has6(a) {
 		t.Error("the address does not answer")
 	}
-	want := Lease{
-		Interface: "eth0", Addrs: l.Addrs, Routers: []netip.Addr{routerLL.WithZone("eth0")},
+	want := stack.Lease{
+		Interface: "eth0", Addrs: l.Addrs, Routers: []netip.Addr{stacktest.RouterIP.WithZone("eth0")},
 		DNS:     []netip.Addr{netip.MustParseAddr("fd77::53"), netip.MustParseAddr("fe80::53%eth0")},
 		Domains: []string{"lan.example"},
 	}
 	if !reflect.DeepEqual(l, want) {
 		t.Errorf("advertised:\n%+v, want\n%+v", l, want)
 	}
-	if !h.hasRoute("::/0", "fe80::a") || !h.hasRoute("fd77::/64", "") || !h.hasRoute("2001:db8::/32", "fe80::a") {
-		t.Errorf("routes: %v", h.own.st.GetRouteTable())
+	if !hasRoute(h, "::/0", "fe80::a") || !hasRoute(h, "fd77::/64", "") || !hasRoute(h, "2001:db8::/32", "fe80::a") {
+		t.Errorf("routes: %v", managerOf(h).Stack().GetRouteTable())
 	}
 	if got := h.Stats().Interfaces[0].Addrs; len(got) != 2 || got[1] != l.Addrs[0] || !w.has6(got[0].Addr()) {
 		t.Errorf("addresses: %v", got)
 	}
-	for _, g := range []netip.Addr{allNodes, gv.IP(header.SolicitedNodeAddr(gv.Address(a)))} {
+	for _, g := range []netip.Addr{stacktest.AllNodes, gv.IP(header.SolicitedNodeAddr(gv.Address(a)))} {
 		if !slices.Contains(dev.last.Groups, g) {
 			t.Errorf("the device is not told of group %v: %v", g, dev.last.Groups)
 		}
 	}
 
 	// From here on the router sends nothing. Each value expires after its own lifetime.
-	r.off = true
+	r.Off = true
 	start := w.now
 	for _, c := range []struct {
 		after time.Duration
@@ -193,10 +127,10 @@ func testSLAAC(t *testing.T, cfg Config) {
 		what  string
 	}{
 		{10 * time.Minute, func() bool { l := advertisedOf(h); return l.DNS == nil && l.Domains == nil }, "the name servers"},
-		{15 * time.Minute, func() bool { return !h.hasRoute("2001:db8::/32", "fe80::a") }, "the route"},
-		{30 * time.Minute, func() bool { return !h.hasRoute("::/0", "fe80::a") && advertisedOf(h).Routers == nil }, "the default route"},
+		{15 * time.Minute, func() bool { return !hasRoute(h, "2001:db8::/32", "fe80::a") }, "the route"},
+		{30 * time.Minute, func() bool { return !hasRoute(h, "::/0", "fe80::a") && advertisedOf(h).Routers == nil }, "the default route"},
 		{2 * time.Hour, func() bool {
-			return !h.hasRoute("fd77::/64", "") && !w.has6(a) && !slices.Contains(dev.last.Addrs, a)
+			return !hasRoute(h, "fd77::/64", "") && !w.has6(a) && !slices.Contains(dev.last.Addrs, a)
 		}, "the prefix and the address"},
 	} {
 		w.pass(start.Add(c.after).Add(-10 * time.Second).Sub(w.now))
@@ -205,7 +139,7 @@ func testSLAAC(t *testing.T, cfg Config) {
 		}
 		w.pass(10 * time.Second)
 		if !c.gone() {
-			t.Errorf("%s: not gone after %v; %+v, routes %v", c.what, c.after, advertisedOf(h), h.own.st.GetRouteTable())
+			t.Errorf("%s: not gone after %v; %+v, routes %v", c.what, c.after, advertisedOf(h), managerOf(h).Stack().GetRouteTable())
 		}
 	}
 	if list, _ := h.Leases(); len(list) != 0 {
@@ -217,15 +151,15 @@ func testSLAAC(t *testing.T, cfg Config) {
 // preference changes the order of the routers.
 func TestRoutersWithdraw(t *testing.T) {
 	w := newWorld(t, 1)
-	w.serveRA(prefixInfo(subnet6, 0xc0, 7200, 3600), rdnss(600, "fd77::53"))
-	h := w.open(Config{}, Interface{SLAAC: true})
+	stacktest.NewRouter(w.link(), stacktest.PrefixInfo(subnet6, 0xc0, 7200, 3600), rdnss(600, "fd77::53"))
+	h := w.open(stack.Config{}, stack.Interface{SLAAC: true})
 	w.until("a global address", time.Minute, w.isReady)
 	second := netip.MustParseAddr("fe80::b")
 	say := func(life uint16, flags byte, options ...[]byte) {
-		w.send(advertisement(hal.MAC{2, 0, 0, 0, 0, 0xb}, second, life, flags, slices.Concat(options...)))
+		w.send(stacktest.Advertisement(hal.MAC{2, 0, 0, 0, 0, 0xb}, second, life, flags, slices.Concat(options...)))
 		w.settle()
 	}
-	zoned := []netip.Addr{routerLL.WithZone("eth0"), second.WithZone("eth0")}
+	zoned := []netip.Addr{stacktest.RouterIP.WithZone("eth0"), second.WithZone("eth0")}
 	say(600, 0)
 	if got := advertisedOf(h).Routers; !slices.Equal(got, zoned) {
 		t.Errorf("routers: %v", got)
@@ -245,7 +179,7 @@ func TestRoutersWithdraw(t *testing.T) {
 	for i := range 100 {
 		say(0, 0, rdnss(600, netip.AddrFrom16([16]byte{0: 0xfd, 15: byte(i)}).String()))
 	}
-	if n := len(advertisedOf(h).DNS); n != maxAdvertised {
+	if n := len(advertisedOf(h).DNS); n != netconf.MaxAdvertised {
 		t.Errorf("%d name servers are remembered", n)
 	}
 }
@@ -254,21 +188,21 @@ func TestRoutersWithdraw(t *testing.T) {
 // do not change its IPv4 routes.
 func TestInvalidAdvertisements(t *testing.T) {
 	w := newWorld(t, 1)
-	w.serveRA(prefixInfo(subnet6, 0xc0, 7200, 3600))
-	h := w.open(Config{}, Interface{SLAAC: true})
+	stacktest.NewRouter(w.link(), stacktest.PrefixInfo(subnet6, 0xc0, 7200, 3600))
+	h := w.open(stack.Config{}, stack.Interface{SLAAC: true})
 	w.until("a global address", time.Minute, w.isReady)
-	before := h.own.st.GetRouteTable()
+	before := managerOf(h).Stack().GetRouteTable()
 	mapped := netip.PrefixFrom(netip.AddrFrom16([16]byte{10: 0xff, 11: 0xff, 12: 10}), 104)
 	for _, o := range [][]byte{
-		prefixInfo(mapped, 0xc0, 7200, 3600), routeInfo(mapped, 900), rdnss(900, "::ffff:10.0.0.1"),
-		prefixInfo(netip.MustParsePrefix("::/0"), 0xc0, 7200, 3600), prefixInfo(netip.MustParsePrefix("fe80::/64"), 0xc0, 7200, 3600),
-		prefixInfo(netip.MustParsePrefix("fd99::/48"), 0x40, 7200, 3600), dnssl(900, "no name", "x"),
-		prefixInfo(netip.MustParsePrefix("fd98::/64"), 0x40, 0, 0),
+		stacktest.PrefixInfo(mapped, 0xc0, 7200, 3600), routeInfo(mapped, 900), rdnss(900, "::ffff:10.0.0.1"),
+		stacktest.PrefixInfo(netip.MustParsePrefix("::/0"), 0xc0, 7200, 3600), stacktest.PrefixInfo(netip.MustParsePrefix("fe80::/64"), 0xc0, 7200, 3600),
+		stacktest.PrefixInfo(netip.MustParsePrefix("fd99::/48"), 0x40, 7200, 3600), dnssl(900, "no name", "x"),
+		stacktest.PrefixInfo(netip.MustParsePrefix("fd98::/64"), 0x40, 0, 0),
 	} {
-		w.send(advertisement(routerMAC, routerLL, 1800, 0, o))
+		w.send(stacktest.Advertisement(stacktest.RouterMAC, stacktest.RouterIP, 1800, 0, o))
 		w.pass(2 * time.Second)
 	}
-	if got := h.own.st.GetRouteTable(); len(got) != len(before) {
+	if got := managerOf(h).Stack().GetRouteTable(); len(got) != len(before) {
 		t.Errorf("routes: %v", got)
 	}
 	if l := advertisedOf(h); len(l.Addrs) != 1 || l.Domains != nil {
@@ -287,14 +221,14 @@ func (w *world) identifierKey() []byte {
 func TestMulticastPrefix(t *testing.T) {
 	w := newWorld(t, 1)
 	group := netip.MustParsePrefix("ff02::/64")
-	r := w.serveRA(prefixInfo(group, 0xc0, 7200, 3600), prefixInfo(subnet6, 0xc0, 7200, 3600))
-	h := w.open(Config{}, Interface{SLAAC: true})
+	r := stacktest.NewRouter(w.link(), stacktest.PrefixInfo(group, 0xc0, 7200, 3600), stacktest.PrefixInfo(subnet6, 0xc0, 7200, 3600))
+	h := w.open(stack.Config{}, stack.Interface{SLAAC: true})
 	w.until("a global address", time.Minute, w.isReady)
 	id := header.AppendOpaqueInterfaceIdentifier(group.Addr().AsSlice()[:8], gv.Subnet(group), "eth0", 0, w.identifierKey())
 	body := append([]byte{136, 0, 0, 0, 0x20, 0, 0, 0}, id...)
-	w.send(ether(hal.MAC{0x33, 0x33, 0, 0, 0, 1}, r.mac, 0x86dd, icmp6(r.ip, allNodes, body)))
+	w.send(stacktest.Ether(hal.MAC{0x33, 0x33, 0, 0, 0, 1}, r.MAC, 0x86dd, stacktest.ICMP6(r.IP, stacktest.AllNodes, body)))
 	w.pass(time.Minute)
-	all := slices.DeleteFunc(h.own.st.AllAddresses()[h.own.links[0].id], func(a tcpip.ProtocolAddress) bool { return a.Protocol != header.IPv6ProtocolNumber })
+	all := slices.DeleteFunc(managerOf(h).Stack().AllAddresses()[eth0], func(a tcpip.ProtocolAddress) bool { return a.Protocol != header.IPv6ProtocolNumber })
 	if global := advertisedOf(h).Addrs; len(all) != 2 || len(global) != 1 || global[0].Masked() != subnet6 {
 		t.Errorf("generated addresses: %v", all)
 	}
@@ -303,15 +237,15 @@ func TestMulticastPrefix(t *testing.T) {
 // TestForgedAdvertisements: the host ignores an advertisement that may come from another link, or is damaged.
 func TestForgedAdvertisements(t *testing.T) {
 	w := newWorld(t, 1)
-	h := w.open(Config{}, Interface{SLAAC: true})
-	prefix := prefixInfo(subnet6, 0xc0, 7200, 3600)
-	valid := advertisement(routerMAC, routerLL, 1800, 0, prefix)
+	h := w.open(stack.Config{}, stack.Interface{SLAAC: true})
+	prefix := stacktest.PrefixInfo(subnet6, 0xc0, 7200, 3600)
+	valid := stacktest.Advertisement(stacktest.RouterMAC, stacktest.RouterIP, 1800, 0, prefix)
 	with := func(at int, b byte) []byte { p := slices.Clone(valid); p[at] = b; return p }
 	for what, p := range map[string][]byte{
 		"hop limit 254":            with(14+7, 254),
 		"a wrong checksum":         with(14+40+4, 63),
-		"a global source":          advertisement(routerMAC, netip.MustParseAddr("fd77::1"), 1800, 0, prefix),
-		"an option without length": advertisement(routerMAC, routerLL, 1800, 0, append(slices.Clone(prefix), make([]byte, 8)...)),
+		"a global source":          stacktest.Advertisement(stacktest.RouterMAC, netip.MustParseAddr("fd77::1"), 1800, 0, prefix),
+		"an option without length": stacktest.Advertisement(stacktest.RouterMAC, stacktest.RouterIP, 1800, 0, append(slices.Clone(prefix), make([]byte, 8)...)),
 	} {
 		w.send(p)
 		w.pass(2 * time.Second)
@@ -328,14 +262,14 @@ func TestForgedAdvertisements(t *testing.T) {
 func TestLifetimesOfAddresses(t *testing.T) {
 	w := newWorld(t, 1)
 	other := netip.MustParsePrefix("fd78::/64")
-	r := w.serveRA(prefixInfo(subnet6, 0xc0, 86400, 86400), prefixInfo(other, 0xc0, 86400, 86400))
-	r.life = 9000
-	h := w.open(Config{}, Interface{SLAAC: true})
+	r := stacktest.NewRouter(w.link(), stacktest.PrefixInfo(subnet6, 0xc0, 86400, 86400), stacktest.PrefixInfo(other, 0xc0, 86400, 86400))
+	r.Lifetime = 9000
+	h := w.open(stack.Config{}, stack.Interface{SLAAC: true})
 	w.until("two addresses", time.Minute, func() bool { return len(advertisedOf(h).Addrs) == 2 })
 	id := header.AppendOpaqueInterfaceIdentifier(subnet6.Addr().AsSlice()[:8], gv.Subnet(subnet6), "eth0", 0, w.identifierKey())
 	first := netip.AddrFrom16([16]byte(id))
 	source := func() netip.Addr {
-		route, err := h.own.st.FindRoute(0, tcpip.Address{}, gv.Address(netip.MustParseAddr("fd77::9")), header.IPv6ProtocolNumber, false)
+		route, err := managerOf(h).Stack().FindRoute(0, tcpip.Address{}, gv.Address(netip.MustParseAddr("fd77::9")), header.IPv6ProtocolNumber, false)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -345,8 +279,8 @@ func TestLifetimesOfAddresses(t *testing.T) {
 	if a := source(); a != first {
 		t.Errorf("the source is %v, want %v", a, first)
 	}
-	r.options = prefixInfo(subnet6, 0x40, 1, 0)
-	r.advertise()
+	r.Options = stacktest.PrefixInfo(subnet6, 0x40, 1, 0)
+	r.Advertise()
 	w.pass(2*time.Hour - 2*time.Second)
 	if a := source(); !other.Contains(a) || !w.has6(first) {
 		t.Errorf("the source is %v; addresses: %v", a, advertisedOf(h).Addrs)
@@ -359,19 +293,19 @@ func TestLifetimesOfAddresses(t *testing.T) {
 // TestSolicitsUntilAnswered: the host asks for routers ever more rarely (RFC 7559), and stops when one has answered.
 func TestSolicitsUntilAnswered(t *testing.T) {
 	w := newWorld(t, 1)
-	r := w.serveRA(prefixInfo(subnet6, 0xc0, 7200, 3600))
-	r.off = true
+	r := stacktest.NewRouter(w.link(), stacktest.PrefixInfo(subnet6, 0xc0, 7200, 3600))
+	r.Off = true
 	sent := 0
 	w.stations = append(w.stations, func(p []byte) {
 		if p[12] == 0x86 && p[20] == 58 && p[54] == 133 {
 			sent++
 		}
 	})
-	w.open(Config{}, Interface{SLAAC: true})
+	w.open(stack.Config{}, stack.Interface{SLAAC: true})
 	if w.pass(45 * time.Second); sent != 4 {
 		t.Errorf("%d solicitations in 45 s", sent)
 	}
-	r.off = false
+	r.Off = false
 	w.until("a global address", 30*time.Second, w.isReady)
 	if w.pass(20 * time.Minute); sent != 5 {
 		t.Errorf("%d solicitations in all", sent)
@@ -381,14 +315,14 @@ func TestSolicitsUntilAnswered(t *testing.T) {
 // TestAdvertisementsWithoutSLAAC: without SLAAC the host ignores router advertisements.
 func TestAdvertisementsWithoutSLAAC(t *testing.T) {
 	w := newWorld(t, 1)
-	r := w.serveRA(prefixInfo(subnet6, 0xc0, 7200, 3600))
-	h := w.open(Config{}, Interface{Addrs: []netip.Prefix{netip.MustParsePrefix("fd01::2/64")}})
+	r := stacktest.NewRouter(w.link(), stacktest.PrefixInfo(subnet6, 0xc0, 7200, 3600))
+	h := w.open(stack.Config{}, stack.Interface{Addrs: []netip.Prefix{netip.MustParsePrefix("fd01::2/64")}})
 	w.until("the address is checked", time.Minute, w.isReady)
-	routes := len(h.own.st.GetRouteTable())
-	r.advertise()
+	routes := len(managerOf(h).Stack().GetRouteTable())
+	r.Advertise()
 	w.pass(time.Minute)
-	if list, _ := h.Leases(); len(list) != 0 || len(h.own.st.GetRouteTable()) != routes || r.asked != 0 {
-		t.Errorf("leases %+v, %d solicitations, routes %v", list, r.asked, h.own.st.GetRouteTable())
+	if list, _ := h.Leases(); len(list) != 0 || len(managerOf(h).Stack().GetRouteTable()) != routes || r.Asked != 0 {
+		t.Errorf("leases %+v, %d solicitations, routes %v", list, r.Asked, managerOf(h).Stack().GetRouteTable())
 	}
 }
 
@@ -396,31 +330,31 @@ func TestAdvertisementsWithoutSLAAC(t *testing.T) {
 // another one. After several duplicates Ready fails with the reason.
 func TestAddressesOfOthers(t *testing.T) {
 	w := newWorld(t, 1)
-	r := w.serveRA(prefixInfo(subnet6, 0xc0, 7200, 3600))
+	r := stacktest.NewRouter(w.link(), stacktest.PrefixInfo(subnet6, 0xc0, 7200, 3600))
 	seen := map[netip.Addr]bool{}
-	r.used = func(a netip.Addr) bool {
+	r.Used = func(a netip.Addr) bool {
 		if len(seen) < 3 || seen[a] {
 			seen[a] = true
 			return true
 		}
 		return false
 	}
-	h := w.open(Config{}, Interface{SLAAC: true})
+	h := w.open(stack.Config{}, stack.Interface{SLAAC: true})
 	w.until("free addresses", time.Minute, w.isReady)
 	if l := advertisedOf(h); len(l.Addrs) != 1 || seen[l.Addrs[0].Addr()] || len(seen) != 3 {
 		t.Errorf("the host uses %v, used are %v", l.Addrs, seen)
 	}
 
 	for what, used := range map[string]func(netip.Addr) bool{
-		"all link-local ones": func(a netip.Addr) bool { return a.IsLinkLocalUnicast() && a != routerLL },
+		"all link-local ones": func(a netip.Addr) bool { return a.IsLinkLocalUnicast() && a != stacktest.RouterIP },
 		"all global ones":     func(a netip.Addr) bool { return !a.IsLinkLocalUnicast() },
 	} {
 		w := newWorld(t, 1)
-		w.serveRA(prefixInfo(subnet6, 0xc0, 7200, 3600)).used = used
-		h := w.open(Config{}, Interface{SLAAC: true})
+		stacktest.NewRouter(w.link(), stacktest.PrefixInfo(subnet6, 0xc0, 7200, 3600)).Used = used
+		h := w.open(stack.Config{}, stack.Interface{SLAAC: true})
 		w.until("the end", time.Minute, func() bool {
 			select {
-			case <-h.own.net.Ready():
+			case <-managerOf(h).Ready():
 				return true
 			default:
 				return false
@@ -436,9 +370,9 @@ func TestAddressesOfOthers(t *testing.T) {
 // reads its statistics and leases.
 func TestCloseBesideStats(t *testing.T) {
 	w := newWorld(t, 1)
-	w.serveRA(prefixInfo(subnet6, 0xc0, 7200, 3600), rdnss(600, "fd77::53"))
-	w.serveDHCP(time.Hour)
-	h := w.open(Config{}, Interface{SLAAC: true, DHCP: true})
+	stacktest.NewRouter(w.link(), stacktest.PrefixInfo(subnet6, 0xc0, 7200, 3600), rdnss(600, "fd77::53"))
+	stacktest.NewDHCPServer(w.link(), time.Hour)
+	h := w.open(stack.Config{}, stack.Interface{SLAAC: true, DHCP: true})
 	w.until("all is there", time.Minute, w.isReady)
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -465,8 +399,8 @@ func TestCloseBesideStats(t *testing.T) {
 // the rest of its advertisement counts.
 func TestAdvertisedSearchDomains(t *testing.T) {
 	w := newWorld(t, 1)
-	w.serveRA(dnssl(900, "42", "Example"), dnssl(900, "no name", "x"), prefixInfo(subnet6, 0xc0, 7200, 3600))
-	h := w.open(Config{}, Interface{SLAAC: true})
+	stacktest.NewRouter(w.link(), dnssl(900, "42", "Example"), dnssl(900, "no name", "x"), stacktest.PrefixInfo(subnet6, 0xc0, 7200, 3600))
+	h := w.open(stack.Config{}, stack.Interface{SLAAC: true})
 	w.until("a global address", time.Minute, w.isReady)
 	if l := advertisedOf(h); !slices.Equal(l.Domains, []string{"42.example"}) || len(l.Routers) != 1 {
 		t.Errorf("advertised: %+v", l)

@@ -1,4 +1,4 @@
-package stack
+package netconf_test
 
 import (
 	"fmt"
@@ -9,7 +9,9 @@ import (
 
 	"github.com/insomniacslk/dhcp/dhcpv4"
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/stack"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
 // A plug is a device whose link the test sets.
@@ -28,36 +30,36 @@ func (p *plug) Info() hal.Info {
 
 // A site is a network with a DHCP server and a router. All sites have the same router addresses, as homes have.
 type site struct {
-	dhcp   *dhcpd
-	router *radvd
+	dhcp   *stacktest.DHCPServer
+	router *stacktest.Router
 	want   string // the result of world.configuration there
 }
 
 func (w *world) addSite(n byte, options ...[]byte) *site {
 	prefix, dns := netip.MustParsePrefix(fmt.Sprintf("fd0%d::/64", n)), fmt.Sprintf("fd0%d::53", n)
-	s := &site{dhcp: w.serveDHCP(12 * time.Hour), router: w.serveRA(prefixInfo(prefix, 0xc0, 86400, 86400), rdnss(86400, dns))}
-	s.router.options = append(s.router.options, slices.Concat(options...)...)
-	s.dhcp.mac[4], s.router.mac[4], s.dhcp.next = n, n, 10*n
+	s := &site{dhcp: stacktest.NewDHCPServer(w.link(), 12*time.Hour), router: stacktest.NewRouter(w.link(), stacktest.PrefixInfo(prefix, 0xc0, 86400, 86400), rdnss(86400, dns))}
+	s.router.Options = append(s.router.Options, slices.Concat(options...)...)
+	s.dhcp.MAC[4], s.router.MAC[4], s.dhcp.Next = n, n, 10*n
 	s.want = fmt.Sprintf("[10.0.0.%d/24] [%v] [%v] [%v]", 10*n, prefix, prefix, dns)
 	s.connect(false)
 	return s
 }
 
-func (s *site) connect(on bool) { s.dhcp.silent, s.router.off = !on, !on }
+func (s *site) connect(on bool) { s.dhcp.Silent, s.router.Off = !on, !on }
 
 // configuration returns the leased addresses, the prefixes of generated ones, the prefixes on the link and the DNS servers.
 func (w *world) configuration() string {
-	var leased, generated []netip.Prefix
+	var assigned, generated []netip.Prefix
 	list, _ := w.h.Leases()
 	if len(list) > 0 && list[0].Server.IsValid() {
-		leased = list[0].Addrs
+		assigned = list[0].Addrs
 	}
 	l := advertisedOf(w.h)
 	for _, a := range l.Addrs {
 		generated = append(generated, a.Masked())
 	}
-	onLink := slices.DeleteFunc(w.h.own.net.OnLink(w.h.own.links[0].id), func(p netip.Prefix) bool { return p.Addr().Is4() })
-	return fmt.Sprint(leased, generated, onLink, l.DNS)
+	onLink := slices.DeleteFunc(managerOf(w.h).OnLink(eth0), func(p netip.Prefix) bool { return p.Addr().Is4() })
+	return fmt.Sprint(assigned, generated, onLink, l.DNS)
 }
 
 // TestMove: after each sign of a move the host has the configuration of the new network, and nothing of the old one.
@@ -75,14 +77,14 @@ func TestMove(t *testing.T) {
 			w := newWorld(t, 1)
 			home, office := w.addSite(1, []byte{5, 1, 0, 0, 0, 0, 5, 0x78}), w.addSite(2)
 			p := &plug{Device: w.dev}
-			h := w.open(Config{}, Interface{Device: p, DHCP: true, SLAAC: true})
+			h := w.open(stack.Config{}, stack.Interface{Device: p, DHCP: true, SLAAC: true})
 			for k, s := range []*site{home, office, home} {
 				if k > 0 {
 					c.away(w, p)
 				}
 				s.connect(true)
 				if k == 2 {
-					s.router.advertise() // before the host has noticed the move
+					s.router.Advertise() // before the host has noticed the move
 				}
 				w.pass(c.within)
 				if got := w.configuration(); got != s.want || (advertisedOf(h).MTU == 1400) != (s == home) {
@@ -100,11 +102,11 @@ func TestNoMove(t *testing.T) {
 	w := newWorld(t, 1)
 	home, p := w.addSite(1), &plug{Device: w.dev}
 	home.connect(true)
-	w.open(Config{}, Interface{Device: p, DHCP: true, SLAAC: true})
+	w.open(stack.Config{}, stack.Interface{Device: p, DHCP: true, SLAAC: true})
 	w.until("addresses", time.Minute, func() bool { return w.configuration() == home.want })
 	w.stations = append(w.stations, func(p []byte) { // an access point answers probes for the host's address
 		if own := netip.MustParseAddr("10.0.0.10"); p[13] == 6 && p[21] == 1 && p[28] == 0 && netip.AddrFrom4([4]byte(p[38:42])) == own {
-			w.send(ether(w.mac(), home.dhcp.mac, 0x0806, arpPacket(2, w.mac(), own, w.mac(), netip.IPv4Unspecified())))
+			w.send(stacktest.Ether(w.mac(), home.dhcp.MAC, 0x0806, stacktest.ARP(2, w.mac(), own, w.mac(), netip.IPv4Unspecified())))
 		}
 	})
 	for k, change := range []func(){
@@ -129,17 +131,17 @@ func TestNoMove(t *testing.T) {
 // meanwhile. Many homes have such a router, for their Thread network.
 func TestRouterRestarts(t *testing.T) {
 	w := newWorld(t, 1)
-	home, other := w.addSite(1), w.serveRA(routeInfo(netip.MustParsePrefix("fd99::/64"), 1800))
-	other.ip, other.mac, other.life = netip.MustParseAddr("fe80::b"), hal.MAC{2, 0, 0, 0, 0, 0xb}, 0
+	home, other := w.addSite(1), stacktest.NewRouter(w.link(), routeInfo(netip.MustParsePrefix("fd99::/64"), 1800))
+	other.IP, other.MAC, other.Lifetime = netip.MustParseAddr("fe80::b"), hal.MAC{2, 0, 0, 0, 0, 0xb}, 0
 	home.connect(true)
-	w.open(Config{}, Interface{DHCP: true, SLAAC: true})
+	w.open(stack.Config{}, stack.Interface{DHCP: true, SLAAC: true})
 	w.pass(time.Minute)
 	home.connect(false)
-	if w.pass(time.Minute); w.configuration() != home.want || other.asked < 2 {
-		t.Errorf("after %d solicitations: %s, want %s", other.asked, w.configuration(), home.want)
+	if w.pass(time.Minute); w.configuration() != home.want || other.Asked < 2 {
+		t.Errorf("after %d solicitations: %s, want %s", other.Asked, w.configuration(), home.want)
 	}
 	// The host goes on asking, since the router may also have been replaced.
-	w.serveRA(prefixInfo(subnet6, 0xc0, 7200, 3600)).ip = netip.MustParseAddr("fe80::c")
+	stacktest.NewRouter(w.link(), stacktest.PrefixInfo(subnet6, 0xc0, 7200, 3600)).IP = netip.MustParseAddr("fe80::c")
 	w.until("only the new prefix", 2*time.Minute, func() bool { return w.configuration() == "[10.0.0.10/24] [fd77::/64] [fd77::/64] []" })
 }
 
@@ -147,7 +149,7 @@ func TestRouterRestarts(t *testing.T) {
 func TestLinkComesUpLate(t *testing.T) {
 	w := newWorld(t, 1)
 	home, p := w.addSite(1), &plug{Device: w.dev, out: true}
-	w.open(Config{}, Interface{Device: p, DHCP: true, SLAAC: true})
+	w.open(stack.Config{}, stack.Interface{Device: p, DHCP: true, SLAAC: true})
 	w.pass(130 * time.Second)
 	p.out = false
 	home.connect(true)
@@ -156,7 +158,7 @@ func TestLinkComesUpLate(t *testing.T) {
 
 // gateway returns the next hop of the host's route to an address.
 func (w *world) gateway(to string) netip.Addr {
-	for _, r := range w.h.own.st.GetRouteTable() {
+	for _, r := range managerOf(w.h).Stack().GetRouteTable() {
 		if r.Destination.Contains(gv.Address(netip.MustParseAddr(to))) {
 			return gv.IP(r.Gateway)
 		}
@@ -167,25 +169,30 @@ func (w *world) gateway(to string) netip.Addr {
 // TestSecondRouter: the host uses the second router while the first is silent or no router.
 func TestSecondRouter(t *testing.T) {
 	w := newWorld(t, 1)
-	first4, second4 := w.serveDHCP(time.Hour), &dhcpd{w: w, mac: hal.MAC{2, 0, 0, 0, 0, 2}, ip: netip.MustParseAddr("10.0.0.2")}
-	first4.extra = []dhcpv4.Option{dhcpv4.OptRouter(first4.ip.AsSlice(), second4.ip.AsSlice())}
-	w.stations = append(w.stations, func(p []byte) {
-		if p[12] == 8 && p[13] == 6 {
-			second4.frame(p)
-		}
-	})
-	first6, second6 := w.serveRA(prefixInfo(subnet6, 0xc0, 7200, 3600)), w.serveRA()
-	first6.flags, second6.ip, second6.mac = 0x08, netip.MustParseAddr("fe80::b"), second4.mac // 0x08: high preference
-	w.open(Config{}, Interface{DHCP: true, SLAAC: true})
+	first4 := stacktest.NewDHCPServer(w.link(), time.Hour)
+	onlyARP := w.link()
+	onlyARP.Attach = func(receive func([]byte)) {
+		w.stations = append(w.stations, func(p []byte) {
+			if p[12] == 8 && p[13] == 6 {
+				receive(p)
+			}
+		})
+	}
+	second4 := stacktest.NewDHCPServer(onlyARP, 0)
+	second4.MAC, second4.IP = hal.MAC{2, 0, 0, 0, 0, 2}, netip.MustParseAddr("10.0.0.2")
+	first4.Extra = []dhcpv4.Option{dhcpv4.OptRouter(first4.IP.AsSlice(), second4.IP.AsSlice())}
+	first6, second6 := stacktest.NewRouter(w.link(), stacktest.PrefixInfo(subnet6, 0xc0, 7200, 3600)), stacktest.NewRouter(w.link())
+	first6.Flags, second6.IP, second6.MAC = 0x08, netip.MustParseAddr("fe80::b"), second4.MAC // 0x08: high preference
+	w.open(stack.Config{}, stack.Interface{DHCP: true, SLAAC: true})
 	for _, c := range []struct {
 		what          string
 		fault         *bool
 		to            string
 		first, second netip.Addr
 	}{
-		{"IPv4, silent", &first4.silent, "192.0.2.1", first4.ip, second4.ip},
-		{"IPv6, silent", &first6.off, "2001:db8::1", first6.ip, second6.ip},
-		{"IPv6, a host now", &first6.isHost, "2001:db8::1", first6.ip, second6.ip},
+		{"IPv4, silent", &first4.Silent, "192.0.2.1", first4.IP, second4.IP},
+		{"IPv6, silent", &first6.Off, "2001:db8::1", first6.IP, second6.IP},
+		{"IPv6, a host now", &first6.IsHost, "2001:db8::1", first6.IP, second6.IP},
 	} {
 		if w.pass(time.Minute); w.gateway(c.to) != c.first {
 			t.Fatalf("%s: the router is %v before the fault", c.what, w.gateway(c.to))

@@ -1,4 +1,4 @@
-package stack
+package netconf_test
 
 import (
 	"net/netip"
@@ -8,6 +8,8 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
 // manyNeighbors are neighbours on the cable of a world. They request the host's link
@@ -41,7 +43,7 @@ func (c *manyNeighbors) frame(p []byte) {
 	case ethertype == 0x0806 && p[21] == 1 && [4]byte(p[38:42]) != [4]byte(p[28:32]):
 		c.requests++
 		if a := netip.AddrFrom4([4]byte(p[38:42])); !c.silent {
-			c.w.send(ether(c.w.mac(), c.macs[a], 0x0806, arpPacket(2, c.macs[a], a, c.w.mac(), host4)))
+			c.w.send(stacktest.Ether(c.w.mac(), c.macs[a], 0x0806, stacktest.ARP(2, c.macs[a], a, c.w.mac(), stacktest.Host4)))
 		}
 	case ethertype == 0x86dd && p[20] == 58 && p[54] == 135:
 		a := netip.AddrFrom16([16]byte(p[62:78]))
@@ -49,7 +51,7 @@ func (c *manyNeighbors) frame(p []byte) {
 			c.requests++
 			if !c.silent {
 				body := append(append([]byte{136, 0, 0, 0, 0x60, 0, 0, 0}, a.AsSlice()...), 2, 1)
-				c.w.send(ether(c.w.mac(), mac, 0x86dd, icmp6(a, host6, append(body, mac[:]...))))
+				c.w.send(stacktest.Ether(c.w.mac(), mac, 0x86dd, stacktest.ICMP6(a, stacktest.Host6, append(body, mac[:]...))))
 			}
 		}
 	case ethertype == 0x0800 && p[23] == 17:
@@ -63,11 +65,11 @@ func (c *manyNeighbors) frame(p []byte) {
 func (c *manyNeighbors) request(a netip.Addr) {
 	mac := c.macs[a]
 	if !c.v6 {
-		c.w.send(ether(hal.Broadcast, mac, 0x0806, arpPacket(1, mac, a, hal.MAC{}, host4)))
+		c.w.send(stacktest.Ether(hal.Broadcast, mac, 0x0806, stacktest.ARP(1, mac, a, hal.MAC{}, stacktest.Host4)))
 		return
 	}
-	body := append(append([]byte{135, 0, 0, 0, 0, 0, 0, 0}, host6.AsSlice()...), 1, 1)
-	c.w.send(ether(c.w.mac(), mac, 0x86dd, icmp6(a, host6, append(body, mac[:]...))))
+	body := append(append([]byte{135, 0, 0, 0, 0, 0, 0, 0}, stacktest.Host6.AsSlice()...), 1, 1)
+	c.w.send(stacktest.Ether(c.w.mac(), mac, 0x86dd, stacktest.ICMP6(a, stacktest.Host6, append(body, mac[:]...))))
 }
 
 // TestManyNeighbors: the host has 1,200 neighbours in its table. It sends to all of them at
@@ -78,7 +80,7 @@ func TestManyNeighbors(t *testing.T) {
 		t.Run(map[bool]string{false: "IPv4", true: "IPv6"}[v6], func(t *testing.T) {
 			w := newWorld(t, 1)
 			c := w.addNeighbors(v6, 1200)
-			h := w.open(Config{}, Interface{Addrs: []netip.Prefix{netip.PrefixFrom(host4, 16), netip.PrefixFrom(host6, 64)}})
+			h := w.open(stack.Config{}, stack.Interface{Addrs: []netip.Prefix{netip.PrefixFrom(stacktest.Host4, 16), netip.PrefixFrom(stacktest.Host6, 64)}})
 			w.until("the host is ready", time.Minute, w.isReady)
 			for a := range c.macs {
 				c.request(a)

@@ -1,4 +1,4 @@
-package stack
+package netconf_test
 
 import (
 	"errors"
@@ -12,22 +12,13 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack"
+	"github.com/ringtail-net/ringtail/stack/internal/netconf"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
-
-// cable is a device that reports a link with hosts outside of the process.
-type cable struct{ hal.Device }
-
-func (c cable) Unwrap() hal.Device { return c.Device }
-
-func (c cable) Info() hal.Info {
-	i := c.Device.Info()
-	i.InProcess = false
-	return i
-}
 
 // TestDuplicatesAreReported: another host has the address already.
 func TestDuplicatesAreReported(t *testing.T) {
-	testenv.Slow(t, "duplicate address detection")
 	for _, at := range []string{"10.0.0.1/24", "fd00::1/64"} {
 		t.Run(at, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -35,11 +26,11 @@ func TestDuplicatesAreReported(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				first := host(t, Config{}, "first", da, at)
+				first := host(t, stack.Config{}, "first", da, at)
 				if err := first.Ready(t.Context()); err != nil {
 					t.Fatal(err)
 				}
-				second := host(t, Config{}, "second", cable{db}, at)
+				second := host(t, stack.Config{}, "second", stacktest.External{Device: db}, at)
 				if err := second.Ready(t.Context()); !errors.Is(err, syscall.EADDRINUSE) {
 					t.Errorf("ready: %v", err)
 				}
@@ -64,20 +55,20 @@ func TestDuplicatesAreReported(t *testing.T) {
 func TestDuplicatesOnAWireInMemory(t *testing.T) {
 	for _, at := range []string{"10.0.0.1/24", "fd00::1/64"} {
 		synctest.Test(t, func(t *testing.T) {
-			open := func(cfg Config) *Host {
+			open := func(cfg stack.Config) *stack.Host {
 				dev, err := hal.Open("loopback:duplicates")
 				if err != nil {
 					t.Fatal(err)
 				}
-				cfg.Interfaces = []Interface{{Device: dev, Addrs: []netip.Prefix{netip.MustParsePrefix(at)}}}
-				h, err := New(cfg)
+				cfg.Interfaces = []stack.Interface{{Device: dev, Addrs: []netip.Prefix{netip.MustParsePrefix(at)}}}
+				h, err := stack.New(cfg)
 				if err != nil {
 					t.Fatal(err)
 				}
 				t.Cleanup(func() { h.Close() })
 				return h
 			}
-			first, second := open(Config{}), open(Config{})
+			first, second := open(stack.Config{}), open(stack.Config{})
 			if err := second.Ready(t.Context()); !errors.Is(err, syscall.EADDRINUSE) {
 				t.Errorf("%s, the second host: %v", at, err)
 			}
@@ -89,7 +80,7 @@ func TestDuplicatesOnAWireInMemory(t *testing.T) {
 				t.Errorf("%s, the first host: %v", at, err)
 			}
 			first.Close()
-			for _, cfg := range []Config{{Name: "successor"}, {Name: "unchecked", NoAddressCheck: true}} {
+			for _, cfg := range []stack.Config{{Name: "successor"}, {Name: "unchecked", NoAddressCheck: true}} {
 				if err := open(cfg).Ready(t.Context()); err != nil {
 					t.Errorf("%s, %s: %v", at, cfg.Name, err)
 				}
@@ -101,38 +92,39 @@ func TestDuplicatesOnAWireInMemory(t *testing.T) {
 // TestMovedHostIsFound: a host starts with the address of a closed one, and another link
 // address. A peer that has the old link address in its neighbour table gets the new one.
 func TestMovedHostIsFound(t *testing.T) {
-	testenv.Slow(t, "duplicate address detection")
 	for _, at := range []string{"10.0.0.1/24", "fd00::1/64"} {
-		for name, cfg := range map[string]Config{"checked": {}, "not checked": {NoAddressCheck: true}} {
+		for name, cfg := range map[string]stack.Config{"checked": {}, "not checked": {NoAddressCheck: true}} {
 			t.Run(at+" "+name, func(t *testing.T) {
-				wire, err := loopback.New(loopback.Config{})
-				if err != nil {
-					t.Fatal(err)
-				}
-				open := func() hal.Device {
-					dev, err := wire.Device(loopback.Config{})
+				synctest.Test(t, func(t *testing.T) {
+					wire, err := loopback.New(loopback.Config{})
 					if err != nil {
 						t.Fatal(err)
 					}
-					return dev
-				}
-				addr := netip.MustParsePrefix(at).Addr()
-				peer := host(t, Config{NoAddressCheck: true}, "peer", open(), "10.0.0.9/24", "fd00::9/64")
-				old := host(t, Config{NoAddressCheck: true}, "old", open(), at)
-				join(t, peer, old, api.TCP, netip.AddrPortFrom(addr, 80).String())
-				old.Close()
-				dev := open() // a new device: it has received nothing from the old host
-				moved := host(t, cfg, "moved", cable{dev}, at)
-				if err := moved.Ready(t.Context()); err != nil {
-					t.Fatal(err)
-				}
-				testenv.WaitUntil(t, "the peer knows the new link address", func() bool {
-					for _, n := range peer.Stats().Interfaces[0].Neighbors {
-						if n.Addr == addr {
-							return n.MAC == dev.Info().MAC.String()
+					open := func() hal.Device {
+						dev, err := wire.Device(loopback.Config{})
+						if err != nil {
+							t.Fatal(err)
 						}
+						return dev
 					}
-					return false
+					addr := netip.MustParsePrefix(at).Addr()
+					peer := host(t, stack.Config{NoAddressCheck: true}, "peer", open(), "10.0.0.9/24", "fd00::9/64")
+					old := host(t, stack.Config{NoAddressCheck: true}, "old", open(), at)
+					join(t, peer, old, api.TCP, netip.AddrPortFrom(addr, 80).String())
+					old.Close()
+					dev := open() // a new device: it has received nothing from the old host
+					moved := host(t, cfg, "moved", stacktest.External{Device: dev}, at)
+					if err := moved.Ready(t.Context()); err != nil {
+						t.Fatal(err)
+					}
+					testenv.WaitUntil(t, "the peer knows the new link address", func() bool {
+						for _, n := range peer.Stats().Interfaces[0].Neighbors {
+							if n.Addr == addr {
+								return n.MAC == dev.Info().MAC.String()
+							}
+						}
+						return false
+					})
 				})
 			})
 		}
@@ -146,27 +138,27 @@ func TestQuietStartEnds(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		client := host(t, Config{}, "client", da, "10.0.0.1/24")
-		server, err := New(Config{Interfaces: []Interface{{Device: cable{db}, Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.2/24")}, SLAAC: true}}})
+		client := host(t, stack.Config{}, "client", da, "10.0.0.1/24")
+		server, err := stack.New(stack.Config{Interfaces: []stack.Interface{{Device: stacktest.External{Device: db}, Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.2/24")}, SLAAC: true}}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer server.Close()
-		dial := func(from *Host) flight {
+		dial := func(from *stack.Host) <-chan api.Result {
 			f := submit(from, api.Request{Kind: api.KindConnect, Sock: socketOf(t, from, api.TCP4), Addr: netip.MustParseAddrPort("10.0.0.2:80")})
 			time.Sleep(100 * time.Millisecond)
 			return f
 		}
-		isRefused := func(f flight) bool { return len(f.done) > 0 && errors.Is((<-f.done).Err, syscall.ECONNREFUSED) }
+		isRefused := func(f <-chan api.Result) bool { return len(f) > 0 && errors.Is((<-f).Err, syscall.ECONNREFUSED) }
 		if !isRefused(dial(server)) {
 			t.Error("the host's own dial is not refused")
 		}
 		if isRefused(dial(client)) {
 			t.Error("a dial is refused before the host is ready")
 		}
-		time.Sleep(quietStart)
+		time.Sleep(netconf.QuietStart)
 		if !isRefused(dial(client)) {
-			t.Errorf("a dial is not refused after %v", quietStart)
+			t.Errorf("a dial is not refused after %v", netconf.QuietStart)
 		}
 	})
 }

@@ -1,4 +1,4 @@
-package stack
+package netconf_test
 
 import (
 	"encoding/binary"
@@ -10,6 +10,8 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/stack"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
 // querier is a switch with IGMP and MLD snooping: it records the groups that a host reports,
@@ -47,18 +49,18 @@ func (q *querier) frame(p []byte) {
 // askAll sends general queries of IGMPv3 and MLDv2, to be answered within a second.
 func (q *querier) askAll() {
 	ip := []byte{0x46, 0xc0, 0, 36, 0, 0, 0, 0, 1, 2, 0, 0, 10, 0, 0, 254, 224, 0, 0, 1, 0x94, 4, 0, 0}
-	binary.BigEndian.PutUint16(ip[10:], ^sum(0, ip))
+	binary.BigEndian.PutUint16(ip[10:], ^stacktest.Sum(0, ip))
 	igmp := []byte{0x11, 10, 0, 0, 0, 0, 0, 0, 2, 125, 0, 0}
-	binary.BigEndian.PutUint16(igmp[2:], ^sum(0, igmp))
-	q.w.send(ether(hal.MAC{1, 0, 0x5e, 0, 0, 1}, routerMAC, 0x0800, append(ip, igmp...)))
+	binary.BigEndian.PutUint16(igmp[2:], ^stacktest.Sum(0, igmp))
+	q.w.send(stacktest.Ether(hal.MAC{1, 0, 0x5e, 0, 0, 1}, stacktest.RouterMAC, 0x0800, append(ip, igmp...)))
 
 	mld := make([]byte, 28)
 	mld[0], mld[24], mld[25] = 130, 2, 125
 	binary.BigEndian.PutUint16(mld[4:], 1000)
-	p := icmp6(routerLL, allNodes, mld)
+	p := stacktest.ICMP6(stacktest.RouterIP, stacktest.AllNodes, mld)
 	p[5], p[6], p[7] = p[5]+8, 0, 1
 	p = slices.Insert(p, 40, 58, 0, 5, 2, 0, 0, 1, 0) // hop-by-hop, with the router alert
-	q.w.send(ether(hal.MAC{0x33, 0x33, 0, 0, 0, 1}, routerMAC, 0x86dd, p))
+	q.w.send(stacktest.Ether(hal.MAC{0x33, 0x33, 0, 0, 0, 1}, stacktest.RouterMAC, 0x86dd, p))
 }
 
 // Types of records: isExclude in replies to a query, the others in unsolicited reports.
@@ -71,7 +73,7 @@ const (
 func TestMembershipsAreReported(t *testing.T) {
 	w := newWorld(t, 1)
 	q := w.snoop()
-	h := w.open(Config{}, Interface{Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24"), netip.MustParsePrefix("fd00::12:3456/64")}})
+	h := w.open(stack.Config{}, stack.Interface{Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24"), netip.MustParsePrefix("fd00::12:3456/64")}})
 	s := socketOf(t, h, api.UDP)
 	groups := []netip.Addr{netip.MustParseAddr("239.1.2.3"), netip.MustParseAddr("ff05::1234")}
 	for _, g := range groups {
@@ -115,7 +117,7 @@ func TestReportsRepeat(t *testing.T) {
 		w := newWorld(t, 1)
 		w.stations = append(w.stations, func(p []byte) { frames = append(frames, string(p)) })
 		q := w.snoop()
-		h := w.open(Config{}, Interface{SLAAC: true, Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24"), netip.MustParsePrefix("fd00::1/64")}})
+		h := w.open(stack.Config{}, stack.Interface{SLAAC: true, Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24"), netip.MustParsePrefix("fd00::1/64")}})
 		sockets := []api.Socket{socketOf(t, h, api.UDP), socketOf(t, h, api.UDP)}
 		for i := range byte(8) {
 			s := sockets[i%2]

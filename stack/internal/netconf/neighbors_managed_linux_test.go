@@ -1,4 +1,4 @@
-package stack
+package netconf_test
 
 import (
 	"fmt"
@@ -12,15 +12,18 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/stack"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
 // The kernel has 1,200 addresses, and the host has a connection to each of them. When it sends on all of them at
 // once, no packet has to wait for address resolution.
 func TestKernelWithManyAddresses(t *testing.T) {
-	needs(t)
+	stacktest.NeedTAP(t)
+	t.Parallel()
 	const conns = 1200
 	ns := netlab.New(t).Namespace("a")
-	dev := openTAP(t, ns, "rt0?host=10.77.0.1/16")
+	dev := stacktest.OpenTAP(t, ns, "rt0?host=10.77.0.1/16")
 	var batch strings.Builder
 	peers := make([]netip.Addr, conns)
 	for i := range peers {
@@ -32,12 +35,14 @@ func TestKernelWithManyAddresses(t *testing.T) {
 		t.Fatal(err)
 	}
 	ns.Run("ip", "-batch", file)
-	h, err := New(Config{Interfaces: []Interface{{Device: dev, Addrs: []netip.Prefix{netip.MustParsePrefix("10.77.0.2/16")}}}})
+	h, err := stack.New(stack.Config{Interfaces: []stack.Interface{{Device: dev, Addrs: []netip.Prefix{netip.MustParsePrefix("10.77.0.2/16")}}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer h.Close()
-	ready(t, h)
+	if err := h.Ready(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	var l net.Listener
 	if err := ns.Do(func() (err error) { l, err = net.Listen("tcp4", ":7"); return err }); err != nil {
 		t.Fatal(err)
@@ -50,19 +55,21 @@ func TestKernelWithManyAddresses(t *testing.T) {
 		ok(t, h, api.Request{Kind: api.KindConnect, Sock: socks[i], Addr: netip.AddrPortFrom(a, 7)})
 	}
 	for round := range 2 {
-		var rs []api.Request
-		for _, s := range socks {
-			rs = append(rs, api.Request{Kind: api.KindWrite, Sock: s, Bufs: [][]byte{{byte(round)}}})
+		ops := make([]*api.Op, len(socks))
+		writes := make([]<-chan api.Result, len(socks))
+		for i, s := range socks {
+			ops[i], writes[i] = newOp(api.Request{Kind: api.KindWrite, Sock: s, Bufs: [][]byte{{byte(round)}}})
 		}
-		writes, _ := submitAll(h, rs)
+		h.SubmitAll(ops)
 		for i, f := range writes {
 			if r := await(t, h, f); r.Err != nil {
 				t.Fatalf("%v: %v", peers[i], r.Err)
 			}
 		}
 		for i, s := range socks {
-			if got := readBytes(t, h, s, 1); got[0] != byte(round) {
-				t.Errorf("%v: %d came back, want %d", peers[i], got[0], round)
+			got := make([]byte, 1)
+			if r := ok(t, h, api.Request{Kind: api.KindRead, Sock: s, Bufs: [][]byte{got}}); r.N != 1 || got[0] != byte(round) {
+				t.Errorf("%v: %v came back, want %d", peers[i], got[:r.N], round)
 			}
 		}
 	}

@@ -46,6 +46,7 @@ func newNarrowPath(t *testing.T) (h *Host, router, client *netlab.Namespace) {
 // Long answers reach a client behind a link with a smaller MTU. The first answer may be lost.
 func TestAnswersFitThePath(t *testing.T) {
 	needs(t, "ping")
+	t.Parallel()
 	h, _, client := newNarrowPath(t)
 	server, err := api.New(h, api.Config{}).Net().ListenPacket("udp", "[::]:7")
 	if err != nil {
@@ -84,6 +85,7 @@ func TestSegmentsFitThePath(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			needs(t)
+			t.Parallel()
 			h, router, client := newNarrowPath(t)
 			client.Run("ip", "link", "set", "narrow", "mtu", "1500") // so that its MSS does not reveal the path's
 			router.Run("ip", "link", "set", "narrow", "mtu", strconv.Itoa(c.mtu))

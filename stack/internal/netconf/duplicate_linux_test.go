@@ -1,4 +1,4 @@
-package stack
+package netconf_test
 
 import (
 	"context"
@@ -14,20 +14,23 @@ import (
 
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
 // TestKernelHasTheAddress: by mistake the host is configured with an address that the kernel
 // has. Ready reports it.
 func TestKernelHasTheAddress(t *testing.T) {
-	needs(t)
+	stacktest.NeedTAP(t)
+	t.Parallel()
 	ns := netlab.New(t).Namespace("a")
 	addBridge(ns)
 	for _, at := range []string{"10.77.0.1/24", "fd77::1/64"} {
-		dev := openTAP(t, ns, "rt0")
+		dev := stacktest.OpenTAP(t, ns, "rt0")
 		ns.Run("ip", "link", "set", "rt0", "master", "br0", "up")
 		// Before that, the kernel would miss the probe. For IPv6 there is only one.
 		testenv.WaitUntil(t, "the bridge is up", func() bool { return strings.Contains(ns.Run("ip", "link", "show", "br0"), "state UP") })
-		h, err := New(Config{Interfaces: []Interface{{Device: dev, Addrs: []netip.Prefix{netip.MustParsePrefix(at)}}}})
+		h, err := stack.New(stack.Config{Interfaces: []stack.Interface{{Device: dev, Addrs: []netip.Prefix{netip.MustParsePrefix(at)}}}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -40,12 +43,13 @@ func TestKernelHasTheAddress(t *testing.T) {
 
 // A service listens when its host is ready. Clients that arrive before are not refused, so they repeat their SYN.
 func TestClientsAreNotRefusedBeforeReady(t *testing.T) {
-	needs(t)
-	for _, cfg := range []Config{{TCP: TCPRingtail}, {TCP: TCPGVisor}, {Cores: 2}} {
+	stacktest.NeedTAP(t)
+	t.Parallel()
+	for _, cfg := range []stack.Config{{TCP: stack.TCPRingtail}, {TCP: stack.TCPGVisor}, {Cores: 2}} {
 		t.Run(fmt.Sprintf("TCP %q, cores %d", cfg.TCP, cfg.Cores), func(t *testing.T) {
 			t.Parallel()
 			ns := netlab.New(t).Namespace("a")
-			dev := openTAP(t, ns, "rt0")
+			dev := stacktest.OpenTAP(t, ns, "rt0")
 			ns.Run("ip", "addr", "add", "10.77.0.1/24", "dev", "rt0")
 			ns.Run("ip", "link", "set", "rt0", "up")
 			h := host(t, cfg, "server", dev, "10.77.0.2/24")

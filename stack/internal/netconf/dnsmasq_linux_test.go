@@ -1,4 +1,4 @@
-package stack
+package netconf_test
 
 import (
 	"context"
@@ -16,22 +16,16 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
-	_ "github.com/ringtail-net/ringtail/hal/tap"
 	"github.com/ringtail-net/ringtail/hal/wrap"
 	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
 // The tests of this file use an independent DHCP server and router: dnsmasq, in a
 // namespace, on a bridge of the kernel with TAPs.
-
-// needs skips the test if namespaces or a program are not available.
-func needs(t *testing.T, programs ...string) {
-	t.Helper()
-	testenv.Need(t, "tap", netlab.Available())
-	testenv.Programs(t, "tap", programs...)
-}
 
 type dnsmasq struct {
 	t      *testing.T
@@ -68,24 +62,10 @@ func (d *dnsmasq) messages() (list []string) {
 	return list
 }
 
-// openTAP opens a TAP whose kernel end is in a namespace.
-func openTAP(t *testing.T, ns *netlab.Namespace, spec string) hal.Device {
-	t.Helper()
-	sep := "?"
-	if strings.Contains(spec, "?") {
-		sep = "&"
-	}
-	dev, err := hal.Open("tap:" + spec + sep + "netns=" + ns.Name())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return dev
-}
-
 // lease opens a host and waits until it is ready.
-func (d *dnsmasq) lease(cfg Config) *Host {
+func (d *dnsmasq) lease(cfg stack.Config) *stack.Host {
 	d.t.Helper()
-	h, err := New(cfg)
+	h, err := stack.New(cfg)
 	if err != nil {
 		d.t.Fatal(err)
 	}
@@ -101,7 +81,7 @@ func (d *dnsmasq) lease(cfg Config) *Host {
 // TestDNSMasqLease: the host gets a lease, the kernel's clients reach its address, and the
 // host renews and releases the lease.
 func TestDNSMasqLease(t *testing.T) {
-	needs(t, "dnsmasq", "ping", "curl", "tshark")
+	stacktest.NeedTAP(t, "dnsmasq", "ping", "curl", "tshark")
 	t.Parallel()
 	ns := netlab.New(t).Namespace("a")
 	path := filepath.Join(t.TempDir(), "all.pcapng")
@@ -111,7 +91,7 @@ func TestDNSMasqLease(t *testing.T) {
 	}
 	defer file.Close()
 	addBridge(ns) // dnsmasq needs an interface that stays when the host closes its TAP
-	dev := wrap.Pcap(openTAP(t, ns, "rt0"), pcapng.NewWriter(file, "test"), wrap.PcapOptions{})
+	dev := wrap.Pcap(stacktest.OpenTAP(t, ns, "rt0"), pcapng.NewWriter(file, "test"), wrap.PcapOptions{})
 	ns.Run("ip", "link", "set", "rt0", "master", "br0", "up")
 	// The shortest lease of dnsmasq is two minutes. Option T1 makes clients renew
 	// much sooner.
@@ -119,7 +99,7 @@ func TestDNSMasqLease(t *testing.T) {
 		"--dhcp-option=option:router,10.77.0.1", "--dhcp-option=option:dns-server,10.77.0.1,10.77.0.3", "--domain=lan.example",
 		"--dhcp-option=option:domain-search,example,lab.example,db.lab.example",
 		"--dhcp-option=option:mtu,1400", "--dhcp-option=option:classless-static-route,192.0.2.0/24,10.77.0.7,0.0.0.0/0,10.77.0.1")
-	h := d.lease(Config{Name: "box", Interfaces: []Interface{{Name: "eth0", Device: dev, DHCP: true}}})
+	h := d.lease(stack.Config{Name: "box", Interfaces: []stack.Interface{{Name: "eth0", Device: dev, DHCP: true}}})
 	leases, changed := h.Leases()
 	if len(leases) != 1 {
 		t.Fatalf("leases: %+v", leases)
@@ -132,8 +112,8 @@ func TestDNSMasqLease(t *testing.T) {
 		l.MTU != 1400 || l.Expires.Sub(l.Obtained) != 2*time.Minute {
 		t.Errorf("lease: %+v", l)
 	}
-	if !h.hasRoute("192.0.2.0/24", "10.77.0.7") || !h.hasRoute("0.0.0.0/0", "10.77.0.1") {
-		t.Errorf("routes: %v", h.own.st.GetRouteTable())
+	if !hasRoute(h, "192.0.2.0/24", "10.77.0.7") || !hasRoute(h, "0.0.0.0/0", "10.77.0.1") {
+		t.Errorf("routes: %v", managerOf(h).Stack().GetRouteTable())
 	}
 	ns.Run("ping", "-c", "1", "-W", "5", addr.String())
 	served := serveHTTP(t, h)
@@ -167,7 +147,7 @@ func TestDNSMasqLease(t *testing.T) {
 
 // serveHTTP replies with "hello" on port 80 until the returned function is called. Package net/http
 // would make the link of this package's tests a third longer.
-func serveHTTP(t *testing.T, h *Host) (stop func()) {
+func serveHTTP(t *testing.T, h *stack.Host) (stop func()) {
 	t.Helper()
 	lib := api.New(h, api.Config{})
 	ln, err := lib.Net().Listen("tcp", ":80")
@@ -212,7 +192,7 @@ func wireshark(t *testing.T, path string, mac hal.MAC) {
 // TestDNSMasqSameMAC: two hosts with the same link address are two clients. If their
 // identifiers were derived from the link address only, they would be one.
 func TestDNSMasqSameMAC(t *testing.T) {
-	needs(t, "dnsmasq")
+	stacktest.NeedTAP(t, "dnsmasq")
 	t.Parallel()
 	ns := netlab.New(t).Namespace("a")
 	addBridge(ns)
@@ -220,9 +200,9 @@ func TestDNSMasqSameMAC(t *testing.T) {
 	seen := map[netip.Addr]bool{}
 	for i, name := range []string{"one", "two"} {
 		tap := fmt.Sprintf("rt%d", i)
-		dev := openTAP(t, ns, tap+"?mac=02:00:00:00:00:77")
+		dev := stacktest.OpenTAP(t, ns, tap+"?mac=02:00:00:00:00:77")
 		ns.Run("ip", "link", "set", tap, "master", "br0", "up")
-		h := d.lease(Config{Name: name, Interfaces: []Interface{{Name: "eth0", Device: dev, DHCP: true}}})
+		h := d.lease(stack.Config{Name: name, Interfaces: []stack.Interface{{Name: "eth0", Device: dev, DHCP: true}}})
 		l, _ := h.Leases()
 		seen[l[0].Addrs[0].Addr()] = true
 	}
@@ -234,15 +214,15 @@ func TestDNSMasqSameMAC(t *testing.T) {
 // TestDNSMasqConflict: the kernel has the only address that the server can offer. The kernel
 // replies to the probe, and the host declines the address.
 func TestDNSMasqConflict(t *testing.T) {
-	needs(t, "dnsmasq")
+	stacktest.NeedTAP(t, "dnsmasq")
 	t.Parallel()
 	ns := netlab.New(t).Namespace("a")
 	addBridge(ns)
 	d := startDNSMasq(t, ns, "br0", "--dhcp-range=10.77.0.50,10.77.0.50,255.255.255.0,2m")
 	ns.Run("ip", "address", "add", "10.77.0.50/24", "dev", "br0")
-	dev := openTAP(t, ns, "rt0")
+	dev := stacktest.OpenTAP(t, ns, "rt0")
 	ns.Run("ip", "link", "set", "rt0", "master", "br0", "up")
-	h, err := New(Config{Name: "box", Interfaces: []Interface{{Name: "eth0", Device: dev, DHCP: true}}})
+	h, err := stack.New(stack.Config{Name: "box", Interfaces: []stack.Interface{{Name: "eth0", Device: dev, DHCP: true}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -269,7 +249,7 @@ func addBridge(ns *netlab.Namespace) {
 // reaches it. The address differs from those that the kernel generates for the same link
 // address.
 func TestDNSMasqAdvertises(t *testing.T) {
-	needs(t, "dnsmasq", "ping")
+	stacktest.NeedTAP(t, "dnsmasq", "ping")
 	t.Parallel()
 	lab := netlab.New(t)
 	ns, kernel := lab.Namespace("a"), lab.Namespace("b")
@@ -300,9 +280,9 @@ func TestDNSMasqAdvertises(t *testing.T) {
 		t.Errorf("the kernel gave itself %v", theirs)
 	}
 
-	dev := openTAP(t, ns, "rt0?mac="+mac)
+	dev := stacktest.OpenTAP(t, ns, "rt0?mac="+mac)
 	ns.Run("ip", "link", "set", "rt0", "master", "br0", "up")
-	h := d.lease(Config{Name: "box", Interfaces: []Interface{{Name: "eth0", Device: dev, SLAAC: true}}})
+	h := d.lease(stack.Config{Name: "box", Interfaces: []stack.Interface{{Name: "eth0", Device: dev, SLAAC: true}}})
 	l := advertisedOf(h)
 	if len(l.Addrs) != 1 || theirs[l.Addrs[0].Addr().String()] {
 		t.Fatalf("the host gave itself %v, the kernel %v", l.Addrs, theirs)
@@ -316,11 +296,11 @@ func TestDNSMasqAdvertises(t *testing.T) {
 // TestDNSMasqOverload: if the options do not fit in their field, the server continues them in
 // the fields for names. The host reads all of them.
 func TestDNSMasqOverload(t *testing.T) {
-	needs(t, "dnsmasq")
+	stacktest.NeedTAP(t, "dnsmasq")
 	t.Parallel()
 	ns := netlab.New(t).Namespace("a")
 	addBridge(ns)
-	dev := openTAP(t, ns, "rt0")
+	dev := stacktest.OpenTAP(t, ns, "rt0")
 	ns.Run("ip", "link", "set", "rt0", "master", "br0", "up")
 	var list []string
 	for i := range 27 {
@@ -329,7 +309,7 @@ func TestDNSMasqOverload(t *testing.T) {
 	long := strings.Repeat("x", 110)
 	d := startDNSMasq(t, ns, "br0", "--dhcp-range=10.77.0.50,10.77.0.99,255.255.255.0,2m",
 		"--dhcp-option-force=6,"+strings.Join(list, ","), "--dhcp-option-force=225,"+long, "--dhcp-option-force=226,"+long)
-	h := d.lease(Config{Interfaces: []Interface{{Name: "eth0", Device: dev, DHCP: true}}})
+	h := d.lease(stack.Config{Interfaces: []stack.Interface{{Name: "eth0", Device: dev, DHCP: true}}})
 	l, _ := h.Leases()
 	if len(l) != 1 || len(l[0].DNS) != len(list) || l[0].DNS[26].String() != list[26] {
 		t.Errorf("leases: %+v\n%s", l, read(d.log))

@@ -1,4 +1,4 @@
-package stack
+package netconf_test
 
 import (
 	"context"
@@ -14,9 +14,13 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
 	_ "github.com/ringtail-net/ringtail/hal/afxdp"
+	_ "github.com/ringtail-net/ringtail/hal/packet"
 	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack"
+	"github.com/ringtail-net/ringtail/stack/internal/netconf"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
 // A campus has switches in one namespace, and routers of the kernel in others. Each router has the far addresses,
@@ -30,7 +34,7 @@ type campus struct {
 var farAddrs = []string{"192.0.2.1:7", "[2001:db8::1]:7"}
 
 func newCampus(t *testing.T, switches ...string) *campus {
-	needs(t, "dnsmasq")
+	stacktest.NeedTAP(t, "dnsmasq")
 	t.Parallel()
 	lab := netlab.New(t)
 	c := &campus{t, lab, lab.Namespace("switches")}
@@ -77,12 +81,12 @@ func (c *campus) echo(ns *netlab.Namespace) {
 
 // A station is a host with DHCP and SLAAC that echoes on port 7.
 type station struct {
-	*Host
+	*stack.Host
 	net *api.Net
 }
 
 // station opens a host on a switch. Its port there has its name.
-func (c *campus) station(name, driver, on string, cfg Config) station {
+func (c *campus) station(name, driver, on string, cfg stack.Config) station {
 	ns, dev := c.switches, name
 	if driver != "tap" {
 		ns, dev = c.lab.Namespace(name), "eth"
@@ -92,8 +96,8 @@ func (c *campus) station(name, driver, on string, cfg Config) station {
 	d, err := hal.Open(driver + ":" + dev + "?netns=" + ns.Name())
 	testenv.Need(c.t, driver, err)
 	c.switches.Run("ip", "link", "set", "dev", name, "master", on, "up")
-	cfg.Name, cfg.Interfaces = name, []Interface{{Device: d, DHCP: true, SLAAC: true}}
-	h, err := New(cfg)
+	cfg.Name, cfg.Interfaces = name, []stack.Interface{{Device: d, DHCP: true, SLAAC: true}}
+	h, err := stack.New(cfg)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -105,6 +109,13 @@ func (c *campus) station(name, driver, on string, cfg Config) station {
 	}
 	go echotest.Serve(ln)
 	return station{h, lib.Net()}
+}
+
+// state returns the state of the station's interface. It reads the state in a timer, and so within a turn.
+func (s station) state() netconf.Stats {
+	result := make(chan netconf.Stats, 1)
+	s.AfterFunc(0, func() { result <- managerOf(s.Host).Stats(eth0) })
+	return <-result
 }
 
 // addrsIn waits until the station has one address of each family in network n and no other, and returns them.
@@ -184,7 +195,7 @@ func TestRouterFails(t *testing.T) {
 	far.Run("ip", "route", "add", "10.1.0.0/24", "via", "10.9.1.1")
 	far.Run("ip", "route", "add", "fd01::/64", "via", "fd09:1::1")
 	var conns []net.Conn
-	for _, s := range []station{c.station("inline", "tap", "lan", Config{}), c.station("foreign", "tap", "lan", Config{Foreign: true})} {
+	for _, s := range []station{c.station("inline", "tap", "lan", stack.Config{}), c.station("foreign", "tap", "lan", stack.Config{Foreign: true})} {
 		testenv.WaitUntil(t, "both routers advertise", func() bool { return len(advertisedOf(s.Host).Routers) == 2 })
 		conns = append(conns, s.connect(t, far, s.addrsIn(t, 1))...)
 	}
@@ -203,26 +214,20 @@ func TestLaptopAndVirtualMachine(t *testing.T) {
 		c.echo(r)
 		startDNSMasq(t, r, "lan", "--enable-ra", fmt.Sprintf("--dhcp-range=fd0%d::,ra-only,12h", k+1), fmt.Sprintf("--dhcp-range=10.%d.0.50,10.%[1]d.0.99,12h", k+1))
 	}
-	laptops := []station{c.station("laptop", "packet", "home", Config{}), c.station("xdp", "afxdp", "home", Config{})}
-	all := append(laptops, c.station("vm", "tap", "home", Config{}))
+	laptops := []station{c.station("laptop", "packet", "home", stack.Config{}), c.station("xdp", "afxdp", "home", stack.Config{})}
+	all := append(laptops, c.station("vm", "tap", "home", stack.Config{}))
 	var old []net.Conn
 	for _, s := range all {
 		conns := s.connect(t, home, s.addrsIn(t, 1))
 		old = append(old, conns[0], conns[3])
-		testenv.WaitUntil(t, "the routers answer probes", func() (yes bool) {
-			s.own.do(func() { yes = s.own.net.Stats(s.own.links[0].id).Routers == 2 })
-			return yes
-		})
+		testenv.WaitUntil(t, "the routers answer probes", func() bool { return s.state().Routers == 2 })
 	}
 	c.switches.Run("ip", "link", "set", "dev", "vm", "master", "office")
 	for _, s := range laptops {
 		c.switches.Run("ip", "link", "set", "dev", s.Name(), "down", "master", "office")
 	}
 	for _, s := range laptops {
-		testenv.WaitUntil(t, "the link is down", func() (down bool) {
-			s.own.do(func() { down = s.own.net.Stats(s.own.links[0].id).LinkDown })
-			return down
-		})
+		testenv.WaitUntil(t, "the link is down", func() bool { return s.state().LinkDown })
 		c.switches.Run("ip", "link", "set", "dev", s.Name(), "up")
 	}
 	for _, s := range all {

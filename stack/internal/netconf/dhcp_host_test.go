@@ -1,4 +1,4 @@
-package stack
+package netconf_test
 
 import (
 	"bytes"
@@ -20,36 +20,26 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 	"gvisor.dev/gvisor/pkg/tcpip"
 )
-
-// hasRoute reports whether the host has a route to a prefix via a router, or, if via is
-// empty, without one.
-func (h *Host) hasRoute(to, via string) bool {
-	var gateway tcpip.Address
-	if via != "" {
-		gateway = gv.Address(netip.MustParseAddr(via))
-	}
-	return slices.ContainsFunc(h.own.st.GetRouteTable(), func(r tcpip.Route) bool {
-		return r.Destination.Equal(gv.Subnet(netip.MustParsePrefix(to))) && r.NIC == gv.Loopback+1 && r.Gateway == gateway
-	})
-}
 
 // TestDHCP: the host gets a lease, uses the address, renews the lease for a day, and
 // releases it.
 func TestDHCP(t *testing.T) { forEachSettler(t, testDHCP) }
 
-func testDHCP(t *testing.T, cfg Config) {
+func testDHCP(t *testing.T, cfg stack.Config) {
 	w := newWorld(t, 1)
-	d := w.serveDHCP(time.Hour)
-	d.extra = []dhcpv4.Option{
+	d := stacktest.NewDHCPServer(w.link(), time.Hour)
+	d.Extra = []dhcpv4.Option{
 		dhcpv4.OptDNS(net.IP{10, 0, 0, 2}, net.IP{10, 0, 0, 3}), dhcpv4.OptDomainName("lan.example"),
 		dhcpv4.OptGeneric(dhcpv4.OptionInterfaceMTU, []byte{4, 0xb0}),
 	}
 	start := w.now
 	cfg.Name = "box"
-	h := w.open(cfg, Interface{DHCP: true})
+	h := w.open(cfg, stack.Interface{DHCP: true})
 	if l, _ := h.Leases(); len(l) != 0 {
 		t.Errorf("leases before the first turn: %+v", l)
 	}
@@ -63,8 +53,8 @@ func testDHCP(t *testing.T, cfg Config) {
 		t.Error("the channel of Leases is not closed")
 	}
 	l, _ := h.Leases()
-	want := Lease{
-		Interface: "eth0", Server: d.ip, Addrs: []netip.Prefix{netip.PrefixFrom(leased, 24)}, Routers: []netip.Addr{d.ip},
+	want := stack.Lease{
+		Interface: "eth0", Server: d.IP, Addrs: []netip.Prefix{netip.PrefixFrom(stacktest.Leased, 24)}, Routers: []netip.Addr{d.IP},
 		DNS: []netip.Addr{netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("10.0.0.3")}, Domains: []string{"lan.example"}, MTU: 1200,
 		Obtained: start, Renews: start.Add(30 * time.Minute), Expires: start.Add(time.Hour),
 	}
@@ -75,42 +65,42 @@ func testDHCP(t *testing.T, cfg Config) {
 	if !slices.Equal(s.Addrs, want.Addrs) || s.MTU != 1200 || s.DHCP.State != "bound" || s.DHCP.Received["ack"] != 1 {
 		t.Errorf("statistics: %+v, %+v", s, s.DHCP)
 	}
-	if !d.answers(leased) || !h.hasRoute("10.0.0.0/24", "") || !h.hasRoute("0.0.0.0/0", "10.0.0.1") {
-		t.Errorf("the address answers: %v; routes %v", d.answers(leased), h.own.st.GetRouteTable())
+	if !d.Answers(stacktest.Leased) || !hasRoute(h, "10.0.0.0/24", "") || !hasRoute(h, "0.0.0.0/0", "10.0.0.1") {
+		t.Errorf("the address answers: %v; routes %v", d.Answers(stacktest.Leased), managerOf(h).Stack().GetRouteTable())
 	}
-	if name := d.received[0].HostName(); name != "box" {
+	if name := d.Received[0].HostName(); name != "box" {
 		t.Errorf("the host calls itself %q", name)
 	}
-	for _, m := range d.received {
-		if m.from != netip.IPv4Unspecified() || m.frame != hal.Broadcast || !m.IsBroadcast() {
+	for _, m := range d.Received {
+		if m.From != netip.IPv4Unspecified() || m.ToMAC != hal.Broadcast || !m.IsBroadcast() {
 			t.Errorf("the host asked by %+v", m)
 		}
 	}
-	if got := d.kinds(); !slices.Equal(got, []dhcpv4.MessageType{dhcpv4.MessageTypeDiscover, dhcpv4.MessageTypeRequest}) {
+	if got := d.Kinds(); !slices.Equal(got, []dhcpv4.MessageType{dhcpv4.MessageTypeDiscover, dhcpv4.MessageTypeRequest}) {
 		t.Errorf("the server heard %v", got)
 	}
 
 	w.pass(24 * time.Hour)
-	if n := len(d.received); n < 48 || n > 53 {
+	if n := len(d.Received); n < 48 || n > 53 {
 		t.Errorf("in a day the server heard %d requests", n)
 	}
-	for _, m := range d.received { // through a socket, as unicast to the server
-		if m.MessageType() != dhcpv4.MessageTypeRequest || m.from != leased || m.to != d.ip || m.frame != d.mac {
+	for _, m := range d.Received { // through a socket, as unicast to the server
+		if m.MessageType() != dhcpv4.MessageTypeRequest || m.From != stacktest.Leased || m.To != d.IP || m.ToMAC != d.MAC {
 			t.Errorf("renewal: %+v", m)
 		}
 	}
-	if l, _ := h.Leases(); !w.isReady() || len(l) != 1 || l[0].Addrs[0].Addr() != leased || l[0].Expires.Before(w.now) {
+	if l, _ := h.Leases(); !w.isReady() || len(l) != 1 || l[0].Addrs[0].Addr() != stacktest.Leased || l[0].Expires.Before(w.now) {
 		t.Errorf("after a day: %+v", l)
 	}
 
-	d.received = nil
+	d.Received = nil
 	_, changed = h.Leases()
 	if err := h.Close(); err != nil {
 		t.Fatal(err)
 	}
 	w.deliver()
-	if len(d.received) != 1 || d.received[0].MessageType() != dhcpv4.MessageTypeRelease || d.received[0].from != leased || d.received[0].to != d.ip || d.received[0].frame != d.mac {
-		t.Errorf("at the end the server heard %+v", d.received)
+	if len(d.Received) != 1 || d.Received[0].MessageType() != dhcpv4.MessageTypeRelease || d.Received[0].From != stacktest.Leased || d.Received[0].To != d.IP || d.Received[0].ToMAC != d.MAC {
+		t.Errorf("at the end the server heard %+v", d.Received)
 	}
 	<-changed
 	if l, _ := h.Leases(); len(l) != 0 {
@@ -135,8 +125,8 @@ func TestDHCPOverBadLinks(t *testing.T) {
 		for seed := range seeds {
 			w := newWorld(t, uint64(seed))
 			w.loss = c.loss
-			d := w.serveDHCP(10 * time.Minute)
-			h := w.open(Config{}, Interface{DHCP: true})
+			d := stacktest.NewDHCPServer(w.link(), 10*time.Minute)
+			h := w.open(stack.Config{}, stack.Interface{DHCP: true})
 			slowest = max(slowest, w.until("a lease", time.Hour, w.isReady))
 			had := true
 			for end := w.now.Add(time.Duration(hours) * time.Hour); w.step(end); {
@@ -147,12 +137,12 @@ func TestDHCPOverBadLinks(t *testing.T) {
 						lost++
 					}
 				}
-				if addrs := h.own.net.Stats(h.own.links[0].id).Addrs; had && (len(addrs) != 1 || l[0].Expires.Before(w.now)) {
+				if addrs := managerOf(h).Stats(eth0).Addrs; had && (len(addrs) != 1 || l[0].Expires.Before(w.now)) {
 					t.Fatalf("seed %d: addresses %v, leases %+v", seed, addrs, l)
 				}
 			}
-			if len(d.given) != 1 {
-				t.Errorf("seed %d: one client was given %v", seed, d.given)
+			if len(d.Given) != 1 {
+				t.Errorf("seed %d: one client was given %v", seed, d.Given)
 			}
 			h.Close()
 		}
@@ -169,23 +159,23 @@ func TestReadyReportsWhatIsMissing(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	for name, c := range map[string]struct {
-		prepare func(d *dhcpd)
-		i       Interface
+		prepare func(d *stacktest.DHCPServer)
+		i       stack.Interface
 		after   time.Duration
 		want    string
 	}{
-		"silence":   {func(d *dhcpd) { d.silent = true }, Interface{DHCP: true}, 20 * time.Second, "eth0: no DHCP server has answered (3 requests): context canceled"},
-		"refusal":   {func(d *dhcpd) { d.refuse = true }, Interface{DHCP: true}, 0, "eth0: DHCP server 10.0.0.1 refused 10.0.0.50: context canceled"},
-		"checking":  {func(*dhcpd) {}, Interface{DHCP: true}, 0, "eth0: address 10.0.0.50 is still in duplicate address detection: context canceled"},
-		"conflict":  {func(d *dhcpd) { d.used = []netip.Addr{leased} }, Interface{DHCP: true}, 0, "eth0: address 10.0.0.50 of DHCP server 10.0.0.1 is in use by another host: context canceled"},
-		"nonsense":  {func(d *dhcpd) { d.extra = []dhcpv4.Option{dhcpv4.OptSubnetMask(net.IPMask{1, 2, 3, 4})} }, Interface{DHCP: true}, 0, "eth0: the offer of DHCP server 10.0.0.1 cannot be used: the network mask is 01 02 03 04: context canceled"},
-		"no router": {func(*dhcpd) {}, Interface{SLAAC: true}, 20 * time.Second, "eth0: no router has advertised a prefix: context canceled"},
-		"both": {func(*dhcpd) {}, Interface{SLAAC: true, Addrs: []netip.Prefix{netip.MustParsePrefix("fd00::1/64")}}, 0,
+		"silence":   {func(d *stacktest.DHCPServer) { d.Silent = true }, stack.Interface{DHCP: true}, 20 * time.Second, "eth0: no DHCP server has answered (3 requests): context canceled"},
+		"refusal":   {func(d *stacktest.DHCPServer) { d.Refuse = true }, stack.Interface{DHCP: true}, 0, "eth0: DHCP server 10.0.0.1 refused 10.0.0.50: context canceled"},
+		"checking":  {func(*stacktest.DHCPServer) {}, stack.Interface{DHCP: true}, 0, "eth0: address 10.0.0.50 is still in duplicate address detection: context canceled"},
+		"conflict":  {func(d *stacktest.DHCPServer) { d.Used = []netip.Addr{stacktest.Leased} }, stack.Interface{DHCP: true}, 0, "eth0: address 10.0.0.50 of DHCP server 10.0.0.1 is in use by another host: context canceled"},
+		"nonsense":  {func(d *stacktest.DHCPServer) { d.Extra = []dhcpv4.Option{dhcpv4.OptSubnetMask(net.IPMask{1, 2, 3, 4})} }, stack.Interface{DHCP: true}, 0, "eth0: the offer of DHCP server 10.0.0.1 cannot be used: the network mask is 01 02 03 04: context canceled"},
+		"no router": {func(*stacktest.DHCPServer) {}, stack.Interface{SLAAC: true}, 20 * time.Second, "eth0: no router has advertised a prefix: context canceled"},
+		"both": {func(*stacktest.DHCPServer) {}, stack.Interface{SLAAC: true, Addrs: []netip.Prefix{netip.MustParsePrefix("fd00::1/64")}}, 0,
 			"eth0: address fd00::1 is still in duplicate address detection; eth0: the link-local address is still in duplicate address detection; eth0: no router has advertised a prefix: context canceled"},
 	} {
 		w := newWorld(t, 1)
-		c.prepare(w.serveDHCP(time.Hour))
-		h := w.open(Config{}, c.i)
+		c.prepare(stacktest.NewDHCPServer(w.link(), time.Hour))
+		h := w.open(stack.Config{}, c.i)
 		w.pass(c.after)
 		err := h.Ready(ctx)
 		if !errors.Is(err, context.Canceled) || err.Error() != c.want {
@@ -202,16 +192,16 @@ func TestReadyReportsWhatIsMissing(t *testing.T) {
 // gets another one.
 func TestDHCPRefusal(t *testing.T) {
 	w := newWorld(t, 1)
-	d := w.serveDHCP(time.Hour)
-	h := w.open(Config{}, Interface{DHCP: true})
+	d := stacktest.NewDHCPServer(w.link(), time.Hour)
+	h := w.open(stack.Config{}, stack.Interface{DHCP: true})
 	w.until("a lease", time.Minute, w.isReady)
-	clear(d.given)
+	clear(d.Given)
 	w.until("another lease", time.Hour, func() bool {
 		l, _ := h.Leases()
-		return len(l) == 1 && l[0].Addrs[0].Addr() != leased
+		return len(l) == 1 && l[0].Addrs[0].Addr() != stacktest.Leased
 	})
-	if d.answers(leased) || !d.answers(leased.Next()) {
-		t.Errorf("the old address answers: %v, the new one: %v", d.answers(leased), d.answers(leased.Next()))
+	if d.Answers(stacktest.Leased) || !d.Answers(stacktest.Leased.Next()) {
+		t.Errorf("the old address answers: %v, the new one: %v", d.Answers(stacktest.Leased), d.Answers(stacktest.Leased.Next()))
 	}
 	if s := h.Stats().Interfaces[0]; s.DHCP.Received["nak"] != 1 || len(s.Addrs) != 1 {
 		t.Errorf("statistics: %+v", s)
@@ -222,40 +212,40 @@ func TestDHCPRefusal(t *testing.T) {
 // expires. When the server replies again, the host gets the same address.
 func TestDHCPExpiry(t *testing.T) {
 	w := newWorld(t, 1)
-	d := w.serveDHCP(time.Hour)
-	d.extra = []dhcpv4.Option{dhcpv4.OptGeneric(dhcpv4.OptionInterfaceMTU, []byte{4, 0xb0})}
-	h := w.open(Config{}, Interface{DHCP: true})
+	d := stacktest.NewDHCPServer(w.link(), time.Hour)
+	d.Extra = []dhcpv4.Option{dhcpv4.OptGeneric(dhcpv4.OptionInterfaceMTU, []byte{4, 0xb0})}
+	h := w.open(stack.Config{}, stack.Interface{DHCP: true})
 	start := w.now
 	w.until("a lease", time.Minute, w.isReady)
-	d.silent, d.received = true, nil
+	d.Silent, d.Received = true, nil
 	w.pass(start.Add(time.Hour).Add(-1).Sub(w.now))
-	if !d.answers(leased) {
+	if !d.Answers(stacktest.Leased) {
 		t.Error("the address does not answer to the end")
 	}
 	renewals, rebindings := 0, 0
-	for _, m := range d.received {
-		if m.to == d.ip {
+	for _, m := range d.Received {
+		if m.To == d.IP {
 			renewals++
-		} else if m.from == leased && m.frame == hal.Broadcast {
+		} else if m.From == stacktest.Leased && m.ToMAC == hal.Broadcast {
 			rebindings++
 		}
 	}
 	// The server receives no renewals: they are unicast, and it does not reply to ARP.
-	if rebindings < 3 || renewals+rebindings != len(d.received) {
-		t.Errorf("the server heard %d renewals and %d broadcasts: %+v", renewals, rebindings, d.received)
+	if rebindings < 3 || renewals+rebindings != len(d.Received) {
+		t.Errorf("the server heard %d renewals and %d broadcasts: %+v", renewals, rebindings, d.Received)
 	}
 	_, changed := h.Leases()
 	w.pass(1)
 	<-changed
-	if l, _ := h.Leases(); len(l) != 0 || d.answers(leased) || h.hasRoute("0.0.0.0/0", "10.0.0.1") || h.hasRoute("10.0.0.0/24", "") {
-		t.Errorf("an hour later: leases %+v, the address answers: %v, routes %v", l, d.answers(leased), h.own.st.GetRouteTable())
+	if l, _ := h.Leases(); len(l) != 0 || d.Answers(stacktest.Leased) || hasRoute(h, "0.0.0.0/0", "10.0.0.1") || hasRoute(h, "10.0.0.0/24", "") {
+		t.Errorf("an hour later: leases %+v, the address answers: %v, routes %v", l, d.Answers(stacktest.Leased), managerOf(h).Stack().GetRouteTable())
 	}
 	if s := h.Stats().Interfaces[0]; s.MTU != 1500 || len(s.Addrs) != 0 || !strings.Contains(s.DHCP.Trouble, "expired") {
 		t.Errorf("statistics: %+v, %+v", s, s.DHCP)
 	}
-	d.silent = false
+	d.Silent = false
 	w.until("the lease is back", 2*time.Minute, func() bool { l, _ := h.Leases(); return len(l) == 1 })
-	if !d.answers(leased) {
+	if !d.Answers(stacktest.Leased) {
 		t.Error("it is another address")
 	}
 }
@@ -263,19 +253,19 @@ func TestDHCPExpiry(t *testing.T) {
 // TestDHCPConflict: another host has the offered address. This host never uses it.
 func TestDHCPConflict(t *testing.T) {
 	w := newWorld(t, 1)
-	d := w.serveDHCP(time.Hour)
-	d.used = []netip.Addr{leased}
-	h := w.open(Config{}, Interface{DHCP: true})
+	d := stacktest.NewDHCPServer(w.link(), time.Hour)
+	d.Used = []netip.Addr{stacktest.Leased}
+	h := w.open(stack.Config{}, stack.Interface{DHCP: true})
 	w.stations = append(w.stations, func(p []byte) {
-		if p[12] == 8 && p[13] == 6 && netip.AddrFrom4([4]byte(p[28:32])) == leased {
+		if p[12] == 8 && p[13] == 6 && netip.AddrFrom4([4]byte(p[28:32])) == stacktest.Leased {
 			t.Errorf("the host claims the address of another station: % x", p)
 		}
 	})
 	took := w.until("a lease", time.Minute, w.isReady)
-	if l, _ := h.Leases(); l[0].Addrs[0].Addr() != leased.Next() || took < 11*time.Second {
+	if l, _ := h.Leases(); l[0].Addrs[0].Addr() != stacktest.Leased.Next() || took < 11*time.Second {
 		t.Errorf("after %v: %+v", took, l)
 	}
-	if got := d.kinds(); !slices.Equal(got, []dhcpv4.MessageType{dhcpv4.MessageTypeDiscover, dhcpv4.MessageTypeRequest, dhcpv4.MessageTypeDecline, dhcpv4.MessageTypeDiscover, dhcpv4.MessageTypeRequest}) {
+	if got := d.Kinds(); !slices.Equal(got, []dhcpv4.MessageType{dhcpv4.MessageTypeDiscover, dhcpv4.MessageTypeRequest, dhcpv4.MessageTypeDecline, dhcpv4.MessageTypeDiscover, dhcpv4.MessageTypeRequest}) {
 		t.Errorf("the server heard %v", got)
 	}
 }
@@ -313,7 +303,7 @@ func (d *steerRecorder) SetLocal(l hal.Local) error {
 // have a DHCP client of its own.
 func TestDHCPSteers(t *testing.T) {
 	w := newWorld(t, 1)
-	d := w.serveDHCP(time.Hour)
+	d := stacktest.NewDHCPServer(w.link(), time.Hour)
 	dev := &steerRecorder{Device: w.dev}
 	w.stations = append(w.stations, func(p []byte) {
 		what := "frame"
@@ -325,13 +315,13 @@ func TestDHCPSteers(t *testing.T) {
 		}
 		dev.events = append(dev.events, what)
 	})
-	h := w.open(Config{}, Interface{Device: dev, DHCP: true})
+	h := w.open(stack.Config{}, stack.Interface{Device: dev, DHCP: true})
 	w.until("a lease", time.Minute, w.isReady)
 	want := []string{"open", "dhcp", "dhcp", "closed", "+10.0.0.50", "arp", "arp", "arp"}
 	if !slices.Equal(dev.events, want) { // two probes and the announcement
 		t.Errorf("the device saw %v, want %v", dev.events, want)
 	}
-	if !slices.Contains(dev.last.Groups, allSystems) {
+	if !slices.Contains(dev.last.Groups, netip.MustParseAddr("224.0.0.1")) {
 		t.Errorf("groups: %v", dev.last.Groups)
 	}
 	dev.events = nil
@@ -340,7 +330,7 @@ func TestDHCPSteers(t *testing.T) {
 	if want := []string{"open", "dhcp", "closed"}; !slices.Equal(dev.events, want) {
 		t.Errorf("at the renewal the device saw %v, want %v", dev.events, want)
 	}
-	dev.events, d.refuse = nil, true
+	dev.events, d.Refuse = nil, true
 	w.until("the lease is lost", time.Hour, func() bool { l, _ := h.Leases(); return len(l) == 0 })
 	if !slices.Contains(dev.events, "-10.0.0.50") {
 		t.Errorf("at its loss the device saw %v", dev.events)
@@ -352,24 +342,24 @@ func TestDHCPSteers(t *testing.T) {
 func TestDHCPOptions(t *testing.T) {
 	for _, c := range []struct {
 		mtu  []byte
-		i    Interface
+		i    stack.Interface
 		want int
 	}{
-		{[]byte{4, 0xb0}, Interface{}, 1200},
-		{[]byte{0, 68}, Interface{}, 1500},
-		{[]byte{0x23, 0x28}, Interface{}, 1500},
-		{[]byte{5, 0x78}, Interface{MTU: 1300}, 1300},
-		{[]byte{4, 0xb0}, Interface{SLAAC: true}, 1500},
-		{[]byte{5, 0x78}, Interface{SLAAC: true}, 1400},
+		{[]byte{4, 0xb0}, stack.Interface{}, 1200},
+		{[]byte{0, 68}, stack.Interface{}, 1500},
+		{[]byte{0x23, 0x28}, stack.Interface{}, 1500},
+		{[]byte{5, 0x78}, stack.Interface{MTU: 1300}, 1300},
+		{[]byte{4, 0xb0}, stack.Interface{SLAAC: true}, 1500},
+		{[]byte{5, 0x78}, stack.Interface{SLAAC: true}, 1400},
 	} {
 		w := newWorld(t, 1)
-		d := w.serveDHCP(time.Hour)
-		d.extra = []dhcpv4.Option{
+		d := stacktest.NewDHCPServer(w.link(), time.Hour)
+		d.Extra = []dhcpv4.Option{
 			dhcpv4.OptGeneric(dhcpv4.OptionInterfaceMTU, c.mtu), dhcpv4.OptDomainName("no name\n"),
 			dhcpv4.OptGeneric(dhcpv4.OptionClasslessStaticRoute, []byte{24, 192, 0, 2, 10, 0, 0, 7, 32, 198, 51, 100, 1, 0, 0, 0, 0, 0, 198, 51, 100, 1}),
 		}
 		c.i.DHCP = true
-		h := w.open(Config{}, c.i)
+		h := w.open(stack.Config{}, c.i)
 		w.until("a lease", time.Minute, func() bool { l, _ := h.Leases(); return len(l) > 0 })
 		if got := h.Stats().Interfaces[0].MTU; got != c.want {
 			t.Errorf("%v with %v: the MTU is %d, want %d", c.i, c.mtu, got, c.want)
@@ -378,9 +368,9 @@ func TestDHCPOptions(t *testing.T) {
 		if l[0].Domains != nil || !slices.Equal(l[0].Routers, []netip.Addr{netip.MustParseAddr("198.51.100.1")}) {
 			t.Errorf("lease: %+v", l[0])
 		}
-		if !h.hasRoute("192.0.2.0/24", "10.0.0.7") || !h.hasRoute("198.51.100.1/32", "") || !h.hasRoute("0.0.0.0/0", "198.51.100.1") ||
-			h.hasRoute("0.0.0.0/0", "10.0.0.1") {
-			t.Errorf("routes: %v", h.own.st.GetRouteTable())
+		if !hasRoute(h, "192.0.2.0/24", "10.0.0.7") || !hasRoute(h, "198.51.100.1/32", "") || !hasRoute(h, "0.0.0.0/0", "198.51.100.1") ||
+			hasRoute(h, "0.0.0.0/0", "10.0.0.1") {
+			t.Errorf("routes: %v", managerOf(h).Stack().GetRouteTable())
 		}
 		h.Close()
 	}
@@ -389,13 +379,13 @@ func TestDHCPOptions(t *testing.T) {
 // TestConfiguredRoutesComeFirst: a route from DHCP does not replace a configured one.
 func TestConfiguredRoutesComeFirst(t *testing.T) {
 	w := newWorld(t, 1)
-	w.serveDHCP(time.Hour)
+	stacktest.NewDHCPServer(w.link(), time.Hour)
 	all := netip.MustParsePrefix("0.0.0.0/0")
-	h := w.open(Config{Routes: []Route{{To: all, Via: netip.MustParseAddr("10.9.0.1")}}},
-		Interface{DHCP: true, Addrs: []netip.Prefix{netip.MustParsePrefix("10.9.0.2/24")}})
+	h := w.open(stack.Config{Routes: []stack.Route{{To: all, Via: netip.MustParseAddr("10.9.0.1")}}},
+		stack.Interface{DHCP: true, Addrs: []netip.Prefix{netip.MustParsePrefix("10.9.0.2/24")}})
 	w.until("a lease", time.Minute, w.isReady)
 	var via []tcpip.Address
-	for _, r := range h.own.st.GetRouteTable() {
+	for _, r := range managerOf(h).Stack().GetRouteTable() {
 		if r.Destination.Equal(gv.Subnet(all)) {
 			via = append(via, r.Gateway)
 		}
@@ -411,10 +401,10 @@ func TestDHCPRepeats(t *testing.T) {
 	run := func(seed uint64) [32]byte {
 		w := newWorld(t, seed)
 		w.loss = 0.1
-		w.serveDHCP(10 * time.Minute)
+		stacktest.NewDHCPServer(w.link(), 10*time.Minute)
 		sum := sha256.New()
 		w.stations = append(w.stations, func(p []byte) { fmt.Fprintf(sum, "%v %x\n", w.now, p) })
-		h := w.open(Config{}, Interface{DHCP: true, SLAAC: true})
+		h := w.open(stack.Config{}, stack.Interface{DHCP: true, SLAAC: true})
 		w.pass(3 * time.Hour)
 		h.Close()
 		return [32]byte(sum.Sum(nil))
@@ -432,17 +422,17 @@ func TestDHCPRepeats(t *testing.T) {
 // is lost.
 func TestConfiguredAndLeased(t *testing.T) {
 	w := newWorld(t, 1)
-	d := w.serveDHCP(time.Hour)
+	d := stacktest.NewDHCPServer(w.link(), time.Hour)
 	var log bytes.Buffer
-	cfg := Config{Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))}
-	h := w.open(cfg, Interface{DHCP: true, Addrs: []netip.Prefix{netip.PrefixFrom(leased, 24)}})
+	cfg := stack.Config{Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))}
+	h := w.open(cfg, stack.Interface{DHCP: true, Addrs: []netip.Prefix{netip.PrefixFrom(stacktest.Leased, 24)}})
 	w.until("a lease", time.Minute, w.isReady)
 	if log.Len() > 0 {
 		t.Errorf("the address works, and the log has %s", &log)
 	}
-	d.refuse = true
+	d.Refuse = true
 	w.until("the lease is lost", time.Hour, func() bool { l, _ := h.Leases(); return len(l) == 0 })
-	if !d.answers(leased) {
+	if !d.Answers(stacktest.Leased) {
 		t.Error("the configured address is gone")
 	}
 }
@@ -452,14 +442,14 @@ func TestConfiguredAndLeased(t *testing.T) {
 func TestDHCPInABubble(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
-		d := w.serveDHCP(time.Hour)
+		d := stacktest.NewDHCPServer(w.link(), time.Hour)
 		announced := 0
 		w.stations = append(w.stations, func(p []byte) {
-			if p[12] == 8 && p[13] == 6 && [4]byte(p[28:32]) == leased.As4() && [4]byte(p[38:42]) == leased.As4() {
+			if p[12] == 8 && p[13] == 6 && [4]byte(p[28:32]) == stacktest.Leased.As4() && [4]byte(p[38:42]) == stacktest.Leased.As4() {
 				announced++
 			}
 		})
-		h, err := New(Config{Name: "box", Interfaces: []Interface{{Name: "eth0", Device: w.dev, DHCP: true}}})
+		h, err := stack.New(stack.Config{Name: "box", Interfaces: []stack.Interface{{Name: "eth0", Device: w.dev, DHCP: true}}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -480,20 +470,20 @@ func TestDHCPInABubble(t *testing.T) {
 			t.Fatal(err)
 		}
 		l, _ := h.Leases() // there is a lease when Ready returns
-		if took := time.Since(start); took != time.Second || len(l) != 1 || !h.hasRoute("0.0.0.0/0", "10.0.0.1") {
+		if took := time.Since(start); took != time.Second || len(l) != 1 || !hasRoute(h, "0.0.0.0/0", "10.0.0.1") {
 			t.Errorf("ready after %v with %+v", took, l)
 		}
 		time.Sleep(24 * time.Hour)
 		synctest.Wait()
 		l, _ = h.Leases()
-		if len(l) != 1 || !l[0].Expires.After(time.Now()) || l[0].Addrs[0].Addr() != leased {
+		if len(l) != 1 || !l[0].Expires.After(time.Now()) || l[0].Addrs[0].Addr() != stacktest.Leased {
 			t.Errorf("after a day: %+v", l)
 		}
 		if err := h.Close(); err != nil {
 			t.Error(err)
 		}
 		synctest.Wait()
-		if n := len(d.received); n < 50 || d.received[n-1].MessageType() != dhcpv4.MessageTypeRelease {
+		if n := len(d.Received); n < 50 || d.Received[n-1].MessageType() != dhcpv4.MessageTypeRelease {
 			t.Errorf("the server heard %d messages", n)
 		}
 		sleeper.Close()
@@ -508,11 +498,11 @@ func TestDHCPInABubble(t *testing.T) {
 // receives datagrams to the leased address.
 func TestSocketOnALeasedAddress(t *testing.T) {
 	w := newWorld(t, 1)
-	d := w.serveDHCP(time.Hour)
-	h := w.open(Config{}, Interface{DHCP: true})
+	d := stacktest.NewDHCPServer(w.link(), time.Hour)
+	h := w.open(stack.Config{}, stack.Interface{DHCP: true})
 	server := listen(t, h, api.UDP4, "0.0.0.0:7")
 	w.until("a lease", time.Minute, w.isReady)
-	w.send(ether(w.mac(), d.mac, 0x0800, udp4(netip.MustParseAddrPort("10.0.0.1:5"), netip.AddrPortFrom(leased, 7), []byte("hello"))))
+	w.send(stacktest.Ether(w.mac(), d.MAC, 0x0800, stacktest.UDP4(netip.MustParseAddrPort("10.0.0.1:5"), netip.AddrPortFrom(stacktest.Leased, 7), []byte("hello"))))
 	w.settle()
 	buf := make([]byte, 10)
 	if r := ok(t, h, api.Request{Kind: api.KindRead, Sock: server, Bufs: [][]byte{buf}}); string(buf[:r.N]) != "hello" {
