@@ -8,30 +8,31 @@ import (
 	"github.com/insomniacslk/dhcp/dhcpv4"
 )
 
-// Config of a client.
+// Config is the configuration of a Client.
 type Config struct {
 	MAC [6]byte
 	// ID is the client identifier (option 61). It must be unique on the link, also
-	// among clients with the same link address.
+	// among clients with the same MAC address.
 	ID []byte
-	// HostName is sent to servers (option 12). Empty: it is not sent.
+	// HostName is sent to servers (option 12), unless it is empty.
 	HostName string
-	// Rand returns random numbers for transaction IDs and for the dither of
-	// delays. If an attacker can predict them, it can answer in place of a server.
+	// Rand returns random numbers for transaction IDs and for the jitter of delays. An attacker
+	// who can predict the numbers can respond in place of a server.
 	Rand func() uint32
 }
 
-// A State of a client is one of RFC 2131, section 4.4, or Checking or Stopped.
+// A State is the state of a client. All states except Checking and Stopped are defined in RFC 2131,
+// section 4.4.
 type State uint8
 
 // The states.
 const (
 	Selecting  State = iota // the client asks for an address
-	Requesting              // it has chosen an offer and requests it
+	Requesting              // the client has chosen an offer and requests it
 	Checking                // the caller checks the address for duplicates
 	Bound
 	Renewing  // the client asks the server of its lease to extend it
-	Rebinding // the client asks all servers to extend it
+	Rebinding // the client asks all servers to extend the lease
 	Rebooting // the client asks all servers whether its lease is valid on this link
 	Stopped
 )
@@ -53,11 +54,12 @@ const (
 
 // A Step is the caller's next work: first to send the message, then to handle the event.
 type Step struct {
-	// Message is the payload of a datagram from ClientPort to ServerPort; nil:
-	// none. From is its source address, which is unspecified as long as there is
-	// no lease. To is its destination, which may be the broadcast address.
-	Message  []byte
-	From, To netip.Addr
+	// Message is the payload of a datagram from ClientPort to ServerPort, or nil.
+	Message []byte
+	// From is the datagram's source address, which is unspecified as long as there is no lease.
+	From netip.Addr
+	// To is the datagram's destination, which may be the broadcast address.
+	To netip.Addr
 
 	Event Event
 }
@@ -69,28 +71,30 @@ var Broadcast = netip.AddrFrom4([4]byte{255, 255, 255, 255})
 type Client struct {
 	cfg   Config
 	state State
-	armed bool // Tick has work at the time at
-	at    time.Time
 
-	xid      dhcpv4.TransactionID
-	began    time.Time  // when the present transaction did
-	secs     uint16     // field secs of its latest DHCPDISCOVER
-	asked    time.Time  // when its present request was sent for the first time
-	tries    int        // how often that was sent
-	failures int        // failed attempts since the last lease
-	trouble  string     // reason of the latest failure
-	lease    Lease      // chosen, being checked, or bound
-	last     netip.Addr // address of the previous lease, to request it again
-	inUse    bool       // the caller has a lease: there was the event Leased, and no Lost since
-	expires  time.Time  // of that lease; zero: never
+	armed bool      // whether Tick has work to do at dueAt
+	dueAt time.Time // when the next message is due
 
-	sent, received [kinds]uint64
-	ignored        [reasons]uint64
+	xid         dhcpv4.TransactionID
+	began       time.Time // when the current transaction began
+	secs        uint16    // the secs field of the transaction's latest DHCPDISCOVER
+	requestedAt time.Time // when the current request was first sent
+	tries       int       // how often the current message has been sent
+	failures    int       // the number of failed attempts since the last lease
+	trouble     string    // the reason for the latest failure
+
+	lease    Lease      // the lease that is chosen, being checked, or bound
+	lastAddr netip.Addr // the address of the previous lease, which the client requests again
+	inUse    bool       // true from the event Leased until the event Lost
+	expires  time.Time  // when the lease in use expires; zero if it never does
+
+	sent, received [kinds]uint64   // message counts, by type
+	ignored        [reasons]uint64 // counts of ignored messages, by reason
 }
 
-// NewClient makes a client. It starts at the first call of Tick.
+// NewClient returns a client, which starts at the first call of Tick.
 func NewClient(cfg Config, now time.Time) *Client {
-	return &Client{cfg: cfg, armed: true, at: now}
+	return &Client{cfg: cfg, armed: true, dueAt: now}
 }
 
 // State returns the state of the client.
@@ -102,10 +106,15 @@ func (c *Client) Lease() Lease { return c.lease }
 
 // Deadline returns the time at which Tick must be called. ok is false if there is none.
 func (c *Client) Deadline() (at time.Time, ok bool) {
-	if c.inUse && !c.expires.IsZero() && (!c.armed || c.expires.Before(c.at)) {
+	if c.canExpire() && (!c.armed || c.expires.Before(c.dueAt)) {
 		return c.expires, true
 	}
-	return c.at, c.armed
+	return c.dueAt, c.armed
+}
+
+// canExpire reports whether the caller uses a lease whose time is limited.
+func (c *Client) canExpire() bool {
+	return c.inUse && !c.expires.IsZero()
 }
 
 // Waiting reports whether the client expects a reply, so that the caller must pass it
@@ -136,16 +145,17 @@ func (c *Client) Trouble() string {
 	return fmt.Sprintf("no DHCP server has answered (%d requests)", c.tries)
 }
 
-// Tick does the work that is due at now: it sends a request again, extends the lease
-// or gives it up.
+// Tick does the work that is due at now. It retransmits a request, extends the lease, or gives up a
+// lease that has expired.
 func (c *Client) Tick(now time.Time) Step {
-	if c.inUse && !c.expires.IsZero() && !now.Before(c.expires) {
-		if c.state != Requesting && c.state != Checking { // which are about to get another lease
-			c.restart(now, "the lease of "+c.last.String()+" has expired: no DHCP server has answered")
+	if c.canExpire() && !now.Before(c.expires) {
+		// In the states Requesting and Checking, the client is about to get another lease.
+		if c.state != Requesting && c.state != Checking {
+			c.restart(now, "the lease of "+c.lastAddr.String()+" has expired: no DHCP server has answered")
 		}
 		return Step{Event: c.giveUp()}
 	}
-	if !c.armed || now.Before(c.at) {
+	if !c.armed || now.Before(c.dueAt) {
 		return Step{}
 	}
 	switch c.state {
@@ -161,14 +171,16 @@ func (c *Client) Tick(now time.Time) Step {
 		if c.tries < maxReboots {
 			return c.reboot(now)
 		}
-		c.restart(now, "") // a server without a record of the client stays silent (RFC 2131, section 4.3.2)
+		// A server without a record of the client stays silent (RFC 2131, section 4.3.2).
+		c.restart(now, "")
 		return c.Tick(now)
 	}
 	return c.extend(now)
 }
 
-// Reattach starts again at once, because the link may lead to another network now (RFC 2131, section 3.7).
-// A lease stays in use until a server refuses it or assigns another one, or until it expires.
+// Reattach contacts the servers again at once, because the link may lead to another network now
+// (RFC 2131, section 3.7). A lease stays in use until a server refuses it or assigns another one,
+// or until it expires.
 func (c *Client) Reattach(now time.Time) Step {
 	switch c.state {
 	case Stopped:
@@ -183,7 +195,7 @@ func (c *Client) Reattach(now time.Time) Step {
 	return c.Tick(now)
 }
 
-// giveUp returns the event that ends the use of the lease, if the caller has one.
+// giveUp ends the use of the lease and returns Lost. It returns None if no lease is in use.
 func (c *Client) giveUp() Event {
 	if !c.inUse {
 		return None
@@ -192,7 +204,7 @@ func (c *Client) giveUp() Event {
 	return Lost
 }
 
-// Checked takes the result of the check for duplicates that the event Check asks for:
+// Checked processes the result of the duplicate address detection that the event Check asks for.
 // free is true if no other host has the address.
 func (c *Client) Checked(now time.Time, free bool) Step {
 	if c.state != Checking {
@@ -201,20 +213,26 @@ func (c *Client) Checked(now time.Time, free bool) Step {
 	if free {
 		return c.bind()
 	}
-	s := Step{Message: c.decline(), From: unspecified, To: Broadcast, Event: c.giveUp()}
+	step := Step{From: unspecified, To: Broadcast}
+	step.Message = c.decline()
+	step.Event = c.giveUp()
 	c.restart(now, fmt.Sprintf("address %v of DHCP server %v is in use by another host", c.lease.Addr.Addr(), c.lease.Server))
-	if soonest := now.Add(afterDecline); c.at.Before(soonest) {
-		c.at = soonest
+	if earliest := now.Add(afterDecline); c.dueAt.Before(earliest) {
+		c.dueAt = earliest
 	}
-	return s
+	return step
 }
 
-// Stop ends the client and releases the lease.
-func (c *Client) Stop() (s Step) {
-	s.Event = c.giveUp()
-	if c.state >= Checking && c.state != Stopped { // the server has assigned the address
-		s.Message, s.From, s.To = c.release(), c.lease.Addr.Addr(), c.lease.Server
+// Stop stops the client, and releases the address if a server has assigned one.
+func (c *Client) Stop() Step {
+	step := Step{Event: c.giveUp()}
+	isAssigned := c.state >= Checking && c.state != Stopped
+	if isAssigned {
+		step.Message = c.release()
+		step.From = c.lease.Addr.Addr()
+		step.To = c.lease.Server
 	}
-	c.state, c.armed = Stopped, false
-	return s
+	c.state = Stopped
+	c.armed = false
+	return step
 }

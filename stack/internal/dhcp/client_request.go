@@ -2,6 +2,7 @@ package dhcp
 
 import (
 	"encoding/binary"
+	"net/netip"
 	"time"
 
 	"github.com/insomniacslk/dhcp/dhcpv4"
@@ -10,59 +11,75 @@ import (
 
 // The schedule of RFC 2131, sections 3.1, 4.1 and 4.4.5.
 const (
-	firstDelay   = 4 * time.Second  // between two messages, doubled each time
-	longestDelay = 64 * time.Second // limit of the doubling
-	dither       = time.Second      // a delay varies by up to this in both directions
-	maxRequests  = 4                // for one offer: about a minute
-	maxReboots   = 2                // for a lease on a new link, rebootDelay apart
-	rebootDelay  = time.Second
-	afterDecline = 10 * time.Second
-	leastRenewal = time.Minute // between two requests to extend the lease
+	firstDelay         = 4 * time.Second  // the first retransmission delay, doubled each time
+	maxDelay           = 64 * time.Second // the limit of the doubling
+	jitter             = time.Second      // a delay varies by up to this in both directions
+	maxRequests        = 4                // requests for one offer, which take about a minute
+	maxReboots         = 2                // requests for a lease on a new link
+	rebootDelay        = time.Second      // the time between those requests
+	afterDecline       = 10 * time.Second // the pause after a DHCPDECLINE
+	minRenewalInterval = time.Minute      // the shortest time between requests to extend the lease
 )
 
 // delay returns how long to wait for a reply to the n-th message in a row, counted
 // from 1.
 func (c *Client) delay(n int) time.Duration {
-	d := longestDelay
+	d := maxDelay
 	if n < 5 {
 		d = firstDelay << (n - 1)
 	}
-	return d - dither + time.Duration(c.cfg.Rand())*(2*dither)>>32
+	random := (time.Duration(c.cfg.Rand()) * 2 * jitter) >> 32 // from 0 to twice jitter
+	return d - jitter + random
 }
 
-func (c *Client) arm(at time.Time) { c.armed, c.at = true, at }
+// arm schedules the next work of Tick.
+func (c *Client) arm(at time.Time) {
+	c.armed = true
+	c.dueAt = at
+}
 
-// restart returns to the state Selecting. The first time the client goes on at once,
-// after repeated failures with growing delays.
+// beginTransaction chooses a new transaction ID, and records when the transaction began.
+func (c *Client) beginTransaction(now time.Time) {
+	c.xid = c.newXID()
+	c.began = now
+}
+
+// restart returns to the state Selecting. After the first failure the client continues at once.
+// After repeated failures it waits for growing delays.
 func (c *Client) restart(now time.Time, trouble string) {
-	c.state, c.tries, c.trouble = Selecting, 0, trouble
-	c.arm(now)
-	if c.failures++; c.failures > 1 {
+	c.state = Selecting
+	c.tries = 0
+	c.trouble = trouble
+	c.failures++
+	if c.failures > 1 {
 		c.arm(now.Add(c.delay(c.failures - 1)))
+	} else {
+		c.arm(now)
 	}
 }
 
 // discover asks all servers for an address.
 func (c *Client) discover(now time.Time) Step {
-	switch c.tries++; c.tries {
+	c.tries++
+	switch c.tries {
 	case 1:
-		c.xid, c.began = c.newXID(), now
+		c.beginTransaction(now)
 	case 3:
 		c.trouble = "" // Trouble then reports that no server answers
 	}
 	c.secs = c.elapsed(now)
 	m := c.newRequest(dhcpv4.MessageTypeDiscover, c.secs)
 	m.SetBroadcast()
-	if c.last.IsValid() {
-		m.UpdateOption(dhcpv4.OptRequestedIPAddress(c.last.AsSlice()))
+	if c.lastAddr.IsValid() {
+		m.UpdateOption(dhcpv4.OptRequestedIPAddress(c.lastAddr.AsSlice()))
 	}
 	c.arm(now.Add(c.delay(c.tries)))
 	return c.broadcast(m)
 }
 
-// request requests the address that a server has offered. It is a broadcast, so that
-// the other servers can withdraw their offers. The field secs is that of the DHCPDISCOVER,
-// because relays may select servers by it (RFC 2131, section 3.1).
+// request requests the address that a server has offered. The request is a broadcast, so that
+// the other servers can withdraw their offers. It repeats the secs field of the DHCPDISCOVER,
+// because relays may select servers by that field (RFC 2131, section 3.1).
 func (c *Client) request(now time.Time) Step {
 	c.tries++
 	m := c.newRequest(dhcpv4.MessageTypeRequest, c.secs)
@@ -75,8 +92,10 @@ func (c *Client) request(now time.Time) Step {
 
 // reboot asks all servers whether the lease is valid on this link (RFC 2131, section 4.4.2).
 func (c *Client) reboot(now time.Time) Step {
-	if c.tries++; c.tries == 1 {
-		c.xid, c.began, c.asked = c.newXID(), now, now
+	c.tries++
+	if c.tries == 1 {
+		c.beginTransaction(now)
+		c.requestedAt = now
 	}
 	m := c.newRequest(dhcpv4.MessageTypeRequest, c.elapsed(now))
 	m.SetBroadcast()
@@ -85,16 +104,18 @@ func (c *Client) reboot(now time.Time) Step {
 	return c.broadcast(m)
 }
 
-// extend requests an extension of the lease: from T1 on from the server of the lease,
-// and from T2 on from all servers.
+// extend requests an extension of the lease. After T1 it asks the server of the lease, and after T2
+// it asks all servers.
 func (c *Client) extend(now time.Time) Step {
 	next, until := Renewing, c.lease.Rebind
 	if !now.Before(c.lease.Rebind) {
 		next, until = Rebinding, c.lease.Expires
 	}
 	if c.state != next {
-		c.state, c.tries = next, 0
-		c.xid, c.began, c.asked = c.newXID(), now, now
+		c.state = next
+		c.tries = 0
+		c.beginTransaction(now)
+		c.requestedAt = now
 	}
 	c.tries++
 	c.arm(c.nextExtension(now, until))
@@ -113,7 +134,7 @@ func (c *Client) extend(now time.Time) Step {
 // a minute. A lease of a few minutes would then have a single try, so its minimum is
 // shorter.
 func (c *Client) nextExtension(now, until time.Time) time.Time {
-	least := max(min(leastRenewal, c.lease.Expires.Sub(c.lease.Obtained)/32), dither)
+	least := max(min(minRenewalInterval, c.lease.Expires.Sub(c.lease.Obtained)/32), jitter)
 	at := now.Add(max(until.Sub(now)/2, least))
 	if at.After(until) {
 		return until
@@ -121,7 +142,7 @@ func (c *Client) nextExtension(now, until time.Time) time.Time {
 	return at
 }
 
-// elapsed returns the seconds since the present transaction began, as the field secs has them.
+// elapsed returns the seconds since the current transaction began, for the secs field.
 func (c *Client) elapsed(now time.Time) uint16 {
 	return uint16(min(max(now.Sub(c.began)/time.Second, 0), 1<<16-1))
 }
@@ -131,22 +152,34 @@ func (c *Client) newRequest(k dhcpv4.MessageType, secs uint16) *dhcpv4.DHCPv4 {
 	m := c.newMessage(k)
 	m.NumSeconds = secs
 	// The classless routes come before the routers (RFC 3442).
-	m.UpdateOption(dhcpv4.OptParameterRequestList(dhcpv4.OptionSubnetMask, dhcpv4.OptionClasslessStaticRoute, dhcpv4.OptionRouter,
-		dhcpv4.OptionDomainNameServer, dhcpv4.OptionDomainName, dhcpv4.OptionDNSDomainSearchList, dhcpv4.OptionInterfaceMTU,
-		dhcpv4.OptionIPAddressLeaseTime, dhcpv4.OptionRenewTimeValue, dhcpv4.OptionRebindingTimeValue))
+	m.UpdateOption(dhcpv4.OptParameterRequestList(
+		dhcpv4.OptionSubnetMask,
+		dhcpv4.OptionClasslessStaticRoute,
+		dhcpv4.OptionRouter,
+		dhcpv4.OptionDomainNameServer,
+		dhcpv4.OptionDomainName,
+		dhcpv4.OptionDNSDomainSearchList,
+		dhcpv4.OptionInterfaceMTU,
+		dhcpv4.OptionIPAddressLeaseTime,
+		dhcpv4.OptionRenewTimeValue,
+		dhcpv4.OptionRebindingTimeValue,
+	))
 	if c.cfg.HostName != "" {
 		m.UpdateOption(dhcpv4.OptHostName(c.cfg.HostName))
 	}
 	return m
 }
 
-// newMessage returns a message of this client. It does not use the constructors of the
-// library, because they take transaction IDs from the system's random source.
+// newMessage returns a message of this client, and counts it as sent. It does not use the
+// constructors of the library, because they take transaction IDs from the system's random source.
 func (c *Client) newMessage(k dhcpv4.MessageType) *dhcpv4.DHCPv4 {
 	c.sent[k]++
 	return &dhcpv4.DHCPv4{
-		OpCode: dhcpv4.OpcodeBootRequest, HWType: iana.HWTypeEthernet, ClientHWAddr: c.cfg.MAC[:], TransactionID: c.xid,
-		Options: dhcpv4.OptionsFromList(dhcpv4.OptMessageType(k), dhcpv4.OptClientIdentifier(c.cfg.ID)),
+		OpCode:        dhcpv4.OpcodeBootRequest,
+		HWType:        iana.HWTypeEthernet,
+		ClientHWAddr:  c.cfg.MAC[:],
+		TransactionID: c.xid,
+		Options:       dhcpv4.OptionsFromList(dhcpv4.OptMessageType(k), dhcpv4.OptClientIdentifier(c.cfg.ID)),
 	}
 }
 
@@ -166,10 +199,11 @@ func (c *Client) decline() []byte {
 	m := c.newMessage(dhcpv4.MessageTypeDecline)
 	m.UpdateOption(dhcpv4.OptRequestedIPAddress(c.lease.Addr.Addr().AsSlice()))
 	m.UpdateOption(dhcpv4.OptServerIdentifier(c.lease.Server.AsSlice()))
-	c.last = none
+	c.lastAddr = netip.Addr{}
 	return m.ToBytes()
 }
 
+// release returns a DHCPRELEASE, which gives the address back to the server.
 func (c *Client) release() []byte {
 	c.xid = c.newXID()
 	m := c.newMessage(dhcpv4.MessageTypeRelease)

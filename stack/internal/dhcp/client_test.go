@@ -210,7 +210,7 @@ func TestBackOff(t *testing.T) {
 		got := r.tick()
 		r.want(Selecting, None, discover)
 		if d := got - want*time.Second; d < -time.Second || d > time.Second || d == 0 {
-			t.Errorf("delay %d is %v, want %v s and a second of dither", i, got, int(want))
+			t.Errorf("delay %d is %v, want %v s and a second of jitter", i, got, int(want))
 		}
 	}
 	if s := int(r.last.NumSeconds); s < 252-7 || s > 252+7 {

@@ -11,9 +11,9 @@
 //	at, ok := c.Deadline()             // when to call Tick if no message arrives
 //
 // Messages are the payloads of UDP datagrams. The client accepts only replies to
-// its own requests: with the transaction ID, its link address and, if the server
-// repeats that, its client identifier.
+// its own requests. A reply must have the client's transaction ID and MAC address. If the server
+// repeats the client identifier, the identifier must match too.
 //
-// Note: [Client.Lease] may be used from the event Leased to the event Lost,
-// and not before: while an address is being checked it is only a candidate.
+// The caller may use [Client.Lease] from the event Leased until the event Lost. While an address is
+// being checked for duplicates, it is only a candidate.
 package dhcp

@@ -47,7 +47,7 @@ func FuzzParse(f *testing.F) {
 // check checks a lease for the properties that its users rely on.
 func check(t *testing.T, l *Lease) {
 	t.Helper()
-	if !isHostAddr(l.Addr.Addr()) || !isHostAddr(l.Server) || l.Addr.Bits() < 1 || isEdge(l.Addr) {
+	if !isHostAddr(l.Addr.Addr()) || !isHostAddr(l.Server) || l.Addr.Bits() < 1 || isNetworkOrBroadcast(l.Addr) {
 		t.Errorf("lease: %+v", l)
 	}
 	if forEver := l.Expires.IsZero(); !forEver && (l.Renew.Before(l.Obtained) || l.Rebind.Before(l.Renew) || !l.Expires.After(l.Rebind)) {

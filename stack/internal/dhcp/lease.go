@@ -14,17 +14,18 @@ type Lease struct {
 	Addr    netip.Prefix // the address, with the length of its link's prefix
 	Server  netip.Addr
 	Routers []netip.Addr // default routers, the preferred one first
-	Routes  []Route      // all routes except that of Addr's prefix; those through Routers too
+	Routes  []Route      // all routes, including the default routes, except the route to Addr's prefix
 	DNS     []netip.Addr
 	Domains []string // search domains
-	MTU     int      // 0: the server sends none
+	MTU     int      // in bytes; 0 if the server sends no MTU
 
-	// Obtained is when the lease was requested. The server's times count from there.
-	// The other three are zero if the lease never expires.
-	Obtained, Renew, Rebind, Expires time.Time
+	// Obtained is when the lease was requested. The server's times count from that moment.
+	Obtained time.Time
+	// Renew (T1), Rebind (T2) and Expires are zero if the lease never expires.
+	Renew, Rebind, Expires time.Time
 }
 
-// A Route of a lease. If Via is invalid the destination is on the link.
+// A Route is a route of a lease. If Via is invalid, the destination is on the link.
 type Route struct {
 	To  netip.Prefix
 	Via netip.Addr
@@ -46,30 +47,36 @@ func (l *Lease) read(m *dhcpv4.DHCPv4, from time.Time) error {
 		return fmt.Errorf("the network mask is % x", m.GetOneOption(dhcpv4.OptionSubnetMask))
 	}
 	*l = Lease{
-		Addr: netip.PrefixFrom(yours, length), Server: server,
-		Routers: hostAddrs(m.Router()), DNS: hostAddrs(m.DNS()),
-		Domains: domainsOf(m), MTU: mtuOf(m), Obtained: from,
+		Addr:     netip.PrefixFrom(yours, length),
+		Server:   server,
+		Routers:  hostAddrs(m.Router()),
+		DNS:      hostAddrs(m.DNS()),
+		Domains:  domainsOf(m),
+		MTU:      mtuOf(m),
+		Obtained: from,
 	}
-	if isEdge(l.Addr) {
+	if isNetworkOrBroadcast(l.Addr) {
 		return fmt.Errorf("%v is the network or broadcast address", l.Addr)
 	}
 	l.readRoutes(m)
 	return l.readTimes(m)
 }
 
-// isEdge reports whether p's address is the network or the broadcast address of its
+// isNetworkOrBroadcast reports whether p's address is the network or the broadcast address of its
 // prefix. A /31 and a /32 have neither.
-func isEdge(p netip.Prefix) bool {
-	a := p.Addr().Next()
-	return p.Bits() < 31 && (p.Masked().Addr() == p.Addr() || !p.Contains(a))
+func isNetworkOrBroadcast(p netip.Prefix) bool {
+	isNetwork := p.Masked().Addr() == p.Addr()
+	isBroadcast := !p.Contains(p.Addr().Next())
+	return p.Bits() < 31 && (isNetwork || isBroadcast)
 }
 
-// readRoutes takes the classless routes if the server sends that option, otherwise the routers (RFC
-// 3442).
+// readRoutes sets the lease's routes. If the server sends classless routes, they replace the router
+// option (RFC 3442).
 func (l *Lease) readRoutes(m *dhcpv4.DHCPv4) {
 	all := netip.PrefixFrom(netip.IPv4Unspecified(), 0)
-	var classless bool
-	if l.Routes, classless = routesOf(m); !classless {
+	routes, classless := routesOf(m)
+	l.Routes = routes
+	if !classless {
 		for _, via := range l.Routers {
 			l.Routes = append(l.Routes, Route{all, via})
 		}
@@ -83,15 +90,17 @@ func (l *Lease) readRoutes(m *dhcpv4.DHCPv4) {
 	}
 }
 
-// readTimes takes the server's T1 and T2 if they are in order, otherwise the defaults of
-// RFC 2131, section 4.4.5.
+// readTimes sets the lease's times. It uses the server's T1 and T2 if they are in order, and
+// otherwise the defaults of RFC 2131, section 4.4.5.
 func (l *Lease) readTimes(m *dhcpv4.DHCPv4) error {
-	d, t1, t2 := m.IPAddressLeaseTime(0), m.IPAddressRenewalTime(0), m.IPAddressRebindingTime(0)
+	d := m.IPAddressLeaseTime(0)
+	t1 := m.IPAddressRenewalTime(0)
+	t2 := m.IPAddressRebindingTime(0)
 	switch d {
 	case 0:
 		return fmt.Errorf("no lease time")
 	case dhcpv4.MaxLeaseTime:
-		return nil // for ever
+		return nil // the lease never expires
 	}
 	if t2 == 0 || t2 >= d {
 		t2 = d / 8 * 7
@@ -99,7 +108,9 @@ func (l *Lease) readTimes(m *dhcpv4.DHCPv4) error {
 	if t1 == 0 || t1 >= t2 {
 		t1 = min(d/2, t2)
 	}
-	l.Renew, l.Rebind, l.Expires = l.Obtained.Add(t1), l.Obtained.Add(t2), l.Obtained.Add(d)
+	l.Renew = l.Obtained.Add(t1)
+	l.Rebind = l.Obtained.Add(t2)
+	l.Expires = l.Obtained.Add(d)
 	return nil
 }
 

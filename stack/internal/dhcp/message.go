@@ -20,7 +20,7 @@ const kinds = dhcpv4.MessageTypeRelease + 1
 const (
 	offsetServer = 44  // sname, the server's name: 64 bytes
 	offsetFile   = 108 // file, the name of the boot file: 128 bytes
-	offsetCookie = 236 // the magic cookie, after them
+	offsetCookie = 236 // the magic cookie, which follows file
 )
 
 // parse parses a DHCP message for Ethernet. It keeps no reference to b.
@@ -45,9 +45,9 @@ func parse(b []byte) (*dhcpv4.DHCPv4, error) {
 	return m, nil
 }
 
-// parseOverloaded adds to o the options that continue in the fields file and sname (option
-// 52). The library reads these fields as names only. An option that is in several places
-// is one value, in this order (RFC 3396).
+// parseOverloaded adds to o the options that continue in the fields file and sname (option 52). The
+// library reads these fields as names only. If an option is in several places, its parts are
+// concatenated in this order: options, file, sname (RFC 3396).
 func parseOverloaded(o dhcpv4.Options, b []byte) error {
 	if !o.Has(dhcpv4.OptionOptionOverload) {
 		return nil
@@ -66,6 +66,7 @@ func parseOverloaded(o dhcpv4.Options, b []byte) error {
 			return err
 		}
 	}
-	o.Del(dhcpv4.OptionOptionOverload) // it is processed; within these fields it has no meaning
+	// The option has been processed, and it has no meaning within the overloaded fields.
+	o.Del(dhcpv4.OptionOptionOverload)
 	return nil
 }

@@ -15,7 +15,7 @@ func addrOf(ip net.IP) netip.Addr {
 	return a
 }
 
-// hostAddrs returns the addresses that a host can have.
+// hostAddrs converts a list of addresses, and leaves out the addresses that a host cannot have.
 func hostAddrs(ips []net.IP) (list []netip.Addr) {
 	for _, ip := range ips {
 		if a := addrOf(ip); isHostAddr(a) {
@@ -31,8 +31,8 @@ func serverOf(m *dhcpv4.DHCPv4) (a netip.Addr, ok bool) {
 	return a, isHostAddr(a)
 }
 
-// maskOf returns the prefix length from the subnet mask option, or, without that
-// option, the one of the address's class.
+// maskOf returns the prefix length of the subnet mask option. Without that option, it returns the
+// prefix length of the address's class.
 func maskOf(m *dhcpv4.DHCPv4) (length int, ok bool) {
 	mask := m.YourIPAddr.DefaultMask()
 	if m.Options.Has(dhcpv4.OptionSubnetMask) {
@@ -60,7 +60,8 @@ const maxDomains = 16
 // logs and looked up.
 func domainsOf(m *dhcpv4.DHCPv4) (domains []string) {
 	names := SearchList(m.GetOneOption(dhcpv4.OptionDNSDomainSearchList))
-	if own := strings.TrimSuffix(strings.TrimRight(m.DomainName(), "\x00"), "."); !slices.Contains(names, own) {
+	own := strings.TrimSuffix(strings.TrimRight(m.DomainName(), "\x00"), ".")
+	if !slices.Contains(names, own) {
 		names = slices.Insert(names, 0, own)
 	}
 	for _, name := range names {
@@ -76,7 +77,7 @@ func domainsOf(m *dhcpv4.DHCPv4) (domains []string) {
 // name that ends in a pointer, which dnsmasq sends.
 func SearchList(b []byte) (names []string) {
 	suffixes := map[int]string{} // by offset: the name from that label on, with a final dot
-	var labels []int             // the offsets of the labels of the present name
+	var labels []int             // the offsets of the labels of the current name
 	for at := 0; at < len(b); {
 		name, ok := "", true
 		switch n := int(b[at]); {
@@ -84,7 +85,8 @@ func SearchList(b []byte) (names []string) {
 			suffixes[at] = ""
 			at++
 		case n < 64:
-			labels, at = append(labels, at), at+1+n
+			labels = append(labels, at)
+			at += 1 + n
 			continue
 		case n >= 0xc0 && at+1 < len(b):
 			name, ok = suffixes[(n&0x3f)<<8|int(b[at+1])]
@@ -93,7 +95,9 @@ func SearchList(b []byte) (names []string) {
 			ok = false
 		}
 		for _, l := range slices.Backward(labels) {
-			if name = string(b[l+1:][:b[l]]) + "." + name; len(name) > 254 {
+			label := b[l+1:][:b[l]]
+			name = string(label) + "." + name
+			if len(name) > 254 {
 				return names
 			}
 			suffixes[l] = name
@@ -101,15 +105,17 @@ func SearchList(b []byte) (names []string) {
 		if !ok {
 			break
 		}
-		names, labels = append(names, strings.TrimSuffix(name, ".")), nil
+		names = append(names, strings.TrimSuffix(name, "."))
+		labels = nil
 	}
 	return names
 }
 
-// routesOf returns the classless routes (RFC 3442), without those whose router is neither the address
-// of a host nor 0.0.0.0, which means that the destination is on the link. ok is false if the message
-// lacks the option, or if the option is malformed: then the length of a route is unknown, and so are
-// the routes behind it.
+// routesOf returns the classless routes (RFC 3442). The router 0.0.0.0 means that the destination
+// is on the link. A route is left out if its router is any other address that a host cannot have.
+//
+// ok is false if the message lacks the option, or if the option is malformed. The length of a
+// malformed route is unknown, so the routes after it cannot be read either.
 func routesOf(m *dhcpv4.DHCPv4) (list []Route, ok bool) {
 	routes := m.ClasslessStaticRoute()
 	for _, route := range routes {
@@ -141,7 +147,9 @@ func IsHostName(name string) bool {
 			return false
 		}
 		for _, r := range label {
-			if (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '-' {
+			isLetter := ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z')
+			isDigit := '0' <= r && r <= '9'
+			if !isLetter && !isDigit && r != '-' {
 				return false
 			}
 		}
