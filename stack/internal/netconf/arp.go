@@ -9,24 +9,25 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// arpProtocol adds to gVisor's ARP what it lacks of RFC 826: every request and every
-// announcement updates the sender's entry, whatever its target is. So when an address moves
-// to another MAC address, its first announcement updates the entry
+// arpProtocol wraps gVisor's ARP, and adds a rule of RFC 826 that gVisor lacks: every request and
+// every announcement updates the sender's entry, regardless of its target. When an address moves to
+// another MAC address, the first announcement therefore updates the entry
 // (docs/internals/upstream.md, "ARP announcements are ignored").
 type arpProtocol struct {
 	stack.NetworkProtocol
 	m *Manager
 }
 
-func (m *Manager) updatingARP(f stack.NetworkProtocolFactory) stack.NetworkProtocolFactory {
+// wrapARP wraps the ARP protocol that f creates in an arpProtocol.
+func (m *Manager) wrapARP(f stack.NetworkProtocolFactory) stack.NetworkProtocolFactory {
 	return func(s *stack.Stack) stack.NetworkProtocol { return arpProtocol{f(s), m} }
 }
 
 func (p arpProtocol) NewEndpoint(nic stack.NetworkInterface, t stack.TransportDispatcher) stack.NetworkEndpoint {
 	nic = &interfaceLayer{nic, p.m}
 	ep := p.NetworkProtocol.NewEndpoint(nic, t)
-	if all, ok := ep.(resolver); ok {
-		return &arpEndpoint{all, nic}
+	if r, ok := ep.(resolver); ok {
+		return &arpEndpoint{resolver: r, nic: nic}
 	}
 	return ep
 }
@@ -38,23 +39,28 @@ type resolver interface {
 	stack.DuplicateAddressDetector
 }
 
+// An arpEndpoint is the endpoint of an arpProtocol on one interface.
 type arpEndpoint struct {
 	resolver
 	nic stack.NetworkInterface
 }
 
+// HandlePacket implements stack.NetworkEndpoint. It copies the ARP header before gVisor processes
+// the packet.
 func (e *arpEndpoint) HandlePacket(pkt *stack.PacketBuffer) {
 	var p [header.ARPSize]byte
 	b, _ := pkt.Data().PullUp(min(len(p), pkt.Data().Size()))
 	copy(p[:], b)
 	e.resolver.HandlePacket(pkt)
-	if arp := header.ARP(p[:]); arp.IsValid() && e.Enabled() && !isReply(arp, pkt.PktType) {
+	arp := header.ARP(p[:])
+	if arp.IsValid() && e.Enabled() && !isReply(arp, pkt.PktType) {
 		e.update(arp)
 	}
 }
 
-// LinkAddressRequest implements stack.LinkAddressResolver. A packet of an intercepted connection has the
-// source address of another host (see package intercept). The ARP request for its next hop has an address of this host.
+// LinkAddressRequest implements stack.LinkAddressResolver. A packet of an intercepted connection
+// has the source address of another host (see package intercept). The ARP request for the packet's
+// next hop must use an address of this host instead.
 func (e *arpEndpoint) LinkAddressRequest(target, local tcpip.Address, mac tcpip.LinkAddress) tcpip.Error {
 	if local.BitLen() > 0 && !e.nic.CheckLocalAddress(header.IPv4ProtocolNumber, local) {
 		local = tcpip.Address{}
@@ -66,7 +72,8 @@ func (e *arpEndpoint) LinkAddressRequest(target, local tcpip.Address, mac tcpip.
 // such packets. gVisor keeps the first of several replies, because a router with proxy ARP
 // replies later than the host that has the address. Linux has arp_locktime for this case.
 func isReply(p header.ARP, kind tcpip.PacketType) bool {
-	return p.Op() == header.ARPReply && kind == tcpip.PacketHost && !bytes.Equal(p.ProtocolAddressSender(), p.ProtocolAddressTarget())
+	isAnnouncement := bytes.Equal(p.ProtocolAddressSender(), p.ProtocolAddressTarget())
+	return p.Op() == header.ARPReply && kind == tcpip.PacketHost && !isAnnouncement
 }
 
 // update changes the neighbour entry of a packet's sender, if there is one. A static entry stays,

@@ -12,7 +12,8 @@ import (
 
 // Config is the configuration of a Manager. Package stack has validated it.
 type Config struct {
-	// Name is the host's name. It appears in the log, and generated addresses and DHCP client identifiers depend on it.
+	// Name is the host's name. It appears in the log, and generated addresses and DHCP client
+	// identifiers depend on it.
 	Name string
 	// DHCPHostName is sent to DHCP servers if it is a valid host name.
 	DHCPHostName string
@@ -21,7 +22,7 @@ type Config struct {
 	// IP wraps the IP protocols of the core's stack.
 	IP *iplayer.Wrapper
 
-	// Interfaces get the NIC IDs that follow gv.Loopback, in this order.
+	// Interfaces are assigned the NIC IDs that follow gv.Loopback, in this order.
 	Interfaces []Interface
 	Routes     []Route
 	// MaxNeighbors limits the neighbours that the Manager keeps in addition to gVisor's own table.
@@ -32,8 +33,9 @@ type Config struct {
 	NoAddressCheck bool // skip duplicate address detection, except for addresses from DHCP
 	Simulated      bool // each run must send the same frames
 
-	// First is the Manager of the host's first core, or nil for that core itself. The new Manager follows it: see
-	// [Manager.Follow]. All Managers of a host must be created before any is started.
+	// First is the Manager of the host's first core, or nil for that core itself. The new Manager
+	// follows it: see [Manager.Follow]. All Managers of a host must be created before any is
+	// started.
 	First *Manager
 }
 
@@ -60,21 +62,24 @@ type Route struct {
 	Interface string
 }
 
-// Events are the calls from a Manager to its core. gVisor may hold locks during Dirty and NeighborChanged, so those two must
-// not call gVisor.
+// Events are the calls from a Manager to its core. gVisor may hold locks during Dirty and
+// NeighborChanged, so these two methods must not call gVisor.
 type Events interface {
 	// Dirty asks for a call of Apply soon.
 	Dirty()
-	// DropRoutes precedes the removal of an address. The core must release its cached routes, because gVisor keeps an
-	// address for as long as a route uses it.
+	// DropRoutes is called before an address is removed. The core must release its cached routes,
+	// because gVisor keeps an address for as long as a route uses it.
 	DropRoutes()
-	// AddressLost reports that an address belongs to a network that the host has left. Its connections can only time out.
+	// AddressLost reports that an address belongs to a network that the host has left. Its
+	// connections can only time out.
 	AddressLost(netip.Addr)
-	// NeighborChanged reports each change of a neighbour's entry. With newMAC its MAC address has changed or is forgotten, so
-	// cached headers are stale.
+	// NeighborChanged reports each change of a neighbour's entry. newMAC is true if the neighbour's
+	// MAC address has changed or was forgotten, so that cached headers are stale.
 	NeighborChanged(newMAC bool)
-	// Moved reports that an interface may be on another network now. The other cores must call ForgetNeighbors.
+	// Moved reports that an interface may be on another network now. The other cores must call
+	// ForgetNeighbors.
 	Moved(tcpip.NICID)
-	// Share is called by Apply on the first of several cores. The other cores must pass the State to Follow.
+	// Share is called by Apply on the first of several cores. The other cores must pass the State
+	// to Follow.
 	Share(*State)
 }

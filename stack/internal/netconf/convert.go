@@ -15,7 +15,7 @@ import (
 
 // AddrPort converts the address of a socket or a peer. A link-local address gets its
 // interface as its zone (RFC 4007, section 6), as in package net: without a zone a response
-// could leave on another link.
+// could be sent on another link.
 func (m *Manager) AddrPort(a tcpip.FullAddress) netip.AddrPort {
 	ip := gv.IP(a.Addr)
 	if ip.Is6() && ip.IsLinkLocalUnicast() {
@@ -49,10 +49,11 @@ func (m *Manager) FullAddress(ap netip.AddrPort, dualStack bool) tcpip.FullAddre
 }
 
 // Owner returns the interface that has an address, or 0. It also returns 0 for a link-local
-// address that gVisor has generated. gVisor may return the loopback interface instead,
-// from which only the host itself can be reached: while the host talks to an address of its
-// own, gVisor adds that address there
-// (docs/internals/upstream.md, "Own addresses move to the loopback interface").
+// address that gVisor has generated.
+//
+// Owner does not ask gVisor for the interface. While the host talks to one of its own addresses,
+// gVisor adds that address to the loopback interface, from which only the host itself can be
+// reached (docs/internals/upstream.md, "Own addresses move to the loopback interface").
 func (m *Manager) Owner(a netip.Addr) tcpip.NICID {
 	if !m.hasAddress(a) {
 		return 0 // if a bind names an interface, gVisor accepts any IPv4 address
@@ -67,29 +68,41 @@ func (m *Manager) Owner(a netip.Addr) tcpip.NICID {
 	return 0
 }
 
-// hasAddress reports whether any interface has an address that has passed duplicate address detection.
+// hasAddress reports whether any interface has an address that has passed duplicate address
+// detection.
 func (m *Manager) hasAddress(a netip.Addr) bool {
 	return m.st.CheckLocalAddress(0, gv.Protocol(a), gv.Address(a)) != 0
 }
 
 // IsBroadcast reports whether an address is an IPv4 broadcast address.
 func (m *Manager) IsBroadcast(to tcpip.FullAddress) bool {
-	if to.Addr.Len() != header.IPv4AddressSize || to.Addr != header.IPv4Broadcast && !m.st.IsSubnetBroadcast(0, ipv4.ProtocolNumber, to.Addr) {
-		return false // without the search for a route, which is expensive
+	if to.Addr.Len() != header.IPv4AddressSize || !m.isBroadcastAddr(to.Addr) {
+		return false // this avoids the route lookup, which is expensive
 	}
 	r, err := m.st.FindRoute(to.NIC, tcpip.Address{}, to.Addr, ipv4.ProtocolNumber, false)
 	if err != nil {
-		return false // sending to it fails with the reason
+		return false // a send to the address reports the error
 	}
 	defer r.Release()
 	return r.IsOutboundBroadcast()
 }
 
-// OwnAddress converts a destination address. It returns none for a group or a broadcast address.
+// isBroadcastAddr reports whether an IPv4 address is the limited broadcast address, or the
+// broadcast address of one of the host's subnets.
+func (m *Manager) isBroadcastAddr(a tcpip.Address) bool {
+	return a == header.IPv4Broadcast || m.st.IsSubnetBroadcast(0, ipv4.ProtocolNumber, a)
+}
+
+// OwnAddress converts the destination address of a received packet. It returns the zero Addr for a
+// multicast or broadcast address.
 func (m *Manager) OwnAddress(to tcpip.Address) netip.Addr {
 	a := gv.IP(to)
-	// A broadcast address ends in at least two one bits. Most others are not looked up.
-	if a.IsMulticast() || to.Len() == 4 && a.As4()[3]&3 == 3 && (to == header.IPv4Broadcast || m.st.IsSubnetBroadcast(0, header.IPv4ProtocolNumber, to)) {
+	if a.IsMulticast() {
+		return netip.Addr{}
+	}
+	// A broadcast address ends in at least two one bits, so most addresses need no lookup.
+	mayBeBroadcast := to.Len() == header.IPv4AddressSize && a.As4()[3]&3 == 3
+	if mayBeBroadcast && m.isBroadcastAddr(to) {
 		return netip.Addr{}
 	}
 	return a
@@ -110,17 +123,21 @@ func (m *Manager) interfaceOfZone(zone string) *iface {
 	return short
 }
 
-// CheckZone returns an error that wraps number if ip is a link-local address whose zone names no interface.
+// CheckZone returns an error that wraps number if ip is a link-local address whose zone names no
+// interface.
 func (m *Manager) CheckZone(ip netip.Addr, number syscall.Errno) error {
-	if ip.Zone() == "" || !ip.IsLinkLocalUnicast() && !ip.IsLinkLocalMulticast() {
+	if ip.Zone() == "" {
+		return nil
+	}
+	if !ip.IsLinkLocalUnicast() && !ip.IsLinkLocalMulticast() {
 		return nil
 	}
 	_, err := m.Zone(ip, number)
 	return err
 }
 
-// Zone returns the interface that the zone of ip names, or the first interface if ip has no zone. If there is no such
-// interface, the error wraps number, which is what Linux returns for the call.
+// Zone returns the interface that the zone of ip names, or the first interface if ip has no zone.
+// If there is no such interface, the error wraps number, which is what Linux returns for the call.
 func (m *Manager) Zone(ip netip.Addr, number syscall.Errno) (tcpip.NICID, error) {
 	if i := m.interfaceOfZone(ip.Zone()); i != nil {
 		return i.id, nil

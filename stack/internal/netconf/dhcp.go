@@ -21,28 +21,30 @@ import (
 // dhcpClient is the DHCP client of an interface. It drives the protocol's state machine
 // within turns, and executes the steps that the machine returns.
 //
-// A socket needs an address, and there is none yet. So the client sends its messages as
-// frames, and while it expects a reply, iface.receive takes the replies before gVisor gets them.
-// Only a renewal is sent through a socket: it is for one server, which may be behind a
-// router.
+// A socket needs an address, which the interface does not have yet. The client therefore sends its
+// messages as frames. While the client expects a reply, iface.receive passes the replies to the
+// client instead of gVisor. Only a renewal is sent through a socket, because it is for one server,
+// which may be behind a router.
 type dhcpClient struct {
-	i         *iface
-	machine   *dhcp.Client
-	timer     *timers.Timer
-	waiting   bool        // for replies
-	listening bool        // waiting, and not stopped: iface.receive passes replies to the client
-	replier   hal.MAC     // MAC address that the lease came from: a server or a relay
-	bound     *dhcp.Lease // nil: none
-	added     bool        // the client has added its address; false if it was configured, too
-	foreign   bool        // another host of this machine has the same identifier, and uses the lease
-	former    netip.Addr  // of the last lease
-	// candidate is the address that is being checked for duplicates. Invalid: none.
-	candidate netip.Addr
-	check     uint64 // number of the latest check
-	unsent    uint64
+	i       *iface
+	machine *dhcp.Client
+	timer   *timers.Timer
+
+	waiting   bool    // the client expects a reply
+	listening bool    // the client is waiting and not stopped, so iface.receive passes replies to it
+	replier   hal.MAC // the MAC address of the server or relay that sent the lease
+	unsent    uint64  // the number of renewal requests that could not be sent
+
+	bound   *dhcp.Lease // the lease in use, or nil
+	added   bool        // the client has added the leased address; false if it is also configured
+	foreign bool        // another host on this machine has the same identifier, and uses the lease
+	former  netip.Addr  // the address of the latest lease
+
+	candidate netip.Addr // the address that is being checked for duplicates, if any
+	check     uint64     // the sequence number of the latest check
 }
 
-// lease returns the lease of DHCP that is in force, or nil.
+// lease returns the DHCP lease that is in use, or nil.
 func (i *iface) lease() *dhcp.Lease {
 	if i.dhcp == nil {
 		return nil
@@ -50,15 +52,18 @@ func (i *iface) lease() *dhcp.Lease {
 	return i.dhcp.bound
 }
 
+// newClient returns a DHCP client for the interface, which starts in the next turn.
 func (i *iface) newClient() *dhcpClient {
-	c := &dhcpClient{i: i}
-	id := dhcp.Config{MAC: i.cfg.Device.Info().MAC, ID: clientID(i.m.secret, i.cfg.Name)}
-	if dhcp.IsHostName(i.m.cfg.DHCPHostName) {
-		id.HostName = i.m.cfg.DHCPHostName
-	}
 	rng := i.m.st.SecureRNG()
-	id.Rand = rng.Uint32
-	c.machine = dhcp.NewClient(id, i.m.clock.Now())
+	cfg := dhcp.Config{
+		MAC:  i.cfg.Device.Info().MAC,
+		ID:   clientID(i.m.secret, i.cfg.Name),
+		Rand: rng.Uint32,
+	}
+	if dhcp.IsHostName(i.m.cfg.DHCPHostName) {
+		cfg.HostName = i.m.cfg.DHCPHostName
+	}
+	c := &dhcpClient{i: i, machine: dhcp.NewClient(cfg, i.m.clock.Now())}
 	c.timer = i.m.clock.AfterFunc(0, c.tick)
 	return c
 }
@@ -69,15 +74,18 @@ func (i *iface) newClient() *dhcpClient {
 func clientID(secret []byte, name string) []byte {
 	host := sha256.Sum256(append([]byte("ringtail DHCP "), secret...))
 	uuid := host[:16]
-	uuid[6], uuid[8] = uuid[6]&0x0f|0x80, uuid[8]&0x3f|0x80 // RFC 9562, version 8
+	uuid[6] = uuid[6]&0x0f | 0x80 // version 8 (RFC 9562)
+	uuid[8] = uuid[8]&0x3f | 0x80 // the variant
 	link := sha256.Sum256([]byte(name))
-	id := append([]byte{255}, link[:4]...)
-	return append(append(id, 0, 4), uuid...) // a DUID by UUID (RFC 6355)
+	id := []byte{255}            // the type: an IAID and a DUID follow
+	id = append(id, link[:4]...) // the IAID
+	id = append(id, 0, 4)        // the DUID's type: a UUID (RFC 6355)
+	return append(id, uuid...)
 }
 
 func (c *dhcpClient) tick() {
 	if c.i.failed == nil {
-		c.do(c.machine.Tick(c.i.m.clock.Now()))
+		c.execute(c.machine.Tick(c.i.m.clock.Now()))
 	}
 }
 
@@ -87,13 +95,14 @@ func (c *dhcpClient) receive(from hal.MAC, message []byte) {
 	if s.Event == dhcp.Check || s.Event == dhcp.Leased {
 		c.replier = from
 	}
-	c.do(s)
+	c.execute(s)
 }
 
-// do executes a step. The client starts to listen for replies before the message is sent.
-func (c *dhcpClient) do(s dhcp.Step) {
+// execute executes a step. The client starts to listen for replies before the message is sent.
+func (c *dhcpClient) execute(s dhcp.Step) {
 	if waiting := c.machine.Waiting(); waiting != c.waiting {
-		c.waiting, c.listening = waiting, waiting
+		c.waiting = waiting
+		c.listening = waiting
 		c.i.resteer()
 	}
 	if s.Message != nil {
@@ -117,7 +126,9 @@ func (c *dhcpClient) do(s dhcp.Step) {
 func (c *dhcpClient) send(s dhcp.Step) {
 	if s.To == dhcp.Broadcast {
 		c.sendFrame(hal.Broadcast, s)
-	} else if err := c.sendUnicast(s); err != nil {
+		return
+	}
+	if err := c.sendUnicast(s); err != nil {
 		c.unsent++
 		c.i.log(slog.LevelWarn, "DHCP: the renewal request cannot be sent", "server", s.To, "err", gv.Errno(err))
 	}
@@ -125,7 +136,8 @@ func (c *dhcpClient) send(s dhcp.Step) {
 
 // sendFrame sends a message as a frame of the bridge, without a socket.
 func (c *dhcpClient) sendFrame(to hal.MAC, s dhcp.Step) {
-	from, server := netip.AddrPortFrom(s.From, dhcp.ClientPort), netip.AddrPortFrom(s.To, dhcp.ServerPort)
+	from := netip.AddrPortFrom(s.From, dhcp.ClientPort)
+	server := netip.AddrPortFrom(s.To, dhcp.ServerPort)
 	c.i.send(to, header.IPv4ProtocolNumber, udpPacket(from, server, s.Message))
 }
 
@@ -147,21 +159,28 @@ func (c *dhcpClient) sendUnicast(s dhcp.Step) tcpip.Error {
 	return err
 }
 
-// probe checks whether another host of the link has the address already.
+// probe checks whether another host on the link already has the offered address.
 func (c *dhcpClient) probe() {
 	l := c.machine.Lease()
 	c.candidate = l.Addr.Addr()
 	c.check++
-	n, inUse := c.check, c.bound != nil && c.bound.Addr.Addr() == c.candidate
+	check := c.check
+	inUse := c.bound != nil && c.bound.Addr.Addr() == c.candidate
 	c.i.resteer()
 	c.i.probeAddress(c.candidate, func(conflict *stack.DADDupAddrDetected) {
-		// An access point with proxy ARP replies for this host, if the host uses the address already.
-		c.probed(n, conflict == nil || inUse && conflict.HolderLinkAddress == c.i.bridge.LinkAddress())
+		free := conflict == nil
+		if !free && inUse {
+			// An access point with proxy ARP replies for this host, if the host uses the address
+			// already.
+			free = conflict.HolderLinkAddress == c.i.bridge.LinkAddress()
+		}
+		c.probed(check, free)
 	})
 }
 
-func (c *dhcpClient) probed(n uint64, free bool) {
-	if n != c.check || c.i.m.closed {
+// probed processes the result of a check for duplicates, unless a later check has begun.
+func (c *dhcpClient) probed(check uint64, free bool) {
+	if check != c.check || c.i.m.closed {
 		return
 	}
 	c.candidate = netip.Addr{}
@@ -169,7 +188,7 @@ func (c *dhcpClient) probed(n uint64, free bool) {
 		c.i.log(slog.LevelWarn, "DHCP: an address is in use by another host", "addr", c.machine.Lease().Addr)
 		c.i.resteer()
 	}
-	c.do(c.machine.Checked(c.i.m.clock.Now(), free))
+	c.execute(c.machine.Checked(c.i.m.clock.Now(), free))
 }
 
 // use applies a new lease, or the changes in a renewed one.
@@ -186,21 +205,28 @@ func (c *dhcpClient) use(l dhcp.Lease) {
 		c.former = a
 	}
 	if old == nil || old.Addr != l.Addr {
-		c.i.resteer() // before the host responds for the address
-		err := c.i.m.st.AddProtocolAddress(c.i.id, gv.ProtocolAddress(l.Addr), stack.AddressProperties{})
-		_, configured := err.(*tcpip.ErrDuplicateAddress)
-		if c.added = err == nil; !c.added && !configured {
-			c.i.log(slog.LevelError, "DHCP: the address cannot be used", "addr", l.Addr, "err", gv.Errno(err))
-		}
-		if c.i.m.clock.IsReal() {
-			c.i.announce(l.Addr.Addr())
-		} else {
-			c.i.sendAnnouncement(l.Addr.Addr()) // only once, so that stored decision lists still match a simulation's frames
-		}
-		c.i.log(slog.LevelInfo, "DHCP: lease", "addr", l.Addr, "server", l.Server, "expires", l.Expires)
+		c.add(&l)
 	}
 	c.i.updateMTU(c.i.cfg.Device.Info().MTU)
 	c.i.m.events.Dirty()
+}
+
+// add adds the address of a lease to the interface, and announces it.
+func (c *dhcpClient) add(l *dhcp.Lease) {
+	c.i.resteer() // the device must know the address before the host responds for it
+	err := c.i.m.st.AddProtocolAddress(c.i.id, gv.ProtocolAddress(l.Addr), stack.AddressProperties{})
+	c.added = err == nil
+	_, configured := err.(*tcpip.ErrDuplicateAddress)
+	if err != nil && !configured {
+		c.i.log(slog.LevelError, "DHCP: the address cannot be used", "addr", l.Addr, "err", gv.Errno(err))
+	}
+	if c.i.m.clock.IsReal() {
+		c.i.announce(l.Addr.Addr())
+	} else {
+		// A simulation announces only once, so that stored decision lists still match its frames.
+		c.i.sendAnnouncement(l.Addr.Addr())
+	}
+	c.i.log(slog.LevelInfo, "DHCP: lease", "addr", l.Addr, "server", l.Server, "expires", l.Expires)
 }
 
 // lose removes the lease and its address.
@@ -214,6 +240,7 @@ func (c *dhcpClient) lose() {
 	c.i.log(slog.LevelWarn, "DHCP: the lease is lost", "addr", l.Addr, "why", c.machine.Trouble())
 }
 
+// remove removes the address of a lease from the interface, if the client has added it.
 func (c *dhcpClient) remove(l *dhcp.Lease) {
 	if !c.added {
 		return
@@ -223,10 +250,11 @@ func (c *dhcpClient) remove(l *dhcp.Lease) {
 	}
 }
 
-// stop releases the lease, unless another host uses it. The host is closing and cannot resolve the server's MAC
-// address any more, so the message goes to the MAC address that the lease came from.
+// stop releases the lease, unless another host uses it. The host is closing and cannot resolve the
+// server's MAC address any more, so the message goes to the MAC address that the lease came from.
 func (c *dhcpClient) stop() {
-	if s := c.machine.Stop(); s.Message != nil && c.i.failed == nil && !c.foreign {
+	s := c.machine.Stop()
+	if s.Message != nil && c.i.failed == nil && !c.foreign {
 		c.sendFrame(c.replier, s)
 	}
 	c.listening = false

@@ -14,20 +14,21 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// checksIPv4 reports whether the host probes for the configured IPv4 addresses of an interface. On
-// a wire in memory it does not, because tests would wait for a second: see claim. In a simulation
-// it does not either, so that stored decision lists still match its frames.
+// checksIPv4 reports whether the host probes for duplicates of an interface's configured IPv4
+// addresses. On an in-memory wire the host uses claim instead, because probes would delay tests by
+// a second. A simulated host does not probe either, so that stored decision lists still match its
+// frames.
 func (c *Config) checksIPv4(i Interface) bool {
 	return !c.NoAddressCheck && !c.Simulated && !i.Device.Info().InProcess
 }
 
-// An addrClaimer is a device of a wire in memory, which has a table of its hosts' addresses.
+// An addrClaimer is a device on an in-memory wire. The wire has a table of its hosts' addresses.
 type addrClaimer interface {
 	ClaimAddr(netip.Addr) (holder hal.MAC, taken bool)
 }
 
-// claim enters a configured address in the table of a wire in memory, and reports whether the host
-// may use it. If another host of the wire has it, Ready fails.
+// claim enters a configured address in the table of an in-memory wire, and reports whether the host
+// may use the address. If another host on the wire has the address, Ready fails.
 func (i *iface) claim(a netip.Addr) bool {
 	wire, ok := hal.As[addrClaimer](i.cfg.Device)
 	if !ok || !i.cfg.Device.Info().InProcess {
@@ -42,12 +43,13 @@ func (i *iface) claim(a netip.Addr) bool {
 	return false
 }
 
-// probes configures the check of an IPv4 address for duplicates. RFC 5227 has three
-// probes within about five seconds; these take one second, as the check does for IPv6.
-var probes = stack.DADConfigurations{DupAddrDetectTransmits: 2, RetransmitTimer: 500 * time.Millisecond}
+// ipv4DAD configures duplicate address detection for IPv4. RFC 5227 sends three probes within about
+// five seconds. These probes take one second, as the check for IPv6 does.
+var ipv4DAD = stack.DADConfigurations{DupAddrDetectTransmits: 2, RetransmitTimer: 500 * time.Millisecond}
 
-// probeAddress sends ARP probes for an IPv4 address (RFC 5227, section 2.1). It calls done from a timer, because gVisor reports
-// the result with a lock held. conflict is nil if no host has replied, or if the probes cannot be sent.
+// probeAddress sends ARP probes for an IPv4 address (RFC 5227, section 2.1). It calls done from a
+// timer, because gVisor reports the result with a lock held. conflict is nil if no host has
+// replied, or if the probes cannot be sent.
 func (i *iface) probeAddress(a netip.Addr, done func(conflict *stack.DADDupAddrDetected)) {
 	report := func(r stack.DADResult) {
 		conflict, _ := r.(*stack.DADDupAddrDetected)
@@ -58,8 +60,9 @@ func (i *iface) probeAddress(a netip.Addr, done func(conflict *stack.DADDupAddrD
 	}
 }
 
-// checkDuplicate probes whether another host of the link has a configured IPv4 address. The host uses the address meanwhile, as
-// the kernel does. If another host has it, this host removes it, as it does for IPv6, and Ready fails.
+// checkDuplicate probes whether another host on the link has a configured IPv4 address. The host
+// uses the address meanwhile, as the kernel does. If the address is a duplicate, the host removes
+// it, as it does for IPv6, and Ready fails.
 func (i *iface) checkDuplicate(a netip.Addr) {
 	i.probeAddress(a, func(conflict *stack.DADDupAddrDetected) {
 		// If the kernel shares the MAC address, it may have the same IP address, too.
@@ -97,12 +100,12 @@ func errDuplicate(a netip.Addr, holder tcpip.LinkAddress) error {
 // section 1.1).
 const announceInterval = 2 * time.Second
 
-// announce announces an address on its link, so that the other hosts replace the MAC address
-// that it had before (RFC 5227, section 2.3, and RFC 4861, section 7.2.6). It may be called
-// with locks of gVisor held.
+// announce announces an address on its link, so that the other hosts update their cached MAC
+// address (RFC 5227, section 2.3, and RFC 4861, section 7.2.6). It may be called while gVisor holds
+// locks.
 func (i *iface) announce(a netip.Addr) {
 	if !i.m.clock.IsReal() || i.m.follower {
-		return // a simulation, for the reason in checksIPv4
+		return // only the first core announces; see checksIPv4 for why a simulation does not
 	}
 	for _, d := range []time.Duration{0, announceInterval} {
 		i.m.clock.AfterFunc(d, func() {

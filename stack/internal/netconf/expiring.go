@@ -10,11 +10,13 @@ type expiring[T comparable] []entry[T]
 
 // An entry is a value of an expiring list. An infinite lifetime counts as 136 years.
 type entry[T comparable] struct {
-	value       T
-	seen, until time.Time // when it was last advertised, and when it expires
+	value T
+	seen  time.Time // when the value was last advertised
+	until time.Time // when the value expires
 }
 
-// maxAdvertised limits the length of a list, and so the memory that other hosts of the link can make this host use.
+// maxAdvertised limits the length of a list, and so the memory that other hosts on the link can
+// make this host use.
 const maxAdvertised = 16
 
 // find returns the entry of a value, or nil.
@@ -27,10 +29,10 @@ func (l expiring[T]) find(value T) *entry[T] {
 	return nil
 }
 
-// renew adds a value, or sets the lifetime of one that is in the list. With a lifetime of zero the next call of
-// prune removes the value. A full list gets no new values.
+// renew adds a value, or sets the lifetime of one that is in the list. With a lifetime of zero the
+// next call of prune removes the value. A full list accepts no new values.
 func (l *expiring[T]) renew(value T, now time.Time, lifetime time.Duration) {
-	renewed := entry[T]{value, now, now.Add(lifetime)}
+	renewed := entry[T]{value: value, seen: now, until: now.Add(lifetime)}
 	if e := l.find(value); e != nil {
 		*e = renewed
 	} else if lifetime > 0 && len(*l) < maxAdvertised {
@@ -38,8 +40,8 @@ func (l *expiring[T]) renew(value T, now time.Time, lifetime time.Duration) {
 	}
 }
 
-// prune removes the values that have expired, and those that were last advertised before a time. It returns how
-// many it has removed.
+// prune removes the values that have expired, and the values that were last advertised before the
+// time before. It returns the number of removed values.
 func (l *expiring[T]) prune(now, before time.Time) int {
 	n := len(*l)
 	*l = slices.DeleteFunc(*l, func(e entry[T]) bool { return !e.until.After(now) || e.seen.Before(before) })

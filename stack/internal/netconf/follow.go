@@ -9,21 +9,25 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// Only the first core checks addresses for duplicates, runs DHCP and SLAAC, and probes routers. The others follow it.
+// Only the first core checks addresses for duplicates, runs DHCP and SLAAC, and probes routers. The
+// other cores copy its configuration.
 
-// State is the configuration that the first core has at one time. It is never changed.
+// State is an immutable snapshot of the first core's configuration.
 type State struct {
 	interfaces []interfaceAddresses
 	routes     []tcpip.Route
 }
 
+// interfaceAddresses is the part of a State that describes one interface.
 type interfaceAddresses struct {
-	addrs     []autoAddr // all that are usable, however the core has got them
-	onLink    []netip.Prefix
-	mtu, mtu6 int
+	addrs  []autoAddr // all usable addresses: configured, leased and generated
+	onLink []netip.Prefix
+	mtu    int
+	mtu6   int // the MTU that routers advertise for IPv6, or 0
 }
 
-// shareAddresses gives the other cores the present configuration, if this core is the first of several.
+// shareAddresses passes the current configuration to the other cores, if this core is the first of
+// several.
 func (m *Manager) shareAddresses() {
 	if len(m.shared.neighbors) == 1 || m.follower {
 		return
@@ -63,25 +67,33 @@ func (m *Manager) Follow(all *State) {
 		}
 		for _, a := range now.addrs {
 			lifetimes := stack.AddressLifetimes{Deprecated: a.deprecated}
-			if m.st.AddProtocolAddress(i.id, gv.ProtocolAddress(a.Prefix), stack.AddressProperties{Lifetimes: lifetimes}) != nil {
-				m.st.SetAddressLifetimes(i.id, gv.Address(a.Addr()), lifetimes) // it has the address already
+			err := m.st.AddProtocolAddress(i.id, gv.ProtocolAddress(a.Prefix), stack.AddressProperties{Lifetimes: lifetimes})
+			if err != nil { // the interface has the address already
+				m.st.SetAddressLifetimes(i.id, gv.Address(a.Addr()), lifetimes)
 			}
 		}
-		i.auto, i.followedOnLink, i.mtu = slices.Clone(now.addrs), now.onLink, now.mtu
+		i.auto = slices.Clone(now.addrs)
+		i.followedOnLink = now.onLink
+		i.mtu = now.mtu
 		i.updateMTU(now.mtu)
 		i.limitMTU6(now.mtu6)
 	}
 }
 
-// shared is what the Managers of a host's cores have in common. It does not change after the last of them is created.
+// shared is what the Managers of a host's cores have in common. It does not change after the last
+// Manager is created.
 type shared struct {
 	neighbors []*neighbors    // the table of each core
-	ready     <-chan struct{} // of the first core
+	ready     <-chan struct{} // the first core's Ready channel
 	quiet     bool            // see startQuietly
 }
 
-// onlyOthersKnow reports whether another core has asked for a neighbour's MAC address, and this one has not.
+// onlyOthersKnow reports whether another core has asked for a neighbour's MAC address, and this
+// core has not.
 func (m *Manager) onlyOthersKnow(k Neighbor) bool {
 	tables := m.shared.neighbors
-	return len(tables) > 1 && !m.neighbors.isKnown(k) && slices.ContainsFunc(tables, func(n *neighbors) bool { return n.isKnown(k) })
+	if len(tables) <= 1 || m.neighbors.isKnown(k) {
+		return false
+	}
+	return slices.ContainsFunc(tables, func(n *neighbors) bool { return n.isKnown(k) })
 }

@@ -13,9 +13,10 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
 )
 
-// forward makes the host a router. Each interface then joins the group of all routers, and draws a random delay for
-// its next report. SetForwardingDefaultAndAllNICs sets the interfaces in the order of a Go map. So forward sets them
-// one by one before, and a simulated router draws the same delays in each run.
+// forward makes the host a router. Each interface then joins the group of all routers, and draws a
+// random delay for its next report. SetForwardingDefaultAndAllNICs visits the interfaces in the
+// order of a Go map. So forward first enables them one by one, and a simulated router draws the
+// same delays in each run.
 func (m *Manager) forward() error {
 	for _, p := range []tcpip.NetworkProtocolNumber{ipv4.ProtocolNumber, ipv6.ProtocolNumber} {
 		for id := range len(m.interfaces) + 1 {
@@ -35,7 +36,8 @@ func (m *Manager) forward() error {
 	return nil
 }
 
-// acceptAny asks the device to deliver the packets for other hosts too. A device that has the kernel's MAC address refuses.
+// acceptAny asks the device to deliver the packets for other hosts too. A device that has the
+// kernel's MAC address refuses.
 func (i *iface) acceptAny() error {
 	i.anyAddr = true
 	err := i.steer()
@@ -43,9 +45,10 @@ func (i *iface) acceptAny() error {
 	return err
 }
 
-// updateForwarding sets whether the bridges receive packets for a stack that forwards them. foreign is true if the
-// program's code uses the stack. That code may have changed the forwarding, and may have added filters that change
-// addresses. So with foreign set, no address counts as the host's own.
+// updateForwarding tells each bridge whether gVisor forwards the packets of its interface. foreign
+// is true if the program's code uses the stack. That code may have changed the forwarding, and may
+// have added filters that change addresses. So with foreign set, no address counts as the host's
+// own.
 func (m *Manager) updateForwarding(foreign bool) {
 	m.foreignFilters = foreign
 	isOwn := m.hasAddress
@@ -57,23 +60,27 @@ func (m *Manager) updateForwarding(foreign bool) {
 	}
 }
 
+// forwards reports whether gVisor forwards the packets of a protocol that arrive on the interface.
 func (i *iface) forwards(p tcpip.NetworkProtocolNumber) bool {
 	ep, err := i.m.st.GetNetworkEndpoint(i.id, p)
 	return err == nil && iplayer.Forwards(ep)
 }
 
-// MarkForeign must be called after the program's own code has used gVisor's stack: see updateForwarding.
+// MarkForeign must be called after the program's own code has used gVisor's stack: see
+// updateForwarding.
 func (m *Manager) MarkForeign() { m.updateForwarding(true) }
 
-// IsForwarded reports whether the host forwards a received packet with this destination to another host. Filters of
-// foreign code may redirect such a packet to this host, so IsForwarded returns false if there can be any.
+// IsForwarded reports whether the host forwards a received packet with this destination to another
+// host. Filters of foreign code may redirect such a packet to this host, so IsForwarded returns
+// false if such filters may exist.
 func (m *Manager) IsForwarded(dst netip.Addr) bool {
 	return !m.foreignFilters && !m.hasAddress(dst) &&
 		slices.ContainsFunc(m.interfaces, func(i *iface) bool { return i.forwards(gv.Protocol(dst)) })
 }
 
-// AcceptAny asks the devices to deliver packets for any address, so that the host can intercept them. It fails with
-// EOPNOTSUPP if no device can do that, or if the host forwards such packets itself.
+// AcceptAny asks the devices to deliver packets for any address, so that the host can intercept
+// them. It fails with EOPNOTSUPP if no device can do that, or if the host forwards such packets
+// itself.
 func (m *Manager) AcceptAny() error {
 	var errs []error
 	for _, i := range m.interfaces {

@@ -14,18 +14,21 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
-// This file has the frames that the Manager receives and sends without gVisor.
+// This file handles the frames that the Manager receives and sends without gVisor.
 
-// receive is the bridge's hook for received packets. It consumes the replies that the DHCP client waits for. gVisor also gets
-// router advertisements and solicitations, and learns the sender's MAC address from them.
+// receive is the bridge's hook for received packets. It consumes the replies that the DHCP client
+// waits for. It does not consume router advertisements and solicitations, so that gVisor learns the
+// sender's MAC address from them.
 func (i *iface) receive(h *offload.Headers, chain []hal.Frame) (consumed bool) {
-	switch from := hal.MAC(chain[0].Data[6:]); {
+	from := hal.MAC(chain[0].Data[6:])
+	switch {
 	case i.cfg.SLAAC && h.ICMPType == uint8(header.ICMPv6RouterAdvert):
 		if a, ok := parseAdvertisement(h, chain); ok {
-			i.takeAdvertisement(a)
+			i.handleAdvertisement(a)
 		}
 	case i.isRouter() && isSolicitation(h, chain[0].Data):
-		// Only the host that solicits gets the reply, so a flood of solicitations reaches no other host.
+		// Only the host that solicits gets the reply, so a flood of solicitations reaches no other
+		// host.
 		if !from.IsMulticast() && from != (hal.MAC{}) {
 			i.advertiser.send(from)
 		}
@@ -38,20 +41,26 @@ func (i *iface) receive(h *offload.Headers, chain []hal.Frame) (consumed bool) {
 	return false
 }
 
-// send sends a packet in an Ethernet frame, after the packets that are already queued for the device.
+// send sends a packet in an Ethernet frame, after the packets that are already queued for the
+// device.
 func (i *iface) send(to hal.MAC, protocol tcpip.NetworkProtocolNumber, packet []byte) {
 	eth := make(header.Ethernet, header.EthernetMinimumSize)
 	eth.Encode(&header.EthernetFields{SrcAddr: i.bridge.LinkAddress(), DstAddr: tcpip.LinkAddress(to[:]), Type: protocol})
 	i.bridge.WriteFrame(append(eth, packet...))
 }
 
-// sendNDP sends an NDP message to a multicast group. If only is not zero, the frame goes to that MAC address alone (RFC 6085).
+// sendNDP sends an NDP message to a multicast group. If only is not zero, the frame goes to that
+// MAC address alone (RFC 6085).
 func (i *iface) sendNDP(kind header.ICMPv6Type, only hal.MAC, source netip.Addr, to tcpip.Address, body []byte, options ...header.NDPOption) {
 	from := gv.ExactAddress(source)
 	size := header.ICMPv6HeaderSize + len(body) + header.NDPOptionsSerializer(options).Length()
 	ip := make(header.IPv6, header.IPv6MinimumSize+size)
 	ip.Encode(&header.IPv6Fields{
-		PayloadLength: uint16(size), TransportProtocol: header.ICMPv6ProtocolNumber, HopLimit: header.NDPHopLimit, SrcAddr: from, DstAddr: to,
+		PayloadLength:     uint16(size),
+		TransportProtocol: header.ICMPv6ProtocolNumber,
+		HopLimit:          header.NDPHopLimit,
+		SrcAddr:           from,
+		DstAddr:           to,
 	})
 	icmp := header.ICMPv6(ip.Payload())
 	icmp.SetType(kind)
@@ -64,9 +73,9 @@ func (i *iface) sendNDP(kind header.ICMPv6Type, only hal.MAC, source netip.Addr,
 	i.send(only, header.IPv6ProtocolNumber, ip)
 }
 
-// sendAnnouncement tells the neighbours that this host owns an address, so that they update their caches. It sends a
-// gratuitous ARP request (RFC 5227, section 2.3), or an unsolicited neighbour advertisement with the override flag
-// (RFC 4861, section 7.2.6).
+// sendAnnouncement tells the neighbours that this host owns an address, so that they update their
+// caches. It sends a gratuitous ARP request (RFC 5227, section 2.3), or an unsolicited neighbour
+// advertisement with the override flag (RFC 4861, section 7.2.6).
 func (i *iface) sendAnnouncement(a netip.Addr) {
 	if a.Is4() {
 		arp := make(header.ARP, header.ARPSize)
@@ -86,8 +95,8 @@ func (i *iface) sendAnnouncement(a netip.Addr) {
 		header.NDPTargetLinkLayerAddressOption(i.bridge.LinkAddress()))
 }
 
-// sendSolicitation sends a router solicitation (RFC 4861, section 4.1). from is a link-local address or the unspecified
-// address.
+// sendSolicitation sends a router solicitation (RFC 4861, section 4.1). from is a link-local
+// address or the unspecified address.
 func (i *iface) sendSolicitation(from netip.Addr) {
 	var options []header.NDPOption
 	if !from.IsUnspecified() {
@@ -97,23 +106,30 @@ func (i *iface) sendSolicitation(from netip.Addr) {
 		make([]byte, header.NDPRSMinimumSize), options...)
 }
 
-// udpPayload returns a copy of the payload of a received packet if the packet is an IPv4 datagram for a port, whatever its
-// destination address. The bridge has verified its lengths and checksums. Fragments are left to gVisor.
+// udpPayload returns a copy of the payload of a received packet if the packet is an IPv4 datagram
+// for a port, whatever its destination address. The bridge has verified its lengths and checksums.
+// Fragments are left to gVisor.
 func udpPayload(h *offload.Headers, chain []hal.Frame, port uint16) (payload []byte, ok bool) {
-	if h.Version != 4 || h.Proto != uint8(header.UDPProtocolNumber) || h.DstPort != port || h.Fragment || chain[0].Meta.GSO != hal.GSONone {
+	isForPort := h.Version == 4 && h.Proto == uint8(header.UDPProtocolNumber) && h.DstPort == port
+	if !isForPort || h.Fragment || chain[0].Meta.GSO != hal.GSONone {
 		return nil, false
 	}
 	frame := slices.Concat(offload.Frames(chain, nil)...)
-	return frame[h.Payload : h.L4+int(header.UDP(frame[h.L4:]).Length())], true
+	end := h.L4 + int(header.UDP(frame[h.L4:]).Length())
+	return frame[h.Payload:end], true
 }
 
-// udpPacket returns an IPv4 packet with a datagram. The DHCP client needs it, because no socket can send before the
-// interface has an address.
+// udpPacket returns an IPv4 packet with a datagram. The DHCP client needs it, because no socket can
+// send before the interface has an address.
 func udpPacket(from, to netip.AddrPort, payload []byte) []byte {
 	src, dst := gv.Address(from.Addr()), gv.Address(to.Addr())
 	ip := make(header.IPv4, header.IPv4MinimumSize+header.UDPMinimumSize+len(payload))
 	ip.Encode(&header.IPv4Fields{
-		TotalLength: uint16(len(ip)), TTL: 64, Protocol: uint8(header.UDPProtocolNumber), SrcAddr: src, DstAddr: dst,
+		TotalLength: uint16(len(ip)),
+		TTL:         64,
+		Protocol:    uint8(header.UDPProtocolNumber),
+		SrcAddr:     src,
+		DstAddr:     dst,
 	})
 	ip.SetChecksum(^ip.CalculateChecksum())
 	udp := header.UDP(ip.Payload())

@@ -14,9 +14,9 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
-// Join counts a socket's membership of a multicast group on an interface, and returns the function that ends the membership.
-// The device receives the group at the first join, and Join fails if the device refuses it. Joining the group in gVisor
-// is left to the caller.
+// Join counts a socket's membership of a multicast group on an interface, and returns the function
+// that ends the membership. The first join adds the group to the device's filter, and Join fails if
+// the device refuses the group. Joining the group in gVisor is left to the caller.
 func (m *Manager) Join(nic tcpip.NICID, group netip.Addr) (leave func() error, err error) {
 	i := m.interfaceOf(nic)
 	if err := i.countGroup(group, +1); err != nil {
@@ -25,26 +25,29 @@ func (m *Manager) Join(nic tcpip.NICID, group netip.Addr) (leave func() error, e
 	return func() error { return i.countGroup(group, -1) }, nil
 }
 
-// countGroup changes the number of a group's members. The device gets the first join and the last leave.
-// If it refuses the join, the number stays 0.
-func (i *iface) countGroup(group netip.Addr, by int) error {
-	was := i.groups[group]
-	i.groups[group] = was + by
-	if was+by <= 0 {
+// countGroup adds delta to the number of a group's members. It updates the device's filter at the
+// first join and the last leave. If the device refuses the join, the number stays 0.
+func (i *iface) countGroup(group netip.Addr, delta int) error {
+	before := i.groups[group]
+	after := before + delta
+	if after > 0 {
+		i.groups[group] = after
+	} else {
 		delete(i.groups, group)
 	}
-	if (was > 0) == (was+by > 0) {
+	if (before > 0) == (after > 0) {
 		return nil
 	}
 	err := i.steer()
-	if err != nil && was == 0 {
+	if err != nil && before == 0 {
 		delete(i.groups, group) // the next join must ask the device again
 	}
 	return err
 }
 
-// resteer calls steer and logs an error, for callers that cannot handle it. If the device refuses the first address
-// from DHCP or SLAAC because another host of this machine has it, Ready fails.
+// resteer calls steer and logs an error, for callers that cannot handle it. If the device refuses
+// the first address from DHCP or SLAAC because another host on this machine has the address, Ready
+// fails.
 func (i *iface) resteer() {
 	err := i.steer()
 	if err != nil {
@@ -66,8 +69,8 @@ var (
 	allNodes   = netip.MustParseAddr("ff02::1")
 )
 
-// steer gives a device that is shared with the kernel the host's addresses and groups:
-// the device passes their traffic to the host.
+// steer passes the host's addresses and groups to the device. A device that is shared with the
+// kernel delivers only their traffic to the host.
 func (i *iface) steer() error {
 	if i.failed != nil {
 		return nil // the device is closed

@@ -10,29 +10,30 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// reports sorts the membership reports of a simulated host (IGMP and MLD). gVisor
-// writes them in the order of a Go map, which differs from run to run
-// (docs/internals/upstream.md, "Membership reports come in random order").
+// reports sorts the membership reports of a simulated host (IGMP and MLD). gVisor writes them in
+// the order of a Go map, which differs from run to run (docs/internals/upstream.md,
+// "Membership reports come in random order").
 type reports struct{ held []report }
 
-// A report is a packet that waits to be sorted among others of the same moment.
+// A report is a packet that is held back, to be sorted among the other reports of the same turn.
 type report struct {
 	nic stack.NetworkInterface
 	to  tcpip.LinkAddress
 	pkt *stack.PacketBuffer
 }
 
-// isReport reports whether a packet is a message of IGMP, or one of MLD.
+// isReport reports whether a packet is an IGMP or MLD message.
 func isReport(pkt *stack.PacketBuffer) bool {
 	ip := pkt.NetworkHeader().Slice()
 	if pkt.NetworkProtocolNumber == header.IPv4ProtocolNumber {
 		return header.IPv4(ip).Protocol() == uint8(header.IGMPProtocolNumber)
 	}
-	// Of the messages of ICMPv6 only those of MLD have a hop-by-hop header.
+	// MLD messages are the only ICMPv6 messages with a hop-by-hop header.
 	return pkt.NetworkProtocolNumber == header.IPv6ProtocolNumber &&
 		header.IPv6(ip).NextHeader() == uint8(header.IPv6HopByHopOptionsExtHdrIdentifier)
 }
 
+// hold keeps a reference to a report until the next call of send.
 func (r *reports) hold(nic stack.NetworkInterface, to tcpip.LinkAddress, pkt *stack.PacketBuffer) {
 	sortRecords(pkt)
 	r.held = append(r.held, report{nic, to, pkt.IncRef()})
@@ -43,7 +44,8 @@ func (r *reports) send() {
 	if len(r.held) == 0 {
 		return
 	}
-	// gVisor has assigned the IPv4 IDs in its random order. They are assigned again.
+	// gVisor has assigned the IPv4 IDs in its random order, so they are reassigned in the sorted
+	// order.
 	var ids []uint16
 	for _, m := range r.held {
 		if m.pkt.NetworkProtocolNumber == header.IPv4ProtocolNumber {
@@ -51,7 +53,11 @@ func (r *reports) send() {
 		}
 	}
 	slices.SortStableFunc(r.held, func(a, b report) int {
-		return cmp.Or(cmp.Compare(a.nic.ID(), b.nic.ID()), cmp.Compare(a.to, b.to), bytes.Compare(message(a.pkt), message(b.pkt)))
+		return cmp.Or(
+			cmp.Compare(a.nic.ID(), b.nic.ID()),
+			cmp.Compare(a.to, b.to),
+			bytes.Compare(payloadOf(a.pkt), payloadOf(b.pkt)),
+		)
 	})
 	for _, m := range r.held {
 		if m.pkt.NetworkProtocolNumber == header.IPv4ProtocolNumber {
@@ -68,8 +74,8 @@ func (r *reports) send() {
 	r.held = r.held[:0]
 }
 
-// message returns the memory of a packet's payload.
-func message(pkt *stack.PacketBuffer) []byte {
+// payloadOf returns a packet's payload, without copying it.
+func payloadOf(pkt *stack.PacketBuffer) []byte {
 	b, _ := pkt.Data().PullUp(pkt.Data().Size())
 	return b
 }
@@ -78,19 +84,21 @@ func message(pkt *stack.PacketBuffer) []byte {
 // length, because gVisor lists no sources. The checksum stays valid, because it does not
 // depend on the order of words.
 func sortRecords(pkt *stack.PacketBuffer) {
-	const before = 8 // the head of both messages
-	b, size := message(pkt), 0
+	const headerLen = 8 // in both protocols
+	b := payloadOf(pkt)
+	if len(b) < headerLen {
+		return
+	}
+	var size int // the length of a record
 	switch {
-	case len(b) < before:
 	case pkt.NetworkProtocolNumber == header.IPv4ProtocolNumber && b[0] == uint8(header.IGMPv3MembershipReport):
 		size = 8
 	case pkt.NetworkProtocolNumber == header.IPv6ProtocolNumber && b[0] == uint8(header.ICMPv6MulticastListenerV2Report):
 		size = 20
-	}
-	if size == 0 {
+	default:
 		return
 	}
-	records := slices.Collect(slices.Chunk(bytes.Clone(b[before:]), size))
+	records := slices.Collect(slices.Chunk(bytes.Clone(b[headerLen:]), size))
 	slices.SortFunc(records, bytes.Compare)
-	copy(b[before:], slices.Concat(records...))
+	copy(b[headerLen:], slices.Concat(records...))
 }

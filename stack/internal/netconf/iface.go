@@ -27,29 +27,31 @@ type iface struct {
 	checksIPv4 bool // see Config.checksIPv4
 	anyAddr    bool // the device delivers packets for any address: see acceptAny
 
-	dhcp       *dhcpClient        // nil: DHCP is off
-	ra         advertised         // by routers
+	dhcp       *dhcpClient        // nil if DHCP is off
+	ra         advertised         // the configuration that routers advertise
 	auto       []autoAddr         // generated addresses: link-local, and under advertised prefixes
 	taken      []netip.Addr       // configured addresses that were removed because another host has them
 	routers    []*router          // the next hops of the routes from dhcp and ra
 	advertiser *advertiser        // nil unless the host is a router of this link
 	groups     map[netip.Addr]int // the number of members of each multicast group: see steer
-	failed     error              // see Fail
+	failed     error              // the error of a device that has failed: see Fail
 
 	followedOnLink []netip.Prefix // on a follower: the first core's on-link prefixes
 
-	linkDown   bool   // at the last Poll
+	linkDown   bool   // the link was down at the last Poll
 	guests     uint64 // hal.Info.Guests at the last Poll
-	moved      bool   // there is a sign of a move: see watch.go
+	moved      bool   // the host may have moved to another network: see watch.go
 	watchTimer *timers.Timer
 }
 
 // log writes a message with the names of the host and the interface.
 func (i *iface) log(level slog.Level, msg string, args ...any) {
-	i.m.cfg.Log.Log(context.Background(), level, msg, append([]any{"host", i.m.cfg.Name, "interface", i.cfg.Name}, args...)...)
+	args = append([]any{"host", i.m.cfg.Name, "interface", i.cfg.Name}, args...)
+	i.m.cfg.Log.Log(context.Background(), level, msg, args...)
 }
 
-// removeAddress removes an address from gVisor, which would keep it for as long as a cached route uses it.
+// removeAddress removes an address from gVisor. It drops the cached routes first, because gVisor
+// keeps an address for as long as a route uses it.
 func (i *iface) removeAddress(a netip.Addr) tcpip.Error {
 	i.m.events.DropRoutes()
 	return i.m.st.RemoveAddress(i.id, gv.Address(a))
@@ -57,7 +59,7 @@ func (i *iface) removeAddress(a netip.Addr) tcpip.Error {
 
 // prefixes returns the addresses of an interface, each with the length of its prefix: from the
 // configuration, from DHCP, and under the prefixes that routers advertise. The link-local
-// addresses that gVisor generates are not among them.
+// addresses that gVisor generates are left out.
 func (i *iface) prefixes() []netip.Prefix {
 	list := i.configured()
 	if l := i.lease(); l != nil {
@@ -71,13 +73,15 @@ func (i *iface) prefixes() []netip.Prefix {
 	return list
 }
 
-// configured returns the configured addresses that the host has.
+// configured returns the configured addresses, except the duplicates that the host has removed.
 func (i *iface) configured() []netip.Prefix {
-	return slices.DeleteFunc(slices.Clone(i.cfg.Addrs), func(p netip.Prefix) bool { return slices.Contains(i.taken, p.Addr().Unmap()) })
+	return slices.DeleteFunc(slices.Clone(i.cfg.Addrs), func(p netip.Prefix) bool {
+		return slices.Contains(i.taken, p.Addr().Unmap())
+	})
 }
 
 // onLink returns the prefixes whose addresses are reached on the interface's link,
-// without a router. An advertised prefix is one only if the router advertises it as
+// without a router. An advertised prefix is included only if the router advertises it as
 // on-link.
 func (i *iface) onLink() []netip.Prefix {
 	list := slices.Clone(i.followedOnLink)
@@ -95,12 +99,15 @@ func (i *iface) onLink() []netip.Prefix {
 	return append(list, i.ra.onLink.values()...)
 }
 
-// updateMTU sets the MTU of an interface to the configured one, or to that of the device or the DHCP lease if it
-// is smaller. It is never larger than configured: the device's buffers have the length that was needed when it was
-// opened. An MTU of a lease below 576 bytes, or below 1280 with IPv6, is ignored: it is an error, or an attempt to
-// make the host slow. An MTU of the device is ignored only below 68 bytes.
+// updateMTU sets the interface's MTU to the smallest of the configured MTU, the device's MTU and
+// the DHCP lease's MTU. The MTU never exceeds the configured MTU, because the device's buffers were
+// sized when the device was opened.
+//
+// A lease's MTU below 576 bytes, or below 1280 with IPv6, is ignored, because it is a mistake or an
+// attempt to slow the host down. The device's MTU is ignored only below 68 bytes.
 func (i *iface) updateMTU(device int) {
-	mtu, least := i.mtu, 576
+	mtu := i.mtu
+	least := 576
 	if i.has6 {
 		least = header.IPv6MinimumMTU
 	}
@@ -115,18 +122,21 @@ func (i *iface) updateMTU(device int) {
 		return
 	}
 	i.m.st.SetNICMTU(i.id, uint32(mtu))
-	i.m.shrunk = i.m.shrunk || mtu < old
+	if mtu < old {
+		i.m.shrunk = true
+	}
 	i.m.events.Dirty()
 }
 
-// limitMTU6 sets the MTU of IPv6 on an interface to one that a router has advertised. Zero: the interface's, which
-// IPv4 always has.
+// limitMTU6 sets the interface's IPv6 MTU to a value that a router has advertised. Zero restores
+// the interface's MTU, which IPv4 always uses.
 func (i *iface) limitMTU6(mtu int) {
 	ep, err := i.m.st.GetNetworkEndpoint(i.id, ipv6.ProtocolNumber)
 	if err != nil || mtu == i.ra.mtu {
 		return
 	}
 	iplayer.LimitMTU(ep, mtu)
-	i.ra.mtu, i.m.shrunk = mtu, true
+	i.ra.mtu = mtu
+	i.m.shrunk = true
 	i.m.events.Dirty()
 }

@@ -15,7 +15,7 @@ type interfaceLayer struct {
 // WritePacketToRemote implements stack.NetworkInterface. Protocols call it for their own
 // messages: membership reports and neighbour discovery.
 func (l *interfaceLayer) WritePacketToRemote(to tcpip.LinkAddress, pkt *stack.PacketBuffer) tcpip.Error {
-	if l.m.follower && isNeighborAnswer(pkt) {
+	if l.m.follower && isNeighborReply(pkt) {
 		return nil
 	}
 	if r := l.m.reports; r != nil {
@@ -30,30 +30,34 @@ func (l *interfaceLayer) WritePacketToRemote(to tcpip.LinkAddress, pkt *stack.Pa
 
 // WritePacket implements stack.NetworkInterface.
 func (l *interfaceLayer) WritePacket(r *stack.Route, pkt *stack.PacketBuffer) tcpip.Error {
-	if isNeighborAnswer(pkt) {
+	if isNeighborReply(pkt) {
 		if l.m.follower {
 			return nil
 		}
-		if i := l.m.interfaceOf(l.ID()); i != nil && i.failed == nil && i.isRouter() && pkt.NetworkProtocolNumber == header.IPv6ProtocolNumber {
+		i := l.m.interfaceOf(l.ID())
+		isRouter := i != nil && i.failed == nil && i.isRouter()
+		if isRouter && pkt.NetworkProtocolNumber == header.IPv6ProtocolNumber {
 			setRouterFlag(r, pkt)
 		}
 	}
 	return l.NetworkInterface.WritePacket(r, pkt)
 }
 
-// setRouterFlag changes a neighbour advertisement. gVisor sets the flag only if it forwards packets itself.
+// setRouterFlag sets the router flag of a neighbour advertisement. gVisor sets the flag only if it
+// forwards packets itself.
 func setRouterFlag(r *stack.Route, pkt *stack.PacketBuffer) {
 	icmp := header.ICMPv6(pkt.TransportHeader().Slice())
 	header.NDPNeighborAdvert(icmp.MessageBody()).SetRouterFlag(true)
 	icmp.SetChecksum(header.ICMPv6Checksum(header.ICMPv6ChecksumParams{Header: icmp, Src: r.LocalAddress(), Dst: r.RemoteAddress()}))
 }
 
-// isNeighborAnswer reports whether a packet is an ARP reply or a neighbour advertisement. Each core learns from a request,
-// but only the first core responds.
-func isNeighborAnswer(pkt *stack.PacketBuffer) bool {
+// isNeighborReply reports whether a packet is an ARP reply or a neighbour advertisement. Each core
+// learns from a request, but only the first core responds.
+func isNeighborReply(pkt *stack.PacketBuffer) bool {
 	if pkt.NetworkProtocolNumber == header.ARPProtocolNumber {
 		return header.ARP(pkt.NetworkHeader().Slice()).Op() == header.ARPReply
 	}
 	l4 := pkt.TransportHeader().Slice()
-	return pkt.TransportProtocolNumber == header.ICMPv6ProtocolNumber && len(l4) > 0 && header.ICMPv6(l4).Type() == header.ICMPv6NeighborAdvert
+	isICMPv6 := pkt.TransportProtocolNumber == header.ICMPv6ProtocolNumber && len(l4) > 0
+	return isICMPv6 && header.ICMPv6(l4).Type() == header.ICMPv6NeighborAdvert
 }

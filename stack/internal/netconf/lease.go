@@ -3,12 +3,13 @@ package netconf
 import (
 	"net/netip"
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 )
 
-// A Lease is the configuration that an interface has received from a DHCP server, or from all its routers together. It
-// converts to stack.Lease, which documents the fields.
+// A Lease is the configuration that an interface has received from a DHCP server, or from all its
+// routers together. It converts to stack.Lease, which documents the fields.
 type Lease struct {
 	Interface string
 	Server    netip.Addr
@@ -21,15 +22,17 @@ type Lease struct {
 	Obtained, Renews, Expires time.Time
 }
 
-// leases are the leases of a host. Goroutines read them without the turn.
+// leases holds the leases of a host. It has its own lock, because goroutines read the leases
+// outside of turns.
 type leases struct {
 	mu      sync.Mutex
 	list    []Lease
 	changed chan struct{}
 }
 
-// Leases returns the leases as of the last Apply, in the order of the interfaces, and a channel that is closed at the next
-// change. The caller must not modify the leases. Any goroutine may call Leases.
+// Leases returns the leases as of the last Apply, in the order of the interfaces, and a channel
+// that is closed at the next change. The caller must not modify the leases. Any goroutine may call
+// Leases.
 func (m *Manager) Leases() ([]Lease, <-chan struct{}) {
 	l := &m.leases
 	l.mu.Lock()
@@ -37,7 +40,7 @@ func (m *Manager) Leases() ([]Lease, <-chan struct{}) {
 	if l.changed == nil {
 		l.changed = make(chan struct{})
 	}
-	return l.list[:len(l.list):len(l.list)], l.changed
+	return slices.Clip(l.list), l.changed
 }
 
 // set replaces the leases, and closes the channel of Leases if they differ.
@@ -60,8 +63,16 @@ func (m *Manager) publish() {
 	for _, i := range m.interfaces {
 		if l := i.lease(); l != nil {
 			list = append(list, Lease{
-				Interface: i.cfg.Name, Server: l.Server, Addrs: []netip.Prefix{l.Addr}, Routers: l.Routers, DNS: l.DNS,
-				Domains: l.Domains, MTU: l.MTU, Obtained: l.Obtained, Renews: l.Renew, Expires: l.Expires,
+				Interface: i.cfg.Name,
+				Server:    l.Server,
+				Addrs:     []netip.Prefix{l.Addr},
+				Routers:   l.Routers,
+				DNS:       l.DNS,
+				Domains:   l.Domains,
+				MTU:       l.MTU,
+				Obtained:  l.Obtained,
+				Renews:    l.Renew,
+				Expires:   l.Expires,
 			})
 		}
 		if l := i.advertisedLease(); len(l.Addrs)+len(l.Routers)+len(l.DNS)+len(l.Domains) > 0 {

@@ -1,9 +1,9 @@
-// Package netconf configures the network of one core of a host: the addresses of its interfaces (static, DHCP and SLAAC,
-// with duplicate address detection), routes, neighbours, multicast groups and MTUs. It is for package stack, which owns
-// the devices and the sockets.
+// Package netconf configures the network of one core of a host: the addresses of its interfaces
+// (static, DHCP and SLAAC, with duplicate address detection), routes, neighbours, multicast groups
+// and MTUs. It is for package stack, which owns the devices and the sockets.
 //
-// A [Manager] has no goroutine. It works in the timers of the core's clock, in hooks that gVisor and the bridges call for
-// received packets, and in a few calls from the core's turn:
+// A [Manager] has no goroutine. It works in the timers of the core's clock, in hooks that gVisor
+// and the bridges call for received packets, and in a few calls from the core's turn:
 //
 //	m, err := netconf.New(cfg, events)
 //	m.Protocols(&opts)
@@ -20,10 +20,11 @@
 //		… // flush the bridges
 //	}
 //
-// gVisor reports most changes while it holds its own locks. The Manager therefore only records a change, and
-// [Manager.Apply] updates the route table later.
+// gVisor reports most changes while it holds its own locks. The Manager therefore only records a
+// change, and [Manager.Apply] updates the route table later.
 //
-// A host with several cores has a Manager for each. Only the first runs the protocols, and the others copy its [State].
+// A host with several cores has a Manager for each. Only the first runs the protocols, and the
+// others copy its [State].
 package netconf
 
 import (
@@ -37,8 +38,8 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// A Manager owns the network configuration of one core. Its methods must be called within the core's turn, unless their
-// comments say otherwise.
+// A Manager owns the network configuration of one core. Its methods must be called within the
+// core's turn, unless their comments say otherwise.
 type Manager struct {
 	cfg      Config
 	clock    *timers.Clock // cfg.Clock
@@ -66,7 +67,11 @@ type Manager struct {
 // New returns a Manager that has not been started. It fails if a route fits no interface.
 func New(cfg Config, events Events) (*Manager, error) {
 	m := &Manager{
-		cfg: cfg, clock: cfg.Clock, follower: cfg.First != nil, secret: identifierSecret(cfg), events: events,
+		cfg:       cfg,
+		clock:     cfg.Clock,
+		follower:  cfg.First != nil,
+		secret:    identifierSecret(cfg),
+		events:    events,
 		neighbors: newNeighbors(cfg, events),
 		readiness: readiness{pending: map[requirement]bool{{kind: needStart}: true}, done: make(chan struct{})},
 	}
@@ -75,7 +80,11 @@ func New(cfg Config, events Events) (*Manager, error) {
 	}
 	for n, c := range cfg.Interfaces {
 		m.interfaces = append(m.interfaces, &iface{
-			m: m, id: tcpip.NICID(gv.Loopback + 1 + n), cfg: c, mtu: c.MTU, groups: map[netip.Addr]int{},
+			m:          m,
+			id:         tcpip.NICID(gv.Loopback + 1 + n),
+			cfg:        c,
+			mtu:        c.MTU,
+			groups:     map[netip.Addr]int{},
 			has6:       c.SLAAC || slices.ContainsFunc(c.Addrs, func(p netip.Prefix) bool { return p.Addr().Is6() }),
 			checksIPv4: cfg.checksIPv4(c),
 		})
@@ -96,9 +105,9 @@ func New(cfg Config, events Events) (*Manager, error) {
 	return m, nil
 }
 
-// Apply brings gVisor's route table, the other cores, Leases and Ready up to date with the recorded changes, in this order.
-// It reports whether an MTU has shrunk since the last call. The caller must hold no lock of gVisor, and must drop its cached
-// routes afterwards.
+// Apply brings gVisor's route table, the other cores, Leases and Ready up to date with the recorded
+// changes, in this order. It reports whether an MTU has shrunk since the last call. The caller must
+// hold no lock of gVisor, and must drop its cached routes afterwards.
 func (m *Manager) Apply() (mtuShrank bool) {
 	if table := m.routeTable(); !slices.Equal(table, m.table) {
 		workaround.SetRouteTable(m.st, table)
@@ -113,32 +122,36 @@ func (m *Manager) Apply() (mtuShrank bool) {
 	for _, i := range m.interfaces {
 		i.satisfy()
 	}
-	mtuShrank, m.shrunk = m.shrunk, false
+	mtuShrank = m.shrunk
+	m.shrunk = false
 	return mtuShrank
 }
 
 // OnLink returns the prefixes that an interface reaches without a router.
 func (m *Manager) OnLink(nic tcpip.NICID) []netip.Prefix { return m.interfaceOf(nic).onLink() }
 
-// EndTurn maintains the neighbour table. The core calls it in each turn, after TCP has sent its segments.
+// EndTurn maintains the neighbour table. The core calls it in each turn, after TCP has sent its
+// segments.
 func (m *Manager) EndTurn() {
 	if m.neighbors.dirty.Load() {
 		m.neighbors.endTurn()
 	}
 }
 
-// SendReports passes the IGMP and MLD reports that a simulated host has held back to the bridges. The core calls it before
-// it flushes them.
+// SendReports passes the IGMP and MLD reports that a simulated host has held back to the bridges.
+// The core calls it before it flushes them.
 func (m *Manager) SendReports() {
 	if m.reports != nil {
 		m.reports.send()
 	}
 }
 
-// Fail records that the device of an interface has failed. The Manager does not use the device again.
+// Fail records that the device of an interface has failed. The Manager does not use the device
+// again.
 func (m *Manager) Fail(nic tcpip.NICID, err error) { m.interfaceOf(nic).failed = err }
 
-// Release stops the DHCP clients, gives their leases back to the servers, and empties Leases. It may be called again.
+// Release stops the DHCP clients, gives their leases back to the servers, and empties Leases. It
+// may be called again.
 func (m *Manager) Release() {
 	for _, i := range m.interfaces {
 		if i.dhcp != nil {
@@ -148,10 +161,13 @@ func (m *Manager) Release() {
 	m.leases.set(nil)
 }
 
-// Close makes the Manager ignore gVisor's events. The core calls it just before it closes gVisor's stack.
+// Close makes the Manager ignore gVisor's events. The core calls it just before it closes gVisor's
+// stack.
 func (m *Manager) Close() {
 	m.closed = true
-	if m.reports != nil { // only a simulation writes the field, and it has no other goroutine that reads it
+	// Only a simulation may write the field, because it has no other goroutine that reads the
+	// field.
+	if m.reports != nil {
 		m.reports = nil
 	}
 }

@@ -15,8 +15,8 @@ import (
 // ndp receives the events of gVisor's neighbour discovery: the results of duplicate
 // address detection, and the link-local addresses that it generates.
 //
-// gVisor calls the methods of ndp within a turn, with locks of gVisor held. So they do
-// not call gVisor. They record the event, and pass new and removed addresses to the
+// gVisor calls the methods of ndp within a turn, while it holds its own locks. The methods
+// therefore must not call gVisor. They record the event, and pass new and removed addresses to the
 // device. The turn calls gVisor later, for example to set routes: see [Manager.Apply].
 type ndp struct{ m *Manager }
 
@@ -32,10 +32,11 @@ func (n ndp) iface(id tcpip.NICID) *iface {
 }
 
 func (n ndp) OnDuplicateAddressDetectionResult(id tcpip.NICID, at tcpip.Address, r stack.DADResult) {
-	i, a := n.iface(id), gv.IP(at)
+	i := n.iface(id)
 	if i == nil {
 		return
 	}
+	a := gv.IP(at)
 	need := requirement{nic: id, kind: needAddress, addr: a}
 	auto := !slices.ContainsFunc(i.cfg.Addrs, func(p netip.Prefix) bool { return p.Addr() == a })
 	switch {
@@ -46,10 +47,14 @@ func (n ndp) OnDuplicateAddressDetectionResult(id tcpip.NICID, at tcpip.Address,
 	}
 	switch r := r.(type) {
 	case *stack.DADDupAddrDetected:
-		if !auto {
+		if auto {
+			i.dropAutoAddr(a)
+			exhausted := i.ra.countDuplicate(a)
+			if !exhausted {
+				return // another address will be generated
+			}
+		} else {
 			i.release(a)
-		} else if i.dropAutoAddr(a); !i.ra.exhausted(a) {
-			return // another one is generated
 		}
 		n.m.readiness.fail(need, errDuplicate(a, r.HolderLinkAddress))
 	case *stack.DADAborted: // the address was removed
@@ -85,7 +90,8 @@ func (n ndp) OnAutoGenAddressInvalidated(id tcpip.NICID, a tcpip.AddressWithPref
 	}
 }
 
-// The other events come from router advertisements, which gVisor does not process: see [advertised].
+// The other events come from router advertisements, which gVisor does not process: see
+// [advertised].
 
 func (ndp) OnAutoGenAddressDeprecated(tcpip.NICID, tcpip.AddressWithPrefix) {}
 func (ndp) OnOffLinkRouteUpdated(tcpip.NICID, tcpip.Subnet, tcpip.Address, header.NDPRoutePreference) {

@@ -11,16 +11,19 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// neighbors follows gVisor's neighbour tables, to bound the number of next hops that
-// are resolved at the same time. gVisor starts a goroutine for the 65th (gVisor's
-// stack/pending_packets.go), but a host must have no goroutine except its background poller. From
-// maxUnresolved on, the host refuses packets and connections that need another next hop. A connect or a datagram fails
-// with EHOSTUNREACH. From maxProvoked on, a received packet whose response needs one is dropped (rx-unresolved-next-hops).
+// neighbors mirrors gVisor's neighbour tables, to bound the number of next hops that are being
+// resolved at the same time. gVisor starts a goroutine for the 65th (gVisor's
+// stack/pending_packets.go), but a host must have no goroutine except its background poller. While
+// maxUnresolved next hops are unresolved, the host refuses packets and connections that need
+// another next hop. A connect or a datagram fails with EHOSTUNREACH. From maxProvoked on, a
+// received packet whose response needs one is dropped (rx-unresolved-next-hops).
 //
-// gVisor still starts the goroutine if more than 60 neighbours with connections disappear at once. The only effect is
-// that the run is not deterministic. A packet filter could prevent that, but it would slow down every packet.
+// gVisor still starts the goroutine if more than 60 neighbours with connections disappear at once.
+// The only effect is that the run is not deterministic. A packet filter could prevent that, but it
+// would slow down every packet.
 //
-// Its lock is a leaf; gVisor calls the methods of stack.NUDDispatcher under its own.
+// No other lock may be taken while mu is held, because gVisor calls the methods of
+// stack.NUDDispatcher under its own locks.
 type neighbors struct {
 	st     *stack.Stack
 	clock  *timers.Clock
@@ -29,27 +32,33 @@ type neighbors struct {
 	mu         sync.Mutex
 	unresolved map[Neighbor]bool              // address resolution is under way
 	resolved   map[Neighbor]bool              // packets can be sent at once
-	macs       map[Neighbor]tcpip.LinkAddress // the latest ones; empty: not known
+	macs       map[Neighbor]tcpip.LinkAddress // the latest MAC addresses; empty if unknown
 	links      []onLink
 	// admitted are next hops that MayResolve has allowed, and whose resolution has
 	// perhaps not begun: gVisor writes the replies to a burst only when TCP settles.
 	admitted map[netip.Addr]bool
 	dirty    atomic.Bool // the turn has to call endTurn
 
-	// For neighbors_managed.go: gVisor's entries that are not static, and those of them that are
-	// resolved.
-	dynamic    map[Neighbor]bool
-	manageable map[Neighbor]tcpip.LinkAddress
-	managed    map[Neighbor]*managedNeighbor
-	limit      int // of managed
-	timer      *timers.Timer
+	// The following fields are for neighbors_managed.go.
+	dynamic    map[Neighbor]bool              // gVisor's entries that are not static
+	manageable map[Neighbor]tcpip.LinkAddress // the dynamic entries that are resolved
+	managed    map[Neighbor]*managedNeighbor  // the static entries that the host maintains
+	limit      int                            // the largest number of managed entries
+	timer      *timers.Timer                  // calls probeManaged; nil while no entry is managed
 }
 
 func newNeighbors(cfg Config, events Events) neighbors {
 	return neighbors{
-		clock: cfg.Clock, events: events, limit: cfg.MaxNeighbors,
-		unresolved: map[Neighbor]bool{}, resolved: map[Neighbor]bool{}, macs: map[Neighbor]tcpip.LinkAddress{}, admitted: map[netip.Addr]bool{},
-		dynamic: map[Neighbor]bool{}, manageable: map[Neighbor]tcpip.LinkAddress{}, managed: map[Neighbor]*managedNeighbor{},
+		clock:      cfg.Clock,
+		events:     events,
+		unresolved: map[Neighbor]bool{},
+		resolved:   map[Neighbor]bool{},
+		macs:       map[Neighbor]tcpip.LinkAddress{},
+		admitted:   map[netip.Addr]bool{},
+		dynamic:    map[Neighbor]bool{},
+		manageable: map[Neighbor]tcpip.LinkAddress{},
+		managed:    map[Neighbor]*managedNeighbor{},
+		limit:      cfg.MaxNeighbors,
 	}
 }
 
@@ -65,10 +74,12 @@ func (k Neighbor) String() string { return k.addr.String() }
 func (k Neighbor) ip() netip.Addr { return gv.IP(k.addr) }
 
 const (
+	// maxUnresolved is how many next hops may be unresolved at the same time: see neighbors.
 	maxUnresolved = 60
 
 	// maxProvoked is how many of these next hops may be unresolved because of received packets. The
-	// rest is reserved, so that packets from forged addresses cannot make the host's own dials fail.
+	// rest is reserved, so that packets from forged addresses cannot make the host's own dials
+	// fail.
 	maxProvoked = 50
 )
 
@@ -99,7 +110,8 @@ func (n *neighbors) isKnown(k Neighbor) bool {
 	return n.resolved[k] || n.unresolved[k] || n.dynamic[k]
 }
 
-// setMAC records the MAC address of a neighbour whose entry has changed, and reports the change. The caller holds n.mu.
+// setMAC records the MAC address of a neighbour whose entry has changed, and reports the change.
+// The caller holds n.mu.
 func (n *neighbors) setMAC(k Neighbor, mac tcpip.LinkAddress) {
 	old := n.macs[k]
 	n.events.NeighborChanged(old != "" && old != mac)
@@ -134,7 +146,7 @@ func (n *neighbors) update(id tcpip.NICID, e stack.NeighborEntry) {
 	}
 }
 
-// onLink are the prefixes on the link of an interface.
+// onLink lists the on-link prefixes of an interface.
 type onLink struct {
 	nic      tcpip.NICID
 	prefixes []netip.Prefix
@@ -150,9 +162,10 @@ func (n *neighbors) setLinks(interfaces []*iface) {
 	}
 }
 
-// MayResolve reports whether the limit of unresolved next hops allows a packet to an address: the address is behind a
-// router, is resolved already, or can be one more to resolve. In the last case MayResolve reserves a place for the address
-// until EndTurn, so the caller must send the packet in this turn.
+// MayResolve reports whether the limit of unresolved next hops allows a packet to an address. It
+// does if the address is behind a router or is resolved already, or if the limit is not reached. In
+// the last case MayResolve reserves a slot for the address until EndTurn, so the caller must send
+// the packet in this turn.
 func (m *Manager) MayResolve(a netip.Addr) bool { return m.neighbors.admit(a, maxUnresolved) }
 
 // MayReply is MayResolve for the reply to a received packet, which has a lower limit.
@@ -205,8 +218,9 @@ func (n *neighbors) isOnLink(a netip.Addr) bool {
 	return a.IsLinkLocalUnicast()
 }
 
-// endTurn ends the reservations of MayResolve: after TCP has settled, gVisor has begun to resolve all next hops that it needs.
-// It also takes over entries before gVisor's table would evict some that are in use.
+// endTurn ends the reservations of MayResolve: after TCP has settled, gVisor has begun to resolve
+// all next hops that it needs. It also takes over entries before gVisor's table would evict some
+// that are in use.
 func (n *neighbors) endTurn() {
 	n.mu.Lock()
 	clear(n.admitted)
@@ -218,8 +232,8 @@ func (n *neighbors) endTurn() {
 	}
 }
 
-// Resolving returns the neighbours whose address resolution is in progress. gVisor queues the packets to them. Any goroutine
-// may call Resolving.
+// Resolving returns the neighbours whose address resolution is in progress. gVisor queues the
+// packets to them. Any goroutine may call Resolving.
 func (m *Manager) Resolving() []Neighbor {
 	m.neighbors.mu.Lock()
 	defer m.neighbors.mu.Unlock()

@@ -13,25 +13,25 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// gVisor's neighbour table has 512 entries. One more evicts the entry that was looked up
-// longest ago, also if a connection uses it (docs/internals/upstream.md, "Tables of 512 neighbours").
-// gVisor does not count static entries. So above manageFrom dynamic entries, the host
-// replaces the resolved ones by static ones and manages these as gVisor manages dynamic
-// entries: it updates a MAC address that changes, and probes whether the neighbour is
-// reachable (RFC 4861, section 7.3).
+// gVisor's neighbour table has 512 entries. A further entry evicts the entry that was looked up
+// least recently, even if a connection uses it (docs/internals/upstream.md,
+// "Tables of 512 neighbours"). gVisor does not count static entries. So above manageFrom dynamic
+// entries, the host replaces the resolved entries with static entries. It manages the static
+// entries as gVisor manages dynamic entries: it updates a MAC address that changes, and probes
+// whether the neighbour is reachable (RFC 4861, section 7.3).
 const (
 	manageFrom    = 128
-	reachableTime = 30 * time.Second // after a reply: REACHABLE_TIME
+	reachableTime = 30 * time.Second // REACHABLE_TIME, counted from a reply
 	retransTimer  = time.Second      // RETRANS_TIMER
 	maxProbes     = 3                // MAX_UNICAST_SOLICIT
-	probeBurst    = 256              // probes in a second, to all neighbours together
+	probeBurst    = 256              // the limit on probes per second, for all neighbours together
 )
 
 // A managedNeighbor has a static entry in gVisor's table, which the host manages.
 type managedNeighbor struct {
 	mac    tcpip.LinkAddress
-	due    int64 // when it is probed next, on the host's clock
-	probes int   // since the last message that confirmed the entry
+	due    int64 // the time of the next probe, in nanoseconds of the host's clock
+	probes int   // the number of probes since the last message that confirmed the entry
 }
 
 // isManaged reports whether the host manages the static entry of a neighbour.
@@ -41,15 +41,17 @@ func (n *neighbors) isManaged(k Neighbor) bool {
 	return n.managed[k] != nil
 }
 
-// manage replaces resolved entries by static ones. It is called within the turn,
-// with no lock of gVisor held.
+// manage replaces resolved entries with static entries. It must be called within the turn, while
+// gVisor holds no lock.
 func (n *neighbors) manage() {
 	now := n.clock.Nanos()
 	n.mu.Lock()
-	room, macs := n.limit-len(n.managed), maps.Clone(n.manageable)
+	room := n.limit - len(n.managed)
+	macs := maps.Clone(n.manageable)
 	n.mu.Unlock()
 	for _, k := range sortedNeighbors(macs)[:min(room, len(macs))] {
-		if n.st.AddStaticNeighbor(k.nic, gv.Protocol(k.ip()), k.addr, macs[k]) != nil {
+		err := n.st.AddStaticNeighbor(k.nic, gv.Protocol(k.ip()), k.addr, macs[k])
+		if err != nil {
 			continue
 		}
 		n.mu.Lock()
@@ -69,7 +71,7 @@ func sortedNeighbors[T any](m map[Neighbor]T) []Neighbor {
 }
 
 // probeManaged sends a unicast probe to each managed neighbour that is due, and removes
-// the entries of those that do not reply. The next packet to them starts address
+// the entries of neighbours that do not reply. The next packet to such a neighbour starts address
 // resolution again.
 func (n *neighbors) probeManaged() {
 	now := n.clock.Nanos()
@@ -85,8 +87,12 @@ func (n *neighbors) probeManaged() {
 			probed = append(probed, k)
 		}
 	}
-	if len(probed) > probeBurst { // those that have waited longest: with many neighbours, the others are always due again
-		slices.SortStableFunc(probed, func(a, b Neighbor) int { return cmp.Compare(n.managed[a].due, n.managed[b].due) })
+	if len(probed) > probeBurst {
+		// Prefer the neighbours that have waited longest. With many neighbours, the first ones are
+		// due again before the last ones have been probed.
+		slices.SortStableFunc(probed, func(a, b Neighbor) int {
+			return cmp.Compare(n.managed[a].due, n.managed[b].due)
+		})
 		probed = probed[:probeBurst]
 	}
 	for _, k := range probed {
@@ -106,13 +112,14 @@ func (n *neighbors) probeManaged() {
 	left := len(n.managed)
 	n.mu.Unlock()
 	if left == 0 {
-		n.timer = nil // manage makes another one
+		n.timer = nil // manage creates a new timer
 		return
 	}
 	n.timer.Reset(retransTimer)
 }
 
-// probe sends an ARP request or a neighbour solicitation to a MAC address, or to all hosts if mac is empty.
+// probe sends an ARP request or a neighbour solicitation to a MAC address, or to all hosts if mac
+// is empty.
 func (n *neighbors) probe(k Neighbor, mac tcpip.LinkAddress) tcpip.Error {
 	protocol := arp.ProtocolNumber
 	if k.addr.Len() == 16 {
@@ -125,8 +132,9 @@ func (n *neighbors) probe(k Neighbor, mac tcpip.LinkAddress) tcpip.Error {
 	return ep.(stack.LinkAddressResolver).LinkAddressRequest(k.addr, tcpip.Address{}, mac)
 }
 
-// ForgetNeighbors removes the MAC addresses that gVisor has resolved on an interface; a follower calls it for Events.Moved. If
-// there are more neighbours than the host can resolve at a time, they stay until their probes fail.
+// ForgetNeighbors removes the MAC addresses that gVisor has resolved on an interface; a follower
+// calls it for Events.Moved. If there are more neighbours than the host can resolve at a time, they
+// stay until their probes fail.
 func (m *Manager) ForgetNeighbors(nic tcpip.NICID) {
 	n := &m.neighbors
 	n.mu.Lock()
@@ -140,8 +148,8 @@ func (m *Manager) ForgetNeighbors(nic tcpip.NICID) {
 	}
 }
 
-// updateManaged updates the entry of a managed neighbour from a message of ARP or neighbour
-// discovery. It returns false if the host does not manage the entry. If the message has
+// updateManaged updates the entry of a managed neighbour from an ARP or NDP
+// message. It returns false if the host does not manage the entry. If the message has
 // another MAC address and override is false, the entry keeps its MAC address, and is due
 // for a probe at once.
 func (n *neighbors) updateManaged(k Neighbor, mac tcpip.LinkAddress, override bool) bool {
@@ -158,7 +166,8 @@ func (n *neighbors) updateManaged(k Neighbor, mac tcpip.LinkAddress, override bo
 		n.mu.Unlock()
 		return true
 	}
-	e.due, e.probes = now+int64(reachableTime), 0
+	e.due = now + int64(reachableTime)
+	e.probes = 0
 	if moved {
 		e.mac = mac
 	}
@@ -169,20 +178,27 @@ func (n *neighbors) updateManaged(k Neighbor, mac tcpip.LinkAddress, override bo
 	return true
 }
 
+// HandleNeighborProbe implements stack.NetworkInterface.
 func (l *interfaceLayer) HandleNeighborProbe(p tcpip.NetworkProtocolNumber, a tcpip.Address, mac tcpip.LinkAddress) tcpip.Error {
-	if l.m.neighbors.updateManaged(Neighbor{l.ID(), a}, mac, true) {
+	managed := l.m.neighbors.updateManaged(Neighbor{l.ID(), a}, mac, true)
+	if managed {
 		return nil
 	}
 	return l.NetworkInterface.HandleNeighborProbe(p, a, mac)
 }
 
+// HandleNeighborConfirmation implements stack.NetworkInterface.
 func (l *interfaceLayer) HandleNeighborConfirmation(p tcpip.NetworkProtocolNumber, a tcpip.Address, mac tcpip.LinkAddress, f stack.ReachabilityConfirmationFlags) tcpip.Error {
-	l.m.routerAnswered(Neighbor{l.ID(), a}, mac, f.IsRouter)
-	if l.m.neighbors.updateManaged(Neighbor{l.ID(), a}, mac, f.Override) {
+	key := Neighbor{l.ID(), a}
+	l.m.handleRouterReply(key, mac, f.IsRouter)
+	managed := l.m.neighbors.updateManaged(key, mac, f.Override)
+	if managed {
 		return nil
 	}
-	if mac != "" && l.m.onlyOthersKnow(Neighbor{l.ID(), a}) {
-		l.NetworkInterface.HandleNeighborProbe(p, a, mac) // another core has asked, and gVisor would ignore a response or an announcement
+	if mac != "" && l.m.onlyOthersKnow(key) {
+		// Another core has asked for the address. Without an entry, gVisor would ignore a response
+		// or an announcement.
+		l.NetworkInterface.HandleNeighborProbe(p, a, mac)
 	}
 	return l.NetworkInterface.HandleNeighborConfirmation(p, a, mac, f)
 }

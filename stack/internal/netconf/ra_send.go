@@ -15,8 +15,8 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
 )
 
-// The timing of router advertisements (RFC 4861, section 6.2.1). The lifetime lets a host's routes survive the loss of several
-// advertisements. It must not exceed 9000 seconds.
+// The timing of router advertisements (RFC 4861, section 6.2.1). The lifetime lets a host's routes
+// survive the loss of several advertisements. It must not exceed 9000 seconds.
 const (
 	advertiseInterval = 200 * time.Second
 	advertiseLifetime = 30 * time.Minute
@@ -28,12 +28,13 @@ var allRouters = netip.MustParseAddr("ff02::2")
 // An advertiser sends the router advertisements of an interface.
 type advertiser struct {
 	i     *iface
-	addrs []netip.Addr // the /64 of each is advertised, and the first is the DNS server
+	addrs []netip.Addr // the addresses whose /64 is advertised; the first is the DNS server
 	timer *timers.Timer
 }
 
-// Advertise makes the host the IPv6 router and DNS server of its first interface's link, until stop is called within a turn.
-// It fails if the interface has no configured /64 address, if the host advertises already, or after Close.
+// Advertise makes the host the IPv6 router and DNS server of its first interface's link, until stop
+// is called within a turn. It fails if the interface has no configured /64 address, if the host
+// advertises already, or after Close.
 func (m *Manager) Advertise() (stop func(), err error) {
 	if m.closed {
 		return nil, net.ErrClosed
@@ -56,17 +57,21 @@ func (m *Manager) Advertise() (stop func(), err error) {
 	if err := a.i.countGroup(allRouters, +1); err != nil {
 		return nil, err
 	}
-	m.st.JoinGroup(ipv6.ProtocolNumber, a.i.id, header.IPv6AllRoutersLinkLocalMulticastAddress) // for switches with MLD snooping
-	a.i.advertiser, a.timer = a, m.clock.AfterFunc(0, a.tick)
+	// gVisor reports the membership, which switches with MLD snooping need.
+	m.st.JoinGroup(ipv6.ProtocolNumber, a.i.id, header.IPv6AllRoutersLinkLocalMulticastAddress)
+	a.timer = m.clock.AfterFunc(0, a.tick)
+	a.i.advertiser = a
 	return a.stop, nil
 }
 
-// isRouter reports whether the host advertises itself as a router. Its neighbour advertisements then need the router flag.
-// Without the flag, a neighbour removes its routes through this host (RFC 4861, section 7.2.5).
+// isRouter reports whether the host advertises itself as a router. Its neighbour advertisements
+// then need the router flag. Without the flag, a neighbour removes its routes through this host
+// (RFC 4861, section 7.2.5).
 func (i *iface) isRouter() bool { return i.advertiser != nil }
 
 func (a *advertiser) tick() {
-	if a.send(hal.MAC{}) {
+	hasSource := a.send(hal.MAC{})
+	if hasSource {
 		a.timer.Reset(advertiseInterval)
 	} else {
 		a.timer.Reset(advertiseRetry)
@@ -74,16 +79,18 @@ func (a *advertiser) tick() {
 }
 
 func (a *advertiser) stop() {
-	if i := a.i; !i.m.closed {
-		a.timer.Stop()
-		i.advertiser = nil
-		i.m.st.LeaveGroup(ipv6.ProtocolNumber, i.id, header.IPv6AllRoutersLinkLocalMulticastAddress)
-		i.countGroup(allRouters, -1)
+	i := a.i
+	if i.m.closed {
+		return
 	}
+	a.timer.Stop()
+	i.advertiser = nil
+	i.m.st.LeaveGroup(ipv6.ProtocolNumber, i.id, header.IPv6AllRoutersLinkLocalMulticastAddress)
+	i.countGroup(allRouters, -1)
 }
 
-// send sends an advertisement to one host, or to all hosts if to is zero. It returns false if the interface has no link-local
-// address yet, which the message needs as its source.
+// send sends an advertisement to one host, or to all hosts if to is zero. It returns false if the
+// interface has no link-local address yet, which the message needs as its source.
 func (a *advertiser) send(to hal.MAC) bool {
 	i := a.i
 	k := slices.IndexFunc(i.auto, func(a autoAddr) bool { return a.usable && a.Addr().IsLinkLocalUnicast() })
@@ -94,25 +101,37 @@ func (a *advertiser) send(to hal.MAC) bool {
 	return k >= 0
 }
 
-// body returns the body of an advertisement (RFC 4861, section 4.2), with options for the MTU, the prefixes and the DNS server
-// (RFC 8106). gVisor can parse these parts, but cannot write them.
+// body returns the body of an advertisement (RFC 4861, section 4.2), with options for the MTU, the
+// prefixes and the DNS server (RFC 8106). gVisor can parse these parts, but cannot write them.
 func (a *advertiser) body() []byte {
-	be, seconds := binary.BigEndian, uint32(advertiseLifetime/time.Second)
+	const seconds = uint32(advertiseLifetime / time.Second)
 	b := make([]byte, header.NDPRAMinimumSize)
-	be.PutUint16(b[2:], uint16(seconds))
-	b = be.AppendUint32(append(b, optionMTU, 1, 0, 0), a.i.bridge.MTU())
+	binary.BigEndian.PutUint16(b[2:], uint16(seconds)) // the router lifetime
+
+	b = append(b, optionMTU, 1, 0, 0)
+	b = binary.BigEndian.AppendUint32(b, a.i.bridge.MTU())
+
 	for _, addr := range a.addrs {
 		const onLink, autonomous = 0x80, 0x40
 		b = append(b, optionPrefix, 4, 64, onLink|autonomous)
-		b = be.AppendUint32(be.AppendUint32(b, seconds), seconds) // the valid and the preferred lifetime
-		b = append(append(b, 0, 0, 0, 0), netip.PrefixFrom(addr, 64).Masked().Addr().AsSlice()...)
+		b = binary.BigEndian.AppendUint32(b, seconds) // the valid lifetime
+		b = binary.BigEndian.AppendUint32(b, seconds) // the preferred lifetime
+		b = append(b, 0, 0, 0, 0)                     // reserved
+		b = append(b, netip.PrefixFrom(addr, 64).Masked().Addr().AsSlice()...)
 	}
-	return append(be.AppendUint32(append(b, optionNameServers, 3, 0, 0), seconds), a.addrs[0].AsSlice()...)
+
+	b = append(b, optionNameServers, 3, 0, 0)
+	b = binary.BigEndian.AppendUint32(b, seconds)
+	return append(b, a.addrs[0].AsSlice()...)
 }
 
-// isSolicitation reports whether a packet is a router solicitation from this link (RFC 4861, section 6.1.1). The response
-// does not depend on its options, so they are not read.
+// isSolicitation reports whether a packet is a router solicitation from this link (RFC 4861,
+// section 6.1.1). The response does not depend on its options, so they are not read.
 func isSolicitation(h *offload.Headers, frame []byte) bool {
-	return h.ICMPType == uint8(header.ICMPv6RouterSolicit) && h.Version == 6 && h.Proto == uint8(header.ICMPv6ProtocolNumber) &&
-		frame[h.L3+7] == header.NDPHopLimit
+	isICMPv6 := h.Version == 6 && h.Proto == uint8(header.ICMPv6ProtocolNumber)
+	if !isICMPv6 || h.ICMPType != uint8(header.ICMPv6RouterSolicit) {
+		return false
+	}
+	hopLimit := frame[h.L3+7]
+	return hopLimit == header.NDPHopLimit
 }

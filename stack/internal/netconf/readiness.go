@@ -15,20 +15,20 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 )
 
-// readiness has the requirements that a host must satisfy before its addresses can be
-// used. Its lock is a leaf: gVisor reports addresses with its own locks held.
+// readiness tracks the requirements that a host must satisfy before its addresses can be used. No
+// other lock may be taken while mu is held, because gVisor reports addresses under its own locks.
 type readiness struct {
 	mu      sync.Mutex
 	pending map[requirement]bool
 	err     error
-	done    chan struct{} // closed when all are satisfied, or one has failed
+	done    chan struct{} // closed when all requirements are satisfied, or one has failed
 }
 
-// A requirement is something that an interface must get.
+// A requirement is a condition that an interface must meet before the host is ready.
 type requirement struct {
 	nic  tcpip.NICID
 	kind requirementKind
-	addr netip.Addr // of needAddress
+	addr netip.Addr // the address, if kind is needAddress
 }
 
 type requirementKind uint8
@@ -41,6 +41,7 @@ const (
 	needStart                             // Start has added all other requirements; it belongs to no interface
 )
 
+// expect adds a requirement.
 func (r *readiness) expect(q requirement) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -65,6 +66,7 @@ func (r *readiness) fail(q requirement, err error) {
 	}
 }
 
+// check closes done if no requirement is pending, or if one has failed. The caller holds r.mu.
 func (r *readiness) check() {
 	if r.err == nil && len(r.pending) > 0 {
 		return
@@ -76,10 +78,12 @@ func (r *readiness) check() {
 	}
 }
 
-// Ready returns a channel that is closed when the addresses can be used, or when Err has an error. Any goroutine may call it.
+// Ready returns a channel that is closed when the addresses can be used, or when Err has an error.
+// Any goroutine may call it.
 func (m *Manager) Ready() <-chan struct{} { return m.readiness.done }
 
-// Err returns why the host cannot become ready, such as a duplicate address, or nil. Any goroutine may call it.
+// Err returns why the host cannot become ready, such as a duplicate address, or nil. Any goroutine
+// may call it.
 func (m *Manager) Err() error {
 	m.readiness.mu.Lock()
 	defer m.readiness.mu.Unlock()
@@ -101,6 +105,7 @@ func (m *Manager) Pending() (list []string) {
 	return list
 }
 
+// missing describes why a requirement of the interface is still pending.
 func (i *iface) missing(q requirement) string {
 	if i.failed != nil {
 		return i.failed.Error()
@@ -139,7 +144,8 @@ func (i *iface) expect() {
 	}
 }
 
-// satisfy marks the requirements as satisfied that the interface's lease and generated addresses meet.
+// satisfy checks the interface's lease and generated addresses, and marks the requirements that
+// they meet as satisfied.
 func (i *iface) satisfy() {
 	if i.lease() != nil {
 		i.m.readiness.satisfy(requirement{nic: i.id, kind: needLease})
@@ -154,13 +160,15 @@ func (i *iface) satisfy() {
 	}
 }
 
-// quietStart is how long a host that is not ready ignores packets to closed ports. The address checks take up to five
-// seconds. The limit is for a host that waits in vain for a router or a DHCP server.
+// quietStart is how long a host that is not ready ignores packets to closed ports. The address
+// checks take up to five seconds. The limit is for a host that waits in vain for a router or a DHCP
+// server.
 const quietStart = 10 * time.Second
 
-// startQuietly makes the host ignore segments and datagrams to closed ports until it is ready. A service listens only then,
-// so a reset or an ICMP error would refuse its clients at every restart. A client that gets no response repeats its SYN.
-// Simulations, wires in memory and hosts without the address check respond at once.
+// startQuietly makes the host ignore segments and datagrams to closed ports until it is ready. A
+// service listens only then, so a reset or an ICMP error would refuse its clients at every restart.
+// A client that receives no response retransmits its SYN. Simulations, in-memory wires and hosts
+// without the address check respond at once.
 func (m *Manager) startQuietly() {
 	if !m.shared.quiet {
 		return

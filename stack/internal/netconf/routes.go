@@ -10,10 +10,10 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
-// routeTable returns the routes for gVisor, which takes the longest prefix that contains
-// the destination, and the first one if there are several. So on-link prefixes
-// come first, also those from DHCP. Then come configured routes, and then routes through routers, from
-// DHCP and from advertisements.
+// routeTable returns the routes for gVisor. gVisor chooses the longest matching prefix, and among
+// equal prefixes the first route. On-link prefixes therefore come first, including the prefixes
+// from DHCP. The configured routes follow, and then the routes through the routers of DHCP and of
+// advertisements.
 func (m *Manager) routeTable() []tcpip.Route {
 	if m.followed != nil {
 		return m.followed.routes
@@ -22,10 +22,13 @@ func (m *Manager) routeTable() []tcpip.Route {
 		{Destination: header.IPv4LoopbackSubnet, NIC: gv.Loopback},
 		{Destination: header.IPv6Loopback.WithPrefix().Subnet(), NIC: gv.Loopback},
 	}
-	var down []tcpip.Route // another interface may be on the same link
+	// The prefixes of a link that is down come later, because another interface may be on the same
+	// link.
+	var down []tcpip.Route
 	for _, i := range m.interfaces {
 		for _, p := range i.onLink() {
-			if r := (tcpip.Route{Destination: gv.Subnet(p), NIC: i.id}); i.linkDown {
+			r := tcpip.Route{Destination: gv.Subnet(p), NIC: i.id}
+			if i.linkDown {
 				down = append(down, r)
 			} else {
 				table = append(table, r)
@@ -35,7 +38,7 @@ func (m *Manager) routeTable() []tcpip.Route {
 			table = append(table, tcpip.Route{Destination: header.IPv6LinkLocalPrefix.Subnet(), NIC: i.id})
 		}
 	}
-	// Multicast packets leave by the first interface unless a longer prefix is configured.
+	// Multicast packets are sent through the first interface unless a longer prefix is configured.
 	if len(m.interfaces) > 0 {
 		table = append(table,
 			tcpip.Route{Destination: gv.Subnet(netip.MustParsePrefix("224.0.0.0/4")), NIC: m.interfaces[0].id},

@@ -12,21 +12,23 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// An autoAddr is a generated address, with the length of its prefix. gVisor generates the link-local one, and the
-// host those under advertised prefixes. There are no temporary addresses: a server needs stable ones.
+// An autoAddr is a generated address, with the length of its prefix. gVisor generates the
+// link-local address, and the Manager generates the addresses under advertised prefixes. There are
+// no temporary addresses, because a server needs stable addresses.
 type autoAddr struct {
 	netip.Prefix
-	usable     bool // no other host has it, or that is not checked
+	usable     bool // the address has passed duplicate address detection, or is not checked
 	deprecated bool // new connections prefer other addresses
 }
 
 const (
-	maxAutoAddrs = 10 // under advertised prefixes, of one interface
-	idRetries    = 3  // addresses that are generated after a duplicate (RFC 7217, section 7)
+	maxAutoAddrs = 10 // the limit on an interface's addresses under advertised prefixes
+	idRetries    = 3  // the limit on addresses generated after a duplicate (RFC 7217, section 7)
 )
 
-// updateAutoAddrs gives an interface an address under each of its valid prefixes, and removes the other generated
-// ones. moved is true if those belong to a network that the host has left.
+// updateAutoAddrs gives an interface an address under each of its valid prefixes, and removes the
+// other generated addresses. moved is true if the removed addresses belong to a network that the
+// host has left.
 func (i *iface) updateAutoAddrs(moved bool) {
 	for _, a := range slices.Clone(i.auto) {
 		if a.Addr().IsLinkLocalUnicast() || i.ra.valid.find(a.Masked()) != nil {
@@ -52,16 +54,19 @@ func (i *iface) updateAutoAddrs(moved bool) {
 	}
 }
 
-// addAutoAddr generates an address under a prefix (RFC 7217). It is usable when gVisor reports that no other host has it.
+// addAutoAddr generates an address under a prefix (RFC 7217). The address becomes usable when
+// gVisor reports that no other host has it.
 func (i *iface) addAutoAddr(p netip.Prefix, lifetimes stack.AddressLifetimes) {
 	upper := p.Addr().AsSlice()[:header.IIDOffsetInIPv6Address]
 	id := header.AppendOpaqueInterfaceIdentifier(upper, gv.Subnet(p), i.cfg.Name, uint8(i.ra.duplicates[p]), i.m.secret)
 	a := netip.PrefixFrom(gv.IP(tcpip.AddrFrom16Slice(id)), p.Bits())
 	i.auto = append(i.auto, autoAddr{Prefix: a, deprecated: lifetimes.Deprecated})
 	i.resteer()
-	if i.m.st.AddProtocolAddress(i.id, gv.ProtocolAddress(a), stack.AddressProperties{PEB: stack.FirstPrimaryEndpoint, Lifetimes: lifetimes}) != nil {
-		i.dropAutoAddr(a.Addr()) // it is a configured one
-		i.ra.exhausted(a.Addr())
+	properties := stack.AddressProperties{PEB: stack.FirstPrimaryEndpoint, Lifetimes: lifetimes}
+	err := i.m.st.AddProtocolAddress(i.id, gv.ProtocolAddress(a), properties)
+	if err != nil { // the same address is configured
+		i.dropAutoAddr(a.Addr())
+		i.ra.countDuplicate(a.Addr())
 	}
 }
 
@@ -72,9 +77,11 @@ func (i *iface) dropAutoAddr(a netip.Addr) {
 	i.m.events.Dirty()
 }
 
-// exhausted counts a duplicate address for its prefix. It reports whether no further address is generated there.
-func (ra *advertised) exhausted(a netip.Addr) bool {
-	if ra.duplicates == nil || len(ra.duplicates) > 64 { // those of prefixes that have expired
+// countDuplicate counts a duplicate address for its prefix. It reports whether the prefix has no
+// retries left.
+func (ra *advertised) countDuplicate(a netip.Addr) (exhausted bool) {
+	// A map of this size is full of prefixes that have expired.
+	if ra.duplicates == nil || len(ra.duplicates) > 64 {
 		ra.duplicates = map[netip.Prefix]int{}
 	}
 	p := netip.PrefixFrom(a, 64).Masked()
@@ -82,10 +89,10 @@ func (ra *advertised) exhausted(a netip.Addr) bool {
 	return ra.duplicates[p] > idRetries
 }
 
-// identifierSecret returns the key of the interface identifiers that the host generates
-// (RFC 7217). It makes them opaque, and stable for the host and its devices. So they
-// differ from the kernel's if both share a MAC. The key is no real secret: it is derived from names
-// and MAC addresses, so that addresses survive a restart.
+// identifierSecret returns the key of the interface identifiers that the host generates (RFC 7217).
+// The key makes the identifiers opaque, and stable for the host and its devices. They therefore
+// differ from the kernel's identifiers, even if both share a MAC address. The key is not really
+// secret: it is derived from names and MAC addresses, so that addresses survive a restart.
 func identifierSecret(cfg Config) []byte {
 	sum := sha256.New()
 	fmt.Fprintln(sum, "ringtail link-local", cfg.Name)

@@ -16,8 +16,8 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// Protocols sets the network protocols in the options for gVisor's stack, with the hooks through which the Manager follows
-// ARP and NDP.
+// Protocols sets the network protocols in the options for gVisor's stack, with the hooks through
+// which the Manager follows ARP and NDP.
 func (m *Manager) Protocols(opts *stack.Options) {
 	dad := stack.DefaultDADConfigurations()
 	if m.cfg.NoAddressCheck {
@@ -27,7 +27,7 @@ func (m *Manager) Protocols(opts *stack.Options) {
 	opts.NUDDisp = &m.neighbors
 	opts.NetworkProtocols = []stack.NetworkProtocolFactory{
 		m.cfg.IP.Wrap(ipv4.NewProtocolWithOptions(ipv4.Options{IGMP: ipv4.IGMPOptions{Enabled: true}})),
-		m.updatingARP(arp.NewProtocolWithOptions(arp.Options{DADConfigs: probes})),
+		m.wrapARP(arp.NewProtocolWithOptions(arp.Options{DADConfigs: ipv4DAD})),
 		m.cfg.IP.Wrap(ipv6.NewProtocolWithOptions(ipv6.Options{
 			AutoGenLinkLocal: slices.ContainsFunc(m.interfaces, func(i *iface) bool { return i.has6 }),
 			MLD:              ipv6.MLDOptions{Enabled: true},
@@ -49,11 +49,12 @@ type Link struct {
 	Endpoint stack.LinkEndpoint
 }
 
-// Start creates the loopback interface and the configured interfaces in st, which was made with the options of Protocols.
-// It adds their addresses, and starts duplicate address detection, DHCP and SLAAC. links has an entry for each of
-// Config.Interfaces. The caller must call Apply next.
+// Start creates the loopback interface and the configured interfaces in st, which was made with the
+// options of Protocols. It adds their addresses, and starts duplicate address detection, DHCP and
+// SLAAC. links has an entry for each of Config.Interfaces. The caller must call Apply next.
 func (m *Manager) Start(st *stack.Stack, links []Link) error {
-	m.st, m.neighbors.st = st, st
+	m.st = st
+	m.neighbors.st = st
 	if err := m.addLoopback(); err != nil {
 		return err
 	}
@@ -73,18 +74,21 @@ func (m *Manager) Start(st *stack.Stack, links []Link) error {
 	return nil
 }
 
+// start creates the interface in gVisor, and starts its protocols.
 func (i *iface) start(l Link) error {
 	i.bridge = l.Bridge
 	if warning := i.cfg.Device.Info().Warning; warning != "" && !i.m.follower {
 		i.log(slog.LevelWarn, warning)
 	}
-	// A shared device gets the addresses before the host responds for them.
+	// A shared device must know the addresses before the host responds for them.
 	if err := i.steer(); err != nil {
 		return err
 	}
-	ep, opts := l.Endpoint, stack.NICOptions{Name: i.cfg.Name}
+	ep := l.Endpoint
+	opts := stack.NICOptions{Name: i.cfg.Name}
 	if ep == nil {
-		ep, opts.QDisc = l.Bridge, bridge.Unqueued{Bridge: l.Bridge}
+		ep = l.Bridge
+		opts.QDisc = bridge.Unqueued{Bridge: l.Bridge}
 	}
 	i.expect()
 	if err := i.m.st.CreateNICWithOptions(i.id, ep, opts); err != nil {
@@ -106,7 +110,7 @@ func (m *Manager) addLoopback() error {
 		return gv.Errno(err)
 	}
 	// The interface would receive its own probes for duplicate addresses, and gVisor
-	// would take them for those of another host.
+	// would mistake them for the probes of another host.
 	ep, err := m.st.GetNetworkEndpoint(gv.Loopback, ipv6.ProtocolNumber)
 	if err != nil {
 		return gv.Errno(err)
@@ -120,16 +124,18 @@ func (m *Manager) addLoopback() error {
 	return nil
 }
 
+// addAddresses adds the configured addresses and static neighbours of the interface to gVisor.
 func (i *iface) addAddresses() error {
 	for _, p := range i.cfg.Addrs {
-		if !i.claim(p.Addr()) {
+		mayUse := i.claim(p.Addr())
+		if !mayUse {
 			continue
 		}
 		if err := i.m.st.AddProtocolAddress(i.id, gv.ProtocolAddress(p), stack.AddressProperties{}); err != nil {
 			return fmt.Errorf("address %v: %w", p, gv.Errno(err))
 		}
 		switch {
-		case !p.Addr().Unmap().Is4(): // ndp announces it after gVisor's check, if there is one
+		case !p.Addr().Unmap().Is4(): // ndp announces the address after gVisor's check, if any
 		case i.checksIPv4:
 			i.checkDuplicate(p.Addr().Unmap())
 		default:

@@ -13,13 +13,14 @@ import (
 
 // Stats is a snapshot of an interface's configuration.
 type Stats struct {
-	Addrs    []netip.Prefix // without generated link-local addresses
+	Addrs    []netip.Prefix // all addresses except generated link-local addresses
 	DHCP     *DHCPStats     // nil without a DHCP client
-	LinkDown bool           // at the last Poll
-	Routers  int            // learned routers that have responded to a probe since the last move
+	LinkDown bool           // the link was down at the last Poll
+	Routers  int            // the number of learned routers that have responded since the last move
 }
 
-// DHCPStats has the state and the counters of a DHCP client. It converts to stack.DHCPStats, which documents the fields.
+// DHCPStats has the state and the counters of a DHCP client. It converts to stack.DHCPStats, which
+// documents the fields.
 type DHCPStats struct {
 	State, Trouble          string
 	Sent, Received, Ignored map[string]uint64
@@ -33,8 +34,12 @@ func (m *Manager) Stats(nic tcpip.NICID) Stats {
 	if c := i.dhcp; c != nil {
 		n := c.machine.Counters()
 		s.DHCP = &DHCPStats{
-			State: c.machine.State().String(), Trouble: c.machine.Trouble(),
-			Sent: n.Sent, Received: n.Received, Ignored: n.Ignored, Unsent: c.unsent,
+			State:    c.machine.State().String(),
+			Trouble:  c.machine.Trouble(),
+			Sent:     n.Sent,
+			Received: n.Received,
+			Ignored:  n.Ignored,
+			Unsent:   c.unsent,
 		}
 	}
 	for _, r := range i.routers {
@@ -45,14 +50,16 @@ func (m *Manager) Stats(nic tcpip.NICID) Stats {
 	return s
 }
 
-// NeighborStats is an entry of a neighbour table. It converts to stack.NeighborStats, which documents the fields.
+// NeighborStats is an entry of a neighbour table. It converts to stack.NeighborStats, which
+// documents the fields.
 type NeighborStats struct {
 	Addr  netip.Addr
 	MAC   string
 	State string
 }
 
-// Neighbors lists the neighbour table of an interface, sorted by address. Any goroutine may call it.
+// Neighbors lists the neighbour table of an interface, sorted by address. Any goroutine may call
+// it.
 func (m *Manager) Neighbors(nic tcpip.NICID) []NeighborStats {
 	list := []NeighborStats{}
 	for _, protocol := range []tcpip.NetworkProtocolNumber{ipv4.ProtocolNumber, ipv6.ProtocolNumber} {

@@ -7,23 +7,33 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 )
 
-// A host moves if its cable is put into another network, if its machine wakes up elsewhere, or if its virtual machine
-// is migrated. No device reports that. So these signs make the host ask its network again:
+// A host moves if its cable is plugged into another network, if its machine wakes up elsewhere, or
+// if its virtual machine is migrated. No device reports a move. The host therefore requests its
+// configuration again after each of these signs:
 //
 //   - The link comes up.
 //   - The routers fall silent or respond again, or one has another MAC address (see [router]).
 //   - The host has not run for a while.
 //
-// A sign can mislead. So the host keeps its addresses and routes until a server or a router has others for it.
+// A sign can be misleading, so the host keeps its addresses and routes until a server or a router
+// replaces them.
 
 const (
 	watchInterval = time.Second
-	longestPause  = 10 * time.Second // of wall-clock time, between two calls of watch; a longer one is a sign of a move
+
+	// maxPause is the longest normal wall-clock time between two calls of watch. A longer pause is
+	// a sign of a move.
+	maxPause = 10 * time.Second
 )
 
-// beginWatch calls watch for an interface from now on, unless it can neither move nor get addresses from its network.
+// beginWatch calls watch for an interface from now on, unless it can neither move nor get addresses
+// from its network.
 func (i *iface) beginWatch() {
-	if i.m.follower || i.dhcp == nil && !i.cfg.SLAAC && (!i.m.clock.IsReal() || i.cfg.Device.Info().InProcess) {
+	if i.m.follower {
+		return
+	}
+	isStatic := i.dhcp == nil && !i.cfg.SLAAC
+	if isStatic && (!i.m.clock.IsReal() || i.cfg.Device.Info().InProcess) {
 		return
 	}
 	last := i.m.clock.Now()
@@ -32,8 +42,11 @@ func (i *iface) beginWatch() {
 			return
 		}
 		now := i.m.clock.Now()
-		// The monotonic clock stands still while the machine is suspended, and Round(0) leaves it out.
-		i.moved = i.moved || now.Round(0).Sub(last.Round(0)) > longestPause
+		// The monotonic clock stands still while the machine is suspended, so Round(0) selects the
+		// wall clock.
+		if now.Round(0).Sub(last.Round(0)) > maxPause {
+			i.moved = true
+		}
 		last = now
 		i.watch(now)
 		i.watchTimer.Reset(watchInterval)
@@ -64,12 +77,13 @@ func (i *iface) setLinkDown(down bool) {
 		return
 	}
 	i.log(slog.LevelInfo, "the link has changed", "up", !down)
-	i.linkDown, i.moved = down, true
+	i.linkDown = down
+	i.moved = true
 	i.m.events.Dirty()
 }
 
-// reattach asks the network of an interface for its configuration again (RFC 2131, section 3.7; RFC 4861,
-// section 6.3.7), and announces the configured addresses there.
+// reattach asks the network of an interface for its configuration again (RFC 2131, section 3.7;
+// RFC 4861, section 6.3.7), and announces the configured addresses there.
 func (i *iface) reattach(now time.Time) {
 	i.log(slog.LevelInfo, "the host may have moved to another network")
 	i.m.ForgetNeighbors(i.id)
@@ -78,21 +92,24 @@ func (i *iface) reattach(now time.Time) {
 		i.announce(p.Addr())
 	}
 	for _, r := range i.routers {
-		r.wait, r.mac = 0, ""
+		r.wait = 0
+		r.mac = ""
 	}
 	if i.dhcp != nil {
-		i.dhcp.do(i.dhcp.machine.Reattach(now))
+		i.dhcp.execute(i.dhcp.machine.Reattach(now))
 	}
-	i.ra.moved, i.ra.answered = now, time.Time{}
-	i.ra.solicitAt, i.ra.solicitDelay = now, 0
+	i.ra.moved = now
+	i.ra.answered = time.Time{}
+	i.ra.solicitAt = now
+	i.ra.solicitDelay = 0
 }
 
-// pollInterval is the time between two checks of the devices. Device.Info takes a lock in some drivers, so it is not called in
-// every turn.
+// pollInterval is the time between two checks of the devices. Device.Info takes a lock in some
+// drivers, so it is not called in every turn.
 const pollInterval = 100 * time.Millisecond
 
-// Poll notices changes of the devices' link state and MTU, such as by "ip link set mtu". The core calls it at the start of
-// each turn, with the time of its clock.
+// Poll notices changes of the devices' link state and MTU, such as by "ip link set mtu". The core
+// calls it at the start of each turn, with the time of its clock.
 func (m *Manager) Poll(now int64) {
 	if now-m.polled >= int64(pollInterval) {
 		m.pollDevices(now)
@@ -105,13 +122,17 @@ func (m *Manager) pollDevices(now int64) {
 		m.updateForwarding(true) // the program's code may use the stack at any time
 	}
 	for _, i := range m.interfaces {
-		if i.failed == nil {
-			info := i.cfg.Device.Info()
-			i.updateMTU(info.MTU)
-			i.setLinkDown(info.Link == hal.LinkDown)
-			if info.Guests != i.guests { // the link may have been down for too short a time to notice
-				i.guests, i.moved = info.Guests, i.moved || i.guests > 0
-			}
+		if i.failed != nil {
+			continue
 		}
+		info := i.cfg.Device.Info()
+		i.updateMTU(info.MTU)
+		i.setLinkDown(info.Link == hal.LinkDown)
+		// When a new guest replaces the old one, the link may be down for too short a time to
+		// notice.
+		if i.guests > 0 && info.Guests != i.guests {
+			i.moved = true
+		}
+		i.guests = info.Guests
 	}
 }
