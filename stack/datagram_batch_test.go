@@ -175,11 +175,12 @@ func TestBatchAllocatesNoMoreThanGVisor(t *testing.T) {
 		t.Fatalf("%+v", op.Result)
 	}
 	to := h.own.net.FullAddress(ms[0].Addr, false)
+	source := new(opbuf.Source)
 	bare := testing.AllocsPerRun(200, func() {
 		h.own.loop.Lock()
 		for i := range ms {
-			h.own.datagrams.source, h.own.datagrams.to = opbuf.NewSource(ms[i].Buffers), to
-			if n, err := s.(*socket).kind.(*datagram).ep.Write(&h.own.datagrams.source, tcpip.WriteOptions{To: &h.own.datagrams.to}); n != 100 || err != nil {
+			*source = opbuf.NewSource(ms[i].Buffers)
+			if n, err := s.(*socket).kind.(*datagram).ep.Write(source, tcpip.WriteOptions{To: &to}); n != 100 || err != nil {
 				t.Fatal(n, err)
 			}
 		}

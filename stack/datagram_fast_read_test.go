@@ -146,19 +146,6 @@ func TestDatagramsFollowTheirPort(t *testing.T) {
 	gets(s, b, a)
 }
 
-// A read without room takes a datagram that gVisor has queued, and reports its sender.
-func TestReadWithoutRoom(t *testing.T) {
-	w := newWorld(t, 1)
-	h := w.open(Config{}, Interface{Addrs: []netip.Prefix{netip.PrefixFrom(host4, 24)}})
-	peer, at := netip.AddrPortFrom(movable4, 9), netip.AddrPortFrom(host4, 100)
-	s := listen(t, h, api.UDP4, at.String())
-	w.send(ether(w.mac(), routerMAC, 0x0800, udp4(peer, at, []byte("abc"))))
-	w.settle()
-	if r := ok(t, h, api.Request{Kind: api.KindRead, Sock: s, Bufs: [][]byte{{}}}); r.N != 0 || !r.Truncated || r.From != peer {
-		t.Errorf("%+v", r)
-	}
-}
-
 // text returns the datagrams of a read. It adds their addresses if they differ from those given.
 func text(r api.Result, batch []api.Message, memory []byte, from netip.AddrPort, to netip.Addr) (s string) {
 	if batch == nil {

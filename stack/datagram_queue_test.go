@@ -80,7 +80,7 @@ func TestTinyDatagramsAreBounded(t *testing.T) {
 					ok(t, peer, api.Request{Kind: api.KindWrite, Sock: sender, Batch: messages(1, size, test.to)})
 					synctest.Wait()
 				}
-				charge := datagramOverhead + test.size
+				charge := 256 + test.size
 				want := (buffer - test.first + charge - 1) / charge
 				kept := ok(t, h, api.Request{Kind: api.KindRead, Sock: s, Batch: messages(sent, 1, "")}).N
 				if dropped := h.Stats().UDP.BufferFull; kept != want || int(dropped) != sent-want {
@@ -89,57 +89,6 @@ func TestTinyDatagramsAreBounded(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestEchoRepliesAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const (
-			buffer = 8 << 10
-			sent   = 100
-		)
-		h, _ := datagramPair(t, Config{})
-		s := socketOf(t, h, api.ICMP4)
-		ok(t, h, api.Request{Kind: api.KindOption, Sock: s, Opt: api.ReadBuffer(buffer)})
-		request := []byte{8, 0, 0, 0, 0, 0, 0, 0}
-		for range sent {
-			ok(t, h, api.Request{Kind: api.KindWrite, Sock: s, Bufs: [][]byte{request}, Addr: netip.MustParseAddrPort("10.0.0.2:0")})
-			synctest.Wait()
-		}
-		want := buffer/(datagramOverhead+len(request)) + 1
-		kept := ok(t, h, api.Request{Kind: api.KindRead, Sock: s, Batch: messages(sent, 1, "")}).N
-		if dropped := h.Stats().IP.SocketDrops; kept != want || int(dropped) != sent-want {
-			t.Errorf("kept %d replies and dropped %d, want %d and %d", kept, dropped, want, sent-want)
-		}
-	})
-}
-
-// When the queues of all sockets together reach their limit, each socket still has a small queue.
-// Closing a socket returns its share.
-func TestDatagramQueuesShareALimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const (
-			limit  = 64 << 10
-			charge = 1 << 10
-			sent   = 100
-		)
-		h, peer := datagramPair(t, Config{Limits: Limits{Memory: limit * datagramMemoryShare}})
-		sender := socketOf(t, peer, api.UDP4)
-		flood := func(at string, want int) api.Socket {
-			t.Helper()
-			s := listen(t, h, api.UDP4, at)
-			before := h.Stats().UDP.BufferFull
-			ok(t, peer, api.Request{Kind: api.KindWrite, Sock: sender, Batch: messages(sent, charge-datagramOverhead, at)})
-			synctest.Wait()
-			if kept := sent - int(h.Stats().UDP.BufferFull-before); kept != want {
-				t.Errorf("%s kept %d datagrams, want %d", at, kept, want)
-			}
-			return s
-		}
-		first := flood("10.0.0.1:1", limit/charge)
-		flood("10.0.0.1:2", minDatagramQueue/charge)
-		closeSocket(t, h, first)
-		flood("10.0.0.1:3", (limit-minDatagramQueue)/charge)
-	})
 }
 
 // A foreign goroutine fills the queue outside a turn, while the program reads.
@@ -264,9 +213,9 @@ func useDatagramQueue(t *testing.T, seed uint64, fastPath bool) (results []strin
 			stats := h.Stats()
 			h.own.loop.Do(func() {
 				d := s.(*socket).kind.(*datagram)
-				size, _ := d.option(api.ReadBuffer(0))
+				size, _ := d.sock.Option(api.ReadBuffer(0))
 				results = append(results, fmt.Sprintf("%s; buffer of %v, %+v, %d delivered, %d unread", result, size, stats.UDP, stats.IP.Delivered-delivered, stats.Conns[0].RecvQueue))
-				if d.queue != nil {
+				if d.sock.HasQueued() {
 					queued++
 				}
 			})

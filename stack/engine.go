@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/dgram"
 	"github.com/ringtail-net/ringtail/stack/internal/gvtcp"
 	"github.com/ringtail-net/ringtail/stack/internal/intercept"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
@@ -49,7 +50,7 @@ type engine struct {
 
 	sockets   socketTable
 	writers   writers
-	datagrams datagramPaths
+	datagrams dgram.Set
 	peers     peers
 	drain     drain
 

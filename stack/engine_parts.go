@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"math"
 	"net/netip"
 
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
@@ -14,7 +15,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// The parts of an engine call it through small interfaces. This file has those of tcpflow and steer, and network.go has that of
+// The parts of an engine call it through small interfaces. This file has those of tcpflow, dgram and steer, and network.go has that of
 // netconf.
 
 // flowEnv implements tcpflow.Env.
@@ -73,6 +74,28 @@ func (v flowEnv) Diverted(waiting bool) {
 	} else {
 		v.e.loop.Take(loop.ReceiveDiverted)
 	}
+}
+
+// datagramEnv implements dgram.Env.
+type datagramEnv struct{ e *engine }
+
+func (v datagramEnv) Link(nic tcpip.NICID) *bridge.Bridge { return v.e.links.bridgeOf(nic) }
+
+func (v datagramEnv) MinMTU() int {
+	mtu := math.MaxInt
+	for _, l := range v.e.links {
+		mtu = min(mtu, int(l.bridge.MTU()))
+	}
+	return mtu
+}
+
+func (v datagramEnv) MayBypassIP() bool {
+	e := v.e
+	return e.mode.bypassesIP && !e.mode.inspected && !e.loop.Has(loop.Reconfigure)
+}
+
+func (v datagramEnv) IsForOtherCore(id stack.TransportEndpointID) bool {
+	return v.e.steer.IsForOtherCore(id)
 }
 
 // steeredCore implements steer.Core.

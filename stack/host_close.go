@@ -80,9 +80,6 @@ func (e *engine) beginClose() {
 // get an error instead. After a drain, the same holds if only the ACK of the FIN is missing.
 func (e *engine) closeSockets() {
 	for s := range e.sockets.open.All() {
-		if d, ok := s.kind.(*datagram); ok {
-			d.leaveAll() // the reset would leave them in the order of a Go map
-		}
 		if !s.network.Stream() || s.conn.busy() {
 			s.kind.reset(net.ErrClosed)
 		}

@@ -133,9 +133,7 @@ func (e *engine) open(op *api.Op) {
 			k.forAllCores, k.dialsTo = op.Mark == forAllCores && len(e.all) > 1, op.Addr
 			k.updateTable()
 		case *datagram:
-			if k.allowsFastSend = k.isUDP(); k.isUDP() {
-				e.datagrams.add(k)
-			}
+			k.sock.UseFastPaths()
 			e.sockets.unconnected.Add(&k.inUnconnected, s)
 		}
 		op.NewSock = s

@@ -233,10 +233,10 @@ func (r *request) Established(ep tcpip.Endpoint, wq *waiter.Queue, session *inte
 		s.conn.stream.Release()
 		r.from.passEndpoint(&s.conn, ep, wq, r.countConn())
 	} else {
-		r.base.(*datagram).release()
+		r.base.(*datagram).sock.Close()
 		d := newDatagram(s, ep, wq)
-		d.peer, d.session, d.allowsFastSend, s.kind = r.peer, session, true, d
-		s.e.datagrams.add(d)
+		d.sock.BeginSession(session, r.peer)
+		s.kind = d
 	}
 	r.completeConnect()
 }
@@ -253,8 +253,7 @@ func (r *request) completeConnect() {
 func (r *request) Failed(cause error) {
 	s := r.s
 	if d, expired := s.kind.(*datagram); expired {
-		d.forgetSessionRoute()
-		d.session = nil
+		d.sock.SessionExpired()
 		s.abort(cause)
 		return
 	}

@@ -76,6 +76,8 @@ var arrows = []arrow{
 		"it adds up numbers for both TCPs, and knows no connection"},
 	{"stack/internal/tcpflow", []string{"api", "internal/adjacent", "internal/direct", "stack/internal/bridge", "stack/internal/congestion", "stack/internal/gv", "stack/internal/iplayer", "stack/internal/limit", "stack/internal/opbuf", "stack/internal/roster", "stack/internal/tcpconn", "stack/internal/timers"},
 		"it owns the flows of a core, and reaches sockets only as a tcpflow.Owner"},
+	{"stack/internal/dgram", []string{"api", "stack/internal/bridge", "stack/internal/gv", "stack/internal/intercept", "stack/internal/iplayer", "stack/internal/netconf", "stack/internal/opbuf", "stack/internal/timers"},
+		"it owns the datagrams of a core, and reaches sockets only as a dgram.Owner"},
 	{"stack/internal/gvtcp", []string{"api", "hal/offload", "stack/internal/gv", "stack/internal/limit", "stack/internal/opbuf", "stack/internal/roster", "stack/internal/settle", "stack/internal/tcpconn", "stack/internal/timers", "stack/internal/workaround"},
 		"it owns the connections on gVisor's TCP, and knows neither flows nor devices"},
 	{"stack/internal/steer", []string{"hal", "hal/offload", "stack/internal/bridge", "stack/internal/dhcp", "stack/internal/gv", "stack/internal/iplayer"},

@@ -1,4 +1,4 @@
-package stack
+package dgram
 
 import (
 	"slices"
@@ -40,7 +40,7 @@ type sendBuffer struct {
 	blocked      bool  // a check has failed, at blockedSince
 	blockedSince int64 // in nanoseconds of the host's clock
 	slowLink     bool  // the last half of the buffer was blocked for slowLinkWait
-	listed       bool  // the socket is in datagramPaths.blocked
+	listed       bool  // the socket is in Set.blocked
 }
 
 // A sendMark is a position in the transmit queue of an interface.
@@ -52,77 +52,85 @@ type sendMark struct {
 // charge counts a sent datagram with n bytes of payload, and reports whether the caller must now
 // call markSent.
 func (b *sendBuffer) charge(n int) bool {
-	b.unmarked += n + datagramOverhead
+	b.unmarked += n + overhead
 	return b.unmarked >= b.size/2
 }
 
 // markSent ends a half of the send buffer. nic is the interface of the last datagram.
-func (d *datagram) markSent(nic tcpip.NICID) {
-	b := &d.sendBuffer
+func (s *Socket) markSent(nic tcpip.NICID) {
+	b := &s.sendBuffer
 	b.previous = b.newest
 	b.newest = sendMark{}
 	b.unmarked = 0
 	b.mustCheck = true
-	if br := d.s.e.links.bridgeOf(nic); br != nil {
+	if br := s.set.env.Link(nic); br != nil {
 		b.newest = sendMark{nic, br.Mark(b.size < maxSendBuffer || b.slowLink)}
 	}
 }
 
 // hasSendRoom reports whether the send buffer has room for another datagram.
-func (d *datagram) hasSendRoom() bool {
-	return !d.sendBuffer.mustCheck || d.checkSendRoom()
+func (s *Socket) hasSendRoom() bool {
+	return !s.sendBuffer.mustCheck || s.checkSendRoom()
 }
 
 // checkSendRoom is the slow path of hasSendRoom.
-func (d *datagram) checkSendRoom() bool {
-	e, b := d.s.e, &d.sendBuffer
+func (s *Socket) checkSendRoom() bool {
+	t, b := s.set, &s.sendBuffer
 	stage := bridge.Sent
-	if br := e.links.bridgeOf(b.previous.nic); br != nil {
+	if br := t.env.Link(b.previous.nic); br != nil {
 		stage = br.StageOf(b.previous.Mark)
 	}
 	if stage == bridge.Sent {
-		b.slowLink = b.blocked && e.clock.Present()-b.blockedSince >= int64(slowLinkWait)
+		b.slowLink = b.blocked && t.clock.Present()-b.blockedSince >= int64(slowLinkWait)
 		b.mustCheck, b.blocked = false, false
 		return true
 	}
 	if !b.blocked {
-		b.blocked, b.blockedSince = true, e.clock.Present()
+		b.blocked, b.blockedSince = true, t.clock.Present()
 	}
-	e.datagrams.mustPoll = e.datagrams.mustPoll || stage == bridge.InDevice
+	if stage == bridge.InDevice {
+		t.mustPoll = true
+	}
 	return false
 }
 
 // awaitsSendRoom reports whether a write has to wait. The socket is then served when there is room.
-func (d *datagram) awaitsSendRoom() bool {
-	if d.hasSendRoom() {
-		return d.s.awaitsBacklog()
+func (s *Socket) awaitsSendRoom() bool {
+	if s.hasSendRoom() {
+		return s.owner.AwaitsBacklog()
 	}
-	if p := &d.s.e.datagrams; !d.sendBuffer.listed {
-		d.sendBuffer.listed = true
-		p.blocked = append(p.blocked, d)
+	if !s.sendBuffer.listed {
+		s.sendBuffer.listed = true
+		s.set.blocked = append(s.set.blocked, s)
 	}
 	return true
 }
 
-// wakeDatagramWriters wakes the blocked sockets whose send buffer has room again. The engine calls
-// it after it has flushed the devices.
-func (e *engine) wakeDatagramWriters() {
-	p := &e.datagrams
-	p.mustPoll = false
-	p.blocked = slices.DeleteFunc(p.blocked, func(d *datagram) bool {
-		if d.s.writes.Len() > 0 && !d.hasSendRoom() {
+// WakeWriters wakes the blocked sockets whose send buffer has room again. Call it at the end of
+// every turn, after the devices were flushed.
+func (t *Set) WakeWriters() {
+	if len(t.blocked) > 0 {
+		t.wakeBlocked()
+	}
+}
+
+// wakeBlocked is the slow path of WakeWriters.
+func (t *Set) wakeBlocked() {
+	t.mustPoll = false
+	t.blocked = slices.DeleteFunc(t.blocked, func(s *Socket) bool {
+		if s.owner.HasWrites() && !s.hasSendRoom() {
 			return false
 		}
-		d.sendBuffer.listed = false
-		d.s.wake()
+		s.sendBuffer.listed = false
+		s.owner.Wake()
 		return true
 	})
-	if !p.mustPoll {
+	if !t.mustPoll {
 		return
 	}
-	if p.pollTimer == nil {
-		p.pollTimer = e.clock.AfterFunc(devicePollInterval, func() {}) // its turn ends with a flush
+	if t.pollTimer == nil {
+		t.pollTimer = t.clock.AfterFunc(devicePollInterval, func() {}) // its turn calls WakeWriters
 	} else {
-		p.pollTimer.Reset(devicePollInterval)
+		t.pollTimer.Reset(devicePollInterval)
 	}
 }

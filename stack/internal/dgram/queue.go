@@ -1,0 +1,228 @@
+package dgram
+
+import (
+	"bytes"
+	"io"
+	"sync"
+
+	"github.com/ringtail-net/ringtail/api"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+)
+
+const (
+	// overhead is how many bytes a queued datagram is charged in addition to its payload,
+	// like the truesize of a packet on Linux. Without it, tiny datagrams could fill the heap.
+	overhead = 256
+
+	// The queues of one core are charged at most 1/memoryShare of Config.Memory together.
+	// Above that, each queue holds only minQueue bytes, like Linux's udp_rmem_min.
+	memoryShare = 4
+	minQueue    = 4 << 10
+)
+
+// A queue holds the received datagrams for which no read was waiting. A socket has a queue
+// only while the queue is not empty, so idle sockets hold no memory.
+//
+// It is the socket's only queue. gVisor's endpoint receives broadcasts, multicasts and reassembled
+// datagrams, but it limits only their payload and keeps a packet buffer for each. The socket
+// therefore takes each datagram from the endpoint as soon as it arrives.
+type queue struct {
+	payloads  bytes.Buffer
+	datagrams []queuedDatagram // datagrams[:first] have been read
+	first     int
+}
+
+// A queuedDatagram describes the next size bytes of queue.payloads.
+type queuedDatagram struct {
+	addresses
+	size int
+}
+
+// An addresses value holds the source and the destination of a received datagram.
+type addresses struct {
+	from, to tcpip.Address
+	nic      tcpip.NICID
+	fromPort uint16
+}
+
+var queuePool = sync.Pool{New: func() any { return new(queue) }}
+
+// front returns the oldest datagram.
+func (q *queue) front() *queuedDatagram { return &q.datagrams[q.first] }
+
+// charged returns how many bytes count against the socket's buffer. A nil queue is empty.
+func (q *queue) charged() int {
+	if q == nil {
+		return 0
+	}
+	return q.payloads.Len() + (len(q.datagrams)-q.first)*overhead
+}
+
+// lockQueues guards the queues of all sockets against foreign goroutines, which can deliver
+// datagrams outside a turn. On other hosts it does nothing.
+func (t *Set) lockQueues() {
+	if t.foreign {
+		t.queuesMu.Lock()
+	}
+}
+
+func (t *Set) unlockQueues() {
+	if t.foreign {
+		t.queuesMu.Unlock()
+	}
+}
+
+// reserve returns the writer for the payload of the next datagram, or nil if the socket's buffer is
+// full. As on Linux, the last datagram may exceed the limit. The caller then calls commit.
+func (s *Socket) reserve() *bytes.Buffer {
+	t := s.set
+	limit := int(s.ep.SocketOptions().GetReceiveBufferSize())
+	if t.queued >= t.maxQueued {
+		limit = minQueue
+	}
+	if s.queue.charged() >= limit {
+		return nil
+	}
+	if s.queue == nil {
+		s.queue = queuePool.Get().(*queue)
+		if s.queue.payloads.Cap()/4 > limit+header.UDPMaximumPacketSize {
+			s.queue = new(queue) // the pooled queue has grown for a much larger buffer
+		}
+	}
+	return &s.queue.payloads
+}
+
+// commit appends the datagram whose size bytes of payload were written after reserve.
+func (s *Socket) commit(a addresses, size int) {
+	q := s.queue
+	if q.first > len(q.datagrams)/2 { // moving them only now keeps the cost linear
+		q.datagrams = append(q.datagrams[:0], q.datagrams[q.first:]...)
+		q.first = 0
+	}
+	q.datagrams = append(q.datagrams, queuedDatagram{a, size})
+	s.set.queued += size + overhead
+}
+
+// enqueue queues a datagram of the fast path, which is off on a host with foreign goroutines.
+func (s *Socket) enqueue(a *addresses, payload []byte) {
+	w := s.reserve()
+	if w == nil {
+		s.countOverflow()
+		return
+	}
+	w.Write(payload)
+	s.commit(*a, len(payload))
+}
+
+// countOverflow counts a datagram that found the buffer full, in the counter that gVisor would use.
+func (s *Socket) countOverflow() {
+	if s.IsUDP() {
+		s.set.udpStats.ReceiveBufferErrors.Increment()
+	} else {
+		s.set.socketDrops.Increment()
+	}
+}
+
+// drainEndpoint moves the datagrams of gVisor's endpoint into the queue. It may be called under
+// gVisor's locks.
+func (s *Socket) drainEndpoint() {
+	t := s.set
+	t.lockQueues()
+	defer t.unlockQueues()
+	var pending tcpip.Error
+	for more := true; more; {
+		w := io.Discard
+		room := s.reserve()
+		if room != nil {
+			w = room
+		}
+		res, err := s.ep.Read(w, tcpip.ReadOptions{NeedRemoteAddr: true})
+		switch err.(type) {
+		case nil:
+			if room != nil {
+				s.commit(addressesOf(&res), res.Count)
+			} else {
+				s.countOverflow()
+			}
+		case *tcpip.ErrWouldBlock:
+			more = false
+		case *tcpip.ErrClosedForReceive:
+			s.readClosed = true
+			more = false
+		default:
+			pending = err
+		}
+	}
+	s.recycleQueue()
+	if pending != nil { // Read has consumed it, but it is for the program's next read or write
+		s.ep.SocketOptions().SetLastError(pending)
+		s.mayHaveError.Store(true)
+	}
+}
+
+// addressesOf returns the addresses of a datagram that was read from gVisor's endpoint.
+func addressesOf(res *tcpip.ReadResult) addresses {
+	a := addresses{from: res.RemoteAddr.Addr, nic: res.RemoteAddr.NIC, fromPort: res.RemoteAddr.Port}
+	if m := &res.ControlMessages; m.HasIPv6PacketInfo {
+		a.to = m.IPv6PacketInfo.Addr
+	} else {
+		a.to = m.PacketInfo.LocalAddr
+	}
+	return a
+}
+
+// dequeue moves the oldest queued datagram into a read. If there is none, it reports whether the
+// socket is shut down for reading.
+func (s *Socket) dequeue(op *api.Op) (ok, eof bool) {
+	t := s.set
+	t.lockQueues()
+	defer t.unlockQueues()
+	q := s.queue
+	if q == nil {
+		return false, s.readClosed
+	}
+	next := q.front()
+	s.fill(op, &next.addresses, q.payloads.Next(next.size))
+	t.queued -= next.size + overhead
+	q.first++
+	s.recycleQueue()
+	return true, false
+}
+
+// Peek returns the size of the oldest queued datagram, and reports whether a read would return a
+// datagram or EOF.
+func (s *Socket) Peek() (size int, readable bool) {
+	t := s.set
+	t.lockQueues()
+	defer t.unlockQueues()
+	if s.queue == nil {
+		return 0, s.readClosed
+	}
+	return s.queue.front().size, true
+}
+
+// recycleQueue returns the queue to the pool if it is empty.
+func (s *Socket) recycleQueue() {
+	q := s.queue
+	if q == nil || q.first < len(q.datagrams) {
+		return
+	}
+	q.datagrams, q.first = q.datagrams[:0], 0
+	q.payloads.Reset()
+	queuePool.Put(q)
+	s.queue = nil
+}
+
+// discardQueue drops the queued datagrams.
+func (s *Socket) discardQueue() {
+	t := s.set
+	t.lockQueues()
+	defer t.unlockQueues()
+	t.queued -= s.queue.charged()
+	s.queue = nil
+}
+
+// HasQueued reports whether a datagram waits for a read. Unlike Peek, it must not be called on a
+// host with foreign goroutines.
+func (s *Socket) HasQueued() bool { return s.queue != nil }

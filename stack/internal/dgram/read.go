@@ -1,0 +1,89 @@
+package dgram
+
+import (
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/waiter"
+)
+
+// Read executes an op of api.KindRead, and returns false if the op has to wait. It does not
+// complete the op. Errors are reported before datagrams, as on Linux.
+func (s *Socket) Read(op *api.Op) (done bool) {
+	if op.Batch != nil {
+		return s.readBatch(op)
+	}
+	if op.WaitOnly {
+		_, readable := s.Peek()
+		return readable || s.hasError() || len(s.echoErrors) > 0
+	}
+	op.Err = s.takeError()
+	if op.Err != nil {
+		return true
+	}
+	done, op.EOF = s.dequeue(op)
+	return done || op.EOF
+}
+
+// readBatch moves queued datagrams into a batch. It returns false if the batch is still empty.
+func (s *Socket) readBatch(op *api.Op) (done bool) {
+	for op.N < len(op.Batch) {
+		op.Err = s.takeError()
+		if op.Err != nil {
+			return true
+		}
+		ok, eof := s.dequeue(op)
+		if !ok {
+			op.EOF = eof && op.N == 0
+			return eof || op.N > 0
+		}
+	}
+	return true
+}
+
+// fill copies a datagram into a read, or into the next message of the read's batch.
+func (s *Socket) fill(op *api.Op, a *addresses, payload []byte) {
+	from := s.set.net.AddrPort(tcpip.FullAddress{NIC: a.nic, Addr: a.from, Port: a.fromPort})
+	if op.Batch == nil {
+		w := opbuf.SinkOf(op, len(payload))
+		op.N, _ = w.Write(payload)
+		op.Truncated = op.N < len(payload)
+		op.From = from
+		return
+	}
+	m := &op.Batch[op.N]
+	w := opbuf.NewSink(m.Buffers)
+	m.N, _ = w.Write(payload)
+	m.Truncated = m.N < len(payload)
+	m.Addr = from
+	m.Local = s.set.net.OwnAddress(a.to)
+	op.N++
+}
+
+// hasError reports whether the endpoint holds an error from an ICMP message. Asking the endpoint
+// takes two locks, so it is asked only after it has notified the socket.
+func (s *Socket) hasError() bool {
+	return s.mayHaveError.Load() && s.checkError()
+}
+
+// checkError is the slow path of hasError.
+func (s *Socket) checkError() bool {
+	s.mayHaveError.Store(false) // first, so that no notification of a foreign goroutine is lost
+	if s.ep.Readiness(waiter.EventErr)&waiter.EventErr == 0 {
+		return false
+	}
+	s.mayHaveError.Store(true)
+	return true
+}
+
+// takeError returns and clears the error that the next read reports, if there is one.
+func (s *Socket) takeError() error {
+	if len(s.echoErrors) > 0 {
+		return <-s.echoErrors
+	}
+	if s.hasError() {
+		return gv.Errno(s.ep.LastError())
+	}
+	return nil
+}

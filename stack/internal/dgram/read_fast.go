@@ -1,0 +1,114 @@
+package dgram
+
+import (
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+)
+
+// This file is the fast path for receiving. A datagram is copied from the device's frame into the
+// waiting read, or else into the socket's queue. That saves gVisor's packet buffer and notification.
+
+var _ bridge.DatagramReads = (*Set)(nil)
+
+// A cachedSocket receives all datagrams for an address: it is not connected, and it does not share
+// its port.
+type cachedSocket struct {
+	at     tcpip.FullAddress
+	socket *Socket
+	ep     stack.TransportEndpoint
+}
+
+// cacheEntry returns the entry of the cache in which the socket of an address would be.
+func (t *Set) cacheEntry(to tcpip.FullAddress) *cachedSocket {
+	return &t.byPort[int(to.Port)%len(t.byPort)]
+}
+
+// uncache removes a socket from the cache, when it is closed or connected.
+func (t *Set) uncache(s *Socket) {
+	for i := range t.byPort {
+		if t.byPort[i].socket == s {
+			t.byPort[i] = cachedSocket{}
+		}
+	}
+}
+
+// Owner implements bridge.DatagramReads.
+func (t *Set) Owner(to tcpip.FullAddress) stack.TransportEndpoint {
+	if entry := t.cacheEntry(to); entry.at == to {
+		return entry.ep
+	}
+	return nil
+}
+
+// IsForOtherCore implements bridge.DatagramReads.
+func (t *Set) IsForOtherCore(id stack.TransportEndpointID) bool {
+	return t.env.IsForOtherCore(id)
+}
+
+// Fill implements bridge.DatagramReads.
+func (t *Set) Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddress, payload []byte, size int) bool {
+	entry := t.cacheEntry(to)
+	s := entry.socket
+	if entry.ep != ep || entry.at != to {
+		s = t.sockets[ep]
+		if s == nil {
+			return false
+		}
+		// A socket that is connected to port 0 has no peer, so gVisor has to be asked too.
+		if !s.sharesPort && !s.peer.IsValid() && !iplayer.IsConnected(ep) {
+			*entry = cachedSocket{at: to, socket: s, ep: ep}
+		}
+	}
+	if s.readClosed || s.hasError() {
+		return false // gVisor drops the datagram, or it is queued behind the error
+	}
+	a := addresses{from: from.Addr, to: to.Addr, nic: from.NIC, fromPort: from.Port}
+	endpointStats := s.ep.Stats().(*tcpip.TransportEndpointStats)
+	for {
+		n := min(size, len(payload))
+		t.udpStats.PacketsReceived.Increment()
+		endpointStats.PacketsReceived.Increment()
+		s.deliver(&a, payload[:n])
+		payload = payload[n:]
+		if len(payload) == 0 {
+			return true
+		}
+	}
+}
+
+// deliver copies a datagram into the socket's first waiting read, or into its queue. A read of one
+// datagram completes at once. A batch completes when it is full, or in [Set.CompleteReads].
+func (s *Socket) deliver(a *addresses, payload []byte) {
+	op := s.owner.FirstRead()
+	if op == nil || s.queue != nil { // a read takes the queued datagrams when the owner retries it
+		s.enqueue(a, payload)
+		return
+	}
+	s.fill(op, a, payload)
+	if op.Batch == nil || op.N == len(op.Batch) {
+		s.owner.CompleteRead()
+	} else if op.N == 1 {
+		s.set.filled = append(s.set.filled, s)
+	}
+}
+
+// CompleteReads completes the batches that Fill has partly filled. Call it after receiving, and
+// before executing any op: a cancel would end such a read, and its datagrams would be lost.
+func (t *Set) CompleteReads() {
+	if len(t.filled) > 0 {
+		t.completeFilled()
+	}
+}
+
+// completeFilled is the slow path of CompleteReads.
+func (t *Set) completeFilled() {
+	for _, s := range t.filled {
+		if op := s.owner.FirstRead(); op != nil && op.N > 0 {
+			s.owner.ServeReads() // the read also takes the datagrams that gVisor has delivered since
+		}
+	}
+	clear(t.filled)
+	t.filled = t.filled[:0]
+}

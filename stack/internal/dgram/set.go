@@ -1,0 +1,120 @@
+// Package dgram implements the UDP and ICMP sockets of one core. A [Socket] wraps an endpoint of
+// gVisor, and adds a bounded receive queue, a send buffer, multicast memberships, and fast paths
+// that copy unicast UDP datagrams directly between the program's buffers and a device's frames. A
+// [Set] holds what the sockets of a core share. Package stack uses them like this:
+//
+//	set.Init(cfg)
+//	br.SetDatagramReads(&set) // the bridge passes datagrams to Fill
+//	…
+//	sock.Init(&set, owner, api.UDP, ep, wq)
+//	sock.UseFastPaths()
+//	done := sock.Read(op) // if false, the owner keeps the op until it is woken
+//	…
+//	set.CompleteReads() // after receiving
+//	set.WakeWriters()   // after sending
+//
+// The owner of a socket binds and connects the endpoint, keeps the ops that wait, and rings the
+// doorbell after a write.
+//
+// Everything here runs under the lock of the core's turn, unless its comment says otherwise.
+package dgram
+
+import (
+	"sync"
+
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
+	"github.com/ringtail-net/ringtail/stack/internal/netconf"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+)
+
+// Env is what a Set needs from its core.
+type Env interface {
+	// Link returns the bridge of an interface, or nil if the interface has no working device.
+	Link(tcpip.NICID) *bridge.Bridge
+
+	// MinMTU returns the smallest MTU of the core's devices, in bytes.
+	MinMTU() int
+
+	// MayBypassIP reports whether a datagram may now be sent without gVisor's IP layer: no filter
+	// inspects packets, and the cached routes are up to date.
+	MayBypassIP() bool
+
+	// IsForOtherCore reports whether a socket of another core matches a datagram better than the
+	// sockets of this core.
+	IsForOtherCore(stack.TransportEndpointID) bool
+}
+
+// Config holds the parts of a core that a Set uses.
+type Config struct {
+	Env    Env
+	Stack  *stack.Stack
+	IP     *iplayer.Wrapper
+	Net    *netconf.Manager
+	Routes *bridge.RouteCache
+	Clock  *timers.Clock
+
+	// Memory is the host's memory limit, in bytes. The receive queues may use a part of it.
+	Memory int
+
+	// Foreign is true if goroutines outside a turn can make gVisor deliver datagrams. The fast
+	// paths must then stay unused.
+	Foreign bool
+}
+
+// A Set holds the state that the datagram sockets of a core share. It must not be copied after Init.
+type Set struct {
+	env    Env
+	st     *stack.Stack
+	ip     *iplayer.Wrapper
+	net    *netconf.Manager
+	routes *bridge.RouteCache
+	clock  *timers.Clock
+
+	// These are gVisor's counters. They are cached because Stack.Stats copies 1.4 KB.
+	udpStats    tcpip.UDPStats
+	socketDrops *tcpip.StatCounter
+
+	// The fast path for receiving.
+	sockets map[stack.TransportEndpoint]*Socket // the UDP sockets that use it
+	byPort  [4]cachedSocket                     // saves gVisor's search in three maps
+	filled  []*Socket                           // sockets whose first read is a partly filled batch
+
+	// The receive queues.
+	foreign   bool       // see lockQueues
+	queuesMu  sync.Mutex // see lockQueues
+	queued    int        // the bytes that all queues are charged; guarded by lockQueues
+	maxQueued int
+
+	// The send buffers.
+	blocked   []*Socket     // sockets whose writes wait for room
+	mustPoll  bool          // a blocked socket waits for packets in a device's queue
+	pollTimer *timers.Timer // nil until the first poll
+
+	lastSend lastSend
+
+	// gVisor receives pointers to these during a write, so local variables would be allocated.
+	source opbuf.Source
+	to     tcpip.FullAddress
+}
+
+// Init prepares a zero Set for use.
+func (t *Set) Init(cfg Config) {
+	stats := cfg.Stack.Stats()
+	*t = Set{
+		env:         cfg.Env,
+		st:          cfg.Stack,
+		ip:          cfg.IP,
+		net:         cfg.Net,
+		routes:      cfg.Routes,
+		clock:       cfg.Clock,
+		udpStats:    stats.UDP,
+		socketDrops: stats.DroppedPackets,
+		sockets:     map[stack.TransportEndpoint]*Socket{},
+		foreign:     cfg.Foreign,
+		maxQueued:   cfg.Memory / memoryShare,
+	}
+}

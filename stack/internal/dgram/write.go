@@ -1,0 +1,250 @@
+package dgram
+
+import (
+	"cmp"
+	"net/netip"
+	"syscall"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
+	"gvisor.dev/gvisor/pkg/buffer"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/checksum"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
+)
+
+// Write executes an op of api.KindWrite, on the fast path or else through gVisor. It returns false
+// if the op has to wait, and does not complete the op. If a datagram of a batch fails, op.N is the
+// index of that datagram.
+func (s *Socket) Write(op *api.Op) (done bool) {
+	if op.Batch != nil {
+		return s.writeBatch(op)
+	}
+	if s.awaitsSendRoom() {
+		return false
+	}
+	if s.WriteFast(op) {
+		return true
+	}
+	op.N, done, op.Err = s.send(opbuf.NewSource(op.Bufs), op.Addr, netip.Addr{})
+	return done || op.Err != nil
+}
+
+// writeBatch sends the remaining datagrams of a batch, until one fails or has to wait.
+func (s *Socket) writeBatch(op *api.Op) (done bool) {
+	for op.N < len(op.Batch) {
+		if s.awaitsSendRoom() { // any datagram of the batch may reach the limit
+			return false
+		}
+		if s.writeNextFast(op) {
+			continue
+		}
+		m := &op.Batch[op.N]
+		if m.Addr.IsValid() && !gv.HasFamily(s.network, m.Addr.Addr()) {
+			op.Err = syscall.EAFNOSUPPORT
+			return true
+		}
+		n, sent, err := s.send(opbuf.NewSource(m.Buffers), m.Addr, m.Local)
+		if err != nil {
+			op.Err = err
+			return true
+		}
+		if !sent {
+			return false
+		}
+		m.N = n
+		op.N++
+	}
+	return true
+}
+
+// send sends one datagram through gVisor, which keeps it until its next hop is resolved. to is
+// invalid for the socket's peer. If from is valid, it is the source address of a unicast or
+// broadcast UDP datagram. If there is no error, sent reports whether gVisor had room.
+func (s *Socket) send(payload opbuf.Source, to netip.AddrPort, from netip.Addr) (n int, sent bool, err error) {
+	t := s.set
+	dst := s.peer
+	var explicit *tcpip.FullAddress // nil for the socket's peer
+	if to.IsValid() {
+		dst, err = s.owner.Destination(to)
+		t.to = s.fullAddress(dst)
+		explicit = &t.to
+	}
+	if !t.net.MayResolve(dst.Addr()) {
+		return 0, false, syscall.EHOSTUNREACH
+	}
+	if err != nil {
+		return 0, false, err
+	}
+	n = payload.Len()
+	if s.dontFragment && s.mustFragment(dst.Addr(), explicit, n) {
+		return 0, false, syscall.EMSGSIZE
+	}
+	s.allowFragments(n)
+
+	if from.IsValid() && s.IsUDP() && to.IsValid() && !to.Addr().Unmap().IsMulticast() {
+		err = s.sendFrom(payload, explicit, from)
+		sent = err == nil
+	} else {
+		n, sent, err = s.sendByEndpoint(payload, explicit)
+	}
+	if sent && s.sendBuffer.charge(n) {
+		s.markSent(s.outgoingNIC(dst.Addr(), explicit))
+	}
+	return n, sent, err
+}
+
+// sendByEndpoint writes a datagram to gVisor's endpoint. to is nil for the socket's peer.
+func (s *Socket) sendByEndpoint(payload opbuf.Source, to *tcpip.FullAddress) (n int, sent bool, err error) {
+	t := s.set
+	t.source = payload
+	written, terr := s.ep.Write(&t.source, tcpip.WriteOptions{To: to})
+	t.source = opbuf.Source{}
+	switch terr.(type) {
+	case nil:
+		return int(written), written > 0 || payload.Len() == 0, nil
+	case *tcpip.ErrWouldBlock:
+		return 0, false, nil
+	case *tcpip.ErrClosedForSend:
+		return 0, false, syscall.EPIPE
+	}
+	return 0, false, gv.Errno(terr)
+}
+
+// sendFrom sends a UDP datagram from one of the host's addresses (api.Message.Local). gVisor's
+// endpoint accepts a source address for IPv6 only, so the datagram is built here.
+func (s *Socket) sendFrom(payload opbuf.Source, to *tcpip.FullAddress, from netip.Addr) error {
+	t := s.set
+	if s.localAddress().Port == 0 {
+		err := s.ep.Bind(tcpip.FullAddress{})
+		if err != nil {
+			return gv.Errno(err)
+		}
+	}
+	network := gv.Protocol(from)
+	sourceNIC := t.st.CheckLocalAddress(0, network, gv.Address(from))
+	switch {
+	case s.writeClosed:
+		return syscall.EPIPE
+	case payload.Len() > header.UDPMaximumPacketSize-header.UDPMinimumSize:
+		return syscall.EMSGSIZE
+	case to.Port == 0:
+		return syscall.EINVAL
+	case network != gv.Protocol(gv.IP(to.Addr)):
+		return syscall.EAFNOSUPPORT
+	case sourceNIC == 0:
+		return syscall.EADDRNOTAVAIL
+	}
+	nic := to.NIC
+	if to.Addr == header.IPv4Broadcast {
+		nic = sourceNIC // as on Linux, it needs no route and is sent by the interface of its source
+	}
+	r, err := t.st.FindRoute(nic, gv.Address(from), to.Addr, network, false)
+	if err != nil {
+		return gv.Errno(err)
+	}
+	defer r.Release()
+	if r.IsOutboundBroadcast() && !s.ep.SocketOptions().GetBroadcast() {
+		return syscall.EACCES
+	}
+	pkt := newDatagram(r, s.localAddress().Port, to.Port, payload)
+	defer pkt.DecRef()
+	ttl, _ := s.ep.GetSockOptInt(tcpip.IPv4TTLOption) // api.TTL sets it for IPv6 too; 0 if unset
+	err = r.WritePacket(stack.NetworkHeaderParams{
+		Protocol: udp.ProtocolNumber,
+		TTL:      cmp.Or(uint8(ttl), r.DefaultTTL()),
+		TOS:      s.tos,
+		DF:       !s.fragments,
+	}, pkt)
+	if err == nil {
+		t.udpStats.PacketsSent.Increment()
+	}
+	return gv.Errno(err)
+}
+
+// newDatagram returns a packet with a UDP header and room for the other headers of a route.
+func newDatagram(r *stack.Route, srcPort, dstPort uint16, payload opbuf.Source) *stack.PacketBuffer {
+	v := buffer.NewViewSize(payload.Len())
+	payload.Read(v.AsSlice())
+	sum := checksum.Checksum(v.AsSlice(), 0)
+	pkt := stack.NewPacketBuffer(stack.PacketBufferOptions{
+		ReserveHeaderBytes: header.UDPMinimumSize + int(r.MaxHeaderLength()),
+		Payload:            buffer.MakeWithView(v),
+	})
+	pkt.TransportProtocolNumber = udp.ProtocolNumber
+	h := header.UDP(pkt.TransportHeader().Push(header.UDPMinimumSize))
+	length := uint16(pkt.Size())
+	h.Encode(&header.UDPFields{SrcPort: srcPort, DstPort: dstPort, Length: length})
+	pseudo := r.PseudoHeaderChecksum(udp.ProtocolNumber, length)
+	sum = ^h.CalculateChecksum(checksum.Combine(pseudo, sum))
+	if sum == 0 {
+		sum = 0xffff // 0 means that there is no checksum (RFC 768)
+	}
+	h.SetChecksum(sum)
+	return pkt
+}
+
+// allowFragments makes gVisor give a datagram of n bytes an IP ID if it is too long for one IPv4
+// packet on any interface. gVisor fragments long datagrams in any case. But while the endpoint has
+// "don't fragment" set, which is its initial state, packets have no ID, and a receiver would
+// reassemble fragments of different datagrams into one. Datagrams that fit every interface keep
+// the bit, as on Linux.
+func (s *Socket) allowFragments(n int) {
+	mtu := min(s.set.env.MinMTU(), header.IPv4MaximumPayloadSize)
+	allow := header.IPv4MinimumSize+header.UDPMinimumSize+n > mtu
+	if allow == s.fragments {
+		return
+	}
+	how := tcpip.PMTUDiscoveryWant
+	if allow {
+		how = tcpip.PMTUDiscoveryDont
+	}
+	err := s.ep.SetSockOptInt(tcpip.MTUDiscoverOption, int(how))
+	if err == nil {
+		s.fragments = allow
+	}
+}
+
+// mustFragment reports whether a datagram of n bytes exceeds the MTU of its interface or its path.
+// It returns false for a datagram without a route, for which gVisor returns the error.
+func (s *Socket) mustFragment(dst netip.Addr, to *tcpip.FullAddress, n int) bool {
+	r, err := s.findRoute(dst, to)
+	if err != nil {
+		return false
+	}
+	defer r.Release()
+	headers := header.IPv4MinimumSize
+	if r.NetProto() == header.IPv6ProtocolNumber {
+		headers = header.IPv6MinimumSize
+	}
+	mtu := int(r.MTU()) + headers
+	if path := s.set.ip.PathMTU(s.set.st, r.RemoteAddress()); path != 0 {
+		mtu = min(mtu, path)
+	}
+	if s.IsUDP() {
+		headers += header.UDPMinimumSize
+	}
+	return headers+n > mtu
+}
+
+// outgoingNIC returns the interface of the route to dst, or 0 if there is no route.
+func (s *Socket) outgoingNIC(dst netip.Addr, to *tcpip.FullAddress) tcpip.NICID {
+	r, err := s.findRoute(dst, to)
+	if err != nil {
+		return 0
+	}
+	defer r.Release()
+	return r.OutgoingNIC()
+}
+
+// findRoute returns the route to dst. to is the address of the write, or nil for the socket's peer.
+func (s *Socket) findRoute(dst netip.Addr, to *tcpip.FullAddress) (*stack.Route, tcpip.Error) {
+	nic := s.ep.Info().(*stack.TransportEndpointInfo).RegisterNICID
+	if to != nil {
+		nic = to.NIC
+	}
+	return s.set.st.FindRoute(nic, tcpip.Address{}, gv.Address(dst), gv.Protocol(dst), false)
+}

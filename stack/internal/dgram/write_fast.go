@@ -1,0 +1,151 @@
+package dgram
+
+import (
+	"net/netip"
+	"syscall"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
+	"gvisor.dev/gvisor/pkg/tcpip"
+)
+
+// This file is the fast path for sending. A datagram is copied into a frame, behind the headers of
+// a cached route. gVisor caches routes for connected sockets only, and a connected endpoint for
+// each peer would receive that peer's datagrams in place of the socket. The neighbour's entry ages
+// as if gVisor had sent the datagram.
+//
+// gVisor's endpoint sends all other datagrams: multicast, broadcast, datagrams to the host itself
+// or to an unresolved neighbour, datagrams with their own TTL, datagrams that may need fragments,
+// and datagrams that would overtake others. TestDatagramsEqualThoseOfEndpoint in package stack
+// compares the frames of both paths.
+
+// A lastSend describes the last datagram that the fast path has sent on a core.
+type lastSend struct {
+	socket *Socket // nil if there is no such datagram, or if a socket has changed since
+	to     netip.AddrPort
+	from   netip.Addr
+	remote tcpip.Address // the destination, also if the socket is connected
+}
+
+// forgetLastSend makes the next datagram look up its route and build its headers.
+func (s *Socket) forgetLastSend() { s.set.lastSend = lastSend{} }
+
+// WriteFast executes an op of api.KindWrite on the fast path, and does not complete it. If it
+// returns false, the caller has to call Write, which continues a batch that was partly sent.
+func (s *Socket) WriteFast(op *api.Op) (done bool) {
+	if op.Batch == nil {
+		op.N, done = s.SendFast(op.Bufs, op.Addr, netip.Addr{}, false)
+		return done
+	}
+	for op.N < len(op.Batch) {
+		if !s.writeNextFast(op) {
+			return false
+		}
+	}
+	return true
+}
+
+// writeNextFast sends the next datagram of a batch, or returns false if gVisor has to send it.
+func (s *Socket) writeNextFast(op *api.Op) bool {
+	m := &op.Batch[op.N]
+	n, ok := s.SendFast(m.Buffers, m.Addr, m.Local, op.N > 0)
+	if ok {
+		m.N = n
+		op.N++
+	}
+	return ok
+}
+
+// SendFast copies a datagram into a frame of the device, and returns its length. to is invalid for
+// the socket's peer, and from is valid if the program has chosen the source address. inBatch is
+// true if the datagram follows another one of the same batch. If SendFast returns false it has
+// copied nothing, and the caller has to use Write.
+func (s *Socket) SendFast(bufs [][]byte, to netip.AddrPort, from netip.Addr, inBatch bool) (n int, ok bool) {
+	t := s.set
+	if !s.maySendFast || s.fragments || !t.env.MayBypassIP() {
+		return 0, false
+	}
+	if s.peer.IsValid() && (to.IsValid() || s.hasError()) {
+		return 0, false // gVisor handles an explicit address, and returns the error
+	}
+	if !s.hasSendRoom() {
+		return 0, false
+	}
+	n = opbuf.Len(bufs)
+
+	// A datagram with the addresses of the last one needs no route lookup. In a simulation, only
+	// the datagrams of a batch may become a GSO packet.
+	last := &t.lastSend
+	sent := false
+	repeats := last.socket == s && last.to == to && last.from == from
+	if repeats && (inBatch || t.routes.JoinsAll) && t.ip.PathMTU(t.st, last.remote) == 0 {
+		sent = t.routes.SendNext(bufs, n)
+	}
+	if !sent {
+		last.socket = nil
+		key, port, ok := s.fastRoute(to, from)
+		if !ok {
+			return 0, false
+		}
+		if !t.routes.Send(key, s.local.Port, port, s.tos, bufs, n) {
+			return 0, false
+		}
+		*last = lastSend{socket: s, to: to, from: from, remote: key.Remote}
+	}
+	if s.session != nil {
+		s.session.CountSent()
+	}
+	if s.sendBuffer.charge(n) {
+		s.markSent(t.routes.LastNIC())
+	}
+	return n, true
+}
+
+// fastRoute returns the key of a datagram's cached route, and the destination port. It returns
+// false if gVisor has to send the datagram.
+func (s *Socket) fastRoute(to netip.AddrPort, from netip.Addr) (key bridge.RouteKey, port uint16, ok bool) {
+	t := s.set
+	if s.peer.IsValid() {
+		to, from = s.peer, netip.Addr{}
+	}
+	ip := to.Addr().Unmap()
+	if !ip.IsValid() || ip.IsUnspecified() || to.Port() == 0 || !gv.HasFamily(s.network, ip) {
+		return key, 0, false
+	}
+	if t.net.CheckZone(ip, syscall.ENETUNREACH) != nil || t.net.NeedsResolution(ip) {
+		return key, 0, false
+	}
+	if s.local.Port == 0 {
+		s.local = s.localAddress()
+		if s.local.Port == 0 {
+			return key, 0, false // the endpoint chooses a port when it sends the first datagram
+		}
+	}
+	key = s.routeKey(to, from)
+	if t.ip.PathMTU(t.st, key.Remote) != 0 {
+		return key, 0, false // the datagram may have to be fragmented
+	}
+	return key, to.Port(), true
+}
+
+// routeKey returns the key of the route to a destination. from is valid if the program has chosen
+// the source address.
+func (s *Socket) routeKey(to netip.AddrPort, from netip.Addr) bridge.RouteKey {
+	remote := s.fullAddress(to)
+	key := bridge.RouteKey{NIC: remote.NIC, Local: s.local.Addr, Remote: remote.Addr}
+	if from.IsValid() {
+		key.Local = gv.Address(from)
+	} else if key.NIC == 0 {
+		key.NIC = s.local.NIC // a socket that is bound to an address sends by that interface
+	}
+	return key
+}
+
+// forgetSessionRoute drops the cached route of a session, which would keep the borrowed address.
+func (s *Socket) forgetSessionRoute() {
+	if s.session != nil && s.local.Port != 0 && s.peer.IsValid() {
+		s.set.routes.Forget(s.routeKey(s.peer, netip.Addr{}))
+	}
+}
