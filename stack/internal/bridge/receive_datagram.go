@@ -10,27 +10,35 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// DatagramReads is the host's fast path for received datagrams: the pending reads, and the queues of its sockets.
+// DatagramReads is the host's fast path for received datagrams: the pending reads and the queues of
+// its sockets.
 type DatagramReads interface {
-	// Fill copies datagrams into the pending reads of a socket, or into its queue. payload is that of one datagram, or of
-	// several with size bytes each, of which the last may be shorter. to is an address of the interface that received
-	// them. If Fill returns false it has taken none, and gVisor gets them.
+	// Fill copies datagrams into the pending reads of a socket, or into its queue. payload holds one
+	// datagram, or several of size bytes each, of which the last may be shorter. to is an address of
+	// the interface that received them. If Fill returns false it has taken no datagram, and gVisor
+	// receives them.
 	Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddress, payload []byte, size int) (filled bool)
 
-	// Owner returns the socket that gets all datagrams for an address, or nil if the caller has to search.
+	// Owner returns the socket that receives all datagrams for an address, or nil if the caller has
+	// to search for the socket.
 	Owner(to tcpip.FullAddress) stack.TransportEndpoint
 
-	// IsForOtherCore reports whether a socket of another core matches a datagram better than those of this core.
-	// The datagram then takes the IP layer, which asks [iplayer.Wrapper].Keeps.
+	// IsForOtherCore reports whether a socket of another core matches a datagram better than the
+	// sockets of this core. The datagram then goes through the IP layer, which asks
+	// [iplayer.Wrapper].Keeps.
 	IsForOtherCore(id stack.TransportEndpointID) bool
 }
 
-// SetDatagramReads passes received datagrams to the pending reads of a host, if packets may bypass
-// the IP layer: see [Bridge.StartEarlyDemux]. The caller is the goroutine that calls Receive.
-func (br *Bridge) SetDatagramReads(r DatagramReads) { br.rx.reads, br.rx.demux.reads = r, r }
+// SetDatagramReads makes the bridge pass received datagrams to r, while packets may bypass the IP
+// layer: see [Bridge.StartEarlyDemux]. Only the goroutine that calls Receive may call it.
+func (br *Bridge) SetDatagramReads(r DatagramReads) {
+	br.rx.reads = r
+	br.rx.demux.reads = r
+}
 
-// fillDatagramRead passes the current datagram from the device's frame to [DatagramReads]. If the frame is a GSO packet, the
-// caller has checked its metadata. fillDatagramRead returns false if gVisor has to process the packet.
+// fillDatagramRead passes the current datagram from the device's frame to [DatagramReads]. It
+// returns false if gVisor has to process the packet. If the frame is a GSO packet, the caller must
+// have checked its metadata.
 func (br *Bridge) fillDatagramRead(chain []hal.Frame, kind tcpip.PacketType) bool {
 	r, h := &br.rx, &br.rx.headers
 	if r.reads == nil || h.Proto != uint8(header.UDPProtocolNumber) || len(chain) > 1 || kind != tcpip.PacketHost {
