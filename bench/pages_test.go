@@ -22,7 +22,7 @@ func TestPages(t *testing.T) {
 		t.Fatalf("figures.json lacks a figure for some row of the table: run go -C bench run -tags dpdk . --out figures.json")
 	}
 	const begin, end = "<!-- figures -->\n", "<!-- end of figures -->\n"
-	for page, want := range map[string]string{"../docs/reference/benchmarks.md": r.Table(), "../README.md": r.Readme()} {
+	for page, want := range map[string]string{"../docs/reference/benchmarks.md": r.Manual(), "../README.md": r.Readme()} {
 		data, err := os.ReadFile(page)
 		before, rest, _ := strings.Cut(string(data), begin)
 		got, after, found := strings.Cut(rest, end)

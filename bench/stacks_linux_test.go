@@ -109,7 +109,7 @@ func TestMergeKeepsOtherRows(t *testing.T) {
 		}
 	}
 	r, err := report.Load(file)
-	if err != nil || len(r.Ratios) != 2 || r.Ratios[0] != first || r.Ratios[1].Key != last.Key || r.Ratios[1].Sides[0] == 0 {
+	if err != nil || len(r.Ratios) != 2 || r.Ratios[0] != first || r.Ratios[1].Key != last.Key || r.Ratios[1].MedianRound[0] == 0 {
 		t.Errorf("%+v, %v", r, err)
 	}
 }

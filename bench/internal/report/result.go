@@ -2,6 +2,7 @@ package report
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -35,8 +36,9 @@ type Ratio struct {
 	Key
 	stat.Spread
 
-	// Sides has the medians of Peer and of Against, in the figure's unit.
-	Sides [2]float64 `json:"sides,omitzero"`
+	// MedianRound has the figures of Peer and of Against in the round whose ratio is the median, in
+	// the figure's unit.
+	MedianRound [2]float64 `json:"median_round,omitzero"`
 
 	// ClientLimits is set if the client of Peer used its whole CPU.
 	ClientLimits bool `json:"client_limits,omitempty"`
@@ -54,6 +56,9 @@ const (
 // Ratio returns the ratio of the row over the rounds in which its own two cells were quiet. The
 // value of a figure never excludes a round: bulk transfer varies by itself, and quartiles are
 // there to show that.
+//
+// The median is always the ratio of one round, so that a reader can check it against the figures
+// of that round. With an even number of rounds it is the lower of the two middle ratios.
 func (k Key) Ratio(rounds []Round) Ratio {
 	var all, quiet [][2]Cell
 	for _, round := range rounds {
@@ -70,22 +75,34 @@ func (k Key) Ratio(rounds []Round) Ratio {
 	if len(quiet) < min(leastQuiet, len(all)) {
 		r.Disturbed, counted = true, all
 	}
-	var ratios, ours, theirs, busy []float64
-	for _, pair := range counted {
-		a, b := pair[0].Figures[k.Figure], pair[1].Figures[k.Figure]
-		ours, theirs, busy = append(ours, a), append(theirs, b), append(busy, pair[0].ClientBusy)
-		if k.Figure != workload.Rate {
-			a, b = b, a
-		}
-		ratios = append(ratios, a/b)
+	if len(counted) == 0 {
+		return r
 	}
+	slices.SortFunc(counted, func(a, b [2]Cell) int { return cmp.Compare(k.ratioOf(a), k.ratioOf(b)) })
+	var ratios, busy []float64
+	for _, pair := range counted {
+		ratios = append(ratios, k.ratioOf(pair))
+		busy = append(busy, pair[0].ClientBusy)
+	}
+	middle := counted[(len(counted)-1)/2]
+	r.MedianRound = [2]float64{middle[0].Figures[k.Figure], middle[1].Figures[k.Figure]}
 	r.Spread = stat.Quartiles(ratios)
-	r.Sides = [2]float64{stat.Quartiles(ours).Median, stat.Quartiles(theirs).Median}
+	r.Median = k.ratioOf(middle)
+	r.Q1 = min(r.Q1, r.Median) // with two rounds, Q1 is interpolated above the lower ratio
 	r.ClientLimits = k.Figure == workload.Rate && stat.Quartiles(busy).Median >= clientLimits
-	for _, f := range []*float64{&r.Q1, &r.Median, &r.Q3, &r.Sides[0], &r.Sides[1]} {
+	for _, f := range []*float64{&r.Q1, &r.Median, &r.Q3, &r.MedianRound[0], &r.MedianRound[1]} {
 		fmt.Sscan(fmt.Sprintf("%.4g", *f), f) // further digits are noise
 	}
 	return r
+}
+
+// ratioOf returns the ratio of the cells of Peer and of Against. Above 1 Peer is better.
+func (k Key) ratioOf(pair [2]Cell) float64 {
+	ours, theirs := pair[0].Figures[k.Figure], pair[1].Figures[k.Figure]
+	if k.Figure == workload.Rate {
+		return ours / theirs
+	}
+	return theirs / ours
 }
 
 // Merge returns the table's rows in their order: those of r, and from old those that r lacks. Both

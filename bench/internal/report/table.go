@@ -23,18 +23,22 @@ func (k Key) row() Row {
 	return Row{Work: fmt.Sprintf("%s, %s: %s", k.Workload, k.Peer, k.Figure), Key: k}
 }
 
-// columns returns the columns that both tables have.
+// columns returns the columns that all tables have.
 func (r Ratio) columns() string {
 	against := cmp.Or(opponents[r.Against], strings.TrimPrefix(r.Against, r.Peer+At))
-	s := fmt.Sprintf("| %s | %s | %s | %s | %s", r.row().Work, r.amount(r.Sides[0]), against, r.amount(r.Sides[1]), r.text())
+	ours, theirs := r.amount(r.MedianRound[0]), r.amount(r.MedianRound[1])
+	s := fmt.Sprintf("| %s | %s | %s | %s | %s", r.row().Work, ours, against, theirs, r.text())
 	if r.ClientLimits {
 		s += " ‡"
 	}
 	return s
 }
 
-// amount returns a figure of the row with three digits and its unit.
+// amount returns a figure of the row with three digits and its unit, or a dash if it is missing.
 func (k Key) amount(f float64) string {
+	if f == 0 {
+		return "–"
+	}
 	unit := " µs"
 	switch {
 	case k.Figure == workload.Memory:
@@ -73,8 +77,7 @@ func (r *Result) notes(table string) string {
 			least = ratio.N
 		}
 	}
-	s := fmt.Sprintf("\nMedians of at least %d rounds, on %s.\n", least, r.Machine) +
-		"A ratio is the median of the ratios of the single rounds, so it can differ from the ratio of the two medians beside it.\n"
+	s := fmt.Sprintf("\nEach row shows the round with the median ratio, of at least %d rounds on %s.\n", least, r.Machine)
 	if strings.Contains(table, "‡") {
 		s += "‡ The client used its whole CPU, so a faster server would not show.\n"
 	}
@@ -84,7 +87,8 @@ func (r *Result) notes(table string) string {
 	return s
 }
 
-// Table returns all rows in Markdown. A target that the median misses is bold.
+// Table returns all rows in Markdown, with their targets, for the benchmark's own output. A target
+// that the median misses is bold.
 func (r *Result) Table() string {
 	s := "| workload, device, API | Ringtail | against | its result | ratio (quartiles) | must | goal |\n|---|---|---|---|---|---|---|\n"
 	for _, ratio := range r.Ratios {
@@ -104,12 +108,25 @@ func (r *Result) Table() string {
 	return s + r.notes(s)
 }
 
-// Readme returns the rows of README.md in Markdown: the chosen rows, and every service that loses
-// beyond its quartiles.
+// Manual returns all rows in Markdown, without their targets, for docs/reference/benchmarks.md.
+func (r *Result) Manual() string {
+	return r.page(func(Ratio) bool { return true })
+}
+
+// Readme returns the rows of README.md in Markdown: the chosen rows, and every measured service
+// that loses beyond its quartiles.
 func (r *Result) Readme() string {
+	return r.page(func(ratio Ratio) bool {
+		isService := workload.Named(ratio.Workload).Service != ""
+		return ratio.row().Readme || isService && ratio.Q3 < 1
+	})
+}
+
+// page returns a table for users, with the rows for which include returns true.
+func (r *Result) page(include func(Ratio) bool) string {
 	s := "| workload, device, API | Ringtail | against | its result | ratio (quartiles); above 1 Ringtail is better |\n|---|---|---|---|---|\n"
 	for _, ratio := range r.Ratios {
-		if ratio.row().Readme || workload.Named(ratio.Workload).Service != "" && ratio.Q3 < 1 {
+		if include(ratio) {
 			s += ratio.columns() + " |\n"
 		}
 	}
