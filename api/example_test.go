@@ -26,7 +26,7 @@ func open(wire, prefix string, routers ...string) *api.LibOS {
 	for _, r := range routers {
 		routes = append(routes, stack.Route{To: netip.MustParsePrefix("0.0.0.0/0"), Via: netip.MustParseAddr(r)})
 	}
-	host, err := stack.New(stack.Config{Routes: routes, Interfaces: []stack.Interface{
+	host, err := stack.New(stack.Config{TCP: stack.TCPRingtail, Routes: routes, Interfaces: []stack.Interface{
 		{Device: dev, Addrs: []netip.Prefix{netip.MustParsePrefix(prefix)}},
 	}})
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/kernel"
 	"github.com/ringtail-net/ringtail/stack"
 )
@@ -387,7 +388,7 @@ func TestInterceptErrors(t *testing.T) {
 		}
 	})
 	for name, tr := range map[string]api.Transport{
-		"kernel": kernel.New(), "no interface": must1(newHost(stack.Config{})), "router": must1(stack.New(stack.Config{Forward: true})),
+		"kernel": kernel.New(), "no interface": must1(newHost(stack.Config{})), "router": must1(stack.New(stack.Config{Forward: true, TCP: testenv.TCP()})),
 	} {
 		lib := api.New(tr, api.Config{})
 		defer lib.Exit()

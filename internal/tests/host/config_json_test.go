@@ -18,7 +18,6 @@ import (
 	"github.com/ringtail-net/ringtail/hal/wrap"
 	"github.com/ringtail-net/ringtail/sim"
 	"github.com/ringtail-net/ringtail/stack"
-	"github.com/ringtail-net/ringtail/stack/gvisorlink"
 )
 
 // A program can store its Config as JSON, and gets all data back.
@@ -64,7 +63,7 @@ func TestConfigsKeepOnlyDataInJSON(t *testing.T) {
 	for _, c := range []any{
 		ringtail.Config{}, api.Config{}, api.InterceptConfig{}, stack.Config{}, sim.HostConfig{}, sim.Link{},
 		afxdp.Config{}, dpdk.Config{}, loopback.Config{}, packet.Config{}, tap.Config{},
-		wrap.InjectOptions{}, wrap.PcapOptions{}, wrap.TraceOptions{}, gvisorlink.Options{},
+		wrap.InjectOptions{}, wrap.PcapOptions{}, wrap.TraceOptions{},
 	} {
 		of := reflect.TypeOf(c)
 		check(of.String(), of)

@@ -95,7 +95,7 @@ func TestConversationFollowsAddress(t *testing.T) {
 
 func openOn(t *testing.T, ns *netlab.Namespace, spec string, addr netip.Prefix) (h *core.Host) {
 	err := ns.Do(func() (err error) {
-		h, err = core.Open(core.Config{HAL: spec, Addrs: []netip.Prefix{addr}, NoAddressCheck: true})
+		h, err = core.Open(core.Config{HAL: spec, TCP: testenv.TCP(), Addrs: []netip.Prefix{addr}, NoAddressCheck: true})
 		return err
 	})
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/ringtail-net/ringtail/core"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // A connection of net/http's server may outlive it by half a second, on purpose.
@@ -40,7 +41,12 @@ func newTestNet(t *testing.T) *testNet {
 		t.Fatal(err)
 	}
 	open := func(dev hal.Device, addr string) *core.Host {
-		h, err := core.Open(core.Config{Device: dev, Name: addr, Addrs: []netip.Prefix{netip.MustParsePrefix(addr)}})
+		h, err := core.Open(core.Config{
+			Device: dev,
+			Name:   addr,
+			Addrs:  []netip.Prefix{netip.MustParsePrefix(addr)},
+			TCP:    testenv.TCP(), // the default would be gVisor's, because these tests link gvisorlink
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
