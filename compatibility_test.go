@@ -98,6 +98,7 @@ func TestPacketScriptsOfEarlierReleases(t *testing.T) {
 	for file, want := range map[string]script.Result{
 		"b3c4ae2/dialogue.pkt":   {Steps: 32, Sent: 7, Received: 8, Elapsed: time.Hour + 400*time.Millisecond},
 		"8dffdc1/congestion.pkt": {Steps: 17, Sent: 3, Received: 4, Elapsed: time.Second},
+		"17d2687/options.pkt":    {Steps: 17, Sent: 3, Received: 3, Elapsed: time.Second},
 	} {
 		file = filepath.Join(keptDir, file)
 		text, err := os.ReadFile(file)
