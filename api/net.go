@@ -145,7 +145,7 @@ func (d *Dialer) connect(ctx context.Context, end time.Time, nw Network, addr ne
 	}
 	limit := deadline{timers: d.Net.lib.timers}
 	limit.set(end)
-	defer limit.set(time.Time{})
+	defer limit.close()
 	l := d.Net.lib.dialing(nw)
 	s, err := l.newSocket(ctx, l.transport, nw, addr, nil)
 	if err != nil {

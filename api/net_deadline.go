@@ -35,16 +35,30 @@ type deadline struct {
 // Programs change a deadline with every read, and most deadlines are never reached. net/http sets a future one, a past one
 // and none for each request. So the timer stays unless the deadline is in the future and before it. When the timer is due, it
 // looks at the deadline that holds then.
+//
+// A timer can run late, so only the clock can tell whether t has passed.
 func (d *deadline) set(t time.Time) {
-	d.mu.Lock()
-	if !d.closed {
-		d.at = t
-		d.expired.Store(false)
+	var left time.Duration
+	if !t.IsZero() {
+		left = t.Sub(d.timers.Now())
 	}
-	isCovered := d.closed || d.timer != nil && !t.Before(d.due)
+	hasPassed := !t.IsZero() && left <= 0
+
+	d.mu.Lock()
+	if d.closed {
+		d.mu.Unlock()
+		return
+	}
+	d.at = t
+	d.expired.Store(hasPassed)
+	isCovered := d.timer != nil && !t.Before(d.due)
 	d.mu.Unlock()
-	if !isCovered {
-		d.enforce(t)
+
+	switch {
+	case hasPassed:
+		d.expire(t)
+	case left > 0 && !isCovered:
+		d.arm(t, left)
 	}
 }
 

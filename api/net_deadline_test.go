@@ -222,3 +222,60 @@ func TestDeadlineByTheHostsClock(t *testing.T) {
 	h.Turn()
 	netTest{T: t}.fails("ReadFrom", <-err, os.ErrDeadlineExceeded, true)
 }
+
+// advance moves the time without calling the timers that are due, like a host whose next turn
+// has not begun yet.
+func (c *manualClock) advance(d time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.now = c.now.Add(d)
+}
+
+// A deadline that has passed takes effect at once, even if the timer of an earlier deadline is due
+// and has not run yet.
+func TestPastDeadlineDoesNotWaitForLateTimer(t *testing.T) {
+	clock := &manualClock{now: time.Now()}
+	l := api.New(clock, api.Config{})
+	defer l.Exit()
+	stream := must1(l.Net().Dial("tcp", "127.0.0.1:1"))
+	datagrams := must1(l.Net().ListenPacket("udp", "127.0.0.1:0"))
+	listener := must1(l.Net().Listen("tcp", "127.0.0.1:0")).(*api.Listener)
+	peer := &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1}
+	buf := make([]byte, 1)
+	for _, test := range []struct {
+		name   string
+		socket interface{ SetDeadline(time.Time) error }
+		call   func() error
+	}{
+		{"Read", stream, func() error { _, err := stream.Read(buf); return err }},
+		{"Write", stream, func() error { _, err := stream.Write(buf); return err }},
+		{"ReadFrom", datagrams, func() error { _, _, err := datagrams.ReadFrom(buf); return err }},
+		{"WriteTo", datagrams, func() error { _, err := datagrams.WriteTo(buf, peer); return err }},
+		{"Accept", listener, func() error { _, err := listener.Accept(); return err }},
+	} {
+		for _, cleared := range []bool{true, false} {
+			must(test.socket.SetDeadline(clock.Now().Add(time.Second)))
+			if cleared {
+				must(test.socket.SetDeadline(time.Time{}))
+			}
+			clock.advance(2 * time.Second)
+			must(test.socket.SetDeadline(clock.Now()))
+			if err := test.call(); !errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Errorf("%s (earlier deadline cleared: %v): got %v, want a timeout", test.name, cleared, err)
+			}
+			clock.step(0)
+		}
+	}
+}
+
+// A dial that ends before its timeout leaves no timer behind.
+func TestDialLeavesNoTimer(t *testing.T) {
+	clock := &manualClock{now: time.Now()}
+	l := api.New(clock, api.Config{})
+	defer l.Exit()
+	dialer := api.Dialer{Net: l.Net(), Timeout: time.Hour}
+	must1(dialer.DialContext(ctx, "tcp", "127.0.0.1:1"))
+	if n := clock.timers(); n != 0 {
+		t.Errorf("%d timers are left", n)
+	}
+}

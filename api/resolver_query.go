@@ -131,7 +131,7 @@ func attemptLimit(now, until time.Time, tries int, least time.Duration) time.Tim
 func (n *Net) queryServer(ctx context.Context, server netip.AddrPort, limit time.Time, questions []*question) {
 	d := &deadline{timers: n.lib.timers}
 	d.set(limit)
-	defer d.set(time.Time{})
+	defer d.close()
 	for _, q := range questions {
 		if q.unanswered() {
 			n.send(ctx, d, q, server)

@@ -3,6 +3,7 @@ package plainnet
 import (
 	"encoding/binary"
 	"net/netip"
+	"os"
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -14,6 +15,9 @@ const udpSegment = 103
 // Receive reads one datagram, as recvmsg does.
 func (s *socket) Receive(p, oob []byte) (n, oobn, flags int, from netip.AddrPort, err error) {
 	defer s.h.Enter()()
+	if s.ahead.isOverdue(s.h.Now) {
+		return 0, 0, 0, from, os.ErrDeadlineExceeded
+	}
 	m := [1]api.Message{{Buffers: [][]byte{p}}}
 	if d, ok := s.ahead.take(0, false, false); ok {
 		d.copyTo(&m[0])

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 )
@@ -25,6 +26,31 @@ type readAhead struct {
 
 	filling sync.Mutex // held while a goroutine waits for data; it guards buffer
 	buffer  []byte
+
+	// deadline is the socket's read deadline as a time.Duration since unixEpoch, or 0 if there is
+	// none. The host's socket cannot enforce it for data that has already been read from there.
+	deadline atomic.Int64
+}
+
+var unixEpoch = time.Unix(0, 0)
+
+// setDeadline records the socket's read deadline. The zero time means no deadline.
+func (r *readAhead) setDeadline(t time.Time) {
+	if t.IsZero() {
+		r.deadline.Store(0)
+		return
+	}
+	r.deadline.Store(int64(max(t.Sub(unixEpoch), 1)))
+}
+
+// isOverdue reports whether r holds data that a read may not return, because the read deadline has
+// passed. It calls now only if r holds data.
+func (r *readAhead) isOverdue(now func() time.Time) bool {
+	if !r.full.Load() {
+		return false
+	}
+	deadline := time.Duration(r.deadline.Load())
+	return deadline != 0 && now().Sub(unixEpoch) >= deadline
 }
 
 // take removes the datagram that was read ahead, or at most size bytes of a stream. With peek they stay.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -206,6 +207,9 @@ func (s *socket) Read(p []byte) (n int, err error) {
 	}
 	defer s.h.Enter()()
 	if s.ahead.full.Load() {
+		if s.ahead.isOverdue(s.h.Now) {
+			return 0, os.ErrDeadlineExceeded
+		}
 		if d, ok := s.ahead.take(len(p), true, false); ok {
 			return copy(p, d.data), d.err
 		}
@@ -241,12 +245,14 @@ func (s *socket) Writev(v *[][]byte) (int64, error) {
 // SetDeadline sets both deadlines, or that of a listener.
 func (s *socket) SetDeadline(t time.Time) error {
 	defer s.h.Enter()()
+	s.ahead.setDeadline(t)
 	return bare(s.endpoint.SetDeadline(t))
 }
 
 // SetReadDeadline bounds reads.
 func (s *socket) SetReadDeadline(t time.Time) error {
 	defer s.h.Enter()()
+	s.ahead.setDeadline(t)
 	if s.stream != nil {
 		return bare(s.stream.SetReadDeadline(t))
 	}
