@@ -10,8 +10,8 @@ import (
 
 	"github.com/ringtail-net/ringtail/internal/draining"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 	"github.com/ringtail-net/ringtail/stack/internal/netconf"
-	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
@@ -194,7 +194,7 @@ func (d *drain) check() {
 }
 
 // noteCutConns records whether Close, which is about to begin, resets a connection that delays a drain.
-func (d *drain) noteCutConns(lists ...*roster.List[socket]) {
+func (d *drain) noteCutConns(lists ...*ilist.List[socket]) {
 	for _, l := range lists {
 		for s := range l.All() {
 			if s.network.Stream() && s.conn.delaysDrain() && !s.conn.onlyFinRemains() {
@@ -207,7 +207,7 @@ func (d *drain) noteCutConns(lists ...*roster.List[socket]) {
 // walkStreams calls visit for the open TCP sockets of a core and the closed ones that are still sending, as walkInTurns does,
 // until the core closes.
 func walkStreams(e *engine, visit func(*connection)) {
-	for _, l := range []*roster.List[socket]{&e.sockets.open, &e.peers.closing} {
+	for _, l := range []*ilist.List[socket]{&e.sockets.open, &e.peers.closing} {
 		walkInTurns(e, l, func(s *socket) {
 			if s.network.Stream() && !e.closing {
 				visit(&s.conn)
@@ -217,7 +217,7 @@ func walkStreams(e *engine, visit func(*connection)) {
 }
 
 // walkInTurns calls visit for the sockets of a list, a few in each turn. The caller does not hold the turn.
-func walkInTurns(e *engine, l *roster.List[socket], visit func(*socket)) {
+func walkInTurns(e *engine, l *ilist.List[socket], visit func(*socket)) {
 	var step func() bool
 	e.loop.Do(func() { step = l.Steps(visit) })
 	for ended := false; !ended; runtime.Gosched() { // the leader may need the CPU

@@ -18,7 +18,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/wrap"
 	"github.com/ringtail-net/ringtail/internal/draining"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
-	"github.com/ringtail-net/ringtail/stack/internal/roster"
+	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 )
 
 // startDrain calls Drain in a goroutine, and returns once it has begun.
@@ -403,8 +403,8 @@ func TestDrainWithAbsentNeighbor(t *testing.T) {
 func TestDrainVisitsFewConnsInATurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := pair(t, Config{}, loopback.Config{})
-		connectMany(t, a, b, listen(t, b, api.TCP, "[::]:80"), "10.0.0.2:80", 3*roster.StepSize)
-		for h, want := range map[*Host]string{a: "<nil>", b: fmt.Sprint(3*roster.StepSize, " connections were left")} {
+		connectMany(t, a, b, listen(t, b, api.TCP, "[::]:80"), "10.0.0.2:80", 3*ilist.StepSize)
+		for h, want := range map[*Host]string{a: "<nil>", b: fmt.Sprint(3*ilist.StepSize, " connections were left")} {
 			var most, before int
 			h.own.loop.Do(func() {
 				before = h.own.sockets.open.Visits()
@@ -419,7 +419,7 @@ func TestDrainVisitsFewConnsInATurn(t *testing.T) {
 				t.Errorf("host %s: %v", h.Name(), err)
 			}
 			h.own.loop.Do(func() {
-				if h.own.drain.waiting = nil; most == 0 || most > roster.StepSize {
+				if h.own.drain.waiting = nil; most == 0 || most > ilist.StepSize {
 					t.Errorf("a turn of host %s has visited %d connections", h.Name(), most)
 				}
 			})

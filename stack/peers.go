@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
-	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -23,7 +23,7 @@ type peers struct {
 	counts *limit.Peers // of all cores
 	// closing has the closed TCP sockets whose connections are not over, including those that this host opened. A flow
 	// leaves it when it is over. gVisor does not report that moment, so its endpoints leave it in a sweep.
-	closing   roster.List[socket]
+	closing   ilist.List[socket]
 	endpoints int   // how many of these are gVisor's
 	swept     int   // endpoints after the last sweep
 	sweeping  bool  // a sweep is under way

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/stack/internal/roster"
+	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
@@ -154,7 +154,7 @@ var chores = []struct {
 }
 
 func TestTurnsVisitFewConnections(t *testing.T) {
-	const n = 5 * roster.StepSize
+	const n = 5 * ilist.StepSize
 	forEachTCP(t, func(t *testing.T, cfg Config) {
 		cfg.Limits = Limits{Conns: n + 1, MemoryPerPeer: 256 << 10}
 		c := newCrowd(t, cfg)
@@ -165,7 +165,7 @@ func TestTurnsVisitFewConnections(t *testing.T) {
 			c.longest = 0
 			chore.do(c)
 			c.settle()
-			if all := c.visits() - before; c.longest > 4*roster.StepSize || !chore.visitsAll && all > n/10 {
+			if all := c.visits() - before; c.longest > 4*ilist.StepSize || !chore.visitsAll && all > n/10 {
 				t.Errorf("%s: %d visits to %d connections, %d of them in one turn", chore.name, all, n, c.longest)
 			}
 		}
@@ -174,7 +174,7 @@ func TestTurnsVisitFewConnections(t *testing.T) {
 
 // A host answers a request on all its connections while its device is full. The turns that follow do not try each of them.
 func TestTurnsVisitFewBlockedFlows(t *testing.T) {
-	const n = 5 * roster.StepSize
+	const n = 5 * ilist.StepSize
 	c := newCrowd(t, Config{})
 	var peers []testPeer
 	for range n {

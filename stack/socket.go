@@ -8,7 +8,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/optiontable"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
-	"github.com/ringtail-net/ringtail/stack/internal/roster"
+	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpflow"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -38,7 +38,7 @@ type socket struct {
 
 	kind   kind
 	number uint64
-	listed roster.Place[socket] // in socketTable.open, and after its close in peers.closing
+	listed ilist.Node[socket] // in socketTable.open, and after its close in peers.closing
 }
 
 // A kind is what a socket is at present:

@@ -6,7 +6,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
-	"github.com/ringtail-net/ringtail/stack/internal/roster"
+	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
@@ -21,10 +21,10 @@ type endpoint struct {
 	s  *socket
 	ep tcpip.Endpoint // may be nil on Ringtail's TCP: see unconnected
 
-	inUnconnected roster.Place[socket] // see socketTable
-	reuseSet      bool                 // the program has set api.ReuseAddr
-	loopback      bool                 // it is bound to a loopback address
-	portIsIPv4    bool                 // its port is reserved for IPv4 only, even if the socket is of both IP versions
+	inUnconnected ilist.Node[socket] // see socketTable
+	reuseSet      bool               // the program has set api.ReuseAddr
+	loopback      bool               // it is bound to a loopback address
+	portIsIPv4    bool               // its port is reserved for IPv4 only, even if the socket is of both IP versions
 }
 
 func (p *endpoint) localAddress() (local tcpip.FullAddress) {

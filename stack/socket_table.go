@@ -6,14 +6,14 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/adjacent"
-	"github.com/ringtail-net/ringtail/stack/internal/roster"
+	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 )
 
 // A socketTable has the sockets of a core. Its indexes and counts keep the cost of a bind and of statistics independent of the
 // number of connections. It is used under the lock of the turn only.
 type socketTable struct {
-	open        roster.List[socket]
-	unconnected roster.List[socket]  // listeners, and the other open sockets that have no peer
+	open        ilist.List[socket]
+	unconnected ilist.List[socket]   // listeners, and the other open sockets that have no peer
 	byPort      map[uint16][]*socket // the open TCP sockets that have a port and were not accepted
 	lingers     api.OpList           // closes that wait
 

@@ -4,8 +4,8 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/gvtcp"
+	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
-	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpflow"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
@@ -44,7 +44,7 @@ func appendConns(list []ConnStats, e *engine, start func(step *[]ConnStats) func
 }
 
 // appendSockets appends what add appends for each socket of l.
-func appendSockets(list []ConnStats, e *engine, l *roster.List[socket], add func(*socket, []ConnStats) []ConnStats) []ConnStats {
+func appendSockets(list []ConnStats, e *engine, l *ilist.List[socket], add func(*socket, []ConnStats) []ConnStats) []ConnStats {
 	return appendConns(list, e, func(step *[]ConnStats) func() bool {
 		return l.Steps(func(s *socket) { *step = add(s, *step) })
 	})

@@ -11,7 +11,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
-	"github.com/ringtail-net/ringtail/stack/internal/roster"
+	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
@@ -54,7 +54,7 @@ func testStatsCountQueues(t *testing.T, cfg Config) {
 func TestStatsOfManySockets(t *testing.T) {
 	a, _ := pair(t, Config{NoAddressCheck: true}, loopback.Config{})
 	lib := api.New(a, api.Config{})
-	const n = 2*roster.StepSize + 1
+	const n = 2*ilist.StepSize + 1
 	for range n {
 		if _, err := lib.Socket(api.UDP); err != nil {
 			t.Fatal(err)

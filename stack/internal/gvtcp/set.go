@@ -17,9 +17,9 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
-	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"github.com/ringtail-net/ringtail/stack/internal/settle"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
@@ -51,10 +51,10 @@ type Set struct {
 	cfg    Config
 	on     bool
 	byID   map[stack.TransportEndpointID]*entry
-	all    roster.List[entry]
-	active roster.List[entry] // those that may hold memory, or have no open socket
-	small  int                // how many have small buffers
-	shrunk uint64             // how many have ever got small buffers
+	all    ilist.List[entry]
+	active ilist.List[entry] // those that may hold memory, or have no open socket
+	small  int               // how many have small buffers
+	shrunk uint64            // how many have ever got small buffers
 
 	passed    int  // bytes received and written since the last count began
 	kept      int  // how many connections were active after that count
@@ -82,7 +82,7 @@ type entry struct {
 	sizes  bufferSizes // if level is above 0
 	sender senderState
 
-	inAll, inActive roster.Place[entry]
+	inAll, inActive ilist.Node[entry]
 }
 
 // Init prepares a Set, which must not be copied afterwards. It lists no connection until Start is called.
@@ -98,7 +98,7 @@ type Stats struct {
 	Small     int    // connections whose buffers are limited now
 	Shrunk    uint64 // connections whose buffers were ever limited
 	Restarted uint64 // stalled senders that were restarted
-	Visits    int    // see [roster.List.Visits]
+	Visits    int    // see [ilist.List.Visits]
 }
 
 // Stats returns the counters. It visits no connection.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
-	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -37,7 +37,7 @@ type Listener struct {
 	keys  []key
 
 	requests      map[stack.TransportEndpointID]*Request // without an answer, or in their handshake
-	waiting       roster.List[Request]                   // those that no owner has taken, the oldest first
+	waiting       ilist.List[Request]                    // those that no owner has taken, the oldest first
 	resetRequests []*Request                             // those whose peer has sent a reset during the handshake
 	backlog       *backlog                               // see ShareBacklog
 	made          uint64                                 // counts all requests
@@ -127,7 +127,7 @@ func (l *Listener) uncount(peer netip.Addr) {
 }
 
 // Waiting returns the requests that no owner has taken, the oldest first. The caller must not change the list.
-func (l *Listener) Waiting() *roster.List[Request] { return &l.waiting }
+func (l *Listener) Waiting() *ilist.List[Request] { return &l.waiting }
 
 // Next removes the oldest request from Waiting and returns it, or returns nil.
 func (l *Listener) Next() *Request {

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
-	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -44,7 +44,7 @@ type Request struct {
 	opened   bool   // Listener.Open has made it, and its first datagram
 	giveBack func() // ends the use of the borrowed address in the handshake
 
-	inWaiting roster.Place[Request]
+	inWaiting ilist.Node[Request]
 	inBacklog limit.FairPlace[Request]
 	staleAt   int64 // from when on any new request may evict it from a full backlog, or timers.Never
 }

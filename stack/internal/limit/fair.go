@@ -3,7 +3,7 @@ package limit
 import (
 	"net/netip"
 
-	"github.com/ringtail-net/ringtail/stack/internal/roster"
+	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 )
 
 // A FairQueue holds entries that peers have caused, and finds the entry to give up when there are
@@ -13,7 +13,7 @@ import (
 type FairQueue[T any] struct {
 	byPeer map[netip.Addr]*holder[T]
 	// bySize[n-1] lists the peers that have n entries, in the order in which they reached that number.
-	bySize []*roster.List[holder[T]]
+	bySize []*ilist.List[holder[T]]
 	most   int // the number of entries of the largest peer
 	len    int
 	spare  []*holder[T] // empty holders, for reuse
@@ -22,14 +22,14 @@ type FairQueue[T any] struct {
 // A holder has the entries of one peer, the oldest first.
 type holder[T any] struct {
 	peer    netip.Addr
-	entries roster.List[T]
-	inSize  roster.Place[holder[T]]
+	entries ilist.List[T]
+	inSize  ilist.Node[holder[T]]
 }
 
 // A FairPlace is the part of a T that links it into a FairQueue.
 type FairPlace[T any] struct {
 	holder   *holder[T] // nil: in no queue
-	inHolder roster.Place[T]
+	inHolder ilist.Node[T]
 }
 
 // IsQueued reports whether the entry is in a queue.
@@ -52,7 +52,7 @@ func (q *FairQueue[T]) Add(p *FairPlace[T], v *T, peer netip.Addr) {
 
 	size := h.entries.Len()
 	if size > len(q.bySize) {
-		q.bySize = append(q.bySize, new(roster.List[holder[T]]))
+		q.bySize = append(q.bySize, new(ilist.List[holder[T]]))
 	}
 	q.bySize[size-1].Add(&h.inSize, h)
 	q.most = max(q.most, size)

@@ -9,8 +9,8 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/congestion"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
-	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -49,8 +49,8 @@ type Flow struct {
 	confirmedAt int64          // when the neighbour was last confirmed
 
 	share      limit.Share // of its peer's memory
-	inToAccept roster.Place[Flow]
-	inSmall    roster.Place[Flow]
+	inToAccept ilist.Node[Flow]
+	inSmall    ilist.Node[Flow]
 
 	timer   timers.Timer
 	timerAt int64 // when the timer is due, or timers.Never
@@ -61,7 +61,7 @@ type Flow struct {
 	owes    bool // an ACK is pending
 
 	line   *line // in which it waits for the device, or nil
-	inLine roster.Place[Flow]
+	inLine ilist.Node[Flow]
 
 	reader        direct.Reader // the first read that waits, if the owner does not have it
 	room          []byte        // the reader's memory, once it has bytes

@@ -6,8 +6,8 @@ import (
 
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
-	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -18,7 +18,7 @@ import (
 type listener struct {
 	tcpconn.Listener[*Flow]
 	at       stack.TransportEndpoint
-	openings roster.List[opening]
+	openings ilist.List[opening]
 	// unanswered has the openings that may be evicted. A client whose final ACK has met a full accept
 	// queue believes that it is connected, so its opening is not among them.
 	unanswered limit.FairQueue[opening]
@@ -170,4 +170,4 @@ func (ep *Endpoint) stopListening() {
 }
 
 // Unaccepted returns the flows that wait in the accept queues of listeners.
-func (fs *Set) Unaccepted() *roster.List[Flow] { return &fs.handshakes.unaccepted }
+func (fs *Set) Unaccepted() *ilist.List[Flow] { return &fs.handshakes.unaccepted }

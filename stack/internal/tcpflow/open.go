@@ -12,8 +12,8 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/congestion"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
-	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -38,7 +38,7 @@ type handshakes struct {
 
 	openings   map[bridge.FlowKey]*opening
 	listeners  map[stack.TransportEndpoint]*Endpoint // by the endpoint that has their address in gVisor
-	unaccepted roster.List[Flow]                     // the flows of all accept queues
+	unaccepted ilist.List[Flow]                      // the flows of all accept queues
 	lastNumber uint64
 	Opens
 }
@@ -88,7 +88,7 @@ type opening struct {
 	timer timers.Timer
 	hold  hold
 
-	inListener              roster.Place[opening]
+	inListener              ilist.Node[opening]
 	inUnanswered            limit.FairPlace[opening]
 	segmentsIn, segmentsOut uint32 // without the SYN that has begun it
 }

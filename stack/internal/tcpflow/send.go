@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
-	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -170,10 +170,10 @@ type blockedFlows struct {
 
 // A line has the flows that wait for one device. A flow that has sent something goes to the end.
 type line struct {
-	roster.List[Flow]
+	ilist.List[Flow]
 	bridge *bridge.Bridge
-	epoch  uint64            // Set.epoch when all of them were last tried
-	trying roster.Walk[Flow] // of send, which must not allocate
+	epoch  uint64             // Set.epoch when all of them were last tried
+	trying ilist.Cursor[Flow] // of send, which must not allocate
 }
 
 // block puts a flow into the line of its device. It keeps its place there, unless it has just sent something.

@@ -23,9 +23,9 @@ import (
 	"github.com/ringtail-net/ringtail/internal/adjacent"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
-	"github.com/ringtail-net/ringtail/stack/internal/roster"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -99,9 +99,9 @@ type Set struct {
 	arriving  int     // bytes of payload in the current segment
 	turnBytes int     // bytes of payload that the current turn has received
 
-	small     roster.List[Flow] // the flows whose buffers are limited, because memory is short
-	shrunk    uint64            // how many flows have ever joined small
-	reviewing bool              // a review of small is under way, or its timer is armed
+	small     ilist.List[Flow] // the flows whose buffers are limited, because memory is short
+	shrunk    uint64           // how many flows have ever joined small
+	reviewing bool             // a review of small is under way, or its timer is armed
 
 	out                   tcpconn.Segment // the segment that is being sent
 	shared                tcpconn.Shared
@@ -140,7 +140,7 @@ type Stats struct {
 	Readers               int    // reads that wait in a flow
 	Small                 int    // flows whose buffers are limited now
 	Shrunk                uint64 // flows whose buffers were ever limited
-	Visits                int    // see [roster.List.Visits]
+	Visits                int    // see [ilist.List.Visits]
 }
 
 // Stats returns the counters. It visits no flow.

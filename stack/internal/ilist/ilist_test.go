@@ -1,4 +1,4 @@
-package roster
+package ilist
 
 import (
 	"math/rand/v2"
@@ -8,11 +8,11 @@ import (
 
 // Several walks are under way while members come and go.
 func TestWalksSurviveChanges(t *testing.T) {
-	type member struct{ at Place[member] }
+	type member struct{ at Node[member] }
 	var (
 		r       List[member]
 		members []*member
-		walks   [3]*Walk[member]
+		walks   [3]*Cursor[member]
 		ahead   [3][]*member // what each walk has still to visit
 	)
 	dice := rand.New(rand.NewPCG(1, 2))
@@ -43,7 +43,7 @@ func TestWalksSurviveChanges(t *testing.T) {
 			}
 		}
 		if r.n != len(members) || !slices.Equal(slices.Collect(r.All()), members) {
-			t.Fatalf("step %d: the roster counts %d members, want %d", step, r.n, len(members))
+			t.Fatalf("step %d: the list counts %d members, want %d", step, r.n, len(members))
 		}
 	}
 }
