@@ -9,23 +9,23 @@ import (
 	"github.com/ringtail-net/ringtail/internal/leader"
 )
 
-// A waiter is a goroutine in a wait, of either API. At most one waiter of a transport leads: it waits
-// for the devices and runs turns ([leader.Group]). The others are parked, and so are all waiters of a
-// transport that is no [Turner].
+// A waiter represents a goroutine that is blocked in a call of either API. At most one waiter of a
+// transport is the leader, which waits for the devices and runs turns ([leader.Group]). The other
+// waiters are parked. If the transport is not a [Turner], all waiters are parked.
 type waiter struct {
 	leader.Waiter
-	group *leader.Group // in which it waits
-	left  int           // of WaitAll: ops that are not done
-	place node[waiter]  // in LibOS.anyWaiters while it waits for any completion, or in LibOS.idleWaiters
+	group *leader.Group // the group in which the goroutine waits
+	left  int           // in WaitAll, the number of ops that are not done yet
+	place node[waiter]  // in LibOS.anyWaiters or LibOS.idleWaiters, or in no list
 }
 
 func (w *waiter) signal() { w.group.Signal(&w.Waiter) }
 
-// maxIdle is the number of unused waiters, and of unused calls, that a LibOS keeps.
+// maxIdle is how many unused waiters, and how many unused calls, a LibOS keeps for reuse.
 const maxIdle = 1024
 
-// newGroup returns the group of the goroutines that wait for t: the group of a host, or a new one
-// that uses the interfaces of t.
+// newGroup returns the group for the goroutines that wait for t. A host provides its own group. For
+// any other transport, newGroup creates one from the optional interfaces that t implements.
 func newGroup(t Transport) *leader.Group {
 	if g := direct.Of(t).Leaders; g != nil {
 		return g
@@ -43,52 +43,59 @@ func newGroup(t Transport) *leader.Group {
 	return leader.New(c)
 }
 
-// newWaiter returns a waiter. LibOS keeps them, not a pool of the process, because a channel
-// belongs to the [testing/synctest] bubble in which it was made. l.mu is held.
+// newWaiter returns an unused waiter. Waiters are cached per LibOS instead of in a global pool,
+// because a waiter's channel belongs to the [testing/synctest] bubble in which it was created. l.mu
+// is held.
 func (l *LibOS) newWaiter() *waiter {
 	if l.idleWaiters.n == 0 {
 		for range l.adjacent {
 			w := new(waiter)
 			w.place.of = w
-			w.Reset() // makes its channel
+			w.Reset() // creates the waiter's channel
 			l.idleWaiters.push(&w.place)
 		}
 	}
-	w := l.idleWaiters.back.of // the last one is in the processor's cache
+	w := l.idleWaiters.back.of // the most recently used waiter is still in the CPU's cache
 	w.place.remove()
 	w.Reset()
-	w.group, w.left, w.NeverLeads, w.ReusesContext = l.near.lib.group, 0, l.closed, false
+	w.group = l.near.lib.group
+	w.left = 0
+	w.NeverLeads = l.closed
+	w.ReusesContext = false
 	return w
 }
 
-// newQueueWaiter is newWaiter for a wait of the queue API. A loop passes the same context to each of its waits, and these
-// must not allocate.
+// newQueueWaiter is like newWaiter, but for the queue API. An event loop passes the same context to
+// each of its waits, and those waits must not allocate.
 func (l *LibOS) newQueueWaiter() *waiter {
 	w := l.newWaiter()
 	w.ReusesContext = true
 	return w
 }
 
-// freeWaiter keeps w for reuse, unless the LibOS has maxIdle unused waiters. Nothing may signal w any
-// more. l.mu is held.
+// freeWaiter keeps w for reuse, unless the LibOS already has maxIdle unused waiters. Nothing may
+// signal w afterwards. l.mu is held.
 func (l *LibOS) freeWaiter(w *waiter) {
 	if l.idleWaiters.n < maxIdle {
 		l.idleWaiters.push(&w.place)
 	}
 }
 
-// wait returns nil once w was signalled. Otherwise it returns the error of ctx or of the Turner. If
-// ctx has ended already, it runs one turn. l.mu is held, and released meanwhile.
+// wait blocks until w is signalled, and then returns nil. Otherwise it returns the error of ctx or
+// of the Turner. If ctx is already done, wait runs one turn. The caller holds l.mu, which wait
+// releases while it blocks.
 func (l *LibOS) wait(ctx context.Context, w *waiter) error {
 	for {
 		l.mu.Unlock()
 		err := w.group.Wait(ctx, &w.Waiter, l.cfg.Spin)
 		l.mu.Lock()
 		switch {
-		case err == nil || w.NeverLeads: // w was signalled, or ctx has ended: only a leader gets errors of the Turner
+		case err == nil || w.NeverLeads:
+			// Either w was signalled or ctx is done, because only a leader sees the Turner's
+			// errors.
 			return err
 		case errors.Is(err, ErrBusy):
-			// A goroutine outside this LibOS waits for the devices, and its turns execute our ops, too.
+			// A goroutine outside this LibOS is the leader, and its turns execute our ops too.
 		case errors.Is(err, net.ErrClosed), l.exiting && ctx.Err() == nil:
 			l.markClosed()
 		default:

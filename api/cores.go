@@ -7,8 +7,9 @@ import (
 	"github.com/ringtail-net/ringtail/internal/direct"
 )
 
-// A host with several cores takes every op at each of its LibOSes, so nothing here is needed for a right result. It keeps
-// the cores apart: each connection of the net API uses the lock and the waiters of a LibOS of its core.
+// This file is an optimization. A host with several cores accepts any op from any of its LibOSes,
+// so the results are correct without it. It avoids contention between cores: each connection of the
+// net API uses the lock and the waiters of a LibOS that belongs to the connection's core.
 
 // PerCore returns a new LibOS for each core of the host, so that a server can run one event loop
 // per core. The LibOSes share no locks, and each creates its sockets on its own core. Every loop
@@ -31,6 +32,7 @@ func (l *LibOS) PerCore() []*LibOS {
 	return []*LibOS{l.NewLibOS()}
 }
 
+// newPerCore creates a LibOS for each core. It returns nil unless the transport has several cores.
 func (l *LibOS) newPerCore() (libs []*LibOS) {
 	cores := direct.Of(l.transport).Cores
 	if len(cores) < 2 {
@@ -38,14 +40,17 @@ func (l *LibOS) newPerCore() (libs []*LibOS) {
 	}
 	for _, t := range cores {
 		core := l.newOther(t.(Transport))
-		core.calls, core.adjacent = new(sync.Pool), adjacent.Count
-		core.newSockets.On, core.newConns.On = true, true
+		core.calls = new(sync.Pool)
+		core.adjacent = adjacent.Count
+		core.newSockets.On = true
+		core.newConns.On = true
 		libs = append(libs, core.register())
 	}
 	return libs
 }
 
-// dialing returns the LibOS that makes the socket of a dial: for streams that of one core after the other.
+// dialing returns the LibOS that should create the socket for a dial. Stream sockets are spread
+// over the cores in round-robin order.
 func (l *LibOS) dialing(n Network) *LibOS {
 	if l.cores == nil || !n.Stream() {
 		return l
@@ -53,7 +58,8 @@ func (l *LibOS) dialing(n Network) *LibOS {
 	return l.cores[l.dials.Add(1)%uint32(len(l.cores))]
 }
 
-// addAccepted returns the socket of a connection that the net API has accepted, in the LibOS of its core.
+// addAccepted adds a connection that the net API has accepted to the LibOS of the connection's
+// core, and returns its socket.
 func (l *LibOS) addAccepted(h Socket, n Network) *socket {
 	if s, ok := h.(direct.Stream); ok && l.cores != nil {
 		l = l.cores[s.Core()]
@@ -63,19 +69,20 @@ func (l *LibOS) addAccepted(h Socket, n Network) *socket {
 	return l.addSocket(l.transport, h, n)
 }
 
-// nearCore is the core whose turns the waiters of the queue API run. The background pollers run those of the others. It is
-// the first one, unless the last pops were all on another. If it changed with each pop, the poller of the core that was
-// left would stand by, and packets would wait for it.
+// nearCore tracks the core whose turns the waiters of the queue API run. The other cores are served
+// by their background pollers. The near core is core 0, unless the recent pops were all on one
+// other core. It must not change with every pop, because the poller of the previous near core would
+// still be on standby, and that core's packets would be delayed.
 type nearCore struct {
-	lib   *LibOS // of that core, or the LibOS itself
-	last  int    // the core of the last pop
-	inRow int    // how many pops in a row were there
+	lib   *LibOS // the near core's LibOS; for core 0, the LibOS itself
+	last  int    // the core of the latest pop
+	inRow int    // number of consecutive pops on that core
 }
 
-// popsToFollow is after how many pops in a row their core becomes the near one.
+// popsToFollow is the number of consecutive pops after which their core becomes the near core.
 const popsToFollow = 64
 
-// followPop records a pop, and reports whether it is on the near core. l.mu is held.
+// followPop records a pop on s, and reports whether s is on the near core. l.mu is held.
 func (l *LibOS) followPop(s *socket) bool {
 	n := &l.near
 	if core := s.stream.Core(); core != n.last {

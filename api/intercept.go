@@ -73,7 +73,8 @@ func (l *LibOS) Intercept(n Network, c InterceptConfig) (QD, error) {
 	return qd, nil
 }
 
-// intercept makes a new socket one that intercepts. Transports that cannot do so lack the option.
+// intercept turns a new socket into an intercepting socket. A transport that cannot intercept does
+// not know the option, which intercept reports as EOPNOTSUPP.
 func (s *socket) intercept(c InterceptConfig) error {
 	err := s.setOption(c)
 	if errors.Is(err, syscall.ENOPROTOOPT) {

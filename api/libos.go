@@ -64,46 +64,48 @@ type Config struct {
 // can be read, and tokens can be canceled and dropped. Each method documents its other errors.
 type LibOS struct {
 	cfg        Config
-	first      *LibOS // which closes the transport; nil: this one
+	first      *LibOS // the LibOS from New, which owns the transport; nil in that LibOS itself
 	transport  Transport
-	memory     Transport        // of memory queues
-	turner     Turner           // nil if the transport is none
-	poster     Poster           // the transport, if it is one
-	direct     direct.Transport // nil if the transport has none
-	group      *leader.Group    // the goroutines that wait
+	memory     Transport        // the transport of memory queues
+	turner     Turner           // transport as a Turner, or nil
+	poster     Poster           // transport as a Poster, or nil
+	direct     direct.Transport // the transport's fast path, or nil
+	group      *leader.Group    // the goroutines that wait for the transport
 	timers     Timers
-	cores      []*LibOS      // of a transport with several: see cores.go
-	dials      atomic.Uint32 // counts those of the net API, if there are cores
-	calls      *sync.Pool    // of the process, or of a core
+	cores      []*LibOS      // one for each core, or nil for a single core; see cores.go
+	dials      atomic.Uint32 // counts the net API's dials, to spread them over cores
+	calls      *sync.Pool    // pool of calls, either global or for one core
 	adjacent   int           // how many calls or waiters are allocated at a time
 	newSockets adjacent.Allocator[socket]
 	newConns   adjacent.Allocator[Conn]
 	net        Net
 	blocks     blockStore
 	misused    atomic.Uint64 // see Stats
-	ownedSGAs  tracker       // those that the program has to free: see Leaks
+	ownedSGAs  tracker       // the SGAs that the program must free; see Leaks
 
-	failedWatches *throttle // runs the functions of AfterReadable whose connections have failed; shared with first
+	// failedWatches runs the AfterReadable functions of failed connections. All LibOSes of a
+	// transport share it.
+	failedWatches *throttle
 
-	mu              sync.Mutex   // guards the following
-	exiting         bool         // Exit has begun: new calls fail
-	others          []*LibOS     // of NewLibOS, until their Exit; only the first LibOS has them
+	mu              sync.Mutex   // guards the following fields
+	exiting         bool         // Exit has begun, so new calls fail
+	others          []*LibOS     // in the LibOS from New, all derived LibOSes that have not exited
 	sockets         list[socket] // open sockets of both APIs
 	closed          bool         // the transport is closed
 	anyWaiters      list[waiter] // goroutines that wait for any completion
-	idleWaiters     list[waiter] // not in use
-	watches         list[watch]  // pending calls of AfterReadable, on a Turner
-	watching        bool         // awaitWatches runs
+	idleWaiters     list[waiter] // unused waiters
+	watches         list[watch]  // pending calls of AfterReadable, if the transport is a Turner
+	watching        bool         // awaitWatches is running
 	queues          queueTable
 	tokens          tokenTable
-	spareCalls      []*call // for ops with a token
+	spareCalls      []*call // unused calls, for ops with a token
 	completionQueue completionQueue
-	pending         int    // ops with a token that are not done, also if the token was dropped
-	outstanding     int    // pending, and the completions that were not taken: see MaxOps
-	completed       uint64 // counts completions
-	refused         uint64
+	pending         int    // ops with a token that are not done, including dropped ones
+	outstanding     int    // pending, plus the unread completions; limited by MaxOps
+	completed       uint64 // total number of completions
+	refused         uint64 // calls refused because of MaxOps
 	near            nearCore
-	tookUnsent      bool // see unlockAndSend
+	tookUnsent      bool // a returned push may still have deferred data; see unlockAndSend
 }
 
 // New returns the APIs for the transport t. The LibOS takes ownership of t: Exit closes it, and the
@@ -132,7 +134,15 @@ func New(t Transport, cfg Config) *LibOS {
 }
 
 func newLibOS(t Transport, cfg Config) *LibOS {
-	l := &LibOS{cfg: cfg, transport: t, memory: cfg.Memory, timers: realTime{}, calls: &calls, adjacent: 1, group: newGroup(t)}
+	l := &LibOS{
+		cfg:       cfg,
+		transport: t,
+		memory:    cfg.Memory,
+		timers:    realTime{},
+		calls:     &calls,
+		adjacent:  1,
+		group:     newGroup(t),
+	}
 	l.failedWatches = new(throttle)
 	l.turner, _ = t.(Turner)
 	l.poster, _ = t.(Poster)
@@ -141,7 +151,8 @@ func newLibOS(t Transport, cfg Config) *LibOS {
 		l.timers = timers
 	}
 	l.ownedSGAs.on = cfg.TrackMemory || cfg.Strict
-	l.net.lib, l.near.lib = l, l
+	l.net.lib = l
+	l.near.lib = l
 	return l
 }
 
@@ -165,22 +176,27 @@ func (l *LibOS) NewLibOS() *LibOS {
 	return n.register()
 }
 
-// newOther returns a LibOS whose Exit leaves t open: l's transport, or one of its cores.
+// newOther returns a derived LibOS, whose Exit leaves t open. t is l's transport or one of its
+// cores.
 func (l *LibOS) newOther(t Transport) *LibOS {
 	first := l
 	if l.first != nil {
 		first = l.first
 	}
 	n := newLibOS(t, first.cfg)
-	n.first, n.net.names, n.failedWatches = first, first.net.names, first.failedWatches
+	n.first = first
+	n.net.names = first.net.names
+	n.failedWatches = first.failedWatches
 	return n
 }
 
-// register makes the first LibOS exit l too, which may happen at once. It returns l.
+// register arranges for l to exit together with the LibOS from New, and returns l. If that LibOS is
+// already exiting, l is marked as exiting immediately.
 func (l *LibOS) register() *LibOS {
 	l.first.mu.Lock()
 	defer l.first.mu.Unlock()
-	if l.exiting = l.first.exiting; !l.exiting {
+	l.exiting = l.first.exiting
+	if !l.exiting {
 		l.first.others = append(l.first.others, l)
 	}
 	return l
@@ -237,13 +253,15 @@ func (l *LibOS) removeOther(other *LibOS) {
 	l.others = slices.DeleteFunc(l.others, func(o *LibOS) bool { return o == other })
 }
 
-// closeSockets closes the open sockets, except those of transports that Exit closes. It does not
-// wait: see AsyncClose.
+// closeSockets starts closing the open sockets, and does not wait for the results. It skips the
+// sockets of the transports that Exit is about to close.
 func (l *LibOS) closeSockets() {
 	l.mu.Lock()
 	var open []*socket
 	for n := l.sockets.front; n != nil; n = n.next {
-		if s := n.of; l.first != nil || s.t != l.transport && s.t != l.memory {
+		s := n.of
+		closesWithTransport := l.first == nil && (s.t == l.transport || s.t == l.memory)
+		if !closesWithTransport {
 			open = append(open, s)
 		}
 	}
@@ -286,10 +304,17 @@ type Stats struct {
 // Stats returns the current counters.
 func (l *LibOS) Stats() Stats {
 	l.mu.Lock()
-	s := Stats{Queues: l.queues.n, Pending: l.pending, Unclaimed: l.completionQueue.n, Refused: l.refused}
+	s := Stats{
+		Queues:    l.queues.n,
+		Pending:   l.pending,
+		Unclaimed: l.completionQueue.n,
+		Refused:   l.refused,
+	}
 	l.mu.Unlock()
 	l.blocks.mu.Lock()
 	defer l.blocks.mu.Unlock()
-	s.SGAs, s.SGABytes, s.Misused = l.blocks.live, l.blocks.bytes, l.misused.Load()
+	s.SGAs = l.blocks.live
+	s.SGABytes = l.blocks.bytes
+	s.Misused = l.misused.Load()
 	return s
 }

@@ -1,21 +1,24 @@
 package api
 
-// A list is a doubly linked list whose links live in its elements: adding and
-// removing allocate nothing, and removing from the middle costs no search.
+// A list is an intrusive doubly linked list: each element contains its own node. Adding and
+// removing an element allocate nothing, and take constant time.
 type list[T any] struct {
 	front, back *node[T]
 	n           int
 }
 
-// A node is the place of an element in a list. of is the element.
+// A node links an element into a list.
 type node[T any] struct {
 	next, prev *node[T]
-	in         *list[T]
-	of         *T
+	in         *list[T] // the list that contains the node, or nil
+	of         *T       // the element that contains the node
 }
 
+// push appends n, which must not be in a list.
 func (l *list[T]) push(n *node[T]) {
-	n.in, n.prev, n.next = l, l.back, nil
+	n.in = l
+	n.prev = l.back
+	n.next = nil
 	if l.back != nil {
 		l.back.next = n
 	} else {
@@ -35,6 +38,7 @@ func (l *list[T]) pop() *T {
 	return n.of
 }
 
+// remove unlinks n from its list. It does nothing if n is in no list.
 func (n *node[T]) remove() {
 	l := n.in
 	if l == nil {
@@ -50,6 +54,8 @@ func (n *node[T]) remove() {
 	} else {
 		l.back = n.prev
 	}
-	n.in, n.prev, n.next = nil, nil, nil
+	n.in = nil
+	n.prev = nil
+	n.next = nil
 	l.n--
 }

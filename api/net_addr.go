@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// netAddr returns an address with the type that package net uses for it.
+// netAddr converts ap to the address type that package net uses for the network n. It returns nil
+// if ap is invalid.
 func netAddr(n Network, ap netip.AddrPort) net.Addr {
 	switch {
 	case !ap.IsValid():
@@ -22,7 +23,7 @@ func netAddr(n Network, ap netip.AddrPort) net.Addr {
 	return net.UDPAddrFromAddrPort(ap)
 }
 
-// addrPort is the reverse of netAddr. It takes any type of package net with an IP address.
+// addrPort is the inverse of netAddr. It accepts any of package net's types for an IP address.
 func addrPort(a net.Addr) (netip.AddrPort, bool) {
 	switch a := a.(type) {
 	case *net.UDPAddr:
@@ -39,7 +40,8 @@ func addrPort(a net.Addr) (netip.AddrPort, bool) {
 	return netip.AddrPort{}, false
 }
 
-// A purpose is the use of an address, which decides the meaning of an empty host.
+// A purpose tells whether an address is for listening or for dialing, which determines the meaning
+// of an empty host.
 type purpose bool
 
 const (
@@ -47,9 +49,11 @@ const (
 	dialing   purpose = true
 )
 
-// resolve returns the network and the addresses, at least one, for their texts. The addresses are
-// in the order in which to try them.
-func (n *Net) resolve(ctx context.Context, until time.Time, network, address string, why purpose) (Network, []netip.AddrPort, error) {
+// resolve parses network and address, and looks up the host. On success it returns at least one
+// address, in the order in which the addresses should be tried. until is the deadline, or zero.
+func (n *Net) resolve(
+	ctx context.Context, until time.Time, network, address string, why purpose,
+) (Network, []netip.AddrPort, error) {
 	nw, ok := ParseNetwork(network)
 	if !ok {
 		return 0, nil, net.UnknownNetworkError(network)
@@ -79,8 +83,8 @@ func (n *Net) resolve(ctx context.Context, until time.Time, network, address str
 	return nw, addrs, nil
 }
 
-// splitAddress splits an address into host and port. An ICMP address may have no port. An empty
-// address has neither.
+// splitAddress splits an address into host and port. The port is optional in an ICMP address. An
+// empty address has an empty host and port 0.
 func splitAddress(nw Network, address string) (host string, port uint16, err error) {
 	if address == "" {
 		return "", 0, nil
@@ -101,14 +105,31 @@ func splitAddress(nw Network, address string) (host string, port uint16, err err
 	return host, port, err
 }
 
-// services are the ports of service names (IANA's registry), for TCP and UDP alike. They include
-// those that package net has without /etc/services, which belongs to the machine.
+// services maps service names to their ports in IANA's registry, for both TCP and UDP. It includes
+// the names that package net has built in. /etc/services is not read, because it belongs to the
+// machine.
 var services = map[string]uint16{
-	"domain": 53, "ftp": 21, "ftps": 990, "gopher": 70, "http": 80, "https": 443, "imap": 143, "imap2": 143, "imap3": 220,
-	"imaps": 993, "ntp": 123, "pop3": 110, "pop3s": 995, "smtp": 25, "ssh": 22, "submission": 587, "submissions": 465, "telnet": 23,
+	"domain":      53,
+	"ftp":         21,
+	"ftps":        990,
+	"gopher":      70,
+	"http":        80,
+	"https":       443,
+	"imap":        143,
+	"imap2":       143,
+	"imap3":       220,
+	"imaps":       993,
+	"ntp":         123,
+	"pop3":        110,
+	"pop3s":       995,
+	"smtp":        25,
+	"ssh":         22,
+	"submission":  587,
+	"submissions": 465,
+	"telnet":      23,
 }
 
-// parsePort returns the port for a number or the name of a service. An empty one is 0.
+// parsePort returns the port for a number or a service name. An empty string means port 0.
 func parsePort(nw Network, service string) (uint16, error) {
 	port, err := strconv.Atoi(service)
 	switch known, ok := services[strings.ToLower(service)]; {
@@ -141,13 +162,13 @@ func unspecified(nw Network, port uint16, why purpose) []netip.AddrPort {
 		}
 		return addrs
 	}
-	if nw.accepts(netip.IPv6Unspecified()) { // for both families, if nw has both
+	if nw.accepts(netip.IPv6Unspecified()) { // on a dual-stack socket, this covers IPv4 too
 		return []netip.AddrPort{netip.AddrPortFrom(netip.IPv6Unspecified(), port)}
 	}
 	return []netip.AddrPort{netip.AddrPortFrom(netip.IPv4Unspecified(), port)}
 }
 
-// accepts reports whether sockets of n can have the address ip.
+// accepts reports whether sockets of the network n support the address family of ip.
 func (n Network) accepts(ip netip.Addr) bool {
 	switch n {
 	case TCP4, UDP4, ICMP4:

@@ -18,12 +18,14 @@ func WriteBuffers(c net.Conn, v *net.Buffers) (int64, error) {
 func (c *Conn) writeBuffers(v *net.Buffers) (int64, error) {
 	wr := c.s.call(KindWrite)
 	defer wr.free()
-	wr.op.Bufs = slices.Clone(*v) // a transport must not change op.Bufs, but v belongs to the caller
+	// The op gets a copy of the list, because v belongs to the caller.
+	wr.op.Bufs = slices.Clone(*v)
 	err := c.run(&c.writeDeadline, wr)
 	removeWritten(v, wr.op.N)
 	return int64(wr.op.N), c.fail("write", "write", err)
 }
 
+// removeWritten removes the first n bytes from v.
 func removeWritten(v *net.Buffers, n int) {
 	for len(*v) > 0 && n >= len((*v)[0]) {
 		n -= len((*v)[0])

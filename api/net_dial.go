@@ -11,12 +11,13 @@ import (
 	"time"
 )
 
-// This file tries the addresses of a name (RFC 8305, "Happy Eyeballs").
+// This file dials the addresses of a host name (RFC 8305, "Happy Eyeballs").
 
 const (
 	defaultFallbackDelay = 300 * time.Millisecond
 
-	// leastForAddress is the minimum time for an address, if there is so much left.
+	// leastForAddress is the minimum time for the attempt on one address, provided that the dial
+	// has that much time left.
 	leastForAddress = 2 * time.Second
 )
 
@@ -24,7 +25,7 @@ const (
 type dialResult struct {
 	s   *socket
 	r   Result
-	net net.Conn // of package net, instead of s
+	net net.Conn // if not nil, a connection of package net, which replaces s and r
 }
 
 func (c dialResult) close() {
@@ -35,7 +36,7 @@ func (c dialResult) close() {
 	_ = c.s.close()
 }
 
-// end returns the deadline of a dial; zero is none.
+// end returns the deadline of a dial, or the zero time if there is none.
 func (d *Dialer) end(ctx context.Context) time.Time {
 	var end time.Time
 	if d.Timeout != 0 {
@@ -44,8 +45,8 @@ func (d *Dialer) end(ctx context.Context) time.Time {
 	return earlier(ctx, end)
 }
 
-// earlier returns the earlier one of t and the deadline of ctx; zero is none. The deadline of a
-// context counts as a time of the transport's clock.
+// earlier returns the earlier of t and the deadline of ctx. The zero time means no deadline. The
+// context's deadline is interpreted as a time on the transport's clock.
 func earlier(ctx context.Context, t time.Time) time.Time {
 	if deadline, ok := ctx.Deadline(); ok && (t.IsZero() || deadline.Before(t)) {
 		return deadline
@@ -53,11 +54,12 @@ func earlier(ctx context.Context, t time.Time) time.Time {
 	return t
 }
 
-// dialAny connects to one of the addresses of a name. Its errors are those of the net API.
+// dialAny connects to one of addrs. Its errors are already wrapped for the net API.
 func (d *Dialer) dialAny(ctx context.Context, end time.Time, nw Network, addrs []netip.AddrPort) (dialResult, error) {
 	if from := d.LocalAddr.Addr().Unmap(); from.IsValid() && !from.IsUnspecified() {
-		other := func(a netip.AddrPort) bool { return a.Addr().Is4() != from.Is4() }
-		if addrs = slices.DeleteFunc(addrs, other); len(addrs) == 0 {
+		wrongFamily := func(a netip.AddrPort) bool { return a.Addr().Is4() != from.Is4() }
+		addrs = slices.DeleteFunc(addrs, wrongFamily)
+		if len(addrs) == 0 {
 			err := &net.AddrError{Err: "no suitable address found", Addr: d.LocalAddr.String()}
 			return dialResult{}, &net.OpError{Op: "dial", Net: nw.String(), Err: err}
 		}
@@ -79,9 +81,12 @@ func (d *Dialer) dialAny(ctx context.Context, end time.Time, nw Network, addrs [
 	return d.dialParallel(ctx, end, nw, first, second)
 }
 
-// dialParallel dials the addresses of two families: the second when FallbackDelay is over or the
-// first has failed. It returns when both dials have ended.
-func (d *Dialer) dialParallel(ctx context.Context, end time.Time, nw Network, first, second []netip.AddrPort) (dialResult, error) {
+// dialParallel races the addresses of two families. The dial of the second family starts after
+// FallbackDelay, or as soon as the first family has failed. dialParallel returns only when both
+// dials have finished.
+func (d *Dialer) dialParallel(
+	ctx context.Context, end time.Time, nw Network, first, second []netip.AddrPort,
+) (dialResult, error) {
 	ctx, win := context.WithCancel(ctx)
 	defer win()
 	start := make(chan struct{})
@@ -102,7 +107,8 @@ func (d *Dialer) dialParallel(ctx context.Context, end time.Time, nw Network, fi
 		case <-ctx.Done():
 			return
 		}
-		if fallback, fallbackErr = d.dialSerial(ctx, end, nw, second); fallbackErr == nil {
+		fallback, fallbackErr = d.dialSerial(ctx, end, nw, second)
+		if fallbackErr == nil {
 			win()
 		}
 	})
@@ -123,13 +129,13 @@ func (d *Dialer) dialParallel(ctx context.Context, end time.Time, nw Network, fi
 
 var errNotTried = errors.New("not tried")
 
-// dialSerial tries addresses one after the other and returns the first connection. If all fail, the
-// error is that of the first.
+// dialSerial tries the addresses in order, and returns the first connection. If all attempts fail,
+// it returns the error of the first attempt.
 func (d *Dialer) dialSerial(ctx context.Context, end time.Time, nw Network, addrs []netip.AddrPort) (dialResult, error) {
 	var first error
 	for i, addr := range addrs {
-		over := attemptLimit(d.Net.lib.timers.Now(), end, len(addrs)-i, leastForAddress)
-		c, err := d.connect(ctx, over, nw, addr)
+		attemptEnd := attemptLimit(d.Net.lib.timers.Now(), end, len(addrs)-i, leastForAddress)
+		c, err := d.connect(ctx, attemptEnd, nw, addr)
 		if err == nil {
 			return c, nil
 		}

@@ -9,8 +9,9 @@ import (
 	"syscall"
 )
 
-// opError returns an error of the net API: the same that package net returns for err. call is the
-// name of the system call there, unless err has one. nil and io.EOF are returned unchanged.
+// opError wraps err in a [*net.OpError], in the same way as package net. call is the system call
+// that package net would name; it is ignored if err already names one. opError returns nil and
+// io.EOF unchanged.
 func opError(op, call, network string, source, addr net.Addr, err error) error {
 	if err == nil || err == io.EOF {
 		return err
@@ -19,8 +20,10 @@ func opError(op, call, network string, source, addr net.Addr, err error) error {
 	switch {
 	case ok:
 		err = plain.error
-	case err == os.ErrDeadlineExceeded: // net/http gets one for each request, and errors.As allocates
+	case err == os.ErrDeadlineExceeded:
+	// net/http causes this error once per request, and errors.As would allocate.
 	case errors.As(err, new(*os.SyscallError)):
+		// The error already names its system call.
 	case errors.As(err, new(syscall.Errno)):
 		err = callError(call, err)
 	case errors.Is(err, context.Canceled):
@@ -39,10 +42,11 @@ func callError(call string, err error) error {
 	return os.NewSyscallError(call, err)
 }
 
-// verbatim is an error to which no system call is added.
+// verbatim marks an error to which opError must not add the name of a system call.
 type verbatim struct{ error }
 
-// canceled and timedOut are the errors of contexts, with the texts of package net.
+// canceled and timedOut replace the errors of package context. They have the same messages as in
+// package net.
 type (
 	canceled struct{}
 	timedOut struct{}

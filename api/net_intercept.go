@@ -60,8 +60,9 @@ func (i *Interceptor) Next() (*PendingConn, error) {
 		return nil, i.e.failHere("accept", "accept", err)
 	}
 	return &PendingConn{
-		s:      s.lib.addAccepted(c.op.NewSock, s.net),
-		source: unmap(c.op.Peer), destination: unmap(c.op.Local),
+		s:           s.lib.addAccepted(c.op.NewSock, s.net),
+		source:      unmap(c.op.Peer),
+		destination: unmap(c.op.Local),
 	}, nil
 }
 
@@ -73,13 +74,15 @@ func (i *Interceptor) Next() (*PendingConn, error) {
 // EADDRNOTAVAIL if the interceptor would not receive such a datagram, with ENETUNREACH if there is
 // no route to source, and with EOPNOTSUPP for TCP.
 func (i *Interceptor) Open(source, destination netip.AddrPort) (net.Conn, error) {
-	s, p := i.e.s, &PendingConn{source: unmap(source), destination: unmap(destination)}
+	s := i.e.s
+	p := &PendingConn{source: unmap(source), destination: unmap(destination)}
 	err := error(syscall.EOPNOTSUPP)
 	if !s.net.Stream() {
 		c := s.call(KindAccept)
 		defer c.free()
 		c.op.Opt = conversation{p.source, p.destination}
-		if err = i.e.run(&i.e.writeDeadline, c); err == nil {
+		err = i.e.run(&i.e.writeDeadline, c)
+		if err == nil {
 			p.s = s.lib.addAccepted(c.op.NewSock, s.net)
 			return p.Accept()
 		}
@@ -87,7 +90,8 @@ func (i *Interceptor) Open(source, destination netip.AddrPort) (net.Conn, error)
 	return nil, opError("open", "accept", s.net.String(), netAddr(s.net, source), netAddr(s.net, destination), err)
 }
 
-// A conversation is the option of the accept of Open. Package stack recognizes it by its method Conversation.
+// A conversation is the option that Open passes with its accept op. Package stack recognizes the
+// option by its Conversation method.
 type conversation struct{ source, destination netip.AddrPort }
 
 func (conversation) option() {}
@@ -148,7 +152,7 @@ func (p *PendingConn) accept() error {
 		return err
 	}
 	if p.answered.Swap(true) {
-		return net.ErrClosed // by a concurrent Refuse
+		return net.ErrClosed // a concurrent Refuse has closed the socket
 	}
 	return nil
 }

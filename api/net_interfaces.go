@@ -2,8 +2,9 @@ package api
 
 import "net"
 
-// A program that needs more than the methods of net.Conn often asserts *net.TCPConn. It finds none on a host of package
-// stack. The interfaces below have the same methods, and both *net.TCPConn and [*Conn] implement them.
+// A program that needs more than the methods of net.Conn often uses a type assertion to
+// *net.TCPConn, which fails on a host of package stack. It can assert the interfaces below instead,
+// which both *net.TCPConn and [*Conn] implement.
 
 // HalfCloser shuts down one direction of a TCP connection.
 type HalfCloser interface {

@@ -28,7 +28,8 @@ func (l *Listener) Accept() (net.Conn, error) {
 	if err := l.e.run(&l.e.readDeadline, c); err != nil {
 		return nil, l.e.failHere("accept", "accept", err)
 	}
-	return s.lib.net.conn(s.lib.addAccepted(c.op.NewSock, s.net), unmap(c.op.Local), unmap(c.op.Peer), l.keepAlive), nil
+	accepted := s.lib.addAccepted(c.op.NewSock, s.net)
+	return s.lib.net.conn(accepted, unmap(c.op.Local), unmap(c.op.Peer), l.keepAlive), nil
 }
 
 // Close closes the listener. Pending accepts fail with [net.ErrClosed], and connections still in

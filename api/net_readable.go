@@ -34,10 +34,17 @@ import (
 func (c *Conn) AfterReadable(f func()) (stop func() bool) {
 	l := c.s.lib
 	w := &watch{deadline: &c.readDeadline, f: f}
-	w.place.of, w.deadlinePlace.of = w, &w.call
-	c.s.attach(w.begin(l, c.s.t, KindRead)).buffer(nil)
-	w.op.WaitOnly, w.op.Done = true, w.finish
-	if c.closed.Load() || w.deadline.begin(&w.call) != nil {
+	w.place.of = w
+	w.deadlinePlace.of = &w.call
+	c.s.attach(w.begin(l, c.s.t, KindRead))
+	w.buffer(nil)
+	w.op.WaitOnly = true
+	w.op.Done = w.finish
+	if c.closed.Load() {
+		w.op.Complete()
+		return w.stop
+	}
+	if err := w.deadline.begin(&w.call); err != nil {
 		w.op.Complete()
 		return w.stop
 	}
@@ -49,8 +56,9 @@ func (c *Conn) AfterReadable(f func()) (stop func() bool) {
 	return w.stop
 }
 
-// A watch is a call of AfterReadable: a read that only waits, and for which no goroutine waits. It is not pooled, because
-// the program may keep stop for any time.
+// A watch is a pending call of AfterReadable. Its op is a read that consumes no data, and no
+// goroutine of the program blocks on it. Watches are not pooled, because the program may keep the
+// stop function indefinitely.
 type watch struct {
 	call
 	deadline *deadline
@@ -59,11 +67,13 @@ type watch struct {
 	place    node[watch] // in LibOS.watches
 }
 
-// finish is the op's Done. It drops the result, which the Read in f gets again.
+// finish is the op's Done function. It discards the op's result, because the Read in f gets the
+// same result again.
 func (w *watch) finish(op *Op) {
 	w.deadline.end(&w.call)
 	switch {
 	case w.decided.Swap(true):
+		// The watch was stopped.
 	case op.Err == nil || op.Err == os.ErrDeadlineExceeded:
 		go w.f()
 	default:
@@ -83,7 +93,8 @@ func (w *watch) stop() bool {
 	return true
 }
 
-// addWatch makes a goroutine wait until w is done, because a Turner may run turns only while one waits.
+// addWatch ensures that a goroutine waits until w is done, because a Turner might run turns only
+// while some goroutine is waiting.
 func (l *LibOS) addWatch(w *watch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -97,7 +108,8 @@ func (l *LibOS) addWatch(w *watch) {
 	}
 }
 
-// awaitWatches waits for the oldest watch until none is left. Its turns complete the others, too.
+// awaitWatches waits for one watch after another, oldest first, until none is left. The turns that
+// it runs complete the other watches too.
 func (l *LibOS) awaitWatches() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -110,16 +122,16 @@ func (l *LibOS) awaitWatches() {
 }
 
 const (
-	throttleSlots    = 256                    // functions that run at a time
-	throttleSlotTime = 100 * time.Millisecond // how long one of them occupies its slot at most
+	throttleSlots    = 256                    // maximum number of functions that run at a time
+	throttleSlotTime = 100 * time.Millisecond // maximum time for which a function holds its slot
 )
 
-// A throttle starts functions in order, each in a goroutine of its own, and limits how many run at a time. The zero value
-// works. Its lock is a leaf.
+// A throttle starts functions in order, each in its own goroutine, and limits how many run at a
+// time. The zero value is ready to use. No other lock is acquired while its mutex is held.
 type throttle struct {
 	mu       sync.Mutex
-	occupied int // slots
-	waiting  []func()
+	occupied int      // number of slots in use
+	waiting  []func() // functions that wait for a slot, oldest first
 }
 
 // start runs f when a slot is free. It does not block.
@@ -137,18 +149,21 @@ func (t *throttle) start(f func()) {
 func (t *throttle) run(f func()) {
 	release := sync.OnceFunc(t.release)
 	defer release()
-	defer time.AfterFunc(throttleSlotTime, release).Stop()
+	timer := time.AfterFunc(throttleSlotTime, release)
+	defer timer.Stop()
 	f()
 }
 
-// release gives a slot to the next function, or frees it.
+// release passes a slot on to the next waiting function, or frees the slot if none is waiting.
 func (t *throttle) release() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.waiting) == 0 {
-		t.occupied, t.waiting = t.occupied-1, nil
+		t.occupied--
+		t.waiting = nil
 		return
 	}
 	go t.run(t.waiting[0])
-	t.waiting[0], t.waiting = nil, t.waiting[1:]
+	t.waiting[0] = nil
+	t.waiting = t.waiting[1:]
 }

@@ -24,11 +24,12 @@ type NetSockets interface {
 	SetNetOption(c syscall.RawConn, network string, o Option) error
 }
 
-// netSockets returns the transport if package net makes the sockets of a network, else nil. For
-// ICMP package net has no sockets that work without root.
+// netSockets returns the transport if sockets for the given network should come from package net,
+// and nil otherwise. ICMP sockets never do, because package net's ICMP sockets require root.
 func (n *Net) netSockets(network string) NetSockets {
 	sockets, ok := n.lib.transport.(NetSockets)
-	if nw, known := ParseNetwork(network); !ok || known && nw.icmp() {
+	nw, known := ParseNetwork(network)
+	if !ok || (known && nw.icmp()) {
 		return nil
 	}
 	n.lib.mu.Lock()
@@ -39,7 +40,7 @@ func (n *Net) netSockets(network string) NetSockets {
 	return sockets
 }
 
-// closedSockets are the NetSockets of a LibOS after its Exit.
+// closedSockets replaces the NetSockets of a LibOS that has exited. Dials and listens fail.
 type closedSockets struct{ NetSockets }
 
 func (closedSockets) DialNet(_ context.Context, _ *net.Dialer, network, _ string) (net.Conn, error) {
@@ -54,17 +55,20 @@ func (closedSockets) ListenPacketNet(_ context.Context, _ *net.ListenConfig, net
 	return nil, &net.OpError{Op: "listen", Net: network, Err: net.ErrClosed}
 }
 
-// isEmpty reports whether k has neither Servers, Hosts, Search nor Known. Then names on [NetSockets]
-// are looked up as the machine does.
+// isEmpty reports whether Servers, Hosts, Search and Known are all unset. A transport with
+// [NetSockets] then uses the machine's resolver.
 func (k *Names) isEmpty() bool {
 	return len(k.Servers) == 0 && len(k.Hosts) == 0 && len(k.Search) == 0 && k.Known == nil
 }
 
-// packageNet returns a dialer of package net with the settings of d.
+// packageNet returns a [net.Dialer] with the settings of d.
 func (d *Dialer) packageNet(sockets NetSockets, nw Network) *net.Dialer {
 	own := &net.Dialer{
-		Timeout: d.Timeout, FallbackDelay: d.FallbackDelay, KeepAlive: d.KeepAlive, KeepAliveConfig: d.KeepAliveConfig,
-		LocalAddr: netAddr(nw, d.LocalAddr),
+		Timeout:         d.Timeout,
+		FallbackDelay:   d.FallbackDelay,
+		KeepAlive:       d.KeepAlive,
+		KeepAliveConfig: d.KeepAliveConfig,
+		LocalAddr:       netAddr(nw, d.LocalAddr),
 	}
 	if len(d.Options) == 0 && d.Control == nil {
 		return own
@@ -84,20 +88,24 @@ func (d *Dialer) packageNet(sockets NetSockets, nw Network) *net.Dialer {
 	return own
 }
 
-// dialNet connects a socket of package net to one address until end, if that is not zero. Its
-// errors are not wrapped.
-func (d *Dialer) dialNet(ctx context.Context, sockets NetSockets, end time.Time, nw Network, addr netip.AddrPort) (net.Conn, error) {
+// dialNet connects to one address through package net. end is the deadline, or zero. The error is
+// not wrapped in a [*net.OpError].
+func (d *Dialer) dialNet(
+	ctx context.Context, sockets NetSockets, end time.Time, nw Network, addr netip.AddrPort,
+) (net.Conn, error) {
 	own := d.packageNet(sockets, nw)
-	own.Timeout, own.Deadline = 0, end
+	own.Timeout = 0
+	own.Deadline = end
 	c, err := sockets.DialNet(ctx, own, nw.ofFamily(addr.Addr()), addr.String())
-	if op := (*net.OpError)(nil); errors.As(err, &op) {
+	var op *net.OpError
+	if errors.As(err, &op) {
 		err = op.Err
 	}
 	return c, err
 }
 
-// packageNet returns a configuration of package net with the settings of c, except the backlog,
-// which package net chooses.
+// packageNet returns a [net.ListenConfig] with the settings of c. The backlog is left to package
+// net.
 func (c *ListenConfig) packageNet(sockets NetSockets) *net.ListenConfig {
 	own := &net.ListenConfig{KeepAlive: c.KeepAlive, KeepAliveConfig: c.KeepAliveConfig}
 	if len(c.Options) == 0 {
@@ -114,8 +122,8 @@ func (c *ListenConfig) packageNet(sockets NetSockets) *net.ListenConfig {
 	return own
 }
 
-// address returns the address to listen on, for package net. It resolves a name if c.Net has
-// [Names]; otherwise package net does.
+// address returns the listen address to pass to package net. If c.Net has [Names], address resolves
+// a host name itself. Otherwise it leaves the name to package net.
 func (c *ListenConfig) address(ctx context.Context, network, address string) (string, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || host == "" || c.Net.names.Load().isEmpty() {

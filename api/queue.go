@@ -49,7 +49,7 @@ func (l *LibOS) newQueue(op string, t Transport, n Network, o Option) (QD, error
 	return qd, nil
 }
 
-// addQueue gives s a descriptor, or 0 if all are in use. l.mu is held.
+// addQueue assigns a descriptor to s. It returns 0 if all descriptors are in use. l.mu is held.
 func (l *LibOS) addQueue(s *socket) QD {
 	s.qd = l.queues.add(s)
 	return s.qd
@@ -123,7 +123,7 @@ func (l *LibOS) Close(qd QD) error {
 	return l.fail("close", qd, netip.AddrPort{}, err)
 }
 
-// removeQueue makes a descriptor void, and returns its socket.
+// removeQueue invalidates a descriptor, and returns its socket.
 func (l *LibOS) removeQueue(qd QD) (*socket, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -134,6 +134,7 @@ func (l *LibOS) removeQueue(qd QD) (*socket, error) {
 	return s, nil
 }
 
+// socket returns the socket of a descriptor. op names the call in errors.
 func (l *LibOS) socket(op string, qd QD) (*socket, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

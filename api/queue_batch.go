@@ -6,10 +6,11 @@ import (
 	"syscall"
 )
 
-// Batches have the names and behaviour of ipv4.PacketConn in golang.org/x/net, but its message type allocates
-// addresses. With a list of pops, each datagram would need a completion. One buffer with many datagrams, as with
-// Linux's UDP_GRO, would be a format that every program has to parse. The price: a batch that waits holds the caller's
-// memory.
+// Batches follow the names and behaviour of ipv4.PacketConn in golang.org/x/net, but have their own
+// message type, because the type in that package allocates addresses. The drawback of batches is
+// that a pending batch holds the caller's memory. The alternatives are worse: a list of pops would
+// need one completion per datagram, and a single buffer with many datagrams, as with Linux's
+// UDP_GRO, is a format that every program would have to parse.
 
 // A Message is one datagram of a batch, stored in the caller's memory.
 type Message struct {
@@ -75,7 +76,8 @@ func (c *PacketConn) ReadBatch(ms []Message) (int, error) {
 
 func unmapAll(ms []Message) {
 	for i := range ms {
-		ms[i].Addr, ms[i].Local = unmap(ms[i].Addr), ms[i].Local.Unmap()
+		ms[i].Addr = unmap(ms[i].Addr)
+		ms[i].Local = ms[i].Local.Unmap()
 	}
 }
 
@@ -89,7 +91,8 @@ func (c *PacketConn) WriteBatch(ms []Message) (int, error) {
 	for i := range ms {
 		switch {
 		case c.connected && ms[i].Addr.IsValid():
-			return 0, opError("write", "sendmmsg", c.network, c.local, netAddr(c.s.net, ms[i].Addr), net.ErrWriteToConnected)
+			to := netAddr(c.s.net, ms[i].Addr)
+			return 0, opError("write", "sendmmsg", c.network, c.local, to, net.ErrWriteToConnected)
 		case !c.connected && !ms[i].Addr.IsValid():
 			return 0, opError("write", "sendmmsg", c.network, c.local, nil, errMissingAddress)
 		}

@@ -69,12 +69,15 @@ func (l *LibOS) Wait(ctx context.Context, id Token) (done Completion, err error)
 	return done, err
 }
 
-// waitInto is the body of Wait. Wait is inlined, which saves copies of the long result.
+// waitInto implements Wait. The split lets Wait be inlined, which avoids copying the large result.
 func (l *LibOS) waitInto(ctx context.Context, id Token, done *Completion) (err error) {
 	l.mu.Lock()
 	e := l.tokens.find(id)
-	if e != nil && !e.isDone() && l.receiveFirst(ctx) {
-		e = l.tokens.find(id)
+	if e != nil && !e.isDone() {
+		unlocked := l.receiveFirst(ctx)
+		if unlocked {
+			e = l.tokens.find(id)
+		}
 	}
 	if e == nil || !e.isDone() || e.w != nil {
 		l.mu.Unlock()
@@ -86,8 +89,8 @@ func (l *LibOS) waitInto(ctx context.Context, id Token, done *Completion) (err e
 	return nil
 }
 
-// receiveFirst lets the transport receive before a goroutine becomes a waiter. It reports whether it has released l.mu
-// meanwhile.
+// receiveFirst lets the transport receive packets, which may spare the caller from becoming a
+// waiter. The caller holds l.mu. receiveFirst reports whether it has temporarily released l.mu.
 func (l *LibOS) receiveFirst(ctx context.Context) bool {
 	if l.direct == nil || ctx.Err() != nil {
 		return false
@@ -99,8 +102,8 @@ func (l *LibOS) receiveFirst(ctx context.Context) bool {
 	return true
 }
 
-// unlockAndSend unlocks l.mu after completions were taken. If the bytes of one of their pushes still wait for those of
-// other calls, it sends them.
+// unlockAndSend releases l.mu after the caller has taken completions. If one of them belongs to a
+// push whose data was deferred to share a doorbell with later calls, unlockAndSend sends that data.
 func (l *LibOS) unlockAndSend() {
 	if !l.tookUnsent {
 		l.mu.Unlock()
@@ -156,7 +159,7 @@ func (l *LibOS) WaitAll(ctx context.Context, ids []Token) ([]Completion, error) 
 	if err == nil {
 		for _, id := range ids {
 			e := l.tokens.find(id)
-			l.dequeue(e) // so that no other goroutine takes it
+			l.dequeue(e) // so that no other goroutine takes the completion
 			if !e.isDone() {
 				w.left++
 			}
@@ -176,8 +179,8 @@ func (l *LibOS) WaitAll(ctx context.Context, ids []Token) ([]Completion, error) 
 	return all, nil
 }
 
-// reserve makes w the waiter of the tokens. It returns the number of tokens reserved, which is
-// smaller after an error. l.mu is held.
+// reserve registers w as the waiter for the given tokens. It returns how many tokens it has
+// reserved, which is less than len(ids) after an error. l.mu is held.
 func (l *LibOS) reserve(w *waiter, ids []Token) (int, error) {
 	if len(ids) == 0 {
 		return 0, &Error{Op: "wait", Err: syscall.EINVAL}
@@ -188,7 +191,7 @@ func (l *LibOS) reserve(w *waiter, ids []Token) (int, error) {
 		case e == nil:
 			return i, &Error{Op: "wait", Err: syscall.EINVAL}
 		case e.w == w:
-			return i, &Error{Op: "wait", QD: e.qd, Err: syscall.EINVAL} // twice
+			return i, &Error{Op: "wait", QD: e.qd, Err: syscall.EINVAL} // ids lists the token twice
 		case e.w != nil:
 			return i, &Error{Op: "wait", QD: e.qd, Err: syscall.EBUSY}
 		}
@@ -197,8 +200,8 @@ func (l *LibOS) reserve(w *waiter, ids []Token) (int, error) {
 	return len(ids), nil
 }
 
-// release ends the reservation. Completions that came meanwhile go to the completion queue, except
-// that of the chosen index. l.mu is held.
+// release undoes reserve. Completions that have arrived in the meantime go to the completion queue,
+// except for ids[chosen]. chosen is -1 if the caller takes no completion. l.mu is held.
 func (l *LibOS) release(w *waiter, ids []Token, chosen int) {
 	for _, id := range ids {
 		e := l.tokens.find(id)
@@ -214,10 +217,12 @@ func (l *LibOS) release(w *waiter, ids []Token, chosen int) {
 
 // firstDone returns the index of the op that was done first, or -1. l.mu is held.
 func (l *LibOS) firstDone(ids []Token) int {
-	first, order := -1, uint64(0)
+	first := -1
+	var order uint64
 	for i, id := range ids {
 		if e := l.tokens.find(id); e != nil && e.isDone() && (first < 0 || e.order < order) {
-			first, order = i, e.order
+			first = i
+			order = e.order
 		}
 	}
 	return first
@@ -233,7 +238,10 @@ func (l *LibOS) WaitNext(ctx context.Context, out []Completion) (int, error) {
 	}
 	l.mu.Lock()
 	defer l.unlockAndSend()
-	if l.completionQueue.n == 0 && (!l.receiveFirst(ctx) || l.completionQueue.n == 0) {
+	if l.completionQueue.n == 0 {
+		l.receiveFirst(ctx)
+	}
+	if l.completionQueue.n == 0 {
 		if err := l.waitReady(ctx); err != nil {
 			return 0, err
 		}
@@ -274,7 +282,9 @@ func (l *LibOS) takeReady(out []Completion) int {
 	for i := range out[:n] {
 		l.take(l.oldest(), &out[i])
 	}
-	l.tookUnsent = l.tookUnsent && l.completionQueue.n == 0 // otherwise more calls will probably follow
+	// While completions remain, more calls will probably follow, so deferred data can wait for
+	// them.
+	l.tookUnsent = l.tookUnsent && l.completionQueue.n == 0
 	return n
 }
 
@@ -318,9 +328,14 @@ func (l *LibOS) Completions(ctx context.Context) iter.Seq2[Completion, error] {
 	}
 }
 
-// take fills in the zero completion of a call that is done, and makes its token void. l.mu is held.
+// take moves the result of a finished call into done, which must be zero, and invalidates the
+// token. l.mu is held.
 func (l *LibOS) take(e *completion, done *Completion) {
-	done.Token, done.QD, done.Op, done.N = e.id, e.qd, e.opcode, e.n // field by field: a literal is copied over the stack
+	// Set the fields separately, because a struct literal would be copied via the stack.
+	done.Token = e.id
+	done.QD = e.qd
+	done.Op = e.opcode
+	done.N = e.n
 	done.SGA = e.sga
 	if e.call != nil {
 		e.call.addResults(done)
@@ -332,10 +347,13 @@ func (l *LibOS) take(e *completion, done *Completion) {
 	l.outstanding--
 }
 
-// addResults fills in the results that are not just bytes of a stream.
+// addResults copies the call's remaining results to done. A plain transfer of stream data has none.
 func (c *call) addResults(done *Completion) {
-	op, accepted := &c.op, c.queueOp.sock
-	done.EOF, done.Truncated, done.Batch = op.EOF, op.Truncated, op.Batch
+	op := &c.op
+	accepted := c.queueOp.sock
+	done.EOF = op.EOF
+	done.Truncated = op.Truncated
+	done.Batch = op.Batch
 	err := op.Err
 	switch {
 	case done.Op == OpPop && op.Batch != nil:
@@ -343,7 +361,9 @@ func (c *call) addResults(done *Completion) {
 	case done.Op == OpPop:
 		done.From = unmap(op.From)
 	case accepted != nil:
-		done.New, done.From, done.To = accepted.qd, unmap(op.Peer), unmap(op.Local)
+		done.New = accepted.qd
+		done.From = unmap(op.Peer)
+		done.To = unmap(op.Local)
 		if done.New == 0 { // all descriptors are in use
 			go accepted.close()
 			err = syscall.EMFILE

@@ -2,10 +2,12 @@ package api
 
 import "github.com/ringtail-net/ringtail/internal/direct"
 
-// Pushes and pops on a stream of a host need no op, as long as their result is bytes. The functions here return the
-// zero Token if they have done nothing. The call is then made with an op, which also finds its error.
+// This file is the fast path of the queue API. A push or pop on a host's stream socket needs no op,
+// provided that it simply transfers data. pushDirect and popDirect return the zero Token if they
+// have done nothing. The caller then falls back to an op, which also reports any error.
 
-// admitDirect is admit for a call without an op. It returns nil in place of an error. l.mu is held.
+// admitDirect returns the socket of qd if a call on it may take the fast path, and nil otherwise.
+// Unlike admit, it does not count the call. l.mu is held.
 func (l *LibOS) admitDirect(qd QD) *socket {
 	s := l.queues.find(qd)
 	if s == nil || s.stream == nil || l.exiting || l.outstanding >= l.cfg.MaxOps {
@@ -14,7 +16,8 @@ func (l *LibOS) admitDirect(qd QD) *socket {
 	return s
 }
 
-// delay returns Soon in place of Now if the caller has completions to take: see submit. l.mu is held.
+// delay turns Now into Soon while the caller has unread completions, because more calls will
+// probably follow. See submit. l.mu is held.
 func (l *LibOS) delay(when direct.When) direct.When {
 	if when == direct.Now && l.completionQueue.n > 0 {
 		return direct.Soon
@@ -22,7 +25,8 @@ func (l *LibOS) delay(when direct.When) direct.When {
 	return when
 }
 
-// pushDirect pushes one buffer, if the stream takes all of it now.
+// pushDirect pushes an SGA that has a single buffer, if the stream can accept all of it
+// immediately.
 func (l *LibOS) pushDirect(qd QD, sga *SGA, when direct.When) (id Token) {
 	if len(sga.Segs) != 1 || !sga.isLive() {
 		return 0
@@ -42,7 +46,10 @@ func (l *LibOS) pushDirect(qd QD, sga *SGA, when direct.When) (id Token) {
 	if written {
 		sga.given()
 		e := l.tokens.add(qd, OpPush)
-		id, e.sga, e.n, e.unsent = e.id, *sga, len(sga.Segs[0]), when != direct.Now
+		id = e.id
+		e.sga = *sga
+		e.n = len(sga.Segs[0])
+		e.unsent = when != direct.Now
 		l.complete(e)
 	} else {
 		l.forget()
@@ -51,12 +58,15 @@ func (l *LibOS) pushDirect(qd QD, sga *SGA, when direct.When) (id Token) {
 	return id
 }
 
-// A waitingPop is the pop without an op that a socket may have. The mutex of the LibOS guards it, except for block.
+// A waitingPop is a pending pop that has no op. A socket has at most one. The LibOS's mutex guards
+// all fields except block.
 type waitingPop struct {
-	id    Token  // 0: there is none
-	most  int    // bytes
-	block *block // its memory, once bytes have arrived
-	call  *call  // its op, once it needs one: to be cancelled or dropped, or for another result than bytes
+	id       Token // 0 if no pop is waiting
+	maxBytes int
+	block    *block // the pop's memory, once data has arrived
+	// call is the pop's op. It is created only if the pop is cancelled or dropped, or if the result
+	// is EOF or an error.
+	call *call
 }
 
 // popDirect starts a pop of at most n bytes.
@@ -71,31 +81,40 @@ func (l *LibOS) popDirect(qd QD, n int, when direct.When) Token {
 	l.outstanding++
 	e := l.tokens.add(qd, OpPop)
 	id := e.id
-	e.popping, s.pop.id, s.pop.most, when = s, id, n, l.delay(when)
-	if l.cores != nil && !l.followPop(s) {
-		when = max(when, direct.Soon)
+	e.popping = s
+	s.pop.id = id
+	s.pop.maxBytes = n
+	when = l.delay(when)
+	if l.cores != nil {
+		isNear := l.followPop(s)
+		if !isNear {
+			when = max(when, direct.Soon)
+		}
 	}
 	l.mu.Unlock()
-	if r := (*popReader)(s); !s.stream.Pop(r, when) {
+	r := (*popReader)(s)
+	if !s.stream.Pop(r, when) {
 		r.takeCall().submitOrPost(when != direct.Now)
 	}
 	return id
 }
 
-// pendingCall returns the op of a token that is not done. A waiting pop gets one now. The mutex of the LibOS is held.
+// pendingCall returns the call of a token that is not done. For a waiting pop, it creates the call
+// if necessary. The LibOS's mutex is held.
 func (e *completion) pendingCall() *call {
-	if s := e.popping; e.call == nil {
-		s.pop.call = s.tokenCall(e, &Submission{Op: OpPop, N: s.pop.most})
-		s.pop.call.op.SetCore(s.stream.Core()) // it is not submitted, but may be cancelled
+	if e.call == nil {
+		s := e.popping
+		s.pop.call = s.tokenCall(e, &Submission{Op: OpPop, N: s.pop.maxBytes})
+		s.pop.call.op.SetCore(s.stream.Core()) // the op is not submitted, but may be cancelled
 	}
 	return e.call
 }
 
-// A popReader is the waiting pop of a socket as a direct.Reader.
+// A popReader implements direct.Reader for the waiting pop of a socket.
 type popReader socket
 
 func (r *popReader) Alloc(n int) []byte {
-	r.pop.block = r.lib.blocks.get(min(n, r.pop.most))
+	r.pop.block = r.lib.blocks.get(min(n, r.pop.maxBytes))
 	return r.pop.block.one[0]
 }
 
@@ -121,7 +140,7 @@ func (r *popReader) Filled(n int) {
 
 func (r *popReader) Op() any { return &r.takeCall().op }
 
-// takeCall ends the waiting pop, and returns the op that continues it.
+// takeCall converts the waiting pop into an ordinary call, and returns that call.
 func (r *popReader) takeCall() *call {
 	l := r.lib
 	l.mu.Lock()

@@ -45,8 +45,9 @@ func (e *Error) Timeout() bool {
 	return errors.As(e.Err, &t) && t.Timeout()
 }
 
-// fail makes an Error of the error of a call, and nil of nil. It returns EBADF if the descriptor
-// was closed during the call, or if the host is shutting down and has closed its listeners.
+// fail wraps err in an Error, or returns nil if err is nil. While the LibOS is open, it reports
+// net.ErrClosed as EBADF. That happens if the descriptor was closed during the call, or if the host
+// is shutting down and has closed its listeners.
 func (l *LibOS) fail(op string, qd QD, addr netip.AddrPort, err error) error {
 	if err == nil {
 		return nil

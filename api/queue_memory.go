@@ -56,12 +56,12 @@ func (m MemoryLimit) check() (MemoryLimit, error) {
 // queues, wrap this transport, and pass the wrapper in that field.
 func NewMemory() Transport { return new(memory) }
 
-// memory is the transport of memory queues. Its ops take no time, so one lock is enough for all of
-// them.
+// memory is the transport of memory queues. Its ops execute quickly, so a single lock is enough for
+// all queues.
 type memory struct {
-	mu     sync.Mutex // guards all fields, also those of the queues
+	mu     sync.Mutex // guards all fields, and all fields of the queues
 	queues list[memoryQueue]
-	made   uint64
+	made   uint64 // number of queues that were ever created
 	closed bool
 }
 
@@ -96,7 +96,14 @@ func (m *memory) Cancel(t Ticket, cause error) {
 		return
 	}
 	q, ok := op.Sock.(*memoryQueue)
-	if ok && q.m == m && (q.reads.Remove(op) || q.writes.Remove(op)) {
+	if !ok || q.m != m {
+		return
+	}
+	removed := q.reads.Remove(op)
+	if !removed {
+		removed = q.writes.Remove(op)
+	}
+	if removed {
 		op.finish(cause)
 	}
 }
@@ -114,7 +121,7 @@ func (m *memory) Close() error {
 // open executes KindSocket.
 func (m *memory) open(op *Op) error {
 	limit, ok := op.Opt.(MemoryLimit)
-	if op.Network != Memory || op.Opt != nil && !ok {
+	if op.Network != Memory || (op.Opt != nil && !ok) {
 		return syscall.EPROTONOSUPPORT
 	}
 	limit, err := limit.check()
@@ -129,8 +136,8 @@ func (m *memory) open(op *Op) error {
 	return nil
 }
 
-// A memoryQueue is a socket of memory. While reads wait it has no messages; while writes wait it
-// has at least one.
+// A memoryQueue is a socket of the memory transport. Reads wait only while the queue is empty, and
+// writes wait only while it holds at least one message.
 type memoryQueue struct {
 	m      *memory
 	number uint64
@@ -138,9 +145,9 @@ type memoryQueue struct {
 
 	limit         MemoryLimit
 	messages      ring
-	bytes         int // of the messages
-	reads, writes OpList
-	shut          bool // in either direction: no more messages are accepted
+	bytes         int    // total size of the messages
+	reads, writes OpList // the ops that are waiting
+	shut          bool   // either direction is shut down, so no more messages are accepted
 }
 
 func (q *memoryQueue) Number() uint64 { return q.number }
@@ -181,13 +188,14 @@ func (q *memoryQueue) write(op *Op) {
 	}
 }
 
-// room reports whether a message of n bytes fits. In an empty queue every message does. Otherwise a
-// write could wait for ever after the limit was lowered.
+// room reports whether a message of n bytes fits. Any message fits into an empty queue, because
+// otherwise a write could wait forever after the limit was lowered.
 func (q *memoryQueue) room(n int) bool {
-	return q.messages.n == 0 || q.messages.n < q.limit.Messages && q.bytes+n <= q.limit.Bytes
+	return q.messages.n == 0 || (q.messages.n < q.limit.Messages && q.bytes+n <= q.limit.Bytes)
 }
 
-// accept takes the message of a write, and completes the write.
+// accept passes the message of a write to a waiting read, or else queues it. It then completes the
+// write.
 func (q *memoryQueue) accept(op *Op) {
 	msg := newMessage(op.Bufs)
 	op.N = msg.n
@@ -215,7 +223,7 @@ func (q *memoryQueue) read(op *Op) {
 	}
 }
 
-// acceptWrites accepts the messages of writes that wait, as long as there is room.
+// acceptWrites accepts waiting writes for as long as there is room.
 func (q *memoryQueue) acceptWrites() {
 	for op := q.writes.Front(); op != nil && q.room(int(op.Mark)); op = q.writes.Front() {
 		q.accept(q.writes.Pop())
@@ -233,7 +241,7 @@ func (q *memoryQueue) shutdown(how Shut) {
 	}
 }
 
-// discard drops the messages, and ends the writes that wait with cause.
+// discard drops all messages, and fails the waiting writes with cause.
 func (q *memoryQueue) discard(cause error) {
 	for q.messages.n > 0 {
 		q.messages.pop().drop()

@@ -1,8 +1,8 @@
 package api
 
-// A message is the copy of a push in a memory queue.
+// A message is a memory queue's copy of the data of one push.
 type message struct {
-	memory *block // nil if n is 0; in no SGA yet
+	memory *block // nil if n is 0; no SGA owns it yet
 	n      int
 }
 
@@ -15,12 +15,13 @@ func newMessage(bufs [][]byte) message {
 	return m
 }
 
-// deliver completes a read with the message. A pop of the queue API gets the memory itself; any
-// other read gets a copy, as from every other transport.
+// deliver completes a read with the message. A pop of the queue API takes over the message's
+// memory. Any other read receives a copy, as it would from every other transport.
 func (m message) deliver(op *Op) {
 	op.N = m.n
 	if op.Max > 0 && op.N > op.Max {
-		op.N, op.Truncated = op.Max, true
+		op.N = op.Max
+		op.Truncated = true
 	}
 	c, pop := op.User.(*call)
 	switch {
@@ -55,18 +56,21 @@ func scatter(to, from [][]byte) (n int) {
 				if len(to) == 0 {
 					return n
 				}
-				room, to = to[0], to[1:]
+				room = to[0]
+				to = to[1:]
 			}
 			k := copy(room, p)
-			n, room, p = n+k, room[k:], p[k:]
+			n += k
+			room = room[k:]
+			p = p[k:]
 		}
 	}
 	return n
 }
 
-// A ring is a queue of messages that grows as needed, and does not shrink.
+// A ring is a circular buffer of messages. It grows as needed, and never shrinks.
 type ring struct {
-	slots []message // a power of two, or none
+	slots []message // the length is zero or a power of two
 	first int
 	n     int
 }
@@ -76,7 +80,8 @@ func (r *ring) push(m message) {
 		bigger := make([]message, max(2*r.n, 8))
 		k := copy(bigger, r.slots[r.first:])
 		copy(bigger[k:], r.slots[:r.first])
-		r.slots, r.first = bigger, 0
+		r.slots = bigger
+		r.first = 0
 	}
 	r.slots[(r.first+r.n)&(len(r.slots)-1)] = m
 	r.n++
@@ -91,7 +96,7 @@ func (r *ring) pop() message {
 	return m
 }
 
-// finish completes the op with an error, or with nil.
+// finish completes the op with err, which may be nil.
 func (o *Op) finish(err error) {
 	o.Err = err
 	o.Complete()

@@ -5,30 +5,30 @@ import (
 	"slices"
 )
 
-// A completion is what a token stands for, until it is taken. It is a small value in LibOS.tokens, which the mutex of the
-// LibOS guards.
+// A completion is the state of a token, from the start of its call until its result is taken.
+// Completions are stored by value in LibOS.tokens, under the LibOS's mutex.
 type completion struct {
-	id      Token   // without the index if the row is free
-	popping *socket // of a pop that has begun without an op
-	call    *call   // while its op is pending, and then only if it has other results than bytes of a stream
-	w       *waiter // that waits for this token
-	order   uint64  // among the calls that are done; 0: not done
+	id      Token   // in a free row, the index bits are zero
+	popping *socket // the socket, for a pop that has started without an op
+	call    *call   // the op; nil on the fast path, and after a plain transfer of stream data
+	w       *waiter // the goroutine that waits for this token, or nil
+	order   uint64  // position in the order of completion, or 0 if the call is not done
 	sga     SGA
-	n       int
+	n       int // Completion.N; in a free row, the index of the next free row
 	qd      QD
 	opcode  Opcode
-	queued  bool // it counts in the completion queue
-	unsent  bool // of a push: its bytes may wait for those of later calls
+	queued  bool // the completion is in the completion queue
+	unsent  bool // the push's data may be deferred until later calls
 }
 
 func (e *completion) isDone() bool { return e.order != 0 }
 
-// A completionQueue is a ring of tokens, in the order in which their calls were done. A completion that is taken by its
-// token leaves a stale slot behind, which is skipped.
+// A completionQueue lists tokens in the order in which their calls have completed. A completion
+// that is taken by its token leaves a stale slot behind, which readers skip.
 type completionQueue struct {
 	slots []slot
-	head  int // slots before it are free
-	n     int // slots that are not stale
+	head  int // index of the first slot in use
+	n     int // number of slots that are not stale
 }
 
 type slot struct {
@@ -40,47 +40,57 @@ type slot struct {
 func (l *LibOS) complete(e *completion) {
 	l.completed++
 	e.order = l.completed
-	if l.pending--; l.noneCanComplete() {
+	l.pending--
+	if l.noneCanComplete() {
 		l.wakeAnyWaiters()
 	}
 	if e.w != nil {
-		if e.w.left--; e.w.left <= 0 {
+		e.w.left--
+		if e.w.left <= 0 {
 			e.w.signal()
 		}
 		return
 	}
 	q := &l.completionQueue
-	if len(q.slots) >= 2*q.n+64 { // so no more slots are moved than were freed
+	// Compact the queue only when half of it is unused, so that the amortized cost is constant.
+	if len(q.slots) >= 2*q.n+64 {
 		l.dropStale()
 	}
 	q.slots = append(q.slots, slot{e.id, e.order})
 	l.countQueued(e)
 }
 
+// dropStale compacts the completion queue. l.mu is held.
 func (l *LibOS) dropStale() {
 	q := &l.completionQueue
 	live := slices.DeleteFunc(q.slots[q.head:], func(s slot) bool { return l.queued(s.id) == nil })
-	q.slots, q.head = append(q.slots[:0], live...), 0
+	q.slots = append(q.slots[:0], live...)
+	q.head = 0
 }
 
-// requeue puts a completion at its place in the queue, after a wait for its token has failed. l.mu is held.
+// requeue inserts a completion into the queue in its original order, after a wait for its token has
+// ended without taking it. l.mu is held.
 func (l *LibOS) requeue(e *completion) {
 	q := &l.completionQueue
-	if i, found := slices.BinarySearchFunc(q.slots[q.head:], e.order, func(s slot, order uint64) int { return cmp.Compare(s.order, order) }); !found {
+	byOrder := func(s slot, order uint64) int { return cmp.Compare(s.order, order) }
+	i, found := slices.BinarySearchFunc(q.slots[q.head:], e.order, byOrder)
+	if !found {
 		q.slots = slices.Insert(q.slots, q.head+i, slot{e.id, e.order})
 	}
 	l.countQueued(e)
 }
 
-// countQueued follows when a completion has got its slot. l.mu is held.
+// countQueued marks e as queued, and wakes one goroutine that waits for any completion. Call it
+// after giving e a slot. l.mu is held.
 func (l *LibOS) countQueued(e *completion) {
 	e.queued = true
-	if l.completionQueue.n++; l.anyWaiters.n > 0 {
+	l.completionQueue.n++
+	if l.anyWaiters.n > 0 {
 		l.wakeAnyWaiter()
 	}
 }
 
-// queued returns the completion of a slot, or nil if that is stale. l.mu is held.
+// queued returns the completion for a slot's token, or nil if the slot is stale. l.mu is held.
 func (l *LibOS) queued(id Token) *completion {
 	if e := l.tokens.find(id); e != nil && e.queued {
 		return e
@@ -88,7 +98,8 @@ func (l *LibOS) queued(id Token) *completion {
 	return nil
 }
 
-// oldest returns the first completion of the queue, which is not empty. l.mu is held.
+// oldest returns the first completion in the queue, and advances past its slot. The queue must not
+// be empty. l.mu is held.
 func (l *LibOS) oldest() (e *completion) {
 	for q := &l.completionQueue; e == nil; q.head++ {
 		e = l.queued(q.slots[q.head].id)
@@ -100,13 +111,15 @@ func (l *LibOS) oldest() (e *completion) {
 func (l *LibOS) dequeue(e *completion) {
 	if q := &l.completionQueue; e.queued {
 		e.queued = false
-		if q.n--; q.n == 0 {
-			q.slots, q.head = q.slots[:0], 0
+		q.n--
+		if q.n == 0 {
+			q.slots = q.slots[:0]
+			q.head = 0
 		}
 	}
 }
 
-// remove makes a token void. l.mu is held.
+// remove invalidates the token of e. l.mu is held.
 func (l *LibOS) remove(e *completion) {
 	l.dequeue(e)
 	l.tokens.remove(e)

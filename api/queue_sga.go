@@ -18,8 +18,8 @@ type SGA struct {
 	Segs [][]byte
 
 	block *block // nil if the memory belongs to the user
-	owner *LibOS // of the block
-	gen   uint32
+	owner *LibOS // the LibOS that counts the block
+	gen   uint32 // the block's generation when the SGA was created
 }
 
 // SGAOf returns an SGA that refers to the caller's own memory. A push borrows it like any other
@@ -64,12 +64,15 @@ func (l *LibOS) Alloc(size int) SGA {
 	return s
 }
 
-// set makes s an array of memory that l counts.
+// set points s at the chain of blocks a, which l has counted.
 func (s *SGA) set(a *block, l *LibOS) {
-	s.Segs, s.block, s.owner, s.gen = a.segs, a, l, uint32(a.state.Load()>>32)
+	s.Segs = a.segs
+	s.block = a
+	s.owner = l
+	s.gen = uint32(a.state.Load() >> 32)
 }
 
-// trim cuts the array to its first n bytes.
+// trim truncates the SGA to its first n bytes.
 func (s *SGA) trim(n int) {
 	for i, seg := range s.Segs {
 		if n < len(seg) {
@@ -84,19 +87,19 @@ func (s *SGA) trim(n int) {
 	}
 }
 
-// isLive reports whether the array may be pushed: it was not freed or dropped.
+// isLive reports whether the SGA may be pushed, because it was neither freed nor dropped.
 func (s *SGA) isLive() bool {
 	return s.block == nil || s.block.state.Load()&^(dropped-1) == uint64(s.gen)<<32
 }
 
-// given records for [LibOS.Leaks] that a push has the array.
+// given records for [LibOS.Leaks] that the program has lent the SGA to a push.
 func (s *SGA) given() {
 	if s.block != nil {
 		s.owner.ownedSGAs.remove(s.block)
 	}
 }
 
-// borrow records that a push borrows the array. It returns false if the array was freed or dropped.
+// borrow records that a push borrows the SGA. It returns false if the SGA was freed or dropped.
 func (s *SGA) borrow() bool { return s.block == nil || s.borrowBlock() }
 
 func (s *SGA) borrowBlock() bool {
@@ -118,15 +121,15 @@ func (s *SGA) borrowBlock() bool {
 	}
 }
 
-// endBorrow records that a push no longer borrows the array.
+// endBorrow records that a push no longer borrows the SGA.
 func (s *SGA) endBorrow() {
 	if s.block != nil {
 		s.block.state.Add(^uint64(0))
 	}
 }
 
-// returned records for [LibOS.Leaks] that the program owns the array, unless another push borrows it or it
-// was freed. The array may be another LibOS's.
+// returned records for [LibOS.Leaks] that the program owns the SGA, unless another push still
+// borrows it or it was freed. The SGA may belong to another LibOS.
 func (s *SGA) returned() {
 	if s.block != nil && s.owner.ownedSGAs.on {
 		s.track()
@@ -139,18 +142,23 @@ func (s *SGA) track() {
 	}
 }
 
-// drop leaves the array to one push, which frees it. over reports whether that push is done. It
-// returns false if another push borrows the array, too.
-func (s SGA) drop(over bool) bool {
-	a, borrowed := s.block, uint64(1)
-	if over {
+// drop transfers the ownership of the SGA to the push that borrows it, which then frees it.
+// pushDone tells whether that push is already done. drop returns false if another push also borrows
+// the SGA.
+func (s SGA) drop(pushDone bool) bool {
+	a := s.block
+	if a == nil {
+		return true
+	}
+	borrowed := uint64(1)
+	if pushDone {
 		borrowed = 0
 	}
 	v := uint64(s.gen)<<32 | borrowed
-	return a == nil || a.state.CompareAndSwap(v, v|dropped)
+	return a.state.CompareAndSwap(v, v|dropped)
 }
 
-// freeDropped is Free at the end of a push that was dropped.
+// freeDropped frees the SGA of a dropped push, once that push is done.
 func (s SGA) freeDropped() {
 	if s.block != nil {
 		s.block.state.And(^uint64(dropped))
@@ -170,7 +178,7 @@ func (s *SGA) free() {
 			s.misuse("freed while a push borrows it")
 			return
 		}
-		l.ownedSGAs.remove(a) // before the block is used again
+		l.ownedSGAs.remove(a) // must happen before the block can be reused
 		if a.state.CompareAndSwap(v, uint64(s.gen+1)<<32) {
 			break
 		}
@@ -181,7 +189,7 @@ func (s *SGA) free() {
 	l.blocks.put(a)
 }
 
-// poison overwrites freed memory, so that its use shows.
+// poison overwrites freed memory, to expose a use after free.
 func poison(p []byte) {
 	for i := range p {
 		p[i] = 0xdb

@@ -47,16 +47,15 @@ func (l *LibOS) reportLeaks() {
 	}
 }
 
-// tracker records which arrays the program owns. Its mutex is a leaf: no other lock is taken while
-// it is held.
+// A tracker records which SGAs the program owns. No other lock is acquired while its mutex is held.
 type tracker struct {
 	on   bool
 	mu   sync.Mutex
-	made uint64
+	made uint64 // number of SGAs that were ever recorded
 	held map[*block]*heldSGA
 }
 
-// A heldSGA is an array that the program owns.
+// A heldSGA describes an SGA that the program owns, and the call that returned it.
 type heldSGA struct {
 	bytes  int
 	order  uint64
@@ -64,7 +63,7 @@ type heldSGA struct {
 	frames int
 }
 
-// record records that the program gets a.
+// record notes that the program now owns the SGA whose first block is a.
 func (t *tracker) record(a *block) {
 	h := &heldSGA{bytes: int(a.bytes)}
 	h.frames = runtime.Callers(2, h.pcs[:])
@@ -78,7 +77,7 @@ func (t *tracker) record(a *block) {
 	t.held[a] = h
 }
 
-// remove records that the program no longer owns a.
+// remove notes that the program no longer owns the SGA whose first block is a.
 func (t *tracker) remove(a *block) {
 	if t.on {
 		t.delete(a)
@@ -91,13 +90,14 @@ func (t *tracker) delete(a *block) {
 	t.mu.Unlock()
 }
 
-// stack returns the calls, without those in this package.
+// stack formats the call stack, and omits the frames of this package.
 func (h *heldSGA) stack() string {
 	var b strings.Builder
 	frames := runtime.CallersFrames(h.pcs[:h.frames])
 	for more := h.frames > 0; more; {
 		var f runtime.Frame
-		if f, more = frames.Next(); !strings.HasPrefix(f.Function, packagePath) {
+		f, more = frames.Next()
+		if !strings.HasPrefix(f.Function, packagePath) {
 			fmt.Fprintf(&b, "%s %s:%d\n", f.Function, f.File, f.Line)
 		}
 	}

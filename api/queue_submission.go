@@ -37,7 +37,8 @@ type Submission struct {
 func (l *LibOS) Submit(subs []Submission) (n int, err error) {
 	s := submitters.Get().(*submitter)
 	defer submitters.Put(s)
-	for mayBeDirect := true; n < len(subs); n++ {
+	mayBeDirect := true
+	for ; n < len(subs); n++ {
 		b, valid := subs[n].checked(l.cfg.PopSize)
 		if !valid {
 			err = &Error{Op: b.Op.String(), QD: b.QD, Err: syscall.EINVAL}
@@ -46,6 +47,7 @@ func (l *LibOS) Submit(subs []Submission) (n int, err error) {
 		var id Token
 		switch {
 		case !mayBeDirect || b.Batch != nil || b.Addr.IsValid():
+			// The call needs an op.
 		case b.Op == OpPush:
 			id = l.pushDirect(b.QD, &b.SGA, direct.Later)
 		case b.Op == OpPop:
@@ -53,7 +55,8 @@ func (l *LibOS) Submit(subs []Submission) (n int, err error) {
 		}
 		if id == 0 {
 			var c *call
-			if id, c, _, err = l.start(&b); err != nil {
+			id, c, _, err = l.start(&b)
+			if err != nil {
 				break
 			}
 			mayBeDirect = false // later calls must not overtake this one
@@ -68,15 +71,18 @@ func (l *LibOS) Submit(subs []Submission) (n int, err error) {
 	return n, err
 }
 
-// checked returns a submission with only the fields that count for its Op, and whether these are valid.
+// checked returns a copy of b that has only the fields which its Op uses, and reports whether those
+// fields are valid.
 func (b *Submission) checked(popSize int) (c Submission, valid bool) {
-	c.Op, c.QD = b.Op, b.QD
+	c.Op = b.Op
+	c.QD = b.QD
 	switch {
 	case b.Batch != nil && (b.Op == OpPush || b.Op == OpPop):
 		c.Batch = b.Batch
 		return c, len(b.Batch) > 0
 	case b.Op == OpPush:
-		c.SGA, c.Addr = b.SGA, b.Addr
+		c.SGA = b.SGA
+		c.Addr = b.Addr
 	case b.Op == OpPop:
 		c.N = cmp.Or(b.N, popSize)
 		return c, b.N >= 0
@@ -103,7 +109,7 @@ func (s *submitter) add(c *call) {
 	s.ops = append(s.ops, &c.op)
 }
 
-// flush submits the collected ops. Afterwards they may be done and freed.
+// flush submits the collected ops. They may complete and be freed at any time afterwards.
 func (s *submitter) flush() {
 	if b, ok := s.t.(Batcher); ok && len(s.ops) > 1 {
 		b.SubmitAll(s.ops)
@@ -113,5 +119,6 @@ func (s *submitter) flush() {
 		}
 	}
 	clear(s.ops)
-	s.t, s.ops = nil, s.ops[:0]
+	s.t = nil
+	s.ops = s.ops[:0]
 }

@@ -12,12 +12,12 @@ import (
 // token is dropped. The zero Token is never valid.
 type Token uint64
 
-// queueOp is the part of a call for the queue API.
+// queueOp holds the fields of a call that only the queue API needs.
 type queueOp struct {
 	id      Token
 	peer    netip.AddrPort // the address of a PushTo or Connect
 	sga     SGA
-	sock    *socket // accepted
+	sock    *socket // the connection that an Accept has returned
 	dropped bool    // the token was dropped
 }
 
@@ -112,8 +112,8 @@ func (l *LibOS) AsyncClose(qd QD) (Token, error) {
 	return l.submit(&Submission{Op: OpClose, QD: qd})
 }
 
-// submit starts a call with a token. A caller with completions to take will probably make more calls, so its ops are
-// posted: one turn executes them together.
+// submit starts a call and returns its token. A caller that has unread completions will probably
+// make more calls, so its ops are posted, and one turn then executes them together.
 func (l *LibOS) submit(b *Submission) (Token, error) {
 	id, c, more, err := l.start(b)
 	if err == nil {
@@ -130,7 +130,8 @@ func (c *call) submitOrPost(post bool) {
 	}
 }
 
-// start gives a call a token and an op, for the caller to submit. more reports whether the caller has completions to take.
+// start creates the token and the op for a call. The caller must submit the op. more reports
+// whether there are unread completions.
 func (l *LibOS) start(b *Submission) (id Token, c *call, more bool, err error) {
 	sga := &b.SGA
 	if !sga.borrow() {
@@ -145,24 +146,34 @@ func (l *LibOS) start(b *Submission) (id Token, c *call, more bool, err error) {
 		return 0, nil, false, &Error{Op: b.Op.String(), QD: b.QD, Addr: b.Addr, Err: err}
 	}
 	e := l.tokens.add(b.QD, b.Op)
-	id, c, more = e.id, s.tokenCall(e, b), l.completionQueue.n > 0
+	id = e.id
+	c = s.tokenCall(e, b)
+	more = l.completionQueue.n > 0
 	l.mu.Unlock()
 	return id, c, more, nil
 }
 
-// tokenCall makes the op of a token. The mutex of the LibOS is held.
+// tokenCall creates the call for the token e. The LibOS's mutex is held.
 func (s *socket) tokenCall(e *completion, b *Submission) *call {
 	c := s.attach(s.lib.newTokenCall(s.t, Kind(b.Op)))
-	e.call, e.sga = c, b.SGA
-	c.queueOp.id, c.queueOp.peer, c.queueOp.sga = e.id, b.Addr, b.SGA
-	c.op.Done, c.op.Addr, c.op.Batch, c.op.Bufs = tokenDone, b.Addr, b.Batch, b.SGA.Segs
+	e.call = c
+	e.sga = b.SGA
+	c.queueOp.id = e.id
+	c.queueOp.peer = b.Addr
+	c.queueOp.sga = b.SGA
+	c.op.Done = tokenDone
+	c.op.Addr = b.Addr
+	c.op.Batch = b.Batch
+	c.op.Bufs = b.SGA.Segs
 	if b.Op == OpPop && b.Batch == nil {
-		c.op.Max, c.op.Alloc = b.N, popMemory
+		c.op.Max = b.N
+		c.op.Alloc = popMemory
 	}
 	return c
 }
 
-// admit returns the socket of a call with a token, and counts the call as pending. Its errors are not wrapped. l.mu is held.
+// admit checks that a call on qd may start, counts the call as pending, and returns the socket. For
+// a close, it also invalidates the descriptor. Its errors are not wrapped. l.mu is held.
 func (l *LibOS) admit(qd QD, opcode Opcode) (*socket, error) {
 	s := l.queues.find(qd)
 	switch {
@@ -182,7 +193,7 @@ func (l *LibOS) admit(qd QD, opcode Opcode) (*socket, error) {
 	return s, nil
 }
 
-// popMemory is the allocator of pops: see [Request]. With n = 0 it frees the memory again.
+// popMemory is the Alloc function of pops; see [Request]. If n is 0, it frees the memory again.
 func popMemory(op *Op, n int) [][]byte {
 	c := op.User.(*call)
 	if n <= 0 {
@@ -194,10 +205,11 @@ func popMemory(op *Op, n int) [][]byte {
 	return c.queueOp.sga.Segs
 }
 
-// tokenDone is the Done of ops with a token.
+// tokenDone is the Done function of ops that have a token.
 func tokenDone(op *Op) {
 	c := op.User.(*call)
-	l, q := c.lib, &c.queueOp
+	l := c.lib
+	q := &c.queueOp
 	l.mu.Lock()
 	if op.Kind == KindWrite {
 		q.sga.endBorrow() // under the same lock as the completion, because Drop checks both
@@ -222,8 +234,10 @@ func tokenDone(op *Op) {
 	} else if op.Kind == KindRead {
 		q.sga.trim(op.N)
 	}
-	e.sga, e.n = q.sga, op.N
-	if op.N > 0 && op.Err == nil && op.Batch == nil && op.Network.Stream() { // the bytes are the whole result
+	e.sga = q.sga
+	e.n = op.N
+	if op.N > 0 && op.Err == nil && op.Batch == nil && op.Network.Stream() {
+		// The data is the whole result, so the call is no longer needed.
 		e.call = nil
 		l.freeTokenCall(c)
 	}
@@ -231,15 +245,15 @@ func tokenDone(op *Op) {
 	l.mu.Unlock()
 }
 
-// forget ends a pending call that gets no completion. l.mu is held.
+// forget stops counting a pending call that will have no completion. l.mu is held.
 func (l *LibOS) forget() {
 	l.pending--
 	l.outstanding--
 	l.wakeIfDrained()
 }
 
-// wakeIfDrained wakes the goroutines that wait for any completion if no further op can complete. l.mu is
-// held.
+// wakeIfDrained wakes the goroutines that wait for any completion, if no further op can complete.
+// l.mu is held.
 func (l *LibOS) wakeIfDrained() {
 	if l.noneCanComplete() {
 		l.wakeAnyWaiters()
@@ -279,27 +293,33 @@ func (l *LibOS) Cancel(id Token) error {
 // which push frees the memory.
 func (l *LibOS) Drop(id Token) error {
 	l.mu.Lock()
-	place := l.tokens.find(id)
-	if place == nil {
+	row := l.tokens.find(id)
+	if row == nil {
 		l.mu.Unlock()
 		return &Error{Op: "drop", Err: syscall.EINVAL}
 	}
-	if qd := place.qd; place.w != nil || place.opcode == OpPush && !place.sga.drop(place.isDone()) {
+	busy := row.w != nil
+	if !busy && row.opcode == OpPush {
+		busy = !row.sga.drop(row.isDone())
+	}
+	if busy {
+		qd := row.qd
 		l.mu.Unlock()
 		return &Error{Op: "drop", QD: qd, Err: syscall.EBUSY}
 	}
-	if !place.isDone() {
-		place.pendingCall().queueOp.dropped = true
-		l.remove(place)
+	if !row.isDone() {
+		row.pendingCall().queueOp.dropped = true
+		l.remove(row)
 		l.mu.Unlock()
 		return nil
 	}
-	e := *place
-	l.remove(place)
+	e := *row
+	l.remove(row)
 	l.outstanding--
 	var accepted *socket
 	if e.call != nil {
-		if accepted = e.call.queueOp.sock; accepted != nil {
+		accepted = e.call.queueOp.sock
+		if accepted != nil {
 			l.queues.remove(accepted.qd)
 		}
 		l.freeTokenCall(e.call)
@@ -309,8 +329,8 @@ func (l *LibOS) Drop(id Token) error {
 	return nil
 }
 
-// discard frees the results of a call whose token was dropped. It may run within Done, so a goroutine closes
-// the connection.
+// discard frees the results of a call whose token was dropped. It may run inside Done, which must
+// not block, so it closes an accepted connection in a new goroutine.
 func discard(opcode Opcode, sga SGA, accepted *socket) {
 	if accepted != nil {
 		go accepted.close()

@@ -34,18 +34,18 @@ func (n *Net) Resolver() *net.Resolver {
 	return &net.Resolver{PreferGo: true, Dial: n.dialServers}
 }
 
-// dialServers returns a connection to the DNS servers. It ignores the address, which is that of a
-// server of the machine. The connection is a stream, also for "udp". So package net leaves the
-// choice of the server and of the protocol to it.
+// dialServers is the Dial function of the net.Resolver. It ignores the address, which names one of
+// the machine's DNS servers. It returns a stream even for "udp", so that package net leaves the
+// choice of the server and of the protocol to the connection.
 func (n *Net) dialServers(ctx context.Context, _, _ string) (net.Conn, error) {
 	c := &serversConn{n: n}
 	c.ctx, c.cancel = context.WithCancel(ctx)
 	return c, nil
 }
 
-// A serversConn is the connection that package net's resolver uses as one to a server by TCP. Read
-// sends the query that was written before, and returns the reply. The connection ends with the context
-// of its Dial, which is that of one exchange.
+// A serversConn looks like a TCP connection to a DNS server, for package net's resolver. Write only
+// buffers a query. Read then sends the query to the host's servers, and returns the response. The
+// connection is valid until the context of its Dial is done, which covers one exchange.
 type serversConn struct {
 	n      *Net
 	ctx    context.Context
@@ -64,7 +64,7 @@ func (c *serversConn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Read implements net.Conn. Without a query it returns io.EOF.
+// Read implements net.Conn. It returns io.EOF if no query has been written.
 func (c *serversConn) Read(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -86,7 +86,7 @@ func (c *serversConn) Read(p []byte) (int, error) {
 	return m, nil
 }
 
-// Close implements net.Conn. It ends a pending Read.
+// Close implements net.Conn. It interrupts a pending Read.
 func (c *serversConn) Close() error {
 	c.cancel()
 	return nil
@@ -114,7 +114,7 @@ type serversAddr struct{}
 func (serversAddr) Network() string { return "dns" }
 func (serversAddr) String() string  { return "the host's DNS servers" }
 
-// exchange returns the reply to a query of any type.
+// exchange returns the response to a DNS query of any type.
 func (n *Net) exchange(ctx context.Context, until time.Time, query dns.Message) (dns.Message, error) {
 	name, t, ok := query.Question()
 	if !ok {

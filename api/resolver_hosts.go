@@ -12,8 +12,8 @@ import (
 	"github.com/ringtail-net/ringtail/internal/textfile"
 )
 
-// maxHostsFile is the size of the largest hosts file. Lists that block advertisements have up to
-// some million lines of 30 bytes.
+// maxHostsFile is the maximum size of a hosts file. Ad-blocking lists have up to a few million
+// lines of 30 bytes.
 const maxHostsFile = 256 << 20
 
 // ParseHosts reads a file in the format of hosts(5), for use in [Names]. Each line has an address
@@ -65,19 +65,22 @@ func parseHostsLine(line string) (addr netip.Addr, names []string, err error) {
 	if len(fields) == 0 {
 		return addr, nil, nil
 	}
-	for _, field := range fields { // the address too, because netip accepts any text as a zone
+	// Check the address too, because netip accepts any text as a zone.
+	for _, field := range fields {
 		if strings.ContainsFunc(field, unicode.IsControl) {
 			return addr, nil, fmt.Errorf("%.60q contains a control character", field)
 		}
 	}
-	if addr, err = netip.ParseAddr(fields[0]); err != nil {
+	addr, err = netip.ParseAddr(fields[0])
+	if err != nil {
 		return addr, nil, fmt.Errorf("%.60q is not an IP address", fields[0])
 	}
 	if len(fields) == 1 {
 		return addr, nil, fmt.Errorf("%v has no name: add one after the address", addr)
 	}
 	for _, name := range fields[1:] {
-		if name = canonicalName(name); name == "" {
+		name = canonicalName(name)
+		if name == "" {
 			return addr, nil, errors.New("a name is empty")
 		}
 		names = append(names, name)

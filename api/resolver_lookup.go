@@ -23,8 +23,8 @@ func init() {
 	}
 }
 
-// lookup returns the addresses of a host, in the order in which to try them. For an empty host it
-// returns the invalid address. Its errors are of type [*net.DNSError].
+// lookup returns the addresses of a host, in the order in which they should be tried. For an empty
+// host, it returns one zero Addr. Its errors are of type [*net.DNSError].
 func (n *Net) lookup(ctx context.Context, until time.Time, nw Network, host string, why purpose) ([]netip.Addr, error) {
 	if host == "" {
 		return []netip.Addr{{}}, nil
@@ -36,7 +36,8 @@ func (n *Net) lookup(ctx context.Context, until time.Time, nw Network, host stri
 	addrs := slices.Clone(k.local(host))
 	if len(addrs) == 0 {
 		var err *net.DNSError
-		if addrs, err = n.lookupRemote(ctx, k, until, nw, host); err != nil {
+		addrs, err = n.lookupRemote(ctx, k, until, nw, host)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -44,8 +45,10 @@ func (n *Net) lookup(ctx context.Context, until time.Time, nw Network, host stri
 	return addrs, nil
 }
 
-// lookupRemote queries the servers for a host.
-func (n *Net) lookupRemote(ctx context.Context, k *Names, until time.Time, nw Network, host string) ([]netip.Addr, *net.DNSError) {
+// lookupRemote queries the DNS servers for a host, with each search domain in turn.
+func (n *Net) lookupRemote(
+	ctx context.Context, k *Names, until time.Time, nw Network, host string,
+) ([]netip.Addr, *net.DNSError) {
 	failure := lookupError(dns.ErrNoName, host, netip.AddrPort{})
 	if !dns.IsName(host) || strings.HasSuffix(canonicalName(host), ".onion") {
 		return nil, failure
@@ -59,7 +62,8 @@ func (n *Net) lookupRemote(ctx context.Context, k *Names, until time.Time, nw Ne
 		if err == nil {
 			return addrs, nil
 		}
-		if failure.IsNotFound || !err.IsNotFound { // the host may exist if one answer is missing
+		// Prefer any other error to "not found", because the host may exist if a query has failed.
+		if failure.IsNotFound || !err.IsNotFound {
 			failure = err
 		}
 	}
@@ -67,14 +71,17 @@ func (n *Net) lookupRemote(ctx context.Context, k *Names, until time.Time, nw Ne
 	return nil, failure
 }
 
-const noServers = ": this host has no DNS servers: give it some (Config.Names, SetNames, --dns), or use a literal address"
+const noServers = ": this host has no DNS servers: " +
+	"give it some (Config.Names, SetNames, --dns), or use a literal address"
 
-// lookupName queries the servers for a complete name.
-func (n *Net) lookupName(ctx context.Context, k *Names, until time.Time, nw Network, name string) (addrs []netip.Addr, failure *net.DNSError) {
+// lookupName queries the DNS servers for a fully qualified name.
+func (n *Net) lookupName(
+	ctx context.Context, k *Names, until time.Time, nw Network, name string,
+) (addrs []netip.Addr, failure *net.DNSError) {
 	var questions []*question
 	for _, t := range nw.questions() {
 		query, err := dns.Query(name, t)
-		if err != nil { // too long, with a domain of Search
+		if err != nil { // the search domain has made the name too long
 			return nil, lookupError(dns.ErrNoName, name, netip.AddrPort{})
 		}
 		questions = append(questions, &question{query: query})
@@ -92,7 +99,7 @@ func (n *Net) lookupName(ctx context.Context, k *Names, until time.Time, nw Netw
 	return nil, failure
 }
 
-// questions returns the DNS types to query for a socket of n.
+// questions returns the DNS record types to query for the network n.
 func (n Network) questions() (types []dns.Type) {
 	if n.accepts(netip.IPv4Unspecified()) {
 		types = append(types, dns.A)
@@ -103,10 +110,10 @@ func (n Network) questions() (types []dns.Type) {
 	return types
 }
 
-// order sorts the addresses of a name as they are to be tried. For a dial, those that the host has
-// a route to come first, and among them IPv6: RFC 6724, without the rules that need the host's
-// addresses. A listener takes IPv4 first, as in package net. A dial leaves loopback addresses in
-// their order.
+// order sorts addrs into the order in which they should be tried. For a dial, addresses with a
+// route come first, and IPv6 comes before IPv4, except that loopback addresses keep their order.
+// This is RFC 6724 without the rules that need the host's own addresses. For a listener, IPv4 comes
+// first, as in package net.
 func (n *Net) order(ctx context.Context, addrs []netip.Addr, why purpose) {
 	if len(addrs) < 2 {
 		return
@@ -126,8 +133,8 @@ func (n *Net) order(ctx context.Context, addrs []netip.Addr, why purpose) {
 	slices.SortStableFunc(addrs, func(a, b netip.Addr) int { return rank[a] - rank[b] })
 }
 
-// reaches reports whether the host has a route to an address: whether a datagram socket can be
-// connected to it, which sends nothing.
+// reaches reports whether the host has a route to ip. It finds out by connecting a UDP socket,
+// which sends nothing.
 func (n *Net) reaches(ctx context.Context, ip netip.Addr) bool {
 	addr := netip.AddrPortFrom(ip, dnsPort) // the port does not matter
 	s, err := n.lib.newSocket(ctx, n.lib.transport, UDP, addr, nil)
@@ -143,8 +150,8 @@ func (n *Net) reaches(ctx context.Context, ip netip.Addr) bool {
 	return err == nil
 }
 
-// lookupError returns err in the form of package net. server is the server that was queried last,
-// if there was one.
+// lookupError converts err to the error that package net would return. server is the last server
+// that was queried, if any.
 func lookupError(err error, name string, server netip.AddrPort) *net.DNSError {
 	e := &net.DNSError{Name: name}
 	if server.IsValid() {
@@ -157,15 +164,19 @@ func lookupError(err error, name string, server netip.AddrPort) *net.DNSError {
 	case errors.As(err, &answer):
 		e.IsTemporary = answer.Temporary()
 	case errors.Is(err, context.Canceled):
-		err, e.UnwrapErr = canceled{}, canceled{}
+		err = canceled{}
+		e.UnwrapErr = err
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
-		err, e.UnwrapErr = timedOut{}, timedOut{}
-		e.IsTimeout, e.IsTemporary = true, true
+		err = timedOut{}
+		e.UnwrapErr = err
+		e.IsTimeout = true
+		e.IsTemporary = true
 	case errors.Is(err, net.ErrClosed):
 		e.UnwrapErr = net.ErrClosed
 	case errors.Is(err, syscall.ENETUNREACH):
-		err, e.IsTemporary = fmt.Errorf("%w: this host has no route to the DNS server", err), true
-	default: // errors of the network
+		err = fmt.Errorf("%w: this host has no route to the DNS server", err)
+		e.IsTemporary = true
+	default: // a network error
 		e.IsTemporary = true
 	}
 	e.Err = err.Error()

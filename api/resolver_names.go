@@ -90,7 +90,8 @@ func (k Names) Validate() error {
 		}
 	}
 	for _, domain := range k.Search {
-		if domain = canonicalName(domain); domain == "" || !dns.IsName(domain) {
+		domain = canonicalName(domain)
+		if domain == "" || !dns.IsName(domain) {
 			return fmt.Errorf("search domain %q: want a name such as lab.example", domain)
 		}
 	}
@@ -117,7 +118,8 @@ func (k Names) clone() Names {
 	for name, addrs := range k.Hosts {
 		hosts[canonicalName(name)] = distinct(addrs)
 	}
-	if len(hosts) < len(k.Hosts) { // two keys are the same name: their addresses are joined in a fixed order
+	if len(hosts) < len(k.Hosts) {
+		// Several keys have the same canonical name. Merge their addresses in a fixed order.
 		clear(hosts)
 		for _, name := range slices.Sorted(maps.Keys(k.Hosts)) {
 			key := canonicalName(name)
@@ -130,11 +132,13 @@ func (k Names) clone() Names {
 
 func canonicalName(name string) string { return strings.ToLower(strings.TrimRight(name, ".")) }
 
-// distinct returns the different ones of addrs in their order, in new memory.
+// distinct returns a new slice with the unmapped addresses of addrs, in order and without
+// duplicates.
 func distinct(addrs []netip.Addr) (different []netip.Addr) {
 	seen := make(map[netip.Addr]bool, len(addrs))
 	for _, a := range addrs {
-		if a = a.Unmap(); !seen[a] {
+		a = a.Unmap()
+		if !seen[a] {
 			seen[a] = true
 			different = append(different, a)
 		}
@@ -142,7 +146,7 @@ func distinct(addrs []netip.Addr) (different []netip.Addr) {
 	return different
 }
 
-// local returns the addresses of a name for which no server is queried.
+// local resolves a name without DNS. It tries Hosts, then Known, and then the localhost names.
 func (k *Names) local(name string) []netip.Addr {
 	name = canonicalName(name)
 	if addrs := k.Hosts[name]; len(addrs) > 0 {
@@ -159,7 +163,7 @@ func (k *Names) local(name string) []netip.Addr {
 	return nil
 }
 
-// complete returns the names to query for a name, in order.
+// complete applies the search domains to name, and returns the names to query, in order.
 func (k *Names) complete(name string) (names []string) {
 	full := canonicalName(name)
 	if !strings.HasSuffix(name, ".") {

@@ -118,8 +118,9 @@ type Request struct {
 	// bytes that were accepted.
 	Whole bool
 
-	// WaitOnly, in a read of a connected stream, makes the op complete when a read would not wait. It leaves the bytes, the
-	// end of the stream and the connection's error to the next read. Bufs is one empty slice.
+	// WaitOnly, in a read of a connected stream, makes the op complete as soon as a read would not
+	// block. It leaves the data, the EOF and the connection's error to the next read. Bufs is one
+	// empty slice.
 	WaitOnly bool
 }
 
@@ -154,9 +155,12 @@ func (o *Op) Free() {
 
 func (o *Op) reset() {
 	o.gen.Add(1)
-	o.Request = Request{} // two assignments: a single one copies the op over the stack
+	// Clear the fields separately, because a single assignment would copy the op via the stack.
+	o.Request = Request{}
 	o.Result = Result{}
-	o.Done, o.User, o.Mark = nil, nil, 0
+	o.Done = nil
+	o.User = nil
+	o.Mark = 0
 }
 
 // Ticket returns the name by which this use of the op can be cancelled. Call it
@@ -165,7 +169,7 @@ func (o *Op) Ticket() Ticket { return Ticket{o, o.gen.Load()} }
 
 // SetCore records which core of a transport has the op, for [Ticket.Core].
 func (o *Op) SetCore(core int) {
-	if int(o.core.Load()) != core { // a store is much slower
+	if int(o.core.Load()) != core { // an atomic store is much slower than a load
 		o.core.Store(int32(core))
 	}
 }
@@ -184,8 +188,9 @@ type Ticket struct {
 	gen uint64
 }
 
-// Core returns the number of [Op.SetCore], or any number if the op is completed. It needs no lock. A transport with a lock
-// for each core takes that of this core to call Op.
+// Core returns the core that [Op.SetCore] has recorded, or an arbitrary number if the op is
+// completed. It needs no lock. A transport with one lock per core must hold this core's lock when
+// it calls Op.
 func (t Ticket) Core() int {
 	if t.op == nil {
 		return 0
