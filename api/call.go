@@ -11,22 +11,23 @@ import (
 	"github.com/ringtail-net/ringtail/internal/direct"
 )
 
-// A socket is a transport's socket as both APIs use it.
+// A socket wraps a transport's socket with the state that both APIs need.
 type socket struct {
 	lib    *LibOS
-	stream direct.Stream // not nil: the handle, whose calls may need no op
+	stream direct.Stream // handle as a direct.Stream, or nil if there is no fast path
 	pop    waitingPop
 	t      Transport
 	handle Socket
 	net    Network
 	qd     QD                            // 0 in the net API
-	seqs   [KindSocket + 1]atomic.Uint64 // ops submitted, by kind
+	seqs   [KindSocket + 1]atomic.Uint64 // number of submitted ops of each kind
 
-	place node[socket] // in LibOS.sockets until it is closed
+	place node[socket] // in LibOS.sockets until the socket is closed
 }
 
-// addSocket returns the socket of a handle that an op has returned. If Exit has begun, a goroutine
-// closes the socket, because addSocket may run within Done. l.mu is held.
+// addSocket registers the handle that an op has returned, and returns its socket. If Exit has
+// begun, addSocket closes the socket in a new goroutine, because it may be running inside Done.
+// l.mu is held.
 func (l *LibOS) addSocket(t Transport, h Socket, n Network) *socket {
 	s := l.newSockets.New()
 	*s = socket{lib: l, t: t, handle: h, net: n}
@@ -41,32 +42,32 @@ func (l *LibOS) addSocket(t Transport, h Socket, n Network) *socket {
 	return s
 }
 
-// A call is an op in flight, with the goroutine that waits for it. Calls are pooled.
+// A call is an op in flight, together with the API's state for that op. Calls are pooled.
 type call struct {
 	lib    *LibOS
 	t      Transport
 	op     Op
 	ticket Ticket
-	one    [1][]byte // op.Bufs, if that is one slice
+	one    [1][]byte // backs op.Bufs if there is only one buffer
 
-	// For an op without a token. The mutex of lib guards these.
+	// These fields are for an op without a token. lib.mu guards them.
 	done bool
 	w    *waiter
 
-	// stage records whether the op was submitted. cause is the error of a cancel that came before
-	// the submission.
+	// stage records whether the op has been submitted. If the op was cancelled before its
+	// submission, cause is the error for that cancellation.
 	stage         atomic.Uint32
 	cause         error
 	deadlinePlace node[call] // in deadline.calls
 
-	queueOp queueOp // for the queue API; Conn.WriteTo uses its sga, too
+	queueOp queueOp // for the queue API; Conn.WriteTo also uses queueOp.sga
 }
 
 // The stages of a call.
 const (
 	stageNew uint32 = iota
 	stageSubmitted
-	stageCancelled // to be cancelled right after it is submitted
+	stageCancelled // submit must cancel the op right after submitting it
 )
 
 var calls sync.Pool
@@ -86,14 +87,17 @@ func (l *LibOS) newCall(t Transport, kind Kind) *call {
 }
 
 func (c *call) begin(l *LibOS, t Transport, kind Kind) *call {
-	c.lib, c.t = l, t
+	c.lib = l
+	c.t = t
 	c.ticket = c.op.Ticket()
-	c.op.Kind, c.op.User, c.op.Done = kind, c, callDone
+	c.op.Kind = kind
+	c.op.User = c
+	c.op.Done = callDone
 	return c
 }
 
-// newTokenCall is newCall for an op with a token. It reuses calls that the LibOS keeps: while l.mu
-// is held, that is cheaper than a pool. l.mu is held.
+// newTokenCall is like newCall, but for an op with a token. It prefers the LibOS's own spare calls,
+// which are cheaper than a sync.Pool because the lock is held anyway. l.mu is held.
 func (l *LibOS) newTokenCall(t Transport, kind Kind) *call {
 	k := len(l.spareCalls)
 	if k == 0 {
@@ -104,7 +108,7 @@ func (l *LibOS) newTokenCall(t Transport, kind Kind) *call {
 	return c.begin(l, t, kind)
 }
 
-// freeTokenCall frees a call of newTokenCall, or keeps it for reuse. l.mu is held.
+// freeTokenCall frees a call from newTokenCall, or keeps it for reuse. l.mu is held.
 func (l *LibOS) freeTokenCall(c *call) {
 	if len(l.spareCalls) >= maxIdle {
 		c.free()
@@ -116,11 +120,15 @@ func (l *LibOS) freeTokenCall(c *call) {
 
 func (s *socket) call(kind Kind) *call { return s.attach(s.lib.newCall(s.t, kind)) }
 
-// attach makes c's op one of s.
+// attach directs the op of c at the socket s, and returns c.
 func (s *socket) attach(c *call) *call {
-	c.op.Network, c.op.Sock, c.op.Seq = s.net, s.handle, s.seqs[c.op.Kind].Add(1)
+	c.op.Network = s.net
+	c.op.Sock = s.handle
+	c.op.Seq = s.seqs[c.op.Kind].Add(1)
 	if c.op.Kind == KindClose || c.op.Kind == KindShutdown {
-		c.op.Whole = s.qd != 0 // in the net API a write that is cut off looks like the end of the stream, as in package net
+		// Only the queue API sets Whole. In the net API, as in package net, the peer sees an
+		// interrupted write as an ordinary EOF.
+		c.op.Whole = s.qd != 0
 	}
 	return c
 }
@@ -133,8 +141,13 @@ func (c *call) free() {
 
 func (c *call) reset() {
 	c.op.reset()
-	c.lib, c.t, c.ticket = nil, nil, Ticket{}
-	c.one[0], c.done, c.w, c.cause = nil, false, nil, nil
+	c.lib = nil
+	c.t = nil
+	c.ticket = Ticket{}
+	c.one[0] = nil
+	c.done = false
+	c.w = nil
+	c.cause = nil
 	if c.stage.Load() != stageNew {
 		c.stage.Store(stageNew)
 	}
@@ -147,7 +160,8 @@ func (c *call) buffer(p []byte) {
 	c.op.Bufs = c.one[:]
 }
 
-// callDone is the Done of ops without a token. It wakes the goroutine that waits for the op.
+// callDone is the Done function of ops without a token. It wakes the goroutine that waits for the
+// op.
 func callDone(op *Op) {
 	c := op.User.(*call)
 	l := c.lib
@@ -159,15 +173,15 @@ func callDone(op *Op) {
 	l.mu.Unlock()
 }
 
-// run submits the op and waits until it is done. The end of ctx cancels it.
+// run submits the op and waits until it is done. If ctx is done first, run cancels the op.
 func (c *call) run(ctx context.Context) {
 	c.submit()
 	c.wait(ctx)
 }
 
-// submit starts the op. Followers that were woken and have not run yet will probably submit ops, too.
-// Until they have run, submit posts the op. The last of them executes all posted ops in one turn
-// ([leader.Config].AllRan).
+// submit starts the op. Followers that were woken but have not run yet will probably submit ops
+// too, so submit only posts the op while there are any. The last of those followers executes all
+// posted ops in one turn ([leader.Config].AllRan).
 func (c *call) submit() {
 	l := c.lib
 	mayPost := l.poster != nil && c.t == l.transport // memory queues, and those of SocketOn, have another transport
@@ -184,7 +198,7 @@ func (c *call) submit() {
 	}
 }
 
-// wait waits until the op is done. The end of ctx cancels it.
+// wait waits until the op is done. If ctx is done first, wait cancels the op.
 func (c *call) wait(ctx context.Context) {
 	l := c.lib
 	l.mu.Lock()
@@ -199,15 +213,15 @@ func (c *call) wait(ctx context.Context) {
 		c.t.Cancel(c.ticket, err)
 		l.mu.Lock()
 		w.NeverLeads = true
-		_ = l.wait(context.Background(), w) // does not fail: w is parked
+		_ = l.wait(context.Background(), w) // cannot fail, because w never leads
 	}
 	c.w = nil
 	l.freeWaiter(w)
 }
 
-// prepareCancel prepares a cancel by a goroutine that does not own the call. The call must not be
-// freed yet. If prepareCancel returns true, the caller copies c.ticket and cancels it. Otherwise
-// submit does so.
+// prepareCancel begins a cancellation by a goroutine that does not own the call. The call must not
+// have been freed. If prepareCancel returns true, the op was submitted, and the caller must copy
+// c.ticket and cancel it. Otherwise submit cancels the op.
 func (c *call) prepareCancel(cause error) bool {
 	if c.stage.Load() == stageSubmitted {
 		return true
@@ -216,7 +230,7 @@ func (c *call) prepareCancel(cause error) bool {
 	return !c.stage.CompareAndSwap(stageNew, stageCancelled)
 }
 
-// do runs an op without a deadline, frees it, and returns its result.
+// do runs the op without a deadline, frees the call, and returns the op's result.
 func (c *call) do() Result {
 	c.run(context.Background())
 	r := c.op.Result
@@ -224,13 +238,16 @@ func (c *call) do() Result {
 	return r
 }
 
-// The synchronous ops of both APIs. Their errors are not wrapped.
+// The following functions are the synchronous ops of both APIs. Their errors are not wrapped.
 
-// newSocket makes a socket. addr is the address that it will connect to or listen on, if it is
-// known already: see Request.Label.
+// newSocket creates a socket. addr is the address that the socket will connect to or listen on, if
+// that is already known; see Request.Label.
 func (l *LibOS) newSocket(ctx context.Context, t Transport, n Network, addr netip.AddrPort, o Option) (*socket, error) {
 	c := l.newCall(t, KindSocket)
-	c.op.Network, c.op.Addr, c.op.Opt, c.op.Label = n, addr, o, labelOf(ctx)
+	c.op.Network = n
+	c.op.Addr = addr
+	c.op.Opt = o
+	c.op.Label = labelOf(ctx)
 	c.run(ctx)
 	r := c.op.Result
 	c.free()
@@ -302,7 +319,7 @@ func (s *socket) membership(kind Kind, group netip.Addr) error {
 
 func (s *socket) close() error { return s.closeCall().do().Err }
 
-// startClose is close without waiting for the result.
+// startClose is like close, but does not wait for the result.
 func (s *socket) startClose() {
 	c := s.closeCall()
 	c.op.Done = func(op *Op) { op.User.(*call).free() }
@@ -316,7 +333,8 @@ func (s *socket) closeCall() *call {
 	return s.call(KindClose)
 }
 
-// unmap returns an IPv4-mapped IPv6 address (RFC 4291, section 2.5.5.2) as IPv4.
+// unmap converts an IPv4-mapped IPv6 address to IPv4 (RFC 4291, section 2.5.5.2). It returns any
+// other address unchanged.
 func unmap(ap netip.AddrPort) netip.AddrPort {
 	if !ap.Addr().Is4In6() {
 		return ap

@@ -111,8 +111,9 @@ func (d *Dialer) Dial(network, address string) (net.Conn, error) {
 // tries the two families in parallel (see FallbackDelay). If all attempts fail, it returns the
 // error for the first address. No attempt is still running when DialContext returns.
 func (d *Dialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	nw, ip := ParseNetwork(network)
-	if sockets := d.Net.netSockets(network); sockets != nil && (!ip || d.Net.names.Load().isEmpty()) {
+	nw, isIP := ParseNetwork(network)
+	sockets := d.Net.netSockets(network)
+	if sockets != nil && (!isIP || d.Net.names.Load().isEmpty()) {
 		return sockets.DialNet(ctx, d.packageNet(sockets, nw), network, address)
 	}
 	end := d.end(ctx)
@@ -127,11 +128,12 @@ func (d *Dialer) DialContext(ctx context.Context, network, address string) (net.
 	if c.net != nil {
 		return c.net, nil
 	}
-	return d.Net.conn(c.s, unmap(c.r.Local), unmap(c.r.Peer), keepAlive(d.KeepAlive, d.KeepAliveConfig)), nil
+	keepAliveConfig := keepAlive(d.KeepAlive, d.KeepAliveConfig)
+	return d.Net.conn(c.s, unmap(c.r.Local), unmap(c.r.Peer), keepAliveConfig), nil
 }
 
-// connect makes a socket and connects it until end, if that is not zero. Its errors are not
-// wrapped, or have the name of the system call that failed.
+// connect creates a socket and connects it to addr. end is the deadline, or zero. An error may name
+// the system call that failed, but is not wrapped in a [*net.OpError].
 func (d *Dialer) connect(ctx context.Context, end time.Time, nw Network, addr netip.AddrPort) (dialResult, error) {
 	if err := ctx.Err(); err != nil {
 		return dialResult{}, err
@@ -152,7 +154,7 @@ func (d *Dialer) connect(ctx context.Context, end time.Time, nw Network, addr ne
 		return dialResult{}, callError("socket", err)
 	}
 	connected := false
-	defer func() { // also if Control panics
+	defer func() { // deferred, so that the socket is closed even if Control panics
 		if !connected {
 			_ = s.close()
 		}
@@ -188,12 +190,13 @@ func (d *Dialer) prepare(ctx context.Context, s *socket, addr netip.AddrPort) er
 		return nil
 	}
 	if local.Addr() == netip.IPv4Unspecified() {
-		local = netip.AddrPortFrom(unspecifiedOf(addr.Addr()), local.Port()) // any address, as in package net
+		// As in package net, 0.0.0.0 is the wildcard address of either family.
+		local = netip.AddrPortFrom(unspecifiedOf(addr.Addr()), local.Port())
 	}
 	return callError("bind", s.bind(local))
 }
 
-// ofFamily returns the name of the network with the family of ip.
+// ofFamily returns the name of the network, restricted to the address family of ip, such as "tcp4".
 func (n Network) ofFamily(ip netip.Addr) string {
 	name := n.String()
 	switch {
@@ -205,8 +208,8 @@ func (n Network) ofFamily(ip netip.Addr) string {
 	return name + "6"
 }
 
-// setUp sets the option that package net sets on every datagram socket, and then options. A
-// transport may lack the former.
+// setUp applies options to a new socket. Like package net, it first enables Broadcast on a datagram
+// socket. It ignores an error from that, because a transport may lack the option.
 func (s *socket) setUp(options []Option) error {
 	if !s.net.Stream() {
 		_ = s.setOption(Broadcast(true))
@@ -219,7 +222,7 @@ func (s *socket) setUp(options []Option) error {
 	return nil
 }
 
-// keepAlive returns the settings of the keep-alives from the two fields that have them.
+// keepAlive combines the fields KeepAlive and KeepAliveConfig of a Dialer or a ListenConfig.
 func keepAlive(idle time.Duration, c net.KeepAliveConfig) net.KeepAliveConfig {
 	if !c.Enable && idle >= 0 {
 		return net.KeepAliveConfig{Enable: true, Idle: idle}
@@ -227,7 +230,7 @@ func keepAlive(idle time.Duration, c net.KeepAliveConfig) net.KeepAliveConfig {
 	return c
 }
 
-// conn wraps a connected socket.
+// conn wraps a connected socket in a [*Conn] or a [*PacketConn].
 func (n *Net) conn(s *socket, local, peer netip.AddrPort, keepAlive net.KeepAliveConfig) net.Conn {
 	if !s.net.Stream() {
 		return newPacketConn(s, local, peer)
@@ -280,8 +283,9 @@ func (c *ListenConfig) Listen(ctx context.Context, network, address string) (net
 	if backlog <= 0 {
 		backlog = 4096
 	}
-	if err = s.listen(backlog); err == nil {
-		local, _, err = s.name() // some transports bind in listen
+	err = s.listen(backlog)
+	if err == nil {
+		local, _, err = s.name() // some transports choose the address only in listen
 	}
 	if err != nil {
 		_ = s.close()
@@ -309,8 +313,10 @@ func (c *ListenConfig) ListenPacket(ctx context.Context, network, address string
 	return newPacketConn(s, local, netip.AddrPort{}), nil
 }
 
-// open makes a socket and binds it.
-func (c *ListenConfig) open(ctx context.Context, network, address string, stream bool) (*socket, netip.AddrPort, error) {
+// open creates a socket and binds it. It returns the socket and its local address.
+func (c *ListenConfig) open(
+	ctx context.Context, network, address string, stream bool,
+) (*socket, netip.AddrPort, error) {
 	nw, addrs, err := c.Net.resolve(ctx, earlier(ctx, time.Time{}), network, address, listening)
 	if err == nil && nw.Stream() != stream {
 		err = net.UnknownNetworkError(network)
@@ -324,14 +330,15 @@ func (c *ListenConfig) open(ctx context.Context, network, address string, stream
 	}
 	local := addrs[0]
 	if stream || local.Addr().IsMulticast() {
-		// As package net does: a bind succeeds although connections are in TIME-WAIT, or other
-		// sockets use the port of the group. A transport may lack the option.
+		// As in package net, the bind should succeed even if connections are in TIME-WAIT, or if
+		// other sockets use the multicast group's port. A transport may lack the option.
 		_ = s.setOption(ReuseAddr(true))
 	}
 	if !stream && local.Addr().IsMulticast() {
 		local = netip.AddrPortFrom(unspecifiedOf(local.Addr()), local.Port())
 	}
-	if err = s.setUp(c.Options); err == nil {
+	err = s.setUp(c.Options)
+	if err == nil {
 		err = callError("bind", s.bind(local))
 	}
 	if err == nil {

@@ -18,7 +18,7 @@ func WriteBuffers(c net.Conn, v *net.Buffers) (int64, error) {
 func (c *Conn) writeBuffers(v *net.Buffers) (int64, error) {
 	wr := c.s.call(KindWrite)
 	defer wr.free()
-	// The op gets a copy of the list, because v belongs to the caller.
+	// A transport must not change op.Bufs, but v belongs to the caller, so the op gets a copy.
 	wr.op.Bufs = slices.Clone(*v)
 	err := c.run(&c.writeDeadline, wr)
 	removeWritten(v, wr.op.N)

@@ -21,21 +21,26 @@ type netSocket struct {
 }
 
 func (e *netSocket) init(s *socket, local, peer netip.AddrPort) {
-	e.s, e.network = s, s.net.String()
-	e.local, e.peer = netAddr(s.net, local), netAddr(s.net, peer)
-	e.readDeadline.timers, e.writeDeadline.timers = s.lib.timers, s.lib.timers
+	e.s = s
+	e.network = s.net.String()
+	e.local = netAddr(s.net, local)
+	e.peer = netAddr(s.net, peer)
+	e.readDeadline.timers = s.lib.timers
+	e.writeDeadline.timers = s.lib.timers
 }
 
+// fail wraps err for the net API, with both addresses of the socket. See opError.
 func (e *netSocket) fail(op, call string, err error) error {
 	return opError(op, call, e.network, e.local, e.peer, err)
 }
 
-// failHere is fail for a call that is only about the local end. Its error has one address.
+// failHere is like fail, but for a call that concerns only the local end. The error names only the
+// local address.
 func (e *netSocket) failHere(op, call string, err error) error {
 	return opError(op, call, e.network, nil, e.local, err)
 }
 
-// run runs a call under a deadline. The caller frees it.
+// run runs the call c under the deadline d. The caller must free c.
 func (e *netSocket) run(d *deadline, c *call) error {
 	if e.closed.Load() {
 		return net.ErrClosed
@@ -164,8 +169,11 @@ func (c *Conn) Read(p []byte) (int, error) {
 // Write writes all of p, or returns the number of bytes written and an error. With an empty p, it
 // reports whether the connection is still writable.
 func (c *Conn) Write(p []byte) (int, error) {
-	if c.mayBeDirect(&c.writeDeadline) && c.s.writeDirect(p) {
-		return len(p), nil
+	if c.mayBeDirect(&c.writeDeadline) {
+		written := c.s.writeDirect(p)
+		if written {
+			return len(p), nil
+		}
 	}
 	wr := c.s.call(KindWrite)
 	defer wr.free()
@@ -174,12 +182,13 @@ func (c *Conn) Write(p []byte) (int, error) {
 	return wr.op.N, c.fail("write", "write", err)
 }
 
-// mayBeDirect reports whether a call under a deadline may finish without an op.
+// mayBeDirect reports whether a call under the deadline d may take the fast path, without an op.
 func (c *Conn) mayBeDirect(d *deadline) bool {
 	return c.s.stream != nil && !d.expired.Load() && !c.closed.Load()
 }
 
-// writeDirect writes without an op. The bytes wait for those of woken followers, as an op would: see call.submit.
+// writeDirect writes all of p without an op, and reports whether it could. As in call.submit, the
+// data is deferred while woken followers have yet to run, so that it shares their doorbell.
 func (s *socket) writeDirect(p []byte) bool {
 	l := s.lib
 	if !l.group.MayDefer() {
@@ -192,6 +201,7 @@ func (s *socket) writeDirect(p []byte) bool {
 	return ok
 }
 
+// check returns the error for op if the socket is closed, and nil otherwise.
 func (e *netSocket) check(op string) error {
 	if e.closed.Load() {
 		return e.fail(op, op, net.ErrClosed)
@@ -252,7 +262,9 @@ func keepAliveOption(c net.KeepAliveConfig) KeepAlive {
 	if o.Count == 0 {
 		o.Count = 9
 	}
-	o.Idle, o.Interval, o.Count = max(o.Idle, 0), max(o.Interval, 0), max(o.Count, 0)
+	o.Idle = max(o.Idle, 0)
+	o.Interval = max(o.Interval, 0)
+	o.Count = max(o.Count, 0)
 	return o
 }
 
@@ -270,8 +282,8 @@ func (c *Conn) WriteTo(w io.Writer) (n int64, err error) {
 	return n, c.copyError("writeto", err)
 }
 
-// copyError returns the error of a copy. It may be that of the other side, so it gets no name of a
-// system call.
+// copyError wraps an error of ReadFrom or WriteTo. The error may come from the other reader or
+// writer, so no system call is named.
 func (c *Conn) copyError(op string, err error) error {
 	if err == nil || err == io.EOF {
 		return err
@@ -279,12 +291,13 @@ func (c *Conn) copyError(op string, err error) error {
 	return c.fail(op, "", verbatim{err})
 }
 
-// writeSome reads once and writes the bytes to w. Memory is allocated when bytes have arrived. end
-// reports the end of the stream.
+// writeSome reads once, and writes the data to w. It allocates memory only when data has arrived.
+// end reports EOF.
 func (c *Conn) writeSome(w io.Writer) (n int, end bool, err error) {
 	rd := c.s.call(KindRead)
 	defer rd.free()
-	rd.op.Max, rd.op.Alloc = copyBuffer, popMemory
+	rd.op.Max = copyBuffer
+	rd.op.Alloc = popMemory
 	err = c.run(&c.readDeadline, rd)
 	defer rd.queueOp.sga.Free()
 	switch {

@@ -21,7 +21,7 @@ import (
 type PacketConn struct {
 	netSocket
 	connected bool
-	direct    direct.PacketSocket // not nil: the handle, whose writes may need no op
+	direct    direct.PacketSocket // the fast path for writes, or nil if there is none
 }
 
 var (
@@ -103,7 +103,7 @@ func (c *PacketConn) WriteTo(p []byte, addr net.Addr) (int, error) {
 // WriteToUDP is WriteTo for a *net.UDPAddr.
 func (c *PacketConn) WriteToUDP(p []byte, addr *net.UDPAddr) (int, error) {
 	to := unmap(addr.AddrPort())
-	if addr != nil && len(addr.IP) == 0 { // the host itself, as in package net
+	if addr != nil && len(addr.IP) == 0 { // an empty IP means this host, as in package net
 		to = unspecified(c.s.net, to.Port(), listening)[0]
 	}
 	return c.WriteToUDPAddrPort(p, to)
@@ -123,13 +123,16 @@ func (c *PacketConn) WriteToUDPAddrPort(p []byte, addr netip.AddrPort) (int, err
 var errMissingAddress = errors.New("missing address")
 
 func (c *PacketConn) write(p []byte, addr netip.AddrPort, call string) (int, error) {
-	if c.direct != nil && !c.writeDeadline.expired.Load() && !c.closed.Load() && c.writeDirect(p, addr) {
-		return len(p), nil
+	if c.direct != nil && !c.writeDeadline.expired.Load() && !c.closed.Load() {
+		written := c.writeDirect(p, addr)
+		if written {
+			return len(p), nil
+		}
 	}
 	return c.writeByOp(p, addr, call)
 }
 
-// writeDirect is socket.writeDirect for a datagram.
+// writeDirect is like socket.writeDirect, but sends a datagram.
 func (c *PacketConn) writeDirect(p []byte, addr netip.AddrPort) bool {
 	l := c.s.lib
 	if !l.group.HasSignalledFollowers() {

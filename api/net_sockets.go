@@ -9,9 +9,10 @@ import (
 	"time"
 )
 
-// NetSockets is a [Transport] over the operating system's own sockets, such as the one of package
-// kernel. On it the net API returns the types of package net: *net.TCPConn, *net.TCPListener and
-// *net.UDPConn. For [Net.TCPInfo] it may also have the method NetTCPInfo(*net.TCPConn) (TCPInfo, error).
+// NetSockets is a [Transport] over the operating system's own sockets, such as the transport of
+// package kernel. On such a transport, the net API returns the types of package net: *net.TCPConn,
+// *net.TCPListener and *net.UDPConn. To support [Net.TCPInfo], the transport may also have the
+// method NetTCPInfo(*net.TCPConn) (TCPInfo, error).
 type NetSockets interface {
 	// DialNet is the method DialContext of d. ListenNet and ListenPacketNet are the methods Listen
 	// and ListenPacket of c.

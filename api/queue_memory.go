@@ -51,9 +51,9 @@ func (m MemoryLimit) check() (MemoryLimit, error) {
 	return m, nil
 }
 
-// NewMemory returns a transport of memory queues, for [Config.Memory]. Programs do not need it: [New]
-// makes one if Config.Memory is nil. A LibOS of [LibOS.NewLibOS] shares it. To sequence the ops of memory
-// queues, wrap this transport, and pass the wrapper in that field.
+// NewMemory returns a transport for memory queues, for use as [Config.Memory]. Programs rarely need
+// it, because [New] creates one if Config.Memory is nil, and [LibOS.NewLibOS] shares it. To
+// sequence the ops of memory queues, wrap this transport, and set Config.Memory to the wrapper.
 func NewMemory() Transport { return new(memory) }
 
 // memory is the transport of memory queues. Its ops execute quickly, so a single lock is enough for

@@ -14,38 +14,42 @@ import (
 	"github.com/ringtail-net/ringtail/api/internal/dns"
 )
 
-// This file queries DNS servers over the transport: by UDP, and by TCP if the reply does not fit.
-// One goroutine sends all the questions of a lookup, and then receives the replies. So a lookup
-// takes as long as its slowest reply, the order of its ops does not depend on a scheduler, and when
-// it ends no op or socket of it is left. It reads no file of the machine, not even /etc/services.
+// This file queries DNS servers through the transport, over UDP, and over TCP if the response is
+// truncated. One goroutine sends all queries of a lookup, and then receives the responses. A lookup
+// therefore takes as long as its slowest response, the order of its ops does not depend on the
+// scheduler, and it leaves no op or socket behind. It reads none of the machine's files, not even
+// /etc/services.
 //
-// Package net's resolver reads hosts, search domains and timeouts from the machine, so a simulation would run
-// differently on two machines. It queries both families in two goroutines, in the scheduler's order. And after its
-// first use inside a testing/synctest bubble, a use outside ends the process. Net.Resolver returns it all the same,
-// with queries over the host, for code that needs a net.Resolver.
+// Package net's resolver is unsuitable for three reasons. It reads hosts, search domains and
+// timeouts from the machine, so a simulation would run differently on different machines. It
+// queries the two address families in two goroutines, whose order depends on the scheduler. And
+// once it has been used inside a testing/synctest bubble, a use outside the bubble crashes the
+// process. Net.Resolver still offers it, with its queries sent through the host, for code that
+// requires a net.Resolver.
 //
-// The price: no cache, no DNSSEC, no multicast DNS, and none of the rules of RFC 6724 that need the host's addresses.
-// Destinations with a route come first, IPv6 before IPv4. If that order is wrong, a dial tries the other family after
-// 300 ms.
+// In return, this resolver has no cache, no DNSSEC and no multicast DNS, and lacks the rules of
+// RFC 6724 that need the host's addresses. Destinations with a route come first, and IPv6 comes
+// before IPv4. If that order is wrong, a dial tries the other family after 300 ms.
 
+// A question is one DNS query of a lookup, together with its progress.
 type question struct {
 	query  dns.Message
 	server netip.AddrPort // the server queried last
-	sock   *socket        // connected to server, while the reply is awaited
-	read   *call          // of the reply
-	buf    []byte         // of the read
-	reply  dns.Message    // nil: none yet. It may report that there are no addresses
-	addrs  []netip.Addr   // in reply
-	err    error          // the reason if there is no answer
-	enough bool           // the lookup does not wait for the other questions
+	sock   *socket        // connected to server while the response is awaited
+	read   *call          // the pending read of the response
+	buf    []byte         // the buffer of that read
+	reply  dns.Message    // the response, or nil; it may report that there are no addresses
+	addrs  []netip.Addr   // the addresses in reply
+	err    error          // why there is no answer
+	enough bool           // addrs are usable, so the other questions need no further server
 }
 
-// unanswered reports whether another server is to be queried.
+// unanswered reports whether the question should be sent to another server.
 func (q *question) unanswered() bool {
-	return q.reply == nil || q.err != nil && !errors.Is(q.err, dns.ErrNoName)
+	return q.reply == nil || (q.err != nil && !errors.Is(q.err, dns.ErrNoName))
 }
 
-// failure returns the error of a question whose answer has no addresses.
+// failure returns the error for a question that has produced no addresses.
 func (q *question) failure(name string) *net.DNSError {
 	err := q.err
 	if err == nil {
@@ -54,14 +58,14 @@ func (q *question) failure(name string) *net.DNSError {
 	return lookupError(err, name, q.server)
 }
 
-// query queries the servers in order, until every question is answered, or one of them with
-// addresses that the host has a route to. In the latter case a connection can be made, so the
-// lookup does not query further servers. The lookup also ends when ctx ends, and at the deadline until,
-// unless that is zero.
+// query tries the servers in order until every question is answered. It stops early if one answer
+// contains an address to which the host has a route, because a connection is then possible. It also
+// stops when ctx is done, and at the deadline until, unless that is zero.
 func (n *Net) query(ctx context.Context, k *Names, until time.Time, questions []*question) {
 	tries := k.tries()
 	for i := range tries {
-		now, err := n.lib.timers.Now(), ctx.Err()
+		now := n.lib.timers.Now()
+		err := ctx.Err()
 		if err == nil && !until.IsZero() && !now.Before(until) {
 			err = os.ErrDeadlineExceeded
 		}
@@ -81,11 +85,12 @@ func (n *Net) query(ctx context.Context, k *Names, until time.Time, questions []
 }
 
 const (
-	// leastForServer is the minimum time for a server, if there is so much left.
+	// leastForServer is the minimum time for the attempt on one server, provided that the lookup
+	// has that much time left.
 	leastForServer = time.Second
 
-	// resolutionDelay is how long to wait for IPv6 addresses when IPv4 addresses have arrived (RFC 8305,
-	// section 3).
+	// resolutionDelay is how long to wait for IPv6 addresses after IPv4 addresses have arrived
+	// (RFC 8305, section 3).
 	resolutionDelay = 50 * time.Millisecond
 
 	// fallbackDelay is how long to wait for IPv4 addresses when IPv6 addresses have arrived. It is
@@ -93,6 +98,7 @@ const (
 	fallbackDelay = time.Second
 )
 
+// failOpen sets err as the error of all unanswered questions.
 func failOpen(questions []*question, err error) {
 	for _, q := range questions {
 		if q.unanswered() {
@@ -113,15 +119,15 @@ func answered(questions []*question) bool {
 	return !left
 }
 
-// attemptLimit returns the deadline of the next of several tries. They share the time that is left
-// equally, but each try gets the minimum least, if so much is left. Without a deadline until is zero,
-// and so is the result.
-func attemptLimit(now, until time.Time, tries int, least time.Duration) time.Time {
+// attemptLimit returns the deadline for the next of several tries. The tries share the remaining
+// time equally, but each try gets at least minimum, as far as the remaining time allows. If until is
+// zero, there is no deadline, and the result is zero too.
+func attemptLimit(now, until time.Time, tries int, minimum time.Duration) time.Time {
 	if until.IsZero() {
 		return until
 	}
 	left := until.Sub(now)
-	if part := max(left/time.Duration(tries), least); part < left {
+	if part := max(left/time.Duration(tries), minimum); part < left {
 		return now.Add(part)
 	}
 	return until
@@ -147,8 +153,10 @@ func (n *Net) queryServer(ctx context.Context, server netip.AddrPort, limit time
 		if q.err == nil {
 			q.addrs, q.err = q.reply.Addrs()
 		}
-		q.enough = len(questions) > 1 && slices.ContainsFunc(q.addrs, func(a netip.Addr) bool { return n.reaches(ctx, a) })
-		if soon := n.lib.timers.Now().Add(q.othersDelay()); q.enough && soon.Before(limit) {
+		reachable := func(a netip.Addr) bool { return n.reaches(ctx, a) }
+		q.enough = len(questions) > 1 && slices.ContainsFunc(q.addrs, reachable)
+		soon := n.lib.timers.Now().Add(q.othersDelay())
+		if q.enough && soon.Before(limit) {
 			d.set(soon)
 			limit = soon
 		}
@@ -166,13 +174,14 @@ func (n *Net) queryServer(ctx context.Context, server netip.AddrPort, limit time
 			use(q)
 		}
 	}
-	for _, q := range truncated { // last, because a TCP connection may take until limit
+	// Retry over TCP last, because a TCP connection may take until limit.
+	for _, q := range truncated {
 		q.reply, q.err = n.queryTCP(ctx, d, q)
 		use(q)
 	}
 }
 
-// othersDelay returns how long to wait for addresses of the other family when q has some.
+// othersDelay returns how long to wait for the other family once q has addresses.
 func (q *question) othersDelay() time.Duration {
 	if len(q.addrs) > 0 && q.addrs[0].Is6() {
 		return fallbackDelay
@@ -180,8 +189,9 @@ func (q *question) othersDelay() time.Duration {
 	return resolutionDelay
 }
 
-// firstRead waits until the read of one of the questions is done, and returns the index of that
-// question. It also returns when ctx ends. For a single question it returns at once: receive waits.
+// firstRead waits until the read of one of the questions is done, and returns that question's
+// index. It also returns when ctx is done. With a single question it returns immediately, and
+// leaves the waiting to receive.
 func (n *Net) firstRead(ctx context.Context, open []*question) int {
 	if len(open) == 1 {
 		return 0
@@ -198,7 +208,7 @@ func (n *Net) firstRead(ctx context.Context, open []*question) int {
 		for _, q := range open {
 			q.read.w = w
 		}
-		_ = l.wait(ctx, w) // receive reports the error: its wait fails, too
+		_ = l.wait(ctx, w) // the wait in receive fails too, and reports the error
 		for _, q := range open {
 			q.read.w = nil
 		}
@@ -209,45 +219,52 @@ func (n *Net) firstRead(ctx context.Context, open []*question) int {
 }
 
 // send sends the query to a server, from a random port and with a random ID. An attacker who knows
-// neither cannot forge a reply (RFC 5452).
+// neither cannot forge a response (RFC 5452).
 func (n *Net) send(ctx context.Context, d *deadline, q *question, server netip.AddrPort) {
 	q.server = server
 	var id [2]byte
-	if _, q.err = io.ReadFull(n.lib.cfg.Rand, id[:]); q.err != nil {
+	_, q.err = io.ReadFull(n.lib.cfg.Rand, id[:])
+	if q.err != nil {
 		return
 	}
 	q.query.SetID(binary.BigEndian.Uint16(id[:]))
 	b, err := n.dialBounded(ctx, d, UDP, server)
 	if err == nil {
-		if _, err = b.Write(q.query); err != nil {
+		_, err = b.Write(q.query)
+		if err != nil {
 			_ = b.s.close()
 		}
 	}
-	if q.err = err; err == nil {
-		q.sock, q.buf = b.s, make([]byte, 4*dns.MaxUDP) // some servers send more than was asked for
+	q.err = err
+	if err == nil {
+		q.sock = b.s
+		q.buf = make([]byte, 4*dns.MaxUDP) // some servers exceed the advertised size
 		q.listen(d)
 	}
 }
 
-// listen starts a read.
+// listen starts a read for the response.
 func (q *question) listen(d *deadline) {
 	q.read = q.sock.call(KindRead)
 	q.read.buffer(q.buf)
-	if q.err = d.begin(q.read); q.err != nil {
+	q.err = d.begin(q.read)
+	if q.err != nil {
 		q.read.free()
 		return
 	}
 	q.read.submit()
 }
 
-// receive waits for the end of the read. It returns false if the datagram does not answer the query:
-// then another read has begun. The socket is connected, so it receives only from the server.
+// receive waits for the pending read. If the datagram is not a response to the query, receive
+// starts another read and returns false. The sender needs no check, because the socket is connected
+// to the server.
 func (n *Net) receive(ctx context.Context, d *deadline, q *question) bool {
 	var reply dns.Message
 	if q.err == nil {
 		q.read.wait(ctx)
 		d.end(q.read)
-		reply, q.err = q.buf[:q.read.op.N], q.read.op.Err
+		reply = q.buf[:q.read.op.N]
+		q.err = q.read.op.Err
 		q.read.free()
 		if q.err == nil && !reply.Answers(q.query) {
 			q.listen(d)
@@ -255,14 +272,16 @@ func (n *Net) receive(ctx context.Context, d *deadline, q *question) bool {
 		}
 	}
 	_ = q.sock.close()
-	q.sock, q.read, q.buf = nil, nil, nil
+	q.sock = nil
+	q.read = nil
+	q.buf = nil
 	if q.err == nil {
 		q.reply = reply
 	}
 	return true
 }
 
-// queryTCP queries the server by TCP (RFC 7766).
+// queryTCP repeats the query over TCP (RFC 7766).
 func (n *Net) queryTCP(ctx context.Context, d *deadline, q *question) (dns.Message, error) {
 	b, err := n.dialBounded(ctx, d, TCP, q.server)
 	if err != nil {
@@ -273,11 +292,11 @@ func (n *Net) queryTCP(ctx context.Context, d *deadline, q *question) (dns.Messa
 		return nil, err
 	}
 	var size [2]byte
-	if _, err = io.ReadFull(b, size[:]); err != nil {
+	if _, err := io.ReadFull(b, size[:]); err != nil {
 		return nil, noReply(err)
 	}
 	reply := make(dns.Message, binary.BigEndian.Uint16(size[:]))
-	if _, err = io.ReadFull(b, reply); err != nil {
+	if _, err := io.ReadFull(b, reply); err != nil {
 		return nil, noReply(err)
 	}
 	if !reply.Answers(q.query) {
@@ -293,20 +312,20 @@ func noReply(err error) error {
 	return err
 }
 
-// frame puts the length in front of a message, as in a stream (RFC 1035, section 4.2.2).
+// frame prefixes a message with its length, for sending over TCP (RFC 1035, section 4.2.2).
 func frame(m dns.Message) []byte {
 	return append(binary.BigEndian.AppendUint16(make([]byte, 0, 2+len(m)), uint16(len(m))), m...)
 }
 
-// A bounded is a socket whose calls end with a context and a deadline. Both are those of the one call
-// of the resolver that uses the socket.
+// A bounded is a socket whose calls are limited by a context and a deadline. Both belong to the
+// single lookup that uses the socket.
 type bounded struct {
 	s   *socket
 	ctx context.Context
 	d   *deadline
 }
 
-// dialBounded makes a socket and connects it.
+// dialBounded creates a socket and connects it to addr.
 func (n *Net) dialBounded(ctx context.Context, d *deadline, nw Network, addr netip.AddrPort) (bounded, error) {
 	s, err := n.lib.newSocket(ctx, n.lib.transport, nw, addr, nil)
 	if err != nil {
@@ -315,7 +334,8 @@ func (n *Net) dialBounded(ctx context.Context, d *deadline, nw Network, addr net
 	b := bounded{s, ctx, d}
 	c := s.call(KindConnect)
 	c.op.Addr = addr
-	if _, err = b.run(c); err != nil {
+	_, err = b.run(c)
+	if err != nil {
 		_ = s.close()
 	}
 	return b, err

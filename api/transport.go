@@ -58,9 +58,9 @@ var (
 	ErrDeadlock = errors.New("api: all wait and nothing can ever happen")
 )
 
-// A Patient is a [Turner] that polls its devices by itself about a millisecond after the last Sleep. So
-// a leader may return without promoting another goroutine that waits. On other Turners one goroutine
-// is in Sleep as long as any waits.
+// A Patient is a [Turner] that polls its devices by itself, starting about a millisecond after the
+// last Sleep. A leader may therefore return without promoting another waiting goroutine. On other
+// Turners, one goroutine is in Sleep for as long as any goroutine waits.
 type Patient interface {
 	// Patient reports whether the transport does so. It must return false if the transport may run in
 	// virtual time, which stands still while a goroutine waits for a mutex.
@@ -75,7 +75,8 @@ type Batcher interface {
 }
 
 // A Poster is a [Transport] that can leave an op for a later turn. The APIs post an op instead of
-// submitting it if more ops follow before the caller waits, or if other goroutines are about to submit.
+// submitting it if more ops follow before the caller waits, or if other goroutines are about to
+// submit.
 type Poster interface {
 	// Post queues op for a later turn, or executes it at once if waiting would not help. Ops that are
 	// posted one after the other are executed together, and what they send leaves together. The first

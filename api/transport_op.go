@@ -58,9 +58,9 @@ type Op struct {
 	Request
 	Result
 
-	// Done is called exactly once, by Complete, possibly inside Submit and possibly under the transport's
-	// lock. It may record the result and wake a goroutine. It must not call Submit, block, or run code
-	// of the user.
+	// Done is called exactly once, by Complete, possibly inside Submit and possibly under the
+	// transport's lock. It may record the result and wake a goroutine. It must not call Submit,
+	// block, or run the user's code.
 	Done func(*Op)
 	User any   // for the API: the data that Done needs
 	Mark int64 // for the transport, such as the position in a stream at which a write ends
@@ -80,10 +80,10 @@ type Request struct {
 	Addr    netip.AddrPort
 
 	// Opt is the option to set. In a query it is any value of the type to get, which the transport
-	// replaces by the present value. The net API sets Broadcast, KeepAlive and ReuseAddr by itself, and
-	// ignores if that fails.
+	// replaces by the current value. The net API sets Broadcast, KeepAlive and ReuseAddr by itself,
+	// and ignores errors from them.
 	//
-	// InterceptConfig makes a new socket one that gets the connections to other hosts. KindAccept then
+	// InterceptConfig makes a new socket receive the connections to other hosts. KindAccept then
 	// returns sockets without a connection, with Local and Peer. KindConnect to Peer accepts the
 	// connection, and KindClose refuses it.
 	Opt Option
@@ -92,10 +92,11 @@ type Request struct {
 	// does not change the slices themselves.
 	Bufs [][]byte
 
-	// Alloc is called by a read without Bufs when n > 0 bytes have arrived. The read fills the buffers
-	// that it returns; that of a stream may move less than n bytes. A datagram of length 0 needs no call.
-	// Alloc is called under the transport's lock, so it only allocates. A transport may also call it
-	// before the bytes have arrived. If the read then gets none, a call with n = 0 takes the buffers back.
+	// Alloc is called by a read without Bufs when n > 0 bytes have arrived. The read fills the
+	// buffers that Alloc returns; a read on a stream may transfer fewer than n bytes. A datagram of
+	// length 0 needs no call. Alloc is called under the transport's lock, so it must only allocate.
+	// A transport may also call it before the bytes have arrived. If the read then receives none, a
+	// call with n = 0 takes the buffers back.
 	Alloc func(op *Op, n int) [][]byte
 	Max   int // if positive, the limit of that n
 
