@@ -22,7 +22,7 @@ type socket struct {
 	qd     QD                            // 0 in the net API
 	seqs   [KindSocket + 1]atomic.Uint64 // number of submitted ops of each kind
 
-	place node[socket] // in LibOS.sockets until the socket is closed
+	link node[socket] // in LibOS.sockets until the socket is closed
 }
 
 // addSocket registers the handle that an op has returned, and returns its socket. If Exit has
@@ -34,8 +34,8 @@ func (l *LibOS) addSocket(t Transport, h Socket, n Network) *socket {
 	if l.direct != nil && t == l.transport && n.Stream() {
 		s.stream, _ = h.(direct.Stream)
 	}
-	s.place.of = s
-	l.sockets.push(&s.place)
+	s.link.value = s
+	l.sockets.push(&s.link)
 	if l.exiting {
 		go s.startClose()
 	}
@@ -56,9 +56,9 @@ type call struct {
 
 	// stage records whether the op has been submitted. If the op was cancelled before its
 	// submission, cause is the error for that cancellation.
-	stage         atomic.Uint32
-	cause         error
-	deadlinePlace node[call] // in deadline.calls
+	stage        atomic.Uint32
+	cause        error
+	deadlineLink node[call] // in deadline.calls
 
 	queueOp queueOp // for the queue API; Conn.WriteTo also uses queueOp.sga
 }
@@ -80,7 +80,7 @@ func (l *LibOS) newCall(t Transport, kind Kind) *call {
 		}
 		for range l.adjacent {
 			c := new(call)
-			c.deadlinePlace.of = c
+			c.deadlineLink.value = c
 			l.calls.Put(c)
 		}
 	}
@@ -329,7 +329,7 @@ func (s *socket) startClose() {
 func (s *socket) closeCall() *call {
 	s.lib.mu.Lock()
 	defer s.lib.mu.Unlock()
-	s.place.remove()
+	s.link.remove()
 	return s.call(KindClose)
 }
 

@@ -16,7 +16,7 @@ type waiter struct {
 	leader.Waiter
 	group *leader.Group // the group in which the goroutine waits
 	left  int           // in WaitAll, the number of ops that are not done yet
-	place node[waiter]  // in LibOS.anyWaiters or LibOS.idleWaiters, or in no list
+	link  node[waiter]  // in LibOS.anyWaiters or LibOS.idleWaiters, or in no list
 }
 
 func (w *waiter) signal() { w.group.Signal(&w.Waiter) }
@@ -50,13 +50,13 @@ func (l *LibOS) newWaiter() *waiter {
 	if l.idleWaiters.n == 0 {
 		for range l.adjacent {
 			w := new(waiter)
-			w.place.of = w
+			w.link.value = w
 			w.Reset() // creates the waiter's channel
-			l.idleWaiters.push(&w.place)
+			l.idleWaiters.push(&w.link)
 		}
 	}
-	w := l.idleWaiters.back.of // the most recently used waiter is still in the CPU's cache
-	w.place.remove()
+	w := l.idleWaiters.back.value // the most recently used waiter is still in the CPU's cache
+	w.link.remove()
 	w.Reset()
 	w.group = l.near.lib.group
 	w.left = 0
@@ -77,7 +77,7 @@ func (l *LibOS) newQueueWaiter() *waiter {
 // signal w afterwards. l.mu is held.
 func (l *LibOS) freeWaiter(w *waiter) {
 	if l.idleWaiters.n < maxIdle {
-		l.idleWaiters.push(&w.place)
+		l.idleWaiters.push(&w.link)
 	}
 }
 

@@ -64,7 +64,7 @@ type Config struct {
 // can be read, and tokens can be canceled and dropped. Each method documents its other errors.
 type LibOS struct {
 	cfg        Config
-	first      *LibOS // the LibOS from New, which owns the transport; nil in that LibOS itself
+	root       *LibOS // the LibOS from New, which owns the transport; nil in that LibOS itself
 	transport  Transport
 	memory     Transport        // the transport of memory queues
 	turner     Turner           // transport as a Turner, or nil
@@ -179,25 +179,25 @@ func (l *LibOS) NewLibOS() *LibOS {
 // newOther returns a derived LibOS, whose Exit leaves t open. t is l's transport or one of its
 // cores.
 func (l *LibOS) newOther(t Transport) *LibOS {
-	first := l
-	if l.first != nil {
-		first = l.first
+	root := l
+	if l.root != nil {
+		root = l.root
 	}
-	n := newLibOS(t, first.cfg)
-	n.first = first
-	n.net.names = first.net.names
-	n.failedWatches = first.failedWatches
+	n := newLibOS(t, root.cfg)
+	n.root = root
+	n.net.names = root.net.names
+	n.failedWatches = root.failedWatches
 	return n
 }
 
 // register arranges for l to exit together with the LibOS from New, and returns l. If that LibOS is
 // already exiting, l is marked as exiting immediately.
 func (l *LibOS) register() *LibOS {
-	l.first.mu.Lock()
-	defer l.first.mu.Unlock()
-	l.exiting = l.first.exiting
+	l.root.mu.Lock()
+	defer l.root.mu.Unlock()
+	l.exiting = l.root.exiting
 	if !l.exiting {
-		l.first.others = append(l.first.others, l)
+		l.root.others = append(l.root.others, l)
 	}
 	return l
 }
@@ -221,11 +221,11 @@ func (l *LibOS) Exit() error {
 		l.reportLeaks()
 		l.closeSockets()
 	}
-	if l.first != nil {
+	if l.root != nil {
 		for _, c := range l.cores {
 			_ = c.Exit() // does not fail
 		}
-		l.first.removeOther(l)
+		l.root.removeOther(l)
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.wakeIfDrained()
@@ -259,8 +259,8 @@ func (l *LibOS) closeSockets() {
 	l.mu.Lock()
 	var open []*socket
 	for n := l.sockets.front; n != nil; n = n.next {
-		s := n.of
-		closesWithTransport := l.first == nil && (s.t == l.transport || s.t == l.memory)
+		s := n.value
+		closesWithTransport := l.root == nil && (s.t == l.transport || s.t == l.memory)
 		if !closesWithTransport {
 			open = append(open, s)
 		}

@@ -10,13 +10,13 @@ type list[T any] struct {
 // A node links an element into a list.
 type node[T any] struct {
 	next, prev *node[T]
-	in         *list[T] // the list that contains the node, or nil
-	of         *T       // the element that contains the node
+	list       *list[T] // the list that contains the node, or nil
+	value      *T       // the element that contains the node
 }
 
 // push appends n, which must not be in a list.
 func (l *list[T]) push(n *node[T]) {
-	n.in = l
+	n.list = l
 	n.prev = l.back
 	n.next = nil
 	if l.back != nil {
@@ -35,12 +35,12 @@ func (l *list[T]) pop() *T {
 		return nil
 	}
 	n.remove()
-	return n.of
+	return n.value
 }
 
 // remove unlinks n from its list. It does nothing if n is in no list.
 func (n *node[T]) remove() {
-	l := n.in
+	l := n.list
 	if l == nil {
 		return
 	}
@@ -54,7 +54,7 @@ func (n *node[T]) remove() {
 	} else {
 		l.back = n.prev
 	}
-	n.in = nil
+	n.list = nil
 	n.prev = nil
 	n.next = nil
 	l.n--

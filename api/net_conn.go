@@ -34,9 +34,9 @@ func (e *netSocket) fail(op, call string, err error) error {
 	return opError(op, call, e.network, e.local, e.peer, err)
 }
 
-// failHere is like fail, but for a call that concerns only the local end. The error names only the
+// failLocal is like fail, but for a call that concerns only the local end. The error names only the
 // local address.
-func (e *netSocket) failHere(op, call string, err error) error {
+func (e *netSocket) failLocal(op, call string, err error) error {
 	return opError(op, call, e.network, nil, e.local, err)
 }
 
@@ -92,7 +92,7 @@ func (e *netSocket) SetWriteDeadline(t time.Time) error { return e.setDeadline(&
 
 func (e *netSocket) setDeadline(d *deadline, t time.Time) error {
 	if e.closed.Load() {
-		return e.failHere("set", "setsockopt", net.ErrClosed)
+		return e.failLocal("set", "setsockopt", net.ErrClosed)
 	}
 	d.set(t)
 	return nil
@@ -122,12 +122,12 @@ func (e *netSocket) LocalAddr() net.Addr { return e.local }
 
 // SetReadBuffer sets the size of the receive buffer.
 func (e *netSocket) SetReadBuffer(bytes int) error {
-	return e.failHere("set", "setsockopt", e.setOption(ReadBuffer(bytes)))
+	return e.failLocal("set", "setsockopt", e.setOption(ReadBuffer(bytes)))
 }
 
 // SetWriteBuffer sets the size of the send buffer.
 func (e *netSocket) SetWriteBuffer(bytes int) error {
-	return e.failHere("set", "setsockopt", e.setOption(WriteBuffer(bytes)))
+	return e.failLocal("set", "setsockopt", e.setOption(WriteBuffer(bytes)))
 }
 
 // A Conn is a TCP connection. It has the methods of [net.TCPConn], except those for file

@@ -14,20 +14,20 @@ func (realTime) Now() time.Time { return time.Now() }
 
 func (realTime) AfterFunc(d time.Duration, f func()) Timer { return time.AfterFunc(d, f) }
 
-// A deadline cancels calls of one direction of a connection. Its mutex is a leaf: it is not held
-// while the transport or its timers are called, because they may call fire under a lock of their
-// own.
+// A deadline cancels the calls in one direction of a connection when its time has passed. Its mutex
+// must not be held while calling the transport or its timers, because they may call fire while
+// holding their own locks.
 type deadline struct {
 	timers Timers
 
 	mu      sync.Mutex
-	at      time.Time // zero: none
-	timer   Timer
-	number  uint64      // of the current timer; an older one has no effect
-	due     time.Time   // when timer is due
-	expired atomic.Bool // also read without the mutex
-	closed  bool        // set has no effect any more
-	calls   list[call]
+	at      time.Time   // the deadline, or zero if there is none
+	timer   Timer       // the armed timer, or nil
+	number  uint64      // identifies the current timer; older timers have no effect
+	due     time.Time   // when timer fires
+	expired atomic.Bool // the deadline has passed; also read without the mutex
+	closed  bool        // close was called, so set has no effect
+	calls   list[call]  // the pending calls
 }
 
 // set changes the deadline; the zero time is none. A time in the past ends the pending calls.
@@ -62,27 +62,32 @@ func (d *deadline) set(t time.Time) {
 	}
 }
 
-// close removes the deadline. A concurrent set leaves no timer behind.
+// close removes the deadline for good. Even a concurrent set leaves no timer behind.
 func (d *deadline) close() {
 	d.mu.Lock()
-	d.at, d.closed = time.Time{}, true
+	d.at = time.Time{}
+	d.closed = true
 	d.expired.Store(false)
 	d.dropTimerAndUnlock()
 }
 
-// dropTimerAndUnlock stops the timer, also one that arm has not recorded yet. It returns the number of the next timer.
+// dropTimerAndUnlock stops the timer and releases d.mu. It also invalidates a timer that a
+// concurrent arm has not recorded yet. It returns the number for the next timer.
 func (d *deadline) dropTimerAndUnlock() (number uint64) {
 	d.number++
-	old, number := d.timer, d.number
+	number = d.number
+	old := d.timer
 	d.timer = nil
-	if d.mu.Unlock(); old != nil {
+	d.mu.Unlock()
+	if old != nil {
 		old.Stop()
 	}
 	return number
 }
 
-// enforce makes the pending calls end at the deadline at, now or later. It does nothing if the deadline has changed since,
-// because the goroutine that has changed it enforces the new one.
+// enforce cancels the pending calls at the time at, either immediately or through a timer. It does
+// nothing if the deadline has changed in the meantime, because the goroutine that has changed it
+// enforces the new deadline.
 func (d *deadline) enforce(at time.Time) {
 	if at.IsZero() {
 		return
@@ -94,8 +99,10 @@ func (d *deadline) enforce(at time.Time) {
 	}
 }
 
+// arm replaces the timer with one for the deadline at, which is left from now.
 func (d *deadline) arm(at time.Time, left time.Duration) {
-	if d.mu.Lock(); !d.at.Equal(at) {
+	d.mu.Lock()
+	if !d.at.Equal(at) {
 		d.mu.Unlock()
 		return
 	}
@@ -104,32 +111,40 @@ func (d *deadline) arm(at time.Time, left time.Duration) {
 	d.mu.Lock()
 	isCurrent := d.number == number
 	if isCurrent {
-		d.timer, d.due = timer, at
+		d.timer = timer
+		d.due = at
 	}
-	if d.mu.Unlock(); !isCurrent {
+	d.mu.Unlock()
+	if !isCurrent {
 		timer.Stop()
 	}
 }
 
-// fire is the function of the timer with that number.
+// fire is called by the timer with the given number, which was armed for the time due. The deadline
+// may have moved since then.
 func (d *deadline) fire(due time.Time, number uint64) {
-	if d.mu.Lock(); d.number != number {
+	d.mu.Lock()
+	if d.number != number {
 		d.mu.Unlock()
 		return
 	}
 	at := d.at
-	d.timer, d.number = nil, number+1
-	if d.mu.Unlock(); at.Equal(due) {
+	d.timer = nil
+	d.number++
+	d.mu.Unlock()
+	if at.Equal(due) {
 		d.expire(at)
 	} else {
 		d.enforce(at)
 	}
 }
 
-// expire ends the pending calls, for as long as the deadline is at, which has passed.
+// expire cancels the pending calls because the deadline at has passed. It stops if the deadline
+// changes in the meantime.
 func (d *deadline) expire(at time.Time) {
 	for {
-		if d.mu.Lock(); !d.at.Equal(at) {
+		d.mu.Lock()
+		if !d.at.Equal(at) {
 			d.mu.Unlock()
 			return
 		}
@@ -139,7 +154,10 @@ func (d *deadline) expire(at time.Time) {
 			d.mu.Unlock()
 			return
 		}
-		t, ticket, pending := c.t, c.ticket, c.prepareCancel(os.ErrDeadlineExceeded)
+		// Copy these first, because c may be freed as soon as d.mu is released.
+		t := c.t
+		ticket := c.ticket
+		pending := c.prepareCancel(os.ErrDeadlineExceeded)
 		d.mu.Unlock()
 		if pending {
 			t.Cancel(ticket, os.ErrDeadlineExceeded)
@@ -147,19 +165,19 @@ func (d *deadline) expire(at time.Time) {
 	}
 }
 
-// begin puts c under the deadline until end is called. It fails if the deadline has passed.
+// begin subjects c to the deadline until end is called. It fails if the deadline has passed.
 func (d *deadline) begin(c *call) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.expired.Load() {
 		return os.ErrDeadlineExceeded
 	}
-	d.calls.push(&c.deadlinePlace)
+	d.calls.push(&c.deadlineLink)
 	return nil
 }
 
 func (d *deadline) end(c *call) {
 	d.mu.Lock()
-	c.deadlinePlace.remove()
+	c.deadlineLink.remove()
 	d.mu.Unlock()
 }

@@ -16,9 +16,9 @@ import (
 const (
 	defaultFallbackDelay = 300 * time.Millisecond
 
-	// leastForAddress is the minimum time for the attempt on one address, provided that the dial
+	// minAddressTimeout is the minimum time for the attempt on one address, provided that the dial
 	// has that much time left.
-	leastForAddress = 2 * time.Second
+	minAddressTimeout = 2 * time.Second
 )
 
 // A dialResult is a connected socket, or a connection of package net.
@@ -134,7 +134,7 @@ var errNotTried = errors.New("not tried")
 func (d *Dialer) dialSerial(ctx context.Context, end time.Time, nw Network, addrs []netip.AddrPort) (dialResult, error) {
 	var first error
 	for i, addr := range addrs {
-		attemptEnd := attemptLimit(d.Net.lib.timers.Now(), end, len(addrs)-i, leastForAddress)
+		attemptEnd := attemptLimit(d.Net.lib.timers.Now(), end, len(addrs)-i, minAddressTimeout)
 		c, err := d.connect(ctx, attemptEnd, nw, addr)
 		if err == nil {
 			return c, nil

@@ -57,7 +57,7 @@ func (i *Interceptor) Next() (*PendingConn, error) {
 	c := s.call(KindAccept)
 	defer c.free()
 	if err := i.e.run(&i.e.readDeadline, c); err != nil {
-		return nil, i.e.failHere("accept", "accept", err)
+		return nil, i.e.failLocal("accept", "accept", err)
 	}
 	return &PendingConn{
 		s:           s.lib.addAccepted(c.op.NewSock, s.net),
@@ -103,7 +103,7 @@ func (c conversation) Conversation() (source, destination netip.AddrPort) {
 
 // Close closes the interceptor. Pending calls of Next fail with [net.ErrClosed], and undecided
 // connections are refused. Accepted connections stay open.
-func (i *Interceptor) Close() error { return i.e.failHere("close", "close", i.e.close()) }
+func (i *Interceptor) Close() error { return i.e.failLocal("close", "close", i.e.close()) }
 
 // SetDeadline sets the deadline for pending and future calls of Next. The zero time means no
 // deadline.

@@ -26,7 +26,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 	c := s.call(KindAccept)
 	defer c.free()
 	if err := l.e.run(&l.e.readDeadline, c); err != nil {
-		return nil, l.e.failHere("accept", "accept", err)
+		return nil, l.e.failLocal("accept", "accept", err)
 	}
 	accepted := s.lib.addAccepted(c.op.NewSock, s.net)
 	return s.lib.net.conn(accepted, unmap(c.op.Local), unmap(c.op.Peer), l.keepAlive), nil
@@ -34,7 +34,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 
 // Close closes the listener. Pending accepts fail with [net.ErrClosed], and connections still in
 // the accept queue are reset. Accepted connections stay open.
-func (l *Listener) Close() error { return l.e.failHere("close", "close", l.e.close()) }
+func (l *Listener) Close() error { return l.e.failLocal("close", "close", l.e.close()) }
 
 // Addr returns the local address, a [*net.TCPAddr].
 func (l *Listener) Addr() net.Addr { return l.e.local }

@@ -34,8 +34,8 @@ import (
 func (c *Conn) AfterReadable(f func()) (stop func() bool) {
 	l := c.s.lib
 	w := &watch{deadline: &c.readDeadline, f: f}
-	w.place.of = w
-	w.deadlinePlace.of = &w.call
+	w.link.value = w
+	w.deadlineLink.value = &w.call
 	c.s.attach(w.begin(l, c.s.t, KindRead))
 	w.buffer(nil)
 	w.op.WaitOnly = true
@@ -64,7 +64,7 @@ type watch struct {
 	deadline *deadline
 	f        func()
 	decided  atomic.Bool // f will run, or was stopped
-	place    node[watch] // in LibOS.watches
+	link     node[watch] // in LibOS.watches
 }
 
 // finish is the op's Done function. It discards the op's result, because the Read in f gets the
@@ -82,7 +82,7 @@ func (w *watch) finish(op *Op) {
 	callDone(op)
 	w.lib.mu.Lock()
 	defer w.lib.mu.Unlock()
-	w.place.remove()
+	w.link.remove()
 }
 
 func (w *watch) stop() bool {
@@ -101,7 +101,7 @@ func (l *LibOS) addWatch(w *watch) {
 	if w.done {
 		return
 	}
-	l.watches.push(&w.place)
+	l.watches.push(&w.link)
 	if !l.watching {
 		l.watching = true
 		go l.awaitWatches()

@@ -297,9 +297,9 @@ func (l *LibOS) waitReady(ctx context.Context) error {
 			return net.ErrClosed
 		}
 		w.Reset()
-		l.anyWaiters.push(&w.place)
+		l.anyWaiters.push(&w.link)
 		err := l.wait(ctx, w)
-		w.place.remove()
+		w.link.remove()
 		if err != nil && l.completionQueue.n == 0 {
 			return err
 		}
@@ -341,7 +341,7 @@ func (l *LibOS) take(e *completion, done *Completion) {
 		e.call.addResults(done)
 		l.freeTokenCall(e.call)
 	}
-	done.SGA.returned()
+	done.SGA.markOwned()
 	l.tookUnsent = l.tookUnsent || e.unsent
 	l.remove(e)
 	l.outstanding--

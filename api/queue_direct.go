@@ -44,7 +44,7 @@ func (l *LibOS) pushDirect(qd QD, sga *SGA, when direct.When) (id Token) {
 	written := s.stream.Write(sga.Segs[0], when)
 	l.mu.Lock()
 	if written {
-		sga.given()
+		sga.markLent()
 		e := l.tokens.add(qd, OpPush)
 		id = e.id
 		e.sga = *sga

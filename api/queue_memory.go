@@ -77,7 +77,7 @@ func (m *memory) Submit(op *Op) {
 		return
 	}
 	q, ok := op.Sock.(*memoryQueue)
-	if !ok || q.m != m || q.place.in == nil {
+	if !ok || q.m != m || q.link.list == nil {
 		op.finish(net.ErrClosed)
 		return
 	}
@@ -113,7 +113,7 @@ func (m *memory) Close() error {
 	defer m.mu.Unlock()
 	m.closed = true
 	for m.queues.n > 0 {
-		m.queues.front.of.close()
+		m.queues.front.value.close()
 	}
 	return nil
 }
@@ -130,8 +130,8 @@ func (m *memory) open(op *Op) error {
 	}
 	m.made++
 	q := &memoryQueue{m: m, number: m.made, limit: limit}
-	q.place.of = q
-	m.queues.push(&q.place)
+	q.link.value = q
+	m.queues.push(&q.link)
 	op.NewSock = q
 	return nil
 }
@@ -141,7 +141,7 @@ func (m *memory) open(op *Op) error {
 type memoryQueue struct {
 	m      *memory
 	number uint64
-	place  node[memoryQueue] // in memory.queues until it is closed
+	link   node[memoryQueue] // in memory.queues until it is closed
 
 	limit         MemoryLimit
 	messages      ring
@@ -253,7 +253,7 @@ func (q *memoryQueue) discard(cause error) {
 }
 
 func (q *memoryQueue) close() {
-	q.place.remove()
+	q.link.remove()
 	for op := q.reads.Pop(); op != nil; op = q.reads.Pop() {
 		op.finish(net.ErrClosed)
 	}

@@ -57,7 +57,7 @@ func (l *LibOS) complete(e *completion) {
 		l.dropStale()
 	}
 	q.slots = append(q.slots, slot{e.id, e.order})
-	l.countQueued(e)
+	l.markQueued(e)
 }
 
 // dropStale compacts the completion queue. l.mu is held.
@@ -77,12 +77,12 @@ func (l *LibOS) requeue(e *completion) {
 	if !found {
 		q.slots = slices.Insert(q.slots, q.head+i, slot{e.id, e.order})
 	}
-	l.countQueued(e)
+	l.markQueued(e)
 }
 
-// countQueued marks e as queued, and wakes one goroutine that waits for any completion. Call it
+// markQueued marks e as queued, and wakes one goroutine that waits for any completion. Call it
 // after giving e a slot. l.mu is held.
-func (l *LibOS) countQueued(e *completion) {
+func (l *LibOS) markQueued(e *completion) {
 	e.queued = true
 	l.completionQueue.n++
 	if l.anyWaiters.n > 0 {

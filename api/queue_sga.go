@@ -60,7 +60,7 @@ func (l *LibOS) Alloc(size int) SGA {
 	}
 	var s SGA
 	s.set(l.blocks.get(size), l)
-	s.returned()
+	s.markOwned()
 	return s
 }
 
@@ -92,8 +92,8 @@ func (s *SGA) isLive() bool {
 	return s.block == nil || s.block.state.Load()&^(dropped-1) == uint64(s.gen)<<32
 }
 
-// given records for [LibOS.Leaks] that the program has lent the SGA to a push.
-func (s *SGA) given() {
+// markLent records for [LibOS.Leaks] that the program has lent the SGA to a push.
+func (s *SGA) markLent() {
 	if s.block != nil {
 		s.owner.ownedSGAs.remove(s.block)
 	}
@@ -115,7 +115,7 @@ func (s *SGA) borrowBlock() bool {
 			return false
 		}
 		if a.state.CompareAndSwap(v, v+1) {
-			s.given()
+			s.markLent()
 			return true
 		}
 	}
@@ -128,9 +128,9 @@ func (s *SGA) endBorrow() {
 	}
 }
 
-// returned records for [LibOS.Leaks] that the program owns the SGA, unless another push still
+// markOwned records for [LibOS.Leaks] that the program owns the SGA, unless another push still
 // borrows it or it was freed. The SGA may belong to another LibOS.
-func (s *SGA) returned() {
+func (s *SGA) markOwned() {
 	if s.block != nil && s.owner.ownedSGAs.on {
 		s.track()
 	}

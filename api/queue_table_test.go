@@ -63,7 +63,7 @@ func TestList(t *testing.T) {
 	var l list[element]
 	es := make([]element, 3)
 	for i := range es {
-		es[i].n.of, es[i].name = &es[i], string(rune('a'+i))
+		es[i].n.value, es[i].name = &es[i], string(rune('a'+i))
 		l.push(&es[i].n)
 	}
 	es[1].n.remove()

@@ -142,7 +142,7 @@ func (l *LibOS) start(b *Submission) (id Token, c *call, more bool, err error) {
 	if err != nil {
 		l.mu.Unlock()
 		sga.endBorrow()
-		sga.returned()
+		sga.markOwned()
 		return 0, nil, false, &Error{Op: b.Op.String(), QD: b.QD, Addr: b.Addr, Err: err}
 	}
 	e := l.tokens.add(b.QD, b.Op)
@@ -186,7 +186,7 @@ func (l *LibOS) admit(qd QD, opcode Opcode) (*socket, error) {
 		return nil, syscall.ENOBUFS
 	case opcode == OpClose:
 		l.queues.remove(qd)
-		s.place.remove()
+		s.link.remove()
 	}
 	l.pending++
 	l.outstanding++

@@ -70,11 +70,11 @@ func (n *Net) query(ctx context.Context, k *Names, until time.Time, questions []
 			err = os.ErrDeadlineExceeded
 		}
 		if err != nil {
-			failOpen(questions, err)
+			failUnanswered(questions, err)
 			return
 		}
 		limit := now.Add(k.timeout())
-		if s := attemptLimit(now, until, tries-i, leastForServer); !s.IsZero() && s.Before(limit) {
+		if s := attemptLimit(now, until, tries-i, minServerTimeout); !s.IsZero() && s.Before(limit) {
 			limit = s
 		}
 		n.queryServer(ctx, k.Servers[i%len(k.Servers)], limit, questions)
@@ -85,9 +85,9 @@ func (n *Net) query(ctx context.Context, k *Names, until time.Time, questions []
 }
 
 const (
-	// leastForServer is the minimum time for the attempt on one server, provided that the lookup
+	// minServerTimeout is the minimum time for the attempt on one server, provided that the lookup
 	// has that much time left.
-	leastForServer = time.Second
+	minServerTimeout = time.Second
 
 	// resolutionDelay is how long to wait for IPv6 addresses after IPv4 addresses have arrived
 	// (RFC 8305, section 3).
@@ -98,8 +98,8 @@ const (
 	fallbackDelay = time.Second
 )
 
-// failOpen sets err as the error of all unanswered questions.
-func failOpen(questions []*question, err error) {
+// failUnanswered sets err as the error of all unanswered questions.
+func failUnanswered(questions []*question, err error) {
 	for _, q := range questions {
 		if q.unanswered() {
 			q.err = err
@@ -317,21 +317,21 @@ func frame(m dns.Message) []byte {
 	return append(binary.BigEndian.AppendUint16(make([]byte, 0, 2+len(m)), uint16(len(m))), m...)
 }
 
-// A bounded is a socket whose calls are limited by a context and a deadline. Both belong to the
+// A boundedSocket is a socket whose calls are limited by a context and a deadline. Both belong to the
 // single lookup that uses the socket.
-type bounded struct {
+type boundedSocket struct {
 	s   *socket
 	ctx context.Context
 	d   *deadline
 }
 
 // dialBounded creates a socket and connects it to addr.
-func (n *Net) dialBounded(ctx context.Context, d *deadline, nw Network, addr netip.AddrPort) (bounded, error) {
+func (n *Net) dialBounded(ctx context.Context, d *deadline, nw Network, addr netip.AddrPort) (boundedSocket, error) {
 	s, err := n.lib.newSocket(ctx, n.lib.transport, nw, addr, nil)
 	if err != nil {
-		return bounded{}, err
+		return boundedSocket{}, err
 	}
-	b := bounded{s, ctx, d}
+	b := boundedSocket{s, ctx, d}
 	c := s.call(KindConnect)
 	c.op.Addr = addr
 	_, err = b.run(c)
@@ -342,7 +342,7 @@ func (n *Net) dialBounded(ctx context.Context, d *deadline, nw Network, addr net
 }
 
 // run runs a call and frees it.
-func (b bounded) run(c *call) (Result, error) {
+func (b boundedSocket) run(c *call) (Result, error) {
 	defer c.free()
 	if err := b.d.begin(c); err != nil {
 		return Result{}, err
@@ -352,7 +352,7 @@ func (b bounded) run(c *call) (Result, error) {
 	return c.op.Result, c.op.Err
 }
 
-func (b bounded) Read(p []byte) (int, error) {
+func (b boundedSocket) Read(p []byte) (int, error) {
 	c := b.s.call(KindRead)
 	c.buffer(p)
 	r, err := b.run(c)
@@ -362,7 +362,7 @@ func (b bounded) Read(p []byte) (int, error) {
 	return r.N, err
 }
 
-func (b bounded) Write(p []byte) (int, error) {
+func (b boundedSocket) Write(p []byte) (int, error) {
 	c := b.s.call(KindWrite)
 	c.buffer(p)
 	r, err := b.run(c)

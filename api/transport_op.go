@@ -65,9 +65,9 @@ type Op struct {
 	User any   // for the API: the data that Done needs
 	Mark int64 // for the transport, such as the position in a stream at which a write ends
 
-	place node[Op] // in an OpList of the transport
-	gen   atomic.Uint64
-	core  atomic.Int32
+	link node[Op] // in an OpList of the transport
+	gen  atomic.Uint64
+	core atomic.Int32
 }
 
 // A Request is the half of an [Op] that an API fills in. [Kind] lists the fields that count.

@@ -17,16 +17,16 @@ func (l *OpList) Front() *Op {
 	if l.ops.front == nil {
 		return nil
 	}
-	return l.ops.front.of
+	return l.ops.front.value
 }
 
 // Push adds op at the end. It panics if op is in a list.
 func (l *OpList) Push(op *Op) {
-	if op.place.in != nil {
+	if op.link.list != nil {
 		panic("api: the op is already in a list")
 	}
-	op.place.of = op
-	l.ops.push(&op.place)
+	op.link.value = op
+	l.ops.push(&op.link)
 }
 
 // Pop takes out the first op and returns it, or nil if the list is empty.
@@ -34,10 +34,10 @@ func (l *OpList) Pop() *Op { return l.ops.pop() }
 
 // Remove removes op and reports whether it was in this list. An op of another list stays there.
 func (l *OpList) Remove(op *Op) bool {
-	if op.place.in != &l.ops {
+	if op.link.list != &l.ops {
 		return false
 	}
-	op.place.remove()
+	op.link.remove()
 	return true
 }
 
@@ -47,7 +47,7 @@ func (l *OpList) All() iter.Seq[*Op] {
 	return func(yield func(*Op) bool) {
 		for n := l.ops.front; n != nil; {
 			next := n.next
-			if !yield(n.of) {
+			if !yield(n.value) {
 				return
 			}
 			n = next
