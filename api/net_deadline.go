@@ -30,11 +30,13 @@ type deadline struct {
 	calls   list[call]  // the pending calls
 }
 
-// set changes the deadline; the zero time is none. A time in the past ends the pending calls.
+// set changes the deadline to t. The zero time means no deadline, and a time in the past cancels
+// the pending calls.
 //
-// Programs change a deadline with every read, and most deadlines are never reached. net/http sets a future one, a past one
-// and none for each request. So the timer stays unless the deadline is in the future and before it. When the timer is due, it
-// looks at the deadline that holds then.
+// Programs change a deadline with every read, and most deadlines are never reached. For each
+// request, net/http sets a future deadline, a past one, and none. set therefore replaces an armed
+// timer only if t is in the future and earlier than that timer. When the timer fires, it checks the
+// deadline that applies then.
 //
 // A timer can run late, so only the clock can tell whether t has passed.
 func (d *deadline) set(t time.Time) {

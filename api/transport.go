@@ -36,10 +36,10 @@ type Turner interface {
 	// another goroutine is in a turn.
 	Turn() bool
 
-	// Sleep waits until a turn has something to do, or until the deadline; the zero time is none. If
-	// another goroutine is in a turn, it waits until that turn has ended. It may also return early,
-	// without a reason. It fails with ErrBusy if another caller is in Sleep, with ErrDeadlock if nothing
-	// can ever happen, and with net.ErrClosed after Close.
+	// Sleep waits until a turn has something to do, or until the deadline. The zero time means no
+	// deadline. If another goroutine is in a turn, Sleep waits until that turn has ended. It may
+	// also return early, without a reason. It fails with ErrBusy if another caller is in Sleep,
+	// with ErrDeadlock if nothing can ever happen, and with net.ErrClosed after Close.
 	Sleep(deadline time.Time) error
 
 	// Wake ends a Sleep, or the next one if there is none. It may be called from anywhere, also from
