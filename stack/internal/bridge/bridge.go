@@ -1,23 +1,23 @@
-// Package bridge connects a device of package hal to gVisor's netstack, which the comments here call
-// gVisor. It implements gVisor's LinkEndpoint interface, whose method set changes from year to year.
-// Only package gvisorlink has another implementation, which wraps a Bridge.
+// Package bridge connects a device of package hal to gVisor's netstack, which the comments here
+// call gVisor. It implements gVisor's LinkEndpoint interface, whose method set changes from year to
+// year. Only package gvisorlink has another implementation, which wraps a Bridge.
 //
-// A Bridge never blocks and has no goroutine. Its owner, the turn of a host or package gvisorlink,
-// runs a loop:
+// A Bridge never blocks and has no goroutine. Its owner, which is the event loop of a host or
+// package gvisorlink, runs this loop:
 //
 //	br.Receive(64, false) // device → stack
 //	…gVisor works, and writes packets by Unqueued.WritePacket or br.WritePackets…
 //	br.Flush()            // stack → device
 //
-// A packet is copied once each way between the device's memory and gVisor's, because gVisor
-// cannot borrow foreign memory. The bridge verifies checksums that the device has not verified, and
-// segments GSO packets that the device does not take. A device may also read a GSO packet from the
-// stack's memory (hal.Packer).
+// A packet is copied once each way between the device's memory and gVisor's, because gVisor cannot
+// borrow foreign memory. The bridge verifies checksums that the device has not verified, and
+// segments GSO packets that the device does not accept. A device may also read a GSO packet from
+// the stack's memory, without a copy (see hal.Packer and hal.Parcel).
 //
-// gVisor writes packets under endpoint locks, and treats an error as a lost segment. So a
-// bridge accepts every packet. If the device is full, the host's own packets wait in the backlog, in
-// order, and the owner starts no new sends while Congested returns true. Packets whose rate
-// others decide get a bounded share of the device (transmit_share.go).
+// gVisor writes packets under endpoint locks, and treats an error as a lost segment, so a bridge
+// accepts every packet. If the device is full, the host's own packets are queued in the backlog, in
+// order, and the owner starts no new sends while Congested returns true. Packets whose rate other
+// hosts decide get a bounded share of the device (transmit_share.go).
 package bridge
 
 import (
@@ -34,43 +34,54 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// Options of a bridge. The zero value works.
+// Options configures a bridge. The zero value is valid.
 type Options struct {
-	// MTU lowers the device's MTU, in bytes of an IP packet. Zero: the device's.
+	// MTU lowers the device's MTU, in bytes of an IP packet. Zero means the device's MTU.
 	MTU int
-	// Backlog limits the bytes that wait while the device is full. The host's own packets may exceed
-	// it by a quarter, and replies to strangers may use an eighth in addition. Zero: 8 MiB.
+
+	// Backlog limits the bytes that are queued while the device is full. The host's own packets may
+	// exceed the limit by a quarter, and replies to strangers may use an eighth in addition. Zero
+	// means 8 MiB.
 	Backlog int
-	// Now returns a monotonic time in nanoseconds. It must be safe for concurrent use unless Serial is
-	// set. Nil: packets never wait too long for the device.
+
+	// Now returns a monotonic time in nanoseconds. It must be safe for concurrent use unless Serial
+	// is set. If Now is nil, queued packets never expire.
 	Now func() int64
-	// Merge is the longest packet, in bytes, into which TCP segments of one burst are merged, like
-	// Linux's GRO (see offload.Merger). Nothing is merged while gVisor forwards (see
-	// [Bridge.SetForwarding]). Zero: never.
+
+	// Merge is the longest packet, in bytes, into which TCP segments of one burst are coalesced, as
+	// by Linux's GRO (see offload.Merger). Nothing is coalesced while gVisor forwards (see
+	// [Bridge.SetForwarding]). Zero turns GRO off.
 	Merge int
-	// Settle, if set, is called within Receive after every few segments, so that TCP sends more
-	// than one ACK during a long burst.
+
+	// Settle, if set, makes TCP process the segments that it has received. Receive calls it after
+	// every few segments, so that TCP sends more than one ACK during a long burst.
 	Settle func()
-	// Admit is called for every valid packet before it is delivered. Packets that a flow or
-	// the handler of [Bridge.SetControl] takes are the exceptions. If Admit returns a reason, the
-	// packet is dropped and counted under "rx-" and the reason. Nil admits all.
+
+	// Admit, if set, is called for every valid packet before it is delivered, except for packets
+	// that a flow or the handler of [Bridge.SetControl] consumes. If Admit returns a reason, the
+	// packet is dropped, and is counted under "rx-" followed by the reason.
 	Admit func(*offload.Headers) (drop string)
-	// Share, if set, gets the same packets before Admit and before the handlers, and may copy them to other cores. If it
-	// returns false, the bridge drops the packet without counting it.
+
+	// Share, if set, is called for every valid packet that no flow has consumed, before the handler
+	// of [Bridge.SetControl] and before Admit. It may copy the packet to other cores. If it returns
+	// false, the bridge drops the packet without counting it.
 	Share func(*offload.Headers, []hal.Frame) (keep bool)
-	// Reasons are all that Admit can return, and those of [Bridge.Drop], so that Drops lists them from
-	// the start.
+
+	// Reasons lists the reasons that Admit can return or that are passed to [Bridge.Drop], so that
+	// Drops reports them from the start.
 	Reasons []string
-	// Serial promises that gVisor writes packets only within calls of the bridge's owner, which are never concurrent. The
-	// bridge then takes no lock, until [Bridge.Share].
+
+	// Serial promises that gVisor writes packets only within calls of the bridge's owner, which are
+	// never concurrent. The bridge then takes no lock, until [Bridge.Share] is called.
 	Serial bool
-	// Warn, if set, gets a warning for the operator, with attributes as for package slog.
+
+	// Warn, if set, receives a warning for the operator, with attributes as for package slog.
 	Warn func(msg string, args ...any)
 }
 
 // Bridge is a stack.LinkEndpoint and a stack.GSOEndpoint over one device. Only one goroutine at a
-// time may call Receive. Without Options.Serial, WritePackets and Flush may be called from any goroutine,
-// also during Receive.
+// time may call Receive. Without Options.Serial, WritePackets and Flush may be called from any
+// goroutine, also during Receive.
 type Bridge struct {
 	dev      hal.Device
 	admit    func(*offload.Headers) string
@@ -84,7 +95,7 @@ type Bridge struct {
 	dispatcher atomic.Pointer[stack.NetworkDispatcher]
 	onClose    atomic.Pointer[func()]
 
-	flows Flows // nil: none
+	flows Flows // nil if the host does not use Ringtail's TCP
 	rx    receiver
 	tx    transmitter
 	drops drops
@@ -95,10 +106,10 @@ var (
 	_ stack.GSOEndpoint  = (*Bridge)(nil)
 )
 
-// MinMTU is the least MTU of IPv4 (RFC 791: 68 bytes).
+// MinMTU is the minimum MTU of IPv4 (RFC 791: 68 bytes).
 const MinMTU = header.IPv4MinimumMTU
 
-// New returns a bridge over a device. The caller keeps the device, and closes it.
+// New returns a bridge over a device. The caller still owns the device, and must close it.
 func New(dev hal.Device, opt Options) (*Bridge, error) {
 	info := dev.Info()
 	if opt.MTU == 0 {
@@ -134,7 +145,7 @@ func New(dev hal.Device, opt Options) (*Bridge, error) {
 	return br, nil
 }
 
-// A linkAddress is one address in two forms.
+// A linkAddress is a MAC address in both gVisor's form and the device's form.
 type linkAddress struct {
 	text  tcpip.LinkAddress
 	bytes hal.MAC
@@ -164,10 +175,10 @@ func (br *Bridge) SetLinkAddress(a tcpip.LinkAddress) {
 
 // Capabilities implements stack.LinkEndpoint. gVisor calls it for every packet, so the result can
 // depend on the packet. The bridge verifies received checksums, except the transport checksum of
-// fragments: only gVisor can verify that, after reassembly.
+// fragments, which only gVisor can verify after reassembly.
 //
-// CapabilityTXChecksumOffload is not set: with it, gVisor would leave partial checksums also in
-// packets whose GSOOptions do not mention them. In GSO packets it leaves them in any case.
+// CapabilityTXChecksumOffload is not set, because gVisor would then also leave partial checksums in
+// packets whose GSOOptions do not mention them. GSO packets have partial checksums in any case.
 func (br *Bridge) Capabilities() stack.LinkEndpointCapabilities {
 	if br.unverified.Load() {
 		return stack.CapabilityResolutionRequired
@@ -178,9 +189,9 @@ func (br *Bridge) Capabilities() stack.LinkEndpointCapabilities {
 // GSOMaxSize implements stack.GSOEndpoint.
 func (*Bridge) GSOMaxSize() uint32 { return 65535 }
 
-// SupportedGSO implements stack.GSOEndpoint. It does not depend on the device: if the device does
-// not take GSO packets, the bridge segments them, and gVisor still processes one packet instead of
-// many segments.
+// SupportedGSO implements stack.GSOEndpoint. The result does not depend on the device. If the
+// device does not accept GSO packets, the bridge segments them, and gVisor still processes one
+// packet instead of many segments.
 func (*Bridge) SupportedGSO() stack.SupportedGSO { return stack.HostGSOSupported }
 
 // Attach implements stack.LinkEndpoint. The stack calls it with its own lock held.
@@ -220,16 +231,17 @@ func (*Bridge) ParseHeader(pkt *stack.PacketBuffer) bool {
 // SetOnCloseAction implements stack.LinkEndpoint.
 func (br *Bridge) SetOnCloseAction(f func()) { br.onClose.Store(&f) }
 
-// Close implements stack.LinkEndpoint: the interface has been removed. The device stays open,
-// because it does not belong to gVisor.
+// Close implements stack.LinkEndpoint. gVisor calls it when the interface has been removed. The
+// device stays open, because it does not belong to gVisor.
 func (br *Bridge) Close() {
-	if f := br.onClose.Swap(nil); f != nil && *f != nil {
+	f := br.onClose.Swap(nil)
+	if f != nil && *f != nil {
 		(*f)()
 	}
 }
 
-// Pending returns when Receive and Flush have to be called even if nothing arrives and nothing is
-// sent: the device, or a wrapper around it, holds packets back. See hal.Pending.
+// Pending returns the time at which Receive and Flush must be called even if no packet arrives or
+// is sent, because the device or a wrapper around it holds packets back. See hal.Pending.
 func (br *Bridge) Pending() (at time.Time, ok bool) {
 	for _, queue := range br.delaying {
 		if t, has := hal.PendingOf(queue); has && (!ok || t.Before(at)) {
@@ -244,8 +256,10 @@ const (
 	dropTCPBroadcast  = "rx-tcp-broadcast"        // a TCP segment in a broadcast or multicast frame
 	dropImpossibleMTU = "rx-icmp-mtu"             // see reportsImpossibleMTU
 	dropFragment      = "rx-incomplete-fragments" // a fragment of a packet that was never complete
-	dropBacklogFull   = "tx-backlog-full"         // the backlog or shareUnpaced was full, or the packet waited too long
-	dropReplies       = "tx-reply-share"          // the same for shareReplies
+
+	// A packet is dropped if its queue is full, or if it has waited in a share for too long.
+	dropBacklogFull = "tx-backlog-full" // from the backlog or shareUnpaced
+	dropReplies     = "tx-reply-share"  // from shareReplies
 )
 
 // drops counts packets that the bridge dropped, by reason.
@@ -256,8 +270,16 @@ type drops struct {
 
 func (d *drops) init(admission []string) {
 	d.n = map[string]uint64{
-		"rx-malformed": 0, "rx-other-host": 0, "rx-bad-checksum": 0, dropImpossibleMTU: 0, dropTCPBroadcast: 0,
-		"tx-malformed": 0, dropBacklogFull: 0, dropReplies: 0, "tx-device-gone": 0, "tx-closed": 0,
+		"rx-malformed":    0,
+		"rx-other-host":   0,
+		"rx-bad-checksum": 0,
+		dropImpossibleMTU: 0,
+		dropTCPBroadcast:  0,
+		"tx-malformed":    0,
+		dropBacklogFull:   0,
+		dropReplies:       0,
+		"tx-device-gone":  0,
+		"tx-closed":       0,
 	}
 	for _, reason := range admission {
 		d.n["rx-"+reason] = 0
@@ -275,8 +297,9 @@ func (d *drops) addMany(reason string, packets int) {
 	d.n[reason] += uint64(packets)
 }
 
-// dropBadChecksum counts a packet that offload.Verify has refused. It warns of the first one whose
-// checksum is partial: the device cannot report that, and all packets of that sender's sockets are lost.
+// dropBadChecksum counts a packet that offload.Verify has rejected. It logs a warning for the first
+// such packet whose checksum is partial. The device cannot report partial checksums in that case,
+// so all packets of that sender's sockets are lost.
 func (br *Bridge) dropBadChecksum(first *hal.Frame) {
 	br.drops.add("rx-bad-checksum")
 	if br.warn == nil || first.Meta.NeedsCsum {
@@ -285,8 +308,9 @@ func (br *Bridge) dropBadChecksum(first *hal.Frame) {
 	if _, partial := offload.Partial(first.Data); partial {
 		info := br.dev.Info()
 		br.warn("packets with partial checksums are dropped, so ping works and TCP does not: "+
-			"run ethtool -K SENDER tx off for the sender's interface, such as the other end of a veth, and ethtool -K IF gro off for ours, "+
-			"or use the driver packet", "device", info.Driver+":"+info.Name, "from", br.rx.headers.Src)
+			"run ethtool -K SENDER tx off for the sender's interface, such as the other end of a veth, "+
+			"and ethtool -K IF gro off for ours, or use the driver packet",
+			"device", info.Driver+":"+info.Name, "from", br.rx.headers.Src)
 		br.warn = nil
 	}
 }
@@ -304,9 +328,10 @@ func (br *Bridge) Drops() map[string]uint64 {
 	return m
 }
 
-// SetLayer makes the bridge use its device through the wrapper that layer returns, or directly again if layer is nil. The
-// wrapper must pass frames on unchanged and at once: those on loan go back by either way. It is never closed. The caller is
-// the goroutine that calls Receive.
+// SetLayer makes the bridge use its device through the wrapper that layer returns, or directly
+// again if layer is nil. The wrapper must pass frames on unchanged and at once, because a borrowed
+// frame may be released either through the wrapper or directly. The wrapper is never closed. Only
+// the goroutine that calls Receive may call SetLayer.
 func (br *Bridge) SetLayer(layer func(hal.Device) hal.Device) {
 	dev := br.dev
 	if layer != nil {

@@ -14,8 +14,8 @@ const (
 	// limit that ignored them would let small packets use ten times as much memory.
 	packetOverhead = 512
 
-	// maxQueueDelay is how long a packet may wait in a fairQueue. It is half of TCP's initial
-	// retransmission timeout (RFC 6298), so a later packet would hardly beat its own repetition.
+	// maxQueueDelay is how long a packet may wait in a fairQueue. It is half of TCP's initial RTO
+	// (RFC 6298), so a later packet would hardly arrive before its own retransmission.
 	maxQueueDelay = 500 * time.Millisecond
 )
 
@@ -26,7 +26,7 @@ type fairQueue struct {
 	buckets [buckets]bucket
 	next    int // the bucket whose turn it is
 
-	packets   int // in all buckets
+	packets   int // the number of packets in all buckets
 	forwarded int // how many of these packets the host forwards
 	bytes     int // the total length of the packets
 }
@@ -62,7 +62,7 @@ func (q *fairQueue) front() *stack.PacketBuffer {
 
 // pop removes the next packet, and passes its reference to the caller. The queue must not be empty.
 func (q *fairQueue) pop() *stack.PacketBuffer {
-	q.front()
+	q.front() // advances q.next to a bucket that has a packet
 	b := &q.buckets[q.next]
 	q.next = (q.next + 1) % buckets
 	return q.removeFirst(b)

@@ -9,10 +9,10 @@ import (
 )
 
 // reportsImpossibleMTU reports whether a packet is an ICMP message with a path MTU that no path can
-// have: below 68 bytes for IPv4 (RFC 791), below 1280 for IPv6 (RFC 8201, section 4, requires
-// ignoring it). gVisor accepts it, and then sends one byte of TCP payload in each segment. To forge
-// such a message, an attacker needs only the addresses and ports of the connection
-// (docs/internals/upstream.md, "One-byte segments after an ICMP message").
+// have: below 68 bytes for IPv4 (RFC 791), or below 1280 for IPv6 (RFC 8201, section 4, requires
+// ignoring such a message). gVisor accepts the message, and then sends one byte of TCP payload in
+// each segment. To forge the message, an attacker needs only the addresses and ports of the
+// connection (docs/internals/upstream.md, "One-byte segments after an ICMP message").
 //
 // If the message is fragmented, checking the first fragment is enough: every fragment except the
 // last has at least 8 bytes, and gVisor drops overlapping fragments.
@@ -25,12 +25,16 @@ func reportsImpossibleMTU(h *offload.Headers, first []byte) bool {
 	switch {
 	case h.Version == 4 && proto == uint8(header.ICMPv4ProtocolNumber):
 		mtu := binary.BigEndian.Uint16(icmp[6:])
-		return icmp[0] == uint8(header.ICMPv4DstUnreachable) && icmp[1] == uint8(header.ICMPv4FragmentationNeeded) &&
-			mtu < MinMTU && (mtu != 0 || plateau(h, first) == 0)
+		return isFragmentationNeeded(icmp) && mtu < MinMTU && (mtu != 0 || plateau(h, first) == 0)
 	case h.Version == 6 && proto == uint8(header.ICMPv6ProtocolNumber):
 		return icmp[0] == uint8(header.ICMPv6PacketTooBig) && binary.BigEndian.Uint32(icmp[4:]) < header.IPv6MinimumMTU
 	}
 	return false
+}
+
+// isFragmentationNeeded reports whether an ICMPv4 header is a "fragmentation needed" message.
+func isFragmentationNeeded(icmp header.ICMPv4) bool {
+	return icmp.Type() == header.ICMPv4DstUnreachable && icmp.Code() == header.ICMPv4FragmentationNeeded
 }
 
 // plateaus are the MTUs of common links (RFC 1191, section 7.1).
@@ -40,10 +44,13 @@ var plateaus = [...]uint16{32000, 17914, 8166, 4352, 2002, 1492, 1006, 508, 296,
 // routers send: the next plateau below the length of the quoted packet (RFC 1191, section 5). It
 // returns 0 for all other packets, and if there is no such plateau.
 func plateau(h *offload.Headers, first []byte) uint16 {
-	at := h.L4
-	quoted := at + header.ICMPv4MinimumSize
-	if h.Version != 4 || h.Proto != uint8(header.ICMPv4ProtocolNumber) || h.Fragment || len(first) < quoted+header.IPv4MinimumSize ||
-		first[at] != uint8(header.ICMPv4DstUnreachable) || first[at+1] != uint8(header.ICMPv4FragmentationNeeded) || first[at+6]|first[at+7] != 0 {
+	quoted := h.L4 + header.ICMPv4MinimumSize
+	isICMPv4 := h.Version == 4 && h.Proto == uint8(header.ICMPv4ProtocolNumber)
+	if !isICMPv4 || h.Fragment || len(first) < quoted+header.IPv4MinimumSize {
+		return 0
+	}
+	icmp := header.ICMPv4(first[h.L4:])
+	if !isFragmentationNeeded(icmp) || icmp.MTU() != 0 {
 		return 0
 	}
 	for _, p := range plateaus {
@@ -54,8 +61,8 @@ func plateau(h *offload.Headers, first []byte) uint16 {
 	return 0
 }
 
-// assumeMTU writes the plateau into such a message, because gVisor ignores a message without an
-// MTU.
+// assumeMTU writes the plateau into a "fragmentation needed" message without an MTU, because gVisor
+// would ignore the message otherwise. It leaves all other packets unchanged.
 func assumeMTU(h *offload.Headers, packet []byte) {
 	if p := plateau(h, packet); p != 0 {
 		icmp := header.ICMPv4(packet[h.L4:])
@@ -86,20 +93,27 @@ func upperLayer(h *offload.Headers, first []byte) (proto uint8, at int, ok bool)
 // isExtension reports whether a protocol number is that of an IPv6 extension header.
 func isExtension(proto uint8) bool {
 	switch header.IPv6ExtensionHeaderIdentifier(proto) {
-	case header.IPv6HopByHopOptionsExtHdrIdentifier, header.IPv6RoutingExtHdrIdentifier, header.IPv6DestinationOptionsExtHdrIdentifier:
+	case header.IPv6HopByHopOptionsExtHdrIdentifier,
+		header.IPv6RoutingExtHdrIdentifier,
+		header.IPv6DestinationOptionsExtHdrIdentifier:
 		return true
 	}
 	return false
 }
 
-// isFragmentWithoutAllHeaders reports whether a packet is the first fragment of an IPv6 packet and lacks an
-// extension header or the first 8 bytes of the upper-layer header, or has a second fragment header or one for
-// experiments. Such packets exist only to evade filters. RFC 7112 requires dropping them.
+// isFragmentWithoutAllHeaders reports whether a packet is the first fragment of an IPv6 packet and
+// has an incomplete header chain. That is so if an extension header or the first 8 bytes of the
+// upper-layer header are missing, or if the chain has a second fragment header or an experimental
+// header. Such packets exist only to evade filters, and RFC 7112 requires dropping them.
 func isFragmentWithoutAllHeaders(h *offload.Headers, first []byte) bool {
 	if !h.Fragment || h.Version != 6 {
 		return false
 	}
 	proto, at, ok := upperLayer(h, first)
-	return ok && (isExtension(proto) || proto == uint8(header.IPv6FragmentExtHdrIdentifier) || proto == uint8(header.IPv6ExperimentExtHdrIdentifier) ||
-		at+8 > min(h.Total, len(first)))
+	if !ok {
+		return false
+	}
+	isForbidden := proto == uint8(header.IPv6FragmentExtHdrIdentifier) ||
+		proto == uint8(header.IPv6ExperimentExtHdrIdentifier)
+	return isExtension(proto) || isForbidden || at+8 > min(h.Total, len(first))
 }

@@ -11,23 +11,25 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// filteredWindow is the least number of bytes in flight for which ACKs are filtered.
+// filteredWindow is the minimum number of bytes in flight for which ACKs are filtered.
 const filteredWindow = 512 << 10
 
-// ackFilter is the ACK that was checked last: its connection and number.
+// An ackFilter remembers the connection and the acknowledgement number of the last ACK that it has
+// checked.
 type ackFilter struct {
 	id     stack.TransportEndpointID
 	number uint32
 }
 
-// supersedes is an ACK filter (RFC 3449, section 5.2.1). It reports whether gVisor need not see the current packet:
-// the packet is an ACK, and the next one in the burst acknowledges the same bytes or more, also selectively.
-// The first of several ACKs with one number is always delivered: TCP counts only those after it as duplicates.
+// supersedes is an ACK filter (RFC 3449, section 5.2.1). It reports whether gVisor need not see the
+// current packet, because the packet is an ACK and the next packet of the burst acknowledges at
+// least the same bytes, both cumulatively and selectively. The first of several ACKs with one
+// number is always delivered, because TCP counts only the later ones as duplicates.
 //
-// After a loss the peer acknowledges each segment that arrives, and for each ACK gVisor reads the list of all
-// segments in flight: a millisecond for 4 MiB. While it does, more ACKs arrive, and the next burst has them
-// side by side. So a loss takes no more CPU time than the recovery lasts on the wire. The filter ignores short
-// windows, because their lists are short.
+// After a loss the peer acknowledges each segment that arrives, and for each ACK gVisor scans the
+// list of all segments in flight, which takes a millisecond for 4 MiB. Meanwhile more ACKs arrive,
+// so they are adjacent in the next burst. With the filter, a loss therefore takes no more CPU time
+// than the recovery lasts on the wire. The filter ignores small windows, whose lists are short.
 func (f *ackFilter) supersedes(next []hal.Frame, chain []hal.Frame, h *offload.Headers) bool {
 	if len(next) == 0 || !isPureACK(h) || h.Payload > len(chain[0].Data) {
 		return false
@@ -43,8 +45,11 @@ func (f *ackFilter) supersedes(next []hal.Frame, chain []hal.Frame, h *offload.H
 		return false // the first one with this number
 	}
 	n, err := offload.Parse(next[0].Data)
-	if err != nil || !isPureACK(&n) || n.Payload > len(next[0].Data) || endpointIDOf(&n) != f.id ||
-		!bytes.Equal(next[0].Data[:n.L3], chain[0].Data[:h.L3]) || offload.Verify(next[:1]) == offload.Bad {
+	if err != nil || !isPureACK(&n) || n.Payload > len(next[0].Data) || endpointIDOf(&n) != f.id {
+		return false
+	}
+	sameLinkHeader := bytes.Equal(next[0].Data[:n.L3], chain[0].Data[:h.L3])
+	if !sameLinkHeader || offload.Verify(next[:1]) == offload.Bad {
 		return false
 	}
 	b := header.TCP(next[0].Data[n.L4:n.Payload])
@@ -52,19 +57,28 @@ func (f *ackFilter) supersedes(next []hal.Frame, chain []hal.Frame, h *offload.H
 	if to.LessThan(from) || a.WindowSize() != b.WindowSize() {
 		return false
 	}
-	if old[0].Start.LessThan(from) || len(old) > 1 && old[1].Contains(old[0]) {
-		return false // a DSACK (RFC 2883): it is reported once
+	isDSACK := old[0].Start.LessThan(from) || (len(old) > 1 && old[1].Contains(old[0]))
+	if isDSACK {
+		return false // the peer sends a DSACK only once (RFC 2883)
 	}
 	blocks := header.ParseTCPOptions(b.Options()).SACKBlocks
-	if !slices.ContainsFunc(blocks, func(s header.SACKBlock) bool { return to.LessThan(s.End) && to.Size(s.End) >= filteredWindow }) {
+	isLargeWindow := slices.ContainsFunc(blocks, func(s header.SACKBlock) bool {
+		return to.LessThan(s.End) && to.Size(s.End) >= filteredWindow
+	})
+	if !isLargeWindow {
 		return false
 	}
-	return !slices.ContainsFunc(old, func(o header.SACKBlock) bool {
-		return !o.End.LessThanEq(to) && !slices.ContainsFunc(blocks, func(s header.SACKBlock) bool { return s.Contains(o) })
-	})
+	for _, o := range old {
+		isRepeated := slices.ContainsFunc(blocks, func(s header.SACKBlock) bool { return s.Contains(o) })
+		if !o.End.LessThanEq(to) && !isRepeated {
+			return false
+		}
+	}
+	return true
 }
 
 // isPureACK reports whether a packet is a TCP segment that has no payload, and no flag but ACK.
 func isPureACK(h *offload.Headers) bool {
-	return h.Proto == uint8(header.TCPProtocolNumber) && !h.Fragment && header.TCPFlags(h.TCPFlags) == header.TCPFlagAck && h.Payload == h.Total
+	isTCP := h.Proto == uint8(header.TCPProtocolNumber) && !h.Fragment
+	return isTCP && header.TCPFlags(h.TCPFlags) == header.TCPFlagAck && h.Payload == h.Total
 }

@@ -13,26 +13,30 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 )
 
-// earlyDemux gives packets directly to their socket, as Linux does (net.ipv4.ip_early_demux):
-// datagrams, segments of established connections, and with [Flows] also those of handshakes. The IP layer would repeat the
-// checks of their addresses for every packet. Fragments and packets with IP options or extension headers go through it.
+// earlyDemux delivers packets directly to their socket, as Linux does (net.ipv4.ip_early_demux),
+// because the IP layer would repeat the checks of their addresses for every packet. It handles
+// datagrams, segments of established connections, and with [Flows] also segments of handshakes.
 //
-// The IP layer also handles multicast, broadcast, and datagrams without a socket. Its counters count both paths.
+// The IP layer still handles fragments, packets with IP options or extension headers, multicast,
+// broadcast, and datagrams without a socket. Its counters include both paths.
 //
-// The destination must belong to the interface that received the packet, and the source must be valid for a peer.
-// Otherwise a machine could send packets in the name of one in another network (as in CVE-2019-14899).
+// The destination must belong to the interface that received the packet, and the source must be
+// valid for a peer. Otherwise a host could impersonate a host on another network (as in
+// CVE-2019-14899).
 //
-// This is correct only if nothing else inspects packets on their way: no packet filters, no raw
-// sockets, no forwarding. So it is off with a host's Config.Forward or Config.Foreign, and after gvisorlink.Do.
+// Early demux is correct only if nothing else inspects packets on their path: no packet filters, no
+// raw sockets and no forwarding. It is therefore off with a host's Config.Forward or
+// Config.Foreign, and after gvisorlink.Do.
 //
-// This code depends on how gVisor's IP layer passes packets on. TestFastPathsMatchIPLayer gives random frames to
-// a host that bypasses the IP layer and to one that does not, and compares everything that is read, sent and counted.
+// This code depends on how gVisor's IP layer passes packets on. TestFastPathsMatchIPLayer gives
+// random frames to a host that bypasses the IP layer and to a host that does not, and compares
+// everything that is read, sent and counted.
 type earlyDemux struct {
-	stack      *stack.Stack // nil: neither early demux nor flows
-	enabled    bool
+	stack      *stack.Stack // nil if no packet may bypass the IP layer
+	enabled    bool         // false if only segments that a flow takes may bypass it
 	nic        tcpip.NICID
 	tcp        segmentQueue
-	input      iplayer.Input // of a host with flows; else zero
+	input      iplayer.Input // zero unless the host has flows
 	reads      DatagramReads // may be nil
 	stats      tcpip.IPStats // gVisor's counters
 	onLink     []netip.Prefix
@@ -46,13 +50,22 @@ type segmentQueue interface {
 	QueuePacket(stack.TransportEndpoint, stack.TransportEndpointID, *stack.PacketBuffer)
 }
 
-// StartEarlyDemux lets packets bypass the IP layer of st, in which the bridge is interface nic, if
-// they need nothing from it. If all is false, only segments of [Flows] bypass it. The caller is the
-// goroutine that calls Receive. It calls StartEarlyDemux again whenever an address or the prefixes on
-// the link have changed.
+// StartEarlyDemux lets packets bypass the IP layer of st if they need nothing from it. The bridge
+// is interface nic of st. If all is false, only segments of [Flows] bypass the IP layer. Only the
+// goroutine that calls Receive may call StartEarlyDemux, and it must call it again whenever an
+// address or an on-link prefix has changed.
 func (br *Bridge) StartEarlyDemux(st *stack.Stack, nic tcpip.NICID, onLink []netip.Prefix, all bool) {
 	if q, ok := st.TransportProtocolInstance(tcp.ProtocolNumber).(segmentQueue); ok {
-		br.rx.demux = earlyDemux{stack: st, enabled: all, nic: nic, tcp: q, stats: st.Stats().IP, onLink: onLink, transit: br.rx.transit, reads: br.rx.reads}
+		br.rx.demux = earlyDemux{
+			stack:   st,
+			enabled: all,
+			nic:     nic,
+			tcp:     q,
+			stats:   st.Stats().IP,
+			onLink:  onLink,
+			transit: br.rx.transit,
+			reads:   br.rx.reads,
+		}
 	}
 	if br.flows != nil {
 		br.rx.demux.input = iplayer.InputOf(st, nic)
@@ -62,19 +75,23 @@ func (br *Bridge) StartEarlyDemux(st *stack.Stack, nic tcpip.NICID, onLink []net
 // StopEarlyDemux sends all packets through the IP layer again.
 func (br *Bridge) StopEarlyDemux() { br.rx.demux = earlyDemux{} }
 
-// isPlain reports whether a packet needs nothing from the IP layer but the check of its addresses, and returns its protocol.
+// isPlain reports whether a packet needs nothing from the IP layer except the check of its
+// addresses. It also returns the packet's network protocol.
 func (d *earlyDemux) isPlain(h *offload.Headers) (network tcpip.NetworkProtocolNumber, ok bool) {
 	network, length := header.IPv4ProtocolNumber, header.IPv4MinimumSize
 	if h.Version == 6 {
 		network, length = header.IPv6ProtocolNumber, header.IPv6MinimumSize
 	}
-	return network, d.enabled && !h.Fragment && h.L3 == header.EthernetMinimumSize && h.L4 == h.L3+length && isForSocket(h)
+	hasBasicHeaders := h.L3 == header.EthernetMinimumSize && h.L4 == h.L3+length
+	return network, d.enabled && !h.Fragment && hasBasicHeaders && isForSocket(h)
 }
 
 // find returns the socket for a packet that is addressed to this host, or nil if the IP layer has
 // to process the packet. The packet starts with its Ethernet header, and its checksums have been
 // verified. ep is the socket if the caller has cached it, else nil.
-func (d *earlyDemux) find(h *offload.Headers, id stack.TransportEndpointID, ep stack.TransportEndpoint) stack.TransportEndpoint {
+func (d *earlyDemux) find(
+	h *offload.Headers, id stack.TransportEndpointID, ep stack.TransportEndpoint,
+) stack.TransportEndpoint {
 	network, ok := d.isPlain(h)
 	if !ok {
 		return nil
@@ -95,12 +112,13 @@ func (d *earlyDemux) find(h *offload.Headers, id stack.TransportEndpointID, ep s
 		return nil
 	}
 	if d.isBorrowed(id.LocalAddress) && !iplayer.IsConnected(ep) {
-		return nil // the socket is bound to every address of this host, but the datagram is for another host
+		return nil // a wildcard socket must not receive a datagram that is for another host
 	}
 	return ep
 }
 
-// isBorrowed reports whether the interface has an address only because a connection to it is intercepted.
+// isBorrowed reports whether the interface has an address only because a connection to that address
+// is intercepted.
 func (d *earlyDemux) isBorrowed(a tcpip.Address) bool {
 	return d.transit != nil && !d.localAddrs.Contains(d.stack, a)
 }
@@ -112,8 +130,9 @@ func (d *earlyDemux) count(n int) {
 	d.stats.PacketsDelivered.IncrementBy(uint64(n))
 }
 
-// deliver gives a packet that is addressed to this host to its socket, if find returns one. The
-// packet has size bytes of payload. The caller keeps its reference.
+// deliver passes a packet that is addressed to this host to its socket, and returns false if the IP
+// layer has to process the packet instead. The packet has size bytes of payload. The caller keeps
+// its reference.
 func (d *earlyDemux) deliver(h *offload.Headers, id stack.TransportEndpointID, pkt *stack.PacketBuffer, size int) bool {
 	if size < 0 {
 		return false
@@ -139,7 +158,8 @@ func (d *earlyDemux) deliver(h *offload.Headers, id stack.TransportEndpointID, p
 	return true
 }
 
-// divert is deliver for a segment that no flow has taken, such as one of a handshake.
+// divert is the part of deliver for a host with flows. It handles a segment that no flow has taken
+// from its frame, such as a segment of a handshake.
 func (d *earlyDemux) divert(h *offload.Headers, id stack.TransportEndpointID, pkt *stack.PacketBuffer, size int) bool {
 	network, ok := d.isPlain(h)
 	if !ok || !d.hasValidAddresses(network, h, id) || d.isBorrowed(id.LocalAddress) {
@@ -151,8 +171,8 @@ func (d *earlyDemux) divert(h *offload.Headers, id stack.TransportEndpointID, pk
 	return true
 }
 
-// consumeHeaders does what the IP layer does before it delivers a segment or a datagram that is no
-// fragment. The packet has size bytes of payload, and the bridge has verified its checksums.
+// consumeHeaders prepares pkt as the IP layer does before it delivers an unfragmented segment or
+// datagram. The packet has size bytes of payload, and the bridge has verified its checksums.
 func consumeHeaders(h *offload.Headers, pkt *stack.PacketBuffer, size int, nic tcpip.NICID) {
 	network, transport := header.IPv4ProtocolNumber, tcpip.TransportProtocolNumber(h.Proto)
 	if h.Version == 6 {
@@ -168,13 +188,16 @@ func consumeHeaders(h *offload.Headers, pkt *stack.PacketBuffer, size int, nic t
 	}
 	pkt.Data().CapLength(size)
 	pkt.NetworkProtocolNumber, pkt.TransportProtocolNumber = network, transport
-	pkt.NICID, pkt.RXChecksumValidated = nic, true
+	pkt.NICID = nic
+	pkt.RXChecksumValidated = true
 }
 
 // hasValidAddresses reports whether the IP layer would accept the addresses of a packet: the
 // destination is an address of this interface, and the source can be that of a peer. Without this
 // check, a host on this network could impersonate a peer on another network.
-func (d *earlyDemux) hasValidAddresses(network tcpip.NetworkProtocolNumber, h *offload.Headers, id stack.TransportEndpointID) bool {
+func (d *earlyDemux) hasValidAddresses(
+	network tcpip.NetworkProtocolNumber, h *offload.Headers, id stack.TransportEndpointID,
+) bool {
 	if h.Dst != d.lastDst {
 		if !d.isUnicast(h.Dst) || !d.hasAddress(network, id.LocalAddress) {
 			return false
@@ -195,8 +218,9 @@ func (d *earlyDemux) hasAddress(network tcpip.NetworkProtocolNumber, a tcpip.Add
 	return ok && own.AcquireAssignedAddress(a, false, stack.NeverPrimaryEndpoint, true) != nil
 }
 
-// isUnicast reports whether an address can belong to a single host (RFC 1122, 3.2.1.3). An
-// IPv4-mapped one cannot (RFC 6890, 2.2.3): sockets would show it as the address of an IPv4 peer.
+// isUnicast reports whether an address can belong to a single host (RFC 1122, section 3.2.1.3). An
+// IPv4-mapped address cannot (RFC 6890, section 2.2.3), and sockets would show it as the address of
+// an IPv4 peer.
 func (d *earlyDemux) isUnicast(a netip.Addr) bool {
 	if a.IsUnspecified() || a.IsLoopback() || a.IsMulticast() || a == broadcast || a.Is4In6() {
 		return false
@@ -214,11 +238,15 @@ var broadcast = netip.AddrFrom4([4]byte{255, 255, 255, 255})
 // endpointIDOf returns the addresses and ports of a received packet.
 func endpointIDOf(h *offload.Headers) stack.TransportEndpointID {
 	return stack.TransportEndpointID{
-		LocalPort: h.DstPort, LocalAddress: gv.ExactAddress(h.Dst), RemotePort: h.SrcPort, RemoteAddress: gv.ExactAddress(h.Src),
+		LocalPort:     h.DstPort,
+		LocalAddress:  gv.ExactAddress(h.Dst),
+		RemotePort:    h.SrcPort,
+		RemoteAddress: gv.ExactAddress(h.Src),
 	}
 }
 
-// IsBroadcast reports whether a received packet's destination is a broadcast address. The bridge is interface nic of st.
+// IsBroadcast reports whether a, the destination of a received packet, is a broadcast address. The
+// bridge is interface nic of st.
 func (br *Bridge) IsBroadcast(st *stack.Stack, nic tcpip.NICID, a netip.Addr) bool {
 	if !a.Is4() || a == br.rx.demux.lastDst { // saves the search for most packets
 		return false

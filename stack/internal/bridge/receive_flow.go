@@ -9,50 +9,72 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
-// ackBytes is the number of bytes within a burst after which the flows send ACKs. A GSO packet counts as at most its share of
-// a full burst: each ACK costs the peer as much as a packet.
+// ackBytes is the number of bytes within a burst after which the flows send ACKs. A GSO packet
+// counts as at most ackBytes/rxGSO, because each ACK costs the peer as much as a packet.
 const ackBytes = 32 << 10
 
-// receiveFlow passes a valid TCP segment to the flows, and reports whether they have taken it. more are the further
-// frames of its chain. It leaves fragments and packets with IP options to the IP layer. It drops and counts nothing:
-// receivePacket gets what is not taken.
+// receiveFlow passes a valid TCP segment to the flows, and reports whether they have taken it.
+// first and more are the frames of the packet. It leaves fragments and packets with IP options to
+// the IP layer. It drops and counts nothing, because receivePacket processes every packet that is
+// not taken.
 func (br *Bridge) receiveFlow(first *hal.Frame, more []hal.Frame) (taken bool) {
 	const (
 		tcp        = uint16(header.TCPProtocolNumber)
 		l3         = hal.EthernetHeaderLen
 		ipv4, ipv6 = l3 + header.IPv4MinimumSize, l3 + header.IPv6MinimumSize
 	)
-	r, be, b := &br.rx, binary.BigEndian, first.Data
+	r := &br.rx
+	be := binary.BigEndian
+	b := first.Data
 	if br.flows == nil || len(b) < ipv4+header.TCPMinimumSize || *(*hal.MAC)(b) != br.mac.Load().bytes {
 		return false
 	}
-	var ips, l4, end int // where the addresses and the TCP header begin, and where the padding does
+	var ips, l4, end int // the offsets of the addresses, the TCP header and the padding
 	var tos uint8
-	switch kind := be.Uint32(b[12:]); {
-	case kind>>8 == 0x0800_45 && be.Uint32(b[l3+6:])&0x3fff_00_ff == uint32(tcp) && isValidIPv4((*[ipv4 - l3]byte)(b[l3:])):
-		ips, l4, end, tos = l3+12, ipv4, l3+int(be.Uint16(b[l3+2:])), uint8(kind)
+	kind := be.Uint32(b[12:]) // the EtherType and the first two bytes of the IP header
+	switch {
+	case kind>>8 == 0x0800_45 && // IPv4 without options
+		be.Uint32(b[l3+6:])&0x3fff_00_ff == uint32(tcp) && // TCP, and not a fragment
+		isValidIPv4((*[ipv4 - l3]byte)(b[l3:])):
+		ips = l3 + 12
+		l4 = ipv4
+		end = l3 + int(be.Uint16(b[l3+2:]))
+		tos = uint8(kind)
 	case kind>>12 == 0x86dd_6 && b[l3+6] == byte(tcp) && len(b) >= ipv6+header.TCPMinimumSize:
-		ips, l4, end, tos = l3+8, ipv6, ipv6+int(be.Uint16(b[l3+4:])), uint8(kind>>4)
+		ips = l3 + 8
+		l4 = ipv6
+		end = ipv6 + int(be.Uint16(b[l3+4:]))
+		tos = uint8(kind >> 4)
 	default:
 		return false
 	}
 	payload := l4 + int(b[l4+12]>>4)*4
-	if b = b[:min(end, len(b))]; payload < l4+header.TCPMinimumSize || payload > len(b) {
+	b = b[:min(end, len(b))]
+	if payload < l4+header.TCPMinimumSize || payload > len(b) {
 		return false
 	}
-	s, left := &r.segment, end-len(b)
-	s.ECN, s.Len, s.Payload = tcpconn.CodepointOf(tos), end-payload, s.Payload[:1]
+	left := end - len(b) // the bytes in further frames
+	s := &r.segment
+	s.ECN = tcpconn.CodepointOf(tos)
+	s.Len = end - payload
+	s.Payload = s.Payload[:1]
 	s.Payload[0] = b[payload:]
 	for i := 0; i < len(more) && left > 0; i++ {
 		piece := more[i].Data[:min(left, len(more[i].Data))]
-		s.Payload, left = append(s.Payload, piece), left-len(piece)
+		s.Payload = append(s.Payload, piece)
+		left -= len(piece)
+	}
+	if left > 0 {
+		return false
 	}
 	m := &first.Meta
-	if left > 0 || !m.NeedsCsum && !m.CsumValid && !isValidTCP(b[ips:], s.Payload[1:], end-l4) {
+	if !m.NeedsCsum && !m.CsumValid && !isValidTCP(b[ips:], s.Payload[1:], end-l4) {
 		return false
 	}
 	r.key.set(b[ips:l4], be.Uint32(b[l4:]))
-	if s.ParseHeader(b[l4:payload]); !br.flows.Receive(br, &r.key, s) {
+	s.ParseHeader(b[l4:payload])
+	taken = br.flows.Receive(br, &r.key, s)
+	if !taken {
 		return false
 	}
 	if m.GSO != hal.GSONone {
@@ -60,21 +82,23 @@ func (br *Bridge) receiveFlow(first *hal.Frame, more []hal.Frame) (taken bool) {
 	} else {
 		r.flowBytes += s.Len
 	}
-	if r.flowBytes >= ackBytes && r.settle != nil {
-		r.settle()
+	if r.flowBytes >= ackBytes && r.processTCP != nil {
+		r.processTCP()
 		r.flowBytes = 0
 	}
 	return true
 }
 
-// isValidIPv4 reports whether the checksum of a header is right. The one's complement sum of its words is then zero.
+// isValidIPv4 reports whether the checksum of an IPv4 header is correct, which means that the one's
+// complement sum of its words is zero.
 func isValidIPv4(h *[header.IPv4MinimumSize]byte) bool {
 	le := binary.LittleEndian
-	return (uint64(le.Uint32(h[0:]))+uint64(le.Uint32(h[4:]))+uint64(le.Uint32(h[8:]))+uint64(le.Uint32(h[12:]))+uint64(le.Uint32(h[16:])))%0xffff == 0
+	return (uint64(le.Uint32(h[0:]))+uint64(le.Uint32(h[4:]))+uint64(le.Uint32(h[8:]))+
+		uint64(le.Uint32(h[12:]))+uint64(le.Uint32(h[16:])))%0xffff == 0
 }
 
-// isValidTCP reports whether the checksum of a segment of size bytes is right. first begins with the addresses, which come
-// directly before the segment.
+// isValidTCP reports whether the checksum of a segment of size bytes is correct. first begins with
+// the IP addresses, which directly precede the segment.
 func isValidTCP(first []byte, more [][]byte, size int) bool {
 	var sum offload.Sum
 	sum.AddUint16(uint16(header.TCPProtocolNumber))

@@ -12,25 +12,28 @@ import (
 )
 
 const (
-	// reassemblyTime is how long gVisor waits for the other fragments of an IPv6 packet. gVisor drops the
-	// fragments of an IPv4 packet after half of this time, but they are counted after all of it.
+	// reassemblyTime is how long gVisor waits for the other fragments of an IPv6 packet. gVisor
+	// drops the fragments of an IPv4 packet after half of this time, but they too are counted only
+	// after reassemblyTime.
 	reassemblyTime = 60 * time.Second
 
-	// maxIncomplete is how many incomplete packets are counted at a time. The stack keeps fewer, by their memory.
+	// maxIncomplete is how many incomplete packets are tracked at a time. gVisor's memory limit
+	// lets it keep fewer.
 	maxIncomplete = 8192
 )
 
 // incomplete counts the fragments that gVisor drops without counting them.
 type incomplete struct {
-	stack *stack.Stack // nil: they are not counted
+	stack *stack.Stack // nil if fragments are not counted
 
 	mu      sync.Mutex
 	packets map[fragmentID]*list.Element
-	order   list.List // of *incompletePacket, the oldest first
-	dropped uint64    // fragments
+	order   list.List // the *incompletePacket values, oldest first
+	dropped uint64    // the number of dropped fragments
 }
 
-// A fragmentID identifies the packet to which a fragment belongs (RFC 791, section 3.2; RFC 8200, section 4.5).
+// A fragmentID identifies the packet to which a fragment belongs (RFC 791, section 3.2; RFC 8200,
+// section 4.5).
 type fragmentID struct {
 	src, dst netip.Addr
 	id       uint32
@@ -42,14 +45,18 @@ type incompletePacket struct {
 	since     tcpip.MonotonicTime
 }
 
-// CountFragments counts the fragments that a stack drops, because the others of their packet did not arrive. Call it
-// before the bridge receives.
+// CountFragments makes the bridge count the fragments that st drops because the rest of their
+// packet did not arrive. Call it before the first call of Receive.
 func (br *Bridge) CountFragments(st *stack.Stack) {
-	br.rx.incomplete.stack, br.rx.incomplete.packets = st, map[fragmentID]*list.Element{}
+	br.rx.incomplete.stack = st
+	br.rx.incomplete.packets = map[fragmentID]*list.Element{}
 }
 
-// deliverFragment gives the current packet, which is a fragment, to the IP layer. frame has its headers.
-func (br *Bridge) deliverFragment(d stack.NetworkDispatcher, frame []byte, pkt *stack.PacketBuffer, kind tcpip.PacketType) {
+// deliverFragment passes the current packet, which is a fragment, to the IP layer. frame contains
+// the packet's headers.
+func (br *Bridge) deliverFragment(
+	d stack.NetworkDispatcher, frame []byte, pkt *stack.PacketBuffer, kind tcpip.PacketType,
+) {
 	h, f := &br.rx.headers, &br.rx.incomplete
 	br.unverified.Store(true)
 	defer br.unverified.Store(false)
@@ -93,7 +100,8 @@ func (f *incomplete) remove(id fragmentID) {
 	}
 }
 
-// expire removes the packets whose time is over, and counts their fragments as dropped. f.mu is held.
+// expire removes the packets that have timed out or exceed maxIncomplete, and counts their
+// fragments as dropped. f.mu must be held.
 func (f *incomplete) expire() {
 	for f.order.Len() > 0 {
 		oldest := f.order.Front()

@@ -11,14 +11,17 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// deliverUnmerged gives the current packet to gVisor as it was received. The packet is copied, unless
-// p is a packet that the gVisor of another host in this process has made: then both hosts share the payload. Most
-// datagrams go to [DatagramReads] instead.
+// deliverUnmerged passes the current packet to gVisor as it was received. The packet is copied,
+// unless p comes from the gVisor stack of another host in this process, in which case both hosts
+// share the payload. Most datagrams go to [DatagramReads] instead.
 func (br *Bridge) deliverUnmerged(d stack.NetworkDispatcher, chain []hal.Frame, p hal.Parcel) {
 	h := &br.rx.headers
 	kind, _ := br.packetType(chain[0].Data)
-	if chain[0].Meta.GSO == hal.GSONone && br.fillDatagramRead(chain, kind) {
-		return
+	if chain[0].Meta.GSO == hal.GSONone {
+		filled := br.fillDatagramRead(chain, kind)
+		if filled {
+			return
+		}
 	}
 	if br.rx.needsSegmentation(h, &chain[0].Meta) {
 		br.deliverSegments(d, chain, h.EtherType, kind)
@@ -46,7 +49,8 @@ func (br *Bridge) deliverUnmerged(d stack.NetworkDispatcher, chain []hal.Frame, 
 	}
 	if h.Fragment {
 		if kind == tcpip.PacketHost && isForSocket(h) {
-			defer br.rx.lendDestination(h)()
+			giveBack := br.rx.lendDestination(h)
+			defer giveBack()
 		}
 		br.deliverFragment(d, chain[0].Data, newPacket(packet), kind)
 	} else {
@@ -76,30 +80,38 @@ func (br *Bridge) deliverMerged(d stack.NetworkDispatcher) {
 	}
 }
 
-// deliverSegments delivers the segments of a GSO packet one by one. The datagrams of a UDP one must
-// stay separate. TCP receives GSO packets whole, unless they are for another host, because a stream
-// has no boundaries.
-func (br *Bridge) deliverSegments(d stack.NetworkDispatcher, chain []hal.Frame, etherType uint16, kind tcpip.PacketType) {
+// deliverSegments splits a GSO packet, and delivers its segments one by one. A UDP GSO packet needs
+// that, because its datagrams must stay separate. A TCP GSO packet needs it only if it may be
+// forwarded, because a stream has no boundaries.
+func (br *Bridge) deliverSegments(
+	d stack.NetworkDispatcher, chain []hal.Frame, etherType uint16, kind tcpip.PacketType,
+) {
 	r := &br.rx
 	r.pieces = offload.Frames(chain, r.pieces[:0])
-	if err := r.cut.Reset(r.pieces, chain[0].Meta, 0); err != nil {
+	if err := r.splitGSO.Reset(r.pieces, chain[0].Meta, 0); err != nil {
 		br.drops.add("rx-malformed")
 		return
 	}
-	if br.fillDatagramRead(chain, kind) {
-		r.cut = offload.Cutter{} // it refers to the device's frames
+	filled := br.fillDatagramRead(chain, kind)
+	if filled {
+		r.splitGSO = offload.Cutter{} // it refers to the device's frames
 		return
 	}
-	for r.cut.More() {
-		v := buffer.NewViewSize(r.cut.Len())
+	for r.splitGSO.More() {
+		v := buffer.NewViewSize(r.splitGSO.Len())
 		r.chain = append(r.chain[:0], hal.NewFrame(v.AsSlice(), 0, v.Size(), 0))
-		if r.cut.Next(r.chain); br.fillDatagramRead(r.chain, kind) {
+		r.splitGSO.Next(r.chain)
+		filled = br.fillDatagramRead(r.chain, kind)
+		if filled {
 			v.Release()
 			continue
 		}
 		if r.transit == nil {
 			inject(d, newPacket(buffer.MakeWithView(v)), etherType, kind)
-		} else if h, err := offload.Parse(v.AsSlice()); err == nil {
+			continue
+		}
+		h, err := offload.Parse(v.AsSlice())
+		if err == nil {
 			br.deliverPacket(d, &h, endpointIDOf(&h), newPacket(buffer.MakeWithView(v)), kind)
 		}
 	}
@@ -109,12 +121,22 @@ func newPacket(b buffer.Buffer) *stack.PacketBuffer {
 	return stack.NewPacketBuffer(stack.PacketBufferOptions{Payload: b})
 }
 
-// deliverPacket gives a packet to its socket, or else to the IP layer. If the host intercepts packets to other hosts,
-// these go to [iplayer.Transit]. The packet starts with its Ethernet header. The reference to it is dropped.
-func (br *Bridge) deliverPacket(d stack.NetworkDispatcher, h *offload.Headers, id stack.TransportEndpointID, pkt *stack.PacketBuffer, kind tcpip.PacketType) {
-	if kind == tcpip.PacketHost && (br.rx.demux.deliver(h, id, pkt, h.Total-h.Payload) || br.rx.deliverTransit(d, h, id, pkt)) {
-		pkt.DecRef()
-		return
+// deliverPacket passes a packet to its socket, or else to the IP layer. If the host intercepts
+// packets to other hosts, these go to [iplayer.Transit]. The packet starts with its Ethernet
+// header. deliverPacket drops the caller's reference to the packet.
+func (br *Bridge) deliverPacket(
+	d stack.NetworkDispatcher, h *offload.Headers, id stack.TransportEndpointID,
+	pkt *stack.PacketBuffer, kind tcpip.PacketType,
+) {
+	if kind == tcpip.PacketHost {
+		taken := br.rx.demux.deliver(h, id, pkt, h.Total-h.Payload)
+		if !taken {
+			taken = br.rx.deliverTransit(d, h, id, pkt)
+		}
+		if taken {
+			pkt.DecRef()
+			return
+		}
 	}
 	inject(d, pkt, h.EtherType, kind)
 }
@@ -128,16 +150,16 @@ func inject(d stack.NetworkDispatcher, pkt *stack.PacketBuffer, etherType uint16
 	pkt.DecRef()
 }
 
-// forwarding holds how packets are received while gVisor forwards. Every packet must then fit
-// the next link and have a complete checksum. So segments are not merged, and GSO packets are segmented.
+// forwarding describes whether gVisor forwards packets. A forwarded packet must fit the next link
+// and have a complete checksum, so GRO is then off, and GSO packets are segmented.
 type forwarding struct {
 	forwards bool
 	isLocal  func(netip.Addr) bool // packets to these addresses stay whole
 }
 
-// SetForwarding sets whether gVisor forwards. isLocal reports the addresses whose packets it
-// never forwards. Nil means that there may be none, since packet filters can change addresses. The
-// caller is the goroutine that calls Receive.
+// SetForwarding records whether gVisor forwards. isLocal reports whether gVisor never forwards
+// packets to an address. A nil isLocal means that any packet may be forwarded, as when packet
+// filters can change addresses. Only the goroutine that calls Receive may call SetForwarding.
 func (br *Bridge) SetForwarding(on bool, isLocal func(netip.Addr) bool) {
 	br.rx.forwarding = forwarding{on, isLocal}
 }

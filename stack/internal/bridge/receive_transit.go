@@ -9,16 +9,22 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// SetTransit passes packets to other hosts to t. The caller is the goroutine that calls Receive.
+// SetTransit makes the bridge pass packets for other hosts to t. Only the goroutine that calls
+// Receive may call it.
 func (br *Bridge) SetTransit(nic tcpip.NICID, t *iplayer.Transit) {
-	br.rx.transit, br.rx.nic, br.rx.demux.transit = t, nic, t
+	br.rx.transit = t
+	br.rx.nic = nic
+	br.rx.demux.transit = t
 	t.Attach(nic)
 }
 
-// deliverTransit gives a packet to the transport protocols if it is for another host, and returns false
-// if the IP layer has to process it. The packet is no fragment.
-func (r *receiver) deliverTransit(d stack.NetworkDispatcher, h *offload.Headers, id stack.TransportEndpointID, pkt *stack.PacketBuffer) (taken bool) {
-	t, size := r.transit, h.Total-h.Payload
+// deliverTransit passes a packet for another host to the transport protocols. It returns false if
+// the IP layer has to process the packet. The packet must not be a fragment.
+func (r *receiver) deliverTransit(
+	d stack.NetworkDispatcher, h *offload.Headers, id stack.TransportEndpointID, pkt *stack.PacketBuffer,
+) (taken bool) {
+	t := r.transit
+	size := h.Total - h.Payload
 	if t == nil || h.Version == 0 || size < 0 || !t.Includes(id.RemoteAddress, id.LocalAddress) {
 		return false
 	}
@@ -27,7 +33,8 @@ func (r *receiver) deliverTransit(d stack.NetworkDispatcher, h *offload.Headers,
 		consumeHeaders(h, pkt, size, r.nic)
 		t.Deliver(r.nic, pkt)
 	case isError(h) && t.IsBorrowed(r.nic, id.LocalAddress):
-		defer r.lendDestination(h)()
+		giveBack := r.lendDestination(h)
+		defer giveBack()
 		inject(d, pkt.IncRef(), h.EtherType, tcpip.PacketHost) // finds the connection that the error is about
 	case isEchoRequest(h) && t.RefusedPing != nil:
 		consumeHeaders(h, pkt, size, r.nic)
@@ -38,10 +45,11 @@ func (r *receiver) deliverTransit(d stack.NetworkDispatcher, h *offload.Headers,
 	return true
 }
 
-// lendDestination makes the IP layer accept a packet to another host: the interface has the destination
-// address until giveBack is called.
+// lendDestination makes the IP layer accept a packet for another host, by assigning the packet's
+// destination address to the interface until giveBack is called.
 func (r *receiver) lendDestination(h *offload.Headers) (giveBack func()) {
-	t, dst := r.transit, gv.ExactAddress(h.Dst)
+	t := r.transit
+	dst := gv.ExactAddress(h.Dst)
 	if t == nil || !t.Includes(gv.ExactAddress(h.Src), dst) {
 		return func() {}
 	}

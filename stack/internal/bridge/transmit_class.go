@@ -9,7 +9,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// A class is the place in which a packet waits for a full device.
+// A class identifies the share and the bucket in which a packet waits for a full device.
 type class struct {
 	share  int
 	bucket int
@@ -34,7 +34,7 @@ func (t *transmitter) classify(pkt *stack.PacketBuffer, unpaced bool) (c class, 
 		return class{shareReplies, hash % linkBuckets}, true
 	case mayBeReply && (isTCPReply(&h, frame) || isICMPReply(&h)):
 		return class{shareReplies, linkBuckets + hash%(buckets-linkBuckets)}, true
-	case unpaced || (isValid && isPureAck(&h, pkt.Size())):
+	case unpaced || (isValid && onlyAcknowledges(&h, pkt.Size())):
 		return class{shareUnpaced, hash % buckets}, true
 	}
 	return class{}, false
@@ -101,9 +101,9 @@ func isICMPReply(h *offload.Headers) bool {
 	return false
 }
 
-// isPureAck reports whether a packet of size bytes is a TCP segment that only acknowledges. A
+// onlyAcknowledges reports whether a packet of size bytes is a TCP segment that only acknowledges. A
 // connected peer can provoke any number of these.
-func isPureAck(h *offload.Headers, size int) bool {
+func onlyAcknowledges(h *offload.Headers, size int) bool {
 	const control = header.TCPFlagSyn | header.TCPFlagFin | header.TCPFlagRst
 	isTCP := h.Proto == uint8(header.TCPProtocolNumber) && !h.Fragment
 	return isTCP && size == h.Payload && !header.TCPFlags(h.TCPFlags).Intersects(control)

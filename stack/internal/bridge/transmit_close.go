@@ -14,15 +14,16 @@ func (br *Bridge) LiftLimit() {
 	br.tx.closing = true
 }
 
-// Unsent returns how many packets would be lost if the device were closed now: those that wait for the device, and
-// those that it has taken and not sent yet. Forwarded packets and replies to strangers do not count.
+// Unsent returns how many packets would be lost if the device were closed now. It counts the
+// packets that wait for the device, and the packets that the device has taken but not yet sent.
+// Forwarded packets and replies to strangers do not count while they wait in a [share].
 func (br *Bridge) Unsent() int {
 	t := &br.tx
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	packets := len(t.backlog) - t.first
 	packets += t.shares[shareUnpaced].packets - t.shares[shareUnpaced].forwarded
-	if t.cut.More() {
+	if t.splitGSO.More() {
 		packets++
 	}
 	for i := range t.out {
@@ -34,4 +35,32 @@ func (br *Bridge) Unsent() int {
 		packets += q.Unsent()
 	}
 	return packets
+}
+
+// Discard drops and counts all packets that wait for the device, and all packets that are written
+// later. It also releases unsent frames, whose packets are not counted. Call Discard before the
+// device is closed. It may be called more than once.
+func (br *Bridge) Discard() {
+	t := &br.tx
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.closed = true
+	if t.headSize > 0 {
+		t.releaseHead()
+		br.drops.add("tx-closed")
+	}
+	t.discardHead()
+	for i := range t.shares {
+		br.drops.addMany("tx-closed", t.shares[i].trim(0))
+	}
+	for _, pkt := range t.backlog[t.first:] {
+		pkt.DecRef()
+		br.drops.add("tx-closed")
+	}
+	t.backlog, t.first = nil, 0
+	t.bytes = 0
+	t.congested = false
+	t.queue.Release(t.out)
+	t.out = t.out[:0]
+	t.open = openPacket{}
 }

@@ -15,8 +15,8 @@ func (br *Bridge) WritePackets(pkts stack.PacketBufferList) (int, tcpip.Error) {
 	return pkts.Len(), nil
 }
 
-// Unqueued is a queueing discipline that gives packets to the bridge at once. gVisor's own allocates
-// a list for each packet.
+// Unqueued is a queueing discipline that passes packets to the bridge at once. gVisor's default
+// discipline allocates a list for each packet.
 type Unqueued struct{ *Bridge }
 
 // WritePacket implements stack.QueueingDiscipline.
@@ -48,23 +48,29 @@ func (br *Bridge) write(pkt *stack.PacketBuffer, unpaced bool) {
 		return
 	}
 	if t.waiting() || t.hasShared() {
-		if c, isShared := t.classify(pkt, unpaced); isShared {
+		c, isShared := t.classify(pkt, unpaced)
+		if isShared {
 			br.enqueueShared(pkt, c)
 			return
 		}
 	}
 	t.ownBytes += int64(pkt.Size())
-	switch {
-	case t.waiting():
+	if t.waiting() {
 		br.enqueue(pkt)
-	case !t.begin(br, pkt): // it was dropped
-	case !br.sendHead():
-		br.keepHead(parcel{pkt.IncRef()}, pkt.Size()) // it may be segmented in part, and continues from there
+		return
+	}
+	isValid := t.begin(br, pkt)
+	if !isValid {
+		return
+	}
+	done := br.sendHead()
+	if !done {
+		br.keepHead(parcel{pkt.IncRef()}, pkt.Size()) // a later flush sends the remaining segments
 	}
 }
 
-// begin makes pkt the packet at the head. If the packet is malformed, begin counts it as a drop and
-// returns false. Then no packet is at the head.
+// begin makes pkt the head packet. If pkt is malformed, begin counts a drop, leaves no head packet,
+// and returns false.
 func (t *transmitter) begin(br *Bridge, pkt *stack.PacketBuffer) bool {
 	t.pieces = pieces(t.pieces[:0], pkt)
 	asParcel, err := t.reset(metaOf(pkt.GSOOptions, pkt.HeaderSize(), pkt.Data().Size()), pkt.Size())
@@ -90,28 +96,6 @@ func (p parcel) Len() int                     { return p.Size() }
 func (p parcel) Pieces(buf [][]byte) [][]byte { return pieces(buf, p.PacketBuffer) }
 func (p parcel) Release()                     { p.DecRef() }
 
-// enqueue appends one of the host's own packets to the backlog, or drops it if the backlog is full.
-func (br *Bridge) enqueue(pkt *stack.PacketBuffer) {
-	t := &br.tx
-	if t.bytes+pkt.Size() > t.limit+t.limit/4 {
-		br.drops.add(dropBacklogFull)
-		return
-	}
-	t.appendBacklog(pkt.IncRef())
-	br.spendCredit()
-}
-
-// appendBacklog takes the caller's reference to pkt.
-func (t *transmitter) appendBacklog(pkt *stack.PacketBuffer) {
-	t.bytes += pkt.Size()
-	if t.first > 0 && len(t.backlog) == cap(t.backlog) {
-		n := copy(t.backlog, t.backlog[t.first:])
-		clear(t.backlog[n:])
-		t.backlog, t.first = t.backlog[:n], 0
-	}
-	t.backlog = append(t.backlog, pkt)
-}
-
 // pieces appends the contiguous pieces of a packet to a slice. The first piece contains all
 // headers, because gVisor builds them in one view.
 func pieces(to [][]byte, pkt *stack.PacketBuffer) [][]byte {
@@ -128,15 +112,15 @@ func pieces(to [][]byte, pkt *stack.PacketBuffer) [][]byte {
 	return to
 }
 
-// WriteFrame sends a frame that is complete, after the packets that already wait.
+// WriteFrame sends a complete Ethernet frame, after the packets that already wait.
 func (br *Bridge) WriteFrame(frame []byte) {
 	pkt := newPacket(buffer.MakeWithData(frame))
 	defer pkt.DecRef()
 	br.writePacket(pkt)
 }
 
-// RelayFrame is WriteFrame for a frame of another core, which does not wait while the device is
-// full. The frames of one conversation stay in order.
+// RelayFrame is like WriteFrame, for a frame of another core. That core keeps sending while the
+// device is full. The frames of one conversation stay in order.
 func (br *Bridge) RelayFrame(frame []byte) {
 	pkt := newPacket(buffer.MakeWithData(frame))
 	defer pkt.DecRef()

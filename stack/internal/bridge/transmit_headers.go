@@ -11,20 +11,20 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// ipHeaders is a template of the Ethernet and IP headers of packets that bypass gVisor's IP layer. They have "don't
-// fragment" set.
+// ipHeaders is a template of the Ethernet and IP headers of packets that bypass gVisor's IP layer.
+// IPv4 headers have "don't fragment" set.
 type ipHeaders struct {
 	bytes     [hal.EthernetHeaderLen + header.IPv6MinimumSize]byte
-	ipSum     uint16 // of the IPv4 header without its length and its type of service
-	l4        int    // how many of them are in use
+	ipSum     uint16 // the sum of the IPv4 header, without its length and its type of service
+	l4        int    // the length of both headers, which is the offset of the transport header
 	pseudoSum offload.Sum
 }
 
-// isResolved reports whether a route leaves by a device, and the MAC address of its next hop is known. If that is stale,
-// gVisor begins to check it.
+// isResolved reports whether a route goes through a device, and the MAC address of its next hop is
+// known. If the neighbour entry is stale, the call makes gVisor begin to probe it.
 func isResolved(r *stack.Route) bool { return r.IsResolutionRequired() && r.ResolvedFields(nil) == nil }
 
-// build makes the template for a route that is resolved.
+// build fills the template from a resolved route.
 func (h *ipHeaders) build(r *stack.Route, br *Bridge, protocol tcpip.TransportProtocolNumber, ttl uint8) {
 	*h = ipHeaders{}
 	b := h.bytes[:]
@@ -56,16 +56,18 @@ func (h *ipHeaders) setDestination(to tcpip.Address, protocol tcpip.TransportPro
 	h.pseudoSum.AddUint16(uint16(protocol))
 }
 
-// write writes the headers of a packet with size bytes after them. tos is IPv4's type of service or IPv6's traffic class. It
-// returns the sum of the pseudo-header.
+// write writes the Ethernet and IP headers for size bytes of IP payload, and returns the sum of the
+// pseudo-header. tos is IPv4's type of service or IPv6's traffic class.
 func (h *ipHeaders) write(frame []byte, size int, tos uint8) offload.Sum {
 	const l4 = hal.EthernetHeaderLen + header.IPv4MinimumSize
 	if h.l4 == l4 {
-		b, length := (*[l4]byte)(frame), uint16(header.IPv4MinimumSize+size)
+		b := (*[l4]byte)(frame)
+		length := uint16(header.IPv4MinimumSize + size)
 		*b = [l4]byte(h.bytes[:])
 		b[hal.EthernetHeaderLen+1] = tos
 		binary.BigEndian.PutUint16(b[hal.EthernetHeaderLen+2:], length)
-		binary.BigEndian.PutUint16(b[hal.EthernetHeaderLen+10:], ^checksum.Combine(checksum.Combine(h.ipSum, uint16(tos)), length))
+		ipSum := checksum.Combine(checksum.Combine(h.ipSum, uint16(tos)), length)
+		binary.BigEndian.PutUint16(b[hal.EthernetHeaderLen+10:], ^ipSum)
 	} else {
 		copy(frame, h.bytes[:])
 		binary.BigEndian.PutUint16(frame[hal.EthernetHeaderLen:], header.IPv6Version<<12|uint16(tos)<<4)

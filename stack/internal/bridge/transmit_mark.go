@@ -41,7 +41,7 @@ func (br *Bridge) Mark(inDevice bool) Mark {
 	}
 	// A packet of the backlog counts as one frame. If it needs more, the mark is passed early.
 	m.frames = t.accepted + uint64(len(t.out)+len(t.backlog)-t.first)
-	if t.cut.More() {
+	if t.splitGSO.More() {
 		m.frames++
 	}
 	return m

@@ -11,26 +11,30 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// A Path sends the segments of a flow. It writes them into a device's frames if it can. Otherwise they go through gVisor's
-// IP layer: to this host, to a neighbour that is not resolved, and while filters inspect packets.
+// A Path sends the segments of a flow. It writes them directly into a device's frames if it can.
+// Segments go through gVisor's IP layer instead if they are for this host or for an unresolved
+// neighbour, and while filters inspect packets.
 type Path struct {
 	Route            *stack.Route
 	SrcPort, DstPort uint16
-	TTL              uint8 // 0: the route's
+	TTL              uint8 // 0 means the route's default
 	DSCP             uint8
 
-	// MayFragment clears "don't fragment", for IPv4 only. The packets then need IDs (RFC 6864), which count from NextID.
+	// MayFragment clears "don't fragment", for IPv4 only. The packets then need IDs (RFC 6864),
+	// which count up from NextID.
 	MayFragment bool
 	NextID      uint16
 
-	bridge  *Bridge // nil: the IP layer
+	bridge  *Bridge // nil if segments go through the IP layer
 	headers ipHeaders
 }
 
-// Resolve makes the path use the bridge of its route, if the next hop is resolved, and reports whether it does. br may be
-// nil. Call Resolve again when a field or the neighbour has changed.
+// Resolve makes the path use br, the bridge of its route, if the next hop is resolved. It reports
+// whether the path now uses br. A nil br selects the IP layer. Call Resolve again when a field of
+// the path or the neighbour has changed.
 func (p *Path) Resolve(br *Bridge) bool {
-	if p.bridge = nil; br != nil && isResolved(p.Route) {
+	p.bridge = nil
+	if br != nil && isResolved(p.Route) {
 		p.bridge = br
 		p.headers.build(p.Route, br, header.TCPProtocolNumber, p.ttl())
 	}
@@ -50,7 +54,7 @@ func (p *Path) tos(s *tcpconn.Segment) uint8 { return p.DSCP<<2 | uint8(s.ECN) }
 // Bridge returns the bridge that the path uses, or nil.
 func (p *Path) Bridge() *Bridge { return p.bridge }
 
-// IsFree reports whether Send may be called: no packet waits for the device.
+// IsFree reports whether Send may be called, because no packet waits for the device.
 func (p *Path) IsFree() bool {
 	if p.bridge == nil {
 		return true
@@ -68,8 +72,9 @@ func (p *Path) IsIdle() bool {
 	return p.IsFree() && (p.bridge == nil || !p.bridge.HasShared())
 }
 
-// Send sends a segment, as a GSO packet if it is longer than mss and no MTU probe. A short one is copied into a frame at
-// once. The device reads a long one from the connection's memory.
+// Send sends a segment. A segment that is longer than mss becomes a GSO packet, unless it is an MTU
+// probe. A short segment is copied into a frame at once, whereas the device reads a long segment
+// from the connection's memory.
 func (p *Path) Send(s *tcpconn.Segment, mss int) {
 	if s.IsMTUProbe {
 		mss = s.Len
@@ -78,10 +83,13 @@ func (p *Path) Send(s *tcpconn.Segment, mss int) {
 		p.sendByIP(s, mss)
 		return
 	}
-	l4, size := p.headers.l4, s.HeaderLen()+s.Len
+	l4 := p.headers.l4
+	size := s.HeaderLen() + s.Len
 	if s.Len <= mss && !p.MayFragment {
-		if frame := p.bridge.frame(l4 + size); frame != nil {
-			sum, segment := p.headers.write(frame, size, p.tos(s)), frame[l4:]
+		frame := p.bridge.frame(l4 + size)
+		if frame != nil {
+			sum := p.headers.write(frame, size, p.tos(s))
+			segment := frame[l4:]
 			s.PutHeader(segment, p.SrcPort, p.DstPort)
 			at := size - s.Len
 			for _, b := range s.Payload {
@@ -102,7 +110,8 @@ func (p *Path) Send(s *tcpconn.Segment, mss int) {
 	p.bridge.sendPacket(packet, metaOf(p.gso(mss), len(packet.Head), s.Len))
 }
 
-// allowFragments clears "don't fragment" in the header of a packet with so many segments, and gives each of them an ID.
+// allowFragments clears "don't fragment" in the header of a packet, and reserves an ID for each of
+// the packet's segments.
 func (p *Path) allowFragments(ip header.IPv4, segments int) {
 	ip.SetFlagsFragmentOffset(0, 0)
 	ip.SetID(p.NextID)
@@ -112,16 +121,24 @@ func (p *Path) allowFragments(ip header.IPv4, segments int) {
 }
 
 func (p *Path) gso(mss int) stack.GSO {
-	o := stack.GSO{Type: stack.GSOTCPv4, L3HdrLen: header.IPv4MinimumSize, NeedsCsum: true, CsumOffset: header.TCPChecksumOffset, MSS: uint16(mss)}
+	o := stack.GSO{
+		Type:       stack.GSOTCPv4,
+		L3HdrLen:   header.IPv4MinimumSize,
+		NeedsCsum:  true,
+		CsumOffset: header.TCPChecksumOffset,
+		MSS:        uint16(mss),
+	}
 	if p.Route.NetProto() == header.IPv6ProtocolNumber {
 		o.Type, o.L3HdrLen = stack.GSOTCPv6, header.IPv6MinimumSize
 	}
 	return o
 }
 
-// sendByIP sends a segment as gVisor's TCP would. An error is a loss.
+// sendByIP sends a segment through the IP layer, as gVisor's TCP would. It ignores errors, which
+// TCP then sees as losses.
 func (p *Path) sendByIP(s *tcpconn.Segment, mss int) {
-	r, payload := p.Route, buffer.Buffer{}
+	r := p.Route
+	var payload buffer.Buffer
 	if s.Len > 0 {
 		v := buffer.NewView(s.Len)
 		for _, b := range s.Payload {
@@ -129,20 +146,33 @@ func (p *Path) sendByIP(s *tcpconn.Segment, mss int) {
 		}
 		payload = buffer.MakeWithView(v)
 	}
-	pkt := stack.NewPacketBuffer(stack.PacketBufferOptions{ReserveHeaderBytes: int(r.MaxHeaderLength()) + s.HeaderLen(), Payload: payload})
+	pkt := stack.NewPacketBuffer(stack.PacketBufferOptions{
+		ReserveHeaderBytes: int(r.MaxHeaderLength()) + s.HeaderLen(),
+		Payload:            payload,
+	})
 	defer pkt.DecRef()
 	h := header.TCP(pkt.TransportHeader().Push(s.HeaderLen()))
 	s.PutHeader(h, p.SrcPort, p.DstPort)
-	pkt.TransportProtocolNumber, pkt.GSOOptions = header.TCPProtocolNumber, p.gso(mss)
+	pkt.TransportProtocolNumber = header.TCPProtocolNumber
+	pkt.GSOOptions = p.gso(mss)
 	sum := r.PseudoHeaderChecksum(header.TCPProtocolNumber, uint16(pkt.Size()))
-	if !r.HasHostGSOCapability() && r.RequiresTXTransportChecksum() { // an interface of package gvisorlink's user
-		pkt.GSOOptions.NeedsCsum, sum = false, ^h.CalculateChecksum(checksum.Combine(sum, pkt.Data().Checksum()))
+	if !r.HasHostGSOCapability() && r.RequiresTXTransportChecksum() {
+		// The interface is not a bridge. A user of package gvisorlink has added it.
+		pkt.GSOOptions.NeedsCsum = false
+		sum = ^h.CalculateChecksum(checksum.Combine(sum, pkt.Data().Checksum()))
 	}
 	h.SetChecksum(sum)
-	r.WritePacket(stack.NetworkHeaderParams{Protocol: header.TCPProtocolNumber, TTL: p.ttl(), TOS: p.tos(s), DF: !p.MayFragment}, pkt)
+	params := stack.NetworkHeaderParams{
+		Protocol: header.TCPProtocolNumber,
+		TTL:      p.ttl(),
+		TOS:      p.tos(s),
+		DF:       !p.MayFragment,
+	}
+	r.WritePacket(params, pkt)
 }
 
-// metaOf converts gVisor's GSO options into metadata of the device, for a packet with so many bytes of headers and payload.
+// metaOf converts gVisor's GSO options into the device's metadata. headers and payload are the
+// lengths of the packet's parts, in bytes.
 func metaOf(o stack.GSO, headers, payload int) hal.Meta {
 	if o.Type == stack.GSONone || !o.NeedsCsum {
 		return hal.Meta{}
@@ -151,7 +181,9 @@ func metaOf(o stack.GSO, headers, payload int) hal.Meta {
 	if payload <= int(o.MSS) {
 		return m // a single segment with a partial checksum
 	}
-	m.GSO, m.GSOSize, m.HdrLen = hal.GSOTCP4, o.MSS, uint16(headers)
+	m.GSO = hal.GSOTCP4
+	m.GSOSize = o.MSS
+	m.HdrLen = uint16(headers)
 	if o.Type == stack.GSOTCPv6 {
 		m.GSO = hal.GSOTCP6
 	}

@@ -14,8 +14,8 @@ import "gvisor.dev/gvisor/pkg/tcpip/stack"
 // A share is a queue of packets that is entitled to a part of a full device.
 type share struct {
 	fairQueue
-	divisor int64  // the share earns one byte for so many bytes of the host's own packets
-	reason  string // under which its drops are counted
+	divisor int64  // the share earns one byte for every divisor bytes of the host's own packets
+	reason  string // the name under which the share's drops are counted
 	credit  int64  // bytes that may join the backlog; the last packet may overdraw it
 }
 
@@ -133,7 +133,8 @@ func (br *Bridge) flushShared() {
 		if unpaced.packets == 0 || (replies.packets > 0 && replies.credit > 0) {
 			s = replies
 		}
-		if !br.sendIfFree(s.front()) {
+		sent := br.sendIfFree(s.front())
+		if !sent {
 			return
 		}
 		pkt := s.pop()
@@ -152,11 +153,15 @@ func (br *Bridge) flushShared() {
 // true if it has dropped the packet.
 func (br *Bridge) sendIfFree(pkt *stack.PacketBuffer) bool {
 	t := &br.tx
-	if !t.begin(br, pkt) || br.sendHead() {
+	isValid := t.begin(br, pkt)
+	if !isValid {
 		return true
 	}
-	t.discardHead()
-	return false
+	done := br.sendHead()
+	if !done {
+		t.discardHead()
+	}
+	return done
 }
 
 // renewCredit gives the shares their full credit. Call it when no packet waits for the device.
