@@ -3,12 +3,15 @@ package bridge
 import "gvisor.dev/gvisor/pkg/tcpip/stack"
 
 // enqueue appends one of the host's own packets to the backlog, or drops it if the backlog is full.
+// A dropped packet earns the shares no credit, because their packets join the backlog without a
+// check of its limit.
 func (br *Bridge) enqueue(pkt *stack.PacketBuffer) {
 	t := &br.tx
 	if t.bytes+pkt.Size() > t.limit+t.limit/4 {
 		br.drops.add(dropBacklogFull)
 		return
 	}
+	t.ownBytes += int64(pkt.Size())
 	t.appendBacklog(pkt.IncRef())
 	br.spendCredit()
 }

@@ -54,11 +54,11 @@ func (br *Bridge) write(pkt *stack.PacketBuffer, unpaced bool) {
 			return
 		}
 	}
-	t.ownBytes += int64(pkt.Size())
 	if t.waiting() {
 		br.enqueue(pkt)
 		return
 	}
+	t.ownBytes += int64(pkt.Size())
 	isValid := t.begin(br, pkt)
 	if !isValid {
 		return

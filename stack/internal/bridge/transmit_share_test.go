@@ -210,3 +210,19 @@ func TestClosingHostKeepsRelayedPackets(t *testing.T) {
 		t.Errorf("the device got %x, want the reset as the third frame", sent)
 	}
 }
+
+// A program on package gvisorlink may keep sending while the device is stalled. Its dropped packets
+// must earn the shares no credit, with which they would fill the backlog beyond every limit.
+func TestDroppedPacketsEarnNoCredit(t *testing.T) {
+	const limit = 64 << 10
+	f := newFullBridge(t)
+	f.tx.limit = limit
+	own, relayed := tcpFrame(1, push, 1, 1000), tcpFrame(2, push, 1, 1000)
+	for range 1000 {
+		f.WriteFrame(own)
+		f.RelayFrame(relayed)
+	}
+	if backlog := f.Backlog(); backlog > limit+limit/4+burstCredit {
+		t.Errorf("%d bytes wait for the device, with a limit of %d", backlog, limit)
+	}
+}
