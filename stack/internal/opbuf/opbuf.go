@@ -1,5 +1,5 @@
-// Package opbuf copies bytes into and out of the buffers of an op. Both TCPs and the datagram sockets use it, so a read
-// allocates and a write advances in the same way on each of them.
+// Package opbuf copies bytes into and out of the buffers of an op. Both TCPs and the datagram
+// sockets use it, so reads allocate and writes advance in the same way on every kind of socket.
 //
 //	w := opbuf.SinkOf(op, len(payload)) // an io.Writer
 //	w.Write(payload)
@@ -14,14 +14,14 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 )
 
-// A Sink is an io.Writer that puts received bytes into the buffers of a read. If the read has no buffers, the Sink
-// allocates them with the first byte.
+// A Sink is an io.Writer that copies received bytes into the buffers of a read. If the read has no
+// buffers, the Sink allocates them when the first byte is written.
 type Sink struct {
 	op    *api.Op
 	bufs  [][]byte
 	limit int // how many bytes to allocate for an op without buffers
-	off   int // in bufs[0]
-	n     int // bytes in the buffers
+	off   int // the offset in bufs[0]
+	n     int // the number of bytes written
 }
 
 // NewSink returns a Sink that fills bufs, and allocates nothing.
@@ -58,7 +58,10 @@ func (w *Sink) Next() []byte {
 }
 
 // Advance records that n bytes were put into the memory from Next.
-func (w *Sink) Advance(n int) { w.off, w.n = w.off+n, w.n+n }
+func (w *Sink) Advance(n int) {
+	w.off += n
+	w.n += n
+}
 
 // Write implements io.Writer. It returns io.ErrShortWrite if the buffers are full.
 func (w *Sink) Write(p []byte) (n int, err error) {
@@ -74,12 +77,12 @@ func (w *Sink) Write(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// A Source is the part of a write that has not been sent yet. It is a tcpip.Payloader, from which gVisor reads. A copy
-// advances independently of the original. The zero value is empty.
+// A Source is the part of a write that has not been sent yet. It is a tcpip.Payloader, from which
+// gVisor reads. A copy of a Source advances independently of the original. The zero value is empty.
 type Source struct {
 	bufs [][]byte
-	off  int // in bufs[0]
-	left int
+	off  int // the offset in bufs[0]
+	left int // the number of bytes that remain
 }
 
 // NewSource returns a Source with all bytes of bufs.
@@ -107,13 +110,13 @@ func (r *Source) AppendTo(bufs [][]byte) [][]byte {
 	return append(append(bufs, r.bufs[0][r.off:]), r.bufs[1:]...)
 }
 
-// Next returns the next bytes that are contiguous. The Source must not be empty.
+// Next returns the next contiguous bytes. The Source must not be empty.
 func (r *Source) Next() []byte {
 	r.Advance(0)
 	return r.bufs[0][r.off:]
 }
 
-// Advance skips n bytes, and drops the buffers that are used up.
+// Advance skips n bytes, and drops the buffers that it has exhausted.
 func (r *Source) Advance(n int) {
 	r.left -= n
 	r.off += n

@@ -9,18 +9,26 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// UDP sockets of several cores can share a port by api.ReuseAddr. As with one core, a datagram is for the socket that
-// matches it best: a connected one, then one that is bound to its destination, then one that is bound to the wildcard.
-// Among equal sockets that of the arrival core wins. gVisor knows only the sockets of its own core, so these are in a table.
+// UDP sockets of several cores can share a port by api.ReuseAddr. As on one core, a datagram goes
+// to the socket that matches it best: first a connected socket, then a socket that is bound to its
+// destination, then a socket that is bound to the wildcard. Among equal matches, the socket of the
+// core on which the datagram arrived wins. gVisor knows only the sockets of its own core, so the
+// cores share a table of these sockets.
 
-// datagramSockets has the UDP sockets of all cores that may share their port. It is safe for concurrent use, and a lookup
-// takes no lock.
+// datagramSockets is the table of the UDP sockets of all cores that may share their port. It is
+// safe for concurrent use, and a lookup takes no lock.
 type datagramSockets struct {
-	cores  sync.Map                    // from a socket's addresses to a []int that is never changed: the core of each such socket
-	counts [specificities]atomic.Int32 // of sockets; they save the lookups while all sockets are alike
+	// cores maps a stack.TransportEndpointID to an immutable []int, which lists the core of each
+	// socket with these addresses.
+	cores sync.Map
 
-	mu  sync.Mutex // a leaf; guards ids, which are by the number of the socket, and changes of cores
-	ids map[uint64]stack.TransportEndpointID
+	// counts holds the number of sockets of each specificity. It saves the lookups while all
+	// sockets are alike.
+	counts [specificities]atomic.Int32
+
+	// mu guards ids and serializes changes of cores. No other lock is taken while it is held.
+	mu  sync.Mutex
+	ids map[uint64]stack.TransportEndpointID // by the number of the socket
 }
 
 // How specific the addresses of a socket are.
@@ -41,7 +49,8 @@ func specificityOf(id stack.TransportEndpointID) int {
 	return boundToWildcard
 }
 
-// set replaces the addresses of a socket of a core. Addresses without a port remove the socket.
+// set replaces the addresses of socket number s, which belongs to core. An id without a port
+// removes the socket.
 func (t *datagramSockets) set(s uint64, core int, id stack.TransportEndpointID) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -71,11 +80,13 @@ func (t *datagramSockets) coresOf(id stack.TransportEndpointID) []int {
 	return cores
 }
 
-// otherCore returns the core whose socket matches a datagram better than any socket of the arrival core, if there is one.
+// otherCore returns the core whose socket matches a datagram better than any socket of core arrival
+// does. ok is false if there is no such core.
 func (t *datagramSockets) otherCore(id stack.TransportEndpointID, arrival int) (core int, ok bool) {
 	var best []int
 	if t.counts[connectedToPeer].Load() > 0 {
-		if best = t.coresOf(id); best == nil {
+		best = t.coresOf(id)
+		if best == nil {
 			anyAddress := id
 			anyAddress.LocalAddress = tcpip.Address{}
 			best = t.coresOf(anyAddress)
@@ -90,15 +101,16 @@ func (t *datagramSockets) otherCore(id stack.TransportEndpointID, arrival int) (
 	return best[len(best)-1], true // the newest, as in gVisor
 }
 
-// SetDatagramSocket records the addresses of the core's UDP socket with that number, which may share its port. The zero id
-// removes the socket.
+// SetDatagramSocket records the addresses of one of the core's UDP sockets that may share its port.
+// number identifies the socket. The zero id removes the socket.
 func (m *Member) SetDatagramSocket(number uint64, id stack.TransportEndpointID) {
 	if !m.isAlone() {
 		m.group.datagrams.set(number, m.index, id)
 	}
 }
 
-// IsForOtherCore reports whether a socket of another core matches a datagram better than the sockets of this core.
+// IsForOtherCore reports whether a socket of another core matches a datagram better than the
+// sockets of this core.
 func (m *Member) IsForOtherCore(id stack.TransportEndpointID) (ok bool) {
 	if !m.isAlone() {
 		_, ok = m.group.datagrams.otherCore(id, m.index)

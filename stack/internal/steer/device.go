@@ -20,7 +20,8 @@ type splitDevice struct {
 	failed error
 }
 
-// firstError returns the error of the first call. Other cores may only find that the failed device is closed.
+// firstError records err unless an error is already recorded, and returns the recorded error. Later
+// cores may only find that the failed device is closed, which would hide the cause.
 func (d *splitDevice) firstError(err error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -30,31 +31,36 @@ func (d *splitDevice) firstError(err error) error {
 	return d.failed
 }
 
-// A view is the part of a device that one core has: of n cores, every nth queue. A core without a queue receives only what
-// others pass to it, and sends through the queue of another.
+// A view is the part of a device that belongs to one core. With n cores, it has every nth queue. A
+// core without a queue receives only the packets that other cores pass to it, and sends through the
+// queue of another core.
 type view struct {
 	*splitDevice
 	core  int
-	relay *relay // of a core without a queue
+	relay *relay // nil unless the core has no queue
 }
 
-// firstView is the view of the first core. It has the device's counters and its other optional interfaces, and closes it.
+// firstView is the view of the first core. It exposes the device's counters and its other optional
+// interfaces, and it closes the device.
 type firstView struct{ *view }
 
 func (v firstView) Unwrap() hal.Device { return v.Device }
 func (v firstView) Close() error       { return v.Device.Close() }
 
-// IsRelayed reports whether a result of Views has no queue. Its frames then pass the bridge of another core.
+// IsRelayed reports whether d, a result of [Group.Views], has no queue. Its frames then pass
+// through the bridge of another core.
 func IsRelayed(d hal.Device) bool {
 	v, ok := d.(*view)
 	return ok && v.relay != nil
 }
 
-// Views divides the device of the host's next interface, and returns the part of each core. Closing the first part closes the device.
+// Views divides the device of the host's next interface among the cores, and returns the view of
+// each core. Closing the first view closes the device.
 func (g *Group) Views(d hal.Device) []hal.Device {
 	n, index := len(g.members), len(g.devices)
 	shared := &splitDevice{Device: d, queues: d.Info().Queues, locals: make([]hal.Local, n)}
-	if g.devices = append(g.devices, shared); n == 1 {
+	g.devices = append(g.devices, shared)
+	if n == 1 {
 		return []hal.Device{d}
 	}
 	views := []hal.Device{firstView{&view{splitDevice: shared}}}
@@ -69,9 +75,14 @@ func (g *Group) Views(d hal.Device) []hal.Device {
 }
 
 func (v *view) Info() hal.Info {
-	i, n := v.Device.Info(), len(v.locals)
-	if i.Queues = (v.queues - v.core + n - 1) / n; v.relay != nil {
-		i.Queues, i.TxOffloads, i.GSOMax, i.Headroom = 1, 0, 0, 0
+	i := v.Device.Info()
+	n := len(v.locals)
+	i.Queues = (v.queues - v.core + n - 1) / n
+	if v.relay != nil {
+		i.Queues = 1
+		i.TxOffloads = 0
+		i.GSOMax = 0
+		i.Headroom = 0
 	}
 	return i
 }
@@ -85,13 +96,15 @@ func (v *view) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 
 func (v *view) Close() error { return nil }
 
-// SetLocal implements hal.Steerer. The first core has all addresses, but each has groups of its own.
+// SetLocal implements hal.Steerer. It gives the device the addresses of the first core, which has
+// all of them, and the multicast groups of all cores.
 func (v *view) SetLocal(l hal.Local) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	before := v.locals[v.core]
 	v.locals[v.core] = l
-	all, groups := v.locals[0], map[netip.Addr]bool{}
+	all := v.locals[0]
+	groups := map[netip.Addr]bool{}
 	for _, l := range v.locals {
 		all.AnyAddr = all.AnyAddr || l.AnyAddr
 		for _, g := range l.Groups {
@@ -106,24 +119,26 @@ func (v *view) SetLocal(l hal.Local) error {
 	return err
 }
 
-// noPackets is the receive queue of a core that has none. It is a hal.Notifier, so that the sleeper does not poll it.
+// noPackets is the receive queue of a core that has no queue of the device. It is a hal.Notifier,
+// so that the event loop does not poll it.
 type noPackets struct{}
 
 func (noPackets) Rx([]hal.Frame) (int, error) { return 0, nil }
 func (noPackets) Release([]hal.Frame)         {}
 func (noPackets) Notify(func())               {}
 
-// A relay is the transmit queue of a core that has none. Another core sends its frames.
+// A relay is the transmit queue of a core that has no queue of the device. It passes the frames to
+// another core, which sends them.
 type relay struct {
 	from, through *Member
-	index         int // of the interface
+	index         int // the index of the interface
 	frames        [][]byte
-	inFlight      atomic.Int64 // frames that were flushed, and that the other core has not taken yet
+	inFlight      atomic.Int64 // flushed frames that the other core has not taken yet
 	writable      atomic.Pointer[func()]
 }
 
-// maxRelayed is how many frames of a relay may wait for the other core. The resets of a simulated host's Close may be more: no
-// later turn would send the rest.
+// maxRelayed is how many frames of a relay may wait for the other core. The resets that a simulated
+// host sends in Close may exceed it, because no later turn would send the rest.
 const maxRelayed = 256
 
 func (r *relay) Alloc(fs []hal.Frame, size int) (int, error) {

@@ -17,36 +17,42 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 )
 
-// A segment that finds its flow never gets here. Of the other packets, those that concern the link are copied to all cores
-// (shareFrame), and those for a socket go to one core after the other until one has it (keeps).
+// This file steers the packets that no flow has taken. Packets that concern the link are copied to
+// all cores (shareFrame). Packets for a socket go from core to core until they find the socket
+// (keeps).
 
 // A passedPacket is a frame or a packet that one core has given to another.
 type passedPacket struct {
-	frame  []hal.Frame // nil: a packet
-	index  int         // of the frame's interface
+	frame  []hal.Frame // nil if packet is set
+	index  int         // the index of the frame's interface
 	packet iplayer.Arrival
 	search
 }
 
-// A search is how far a packet has got in finding its socket. The zero value is that of a packet from the device.
+// A search records how far a packet has got in finding its socket. The zero value describes a
+// packet that comes from the device.
 type search struct {
-	isPassed bool
-	left     int // cores to ask after this one; negative: none has the socket, and this one answers
-	last     int // the core that answers then
+	isPassed bool // the packet comes from another core
+
+	// left is the number of cores to ask after this core. If it is negative, no core has the
+	// socket, and this core answers the packet.
+	left int
+	last int // the core that answers if no core has the socket
 }
 
-// An inbox has what other cores have passed to one. Its lock is a leaf.
+// An inbox holds the packets that other cores have passed to a core. No other lock is taken while
+// mu is held.
 type inbox struct {
 	mu      sync.Mutex
 	waiting []passedPacket
 	closed  bool
-	taken   []passedPacket // memory for the next waiting; used within the turn
+	taken   []passedPacket // spare memory for waiting; used only within the turn
 }
 
-// maxInbox is how many packets may wait for a core: about as many as for a device's queue.
+// maxInbox is how many packets may wait for a core. A device's queue holds about as many.
 const maxInbox = 2048
 
-// dropInboxFull is the reason for which further ones are dropped.
+// dropInboxFull is the reason under which packets are counted that find the inbox full.
 const dropInboxFull = "core-backlog"
 
 // pass puts p into the inbox of another core. It may be called with locks of gVisor held.
@@ -55,7 +61,8 @@ func (m *Member) pass(to int, p passedPacket) {
 	in := &other.inbox
 	m.passed.Add(1)
 	in.mu.Lock()
-	first, fits := len(in.waiting) == 0, len(in.waiting) < maxInbox && !in.closed
+	first := len(in.waiting) == 0
+	fits := len(in.waiting) < maxInbox && !in.closed
 	if fits {
 		p.packet.Keep()
 		in.waiting = append(in.waiting, p)
@@ -69,12 +76,14 @@ func (m *Member) pass(to int, p passedPacket) {
 	}
 }
 
-// Drain processes the packets that other cores have passed to this one. A core that is closed only empties it.
+// Drain processes the packets that other cores have passed to this core. If the core is closed,
+// Drain drops them.
 func (m *Member) Drain() {
 	in := &m.inbox
 	in.mu.Lock()
 	list := in.waiting
-	in.waiting, in.closed = in.taken[:0], m.closed
+	in.waiting = in.taken[:0]
+	in.closed = m.closed
 	in.mu.Unlock()
 	for _, p := range list {
 		switch {
@@ -94,35 +103,44 @@ func (m *Member) Drain() {
 
 func (m *Member) deliverPassed(p iplayer.Arrival, v search) {
 	if p.NIC == gv.Loopback && !m.core.HasFlow(p.ID) {
-		// gVisor answers over loopback, which has the address of another interface only while a route uses it.
-		if r, err := m.st.FindRoute(0, p.ID.LocalAddress, p.ID.RemoteAddress, p.NetworkProtocolNumber, false); err == nil {
+		// gVisor answers over the loopback interface, which has the address of another interface
+		// only while a route uses that address.
+		r, err := m.st.FindRoute(0, p.ID.LocalAddress, p.ID.RemoteAddress, p.NetworkProtocolNumber, false)
+		if err == nil {
 			defer r.Release()
 		}
 	}
 	m.awaitsOthers.Store(true)
 	m.search = v
 	delivered := p.DeliverTo(m.st)
-	if m.search = (search{}); !delivered {
+	m.search = (search{})
+	if !delivered {
 		gv.Reject(m.st, p.Transport, p.ID, p.PacketBuffer)
 	}
 	m.core.Settle() // the next segment may be for the connection that this one makes
 }
 
-// shareFrame copies a received frame to the other cores if each of them needs it. It reports whether this core
-// processes the frame too. Replies of DHCP, and pings to a group, are only for the first core. So are fragments, which a
-// NIC may put into different queues.
+// shareFrame copies a received frame to the other cores that need it, and reports whether this core
+// processes the frame too. ARP, multicast, broadcast and ICMP messages other than echoes are for
+// all cores. DHCP replies and pings to a group are only for the first core. So are unicast
+// fragments, which a NIC may put into different queues.
 func (m *Member) shareFrame(index int, p *offload.Headers, chain []hal.Frame) (keep bool) {
-	isICMP := !p.Fragment && (p.Proto == uint8(header.ICMPv4ProtocolNumber) || p.Proto == uint8(header.ICMPv6ProtocolNumber))
+	isICMP := !p.Fragment &&
+		(p.Proto == uint8(header.ICMPv4ProtocolNumber) || p.Proto == uint8(header.ICMPv6ProtocolNumber))
 	request, reply := uint8(header.ICMPv4Echo), uint8(header.ICMPv4EchoReply)
 	if p.Version == 6 {
 		request, reply = uint8(header.ICMPv6EchoRequest), uint8(header.ICMPv6EchoReply)
 	}
-	// The MAC address does not decide: an access point may send a packet for a group to each member.
-	isGroup := p.Version != 0 && (p.Dst.IsMulticast() || m.links[index].bridge.IsBroadcast(m.st, tcpip.NICID(gv.Loopback+1+index), p.Dst))
-	forFirst := p.Version == 4 && p.Proto == uint8(header.UDPProtocolNumber) && p.DstPort == dhcp.ClientPort || isICMP && p.ICMPType == request && isGroup ||
-		p.Fragment && !isGroup
-	forAll := p.EtherType == uint16(header.ARPProtocolNumber) || isGroup || isICMP && p.ICMPType != request && p.ICMPType != reply
-	if m.inCopy || !forFirst && !forAll {
+	// The IP address decides, because an access point may send a group's packet to the MAC address
+	// of each member.
+	nic := tcpip.NICID(gv.Loopback + 1 + index)
+	isGroup := p.Version != 0 && (p.Dst.IsMulticast() || m.links[index].bridge.IsBroadcast(m.st, nic, p.Dst))
+	isDHCP := p.Version == 4 && p.Proto == uint8(header.UDPProtocolNumber) && p.DstPort == dhcp.ClientPort
+	isGroupPing := isICMP && p.ICMPType == request && isGroup
+	isControl := isICMP && p.ICMPType != request && p.ICMPType != reply
+	forFirst := isDHCP || isGroupPing || (p.Fragment && !isGroup)
+	forAll := p.EtherType == uint16(header.ARPProtocolNumber) || isGroup || isControl
+	if m.inCopy || (!forFirst && !forAll) {
 		return true
 	}
 	for to := range m.group.members {
@@ -133,7 +151,7 @@ func (m *Member) shareFrame(index int, p *offload.Headers, chain []hal.Frame) (k
 	return !forFirst || m.index == 0
 }
 
-// copyOf returns a packet as one frame in memory of its own.
+// copyOf copies a packet into a single, newly allocated frame.
 func copyOf(chain []hal.Frame) []hal.Frame {
 	b := make([]byte, 0, hal.PacketLen(chain))
 	for i := range chain {
@@ -142,30 +160,45 @@ func copyOf(chain []hal.Frame) []hal.Frame {
 	return []hal.Frame{{Data: b, Meta: chain[0].Meta}}
 }
 
-// keeps reports whether this core processes a packet for a socket. Otherwise it has passed the packet on. It may be
-// called with locks of gVisor held. With the barrier several goroutines call it while TCP settles; no search is set then.
+// keeps reports whether this core processes a packet for a socket. Otherwise keeps has passed the
+// packet to another core. It may be called with gVisor's locks held. With the barrier, several
+// goroutines call it while TCP processes segments, but m.search is not set then.
 func (m *Member) keeps(p iplayer.Arrival) bool {
 	v := m.search
 	if v.isPassed {
-		m.search = search{} // an answer of this core to the host itself begins a search of its own
+		m.search = search{} // a reply from this core to the host itself begins a new search
 	}
 	return m.continueSearch(p, v)
 }
 
+// continueSearch does the work of keeps for a packet whose search has got as far as v.
 func (m *Member) continueSearch(p iplayer.Arrival, v search) (keep bool) {
 	n := len(m.group.members)
 	if v.isPassed && v.left < 0 {
 		return true
 	}
 	isTCP := p.Transport == tcp.ProtocolNumber
-	isSYN := isTCP && header.TCP(p.TransportHeader().Slice()).Flags()&(header.TCPFlagSyn|header.TCPFlagAck) == header.TCPFlagSyn
+	isSYN := false
+	if isTCP {
+		flags := header.TCP(p.TransportHeader().Slice()).Flags()
+		isSYN = flags&(header.TCPFlagSyn|header.TCPFlagAck) == header.TCPFlagSyn
+	}
 	hash := m.group.hints.hash(p.ID)
 	next, hinted := m.group.hints.find(hash)
-	// Linux may send a SYN again over another queue. Two cores would then answer with different numbers.
-	belongsElsewhere := isSYN && !v.isPassed && (hinted && next != m.index || !hinted && m.spreads(p, hash))
+	belongsElsewhere := false
+	if isSYN && !v.isPassed {
+		// Linux may retransmit a SYN over another queue. Without the hint, two cores would answer
+		// with different sequence numbers.
+		if hinted {
+			belongsElsewhere = next != m.index
+		} else {
+			belongsElsewhere = m.spreads(p, hash)
+		}
+	}
 	if p.Transport == udp.ProtocolNumber && !v.isPassed {
 		if better, ok := m.group.datagrams.otherCore(p.ID, m.index); ok {
-			next, belongsElsewhere = better, true
+			next = better
+			belongsElsewhere = true
 		}
 	}
 	if !belongsElsewhere && m.core.HasSocket(p, isSYN) {
@@ -176,11 +209,14 @@ func (m *Member) continueSearch(p iplayer.Arrival, v search) (keep bool) {
 	}
 	switch {
 	case v.isPassed && v.left == 0:
-		v.left, next = -1, v.last
+		v.left = -1
+		next = v.last
 	case v.isPassed:
-		v.left, next = v.left-1, (m.index+1)%n
+		v.left--
+		next = (m.index + 1) % n
 	default:
-		v.left, v.last = n-1, m.index
+		v.left = n - 1
+		v.last = m.index
 		if !hinted && isTCP {
 			next = int(hash % uint64(n))
 		}
@@ -188,24 +224,26 @@ func (m *Member) continueSearch(p iplayer.Arrival, v search) (keep bool) {
 			v.last = next // only the core that has sent a SYN cookie can check it
 		}
 	}
-	if v.isPassed = true; next == m.index {
+	v.isPassed = true
+	if next == m.index {
 		return m.continueSearch(p, v)
 	}
 	m.pass(next, passedPacket{packet: p, search: v})
 	return false
 }
 
-// spreads reports whether a SYN goes to another core because the device has fewer queues than the host has cores.
+// spreads reports whether a SYN goes to another core because the device has fewer queues than the
+// host has cores.
 func (m *Member) spreads(p iplayer.Arrival, hash uint64) bool {
 	d := m.group.deviceOf(p.NIC)
 	return d != nil && d.queues < len(m.group.members) && int(hash%uint64(len(m.group.members))) != m.index
 }
 
-// hints records which core had the socket of a conversation, so that the next packet goes there first. A wrong or lost
-// hint only makes a search longer.
+// hints records which core had the socket of a conversation, so that the next packet goes there
+// first. A wrong or lost hint only makes a search longer. It is safe for concurrent use.
 type hints struct {
 	secret [4]uint64
-	slots  [1 << 14]atomic.Uint32 // bits of the hash, and the core plus one in the lowest byte
+	slots  [1 << 14]atomic.Uint32 // 24 bits of the hash, and then a byte with the core plus one
 }
 
 func (t *hints) hash(id stack.TransportEndpointID) uint64 {
@@ -217,17 +255,20 @@ func (t *hints) slot(hash uint64) (*atomic.Uint32, uint32) {
 	return &t.slots[hash>>50], uint32(hash>>26) << 8
 }
 
-// find returns the core of a hint. If there is none it returns the first core, which has the datagram sockets.
+// find returns the core that the hint for hash names. Without a hint it returns false and the first
+// core, which has the datagram sockets.
 func (t *hints) find(hash uint64) (core int, ok bool) {
 	slot, tag := t.slot(hash)
-	if v := slot.Load(); v&^0xff == tag && v&0xff != 0 {
+	v := slot.Load()
+	if v&^0xff == tag && v&0xff != 0 {
 		return int(v&0xff) - 1, true
 	}
 	return 0, false
 }
 
 func (t *hints) set(hash uint64, core int) {
-	if slot, tag := t.slot(hash); slot.Load() != tag|uint32(core+1) {
+	slot, tag := t.slot(hash)
+	if slot.Load() != tag|uint32(core+1) {
 		slot.Store(tag | uint32(core+1))
 	}
 }
