@@ -85,11 +85,14 @@ func (q *BlockingQueue) Closed() bool {
 
 // err returns why the queue no longer works, or nil.
 func (q *BlockingQueue) err() error {
+	// Close makes the driver's read fail. Loading the failure first ensures that such a failure is
+	// never reported in place of ErrClosed.
+	failure := q.failed.Load()
 	if q.Closed() {
 		return hal.ErrClosed
 	}
-	if err := q.failed.Load(); err != nil {
-		return *err
+	if failure != nil {
+		return *failure
 	}
 	return nil
 }
