@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal/wrap"
+	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/sim/internal/runner"
 	"github.com/ringtail-net/ringtail/stack"
@@ -174,8 +175,17 @@ func TestRing(t *testing.T) {
 	count := testenv.Size(3, 10, 10) * ringFrames
 	Test(t, func(w *World) {
 		a, b := w.Host("a"), w.Host("b")
-		echo(w, b)
+		server, err := b.Net().ListenPacket("udp", ":7")
+		if err != nil {
+			w.T.Fatal(err)
+		}
+		go echotest.ServePackets(server)
 		p := probe(w, a, "b:7")
+		for _, c := range []any{server, p.c} { // the default buffer holds fewer datagrams
+			if err := c.(interface{ SetReadBuffer(int) error }).SetReadBuffer(1 << 20); err != nil {
+				w.T.Fatal(err)
+			}
+		}
 		p.ask(1)
 		for range count {
 			p.c.Write([]byte("x"))
