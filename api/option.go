@@ -86,8 +86,10 @@ type (
 	UnsentLimit int
 
 	// ReuseAddr allows binding to an address that is in TIME-WAIT, or sharing a multicast port
-	// (SO_REUSEADDR). A TCP socket on which the option was never set can still bind to the address
-	// of an earlier listener, even if connections of that listener remain.
+	// (SO_REUSEADDR). As on Linux, the socket that holds the port must have the option too. Set it
+	// before the bind. A TCP socket on which the option was never set has it during its bind and
+	// while it listens. So it can bind to the address of an earlier listener, even if connections
+	// of that listener remain.
 	ReuseAddr bool
 
 	// Broadcast allows writes to broadcast addresses. Off for new sockets of the queue API, on for

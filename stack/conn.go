@@ -7,10 +7,10 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/draining"
+	"github.com/ringtail-net/ringtail/stack/internal/binding"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/gvtcp"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
-	"github.com/ringtail-net/ringtail/stack/internal/steer"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpflow"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
@@ -63,8 +63,7 @@ type connection struct {
 
 	finWaitBegun bool // a drain waits for the ACK of the FIN, until idleAt
 
-	port        uint16      // under which socketTable.byPort has it, or 0
-	claim       steer.Claim // its binding, for the other cores
+	binding     *binding.Binding // nil unless the socket was bound
 	stream      stream
 	writing     writing
 	afterFin    waitList   // writes submitted after a shutdown with finPending: they fail in their order

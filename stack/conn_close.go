@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/stack/internal/steer"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
@@ -95,8 +94,7 @@ func (c *connection) executeClose(op *api.Op) {
 
 func (c *connection) close() {
 	s, e := c.s, c.s.e
-	e.sockets.setPort(s, 0)
-	e.steer.Rebind(&c.claim, steer.Binding{Socket: s.number})
+	c.binding.Release()
 	s.retire()
 	if c.unfinished {
 		c.stream.SetOption(api.Linger(0)) // so Release sends a reset

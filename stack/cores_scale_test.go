@@ -143,7 +143,7 @@ func lockWaits() map[string]int64 {
 // whose lock is private to gVisor.
 func isolate(e *engine) (restore func()) {
 	lock := private[sync.Mutex]
-	locks := []*sync.Mutex{lock(e.peers.counts, "mu"), lock(e.memory, "ledger.mu"), lock(e.steer, "group.bindings.mu"), lock(e.all[0].links[0].dev, "mu")}
+	locks := []*sync.Mutex{lock(e.peers.counts, "mu"), lock(e.memory, "ledger.mu"), lock(e.ports, "mu"), lock(e.ports, "tuples.mu"), lock(e.all[0].links[0].dev, "mu")}
 	for _, c := range e.all {
 		if locks = append(locks, &c.sockets.accepting, lock(c.steer, "inbox.mu")); c != e {
 			locks = append(locks, lock(&c.loop, "mu"), lock(&c.loop, "mailbox.mu"), &c.ready.mu)

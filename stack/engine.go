@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/binding"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/dgram"
 	"github.com/ringtail-net/ringtail/stack/internal/gvtcp"
@@ -34,6 +35,7 @@ type engine struct {
 	ip         iplayer.Wrapper
 	net        *netconf.Manager
 	steer      *steer.Member
+	ports      *binding.Table // shared by all cores
 	memory     *limit.Accounts
 	flows      tcpflow.Set
 	endpoints  gvtcp.Set

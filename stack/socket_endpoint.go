@@ -8,11 +8,9 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 	"gvisor.dev/gvisor/pkg/tcpip"
-	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv6"
 	"gvisor.dev/gvisor/pkg/tcpip/ports"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
-	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 )
 
@@ -39,18 +37,13 @@ func (p *endpoint) fullAddress(ap netip.AddrPort) tcpip.FullAddress {
 	return p.s.e.net.FullAddress(ap, p.s.network == api.TCP || p.s.network == api.UDP)
 }
 
-// bind binds the endpoint to an address whose zone is known.
-func (p *endpoint) bind(to netip.AddrPort) error {
-	e := p.s.e
+// bindAddress converts the address of a bind, whose zone is known.
+func (p *endpoint) bindAddress(to netip.AddrPort) tcpip.FullAddress {
 	at := p.fullAddress(to)
 	if at.NIC == 0 {
-		at.NIC = e.net.Owner(to.Addr())
+		at.NIC = p.s.e.net.Owner(to.Addr())
 	}
-	err := p.ep.Bind(at)
-	if err == nil {
-		p.portIsIPv4, p.loopback = to.Addr().Is4(), to.Addr().Unmap().IsLoopback()
-	}
-	return gv.PortErrno(err, syscall.EADDRINUSE)
+	return at
 }
 
 // destination returns the destination for an address. The unspecified address means this host, as on Linux: the address that
@@ -82,50 +75,20 @@ func (p *endpoint) checkDestination(ip netip.Addr) error {
 	return nil
 }
 
-// gVisor reserves a port for the address and the IP versions of the bind, but releases it for those that the endpoint has
-// when it ends. A connect changes them if the endpoint is bound to the wildcard, so the reservation would stay for ever
-// (docs/internals/upstream.md, "A connect leaks a wildcard port"). The following methods move the reservation along with the endpoint.
-
-// connectStream connects a TCP endpoint. If that is bound to the wildcard, it gets the source address of its route.
-func (p *endpoint) connectStream(to tcpip.FullAddress) tcpip.Error {
-	bound := p.localAddress()
-	if bound.Port == 0 || bound.Addr.Len() != 0 || tcp.EndpointState(p.ep.State()) != tcp.StateBound {
-		return p.ep.Connect(to)
-	}
-	st, n, version, port := p.s.e.st, p.s.network, gv.Protocol(gv.IP(to.Addr)), bound.Port
-	r, err := st.FindRoute(to.NIC, tcpip.Address{}, to.Addr, version, false)
-	if err != nil {
-		return p.ep.Connect(to) // fails too
-	}
-	source := r.LocalAddress()
-	r.Release()
-
-	// The new reservation comes first, because the handshake may fail on another goroutine before Connect returns.
-	st.ReserveTuple(p.reservation(version, source, port))
-	err = p.ep.Connect(to)
-	if p.localAddress().Addr != source {
-		st.ReleasePort(p.reservation(version, source, port))
-		return err
-	}
-	_, started := err.(*tcpip.ErrConnectStarted)
-	dualStack := n == api.TCP && !p.portIsIPv4
-	if dualStack || n == api.TCP6 {
-		st.ReleasePort(p.reservation(ipv6.ProtocolNumber, tcpip.Address{}, port))
-	}
-	if n != api.TCP6 && !(dualStack && started) { // in that one case gVisor has released it
-		st.ReleasePort(p.reservation(ipv4.ProtocolNumber, tcpip.Address{}, port))
-	}
-	return err
-}
-
 // connectDatagrams connects a datagram endpoint. One of both IP versions that is bound to the wildcard keeps the wildcard, but
-// is for IPv4 only while its peer is an IPv4 address.
+// is for IPv4 only while its peer is an IPv4 address. gVisor releases the port only for the IP versions that the endpoint has
+// when it is closed, so the reservation has to follow (docs/internals/upstream.md, "A connect leaks a wildcard port").
 func (p *endpoint) connectDatagrams(to tcpip.FullAddress) tcpip.Error {
 	port := p.localAddress().Port
 	isDualStack := port != 0 && p.s.network == api.UDP && p.ep.Info().(*stack.TransportEndpointInfo).ID.LocalAddress.Len() == 0
 	err := p.ep.Connect(to)
 	if is4 := gv.IP(to.Addr).Is4(); isDualStack && err == nil && is4 != p.portIsIPv4 {
-		r := p.reservation(ipv6.ProtocolNumber, tcpip.Address{}, port)
+		r := ports.Reservation{
+			Networks:  []tcpip.NetworkProtocolNumber{ipv6.ProtocolNumber},
+			Transport: udp.ProtocolNumber,
+			Port:      port,
+			Flags:     ports.Flags{MostRecent: p.ep.SocketOptions().GetReuseAddress()},
+		}
 		if p.portIsIPv4 = is4; is4 {
 			p.s.e.st.ReleasePort(r)
 		} else {
@@ -133,15 +96,4 @@ func (p *endpoint) connectDatagrams(to tcpip.FullAddress) tcpip.Error {
 		}
 	}
 	return err
-}
-
-// reservation returns the entry in gVisor's table of ports that a bind of the socket makes for one IP version.
-func (p *endpoint) reservation(version tcpip.NetworkProtocolNumber, at tcpip.Address, port uint16) ports.Reservation {
-	r := ports.Reservation{Networks: []tcpip.NetworkProtocolNumber{version}, Addr: at, Port: port}
-	if reuses := p.ep.SocketOptions().GetReuseAddress(); p.s.network.Stream() {
-		r.Transport, r.Flags.TupleOnly = tcp.ProtocolNumber, reuses
-	} else {
-		r.Transport, r.Flags.MostRecent = udp.ProtocolNumber, reuses
-	}
-	return r
 }

@@ -63,7 +63,7 @@ func (l *listener) execute(op *api.Op) {
 		s.kind = l.unconnected
 		s.accepts.fail(syscall.EINVAL) // as an accept does from now on
 		l.failShared(syscall.EINVAL)
-		l.updateClaim()
+		s.conn.binding.StopListening()
 		l.finishUnshared(op, err)
 	case api.KindClose:
 		s.kind.close()

@@ -1,7 +1,6 @@
 package stack
 
 import (
-	"slices"
 	"sync"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -9,13 +8,12 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 )
 
-// A socketTable has the sockets of a core. Its indexes and counts keep the cost of a bind and of statistics independent of the
+// A socketTable has the sockets of a core. Its indexes and counts keep the cost of statistics independent of the
 // number of connections. It is used under the lock of the turn only.
 type socketTable struct {
 	open        ilist.List[socket]
-	unconnected ilist.List[socket]   // listeners, and the other open sockets that have no peer
-	byPort      map[uint16][]*socket // the open TCP sockets that have a port and were not accepted
-	lingers     api.OpList           // closes that wait
+	unconnected ilist.List[socket] // listeners, and the other open sockets that have no peer
+	lingers     api.OpList         // closes that wait
 
 	callersRead callersRead // of the goroutine that holds the turn
 	allocator   adjacent.Allocator[socket]
@@ -25,22 +23,6 @@ type socketTable struct {
 
 	accepting     sync.Mutex // guards the shared listeners of this core. It is taken after a turn, and before the APIs' locks
 	sharedAccepts int        // the ops that wait at them
-}
-
-// setPort moves a TCP socket to another entry of byPort, or for port 0 to none.
-func (t *socketTable) setPort(s *socket, port uint16) {
-	old := s.conn.port
-	if port == old {
-		return
-	}
-	if rest := slices.DeleteFunc(t.byPort[old], func(o *socket) bool { return o == s }); len(rest) > 0 {
-		t.byPort[old] = rest
-	} else {
-		delete(t.byPort, old)
-	}
-	if s.conn.port = port; port != 0 {
-		t.byPort[port] = append(t.byPort[port], s)
-	}
 }
 
 // countWaiting returns how many ops wait.

@@ -8,9 +8,9 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/binding"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/gvtcp"
-	"github.com/ringtail-net/ringtail/stack/internal/steer"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpflow"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -139,24 +139,24 @@ func (u *unconnected) executeBind(op *api.Op) error {
 	if err := u.needEndpoint(); err != nil {
 		return err
 	}
-	if b := u.bindingTo(op.Addr); u.isTaken(b) || !u.claim(b) {
-		return syscall.EADDRINUSE
-	}
-	u.reuseByDefault()
-	var err error
-	if op.Addr.Port() != 0 || u.dialsTo.Port() == 0 || u.reuseSet || !u.bindForDial(op.Addr.Addr(), u.fullAddress(u.dialsTo)) {
-		err = u.bind(op.Addr)
-	}
-	if err == nil {
-		u.fixedPort = op.Addr.Port() != 0
-	}
-	if err == nil && u.own != nil {
-		u.own.Bind(u.endpoint.localAddress())
-	}
-	u.updateTable()
-	u.updateClaim()
+	err := u.bind(op.Addr)
 	u.s.names(op)
 	return err
+}
+
+// bind binds the socket to an address whose zone is known.
+func (u *unconnected) bind(to netip.AddrPort) error {
+	mayChoosePort := to.Port() == 0 && u.dialsTo.Port() != 0 && !u.reuseSet
+	if !mayChoosePort || !u.bindForDial(to.Addr(), u.fullAddress(u.dialsTo)) {
+		b, err := u.s.e.ports.Bind(u.describe(), u.ep, u.bindAddress(to))
+		if err != nil {
+			return err
+		}
+		u.setBinding(b)
+	}
+	u.fixedPort = to.Port() != 0
+	u.loopback = to.Addr().Unmap().IsLoopback()
+	return nil
 }
 
 // bindForDial binds the socket to a port whose replies from a peer arrive at this core, and reports whether it has found one. It
@@ -166,16 +166,38 @@ func (u *unconnected) bindForDial(from netip.Addr, to tcpip.FullAddress) bool {
 	if !from.IsUnspecified() {
 		source = gv.Address(from)
 	}
-	so := u.ep.SocketOptions()
-	reuses := so.GetReuseAddress()
-	for port := range u.s.e.steer.Ports(source, to) {
-		so.SetReuseAddress(true) // connections to other peers may have the port too
-		if u.bind(netip.AddrPortFrom(from, port)) == nil {
+	e := u.s.e
+	for port := range e.steer.Ports(source, to) {
+		b := e.ports.BindEphemeral(u.describe(), u.ep, u.bindAddress(netip.AddrPortFrom(from, port)))
+		if b != nil {
+			u.setBinding(b)
 			return true
 		}
 	}
-	so.SetReuseAddress(reuses)
 	return false
+}
+
+// describe returns what the rules of binding need to know about the socket.
+func (u *unconnected) describe() binding.Socket {
+	s := binding.Socket{
+		Number:         u.s.number,
+		Network:        u.s.network,
+		Core:           u.s.e.index,
+		PerCore:        !u.forAllCores,
+		ReuseByDefault: !u.reuseSet,
+	}
+	if u.isCopy() {
+		s.Number = u.shared.original.number
+		s.PerCore = false
+	}
+	return s
+}
+
+func (u *unconnected) setBinding(b *binding.Binding) {
+	u.s.conn.binding = b
+	if u.own != nil {
+		u.own.Bind(u.endpoint.localAddress())
+	}
 }
 
 func (u *unconnected) listen(backlog int) error {
@@ -186,18 +208,19 @@ func (u *unconnected) listen(backlog int) error {
 	if err := u.needEndpoint(); err != nil {
 		return err
 	}
-	defer u.updateClaim()
-	defer u.updateTable()
-	b := u.bindingTo(s.name(u.localAddress()))
-	if b.Listening = true; u.isTaken(b) || !u.claim(b) {
-		return syscall.EADDRINUSE // it was free when the socket was bound
+	if s.conn.binding == nil {
+		if err := u.bind(netip.AddrPortFrom(wildcardOf(s.network), 0)); err != nil {
+			return err
+		}
 	}
-	u.reuseByDefault()                               // for a socket that Listen binds
-	if err := u.ep.Listen(backlog + 1); err != nil { // as on Linux, one connection more than the backlog may wait
-		return gv.PortErrno(err, syscall.EADDRINUSE)
+	// As on Linux, one connection more than the backlog may wait.
+	if err := s.conn.binding.Listen(backlog + 1); err != nil {
+		return err
+	}
+	if !u.reuseSet {
+		u.passOption(api.ReuseAddr(true)) // its connections then do not prevent the next listener
 	}
 	if u.own != nil {
-		u.own.Bind(u.endpoint.localAddress())
 		u.own.Listen(u.ep.(stack.TransportEndpoint), backlog, u)
 	}
 	if s.kind == u {
@@ -206,49 +229,7 @@ func (u *unconnected) listen(backlog int) error {
 	return nil
 }
 
-// reuseByDefault sets SO_REUSEADDR, unless the program has set api.ReuseAddr. So connections of an earlier listener do not
-// prevent a bind. gVisor needs the option on both listeners, before they are bound.
-func (u *unconnected) reuseByDefault() {
-	if !u.reuseSet {
-		u.passOption(api.ReuseAddr(true))
-	}
-}
-
-// isTaken reports whether another socket of the core listens at an address that overlaps with b. With ReuseAddr gVisor allows
-// that if one of the two addresses is the wildcard, and the newer listener gets the connections. On Linux the bind fails. Unless
-// the program has set ReuseAddr, all other TCP sockets count too, except accepted connections.
-func (u *unconnected) isTaken(b steer.Binding) bool {
-	for _, o := range u.s.e.sockets.byPort[b.At.Port()] {
-		if o == u.s || u.reuseSet && !o.isListening() {
-			continue
-		}
-		other := steer.Binding{At: o.name(o.conn.stream.LocalAddress()), DualStack: o.network == api.TCP}
-		if other.At.Port() == b.At.Port() && b.Overlaps(other) {
-			return true
-		}
-	}
-	return false
-}
-
-func (u *unconnected) bindingTo(at netip.AddrPort) steer.Binding {
-	return steer.Binding{Socket: u.s.number, At: at, DualStack: u.s.network == api.TCP, Reuses: u.reuseSet, PerCore: !u.forAllCores}
-}
-
-// claim reports whether the sockets of the other cores allow a binding, and then records it.
-func (u *unconnected) claim(b steer.Binding) bool {
-	return u.isCopy() || u.s.e.steer.Claim(&u.s.conn.claim, b)
-}
-
-// updateClaim tells the other cores the address that the socket has after a bind or a listen.
-func (u *unconnected) updateClaim() {
-	if !u.isCopy() {
-		b := u.bindingTo(u.s.name(u.localAddress()))
-		b.Listening = u.s.isListening()
-		u.s.e.steer.Rebind(&u.s.conn.claim, b)
-	}
-}
-
-// updateTable brings the indexes of the socket table up to date.
+// updateTable brings the list of unconnected sockets up to date.
 func (u *unconnected) updateTable() {
 	t := &u.s.e.sockets
 	if u.s.conn.dialed {
@@ -256,7 +237,6 @@ func (u *unconnected) updateTable() {
 	} else {
 		t.unconnected.Add(&u.inUnconnected, u.s)
 	}
-	t.setPort(u.s, u.localAddress().Port)
 }
 
 // tryConnect starts a handshake, and later puts its result into op. It returns false while the handshake is under way.
@@ -299,8 +279,6 @@ func (u *unconnected) dial(remote netip.AddrPort) error {
 		return syscall.ENETUNREACH // gVisor would send a SYN all the same, and wait
 	case !e.net.MayResolve(remote.Addr()):
 		return syscall.EHOSTUNREACH
-	case u.ep != nil && !u.mayDialFromPort(to):
-		return syscall.EADDRNOTAVAIL
 	}
 	if u.own != nil && !e.mode.ownTCP && u.needEndpoint() == nil { // gvisorlink.Do was called since the socket was made
 		u.own, s.conn.stream = nil, u.conn
@@ -314,6 +292,9 @@ func (u *unconnected) dial(remote netip.AddrPort) error {
 		return err
 	}
 	s.conn.dialed = true
+	if b := s.conn.binding; b != nil {
+		b.Dialed(u.localAddress().Addr)
+	}
 	u.releasePort() // the handshake has reserved it
 	return nil
 }
@@ -323,7 +304,12 @@ func (u *unconnected) dialByGVisor(to tcpip.FullAddress) error {
 	if u.localAddress().Port == 0 {
 		u.bindForDial(wildcardOf(s.network), to) // otherwise gVisor chooses a port
 	}
-	err := u.connectStream(to)
+	var err tcpip.Error
+	if b := s.conn.binding; b != nil {
+		err = b.Connect(s.e.st, to)
+	} else {
+		err = u.ep.Connect(to)
+	}
 	if _, started := err.(*tcpip.ErrConnectStarted); !started {
 		return cmp.Or(gv.PortErrno(err, syscall.EADDRNOTAVAIL), error(syscall.EISCONN))
 	}
@@ -333,17 +319,6 @@ func (u *unconnected) dialByGVisor(to tcpip.FullAddress) error {
 	}
 	s.wake() // a connection to this host may be established already
 	return nil
-}
-
-// mayDialFromPort reports whether a connect of a bound socket would have other addresses than the dials of other cores.
-func (u *unconnected) mayDialFromPort(to tcpip.FullAddress) bool {
-	local := u.localAddress()
-	if local.Port == 0 {
-		return true
-	}
-	b := u.bindingTo(u.s.name(local))
-	b.Peer, b.PerCore = u.s.name(to), false
-	return u.claim(b)
 }
 
 func (u *unconnected) isConnecting() bool {
@@ -370,6 +345,9 @@ func (u *unconnected) setOption(o api.Option) error {
 	switch o := o.(type) {
 	case api.ReuseAddr:
 		u.reuseSet = true
+		if b := u.s.conn.binding; b != nil {
+			b.SetReuseAddr(bool(o))
+		}
 	case api.InterceptConfig:
 		return u.intercept(o)
 	}

@@ -1,5 +1,5 @@
-// Package steer lets the cores of a host share its devices and ports. It divides the queues of each device among the cores,
-// passes packets to the core that has their socket, and keeps the tables by which a port is taken for the whole host.
+// Package steer lets the cores of a host share its devices. It divides the queues of each device among the cores, passes packets
+// to the core that has their socket, and finds ports whose packets arrive at a given core.
 //
 //	group := steer.NewGroup(cores)
 //	views := group.Views(device)     // one device for each core
@@ -22,7 +22,6 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"gvisor.dev/gvisor/pkg/tcpip"
-	"gvisor.dev/gvisor/pkg/tcpip/ports"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
@@ -44,11 +43,9 @@ type Core interface {
 // core than that of their socket.
 type Group struct {
 	members []*Member
-	devices []*splitDevice     // by interface
-	ports   *ports.PortManager // of all stacks, so a port is taken for the whole host
+	devices []*splitDevice // by interface
 	hints   *hints
 
-	bindings  bindings
 	datagrams datagramSockets
 }
 
@@ -80,7 +77,7 @@ func NewGroup(n int) *Group {
 		g.members = append(g.members, &Member{group: g, index: k})
 	}
 	if n > 1 {
-		g.ports, g.hints, g.bindings.byPort = ports.NewPortManager(), new(hints), map[uint16][]Binding{}
+		g.hints = new(hints)
 	}
 	return g
 }
@@ -95,7 +92,7 @@ func (m *Member) Attach(core Core, st *stack.Stack, ip *iplayer.Wrapper) {
 	if m.core, m.st = core, st; m.isAlone() {
 		return
 	}
-	st.PortManager, ip.Keeps = m.group.ports, m.keeps
+	ip.Keeps = m.keeps
 	rng := st.SecureRNG()
 	m.group.hints.secret = [4]uint64{rng.Uint64(), rng.Uint64(), rng.Uint64(), rng.Uint64()}
 }

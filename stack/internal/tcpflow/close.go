@@ -89,7 +89,7 @@ func (f *Flow) remove() {
 	f.timer.Stop()
 	f.reportIfOver()
 	f.endShare()
-	fs.release(&f.key, f.hold)
+	fs.ports.Release(&f.key, f.hold)
 	f.path.Route.Release()
 	f.path, f.blocked = bridge.Path{}, false
 	fs.blocked.remove(f)

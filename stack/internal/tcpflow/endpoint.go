@@ -41,7 +41,7 @@ type Endpoint struct {
 // NewEndpoint returns an Endpoint without an address.
 func (fs *Set) NewEndpoint() *Endpoint { return &Endpoint{fs: fs, state: tcp.StateInitial} }
 
-// Bind records the address that the caller has reserved for the endpoint in gVisor's table of ports.
+// Bind records the address that the caller has bound the socket to.
 func (ep *Endpoint) Bind(local tcpip.FullAddress) { ep.local, ep.state = local, tcp.StateBound }
 
 // State returns the state by gVisor's name.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/direct"
+	"github.com/ringtail-net/ringtail/stack/internal/binding"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/congestion"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
@@ -38,9 +39,9 @@ type Flow struct {
 	owner    Owner  // nil before the connection is accepted, and when a closed socket needs no more events
 	number   uint64 // orders the flows, so that repeated runs send the same packets
 	key      bridge.FlowKey
-	inBucket *Flow       // the next flow of its bucket: see table
-	nic      tcpip.NICID // to which it is bound, or 0
-	hold     hold        // of its addresses
+	inBucket *Flow        // the next flow of its bucket: see table
+	nic      tcpip.NICID  // to which it is bound, or 0
+	hold     binding.Hold // of its addresses
 
 	path        bridge.Path    // its route is nil when the flow has ended
 	rxBridge    *bridge.Bridge // on which packets of the peer may arrive; nil: to be checked

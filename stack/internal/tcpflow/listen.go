@@ -33,7 +33,7 @@ func (ep *Endpoint) Listen(at stack.TransportEndpoint, backlog int, opener Opene
 	}
 	if fs := ep.fs; ep.listener == nil {
 		ep.listener = &listener{at: at}
-		ep.listener.Secret, ep.listener.CookieSecret = &fs.tuples.secret, &fs.tuples.cookieSecret
+		ep.listener.Secret, ep.listener.CookieSecret = &fs.numbers.secret, &fs.numbers.cookieSecret
 		fs.handshakes.listeners[at] = ep
 	}
 	ep.listener.Backlog = backlog

@@ -8,6 +8,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/stack/internal/binding"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
@@ -100,7 +101,9 @@ func (r *rig) newCore(d hal.Device, addr string, perPeer int) *core {
 	must(t, err)
 	c.br, err = bridge.New(d, bridge.Options{})
 	must(t, err)
-	c.set.Init(Config{Env: c, Stack: c.st, IP: ip, Clock: r.clock, Memory: c.memory, Tuples: new(Tuples)})
+	ports := binding.NewTable()
+	ports.Attach(c.st)
+	c.set.Init(Config{Env: c, Stack: c.st, IP: ip, Clock: r.clock, Memory: c.memory, Ports: ports, Numbers: new(Numbers)})
 	c.set.Start(Defaults{ReadBuffer: 1 << 20, WriteBuffer: 1 << 20, MaxBuffer: 4 << 20})
 	c.br.SetFlows(&c.set)
 	t.Cleanup(func() { c.set.Close(nil); c.settler.Close(); c.st.Destroy(); c.br.Discard() })

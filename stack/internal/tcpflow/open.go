@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/binding"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/congestion"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
@@ -64,7 +65,7 @@ func (fs *Set) Start(d Defaults) {
 		Defaults: d, on: true, random: rand.NewChaCha8(seed),
 		openings: map[bridge.FlowKey]*opening{}, listeners: map[stack.TransportEndpoint]*Endpoint{},
 	}
-	fs.tuples.start(fs.handshakes.random, sha256.Sum256(seed[:]))
+	fs.numbers.start(fs.handshakes.random, sha256.Sum256(seed[:]))
 	fs.initFlow(&fs.handshakes.blank, tcpconn.Handshake{MSS: header.TCPDefaultMSS})
 	fs.ip.SetFlows(fs)
 }
@@ -86,7 +87,7 @@ type opening struct {
 	path  bridge.Path
 	epoch uint64 // Set.epoch when the route was found
 	timer timers.Timer
-	hold  hold
+	hold  binding.Hold
 
 	inListener              ilist.Node[opening]
 	inUnanswered            limit.FairPlace[opening]
@@ -125,14 +126,14 @@ func (ep *Endpoint) dial(to tcpip.FullAddress, opener Opener) error {
 	if from.Port == 0 {
 		id.LocalPort, o.hold = fs.choosePort(id, r.OutgoingNIC(), reuses)
 	} else if !fs.Has(id) {
-		o.hold = fs.reserve(id, reuses)
+		o.hold = fs.ports.Reserve(id, reuses)
 	}
-	if o.hold == notHeld {
+	if o.hold == binding.NotHeld {
 		r.Release()
 		return syscall.EADDRNOTAVAIL
 	}
 	o.setPath(id, r)
-	o.Dial(o.key.Words(), o.offer(), &fs.tuples.secret, fs.clock.Present())
+	o.Dial(o.key.Words(), o.offer(), &fs.numbers.secret, fs.clock.Present())
 	fs.handshakes.Active++
 	ep.begin(o, opener)
 	return nil
@@ -151,7 +152,7 @@ func (ep *Endpoint) Answer(id stack.TransportEndpointID, nic tcpip.NICID, synHea
 	var syn tcpconn.Segment
 	syn.ParseHeader(synHeader)
 	o.setPath(id, r)
-	o.Answer(o.key.Words(), &syn, o.offer(), &fs.tuples.secret, fs.clock.Present())
+	o.Answer(o.key.Words(), &syn, o.offer(), &fs.numbers.secret, fs.clock.Present())
 	fs.shared.SegmentsIn++
 	ep.begin(o, opener)
 	return nil
@@ -185,7 +186,7 @@ func (o *opening) offer() tcpconn.Offer {
 // begin enters the opening into its Set, and sends its SYN.
 func (o *opening) begin() {
 	fs := o.ep.fs
-	if next, ok := fs.tuples.reopened.take(&o.key); ok {
+	if next, ok := fs.numbers.reopened.take(&o.key); ok {
 		o.StartAbove(next)
 	}
 	fs.handshakes.openings[o.key] = o
@@ -295,7 +296,7 @@ func (o *opening) abort(err error) {
 func (o *opening) fail(err error) {
 	ep := o.ep
 	o.end()
-	ep.fs.release(&o.key, o.hold)
+	ep.fs.ports.Release(&o.key, o.hold)
 	if o.path.Route.Release(); ep.listener == nil {
 		ep.fs.handshakes.Failed++
 		ep.state, ep.connectErr, ep.err = tcp.StateError, err, err
@@ -306,8 +307,8 @@ func (o *opening) fail(err error) {
 // establish makes the flow of a handshake that the segment last has ended.
 func (o *opening) establish(last *tcpconn.Segment) {
 	ep, fs, id := o.ep, o.ep.fs, o.key.ID()
-	if o.hold == notHeld {
-		o.hold = fs.reserve(id, true) // a later listener may have the port while this connection ends
+	if o.hold == binding.NotHeld {
+		o.hold = fs.ports.Reserve(id, bool(setOr(ep, api.ReuseAddr(true)))) // a listener has the option by default
 		fs.handshakes.Passive++
 	}
 	fs.handshakes.lastNumber++

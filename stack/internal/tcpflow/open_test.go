@@ -6,8 +6,10 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
@@ -98,8 +100,13 @@ func TestTimeoutFreesThePort(t *testing.T) {
 		t.Fatalf("before its timeout the dial is in state %v", ep.State())
 	}
 	r.pass(1)
-	if err := ep.ConnectError(); err != syscall.ETIMEDOUT || len(r.client.set.handshakes.openings) != 0 || len(r.client.set.tuples.inUse) != 1 {
-		t.Errorf("the dial ends with %v, and the client has %v", err, r.client.set.tuples.inUse)
+	if err := ep.ConnectError(); err != syscall.ETIMEDOUT || len(r.client.set.handshakes.openings) != 0 {
+		t.Errorf("the dial ends with %v, and the client has %v", err, r.client.set.handshakes.openings)
+	}
+	local := ep.LocalAddress()
+	key := bridge.KeyOf(stack.TransportEndpointID{LocalAddress: local.Addr, RemoteAddress: serverAddr.Addr, RemotePort: serverAddr.Port})
+	if unused := r.client.set.ports.UnusedPorts(&key, local.Port&^63); unused>>(local.Port&63)&1 == 0 {
+		t.Error("the addresses of the dial are still in use")
 	}
 	must(t, gv.Errno(r.client.endpoint().Bind(ep.LocalAddress())))
 	if n := r.server.set.Stats().Opens.Overflows; n != 3 {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/binding"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 )
@@ -91,7 +92,7 @@ func (f *Flow) Option(o api.Option) (api.Option, error) {
 	case api.Linger:
 		return f.linger, nil
 	case api.ReuseAddr:
-		return api.ReuseAddr(f.hold == heldOpen), nil
+		return api.ReuseAddr(f.hold == binding.Reusable), nil
 	case api.TTL:
 		return api.TTL(f.path.TTL), nil
 	case api.DSCP:

@@ -86,7 +86,7 @@ func (f *Flow) receive(s *tcpconn.Segment, read io.Writer) bool {
 	switch {
 	case !taken:
 		if s.Flags&tcpconn.SYN != 0 {
-			f.fs.tuples.reopened.add(f.key, f.conn.SendNext())
+			f.fs.numbers.reopened.add(f.key, f.conn.SendNext())
 		}
 		f.markChanged()
 		f.remove() // before a SYN opens a connection with its addresses

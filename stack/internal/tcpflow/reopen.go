@@ -16,7 +16,7 @@ func (fs *Set) EndTimeWait(id stack.TransportEndpointID) bool {
 		if !f.conn.EndTimeWait() {
 			return false
 		}
-		fs.tuples.reopened.add(key, f.conn.SendNext())
+		fs.numbers.reopened.add(key, f.conn.SendNext())
 		f.markChanged()
 		f.remove()
 		return true
@@ -30,7 +30,7 @@ func (fs *Set) EndTimeWait(id stack.TransportEndpointID) bool {
 	if !conn.EndTimeWait() {
 		return false
 	}
-	fs.tuples.reopened.add(key, conn.SendNext())
+	fs.numbers.reopened.add(key, conn.SendNext())
 	fs.endRemnant(m)
 	return true
 }

@@ -21,6 +21,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringtail-net/ringtail/internal/adjacent"
+	"github.com/ringtail-net/ringtail/stack/internal/binding"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/ilist"
@@ -63,19 +64,22 @@ type Config struct {
 	IP     *iplayer.Wrapper
 	Clock  *timers.Clock
 	Memory *limit.Accounts
-	Tuples *Tuples // of all cores
+	// Ports and Numbers are shared by all cores. The stack is attached to Ports.
+	Ports   *binding.Table
+	Numbers *Numbers
 	// Adjacent allocates flows in blocks, so that the flows of different cores share no cache line.
 	Adjacent bool
 }
 
 // A Set has all flows of a core. It must not be copied after Init.
 type Set struct {
-	env    Env
-	st     *stack.Stack
-	ip     *iplayer.Wrapper
-	clock  *timers.Clock
-	memory *limit.Accounts
-	tuples *Tuples
+	env     Env
+	st      *stack.Stack
+	ip      *iplayer.Wrapper
+	clock   *timers.Clock
+	memory  *limit.Accounts
+	ports   *binding.Table
+	numbers *Numbers
 
 	table    table
 	count    atomic.Int64 // of the table and the remnants, for other cores
@@ -116,7 +120,10 @@ var (
 // Init prepares an empty Set. It gets no segments until Start is called.
 func (fs *Set) Init(cfg Config) {
 	fs.env, fs.st, fs.ip, fs.clock = cfg.Env, cfg.Stack, cfg.IP, cfg.Clock
-	fs.memory, fs.tuples, fs.newFlows.On = cfg.Memory, cfg.Tuples, cfg.Adjacent
+	fs.memory = cfg.Memory
+	fs.ports = cfg.Ports
+	fs.numbers = cfg.Numbers
+	fs.newFlows.On = cfg.Adjacent
 	fs.timeWaits.timer.Init(fs.clock, fs.expireRemnants)
 }
 

@@ -3,6 +3,7 @@ package tcpflow
 import (
 	"time"
 
+	"github.com/ringtail-net/ringtail/stack/internal/binding"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
@@ -17,7 +18,7 @@ type remnant struct {
 	tcpconn.TimeWaitState
 	key       bridge.FlowKey
 	nic       tcpip.NICID
-	hold      hold
+	hold      binding.Hold
 	ttl, dscp uint8
 }
 
@@ -47,7 +48,7 @@ func (f *Flow) shrink() {
 		return
 	}
 	fs.timeWaits.lastEnd = max(fs.timeWaits.lastEnd, m.End())
-	f.hold = notHeld // the remnant has the addresses now
+	f.hold = binding.NotHeld // the remnant has the addresses now
 	f.remove()
 	if fs.timeWaits.remnants.add(m); fs.timeWaits.remnants.len() == 1 {
 		fs.timeWaits.timer.Set(m.End(), false)
@@ -58,7 +59,7 @@ func (f *Flow) shrink() {
 
 // endRemnant removes a remnant, and frees its port.
 func (fs *Set) endRemnant(m *remnant) {
-	fs.release(&m.key, m.hold)
+	fs.ports.Release(&m.key, m.hold)
 	fs.count.Add(-1)
 	fs.clock.CountTimeWaits(-1)
 	if fs.timeWaits.remnants.remove(m.key); fs.timeWaits.remnants.len() == 0 {
@@ -96,7 +97,7 @@ func (fs *Set) receiveLate(key *bridge.FlowKey, s *tcpconn.Segment) (taken bool)
 	}
 	m.Restore(&w.conn, &fs.shared)
 	if !w.conn.Receive(s, nil, now) {
-		fs.tuples.reopened.add(*key, w.conn.SendNext())
+		fs.numbers.reopened.add(*key, w.conn.SendNext())
 		fs.endRemnant(m)
 		return false
 	}
