@@ -1,7 +1,7 @@
-// Package backoff turns off a heuristic that does not pay, for longer after each failure:
+// Package backoff disables a heuristic that fails, for longer after each failure:
 //
 //	if b.Try() {
-//		b.End(spin()) // spin reports whether it has paid; if not, the next attempts are skipped
+//		b.End(spin()) // spin reports whether it has succeeded; if not, the next attempts are skipped
 //	}
 //
 // It counts attempts, not time, so an idle program pays nothing. A Backoff belongs to one
@@ -13,7 +13,8 @@ package backoff
 type Backoff struct {
 	Min, Max int
 
-	skip, next int
+	skip int // how many attempts are still to be skipped
+	next int // how many attempts the last failure has skipped, halved by each success since
 }
 
 // Try reports whether to apply the heuristic this time.
@@ -25,9 +26,9 @@ func (b *Backoff) Try() bool {
 	return true
 }
 
-// End records whether the heuristic has paid.
-func (b *Backoff) End(paid bool) {
-	if paid {
+// End records whether the heuristic has succeeded.
+func (b *Backoff) End(succeeded bool) {
+	if succeeded {
 		b.next /= 2
 		return
 	}

@@ -184,7 +184,7 @@ func TestPollerStandsByForDeferredOps(t *testing.T) {
 
 // A long batch of short calls goes on deferring them. A goroutine that computes ends that, also for the next batches.
 func TestDeferringBacksOffAfterAGap(t *testing.T) {
-	for _, gap := range []time.Duration{contended / 2, contended} {
+	for _, gap := range []time.Duration{maxCallGap / 2, maxCallGap} {
 		synctest.Test(t, func(t *testing.T) {
 			g := New(Config{AllRan: func() {}})
 			run := signalStarved(g)
@@ -194,7 +194,7 @@ func TestDeferringBacksOffAfterAGap(t *testing.T) {
 				time.Sleep(gap)
 			}
 			run()
-			if goesOn := signalStarved(g) != nil; goesOn != (gap < contended) || goesOn != (deferred == 100) {
+			if goesOn := signalStarved(g) != nil; goesOn != (gap < maxCallGap) || goesOn != (deferred == 100) {
 				t.Errorf("with gaps of %v, %d ops were deferred, and the next follower counts: %v", gap, deferred, goesOn)
 			}
 		})

@@ -9,15 +9,18 @@ import (
 // once, each packet would cost a switch from the poller to the next goroutine that waits.
 const PollerDelay = time.Millisecond
 
-// StandBy is one round of the background poller. If no waiter became leader since the last round, and
-// there is neither a leader nor a follower to promote, the poller leads: StandBy calls sleep and
-// returns true with the error of sleep. In all other rounds StandBy waits and returns false, and the
-// caller executes pending work. If a waiter became leader since the last round, StandBy waits for
-// [PollerDelay]. If none did, it waits until there is no leader, so the poller does not wake up while
-// the host is idle.
+// StandBy is one round of the background poller, which does one of three things:
+//
+//   - If callers have been active since the last round, StandBy waits for [PollerDelay].
+//   - Otherwise, if there is a leader or a follower to promote, StandBy waits until there is no
+//     leader. The poller therefore does not wake up while the host is idle.
+//   - Otherwise the poller leads. StandBy calls sleep, and returns true and the error of sleep.
+//
+// In the first two cases StandBy returns false, and the caller then runs the pending work.
 func (g *Group) StandBy(sleep func() error) (led bool, err error) {
 	g.mu.Lock()
-	idle := !g.touched.Swap(false) && g.seenElections == g.elections && !g.HasSignalledFollowers()
+	touched := g.touched.Swap(false)
+	idle := !touched && g.seenElections == g.elections && !g.HasSignalledFollowers()
 	g.seenElections = g.elections
 	if idle && g.leader == nil {
 		if !g.hasFollowers() {
@@ -44,6 +47,37 @@ func (g *Group) StandBy(sleep func() error) (led bool, err error) {
 	case <-g.timer.C:
 	}
 	return false, nil
+}
+
+// Touch reports whether the caller should run a turn before it waits, which is the case unless
+// signalled followers are about to make calls. The background poller then keeps standing by, as it does
+// after an election. If the poller led, every packet would wake it.
+func (g *Group) Touch() bool {
+	if g.HasSignalledFollowers() {
+		return false
+	}
+	g.touch()
+	return true
+}
+
+func (g *Group) touch() {
+	if !g.touched.Load() {
+		g.touched.Store(true)
+	}
+}
+
+// Poll calls poll if Touch allows it, and returns its result. The function polls for a packet as a
+// leader would, so an open role does not count as neglected while the polls succeed.
+func (g *Group) Poll(poll func() (found bool)) bool {
+	if !g.Touch() {
+		return false
+	}
+	began := g.clock()
+	found := poll()
+	if found {
+		g.polledAt.Store(int64(began))
+	}
+	return found
 }
 
 // Lead calls sleep as the leader, for a goroutine that is not in Wait. If the background poller leads,

@@ -2,11 +2,12 @@ package leader
 
 import "context"
 
-// A watch is the registration by which the end of a context wakes the leader. It keeps the context and its values alive.
+// A watch is a registration that wakes the leader when a context is done. It keeps the context and its
+// values alive.
 type watch struct {
-	done   <-chan struct{} // of the context; nil: there is none
+	done   <-chan struct{} // the context's channel, or nil if no context is watched
 	stop   func() bool
-	isKept bool // it outlives its leader: see Waiter.ReusesContext
+	isKept bool // the watch outlives its leader, see Waiter.ReusesContext
 }
 
 func (w *watch) release() {
@@ -16,7 +17,7 @@ func (w *watch) release() {
 	}
 }
 
-// watch makes the end of ctx wake the leader. g.mu is held.
+// watch arranges for the leader to be woken when ctx is done. g.mu is held.
 func (g *Group) watch(ctx context.Context, keep bool) {
 	done := ctx.Done()
 	if done == nil || done == g.watched.done {
