@@ -187,14 +187,20 @@ func (c *call) submit() {
 	mayPost := l.poster != nil && c.t == l.transport // memory queues, and those of SocketOn, have another transport
 	if mayPost && l.group.MayDefer() {
 		l.poster.Post(&c.op)
-		if !l.group.HasSignalledFollowers() {
-			l.poster.RunPosted() // the last of them may have run before the Post
-		}
+		l.afterDeferredCall()
 	} else {
 		c.t.Submit(&c.op)
 	}
 	if !c.stage.CompareAndSwap(stageNew, stageSubmitted) {
 		c.t.Cancel(c.ticket, c.cause)
+	}
+}
+
+// afterDeferredCall must follow every call that was deferred for the signalled followers. If the last of
+// them has run in the meantime, it may have missed the call, so the caller executes the call itself.
+func (l *LibOS) afterDeferredCall() {
+	if !l.group.HasSignalledFollowers() {
+		l.poster.RunPosted()
 	}
 }
 

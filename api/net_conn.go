@@ -195,9 +195,7 @@ func (s *socket) writeDirect(p []byte) bool {
 		return s.stream.Write(p, direct.Now)
 	}
 	ok := s.stream.Write(p, direct.Soon)
-	if !l.group.HasSignalledFollowers() {
-		l.poster.RunPosted()
-	}
+	l.afterDeferredCall()
 	return ok
 }
 

@@ -139,9 +139,7 @@ func (c *PacketConn) writeDirect(p []byte, addr netip.AddrPort) bool {
 		return c.direct.WriteTo(p, addr, direct.Now)
 	}
 	ok := c.direct.WriteTo(p, addr, direct.Soon)
-	if !l.group.HasSignalledFollowers() {
-		l.poster.RunPosted()
-	}
+	l.afterDeferredCall()
 	return ok
 }
 
