@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/hal/wrap"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack/internal/loop"
 )
@@ -154,4 +156,27 @@ func TestSleepWaitsForTheTurn(t *testing.T) {
 	case <-time.After(patience):
 		t.Error("the turn has ended, and Sleep has not")
 	}
+}
+
+// A device may delay a packet that a caller sends while the leader sleeps. The leader has to wake up
+// for that packet.
+func TestDelayedPacketEndsSleep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const delay = 5 * time.Millisecond
+		near, far, err := loopback.Pair(loopback.Config{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		slow := wrap.Inject(near, wrap.InjectOptions{Faults: wrap.Faults{Delay: delay}})
+		a := host(t, Config{}, "a", slow, "10.0.0.1/24")
+		b := host(t, Config{}, "b", far, "10.0.0.2/24")
+		client, server := datagrams(t, a, b, "10.0.0.2:7") // a segment would arm a timer, which wakes too
+		time.Sleep(time.Second)
+		begin := time.Now()
+		ok(t, a, api.Request{Kind: api.KindWrite, Sock: client, Batch: messages(1, 10, "10.0.0.2:7")})
+		receive(t, b, server, 1)
+		if d := time.Since(begin); d != delay {
+			t.Errorf("the datagram has arrived after %v, want %v", d, delay)
+		}
+	})
 }
