@@ -21,12 +21,13 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// An engine is one core of a host: a gVisor stack with its own turn, leader and queues. It joins the parts in stack/internal,
-// and runs them in turns (turn.go). The loop's lock guards all state that is not atomic and has no lock of its own.
+// An engine is one core of a host: a gVisor stack with its own event loop and device queues. It connects
+// the parts in stack/internal, and runs them in turns (turn.go). The loop's lock guards all state that
+// is not atomic and has no lock of its own.
 type engine struct {
-	cfg   Config    // of this core
-	all   []*engine // of the host, including this one
-	index int       // in all
+	cfg   Config    // the configuration of this core
+	all   []*engine // the engines of the host, including this one
+	index int       // the position of this engine in all
 	mode  mode
 
 	st         *stack.Stack
@@ -40,10 +41,10 @@ type engine struct {
 	flows      tcpflow.Set
 	endpoints  gvtcp.Set
 	intercepts *intercept.Table  // nil until a socket intercepts
-	routeCache bridge.RouteCache // of datagrams and flows, cleared by reconfigure
+	routeCache bridge.RouteCache // the routes of datagrams and flows; reconfigure clears it
 
 	links      links
-	down       error       // why no device is left; nil while there is one
+	down       error       // the reason why no device is left, or nil
 	hasBacklog atomic.Bool // packets wait for a device to become writable
 
 	loop  loop.Loop
@@ -61,42 +62,53 @@ type engine struct {
 	ended   chan struct{} // closed at the end of Close
 }
 
-// A mode is which shortcuts an engine may take.
+// A mode tells which shortcuts an engine may take.
 type mode struct {
-	foreign    bool // gVisor has goroutines outside of turns
-	inline     bool // gVisor's TCP is processed by the goroutine of the turn
-	inspected  bool // something in the IP layer may inspect packets: neither the early demux nor datagrams bypass it
-	bypassesIP bool // flows and datagrams may bypass the IP layer, and gVisor's locks
-	ownTCP     bool // new sockets are on Ringtail's TCP, and gVisor's gets no segment to process
-	acked      bool // api.Acked works
-	defers     bool // work may be left for a later turn: see package loop
+	foreign    bool // goroutines call gVisor outside turns
+	inline     bool // the goroutine that runs the turn also processes gVisor's TCP
+	inspected  bool // the IP layer may inspect packets, so the early demux and datagrams must use it
+	bypassesIP bool // flows and datagrams may bypass the IP layer and gVisor's locks
+	ownTCP     bool // new sockets use Ringtail's TCP, and gVisor's TCP receives no segments
+	acked      bool // api.Acked is supported
+	defers     bool // work may be deferred to a later turn
 }
 
-// setMode computes the mode and tells the parts. exposed is true once the program has had the stack, by gvisorlink.Do: it may
-// have added packet filters, so all packets go through the IP layer from then on, and new connections stay with gVisor.
+// setMode computes the mode and applies it to the parts. exposed is true once the program has had access
+// to the stack through gvisorlink.Do. The program may have added packet filters, so from then on all
+// packets pass through the IP layer, and new connections use gVisor's TCP.
 func (e *engine) setMode(inline, exposed bool) {
 	c := &e.cfg
 	own := c.TCP == TCPRingtail && !exposed
 	m := mode{
-		foreign: c.Foreign, inline: inline, inspected: c.Foreign || c.Forward || exposed, bypassesIP: (inline || own) && !exposed,
-		ownTCP: own, acked: c.Acked && !c.Foreign,
-		defers: c.Sim == nil && !c.Foreign && !c.Forward && !c.Prompt,
+		foreign:    c.Foreign,
+		inline:     inline,
+		inspected:  c.Foreign || c.Forward || exposed,
+		bypassesIP: (inline || own) && !exposed,
+		ownTCP:     own,
+		acked:      c.Acked && !c.Foreign,
+		defers:     c.Sim == nil && !c.Foreign && !c.Forward && !c.Prompt,
 	}
-	if m != e.mode { // foreign goroutines read it, and their mode never changes
+	if m != e.mode { // foreign goroutines read the mode, so it must not be written when they exist
 		e.mode = m
 	}
 	if m.ownTCP {
-		e.flows.Start(tcpflow.Defaults{Congestion: c.Congestion, ReadBuffer: c.ReadBuffer, WriteBuffer: c.WriteBuffer, MaxBuffer: c.Limits.largestBuffer()})
+		e.flows.Start(tcpflow.Defaults{
+			Congestion:  c.Congestion,
+			ReadBuffer:  c.ReadBuffer,
+			WriteBuffer: c.WriteBuffer,
+			MaxBuffer:   c.Limits.largestBuffer(),
+		})
 	} else {
 		e.flows.Stop()
 		e.endpoints.Start()
 	}
 }
 
-// do runs f within a turn, then settles TCP and sends the packets that result.
+// do calls f with the loop's lock held. It then processes TCP, and sends the resulting packets.
 func (e *engine) do(f func()) {
 	e.loop.Do(func() {
-		if f(); !e.closed { // Close takes care of the devices and the stack
+		f()
+		if !e.closed { // Close takes care of the devices and the stack
 			e.settleTCP()
 			e.flush()
 			e.drain.check()
@@ -104,7 +116,8 @@ func (e *engine) do(f func()) {
 	})
 }
 
-// onOtherCores makes each other engine call f within its turn, after the ops that it has got before. It does not wait.
+// onOtherCores makes every other engine call f in a turn, after the ops that were posted to it earlier.
+// It does not wait for these calls.
 func (e *engine) onOtherCores(f func(*engine)) {
 	for _, other := range e.all {
 		if other != e {
@@ -133,28 +146,35 @@ func (e *engine) execute(t *loop.Task) {
 	}
 }
 
-// cancel ends an op that waits. A valid ticket names an op that is not complete. Ops are completed under the lock of the turn
-// only, except for shared accepts. So no other goroutine completes this one while cancel runs.
+// cancel ends a pending op, and reports whether it was a read. Except for shared accepts, ops complete
+// only under the loop's lock, so no other goroutine can complete the op while cancel runs.
 func (e *engine) cancel(t api.Ticket, cause error) (wasRead bool) {
-	if len(e.all) > 1 && cancelSharedAccept(e, t, cause) { // the check takes a lock
-		return false
-	}
-	if op := t.Op(); op != nil {
-		if s, ok := op.Sock.(*socket); ok && s.e == e {
-			wasRead = op.Kind == api.KindRead
-			s.cancel(t, cause)
+	if len(e.all) > 1 { // saves a lock on a host with one core
+		if cancelSharedAccept(e, t, cause) {
+			return false
 		}
 	}
+	op := t.Op()
+	if op == nil {
+		return false // the op is complete
+	}
+	s, ok := op.Sock.(*socket)
+	if !ok || s.e != e {
+		return false
+	}
+	wasRead = op.Kind == api.KindRead
+	s.cancel(t, cause)
 	return wasRead
 }
 
-// abort ends every op and every connection because no device is left. err wraps ENETDOWN and the device's error.
+// abort ends every op and every connection because no device is left. err wraps ENETDOWN and the
+// device's error.
 func (e *engine) abort(err error) {
 	for s := range e.sockets.open.All() {
 		s.abort(err)
 	}
 	for op := range e.sockets.lingers.All() {
-		op.Sock.(*socket).conn.reset(err) // which ends its close
+		op.Sock.(*socket).conn.reset(err) // also ends the lingering close
 	}
 	for s := range e.peers.closing.All() {
 		s.conn.reset(err) // no ACK can arrive any more

@@ -15,8 +15,8 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// The parts of an engine call it through small interfaces. This file has those of tcpflow, dgram and steer, and network.go has that of
-// netconf.
+// The parts of an engine call back through small interfaces. This file implements those of tcpflow,
+// dgram and steer, and network.go implements the interface of netconf.
 
 // flowEnv implements tcpflow.Env.
 type flowEnv struct{ e *engine }
@@ -27,10 +27,14 @@ func (v flowEnv) ArrivesHere(id stack.TransportEndpointID, nic tcpip.NICID) bool
 	return v.e.steer.ArrivesHere(id, nic)
 }
 
-// AdmitsEarly has the checks of engine.admit. A listener for all addresses must not get the SYNs that the host intercepts.
+// AdmitsEarly makes the checks of engine.admit for a segment that bypasses the IP layer. It declines
+// while the host intercepts, because a listener for all addresses must not get the intercepted SYNs.
 func (v flowEnv) AdmitsEarly(peer netip.Addr, isSYN bool) bool {
 	e := v.e
-	return len(e.all) == 1 && e.intercepts == nil && !e.closing && (!isSYN || e.mayOpen(peer)) && e.net.MayReply(peer)
+	if len(e.all) > 1 || e.intercepts != nil || e.closing {
+		return false
+	}
+	return (!isSYN || e.mayOpen(peer)) && e.net.MayReply(peer)
 }
 
 func (v flowEnv) AdmitConn(peer netip.Addr, nic tcpip.NICID) bool {
@@ -56,7 +60,8 @@ func (v flowEnv) Route(k bridge.RouteKey) (*stack.Route, error) {
 
 func (v flowEnv) RouteBack(k bridge.RouteKey) (*stack.Route, error) {
 	if t := v.e.intercepts; t != nil && k.NIC != 0 && t.Transit().Includes(k.Remote, k.Local) {
-		defer t.Transit().Borrow(k.NIC, k.Local)() // the route has its own reference
+		release := t.Transit().Borrow(k.NIC, k.Local)
+		defer release() // the route holds its own reference to the address
 	}
 	return v.Route(k)
 }
@@ -114,19 +119,21 @@ func (c steeredCore) Post(f func()) {
 }
 
 func (c steeredCore) HasSocket(p iplayer.Arrival, isSYN bool) bool {
-	e, isTCP := c.e, p.Transport == tcp.ProtocolNumber
+	e := c.e
+	isTCP := p.Transport == tcp.ProtocolNumber
 	if isTCP && e.flows.Has(p.ID) {
 		return true
 	}
 	ep := e.st.FindTransportEndpoint(p.NetworkProtocolNumber, p.Transport, p.ID, p.NIC)
-	if t := e.intercepts; t != nil && t.Transit().Includes(p.ID.RemoteAddress, p.ID.LocalAddress) && !iplayer.IsConnected(ep) {
-		return t.Wants(p, isSYN)
+	intercepted := e.intercepts != nil && e.intercepts.Transit().Includes(p.ID.RemoteAddress, p.ID.LocalAddress)
+	if intercepted && !iplayer.IsConnected(ep) {
+		return e.intercepts.Wants(p, isSYN)
 	}
 	return ep != nil && (isSYN || !isTCP || iplayer.IsConnected(ep))
 }
 
-// beginIntercepting makes the bridges pass on packets to other hosts. It fails if no device delivers them, or if the host
-// forwards them itself.
+// beginIntercepting makes the bridges accept packets that are addressed to other hosts. It fails if no
+// device delivers such packets, or if the host forwards them itself.
 func (e *engine) beginIntercepting() error {
 	if e.intercepts != nil {
 		return nil
@@ -142,7 +149,8 @@ func (e *engine) beginIntercepting() error {
 	for _, l := range e.links {
 		l.bridge.SetTransit(l.id, e.intercepts.Transit())
 	}
-	e.onOtherCores(func(other *engine) { // their IP layer would drop what they have to pass to this one
+	// The IP layers of the other cores would drop the packets that they have to pass to this core.
+	e.onOtherCores(func(other *engine) {
 		if !other.closed {
 			other.beginIntercepting()
 		}

@@ -80,8 +80,8 @@ func (s *sender) waiting() int {
 	return s.written - len(s.sent)
 }
 
-// The bounds of a train, while its writer keeps all other goroutines from running.
-func TestTrainBounds(t *testing.T) {
+// The bounds of a batch, while its writer keeps all other goroutines from running.
+func TestTxBatchBounds(t *testing.T) {
 	const quick, delay = time.Duration(loop.BurstGap), time.Duration(loop.MaxDelay)
 	run := func(name string, f func(*testing.T, *sender)) {
 		t.Run(name, func(t *testing.T) { f(t, newSender(t, loopback.Config{}, true)) })
@@ -111,7 +111,7 @@ func TestTrainBounds(t *testing.T) {
 			}
 		}
 	})
-	run("a batch is sent at once", func(t *testing.T, s *sender) {
+	run("the datagrams of one op are sent at once", func(t *testing.T, s *sender) {
 		for range 20 {
 			s.written += 2
 			if ok(t, s.h, api.Request{Kind: api.KindWrite, Sock: s.sock, Batch: messages(2, 9, "10.0.0.2:7")}); s.waiting() != 0 {
@@ -129,10 +129,10 @@ func TestTrainBounds(t *testing.T) {
 			t.Errorf("%d datagrams have waited", n)
 		}
 	})
-	run("a late turn turns trains off", func(t *testing.T, s *sender) {
+	run("a late turn turns batching off", func(t *testing.T, s *sender) {
 		for _, late := range []bool{false, true} {
 			if s.write(10, 0) == 0 {
-				t.Fatal("no train has begun")
+				t.Fatal("no batch has begun")
 			}
 			if s.now = s.now.Add(delay - 1); late {
 				s.now = s.now.Add(1)
@@ -162,7 +162,7 @@ func TestTrainBounds(t *testing.T) {
 		"Drain":              func(s *sender) { s.h.Drain(context.Background()) },
 		"Close":              func(s *sender) { s.h.Close() },
 	} {
-		run(name+" sends the train", func(t *testing.T, s *sender) {
+		run(name+" sends the batch", func(t *testing.T, s *sender) {
 			before := s.write(10, 0)
 			if end(s); before == 0 || s.waiting() != 0 {
 				t.Errorf("%d datagrams waited before, and %d after", before, s.waiting())
@@ -185,19 +185,19 @@ func TestPostedDatagramsDoNotWait(t *testing.T) {
 	}
 }
 
-// A train is sent as soon as a CPU is free, without a timer, although its writer makes no further call. That holds for both APIs,
+// A batch is sent as soon as a CPU is free, without a timer, although its writer makes no further call. That holds for both APIs,
 // with several cores, and whoever waits for the device.
-func TestTrainsLeaveByThemselves(t *testing.T) {
+func TestTxBatchesLeaveByThemselves(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // with two, the number of packets depends on the order of the goroutines
 	for i := range 12 {
 		leader, queueAPI, cores := []string{"the poller", "a reader", "no goroutine"}[i%3], i/3%2 == 1, 1+i/6
 		t.Run(fmt.Sprintf("%s leads, queue API %v, %d cores", leader, queueAPI, cores), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { testTrainLeaves(t, leader, queueAPI, cores) })
+			synctest.Test(t, func(t *testing.T) { testTxBatchLeaves(t, leader, queueAPI, cores) })
 		})
 	}
 }
 
-func testTrainLeaves(t *testing.T, leader string, queueAPI bool, cores int) {
+func testTxBatchLeaves(t *testing.T, leader string, queueAPI bool, cores int) {
 	const n, at = 40, "[fd00::2]:7"
 	a, b := pair(t, Config{Cores: cores, NoAddressCheck: true}, loopback.Config{})
 	_, far := datagrams(t, a, b, at)
@@ -242,13 +242,13 @@ func testTrainLeaves(t *testing.T, leader string, queueAPI bool, cores int) {
 	}
 }
 
-// Joined datagrams, once they are segmented, are the frames that a host sends without trains, in the same order. The writes vary
+// Joined datagrams, once they are segmented, are the frames that a host sends without batching, in the same order. The writes vary
 // in all that must end a GSO packet.
 func TestJoinedDatagramsEqualSingleOnes(t *testing.T) {
 	for seed := range uint64(testenv.Size(2, 4, 200)) {
 		joined, single := writeRandomDatagrams(t, seed, true), writeRandomDatagrams(t, seed, false)
 		if joined.packets > single.packets/2 || len(joined.sent) != len(single.sent) || single.packets != len(single.sent) {
-			t.Fatalf("seed %d: %d datagrams in %d packets, and without trains %d in %d", seed, len(joined.sent), joined.packets, len(single.sent), single.packets)
+			t.Fatalf("seed %d: %d datagrams in %d packets, and without batching %d in %d", seed, len(joined.sent), joined.packets, len(single.sent), single.packets)
 		}
 		for i, p := range joined.sent {
 			q := single.sent[i]
@@ -257,7 +257,7 @@ func TestJoinedDatagramsEqualSingleOnes(t *testing.T) {
 				copy(p[24:26], q[24:])
 			}
 			if !bytes.Equal(p, q) {
-				t.Fatalf("seed %d: frame %d is\n%x, and without trains\n%x", seed, i, p, q)
+				t.Fatalf("seed %d: frame %d is\n%x, and without batching\n%x", seed, i, p, q)
 			}
 		}
 	}
