@@ -11,23 +11,28 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// ExpectReplies is called before a dial, whose replies may arrive at other cores: at least that of ARP.
+// ExpectReplies records that the core awaits packets which may arrive at other cores. Call it
+// before a dial, because at least the ARP reply may arrive elsewhere.
 func (m *Member) ExpectReplies() {
 	if !m.isAlone() {
 		m.awaitsOthers.Store(true)
 	}
 }
 
-// ArrivesHere reports whether the packets of a connection through an interface arrive at this core. If the device does not report
-// that, a hash decides, so no two cores prefer the same addresses.
+// ArrivesHere reports whether an interface delivers the packets of a connection to this core. If
+// the device cannot report that, a hash decides, so that no two cores prefer the same addresses.
 func (m *Member) ArrivesHere(id stack.TransportEndpointID, nic tcpip.NICID) bool {
 	if m.isAlone() {
 		return true
 	}
-	g, n, core := m.group, len(m.group.members), -1
+	g := m.group
+	n := len(g.members)
+	core := -1
 	if d := g.deviceOf(nic); d != nil && d.queues >= n {
 		if s, ok := hal.As[hal.Spreader](d.Device); ok {
-			core = s.QueueOf(netip.AddrPortFrom(gv.IP(id.RemoteAddress), id.RemotePort), netip.AddrPortFrom(gv.IP(id.LocalAddress), id.LocalPort))
+			remote := netip.AddrPortFrom(gv.IP(id.RemoteAddress), id.RemotePort)
+			local := netip.AddrPortFrom(gv.IP(id.LocalAddress), id.LocalPort)
+			core = s.QueueOf(remote, local)
 		}
 	}
 	if core < 0 {
@@ -36,8 +41,9 @@ func (m *Member) ArrivesHere(id stack.TransportEndpointID, nic tcpip.NICID) bool
 	return core%n == m.index
 }
 
-// Ports returns some random ports for a dial from an address, which may be empty. The replies arrive at this core, and none of
-// its connections to that peer has the port. There are none if the host has one core, or no route.
+// Ports yields random local ports for a dial from an address, which may be empty. Replies to each
+// port arrive at this core, and none of the core's connections to that peer uses the port. Ports
+// yields nothing if the host has one core, or no route to the peer.
 func (m *Member) Ports(from tcpip.Address, to tcpip.FullAddress) iter.Seq[uint16] {
 	return func(yield func(uint16) bool) {
 		if m.isAlone() {
@@ -48,13 +54,23 @@ func (m *Member) Ports(from tcpip.Address, to tcpip.FullAddress) iter.Seq[uint16
 		if err != nil {
 			return
 		}
-		id, nic := stack.TransportEndpointID{LocalAddress: r.LocalAddress(), RemoteAddress: r.RemoteAddress(), RemotePort: to.Port}, r.OutgoingNIC()
+		id := stack.TransportEndpointID{
+			LocalAddress:  r.LocalAddress(),
+			RemoteAddress: r.RemoteAddress(),
+			RemotePort:    to.Port,
+		}
+		nic := r.OutgoingNIC()
 		r.Release()
 		first, last := m.st.PortRange()
 		for range 32 * len(m.group.members) {
 			id.LocalPort = first + uint16(m.st.InsecureRNG().Intn(int(last-first)+1))
-			if m.ArrivesHere(id, nic) && !m.core.HasFlow(id) && m.st.FindTransportEndpoint(gv.Protocol(peer), tcp.ProtocolNumber, id, nic) == nil &&
-				!yield(id.LocalPort) {
+			if !m.ArrivesHere(id, nic) || m.core.HasFlow(id) {
+				continue
+			}
+			if m.st.FindTransportEndpoint(gv.Protocol(peer), tcp.ProtocolNumber, id, nic) != nil {
+				continue
+			}
+			if !yield(id.LocalPort) {
 				return
 			}
 		}

@@ -1,5 +1,6 @@
-// Package steer lets the cores of a host share its devices. It divides the queues of each device among the cores, passes packets
-// to the core that has their socket, and finds ports whose packets arrive at a given core.
+// Package steer lets the cores of a host share its devices. It divides the queues of each device
+// among the cores, passes packets to the core that has their socket, and finds ports whose packets
+// arrive at a given core.
 //
 //	group := steer.NewGroup(cores)
 //	views := group.Views(device)     // one device for each core
@@ -9,8 +10,9 @@
 //	…
 //	m.Drain()                        // in a turn, after Core.Wake
 //
-// A Group of one core steers nothing: its packets take no lock and it draws no random number, so its caller needs no special case.
-// A Member is used under the lock of its core's turn, unless a comment says otherwise. See docs/internals/design.md, "Cores".
+// A Group of one core steers nothing. Its packets take no lock and it draws no random number, so
+// its caller needs no special case. A Member is used under the lock of its core's turn, unless a
+// comment says otherwise. See docs/internals/design.md, "Cores".
 package steer
 
 import (
@@ -25,22 +27,25 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// Core is what a Member needs of its core.
+// Core is what a Member needs from its core.
 type Core interface {
-	// HasSocket reports whether the core has the connection of a packet, or a socket that takes the packet.
+	// HasSocket reports whether the core has the connection of a packet, or another socket that
+	// accepts the packet.
 	HasSocket(p iplayer.Arrival, isSYN bool) bool
-	// HasFlow reports whether the core has a connection with these addresses that gVisor does not know.
+	// HasFlow reports whether the core has a connection with these addresses on Ringtail's TCP,
+	// which gVisor does not know.
 	HasFlow(stack.TransportEndpointID) bool
-	// Settle makes TCP process the segments that it has.
+	// Settle makes TCP process the segments that it has received.
 	Settle()
-	// Wake makes a later turn call [Member.Drain]. Any goroutine may call it, also under gVisor's locks.
+	// Wake makes a later turn call [Member.Drain]. Any goroutine may call it, even with gVisor's
+	// locks held.
 	Wake()
-	// Post makes a later turn call f. Any goroutine may call it, also under gVisor's locks.
+	// Post makes a later turn call f. Any goroutine may call it, even with gVisor's locks held.
 	Post(f func())
 }
 
-// A Group is what the cores of a host share. It is used when a socket begins or ends, and for packets that arrive at another
-// core than that of their socket.
+// A Group holds the state that the cores of a host share. It is used when a socket is opened or
+// closed, and for packets that arrive at a core that does not have their socket.
 type Group struct {
 	members []*Member
 	devices []*splitDevice // by interface
@@ -57,12 +62,15 @@ type Member struct {
 	st    *stack.Stack
 	links []link // by interface
 
-	inbox        inbox
-	search       search        // of the passed packet that is being delivered
-	inCopy       bool          // a frame from another core is being processed
-	closed       bool          // the core delivers no more packets
-	passed       atomic.Uint64 // packets that this core has passed to others
-	awaitsOthers atomic.Bool   // its next packets may arrive at other cores: it has dialed, or has got such packets
+	inbox  inbox
+	search search        // the search of the passed packet that is being delivered
+	inCopy bool          // a frame from another core is being processed
+	closed bool          // the core delivers no more packets
+	passed atomic.Uint64 // the number of packets that this core has passed to others
+
+	// awaitsOthers is set when the core's next packets may arrive at other cores, because it has
+	// dialed or has received a passed packet.
+	awaitsOthers atomic.Bool
 }
 
 type link struct {
@@ -87,9 +95,11 @@ func (g *Group) Member(k int) *Member { return g.members[k] }
 
 func (m *Member) isAlone() bool { return len(m.group.members) == 1 }
 
-// Attach gives the member its core, whose stack has no interfaces or sockets yet.
+// Attach connects the member to its core, whose stack must have no interfaces or sockets yet.
 func (m *Member) Attach(core Core, st *stack.Stack, ip *iplayer.Wrapper) {
-	if m.core, m.st = core, st; m.isAlone() {
+	m.core = core
+	m.st = st
+	if m.isAlone() {
 		return
 	}
 	ip.Keeps = m.keeps
@@ -97,7 +107,8 @@ func (m *Member) Attach(core Core, st *stack.Stack, ip *iplayer.Wrapper) {
 	m.group.hints.secret = [4]uint64{rng.Uint64(), rng.Uint64(), rng.Uint64(), rng.Uint64()}
 }
 
-// NewBridge is [bridge.New] for the core's next interface. The bridge copies frames to the other cores if they need them.
+// NewBridge calls [bridge.New] for the core's next interface. The bridge copies received frames to
+// the other cores that need them.
 func (m *Member) NewBridge(view hal.Device, opt bridge.Options) (*bridge.Bridge, error) {
 	if index := len(m.links); !m.isAlone() {
 		opt.Share = func(p *offload.Headers, chain []hal.Frame) bool { return m.shareFrame(index, p, chain) }
@@ -110,21 +121,26 @@ func (m *Member) NewBridge(view hal.Device, opt bridge.Options) (*bridge.Bridge,
 	return br, err
 }
 
-// Fail records that the device of an interface has failed. It returns the first error of any core, because the others may
-// only find that the device is closed.
+// Fail records that the device of an interface has failed. It returns the first error that any core
+// has reported, because later cores may only find that the device is closed.
 func (m *Member) Fail(nic tcpip.NICID, err error) error {
 	m.links[indexOf(nic)].failed = true
 	return m.group.devices[indexOf(nic)].firstError(err)
 }
 
-// Passed returns how many packets the core has given to other cores. Any goroutine may call it.
+// Passed returns how many packets the core has passed to other cores. Any goroutine may call it.
 func (m *Member) Passed() uint64 { return m.passed.Load() }
 
-// TakeAwaitsOthers reports whether, since the last call, the core has come to expect packets that arrive at other cores. Any
-// goroutine may call it.
-func (m *Member) TakeAwaitsOthers() bool { return m.awaitsOthers.Load() && m.awaitsOthers.Swap(false) }
+// TakeAwaitsOthers reports whether, since the last call, the core has begun to expect packets that
+// arrive at other cores. Any goroutine may call it.
+func (m *Member) TakeAwaitsOthers() bool {
+	if !m.awaitsOthers.Load() { // a load is cheaper than a swap
+		return false
+	}
+	return m.awaitsOthers.Swap(false)
+}
 
-// Close drops the packets that wait for the core, and all later ones.
+// Close drops the packets that wait for the core, and all packets that are passed to it later.
 func (m *Member) Close() {
 	m.closed = true
 	m.Drain()
