@@ -191,8 +191,8 @@ func TestTurnsVisitFewBlockedFlows(t *testing.T) {
 	}
 	before := c.visits()
 	c.h.Turn()
-	owing := *private[int](&c.h.own.flows, "owed") // each turn visits these
-	if blocked, visits := *private[int](&c.h.own.flows, "blocked.n"), c.visits()-before+owing; blocked < n/2 || visits > 10 {
+	pendingAcks := *private[int](&c.h.own.flows, "numPendingAcks") // each turn visits these
+	if blocked, visits := *private[int](&c.h.own.flows, "blocked.n"), c.visits()-before+pendingAcks; blocked < n/2 || visits > 10 {
 		t.Errorf("a turn makes %d visits to %d blocked flows", visits, blocked)
 	}
 	full.Store(false)

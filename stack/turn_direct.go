@@ -96,7 +96,7 @@ func (s *socket) writeAtOnce(p []byte, more [][]byte, n int, when direct.When) b
 		}
 	}
 	waits := f.SendNow()
-	if !e.flows.OwesAcks() {
+	if !e.flows.HasPendingAcks() {
 		e.loop.Take(loop.DeferredAcks) // the segment of this write has carried the last deferred ACK
 	}
 	if waits || e.loop.Has(loop.DeferredWrites) {
@@ -169,7 +169,7 @@ func (s *socket) beginRead(r direct.Reader) bool {
 	if !f.BeginRead(r) {
 		return false
 	}
-	if !f.HasReader() && f.OwesWindowUpdate() {
+	if !f.HasReader() && f.NeedsWindowUpdate() {
 		s.e.flush()
 	}
 	return true
@@ -231,7 +231,7 @@ func (s *socket) startRead(op *api.Op) {
 		return
 	}
 	op.Complete()
-	if f.OwesWindowUpdate() {
+	if f.NeedsWindowUpdate() {
 		s.e.flush()
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 )
 
-// Shutdown sends a FIN after the bytes that were written, if how includes api.ShutWrite. It returns ENOTCONN if the
-// connection has ended.
+// Shutdown queues a FIN behind the written bytes, if how includes api.ShutWrite. It returns
+// ENOTCONN if the connection has terminated.
 func (f *Flow) Shutdown(how api.Shut) error {
 	if f.conn.State() >= tcpconn.TimeWait {
 		return syscall.ENOTCONN
@@ -22,10 +22,10 @@ func (f *Flow) Shutdown(how api.Shut) error {
 	return nil
 }
 
-// RefuseData makes bytes that arrive from now on reset the connection.
+// RefuseData makes any payload that arrives from now on reset the connection.
 func (f *Flow) RefuseData() { f.conn.Refuse() }
 
-// Reset ends the connection with a reset. Later calls return err.
+// Reset aborts the connection with a reset. Later reads and writes return err.
 func (f *Flow) Reset(err error) {
 	f.sendBeforeReset()
 	f.conn.Abort(err)
@@ -33,7 +33,8 @@ func (f *Flow) Reset(err error) {
 	f.send(tcpconn.AckNow)
 }
 
-// Release ends the program's use of the connection. The bytes that were written are still sent, unless api.Linger is 0.
+// Release closes the connection for the program. The written bytes are still sent, unless
+// api.Linger is 0.
 func (f *Flow) Release() {
 	if f.linger == 0 {
 		f.Reset(nil)
@@ -46,30 +47,34 @@ func (f *Flow) Release() {
 	f.markChanged()
 }
 
-// sendBeforeReset sends the bytes that [Flow.SendLater] has deferred, because a reset discards all that is not sent. On
-// Linux they would have left during the write, and servers rely on that to send an error before they close.
+// sendBeforeReset sends the bytes that [Flow.SendLater] has deferred, because a reset discards all
+// unsent bytes. Linux would have sent them during the write, and servers rely on that to send an
+// error before they close.
 func (f *Flow) sendBeforeReset() {
 	if f.isDue {
 		f.send(tcpconn.AckNow)
 	}
 }
 
-// Orphan is called when the socket was closed. It returns true, because a flow calls Owner.Over when its connection is over.
+// Orphan tells the flow that its socket was closed. It returns true, because a flow calls
+// Owner.Over when its connection terminates.
 func (f *Flow) Orphan() (reportsEnd bool) { return true }
 
-// abandonedAfter is for how long a closed connection must have made no progress before a limit may end it.
+// abandonedAfter is how long a closed connection must have made no progress before a limit may
+// abort it.
 const abandonedAfter = time.Minute
 
-// Reclaim resets the connection if its peer has vanished or has stopped reading. The caller is at a limit, and the program
-// has closed the socket. It can no longer end the connection, so a few peers could otherwise hold all that the host has (RFC 6429).
+// Reclaim resets the connection if its peer has vanished or has stopped reading. Call it when a
+// limit is reached and the program has closed the socket. The program can no longer abort such a
+// connection, so a few peers could otherwise hold all of the host's resources (RFC 6429).
 func (f *Flow) Reclaim() {
 	if f.conn.Stalled(f.now()) >= abandonedAfter {
 		f.Reset(syscall.ECONNABORTED)
 	}
 }
 
-// Abandon sends the segment that is due, if any, and removes the flow without a reset. It is for a
-// host that closes, and may be called more than once.
+// Abandon sends the segment that is due, if any, and removes the flow without a reset. It is meant
+// for a host that is closing, and may be called more than once.
 func (f *Flow) Abandon() {
 	f.send(tcpconn.AckLater)
 	if f.blocked {
@@ -78,7 +83,8 @@ func (f *Flow) Abandon() {
 	f.remove()
 }
 
-// remove ends a flow whose connection is over, and frees its port.
+// remove takes a terminated flow out of its Set, and releases its port and its route. Later calls
+// do nothing.
 func (f *Flow) remove() {
 	fs := f.fs
 	if f.path.Route == nil {
@@ -91,17 +97,24 @@ func (f *Flow) remove() {
 	f.endShare()
 	fs.ports.Release(&f.key, f.hold)
 	f.path.Route.Release()
-	f.path, f.blocked = bridge.Path{}, false
+	f.path = bridge.Path{}
+	f.blocked = false
 	fs.blocked.remove(f)
-	if f.owes {
-		f.setOwes(false)
+	if f.ackPending {
+		f.setAckPending(false)
 	}
 }
 
-// queueLastSegment sends the reset or the ACK for which the device had no room through gVisor's IP layer. The segment then
-// waits in the backlog, and the flow can end.
+// queueLastSegment sends the reset or the ACK for which the device had no room. The segment goes
+// through gVisor's IP layer and waits in the bridge's backlog, so that the flow can be removed.
 func (f *Flow) queueLastSegment() {
-	if out, now := &f.fs.out, f.now(); f.conn.Next(out, now) || f.conn.NextAck(out, now) {
+	out := &f.fs.out
+	now := f.now()
+	hasSegment := f.conn.Next(out, now)
+	if !hasSegment {
+		hasSegment = f.conn.NextAck(out, now)
+	}
+	if hasSegment {
 		f.path.Resolve(nil)
 		f.path.Send(out, f.conn.MSS())
 	}

@@ -16,46 +16,54 @@ import (
 
 // An Opener is the socket of an Endpoint that dials or listens.
 type Opener interface {
-	// Established passes the flow of a successful [Endpoint.Dial] or [Endpoint.Answer]. The Endpoint has no further use.
+	// Established receives the flow of a successful [Endpoint.Dial] or [Endpoint.Answer]. The
+	// Endpoint has no further use.
 	Established(*Flow)
-	// Wake is called when such a handshake has failed, and when a listener has a connection to accept.
+	// Wake is called when such a handshake has failed, and when a listener has a connection to
+	// accept.
 	Wake()
 }
 
-// An Endpoint is a TCP socket that has no connection. It keeps the options for its future flows, and it dials or listens. For
-// reads, writes and the close it has the methods of a [Flow], with the results of a socket that is not connected.
+// An Endpoint is a TCP socket that has no connection. It stores the options for its future flows,
+// and it dials or listens. It has the same methods for reading, writing and closing as a [Flow],
+// and they return the results of an unconnected socket.
 type Endpoint struct {
 	fs      *Set
 	opener  Opener
-	options []api.Option // that were set, each type once
+	options []api.Option // the options that were set, at most one of each type
 
-	state       tcp.EndpointState // except during a handshake
+	state       tcp.EndpointState // not used while halfOpen is set
 	local, peer tcpip.FullAddress
-	// Why the handshake has failed. A connect returns that once. So does a read or a write that comes before it.
+
+	// connectErr and err hold the error of a failed handshake. A connect returns connectErr once.
+	// A read or a write that comes before that connect returns err once.
 	connectErr, err error
 
-	opening  *opening  // while it dials or answers
-	listener *listener // while it listens
+	halfOpen *halfOpen // set while the endpoint dials or answers
+	listener *listener // set while the endpoint listens
 }
 
 // NewEndpoint returns an Endpoint without an address.
 func (fs *Set) NewEndpoint() *Endpoint { return &Endpoint{fs: fs, state: tcp.StateInitial} }
 
 // Bind records the address that the caller has bound the socket to.
-func (ep *Endpoint) Bind(local tcpip.FullAddress) { ep.local, ep.state = local, tcp.StateBound }
+func (ep *Endpoint) Bind(local tcpip.FullAddress) {
+	ep.local = local
+	ep.state = tcp.StateBound
+}
 
-// State returns the state by gVisor's name.
+// State returns the state of the endpoint as gVisor's type.
 func (ep *Endpoint) State() tcp.EndpointState {
 	switch {
-	case ep.opening == nil:
+	case ep.halfOpen == nil:
 		return ep.state
-	case ep.opening.GotSYN():
+	case ep.halfOpen.GotSYN():
 		return tcp.StateSynRecv
 	}
 	return tcp.StateSynSent
 }
 
-// LocalAddress returns the address of the bind or of the dial.
+// LocalAddress returns the address to which the endpoint was bound, or from which it has dialed.
 func (ep *Endpoint) LocalAddress() tcpip.FullAddress { return ep.local }
 
 // PeerAddress returns the address that was dialed. The endpoint is never connected to it.
@@ -74,36 +82,38 @@ func (ep *Endpoint) takeError() error {
 	return err
 }
 
-// Info returns the congestion control, and the segments of a handshake that is under way.
+// Info returns the name of the congestion control, and the segment counts of a handshake that is
+// under way.
 func (ep *Endpoint) Info() gv.TCPInfo {
 	i := gv.TCPInfo{Congestion: string(optionOf[api.Congestion](ep))}
-	if o := ep.opening; o != nil {
+	if o := ep.halfOpen; o != nil {
 		i.SegmentsIn, i.SegmentsOut = uint64(o.segmentsIn), uint64(o.segmentsOut)
 	}
 	return i
 }
 
-// ReadOp fails a read, unless that may wait for a handshake (RFC 9293, section 3.10.3).
+// ReadOp fails a read, unless the read may wait for a handshake (RFC 9293, section 3.10.3).
 func (ep *Endpoint) ReadOp(op *api.Op) (done bool) {
-	if ep.opening == nil && !op.WaitOnly {
+	if ep.halfOpen == nil && !op.WaitOnly {
 		op.Err = ep.takeError()
 	}
-	return ep.opening == nil
+	return ep.halfOpen == nil
 }
 
-// WriteFrom fails a write, unless that may wait for a handshake (RFC 9293, section 3.10.2).
+// WriteFrom fails a write, unless the write may wait for a handshake (RFC 9293, section 3.10.2).
 func (ep *Endpoint) WriteFrom(opbuf.Source) (int, error) {
-	if ep.opening != nil {
+	if ep.halfOpen != nil {
 		return 0, nil
 	}
 	return 0, ep.takeError()
 }
 
-// Shutdown ends a handshake with ECONNRESET, as on Linux. With api.ShutRead it ends the listening.
+// Shutdown aborts a handshake with ECONNRESET, as on Linux. A listener stops listening if how
+// includes api.ShutRead.
 func (ep *Endpoint) Shutdown(how api.Shut) error {
 	switch {
-	case ep.opening != nil:
-		ep.opening.abort(syscall.ECONNRESET)
+	case ep.halfOpen != nil:
+		ep.halfOpen.abort(syscall.ECONNRESET)
 	case ep.state != tcp.StateListen:
 		return syscall.ENOTCONN
 	case how&api.ShutRead != 0:
@@ -113,16 +123,16 @@ func (ep *Endpoint) Shutdown(how api.Shut) error {
 	return nil
 }
 
-// Reset ends the handshake or the listening.
+// Reset aborts the endpoint's handshake, or stops listening.
 func (ep *Endpoint) Reset(err error) {
-	if ep.opening != nil {
-		ep.opening.abort(err)
+	if ep.halfOpen != nil {
+		ep.halfOpen.abort(err)
 	}
 	ep.stopListening()
 	ep.state = tcp.StateClose
 }
 
-// Release is Reset, because there is nothing left to send.
+// Release calls Reset, because an endpoint has nothing left to send.
 func (ep *Endpoint) Release() { ep.Reset(nil) }
 
 // Unread returns 0, because an endpoint has no bytes.
@@ -149,7 +159,7 @@ func (ep *Endpoint) Reclaim() {}
 // Orphan returns true, because an endpoint ends with its socket.
 func (ep *Endpoint) Orphan() (reportsEnd bool) { return true }
 
-// SetOption keeps an option, whose value must be valid, for the endpoint's flows.
+// SetOption stores an option for the endpoint's future flows. The option's value must be valid.
 func (ep *Endpoint) SetOption(o api.Option) error {
 	switch v := o.(type) {
 	case api.KeepAlive:
@@ -167,7 +177,7 @@ func (ep *Endpoint) SetOption(o api.Option) error {
 	case api.RACK:
 		return syscall.ENOPROTOOPT
 	}
-	_, err := ep.fs.handshakes.blank.Option(o)
+	_, err := ep.fs.handshakes.template.Option(o)
 	if i := ep.indexOf(o); i >= 0 {
 		ep.options[i] = o
 	} else if err == nil {
@@ -177,7 +187,9 @@ func (ep *Endpoint) SetOption(o api.Option) error {
 }
 
 func (ep *Endpoint) indexOf(o api.Option) int {
-	return slices.IndexFunc(ep.options, func(set api.Option) bool { return reflect.TypeOf(set) == reflect.TypeOf(o) })
+	return slices.IndexFunc(ep.options, func(set api.Option) bool {
+		return reflect.TypeOf(set) == reflect.TypeOf(o)
+	})
 }
 
 // Option returns the value of an option.
@@ -185,16 +197,16 @@ func (ep *Endpoint) Option(o api.Option) (api.Option, error) {
 	if i := ep.indexOf(o); i >= 0 {
 		return ep.options[i], nil
 	}
-	return ep.fs.handshakes.blank.Option(o)
+	return ep.fs.handshakes.template.Option(o)
 }
 
 // Options returns the options that were set. The caller must not change the slice.
 func (ep *Endpoint) Options() []api.Option { return ep.options }
 
-// Linger returns that option. It is -1 if the option is off.
+// Linger returns the value of api.Linger, or -1 if the option is off.
 func (ep *Endpoint) Linger() api.Linger { return setOr(ep, api.Linger(-1)) }
 
-// optionOf returns the value of an option that flows have.
+// optionOf returns the value of an option, which must be one that flows support.
 func optionOf[T api.Option](ep *Endpoint) (value T) {
 	o, _ := ep.Option(value)
 	return o.(T)

@@ -20,91 +20,107 @@ import (
 
 // An Owner is the socket of a flow.
 type Owner interface {
-	// Changed is called when a segment or a timer has changed the flow. If it returns false, the owner gets no more calls.
+	// Changed is called when a segment or a timer has changed the flow. If it returns false, the
+	// flow makes no further calls to the owner.
 	Changed() (keep bool)
-	// NextRead removes and returns the first read that waits, or returns nil if there is none or accept returns false for it.
+
+	// NextRead removes and returns the first pending read. It returns nil if no read is pending, or
+	// if accept returns false for the first read.
 	NextRead(accept func(*api.Op) bool) *api.Op
+
 	// DidRead is called after each read, with the clock's time.
 	DidRead(now int64)
-	// Over is called when the connection may have ended or may only wait for a timer.
+
+	// Over is called when the connection may have terminated, or may only be waiting for a timer.
 	Over()
-	// Exhausted is called about once a second while the flow's peer is above its limit of memory.
+
+	// Exhausted is called about once a second while the flow's peer is above its memory limit.
 	Exhausted()
 }
 
-// A Flow is a connection on Ringtail's TCP. It begins at the end of the handshake, and may outlive its owner.
+// A Flow is a connection on Ringtail's TCP. It is created when the handshake completes, and may
+// outlive its owner.
 type Flow struct {
 	conn     tcpconn.Conn
 	fs       *Set
-	owner    Owner  // nil before the connection is accepted, and when a closed socket needs no more events
+	owner    Owner  // nil before the accept, and when a closed socket needs no more events
 	number   uint64 // orders the flows, so that repeated runs send the same packets
 	key      bridge.FlowKey
-	inBucket *Flow        // the next flow of its bucket: see table
-	nic      tcpip.NICID  // to which it is bound, or 0
-	hold     binding.Hold // of its addresses
+	inBucket *Flow        // the next flow in the same bucket of the table
+	nic      tcpip.NICID  // the interface to which the flow is bound, or 0
+	hold     binding.Hold // the reservation of the flow's addresses
 
-	path        bridge.Path    // its route is nil when the flow has ended
-	rxBridge    *bridge.Bridge // on which packets of the peer may arrive; nil: to be checked
-	epoch       uint64         // Set.epoch when these two were found
+	path        bridge.Path    // path.Route is nil once the flow has been removed
+	rxBridge    *bridge.Bridge // the bridge on which the peer's packets may arrive; nil if unknown
+	epoch       uint64         // the value of Set.epoch when path and rxBridge were found
 	resolvedAt  int64          // when the neighbour was last checked
-	confirmedAt int64          // when the neighbour was last confirmed
+	confirmedAt int64          // when the neighbour was last confirmed as reachable
 
-	share      limit.Share // of its peer's memory
+	share      limit.Share // the flow's part of its peer's memory account
 	inToAccept ilist.Node[Flow]
 	inSmall    ilist.Node[Flow]
 
 	timer   timers.Timer
 	timerAt int64 // when the timer is due, or timers.Never
 
-	isDue   bool // in Set.due
-	changed bool // by a segment or the timer, since its owner was last notified
-	blocked bool // it may have segments for which the device had no room
-	owes    bool // an ACK is pending
+	isDue      bool // the flow is in Set.due
+	changed    bool // a segment or the timer has changed the flow since its owner was notified
+	blocked    bool // the flow may have segments for which the device had no room
+	ackPending bool // the flow is counted in Set.numPendingAcks
 
-	line   *line // in which it waits for the device, or nil
-	inLine ilist.Node[Flow]
+	waitQueue   *waitQueue // the queue in which the flow waits for its device, or nil
+	inWaitQueue ilist.Node[Flow]
 
-	reader        direct.Reader // the first read that waits, if the owner does not have it
-	room          []byte        // the reader's memory, once it has bytes
-	filled        int           // bytes in room
+	reader        direct.Reader // the first pending read, unless the owner still holds it
+	room          []byte        // the reader's memory, once the reader has received bytes
+	filled        int           // the number of bytes in room
 	lastTurnBytes int           // how many bytes the last read could have taken
 
 	linger                    api.Linger
-	handshakeIn, handshakeOut uint32 // segments
+	handshakeIn, handshakeOut uint32 // the segments that the handshake received and sent
 }
 
-// Adopt gives a flow its owner.
+// Adopt makes o the owner of the flow.
 func (f *Flow) Adopt(o Owner) { f.owner = o }
 
-// State returns the state of the connection by gVisor's name.
+// State returns the state of the connection as gVisor's type.
 func (f *Flow) State() tcp.EndpointState { return endpointStates[f.conn.State()] }
 
 var endpointStates = [...]tcp.EndpointState{
-	tcpconn.Established: tcp.StateEstablished, tcpconn.CloseWait: tcp.StateCloseWait, tcpconn.FinWait1: tcp.StateFinWait1,
-	tcpconn.Closing: tcp.StateClosing, tcpconn.LastAck: tcp.StateLastAck, tcpconn.FinWait2: tcp.StateFinWait2,
-	tcpconn.TimeWait: tcp.StateTimeWait, tcpconn.Closed: tcp.StateClose, tcpconn.Failed: tcp.StateError,
+	tcpconn.Established: tcp.StateEstablished,
+	tcpconn.CloseWait:   tcp.StateCloseWait,
+	tcpconn.FinWait1:    tcp.StateFinWait1,
+	tcpconn.Closing:     tcp.StateClosing,
+	tcpconn.LastAck:     tcp.StateLastAck,
+	tcpconn.FinWait2:    tcp.StateFinWait2,
+	tcpconn.TimeWait:    tcp.StateTimeWait,
+	tcpconn.Closed:      tcp.StateClose,
+	tcpconn.Failed:      tcp.StateError,
 }
 
 func (f *Flow) now() int64 { return f.fs.clock.Present() }
 
-// LocalAddress returns the address of this end.
+// LocalAddress returns the local address of the connection.
 func (f *Flow) LocalAddress() tcpip.FullAddress {
 	id := f.key.ID()
 	return tcpip.FullAddress{NIC: f.nic, Addr: id.LocalAddress, Port: id.LocalPort}
 }
 
-// PeerAddress returns the address of the other end, and whether the flow is still connected to it.
+// PeerAddress returns the address of the peer, and reports whether the flow is still connected.
 func (f *Flow) PeerAddress() (peer tcpip.FullAddress, connected bool) {
 	id := f.key.ID()
-	return tcpip.FullAddress{NIC: f.nic, Addr: id.RemoteAddress, Port: id.RemotePort}, f.conn.State() < tcpconn.Closed
+	peer = tcpip.FullAddress{NIC: f.nic, Addr: id.RemoteAddress, Port: id.RemotePort}
+	return peer, f.conn.State() < tcpconn.Closed
 }
 
-// ConnectError returns the result of the connect that has made the flow. It is an error if a reset has followed the handshake.
+// ConnectError returns the result of the connect that has created the flow. The result is an error
+// if a reset has followed the handshake.
 func (f *Flow) ConnectError() error {
 	if f.conn.State() != tcpconn.Failed {
 		return nil
 	}
-	if _, err := f.conn.Write(nil, f.now()); err != nil && err != syscall.EPIPE {
+	_, err := f.conn.Write(nil, f.now())
+	if err != nil && err != syscall.EPIPE {
 		return err
 	}
 	return syscall.ECONNRESET
@@ -115,14 +131,34 @@ func (f *Flow) Info() gv.TCPInfo {
 	s := f.conn.Stats()
 	i := gv.TCPInfo{
 		TCPInfo: api.TCPInfo{
-			Timestamps: s.Timestamps, SACK: s.SACK, WindowScaling: s.WindowScaling, ECN: s.ECN,
-			RTT: s.SRTT, RTTVar: s.RTTVar, RTO: s.RTO, MinRTT: cmp.Or(s.MinRTT, s.SRTT), // at first the handshake's
-			MSS: s.MSS, Cwnd: s.Window / s.MSS, PeerWindow: s.PeerWindow, Retransmits: s.Retransmits, DeliveryRate: s.DeliveryRate,
-			BytesUnsent: int64(s.Unsent), BytesUnacked: int64(f.conn.Unacked() - s.Unsent), BytesAcked: f.conn.Acked(), BytesReceived: s.Received,
+			Timestamps:    s.Timestamps,
+			SACK:          s.SACK,
+			WindowScaling: s.WindowScaling,
+			ECN:           s.ECN,
+			RTT:           s.SRTT,
+			RTTVar:        s.RTTVar,
+			RTO:           s.RTO,
+			MinRTT:        cmp.Or(s.MinRTT, s.SRTT), // at first, SRTT is the handshake's RTT
+			MSS:           s.MSS,
+			Cwnd:          s.Window / s.MSS,
+			PeerWindow:    s.PeerWindow,
+			Retransmits:   s.Retransmits,
+			DeliveryRate:  s.DeliveryRate,
+			BytesUnsent:   int64(s.Unsent),
+			BytesUnacked:  int64(f.conn.Unacked() - s.Unsent),
+			BytesAcked:    f.conn.Acked(),
+			BytesReceived: s.Received,
 		},
-		SendQueue: f.conn.Unacked(), InFlight: s.InFlight, ReorderWindow: s.ReorderWindow,
-		SegmentsIn: s.SegmentsIn + uint64(f.handshakeIn), SegmentsOut: s.SegmentsOut + uint64(f.handshakeOut),
-		Timeouts: s.Timeouts, QueueDropped: s.Dropped, PacingRate: s.Rate, Congestion: s.Congestion, Phase: s.Phase,
+		SendQueue:     f.conn.Unacked(),
+		InFlight:      s.InFlight,
+		ReorderWindow: s.ReorderWindow,
+		SegmentsIn:    s.SegmentsIn + uint64(f.handshakeIn),
+		SegmentsOut:   s.SegmentsOut + uint64(f.handshakeOut),
+		Timeouts:      s.Timeouts,
+		QueueDropped:  s.Dropped,
+		PacingRate:    s.Rate,
+		Congestion:    s.Congestion,
+		Phase:         s.Phase,
 	}
 	if s.Threshold != congestion.NoThreshold {
 		i.Ssthresh = s.Threshold / s.MSS
@@ -130,8 +166,8 @@ func (f *Flow) Info() gv.TCPInfo {
 	return i
 }
 
-// markChanged makes the flow send, and notify its owner, when TCP settles. So the segments of a burst share one ACK, and
-// the ACKs of a burst make room for one long packet.
+// markChanged makes the flow send, and notify its owner, in the next [Set.Send]. The segments of a
+// burst thus share one ACK, and the ACKs of a burst make room for one long packet.
 func (f *Flow) markChanged() {
 	f.changed = true
 	f.markDue()
@@ -139,22 +175,29 @@ func (f *Flow) markChanged() {
 
 func (f *Flow) markDue() {
 	if !f.isDue {
-		f.isDue, f.fs.due = true, append(f.fs.due, f)
+		f.isDue = true
+		f.fs.due = append(f.fs.due, f)
 	}
 }
 
 func (f *Flow) notify() {
-	if f.owner != nil && !f.owner.Changed() {
+	if f.owner == nil {
+		return
+	}
+	keep := f.owner.Changed()
+	if !keep {
 		f.owner = nil
 	}
 }
 
-// armTimer arms the timer if the deadline has become earlier. Most deadlines only become later, and the timer finds that
-// out when it fires.
+// armTimer sets the timer if the connection's deadline has become earlier. Most deadlines only move
+// later, which expire finds out when the timer fires. The timer of a connection that is in
+// TIME-WAIT or orphaned follows every change.
 func (f *Flow) armTimer() {
-	if at := f.conn.Deadline(); at < f.timerAt || at != f.timerAt && f.conn.InTimeWaitOrOrphaned() {
+	at := f.conn.Deadline()
+	if at < f.timerAt || (at != f.timerAt && f.conn.InTimeWaitOrOrphaned()) {
 		if f.conn.InTimeWaitOrOrphaned() && !f.timer.IsTimeWait() {
-			f.fs.makeRoomToWait()
+			f.fs.makeRoomForTimeWait()
 		}
 		f.timerAt = at
 		f.timer.Set(at, f.conn.InTimeWaitOrOrphaned())
@@ -170,8 +213,10 @@ func (f *Flow) reportIfOver() {
 
 func (f *Flow) expire() {
 	now := f.now()
-	if f.timerAt = timers.Never; f.conn.InTimeWaitOrOrphaned() {
-		now = max(now, f.conn.Deadline()) // the timer is early if too many connections are in TIME-WAIT
+	f.timerAt = timers.Never
+	if f.conn.InTimeWaitOrOrphaned() {
+		// The timer fires early if too many connections are in TIME-WAIT.
+		now = max(now, f.conn.Deadline())
 	}
 	if f.conn.Stalled(now) > 0 {
 		f.followLevel() // a closed connection stays only while memory is not short

@@ -62,12 +62,12 @@ func TestACKOfAShortMessageWaitsForTheAnswerOrForSend(t *testing.T) {
 			}
 		}
 		client.write([]byte("ping"))
-		if exchange(); !r.server.set.OwesAcks() || !client.HasUnacked() {
+		if exchange(); !r.server.set.HasPendingAcks() || !client.HasUnacked() {
 			t.Errorf("before %s the ACK is not pending", name)
 		}
 		client.changes = 0
 		acknowledge()
-		if exchange(); r.server.set.OwesAcks() || client.HasUnacked() || client.changes == 0 {
+		if exchange(); r.server.set.HasPendingAcks() || client.HasUnacked() || client.changes == 0 {
 			t.Errorf("after %s the client's owner has not learned of an ACK", name)
 		}
 	}

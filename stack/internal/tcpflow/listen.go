@@ -17,18 +17,22 @@ import (
 // A listener is the state of an Endpoint that listens.
 type listener struct {
 	tcpconn.Listener[*Flow]
-	at       stack.TransportEndpoint
-	openings ilist.List[opening]
-	// unanswered has the openings that may be evicted. A client whose final ACK has met a full accept
-	// queue believes that it is connected, so its opening is not among them.
-	unanswered limit.FairQueue[opening]
+	at        stack.TransportEndpoint // see [Endpoint.Listen]
+	halfOpens ilist.List[halfOpen]
+
+	// unanswered holds the half-open connections that may be evicted. A client whose final ACK has
+	// met a full accept queue believes that it is connected, so its handshake is not among them.
+	unanswered limit.FairQueue[halfOpen]
 }
 
-// Listen makes the endpoint listen, or changes its backlog: see [tcpconn.Listener]. at is an endpoint of gVisor that listens at
-// the same address. gVisor's tables then decide which listener a segment is for, but at gets no segment until [Set.Stop]. If at
-// is nil, the endpoint only has the state of a listener.
+// Listen makes the endpoint listen, or changes its backlog: see [tcpconn.Listener]. at is a gVisor
+// endpoint that listens on the same address. gVisor's tables then decide which listener a segment
+// is for, but at receives no segment until [Set.Stop] is called. If at is nil, the endpoint only
+// reports the state of a listener.
 func (ep *Endpoint) Listen(at stack.TransportEndpoint, backlog int, opener Opener) {
-	if ep.state, ep.opener = tcp.StateListen, opener; at == nil {
+	ep.state = tcp.StateListen
+	ep.opener = opener
+	if at == nil {
 		return
 	}
 	if fs := ep.fs; ep.listener == nil {
@@ -39,7 +43,7 @@ func (ep *Endpoint) Listen(at stack.TransportEndpoint, backlog int, opener Opene
 	ep.listener.Backlog = backlog
 }
 
-// receiveListening processes a segment for a listener, which has arrived on an interface.
+// receiveListening processes a segment for a listener. The segment has arrived on interface nic.
 func (ep *Endpoint) receiveListening(key *bridge.FlowKey, nic tcpip.NICID, s *tcpconn.Segment) {
 	fs, l := ep.fs, ep.listener
 	r, err := fs.routeOf(key, nic)
@@ -50,21 +54,25 @@ func (ep *Endpoint) receiveListening(key *bridge.FlowKey, nic tcpip.NICID, s *tc
 		}
 		return
 	}
-	o := opening{ep: ep, nic: nic, epoch: fs.epoch}
+	o := halfOpen{ep: ep, nic: nic, epoch: fs.epoch}
 	o.setPath(key.ID(), r)
 	if s.RequestsConnection() && !l.HasRoom() && !l.IsFull() {
 		l.makeRoom(limit.PeerOf(o.peerAddr()))
 	}
 	verdict := l.Receive(&o.HalfOpen, key.Words(), s, o.offer(), fs.clock.Present())
-	if verdict == tcpconn.Opened && o.admit() {
-		fs.handshakes.CookiesAccepted++
-		o.establish(s)
-		return
+	if verdict == tcpconn.Opened {
+		admitted := o.admit()
+		if admitted {
+			fs.handshakes.CookiesAccepted++
+			o.establish(s)
+			return
+		}
 	}
-	switch fs.countReceived(s); {
+	fs.countReceived(s)
+	switch {
 	case verdict == tcpconn.Pending:
-		kept := o // only now is it allocated
-		l.openings.Add(&kept.inListener, &kept)
+		kept := o // o stays on the stack, so that a cookie allocates nothing
+		l.halfOpens.Add(&kept.inListener, &kept)
 		l.unanswered.Add(&kept.inUnanswered, &kept, limit.PeerOf(kept.peerAddr()))
 		kept.begin()
 		return
@@ -81,7 +89,7 @@ func (ep *Endpoint) receiveListening(key *bridge.FlowKey, nic tcpip.NICID, s *tc
 
 // admit reports whether the listener and the host have room for the connection of a completed
 // handshake. Otherwise the final ACK is dropped and counted, and the peer sends it again.
-func (o *opening) admit() bool {
+func (o *halfOpen) admit() bool {
 	fs, l := o.ep.fs, o.ep.listener
 	if l.IsFull() {
 		l.unanswered.Remove(&o.inUnanswered)
@@ -94,8 +102,10 @@ func (o *opening) admit() bool {
 // A listener evicts a handshake only after it has repeated the SYN-ACK. Before that, the final ACK
 // is probably on its way and would get a reset, whereas a cookie costs a new client little.
 const (
-	overdueTimeouts = 1 // 1 s: the handshake gives way to a peer that has fewer
-	staleTimeouts   = 3 // 7 s, as on Linux: a crowded listener gives the handshake up
+	// A handshake that has timed out so often gives way to a peer with fewer handshakes (1 s).
+	overdueTimeouts = 1
+	// A crowded listener gives up a handshake that has timed out so often (7 s, as on Linux).
+	staleTimeouts = 3
 )
 
 // makeRoom evicts a handshake for the SYN of a peer, if one is old enough.
@@ -112,7 +122,7 @@ func (l *listener) makeRoom(peer netip.Addr) {
 // thinOut is called at each timeout of one of the listener's handshakes. If o is stale and the
 // listener is crowded, thinOut evicts a handshake of the peer that has the most, or else o. It
 // reports whether it has evicted o.
-func (l *listener) thinOut(o *opening) bool {
+func (l *listener) thinOut(o *halfOpen) bool {
 	if o.Timeouts() < staleTimeouts || !l.IsCrowded() || !o.inUnanswered.IsQueued() {
 		return false
 	}
@@ -124,13 +134,13 @@ func (l *listener) thinOut(o *opening) bool {
 	return victim == o
 }
 
-// evict ends a handshake without a segment, because the peer's address may be forged.
-func (o *opening) evict() {
+// evict drops a handshake without sending a reset, because the peer's address may be forged.
+func (o *halfOpen) evict() {
 	o.ep.fs.handshakes.Evicted++
 	o.fail(nil)
 }
 
-func (o *opening) peerAddr() netip.Addr { return gv.IP(o.key.ID().RemoteAddress) }
+func (o *halfOpen) peerAddr() netip.Addr { return gv.IP(o.key.ID().RemoteAddress) }
 
 func (ep *Endpoint) enqueue(f *Flow) {
 	ep.listener.Push(f)
@@ -138,8 +148,9 @@ func (ep *Endpoint) enqueue(f *Flow) {
 	ep.opener.Wake()
 }
 
-// Accept returns the listener's oldest connection, or nil. The flow has the options that the listener has now. Its peer may
-// already have reset it. The flow stays counted (see Env.AdmitConn), and the caller takes that count over.
+// Accept returns the listener's oldest connection, or nil if there is none. The flow inherits the
+// listener's current options. Its peer may already have reset it. The flow still counts towards the
+// limits (see Env.AdmitConn), and the caller takes over that count.
 func (ep *Endpoint) Accept() *Flow {
 	if ep.listener == nil {
 		return nil
@@ -158,7 +169,7 @@ func (ep *Endpoint) stopListening() {
 	if l == nil {
 		return
 	}
-	for o := range l.openings.All() {
+	for o := range l.halfOpens.All() {
 		o.abort(nil)
 	}
 	for f := ep.Accept(); f != nil; f = ep.Accept() {

@@ -5,26 +5,31 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 )
 
-// A flow adds each change of its memory to the account of its peer, and takes the account's level before it receives or
-// writes. So a limit costs idle connections nothing.
+// A flow charges each change of its memory to the account of its peer, and reads the account's
+// pressure level before it receives or writes. A memory limit therefore costs idle connections
+// nothing.
 
-// countMemory follows each change of the flow's buffers.
+// countMemory charges the flow's buffers to its peer. Call it after every change to them.
 func (f *Flow) countMemory() { f.fs.memory.Set(&f.share, f.conn.Memory()) }
 
-// followLevel gives the flow the level of its peer. It is called before the flow's buffers or its window may grow.
+// followLevel updates the flow's pressure level from its peer's account. Call it before the flow's
+// buffers or its window may grow.
 func (f *Flow) followLevel() {
 	if f.fs.memory.MayDiffer(&f.share, f.conn.Pressure) {
 		f.takeLevel()
 	}
 }
 
+// takeLevel is the slow path of followLevel.
 func (f *Flow) takeLevel() {
 	if f.path.Route == nil {
-		return // it has ended, and its account may be gone
+		return // the flow has been removed, and its account may be gone
 	}
-	fs, before := f.fs, f.conn.Pressure
+	fs := f.fs
+	before := f.conn.Pressure
 	level := fs.memory.Level(&f.share, before)
-	switch f.conn.Pressure = level; {
+	f.conn.Pressure = level
+	switch {
 	case level < before:
 		if level == 0 {
 			fs.small.Remove(&f.inSmall)
@@ -38,16 +43,18 @@ func (f *Flow) takeLevel() {
 	}
 }
 
-// endShare is called when a flow has ended. Its unread bytes count until they are read or dropped. Otherwise a peer could
-// fill and reset one connection after the other.
+// endShare closes the memory share of a terminated flow. The flow's unread bytes stay charged until
+// they are read or dropped, because a peer could otherwise fill and reset one connection after
+// another.
 func (f *Flow) endShare() {
 	f.countMemory()
 	f.fs.small.Remove(&f.inSmall)
 	f.fs.memory.Close(&f.share)
 }
 
-// scheduleReview visits the flows with small buffers after a while, and again for as long as there are any. A flow that
-// waits for its buffer to grow has no packet or write by which it would find its new level.
+// scheduleReview arranges for the flows with limited buffers to be reviewed periodically, for as
+// long as there are any. A flow that waits for its buffer to grow has no packet or write that would
+// make it notice a new level.
 func (fs *Set) scheduleReview() {
 	if fs.reviewing || fs.small.Len() == 0 {
 		return
@@ -63,7 +70,8 @@ func (fs *Set) scheduleReview() {
 
 func (f *Flow) review() {
 	f.fs.memory.Report(&f.share)
-	if f.takeLevel(); f.conn.Pressure >= tcpconn.Exhausted && f.owner != nil {
+	f.takeLevel()
+	if f.conn.Pressure >= tcpconn.Exhausted && f.owner != nil {
 		f.owner.Exhausted()
 	}
 }

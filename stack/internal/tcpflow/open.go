@@ -26,19 +26,19 @@ import (
 // Defaults are the options of a new flow.
 type Defaults struct {
 	Congestion              string // empty: congestion.Default
-	ReadBuffer, WriteBuffer int    // in bytes
-	MaxBuffer               int    // to which they may grow
+	ReadBuffer, WriteBuffer int    // the initial sizes, in bytes
+	MaxBuffer               int    // the size to which the buffers may grow
 }
 
-// handshakes is the part of a Set from which new flows come.
+// handshakes is the part of a Set that creates new flows.
 type handshakes struct {
 	Defaults
-	on     bool // false: listeners get no segments
-	blank  Flow // has the options of a new flow, and no connection
-	random *rand.ChaCha8
+	on       bool // listeners receive segments
+	template Flow // a flow with the default options and no peer
+	random   *rand.ChaCha8
 
-	openings   map[bridge.FlowKey]*opening
-	listeners  map[stack.TransportEndpoint]*Endpoint // by the endpoint that has their address in gVisor
+	halfOpens  map[bridge.FlowKey]*halfOpen
+	listeners  map[stack.TransportEndpoint]*Endpoint // by listener.at
 	unaccepted ilist.List[Flow]                      // the flows of all accept queues
 	lastNumber uint64
 	Opens
@@ -46,55 +46,65 @@ type handshakes struct {
 
 // Opens counts the handshakes of a Set.
 type Opens struct {
-	Active, Passive uint64 // dials that were begun, and connections that peers have opened
-	Failed          uint64 // dials and answers without a flow. As in gVisor and Linux, a client that gives up does not count.
-	Overflows       uint64 // segments that were dropped because an accept queue was full
-	Evicted         uint64 // half-open connections that a listener has given up early
-	HalfOpen        int    // handshakes that peers have begun and that are under way now
+	Active  uint64 // dials that were begun
+	Passive uint64 // connections that peers have opened
+
+	// Failed counts the calls of Dial and Answer that produced no flow, and the SYNs that a
+	// listener had no route for. As in gVisor and Linux, a listener's client that gives up does not
+	// count.
+	Failed uint64
+
+	Overflows uint64 // segments that were dropped because an accept queue was full
+	Evicted   uint64 // half-open connections that a listener has given up early
+	HalfOpen  int    // handshakes that peers have begun and that are under way now
 
 	CookiesSent, CookiesAccepted uint64
 }
 
-// Start makes the Set receive segments, and lets it make endpoints. All its randomness comes from the stack's. The stack must
-// not have interfaces yet.
+// Start makes the Set receive segments, and allows it to create endpoints. The Set draws all its
+// randomness from the stack. The stack must not have interfaces yet.
 func (fs *Set) Start(d Defaults) {
 	var seed [32]byte
 	io.ReadFull(fs.st.SecureRNG().Reader, seed[:])
 	d.Congestion = cmp.Or(d.Congestion, congestion.Default)
 	fs.handshakes = handshakes{
-		Defaults: d, on: true, random: rand.NewChaCha8(seed),
-		openings: map[bridge.FlowKey]*opening{}, listeners: map[stack.TransportEndpoint]*Endpoint{},
+		Defaults:  d,
+		on:        true,
+		random:    rand.NewChaCha8(seed),
+		halfOpens: map[bridge.FlowKey]*halfOpen{},
+		listeners: map[stack.TransportEndpoint]*Endpoint{},
 	}
 	fs.numbers.start(fs.handshakes.random, sha256.Sum256(seed[:]))
-	fs.initFlow(&fs.handshakes.blank, tcpconn.Handshake{MSS: header.TCPDefaultMSS})
+	fs.initFlow(&fs.handshakes.template, tcpconn.Handshake{MSS: header.TCPDefaultMSS})
 	fs.ip.SetFlows(fs)
 }
 
-// Stop leaves the SYNs for listeners to gVisor. The flows and handshakes that exist continue.
+// Stop leaves further SYNs for listeners to gVisor. Existing flows and handshakes continue.
 func (fs *Set) Stop() {
-	if fs.handshakes.on { // otherwise goroutines of gVisor may be running
+	if fs.handshakes.on { // after the first Stop, gVisor's goroutines may be reading the field
 		fs.handshakes.on = false
 		fs.ip.PassSYNs()
 	}
 }
 
-// An opening is a handshake that is under way.
-type opening struct {
+// A halfOpen is a connection whose handshake is under way.
+type halfOpen struct {
 	tcpconn.HalfOpen
-	ep    *Endpoint // that dials, answers or listens
+	ep    *Endpoint // the endpoint that dials, answers or listens
 	key   bridge.FlowKey
 	nic   tcpip.NICID
 	path  bridge.Path
-	epoch uint64 // Set.epoch when the route was found
+	epoch uint64 // the value of Set.epoch when the route was found
 	timer timers.Timer
 	hold  binding.Hold
 
-	inListener              ilist.Node[opening]
-	inUnanswered            limit.FairPlace[opening]
-	segmentsIn, segmentsOut uint32 // without the SYN that has begun it
+	inListener              ilist.Node[halfOpen]
+	inUnanswered            limit.FairPlace[halfOpen]
+	segmentsIn, segmentsOut uint32 // the peer's first SYN does not count
 }
 
-// Dial sends a SYN. The opener learns the result. The errors are those of connect(2).
+// Dial sends a SYN, and later reports the result of the handshake to opener. It returns the errors
+// of connect(2).
 func (ep *Endpoint) Dial(to tcpip.FullAddress, opener Opener) error {
 	if ep.state != tcp.StateInitial && ep.state != tcp.StateBound {
 		return ep.ConnectError()
@@ -107,7 +117,9 @@ func (ep *Endpoint) Dial(to tcpip.FullAddress, opener Opener) error {
 }
 
 func (ep *Endpoint) dial(to tcpip.FullAddress, opener Opener) error {
-	fs, from, peer := ep.fs, ep.local, gv.IP(to.Addr)
+	fs := ep.fs
+	from := ep.local
+	peer := gv.IP(to.Addr)
 	switch {
 	case from.Addr.Len() == header.IPv4AddressSize && peer.Is6():
 		return syscall.EINVAL
@@ -116,12 +128,17 @@ func (ep *Endpoint) dial(to tcpip.FullAddress, opener Opener) error {
 	case from.NIC != 0 && to.NIC != 0 && from.NIC != to.NIC:
 		return syscall.EHOSTUNREACH
 	}
-	o := &opening{ep: ep, nic: cmp.Or(from.NIC, to.NIC), epoch: fs.epoch}
+	o := &halfOpen{ep: ep, nic: cmp.Or(from.NIC, to.NIC), epoch: fs.epoch}
 	r, err := fs.env.Route(bridge.RouteKey{NIC: o.nic, Local: from.Addr, Remote: gv.Address(peer)})
 	if err != nil {
 		return err
 	}
-	id := stack.TransportEndpointID{LocalAddress: r.LocalAddress(), LocalPort: from.Port, RemoteAddress: r.RemoteAddress(), RemotePort: to.Port}
+	id := stack.TransportEndpointID{
+		LocalAddress:  r.LocalAddress(),
+		LocalPort:     from.Port,
+		RemoteAddress: r.RemoteAddress(),
+		RemotePort:    to.Port,
+	}
 	reuses := bool(setOr(ep, api.ReuseAddr(false)))
 	if from.Port == 0 {
 		id.LocalPort, o.hold = fs.choosePort(id, r.OutgoingNIC(), reuses)
@@ -139,12 +156,14 @@ func (ep *Endpoint) dial(to tcpip.FullAddress, opener Opener) error {
 	return nil
 }
 
-// Answer accepts a SYN that has arrived on an interface without a listener, and sends the SYN-ACK. The endpoint gets the options
-// of like. The opener learns the result.
-func (ep *Endpoint) Answer(id stack.TransportEndpointID, nic tcpip.NICID, synHeader []byte, like *Endpoint, opener Opener) error {
+// Answer accepts a SYN that has arrived on interface nic without a listener, and sends the SYN-ACK.
+// The endpoint copies the options of like. It later reports the result of the handshake to opener.
+func (ep *Endpoint) Answer(
+	id stack.TransportEndpointID, nic tcpip.NICID, synHeader []byte, like *Endpoint, opener Opener,
+) error {
 	fs := ep.fs
 	ep.options = append(ep.options[:0], like.options...)
-	o := &opening{ep: ep, key: bridge.KeyOf(id), nic: nic, epoch: fs.epoch}
+	o := &halfOpen{ep: ep, key: bridge.KeyOf(id), nic: nic, epoch: fs.epoch}
 	r, err := fs.routeOf(&o.key, nic)
 	if err != nil {
 		return err
@@ -158,38 +177,50 @@ func (ep *Endpoint) Answer(id stack.TransportEndpointID, nic tcpip.NICID, synHea
 	return nil
 }
 
-func (ep *Endpoint) begin(o *opening, opener Opener) {
+func (ep *Endpoint) begin(o *halfOpen, opener Opener) {
 	id := o.key.ID()
-	ep.opening, ep.opener = o, opener
+	ep.halfOpen = o
+	ep.opener = opener
 	ep.local = tcpip.FullAddress{NIC: o.nic, Addr: id.LocalAddress, Port: id.LocalPort}
 	ep.peer = tcpip.FullAddress{NIC: o.nic, Addr: id.RemoteAddress, Port: id.RemotePort}
 	o.begin()
 }
 
-// setPath gives the opening its addresses, and a route that it releases.
-func (o *opening) setPath(id stack.TransportEndpointID, r *stack.Route) {
+// setPath sets the addresses and the route of the handshake, which takes ownership of r.
+func (o *halfOpen) setPath(id stack.TransportEndpointID, r *stack.Route) {
 	o.key = bridge.KeyOf(id)
-	o.path = bridge.Path{Route: r, SrcPort: id.LocalPort, DstPort: id.RemotePort, TTL: uint8(setOr(o.ep, api.TTL(0)))}
-	o.path.DSCP = uint8(setOr(o.ep, api.DSCP(0)))
+	o.path = bridge.Path{
+		Route:   r,
+		SrcPort: id.LocalPort,
+		DstPort: id.RemotePort,
+		TTL:     uint8(setOr(o.ep, api.TTL(0))),
+		DSCP:    uint8(setOr(o.ep, api.DSCP(0))),
+	}
 }
 
-func (o *opening) offer() tcpconn.Offer {
-	ep, d, r := o.ep, &o.ep.fs.handshakes.Defaults, o.path.Route
+func (o *halfOpen) offer() tcpconn.Offer {
+	ep := o.ep
+	d := &ep.fs.handshakes.Defaults
+	r := o.path.Route
 	mss := int(r.MTU()) - header.TCPMinimumSize
 	return tcpconn.Offer{
-		MSS: min(mss, int(setOr(ep, api.MaxSegment(mss)))), IPv6: r.NetProto() == header.IPv6ProtocolNumber,
-		ReadBuffer: int(setOr(ep, api.ReadBuffer(d.ReadBuffer))), MaxReadBuffer: d.MaxBuffer,
-		UserTimeout: time.Duration(setOr(ep, api.UserTimeout(0))), ECN: bool(setOr(ep, api.ECN(false))),
+		MSS:           min(mss, int(setOr(ep, api.MaxSegment(mss)))),
+		IPv6:          r.NetProto() == header.IPv6ProtocolNumber,
+		ReadBuffer:    int(setOr(ep, api.ReadBuffer(d.ReadBuffer))),
+		MaxReadBuffer: d.MaxBuffer,
+		UserTimeout:   time.Duration(setOr(ep, api.UserTimeout(0))),
+		ECN:           bool(setOr(ep, api.ECN(false))),
 	}
 }
 
-// begin enters the opening into its Set, and sends its SYN.
-func (o *opening) begin() {
+// begin adds the handshake to its Set, and sends its SYN or SYN-ACK.
+func (o *halfOpen) begin() {
 	fs := o.ep.fs
-	if next, ok := fs.numbers.reopened.take(&o.key); ok {
+	next, ok := fs.numbers.reopened.take(&o.key)
+	if ok {
 		o.StartAbove(next)
 	}
-	fs.handshakes.openings[o.key] = o
+	fs.handshakes.halfOpens[o.key] = o
 	if o.IsPassive() {
 		fs.handshakes.HalfOpen++
 	}
@@ -198,22 +229,27 @@ func (o *opening) begin() {
 	o.send()
 }
 
-func (o *opening) expire() {
-	if !o.Tick(o.ep.fs.clock.Present()) {
+func (o *halfOpen) expire() {
+	isAlive := o.Tick(o.ep.fs.clock.Present())
+	if !isAlive {
 		o.fail(syscall.ETIMEDOUT)
 		return
 	}
-	if l := o.ep.listener; l != nil && l.thinOut(o) {
-		return
+	if l := o.ep.listener; l != nil {
+		evicted := l.thinOut(o)
+		if evicted {
+			return
+		}
 	}
 	o.timer.Set(o.Deadline(), false)
 	o.send()
 }
 
 // send sends the segment that is due.
-func (o *opening) send() {
+func (o *halfOpen) send() {
 	fs, p := o.ep.fs, &o.path
-	if !o.Next(&fs.out, fs.clock.Present()) {
+	hasSegment := o.Next(&fs.out, fs.clock.Present())
+	if !hasSegment {
 		return
 	}
 	if o.epoch != fs.epoch {
@@ -225,10 +261,11 @@ func (o *opening) send() {
 	fs.sendAlone(p)
 }
 
-// sendAlone sends fs.out for a connection that has no flow. If the device is full, the segment goes through gVisor's
-// IP layer, and the bridge queues it.
+// sendAlone sends fs.out for a connection that has no flow. If the device is full, the segment goes
+// through gVisor's IP layer, and the bridge queues it.
 func (fs *Set) sendAlone(p *bridge.Path) {
-	if p.Resolve(fs.env.Link(p.Route.OutgoingNIC())) && p.IsIdle() {
+	hasBridge := p.Resolve(fs.env.Link(p.Route.OutgoingNIC()))
+	if hasBridge && p.IsIdle() {
 		fs.packetsOut++
 	} else {
 		p.Resolve(nil)
@@ -236,7 +273,7 @@ func (fs *Set) sendAlone(p *bridge.Path) {
 	p.Send(&fs.out, header.TCPDefaultMSS)
 }
 
-func (o *opening) receive(s *tcpconn.Segment) {
+func (o *halfOpen) receive(s *tcpconn.Segment) {
 	fs, l := o.ep.fs, o.ep.listener
 	if l != nil && l.Supersedes(&o.HalfOpen, o.key.Words(), s, fs.clock.Present()) {
 		o.fail(nil)
@@ -244,10 +281,16 @@ func (o *opening) receive(s *tcpconn.Segment) {
 		return
 	}
 	verdict := o.Receive(s, fs.clock.Present())
-	if verdict == tcpconn.Opened && (l == nil || o.admit()) {
-		o.end()
-		o.establish(s)
-		return
+	if verdict == tcpconn.Opened {
+		admitted := true
+		if l != nil {
+			admitted = o.admit()
+		}
+		if admitted {
+			o.end()
+			o.establish(s)
+			return
+		}
 	}
 	o.segmentsIn++
 	fs.countReceived(s)
@@ -263,58 +306,76 @@ func (o *opening) receive(s *tcpconn.Segment) {
 	}
 }
 
-// countReceived counts a segment that no flow gets.
+// countReceived counts a segment that no flow receives.
 func (fs *Set) countReceived(s *tcpconn.Segment) {
-	if fs.shared.SegmentsIn++; s.Flags&tcpconn.RST != 0 {
+	fs.shared.SegmentsIn++
+	if s.Flags&tcpconn.RST != 0 {
 		fs.shared.Resets++
 	}
 }
 
-// end removes the opening from its Set and its endpoint.
-func (o *opening) end() {
+// end removes the handshake from its Set and its endpoint.
+func (o *halfOpen) end() {
 	o.timer.Stop()
-	delete(o.ep.fs.handshakes.openings, o.key)
+	delete(o.ep.fs.handshakes.halfOpens, o.key)
 	if o.IsPassive() {
 		o.ep.fs.handshakes.HalfOpen--
 	}
 	if l := o.ep.listener; l != nil {
 		l.Forget()
 		l.unanswered.Remove(&o.inUnanswered)
-		l.openings.Remove(&o.inListener)
+		l.halfOpens.Remove(&o.inListener)
 	}
-	o.ep.opening = nil
+	o.ep.halfOpen = nil
 }
 
-// abort is fail with a reset, if the peer needs one.
-func (o *opening) abort(err error) {
+// abort is like fail, but first sends a reset if the peer needs one.
+func (o *halfOpen) abort(err error) {
 	o.Abort()
 	o.send()
 	o.fail(err)
 }
 
-// fail ends a handshake without a flow.
-func (o *opening) fail(err error) {
+// fail terminates a handshake without creating a flow. Unless the endpoint is a listener, it
+// reports err.
+func (o *halfOpen) fail(err error) {
 	ep := o.ep
 	o.end()
 	ep.fs.ports.Release(&o.key, o.hold)
-	if o.path.Route.Release(); ep.listener == nil {
+	o.path.Route.Release()
+	if ep.listener == nil {
 		ep.fs.handshakes.Failed++
-		ep.state, ep.connectErr, ep.err = tcp.StateError, err, err
+		ep.state = tcp.StateError
+		ep.connectErr = err
+		ep.err = err
 		ep.opener.Wake()
 	}
 }
 
-// establish makes the flow of a handshake that the segment last has ended.
-func (o *opening) establish(last *tcpconn.Segment) {
-	ep, fs, id := o.ep, o.ep.fs, o.key.ID()
+// establish creates the flow of a completed handshake. last is the segment that has completed it.
+func (o *halfOpen) establish(last *tcpconn.Segment) {
+	ep := o.ep
+	fs := ep.fs
+	id := o.key.ID()
 	if o.hold == binding.NotHeld {
 		o.hold = fs.ports.Reserve(id, bool(setOr(ep, api.ReuseAddr(true)))) // a listener has the option by default
 		fs.handshakes.Passive++
 	}
 	fs.handshakes.lastNumber++
-	f := fs.newFlows.New() // a literal would be built on the stack, which each handler that runs a turn would have to grow
-	f.fs, f.number, f.key, f.nic, f.hold, f.path, f.epoch = fs, fs.handshakes.lastNumber, o.key, o.nic, o.hold, o.path, o.epoch
-	f.resolvedAt, f.handshakeIn, f.handshakeOut = fs.clock.Present()-int64(resolveInterval), o.segmentsIn, o.segmentsOut
+	// A composite literal would be built on the goroutine's stack, which every handler that runs a
+	// turn would then have to grow.
+	f := fs.newFlows.New()
+	f.fs = fs
+	f.number = fs.handshakes.lastNumber
+	f.key = o.key
+	f.nic = o.nic
+	f.hold = o.hold
+	f.path = o.path
+	f.epoch = o.epoch
+	f.resolvedAt = fs.clock.Present() - int64(resolveInterval)
+	f.handshakeIn = o.segmentsIn
+	f.handshakeOut = o.segmentsOut
+
 	h := o.Agreed(last, fs.clock.Present())
 	h.PathMSS = f.followPathMTU()
 	fs.initFlow(f, h)
@@ -338,10 +399,21 @@ func (o *opening) establish(last *tcpconn.Segment) {
 	f.send(tcpconn.AckNow)
 }
 
-// initFlow gives a flow its connection, with the default options.
+// initFlow initializes the connection of a flow, with the default options.
 func (fs *Set) initFlow(f *Flow, h tcpconn.Handshake) {
-	d, now := &fs.handshakes.Defaults, fs.clock.Present()
-	f.fs, f.timerAt, f.linger, h.Congestion = fs, timers.Never, -1, d.Congestion
-	f.conn.Init(h, tcpconn.Options{ReadBuffer: d.ReadBuffer, WriteBuffer: d.WriteBuffer, MaxReadBuffer: d.MaxBuffer, MaxWriteBuffer: d.MaxBuffer}, &fs.shared, now)
-	f.conn.SetKeepAlive(tcpconn.KeepAlive{Idle: 2 * time.Hour, Interval: 75 * time.Second, Count: 9}, now) // Linux's
+	d := &fs.handshakes.Defaults
+	now := fs.clock.Present()
+	f.fs = fs
+	f.timerAt = timers.Never
+	f.linger = -1
+	h.Congestion = d.Congestion
+	options := tcpconn.Options{
+		ReadBuffer:     d.ReadBuffer,
+		WriteBuffer:    d.WriteBuffer,
+		MaxReadBuffer:  d.MaxBuffer,
+		MaxWriteBuffer: d.MaxBuffer,
+	}
+	f.conn.Init(h, options, &fs.shared, now)
+	// These are Linux's defaults.
+	f.conn.SetKeepAlive(tcpconn.KeepAlive{Idle: 2 * time.Hour, Interval: 75 * time.Second, Count: 9}, now)
 }

@@ -100,8 +100,8 @@ func TestTimeoutFreesThePort(t *testing.T) {
 		t.Fatalf("before its timeout the dial is in state %v", ep.State())
 	}
 	r.pass(1)
-	if err := ep.ConnectError(); err != syscall.ETIMEDOUT || len(r.client.set.handshakes.openings) != 0 {
-		t.Errorf("the dial ends with %v, and the client has %v", err, r.client.set.handshakes.openings)
+	if err := ep.ConnectError(); err != syscall.ETIMEDOUT || len(r.client.set.handshakes.halfOpens) != 0 {
+		t.Errorf("the dial ends with %v, and the client has %v", err, r.client.set.handshakes.halfOpens)
 	}
 	local := ep.LocalAddress()
 	key := bridge.KeyOf(stack.TransportEndpointID{LocalAddress: local.Addr, RemoteAddress: serverAddr.Addr, RemotePort: serverAddr.Port})

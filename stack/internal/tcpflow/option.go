@@ -11,7 +11,7 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 )
 
-// inherit gives a flow the options of the endpoint that has opened it.
+// inherit copies the options of ep, which has opened the flow, to the flow.
 func (f *Flow) inherit(ep *Endpoint) {
 	if len(ep.options) == 0 {
 		return
@@ -39,7 +39,8 @@ func (f *Flow) setOption(o api.Option) error {
 	case api.NoDelay:
 		f.conn.Nagle = !bool(o)
 	case api.KeepAlive:
-		f.conn.SetKeepAlive(tcpconn.KeepAlive(mergeKeepAlive(o, api.KeepAlive(f.conn.KeepAlive()))), f.now())
+		merged := mergeKeepAlive(o, api.KeepAlive(f.conn.KeepAlive()))
+		f.conn.SetKeepAlive(tcpconn.KeepAlive(merged), f.now())
 	case api.Linger:
 		f.linger = max(o, -1)
 	case api.UserTimeout:
@@ -56,7 +57,11 @@ func (f *Flow) setOption(o api.Option) error {
 	case api.DSCP:
 		f.path.DSCP = uint8(o)
 	case api.Congestion:
-		if string(o) != f.conn.Stats().Congestion && !f.conn.SetCongestion(string(o), f.now()) {
+		if string(o) == f.conn.Stats().Congestion {
+			return nil
+		}
+		isKnown := f.conn.SetCongestion(string(o), f.now())
+		if !isKnown {
 			return syscall.ENOENT
 		}
 	case api.ReuseAddr, api.MaxSegment, api.ECN: // they matter before the handshake only
@@ -68,10 +73,16 @@ func (f *Flow) setOption(o api.Option) error {
 
 // mergeKeepAlive returns k with the values of old in its zero fields.
 func mergeKeepAlive(k, old api.KeepAlive) api.KeepAlive {
-	return api.KeepAlive{On: k.On, Idle: cmp.Or(k.Idle, old.Idle), Interval: cmp.Or(k.Interval, old.Interval), Count: cmp.Or(k.Count, old.Count)}
+	return api.KeepAlive{
+		On:       k.On,
+		Idle:     cmp.Or(k.Idle, old.Idle),
+		Interval: cmp.Or(k.Interval, old.Interval),
+		Count:    cmp.Or(k.Count, old.Count),
+	}
 }
 
-// Linger returns that option without an allocation. It is -1 if the option is off.
+// Linger returns the value of api.Linger, or -1 if the option is off. Unlike Option, it does not
+// allocate.
 func (f *Flow) Linger() api.Linger { return f.linger }
 
 // Option returns the value of an option.

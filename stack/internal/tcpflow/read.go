@@ -10,23 +10,28 @@ import (
 )
 
 const (
-	// bulkBytes is how many bytes make a turn part of a bulk transfer: the reads that it has filled complete before more
-	// frames are received. A single GSO packet of such a transfer is usually longer.
+	// bulkBytes is how many received bytes make a turn part of a bulk transfer. The reads that such
+	// a turn has filled complete before more frames are received. A single GSO packet of a bulk
+	// transfer is usually longer.
 	bulkBytes = 32 << 10
-	// maxTurnBytes is the most memory, in bytes, that a read without buffers gets for a turn.
+	// maxTurnBytes limits the memory, in bytes, that a turn allocates for a read without buffers.
 	maxTurnBytes = 64 << 10
 )
 
-// waitingRead is the first waiting read of a flow, as a writer.
+// waitingRead is the first pending read of a flow, as an io.Writer.
 type waitingRead Flow
 
-// Write copies the next bytes of the stream from a frame into the read, as far as that has room. The read
-// completes when the turn has received its frames, so it gets the bytes of all of them.
+// Write copies the next bytes of the stream from a frame into the read, as far as the read has
+// room. The read completes only when the turn has received all its frames, so that it returns the
+// bytes of all of them.
 func (r *waitingRead) Write(b []byte) (int, error) {
 	f := (*Flow)(r)
 	if f.filled == 0 {
-		if f.reader == nil && !f.takeOp() {
-			return 0, io.ErrShortWrite
+		if f.reader == nil {
+			found := f.takeOp()
+			if !found {
+				return 0, io.ErrShortWrite
+			}
 		}
 		f.room = f.reader.Alloc(min(max(f.fs.arriving, f.lastTurnBytes), maxTurnBytes))
 		f.fs.filled = append(f.fs.filled, f)
@@ -40,12 +45,14 @@ func (f *Flow) setReader(r direct.Reader) {
 	if f.reader != nil {
 		f.fs.readers--
 	}
-	if f.reader = r; r != nil {
+	f.reader = r
+	if r != nil {
 		f.fs.readers++
 	}
 }
 
-// takeOp makes the first op that waits the flow's reader, unless that op has no room.
+// takeOp makes the owner's first pending read the flow's reader. It returns false if there is no
+// such read, or if the read has no room.
 func (f *Flow) takeOp() bool {
 	if f.owner == nil {
 		return false
@@ -58,7 +65,7 @@ func (f *Flow) takeOp() bool {
 }
 
 func hasRoom(op *api.Op) bool {
-	return len(op.Bufs) > 0 && len(op.Bufs[0]) > 0 || op.Bufs == nil && op.Alloc != nil
+	return (len(op.Bufs) > 0 && len(op.Bufs[0]) > 0) || (op.Bufs == nil && op.Alloc != nil)
 }
 
 // An opReader is an op as a direct.Reader.
@@ -77,8 +84,9 @@ func (r *opReader) Filled(n int) {
 
 func (r *opReader) Op() any { return (*api.Op)(r) }
 
-// BeginRead gives r the stored bytes, or makes r the flow's reader, which gets the next bytes that arrive. It returns false
-// if the flow has a reader, or if the result is an error or EOF.
+// BeginRead completes r with the buffered bytes. If no bytes are buffered, r becomes the flow's
+// reader, and receives the next bytes that arrive. BeginRead returns false, and does nothing, if
+// the flow already has a reader, or if the result would be an error or EOF.
 func (f *Flow) BeginRead(r direct.Reader) bool {
 	switch {
 	case f.reader != nil:
@@ -96,14 +104,14 @@ func (f *Flow) BeginRead(r direct.Reader) bool {
 	return true
 }
 
-// HasReader reports whether a read waits in the flow.
+// HasReader reports whether a read is pending in the flow.
 func (f *Flow) HasReader() bool { return f.reader != nil }
 
-// HasEmptyReader reports whether a read waits in the flow, and has no bytes yet.
+// HasEmptyReader reports whether a read is pending in the flow, and has received no bytes yet.
 func (f *Flow) HasEmptyReader() bool { return f.reader != nil && f.filled == 0 }
 
-// EndReader completes the flow's reader if that has bytes. Otherwise it removes the reader, and returns the op that replaces
-// it, if there is one. The flow must have a reader.
+// EndReader completes the flow's reader if the reader has received bytes. Otherwise it removes the
+// reader, and returns the op that replaces it, if there is one. The flow must have a reader.
 func (f *Flow) EndReader() *api.Op {
 	if f.filled > 0 {
 		f.completeRead()
@@ -120,8 +128,9 @@ func (f *Flow) IsReadable() bool { return f.conn.IsReadable() }
 // Unread returns how many bytes are queued for reading.
 func (f *Flow) Unread() int { return f.conn.Unread() }
 
-// OwesWindowUpdate reports whether reads have opened the window so far that the peer should learn of it now.
-func (f *Flow) OwesWindowUpdate() bool { return f.conn.AckNeed() >= tcpconn.AckSoon }
+// NeedsWindowUpdate reports whether reads have opened the window so far that the peer should be
+// told now.
+func (f *Flow) NeedsWindowUpdate() bool { return f.conn.AckNeed() >= tcpconn.AckSoon }
 
 // ReadOp executes a read, and returns false if it has to wait.
 func (f *Flow) ReadOp(op *api.Op) (done bool) {
@@ -134,7 +143,9 @@ func (f *Flow) ReadOp(op *api.Op) (done bool) {
 	w := opbuf.SinkOf(op, f.conn.Unread())
 	w.Allocate()
 	err := f.readInto(&w)
-	if op.N, op.EOF = w.Len(), err == io.EOF; !op.EOF {
+	op.N = w.Len()
+	op.EOF = err == io.EOF
+	if !op.EOF {
 		op.Err = err
 	}
 	f.recordRead(w.Len())
@@ -157,8 +168,8 @@ func (fs *Set) CompleteReads() {
 	fs.filled, fs.turnBytes = fs.filled[:0], 0
 }
 
-// completeRead adds the bytes of the flow's buffer to its reader, such as those behind a gap that the turn has filled, and
-// completes the reader.
+// completeRead completes the flow's reader. It first adds the bytes from the receive buffer, such
+// as the bytes behind a gap that the turn has filled.
 func (f *Flow) completeRead() {
 	r, n := f.reader, f.filled
 	if f.conn.Unread() > 0 {
@@ -177,22 +188,24 @@ func (f *Flow) completeRead() {
 	r.Filled(n)
 }
 
-// readInto moves received bytes to w. It returns the error of the connection if there are none.
+// readInto moves received bytes to w. If there are none, it returns the error of the connection.
 func (f *Flow) readInto(w *opbuf.Sink) error {
 	for {
 		n, err := f.conn.Read(w.Next(), f.now())
-		if w.Advance(n); n == 0 || f.conn.Unread() == 0 {
+		w.Advance(n)
+		if n == 0 || f.conn.Unread() == 0 {
 			return err
 		}
 	}
 }
 
-// recordRead follows a read of n bytes.
+// recordRead updates the flow after a read of n bytes, and schedules a window update if one is
+// needed.
 func (f *Flow) recordRead(n int) {
 	f.lastTurnBytes = n + f.conn.Unread()
 	f.owner.DidRead(f.now())
 	f.countMemory()
-	if f.OwesWindowUpdate() {
+	if f.NeedsWindowUpdate() {
 		f.markDue()
 	}
 }

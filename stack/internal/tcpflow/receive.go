@@ -21,10 +21,15 @@ func (fs *Set) Receive(br *bridge.Bridge, key *bridge.FlowKey, s *tcpconn.Segmen
 	if f == nil {
 		return fs.receiveEarly(br, key, s)
 	}
-	if (f.rxBridge != br || f.epoch != fs.epoch) && !f.mayArriveOn(br) {
-		return false
+	if f.rxBridge != br || f.epoch != fs.epoch {
+		allowed := f.mayArriveOn(br)
+		if !allowed {
+			return false
+		}
 	}
-	if fs.arriving = s.Len; !f.receive(s, (*waitingRead)(f)) {
+	fs.arriving = s.Len
+	taken = f.receive(s, (*waitingRead)(f))
+	if !taken {
 		return false
 	}
 	fs.packetsIn++
@@ -32,14 +37,20 @@ func (fs *Set) Receive(br *bridge.Bridge, key *bridge.FlowKey, s *tcpconn.Segmen
 	return true
 }
 
-// receiveEarly is Receive for a segment of a handshake or of a remnant. The segment must not overtake diverted ones.
+// receiveEarly is the part of Receive for a segment without a flow, which may belong to a
+// handshake, a connection in TIME-WAIT or a listener. The segment must not overtake diverted
+// segments.
 func (fs *Set) receiveEarly(br *bridge.Bridge, key *bridge.FlowKey, s *tcpconn.Segment) (taken bool) {
 	if fs.closed || len(fs.diverted) > 0 || !br.HasValidAddresses(key) {
 		return false
 	}
-	if o := fs.handshakes.openings[*key]; o != nil {
+	if o := fs.handshakes.halfOpens[*key]; o != nil {
 		o.receive(s)
-	} else if !fs.receiveLate(key, s) {
+		fs.packetsIn++
+		return true
+	}
+	taken = fs.receiveTimeWait(key, s)
+	if !taken {
 		l, _ := fs.findListener(key, br.NIC())
 		if l == nil || !fs.env.AdmitsEarly(gv.IP(key.ID().RemoteAddress), s.Flags&tcpconn.ACK == 0) {
 			return false
@@ -50,7 +61,8 @@ func (fs *Set) receiveEarly(br *bridge.Bridge, key *bridge.FlowKey, s *tcpconn.S
 	return true
 }
 
-// findListener returns the listener for a segment to one of the host's addresses, or nil. exists reports whether gVisor has one.
+// findListener returns the listener for a segment to one of the host's addresses, or nil. exists
+// reports whether gVisor's tables have a listener for the segment.
 func (fs *Set) findListener(key *bridge.FlowKey, nic tcpip.NICID) (l *Endpoint, exists bool) {
 	if !fs.handshakes.on {
 		return nil, false
@@ -60,8 +72,9 @@ func (fs *Set) findListener(key *bridge.FlowKey, nic tcpip.NICID) (l *Endpoint, 
 	return fs.handshakes.listeners[at], at != nil
 }
 
-// mayArriveOn reports whether a packet of the flow may bypass the IP layer. Without the check of the bridge, a host on one
-// network could forge segments of a peer on another.
+// mayArriveOn reports whether the flow's packets from br may bypass the IP layer, and caches a
+// positive result. Without this check, a host on one network could forge segments of a peer on
+// another network.
 func (f *Flow) mayArriveOn(br *bridge.Bridge) bool {
 	f.followRoutes()
 	if br.HasValidAddresses(&f.key) {
@@ -70,12 +83,14 @@ func (f *Flow) mayArriveOn(br *bridge.Bridge) bool {
 	return f.rxBridge == br
 }
 
-// receive steps the flow with a segment. It returns false if the connection is over.
+// receive passes a segment to the flow's connection, which copies the payload to read if it can. It
+// returns false if the connection has terminated, and the segment is for whatever follows it.
 func (f *Flow) receive(s *tcpconn.Segment, read io.Writer) bool {
 	if f.conn.Refuses() && s.Len > 0 {
 		f.sendBeforeReset()
 	}
-	now, acked := f.fs.clock.Present(), f.conn.Acked()
+	now := f.fs.clock.Present()
+	acked := f.conn.Acked()
 	f.followLevel()
 	taken := f.conn.Receive(s, read, now)
 	f.countMemory()
@@ -90,7 +105,7 @@ func (f *Flow) receive(s *tcpconn.Segment, read io.Writer) bool {
 		}
 		f.markChanged()
 		f.remove() // before a SYN opens a connection with its addresses
-	case f.conn.AckNeed() == tcpconn.AckLater && !f.conn.MaySend(): // it has nothing to send when TCP settles
+	case f.conn.AckNeed() == tcpconn.AckLater && !f.conn.MaySend(): // Set.Send would send nothing
 		f.endStep()
 		f.notify()
 	case f.conn.AckNeed() == tcpconn.AckNow:
@@ -104,7 +119,7 @@ func (f *Flow) receive(s *tcpconn.Segment, read io.Writer) bool {
 
 // Divert implements iplayer.Diverter.
 func (fs *Set) Divert(p iplayer.Diverted) (taken bool) {
-	if fs.closed || !fs.handshakes.on && !fs.Has(p.ID) {
+	if fs.closed || (!fs.handshakes.on && !fs.Has(p.ID)) {
 		return false
 	}
 	fs.diverting.Lock()
@@ -122,7 +137,7 @@ func (fs *Set) HasDiverted() bool { return len(fs.diverted) > 0 }
 func (fs *Set) ReceiveDiverted() {
 	n := len(fs.diverted)
 	fs.env.Diverted(false)
-	for _, p := range fs.diverted[:n] { // answers to this host are appended meanwhile
+	for _, p := range fs.diverted[:n] { // replies to this host are appended meanwhile
 		fs.receiveDiverted(p)
 		p.DecRef()
 	}
@@ -130,16 +145,27 @@ func (fs *Set) ReceiveDiverted() {
 }
 
 func (fs *Set) receiveDiverted(p iplayer.Diverted) {
-	s, key, payload := &fs.divertedSegment, bridge.KeyOf(p.ID), p.Data().ToBuffer()
+	s := &fs.divertedSegment
+	key := bridge.KeyOf(p.ID)
+	payload := p.Data().ToBuffer()
 	defer payload.Release()
 	s.ParseHeader(p.Header())
 	tos, _ := p.Network().TOS()
-	s.ECN, s.Len, s.Payload = tcpconn.CodepointOf(tos), int(payload.Size()), s.Payload[:0]
+	s.ECN = tcpconn.CodepointOf(tos)
+	s.Len = int(payload.Size())
+	s.Payload = s.Payload[:0]
 	payload.Apply(func(v *buffer.View) { s.Payload = append(s.Payload, v.AsSlice()) })
-	if f := fs.table.find(&key); f != nil && f.receive(s, nil) || fs.receiveLate(&key, s) {
+	if f := fs.table.find(&key); f != nil {
+		taken := f.receive(s, nil)
+		if taken {
+			return
+		}
+	}
+	taken := fs.receiveTimeWait(&key, s)
+	if taken {
 		return
 	}
-	if o := fs.handshakes.openings[key]; o != nil {
+	if o := fs.handshakes.halfOpens[key]; o != nil {
 		o.receive(s)
 		return
 	}
@@ -153,12 +179,14 @@ func (fs *Set) receiveDiverted(p iplayer.Diverted) {
 	}
 }
 
-// Error implements iplayer.Diverter. The timer brings the error into a turn. Any error but "packet too big" ends a handshake,
-// as on Linux, but not a connection (RFC 5461, section 4).
+// Error implements iplayer.Diverter. It uses a timer to handle the ICMP error within a turn. Any
+// error except "packet too big" aborts a handshake, as on Linux, but not a connection (RFC 5461,
+// section 4).
 func (fs *Set) Error(id stack.TransportEndpointID, seq uint32, e stack.TransportError, err syscall.Errno) {
-	key, isTooBig := bridge.KeyOf(id), e.Kind() == stack.PacketTooBigTransportError
+	key := bridge.KeyOf(id)
+	isTooBig := e.Kind() == stack.PacketTooBigTransportError
 	fs.clock.ForStack().AfterFunc(0, func() {
-		switch o := fs.handshakes.openings[key]; {
+		switch o := fs.handshakes.halfOpens[key]; {
 		case o == nil || !o.Quotes(seq):
 		case isTooBig:
 			fs.ip.RecordPathMTU(fs.st, id.RemoteAddress, e)

@@ -8,12 +8,14 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// EndTimeWait ends the connection with these addresses if it is in TIME-WAIT and has used
-// timestamps, so that a dial can have the addresses. It reports whether it has ended a connection.
+// EndTimeWait terminates the connection with these addresses if it is in TIME-WAIT and has used
+// timestamps, so that a dial can reuse the addresses. It reports whether it has terminated a
+// connection.
 func (fs *Set) EndTimeWait(id stack.TransportEndpointID) bool {
 	key := bridge.KeyOf(id)
 	if f := fs.table.find(&key); f != nil {
-		if !f.conn.EndTimeWait() {
+		ended := f.conn.EndTimeWait()
+		if !ended {
 			return false
 		}
 		fs.numbers.reopened.add(key, f.conn.SendNext())
@@ -21,17 +23,18 @@ func (fs *Set) EndTimeWait(id stack.TransportEndpointID) bool {
 		f.remove()
 		return true
 	}
-	m := fs.timeWaits.remnants.find(key)
+	m := fs.timeWaits.queue.find(key)
 	if m == nil {
 		return false
 	}
 	conn := &fs.timeWaits.conn
 	m.Restore(conn, &fs.shared)
-	if !conn.EndTimeWait() {
+	ended := conn.EndTimeWait()
+	if !ended {
 		return false
 	}
 	fs.numbers.reopened.add(key, conn.SendNext())
-	fs.endRemnant(m)
+	fs.removeTimeWait(m)
 	return true
 }
 

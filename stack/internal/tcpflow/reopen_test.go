@@ -12,8 +12,8 @@ import (
 // last sequence number. No time passes here, so the clock alone would repeat the first number.
 func TestReopenedConnectionStartsAboveTheOldOne(t *testing.T) {
 	for _, waiter := range []string{"server", "client"} {
-		for _, isRemnant := range []bool{true, false} {
-			t.Run(fmt.Sprintf("%s/remnant=%t", waiter, isRemnant), func(t *testing.T) {
+		for _, isCompact := range []bool{true, false} {
+			t.Run(fmt.Sprintf("%s/compact=%t", waiter, isCompact), func(t *testing.T) {
 				r := newRig(t, plenty)
 				client, server := r.connect()
 				first, second := server, client
@@ -30,7 +30,7 @@ func TestReopenedConnectionStartsAboveTheOldOne(t *testing.T) {
 					t.Fatalf("the %s is in state %v", waiter, first.State())
 				}
 				last := first.conn.SendNext()
-				if isRemnant {
+				if isCompact {
 					first.Release()
 				}
 				r.pass(2e6) // so that the SYN has a new timestamp

@@ -13,14 +13,16 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// send sends what the flow may send, as far as the device has room, and an ACK if that is at least as
-// urgent as need. It follows each change of the connection, and reports whether it has sent something.
+// send sends the flow's segments as far as the device has room, and an ACK if that is at least as
+// urgent as need. It reports whether it has sent a segment. Call it after each change of the
+// connection.
 func (f *Flow) send(need tcpconn.AckNeed) (sent bool) {
 	if f.path.Route == nil {
 		f.countMemory() // a close has dropped the unread bytes
 		return false
 	}
-	if f.blocked = false; f.conn.MaySend() || f.conn.AckNeed() >= need {
+	f.blocked = false
+	if f.conn.MaySend() || f.conn.AckNeed() >= need {
 		sent = f.transmit(need)
 	}
 	f.countMemory()
@@ -37,14 +39,18 @@ func (f *Flow) endStep() {
 	if f.conn.InTimeWaitOrOrphaned() || f.conn.IsDueBefore(f.timerAt) {
 		f.armTimer()
 	}
-	if owes := f.conn.AckNeed() != tcpconn.NoAck && !f.blocked; owes != f.owes { // a blocked flow waits in its line instead
-		f.setOwes(owes)
+	// A blocked flow sends its ACK from its wait queue instead.
+	ackPending := f.conn.AckNeed() != tcpconn.NoAck && !f.blocked
+	if ackPending != f.ackPending {
+		f.setAckPending(ackPending)
 	}
 	if f.conn.State() == tcpconn.TimeWait {
-		f.shrink()
+		f.enterTimeWait()
 	}
 }
 
+// transmit sends segments until the connection has no more, or blocks the flow if the device is
+// full. It reports whether it has sent a segment.
 func (f *Flow) transmit(need tcpconn.AckNeed) (sent bool) {
 	fs := f.fs
 	now := fs.clock.Present()
@@ -52,13 +58,19 @@ func (f *Flow) transmit(need tcpconn.AckNeed) (sent bool) {
 		f.resolve(now)
 	}
 	for f.path.IsFree() {
-		if !f.conn.Next(&fs.out, now) && (f.conn.AckNeed() < need || !f.conn.NextAck(&fs.out, now)) {
+		hasSegment := f.conn.Next(&fs.out, now)
+		if !hasSegment && f.conn.AckNeed() >= need {
+			hasSegment = f.conn.NextAck(&fs.out, now)
+		}
+		if !hasSegment {
 			return sent
 		}
-		if f.path.Send(&fs.out, f.conn.MSS()); f.path.Bridge() != nil {
+		f.path.Send(&fs.out, f.conn.MSS())
+		if f.path.Bridge() != nil {
 			fs.packetsOut++
 		}
-		if sent = true; !f.conn.MaySend() && f.conn.AckNeed() < need {
+		sent = true
+		if !f.conn.MaySend() && f.conn.AckNeed() < need {
 			return true
 		}
 	}
@@ -66,46 +78,59 @@ func (f *Flow) transmit(need tcpconn.AckNeed) (sent bool) {
 	return sent
 }
 
-// setOwes records that the flow has begun or ceased to owe an ACK.
-func (f *Flow) setOwes(owes bool) {
+// setAckPending records whether the flow has a pending ACK. Call it only when that has changed.
+func (f *Flow) setAckPending(pending bool) {
 	fs := f.fs
-	if f.owes = owes; owes {
-		fs.owed++
-		fs.owing = append(fs.owing, f)
-	} else if fs.owed--; fs.owed == 0 {
-		for n := len(fs.owing) - 1; n >= 0; n-- { // most often there is one, and clear is a call
-			fs.owing[n] = nil
+	f.ackPending = pending
+	if pending {
+		fs.numPendingAcks++
+		fs.pendingAcks = append(fs.pendingAcks, f)
+		return
+	}
+	fs.numPendingAcks--
+	if fs.numPendingAcks == 0 {
+		// The slice usually has one element, for which this loop is faster than a call of clear.
+		for n := len(fs.pendingAcks) - 1; n >= 0; n-- {
+			fs.pendingAcks[n] = nil
 		}
-		fs.owing = fs.owing[:0]
+		fs.pendingAcks = fs.pendingAcks[:0]
 	}
 }
 
-// OwesAcks reports whether a flow has a pending ACK.
-func (fs *Set) OwesAcks() bool { return fs.owed > 0 }
+// HasPendingAcks reports whether any flow has a pending ACK.
+func (fs *Set) HasPendingAcks() bool { return fs.numPendingAcks > 0 }
 
-// Send lets the flows send that have changed, wait for a device, or owe an ACK that is at least as urgent as need. It notifies
-// their owners, and reports whether a flow has sent something.
+// Send sends the segments of the flows that have changed, that wait for a device, or whose pending
+// ACK is at least as urgent as need. It notifies their owners, and reports whether any flow has
+// sent a segment.
 func (fs *Set) Send(need tcpconn.AckNeed) bool {
-	return (len(fs.due) > 0 || fs.blocked.n > 0 || need == tcpconn.AckLater && fs.owed > 0) && fs.sendDue(need)
+	if len(fs.due) > 0 || fs.blocked.n > 0 || (need == tcpconn.AckLater && fs.numPendingAcks > 0) {
+		return fs.sendDue(need)
+	}
+	return false
 }
 
 func (fs *Set) sendDue(need tcpconn.AckNeed) (sent bool) {
 	if need == tcpconn.AckLater {
-		for _, f := range fs.owing {
-			if f.owes {
-				f.owes = false // endStep finds out again
+		for _, f := range fs.pendingAcks {
+			if f.ackPending {
+				f.ackPending = false // endStep finds out again
 				f.markDue()
 			}
 		}
-		clear(fs.owing)
-		fs.owing, fs.owed = fs.owing[:0], 0
+		clear(fs.pendingAcks)
+		fs.pendingAcks = fs.pendingAcks[:0]
+		fs.numPendingAcks = 0
 	}
-	sent = fs.blocked.n > 0 && fs.blocked.send(need, fs.epoch)
+	if fs.blocked.n > 0 {
+		sent = fs.blocked.send(need, fs.epoch)
+	}
 	for i := 0; i < len(fs.due); i++ {
 		f := fs.due[i]
 		fs.due[i] = nil
 		sends := f.send(need)
-		if sent = sent || sends; f.changed || sends {
+		sent = sent || sends
+		if f.changed || sends {
 			f.changed = false
 			f.notify()
 		}
@@ -115,14 +140,15 @@ func (fs *Set) sendDue(need tcpconn.AckNeed) (sent bool) {
 	return sent
 }
 
-// resolveInterval is how often a flow that sends checks its neighbour, and confirms that it is reachable (RFC 4861, section
-// 7.3.1). An entry is valid for 15 seconds at least.
+// resolveInterval is how often a sending flow checks its neighbour, and confirms that the neighbour
+// is reachable (RFC 4861, section 7.3.1). A neighbour entry is valid for at least 15 seconds.
 const resolveInterval = time.Second
 
 // resolve brings the flow's path up to date.
 func (f *Flow) resolve(now int64) {
 	f.followRoutes()
-	f.conn.SetPathMSS(f.followPathMTU()) // it may have expired, or another flow may have learned it
+	// The path MTU may have expired, or another flow may have learned a new one.
+	f.conn.SetPathMSS(f.followPathMTU())
 	f.resolvedAt = now
 	f.path.Resolve(f.fs.env.Link(f.path.Route.OutgoingNIC()))
 }
@@ -132,13 +158,15 @@ func (f *Flow) followRoutes() {
 	if f.epoch == f.fs.epoch {
 		return
 	}
-	f.epoch, f.rxBridge = f.fs.epoch, nil
+	f.epoch = f.fs.epoch
+	f.rxBridge = nil
 	f.path.Resolve(nil)
 	f.fs.reroute(&f.path, &f.key, f.nic)
 	f.conn.SetPathMSS(f.followPathMTU())
 }
 
-// followPathMTU sets or clears "don't fragment" as the path MTU requires, and returns the longest segment for the path.
+// followPathMTU sets or clears "don't fragment" as the path MTU requires, and returns the MSS of
+// the path.
 func (f *Flow) followPathMTU() (mss int) {
 	n, mayFragment := f.fs.ip.MaxPayload(f.fs.st, f.path.Route)
 	if mayFragment && !f.path.MayFragment {
@@ -148,9 +176,11 @@ func (f *Flow) followPathMTU() (mss int) {
 	return n - header.TCPMinimumSize
 }
 
-// reroute gives a path the present route of its connection. If there is none, the old one stays.
+// reroute replaces the route of p with the current route of its connection. If there is none, p
+// keeps its old route.
 func (fs *Set) reroute(p *bridge.Path, key *bridge.FlowKey, nic tcpip.NICID) {
-	if r, err := fs.routeOf(key, nic); err == nil {
+	r, err := fs.routeOf(key, nic)
+	if err == nil {
 		p.Route.Release()
 		p.Route = r
 	}
@@ -161,59 +191,66 @@ func (fs *Set) routeOf(key *bridge.FlowKey, nic tcpip.NICID) (*stack.Route, erro
 	return fs.env.Route(bridge.RouteKey{NIC: nic, Local: id.LocalAddress, Remote: id.RemoteAddress})
 }
 
-// blockedFlows are the flows that have segments for which their device had no room. All flows of a host may be blocked at
-// once, as when it sends one message to all its clients. So a turn tries only the first ones of each device.
+// blockedFlows holds the flows that have segments for which their device had no room. All flows of
+// a host may be blocked at once, as when it sends one message to all its clients. A turn therefore
+// tries only the first few flows of each device.
 type blockedFlows struct {
-	lines []*line // one for each device that has ever been full
-	n     int     // the flows in all of them
+	queues []*waitQueue // one queue for each device that has ever been full
+	n      int          // the number of flows in all queues
 }
 
-// A line has the flows that wait for one device. A flow that has sent something goes to the end.
-type line struct {
+// A waitQueue holds the flows that wait for one device. A flow that has sent a segment moves to the
+// end.
+type waitQueue struct {
 	ilist.List[Flow]
 	bridge *bridge.Bridge
-	epoch  uint64             // Set.epoch when all of them were last tried
-	trying ilist.Cursor[Flow] // of send, which must not allocate
+	epoch  uint64             // the value of Set.epoch when all flows were last tried
+	trying ilist.Cursor[Flow] // kept here so that blockedFlows.send does not allocate
 }
 
-// block puts a flow into the line of its device. It keeps its place there, unless it has just sent something.
+// block adds a flow to the wait queue of its device. A flow that is already in that queue keeps its
+// place, unless it has just sent a segment.
 func (b *blockedFlows) block(f *Flow, sent bool) {
 	br := f.path.Bridge()
-	if f.blocked = true; !sent && f.line != nil && f.line.bridge == br {
+	f.blocked = true
+	if !sent && f.waitQueue != nil && f.waitQueue.bridge == br {
 		return
 	}
 	b.remove(f)
-	i := slices.IndexFunc(b.lines, func(l *line) bool { return l.bridge == br })
+	i := slices.IndexFunc(b.queues, func(l *waitQueue) bool { return l.bridge == br })
 	if i < 0 {
-		i, b.lines = len(b.lines), append(b.lines, &line{bridge: br})
+		i = len(b.queues)
+		b.queues = append(b.queues, &waitQueue{bridge: br})
 	}
-	f.line = b.lines[i]
-	f.line.Add(&f.inLine, f)
+	f.waitQueue = b.queues[i]
+	f.waitQueue.Add(&f.inWaitQueue, f)
 	b.n++
 }
 
 func (b *blockedFlows) remove(f *Flow) {
-	if f.line != nil {
-		f.line.Remove(&f.inLine)
-		f.line = nil
+	if f.waitQueue != nil {
+		f.waitQueue.Remove(&f.inWaitQueue)
+		f.waitQueue = nil
 		b.n--
 	}
 }
 
-// send lets the flows of each line send until the device is full again, and reports whether one has sent something. After
-// a change of the routes it tries all of them, because some may have another device now.
+// send lets the flows of each wait queue send until the device is full again, and reports whether
+// any flow has sent a segment. After a change of the routes it tries every flow, because some flows
+// may now use another device.
 func (b *blockedFlows) send(need tcpconn.AckNeed, epoch uint64) (sent bool) {
-	for _, l := range b.lines {
+	for _, l := range b.queues {
 		w := &l.trying
 		w.Begin(&l.List)
 		for f := w.Next(); f != nil; f = w.Next() {
-			if f.send(need) {
+			sends := f.send(need)
+			if sends {
 				sent = true
 				f.notify()
 			}
 			if !f.blocked {
 				b.remove(f)
-			} else if f.line == l && l.epoch == epoch {
+			} else if f.waitQueue == l && l.epoch == epoch {
 				break
 			}
 		}
@@ -223,7 +260,8 @@ func (b *blockedFlows) send(need tcpconn.AckNeed, epoch uint64) (sent bool) {
 	return sent
 }
 
-// WriteFrom adds as many bytes of data to the stream as there is room for, sends them, and returns their number.
+// WriteFrom appends as many bytes of data to the stream as fit, sends them, and returns their
+// number.
 func (f *Flow) WriteFrom(data opbuf.Source) (n int, err error) {
 	if data.Len() == 0 {
 		return f.conn.Write(nil, f.now())
@@ -242,9 +280,10 @@ func (f *Flow) WriteFrom(data opbuf.Source) (n int, err error) {
 // IsWritable reports whether a write would not wait.
 func (f *Flow) IsWritable() bool { return f.conn.IsWritable() }
 
-// HasRoom reports whether Append may be called with n bytes. While a device has a backlog, that is at most one segment.
+// HasRoom reports whether Append may be called with n bytes. While a device has a backlog, n may be
+// at most one MSS.
 func (f *Flow) HasRoom(n int, backlog bool) bool {
-	if f.conn.State() > tcpconn.CloseWait || f.blocked || backlog && n > f.conn.MSS() {
+	if f.conn.State() > tcpconn.CloseWait || f.blocked || (backlog && n > f.conn.MSS()) {
 		return false
 	}
 	f.followLevel()
@@ -260,10 +299,15 @@ func (f *Flow) SendLater() {
 	f.markChanged()
 }
 
-// SendNow sends the appended bytes and rings the device's doorbell. It reports whether packets are left for a flush.
+// SendNow sends the appended bytes and rings the device's doorbell. It reports whether packets
+// still wait for a flush.
 func (f *Flow) SendNow() (waiting bool) {
 	f.transmit(tcpconn.AckNow)
-	waiting = f.path.Bridge() == nil || f.path.Bridge().SendFrames() // first, because the peer waits for it
+	// Ring the doorbell before the bookkeeping, because the peer is waiting.
+	waiting = true
+	if br := f.path.Bridge(); br != nil {
+		waiting = br.SendFrames()
+	}
 	f.countMemory()
 	f.endStep()
 	return waiting || f.blocked
@@ -272,10 +316,11 @@ func (f *Flow) SendNow() (waiting bool) {
 // Acked returns how many bytes of the stream the peer has acknowledged.
 func (f *Flow) Acked() int64 { return f.conn.Acked() }
 
-// HasUnacked reports whether the peer has not acknowledged all bytes that were written.
+// HasUnacked reports whether some written bytes are not yet acknowledged.
 func (f *Flow) HasUnacked() bool { return f.conn.Unacked() > 0 }
 
-// AwaitAcks is HasUnacked. The owner is notified when the result changes, as after every change.
+// AwaitAcks returns HasUnacked. It has nothing to arrange, because the owner is notified after
+// every change.
 func (f *Flow) AwaitAcks() (unacked bool) { return f.HasUnacked() }
 
 // AwaitFinAck does nothing, because the owner is notified after every change.

@@ -1,6 +1,9 @@
-// Package tcpflow runs Ringtail's TCP on one core. It joins the state machines of package tcpconn to routes, ports, timers and
-// the memory limits. An [Endpoint] is a socket that dials or listens, and a [Flow] is a connection. A [Set] has those of a core:
-// it finds the flow, the handshake or the listener of a segment, and sends the ACKs that are pending. Package stack uses it like this:
+// Package tcpflow runs Ringtail's TCP on one core. It connects the state machines of package
+// tcpconn to routes, ports, timers and the memory limits.
+//
+// An [Endpoint] is a socket that dials or listens, and a [Flow] is a connection. A [Set] holds the
+// endpoints and flows of a core. It finds the flow, the handshake or the listener for each segment,
+// and sends the pending ACKs. Package stack uses it like this:
 //
 //	set.Init(cfg)
 //	set.Start(defaults)
@@ -33,31 +36,42 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// Env is what a Set needs of its core.
+// Env is what a Set needs from its core.
 type Env interface {
-	// Route returns a route, which the caller releases, or an errno.
+	// Route returns a route, which the caller must release, or an errno.
 	Route(bridge.RouteKey) (*stack.Route, error)
-	// RouteBack is Route for a connection that has released its route. Its local address may have been borrowed.
+
+	// RouteBack is like Route, for a connection that has released its route. The connection's local
+	// address may have been borrowed.
 	RouteBack(bridge.RouteKey) (*stack.Route, error)
-	// Link returns the bridge of an interface, or nil if segments have to pass gVisor's IP layer.
+
+	// Link returns the bridge of an interface, or nil if segments must pass gVisor's IP layer.
 	Link(tcpip.NICID) *bridge.Bridge
-	// ArrivesHere reports whether the packets of a connection through an interface would arrive at this core.
+
+	// ArrivesHere reports whether an interface would deliver a connection's packets to this core.
 	ArrivesHere(stack.TransportEndpointID, tcpip.NICID) bool
-	// AdmitsEarly reports whether a listener may get a segment of a peer straight from its frame. Otherwise the segment takes
-	// the way of other packets, where limits drop it, and where it may go to another core.
+
+	// AdmitsEarly reports whether a listener may receive a peer's segment directly from its frame.
+	// Otherwise the segment takes the path of other packets, on which a limit may drop it, or it
+	// may go to another core.
 	AdmitsEarly(peer netip.Addr, isSYN bool) bool
-	// AdmitConn counts the connection that a listener is about to establish towards the limits. At a limit it counts a drop of
-	// the interface instead, and returns false.
+
+	// AdmitConn counts a connection that a listener is about to establish towards the limits. If a
+	// limit is reached, it counts a drop on the interface instead, and returns false.
 	AdmitConn(peer netip.Addr, nic tcpip.NICID) bool
+
 	// ForgetConn undoes AdmitConn for a connection that was never accepted.
 	ForgetConn(peer netip.Addr)
-	// Diverted reports whether segments wait for [Set.ReceiveDiverted]. It may be called under gVisor's locks.
+
+	// Diverted tells the core whether segments wait for [Set.ReceiveDiverted]. It may be called
+	// with gVisor's locks held.
 	Diverted(waiting bool)
+
 	// MayDefer reports whether received frames may wait for a later turn.
 	MayDefer() bool
 }
 
-// Config has the parts of a core that a Set uses.
+// Config holds the parts of a core that a Set uses.
 type Config struct {
 	Env    Env
 	Stack  *stack.Stack
@@ -67,11 +81,12 @@ type Config struct {
 	// Ports and Numbers are shared by all cores. The stack is attached to Ports.
 	Ports   *binding.Table
 	Numbers *Numbers
-	// Adjacent allocates flows in blocks, so that the flows of different cores share no cache line.
+	// Adjacent makes the Set allocate flows in blocks, so that the flows of different cores share
+	// no cache line.
 	Adjacent bool
 }
 
-// A Set has all flows of a core. It must not be copied after Init.
+// A Set holds all flows of a core. It must not be copied after Init.
 type Set struct {
 	env     Env
 	st      *stack.Stack
@@ -82,7 +97,7 @@ type Set struct {
 	numbers *Numbers
 
 	table    table
-	count    atomic.Int64 // of the table and the remnants, for other cores
+	count    atomic.Int64 // the size of table plus that of timeWaits; other cores read it
 	epoch    uint64       // incremented when a route or the MAC address of a neighbour changes
 	newFlows adjacent.Allocator[Flow]
 	closed   bool
@@ -90,18 +105,23 @@ type Set struct {
 	handshakes handshakes
 	timeWaits  timeWaits
 
-	diverting       sync.Mutex         // guards Divert against itself, because gVisor's goroutines may call it while TCP settles
-	diverted        []iplayer.Diverted // wait until TCP settles
-	divertedSegment tcpconn.Segment    // the current one
+	// diverting serializes the calls of Divert, which several of gVisor's goroutines may make while
+	// TCP processes segments.
+	diverting       sync.Mutex
+	diverted        []iplayer.Diverted // the segments that wait for ReceiveDiverted
+	divertedSegment tcpconn.Segment    // the diverted segment that is being processed
 
-	due       []*Flow // have changed
-	blocked   blockedFlows
-	owing     []*Flow // owe an ACK, or have owed one since owed was last 0
-	owed      int     // how many owe one now
-	filled    []*Flow // have a read that the current turn fills
-	readers   int     // how many flows have a reader
-	arriving  int     // bytes of payload in the current segment
-	turnBytes int     // bytes of payload that the current turn has received
+	due     []*Flow // the flows that the next Send visits
+	blocked blockedFlows
+
+	// pendingAcks holds every flow that has had a pending ACK since numPendingAcks was last 0.
+	pendingAcks    []*Flow
+	numPendingAcks int // the number of flows that have a pending ACK now
+
+	filled    []*Flow // the flows whose reader has received bytes in the current turn
+	readers   int     // the number of flows that have a reader
+	arriving  int     // the payload bytes of the current segment
+	turnBytes int     // the payload bytes that the current turn has received
 
 	small     ilist.List[Flow] // the flows whose buffers are limited, because memory is short
 	shrunk    uint64           // how many flows have ever joined small
@@ -109,7 +129,7 @@ type Set struct {
 
 	out                   tcpconn.Segment // the segment that is being sent
 	shared                tcpconn.Shared
-	packetsIn, packetsOut uint64 // that have bypassed the IP layer
+	packetsIn, packetsOut uint64 // the packets that have bypassed the IP layer
 }
 
 var (
@@ -117,23 +137,29 @@ var (
 	_ iplayer.Diverter = (*Set)(nil)
 )
 
-// Init prepares an empty Set. It gets no segments until Start is called.
+// Init prepares an empty Set. The Set receives no segments until Start is called.
 func (fs *Set) Init(cfg Config) {
-	fs.env, fs.st, fs.ip, fs.clock = cfg.Env, cfg.Stack, cfg.IP, cfg.Clock
+	fs.env = cfg.Env
+	fs.st = cfg.Stack
+	fs.ip = cfg.IP
+	fs.clock = cfg.Clock
 	fs.memory = cfg.Memory
 	fs.ports = cfg.Ports
 	fs.numbers = cfg.Numbers
 	fs.newFlows.On = cfg.Adjacent
-	fs.timeWaits.timer.Init(fs.clock, fs.expireRemnants)
+	fs.timeWaits.timer.Init(fs.clock, fs.expireTimeWaits)
 }
 
-// Len returns the number of connections, including those in TIME-WAIT. Any goroutine may call it.
+// Len returns the number of connections, including connections in TIME-WAIT. Any goroutine may call
+// it.
 func (fs *Set) Len() int { return int(fs.count.Load()) }
 
 // Has reports whether there is a connection or a handshake with these addresses.
 func (fs *Set) Has(id stack.TransportEndpointID) bool {
 	key := bridge.KeyOf(id)
-	return fs.table.find(&key) != nil || fs.handshakes.openings[key] != nil || fs.timeWaits.remnants.find(key) != nil
+	return fs.table.find(&key) != nil ||
+		fs.handshakes.halfOpens[key] != nil ||
+		fs.timeWaits.queue.find(key) != nil
 }
 
 // Invalidate makes all flows look up their route, their neighbour and the bridge of their peer again.
@@ -152,18 +178,27 @@ type Stats struct {
 
 // Stats returns the counters. It visits no flow.
 func (fs *Set) Stats() Stats {
-	s := Stats{fs.shared.Totals, fs.handshakes.Opens, fs.packetsIn, fs.packetsOut, fs.readers, fs.small.Len(), fs.shrunk, fs.small.Visits() + fs.handshakes.unaccepted.Visits()}
-	for _, l := range fs.blocked.lines {
+	s := Stats{
+		Totals:     fs.shared.Totals,
+		Opens:      fs.handshakes.Opens,
+		PacketsIn:  fs.packetsIn,
+		PacketsOut: fs.packetsOut,
+		Readers:    fs.readers,
+		Small:      fs.small.Len(),
+		Shrunk:     fs.shrunk,
+		Visits:     fs.small.Visits() + fs.handshakes.unaccepted.Visits(),
+	}
+	for _, l := range fs.blocked.queues {
 		s.Visits += l.Visits()
 	}
 	return s
 }
 
-// PacketsIn returns that field of Stats, and is cheap enough for every read.
+// PacketsIn returns Stats().PacketsIn, but is cheap enough to call for every read.
 func (fs *Set) PacketsIn() uint64 { return fs.packetsIn }
 
-// Close removes all flows, because the host closes. It resets the connections that are not over with err. The caller has
-// released the endpoints.
+// Close removes all flows of a closing host. It resets the connections that are still open, whose
+// calls then return err. The caller must have released the endpoints.
 func (fs *Set) Close(err error) {
 	fs.closed = true
 	for _, f := range fs.table.inOrder() {
@@ -172,8 +207,8 @@ func (fs *Set) Close(err error) {
 		}
 		f.Abandon()
 	}
-	for fs.timeWaits.remnants.len() > 0 {
-		fs.endRemnant(fs.timeWaits.remnants.oldest())
+	for fs.timeWaits.queue.len() > 0 {
+		fs.removeTimeWait(fs.timeWaits.queue.oldest())
 	}
 	for _, p := range fs.diverted {
 		p.DecRef()

@@ -8,14 +8,18 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 )
 
-// A table finds flows by their keys. It is a hash table whose chains run through the flows, because a map with
-// such a key takes more instructions and cache lines for each segment. The zero value is empty.
+// A table finds flows by their keys. It is a hash table whose chains run through the flows, because
+// a map with such a key takes more instructions and cache lines for each segment. The zero value is
+// empty.
 type table struct {
-	buckets []*Flow // a power of two, at least twice as many as flows
-	n       int
-	old     []*Flow   // the buckets from before the table grew; nil when all of them have been moved
-	moved   int       // how many have
-	secret  [4]uint64 // nothing depends on the order of the buckets, so a simulation repeats
+	buckets []*Flow // the length is a power of two, and at least twice n
+	n       int     // the number of flows
+	old     []*Flow // the buckets from before the table grew; nil once all have been moved
+	moved   int     // the number of old buckets that have been moved
+
+	// secret keys the hash. It is random even in a simulation, because nothing depends on the order
+	// of the buckets.
+	secret [4]uint64
 }
 
 // find returns the flow with a key, or nil.
@@ -44,9 +48,12 @@ func (t *table) bucket(k *bridge.FlowKey) **Flow {
 func (t *table) add(f *Flow) {
 	switch {
 	case t.buckets == nil:
-		t.buckets, t.secret = make([]*Flow, 4), [4]uint64{rand.Uint64(), rand.Uint64(), rand.Uint64(), rand.Uint64()}
+		t.buckets = make([]*Flow, 4)
+		t.secret = [4]uint64{rand.Uint64(), rand.Uint64(), rand.Uint64(), rand.Uint64()}
 	case 2*t.n >= len(t.buckets):
-		t.old, t.moved, t.buckets = t.buckets, 0, make([]*Flow, 2*len(t.buckets))
+		t.old = t.buckets
+		t.moved = 0
+		t.buckets = make([]*Flow, 2*len(t.old))
 	}
 	t.moveSome()
 	t.link(f)
@@ -55,16 +62,19 @@ func (t *table) add(f *Flow) {
 
 func (t *table) link(f *Flow) {
 	first := t.bucket(&f.key)
-	f.inBucket, *first = *first, f
+	f.inBucket = *first
+	*first = f
 }
 
-// moveSome moves the flows of a few old buckets, because moving all at once would stop the traffic of a large host. With two
-// buckets for each new flow, the last one would be moved just before the table grows again.
+// moveSome moves the flows of four old buckets, because moving all flows at once would stall the
+// traffic of a large host. Two buckets for each new flow would just suffice to move the last bucket
+// before the table grows again.
 func (t *table) moveSome() {
 	for i := 0; i < 4 && t.old != nil; i++ {
 		f := t.old[t.moved]
 		t.old[t.moved] = nil
-		if t.moved++; t.moved == len(t.old) {
+		t.moved++
+		if t.moved == len(t.old) {
 			t.old = nil
 		}
 		for f != nil {
@@ -81,7 +91,8 @@ func (t *table) remove(f *Flow) {
 	for *link != f {
 		link = &(*link).inBucket
 	}
-	*link, f.inBucket = f.inBucket, nil
+	*link = f.inBucket
+	f.inBucket = nil
 	t.n--
 }
 

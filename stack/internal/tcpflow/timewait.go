@@ -10,11 +10,12 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip"
 )
 
-// A closed flow in TIME-WAIT is replaced by a remnant, which is small and has no pointers. As flows, such connections would be
-// most of the heap of a server with short connections, and each garbage collection would scan them all.
+// A closed flow in TIME-WAIT is replaced by a timeWaitState, which is small and has no pointers. As
+// flows, such connections would fill most of the heap of a server with short connections, and each
+// garbage collection would scan them all.
 
-// A remnant keeps the addresses of its connection reserved, and answers late segments.
-type remnant struct {
+// A timeWaitState keeps the addresses of its connection reserved, and answers late segments.
+type timeWaitState struct {
 	tcpconn.TimeWaitState
 	key       bridge.FlowKey
 	nic       tcpip.NICID
@@ -22,97 +23,111 @@ type remnant struct {
 	ttl, dscp uint8
 }
 
-// timeWaits are the remnants of a Set.
+// timeWaits holds the TIME-WAIT states of a Set.
 type timeWaits struct {
-	remnants remnants
-	lastEnd  int64        // of all remnants
-	timer    timers.Timer // for the oldest, or earlier
-	conn     tcpconn.Conn // of the remnant that has a segment
+	queue   timeWaitQueue
+	lastEnd int64        // the latest time at which a state in the queue expires
+	timer   timers.Timer // fires when the oldest state expires, or earlier
+	conn    tcpconn.Conn // the connection that is restored to process a segment
 }
 
 const (
-	// lateEnd is how much later than its time a remnant may end. Remnants end in the order in which they were made, and a program
-	// may close a socket after TIME-WAIT has begun. If that is later still, the connection stays a flow.
+	// lateEnd is how late a state may expire. States expire in the order in which they were
+	// created, but a program may close a socket long after TIME-WAIT has begun. If the state would
+	// then expire later than lateEnd allows, the connection stays a flow.
 	lateEnd = time.Second
-	// turnRemnants is how many remnants end in one turn.
-	turnRemnants = 256
+	// maxExpiriesPerTurn limits the number of states that expire in one turn.
+	maxExpiriesPerTurn = 256
 )
 
-// shrink replaces the flow by a remnant, if it is closed and in TIME-WAIT.
-func (f *Flow) shrink() {
-	fs, m := f.fs, remnant{key: f.key, nic: f.nic, hold: f.hold, ttl: f.path.TTL, dscp: f.path.DSCP}
-	if !m.Save(&f.conn) || !f.timer.IsTimeWait() { // the limit may have ended it already
+// enterTimeWait replaces the flow with a timeWaitState, if the flow is in TIME-WAIT and the program
+// has closed it.
+func (f *Flow) enterTimeWait() {
+	fs := f.fs
+	m := timeWaitState{key: f.key, nic: f.nic, hold: f.hold, ttl: f.path.TTL, dscp: f.path.DSCP}
+	saved := m.Save(&f.conn)
+	if !saved || !f.timer.IsTimeWait() { // Limits.TimeWait may have expired the timer already
 		return
 	}
 	if m.End()+int64(lateEnd) < fs.timeWaits.lastEnd {
 		return
 	}
 	fs.timeWaits.lastEnd = max(fs.timeWaits.lastEnd, m.End())
-	f.hold = binding.NotHeld // the remnant has the addresses now
+	f.hold = binding.NotHeld // m holds the addresses now
 	f.remove()
-	if fs.timeWaits.remnants.add(m); fs.timeWaits.remnants.len() == 1 {
+	fs.timeWaits.queue.add(m)
+	if fs.timeWaits.queue.len() == 1 {
 		fs.timeWaits.timer.Set(m.End(), false)
 	}
 	fs.count.Add(1)
 	fs.clock.CountTimeWaits(1)
 }
 
-// endRemnant removes a remnant, and frees its port.
-func (fs *Set) endRemnant(m *remnant) {
+// removeTimeWait removes a TIME-WAIT state, and releases its port.
+func (fs *Set) removeTimeWait(m *timeWaitState) {
 	fs.ports.Release(&m.key, m.hold)
 	fs.count.Add(-1)
 	fs.clock.CountTimeWaits(-1)
-	if fs.timeWaits.remnants.remove(m.key); fs.timeWaits.remnants.len() == 0 {
+	fs.timeWaits.queue.remove(m.key)
+	if fs.timeWaits.queue.len() == 0 {
 		fs.timeWaits.timer.Stop()
 	}
 }
 
-func (fs *Set) expireRemnants() {
-	w, now := &fs.timeWaits, fs.clock.Present()
-	for n := 0; w.remnants.len() > 0; n++ {
-		m := w.remnants.oldest()
-		if m.End() > now || n == turnRemnants {
+// expireTimeWaits removes the states that have expired, and sets the timer for the next state.
+func (fs *Set) expireTimeWaits() {
+	w := &fs.timeWaits
+	now := fs.clock.Present()
+	for n := 0; w.queue.len() > 0; n++ {
+		m := w.queue.oldest()
+		if m.End() > now || n == maxExpiriesPerTurn {
 			w.timer.Set(m.End(), false)
 			return
 		}
-		fs.endRemnant(m)
+		fs.removeTimeWait(m)
 	}
 }
 
-// makeRoomToWait is called before one more flow counts towards Limits.TimeWait. The clock ends the oldest connection that has a
-// timer, but it does not know the remnants.
-func (fs *Set) makeRoomToWait() {
-	if m := fs.timeWaits.remnants.oldest(); m != nil && fs.clock.EndsEarly(m.End()) {
-		fs.endRemnant(m)
+// makeRoomForTimeWait removes the oldest TIME-WAIT state if Limits.TimeWait requires it. Call it
+// before another flow counts towards that limit. The clock enforces the limit for connections that
+// have their own timer, but it does not know the states in the queue.
+func (fs *Set) makeRoomForTimeWait() {
+	m := fs.timeWaits.queue.oldest()
+	if m != nil && fs.clock.EndsEarly(m.End()) {
+		fs.removeTimeWait(m)
 	}
 }
 
-// receiveLate passes a segment to the remnant with its addresses. It returns false if there is none, or if the segment is a SYN
-// that has ended TIME-WAIT.
-func (fs *Set) receiveLate(key *bridge.FlowKey, s *tcpconn.Segment) (taken bool) {
-	w, now := &fs.timeWaits, fs.clock.Present()
-	m := w.remnants.find(*key)
+// receiveTimeWait passes a segment to the TIME-WAIT state with its addresses. It returns false if
+// there is no such state, or if the segment is a SYN that has ended TIME-WAIT.
+func (fs *Set) receiveTimeWait(key *bridge.FlowKey, s *tcpconn.Segment) (taken bool) {
+	w := &fs.timeWaits
+	now := fs.clock.Present()
+	m := w.queue.find(*key)
 	if m == nil {
 		return false
 	}
 	m.Restore(&w.conn, &fs.shared)
-	if !w.conn.Receive(s, nil, now) {
+	taken = w.conn.Receive(s, nil, now)
+	if !taken {
 		fs.numbers.reopened.add(*key, w.conn.SendNext())
-		fs.endRemnant(m)
+		fs.removeTimeWait(m)
 		return false
 	}
-	if w.conn.NextAck(&fs.out, now) {
-		fs.answerLate(m)
+	hasAck := w.conn.NextAck(&fs.out, now)
+	if hasAck {
+		fs.sendTimeWaitAck(m)
 	}
 	end := m.End()
-	if m.Save(&w.conn); m.End() != end { // a repeated FIN has restarted TIME-WAIT
-		w.remnants.renew(*key)
+	m.Save(&w.conn)
+	if m.End() != end { // a repeated FIN has restarted TIME-WAIT
+		w.queue.renew(*key)
 		w.lastEnd = m.End()
 	}
 	return true
 }
 
-func (fs *Set) answerLate(m *remnant) {
+func (fs *Set) sendTimeWaitAck(m *timeWaitState) {
 	id := m.key.ID()
 	r, err := fs.env.RouteBack(bridge.RouteKey{NIC: m.nic, Local: id.LocalAddress, Remote: id.RemoteAddress})
 	if err == nil {

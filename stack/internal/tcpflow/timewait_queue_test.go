@@ -8,9 +8,9 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 )
 
-func TestRemnantsAreAQueue(t *testing.T) {
+func TestTimeWaitQueue(t *testing.T) {
 	const keys = 6
-	var q remnants
+	var q timeWaitQueue
 	var want []bridge.FlowKey
 	rng := rand.New(rand.NewPCG(1, 1))
 	for step := range 2000 {
@@ -20,7 +20,7 @@ func TestRemnantsAreAQueue(t *testing.T) {
 		case (m != nil) != (i >= 0) || m != nil && m.key != key:
 			t.Fatalf("step %d: found %+v for the key at %d", step, m, i)
 		case i < 0:
-			q.add(remnant{key: key})
+			q.add(timeWaitState{key: key})
 			want = append(want, key)
 		case rng.IntN(4) == 0:
 			q.renew(key)

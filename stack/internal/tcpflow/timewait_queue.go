@@ -1,0 +1,83 @@
+package tcpflow
+
+import "github.com/ringtail-net/ringtail/stack/internal/bridge"
+
+// A timeWaitQueue is a FIFO queue of TIME-WAIT states, which can also find and remove a state by
+// its key. Its links are indexes, so the garbage collector has no pointers to scan. A returned
+// pointer is valid until the queue changes. The zero value is an empty queue.
+type timeWaitQueue struct {
+	byKey map[bridge.FlowKey]int32
+	nodes []timeWaitNode // a circular list in order of age, whose sentinel is nodes[0]
+	free  int32          // the first unused node, or 0; newer links it to the next unused node
+}
+
+type timeWaitNode struct {
+	timeWaitState
+	older, newer int32
+}
+
+func (q *timeWaitQueue) len() int { return len(q.byKey) }
+
+// find returns the state with a key, or nil if there is none.
+func (q *timeWaitQueue) find(key bridge.FlowKey) *timeWaitState {
+	if i, ok := q.byKey[key]; ok {
+		return &q.nodes[i].timeWaitState
+	}
+	return nil
+}
+
+// oldest returns the oldest state, or nil if the queue is empty.
+func (q *timeWaitQueue) oldest() *timeWaitState {
+	if q.len() == 0 {
+		return nil
+	}
+	return &q.nodes[q.nodes[0].newer].timeWaitState
+}
+
+// add appends a state whose key is not in the queue.
+func (q *timeWaitQueue) add(m timeWaitState) {
+	if q.byKey == nil {
+		q.byKey = map[bridge.FlowKey]int32{}
+		q.nodes = make([]timeWaitNode, 1, 2)
+	}
+	i := q.free
+	if i == 0 {
+		i = int32(len(q.nodes))
+		q.nodes = append(q.nodes, timeWaitNode{})
+	}
+	q.free = q.nodes[i].newer
+	q.byKey[m.key] = i
+	q.nodes[i].timeWaitState = m
+	q.link(i)
+}
+
+// remove removes a state that is in the queue. An empty queue holds no memory.
+func (q *timeWaitQueue) remove(key bridge.FlowKey) {
+	i := q.byKey[key]
+	delete(q.byKey, key)
+	if q.len() == 0 {
+		*q = timeWaitQueue{}
+		return
+	}
+	q.unlink(i)
+	q.nodes[i].newer = q.free
+	q.free = i
+}
+
+// renew moves a state that is in the queue to the queue's end.
+func (q *timeWaitQueue) renew(key bridge.FlowKey) {
+	i := q.byKey[key]
+	q.unlink(i)
+	q.link(i)
+}
+
+func (q *timeWaitQueue) link(i int32) {
+	newest := q.nodes[0].older
+	q.nodes[i].older, q.nodes[i].newer = newest, 0
+	q.nodes[newest].newer, q.nodes[0].older = i, i
+}
+
+func (q *timeWaitQueue) unlink(i int32) {
+	n := &q.nodes[i]
+	q.nodes[n.older].newer, q.nodes[n.newer].older = n.newer, n.older
+}
