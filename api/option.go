@@ -151,7 +151,7 @@ type (
 
 // An EchoError reports an echo request that has not reached its destination: see [EchoErrors].
 type EchoError struct {
-	Seq uint16        // of the request
+	Seq uint16        // the request's sequence number
 	Err syscall.Errno // such as EHOSTUNREACH, if no host on the link has the address
 }
 

@@ -39,14 +39,14 @@ type Completion struct {
 	QD    QD
 	Op    Opcode
 
-	New       QD             // of an accept: the connection
-	From      netip.AddrPort // of a pop: the sender of a datagram; of an accept: the peer
-	To        netip.AddrPort // of an accept: the address that the peer has connected to
-	SGA       SGA            // of a pop: the received bytes; of a push: the sent ones. The caller frees it
-	Batch     []Message      // of a PopBatch or PushBatch: its argument
-	N         int            // bytes moved, also before an error; of a batch: datagrams
-	EOF       bool           // of a pop: the peer has closed the stream
-	Truncated bool           // of a pop: the datagram did not fit
+	New       QD             // for an accept, the new connection
+	From      netip.AddrPort // for a pop, the sender of a datagram; for an accept, the peer
+	To        netip.AddrPort // for an accept, the address that the peer has connected to
+	SGA       SGA            // the bytes that a pop received or a push sent; the caller frees it
+	Batch     []Message      // for PopBatch and PushBatch, their argument
+	N         int            // bytes transferred, even before an error; for a batch, datagrams
+	EOF       bool           // for a pop, the peer has closed the stream
+	Truncated bool           // for a pop, the datagram did not fit
 
 	// Err is nil or an [*Error]. It wraps ECANCELED if the queue was closed or the operation was
 	// canceled, and otherwise the transport's error.

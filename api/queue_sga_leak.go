@@ -10,7 +10,7 @@ import (
 
 // A Leak is an SGA that its owner has not freed yet. It is a leak only if it is never freed.
 type Leak struct {
-	Bytes int // of its memory
+	Bytes int // size of the SGA's memory
 
 	// Stack is where the owner got the SGA, innermost call first, one call a line: the call of
 	// Alloc, or of the wait that returned its completion.

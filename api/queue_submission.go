@@ -14,12 +14,12 @@ type Submission struct {
 	Op Opcode // OpAccept, OpConnect, OpPush, OpPop or OpClose
 	QD QD
 
-	SGA  SGA            // of a push
-	Addr netip.AddrPort // of a Connect or PushTo
+	SGA  SGA            // the data of a push
+	Addr netip.AddrPort // the address of a Connect or PushTo
 	// Batch, if not nil, makes the push or pop a [LibOS.PushBatch] or
 	// [LibOS.PopBatch].
 	Batch []Message
-	N     int // of a pop: the maximum size in bytes; zero: [Config.PopSize]
+	N     int // maximum size of a pop, in bytes; zero means [Config.PopSize]
 
 	Token Token // set by Submit
 }
