@@ -196,8 +196,9 @@ func (c *call) submit() {
 	}
 }
 
-// afterDeferredCall must follow every call that was deferred for the signalled followers. If the last of
-// them has run in the meantime, it may have missed the call, so the caller executes the call itself.
+// afterDeferredCall must follow every call that was deferred for the signalled followers. If the
+// last of them has run in the meantime, it may have missed the call, so the caller executes the
+// call itself.
 func (l *LibOS) afterDeferredCall() {
 	if !l.group.HasSignalledFollowers() {
 		l.poster.RunPosted()
