@@ -7,7 +7,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/stack/gvisorlink"
-	"github.com/ringtail-net/ringtail/stack/internal/settle"
+	"github.com/ringtail-net/ringtail/stack/internal/gvtcp/inline"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/link/pipe"
@@ -25,7 +25,7 @@ import (
 type bare struct {
 	b     *testing.B
 	st    *stack.Stack
-	rest  settle.Settler // nil: gVisor's own goroutines process TCP
+	rest  inline.Processor // nil: gVisor's own goroutines process TCP
 	ep    tcpip.Endpoint
 	wq    waiter.Queue
 	ready chan struct{} // there may be something to read
@@ -35,8 +35,8 @@ type bare struct {
 }
 
 // barePair returns the ends of a connection.
-func barePair(b *testing.B, wire, inline bool) (client, server *bare) {
-	client, server = bareHosts(b, wire, inline)
+func barePair(b *testing.B, wire, isInline bool) (client, server *bare) {
+	client, server = bareHosts(b, wire, isInline)
 	ln := server.listen()
 	defer ln.Close()
 	connect(b, client, server, ln)
@@ -45,8 +45,8 @@ func barePair(b *testing.B, wire, inline bool) (client, server *bare) {
 
 // bareHosts returns two stacks that are linked. The link is gVisor's pipe, which
 // delivers on the goroutine that writes, or, if wire is set, a Ringtail device with
-// gvisorlink. If inline is set, turn processes TCP, and the stacks have no goroutines.
-func bareHosts(b *testing.B, wire, inline bool) (client, server *bare) {
+// gvisorlink. If isInline is set, turn processes TCP, and the stacks have no goroutines.
+func bareHosts(b *testing.B, wire, isInline bool) (client, server *bare) {
 	var links [2]stack.LinkEndpoint
 	if wire {
 		da, db, err := loopback.Pair(loopback.Config{})
@@ -61,18 +61,18 @@ func bareHosts(b *testing.B, wire, inline bool) (client, server *bare) {
 	} else {
 		links[0], links[1] = pipe.New("\x02\x00\x00\x00\x00\x01", "\x02\x00\x00\x00\x00\x02", 1500)
 	}
-	return newBare(b, 1, links[0], inline), newBare(b, 2, links[1], inline)
+	return newBare(b, 1, links[0], isInline), newBare(b, 2, links[1], isInline)
 }
 
-func newBare(b *testing.B, i byte, link stack.LinkEndpoint, inline bool) *bare {
+func newBare(b *testing.B, i byte, link stack.LinkEndpoint, isInline bool) *bare {
 	n := &bare{b: b, ready: make(chan struct{}, 1), addr: tcpip.AddrFrom4([4]byte{10, 0, 0, i})}
 	n.st = stack.New(stack.Options{
 		NetworkProtocols:   []stack.NetworkProtocolFactory{ipv4.NewProtocol, arp.NewProtocol},
 		TransportProtocols: []stack.TransportProtocolFactory{tcp.NewProtocol},
 	})
-	if inline {
+	if isInline {
 		var err error
-		if n.rest, err = settle.Inline(n.st); err != nil {
+		if n.rest, err = inline.New(n.st); err != nil {
 			b.Skip(err) // an unknown gVisor
 		}
 	}
@@ -89,7 +89,7 @@ func newBare(b *testing.B, i byte, link stack.LinkEndpoint, inline bool) *bare {
 			n.ep.Abort()
 		}
 		if n.rest != nil {
-			n.rest.Settle()
+			n.rest.Process()
 			n.rest.Close()
 		}
 		n.st.Close()
@@ -120,11 +120,11 @@ func (n *bare) watch(ep tcpip.Endpoint, wq *waiter.Queue) {
 	n.ep = ep
 }
 
-// turn settles both stacks.
+// turn processes the TCP segments of both stacks.
 func turn(a, b *bare) {
 	for range 3 { // a handshake takes three
-		a.rest.Settle()
-		b.rest.Settle()
+		a.rest.Process()
+		b.rest.Process()
 	}
 }
 

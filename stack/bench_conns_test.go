@@ -184,10 +184,10 @@ func bareShort(b *testing.B) {
 	rounds(b, func() {
 		connect(b, client, server, ln)
 		client.must(client.write())
-		server.rest.Settle()
+		server.rest.Process()
 		server.must(server.read())
 		server.must(server.write())
-		client.rest.Settle()
+		client.rest.Process()
 		client.must(client.read())
 		client.ep.Close()
 		turn(client, server)

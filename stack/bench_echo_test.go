@@ -55,12 +55,12 @@ func bareAlone(b *testing.B) {
 	client, server := barePair(b, false, true)
 	rounds(b, func() {
 		client.must(client.write())
-		server.rest.Settle()
+		server.rest.Process()
 		server.must(server.read())
 		server.must(server.write())
-		client.rest.Settle()
+		client.rest.Process()
 		client.must(client.read())
-		server.rest.Settle() // the ACK
+		server.rest.Process() // the ACK
 	})
 }
 

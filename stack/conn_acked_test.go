@@ -49,7 +49,7 @@ func trackedConns(h *Host) map[tcp.TCPEndpointID]*gvtcp.Conn {
 }
 
 func TestAckedTransfer(t *testing.T) {
-	forEachSettler(t, func(t *testing.T, cfg Config) {
+	forEachProcessor(t, func(t *testing.T, cfg Config) {
 		cfg.Acked = true
 		a, b := pair(t, cfg, loopback.Config{})
 		ready(t, a, b)
@@ -85,7 +85,7 @@ func TestAckedToItself(t *testing.T) {
 // Without an acknowledgement a push waits until it is cancelled, its connection fails, or
 // its socket is closed. Pushes complete in order.
 func TestAckedWaits(t *testing.T) {
-	forEachSettler(t, func(t *testing.T, cfg Config) {
+	forEachProcessor(t, func(t *testing.T, cfg Config) {
 		cfg.Acked = true
 		a, b := pair(t, cfg, loopback.Config{})
 		ready(t, a, b)
@@ -118,7 +118,7 @@ func TestAckedWaits(t *testing.T) {
 		first, second = write(a, sa, make([]byte, 10)), write(a, sa, make([]byte, 4<<20))
 		socketOf(t, a, api.UDP4) // the writes are executed before this, and so before the reset arrives
 		sb.(*socket).conn.reset(nil)
-		b.own.settle.Settle()
+		b.own.processor.Process()
 		b.own.flush()
 		for i, f := range []flight{first, second} {
 			if r := await(t, a, f); !errors.Is(r.Err, syscall.ECONNRESET) || r.N < 10 {

@@ -89,7 +89,7 @@ func TestWritesOfATurnLeaveTogether(t *testing.T) {
 // buffer, the stream is the same as that of single writes. Each write returns its own
 // number of bytes, and they complete in order.
 func TestCoalescedWritesKeepTheStream(t *testing.T) {
-	forEachSettler(t, func(t *testing.T, cfg Config) {
+	forEachProcessor(t, func(t *testing.T, cfg Config) {
 		dice := rand.New(rand.NewPCG(1, 2))
 		for _, acked := range []bool{false, true} {
 			cfg.ReadBuffer, cfg.WriteBuffer, cfg.Acked = 16<<10, 16<<10, true

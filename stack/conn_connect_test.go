@@ -43,7 +43,7 @@ func cancelConnect(t *testing.T, a, b *Host, listener api.Socket, at netip.AddrP
 // The handshake of a cancelled connect goes on and establishes the connection, with or
 // without another connect.
 func TestConnectCancelled(t *testing.T) {
-	forEachSettler(t, func(t *testing.T, cfg Config) {
+	forEachProcessor(t, func(t *testing.T, cfg Config) {
 		for _, cfg.Acked = range []bool{false, true} {
 			a, b := pair(t, cfg, loopback.Config{})
 			at := netip.MustParseAddrPort("10.0.0.2:7")

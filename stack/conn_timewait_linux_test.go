@@ -52,7 +52,7 @@ func TestKernelReopensTimeWait(t *testing.T) {
 			}
 		}
 	}
-	forEachSettler(t, test)
+	forEachProcessor(t, test)
 	t.Run("foreign", func(t *testing.T) { test(t, Config{Foreign: true}) })
 }
 

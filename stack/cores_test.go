@@ -39,7 +39,7 @@ func exchange(t *testing.T, a, b *Host, atA, atB []api.Socket) {
 }
 
 func TestCoresCarryConnections(t *testing.T) {
-	forEachSettler(t, func(t *testing.T, cfg Config) {
+	forEachProcessor(t, func(t *testing.T, cfg Config) {
 		forEachLayout(t, func(t *testing.T, l layout) {
 			h, peer := l.pair(t, cfg)
 			here, there := listen(t, h, api.TCP, "[::]:80"), listen(t, peer, api.TCP, "[::]:80")
@@ -63,7 +63,7 @@ func TestCoresCarryConnections(t *testing.T) {
 }
 
 func TestCoresTalkToEachOther(t *testing.T) {
-	forEachSettler(t, func(t *testing.T, cfg Config) {
+	forEachProcessor(t, func(t *testing.T, cfg Config) {
 		synctest.Test(t, func(t *testing.T) {
 			h, _ := layouts[0].pair(t, cfg)
 			for i, ip := range []string{"127.0.0.1", "[::1]", "10.0.0.1", "[fd00::1]"} {

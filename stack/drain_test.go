@@ -64,7 +64,7 @@ func readAll(t *testing.T, h *Host, s api.Socket) []byte {
 
 // Drain closes listeners for good, and waits for TCP connections only.
 func TestDrainClosesListeners(t *testing.T) {
-	forEachSettler(t, func(t *testing.T, cfg Config) {
+	forEachProcessor(t, func(t *testing.T, cfg Config) {
 		a, b := pair(t, cfg, loopback.Config{})
 		l := listen(t, b, api.TCP4, "10.0.0.2:80")
 		listen(t, b, api.UDP4, "10.0.0.2:53")
@@ -117,7 +117,7 @@ func TestDrainEndsAccepts(t *testing.T) {
 // Data that was written before a close arrives completely, with the end of the stream, also
 // if the host is closed before the peer has read it.
 func TestDrainDeliversWhatWasWritten(t *testing.T) {
-	forEachSettler(t, func(t *testing.T, cfg Config) {
+	forEachProcessor(t, func(t *testing.T, cfg Config) {
 		for _, first := range []string{"the owner closes", "the peer closes"} {
 			t.Run(first, func(t *testing.T) {
 				a, b := pair(t, cfg, loopback.Config{})
@@ -172,7 +172,7 @@ func joinSmall(t *testing.T, a, b *Host, at string) (atA, atB api.Socket) {
 // all its data has been read.
 func TestDrainWaitsForOwners(t *testing.T) {
 	size := testenv.Size(256<<10, 1<<20, 1<<20)
-	forEachSettler(t, func(t *testing.T, cfg Config) {
+	forEachProcessor(t, func(t *testing.T, cfg Config) {
 		t.Run("open", func(t *testing.T) {
 			a, b := pair(t, cfg, loopback.Config{})
 			sb, sa := join(t, b, a, api.TCP4, "10.0.0.1:80")
@@ -228,7 +228,7 @@ func TestDrainWaitsForOwners(t *testing.T) {
 
 // Drain waits for a dialed connection as long as it may be in use, and no longer.
 func TestDrainEndsWithIdleConnection(t *testing.T) {
-	forEachSettler(t, func(t *testing.T, cfg Config) {
+	forEachProcessor(t, func(t *testing.T, cfg Config) {
 		synctest.Test(t, func(t *testing.T) {
 			a, b := pair(t, cfg, loopback.Config{})
 			sa, sb := joinSmall(t, a, b, "10.0.0.2:80")
@@ -263,7 +263,7 @@ func TestDrainEndsWithIdleConnection(t *testing.T) {
 // If the context ends, the error has the number of connections that are left. They go on
 // until Close resets them.
 func TestDrainEndsWithContext(t *testing.T) {
-	forEachSettler(t, func(t *testing.T, cfg Config) {
+	forEachProcessor(t, func(t *testing.T, cfg Config) {
 		a, b := pair(t, cfg, loopback.Config{})
 		peer, open := join(t, b, a, api.TCP4, "10.0.0.1:80")
 		unread, peer2 := joinSmall(t, a, b, "10.0.0.2:81")

@@ -9,12 +9,12 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/dgram"
 	"github.com/ringtail-net/ringtail/stack/internal/gvtcp"
+	"github.com/ringtail-net/ringtail/stack/internal/gvtcp/inline"
 	"github.com/ringtail-net/ringtail/stack/internal/intercept"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"github.com/ringtail-net/ringtail/stack/internal/loop"
 	"github.com/ringtail-net/ringtail/stack/internal/netconf"
-	"github.com/ringtail-net/ringtail/stack/internal/settle"
 	"github.com/ringtail-net/ringtail/stack/internal/steer"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpflow"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
@@ -31,7 +31,7 @@ type engine struct {
 	mode  mode
 
 	st         *stack.Stack
-	settle     settle.Settler
+	processor  inline.Processor
 	clock      *timers.Clock
 	ip         iplayer.Wrapper
 	net        *netconf.Manager
@@ -109,7 +109,7 @@ func (e *engine) do(f func()) {
 	e.loop.Do(func() {
 		f()
 		if !e.closed { // Close takes care of the devices and the stack
-			e.settleTCP()
+			e.processTCP()
 			e.flush()
 			e.drain.check()
 		}

@@ -107,7 +107,7 @@ func (v datagramEnv) IsForOtherCore(id stack.TransportEndpointID) bool {
 type steeredCore struct{ e *engine }
 
 func (c steeredCore) HasFlow(id stack.TransportEndpointID) bool { return c.e.flows.Has(id) }
-func (c steeredCore) Settle()                                   { c.e.settleTCP() }
+func (c steeredCore) ProcessTCP()                               { c.e.processTCP() }
 
 func (c steeredCore) Wake() {
 	c.e.loop.Request(loop.ReceivePassed)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/gvtcp"
+	"github.com/ringtail-net/ringtail/stack/internal/gvtcp/inline"
 	"github.com/ringtail-net/ringtail/stack/internal/loop"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpflow"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -64,7 +65,7 @@ func (h *Host) Close() (err error) {
 // beginClose executes the ops that were posted before Close, and makes later ones fail.
 func (e *engine) beginClose() {
 	e.runTasks()
-	e.settleTCP()
+	e.processTCP()
 	if e.drain.begun {
 		e.drain.noteCutConns(&e.sockets.open, &e.peers.closing)
 	}
@@ -173,9 +174,9 @@ func (e *engine) shut() {
 	e.steer.Close()
 	e.closeSockets()
 	e.loop.Take(loop.Reconfigure)
-	e.settle.Settle()
-	e.settle.Close()
-	e.settle = unsettled{}
+	e.processor.Process()
+	e.processor.Close()
+	e.processor = inline.Background()
 	e.flush()
 	e.net.Close()
 	for _, i := range e.links {

@@ -21,7 +21,7 @@ import (
 )
 
 func TestDatagrams(t *testing.T) {
-	forEachSettler(t, func(t *testing.T, cfg Config) {
+	forEachProcessor(t, func(t *testing.T, cfg Config) {
 		a, b := pair(t, cfg, loopback.Config{})
 		ready(t, a, b)
 		for _, ip := range []string{"10.0.0.2", "fd00::2"} {
@@ -99,7 +99,7 @@ func (s *steered) SetLocal(l hal.Local) error {
 	return nil
 }
 
-func TestMulticast(t *testing.T) { forEachSettler(t, testMulticast) }
+func TestMulticast(t *testing.T) { forEachProcessor(t, testMulticast) }
 
 func testMulticast(t *testing.T, cfg Config) {
 	da, db, err := loopback.Pair(loopback.Config{})
@@ -235,7 +235,7 @@ func TestConfigErrors(t *testing.T) {
 	}
 }
 
-func TestLimitOfConnections(t *testing.T) { forEachSettler(t, testLimitOfConnections) }
+func TestLimitOfConnections(t *testing.T) { forEachProcessor(t, testLimitOfConnections) }
 
 func testLimitOfConnections(t *testing.T, cfg Config) {
 	testenv.Slow(t, "a retransmission timeout")
@@ -287,7 +287,7 @@ func (q *stuckTx) Alloc(fs []hal.Frame, size int) (int, error) {
 
 // TestDeviceThatTakesNothing: a device takes no frames for a while, and then resumes. The
 // host loses no packets, all ops end, and the host receives meanwhile.
-func TestDeviceThatTakesNothing(t *testing.T) { forEachSettler(t, testDeviceThatTakesNothing) }
+func TestDeviceThatTakesNothing(t *testing.T) { forEachProcessor(t, testDeviceThatTakesNothing) }
 
 func testDeviceThatTakesNothing(t *testing.T, cfg Config) {
 	testenv.Slow(t, "a device that stops for seconds")
@@ -662,7 +662,7 @@ func isDown(t *testing.T, what string, err error) {
 
 // TestFragmentsAreVerified: the checksum of a fragmented datagram can only be verified
 // after reassembly.
-func TestFragmentsAreVerified(t *testing.T) { forEachSettler(t, testFragmentsAreVerified) }
+func TestFragmentsAreVerified(t *testing.T) { forEachProcessor(t, testFragmentsAreVerified) }
 
 func testFragmentsAreVerified(t *testing.T, cfg Config) {
 	da, db, err := loopback.Pair(loopback.Config{})

@@ -94,7 +94,7 @@ const mergeLimit = 32 << 10
 func (e *engine) addLink(i Interface) (netconf.Link, error) {
 	cfg := &e.cfg
 	opt := bridge.Options{
-		MTU: i.MTU, Backlog: cfg.Limits.Backlog, Now: e.clock.Present, Settle: e.settleTCP, Serial: e.mode.bypassesIP && !e.mode.inspected,
+		MTU: i.MTU, Backlog: cfg.Limits.Backlog, Now: e.clock.Present, ProcessTCP: e.processTCP, Serial: e.mode.bypassesIP && !e.mode.inspected,
 		Warn: e.cfg.Logger.Warn, Admit: e.admit, Reasons: []string{dropClosed, dropConnections, dropUnresolved, intercept.DropNotIntercepted, intercept.DropFull},
 	}
 	if !e.mode.ownTCP { // otherwise gVisor gets no payload

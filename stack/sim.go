@@ -3,8 +3,8 @@ package stack
 import (
 	"time"
 
+	"github.com/ringtail-net/ringtail/stack/internal/gvtcp/inline"
 	"github.com/ringtail-net/ringtail/stack/internal/loop"
-	"github.com/ringtail-net/ringtail/stack/internal/settle"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 )
 
@@ -48,6 +48,6 @@ func (h *Host) DriveOps() (next time.Time, ok bool) {
 // GVisorVersion returns the version of gVisor in this program, or "" if it is not
 // known. The results of a simulation depend on it.
 func GVisorVersion() string {
-	version, _ := settle.Version()
+	version, _ := inline.Version()
 	return version
 }

@@ -149,12 +149,8 @@ func (l *listener) passFlow(c *connection, f *tcpflow.Flow, peer netip.Addr) {
 // passEndpoint makes c a connection that the listener has accepted on gVisor's TCP.
 func (l *listener) passEndpoint(c *connection, ep tcpip.Endpoint, wq *waiter.Queue, peer netip.Addr) {
 	l.markAccepted(c, peer)
-	ep.SocketOptions().SetLinger(l.ep.SocketOptions().GetLinger()) // gVisor copies neither this option nor the next
-	if dscp, err := gv.Option(l.ep, api.DSCP(0)); err == nil && dscp != api.DSCP(0) {
-		gv.SetOption(ep, dscp)
-	}
-	conn := l.s.e.endpoints.NewConn(ep, wq, c)
-	if conn.SetConnected(); c.ackedWrites != nil {
+	conn := l.conn.NewAccepted(ep, wq, c)
+	if c.ackedWrites != nil {
 		conn.TrackAcks()
 	}
 	c.begin(conn)

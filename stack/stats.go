@@ -184,7 +184,7 @@ func (e *engine) counters() Stats {
 	takeSteps(e, e.peers.sweepSteps, func() {})
 	takeSteps(e, e.endpoints.WalkMeasuring, func() {})
 	e.loop.Do(func() {
-		s.Settle, s.Turns = e.settle.Name(), e.turns
+		s.Settle, s.Turns = e.processor.Name(), e.turns
 		flows := e.flows.Stats()
 		s.Sockets, s.Waiting = e.sockets.open.Len()-e.sockets.copies, e.sockets.countWaiting()+flows.Readers
 		_, s.PeerConns = e.peers.counts.Count(netip.Addr{})

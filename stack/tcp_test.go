@@ -15,7 +15,7 @@ import (
 )
 
 func TestEcho(t *testing.T) {
-	forEachSettler(t, func(t *testing.T, cfg Config) {
+	forEachProcessor(t, func(t *testing.T, cfg Config) {
 		a, b := pair(t, cfg, loopback.Config{})
 		ready(t, a, b)
 		for _, at := range []string{"10.0.0.2:7", "[fd00::2]:8"} {
@@ -46,7 +46,7 @@ func TestEcho(t *testing.T) {
 }
 
 func TestTransferBothWays(t *testing.T) {
-	forEachSettler(t, func(t *testing.T, cfg Config) {
+	forEachProcessor(t, func(t *testing.T, cfg Config) {
 		for name, wire := range map[string]loopback.Config{
 			"GSO packets":   {},
 			"single frames": {NoGSO: true},
@@ -103,7 +103,7 @@ func TestRefusedAndUnreachable(t *testing.T) {
 }
 
 func TestCloseEndsWaitingOps(t *testing.T) {
-	forEachSettler(t, func(t *testing.T, cfg Config) {
+	forEachProcessor(t, func(t *testing.T, cfg Config) {
 		a, b := pair(t, cfg, loopback.Config{})
 		ca, cb := join(t, a, b, api.TCP4, "10.0.0.2:80")
 		read := submit(a, api.Request{Kind: api.KindRead, Sock: ca, Bufs: [][]byte{make([]byte, 1)}})
@@ -148,7 +148,7 @@ func TestCancel(t *testing.T) {
 // The accept of a connection that was reset before returns the address of the peer. The
 // connection counts until it is closed.
 func TestAcceptAfterReset(t *testing.T) {
-	forEachSettler(t, func(t *testing.T, cfg Config) {
+	forEachProcessor(t, func(t *testing.T, cfg Config) {
 		a, b := pair(t, cfg, loopback.Config{})
 		l := listen(t, b, api.TCP, "10.0.0.2:80")
 		s := socketOf(t, a, api.TCP)

@@ -85,7 +85,7 @@ func TestPostRacesWithUnlock(t *testing.T) {
 }
 
 func TestOpsCompleteInTurnsOfOtherGoroutines(t *testing.T) {
-	forEachSettler(t, testOpsCompleteInTurnsOfOtherGoroutines)
+	forEachProcessor(t, testOpsCompleteInTurnsOfOtherGoroutines)
 }
 
 func testOpsCompleteInTurnsOfOtherGoroutines(t *testing.T, cfg Config) {
@@ -146,7 +146,7 @@ func TestEarlierTimerEndsSleep(t *testing.T) {
 // TestLastWaiterLeavesWithDataInFlight: the only goroutine that drives the host
 // returns in the middle of a transfer. The background poller must take over.
 func TestLastWaiterLeavesWithDataInFlight(t *testing.T) {
-	forEachSettler(t, testLastWaiterLeavesWithDataInFlight)
+	forEachProcessor(t, testLastWaiterLeavesWithDataInFlight)
 }
 
 func testLastWaiterLeavesWithDataInFlight(t *testing.T, cfg Config) {

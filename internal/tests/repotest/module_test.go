@@ -69,8 +69,8 @@ func TestModuleFile(t *testing.T) {
 		t.Error("go.mod has replace or exclude: they do not work for those who import the module")
 	}
 	pin := mod.version(gvisor)
-	if tested := constant(r, "stack/internal/settle", "Tested"); pin == "" || pin != tested {
-		t.Errorf("go.mod requires gVisor %q, and stack/internal/settle.Tested is %q: "+
+	if tested := constant(r, "stack/internal/gvtcp/inline", "Tested"); pin == "" || pin != tested {
+		t.Errorf("go.mod requires gVisor %q, and stack/internal/gvtcp/inline.Tested is %q: "+
 			"every build would fall back to the barrier. Bump both, by .ci/bump-gvisor", pin, tested)
 	}
 	if !strings.Contains(document(t, r, "README.md"), "Go "+mod.Go) {

@@ -53,7 +53,7 @@ func Open(t testing.TB, c ringtail.Config, addr string) End {
 		}
 	})
 	if s := host.Stats().Settle; s != "inline" {
-		t.Errorf("host %s: TCP settles by %q, want inline: is gVisor the version that the root module pins?", c.Name, s)
+		t.Errorf("host %s: TCP is processed by %q, want inline: is gVisor the version that the root module pins?", c.Name, s)
 	}
 	n := host.Net()
 	return End{Dial: n.DialContext, Listen: n.Listen, ListenPacket: n.ListenPacket, IP: prefix.Addr().String(), Host: host}

@@ -53,9 +53,9 @@ type Options struct {
 	// [Bridge.SetForwarding]). Zero turns GRO off.
 	Merge int
 
-	// Settle, if set, makes TCP process the segments that it has received. Receive calls it after
-	// every few segments, so that TCP sends more than one ACK during a long burst.
-	Settle func()
+	// ProcessTCP, if set, makes TCP process the segments that it has received. Receive calls it
+	// after every few segments, so that TCP sends more than one ACK during a long burst.
+	ProcessTCP func()
 
 	// Admit, if set, is called for every valid packet before it is delivered, except for packets
 	// that a flow or the handler of [Bridge.SetControl] consumes. If Admit returns a reason, the

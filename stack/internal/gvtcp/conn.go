@@ -8,8 +8,8 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/gvtcp/workaround"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
-	"github.com/ringtail-net/ringtail/stack/internal/workaround"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -50,6 +50,18 @@ func (s *Set) NewConn(ep tcpip.Endpoint, wq *waiter.Queue, l Listener) *Conn {
 	c.waiter.Init(l, waiter.ReadableEvents|waiter.WritableEvents|waiter.EventErr|waiter.EventHUp)
 	c.watch(true)
 	return c
+}
+
+// NewAccepted wraps an endpoint that was accepted on behalf of the listener c. It copies the
+// listener's options that gVisor does not pass on.
+func (c *Conn) NewAccepted(ep tcpip.Endpoint, wq *waiter.Queue, l Listener) *Conn {
+	ep.SocketOptions().SetLinger(c.ep.SocketOptions().GetLinger())
+	if dscp, err := gv.Option(c.ep, api.DSCP(0)); err == nil && dscp != api.DSCP(0) {
+		gv.SetOption(ep, dscp)
+	}
+	accepted := c.set.NewConn(ep, wq, l)
+	accepted.SetConnected()
+	return accepted
 }
 
 func (c *Conn) watch(on bool) {

@@ -12,9 +12,9 @@ import (
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/gvtcp/inline"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
-	"github.com/ringtail-net/ringtail/stack/internal/settle"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"go.uber.org/goleak"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -42,11 +42,11 @@ type rig struct {
 // A core is a Set on a gVisor stack with a bridge.
 type core struct {
 	Set
-	t       *testing.T
-	st      *stack.Stack
-	br      *bridge.Bridge
-	settler settle.Settler
-	memory  *limit.Accounts
+	t         *testing.T
+	st        *stack.Stack
+	br        *bridge.Bridge
+	processor inline.Processor
+	memory    *limit.Accounts
 	// filter, if set, gets each TCP segment from the wire. It may change the frame, or return false to drop it.
 	filter func(*offload.Headers, []byte) bool
 }
@@ -73,9 +73,9 @@ func (r *rig) newCore(d hal.Device, addr string, perPeer int) *core {
 		TransportProtocols: []stack.TransportProtocolFactory{tcp.NewProtocolProbe(c.Probe)},
 		Clock:              r.clock.ForStack(),
 	})
-	meter, err := settle.NewMeter()
+	meter, err := inline.NewMeter()
 	must(t, err)
-	c.settler, err = settle.Inline(c.st)
+	c.processor, err = inline.New(c.st)
 	must(t, err)
 	c.br, err = bridge.New(d, bridge.Options{
 		Share: func(p *offload.Headers, chain []hal.Frame) bool {
@@ -84,7 +84,7 @@ func (r *rig) newCore(d hal.Device, addr string, perPeer int) *core {
 		Admit: func(p *offload.Headers) string { c.Arriving(p); return "" },
 	})
 	must(t, err)
-	t.Cleanup(func() { c.settler.Close(); c.st.Destroy(); c.br.Discard() })
+	t.Cleanup(func() { c.processor.Close(); c.st.Destroy(); c.br.Discard() })
 	c.Init(Config{Stack: c.st, Clock: r.clock, Memory: c.memory, Meter: meter, Log: slog.New(slog.DiscardHandler), Cores: 1, Interfaces: 1})
 	c.Start()
 	prefix := netip.MustParsePrefix(addr)
@@ -109,9 +109,9 @@ func (r *rig) run() {
 		for _, c := range []*core{r.client, r.server} {
 			_, err := c.br.Receive(1024, false)
 			must(r.t, err)
-			c.settler.Settle()
+			c.processor.Process()
 			r.clock.Run(256)
-			c.settler.Settle()
+			c.processor.Process()
 			c.WatchTimeouts()
 			c.CheckMemory()
 			_, err = c.br.Flush()

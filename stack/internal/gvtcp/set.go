@@ -17,10 +17,10 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/gvtcp/inline"
 	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
-	"github.com/ringtail-net/ringtail/stack/internal/settle"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -34,7 +34,7 @@ type Config struct {
 	Stack      *stack.Stack
 	Clock      *timers.Clock
 	Memory     *limit.Accounts
-	Meter      *settle.Meter // nil: the memory of connections is estimated
+	Meter      *inline.Meter // nil: the memory of connections is estimated
 	Log        *slog.Logger
 	Cores      int // of the host, which share the limits of memory
 	Interfaces int // of the host, without the loopback interface

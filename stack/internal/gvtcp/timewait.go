@@ -1,8 +1,8 @@
 package gvtcp
 
 import (
+	"github.com/ringtail-net/ringtail/stack/internal/gvtcp/workaround"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
-	"github.com/ringtail-net/ringtail/stack/internal/workaround"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 

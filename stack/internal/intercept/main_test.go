@@ -12,9 +12,9 @@ import (
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/gvtcp/inline"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
-	"github.com/ringtail-net/ringtail/stack/internal/settle"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"go.uber.org/goleak"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -49,9 +49,9 @@ type rig struct {
 
 // A node is a gVisor stack with a bridge.
 type node struct {
-	st      *stack.Stack
-	br      *bridge.Bridge
-	settler settle.Settler
+	st        *stack.Stack
+	br        *bridge.Bridge
+	processor inline.Processor
 }
 
 func (r *rig) Drop(_ tcpip.NICID, reason string) { r.drops[reason]++ }
@@ -87,8 +87,8 @@ func (r *rig) newNode(d hal.Device, prefix string) node {
 		TransportProtocols: []stack.TransportProtocolFactory{tcp.NewProtocol, udp.NewProtocol},
 		Clock:              r.clock.ForStack(),
 	})
-	n := node{st, br, settle.Barrier(st)}
-	r.t.Cleanup(func() { n.settler.Close(); st.Destroy(); br.Discard() })
+	n := node{st, br, inline.Barrier(st)}
+	r.t.Cleanup(func() { n.processor.Close(); st.Destroy(); br.Discard() })
 	add := func(id tcpip.NICID, link stack.LinkEndpoint, p netip.Prefix) {
 		must(r.t, gv.Errno(st.CreateNIC(id, link)))
 		must(r.t, gv.Errno(st.AddProtocolAddress(id, gv.ProtocolAddress(p), stack.AddressProperties{})))
@@ -110,7 +110,7 @@ func must(t *testing.T, err error) {
 func (r *rig) turn(n node) {
 	_, err := n.br.Receive(64, false)
 	must(r.t, err)
-	n.settler.Settle()
+	n.processor.Process()
 	r.clock.Run(256)
 	_, err = n.br.Flush()
 	must(r.t, err)

@@ -1,7 +1,7 @@
 package iplayer
 
 import (
-	"github.com/ringtail-net/ringtail/stack/internal/workaround"
+	"github.com/ringtail-net/ringtail/stack/internal/gvtcp/workaround"
 	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"

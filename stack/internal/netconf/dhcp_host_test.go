@@ -28,7 +28,7 @@ import (
 
 // TestDHCP: the host gets a lease, uses the address, renews the lease for a day, and
 // releases it.
-func TestDHCP(t *testing.T) { forEachSettler(t, testDHCP) }
+func TestDHCP(t *testing.T) { forEachProcessor(t, testDHCP) }
 
 func testDHCP(t *testing.T, cfg stack.Config) {
 	w := newWorld(t, 1)

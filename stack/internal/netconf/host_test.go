@@ -60,8 +60,8 @@ func forEachTCP(t *testing.T, f func(t *testing.T, cfg stack.Config)) {
 	}
 }
 
-// forEachSettler is forEachTCP, and also runs gVisor's TCP with the barrier in place of inline processing.
-func forEachSettler(t *testing.T, f func(t *testing.T, cfg stack.Config)) {
+// forEachProcessor is forEachTCP, and also runs gVisor's TCP with the barrier in place of inline processing.
+func forEachProcessor(t *testing.T, f func(t *testing.T, cfg stack.Config)) {
 	forEachTCP(t, f)
 	t.Run("barrier", func(t *testing.T) { f(t, stack.Config{Barrier: true}) })
 }

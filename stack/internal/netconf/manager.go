@@ -33,7 +33,6 @@ import (
 
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
-	"github.com/ringtail-net/ringtail/stack/internal/workaround"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
@@ -110,7 +109,7 @@ func New(cfg Config, events Events) (*Manager, error) {
 // hold no lock of gVisor, and must drop its cached routes afterwards.
 func (m *Manager) Apply() (mtuShrank bool) {
 	if table := m.routeTable(); !slices.Equal(table, m.table) {
-		workaround.SetRouteTable(m.st, table)
+		setRouteTable(m.st, table)
 		if m.table != nil {
 			m.cfg.IP.RoutesChanged(m.st.GetRouteTable())
 		}

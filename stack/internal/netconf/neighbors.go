@@ -35,7 +35,7 @@ type neighbors struct {
 	macs       map[Neighbor]tcpip.LinkAddress // the latest MAC addresses; empty if unknown
 	links      []onLink
 	// admitted are next hops that MayResolve has allowed, and whose resolution has
-	// perhaps not begun: gVisor writes the replies to a burst only when TCP settles.
+	// perhaps not begun: gVisor writes the replies to a burst only when the turn processes TCP.
 	admitted map[netip.Addr]bool
 	dirty    atomic.Bool // the turn has to call endTurn
 
@@ -218,7 +218,7 @@ func (n *neighbors) isOnLink(a netip.Addr) bool {
 	return a.IsLinkLocalUnicast()
 }
 
-// endTurn ends the reservations of MayResolve: after TCP has settled, gVisor has begun to resolve
+// endTurn ends the reservations of MayResolve: after TCP was processed, gVisor has begun to resolve
 // all next hops that it needs. It also takes over entries before gVisor's table would evict some
 // that are in use.
 func (n *neighbors) endTurn() {

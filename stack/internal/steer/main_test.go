@@ -11,8 +11,8 @@ import (
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/gvtcp/inline"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
-	"github.com/ringtail-net/ringtail/stack/internal/settle"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"go.uber.org/goleak"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -36,17 +36,17 @@ var (
 // A core is a gVisor stack with a bridge, as a Member of a Group. It implements Core. Its time stands still.
 type core struct {
 	*Member
-	settler settle.Settler
-	t       *testing.T
-	stack   *stack.Stack
-	clock   *timers.Clock
-	br      *bridge.Bridge
-	woken   bool
-	posted  []func()
+	processor inline.Processor
+	t         *testing.T
+	stack     *stack.Stack
+	clock     *timers.Clock
+	br        *bridge.Bridge
+	woken     bool
+	posted    []func()
 }
 
 func (c *core) HasFlow(stack.TransportEndpointID) bool { return false }
-func (c *core) Settle()                                { c.settler.Settle() }
+func (c *core) ProcessTCP()                            { c.processor.Process() }
 func (c *core) Wake()                                  { c.woken = true }
 func (c *core) Post(f func())                          { c.posted = append(c.posted, f) }
 
@@ -84,11 +84,11 @@ func newCores(t *testing.T, d hal.Device, n int, addr tcpip.Address) (cores []*c
 			Clock:              c.clock.ForStack(),
 		})
 		c.Attach(c, c.stack, ip)
-		c.settler = settle.Barrier(c.stack)
+		c.processor = inline.Barrier(c.stack)
 		var err error
 		c.br, err = c.NewBridge(view, bridge.Options{})
 		must(t, err)
-		t.Cleanup(func() { c.Close(); c.settler.Close(); c.stack.Destroy(); c.br.Discard() })
+		t.Cleanup(func() { c.Close(); c.processor.Close(); c.stack.Destroy(); c.br.Discard() })
 		prefix := netip.PrefixFrom(gv.IP(addr), 24)
 		must(t, gv.Errno(c.stack.CreateNIC(nic, c.br)))
 		must(t, gv.Errno(c.stack.AddProtocolAddress(nic, gv.ProtocolAddress(prefix), stack.AddressProperties{})))
@@ -119,7 +119,7 @@ func (c *core) turn() {
 	for _, f := range posted {
 		f()
 	}
-	c.Settle()
+	c.ProcessTCP()
 	_, err = c.br.Flush()
 	must(c.t, err)
 }

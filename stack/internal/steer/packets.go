@@ -117,7 +117,7 @@ func (m *Member) deliverPassed(p iplayer.Arrival, v search) {
 	if !delivered {
 		gv.Reject(m.st, p.Transport, p.ID, p.PacketBuffer)
 	}
-	m.core.Settle() // the next segment may be for the connection that this one makes
+	m.core.ProcessTCP() // the next segment may be for the connection that this one makes
 }
 
 // shareFrame copies a received frame to the other cores that need it, and reports whether this core

@@ -35,8 +35,8 @@ type Core interface {
 	// HasFlow reports whether the core has a connection with these addresses on Ringtail's TCP,
 	// which gVisor does not know.
 	HasFlow(stack.TransportEndpointID) bool
-	// Settle makes TCP process the segments that it has received.
-	Settle()
+	// ProcessTCP makes TCP process the segments that it has received.
+	ProcessTCP()
 	// Wake makes a later turn call [Member.Drain]. Any goroutine may call it, even with gVisor's
 	// locks held.
 	Wake()

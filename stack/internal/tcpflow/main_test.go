@@ -11,10 +11,10 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/binding"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/gvtcp/inline"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
-	"github.com/ringtail-net/ringtail/stack/internal/settle"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"go.uber.org/goleak"
@@ -47,12 +47,12 @@ type rig struct {
 
 // A core is a Set on a gVisor stack with a bridge. It implements Env.
 type core struct {
-	set     Set
-	t       *testing.T
-	st      *stack.Stack
-	br      *bridge.Bridge
-	settler settle.Settler
-	memory  *limit.Accounts
+	set       Set
+	t         *testing.T
+	st        *stack.Stack
+	br        *bridge.Bridge
+	processor inline.Processor
+	memory    *limit.Accounts
 }
 
 func (c *core) RouteBack(k bridge.RouteKey) (*stack.Route, error) { return c.Route(k) }
@@ -97,7 +97,7 @@ func (r *rig) newCore(d hal.Device, addr string, perPeer int) *core {
 		Clock:              r.clock.ForStack(),
 	})
 	var err error
-	c.settler, err = settle.Inline(c.st)
+	c.processor, err = inline.New(c.st)
 	must(t, err)
 	c.br, err = bridge.New(d, bridge.Options{})
 	must(t, err)
@@ -106,7 +106,7 @@ func (r *rig) newCore(d hal.Device, addr string, perPeer int) *core {
 	c.set.Init(Config{Env: c, Stack: c.st, IP: ip, Clock: r.clock, Memory: c.memory, Ports: ports, Numbers: new(Numbers)})
 	c.set.Start(Defaults{ReadBuffer: 1 << 20, WriteBuffer: 1 << 20, MaxBuffer: 4 << 20})
 	c.br.SetFlows(&c.set)
-	t.Cleanup(func() { c.set.Close(nil); c.settler.Close(); c.st.Destroy(); c.br.Discard() })
+	t.Cleanup(func() { c.set.Close(nil); c.processor.Close(); c.st.Destroy(); c.br.Discard() })
 	prefix := netip.MustParsePrefix(addr)
 	must(t, gv.Errno(c.st.CreateNIC(nic, c.br)))
 	must(t, gv.Errno(c.st.AddProtocolAddress(nic, gv.ProtocolAddress(prefix), stack.AddressProperties{})))
@@ -129,7 +129,7 @@ func (r *rig) turn(c *core, need tcpconn.AckNeed) (busy bool) {
 	_, err := c.br.Receive(64, false)
 	must(r.t, err)
 	c.set.ReceiveDiverted()
-	c.settler.Settle()
+	c.processor.Process()
 	c.set.CompleteReads()
 	r.clock.Run(256)
 	sent := c.set.Send(need)

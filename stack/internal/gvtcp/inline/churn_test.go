@@ -1,4 +1,4 @@
-package settle
+package inline
 
 import (
 	"math/rand/v2"

@@ -1,4 +1,4 @@
-package settle
+package inline
 
 import (
 	"errors"
@@ -14,7 +14,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 )
 
-// These stand for gVisor's types, as Inline supports them.
+// These stand for gVisor's types, as New supports them.
 type (
 	knownProtocol struct {
 		_          uintptr
@@ -133,14 +133,14 @@ func wrap(st *stack.Stack) stack.TransportProtocol {
 	return &wrapped{p, p.(queuer)}
 }
 
-// If Inline refuses a stack, the stack is unchanged, so that the barrier can take it.
+// If New refuses a stack, the stack is unchanged, so that the barrier can take it.
 func TestUnknownLayout(t *testing.T) {
 	refused := form{
 		name: "barrier after inline",
 		tcp:  wrap,
-		make: func(st *stack.Stack) (Settler, error) {
-			if _, err := Inline(st); !errors.Is(err, ErrLayout) {
-				return nil, fmt.Errorf("Inline: %v, want ErrLayout", err)
+		make: func(st *stack.Stack) (Processor, error) {
+			if _, err := New(st); !errors.Is(err, ErrLayout) {
+				return nil, fmt.Errorf("New: %v, want ErrLayout", err)
 			}
 			return Barrier(st), nil
 		},
@@ -148,7 +148,7 @@ func TestUnknownLayout(t *testing.T) {
 	w := newWorld(t, refused, 1, 0)
 	defer w.close()
 	if err := awaitProcessors(2 * runtime.GOMAXPROCS(0)); err != nil {
-		t.Errorf("two stacks that Inline has refused: %v", err)
+		t.Errorf("two stacks that New has refused: %v", err)
 	}
 	exchange(t, w, 64<<10)
 }
@@ -156,7 +156,7 @@ func TestUnknownLayout(t *testing.T) {
 func TestNoTCP(t *testing.T) {
 	st := newStack(udp.NewProtocol, stack.Options{})
 	defer st.Destroy()
-	if _, err := Inline(st); !errors.Is(err, ErrLayout) {
-		t.Errorf("Inline of a stack without TCP: %v, want ErrLayout", err)
+	if _, err := New(st); !errors.Is(err, ErrLayout) {
+		t.Errorf("New of a stack without TCP: %v, want ErrLayout", err)
 	}
 }

@@ -1,4 +1,4 @@
-package settle
+package inline
 
 import (
 	"runtime/debug"

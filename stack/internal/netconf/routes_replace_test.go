@@ -1,4 +1,4 @@
-package workaround
+package netconf
 
 import (
 	"math/rand/v2"
@@ -9,7 +9,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// SetRouteTable leaves the same table as gVisor's method, with the same order among equal prefixes.
+// setRouteTable leaves the same table as gVisor's method, with the same order among equal prefixes.
 func TestSetRouteTable(t *testing.T) {
 	if errRouteLayout != nil {
 		t.Fatalf("gVisor's own fields: %v", errRouteLayout)
@@ -26,13 +26,13 @@ func TestSetRouteTable(t *testing.T) {
 			table = append(table, tcpip.Route{Destination: to.Subnet(), NIC: tcpip.NICID(i + 1)})
 		}
 		before := slices.Clone(table)
-		SetRouteTable(ours, table)
+		setRouteTable(ours, table)
 		theirs.SetRouteTable(table)
 		if got, want := ours.GetRouteTable(), theirs.GetRouteTable(); !slices.EqualFunc(got, want, tcpip.Route.Equal) {
 			t.Errorf("got %v\nwant %v", got, want)
 		}
 		if !slices.Equal(table, before) {
-			t.Error("SetRouteTable has changed its argument")
+			t.Error("setRouteTable has changed its argument")
 		}
 	}
 }

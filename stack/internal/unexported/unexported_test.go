@@ -1,4 +1,4 @@
-package workaround
+package unexported
 
 import "testing"
 
@@ -16,15 +16,12 @@ type (
 )
 
 func TestFind(t *testing.T) {
-	if err := Supported(); err != nil {
-		t.Errorf("gVisor's own fields: %v", err)
-	}
 	e := endpoint{snd: &senderState{rto: 7}, count: 1}
-	if f, err := find[endpoint, int64]("snd", "rto"); err != nil || f.of(&e) != &e.snd.rto {
+	if f, err := Find[endpoint, int64]("snd", "rto"); err != nil || f.Of(&e) != &e.snd.rto {
 		t.Errorf("%v, %v", f, err)
 	}
 	for _, names := range [][]string{{"sender"}, {"count"}, {"snd", "maxRTO"}, {"snd", "rto", "value"}} {
-		if f, err := find[endpoint, int64](names...); err == nil {
+		if f, err := Find[endpoint, int64](names...); err == nil {
 			t.Errorf("%v is found at %v", names, f)
 		}
 	}

@@ -1,4 +1,4 @@
-package settle
+package inline
 
 import (
 	"fmt"
@@ -7,12 +7,15 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// A Meter reads how many bytes a connection holds. gVisor reports how many can be read, but neither
-// those that arrived out of order nor those that the peer has not acknowledged. Both are in
-// unexported fields, which reflection may read and not write.
+// A Meter reads how many bytes a connection holds. gVisor reports the readable bytes, but neither
+// the out-of-order bytes nor the unacknowledged bytes. The Meter reads both from unexported fields,
+// by reflection.
+//
+// Use a Meter only on a stack whose Processor was returned by [New]. On other stacks, gVisor's
+// goroutines change the fields concurrently.
 type Meter struct{ received, sent []int }
 
-// NewMeter returns ErrLayout if gVisor's fields are not the supported ones.
+// NewMeter returns a Meter, or an error that wraps ErrLayout if gVisor's fields have changed.
 func NewMeter() (*Meter, error) { return newMeter(reflect.TypeFor[tcp.Endpoint]()) }
 
 func newMeter(endpoint reflect.Type) (*Meter, error) {
@@ -27,7 +30,7 @@ func newMeter(endpoint reflect.Type) (*Meter, error) {
 	return &Meter{received, sent}, nil
 }
 
-// pathTo returns the index of a nested field, by the names on the way to it. The field must be of
+// pathTo returns the index sequence of the nested field that names leads to. The field must be of
 // the given kind.
 func pathTo(t reflect.Type, kind reflect.Kind, names ...string) (index []int, err error) {
 	for _, name := range names {
@@ -38,7 +41,8 @@ func pathTo(t reflect.Type, kind reflect.Kind, names ...string) (index []int, er
 		if !ok {
 			return nil, fmt.Errorf("%w: field %s of %v", ErrLayout, name, t)
 		}
-		index, t = append(index, f.Index...), f.Type
+		index = append(index, f.Index...)
+		t = f.Type
 	}
 	if t.Kind() != kind {
 		return nil, fmt.Errorf("%w: %v is a %v", ErrLayout, names, t)
@@ -47,11 +51,10 @@ func pathTo(t reflect.Type, kind reflect.Kind, names ...string) (index []int, er
 }
 
 // Received returns how many bytes e has received and the program has not read, including gVisor's
-// overhead. Use it, and Sent, only on stacks on which [Inline] settles TCP: elsewhere other
-// goroutines change the fields.
+// overhead.
 func (m *Meter) Received(e *tcp.Endpoint) int { return read(e, m.received) }
 
-// Sent returns how many bytes of e the peer has not acknowledged.
+// Sent returns how many bytes were written to e and are not yet acknowledged.
 func (m *Meter) Sent(e *tcp.Endpoint) int { return read(e, m.sent) }
 
 func read(e *tcp.Endpoint, field []int) int {

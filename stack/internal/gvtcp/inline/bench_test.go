@@ -1,4 +1,4 @@
-package settle
+package inline
 
 import (
 	"testing"
@@ -8,10 +8,10 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// BenchmarkSettle compares, in one run, a Settle that finds nothing to do (idle), one that enters
+// BenchmarkProcess compares, in one run, a Process that finds nothing to do (idle), one that enters
 // gVisor's loop and leaves it (pass), and the barrier.
-func BenchmarkSettle(b *testing.B) {
-	settler := func(f form) Settler {
+func BenchmarkProcess(b *testing.B) {
+	processor := func(f form) Processor {
 		st := newStack(tcp.NewProtocol, stack.Options{})
 		s, err := f.make(st)
 		if err != nil {
@@ -20,7 +20,7 @@ func BenchmarkSettle(b *testing.B) {
 		b.Cleanup(func() { s.Close(); st.Destroy() })
 		return s
 	}
-	in, bar := settler(forms[0]).(*inline), settler(forms[1])
+	in, bar := processor(forms[0]).(*inlineProcessor), processor(forms[1])
 	time100 := func(f func()) time.Duration {
 		start := time.Now()
 		for range 100 {
@@ -30,9 +30,9 @@ func BenchmarkSettle(b *testing.B) {
 	}
 	var idle, pass, barrier time.Duration
 	for b.Loop() {
-		idle += time100(in.Settle)
-		pass += time100(func() { in.newEndpoint.Assert(); in.Settle() })
-		barrier += time100(bar.Settle)
+		idle += time100(in.Process)
+		pass += time100(func() { in.newEndpoint.Assert(); in.Process() })
+		barrier += time100(bar.Process)
 	}
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(float64(pass)/float64(idle), "pass/idle")

@@ -1,4 +1,4 @@
-package settle
+package inline
 
 import (
 	"crypto/sha256"
@@ -17,7 +17,7 @@ var update = flag.Bool("update", false, "rewrite the files in testdata")
 const golden = "testdata/trace.txt"
 
 // TestTrace hashes every frame that two hosts exchange on a lossy wire, with its time and whether
-// it was lost. The hash must be the same for every Settler and any number of Ps, so nothing depends
+// it was lost. The hash must be the same for every Processor and any number of Ps, so nothing depends
 // on the scheduler. It must also equal the recorded one, so gVisor has not changed what it sends,
 // or when.
 func TestTrace(t *testing.T) {

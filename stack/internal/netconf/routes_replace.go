@@ -1,18 +1,29 @@
-package workaround
+package netconf
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 
+	"github.com/ringtail-net/ringtail/stack/internal/unexported"
+	"gvisor.dev/gvisor/pkg/sync"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// SetRouteTable has the same effect as st.SetRouteTable, which takes quadratic time
+// The private fields of gVisor's stack that setRouteTable uses.
+var (
+	routeTableField, errRouteTable = unexported.Find[stack.Stack, tcpip.RouteList]("routeTable")
+	routeMuField, errRouteMu       = unexported.Find[stack.Stack, sync.RWMutex]("routeMu", "mu")
+
+	errRouteLayout = errors.Join(errRouteTable, errRouteMu)
+)
+
+// setRouteTable has the same effect as st.SetRouteTable, which takes quadratic time
 // (docs/internals/upstream.md, "Setting the route table takes quadratic time"). It sorts the routes
 // once, and replaces gVisor's list. Any goroutine may call it. If the linked gVisor has other
 // fields, it calls st.SetRouteTable.
-func SetRouteTable(st *stack.Stack, table []tcpip.Route) {
+func setRouteTable(st *stack.Stack, table []tcpip.Route) {
 	if errRouteLayout != nil {
 		st.SetRouteTable(table)
 		return
@@ -26,8 +37,8 @@ func SetRouteTable(st *stack.Stack, table []tcpip.Route) {
 		list.PushBack(&routes[i])
 	}
 
-	mu := routeMu.of(st)
+	mu := routeMuField.Of(st)
 	mu.Lock()
 	defer mu.Unlock()
-	*routeTable.of(st) = list
+	*routeTableField.Of(st) = list
 }

@@ -1,4 +1,4 @@
-package settle
+package inline
 
 import (
 	"fmt"
@@ -16,17 +16,17 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// form is an implementation of Settler.
+// form is an implementation of Processor.
 type form struct {
 	name string
-	make func(*stack.Stack) (Settler, error)
+	make func(*stack.Stack) (Processor, error)
 	tcp  stack.TransportProtocolFactory
 }
 
 // forms all have to pass the same tests.
 var forms = []form{
-	{"inline", Inline, tcp.NewProtocol},
-	{"barrier", func(st *stack.Stack) (Settler, error) { return Barrier(st), nil }, tcp.NewProtocol},
+	{"inline", New, tcp.NewProtocol},
+	{"barrier", func(st *stack.Stack) (Processor, error) { return Barrier(st), nil }, tcp.NewProtocol},
 }
 
 func forEachForm(t *testing.T, f func(t *testing.T, form form)) {

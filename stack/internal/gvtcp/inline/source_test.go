@@ -1,4 +1,4 @@
-package settle
+package inline
 
 import (
 	"crypto/sha256"
@@ -44,7 +44,7 @@ var reliedOn = []struct{ pkg, name, what, hash string }{
 }
 
 // TestSource detects changes that neither the compiler nor the linker nor reflection would: a
-// function that Inline or Barrier relies on has another body.
+// function that New or Barrier relies on has another body.
 func TestSource(t *testing.T) {
 	testenv.Slow(t, "reading gVisor's source, which changes with go.mod only")
 	packages := map[string]map[string]string{}

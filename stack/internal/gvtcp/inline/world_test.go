@@ -1,4 +1,4 @@
-package settle
+package inline
 
 import (
 	"container/heap"
@@ -58,8 +58,8 @@ func newWorld(t testing.TB, form form, seed int64, loss float64) *world {
 // close closes both hosts in the order in which package stack does it.
 func (w *world) close() {
 	for _, h := range w.hosts {
-		h.settler.Settle()
-		h.settler.Close()
+		h.processor.Process()
+		h.processor.Close()
 		h.st.Close()
 		h.st.Wait()
 	}
@@ -109,12 +109,12 @@ func (w *world) arm(e *event, d time.Duration) {
 
 // host is a stack and the sockets of its application.
 type host struct {
-	w       *world
-	i       int
-	addr    tcpip.Address
-	st      *stack.Stack
-	settler Settler
-	link    *channel.Endpoint
+	w         *world
+	i         int
+	addr      tcpip.Address
+	st        *stack.Stack
+	processor Processor
+	link      *channel.Endpoint
 
 	mu    sync.Mutex
 	ready []*conn
@@ -126,7 +126,7 @@ func newHost(t testing.TB, w *world, i int, form form, seed int64) *host {
 	random := &source{r: rand.New(rand.NewSource(seed + int64(i)))}
 	h.st = newStack(form.tcp, stack.Options{Clock: clock{h}, RandSource: random, SecureRNG: random})
 	var err error
-	if h.settler, err = form.make(h.st); err != nil {
+	if h.processor, err = form.make(h.st); err != nil {
 		t.Fatal(err)
 	}
 	// Room for all frames that one event can make a host send.
@@ -149,14 +149,14 @@ func newStack(tcp stack.TransportProtocolFactory, o stack.Options) *stack.Stack 
 	return stack.New(o)
 }
 
-// enter runs f, which calls the stack, and settles. When it returns, all effects of f have
+// enter runs f, which calls the stack, and processes TCP. When it returns, all effects of f have
 // happened, except for frames on the wire.
 func (h *host) enter(f func()) {
 	f()
-	h.settler.Settle()
+	h.processor.Process()
 	for c := h.next(); c != nil; c = h.next() {
 		c.serve()
-		h.settler.Settle()
+		h.processor.Process()
 	}
 	for p := h.link.Read(); p != nil; p = h.link.Read() {
 		v := p.ToView()

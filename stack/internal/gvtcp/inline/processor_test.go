@@ -1,4 +1,4 @@
-package settle
+package inline
 
 import (
 	"fmt"
@@ -45,7 +45,7 @@ func TestGoroutines(t *testing.T) {
 			if err := awaitProcessors(c.want); err != nil {
 				t.Errorf("%s: %v", c.form.name, err)
 			}
-			s.Settle()
+			s.Process()
 			s.Close()
 			st.Close()
 			st.Wait()
@@ -60,14 +60,14 @@ func TestName(t *testing.T) {
 	forEachForm(t, func(t *testing.T, form form) {
 		w := newWorld(t, form, 1, 0)
 		defer w.close()
-		if got := w.hosts[0].settler.Name(); got != form.name {
+		if got := w.hosts[0].processor.Name(); got != form.name {
 			t.Errorf("Name is %q", got)
 		}
 	})
 }
 
 // A segment may arrive while a call of the application holds the endpoint. gVisor then leaves it to
-// UnlockUser, which leaves it to a processor. Without a Settle at the end of the call it would wait
+// UnlockUser, which leaves it to a processor. Without Process at the end of the call it would wait
 // there until the next segment.
 func TestHeldEndpoint(t *testing.T) {
 	forEachForm(t, func(t *testing.T, form form) {
@@ -97,11 +97,11 @@ func TestHeldEndpoint(t *testing.T) {
 		}
 		ep.UnlockUser()
 		if readable() {
-			t.Fatal("UnlockUser has processed the segment: Settle has nothing to do here any more")
+			t.Fatal("UnlockUser has processed the segment: Process has nothing to do here any more")
 		}
 		client.enter(func() {})
 		if got := c.in.String(); got != "x" {
-			t.Errorf("after Settle the application has read %q, want x", got)
+			t.Errorf("after Process the application has read %q, want x", got)
 		}
 	})
 }

@@ -1,4 +1,4 @@
-package settle
+package inline
 
 import (
 	"bytes"
@@ -44,7 +44,7 @@ func TestTransfer(t *testing.T) {
 	})
 }
 
-// A Settler may be used by different goroutines, one at a time, like a host's turn.
+// A Processor may be used by different goroutines, one at a time, like a host's turn.
 func TestTurnsOfManyGoroutines(t *testing.T) {
 	forEachForm(t, func(t *testing.T, form form) {
 		w := newWorld(t, form, 1, 0.01)

@@ -1,0 +1,140 @@
+// Package workaround works around bugs of gVisor's TCP (docs/internals/upstream.md) by reading and
+// changing the private state of its endpoints.
+//
+//	workaround.AcceptLastBytes(ep) // before the endpoint receives a segment
+//
+// [ConnectionOf], [OutOfOrder] and [TimeWaitOf] lock the endpoint, and accept any state after the
+// handshake. The other functions do not lock it, so no other goroutine may use the endpoint during
+// the call. They require an established connection, except that [AcceptLastBytes] also accepts
+// FIN-WAIT-1 and FIN-WAIT-2.
+package workaround
+
+import (
+	"errors"
+
+	"github.com/ringtail-net/ringtail/stack/internal/unexported"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+)
+
+// These are all the unexported fields that this package depends on. The first two have exported
+// types, whose own fields the compiler checks.
+var (
+	sender, errSender     = unexported.Find[tcp.Endpoint, tcp.TCPSenderState]("snd", "TCPSenderState")
+	receiver, errReceiver = unexported.Find[tcp.Endpoint, tcp.TCPReceiverState]("rcv", "TCPReceiverState")
+
+	// window is the size of the last advertised receive window, which begins at windowStart.
+	window, errWindow     = unexported.Find[tcp.Endpoint, seqnum.Size]("rcv", "rcvWnd")
+	windowStart, errStart = unexported.Find[tcp.Endpoint, seqnum.Value]("rcv", "rcvWUP")
+
+	timeWaitTimer, errTimeWait = unexported.Find[tcp.Endpoint, tcpip.Timer]("timeWaitTimer")
+
+	errLayout = errors.Join(errSender, errReceiver, errWindow, errStart, errTimeWait)
+)
+
+// Supported returns an error if the linked version of gVisor lacks a field that this package needs.
+// The other functions then do nothing, and return zero values.
+func Supported() error { return errLayout }
+
+// AcksUnsent reports whether ack acknowledges bytes that the endpoint has not sent.
+func AcksUnsent(ep *tcp.Endpoint, ack seqnum.Value) bool {
+	return errLayout == nil && sender.Of(ep).SndNxt.LessThan(ack)
+}
+
+// AcceptLastBytes makes gVisor accept the bytes that the peer sends at the end of the receive
+// window.
+//
+// A scaled window is advertised in whole units, so its right edge can move back by less than one
+// unit, and the peer may already have sent up to the earlier edge. If less than a unit is left,
+// gVisor advertises a zero window, and drops these bytes and the ACKs behind them. AcceptLastBytes
+// extends the window to the left until it is a whole unit. The right edge, and therefore the
+// advertised window, stays the same.
+func AcceptLastBytes(ep *tcp.Endpoint) {
+	if errLayout != nil {
+		return
+	}
+	size, start := window.Of(ep), windowStart.Of(ep)
+	unit := seqnum.Size(1) << receiver.Of(ep).RcvWndScale
+	if 0 < *size && *size < unit {
+		*start -= seqnum.Value(unit - *size)
+		*size = unit
+	}
+}
+
+// AllowFastRetransmit lets duplicate ACKs trigger a fast retransmit of the first segment of a
+// connection. With SACK, it does the same for the first segment after a recovery (RFC 6675, section
+// 5.1). In both cases gVisor would first wait for the ACK of one more byte. Without SACK, that wait
+// is correct after a recovery (RFC 6582, section 3.2), because the duplicate ACKs may be responses
+// to retransmissions.
+func AllowFastRetransmit(ep *tcp.Endpoint) {
+	if errLayout != nil {
+		return
+	}
+	snd := sender.Of(ep)
+	r := &snd.FastRecovery
+	isFirst := r.First == 0 && r.RescueRxt == r.Last // both change with the first recovery or timeout
+	if !r.Active && r.Last == snd.SndUna-1 && (ep.SACKPermitted || isFirst) {
+		r.Last--
+	}
+}
+
+// A Connection is the part of a connection's state that gVisor's TCP_INFO lacks. The zero value
+// means that the state is unknown.
+type Connection struct {
+	Unacked, Next                   seqnum.Value // SND.UNA and SND.NXT
+	MSS, PeerWindow                 int          // in bytes
+	Timestamps, SACK, WindowScaling bool
+}
+
+// ConnectionOf returns the state of a connection.
+func ConnectionOf(ep *tcp.Endpoint) Connection {
+	if errLayout != nil {
+		return Connection{}
+	}
+	ep.LockUser()
+	defer ep.UnlockUser()
+	snd := sender.Of(ep)
+	return Connection{
+		Unacked:       snd.SndUna,
+		Next:          snd.SndNxt,
+		MSS:           snd.MaxPayloadSize,
+		PeerWindow:    int(snd.SndWnd),
+		Timestamps:    ep.SendTSOk,
+		SACK:          ep.SACKPermitted,
+		WindowScaling: snd.SndWndScale > 0 || receiver.Of(ep).RcvWndScale > 0,
+	}
+}
+
+// OutOfOrder returns the memory, in bytes, that the endpoint's out-of-order segments occupy.
+func OutOfOrder(ep *tcp.Endpoint) int {
+	if errLayout != nil {
+		return 0
+	}
+	ep.LockUser()
+	defer ep.UnlockUser()
+	return receiver.Of(ep).PendingBufUsed
+}
+
+// A TimeWait is the state of a connection in TIME-WAIT.
+type TimeWait struct {
+	Next          seqnum.Value // the sequence number after the peer's FIN
+	Timestamp     uint32       // the peer's latest timestamp
+	HasTimestamps bool
+	Timer         tcpip.Timer // the timer that ends TIME-WAIT; may be nil
+}
+
+// TimeWaitOf returns the state of a connection in TIME-WAIT.
+func TimeWaitOf(ep *tcp.Endpoint) TimeWait {
+	if errLayout != nil {
+		return TimeWait{}
+	}
+	ep.LockUser()
+	defer ep.UnlockUser()
+	return TimeWait{
+		Next:          receiver.Of(ep).RcvNxt,
+		Timestamp:     ep.RecentTS,
+		HasTimestamps: ep.SendTSOk,
+		Timer:         *timeWaitTimer.Of(ep),
+	}
+}
