@@ -8,15 +8,16 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// LocalAddresses caches the addresses of a stack and the broadcast addresses of its subnets, because gVisor's
-// CheckLocalAddress would walk the tables of all interfaces for each packet.
+// LocalAddresses caches the addresses of a stack and the broadcast addresses of its subnets,
+// because gVisor's CheckLocalAddress would walk the tables of all interfaces for each packet.
 //
-// The zero value reads the addresses on first use, and that call must not be concurrent with another. When an address
-// has changed, replace the cache by the zero value.
+// The zero value reads the addresses on first use, and that call must not be concurrent with
+// another. When an address has changed, replace the cache by the zero value.
 type LocalAddresses []tcpip.Address
 
-// Contains reports whether an address is an IPv4 loopback address, an address of the stack, or the broadcast address of
-// one of its subnets. An address counts even while duplicate address detection is still checking it.
+// Contains reports whether an address is an IPv4 loopback address, an address of the stack, or the
+// broadcast address of one of its subnets. An address counts even while duplicate address detection
+// is still checking it.
 func (o *LocalAddresses) Contains(st *stack.Stack, a tcpip.Address) bool {
 	if *o == nil {
 		for _, addrs := range st.AllAddresses() {

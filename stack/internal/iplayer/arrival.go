@@ -6,9 +6,10 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// An Arrival is a unicast TCP segment, UDP datagram or ICMP echo reply that the IP layer has accepted, on its way to a
-// socket. It came from a device, from reassembly, or from the host itself. The cores of a host pass Arrivals to each
-// other: each core has a stack of its own, and all stacks number their interfaces alike.
+// An Arrival is a unicast TCP segment, UDP datagram or ICMP echo reply that the IP layer has
+// accepted, on its way to a socket. It came from a device, from reassembly, or from the host
+// itself. The cores of a host pass Arrivals to each other: each core has a stack of its own, and
+// all stacks number their interfaces alike.
 type Arrival struct {
 	*stack.PacketBuffer // nil in the zero Arrival
 	Transport           tcpip.TransportProtocolNumber
@@ -16,7 +17,8 @@ type Arrival struct {
 	NIC                 tcpip.NICID
 }
 
-// Keep replaces the packet by a clone that the Arrival owns until Release. Another goroutine may then use the Arrival.
+// Keep replaces the packet by a clone that the Arrival owns until Release. Another goroutine may
+// then use the Arrival.
 func (a *Arrival) Keep() {
 	if a.PacketBuffer != nil {
 		a.PacketBuffer = a.Clone()
@@ -30,14 +32,16 @@ func (a Arrival) Release() {
 	}
 }
 
-// DeliverTo passes the packet to the transport protocols of another core's stack. It returns false if the destination
-// port is closed. The caller then has to send the ICMP error, as the IP layer would.
+// DeliverTo passes the packet to the transport protocols of another core's stack. It returns false
+// if the destination port is closed. The caller then has to send the ICMP error, as the IP layer
+// would.
 func (a Arrival) DeliverTo(st *stack.Stack) bool {
 	d := endpointAt(st, a.NIC, a.NetworkProtocolNumber).dispatcher
 	return d.DeliverTransportPacket(a.Transport, a.PacketBuffer) != stack.TransportPacketDestinationPortUnreachable
 }
 
-// isForOtherCore offers a packet to Wrapper.Keeps, and reports whether Keeps has passed the packet to another core.
+// isForOtherCore offers a packet to Wrapper.Keeps, and reports whether Keeps has passed the packet
+// to another core.
 func (d *transportDispatcher) isForOtherCore(transport tcpip.TransportProtocolNumber, pkt *stack.PacketBuffer) bool {
 	if d.shared.Keeps == nil {
 		return false

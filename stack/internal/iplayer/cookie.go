@@ -13,23 +13,27 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// gVisor's SYN cookie adds the client's sequence number to an index into a table of four MSS values. So gVisor accepts a
-// segment whose sequence number is off by up to three, with another MSS, and the stream then begins at the wrong byte
-// (docs/internals/upstream.md, "SYN cookie accepts a shifted segment"). Nothing in such a segment reveals the shift, so the host has
-// to remember the right sequence number of each cookie.
+// gVisor's SYN cookie adds the client's sequence number to an index into a table of four MSS
+// values. So gVisor accepts a segment whose sequence number is off by up to three, with another
+// MSS, and the stream then begins at the wrong byte (docs/internals/upstream.md, "SYN cookie
+// accepts a shifted segment"). Nothing in such a segment reveals the shift, so the host has to
+// remember the right sequence number of each cookie.
 
 const (
 	maxCookieShift = 3
 
-	// cookieLife is how long gVisor accepts a cookie, at most: three periods of its 64-second timestamp.
+	// cookieLife is how long gVisor accepts a cookie, at most: three periods of its 64-second
+	// timestamp.
 	cookieLife = 3 * 64 * time.Second
 
-	// cookiesPerGeneration bounds the memory of a SYN flood to about 5 MB. A cookie is forgotten, and its client is reset, only
-	// if at least so many later cookies are sent before the client's ACK arrives.
+	// cookiesPerGeneration bounds the memory of a SYN flood to about 5 MB. A cookie is forgotten,
+	// and its client is reset, only if at least so many later cookies are sent before the client's
+	// ACK arrives.
 	cookiesPerGeneration = 200_000
 )
 
-// sentCookies records the SYN cookies that a stack has sent recently. The zero value is ready for use by several goroutines.
+// sentCookies records the SYN cookies that a stack has sent recently. The zero value is ready for
+// use by several goroutines.
 type sentCookies struct {
 	inUse atomic.Bool // current is not empty
 
@@ -58,7 +62,8 @@ func (c *sentCookies) expire(now tcpip.MonotonicTime) {
 	}
 }
 
-// mayBeShifted reports whether gVisor might accept a segment as the end of a handshake at the wrong sequence number.
+// mayBeShifted reports whether gVisor might accept a segment as the end of a handshake at the wrong
+// sequence number.
 func (c *sentCookies) mayBeShifted(segment header.TCP) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -67,11 +72,12 @@ func (c *sentCookies) mayBeShifted(segment header.TCP) bool {
 		first, known = c.previous[segment.AckNumber()]
 	}
 	shift := int32(segment.SequenceNumber() - first)
-	return !known || shift != 0 && -maxCookieShift <= shift && shift <= maxCookieShift
+	isShifted := shift != 0 && -maxCookieShift <= shift && shift <= maxCookieShift
+	return !known || isShifted
 }
 
-// recordCookie records a segment that gVisor sends, if the segment is a SYN-ACK with a cookie. Such a SYN-ACK comes from
-// the listener: the connection has no endpoint yet.
+// recordCookie records a segment that gVisor sends, if the segment is a SYN-ACK with a cookie. Such
+// a SYN-ACK comes from the listener: the connection has no endpoint yet.
 func (o wrapping) recordCookie(r *stack.Route, pkt *stack.PacketBuffer) {
 	const synAck = header.TCPFlagSyn | header.TCPFlagAck
 	h := header.TCP(pkt.TransportHeader().Slice())
@@ -88,10 +94,11 @@ func (o wrapping) recordCookie(r *stack.Route, pkt *stack.PacketBuffer) {
 	}
 }
 
-// correctCookie returns a replacement for an ACK to a listener whose sequence number may be shifted, and nil for all
-// other segments. The replacement has no payload and a distant sequence number, so the listener responds with a reset,
-// as it does to every invalid cookie. If a segment that is queued before the replacement creates the connection, that
-// connection only responds with an ACK.
+// correctCookie returns a replacement for an ACK to a listener whose sequence number may be
+// shifted, and nil for all other segments. The replacement has no payload and a distant sequence
+// number, so the listener responds with a reset, as it does to every invalid cookie. If a segment
+// that is queued before the replacement creates the connection, that connection only responds with
+// an ACK.
 func (d *transportDispatcher) correctCookie(pkt *stack.PacketBuffer, id stack.TransportEndpointID) *stack.PacketBuffer {
 	h := header.TCP(pkt.TransportHeader().Slice())
 	if !d.shared.cookies.inUse.Load() || h.Flags()&(header.TCPFlagSyn|header.TCPFlagRst|header.TCPFlagAck) != header.TCPFlagAck {

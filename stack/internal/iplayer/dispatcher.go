@@ -10,9 +10,9 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// A transportDispatcher stands between the IP layer of one interface and gVisor's transport protocols. It passes packets
-// and ICMP errors on, rewrites the segments that gVisor would process wrongly, and records the path MTUs that errors
-// report.
+// A transportDispatcher stands between the IP layer of one interface and gVisor's transport
+// protocols. It passes packets and ICMP errors on, rewrites the segments that gVisor would process
+// wrongly, and records the path MTUs that errors report.
 type transportDispatcher struct {
 	stack.TransportDispatcherWithDefaultHandlerResult
 	wrapping
@@ -29,7 +29,8 @@ func (d *transportDispatcher) DeliverTransportPacket(transport tcpip.TransportPr
 		return stack.TransportPacketHandled
 	}
 	if !pkt.RXChecksumValidated && pkt.NetworkProtocolNumber == header.IPv4ProtocolNumber {
-		// gVisor changes the header of a reassembled packet but not its checksum, and an ICMP error would quote it.
+		// gVisor changes the header of a reassembled packet but not its checksum, and an ICMP error
+		// would quote it.
 		ip := header.IPv4(pkt.NetworkHeader().Slice())
 		ip.SetChecksum(0)
 		ip.SetChecksum(^ip.CalculateChecksum())
@@ -46,8 +47,9 @@ func (d *transportDispatcher) DeliverTransportPacket(transport tcpip.TransportPr
 	return stack.TransportPacketHandled
 }
 
-// isReassembledSYN reports whether a received segment is a SYN that arrived in fragments. Such a SYN is dropped: no host
-// sends one, and it would evade the host's connection limits, which are checked before reassembly.
+// isReassembledSYN reports whether a received segment is a SYN that arrived in fragments. Such a
+// SYN is dropped: no host sends one, and it would evade the host's connection limits, which are
+// checked before reassembly.
 func isReassembledSYN(pkt *stack.PacketBuffer) bool {
 	h := header.TCP(pkt.TransportHeader().Slice())
 	return !pkt.RXChecksumValidated && len(h) >= header.TCPMinimumSize && h.Flags()&(header.TCPFlagSyn|header.TCPFlagAck) == header.TCPFlagSyn
@@ -70,8 +72,8 @@ func segmentID(pkt *stack.PacketBuffer) stack.TransportEndpointID {
 	}
 }
 
-// quotedLen is how many bytes of the original packet's payload an ICMP error quotes at least (RFC 792). These bytes
-// include the ports, and TCP's sequence number.
+// quotedLen is how many bytes of the original packet's payload an ICMP error quotes at least (RFC
+// 792). These bytes include the ports, and TCP's sequence number.
 const quotedLen = 8
 
 // DeliverTransportError implements stack.TransportDispatcher. The payload of pkt begins with the

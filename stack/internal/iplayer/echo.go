@@ -9,11 +9,12 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// DeliverTransportPacketWithDefaultHandlerResult implements stack.TransportDispatcherWithDefaultHandlerResult. gVisor
-// calls it for echo requests only, and sends the reply afterwards unless the second result is true.
+// DeliverTransportPacketWithDefaultHandlerResult implements
+// stack.TransportDispatcherWithDefaultHandlerResult. gVisor calls it for echo requests only, and
+// sends the reply afterwards unless the second result is true.
 //
-// An IPv4 request to a broadcast or multicast address gets no reply, as on Linux. Otherwise a request with a forged
-// source address would make every host of the network reply to that address.
+// An IPv4 request to a broadcast or multicast address gets no reply, as on Linux. Otherwise a
+// request with a forged source address would make every host of the network reply to that address.
 func (d *transportDispatcher) DeliverTransportPacketWithDefaultHandlerResult(transport tcpip.TransportProtocolNumber, pkt *stack.PacketBuffer) (stack.TransportPacketDisposition, bool) {
 	if transport == header.ICMPv4ProtocolNumber {
 		if pkt.NetworkPacketInfo.LocalAddressBroadcast || header.IsV4MulticastAddress(pkt.Network().DestinationAddress()) {
@@ -27,9 +28,10 @@ func (d *transportDispatcher) DeliverTransportPacketWithDefaultHandlerResult(tra
 	return d.TransportDispatcherWithDefaultHandlerResult.DeliverTransportPacketWithDefaultHandlerResult(transport, pkt)
 }
 
-// replyToSelf delivers the reply to an echo request that the host has sent to an address of its own. gVisor
-// adds such an address to the loopback interface for a while, and sends no reply from an address of that
-// kind (docs/internals/upstream.md, "Own addresses move to the loopback interface").
+// replyToSelf delivers the reply to an echo request that the host has sent to an address of its
+// own. gVisor adds such an address to the loopback interface for a while, and sends no reply from
+// an address of that kind (docs/internals/upstream.md, "Own addresses move to the loopback
+// interface").
 func (d *transportDispatcher) replyToSelf(pkt *stack.PacketBuffer) {
 	echo := header.ICMPv4(append([]byte(nil), pkt.TransportHeader().Slice()...))
 	echo.SetType(header.ICMPv4EchoReply)
@@ -44,12 +46,13 @@ func (d *transportDispatcher) replyToSelf(pkt *stack.PacketBuffer) {
 	d.TransportDispatcherWithDefaultHandlerResult.DeliverTransportPacket(header.ICMPv4ProtocolNumber, reply)
 }
 
-// An EchoWatcher receives the ICMP errors about the echo requests of one ICMP endpoint, each with the sequence number of
-// its request. gVisor drops these errors (docs/internals/upstream.md, "ICMP errors do not reach ICMP sockets").
+// An EchoWatcher receives the ICMP errors about the echo requests of one ICMP endpoint, each with
+// the sequence number of its request. gVisor drops these errors (docs/internals/upstream.md, "ICMP
+// errors do not reach ICMP sockets").
 type EchoWatcher func(errno syscall.Errno, seq uint16)
 
-// WatchEchoes sets the watcher of an ICMP endpoint, or removes the watcher if w is nil. The watcher must not block. Any
-// goroutine may call WatchEchoes.
+// WatchEchoes sets the watcher of an ICMP endpoint, or removes the watcher if w is nil. The watcher
+// must not block. Any goroutine may call WatchEchoes.
 func (d *Wrapper) WatchEchoes(ep tcpip.Endpoint, w EchoWatcher) {
 	if w == nil {
 		d.echoWatchers.Delete(ep)
@@ -58,7 +61,8 @@ func (d *Wrapper) WatchEchoes(ep tcpip.Endpoint, w EchoWatcher) {
 	}
 }
 
-// reportEchoError calls the watcher of the endpoint that has sent the quoted packet, if that is an echo request.
+// reportEchoError calls the watcher of the endpoint that has sent the quoted packet, if that is an
+// echo request.
 func (d *transportDispatcher) reportEchoError(local, remote tcpip.Address, network tcpip.NetworkProtocolNumber, transport tcpip.TransportProtocolNumber, quoted []byte, errno syscall.Errno) {
 	echo := header.ICMPv4(quoted) // both versions have the same fields
 	isRequest4 := transport == header.ICMPv4ProtocolNumber && echo.Type() == header.ICMPv4Echo

@@ -9,7 +9,8 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// write sends a packet, in fragments if it is longer than its path MTU. gVisor fragments to the interface's MTU only.
+// write sends a packet, in fragments if it is longer than its path MTU. gVisor fragments to the
+// interface's MTU only.
 func (i *ipInterface) write(r *stack.Route, pkt *stack.PacketBuffer) tcpip.Error {
 	markForwardedFragment(r, pkt)
 	if i.shared.Paths.nonEmpty.Load() {
@@ -20,9 +21,9 @@ func (i *ipInterface) write(r *stack.Route, pkt *stack.PacketBuffer) tcpip.Error
 	return i.NetworkInterface.WritePacket(r, pkt)
 }
 
-// fragmentMTU returns the path MTU if the packet exceeds it and has to be fragmented, and 0 otherwise. TCP segments are
-// exempt, because each connection adjusts its own MSS. Forwarded packets are exempt too: a router fragments only if
-// the sender allows it.
+// fragmentMTU returns the path MTU if the packet exceeds it and has to be fragmented, and 0
+// otherwise. TCP segments are exempt, because each connection adjusts its own MSS. Forwarded
+// packets are exempt too: a router fragments only if the sender allows it.
 func (i *ipInterface) fragmentMTU(r *stack.Route, pkt *stack.PacketBuffer) int {
 	if pkt.TransportProtocolNumber == header.TCPProtocolNumber || pkt.NetworkPacketInfo.IsForwardedPacket {
 		return 0
@@ -34,13 +35,14 @@ func (i *ipInterface) fragmentMTU(r *stack.Route, pkt *stack.PacketBuffer) int {
 	return mtu
 }
 
-// writeFragments sends a packet in fragments of at most mtu bytes. The packet may itself be a fragment, if gVisor has
-// already fragmented the original to the interface's MTU.
+// writeFragments sends a packet in fragments of at most mtu bytes. The packet may itself be a
+// fragment, if gVisor has already fragmented the original to the interface's MTU.
 func (i *ipInterface) writeFragments(r *stack.Route, pkt *stack.PacketBuffer, mtu int) tcpip.Error {
 	head := append([]byte(nil), pkt.NetworkHeader().Slice()...)
 	whole := pkt.ToView()
 	defer whole.Release()
-	rest, first, last := whole.AsSlice()[len(head):], 0, true
+	rest := whole.AsSlice()[len(head):]
+	first, last := 0, true
 	if pkt.NetworkProtocolNumber == header.IPv6ProtocolNumber {
 		head, first, last = i.fragmentHeader6(head)
 	} else {
@@ -68,9 +70,9 @@ func (i *ipInterface) writeFragments(r *stack.Route, pkt *stack.PacketBuffer, mt
 	return nil
 }
 
-// fragmentHeader6 returns the headers of an IPv6 packet, with a fragment header added if the packet has none. It also
-// returns the fragment offset of the packet's payload in bytes, and whether the packet is the last fragment. gVisor
-// sends no other extension headers.
+// fragmentHeader6 returns the headers of an IPv6 packet, with a fragment header added if the packet
+// has none. It also returns the fragment offset of the packet's payload in bytes, and whether the
+// packet is the last fragment. gVisor sends no other extension headers.
 func (i *ipInterface) fragmentHeader6(head []byte) (with []byte, first int, last bool) {
 	if ip := header.IPv6(head); ip.NextHeader() != header.IPv6FragmentHeader {
 		next := ip.NextHeader()
@@ -109,8 +111,8 @@ func setFragment(f *stack.PacketBuffer, offset int, more bool) {
 	ip.SetChecksum(^ip.CalculateChecksum())
 }
 
-// markForwardedFragment sets IsForwardedPacket on a fragment of a forwarded packet, because gVisor does not set it on
-// the fragments that it creates.
+// markForwardedFragment sets IsForwardedPacket on a fragment of a forwarded packet, because gVisor
+// does not set it on the fragments that it creates.
 func markForwardedFragment(r *stack.Route, pkt *stack.PacketBuffer) {
 	if pkt.NetworkProtocolNumber != header.IPv4ProtocolNumber {
 		return // routers do not fragment IPv6

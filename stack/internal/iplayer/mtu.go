@@ -11,13 +11,14 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// PathMTUs holds the path MTUs that routers have reported, by destination (RFC 1191, RFC 8201). gVisor stores path MTUs
-// only in its own TCP connections, so longer datagrams and ICMP messages would always be lost
-// (docs/internals/upstream.md, "Datagrams ignore the path MTU").
+// PathMTUs holds the path MTUs that routers have reported, by destination (RFC 1191, RFC 8201).
+// gVisor stores path MTUs only in its own TCP connections, so longer datagrams and ICMP messages
+// would always be lost (docs/internals/upstream.md, "Datagrams ignore the path MTU").
 //
-// The first datagram that exceeds a path MTU is lost, as on Linux. Later datagrams are fragmented, or fail with EMSGSIZE
-// under api.DontFragment. A datagram that also exceeds the interface's MTU is fragmented twice. A router's message about
-// a datagram counts only if a socket is bound to the quoted port.
+// The first datagram that exceeds a path MTU is lost, as on Linux. Later datagrams are fragmented,
+// or fail with EMSGSIZE under api.DontFragment. A datagram that also exceeds the interface's MTU is
+// fragmented twice. A router's message about a datagram counts only if a socket is bound to the
+// quoted port.
 //
 // The zero value is empty. The cores of a host share one PathMTUs, and may use it at the same time.
 type PathMTUs struct {
@@ -35,8 +36,9 @@ const (
 	// pathMTUTimeout is how long a path MTU is used before longer packets are tried again (RFC
 	// 1191, section 6.3).
 	pathMTUTimeout = 10 * time.Minute
-	// minPathMTU is the smallest path MTU, in bytes, that is used over IPv4, as on Linux (min_pmtu). It keeps a forged
-	// message from causing tiny packets. Over IPv6, the bridge drops messages with an MTU below 1280.
+	// minPathMTU is the smallest path MTU, in bytes, that is used over IPv4, as on Linux
+	// (min_pmtu). It keeps a forged message from causing tiny packets. Over IPv6, the bridge drops
+	// messages with an MTU below 1280.
 	minPathMTU = 552
 	// maxPathMTUs limits the number of entries. When the limit is reached, all entries are dropped.
 	maxPathMTUs = 4096
@@ -56,8 +58,8 @@ func (p *PathMTUs) record(to tcpip.Address, mtu uint32, now tcpip.MonotonicTime)
 	p.nonEmpty.Store(true)
 }
 
-// lookup returns the MTU of the path to an address, or 0 if no router has reported one. isRaised reports whether the
-// router's MTU was below minPathMTU.
+// lookup returns the MTU of the path to an address, or 0 if no router has reported one. isRaised
+// reports whether the router's MTU was below minPathMTU.
 func (p *PathMTUs) lookup(to tcpip.Address, now tcpip.MonotonicTime) (mtu uint32, isRaised bool) {
 	if !p.nonEmpty.Load() {
 		return 0, false
@@ -76,8 +78,8 @@ func (p *PathMTUs) lookup(to tcpip.Address, now tcpip.MonotonicTime) (mtu uint32
 	return 0, false
 }
 
-// PathMTU returns the MTU of the path to an address, in bytes of an IP packet, or 0 if no router has reported one. st
-// provides the clock. Any goroutine may call PathMTU.
+// PathMTU returns the MTU of the path to an address, in bytes of an IP packet, or 0 if no router
+// has reported one. st provides the clock. Any goroutine may call PathMTU.
 func (d *Wrapper) PathMTU(st *stack.Stack, to tcpip.Address) int {
 	if !d.Paths.nonEmpty.Load() {
 		return 0 // saves each datagram a reading of the clock
@@ -86,9 +88,9 @@ func (d *Wrapper) PathMTU(st *stack.Stack, to tcpip.Address) int {
 	return int(mtu)
 }
 
-// MaxPayload returns how many bytes an IP packet on a route can carry, by the MTUs of its interface and of its path. If
-// mayFragment is true, the path is narrower than that, and packets arrive only without "don't fragment". st provides the clock.
-// Any goroutine may call MaxPayload.
+// MaxPayload returns how many bytes an IP packet on a route can carry, by the MTUs of its interface
+// and of its path. If mayFragment is true, the path is narrower than that, and packets arrive only
+// without "don't fragment". st provides the clock. Any goroutine may call MaxPayload.
 func (d *Wrapper) MaxPayload(st *stack.Stack, r *stack.Route) (n int, mayFragment bool) {
 	if d.Paths.nonEmpty.Load() {
 		if mtu, isRaised := d.Paths.lookup(r.RemoteAddress(), st.Clock().NowMonotonic()); mtu != 0 {
@@ -98,8 +100,9 @@ func (d *Wrapper) MaxPayload(st *stack.Stack, r *stack.Route) (n int, mayFragmen
 	return int(r.MTU()), false
 }
 
-// RecordPathMTU stores the MTU of a "packet too big" error about a packet to an address. The caller has checked that this host
-// has sent the packet. st provides the clock. Any goroutine may call RecordPathMTU.
+// RecordPathMTU stores the MTU of a "packet too big" error about a packet to an address. The caller
+// has checked that this host has sent the packet. st provides the clock. Any goroutine may call
+// RecordPathMTU.
 func (d *Wrapper) RecordPathMTU(st *stack.Stack, to tcpip.Address, tooBig stack.TransportError) {
 	d.Paths.record(to, tooBig.Info()+headerLen(to), st.Clock().NowMonotonic()) // gVisor has subtracted the header
 }
@@ -112,8 +115,9 @@ func headerLen(to tcpip.Address) uint32 {
 	return header.IPv4MinimumSize
 }
 
-// fillMTU writes the MTU of the next link into a "packet too big" that gVisor is about to send, because gVisor leaves it
-// at 0 (docs/internals/upstream.md, "Router reports an MTU of 0"). pkt is an ICMPv6 message without an IP header.
+// fillMTU writes the MTU of the next link into a "packet too big" that gVisor is about to send,
+// because gVisor leaves it at 0 (docs/internals/upstream.md, "Router reports an MTU of 0"). pkt is
+// an ICMPv6 message without an IP header.
 func fillMTU(st *stack.Stack, pkt *stack.PacketBuffer) {
 	icmp := header.ICMPv6(pkt.TransportHeader().Slice())
 	if len(icmp) < header.ICMPv6PacketTooBigMinimumSize || icmp.Type() != header.ICMPv6PacketTooBig || icmp.MTU() != 0 {

@@ -8,8 +8,9 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// A connected endpoint of gVisor keeps the route that it found when it connected (docs/internals/upstream.md, "Connections keep
-// their router"). So once the routes have changed, each packet's route is compared with the table.
+// A connected endpoint of gVisor keeps the route that it found when it connected
+// (docs/internals/upstream.md, "Connections keep their router"). So once the routes have changed,
+// each packet's route is compared with the table.
 
 // A route is an entry of gVisor's route table, in a form that is quick to search.
 type route struct {
@@ -18,8 +19,8 @@ type route struct {
 	nic tcpip.NICID
 }
 
-// RoutesChanged makes the packets of open connections follow a new route table. table is in the order in which gVisor
-// searches it. Any goroutine may call RoutesChanged.
+// RoutesChanged makes the packets of open connections follow a new route table. table is in the
+// order in which gVisor searches it. Any goroutine may call RoutesChanged.
 func (d *Wrapper) RoutesChanged(table []tcpip.Route) {
 	routes := make([]route, len(table))
 	for k, r := range table {
@@ -28,7 +29,8 @@ func (d *Wrapper) RoutesChanged(table []tcpip.Route) {
 	d.routes.Store(&routes)
 }
 
-// isOutdated reports whether the current table may give r's destination and interface another next hop than r has.
+// isOutdated reports whether the current table may give r's destination and interface another next
+// hop than r has.
 func (d *Wrapper) isOutdated(r *stack.Route) bool {
 	routes := d.routes.Load()
 	if routes == nil {
@@ -43,8 +45,9 @@ func (d *Wrapper) isOutdated(r *stack.Route) bool {
 	return true
 }
 
-// reroute sends a packet to the next hop that the table has now. The packet has its IP header already, so the source
-// address of the new route does not matter. If the table has no route, the packet takes the old route.
+// reroute sends a packet to the next hop that the table has now. The packet has its IP header
+// already, so the source address of the new route does not matter. If the table has no route, the
+// packet takes the old route.
 func (i *ipInterface) reroute(old *stack.Route, pkt *stack.PacketBuffer) tcpip.Error {
 	r, err := i.stack.FindRoute(i.ID(), tcpip.Address{}, old.RemoteAddress(), old.NetProto(), false)
 	if err != nil {
@@ -60,7 +63,7 @@ func (i *ipInterface) reroute(old *stack.Route, pkt *stack.PacketBuffer) tcpip.E
 		}
 		out = e.nic
 	}
-	if out.IsLoopback() || out == i && r.NextHop() == old.NextHop() {
+	if out.IsLoopback() || (out == i && r.NextHop() == old.NextHop()) {
 		return i.write(old, pkt) // the old route may still have the MAC address of a neighbour that is not resolved
 	}
 	return out.write(r, pkt)

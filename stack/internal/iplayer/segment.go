@@ -9,8 +9,9 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// deliverSegment passes a segment to gVisor's TCP. gVisor processes some segments wrongly, so these are rewritten first.
-// A segment that the host has sent to itself needs rewriting only in TIME-WAIT.
+// deliverSegment passes a segment to gVisor's TCP. gVisor processes some segments wrongly, so these
+// are rewritten first. A segment that the host has sent to itself needs rewriting only in
+// TIME-WAIT.
 func (d *transportDispatcher) deliverSegment(pkt *stack.PacketBuffer, id stack.TransportEndpointID) {
 	var ep *tcp.Endpoint
 	if pkt.RXChecksumValidated && (!d.isLoopback || header.TCP(pkt.TransportHeader().Slice()).Flags().Contains(header.TCPFlagSyn)) {
@@ -45,7 +46,8 @@ func (d *transportDispatcher) deliverSegment(pkt *stack.PacketBuffer, id stack.T
 	d.TransportDispatcherWithDefaultHandlerResult.DeliverTransportPacket(header.TCPProtocolNumber, pkt)
 }
 
-// refusesHandshake reports whether a segment may complete a handshake that Wrapper.MayComplete does not allow.
+// refusesHandshake reports whether a segment may complete a handshake that Wrapper.MayComplete does
+// not allow.
 func (d *transportDispatcher) refusesHandshake(ep *tcp.Endpoint, pkt *stack.PacketBuffer, id stack.TransportEndpointID) bool {
 	state := ep.EndpointState()
 	if state != tcp.StateSynRecv && state != tcp.StateListen {
@@ -56,7 +58,8 @@ func (d *transportDispatcher) refusesHandshake(ep *tcp.Endpoint, pkt *stack.Pack
 	return isACK && d.shared.MayComplete != nil && !d.shared.MayComplete(id, d.nic)
 }
 
-// corrected returns the segment that the endpoint has to receive in place of pkt, or nil if pkt needs no rewriting.
+// corrected returns the segment that the endpoint has to receive in place of pkt, or nil if pkt
+// needs no rewriting.
 func (d *transportDispatcher) corrected(ep *tcp.Endpoint, pkt *stack.PacketBuffer) *stack.PacketBuffer {
 	switch ep.EndpointState() {
 	case tcp.StateSynRecv:
@@ -75,13 +78,14 @@ func (d *transportDispatcher) corrected(ep *tcp.Endpoint, pkt *stack.PacketBuffe
 	return nil
 }
 
-// CorrectEstablished fixes the state of an established connection before gVisor processes a segment. No other goroutine
-// may be using the connection. CorrectEstablished returns nil, or a packet that the endpoint has to receive in place of
-// pkt. The caller must call DecRef on that packet.
+// CorrectEstablished fixes the state of an established connection before gVisor processes a
+// segment. No other goroutine may be using the connection. CorrectEstablished returns nil, or a
+// packet that the endpoint has to receive in place of pkt. The caller must call DecRef on that
+// packet.
 //
-// A segment is replaced if it acknowledges bytes that were not sent. The only response must be an ACK (RFC 9293, section
-// 3.10.7.4), but gVisor would accept the segment's payload and its FIN. The replacement has no payload and has the SYN
-// flag, to which gVisor responds with an ACK only.
+// A segment is replaced if it acknowledges bytes that were not sent. The only response must be an
+// ACK (RFC 9293, section 3.10.7.4), but gVisor would accept the segment's payload and its FIN. The
+// replacement has no payload and has the SYN flag, to which gVisor responds with an ACK only.
 func CorrectEstablished(ep *tcp.Endpoint, pkt *stack.PacketBuffer) *stack.PacketBuffer {
 	workaround.AcceptLastBytes(ep)
 	h := header.TCP(pkt.TransportHeader().Slice())
@@ -97,8 +101,9 @@ func CorrectEstablished(ep *tcp.Endpoint, pkt *stack.PacketBuffer) *stack.Packet
 	return withTransport(pkt, answered, buffer.Buffer{})
 }
 
-// QueueSegment queues a segment at a TCP endpoint of st, as the IP layer does, but without searching for the endpoint
-// and without rewriting the segment. The caller keeps its reference to pkt.
+// QueueSegment queues a segment at a TCP endpoint of st, as the IP layer does, but without
+// searching for the endpoint and without rewriting the segment. The caller keeps its reference to
+// pkt.
 func QueueSegment(st *stack.Stack, ep stack.TransportEndpoint, id stack.TransportEndpointID, pkt *stack.PacketBuffer) {
 	type segmentQueue interface {
 		QueuePacket(stack.TransportEndpoint, stack.TransportEndpointID, *stack.PacketBuffer)
@@ -108,15 +113,16 @@ func QueueSegment(st *stack.Stack, ep stack.TransportEndpoint, id stack.Transpor
 
 // A reopener is the timer of a connection in TIME-WAIT, on the host's clock.
 type reopener interface {
-	// Reopen is called for each SYN to the connection, and reports whether it has closed the connection. isNew is the
-	// result of isNewSYN.
+	// Reopen is called for each SYN to the connection, and reports whether it has closed the
+	// connection. isNew is the result of isNewSYN.
 	Reopen(isNew bool) (ended bool)
 }
 
-// correctTimeWait processes a SYN for a connection in TIME-WAIT, because gVisor drops most such SYNs
-// (docs/internals/upstream.md, "SYN in TIME-WAIT is dropped"). If the SYN closes the old connection, correctTimeWait returns nil,
-// and the SYN opens a new connection like any other. Otherwise the response must be an ACK (RFC 9293, section 3.10.7.4),
-// and correctTimeWait returns a replacement segment that makes gVisor send that ACK.
+// correctTimeWait processes a SYN for a connection in TIME-WAIT, because gVisor drops most such
+// SYNs (docs/internals/upstream.md, "SYN in TIME-WAIT is dropped"). If the SYN closes the old
+// connection, correctTimeWait returns nil, and the SYN opens a new connection like any other.
+// Otherwise the response must be an ACK (RFC 9293, section 3.10.7.4), and correctTimeWait returns a
+// replacement segment that makes gVisor send that ACK.
 func correctTimeWait(ep *tcp.Endpoint, pkt *stack.PacketBuffer) *stack.PacketBuffer {
 	h := header.TCP(pkt.TransportHeader().Slice())
 	if h.Flags()&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn {
@@ -133,20 +139,21 @@ func correctTimeWait(ep *tcp.Endpoint, pkt *stack.PacketBuffer) *stack.PacketBuf
 	return withTransport(pkt, late, buffer.Buffer{})
 }
 
-// isNewSYN reports whether a SYN's sequence number or timestamp shows that it is not a duplicate from the old connection
-// (RFC 6191, section 2).
+// isNewSYN reports whether a SYN's sequence number or timestamp shows that it is not a duplicate
+// from the old connection (RFC 6191, section 2).
 func isNewSYN(h header.TCP, old workaround.TimeWait) bool {
 	o := h.ParsedOptions()
-	return old.Next.LessThanEq(seqnum.Value(h.SequenceNumber())) || o.TS && (!old.HasTimestamps || int32(o.TSVal-old.Timestamp) > 0)
+	hasNewTimestamp := o.TS && (!old.HasTimestamps || int32(o.TSVal-old.Timestamp) > 0)
+	return hasNewTimestamp || old.Next.LessThanEq(seqnum.Value(h.SequenceNumber()))
 }
 
 // timestampOptionLen is the length of TCP's timestamp option in bytes, with two NOPs of padding.
 const timestampOptionLen = 12
 
 // isFinalAckWithoutTimestamp reports whether a segment for an endpoint in SYN-RECEIVED acknowledges
-// this host's SYN, has no timestamp, and has room for one. A peer may offer timestamps and then send
-// this segment without one. gVisor drops it and all that follow, so the connection is never established
-// on this side. Linux accepts it, and so does gVisor on an established connection
+// this host's SYN, has no timestamp, and has room for one. A peer may offer timestamps and then
+// send this segment without one. gVisor drops it and all that follow, so the connection is never
+// established on this side. Linux accepts it, and so does gVisor on an established connection
 // (docs/internals/upstream.md, "Handshake without a timestamp").
 func isFinalAckWithoutTimestamp(h header.TCP) bool {
 	return len(h)+timestampOptionLen <= header.TCPHeaderMaximumSize &&
@@ -162,8 +169,8 @@ func withTimestamp(pkt *stack.PacketBuffer) *stack.PacketBuffer {
 	return withTransport(pkt, segment, pkt.Data().ToBuffer())
 }
 
-// withTransport returns a copy of a packet with another transport header and payload. The copy's checksum counts as
-// verified. The caller must call DecRef on the copy.
+// withTransport returns a copy of a packet with another transport header and payload. The copy's
+// checksum counts as verified. The caller must call DecRef on the copy.
 func withTransport(pkt *stack.PacketBuffer, transport []byte, payload buffer.Buffer) *stack.PacketBuffer {
 	network := pkt.NetworkHeader().Slice()
 	whole := buffer.MakeWithData(append(append([]byte(nil), network...), transport...))
@@ -172,6 +179,9 @@ func withTransport(pkt *stack.PacketBuffer, transport []byte, payload buffer.Buf
 	c.NetworkHeader().Consume(len(network))
 	c.TransportHeader().Consume(len(transport))
 	c.NetworkProtocolNumber, c.TransportProtocolNumber = pkt.NetworkProtocolNumber, pkt.TransportProtocolNumber
-	c.NICID, c.PktType, c.NetworkPacketInfo, c.RXChecksumValidated = pkt.NICID, pkt.PktType, pkt.NetworkPacketInfo, true
+	c.NICID = pkt.NICID
+	c.PktType = pkt.PktType
+	c.NetworkPacketInfo = pkt.NetworkPacketInfo
+	c.RXChecksumValidated = true
 	return c
 }

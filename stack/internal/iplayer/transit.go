@@ -13,25 +13,28 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// Transit lets a host intercept TCP segments and UDP datagrams that are addressed to other hosts, by passing them to its
-// own transport protocols. For each connection that the host accepts in the name of another host, it borrows that host's
-// address.
+// Transit lets a host intercept TCP segments and UDP datagrams that are addressed to other hosts,
+// by passing them to its own transport protocols. For each connection that the host accepts in the
+// name of another host, it borrows that host's address.
 //
-// gVisor offers promiscuous mode and spoofing for this purpose, but with them the interface would own every address. The
-// host would reply to pings for all hosts, would drop packets from other hosts as its own, and could not connect to
-// them. A borrowed address belongs to its connections only.
+// gVisor offers promiscuous mode and spoofing for this purpose, but with them the interface would
+// own every address. The host would reply to pings for all hosts, would drop packets from other
+// hosts as its own, and could not connect to them. A borrowed address belongs to its connections
+// only.
 //
 // Set Intercept and HandshakeReset before the first call of Attach.
 type Transit struct {
-	// Intercept receives each segment and datagram to another host that belongs to no connection. It is called by the
-	// goroutine that receives packets. To keep pkt, Intercept has to clone it.
+	// Intercept receives each segment and datagram to another host that belongs to no connection.
+	// It is called by the goroutine that receives packets. To keep pkt, Intercept has to clone it.
 	Intercept func(transport tcpip.TransportProtocolNumber, id stack.TransportEndpointID, pkt *stack.PacketBuffer)
 
-	// HandshakeReset is called, by the same goroutine, for each reset that arrives during the handshake of a connection
-	// at a borrowed address. TCP has not processed the reset yet, and may ignore it.
+	// HandshakeReset is called, by the same goroutine, for each reset that arrives during the
+	// handshake of a connection at a borrowed address. TCP has not processed the reset yet, and may
+	// ignore it.
 	HandshakeReset func(id stack.TransportEndpointID)
 
-	// RefusedPing, if set, is called by the same goroutine for each echo request to another host: see [Transit.RefusePing].
+	// RefusedPing, if set, is called by the same goroutine for each echo request to another host:
+	// see [Transit.RefusePing].
 	RefusedPing func(from, to netip.Addr)
 
 	stack   *stack.Stack
@@ -46,8 +49,8 @@ func NewTransit(st *stack.Stack) *Transit {
 	return t
 }
 
-// Attach makes t intercept the packets to other hosts that arrive at an interface. The caller is the goroutine that
-// receives on that interface.
+// Attach makes t intercept the packets to other hosts that arrive at an interface. The caller is
+// the goroutine that receives on that interface.
 func (t *Transit) Attach(nic tcpip.NICID) {
 	for _, network := range []tcpip.NetworkProtocolNumber{header.IPv4ProtocolNumber, header.IPv6ProtocolNumber} {
 		e := endpointAt(t.stack, nic, network)
@@ -62,8 +65,9 @@ func (t *Transit) Renew() {
 	t.own.Store(own)
 }
 
-// Borrow makes the address of another host usable as the local address of connections on an interface. The caller
-// releases its reference to the address by calling giveBack. Each connection holds a reference of its own.
+// Borrow makes the address of another host usable as the local address of connections on an
+// interface. The caller releases its reference to the address by calling giveBack. Each connection
+// holds a reference of its own.
 func (t *Transit) Borrow(nic tcpip.NICID, a tcpip.Address) (giveBack func()) {
 	return t.endpointFor(nic, a).borrowed.AcquireAssignedAddress(a, true, stack.NeverPrimaryEndpoint, false).DecRef
 }
@@ -73,8 +77,9 @@ func (t *Transit) IsBorrowed(nic tcpip.NICID, a tcpip.Address) bool {
 	return t.endpointFor(nic, a).borrowed.GetAddress(a) != nil
 }
 
-// Lend gives an interface the address of another host until giveBack is called, so that gVisor's IP layer accepts a
-// fragment or an ICMP error that is addressed to that host. Unlike [Transit.Borrow], it makes the address the host's own.
+// Lend gives an interface the address of another host until giveBack is called, so that gVisor's IP
+// layer accepts a fragment or an ICMP error that is addressed to that host. Unlike
+// [Transit.Borrow], it makes the address the host's own.
 func (t *Transit) Lend(nic tcpip.NICID, dst tcpip.Address) (giveBack func()) {
 	ip := t.endpointFor(nic, dst).endpoint
 	if slices.ContainsFunc(ip.PermanentAddresses(), func(a tcpip.AddressWithPrefix) bool { return a.Address == dst }) {
@@ -83,14 +88,15 @@ func (t *Transit) Lend(nic tcpip.NICID, dst tcpip.Address) (giveBack func()) {
 	return ip.AcquireAssignedAddress(dst, true, stack.NeverPrimaryEndpoint, false).DecRef
 }
 
-// Deliver passes a segment or a datagram for another host to its connection, or else to Intercept. The caller has
-// consumed the packet's headers and set its protocol numbers, and keeps its reference to pkt.
+// Deliver passes a segment or a datagram for another host to its connection, or else to Intercept.
+// The caller has consumed the packet's headers and set its protocol numbers, and keeps its
+// reference to pkt.
 func (t *Transit) Deliver(nic tcpip.NICID, pkt *stack.PacketBuffer) {
 	endpointAt(t.stack, nic, pkt.NetworkProtocolNumber).dispatcher.DeliverTransportPacket(pkt.TransportProtocolNumber, pkt)
 }
 
-// RefusePing answers an echo request to another host with "administratively prohibited", in that host's name, and calls
-// RefusedPing. The caller has prepared pkt as for Deliver.
+// RefusePing answers an echo request to another host with "administratively prohibited", in that
+// host's name, and calls RefusedPing. The caller has prepared pkt as for Deliver.
 func (t *Transit) RefusePing(nic tcpip.NICID, pkt *stack.PacketBuffer) {
 	from, to := pkt.Network().SourceAddress(), pkt.Network().DestinationAddress()
 	t.RefusedPing(gv.ExactIP(from), gv.ExactIP(to))
@@ -103,8 +109,8 @@ func (t *Transit) RefusePing(nic tcpip.NICID, pkt *stack.PacketBuffer) {
 	}
 }
 
-// Bind calls f, which may bind an endpoint to the borrowed address a. Outside Bind, gVisor refuses to bind to a borrowed
-// address. Calls of Bind must not be concurrent.
+// Bind calls f, which may bind an endpoint to the borrowed address a. Outside Bind, gVisor refuses
+// to bind to a borrowed address. Calls of Bind must not be concurrent.
 func (t *Transit) Bind(a tcpip.Address, f func()) {
 	t.binding.Store(&a)
 	defer t.binding.Store(nil)
@@ -120,8 +126,8 @@ func (t *Transit) Connection(nic tcpip.NICID, transport tcpip.TransportProtocolN
 	return ep
 }
 
-// IsConnected reports whether an endpoint has one peer. It returns false for a listener, an unconnected datagram socket,
-// and nil.
+// IsConnected reports whether an endpoint has one peer. It returns false for a listener, an
+// unconnected datagram socket, and nil.
 func IsConnected(ep stack.TransportEndpoint) bool {
 	switch ep := ep.(type) {
 	case *tcp.Endpoint:
@@ -132,21 +138,22 @@ func IsConnected(ep stack.TransportEndpoint) bool {
 	return false
 }
 
-// Includes reports whether a packet from src to dst is in transit: both addresses are routable, and neither belongs to
-// this host.
+// Includes reports whether a packet from src to dst is in transit: both addresses are routable, and
+// neither belongs to this host.
 func (t *Transit) Includes(src, dst tcpip.Address) bool {
 	own := t.own.Load()
 	return IsRoutable(dst) && IsRoutable(src) && !own.Contains(t.stack, dst) && !own.Contains(t.stack, src)
 }
 
-// IsRoutable reports whether a router may receive packets from and to an address. It returns true for IPv4 link-local
-// addresses, because programs use them for services in other networks.
+// IsRoutable reports whether a router may receive packets from and to an address. It returns true
+// for IPv4 link-local addresses, because programs use them for services in other networks.
 func IsRoutable(a tcpip.Address) bool {
 	ip := gv.ExactIP(a)
-	return ip.IsGlobalUnicast() && !ip.Is4In6() || ip.Is4() && ip.IsLinkLocalUnicast()
+	return (ip.IsGlobalUnicast() && !ip.Is4In6()) || (ip.Is4() && ip.IsLinkLocalUnicast())
 }
 
-// endpointAt returns the endpoint of an IP protocol on an interface. Every interface of a host has both protocols.
+// endpointAt returns the endpoint of an IP protocol on an interface. Every interface of a host has
+// both protocols.
 func endpointAt(st *stack.Stack, nic tcpip.NICID, network tcpip.NetworkProtocolNumber) *wrappedEndpoint {
 	ep, err := st.GetNetworkEndpoint(nic, network)
 	if err != nil {
@@ -159,16 +166,18 @@ func (t *Transit) endpointFor(nic tcpip.NICID, a tcpip.Address) *wrappedEndpoint
 	return endpointAt(t.stack, nic, gv.ProtocolOf(a))
 }
 
-// borrowed holds the addresses of other hosts at which an interface has connections. They are kept apart from the
-// addresses of gVisor's IP endpoint, so that the IP layer does not treat them as the host's own.
+// borrowed holds the addresses of other hosts at which an interface has connections. They are kept
+// apart from the addresses of gVisor's IP endpoint, so that the IP layer does not treat them as the
+// host's own.
 type borrowed struct {
 	stack.AddressableEndpointState
 	binding *atomic.Pointer[tcpip.Address] // Transit.binding; nil until Transit.Attach
 }
 
-// AcquireAssignedAddress implements stack.AddressableEndpoint, and adds the borrowed addresses to gVisor's. The stack
-// passes CanBePrimaryEndpoint if it needs the source of a route, and NeverPrimaryEndpoint if it checks
-// whether an address is the host's own. A borrowed address is the host's own only within [Transit.Bind].
+// AcquireAssignedAddress implements stack.AddressableEndpoint, and adds the borrowed addresses to
+// gVisor's. The stack passes CanBePrimaryEndpoint if it needs the source of a route, and
+// NeverPrimaryEndpoint if it checks whether an address is the host's own. A borrowed address is the
+// host's own only within [Transit.Bind].
 func (e *wrappedEndpoint) AcquireAssignedAddress(a tcpip.Address, allowTemp bool, peb stack.PrimaryEndpointBehavior, readOnly bool) stack.AddressEndpoint {
 	if own := e.endpoint.AcquireAssignedAddress(a, allowTemp, peb, readOnly); own != nil || e.borrowed.binding == nil {
 		return own
@@ -179,8 +188,9 @@ func (e *wrappedEndpoint) AcquireAssignedAddress(a tcpip.Address, allowTemp bool
 	return e.borrowed.AcquireAssignedAddress(a, false, peb, readOnly)
 }
 
-// LinkAddressRequest implements stack.LinkAddressResolver. If the packet that needs the next hop's MAC address has a
-// borrowed source address, the neighbour solicitation is sent from one of the host's own addresses instead.
+// LinkAddressRequest implements stack.LinkAddressResolver. If the packet that needs the next hop's
+// MAC address has a borrowed source address, the neighbour solicitation is sent from one of the
+// host's own addresses instead.
 func (e *wrappedEndpoint6) LinkAddressRequest(target, local tcpip.Address, mac tcpip.LinkAddress) tcpip.Error {
 	if local.BitLen() > 0 && e.endpoint.AcquireAssignedAddress(local, false, stack.NeverPrimaryEndpoint, true) == nil {
 		local = tcpip.Address{}
@@ -188,10 +198,11 @@ func (e *wrappedEndpoint6) LinkAddressRequest(target, local tcpip.Address, mac t
 	return e.onlyIPv6.LinkAddressRequest(target, local, mac)
 }
 
-// interceptTransit passes a packet to Transit.Intercept if the packet is for another host and belongs to no connection,
-// and reports whether it has done so.
+// interceptTransit passes a packet to Transit.Intercept if the packet is for another host and
+// belongs to no connection, and reports whether it has done so.
 func (d *transportDispatcher) interceptTransit(transport tcpip.TransportProtocolNumber, pkt *stack.PacketBuffer) (taken bool) {
-	if d.transit == nil || transport != header.TCPProtocolNumber && transport != header.UDPProtocolNumber {
+	isTCPOrUDP := transport == header.TCPProtocolNumber || transport == header.UDPProtocolNumber
+	if d.transit == nil || !isTCPOrUDP {
 		return false
 	}
 	least := header.UDPMinimumSize

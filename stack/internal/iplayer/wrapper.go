@@ -11,23 +11,24 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// A Wrapper wraps the IP protocols of one stack, to fix the packets that they send and deliver. The zero value is ready
-// for use. A Wrapper must not be copied after first use.
+// A Wrapper wraps the IP protocols of one stack, to fix the packets that they send and deliver. The
+// zero value is ready for use. A Wrapper must not be copied after first use.
 type Wrapper struct {
-	// Foreign is true if gVisor runs goroutines of its own. These goroutines may be using an established connection at
-	// any time, so [CorrectEstablished] is not called. Set Foreign before the stack has interfaces.
+	// Foreign is true if gVisor runs goroutines of its own. These goroutines may be using an
+	// established connection at any time, so [CorrectEstablished] is not called. Set Foreign before
+	// the stack has interfaces.
 	Foreign bool
 
-	// Layer, if set, wraps each interface: the IP protocols send their packets through its result. Set Layer before the
-	// stack has interfaces.
+	// Layer, if set, wraps each interface: the IP protocols send their packets through its result.
+	// Set Layer before the stack has interfaces.
 	Layer func(stack.NetworkInterface) stack.NetworkInterface
 
-	// Keeps, if set, is called before a unicast packet goes to a socket, and reports whether this core processes the
-	// packet. If it returns false, it has passed the packet to another core.
+	// Keeps, if set, is called before a unicast packet goes to a socket, and reports whether this
+	// core processes the packet. If it returns false, it has passed the packet to another core.
 	Keeps func(Arrival) bool
 
-	// MayComplete, if set, is called before gVisor's TCP gets an ACK that may complete a peer's handshake. If it returns
-	// false, the segment is dropped.
+	// MayComplete, if set, is called before gVisor's TCP gets an ACK that may complete a peer's
+	// handshake. If it returns false, the segment is dropped.
 	MayComplete func(stack.TransportEndpointID, tcpip.NICID) bool
 
 	// Paths, if set before Wrap is called, is shared with other Wrappers.
@@ -41,14 +42,15 @@ type Wrapper struct {
 	echoWatchers sync.Map // from tcpip.Endpoint to EchoWatcher
 }
 
-// SetFlows sets the Diverter, which receives TCP segments and ICMP errors before gVisor's TCP does. Call SetFlows before
-// the stack has interfaces.
+// SetFlows sets the Diverter, which receives TCP segments and ICMP errors before gVisor's TCP does.
+// Call SetFlows before the stack has interfaces.
 func (d *Wrapper) SetFlows(f Diverter) { d.flows, d.ownSYNs = f, true }
 
 // PassSYNs is called when the Diverter begins to leave SYNs to gVisor's listeners.
 func (d *Wrapper) PassSYNs() { d.ownSYNs = false }
 
-// Wrap returns a factory for the wrapped version of gVisor's IPv4 or IPv6 protocol. Other protocols stay as they are.
+// Wrap returns a factory for the wrapped version of gVisor's IPv4 or IPv6 protocol. Other protocols
+// stay as they are.
 func (d *Wrapper) Wrap(f stack.NetworkProtocolFactory) stack.NetworkProtocolFactory {
 	if d.Paths == nil {
 		d.Paths = new(PathMTUs)
@@ -168,8 +170,8 @@ type wrappedEndpoint struct {
 	borrowed   borrowed
 }
 
-// init returns the wrappers of the interface and of the dispatcher, for gVisor's endpoint. minMTU is the protocol's minimum
-// MTU in bytes.
+// init returns the wrappers of the interface and of the dispatcher, for gVisor's endpoint. minMTU
+// is the protocol's minimum MTU in bytes.
 func (e *wrappedEndpoint) init(o wrapping, nic stack.NetworkInterface, t stack.TransportDispatcher, minMTU uint32) (stack.NetworkInterface, stack.TransportDispatcher) {
 	e.nic = &ipInterface{NetworkInterface: nic, wrapping: o, minMTU: minMTU}
 	e.borrowed.Init(nil, stack.AddressableEndpointStateOptions{})
@@ -183,7 +185,8 @@ func (e *wrappedEndpoint) init(o wrapping, nic stack.NetworkInterface, t stack.T
 	return e.nic, t
 }
 
-// wrapperOf returns the wrappedEndpoint in an endpoint, or nil if no [Wrapper] has wrapped the endpoint.
+// wrapperOf returns the wrappedEndpoint in an endpoint, or nil if no [Wrapper] has wrapped the
+// endpoint.
 func wrapperOf(ep stack.NetworkEndpoint) *wrappedEndpoint {
 	switch e := ep.(type) {
 	case *wrappedEndpoint4:
@@ -205,28 +208,30 @@ func (e *wrappedEndpoint) WritePacket(r *stack.Route, p stack.NetworkHeaderParam
 	return e.endpoint.WritePacket(r, p, pkt)
 }
 
-// Forwarding implements stack.ForwardingNetworkEndpoint for gVisor's route selection only. To decide whether to forward a
-// packet, gVisor asks its own endpoint.
+// Forwarding implements stack.ForwardingNetworkEndpoint for gVisor's route selection only. To
+// decide whether to forward a packet, gVisor asks its own endpoint.
 //
-// The result lets an interface send packets whose source address belongs to another interface, as on Linux. This is the weak
-// host model of RFC 1122, section 3.3.4.2, which gVisor applies to routers only. Without it, a host with two interfaces and
-// one default route could not respond to remote packets that arrive at the interface without that route.
+// The result lets an interface send packets whose source address belongs to another interface, as
+// on Linux. This is the weak host model of RFC 1122, section 3.3.4.2, which gVisor applies to
+// routers only. Without it, a host with two interfaces and one default route could not respond to
+// remote packets that arrive at the interface without that route.
 //
-// The model does not apply to an interface without an address: gVisor would choose a source address from any other
-// interface, even from loopback.
+// The model does not apply to an interface without an address: gVisor would choose a source address
+// from any other interface, even from loopback.
 func (e *wrappedEndpoint) Forwarding() bool {
-	return e.endpoint.Forwarding() || !e.nic.IsLoopback() && e.MainAddress() != (tcpip.AddressWithPrefix{})
+	return e.endpoint.Forwarding() || (!e.nic.IsLoopback() && e.MainAddress() != (tcpip.AddressWithPrefix{}))
 }
 
-// Forwards reports whether an IP endpoint that a [Wrapper] has wrapped forwards packets. Use it instead of the stack's
-// NICForwarding, which returns true for every interface that uses the weak host model.
+// Forwards reports whether an IP endpoint that a [Wrapper] has wrapped forwards packets. Use it
+// instead of the stack's NICForwarding, which returns true for every interface that uses the weak
+// host model.
 func Forwards(ep stack.NetworkEndpoint) bool {
 	e := wrapperOf(ep)
 	return e != nil && e.endpoint.Forwarding()
 }
 
-// An ipInterface is an interface as an IP protocol sees it. Every packet that the protocol routes passes through it,
-// after the packet filters. It reroutes and fragments the packet if necessary.
+// An ipInterface is an interface as an IP protocol sees it. Every packet that the protocol routes
+// passes through it, after the packet filters. It reroutes and fragments the packet if necessary.
 type ipInterface struct {
 	stack.NetworkInterface
 	wrapping
@@ -234,8 +239,9 @@ type ipInterface struct {
 	mtuLimit atomic.Uint32 // in bytes, or 0 for no limit; see LimitMTU
 }
 
-// LimitMTU lowers the MTU of an interface for one IP protocol. ep is that protocol's endpoint on the interface. mtu is
-// in bytes of an IP packet, and 0 removes the limit. Any goroutine may call LimitMTU.
+// LimitMTU lowers the MTU of an interface for one IP protocol. ep is that protocol's endpoint on
+// the interface. mtu is in bytes of an IP packet, and 0 removes the limit. Any goroutine may call
+// LimitMTU.
 func LimitMTU(ep stack.NetworkEndpoint, mtu int) {
 	if e := wrapperOf(ep); e != nil {
 		e.nic.mtuLimit.Store(uint32(mtu))
