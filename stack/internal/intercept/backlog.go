@@ -9,12 +9,13 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
 )
 
-// A backlog has the pending requests of a listener, and of its copies on other cores. There are no
-// SYN cookies, because the program decides about each request before the peer gets a response. So a
-// full backlog evicts a request of the guest that has the most. A guest is one address here, because
-// all IPv6 guests of a link share a /64. A backlog is safe for concurrent use.
+// A backlog holds the pending requests of a listener and of its copies on other cores. SYN cookies
+// are impossible, because the program decides about each request before the peer gets a response. A
+// full backlog therefore evicts a request of the guest that has the most requests. A guest is a
+// single address here, because all IPv6 guests of a link share a /64. A backlog is safe for
+// concurrent use.
 type backlog struct {
-	mu       sync.Mutex // a leaf; it also guards Request.inBacklog and Request.staleAt
+	mu       sync.Mutex // no other lock is taken under mu; it also guards Request.inBacklog and Request.staleAt
 	requests limit.FairQueue[Request]
 }
 
@@ -22,8 +23,8 @@ type backlog struct {
 // twice by then.
 const staleAfter = 3 * time.Second
 
-// add adds a request, unless there are capacity requests already and none of them has to give way.
-// The caller evicts the victim, if there is one.
+// add adds a request. If the backlog already holds capacity requests, add either removes a victim,
+// which the caller must evict, or rejects the new request.
 func (b *backlog) add(r *Request, capacity int, now int64) (victim *Request, added bool) {
 	guest := gv.IP(r.id.RemoteAddress)
 	b.mu.Lock()
@@ -53,14 +54,14 @@ func (b *backlog) remove(r *Request) {
 	b.requests.Remove(&r.inBacklog)
 }
 
-// evict ends a request that has lost its place in the backlog, within a turn of the request's core.
-// A guest that has got no response yet gets none now either, so it retransmits.
+// evict ends a request that has lost its place in the backlog. It runs in a turn of the request's
+// core. If the guest has received no response yet, evict sends none, so the guest retransmits.
 func (r *Request) evict() {
 	if r.l.requests[r.id] != r {
 		return // it has ended since
 	}
 	r.l.table.cfg.Drop(r.nic, DropFull)
-	if r.shaking {
+	if r.inHandshake {
 		r.Refuse(syscall.ECONNABORTED)
 	} else {
 		r.End(syscall.ECONNABORTED)

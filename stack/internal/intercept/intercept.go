@@ -1,5 +1,6 @@
-// Package intercept accepts connections and datagrams that are addressed to other hosts, for api.InterceptConfig. A [Table]
-// has the listeners of one core, their pending requests, and the UDP sessions that were accepted.
+// Package intercept accepts connections and datagrams that are addressed to other hosts, for
+// api.InterceptConfig. A [Table] holds the listeners of one core, their pending requests, and the
+// UDP sessions that were accepted.
 //
 //	l, err := table.Listen(ep, api.TCP, cfg, wake)
 //	…
@@ -9,17 +10,21 @@
 //
 // The design:
 //
-//   - gVisor's Forwarder is not used, because it starts a goroutine for each SYN, and a simulation would not repeat.
-//     The table keeps the SYN. When the program accepts, the socket answers it. On gVisor's TCP a listener at a loopback
-//     address gets it instead.
-//   - The address is borrowed for its connections only. gVisor's way, a promiscuous interface that spoofs, has every
-//     address: it answers all pings, and cannot connect to the real destination. Segments and datagrams bypass the IP
-//     layer, which has the address only while it processes a fragment or an ICMP error.
-//   - UDP sessions count apart from TCP, and an idle one gives way to a new one. UDP has no close, so a resolver
-//     reaches any limit within seconds, and behind a TUN all programs of a machine are one peer.
+//   - gVisor's Forwarder is not used, because it starts a goroutine for each SYN, so a simulation
+//     would not be deterministic. The table keeps the SYN. When the program accepts the request,
+//     the socket responds to the SYN. On gVisor's TCP, the SYN is passed to a listener at a
+//     loopback address instead.
+//   - The destination address is borrowed only for its connections. gVisor's alternative, a
+//     promiscuous interface with spoofing, owns every address: it replies to all pings, and cannot
+//     connect to the real destination. Segments and datagrams bypass the IP layer, which owns the
+//     address only while it processes a fragment or an ICMP error.
+//   - UDP sessions are counted separately from TCP, and a new session evicts an idle one. UDP has
+//     no close, so a resolver reaches any limit within seconds, and behind a TUN all programs of a
+//     machine are one peer.
 //
-// The price is that the peer's handshake waits for the program, and that one port of a loopback address is in use. A host
-// that forwards packets cannot intercept them. Everything here runs under the lock of the core's turn.
+// The price is that the peer's handshake waits for the program, and that one port of a loopback
+// address is in use. A host that forwards packets cannot intercept them. Everything here runs under
+// the lock of the core's turn.
 package intercept
 
 import (
@@ -43,7 +48,7 @@ const (
 	DropConnections    = "connection-limit"
 )
 
-// Config has the parts of a core that a Table uses.
+// Config holds the parts of a core that a Table uses.
 type Config struct {
 	// Drop counts a packet that was received on an interface and dropped.
 	Drop  func(nic tcpip.NICID, reason string)
@@ -55,56 +60,67 @@ type Config struct {
 	Peers *limit.Peers
 	// Admit adds a peer's new TCP request to Peers. It returns false at a limit.
 	Admit func(peer netip.Addr) bool
-	// Sessions and SessionsPerPeer limit the UDP sessions. SessionsPerPeer also limits a peer's UDP requests.
+	// Sessions and SessionsPerPeer limit the UDP sessions. SessionsPerPeer also limits a peer's UDP
+	// requests.
 	Sessions, SessionsPerPeer int
 }
 
-// A Table has the listeners of one core that intercept.
+// A Table holds the intercepting listeners of one core, and their UDP sessions.
 type Table struct {
 	cfg         Config
 	transit     *iplayer.Transit
 	listeners   map[key]*Listener
 	udpRequests limit.Peers
-	sessions    byLastUse
-	ofPeer      map[netip.Addr]*byLastUse // the same sessions, by limit.PeerOf
+	sessions    sessionLRU
+	byPeer      map[netip.Addr]*sessionLRU // the same sessions, by limit.PeerOf
 }
 
-// A key is a pair of a transport and an IP protocol. Only one listener at a time can intercept the packets of a pair.
+// A key is a pair of a transport and an IP protocol. Only one listener at a time can intercept the
+// packets of a pair.
 type key struct {
 	transport tcpip.TransportProtocolNumber
 	network   tcpip.NetworkProtocolNumber
 }
 
-// New returns a Table without listeners. The caller gives its Transit to the bridges of the core.
+// New returns a Table without listeners. The caller must pass the table's Transit to the bridges of
+// the core.
 func New(cfg Config) *Table {
-	t := &Table{cfg: cfg, transit: iplayer.NewTransit(cfg.Stack), listeners: map[key]*Listener{}, ofPeer: map[netip.Addr]*byLastUse{}}
-	t.transit.Intercept, t.transit.HandshakeReset = t.receive, t.receiveReset
+	t := &Table{
+		cfg:       cfg,
+		transit:   iplayer.NewTransit(cfg.Stack),
+		listeners: map[key]*Listener{},
+		byPeer:    map[netip.Addr]*sessionLRU{},
+	}
+	t.transit.Intercept = t.receive
+	t.transit.HandshakeReset = t.receiveReset
 	return t
 }
 
-// Transit returns the way by which packets to other hosts reach the table.
+// Transit returns the path by which packets for other hosts reach the table.
 func (t *Table) Transit() *iplayer.Transit { return t.transit }
 
-// Wants reports whether a listener would take a packet to another host that belongs to no established connection.
+// Wants reports whether a listener would accept p, a packet for another host that belongs to no
+// established connection.
 func (t *Table) Wants(p iplayer.Arrival, isSYN bool) bool {
 	l := t.listeners[key{p.Transport, p.NetworkProtocolNumber}]
 	return l != nil && (isSYN || !l.isTCP() || l.requests[p.ID] != nil)
 }
 
-// receive gets a segment or a datagram to another host that belongs to no connection.
+// receive handles a segment or a datagram that is addressed to another host and belongs to no
+// connection.
 func (t *Table) receive(transport tcpip.TransportProtocolNumber, id stack.TransportEndpointID, pkt *stack.PacketBuffer) {
 	l := t.listeners[key{transport, pkt.NetworkProtocolNumber}]
 	if l == nil {
 		t.cfg.Drop(pkt.NICID, DropNotIntercepted)
 		return
 	}
-	if l.isTCP() && header.TCP(pkt.TransportHeader().Slice()).Flags()&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn {
-		t.refuse(transport, id, pkt) // it is of a connection that has ended
+	if l.isTCP() && !isInitialSYN(pkt) {
+		t.refuse(transport, id, pkt) // the segment belongs to a connection that has ended
 		return
 	}
 	r := l.requests[id]
-	if r != nil && r.shaking {
-		r.End(syscall.ECONNRESET) // its connection has ended in the handshake, and the peer tries again
+	if r != nil && r.inHandshake {
+		r.End(syscall.ECONNRESET) // the handshake has failed, and the peer is trying again
 		r = nil
 	}
 	if r == nil {
@@ -115,20 +131,26 @@ func (t *Table) receive(transport tcpip.TransportProtocolNumber, id stack.Transp
 	}
 }
 
-// receiveReset gets the addresses of a handshake in which the peer has sent a reset. Collect ends the request when TCP has
-// processed the segment.
+// isInitialSYN reports whether a TCP segment is a SYN without ACK or RST.
+func isInitialSYN(pkt *stack.PacketBuffer) bool {
+	const mask = header.TCPFlagSyn | header.TCPFlagAck | header.TCPFlagRst
+	return header.TCP(pkt.TransportHeader().Slice()).Flags()&mask == header.TCPFlagSyn
+}
+
+// receiveReset records that the peer has sent a RST during a handshake. Collect ends the request
+// after TCP has processed the segment.
 func (t *Table) receiveReset(id stack.TransportEndpointID) {
 	l := t.listeners[key{tcp.ProtocolNumber, gv.Protocol(gv.IP(id.RemoteAddress))}]
 	if l == nil {
 		return
 	}
-	if r := l.requests[id]; r != nil && r.shaking {
+	if r := l.requests[id]; r != nil && r.inHandshake {
 		l.resetRequests = append(l.resetRequests, r)
 		l.wake()
 	}
 }
 
-// refuse answers a packet to another host as that host would if nothing listened there.
+// refuse responds to a packet for another host as that host would if the port were closed.
 func (t *Table) refuse(transport tcpip.TransportProtocolNumber, id stack.TransportEndpointID, pkt *stack.PacketBuffer) {
 	defer t.transit.Borrow(pkt.NICID, id.LocalAddress)()
 	gv.Reject(t.cfg.Stack, transport, id, pkt)

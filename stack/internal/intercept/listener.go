@@ -26,9 +26,9 @@ const (
 	defaultTimeout = 30 * time.Second
 )
 
-// A Listener intercepts the packets of one transport protocol. For TCP its endpoint listens at a loopback address, which no
-// peer can reach. On gVisor's TCP the endpoint gets the SYNs of the requests that the program accepts, and gVisor makes their
-// connections as for any listener.
+// A Listener intercepts the packets of one transport protocol. For TCP, its endpoint listens at a
+// loopback address, which no peer can reach. On gVisor's TCP, that endpoint receives the SYNs of
+// accepted requests, and gVisor creates their connections as it does for any listener.
 type Listener struct {
 	table *Table
 	ep    tcpip.Endpoint
@@ -36,19 +36,29 @@ type Listener struct {
 	wake  func()
 	keys  []key
 
-	requests      map[stack.TransportEndpointID]*Request // without an answer, or in their handshake
-	waiting       ilist.List[Request]                    // those that no owner has taken, the oldest first
-	resetRequests []*Request                             // those whose peer has sent a reset during the handshake
+	requests      map[stack.TransportEndpointID]*Request // the requests that are unanswered or in their handshake
+	waiting       ilist.List[Request]                    // the requests that have no owner yet, oldest first
+	resetRequests []*Request                             // the requests whose peer has reset the handshake
 	backlog       *backlog                               // see ShareBacklog
-	made          uint64                                 // counts all requests
+	created       uint64                                 // the number of requests so far
 }
 
-// Listen makes a new endpoint of network n intercept. wake is called when Next or Collect has work. Listen returns EADDRINUSE
-// if another listener has the same packets.
+// Listen starts intercepting the packets of network n, using the new endpoint ep. wake is called
+// when Next or Collect has work. Listen returns EADDRINUSE if another listener already intercepts
+// these packets.
 func (t *Table) Listen(ep tcpip.Endpoint, n api.Network, cfg api.InterceptConfig, wake func()) (*Listener, error) {
-	cfg.Backlog, cfg.Timeout = cmp.Or(cfg.Backlog, defaultBacklog), cmp.Or(cfg.Timeout, defaultTimeout)
-	l := &Listener{table: t, ep: ep, cfg: cfg, wake: wake, backlog: new(backlog), requests: map[stack.TransportEndpointID]*Request{}}
-	transport, loopback := udp.ProtocolNumber, netip.IPv6Loopback()
+	cfg.Backlog = cmp.Or(cfg.Backlog, defaultBacklog)
+	cfg.Timeout = cmp.Or(cfg.Timeout, defaultTimeout)
+	l := &Listener{
+		table:    t,
+		ep:       ep,
+		cfg:      cfg,
+		wake:     wake,
+		backlog:  new(backlog),
+		requests: map[stack.TransportEndpointID]*Request{},
+	}
+	transport := udp.ProtocolNumber
+	loopback := netip.IPv6Loopback()
 	if n.Stream() {
 		transport = tcp.ProtocolNumber
 	}
@@ -69,7 +79,8 @@ func (t *Table) Listen(ep tcpip.Endpoint, n api.Network, cfg api.InterceptConfig
 		return nil, gv.Errno(err)
 	}
 	if l.isTCP() {
-		// gVisor uses SYN cookies for the last place but one, and would not find the connection again.
+		// gVisor switches to SYN cookies one place before its backlog is full, and would then not
+		// find the connection again.
 		if err := ep.Listen(cfg.Backlog + 2); err != nil {
 			return nil, gv.Errno(err)
 		}
@@ -85,10 +96,11 @@ func (l *Listener) ShareBacklog(other *Listener) { l.backlog = other.backlog }
 
 func (l *Listener) isTCP() bool { return l.keys[0].transport == tcp.ProtocolNumber }
 
-// receiveRequest returns the request that a peer's first packet begins. At a limit it counts the
-// packet as dropped, and returns nil.
+// receiveRequest creates a request for a peer's first packet. At a limit, it counts the packet as
+// dropped and returns nil.
 func (l *Listener) receiveRequest(id stack.TransportEndpointID, nic tcpip.NICID) *Request {
-	t, peer := l.table, gv.IP(id.RemoteAddress)
+	t := l.table
+	peer := gv.IP(id.RemoteAddress)
 	if !l.admit(peer) {
 		t.cfg.Drop(nic, DropConnections)
 		return nil
@@ -101,8 +113,8 @@ func (l *Listener) receiveRequest(id stack.TransportEndpointID, nic tcpip.NICID)
 	return r
 }
 
-// admit counts a new request of a peer, or returns false at a limit. The requests of TCP count as
-// connections, and those of UDP apart.
+// admit counts a new request of a peer, or returns false at a limit. TCP requests count as
+// connections. UDP requests have a count of their own.
 func (l *Listener) admit(peer netip.Addr) bool {
 	t := l.table
 	if !l.isTCP() {
@@ -126,7 +138,8 @@ func (l *Listener) uncount(peer netip.Addr) {
 	t.cfg.Peers.Requests.Add(-1)
 }
 
-// Waiting returns the requests that no owner has taken, the oldest first. The caller must not change the list.
+// Waiting returns the requests that no owner has taken, the oldest first. The caller must not
+// change the list.
 func (l *Listener) Waiting() *ilist.List[Request] { return &l.waiting }
 
 // Next removes the oldest request from Waiting and returns it, or returns nil.
@@ -138,14 +151,15 @@ func (l *Listener) Next() *Request {
 	return r
 }
 
-// Collect passes the connections whose handshake has ended to their owners, and ends the requests whose peer has reset the handshake.
+// Collect passes established connections to their owners, and ends the requests whose peer has
+// reset the handshake.
 func (l *Listener) Collect() {
 	for l.isTCP() {
 		ep, wq, err := l.ep.Accept(nil)
 		if err != nil {
 			break
 		}
-		if r := l.requests[ep.Info().(*stack.TransportEndpointInfo).ID]; r != nil && r.shaking {
+		if r := l.requests[ep.Info().(*stack.TransportEndpointInfo).ID]; r != nil && r.inHandshake {
 			r.establish(ep, wq, nil)
 		} else {
 			ep.Abort() // its request has ended, or this host has connected to the loopback address
@@ -165,7 +179,8 @@ func (l *Listener) Close() {
 	for _, k := range l.keys {
 		delete(l.table.listeners, k)
 	}
-	for _, r := range slices.SortedFunc(maps.Values(l.requests), func(a, b *Request) int { return cmp.Compare(a.number, b.number) }) {
+	byAge := func(a, b *Request) int { return cmp.Compare(a.number, b.number) }
+	for _, r := range slices.SortedFunc(maps.Values(l.requests), byAge) {
 		r.Refuse(syscall.ECONNABORTED)
 	}
 }

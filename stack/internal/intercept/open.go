@@ -14,14 +14,23 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 )
 
-// Open returns a UDP request that no datagram has caused, as Next would return it. api.Interceptor.Open lists the errors.
+// Open creates a UDP request without a datagram from the peer, and returns it as Next would. The
+// errors are documented at api.Interceptor.Open.
 func (l *Listener) Open(source, destination netip.AddrPort) (*Request, error) {
-	t, from, to := l.table, source.Addr(), destination.Addr()
+	t := l.table
+	from := source.Addr()
+	to := destination.Addr()
 	if !from.IsValid() || from.BitLen() != to.BitLen() || source.Port() == 0 || destination.Port() == 0 {
 		return nil, syscall.EADDRNOTAVAIL
 	}
-	id := stack.TransportEndpointID{LocalAddress: gv.Address(to), LocalPort: destination.Port(), RemoteAddress: gv.Address(from), RemotePort: source.Port()}
-	if t.listeners[key{udp.ProtocolNumber, gv.Protocol(from)}] != l || !t.transit.Includes(id.RemoteAddress, id.LocalAddress) {
+	id := stack.TransportEndpointID{
+		LocalAddress:  gv.Address(to),
+		LocalPort:     destination.Port(),
+		RemoteAddress: gv.Address(from),
+		RemotePort:    source.Port(),
+	}
+	ownsFamily := t.listeners[key{udp.ProtocolNumber, gv.Protocol(from)}] == l
+	if !ownsFamily || !t.transit.Includes(id.RemoteAddress, id.LocalAddress) {
 		return nil, syscall.EADDRNOTAVAIL
 	}
 	route, err := t.cfg.Stack.FindRoute(0, tcpip.Address{}, id.RemoteAddress, gv.Protocol(from), false)
@@ -37,14 +46,15 @@ func (l *Listener) Open(source, destination netip.AddrPort) (*Request, error) {
 	r := l.newRequest(id, nic, math.MaxInt) // the backlog limits peers, not the program
 	r.opened = true
 	l.waiting.Remove(&r.inWaiting)
-	// gVisor makes an endpoint for another host's address only from a datagram.
+	// gVisor can create an endpoint for another host's address only from a datagram.
 	pkt := packetOf(emptyDatagram(id), nic)
 	defer pkt.DecRef()
 	r.hold(pkt)
 	return r, nil
 }
 
-// emptyDatagram returns the IP and UDP headers of a datagram without payload from the remote address of id.
+// emptyDatagram returns the IP and UDP headers of a datagram without payload from the remote
+// address of id.
 func emptyDatagram(id stack.TransportEndpointID) []byte {
 	const ttl = 64
 	u := make(header.UDP, header.UDPMinimumSize)
@@ -52,13 +62,21 @@ func emptyDatagram(id stack.TransportEndpointID) []byte {
 	if id.LocalAddress.Len() == header.IPv6AddressSize {
 		ip := make(header.IPv6, header.IPv6MinimumSize)
 		ip.Encode(&header.IPv6Fields{
-			PayloadLength: header.UDPMinimumSize, TransportProtocol: udp.ProtocolNumber, HopLimit: ttl, SrcAddr: id.RemoteAddress, DstAddr: id.LocalAddress,
+			PayloadLength:     header.UDPMinimumSize,
+			TransportProtocol: udp.ProtocolNumber,
+			HopLimit:          ttl,
+			SrcAddr:           id.RemoteAddress,
+			DstAddr:           id.LocalAddress,
 		})
 		return append(ip, u...)
 	}
 	ip := make(header.IPv4, header.IPv4MinimumSize)
 	ip.Encode(&header.IPv4Fields{
-		TotalLength: header.IPv4MinimumSize + header.UDPMinimumSize, Protocol: uint8(udp.ProtocolNumber), TTL: ttl, SrcAddr: id.RemoteAddress, DstAddr: id.LocalAddress,
+		TotalLength: header.IPv4MinimumSize + header.UDPMinimumSize,
+		Protocol:    uint8(udp.ProtocolNumber),
+		TTL:         ttl,
+		SrcAddr:     id.RemoteAddress,
+		DstAddr:     id.LocalAddress,
 	})
 	ip.SetChecksum(^ip.CalculateChecksum())
 	return append(ip, u...)
@@ -69,7 +87,9 @@ func packetOf(headers []byte, nic tcpip.NICID) *stack.PacketBuffer {
 	pkt := stack.NewPacketBuffer(stack.PacketBufferOptions{Payload: buffer.MakeWithData(headers)})
 	pkt.NetworkHeader().Consume(len(headers) - header.UDPMinimumSize)
 	pkt.TransportHeader().Consume(header.UDPMinimumSize)
-	pkt.NICID, pkt.NetworkProtocolNumber, pkt.TransportProtocolNumber = nic, header.IPv4ProtocolNumber, udp.ProtocolNumber
+	pkt.NICID = nic
+	pkt.NetworkProtocolNumber = header.IPv4ProtocolNumber
+	pkt.TransportProtocolNumber = udp.ProtocolNumber
 	if header.IPVersion(headers) == header.IPv6Version {
 		pkt.NetworkProtocolNumber = header.IPv6ProtocolNumber
 	}

@@ -20,44 +20,47 @@ import (
 
 // An Owner is the socket of a request.
 type Owner interface {
-	// Answer is called when a TCP request is accepted. It returns true if the owner makes the handshake itself, and then calls
-	// [Request.End]. Otherwise gVisor makes it.
+	// Answer is called when a TCP request is accepted. If it returns true, the owner performs the
+	// handshake and then calls [Request.End]. Otherwise gVisor performs the handshake.
 	Answer(id stack.TransportEndpointID, nic tcpip.NICID, synHeader []byte) bool
-	// Established passes the connected endpoint of an accepted request, which was made with wq. s is nil for TCP.
+	// Established passes the connected endpoint of an accepted request, and the endpoint's wait
+	// queue. s is nil for TCP.
 	Established(ep tcpip.Endpoint, wq *waiter.Queue, s *Session)
-	// Failed is called when the request has ended without a connection, and when its UDP session has expired.
+	// Failed is called when the request has ended without a connection, and when its UDP session
+	// has expired.
 	Failed(error)
 }
 
-// A Request is a connection that a peer opens to another host, or the datagrams that it sends there, until the request is
-// established or refused. The peer gets no answer before the program accepts or refuses it.
+// A Request is a peer's attempt to open a TCP connection, or to send datagrams, to another host. It
+// lasts until it is established or refused. The peer gets no response before the program accepts or
+// refuses the request.
 type Request struct {
-	l        *Listener
-	owner    Owner // nil: none yet
-	number   uint64
-	id       stack.TransportEndpointID
-	nic      tcpip.NICID
-	packets  []*stack.PacketBuffer // the last SYN, or the first datagrams
-	bytes    int                   // of memory, in packets
-	timer    *timers.Timer
-	shaking  bool   // the program has accepted it, and the handshake of TCP is under way
-	opened   bool   // Listener.Open has made it, and its first datagram
-	giveBack func() // ends the use of the borrowed address in the handshake
+	l           *Listener
+	owner       Owner  // nil until Take is called
+	number      uint64 // orders the requests of a listener by age
+	id          stack.TransportEndpointID
+	nic         tcpip.NICID
+	packets     []*stack.PacketBuffer // the last SYN, or the first datagrams
+	bytes       int                   // the memory that packets occupy
+	timer       *timers.Timer
+	inHandshake bool   // the program has accepted the request, and the TCP handshake is in progress
+	opened      bool   // Listener.Open created the request and its first datagram
+	endBorrow   func() // returns the address that was borrowed for the handshake
 
 	inWaiting ilist.Node[Request]
 	inBacklog limit.FairPlace[Request]
-	staleAt   int64 // from when on any new request may evict it from a full backlog, or timers.Never
+	staleAt   int64 // when any new request may evict this one from a full backlog, or timers.Never
 }
 
-// heldBytes bounds the memory of the datagrams that a request holds. Further datagrams are dropped. It is the receive buffer
-// of the socket that gets them.
+// heldBytes limits the memory of the datagrams that a request holds. Further datagrams are dropped.
+// It equals the receive buffer of the socket that will receive them.
 const heldBytes = stack.DefaultBufferSize
 
-// newRequest returns a request that the caller has counted for its peer, or nil if it finds no place in a backlog of the given
-// capacity.
+// newRequest creates a request, which the caller has already counted for its peer. It returns nil
+// if a backlog of the given capacity has no room for the request.
 func (l *Listener) newRequest(id stack.TransportEndpointID, nic tcpip.NICID, capacity int) *Request {
-	l.made++
-	r := &Request{l: l, number: l.made, id: id, nic: nic, staleAt: timers.Never}
+	l.created++
+	r := &Request{l: l, number: l.created, id: id, nic: nic, staleAt: timers.Never}
 	victim, added := l.backlog.add(r, capacity, l.table.cfg.Clock.Present())
 	if !added {
 		return nil
@@ -78,12 +81,13 @@ func (r *Request) Addresses() (local, peer tcpip.FullAddress) {
 		tcpip.FullAddress{NIC: r.nic, Addr: r.id.RemoteAddress, Port: r.id.RemotePort}
 }
 
-// Take gives a result of [Listener.Next] its owner.
+// Take sets the owner of a request that [Listener.Next] has returned.
 func (r *Request) Take(o Owner) { r.owner = o }
 
 func (r *Request) countedPeer() netip.Addr { return limit.PeerOf(gv.IP(r.id.RemoteAddress)) }
 
-// hold keeps a packet for the answer. Of several SYNs it keeps the last one, so that the peer measures the RTT by its timestamp.
+// hold keeps a packet until the request is accepted or refused. It keeps only the latest SYN,
+// because the peer measures the RTT from the echo of its timestamp.
 func (r *Request) hold(pkt *stack.PacketBuffer) {
 	size := memorySize(pkt)
 	switch {
@@ -116,14 +120,16 @@ func (r *Request) release() {
 	r.packets, r.bytes = nil, 0
 }
 
-// Accept answers the peer. The owner gets the result, for UDP before Accept returns. A second call does nothing.
+// Accept responds to the peer, and reports the result to the owner. For UDP it does so before it
+// returns. A second call does nothing.
 func (r *Request) Accept() {
-	if r.shaking {
+	if r.inHandshake {
 		return
 	}
 	t := r.l.table
-	r.giveBack = t.transit.Borrow(r.nic, r.id.LocalAddress)
-	route, err := t.cfg.Stack.FindRoute(r.nic, r.id.LocalAddress, r.id.RemoteAddress, gv.Protocol(gv.IP(r.id.RemoteAddress)), false)
+	r.endBorrow = t.transit.Borrow(r.nic, r.id.LocalAddress)
+	version := gv.Protocol(gv.IP(r.id.RemoteAddress))
+	route, err := t.cfg.Stack.FindRoute(r.nic, r.id.LocalAddress, r.id.RemoteAddress, version, false)
 	if err != nil {
 		r.End(gv.Errno(err))
 		return
@@ -133,9 +139,10 @@ func (r *Request) Accept() {
 		r.acceptDatagrams()
 		return
 	}
-	r.shaking = true
+	r.inHandshake = true
 	r.l.backlog.beginHandshake(r, t.cfg.Clock.Present())
-	if r.timer.Reset(r.l.cfg.Timeout); r.owner.Answer(r.id, r.nic, r.packets[0].TransportHeader().Slice()) {
+	r.timer.Reset(r.l.cfg.Timeout)
+	if r.owner.Answer(r.id, r.nic, r.packets[0].TransportHeader().Slice()) {
 		return
 	}
 	r.timer.Stop()
@@ -143,23 +150,26 @@ func (r *Request) Accept() {
 	iplayer.QueueSegment(t.cfg.Stack, r.l.ep.(stack.TransportEndpoint), r.id, r.packets[0])
 }
 
-// handshakeInterval is how often a handshake is checked, because gVisor does not report that one has failed. After a reset
-// by the peer it is checked at once.
+// handshakeInterval is how often a handshake is polled, because gVisor does not report that a
+// handshake has failed. A RST from the peer causes an immediate check.
 const handshakeInterval = time.Second
 
-// checkHandshake ends the request if its handshake fails, or is not over after left.
+// checkHandshake polls the handshake. It ends the request if the handshake fails, or has not
+// completed within the time left.
 func (r *Request) checkHandshake(left time.Duration) {
 	r.timer = r.l.table.cfg.Clock.AfterFunc(min(left, handshakeInterval), func() {
-		switch left -= handshakeInterval; {
-		case r.endIfFailed():
-		case left <= 0:
-			r.Refuse(syscall.ETIMEDOUT)
-		default:
-			r.checkHandshake(left)
+		if r.endIfFailed() {
+			return
 		}
+		if left <= handshakeInterval {
+			r.Refuse(syscall.ETIMEDOUT)
+			return
+		}
+		r.checkHandshake(left - handshakeInterval)
 	})
 }
 
+// endIfFailed ends the request if gVisor no longer has its connection, and reports whether it did.
 func (r *Request) endIfFailed() bool {
 	if t := r.l.table; t.transit.Connection(r.nic, tcp.ProtocolNumber, r.id) != nil {
 		return false
@@ -168,9 +178,10 @@ func (r *Request) endIfFailed() bool {
 	return true
 }
 
-// acceptDatagrams makes a connected endpoint, which receives the datagrams that were held.
+// acceptDatagrams creates a connected UDP endpoint, and delivers the held datagrams to it.
 func (r *Request) acceptDatagrams() {
-	t, wq := r.l.table, new(waiter.Queue)
+	t := r.l.table
+	wq := new(waiter.Queue)
 	var ep tcpip.Endpoint
 	var err tcpip.Error
 	t.transit.Bind(r.id.LocalAddress, func() {
@@ -181,7 +192,7 @@ func (r *Request) acceptDatagrams() {
 		return
 	}
 	if r.opened {
-		ep.Read(io.Discard, tcpip.ReadOptions{})
+		ep.Read(io.Discard, tcpip.ReadOptions{}) // discards the datagram that Open made up
 	}
 	for _, pkt := range r.packets[1:] {
 		ep.(stack.TransportEndpoint).HandlePacket(r.id, pkt)
@@ -194,11 +205,12 @@ func (r *Request) establish(ep tcpip.Endpoint, wq *waiter.Queue, s *Session) {
 	r.forget()
 }
 
+// forget removes the request from its listener, and releases everything that it holds.
 func (r *Request) forget() {
 	r.timer.Stop()
 	r.release()
-	if r.giveBack != nil {
-		r.giveBack()
+	if r.endBorrow != nil {
+		r.endBorrow()
 	}
 	delete(r.l.requests, r.id)
 	r.l.backlog.remove(r)
@@ -206,10 +218,11 @@ func (r *Request) forget() {
 	r.l.waiting.Remove(&r.inWaiting)
 }
 
-// Refuse ends the request, and reports that to the peer by a reset or an ICMP error. The owner gets cause.
+// Refuse ends the request, and sends the peer a RST or an ICMP error. The owner's Failed is called
+// with cause.
 func (r *Request) Refuse(cause error) {
 	t := r.l.table
-	if r.shaking {
+	if r.inHandshake {
 		if half, ok := t.transit.Connection(r.nic, tcp.ProtocolNumber, r.id).(*tcp.Endpoint); ok {
 			half.Abort()
 		}
@@ -218,9 +231,11 @@ func (r *Request) Refuse(cause error) {
 	r.End(cause)
 }
 
-// End ends the request without a packet to the peer. The owner gets cause, unless that is nil because it has its connection.
+// End ends the request without sending a packet. The owner's Failed is called with cause, unless
+// cause is nil, which means that the owner has its connection.
 func (r *Request) End(cause error) {
-	if r.forget(); r.owner != nil && cause != nil {
+	r.forget()
+	if r.owner != nil && cause != nil {
 		r.owner.Failed(cause)
 	}
 }

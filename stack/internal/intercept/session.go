@@ -12,9 +12,9 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 )
 
-// A Session is the datagrams between a peer and an address of another host, after their request was accepted. UDP has no close,
-// so most sessions are over long before InterceptConfig.Idle ends them. At a limit the session that has been idle for longest
-// gives way to the new one, as in a NAT.
+// A Session is an accepted UDP conversation between a peer and an address of another host. UDP has
+// no close, so most sessions are finished long before InterceptConfig.Idle expires them. At a
+// limit, a new session evicts the one that has been idle longest, as in a NAT.
 type Session struct {
 	table         *Table
 	owner         Owner
@@ -22,9 +22,9 @@ type Session struct {
 	peer          netip.Addr
 	id            stack.TransportEndpointID
 	nic           tcpip.NICID
-	headers       []byte        // IP and UDP, of the first datagram: see Refuse
-	sent          uint64        // datagrams that have bypassed the endpoint
-	seen          uint64        // datagrams at the last call of wasUsed
+	headers       []byte        // the IP and UDP headers of the first datagram, for Refuse
+	sent          uint64        // the number of sent datagrams that bypassed the endpoint
+	seen          uint64        // the result of datagrams at the last call of wasUsed
 	idle          *timers.Timer // nil: InterceptConfig.Idle is zero
 	inAll, inPeer *list.Element
 }
@@ -32,19 +32,26 @@ type Session struct {
 func (t *Table) newSession(r *Request, ep tcpip.Endpoint) *Session {
 	first := r.packets[0]
 	s := &Session{
-		table: t, owner: r.owner, ep: ep, peer: r.countedPeer(), id: r.id, nic: first.NICID,
+		table:   t,
+		owner:   r.owner,
+		ep:      ep,
+		peer:    r.countedPeer(),
+		id:      r.id,
+		nic:     first.NICID,
 		headers: slices.Concat(first.NetworkHeader().Slice(), first.TransportHeader().Slice()),
 	}
 	s.seen = s.datagrams()
-	own := t.ofPeer[s.peer]
+	own := t.byPeer[s.peer]
 	if own == nil {
-		own = new(byLastUse)
+		own = new(sessionLRU)
 	}
 	own.makeRoom(t.cfg.SessionsPerPeer)
 	t.sessions.makeRoom(t.cfg.Sessions)
-	t.ofPeer[s.peer] = own
-	s.inAll, s.inPeer = t.sessions.PushBack(s), own.PushBack(s)
-	if d, seen := r.l.cfg.Idle, s.seen; d > 0 {
+	t.byPeer[s.peer] = own
+	s.inAll = t.sessions.PushBack(s)
+	s.inPeer = own.PushBack(s)
+	if d := r.l.cfg.Idle; d > 0 {
+		seen := s.seen
 		s.idle = t.cfg.Clock.AfterFunc(d, func() {
 			if s.datagrams() == seen {
 				s.expire()
@@ -57,16 +64,18 @@ func (t *Table) newSession(r *Request, ep tcpip.Endpoint) *Session {
 	return s
 }
 
-// byLastUse is a list of sessions, the one that has been idle for longest first. A datagram costs nothing:
-// the order comes from the counters of the endpoints, which are read whenever a quarter of the list is new.
-type byLastUse struct {
+// A sessionLRU lists sessions, the least recently used first. Datagrams do not update the list, so
+// they cost nothing. The order is derived from the counters of the endpoints, which are read
+// whenever a quarter of the list is new.
+type sessionLRU struct {
 	list.List
-	added int // since the counters were read
+	added int // the number of sessions added since the counters were last read
 }
 
-// makeRoom ends sessions until one more fits.
-func (l *byLastUse) makeRoom(limit int) {
-	if l.added++; l.added > l.Len()/4 {
+// makeRoom expires idle sessions until one more session fits within limit.
+func (l *sessionLRU) makeRoom(limit int) {
+	l.added++
+	if l.added > l.Len()/4 {
 		l.added = 0
 		for e, n := l.Front(), l.Len(); n > 0; n-- {
 			s := e.Value.(*Session)
@@ -81,16 +90,18 @@ func (l *byLastUse) makeRoom(limit int) {
 	}
 }
 
-// datagrams returns how many were received and sent.
+// datagrams returns how many datagrams the session has received and sent.
 func (s *Session) datagrams() uint64 {
 	count := s.ep.Stats().(*tcpip.TransportEndpointStats)
 	return count.PacketsReceived.Value() + count.PacketsSent.Value() + s.sent
 }
 
-// CountSent records a datagram that the owner has sent without the endpoint, so that the session does not count as idle.
+// CountSent records a datagram that the owner has sent without the endpoint, so that the session
+// does not count as idle.
 func (s *Session) CountSent() { s.sent++ }
 
-// wasUsed reports whether there were datagrams since the last call. If so, it moves s to the end of its lists.
+// wasUsed reports whether there were datagrams since the last call. If so, it moves s to the end of
+// its lists.
 func (s *Session) wasUsed() bool {
 	n := s.datagrams()
 	if n == s.seen {
@@ -99,7 +110,7 @@ func (s *Session) wasUsed() bool {
 	s.seen = n
 	t := s.table
 	t.sessions.MoveToBack(s.inAll)
-	t.ofPeer[s.peer].MoveToBack(s.inPeer)
+	t.byPeer[s.peer].MoveToBack(s.inPeer)
 	return true
 }
 
@@ -123,8 +134,9 @@ func (s *Session) Close() {
 	}
 	t := s.table
 	t.sessions.Remove(s.inAll)
-	own := t.ofPeer[s.peer]
-	if own.Remove(s.inPeer); own.Len() == 0 {
-		delete(t.ofPeer, s.peer)
+	own := t.byPeer[s.peer]
+	own.Remove(s.inPeer)
+	if own.Len() == 0 {
+		delete(t.byPeer, s.peer)
 	}
 }

@@ -12,7 +12,8 @@ import (
 // safe for concurrent use.
 type FairQueue[T any] struct {
 	byPeer map[netip.Addr]*holder[T]
-	// bySize[n-1] lists the peers that have n entries, in the order in which they reached that number.
+	// bySize[n-1] lists the peers that have n entries, in the order in which they reached that
+	// number.
 	bySize []*ilist.List[holder[T]]
 	most   int // the number of entries of the largest peer
 	len    int
@@ -38,7 +39,7 @@ func (p *FairPlace[T]) IsQueued() bool { return p.holder != nil }
 // Len returns the number of entries.
 func (q *FairQueue[T]) Len() int { return q.len }
 
-// Add appends v, whose place is p, as an entry of a peer. v must not be in a queue.
+// Add appends v, whose node is p, as an entry of a peer. v must not be in a queue.
 func (q *FairQueue[T]) Add(p *FairPlace[T], v *T, peer netip.Addr) {
 	h := q.byPeer[peer]
 	if h == nil {
@@ -74,7 +75,7 @@ func (q *FairQueue[T]) newHolder(peer netip.Addr) *holder[T] {
 	return h
 }
 
-// Remove removes the entry whose place is p, if it is in the queue.
+// Remove removes the entry whose node is p, if it is in the queue.
 func (q *FairQueue[T]) Remove(p *FairPlace[T]) {
 	h := p.holder
 	if h == nil {

@@ -1,14 +1,15 @@
-// Package limit counts what the peers of a host hold: connections, and the memory of their buffers. Both TCPs use it to enforce
-// stack.Limits without visiting any connection.
+// Package limit counts the connections of each peer, and the memory of their buffers. Both TCPs use
+// it to enforce stack.Limits without visiting any connection.
 //
 //	accounts := limit.NewLedger(1<<30, 256<<20, cores).NewAccounts() // one for each core
 //	share := accounts.Open(peer)
 //	accounts.Set(&share, held)                                       // after each change
 //	level = accounts.Level(&share, level)                            // before the buffers grow
 //
-// Above half of a peer's bound, its connections advertise small windows. Above the bound their buffers are small: writes wait,
-// and received bytes beyond the buffer are dropped, as by Linux, so the peer retransmits them. If the host refused new
-// connections instead, one client could lock out all others behind the same address.
+// When a peer is above half of its limit, its connections advertise small windows. Above the limit,
+// their buffers shrink: writes block, and received bytes that do not fit are dropped, as on Linux,
+// so the peer retransmits them. If the host refused new connections instead, one client could lock
+// out all others behind the same address.
 package limit
 
 import (
@@ -22,9 +23,9 @@ import (
 // An account is the memory of one core's connections with one peer, in bytes.
 type account struct {
 	held     int
-	reported int // held, as the ledger has it
-	others   int // what the peer held on the other cores at that report
-	conns    int
+	reported int // the value of held at the last report to the ledger
+	others   int // what the peer held on the other cores at the last report
+	conns    int // the number of open shares
 	level    tcpconn.Pressure
 	peer     netip.Addr
 }
@@ -35,14 +36,15 @@ type Share struct {
 	held    int
 }
 
-// Accounts has the running sums of one core's memory, so the host never has to visit its connections to check a limit. It is
-// used under the lock of the turn only.
+// Accounts keeps running sums of one core's memory, so the host never has to visit its connections
+// to check a limit. It is used only under the lock of the turn.
 //
-// The limits are for all cores together. A core reports to their common ledger only when a sum has changed by a step, so
-// most packets take no lock. The levels follow from the answer.
+// The limits apply to all cores together. A core reports to the shared Ledger only when a sum has
+// changed by more than a step, so most packets take no lock. Each report also updates the pressure
+// level.
 type Accounts struct {
 	total, reported usage
-	step            int // in bytes
+	step            int // a sum is reported when it has changed by more than this many bytes
 	budget
 
 	ledger *Ledger
@@ -55,17 +57,17 @@ type usage struct{ bytes, holders int }
 // A budget is what the limits allow at present.
 type budget struct {
 	crowded bool // the host holds more than 3/4 of Limits.Memory, and its peers get equal shares of that
-	full    bool // it holds more than Limits.Memory
-	perPeer int  // the bound of each peer, in bytes
-	room    int  // so many more bytes reach no bound, but it is at least a 16th of the smaller limit
+	full    bool // the host holds more than Limits.Memory
+	perPeer int  // each peer's limit, in bytes
+	room    int  // the bytes left until a limit can matter; at least 1/16 of the smaller limit
 }
 
 // A Ledger adds up the reports of all cores. It is safe for concurrent use.
 type Ledger struct {
-	mu              sync.Mutex // a leaf
+	mu              sync.Mutex // no other lock is taken while mu is held
 	memory, perPeer int        // Limits.Memory and Limits.MemoryPerPeer
 	cores           int
-	step            int // of the reports of each core
+	step            int // see Accounts.step
 	held            map[netip.Addr]int
 	total           usage
 	crowded         bool
@@ -74,13 +76,20 @@ type Ledger struct {
 // maxStep is the largest step of a core's reports, in bytes.
 const maxStep = 1 << 20
 
-// ReviewInterval is how often connections with small buffers should call Report, to learn that memory is free again.
+// ReviewInterval is how often connections with small buffers should call Report, to learn that
+// memory is free again.
 const ReviewInterval = time.Second
 
-// NewLedger returns the ledger of a host with so many cores. All connections together may hold memory bytes, and those
-// with one peer may hold perPeer bytes.
+// NewLedger returns the ledger of a host with the given number of cores. memory limits the bytes of
+// all connections together, and perPeer limits the bytes of the connections with one peer.
 func NewLedger(memory, perPeer, cores int) *Ledger {
-	return &Ledger{memory: memory, perPeer: perPeer, cores: cores, step: min(min(memory, perPeer)/64/cores, maxStep), held: map[netip.Addr]int{}}
+	return &Ledger{
+		memory:  memory,
+		perPeer: perPeer,
+		cores:   cores,
+		step:    min(min(memory, perPeer)/64/cores, maxStep),
+		held:    map[netip.Addr]int{},
+	}
 }
 
 // NewAccounts returns the accounts of one core. It is called before any core reports.
@@ -107,7 +116,8 @@ func (as *Accounts) Open(peer netip.Addr) Share {
 	return Share{account: a}
 }
 
-// Close follows the end of a connection. From then on its share may only shrink, as the program reads the last bytes.
+// Close records that a connection has ended. From then on its share may only shrink, as the program
+// reads the last bytes.
 func (as *Accounts) Close(s *Share) {
 	s.account.conns--
 	as.removeIfUnused(s.account)
@@ -117,34 +127,42 @@ func (as *Accounts) removeIfUnused(a *account) {
 	if a.conns > 0 || a.held > 0 {
 		return
 	}
-	if delete(as.byPeer, a.peer); a.reported != 0 {
+	delete(as.byPeer, a.peer)
+	if a.reported != 0 {
 		as.report(a)
 	}
 }
 
-// Set records that a connection holds so many bytes now.
+// Set records how many bytes a connection holds now.
 func (as *Accounts) Set(s *Share, held int) {
 	if held != s.held {
 		as.change(s, held)
 	}
 }
 
+// change is the slow path of Set.
 func (as *Accounts) change(s *Share, held int) {
-	a, more := s.account, held-s.held
+	a := s.account
+	more := held - s.held
 	if a.held == 0 {
 		as.total.holders++
 	}
-	s.held, a.held, as.total.bytes = held, a.held+more, as.total.bytes+more
+	s.held = held
+	a.held += more
+	as.total.bytes += more
 	if a.held == 0 {
 		as.total.holders--
 		as.removeIfUnused(a)
 	}
-	if own, all := a.held-a.reported, as.total.bytes-as.reported.bytes; max(own, -own, all, -all) > as.step {
+	peerChange := a.held - a.reported
+	totalChange := as.total.bytes - as.reported.bytes
+	if max(peerChange, -peerChange, totalChange, -totalChange) > as.step {
 		as.report(a)
 	}
 }
 
-// report brings the ledger up to date with an account and the core's total, and then the account's level with the ledger.
+// report writes an account and the core's total to the ledger. It then updates the core's budget
+// and the account's level from the ledger.
 func (as *Accounts) report(a *account) {
 	l := as.ledger
 	l.mu.Lock()
@@ -159,16 +177,25 @@ func (as *Accounts) report(a *account) {
 	l.crowded = exceeds(l.total.bytes, l.memory-l.memory/4, l.crowded)
 	as.budget = l.budget()
 	l.mu.Unlock()
-	a.reported, a.others, as.reported = a.held, held-a.held, as.total
+	a.reported = a.held
+	a.others = held - a.held
+	as.reported = as.total
 	a.level = as.levelOf(a)
 }
 
-// budget is called with l.mu held.
+// budget computes the current budget. The caller holds l.mu.
 func (l *Ledger) budget() budget {
 	least := min(l.memory, l.perPeer)
-	b := budget{crowded: l.crowded, full: l.total.bytes > l.memory, perPeer: l.perPeer, room: max(least/2-l.total.bytes, least/16)}
+	b := budget{
+		crowded: l.crowded,
+		full:    l.total.bytes > l.memory,
+		perPeer: l.perPeer,
+		room:    max(least/2-l.total.bytes, least/16),
+	}
 	if b.crowded {
-		peers := max(len(l.held), l.total.holders/l.cores, 1) // held lacks the small peers, and holders counts a peer on each core
+		// Both numbers are lower bounds: held lacks the peers that hold less than a step, and
+		// holders may count a peer once for each core.
+		peers := max(len(l.held), l.total.holders/l.cores, 1)
 		b.perPeer = min(b.perPeer, (l.memory-l.memory/4)/peers)
 	}
 	return b
@@ -186,16 +213,18 @@ func (b *budget) levelOf(a *account) tcpconn.Pressure {
 	return 0
 }
 
-// MayDiffer reports whether Level may return another level than had. It is cheap enough for every segment.
-func (as *Accounts) MayDiffer(s *Share, had tcpconn.Pressure) bool {
-	return s.account.level != had || as.crowded
+// MayDiffer reports whether Level may return a level other than previous. It is cheap enough to
+// call for every segment.
+func (as *Accounts) MayDiffer(s *Share, previous tcpconn.Pressure) bool {
+	return s.account.level != previous || as.crowded
 }
 
-// Level returns how short of memory a connection is, which has had the given level so far. The level is 0 while its peer
-// holds at most half of its bound, and then Scarce. It is Exhausted above the bound, and Critical if the host is above its limit.
-func (as *Accounts) Level(s *Share, had tcpconn.Pressure) tcpconn.Pressure {
+// Level returns the memory pressure on a connection, given its previous level. The level is 0 while
+// the peer holds at most half of its limit, Scarce up to the limit, and Exhausted above it. It is
+// Critical if the whole host is above its limit.
+func (as *Accounts) Level(s *Share, previous tcpconn.Pressure) tcpconn.Pressure {
 	a := s.account
-	if a.level != had || as.crowded && as.levelOf(a) != had { // other peers may have changed the budget
+	if a.level != previous || (as.crowded && as.levelOf(a) != previous) { // other peers may have changed the budget
 		as.report(a)
 	}
 	return a.level
@@ -204,7 +233,8 @@ func (as *Accounts) Level(s *Share, had tcpconn.Pressure) tcpconn.Pressure {
 // Report exchanges the sums with the other cores, which may have freed memory.
 func (as *Accounts) Report(s *Share) { as.report(s.account) }
 
-// exceeds reports whether n is above a limit. If it was before, it counts as above until it is at most 3/4 of the limit.
+// exceeds reports whether n is above a limit, with hysteresis: if n was above the limit before, it
+// counts as above until it has fallen to 3/4 of the limit.
 func exceeds(n, limit int, before bool) bool {
 	if before {
 		limit -= limit / 4

@@ -10,19 +10,20 @@ import (
 // IPv6 server (RFC 6052, section 2.1).
 var nat64Prefix = netip.MustParsePrefix("64:ff9b::/96")
 
-// PeerOf returns the address by which a peer is counted. One machine can use every IPv6
-// address of its link's /64, and changes them regularly (RFC 8981), so all of them are
-// one peer. The /64 of a NAT64 translator has all of IPv4, so there each address is a peer.
+// PeerOf returns the address under which a peer is counted. A machine can use every IPv6 address of
+// its link's /64, and changes its address regularly (RFC 8981), so a /64 counts as one peer. The
+// exception is the prefix of a NAT64 translator, which contains all IPv4 addresses.
 func PeerOf(a netip.Addr) netip.Addr {
-	if a = a.Unmap(); a.Is6() && !nat64Prefix.Contains(a) {
+	a = a.Unmap()
+	if a.Is6() && !nat64Prefix.Contains(a) {
 		p, _ := a.Prefix(64) // fails for more than 128 bits only
 		return p.Addr()
 	}
 	return a
 }
 
-// Peers counts the connections of each peer. Its methods take a result of PeerOf. It is safe for concurrent use, and the zero
-// value is empty.
+// Peers counts the connections of each peer. The addresses passed to its methods must be results of
+// PeerOf. It is safe for concurrent use, and the zero value is empty.
 type Peers struct {
 	// Requests is how many of the connections are intercepted requests, which no TCP counts yet.
 	Requests atomic.Int64
@@ -39,8 +40,8 @@ func (p *Peers) Add(a netip.Addr) {
 	p.add(a)
 }
 
-// TryAdd is Add, unless the peer has perPeer connections already, or all peers together have total.
-// It reports whether it has counted the connection.
+// TryAdd counts a new connection, unless the peer already has perPeer connections or all peers
+// together have total connections. It reports whether it has counted the connection.
 func (p *Peers) TryAdd(a netip.Addr, perPeer, total int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -64,7 +65,8 @@ func (p *Peers) Remove(a netip.Addr) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.total--
-	if p.conns[a]--; p.conns[a] <= 0 {
+	p.conns[a]--
+	if p.conns[a] <= 0 {
 		delete(p.conns, a)
 	}
 }
