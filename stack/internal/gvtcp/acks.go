@@ -8,24 +8,28 @@ import (
 	"gvisor.dev/gvisor/pkg/waiter"
 )
 
-// gVisor has no call that returns how many bytes are acknowledged, and no event for it. This file finds out in two ways:
+// gVisor has neither a call nor an event that reports how many bytes are acknowledged. This file
+// derives the number in two ways:
 //
-//   - gVisor calls its TCP probe after each segment with the state of the endpoint, which has the number of bytes in the send
-//     buffer. Bytes leave that buffer when they are acknowledged. The probe copies much, so only api.Acked uses it.
-//   - gVisor wakes writers when less than half of the send buffer is in use. So a tiny buffer reports that it is empty.
+//   - After each segment, gVisor calls its TCP probe with the state of the endpoint. That state
+//     includes the number of bytes in the send buffer, which they leave when they are acknowledged.
+//     The probe copies a lot of state, so only api.Acked uses it.
+//   - gVisor wakes writers when less than half of the send buffer is in use. With a tiny buffer,
+//     that wake-up means that the buffer is empty.
 
-// An ackTracker has the connections that count their acknowledged bytes.
+// An ackTracker holds the connections that count their acknowledged bytes.
 type ackTracker struct {
-	mu    sync.Mutex // the probe takes it under an endpoint's lock, so gVisor is not called while it is held
+	mu    sync.Mutex // the probe locks mu under an endpoint's lock, so never call gVisor with mu held
 	conns map[tcp.TCPEndpointID]*Conn
 }
 
 type ackCount struct {
 	id      tcp.TCPEndpointID
-	unacked int // of the written bytes; guarded by ackTracker.mu
+	unacked int // the number of unacknowledged bytes; guarded by ackTracker.mu
 }
 
-// Probe must get each state that gVisor's TCP probe gets, if a Conn calls TrackAcks. Any goroutine may call it.
+// Probe updates a connection's count of unacknowledged bytes. It must be installed as gVisor's TCP
+// probe if any Conn calls TrackAcks. Any goroutine may call it.
 func (s *Set) Probe(state *tcp.TCPEndpointState) {
 	s.acks.mu.Lock()
 	defer s.acks.mu.Unlock()
@@ -36,12 +40,14 @@ func (s *Set) Probe(state *tcp.TCPEndpointState) {
 	}
 }
 
-// TrackAcks makes Acked work, and notifies the listener of each ACK. It is called after the dial or the accept, before any write.
+// TrackAcks enables Acked, and notifies the listener of each ACK. Call it after the dial or the
+// accept, and before the first write.
 func (c *Conn) TrackAcks() {
 	t, id := &c.set.acks, tcp.TCPEndpointID(c.id())
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c.acks, t.conns[id] = &ackCount{id: id}, c
+	c.acks = &ackCount{id: id}
+	t.conns[id] = c
 }
 
 func (c *Conn) untrackAcks() {
@@ -56,9 +62,11 @@ func (c *Conn) untrackAcks() {
 	}
 }
 
-// countWritten counts the bytes of a write, and adds them to the last number from the probe. No segment is processed within a write.
+// countWritten counts the bytes of a write, and adds them to the probe's last number of
+// unacknowledged bytes. That is exact because no segment is processed during a write.
 func (c *Conn) countWritten(n int) {
-	if c.written += int64(n); c.acks != nil {
+	c.written += int64(n)
+	if c.acks != nil {
 		c.set.acks.mu.Lock()
 		c.acks.unacked += n
 		c.set.acks.mu.Unlock()
@@ -75,7 +83,7 @@ func (c *Conn) Acked() int64 {
 	return c.written - int64(c.acks.unacked)
 }
 
-// HasUnacked reports whether the peer has not acknowledged all bytes that were written.
+// HasUnacked reports whether any written bytes are unacknowledged.
 func (c *Conn) HasUnacked() bool {
 	if c.set.cfg.Meter != nil {
 		return c.set.sentBy(c.ep.(*tcp.Endpoint)) > 0
@@ -83,6 +91,7 @@ func (c *Conn) HasUnacked() bool {
 	return !c.isEmpty()
 }
 
+// isEmpty reports whether the send buffer is empty.
 func (c *Conn) isEmpty() bool {
 	o := c.ep.SocketOptions()
 	defer o.SetSendBufferSize(o.GetSendBufferSize(), false)
@@ -93,12 +102,13 @@ func (c *Conn) isEmpty() bool {
 const (
 	// drainSize is the size of a send buffer whose writers gVisor wakes when it is empty.
 	drainSize = 2
-	// foreignPollInterval is how often AwaitAcks checks for an ACK that gVisor's own goroutines may not have reported.
+	// foreignPollInterval is how often AwaitAcks checks for an ACK that gVisor's own goroutines may
+	// not have reported.
 	foreignPollInterval = 20 * time.Millisecond
 )
 
-// AwaitAcks reports whether bytes are unacknowledged. If so, the listener is notified when none are left. Nothing may be
-// written afterwards.
+// AwaitAcks reports whether bytes are unacknowledged. If so, the listener is notified when none are
+// left. Nothing may be written afterwards.
 func (c *Conn) AwaitAcks() (unacked bool) {
 	if o := c.ep.SocketOptions(); o.GetSendBufferSize() != drainSize {
 		o.SetSendBufferSize(drainSize, true)
@@ -118,8 +128,9 @@ func (c *Conn) AwaitAcks() (unacked bool) {
 	return true
 }
 
-// AwaitFinAck makes a released Conn notify its listener when the FIN is acknowledged. The send buffer gets the size 0. The
-// number of bytes in use falls below 0 when the FIN, which takes no room, has been acknowledged.
+// AwaitFinAck makes a released Conn notify its listener when the FIN is acknowledged. It sets the
+// size of the send buffer to 0. The FIN takes no room in the buffer, so its ACK makes the number of
+// used bytes negative, and gVisor then wakes writers.
 func (c *Conn) AwaitFinAck() {
 	c.watch(true)
 	c.ep.SocketOptions().SetSendBufferSize(0, true)

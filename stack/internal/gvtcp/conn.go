@@ -17,34 +17,35 @@ import (
 	"gvisor.dev/gvisor/pkg/waiter"
 )
 
-// A Listener is the socket of a Conn.
+// A Listener receives the events of a Conn. The socket of the Conn implements it.
 type Listener interface {
-	// NotifyEvent is called when an op that waits may be able to continue. It may be called under gVisor's locks.
+	// NotifyEvent is called when an op that waits may be able to continue. It may be called under
+	// gVisor's locks.
 	waiter.EventListener
 	// DidRead is called after each read, with the clock's time.
 	DidRead(now int64)
 }
 
-// A Conn is a TCP endpoint of gVisor in any state, from before its bind until its end.
+// A Conn wraps one of gVisor's TCP endpoints, in any state from its creation to its end.
 type Conn struct {
 	set      *Set
 	ep       tcpip.Endpoint
 	wq       *waiter.Queue
 	waiter   waiter.Entry
 	listener Listener
-	entry    *entry // in the Set, once the connection is dialed or accepted
-	acks     *ackCount
+	entry    *entry    // the connection's entry in the Set; nil until it is dialed or accepted
+	acks     *ackCount // nil unless TrackAcks was called
 
-	read, written int64        // bytes
-	first         seqnum.Value // of the first written byte
+	read, written int64        // the number of bytes read and written so far
+	first         seqnum.Value // the sequence number of the first written byte
 
-	watching  bool // waiter is in wq
-	dialed    bool
-	connected bool // it is, or was, connected
-	orphaned  bool // its socket is closed
+	watching  bool // waiter is registered with wq
+	dialed    bool // the endpoint has sent a SYN
+	connected bool // the handshake has succeeded; this stays true after the connection ends
+	orphaned  bool // the socket is closed
 }
 
-// NewConn wraps an endpoint that was made with wq.
+// NewConn wraps an endpoint that was created with wq.
 func (s *Set) NewConn(ep tcpip.Endpoint, wq *waiter.Queue, l Listener) *Conn {
 	c := &Conn{set: s, ep: ep, wq: wq, listener: l}
 	c.waiter.Init(l, waiter.ReadableEvents|waiter.WritableEvents|waiter.EventErr|waiter.EventHUp)
@@ -64,6 +65,7 @@ func (c *Conn) NewAccepted(ep tcpip.Endpoint, wq *waiter.Queue, l Listener) *Con
 	return accepted
 }
 
+// watch turns the notifications of the listener on or off.
 func (c *Conn) watch(on bool) {
 	switch {
 	case on == c.watching:
@@ -83,7 +85,8 @@ func (c *Conn) SetDialed() {
 
 // SetConnected records that the handshake has succeeded.
 func (c *Conn) SetConnected() {
-	if c.connected = true; !c.dialed {
+	c.connected = true
+	if !c.dialed {
 		c.activate()
 	}
 }
@@ -93,15 +96,23 @@ func (c *Conn) activate() {
 	s := c.set
 	if c.entry == nil || !c.entry.inAll.IsListed() {
 		ep := c.ep.(*tcp.Endpoint)
-		if !s.on || !c.connected && !c.dialed || hasEnded(ep) {
+		started := c.connected || c.dialed
+		if !s.on || !started || hasEnded(ep) {
 			return
 		}
 		c.entry = s.list(ep, c.id())
 		c.entry.conn = c
 	}
 	s.activate(c.entry)
-	if id := c.entry.id; id.LocalAddress == id.RemoteAddress || gv.IP(id.RemoteAddress).IsLoopback() { // no device sees these packets
-		s.activateID(stack.TransportEndpointID{LocalPort: id.RemotePort, LocalAddress: id.RemoteAddress, RemotePort: id.LocalPort, RemoteAddress: id.LocalAddress})
+	id := c.entry.id
+	if id.LocalAddress == id.RemoteAddress || gv.IP(id.RemoteAddress).IsLoopback() {
+		// The other end is on this host. Its packets pass no device, so Arriving never sees them.
+		s.activateID(stack.TransportEndpointID{
+			LocalPort:     id.RemotePort,
+			LocalAddress:  id.RemoteAddress,
+			RemotePort:    id.LocalPort,
+			RemoteAddress: id.LocalAddress,
+		})
 	}
 }
 
@@ -121,7 +132,8 @@ func (c *Conn) LocalAddress() tcpip.FullAddress {
 	return local
 }
 
-// PeerAddress returns the address of the other end, and whether the endpoint is connected to it now.
+// PeerAddress returns the address of the other end, and whether the endpoint is connected to it
+// now.
 func (c *Conn) PeerAddress() (peer tcpip.FullAddress, connected bool) {
 	if peer, err := c.ep.GetRemoteAddress(); err == nil {
 		return peer, true
@@ -152,9 +164,10 @@ func (c *Conn) ReadOp(op *api.Op) (done bool) {
 	}
 	size, err := c.ep.GetSockOptInt(tcpip.ReceiveQueueSizeOption)
 	if err == nil && size == 0 {
-		// The queue is empty, so this read only returns the state of the stream. With Config.Foreign bytes may arrive
-		// meanwhile: a peek leaves them in the queue.
-		if _, err = c.ep.Read(io.Discard, tcpip.ReadOptions{Peek: true}); err == nil {
+		// The queue is empty, so this read only returns the state of the stream. With
+		// Config.Foreign bytes may arrive meanwhile: a peek leaves them in the queue.
+		_, err = c.ep.Read(io.Discard, tcpip.ReadOptions{Peek: true})
+		if err == nil {
 			size, err = c.ep.GetSockOptInt(tcpip.ReceiveQueueSizeOption)
 		}
 	}
@@ -173,7 +186,8 @@ func (c *Conn) ReadOp(op *api.Op) (done bool) {
 	case *tcpip.ErrWouldBlock:
 		return false
 	case *tcpip.ErrClosedForReceive:
-		if op.EOF = c.connected; !op.EOF {
+		op.EOF = c.connected
+		if !op.EOF {
 			op.Err = syscall.ENOTCONN
 		}
 	case *tcpip.ErrBadBuffer: // the buffers have no room
@@ -183,9 +197,11 @@ func (c *Conn) ReadOp(op *api.Op) (done bool) {
 	return true
 }
 
-// WriteFrom adds as many bytes of data to the stream as there is room for, and returns their number.
+// WriteFrom adds as many bytes of data to the stream as there is room for, and returns their
+// number.
 func (c *Conn) WriteFrom(data opbuf.Source) (int, error) {
-	if c.activate(); c.written == 0 {
+	c.activate()
+	if c.written == 0 {
 		switch c.State() {
 		case tcp.StateSynSent, tcp.StateSynRecv: // with Config.Foreign the handshake might end before the write
 			return 0, nil
@@ -209,8 +225,8 @@ func (c *Conn) WriteFrom(data opbuf.Source) (int, error) {
 	return int(n), gv.Errno(err)
 }
 
-// Shutdown shuts the given directions down. Of a connection it shuts down only the send direction, because gVisor would reset
-// it for unread bytes: see RefuseData.
+// Shutdown shuts down the given directions. On a connected endpoint it ignores the read direction,
+// because gVisor would reset the connection if bytes are unread. See RefuseData.
 func (c *Conn) Shutdown(how api.Shut) error {
 	if c.connected {
 		how &^= api.ShutRead
@@ -218,10 +234,12 @@ func (c *Conn) Shutdown(how api.Shut) error {
 	return gv.Errno(c.ep.Shutdown(tcpip.ShutdownFlags(how))) // the bits are the same
 }
 
-// RefuseData makes bytes that arrive from now on reset the connection. No bytes may be unread.
+// RefuseData makes any data that arrives from now on reset the connection. The receive buffer must
+// be empty.
 func (c *Conn) RefuseData() { c.ep.Shutdown(tcpip.ShutdownRead) }
 
-// Reset ends the connection with a reset. gVisor chooses the error of later calls.
+// Reset aborts the connection with a RST. It ignores its argument, because gVisor chooses the error
+// of later calls.
 func (c *Conn) Reset(error) { c.ep.Abort() }
 
 // Release closes the endpoint. The bytes that were written are still sent, unless api.Linger is 0.
@@ -230,10 +248,12 @@ func (c *Conn) Release() {
 	c.ep.Close()
 }
 
-// Orphan is called when the socket was closed. It returns false, because gVisor does not report when a connection is over.
+// Orphan records that the socket was closed. It returns false, because gVisor does not report when
+// a connection ends.
 func (c *Conn) Orphan() (reportsEnd bool) {
 	c.orphaned = true
-	if c.untrackAcks(); !hasEnded(c.ep.(*tcp.Endpoint)) {
+	c.untrackAcks()
+	if !hasEnded(c.ep.(*tcp.Endpoint)) {
 		c.activate()
 	}
 	return false
@@ -242,10 +262,10 @@ func (c *Conn) Orphan() (reportsEnd bool) {
 // Endpoint returns gVisor's endpoint of the connection.
 func (c *Conn) Endpoint() tcpip.Endpoint { return c.ep }
 
-// Reclaim does nothing, because gVisor does not tell for how long a connection has made no progress.
+// Reclaim does nothing, because gVisor does not report how long a connection has made no progress.
 func (c *Conn) Reclaim() {}
 
-// Linger returns that option without an allocation. It is -1 if the option is off.
+// Linger returns the option api.Linger without allocating. It returns -1 if the option is off.
 func (c *Conn) Linger() api.Linger { return gv.Linger(c.ep) }
 
 var errNoECN = fmt.Errorf("ECN needs Ringtail's TCP, and this socket has gVisor's: %w", syscall.ENOPROTOOPT)
@@ -253,7 +273,8 @@ var errNoECN = fmt.Errorf("ECN needs Ringtail's TCP, and this socket has gVisor'
 // SetOption sets an option, whose value must be valid.
 func (c *Conn) SetOption(o api.Option) error {
 	if size, ok := o.(api.ReadBuffer); ok && c.connected {
-		// The buffer keeps room beyond the segments behind a gap. Otherwise gVisor would drop the segment that fills the gap, for ever.
+		// Keep room beyond the out-of-order segments. Otherwise gVisor would drop every
+		// retransmission of the segment that fills the gap.
 		if n := workaround.OutOfOrder(c.ep.(*tcp.Endpoint)); n > 0 {
 			o = max(size, api.ReadBuffer(min(n+smallBuffer, int(c.ep.SocketOptions().GetReceiveBufferSize()))))
 		}
@@ -274,7 +295,7 @@ func (c *Conn) Option(o api.Option) (api.Option, error) {
 		if n := workaround.ConnectionOf(c.ep.(*tcp.Endpoint)).MSS; n > 0 { // gVisor returns 536 for TCP_MAXSEG
 			return api.MaxSegment(n), nil
 		}
-	case api.RACK: // it is set for the whole stack
+	case api.RACK: // RACK is a setting of the whole stack
 		var r tcpip.TCPRecovery
 		err := c.set.cfg.Stack.TransportProtocolOption(tcp.ProtocolNumber, &r)
 		return api.RACK(r&tcpip.TCPRACKLossDetection != 0), gv.Errno(err)
@@ -293,32 +314,44 @@ func (c *Conn) Info() (i gv.TCPInfo) {
 	}
 	var info tcpip.TCPInfoOption
 	if c.ep.GetSockOpt(&info) == nil {
-		i.RTT, i.RTTVar, i.RTO, i.Cwnd = info.RTT, info.RTTVar, info.RTO, int(info.SndCwnd)
-		if info.SndSsthresh < math.MaxInt32 { // above: slow start has no threshold yet
+		i.RTT = info.RTT
+		i.RTTVar = info.RTTVar
+		i.RTO = info.RTO
+		i.Cwnd = int(info.SndCwnd)
+		if info.SndSsthresh < math.MaxInt32 { // a larger value means that there is no threshold yet
 			i.Ssthresh = int(info.SndSsthresh)
 		}
 	}
 	s := c.ep.Stats().(*tcp.Stats)
-	i.SegmentsIn, i.SegmentsOut = s.SegmentsReceived.Value(), s.SegmentsSent.Value()
-	i.Retransmits, i.Timeouts = s.SendErrors.Retransmits.Value(), s.SendErrors.Timeouts.Value()
+	i.SegmentsIn = s.SegmentsReceived.Value()
+	i.SegmentsOut = s.SegmentsSent.Value()
+	i.Retransmits = s.SendErrors.Retransmits.Value()
+	i.Timeouts = s.SendErrors.Timeouts.Value()
 	i.QueueDropped = s.ReceiveErrors.SegmentQueueDropped.Value()
 	if c.connected {
-		c.addStream(&i.TCPInfo)
+		c.addStreamInfo(&i.TCPInfo)
 	}
 	return i
 }
 
-// addStream sets the figures of a connection that gVisor's TCP_INFO lacks.
-func (c *Conn) addStream(i *api.TCPInfo) {
+// addStreamInfo fills in the fields that gVisor's TCP_INFO lacks.
+func (c *Conn) addStreamInfo(i *api.TCPInfo) {
 	i.BytesReceived = c.read + int64(c.Unread())
 	s := workaround.ConnectionOf(c.ep.(*tcp.Endpoint))
-	i.Timestamps, i.SACK, i.WindowScaling, i.MSS, i.PeerWindow = s.Timestamps, s.SACK, s.WindowScaling, s.MSS, s.PeerWindow
+	i.Timestamps = s.Timestamps
+	i.SACK = s.SACK
+	i.WindowScaling = s.WindowScaling
+	i.MSS = s.MSS
+	i.PeerWindow = s.PeerWindow
 	if s.MSS == 0 || c.written == 0 {
 		return
 	}
-	// bytesFrom returns how many written bytes have this sequence number or a later one. The FIN's number follows theirs.
+	// bytesFrom returns how many written bytes have this sequence number or a later one. The FIN's
+	// number follows theirs.
 	bytesFrom := func(seq seqnum.Value) int64 { return int64(max(int32(c.first.Add(seqnum.Size(c.written))-seq), 0)) }
-	if i.BytesAcked = c.written - bytesFrom(s.Unacked); !gv.IsOver(c.State()) {
-		i.BytesUnsent, i.BytesUnacked = bytesFrom(s.Next), bytesFrom(s.Unacked)-bytesFrom(s.Next)
+	i.BytesAcked = c.written - bytesFrom(s.Unacked)
+	if !gv.IsOver(c.State()) {
+		i.BytesUnsent = bytesFrom(s.Next)
+		i.BytesUnacked = bytesFrom(s.Unacked) - bytesFrom(s.Next)
 	}
 }

@@ -8,44 +8,50 @@ import (
 	"gvisor.dev/gvisor/pkg/waiter"
 )
 
-// bufferSizes are what a connection had before it got small buffers.
+// bufferSizes records the buffer sizes that a connection had before they were shrunk.
 type bufferSizes struct {
-	receive, send int64
-	auto          bool  // gVisor adapts the size of the receive buffer
-	current       int64 // the size that the receive buffer has now
+	receive, send int64 // in bytes
+	auto          bool  // gVisor was autotuning the receive buffer
+	current       int64 // the size to which shrink has set the receive buffer
 }
 
 const (
-	// smallBuffer is for a connection whose peer is above its bound. It is the size of the send
-	// buffer, and the room that the receive buffer keeps beyond its content, if they were that
-	// large. Half of that room is the window, which must hold a jumbo frame.
+	// smallBuffer limits a connection whose peer is above its memory limit. It is the size of the
+	// send buffer, and the free space of the receive buffer, unless they were already smaller. The
+	// window is half of that free space, and must hold a jumbo frame.
 	smallBuffer = 32 << 10
-	// admitEvery is after how many reviews a connection with a full buffer may receive
-	// one segment more. A sender gives up if nothing is acknowledged for long (RFC 9293,
+	// admitEvery is the number of reviews after which a connection with a full buffer may receive
+	// one more segment. A sender gives up if nothing is acknowledged for a long time (RFC 9293,
 	// section 3.8.3).
 	admitEvery = 60
 )
 
-// CheckMemory begins a count if a bound could have been reached, or if the number of active connections has doubled. It
-// reports whether it did.
+// CheckMemory begins a count if a memory limit could have been reached, or if the number of active
+// connections has doubled. It reports whether it has begun a count.
 func (s *Set) CheckMemory() bool {
-	if s.all.Len() == 0 || s.counting ||
-		s.passed < max(s.cfg.Memory.Room()/s.cfg.Cores, 1024*s.active.Len()) && s.active.Len() <= 2*s.kept+64 {
+	if s.all.Len() == 0 || s.counting {
+		return false
+	}
+	nearLimit := s.passed >= max(s.cfg.Memory.Room()/s.cfg.Cores, 1024*s.active.Len())
+	doubled := s.active.Len() > 2*s.kept+64
+	if !nearLimit && !doubled {
 		return false
 	}
 	s.count()
 	return true
 }
 
-// scheduleReview counts again after a while, and so on for as long as connections have small buffers. A connection that waits
-// for its buffer to grow has no packet or write by which it would find its new level.
+// scheduleReview repeats the count periodically while any connection has small buffers. A
+// connection that waits for its buffer to grow has no packets or writes, so nothing else would
+// update its pressure level.
 func (s *Set) scheduleReview() {
 	if s.reviewing || s.small == 0 {
 		return
 	}
 	s.reviewing = true
 	s.cfg.Clock.AfterFunc(limit.ReviewInterval, func() {
-		if s.reviews++; s.reviews%admitEvery == 0 {
+		s.reviews++
+		if s.reviews%admitEvery == 0 {
 			s.admits = true
 		}
 		if !s.counting {
@@ -56,8 +62,8 @@ func (s *Set) scheduleReview() {
 	})
 }
 
-// WalkMeasuring starts a walk that brings the memory accounts up to date. Each call of step visits a few connections, and
-// reports whether the walk has ended.
+// WalkMeasuring starts a walk that brings the memory accounts up to date. Each call of step visits
+// a few connections, and reports whether the walk has ended.
 func (s *Set) WalkMeasuring() (step func() (ended bool)) { return s.active.Steps(s.measure) }
 
 // count measures the memory of the active connections, and then adapts their buffers.
@@ -66,9 +72,15 @@ func (s *Set) count() {
 	if s.fragments {
 		from = &s.all
 	}
-	s.counting, s.passed, s.fragments = true, 0, false
+	s.counting = true
+	s.passed = 0
+	s.fragments = false
 	from.Walk().InTurns(s.cfg.Clock, s.measure, func() {
-		s.active.Walk().InTurns(s.cfg.Clock, s.resize, func() { s.counting, s.admits, s.kept = false, false, s.active.Len() })
+		s.active.Walk().InTurns(s.cfg.Clock, s.resize, func() {
+			s.counting = false
+			s.admits = false
+			s.kept = s.active.Len()
+		})
 	})
 }
 
@@ -80,14 +92,17 @@ func (s *Set) measure(c *entry) {
 	}
 	held := s.receivedBy(c.ep) + s.sentBy(c.ep)
 	s.cfg.Memory.Set(&c.share, held)
-	if held == 0 && c.level == 0 && c.conn != nil && !c.conn.orphaned && s.cfg.Meter != nil { // an estimate of 0 proves nothing
+	isEmpty := held == 0 && s.cfg.Meter != nil // an estimate of 0 proves nothing
+	hasSocket := c.conn != nil && !c.conn.orphaned
+	if isEmpty && hasSocket && c.level == 0 {
 		s.active.Remove(&c.inActive)
 	} else {
 		s.active.Add(&c.inActive, c)
 	}
 }
 
-// resize gives a connection the level of its peer. Above half of the bound its window shrinks with each call.
+// resize adapts the buffers of a connection to the pressure level of its peer. While the peer is
+// above half of its limit, each call shrinks the window further.
 func (s *Set) resize(c *entry) {
 	if state := c.ep.EndpointState(); state == tcp.StateSynSent || state == tcp.StateSynRecv {
 		return // the size of the buffer would determine the window scale
@@ -103,7 +118,7 @@ func (s *Set) resize(c *entry) {
 	}
 }
 
-// shrink makes the buffers of a connection smaller. Their content stays.
+// shrink reduces the buffers of a connection, without discarding their contents.
 func (s *Set) shrink(c *entry, l tcpconn.Pressure) {
 	o := c.ep.SocketOptions()
 	receive, send := o.GetReceiveBufferSize(), o.GetSendBufferSize()
@@ -118,14 +133,16 @@ func (s *Set) shrink(c *entry, l tcpconn.Pressure) {
 	used := int64(s.receivedBy(c.ep))
 	size := used + smallBuffer
 	if l == tcpconn.Scarce {
-		// The window that the peer has is half of the free space, and the peer may fill it.
+		// The advertised window is half of the free space, and the peer may still fill it.
 		size = max(size, used+(receive-used)*5/8)
 	}
 	size = min(size, receive)
 	if used > receive && s.admits {
 		size = used
 	}
-	if c.level, c.sizes.current = l, size; size != receive {
+	c.level = l
+	c.sizes.current = size
+	if size != receive {
 		o.SetReceiveBufferSize(size, true)
 	}
 	if l >= tcpconn.Exhausted && send > smallBuffer {
@@ -133,7 +150,8 @@ func (s *Set) shrink(c *entry, l tcpconn.Pressure) {
 	}
 }
 
-// enlarge restores the buffer sizes from before shrink, except those that the program has set since.
+// enlarge restores the buffer sizes from before shrink. It keeps a size that the program has set in
+// the meantime.
 func (s *Set) enlarge(c *entry) {
 	o, was := c.ep.SocketOptions(), c.sizes
 	c.level = 0

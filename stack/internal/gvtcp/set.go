@@ -1,6 +1,7 @@
-// Package gvtcp adapts gVisor's TCP endpoints to the ops of a host. A [Conn] is one endpoint: it reads and writes for ops, and
-// finds out what gVisor does not report, such as how many bytes are acknowledged. A [Set] has the connections of one core: it
-// holds them to the limits of memory, and restarts senders that have stalled.
+// Package gvtcp holds the code that only gVisor's TCP needs. A [Conn] adapts one of gVisor's
+// endpoints to the ops of a host, and derives what gVisor does not report, such as the number of
+// acknowledged bytes. A [Set] tracks the connections of one core: it enforces the memory limits,
+// and restarts senders that have stalled. [NewProcessor] and [SetOptions] prepare a new stack.
 //
 //	c := set.NewConn(ep, wq, socket) // socket is notified of the endpoint's events
 //	c.SetConnected()
@@ -29,45 +30,49 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// Config has the parts of a core that a Set uses.
+// Config holds the parts of a core that a Set uses.
 type Config struct {
 	Stack      *stack.Stack
 	Clock      *timers.Clock
 	Memory     *limit.Accounts
 	Meter      *inline.Meter // nil: the memory of connections is estimated
 	Log        *slog.Logger
-	Cores      int // of the host, which share the limits of memory
-	Interfaces int // of the host, without the loopback interface
+	Cores      int // the number of the host's cores, which share the memory limits
+	Interfaces int // the number of the host's interfaces, without loopback
 	// Foreign is true if gVisor processes segments outside of turns.
 	Foreign bool
 }
 
-// A Set has the connections of a core that stay on gVisor's TCP. gVisor bounds the memory of each connection only, reports no
-// change of it, and lists its connections only all at once. So the Set lists them itself, when they get a packet or a socket.
+// A Set tracks the connections of a core that use gVisor's TCP. gVisor limits only the memory of
+// each single connection, does not report changes in that memory, and can list its connections only
+// all at once. The Set therefore keeps its own list, and adds a connection when it receives a
+// packet or gets a socket.
 //
-// A packet or a write makes a connection active. A count visits the active ones, and drops those that hold nothing. It
-// begins when so many bytes have passed that a bound could be reached, and every second while connections have small buffers.
+// A packet or a write makes a connection active. A count measures the active connections, and
+// deactivates those that hold no memory. A count begins when enough bytes have passed that a limit
+// could have been reached. It also runs once a second while any connection has small buffers, which
+// is called a review.
 type Set struct {
 	cfg    Config
-	on     bool
+	on     bool // Start was called
 	byID   map[stack.TransportEndpointID]*entry
 	all    ilist.List[entry]
-	active ilist.List[entry] // those that may hold memory, or have no open socket
-	small  int               // how many have small buffers
-	shrunk uint64            // how many have ever got small buffers
+	active ilist.List[entry] // the connections that may hold memory, or have no open socket
+	small  int               // the number of connections that have small buffers now
+	shrunk uint64            // the number of connections that ever had small buffers
 
 	passed    int  // bytes received and written since the last count began
-	kept      int  // how many connections were active after that count
-	fragments bool // fragments have arrived since, which may be for any connection
-	counting  bool
-	reviewing bool // the timer of a review is armed
-	reviews   int
-	admits    bool // in the next count, connections with a full buffer may receive one segment more
+	kept      int  // the number of active connections after the last count
+	fragments bool // IP fragments, which may belong to any connection, have arrived since then
+	counting  bool // a count is in progress
+	reviewing bool // the review timer is armed
+	reviews   int  // the number of reviews so far
+	admits    bool // the next count lets connections with a full buffer receive one more segment
 
 	watchdog watchdog
 	acks     ackTracker
 
-	// gVisor gets pointers to these during a read or a write, so local variables would be allocated.
+	// gVisor receives pointers to sink and source, so local variables would escape to the heap.
 	sink   opbuf.Sink
 	source opbuf.Source
 }
@@ -76,21 +81,24 @@ type Set struct {
 type entry struct {
 	ep     *tcp.Endpoint
 	id     stack.TransportEndpointID
-	conn   *Conn // nil before it is accepted, and if the program has made it through package gvisorlink
+	conn   *Conn // nil before the accept, and if the program created the endpoint through gvisorlink
 	share  limit.Share
 	level  tcpconn.Pressure
-	sizes  bufferSizes // if level is above 0
+	sizes  bufferSizes // valid while level is above 0
 	sender senderState
 
 	inAll, inActive ilist.Node[entry]
 }
 
-// Init prepares a Set, which must not be copied afterwards. It lists no connection until Start is called.
+// Init prepares a Set, which must not be copied afterwards. It lists no connection until Start is
+// called.
 func (s *Set) Init(cfg Config) {
-	s.cfg, s.byID, s.acks.conns = cfg, map[stack.TransportEndpointID]*entry{}, map[tcp.TCPEndpointID]*Conn{}
+	s.cfg = cfg
+	s.byID = map[stack.TransportEndpointID]*entry{}
+	s.acks.conns = map[tcp.TCPEndpointID]*Conn{}
 }
 
-// Start makes the Set list connections, because they stay on gVisor's TCP from now on.
+// Start makes the Set track connections. Call it when the host begins to use gVisor's TCP.
 func (s *Set) Start() { s.on = true }
 
 // Stats are the counters of a Set.
@@ -103,7 +111,12 @@ type Stats struct {
 
 // Stats returns the counters. It visits no connection.
 func (s *Set) Stats() Stats {
-	return Stats{s.small, s.shrunk, s.watchdog.restarted, s.all.Visits() + s.active.Visits()}
+	return Stats{
+		Small:     s.small,
+		Shrunk:    s.shrunk,
+		Restarted: s.watchdog.restarted,
+		Visits:    s.all.Visits() + s.active.Visits(),
+	}
 }
 
 func hasEnded(e *tcp.Endpoint) bool {
@@ -111,12 +124,14 @@ func hasEnded(e *tcp.Endpoint) bool {
 	return state == tcp.StateClose || state == tcp.StateError
 }
 
-// list returns the entry of a connection that has not ended.
+// list returns the entry of a connection, and creates it if necessary. The connection must not have
+// ended.
 func (s *Set) list(ep *tcp.Endpoint, id stack.TransportEndpointID) *entry {
-	if c := s.byID[id]; c != nil && c.ep == ep {
-		return c
-	} else if c != nil {
-		s.forget(c) // an earlier connection with these addresses
+	if old := s.byID[id]; old != nil {
+		if old.ep == ep {
+			return old
+		}
+		s.forget(old) // an earlier connection with these addresses
 	}
 	c := &entry{ep: ep, id: id, share: s.cfg.Memory.Open(gv.IP(id.RemoteAddress))}
 	s.byID[id] = c
@@ -124,6 +139,7 @@ func (s *Set) list(ep *tcp.Endpoint, id stack.TransportEndpointID) *entry {
 	return c
 }
 
+// forget removes a connection from the Set, and releases its share of the memory.
 func (s *Set) forget(c *entry) {
 	delete(s.byID, c.id)
 	s.all.Remove(&c.inAll)
@@ -135,7 +151,8 @@ func (s *Set) forget(c *entry) {
 	}
 }
 
-// activate is called before the buffers of a connection may grow.
+// activate marks a connection as active, and shrinks its buffers if memory has become scarce. Call
+// it before the buffers may grow.
 func (s *Set) activate(c *entry) {
 	s.active.Add(&c.inActive, c)
 	if s.cfg.Memory.Level(&c.share, c.level) > c.level {
@@ -151,7 +168,8 @@ func (s *Set) activateID(id stack.TransportEndpointID) {
 	}
 	for i := range s.cfg.Interfaces {
 		nic := tcpip.NICID(gv.Loopback + 1 + i)
-		if ep, ok := s.cfg.Stack.FindTransportEndpoint(gv.Protocol(gv.IP(id.RemoteAddress)), tcp.ProtocolNumber, id, nic).(*tcp.Endpoint); ok {
+		found := s.cfg.Stack.FindTransportEndpoint(gv.Protocol(gv.IP(id.RemoteAddress)), tcp.ProtocolNumber, id, nic)
+		if ep, ok := found.(*tcp.Endpoint); ok {
 			if ep.EndpointState() != tcp.StateListen {
 				s.activate(s.list(ep, id))
 			}
@@ -160,7 +178,8 @@ func (s *Set) activateID(id stack.TransportEndpointID) {
 	}
 }
 
-// Arriving is called with each received packet before gVisor gets it.
+// Arriving activates the connection of a received packet. Call it before gVisor receives the
+// packet.
 func (s *Set) Arriving(p *offload.Headers) {
 	if !s.on || p.Proto != uint8(header.TCPProtocolNumber) {
 		return
@@ -170,11 +189,17 @@ func (s *Set) Arriving(p *offload.Headers) {
 		s.fragments = true
 		return
 	}
-	s.activateID(stack.TransportEndpointID{LocalPort: p.DstPort, LocalAddress: gv.Address(p.Dst), RemotePort: p.SrcPort, RemoteAddress: gv.Address(p.Src)})
+	s.activateID(stack.TransportEndpointID{
+		LocalPort:     p.DstPort,
+		LocalAddress:  gv.Address(p.Dst),
+		RemotePort:    p.SrcPort,
+		RemoteAddress: gv.Address(p.Src),
+	})
 }
 
-// WalkUnowned starts a walk of the connections that have no socket: they wait to be accepted, or the program has made them
-// through package gvisorlink. Each call of step visits a few of them, and reports whether the walk has ended.
+// WalkUnowned starts a walk of the connections that have no socket, because they wait to be
+// accepted or were created through package gvisorlink. Each call of step visits a few connections,
+// and reports whether the walk has ended.
 func (s *Set) WalkUnowned(visit func(*Conn)) (step func() (ended bool)) {
 	return s.active.Steps(func(c *entry) {
 		if c.conn == nil && c.ep.EndpointState() != tcp.StateSynRecv {
@@ -183,14 +208,16 @@ func (s *Set) WalkUnowned(visit func(*Conn)) (step func() (ended bool)) {
 	})
 }
 
-// ShrinkSegments reduces the segment size of all connections after the MTU of an interface has shrunk. gVisor reads the MTU
-// when a connection begins, and changes it later only for an ICMP message.
+// ShrinkSegments reduces the segment size of all connections after the MTU of an interface has
+// shrunk. gVisor reads the MTU when a connection begins, and changes it later only for an ICMP
+// message.
 func (s *Set) ShrinkSegments() {
 	s.all.Walk().InTurns(s.cfg.Clock, func(c *entry) {
 		if hasEnded(c.ep) {
 			return
 		}
-		nic, local, remote := c.ep.Info().(*stack.TransportEndpointInfo).RegisterNICID, c.id.LocalAddress, c.id.RemoteAddress
+		nic := c.ep.Info().(*stack.TransportEndpointInfo).RegisterNICID
+		local, remote := c.id.LocalAddress, c.id.RemoteAddress
 		if r, err := s.cfg.Stack.FindRoute(nic, local, remote, gv.Protocol(gv.IP(remote)), false); err == nil {
 			c.ep.HandleError(packetTooBig(r.MTU()), nil)
 			r.Release()

@@ -7,8 +7,8 @@ import (
 )
 
 // EndTimeWait ends a connection that is in TIME-WAIT and has used timestamps, so that a dial can
-// have its addresses. It reports whether it has ended the connection. gVisor reuses TIME-WAIT only
-// for ephemeral ports.
+// reuse its addresses. It reports whether it has ended the connection. gVisor itself reuses
+// TIME-WAIT only for ephemeral ports.
 func EndTimeWait(ep *tcp.Endpoint) bool {
 	if ep.EndpointState() != tcp.StateTimeWait {
 		return false
