@@ -11,16 +11,17 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// endpoint drives a bridge.Bridge: one goroutine receives, writers send.
+// An endpoint is a link endpoint that drives a bridge.Bridge. One goroutine receives packets.
+// Packets are sent by the goroutines that write them.
 type endpoint struct {
 	*bridge.Bridge
 	opt     Options
 	sleeper hal.Sleeper
 
-	detached chan struct{} // closed to end the goroutine
-	ended    chan struct{} // closed when the goroutine has ended
+	detached chan struct{} // closed to make the goroutine exit
+	ended    chan struct{} // closed when the goroutine has exited
 
-	mu      sync.Mutex // must not be held during calls of the stack
+	mu      sync.Mutex // must not be held while calling the stack
 	started bool       // the goroutine was started
 	stopped bool       // detached is closed
 	closed  bool
@@ -37,7 +38,7 @@ var (
 const burst = 64
 
 // Attach implements stack.LinkEndpoint. The stack calls it with a lock held. With nil
-// it only signals the goroutine to end and does not wait for it, because the goroutine
+// it only signals the goroutine to exit and does not wait for it, because the goroutine
 // may need that lock to return from the stack.
 func (e *endpoint) Attach(d stack.NetworkDispatcher) {
 	e.Bridge.Attach(d)
@@ -54,7 +55,7 @@ func (e *endpoint) Attach(d stack.NetworkDispatcher) {
 	}
 }
 
-// stop signals the goroutine to end. The caller holds e.mu.
+// stop signals the goroutine to exit. The caller holds e.mu.
 func (e *endpoint) stop() {
 	if !e.stopped {
 		e.stopped = true
@@ -63,9 +64,9 @@ func (e *endpoint) stop() {
 	}
 }
 
-// Wait implements stack.LinkEndpoint: it waits for the goroutine, which ends when the
+// Wait implements stack.LinkEndpoint: it waits for the goroutine, which exits when the
 // device fails or is closed. Once the stack has detached the link, Wait returns at once,
-// because the stack then holds the lock that the goroutine may need to end. The stack
+// because the stack then holds the lock that the goroutine may need to exit. The stack
 // calls Close later, without the lock, and Close waits.
 func (e *endpoint) Wait() {
 	e.mu.Lock()
@@ -80,7 +81,7 @@ func (e *endpoint) Wait() {
 	}
 }
 
-// Close implements stack.LinkEndpoint. When it returns, the goroutine has ended,
+// Close implements stack.LinkEndpoint. When it returns, the goroutine has exited,
 // all frames have been returned to the device if it is not closed, and the packets
 // of the backlog are dropped.
 func (e *endpoint) Close() {

@@ -101,8 +101,11 @@ func New(dev hal.Device, opt Options) (stack.LinkEndpoint, error) {
 		return nil, err
 	}
 	return &endpoint{
-		Bridge: br, opt: opt, sleeper: sleeper,
-		detached: make(chan struct{}), ended: make(chan struct{}),
+		Bridge:   br,
+		opt:      opt,
+		sleeper:  sleeper,
+		detached: make(chan struct{}),
+		ended:    make(chan struct{}),
 	}, nil
 }
 
@@ -126,9 +129,9 @@ type Dropper interface {
 // gVisor's IP layer. After Do it no longer does, because f may have added packet filters
 // there.
 //
-// So that f finds the endpoints of all connections, the hosts of a program that links this package use gVisor's TCP,
-// unless their Config.TCP selects Ringtail's. Then the connections from before the first call stay with Ringtail's TCP
-// and have no endpoint, and all later ones are gVisor's.
+// So that f finds the endpoints of all connections, the hosts of a program that links this package
+// use gVisor's TCP, unless their Config.TCP selects Ringtail's. Then the connections from before
+// the first call stay with Ringtail's TCP and have no endpoint, and all later ones are gVisor's.
 func Do(h *ringtail.Host, f func(*stack.Stack)) error { return hostaccess.Do(h, f) }
 
 func init() { hostaccess.Linked = true }

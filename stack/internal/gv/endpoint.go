@@ -13,7 +13,8 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// SetOption sets an option that gVisor's endpoints have. The value must be valid. For another option it returns ENOPROTOOPT.
+// SetOption sets an option on one of gVisor's endpoints. The value must be valid. SetOption returns
+// ENOPROTOOPT for an option that gVisor lacks.
 func SetOption(ep tcpip.Endpoint, o api.Option) error {
 	so := ep.SocketOptions()
 	switch o := o.(type) {
@@ -57,7 +58,8 @@ func SetOption(ep tcpip.Endpoint, o api.Option) error {
 	return nil
 }
 
-// BufferSize returns the nearest size in bytes with which a buffer works. With less, gVisor would accept no write or no datagram.
+// BufferSize clamps a buffer size, in bytes, to the range that works. With a smaller buffer, gVisor
+// would accept no write or no datagram.
 func BufferSize(n int) int { return min(max(n, tcp.MinBufferSize), math.MaxInt32) }
 
 func setKeepAlive(ep tcpip.Endpoint, k api.KeepAlive) (err tcpip.Error) {
@@ -118,17 +120,22 @@ func Option(ep tcpip.Endpoint, o api.Option) (api.Option, error) {
 	return o, syscall.ENOPROTOOPT
 }
 
-// KeepAlive returns that option of a TCP endpoint.
+// KeepAlive returns the keep-alive settings of a TCP endpoint.
 func KeepAlive(ep tcpip.Endpoint) api.KeepAlive {
 	var idle tcpip.KeepaliveIdleOption
 	var interval tcpip.KeepaliveIntervalOption
 	ep.GetSockOpt(&idle)
 	ep.GetSockOpt(&interval)
 	count, _ := ep.GetSockOptInt(tcpip.KeepaliveCountOption)
-	return api.KeepAlive{On: ep.SocketOptions().GetKeepAlive(), Idle: time.Duration(idle), Interval: time.Duration(interval), Count: count}
+	return api.KeepAlive{
+		On:       ep.SocketOptions().GetKeepAlive(),
+		Idle:     time.Duration(idle),
+		Interval: time.Duration(interval),
+		Count:    count,
+	}
 }
 
-// Linger returns that option of an endpoint. It is -1 if the option is off.
+// Linger returns the linger timeout of an endpoint, or -1 if lingering is off.
 func Linger(ep tcpip.Endpoint) api.Linger {
 	if l := ep.SocketOptions().GetLinger(); l.Enabled {
 		return api.Linger(l.Timeout)
@@ -136,7 +143,8 @@ func Linger(ep tcpip.Endpoint) api.Linger {
 	return -1
 }
 
-// IsOver reports whether the peer of a connection in that state has acknowledged everything, including the FIN, or never will.
+// IsOver reports whether a connection in the given state has nothing left to deliver: the peer has
+// acknowledged everything, including the FIN, or never will.
 func IsOver(state tcp.EndpointState) bool {
 	switch state {
 	case tcp.StateFinWait2, tcp.StateTimeWait, tcp.StateClose, tcp.StateError:
@@ -145,7 +153,8 @@ func IsOver(state tcp.EndpointState) bool {
 	return false
 }
 
-// Reject answers a packet for which there is no socket: a segment with a reset, and a datagram with an ICMP error.
+// Reject responds to a packet for which there is no socket: to a segment with a RST, and to a
+// datagram with an ICMP error.
 func Reject(st *stack.Stack, transport tcpip.TransportProtocolNumber, id stack.TransportEndpointID, pkt *stack.PacketBuffer) {
 	if transport == header.UDPProtocolNumber {
 		switch p := st.NetworkProtocolInstance(pkt.NetworkProtocolNumber).(type) {
@@ -160,7 +169,8 @@ func Reject(st *stack.Stack, transport tcpip.TransportProtocolNumber, id stack.T
 	st.TransportProtocolInstance(transport).HandleUnknownDestinationPacket(id, pkt)
 }
 
-// TCPInfo is the state of one connection on either TCP. State is not set. The further fields are those of stack.ConnStats.
+// TCPInfo is the state of one connection on either TCP. The embedded field State is not set. The
+// additional fields are documented in stack.ConnStats.
 type TCPInfo struct {
 	api.TCPInfo
 	SendQueue, InFlight                             int

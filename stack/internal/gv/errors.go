@@ -7,7 +7,7 @@ import (
 )
 
 // Errno translates an error of gVisor into the errno that Linux returns in the
-// same place. It uses only numbers that package syscall defines on Linux, macOS,
+// same situation. It uses only numbers that package syscall defines on Linux, macOS,
 // FreeBSD and Windows alike. Two errors are states and not failures, and are
 // handled where they occur: after ErrWouldBlock and ErrConnectStarted the op waits.
 //
@@ -89,8 +89,8 @@ func Errno(err tcpip.Error) error {
 	return syscall.EIO
 }
 
-// PortErrno is Errno, except that it returns number if no port is free. In this case each call
-// of Linux returns a different errno, and gVisor returns the same error for all calls.
+// PortErrno is like Errno, but returns number if no port is free. Linux returns a different errno
+// for each system call in that case, whereas gVisor always returns the same error.
 func PortErrno(err tcpip.Error, number syscall.Errno) error {
 	if _, ok := err.(*tcpip.ErrNoPortAvailable); ok {
 		return number

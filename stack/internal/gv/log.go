@@ -13,7 +13,7 @@ import (
 
 // gVisor logs to a target that is global to the process. The default is standard
 // error, to which a library must not log. The first host replaces the target: messages
-// then go to the Logger of the host that was made last.
+// then go to the Logger of the host that was created last.
 var (
 	setGVisorTarget sync.Once
 	gvisorLogger    atomic.Pointer[slog.Logger]

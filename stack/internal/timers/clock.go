@@ -1,6 +1,7 @@
-// Package timers is the clock of a host's core. It keeps gVisor's timers, the timers of flows and the APIs' deadlines in one
-// heap, and bounds the connections in TIME-WAIT. No timer fires by itself: the core's turn runs them, and the next deadline
-// bounds every sleep. That makes a simulation repeatable, and saves a goroutine for each timer.
+// Package timers is the clock of a host's core. It keeps gVisor's timers, the timers of flows and
+// the APIs' deadlines in one heap, and limits the connections in TIME-WAIT. No timer fires by
+// itself: the core's turn runs them, and the next deadline bounds every sleep. That makes a
+// simulation repeatable, and saves a goroutine for each timer.
 //
 //	c := timers.New(timers.Config{WakeBy: loop.WakeBy, TimeWaits: limit})
 //	c.AfterFunc(time.Second, retransmit)
@@ -23,19 +24,20 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip"
 )
 
-// A Clock is the time of one core, with its timers in one heap, ordered by (deadline, order of arming). Its int64 times are
-// nanoseconds since New. All methods are safe for concurrent use.
+// A Clock is the time of one core, with its timers in one heap, ordered by (deadline, order of
+// arming). Its int64 times are nanoseconds since New. All methods are safe for concurrent use.
 //
-// AfterFunc never calls the function inline, not even for a delay of 0, and Run calls it without the clock's lock: gVisor
-// arms timers under the locks of endpoints, and takes those locks in the timers' functions.
+// AfterFunc never calls the function inline, not even for a delay of 0, and Run calls it without
+// the clock's lock: gVisor arms timers under the locks of endpoints, and takes those locks in the
+// timers' functions.
 type Clock struct {
 	now  func() time.Time
 	real bool // now is time.Now
-	// base is the zero of the int64 nanoseconds below.
+	// base is the calendar time that corresponds to 0 nanoseconds.
 	base time.Time
 
-	// frozen is the time that gVisor reads during a turn; 0: the current time. gVisor reads
-	// the clock a dozen times for every packet, and a turn is short. In a simulation no time
+	// frozen is the time that gVisor reads during a turn, or 0 if the time is not frozen. gVisor
+	// reads the clock a dozen times for every packet, and a turn is short. In a simulation, no time
 	// passes within a turn either.
 	frozen atomic.Int64
 	// foreign is true if gVisor has goroutines outside of turns. They would see time go
@@ -60,10 +62,11 @@ const Never = math.MaxInt64
 type Config struct {
 	// Now is the time of a simulation. Nil means the machine's time.
 	Now func() time.Time
-	// WakeBy is called with the deadline of each timer that is armed, after Next reflects it. It ends a
-	// sleep that would last longer. It may be nil.
+	// WakeBy is called with the deadline of each timer that is armed, after Next reflects it. It
+	// ends a sleep that would last longer. It may be nil.
 	WakeBy func(deadline int64)
-	// Foreign is true if gVisor has goroutines outside of turns. Freeze then does not stop the time.
+	// Foreign is true if gVisor has goroutines outside of turns. Freeze then does not stop the
+	// time.
 	Foreign bool
 	// TimeWaits is shared by the clocks of a host.
 	TimeWaits *TimeWaitLimit
@@ -75,7 +78,8 @@ func New(cfg Config) *Clock {
 	if c.real {
 		c.now = time.Now
 	}
-	c.base, c.timeWaits.limit = c.now(), cfg.TimeWaits
+	c.base = c.now()
+	c.timeWaits.limit = cfg.TimeWaits
 	if c.wakeBy == nil {
 		c.wakeBy = func(int64) {}
 	}
@@ -89,10 +93,10 @@ func (c *Clock) IsReal() bool { return c.real }
 // Now returns the calendar time, which is never frozen.
 func (c *Clock) Now() time.Time { return c.now() }
 
-// Offset is the inverse of Time.
+// Offset converts a calendar time to the clock's nanoseconds. It is the inverse of Time.
 func (c *Clock) Offset(t time.Time) int64 { return int64(t.Sub(c.base)) }
 
-// Nanos returns the time since base.
+// Nanos returns the nanoseconds since New. Freeze does not affect it.
 func (c *Clock) Nanos() int64 {
 	if c.real {
 		return int64(time.Since(c.base)) // half the cost of time.Now: it reads no calendar time
@@ -109,15 +113,17 @@ func (c *Clock) Freeze() (now int64) {
 	return now
 }
 
-// Unfreeze returns the time of the last Freeze, or 0 if the time is not frozen.
+// Unfreeze lets the time advance again. It returns the frozen time, or 0 if the time was not
+// frozen.
 func (c *Clock) Unfreeze() (was int64) {
-	if was = c.frozen.Load(); was != 0 {
+	was = c.frozen.Load()
+	if was != 0 {
 		c.frozen.Store(0)
 	}
 	return was
 }
 
-// Time returns the time that is ns after base.
+// Time converts the clock's nanoseconds to a calendar time.
 func (c *Clock) Time(ns int64) time.Time { return c.base.Add(time.Duration(ns)) }
 
 // Next returns when the first timer is due, or Never.
@@ -161,7 +167,7 @@ func (c *Clock) Clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, t := range c.timers {
-		t.at = -1
+		t.index = -1
 	}
 	c.timers = nil
 	c.updateFirst()
@@ -171,20 +177,21 @@ func (c *Clock) Clear() {
 type Timer struct {
 	c        *Clock
 	f        func()
-	when     int64
-	seq      uint64
-	at       int           // index in the heap; -1: not armed
-	timeWait *list.Element // in Clock.timeWaits
-	gvisor   bool          // gVisor has armed it
-	gotSYN   bool          // see Reopen
+	when     int64         // the deadline
+	seq      uint64        // orders timers with the same deadline
+	index    int           // the position in the heap, or -1 if the timer is not armed
+	timeWait *list.Element // the timer's element in Clock.timeWaits, or nil
+	gvisor   bool          // gVisor created the timer
+	gotSYN   bool          // Reopen was called before
 }
 
-// Init prepares a Timer that is a field of another struct, which saves an allocation. The Timer is not armed.
-func (t *Timer) Init(c *Clock, f func()) { *t = Timer{c: c, f: f, at: -1} }
+// Init prepares a Timer that is a field of another struct, which saves an allocation. The Timer is
+// not armed.
+func (t *Timer) Init(c *Clock, f func()) { *t = Timer{c: c, f: f, index: -1} }
 
 // AfterFunc arms a new Timer, which calls f after d.
 func (c *Clock) AfterFunc(d time.Duration, f func()) *Timer {
-	t := &Timer{c: c, f: f, at: -1}
+	t := &Timer{c: c, f: f, index: -1}
 	t.Reset(d)
 	return t
 }
@@ -193,10 +200,10 @@ func (c *Clock) AfterFunc(d time.Duration, f func()) *Timer {
 func (t *Timer) Stop() bool {
 	t.c.mu.Lock()
 	defer t.c.mu.Unlock()
-	if t.at < 0 {
+	if t.index < 0 {
 		return false
 	}
-	heap.Remove(&t.c.timers, t.at)
+	heap.Remove(&t.c.timers, t.index)
 	t.c.timeWaits.remove(t)
 	t.c.updateFirst()
 	return true
@@ -205,8 +212,8 @@ func (t *Timer) Stop() bool {
 // Reset arms the timer again, d from now.
 func (t *Timer) Reset(d time.Duration) {
 	c := t.c
-	// gVisor's timers count from the time that it reads, so that a delay of 0 is due in this turn. Otherwise
-	// a datagram of this turn could overtake those that waited for their next hop.
+	// gVisor's timers count from the time that it reads, so that a delay of 0 is due in this turn.
+	// Otherwise a datagram of this turn could overtake those that waited for their next hop.
 	now := c.frozen.Load()
 	if now == 0 || !t.gvisor {
 		now = c.Nanos()
@@ -218,16 +225,18 @@ func (t *Timer) Reset(d time.Duration) {
 	t.Set(when, t.gvisor && d == TimeWait)
 }
 
-// Set arms the timer for a time. isTimeWait makes it count towards Limits.TimeWait.
+// Set arms the timer for the deadline when. If isTimeWait is true, the timer counts towards
+// Limits.TimeWait.
 func (t *Timer) Set(when int64, isTimeWait bool) {
 	c := t.c
 	c.mu.Lock()
 	c.armed++
-	t.when, t.seq = when, c.armed
-	if t.at < 0 {
+	t.when = when
+	t.seq = c.armed
+	if t.index < 0 {
 		heap.Push(&c.timers, t)
 	} else {
-		heap.Fix(&c.timers, t.at)
+		heap.Fix(&c.timers, t.index)
 	}
 	if isTimeWait {
 		when = min(when, c.addTimeWait(t))
@@ -241,15 +250,15 @@ type timerHeap []*Timer
 
 func (h timerHeap) Len() int { return len(h) }
 func (h timerHeap) Less(i, j int) bool {
-	return h[i].when < h[j].when || h[i].when == h[j].when && h[i].seq < h[j].seq
+	return h[i].when < h[j].when || (h[i].when == h[j].when && h[i].seq < h[j].seq)
 }
 func (h timerHeap) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].at, h[j].at = i, j
+	h[i].index, h[j].index = i, j
 }
 func (h *timerHeap) Push(x any) {
 	t := x.(*Timer)
-	t.at = len(*h)
+	t.index = len(*h)
 	*h = append(*h, t)
 }
 func (h *timerHeap) Pop() any {
@@ -257,11 +266,12 @@ func (h *timerHeap) Pop() any {
 	t := old[len(old)-1]
 	old[len(old)-1] = nil
 	*h = old[:len(old)-1]
-	t.at = -1
+	t.index = -1
 	return t
 }
 
-// ForStack returns the clock as gVisor uses it. The delays of its timers count from the frozen time.
+// ForStack returns the clock as gVisor uses it. The delays of its timers count from the frozen
+// time.
 func (c *Clock) ForStack() tcpip.Clock { return stackClock{c} }
 
 type stackClock struct{ *Clock }
@@ -269,7 +279,7 @@ type stackClock struct{ *Clock }
 func (c stackClock) NowMonotonic() tcpip.MonotonicTime { return monotime.At(c.Present()) }
 
 func (c stackClock) AfterFunc(d time.Duration, f func()) tcpip.Timer {
-	t := &Timer{c: c.Clock, f: f, at: -1, gvisor: true}
+	t := &Timer{c: c.Clock, f: f, index: -1, gvisor: true}
 	t.Reset(d)
 	return t
 }

@@ -12,37 +12,40 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// Closed connections that only wait for late segments (TIME-WAIT) or for the peer's FIN
-// (FIN-WAIT-2): RFC 9293, section 3.6. They hold no data, and end by a timer.
+// This file limits the closed connections that only wait for late segments (TIME-WAIT) or for the
+// peer's FIN (FIN-WAIT-2); see RFC 9293, section 3.6. Such connections hold no data, and a timer
+// ends them.
 //
-// They do not count towards Limits.Conns. Otherwise a server of short connections that
-// closes first would soon refuse new ones. Their own number is bounded by Limits.TimeWait:
-// beyond it the oldest ends early. Linux has such a bound too (tcp_max_tw_buckets), but closes
-// the newest. gVisor neither bounds nor counts these connections (docs/internals/upstream.md, "TIME-WAIT
-// has no bound"). But it arms their timers on the clock of this host, which identifies these
+// They do not count towards Limits.Conns, because a server that closes many short connections would
+// soon refuse new ones. Limits.TimeWait limits them instead: above it, the oldest connection ends
+// early. Linux has a similar limit (tcp_max_tw_buckets), but closes the newest connection. gVisor
+// neither limits nor counts these connections (docs/internals/upstream.md, "TIME-WAIT has no
+// bound"). It does arm their timers on the host's clock, however, and the clock recognises those
 // timers by their duration.
 
-// TimeWait is how long these states last. No other timer of gVisor has this duration,
-// because of the additional nanosecond.
+// TimeWait is the duration of TIME-WAIT and FIN-WAIT-2. The extra nanosecond distinguishes it from
+// the duration of every other timer of gVisor.
 const TimeWait = tcp.DefaultTCPTimeWaitTimeout + time.Nanosecond
 
-// A TimeWaitLimit bounds the connections in these states on all clocks that share it.
+// A TimeWaitLimit limits the connections in TIME-WAIT or FIN-WAIT-2, across all clocks that share
+// it.
 type TimeWaitLimit struct {
 	Max   int
 	total atomic.Int64
 }
 
-// timeWaits are the timers of these connections, the oldest first. Guarded by Clock.mu.
+// timeWaits lists the timers of one clock that count towards the limit, oldest first. Clock.mu
+// guards it.
 type timeWaits struct {
-	list  list.List // of *Timer
+	list  list.List // the elements are of type *Timer
 	limit *TimeWaitLimit
 	other int    // connections without a timer: see CountTimeWaits
 	early uint64 // how many connections ended early because of the limit
 }
 
-// addTimeWait adds t, the timer of a connection in one of these states. If there are too many
-// now, the timer of the oldest on this core becomes due at once. addTimeWait returns when that
-// timer is due, or Never. c.mu is held.
+// addTimeWait counts t towards the limit. If that exceeds the limit, it makes the oldest such timer
+// of this clock due immediately, and returns that timer's new deadline. Otherwise it returns Never.
+// The caller holds c.mu.
 func (c *Clock) addTimeWait(t *Timer) (due int64) {
 	w := &c.timeWaits
 	w.remove(t) // a late segment restarts the timer
@@ -54,7 +57,7 @@ func (c *Clock) addTimeWait(t *Timer) (due int64) {
 	w.remove(oldest)
 	w.early++
 	oldest.when = c.Nanos()
-	heap.Fix(&c.timers, oldest.at)
+	heap.Fix(&c.timers, oldest.index)
 	return oldest.when
 }
 
@@ -73,8 +76,8 @@ func (t *Timer) IsTimeWait() bool {
 	return t.timeWait != nil
 }
 
-// CountTimeWaits changes the number of connections in TIME-WAIT that have no timer of their own. They count towards the limit,
-// and their owner keeps it by [Clock.EndsEarly].
+// CountTimeWaits adds change to the number of connections in TIME-WAIT that have no timer of their
+// own. They count towards the limit, which their owner enforces by calling [Clock.EndsEarly].
 func (c *Clock) CountTimeWaits(change int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -82,8 +85,9 @@ func (c *Clock) CountTimeWaits(change int) {
 	c.timeWaits.limit.total.Add(int64(change))
 }
 
-// EndsEarly reports whether such a connection, which would last until end, has to make room for one more. That is so if the limit is
-// reached and no timer is older. The connection then counts as ended early.
+// EndsEarly reports whether a connection without a timer, whose TIME-WAIT lasts until end, must end
+// now to make room for another. That is the case if the limit is reached and no timer expires
+// earlier. EndsEarly then counts the connection as ended early.
 func (c *Clock) EndsEarly(end int64) bool {
 	w := &c.timeWaits
 	if w.limit.total.Load() < int64(w.limit.Max) {
@@ -98,31 +102,36 @@ func (c *Clock) EndsEarly(end int64) bool {
 	return true
 }
 
-// Reopen is called by the IP layer with each SYN for the connection in TIME-WAIT that has this timer. It
-// ends the connection if the SYN is new, or is the second one that seems old: such a peer has restarted, and
-// tries again. Linux waits for that peer's reset instead. But resets in TIME-WAIT are better ignored (RFC 1337),
-// and if a firewall drops them, a peer with gVisor's TCP would answer each ACK by a burst of SYNs.
+// Reopen handles a SYN for the connection in TIME-WAIT that owns this timer, and reports whether it
+// has ended the connection. It ends the connection if the SYN is new, or if it is the second SYN
+// that looks old, which means that the peer has restarted and is retrying. Linux waits for that
+// peer's RST instead. However, RSTs in TIME-WAIT are better ignored (RFC 1337), and if a firewall
+// drops them, a peer with gVisor's TCP would respond to each ACK with a burst of SYNs.
 //
-// The connection ends by its timer, because Abort would discard the bytes that the program has not read.
+// Reopen ends the connection by firing its timer, because Abort would discard the bytes that the
+// program has not read.
 func (t *Timer) Reopen(isNew bool) (ended bool) {
-	ended, t.gotSYN = isNew || t.gotSYN, true
+	ended = isNew || t.gotSYN
+	t.gotSYN = true
 	if ended && t.Stop() {
 		t.f()
 	}
 	return ended
 }
 
-// TimeWaits returns how many connections are in these states, and how many have ended
-// early.
+// TimeWaits returns how many of the clock's connections count towards the limit, and how many have
+// ended early.
 func (c *Clock) TimeWaits() (n int, early uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.timeWaits.list.Len() + c.timeWaits.other, c.timeWaits.early
 }
 
-// SetTimeWait gives gVisor's TCP the duration by which a Clock recognises the timers of these states.
+// SetTimeWait sets gVisor's TIME-WAIT and FIN-WAIT-2 timeouts to [TimeWait], so that a Clock can
+// recognise their timers.
 func SetTimeWait(st *stack.Stack) error {
-	wait, linger := tcpip.TCPTimeWaitTimeoutOption(TimeWait), tcpip.TCPLingerTimeoutOption(TimeWait)
+	wait := tcpip.TCPTimeWaitTimeoutOption(TimeWait)
+	linger := tcpip.TCPLingerTimeoutOption(TimeWait)
 	for _, o := range []tcpip.SettableTransportProtocolOption{&wait, &linger} {
 		if err := st.SetTransportProtocolOption(tcp.ProtocolNumber, o); err != nil {
 			return gv.Errno(err)
