@@ -32,8 +32,8 @@ type Config struct {
 
 	// Forward enables IP forwarding between the interfaces. Forwarded packets do not count towards
 	// the limits on connections and their memory. By default, the host drops packets that are
-	// addressed to other hosts. A device that shares a NIC with the kernel needs its own MAC address
-	// to receive such packets. Without one, the host logs a warning.
+	// addressed to other hosts. A device that shares a NIC with the kernel needs its own MAC
+	// address to receive such packets. Without one, the host logs a warning.
 	Forward bool
 
 	// TCP selects the TCP implementation: [TCPRingtail] or [TCPGVisor]. The default is Ringtail's,
@@ -52,7 +52,8 @@ type Config struct {
 	RACK bool
 
 	// Acked makes the socket option [api.Acked] available. On gVisor's TCP it costs a copy of the
-	// connection's state, about 1.4 KB of garbage, for every received segment. With Foreign it does nothing.
+	// connection's state, about 1.4 KB of garbage, for every received segment. With Foreign it does
+	// nothing.
 	Acked bool
 
 	// Prompt disables all deferral of work to the next turn. By default, a pure ACK is delayed
@@ -61,9 +62,9 @@ type Config struct {
 	// Datagrams that are written in quick succession are batched too ("Datagram batching").
 	Prompt bool
 
-	// BlockThread lets a goroutine that waits alone keep its thread for a moment before it parks: see [hal.ThreadBlocker].
-	// It is for goroutines that are locked to their threads, as in a library that C calls. Off by default, because it
-	// delays other goroutines.
+	// BlockThread lets a goroutine that waits alone keep its thread for a moment before it parks:
+	// see [hal.ThreadBlocker]. It is for goroutines that are locked to their threads, as in a
+	// library that C calls. Off by default, because it delays other goroutines.
 	BlockThread bool `json:",omitempty"`
 
 	// NoAddressCheck disables duplicate address detection. The host is ready a second earlier, but
@@ -84,9 +85,9 @@ type Config struct {
 	// determinism.
 	Foreign bool
 
-	// Barrier processes TCP by gVisor's Pause and Resume instead of inline:
-	// slower, and exact as well. Unless Foreign is set, the host also does so with
-	// an untested version of gVisor.
+	// Barrier makes the host run gVisor's TCP with gVisor's Pause and Resume instead of inline.
+	// That is slower, and gives the same results. Unless Foreign is set, the host also falls back
+	// to the barrier with an untested version of gVisor.
 	Barrier bool
 
 	// Sim, if set, replaces time and randomness. It is for simulations only:
@@ -123,7 +124,7 @@ type Interface struct {
 	// observer can verify a guessed MAC address. As with DHCP, hosts that share a MAC address must
 	// have different names.
 	SLAAC bool
-	// MTU lowers the device's MTU. Zero: the device's own. A DHCP server can lower
+	// MTU lowers the device's MTU. Zero means the device's MTU. A DHCP server can lower
 	// it further.
 	MTU int
 	// Neighbors are static ARP and NDP entries. The host does not resolve these addresses, and
@@ -163,9 +164,9 @@ type Limits struct {
 	// removed. Zero means 32768.
 	TimeWait int
 	// ConnsPerPeer is the maximum number of connections that one address has opened, where an IPv6
-	// /64 counts as one address. A connection counts from the end of its handshake (on gVisor's TCP,
-	// from its accept) until the program has closed it and the peer has acknowledged its last byte.
-	// Zero means 4096.
+	// /64 counts as one address. A connection counts from the end of its handshake (on gVisor's
+	// TCP, from its accept) until the program has closed it and the peer has acknowledged its last
+	// byte. Zero means 4096.
 	//
 	// Conns and ConnsPerPeer also limit intercepted UDP conversations, which are counted separately
 	// from TCP. At a limit, the conversation that has been idle longest is closed.
@@ -180,9 +181,10 @@ type Limits struct {
 	// side opened them. Zero means 256 MiB.
 	MemoryPerPeer int
 	// Backlog limits the bytes that are queued for transmission while the device is full. The
-	// host's own data packets may exceed the limit by a quarter. Forwarded packets and pure ACKs use
-	// a second queue, and are dropped when the two queues together reach the limit. Replies that any
-	// peer can provoke, such as SYN-ACKs, use a third queue of an eighth of the limit. Zero means 8 MiB.
+	// host's own data packets may exceed the limit by a quarter. Forwarded packets and pure ACKs
+	// use a second queue, and are dropped when the two queues together reach the limit. Replies
+	// that any peer can provoke, such as SYN-ACKs, use a third queue of an eighth of the limit.
+	// Zero means 8 MiB.
 	Backlog int
 	// Neighbors is the number of neighbour entries that the host keeps for as long as they are
 	// reachable. Beyond those, it keeps the 512 most recent entries per interface and address
@@ -190,23 +192,26 @@ type Limits struct {
 	Neighbors int
 }
 
-// Buffers for paths with a long round trip.
+// These constants limit the growth of TCP buffers, which paths with a long RTT need.
 //
-// A stream can have one window in flight per round trip. On gVisor's TCP the window is half of a buffer, so its largest, 4 MiB,
-// gives 168 Mbit/s at 100 ms. gVisor lets a receive buffer grow as the program reads, and a send buffer with the
-// congestion window, so they only need a larger bound.
-
+// A connection can have one window in flight per RTT. On gVisor's TCP the window is half of the
+// buffer, so gVisor's maximum buffer of 4 MiB allows 168 Mbit/s at 100 ms. gVisor already grows a
+// receive buffer as the program reads, and a send buffer with the congestion window, so only the
+// maximum has to be raised.
 const (
-	// A buffer may grow to 1/bufferShare of Limits.MemoryPerPeer or 1/memoryShare of Limits.Memory, whichever is less.
+	// A buffer may grow to 1/bufferShare of Limits.MemoryPerPeer or 1/memoryShare of Limits.Memory,
+	// whichever is less.
 	bufferShare, memoryShare = 32, 128
-	// maxBuffer is the upper bound of both, in bytes.
+	// maxBuffer is the absolute maximum, in bytes.
 	maxBuffer = 64 << 20
 )
 
-// largestBuffer returns to how many bytes a buffer may grow if the program has not set its size. Limits below the default
-// ones do not make it smaller than gVisor's own bound: buffers shrink when connections reach their limits.
+// largestBuffer returns the size, in bytes, to which a buffer may grow if the program has not set
+// its size. The result is never below gVisor's own maximum, even with small limits, because buffers
+// shrink anyway when connections reach the limits.
 func (l Limits) largestBuffer() int {
 	n := min(l.MemoryPerPeer/bufferShare, l.Memory/memoryShare, maxBuffer)
-	// A window has at most 65,535 units of the window scale. A buffer of 65,536 units would need the next scale.
+	// A window has at most 65,535 units of the window scale. A buffer of 65,536 units would need
+	// the next scale.
 	return max(n-n>>16, tcp.MaxBufferSize)
 }

@@ -35,11 +35,17 @@ const (
 // validate checks the configuration and fills in its defaults.
 func (c *Config) validate() error {
 	l := &c.Limits
-	c.Name, c.Cores = cmp.Or(c.Name, defaultName), cmp.Or(c.Cores, 1)
-	c.ReadBuffer, c.WriteBuffer = cmp.Or(c.ReadBuffer, defaultBuffer), cmp.Or(c.WriteBuffer, defaultBuffer)
-	l.Conns, l.ConnsPerPeer = cmp.Or(l.Conns, defaultConns), cmp.Or(l.ConnsPerPeer, defaultConnsPerPeer)
-	l.Memory, l.MemoryPerPeer = cmp.Or(l.Memory, defaultMemory), cmp.Or(l.MemoryPerPeer, defaultPeerMemory)
-	l.TimeWait, l.Backlog, l.Neighbors = cmp.Or(l.TimeWait, defaultTimeWait), cmp.Or(l.Backlog, defaultBacklog), cmp.Or(l.Neighbors, defaultNeighbors)
+	c.Name = cmp.Or(c.Name, defaultName)
+	c.Cores = cmp.Or(c.Cores, 1)
+	c.ReadBuffer = cmp.Or(c.ReadBuffer, defaultBuffer)
+	c.WriteBuffer = cmp.Or(c.WriteBuffer, defaultBuffer)
+	l.Conns = cmp.Or(l.Conns, defaultConns)
+	l.ConnsPerPeer = cmp.Or(l.ConnsPerPeer, defaultConnsPerPeer)
+	l.Memory = cmp.Or(l.Memory, defaultMemory)
+	l.MemoryPerPeer = cmp.Or(l.MemoryPerPeer, defaultPeerMemory)
+	l.TimeWait = cmp.Or(l.TimeWait, defaultTimeWait)
+	l.Backlog = cmp.Or(l.Backlog, defaultBacklog)
+	l.Neighbors = cmp.Or(l.Neighbors, defaultNeighbors)
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -101,12 +107,15 @@ func (c *Config) chooseTCP() error {
 	return nil
 }
 
+// validate checks an interface and fills in its defaults. names holds the interface names that are
+// already in use, and validate adds the new name.
 func (i *Interface) validate(names map[string]bool) error {
 	if i.Device == nil {
 		return fmt.Errorf("%w: interface %q has no device", ErrConfig, i.Name)
 	}
 	info := i.Device.Info()
-	i.Name, i.MTU = cmp.Or(i.Name, info.Driver+":"+info.Name), cmp.Or(i.MTU, info.MTU)
+	i.Name = cmp.Or(i.Name, info.Driver+":"+info.Name)
+	i.MTU = cmp.Or(i.MTU, info.MTU)
 	if names[i.Name] {
 		return fmt.Errorf("%w: two interfaces are called %q; give them names", ErrConfig, i.Name)
 	}
@@ -150,8 +159,8 @@ func (i *Interface) has6() bool {
 	return i.SLAAC || slices.ContainsFunc(i.Addrs, func(p netip.Prefix) bool { return p.Addr().Is6() })
 }
 
-// errMapped is the error for a prefix of IPv4-mapped IPv6 addresses. Its length counts from another bit than that of an
-// IPv4 prefix.
+// errMapped returns the error for a prefix of IPv4-mapped IPv6 addresses. Such a prefix is rejected
+// because its length includes the 96 bits of the mapping, unlike the length of an IPv4 prefix.
 func errMapped(p netip.Prefix) error {
 	return fmt.Errorf("it is an IPv4 address in the form of IPv6; write %v with the prefix length of IPv4", p.Addr().Unmap())
 }

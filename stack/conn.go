@@ -17,8 +17,9 @@ import (
 	"gvisor.dev/gvisor/pkg/waiter"
 )
 
-// A stream is the TCP of one socket. On Ringtail's TCP that is a *tcpflow.Endpoint until the handshake has succeeded, and then a
-// *tcpflow.Flow. On gVisor's it is a *gvtcp.Conn. engine.newEndpointSocket decides.
+// A stream is the TCP side of one socket. On Ringtail's TCP it is a *tcpflow.Endpoint until the
+// handshake has succeeded, and a *tcpflow.Flow afterwards. On gVisor's TCP it is a *gvtcp.Conn.
+// engine.newEndpointSocket chooses between the two TCPs.
 type stream interface {
 	State() tcp.EndpointState
 	LocalAddress() tcpip.FullAddress
@@ -46,28 +47,29 @@ type stream interface {
 	Reclaim()
 }
 
-// connection is the byte stream of a TCP socket: the order of its reads and writes, its shutdown and its close. It is the kind
-// of the socket from the end of the handshake on. In a datagram socket it stays empty.
+// A connection is the byte stream of a TCP socket. It orders the socket's reads, writes, shutdown
+// and close. It becomes the socket's kind when the handshake succeeds. In a datagram socket it is
+// unused.
 type connection struct {
 	s           *socket
-	ackedWrites *ackedWrites // if writes complete when they are acknowledged; else nil
+	ackedWrites *ackedWrites // nil unless writes complete when they are acknowledged
 	linger      lingering
-	idleAt      int64    // when it is idle unless it is used again, on the clock: see isIdle
+	idleAt      int64    // the clock's time at which the connection becomes idle; see isIdle
 	shut        api.Shut // the directions that were shut down
-	finPending  bool     // the FIN follows the writes that wait
-	unfinished  bool     // it was closed while a write was incomplete, and ends with a reset
+	finPending  bool     // the FIN is held back until the waiting writes are complete
+	unfinished  bool     // the close interrupted a write, so the connection ends with a RST
 	dialed      bool     // a handshake has been started, and no connect has returned its result yet
-	connected   bool     // it is, or was, connected
-	coalescing  bool     // in engine.writers.coalescing
-	swept       bool     // it is closed, and only a sweep finds out that it is over: see peers
+	connected   bool     // the handshake has succeeded; this stays true afterwards
+	coalescing  bool     // the connection is in engine.writers.coalescing
+	swept       bool     // the socket is closed, and only a sweep can detect its end; see peers
 
 	finWaitBegun bool // a drain waits for the ACK of the FIN, until idleAt
 
 	binding     *binding.Binding // nil unless the socket was bound
 	stream      stream
 	writing     writing
-	afterFin    waitList   // writes submitted after a shutdown with finPending: they fail in their order
-	countedPeer netip.Addr // of an accepted connection: the peer, by which Limits.ConnsPerPeer counts it
+	afterFin    waitList   // writes submitted while finPending is set, which fail in order
+	countedPeer netip.Addr // the key for Limits.ConnsPerPeer; valid only if accepted
 }
 
 var (
@@ -76,7 +78,11 @@ var (
 )
 
 // begin makes the socket a connection on a stream.
-func (c *connection) begin(s stream) { c.stream, c.connected, c.s.kind = s, true, c }
+func (c *connection) begin(s stream) {
+	c.stream = s
+	c.connected = true
+	c.s.kind = c
+}
 
 // adopt makes the socket a connection on a flow.
 func (c *connection) adopt(f *tcpflow.Flow) {
@@ -136,7 +142,8 @@ func (c *connection) serve() {
 	c.serveBytes()
 }
 
-// serveBytes executes the reads and writes that wait, and the shutdown or the close that waits for them.
+// serveBytes executes the waiting reads and writes, and then any shutdown or close that was waiting
+// for them.
 func (c *connection) serveBytes() {
 	c.endReader()
 	c.s.progress(&c.s.reads, c.read)
@@ -145,10 +152,11 @@ func (c *connection) serveBytes() {
 	c.endWrites()
 }
 
-// endConnect puts the result of a handshake that has ended into op.
+// endConnect stores the result of a finished handshake in op.
 func (c *connection) endConnect(op *api.Op) (done bool) {
 	c.dialed = false
-	if op.Err = c.stream.ConnectError(); op.Err == nil {
+	op.Err = c.stream.ConnectError()
+	if op.Err == nil {
 		c.idleAfter(draining.IdleAfter)
 		c.s.names(op)
 	}
@@ -160,14 +168,15 @@ func (c *connection) read(op *api.Op) (done bool) {
 	if c.stream.ReadOp(op) {
 		return true
 	}
-	if op.EOF = c.connected && c.shut&api.ShutRead != 0; op.EOF {
+	op.EOF = c.connected && c.shut&api.ShutRead != 0
+	if op.EOF {
 		c.shutReceive()
 	}
 	return op.EOF
 }
 
-// endReader completes the reader of a flow, or puts its op into the list of reads, which is empty until then. It is called
-// before that list is used.
+// endReader ends the read that is waiting inside the flow: the read either completes or moves to
+// the socket's list of reads, which is empty until then. Call endReader before using that list.
 func (c *connection) endReader() {
 	if f := c.s.flow; f != nil && f.HasReader() {
 		if op := f.EndReader(); op != nil {
@@ -176,22 +185,27 @@ func (c *connection) endReader() {
 	}
 }
 
-// cancel ends an op if the connection has it, and reports whether the op is complete. Otherwise the op is in a list of the socket.
+// cancel cancels an op that the connection holds, and reports whether the op is complete. If it
+// returns false, the op is in one of the socket's lists.
 func (c *connection) cancel(t api.Ticket, cause error) (done bool) {
 	if c.linger.op == t.Op() {
 		c.endLinger(cause)
 		return true
 	}
 	c.endReader()
-	c.endCoalescing() // executes the writes that were submitted before the cancel: the op may be complete then
+	c.endCoalescing() // executes the writes that precede the cancel, which may complete the op
 	op := t.Op()
-	switch {
-	case op == nil:
+	if op == nil {
 		return true
-	case c.ackedWrites != nil && c.ackedWrites.waiting.Remove(op):
-		finish(op, cause)
-		return true
-	case c.writing.op == op:
+	}
+	if c.ackedWrites != nil {
+		removed := c.ackedWrites.waiting.Remove(op)
+		if removed {
+			finish(op, cause)
+			return true
+		}
+	}
+	if c.writing.op == op {
 		c.writing = writing{}
 	}
 	return false
@@ -208,11 +222,27 @@ func (c *connection) addresses() (local, peer netip.AddrPort) {
 
 func (c *connection) addStats(s *ConnStats) {
 	i := c.stream.Info()
-	s.State, s.RecvQueue, s.SendQueue = c.state().String(), c.stream.Unread(), i.SendQueue
-	s.RTT, s.RTTVar, s.RTO, s.MinRTT, s.ReorderWindow = i.RTT, i.RTTVar, i.RTO, i.MinRTT, i.ReorderWindow
-	s.Cwnd, s.Ssthresh, s.InFlight, s.PeerWindow = i.Cwnd, i.Ssthresh, i.InFlight, i.PeerWindow
-	s.SegmentsIn, s.SegmentsOut, s.Retransmits, s.Timeouts, s.QueueDropped = i.SegmentsIn, i.SegmentsOut, i.Retransmits, i.Timeouts, i.QueueDropped
-	s.Congestion, s.Phase, s.PacingRate, s.DeliveryRate = i.Congestion, i.Phase, i.PacingRate, i.DeliveryRate
+	s.State = c.state().String()
+	s.RecvQueue = c.stream.Unread()
+	s.SendQueue = i.SendQueue
+	s.RTT = i.RTT
+	s.RTTVar = i.RTTVar
+	s.RTO = i.RTO
+	s.MinRTT = i.MinRTT
+	s.ReorderWindow = i.ReorderWindow
+	s.Cwnd = i.Cwnd
+	s.Ssthresh = i.Ssthresh
+	s.InFlight = i.InFlight
+	s.PeerWindow = i.PeerWindow
+	s.SegmentsIn = i.SegmentsIn
+	s.SegmentsOut = i.SegmentsOut
+	s.Retransmits = i.Retransmits
+	s.Timeouts = i.Timeouts
+	s.QueueDropped = i.QueueDropped
+	s.Congestion = i.Congestion
+	s.Phase = i.Phase
+	s.PacingRate = i.PacingRate
+	s.DeliveryRate = i.DeliveryRate
 }
 
 func (c *connection) setOption(o api.Option) error {
@@ -257,11 +287,12 @@ func (c *connection) NotifyEvent(waiter.EventMask) { c.s.wake() }
 // DidRead implements gvtcp.Listener and tcpflow.Owner.
 func (c *connection) DidRead(now int64) { c.idleAt = now + int64(draining.IdleAfter) }
 
-// Changed implements tcpflow.Owner. It wakes the socket if an op that waits can continue.
+// Changed implements tcpflow.Owner. It wakes the socket if a waiting op can continue.
 func (c *connection) Changed() (keep bool) {
 	s, f := c.s, c.s.flow
-	if (s.reads.Len() > 0 || f.HasEmptyReader()) && f.IsReadable() || s.writes.Len() > 0 && f.IsWritable() ||
-		c.ackedWrites != nil && c.ackedWrites.waiting.Len() > 0 || c.linger.op != nil || c.unfinished {
+	canRead := (s.reads.Len() > 0 || f.HasEmptyReader()) && f.IsReadable()
+	canWrite := s.writes.Len() > 0 && f.IsWritable()
+	if canRead || canWrite || c.hasUnackedWrites() || c.linger.op != nil || c.unfinished {
 		s.wake()
 		return true
 	}

@@ -10,20 +10,23 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// The end of a connection. Two options change it:
+// This file implements shutdown and close. Two options change their behaviour.
 //
-// api.Request.Whole is for a peer that must not take a part of the data for all of it. A write that waits for room has bytes
-// that TCP does not have yet. If TCP sent the FIN now, the peer would see an orderly EOF in the middle of that write. So the FIN
-// of a shutdown waits until such writes are complete, and a close that interrupts them resets the connection. The reset is sent
-// when the peer has acknowledged all bytes that TCP has accepted, because an immediate reset would discard them.
+// api.Request.Whole keeps the peer from mistaking part of the data for all of it. A write that is
+// waiting for buffer space has bytes that TCP has not accepted yet. If TCP sent the FIN at that
+// point, the peer would see an orderly EOF in the middle of the write. A shutdown therefore holds
+// back its FIN until such writes are complete, and a close that interrupts them resets the
+// connection. The RST is sent only when the peer has acknowledged all bytes that TCP has accepted,
+// because an immediate RST would discard them.
 //
-// api.Linger above zero (SO_LINGER) makes a close wait. It is complete when the peer has acknowledged everything, including the
-// FIN, when the connection has failed, or when the time is over. In the last case the connection continues in the background, as
-// on Linux. With Whole, writes that wait for room continue during that time.
+// A positive api.Linger (SO_LINGER) makes a close wait. The close completes when the peer has
+// acknowledged everything, including the FIN, when the connection fails, or when the timeout
+// expires. In the last case the connection continues in the background, as on Linux. With Whole,
+// waiting writes continue while the close lingers.
 
-// lingering is a close that waits.
+// lingering is the state of a close that is waiting. No other op is executed in the meantime.
 type lingering struct {
-	op    *api.Op // also in socketTable.lingers; nil: none waits. Meanwhile no other op is executed
+	op    *api.Op // the close, which is also in socketTable.lingers; nil if no close is waiting
 	timer *timers.Timer
 }
 
@@ -46,15 +49,16 @@ func (c *connection) shutdown(how api.Shut) error {
 	return err
 }
 
-// shutReceive makes received data reset a connection that was shut down in both directions. While data is left to read it does
-// nothing, and a later read calls it again: only a close should reset a connection for unread data.
+// shutReceive makes further data reset a connection that was shut down in both directions. It does
+// nothing while data is left to read, because only a close should reset a connection for unread
+// data. A later read then calls it again.
 func (c *connection) shutReceive() {
 	if c.connected && c.shut == api.ShutRead|api.ShutWrite && c.stream.Unread() == 0 {
 		c.stream.RefuseData()
 	}
 }
 
-// endWrites executes the shutdown or the close that waits until all writes are complete.
+// endWrites executes a pending shutdown or close if the writes that it waits for are complete.
 func (c *connection) endWrites() {
 	if c.finPending && c.s.writes.Len() == 0 {
 		c.finPending = false
@@ -73,7 +77,8 @@ func (c *connection) reset(err error) {
 }
 
 func (c *connection) executeClose(op *api.Op) {
-	s, limit := c.s, time.Duration(c.stream.Linger())
+	s := c.s
+	limit := time.Duration(c.stream.Linger())
 	if op.Whole && limit > 0 && c.isWriting() && c.stream.Unread() == 0 {
 		c.endReader()
 		s.connects.fail(net.ErrClosed)
@@ -81,7 +86,7 @@ func (c *connection) executeClose(op *api.Op) {
 		c.startLinger(op, limit)
 		return
 	}
-	c.unfinished = op.Whole && c.hasWrites() && limit != 0 // with 0 every close resets at once
+	c.unfinished = op.Whole && c.hasWrites() && limit != 0 // with a linger of 0, Release resets anyway
 	s.kind.close()
 	if limit <= 0 || !c.isFinUnacked() {
 		finish(op, nil)
@@ -102,21 +107,26 @@ func (c *connection) close() {
 	} else {
 		c.stream.Release()
 	}
-	if c.swept = !c.stream.Orphan(); c.connected || c.dialed {
+	c.swept = !c.stream.Orphan()
+	if c.connected || c.dialed {
 		e.peers.addClosing(s)
 	}
 }
 
-// serveClosed continues the end of a closed socket.
+// serveClosed advances the termination of a closed socket's connection.
 func (c *connection) serveClosed() {
 	c.resetUnfinished()
 	c.checkLinger()
 }
 
-// resetUnfinished resets an unfinished connection when the peer has acknowledged everything, or has sent data that will not
-// be read (RFC 2525, section 2.17).
+// resetUnfinished resets an unfinished connection when the peer has acknowledged everything, or has
+// sent data that will not be read (RFC 2525, section 2.17).
 func (c *connection) resetUnfinished() {
-	if c.unfinished && (!c.stream.AwaitAcks() || c.stream.Unread() > 0) {
+	if !c.unfinished {
+		return
+	}
+	unacked := c.stream.AwaitAcks()
+	if !unacked || c.stream.Unread() > 0 {
 		c.unfinished = false
 		c.stream.Release()
 	}
@@ -129,13 +139,14 @@ func (c *connection) startLinger(op *api.Op, limit time.Duration) {
 	c.linger = lingering{op, e.clock.AfterFunc(limit, func() { c.endLinger(nil) })}
 }
 
-// isFinUnacked reports whether the FIN of a closed connection, and perhaps data before it, is not acknowledged.
+// isFinUnacked reports whether the connection has queued or sent a FIN that is not yet
+// acknowledged. Data before the FIN may be unacknowledged too.
 func (c *connection) isFinUnacked() bool {
 	state := c.state()
 	return state == tcp.StateFinWait1 || state == tcp.StateClosing || state == tcp.StateLastAck
 }
 
-// checkLinger completes the close that waits if it is due.
+// checkLinger completes a lingering close if it has nothing left to wait for.
 func (c *connection) checkLinger() {
 	if c.linger.op == nil {
 		return
@@ -155,7 +166,7 @@ func (c *connection) checkLinger() {
 	}
 }
 
-// endLinger completes the close that waits, with err.
+// endLinger completes the lingering close with err.
 func (c *connection) endLinger(err error) {
 	l := c.linger
 	c.linger = lingering{}

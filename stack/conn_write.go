@@ -10,28 +10,31 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// The writes of a connection.
+// This file implements the writes of a connection.
 //
-// A small segment costs as much as a GSO packet. So the writes of one connection that are posted for the same turn, or that
-// have waited for room, are coalesced into one. A write waits at most for the other tasks of its turn. Each write is complete
-// when its own last byte is accepted, in order.
+// A small segment costs as much as a GSO packet. A connection's writes are therefore coalesced if
+// they are posted for the same turn, or have waited for buffer space. Coalescing delays a write at
+// most until the other tasks of its turn have run. The writes complete in order, each when its own
+// last byte is accepted.
 //
-// A cork, as Linux's TCP_CORK, would need more state, and a stream stalls if the program does not remove it. The price is that
-// on the net API, bytes are sent together for certain only if one Write has them all.
+// A cork like Linux's TCP_CORK would need more state, and would stall the stream if the program
+// forgot to remove it. Without a cork, the net API guarantees that bytes are sent together only if
+// they are passed to a single Write.
 
-// Writes are coalesced until they have maxCoalescedBytes, which the last one may exceed, or maxCoalescedBuffers. A larger
-// write gains nothing: it fills a GSO packet by itself.
+// Writes are coalesced up to maxCoalescedBytes, which the last write may exceed, and up to
+// maxCoalescedBuffers. Coalescing more gains nothing, because that many bytes fill a GSO packet.
 const (
 	maxCoalescedBytes   = 64 << 10
 	maxCoalescedBuffers = 64
 )
 
-// writers are the sockets of a core whose writes wait for something else than room in their own buffer.
+// writers tracks the sockets of a core whose writes are waiting for something other than space in
+// their own send buffer.
 type writers struct {
-	blocked    []*socket     // wait until the backlog of the devices is empty
-	coalescing []*connection // wait until the other tasks of the turn have been executed
-	coalesce   bool          // the turn has several tasks
-	scratch    [][]byte      // memory for a list of buffers
+	blocked    []*socket     // sockets that wait until the backlogs of the devices are empty
+	coalescing []*connection // connections that hold writes until the other tasks of the turn have run
+	coalesce   bool          // the turn has several tasks, so writes are held
+	scratch    [][]byte      // reused by writeCoalesced
 }
 
 // endCoalescing executes the writes that were held.
@@ -44,40 +47,49 @@ func (w *writers) endCoalescing() {
 	w.coalescing = w.coalescing[:0]
 }
 
-// serveBlocked serves the sockets that awaitsBacklog has stopped, until one has filled the backlog again. That one then waits
-// behind the others.
+// serveBlocked serves the sockets that awaitsBacklog has blocked, in order, until one of them fills
+// the backlog again. That socket then waits behind the others.
 func (w *writers) serveBlocked(ls links) {
 	for len(w.blocked) > 0 && !ls.isCongested() {
 		s := w.blocked[0]
-		w.blocked[0], w.blocked = nil, w.blocked[1:]
+		w.blocked[0] = nil
+		w.blocked = w.blocked[1:]
 		s.blocked = false
 		s.serve()
 	}
 }
 
-// writing is the progress of the first write of a connection. It is kept while the write waits for room, so that each of
-// the op's buffers is visited once.
+// writing records the progress of a connection's oldest write. It is kept while the write waits for
+// buffer space, so that each of the op's buffers is visited only once.
 type writing struct {
 	op   *api.Op
 	rest opbuf.Source
 }
 
 func (c *connection) executeWrite(op *api.Op) {
-	switch s, w := c.s, &c.s.e.writers; {
+	s, w := c.s, &c.s.e.writers
+	switch {
 	case c.finPending:
 		c.afterFin.Push(op)
 	case w.coalesce && c.connected:
-		if s.writes.Push(op); !c.coalescing {
-			c.coalescing, w.coalescing = true, append(w.coalescing, c)
-		}
-	case s.writes.Len() == 0 && c.write(op):
-		c.completeWrite(op)
-	default:
 		s.writes.Push(op)
+		if !c.coalescing {
+			c.coalescing = true
+			w.coalescing = append(w.coalescing, c)
+		}
+	case s.writes.Len() > 0:
+		s.writes.Push(op)
+	default:
+		done := c.write(op)
+		if done {
+			c.completeWrite(op)
+		} else {
+			s.writes.Push(op)
+		}
 	}
 }
 
-// write executes a write as far as there is room. It returns false if the op has to wait for more.
+// write passes as many bytes of op to the stream as fit. It returns false if the op has to wait.
 func (c *connection) write(op *api.Op) (done bool) {
 	if c.s.awaitsBacklog() {
 		return false
@@ -95,7 +107,7 @@ func (c *connection) write(op *api.Op) (done bool) {
 	return true
 }
 
-// restOf returns the bytes that the first write has left.
+// restOf returns the unwritten bytes of op, which is the oldest write.
 func (c *connection) restOf(op *api.Op) *opbuf.Source {
 	if c.writing.op != op {
 		c.writing = writing{op, opbuf.NewSource(op.Bufs)}
@@ -103,15 +115,17 @@ func (c *connection) restOf(op *api.Op) *opbuf.Source {
 	return &c.writing.rest
 }
 
-// advance records that the stream has accepted n more bytes of the first write.
+// advance records that the stream has accepted n more bytes of op, which is the oldest write.
 func (c *connection) advance(op *api.Op, n int) {
 	c.writing.rest.Advance(n)
-	if op.N += n; c.ackedWrites != nil {
+	op.N += n
+	if c.ackedWrites != nil {
 		c.ackedWrites.accepted += int64(n)
 	}
 }
 
-// endCoalescing executes the held writes. Any other op on the socket, except a read, calls it first.
+// endCoalescing executes the held writes. It must precede every op on the socket other than a read
+// or a write.
 func (c *connection) endCoalescing() {
 	if c.coalescing {
 		c.coalescing = false
@@ -121,7 +135,8 @@ func (c *connection) endCoalescing() {
 
 // progressWrites executes waiting writes in order until one has to wait again.
 func (c *connection) progressWrites() {
-	for s := c.s; s.writes.Len() > 0 && !s.closed; {
+	s := c.s
+	for s.writes.Len() > 0 && !s.closed {
 		if c.writeCoalesced() {
 			continue
 		}
@@ -132,9 +147,10 @@ func (c *connection) progressWrites() {
 	}
 }
 
-// writeCoalesced gives the bytes of the first waiting writes to the stream in one call. If it returns false it has done
-// nothing, and the caller has to execute the first write by itself: no other write can be joined to it, a device is congested,
-// or no byte was accepted.
+// writeCoalesced passes the bytes of several waiting writes to the stream in one call. It returns
+// false if it has done nothing, because no write can be joined to the oldest one, a device is
+// congested, or the stream accepted no bytes. The caller must then execute the oldest write on its
+// own.
 func (c *connection) writeCoalesced() bool {
 	s, w := c.s, &c.s.e.writers
 	if s.writes.Len() < 2 || s.e.links.isCongested() {
@@ -142,7 +158,8 @@ func (c *connection) writeCoalesced() bool {
 	}
 	bufs, count := c.collectWrites(w.scratch[:0])
 	defer clear(bufs)
-	if w.scratch = bufs; count < 2 {
+	w.scratch = bufs
+	if count < 2 {
 		return false
 	}
 	written, _ := c.stream.WriteFrom(opbuf.NewSource(bufs))
@@ -150,7 +167,8 @@ func (c *connection) writeCoalesced() bool {
 		op := s.writes.Front()
 		k := min(n, c.restOf(op).Len())
 		c.advance(op, k)
-		if n -= k; c.writing.rest.Len() == 0 {
+		n -= k
+		if c.writing.rest.Len() == 0 {
 			c.writing = writing{}
 			c.completeWrite(s.writes.Pop())
 		}
@@ -158,7 +176,8 @@ func (c *connection) writeCoalesced() bool {
 	return written > 0
 }
 
-// collectWrites appends the bytes that the first waiting writes have left to bufs, and counts these writes.
+// collectWrites appends the unwritten bytes of the oldest waiting writes to bufs. It also returns
+// the number of these writes.
 func (c *connection) collectWrites(bufs [][]byte) (all [][]byte, count int) {
 	size := 0
 	for op := range c.s.writes.All() {
@@ -171,25 +190,34 @@ func (c *connection) collectWrites(bufs [][]byte) (all [][]byte, count int) {
 		if rest.Len() == 0 || len(bufs)+rest.Buffers() > maxCoalescedBuffers || size >= maxCoalescedBytes {
 			break
 		}
-		bufs, size, count = rest.AppendTo(bufs), size+rest.Len(), count+1
+		bufs = rest.AppendTo(bufs)
+		size += rest.Len()
+		count++
 	}
 	return bufs, count
 }
 
-// hasWrites reports whether writes wait for room.
+// hasWrites reports whether writes wait for buffer space.
 func (c *connection) hasWrites() bool {
 	return c.connected && c.s.failure == nil && c.s.writes.Len() > 0
 }
 
-// isWriting reports whether writes wait for room, or for their ACK.
+// isWriting reports whether writes wait for buffer space, or for their ACK.
 func (c *connection) isWriting() bool {
-	return c.hasWrites() || c.ackedWrites != nil && c.ackedWrites.waiting.Len() > 0
+	return c.hasWrites() || c.hasUnackedWrites()
 }
 
-// ackedWrites are the writes of a connection that are complete when the peer has acknowledged them: api.Acked.
+// hasUnackedWrites reports whether writes are waiting for their ACK (see api.Acked).
+func (c *connection) hasUnackedWrites() bool {
+	return c.ackedWrites != nil && c.ackedWrites.waiting.Len() > 0
+}
+
+// ackedWrites tracks the writes of a connection with the option api.Acked, which complete when the
+// peer has acknowledged them.
 type ackedWrites struct {
 	accepted int64 // bytes that the stream has accepted
-	// waiting are the writes whose bytes are accepted. Each completes when the first op.Mark bytes of the stream are acknowledged.
+	// waiting holds the writes whose bytes the stream has accepted. Each completes when the first
+	// op.Mark bytes of the stream are acknowledged.
 	waiting api.OpList
 }
 
@@ -209,8 +237,8 @@ func (c *connection) setCompletion(o api.PushCompletion) error {
 	return nil
 }
 
-// completeWrite completes a write whose bytes are accepted, or lets it wait for their ACK. A failed write waits for the writes
-// before it too, because pushes complete in order.
+// completeWrite completes a write whose bytes are accepted, or lets it wait for their ACK. A failed
+// write waits for the writes before it too, because pushes complete in order.
 func (c *connection) completeWrite(op *api.Op) {
 	c.idleAfter(draining.IdleAfterWrite)
 	if c.ackedWrites == nil {
@@ -222,13 +250,15 @@ func (c *connection) completeWrite(op *api.Op) {
 	c.completeAcked()
 }
 
-// completeAcked completes the writes whose bytes are acknowledged, and all writes if the connection has failed.
+// completeAcked completes the writes whose bytes are acknowledged, and all writes if the connection
+// has failed.
 func (c *connection) completeAcked() {
 	l := c.ackedWrites
 	if l == nil || l.waiting.Len() == 0 {
 		return
 	}
-	for acked := c.stream.Acked(); l.waiting.Len() > 0 && l.waiting.Front().Mark <= acked; {
+	acked := c.stream.Acked()
+	for l.waiting.Len() > 0 && l.waiting.Front().Mark <= acked {
 		l.waiting.Pop().Complete()
 	}
 	if l.waiting.Len() > 0 && c.state() == tcp.StateError {
@@ -240,7 +270,8 @@ func (c *connection) completeAcked() {
 	}
 }
 
-// fail completes the waiting writes with err. Writes that have failed already keep their error. l may be nil.
+// fail completes the waiting writes with err. Writes that have failed already keep their error. l
+// may be nil.
 func (l *ackedWrites) fail(err error) {
 	for l != nil && l.waiting.Len() > 0 {
 		op := l.waiting.Pop()

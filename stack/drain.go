@@ -15,12 +15,13 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// Traffic continues during a drain, so no turn may visit all connections. The caller of Drain walks them, a few in each
-// turn. If it finds a busy connection it sleeps, and the turns check only that one.
+// Traffic continues during a drain, so no turn may visit all connections. The caller of Drain walks
+// them, a few in each turn. If it finds a busy connection it sleeps, and the turns check only that
+// one.
 
 // drain is the state of the calls of Drain on one core. It is used under the lock of the turn only.
 type drain struct {
-	begun   bool          // there are no listeners, and new ones fail
+	begun   bool          // the listeners are closed, and new listens fail
 	grace   time.Duration // see draining.Shutdown
 	cut     bool          // Close has reset a connection for which Drain would have waited
 	waiting []*drainWait  // one for each caller that sleeps
@@ -76,7 +77,7 @@ func (h *Host) Drain(ctx context.Context) error {
 		}
 	}
 	if err == nil {
-		err = h.awaitConns(ctx) // the program may have dialed meanwhile, or behind the last walk
+		err = h.awaitConns(ctx) // the program may have dialed meanwhile, or during the last walk
 	}
 	for _, e := range h.all {
 		walkStreams(e, func(s *connection) {
@@ -97,7 +98,8 @@ func (h *Host) Drain(ctx context.Context) error {
 func (e *engine) beginDrain(grace time.Duration) {
 	e.do(func() {
 		e.runTasks()
-		e.drain.begun, e.drain.grace = true, grace
+		e.drain.begun = true
+		e.drain.grace = grace
 	})
 	walkInTurns(e, &e.sockets.unconnected, func(s *socket) {
 		if s.isListening() {
@@ -107,7 +109,8 @@ func (e *engine) beginDrain(grace time.Duration) {
 }
 
 // awaitConns waits until a walk of all cores finds no connection that delays the drain. If ctx is
-// done first, it reports the connections that miss more than the ACK of their FIN.
+// done first, it returns an error that lists the remaining connections, except those that lack only
+// the ACK of their FIN.
 func (h *Host) awaitConns(ctx context.Context) error {
 	for {
 		var last *connection // the newest connection is likely to end last
@@ -135,8 +138,8 @@ func (h *Host) awaitConns(ctx context.Context) error {
 	}
 }
 
-// awaitPackets waits until no packet of a core waits for a neighbour or a device. It does not wait for address resolution
-// that begins later, because peers can cause that without end.
+// awaitPackets waits until none of the core's packets is queued for a neighbour or a device. It
+// ignores address resolutions that begin later, because peers can trigger those indefinitely.
 func (e *engine) awaitPackets(ctx context.Context) error {
 	resolving := e.net.Resolving()
 	isSent := func() bool {
@@ -158,11 +161,16 @@ func (e *engine) awaitPackets(ctx context.Context) error {
 	return nil
 }
 
-// sleepInDrain waits until isOver returns true at the end of a turn or the core closes, and reports whether that has
-// happened. It returns earlier if ctx ends, and after drainPollInterval.
+// sleepInDrain waits until isOver returns true at the end of a turn, or until the core closes, and
+// reports whether either has happened. It also returns when ctx is done, and after
+// drainPollInterval.
 func (e *engine) sleepInDrain(ctx context.Context, isOver func() bool) (over bool) {
-	w := &drainWait{isOver: func() bool { return e.closing || isOver() }, wake: make(chan struct{}, 1)}
-	defer e.clock.AfterFunc(drainPollInterval, w.signal).Stop()
+	w := &drainWait{
+		isOver: func() bool { return e.closing || isOver() },
+		wake:   make(chan struct{}, 1),
+	}
+	timer := e.clock.AfterFunc(drainPollInterval, w.signal)
+	defer timer.Stop()
 	e.do(func() { e.drain.waiting = append(e.drain.waiting, w) })
 	select {
 	case <-w.wake:
@@ -183,8 +191,8 @@ func (w *drainWait) signal() {
 	}
 }
 
-// check wakes the callers of Drain whose wait is over. It runs at the end of a turn, after everything that may have
-// ended a connection.
+// check wakes the callers of Drain whose wait is over. It runs at the end of a turn, after
+// everything that may have ended a connection.
 func (d *drain) check() {
 	for _, w := range d.waiting {
 		if w.isOver() {
@@ -193,7 +201,8 @@ func (d *drain) check() {
 	}
 }
 
-// noteCutConns records whether Close, which is about to begin, resets a connection that delays a drain.
+// noteCutConns records whether Close, which is about to begin, resets a connection that delays a
+// drain.
 func (d *drain) noteCutConns(lists ...*ilist.List[socket]) {
 	for _, l := range lists {
 		for s := range l.All() {
@@ -204,8 +213,8 @@ func (d *drain) noteCutConns(lists ...*ilist.List[socket]) {
 	}
 }
 
-// walkStreams calls visit for the open TCP sockets of a core and the closed ones that are still sending, as walkInTurns does,
-// until the core closes.
+// walkStreams calls visit for a core's open TCP sockets, and for the closed ones that are still
+// sending. It works like walkInTurns, and skips all sockets once the core is closing.
 func walkStreams(e *engine, visit func(*connection)) {
 	for _, l := range []*ilist.List[socket]{&e.sockets.open, &e.peers.closing} {
 		walkInTurns(e, l, func(s *socket) {
@@ -216,16 +225,18 @@ func walkStreams(e *engine, visit func(*connection)) {
 	}
 }
 
-// walkInTurns calls visit for the sockets of a list, a few in each turn. The caller does not hold the turn.
+// walkInTurns calls visit for the sockets of a list, a few in each turn. The caller does not hold
+// the turn.
 func walkInTurns(e *engine, l *ilist.List[socket], visit func(*socket)) {
 	var step func() bool
 	e.loop.Do(func() { step = l.Steps(visit) })
-	for ended := false; !ended; runtime.Gosched() { // the leader may need the CPU
+	for ended := false; !ended; {
 		e.do(func() { ended = step() })
+		runtime.Gosched() // the leader may need the CPU
 	}
 }
 
-// describe returns the connection as errors and warnings name it.
+// describe returns the description of the connection for errors and warnings.
 func (c *connection) describe() draining.Conn {
 	s := c.s.stats()
 	if !s.Peer.IsValid() { // s has the peer only while it is connected
@@ -237,7 +248,7 @@ func (c *connection) describe() draining.Conn {
 
 // isReading reports whether a read is pending.
 func (c *connection) isReading() bool {
-	return c.s.reads.Len() > 0 || c.s.flow != nil && c.s.flow.HasReader()
+	return c.s.reads.Len() > 0 || (c.s.flow != nil && c.s.flow.HasReader())
 }
 
 // isSending reports whether the connection has bytes that the peer has not acknowledged.
@@ -271,15 +282,21 @@ func (c *connection) updateIdleTime() {
 	}
 }
 
-// idleAfter records a use of the socket.
+// idleAfter records a use of the socket, which keeps it from being idle for d.
 func (c *connection) idleAfter(d time.Duration) { c.idleAt = c.s.e.clock.Present() + int64(d) }
 
 // isIdle reports whether a socket is an idle connection in the sense of package draining.
 func (c *connection) isIdle() bool {
-	return c.isOutgoing() && c.s.e.clock.Present()-c.idleAt >= int64(c.s.e.drain.grace) && !c.isSending() && c.stream.Unread() == 0
+	if !c.isOutgoing() {
+		return false
+	}
+	e := c.s.e
+	graceExpired := e.clock.Present()-c.idleAt >= int64(e.drain.grace)
+	return graceExpired && !c.isSending() && c.stream.Unread() == 0
 }
 
-// isOutgoing reports whether a socket is a connection that the program has dialed, and has not begun to end.
+// isOutgoing reports whether the program has dialed the connection, and has neither closed it nor
+// sent a FIN.
 func (c *connection) isOutgoing() bool {
 	if !c.connected || c.countedPeer.IsValid() || c.s.closed {
 		return false

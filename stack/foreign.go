@@ -22,14 +22,16 @@ func init() {
 	}
 }
 
-// withStack calls f within a turn. f may add packet filters, or remove an address, and then send: see setMode.
+// withStack calls f with the core's gVisor stack, within a turn. It first turns off the paths that
+// bypass gVisor's IP layer, because f may add packet filters, or may remove an address and then
+// send. See setMode.
 func (e *engine) withStack(f func(*stack.Stack)) (err error) {
 	e.do(func() {
 		if e.closed {
 			err = net.ErrClosed
 			return
 		}
-		e.flows.Send(tcpconn.AckLater) // delayed acknowledgements are not for the filters that f sets
+		e.flows.Send(tcpconn.AckLater) // delayed ACKs must not pass through the filters that f adds
 		e.setMode(e.mode.inline, true)
 		e.flows.Invalidate()
 		e.routeCache.Clear()
@@ -43,9 +45,9 @@ func (e *engine) withStack(f func(*stack.Stack)) (err error) {
 	return err
 }
 
-// foreignBridge is the bridge of a host with Config.Foreign. gVisor's own goroutines write
-// packets, too, and no turn flushes the bridge after them. So each write flushes. If the
-// device does not take everything, a turn sends the rest.
+// A foreignBridge is the bridge of a host with Config.Foreign. gVisor's own goroutines write
+// packets too, and no turn flushes the bridge after them, so each write flushes. If the device does
+// not accept all packets, a turn sends the rest.
 type foreignBridge struct {
 	*bridge.Bridge
 	e *engine

@@ -14,11 +14,11 @@ import (
 // All methods are safe for concurrent use.
 type Host struct {
 	all []*engine // one for each core
-	own *engine   // the one whose turns Turn runs, and whose clock and addresses the Host reports
+	own *engine   // the engine that Turn runs, and whose clock and addresses the Host reports
 
-	streams     atomic.Uint32 // counts new TCP sockets, which go to one core after the other
+	streams     atomic.Uint32 // counts new TCP sockets, to assign them to the cores round-robin
 	closeCalled atomic.Bool
-	capturing   atomic.Bool // see Capture
+	capturing   atomic.Bool // a Capture is running
 }
 
 var (
@@ -62,7 +62,8 @@ func (h *Host) Submit(op *api.Op) { h.engineOf(op).submit(op) }
 // SubmitAll implements api.Batcher.
 func (h *Host) SubmitAll(ops []*api.Op) {
 	for len(ops) > 0 {
-		e, n := h.engineOf(ops[0]), 1
+		e := h.engineOf(ops[0])
+		n := 1
 		if len(h.all) == 1 {
 			n = len(ops) // saves a lock for each op
 		}
@@ -74,8 +75,11 @@ func (h *Host) SubmitAll(ops []*api.Op) {
 
 // Post implements api.Poster.
 func (h *Host) Post(op *api.Op) {
-	if e := h.engineOf(op); e != h.own && op.Kind != api.KindRead && op.Kind != api.KindWrite {
-		e.submit(op) // an accept or a close would wait for the last follower of the first core, which runs no turn of e
+	e := h.engineOf(op)
+	if e != h.own && op.Kind != api.KindRead && op.Kind != api.KindWrite {
+		// A posted accept or close would wait for the last follower of the first core, which runs
+		// no turn of e.
+		e.submit(op)
 	} else {
 		e.post(op)
 	}
@@ -109,10 +113,12 @@ func (h *Host) Wake() { h.own.loop.Wake() }
 // the delay might never expire.
 func (h *Host) Patient() bool { return h.own.loop.Patient() }
 
-// forAllCores is the Mark of an op that makes a TCP socket which, if it listens, does so on all cores.
+// forAllCores is the Mark of an op that creates a TCP socket. If such a socket listens, it listens
+// on all cores.
 const forAllCores = 1
 
-// engineOf returns the engine that executes an op, and makes the op's cancels go there.
+// engineOf returns the engine that executes op. It records the core in op, so that a cancel reaches
+// the same engine.
 func (h *Host) engineOf(op *api.Op) *engine {
 	if len(h.all) == 1 {
 		return h.own
@@ -120,8 +126,9 @@ func (h *Host) engineOf(op *api.Op) *engine {
 	return h.chooseEngine(op)
 }
 
-// chooseEngine returns the engine of an op's socket. Datagram sockets are made on the first one, so that groups, broadcasts
-// and shared ports work as with one core.
+// chooseEngine is the slow path of engineOf, for a host with several cores. Datagram sockets are
+// always created on the first core, so that multicast groups, broadcasts and shared ports work as
+// they do with one core.
 func (h *Host) chooseEngine(op *api.Op) *engine {
 	e := h.all[0]
 	if op.Kind == api.KindSocket && op.Network.Stream() {
@@ -137,9 +144,17 @@ func (h *Host) chooseEngine(op *api.Op) *engine {
 // coreTransport is the transport of a single core: its new sockets are on that core only.
 type coreTransport struct{ *Host }
 
-func (c coreTransport) Submit(op *api.Op) { op.SetCore(c.own.index); c.own.submit(op) }
-func (c coreTransport) Post(op *api.Op)   { op.SetCore(c.own.index); c.own.post(op) }
-func (c coreTransport) RunPosted()        { c.own.loop.RunPosted() }
+func (c coreTransport) Submit(op *api.Op) {
+	op.SetCore(c.own.index)
+	c.own.submit(op)
+}
+
+func (c coreTransport) Post(op *api.Op) {
+	op.SetCore(c.own.index)
+	c.own.post(op)
+}
+
+func (c coreTransport) RunPosted() { c.own.loop.RunPosted() }
 
 func (c coreTransport) SubmitAll(ops []*api.Op) {
 	for _, op := range ops {
@@ -149,7 +164,8 @@ func (c coreTransport) SubmitAll(ops []*api.Op) {
 	c.own.loop.RunPending()
 }
 
-// The hook compares types, so that a program's type which embeds a Host sees every op.
+// init installs the hook of package direct. The hook compares exact types, so that a program's own
+// type that embeds a Host still sees every op.
 func init() {
 	direct.Of = func(transport any) (p direct.Parts) {
 		var h *Host
@@ -164,7 +180,8 @@ func init() {
 		default:
 			return p
 		}
-		p.Transport, p.Leaders = &h.own.loop, h.own.loop.Leaders()
+		p.Transport = &h.own.loop
+		p.Leaders = h.own.loop.Leaders()
 		return p
 	}
 }

@@ -17,11 +17,13 @@ import (
 )
 
 const (
-	// closeTimeout is how long Close waits for the devices. A link of 10 Mbit/s carries about 90,000 resets in that time.
+	// closeTimeout is how long Close waits for the devices. A link of 10 Mbit/s carries about
+	// 90,000 resets in that time.
 	closeTimeout = 5 * time.Second
 
-	// shortCloseTimeout is how long Close waits for the MAC address of a neighbour, which may not exist. It is also how long
-	// Close waits for the devices if it owes no packet to a peer.
+	// shortCloseTimeout is how long Close waits for the MAC address of a neighbour, which may not
+	// exist. It is also how long Close waits for the devices if it has no connections and was not
+	// drained.
 	shortCloseTimeout = 200 * time.Millisecond
 )
 
@@ -44,17 +46,20 @@ func (h *Host) Close() (err error) {
 	cores := slices.Clone(h.all)
 	slices.Reverse(cores) // a core may send through an earlier one, and the first has the devices
 	if h.own.clock.IsReal() {
-		owes := false
-		for _, e := range cores { // all of them first, because one core's resets may enter the backlog of another
+		mustSend := false
+		// Prepare all cores before any of them sends a RST, which may enter another core's backlog.
+		for _, e := range cores {
 			e.do(func() {
 				e.beginClose()
-				owes = owes || e.drain.begun || e.flows.Len() > 0 || e.st.Stats().TCP.CurrentConnected.Value() > 0
+				if e.drain.begun || e.flows.Len() > 0 || e.st.Stats().TCP.CurrentConnected.Value() > 0 {
+					mustSend = true
+				}
 			})
 		}
 		for _, e := range cores {
 			e.do(e.closeSockets)
 		}
-		err = awaitLastPackets(cores, owes)
+		err = awaitLastPackets(cores, mustSend)
 	}
 	for _, e := range cores {
 		err = errors.Join(err, e.stop())
@@ -76,9 +81,10 @@ func (e *engine) beginClose() {
 	}
 }
 
-// closeSockets closes all sockets, resets their connections and releases the leases. A connection that is over
-// is not reset (see gv.IsOver): the peer may not have read the end of the stream yet, and would
-// get an error instead. After a drain, the same holds if only the ACK of the FIN is missing.
+// closeSockets closes all sockets, resets their connections and releases the leases. A connection
+// that is over is not reset (see gv.IsOver): the peer may not have read the end of the stream yet,
+// and would get an error instead. After a drain, the same holds if only the ACK of the FIN is
+// missing.
 func (e *engine) closeSockets() {
 	for s := range e.sockets.open.All() {
 		if !s.network.Stream() || s.conn.busy() {
@@ -99,7 +105,7 @@ func (e *engine) closeSockets() {
 	}
 	for _, ep := range e.st.RegisteredEndpoints() {
 		if t, ok := ep.(*tcp.Endpoint); ok && !gv.IsOver(t.EndpointState()) && !spared[t] {
-			t.Abort() // made by the program through package gvisorlink
+			t.Abort() // created by the program through package gvisorlink
 		}
 	}
 	e.net.Release()
@@ -126,21 +132,27 @@ func (e *engine) spareFins() map[tcpip.Endpoint]bool {
 	return endpoints
 }
 
-// awaitLastPackets waits until the cores have sent their packets. The turns of the background pollers send them. It polls,
-// because a device does not report that it has become empty. owes selects the longer timeout, whose end is an error.
-func awaitLastPackets(cores []*engine, owes bool) error {
+// awaitLastPackets waits until the turns of the background pollers have sent the cores' packets. It
+// polls, because a device does not report that its queue has become empty. If mustSend is true, it
+// uses the longer timeout, and returns an error when that expires.
+func awaitLastPackets(cores []*engine, mustSend bool) error {
 	begin := time.Now()
 	lastUnsent := begin
 	for pause := 50 * time.Microsecond; ; pause = min(2*pause, 5*time.Millisecond) {
-		unsent, resolving := 0, false
+		unsent := 0
+		resolving := false
 		for _, c := range cores {
 			c.do(func() {
 				unsent += c.links.unsent()
 				resolving = resolving || len(c.net.Resolving()) > 0
 			})
 		}
-		switch now := time.Now(); {
-		case unsent == 0 && (!resolving || now.Sub(lastUnsent) >= shortCloseTimeout), !owes && now.Sub(begin) >= shortCloseTimeout:
+		now := time.Now()
+		awaitsNeighbor := resolving && now.Sub(lastUnsent) < shortCloseTimeout
+		switch {
+		case unsent == 0 && !awaitsNeighbor:
+			return nil
+		case !mustSend && now.Sub(begin) >= shortCloseTimeout:
 			return nil
 		case unsent > 0 && now.Sub(begin) >= closeTimeout:
 			return fmt.Errorf("the device did not send the last packets within %v (%d discarded): "+
@@ -152,7 +164,7 @@ func awaitLastPackets(cores []*engine, owes bool) error {
 	}
 }
 
-// stop ends the stack and the goroutines of a core, and closes its devices.
+// stop shuts down the stack and the goroutines of a core, and closes its devices.
 func (e *engine) stop() error {
 	err := e.loop.Close(func() {
 		e.beginClose()
@@ -169,7 +181,8 @@ func (e *engine) stop() error {
 	return err
 }
 
-// shut closes the sockets that are still open, and the stack. It discards the packets that the devices do not take at once.
+// shut closes the remaining sockets and the stack. It discards the packets that the devices do not
+// accept immediately.
 func (e *engine) shut() {
 	e.steer.Close()
 	e.closeSockets()

@@ -15,17 +15,17 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
-// A link is the data path of an interface on one core: the device, and the bridge through which the turn receives and
-// sends. engine.net has the interface's addresses and routes.
+// A link is the data path of an interface on one core: the device, and the bridge through which the
+// turn receives and sends. engine.net has the interface's addresses and routes.
 type link struct {
 	id     tcpip.NICID
 	name   string
 	dev    hal.Device
 	bridge *bridge.Bridge
-	failed error // guarded by the turn
+	failed error // the device's error, or nil while it works; guarded by the turn
 }
 
-// links are those of a core, in the order of their interfaces.
+// links holds the links of a core, in the order of their interfaces.
 type links []*link
 
 // of returns the link of an interface, or nil.
@@ -46,8 +46,9 @@ func (ls links) bridgeOf(id tcpip.NICID) *bridge.Bridge {
 	return nil
 }
 
-// isCongested reports whether a device is congested (bridge.Bridge.Congested), so that no new send may start. Callers check
-// before each send, because any of them may exceed the limit. A short write that tryDirect executes checks only its own device.
+// isCongested reports whether a device is congested (bridge.Bridge.Congested), so that no new send
+// may start. Callers check before each send, because any of them may exceed the limit. A short
+// write that tryDirect executes checks only its own device.
 func (ls links) isCongested() bool {
 	for _, l := range ls {
 		if l.failed == nil && l.bridge.Congested() {
@@ -57,15 +58,21 @@ func (ls links) isCongested() bool {
 	return false
 }
 
-// sendFrames is bridge.Bridge.SendFrames for all devices.
+// sendFrames calls bridge.Bridge.SendFrames for every working device, and reports whether any call
+// returned true.
 func (ls links) sendFrames() (waiting bool) {
 	for _, i := range ls {
-		waiting = i.failed == nil && i.bridge.SendFrames() || waiting
+		if i.failed != nil {
+			continue
+		}
+		if i.bridge.SendFrames() {
+			waiting = true
+		}
 	}
 	return waiting
 }
 
-// hasShared is bridge.Bridge.HasShared for all devices.
+// hasShared reports whether bridge.Bridge.HasShared is true for any working device.
 func (ls links) hasShared() bool {
 	for _, l := range ls {
 		if l.failed == nil && l.bridge.HasShared() {
@@ -75,7 +82,7 @@ func (ls links) hasShared() bool {
 	return false
 }
 
-// unsent returns how many packets wait for the devices or inside of them.
+// unsent returns how many packets are queued for the devices or inside them.
 func (ls links) unsent() (packets int) {
 	for _, i := range ls {
 		if i.failed == nil {
@@ -85,17 +92,26 @@ func (ls links) unsent() (packets int) {
 	return packets
 }
 
-// mergeLimit is the longest packet, in bytes, into which received segments are merged;
-// it gets one acknowledgement. gVisor's memory for a packet is a power of two, and all
-// of it counts against the socket's buffer. 22 segments of 1448 bytes almost fill 32 KiB.
+// mergeLimit is the longest packet, in bytes, into which received segments are coalesced. Such a
+// packet gets one ACK. gVisor rounds the memory of a packet up to a power of two, and charges all
+// of it to the socket's buffer. 22 segments of 1448 bytes almost fill 32 KiB.
 const mergeLimit = 32 << 10
 
 // addLink creates the bridge of the next interface.
 func (e *engine) addLink(i Interface) (netconf.Link, error) {
 	cfg := &e.cfg
 	opt := bridge.Options{
-		MTU: i.MTU, Backlog: cfg.Limits.Backlog, Now: e.clock.Present, ProcessTCP: e.processTCP, Serial: e.mode.bypassesIP && !e.mode.inspected,
-		Warn: e.cfg.Logger.Warn, Admit: e.admit, Reasons: []string{dropClosed, dropConnections, dropUnresolved, intercept.DropNotIntercepted, intercept.DropFull},
+		MTU:        i.MTU,
+		Backlog:    cfg.Limits.Backlog,
+		Now:        e.clock.Present,
+		ProcessTCP: e.processTCP,
+		Serial:     e.mode.bypassesIP && !e.mode.inspected,
+		Warn:       e.cfg.Logger.Warn,
+		Admit:      e.admit,
+		Reasons: []string{
+			dropClosed, dropConnections, dropUnresolved,
+			intercept.DropNotIntercepted, intercept.DropFull,
+		},
 	}
 	if !e.mode.ownTCP { // otherwise gVisor gets no payload
 		opt.Merge = mergeLimit
@@ -119,10 +135,10 @@ func (e *engine) addLink(i Interface) (netconf.Link, error) {
 	return netconf.Link{Bridge: br}, nil
 }
 
-// fail records and logs that a device has failed. The host does not use the device again,
-// and connections over it will time out. If no device is left, fail ends all connections at
-// once. fail also closes the device: frames that it still holds are not received any more,
-// and its descriptor would wake the sleeper for ever.
+// fail records and logs that a device has failed. The host does not use the device again, and
+// connections over it will time out. If no device is left, fail aborts all connections. fail also
+// closes the device, because the host no longer receives its frames, so its descriptor would wake
+// the sleeper forever.
 func (e *engine) fail(i *link, err error) {
 	if i.failed != nil {
 		return
@@ -132,8 +148,8 @@ func (e *engine) fail(i *link, err error) {
 	e.net.Fail(i.id, err)
 	e.onOtherCores(func(c *engine) { c.fail(c.links.of(i.id), err) })
 	e.routeCache.InvalidateNeighbors()
-	if closing := i.dev.Close(); closing != nil {
-		e.cfg.Logger.Warn("failed device", "host", e.cfg.Name, "interface", i.name, "err", closing)
+	if closeErr := i.dev.Close(); closeErr != nil {
+		e.cfg.Logger.Warn("failed device", "host", e.cfg.Name, "interface", i.name, "err", closeErr)
 	}
 	if e.index == 0 {
 		e.cfg.Logger.Error("device failed", "host", e.cfg.Name, "interface", i.name, "err", err)
@@ -146,7 +162,7 @@ func (e *engine) fail(i *link, err error) {
 
 // admit checks a received packet against the host's limits. The bridge calls it for every
 // packet that is meant for gVisor. If it returns a reason, the bridge drops the packet and counts
-// it under that.
+// it under that reason.
 func (e *engine) admit(p *offload.Headers) (drop string) {
 	if p.Version == 0 {
 		return "" // ARP resolves next hops and needs none
@@ -155,7 +171,8 @@ func (e *engine) admit(p *offload.Headers) (drop string) {
 		return dropClosed // replies would keep the devices busy, and Close waits until they are idle
 	}
 	e.endpoints.Arriving(p)
-	isSYN := p.Proto == uint8(header.TCPProtocolNumber) && header.TCPFlags(p.TCPFlags)&(header.TCPFlagSyn|header.TCPFlagAck) == header.TCPFlagSyn
+	flags := header.TCPFlags(p.TCPFlags) & (header.TCPFlagSyn | header.TCPFlagAck)
+	isSYN := p.Proto == uint8(header.TCPProtocolNumber) && flags == header.TCPFlagSyn
 	if isSYN && !p.Fragment && !e.mayOpen(p.Src) && !e.net.IsForwarded(p.Dst) {
 		return dropConnections
 	}
@@ -174,7 +191,7 @@ func (e *engine) countDrop(nic tcpip.NICID, reason string) {
 	}
 }
 
-// isDiscovery reports whether p is a message of RFC 4861.
+// isDiscovery reports whether p is a neighbour discovery message (RFC 4861).
 func isDiscovery(p *offload.Headers) bool {
 	return p.Version == 6 && p.Proto == uint8(header.ICMPv6ProtocolNumber) && !p.Fragment &&
 		p.ICMPType >= uint8(header.ICMPv6RouterSolicit) && p.ICMPType <= uint8(header.ICMPv6RedirectMsg)
@@ -189,12 +206,27 @@ const (
 
 // stats returns the statistics of an interface, without its neighbours. The caller holds the turn.
 func (l *link) stats(conf netconf.Stats) InterfaceStats {
-	info, st := l.dev.Info(), hal.StatsOf(l.dev)
+	info := l.dev.Info()
+	st := hal.StatsOf(l.dev)
 	s := InterfaceStats{
-		Name: l.name, Addrs: conf.Addrs, Driver: info.Driver, Mode: info.Mode, MAC: info.MAC.String(),
-		MTU: int(l.bridge.MTU()), Link: info.Link.String(), Guests: info.Guests,
-		RxPackets: st.RxPackets, RxBytes: st.RxBytes, TxPackets: st.TxPackets, TxBytes: st.TxBytes, RxBlank: st.RxBlank,
-		Drops: l.bridge.Drops(), Backlog: l.bridge.Backlog(), Faults: faultsOf(l.dev), Peers: st.Peers, DHCP: (*DHCPStats)(conf.DHCP),
+		Name:      l.name,
+		Addrs:     conf.Addrs,
+		Driver:    info.Driver,
+		Mode:      info.Mode,
+		MAC:       info.MAC.String(),
+		MTU:       int(l.bridge.MTU()),
+		Link:      info.Link.String(),
+		Guests:    info.Guests,
+		RxPackets: st.RxPackets,
+		RxBytes:   st.RxBytes,
+		TxPackets: st.TxPackets,
+		TxBytes:   st.TxBytes,
+		RxBlank:   st.RxBlank,
+		Drops:     l.bridge.Drops(),
+		Backlog:   l.bridge.Backlog(),
+		Faults:    faultsOf(l.dev),
+		Peers:     st.Peers,
+		DHCP:      (*DHCPStats)(conf.DHCP),
 	}
 	for reason, n := range st.Drops {
 		s.Drops[reason] += n

@@ -22,9 +22,16 @@ import (
 func (e *engine) newNetwork() (err error) {
 	cfg := &e.cfg
 	c := netconf.Config{
-		Name: cfg.Name, Log: cfg.Logger, Clock: e.clock, IP: &e.ip, MaxNeighbors: cfg.Limits.Neighbors,
-		Forward: cfg.Forward, Foreign: cfg.Foreign, NoAddressCheck: cfg.NoAddressCheck, Simulated: cfg.Sim != nil,
-		Routes: convertAll(cfg.Routes, func(r Route) netconf.Route { return netconf.Route(r) }),
+		Name:           cfg.Name,
+		Log:            cfg.Logger,
+		Clock:          e.clock,
+		IP:             &e.ip,
+		MaxNeighbors:   cfg.Limits.Neighbors,
+		Forward:        cfg.Forward,
+		Foreign:        cfg.Foreign,
+		NoAddressCheck: cfg.NoAddressCheck,
+		Simulated:      cfg.Sim != nil,
+		Routes:         convertAll(cfg.Routes, func(r Route) netconf.Route { return netconf.Route(r) }),
 	}
 	if cfg.Name != defaultName {
 		c.DHCPHostName = cfg.Name
@@ -34,17 +41,23 @@ func (e *engine) newNetwork() (err error) {
 	}
 	for _, i := range cfg.Interfaces {
 		c.Interfaces = append(c.Interfaces, netconf.Interface{
-			Name: i.Name, Device: i.Device, Addrs: i.Addrs, DHCP: i.DHCP, SLAAC: i.SLAAC, MTU: i.MTU,
+			Name:      i.Name,
+			Device:    i.Device,
+			Addrs:     i.Addrs,
+			DHCP:      i.DHCP,
+			SLAAC:     i.SLAAC,
+			MTU:       i.MTU,
 			Neighbors: convertAll(i.Neighbors, func(n Neighbor) netconf.StaticNeighbor { return netconf.StaticNeighbor(n) }),
 		})
 	}
-	if e.net, err = netconf.New(c, netEvents{e}); err != nil {
+	e.net, err = netconf.New(c, netEvents{e})
+	if err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	return nil
 }
 
-// convertAll converts each element of a list. The result is nil only if the list is.
+// convertAll converts each element of a list. It returns nil only for a nil list.
 func convertAll[From, To any](list []From, convert func(From) To) []To {
 	if list == nil {
 		return nil
@@ -61,7 +74,8 @@ func (e *engine) startNetwork() (err error) {
 	cfg := &e.cfg
 	links := make([]netconf.Link, len(cfg.Interfaces))
 	for n, i := range cfg.Interfaces {
-		if links[n], err = e.addLink(i); err != nil {
+		links[n], err = e.addLink(i)
+		if err != nil {
 			return fmt.Errorf("interface %s: %w", i.Name, err)
 		}
 	}
@@ -79,7 +93,8 @@ func (v netEvents) NeighborChanged(newMAC bool) {
 	if !v.e.mode.bypassesIP { // no header is cached, and the caller may be a goroutine of gVisor
 		return
 	}
-	if v.e.routeCache.InvalidateNeighbors(); newMAC {
+	v.e.routeCache.InvalidateNeighbors()
+	if newMAC {
 		v.e.flows.Invalidate()
 	}
 }
@@ -97,8 +112,9 @@ func (v netEvents) Share(s *netconf.State) {
 	})
 }
 
-// reconfigure applies the changes of addresses, routes and leases, and invalidates what the core has derived from the old
-// configuration. It is called within the turn, with no lock of gVisor held.
+// reconfigure applies the changes of addresses, routes and leases, and invalidates what the core
+// has derived from the old configuration. It is called within the turn, with no lock of gVisor
+// held.
 func (e *engine) reconfigure() {
 	mtuShrank := e.net.Apply()
 	e.routeCache.Clear()
@@ -116,15 +132,17 @@ func (e *engine) reconfigure() {
 	}
 }
 
-// abortConnections ends the TCP connections of an address that belongs to a network which the host has left. They
-// could only time out, and a client would wait that long before it connects again.
+// abortConnections aborts the TCP connections of a local address whose network the host has left.
+// They could only time out, and a client would wait for that timeout before it reconnects.
 func (e *engine) abortConnections(local netip.Addr) {
 	if e.index == 0 {
 		e.onOtherCores(func(c *engine) { c.abortConnections(local) })
 	}
 	err := fmt.Errorf("%w: the host has moved to a network where it does not have the address %v", syscall.ECONNABORTED, local)
 	e.sockets.open.Walk().InTurns(e.clock, func(s *socket) {
-		if c := &s.conn; (c.connected || c.dialed) && s.failure == nil && gv.IP(c.stream.LocalAddress().Addr) == local {
+		c := &s.conn
+		isLive := (c.connected || c.dialed) && s.failure == nil
+		if isLive && gv.IP(c.stream.LocalAddress().Addr) == local {
 			s.abort(err)
 		}
 	}, nil)
@@ -137,7 +155,9 @@ func (e *engine) abortConnections(local netip.Addr) {
 // error wraps that of ctx and lists what is missing and why.
 func (h *Host) Ready(ctx context.Context) error {
 	if len(h.all) > 1 {
-		defer h.own.loop.Do(func() {}) // the turn that has found the host ready gives the addresses to the other cores
+		// Wait for the end of the turn that has found the host ready, because that turn passes the
+		// addresses to the other cores.
+		defer h.own.loop.Do(func() {})
 	}
 	select {
 	case <-h.own.net.Ready(): // checked first: if ctx has ended, Ready returns the present state
@@ -152,7 +172,8 @@ func (h *Host) Ready(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	var missing []string
-	if h.own.loop.Do(func() { missing = h.own.net.Pending() }); missing == nil {
+	h.own.loop.Do(func() { missing = h.own.net.Pending() })
+	if missing == nil {
 		return ctx.Err()
 	}
 	return fmt.Errorf("%s: %w", strings.Join(missing, "; "), ctx.Err())
@@ -164,7 +185,7 @@ func (h *Host) Ready(ctx context.Context) error {
 type Lease struct {
 	// Interface is the name of the interface.
 	Interface string
-	// Server is the DHCP server. Invalid: the configuration is from routers.
+	// Server is the DHCP server. It is invalid if the configuration is from routers.
 	Server netip.Addr
 	// Addrs are the addresses that the host has now, each with the prefix
 	// length of its link. DHCP assigns one.
@@ -176,8 +197,8 @@ type Lease struct {
 	DNS []netip.Addr
 	// Domains are the search domains, in this order.
 	Domains []string
-	// MTU is the longest IP packet of the link, in bytes. Zero: the network gives none,
-	// or routers advertise one that is below 1280 or above the interface's.
+	// MTU is the longest IP packet of the link, in bytes. It is zero if the network announces none,
+	// or if routers advertise one that is below 1280 or above the interface's.
 	MTU int
 
 	// Obtained, Renews and Expires are times of a DHCP lease on the host's
@@ -203,7 +224,7 @@ func (h *Host) Leases() ([]Lease, <-chan struct{}) {
 	return convertAll(list, func(l netconf.Lease) Lease { return Lease(l) }), changed
 }
 
-// DHCPStats are those of an interface's DHCP client.
+// DHCPStats are the statistics of an interface's DHCP client.
 type DHCPStats struct {
 	// State is a state of RFC 2131, section 4.4, in lower case, or "checking" or "stopped".
 	State string `json:"state"`
@@ -218,9 +239,10 @@ type DHCPStats struct {
 	Unsent   uint64            `json:"unsent"`
 }
 
-// RefusePings makes the host answer each echo request that is addressed to another host with the ICMP error "administratively
-// prohibited" (RFC 1812, section 5.2.7.1; RFC 4443, section 3.1). Otherwise a host that intercepts connections drops such
-// requests silently. report is called for each request within the host's turn, so it must neither block nor call the host.
+// RefusePings makes the host answer each echo request that is addressed to another host with the
+// ICMP error "administratively prohibited" (RFC 1812, section 5.2.7.1; RFC 4443, section 3.1).
+// Otherwise a host that intercepts connections drops such requests silently. report is called for
+// each request within the host's turn, so it must neither block nor call the host.
 //
 // RefusePings fails if the host is closed, or cannot intercept: see [api.LibOS.Intercept].
 func (h *Host) RefusePings(report func(from, to netip.Addr)) (err error) {
@@ -228,7 +250,10 @@ func (h *Host) RefusePings(report func(from, to netip.Addr)) (err error) {
 		e.do(func() {
 			if e.closed {
 				err = net.ErrClosed
-			} else if err = e.beginIntercepting(); err == nil {
+				return
+			}
+			err = e.beginIntercepting()
+			if err == nil {
 				e.intercepts.Transit().RefusedPing = report
 			}
 		})
@@ -239,14 +264,18 @@ func (h *Host) RefusePings(report func(from, to netip.Addr)) (err error) {
 	return nil
 }
 
-// Advertise makes the host the IPv6 router and name server of its first interface's link, until stop is called. It advertises
-// the MTU and the configured prefixes of 64 bits, from which other hosts take addresses: at once, every 200 seconds, and
-// to each host that solicits. It neither forwards packets nor answers queries; package gateway does, and calls it.
+// Advertise makes the host the IPv6 router and name server of its first interface's link, until
+// stop is called. The host advertises the MTU and its configured /64 prefixes, from which other
+// hosts form their addresses. It does so immediately, every 200 seconds, and in response to each
+// solicitation. Advertise neither forwards packets nor answers DNS queries. Package gateway does
+// both, and calls Advertise.
 //
-// Advertise fails without such a prefix, if the host advertises already, or if it is closed.
+// Advertise fails if the interface has no /64 prefix, if the host is already advertising, or if the
+// host is closed.
 func (h *Host) Advertise() (stop func(), err error) {
 	var end func()
-	if h.own.do(func() { end, err = h.own.net.Advertise() }); err != nil {
+	h.own.do(func() { end, err = h.own.net.Advertise() })
+	if err != nil {
 		return nil, err
 	}
 	return sync.OnceFunc(func() { h.own.do(end) }), nil

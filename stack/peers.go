@@ -12,45 +12,51 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// peers counts the connections that each peer has opened, until their endpoints have ended or only
-// wait for a timer: a closed socket holds its data until the peer has acknowledged it. The struct
-// is used under the lock of the turn only.
+// peers counts the connections that each peer has opened. A connection counts even after its socket
+// is closed, because it holds its data until the peer has acknowledged it. It stops counting when
+// it has ended or only waits for a timer. peers is used only under the lock of the turn.
 //
-// A connection counts from the end of its handshake, and an intercepted one from its SYN. gVisor
-// does not report the end of a handshake, so its connections count from their accept.
+// A connection counts from the end of its handshake, and an intercepted connection from its SYN.
+// gVisor does not report the end of a handshake, so its connections count from their accept.
 type peers struct {
 	clock  *timers.Clock
-	counts *limit.Peers // of all cores
-	// closing has the closed TCP sockets whose connections are not over, including those that this host opened. A flow
-	// leaves it when it is over. gVisor does not report that moment, so its endpoints leave it in a sweep.
+	counts *limit.Peers // shared by all cores
+	// closing lists the closed TCP sockets whose connections are not over, including dialed ones. A
+	// flow is removed as soon as it is over. gVisor does not report that moment, so its endpoints
+	// are removed by a sweep.
 	closing   ilist.List[socket]
-	endpoints int   // how many of these are gVisor's
-	swept     int   // endpoints after the last sweep
-	sweeping  bool  // a sweep is under way
-	sweepAt   int64 // when a refused SYN may begin another
-	reclaimAt int64 // when one may begin to reclaim connections again
+	endpoints int   // how many sockets in closing use gVisor's TCP
+	swept     int   // the value of endpoints after the last sweep
+	sweeping  bool  // a sweep is in progress
+	sweepAt   int64 // the earliest time at which a refused SYN may start another sweep
+	reclaimAt int64 // the earliest time at which reclaimConns runs again
 }
 
-// sweepInterval bounds the work that a flood of refused SYNs makes.
+// sweepInterval is the minimum time between the sweeps that refused SYNs start. It limits the work
+// that a SYN flood causes.
 const sweepInterval = time.Millisecond
 
-// addClosing adds a socket that was closed. It sweeps whenever the number of endpoints has doubled, so each socket is
-// checked a constant number of times on average.
+// addClosing adds a socket that was closed. It sweeps whenever the number of endpoints has doubled,
+// so each socket is checked a constant number of times on average.
 func (p *peers) addClosing(s *socket) {
-	if p.closing.Add(&s.listed, s); s.conn.swept {
+	p.closing.Add(&s.listed, s)
+	if s.conn.swept {
 		p.endpoints++
 	}
-	if p.removeIfOver(s); p.endpoints > 2*p.swept+64 {
+	p.removeIfOver(s)
+	if p.endpoints > 2*p.swept+64 {
 		p.sweep()
 	}
 }
 
-// removeIfOver stops counting a closed socket if its connection has ended, or only waits for a timer.
+// removeIfOver stops counting a closed socket if its connection has ended, or only waits for a
+// timer.
 func (p *peers) removeIfOver(s *socket) {
 	if !s.closed || !s.listed.IsListed() || !gv.IsOver(s.conn.state()) {
 		return
 	}
-	if p.closing.Remove(&s.listed); s.conn.swept {
+	p.closing.Remove(&s.listed)
+	if s.conn.swept {
 		p.endpoints--
 	}
 	if s.conn.countedPeer.IsValid() {
@@ -64,10 +70,13 @@ func (p *peers) sweep() {
 		return
 	}
 	p.sweeping = true
-	p.closing.Walk().InTurns(p.clock, p.removeIfOver, func() { p.sweeping, p.swept = false, p.endpoints })
+	p.closing.Walk().InTurns(p.clock, p.removeIfOver, func() {
+		p.sweeping = false
+		p.swept = p.endpoints
+	})
 }
 
-// sweepSteps starts a sweep whose steps the caller takes.
+// sweepSteps starts a sweep that the caller advances by calling step.
 func (p *peers) sweepSteps() (step func() (ended bool)) {
 	if p.endpoints == 0 {
 		return func() bool { return true }
@@ -75,15 +84,16 @@ func (p *peers) sweepSteps() (step func() (ended bool)) {
 	return p.closing.Steps(p.removeIfOver)
 }
 
-// reclaim is called at a limit. It resets the connection of a closed socket if its peer has vanished or has stopped reading.
+// reclaim resets the connection of a closed socket if its peer has vanished or has stopped reading.
+// It is called when the host is at a limit.
 func reclaim(s *socket) {
 	if s.closed && s.conn.linger.op == nil {
 		s.conn.stream.Reclaim()
 	}
 }
 
-// reclaimConns makes all cores call reclaim for their closed sockets, at most once a second. A peer whose SYN was refused
-// finds room when it retransmits.
+// reclaimConns makes all cores call reclaim for their closed sockets, at most once a second. A peer
+// whose SYN was refused finds room when it retransmits.
 func (e *engine) reclaimConns() {
 	now := e.clock.Present()
 	if now < e.peers.reclaimAt {
@@ -108,18 +118,23 @@ func (e *engine) mayOpen(a netip.Addr) bool {
 // admitConn counts a new connection of a peer. At a limit it returns false, and the caller drops
 // the segment. The connections of the host to itself are counted, but are never refused.
 func (e *engine) admitConn(a netip.Addr) bool {
-	if e.hostHasRoom() && e.tryCount(a) {
-		return true
+	if e.hostHasRoom() {
+		if e.tryCount(a) {
+			return true
+		}
 	}
 	if e.isOwnAddress(gv.Address(a)) {
 		e.peers.counts.Add(limit.PeerOf(a))
 		return true
 	}
-	return e.mayOpen(a) && e.tryCount(a) // mayOpen stops counting the connections that are over
+	if !e.mayOpen(a) { // mayOpen also stops counting the connections that are over
+		return false
+	}
+	return e.tryCount(a)
 }
 
-// admitAccepted is admitConn for a connection that gVisor has established already. It runs nothing
-// on other cores, because its caller may hold the lock of a shared listener.
+// admitAccepted is like admitConn, for a connection that gVisor has already established. It runs
+// nothing on other cores, because its caller may hold the lock of a shared listener.
 func (e *engine) admitAccepted(a netip.Addr) bool {
 	if e.tryCount(a) {
 		return true
@@ -168,7 +183,7 @@ func (e *engine) peerHasRoom(a netip.Addr) bool {
 		return false
 	}
 	e.peers.sweep()
-	e.onOtherCores(func(c *engine) { c.peers.sweep() }) // a core that is busy does that before the peer tries again
+	e.onOtherCores(func(c *engine) { c.peers.sweep() }) // a busy core sweeps before the peer retransmits
 	if fits() {
 		return true
 	}
@@ -179,7 +194,8 @@ func (e *engine) peerHasRoom(a netip.Addr) bool {
 	return false
 }
 
-// hostHasRoom reports whether the host is below Limits.Conns, with the connections that it has dialed.
+// hostHasRoom reports whether the host is below Limits.Conns, counting the connections that it has
+// dialed too.
 func (e *engine) hostHasRoom() bool {
 	open := int(e.peers.counts.Requests.Load())
 	for _, c := range e.all {

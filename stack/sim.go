@@ -8,8 +8,8 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 )
 
-// Sim is the time and randomness of a simulated host. Such a host has no goroutine:
-// the simulation calls Drive.
+// Sim supplies the time and randomness of a simulated host. Such a host has no goroutines. The
+// simulation runs it by calling Drive.
 type Sim struct {
 	Now  func() time.Time // called by each goroutine that calls the host
 	Seed uint64
@@ -26,18 +26,23 @@ func (h *Host) Drive() (next time.Time, ok bool) {
 	return h.DriveOps()
 }
 
-// DriveOps is Drive for the case that no frame has arrived since the last call. If the only work was an op it runs no
-// turn, because [Host.Submit] has executed the op.
+// DriveOps is like Drive, but assumes that no frame has arrived since the last call. If the only
+// work was an op, it runs no turn, because [Host.Submit] has already executed the op.
 func (h *Host) DriveOps() (next time.Time, ok bool) {
-	for again := true; again; { // one core may make work for another
-		again, next, ok = false, time.Time{}, false
+	for again := true; again; { // one core may create work for another
+		again = false
+		next = time.Time{}
+		ok = false
 		for _, e := range h.all {
 			ran, closed := e.loop.RunUntilIdle()
 			if closed {
 				return time.Time{}, false
 			}
-			again = again || ran && len(h.all) > 1
-			if ns := e.clock.Next(); ns != timers.Never && (!ok || e.clock.Time(ns).Before(next)) {
+			if ran && len(h.all) > 1 {
+				again = true
+			}
+			ns := e.clock.Next()
+			if ns != timers.Never && (!ok || e.clock.Time(ns).Before(next)) {
 				next, ok = e.clock.Time(ns), true
 			}
 		}

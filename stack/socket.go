@@ -18,27 +18,28 @@ import (
 	"gvisor.dev/gvisor/pkg/waiter"
 )
 
-// A socket is the handle that the program has. It holds what all sockets have in common, above all the ops that wait, and its
-// kind does the rest. It is used under the lock of the turn only, except for queued.
+// A socket is the program's handle. It holds what all sockets have in common, mainly the waiting
+// ops, and leaves the rest to its kind. Except for queued, it is used only under the lock of the
+// turn.
 type socket struct {
-	// Each read and write of a flow uses these, and the first fields of conn.
+	// Every read and write of a flow uses these fields and the first fields of conn.
 	e       *engine
-	flow    *tcpflow.Flow // conn.stream, if that is a flow: reads and writes without an op skip the interface
-	failure error         // why the socket failed while it was open, such as that no device is left
+	flow    *tcpflow.Flow // conn.stream if that is a flow, so that direct reads and writes avoid the interface
+	failure error         // why the open socket failed, for example because no device is left
 	network api.Network
 	closed  bool
-	blocked bool // in engine.writers.blocked
-	queued  bool // in engine.ready; guarded by its lock
+	blocked bool // the socket is in engine.writers.blocked
+	queued  bool // the socket is in engine.ready, whose lock guards this field
 
-	// conn is the byte stream of a TCP socket, and its kind once it is connected. It is part of the socket to save each
-	// connection an allocation, and each read a cache miss.
+	// conn is the byte stream of a TCP socket, and its kind once it is connected. It is part of the
+	// socket to save each connection an allocation, and each read a cache miss.
 	conn connection
 
 	reads, writes, accepts, connects waitList
 
 	kind   kind
 	number uint64
-	listed ilist.Node[socket] // in socketTable.open, and after its close in peers.closing
+	listed ilist.Node[socket] // links the socket into socketTable.open, or into peers.closing once closed
 }
 
 // A kind is what a socket is at present:
@@ -48,13 +49,14 @@ type socket struct {
 //	             └─► interceptor  accept returns a request ─┬─► connection
 //	datagram ──────► interceptor                            └─► datagram
 type kind interface {
-	// execute completes an op, or adds it to the ops that wait.
+	// execute completes an op, or adds it to the waiting ops.
 	execute(*api.Op)
-	// serve executes the ops that wait, each list in order until an op has to wait again.
+	// serve executes the waiting ops, each list in order until an op has to wait again.
 	serve()
 	// reset aborts the endpoint or the connection.
 	reset(error)
-	// close calls socket.retire, and releases the endpoint. TCP still sends the bytes that it has accepted.
+	// close calls socket.retire, and releases the endpoint. TCP still sends the bytes that it has
+	// accepted.
 	close()
 	addresses() (local, peer netip.AddrPort)
 	// addStats fills in the queues and the state.
@@ -79,7 +81,8 @@ func (e *engine) newSocket(n api.Network) *socket {
 	return s
 }
 
-// newEndpointSocket returns an unconnected TCP socket or a datagram socket of an IP version. This decides on which TCP a socket is.
+// newEndpointSocket returns an unconnected TCP socket or a datagram socket for the given IP
+// version. This is where a TCP socket is assigned to Ringtail's TCP or to gVisor's.
 func (e *engine) newEndpointSocket(n api.Network, version tcpip.NetworkProtocolNumber) (*socket, error) {
 	if n.Stream() && e.mode.ownTCP {
 		s := e.newSocket(n)
@@ -101,7 +104,7 @@ func (e *engine) newEndpointSocket(n api.Network, version tcpip.NetworkProtocolN
 	return s, nil
 }
 
-// newEndpoint returns an endpoint of gVisor.
+// newEndpoint creates a gVisor endpoint and its wait queue.
 func (e *engine) newEndpoint(n api.Network, version tcpip.NetworkProtocolNumber) (tcpip.Endpoint, *waiter.Queue, error) {
 	transport := udp.ProtocolNumber
 	switch n {
@@ -130,7 +133,8 @@ func (e *engine) open(op *api.Op) {
 	if err == nil {
 		switch k := s.kind.(type) {
 		case *unconnected:
-			k.forAllCores, k.dialsTo = op.Mark == forAllCores && len(e.all) > 1, op.Addr
+			k.forAllCores = op.Mark == forAllCores && len(e.all) > 1
+			k.dialsTo = op.Addr
 			k.updateTable()
 		case *datagram:
 			k.sock.UseFastPaths()
@@ -166,23 +170,30 @@ func (s *socket) serve() {
 // wake makes the turn serve the socket. Any goroutine may call it, also under gVisor's locks.
 func (s *socket) wake() { s.e.ready.add(s) }
 
-// start tries an op at once if no other op of its list waits. If the op cannot be completed, it is added to the list.
+// start tries op immediately if l is empty. If the op does not complete, start appends it to l.
 func (s *socket) start(l *waitList, op *api.Op, try func(*api.Op) (done bool)) {
-	if l.Len() == 0 && try(op) {
-		op.Complete()
-		return
+	if l.Len() == 0 {
+		done := try(op)
+		if done {
+			op.Complete()
+			return
+		}
 	}
 	l.Push(op)
 }
 
 // progress tries the ops of a list in order and completes those that are done.
 func (s *socket) progress(l *waitList, try func(*api.Op) (done bool)) {
-	for op := l.Front(); op != nil && !s.closed && try(op); op = l.Front() {
+	for op := l.Front(); op != nil && !s.closed; op = l.Front() {
+		done := try(op)
+		if !done {
+			return
+		}
 		l.Pop().Complete()
 	}
 }
 
-// cancel ends an op of the socket that waits.
+// cancel completes a waiting op of the socket with cause.
 func (s *socket) cancel(t api.Ticket, cause error) {
 	if s.conn.cancel(t, cause) {
 		return
@@ -202,14 +213,14 @@ func (s *socket) lists() [5]*waitList {
 	return [...]*waitList{&s.connects, &s.accepts, &s.reads, &s.writes, &s.conn.afterFin}
 }
 
-// retire marks the socket as closed, and ends the ops that wait.
+// retire marks the socket as closed, and fails the waiting ops.
 func (s *socket) retire() {
 	s.closed = true
 	s.e.sockets.open.Remove(&s.listed)
 	s.end(net.ErrClosed)
 }
 
-// abort resets the socket. It ends the ops that wait, and all later ones except a close, with err.
+// abort resets the socket. The waiting ops, and all later ops except a close, fail with err.
 func (s *socket) abort(err error) {
 	s.kind.reset(err)
 	s.failure = err
@@ -217,7 +228,7 @@ func (s *socket) abort(err error) {
 	s.conn.checkLinger()
 }
 
-// end completes all ops that wait with err.
+// end completes all waiting ops with err.
 func (s *socket) end(err error) {
 	s.conn.writing = writing{}
 	s.conn.ackedWrites.fail(err)
@@ -227,10 +238,11 @@ func (s *socket) end(err error) {
 	}
 }
 
-// names puts the addresses of the socket into an op.
+// names stores the socket's local and peer addresses in op.
 func (s *socket) names(op *api.Op) { op.Local, op.Peer = s.kind.addresses() }
 
-// name translates an address of the socket. If there is none it returns the wildcard of the socket's family.
+// name converts an address of the socket from gVisor's type. An empty address becomes the wildcard
+// of the socket's family.
 func (s *socket) name(a tcpip.FullAddress) netip.AddrPort {
 	if ap := s.e.net.AddrPort(a); ap.Addr().IsValid() {
 		return ap
@@ -288,14 +300,15 @@ func isValid(o api.Option) bool {
 	return true
 }
 
-// awaitsBacklog reports whether a device is congested, so that no new send may start. The socket is then served when the
-// backlog is empty.
+// awaitsBacklog reports whether a device is congested, so that no new send may start. The socket is
+// then served when the backlog is empty.
 func (s *socket) awaitsBacklog() bool {
 	if !s.e.links.isCongested() {
 		return false
 	}
 	if w := &s.e.writers; !s.blocked {
-		s.blocked, w.blocked = true, append(w.blocked, s)
+		s.blocked = true
+		w.blocked = append(w.blocked, s)
 	}
 	return true
 }

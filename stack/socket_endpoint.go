@@ -14,15 +14,16 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/udp"
 )
 
-// An endpoint is gVisor's side of a socket that can be bound and connected: an unconnected TCP socket, or a datagram socket.
+// An endpoint is gVisor's side of a socket that can be bound and connected: an unconnected TCP
+// socket, or a datagram socket.
 type endpoint struct {
 	s  *socket
 	ep tcpip.Endpoint // may be nil on Ringtail's TCP: see unconnected
 
-	inUnconnected ilist.Node[socket] // see socketTable
+	inUnconnected ilist.Node[socket] // links the socket into socketTable.unconnected
 	reuseSet      bool               // the program has set api.ReuseAddr
-	loopback      bool               // it is bound to a loopback address
-	portIsIPv4    bool               // its port is reserved for IPv4 only, even if the socket is of both IP versions
+	loopback      bool               // the socket is bound to a loopback address
+	portIsIPv4    bool               // the port is reserved for IPv4 only, even if the socket is dual-stack
 }
 
 func (p *endpoint) localAddress() (local tcpip.FullAddress) {
@@ -46,14 +47,15 @@ func (p *endpoint) bindAddress(to netip.AddrPort) tcpip.FullAddress {
 	return at
 }
 
-// destination returns the destination for an address. The unspecified address means this host, as on Linux: the address that
-// the socket is bound to, or the loopback address.
+// destination resolves the unspecified address, which means this host, as on Linux. It becomes the
+// socket's bound address, or else the loopback address. Other addresses are returned unchanged.
 func (p *endpoint) destination(to netip.AddrPort) netip.AddrPort {
 	ip, port := to.Addr().Unmap(), to.Port()
 	if !ip.IsUnspecified() {
 		return to
 	}
-	if own := gv.IP(p.localAddress().Addr); own.IsValid() && !own.IsUnspecified() && own.Is4() == ip.Is4() {
+	own := gv.IP(p.localAddress().Addr)
+	if own.IsValid() && !own.IsUnspecified() && own.Is4() == ip.Is4() {
 		return netip.AddrPortFrom(own, port)
 	}
 	if ip.Is4() {
@@ -62,34 +64,41 @@ func (p *endpoint) destination(to netip.AddrPort) netip.AddrPort {
 	return netip.AddrPortFrom(netip.IPv6Loopback(), port)
 }
 
-// checkDestination returns ENETUNREACH if ip has an unknown zone. It does so too if the socket is bound to a loopback address
-// and ip is not the host's, because no packet leaves a host with such a source (RFC 1122, section 3.2.1.3).
+// checkDestination returns ENETUNREACH if ip has an unknown zone. It does so too if the socket is
+// bound to a loopback address and ip is not the host's, because no packet leaves a host with such a
+// source (RFC 1122, section 3.2.1.3).
 func (p *endpoint) checkDestination(ip netip.Addr) error {
 	e := p.s.e
 	if err := e.net.CheckZone(ip, syscall.ENETUNREACH); err != nil {
 		return err
 	}
-	if p.loopback && ip.IsValid() && !ip.Unmap().IsLoopback() && e.st.CheckLocalAddress(0, gv.Protocol(ip), gv.Address(ip)) == 0 {
+	leavesLoopback := p.loopback && ip.IsValid() && !ip.Unmap().IsLoopback()
+	if leavesLoopback && e.st.CheckLocalAddress(0, gv.Protocol(ip), gv.Address(ip)) == 0 {
 		return syscall.ENETUNREACH
 	}
 	return nil
 }
 
-// connectDatagrams connects a datagram endpoint. One of both IP versions that is bound to the wildcard keeps the wildcard, but
-// is for IPv4 only while its peer is an IPv4 address. gVisor releases the port only for the IP versions that the endpoint has
-// when it is closed, so the reservation has to follow (docs/internals/upstream.md, "A connect leaks a wildcard port").
+// connectDatagrams connects a datagram endpoint. A dual-stack endpoint that is bound to the
+// wildcard keeps the wildcard, but is IPv4-only while its peer is an IPv4 address. On close, gVisor
+// releases the port only for the IP versions that the endpoint has at that time, so
+// connectDatagrams updates the reservation to match (docs/internals/upstream.md, "A connect leaks a
+// wildcard port").
 func (p *endpoint) connectDatagrams(to tcpip.FullAddress) tcpip.Error {
 	port := p.localAddress().Port
-	isDualStack := port != 0 && p.s.network == api.UDP && p.ep.Info().(*stack.TransportEndpointInfo).ID.LocalAddress.Len() == 0
+	isDualStack := port != 0 && p.s.network == api.UDP &&
+		p.ep.Info().(*stack.TransportEndpointInfo).ID.LocalAddress.Len() == 0
 	err := p.ep.Connect(to)
-	if is4 := gv.IP(to.Addr).Is4(); isDualStack && err == nil && is4 != p.portIsIPv4 {
+	is4 := gv.IP(to.Addr).Is4()
+	if isDualStack && err == nil && is4 != p.portIsIPv4 {
 		r := ports.Reservation{
 			Networks:  []tcpip.NetworkProtocolNumber{ipv6.ProtocolNumber},
 			Transport: udp.ProtocolNumber,
 			Port:      port,
 			Flags:     ports.Flags{MostRecent: p.ep.SocketOptions().GetReuseAddress()},
 		}
-		if p.portIsIPv4 = is4; is4 {
+		p.portIsIPv4 = is4
+		if is4 {
 			p.s.e.st.ReleasePort(r)
 		} else {
 			p.s.e.st.ReserveTuple(r)

@@ -19,7 +19,7 @@ import (
 // interceptor is the kind of a socket with api.InterceptConfig. Its accepts return requests.
 type interceptor struct {
 	s        *socket
-	base     kind // a listener or a datagram socket, which has the endpoint and the options
+	base     kind // a listener or a datagram socket, which holds the endpoint and the options
 	requests *intercept.Listener
 }
 
@@ -36,7 +36,8 @@ func (u *unconnected) intercept(cfg api.InterceptConfig) error {
 	if err != nil {
 		return err
 	}
-	if l.take = in.takeRequest; u.own != nil {
+	l.take = in.takeRequest
+	if u.own != nil {
 		u.own.Listen(nil, 0, u)
 	}
 	return nil
@@ -51,22 +52,24 @@ func (p *endpoint) beginIntercept(cfg api.InterceptConfig, base kind) (*intercep
 	if err != nil {
 		return nil, err
 	}
-	in := &interceptor{s, base, requests}
+	in := &interceptor{s: s, base: base, requests: requests}
 	s.kind = in
 	return in, nil
 }
 
 func (in *interceptor) execute(op *api.Op) {
-	_, again := op.Opt.(api.InterceptConfig)
+	_, isConfig := op.Opt.(api.InterceptConfig)
 	opened, isOpen := op.Opt.(conversation)
-	switch s := in.s; {
-	case op.Kind == api.KindOption && again:
+	s := in.s
+	switch {
+	case op.Kind == api.KindOption && isConfig:
 		finish(op, syscall.EINVAL)
 	case op.Kind == api.KindAccept && isOpen:
 		finish(op, in.open(op, opened))
 	case op.Kind == api.KindAccept && !s.network.Stream():
 		s.start(&s.accepts, op, in.takeRequest)
-	case op.Kind == api.KindAccept, op.Kind == api.KindClose, op.Kind == api.KindName, op.Kind == api.KindOption, op.Kind == api.KindQuery:
+	case op.Kind == api.KindAccept, op.Kind == api.KindClose, op.Kind == api.KindName,
+		op.Kind == api.KindOption, op.Kind == api.KindQuery:
 		in.base.execute(op)
 	default:
 		finish(op, syscall.ENOTCONN)
@@ -107,19 +110,20 @@ type conversation interface {
 	Conversation() (source, destination netip.AddrPort)
 }
 
-// open executes an api.KindAccept that makes its own request.
+// open executes an api.KindAccept that creates its own request instead of waiting for a peer.
 func (in *interceptor) open(op *api.Op, c conversation) error {
 	next, err := in.requests.Open(c.Conversation())
 	if err != nil {
 		return err
 	}
-	if err = in.returnRequest(op, next); err != nil {
+	err = in.returnRequest(op, next)
+	if err != nil {
 		next.End(nil)
 	}
 	return err
 }
 
-// returnRequest makes the socket of a request the result of an accept.
+// returnRequest creates a socket for next, and stores it in op as the result of the accept.
 func (in *interceptor) returnRequest(op *api.Op, next *intercept.Request) error {
 	e := in.s.e
 	local, peer := next.Addresses()
@@ -127,18 +131,29 @@ func (in *interceptor) returnRequest(op *api.Op, next *intercept.Request) error 
 	if err != nil {
 		return err
 	}
-	r := &request{s: s, base: s.kind, from: in.s.listener(), request: next, local: e.net.AddrPort(local), peer: e.net.AddrPort(peer)}
+	r := &request{
+		s:       s,
+		base:    s.kind,
+		from:    in.s.listener(),
+		request: next,
+		local:   e.net.AddrPort(local),
+		peer:    e.net.AddrPort(peer),
+	}
 	next.Take(r)
-	s.kind, op.NewSock, op.Local, op.Peer = r, s, r.local, r.peer
+	s.kind = r
+	op.NewSock = s
+	op.Local = r.local
+	op.Peer = r.peer
 	return nil
 }
 
-// request is the kind of a socket that an interceptor has returned. It has no connection yet. Connect accepts the request
-// and Close refuses it, so transports and simulations need no new op.
+// request is the kind of a socket that an interceptor has returned, and that has no connection yet.
+// Connect accepts the request and Close refuses it, so transports and simulations need no
+// additional kind of op.
 type request struct {
 	s           *socket
-	base        kind      // its kind if the request fails
-	from        *listener // of the interceptor; nil for UDP
+	base        kind      // the socket's kind if the request fails
+	from        *listener // the interceptor's listener; nil for UDP
 	request     *intercept.Request
 	local, peer netip.AddrPort
 }
@@ -166,14 +181,16 @@ func (r *request) execute(op *api.Op) {
 	}
 }
 
-// serve ends the request if its handshake on Ringtail's TCP has failed. Its ops end with the request.
+// serve ends the request if its handshake on Ringtail's TCP has failed. Its ops end with the
+// request.
 func (r *request) serve() {
 	if own := r.own(); own != nil && own.State() == tcp.StateError {
 		r.request.End(syscall.ECONNRESET)
 	}
 }
 
-// own returns the endpoint that makes the handshake, or nil if the request is not for Ringtail's TCP.
+// own returns the endpoint that performs the handshake, or nil if the request does not use
+// Ringtail's TCP.
 func (r *request) own() *tcpflow.Endpoint {
 	own, _ := r.s.conn.stream.(*tcpflow.Endpoint)
 	return own
@@ -221,7 +238,8 @@ func (r *request) close() {
 func (r *request) addresses() (local, peer netip.AddrPort) { return r.local, r.peer }
 
 func (r *request) addStats(c *ConnStats) {
-	if r.base.addStats(c); r.from != nil {
+	r.base.addStats(c)
+	if r.from != nil {
 		c.State = tcp.StateSynRecv.String()
 	}
 }
@@ -260,7 +278,8 @@ func (r *request) Failed(cause error) {
 	if own := r.own(); own != nil {
 		own.Reset(cause)
 	}
-	s.kind, s.failure = r.base, cause
+	s.kind = r.base
+	s.failure = cause
 	s.end(cause)
 	s.e.sockets.open.Remove(&s.listed) // the program may never close it
 }

@@ -14,10 +14,12 @@ import (
 	"gvisor.dev/gvisor/pkg/waiter"
 )
 
-// listener is the kind of a TCP socket that listens. It keeps its options and its address as an unconnected socket does.
+// listener is the kind of a listening TCP socket. It keeps its options and its address in the
+// embedded unconnected.
 type listener struct {
 	*unconnected
-	// take executes an accept, and returns false if nothing waits to be accepted. An interceptor replaces it.
+	// take executes an accept, and returns false if nothing waits to be accepted. An interceptor
+	// replaces it.
 	take func(*api.Op) (done bool)
 }
 
@@ -95,6 +97,7 @@ func (l *listener) close() {
 	}
 }
 
+// takeConnection executes api.KindAccept. It returns false if no connection is waiting.
 func (l *listener) takeConnection(op *api.Op) (done bool) {
 	var s *socket
 	var peer tcpip.FullAddress
@@ -108,13 +111,16 @@ func (l *listener) takeConnection(op *api.Op) (done bool) {
 		if _, waits := err.(*tcpip.ErrWouldBlock); waits {
 			return false
 		}
-		if op.Err = gv.Errno(err); err != nil {
+		op.Err = gv.Errno(err)
+		if err != nil {
 			return true
 		}
 		s = e.newSocket(l.s.network)
 		l.passEndpoint(&s.conn, ep, wq, gv.IP(peer.Addr))
 	}
-	op.NewSock, op.Local, op.Peer = s, s.name(s.conn.stream.LocalAddress()), e.net.AddrPort(peer)
+	op.NewSock = s
+	op.Local = s.name(s.conn.stream.LocalAddress())
+	op.Peer = e.net.AddrPort(peer)
 	return true
 }
 
@@ -130,9 +136,14 @@ func (l *listener) acceptFlow() *tcpflow.Flow {
 func (l *listener) acceptEndpoint(peer *tcpip.FullAddress) (tcpip.Endpoint, *waiter.Queue, tcpip.Error) {
 	e := l.s.e
 	for {
-		ep, wq, err := l.ep.Accept(peer) // if the peer has reset the connection since, only Accept returns its address
-		if err != nil || e.admitAccepted(gv.IP(peer.Addr)) {
-			return ep, wq, err
+		// If the peer has already reset the connection, only Accept still returns its address.
+		ep, wq, err := l.ep.Accept(peer)
+		if err != nil {
+			return nil, nil, err
+		}
+		admitted := e.admitAccepted(gv.IP(peer.Addr))
+		if admitted {
+			return ep, wq, nil
 		}
 		e.countDrop(peer.NIC, dropConnections)
 		ep.Abort()
@@ -156,8 +167,9 @@ func (l *listener) passEndpoint(c *connection, ep tcpip.Endpoint, wq *waiter.Que
 	c.begin(conn)
 }
 
-// markAccepted makes c responsible for a connection that its peer's count includes already, and
-// gives c the one option that no stream has.
+// markAccepted makes c responsible for uncounting its connection, which is already counted for the
+// peer. It also copies the listener's api.PushCompletion, the only option that the stream does not
+// hold.
 func (l *listener) markAccepted(c *connection, peer netip.Addr) {
 	c.countedPeer = limit.PeerOf(peer)
 	if l.s.conn.ackedWrites != nil {

@@ -8,25 +8,27 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/loop"
 )
 
-// A sharedListener is a listener or an interceptor of TCP that has a copy on each other core. Its accepts wait in one
-// list, and the sockets that may have a connection take them in turns. If a core has no copy, because the port is not
-// reusable or the copy is not made yet, its SYNs are passed to the others.
+// A sharedListener is a TCP listener or interceptor that has a copy on every other core. Its
+// accepts wait in a single list, and the sockets that may have a connection serve them round-robin.
+// A core lacks a copy if the port is not reusable or the copy is not created yet. That core passes
+// its SYNs to the other cores.
 type sharedListener struct {
-	original *socket   // the program's
-	copies   []*socket // by core; each core uses its own, within its turn
+	original *socket   // the program's socket
+	copies   []*socket // indexed by core; each core uses only its own entry, within its turn
 
-	// The lock socketTable.accepting of the original's core guards these.
+	// The lock socketTable.accepting of the original's core guards these fields.
 	accepts waitList
-	ready   []*listener // may have a connection; the first one takes the next accept
+	ready   []*listener // the listeners that may have a connection; the first serves the next accept
 }
 
 func (l *sharedListener) lock()   { l.original.e.sockets.accepting.Lock() }
 func (l *sharedListener) unlock() { l.original.e.sockets.accepting.Unlock() }
 
-// isCopy reports whether the socket is one that the program does not have.
+// isCopy reports whether the socket is a copy of a shared listener, which the program never sees.
 func (u *unconnected) isCopy() bool { return u.shared != nil && u.shared.original != u.s }
 
-// finishAndShare completes a listen or an option. If the socket is one for all cores, its copies do the same.
+// finishAndShare completes a listen or an option. If the op succeeded on a socket for all cores, it
+// is repeated on the copies.
 func (u *unconnected) finishAndShare(op *api.Op, err error) {
 	if err == nil && u.forAllCores {
 		u.share(op.Request)
@@ -34,10 +36,13 @@ func (u *unconnected) finishAndShare(op *api.Op, err error) {
 	finish(op, err)
 }
 
+// share repeats r on the socket's copies. If the socket has just begun to listen, share creates the
+// copies.
 func (u *unconnected) share(r api.Request) {
 	s := u.s
 	if r.Kind == api.KindOption {
-		u.options = append(slices.DeleteFunc(u.options, func(o api.Option) bool { return reflect.TypeOf(o) == reflect.TypeOf(r.Opt) }), r.Opt)
+		isReplaced := func(o api.Option) bool { return reflect.TypeOf(o) == reflect.TypeOf(r.Opt) }
+		u.options = append(slices.DeleteFunc(u.options, isReplaced), r.Opt)
 	}
 	if l := u.shared; l != nil {
 		s.e.onOtherCores(func(e *engine) { executeNow(e, l.copies[e.index], r) })
@@ -47,7 +52,8 @@ func (u *unconnected) share(r api.Request) {
 		return
 	}
 	l := &sharedListener{original: s, copies: make([]*socket, len(s.e.all))}
-	u.shared, l.accepts.count = l, &s.e.sockets.sharedAccepts
+	u.shared = l
+	l.accepts.count = &s.e.sockets.sharedAccepts
 	var steps []api.Request
 	for _, o := range u.options {
 		steps = append(steps, api.Request{Kind: api.KindOption, Opt: o})
@@ -59,7 +65,8 @@ func (u *unconnected) share(r api.Request) {
 	s.e.onOtherCores(func(e *engine) { l.addCopy(e, steps, original) })
 }
 
-// addCopy makes a socket on a core by the steps that have made the original, which has the given kind.
+// addCopy creates the copy for the core e, by repeating the steps that have set up the original
+// socket. original is that socket's kind.
 func (l *sharedListener) addCopy(e *engine, steps []api.Request, original kind) {
 	s, _ := executeNow(e, nil, api.Request{Kind: api.KindSocket, Network: l.original.network}).NewSock.(*socket)
 	if s == nil {
@@ -79,7 +86,8 @@ func (l *sharedListener) addCopy(e *engine, steps []api.Request, original kind) 
 	l.copies[e.index] = s
 }
 
-// executeNow executes a request that never waits, within the turn of e. If there is no socket for it, it fails.
+// executeNow executes a request that never waits, within the turn of e. If the request needs a
+// socket and s is nil, it fails.
 func executeNow(e *engine, s *socket, r api.Request) api.Result {
 	op := &api.Op{Request: r, Done: func(*api.Op) {}}
 	if s != nil {
@@ -97,19 +105,26 @@ func (l *sharedListener) accept(original *listener, op *api.Op) {
 	l.serve(original)
 }
 
-// serve is called within the turn of one of the listeners when that may have connections, or is closed.
+// serve completes waiting accepts with the connections of own, and wakes the next listener when it
+// is that listener's turn. Call it on own's core, within the turn, whenever own may have
+// connections or was closed.
 func (l *sharedListener) serve(own *listener) {
 	l.lock()
-	if at := slices.Index(l.ready, own); at < 0 && !own.s.closed {
+	at := slices.Index(l.ready, own)
+	if at < 0 && !own.s.closed {
 		l.ready = append(l.ready, own)
 	} else if at >= 0 && own.s.closed {
 		l.ready = slices.Delete(l.ready, at, at+1)
 	}
 	var next *socket
-	for l.accepts.Len() > 0 && len(l.ready) > 0 && next == nil {
+	for l.accepts.Len() > 0 && len(l.ready) > 0 {
 		if l.ready[0] != own {
 			next = l.ready[0].s
-		} else if l.ready = slices.Delete(l.ready, 0, 1); own.take(l.accepts.Front()) {
+			break
+		}
+		l.ready = slices.Delete(l.ready, 0, 1)
+		done := own.take(l.accepts.Front())
+		if done {
 			l.accepts.Pop().Complete()
 			l.ready = append(l.ready, own)
 		}
@@ -130,8 +145,9 @@ func (l *listener) failShared(err error) {
 	}
 }
 
-// cancelSharedAccept cancels an accept of a shared listener of e, and reports whether the ticket is of one, or is void. Other
-// cores complete such ops, so the turn does not keep their tickets valid.
+// cancelSharedAccept cancels an accept that waits at a shared listener of e. It returns true if it
+// has cancelled the op, or if the ticket is no longer valid. Other cores complete such ops, so
+// holding the turn does not keep their tickets valid.
 func cancelSharedAccept(e *engine, t api.Ticket, cause error) (done bool) {
 	e.sockets.accepting.Lock()
 	defer e.sockets.accepting.Unlock()
@@ -139,30 +155,39 @@ func cancelSharedAccept(e *engine, t api.Ticket, cause error) (done bool) {
 	if op == nil {
 		return true
 	}
-	if s, ok := op.Sock.(*socket); ok && s.e == e {
-		if l := s.listener(); l != nil && l.shared != nil && l.shared.accepts.Remove(op) {
-			finish(op, cause)
-			return true
-		}
+	s, ok := op.Sock.(*socket)
+	if !ok || s.e != e {
+		return false
 	}
-	return false
+	l := s.listener()
+	if l == nil || l.shared == nil {
+		return false
+	}
+	removed := l.shared.accepts.Remove(op)
+	if removed {
+		finish(op, cause)
+	}
+	return removed
 }
 
-// finishUnshared closes the copies of a listener that has ended, and then completes op with err. So the port is free when
-// the op is done.
+// finishUnshared closes the copies of a listener that has stopped listening, and then completes op
+// with err. The port is therefore free when the op completes.
 func (l *listener) finishUnshared(op *api.Op, err error) {
 	if l.shared == nil || l.isCopy() {
 		finish(op, err)
 		return
 	}
-	own, shared, left := l.s.e, l.shared, len(l.s.e.all)-1
+	own := l.s.e
+	shared := l.shared
+	left := len(l.s.e.all) - 1
 	l.shared = nil
 	own.onOtherCores(func(e *engine) {
 		if c := shared.copies[e.index]; c != nil && !c.closed {
 			c.kind.close()
 		}
 		own.loop.Submit(loop.Task{Do: func() {
-			if left--; left == 0 {
+			left--
+			if left == 0 {
 				finish(op, err)
 			}
 		}})

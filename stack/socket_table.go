@@ -8,21 +8,23 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 )
 
-// A socketTable has the sockets of a core. Its indexes and counts keep the cost of statistics independent of the
-// number of connections. It is used under the lock of the turn only.
+// A socketTable holds the sockets of a core. Its lists and counts keep the cost of statistics
+// independent of the number of connections. It is used only under the lock of the turn.
 type socketTable struct {
 	open        ilist.List[socket]
 	unconnected ilist.List[socket] // listeners, and the other open sockets that have no peer
-	lingers     api.OpList         // closes that wait
+	lingers     api.OpList         // the closes that are lingering
 
-	callersRead callersRead // of the goroutine that holds the turn
+	callersRead callersRead // the read of the goroutine that holds the turn
 	allocator   adjacent.Allocator[socket]
-	lastNumber  uint64 // of the latest socket
-	copies      int    // of listeners of other cores
-	waiting     int    // the ops in the lists of all sockets
+	lastNumber  uint64 // the number of the newest socket
+	copies      int    // the number of sockets that are copies of other cores' listeners
+	waiting     int    // the number of ops in the lists of all sockets
 
-	accepting     sync.Mutex // guards the shared listeners of this core. It is taken after a turn, and before the APIs' locks
-	sharedAccepts int        // the ops that wait at them
+	// accepting guards the shared listeners of this core. It is locked after a turn's lock, and
+	// before the locks of the APIs.
+	accepting     sync.Mutex
+	sharedAccepts int // the number of accepts that wait at shared listeners
 }
 
 // countWaiting returns how many ops wait.
@@ -32,7 +34,8 @@ func (t *socketTable) countWaiting() int {
 	return t.waiting + t.sharedAccepts + t.lingers.Len()
 }
 
-// A waitList is a list of ops that adds its length to a count.
+// A waitList is a list of waiting ops. It keeps a shared counter up to date as ops are added and
+// removed.
 type waitList struct {
 	api.OpList
 	count *int
@@ -52,7 +55,8 @@ func (l *waitList) Pop() *api.Op {
 }
 
 func (l *waitList) Remove(op *api.Op) (found bool) {
-	if found = l.OpList.Remove(op); found {
+	found = l.OpList.Remove(op)
+	if found {
 		*l.count--
 	}
 	return found

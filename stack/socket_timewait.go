@@ -14,9 +14,9 @@ import (
 )
 
 // A takeover precedes a dial from a port that the program has chosen. The previous connection
-// between the same addresses may still be in TIME-WAIT, on any core. As on Linux, the dial ends that
-// state if the connection has used timestamps, because they keep its late segments out of the new
-// connection (RFC 7323, section 5.3).
+// between the same addresses may still be in TIME-WAIT, on any core. As on Linux, the dial ends
+// that state if the connection has used timestamps, because they keep its late segments out of the
+// new connection (RFC 7323, section 5.3).
 type takeover struct {
 	remote  netip.AddrPort
 	waiting int  // how many cores have not responded yet
@@ -46,14 +46,22 @@ func (u *unconnected) startTakeover(remote netip.AddrPort) *takeover {
 	if err != nil {
 		return t // the dial reports the error
 	}
-	id := stack.TransportEndpointID{LocalAddress: r.LocalAddress(), LocalPort: local.Port, RemoteAddress: r.RemoteAddress(), RemotePort: to.Port}
+	id := stack.TransportEndpointID{
+		LocalAddress:  r.LocalAddress(),
+		LocalPort:     local.Port,
+		RemoteAddress: r.RemoteAddress(),
+		RemotePort:    to.Port,
+	}
 	nic := r.NICID()
 	r.Release()
 
 	t.inUse = !own.vacate(id, nic)
 	t.waiting = len(own.all) - 1
 	own.onOtherCores(func(e *engine) {
-		isFree := e.closed || e.vacate(id, nic)
+		isFree := true
+		if !e.closed {
+			isFree = e.vacate(id, nic)
+		}
 		own.loop.Submit(loop.Task{Do: func() {
 			t.inUse = t.inUse || !isFree
 			t.waiting--
@@ -72,5 +80,8 @@ func (e *engine) vacate(id stack.TransportEndpointID, nic tcpip.NICID) bool {
 		return e.flows.EndTimeWait(id)
 	}
 	ep := e.st.FindTransportEndpoint(gv.ProtocolOf(id.LocalAddress), tcp.ProtocolNumber, id, nic)
-	return !iplayer.IsConnected(ep) || gvtcp.EndTimeWait(ep.(*tcp.Endpoint))
+	if !iplayer.IsConnected(ep) {
+		return true
+	}
+	return gvtcp.EndTimeWait(ep.(*tcp.Endpoint))
 }

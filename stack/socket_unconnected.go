@@ -17,27 +17,31 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// unconnected is the kind of a TCP socket from its creation until it listens, or until its handshake has succeeded. It binds and
-// dials. Reads, writes and the close are those of socket.conn, because they may wait for the handshake.
+// unconnected is the kind of a TCP socket from its creation until it listens or its handshake
+// succeeds. It implements bind and dial. It leaves reads, writes and the close to socket.conn,
+// because they may wait for the handshake.
 //
-// Its stream is own on Ringtail's TCP, and conn on gVisor's. On Ringtail's it has an endpoint of gVisor only while it is bound or
-// listens. That endpoint holds the port. It gets all options too, because it takes the new connections after gvisorlink.Do.
+// The socket's stream is the field own on Ringtail's TCP, and the field conn on gVisor's TCP. On
+// Ringtail's TCP, the socket has a gVisor endpoint only while it is bound or listening. That
+// endpoint holds the port. It also receives all options, because it handles new connections after
+// gvisorlink.Do was called.
 type unconnected struct {
 	endpoint
 	own  *tcpflow.Endpoint // nil on gVisor's TCP
-	conn *gvtcp.Conn       // of endpoint.ep
+	conn *gvtcp.Conn       // wraps endpoint.ep
 
 	fixedPort bool      // the program has bound the socket to a port of its choice
-	takeover  *takeover // precedes the dial from such a port; else nil
+	takeover  *takeover // non-nil while a dial from a fixed port waits for its takeover
 
-	// These are for a host with several cores.
-	forAllCores bool         // if it listens, it does so on all of them
-	options     []api.Option // that the program has set, if forAllCores
+	// The following fields are for a host with several cores.
+	forAllCores bool         // if the socket listens, it listens on all cores
+	options     []api.Option // the options that the program has set, if forAllCores is true
 	shared      *sharedListener
-	dialsTo     netip.AddrPort // if the API has announced it
+	dialsTo     netip.AddrPort // the destination of the coming dial, if the API has announced it
 }
 
-// needEndpoint makes sure that the socket has an endpoint of gVisor. It fails once the socket has dialed.
+// needEndpoint creates the socket's gVisor endpoint if it has none. It fails once the socket has
+// dialed.
 func (u *unconnected) needEndpoint() error {
 	if u.ep != nil {
 		return nil
@@ -52,12 +56,12 @@ func (u *unconnected) needEndpoint() error {
 	}
 	u.ep, u.conn = ep, s.e.endpoints.NewConn(ep, wq, &s.conn)
 	for _, o := range u.own.Options() {
-		u.conn.SetOption(o) // gVisor lacks some, such as BBR
+		u.conn.SetOption(o) // may fail, because gVisor lacks some options, such as BBR
 	}
 	return nil
 }
 
-// releasePort closes the endpoint of gVisor that a socket on Ringtail's TCP may have.
+// releasePort closes the gVisor endpoint of a socket on Ringtail's TCP, if it has one.
 func (u *unconnected) releasePort() {
 	if u.own != nil && u.ep != nil {
 		u.conn.Release()
@@ -88,9 +92,9 @@ func (u *unconnected) execute(op *api.Op) {
 	case api.KindListen:
 		u.finishAndShare(op, u.listen(min(max(op.Backlog, 0), math.MaxInt32-1)))
 	case api.KindConnect:
-		// A cancelled connect leaves its handshake under way. As on Linux, the next connect returns EALREADY during the
-		// handshake, and the result afterwards.
-		if s.connects.Len() > 0 || s.conn.dialed && u.isConnecting() {
+		// A cancelled connect leaves its handshake under way. As on Linux, the next connect returns
+		// EALREADY during the handshake, and the result afterwards.
+		if s.connects.Len() > 0 || (s.conn.dialed && u.isConnecting()) {
 			finish(op, syscall.EALREADY)
 		} else {
 			s.start(&s.connects, op, u.tryConnect)
@@ -147,7 +151,11 @@ func (u *unconnected) executeBind(op *api.Op) error {
 // bind binds the socket to an address whose zone is known.
 func (u *unconnected) bind(to netip.AddrPort) error {
 	mayChoosePort := to.Port() == 0 && u.dialsTo.Port() != 0 && !u.reuseSet
-	if !mayChoosePort || !u.bindForDial(to.Addr(), u.fullAddress(u.dialsTo)) {
+	bound := false
+	if mayChoosePort {
+		bound = u.bindForDial(to.Addr(), u.fullAddress(u.dialsTo))
+	}
+	if !bound {
 		b, err := u.s.e.ports.Bind(u.describe(), u.ep, u.bindAddress(to))
 		if err != nil {
 			return err
@@ -159,8 +167,8 @@ func (u *unconnected) bind(to netip.AddrPort) error {
 	return nil
 }
 
-// bindForDial binds the socket to a port whose replies from a peer arrive at this core, and reports whether it has found one. It
-// finds none on a host with one core.
+// bindForDial binds the socket to a port for which the peer's replies arrive at this core, and
+// reports whether it has found such a port. It always returns false on a host with one core.
 func (u *unconnected) bindForDial(from netip.Addr, to tcpip.FullAddress) bool {
 	var source tcpip.Address
 	if !from.IsUnspecified() {
@@ -239,13 +247,16 @@ func (u *unconnected) updateTable() {
 	}
 }
 
-// tryConnect starts a handshake, and later puts its result into op. It returns false while the handshake is under way.
+// tryConnect starts a handshake, and later puts its result into op. It returns false while the
+// handshake is under way.
 func (u *unconnected) tryConnect(op *api.Op) (done bool) {
-	switch c := &u.s.conn; {
+	c := &u.s.conn
+	switch {
 	case c.dialed && u.isConnecting():
 		return false
 	case c.dialed:
-		if c.endConnect(op); op.Err == nil {
+		c.endConnect(op)
+		if op.Err == nil {
 			u.setConnected()
 		}
 		return true
@@ -280,8 +291,12 @@ func (u *unconnected) dial(remote netip.AddrPort) error {
 	case !e.net.MayResolve(remote.Addr()):
 		return syscall.EHOSTUNREACH
 	}
-	if u.own != nil && !e.mode.ownTCP && u.needEndpoint() == nil { // gvisorlink.Do was called since the socket was made
-		u.own, s.conn.stream = nil, u.conn
+	if u.own != nil && !e.mode.ownTCP {
+		// gvisorlink.Do was called after the socket was created, so switch to gVisor's TCP.
+		if err := u.needEndpoint(); err == nil {
+			u.own = nil
+			s.conn.stream = u.conn
+		}
 	}
 	e.steer.ExpectReplies()
 	defer u.updateTable()
@@ -314,7 +329,8 @@ func (u *unconnected) dialByGVisor(to tcpip.FullAddress) error {
 		return cmp.Or(gv.PortErrno(err, syscall.EADDRNOTAVAIL), error(syscall.EISCONN))
 	}
 	s.conn.dialed = true
-	if u.conn.SetDialed(); s.conn.ackedWrites != nil {
+	u.conn.SetDialed()
+	if s.conn.ackedWrites != nil {
 		u.conn.TrackAcks()
 	}
 	s.wake() // a connection to this host may be established already
@@ -326,10 +342,13 @@ func (u *unconnected) isConnecting() bool {
 	return state == tcp.StateConnecting || state == tcp.StateSynSent || state == tcp.StateSynRecv
 }
 
-// updateConnected reports whether a handshake has succeeded on gVisor's TCP. The socket is a connection then, even if the connect
-// was cancelled.
+// updateConnected turns the socket into a connection if its handshake on gVisor's TCP has
+// succeeded, even if the connect was cancelled. It reports whether it has done so.
 func (u *unconnected) updateConnected() bool {
-	if !u.s.conn.dialed || u.own != nil || u.isConnecting() || u.conn.State() == tcp.StateError || u.conn.State() == tcp.StateClose {
+	if !u.s.conn.dialed || u.own != nil || u.isConnecting() {
+		return false
+	}
+	if state := u.conn.State(); state == tcp.StateError || state == tcp.StateClose {
 		return false
 	}
 	u.setConnected()
@@ -358,7 +377,7 @@ func (u *unconnected) setOption(o api.Option) error {
 func (u *unconnected) passOption(o api.Option) error {
 	err := u.s.conn.setOption(o)
 	if err == nil && u.own != nil && u.conn != nil {
-		u.conn.SetOption(o) // gVisor lacks some, such as BBR
+		u.conn.SetOption(o) // may fail, because gVisor lacks some options, such as BBR
 	}
 	return err
 }

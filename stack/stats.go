@@ -39,17 +39,18 @@ type Stats struct {
 	SmallBuffers int `json:"small_buffers"`
 
 	Interfaces []InterfaceStats `json:"interfaces"`
-	// Conns has the open sockets, on each core the oldest first.
+	// Conns lists the open sockets, on each core the oldest first.
 	Conns []ConnStats `json:"conns"`
-	// Unowned has the TCP connections that count towards Limits.Conns although the program has no socket for them:
-	// they wait to be accepted, or were closed and the peer has not acknowledged their end.
+	// Unowned lists the TCP connections that count towards Limits.Conns although the program has no
+	// socket for them: they wait to be accepted, or were closed and the peer has not acknowledged
+	// their end.
 	Unowned []ConnStats `json:"unowned,omitempty"`
 
-	// Routes are those in use now, whether configured, leased or advertised. The longest prefix comes
-	// first, and a packet takes the first route that contains its destination.
+	// Routes are the routes in use now, whether configured, leased or advertised. The longest
+	// prefix comes first, and a packet takes the first route that contains its destination.
 	Routes []RouteStats `json:"routes"`
-	// NameServers and Search are those that the net API uses now. A [Host] resolves no names, so
-	// only the hosts of package ringtail set them.
+	// NameServers and Search are the settings that the net API uses now. A [Host] resolves no
+	// names, so only the hosts of package ringtail set them.
 	NameServers []netip.AddrPort `json:"name_servers"`
 	Search      []string         `json:"search"`
 
@@ -61,7 +62,7 @@ type Stats struct {
 	Cores []CoreStats `json:"cores,omitempty"`
 }
 
-// InterfaceStats are those of one interface.
+// InterfaceStats are the statistics of one interface.
 type InterfaceStats struct {
 	Name      string         `json:"name"`
 	Addrs     []netip.Prefix `json:"addrs"` // without generated link-local addresses
@@ -77,18 +78,19 @@ type InterfaceStats struct {
 	// RxBlank counts received packets that were accepted with a partial checksum,
 	// which their sender left for the device to complete: see hal.Stats.
 	RxBlank uint64 `json:"rx_blank"`
-	// Drops counts lost packets by reason: those of the device, of its
+	// Drops counts lost packets by reason: the drops of the device, of its
 	// wrappers and of the bridge together.
 	Drops map[string]uint64 `json:"drops"`
 	// Backlog is how many bytes wait for the device.
 	Backlog   int             `json:"backlog"`
 	Neighbors []NeighborStats `json:"neighbors"`
-	// Faults are the current faults of the link, as [Host.SetFaults] takes them, or "off". The text is empty if
-	// the device has no layer that injects faults.
+	// Faults are the current faults of the link, as [Host.SetFaults] takes them, or "off". The text
+	// is empty if the device has no layer that injects faults.
 	Faults string `json:"faults,omitempty"`
 	// Peers are the other ends, if the device is a tunnel.
 	Peers []hal.Peer `json:"peers,omitempty"`
-	// Guests counts the virtual machines that have used the device, one after the other: see hal.Info.
+	// Guests counts the virtual machines that have used the device, one after the other: see
+	// hal.Info.
 	Guests uint64 `json:"guests,omitempty"`
 	// DHCP is nil if the interface has no DHCP client.
 	DHCP    *DHCPStats `json:"dhcp,omitempty"`
@@ -111,7 +113,7 @@ type NeighborStats struct {
 	State string `json:"state"`
 }
 
-// ConnStats are those of one socket or connection.
+// ConnStats are the statistics of one socket or connection.
 type ConnStats struct {
 	Socket  uint64         `json:"socket"`         // 0 before the connection is accepted
 	Core    int            `json:"core,omitempty"` // an index of Stats.Cores. A listener may accept on the others too
@@ -145,8 +147,9 @@ type ConnStats struct {
 	// Congestion is the name of the congestion control.
 	Congestion string `json:"congestion,omitempty"`
 
-	// The following fields are for Ringtail's TCP only. Phase is "recovery" or "timeout" while lost segments are
-	// repaired, and otherwise the state of the congestion control, such as "slow-start".
+	// The following fields are for Ringtail's TCP only. Phase is "recovery" or "timeout" while lost
+	// segments are repaired, and otherwise the state of the congestion control, such as
+	// "slow-start".
 	Phase         string        `json:"phase,omitempty"`
 	MinRTT        time.Duration `json:"min_rtt_ns,omitempty"`
 	ReorderWindow time.Duration `json:"reorder_window_ns,omitempty"` // how late a segment may be before it counts as lost
@@ -156,8 +159,9 @@ type ConnStats struct {
 	DeliveryRate  int64         `json:"delivery_rate,omitempty"`     // bytes a second, by the last sample
 }
 
-// Stats returns a snapshot with every socket and connection. The host continues to work while they are listed, so the
-// figures of a busy host are not all of the same moment. If the lists are not needed, [Host.Counters] is much cheaper.
+// Stats returns a snapshot with every socket and connection. The host continues to work while they
+// are listed, so the figures of a busy host are not all of the same moment. If the lists are not
+// needed, [Host.Counters] is much cheaper.
 func (h *Host) Stats() Stats {
 	s := h.Counters()
 	s.Conns = make([]ConnStats, 0, s.Sockets)
@@ -168,8 +172,8 @@ func (h *Host) Stats() Stats {
 	return s
 }
 
-// Counters returns [Host.Stats] without Conns and Unowned. Idle connections add nothing to its cost, so it suits a
-// monitor that calls it often.
+// Counters returns [Host.Stats] without Conns and Unowned. Idle connections add nothing to its
+// cost, so it suits a monitor that calls it often.
 func (h *Host) Counters() Stats {
 	s := h.all[0].counters()
 	for _, e := range h.all[1:] {
@@ -180,28 +184,41 @@ func (h *Host) Counters() Stats {
 
 func (e *engine) counters() Stats {
 	s := Stats{Host: e.cfg.Name, Posted: e.loop.Posted(), Unresolved: len(e.net.Resolving())}
-	// gVisor reports neither which closed connections are over, nor how much memory the active ones hold.
+	// gVisor reports neither which closed connections are over, nor how much memory the active ones
+	// hold.
 	takeSteps(e, e.peers.sweepSteps, func() {})
 	takeSteps(e, e.endpoints.WalkMeasuring, func() {})
 	e.loop.Do(func() {
-		s.Settle, s.Turns = e.processor.Name(), e.turns
+		s.Settle = e.processor.Name()
+		s.Turns = e.turns
 		flows := e.flows.Stats()
-		s.Sockets, s.Waiting = e.sockets.open.Len()-e.sockets.copies, e.sockets.countWaiting()+flows.Readers
+		s.Sockets = e.sockets.open.Len() - e.sockets.copies
+		s.Waiting = e.sockets.countWaiting() + flows.Readers
 		_, s.PeerConns = e.peers.counts.Count(netip.Addr{})
 		s.HalfOpen = flows.Opens.HalfOpen
 		s.TimeWaits, _ = e.clock.TimeWaits()
-		s.Memory, s.SmallBuffers = e.memory.Total(), flows.Small+e.endpoints.Stats().Small
+		s.Memory = e.memory.Total()
+		s.SmallBuffers = flows.Small + e.endpoints.Stats().Small
 		for _, i := range e.links {
 			s.Interfaces = append(s.Interfaces, i.stats(e.net.Stats(i.id)))
 		}
 		s.Routes = e.routeStats()
-		if e.protocolStats(&s); len(e.all) > 1 {
-			s.Cores = []CoreStats{{s.Turns, s.Sockets, s.TCP.SegmentsIn, s.TCP.SegmentsOut, e.steer.Passed()}}
+		e.protocolStats(&s)
+		if len(e.all) > 1 {
+			s.Cores = []CoreStats{{
+				Turns:       s.Turns,
+				Sockets:     s.Sockets,
+				SegmentsIn:  s.TCP.SegmentsIn,
+				SegmentsOut: s.TCP.SegmentsOut,
+				Passed:      e.steer.Passed(),
+			}}
 		}
 	})
 	for n, i := range e.links {
 		list := e.net.Neighbors(i.id) // there may be thousands, and their tables have locks of their own
-		s.Interfaces[n].Neighbors = convertAll(list, func(e netconf.NeighborStats) NeighborStats { return NeighborStats(e) })
+		s.Interfaces[n].Neighbors = convertAll(list, func(neighbor netconf.NeighborStats) NeighborStats {
+			return NeighborStats(neighbor)
+		})
 	}
 	return s
 }
@@ -218,7 +235,7 @@ func (e *engine) routeStats() []RouteStats {
 	return list
 }
 
-// CoreStats are those of one core of a host. Stats has their sums.
+// CoreStats are the statistics of one core of a host. Stats has their sums.
 type CoreStats struct {
 	Turns       uint64 `json:"turns"`
 	Sockets     int    `json:"sockets"`
@@ -231,9 +248,15 @@ type CoreStats struct {
 
 // addCore adds the statistics of another core. Addresses and routes are the same on all.
 func (s *Stats) addCore(c Stats) {
-	s.Turns, s.Sockets, s.Waiting, s.Posted = s.Turns+c.Turns, s.Sockets+c.Sockets, s.Waiting+c.Waiting, s.Posted+c.Posted
-	s.Unresolved, s.TimeWaits, s.PeerConns = s.Unresolved+c.Unresolved, s.TimeWaits+c.TimeWaits, c.PeerConns
-	s.Memory, s.SmallBuffers = s.Memory+c.Memory, s.SmallBuffers+c.SmallBuffers
+	s.Turns += c.Turns
+	s.Sockets += c.Sockets
+	s.Waiting += c.Waiting
+	s.Posted += c.Posted
+	s.Unresolved += c.Unresolved
+	s.TimeWaits += c.TimeWaits
+	s.PeerConns = c.PeerConns
+	s.Memory += c.Memory
+	s.SmallBuffers += c.SmallBuffers
 	s.HalfOpen += c.HalfOpen
 	s.Cores = append(s.Cores, c.Cores...)
 	addCounters(&s.TCP, &c.TCP)
@@ -246,12 +269,14 @@ func (s *Stats) addCore(c Stats) {
 			i.Drops[reason] += count
 		}
 		i.Neighbors = append(i.Neighbors, other.Neighbors...)
-		slices.SortStableFunc(i.Neighbors, func(a, b NeighborStats) int { return cmp.Or(a.Addr.Compare(b.Addr), cmp.Compare(b.MAC, a.MAC)) })
+		slices.SortStableFunc(i.Neighbors, func(a, b NeighborStats) int {
+			return cmp.Or(a.Addr.Compare(b.Addr), cmp.Compare(b.MAC, a.MAC))
+		})
 		i.Neighbors = slices.CompactFunc(i.Neighbors, func(a, b NeighborStats) bool { return a.Addr == b.Addr })
 	}
 }
 
-// addCounters adds the fields of the type uint64.
+// addCounters adds the uint64 fields of more to those of sum.
 func addCounters[T any](sum, more *T) {
 	a, b := reflect.ValueOf(sum).Elem(), reflect.ValueOf(more).Elem()
 	for n := range a.NumField() {

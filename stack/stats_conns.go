@@ -10,8 +10,8 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
-// Listeners returns the entries of Stats.Conns for the TCP sockets that listen and the datagram sockets that have no peer.
-// Connections add nothing to its cost.
+// Listeners returns the entries of Stats.Conns for the TCP sockets that listen and the datagram
+// sockets that have no peer. Connections add nothing to its cost.
 func (h *Host) Listeners() []ConnStats {
 	list := []ConnStats{}
 	for _, e := range h.all {
@@ -25,25 +25,29 @@ func (h *Host) Listeners() []ConnStats {
 	return list
 }
 
-// takeSteps starts a walk within a turn of e, and takes the turn for one step at a time. The caller does not hold the turn.
-// between is called after each step.
+// takeSteps runs a walk on the core e, and holds the turn for only one step at a time. It calls
+// between after each step, without the turn. The caller must not hold the turn.
 func takeSteps(e *engine, start func() (step func() (ended bool)), between func()) {
 	var step func() bool
 	e.loop.Do(func() { step = start() })
-	for ended := false; !ended; between() {
+	for ended := false; !ended; {
 		e.loop.Do(func() { ended = step() })
+		between()
 	}
 }
 
-// appendConns appends the entries that the steps of a walk produce. The list grows between the steps, because copying a long one takes
-// milliseconds.
+// appendConns appends the entries that a walk produces to list. It grows the list between the
+// steps, outside the turn, because copying a long list takes milliseconds.
 func appendConns(list []ConnStats, e *engine, start func(step *[]ConnStats) func() bool) []ConnStats {
 	var step []ConnStats
-	takeSteps(e, func() func() bool { return start(&step) }, func() { list, step = append(list, step...), step[:0] })
+	takeSteps(e, func() func() bool { return start(&step) }, func() {
+		list = append(list, step...)
+		step = step[:0]
+	})
 	return list
 }
 
-// appendSockets appends what add appends for each socket of l.
+// appendSockets calls add for each socket of l, and appends the resulting entries to list.
 func appendSockets(list []ConnStats, e *engine, l *ilist.List[socket], add func(*socket, []ConnStats) []ConnStats) []ConnStats {
 	return appendConns(list, e, func(step *[]ConnStats) func() bool {
 		return l.Steps(func(s *socket) { *step = add(s, *step) })
@@ -87,7 +91,13 @@ func appendRequests(s *socket, list []ConnStats) []ConnStats {
 	if in, ok := s.kind.(*interceptor); ok && s.network.Stream() {
 		for r := range in.requests.Waiting().All() {
 			local, peer := r.Addresses()
-			list = append(list, ConnStats{Core: s.Core(), Network: s.network.String(), Local: s.name(local), Peer: s.name(peer), State: tcp.StateSynRecv.String()})
+			list = append(list, ConnStats{
+				Core:    s.Core(),
+				Network: s.network.String(),
+				Local:   s.name(local),
+				Peer:    s.name(peer),
+				State:   tcp.StateSynRecv.String(),
+			})
 		}
 	}
 	return list

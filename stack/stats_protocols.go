@@ -2,10 +2,11 @@ package stack
 
 import "gvisor.dev/gvisor/pkg/tcpip"
 
-// TCPStats count for all connections since the host was made. A GSO packet counts as
+// TCPStats are the totals of all connections since the host was created. A GSO packet counts as
 // one segment.
 type TCPStats struct {
-	// Implementation is the TCP that gets new connections: [TCPRingtail] or [TCPGVisor]. On rdma: it is "rdma".
+	// Implementation is the TCP that gets new connections: [TCPRingtail] or [TCPGVisor]. On rdma:
+	// it is "rdma".
 	Implementation string `json:"implementation"`
 
 	ActiveOpens    uint64 `json:"active_opens"`
@@ -26,11 +27,12 @@ type TCPStats struct {
 	SilentSenders uint64 `json:"silent_senders"`
 	BadSegments   uint64 `json:"bad_segments"`
 	BadChecksums  uint64 `json:"bad_checksums"`
-	// AcceptQueueFull counts SYNs, and last acknowledgements of handshakes, that were dropped because the
-	// backlog of the listener was full. The peer sends again.
+	// AcceptQueueFull counts SYNs, and last acknowledgements of handshakes, that were dropped
+	// because the backlog of the listener was full. The peer sends again.
 	AcceptQueueFull uint64 `json:"accept_queue_full"`
-	// CookiesSent counts SYN-ACKs with a SYN cookie, which a listener sends while it has no room for
-	// another half-open connection. CookiesAccepted counts the connections that cookies have opened.
+	// CookiesSent counts SYN-ACKs with a SYN cookie, which a listener sends while it has no room
+	// for another half-open connection. CookiesAccepted counts the connections that cookies have
+	// opened.
 	CookiesSent     uint64 `json:"cookies_sent"`
 	CookiesAccepted uint64 `json:"cookies_accepted"`
 	// HalfOpenEvicted counts half-open connections that a crowded listener gave up before their
@@ -75,8 +77,9 @@ type UDPStats struct {
 	BufferFull  uint64 `json:"buffer_full"`
 }
 
-// less returns a - b, or 0 if other goroutines have incremented only b yet.
-func less(a, b uint64) uint64 { return a - min(a, b) }
+// clampedSub returns a - b, or 0 if b is larger. That happens if another goroutine has incremented
+// the counter b, but not yet the counter a.
+func clampedSub(a, b uint64) uint64 { return a - min(a, b) }
 
 func sumCounters(counters ...*tcpip.StatCounter) (n uint64) {
 	for _, c := range counters {
@@ -98,34 +101,52 @@ func (e *engine) protocolStats(s *Stats) {
 	t := &st.TCP
 	_, short := e.clock.TimeWaits()
 	full := t.ListenOverflowSynDrop.Value() + t.ListenOverflowAckDrop.Value()
-	own, gvisor := e.flows.Stats(), e.endpoints.Stats()
+	own := e.flows.Stats()
+	gvisor := e.endpoints.Stats()
 	s.TCP = TCPStats{
-		Implementation: TCPGVisor, AcceptQueueFull: own.Opens.Overflows + full, ShortTimeWaits: short, Shrunk: own.Shrunk + gvisor.Shrunk,
-		ActiveOpens: own.Opens.Active + t.ActiveConnectionOpenings.Value(), PassiveOpens: own.Opens.Passive + t.PassiveConnectionOpenings.Value(),
-		FailedOpens: own.Opens.Failed + t.FailedConnectionAttempts.Value(), Resets: own.Resets + t.ResetsReceived.Value(),
-		SegmentsIn: own.SegmentsIn + t.ValidSegmentsReceived.Value(), SegmentsOut: own.SegmentsOut + t.SegmentsSent.Value(),
-		Retransmits: own.Retransmits + t.Retransmits.Value(), FastRecoveries: own.Recoveries + sumCounters(t.FastRecovery, t.SACKRecovery),
-		Timeouts: own.Timeouts + t.Timeouts.Value(), TailProbes: own.TailProbes, Undone: own.Undone,
-		CookiesSent: own.Opens.CookiesSent + t.ListenOverflowSynCookieSent.Value(), HalfOpenEvicted: own.Opens.Evicted,
+		Implementation:  TCPGVisor,
+		AcceptQueueFull: own.Opens.Overflows + full,
+		ShortTimeWaits:  short,
+		Shrunk:          own.Shrunk + gvisor.Shrunk,
+		ActiveOpens:     own.Opens.Active + t.ActiveConnectionOpenings.Value(),
+		PassiveOpens:    own.Opens.Passive + t.PassiveConnectionOpenings.Value(),
+		FailedOpens:     own.Opens.Failed + t.FailedConnectionAttempts.Value(),
+		Resets:          own.Resets + t.ResetsReceived.Value(),
+		SegmentsIn:      own.SegmentsIn + t.ValidSegmentsReceived.Value(),
+		SegmentsOut:     own.SegmentsOut + t.SegmentsSent.Value(),
+		Retransmits:     own.Retransmits + t.Retransmits.Value(),
+		FastRecoveries:  own.Recoveries + sumCounters(t.FastRecovery, t.SACKRecovery),
+		Timeouts:        own.Timeouts + t.Timeouts.Value(),
+		TailProbes:      own.TailProbes,
+		Undone:          own.Undone,
+		CookiesSent:     own.Opens.CookiesSent + t.ListenOverflowSynCookieSent.Value(),
+		HalfOpenEvicted: own.Opens.Evicted,
 		CookiesAccepted: own.Opens.CookiesAccepted + t.ListenOverflowSynCookieRcvd.Value(),
-		SilentSenders:   gvisor.Restarted, BadSegments: t.InvalidSegmentsReceived.Value(), BadChecksums: t.ChecksumErrors.Value(),
+		SilentSenders:   gvisor.Restarted,
+		BadSegments:     t.InvalidSegmentsReceived.Value(),
+		BadChecksums:    t.ChecksumErrors.Value(),
 	}
 	if e.mode.ownTCP {
 		s.TCP.Implementation = TCPRingtail
 	}
 	s.IP = IPStats{
-		PacketsIn: own.PacketsIn + st.IP.PacketsReceived.Value(), PacketsOut: own.PacketsOut + st.IP.PacketsSent.Value(),
-		Delivered: own.PacketsIn + st.IP.PacketsDelivered.Value(),
+		PacketsIn:  own.PacketsIn + st.IP.PacketsReceived.Value(),
+		PacketsOut: own.PacketsOut + st.IP.PacketsSent.Value(),
+		Delivered:  own.PacketsIn + st.IP.PacketsDelivered.Value(),
 		Malformed: sumCounters(st.IP.MalformedPacketsReceived, st.ARP.MalformedPacketsReceived, st.IGMP.PacketsReceived.Invalid,
 			st.IGMP.PacketsReceived.ChecksumErrors, st.ICMP.V4.PacketsReceived.Invalid, st.ICMP.V6.PacketsReceived.Invalid,
 			st.NICs.MalformedL4RcvdPackets, st.UDP.MalformedPacketsReceived, st.UDP.ChecksumErrors),
-		OtherAddress: st.IP.InvalidDestinationAddressesReceived.Value(), BadSource: st.IP.InvalidSourceAddressesReceived.Value(),
+		OtherAddress:    st.IP.InvalidDestinationAddressesReceived.Value(),
+		BadSource:       st.IP.InvalidSourceAddressesReceived.Value(),
 		UnknownProtocol: sumCounterMap(st.NICs.UnknownL3ProtocolRcvdPacketCounts) + sumCounterMap(st.NICs.UnknownL4ProtocolRcvdPacketCounts),
-		NotForwarded:    st.IP.Forwarding.Errors.Value(), OutErrors: st.IP.OutgoingPacketErrors.Value(),
-		SocketDrops: own.Dropped + less(st.DroppedPackets.Value(), full+t.ListenOverflowInvalidSynCookieRcvd.Value()),
+		NotForwarded:    st.IP.Forwarding.Errors.Value(),
+		OutErrors:       st.IP.OutgoingPacketErrors.Value(),
+		SocketDrops:     own.Dropped + clampedSub(st.DroppedPackets.Value(), full+t.ListenOverflowInvalidSynCookieRcvd.Value()),
 	}
 	s.UDP = UDPStats{
-		In: st.UDP.PacketsReceived.Value(), Out: st.UDP.PacketsSent.Value(),
-		UnknownPort: st.UDP.UnknownPortErrors.Value(), BufferFull: st.UDP.ReceiveBufferErrors.Value(),
+		In:          st.UDP.PacketsReceived.Value(),
+		Out:         st.UDP.PacketsSent.Value(),
+		UnknownPort: st.UDP.UnknownPortErrors.Value(),
+		BufferFull:  st.UDP.ReceiveBufferErrors.Value(),
 	}
 }
