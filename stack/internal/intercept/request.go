@@ -48,7 +48,7 @@ type Request struct {
 	endBorrow   func() // returns the address that was borrowed for the handshake
 
 	inWaiting ilist.Node[Request]
-	inBacklog limit.FairPlace[Request]
+	inBacklog limit.FairNode[Request]
 	staleAt   int64 // when any new request may evict this one from a full backlog, or timers.Never
 }
 

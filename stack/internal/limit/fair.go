@@ -27,20 +27,20 @@ type holder[T any] struct {
 	inSize  ilist.Node[holder[T]]
 }
 
-// A FairPlace is the part of a T that links it into a FairQueue.
-type FairPlace[T any] struct {
+// A FairNode is the part of a T that links it into a FairQueue.
+type FairNode[T any] struct {
 	holder   *holder[T] // nil: in no queue
 	inHolder ilist.Node[T]
 }
 
 // IsQueued reports whether the entry is in a queue.
-func (p *FairPlace[T]) IsQueued() bool { return p.holder != nil }
+func (p *FairNode[T]) IsQueued() bool { return p.holder != nil }
 
 // Len returns the number of entries.
 func (q *FairQueue[T]) Len() int { return q.len }
 
 // Add appends v, whose node is p, as an entry of a peer. v must not be in a queue.
-func (q *FairQueue[T]) Add(p *FairPlace[T], v *T, peer netip.Addr) {
+func (q *FairQueue[T]) Add(p *FairNode[T], v *T, peer netip.Addr) {
 	h := q.byPeer[peer]
 	if h == nil {
 		h = q.newHolder(peer)
@@ -76,7 +76,7 @@ func (q *FairQueue[T]) newHolder(peer netip.Addr) *holder[T] {
 }
 
 // Remove removes the entry whose node is p, if it is in the queue.
-func (q *FairQueue[T]) Remove(p *FairPlace[T]) {
+func (q *FairQueue[T]) Remove(p *FairNode[T]) {
 	h := p.holder
 	if h == nil {
 		return

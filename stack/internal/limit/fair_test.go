@@ -9,7 +9,7 @@ import (
 
 type fairEntry struct {
 	peer  netip.Addr
-	place FairPlace[fairEntry]
+	place FairNode[fairEntry]
 }
 
 // The model is a slice of all entries, the oldest first.

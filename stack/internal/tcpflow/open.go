@@ -99,7 +99,7 @@ type halfOpen struct {
 	hold  binding.Hold
 
 	inListener              ilist.Node[halfOpen]
-	inUnanswered            limit.FairPlace[halfOpen]
+	inUnanswered            limit.FairNode[halfOpen]
 	segmentsIn, segmentsOut uint32 // the peer's first SYN does not count
 }
 
