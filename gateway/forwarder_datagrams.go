@@ -111,7 +111,16 @@ func (f *Forwarder) ServePackets(ctx context.Context, pc net.PacketConn) error {
 // isICMPError reports whether an error of a read or a write is an ICMP error about a
 // datagram that was sent before.
 func isICMPError(err error) bool {
-	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET)
+	if errors.Is(err, syscall.ENETDOWN) { // it lasts, and may wrap any error of the device
+		return false
+	}
+	return slices.ContainsFunc(icmpErrors, func(errno syscall.Errno) bool { return errors.Is(err, errno) })
+}
+
+// icmpErrors are the errors with which a connected UDP socket reports an ICMP error.
+var icmpErrors = []syscall.Errno{
+	syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.EHOSTUNREACH, syscall.ENETUNREACH,
+	syscall.EHOSTDOWN, syscall.EACCES, syscall.ENOPROTOOPT, syscall.EPROTO,
 }
 
 // send hands a datagram of a client to its conversation.

@@ -75,6 +75,29 @@ func TestConversationKeepsPort(t *testing.T) {
 	}
 }
 
+// prohibitedOnce is a connection whose first read reports an ICMP error.
+type prohibitedOnce struct {
+	net.Conn
+	failed atomic.Bool
+}
+
+func (c *prohibitedOnce) Read(b []byte) (int, error) {
+	if !c.failed.Swap(true) {
+		return 0, &net.OpError{Op: "read", Err: syscall.EHOSTUNREACH}
+	}
+	return c.Conn.Read(b)
+}
+
+func TestConversationOutlastsICMPError(t *testing.T) {
+	f := Forwarder{Target: echo(t, "udp"), Dial: func(_ context.Context, network, address string) (net.Conn, error) {
+		c, err := net.Dial(network, address)
+		return &prohibitedOnce{Conn: c}, err
+	}}
+	pc := must(net.ListenPacket("udp", "127.0.0.1:0"))
+	background(t, func(ctx context.Context) error { return f.ServePackets(ctx, pc) })
+	checkEcho(t, guarded(t, must(net.Dial("udp", pc.LocalAddr().String()))), "hello")
+}
+
 func TestForwarderResetsWithoutTarget(t *testing.T) {
 	n, ended := open(t, core.Config{}).Net(), make(chan error, 1)
 	ln := must(n.Listen("tcp", "127.0.0.1:80"))
