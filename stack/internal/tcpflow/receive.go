@@ -179,13 +179,23 @@ func (fs *Set) receiveDiverted(p iplayer.Diverted) {
 	}
 }
 
+// maxPendingErrors limits the ICMP errors that wait for their timer. A turn runs only so many
+// timers, and a flood of errors would otherwise delay every retransmission.
+const maxPendingErrors = 128
+
 // Error implements iplayer.Diverter. It uses a timer to handle the ICMP error within a turn. Any
 // error except "packet too big" aborts a handshake, as on Linux, but not a connection (RFC 5461,
 // section 4).
 func (fs *Set) Error(id stack.TransportEndpointID, seq uint32, e stack.TransportError, err syscall.Errno) {
+	if fs.pendingErrors.Add(1) > maxPendingErrors {
+		fs.pendingErrors.Add(-1)
+		fs.st.Stats().DroppedPackets.Increment()
+		return
+	}
 	key := bridge.KeyOf(id)
 	isTooBig := e.Kind() == stack.PacketTooBigTransportError
 	fs.clock.ForStack().AfterFunc(0, func() {
+		fs.pendingErrors.Add(-1)
 		switch o := fs.handshakes.halfOpens[key]; {
 		case o == nil || !o.Quotes(seq):
 		case isTooBig:

@@ -48,10 +48,12 @@ type reopened struct {
 	nonEmpty atomic.Bool // lets most handshakes skip the lock
 	mu       sync.Mutex  // no other lock is taken while it is held
 	next     map[bridge.FlowKey]uint32
+	misses   int // unsuccessful calls of take since the last call of add
 }
 
 // maxReopened limits the number of entries. An entry remains only if no handshake follows, for
-// example because the listener was closed. When the limit is reached, all entries are dropped.
+// example because the listener was closed. When the limit is reached, all entries are dropped. They are
+// also dropped after so many other handshakes, which would otherwise take the lock indefinitely.
 const maxReopened = 1024
 
 func (r *reopened) add(key bridge.FlowKey, next uint32) {
@@ -61,6 +63,7 @@ func (r *reopened) add(key bridge.FlowKey, next uint32) {
 		r.next = map[bridge.FlowKey]uint32{}
 	}
 	r.next[key] = next
+	r.misses = 0
 	r.nonEmpty.Store(true)
 }
 
@@ -73,6 +76,12 @@ func (r *reopened) take(key *bridge.FlowKey) (next uint32, ok bool) {
 	defer r.mu.Unlock()
 	next, ok = r.next[*key]
 	delete(r.next, *key)
+	if !ok {
+		r.misses++
+	}
+	if r.misses >= maxReopened {
+		clear(r.next)
+	}
 	r.nonEmpty.Store(len(r.next) > 0)
 	return next, ok
 }

@@ -111,6 +111,8 @@ type Set struct {
 	diverted        []iplayer.Diverted // the segments that wait for ReceiveDiverted
 	divertedSegment tcpconn.Segment    // the diverted segment that is being processed
 
+	pendingErrors atomic.Int32 // the ICMP errors that wait for their timer
+
 	due     []*Flow // the flows that the next Send visits
 	blocked blockedFlows
 
