@@ -31,9 +31,9 @@ func (t *transmitter) classify(pkt *stack.PacketBuffer, unpaced bool) (c class, 
 	mayBeReply := isValid && !pkt.NetworkPacketInfo.IsForwardedPacket
 	switch {
 	case mayBeReply && isLinkReply(&h, frame):
-		return class{shareReplies, hash % linkBuckets}, true
+		return class{shareReplies, perturb(hash, t.now()) % linkBuckets}, true
 	case mayBeReply && (isTCPReply(&h, frame) || isICMPReply(&h)):
-		return class{shareReplies, linkBuckets + hash%(buckets-linkBuckets)}, true
+		return class{shareReplies, linkBuckets + perturb(hash, t.now())%(buckets-linkBuckets)}, true
 	case unpaced || (isValid && onlyAcknowledges(&h, pkt.Size())):
 		return class{shareUnpaced, hash % buckets}, true
 	}
@@ -63,6 +63,16 @@ func addressHash(h *offload.Headers, frame []byte) int {
 		addresses = frame[h.L3+8 : h.L3+header.IPv6MinimumSize]
 	}
 	return int(crc32.ChecksumIEEE(addresses) >> 16)
+}
+
+// perturb mixes the time into a hash, so that a peer whose replies share a bucket with a flood has
+// another bucket when it retransmits. The order of replies does not matter.
+func perturb(hash int, now int64) int {
+	const goldenRatio = 0x9e3779b97f4a7c15
+	period := uint64(now / int64(maxQueueDelay))
+	x := (uint64(hash)<<32 ^ period) * goldenRatio
+	x = (x ^ x>>32) * goldenRatio
+	return int(x >> 48)
 }
 
 // isLinkReply reports whether a packet is an ARP reply or a neighbour advertisement.

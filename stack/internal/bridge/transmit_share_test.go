@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
@@ -179,6 +180,29 @@ func TestRepliesToOthersPassAFlood(t *testing.T) {
 		if count(f.send(1+buckets), c.honest) != 1 {
 			t.Errorf("%s: the honest peer's reply was not sent in the first round", c.name)
 		}
+	}
+}
+
+func TestRetransmissionLeavesTheBucketOfAFlood(t *testing.T) {
+	f := newFullBridge(t)
+	bucketOf := func(peer uint32) int {
+		pkt := newPacket(buffer.MakeWithData(synAck(peer)))
+		defer pkt.DecRef()
+		c, _ := f.tx.classify(pkt, false)
+		return c.bucket
+	}
+	collisions := 0
+	for peer := range uint32(1000) {
+		collides := true
+		for _, f.now = range []time.Duration{0, time.Second, 3 * time.Second} {
+			collides = collides && bucketOf(2+peer) == bucketOf(1)
+		}
+		if collides {
+			collisions++
+		}
+	}
+	if collisions > 1 {
+		t.Errorf("%d of 1000 peers share the bucket of a flood three times in a row", collisions)
 	}
 }
 
