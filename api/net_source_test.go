@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 )
@@ -62,6 +63,35 @@ func TestAnswersFromTheAddressAsked(t *testing.T) {
 		}
 		if _, err := pc.WriteToFrom([]byte("x"), netip.MustParseAddrPort("10.0.0.2:9"), netip.MustParseAddr("10.0.0.77")); !errors.Is(err, syscall.EADDRNOTAVAIL) {
 			t.Errorf("from an address of another host: %v", err)
+		}
+	})
+}
+
+// The client is on the same host as the server, and is bound to another of the host's addresses.
+func TestAnswersFromOneLocalAddressToAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		host := hostsOnWire(t, []string{"10.0.0.1/24", "10.0.0.5/24", "fd00::1/64", "fd00::5/64"})[0]
+		lib := api.New(host, api.Config{})
+		defer lib.Exit()
+		must(host.Ready(ctx))
+
+		server := must1(lib.Net().ListenPacket("udp", ":53")).(*api.PacketConn)
+		buf := make([]byte, 10)
+		for _, test := range []struct{ client, server string }{
+			{"10.0.0.1:4000", "10.0.0.5:53"},
+			{"[fd00::1]:4000", "[fd00::5]:53"},
+		} {
+			client := must1(lib.Net().ListenPacket("udp", test.client)).(*api.PacketConn)
+			must1(client.WriteToUDPAddrPort([]byte("x"), netip.MustParseAddrPort(test.server)))
+			n, from, to, err := server.ReadFromTo(buf)
+			must(err)
+			must1(server.WriteToFrom(buf[:n], from, to))
+
+			client.SetReadDeadline(time.Now().Add(time.Second))
+			_, from, err = client.ReadFromUDPAddrPort(buf)
+			if err != nil || from.String() != test.server {
+				t.Errorf("%+v: the answer came from %v, %v", test, from, err)
+			}
 		}
 	})
 }

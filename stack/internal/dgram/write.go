@@ -143,6 +143,10 @@ func (s *Socket) sendFrom(payload opbuf.Source, to *tcpip.FullAddress, from neti
 		nic = sourceNIC // as on Linux, it needs no route and is sent by the interface of its source
 	}
 	r, err := t.st.FindRoute(nic, gv.Address(from), to.Addr, network, false)
+	if err == nil && nic == 0 && missesLocalDestination(r) {
+		r.Release()
+		r, err = t.st.FindRoute(sourceNIC, gv.Address(from), to.Addr, network, false)
+	}
 	if err != nil {
 		return gv.Errno(err)
 	}
@@ -163,6 +167,14 @@ func (s *Socket) sendFrom(payload opbuf.Source, to *tcpip.FullAddress, from neti
 		t.udpStats.PacketsSent.Increment()
 	}
 	return gv.Errno(err)
+}
+
+// missesLocalDestination reports whether the loopback interface would drop the packets of a route.
+// gVisor selects that interface for every address of the host, but the interface accepts only its
+// own addresses and the route's source address.
+func missesLocalDestination(r *stack.Route) bool {
+	dst := r.RemoteAddress()
+	return r.NICID() == gv.Loopback && dst != r.LocalAddress() && !gv.IP(dst).IsLoopback()
 }
 
 // newDatagram returns a packet with a UDP header and room for the other headers of a route.
