@@ -1,0 +1,68 @@
+package plainnet
+
+import (
+	"net/netip"
+	"testing"
+	"testing/synctest"
+
+	"golang.org/x/sys/unix"
+)
+
+// A server on every address passes the control message of a request back with its response.
+func TestPacketInfoSelectsTheSourceOfAResponse(t *testing.T) {
+	for network, option := range map[string]optionName{
+		"udp4": {unix.IPPROTO_IP, unix.IP_PKTINFO},
+		"udp":  {unix.IPPROTO_IPV6, unix.IPV6_RECVPKTINFO},
+	} {
+		inBubble(t, network, func(t *testing.T, h *Host) {
+			server := listen(t, h, network, "0.0.0.0:53")
+			setInt(server, option.level, option.name, 1)
+			client := listen(t, h, "udp", "10.0.0.1:4000")
+			buf, oob := make([]byte, 100), make([]byte, 100)
+			for _, address := range []netip.AddrPort{addrPort("10.0.0.1:53"), addrPort("10.0.0.2:53")} {
+				must(client.Send([]byte("request"), nil, address))
+				_, oobn, _, from, err := server.Receive(buf, oob)
+				if err != nil {
+					t.Fatal(err)
+				}
+				must(server.Send([]byte("response"), oob[:oobn], from))
+				_, _, _, from, err = client.Receive(buf, nil)
+				if from != address || err != nil {
+					t.Errorf("the response came from %v, %v, want %v", from, err, address)
+				}
+			}
+		})
+	}
+}
+
+func TestReceiveReportsTruncation(t *testing.T) {
+	test := func(t *testing.T, server *socket) {
+		setInt(server, unix.IPPROTO_IP, unix.IP_PKTINFO, 1)
+		client := dial(t, server.h, "udp", "10.0.0.1:53")
+		infoSize := unix.CmsgSpace(unix.SizeofInet4Pktinfo)
+		for _, want := range []struct{ n, oobSize, oobn, flags int }{
+			{5, infoSize, infoSize, 0},
+			{4, infoSize, infoSize, unix.MSG_TRUNC},
+			{5, 1, 0, unix.MSG_CTRUNC},
+		} {
+			must(client.Write([]byte("hello")))
+			n, oobn, flags, _, err := server.Receive(make([]byte, want.n), make([]byte, want.oobSize))
+			if n != want.n || oobn != want.oobn || flags != want.flags || err != nil {
+				t.Errorf("Receive returned %d, %d, %d, %v, want %+v", n, oobn, flags, err, want)
+			}
+		}
+	}
+	inBubble(t, "alone", func(t *testing.T, h *Host) { test(t, listen(t, h, "udp", "10.0.0.1:53")) })
+	inBubble(t, "shared", func(t *testing.T, h *Host) { test(t, open(t, newSharedSocket(h, "udp", "10.0.0.1:53"))) })
+}
+
+// A program that believed in GSO would send one large datagram in place of many small datagrams.
+func TestGSOIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := connect(t, newHost(t), "udp")
+		wantError(t, "Setsockopt", setInt(s, unix.IPPROTO_UDP, unix.UDP_SEGMENT, 1200), unix.ENOPROTOOPT)
+		oob := appendControl(nil, unix.IPPROTO_UDP, unix.UDP_SEGMENT, uint16(1200))
+		_, err := s.Send(make([]byte, 2400), oob, netip.AddrPort{})
+		wantError(t, "Send", err, unix.EINVAL)
+	})
+}
