@@ -1,0 +1,49 @@
+package autohost
+
+import (
+	"testing"
+	"unsafe"
+)
+
+// testOverlay implements hooks as the overlay does, but only records the functions for the exit.
+type testOverlay struct{ atExit []func() }
+
+func (*testOverlay) RingtailAccepts(any) bool  { return true }
+func (o *testOverlay) RingtailAtExit(f func()) { o.atExit = append(o.atExit, f) }
+func (*testOverlay) RingtailLabels() any       { return profilerLabels() }
+
+// exit runs the recorded functions, as os.Exit does under the overlay.
+func (o *testOverlay) exit() {
+	for _, f := range o.atExit {
+		f()
+	}
+}
+
+//go:linkname profilerLabels runtime/pprof.runtime_getProfLabel
+func profilerLabels() unsafe.Pointer
+
+func TestMachineGoroutinesIncludeTheirDescendants(t *testing.T) {
+	m := newMachineGoroutines(new(testOverlay))
+	if m.hasCaller() {
+		t.Error("the program uses the machine's network before the first run")
+	}
+	ask, response := make(chan struct{}), make(chan bool)
+	m.run(func() {
+		go func() { // like the goroutine of a driver, it outlives the run
+			<-ask
+			response <- m.hasCaller()
+		}()
+	})
+	m.run(func() {
+		if !m.hasCaller() {
+			t.Error("the function of run does not use the machine's network")
+		}
+	})
+	close(ask)
+	if !<-response {
+		t.Error("a goroutine that an earlier run started does not use the machine's network")
+	}
+	if m.hasCaller() {
+		t.Error("the caller of run uses the machine's network")
+	}
+}

@@ -1,0 +1,106 @@
+package autohost
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringtail-net/ringtail"
+)
+
+// A socket has the methods of a socket of package plainnet that these tests call.
+type socket interface {
+	Open(context.Context) error
+	Write([]byte) (int, error)
+	Setsockopt(level, name int, value []byte) error
+}
+
+// dialPeer opens a second host on the program's wire, and returns both ends of a connection to it.
+func dialPeer(t *testing.T, p *testProgram) (socket, net.Conn) {
+	must(p.net(t.Context()))
+	peer := must(ringtail.Open(ringtail.Config{
+		Device:         p.farEnd,
+		Addrs:          []netip.Prefix{netip.MustParsePrefix("10.0.0.2/24")},
+		NoAddressCheck: true,
+		ReadBuffer:     4096, // so that most written bytes stay in the program's host
+	}))
+	t.Cleanup(func() { peer.Close() })
+	listener := must(peer.Net().Listen("tcp", "10.0.0.2:80"))
+	s := must(p.sockets.Socket("tcp", netip.AddrPort{}, netip.MustParseAddrPort("10.0.0.2:80"), 0)).(socket)
+	if err := s.Open(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return s, must(listener.Accept())
+}
+
+const unsentBytes = 12000
+
+func TestExitDeliversWrittenBytes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newTestProgram(t)
+		s, peer := dialPeer(t, p)
+		must(s.Write(make([]byte, unsentBytes)))
+		var exiting sync.WaitGroup
+		exiting.Go(p.overlay.exit)
+
+		time.Sleep(drainLimit / 2)
+		n, err := io.Copy(io.Discard, peer)
+		if n != unsentBytes || err != nil {
+			t.Errorf("the peer read %d bytes and %v, want %d bytes and EOF", n, err, unsentBytes)
+		}
+		peer.Close()
+		exiting.Wait()
+	})
+}
+
+func TestExitWaitsForAPeerOnlyUntilTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newTestProgram(t)
+		s, _ := dialPeer(t, p) // the peer never reads
+		linger := must(binary.Append(nil, binary.NativeEndian, syscall.Linger{Onoff: 1, Linger: 3600}))
+		if err := s.Setsockopt(syscall.SOL_SOCKET, syscall.SO_LINGER, linger); err != nil {
+			t.Fatal(err)
+		}
+		must(s.Write(make([]byte, unsentBytes)))
+
+		begin := time.Now()
+		p.overlay.exit()
+		if waited := time.Since(begin); waited != drainLimit {
+			t.Errorf("the exit took %v, want %v", waited, drainLimit)
+		}
+	})
+}
+
+func TestDebugSocketLivesAsLongAsTheHost(t *testing.T) {
+	t.Chdir(t.TempDir()) // the path of a socket must be short
+	const path = "debug.sock"
+	exists := func() bool {
+		_, err := os.Lstat(path)
+		return err == nil
+	}
+
+	p := newTestProgram(t, "RINGTAIL_DEBUG=unix:"+path, "RINGTAIL_ADDR=")
+	_, err := p.net(t.Context())
+	if !errors.Is(err, ringtail.ErrConfig) || exists() {
+		t.Fatalf("without an address: got %v, and the socket exists: %t", err, exists())
+	}
+
+	p = newTestProgram(t, "RINGTAIL_DEBUG=unix:"+path)
+	must(p.net(t.Context()))
+	if !exists() {
+		t.Error("the open host has no socket")
+	}
+	p.overlay.exit()
+	if exists() {
+		t.Error("the socket remains after the exit")
+	}
+}
