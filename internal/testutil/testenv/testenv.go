@@ -18,7 +18,9 @@ import (
 	"flag"
 	"os"
 	"os/exec"
+	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -38,6 +40,28 @@ var cores = flag.Int("ringtail.cores", 1, "the cores of the hosts on which the s
 
 // Cores returns the value of the flag -ringtail.cores, for stack.Config.Cores.
 func Cores() int { return *cores }
+
+// SetParallel lets at least n parallel tests run at a time. Call it from TestMain in a package whose
+// parallel tests mostly wait, because the default of go test is the number of CPUs.
+//
+// SetParallel parses the flags. It changes nothing if -parallel is given, during fuzzing, where that
+// flag is the number of workers, and under the race detector, with which the tests need the CPUs.
+func SetParallel(n int) {
+	flag.Parse()
+	keep := Race
+	flag.Visit(func(f *flag.Flag) {
+		if f.Name == "test.parallel" || f.Name == "test.fuzz" {
+			keep = true
+		}
+	})
+	if keep {
+		return
+	}
+	n = max(n, runtime.GOMAXPROCS(0))
+	if err := flag.Set("test.parallel", strconv.Itoa(n)); err != nil {
+		panic(err)
+	}
+}
 
 // Slow skips the test under -short. The reason is what takes the time: "a sweep over seeds".
 func Slow(t testing.TB, reason string) {
