@@ -94,6 +94,7 @@ var sleepRules = []rule{
 				ask.Store(i + 1)
 				s.Wake()
 				l.must(eventually(func() (bool, error) { return answer.Load() == i+1, nil }))
+				l.dog.progress()
 			}
 			l.must(within(l, ended, "the last Wake"))
 		},

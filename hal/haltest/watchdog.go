@@ -18,7 +18,7 @@ var blockLimit = guard + 5*time.Second
 // A watchdog ends the test of a rule that hangs in a call of the device.
 type watchdog struct {
 	opened  chan hal.Device // the device under test; opening it may take any time
-	called  chan struct{}   // a call of a queue has begun
+	called  chan struct{}   // a call of a queue has begun, or the rule has made progress
 	blocked bool            // valid when the test has ended
 }
 
@@ -35,6 +35,15 @@ func newWatchdog(t *testing.T) *watchdog {
 		w.run(t, stop)
 	}()
 	return w
+}
+
+// progress restarts the time limit. A long rule that calls no queue calls it after each step, so
+// that a busy machine is not mistaken for a call that blocks.
+func (w *watchdog) progress() {
+	select {
+	case w.called <- struct{}{}:
+	default:
+	}
 }
 
 // run fails t if no call has begun for blockLimit, and closes the device, which ends most calls that block. If the
