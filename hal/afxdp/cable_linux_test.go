@@ -12,7 +12,10 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testenv.SetParallel(8)
+	goleak.VerifyTestMain(m)
+}
 
 // A variant is a device under test and the veth pair it is opened on.
 type variant struct {

@@ -9,6 +9,7 @@ import (
 )
 
 func TestDevice(t *testing.T) {
+	t.Parallel()
 	variants := []variant{
 		{spec: ""},
 		{spec: "?mode=generic"},

@@ -21,6 +21,7 @@ const testTimeout = 15 * time.Second
 // If an interface is deleted, or moved away, the calls of both queues fail, and a sleeper
 // wakes.
 func TestInterfaceGone(t *testing.T) {
+	t.Parallel()
 	for name, remove := range map[string]func(c cable){
 		"deleted":           func(c cable) { c.near.Run("ip", "link", "delete", "veth0") },
 		"peer deleted":      func(c cable) { c.far.Run("ip", "link", "delete", "eth0") },
@@ -92,6 +93,7 @@ func wantGone(t *testing.T, call string, err error) {
 // While an interface is down, or has no carrier, sent packets are lost and counted. The device
 // works again when the interface is up, and the sleeper wakes.
 func TestInterfaceDown(t *testing.T) {
+	t.Parallel()
 	for name, set := range map[string]func(c cable, how string){
 		"interface":         func(c cable, how string) { c.near.Run("ip", "link", "set", "veth0", how) },
 		"carrier, with GSO": func(c cable, how string) { c.far.Run("ip", "link", "set", "eth0", how) },
@@ -135,6 +137,7 @@ func linkIs(t *testing.T, dev hal.Device, want hal.Link) {
 // Packets that the kernel drops while it sends them are counted, one at a time with a pause
 // between, and do not stay in the ring.
 func TestKernelDropsAreCounted(t *testing.T) {
+	t.Parallel()
 	c := variant{}.cable(t)
 	dev := c.open(t, "?filter=all")
 	_, tx := firstQueue(t, dev)

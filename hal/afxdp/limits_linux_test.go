@@ -15,6 +15,7 @@ import (
 
 // Info reports the mode obtained, whatever was asked for.
 func TestInfoReportsObtainedMode(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		variant
 		mode  string
@@ -252,6 +253,7 @@ func TestPendingEndsWithDevice(t *testing.T) {
 
 // A full device without carrier waits for the carrier alone, however long that takes.
 func TestFullWithoutCarrier(t *testing.T) {
+	t.Parallel()
 	c := variant{}.cable(t)
 	dev := c.open(t, "?filter=all&frames=256")
 	_, tx := firstQueue(t, dev)

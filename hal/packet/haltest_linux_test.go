@@ -29,6 +29,7 @@ func TestDevice(t *testing.T) {
 	}
 	for name, c := range setups {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			lab, ours, theirs := hosts(t)
 			made := 0
 			haltest.Run(t, func(t *testing.T) haltest.Link {

@@ -14,6 +14,7 @@ func TestMain(m *testing.M) {
 	if role := os.Getenv(roleVar); role != "" {
 		os.Exit(runRole(role))
 	}
+	testenv.SetParallel(4)
 	goleak.VerifyTestMain(m)
 }
 

@@ -17,6 +17,7 @@ import (
 
 // Every wrapper around a device fulfils the contract of a device.
 func TestWrappersKeepTheContract(t *testing.T) {
+	t.Parallel()
 	discard := slog.New(slog.NewTextHandler(io.Discard, nil))
 	delayed := wrap.Faults{Delay: 200 * time.Microsecond, Jitter: 100 * time.Microsecond}
 	for _, c := range []struct {
@@ -38,8 +39,10 @@ func TestWrappersKeepTheContract(t *testing.T) {
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
 			for _, config := range []loopback.Config{{Name: "whole"}, {Name: "chains", Chunk: 512, Frames: 256}, {Name: "nogso", NoGSO: true}} {
 				t.Run(config.Name, func(t *testing.T) {
+					t.Parallel()
 					if config.Name != "whole" || c.name != "all" {
 						testenv.Slow(t, "all but one form of frames, delays, and each wrapper by itself")
 					}

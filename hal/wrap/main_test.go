@@ -8,9 +8,13 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testenv.SetParallel(8)
+	goleak.VerifyTestMain(m)
+}
 
 // fake is a device with adjustable limits. It receives the packets in in, and stores sent packets
 // in out.

@@ -102,6 +102,7 @@ func TestPcapContent(t *testing.T) {
 
 // Wireshark's own parser must accept the capture.
 func TestPcapTshark(t *testing.T) {
+	t.Parallel()
 	testenv.Programs(t, "tshark", "tshark")
 	file := filepath.Join(t.TempDir(), "handshake.pcapng")
 	if err := os.WriteFile(file, handshake(t), 0o644); err != nil {
@@ -261,6 +262,7 @@ func TestSpoolDelivers(t *testing.T) {
 
 // A reader that stops reading must block neither the writer nor Close.
 func TestSpoolOfStalledReader(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "a timeout of a second")
 	r, w := io.Pipe()
 	defer r.Close()
