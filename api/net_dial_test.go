@@ -103,6 +103,7 @@ func TestConnOptions(t *testing.T) {
 }
 
 func TestHTTP(t *testing.T) {
+	t.Parallel()
 	eachKind(t, func(t *testing.T, r rig) {
 		ln := must1(r.server.Net().Listen("tcp", ":0"))
 		srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {

@@ -89,6 +89,7 @@ func TestConn(t *testing.T) {
 
 // Bytes that are not acknowledged within the time of SetLinger are still sent.
 func TestConnLinger(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "timeouts of a second")
 	eachNet(t, func(f netTest) {
 		server, client := f.pair()

@@ -131,6 +131,7 @@ func TestClose(t *testing.T) {
 }
 
 func TestDatagrams(t *testing.T) {
+	t.Parallel()
 	eachKind(t, func(t *testing.T, r rig) {
 		server := must1(r.server.Socket(api.UDP))
 		must(r.server.Bind(server, netip.AddrPortFrom(r.addr, 0)))

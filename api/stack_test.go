@@ -11,6 +11,7 @@ import (
 
 // TestStackOnly tests features that only package stack has: pings, groups, and both families.
 func TestStackOnly(t *testing.T) {
+	t.Parallel()
 	hosts := hostsOnWire(t, []string{"10.0.0.1/24", "fd00::1/64"}, []string{"10.0.0.2/24", "fd00::2/64"})
 	server, client := api.New(hosts[0], api.Config{Strict: true}), api.New(hosts[1], api.Config{Strict: true})
 	defer server.Exit()

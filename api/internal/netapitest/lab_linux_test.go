@@ -19,8 +19,10 @@ import (
 
 // TestTableInALab checks the results of package net for rows with addresses that do not
 // answer, in network namespaces with short timeouts.
+//
+// Its rows do not run beside other tests, because they start many processes. Between its fork and
+// its exec, a process keeps open the kernel's sockets that another test has just closed.
 func TestTableInALab(t *testing.T) {
-	t.Parallel()
 	testenv.Need(t, "tap", netlab.Available())
 	rows(t, func(r row) bool { return !r.anywhere() }, func(t *testing.T, r row) {
 		t.Parallel()

@@ -23,7 +23,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	flag.Parse()
+	testenv.SetParallel(6)
 	if testing.Short() {
 		must(flag.Set("test.parallel", "16")) // most of the tests wait for deadlines
 	}

@@ -44,9 +44,9 @@ func TestTableOnKernelSockets(t *testing.T) {
 	}
 }
 
-// TestTableInALabOnKernelSockets runs the rows that need a lab.
+// TestTableInALabOnKernelSockets runs the rows that need a lab. Like those of [TestTableInALab],
+// they do not run beside other tests.
 func TestTableInALabOnKernelSockets(t *testing.T) {
-	t.Parallel()
 	testenv.Need(t, "tap", netlab.Available())
 	rows(t, func(r row) bool { return !r.anywhere() }, func(t *testing.T, r row) {
 		t.Parallel()
