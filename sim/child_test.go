@@ -179,9 +179,15 @@ var misuse = map[string]func(*testing.T){
 		Test(t, func(w *World) {
 			w.Limit(time.Hour)
 			h := w.Host("a")
-			for {
+			limit := time.Now().Add(time.Hour)
+			for time.Now().Before(limit) {
 				h.Net().Dial("tcp", "10.0.0.9:1")
 				time.Sleep(time.Millisecond) // the limit comes during a dial
+			}
+			// Dials fail at once now, so an hour of short pauses would take millions of them.
+			for {
+				h.Net().Dial("tcp", "10.0.0.9:1")
+				time.Sleep(time.Second)
 			}
 		})
 	},
@@ -273,6 +279,7 @@ func withShortWatch(f func(w *World)) func(*testing.T) {
 
 // A run that reaches the time limit of go test prints a report before.
 func TestTimeLimit(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "a real time limit")
 	dir := t.TempDir()
 	out, err := child(t, "never ends, busy", "-test.timeout=20s", "-sim.dir="+dir, "-sim.seed=3")
@@ -290,6 +297,7 @@ func TestTimeLimit(t *testing.T) {
 }
 
 func TestMisuse(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "a process for each mistake")
 	dir := t.TempDir()
 	for what, want := range map[string][]string{

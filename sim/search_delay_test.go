@@ -51,6 +51,7 @@ func missLease(w *World) {
 
 // Three losses that only cost time become one late frame. The loss that matters stays.
 func TestShrinkDelays(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	found, least := dir+"/found"+listSuffix, dir+"/found"+shrunkSuffix
 	if out, err := child(t, "misses its lease", "-sim.dir="+dir, "-sim.record="+found); err == nil || len(must1(decision.ReadFile(found)).Decisions) != 4 {

@@ -37,6 +37,7 @@ func init() {
 
 // A search that reaches the time limit of go test prints how far it got.
 func TestTimeLimitOfSeeds(t *testing.T) {
+	t.Parallel()
 	out, err := child(t, "has slow seeds", "-test.timeout=9s", "-sim.seed=5", "-sim.runs=10")
 	if err == nil {
 		t.Error("it passes")

@@ -115,6 +115,7 @@ func count(w *World, n int, got func(uint32)) {
 // The decisions of a run are shrunk to the few that the failure needs, and the test fails again
 // with the resulting file.
 func TestShrink(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "searches over many seeds")
 	for what, c := range map[string]struct {
 		want string
@@ -173,6 +174,7 @@ func TestShrink(t *testing.T) {
 
 // An interrupted search leaves its shortest list, and can continue from it.
 func TestShrinkContinues(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "searches over many seeds")
 	dir := t.TempDir()
 	found, least := dir+"/found"+listSuffix, dir+"/found"+shrunkSuffix
