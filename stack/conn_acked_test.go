@@ -49,6 +49,7 @@ func trackedConns(h *Host) map[tcp.TCPEndpointID]*gvtcp.Conn {
 }
 
 func TestAckedTransfer(t *testing.T) {
+	t.Parallel()
 	forEachProcessor(t, func(t *testing.T, cfg Config) {
 		cfg.Acked = true
 		a, b := pair(t, cfg, loopback.Config{})
@@ -85,6 +86,7 @@ func TestAckedToItself(t *testing.T) {
 // Without an acknowledgement a push waits until it is cancelled, its connection fails, or
 // its socket is closed. Pushes complete in order.
 func TestAckedWaits(t *testing.T) {
+	t.Parallel()
 	forEachProcessor(t, func(t *testing.T, cfg Config) {
 		cfg.Acked = true
 		a, b := pair(t, cfg, loopback.Config{})

@@ -110,7 +110,10 @@ func testConnectCancelledAndRefused(t *testing.T, cfg Config) {
 // TestAddressesOfOurOwnStayOurs: while a host sends to an address of its own, sockets that are
 // bound to it still reach other hosts. gVisor may bind them to the loopback interface
 // (docs/internals/upstream.md, "Own addresses move to the loopback interface").
-func TestAddressesOfOurOwnStayOurs(t *testing.T) { forEachTCP(t, testAddressesOfOurOwnStayOurs) }
+func TestAddressesOfOurOwnStayOurs(t *testing.T) {
+	t.Parallel()
+	forEachTCP(t, testAddressesOfOurOwnStayOurs)
+}
 
 func testAddressesOfOurOwnStayOurs(t *testing.T, cfg Config) {
 	a, b := pair(t, cfg, loopback.Config{})
@@ -154,6 +157,7 @@ func testAddressesOfOurOwnStayOurs(t *testing.T, cfg Config) {
 // TestOwnAddressesBypassIPLayer: while a host sends to an address of its own, datagrams for that
 // address still bypass the IP layer.
 func TestOwnAddressesBypassIPLayer(t *testing.T) {
+	t.Parallel()
 	a, b := pair(t, Config{}, loopback.Config{})
 	ready(t, a, b)
 	near, far := listen(t, b, api.UDP4, "10.0.0.2:0"), listen(t, a, api.UDP4, "10.0.0.1:7")

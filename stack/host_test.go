@@ -21,6 +21,7 @@ import (
 )
 
 func TestDatagrams(t *testing.T) {
+	t.Parallel()
 	forEachProcessor(t, func(t *testing.T, cfg Config) {
 		a, b := pair(t, cfg, loopback.Config{})
 		ready(t, a, b)
@@ -60,6 +61,7 @@ func TestConnectedDatagramSocketIsRefused(t *testing.T) {
 }
 
 func TestPing(t *testing.T) {
+	t.Parallel()
 	a, b := pair(t, Config{}, loopback.Config{})
 	ready(t, a, b)
 	for _, to := range []string{"10.0.0.2", "fd00::2", "10.0.0.1", "fd00::1", "127.0.0.1", "::1"} { // also addresses of its own
@@ -235,7 +237,10 @@ func TestConfigErrors(t *testing.T) {
 	}
 }
 
-func TestLimitOfConnections(t *testing.T) { forEachProcessor(t, testLimitOfConnections) }
+func TestLimitOfConnections(t *testing.T) {
+	t.Parallel()
+	forEachProcessor(t, testLimitOfConnections)
+}
 
 func testLimitOfConnections(t *testing.T, cfg Config) {
 	testenv.Slow(t, "a retransmission timeout")
@@ -287,7 +292,10 @@ func (q *stuckTx) Alloc(fs []hal.Frame, size int) (int, error) {
 
 // TestDeviceThatTakesNothing: a device takes no frames for a while, and then resumes. The
 // host loses no packets, all ops end, and the host receives meanwhile.
-func TestDeviceThatTakesNothing(t *testing.T) { forEachProcessor(t, testDeviceThatTakesNothing) }
+func TestDeviceThatTakesNothing(t *testing.T) {
+	t.Parallel()
+	forEachProcessor(t, testDeviceThatTakesNothing)
+}
 
 func testDeviceThatTakesNothing(t *testing.T, cfg Config) {
 	testenv.Slow(t, "a device that stops for seconds")
@@ -434,6 +442,7 @@ func TestJumbograms(t *testing.T) {
 // TestExperimentHeader sends segments without a valid TCP header behind the extension header for experiments (RFC 4727).
 // gVisor skips that header.
 func TestExperimentHeader(t *testing.T) {
+	t.Parallel()
 	da, db, err := loopback.Pair(loopback.Config{})
 	if err != nil {
 		t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 )
 
 func TestEcho(t *testing.T) {
+	t.Parallel()
 	forEachProcessor(t, func(t *testing.T, cfg Config) {
 		a, b := pair(t, cfg, loopback.Config{})
 		ready(t, a, b)
@@ -81,6 +82,7 @@ func TestTransferBothWays(t *testing.T) {
 }
 
 func TestRefusedAndUnreachable(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "timeouts of seconds")
 	a, _ := pair(t, Config{}, loopback.Config{})
 	for _, c := range []struct {
