@@ -34,6 +34,7 @@ func TestProgramsOfEarlierReleases(t *testing.T) {
 	}
 	for _, dir := range programs {
 		t.Run(filepath.Base(filepath.Dir(dir)), func(t *testing.T) {
+			t.Parallel()
 			user := userModule(t, dir)
 			want, err := os.ReadFile(filepath.Join(dir, "output.txt"))
 			if err != nil {

@@ -16,6 +16,7 @@ import (
 
 // The commands talk to each other over a wire in memory.
 func TestServe(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "duplicate address detection")
 	for _, apiName := range []string{"queue", "net"} {
 		t.Run(apiName, func(t *testing.T) {
@@ -116,6 +117,7 @@ func TestPing(t *testing.T) {
 }
 
 func TestNetcatListens(t *testing.T) {
+	t.Parallel()
 	for _, network := range []string{"tcp", "udp"} {
 		t.Run(network, func(t *testing.T) {
 			wire := newWire()
@@ -169,6 +171,7 @@ func TestInterruptedStart(t *testing.T) {
 
 // A host that gets no address is waited for, and the command prints why.
 func TestWaitingForAddress(t *testing.T) {
+	t.Parallel()
 	testenv.Slow(t, "three seconds without a DHCP server")
 	ctx, interrupt := context.WithCancel(t.Context())
 	errOut := &trigger{text: "\n", f: interrupt}

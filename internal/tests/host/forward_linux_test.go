@@ -19,6 +19,7 @@ import (
 func TestForwardingOnSharedDevices(t *testing.T) {
 	for driver, ownMAC := range map[string]string{"packet": "?mac=", "afxdp": "?filter=mac:"} {
 		t.Run(driver, func(t *testing.T) {
+			t.Parallel()
 			testenv.Need(t, driver, netlab.Available())
 			sender, _ := startRouter(t, func(n int) string { return fmt.Sprintf("%s:r%d%s02:00:00:00:00:0%d", driver, n, ownMAC, n) })
 			sender.Run("ping", "-c", "1", "-w", "60", "10.2.0.1")
