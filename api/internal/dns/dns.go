@@ -95,7 +95,9 @@ func Reply(query Message, addrs []netip.Addr) (Message, error) {
 	if err != nil {
 		return nil, err
 	}
-	h.Response, h.Authoritative, h.RecursionAvailable = true, true, true
+	h.Response = true
+	h.Authoritative = true
+	h.RecursionAvailable = true
 	b := dnsmessage.NewBuilder(nil, h)
 	err = errors.Join(b.StartQuestions(), b.Question(q), b.StartAnswers())
 	rh := dnsmessage.ResourceHeader{Name: q.Name, Class: q.Class}

@@ -53,7 +53,8 @@ func NewDHCPServer(link Link, lease time.Duration) *DHCPServer {
 
 func (d *DHCPServer) receive(p []byte) {
 	to := hal.MAC(p[:6])
-	switch p = p[12:]; {
+	p = p[12:]
+	switch {
 	case p[0] == 8 && p[1] == 6:
 		if p[2+7] == 2 {
 			d.answered[netip.AddrFrom4([4]byte(p[2+14:]))] = true
