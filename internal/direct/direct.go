@@ -86,6 +86,7 @@ type Parts struct {
 // a type that wraps a host sees every call. Package stack sets this variable when it is initialised.
 var Of = func(transport any) Parts { return Parts{} }
 
-// LookupIP returns the addresses of a name as a dial of an *api.Net finds them, without the files of the machine. network
-// is "tcp", "tcp4" or "tcp6". Package api sets this variable when it is initialised.
+// LookupIP returns the addresses of a name as a dial of an *api.Net finds them, without the files of
+// the machine. network is "tcp", "tcp4" or "tcp6". Package api sets this variable when it is
+// initialised.
 var LookupIP func(ctx context.Context, net any, network, name string) ([]netip.Addr, error)
