@@ -89,7 +89,8 @@ type (
 	// (SO_REUSEADDR). As on Linux, the socket that holds the port must have the option too. Set it
 	// before the bind. A TCP socket on which the option was never set has it during its bind and
 	// while it listens. So it can bind to the address of an earlier listener, even if connections
-	// of that listener remain.
+	// of that listener remain. Package stack also frees the port of such a socket when it is closed
+	// after a dial, whereas Linux keeps the port until TIME-WAIT ends.
 	ReuseAddr bool
 
 	// Broadcast allows writes to broadcast addresses. Off for new sockets of the queue API, on for

@@ -162,6 +162,9 @@ func (u *unconnected) bind(to netip.AddrPort) error {
 		}
 		u.setBinding(b)
 	}
+	if !u.reuseSet {
+		u.passOption(api.ReuseAddr(true)) // its closed connections then do not prevent the next bind
+	}
 	u.fixedPort = to.Port() != 0
 	u.loopback = to.Addr().Unmap().IsLoopback()
 	return nil
@@ -224,9 +227,6 @@ func (u *unconnected) listen(backlog int) error {
 	// As on Linux, one connection more than the backlog may wait.
 	if err := s.conn.binding.Listen(backlog + 1); err != nil {
 		return err
-	}
-	if !u.reuseSet {
-		u.passOption(api.ReuseAddr(true)) // its connections then do not prevent the next listener
 	}
 	if u.own != nil {
 		u.own.Listen(u.ep.(stack.TransportEndpoint), backlog, u)

@@ -112,7 +112,7 @@ func (b *Binding) Release() {
 // reservation of the bind, which may be shared although the socket lacks SO_REUSEADDR. Such a
 // binding stays until the connection has ended, and the next use of the port removes it.
 func (b *Binding) isOver() bool {
-	outlivesSocket := b.shared && !b.reuses && b.hasConnection()
+	outlivesSocket := b.shared && !b.asksToReuse() && b.hasConnection()
 	return b.released && !outlivesSocket
 }
 

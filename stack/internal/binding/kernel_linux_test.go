@@ -21,7 +21,7 @@ import (
 func TestSecondBindAgainstTheKernel(t *testing.T) {
 	testenv.Need(t, "tap", netlab.Available())
 	ns := netlab.New(t).Namespace("a")
-	want := secondBinds(t, transporttest.Place(kernel.New(), ns.Do))
+	want := secondBinds(t, transporttest.Place(kernel.New(), ns.Do), true)
 	for _, tcp := range []string{stack.TCPRingtail, stack.TCPGVisor} {
 		for _, cores := range []int{1, 3} {
 			t.Run(fmt.Sprintf("%s/cores=%d", tcp, cores), func(t *testing.T) {
@@ -34,7 +34,7 @@ func TestSecondBindAgainstTheKernel(t *testing.T) {
 					Interfaces: []stack.Interface{{Device: dev, Addrs: addrs}},
 				})
 				check(t, err)
-				for i, got := range secondBinds(t, host) {
+				for i, got := range secondBinds(t, host, false) {
 					if got != want[i] {
 						t.Errorf("%s: %s, but the kernel: %s", got.name, got.outcome, want[i].outcome)
 					}
@@ -60,6 +60,10 @@ var (
 	reuseOptions = [][]api.Option{nil, {api.ReuseAddr(false)}, {api.ReuseAddr(true)}}
 )
 
+// closedDial is the one holder for which a host's default differs from the kernel's: its port is
+// free as if the socket had had api.ReuseAddr.
+const closedDial = "bound, dialed and in TIME-WAIT"
+
 // holders are the ways in which a new socket comes to hold a port. Each returns the port.
 var holders = []struct {
 	name     string
@@ -83,7 +87,7 @@ var holders = []struct {
 		r.connect(s, r.server, r.serverPort)
 		return port
 	}},
-	{"bound, dialed and in TIME-WAIT", false, func(r *run, s api.QD, at address) uint16 {
+	{closedDial, false, func(r *run, s api.QD, at address) uint16 {
 		port := r.bind(s, at)
 		r.closeFirst(s, r.connect(s, r.server, r.serverPort))
 		return port
@@ -105,7 +109,7 @@ var holders = []struct {
 type result struct{ name, outcome string }
 
 // secondBinds returns the results of all cases on a transport, which it closes.
-func secondBinds(t *testing.T, transport api.Transport) (results []result) {
+func secondBinds(t *testing.T, transport api.Transport, isKernel bool) (results []result) {
 	r := &run{t: t, lib: api.New(transport, api.Config{}), lastPort: 2000}
 	defer r.lib.Exit()
 	r.server = r.socket(api.TCP4)
@@ -113,7 +117,11 @@ func secondBinds(t *testing.T, transport api.Transport) (results []result) {
 	for _, h := range holders {
 		for _, at := range []address{loopback4, wildcard4, dualStack} {
 			for _, options := range reuseOptions {
-				port := h.hold(r, r.socket(at.network(h.datagram), options...), at)
+				holder := r.socket(at.network(h.datagram), options...)
+				if isKernel && h.name == closedDial && options == nil {
+					check(t, r.lib.SetOption(holder, api.ReuseAddr(true)))
+				}
+				port := h.hold(r, holder, at)
 				for _, second := range []address{loopback4, wildcard4, dualStack, wildcard6} {
 					for _, secondOptions := range reuseOptions {
 						s := r.socket(second.network(h.datagram), secondOptions...)
