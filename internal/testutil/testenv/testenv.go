@@ -18,7 +18,6 @@ import (
 	"flag"
 	"os"
 	"os/exec"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -54,11 +53,11 @@ func SetParallel(n int) {
 			keep = true
 		}
 	})
-	if keep {
+	parallel := flag.Lookup("test.parallel").Value.(flag.Getter)
+	if keep || parallel.Get().(int) >= n {
 		return
 	}
-	n = max(n, runtime.GOMAXPROCS(0))
-	if err := flag.Set("test.parallel", strconv.Itoa(n)); err != nil {
+	if err := parallel.Set(strconv.Itoa(n)); err != nil {
 		panic(err)
 	}
 }
