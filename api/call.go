@@ -120,7 +120,7 @@ func (l *LibOS) freeTokenCall(c *call) {
 
 func (s *socket) call(kind Kind) *call { return s.attach(s.lib.newCall(s.t, kind)) }
 
-// attach directs the op of c at the socket s, and returns c.
+// attach makes s the socket on which the call operates, and returns the call.
 func (s *socket) attach(c *call) *call {
 	c.op.Network = s.net
 	c.op.Sock = s.handle
@@ -179,12 +179,12 @@ func (c *call) run(ctx context.Context) {
 	c.wait(ctx)
 }
 
-// submit starts the op. Followers that were woken but have not run yet will probably submit ops
-// too, so submit only posts the op while there are any. The last of those followers executes all
-// posted ops in one turn ([leader.Config].AllRan).
+// submit starts the op. While followers have been woken but have not run yet, submit only posts the
+// op, because those followers will probably submit ops too. The last of them executes all posted
+// ops in one turn ([leader.Config].AllRan).
 func (c *call) submit() {
 	l := c.lib
-	mayPost := l.poster != nil && c.t == l.transport // memory queues, and those of SocketOn, have another transport
+	mayPost := l.poster != nil && c.t == l.transport // false for memory queues and for sockets from SocketOn
 	if mayPost && l.group.MayDefer() {
 		l.poster.Post(&c.op)
 		l.afterDeferredCall()
@@ -196,9 +196,8 @@ func (c *call) submit() {
 	}
 }
 
-// afterDeferredCall must follow every call that was deferred for the signalled followers. If the
-// last of them has run in the meantime, it may have missed the call, so the caller executes the
-// call itself.
+// afterDeferredCall executes the posted ops if no signalled follower is left to execute them. Call
+// it after deferring a call, because the last follower may have run just before the op was posted.
 func (l *LibOS) afterDeferredCall() {
 	if !l.group.HasSignalledFollowers() {
 		l.poster.RunPosted()

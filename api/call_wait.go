@@ -91,8 +91,8 @@ func (l *LibOS) wait(ctx context.Context, w *waiter) error {
 		l.mu.Lock()
 		switch {
 		case err == nil || w.NeverLeads:
-			// Either w was signalled or ctx is done, because only a leader sees the Turner's
-			// errors.
+			// A waiter that never leads sees no errors of the Turner, so err is nil or the error of
+			// ctx.
 			return err
 		case errors.Is(err, ErrBusy):
 			// A goroutine outside this LibOS is the leader, and its turns execute our ops too.

@@ -44,7 +44,8 @@ func getBlock(n int) *block {
 	return &block{buf: make([]byte, 1<<size)}
 }
 
-// newBlock returns a chain of blocks for size > 0 bytes. No blockStore counts the chain yet.
+// newBlock returns a chain of blocks for size > 0 bytes. The chain is not yet included in the
+// totals of any blockStore.
 func newBlock(size int) *block {
 	a := getBlock(size)
 	a.segs = a.one[:0]
@@ -120,7 +121,7 @@ func (p *blockStore) get(size int) *block {
 	return a
 }
 
-// count counts a chain from newBlock as in use, and returns it.
+// count adds a new chain of blocks to the totals of the memory in use, and returns the chain.
 func (p *blockStore) count(a *block) *block {
 	p.mu.Lock()
 	p.live++
@@ -129,7 +130,7 @@ func (p *blockStore) count(a *block) *block {
 	return a
 }
 
-// put frees a chain that p has counted.
+// put frees a chain of blocks, and subtracts it from the totals.
 func (p *blockStore) put(a *block) {
 	p.mu.Lock()
 	p.live--

@@ -102,8 +102,9 @@ func (l *LibOS) receiveFirst(ctx context.Context) bool {
 	return true
 }
 
-// unlockAndSend releases l.mu after the caller has taken completions. If one of them belongs to a
-// push whose data was deferred to share a doorbell with later calls, unlockAndSend sends that data.
+// unlockAndSend releases l.mu, and then sends deferred data if necessary. A push can complete while
+// its data still waits to share a doorbell with later calls. That data must be sent once the caller
+// has taken the push's completion.
 func (l *LibOS) unlockAndSend() {
 	if !l.tookUnsent {
 		l.mu.Unlock()

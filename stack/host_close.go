@@ -44,7 +44,7 @@ func (h *Host) Close() (err error) {
 		return nil
 	}
 	cores := slices.Clone(h.all)
-	slices.Reverse(cores) // a core may send through an earlier one, and the first has the devices
+	slices.Reverse(cores) // a core may send through an earlier core, so the first core stops last
 	if h.own.clock.IsReal() {
 		mustSend := false
 		// Prepare all cores before any of them sends a RST, which may enter another core's backlog.
@@ -81,10 +81,10 @@ func (e *engine) beginClose() {
 	}
 }
 
-// closeSockets closes all sockets, resets their connections and releases the leases. A connection
-// that is over is not reset (see gv.IsOver): the peer may not have read the end of the stream yet,
-// and would get an error instead. After a drain, the same holds if only the ACK of the FIN is
-// missing.
+// closeSockets closes all sockets, resets their connections and releases the leases. It does not
+// reset a connection that has nothing left to deliver (see gv.IsOver), because a peer that has not
+// read EOF yet would get an error instead. After a drain, it also spares the connections that only
+// wait for the ACK of their FIN.
 func (e *engine) closeSockets() {
 	for s := range e.sockets.open.All() {
 		if !s.network.Stream() || s.conn.busy() {
@@ -111,7 +111,8 @@ func (e *engine) closeSockets() {
 	e.net.Release()
 }
 
-// isSpared reports whether Close ends the connection of a closed socket without a reset.
+// isSpared reports whether Close must not reset the socket's connection. That is the case after a
+// drain, if the program has closed the socket and only its FIN is unacknowledged.
 func (e *engine) isSpared(s *socket) bool { return e.drain.begun && s.conn.onlyFinRemains() }
 
 // spareFins removes the flows that Close does not reset, and returns the endpoints of gVisor that

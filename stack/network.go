@@ -155,8 +155,8 @@ func (e *engine) abortConnections(local netip.Addr) {
 // error wraps that of ctx and lists what is missing and why.
 func (h *Host) Ready(ctx context.Context) error {
 	if len(h.all) > 1 {
-		// Wait for the end of the turn that has found the host ready, because that turn passes the
-		// addresses to the other cores.
+		// The turn that marks the host as ready also passes the addresses to the other cores. The
+		// empty Do waits until that turn has ended.
 		defer h.own.loop.Do(func() {})
 	}
 	select {

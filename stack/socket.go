@@ -18,9 +18,9 @@ import (
 	"gvisor.dev/gvisor/pkg/waiter"
 )
 
-// A socket is the program's handle. It holds what all sockets have in common, mainly the waiting
-// ops, and leaves the rest to its kind. Except for queued, it is used only under the lock of the
-// turn.
+// A socket is the program's handle. It holds the state that all sockets have in common, mainly the
+// waiting ops. The field kind implements the behaviour that differs between sockets. The lock of
+// the turn guards all fields except queued.
 type socket struct {
 	// Every read and write of a flow uses these fields and the first fields of conn.
 	e       *engine
@@ -31,8 +31,9 @@ type socket struct {
 	blocked bool // the socket is in engine.writers.blocked
 	queued  bool // the socket is in engine.ready, whose lock guards this field
 
-	// conn is the byte stream of a TCP socket, and its kind once it is connected. It is part of the
-	// socket to save each connection an allocation, and each read a cache miss.
+	// conn is the byte stream of a TCP socket. Once the socket is connected, the field kind points
+	// to conn. conn is stored inline, which saves an allocation per connection and a cache miss per
+	// read.
 	conn connection
 
 	reads, writes, accepts, connects waitList
@@ -42,7 +43,7 @@ type socket struct {
 	listed ilist.Node[socket] // links the socket into socketTable.open, or into peers.closing once closed
 }
 
-// A kind is what a socket is at present:
+// A kind implements the ops of a socket in its current state. The kind changes as follows:
 //
 //	unconnected ─┬─► listener     accept returns a connection
 //	             ├─► connection
@@ -70,7 +71,7 @@ func (s *socket) Number() uint64 { return s.number }
 // newSocket returns a socket that has no kind yet.
 func (e *engine) newSocket(n api.Network) *socket {
 	t := &e.sockets
-	t.lastNumber += uint64(len(e.all)) // so the numbers of the cores differ
+	t.lastNumber += uint64(len(e.all)) // this stride keeps the numbers unique across cores
 	s := t.allocator.New()
 	*s = socket{e: e, number: t.lastNumber, network: n, failure: e.down}
 	s.conn.s = s

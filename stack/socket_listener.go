@@ -63,7 +63,7 @@ func (l *listener) execute(op *api.Op) {
 			return
 		}
 		s.kind = l.unconnected
-		s.accepts.fail(syscall.EINVAL) // as an accept does from now on
+		s.accepts.fail(syscall.EINVAL) // later accepts fail with the same error
 		l.failShared(syscall.EINVAL)
 		s.conn.binding.StopListening()
 		l.finishUnshared(op, err)
@@ -76,12 +76,12 @@ func (l *listener) execute(op *api.Op) {
 }
 
 func (l *listener) serve() {
-	l.s.connects.fail(syscall.EOPNOTSUPP) // one may have waited for a device's backlog since before the listen
+	l.s.connects.fail(syscall.EOPNOTSUPP) // a connect from before the listen may still wait for a full device
 	l.s.progress(&l.s.accepts, l.take)
 	if l.shared != nil {
 		l.shared.serve(l)
 	}
-	l.s.conn.serveBytes() // a write fails, but may have waited for a backlog
+	l.s.conn.serveBytes() // fails the writes that have waited for a full device
 }
 
 func (l *listener) reset(err error) {
@@ -131,8 +131,9 @@ func (l *listener) acceptFlow() *tcpflow.Flow {
 	return l.own.Accept()
 }
 
-// acceptEndpoint returns gVisor's next connection, and counts it. It resets the connections that
-// exceed a limit, whose handshakes have completed while others were not yet counted.
+// acceptEndpoint returns gVisor's next connection, and counts it towards the limits. It resets and
+// skips connections that exceed a limit. Such connections exist because gVisor's connections count
+// for their peer only from the accept.
 func (l *listener) acceptEndpoint(peer *tcpip.FullAddress) (tcpip.Endpoint, *waiter.Queue, tcpip.Error) {
 	e := l.s.e
 	for {

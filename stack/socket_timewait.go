@@ -44,7 +44,7 @@ func (u *unconnected) startTakeover(remote netip.AddrPort) *takeover {
 	peer := gv.IP(to.Addr)
 	r, err := own.st.FindRoute(cmp.Or(local.NIC, to.NIC), local.Addr, gv.Address(peer), gv.Protocol(peer), false)
 	if err != nil {
-		return t // the dial reports the error
+		return t // the dial will fail to find a route too, and report that
 	}
 	id := stack.TransportEndpointID{
 		LocalAddress:  r.LocalAddress(),

@@ -78,7 +78,8 @@ type Socket struct {
 	Number  uint64
 	Network api.Network
 	Core    int
-	// PerCore is true for a TCP socket that would listen only on its own core.
+	// PerCore is true for a TCP socket that belongs to one core: listening creates no copies of the
+	// socket on the other cores.
 	PerCore bool
 	// ReuseByDefault is true for a TCP socket on which the program has not set api.ReuseAddr. As in
 	// package kernel, such a socket has SO_REUSEADDR during its bind and while it listens, so that

@@ -42,7 +42,7 @@ func (f *ackFilter) supersedes(next []hal.Frame, chain []hal.Frame, h *offload.H
 	last := *f
 	*f = ackFilter{endpointIDOf(h), a.AckNumber()}
 	if *f != last {
-		return false // the first one with this number
+		return false // the first ACK with this acknowledgement number is always delivered
 	}
 	n, err := offload.Parse(next[0].Data)
 	if err != nil || !isPureACK(&n) || n.Payload > len(next[0].Data) || endpointIDOf(&n) != f.id {

@@ -66,7 +66,8 @@ func parseOverloaded(o dhcpv4.Options, b []byte) error {
 			return err
 		}
 	}
-	// The option has been processed, and it has no meaning within the overloaded fields.
+	// Remove option 52 now that the overloaded fields are parsed. Any copy of the option inside
+	// those fields is meaningless, and is removed too.
 	o.Del(dhcpv4.OptionOptionOverload)
 	return nil
 }

@@ -6,10 +6,10 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip"
 )
 
-// Errno translates an error of gVisor into the errno that Linux returns in the
-// same situation. It uses only numbers that package syscall defines on Linux, macOS,
-// FreeBSD and Windows alike. Two errors are states and not failures, and are
-// handled where they occur: after ErrWouldBlock and ErrConnectStarted the op waits.
+// Errno translates a gVisor error into the errno that Linux returns in the same situation. It uses
+// only errnos that package syscall defines on all of Linux, macOS, FreeBSD and Windows.
+// ErrWouldBlock and ErrConnectStarted mean that the op has to wait, so callers handle these two
+// errors before they call Errno.
 //
 // A test reads gVisor's list of errors and fails if it has a type that this
 // table lacks.

@@ -40,8 +40,8 @@ func (a Arrival) DeliverTo(st *stack.Stack) bool {
 	return d.DeliverTransportPacket(a.Transport, a.PacketBuffer) != stack.TransportPacketDestinationPortUnreachable
 }
 
-// isForOtherCore offers a packet to Wrapper.Keeps, and reports whether Keeps has passed the packet
-// to another core.
+// isForOtherCore passes a unicast packet to another core if the Wrapper.Keeps callback decides so.
+// It reports whether the packet was passed on.
 func (d *transportDispatcher) isForOtherCore(transport tcpip.TransportProtocolNumber, pkt *stack.PacketBuffer) bool {
 	if d.shared.Keeps == nil {
 		return false

@@ -92,7 +92,8 @@ func (d *transportDispatcher) DeliverTransportError(local, remote tcpip.Address,
 
 	switch transport {
 	case header.TCPProtocolNumber:
-		// Only the connection can check the quoted segment, so the connection records a path MTU.
+		// The path MTU is not recorded here. The connection records it after validating the quoted
+		// sequence number, which only the connection can do.
 		if d.shared.flows != nil {
 			d.shared.flows.Error(id, header.TCP(quoted).SequenceNumber(), e, meaning.errno)
 		}

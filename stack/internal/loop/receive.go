@@ -17,7 +17,7 @@ type earlyReceive struct {
 	enabled bool            // receiving needs no system call
 	backoff backoff.Backoff // for ReceiveFirst; guarded by Loop.mu
 	looker  hal.Looker      // the only receive queue if it has to be polled, and otherwise nil
-	looking mutex           // held while calling looker, and while in the sleeper, which calls it too
+	looking mutex           // serializes the calls of looker by Spin and by the sleeper
 }
 
 func (r *earlyReceive) init(devices []hal.Device) {
@@ -51,8 +51,8 @@ func (l *Loop) tryReceive(arrived bool) bool {
 }
 
 // ReceiveFirst runs a turn for a caller that would otherwise wait, and reports whether the turn has
-// received a segment. After a turn in vain it backs off, unless the caller knows that a frame has
-// arrived. The lock must be held.
+// received a segment. It backs off after a turn that received none. arrived means that the caller
+// has seen a frame, and bypasses the backoff. The lock must be held.
 func (l *Loop) ReceiveFirst(arrived bool) bool {
 	if !l.early.enabled {
 		return false

@@ -16,7 +16,7 @@ const (
 	SendWrites                       // stop deferring writes
 
 	// Deferred work waits for a turn that runs for another reason, at most until the leader is about
-	// to sleep. Only the Defer methods add it.
+	// to sleep. Only the Defer methods and AddWrite add it.
 
 	DeferredWrites // flows have bytes that they have not tried to send, or datagrams await the doorbell
 	DeferredAcks   // ACKs wait for a response that can carry them

@@ -20,7 +20,7 @@ import (
 type advertised struct {
 	onLink    expiring[netip.Prefix]
 	routes    expiring[advertisedRoute] // sorted by preference, the highest first
-	valid     expiring[netip.Prefix]    // the prefixes under which the host has addresses: see slaac.go
+	valid     expiring[netip.Prefix]    // the prefixes from which the host forms addresses (slaac.go)
 	preferred expiring[netip.Prefix]    // the valid prefixes whose addresses are not deprecated
 	dns       expiring[netip.Addr]
 	domains   expiring[string]

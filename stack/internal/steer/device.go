@@ -20,8 +20,8 @@ type splitDevice struct {
 	failed error
 }
 
-// firstError records err unless an error is already recorded, and returns the recorded error. Later
-// cores may only find that the failed device is closed, which would hide the cause.
+// firstError records err if it is the device's first error, and returns the first error. That error
+// is the real cause, whereas other cores may afterwards see only that the device is closed.
 func (d *splitDevice) firstError(err error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -219,7 +219,9 @@ func (f *Flow) expire() {
 		now = max(now, f.conn.Deadline())
 	}
 	if f.conn.Stalled(now) > 0 {
-		f.followLevel() // a closed connection stays only while memory is not short
+		// A stalled flow may see no packet or write, so its timer has to notice memory pressure.
+		// Under pressure, the host resets stalled connections that the program has closed.
+		f.followLevel()
 	}
 	f.conn.Tick(now)
 	f.markChanged()

@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// bulkBytes is how many received bytes make a turn part of a bulk transfer. The reads that such
-	// a turn has filled complete before more frames are received. A single GSO packet of a bulk
-	// transfer is usually longer.
+	// bulkBytes is the number of received bytes from which a turn counts as part of a bulk
+	// transfer. Such a turn completes its reads before it receives more frames. A single GSO packet
+	// of a bulk transfer usually exceeds bulkBytes.
 	bulkBytes = 32 << 10
 	// maxTurnBytes limits the memory, in bytes, that a turn allocates for a read without buffers.
 	maxTurnBytes = 64 << 10
@@ -21,9 +21,8 @@ const (
 // waitingRead is the first pending read of a flow, as an io.Writer.
 type waitingRead Flow
 
-// Write copies the next bytes of the stream from a frame into the read, as far as the read has
-// room. The read completes only when the turn has received all its frames, so that it returns the
-// bytes of all of them.
+// Write copies received bytes from a frame into the pending read's buffer, as many as fit. It does
+// not complete the read, so that the later frames of the same turn can add more bytes.
 func (r *waitingRead) Write(b []byte) (int, error) {
 	f := (*Flow)(r)
 	if f.filled == 0 {
