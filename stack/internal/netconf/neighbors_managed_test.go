@@ -93,6 +93,7 @@ func TestManyNeighbors(t *testing.T) {
 				c.requests = 0
 				for a := range c.macs {
 					ok(t, h, api.Request{Kind: api.KindWrite, Sock: s, Addr: netip.AddrPortFrom(a, 7), Bufs: [][]byte{{1}}})
+					w.deliver() // a write would wait if the device were full
 				}
 				w.settle()
 				for a, mac := range c.macs {
