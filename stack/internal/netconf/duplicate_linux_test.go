@@ -25,9 +25,11 @@ func TestKernelHasTheAddress(t *testing.T) {
 	t.Parallel()
 	ns := netlab.New(t).Namespace("a")
 	addBridge(ns)
-	for _, at := range []string{"10.77.0.1/24", "fd77::1/64"} {
-		dev := stacktest.OpenTAP(t, ns, "rt0")
-		ns.Run("ip", "link", "set", "rt0", "master", "br0", "up")
+	for i, at := range []string{"10.77.0.1/24", "fd77::1/64"} {
+		// A process that another test starts keeps the previous TAP open until its exec.
+		name := fmt.Sprint("rt", i)
+		dev := stacktest.OpenTAP(t, ns, name)
+		ns.Run("ip", "link", "set", name, "master", "br0", "up")
 		// Before that, the kernel would miss the probe. For IPv6 there is only one.
 		testenv.WaitUntil(t, "the bridge is up", func() bool { return strings.Contains(ns.Run("ip", "link", "show", "br0"), "state UP") })
 		h, err := stack.New(stack.Config{Interfaces: []stack.Interface{{Device: dev, Addrs: []netip.Prefix{netip.MustParsePrefix(at)}}}})
