@@ -48,6 +48,7 @@
 //	BatchDatagram        64 to 16,384 writes       Datagrams/uso/single: 4 packets, not 32
 //	ReceiveFirst         2 to 256 reads            Echo/1g/net: no sleep, not 2
 //	Spin                 100 polls                 an echo on a polled device: 15 % fewer instructions
+//	Received             200 µs for each frame     the proxy of module bench: half the doorbells
 //	yield before sleep   only with deferred work   TestShortConnectionsTakeThreeSegments: 3 frames, not 5
 //
 // Package leader has three more, and two that only several CPUs need (Config.Eager, and the leader's

@@ -73,8 +73,8 @@ type Loop struct {
 	// woken is true if a call of Wake has not ended a call of Sleep yet. The sleeper cannot remember
 	// this, because the poller also waits there and would consume the wake-up.
 	woken atomicBool
-	// receivedAt is roughly when a turn last received, in ns of the clock.
-	receivedAt atomicInt64
+	// receiveBy is when the poller receives unless a turn has done so, in ns of the clock.
+	receiveBy atomicInt64
 
 	started     bool
 	pollerEnded chan struct{} // nil in a simulation

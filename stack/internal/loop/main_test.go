@@ -56,7 +56,7 @@ func (r *rig) RunTurn(why Reason) {
 		r.Take(DeferredAcks)
 	}
 	if r.Take(Receive) || why != ForWork {
-		r.Receiving(now)
+		r.Received(now, 0)
 		r.Take(DeferredFrames)
 	}
 	r.Take(ServeSockets)

@@ -172,13 +172,16 @@ func (l *Loop) devicesAreNeglected() bool {
 	if l.LeaderSleeps() && !l.leaders.HasSignalledFollowers() {
 		return false
 	}
-	return l.clock.Nanos()-l.receivedAt.Load() >= int64(leader.PollerDelay)
+	return l.clock.Nanos() >= l.receiveBy.Load()
 }
 
-// Receiving records that a turn receives from the devices. The record is coarse, which saves most
-// turns an atomic store.
-func (l *Loop) Receiving(now int64) {
-	if now-l.receivedAt.Load() >= int64(leader.PollerDelay/4) {
-		l.receivedAt.Store(now)
+// Received records that a turn has received so many frames from the devices. The poller then leaves
+// the devices alone for a millisecond, and for MaxDelay per frame on top. In that time the goroutines
+// that a burst has woken can respond together; receiving in between would double their doorbells.
+// The record is coarse, which saves most turns an atomic store.
+func (l *Loop) Received(now int64, frames int) {
+	deadline := now + int64(leader.PollerDelay) + int64(min(frames, MaxDeferred))*MaxDelay
+	if deadline-l.receiveBy.Load() >= int64(leader.PollerDelay/4) {
+		l.receiveBy.Store(deadline)
 	}
 }
