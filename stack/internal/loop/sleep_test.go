@@ -17,11 +17,11 @@ func TestPollerWaitsForTheResponsesToABurst(t *testing.T) {
 		withRig(t, func(r *rig) {
 			r.Received(r.clock.Nanos(), frames)
 			r.Received(r.clock.Nanos(), 0)
-			time.Sleep(want - 1)
+			time.Sleep(want - time.Nanosecond)
 			if r.devicesAreNeglected() {
 				r.t.Errorf("after %d frames, the poller receives before %v", frames, want)
 			}
-			time.Sleep(1)
+			time.Sleep(time.Nanosecond)
 			if !r.devicesAreNeglected() {
 				r.t.Errorf("after %d frames, the poller does not receive at %v", frames, want)
 			}
