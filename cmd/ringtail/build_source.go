@@ -59,6 +59,7 @@ func (b *builder) findSource(clone string, own goModule) (source, error) {
 }
 
 // fitsOverlay reports whether dir has a Ringtail that is recent enough for the overlay of this command.
+// Released commands look for the same file in later versions of the module, so that file must not move.
 func fitsOverlay(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, "internal", "plainnet", "syscall_linux.go"))
 	return err == nil && filepath.IsAbs(dir)

@@ -1,13 +1,11 @@
-// Package repotest checks rules for the whole repository: which package may import
-// which, the types in the exported API, the form of files, and whether the documents
+// Package repotest checks rules for the whole repository: the imports between
+// layers, the types in the exported API, the form of files, and whether the documents
 // match the code. It has tests only, and they need no network and no privileges:
 //
 //	go test ./internal/tests/repotest
 //
 // A failure prints the reason for the rule. To change a rule, change its table here,
-// with the reason, in the same commit as the code that needs it:
-//
-//	{"cmd/ringtail/internal/services", []string{"api", "stack"}, "services run on either API"},
+// with the reason, in the same commit as the code that needs it.
 //
 // The rules cover the files of all systems and build tags, and those of nested modules.
 // Test files may import any package.

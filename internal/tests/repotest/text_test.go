@@ -169,3 +169,5 @@ func TestReadmeBeginsWithTheTwoCommands(t *testing.T) {
 		t.Errorf("the first commands of README.md are %q: must be the demo and the tests, which work on a fresh clone", commands)
 	}
 }
+
+func isGuide(name string) bool { return path.Dir(name) == "docs/guides" && path.Ext(name) == ".md" }
