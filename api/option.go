@@ -8,7 +8,8 @@ import (
 
 // An Option is a typed socket option, such as [NoDelay] or [KeepAlive]. To set an option, pass a
 // value to [LibOS.SetOption]. To read an option, pass any value of its type to [LibOS.Option]. A
-// socket that does not support an option fails with syscall.ENOPROTOOPT.
+// socket that does not support an option fails with syscall.ENOPROTOOPT. An accepted connection
+// inherits the options of its listener.
 //
 // The table shows which sockets support each option. "stack" means a host on a device or in a
 // simulation, "Linux" means package kernel on Linux, and "all" also includes package kernel on

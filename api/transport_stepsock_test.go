@@ -1,15 +1,14 @@
 package api_test
 
 import (
-	"cmp"
 	"net"
 	"net/netip"
-	"reflect"
 	"slices"
 	"syscall"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/optiontable"
 )
 
 type stepSock struct {
@@ -27,9 +26,8 @@ type stepSock struct {
 	reset       bool
 	shutR       bool
 	shutW       bool
-	linger0     bool
 	closed      bool
-	opts        map[reflect.Type]api.Option
+	opts        optiontable.Set
 
 	reads, writes, accepts []*api.Op
 }
@@ -42,10 +40,10 @@ type dgram struct {
 func (s *stepSock) Number() uint64 { return s.num }
 
 func (h *stepHost) newSock(n api.Network) *stepSock {
-	s := &stepSock{host: h, num: uint64(len(h.socks) + 1), network: n, opts: map[reflect.Type]api.Option{}}
+	s := &stepSock{host: h, num: uint64(len(h.socks) + 1), network: n, opts: optiontable.Set{api.Linger(-1)}}
 	if n.Stream() {
-		s.opts[reflect.TypeFor[api.NoDelay]()] = api.NoDelay(true)
-		s.opts[reflect.TypeFor[api.KeepAlive]()] = defaultKeepAlive
+		s.opts.Put(api.NoDelay(true))
+		s.opts.Put(defaultKeepAlive)
 	}
 	h.socks = append(h.socks, s)
 	return s
@@ -101,17 +99,13 @@ func (s *stepSock) simple(op *api.Op) error {
 	case api.KindShutdown:
 		return s.shutdown(op.How)
 	case api.KindOption:
-		if l, ok := op.Opt.(api.Linger); ok {
-			s.linger0 = l == 0
-			return nil
-		}
-		if _, ok := s.opts[reflect.TypeOf(op.Opt)]; !ok {
+		if s.opts.Get(op.Opt) == nil {
 			return syscall.ENOPROTOOPT
 		}
-		setOption(s.opts, op.Opt)
+		s.opts.Put(op.Opt)
 	case api.KindQuery:
-		o, ok := s.opts[reflect.TypeOf(op.Opt)]
-		if !ok {
+		o := s.opts.Get(op.Opt)
+		if o == nil {
 			return syscall.ENOPROTOOPT
 		}
 		op.Opt = o
@@ -122,16 +116,6 @@ func (s *stepSock) simple(op *api.Op) error {
 }
 
 var defaultKeepAlive = api.KeepAlive{Idle: 2 * time.Hour, Interval: 75 * time.Second, Count: 9}
-
-// setOption stores an option. Zero fields of a KeepAlive keep their values.
-func setOption(opts map[reflect.Type]api.Option, o api.Option) {
-	if k, ok := o.(api.KeepAlive); ok {
-		old := opts[reflect.TypeOf(o)].(api.KeepAlive)
-		k.Idle, k.Interval, k.Count = cmp.Or(k.Idle, old.Idle), cmp.Or(k.Interval, old.Interval), cmp.Or(k.Count, old.Count)
-		o = k
-	}
-	opts[reflect.TypeOf(o)] = o
-}
 
 func (s *stepSock) bind(addr netip.AddrPort) error {
 	h := s.host
@@ -192,6 +176,7 @@ func (s *stepSock) connect(addr netip.AddrPort) error {
 		return err
 	}
 	c := ln.host.newSock(ln.network)
+	c.opts = slices.Clone(ln.opts)
 	c.local, c.peer, c.other = ln.local, s.local, s
 	s.peer, s.other = c.local, c
 	ln.waiting = append(ln.waiting, c)
@@ -231,12 +216,12 @@ func (s *stepSock) close() {
 		delete(s.host.net.bound, b)
 	}
 	for _, c := range s.waiting {
-		c.linger0 = true
+		c.opts.Put(api.Linger(0))
 		c.close()
 	}
 	if o := s.other; o != nil && !o.closed {
 		o.eof, o.shutW = true, true
-		o.reset = s.linger0 || len(s.in) > 0
+		o.reset = optiontable.Value(s.opts, api.Linger(-1)) == 0 || len(s.in) > 0
 		o.completeAll()
 	}
 }

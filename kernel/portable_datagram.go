@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/optiontable"
 )
 
 // bindDatagrams opens the socket. Without an address it gets a free port on all addresses.
@@ -29,7 +30,7 @@ func (s *portableSocket) bindDatagrams(addr netip.AddrPort) error {
 
 // shareAddress applies api.ReuseAddr, which must be set before the bind.
 func (s *portableSocket) shareAddress(_, _ string, c syscall.RawConn) error {
-	if !optionOf[api.ReuseAddr](s) {
+	if !optiontable.Value(s.options, api.ReuseAddr(false)) {
 		return nil
 	}
 	return rawSocket{c}.set(sockopt{syscall.SOL_SOCKET, syscall.SO_REUSEADDR}, 1)

@@ -4,12 +4,12 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"reflect"
 	"sync"
 	"syscall"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/optiontable"
 )
 
 // A portableSocket is a socket of the transport. Package net creates a socket only to listen
@@ -18,7 +18,7 @@ type portableSocket struct {
 	p       *portable
 	number  uint64
 	network api.Network
-	options map[reflect.Type]api.Option // the others have the system's default
+	options optiontable.Set // the others have the system's default
 
 	ln  *net.TCPListener // of a stream that is bound and not connected
 	tcp *net.TCPConn
@@ -68,7 +68,7 @@ func (s *portableSocket) execute(op *api.Op) {
 			complete(op, portableError(s.connect(op)))
 		}
 	case api.KindClose:
-		s.close(op, time.Duration(optionOf[api.Linger](s)))
+		s.close(op, time.Duration(optiontable.Value(s.options, api.Linger(-1))))
 	default:
 		complete(op, portableError(s.do(op)))
 	}

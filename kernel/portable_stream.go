@@ -2,7 +2,6 @@ package kernel
 
 import (
 	"context"
-	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -78,7 +77,7 @@ func (s *portableSocket) accept(op *api.Op) error {
 		return net.ErrClosed
 	}
 	n := s.p.add(s.network)
-	n.options = maps.Clone(s.options)
+	n.options = slices.Clone(s.options)
 	n.connected(c)
 	op.NewSock, op.Local, op.Peer = n, n.local, n.peer
 	return nil

@@ -17,15 +17,16 @@ import (
 func (s *socket) executeClose(op *api.Op) {
 	s.closing = op
 	unread := s.state == connected && s.stream.Arrived > s.stream.Taken
-	if s.linger == 0 {
+	linger := time.Duration(optionOf[api.Linger](s))
+	if linger == 0 {
 		s.endOps()
 		s.fail(net.ErrClosed)
 	}
-	if s.linger <= 0 || s.state != connected || unread {
+	if linger <= 0 || s.state != connected || unread {
 		s.close(unread || op.Whole && s.writes.Len() > 0)
 		return
 	}
-	s.lingering = time.AfterFunc(s.linger, func() {
+	s.lingering = time.AfterFunc(linger, func() {
 		s.h.mu.Lock()
 		defer s.h.mu.Unlock()
 		s.endLinger()

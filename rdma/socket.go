@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/optiontable"
 	"github.com/ringtail-net/ringtail/kernel"
 	"github.com/ringtail-net/ringtail/rdma/internal/rsocket"
 	"github.com/ringtail-net/ringtail/rdma/internal/verbs"
@@ -33,7 +34,7 @@ type socket struct {
 	err         error // why it has failed
 	local, peer netip.AddrPort
 	shut        api.Shut
-	options
+	options     optiontable.Set
 
 	connects, accepts, reads, writes api.OpList
 	unacked                          api.OpList // writes that complete when the stream's Acked reaches their Mark

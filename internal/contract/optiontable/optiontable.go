@@ -1,6 +1,13 @@
-// Package optiontable has the table of which socket has which option, for all transports of this module.
-// A transport fails with ENOPROTOOPT if its socket lacks an option. The hosts of a simulation are
-// those of package stack.
+// Package optiontable holds what the transports of this module share about socket options: the table
+// of which socket has which option, the [Set] in which a socket stores its options, and the options
+// that package api does not export.
+//
+//	if !optiontable.Portable.Has(s.network, o) {
+//		return syscall.ENOPROTOOPT
+//	}
+//	s.options.Put(o)
+//
+// The hosts of a simulation are those of package stack.
 package optiontable
 
 import "github.com/ringtail-net/ringtail/api"

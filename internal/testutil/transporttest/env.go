@@ -136,6 +136,18 @@ func (s end) name() (local, peer netip.AddrPort) {
 	return r.Local, r.Peer
 }
 
+// option returns the value of the socket's option of o's type.
+func (s end) option(o api.Option) api.Option {
+	s.e.Helper()
+	query := s.start(api.Request{Kind: api.KindQuery, Opt: o})
+	<-query.completed
+	value := query.op.Opt // wait frees the op
+	if err := query.wait().Err; err != nil {
+		s.e.Errorf("query of %T: %v", o, err)
+	}
+	return value
+}
+
 func (s end) close() {
 	s.e.Helper()
 	s.must(api.Request{Kind: api.KindClose})

@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/optiontable"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/gvtcp/workaround"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
@@ -36,6 +37,9 @@ type Conn struct {
 	entry    *entry    // the connection's entry in the Set; nil until it is dialed or accepted
 	acks     *ackCount // nil unless TrackAcks was called
 
+	// inherited holds the options that NewAccepted passes on if the endpoint listens.
+	inherited optiontable.Set
+
 	read, written int64        // the number of bytes read and written so far
 	first         seqnum.Value // the sequence number of the first written byte
 
@@ -56,9 +60,8 @@ func (s *Set) NewConn(ep tcpip.Endpoint, wq *waiter.Queue, l Listener) *Conn {
 // NewAccepted wraps an endpoint that was accepted on behalf of the listener c. It copies the
 // listener's options that gVisor does not pass on.
 func (c *Conn) NewAccepted(ep tcpip.Endpoint, wq *waiter.Queue, l Listener) *Conn {
-	ep.SocketOptions().SetLinger(c.ep.SocketOptions().GetLinger())
-	if dscp, err := gv.Option(c.ep, api.DSCP(0)); err == nil && dscp != api.DSCP(0) {
-		gv.SetOption(ep, dscp)
+	for _, o := range c.inherited {
+		gv.SetOption(ep, o) // the listener has accepted the same value
 	}
 	accepted := c.set.NewConn(ep, wq, l)
 	accepted.SetConnected()
@@ -282,7 +285,22 @@ func (c *Conn) SetOption(o api.Option) error {
 	if _, ok := o.(api.ECN); ok {
 		return errNoECN
 	}
-	return gv.SetOption(c.ep, o)
+	if err := gv.SetOption(c.ep, o); err != nil {
+		return err
+	}
+	if !c.connected && isLostByAccept(o) {
+		c.inherited.Put(o)
+	}
+	return nil
+}
+
+// isLostByAccept reports whether gVisor fails to pass an option from a listener to its connections.
+func isLostByAccept(o api.Option) bool {
+	switch o.(type) {
+	case api.NoDelay, api.KeepAlive, api.Linger, api.WriteBuffer, api.TTL, api.DSCP, api.Congestion:
+		return true
+	}
+	return false
 }
 
 // Option returns the value of an option.

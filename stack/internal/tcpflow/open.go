@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/optiontable"
 	"github.com/ringtail-net/ringtail/stack/internal/binding"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/congestion"
@@ -140,7 +141,7 @@ func (ep *Endpoint) dial(to tcpip.FullAddress, opener Opener) error {
 		RemoteAddress: r.RemoteAddress(),
 		RemotePort:    to.Port,
 	}
-	reuses := bool(setOr(ep, api.ReuseAddr(false)))
+	reuses := bool(optiontable.Value(ep.options, api.ReuseAddr(false)))
 	if from.Port == 0 {
 		id.LocalPort, o.hold = fs.choosePort(id, r.OutgoingNIC(), reuses)
 	} else if !fs.Has(id) {
@@ -194,8 +195,8 @@ func (o *halfOpen) setPath(id stack.TransportEndpointID, r *stack.Route) {
 		Route:   r,
 		SrcPort: id.LocalPort,
 		DstPort: id.RemotePort,
-		TTL:     uint8(setOr(o.ep, api.TTL(0))),
-		DSCP:    uint8(setOr(o.ep, api.DSCP(0))),
+		TTL:     uint8(optiontable.Value(o.ep.options, api.TTL(0))),
+		DSCP:    uint8(optiontable.Value(o.ep.options, api.DSCP(0))),
 	}
 }
 
@@ -205,12 +206,12 @@ func (o *halfOpen) offer() tcpconn.Offer {
 	r := o.path.Route
 	mss := int(r.MTU()) - header.TCPMinimumSize
 	return tcpconn.Offer{
-		MSS:           min(mss, int(setOr(ep, api.MaxSegment(mss)))),
+		MSS:           min(mss, int(optiontable.Value(ep.options, api.MaxSegment(mss)))),
 		IPv6:          r.NetProto() == header.IPv6ProtocolNumber,
-		ReadBuffer:    int(setOr(ep, api.ReadBuffer(d.ReadBuffer))),
+		ReadBuffer:    int(optiontable.Value(ep.options, api.ReadBuffer(d.ReadBuffer))),
 		MaxReadBuffer: d.MaxBuffer,
-		UserTimeout:   time.Duration(setOr(ep, api.UserTimeout(0))),
-		ECN:           bool(setOr(ep, api.ECN(false))),
+		UserTimeout:   time.Duration(optiontable.Value(ep.options, api.UserTimeout(0))),
+		ECN:           bool(optiontable.Value(ep.options, api.ECN(false))),
 	}
 }
 
@@ -359,7 +360,7 @@ func (o *halfOpen) establish(last *tcpconn.Segment) {
 	fs := ep.fs
 	id := o.key.ID()
 	if o.hold == binding.NotHeld {
-		reuses := bool(setOr(ep, api.ReuseAddr(true))) // a listener has the option by default
+		reuses := bool(optiontable.Value(ep.options, api.ReuseAddr(true))) // a listener has the option by default
 		if ep.listener != nil {
 			o.hold = fs.accepted.Reserve(id, reuses)
 			ep.listener.port = id.LocalPort
