@@ -31,11 +31,12 @@ import (
 // methods return the types of package net, except for "icmp4" and "icmp6". On a host that shares the
 // kernel's addresses the same holds, except for listening on TCP and UDP.
 type Net struct {
+	netLink
 	lib   *LibOS
 	names *atomic.Pointer[Names] // the same for all LibOSes of a transport
 
-	// queryTransport is set by direct.RouteQueries, and usually nil. A pointer keeps Net comparable.
-	queryTransport *func(server netip.AddrPort) any
+	// queryTransport is set by netView.RouteQueries, and usually nil. A pointer keeps Net comparable.
+	queryTransport *func(server netip.AddrPort) Transport
 }
 
 // Dial connects to the address on the named network. It is shorthand for Dialer{Net: n}.Dial.

@@ -329,7 +329,7 @@ type boundedSocket struct {
 func (n *Net) dialBounded(ctx context.Context, d *deadline, nw Network, addr netip.AddrPort) (boundedSocket, error) {
 	transport := n.lib.transport
 	if n.queryTransport != nil {
-		if other, ok := (*n.queryTransport)(addr).(Transport); ok {
+		if other := (*n.queryTransport)(addr); other != nil {
 			transport = other
 		}
 	}

@@ -4,23 +4,11 @@ import (
 	"net"
 
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
-	"github.com/ringtail-net/ringtail/stack/internal/hostaccess"
 	"github.com/ringtail-net/ringtail/stack/internal/loop"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
-
-func init() {
-	hostaccess.Do = func(host any, f func(*stack.Stack)) error {
-		for _, c := range host.(*Host).all {
-			if err := c.withStack(f); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-}
 
 // withStack calls f with the core's gVisor stack, within a turn. It first turns off the paths that
 // bypass gVisor's IP layer, because f may add packet filters, or may remove an address and then

@@ -45,6 +45,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/friend"
 	ringtail "github.com/ringtail-net/ringtail/stack"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/hostaccess"
@@ -132,6 +133,6 @@ type Dropper interface {
 // So that f finds the endpoints of all connections, the hosts of a program that links this package
 // use gVisor's TCP, unless their Config.TCP selects Ringtail's. Then the connections from before
 // the first call stay with Ringtail's TCP and have no endpoint, and all later ones are gVisor's.
-func Do(h *ringtail.Host, f func(*stack.Stack)) error { return hostaccess.Do(h, f) }
+func Do(h *ringtail.Host, f func(*stack.Stack)) error { return friend.Of(h).WithStacks(f) }
 
 func init() { hostaccess.Linked = true }

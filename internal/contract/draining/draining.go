@@ -53,11 +53,6 @@ func FromContext(ctx context.Context) *Shutdown {
 	return new(Shutdown)
 }
 
-// LastRxDue returns when the fault injection of an api.Transport delivers the last matching frame
-// that it is delaying on receive. It returns the zero time if there is no such frame. Package stack
-// sets this variable when it is initialised, so that its exported names stay free of the function.
-var LastRxDue func(transport any, match func(frame []byte) bool) time.Time
-
 // A Conn is a connection that has not ended.
 type Conn struct {
 	Local, Peer     netip.AddrPort

@@ -19,10 +19,6 @@ import (
 const PortWarning = "the host takes a port from the kernel: the machine's firewall does not filter it, " +
 	"and a service mesh does not redirect it"
 
-// Validate returns the error that core.Open would return for a core.Config before it opens the device.
-// Package core sets this variable when it is initialised.
-var Validate func(config any) error
-
 // A driver whose devices can share the kernel's addresses declares Key, with the only value Value.
 const (
 	Key   = "addr"

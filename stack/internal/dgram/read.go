@@ -72,7 +72,7 @@ func (s *Socket) fill(op *api.Op, a *addresses, payload []byte) {
 		op.N, _ = w.Write(payload)
 		op.Truncated = op.N < len(payload)
 		op.From = from
-		if op.Opt != nil { // see direct.Receive
+		if op.Opt != nil { // the read is a direct.Read, which needs the destination
 			op.Local = netip.AddrPortFrom(s.set.net.Destination(a.to, a.nic), 0)
 		}
 		return

@@ -1,0 +1,75 @@
+package api
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/ringtail-net/ringtail/internal/base/friend"
+	"github.com/ringtail-net/ringtail/internal/contract/direct"
+)
+
+// This file has what the net API offers to the packages plainnet and autohost, through friend.Of.
+
+type (
+	netLink        = friend.Link[netView]
+	listenerLink   = friend.Link[listenerView]
+	connLink       = friend.Link[connView]
+	packetConnLink = friend.Link[packetConnView]
+
+	netView        struct{ Owner *Net }
+	listenerView   struct{ Owner *Listener }
+	connView       struct{ Owner *Conn }
+	packetConnView struct{ Owner *PacketConn }
+)
+
+// PerCore returns a Net for each core of the host, which creates its sockets on that core. It returns
+// nil for a host with one core, and if the kernel has to bind each socket too.
+func (v netView) PerCore() (nets []*Net) {
+	l := v.Owner.lib
+	if direct.Of(l.transport).ListensByOps {
+		return nil
+	}
+	for _, core := range l.cores {
+		nets = append(nets, core.Net())
+	}
+	return nets
+}
+
+// LookupIP returns the addresses of a name as a dial finds them, without the files of the machine.
+// network is "tcp", "tcp4" or "tcp6".
+func (v netView) LookupIP(ctx context.Context, network, name string) ([]netip.Addr, error) {
+	nw, _ := ParseNetwork(network)
+	return v.Owner.lookup(ctx, earlier(ctx, time.Time{}), nw, name, dialing)
+}
+
+// RouteQueries returns a copy of the Net that sends its queries for a DNS server through the transport
+// that transportOf returns. If that is nil, the copy uses its own transport.
+func (v netView) RouteQueries(transportOf func(server netip.AddrPort) Transport) *Net {
+	routed := *v.Owner
+	routed.queryTransport = &transportOf
+	return &routed
+}
+
+// TryAccept returns a connection that waits in the listener's queue. It never blocks, and may return
+// nil for any reason.
+func (v listenerView) TryAccept() net.Conn { return v.Owner.acceptDirect() }
+
+// Receive reads in ways that Conn.Read does not offer, and has the same errors. If memory is nil, it
+// fills r.Buffer. Otherwise it allocates *memory when data has arrived, so that it holds no buffer
+// while it waits. The caller must free that memory.
+func (v connView) Receive(r direct.Read, memory *SGA) (direct.Received, error) {
+	return v.Owner.receive(r, memory, popCopyBuffer)
+}
+
+// Receive is like connView.Receive, for one datagram.
+func (v packetConnView) Receive(r direct.Read, memory *SGA) (direct.Received, error) {
+	return v.Owner.receive(r, memory, popMemory)
+}
+
+// Queue returns the socket's queue, or nil if the socket accepts no datagrams from outside its host.
+func (v packetConnView) Queue() direct.PacketQueue {
+	queue, _ := v.Owner.s.handle.(direct.PacketQueue)
+	return queue
+}
