@@ -64,12 +64,22 @@ func (k checker) check(c command) error {
 		return nil // the program that a guide builds: a test in examples/docs runs the command
 	case strings.Contains(program, "/") && !path.IsAbs(program):
 		source, err := os.ReadFile(filepath.Join(k.root, c.dir, program))
-		for _, a := range args {
-			if err == nil && program == ".ci/run" && !strings.Contains(string(source), "step "+a+" ") {
-				err = fmt.Errorf("there is no step %s", a)
-			}
+		if err != nil || program != ".ci/run" {
+			return err
 		}
-		return err
+		return checkSteps(string(source), args)
+	}
+	return nil
+}
+
+// checkSteps checks the arguments of .ci/run, whose text is script.
+func checkSteps(script string, args []string) error {
+	for _, name := range args {
+		isStep := strings.Contains(script, "\nstep_"+name+"() ")
+		isGroup := strings.Contains(script, "\t["+name+"]=")
+		if !isStep && !isGroup && name != "all" && name != "--help" {
+			return fmt.Errorf("there is no step %s", name)
+		}
 	}
 	return nil
 }
