@@ -51,7 +51,7 @@ func (l *LibOS) newQueue(op string, t Transport, n Network, o Option) (QD, error
 
 // addQueue assigns a descriptor to s. It returns 0 if all descriptors are in use. l.mu is held.
 func (l *LibOS) addQueue(s *socket) QD {
-	s.qd = l.queues.add(s)
+	s.qd = l.queues.Add(s)
 	return s.qd
 }
 
@@ -127,7 +127,7 @@ func (l *LibOS) Close(qd QD) error {
 func (l *LibOS) removeQueue(qd QD) (*socket, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s := l.queues.remove(qd)
+	s := l.queues.Remove(qd)
 	if s == nil {
 		return nil, &Error{Op: "close", QD: qd, Err: syscall.EBADF}
 	}
@@ -141,7 +141,7 @@ func (l *LibOS) socket(op string, qd QD) (*socket, error) {
 	if l.exiting {
 		return nil, &Error{Op: op, QD: qd, Err: net.ErrClosed}
 	}
-	s := l.queues.find(qd)
+	s := l.queues.Find(qd)
 	if s == nil {
 		return nil, &Error{Op: op, QD: qd, Err: syscall.EBADF}
 	}

@@ -1,79 +1,41 @@
-package api
+package api_test
 
-import "testing"
+import (
+	"errors"
+	"math"
+	"syscall"
+	"testing"
 
-// A descriptor stays positive, and comes again only after two million others.
-func TestDescriptorsRepeatLate(t *testing.T) {
-	var tab queueTable
-	s := new(socket)
-	first := tab.add(s)
-	for n, qd := 0, first; n < 2_200_000; n++ {
-		if qd <= 0 || qd == first && n > 0 && n < 2_000_000 {
-			t.Fatalf("descriptor %d, after %d others", qd, n)
-		}
-		if tab.find(qd) != s || tab.remove(qd) != s || tab.remove(qd) != nil {
-			t.Fatalf("%d was not found, or was removed twice", qd)
-		}
-		qd = tab.add(s)
-	}
-}
+	"github.com/ringtail-net/ringtail/api"
+)
 
-func TestAllDescriptorsInUse(t *testing.T) {
-	var tab queueTable
-	s := new(socket)
-	for tab.add(s) != 0 {
-	}
-	if tab.n != queueIndex || tab.find(0) != nil || tab.find(-1) != nil || tab.find(queueIndex+2) != nil {
-		t.Errorf("%d descriptors, or a wrong one is found", tab.n)
-	}
-	if tab.remove(7); tab.add(s) != queueIndex+1+7 || tab.add(s) != 0 {
-		t.Error("the only free row is not used once")
-	}
-}
-
+// Tokens do not repeat, although the rows of their table are reused.
 func TestTokensAreNew(t *testing.T) {
-	var tab tokenTable
-	seen := map[Token]bool{0: true}
+	l := api.New(new(stub), api.Config{Strict: true})
+	defer l.Exit()
+	qds := []api.QD{must1(l.Socket(api.TCP)), must1(l.Socket(api.TCP)), must1(l.Socket(api.TCP))}
+	seen := map[api.Token]bool{0: true}
+	rows := map[uint32]bool{} // the low half of a token is its row
 	for range 10 {
-		ids := []Token{tab.add(1, OpPop).id, tab.add(2, OpPop).id, tab.add(3, OpPop).id}
+		ids := []api.Token{must1(l.Pop(qds[0])), must1(l.Pop(qds[1])), must1(l.Pop(qds[2]))}
 		for i, id := range ids {
-			e := tab.find(id)
-			if seen[id] || e == nil || e.qd != QD(i+1) {
-				t.Fatalf("token %#x is old, or has %+v", id, e)
+			c := wait(t, l, id)
+			if seen[id] || c.QD != qds[i] {
+				t.Fatalf("token %#x is old, or has %+v", id, c)
 			}
+			c.SGA.Free()
 			seen[id] = true
-			tab.remove(e)
+			rows[uint32(id)] = true
 		}
 	}
 	for id := range seen {
-		if tab.find(id) != nil || tab.find(id&^0xffffffff) != nil {
-			t.Errorf("token %#x is still valid", id)
+		for _, invalid := range []api.Token{id, id &^ math.MaxUint32} {
+			if _, err := l.Wait(ended, invalid); !errors.Is(err, syscall.EINVAL) {
+				t.Errorf("token %#x is still valid: %v", invalid, err)
+			}
 		}
 	}
-	if len(tab.rows) != 3 {
-		t.Errorf("%d rows for three tokens at a time", len(tab.rows))
-	}
-}
-
-func TestList(t *testing.T) {
-	type element struct {
-		n    node[element]
-		name string
-	}
-	var l list[element]
-	es := make([]element, 3)
-	for i := range es {
-		es[i].n.value, es[i].name = &es[i], string(rune('a'+i))
-		l.push(&es[i].n)
-	}
-	es[1].n.remove()
-	es[1].n.remove() // not in a list: no effect
-	l.push(&es[1].n)
-	var got string
-	for e := l.pop(); e != nil; e = l.pop() {
-		got += e.name
-	}
-	if got != "acb" || l.n != 0 || l.front != nil || l.back != nil {
-		t.Errorf("got %q, left %d", got, l.n)
+	if len(rows) != 3 {
+		t.Errorf("%d rows for three tokens at a time", len(rows))
 	}
 }

@@ -63,6 +63,25 @@ func TestOpList(t *testing.T) {
 	}
 }
 
+// An op that was removed from the middle can be pushed again, and an emptied list is like a new one.
+func TestOpListIsReused(t *testing.T) {
+	var l api.OpList
+	a, b, c := api.NewOp(), api.NewOp(), api.NewOp()
+	l.Push(a)
+	l.Push(b)
+	l.Push(c)
+	l.Remove(b)
+	l.Remove(b) // not in a list: no effect
+	l.Push(b)
+	var got []*api.Op
+	for op := l.Pop(); op != nil; op = l.Pop() {
+		got = append(got, op)
+	}
+	if want := []*api.Op{a, c, b}; !slices.Equal(got, want) || l != (api.OpList{}) {
+		t.Errorf("got %v, want %v; left %+v", got, want, l)
+	}
+}
+
 // An op can be in one list only. In two it would break the links of both.
 func TestOpInTwoLists(t *testing.T) {
 	var a, b api.OpList

@@ -1,0 +1,74 @@
+// Package qdtable maps the queue descriptors of package api to sockets.
+//
+//	var queues qdtable.Table[QD, socket]
+//	qd := queues.Add(s)
+//	s = queues.Find(qd)
+//
+// The low bits of a descriptor are a table index, starting at 1. The higher bits are a generation,
+// which counts the earlier uses of that index, so that a descriptor is not reused for a long time.
+// Lookup, insertion and removal take constant time.
+package qdtable
+
+import "math"
+
+// A Table maps descriptors of type QD to sockets of type S. The zero value is an empty table. A
+// Table is not safe for concurrent use.
+type Table[QD ~int32, S any] struct {
+	rows []row[QD, S]
+	free []int // the free rows, oldest first
+	n    int   // number of rows in use
+}
+
+type row[QD ~int32, S any] struct {
+	qd QD // in a free row, the index bits are zero
+	s  *S
+}
+
+const (
+	indexMask = 1<<20 - 1 // mask for the index bits
+	spareRows = 1023      // rows are reused once more than this many are free
+)
+
+// Len returns the number of descriptors in use.
+func (t *Table[QD, S]) Len() int { return t.n }
+
+// Add returns a descriptor for s, or 0 if all are in use.
+func (t *Table[QD, S]) Add(s *S) QD {
+	i := len(t.rows)
+	switch {
+	case len(t.free) > spareRows || (len(t.free) > 0 && i == indexMask):
+		i = t.free[0]
+		t.free = t.free[1:]
+	case i < indexMask:
+		t.rows = append(t.rows, row[QD, S]{})
+	default:
+		return 0
+	}
+	r := &t.rows[i]
+	r.qd |= QD(i + 1)
+	r.s = s
+	t.n++
+	return r.qd
+}
+
+// Find returns the socket of a descriptor, or nil.
+func (t *Table[QD, S]) Find(qd QD) *S {
+	i := uint(qd&indexMask - 1) // the invalid index 0 wraps around, and fails the bounds check
+	if i < uint(len(t.rows)) && t.rows[i].qd == qd {
+		return t.rows[i].s
+	}
+	return nil
+}
+
+// Remove removes a descriptor, and returns its socket or nil.
+func (t *Table[QD, S]) Remove(qd QD) *S {
+	s := t.Find(qd)
+	if s != nil {
+		i := int(qd&indexMask - 1)
+		nextGeneration := ((qd | indexMask) + 1) & math.MaxInt32
+		t.rows[i] = row[QD, S]{qd: nextGeneration}
+		t.free = append(t.free, i)
+		t.n--
+	}
+	return s
+}
