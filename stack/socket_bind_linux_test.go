@@ -1,4 +1,4 @@
-package binding_test
+package stack_test
 
 import (
 	"errors"
