@@ -14,6 +14,9 @@ import (
 // TestMisuseTableOnTAP runs the table with the kernel as the neighbour. The
 // cases share a namespace; each has a device and a network of its own.
 func TestMisuseTableOnTAP(t *testing.T) {
+	if testenv.RunInChild(t) {
+		return
+	}
 	t.Parallel()
 	testenv.Need(t, "tap", netlab.Available())
 	ns := netlab.New(t).Namespace("misuse")

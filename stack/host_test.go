@@ -293,6 +293,9 @@ func (q *stuckTx) Alloc(fs []hal.Frame, size int) (int, error) {
 // TestDeviceThatTakesNothing: a device takes no frames for a while, and then resumes. The
 // host loses no packets, all ops end, and the host receives meanwhile.
 func TestDeviceThatTakesNothing(t *testing.T) {
+	if testenv.RunInChild(t) {
+		return
+	}
 	t.Parallel()
 	forEachProcessor(t, testDeviceThatTakesNothing)
 }

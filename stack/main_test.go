@@ -24,7 +24,7 @@ import (
 
 func TestMain(m *testing.M) {
 	hostaccess.Linked = false // benchmarks link package gvisorlink, which would make gVisor's TCP the default
-	testenv.SetParallel(16)
+	testenv.SetParallel(32)
 	goleak.VerifyTestMain(m)
 }
 

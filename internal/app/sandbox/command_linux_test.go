@@ -35,6 +35,7 @@ func TestMain(m *testing.M) {
 		}
 		Exit(newSandbox(os.Stderr, p).main(context.Background(), os.Args[1:]))
 	}
+	testenv.SetParallel(8)
 	m.Run()
 }
 

@@ -23,7 +23,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	flag.Set("test.parallel", "24") // the tests with the kernel wait more than they compute
+	flag.Set("test.parallel", "48") // the tests with the kernel wait more than they compute
 	goleak.VerifyTestMain(m)
 }
 
