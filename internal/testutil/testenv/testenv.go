@@ -7,10 +7,21 @@
 //
 //	testenv.Need(t, "tap", netlab.Available())
 //
-// Tests have three sizes. Long forms (soaks, sweeps, fuzzing) run only if Long is true. With
-// go test -short only quick tests run: Need, and Slow at the beginning of a test, skip the
-// others, with the reason, and Size makes some smaller. Note: the flag -ringtail.long exists only in test binaries that
-// import this package, so name packages when you pass it: go test ./stack -ringtail.long.
+// Tests have four sizes:
+//
+//   - With go test -short only quick tests run. Need, and Slow at the beginning of a test, skip the
+//     others, with the reason, and Size makes some smaller.
+//   - A plain go test is the normal size. The most expensive tests run with fewer seeds, bytes or
+//     devices than at full size.
+//   - With -ringtail.full those tests run at full size, as they do in CI. See Full and FullSize.
+//   - With -ringtail.long the long forms (soaks, sweeps, fuzzing) run too. It implies -ringtail.full.
+//
+// A test can have another number of seeds at each size:
+//
+//	seeds := testenv.Size(2, testenv.FullSize(8, 40), 5000)
+//
+// Note: the flags -ringtail.full and -ringtail.long exist only in test binaries that import this
+// package, so name packages when you pass them: go test ./sim -ringtail.full.
 package testenv
 
 import (
@@ -29,6 +40,11 @@ var long = flag.Bool("ringtail.long", false, "run the long forms of tests")
 
 // Long reports whether the flag -ringtail.long is set.
 func Long() bool { return *long }
+
+var full = flag.Bool("ringtail.full", false, "run the most expensive tests at their full size")
+
+// Full reports whether the flag -ringtail.full or -ringtail.long is set.
+func Full() bool { return *full || Long() }
 
 var tcp = flag.String("ringtail.tcp", "ringtail", "the TCP on which the suites of the APIs run: ringtail or gvisor")
 
@@ -78,6 +94,14 @@ func Size(short, normal, long int) int {
 		return long
 	case testing.Short():
 		return short
+	}
+	return normal
+}
+
+// FullSize returns full if Full is true, and normal otherwise.
+func FullSize(normal, full int) int {
+	if Full() {
+		return full
 	}
 	return normal
 }
