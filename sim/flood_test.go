@@ -29,7 +29,7 @@ const (
 func TestFloodStallsNoOtherPeer(t *testing.T) {
 	for _, tcp := range []string{stack.TCPRingtail, stack.TCPGVisor} {
 		for _, cores := range []int{1, 4} {
-			for seed := range uint64(testenv.Size(1, 3, 99)) {
+			for seed := range uint64(testenv.Size(1, testenv.FullSize(1, 3), 99)) {
 				t.Run(fmt.Sprintf("%s/%d cores/seed %d", tcp, cores, seed), func(t *testing.T) {
 					Run(t, seed, func(w *World) {
 						serveDuringFlood(w, tcp, cores)

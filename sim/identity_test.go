@@ -11,13 +11,14 @@ import (
 
 // The same seed gives the same bytes, with any number of processors, in every process, and while
 // others keep every core busy. The long form is TestSoak, and the short one runs each scenario twice.
+// Without -ringtail.full, the cores are not kept busy, and there is one run for each number of processors.
 func TestIdentity(t *testing.T) {
 	runs, processors, identityOf := 6, []int{1, 2, 4}, identityOf
 	switch {
 	case testing.Short():
 		runs, processors = 1, []int{2}
 		identityOf = func(t *testing.T, s scenario) string { return run(t, 7, s.run).Identity() }
-	case testenv.Race: // it takes twenty times as long
+	case testenv.Race || !testenv.Full(): // the race detector takes twenty times as long
 		runs = 1
 	default:
 		burn(t)
@@ -42,7 +43,7 @@ func TestIdentity(t *testing.T) {
 // links.
 func TestSeeds(t *testing.T) {
 	testenv.Slow(t, "a sweep over seeds")
-	seeds := uint64(testenv.Size(4, 4, 400))
+	seeds := uint64(testenv.Size(4, testenv.FullSize(2, 4), 400))
 	for _, s := range scenarios {
 		t.Run(s.name, func(t *testing.T) {
 			seen := map[string]uint64{}

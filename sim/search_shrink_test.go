@@ -127,8 +127,8 @@ func TestShrink(t *testing.T) {
 		"indexes":      {"panic: runtime error: index out of range [#] with length # at search_shrink_test.go:#", 1, "UDP 10.0.0."},
 	} {
 		want := c.want
-		if testenv.Race && what == "orders twice" {
-			continue // the longest one; the others cover races as well
+		if what == "orders twice" && (testenv.Race || !testenv.Full()) {
+			continue // the longest one; the others cover shrinking and its races as well
 		}
 		t.Run(what, func(t *testing.T) {
 			dir := t.TempDir()

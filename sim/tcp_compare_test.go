@@ -36,7 +36,7 @@ import (
 // hasLostItsBuffer.
 func TestBothTCPsReadTheSame(t *testing.T) {
 	const ours, theirs = stack.TCPRingtail, stack.TCPGVisor
-	seeds := uint64(testenv.Size(2, 40, 5000))
+	seeds := uint64(testenv.Size(2, testenv.FullSize(8, 40), 5000))
 	if runs := flag.Lookup("sim.runs").Value.(flag.Getter).Get().(int); runs > 1 {
 		seeds = uint64(runs)
 	} else if testenv.Race {

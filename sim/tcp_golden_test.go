@@ -22,6 +22,7 @@ import (
 
 // How long TCP takes over links of many kinds, in tables under testdata/golden. They are compared
 // to the digit: a change of either TCP, of a default or of the simulation shows in their diff.
+// Without -ringtail.full, only one row of each table is compared.
 //
 //	go test ./sim -run TestGolden -sim.golden                   # writes the small one anew
 //	go test ./sim -run TestGolden -sim.golden -ringtail.long    # and the large one
@@ -82,6 +83,12 @@ const (
 	goldenRate  = 100_000_000
 )
 
+// A test of normal size measures only the rows of normalLoss, and puts omittedRow in place of the others.
+const (
+	normalLoss = 0.01
+	omittedRow = "(omitted)"
+)
+
 func TestGolden(t *testing.T) {
 	testenv.Slow(t, "a transfer for each row of the tables")
 	if runtime.GOARCH != "amd64" {
@@ -110,17 +117,16 @@ func (g *grid) compare(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got == string(want) {
-		return
-	}
 	was, is := strings.Split(string(want), "\n"), strings.Split(got, "\n")
 	for i := range max(len(was), len(is)) {
 		a, b := line(was, i), line(is, i)
-		if a != b {
+		if a != b && b != omittedRow {
 			t.Errorf("line %d was\n\t%s\nand is\n\t%s", i+1, a, b)
 		}
 	}
-	t.Error("if this is as it should be, -sim.golden writes the file anew")
+	if t.Failed() {
+		t.Error("if this is as it should be, -sim.golden writes the file anew")
+	}
 }
 
 func line(ls []string, i int) string {
@@ -144,6 +150,10 @@ func (g *grid) text(t *testing.T) string {
 		}
 		b.WriteByte('\n')
 		for _, loss := range g.losses {
+			if loss != normalLoss && !testenv.Full() && !*golden {
+				fmt.Fprintln(&b, omittedRow)
+				continue
+			}
 			fmt.Fprintf(&b, "%6.4g%%", loss*100)
 			for _, l := range g.links {
 				took := median(t, tb, time.Duration(l), loss)

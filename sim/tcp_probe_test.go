@@ -14,7 +14,7 @@ import (
 // not counted as a silent sender.
 func TestWindowProbesAreNoSilentSender(t *testing.T) {
 	testenv.Slow(t, "simulations of hours")
-	for _, tcp := range []sender{cubic, bbr, gvisor, gvisorRACK} {
+	for _, tcp := range []sender{cubic, gvisor, bbr, gvisorRACK}[:testenv.FullSize(2, 4)] {
 		for _, alive := range []bool{false, true} {
 			for _, every := range []time.Duration{0, 5 * time.Second, time.Minute} {
 				Test(t, func(w *World) { slowReader(w, tcp, alive, every) })
