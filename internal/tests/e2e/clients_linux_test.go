@@ -112,9 +112,9 @@ func eachServer(t *testing.T, f func(t *testing.T, w wire, apiName string)) {
 func TestTransfers(t *testing.T) {
 	needs(t, "ethtool")
 	for _, w := range wires {
-		size := 100_000_000
+		size := testenv.FullSize(10_000_000, 100_000_000)
 		if w != tapWire && !testenv.Long() {
-			size = 20_000_000
+			size = testenv.FullSize(5_000_000, 20_000_000)
 		}
 		path, sum := randomFile(t, size)
 		for j, apiName := range apiNames {
@@ -143,9 +143,9 @@ func TestTransfersOverABadLink(t *testing.T) {
 	t.Parallel()
 	needs(t)
 	for i, w := range wires {
-		size := 10_000_000
+		size := testenv.FullSize(1_000_000, 10_000_000)
 		if w != tapWire {
-			size = 1_000_000
+			size = testenv.FullSize(500_000, 1_000_000)
 		}
 		path, sum := randomFile(t, size)
 		for j, apiName := range apiNames {
@@ -168,9 +168,10 @@ func TestManyConnections(t *testing.T) {
 	t.Parallel()
 	eachServer(t, func(t *testing.T, w wire, apiName string) {
 		s := w.serve(t, "--api", apiName)
-		out := s.sh("for i in $(seq 64); do curl -sSf http://10.77.0.2/bytes/200000 | wc -c & done; wait")
-		if got := strings.Count(out, "200000\n"); got != 64 {
-			t.Errorf("%d of 64 transfers are whole:\n%s", got, out)
+		clients := testenv.FullSize(12, 64)
+		out := s.sh(fmt.Sprintf("for i in $(seq %d); do curl -sSf http://10.77.0.2/bytes/200000 | wc -c & done; wait", clients))
+		if got := strings.Count(out, "200000\n"); got != clients {
+			t.Errorf("%d of %d transfers are whole:\n%s", got, clients, out)
 		}
 	})
 }
@@ -179,9 +180,10 @@ func TestManyConnectionsOnCores(t *testing.T) {
 	t.Parallel()
 	eachWire(t, wires, func(t *testing.T, w wire) {
 		s := w.serve(t, "--cores", "2")
-		out := s.sh("for i in $(seq 40); do curl -sSf http://10.77.0.2/bytes/50000 | wc -c & done; wait")
-		if got := strings.Count(out, "50000\n"); got != 40 {
-			t.Errorf("%d of 40 transfers are whole:\n%s", got, out)
+		clients := testenv.FullSize(24, 40) // so many that they do not all reach one core by chance
+		out := s.sh(fmt.Sprintf("for i in $(seq %d); do curl -sSf http://10.77.0.2/bytes/50000 | wc -c & done; wait", clients))
+		if got := strings.Count(out, "50000\n"); got != clients {
+			t.Errorf("%d of %d transfers are whole:\n%s", got, clients, out)
 		}
 		if cores := s.stats().Host.Cores; len(cores) != 2 || min(cores[0].SegmentsIn, cores[1].SegmentsIn) == 0 {
 			t.Errorf("the cores have received %v", cores)
@@ -276,7 +278,7 @@ func TestPing(t *testing.T) {
 func TestCaptureOpensCleanInTshark(t *testing.T) {
 	t.Parallel()
 	needs(t, "tshark", "nc")
-	eachWire(t, wires, func(t *testing.T, w wire) {
+	eachWire(t, wires[:testenv.FullSize(1, len(wires))], func(t *testing.T, w wire) {
 		dir, said := t.TempDir(), new(lines)
 		path, dumped, socket := filepath.Join(dir, "c.pcapng"), filepath.Join(dir, "d.pcapng"), filepath.Join(publicDir(t), "s")
 		dump := exec.CommandContext(t.Context(), binary, "dump", "--host", socket, "-w", dumped, "tcp port 80")

@@ -11,4 +11,7 @@
 //
 // It needs root (see internal/testutil/netlab) and those programs; without them the tests
 // are skipped, or fail where RINGTAIL_REQUIRE names the driver.
+//
+// A plain go test uses each driver with its default keys, and transfers less data. With
+// -ringtail.full the tests also use the variants of the drivers, such as afxdp?queues=all.
 package e2e

@@ -56,6 +56,7 @@ func TestProxy(t *testing.T) {
 		"--socks", "1080", "--socks", "[::1]:1080")
 	forwarded := s.web("10.77.0.1", 8000, 5_000_000)
 	published := s.web("127.0.0.1", 8001, 5_000_000)
+	many := fmt.Sprint(testenv.FullSize(5, 20))
 	// This server returns the client's bytes after their end. nc -l would exit at that end.
 	const afterEnd = "socat -t 60 TCP-LISTEN:7000,bind=10.77.0.1 SYSTEM:'cat > got; cat got'"
 	for name, c := range map[string]struct{ script, want string }{
@@ -65,7 +66,7 @@ func TestProxy(t *testing.T) {
 		"socks5-hostname":       {"curl -sSf --socks5-hostname 127.0.0.1:1080 http://localhost/data | sha256sum", published},
 		"socks5 over IPv6":      {"curl -sSf --socks5 [::1]:1080 http://10.77.0.1:8000/data | sha256sum", forwarded},
 		"socks5, to the host":   {"curl -sSf --socks5 127.0.0.1:1080 http://[fd77::2]/data | sha256sum", published},
-		"many at a time":        {"for i in $(seq 20); do curl -sSf http://127.0.0.1:8080/data | sha256sum & done | sort | uniq -c; wait", "20 " + forwarded},
+		"many at a time":        {"for i in $(seq " + many + "); do curl -sSf http://127.0.0.1:8080/data | sha256sum & done | sort | uniq -c; wait", many + " " + forwarded},
 		"nobody at the target":  {"curl -sS --socks5 127.0.0.1:1080 http://10.77.0.1:81/ 2>&1; echo $?", "97"}, // curl: SOCKS failed
 		"a name nobody knows":   {"curl -sS --socks5-hostname 127.0.0.1:1080 http://nobody.invalid/ 2>&1; echo $?", "97"},
 		"a half that is closed": {afterEnd + " & " + listening("tcp") + "; nc -N 127.0.0.1 7 < " + path + " | sha256sum; wait", upload},
@@ -131,7 +132,8 @@ func TestProxyIperf(t *testing.T) {
 	s := start(t, "proxy", "--forward", "5201=10.77.0.1:5201", "--forward", "udp/5201=10.77.0.1:5201")
 	// More data than the buffers on the way hold: iperf3 ends its control connection while they
 	// are in transit.
-	for _, args := range []string{"-n 100M", "-R -n 100M", "-P 4 -n 100M", "-u -b 20M -n 1M"} {
+	size := fmt.Sprintf("-n %dM", testenv.FullSize(40, 100))
+	for _, args := range []string{size, "-R " + size, "-P 4 " + size, "-u -b 20M -n 1M"} {
 		// A server for one test, because after a test a server listens on a new socket.
 		out := s.sh("timeout 60 iperf3 -s -1 -B 10.77.0.1 >&2 & until ss -Hltn src 10.77.0.1:5201 | grep -q .; do kill -0 $!; sleep 0.02; done; iperf3 -c 127.0.0.1 -J " + args + "; wait")
 		var r struct {

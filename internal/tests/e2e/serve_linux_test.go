@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // binary is the command under test, built by TestMain with these tags. Under -short it is not
@@ -31,6 +32,10 @@ func TestMain(m *testing.M) {
 	flag.Parse()
 	if testing.Short() {
 		os.Exit(m.Run())
+	}
+	if !testenv.Full() {
+		wires = slices.DeleteFunc(wires, func(w wire) bool { return w.variant })
+		documented = slices.DeleteFunc(documented, func(r rights) bool { return r.variant })
 	}
 	flag.Set("test.parallel", "16") // the tests wait more than they compute
 	dir, err := os.MkdirTemp("", "ringtail-e2e")

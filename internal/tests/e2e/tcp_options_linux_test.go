@@ -161,7 +161,7 @@ func connect(t *testing.T, ns *netlab.Namespace, address string, ln *net.TCPList
 
 // sendAll sends random bytes and a FIN, and compares what arrives.
 func sendAll(from, to *net.TCPConn, seed byte) error {
-	size, deadline := int64(testenv.Size(0, 300_000, 2_000_000)), time.Now().Add(4*testTimeout)
+	size, deadline := int64(testenv.Size(0, testenv.FullSize(100_000, 300_000), 2_000_000)), time.Now().Add(4*testTimeout)
 	from.SetWriteDeadline(deadline)
 	to.SetReadDeadline(deadline)
 	sent, received, written := sha256.New(), sha256.New(), make(chan error)

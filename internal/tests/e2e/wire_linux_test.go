@@ -28,7 +28,7 @@ type wire struct {
 	keys     string // of the spec
 	mode     string // that the ready line reports; empty: any
 	queues   int
-	variant  bool // like the wire before it, with other keys: fewer tests use it
+	variant  bool // like the wire before it, with other keys: fewer tests use it, and only at full size
 	whole    bool // the driver needs packets without offloads: the clients complete checksums and segment
 	prepared bool // root has made the TAP or TUN for the server's user
 }
