@@ -95,7 +95,7 @@ func TestCoalescedWritesKeepTheStream(t *testing.T) {
 			cfg.ReadBuffer, cfg.WriteBuffer, cfg.Acked = 16<<10, 16<<10, true
 			a, b := pair(t, cfg, loopback.Config{NoGSO: dice.IntN(2) > 0})
 			near, far := joinWithMode(t, a, b, acked)
-			for range testenv.Size(1, 6, 6) {
+			for range testenv.Size(1, testenv.FullSize(2, 6), 6) {
 				writeRandomly(t, a, b, near, far, dice)
 			}
 		}

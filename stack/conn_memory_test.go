@@ -46,6 +46,9 @@ func testMemoryOfPeer(t *testing.T, cfg Config) {
 		"the host does not accept, by IPv6": {"[fd00::2]:80", onePeer, false, false},
 		"all peers together":                {"10.0.0.2:80", Limits{Memory: limit}, true, true},
 	} {
+		if netip.MustParseAddrPort(c.at).Addr().Is6() && !testenv.Full() {
+			continue // each has a twin on IPv4
+		}
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				da, db, err := loopback.Pair(loopback.Config{})

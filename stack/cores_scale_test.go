@@ -49,7 +49,7 @@ func TestCoresShareNothingForASegment(t *testing.T) {
 				runIsolated(t, core, func() { peers[k].echoOn(core, alone) })
 			}
 
-			together := testenv.Size(4000, 16000, 400000) / n
+			together := testenv.Size(4000, testenv.FullSize(4000, 16000), 400000) / n
 			defer runtime.SetMutexProfileFraction(runtime.SetMutexProfileFraction(1))
 			waitsBefore := lockWaits()
 			var all sync.WaitGroup

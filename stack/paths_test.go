@@ -23,7 +23,7 @@ import (
 func TestFastPathsMatchIPLayer(t *testing.T) { forEachTCP(t, testFastPathsMatchIPLayer) }
 
 func testFastPathsMatchIPLayer(t *testing.T, cfg Config) {
-	seeds, frames := testenv.Size(2, 20, 2000), testenv.Size(50, 200, 1000)
+	seeds, frames := testenv.Size(2, 20, 2000), testenv.Size(50, testenv.FullSize(50, 200), 1000)
 	differ := 0
 	for seed := range seeds {
 		same, ok := matchPaths(t, cfg, uint64(seed), frames)

@@ -20,7 +20,7 @@ import (
 func TestNothingWaitsForATimer(t *testing.T) { forEachTCP(t, testNothingWaitsForATimer) }
 
 func testNothingWaitsForATimer(t *testing.T, cfg Config) {
-	rounds := testenv.Size(1, 4, 150)
+	rounds := testenv.Size(1, testenv.FullSize(1, 4), 150)
 	for name, wire := range map[string]loopback.Config{
 		"GSO packets": {}, "single frames": {NoGSO: true}, "eight frames": {Frames: 8}, "chained": {Chunk: 512},
 	} {

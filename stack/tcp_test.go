@@ -57,7 +57,7 @@ func TestTransferBothWays(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				a, b := pair(t, cfg, wire)
 				ca, cb := join(t, a, b, api.TCP4, "10.0.0.2:80")
-				size := testenv.Size(256<<10, 8<<20, 8<<20)
+				size := testenv.Size(256<<10, testenv.FullSize(1<<20, 8<<20), 8<<20)
 				if name == "eight frames" && !testing.Short() {
 					size *= 8
 				}

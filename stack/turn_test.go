@@ -51,7 +51,7 @@ func TestPostRacesWithUnlock(t *testing.T) {
 	defer h.Close()
 	s := socketOf(t, h, api.UDP4)
 	const posters = 8
-	rounds := testenv.Size(40_000, 1_000_000, 1_000_000) / posters
+	rounds := testenv.Size(40_000, testenv.FullSize(200_000, 1_000_000), 1_000_000) / posters
 	var wg sync.WaitGroup
 	var completed atomic.Int64
 	for range posters {

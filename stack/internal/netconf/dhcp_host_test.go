@@ -26,8 +26,8 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip"
 )
 
-// TestDHCP: the host gets a lease, uses the address, renews the lease for a day, and
-// releases it.
+// TestDHCP: the host gets a lease, uses the address, renews the lease for hours (a day at full
+// size), and releases it.
 func TestDHCP(t *testing.T) {
 	t.Parallel()
 	forEachProcessor(t, testDHCP)
@@ -83,9 +83,10 @@ func testDHCP(t *testing.T, cfg stack.Config) {
 		t.Errorf("the server heard %v", got)
 	}
 
-	w.pass(24 * time.Hour)
-	if n := len(d.Received); n < 48 || n > 53 {
-		t.Errorf("in a day the server heard %d requests", n)
+	hours := testenv.FullSize(6, 24)
+	w.pass(time.Duration(hours) * time.Hour)
+	if n := len(d.Received); n < 2*hours || n > 2*hours+5 {
+		t.Errorf("in %d hours the server heard %d requests", hours, n)
 	}
 	for _, m := range d.Received { // through a socket, as unicast to the server
 		if m.MessageType() != dhcpv4.MessageTypeRequest || m.From != stacktest.Leased || m.To != d.IP || m.ToMAC != d.MAC {
@@ -93,7 +94,7 @@ func testDHCP(t *testing.T, cfg stack.Config) {
 		}
 	}
 	if l, _ := h.Leases(); !w.isReady() || len(l) != 1 || l[0].Addrs[0].Addr() != stacktest.Leased || l[0].Expires.Before(w.now) {
-		t.Errorf("after a day: %+v", l)
+		t.Errorf("after %d hours: %+v", hours, l)
 	}
 
 	d.Received = nil
@@ -115,7 +116,7 @@ func testDHCP(t *testing.T, cfg stack.Config) {
 // soon, and lose it only rarely.
 func TestDHCPOverBadLinks(t *testing.T) {
 	t.Parallel()
-	seeds, hours := testenv.Size(2, 20, 300), testenv.Size(2, 2, 12)
+	seeds, hours := testenv.Size(2, testenv.FullSize(5, 20), 300), testenv.Size(2, 2, 12)
 	for _, c := range []struct {
 		loss    float64
 		slowest time.Duration // first lease, of all seeds

@@ -177,6 +177,9 @@ func awaitEcho(t *testing.T, c net.Conn) {
 
 // TestRouterFails: open connections go on through the second router, also where gVisor has the segments.
 func TestRouterFails(t *testing.T) {
+	if !testenv.Full() {
+		t.Skip("only -ringtail.full waits until the probes of a router time out; TestSecondRouter does so in virtual time")
+	}
 	c := newCampus(t, "lan")
 	far := c.lab.Namespace("far")
 	c.echo(far)
@@ -216,14 +219,19 @@ func TestLaptopAndVirtualMachine(t *testing.T) {
 		startDNSMasq(t, r, "lan", "--enable-ra", fmt.Sprintf("--dhcp-range=fd0%d::,ra-only,12h", k+1), fmt.Sprintf("--dhcp-range=10.%d.0.50,10.%[1]d.0.99,12h", k+1))
 	}
 	laptops := []station{c.station("laptop", "packet", "home", stack.Config{}), c.station("xdp", "afxdp", "home", stack.Config{})}
-	all := append(laptops, c.station("vm", "tap", "home", stack.Config{}))
+	all := laptops
+	if testenv.Full() { // the virtual machine notices the move only when its probes of the router have timed out
+		all = append(all, c.station("vm", "tap", "home", stack.Config{}))
+	}
 	var old []net.Conn
 	for _, s := range all {
 		conns := s.connect(t, home, s.addrsIn(t, 1))
 		old = append(old, conns[0], conns[3])
 		testenv.WaitUntil(t, "the routers answer probes", func() bool { return s.state().Routers == 2 })
 	}
-	c.switches.Run("ip", "link", "set", "dev", "vm", "master", "office")
+	for _, s := range all[len(laptops):] {
+		c.switches.Run("ip", "link", "set", "dev", s.Name(), "master", "office")
+	}
 	for _, s := range laptops {
 		c.switches.Run("ip", "link", "set", "dev", s.Name(), "down", "master", "office")
 	}
