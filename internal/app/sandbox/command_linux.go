@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/internal/base/procnet"
 )
 
 // runCommand runs a command in new namespaces, serves its only link, and returns its exit code as [Sandbox.Run] does.
@@ -35,12 +36,12 @@ func (s *Sandbox) runCommand(ctx context.Context, args []string) (code int, err 
 	if !ok { // the child has failed, and has printed the reason
 		return c.wait(), nil
 	}
-	sockets, err := openSocketTable(fmt.Sprint(c.Process.Pid), "tcp", "tcp6")
+	sockets, err := procnet.Open(fmt.Sprint(c.Process.Pid), "tcp")
 	if err != nil {
 		unix.Close(tap)
 		return 0, err
 	}
-	defer sockets.close()
+	defer sockets.Close()
 
 	cfg.HAL = fmt.Sprintf("tap:?fd=%d&mtu=%d", tap, mtu)
 	serving, stop := context.WithCancel(context.WithoutCancel(ctx)) // after a signal the command may need the network to clean up
@@ -55,7 +56,7 @@ func (s *Sandbox) runCommand(ctx context.Context, args []string) (code int, err 
 		}
 		code = signals.relay(c.Process, func() int { return c.run(host.Counters().Interfaces[0].MAC) })
 		var signal syscall.Signal
-		signal, failed = s.drain(host, func() int { return sockets.unsent(localhost) }, signals.caught)
+		signal, failed = s.drain(host, func() int { return unsent(sockets, localhost) }, signals.caught)
 		if signal != 0 {
 			code = -int(signal)
 		}

@@ -10,6 +10,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"github.com/ringtail-net/ringtail/internal/base/procnet"
 )
 
 // localhostPorts returns the ports of a command's own localhost that lead to the machine's. A rule for all ports cannot take
@@ -20,16 +22,17 @@ func (r *rules) localhostPorts() (ports []netip.AddrPort, err error) {
 			ports = append(ports, netip.AddrPortFrom(rule.addr, rule.port))
 			continue
 		}
-		table, err := openSocketTable("self", "tcp", "tcp6", "udp", "udp6")
+		table, err := procnet.Open("self", "tcp", "udp")
 		if err != nil {
 			return nil, err
 		}
-		for _, row := range table.rows() {
-			if at := row.local.Addr(); (row.state == stateListen || row.state == stateClosed) && (at == rule.addr || at.IsUnspecified()) {
-				ports = append(ports, netip.AddrPortFrom(rule.addr, row.local.Port()))
+		for s := range table.Sockets() {
+			isServer := s.State == procnet.Listen || s.State == procnet.Closed
+			if at := s.Local.Addr(); isServer && (at == rule.addr || at.IsUnspecified()) {
+				ports = append(ports, netip.AddrPortFrom(rule.addr, s.Local.Port()))
 			}
 		}
-		table.close()
+		table.Close()
 	}
 	slices.SortFunc(ports, netip.AddrPort.Compare)
 	return slices.Compact(ports), nil

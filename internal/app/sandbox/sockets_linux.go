@@ -1,103 +1,26 @@
 package sandbox
 
 import (
-	"bufio"
-	"encoding/binary"
-	"encoding/hex"
-	"errors"
-	"io"
 	"net/netip"
-	"os"
 	"slices"
-	"strconv"
-	"strings"
+
+	"github.com/ringtail-net/ringtail/internal/base/procnet"
 )
 
-// The states of a socket in Linux. A UDP socket that is bound and not connected is in stateClosed.
+// The states that the drain expects from TCP_INFO.
 const (
-	stateEstablished = 1
-	stateFinWait1    = 4
-	stateFinWait2    = 5
-	stateClosed      = 7
-	stateCloseWait   = 8
-	stateLastAck     = 9
-	stateListen      = 10
-	stateClosing     = 11
+	stateFinWait2 = procnet.FinWait2
+	stateClosed   = procnet.Closed
 )
 
-// A socketTable is the open files of /proc/net that list the sockets of a network namespace. They keep working after the
-// last process of the namespace has ended.
-type socketTable []*os.File
-
-// A socketRow is a line of a socketTable.
-type socketRow struct {
-	local, remote netip.AddrPort
-	state         int
-	sendQueue     int // sequence numbers that are not acknowledged
-}
-
-// openSocketTable opens the files with these names, such as "tcp", for the namespace of a process.
-func openSocketTable(pid string, names ...string) (t socketTable, err error) {
-	for _, name := range names {
-		f, err := os.Open("/proc/" + pid + "/net/" + name)
-		switch {
-		case errors.Is(err, os.ErrNotExist) && strings.HasSuffix(name, "6"): // a kernel without IPv6
-		case err != nil:
-			t.close()
-			return nil, err
-		default:
-			t = append(t, f)
-		}
-	}
-	return t, nil
-}
-
-func (t socketTable) close() {
-	for _, f := range t {
-		f.Close()
-	}
-}
-
-// rows reads the sockets that exist now.
-func (t socketTable) rows() (rows []socketRow) {
-	for _, f := range t {
-		f.Seek(0, io.SeekStart)
-		for lines := bufio.NewScanner(f); lines.Scan(); {
-			// 0: 0100007F:18EB 00000000:0000 0A 00000000:00000000 …
-			if fields := strings.Fields(lines.Text()); len(fields) > 4 && fields[0] != "sl" {
-				sendQueue, _, _ := strings.Cut(fields[4], ":")
-				rows = append(rows, socketRow{parseProcAddress(fields[1]), parseProcAddress(fields[2]), parseHex(fields[3]), parseHex(sendQueue)})
-			}
-		}
-	}
-	return rows
-}
-
-func parseHex(text string) int {
-	n, _ := strconv.ParseUint(text, 16, 31)
-	return int(n)
-}
-
-// parseProcAddress parses an address and a port. The kernel prints an address as words of 32 bits in the machine's byte order.
-func parseProcAddress(text string) netip.AddrPort {
-	address, port, _ := strings.Cut(text, ":")
-	words, _ := hex.DecodeString(address)
-	var b []byte
-	for ; len(words) >= 4; words = words[4:] {
-		b = binary.NativeEndian.AppendUint32(b, binary.BigEndian.Uint32(words))
-	}
-	addr, _ := netip.AddrFromSlice(b)
-	return netip.AddrPortFrom(addr.Unmap(), uint16(parseHex(port)))
-}
-
-// unsent returns how many bytes the TCP sockets of a command have queued for its link. redirected has the ports of its
-// localhost that lead there.
-func (t socketTable) unsent(redirected []netip.AddrPort) (n int) {
-	for _, row := range t.rows() {
-		if row.remote.Addr().IsLoopback() && !slices.Contains(redirected, row.remote) {
+// unsent returns how many bytes the TCP sockets of a command have queued for its link. Connections
+// to the command's own localhost do not use the link, unless their destination is in redirected.
+func unsent(sockets *procnet.Table, redirected []netip.AddrPort) (n int) {
+	for s := range sockets.Sockets() {
+		if s.Remote.Addr().IsLoopback() && !slices.Contains(redirected, s.Remote) {
 			continue
 		}
-		n += unackedBytes(row.state, row.sendQueue)
+		n += unackedBytes(s.State, s.SendQueue)
 	}
 	return n
 }
@@ -106,7 +29,7 @@ func (t socketTable) unsent(redirected []netip.AddrPort) (n int) {
 // sequence number too, but its loss is no loss of data.
 func unackedBytes(state, sendQueue int) int {
 	switch {
-	case state == stateEstablished || state == stateCloseWait:
+	case state == procnet.Established || state == procnet.CloseWait:
 		return sendQueue
 	case isFinUnacked(state):
 		return max(0, sendQueue-1)
@@ -115,5 +38,5 @@ func unackedBytes(state, sendQueue int) int {
 }
 
 func isFinUnacked(state int) bool {
-	return state == stateFinWait1 || state == stateClosing || state == stateLastAck
+	return state == procnet.FinWait1 || state == procnet.Closing || state == procnet.LastAck
 }
