@@ -12,6 +12,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/netwatch"
 	"github.com/ringtail-net/ringtail/hal/internal/rss"
 )
 
@@ -93,7 +94,7 @@ type device struct {
 	iface   *iface
 	queues  []*queue
 	rss     rss.Config
-	network *netif.NetworkWatch // nil unless the device shares the kernel's addresses
+	network *netwatch.NetworkWatch // nil unless the device shares the kernel's addresses
 
 	fewFrames bool   // the limit on locked memory allows fewer frames than the default
 	warning   string // see startWarning

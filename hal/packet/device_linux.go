@@ -12,6 +12,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/netwatch"
 )
 
 // A receiver is a receive queue of either kind: rxQueue or ringQueue.
@@ -40,8 +41,8 @@ type device struct {
 	warning    string // see inspection.startWarning
 	queues     []queue
 	watch      *linkWatch
-	network    *netif.NetworkWatch // nil unless the device shares the kernel's addresses
-	notified   bool                // that the interface is gone; only watch's goroutine uses it
+	network    *netwatch.NetworkWatch // nil unless the device shares the kernel's addresses
+	notified   bool                   // that the interface is gone; only watch's goroutine uses it
 
 	mu          sync.Mutex      // guards the fields below, and keeps the sockets open
 	nl          *netlink.Handle // in the namespace of the interface

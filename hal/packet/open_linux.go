@@ -11,6 +11,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/netwatch"
 )
 
 // receiveBuffer is the size of a socket's receive buffer, in bytes of the kernel's memory. It has
@@ -242,7 +243,7 @@ func (o *opening) startReceiving() error {
 // the last step, so abandon never has to close the watch.
 func (o *opening) watchNetwork() (err error) {
 	if o.Config.sharesAddr {
-		o.network, err = netif.WatchNetwork(o.index)
+		o.network, err = netwatch.WatchNetwork(o.index)
 	}
 	return err
 }

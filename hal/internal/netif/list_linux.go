@@ -9,11 +9,11 @@ import (
 // maxReads is how often a list is read if it changes during each read.
 const maxReads = 50
 
-// readList returns a list from the kernel. The kernel marks a list that has changed while it was
+// ReadList returns a list from the kernel. The kernel marks a list that has changed while it was
 // read, because entries may be missing or duplicate (netlink/intro, "Dump consistency"). Such a list
 // is read again. If it changes during every read, the entries of all reads are returned: some may be
 // out of date, but none is missing.
-func readList[T any](read func() ([]T, error)) ([]T, error) {
+func ReadList[T any](read func() ([]T, error)) ([]T, error) {
 	var all []T
 	for range maxReads {
 		list, err := read()
@@ -27,17 +27,17 @@ func readList[T any](read func() ([]T, error)) ([]T, error) {
 
 // AddrList returns the kernel's addresses on an interface, or on all interfaces if link is nil.
 func AddrList(nl *netlink.Handle, link netlink.Link) ([]netlink.Addr, error) {
-	return readList(func() ([]netlink.Addr, error) { return nl.AddrList(link, netlink.FAMILY_ALL) })
+	return ReadList(func() ([]netlink.Addr, error) { return nl.AddrList(link, netlink.FAMILY_ALL) })
 }
 
 // LinkList returns the interfaces of the calling thread's network namespace.
 func LinkList() ([]netlink.Link, error) {
-	return readList(netlink.LinkList)
+	return ReadList(netlink.LinkList)
 }
 
 func routeList(nl *netlink.Handle) ([]netlink.Route, error) {
 	all := &netlink.Route{} // its table is unspecified
-	return readList(func() (list []netlink.Route, err error) {
+	return ReadList(func() (list []netlink.Route, err error) {
 		// Not RouteListFiltered: it returns no routes if the list has changed.
 		err = nl.RouteListFilteredIter(netlink.FAMILY_ALL, all, netlink.RT_FILTER_TABLE, func(r netlink.Route) bool {
 			list = append(list, r)

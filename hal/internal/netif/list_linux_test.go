@@ -85,12 +85,12 @@ func TestChangingAddresses(t *testing.T) {
 // returned.
 func TestListThatAlwaysChanges(t *testing.T) {
 	n := 0
-	list, err := readList(func() ([]int, error) { n++; return []int{n}, netlink.ErrDumpInterrupted })
+	list, err := ReadList(func() ([]int, error) { n++; return []int{n}, netlink.ErrDumpInterrupted })
 	if err != nil || len(list) != maxReads || !slices.Contains(list, 1) {
 		t.Errorf("%v, %v", list, err)
 	}
 	broken := errors.New("broken")
-	if _, err := readList(func() ([]int, error) { return nil, broken }); err != broken {
+	if _, err := ReadList(func() ([]int, error) { return nil, broken }); err != broken {
 		t.Error(err)
 	}
 }

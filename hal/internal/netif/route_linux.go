@@ -17,7 +17,7 @@ func DefaultRoute(nl *netlink.Handle, link *netlink.LinkAttrs) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("routes over interface %s: %w", link.Name, err)
 	}
-	links, err := readList(nl.LinkList)
+	links, err := ReadList(nl.LinkList)
 	if err != nil {
 		return "", fmt.Errorf("interfaces above %s: %w", link.Name, err)
 	}

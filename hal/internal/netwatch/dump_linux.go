@@ -1,4 +1,4 @@
-package netif
+package netwatch
 
 import (
 	"encoding/binary"
@@ -8,6 +8,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
 // This file reads rtnetlink's lists for a NetworkWatch. Package netlink cannot list nexthop objects,
@@ -39,7 +41,7 @@ func (d *dumper) close() { unix.Close(d.fd) }
 // dump requests a list for all address families, and returns the entries that parse accepts. Each
 // message that parse receives has at least headerLen bytes, and parse must not keep it.
 func dump[T any](d *dumper, request uint16, headerLen int, parse func([]byte) (T, bool)) ([]T, error) {
-	return readList(func() (list []T, err error) {
+	return netif.ReadList(func() (list []T, err error) {
 		err = d.request(request, headerLen, func(message []byte) {
 			if entry, ok := parse(message); ok {
 				list = append(list, entry)

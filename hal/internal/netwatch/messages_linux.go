@@ -1,4 +1,4 @@
-package netif
+package netwatch
 
 import (
 	"net/netip"
