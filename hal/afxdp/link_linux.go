@@ -2,9 +2,7 @@ package afxdp
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
-	"os"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -13,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/netwatch"
 )
 
 // linkState is the state of the interface, updated from the kernel's netlink messages. The
@@ -25,96 +24,66 @@ type linkState struct {
 	mtu   atomic.Int64          // 0: unknown
 	mac   atomic.Uint64         // as returned by macNumber
 
-	index   int
-	program uint32        // the ID of the XDP program in the first message, which is ours; of the goroutine that reads
-	file    *os.File      // a netlink socket in the interface's namespace
-	buf     []byte        // of the goroutine that reads
-	known   bool          // a message about the interface has arrived; of the goroutine that reads
-	ended   chan struct{} // closed when watch has ended
+	index        int
+	subscription *netwatch.Subscription
+
+	// Only the goroutine that receives the messages uses these fields.
+	known   bool   // a message about the interface has arrived
+	program uint32 // the ID of the XDP program in the first message, which is ours
 }
 
 // open subscribes to messages about interfaces and reads the present state. It has to be called
 // in the namespace of the interface.
-func (l *linkState) open(index int) error {
-	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_ROUTE)
-	if err != nil {
+func (l *linkState) open(index int) (err error) {
+	l.index = index
+	if l.subscription, err = netwatch.Subscribe(unix.RTNLGRP_LINK); err != nil {
 		return fmt.Errorf("netlink: %w", err)
 	}
-	l.index, l.file, l.buf = index, os.NewFile(uintptr(fd), "netlink"), make([]byte, 64<<10)
-	if err = unix.Bind(fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Groups: unix.RTMGRP_LINK}); err == nil {
-		err = l.requestState()
-	}
+	err = l.requestState()
 	for err == nil && !l.known && !l.gone.Load() {
-		_, err = l.readMessages()
+		var messages []syscall.NetlinkMessage
+		if messages, err = l.subscription.Receive(); err == netwatch.ErrStale {
+			err = l.requestState()
+		}
+		for _, m := range messages {
+			l.handleMessage(m)
+		}
 	}
 	if err != nil {
-		l.file.Close()
+		l.close()
 		return fmt.Errorf("netlink: state of the interface: %w", err)
 	}
 	return nil
 }
 
 // requestEvery is how often watch requests the state. The kernel sends no message when an XDP
-// program is detached. And a request may fail, as it does without memory in the kernel.
+// program is detached, and a request may fail if the kernel has no memory.
 const requestEvery = time.Second
 
 func (l *linkState) requestState() error {
-	_ = l.file.SetReadDeadline(time.Now().Add(requestEvery)) // it fails only after close
 	r := nl.NewNetlinkRequest(unix.RTM_GETLINK, unix.NLM_F_REQUEST)
 	m := nl.NewIfInfomsg(unix.AF_UNSPEC)
 	m.Index = int32(l.index)
 	r.AddData(m)
-	_, err := l.file.Write(r.Serialize())
-	return err
+	return l.subscription.Request(r.Serialize(), requestEvery)
 }
 
-// watch reads messages until close, and calls changed after each change.
+// watch receives messages until close, and calls changed after each change.
 func (l *linkState) watch(changed func()) {
-	l.ended = make(chan struct{})
-	go func() {
-		defer close(l.ended)
-		for {
-			updated, err := l.readMessages()
-			if errors.Is(err, os.ErrClosed) {
-				return
-			}
-			if updated {
-				changed()
-			}
+	notified := func(m syscall.NetlinkMessage) {
+		if l.handleMessage(m) {
+			changed()
 		}
-	}()
+	}
+	stale := func() { _ = l.requestState() } // a failed request is repeated after requestEvery
+	l.subscription.Start(notified, stale)
 }
 
 // close ends watch and waits for it.
-func (l *linkState) close() {
-	l.file.Close()
-	if l.ended != nil {
-		<-l.ended
-	}
-}
-
-// readMessages reads the next messages and reports whether the state has changed.
-func (l *linkState) readMessages() (updated bool, err error) {
-	n, err := l.file.Read(l.buf)
-	// Messages were lost because the socket's buffer was full, or the next request is due.
-	if errors.Is(err, unix.ENOBUFS) || errors.Is(err, os.ErrDeadlineExceeded) {
-		return false, l.requestState()
-	}
-	if err != nil {
-		return false, err
-	}
-	messages, err := syscall.ParseNetlinkMessage(l.buf[:n])
-	if err != nil {
-		return false, l.requestState()
-	}
-	for i := range messages {
-		updated = l.handleMessage(&messages[i]) || updated
-	}
-	return updated, nil
-}
+func (l *linkState) close() { l.subscription.Close() }
 
 // handleMessage updates the state and reports whether it has changed.
-func (l *linkState) handleMessage(m *syscall.NetlinkMessage) (updated bool) {
+func (l *linkState) handleMessage(m syscall.NetlinkMessage) (updated bool) {
 	switch {
 	case m.Header.Type == unix.NLMSG_ERROR && len(m.Data) >= 4:
 		// The answer to requestState if there is no interface.

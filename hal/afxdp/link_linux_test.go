@@ -3,14 +3,12 @@ package afxdp
 import (
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/asm"
-	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
@@ -153,39 +151,5 @@ func TestProgramLost(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-// TestLinkAfterFailedRequest: after lost messages the state is requested. If that fails, later changes
-// are still noticed, and the state is requested again.
-func TestLinkAfterFailedRequest(t *testing.T) {
-	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer unix.Close(fds[1])
-	const index = 7
-	l := linkState{index: index, file: os.NewFile(uintptr(fds[0]), "netlink"), buf: make([]byte, 4096)}
-	defer l.close()
-	if err := unix.Shutdown(fds[0], unix.SHUT_WR); err != nil { // requests fail
-		t.Fatal(err)
-	}
-	changed := make(chan struct{}, 1)
-	l.watch(func() { changed <- struct{}{} })
-	info := nl.NewIfInfomsg(unix.AF_UNSPEC)
-	info.Index = index
-	deleted := nl.NewNetlinkRequest(unix.RTM_DELLINK, 0)
-	deleted.AddData(info)
-	for _, message := range [][]byte{make([]byte, unix.SizeofNlMsghdr), deleted.Serialize()} { // the first one makes no sense
-		if _, err := unix.Write(fds[1], message); err != nil {
-			t.Fatal(err)
-		}
-	}
-	select {
-	case <-changed:
-	case <-time.After(testTimeout):
-	}
-	if !l.gone.Load() {
-		t.Error("a deleted interface is not noticed")
 	}
 }

@@ -40,7 +40,7 @@ type device struct {
 	txOffloads hal.Offload
 	warning    string // see inspection.startWarning
 	queues     []queue
-	watch      *linkWatch
+	watch      *netwatch.Subscription
 	network    *netwatch.NetworkWatch // nil unless the device shares the kernel's addresses
 	notified   bool                   // that the interface is gone; only watch's goroutine uses it
 
@@ -191,7 +191,7 @@ func (d *device) Close() error {
 	if first {
 		d.notify()
 	}
-	d.watch.close() // in every call: when Close returns, no goroutine of the device runs
+	d.watch.Close() // in every call: when Close returns, no goroutine of the device runs
 	if d.network != nil {
 		d.network.Close()
 	}

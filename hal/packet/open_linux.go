@@ -39,7 +39,7 @@ func open(c Config) (hal.Device, error) {
 		return nil, err
 	}
 	// The watch's socket has queued all changes since before the packet sockets.
-	dev.watch.start(dev.linkChanged, dev.localRoutesChanged)
+	dev.watch.Start(dev.kernelChanged, dev.notificationsLost)
 	return dev, nil
 }
 
@@ -120,7 +120,7 @@ func (c Config) checkReceives(link netlink.Link) error {
 // sockets opens the queues. They receive nothing until all are open and in one fanout group,
 // because until then each of them would receive every packet.
 func (o *opening) sockets() (err error) {
-	if o.watch, err = newLinkWatch(); err != nil {
+	if o.watch, err = subscribe(); err != nil {
 		return err
 	}
 	for range max(o.Queues, 1) {
@@ -259,7 +259,7 @@ func (o *opening) abandon() {
 		}
 	}
 	if o.watch != nil {
-		o.watch.close()
+		o.watch.Close()
 	}
 }
 

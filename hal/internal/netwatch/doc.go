@@ -7,4 +7,13 @@
 //	if err != nil { … }
 //	defer watch.Close()
 //	stop := watch.Follow(func(n *sharedaddr.Network) { … })
+//
+// A [Subscription] delivers the raw notifications, for a driver that needs other facts. The kernel
+// drops notifications if the subscriber is slow, so the subscriber must be able to start afresh:
+//
+//	s, err := netwatch.Subscribe(unix.RTNLGRP_LINK)
+//	if err != nil { … }
+//	defer s.Close()
+//	readState()
+//	s.Start(func(m syscall.NetlinkMessage) { … }, readState)
 package netwatch

@@ -9,8 +9,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
@@ -208,15 +206,7 @@ func TestNetworkWatch(t *testing.T) {
 	step("neigh add 10.0.0.1 lladdr 02:00:00:00:00:01 dev eth0", func(n *sharedaddr.Network) bool { return len(n.Neighbours) == 1 })
 	step("neigh change 10.0.0.1 lladdr 02:00:00:00:00:01 dev eth0 nud stale", func(n *sharedaddr.Network) bool { return len(n.Neighbours) == 0 })
 
-	// The burst overflows the smallest socket buffer.
-	raw, err := w.notifications.SyscallConn()
-	if err != nil {
-		t.Fatal(err)
-	}
-	raw.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, 1) })
-	if err != nil {
-		t.Fatal(err)
-	}
+	shrinkBuffer(t, w.notifications)
 	const many = 5000
 	var burst strings.Builder
 	for i := range many {

@@ -1,9 +1,7 @@
 package netwatch
 
 import (
-	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -23,11 +21,11 @@ import (
 type NetworkWatch struct {
 	index         int
 	dumper        *dumper
-	notifications *os.File
+	notifications *Subscription
 	changed       chan struct{} // holds a token if a notification has arrived since the last read
 	closed        chan struct{}
 	closeOnce     sync.Once
-	goroutines    sync.WaitGroup
+	refresher     sync.WaitGroup
 	current       atomic.Pointer[sharedaddr.Network]
 
 	mu        sync.Mutex
@@ -54,7 +52,11 @@ const (
 // WatchNetwork reads the configuration for the interface with an index, in the namespace of the
 // calling thread, and follows it until Close.
 func WatchNetwork(index int) (*NetworkWatch, error) {
-	notifications, err := subscribe() // before the first read, so that no change is missed
+	notifications, err := Subscribe(
+		unix.RTNLGRP_LINK, unix.RTNLGRP_NEIGH, unix.RTNLGRP_NEXTHOP,
+		unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV4_RULE,
+		unix.RTNLGRP_IPV6_IFADDR, unix.RTNLGRP_IPV6_ROUTE, unix.RTNLGRP_IPV6_RULE,
+	)
 	if err != nil {
 		return nil, fmt.Errorf("netlink: changes of the kernel's network: %w", err)
 	}
@@ -76,30 +78,9 @@ func WatchNetwork(index int) (*NetworkWatch, error) {
 		return nil, fmt.Errorf("netlink: the kernel's %w", err)
 	}
 	w.current.Store(network)
-	w.goroutines.Go(w.receive)
-	w.goroutines.Go(w.refresh)
+	notifications.Start(w.notified, w.requestRead)
+	w.refresher.Go(w.refresh)
 	return w, nil
-}
-
-// subscribe returns a socket that receives the notifications about all that a Network depends on.
-func subscribe() (*os.File, error) {
-	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_ROUTE)
-	if err != nil {
-		return nil, err
-	}
-	var groups uint32
-	for _, group := range []int{
-		unix.RTNLGRP_LINK, unix.RTNLGRP_NEIGH, unix.RTNLGRP_NEXTHOP,
-		unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV4_RULE,
-		unix.RTNLGRP_IPV6_IFADDR, unix.RTNLGRP_IPV6_ROUTE, unix.RTNLGRP_IPV6_RULE,
-	} {
-		groups |= 1 << (group - 1)
-	}
-	if err := unix.Bind(fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Groups: groups}); err != nil {
-		unix.Close(fd)
-		return nil, err
-	}
-	return os.NewFile(uintptr(fd), "netlink"), nil
 }
 
 // Follow implements [sharedaddr.Device].
@@ -127,55 +108,39 @@ func (w *NetworkWatch) Close() {
 	w.closeOnce.Do(func() {
 		close(w.closed)
 		w.notifications.Close()
-		w.goroutines.Wait()
+		w.refresher.Wait()
 		w.dumper.close()
 	})
 }
 
-// receive turns notifications into a token in w.changed, until Close.
-func (w *NetworkWatch) receive() {
-	buf := make([]byte, netlinkBuffer)
-	for {
-		n, err := w.notifications.Read(buf)
-		if err != nil || w.matters(buf[:n]) { // after an error, notifications may be lost
-			select {
-			case w.changed <- struct{}{}:
-			default:
-			}
-		}
-		if err == nil || errors.Is(err, unix.ENOBUFS) {
-			continue
-		}
-		// Go's poller reports an overflow of an empty socket as another error, which lasts until
-		// the next notification.
-		select {
-		case <-time.After(recheckTime):
-		case <-w.closed:
-			return
-		}
+func (w *NetworkWatch) notified(m syscall.NetlinkMessage) {
+	if w.matters(m) {
+		w.requestRead()
 	}
 }
 
-// matters reports whether a datagram of notifications may change the Network. Dynamic neighbour
-// entries change all the time, and do not matter.
-func (w *NetworkWatch) matters(datagram []byte) bool {
-	messages, err := syscall.ParseNetlinkMessage(datagram)
-	if err != nil {
+// requestRead makes refresh read the configuration again. It does not block.
+func (w *NetworkWatch) requestRead() {
+	select {
+	case w.changed <- struct{}{}:
+	default:
+	}
+}
+
+// matters reports whether a notification may change the Network. Dynamic neighbour entries change
+// all the time, and do not matter.
+func (w *NetworkWatch) matters(m syscall.NetlinkMessage) bool {
+	kind := m.Header.Type
+	isNeighbour := kind == unix.RTM_NEWNEIGH || kind == unix.RTM_DELNEIGH || kind == unix.RTM_GETNEIGH
+	if !isNeighbour || len(m.Data) < unix.SizeofNdMsg {
 		return true
 	}
-	return slices.ContainsFunc(messages, func(m syscall.NetlinkMessage) bool {
-		kind := m.Header.Type
-		isNeighbour := kind == unix.RTM_NEWNEIGH || kind == unix.RTM_DELNEIGH || kind == unix.RTM_GETNEIGH
-		if !isNeighbour || len(m.Data) < unix.SizeofNdMsg {
-			return true
-		}
-		n, ok := parseNeighbour(m.Data)
-		if !ok || n.index != w.index {
-			return false
-		}
-		isSame := func(known sharedaddr.Neighbour) bool { return known.Addr == n.Addr }
-		return n.permanent || slices.ContainsFunc(w.current.Load().Neighbours, isSame)
-	})
+	n, ok := parseNeighbour(m.Data)
+	if !ok || n.index != w.index {
+		return false
+	}
+	isSame := func(known sharedaddr.Neighbour) bool { return known.Addr == n.Addr }
+	return n.permanent || slices.ContainsFunc(w.current.Load().Neighbours, isSame)
 }
 
 // refresh reads the configuration after each burst of notifications, until Close.
