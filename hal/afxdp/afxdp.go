@@ -68,6 +68,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/speckey"
 )
 
 // Limits of this driver. A queue needs frames for both directions.
@@ -172,12 +173,12 @@ func init() {
 			hal.EnumKey("mode", "XDP mode: auto (default), native (in the NIC's driver) or generic", modes...),
 			hal.EnumKey("copy", "zero for zero-copy mode if the NIC supports it; copy or auto (default) for copy mode", copyings...),
 			hal.BoolKey("gso", "send through a packet socket, which supports GSO: for bulk transfers in copy mode"),
-			netif.UDPGSOKey,
+			speckey.UDPGSO,
 			key("wait", "how to wait for packets: poll, coalesce[:TIME], spin or busy-poll", func(v string) error { _, err := parseWait(v); return err }),
 			key("frames", "number of packet buffers for each queue, a power of two", checkFrames),
 			hal.EnumKey("trust-checksum", "accept partial checksums from this machine (default: on veth pairs)", trusts...),
 			key("filter", "frames that the host receives: local (default), all, mac:MAC, or ports such as tcp/80+udp/53", func(v string) error { _, err := parseFilter(v); return err }),
-			netif.SharedAddrKey,
+			speckey.SharedAddr,
 			hal.TextKey("netns", "the interface's network namespace, as a name or a path"),
 			hal.BoolKey("force", "open an interface even if it carries the default route"),
 		},
@@ -214,7 +215,7 @@ func fromSpec(s hal.Spec) Config {
 		GSO:           s.Bool("gso", false),
 		NoUDPGSO:      !s.Bool("udp-gso", true),
 		Force:         s.Bool("force", false),
-		sharesAddr:    netif.SharesAddr(s),
+		sharesAddr:    speckey.SharesAddr(s),
 	}
 }
 

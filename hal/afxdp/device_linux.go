@@ -11,7 +11,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 	"github.com/ringtail-net/ringtail/hal/internal/netwatch"
 	"github.com/ringtail-net/ringtail/hal/internal/rss"
 )
@@ -114,7 +114,7 @@ func newDevice(c Config, i *iface, p *program) (hal.Device, error) {
 	d.busyPolls = d.wait.how == "busy-poll"
 	d.trustPartial = c.TrustChecksum == "on" || c.TrustChecksum != "off" && i.driver == "veth"
 	if c.GSO {
-		d.offload, d.gsoMax = afpacket.Offloads(), netif.GSOMax
+		d.offload, d.gsoMax = afpacket.Offloads(), devqueue.GSOMax
 	}
 	if c.NoUDPGSO {
 		d.offload &^= hal.USO

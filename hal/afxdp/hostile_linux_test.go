@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 )
 
 // fakeKernel is an rx and a tx queue over memory of our own, with the test in the place of the
@@ -288,7 +288,7 @@ func TestCopyWithoutHeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unix.Close(fd)
-	c := &packetSocket{iface: &iface{name: "fake0"}, fd: fd, pool: netif.Pool{Size: 2048, Limit: 4}}
+	c := &packetSocket{iface: &iface{name: "fake0"}, fd: fd, pool: devqueue.Pool{Size: 2048, Limit: 4}}
 	fs := make([]hal.Frame, 8)
 	if n, err := c.rx(fs); n != 0 || err != nil {
 		t.Fatalf("rx = %d, %v, want nothing", n, err)

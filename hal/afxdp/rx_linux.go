@@ -7,14 +7,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 	"github.com/ringtail-net/ringtail/hal/offload"
 )
 
 // rxQueue is the fill ring, which takes empty chunks to the kernel, and the receive ring, which
 // returns them with frames.
 type rxQueue struct {
-	netif.QueueFD
+	devqueue.QueueFD
 	counters
 	*common
 	fill producer[uint64]

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 	"github.com/ringtail-net/ringtail/hal/offload"
 )
 
@@ -23,7 +23,7 @@ const copyRef = 1 << 63
 const copyBuffer = 8 << 20
 
 // maxCopy is the length of the longest GSO packet, which has 64 KiB behind an IPv6 header.
-const maxCopy = netif.GSOMax + 40
+const maxCopy = devqueue.GSOMax + 40
 
 // packetSocket receives the frames for both: the kernel keeps the frame, and the packet socket
 // gives us a copy. Its filter is the same program as the interface's, so the two always agree.
@@ -38,8 +38,8 @@ const maxCopy = netif.GSOMax + 40
 // in memberships. Most of these are groups that the kernel has not joined.
 type packetSocket struct {
 	iface       *iface
-	fd          int        // readable when there are copies; close-on-exec, non-blocking
-	pool        netif.Pool // its limit is set by the rx queue
+	fd          int           // readable when there are copies; close-on-exec, non-blocking
+	pool        devqueue.Pool // its limit is set by the rx queue
 	memberships map[hal.MAC]bool
 
 	buf        []byte         // the packet that was read last, behind its virtio-net header
@@ -67,7 +67,7 @@ func openPacketSocket(i *iface, filter *ebpf.Program) (*packetSocket, error) {
 	c := &packetSocket{
 		iface:       i,
 		fd:          fd,
-		pool:        netif.Pool{Size: i.maxPacket()},
+		pool:        devqueue.Pool{Size: i.maxPacket()},
 		memberships: map[hal.MAC]bool{},
 		buf:         make([]byte, offload.VirtioLen+maxCopy+1),
 		backlog:     backlog,

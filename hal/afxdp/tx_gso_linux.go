@@ -3,7 +3,7 @@ package afxdp
 import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 )
 
 // gsoQueue is the transmit queue with Config.GSO: a packet socket that follows the state of the device.
@@ -51,7 +51,7 @@ func (q *gsoQueue) Tx(fs []hal.Frame) (int, error) {
 		return 0, err
 	}
 	for at := 0; at < len(fs); {
-		at += q.Drop(fs[at:], netif.TxLinkDown)
+		at += q.Drop(fs[at:], devqueue.TxLinkDown)
 	}
 	return len(fs), nil
 }
@@ -61,7 +61,7 @@ func (q *gsoQueue) Flush() error { return q.failure() }
 
 // addStats adds the queue's counters to the statistics of the device.
 func (q *gsoQueue) addStats(s *hal.Stats) {
-	sent := netif.SumStats(nil, []*netif.Counters{&q.Counters}, afpacket.TxNoBufferName)
+	sent := devqueue.SumStats(nil, []*devqueue.Counters{&q.Counters}, afpacket.TxNoBufferName)
 	s.TxPackets += sent.TxPackets
 	s.TxBytes += sent.TxBytes
 	for why, n := range sent.Drops {

@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 )
 
 // txQueue is the transmit ring, which takes chunks with packets to the kernel, and the completion
@@ -15,7 +15,7 @@ import (
 // free chunk. The transmit ring is full first if the kernel has dropped packets: it returns their
 // chunks before it frees their slots.
 type txQueue struct {
-	descriptor netif.QueueFD // not embedded, so that the queue is not Pollable: the descriptor does not show whether Alloc has room
+	descriptor devqueue.QueueFD // not embedded, so that the queue is not Pollable: the descriptor does not show whether Alloc has room
 	counters
 	*common
 	ring        producer[desc]

@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/blocking"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
+	"github.com/ringtail-net/ringtail/hal/internal/speckey"
 )
 
 const (
@@ -26,7 +28,7 @@ const (
 
 // device is an open adapter. The calls of the pcap API block, so each direction has a goroutine with a handle of its own.
 type device struct {
-	*netif.BlockingDevice
+	*blocking.Device
 	adapter adapter
 	rx, tx  *handle
 	workers sync.WaitGroup
@@ -36,7 +38,7 @@ type device struct {
 func probe() error { return load() }
 
 func open(s hal.Spec) (hal.Device, error) {
-	own, err := netif.MAC(s)
+	own, err := speckey.MACOf(s)
 	if err != nil {
 		return nil, err
 	}
@@ -74,8 +76,8 @@ func openDevice(a adapter, mac hal.MAC, c handleConfig) (hal.Device, error) {
 	if c.promiscuous {
 		info.Mode = "promiscuous"
 	}
-	queues := netif.BlockingConfig{Name: fmt.Sprintf("npcap: adapter %q", a.name), Buffer: frameBuffer, Batch: batch}
-	d.BlockingDevice = netif.NewBlockingDevice(info, queues, closerFunc(d.closeHandles))
+	queues := blocking.Config{Name: fmt.Sprintf("npcap: adapter %q", a.name), Buffer: frameBuffer, Batch: batch}
+	d.Device = blocking.NewDevice(info, queues, closerFunc(d.closeHandles))
 	d.workers.Go(d.receive)
 	d.workers.Go(func() { d.Drain(d.send) })
 	return d, nil
@@ -99,7 +101,7 @@ func (d *device) receive() {
 		case frame == nil:
 			return nil, err
 		case length > len(frame):
-			d.Rx.CountDrop(netif.RxTooLong)
+			d.Rx.CountDrop(devqueue.RxTooLong)
 			return nil, nil
 		}
 		frames[0] = frame
@@ -115,9 +117,9 @@ func (d *device) send(frames [][]byte) error {
 			continue
 		}
 		if link, _, _ := d.adapter.state(); link == hal.LinkDown {
-			d.Tx.CountDrop(netif.TxLinkDown)
+			d.Tx.CountDrop(devqueue.TxLinkDown)
 		} else {
-			d.Tx.CountDrop(netif.TxRejected)
+			d.Tx.CountDrop(devqueue.TxRejected)
 		}
 	}
 	return nil
@@ -142,7 +144,7 @@ func (f closerFunc) Close() error {
 
 // Info implements [hal.Device]. The MTU follows the adapter's, but does not grow beyond its first value.
 func (d *device) Info() hal.Info {
-	info := d.BlockingDevice.Info()
+	info := d.Device.Info()
 	info.Link = hal.LinkDown
 	if link, mtu, err := d.adapter.state(); err == nil && !d.Rx.Closed() {
 		info.Link, info.MTU = link, min(mtu, info.MTU)
@@ -153,7 +155,7 @@ func (d *device) Info() hal.Info {
 // Stats implements [hal.Counting]. The count "rx-queue-full" is the kernel's. It stands still while the receive queue is
 // full.
 func (d *device) Stats() hal.Stats {
-	s := d.BlockingDevice.Stats()
+	s := d.Device.Stats()
 	s.Drops["rx-queue-full"] = d.dropped.Load()
 	return s
 }
@@ -166,7 +168,7 @@ func (d *device) SetLocal(l hal.Local) error {
 		return hal.ErrClosed
 	case len(l.Ports) > 0 || len(l.MACs) > 0:
 		return fmt.Errorf("npcap: the device has one MAC address, and cannot share an IP address with Windows by ports: %w", hal.ErrNotSupported)
-	case l.AnyAddr && d.BlockingDevice.Info().SharedMAC:
+	case l.AnyAddr && d.Device.Info().SharedMAC:
 		return fmt.Errorf("npcap: packets to addresses of other hosts belong to Windows, which has the same MAC address (use a MAC address of your own: npcap:%s?mac=MAC): %w", d.adapter.name, hal.ErrNotSupported)
 	}
 	all, _ := listAdapters() // without the list, all addresses are accepted

@@ -24,7 +24,7 @@ package npcap
 
 import (
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/speckey"
 )
 
 func init() {
@@ -33,7 +33,7 @@ func init() {
 		Summary: "Npcap on a Windows network adapter, alongside Windows' own stack",
 		Target:  "adapter name",
 		Keys: []hal.Key{
-			netif.MACKey("a separate MAC address for the host (default: the adapter's)"),
+			speckey.MAC("a separate MAC address for the host (default: the adapter's)"),
 			hal.BoolKey("promiscuous", "put the adapter into promiscuous mode, which IPv6 and mac= need (default on)"),
 		},
 		Open:    open,

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/windows"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/blocking"
 )
 
 // This file has all code that uses unsafe: the calls of wpcap.dll, and Windows' list of adapters.
@@ -107,7 +107,7 @@ func openHandle(device string, c handleConfig) (*handle, error) {
 
 func (h *handle) activate(c handleConfig) error {
 	// These calls fail only on a handle that is active.
-	call(dll.setSnaplen, h.pcap, netif.MaxReceived)
+	call(dll.setSnaplen, h.pcap, blocking.MaxReceived)
 	call(dll.setBufferSize, h.pcap, uintptr(c.buffer))
 	if c.promiscuous {
 		call(dll.setPromisc, h.pcap, 1)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 	"github.com/ringtail-net/ringtail/hal/internal/netwatch"
 )
@@ -18,7 +19,7 @@ import (
 // A receiver is a receive queue of either kind: rxQueue or ringQueue.
 type receiver interface {
 	hal.RxQueue
-	counters() *netif.Counters
+	counters() *devqueue.Counters
 	interfaceGone() bool
 	CallNotify()
 	retire() (fd int, err error)
@@ -61,9 +62,9 @@ func (d *device) Info() hal.Info {
 	link, shared := d.linkState()
 	i := hal.Info{
 		Driver: "packet", Name: d.ifname, Mode: "vnet", MAC: d.mac, MTU: int(d.mtu.Load()),
-		GSOMax: netif.GSOMax, Queues: len(d.queues), Link: link,
+		GSOMax: devqueue.GSOMax, Queues: len(d.queues), Link: link,
 		TxOffloads: d.txOffloads, RxOffloads: d.offload,
-		Loans: netif.GSOLoans, Headroom: netif.Headroom, MaxChain: 1,
+		Loans: devqueue.GSOLoans, Headroom: devqueue.Headroom, MaxChain: 1,
 		SharedMAC: shared, Warning: d.currentWarning(),
 	}
 	if d.ring {
@@ -127,7 +128,7 @@ func stateOf(flags uint32) hal.Link {
 // the socket, or the ring, had no room. With a ring it also includes the packets that are
 // "rx-bad-header" otherwise.
 func (d *device) Stats() hal.Stats {
-	var rx, tx []*netif.Counters
+	var rx, tx []*devqueue.Counters
 	for _, q := range d.queues {
 		rx, tx = append(rx, q.rx.counters()), append(tx, &q.tx.Counters)
 	}

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 )
 
 // interfaceState is the state of the interface that the queues share.
@@ -64,8 +64,8 @@ func (s *interfaceState) errReceive(err error) error {
 // the next call, which could be a send.
 type rxBase struct {
 	*interfaceState
-	netif.Counters
-	netif.QueueFD
+	devqueue.Counters
+	devqueue.QueueFD
 }
 
 // interfaceGone is checkGone for callers that do not hold the queue's lock.
@@ -75,7 +75,7 @@ func (q *rxBase) interfaceGone() bool {
 	return fd >= 0 && q.checkGone(fd)
 }
 
-func (q *rxBase) counters() *netif.Counters { return &q.Counters }
+func (q *rxBase) counters() *devqueue.Counters { return &q.Counters }
 
 // retire removes the socket from the queue and returns it.
 func (q *rxBase) retire() (fd int, err error) { return q.Retire(), nil }

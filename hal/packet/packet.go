@@ -90,6 +90,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/speckey"
 )
 
 // maxQueues is the size of a fanout group (PACKET_FANOUT_MAX of Linux before 5.11).
@@ -154,9 +155,9 @@ func init() {
 		Keys: []hal.Key{
 			hal.IntKey("queues", 1, maxQueues, "number of queues"),
 			hal.BoolKey("ring", "receive through a shared ring: less CPU time, up to a millisecond of latency (default off)"),
-			netif.UDPGSOKey,
-			netif.MACKey("a separate MAC address for the host (default: the interface's)"),
-			netif.SharedAddrKey,
+			speckey.UDPGSO,
+			speckey.MAC("a separate MAC address for the host (default: the interface's)"),
+			speckey.SharedAddr,
 			hal.IntKey("mtu", minMTU, maxMTU, "the MTU that the interface must have"),
 			hal.TextKey("netns", "the interface's network namespace, as a name or a path"),
 		},
@@ -190,10 +191,10 @@ func fromSpec(s hal.Spec) (Config, error) {
 		MTU:      s.Int("mtu", 0),
 		NetNS:    s.Text("netns", ""),
 
-		sharesAddr: netif.SharesAddr(s),
+		sharesAddr: speckey.SharesAddr(s),
 	}
 	var err error
-	c.MAC, err = netif.MAC(s)
+	c.MAC, err = speckey.MACOf(s)
 	return c, err
 }
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
 	"github.com/ringtail-net/ringtail/hal/offload"
 )
@@ -29,16 +29,16 @@ func openSocketPair(t *testing.T) (rx *rxQueue, tx *afpacket.TxQueue, kernel *os
 }
 
 // badPackets returns malformed packets by the reason for which they are dropped.
-func badPackets() map[netif.Drop][][]byte {
+func badPackets() map[devqueue.Drop][][]byte {
 	good := make([]byte, offload.VirtioLen+60)
 	badCsum, unknown, noSize := bytes.Clone(good), bytes.Clone(good), bytes.Clone(good)
 	copy(badCsum, "\x01\x00\x00\x00\x00\x00\xff\xff\x10\x00")
 	copy(unknown, "\x00\x7f")
 	copy(noSize, "\x01\x01")
-	return map[netif.Drop][][]byte{
-		netif.RxBadHeader: {badCsum, unknown, noSize},
-		netif.RxRunt:      {good[:5], good[:offload.VirtioLen+13]},
-		netif.RxTooLong:   {make([]byte, readSize+1), make([]byte, 1<<17)},
+	return map[devqueue.Drop][][]byte{
+		devqueue.RxBadHeader: {badCsum, unknown, noSize},
+		devqueue.RxRunt:      {good[:5], good[:offload.VirtioLen+13]},
+		devqueue.RxTooLong:   {make([]byte, readSize+1), make([]byte, 1<<17)},
 	}
 }
 
@@ -65,7 +65,7 @@ func TestReceivedDrops(t *testing.T) {
 			t.Errorf("reason %d: %d, want %d", why, got, len(packets))
 		}
 	}
-	if got := sumStats([]*netif.Counters{&rx.Counters}, nil, 0).RxPackets; got != 3 {
+	if got := sumStats([]*devqueue.Counters{&rx.Counters}, nil, 0).RxPackets; got != 3 {
 		t.Errorf("%d packets counted", got)
 	}
 }
@@ -139,7 +139,7 @@ func TestRingDrops(t *testing.T) {
 	}
 	for why, packets := range badPackets() {
 		for _, p := range packets {
-			if why == netif.RxTooLong { // the kernel has cut it
+			if why == devqueue.RxTooLong { // the kernel has cut it
 				give(good)[blockHeader+packetLen]++
 			} else {
 				give(p)
@@ -159,7 +159,7 @@ func TestRingDrops(t *testing.T) {
 			receive(0)
 		}
 	}
-	for why, want := range map[netif.Drop]uint64{netif.RxBadHeader: 3, netif.RxRunt: 2, netif.RxTooLong: 2, rxBadBlock: 2} {
+	for why, want := range map[devqueue.Drop]uint64{devqueue.RxBadHeader: 3, devqueue.RxRunt: 2, devqueue.RxTooLong: 2, rxBadBlock: 2} {
 		if got := q.Dropped(why); got != want {
 			t.Errorf("reason %d: %d, want %d", why, got, want)
 		}
@@ -169,7 +169,7 @@ func TestRingDrops(t *testing.T) {
 func TestSentDrops(t *testing.T) {
 	_, tx, kernel := openSocketPair(t)
 	netiftest.SentDrops(t, tx, kernel, func() map[string]uint64 {
-		return sumStats(nil, []*netif.Counters{&tx.Counters}, 0).Drops
+		return sumStats(nil, []*devqueue.Counters{&tx.Counters}, 0).Drops
 	})
 }
 

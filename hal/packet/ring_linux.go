@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 	"github.com/ringtail-net/ringtail/hal/offload"
 )
 
@@ -15,7 +15,7 @@ import (
 // of 1500 bytes, or 700 short ones.
 const (
 	ringBlock   = 128 << 10
-	ringBlocks  = netif.GSOLoans
+	ringBlocks  = devqueue.GSOLoans
 	ringTimeout = 1 // ms after its first packet, the kernel hands over a block that is not full
 )
 
@@ -34,7 +34,7 @@ type ringQueue struct {
 	}
 
 	// Frames on loan, by number, to detect a frame that is released twice.
-	lent [netif.GSOLoans]struct {
+	lent [devqueue.GSOLoans]struct {
 		block int
 		out   bool
 	}
@@ -64,8 +64,8 @@ func newRing(s *interfaceState, fd, size int) (*ringQueue, error) {
 }
 
 func newRingQueue(s *interfaceState, mem []byte) *ringQueue {
-	q := &ringQueue{rxBase: rxBase{interfaceState: s}, mem: mem, size: len(mem) / ringBlocks, free: make([]int, 0, netif.GSOLoans)}
-	for i := range netif.GSOLoans {
+	q := &ringQueue{rxBase: rxBase{interfaceState: s}, mem: mem, size: len(mem) / ringBlocks, free: make([]int, 0, devqueue.GSOLoans)}
+	for i := range devqueue.GSOLoans {
 		q.free = append(q.free, i)
 	}
 	return q
@@ -185,7 +185,7 @@ func (q *ringQueue) Release(fs []hal.Frame) {
 	defer q.Unlock()
 	for i := range fs {
 		ref := fs[i].Ref()
-		if ref >= netif.GSOLoans || !q.lent[ref].out {
+		if ref >= devqueue.GSOLoans || !q.lent[ref].out {
 			if q.closed {
 				continue
 			}
@@ -211,7 +211,7 @@ func (q *ringQueue) retire() (fd int, err error) {
 	q.Lock()
 	defer q.Unlock()
 	q.closed = true
-	if len(q.free) < netif.GSOLoans {
+	if len(q.free) < devqueue.GSOLoans {
 		return fd, replaceRing(q.mem)
 	}
 	return fd, q.unmap()
@@ -219,7 +219,7 @@ func (q *ringQueue) retire() (fd int, err error) {
 
 // unmap removes the mapping if no frame is on loan.
 func (q *ringQueue) unmap() error {
-	if len(q.free) < netif.GSOLoans || q.mem == nil {
+	if len(q.free) < devqueue.GSOLoans || q.mem == nil {
 		return nil
 	}
 	mem := q.mem

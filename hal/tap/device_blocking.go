@@ -4,16 +4,17 @@ import (
 	"io"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/blocking"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 )
 
 // newBlockingDevice returns a device on an interface whose calls block and carry one packet each, as those of
 // the water library do. On Linux only tests use it, because device is faster.
 func newBlockingDevice(name string, rw io.ReadWriteCloser, mac hal.MAC, mtu int) hal.Device {
 	size := hal.EthernetHeaderLen + mtu + 4 + 1 // with a VLAN tag, and one byte more: a full buffer means a packet that was cut
-	d := netif.NewBlockingDevice(
+	d := blocking.NewDevice(
 		hal.Info{Driver: "tap", Name: name, Mode: "plain", MAC: mac, MTU: mtu},
-		netif.BlockingConfig{Name: "tap: interface " + name, Buffer: size, Batch: 1}, rw, txNoMemoryName)
+		blocking.Config{Name: "tap: interface " + name, Buffer: size, Batch: 1}, rw, txNoMemoryName)
 	buf, frames := make([]byte, size), make([][]byte, 1)
 	go d.Fill(func() ([][]byte, error) {
 		n, err := rw.Read(buf)
@@ -21,7 +22,7 @@ func newBlockingDevice(name string, rw io.ReadWriteCloser, mac hal.MAC, mtu int)
 			return nil, err
 		}
 		if n == size {
-			d.Rx.CountDrop(netif.RxTooLong)
+			d.Rx.CountDrop(devqueue.RxTooLong)
 			return nil, nil
 		}
 		frames[0] = buf[:n]

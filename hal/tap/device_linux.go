@@ -8,12 +8,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
 // readSize is longer than every packet of the kernel: 64 KiB with an IPv6 header and a
 // VLAN tag, and one byte more, so that a full buffer means a packet that was cut.
-const readSize = netif.GSOMax + 40 + 4 + 1
+const readSize = devqueue.GSOMax + 40 + 4 + 1
 
 // A queue is one descriptor for both directions.
 type queue struct {
@@ -56,15 +57,15 @@ func newDevice(o *opening) *device {
 			d.base = s.TxDropped
 		}
 	}
-	rxSize, rxLoans := d.maxPacket()+4+1, netif.PacketLoans
+	rxSize, rxLoans := d.maxPacket()+4+1, devqueue.PacketLoans
 	if d.header > 0 {
-		d.gsoMax = netif.GSOMax
-		rxSize, rxLoans = d.header+readSize, netif.GSOLoans
+		d.gsoMax = devqueue.GSOMax
+		rxSize, rxLoans = d.header+readSize, devqueue.GSOLoans
 	}
 	for _, fd := range o.fds {
 		q := &queue{
-			rx: rxQueue{format: &d.format, pool: netif.Pool{Size: rxSize, Limit: rxLoans}},
-			tx: txQueue{format: &d.format, TxQueue: netif.NewTxQueue(netif.TxConfig{
+			rx: rxQueue{format: &d.format, pool: devqueue.Pool{Size: rxSize, Limit: rxLoans}},
+			tx: txQueue{format: &d.format, TxQueue: devqueue.NewTxQueue(devqueue.TxConfig{
 				Driver: "tap", Header: d.header, MaxPacket: d.maxPacket(), GSOMax: d.gsoMax, Offloads: d.offload,
 			})},
 		}
@@ -80,10 +81,10 @@ func (d *device) Info() hal.Info {
 	i := hal.Info{
 		Driver: "tap", Name: d.ifname, Mode: "plain", MAC: d.mac, MTU: mtu,
 		Queues: len(d.queues), Link: link, Warning: d.warning,
-		Loans: netif.PacketLoans, Headroom: netif.Headroom, MaxChain: 1,
+		Loans: devqueue.PacketLoans, Headroom: devqueue.Headroom, MaxChain: 1,
 	}
 	if d.header > 0 {
-		i.Mode, i.Loans = "vnet", netif.GSOLoans
+		i.Mode, i.Loans = "vnet", devqueue.GSOLoans
 		i.GSOMax, i.TxOffloads, i.RxOffloads = d.gsoMax, d.offload, d.rxOffloads
 	}
 	return i
@@ -114,11 +115,11 @@ func (d *device) linkState() (hal.Link, int) {
 // Stats implements [hal.Counting]. The kernel counts the drop "rx-queue-full": its queue
 // towards us (txqueuelen of ip-link) was full.
 func (d *device) Stats() hal.Stats {
-	var rx, tx []*netif.Counters
+	var rx, tx []*devqueue.Counters
 	for _, q := range d.queues {
 		rx, tx = append(rx, &q.rx.Counters), append(tx, &q.tx.Counters)
 	}
-	s := netif.SumStats(rx, tx, txNoMemoryName)
+	s := devqueue.SumStats(rx, tx, txNoMemoryName)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.readLost()

@@ -55,6 +55,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/speckey"
 )
 
 // Limits of the kernel: the range of MTUs of a TAP (RFC 791 requires 68; the maximum is 65535
@@ -154,11 +155,11 @@ func init() {
 			hal.IntKey("queues", 1, maxQueues, "number of queues"),
 			hal.BoolKey("steer", "choose the queue in BPF, which keeps packets in order but spreads only TCP; needs CAP_BPF (default in a host)"),
 			hal.BoolKey("vnet", "GSO packets and checksum offload (default on)"),
-			netif.UDPGSOKey,
+			speckey.UDPGSO,
 			hal.TextKey("netns", "the interface's network namespace, as a name or a path"),
 			fdKey,
 			hal.IntKey("mtu", minMTU, maxMTU, "MTU in bytes"),
-			netif.MACKey("the host's MAC address"),
+			speckey.MAC("the host's MAC address"),
 		},
 		Open: func(s hal.Spec) (hal.Device, error) {
 			c, err := fromSpec(s)
@@ -200,7 +201,7 @@ func fromSpec(s hal.Spec) (Config, error) {
 		c.FDs = append(c.FDs, n)
 	}
 	var err error
-	c.MAC, err = netif.MAC(s)
+	c.MAC, err = speckey.MACOf(s)
 	return c, err
 }
 

@@ -6,14 +6,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 )
 
 // txQueue writes one packet a system call: from the buffer that Alloc lent, with the
 // virtio-net header before the packet, or from the sender's memory.
 type txQueue struct {
 	*format
-	netif.TxQueue
+	devqueue.TxQueue
 	vectors []unix.Iovec // of the parcel that is being sent
 }
 
@@ -50,13 +50,13 @@ func (q *txQueue) Tx(fs []hal.Frame) (int, error) {
 }
 
 // send writes one packet. With errDropped it returns the reason.
-func (q *txQueue) send(fd int, f *hal.Frame) (netif.Drop, error) {
+func (q *txQueue) send(fd int, f *hal.Frame) (devqueue.Drop, error) {
 	if why, ok := q.Check(f, q.maxPacket()); !ok {
 		return why, errDropped
 	}
 	var err error
 	if pieces := q.Pieces(f); pieces != nil {
-		q.vectors = netif.AppendIovecs(q.vectors[:0], pieces)
+		q.vectors = devqueue.AppendIovecs(q.vectors[:0], pieces)
 		_, err = uninterrupted(writev, fd, q.vectors)
 		clear(q.vectors)
 	} else {
@@ -64,9 +64,9 @@ func (q *txQueue) send(fd int, f *hal.Frame) (netif.Drop, error) {
 	}
 	switch err {
 	case unix.EIO:
-		return netif.TxLinkDown, errDropped
+		return devqueue.TxLinkDown, errDropped
 	case unix.EINVAL:
-		return netif.TxRejected, errDropped
+		return devqueue.TxRejected, errDropped
 	case unix.ENOMEM, unix.ENOBUFS:
 		return txNoMemory, errDropped
 	}

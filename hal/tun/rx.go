@@ -9,7 +9,7 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 )
 
 // maxFailures is how many calls of Read in a row may fail before the device does.
@@ -79,16 +79,16 @@ func (d *device) discard() {
 // deliver passes a packet of size bytes on to Rx, behind an Ethernet header. It returns false if it dropped the packet.
 func (d *device) deliver(ref, size int) bool {
 	if size < 1 {
-		d.Rx.CountDrop(netif.RxRunt)
+		d.Rx.CountDrop(devqueue.RxRunt)
 		return false
 	}
 	if size > d.mtu {
-		d.Rx.CountDrop(netif.RxTooLong)
+		d.Rx.CountDrop(devqueue.RxTooLong)
 		return false
 	}
 	frame := d.Rx.Bytes(ref)[offset-hal.EthernetHeaderLen:][:hal.EthernetHeaderLen+size]
 	if !d.PutHeader(frame) {
-		d.Rx.CountDrop(netif.RxBadHeader)
+		d.Rx.CountDrop(devqueue.RxBadHeader)
 		return false
 	}
 	d.Rx.Deliver(ref, frame)

@@ -27,7 +27,8 @@ import (
 	"strings"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/blocking"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 )
 
 // Packets reads and writes IP packets. One goroutine calls Read, and another calls Write. Close ends both.
@@ -87,7 +88,7 @@ func newDevice(p Packets) (*device, error) {
 	if mtu < minMTU || mtu > maxMTU || batch < 1 || batch > maxBatch {
 		return nil, fmt.Errorf("tun: an MTU of %d and batches of %d packets: they must be from %d to %d, and from 1 to %d", mtu, batch, minMTU, maxMTU, maxBatch)
 	}
-	d := &device{Ethernet: netif.NewEthernet(), packets: p, mtu: mtu, batch: batch}
+	d := &device{Ethernet: blocking.NewEthernet(), packets: p, mtu: mtu, batch: batch}
 	name := ""
 	if n, ok := p.(interface{ Name() (string, error) }); ok {
 		name, _ = n.Name() // it is for people, and may be empty
@@ -96,19 +97,19 @@ func newDevice(p Packets) (*device, error) {
 		Driver: "tun", Name: name, MAC: d.MAC, MTU: mtu,
 		InProcess: true, // no other station has our addresses, since the link has no stations
 	}
-	c := netif.BlockingConfig{
-		Name: strings.TrimSuffix("tun:"+name, ":"), Batch: batch, Room: offset, Accept: netif.AcceptIP,
+	c := blocking.Config{
+		Name: strings.TrimSuffix("tun:"+name, ":"), Batch: batch, Room: offset, Accept: blocking.AcceptIP,
 		// One byte more, so that a full buffer means a packet that was cut.
-		Buffer: offset + max(mtu, netif.AnswerLen) + 1,
+		Buffer: offset + max(mtu, blocking.AnswerLen) + 1,
 	}
-	d.BlockingDevice = netif.NewBlockingDevice(info, c, p, "rx-read-failed", "tx-write-failed")
+	d.Device = blocking.NewDevice(info, c, p, "rx-read-failed", "tx-write-failed")
 	return d, nil
 }
 
 // device is a device on an open Packets.
 type device struct {
-	*netif.BlockingDevice
-	netif.Ethernet
+	*blocking.Device
+	blocking.Ethernet
 	packets    Packets
 	mtu, batch int
 	out        [][]byte // scratch of write
@@ -122,6 +123,6 @@ func (d *device) start() {
 
 // The driver's own reasons to drop packets. Each counts failed calls, which may have lost several packets.
 const (
-	rxReadFailed = netif.DriverDrop + iota
+	rxReadFailed = devqueue.DriverDrop + iota
 	txWriteFailed
 )

@@ -2,7 +2,7 @@ package tun
 
 import (
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/blocking"
 )
 
 // write writes the packets that Tx has queued, and answers the host's questions for link addresses.
@@ -11,7 +11,7 @@ func (d *device) write(refs []int) error {
 	d.out = d.out[:0]
 	for _, i := range refs {
 		frame := d.Tx.Frame(i)
-		if netif.IsResolution(frame) {
+		if blocking.IsResolution(frame) {
 			d.Answer(d.Rx, frame)
 			continue
 		}

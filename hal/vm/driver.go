@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/blocking"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
+	"github.com/ringtail-net/ringtail/hal/internal/speckey"
 )
 
 func init() {
@@ -20,7 +22,7 @@ func init() {
 			hal.BoolKey("dgram", "use a datagram socket, with one frame in each datagram, instead of a stream"),
 			hal.BoolKey("connect", "act as the guest: connect to the socket instead of creating it"),
 			hal.IntKey("mtu", minMTU, maxMTU, "MTU for sending, in bytes (default 1500)"),
-			netif.MACKey("the host's MAC address (default: derived from the path)"),
+			speckey.MAC("the host's MAC address (default: derived from the path)"),
 		},
 		Open: open,
 	})
@@ -32,22 +34,22 @@ var stallTime = 100 * time.Millisecond
 
 // The driver's own reasons to drop frames.
 const (
-	rxOtherGuest = netif.DriverDrop + iota
+	rxOtherGuest = devqueue.DriverDrop + iota
 	txStalled
 )
 
 // A wire is what a stream or a socket for datagrams reports to its device. Neither returns an error for anything
 // that a peer does.
 type wire struct {
-	netif.Counters               // of drops
-	up             atomic.Bool   // there is a peer
-	guests         func() uint64 // counts the peers so far
-	stallTime      time.Duration
+	devqueue.Counters               // of drops
+	up                atomic.Bool   // there is a peer
+	guests            func() uint64 // counts the peers so far
+	stallTime         time.Duration
 }
 
 // device is a device on a socket.
 type device struct {
-	*netif.BlockingDevice
+	*blocking.Device
 	wire *wire
 	mode string
 }
@@ -57,7 +59,7 @@ func open(s hal.Spec) (hal.Device, error) {
 	if path == "" {
 		return nil, fmt.Errorf("%w: the path of the socket is missing, as in vm:/tmp/net.sock", hal.ErrSpec)
 	}
-	mac, err := netif.MAC(s)
+	mac, err := speckey.MACOf(s)
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +74,7 @@ func open(s hal.Spec) (hal.Device, error) {
 	if err != nil {
 		return nil, err
 	}
-	if d.BlockingDevice, err = newDevice(f, Config{Name: path, MAC: mac, MTU: s.Int("mtu", 0), CsumValid: true}); err != nil {
+	if d.Device, err = newDevice(f, Config{Name: path, MAC: mac, MTU: s.Int("mtu", 0), CsumValid: true}); err != nil {
 		return nil, err
 	}
 	return d, nil
@@ -92,7 +94,7 @@ func stableMAC(path string, connect bool) hal.MAC {
 }
 
 func (d *device) Info() hal.Info {
-	info := d.BlockingDevice.Info()
+	info := d.Device.Info()
 	if info.Mode, info.Link = d.mode, hal.LinkDown; d.wire.up.Load() {
 		info.Link = hal.LinkUp
 	}
@@ -101,11 +103,11 @@ func (d *device) Info() hal.Info {
 }
 
 func (d *device) Stats() hal.Stats {
-	return netif.SumStats([]*netif.Counters{&d.Rx.Counters, &d.wire.Counters}, []*netif.Counters{&d.Tx.Counters}, "rx-other-guest", "tx-stalled")
+	return devqueue.SumStats([]*devqueue.Counters{&d.Rx.Counters, &d.wire.Counters}, []*devqueue.Counters{&d.Tx.Counters}, "rx-other-guest", "tx-stalled")
 }
 
 // drop counts n frames as dropped.
-func (w *wire) drop(why netif.Drop, n int) {
+func (w *wire) drop(why devqueue.Drop, n int) {
 	for range n {
 		w.CountDrop(why)
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/blocking"
 )
 
 // Frames reads and writes Ethernet frames, without their frame check sequence. One goroutine calls Read, and another
@@ -53,7 +53,7 @@ func New(f Frames, c Config) (hal.Device, error) {
 	return d, nil
 }
 
-func newDevice(f Frames, c Config) (*netif.BlockingDevice, error) {
+func newDevice(f Frames, c Config) (*blocking.Device, error) {
 	info := hal.Info{Driver: "vm", Name: c.Name, MAC: c.MAC, MTU: cmp.Or(c.MTU, defaultMTU)}
 	if c.MAC == (hal.MAC{}) {
 		rand.Read(info.MAC[1:])
@@ -70,7 +70,7 @@ func newDevice(f Frames, c Config) (*netif.BlockingDevice, error) {
 		f.Close()
 		return nil, fmt.Errorf("vm: %w", err)
 	}
-	d := netif.NewBlockingDevice(info, netif.BlockingConfig{
+	d := blocking.NewDevice(info, blocking.Config{
 		Name: strings.TrimSuffix("vm:"+c.Name, ":"), Buffer: hal.EthernetHeaderLen + defaultMTU, Batch: batch,
 	}, f)
 	go d.Fill(f.Read)

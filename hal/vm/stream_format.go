@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/blocking"
 )
 
 const (
@@ -44,7 +44,7 @@ func (d *decoder) next() ([][]byte, error) {
 		tooLong := false
 		for len(d.rest) >= lengthLen {
 			size := binary.BigEndian.Uint32(d.rest)
-			if tooLong = size > netif.MaxReceived; tooLong || len(d.rest) < lengthLen+int(size) {
+			if tooLong = size > blocking.MaxReceived; tooLong || len(d.rest) < lengthLen+int(size) {
 				break
 			}
 			d.frames, d.rest = append(d.frames, d.rest[lengthLen:][:size]), d.rest[lengthLen+size:]

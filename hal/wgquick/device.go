@@ -21,7 +21,7 @@ import (
 	"golang.zx2c4.com/wireguard/tun"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/blocking"
 )
 
 func init() {
@@ -65,8 +65,8 @@ var gateway4, gateway6 = netip.MustParseAddr("169.254.255.254"), netip.MustParse
 
 // device is a tunnel.
 type device struct {
-	*netif.BlockingDevice
-	ethernet netif.Ethernet
+	*blocking.Device
+	ethernet blocking.Ethernet
 	file     *file
 	mtu      atomic.Int32
 
@@ -93,7 +93,7 @@ type device struct {
 // newDevice returns a device that has no peers and no sockets until start. The caller closes it.
 func newDevice(name string, f *file) *device {
 	d := &device{
-		ethernet: netif.NewEthernet(), file: f, events: make(chan tun.Event, 1), in: newWindow(), out: newWindow(),
+		ethernet: blocking.NewEthernet(), file: f, events: make(chan tun.Event, 1), in: newWindow(), out: newWindow(),
 		lookup: net.DefaultResolver.LookupNetIP, ticks: time.Tick(resolveEvery),
 	}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
@@ -102,8 +102,8 @@ func newDevice(name string, f *file) *device {
 		RxOffloads: hal.Csum, // Poly1305 has verified every byte. Linux's WireGuard verifies no checksums either
 		InProcess:  true,     // the link has no stations
 	}
-	d.BlockingDevice = netif.NewBlockingDevice(info, netif.BlockingConfig{
-		Name: "wireguard:" + name, Batch: conn.IdealBatchSize, Buffer: hal.EthernetHeaderLen + info.MTU, Accept: netif.AcceptIP,
+	d.Device = blocking.NewDevice(info, blocking.Config{
+		Name: "wireguard:" + name, Batch: conn.IdealBatchSize, Buffer: hal.EthernetHeaderLen + info.MTU, Accept: blocking.AcceptIP,
 	}, closer(d.stop), "tx-no-peer")
 	d.setMTU(cmp.Or(f.mtu, wg.DefaultMTU))
 	d.path.routes = openRouteTable()
@@ -219,21 +219,21 @@ func (d *device) changeMTU(mtu int) {
 
 // setMTU changes the MTU, at most to what the buffers hold. The queues must not be in use.
 func (d *device) setMTU(mtu int) {
-	mtu = min(mtu, d.BlockingDevice.Info().MTU)
+	mtu = min(mtu, d.Device.Info().MTU)
 	d.mtu.Store(int32(mtu))
 	d.Tx.MaxFrame = hal.EthernetHeaderLen + mtu
 }
 
 // Info implements [hal.Device].
 func (d *device) Info() hal.Info {
-	info := d.BlockingDevice.Info()
+	info := d.Device.Info()
 	info.Mode, info.MAC, info.MTU = fmt.Sprint("port ", d.port), d.ethernet.MAC, int(d.mtu.Load())
 	return info
 }
 
 // Stats implements [hal.Counting].
 func (d *device) Stats() hal.Stats {
-	s := d.BlockingDevice.Stats()
+	s := d.Device.Stats()
 	_, states := d.state()
 	for _, p := range d.file.peers {
 		state, ok := states[p.publicKey]
@@ -251,7 +251,7 @@ func (d *device) Close() error {
 	if !d.Tx.Closed() {
 		d.out.flush()
 	}
-	return d.BlockingDevice.Close()
+	return d.Device.Close()
 }
 
 // stop ends the goroutines and closes the sockets. Close calls it.

@@ -9,7 +9,8 @@ import (
 	"golang.zx2c4.com/wireguard/tun"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/blocking"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 	"github.com/ringtail-net/ringtail/hal/offload"
 )
 
@@ -30,11 +31,11 @@ func (p packets) Read(bufs [][]byte, sizes []int, offset int) (n int, err error)
 	for bytes := 0; ; i = <-p.Tx.Full {
 		frame := p.Tx.Frame(i)
 		switch s := p.sessions.of(frame[hal.EthernetHeaderLen:]); {
-		case netif.IsResolution(frame):
+		case blocking.IsResolution(frame):
 			p.ethernet.Answer(p.Rx, frame)
 		case isListenerReport(frame):
 		case s == nil:
-			p.Tx.CountDrop(netif.DriverDrop)
+			p.Tx.CountDrop(devqueue.DriverDrop)
 			p.report(noRoute, frame, 0, protoTCP, protoUDP)
 		default:
 			// TCP reduces its segments, which makes batches possible again. The packet itself is sent in fragments.

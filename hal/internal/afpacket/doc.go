@@ -11,11 +11,11 @@
 // sends. So a driver receives and sends through separate sockets.
 package afpacket
 
-import "github.com/ringtail-net/ringtail/hal/internal/netif"
+import "github.com/ringtail-net/ringtail/hal/internal/devqueue"
 
 // TxNoBuffer is the reason to drop a packet if the interface's queue stayed full, or the kernel has no memory.
 // TxNoBufferName is the name of its counter.
 const (
-	TxNoBuffer     = netif.DriverDrop
+	TxNoBuffer     = devqueue.DriverDrop
 	TxNoBufferName = "tx-no-buffer"
 )

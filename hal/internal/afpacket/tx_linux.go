@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 	"github.com/ringtail-net/ringtail/hal/offload"
 )
 
@@ -28,7 +28,7 @@ type Interface interface {
 // way through the kernel. It is writable again when half of them have left. On a veth
 // pair that limit is below what the other interface's queue holds, so no packet is lost there.
 type TxQueue struct {
-	netif.TxQueue
+	devqueue.TxQueue
 	iface        Interface
 	driver, name string // of the driver and the interface, for errors
 	refused      int    // times in a row that the interface had no room for the first packet
@@ -46,8 +46,8 @@ const maxRefused = 64
 // NewTxQueue returns a queue without a socket. Its method Open takes a socket from [OpenSender].
 // The queue accepts packets with the given offloads, which must be among those of [Offloads].
 func NewTxQueue(driver, name string, iface Interface, offloads hal.Offload) *TxQueue {
-	return &TxQueue{iface: iface, driver: driver, name: name, TxQueue: netif.NewTxQueue(netif.TxConfig{
-		Driver: driver, Header: offload.VirtioLen, MaxPacket: iface.MaxPacket(), GSOMax: netif.GSOMax, Offloads: offloads,
+	return &TxQueue{iface: iface, driver: driver, name: name, TxQueue: devqueue.NewTxQueue(devqueue.TxConfig{
+		Driver: driver, Header: offload.VirtioLen, MaxPacket: iface.MaxPacket(), GSOMax: devqueue.GSOMax, Offloads: offloads,
 	})}
 }
 
@@ -105,7 +105,7 @@ func (q *TxQueue) Progress() (accepted, unsent uint64) {
 
 // prepare fills messages with the first frames, up to one that cannot be sent, and returns how
 // many. If that is the first frame, why is the reason to drop it.
-func (q *TxQueue) prepare(fs []hal.Frame) (n int, why netif.Drop) {
+func (q *TxQueue) prepare(fs []hal.Frame) (n int, why devqueue.Drop) {
 	maxPacket := q.iface.MaxPacket()
 	for n < min(len(fs), Batch) {
 		why, ok := q.Check(&fs[n], maxPacket)
@@ -113,7 +113,7 @@ func (q *TxQueue) prepare(fs []hal.Frame) (n int, why netif.Drop) {
 			return n, why
 		}
 		if pieces := q.Pieces(&fs[n]); pieces != nil {
-			q.messages.setVector(n, netif.AppendIovecs(q.pieces[n][:0], pieces))
+			q.messages.setVector(n, devqueue.AppendIovecs(q.pieces[n][:0], pieces))
 		} else {
 			q.messages.Set(n, q.Bytes(&fs[n]))
 		}
@@ -133,14 +133,14 @@ func (q *TxQueue) forgetPieces(n int) {
 }
 
 // drop drops the first packet of fs and returns how many frames it had.
-func (q *TxQueue) drop(fs []hal.Frame, why netif.Drop) (frames int) {
+func (q *TxQueue) drop(fs []hal.Frame, why devqueue.Drop) (frames int) {
 	q.refused = 0
 	return q.Drop(fs, why)
 }
 
 // classify returns what an error of the first packet of a burst means: drop it, for a reason,
 // try it again later, or return an error of the device.
-func (q *TxQueue) classify(fd int, err error) (why netif.Drop, drop bool, _ error) {
+func (q *TxQueue) classify(fd int, err error) (why devqueue.Drop, drop bool, _ error) {
 	switch err {
 	case unix.EAGAIN:
 		return 0, false, nil
@@ -150,14 +150,14 @@ func (q *TxQueue) classify(fd int, err error) (why netif.Drop, drop bool, _ erro
 		}
 		return TxNoBuffer, true, nil
 	case unix.EINVAL:
-		return netif.TxRejected, true, nil
+		return devqueue.TxRejected, true, nil
 	case unix.EMSGSIZE: // the MTU was lowered, and the driver has not noticed yet
-		return netif.TxTooLong, true, nil
+		return devqueue.TxTooLong, true, nil
 	case unix.ENETDOWN, unix.ENXIO:
 		if err := q.iface.CheckGone(fd); err != nil {
 			return 0, false, err
 		}
-		return netif.TxLinkDown, true, nil
+		return devqueue.TxLinkDown, true, nil
 	}
 	return 0, false, fmt.Errorf("%s: send to interface %s: %w", q.driver, q.name, err)
 }

@@ -1,23 +1,12 @@
-// Package netif has the code that drivers of network interfaces share: names of
-// interfaces, network namespaces, the kernel's addresses and default routes, the
-// descriptor and the buffers of a queue, counters, the transmit queue of TAPs and packet
-// sockets, and devices whose calls block. A receive queue is built on it like this:
+// Package netif inspects and configures the network interfaces of Linux for the drivers that open
+// them: their namespaces, addresses, routes and TUN files, and the capabilities that these need.
+// Its errors name the command that fixes the problem.
 //
-//	type rxQueue struct {
-//		netif.QueueFD         // FD, Notify
-//		pool netif.Pool
-//	}
-//
-//	func (q *rxQueue) Rx(fs []hal.Frame) (int, error) {
-//		fd := q.Lock()        // Close waits now
-//		defer q.Unlock()
-//		if fd < 0 {
-//			return 0, hal.ErrClosed
-//		}
-//		ref, buf, ok := q.pool.Get()
+//	err := netif.InNetNS("blue", func() error {
+//		route, err := netif.DefaultRouteOf("eth1")
 //		…
-//	}
+//	})
 //
-// Note: once a descriptor is closed, its number may belong to another file. So
-// every system call on it is made between Lock and Unlock.
+// A function that takes no netlink handle or socket works in the namespace of the calling thread.
+// To follow changes, use package netwatch.
 package netif

@@ -19,3 +19,24 @@ func CheckShareable(link *netlink.LinkAttrs) error {
 	return fmt.Errorf("interface %s has no ARP (NOARP, as ipvlan in mode l3), so the host could not find its neighbours: use the kernel's sockets (kernel:): %w",
 		link.Name, hal.ErrNotSupported)
 }
+
+// CheckSharedLocal returns an error that wraps [hal.ErrNotSupported] if l asks for traffic that
+// stays with the kernel while a device shares the kernel's addresses. Groups are no error, because
+// every IPv6 host joins some, but the device does not receive their packets.
+func CheckSharedLocal(l hal.Local) error {
+	var conflict string
+	switch {
+	case l.AnyAddr:
+		conflict = "receive the packets of other hosts' addresses"
+	case l.DHCP:
+		conflict = "run a DHCP client"
+	case len(l.MACs) > 0:
+		conflict = "have a MAC address of its own"
+	case len(l.Ports) > 0:
+		conflict = "have a fixed list of ports"
+	default:
+		return nil
+	}
+	return fmt.Errorf("a host that shares the kernel's addresses (--addr kernel) cannot %s: %w",
+		conflict, hal.ErrNotSupported)
+}

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 	"github.com/ringtail-net/ringtail/hal/offload"
 )
 
@@ -31,7 +31,7 @@ func SentDrops(t *testing.T, tx hal.TxQueue, kernel *os.File, drops func() map[s
 	add(60, func(f *hal.Frame) { f.Data[0] = 0xaa })                            // sent
 	add(60, func(f *hal.Frame) { f.Data = f.Data[10:50]; f.Data[0] = 0xbb })    // sent, shortened at both ends
 	add(60, func(f *hal.Frame) { f.Data = f.Data[:0] })                         // tx-runt
-	add(60, func(f *hal.Frame) { f.Prepend(netif.Headroom)[0] = 0xcc })         // sent, grown
+	add(60, func(f *hal.Frame) { f.Prepend(devqueue.Headroom)[0] = 0xcc })      // sent, grown
 	add(1<<16, func(f *hal.Frame) { f.Data[0] = 0xdd; f.Meta = GSOMeta })       // sent, a GSO packet
 	add(60, func(f *hal.Frame) { f.More = true })                               // tx-chained, without end
 	if n, err := tx.Tx(burst); n != len(burst) || err != nil {
@@ -42,7 +42,7 @@ func SentDrops(t *testing.T, tx hal.TxQueue, kernel *os.File, drops func() map[s
 		size  int
 		first byte
 		meta  hal.Meta
-	}{{60, 0xaa, hal.Meta{}}, {40, 0xbb, hal.Meta{}}, {60 + netif.Headroom, 0xcc, hal.Meta{}}, {1 << 16, 0xdd, GSOMeta}} {
+	}{{60, 0xaa, hal.Meta{}}, {40, 0xbb, hal.Meta{}}, {60 + devqueue.Headroom, 0xcc, hal.Meta{}}, {1 << 16, 0xdd, GSOMeta}} {
 		n, err := kernel.Read(b)
 		if err != nil {
 			t.Fatal(err)
@@ -59,7 +59,7 @@ func SentDrops(t *testing.T, tx hal.TxQueue, kernel *os.File, drops func() map[s
 			t.Errorf("%s: %d, want %d", why, d[why], want)
 		}
 	}
-	if _, err := tx.Alloc(make([]hal.Frame, 1), netif.GSOMax+1); !errors.Is(err, hal.ErrTooLong) {
+	if _, err := tx.Alloc(make([]hal.Frame, 1), devqueue.GSOMax+1); !errors.Is(err, hal.ErrTooLong) {
 		t.Errorf("Alloc beyond GSOMax: %v", err)
 	}
 }

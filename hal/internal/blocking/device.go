@@ -1,4 +1,4 @@
-package netif
+package blocking
 
 import (
 	"fmt"
@@ -6,12 +6,13 @@ import (
 	"sync"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 )
 
-// BlockingDevice is a device with a [BlockingRx] and a [BlockingTx]. The driver starts a goroutine for each of them.
-type BlockingDevice struct {
-	Rx *BlockingRx
-	Tx *BlockingTx
+// Device is a device with an [RxQueue] and a [TxQueue]. The driver starts a goroutine for each of them.
+type Device struct {
+	Rx *RxQueue
+	Tx *TxQueue
 
 	info    hal.Info
 	drops   []string
@@ -20,27 +21,27 @@ type BlockingDevice struct {
 	done    chan struct{}
 }
 
-// NewBlockingDevice returns a device that owns link. It sets c.Done, c.MaxFrame and the fields of info that describe the
-// queues. driverDrops are as for [SumStats].
-func NewBlockingDevice(info hal.Info, c BlockingConfig, link io.Closer, driverDrops ...string) *BlockingDevice {
-	info.Queues, info.Loans, info.Headroom, info.MaxChain = 1, PacketLoans, Headroom, 1
-	d := &BlockingDevice{info: info, drops: driverDrops, link: link, done: make(chan struct{})}
+// NewDevice returns a device that owns link. It sets c.Done, c.MaxFrame and the fields of info that describe the
+// queues. driverDrops are as for [devqueue.SumStats].
+func NewDevice(info hal.Info, c Config, link io.Closer, driverDrops ...string) *Device {
+	info.Queues, info.Loans, info.Headroom, info.MaxChain = 1, devqueue.PacketLoans, devqueue.Headroom, 1
+	d := &Device{info: info, drops: driverDrops, link: link, done: make(chan struct{})}
 	c.Done, c.MaxFrame = d.done, hal.EthernetHeaderLen+info.MTU
-	d.Rx, d.Tx = NewBlockingRx(c), NewBlockingTx(c)
+	d.Rx, d.Tx = newRxQueue(c), newTxQueue(c)
 	d.Rx.csumValid = info.RxOffloads&hal.Csum != 0
 	return d
 }
 
 // Info implements [hal.Device].
-func (d *BlockingDevice) Info() hal.Info { return d.info }
+func (d *Device) Info() hal.Info { return d.info }
 
 // Stats implements [hal.Counting].
-func (d *BlockingDevice) Stats() hal.Stats {
-	return SumStats([]*Counters{&d.Rx.Counters}, []*Counters{&d.Tx.Counters}, d.drops...)
+func (d *Device) Stats() hal.Stats {
+	return devqueue.SumStats([]*devqueue.Counters{&d.Rx.Counters}, []*devqueue.Counters{&d.Tx.Counters}, d.drops...)
 }
 
 // Queue implements [hal.Device].
-func (d *BlockingDevice) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
+func (d *Device) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 	if d.Rx.Closed() {
 		return nil, nil, hal.ErrClosed
 	}
@@ -51,7 +52,7 @@ func (d *BlockingDevice) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 }
 
 // Close implements [hal.Device]. It does not wait for the goroutines, because not every system ends a pending read.
-func (d *BlockingDevice) Close() (err error) {
+func (d *Device) Close() (err error) {
 	d.closing.Do(func() {
 		close(d.done)
 		err = d.link.Close()
@@ -62,7 +63,7 @@ func (d *BlockingDevice) Close() (err error) {
 }
 
 // Fill passes the frames that read returns to Receive, until read fails or the device is closed.
-func (d *BlockingDevice) Fill(read func() ([][]byte, error)) {
+func (d *Device) Fill(read func() ([][]byte, error)) {
 	for !d.Rx.Closed() {
 		frames, err := read()
 		if d.Receive(frames); err != nil {
@@ -74,16 +75,16 @@ func (d *BlockingDevice) Fill(read func() ([][]byte, error)) {
 
 // Receive copies frames into the receive queue. It waits while the queue is full and the device is open. A buffer grows
 // if a frame does not fit. Several goroutines may call it.
-func (d *BlockingDevice) Receive(frames [][]byte) {
+func (d *Device) Receive(frames [][]byte) {
 	q := d.Rx
 	defer q.CallNotify()
 	for _, frame := range frames {
 		if len(frame) < hal.EthernetHeaderLen {
-			q.CountDrop(RxRunt)
+			q.CountDrop(devqueue.RxRunt)
 			continue
 		}
 		if len(frame) > MaxReceived {
-			q.CountDrop(RxTooLong)
+			q.CountDrop(devqueue.RxTooLong)
 			continue
 		}
 		var i int
@@ -104,10 +105,10 @@ func (d *BlockingDevice) Receive(frames [][]byte) {
 }
 
 // MaxReceived is the length of the longest frame that Receive takes: the longest GSO packet with a VLAN tag.
-const MaxReceived = GSOMax + 4
+const MaxReceived = devqueue.GSOMax + 4
 
 // Drain passes the queued frames to write, a batch at most in each call, until write fails or the device is closed.
-func (d *BlockingDevice) Drain(write func(frames [][]byte) error) {
+func (d *Device) Drain(write func(frames [][]byte) error) {
 	var frames [][]byte
 	d.DrainBuffers(func(refs []int) error {
 		bytes := 0
@@ -122,7 +123,7 @@ func (d *BlockingDevice) Drain(write func(frames [][]byte) error) {
 }
 
 // DrainBuffers is Drain for a driver that needs the numbers of the buffers. write counts what it sends.
-func (d *BlockingDevice) DrainBuffers(write func(refs []int) error) {
+func (d *Device) DrainBuffers(write func(refs []int) error) {
 	q := d.Tx
 	for refs := make([]int, 0, q.Batch); ; q.CallNotify() {
 		select {

@@ -1,4 +1,4 @@
-package netif
+package devqueue
 
 import (
 	"sync/atomic"

@@ -1,33 +1,34 @@
-package netif
+package blocking
 
 import (
 	"fmt"
 	"sync/atomic"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 )
 
-// BlockingConfig describes the queues of a device whose Read and Write block. A goroutine of the driver reads ahead
-// into the buffers of a [BlockingRx], and another one writes what a [BlockingTx] has queued.
-type BlockingConfig struct {
+// Config describes the queues of a device whose Read and Write block. A goroutine of the driver reads ahead
+// into the buffers of an [RxQueue], and another one writes what a [TxQueue] has queued.
+type Config struct {
 	Name   string          // of the device, in errors
 	Done   <-chan struct{} // closed by Close of the device
 	Buffer int             // length of a buffer to receive into
 	Batch  int             // most packets of one Read or Write
 
-	MaxFrame int                             // length of the longest frame to send
-	Room     int                             // bytes before it that the driver may overwrite
-	Accept   func(frame []byte) (Drop, bool) // reports whether a frame can be sent, and if not, why; nil: all can
+	MaxFrame int                                      // length of the longest frame to send
+	Room     int                                      // bytes before it that the driver may overwrite
+	Accept   func(frame []byte) (devqueue.Drop, bool) // reports whether a frame can be sent, and if not, why; nil: all can
 }
 
-// BlockingQueue is the common part of both queues. Buffers go round between the queue's user and a goroutine of the
+// Queue is the common part of both queues. Buffers go round between the queue's user and a goroutine of the
 // driver. Both channels have room for all buffers, so no send blocks. It implements Notifier of package hal.
-type BlockingQueue struct {
-	Counters
+type Queue struct {
+	devqueue.Counters
 	Empty chan int // buffers without a frame
 	Full  chan int // buffers with a frame
 
-	BlockingConfig
+	Config
 	size   int // of a buffer
 	bufs   [][]byte
 	frames [][]byte // the frame in each buffer
@@ -36,8 +37,8 @@ type BlockingQueue struct {
 	failed atomic.Pointer[error]
 }
 
-func (q *BlockingQueue) init(c BlockingConfig, buffers, size int) {
-	q.BlockingConfig, q.size = c, size
+func (q *Queue) init(c Config, buffers, size int) {
+	q.Config, q.size = c, size
 	q.Empty, q.Full = make(chan int, buffers), make(chan int, buffers)
 	q.bufs, q.frames, q.lent = make([][]byte, buffers), make([][]byte, buffers), make([]bool, buffers)
 	for i := range buffers {
@@ -46,7 +47,7 @@ func (q *BlockingQueue) init(c BlockingConfig, buffers, size int) {
 }
 
 // Bytes returns the whole buffer i. It is allocated when it is first needed.
-func (q *BlockingQueue) Bytes(i int) []byte {
+func (q *Queue) Bytes(i int) []byte {
 	if q.bufs[i] == nil {
 		q.bufs[i] = make([]byte, q.size)
 	}
@@ -54,27 +55,27 @@ func (q *BlockingQueue) Bytes(i int) []byte {
 }
 
 // Frame returns the frame in buffer i, which came from Full.
-func (q *BlockingQueue) Frame(i int) []byte { return q.frames[i] }
+func (q *Queue) Frame(i int) []byte { return q.frames[i] }
 
 // offset returns where a frame begins in its buffer.
-func (q *BlockingQueue) offset(i int) int { return cap(q.bufs[i]) - cap(q.frames[i]) }
+func (q *Queue) offset(i int) int { return cap(q.bufs[i]) - cap(q.frames[i]) }
 
-// Deliver passes buffer i on, with a frame in it: from the driver to the user of a [BlockingRx], or the other way in a
-// [BlockingTx]. After a Deliver to the user the driver calls CallNotify.
-func (q *BlockingQueue) Deliver(i int, frame []byte) {
+// Deliver passes buffer i on, with a frame in it: from the driver to the user of an [RxQueue], or the other way in a
+// [TxQueue]. After a Deliver to the user the driver calls CallNotify.
+func (q *Queue) Deliver(i int, frame []byte) {
 	q.frames[i] = frame
 	q.Full <- i
 }
 
-// Fail makes all later calls of the queue's user return an error. A [BlockingRx] first returns the frames that it has.
-func (q *BlockingQueue) Fail(err error) {
+// Fail makes all later calls of the queue's user return an error. An [RxQueue] first returns the frames that it has.
+func (q *Queue) Fail(err error) {
 	err = fmt.Errorf("%s: %w", q.Name, err)
 	q.failed.Store(&err)
 	q.CallNotify()
 }
 
 // Closed reports whether the device is closed.
-func (q *BlockingQueue) Closed() bool {
+func (q *Queue) Closed() bool {
 	select {
 	case <-q.Done:
 		return true
@@ -84,7 +85,7 @@ func (q *BlockingQueue) Closed() bool {
 }
 
 // err returns why the queue no longer works, or nil.
-func (q *BlockingQueue) err() error {
+func (q *Queue) err() error {
 	// Close makes the driver's read fail. Loading the failure first ensures that such a failure is
 	// never reported in place of ErrClosed.
 	failure := q.failed.Load()
@@ -98,7 +99,7 @@ func (q *BlockingQueue) err() error {
 }
 
 // Notify implements [hal.Notifier].
-func (q *BlockingQueue) Notify(f func()) {
+func (q *Queue) Notify(f func()) {
 	if f == nil {
 		q.notify.Store(nil)
 		return
@@ -108,14 +109,14 @@ func (q *BlockingQueue) Notify(f func()) {
 
 // CallNotify calls the function that was passed to Notify. The driver calls it after a change of Empty or Full, and on
 // Close. Fail calls it too.
-func (q *BlockingQueue) CallNotify() {
+func (q *Queue) CallNotify() {
 	if f := q.notify.Load(); f != nil {
 		(*f)()
 	}
 }
 
 // Release implements [hal.RxQueue] and [hal.TxQueue].
-func (q *BlockingQueue) Release(fs []hal.Frame) {
+func (q *Queue) Release(fs []hal.Frame) {
 	if q.Closed() {
 		return
 	}
@@ -126,13 +127,13 @@ func (q *BlockingQueue) Release(fs []hal.Frame) {
 
 // lend returns a frame of size bytes in buffer i. The caller of the queue may use the headroom before it, and not the
 // room before that.
-func (q *BlockingQueue) lend(i, room, headroom, size int) hal.Frame {
+func (q *Queue) lend(i, room, headroom, size int) hal.Frame {
 	q.lent[i] = true
 	return hal.NewFrame(q.Bytes(i)[room:], headroom, size, uint64(i))
 }
 
 // take ends the loan of a frame.
-func (q *BlockingQueue) take(f *hal.Frame) int {
+func (q *Queue) take(f *hal.Frame) int {
 	i := f.Ref()
 	if i >= uint64(len(q.lent)) || !q.lent[i] {
 		panic(fmt.Sprintf("%s: a frame was released twice, or to the wrong queue (buffer %d)", q.Name, i))
@@ -141,23 +142,23 @@ func (q *BlockingQueue) take(f *hal.Frame) int {
 	return int(i)
 }
 
-// BlockingRx is the receive queue. It has a batch of buffers more than it lends, so that the driver can read while the
+// RxQueue is the receive queue. It has a batch of buffers more than it lends, so that the driver can read while the
 // queue's user holds all of its loans.
-type BlockingRx struct {
-	BlockingQueue
+type RxQueue struct {
+	Queue
 	out       int  // frames on loan; only the queue's user reads it
 	csumValid bool // of every frame
 }
 
-// NewBlockingRx returns a receive queue.
-func NewBlockingRx(c BlockingConfig) *BlockingRx {
-	q := new(BlockingRx)
-	q.init(c, PacketLoans+c.Batch, c.Buffer)
+// newRxQueue returns a receive queue.
+func newRxQueue(c Config) *RxQueue {
+	q := new(RxQueue)
+	q.init(c, devqueue.PacketLoans+c.Batch, c.Buffer)
 	return q
 }
 
 // Rx implements [hal.RxQueue].
-func (q *BlockingRx) Rx(fs []hal.Frame) (int, error) {
+func (q *RxQueue) Rx(fs []hal.Frame) (int, error) {
 	if len(fs) < 1 {
 		return 0, hal.ErrShortBurst
 	}
@@ -166,7 +167,7 @@ func (q *BlockingRx) Rx(fs []hal.Frame) (int, error) {
 	}
 	n, bytes := 0, 0
 	defer func() { q.Count(n, bytes) }()
-	for n < len(fs) && q.out < PacketLoans {
+	for n < len(fs) && q.out < devqueue.PacketLoans {
 		select {
 		case i := <-q.Full:
 			q.out++
@@ -190,30 +191,30 @@ func (q *BlockingRx) Rx(fs []hal.Frame) (int, error) {
 }
 
 // Release implements [hal.RxQueue].
-func (q *BlockingRx) Release(fs []hal.Frame) {
+func (q *RxQueue) Release(fs []hal.Frame) {
 	if !q.Closed() {
 		q.out -= len(fs)
 	}
-	q.BlockingQueue.Release(fs)
+	q.Queue.Release(fs)
 }
 
-// BlockingTx is the transmit queue. The driver counts the packets that it has sent.
-type BlockingTx struct{ BlockingQueue }
+// TxQueue is the transmit queue. The driver counts the packets that it has sent.
+type TxQueue struct{ Queue }
 
-// NewBlockingTx returns a transmit queue.
-func NewBlockingTx(c BlockingConfig) *BlockingTx {
-	q := new(BlockingTx)
-	q.init(c, PacketLoans, c.Room+Headroom+c.MaxFrame)
+// newTxQueue returns a transmit queue.
+func newTxQueue(c Config) *TxQueue {
+	q := new(TxQueue)
+	q.init(c, devqueue.PacketLoans, c.Room+devqueue.Headroom+c.MaxFrame)
 	return q
 }
 
 // Packet returns what follows the first skip bytes of the frame in buffer i, and room bytes before it.
-func (q *BlockingTx) Packet(i, skip, room int) []byte {
+func (q *TxQueue) Packet(i, skip, room int) []byte {
 	return q.bufs[i][q.offset(i)+skip-room:][:room+len(q.frames[i])-skip]
 }
 
 // Alloc implements [hal.TxQueue].
-func (q *BlockingTx) Alloc(fs []hal.Frame, size int) (int, error) {
+func (q *TxQueue) Alloc(fs []hal.Frame, size int) (int, error) {
 	if err := q.err(); err != nil {
 		return 0, err
 	}
@@ -225,7 +226,7 @@ func (q *BlockingTx) Alloc(fs []hal.Frame, size int) (int, error) {
 	}
 	select {
 	case i := <-q.Empty:
-		fs[0] = q.lend(i, q.Room, Headroom, size)
+		fs[0] = q.lend(i, q.Room, devqueue.Headroom, size)
 		return 1, nil
 	default:
 		return 0, nil
@@ -233,7 +234,7 @@ func (q *BlockingTx) Alloc(fs []hal.Frame, size int) (int, error) {
 }
 
 // Tx implements [hal.TxQueue]. It takes the whole burst, because the channel has room for all buffers.
-func (q *BlockingTx) Tx(fs []hal.Frame) (int, error) {
+func (q *TxQueue) Tx(fs []hal.Frame) (int, error) {
 	if err := q.err(); err != nil {
 		return 0, err
 	}
@@ -253,9 +254,9 @@ func (q *BlockingTx) Tx(fs []hal.Frame) (int, error) {
 	return len(fs), nil
 }
 
-// takeOwn is take for a frame with data. It panics if the data is not in the frame's buffer: [BlockingTx.Packet] would
+// takeOwn is take for a frame with data. It panics if the data is not in the frame's buffer: [TxQueue.Packet] would
 // return other bytes.
-func (q *BlockingTx) takeOwn(f *hal.Frame) int {
+func (q *TxQueue) takeOwn(f *hal.Frame) int {
 	i := q.take(f)
 	if at := q.size - cap(f.Data); at < q.Room || &q.bufs[i][at] != &f.Data[0] {
 		q.lent[i] = true // as before the call, for a program that recovers
@@ -265,17 +266,17 @@ func (q *BlockingTx) takeOwn(f *hal.Frame) int {
 }
 
 // check reports whether a packet can be sent, and if not, the reason to drop it.
-func (q *BlockingTx) check(chain []hal.Frame) (Drop, bool) {
+func (q *TxQueue) check(chain []hal.Frame) (devqueue.Drop, bool) {
 	f := &chain[0]
 	switch {
 	case len(chain) > 1, f.More:
-		return TxChained, false
+		return devqueue.TxChained, false
 	case len(f.Data) < hal.EthernetHeaderLen:
-		return TxRunt, false
+		return devqueue.TxRunt, false
 	case !hal.Offload(0).Carries(f.Meta), f.Meta.GSO != hal.GSONone:
-		return TxOffload, false
+		return devqueue.TxOffload, false
 	case len(f.Data) > q.MaxFrame:
-		return TxTooLong, false
+		return devqueue.TxTooLong, false
 	case q.Accept != nil:
 		return q.Accept(f.Data)
 	}
@@ -283,10 +284,10 @@ func (q *BlockingTx) check(chain []hal.Frame) (Drop, bool) {
 }
 
 // Flush implements [hal.TxQueue]. The driver writes without it.
-func (q *BlockingTx) Flush() error { return q.err() }
+func (q *TxQueue) Flush() error { return q.err() }
 
 // Unsent implements [hal.Buffered]. It counts the buffers that are in Full, or that the driver is writing.
-func (q *BlockingTx) Unsent() int {
+func (q *TxQueue) Unsent() int {
 	if q.err() != nil {
 		return 0
 	}

@@ -1,4 +1,4 @@
-package netif
+package blocking
 
 import (
 	"crypto/rand"
@@ -6,6 +6,7 @@ import (
 	"net/netip"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 	"github.com/ringtail-net/ringtail/hal/offload"
 )
 
@@ -48,15 +49,15 @@ const (
 const AnswerLen = advertisementLen
 
 // AcceptIP reports whether a link of IP packets can carry what is in a frame.
-func AcceptIP(frame []byte) (Drop, bool) {
+func AcceptIP(frame []byte) (devqueue.Drop, bool) {
 	if len(frame) == hal.EthernetHeaderLen {
-		return TxRunt, false
+		return devqueue.TxRunt, false
 	}
 	switch binary.BigEndian.Uint16(frame[12:]) {
 	case typeIPv4, typeIPv6, typeARP:
 		return 0, true
 	}
-	return TxRejected, false
+	return devqueue.TxRejected, false
 }
 
 // PutHeader writes the Ethernet header of a received frame. It returns false if the packet behind it is neither IPv4
@@ -99,7 +100,7 @@ func IsResolution(frame []byte) bool {
 
 // Answer makes rx receive the answer to a question for a link address. The host also sends frames that have no
 // answer: it probes whether its own address is free, and announces it.
-func (e *Ethernet) Answer(rx *BlockingRx, frame []byte) {
+func (e *Ethernet) Answer(rx *RxQueue, frame []byte) {
 	request := frame[hal.EthernetHeaderLen:]
 	arp := binary.BigEndian.Uint16(frame[12:]) == typeARP
 	if arp && !isRequest(request) || !arp && !isSolicitation(request) {

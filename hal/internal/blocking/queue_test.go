@@ -1,4 +1,4 @@
-package netif
+package blocking
 
 import (
 	"slices"
@@ -6,25 +6,26 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 )
 
-// TestBlockingTxOwnFrames: the driver gets the bytes of a frame from Alloc. With memory from elsewhere
+// TestTxOwnFrames: the driver gets the bytes of a frame from Alloc. With memory from elsewhere
 // Tx panics, as that of the other queues does.
-func TestBlockingTxOwnFrames(t *testing.T) {
+func TestTxOwnFrames(t *testing.T) {
 	for _, test := range []struct {
 		name  string
 		data  func(f *hal.Frame) []byte
 		panic bool
 	}{
 		{"as allocated", func(f *hal.Frame) []byte { return f.Data }, false},
-		{"a header before it", func(f *hal.Frame) []byte { f.Prepend(Headroom); return f.Data }, false},
+		{"a header before it", func(f *hal.Frame) []byte { f.Prepend(devqueue.Headroom); return f.Data }, false},
 		{"shortened", func(f *hal.Frame) []byte { return f.Data[5:40] }, false},
 		{"other memory", func(*hal.Frame) []byte { return make([]byte, 60) }, true},
 		{"a larger buffer", func(*hal.Frame) []byte { return make([]byte, 60, 9000) }, true},
 		{"a copy", func(f *hal.Frame) []byte { return slices.Clone(f.Data[:cap(f.Data)])[:60] }, true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			q := NewBlockingTx(BlockingConfig{Name: "test0", MaxFrame: 1514, Room: 4})
+			q := newTxQueue(Config{Name: "test0", MaxFrame: 1514, Room: 4})
 			fs := make([]hal.Frame, 1)
 			if n, err := q.Alloc(fs, 60); n != 1 || err != nil {
 				t.Fatal(n, err)
