@@ -14,7 +14,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
 // watchdogEvery is how often a watchdog checks the peer.
@@ -83,7 +82,7 @@ func (o *opening) findPeer() error {
 		}
 	}
 	if o.driver == "net_af_xdp" { // it receives nothing without its program
-		attached, release, err := netif.WatchXDP(int(index))
+		attached, release, err := watchXDP(int(index))
 		if err != nil {
 			return fmt.Errorf("device %s: %w", o.Name, err)
 		}

@@ -23,7 +23,7 @@ func (i *inspection) localRoutesWarning() string {
 	if i.sharesAddr {
 		return ""
 	}
-	routes, err := netif.AddedLocalRoutes(i.nl, i.Index)
+	routes, err := addedLocalRoutes(i.nl, i.Index)
 	if err != nil {
 		return err.Error()
 	}
@@ -39,7 +39,7 @@ func (i *inspection) localRoutesWarning() string {
 func (d *device) updateConflict() {
 	d.conflict = ""
 	for _, addr := range d.ownAddrs {
-		if isRoutable(addr) && netif.IsLocal(d.nl, addr) {
+		if isRoutable(addr) && kernelAccepts(d.nl, addr) {
 			d.conflict = fmt.Sprintf("the kernel also answers for %v, and resets the host's connections: "+
 				"share the address with --addr kernel, or remove it from the kernel "+
 				"(ip route show table local lists it; the agent of a cloud image may add it again)", addr)

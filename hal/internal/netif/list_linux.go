@@ -35,7 +35,8 @@ func LinkList() ([]netlink.Link, error) {
 	return ReadList(netlink.LinkList)
 }
 
-func routeList(nl *netlink.Handle) ([]netlink.Route, error) {
+// RouteList returns the routes of all tables.
+func RouteList(nl *netlink.Handle) ([]netlink.Route, error) {
 	all := &netlink.Route{} // its table is unspecified
 	return ReadList(func() (list []netlink.Route, err error) {
 		// Not RouteListFiltered: it returns no routes if the list has changed.

@@ -13,7 +13,7 @@ import (
 // through it, such as its bridge, its bond or a VLAN: "via" and the gateway, "yes" for a route without
 // a gateway, or "" if there is no such route in any table.
 func DefaultRoute(nl *netlink.Handle, link *netlink.LinkAttrs) (string, error) {
-	routes, err := routeList(nl)
+	routes, err := RouteList(nl)
 	if err != nil {
 		return "", fmt.Errorf("routes over interface %s: %w", link.Name, err)
 	}

@@ -1,4 +1,4 @@
-package netif
+package packet
 
 import (
 	"fmt"
@@ -7,20 +7,22 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
-// IsLocal reports whether the kernel accepts the packets for an address as its own: because one of
+// kernelAccepts reports whether the kernel accepts the packets for an address as its own: because one of
 // its interfaces has the address, or because a route of type local covers the address.
-func IsLocal(nl *netlink.Handle, addr netip.Addr) bool {
+func kernelAccepts(nl *netlink.Handle, addr netip.Addr) bool {
 	routes, _ := nl.RouteGet(addr.Unmap().AsSlice()) // an error means that there is no route
 	return len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL
 }
 
-// AddedLocalRoutes returns the destinations of an interface's routes of type local, except those
+// addedLocalRoutes returns the destinations of an interface's routes of type local, except those
 // that the kernel has derived from its addresses. Google's guest agent adds such routes for alias
 // addresses and load balancers.
-func AddedLocalRoutes(nl *netlink.Handle, index int) ([]string, error) {
-	routes, err := routeList(nl)
+func addedLocalRoutes(nl *netlink.Handle, index int) ([]string, error) {
+	routes, err := netif.RouteList(nl)
 	if err != nil {
 		return nil, fmt.Errorf("the kernel's routes: %w", err)
 	}

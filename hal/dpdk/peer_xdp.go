@@ -1,4 +1,6 @@
-package netif
+//go:build dpdk && cgo && linux
+
+package dpdk
 
 import (
 	"errors"
@@ -8,9 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// WatchXDP returns a function that reports whether an interface of the calling thread's namespace
-// still exists and has an XDP program. It reports true if it cannot find out. release ends its use.
-func WatchXDP(index int) (attached func() bool, release func(), err error) {
+// watchXDP returns a function that reports whether an interface of the calling thread's namespace
+// still exists and has an XDP program. In doubt, the function reports true. release closes
+// its netlink socket.
+func watchXDP(index int) (attached func() bool, release func(), err error) {
 	nl, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 	if err != nil {
 		return nil, nil, fmt.Errorf("netlink: %w", err)
