@@ -7,12 +7,6 @@ import (
 	"github.com/ringtail-net/ringtail/internal/base/procnet"
 )
 
-// The states that the drain expects from TCP_INFO.
-const (
-	stateFinWait2 = procnet.FinWait2
-	stateClosed   = procnet.Closed
-)
-
 // unsent returns how many bytes the TCP sockets of a command have queued for its link. Connections
 // to the command's own localhost do not use the link, unless their destination is in redirected.
 func unsent(sockets *procnet.Table, redirected []netip.AddrPort) (n int) {
