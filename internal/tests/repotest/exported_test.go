@@ -229,10 +229,13 @@ func (s *shown) typ(where string, typ types.Type) {
 // named records a type of gVisor. It also follows an unexported type of ours, because other
 // packages can use its exported fields and methods.
 func (s *shown) named(where string, typ *types.Named) {
+	o := typ.Obj()
+	if o.Pkg() != nil && o.Pkg().Path() == module+"/internal/base/friend" {
+		return // only this module can reach the view that a friend.Link names
+	}
 	for arg := range typ.TypeArgs().Types() {
 		s.typ(where, arg)
 	}
-	o := typ.Obj()
 	switch {
 	case o.Pkg() == nil:
 	case strings.HasPrefix(o.Pkg().Path(), "gvisor.dev/"):
