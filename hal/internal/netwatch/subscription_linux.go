@@ -72,6 +72,7 @@ func (s *Subscription) Receive() ([]syscall.NetlinkMessage, error) {
 		_ = s.file.SetReadDeadline(time.Time{})
 		return nil, ErrStale
 	case err != nil:
+		s.discardQueued() // Go's poller reports the overflow of an empty socket as another error
 		return nil, err
 	}
 	messages, err := syscall.ParseNetlinkMessage(s.buf[:n])
