@@ -48,7 +48,7 @@ jobs:
       - name: Find the version of Go
         id: go
         run: echo "version=$(go env GOVERSION)" >>"$GITHUB_OUTPUT"
-      # Each group compiles with other flags, so each has its own cache. The key changes with the dependencies only.
+      # Each group compiles with other flags, so each has its own cache. An ordinary commit keeps the key.
       - uses: actions/cache@v4
         with:
           path: /cache
