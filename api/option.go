@@ -9,7 +9,8 @@ import (
 // An Option is a typed socket option, such as [NoDelay] or [KeepAlive]. To set an option, pass a
 // value to [LibOS.SetOption]. To read an option, pass any value of its type to [LibOS.Option]. A
 // socket that does not support an option fails with syscall.ENOPROTOOPT. An accepted connection
-// inherits the options of its listener.
+// inherits the options of its listener. On gVisor's TCP it gets most of them only at the accept, so
+// its SYN-ACK lacks the listener's [TTL] and [DSCP].
 //
 // The table shows which sockets support each option. "stack" means a host on a device or in a
 // simulation, "Linux" means package kernel on Linux, and "all" also includes package kernel on
@@ -105,9 +106,7 @@ type (
 
 	// DSCP is the Differentiated Services codepoint (RFC 2474) of the socket's packets, from 0, the
 	// default, to 63. It is the upper six bits of IP_TOS and IPV6_TCLASS: DSCP(46), Expedited
-	// Forwarding, is the TOS 0xb8. Accepted connections have the value of their listener. On gVisor's
-	// TCP they get it when they are accepted, so their SYN-ACK lacks it. Package kernel has the
-	// option only on Linux.
+	// Forwarding, is the TOS 0xb8. Package kernel has the option only on Linux.
 	DSCP int
 
 	// DontFragment makes the write of a datagram fail with EMSGSIZE if it is longer than the MTU of

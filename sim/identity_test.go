@@ -9,9 +9,9 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// The same seed gives the same bytes, with any number of processors, in every process, and while
-// others keep every core busy. The long form is TestSoak, and the short one runs each scenario twice.
-// Without -ringtail.full, the cores are not kept busy, and there is one run for each number of processors.
+// The same seed gives the same bytes, with any number of CPUs, in every process, and while
+// others keep every CPU busy. The long form is TestSoak, and the short one runs each scenario twice.
+// Without -ringtail.full, the CPUs are not kept busy, and there is one run for each number of CPUs.
 func TestIdentity(t *testing.T) {
 	runs, processors, identityOf := 6, []int{1, 2, 4}, identityOf
 	switch {

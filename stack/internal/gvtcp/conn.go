@@ -61,7 +61,7 @@ func (s *Set) NewConn(ep tcpip.Endpoint, wq *waiter.Queue, l Listener) *Conn {
 // listener's options that gVisor does not pass on.
 func (c *Conn) NewAccepted(ep tcpip.Endpoint, wq *waiter.Queue, l Listener) *Conn {
 	for _, o := range c.inherited {
-		gv.SetOption(ep, o) // the listener has accepted the same value
+		gv.SetOption(ep, o) // cannot fail, because it has succeeded on the listener
 	}
 	accepted := c.set.NewConn(ep, wq, l)
 	accepted.SetConnected()
