@@ -31,7 +31,9 @@ import (
 // methods return the types of package net, except for "icmp4" and "icmp6". On a host that shares the
 // kernel's addresses the same holds, except for listening on TCP and UDP.
 type Net struct {
+	//lint:ignore U1000 other packages use it through friend.Of
 	netLink
+
 	lib   *LibOS
 	names *atomic.Pointer[Names] // the same for all LibOSes of a transport
 

@@ -4,6 +4,7 @@
 // The public type embeds a [Link] under an unexported name. The methods belong to an unexported view:
 //
 //	type Host struct {
+//		//lint:ignore U1000 other packages use it through friend.Of
 //		hostLink
 //		…
 //	}
