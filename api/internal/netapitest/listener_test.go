@@ -55,12 +55,12 @@ func testBacklogFull(t *testing.T, w testbed) {
 	if err == nil || !err.(net.Error).Timeout() {
 		t.Errorf("one too many: %v, %v", c, err)
 	}
-	for range min(waiting, testenv.Cores()) { // the cores take turns
+	// An accept skips a core that is busy. So every core is sure to have room only if two connections are left.
+	for ; waiting > 2; waiting-- {
 		must1(ln.Accept()).Close()
-		waiting--
 	}
 	if _, err := dial(maxWait); err != nil {
-		t.Errorf("when there is room: %v", err)
+		t.Fatalf("when there is room: %v", err)
 	}
 	for i := range waiting + 1 {
 		c, err := ln.Accept()
