@@ -146,8 +146,10 @@ func (c *Conn) receiveDuplicate(s *Segment, seq, end, ack, now int64) {
 	}
 }
 
-// timestampLife is how long the peer's timestamp is valid (RFC 7323, section 5.5).
-const timestampLife = 24 * 24 * time.Hour
+// timestampLife is how long the peer's timestamp is valid (RFC 7323, section 5.5). The RFC's 24 days
+// assume a clock of milliseconds. Since Linux 6.7 a peer may count microseconds, and its timestamps
+// then look older after 2³¹ of them. Linux has the same limit (TCP_PAWS_WRAP).
+const timestampLife = 2147 * time.Second
 
 // isOutdated reports whether PAWS rejects the segment (RFC 7323, section 5.3). A segment without a
 // timestamp passes, as on Linux.
