@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"fmt"
@@ -41,6 +42,16 @@ func copies() {
 	peer.Close()
 	var rest bytes.Buffer
 	fmt.Println("WriteTo:", must(c.WriteTo(&rest)), rest.String())
+
+	// A tunnel over http.Hijacker copies into a bufio.Writer, whose ReadFrom passes each message on at once.
+	in, sender := connect()
+	out, receiver := connect()
+	defer sender.Close()
+	go io.Copy(bufio.NewWriter(out), in)
+	must(sender.Write([]byte("ping")))
+	message := make([]byte, 4)
+	must(io.ReadFull(receiver, message))
+	fmt.Println("tunnel:", string(message))
 }
 
 func allocations() {

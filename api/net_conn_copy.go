@@ -1,0 +1,109 @@
+package api
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"os"
+)
+
+// copyBuffer is the maximum number of bytes that ReadFrom and WriteTo move at a time.
+const copyBuffer = 64 << 10
+
+// WriteTo implements [io.WriterTo]: it copies from the connection to w until EOF. As in package net,
+// a w that implements [io.ReaderFrom] controls the copy, so a bufio.Writer does not hold data back.
+// For other writers, and for TCP connections and files, WriteTo holds no buffer while it waits for data.
+func (c *Conn) WriteTo(w io.Writer) (n int64, err error) {
+	if to, ok := w.(io.ReaderFrom); ok && !onlyWrites(to) {
+		n, err = to.ReadFrom(struct{ io.Reader }{c}) // without WriteTo, which would recurse
+		return n, c.copyError("writeto", err)
+	}
+	for end := false; !end && err == nil; {
+		var m int
+		m, end, err = c.writeSome(w)
+		n += int64(m)
+	}
+	return n, c.copyError("writeto", err)
+}
+
+// onlyWrites reports whether w.ReadFrom is known to have the same effect as calls of w.Write.
+func onlyWrites(w io.ReaderFrom) bool {
+	switch w.(type) {
+	case *Conn, *net.TCPConn, *os.File, *bytes.Buffer:
+		return true
+	}
+	return w == io.Discard.(io.ReaderFrom)
+}
+
+// copyError wraps an error of ReadFrom or WriteTo. The error may come from the other reader or
+// writer, so no system call is named.
+func (c *Conn) copyError(op string, err error) error {
+	if err == nil || err == io.EOF {
+		return err
+	}
+	return c.fail(op, "", verbatim{err})
+}
+
+// writeSome reads once, and writes the data to w. It allocates memory only when data has arrived.
+// end reports EOF.
+func (c *Conn) writeSome(w io.Writer) (n int, end bool, err error) {
+	rd := c.s.call(KindRead)
+	defer rd.free()
+	rd.op.Max = copyBuffer
+	rd.op.Alloc = popMemory
+	err = c.run(&c.readDeadline, rd)
+	defer rd.queueOp.sga.Free()
+	switch {
+	case err != nil:
+		return 0, false, c.fail("read", "read", err)
+	case rd.op.EOF:
+		return 0, true, nil
+	}
+	sga := rd.queueOp.sga
+	sga.trim(rd.op.N)
+	for _, seg := range sga.Segs {
+		m, err := w.Write(seg)
+		n += m
+		if err == nil && m != len(seg) {
+			err = io.ErrShortWrite
+		}
+		if err != nil {
+			return n, false, err
+		}
+	}
+	return n, false, nil
+}
+
+// ReadFrom implements [io.ReaderFrom]: it copies from r to the connection until EOF. As in package
+// net, an r that implements [io.WriterTo] controls the copy, unless it is a file.
+func (c *Conn) ReadFrom(r io.Reader) (n int64, err error) {
+	_, isFile := r.(*os.File) // its WriteTo would use a smaller buffer
+	if from, ok := r.(io.WriterTo); ok && !isFile {
+		n, err = from.WriteTo(struct{ io.Writer }{c}) // without ReadFrom, which would recurse
+	} else {
+		n, err = c.readFrom(r)
+	}
+	return n, c.copyError("readfrom", err)
+}
+
+func (c *Conn) readFrom(r io.Reader) (n int64, err error) {
+	sga := c.s.lib.Alloc(copyBuffer)
+	defer sga.Free()
+	p := sga.Segs[0]
+	for {
+		m, rerr := r.Read(p)
+		if m > 0 {
+			w, err := c.Write(p[:m])
+			n += int64(w)
+			if err != nil {
+				return n, err
+			}
+		}
+		if rerr == io.EOF {
+			return n, nil
+		}
+		if rerr != nil {
+			return n, rerr
+		}
+	}
+}
