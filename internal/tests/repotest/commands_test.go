@@ -19,7 +19,9 @@ import (
 // parses its command lines, and runs packet scripts. Commands of go are compared with the source,
 // because together they take hours: their packages, flags, tests and benchmarks must exist.
 func TestCommandsOfDocuments(t *testing.T) {
-	testenv.Slow(t, "a build")
+	if !testenv.Full() {
+		t.Skip("only -ringtail.full builds the command and checks the documents with it")
+	}
 	t.Parallel()
 	k := checker{repo(t), filepath.Join(t.TempDir(), "ringtail.exe")}
 	if out, err := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s", "-o", k.ringtail, module+"/cmd/ringtail").CombinedOutput(); err != nil {

@@ -2,7 +2,7 @@
 // layers, the types in the exported API, the form of files, and whether the documents
 // match the code. It has tests only, and they need no network and no privileges:
 //
-//	go test ./internal/tests/repotest
+//	go test ./internal/tests/repotest -ringtail.full
 //
 // A failure prints the reason for the rule. To change a rule, change its table here,
 // with the reason, in the same commit as the code that needs it.

@@ -104,7 +104,9 @@ func receiver(d *ast.FuncDecl) *ast.Ident {
 // TestNoGVisorTypeIsExported checks the compiled API of every package that other modules can
 // import, as it is built on this system.
 func TestNoGVisorTypeIsExported(t *testing.T) {
-	testenv.Slow(t, "a build of all packages")
+	if !testenv.Full() {
+		t.Skip("only -ringtail.full builds all packages")
+	}
 	t.Parallel()
 	imp, ours := compiled(t)
 	for _, path := range ours {
