@@ -1,5 +1,5 @@
 // Package friend lets a public type offer methods to the other packages of this module only. Whatever
-// a public package exports is promised for ever, and these methods stay out of that promise.
+// a public package exports is promised forever, and these methods stay out of that promise.
 //
 // The public type embeds a [Link] under an unexported name. The methods belong to an unexported view:
 //
