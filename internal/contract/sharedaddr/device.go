@@ -65,3 +65,16 @@ func Of(dev hal.Device) (Device, bool) {
 	shared := provider.SharedAddr()
 	return shared, shared != nil
 }
+
+// A Bypass is a Device that takes its packets away from the kernel, as XDP does. The kernel cannot
+// check these packets, so no firewall applies. Any other Device receives copies, and takes only TCP ports.
+type Bypass interface {
+	Device
+
+	// SetKernelPeers replaces the peers whose TCP segments stay with the kernel, on all ports. It does
+	// not keep the slice. After an error the old peers still apply.
+	SetKernelPeers([]netip.Addr) error
+}
+
+// MaxKernelPeers is the largest number of peers that [Bypass.SetKernelPeers] has to accept.
+const MaxKernelPeers = 1024
