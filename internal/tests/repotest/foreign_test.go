@@ -47,7 +47,7 @@ var foreignImports = []foreignImport{
 }
 
 // stdOnly lists packages that import the standard library, this module and cpuFeatures only.
-var stdOnly = []string{"hal", "hal/offload", "hal/loopback", "hal/wrap", "hal/wrap/*", "api", "api/transport", "debug", "internal/app/metrics", "cmd/ringtail/internal/services", "cmd/ringtail/internal/proxy", "internal/testutil/testenv", "internal/base/backoff", "internal/base/procnet", "internal/base/typo", "internal/contract/leader"}
+var stdOnly = []string{"hal", "hal/offload", "hal/loopback", "hal/wrap", "hal/wrap/*", "api", "api/transport", "debug", "internal/app/metrics", "cmd/ringtail/internal/services", "cmd/ringtail/internal/proxy", "internal/testutil/testenv", "internal/base/backoff", "internal/base/procnet", "internal/base/throttle", "internal/base/typo", "internal/contract/leader"}
 
 // cpuFeatures reports which instructions the processor has, and the size of its cache lines. The standard
 // library exports neither.
