@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringtail-net/ringtail/internal/base/throttle"
 	gvisor "gvisor.dev/gvisor/pkg/log"
 )
 
@@ -16,25 +17,40 @@ import (
 // then go to the Logger of the host that was created last.
 var (
 	setGVisorTarget sync.Once
-	gvisorLogger    atomic.Pointer[slog.Logger]
+	gvisorLogger    atomic.Pointer[logTarget]
 )
+
+// A logTarget is a logger that repeats each of gVisor's warnings at most once a minute, because a peer
+// can cause one with each packet.
+type logTarget struct {
+	*slog.Logger
+	warnings sync.Map // a *throttle.Counter for each format string
+}
 
 // SetLogger sends the log messages of all gVisor stacks in the process to l.
 func SetLogger(l *slog.Logger) {
-	gvisorLogger.Store(l)
+	gvisorLogger.Store(&logTarget{Logger: l})
 	setGVisorTarget.Do(func() { gvisor.SetTarget(emitter{}) })
 }
 
 // emitter implements gVisor's log.Emitter.
 type emitter struct{}
 
-func (emitter) Emit(_ int, level gvisor.Level, _ time.Time, format string, v ...any) {
+func (emitter) Emit(_ int, level gvisor.Level, now time.Time, format string, v ...any) {
+	target := gvisorLogger.Load()
 	to := slog.LevelInfo
+	var args []any
 	switch level {
 	case gvisor.Warning:
+		counter, _ := target.warnings.LoadOrStore(format, new(throttle.Counter))
+		count := counter.(*throttle.Counter).Add(now, 1)
+		if count == 0 {
+			return
+		}
 		to = slog.LevelWarn
+		args = []any{"count", count}
 	case gvisor.Debug:
 		to = slog.LevelDebug
 	}
-	gvisorLogger.Load().Log(context.Background(), to, "gvisor: "+fmt.Sprintf(format, v...))
+	target.Log(context.Background(), to, "gvisor: "+fmt.Sprintf(format, v...), args...)
 }
