@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"cmp"
 	"log/slog"
 	"net/netip"
 
@@ -157,6 +158,8 @@ type Route struct {
 // Limits bound the resources that other hosts can make a host use. Zero fields use defaults. The
 // limits apply to all cores together, with two exceptions: each core gets an equal share of Backlog
 // (at least 128 KiB if possible), and Neighbors applies to each core separately.
+//
+// The host logs a warning when a limit first refuses or drops something, and then at most once a minute.
 type Limits struct {
 	// Conns is the maximum number of TCP connections. At the limit, peers cannot open new ones.
 	// Connections that count towards TimeWait are excluded. Zero means 65536.
@@ -168,7 +171,11 @@ type Limits struct {
 	// ConnsPerPeer is the maximum number of connections that one address has opened, where an IPv6
 	// /64 counts as one address. A connection counts from the end of its handshake (on gVisor's
 	// TCP, from its accept) until the program has closed it and the peer has acknowledged its last
-	// byte. Zero means 4096.
+	// byte.
+	//
+	// Zero means 4096, but only while the host has at least 3/4 of Conns. One address, such as a load
+	// balancer, can thus use most of the host's connections, and the rest remain for other peers. On a
+	// host that intercepts connections, as a gateway does, zero means 4096 at all times.
 	//
 	// Conns and ConnsPerPeer also limit intercepted UDP conversations, which are counted separately
 	// from TCP. At a limit, the conversation that has been idle longest is closed.
@@ -193,6 +200,9 @@ type Limits struct {
 	// family, and resolves other neighbours again when needed. Zero means 8192.
 	Neighbors int
 }
+
+// connsPerPeer returns ConnsPerPeer or its default.
+func (l Limits) connsPerPeer() int { return cmp.Or(l.ConnsPerPeer, defaultConnsPerPeer) }
 
 // These constants limit the growth of TCP buffers, which paths with a long RTT need.
 //

@@ -43,6 +43,9 @@ type engine struct {
 	intercepts *intercept.Table  // nil until a socket intercepts
 	routeCache bridge.RouteCache // the routes of datagrams and flows; reconfigure clears it
 
+	log     *limit.Log     // shared by all cores
+	reached limit.Recorder // adds to log
+
 	links      links
 	down       error       // the reason why no device is left, or nil
 	hasBacklog atomic.Bool // packets wait for a device to become writable

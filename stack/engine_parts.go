@@ -154,7 +154,7 @@ func (e *engine) beginIntercepting() error {
 	e.intercepts = intercept.New(intercept.Config{
 		Drop: e.countDrop, Post: steeredCore{e}.Post,
 		Stack: e.st, Clock: e.clock, Peers: e.peers.counts, Admit: e.admitConn,
-		Sessions: e.cfg.Limits.Conns, SessionsPerPeer: e.cfg.Limits.ConnsPerPeer,
+		Sessions: e.cfg.Limits.Conns, SessionsPerPeer: e.cfg.Limits.connsPerPeer(), Reached: e.reached,
 	})
 	for _, l := range e.links {
 		l.bridge.SetTransit(l.id, e.intercepts.Transit())

@@ -43,6 +43,8 @@ func (h *Host) Close() (err error) {
 		<-h.own.ended
 		return nil
 	}
+	h.own.log.Stop()       // a closing host drops packets regardless of its limits
+	defer h.own.log.Wait() // last, because the log handler may be waiting for one of the sockets
 	cores := slices.Clone(h.all)
 	slices.Reverse(cores) // a core may send through an earlier core, so the first core stops last
 	if h.own.clock.IsReal() {

@@ -108,6 +108,7 @@ func (e *engine) addLink(i Interface) (netconf.Link, error) {
 		Serial:     e.mode.bypassesIP && !e.mode.inspected,
 		Warn:       e.cfg.Logger.Warn,
 		Admit:      e.admit,
+		Dropped:    e.logDrops,
 		Reasons: []string{
 			dropClosed, dropConnections, dropUnresolved,
 			intercept.DropNotIntercepted, intercept.DropFull,
@@ -174,7 +175,11 @@ func (e *engine) admit(p *offload.Headers) (drop string) {
 	flags := header.TCPFlags(p.TCPFlags) & (header.TCPFlagSyn | header.TCPFlagAck)
 	isSYN := p.Proto == uint8(header.TCPProtocolNumber) && flags == header.TCPFlagSyn
 	if isSYN && !p.Fragment && !e.mayOpen(p.Src) && !e.net.IsForwarded(p.Dst) {
+		e.logRefusal(p.Src)
 		return dropConnections
+	}
+	if isSYN && !e.mode.ownTCP {
+		e.reached.Poll() // gVisor's listener may have no room
 	}
 	// A reply would need a next hop. Neighbour discovery is always admitted,
 	// because it resolves next hops.

@@ -125,7 +125,7 @@ func (e *engine) mayOpen(a netip.Addr) bool {
 // the segment. The connections of the host to itself are counted, but are never refused.
 func (e *engine) admitConn(a netip.Addr) bool {
 	if e.hostHasRoom() {
-		if e.tryCount(a) {
+		if e.tryCount(a, e.openConns()) {
 			return true
 		}
 	}
@@ -133,16 +133,20 @@ func (e *engine) admitConn(a netip.Addr) bool {
 		e.peers.counts.Add(limit.PeerOf(a))
 		return true
 	}
-	if !e.mayOpen(a) { // mayOpen also stops counting the connections that are over
-		return false
+	if e.mayOpen(a) { // mayOpen also stops counting the connections that are over
+		if e.tryCount(a, e.openConns()) {
+			return true
+		}
 	}
-	return e.tryCount(a)
+	e.logRefusal(a)
+	return false
 }
 
 // admitAccepted is like admitConn, for a connection that gVisor has already established. It runs
 // nothing on other cores, because its caller may hold the lock of a shared listener.
 func (e *engine) admitAccepted(a netip.Addr) bool {
-	if e.tryCount(a) {
+	// openConns would include this connection, and those behind it in the accept queue.
+	if e.tryCount(a, e.peers.counts.Total()) {
 		return true
 	}
 	if e.isOwnAddress(gv.Address(a)) {
@@ -150,7 +154,22 @@ func (e *engine) admitAccepted(a netip.Addr) bool {
 		return true
 	}
 	e.peers.sweep()
-	return e.tryCount(a)
+	if e.tryCount(a, e.peers.counts.Total()) {
+		return true
+	}
+	e.logRefusal(a)
+	return false
+}
+
+// logRefusal logs the limit that has refused a connection of a peer.
+func (e *engine) logRefusal(a netip.Addr) {
+	kind := limit.PeerConns
+	if max(e.openConns(), e.peers.counts.Total()) >= e.cfg.Limits.Conns {
+		kind = limit.HostConns
+	} else if !e.alwaysLimitsPeers() {
+		kind = limit.CrowdedPeerConns
+	}
+	e.reached.AddPeer(kind, a)
 }
 
 // mayComplete implements iplayer.Wrapper.MayComplete. It checks the addresses first, because only
@@ -163,6 +182,7 @@ func (e *engine) mayComplete(id stack.TransportEndpointID, nic tcpip.NICID) bool
 		return true // an intercepted connection counts already
 	}
 	e.countDrop(nic, dropConnections)
+	e.logRefusal(gv.IP(id.RemoteAddress))
 	return false
 }
 
@@ -170,15 +190,33 @@ func (e *engine) isOwnAddress(a tcpip.Address) bool {
 	return gv.IP(a).IsLoopback() || e.st.CheckLocalAddress(0, gv.ProtocolOf(a), a) != 0
 }
 
-func (e *engine) tryCount(a netip.Addr) bool {
-	return e.peers.counts.TryAdd(limit.PeerOf(a), e.cfg.Limits.ConnsPerPeer, e.cfg.Limits.Conns)
+// tryCount counts a connection of a peer, if the limits allow that while the host has open connections.
+func (e *engine) tryCount(a netip.Addr, open int) bool {
+	return e.peers.counts.TryAdd(limit.PeerOf(a), e.peerLimit(open), e.cfg.Limits.Conns)
+}
+
+// peerLimit returns how many connections one peer may have while the host has open connections. The
+// default limit only keeps the last quarter of Limits.Conns for other peers, because a single address
+// may be a load balancer with all the clients of a service behind it.
+func (e *engine) peerLimit(open int) int {
+	l := &e.cfg.Limits
+	if e.alwaysLimitsPeers() || open >= l.Conns-l.Conns/4 {
+		return l.connsPerPeer()
+	}
+	return l.Conns
+}
+
+// alwaysLimitsPeers reports whether the limit for a peer applies even to a nearly empty host. It does if
+// the user has set it, or if the peers are guests, whose connections use descriptors of the machine.
+func (e *engine) alwaysLimitsPeers() bool {
+	return e.cfg.Limits.ConnsPerPeer != 0 || e.intercepts != nil
 }
 
 // peerHasRoom reports whether one more connection of a peer can be counted. At a limit it first
 // looks for closed connections that are over.
 func (e *engine) peerHasRoom(a netip.Addr) bool {
 	fits := func() bool {
-		return e.peers.counts.HasRoom(limit.PeerOf(a), e.cfg.Limits.ConnsPerPeer, e.cfg.Limits.Conns)
+		return e.peers.counts.HasRoom(limit.PeerOf(a), e.peerLimit(e.openConns()), e.cfg.Limits.Conns)
 	}
 	if fits() {
 		return true
@@ -199,9 +237,18 @@ func (e *engine) peerHasRoom(a netip.Addr) bool {
 	return false
 }
 
-// hostHasRoom reports whether the host is below Limits.Conns, counting the connections that it has
-// dialed too.
+// hostHasRoom reports whether the host is below Limits.Conns.
 func (e *engine) hostHasRoom() bool {
+	if e.openConns() < e.cfg.Limits.Conns {
+		return true
+	}
+	e.reclaimConns()
+	return false
+}
+
+// openConns returns how many connections count towards Limits.Conns, including those that the host has
+// dialed.
+func (e *engine) openConns() int {
 	p := &e.peers
 	open := int(p.counts.Requests.Load()+p.flows.Load()) - p.timeWaits.Total()
 	if !e.mode.ownTCP { // gVisor counts its connections for each stack
@@ -209,8 +256,5 @@ func (e *engine) hostHasRoom() bool {
 			open += int(c.st.Stats().TCP.CurrentConnected.Value())
 		}
 	}
-	if open >= e.cfg.Limits.Conns {
-		e.reclaimConns()
-	}
-	return open < e.cfg.Limits.Conns
+	return open
 }

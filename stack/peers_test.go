@@ -117,6 +117,52 @@ func TestBurstKeepsConnLimits(t *testing.T) {
 	}
 }
 
+// fill opens connections from 10.0.0.peer until the host refuses one, and returns their number.
+func (c *crowd) fill(peer int) (n int) {
+	for {
+		c.knock(peer)
+		if len(c.segments) == 0 {
+			return n
+		}
+		c.say(ack, "")
+		c.accept()
+		n++
+	}
+}
+
+// One address may use 3/4 of the host's connections, unless the user has set its limit or the host intercepts.
+func TestDefaultPeerLimitAppliesNearHostLimit(t *testing.T) {
+	const conns = 5600
+	for name, test := range map[string]struct {
+		cfg        Config
+		perPeer    int
+		intercepts bool
+		want       int
+		logged     string
+	}{
+		"default":    {want: conns * 3 / 4, logged: "default limit for one peer"},
+		"cores":      {cfg: Config{Cores: testCores}, want: conns * 3 / 4, logged: "default limit for one peer"},
+		"gVisor":     {cfg: Config{TCP: TCPGVisor}, want: conns * 3 / 4, logged: "default limit for one peer"},
+		"set":        {perPeer: defaultConnsPerPeer, want: defaultConnsPerPeer, logged: "raise --max-conns-per-peer"},
+		"intercepts": {intercepts: true, want: defaultConnsPerPeer, logged: "raise --max-conns-per-peer"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			log := logTo(&test.cfg)
+			test.cfg.Limits = Limits{Conns: conns, ConnsPerPeer: test.perPeer}
+			c := newCrowd(t, test.cfg)
+			c.onClock = nil
+			if test.intercepts {
+				c.socket(api.InterceptConfig{})
+			}
+			if n := c.fill(2); n != test.want {
+				t.Errorf("one address has opened %d connections, want %d", n, test.want)
+			}
+			c.mustHaveLogged(log, test.logged)
+			c.add(10, 3)
+		})
+	}
+}
+
 // The final ACK of a handshake is dropped at a limit, and its retransmission succeeds when there is room again.
 func TestHandshakeWaitsAtConnLimit(t *testing.T) {
 	forEachConnLimit(t, 1, func(t *testing.T, c *testPeer) {

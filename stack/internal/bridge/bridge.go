@@ -71,6 +71,10 @@ type Options struct {
 	// Drops reports them from the start.
 	Reasons []string
 
+	// Dropped, if set, is called with the reason of each drop that Drops counts. Locks may be held, so it
+	// must not call the bridge.
+	Dropped func(reason string, packets uint64)
+
 	// Serial promises that gVisor writes packets only within calls of the bridge's owner, which are
 	// never concurrent. The bridge then takes no lock, until [Bridge.Share] is called.
 	Serial bool
@@ -126,6 +130,8 @@ func New(dev hal.Device, opt Options) (*Bridge, error) {
 	}
 	br := &Bridge{dev: dev, admit: opt.Admit, share: opt.Share, warn: opt.Warn}
 	br.drops.init(opt.Reasons)
+	br.drops.notify = opt.Dropped
+	br.rx.incomplete.notify = opt.Dropped
 	br.mtu.Store(uint32(opt.MTU))
 	br.SetLinkAddress(tcpip.LinkAddress(info.MAC[:]))
 	rx, tx, err := queuesOf(dev, info.Queues)
@@ -255,15 +261,17 @@ func (br *Bridge) Pending() (at time.Time, ok bool) {
 const (
 	dropTCPBroadcast  = "rx-tcp-broadcast"        // a TCP segment in a broadcast or multicast frame
 	dropImpossibleMTU = "rx-icmp-mtu"             // see reportsImpossibleMTU
-	dropFragment      = "rx-incomplete-fragments" // a fragment of a packet that was never complete
+	DropFragment      = "rx-incomplete-fragments" // a fragment of a packet that was never complete
 
 	// A packet is dropped if its queue is full, or if it has waited in a share for too long.
-	dropBacklogFull = "tx-backlog-full" // from the backlog or shareUnpaced
-	dropReplies     = "tx-reply-share"  // from shareReplies
+	DropBacklogFull = "tx-backlog-full" // from the backlog or shareUnpaced
+	DropReplies     = "tx-reply-share"  // from shareReplies
 )
 
 // drops counts packets that the bridge dropped, by reason.
 type drops struct {
+	notify func(reason string, packets uint64) // Options.Dropped
+
 	mu sync.Mutex
 	n  map[string]uint64
 }
@@ -276,8 +284,8 @@ func (d *drops) init(admission []string) {
 		dropImpossibleMTU: 0,
 		dropTCPBroadcast:  0,
 		"tx-malformed":    0,
-		dropBacklogFull:   0,
-		dropReplies:       0,
+		DropBacklogFull:   0,
+		DropReplies:       0,
 		"tx-device-gone":  0,
 		"tx-closed":       0,
 	}
@@ -291,6 +299,9 @@ func (d *drops) add(reason string) { d.addMany(reason, 1) }
 func (d *drops) addMany(reason string, packets int) {
 	if packets == 0 {
 		return
+	}
+	if d.notify != nil {
+		d.notify(reason, uint64(packets))
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -324,7 +335,7 @@ func (br *Bridge) Drops() map[string]uint64 {
 	br.drops.mu.Lock()
 	defer br.drops.mu.Unlock()
 	m := maps.Clone(br.drops.n)
-	m[dropFragment] = br.rx.incomplete.drops()
+	m[DropFragment] = br.rx.incomplete.drops()
 	return m
 }
 

@@ -24,7 +24,8 @@ const (
 
 // incomplete counts the fragments that gVisor drops without counting them.
 type incomplete struct {
-	stack *stack.Stack // nil if fragments are not counted
+	stack  *stack.Stack                        // nil if fragments are not counted
+	notify func(reason string, packets uint64) // Options.Dropped
 
 	mu      sync.Mutex
 	packets map[fragmentID]*list.Element
@@ -112,6 +113,9 @@ func (f *incomplete) expire() {
 		f.order.Remove(oldest)
 		delete(f.packets, p.id)
 		f.dropped += p.fragments
+		if f.notify != nil {
+			f.notify(DropFragment, p.fragments)
+		}
 	}
 }
 

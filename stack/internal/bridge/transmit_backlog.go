@@ -8,7 +8,7 @@ import "gvisor.dev/gvisor/pkg/tcpip/stack"
 func (br *Bridge) enqueue(pkt *stack.PacketBuffer) {
 	t := &br.tx
 	if t.bytes+pkt.Size() > t.limit+t.limit/4 {
-		br.drops.add(dropBacklogFull)
+		br.drops.add(DropBacklogFull)
 		return
 	}
 	t.ownBytes += int64(pkt.Size())

@@ -43,8 +43,8 @@ const (
 )
 
 func (t *transmitter) initShares() {
-	t.shares[shareUnpaced] = share{divisor: 1, reason: dropBacklogFull, credit: burstCredit}
-	t.shares[shareReplies] = share{divisor: repliesDivisor, reason: dropReplies, credit: burstCredit}
+	t.shares[shareUnpaced] = share{divisor: 1, reason: DropBacklogFull, credit: burstCredit}
+	t.shares[shareReplies] = share{divisor: repliesDivisor, reason: DropReplies, credit: burstCredit}
 }
 
 // hasShared reports whether packets wait in a share.

@@ -156,7 +156,7 @@ func TestFloodGetsASmallShareOfAFullDevice(t *testing.T) {
 	if replies < own/10 || replies > own/6 {
 		t.Errorf("%d bytes of replies were sent beside %d of the host's own, want an eighth", replies, own)
 	}
-	if memory := f.tx.shares[shareReplies].memory(); memory > 1<<20 || f.Drops()[dropReplies] == 0 {
+	if memory := f.tx.shares[shareReplies].memory(); memory > 1<<20 || f.Drops()[DropReplies] == 0 {
 		t.Errorf("the replies use %d bytes, and the drops are %v", memory, f.Drops())
 	}
 }
@@ -214,7 +214,7 @@ func TestSharedPacketsExpire(t *testing.T) {
 	f.now = maxQueueDelay + 1
 	f.WriteFrame(synAck(3))
 	sent, drops := f.send(10), f.Drops()
-	if len(sent) != 2 || count(sent, synAck(3)) != 1 || drops[dropReplies] != 1 || drops[dropBacklogFull] != 1 {
+	if len(sent) != 2 || count(sent, synAck(3)) != 1 || drops[DropReplies] != 1 || drops[DropBacklogFull] != 1 {
 		t.Errorf("%d frames were sent, want the host's own and the new reply; drops: %v", len(sent), drops)
 	}
 }

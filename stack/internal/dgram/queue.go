@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
@@ -78,16 +79,16 @@ func (t *Set) unlockQueues() {
 // full. As on Linux, the last datagram may exceed the limit. The caller then calls commit.
 func (s *Socket) reserve() *bytes.Buffer {
 	t := s.set
-	limit := int(s.ep.SocketOptions().GetReceiveBufferSize())
+	size := int(s.ep.SocketOptions().GetReceiveBufferSize())
 	if t.queued >= t.maxQueued {
-		limit = minQueue
+		size = minQueue
 	}
-	if s.queue.charged() >= limit {
+	if s.queue.charged() >= size {
 		return nil
 	}
 	if s.queue == nil {
 		s.queue = queuePool.Get().(*queue)
-		if s.queue.payloads.Cap()/4 > limit+header.UDPMaximumPacketSize {
+		if s.queue.payloads.Cap()/4 > size+header.UDPMaximumPacketSize {
 			s.queue = new(queue) // the pooled queue has grown for a much larger buffer
 		}
 	}
@@ -106,10 +107,10 @@ func (s *Socket) commit(a addresses, size int) {
 }
 
 // enqueue queues a datagram of the fast path, which is off on a host with foreign goroutines.
-func (s *Socket) enqueue(a *addresses, payload []byte) {
+func (s *Socket) enqueue(a *addresses, toPort uint16, payload []byte) {
 	w := s.reserve()
 	if w == nil {
-		s.countOverflow()
+		s.countOverflow(toPort)
 		return
 	}
 	w.Write(payload)
@@ -117,7 +118,13 @@ func (s *Socket) enqueue(a *addresses, payload []byte) {
 }
 
 // countOverflow counts a datagram that found the buffer full, in the counter that gVisor would use.
-func (s *Socket) countOverflow() {
+// port is the socket's port for the log, or 0.
+func (s *Socket) countOverflow(port uint16) {
+	kind := limit.DatagramBuffer
+	if s.set.queued >= s.set.maxQueued {
+		kind = limit.DatagramMemory
+	}
+	s.set.reached.AddPort(kind, port)
 	if s.IsUDP() {
 		s.set.udpStats.ReceiveBufferErrors.Increment()
 	} else {
@@ -144,7 +151,7 @@ func (s *Socket) drainEndpoint() {
 			if room != nil {
 				s.commit(addressesOf(&res), res.Count)
 			} else {
-				s.countOverflow()
+				s.countOverflow(0) // asking for the port would take the endpoint's lock
 			}
 		case *tcpip.ErrWouldBlock:
 			more = false

@@ -41,7 +41,7 @@ func (s *Socket) Deliver(payload []byte, from netip.AddrPort, to netip.Addr) {
 	if zone := from.Addr().Zone(); zone != "" {
 		a.zone = &zone
 	}
-	s.deliver(&a, payload)
+	s.deliver(&a, s.localAddress().Port, payload)
 	s.set.CompleteReads()
 }
 

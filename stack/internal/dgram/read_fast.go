@@ -70,7 +70,7 @@ func (t *Set) Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddress, paylo
 		n := min(size, len(payload))
 		t.udpStats.PacketsReceived.Increment()
 		endpointStats.PacketsReceived.Increment()
-		s.deliver(&a, payload[:n])
+		s.deliver(&a, to.Port, payload[:n])
 		payload = payload[n:]
 		if len(payload) == 0 {
 			return true
@@ -80,10 +80,10 @@ func (t *Set) Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddress, paylo
 
 // deliver copies a datagram into the socket's first waiting read, or into its queue. A read of one
 // datagram completes at once. A batch completes when it is full, or in [Set.CompleteReads].
-func (s *Socket) deliver(a *addresses, payload []byte) {
+func (s *Socket) deliver(a *addresses, toPort uint16, payload []byte) {
 	op := s.owner.FirstRead()
 	if op == nil || s.queue != nil { // a read takes the queued datagrams when the owner retries it
-		s.enqueue(a, payload)
+		s.enqueue(a, toPort, payload)
 		return
 	}
 	s.fill(op, a, payload)

@@ -24,6 +24,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
+	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"github.com/ringtail-net/ringtail/stack/internal/netconf"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
@@ -57,6 +58,9 @@ type Config struct {
 	Routes *bridge.RouteCache
 	Clock  *timers.Clock
 
+	// Reached receives the datagrams that find a queue full.
+	Reached limit.Recorder
+
 	// Memory is the host's memory limit, in bytes. The receive queues may use a part of it.
 	Memory int
 
@@ -88,6 +92,7 @@ type Set struct {
 	queuesMu  sync.Mutex // see lockQueues
 	queued    int        // the bytes that all queues are charged; guarded by lockQueues
 	maxQueued int
+	reached   limit.Recorder
 
 	// The send buffers.
 	blocked   []*Socket     // sockets whose writes wait for room
@@ -116,5 +121,6 @@ func (t *Set) Init(cfg Config) {
 		sockets:     map[stack.TransportEndpoint]*Socket{},
 		foreign:     cfg.Foreign,
 		maxQueued:   cfg.Memory / memoryShare,
+		reached:     cfg.Reached,
 	}
 }

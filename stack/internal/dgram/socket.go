@@ -8,6 +8,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/intercept"
+	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -204,7 +205,8 @@ func (s *Socket) setEchoErrors(on bool) {
 		case errs <- api.EchoError{Seq: seq, Err: errno}:
 			s.owner.Wake()
 		default:
-			s.countOverflow()
+			s.set.socketDrops.Increment()
+			s.set.reached.Add(limit.ICMPErrors, 1)
 		}
 	})
 }

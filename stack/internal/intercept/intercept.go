@@ -63,6 +63,8 @@ type Config struct {
 	// Sessions and SessionsPerPeer limit the UDP sessions. SessionsPerPeer also limits a peer's UDP
 	// requests.
 	Sessions, SessionsPerPeer int
+	// Reached receives the UDP sessions and requests that these two limits close or refuse.
+	Reached limit.Recorder
 }
 
 // A Table holds the intercepting listeners of one core, and their UDP sessions.

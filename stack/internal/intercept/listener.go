@@ -118,7 +118,11 @@ func (l *Listener) receiveRequest(id stack.TransportEndpointID, nic tcpip.NICID)
 func (l *Listener) admit(peer netip.Addr) bool {
 	t := l.table
 	if !l.isTCP() {
-		return t.udpRequests.TryAdd(limit.PeerOf(peer), t.cfg.SessionsPerPeer, math.MaxInt)
+		admitted := t.udpRequests.TryAdd(limit.PeerOf(peer), t.cfg.SessionsPerPeer, math.MaxInt)
+		if !admitted {
+			t.cfg.Reached.AddPeer(limit.PeerConversations, peer)
+		}
+		return admitted
 	}
 	if !t.cfg.Admit(peer) {
 		return false

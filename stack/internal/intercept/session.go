@@ -6,6 +6,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -45,8 +46,8 @@ func (t *Table) newSession(r *Request, ep tcpip.Endpoint) *Session {
 	if own == nil {
 		own = new(sessionLRU)
 	}
-	own.makeRoom(t.cfg.SessionsPerPeer)
-	t.sessions.makeRoom(t.cfg.Sessions)
+	own.makeRoom(t.cfg.SessionsPerPeer, limit.PeerConversations)
+	t.sessions.makeRoom(t.cfg.Sessions, limit.HostConversations)
 	t.byPeer[s.peer] = own
 	s.inAll = t.sessions.PushBack(s)
 	s.inPeer = own.PushBack(s)
@@ -72,8 +73,8 @@ type sessionLRU struct {
 	added int // the number of sessions added since the counters were last read
 }
 
-// makeRoom expires idle sessions until one more session fits within limit.
-func (l *sessionLRU) makeRoom(limit int) {
+// makeRoom expires idle sessions until one more session fits within capacity. kind names that limit.
+func (l *sessionLRU) makeRoom(capacity int, kind limit.Kind) {
 	l.added++
 	if l.added > l.Len()/4 {
 		l.added = 0
@@ -83,8 +84,9 @@ func (l *sessionLRU) makeRoom(limit int) {
 			s.wasUsed()
 		}
 	}
-	for l.Len() >= limit {
+	for l.Len() >= capacity {
 		if s := l.Front().Value.(*Session); !s.wasUsed() {
+			s.table.cfg.Reached.AddPeer(kind, s.peer)
 			s.expire()
 		}
 	}

@@ -10,6 +10,8 @@
 // their buffers shrink: writes block, and received bytes that do not fit are dropped, as on Linux,
 // so the peer retransmits them. If the host refused new connections instead, one client could lock
 // out all others behind the same address.
+//
+// A [Log] tells the operator which of these and of the host's other limits were reached.
 package limit
 
 import (
@@ -44,6 +46,9 @@ type Share struct {
 // changed by more than a step, so most packets take no lock. Each report also updates the pressure
 // level.
 type Accounts struct {
+	// Reached receives each rise of a peer's level.
+	Reached Recorder
+
 	total, reported usage
 	step            int // a sum is reported when it has changed by more than this many bytes
 	budget
@@ -195,7 +200,19 @@ func (as *Accounts) report(a *account) {
 	a.reported = a.held
 	a.others = held - a.held
 	as.reported = as.total
-	a.level = as.levelOf(a)
+	level := as.levelOf(a)
+	if level > a.level {
+		as.Reached.AddPeer(as.tightestLimit(), a.peer)
+	}
+	a.level = level
+}
+
+// tightestLimit returns the limit that determines the levels at present.
+func (as *Accounts) tightestLimit() Kind {
+	if as.full || as.perPeer < as.ledger.perPeer {
+		return HostMemory
+	}
+	return PeerMemory
 }
 
 // budget computes the current budget. The caller holds l.mu.

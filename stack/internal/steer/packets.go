@@ -52,8 +52,8 @@ type inbox struct {
 // maxInbox is how many packets may wait for a core. A device's queue holds about as many.
 const maxInbox = 2048
 
-// dropInboxFull is the reason under which packets are counted that find the inbox full.
-const dropInboxFull = "core-backlog"
+// DropInboxFull is the reason under which packets are counted that find the inbox full.
+const DropInboxFull = "core-backlog"
 
 // pass puts p into the inbox of another core. It may be called with locks of gVisor held.
 func (m *Member) pass(to int, p passedPacket) {
@@ -70,7 +70,7 @@ func (m *Member) pass(to int, p passedPacket) {
 	in.mu.Unlock()
 	switch {
 	case !fits && len(m.links) > 0:
-		m.links[p.index].bridge.Drop(dropInboxFull)
+		m.links[p.index].bridge.Drop(DropInboxFull)
 	case fits && first:
 		other.core.Wake()
 	}

@@ -79,7 +79,7 @@ func TestFullOrClosedInboxDropsPackets(t *testing.T) {
 			n.peer.turn()
 			first.turn()
 		}
-		return first.br.Drops()["rx-"+dropInboxFull]
+		return first.br.Drops()["rx-"+DropInboxFull]
 	}
 	if dropped := flood(maxInbox + 3); dropped != 3 {
 		t.Errorf("a full inbox has dropped %d packets, want 3", dropped)

@@ -112,7 +112,7 @@ func (m *Member) Attach(core Core, st *stack.Stack, ip *iplayer.Wrapper) {
 func (m *Member) NewBridge(view hal.Device, opt bridge.Options) (*bridge.Bridge, error) {
 	if index := len(m.links); !m.isAlone() {
 		opt.Share = func(p *offload.Headers, chain []hal.Frame) bool { return m.shareFrame(index, p, chain) }
-		opt.Reasons = append(opt.Reasons, dropInboxFull)
+		opt.Reasons = append(opt.Reasons, DropInboxFull)
 	}
 	br, err := bridge.New(view, opt)
 	if err == nil {

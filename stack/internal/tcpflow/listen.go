@@ -80,7 +80,7 @@ func (ep *Endpoint) receiveListening(key *bridge.FlowKey, nic tcpip.NICID, s *tc
 		kept.begin()
 		return
 	case verdict == tcpconn.Overflow:
-		fs.handshakes.Overflows++
+		o.countOverflow()
 	case s.RequestsConnection():
 		fs.handshakes.CookiesSent++
 	case s.Flags&tcpconn.RST != 0:
@@ -96,10 +96,16 @@ func (o *halfOpen) admit() bool {
 	fs, l := o.ep.fs, o.ep.listener
 	if l.IsFull() {
 		l.unanswered.Remove(&o.inUnanswered)
-		fs.handshakes.Overflows++
+		o.countOverflow()
 		return false
 	}
 	return fs.env.AdmitConn(o.peerAddr(), o.nic)
+}
+
+// countOverflow counts a segment of the handshake that has found the accept queue full.
+func (o *halfOpen) countOverflow() {
+	o.ep.fs.handshakes.Overflows++
+	o.ep.fs.reached.AddPort(limit.AcceptQueue, o.key.ID().LocalPort)
 }
 
 // A listener evicts a handshake only after it has repeated the SYN-ACK. Before that, the final ACK
@@ -140,6 +146,7 @@ func (l *listener) thinOut(o *halfOpen) bool {
 // evict drops a handshake without sending a reset, because the peer's address may be forged.
 func (o *halfOpen) evict() {
 	o.ep.fs.handshakes.Evicted++
+	o.ep.fs.reached.AddPort(limit.HalfOpen, o.key.ID().LocalPort)
 	o.fail(nil)
 }
 

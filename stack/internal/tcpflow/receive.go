@@ -8,6 +8,7 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
+	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -189,6 +190,7 @@ func (fs *Set) Error(id stack.TransportEndpointID, seq uint32, e stack.Transport
 	if fs.pendingErrors.Add(1) > maxPendingErrors {
 		fs.pendingErrors.Add(-1)
 		fs.st.Stats().DroppedPackets.Increment()
+		fs.reached.Add(limit.ICMPErrors, 1)
 		return
 	}
 	key := bridge.KeyOf(id)

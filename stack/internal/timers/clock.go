@@ -70,6 +70,9 @@ type Config struct {
 	Foreign bool
 	// TimeWaits is shared by the clocks of a host.
 	TimeWaits *TimeWaitLimit
+	// EndedEarly is called for each connection that TimeWaits ends early, with the clock's lock held. It
+	// may read the time, and it may be nil.
+	EndedEarly func()
 }
 
 // New returns a Clock without timers.
@@ -80,6 +83,7 @@ func New(cfg Config) *Clock {
 	}
 	c.base = c.now()
 	c.timeWaits.limit = cfg.TimeWaits
+	c.timeWaits.endedEarly = cfg.EndedEarly
 	if c.wakeBy == nil {
 		c.wakeBy = func(int64) {}
 	}

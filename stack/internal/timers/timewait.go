@@ -44,6 +44,15 @@ type timeWaits struct {
 	limit *TimeWaitLimit
 	other int    // connections without a timer: see CountTimeWaits
 	early uint64 // how many connections ended early because of the limit
+
+	endedEarly func() // see Config.EndedEarly
+}
+
+func (w *timeWaits) countEarly() {
+	w.early++
+	if w.endedEarly != nil {
+		w.endedEarly()
+	}
 }
 
 // addTimeWait counts t towards the limit. If that exceeds the limit, it makes the oldest such timer
@@ -58,7 +67,7 @@ func (c *Clock) addTimeWait(t *Timer) (due int64) {
 	}
 	oldest := w.list.Front().Value.(*Timer)
 	w.remove(oldest)
-	w.early++
+	w.countEarly()
 	oldest.when = c.Nanos()
 	heap.Fix(&c.timers, oldest.index)
 	return oldest.when
@@ -101,7 +110,7 @@ func (c *Clock) EndsEarly(end int64) bool {
 	if oldest := w.list.Front(); oldest != nil && oldest.Value.(*Timer).when < end {
 		return false
 	}
-	w.early++
+	w.countEarly()
 	return true
 }
 

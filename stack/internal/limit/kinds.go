@@ -1,0 +1,73 @@
+package limit
+
+// A Kind identifies a limit in the [Log].
+type Kind int
+
+// The limits that refuse, drop or reduce something. docs/reference/limits.md has their values.
+const (
+	HostConns Kind = iota
+	PeerConns
+	CrowdedPeerConns
+	AcceptQueue
+	HalfOpen
+	TimeWait
+	HostMemory
+	PeerMemory
+	InterceptBacklog
+	HostConversations
+	PeerConversations
+	DatagramBuffer
+	DatagramMemory
+	TxBacklog
+	TxReplies
+	RxQueue
+	CoreQueue
+	NextHops
+	Fragments
+	ICMPErrors
+	numKinds
+)
+
+// The names of the settings that raise the limits.
+const (
+	maxConns        = "--max-conns (Limits.Conns, RINGTAIL_MAX_CONNS)"
+	maxConnsPerPeer = "--max-conns-per-peer (Limits.ConnsPerPeer, RINGTAIL_MAX_CONNS_PER_PEER)"
+	maxMemory       = "--max-memory (Limits.Memory, RINGTAIL_MAX_MEMORY)"
+	noSetting       = "no setting raises this limit"
+)
+
+// messages has the text for each limit: what has happened, and the remedy.
+var messages = [numKinds]string{
+	HostConns: "connections were refused at the host's limit: raise " + maxConns,
+	PeerConns: "connections were refused at the limit for one peer: raise " + maxConnsPerPeer,
+	CrowdedPeerConns: "connections were refused at the default limit for one peer, because the host is near its own limit: " +
+		"raise " + maxConns + ", or set " + maxConnsPerPeer,
+	AcceptQueue: "handshakes were dropped at the limit of a listener's accept queue: " +
+		"accept faster, or raise the backlog (api.ListenConfig.Backlog)",
+	HalfOpen: "unanswered handshakes were dropped at a listener's limit of half-open connections, as in a SYN flood: " +
+		"the limit is the backlog (api.ListenConfig.Backlog), up to 4096",
+	TimeWait: "closed connections left TIME-WAIT early, at the host's limit: " +
+		"raise --max-time-wait (Limits.TimeWait, RINGTAIL_MAX_TIME_WAIT)",
+	HostMemory: "TCP buffers were reduced near the host's memory limit: raise " + maxMemory,
+	PeerMemory: "TCP buffers were reduced near the memory limit for one peer: " +
+		"raise --max-memory-per-peer (Limits.MemoryPerPeer, RINGTAIL_MAX_MEMORY_PER_PEER)",
+	InterceptBacklog: "intercepted packets were dropped at the limit of pending requests: " +
+		"accept them faster, or raise api.InterceptConfig.Backlog",
+	HostConversations: "intercepted UDP conversations were closed at the host's limit: raise " + maxConns,
+	PeerConversations: "intercepted UDP conversations were closed or refused at the limit for one peer: raise " + maxConnsPerPeer,
+	DatagramBuffer: "datagrams were dropped at the limit of a socket's read buffer: " +
+		"read faster, or raise it (SetReadBuffer, api.ReadBuffer)",
+	DatagramMemory: "datagrams were dropped at the memory limit for all unread datagrams: read faster, or raise " + maxMemory,
+	TxBacklog: "packets were dropped at the limit of the transmit backlog, because the device is too slow for them: " +
+		"raise Limits.Backlog if they come in bursts",
+	TxReplies: "replies such as SYN-ACKs were dropped at the limit of their share of a full device: " +
+		"raise Limits.Backlog if they come in bursts",
+	RxQueue: "packets were dropped at the limit of the device's receive queue: " +
+		"give the host more CPU time or --cores (Config.Cores, RINGTAIL_CORES), or lengthen the queue (see ringtail drivers)",
+	CoreQueue: "packets were dropped at the limit of a busy core's queue: " +
+		"give each core a CPU and a device queue, or lower --cores (Config.Cores, RINGTAIL_CORES)",
+	NextHops: "packets were dropped at the limit of unresolved next hops, " +
+		"because many senders do not answer ARP or neighbour discovery: " + noSetting,
+	Fragments:  "IP fragments were dropped at the time or memory limit of reassembly: " + noSetting,
+	ICMPErrors: "received ICMP errors were dropped at the limit of their queue: " + noSetting,
+}
