@@ -5,8 +5,9 @@
 // [Open] starts a host from a [Config]. This program serves HTTP on a TAP device:
 //
 //	host, err := ringtail.Open(ringtail.Config{
-//		HAL:   "tap:rt0?host=10.77.0.1/24", // the device; the kernel's end gets 10.77.0.1
-//		Addrs: []netip.Prefix{netip.MustParsePrefix("10.77.0.2/24")},
+//		HAL:    "tap:rt0?host=10.77.0.1/24", // the device; the kernel's end gets 10.77.0.1
+//		Addrs:  []netip.Prefix{netip.MustParsePrefix("10.77.0.2/24")},
+//		Logger: slog.Default(), // receives the warnings
 //	})
 //	if err != nil { … }
 //	defer host.Close()

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// A definedFlags describes the flags that RegisterFlags has defined. The zero value is none: then
-// the program sets the whole Config, and having no device is meant.
+// A definedFlags describes the flags that RegisterFlags has defined, or whose variables FromEnv has
+// read. The zero value is none: then the program sets the whole Config, and having no device is meant.
 type definedFlags struct {
 	prefix string
 	output func() io.Writer // of the FlagSet
@@ -36,6 +36,9 @@ func (f definedFlags) hostLogger(log *slog.Logger) *slog.Logger {
 	}
 	return slog.New(warnings{slog.DiscardHandler, f})
 }
+
+// Logger returns the logger that receives the host's warnings, or nil.
+func (v hostView) Logger() *slog.Logger { return v.Owner.log }
 
 // warnings is a slog.Handler for warn. It supports neither With nor groups, which a host does not use.
 type warnings struct {

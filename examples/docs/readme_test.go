@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"log/slog"
 	"net/http"
 	"net/netip"
 	"time"
@@ -18,6 +19,7 @@ import (
 // serve is the service in README.md. The flags choose the device. When ctx ends, the service
 // drains until limit ends.
 func serve(ctx, limit context.Context, cfg ringtail.Config, server *http.Server) error {
+	cfg.Logger = slog.Default()     // receives the warnings, such as that a limit was reached
 	host, err := ringtail.Open(cfg) // cfg.RegisterAllFlags("", flag.CommandLine) adds --hal, --addr, …
 	if err != nil {
 		return err

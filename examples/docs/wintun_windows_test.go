@@ -2,6 +2,7 @@ package examples_test
 
 import (
 	"log"
+	"log/slog"
 	"net/http"
 	"net/netip"
 
@@ -21,7 +22,7 @@ func onWintun(addrs ...netip.Prefix) (*ringtail.Host, error) {
 	if err != nil {
 		return nil, err
 	}
-	return ringtail.Open(ringtail.Config{Device: dev, Addrs: addrs})
+	return ringtail.Open(ringtail.Config{Device: dev, Addrs: addrs, Logger: slog.Default()})
 }
 
 // This is compiled, and not run: it needs an administrator, and wintun.dll beside the program.

@@ -3,6 +3,7 @@ package wgquick_test
 import (
 	"fmt"
 	"log"
+	"log/slog"
 	"net/http"
 
 	"github.com/ringtail-net/ringtail"
@@ -11,7 +12,7 @@ import (
 
 // This web server listens at the address of wg0.conf, where only the peers of that file can reach it.
 func Example() {
-	host, err := ringtail.Open(ringtail.Config{HAL: "wireguard:wg0.conf"})
+	host, err := ringtail.Open(ringtail.Config{HAL: "wireguard:wg0.conf", Logger: slog.Default()})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -190,6 +190,42 @@ func TestOwnGatewayIsReported(t *testing.T) {
 	}
 }
 
+// A program that only reads the environment prints the warnings too. Its flags, if it has any, choose their destination.
+func TestFromEnvPrintsWarnings(t *testing.T) {
+	stderr, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stderr.Close()
+	defer func(original *os.File) { os.Stderr = original }(os.Stderr)
+	os.Stderr = stderr
+
+	var output strings.Builder
+	var plain, withFlags ringtail.Config
+	fs := flag.NewFlagSet("x", flag.ContinueOnError)
+	fs.SetOutput(&output)
+	withFlags.RegisterFlags(fs)
+	for _, cfg := range []*ringtail.Config{&plain, &withFlags} {
+		if err := cfg.FromEnv(env{}.lookup); err != nil {
+			t.Fatal(err)
+		}
+		host, err := ringtail.Open(*cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		host.Close()
+	}
+	printed, err := os.ReadFile(stderr.Name())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string]string{"standard error": string(printed), "the output of the flags": output.String()} {
+		if strings.Count(text, "the host has no device") != 1 {
+			t.Errorf("%s has %q, want one warning", name, text)
+		}
+	}
+}
+
 // Open reports lines of a hosts file that were skipped, whichever way the file was named.
 func TestSkippedHostsAreReported(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "hosts")
