@@ -34,6 +34,7 @@ type dhcpServer struct {
 	pool   []netip.Addr
 	leases map[netip.Addr]lease // one that has expired stays, so that its client gets the address again
 	guest  uint64               // the virtual machine that has the leases: see hal.Info.Guests
+	full   *limitLog
 }
 
 type lease struct {
@@ -53,7 +54,7 @@ func (s *server) dhcp() (service, error) {
 		return service{}, err
 	}
 	link := s.host.Counters().Interfaces[0]
-	d := newDHCPServer(addrs[i], addrs, link.MTU)
+	d := newDHCPServer(addrs[i], addrs, link.MTU, &s.leasesFull)
 	c, b := pc.(*api.PacketConn), new(buffer)
 	return service{c, func(context.Context, *sync.WaitGroup) error {
 		n, _, err := c.ReadFromUDPAddrPort(b[:])
@@ -68,8 +69,8 @@ func (s *server) dhcp() (service, error) {
 }
 
 // newDHCPServer returns a server for the addresses in the prefix of own, except those in taken.
-func newDHCPServer(own netip.Prefix, taken []netip.Prefix, mtu int) *dhcpServer {
-	d := &dhcpServer{own: own, mtu: min(mtu, math.MaxUint16), leases: map[netip.Addr]lease{}}
+func newDHCPServer(own netip.Prefix, taken []netip.Prefix, mtu int, full *limitLog) *dhcpServer {
+	d := &dhcpServer{own: own, mtu: min(mtu, math.MaxUint16), leases: map[netip.Addr]lease{}, full: full}
 	for a := own.Masked().Addr().Next(); own.Contains(a.Next()) && len(d.pool) < maxLeases; a = a.Next() {
 		if !slices.ContainsFunc(taken, func(p netip.Prefix) bool { return p.Addr() == a }) {
 			d.pool = append(d.pool, a)
@@ -126,6 +127,8 @@ func (d *dhcpServer) decide(m *dhcpv4.DHCPv4, now time.Time) (kind dhcpv4.Messag
 			}
 			return dhcpv4.MessageTypeOffer, a
 		}
+		d.full.warn("gateway: DHCP requests were dropped at the limit of leases: "+
+			"a shorter prefix in --addr (Config.Addrs, RINGTAIL_ADDR) raises it, up to 4096", "leases", len(d.pool))
 	case dhcpv4.MessageTypeRequest:
 		if d.choose(client, asked, now) != asked {
 			return dhcpv4.MessageTypeNak, leased

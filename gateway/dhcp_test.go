@@ -22,7 +22,7 @@ import (
 // smallServer has the addresses 10.0.2.1, .3, .4, .5 and .6.
 func smallServer() *dhcpServer {
 	own := netip.MustParsePrefix("10.0.2.2/29")
-	return newDHCPServer(own, []netip.Prefix{own}, 9000)
+	return newDHCPServer(own, []netip.Prefix{own}, 9000, new(limitLog))
 }
 
 func message(client byte, kind dhcpv4.MessageType, more ...dhcpv4.Modifier) []byte {

@@ -47,6 +47,16 @@ func (q *queries) end(guest netip.Addr) {
 	}
 }
 
+// beginQuery is queries.begin, and logs a query that is dropped.
+func (s *server) beginQuery(guest netip.Addr) bool {
+	admitted := s.queries.begin(guest)
+	if !admitted {
+		s.queriesFull.warn("gateway: DNS queries were dropped at the limit of pending queries: "+
+			"no setting raises this limit, but a shorter Gateway.Timeout ends slow queries sooner", "guest", guest)
+	}
+	return admitted
+}
+
 // dnsByUDP opens the name server's port of UDP.
 func (s *server) dnsByUDP() (service, error) {
 	pc, err := s.host.Net().ListenPacket("udp", ":53")
@@ -56,7 +66,7 @@ func (s *server) dnsByUDP() (service, error) {
 	c, b := pc.(*api.PacketConn), new(buffer)
 	return service{c, func(ctx context.Context, running *sync.WaitGroup) error {
 		n, from, to, err := c.ReadFromTo(b[:])
-		if guest := from.Addr().Unmap(); err == nil && s.queries.begin(guest) {
+		if guest := from.Addr().Unmap(); err == nil && s.beginQuery(guest) {
 			query := slices.Clone(b[:n])
 			running.Go(func() {
 				defer s.queries.end(guest)
@@ -101,7 +111,7 @@ func (s *server) answerByTCP(ctx context.Context, c net.Conn) {
 			return
 		}
 		query := make([]byte, size)
-		if _, err := io.ReadFull(c, query); err != nil || !s.queries.begin(guest) {
+		if _, err := io.ReadFull(c, query); err != nil || !s.beginQuery(guest) {
 			return
 		}
 		c.SetWriteDeadline(time.Now().Add(2 * s.Timeout)) // for the lookup and the reply

@@ -14,6 +14,7 @@ import (
 	dns "golang.org/x/net/dns/dnsmessage"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/core"
 )
 
 // query returns a message. With a size it has EDNS.
@@ -83,13 +84,14 @@ func TestDNSReplies(t *testing.T) {
 // One guest sends garbage, and more slow queries than it may. Another is still answered.
 func TestBadGuestCostsItselfOnly(t *testing.T) {
 	slow := make(chan bool, maxQueries)
+	log := make(logLines, 10)
 	g := start(t, Gateway{Timeout: time.Hour, Lookup: func(ctx context.Context, guest netip.Addr, _ string) ([]netip.Addr, error) {
 		if guest.String() == "10.0.2.16" {
 			slow <- true
 			<-ctx.Done()
 		}
 		return []netip.Addr{guest}, nil
-	}})
+	}}, func(c *core.Config) { c.Logger = log.logger() })
 	bad := api.Dialer{Net: g.Net(), LocalAddr: netip.MustParseAddrPort("10.0.2.16:0")}
 	stream, c := must(bad.Dial("tcp", "10.0.2.2:53")), must(bad.Dial("udp", "10.0.2.2:53"))
 	stream.Write([]byte{0})
@@ -103,6 +105,7 @@ func TestBadGuestCostsItselfOnly(t *testing.T) {
 	if got, err := g.Net().Resolver().LookupHost(t.Context(), "me.example."); fmt.Sprint(got) != "[10.0.2.15]" || len(slow) > 0 {
 		t.Errorf("got %v, %v; %d lookups beyond the limit", got, err, len(slow))
 	}
+	log.expectOnce(t, "limit of pending queries")
 }
 
 // Resolve's own results count, also after it has changed those of Forward. It gets every name in a form that is safe.

@@ -58,7 +58,7 @@
 // one guest. At the limit, the UDP conversation that has been idle longest is closed. Up to 1024
 // flows of each protocol can be waiting for their dial. Each flow uses at most one file descriptor.
 // While its receivers are not reading, a flow also buffers up to 320 KiB, which the host's memory
-// limits do not count.
+// limits do not count. A limit that drops something writes a warning to the host's log.
 //
 // # UDP
 //

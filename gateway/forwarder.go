@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"sync"
 	"syscall"
@@ -38,6 +39,10 @@ type Forwarder struct {
 	// MaxConversations limits the number of UDP conversations per port. Datagrams that would start
 	// another conversation are dropped. Zero means 1024.
 	MaxConversations int
+
+	// Logger receives a warning when a limit first drops a datagram, and then at most once a minute.
+	// If it is nil, the drops are only counted.
+	Logger *slog.Logger
 
 	Counters // may be read at any time
 }

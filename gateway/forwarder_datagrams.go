@@ -63,6 +63,8 @@ type datagrams struct {
 	pc   net.PacketConn
 	idle time.Duration
 
+	conversationsFull, queueFull limitLog
+
 	mu            sync.Mutex
 	conversations map[conversationKey]*conversation
 }
@@ -94,6 +96,8 @@ var checkInterval = time.Second
 func (f *Forwarder) ServePackets(ctx context.Context, pc net.PacketConn) error {
 	pc = withLocalAddrs(pc)
 	d := &datagrams{Forwarder: f, pc: pc, idle: cmp.Or(f.Idle, defaultIdle), conversations: map[conversationKey]*conversation{}}
+	d.conversationsFull.logger = f.Logger
+	d.queueFull.logger = f.Logger
 	b := new(buffer)
 	return serveUntilError(ctx, pc, func(ctx context.Context, running *sync.WaitGroup) error {
 		n, key, err := d.read(b[:])
@@ -101,11 +105,33 @@ func (f *Forwarder) ServePackets(ctx context.Context, pc net.PacketConn) error {
 		case isICMPError(err):
 		case err != nil:
 			return err
-		case !d.send(ctx, running, key, b[:n]):
-			f.Dropped.Add(1)
+		default:
+			if err := d.send(ctx, running, key, b[:n]); err != nil {
+				d.countDrop(err)
+			}
 		}
 		return nil
 	})
+}
+
+// The reasons for which send drops a datagram.
+var (
+	errNotAdmitted       = errors.New("the conversation was not admitted")
+	errConversationsFull = errors.New("too many conversations")
+	errQueueFull         = errors.New("the conversation's queue is full")
+)
+
+// countDrop counts a datagram that send has dropped, and logs the limit if one was the reason.
+func (d *datagrams) countDrop(reason error) {
+	switch reason {
+	case errConversationsFull:
+		d.conversationsFull.warn("gateway: datagrams were dropped at the limit of a port's UDP conversations: "+
+			"raise Forwarder.MaxConversations", "target", d.Target)
+	case errQueueFull:
+		d.queueFull.warn("gateway: datagrams were dropped at the limit of a conversation's queue, because the target is too slow: "+
+			"no setting raises this limit", "target", d.Target)
+	}
+	d.Dropped.Add(1)
 }
 
 // isICMPError reports whether an error of a read or a write is an ICMP error about a
@@ -123,31 +149,31 @@ var icmpErrors = []syscall.Errno{
 	syscall.EHOSTDOWN, syscall.EACCES, syscall.ENOPROTOOPT, syscall.EPROTO,
 }
 
-// send hands a datagram of a client to its conversation.
-func (d *datagrams) send(ctx context.Context, running *sync.WaitGroup, key conversationKey, b []byte) bool {
+// send hands a datagram of a client to its conversation, or returns the reason for dropping it.
+func (d *datagrams) send(ctx context.Context, running *sync.WaitGroup, key conversationKey, b []byte) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	c := d.conversations[key]
 	if c == nil {
 		if len(d.conversations) >= cmp.Or(d.MaxConversations, defaultConversations) {
-			return false
+			return errConversationsFull
 		}
 		done, ok := d.admit(net.UDPAddrFromAddrPort(key.client))
 		if !ok {
-			return false
+			return errNotAdmitted
 		}
 		c = &conversation{d: d, key: key, ready: make(chan struct{}, 1)}
 		d.conversations[key] = c
 		running.Go(func() { done(c.run(ctx)) })
 	}
 	if c.queued >= maxQueued {
-		return false
+		return errQueueFull
 	}
 	c.queue, c.queued = append(c.queue, slices.Clone(b)), c.queued+len(b)+datagramOverhead
 	if len(c.queue) == 1 {
 		c.ready <- struct{}{}
 	}
-	return true
+	return nil
 }
 
 // pop removes the oldest datagram from the queue. The caller has received from c.ready.

@@ -45,11 +45,15 @@ func TestForwarderOutlastsEMFILEAndResetsAtItsEnd(t *testing.T) {
 
 func TestForwarderLimitsConversations(t *testing.T) {
 	pc, f := must(net.ListenPacket("udp", "127.0.0.1:0")), Forwarder{Target: echo(t, "udp"), MaxConversations: 1}
+	log := make(logLines, 10)
+	f.Logger = log.logger()
 	background(t, func(ctx context.Context) error { return f.ServePackets(ctx, pc) })
 	first, second := guarded(t, must(net.Dial("udp", pc.LocalAddr().String()))), guarded(t, must(net.Dial("udp", pc.LocalAddr().String())))
 	checkEcho(t, first, "")
 	second.Write(nil)
-	testenv.WaitUntil(t, "a dropped datagram", func() bool { return f.Dropped.Load() == 1 })
+	second.Write(nil)
+	testenv.WaitUntil(t, "the dropped datagrams", func() bool { return f.Dropped.Load() == 2 })
+	log.expectOnce(t, "Forwarder.MaxConversations")
 	checkEcho(t, first, "hello")
 }
 

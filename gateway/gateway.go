@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/netip"
 	"sync"
 	"time"
 
 	"github.com/ringtail-net/ringtail/core"
+	"github.com/ringtail-net/ringtail/internal/base/friend"
 	"github.com/ringtail-net/ringtail/stack"
 )
 
@@ -106,6 +108,8 @@ type server struct {
 	rules   rules
 	queries queries
 
+	queriesFull, leasesFull, uninvitedFull limitLog
+
 	mappings   mappings
 	hidesHTTPS bool // the program's Dial may read server names, so guests get no keys to encrypt them
 }
@@ -128,6 +132,13 @@ func newServer(g *Gateway, host *core.Host) *server {
 	return s
 }
 
+// setLogger makes the server log the limits that it reaches.
+func (s *server) setLogger(logger *slog.Logger) {
+	s.queriesFull.logger = logger
+	s.leasesFull.logger = logger
+	s.uninvitedFull.logger = logger
+}
+
 // A service is an open socket of a server, with the function that serveUntilError calls for it.
 type service struct {
 	socket io.Closer
@@ -145,6 +156,7 @@ func (g *Gateway) Serve(ctx context.Context, host *core.Host) error {
 		return errors.New("gateway: both Lookup and Resolve are set; set only Resolve, which can do the work of both")
 	}
 	s := newServer(g, host)
+	s.setLogger(friend.Of(host).Logger())
 	opens := []func() (service, error){s.intercept("tcp"), s.intercept("udp"), s.dnsByUDP, s.dnsByTCP}
 	if s.DHCP {
 		opens = append(opens, s.dhcp)

@@ -3,8 +3,10 @@ package gateway
 import (
 	"context"
 	"io"
+	"log/slog"
 	"net"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -97,6 +99,28 @@ func (g guest) dial(network, address string) net.Conn {
 		g.t.Fatal(err)
 	}
 	return guarded(g.t, c)
+}
+
+// logLines receives the lines of a log.
+type logLines chan string
+
+func (l logLines) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
+
+func (l logLines) Write(line []byte) (int, error) {
+	l <- string(line)
+	return len(line), nil
+}
+
+// expectOnce checks that exactly one of the lines so far contains text.
+func (l logLines) expectOnce(t *testing.T, text string) {
+	t.Helper()
+	var all string
+	for len(l) > 0 {
+		all += <-l
+	}
+	if strings.Count(all, text) != 1 {
+		t.Errorf("the log is %q, want one line with %q", all, text)
+	}
 }
 
 func guarded(t testing.TB, c net.Conn) net.Conn {

@@ -64,6 +64,13 @@ func newPeer(ctx context.Context, f *Flow) *peer {
 type policy interface {
 	check(*Flow) error
 	done(*Flow, error)
+	logUninvited(guest netip.AddrPort)
+}
+
+// logUninvited logs that maxUninvited has dropped a datagram for a socket of a guest.
+func (s *server) logUninvited(guest netip.AddrPort) {
+	s.uninvitedFull.warn("gateway: datagrams from new peers were dropped at the limit of conversations that a guest has not answered: "+
+		"no setting raises this limit", "guest", guest)
 }
 
 // forward carries a UDP flow that is allowed, until it ends. The goroutines of its mapping belong to running.
@@ -198,6 +205,7 @@ func (ms *mappings) receive(ctx context.Context, running *sync.WaitGroup, policy
 func (ms *mappings) admit(ctx context.Context, policy policy, in *api.Interceptor, m *mapping, from netip.AddrPort) *peer {
 	destination, hasRoom := ms.destinationFor(m, from)
 	if !hasRoom {
+		policy.logUninvited(m.key.guest)
 		return nil
 	}
 	f := &Flow{Network: "udp", Source: m.key.guest, Destination: destination}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/cmd/ringtail/internal/proxy"
+	"github.com/ringtail-net/ringtail/internal/base/friend"
 )
 
 type proxyRun struct {
@@ -159,7 +160,7 @@ func (p *proxyRun) run(ctx context.Context, flags *hostFlags) error {
 	if err != nil || host == nil {
 		return err
 	}
-	p.cfg.Host, p.cfg.Logger = host.Net(), flags.cfg.Logger
+	p.cfg.Host, p.cfg.Logger = host.Net(), friend.Of(host).Logger()
 	px, err := proxy.New(p.cfg)
 	if err != nil {
 		if errors.Is(err, proxy.ErrConfig) {

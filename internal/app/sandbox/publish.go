@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/netip"
 	"regexp"
@@ -45,6 +46,7 @@ type publisher struct {
 	dial     func(ctx context.Context, network, address string) (net.Conn, error) // from the host
 	open     *connections
 	messages io.Writer
+	log      *slog.Logger    // the host's, or nil
 	running  *sync.WaitGroup // of the goroutines that forward
 }
 
@@ -54,7 +56,7 @@ func (p *publisher) start(ctx context.Context, pub publication) error {
 	if pub.listen.Addr().Is4() {
 		network += "4" // otherwise 0.0.0.0 includes the IPv6 addresses
 	}
-	f := &gateway.Forwarder{Target: netip.AddrPortFrom(p.guest, pub.guestPort).String(), Dial: p.dial}
+	f := &gateway.Forwarder{Target: netip.AddrPortFrom(p.guest, pub.guestPort).String(), Dial: p.dial, Logger: p.log}
 	var serve func() error
 	if pub.network == "udp" {
 		pc, err := net.ListenPacket(network, pub.listen.String())

@@ -75,8 +75,8 @@ type Config struct {
 	Timeout time.Duration
 
 	// Logger gets a line at the debug level for each connection that fails or waits for
-	// a place, and for each datagram without a place. It gets a warning if a connection
-	// cannot be accepted. Nil: there is no log.
+	// a place, and for each datagram without a place. It gets a warning, at most once a
+	// minute, if there is no place or if a connection cannot be accepted. Nil: there is no log.
 	Logger *slog.Logger
 }
 

@@ -9,8 +9,10 @@ import (
 	"net"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/ringtail-net/ringtail/gateway"
+	"github.com/ringtail-net/ringtail/internal/base/throttle"
 )
 
 // A Proxy has the listeners that New has opened. All methods are safe for concurrent use.
@@ -21,6 +23,8 @@ type Proxy struct {
 	dialCtx  context.Context
 	stopDial context.CancelFunc
 	failed   chan error // holds the first failure of a listener
+
+	noPlace, acceptFailed throttle.Counter // limit the warnings
 
 	stopping chan struct{}  // closed by stop
 	running  sync.WaitGroup // every goroutine
@@ -90,7 +94,7 @@ func (p *Proxy) openRoute(kind string, r Route, from, to Network) error {
 		}
 		c.listen = pc.LocalAddr().String()
 		f := &gateway.Forwarder{
-			Target: r.Target, Dial: to.DialContext, Timeout: p.cfg.Timeout, Idle: p.cfg.Idle,
+			Target: r.Target, Dial: to.DialContext, Timeout: p.cfg.Timeout, Idle: p.cfg.Idle, Logger: p.cfg.Logger,
 			MaxConversations: math.MaxInt, // the places limit them
 			Admit:            func(client net.Addr) (func(error), bool) { return p.admit(c, client) },
 		}
@@ -108,9 +112,18 @@ func (p *Proxy) openRoute(kind string, r Route, from, to Network) error {
 	return nil
 }
 
+// warnNoPlace logs the error of a target that got no place, at most once a minute.
+func (p *Proxy) warnNoPlace(err error) {
+	if count := p.noPlace.Add(time.Now(), 1); count > 0 {
+		p.cfg.Logger.Warn("connections or datagrams were held back at the proxy's limit: raise --max-flows (RINGTAIL_MAX_FLOWS)",
+			"count", count, "err", err)
+	}
+}
+
 // admit gives a UDP conversation a place, and counts it.
 func (p *Proxy) admit(c *counters, client net.Addr) (done func(error), ok bool) {
 	if err := p.places.tryTake(c.holder()); err != nil {
+		p.warnNoPlace(err)
 		p.cfg.Logger.Debug("datagram dropped", "kind", c.kind, "client", client, "err", err)
 		return nil, false
 	}

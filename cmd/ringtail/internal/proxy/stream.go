@@ -27,7 +27,9 @@ func (p *Proxy) accept(ln net.Listener, count *counters, serve func(*stream) err
 	for {
 		conn, err := ln.Accept()
 		if isTemporary(err) {
-			p.cfg.Logger.Warn("a connection could not be accepted", "at", count.listen, "err", err)
+			if failures := p.acceptFailed.Add(time.Now(), 1); failures > 0 {
+				p.cfg.Logger.Warn("a connection could not be accepted", "at", count.listen, "count", failures, "err", err)
+			}
 			select {
 			case <-time.After(100 * time.Millisecond):
 			case <-p.stopping:
@@ -39,6 +41,7 @@ func (p *Proxy) accept(ln net.Listener, count *counters, serve func(*stream) err
 		}
 		s := &stream{p: p, count: count, client: conn, holder: count.holder()}
 		if err := p.places.tryTake(s.holder); err != nil {
+			p.warnNoPlace(err)
 			p.cfg.Logger.Debug("connection waits", "kind", count.kind, "client", conn.RemoteAddr(), "err", err)
 			if !p.places.take(s.holder) {
 				s.reset()
@@ -140,6 +143,7 @@ func (s *stream) forward(to Network, r Route) (err error) {
 // moveTo gives the place of a SOCKS client to its target.
 func (s *stream) moveTo(holder string) error {
 	if err := s.p.places.move(s.holder, holder); err != nil {
+		s.p.warnNoPlace(err)
 		return err
 	}
 	s.holder = holder
