@@ -243,7 +243,7 @@ func (o *opening) startReceiving() error {
 // the last step, so abandon never has to close the watch.
 func (o *opening) watchNetwork() (err error) {
 	if o.Config.sharesAddr {
-		o.network, err = netwatch.WatchNetwork(o.index)
+		o.network, err = netwatch.WatchNetwork(o.index, false)
 	}
 	return err
 }

@@ -53,20 +53,20 @@ func isUnicast(a netip.Addr) bool { return a.IsGlobalUnicast() || a.IsLinkLocalU
 type kernelNeighbour struct {
 	sharedaddr.Neighbour
 	index     int
-	permanent bool // the entry is permanent, and has a unicast MAC address
+	state     uint16 // such as NUD_STALE
+	permanent bool   // the entry is permanent, and has a unicast MAC address
 }
 
 // parseNeighbour parses a struct ndmsg with its attributes.
 func parseNeighbour(m []byte) (kernelNeighbour, bool) {
-	n := kernelNeighbour{index: int(uint32Of(m[4:]))}
-	state := native.Uint16(m[8:])
+	n := kernelNeighbour{index: int(uint32Of(m[4:])), state: native.Uint16(m[8:])}
 	for kind, value := range attributes(m[unix.SizeofNdMsg:]) {
 		switch {
 		case kind == unix.NDA_DST:
 			n.Addr = addrOf(value)
 		case kind == unix.NDA_LLADDR && len(value) == len(n.MAC):
 			n.MAC = hal.MAC(value)
-			n.permanent = state&unix.NUD_PERMANENT != 0 && !n.MAC.IsMulticast()
+			n.permanent = n.state&unix.NUD_PERMANENT != 0 && !n.MAC.IsMulticast()
 		}
 	}
 	_, isIP := unspecifiedOf(m[0]) // the entries of bridges have the same message type

@@ -40,12 +40,12 @@ func (m machine) ip(commands string) {
 }
 
 // watch returns a watch for eth0.
-func (m machine) watch() (w *NetworkWatch) {
+func (m machine) watch(checksSources bool) (w *NetworkWatch) {
 	m.t.Helper()
 	err := m.ns.Do(func() error {
 		eth0, err := net.InterfaceByName("eth0")
 		if err == nil {
-			w, err = WatchNetwork(eth0.Index)
+			w, err = WatchNetwork(eth0.Index, checksSources)
 		}
 		return err
 	})
@@ -80,7 +80,6 @@ func describeRoute(n *sharedaddr.Network, to netip.Addr) string {
 // TestNetworkRoutes checks the host's route to some addresses. It also compares Carries with the
 // kernel's own choice of an interface.
 func TestNetworkRoutes(t *testing.T) {
-	const subnets = "addr add 10.0.0.2/24 dev eth0\naddr add 10.1.0.2/24 dev eth1\naddr add fd00::2/64 dev eth0 nodad\n"
 	for _, test := range []struct {
 		name, sysctl, setup string
 		routes              map[string]string
@@ -136,7 +135,7 @@ func TestNetworkRoutes(t *testing.T) {
 			}
 			m.ip(test.setup)
 			m.ns.WaitForIPv6()
-			n := m.watch().current.Load()
+			n := m.watch(false).current.Load()
 			if len(n.Problems) != test.problems {
 				t.Errorf("problems: %q, want %d", n.Problems, test.problems)
 			}
@@ -172,7 +171,7 @@ func TestNetworkAddrsAndNeighbours(t *testing.T) {
 		neigh add 10.0.0.1 lladdr 02:00:00:00:00:01 dev eth0 nud permanent
 		neigh add 10.0.0.3 lladdr 02:00:00:00:00:03 dev eth0 nud stale
 		neigh add 10.1.0.1 lladdr 02:00:00:00:00:04 dev eth1 nud permanent`)
-	n := m.watch().current.Load()
+	n := m.watch(false).current.Load()
 	got := fmt.Sprint(n.Addrs, n.Deprecated, n.Neighbours, n.Routes[0].Src)
 	const want = "[10.0.0.2/24 10.0.5.2/32 fd00::2/64 192.0.2.1/32] [fd00::2 192.0.2.1] [{10.0.0.1 02:00:00:00:00:01}] 10.0.0.2"
 	if got != want {
@@ -182,7 +181,7 @@ func TestNetworkAddrsAndNeighbours(t *testing.T) {
 
 func TestNetworkWatch(t *testing.T) {
 	m := newMachine(t)
-	w := m.watch()
+	w := m.watch(false)
 	var latest atomic.Pointer[sharedaddr.Network]
 	var calls, stoppedCalls atomic.Int32
 	w.Follow(func(n *sharedaddr.Network) {

@@ -21,6 +21,7 @@ import (
 type NetworkWatch struct {
 	index         int
 	dumper        *dumper
+	routes        *routes
 	notifications *Subscription
 	changed       chan struct{} // holds a token if a notification has arrived since the last read
 	closed        chan struct{}
@@ -50,10 +51,11 @@ const (
 )
 
 // WatchNetwork reads the configuration for the interface with an index, in the namespace of the
-// calling thread, and follows it until Close.
-func WatchNetwork(index int) (*NetworkWatch, error) {
+// calling thread, and follows it until Close. checksSources is for a [sharedaddr.Bypass]: Routes
+// then also refuses the clients whose packets the kernel's routing would drop on arrival.
+func WatchNetwork(index int, checksSources bool) (*NetworkWatch, error) {
 	notifications, err := Subscribe(
-		unix.RTNLGRP_LINK, unix.RTNLGRP_NEIGH, unix.RTNLGRP_NEXTHOP,
+		unix.RTNLGRP_LINK, unix.RTNLGRP_NEIGH, unix.RTNLGRP_NEXTHOP, unix.RTNLGRP_IPV4_NETCONF,
 		unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV4_RULE,
 		unix.RTNLGRP_IPV6_IFADDR, unix.RTNLGRP_IPV6_ROUTE, unix.RTNLGRP_IPV6_RULE,
 	)
@@ -65,7 +67,14 @@ func WatchNetwork(index int) (*NetworkWatch, error) {
 		notifications.Close()
 		return nil, fmt.Errorf("netlink: %w", err)
 	}
+	routes, err := newRoutes(index, checksSources)
+	if err != nil {
+		notifications.Close()
+		d.close()
+		return nil, fmt.Errorf("netlink: %w", err)
+	}
 	w := &NetworkWatch{
+		routes:        routes,
 		index:         index,
 		dumper:        d,
 		notifications: notifications,
@@ -80,8 +89,12 @@ func WatchNetwork(index int) (*NetworkWatch, error) {
 	w.current.Store(network)
 	notifications.Start(w.notified, w.requestRead)
 	w.refresher.Go(w.refresh)
+	w.refresher.Go(func() { routes.renew(w.closed) })
 	return w, nil
 }
+
+// Routes implements [sharedaddr.Device].
+func (w *NetworkWatch) Routes() sharedaddr.Routes { return w.routes }
 
 // Follow implements [sharedaddr.Device].
 func (w *NetworkWatch) Follow(changed func(*sharedaddr.Network)) (stop func()) {
@@ -110,6 +123,7 @@ func (w *NetworkWatch) Close() {
 		w.notifications.Close()
 		w.refresher.Wait()
 		w.dumper.close()
+		w.routes.close()
 	})
 }
 
@@ -121,6 +135,7 @@ func (w *NetworkWatch) notified(m syscall.NetlinkMessage) {
 
 // requestRead makes refresh read the configuration again. It does not block.
 func (w *NetworkWatch) requestRead() {
+	w.routes.invalidate()
 	select {
 	case w.changed <- struct{}{}:
 	default:
@@ -139,6 +154,7 @@ func (w *NetworkWatch) matters(m syscall.NetlinkMessage) bool {
 	if !ok || n.index != w.index {
 		return false
 	}
+	w.routes.neighbourChanged(n)
 	isSame := func(known sharedaddr.Neighbour) bool { return known.Addr == n.Addr }
 	return n.permanent || slices.ContainsFunc(w.current.Load().Neighbours, isSame)
 }

@@ -42,6 +42,9 @@ type Device interface {
 	// closed. A device may have several followers. stop and the device's Close wait for a running
 	// call, so changed must not call them, or wait for a goroutine that may call them.
 	Follow(changed func(*Network)) (stop func())
+
+	// Routes returns the kernel's routing of the interface's clients. All calls return the same value.
+	Routes() Routes
 }
 
 // A Port is a port of TCP or UDP on one of the kernel's addresses.

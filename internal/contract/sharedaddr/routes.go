@@ -7,8 +7,11 @@ import (
 
 // A Client is a peer of one of the host's ports. Its addresses have no zones, and IPv4 addresses are
 // not mapped to IPv6. The peer's port is no part of it, so that a peer's connections share one route.
+//
+// The port has the address that the peer uses. Only for a datagram whose source address the kernel
+// would choose does it have the unspecified address of the peer's family.
 type Client struct {
-	Port Port // with the address that the peer uses, and so never a wildcard
+	Port Port
 	Peer netip.Addr
 }
 
@@ -29,6 +32,7 @@ const (
 type Path struct {
 	Way    Way
 	Via    netip.Addr // with ByHost: the gateway, or the zero Addr if the client is on the link
+	Src    netip.Addr // with ByHost: the kernel's choice, if the port's address is unspecified
 	MTU    int        // with ByHost: in bytes, or zero if the route has none of its own
 	Reason string     // with Refused and ByKernel: a clause for the log, such as "the route back leaves by eth1"
 
@@ -45,6 +49,10 @@ var ErrBusy = errors.New("too many questions about routes")
 type Routes interface {
 	// Known returns the last answer about a client. It neither waits for the kernel nor allocates.
 	Known(Client) (_ Path, ok bool)
+
+	// Use is Known for a client to which packets are being sent. If there is no answer, or if the answer
+	// is stale or soon will be, Use also has the kernel asked in the background.
+	Use(Client) (_ Path, ok bool)
 
 	// Find returns a path that is not stale. It asks the kernel if it has to, which may block, so a
 	// core must not call it. The error is ErrBusy, or an error of netlink.
