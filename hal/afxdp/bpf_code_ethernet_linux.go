@@ -44,6 +44,9 @@ func (c *assembler) classifyARP() {
 	if c.kind == byListener {
 		c.half(asm.R1, header+6)
 		c.emit(asm.JEq.Imm(asm.R1, be16(arpReply), labelBoth))
+		c.word(asm.R1, header+24)
+		c.lookupIPv4(asm.R1)
+		c.emit(asm.JNE.Imm(asm.R0, 0, labelBoth))
 		for i := int16(0); i < 4; i += 2 { // in halves, because the sender's address is not aligned
 			c.half(asm.R1, header+14+i)
 			c.half(asm.R2, header+24+i)
@@ -81,17 +84,54 @@ func (c *assembler) classifyPort(label string, storeWildcard func()) {
 		asm.StoreImm(asm.RFP, atPort+1, 0, asm.Byte),
 	)
 	if c.kind == byListener {
-		c.emit(asm.JNE.Imm(asm.R9, int32(forUs|byPort), labelKernel))
 		c.lookup(c.maps.ports, atPort)
-		c.emit(asm.JNE.Imm(asm.R0, 0, labelUs))
+		c.emit(asm.JNE.Imm(asm.R0, 0, labelListener))
 	}
 	storeWildcard()
 	c.lookup(c.maps.ports, atPort)
+	c.emit(asm.JEq.Imm(asm.R0, 0, labelKernel))
+	if c.kind == byListener {
+		c.emit(asm.Ja.Label(labelListener))
+		return
+	}
 	c.emit(
-		asm.JEq.Imm(asm.R0, 0, labelKernel),
 		asm.JEq.Imm(asm.R9, int32(forUs|byPort), labelUs),
 		asm.Ja.Label(labelBoth),
 	)
+}
+
+const labelListener = "listener"
+
+// classifyListener emits tables.classifyListener. The verdict is in R9, and the stack has the
+// values at atProto, atSource and atIsFragment.
+func (c *assembler) classifyListener() {
+	c.label(labelListener)
+	c.emit(
+		asm.JNE.Imm(asm.R9, int32(forUs|byPort), labelKernel),
+		restore(asm.R1, atProto),
+		asm.JEq.Imm(asm.R1, protoTCP, "listener-tcp"),
+		asm.JNE.Imm(asm.R1, protoUDP, labelKernel),
+		restore(asm.R1, atIsFragment),
+		asm.JEq.Imm(asm.R1, 0, labelEither),
+		asm.Ja.Label(labelKernel),
+	)
+	c.label("listener-tcp")
+	c.lookup(c.maps.kernelPeers, atSource)
+	c.emit(
+		asm.JNE.Imm(asm.R0, 0, labelKernel),
+		restore(asm.R1, atIsFragment),
+		asm.JEq.Imm(asm.R1, 0, labelUs),
+		asm.Ja.Label(labelBoth),
+	)
+}
+
+// classifyLaterFragment emits tables.classifyLaterFragment, for a verdict that depends on the port.
+func (c *assembler) classifyLaterFragment() {
+	if c.kind == byListener {
+		c.emit(asm.Ja.Label(labelListener))
+		return
+	}
+	c.emit(asm.Ja.Label(labelBoth))
 }
 
 func (c *assembler) classifyICMP(label string, shared []uint8) {

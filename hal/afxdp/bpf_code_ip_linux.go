@@ -32,13 +32,16 @@ func (c *assembler) classifyIPv4() {
 		asm.Mov.Reg(asm.R9, asm.R0),
 	)
 
-	c.half(asm.R1, ip+6)
-	c.emit(
-		asm.And.Imm(asm.R1, be16(0x1fff)),
-		asm.JNE.Imm(asm.R1, 0, "ipv4-later"),
-	)
+	if c.kind == byListener {
+		c.saveIPv4Origin()
+	}
 	c.byte(asm.R1, ip+9)
-	c.emit(save(atProto, asm.R1))
+	c.half(asm.R2, ip+6)
+	c.emit(
+		save(atProto, asm.R1),
+		asm.And.Imm(asm.R2, be16(fragmentOffset)),
+		asm.JNE.Imm(asm.R2, 0, "ipv4-later"),
+	)
 	c.byte(asm.R2, ip)
 	c.emit(
 		asm.And.Imm(asm.R2, 0x0f),
@@ -65,11 +68,25 @@ func (c *assembler) classifyIPv4() {
 	c.emit(asm.Ja.Label(labelKernel))
 	c.label("ipv4-later")
 	c.jumpUnlessByPort("ipv4-all")
-	c.emit(asm.Ja.Label(labelBoth))
+	c.classifyLaterFragment()
 	c.label("ipv4-all")
 	c.emit(
 		asm.JEq.Imm(asm.R9, int32(forBoth), labelBoth),
 		asm.Ja.Label(labelKernel),
+	)
+}
+
+// saveIPv4Origin writes atSource and atIsFragment from the IPv4 header.
+func (c *assembler) saveIPv4Origin() {
+	const ip = hal.EthernetHeaderLen
+	c.clear(atSource, len(hostKey{}))
+	c.word(asm.R1, ip+12)
+	c.half(asm.R2, ip+6)
+	c.emit(
+		asm.StoreImm(asm.RFP, atSource+10, 0xffff, asm.Half),
+		asm.StoreMem(asm.RFP, atSource+12, asm.R1, asm.Word),
+		asm.And.Imm(asm.R2, be16(moreFragments|fragmentOffset)),
+		save(atIsFragment, asm.R2),
 	)
 }
 
@@ -106,10 +123,7 @@ func (c *assembler) classifyIPv6() {
 		asm.And.Imm(asm.R1, 0xf0),
 		asm.JNE.Imm(asm.R1, 0x60, labelKernel),
 	)
-	for i := int16(12); i >= 0; i -= 4 {
-		c.word(asm.R1, ip+24+i)
-		c.emit(asm.StoreMem(asm.RFP, atKey+i, asm.R1, asm.Word))
-	}
+	c.copyIPv6Addr(atKey, ip+24)
 	c.lookup(c.maps.hosts, atKey)
 	c.emit(
 		asm.JEq.Imm(asm.R0, int32(forUs), labelUs),
@@ -117,12 +131,28 @@ func (c *assembler) classifyIPv6() {
 		asm.JEq.Imm(asm.R0, 0, labelKernel),
 		asm.Mov.Reg(asm.R9, asm.R0),
 	)
+	if c.kind == byListener {
+		c.copyIPv6Addr(atSource, ip+8)
+		c.clear(atIsFragment, 8)
+	}
 	c.byte(asm.R1, ip+6)
 	c.setCursor(ip + 40)
 	for i := range maxExtensions + 1 {
 		c.nextHeader(fmt.Sprintf("ipv6-%d", i))
 	}
 	c.emit(asm.Ja.Label(labelKernel))
+	c.label("ipv6-later")
+	c.byte(asm.R1, 0)
+	c.emit(save(atProto, asm.R1))
+	c.classifyLaterFragment()
+}
+
+// copyIPv6Addr copies an address from the readable bytes to the stack.
+func (c *assembler) copyIPv6Addr(to, from int16) {
+	for i := int16(12); i >= 0; i -= 4 {
+		c.word(asm.R1, from+i)
+		c.emit(asm.StoreMem(asm.RFP, to+i, asm.R1, asm.Word))
+	}
 }
 
 // nextHeader examines the header at the cursor, whose type is in R1. A transport header ends
@@ -146,9 +176,10 @@ func (c *assembler) nextHeader(name string) {
 	c.label(name + "-fragment")
 	c.half(asm.R1, 2)
 	c.emit(
+		asm.Mov.Imm(asm.R2, 8), // the header's length
+		save(atIsFragment, asm.R2),
 		asm.And.Imm(asm.R1, be16(0xfff8)),
-		asm.JNE.Imm(asm.R1, 0, labelBoth),
-		asm.Mov.Imm(asm.R2, 8),
+		asm.JNE.Imm(asm.R1, 0, "ipv6-later"),
 		asm.Ja.Label(name+"-next"),
 	)
 	c.label(name + "-extension")

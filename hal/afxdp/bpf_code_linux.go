@@ -58,13 +58,13 @@ type hook interface {
 	// context, offset, buffer and length.
 	loader() asm.BuiltinFunc
 
-	// end emits the labels ours, both and kernels.
+	// end emits the labels that carry out a verdict.
 	end(*assembler)
 }
 
 // bpfMaps are the tables that the program looks up.
 type bpfMaps struct {
-	hosts, ports, sockets *ebpf.Map
+	hosts, ports, kernelPeers, sockets *ebpf.Map
 }
 
 // Offsets from the end of the stack, which has slots of 8 bytes.
@@ -82,11 +82,16 @@ const (
 	atTag    = -112           // the removed priority tag; 0: none
 	atOldTag = atTag - 8      // the tag before it is removed
 	atMACs   = atOldTag - 3*8 // the MAC addresses of a frame whose start moves, as three words
+
+	// Only byListener reads these two.
+	atSource     = atMACs - 16  // the source address, as a hostKey
+	atIsFragment = atSource - 8 // 0 unless the packet is a fragment
 )
 
 // The labels that carry out a verdict.
 const (
 	labelUs     = "ours"
+	labelEither = "either"
 	labelBoth   = "both"
 	labelKernel = "kernels"
 )
@@ -114,6 +119,9 @@ func assemble(k kind, m bpfMaps, h hook) asm.Instructions {
 		c.classifyIPv6()
 		c.classifyPort("ipv4-port", c.storeIPv4Wildcard)
 		c.classifyPort("ipv6-port", c.storeIPv6Wildcard)
+		if k == byListener {
+			c.classifyListener()
+		}
 		c.classifyICMP("icmpv4", icmp4Shared)
 		c.classifyICMP("icmpv6", k.icmp6Shared())
 	}

@@ -21,7 +21,7 @@ func (verdictHook) end(c *assembler) {
 	for _, e := range []struct {
 		label string
 		verdict
-	}{{labelUs, forUs}, {labelBoth, forBoth}, {labelKernel, forKernel}} {
+	}{{labelUs, forUs}, {labelEither, forEither}, {labelBoth, forBoth}, {labelKernel, forKernel}} {
 		if c.isTarget(e.label) || e.label == labelUs {
 			c.label(e.label)
 			c.emit(asm.Mov.Imm(asm.R0, int32(e.verdict)), asm.Return())
@@ -195,7 +195,7 @@ func TestStoresSuitOldVerifiers(t *testing.T) {
 }
 
 // headerValues are values that have a meaning somewhere in a header.
-var headerValues = []byte{0, 1, 2, 3, 4, 5, 6, 8, 17, 0x20, 0x3f, 43, 44, 0x45, 0x4f, 53, 58, 60, 0x60, 68, 80, 0x86, 130, 134, 136, 0xff}
+var headerValues = []byte{0, 1, 2, 3, 4, 5, 6, 8, 17, 0x20, 0x3f, 43, 44, 0x45, 0x4f, 53, 58, 60, 0x60, 68, 80, 0x86, 130, 134, 135, 136, 0xff}
 
 // mutate changes some bytes of a frame, and its length. The result is at least an Ethernet
 // header long, because the kernel runs no program on less.

@@ -105,8 +105,11 @@ func (xdpHook) checkBounds(c *assembler, n int32, short string) {
 func (xdpHook) loader() asm.BuiltinFunc { return asm.FnXdpLoadBytes }
 
 // end redirects our frames to the socket of the queue in which they arrived. If the queue has
-// no socket the frame passes, and the packet socket gives us a copy.
+// no socket the frame passes, and the packet socket gives us a copy unless the verdict is forEither.
 func (d xdpHook) end(c *assembler) {
+	if c.isTarget(labelEither) {
+		c.label(labelEither)
+	}
 	c.label(labelUs)
 	c.emit(
 		asm.LoadMem(asm.R2, asm.R6, 16, asm.Word), // xdp_md.rx_queue_index
@@ -156,6 +159,9 @@ func (socketHook) end(c *assembler) {
 	c.emit(asm.Ja.Label(labelBoth))
 	c.label(labelBoth)
 	c.emit(asm.Mov.Imm(asm.R0, -1), asm.Return()) // the whole frame
+	if c.isTarget(labelEither) {
+		c.label(labelEither)
+	}
 	c.label(labelKernel)
 	c.emit(asm.Mov.Imm(asm.R0, 0), asm.Return())
 }

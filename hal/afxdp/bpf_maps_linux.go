@@ -6,6 +6,8 @@ import (
 
 	"github.com/cilium/ebpf"
 	"golang.org/x/sys/unix"
+
+	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
 )
 
 // The limits of the kernel's tables. A port on all addresses of both IP versions takes two entries.
@@ -25,8 +27,9 @@ func newMaps(queues int) (m bpfMaps, err error) {
 		return em
 	}
 	m.hosts = make("ringtail_hosts", ebpf.Hash, len(hostKey{}), 4, maxHosts, 0)
-	// During an update the table holds the old ports and the new ones.
+	// During an update these two tables hold the old entries and the new ones.
 	m.ports = make("ringtail_ports", ebpf.Hash, len(portKey{}), 4, 2*maxPorts, unix.BPF_F_NO_PREALLOC)
+	m.kernelPeers = make("ringtail_peers", ebpf.Hash, len(hostKey{}), 4, 2*sharedaddr.MaxKernelPeers, unix.BPF_F_NO_PREALLOC)
 	m.sockets = make("ringtail_queues", ebpf.XSKMap, 4, 4, queues, 0)
 	if err != nil {
 		err = errors.Join(err, m.close())
@@ -38,12 +41,11 @@ func newMaps(queues int) (m bpfMaps, err error) {
 // are added before old ones are removed, so in between the tables match too much, never too
 // little.
 func (m bpfMaps) update(was, is *tables) error {
-	for p := range is.ports {
-		if !was.ports[p] {
-			if err := m.ports.Put(p, uint32(1)); err != nil {
-				return tableError("ports", len(is.ports), maxPorts, err)
-			}
-		}
+	if err := addKeys(m.kernelPeers, was.kernelPeers, is.kernelPeers); err != nil {
+		return fmt.Errorf("the filter's table of peers: %w", err)
+	}
+	if err := addKeys(m.ports, was.ports, is.ports); err != nil {
+		return tableError("ports", len(is.ports), maxPorts, err)
 	}
 	for h, v := range is.hosts {
 		if was.hosts[h] != v {
@@ -52,18 +54,39 @@ func (m bpfMaps) update(was, is *tables) error {
 			}
 		}
 	}
-	for h := range was.hosts {
-		if _, stays := is.hosts[h]; !stays {
-			if err := m.hosts.Delete(h); err != nil && !errors.Is(err, ebpf.ErrKeyNotExist) {
-				return fmt.Errorf("the filter's table of addresses: %w", err)
-			}
+	if err := removeKeys(m.hosts, was.hosts, is.hosts); err != nil {
+		return fmt.Errorf("the filter's table of addresses: %w", err)
+	}
+	if err := removeKeys(m.ports, was.ports, is.ports); err != nil {
+		return fmt.Errorf("the filter's table of ports: %w", err)
+	}
+	if err := removeKeys(m.kernelPeers, was.kernelPeers, is.kernelPeers); err != nil {
+		return fmt.Errorf("the filter's table of peers: %w", err)
+	}
+	return nil
+}
+
+// addKeys adds the keys of is that was lacks to a table.
+func addKeys[K comparable](table *ebpf.Map, was, is map[K]bool) error {
+	for key := range is {
+		if was[key] {
+			continue
+		}
+		if err := table.Put(key, uint32(1)); err != nil {
+			return err
 		}
 	}
-	for p := range was.ports {
-		if !is.ports[p] {
-			if err := m.ports.Delete(p); err != nil && !errors.Is(err, ebpf.ErrKeyNotExist) {
-				return fmt.Errorf("the filter's table of ports: %w", err)
-			}
+	return nil
+}
+
+// removeKeys removes the keys of was that is lacks from a table.
+func removeKeys[K comparable, V any](table *ebpf.Map, was, is map[K]V) error {
+	for key := range was {
+		if _, stays := is[key]; stays {
+			continue
+		}
+		if err := table.Delete(key); err != nil && !errors.Is(err, ebpf.ErrKeyNotExist) {
+			return err
 		}
 	}
 	return nil
@@ -79,7 +102,7 @@ func tableError(what string, n, most int, err error) error {
 
 func (m bpfMaps) close() error {
 	var errs error
-	for _, em := range []*ebpf.Map{m.hosts, m.ports, m.sockets} {
+	for _, em := range []*ebpf.Map{m.hosts, m.ports, m.kernelPeers, m.sockets} {
 		if em != nil {
 			errs = errors.Join(errs, em.Close())
 		}

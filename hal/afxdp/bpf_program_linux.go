@@ -42,6 +42,7 @@ type program struct {
 	current  *tables          // the content of the kernel's tables
 	claims   netif.AddrClaims // against hosts that use the driver packet on this interface
 	reserved reservations     // the ports of a port filter
+	udpPorts map[portKey]bool // of AddUDPPort; the kernel's table has them beside those of current
 	closed   bool
 }
 
@@ -55,6 +56,7 @@ func attach(i *iface, c Config) (*program, error) {
 	}
 	p := &program{iface: i, filter: f, current: newTables(f.kind), claims: netif.NewAddrClaims(i.index)}
 	p.reserved = newReservations(i.index)
+	p.udpPorts = map[portKey]bool{}
 	steps := []func() error{
 		p.load,
 		func() error { p.packetSocket, err = openPacketSocket(i, p.socketFilter); return err },

@@ -15,6 +15,7 @@ const (
 	forKernel verdict = 0 // the kernel alone: the frame passes
 	forUs     verdict = 1 // we alone: the kernel's stack receives the frame only if its queue has no socket
 	forBoth   verdict = 2 // the kernel and we: the frame passes, and we receive a copy
+	forEither verdict = 3 // as forUs, but we receive no copy of a frame that reaches the kernel
 
 	// byPort is added to the verdict for an address that the kernel has too: the verdict holds
 	// for frames to our ports only.
@@ -99,7 +100,8 @@ func (t *tables) classifyMAC(frame []byte, typ uint16) verdict {
 // classifyARP: requests for our address and replies to us are for us. If the kernel has the
 // address too, the kernel answers. Other replies are for both: replies to an address probe have
 // the target 0.0.0.0 (RFC 5227), and unsolicited ones announce that an address has moved. With
-// byListener, announcements in the form of a request are for both too.
+// byListener, announcements and requests for our address are for both too, because they tell us
+// the sender's MAC address.
 func (t *tables) classifyARP(frame []byte) verdict {
 	const end = hal.EthernetHeaderLen + 28
 	if len(frame) < end {
@@ -112,7 +114,7 @@ func (t *tables) classifyARP(frame []byte) verdict {
 	isReply := binary.BigEndian.Uint16(p[6:]) == arpReply
 	sender, target := [4]byte(p[14:]), [4]byte(p[24:])
 	switch {
-	case t.kind == byListener && (isReply || sender == target):
+	case t.kind == byListener && (isReply || sender == target || t.hosts[ip4Key(target)] != forKernel):
 		return forBoth
 	case t.hosts[ip4Key(target)] == forUs:
 		return forUs
@@ -123,6 +125,20 @@ func (t *tables) classifyARP(frame []byte) verdict {
 }
 
 const arpReply = 2
+
+// The bits of the IPv4 header's field for fragments.
+const (
+	moreFragments  = 0x2000
+	fragmentOffset = 0x1fff
+)
+
+// An ipPacket holds the fields of the IP headers on which a verdict depends.
+type ipPacket struct {
+	from       hostKey
+	to         netip.Addr
+	proto      uint8
+	isFragment bool
+}
 
 func (t *tables) classifyIPv4(frame []byte) verdict {
 	const fixed = 20
@@ -141,8 +157,10 @@ func (t *tables) classifyIPv4(frame []byte) verdict {
 	if v == forUs {
 		return forUs // most frames end here
 	}
-	if binary.BigEndian.Uint16(p[6:])&0x1fff != 0 {
-		return v.laterFragment()
+	fragment := binary.BigEndian.Uint16(p[6:]) & (moreFragments | fragmentOffset)
+	packet := ipPacket{from: ip4Key([4]byte(p[12:])), to: netip.AddrFrom4(to), proto: p[9], isFragment: fragment != 0}
+	if fragment&fragmentOffset != 0 {
+		return t.classifyLaterFragment(v, packet)
 	}
 	header := int(p[0]&0xf) * 4
 	if header < fixed {
@@ -162,7 +180,7 @@ func (t *tables) classifyIPv4(frame []byte) verdict {
 	}
 	switch p[9] {
 	case protoTCP, protoUDP:
-		return t.classifyPort(v, netip.AddrFrom4(to), netip.IPv4Unspecified(), p[9], l4)
+		return t.classifyPort(v, packet, netip.IPv4Unspecified(), l4)
 	case protoICMP:
 		return classifyICMP(icmp4Shared, l4)
 	case protoIGMP:
@@ -188,11 +206,12 @@ func (t *tables) classifyIPv6(frame []byte) verdict {
 	if v&byPort == 0 {
 		return v
 	}
-	next, rest := p[6], p[fixed:]
+	packet := ipPacket{from: hostKey(p[8:]), to: netip.AddrFrom16([16]byte(p[24:])), proto: p[6]}
+	rest := p[fixed:]
 	for range maxExtensions + 1 {
-		switch next {
+		switch packet.proto {
 		case protoTCP, protoUDP:
-			return t.classifyPort(v, netip.AddrFrom16([16]byte(p[24:])), netip.IPv6Unspecified(), next, rest)
+			return t.classifyPort(v, packet, netip.IPv6Unspecified(), rest)
 		case protoICMPv6:
 			return classifyICMP(t.kind.icmp6Shared(), rest)
 		}
@@ -200,10 +219,12 @@ func (t *tables) classifyIPv6(frame []byte) verdict {
 		if len(rest) < size {
 			return forKernel
 		}
-		switch next {
+		switch packet.proto {
 		case extFragment:
+			packet.isFragment = true
 			if binary.BigEndian.Uint16(rest[2:])&0xfff8 != 0 {
-				return forBoth
+				packet.proto = rest[0]
+				return t.classifyLaterFragment(v, packet)
 			}
 		case extHopByHop, extRouting, extDestination:
 			size += int(rest[1]) * 8
@@ -213,32 +234,53 @@ func (t *tables) classifyIPv6(frame []byte) verdict {
 		if len(rest) < size {
 			return forKernel
 		}
-		next, rest = rest[0], rest[size:]
+		packet.proto, rest = rest[0], rest[size:]
 	}
 	return forKernel
 }
 
-// laterFragment returns the verdict on later fragments of a datagram, which have no ports. If
-// the verdict depends on the port, the receiver of the first fragment is unknown, so both get
-// them.
-func (v verdict) laterFragment() verdict {
-	if v&byPort != 0 {
-		return forBoth
+// classifyLaterFragment: later fragments of a datagram have no ports. If the verdict v depends on
+// the port, the receiver of the first fragment is unknown, so both get them.
+func (t *tables) classifyLaterFragment(v verdict, p ipPacket) verdict {
+	switch {
+	case v&byPort == 0:
+		return v
+	case t.kind == byListener:
+		return t.classifyListener(v, p)
 	}
-	return v
+	return forBoth
 }
 
-// classifyPort: the kernel has the address too, and only some of its ports are ours. With
-// byListener, multicast packets stay with the kernel.
-func (t *tables) classifyPort(v verdict, to, wildcard netip.Addr, proto uint8, l4 []byte) verdict {
-	if len(l4) < 4 || t.kind == byListener && v != forUs|byPort {
+// classifyPort: the kernel has the address too, and only some of its ports are ours.
+func (t *tables) classifyPort(v verdict, p ipPacket, wildcard netip.Addr, l4 []byte) verdict {
+	if len(l4) < 4 {
 		return forKernel
 	}
-	port := hal.Port{Proto: proto, Number: binary.BigEndian.Uint16(l4[2:])}
-	if !t.ports[newPortKey(port, to)] && !t.ports[newPortKey(port, wildcard)] {
+	port := hal.Port{Proto: p.proto, Number: binary.BigEndian.Uint16(l4[2:])}
+	switch {
+	case !t.ports[newPortKey(port, p.to)] && !t.ports[newPortKey(port, wildcard)]:
 		return forKernel
+	case t.kind == byListener:
+		return t.classifyListener(v, p)
 	}
 	return v &^ byPort
+}
+
+// classifyListener decides on a packet that may be for one of our ports, with byListener. The kernel
+// keeps multicast packets and all fragments. It passes a reassembled UDP datagram to the program's
+// socket. It cannot do that for our TCP connections, so we receive copies of TCP's fragments.
+func (t *tables) classifyListener(v verdict, p ipPacket) verdict {
+	switch {
+	case v != forUs|byPort:
+		return forKernel
+	case p.proto == protoUDP && !p.isFragment:
+		return forEither
+	case p.proto != protoTCP || t.kernelPeers[p.from]:
+		return forKernel
+	case p.isFragment:
+		return forBoth
+	}
+	return forUs
 }
 
 // classifyICMP: messages of the types in shared, errors and neighbour messages, are for both.
@@ -276,11 +318,11 @@ const (
 var icmp4Shared = []uint8{3, 11, 12}
 
 // icmp6Shared returns the ICMPv6 types that both receive: the four errors and neighbour
-// advertisements. A host that configures itself also needs multicast listener queries, router
-// advertisements and redirects.
+// advertisements. With byListener, solicitations tell us the sender's MAC address. A host that
+// configures itself needs multicast listener queries, router advertisements and redirects.
 func (k kind) icmp6Shared() []uint8 {
 	if k == byListener {
-		return []uint8{1, 2, 3, 4, 136}
+		return []uint8{1, 2, 3, 4, 136, 135}
 	}
 	return []uint8{1, 2, 3, 4, 136, 130, 134, 137}
 }

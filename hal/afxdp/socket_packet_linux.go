@@ -32,7 +32,8 @@ const maxCopy = devqueue.GSOMax + 40
 // socket. So broadcasts and multicasts cost as much as on a packet socket.
 //
 // The socket also receives our own frames if they miss the XDP program or arrive in a queue without
-// a socket. These may be GSO packets, which rx segments, because the device announces none.
+// a socket, except for those with the verdict forEither. These frames may be GSO packets, which rx
+// segments, because the device announces none.
 //
 // The socket has a second use. While it is open, the card receives frames to the link addresses
 // in memberships. Most of these are groups that the kernel has not joined.

@@ -146,7 +146,7 @@ func testUDP(t *testing.T, p pod) {
 			if string(buf[:n]) != "reply" {
 				t.Errorf("%v: the reply is %q", c, buf[:n])
 			}
-			if byHost := host.Counters().UDP.Out > sent; byHost != c.byHost {
+			if byHost := host.Counters().UDP.Out > sent; byHost != (c.byHost && strings.HasPrefix(p.config.HAL, "afxdp:")) {
 				t.Errorf("%v: the host has sent the reply: %v", c, byHost)
 			}
 		}

@@ -31,7 +31,7 @@ type Device interface {
 	// KernelInterface returns the index of the interface whose addresses the device shares.
 	KernelInterface() int
 
-	// SetPorts replaces the ports whose packets the device receives, and does not keep the slice. The
+	// SetPorts replaces the TCP ports whose packets the device receives, and does not keep the slice. The
 	// caller must have reserved the ports in the kernel. After an error the old ports still apply.
 	// A port applies only to addresses that hal.SetLocal has named, before or after this call. The
 	// error wraps ENOSPC if the device has no room for so many ports.
@@ -77,6 +77,13 @@ type Bypass interface {
 	// SetKernelPeers replaces the peers whose TCP segments stay with the kernel, on all ports. It does
 	// not keep the slice. After an error the old peers still apply.
 	SetKernelPeers([]netip.Addr) error
+
+	// AddUDPPort makes the device take the datagrams for a port, and RemoveUDPPort ends that. The
+	// address and the errors are as for SetPorts, and the cost does not depend on the number of ports.
+	// A datagram reaches either the device or the kernel, and never both. The kernel receives
+	// fragments, and the datagrams that miss the device's filter.
+	AddUDPPort(netip.AddrPort) error
+	RemoveUDPPort(netip.AddrPort) error
 }
 
 // MaxKernelPeers is the largest number of peers that [Bypass.SetKernelPeers] has to accept.
