@@ -24,6 +24,8 @@ type flowEnv struct{ e *engine }
 
 func (v flowEnv) MayDefer() bool { return v.e.loop.MayDefer() }
 
+func (v flowEnv) Post(f func()) { v.e.loop.Delegate(loop.Task{Do: f}) }
+
 func (v flowEnv) ArrivesHere(id stack.TransportEndpointID, nic tcpip.NICID) bool {
 	return v.e.steer.ArrivesHere(id, nic)
 }

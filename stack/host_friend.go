@@ -76,7 +76,6 @@ func partsOf(transport direct.APITransport) (p direct.Parts) {
 	default:
 		return p
 	}
-	p.HasConns = h.hasConns
 	p.Transport = &h.own.loop
 	p.Leaders = h.own.loop.Leaders()
 	return p

@@ -250,7 +250,7 @@ func (e *engine) hostHasRoom() bool {
 // dialed.
 func (e *engine) openConns() int {
 	p := &e.peers
-	open := int(p.counts.Requests.Load()+p.flows.Load()) - p.timeWaits.Total()
+	open := int(p.counts.Outside.Load()+p.flows.Load()) - p.timeWaits.Total()
 	if !e.mode.ownTCP { // gVisor counts its connections for each stack
 		for _, c := range e.all {
 			open += int(c.st.Stats().TCP.CurrentConnected.Value())

@@ -18,6 +18,9 @@ type TCPStats struct {
 	Retransmits    uint64 `json:"retransmits"`
 	FastRecoveries uint64 `json:"fast_recoveries"`
 	Timeouts       uint64 `json:"timeouts"`
+	// KernelOpens counts the connections of remote clients that the kernel has accepted for the listeners of
+	// a host on the kernel's addresses. PassiveOpens counts those that the host has accepted.
+	KernelOpens uint64 `json:"kernel_opens"`
 	// TailProbes counts tail loss probes (RFC 8985), and Undone counts loss recoveries that turned
 	// out to be spurious.
 	TailProbes uint64 `json:"tail_probes"`

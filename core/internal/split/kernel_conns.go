@@ -12,9 +12,9 @@ import (
 )
 
 // With SO_REUSEADDR, the kernel lets a socket listen on a port while an earlier server still has
-// connections on it. The host must not take such a port, because it would reset those connections.
+// connections on it. A Bypass must not take such a port, because it would take their packets too.
 
-var errKernelConns = fmt.Errorf("another program still has connections on this port, which the host would reset: %w", syscall.EADDRINUSE)
+var errKernelConns = fmt.Errorf("another program still has connections on this port, whose packets the device would take: %w", syscall.EADDRINUSE)
 
 // isUnused reports whether no socket of the kernel has an address, not even one in TIME-WAIT. This
 // test is much cheaper than listing the kernel's connections.
@@ -42,7 +42,7 @@ func (t *portTable) checkKernelConns(at scope) error {
 	defer table.Close()
 	for s := range table.Sockets() {
 		isOpen := s.Inode != 0
-		isOnPort := s.Local.Port() == at.addr.Port() && at.covers(s.Local.Addr())
+		isOnPort := s.Local.Port() == at.addr.Port() && at.Covers(s.Local.Addr())
 		if isOpen && isOnPort && t.hostSends(s.Local.Addr(), s.Remote.Addr()) {
 			return errKernelConns
 		}

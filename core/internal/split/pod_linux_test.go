@@ -100,6 +100,9 @@ func (p pod) open(t *testing.T) *ringtail.Host {
 	return host
 }
 
+// isBypass reports whether the device takes its packets away from the kernel.
+func (p pod) isBypass() bool { return strings.HasPrefix(p.config.HAL, "afxdp:") }
+
 // A namespace is the file of a network namespace.
 type namespace string
 

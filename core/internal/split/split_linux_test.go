@@ -114,8 +114,8 @@ func testTCP(t *testing.T, p pod) {
 		t.Errorf("the kernel's resets went from %s to %s", resets, now)
 	}
 	check(t, host.Close())
-	if !strings.Contains(log.String(), "firewall") || !strings.Contains(log.String(), "tcp [::]:80") {
-		t.Errorf("the log does not warn of the port:\n%s", &log)
+	if warns := strings.Contains(log.String(), "firewall") && strings.Contains(log.String(), "tcp [::]:80"); warns != p.isBypass() {
+		t.Errorf("the log warns of the port: %v\n%s", warns, &log)
 	}
 }
 
@@ -203,10 +203,16 @@ func testDrainingKernelServer(t *testing.T, p pod) {
 		remoteServer := accept(t, old)
 		check(t, old.Close())
 
-		if _, err := host.Net().Listen("tcp", ":90"); !errors.Is(err, syscall.EADDRINUSE) {
+		early, err := host.Net().Listen("tcp", ":90")
+		if p.isBypass() && !errors.Is(err, syscall.EADDRINUSE) {
 			t.Fatalf("%s: got %v, want EADDRINUSE", addr, err)
 		}
 		exchange(t, remote, remoteServer)
+		if !p.isBypass() { // the kernel still receives the packets of its connection
+			check(t, err)
+			exchange(t, remote, remoteServer)
+			check(t, early.Close())
+		}
 		check(t, errors.Join(remoteServer.Close(), remote.Close()))
 
 		ln := listen(t, host, ":90") // the host does not see the packets of the local connection

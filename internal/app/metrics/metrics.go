@@ -173,6 +173,7 @@ func (t *Text) protocols(h stack.Stats) {
 	}{
 		{"tcp_active_opens", "TCP connections opened by the host.", h.TCP.ActiveOpens},
 		{"tcp_passive_opens", "TCP connections opened by peers.", h.TCP.PassiveOpens},
+		{"tcp_kernel_opens", "TCP connections of remote peers that the kernel has accepted instead of the host.", h.TCP.KernelOpens},
 		{"tcp_failed_opens", "TCP connections that could not be opened.", h.TCP.FailedOpens},
 		{"tcp_resets", "TCP resets received.", h.TCP.Resets},
 		{"tcp_segments_in", "Valid TCP segments received.", h.TCP.SegmentsIn},

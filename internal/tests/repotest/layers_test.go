@@ -50,7 +50,7 @@ var bans = []ban{
 		why: "a program can use a device without the APIs",
 	},
 	{
-		from: []string{"kernel", "rdma/...", "core/internal/split", "httpclient", "internal/contract/...", "internal/plainnet"},
+		from: []string{"kernel", "rdma/...", "core/internal/*", "httpclient", "internal/contract/...", "internal/plainnet"},
 		to:   []string{"stack/...", "core", ""},
 		why:  "it works with ops or with the net API, so it must not depend on the userspace stack",
 	},

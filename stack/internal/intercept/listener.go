@@ -127,7 +127,7 @@ func (l *Listener) admit(peer netip.Addr) bool {
 	if !t.cfg.Admit(peer) {
 		return false
 	}
-	t.cfg.Peers.Requests.Add(1)
+	t.cfg.Peers.Outside.Add(1)
 	return true
 }
 
@@ -139,7 +139,7 @@ func (l *Listener) uncount(peer netip.Addr) {
 		return
 	}
 	t.cfg.Peers.Remove(limit.PeerOf(peer))
-	t.cfg.Peers.Requests.Add(-1)
+	t.cfg.Peers.Outside.Add(-1)
 }
 
 // Waiting returns the requests that no owner has taken, the oldest first. The caller must not

@@ -20,8 +20,9 @@ type Conns struct {
 
 // hostConns is the state that the Conns of a host share.
 type hostConns struct {
-	// Requests is how many of the connections are intercepted requests, which no TCP counts yet.
-	Requests atomic.Int64
+	// Outside is how many of the connections no TCP of the host counts: the intercepted requests, and the
+	// connections that the kernel carries for the host's listeners.
+	Outside atomic.Int64
 
 	total  atomic.Int64
 	seed   maphash.Seed // affects only how often the exact counts are needed

@@ -162,6 +162,16 @@ func (o *HalfOpen) peerMSS() int { return int(cmp.Or(o.peer.MSS, o.assumedMSS)) 
 // GotSYN reports whether the state is SYN-RECEIVED.
 func (o *HalfOpen) GotSYN() bool { return o.gotSYN }
 
+// WithdrawReset cancels the reset that is due as the response to an unacceptable ACK. It reports whether
+// there was one.
+func (o *HalfOpen) WithdrawReset() bool {
+	if o.due != RST {
+		return false
+	}
+	o.due = 0
+	return true
+}
+
 // IsPassive reports whether the peer has begun the handshake.
 func (o *HalfOpen) IsPassive() bool { return !o.dialed }
 

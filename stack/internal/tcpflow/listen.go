@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"syscall"
 
+	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/ilist"
@@ -47,9 +48,13 @@ func (ep *Endpoint) Listen(at stack.TransportEndpoint, backlog int, opener Opene
 // receiveListening processes a segment for a listener. The segment has arrived on interface nic.
 func (ep *Endpoint) receiveListening(key *bridge.FlowKey, nic tcpip.NICID, s *tcpconn.Segment) {
 	fs, l := ep.fs, ep.listener
+	if fs.askGate(key, nic, s) != sharedaddr.Admitted {
+		return
+	}
 	r, err := fs.routeOf(key, nic)
 	if err != nil {
 		fs.countReceived(s)
+		fs.reportStray(key, s)
 		if s.Flags&(tcpconn.SYN|tcpconn.ACK) == tcpconn.SYN {
 			fs.handshakes.Failed++
 		}
@@ -86,7 +91,7 @@ func (ep *Endpoint) receiveListening(key *bridge.FlowKey, nic tcpip.NICID, s *tc
 	case s.Flags&tcpconn.RST != 0:
 		fs.shared.Dropped++
 	}
-	o.send()
+	o.respond(s)
 	o.path.Route.Release()
 }
 

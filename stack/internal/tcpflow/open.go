@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/contract/optiontable"
+	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
 	"github.com/ringtail-net/ringtail/stack/internal/binding"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/congestion"
@@ -282,6 +283,13 @@ func (o *halfOpen) receive(s *tcpconn.Segment) {
 		o.ep.receiveListening(&o.key, o.nic, s)
 		return
 	}
+	switch fs.askGate(&o.key, o.nic, s) {
+	case sharedaddr.Undecided:
+		return
+	case sharedaddr.Declined: // the kernel may answer the repeated SYN
+		o.fail(nil)
+		return
+	}
 	verdict := o.Receive(s, fs.clock.Present())
 	if verdict == tcpconn.Opened {
 		admitted := true
@@ -304,7 +312,7 @@ func (o *halfOpen) receive(s *tcpconn.Segment) {
 		if !o.GotSYN() { // only a dial repeats its SYN early
 			o.timer.Set(o.Deadline(), false)
 		}
-		o.send()
+		o.respond(s)
 	}
 }
 

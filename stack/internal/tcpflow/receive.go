@@ -90,6 +90,9 @@ func (f *Flow) receive(s *tcpconn.Segment, read io.Writer) bool {
 	if f.conn.Refuses() && s.Len > 0 {
 		f.sendBeforeReset()
 	}
+	if s.Flags&tcpconn.RST != 0 && f.fs.gate != nil {
+		f.fs.gate.PeerReset(connOf(&f.key))
+	}
 	now := f.fs.clock.Present()
 	acked := f.conn.Acked()
 	f.followLevel()
@@ -170,6 +173,9 @@ func (fs *Set) receiveDiverted(p iplayer.Diverted) {
 		return
 	}
 	switch l, exists := fs.findListener(&key, p.NICID); {
+	case fs.gate != nil && (l == nil || !p.IsForListener()):
+		fs.askGate(&key, p.NICID, s) // the gate refuses the SYNs for a port without a listener
+		fs.reportStray(&key, s)
 	case !exists || !p.IsForListener():
 		p.Deliver() // gVisor refuses it, or the host intercepts it
 	case l != nil:

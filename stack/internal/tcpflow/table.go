@@ -2,6 +2,7 @@ package tcpflow
 
 import (
 	"cmp"
+	"iter"
 	"math/rand/v2"
 	"slices"
 
@@ -96,16 +97,24 @@ func (t *table) remove(f *Flow) {
 	t.n--
 }
 
-// inOrder returns the flows, the oldest first.
-func (t *table) inOrder() []*Flow {
-	all := make([]*Flow, 0, t.n)
-	for _, buckets := range [][]*Flow{t.old, t.buckets} {
-		for _, f := range buckets {
-			for ; f != nil; f = f.inBucket {
-				all = append(all, f)
+// all yields the flows in no particular order. The table must not change meanwhile.
+func (t *table) all() iter.Seq[*Flow] {
+	return func(yield func(*Flow) bool) {
+		for _, buckets := range [][]*Flow{t.old, t.buckets} {
+			for _, f := range buckets {
+				for ; f != nil; f = f.inBucket {
+					if !yield(f) {
+						return
+					}
+				}
 			}
 		}
 	}
+}
+
+// inOrder returns the flows, the oldest first.
+func (t *table) inOrder() []*Flow {
+	all := slices.AppendSeq(make([]*Flow, 0, t.n), t.all())
 	slices.SortFunc(all, func(a, b *Flow) int { return cmp.Compare(a.number, b.number) })
 	return all
 }

@@ -1,0 +1,55 @@
+// Package gate lets the kernel decide which TCP connections a host on the kernel's addresses takes. It is
+// for package split. The rule is that the host takes a connection only if the kernel would have accepted
+// it, and that the kernel serves the clients that the host cannot carry.
+//
+//	g := gate.Open(gate.Config{Device: dev, Host: host, Log: log})
+//	defer g.Close()
+//	g.SetAddrs(addrs)
+//	p, err := g.Add(scope, fd, listen) // the kernel serves the port
+//	…                                  // make the device receive for the port
+//	g.Carry(p)                         // the host serves it
+//
+// Each port has two listeners in the kernel: the program's socket, and a sink that drops every segment.
+// A BPF program sends the host's segments to the sink, so that the kernel stays silent (sink_linux.go).
+//
+// A raw IP socket receives a packet only after routing, rp_filter, the firewall and the IPsec policy have
+// let it in. The gate compares these copies with those of a packet socket (witness_linux.go), and asks the
+// kernel for the route back:
+//
+//	the SYN has arrived  it has passed  the route back   who answers
+//	yes                  yes            by the device    the host
+//	yes                  yes            elsewhere        the kernel
+//	no, as after NAT     yes                             the kernel
+//	yes                  no                              neither, or a proxy
+//
+// To hand a client over, the gate changes the BPF program, and the kernel accepts the client's next SYN
+// (handover_linux.go). The host never resets a segment that it does not know (stray_linux.go).
+//
+// The kernel sees no packet that a [sharedaddr.Bypass] receives. On such a device only the route decides.
+//
+// The package works only on Linux.
+package gate
+
+import (
+	"log/slog"
+	"net/netip"
+
+	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
+)
+
+// Config holds the arguments of Open. All fields are required.
+type Config struct {
+	Device sharedaddr.Device
+	Host   sharedaddr.Host
+	Log    *slog.Logger
+}
+
+// A Scope describes the packets that a listener receives.
+type Scope interface {
+	// Port returns the local port.
+	Port() uint16
+	// Covers reports whether the listener is on a local address.
+	Covers(netip.Addr) bool
+	// String describes the listener for the log.
+	String() string
+}

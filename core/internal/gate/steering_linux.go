@@ -1,0 +1,122 @@
+package gate
+
+import (
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+)
+
+// A steering says which segments of a port the kernel gives to the sink. It concerns only the segments that
+// belong to no connection and no handshake of the kernel. The zero value gives all to the program's socket.
+type steering struct {
+	addrs []uint32 // the digests of the host's addresses; their unicast segments on the interface are sunk
+
+	// The following fields make exceptions.
+	clients   []uint32 // the digests of the peers whose SYNs go to the program's socket
+	wholePort bool     // all SYNs go to the program's socket
+
+	// If onlyOldConns is true, other segments are sunk only if they come from one of oldPeerPorts. An ACK with
+	// a SYN cookie of the kernel has to reach the program's socket, and looks like a segment of the host.
+	onlyOldConns bool
+	oldPeerPorts []uint32
+}
+
+// These limits keep a program within net.core.optmem_max, which is 20 KiB on older kernels.
+const (
+	maxAddrs        = 512
+	maxOldPeerPorts = 1024
+)
+
+// digestFactor is an odd number with mixed bits.
+const digestFactor = 0x9e3779b1
+
+// digest reduces an address to one word, which a program can compare by one instruction. An IPv4 address is
+// its own digest. If two clients have the same digest, the kernel serves both.
+func digest(addr netip.Addr) (sum uint32) {
+	bytes := addr.As16()
+	words := bytes[:]
+	if addr.Is4() {
+		words = words[12:]
+	}
+	for ; len(words) > 0; words = words[4:] {
+		sum = sum*digestFactor + big.Uint32(words)
+	}
+	return sum
+}
+
+// digests returns the sorted digests of addrs.
+func digests(addrs []netip.Addr) (list []uint32) {
+	for _, addr := range addrs {
+		list = append(list, digest(addr))
+	}
+	slices.Sort(list)
+	return list
+}
+
+func hasDigest(list []uint32, addr netip.Addr) bool {
+	_, found := slices.BinarySearch(list, digest(addr))
+	return found
+}
+
+// sinksSYN reports whether the program gives a SYN that has arrived on the interface to the sink.
+func (s *steering) sinksSYN(local, peer netip.Addr) bool {
+	return !s.wholePort && hasDigest(s.addrs, local) && !hasDigest(s.clients, peer)
+}
+
+// The results of the program are the positions of the sockets in their group, which is the order in which
+// they have begun to listen.
+const (
+	toSink   = 0
+	toSocket = 1
+)
+
+// compile returns the program for SO_ATTACH_REUSEPORT_CBPF. Packets from this machine have the index of the
+// loopback interface.
+func (s *steering) compile(index int) (p program) {
+	p.add(loadWord, atInterface)
+	p.returnUnless(uint32(index), toSocket)
+	p.add(loadWord, atPacketType)
+	p.returnUnless(unix.PACKET_HOST, toSocket)
+	p.loadDigest(ipv4Destination, ipv6Destination)
+	p.returnUnlessIn(s.addrs, toSocket)
+	if !s.wholePort && len(s.clients) == 0 {
+		p.add(returnK, toSink)
+		return p
+	}
+
+	p.loadProtocol(atIPHeader, toSink)
+	p.returnUnless(unix.IPPROTO_TCP, toSink) // an extension header of IPv6 hides the flags
+	p.loadFlags(atIPHeader)
+	isSYN := p.jumpIf(flagSYN)
+	if s.onlyOldConns {
+		p.add(loadHalfAtX, atIPHeader+tcpSource)
+		p.returnUnlessIn(s.oldPeerPorts, toSocket)
+	}
+	p.add(returnK, toSink)
+
+	p.land(isSYN)
+	if !s.wholePort {
+		p.loadDigest(ipv4Source, ipv6Source)
+		p.returnUnlessIn(s.clients, toSink)
+	}
+	p.add(returnK, toSocket)
+	return p
+}
+
+// loadDigest puts the digest of an address into A. The arguments are its offsets in both IP headers.
+func (p *program) loadDigest(in4, in6 uint32) {
+	p.add(loadWord, atEtherType)
+	is6 := p.jumpIf(unix.ETH_P_IPV6)
+	p.add(loadWord, atIPHeader+in4)
+	done := p.jump()
+	p.land(is6)
+	p.add(loadWord, atIPHeader+in6)
+	for offset := uint32(4); offset < 16; offset += 4 {
+		p.add(multiply, digestFactor)
+		p.add(copyAToX, 0)
+		p.add(loadWord, atIPHeader+in6+offset)
+		p.add(addX, 0)
+	}
+	p.land(done)
+}
