@@ -33,14 +33,14 @@ const patience = 30 * time.Second
 // A device is a spec with the capabilities that the manual requires for it.
 type device struct{ name, spec, capabilities string }
 
-var devices = []device{
-	{"packet", "packet:eth0", "+net_raw,+net_bind_service"},
-	{"afxdp", "afxdp:eth0?force", "+net_raw,+net_bind_service,+net_admin,+bpf,+ipc_lock"},
-}
+var (
+	packet = device{"packet", "packet:eth0", "+net_raw,+net_bind_service"}
+	afxdp  = device{"afxdp", "afxdp:eth0?force", "+net_raw,+net_bind_service,+net_admin,+bpf,+ipc_lock"}
+)
 
 func TestPods(t *testing.T) {
 	for name, setUp := range networks {
-		for _, d := range devices {
+		for _, d := range []device{packet, afxdp} {
 			if name == "ipvlan" && d.name == "afxdp" {
 				continue // the driver refuses such an interface, and recommends packet:
 			}

@@ -17,25 +17,34 @@ import (
 
 const transferSize = 16 << 20
 
-// TestMain runs the service in place of the tests if the environment names a device.
+// TestMain runs a server in place of the tests if an argument or the environment asks for one.
 func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && os.Args[1] == serverArgument {
+		log.Fatal(runServer())
+	}
 	if os.Getenv("RINGTAIL_HAL") != "" {
 		log.Fatal(serve())
 	}
 	m.Run()
 }
 
-// serve is an ordinary service, which has no other configuration than its environment.
-func serve() error {
+// openHost opens the host that the environment describes.
+func openHost() (*ringtail.Host, error) {
 	config := ringtail.Config{Logger: slog.Default()}
 	if err := config.FromEnv(os.LookupEnv); err != nil {
-		return err
+		return nil, err
 	}
 	host, err := ringtail.Open(config)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := host.Ready(context.Background()); err != nil {
+	return host, host.Ready(context.Background())
+}
+
+// serve is an ordinary service, which has no other configuration than its environment.
+func serve() error {
+	host, err := openHost()
+	if err != nil {
 		return err
 	}
 	ln, err := host.Net().Listen("tcp", ":80")

@@ -1,0 +1,353 @@
+//go:build pods
+
+package pods
+
+import "slices"
+
+// handover is part of every log line about clients that the host leaves to the kernel.
+const handover = "the kernel serves"
+
+// firewall returns a stateful firewall that ends with the given rules, and drops what they do not accept.
+func firewall(rules string) string {
+	return `table inet firewall {
+		chain bans { }
+		chain input {
+			type filter hook input priority filter; policy drop
+			iif lo accept
+			meta l4proto { icmp, ipv6-icmp } accept
+			ct state established,related accept
+			jump bans
+			` + rules + `
+		}
+	}
+	`
+}
+
+// nat returns a ruleset that translates destinations.
+func nat(rules string) string {
+	return `table ip nat {
+		chain services { }
+		chain prerouting {
+			type nat hook prerouting priority dstnat
+			jump services
+			` + rules + `
+		}
+	}
+	`
+}
+
+// A VPN has its own interface and routing table, as Tailscale has. The client's machine uses the same addresses.
+const (
+	vpn = `link add vpn0 up type veth peer name vpn1
+		link set vpn1 up
+		addr add 10.64.0.1/32 dev vpn0
+		route add 10.64.0.0/16 dev vpn0 table 52
+		rule add lookup 52 pref 5270
+		`
+	forgeVPN = "route add local 10.64.0.0/16 dev lo"
+
+	bans = `route add unreachable 10.9.1.1
+		route add blackhole 10.9.1.2
+		rule add to 10.9.1.3 prohibit
+		`
+
+	// The kernel has found that 10.0.0.99 is dead. extern_learn keeps the entry from being collected.
+	deadRouter = "neigh add 10.0.0.99 dev eth0 nud failed extern_learn\n"
+)
+
+// setUps begins with those that wait longest.
+var setUps = []setUp{
+	// Firewalls that reject the host's connections, because conntrack does not see the host's packets.
+	{
+		name:   "reset of NEW without SYN",
+		sysctl: []string{"netfilter/nf_conntrack_tcp_timeout_syn_sent=1"},
+		rules: firewall(`ct state invalid drop
+			ct state new tcp flags & (fin|syn|rst|ack) != syn reject with tcp reset
+			tcp dport 80 accept`),
+		then: (*rig).noticeRejections,
+	},
+	{
+		name: "reset of invalid packets",
+		rules: firewall(`ct state new tcp dport 80 accept
+			meta l4proto tcp reject with tcp reset`),
+		then: (*rig).noticeRejections,
+	},
+	{
+		name: "ICMP error for invalid packets",
+		rules: firewall(`ct state new tcp dport 80 accept
+			reject with icmpx admin-prohibited`),
+		then: (*rig).noticeRejections,
+	},
+	{
+		name: "reset of invalid packets with notrack",
+		rules: firewall(`ct state new,untracked tcp dport 80 accept
+			meta l4proto tcp reject with tcp reset`) + `table inet raw {
+			chain prerouting {
+				type filter hook prerouting priority raw
+				tcp dport 80 tcp flags & syn == 0 notrack
+			}
+		}`,
+		clients: []client{direct},
+	},
+
+	// Changes under load.
+	{
+		name: "SYN flood",
+		// Nobody has this MAC address, so the SYN-ACKs are dropped at the least cost.
+		machine: `neigh add 10.0.0.98 dev eth0 lladdr 02:00:00:00:00:98
+			route add 10.128.0.0/16 via 10.0.0.98`,
+		clients: []client{direct},
+		then:    (*rig).surviveFlood,
+	},
+	{
+		name:    "NAT rule added and removed",
+		rules:   nat("tcp dport 2222 redirect to :22"), // keeps conntrack on
+		clients: []client{direct},
+		then:    (*rig).addAndRemoveNAT,
+	},
+	{
+		name:    "many NAT clients",
+		rules:   nat("tcp dport 8080 redirect to :80"),
+		clients: []client{direct},
+		then:    (*rig).serveManyNATClients,
+	},
+	{
+		name: "ban added and removed",
+		rules: firewall(`ct state invalid drop
+			tcp dport 80 accept`),
+		clients: []client{direct},
+		then:    (*rig).addAndRemoveBan,
+	},
+	{
+		name:    "killed and restarted",
+		clients: []client{direct},
+		then:    (*rig).killAndRestart,
+	},
+
+	// Common rulesets.
+	{
+		name: "ufw",
+		rules: firewall(`ct state invalid drop
+			ip saddr 10.9.0.1 meta l4proto { tcp, udp } th dport 80 accept`),
+		clients: []client{
+			direct,
+			{from: "10.9.0.2", want: refused},
+			{from: "10.0.0.1", want: refused},
+			{from: "10.9.0.1", udp: true, want: byEither},
+			{from: "10.9.0.2", udp: true, want: refused},
+		},
+	},
+	{
+		name: "firewalld",
+		rules: firewall(`ct status dnat accept
+			ct state invalid drop
+			ip saddr 10.9.0.0/24 tcp dport 80 ct state new,untracked accept
+			reject with icmpx admin-prohibited`),
+		clients: []client{direct, {from: "10.9.1.1", want: refused}},
+	},
+	{
+		name:    "closed port",
+		rules:   firewall("ct state invalid drop"),
+		clients: []client{direct.wanting(refused)},
+		then:    (*rig).openPortAfterHint,
+	},
+	{
+		name:    "Docker",
+		prepare: (*rig).startContainer,
+		sysctl:  []string{"ipv4/ip_forward=1", "ipv6/conf/all/forwarding=1"},
+		machine: "addr add 10.0.0.3/24 dev eth0",
+		rules: nat(`ip daddr 10.0.0.3 tcp dport 80 dnat to 10.17.0.1:80
+			fib daddr type local tcp dport 8080 dnat to 10.0.0.2:80`),
+		clients: []client{
+			direct,
+			{from: "10.9.0.2", to: "10.0.0.3:80", want: byContainer},
+			{from: "10.9.0.3", to: "10.0.0.2:8080", want: byKernel},
+		},
+		log: handover,
+	},
+	{
+		name: "kube-proxy",
+		rules: nat(`ip daddr 10.96.0.10 tcp dport 80 dnat to 10.0.0.2:80
+			fib daddr type local tcp dport 30080 redirect to :80`) + `table ip filter {
+			chain input {
+				type filter hook input priority filter
+				ct state invalid drop
+				ip saddr 10.9.0.4 tcp dport 80 drop
+			}
+		}`,
+		clients: []client{
+			direct,
+			{from: "10.9.0.2", to: "10.96.0.10:80", want: byKernel},
+			{from: "10.9.0.3", to: "10.0.0.2:30080", want: byKernel},
+			{from: "10.9.0.4", to: "10.96.0.10:80", want: refused},
+		},
+		log: handover,
+	},
+	{
+		name:    "mesh with REDIRECT",
+		prepare: (*rig).startProxy,
+		rules:   nat("ip saddr != 10.9.0.1 tcp dport 80 redirect to :15006"),
+		clients: append(client{from: "10.9.1.1", want: byProxy}.times(4), direct),
+	},
+	{
+		name:    "mesh with TPROXY",
+		prepare: (*rig).startProxy,
+		machine: `rule add fwmark 1337 lookup 133
+			route add local default dev lo table 133`,
+		rules: `table ip mangle {
+			chain prerouting {
+				type filter hook prerouting priority mangle
+				iif eth0 ip saddr != 10.9.0.1 tcp dport 80 tproxy to :15006 meta mark set 1337
+			}
+		}`,
+		clients: append(client{from: "10.9.1.1", want: byProxy}.times(4), direct),
+	},
+
+	// Sources that the kernel refuses without a firewall. IPv6 has no rp_filter, but there the
+	// response to a forged address does not reach the client.
+	{
+		name:    "forged sources",
+		sysctl:  []string{"ipv4/conf/all/rp_filter=1"},
+		machine: vpn,
+		outside: forgeVPN,
+		clients: []client{direct, {from: "10.64.0.9", want: refused}, {from: "10.64.0.1", want: refused}},
+	},
+	{
+		name:    "banned sources",
+		machine: bans,
+		clients: append(client{from: "10.9.1.1", want: refused}.times(3), direct),
+	},
+	{
+		name:    "IPsec policy",
+		machine: "xfrm policy add src 10.9.0.2 dst 10.0.0.2 dir in tmpl proto esp mode transport",
+		clients: []client{direct, {from: "10.9.0.2", want: refused}},
+	},
+
+	// Routes and neighbours.
+	{
+		name:    "route back by another interface",
+		prepare: (*rig).addSecondNIC,
+		machine: "route add 10.9.1.0/24 via 10.1.0.1",
+		clients: []client{direct, {from: "10.9.1.1", want: byKernel}, {from: "10.9.1.2", to: "10.1.0.2:80", want: byKernel}},
+		log:     handover,
+	},
+	{
+		name: "table of a second address",
+		machine: `addr add 10.2.0.2/24 dev eth0
+			rule add from 10.2.0.2 lookup 2
+			route add default via 10.2.0.1 table 2
+			route add 10.9.1.0/24 via 10.0.0.99`,
+		outside: "addr add 10.2.0.1/24 dev eth0",
+		clients: []client{direct, {from: "10.9.1.1", to: "10.2.0.2:80", want: byHost}, {from: "10.9.1.1", want: refused}},
+	},
+	{
+		name:    "dead first ECMP hop",
+		sysctl:  []string{"ipv4/fib_multipath_use_neigh=1"},
+		machine: deadRouter + "route replace default nexthop via 10.0.0.99 nexthop via 10.0.0.1",
+		clients: direct.times(8),
+	},
+	{
+		name:    "dead first router",
+		only:    6,
+		machine: deadRouter + "route add default via 10.0.0.99 metric 100",
+		clients: []client{direct},
+	},
+	{
+		name:    "IPv6 gateway for IPv4",
+		only:    4,
+		prepare: func(r *rig) { r.outside.Run("ip", "addr", "add", "fe80::1/64", "dev", "eth0") },
+		machine: "route replace default via inet6 fe80::1 dev eth0",
+		clients: []client{direct.wanting(byEither)},
+	},
+	{
+		name:    "neighbour with a new MAC address",
+		clients: []client{direct, {from: "10.0.0.1", want: byHost}},
+		then:    (*rig).replaceRouter,
+	},
+
+	// Addresses and interfaces.
+	{
+		name:    "floating address",
+		outside: "neigh add 10.0.0.50 dev eth0 lladdr " + machineMAC,
+		clients: []client{direct},
+		then:    (*rig).addFloatingAddress,
+	},
+	{
+		name:    "many addresses and one on lo",
+		prepare: (*rig).addTwentyAddresses,
+		machine: "addr add 10.3.0.1/32 dev lo",
+		clients: []client{direct, {from: "10.9.0.2", to: "10.0.0.120:80", want: byHost}, {from: "10.9.0.3", to: "10.3.0.1:80", want: byEither}},
+	},
+	{
+		name:         "address added after setuid",
+		capabilities: ",+setuid",
+		outside:      "neigh add 10.0.0.50 dev eth0 lladdr " + machineMAC,
+		clients:      []client{direct},
+		then:         (*rig).addAddressAfterSetuid,
+	},
+	{
+		name:         "address added after setuid from root",
+		capabilities: ",+setuid,+net_admin", // with which the host reserves its port in another way
+		outside:      "neigh add 10.0.0.50 dev eth0 lladdr " + machineMAC,
+		clients:      []client{direct},
+		then:         (*rig).addAddressAfterSetuid,
+	},
+	{
+		name: "bridge with a new MAC address",
+		machine: `addr del 10.0.0.2/24 dev eth0
+			link set eth0 down
+			link set eth0 name port0
+			link add eth0 up type bridge mcast_snooping 0
+			link set port0 master eth0 up
+			addr add 10.0.0.2/24 dev eth0
+			route add default via 10.0.0.1`,
+		clients: []client{direct},
+		then:    (*rig).changeBridgeMAC,
+	},
+	{
+		name:    "interface created again",
+		clients: []client{direct},
+		then:    (*rig).recreateInterface,
+	},
+	{
+		name:    "dial from the port of the listener",
+		clients: []client{direct},
+		then:    (*rig).dialFromListener,
+	},
+
+	// afxdp: bypasses the firewall, but not the kernel's routing.
+	{
+		name:    "bypass with forged and banned sources",
+		device:  afxdp,
+		sysctl:  []string{"ipv4/conf/all/rp_filter=1"},
+		machine: vpn + bans,
+		outside: forgeVPN,
+		clients: slices.Concat(
+			[]client{direct, {from: "10.9.0.1", udp: true, want: byEither}},
+			client{from: "10.64.0.1", want: refused}.times(2),
+			client{from: "10.64.0.1", udp: true, want: refused}.times(2),
+			client{from: "10.9.1.1", want: refused}.times(3),
+			client{from: "10.9.1.1", udp: true, want: refused}.times(3),
+		),
+		then: (*rig).checkSenders,
+	},
+	{
+		name:    "bypass with a route back by another interface",
+		device:  afxdp,
+		prepare: (*rig).addSecondNIC,
+		machine: "route add 10.9.1.0/24 via 10.1.0.1",
+		clients: []client{direct, {from: "10.9.1.1", want: byKernel}, {from: "10.9.1.2", udp: true, want: byEither}},
+	},
+	{
+		name:    "bypass with a new MAC address of a neighbour",
+		device:  afxdp,
+		clients: []client{direct, {from: "10.0.0.1", want: byHost}},
+		then:    (*rig).replaceRouter,
+	},
+	{
+		name:    "bypass of the firewall",
+		device:  afxdp,
+		rules:   firewall("ip saddr 10.9.0.1 tcp dport 80 accept"),
+		clients: []client{direct, {from: "10.9.0.2", want: onlyByHost}, {from: "10.9.0.2", udp: true, want: onlyByHost}},
+	},
+}
