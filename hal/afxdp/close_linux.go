@@ -64,7 +64,7 @@ func (d *device) free() (err error) {
 		if q.gso != nil {
 			err = errors.Join(err, unix.Close(q.gso.Retire()))
 		}
-		err = errors.Join(err, q.sock.close())
+		err = errors.Join(err, q.tx.detour.close(), q.sock.close())
 		loans += q.rx.onLoan() + q.tx.onLoan()
 	}
 	if d.mem != nil {

@@ -266,6 +266,7 @@ func (d *device) Stats() hal.Stats {
 		if q.gso != nil {
 			q.gso.addStats(&s)
 		}
+		q.tx.detour.addStats(&s)
 	}
 	return s
 }

@@ -59,6 +59,8 @@ func (q *txQueue) Flush() error {
 		return hal.ErrClosed
 	case q.link.gone.Load():
 		return q.errGone()
+	case q.detour.isActive:
+		return q.flushDetour()
 	}
 	if q.dirty {
 		q.ring.publish()
@@ -67,7 +69,11 @@ func (q *txQueue) Flush() error {
 	case q.link.down.Load():
 		q.sendBackoff.reset() // the sleeper wakes when the link is up again
 	case q.dirty && q.sendBackoff.expired():
-		if err := q.transmit(fd); err != nil {
+		err := q.transmit(fd)
+		if err == nil && q.detour.stall.HasBegun() {
+			err = q.startDetour(fd)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -137,6 +143,7 @@ func (q *txQueue) transmit(fd int) error {
 			}
 			// Our own packets that are still on the way fill the socket's send buffer, or the
 			// interface has no room.
+			q.noteRefusal()
 		case unix.EBUSY:
 			q.countDrop(txBusy)
 		case unix.ENOBUFS, unix.ENOMEM, unix.ENETDOWN:
@@ -179,4 +186,5 @@ func (q *txQueue) wakeNIC(fd int) {
 func (q *txQueue) markSent() {
 	q.dirty = false
 	q.sendBackoff.reset()
+	q.detour.stall.End()
 }

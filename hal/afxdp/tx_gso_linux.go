@@ -6,7 +6,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 )
 
-// gsoQueue is the transmit queue with Config.GSO: a packet socket that follows the state of the device.
+// gsoQueue is the transmit queue with Config.GSO, and of a [detour]: a packet socket that follows the state of the device.
 //
 // Short packets do not take the transmit ring either. The ring bypasses the interface's queueing discipline and has a
 // fixed queue of the NIC, so its packets would overtake those of the socket. Waiting until the socket's packets have left
@@ -22,9 +22,14 @@ func openGSOQueue(device *common, index int) (*gsoQueue, error) {
 	if err != nil {
 		return nil, err
 	}
+	return newGSOQueue(device, fd), nil
+}
+
+// newGSOQueue returns a queue that owns the packet socket fd.
+func newGSOQueue(device *common, fd int) *gsoQueue {
 	q := &gsoQueue{TxQueue: afpacket.NewTxQueue("afxdp", device.name, device, device.offload), device: device}
 	q.Open(fd)
-	return q, nil
+	return q
 }
 
 // failure returns the error of a device that is closed or has failed, and otherwise nil.
@@ -61,7 +66,7 @@ func (q *gsoQueue) Flush() error { return q.failure() }
 
 // addStats adds the queue's counters to the statistics of the device.
 func (q *gsoQueue) addStats(s *hal.Stats) {
-	sent := devqueue.SumStats(nil, []*devqueue.Counters{&q.Counters}, afpacket.TxNoBufferName)
+	sent := devqueue.SumStats(nil, []*devqueue.Counters{&q.Counters}, afpacket.TxNoBufferName, afpacket.TxSlowPeerName)
 	s.TxPackets += sent.TxPackets
 	s.TxBytes += sent.TxBytes
 	for why, n := range sent.Drops {

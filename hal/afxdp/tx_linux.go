@@ -25,6 +25,7 @@ type txQueue struct {
 	dirty        bool    // the kernel may not have taken all packets in the ring
 	sendBackoff  backoff // the pause after a call in which the kernel did not take them all
 	allocBackoff backoff // the pause after Alloc found no chunk, or Tx no slot
+	detour       detour
 }
 
 func (q *txQueue) Notify(f func()) { q.descriptor.Notify(f) }
@@ -42,6 +43,8 @@ func (q *txQueue) Alloc(fs []hal.Frame, size int) (int, error) {
 		return 0, hal.ErrTooLong
 	case len(fs) < n:
 		return 0, hal.ErrShortBurst
+	case q.detour.isActive:
+		return q.allocDetour(fs, size)
 	case len(q.pool.free) < n:
 		if q.reap(); len(q.pool.free) < n {
 			return 0, q.noteFull()
@@ -104,6 +107,8 @@ func (q *txQueue) Tx(fs []hal.Frame) (int, error) {
 		return 0, hal.ErrClosed
 	case q.link.gone.Load():
 		return 0, q.errGone()
+	case q.detour.isActive:
+		return q.sendDetour(fs)
 	}
 	packets, bytes, i := 0, 0, 0
 	defer func() { q.count(packets, bytes) }()
@@ -199,11 +204,14 @@ func (q *txQueue) writeMetadata(addr uint64, m *hal.Meta) {
 func (q *txQueue) Release(fs []hal.Frame) {
 	fd := q.descriptor.Lock()
 	defer q.descriptor.Unlock()
-	if fd < 0 {
+	switch {
+	case q.detour.isActive:
+		q.detour.queue.Load().Release(fs)
+	case fd < 0:
 		q.endLoans(&q.pool, fs)
-		return
+	default:
+		q.takeBack(fs)
 	}
-	q.takeBack(fs)
 }
 
 func (q *txQueue) takeBack(fs []hal.Frame) {

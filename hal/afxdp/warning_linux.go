@@ -34,7 +34,7 @@ func (d *device) startWarning(c Config) string {
 
 // currentWarning returns hal.Info.Warning.
 func (d *device) currentWarning() string {
-	warning := netif.JoinWarnings(d.program.warning(), d.warning)
+	warning := netif.JoinWarnings(d.program.warning(), d.sendWarning(), d.warning)
 	errno := unix.Errno(d.doorbellErrno.Load())
 	if errno == 0 {
 		return warning

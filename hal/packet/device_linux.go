@@ -65,7 +65,7 @@ func (d *device) Info() hal.Info {
 		GSOMax: devqueue.GSOMax, Queues: len(d.queues), Link: link,
 		TxOffloads: d.txOffloads, RxOffloads: d.offload,
 		Loans: devqueue.GSOLoans, Headroom: devqueue.Headroom, MaxChain: 1,
-		SharedMAC: shared, Warning: d.currentWarning(),
+		SharedMAC: shared, Warning: netif.JoinWarnings(d.lossWarning(), d.currentWarning()),
 	}
 	if d.ring {
 		i.Mode = "vnet, ring"

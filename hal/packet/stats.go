@@ -7,12 +7,12 @@ import (
 )
 
 // rxBadBlock is the reason to drop a block of the ring that contradicts itself.
-const rxBadBlock = afpacket.TxNoBuffer + 1
+const rxBadBlock = afpacket.TxSlowPeer + 1
 
 // sumStats adds up the counters of the queues. full is how many packets the kernel dropped
 // because the socket, or the ring, was full.
 func sumStats(rx, tx []*devqueue.Counters, full uint64) hal.Stats {
-	s := devqueue.SumStats(rx, tx, afpacket.TxNoBufferName, "rx-bad-block")
+	s := devqueue.SumStats(rx, tx, afpacket.TxNoBufferName, afpacket.TxSlowPeerName, "rx-bad-block")
 	s.Drops["rx-queue-full"] = full
 	return s
 }

@@ -19,3 +19,10 @@ const (
 	TxNoBuffer     = devqueue.DriverDrop
 	TxNoBufferName = "tx-no-buffer"
 )
+
+// TxSlowPeer is the reason to drop a packet if earlier packets to its destination wait in a queue that does
+// not delay other destinations. TxSlowPeerName is the name of its counter.
+const (
+	TxSlowPeer     = TxNoBuffer + 1
+	TxSlowPeerName = "tx-slow-peer"
+)

@@ -1,11 +1,13 @@
 package afpacket
 
 import (
+	"errors"
 	"fmt"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
 // Open opens a packet socket with virtio-net headers. The socket is non-blocking, and is not bound yet.
@@ -37,6 +39,60 @@ func OpenSender(index int) (int, error) {
 		return -1, fmt.Errorf("packet socket: %w", err)
 	}
 	return fd, nil
+}
+
+// OpenSenderBeside is [OpenSender] for the interface to which another packet socket is bound. It enters
+// that socket's network namespace only if the calling thread is in a different one.
+func OpenSenderBeside(bound int) (int, error) {
+	want := bindingOf(bound)
+	fd, err := OpenSender(want.index)
+	if err == nil && bindingOf(fd) == want {
+		return fd, nil
+	}
+	if err == nil {
+		unix.Close(fd)
+	} else if !errors.Is(err, unix.ENODEV) {
+		return -1, err
+	}
+	namespace, err := unix.IoctlRetInt(bound, unix.SIOCGSKNS)
+	if err != nil {
+		return -1, fmt.Errorf("packet socket: its network namespace: %w", err)
+	}
+	defer unix.Close(namespace)
+	err = netif.InNetNS(fmt.Sprintf("/proc/self/fd/%d", namespace), func() (err error) {
+		fd, err = OpenSender(want.index)
+		return err
+	})
+	return fd, err
+}
+
+// A binding identifies the interface of a packet socket.
+type binding struct {
+	namespace uint64 // 0 before Linux 5.14
+	index     int
+	mac       hal.MAC
+}
+
+func bindingOf(fd int) (b binding) {
+	b.namespace, _ = unix.GetsockoptUint64(fd, unix.SOL_SOCKET, unix.SO_NETNS_COOKIE)
+	name, _ := unix.Getsockname(fd)
+	if link, ok := name.(*unix.SockaddrLinklayer); ok {
+		b.index, b.mac = link.Ifindex, hal.MAC(link.Addr[:])
+	}
+	return b
+}
+
+// chargedBytes returns how much of the kernel's memory holds packets that a socket has sent.
+func chargedBytes(fd int) int {
+	bytes, _ := unix.IoctlGetInt(fd, unix.SIOCOUTQ) // it fails only for a closed socket
+	return bytes
+}
+
+// isWritable reports whether at least half of a socket's send buffer is free.
+func isWritable(fd int) bool {
+	fds := [1]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}
+	n, _ := unix.Poll(fds[:], 0)
+	return n > 0
 }
 
 // Offloads returns the offloads of packet sockets. The kernel provides them on every interface, in software if the

@@ -2,6 +2,8 @@ package afpacket
 
 import (
 	"fmt"
+	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -27,11 +29,18 @@ type Interface interface {
 // The device is full when SO_SNDBUF bytes of this socket (the kernel's default) are on their
 // way through the kernel. It is writable again when half of them have left. On a veth
 // pair that limit is below what the other interface's queue holds, so no packet is lost there.
+// The packets of a slow peer do not fill the device for the other peers: see [Stall].
 type TxQueue struct {
 	devqueue.TxQueue
 	iface        Interface
 	driver, name string // of the driver and the interface, for errors
 	refused      int    // times in a row that the interface had no room for the first packet
+
+	stall       Stall // of the main socket, which Open has set
+	isOvertaken bool  // the result of stall.IsOvertaken
+	peers       peerSockets
+	retry       *time.Timer // see notifyAfter
+	warning     atomic.Pointer[string]
 
 	messages Messages
 	pieces   [Batch][hal.MaxPieces + 1]unix.Iovec // of the messages that are parcels
@@ -61,13 +70,26 @@ func (q *TxQueue) Tx(fs []hal.Frame) (int, error) {
 	}
 	at, packets, bytes := 0, 0, 0
 	defer func() { q.Count(packets, bytes) }()
+	if q.isCongested() {
+		q.updateCongestion(fd)
+	}
 	for at < len(fs) {
-		n, why := q.prepare(fs[at:])
+		burst, socket := fs[at:], fd
+		var to *peerSocket
+		if q.isCongested() {
+			if burst, to = q.route(fd, burst); len(burst) == 0 {
+				return at, nil
+			}
+		}
+		if to != nil {
+			socket = to.fd
+		}
+		n, why := q.prepare(burst)
 		if n == 0 {
 			at += q.drop(fs[at:], why)
 			continue
 		}
-		sent, err := q.messages.Send(fd, n)
+		sent, err := q.messages.Send(socket, n)
 		q.forgetPieces(n)
 		for i := range sent {
 			bytes += q.Len(&fs[at+i])
@@ -81,7 +103,7 @@ func (q *TxQueue) Tx(fs []hal.Frame) (int, error) {
 		if err == nil {
 			continue
 		}
-		why, drop, err := q.classify(fd, err)
+		why, drop, err := q.classify(fd, to, err)
 		if !drop {
 			return at, err
 		}
@@ -90,15 +112,28 @@ func (q *TxQueue) Tx(fs []hal.Frame) (int, error) {
 	return at, nil
 }
 
+// Retire closes the sockets that the queue has opened itself. It removes the main socket from the queue,
+// and returns it for the caller to close.
+func (q *TxQueue) Retire() int {
+	fd := q.TxQueue.Retire()
+	if q.retry != nil {
+		q.retry.Stop()
+	}
+	q.stall.Close()
+	q.peers.close()
+	return fd
+}
+
 // Progress returns how many bytes Tx has accepted, and about how many of them the kernel has not
-// sent yet. The stack uses it for the write buffers of datagram sockets.
+// sent yet. The stack uses it for the write buffers of datagram sockets, so the TCP segments of slow
+// peers count as sent.
 func (q *TxQueue) Progress() (accepted, unsent uint64) {
 	fd := q.Lock()
 	defer q.Unlock()
-	charged, err := unix.IoctlGetInt(fd, unix.SIOCOUTQ)
-	if err != nil { // the queue is closed
+	if fd < 0 {
 		return q.CountedBytes(), 0
 	}
+	charged := chargedBytes(fd) + q.peers.datagramCharge()
 	// The kernel reports its memory. Like SO_SNDBUF, assume that half of that is overhead.
 	return q.CountedBytes(), uint64(charged / 2)
 }
@@ -139,11 +174,12 @@ func (q *TxQueue) drop(fs []hal.Frame, why devqueue.Drop) (frames int) {
 }
 
 // classify returns what an error of the first packet of a burst means: drop it, for a reason,
-// try it again later, or return an error of the device.
-func (q *TxQueue) classify(fd int, err error) (why devqueue.Drop, drop bool, _ error) {
+// try it again later, or return an error of the device. to is the socket that has failed, or nil
+// for the main socket fd.
+func (q *TxQueue) classify(fd int, to *peerSocket, err error) (why devqueue.Drop, drop bool, _ error) {
 	switch err {
 	case unix.EAGAIN:
-		return 0, false, nil
+		return TxSlowPeer, q.noteFull(to), nil
 	case unix.ENOBUFS, unix.ENOMEM:
 		if q.refused++; q.refused < maxRefused {
 			return 0, false, nil

@@ -61,7 +61,7 @@ func TestSentParcelsAreForgotten(t *testing.T) {
 func TestRefusedPacketIsDroppedInTheEnd(t *testing.T) {
 	tx, _ := openSocketPair(t)
 	for i := range 3 * maxRefused {
-		why, drop, err := tx.classify(-1, unix.ENOBUFS)
+		why, drop, err := tx.classify(-1, nil, unix.ENOBUFS)
 		if drop != (i%maxRefused == maxRefused-1) || err != nil || drop && why != TxNoBuffer {
 			t.Fatalf("try %d: dropped %v for %v, %v", i, drop, why, err)
 		}

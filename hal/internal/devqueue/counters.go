@@ -20,7 +20,7 @@ const (
 	TxChained               // a chain: Alloc of these devices returns none
 	TxRejected              // the kernel finds the packet or its header malformed
 	TxLinkDown              // the interface is down
-	DriverDrop              // the first of up to two reasons that a driver defines itself
+	DriverDrop              // the first of up to three reasons that a driver defines itself
 )
 
 var dropNames = [DriverDrop]string{
@@ -38,7 +38,7 @@ var dropNames = [DriverDrop]string{
 // Counters count the packets of one queue. Any goroutine may add to them and read them.
 type Counters struct {
 	packets, bytes atomic.Uint64
-	drops          [DriverDrop + 2]atomic.Uint64
+	drops          [DriverDrop + 3]atomic.Uint64
 }
 
 // Count adds packets that were received or sent.

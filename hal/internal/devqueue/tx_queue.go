@@ -109,6 +109,9 @@ func (q *TxQueue) Free(fs []hal.Frame) {
 	}
 }
 
+// OnLoan returns how many buffers Alloc has lent that have not come back.
+func (q *TxQueue) OnLoan() int { return q.small.OnLoan() + q.big.OnLoan() }
+
 // pool returns the pool of a frame's buffer, and the buffer's number there.
 func (q *TxQueue) pool(f *hal.Frame) (*Pool, int) {
 	ref := f.Ref()

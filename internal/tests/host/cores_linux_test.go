@@ -42,7 +42,7 @@ var (
 const hangLimit = time.Minute
 
 // newCoresLab opens a host on a driver. queues are those of the veth pair, for a driver that needs one. cfg.HAL has
-// further keys of a TAP.
+// further keys of the driver.
 func newCoresLab(t *testing.T, driver string, queues int, cfg ringtail.Config) *coresLab {
 	t.Helper()
 	feature, drivers := strings.Replace(driver, "tun", "tap", 1), hal.Drivers() // the kernel has one driver for both
@@ -55,6 +55,7 @@ func newCoresLab(t *testing.T, driver string, queues int, cfg ringtail.Config) *
 	if feature == "tap" {
 		cfg.HAL += "?host=10.77.0.1/24&host=fd77::1/64" + keys
 	} else {
+		cfg.HAL += keys
 		own = lab.Namespace("own")
 		lab.Veth(netlab.Port{NS: own, Name: "rt0", Queues: queues},
 			netlab.Port{NS: l.kernel, Name: "rt0", Queues: queues, Addrs: []string{"10.77.0.1/24", "fd77::1/64"}})
