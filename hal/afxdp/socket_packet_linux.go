@@ -12,6 +12,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/internal/base/bigtcp"
 )
 
 // copyRef marks the loans of copies (hal.Frame.Ref). Their memory is not shared with the
@@ -21,9 +22,6 @@ const copyRef = 1 << 63
 // copyBuffer is how many bytes of copies the kernel holds for us. It has room for the window of an
 // upload whose packets miss the XDP program.
 const copyBuffer = 8 << 20
-
-// maxCopy is the length of the longest GSO packet, which has 64 KiB behind an IPv6 header.
-const maxCopy = devqueue.GSOMax + 40
 
 // packetSocket receives the frames for both: the kernel keeps the frame, and the packet socket
 // gives us a copy. Its filter is the same program as the interface's, so the two always agree.
@@ -43,11 +41,12 @@ type packetSocket struct {
 	pool        devqueue.Pool // its limit is set by the rx queue
 	memberships map[hal.MAC]bool
 
-	buf        []byte         // the packet that was read last, behind its virtio-net header
-	packet     [1][]byte      // the packet in buf, as segments takes it
-	segments   offload.Cutter // the frames of that packet that rx has not returned yet
-	backlog    int            // an eventfd, readable while hasBacklog is true
-	hasBacklog bool           // segments had frames when rx returned
+	buf        []byte          // the packet that was read last, behind its virtio-net header
+	parts      bigtcp.Splitter // the rest of that packet, if it is one of BIG TCP
+	packet     [1][]byte       // the packet or part in buf, as segments takes it
+	segments   offload.Cutter  // the frames of that packet that rx has not returned yet
+	backlog    int             // an eventfd, readable while hasBacklog is true
+	hasBacklog bool            // segments or parts had frames when rx returned
 
 	tooLong, badHeader, full atomic.Uint64
 }
@@ -70,7 +69,7 @@ func openPacketSocket(i *iface, filter *ebpf.Program) (*packetSocket, error) {
 		fd:          fd,
 		pool:        devqueue.Pool{Size: i.maxPacket()},
 		memberships: map[hal.MAC]bool{},
-		buf:         make([]byte, offload.VirtioLen+maxCopy+1),
+		buf:         make([]byte, offload.VirtioLen+bigtcp.MaxPacket+1),
 		backlog:     backlog,
 	}
 	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, copyBuffer) // if it fails, the default size holds
@@ -125,6 +124,10 @@ func (c *packetSocket) rx(fs []hal.Frame) (int, error) {
 // read reads the next packet into c.segments, or counts why the packet is lost. It reports whether
 // the socket may have more packets.
 func (c *packetSocket) read() (more bool, err error) {
+	if c.parts.More() {
+		c.startPart()
+		return true, nil
+	}
 	size, err := unix.Read(c.fd, c.buf)
 	switch err {
 	case nil:
@@ -148,12 +151,27 @@ func (c *packetSocket) startPacket(size int) {
 		c.tooLong.Add(1)
 		return
 	}
-	c.packet[0] = c.buf[offload.VirtioLen:size]
-	meta, err := offload.ReadVirtio(c.buf[:offload.VirtioLen], c.packet[0])
-	if err == nil {
-		err = c.segments.Reset(c.packet[:], meta, hal.Csum)
+	packet := c.buf[offload.VirtioLen:size]
+	switch meta, err := offload.ReadVirtio(c.buf[:offload.VirtioLen], packet); {
+	case err != nil:
+		c.badHeader.Add(1)
+	case c.parts.Reset(packet, meta):
+		c.startPart()
+	default:
+		c.startSegments(packet, meta)
 	}
-	switch {
+}
+
+// startPart passes the next part of a packet of BIG TCP to c.segments.
+func (c *packetSocket) startPart() {
+	part := c.parts.Next()
+	c.startSegments(part.Data, part.Meta)
+}
+
+// startSegments passes a packet to c.segments, or counts why the packet is lost.
+func (c *packetSocket) startSegments(packet []byte, meta hal.Meta) {
+	c.packet[0] = packet
+	switch err := c.segments.Reset(c.packet[:], meta, hal.Csum); {
 	case err != nil:
 		c.badHeader.Add(1)
 	case c.segments.Len() > c.pool.Size: // no segment is longer than the first one
@@ -162,13 +180,14 @@ func (c *packetSocket) startPacket(size int) {
 	}
 }
 
-// updateBacklog keeps c.backlog readable while c.segments has frames, so that the queue's user does
+// updateBacklog keeps c.backlog readable while a packet has frames left, so that the queue's user does
 // not sleep on them.
 func (c *packetSocket) updateBacklog() {
-	if c.segments.More() == c.hasBacklog {
+	hasBacklog := c.segments.More() || c.parts.More()
+	if hasBacklog == c.hasBacklog {
 		return
 	}
-	c.hasBacklog = c.segments.More()
+	c.hasBacklog = hasBacklog
 	var count [8]byte
 	binary.NativeEndian.PutUint64(count[:], 1)
 	// Neither call can fail, because the counter alternates between 0 and 1.

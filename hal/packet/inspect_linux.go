@@ -66,21 +66,14 @@ func (i *inspection) mtu() hal.Fact {
 
 // gsoPackets reports how long the packets are that the kernel merges from received ones (GRO).
 func (i *inspection) gsoPackets() hal.Fact {
-	const most = 1 << 16
+	const most = ringBlock - 1024 // the ring's headers share the block
 	longest := max(i.GROMaxSize, i.GROIPv4MaxSize)
 	f := hal.Fact{Name: "GRO packets", Value: fmt.Sprintf("up to %d bytes", longest)}
-	cure := "ip link set " + i.LinkAttrs.Name
-	if i.GROMaxSize > most {
-		cure += fmt.Sprintf(" gro_max_size %d", most)
-	}
-	if i.GROIPv4MaxSize > most {
-		cure += fmt.Sprintf(" gro_ipv4_max_size %d", most)
-	}
 	switch {
 	case longest == 0:
 		f.Value = "this kernel does not report their maximum size"
-	case longest > most:
-		f.Problem = "packets longer than 64 KiB (BIG TCP) will be lost: " + cure
+	case longest > most && i.Ring:
+		f.Problem = ringTooShort
 	}
 	return f
 }

@@ -87,6 +87,9 @@ func TestTruncated(t *testing.T) {
 	if d := hal.StatsOf(dev).Drops; d["rx-too-long"] != 3 {
 		t.Errorf("%v", d)
 	}
+	if warning := dev.Info().Warning; warning != ringTooShort {
+		t.Errorf("the warning is %q", warning)
+	}
 }
 
 // TestMTUChanges changes the interface's MTU while the device is open. Packets that are too long for it

@@ -20,6 +20,9 @@
 // (sendmmsg or recvmmsg). Each queue is a separate socket, and the kernel distributes connections
 // over the sockets.
 //
+// With BIG TCP, a received GSO packet can have up to 512 KiB, and then the length in its IP header is
+// zero. A queue drops the first such packets (rx-too-long), and then enlarges its buffers.
+//
 // If the interface chooses its transmit queue by the sender's CPU (XPS), the packets of a busy
 // connection may be sent out of order. [hal.Info.Warning] then names the remedy.
 //
@@ -82,7 +85,7 @@
 // The ring has 64 blocks, and a few packets can use up a block, so packets may be dropped
 // (rx-queue-full) if the program does not read for 64 milliseconds. A frame on loan holds its whole
 // block. Release frames before you wait, because the socket stays readable while the newest block
-// is held.
+// is held. Packets of BIG TCP that exceed a block of 128 KiB are dropped.
 package packet
 
 import (
@@ -135,7 +138,7 @@ type Config struct {
 	NetNS string
 
 	sharesAddr bool // the spec has addr=kernel
-	blockSize  int  // of a ring's block, in bytes; 0: long enough for every packet
+	blockSize  int  // of a ring's block, in bytes; 0: ringBlock
 }
 
 // Open opens a device. An error is one line that names the remedy. It wraps the system's errno,

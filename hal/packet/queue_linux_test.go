@@ -38,7 +38,7 @@ func badPackets() map[devqueue.Drop][][]byte {
 	return map[devqueue.Drop][][]byte{
 		devqueue.RxBadHeader: {badCsum, unknown, noSize},
 		devqueue.RxRunt:      {good[:5], good[:offload.VirtioLen+13]},
-		devqueue.RxTooLong:   {make([]byte, readSize+1), make([]byte, 1<<17)},
+		devqueue.RxTooLong:   {make([]byte, readSize+1)},
 	}
 }
 
@@ -60,12 +60,13 @@ func TestReceivedDrops(t *testing.T) {
 		for _, p := range packets {
 			receive(p, 0)
 		}
-		receive(make([]byte, readSize), 1) // the longest there can be
+		receive(make([]byte, readSize), 1) // the longest without BIG TCP
 		if got := rx.Dropped(why); got != uint64(len(packets)) {
 			t.Errorf("reason %d: %d, want %d", why, got, len(packets))
 		}
 	}
-	if got := sumStats([]*devqueue.Counters{&rx.Counters}, nil, 0).RxPackets; got != 3 {
+	receive(make([]byte, 1<<17), 1) // the buffers have grown
+	if got := sumStats([]*devqueue.Counters{&rx.Counters}, nil, 0).RxPackets; got != 4 {
 		t.Errorf("%d packets counted", got)
 	}
 }
@@ -159,7 +160,7 @@ func TestRingDrops(t *testing.T) {
 			receive(0)
 		}
 	}
-	for why, want := range map[devqueue.Drop]uint64{devqueue.RxBadHeader: 3, devqueue.RxRunt: 2, devqueue.RxTooLong: 2, rxBadBlock: 2} {
+	for why, want := range map[devqueue.Drop]uint64{devqueue.RxBadHeader: 3, devqueue.RxRunt: 2, devqueue.RxTooLong: 1, rxBadBlock: 2} {
 		if got := q.Dropped(why); got != want {
 			t.Errorf("reason %d: %d, want %d", why, got, want)
 		}

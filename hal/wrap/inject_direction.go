@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/internal/base/bigtcp"
 )
 
 // A direction is the common part of the rx and tx queue of an Injector: it cuts packets, applies
@@ -26,9 +27,10 @@ type direction struct {
 	bufs    bufferPool
 	loans   loans
 	cutter  offload.Cutter
-	cutting bool         // the cutter has begun the packet that enqueue was called with
-	pieces  [][]byte     // scratch
-	out     [1]hal.Frame // scratch
+	parts   bigtcp.Splitter // the rest of a packet of BIG TCP, which the cutter takes in parts
+	cutting bool            // the cutter has begun the packet that enqueue was called with
+	pieces  [][]byte        // scratch
+	out     [1]hal.Frame    // scratch
 }
 
 // now returns the time for a call of the queue. It first passes new faults of [Injector.SetFaults] to the link.
@@ -48,15 +50,15 @@ func (d *direction) now() time.Time {
 // packet.
 func (d *direction) enqueue(chain []hal.Frame, now time.Time) bool {
 	meta := chain[0].Meta
-	if !d.cutting {
-		d.pieces = offload.Frames(chain, d.pieces[:0])
-		if d.cutter.Reset(d.pieces, meta, 0) != nil {
-			d.count.drops[dropMalformed].Add(1)
-			return true
-		}
-		d.cutting = true
+	if !d.cutting && !d.parts.Reset(chain[0].Data, meta) {
+		d.startCutter(chain)
 	}
-	for d.cutter.More() {
+	d.cutting = true
+	for d.cutter.More() || d.parts.More() {
+		if !d.cutter.More() {
+			d.startCutter([]hal.Frame{d.parts.Next()})
+			continue
+		}
 		if d.delayed.full() {
 			return false
 		}
@@ -73,6 +75,14 @@ func (d *direction) enqueue(chain []hal.Frame, now time.Time) bool {
 	d.cutting = false
 	clear(d.pieces) // they refer to lent memory
 	return true
+}
+
+// startCutter passes a packet to the cutter, or counts it as malformed.
+func (d *direction) startCutter(chain []hal.Frame) {
+	d.pieces = offload.Frames(chain, d.pieces[:0])
+	if d.cutter.Reset(d.pieces, chain[0].Meta, 0) != nil {
+		d.count.drops[dropMalformed].Add(1)
+	}
 }
 
 // applyFaults applies the faults to one wire frame, and adds it to the delay queue.

@@ -13,7 +13,7 @@ type Drop int
 const (
 	RxBadHeader Drop = iota // the kernel's virtio-net header contradicts the packet, or cannot describe it
 	RxRunt                  // shorter than an Ethernet header
-	RxTooLong               // longer than the buffers: the MTU of a TAP was raised, or BIG TCP on a packet socket
+	RxTooLong               // longer than the buffers: the MTU of a TAP was raised, or the first packets of BIG TCP
 	TxRunt                  // shorter than an Ethernet header
 	TxTooLong               // longer than the MTU or, as a GSO packet, than GSOMax
 	TxOffload               // needs an offload that is not in Info.TxOffloads

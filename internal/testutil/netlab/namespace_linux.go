@@ -135,3 +135,19 @@ func (n *Namespace) InOrder(ifname string) {
 	// The setting is a file in the namespace's own /sys, which ip-netns(8) mounts.
 	n.Run("ip", "netns", "exec", n.name, "sh", "-ec", "for q in /sys/class/net/"+ifname+"/queues/rx-*; do echo 1 >$q/rps_cpus; done")
 }
+
+// EnableBigTCP lets an interface send and coalesce TCP packets of up to size bytes, over IPv4 and IPv6.
+func (n *Namespace) EnableBigTCP(ifname string, size int) {
+	n.t.Helper()
+	err := n.Do(func() error {
+		link, err := netlink.LinkByName(ifname)
+		if err != nil {
+			return err
+		}
+		return errors.Join(netlink.LinkSetGSOMaxSize(link, size), netlink.LinkSetGSOIPv4MaxSize(link, size),
+			netlink.LinkSetGROMaxSize(link, size), netlink.LinkSetGROIPv4MaxSize(link, size))
+	})
+	if err != nil {
+		n.t.Fatalf("BIG TCP on %s: %v", ifname, err)
+	}
+}
