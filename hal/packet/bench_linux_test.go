@@ -39,7 +39,7 @@ func bareSocket(b *testing.B, ns *netlab.Namespace, protocol uint16) int {
 		if fd, err = afpacket.Open(); err != nil {
 			return err
 		}
-		growBuffer(fd)
+		growBuffer(fd, receiveBuffer)
 		o := opening{device: &device{index: veth.Index}}
 		return o.bind(fd, protocol)
 	})

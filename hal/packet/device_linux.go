@@ -38,6 +38,7 @@ type device struct {
 	index      int // of the interface
 	mac        hal.MAC
 	ring       bool
+	bufferSize int // of each receiving socket, in bytes; 0 with a ring
 	txOffloads hal.Offload
 	warning    string // see inspection.startWarning
 	queues     []queue

@@ -202,13 +202,10 @@ func (i *inspection) buffer() hal.Fact {
 		return f
 	}
 	defer unix.Close(fd)
-	growBuffer(fd)
-	got, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF)
-	if got /= 2; err == nil { // the kernel doubles the value, for its own overhead
-		f.Value = fmt.Sprintf("%d KiB", got>>10)
-		if got < receiveBuffer {
-			f.Problem = fmt.Sprintf("bursts will be lost: sysctl -w net.core.rmem_max=%d, or give the program CAP_NET_ADMIN too", receiveBuffer)
-		}
+	size := growBuffer(fd, receiveBuffer)
+	f.Value = fmt.Sprintf("%d KiB", size>>10)
+	if size < receiveBuffer {
+		f.Problem = "bursts will be lost: " + bufferRemedy
 	}
 	return f
 }

@@ -92,6 +92,32 @@ func TestTruncated(t *testing.T) {
 	}
 }
 
+// A receive buffer that the kernel has limited causes a warning, but only after it has overflowed.
+func TestWarnsOfLimitedBuffer(t *testing.T) {
+	ours, theirs := cable(t)
+	dev, err := Open(Config{Name: "veth0", NetNS: ours.Path(), bufferLimit: 208 << 10})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dev.Close()
+	info := dev.Info()
+	if info.Warning != "" {
+		t.Errorf("before any loss: %s", info.Warning)
+	}
+	far := theirs.PacketSocket(t, "veth0")
+	for range 500 {
+		if err := far.Send(netiftest.Packet(info.MAC, 1514)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	testenv.WaitUntil(t, "the warning names the limit and the remedy", func() bool {
+		return strings.Contains(dev.Info().Warning, "208 KiB: sysctl -w net.core.rmem_max=8388608")
+	})
+	if hal.StatsOf(dev).Drops["rx-queue-full"] == 0 {
+		t.Error("the check for the warning has consumed the count of drops")
+	}
+}
+
 // TestMTUChanges changes the interface's MTU while the device is open. Packets that are too long for it
 // now are counted, and longer packets than before are received.
 func TestMTUChanges(t *testing.T) {

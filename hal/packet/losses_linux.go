@@ -1,6 +1,8 @@
 package packet
 
 import (
+	"fmt"
+
 	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
@@ -8,10 +10,31 @@ import (
 // ringTooShort is the problem and the remedy if BIG TCP meets a ring.
 const ringTooShort = "the ring drops packets of BIG TCP that are longer than 127 KiB: leave out ring=on"
 
+// bufferRemedy lifts the limit on the receive buffer.
+var bufferRemedy = fmt.Sprintf("sysctl -w net.core.rmem_max=%d (on the node, for a container), or give the program CAP_NET_ADMIN too", receiveBuffer)
+
 // lossWarning returns the warnings about packets that the device has dropped since it was opened.
 // Their text does not change with further drops, so that a host logs them once.
 func (d *device) lossWarning() string {
-	return netif.JoinWarnings(d.ringWarning(), d.sendWarning())
+	return netif.JoinWarnings(d.bufferWarning(), d.ringWarning(), d.sendWarning())
+}
+
+// bufferWarning returns a warning if the kernel has limited the receive buffer, and the buffer has overflowed.
+// The limit alone is no reason to warn, because it applies to nearly every unprivileged program.
+func (d *device) bufferWarning() string {
+	if d.ring || d.bufferSize >= receiveBuffer {
+		return ""
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.kernelDrops == 0 {
+		d.countKernelDrops()
+	}
+	if d.kernelDrops == 0 {
+		return ""
+	}
+	return fmt.Sprintf("interface %s has lost packets (rx-queue-full), and net.core.rmem_max limits its receive buffer to %d KiB: "+
+		"%s, and restart the program", d.ifname, d.bufferSize>>10, bufferRemedy)
 }
 
 // ringWarning returns a warning if packets were too long for a ring.

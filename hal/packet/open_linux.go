@@ -172,17 +172,20 @@ func (o *opening) receiver(fd int) (receiver, error) {
 		q.Open(fd)
 		return q, nil
 	}
-	growBuffer(fd)
+	o.bufferSize = growBuffer(fd, cmp.Or(o.bufferLimit, receiveBuffer))
 	q := newRx(o.interfaceState)
 	q.Open(fd)
 	return q, nil
 }
 
-// growBuffer sets a socket's receive buffer to receiveBuffer, or to the most that is allowed.
-func growBuffer(fd int) {
-	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, receiveBuffer) != nil {
-		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, receiveBuffer)
+// growBuffer sets a socket's receive buffer to size bytes, or to the most that is allowed. It returns
+// the resulting size.
+func growBuffer(fd, size int) int {
+	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, size) != nil {
+		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, size)
 	}
+	doubled, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF) // the kernel doubles the size for its overhead
+	return doubled / 2
 }
 
 func (o *opening) bind(fd int, protocol uint16) error {

@@ -137,8 +137,9 @@ type Config struct {
 	// the calling thread.
 	NetNS string
 
-	sharesAddr bool // the spec has addr=kernel
-	blockSize  int  // of a ring's block, in bytes; 0: ringBlock
+	sharesAddr  bool // the spec has addr=kernel
+	blockSize   int  // of a ring's block, in bytes; 0: ringBlock
+	bufferLimit int  // lets tests imitate net.core.rmem_max, in bytes; 0: no limit
 }
 
 // Open opens a device. An error is one line that names the remedy. It wraps the system's errno,
