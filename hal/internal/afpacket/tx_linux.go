@@ -36,8 +36,9 @@ type TxQueue struct {
 	driver, name string // of the driver and the interface, for errors
 	refused      int    // times in a row that the interface had no room for the first packet
 
-	stall       Stall // of the main socket, which Open has set
-	isOvertaken bool  // the result of stall.IsOvertaken
+	stall       Stall     // of the main socket, which Open has set
+	isOvertaken bool      // the result of stall.IsOvertaken
+	drainedAt   time.Time // when the last stall ended
 	peers       peerSockets
 	retry       *time.Timer // see notifyAfter
 	warning     atomic.Pointer[string]

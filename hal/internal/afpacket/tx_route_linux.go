@@ -25,15 +25,15 @@ const peerRetry = time.Millisecond
 // isCongested reports whether a packet may have to wait, or to use another socket than the main one.
 func (q *TxQueue) isCongested() bool { return q.stall.HasBegun() || len(q.peers.byPeer) > 0 }
 
-// updateCongestion checks what has become of the packets in the kernel. A full socket is used again
-// only when it is writable, so that the time until then measures how fast it drains.
+// updateCongestion checks what has become of the packets in the kernel. After a stall has begun, the main
+// socket is not used until it is writable, so that the time until then measures how fast it drains.
 func (q *TxQueue) updateCongestion(fd int) {
 	q.peers.releaseEmpty()
 	switch {
 	case !q.stall.HasBegun():
 	case isWritable(fd):
 		q.stall.End()
-		q.isOvertaken = false
+		q.isOvertaken, q.drainedAt = false, time.Now()
 	case !q.isOvertaken:
 		var err error
 		if q.isOvertaken, err = q.stall.IsOvertaken(fd); err != nil {
@@ -79,7 +79,10 @@ func (q *TxQueue) route(fd int, fs []hal.Frame) (burst []hal.Frame, to *peerSock
 func (q *TxQueue) noteFull(s *peerSocket) (drop bool) {
 	switch {
 	case s == nil:
-		q.stall.Begin()
+		// A fast NIC is kept busier by a full buffer, so its socket is left to drain only now and then.
+		if time.Since(q.drainedAt) >= StallTime {
+			q.stall.Begin()
+		}
 		q.notifyAfter(StallTime)
 	case !s.isSlow:
 		s.fullSince = time.Now()
