@@ -3,10 +3,10 @@ package kernel
 import (
 	"fmt"
 	"os"
-	"runtime"
 	"syscall"
 	"time"
 
+	"github.com/ringtail-net/ringtail/internal/base/backoff"
 	"golang.org/x/sys/unix"
 )
 
@@ -61,6 +61,7 @@ func (t *transport) poll(conn syscall.RawConn) {
 		n = pollEvents(int(fd), events)
 		return n > 0
 	}
+	var yielder backoff.Yielder
 	for conn.Read(poll) == nil {
 		t.mu.Lock()
 		for i := range events[:n] {
@@ -72,7 +73,7 @@ func (t *transport) poll(conn syscall.RawConn) {
 		// Goroutines that waited for these sockets run before the next sockets are served.
 		// So they answer while the bytes that were read are in the processor's caches. With
 		// 1,000 connections that saves a sixth of the time.
-		runtime.Gosched()
+		yielder.Yield()
 	}
 }
 

@@ -4,8 +4,8 @@
 //		b.End(spin()) // spin reports whether it has succeeded; if not, the next attempts are skipped
 //	}
 //
-// It counts attempts, not time, so an idle program pays nothing. A Backoff belongs to one
-// goroutine or lock.
+// A Backoff counts attempts, not time, so an idle program pays nothing. It belongs to one
+// goroutine or lock. A [Yielder] backs off from yielding to other goroutines.
 package backoff
 
 // A Backoff limits the cost of a heuristic that fails. After a failure it skips Min attempts, and
