@@ -11,7 +11,6 @@
 package autohost
 
 import (
-	"net"
 	"os"
 
 	"github.com/ringtail-net/ringtail"
@@ -19,19 +18,12 @@ import (
 	"github.com/ringtail-net/ringtail/internal/plainnet"
 )
 
-// hooks are the methods that the overlay of "ringtail build" adds to net.Resolver.
-type hooks interface {
-	RingtailFits(host any) bool
-	RingtailAtExit(func())
-	RingtailLabels() any
-}
-
 func init() {
 	if spec := os.Getenv(ringtail.EnvName("hal")); spec == "" || spec == "kernel:" {
 		return
 	}
-	overlay, ok := any(net.DefaultResolver).(hooks)
-	if !ok || !overlay.RingtailFits(new(plainnet.Host)) {
+	overlay := findHooks()
+	if overlay == nil {
 		panic(`ringtail: compile this program with "ringtail build", in the version of the Ringtail module that the program links`)
 	}
 	p := newProgram(overlay)

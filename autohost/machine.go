@@ -7,7 +7,8 @@ import (
 )
 
 // machineGoroutines are the goroutines for which package net still uses the machine's network: those that open and close the
-// device, and all that they start. Drivers need that network, as WireGuard does for its UDP socket. Profiler labels mark
+// device or open a listener of the host, and all that they start. Drivers need that network, as WireGuard does for its UDP
+// socket, and the sockets that these goroutines create keep working during the exit. Profiler labels mark
 // these goroutines, because labels are the only state that a new goroutine inherits.
 type machineGoroutines struct {
 	overlay  hooks

@@ -6,16 +6,19 @@ import (
 )
 
 // testOverlay implements hooks as the overlay does, but only records the functions for the exit.
-type testOverlay struct{ atExit []func() }
+type testOverlay struct{ atExit []func(failed bool) }
 
-func (*testOverlay) RingtailFits(any) bool     { return true }
-func (o *testOverlay) RingtailAtExit(f func()) { o.atExit = append(o.atExit, f) }
-func (*testOverlay) RingtailLabels() any       { return profilerLabels() }
+func (*testOverlay) RingtailLabels() any { return profilerLabels() }
+func (*testOverlay) RingtailStop() []int { return nil }
 
-// exit runs the recorded functions, as os.Exit does under the overlay.
-func (o *testOverlay) exit() {
+func (o *testOverlay) RingtailBeforeExit(f func(failed bool)) { o.atExit = append(o.atExit, f) }
+
+// exit runs the recorded functions, as os.Exit(0) does under the overlay.
+func (o *testOverlay) exit() { o.exitWith(0) }
+
+func (o *testOverlay) exitWith(code int) {
 	for _, f := range o.atExit {
-		f()
+		f(code != 0)
 	}
 }
 

@@ -24,8 +24,8 @@ type socket interface {
 	Setsockopt(level, name int, value []byte) error
 }
 
-// dialPeer opens a second host on the program's wire, and returns both ends of a connection to it.
-func dialPeer(t *testing.T, p *testProgram) (socket, net.Conn) {
+// openPeer opens a second host on the program's wire, and returns its listener.
+func openPeer(t *testing.T, p *testProgram) net.Listener {
 	must(p.net(t.Context()))
 	peer := must(ringtail.Open(ringtail.Config{
 		Device:         p.farEnd,
@@ -34,7 +34,11 @@ func dialPeer(t *testing.T, p *testProgram) (socket, net.Conn) {
 		ReadBuffer:     4096, // so that most written bytes stay in the program's host
 	}))
 	t.Cleanup(func() { peer.Close() })
-	listener := must(peer.Net().Listen("tcp", "10.0.0.2:80"))
+	return must(peer.Net().Listen("tcp", "10.0.0.2:80"))
+}
+
+// dial returns both ends of a connection to the listener of openPeer.
+func dial(t *testing.T, p *testProgram, listener net.Listener) (socket, net.Conn) {
 	s := must(p.sockets.Socket("tcp", netip.AddrPort{}, netip.MustParseAddrPort("10.0.0.2:80"), 0)).(socket)
 	if err := s.Open(t.Context()); err != nil {
 		t.Fatal(err)
@@ -47,7 +51,7 @@ const unsentBytes = 12000
 func TestExitDeliversWrittenBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newTestProgram(t)
-		s, peer := dialPeer(t, p)
+		s, peer := dial(t, p, openPeer(t, p))
 		must(s.Write(make([]byte, unsentBytes)))
 		var exiting sync.WaitGroup
 		exiting.Go(p.overlay.exit)
@@ -65,17 +69,51 @@ func TestExitDeliversWrittenBytes(t *testing.T) {
 func TestExitWaitsForAPeerOnlyUntilTheLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newTestProgram(t)
-		s, _ := dialPeer(t, p) // the peer never reads
+		listener := openPeer(t, p)
+		s, _ := dial(t, p, listener) // the peer never reads
+		_, other := dial(t, p, listener)
 		linger := must(binary.Append(nil, binary.NativeEndian, syscall.Linger{Onoff: 1, Linger: 3600}))
 		if err := s.Setsockopt(syscall.SOL_SOCKET, syscall.SO_LINGER, linger); err != nil {
 			t.Fatal(err)
 		}
 		must(s.Write(make([]byte, unsentBytes)))
+		var readers sync.WaitGroup
+		readers.Go(func() {
+			other.SetDeadline(time.Now().Add(drainLimit / 2))
+			if _, err := other.Read(make([]byte, 1)); err != io.EOF {
+				t.Errorf("the peer of another socket reads %v, want EOF", err)
+			}
+		})
 
 		begin := time.Now()
 		p.overlay.exit()
 		if waited := time.Since(begin); waited != drainLimit {
 			t.Errorf("the exit took %v, want %v", waited, drainLimit)
+		}
+		readers.Wait()
+	})
+}
+
+func TestFailedProgramWaitsOnlyWhilePeersAcknowledge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newTestProgram(t)
+		listener := openPeer(t, p)
+		toSilent, _ := dial(t, p, listener)
+		toSlow, slow := dial(t, p, listener)
+		must(toSilent.Write(make([]byte, unsentBytes)))
+		must(toSlow.Write(make([]byte, unsentBytes)))
+		var exiting sync.WaitGroup
+		exiting.Go(func() { p.overlay.exitWith(1) })
+
+		begin := time.Now()
+		for range 4 {
+			time.Sleep(stallLimit * 3 / 4)
+			must(io.CopyN(io.Discard, slow, unsentBytes/4))
+		}
+		reading := time.Since(begin)
+		exiting.Wait()
+		if waited := time.Since(begin); waited > reading+2*stallLimit {
+			t.Errorf("the exit took %v, although the last read was after %v", waited, reading)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package plainnet
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -8,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/ringtail-net/ringtail/api"
 )
 
 // kernelAdvice ends the errors and warnings of the calls that would work on the kernel.
@@ -27,6 +30,16 @@ func (h *Host) staysOnKernel(network string, local, peer netip.AddrPort) bool {
 		return false
 	}
 	return !isListener(network, local, peer) || !h.isOnDevice(local.Addr())
+}
+
+// openAsHost is s.open. A socket without a peer may have further sockets in the kernel, which belong to the
+// host: if they blocked at the exit, as the program's sockets do, the host could not close s.
+func (s *socket) openAsHost(ctx context.Context, n *api.Net) (opened any, err error) {
+	if s.h.Simulated() || s.h.Machine.Run == nil || s.peer.IsValid() {
+		return s.open(ctx, n)
+	}
+	s.h.Machine.Run(func() { opened, err = s.open(ctx, n) })
+	return opened, err
 }
 
 // isListener reports whether a socket is a TCP listener, or a UDP socket with a port of the program's

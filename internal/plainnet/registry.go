@@ -21,7 +21,7 @@ type registry struct {
 type registryShard struct {
 	mu    sync.Mutex
 	open  map[uint64]closer
-	ended bool     // closeAll has been called
+	ended bool     // end has been called
 	_     [40]byte // fills a cache line
 }
 
@@ -29,7 +29,7 @@ func (r *registry) shard(number uint64) *registryShard {
 	return &r.shards[number%uint64(len(r.shards))]
 }
 
-// add records c for closeAll, or closes c if closeAll has already been called.
+// add records c, or closes c if end has already been called.
 func (r *registry) add(c closer) (number uint64) {
 	number = r.last.Add(1)
 	shard := r.shard(number)
@@ -54,8 +54,9 @@ func (r *registry) remove(number uint64) {
 	delete(shard.open, number)
 }
 
-// closeAll closes the sockets in the order in which they were opened, which a simulation relies on.
-func (r *registry) closeAll() {
+// end removes all sockets, and returns them in the order in which they were opened, which a simulation
+// relies on.
+func (r *registry) end() (ordered []closer) {
 	open := map[uint64]closer{}
 	for i := range r.shards {
 		shard := &r.shards[i]
@@ -66,6 +67,7 @@ func (r *registry) closeAll() {
 		shard.mu.Unlock()
 	}
 	for _, number := range slices.Sorted(maps.Keys(open)) {
-		_ = open[number].close()
+		ordered = append(ordered, open[number])
 	}
+	return ordered
 }

@@ -155,8 +155,14 @@ func (l *link) start(c *exec.Cmd, ready string) *lockedLog {
 			l.Log(log)
 		}
 	})
-	testenv.WaitUntil(l.T, "the output "+ready, func() bool { return strings.Contains(log.String(), ready) })
+	l.await(log, ready)
 	return log
+}
+
+// await waits until a program has printed a text.
+func (l *link) await(log *lockedLog, text string) {
+	l.Helper()
+	testenv.WaitUntil(l.T, "the output "+text, func() bool { return strings.Contains(log.String(), text) })
 }
 
 // wait waits for a command to exit, and kills it if it hangs.

@@ -90,7 +90,8 @@ deadline: true
 	}
 }
 
-// The WireGuard driver uses package net itself, and its sockets must stay with the kernel.
+// The WireGuard driver uses package net itself, and its sockets must stay with the kernel. They also
+// carry the data that remains when the program exits.
 func TestWireGuard(t *testing.T) {
 	l := newLink(t, "tap")
 	peer := func(own, other byte, args ...string) *exec.Cmd {
@@ -107,8 +108,13 @@ func TestWireGuard(t *testing.T) {
 		c.Env = append(c.Env, "RINGTAIL_HAL=wireguard:"+file, "RINGTAIL_ADDR=")
 		return c
 	}
-	l.start(peer(1, 2, "http"), "ready")
-	l.start(peer(2, 1, "get", "http://10.9.0.1/"), "hello")
+	receiver := peer(1, 2, "count")
+	input, err := receiver.StdinPipe()
+	check(t, err)
+	log := l.start(receiver, "ready")
+	l.start(peer(2, 1, "send", "10.9.0.1:9", "return"), "ready")
+	input.Close()
+	l.await(log, "1048576 bytes")
 }
 
 func TestRawCallsOnReusedPorts(t *testing.T) {

@@ -83,6 +83,16 @@ func calls(name, text string) change {
 	}
 }
 
+// ifCalls applies a change only to the functions that call a function or method of this name.
+func ifCalls(name string, c change) change {
+	return func(f *file, d declaration) []edit {
+		if len(calls(name, "")(f, d)) == 0 {
+			return nil
+		}
+		return c(f, d)
+	}
+}
+
 // reads replaces each use of the field of this name, except assignments to it.
 func reads(field, text string) change {
 	return func(_ *file, d declaration) (edits []edit) {
