@@ -8,8 +8,9 @@ import (
 // testOverlay implements hooks as the overlay does, but only records the functions for the exit.
 type testOverlay struct{ atExit []func(failed bool) }
 
-func (*testOverlay) RingtailLabels() any { return profilerLabels() }
-func (*testOverlay) RingtailStop() []int { return nil }
+func (*testOverlay) RingtailLabels() any          { return profilerLabels() }
+func (*testOverlay) RingtailThreadIsLocked() bool { return false }
+func (*testOverlay) RingtailStop() []int          { return nil }
 
 func (o *testOverlay) RingtailBeforeExit(f func(failed bool)) { o.atExit = append(o.atExit, f) }
 

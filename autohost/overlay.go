@@ -11,6 +11,7 @@ import (
 // the directory added of the package overlay.
 type hooks interface {
 	RingtailLabels() any
+	RingtailThreadIsLocked() bool
 	RingtailBeforeExit(func(failed bool))
 	RingtailStop() (descriptors []int)
 }
@@ -36,6 +37,8 @@ func findHooks() hooks {
 
 // olderOverlay implements hooks for a command that is older than this module.
 type olderOverlay struct{ firstHooks }
+
+func (olderOverlay) RingtailThreadIsLocked() bool { return true } // any thread may be
 
 func (o olderOverlay) RingtailBeforeExit(f func(failed bool)) {
 	o.RingtailAtExit(func() { f(false) })

@@ -22,13 +22,19 @@ func Install(current func() *Host) bool {
 	}
 	host := func() any {
 		if h := current(); h != nil {
-			return h
+			return callersView{h}
 		}
 		return nil
 	}
 	r.RingtailHook(host, systemCalls{current})
 	return true
 }
+
+// A callersView is a Host as package net sees it from the calling thread.
+type callersView struct{ *Host }
+
+// SharesAddrs reports whether package net lists the kernel's interfaces for the calling thread.
+func (v callersView) SharesAddrs() bool { return v.Host.SharesAddrs() || v.callerIsElsewhere() }
 
 // KernelIndex returns the index of the kernel's interface with this name. It returns 0 if there is
 // none, and for the loopback interface. It does not call package net, which may list the host's
@@ -91,7 +97,7 @@ func (h *Host) reportBypass(protocol string, address netip.AddrPort, connected b
 		reported, relation = &h.warnings.connected, "to"
 		isIntended = policy.SharesAddrs || policy.keeps(netip.AddrPort{}, address)
 	}
-	if isIntended || reported.Load() >= maxBypasses {
+	if isIntended || reported.Load() >= maxBypasses || h.callerIsElsewhere() {
 		return
 	}
 	const format = "the %s bypasses the host and uses the kernel's interfaces: it was created with " +

@@ -14,4 +14,6 @@ type (
 	ports struct{}
 	//lint:ignore U1000 only the field of Host names it
 	warnings struct{}
+	//lint:ignore U1000 only the field of Host names it
+	homeNamespace struct{}
 )

@@ -27,9 +27,9 @@ func (h *Host) staysOnKernel(network string, local, peer netip.AddrPort) bool {
 		return true
 	}
 	if !policy.SharesAddrs {
-		return false
+		return h.callerIsElsewhere()
 	}
-	return !isListener(network, local, peer) || !h.isOnDevice(local.Addr())
+	return !isListener(network, local, peer) || h.callerIsElsewhere() || !h.isOnDevice(local.Addr())
 }
 
 // openAsHost is s.open. A socket without a peer may have further sockets in the kernel, which belong to the

@@ -286,6 +286,32 @@ func TestListedPortsAndPrefixesStayOnTheKernel(t *testing.T) {
 	}
 }
 
+func TestSocketsOfAnotherNamespaceStayOnTheKernel(t *testing.T) {
+	sockets(t)
+	eachMode(t, func(m *machine) {
+		m.listen(m.program, "192.168.9.2:81")
+		d := converse(m.T, m.command(sockets(m.T)), "RINGTAIL_QUIET=true")
+		d.expect("enter "+m.second.Path(), "ok")
+		d.expect("listen tcp :80", "kernel")
+		d.expect("listen udp :80", "kernel")
+		d.expect("listen udp :0", "kernel")
+		d.expect("dial tcp 192.168.9.2:81", "kernel")
+		d.expect("dial udp 192.168.9.2:81", "kernel")
+		d.expect("interfaces", "lo peer1")
+		m.echo(m.program, "tcp", "192.168.9.1", "80")
+		m.echo(m.program, "udp", "192.168.9.1", "80")
+
+		owner := "host"
+		if m.mode == control {
+			owner = "kernel"
+		}
+		d.expect("enter "+m.program.Path(), "ok") // the thread is still locked
+		d.expect("listen tcp :80", owner)
+		m.echo(m.client, "tcp", hostIPs[0], "80")
+		d.expectWarnings()
+	})
+}
+
 func TestDNSServersOfTheKernel(t *testing.T) {
 	program := sockets(t)
 	for _, test := range []struct {

@@ -11,6 +11,7 @@ import (
 	"net/http/httptrace"
 	"net/netip"
 	"os"
+	"runtime"
 	"strings"
 	"syscall"
 )
@@ -51,6 +52,8 @@ func execute(words []string) (string, error) {
 		return "ok", err
 	case "lookup": // NAME
 		return lookup(words[1])
+	case "enter": // NAMESPACE
+		return "ok", enter(words[1])
 	case "interfaces":
 		return interfaces()
 	}
@@ -177,4 +180,19 @@ func interfaces() (string, error) {
 		}
 	}
 	return strings.Join(names, " "), err
+}
+
+// enter moves the thread of the main goroutine into the network namespace of a file.
+func enter(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	runtime.LockOSThread()
+	setns := map[string]uintptr{"amd64": 308, "arm64": 268}[runtime.GOARCH]
+	if _, _, errno := syscall.Syscall(setns, f.Fd(), syscall.CLONE_NEWNET, 0); errno != 0 {
+		return errno
+	}
+	return nil
 }
