@@ -2,6 +2,7 @@ package plainnet
 
 import (
 	"encoding/binary"
+	"net"
 	"net/netip"
 	"syscall"
 
@@ -18,6 +19,32 @@ func addrPortOfSockaddr(sa syscall.Sockaddr) netip.AddrPort {
 		return netip.AddrPortFrom(netip.AddrFrom16(sa.Addr).Unmap(), uint16(sa.Port))
 	}
 	return netip.AddrPort{}
+}
+
+// inFamily returns an address in the family of s. As on Linux, a socket of IPv6 has IPv4-mapped addresses.
+func (s *socket) inFamily(a net.Addr) net.Addr {
+	if s.family == unix.AF_INET {
+		return a
+	}
+	switch a := a.(type) {
+	case *net.TCPAddr:
+		if len(a.IP) == net.IPv4len {
+			return &net.TCPAddr{IP: a.IP.To16(), Port: a.Port}
+		}
+	case *net.UDPAddr:
+		if len(a.IP) == net.IPv4len {
+			return &net.UDPAddr{IP: a.IP.To16(), Port: a.Port}
+		}
+	}
+	return a
+}
+
+// moveToFamily applies inFamily to a connection that the listener s has just accepted from the kernel, where
+// IPv4 has a listener of its own. Package net returns the connection's addresses themselves, and not copies.
+func (s *socket) moveToFamily(c net.Conn) {
+	for _, a := range [...]net.Addr{c.LocalAddr(), c.RemoteAddr()} {
+		*a.(*net.TCPAddr) = *s.inFamily(a).(*net.TCPAddr)
+	}
 }
 
 // parseSockaddr decodes a struct sockaddr_in or sockaddr_in6.

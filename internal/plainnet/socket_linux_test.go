@@ -189,6 +189,26 @@ func TestDialBindsTheLocalAddress(t *testing.T) {
 	})
 }
 
+func TestListenerOfBothFamiliesMapsIPv4(t *testing.T) {
+	for network, want := range map[string]int{"tcp": net.IPv6len, "tcp4": net.IPv4len} {
+		h := newHost(t)
+		recordWarnings(h)
+		listener := listen(t, h, network, "0.0.0.0:0")
+		listener.SetDeadline(patience())
+		dial(t, h, "tcp", strings.Replace(onLocalhost(listener), "127.0.0.1", "10.0.0.1", 1))
+		local, peer := must(listener.Accept()).(*socket).Addrs()
+
+		defer must(net.Dial("tcp", onLocalhost(listener))).Close()
+		ofKernel := must(listener.Accept()).(*net.TCPConn)
+		defer ofKernel.Close()
+		for _, a := range []net.Addr{local, peer, ofKernel.LocalAddr(), ofKernel.RemoteAddr()} {
+			if got := len(a.(*net.TCPAddr).IP); got != want {
+				t.Errorf("%s: the address %v has %d bytes, want %d", network, a, got, want)
+			}
+		}
+	}
+}
+
 // On a datagram socket the buffers become one datagram.
 func TestWritevConsumesItsBuffers(t *testing.T) {
 	for _, network := range []string{"tcp", "udp"} {
