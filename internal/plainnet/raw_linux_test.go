@@ -136,6 +136,25 @@ func TestRawAndOrdinaryReadsShareAStream(t *testing.T) {
 	})
 }
 
+func TestCloseResetsIfDataWasOnlyReadAhead(t *testing.T) {
+	for name, test := range map[string]struct {
+		size, flags int
+		want        error
+	}{
+		"after a peek":         {2, unix.MSG_PEEK, unix.ECONNRESET},
+		"after a partial read": {1, 0, unix.ECONNRESET},
+		"after a full read":    {2, 0, io.EOF},
+	} {
+		inBubble(t, name, func(t *testing.T, h *Host) {
+			client, server := connect(t, h, "tcp")
+			send(client, "ab")
+			wantRecv(t, server, test.size, test.flags, "ab"[:test.size])
+			server.Close()
+			wantError(t, "the client's Read", receive(client), test.want)
+		})
+	}
+}
+
 // A proxy peeks until it has seen a whole header, and leaves it to the next reader.
 func TestPeekWaitsForMoreBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
