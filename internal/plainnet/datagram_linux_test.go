@@ -113,6 +113,31 @@ func TestOnlyARealHostOffersGSO(t *testing.T) {
 	}
 }
 
+func TestInterfaceThatTheKernelAddsLaterIsFound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		links, listings := []Link{testLink}, 0
+		h := hostWithoutDevice()
+		h.Machine = &Machine{Policy: func() *Policy { return &Policy{SharesAddrs: true} }}
+		h.Links = func() []Link {
+			listings++
+			return links
+		}
+		first := h.arrivalIndex(netip.MustParseAddr("10.0.0.1"))
+		links = append(links, Link{Name: "eth1", Prefixes: []netip.Prefix{netip.MustParsePrefix("10.0.1.1/24")}})
+		second := h.arrivalIndex(netip.MustParseAddr("10.0.1.1"))
+		unknown := h.arrivalIndex(netip.MustParseAddr("10.0.2.1"))
+		if first != 2 || second != 3 || unknown != 0 || listings != 2 {
+			t.Errorf("the indexes are %d, %d and %d after %d listings, want 2, 3 and 0 after 2", first, second, unknown, listings)
+		}
+
+		time.Sleep(reloadInterval)
+		links = append(links, Link{Name: "eth2"})
+		if index := h.zoneIndex("eth2"); index != 4 {
+			t.Errorf("the zone eth2 has the index %d, want 4", index)
+		}
+	})
+}
+
 // newHostWithLinks returns a host with the interfaces eth0 and eth1, which are on one wire.
 func newHostWithLinks(t *testing.T) *Host {
 	first, second, err := loopback.Pair(loopback.Config{})

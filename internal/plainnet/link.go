@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"net"
 	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
 )
 
 // A Link is an interface of a host.
@@ -27,6 +30,14 @@ func (h *Host) links() []Link {
 		links = append(links, l)
 	}
 	return links
+}
+
+// A linkCache holds the result of Host.links for the path of a datagram.
+type linkCache struct {
+	links atomic.Pointer[[]Link]
+
+	mu         sync.Mutex // guards reloadedAt, and is held during a reload
+	reloadedAt time.Time
 }
 
 // Interfaces returns the interface with this index, or all interfaces for 0.

@@ -6,19 +6,39 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
-// fixedLinks is links for the path of a datagram. It is cheap on a real host, whose names and indexes
-// do not change once the device is open. The addresses in the result may be out of date.
-func (h *Host) fixedLinks() []Link {
-	if cached := h.cachedLinks.Load(); cached != nil {
+// knownLinks is links for the path of a datagram. It is cheap on a real host, and may be out of date there.
+func (h *Host) knownLinks() []Link {
+	if cached := h.cachedLinks.links.Load(); cached != nil {
 		return *cached
 	}
 	links := h.links()
 	if !h.Simulated() {
-		h.cachedLinks.Store(&links)
+		h.cachedLinks.links.Store(&links)
 	}
 	return links
+}
+
+// reloadInterval limits how often findKnownLink lists the kernel's interfaces. A datagram may be for an
+// address that no interface has, such as the address of a local route.
+const reloadInterval = time.Second
+
+// findKnownLink applies find to knownLinks. If the host shares the kernel's interfaces, the missing link
+// may have been added since, so findKnownLink then reloads the links and tries again.
+func findKnownLink[Key any](h *Host, find func([]Link, Key) Link, key Key) Link {
+	if l := find(h.knownLinks(), key); l.Index != 0 || !h.SharesAddrs() {
+		return l
+	}
+	c := &h.cachedLinks
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now := h.Now(); now.Sub(c.reloadedAt) >= reloadInterval {
+		c.reloadedAt = now
+		c.links.Store(new(h.links()))
+	}
+	return find(h.knownLinks(), key)
 }
 
 // findLink returns the first link that matches, or the zero Link.
@@ -50,16 +70,20 @@ func isUnicast(to netip.Addr) bool { return to.Zone() == "" }
 // direct.Received.To.
 func (h *Host) arrivalIndex(to netip.Addr) int {
 	switch {
+	case !to.IsValid() || to.WithZone("").IsUnspecified(): // see checkPacketInfo
+		return 0
 	case !isUnicast(to):
 		return int(h.zoneIndex(h.programZone(to.Zone())))
 	case to.IsLoopback():
 		return loopbackIndex
 	}
-	links := h.fixedLinks()
-	if len(links) == 2 {
+	if l := findKnownLink(h, linkByAddress, to); l.Index != 0 {
+		return l.Index
+	}
+	if links := h.knownLinks(); len(links) == 2 { // no other interface can have received it
 		return links[1].Index
 	}
-	return linkByAddress(links, to).Index
+	return 0
 }
 
 // zoneIndex returns the index of the interface with this name, or 0.
@@ -67,7 +91,7 @@ func (h *Host) zoneIndex(name string) uint32 {
 	if name == "" {
 		return 0
 	}
-	return uint32(linkByName(h.fixedLinks(), name).Index)
+	return uint32(findKnownLink(h, linkByName, name).Index)
 }
 
 // zoneName returns the name of the interface with this index, or "".
@@ -75,7 +99,7 @@ func (h *Host) zoneName(index uint32) string {
 	if index == 0 {
 		return ""
 	}
-	return linkByIndex(h.fixedLinks(), int(index)).Name
+	return findKnownLink(h, linkByIndex, int(index)).Name
 }
 
 // withNamedZone replaces a zone that is the index of an interface with the name of that interface.
