@@ -189,6 +189,17 @@ func TestDialBindsTheLocalAddress(t *testing.T) {
 	})
 }
 
+func TestDialNarrowsADatagramSocketToItsSource(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost(t)
+		s := open(t, newSocket(h, "udp", "0.0.0.0:4000", "10.0.0.1:80"))
+		if local, _ := s.Addrs(); local.String() != "10.0.0.1:4000" {
+			t.Errorf("the local address is %v", local)
+		}
+		listen(t, h, "udp", "10.0.0.2:4000")
+	})
+}
+
 func TestListenerOfBothFamiliesMapsIPv4(t *testing.T) {
 	for network, want := range map[string]int{"tcp": net.IPv6len, "tcp4": net.IPv4len} {
 		h := newHost(t)
