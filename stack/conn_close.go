@@ -49,11 +49,10 @@ func (c *connection) shutdown(how api.Shut) error {
 	return err
 }
 
-// shutReceive makes further data reset a connection that was shut down in both directions. It does
-// nothing while data is left to read, because only a close should reset a connection for unread
-// data. A later read then calls it again.
+// shutReceive makes further data reset a connection that was shut down in both directions. A read
+// that reaches EOF calls it again, because gVisor's TCP cannot refuse data while some is left to read.
 func (c *connection) shutReceive() {
-	if c.connected && c.shut == api.ShutRead|api.ShutWrite && c.stream.Unread() == 0 {
+	if c.connected && c.shut == api.ShutRead|api.ShutWrite {
 		c.stream.RefuseData()
 	}
 }

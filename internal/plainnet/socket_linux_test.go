@@ -265,6 +265,20 @@ func forEachKind(t *testing.T, f func(*testing.T, *socket)) {
 	}
 }
 
+func TestDataAfterAShutdownOfBothDirectionsResets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, server := connect(t, newHost(t), "tcp")
+		send(client, "early")
+		server.Shutdown(syscall.SHUT_RD)
+		server.Shutdown(syscall.SHUT_WR)
+		send(client, "late")
+		_, err := client.Write([]byte("x"))
+		wantError(t, "the client's Write", err, syscall.EPIPE)
+		wantRead(t, server, "early")
+		wantError(t, "the server's Read", receive(server), syscall.ECONNRESET)
+	})
+}
+
 func TestDeadlineEndsAPendingCall(t *testing.T) {
 	forEachKind(t, func(t *testing.T, s *socket) {
 		begin := time.Now()

@@ -237,9 +237,13 @@ func (c *Conn) Shutdown(how api.Shut) error {
 	return gv.Errno(c.ep.Shutdown(tcpip.ShutdownFlags(how))) // the bits are the same
 }
 
-// RefuseData makes any data that arrives from now on reset the connection. The receive buffer must
-// be empty.
-func (c *Conn) RefuseData() { c.ep.Shutdown(tcpip.ShutdownRead) }
+// RefuseData makes any data that arrives from now on reset the connection. It does nothing while
+// data is left to read, because gVisor would then reset the connection at once.
+func (c *Conn) RefuseData() {
+	if c.Unread() == 0 {
+		c.ep.Shutdown(tcpip.ShutdownRead)
+	}
+}
 
 // Reset aborts the connection with a RST. It ignores its argument, because gVisor chooses the error
 // of later calls.

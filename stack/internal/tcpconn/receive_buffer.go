@@ -73,7 +73,8 @@ func (c *Conn) receivePayload(s *Segment, seq int64, read io.Writer, now int64) 
 		return
 	}
 	if c.refuses && s.Len > 0 && end > r.nxt {
-		c.Abort(syscall.ECONNABORTED)
+		c.fail(syscall.ECONNRESET) // as on Linux, where the earlier data can still be read
+		c.resetDue = true
 		return
 	}
 	from := max(seq, r.nxt)
