@@ -136,6 +136,16 @@ func TestRawAndOrdinaryReadsShareAStream(t *testing.T) {
 	})
 }
 
+func TestReadAfterAPeekReturnsAllThatHasArrived(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, server := connect(t, newHost(t), "tcp")
+		send(client, "ab")
+		wantRecv(t, server, 1, unix.MSG_PEEK, "a")
+		send(client, "cd")
+		wantRead(t, server, "abcd")
+	})
+}
+
 func TestCloseResetsIfDataWasOnlyReadAhead(t *testing.T) {
 	for name, test := range map[string]struct {
 		size, flags int
