@@ -40,7 +40,7 @@ func TestPollerDoesNotWaitForABusyGoroutineAfterEachBatch(t *testing.T) {
 	rounds := 0
 	busy.Go(func() {
 		for ; !served.Load(); rounds++ {
-			for begin := time.Now(); time.Since(begin) < 5*time.Millisecond; {
+			for begin := time.Now(); time.Since(begin) < 10*time.Millisecond; {
 			}
 			runtime.Gosched()
 		}

@@ -7,10 +7,13 @@ import (
 )
 
 const (
-	// slowYield is far more than goroutines need to handle a few events, and far less than Go's time
-	// slice of 10 ms.
-	slowYield = time.Millisecond
-	// pauseFactor is how many times as long as a slow yield the pause after it lasts.
+	// yieldBudget is how long a yield may take on average. That is far more than goroutines need to
+	// handle a few events, and far less than Go's time slice of 10 ms.
+	yieldBudget = 2 * time.Millisecond
+	// maxExcess is by how much yields may exceed their budget. It allows for the occasional yield during
+	// which the operating system runs another process.
+	maxExcess = 30 * time.Millisecond
+	// pauseFactor is the length of a pause, as a multiple of the yield that has caused it.
 	pauseFactor = 32
 	// maxPause limits the pause after a yield during which the process was stopped.
 	maxPause = 10 * time.Second
@@ -19,9 +22,10 @@ const (
 // A Yielder is runtime.Gosched for a loop that has more work, and yields only as an optimization.
 //
 // A yield puts the goroutine behind all runnable goroutines, and each of them may compute for a whole
-// time slice. After a slow yield, a Yielder therefore does nothing for a while, so that slow yields take
-// only a small share of the loop's time. The zero value is ready, and safe for concurrent use.
+// time slice. When yields are slow, a Yielder therefore pauses them, so that they take only a small
+// share of the loop's time. The zero value is ready, and safe for concurrent use.
 type Yielder struct {
+	excess      atomic.Int64 // in ns; an update that concurrent calls lose does no harm
 	pausedUntil atomic.Pointer[time.Time]
 }
 
@@ -34,7 +38,11 @@ func (y *Yielder) call(yield func()) {
 		return
 	}
 	yield()
-	if took := time.Since(begin); took >= slowYield {
-		y.pausedUntil.Store(new(begin.Add(took + min(pauseFactor*took, maxPause))))
+	took := time.Since(begin)
+	excess := max(time.Duration(y.excess.Load())+took-yieldBudget, 0)
+	y.excess.Store(int64(min(excess, maxExcess)))
+	if excess > maxExcess {
+		pause := min(pauseFactor*took, maxPause)
+		y.pausedUntil.Store(new(begin.Add(took + pause)))
 	}
 }
