@@ -173,7 +173,7 @@ func TestRoutesAvoidDeadGateway(t *testing.T) {
 	routes := m.watch(false).Routes()
 	want := map[string]string{
 		"198.51.100.1":  "kernel: the gateway 10.0.0.7 does not answer ARP or NDP",
-		"2001:db8:1::1": "kernel: the gateway fd00::7 does not answer ARP or NDP",
+		"2001:db8:1::1": "host via fe80::9", // for IPv6 the kernel falls back to a shorter prefix
 	}
 	for i := 1; i <= 16; i++ {
 		want[fmt.Sprint("192.0.2.", i)] = "host via 10.0.0.9"
@@ -182,8 +182,7 @@ func TestRoutesAvoidDeadGateway(t *testing.T) {
 	for text, want := range want {
 		testenv.WaitUntil(t, text+": "+want, func() bool {
 			path, _ := routes.Find(client(text))
-			got := describe(path)
-			return got == want || strings.HasPrefix(got, "kernel: the gateway") && strings.HasPrefix(want, "host")
+			return describe(path) == want
 		})
 	}
 }
