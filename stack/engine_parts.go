@@ -59,23 +59,31 @@ func (v flowEnv) AdmitConn(peer netip.Addr, nic tcpip.NICID) bool {
 
 func (v flowEnv) ForgetConn(peer netip.Addr) { v.e.peers.counts.Remove(limit.PeerOf(peer)) }
 
-func (v flowEnv) Route(k bridge.RouteKey) (*stack.Route, error) {
+func (v flowEnv) Route(k bridge.RouteKey, port uint16) (*stack.Route, error) {
 	e := v.e
+	k, err := e.net.KernelRoute(k, tcp.ProtocolNumber, port)
+	if err != nil {
+		return nil, err
+	}
 	if e.mode.bypassesIP && e.intercepts == nil { // a cached route would keep a borrowed address
 		if r := e.routeCache.Acquire(k); r != nil {
 			return r, nil
 		}
 	}
-	r, err := e.st.FindRoute(k.NIC, k.Local, k.Remote, gv.Protocol(gv.IP(k.Remote)), false)
-	return r, gv.Errno(err)
+	r, terr := k.FindRoute(e.st)
+	return r, gv.Errno(terr)
 }
 
-func (v flowEnv) RouteBack(k bridge.RouteKey) (*stack.Route, error) {
+func (v flowEnv) CheckRoute(r *stack.Route, port uint16) (isOutdated, isPending bool) {
+	return v.e.net.CheckKernelRoute(r, port)
+}
+
+func (v flowEnv) RouteBack(k bridge.RouteKey, port uint16) (*stack.Route, error) {
 	if t := v.e.intercepts; t != nil && k.NIC != 0 && t.Transit().Includes(k.Remote, k.Local) {
 		release := t.Transit().Borrow(k.NIC, k.Local)
 		defer release() // the route holds its own reference to the address
 	}
-	return v.Route(k)
+	return v.Route(k, port)
 }
 
 func (v flowEnv) Link(nic tcpip.NICID) *bridge.Bridge {
@@ -97,6 +105,9 @@ func (v flowEnv) Diverted(waiting bool) {
 type datagramEnv struct{ e *engine }
 
 func (v datagramEnv) Link(nic tcpip.NICID) *bridge.Bridge { return v.e.links.bridgeOf(nic) }
+
+func (v datagramEnv) Drop(nic tcpip.NICID, reason string) { v.e.countDrop(nic, reason) }
+func (v datagramEnv) Post(f func())                       { v.e.loop.Delegate(loop.Task{Do: f}) }
 
 func (v datagramEnv) MinMTU() int {
 	mtu := math.MaxInt

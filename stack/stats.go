@@ -50,7 +50,9 @@ type Stats struct {
 	Unowned []ConnStats `json:"unowned,omitempty"`
 
 	// Routes are the routes in use now, whether configured, leased or advertised. The longest
-	// prefix comes first, and a packet takes the first route that contains its destination.
+	// prefix comes first, and a packet takes the first route that contains its destination. A host
+	// on the kernel's addresses asks the kernel for each route. It lists the prefixes of its
+	// addresses, and a default route for each gateway that it has used in the last minute.
 	Routes []RouteStats `json:"routes"`
 	// NameServers and Search are the settings that the net API uses now. A [Host] resolves no
 	// names, so only the hosts of package ringtail set them.
@@ -231,7 +233,7 @@ func (e *engine) counters() Stats {
 // routeStats lists the routes, without those for loopback and multicast that every host has.
 func (e *engine) routeStats() []RouteStats {
 	list := []RouteStats{}
-	for _, r := range e.st.GetRouteTable() {
+	for _, r := range append(e.st.GetRouteTable(), e.net.KernelGateways()...) {
 		to := netip.PrefixFrom(gv.IP(r.Destination.ID()), r.Destination.Prefix())
 		if i := e.links.of(r.NIC); i != nil && to.String() != "224.0.0.0/4" && to.String() != "ff00::/8" {
 			list = append(list, RouteStats{To: to, Via: gv.IP(r.Gateway), Interface: i.name})

@@ -36,7 +36,7 @@ func inspect(s hal.Spec) (facts []hal.Fact, err error) {
 			return err
 		}
 		defer i.nl.Close()
-		for _, f := range i.findings(c) {
+		for _, f := range i.findings(c, i.routeFinding(c.Force)) {
 			fact := hal.Fact{Name: f.name, Value: f.value, Warning: f.warning}
 			if f.err != nil {
 				fact.Problem = f.err.Error()
@@ -51,12 +51,13 @@ func inspect(s hal.Spec) (facts []hal.Fact, err error) {
 	return facts, err
 }
 
-// findings checks what Open depends on, as far as a check changes nothing.
-func (i *iface) findings(c Config) []finding {
+// findings checks what Open depends on, as far as a check changes nothing. route is the result
+// of routeFinding, which may take long.
+func (i *iface) findings(c Config, route finding) []finding {
 	return []finding{
 		i.linkFinding(),
 		i.macFinding(c),
-		i.routeFinding(c.Force),
+		route,
 		i.programFinding(),
 		{name: "kernel driver", value: i.driver},
 		i.nativeFinding(c.Mode),

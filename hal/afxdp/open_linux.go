@@ -26,7 +26,11 @@ func openHere(c Config) (hal.Device, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, f := range i.findings(c) {
+	var route finding
+	if !c.Force { // the search reads every route of the machine
+		route = i.routeFinding(false)
+	}
+	for _, f := range i.findings(c, route) {
 		if f.err != nil {
 			i.nl.Close()
 			return nil, f.err

@@ -22,14 +22,15 @@ func kernelAccepts(nl *netlink.Handle, addr netip.Addr) bool {
 // that the kernel has derived from its addresses. Google's guest agent adds such routes for alias
 // addresses and load balancers.
 func addedLocalRoutes(nl *netlink.Handle, index int) ([]string, error) {
-	routes, err := netif.RouteList(nl)
+	routes, err := netif.RouteList(nl, func(r netlink.Route) bool {
+		return r.Type == unix.RTN_LOCAL && r.Table == unix.RT_TABLE_LOCAL
+	})
 	if err != nil {
 		return nil, fmt.Errorf("the kernel's routes: %w", err)
 	}
 	var added []string
 	for _, r := range routes {
-		isLocal := r.Type == unix.RTN_LOCAL && r.Table == unix.RT_TABLE_LOCAL
-		if isLocal && r.LinkIndex == index && r.Protocol != unix.RTPROT_KERNEL {
+		if r.LinkIndex == index && r.Protocol != unix.RTPROT_KERNEL {
 			added = append(added, r.Dst.String())
 		}
 	}

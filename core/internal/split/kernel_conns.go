@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/base/procnet"
+	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
 )
 
 // With SO_REUSEADDR, the kernel lets a socket listen on a port while an earlier server still has
@@ -43,9 +44,20 @@ func (t *portTable) checkKernelConns(at scope) error {
 	for s := range table.Sockets() {
 		isOpen := s.Inode != 0
 		isOnPort := s.Local.Port() == at.addr.Port() && at.Covers(s.Local.Addr())
-		if isOpen && isOnPort && t.hostSends(s.Local.Addr(), s.Remote.Addr()) {
+		if isOpen && isOnPort && t.hostCarries(s.Local, s.Remote.Addr()) {
 			return errKernelConns
 		}
 	}
 	return table.Err()
+}
+
+// hostCarries reports whether the packets of a TCP connection may pass the device's interface. It
+// waits for the kernel.
+func (t *portTable) hostCarries(local netip.AddrPort, peer netip.Addr) bool {
+	const tcp = 6
+	if !t.hasAddr(local.Addr()) {
+		return false
+	}
+	path, err := t.device.Routes().Find(sharedaddr.Client{Port: sharedaddr.Port{Proto: tcp, At: local}, Peer: peer})
+	return err != nil || path.Way == sharedaddr.ByHost
 }

@@ -35,13 +35,15 @@ func LinkList() ([]netlink.Link, error) {
 	return ReadList(netlink.LinkList)
 }
 
-// RouteList returns the routes of all tables.
-func RouteList(nl *netlink.Handle) ([]netlink.Route, error) {
+// RouteList returns the routes of all tables that keep accepts. There may be a million others.
+func RouteList(nl *netlink.Handle, keep func(netlink.Route) bool) ([]netlink.Route, error) {
 	all := &netlink.Route{} // its table is unspecified
 	return ReadList(func() (list []netlink.Route, err error) {
 		// Not RouteListFiltered: it returns no routes if the list has changed.
 		err = nl.RouteListFilteredIter(netlink.FAMILY_ALL, all, netlink.RT_FILTER_TABLE, func(r netlink.Route) bool {
-			list = append(list, r)
+			if keep(r) {
+				list = append(list, r)
+			}
 			return true
 		})
 		return list, err

@@ -13,7 +13,7 @@ import (
 // through it, such as its bridge, its bond or a VLAN: "via" and the gateway, "yes" for a route without
 // a gateway, or "" if there is no such route in any table.
 func DefaultRoute(nl *netlink.Handle, link *netlink.LinkAttrs) (string, error) {
-	routes, err := RouteList(nl)
+	routes, err := RouteList(nl, isDefault)
 	if err != nil {
 		return "", fmt.Errorf("routes over interface %s: %w", link.Name, err)
 	}
@@ -23,7 +23,7 @@ func DefaultRoute(nl *netlink.Handle, link *netlink.LinkAttrs) (string, error) {
 	}
 	users := usersOf(link, links)
 	for _, r := range routes {
-		if isDefault(r) && leadsOver(r, users) {
+		if leadsOver(r, users) {
 			if r.Gw != nil {
 				return "via " + r.Gw.String(), nil
 			}

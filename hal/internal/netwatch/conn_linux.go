@@ -21,6 +21,8 @@ func newConn() (*conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The option makes the kernel filter its lists. Before Linux 4.20 it fails, and lists are complete.
+	_ = unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_GET_STRICT_CHK, 1)
 	return &conn{fd: fd, out: make([]byte, 128), in: make([]byte, netlinkBuffer)}, nil
 }
 

@@ -1,12 +1,14 @@
 // Package netwatch follows the network configuration of the Linux kernel through rtnetlink(7), for
 // drivers that share an interface with the kernel. It needs no capability.
 //
-// A [NetworkWatch] keeps a current copy of the addresses, routes and neighbours of one interface:
+// A [NetworkWatch] keeps a current copy of the addresses and permanent neighbours of one interface.
+// It copies no routes, but asks the kernel about each client:
 //
-//	watch, err := netwatch.WatchNetwork(index)
+//	watch, err := netwatch.WatchNetwork(index, false)
 //	if err != nil { … }
 //	defer watch.Close()
 //	stop := watch.Follow(func(n *sharedaddr.Network) { … })
+//	path, err := watch.Routes().Find(client)
 //
 // A [Subscription] delivers the raw notifications, for a driver that needs other facts. The kernel
 // drops notifications if the subscriber is slow, so the subscriber must be able to start afresh:

@@ -12,37 +12,19 @@ import (
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
-// This file reads rtnetlink's lists for a NetworkWatch. Package netlink cannot list nexthop objects,
-// and does not report all selectors of a rule.
+// This file reads rtnetlink's lists for a NetworkWatch, and the parts of their messages.
 
 var native = binary.NativeEndian
 
 // netlinkBuffer is the size of a buffer that holds any datagram of rtnetlink, in bytes.
 const netlinkBuffer = 64 << 10
 
-// A dumper is a blocking netlink socket that requests lists. It is not safe for concurrent use.
-type dumper struct {
-	fd       int
-	sequence uint32
-	buf      []byte
-}
-
-// newDumper opens the socket in the namespace of the calling thread.
-func newDumper() (*dumper, error) {
-	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_ROUTE)
-	if err != nil {
-		return nil, err
-	}
-	return &dumper{fd: fd, buf: make([]byte, netlinkBuffer)}, nil
-}
-
-func (d *dumper) close() { unix.Close(d.fd) }
-
-// dump requests a list for all address families, and returns the entries that parse accepts. Each
-// message that parse receives has at least headerLen bytes, and parse must not keep it.
-func dump[T any](d *dumper, request uint16, headerLen int, parse func([]byte) (T, bool)) ([]T, error) {
+// dump requests a list, and returns the entries that parse accepts. header selects the entries, if
+// the kernel can filter them. Each message that parse receives is at least as long as header, and
+// parse must not keep it.
+func dump[T any](c *conn, request uint16, header []byte, parse func([]byte) (T, bool)) ([]T, error) {
 	return netif.ReadList(func() (list []T, err error) {
-		err = d.request(request, headerLen, func(message []byte) {
+		err = c.list(request, header, func(message []byte) {
 			if entry, ok := parse(message); ok {
 				list = append(list, entry)
 			}
@@ -51,33 +33,24 @@ func dump[T any](d *dumper, request uint16, headerLen int, parse func([]byte) (T
 	})
 }
 
-// request calls visit with each message of a list. It returns netlink.ErrDumpInterrupted if the
-// list has changed meanwhile.
-func (d *dumper) request(kind uint16, headerLen int, visit func([]byte)) error {
-	d.sequence++
-	request := make([]byte, unix.SizeofNlMsghdr+headerLen)
-	native.PutUint32(request, uint32(len(request)))
-	native.PutUint16(request[4:], kind)
-	native.PutUint16(request[6:], unix.NLM_F_REQUEST|unix.NLM_F_DUMP)
-	native.PutUint32(request[8:], d.sequence)
-	if _, err := unix.Write(d.fd, request); err != nil {
+// list calls visit with each message of a list. It returns netlink.ErrDumpInterrupted if the list has
+// changed meanwhile.
+func (c *conn) list(kind uint16, header []byte, visit func([]byte)) error {
+	if err := c.send(c.begin(kind, header), unix.NLM_F_DUMP); err != nil {
 		return err
 	}
 	var interrupted error
 	for {
-		n, err := unix.Read(d.fd, d.buf)
-		if err == unix.EINTR {
-			continue
-		}
+		datagram, err := c.receive()
 		if err != nil {
 			return err
 		}
-		messages, err := syscall.ParseNetlinkMessage(d.buf[:n])
+		messages, err := syscall.ParseNetlinkMessage(datagram)
 		if err != nil {
 			return err
 		}
 		for _, m := range messages {
-			if m.Header.Seq != d.sequence {
+			if m.Header.Seq != c.sequence {
 				continue // the rest of a request that has failed
 			}
 			if m.Header.Flags&unix.NLM_F_DUMP_INTR != 0 {
@@ -89,7 +62,7 @@ func (d *dumper) request(kind uint16, headerLen int, visit func([]byte)) error {
 				return unix.Errno(-int32(uint32Of(m.Data)))
 			case isLast:
 				return interrupted
-			case len(m.Data) >= headerLen:
+			case len(m.Data) >= len(header):
 				visit(m.Data)
 			}
 		}
@@ -134,15 +107,4 @@ func uint32Of(b []byte) uint32 {
 func addrOf(b []byte) netip.Addr {
 	addr, _ := netip.AddrFromSlice(b)
 	return addr
-}
-
-// unspecifiedOf returns 0.0.0.0 for AF_INET, :: for AF_INET6, and false for other families.
-func unspecifiedOf(family byte) (netip.Addr, bool) {
-	switch family {
-	case unix.AF_INET:
-		return netip.IPv4Unspecified(), true
-	case unix.AF_INET6:
-		return netip.IPv6Unspecified(), true
-	}
-	return netip.Addr{}, false
 }

@@ -10,13 +10,13 @@ import (
 // The kernel avoids a dead IPv6 router, and a dead ECMP hop under fib_multipath_use_neigh. But it
 // probes only the neighbours to which it sends packets itself, and it does not see the host's
 // packets. So if the host uses a gateway whose entry is missing, stale or failed, the kernel is
-// made to send the gateway an empty packet of the protocol "no next header".
+// made to send the gateway a packet of the protocol "no next header".
 
 // gateways holds the state of the gateways that the kernel's answers have named.
 type gateways struct {
 	states map[netip.Addr]gatewayState
 
-	// Raw sockets for the empty packets, or -1 if the kernel lacks the family. Opening them takes
+	// Raw sockets for these packets, or -1 if the kernel lacks the family. Opening them takes
 	// CAP_NET_RAW, as opening a device does.
 	fd4, fd6 int
 }

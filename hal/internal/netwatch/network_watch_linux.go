@@ -16,17 +16,18 @@ import (
 // A NetworkWatch follows the kernel's configuration for one interface. It needs no capability, and
 // its methods are safe for concurrent use.
 //
-// A notification only makes the watch read the whole configuration again. Notifications can be
-// lost, and the kernel sends none for the IPv4 routes that it removes with an address or a link.
+// A notification only makes the watch read the addresses and neighbours again, or marks the answers
+// of Routes as stale. Notifications can be lost, and the kernel sends none for the IPv4 routes that
+// it removes with an address or a link.
 type NetworkWatch struct {
 	index         int
-	dumper        *dumper
+	conn          *conn // for refresh
 	routes        *routes
 	notifications *Subscription
 	changed       chan struct{} // holds a token if a notification has arrived since the last read
 	closed        chan struct{}
 	closeOnce     sync.Once
-	refresher     sync.WaitGroup
+	goroutines    sync.WaitGroup
 	current       atomic.Pointer[sharedaddr.Network]
 
 	mu        sync.Mutex
@@ -43,7 +44,7 @@ const (
 	// settleTime is the pause between a notification and the read, which coalesces a burst.
 	settleTime = 10 * time.Millisecond
 	// pauseFactor is how many times as long as a read the next pause is at least. It bounds the CPU
-	// time on a machine whose many routes change all the time.
+	// time on a machine whose many interfaces change all the time.
 	pauseFactor = 10
 	// recheckTime is the time after which the watch repeats a read. The kernel may still have been
 	// removing routes in silence during the first read.
@@ -62,7 +63,7 @@ func WatchNetwork(index int, checksSources bool) (*NetworkWatch, error) {
 	if err != nil {
 		return nil, fmt.Errorf("netlink: changes of the kernel's network: %w", err)
 	}
-	d, err := newDumper()
+	c, err := newConn()
 	if err != nil {
 		notifications.Close()
 		return nil, fmt.Errorf("netlink: %w", err)
@@ -70,26 +71,26 @@ func WatchNetwork(index int, checksSources bool) (*NetworkWatch, error) {
 	routes, err := newRoutes(index, checksSources)
 	if err != nil {
 		notifications.Close()
-		d.close()
+		c.close()
 		return nil, fmt.Errorf("netlink: %w", err)
 	}
 	w := &NetworkWatch{
 		routes:        routes,
 		index:         index,
-		dumper:        d,
+		conn:          c,
 		notifications: notifications,
 		changed:       make(chan struct{}, 1),
 		closed:        make(chan struct{}),
 	}
-	network, err := readNetwork(d, index)
+	network, err := readNetwork(c, index)
 	if err != nil {
 		w.Close()
 		return nil, fmt.Errorf("netlink: the kernel's %w", err)
 	}
 	w.current.Store(network)
-	notifications.Start(w.notified, w.requestRead)
-	w.refresher.Go(w.refresh)
-	w.refresher.Go(func() { routes.renew(w.closed) })
+	notifications.Start(w.notified, w.anythingChanged)
+	w.goroutines.Go(w.refresh)
+	w.goroutines.Go(func() { routes.renew(w.closed) })
 	return w, nil
 }
 
@@ -121,42 +122,55 @@ func (w *NetworkWatch) Close() {
 	w.closeOnce.Do(func() {
 		close(w.closed)
 		w.notifications.Close()
-		w.refresher.Wait()
-		w.dumper.close()
+		w.goroutines.Wait()
+		w.conn.close()
 		w.routes.close()
 	})
 }
 
 func (w *NetworkWatch) notified(m syscall.NetlinkMessage) {
-	if w.matters(m) {
-		w.requestRead()
+	switch m.Header.Type {
+	case unix.RTM_NEWNEIGH, unix.RTM_DELNEIGH, unix.RTM_GETNEIGH:
+		if len(m.Data) >= unix.SizeofNdMsg {
+			w.neighbourChanged(m.Data)
+		}
+	case unix.RTM_NEWLINK, unix.RTM_DELLINK, unix.RTM_NEWADDR, unix.RTM_DELADDR:
+		w.anythingChanged()
+	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:
+		w.routes.configChanged()
+		if len(m.Data) >= unix.SizeofRtMsg && parseRoute(m.Data).isLocalOn(w.index) {
+			w.requestRead()
+		}
+	default: // a rule, a nexthop object or a setting such as rp_filter
+		w.routes.configChanged()
 	}
+}
+
+func (w *NetworkWatch) anythingChanged() {
+	w.routes.configChanged()
+	w.requestRead()
 }
 
 // requestRead makes refresh read the configuration again. It does not block.
 func (w *NetworkWatch) requestRead() {
-	w.routes.invalidate()
 	select {
 	case w.changed <- struct{}{}:
 	default:
 	}
 }
 
-// matters reports whether a notification may change the Network. Dynamic neighbour entries change
-// all the time, and do not matter.
-func (w *NetworkWatch) matters(m syscall.NetlinkMessage) bool {
-	kind := m.Header.Type
-	isNeighbour := kind == unix.RTM_NEWNEIGH || kind == unix.RTM_DELNEIGH || kind == unix.RTM_GETNEIGH
-	if !isNeighbour || len(m.Data) < unix.SizeofNdMsg {
-		return true
-	}
-	n, ok := parseNeighbour(m.Data)
+// neighbourChanged handles the notification about a neighbour's entry. Dynamic entries change all
+// the time, and are no part of the Network.
+func (w *NetworkWatch) neighbourChanged(message []byte) {
+	n, ok := parseNeighbour(message)
 	if !ok || n.index != w.index {
-		return false
+		return
 	}
 	w.routes.neighbourChanged(n)
 	isSame := func(known sharedaddr.Neighbour) bool { return known.Addr == n.Addr }
-	return n.permanent || slices.ContainsFunc(w.current.Load().Neighbours, isSame)
+	if n.permanent || slices.ContainsFunc(w.current.Load().Neighbours, isSame) {
+		w.requestRead()
+	}
 }
 
 // refresh reads the configuration after each burst of notifications, until Close.
@@ -184,7 +198,7 @@ func (w *NetworkWatch) refresh() {
 		}
 
 		begin := time.Now()
-		network, err := readNetwork(w.dumper, w.index)
+		network, err := readNetwork(w.conn, w.index)
 		pause = min(max(settleTime, pauseFactor*time.Since(begin)), recheckTime)
 		if err != nil {
 			network = withFailure(w.current.Load(), err)
@@ -201,7 +215,6 @@ func (w *NetworkWatch) refresh() {
 func withFailure(last *sharedaddr.Network, err error) *sharedaddr.Network {
 	return &sharedaddr.Network{
 		Addrs:      last.Addrs,
-		Routes:     last.Routes,
 		Neighbours: last.Neighbours,
 		Deprecated: last.Deprecated,
 		Problems:   []string{"reading the kernel's " + err.Error()},
@@ -211,7 +224,7 @@ func withFailure(last *sharedaddr.Network, err error) *sharedaddr.Network {
 // publish passes a configuration to the followers, unless it equals the current one.
 func (w *NetworkWatch) publish(n *sharedaddr.Network) {
 	old := w.current.Load()
-	isSame := slices.Equal(n.Addrs, old.Addrs) && slices.Equal(n.Routes, old.Routes) &&
+	isSame := slices.Equal(n.Addrs, old.Addrs) &&
 		slices.Equal(n.Neighbours, old.Neighbours) && slices.Equal(n.Deprecated, old.Deprecated) &&
 		slices.Equal(n.Problems, old.Problems)
 	if isSame {

@@ -12,43 +12,13 @@ import (
 // This file asks the kernel about one client, as ip-route(8) does with "get". The kernel runs its
 // own lookup, so rules, tables, nexthop objects and ECMP apply as they do to its sockets.
 
-// A route is the kernel's response to RTM_GETROUTE.
-type route struct {
-	kind         uint8 // such as RTN_UNICAST
-	index        int   // the outgoing interface
-	to, via, src netip.Addr
-	mtu          int
-	encapsulated bool // the route is a lightweight tunnel
-}
-
-// parseResolvedRoute parses a struct rtmsg with its attributes.
-func parseResolvedRoute(m []byte) route {
-	r := route{kind: m[7]}
-	for kind, value := range attributes(m[unix.SizeofRtMsg:]) {
-		switch kind {
-		case unix.RTA_DST:
-			r.to = addrOf(value)
-		case unix.RTA_OIF:
-			r.index = int(uint32Of(value))
-		case unix.RTA_GATEWAY:
-			r.via = addrOf(value)
-		case unix.RTA_VIA: // an address family in 16 bits, and a gateway of that family
-			r.via = addrOf(value[min(2, len(value)):])
-		case unix.RTA_PREFSRC:
-			r.src = addrOf(value)
-		case unix.RTA_METRICS:
-			r.mtu = mtuOf(value)
-		case unix.RTA_ENCAP:
-			r.encapsulated = true
-		}
-	}
-	return r
-}
-
 // askKernel returns the kernel's answer about a client. The caller holds r.mu.
 func (r *routes) askKernel(c sharedaddr.Client) (sharedaddr.Path, error) {
-	if !isUnicast(c.Peer) && !c.Peer.IsLoopback() || c.Peer.Is4In6() || c.Peer == netip.IPv6Loopback() {
+	if !mayBeSource(c.Peer) {
 		return refused("its address is not a valid source"), nil
+	}
+	if c.Port.At.Addr().Is4() != c.Peer.Is4() {
+		return refused("its address is of another family than the port's"), nil
 	}
 	if r.checksSources && !c.Port.At.Addr().IsUnspecified() {
 		in, err := r.routeIn(c)
@@ -67,6 +37,15 @@ func (r *routes) askKernel(c sharedaddr.Client) (sharedaddr.Path, error) {
 		return sharedaddr.Path{}, fmt.Errorf("netlink: the route to %v: %w", c.Peer, err)
 	}
 	return r.pathOf(c, back), nil
+}
+
+// mayBeSource makes the checks of a source address that are no part of the kernel's routing. An IPv4
+// loopback address is valid under route_localnet.
+func mayBeSource(a netip.Addr) bool {
+	if a.Is4() {
+		return isUnicast(a) || a.IsLoopback()
+	}
+	return isUnicast(a) && !a.Is4In6()
 }
 
 // rejections has the errors with which the kernel's routing rejects a packet, and what each means
@@ -147,5 +126,5 @@ func (r *routes) getRoute(m message) (route, error) {
 	if err != nil {
 		return route{}, err
 	}
-	return parseResolvedRoute(response), nil
+	return parseRoute(response), nil
 }

@@ -16,6 +16,7 @@ type routes struct {
 	checksSources bool // see WatchNetwork
 	began         time.Time
 	changed       atomic.Int64 // when the kernel's configuration last changed, as a time of now
+	settled       *time.Timer  // see configChanged
 	answers       answers
 	background    chan sharedaddr.Client // the clients that Use wants an answer about
 
@@ -55,6 +56,8 @@ func newRoutes(index int, checksSources bool) (*routes, error) {
 		gateways:      newGateways(),
 	}
 	r.answers.seed = maphash.MakeSeed()
+	r.settled = time.AfterFunc(time.Hour, r.invalidate)
+	r.settled.Stop()
 	return r, nil
 }
 
@@ -63,6 +66,7 @@ func (r *routes) close() {
 	defer r.mu.Unlock()
 	r.conn.close()
 	r.conn = nil
+	r.settled.Stop()
 	r.gateways.close()
 }
 
@@ -70,6 +74,13 @@ func (r *routes) now() time.Duration { return time.Since(r.began) }
 
 // invalidate makes all answers stale, including the answer to a request that is under way.
 func (r *routes) invalidate() { r.changed.Store(int64(r.now())) }
+
+// configChanged invalidates the answers now, and again in a moment, because the kernel announces some
+// changes before it has made them.
+func (r *routes) configChanged() {
+	r.invalidate()
+	r.settled.Reset(settleTime)
+}
 
 // isOlder reports whether an answer is older than age, or than the kernel's configuration.
 func (r *routes) isOlder(e *answer, age, now time.Duration) bool {

@@ -5,7 +5,7 @@
 //
 //	dev, err := hal.Open("packet:eth0?addr=kernel")
 //	shared, ok := sharedaddr.Of(dev)
-//	stop := shared.Follow(func(n *sharedaddr.Network) { … }) // the kernel's addresses and routes
+//	stop := shared.Follow(func(n *sharedaddr.Network) { … }) // the kernel's addresses
 //	err = shared.SetPorts([]sharedaddr.Port{{Proto: 6, At: at}})
 package sharedaddr
 

@@ -140,19 +140,14 @@ func (s *Socket) drainEndpoint() {
 	defer t.unlockQueues()
 	var pending tcpip.Error
 	for more := true; more; {
-		w := io.Discard
-		room := s.reserve()
-		if room != nil {
-			w = room
+		var err tcpip.Error
+		if t.screen == nil {
+			err = s.takeFromEndpoint()
+		} else {
+			err = s.screenFromEndpoint()
 		}
-		res, err := s.ep.Read(w, tcpip.ReadOptions{NeedRemoteAddr: true})
 		switch err.(type) {
 		case nil:
-			if room != nil {
-				s.commit(addressesOf(&res), res.Count)
-			} else {
-				s.countOverflow(0) // asking for the port would take the endpoint's lock
-			}
 		case *tcpip.ErrWouldBlock:
 			more = false
 		case *tcpip.ErrClosedForReceive:
@@ -167,6 +162,24 @@ func (s *Socket) drainEndpoint() {
 		s.ep.SocketOptions().SetLastError(pending)
 		s.mayHaveError.Store(true)
 	}
+}
+
+// takeFromEndpoint moves one datagram of gVisor's endpoint into the queue.
+func (s *Socket) takeFromEndpoint() tcpip.Error {
+	w := io.Discard
+	room := s.reserve()
+	if room != nil {
+		w = room
+	}
+	res, err := s.ep.Read(w, tcpip.ReadOptions{NeedRemoteAddr: true})
+	switch {
+	case err != nil:
+	case room != nil:
+		s.commit(addressesOf(&res), res.Count)
+	default:
+		s.countOverflow(0) // asking for the port would take the endpoint's lock
+	}
+	return err
 }
 
 // addressesOf returns the addresses of a datagram that was read from gVisor's endpoint.

@@ -70,7 +70,9 @@ func (t *Set) Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddress, paylo
 		n := min(size, len(payload))
 		t.udpStats.PacketsReceived.Increment()
 		endpointStats.PacketsReceived.Increment()
-		s.deliver(&a, to.Port, payload[:n])
+		if t.screen == nil || s.admits(&a, to.Port, payload[:n]) {
+			s.deliver(&a, to.Port, payload[:n])
+		}
 		payload = payload[n:]
 		if len(payload) == 0 {
 			return true

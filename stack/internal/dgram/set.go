@@ -22,6 +22,7 @@ package dgram
 import (
 	"sync"
 
+	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
@@ -47,6 +48,12 @@ type Env interface {
 	// IsForOtherCore reports whether a socket of another core matches a datagram better than the
 	// sockets of this core.
 	IsForOtherCore(stack.TransportEndpointID) bool
+
+	// Drop counts a datagram that an interface has received, and that was dropped for a reason.
+	Drop(_ tcpip.NICID, reason string)
+
+	// Post makes a later turn call f. Any goroutine may call Post.
+	Post(f func())
 }
 
 // Config holds the parts of a core that a Set uses.
@@ -77,6 +84,7 @@ type Set struct {
 	net    *netconf.Manager
 	routes *bridge.RouteCache
 	clock  *timers.Clock
+	screen *screen // nil unless the host shares the kernel's addresses
 
 	// These are gVisor's counters. They are cached because Stack.Stats copies 1.4 KB.
 	udpStats    tcpip.UDPStats
@@ -122,5 +130,8 @@ func (t *Set) Init(cfg Config) {
 		foreign:     cfg.Foreign,
 		maxQueued:   cfg.Memory / memoryShare,
 		reached:     cfg.Reached,
+	}
+	if routes := cfg.Net.KernelRoutes(); routes != nil {
+		t.screen = &screen{routes: routes, held: map[sharedaddr.Client][]heldDatagram{}}
 	}
 }

@@ -52,7 +52,7 @@ type Socket struct {
 	entry   waiter.Entry
 
 	peer    netip.AddrPort              // invalid unless the socket is connected
-	local   tcpip.FullAddress           // cached by the fast path, once the socket has a port
+	local   tcpip.FullAddress           // see boundAddress
 	session *intercept.Session          // nil unless an interceptor has accepted the socket
 	groups  map[membership]func() error // each function removes its group from the device
 
@@ -68,6 +68,7 @@ type Socket struct {
 	dontFragment bool  // api.DontFragment
 	maySendFast  bool  // no option or address needs gVisor to send the datagrams
 	sharesPort   bool  // the program has set api.ReuseAddr
+	closed       bool
 }
 
 // Init makes a zero Socket the user of ep, an endpoint of the given network that was created with
@@ -221,6 +222,7 @@ func (s *Socket) Abort() {
 // Close ends the socket's session and memberships, and closes its endpoint. With an api.Linger of
 // zero it refuses the session by an ICMP error, as TCP would send a reset.
 func (s *Socket) Close() {
+	s.closed = true
 	s.forgetLastSend()
 	if s.session != nil {
 		s.forgetSessionRoute()
@@ -242,6 +244,14 @@ func (s *Socket) Close() {
 func (s *Socket) localAddress() tcpip.FullAddress {
 	local, _ := s.ep.GetLocalAddress() // no endpoint returns an error
 	return local
+}
+
+// boundAddress is like localAddress, but caches the address once the socket has a port.
+func (s *Socket) boundAddress() tcpip.FullAddress {
+	if s.local.Port == 0 {
+		s.local = s.localAddress()
+	}
+	return s.local
 }
 
 // fullAddress converts a destination to gVisor's type.

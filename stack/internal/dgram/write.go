@@ -80,6 +80,10 @@ func (s *Socket) send(payload opbuf.Source, to netip.AddrPort, from netip.Addr) 
 		return 0, false, err
 	}
 	n = payload.Len()
+	if s.IsUDP() && t.net.AsksKernelAbout(gv.Address(dst.Addr())) {
+		err = s.sendByKernelRoute(payload, dst, from)
+		return n, err == nil, err
+	}
 	if s.dontFragment && s.mustFragment(dst.Addr(), explicit, n) {
 		return 0, false, syscall.EMSGSIZE
 	}
@@ -118,21 +122,12 @@ func (s *Socket) sendByEndpoint(payload opbuf.Source, to *tcpip.FullAddress) (n 
 // endpoint accepts a source address for IPv6 only, so the datagram is built here.
 func (s *Socket) sendFrom(payload opbuf.Source, to *tcpip.FullAddress, from netip.Addr) error {
 	t := s.set
-	if s.localAddress().Port == 0 {
-		err := s.ep.Bind(tcpip.FullAddress{})
-		if err != nil {
-			return gv.Errno(err)
-		}
+	if err := s.prepareSend(payload.Len(), to.Port); err != nil {
+		return err
 	}
 	network := gv.Protocol(from)
 	sourceNIC := t.st.CheckLocalAddress(0, network, gv.Address(from))
 	switch {
-	case s.writeClosed:
-		return syscall.EPIPE
-	case payload.Len() > header.UDPMaximumPacketSize-header.UDPMinimumSize:
-		return syscall.EMSGSIZE
-	case to.Port == 0:
-		return syscall.EINVAL
 	case network != gv.Protocol(gv.IP(to.Addr)):
 		return syscall.EAFNOSUPPORT
 	case sourceNIC == 0:
@@ -151,20 +146,73 @@ func (s *Socket) sendFrom(payload opbuf.Source, to *tcpip.FullAddress, from neti
 		return gv.Errno(err)
 	}
 	defer r.Release()
+	return s.sendOn(r, to.Port, payload)
+}
+
+// sendByKernelRoute is send for a destination whose route the kernel decides. gVisor's endpoint would
+// search its own table.
+func (s *Socket) sendByKernelRoute(payload opbuf.Source, to netip.AddrPort, from netip.Addr) error {
+	t, n := s.set, payload.Len()
+	if err := s.prepareSend(n, to.Port()); err != nil {
+		return err
+	}
+	port := s.boundAddress().Port
+	key, err := t.net.KernelRoute(s.routeKey(to, from), udp.ProtocolNumber, port)
+	if err != nil {
+		return err
+	}
+	r, terr := key.FindRoute(t.st)
+	if terr != nil {
+		return gv.Errno(terr)
+	}
+	defer r.Release()
+	if s.dontFragment && s.exceedsMTU(r, n) {
+		return syscall.EMSGSIZE
+	}
+	s.allowFragments(n)
+	err = s.sendOn(r, to.Port(), payload)
+	if err == nil && s.sendBuffer.charge(n) {
+		s.markSent(r.OutgoingNIC())
+	}
+	return err
+}
+
+// prepareSend makes the endpoint's checks for a UDP datagram of n bytes that bypasses the endpoint.
+// It binds a socket that has no port yet.
+func (s *Socket) prepareSend(n int, toPort uint16) error {
+	if s.localAddress().Port == 0 {
+		err := s.ep.Bind(tcpip.FullAddress{})
+		if err != nil {
+			return gv.Errno(err)
+		}
+	}
+	switch {
+	case s.writeClosed:
+		return syscall.EPIPE
+	case n > header.UDPMaximumPacketSize-header.UDPMinimumSize:
+		return syscall.EMSGSIZE
+	case toPort == 0:
+		return syscall.EINVAL
+	}
+	return nil
+}
+
+// sendOn builds a UDP datagram, and sends it on a route.
+func (s *Socket) sendOn(r *stack.Route, toPort uint16, payload opbuf.Source) error {
 	if r.IsOutboundBroadcast() && !s.ep.SocketOptions().GetBroadcast() {
 		return syscall.EACCES
 	}
-	pkt := newDatagram(r, s.localAddress().Port, to.Port, payload)
+	pkt := newDatagram(r, s.localAddress().Port, toPort, payload)
 	defer pkt.DecRef()
 	ttl, _ := s.ep.GetSockOptInt(tcpip.IPv4TTLOption) // api.TTL sets it for IPv6 too; 0 if unset
-	err = r.WritePacket(stack.NetworkHeaderParams{
+	err := r.WritePacket(stack.NetworkHeaderParams{
 		Protocol: udp.ProtocolNumber,
 		TTL:      cmp.Or(uint8(ttl), r.DefaultTTL()),
 		TOS:      s.tos,
 		DF:       !s.fragments,
 	}, pkt)
 	if err == nil {
-		t.udpStats.PacketsSent.Increment()
+		s.set.udpStats.PacketsSent.Increment()
 	}
 	return gv.Errno(err)
 }
@@ -228,6 +276,11 @@ func (s *Socket) mustFragment(dst netip.Addr, to *tcpip.FullAddress, n int) bool
 		return false
 	}
 	defer r.Release()
+	return s.exceedsMTU(r, n)
+}
+
+// exceedsMTU reports whether a datagram of n bytes exceeds the MTU of a route or of its path.
+func (s *Socket) exceedsMTU(r *stack.Route, n int) bool {
 	headers := header.IPv4MinimumSize
 	if r.NetProto() == header.IPv6ProtocolNumber {
 		headers = header.IPv6MinimumSize

@@ -9,6 +9,7 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
 // This file is the fast path for sending. A datagram is copied into a frame, behind the headers of
@@ -117,13 +118,13 @@ func (s *Socket) fastRoute(to netip.AddrPort, from netip.Addr) (key bridge.Route
 	if t.net.CheckZone(ip, syscall.ENETUNREACH) != nil || t.net.NeedsResolution(ip) {
 		return key, 0, false
 	}
-	if s.local.Port == 0 {
-		s.local = s.localAddress()
-		if s.local.Port == 0 {
-			return key, 0, false // the endpoint chooses a port when it sends the first datagram
-		}
+	if s.local.Port == 0 && s.boundAddress().Port == 0 {
+		return key, 0, false // the endpoint chooses a port when it sends the first datagram
 	}
-	key = s.routeKey(to, from)
+	key, err := t.net.KernelRoute(s.routeKey(to, from), header.UDPProtocolNumber, s.local.Port)
+	if err != nil {
+		return key, 0, false
+	}
 	if t.ip.PathMTU(t.st, key.Remote) != 0 {
 		return key, 0, false // the datagram may have to be fragmented
 	}

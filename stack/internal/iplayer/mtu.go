@@ -107,6 +107,9 @@ func (d *Wrapper) RecordPathMTU(st *stack.Stack, to tcpip.Address, tooBig stack.
 	d.Paths.record(to, tooBig.Info()+headerLen(to), st.Clock().NowMonotonic()) // gVisor has subtracted the header
 }
 
+// PacketMTU returns the MTU of a route in bytes of an IP packet, whereas r.MTU excludes the header.
+func PacketMTU(r *stack.Route) uint32 { return r.MTU() + headerLen(r.RemoteAddress()) }
+
 // headerLen returns the length of the IP header of a packet to an address.
 func headerLen(to tcpip.Address) uint32 {
 	if to.Len() == header.IPv6AddressSize {

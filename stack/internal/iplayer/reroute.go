@@ -17,43 +17,41 @@ type route struct {
 	to  netip.Prefix
 	via tcpip.Address
 	nic tcpip.NICID
-	mtu int // in bytes of an IP packet, or 0 if the route has no MTU of its own
 }
 
-// RoutesChanged makes the packets of open connections follow a new route table. It must also be
-// called for a first table in which a route has an MTU. table is in the order in which gVisor
-// searches it. Any goroutine may call RoutesChanged.
+// RoutesChanged makes the packets of open connections follow a new route table. table is in the
+// order in which gVisor searches it. Any goroutine may call RoutesChanged.
 func (d *Wrapper) RoutesChanged(table []tcpip.Route) {
 	routes := make([]route, len(table))
 	for k, r := range table {
-		routes[k] = route{gv.SubnetPrefix(r.Destination), r.Gateway, r.NIC, int(r.MTU)}
+		routes[k] = route{gv.SubnetPrefix(r.Destination), r.Gateway, r.NIC}
 	}
 	d.routes.Store(&routes)
 }
 
-// checkRoute reports whether the current table may give r's destination and interface another next
-// hop than r has. It also returns the MTU of the table's route, or 0.
-func (d *Wrapper) checkRoute(r *stack.Route) (isOutdated bool, mtu int) {
+// isOutdated reports whether the current table may give r's destination and interface another next
+// hop than r has.
+func (d *Wrapper) isOutdated(r *stack.Route) bool {
 	routes := d.routes.Load()
 	if routes == nil {
-		return false, 0
+		return false
 	}
 	to, nic := gv.ExactIP(r.RemoteAddress()), r.OutgoingNIC()
 	for k := range *routes {
 		if e := &(*routes)[k]; e.nic == nic && e.to.Contains(to) {
-			return e.via != r.NextHop(), e.mtu
+			return e.via != r.NextHop()
 		}
 	}
-	return true, 0
+	return true
 }
 
 // reroute sends a packet to the next hop that the table has now. The packet has its IP header
 // already, so the source address of the new route does not matter. If the table has no route, the
 // packet takes the old route.
-func (i *ipInterface) reroute(old *stack.Route, pkt *stack.PacketBuffer, routeMTU int) tcpip.Error {
+func (i *ipInterface) reroute(old *stack.Route, pkt *stack.PacketBuffer) tcpip.Error {
 	r, err := i.stack.FindRoute(i.ID(), tcpip.Address{}, old.RemoteAddress(), old.NetProto(), false)
 	if err != nil {
-		return i.write(old, pkt, routeMTU)
+		return i.write(old, pkt, 0)
 	}
 	defer r.Release()
 	out := i
@@ -61,12 +59,12 @@ func (i *ipInterface) reroute(old *stack.Route, pkt *stack.PacketBuffer, routeMT
 		ep, _ := i.stack.GetNetworkEndpoint(r.OutgoingNIC(), r.NetProto())
 		e := wrapperOf(ep)
 		if e == nil { // the interface was removed meanwhile
-			return i.write(old, pkt, routeMTU)
+			return i.write(old, pkt, 0)
 		}
 		out = e.nic
 	}
 	if out.IsLoopback() || (out == i && r.NextHop() == old.NextHop()) {
-		return i.write(old, pkt, routeMTU) // the old route may still have the MAC address of a neighbour that is not resolved
+		return i.write(old, pkt, 0) // the old route may still have the MAC address of a neighbour that is not resolved
 	}
-	return out.write(r, pkt, routeMTU)
+	return out.write(r, pkt, 0)
 }

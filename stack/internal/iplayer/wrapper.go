@@ -20,8 +20,8 @@ type Wrapper struct {
 	Foreign bool
 
 	// Passive is true if the host shares the kernel's addresses. The host then sends no ICMP
-	// messages, so errors that quote one are the kernel's. Set Passive before the stack has
-	// interfaces.
+	// messages, so errors that quote one are the kernel's. Its routes do not come from gVisor's table.
+	// Set Passive before the stack has interfaces.
 	Passive bool
 
 	// Layer, if set, wraps each interface: the IP protocols send their packets through its result.
@@ -264,9 +264,11 @@ func (i *ipInterface) MTU() uint32 {
 
 // WritePacket implements stack.NetworkInterface.
 func (i *ipInterface) WritePacket(r *stack.Route, pkt *stack.PacketBuffer) tcpip.Error {
-	isOutdated, routeMTU := i.shared.checkRoute(r)
-	if isOutdated && !i.IsLoopback() {
-		return i.reroute(r, pkt, routeMTU)
+	if i.shared.Passive {
+		return i.write(r, pkt, int(PacketMTU(r)))
 	}
-	return i.write(r, pkt, routeMTU)
+	if i.shared.isOutdated(r) && !i.IsLoopback() {
+		return i.reroute(r, pkt)
+	}
+	return i.write(r, pkt, 0)
 }

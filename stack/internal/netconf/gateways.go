@@ -2,7 +2,9 @@ package netconf
 
 import (
 	"log/slog"
+	"maps"
 	"sync"
+	"time"
 
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -17,8 +19,9 @@ type gatewayLog struct {
 }
 
 type gatewayState struct {
-	iface  *iface // on the first core
+	iface  *iface // for the log
 	silent bool   // the failure has been logged
+	used   int64  // on a passive host: the last use, in nanoseconds of the host's clock
 }
 
 // setRoutes selects the gateways of the first core's route table. It leaves out the routers that
@@ -37,6 +40,36 @@ func (g *gatewayLog) setRoutes(table []tcpip.Route, interfaceOf func(tcpip.NICID
 		}
 	}
 	g.gateways = gateways
+}
+
+// gatewayIdleTime is the time after its last use at which a passive host forgets a gateway.
+const gatewayIdleTime = time.Minute
+
+// use selects a gateway of a passive host, which has no table of them.
+func (g *gatewayLog) use(key Neighbor, i *iface, now int64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	gateway, ok := g.gateways[key]
+	if !ok {
+		g.forgetIdle(now)
+	}
+	if g.gateways == nil {
+		g.gateways = map[Neighbor]gatewayState{}
+	}
+	g.gateways[key] = gatewayState{iface: i, silent: gateway.silent, used: now}
+}
+
+// inUse returns the gateways of a passive host.
+func (g *gatewayLog) inUse(now int64) []Neighbor {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.forgetIdle(now)
+	return sortedNeighbors(g.gateways)
+}
+
+// forgetIdle drops the gateways that a passive host no longer uses. The caller holds g.mu.
+func (g *gatewayLog) forgetIdle(now int64) {
+	maps.DeleteFunc(g.gateways, func(_ Neighbor, s gatewayState) bool { return now-s.used > int64(gatewayIdleTime) })
 }
 
 // update is called with each new state of a neighbour's entry.

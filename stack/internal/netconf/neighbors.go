@@ -160,7 +160,11 @@ func (n *neighbors) setLinks(interfaces []*iface) {
 	defer n.mu.Unlock()
 	n.links = nil
 	for _, i := range interfaces {
-		n.links = append(n.links, onLink{i.id, i.onLink()})
+		link := onLink{nic: i.id}
+		if !i.m.passive { // only the kernel's answer shows whether a peer is on the link
+			link.prefixes = i.onLink()
+		}
+		n.links = append(n.links, link)
 	}
 }
 
@@ -177,7 +181,19 @@ func (n *neighbors) admit(a netip.Addr, limit int) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	a = a.Unmap().WithZone("")
-	if !n.isOnLink(a) || n.isResolved(a) || n.admitted[a] {
+	return !n.isOnLink(a) || n.reserve(a, limit)
+}
+
+// admitOnLink is admit for an address that is known to be on the link.
+func (n *neighbors) admitOnLink(a netip.Addr, limit int) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.reserve(a, limit)
+}
+
+// reserve reports whether a next hop is resolved, or has a slot. The caller holds n.mu.
+func (n *neighbors) reserve(a netip.Addr, limit int) bool {
+	if n.isResolved(a) || n.admitted[a] {
 		return true
 	}
 	if len(n.unresolved)+len(n.admitted) >= limit {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
-	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -17,8 +16,9 @@ import (
 
 // A host is passive if its only interface shares the kernel's addresses (package sharedaddr). The
 // kernel speaks for these addresses: it answers ARP, NDP and ping, sends ICMP errors, reports
-// groups, checks for duplicates and renews leases. A passive host copies the kernel's
-// configuration, and sends only its sockets' packets and the requests that resolve their next hops.
+// groups, checks for duplicates and renews leases. A passive host copies the kernel's addresses
+// and permanent neighbours, and asks for its routes (passive_routes.go). It sends only its sockets'
+// packets and the requests that resolve their next hops.
 
 // kernelConfig is the kernel's configuration, on the first core of a passive host.
 type kernelConfig struct {
@@ -26,8 +26,7 @@ type kernelConfig struct {
 	stop    func()                             // ends the calls from the device; nil before Start
 	latest  atomic.Pointer[sharedaddr.Network] // written by the device's goroutine
 	adopted *sharedaddr.Network
-	routes  []sharedaddr.Route // of adopted: the preferred route through the interface for each prefix
-	waiting bool               // the log has said that the kernel has no address
+	waiting bool // the log has said that the kernel has no address
 }
 
 // followKernel gives the interface the kernel's configuration, and makes Apply adopt later changes.
@@ -51,16 +50,15 @@ func (i *iface) adoptKernel() error {
 	if n == k.adopted {
 		return nil
 	}
-	routes := usableRoutes(n)
-	i.logKernel(n, routes)
+	i.logKernel(n)
 	k.adopted = n
-	k.routes = routes
 	i.setCopiedNeighbors(n.Neighbours)
 
 	i.followedOnLink = nil
-	for _, r := range routes {
-		if !r.Via.IsValid() {
-			i.followedOnLink = append(i.followedOnLink, r.To)
+	for _, p := range n.Addrs {
+		// A single address leads to no peer.
+		if !p.IsSingleIP() && !slices.Contains(i.followedOnLink, p.Masked()) {
+			i.followedOnLink = append(i.followedOnLink, p.Masked())
 		}
 	}
 	addrs := make([]autoAddr, len(n.Addrs))
@@ -74,20 +72,8 @@ func (i *iface) adoptKernel() error {
 	return i.steer()
 }
 
-// usableRoutes returns the preferred route through the interface for each prefix that has one.
-func usableRoutes(n *sharedaddr.Network) (routes []sharedaddr.Route) {
-	seen := map[netip.Prefix]bool{}
-	for _, r := range n.Routes {
-		if !r.Elsewhere && !seen[r.To] {
-			seen[r.To] = true
-			routes = append(routes, r)
-		}
-	}
-	return routes
-}
-
-// logKernel logs how a configuration and its usable routes differ from the adopted ones.
-func (i *iface) logKernel(n *sharedaddr.Network, routes []sharedaddr.Route) {
+// logKernel logs how a configuration differs from the adopted one.
+func (i *iface) logKernel(n *sharedaddr.Network) {
 	k := i.kernel
 	old := k.adopted
 	if old == nil {
@@ -98,14 +84,12 @@ func (i *iface) logKernel(n *sharedaddr.Network, routes []sharedaddr.Route) {
 			i.log(slog.LevelWarn, "the host cannot follow a part of the kernel's configuration", "problem", problem)
 		}
 	}
-	gateways := defaultGateways(routes)
 	hasAddress := slices.ContainsFunc(n.Addrs, func(p netip.Prefix) bool { return !isLinkLocal6(p.Addr()) })
-	hasChanged := !slices.Equal(n.Addrs, old.Addrs) || !slices.Equal(gateways, defaultGateways(k.routes))
 	switch {
 	case !hasAddress && !k.waiting:
 		i.log(slog.LevelWarn, noKernelAddress)
-	case hasAddress && hasChanged:
-		i.log(slog.LevelInfo, "the host shares the kernel's addresses", "addrs", n.Addrs, "gateways", gateways)
+	case hasAddress && !slices.Equal(n.Addrs, old.Addrs):
+		i.log(slog.LevelInfo, "the host shares the kernel's addresses", "addrs", n.Addrs)
 	}
 	k.waiting = !hasAddress
 }
@@ -115,38 +99,6 @@ func (i *iface) logKernel(n *sharedaddr.Network, routes []sharedaddr.Route) {
 const noKernelAddress = "the kernel has no address on the interface, so the host waits for one"
 
 func isLinkLocal6(a netip.Addr) bool { return a.Is6() && a.IsLinkLocalUnicast() }
-
-// defaultGateways returns the gateways of the default routes.
-func defaultGateways(routes []sharedaddr.Route) (gateways []netip.Addr) {
-	for _, r := range routes {
-		if r.To.Bits() == 0 && r.Via.IsValid() {
-			gateways = append(gateways, r.Via)
-		}
-	}
-	return gateways
-}
-
-// kernelRoutes returns the kernel's routes for gVisor.
-func (i *iface) kernelRoutes() []tcpip.Route {
-	table := make([]tcpip.Route, len(i.kernel.routes))
-	for at, r := range i.kernel.routes {
-		table[at] = tcpip.Route{
-			Destination: gv.Subnet(r.To),
-			Gateway:     gv.Address(r.Via),
-			NIC:         i.id,
-			SourceHint:  gv.Address(r.Src),
-		}
-		least := bridge.MinMTU
-		if r.To.Addr().Is6() {
-			least = header.IPv6MinimumMTU
-		}
-		// gVisor would use a route's MTU even if the interface's MTU is smaller.
-		if mtu := max(r.MTU, least); r.MTU != 0 && mtu < int(i.bridge.MTU()) {
-			table[at].MTU = uint32(mtu)
-		}
-	}
-	return table
-}
 
 // setCopiedNeighbors replaces the static entries that the interface has copied from the kernel.
 func (i *iface) setCopiedNeighbors(list []sharedaddr.Neighbour) {

@@ -26,10 +26,6 @@ func (m *Manager) routeTable() []tcpip.Route {
 	// link.
 	var down []tcpip.Route
 	for _, i := range m.interfaces {
-		if i.kernel != nil {
-			table = append(table, i.kernelRoutes()...)
-			continue
-		}
 		for _, p := range i.onLink() {
 			r := tcpip.Route{Destination: gv.Subnet(p), NIC: i.id}
 			if i.linkDown {

@@ -56,7 +56,11 @@ type core struct {
 	memory    *limit.Accounts
 }
 
-func (c *core) RouteBack(k bridge.RouteKey) (*stack.Route, error) { return c.Route(k) }
+func (c *core) RouteBack(k bridge.RouteKey, port uint16) (*stack.Route, error) {
+	return c.Route(k, port)
+}
+
+func (c *core) CheckRoute(*stack.Route, uint16) (isOutdated, isPending bool) { return false, false }
 
 func (c *core) Link(tcpip.NICID) *bridge.Bridge                                 { return c.br }
 func (c *core) AdmitsEarly(*bridge.FlowKey, tcpip.NICID, *tcpconn.Segment) bool { return true }
@@ -68,7 +72,7 @@ func (c *core) ForgetConn(netip.Addr)                  {}
 
 func (c *core) ArrivesHere(stack.TransportEndpointID, tcpip.NICID) bool { return true }
 
-func (c *core) Route(k bridge.RouteKey) (*stack.Route, error) {
+func (c *core) Route(k bridge.RouteKey, _ uint16) (*stack.Route, error) {
 	r, err := c.st.FindRoute(k.NIC, k.Local, k.Remote, ipv4.ProtocolNumber, false)
 	return r, gv.Errno(err)
 }

@@ -132,7 +132,7 @@ func (ep *Endpoint) dial(to tcpip.FullAddress, opener Opener) error {
 		return syscall.EHOSTUNREACH
 	}
 	o := &halfOpen{ep: ep, nic: cmp.Or(from.NIC, to.NIC), epoch: fs.epoch}
-	r, err := fs.env.Route(bridge.RouteKey{NIC: o.nic, Local: from.Addr, Remote: gv.Address(peer)})
+	r, err := fs.env.Route(bridge.RouteKey{NIC: o.nic, Local: from.Addr, Remote: gv.Address(peer)}, from.Port)
 	if err != nil {
 		return err
 	}
@@ -255,7 +255,11 @@ func (o *halfOpen) send() {
 	if !hasSegment {
 		return
 	}
-	if o.epoch != fs.epoch {
+	isOutdated := o.epoch != fs.epoch
+	if !isOutdated && o.segmentsOut > 0 {
+		isOutdated, _ = fs.env.CheckRoute(p.Route, p.SrcPort)
+	}
+	if isOutdated {
 		o.epoch = fs.epoch
 		fs.reroute(p, &o.key, o.nic)
 	}

@@ -144,12 +144,22 @@ func (fs *Set) sendDue(need tcpconn.AckNeed) (sent bool) {
 // is reachable (RFC 4861, section 7.3.1). A neighbour entry is valid for at least 15 seconds.
 const resolveInterval = time.Second
 
+// pendingInterval replaces resolveInterval while a new route may be on its way.
+const pendingInterval = 10 * time.Millisecond
+
 // resolve brings the flow's path up to date.
 func (f *Flow) resolve(now int64) {
 	f.followRoutes()
+	isOutdated, isPending := f.fs.env.CheckRoute(f.path.Route, f.path.SrcPort)
+	if isOutdated {
+		f.fs.reroute(&f.path, &f.key, f.nic)
+	}
 	// The path MTU may have expired, or another flow may have learned a new one.
 	f.conn.SetPathMSS(f.followPathMTU())
 	f.resolvedAt = now
+	if isPending {
+		f.resolvedAt -= int64(resolveInterval - pendingInterval)
+	}
 	f.path.Resolve(f.fs.env.Link(f.path.Route.OutgoingNIC()))
 }
 
@@ -188,7 +198,7 @@ func (fs *Set) reroute(p *bridge.Path, key *bridge.FlowKey, nic tcpip.NICID) {
 
 func (fs *Set) routeOf(key *bridge.FlowKey, nic tcpip.NICID) (*stack.Route, error) {
 	id := key.ID()
-	return fs.env.Route(bridge.RouteKey{NIC: nic, Local: id.LocalAddress, Remote: id.RemoteAddress})
+	return fs.env.Route(bridge.RouteKey{NIC: nic, Local: id.LocalAddress, Remote: id.RemoteAddress}, id.LocalPort)
 }
 
 // blockedFlows holds the flows that have segments for which their device had no room. All flows of

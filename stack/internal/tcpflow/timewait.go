@@ -129,7 +129,7 @@ func (fs *Set) receiveTimeWait(key *bridge.FlowKey, s *tcpconn.Segment) (taken b
 
 func (fs *Set) sendTimeWaitAck(m *timeWaitState) {
 	id := m.key.ID()
-	r, err := fs.env.RouteBack(bridge.RouteKey{NIC: m.nic, Local: id.LocalAddress, Remote: id.RemoteAddress})
+	r, err := fs.env.RouteBack(bridge.RouteKey{NIC: m.nic, Local: id.LocalAddress, Remote: id.RemoteAddress}, id.LocalPort)
 	if err == nil {
 		fs.sendAlone(&bridge.Path{Route: r, SrcPort: id.LocalPort, DstPort: id.RemotePort, TTL: m.ttl, DSCP: m.dscp})
 		r.Release()

@@ -1,0 +1,131 @@
+package netconf
+
+import (
+	"net/netip"
+	"syscall"
+	"time"
+
+	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+)
+
+// A passive host has no routes of its own. It sends to each peer by the kernel's answer about that
+// peer. A core never waits for an answer: a missing or old one is requested in the background.
+
+// KernelRoutes returns the kernel's answers, or nil unless the host is passive. Any goroutine may
+// call it.
+func (m *Manager) KernelRoutes() sharedaddr.Routes { return m.kernelRoutes }
+
+// KernelRoute completes the key of a route with the kernel's next hop, and with the kernel's source
+// address if the key has none. The packets are from a local port of a protocol. Unless the host is
+// passive, it returns the key unchanged.
+//
+// The error is ENETUNREACH if there is no answer that the host can use, and EHOSTUNREACH if too many
+// next hops are unresolved. As after MayResolve, the caller must send the packet in this turn.
+func (m *Manager) KernelRoute(key bridge.RouteKey, proto tcpip.TransportProtocolNumber, port uint16) (bridge.RouteKey, error) {
+	if !m.AsksKernelAbout(key.Remote) {
+		return key, nil
+	}
+	path, ok := m.kernelRoutes.Use(clientOf(key, proto, port))
+	if !ok || path.Way != sharedaddr.ByHost {
+		return key, syscall.ENETUNREACH
+	}
+	if !path.Via.IsValid() && !m.neighbors.admitOnLink(gv.IP(key.Remote), maxProvoked) {
+		return key, syscall.EHOSTUNREACH
+	}
+	if key.Local.Len() == 0 {
+		key.Local = gv.Address(path.Src)
+	}
+	return key.Through(m.useHop(path, key.Remote)), nil
+}
+
+// CheckKernelRoute reports whether the kernel's answer about a TCP connection differs from the
+// connection's route r. isPending is true if a newer answer is on its way. A connection keeps its
+// route if the host cannot use the answer.
+func (m *Manager) CheckKernelRoute(r *stack.Route, port uint16) (isOutdated, isPending bool) {
+	if !m.AsksKernelAbout(r.RemoteAddress()) {
+		return false, false
+	}
+	key := bridge.RouteKey{Local: r.LocalAddress(), Remote: r.RemoteAddress()}
+	path, ok := m.kernelRoutes.Use(clientOf(key, header.TCPProtocolNumber, port))
+	if !ok || path.Way != sharedaddr.ByHost {
+		return false, !ok || path.Stale
+	}
+	hop := m.useHop(path, key.Remote)
+	mtu := hop.MTU
+	if mtu == 0 {
+		mtu = m.interfaces[0].bridge.MTU()
+	}
+	return hop.Via != r.NextHop() || mtu != iplayer.PacketMTU(r), path.Stale
+}
+
+// AsksKernelAbout reports whether the kernel decides the route to an address. An IPv6 link-local
+// peer is on the link in any case.
+func (m *Manager) AsksKernelAbout(remote tcpip.Address) bool {
+	if m.kernelRoutes == nil {
+		return false
+	}
+	a := gv.IP(remote)
+	return a.IsGlobalUnicast() || a.Is4() && a.IsLinkLocalUnicast()
+}
+
+func clientOf(key bridge.RouteKey, proto tcpip.TransportProtocolNumber, port uint16) sharedaddr.Client {
+	local, peer := gv.IP(key.Local), gv.IP(key.Remote)
+	if !local.IsValid() {
+		local = defaultPrefix(peer).Addr()
+	}
+	return sharedaddr.Client{Port: sharedaddr.Port{Proto: uint8(proto), At: netip.AddrPortFrom(local, port)}, Peer: peer}
+}
+
+// defaultPrefix returns 0.0.0.0/0 or ::/0, whichever contains a.
+func defaultPrefix(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, 0).Masked() }
+
+// useHop converts an answer about a peer, and records that its gateway is in use.
+func (m *Manager) useHop(path sharedaddr.Path, remote tcpip.Address) bridge.Hop {
+	i := m.interfaces[0]
+	hop := bridge.Hop{NIC: i.id, Via: gv.Address(path.Via)}
+	least := bridge.MinMTU
+	if remote.Len() == header.IPv6AddressSize {
+		least = header.IPv6MinimumMTU
+	}
+	// gVisor would use a route's MTU even if the interface's MTU is smaller.
+	if mtu := uint32(max(path.MTU, least)); path.MTU != 0 && mtu < i.bridge.MTU() {
+		hop.MTU = mtu
+	}
+	if path.Via.IsValid() {
+		m.useGateway(Neighbor{i.id, hop.Via})
+	}
+	return hop
+}
+
+// A gatewayUse is the last use of a gateway that a core has reported to the gatewayLog.
+type gatewayUse struct {
+	gateway Neighbor
+	at      int64 // in nanoseconds of the host's clock
+}
+
+// useGateway reports the use of a gateway. It takes the log's lock about once a second, unless the
+// core alternates between gateways.
+func (m *Manager) useGateway(gateway Neighbor) {
+	now := m.clock.Present()
+	if m.lastGateway.gateway != gateway || now-m.lastGateway.at > int64(time.Second) {
+		m.lastGateway = gatewayUse{gateway, now}
+		m.shared.gateways.use(gateway, m.interfaces[0], now)
+	}
+}
+
+// KernelGateways returns a default route for each gateway that a passive host has used recently.
+func (m *Manager) KernelGateways() (routes []tcpip.Route) {
+	if !m.passive {
+		return nil
+	}
+	for _, gateway := range m.shared.gateways.inUse(m.clock.Present()) {
+		routes = append(routes, tcpip.Route{Destination: gv.Subnet(defaultPrefix(gateway.ip())), Gateway: gateway.addr, NIC: gateway.nic})
+	}
+	return routes
+}
