@@ -119,6 +119,19 @@ func TestDeadlineAppliesToDataThatWasReadAhead(t *testing.T) {
 	})
 }
 
+func TestEmptyReadFailsOnlyAfterClose(t *testing.T) {
+	forEachReceiver(t, func(t *testing.T, client, server *socket) {
+		send(client, "x")
+		must(server.waitReadable())
+		server.SetDeadline(time.Now())
+		_, err := server.Read(nil)
+		wantError(t, "Read after the deadline", err, nil)
+		server.Close()
+		_, err = server.Read(nil)
+		wantError(t, "Read after Close", err, net.ErrClosed)
+	})
+}
+
 func TestRawAndOrdinaryReadsShareAStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, server := connect(t, newHost(t), "tcp")
