@@ -18,6 +18,8 @@ type evidence struct {
 	tapIsLossy bool // the raw sockets may still hold SYNs that the tap has dropped
 	rawDrops   uint32
 
+	lastHandover time.Time // of a whole port
+
 	unpaired []sighting                   // the SYNs that have passed, but had not arrived when they were read
 	suspects map[sharedaddr.Conn]struct{} // the kernel has rejected a segment of these, which may be the host's
 }

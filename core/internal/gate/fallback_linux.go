@@ -88,6 +88,7 @@ func (g *Gate) pin(p *Port, why cause, now time.Time) {
 
 func (g *Gate) notePortGiven(p *Port, why cause, now time.Time) {
 	g.outdate(p)
+	g.evidence.lastHandover = now
 	g.warn(now, servesPort, why.remedy, "port", p.scope.String(), "reason", why.reason)
 }
 

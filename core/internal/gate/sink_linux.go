@@ -153,9 +153,11 @@ func (s *sink) keepOthersOut(socket int) (err error) {
 	if err := moveTo(loopbackIndex, s.guard, s.guard); err != nil {
 		return err
 	}
-	err = moveTo(s.index, socket, s.fd)
+	// SO_REUSEADDR lets the guard bind beside the connections of an earlier server. It must not keep the option.
+	reuseAddr := func(value int) error { return unix.SetsockoptInt(s.guard, unix.SOL_SOCKET, unix.SO_REUSEADDR, value) }
+	err = errors.Join(reuseAddr(1), moveTo(s.index, socket, s.fd))
 	if err == nil {
 		err = bindLike(s.guard, socket)
 	}
-	return errors.Join(err, moveTo(home, socket, s.fd, s.guard))
+	return errors.Join(err, reuseAddr(0), moveTo(home, socket, s.fd, s.guard))
 }

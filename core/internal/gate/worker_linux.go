@@ -88,7 +88,8 @@ func (g *Gate) endRound() (isIdle bool) {
 	defer g.mu.Unlock()
 	e := &g.evidence
 	hasWork := len(g.syns.early) > 0 || g.strays.reported != nil || e.suspects != nil || e.tapIsLossy || g.addrs.hasNew
-	e.isIdle = !e.hasPackets && !hasWork
+	awaitsListing := time.Since(e.lastHandover) < handshakeTime+2*listingTime
+	e.isIdle = !e.hasPackets && !hasWork && !awaitsListing
 	e.hasPackets = false
 	return e.isIdle
 }

@@ -35,6 +35,10 @@ var podTests = []struct {
 	{"PerCore", testPerCore},
 	{"Shutdown", testShutdown},
 	{"ManyListeners", testManyListeners},
+	{"ManyPortsAreTaken", testManyPortsAreTaken},
+	{"LimitCoversKernel", testLimitCoversKernel},
+	{"GateCannotOpen", testGateCannotOpen},
+	{"ReusePortIsKeptOut", testReusePortIsKeptOut},
 	{"Conformance", testConformance},
 }
 

@@ -76,6 +76,21 @@ func (r *rig) noticeRejections() {
 	stopOpen()
 }
 
+// sendCookiesAfterHandover makes the kernel answer with SYN cookies, as in a flood, while the host still has a
+// connection on the port. The ACK of a cookie belongs to no socket of the kernel, just like the host's segments.
+func (r *rig) sendCookiesAfterHandover() {
+	stopOpen := r.stayConnected(direct)
+	victim, err := r.open(client{from: "10.9.0.2", want: byHost})
+	r.must(err)
+	defer victim.Close()
+	r.nft("add rule inet firewall bans ip saddr 10.9.0.2 reject with tcp reset")
+	exchange(victim, clientPatience) // the firewall resets it, unless connection tracking knows it
+	r.waitForLog(handover)
+	r.sysctl(r.machine, "ipv4/tcp_syncookies=2")
+	r.check(client{from: "10.9.1.1", want: byKernel}.times(3)...)
+	stopOpen()
+}
+
 func (r *rig) openPortAfterHint() {
 	r.repeatUntilLogged(func() { r.check(direct.wanting(refused)) }, "firewall")
 	r.nft("add rule inet firewall input tcp dport 80 accept")

@@ -79,6 +79,11 @@ var setUps = []setUp{
 		then: (*rig).noticeRejections,
 	},
 	{
+		name:  "SYN cookies after a handover",
+		rules: firewall("tcp dport 80 accept"),
+		then:  (*rig).sendCookiesAfterHandover,
+	},
+	{
 		name: "reset of invalid packets with notrack",
 		rules: firewall(`ct state new,untracked tcp dport 80 accept
 			meta l4proto tcp reject with tcp reset`) + `table inet raw {
