@@ -8,6 +8,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/dgram"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/intercept"
 	"github.com/ringtail-net/ringtail/stack/internal/netconf"
@@ -113,6 +114,9 @@ func (e *engine) addLink(i Interface) (netconf.Link, error) {
 			dropClosed, dropConnections, dropUnresolved,
 			intercept.DropNotIntercepted, intercept.DropFull,
 		},
+	}
+	if e.net.KernelRoutes() != nil {
+		opt.Reasons = append(opt.Reasons, dgram.DropRefused, dgram.DropUnchecked)
 	}
 	if !e.mode.ownTCP { // otherwise gVisor gets no payload
 		opt.Merge = mergeLimit

@@ -40,10 +40,10 @@ type question struct {
 // maxHeld limits the bytes that the held datagrams of a core are charged.
 const maxHeld = 4 << 20
 
-// The reasons for which a screen drops a datagram.
+// The reasons for which a host on the kernel's addresses drops a datagram.
 const (
-	dropRefused   = "source-refused"
-	dropUnchecked = "source-unchecked"
+	DropRefused   = "source-refused"   // the kernel's routing refuses the client
+	DropUnchecked = "source-unchecked" // there were too many new clients to ask about this one
 )
 
 // admits reports whether the socket may receive a datagram for a port now. Otherwise admits has
@@ -63,13 +63,13 @@ func (s *Socket) admits(a *addresses, port uint16, payload []byte) bool {
 		// During a flood, a stale answer has to do.
 		if path, ok := sc.routes.Use(c); ok && (!path.Stale || isFull) {
 			if path.Way == sharedaddr.Refused {
-				t.env.Drop(a.nic, dropRefused)
+				t.env.Drop(a.nic, DropRefused)
 			}
 			return path.Way != sharedaddr.Refused
 		}
 	}
 	if isFull {
-		t.env.Drop(a.nic, dropUnchecked)
+		t.env.Drop(a.nic, DropUnchecked)
 		return false
 	}
 	sc.held[c] = append(earlier, heldDatagram{*a, s, bytes.Clone(payload)})
@@ -122,9 +122,9 @@ func (q *question) ask(routes sharedaddr.Routes) {
 	}
 	switch {
 	case !isKnown:
-		q.drop = dropUnchecked
+		q.drop = DropUnchecked
 	case path.Way == sharedaddr.Refused:
-		q.drop = dropRefused
+		q.drop = DropRefused
 	case path.Way == sharedaddr.ByHost && q.isWildcard:
 		// A response from such a socket leaves the source address to the kernel, which is another
 		// question. Without an answer the kernel sends the response, so an error does not matter.
