@@ -155,12 +155,15 @@ func (r *routes) Find(c sharedaddr.Client) (sharedaddr.Path, error) { return r.f
 
 // find is Find for answers that are stale at another age.
 func (r *routes) find(c sharedaddr.Client, age time.Duration) (sharedaddr.Path, error) {
-	path, isKnown := r.lookup(c, age)
-	if isKnown && !path.Stale {
+	if path, ok := r.lookup(c, age); ok && !path.Stale {
 		return path, nil
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	path, isKnown := r.lookup(c, age)
+	if isKnown && !path.Stale { // the previous holder of the lock has asked about this client
+		return path, nil
+	}
 	if r.conn == nil {
 		return sharedaddr.Path{}, os.ErrClosed
 	}

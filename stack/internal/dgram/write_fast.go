@@ -121,9 +121,13 @@ func (s *Socket) fastRoute(to netip.AddrPort, from netip.Addr) (key bridge.Route
 	if s.local.Port == 0 && s.boundAddress().Port == 0 {
 		return key, 0, false // the endpoint chooses a port when it sends the first datagram
 	}
-	key, err := t.net.KernelRoute(s.routeKey(to, from), header.UDPProtocolNumber, s.local.Port)
-	if err != nil {
-		return key, 0, false
+	key = s.routeKey(to, from)
+	if t.net.KernelRoutes() != nil { // saves other hosts two copies of the key
+		var err error
+		key, err = t.net.KernelRoute(key, header.UDPProtocolNumber, s.local.Port)
+		if err != nil {
+			return key, 0, false
+		}
 	}
 	if t.ip.PathMTU(t.st, key.Remote) != 0 {
 		return key, 0, false // the datagram may have to be fragmented
