@@ -60,6 +60,8 @@ func (c *core) RouteBack(k bridge.RouteKey, port uint16) (*stack.Route, error) {
 	return c.Route(k, port)
 }
 
+func (c *core) Post(func()) { panic("only a gate posts calls") }
+
 func (c *core) CheckRoute(*stack.Route, uint16) (isOutdated, isPending bool) { return false, false }
 
 func (c *core) Link(tcpip.NICID) *bridge.Bridge                                 { return c.br }
