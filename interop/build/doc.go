@@ -8,4 +8,9 @@
 //	go -C interop test ./build -run Library -published -timeout 30m
 //	go -C interop test ./build -run Caddy -caddy -timeout 30m
 //	go -C interop test ./build -run Speed -speed -count=1 -v
+//
+// TestAsOnLinux compares random sequences of calls on a host and on the kernel. Its long form has more seeds,
+// and also runs on afxdp:
+//
+//	go -C interop test ./build -run AsOnLinux -ringtail.long -timeout 30m
 package build
