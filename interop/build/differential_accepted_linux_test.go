@@ -123,11 +123,6 @@ var acceptedKinds = []acceptedKind{
 			return d.setup.mode == kernelAddrs && reachesKernel && d.follows("Dial", "Close")
 		},
 	},
-	{
-		reason: "Without CAP_NET_ADMIN, a dial from the port of a listener connects, and the host then resets it.",
-		kind:   kind(`subject \w+: Linux {.*}, host {.*(connection reset by peer|broken pipe)}`),
-		when:   func(d *difference) bool { return d.setup.mode == kernelAddrs && d.steps[d.call].Socket == fromListener },
-	},
 }
 
 // acceptedAs returns the entry of acceptedKinds that matches d, or nil.
