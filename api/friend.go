@@ -25,13 +25,9 @@ type (
 )
 
 // PerCore returns a Net for each core of the host, which creates its sockets on that core. It returns
-// nil for a host with one core, and if the kernel has to bind each socket too.
+// nil for a host with one core.
 func (v netView) PerCore() (nets []*Net) {
-	l := v.Owner.lib
-	if direct.Of(l.transport).ListensByOps {
-		return nil
-	}
-	for _, core := range l.cores {
+	for _, core := range v.Owner.lib.cores {
 		nets = append(nets, core.Net())
 	}
 	return nets

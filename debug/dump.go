@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal/wrap"
 	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
 )
@@ -62,6 +63,7 @@ func Dump(h Capturer) http.Handler {
 			http.Error(w, err.Error(), http.StatusConflict)
 			return
 		}
+		setPacketWarning(w, h)
 		w.Header().Set("Content-Type", "application/x-pcapng")
 		var blocks []byte
 		for last := false; !last; {
@@ -81,6 +83,17 @@ func Dump(h Capturer) http.Handler {
 			http.NewResponseController(w).Flush() // fails with the connection, and then the next Write does
 		}
 	})
+}
+
+// setPacketWarning sets the header Ringtail-Warning if captures and faults miss some of a host's traffic.
+func setPacketWarning(w http.ResponseWriter, host any) {
+	h, ok := host.(interface{ Transport() api.Transport })
+	if !ok {
+		return
+	}
+	if t, ok := h.Transport().(interface{ PacketWarning() string }); ok && t.PacketWarning() != "" {
+		w.Header().Set("Ringtail-Warning", t.PacketWarning())
+	}
 }
 
 // A backlog has the blocks of a capture that wait for the client.

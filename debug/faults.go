@@ -55,6 +55,9 @@ func Faults(h FaultSetter) http.Handler {
 		for _, i := range counters(h).Interfaces {
 			current = cmp.Or(current, i.Faults)
 		}
+		if current != "" && current != "off" {
+			setPacketWarning(w, h)
+		}
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("Content-Type", "application/json")
 		json.NewEncoder(w).Encode(struct { // fails only with the connection

@@ -3,6 +3,7 @@ package kernel
 import (
 	"encoding/binary"
 	"net/netip"
+	"strings"
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -75,6 +76,9 @@ func interfaceIndex(fd int, name string) (uint32, error) {
 	req, err := unix.NewIfreq(name)
 	if err == nil {
 		err = unix.IoctlIfreq(fd, unix.SIOCGIFINDEX, req)
+	}
+	if _, rest, hasDriver := strings.Cut(name, ":"); err != nil && hasDriver {
+		return interfaceIndex(fd, rest) // a host on the kernel's addresses has zones such as packet:eth0
 	}
 	if err != nil {
 		return 0, syscall.ENODEV

@@ -193,6 +193,9 @@ func (s *socket) release(reset bool) {
 		// It does not fail: the option can be set in every state of a connection.
 		_ = unix.SetsockoptLinger(s.fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
 	}
+	if s.stats != nil {
+		s.stats.Remove()
+	}
 	unix.Close(s.fd) // closes the descriptor even if it returns an error
 	s.phase = phaseClosed
 	s.t.sockets[s.fd] = nil

@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/optiontable"
+	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr/udpstats"
 	"golang.org/x/sys/unix"
 )
 
@@ -22,6 +24,7 @@ func (s *socket) readDatagram(op *api.Op) (done bool) {
 	if err != nil {
 		return s.readFailed(op, err)
 	}
+	s.countRead()
 	op.N, op.Truncated = n, m.hdr.Flags&unix.MSG_TRUNC != 0
 	if op.Bufs == nil && op.Max > 0 && n > op.Max {
 		op.N, op.Truncated = op.Max, true
@@ -32,6 +35,23 @@ func (s *socket) readDatagram(op *api.Op) (done bool) {
 	}
 	s.t.deliver(op)
 	return true
+}
+
+// startCounting sets optiontable.Counted.
+func (s *socket) startCounting(o *optiontable.Counted) error {
+	a := &s.t.msg.addr
+	if err := getsockname(s.fd, a); err != nil {
+		return err
+	}
+	s.stats = o.Table.Add(s.fd, udpstats.Entry{Core: o.Core, Network: s.network.String(), Local: a.addrPort(s.fd)})
+	o.Socket = s.stats
+	return nil
+}
+
+func (s *socket) countRead() {
+	if s.stats != nil {
+		s.stats.Read.Add(1)
+	}
 }
 
 // readFailed handles the error of a read, and reports whether the op has ended.
@@ -93,6 +113,7 @@ func (s *socket) readBatch(op *api.Op) (done bool) {
 		if err != nil {
 			return s.readFailed(op, err)
 		}
+		s.countRead()
 		d.N, d.Truncated = n, m.hdr.Flags&unix.MSG_TRUNC != 0
 		d.Addr, d.Local = m.addr.addrPort(s.fd), m.destination()
 		op.N++
@@ -179,6 +200,8 @@ func (s *socket) sendDatagram(bufs [][]byte, to netip.AddrPort, from netip.Addr)
 	m.fill(bufs, 0, math.MaxInt)
 	n, err = m.send(s.fd, to.IsValid(), control)
 	switch {
+	case err == nil && s.stats != nil:
+		s.stats.Written.Add(1)
 	case err == unix.EAGAIN && !s.hasPort(): // all ports are in use; one may be free later
 	case err == unix.EAGAIN:
 		s.writable = false

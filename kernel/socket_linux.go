@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr/udpstats"
 	"golang.org/x/sys/unix"
 )
 
@@ -43,6 +44,8 @@ type socket struct {
 	pktinfo  bool     // the kernel reports the destinations of datagrams: see enablePktinfo
 	reuseSet bool     // the program has set api.ReuseAddr
 	shut     api.Shut // the directions that were shut down
+
+	stats *udpstats.Socket // nil without optiontable.Counted
 
 	linger        time.Duration // api.Linger
 	closing       *api.Op       // a close that waits

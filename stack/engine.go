@@ -171,9 +171,14 @@ func (e *engine) cancel(t api.Ticket, cause error) (wasRead bool) {
 }
 
 // abort ends every op and every connection because no device is left. err wraps ENETDOWN and the
-// device's error.
+// device's error. A socket that outlives the device keeps its queue and its reads.
 func (e *engine) abort(err error) {
 	for s := range e.sockets.open.All() {
+		if d, ok := s.kind.(*datagram); ok && d.deviceLost != nil {
+			d.deviceLost()
+			s.writes.fail(err)
+			continue
+		}
 		s.abort(err)
 	}
 	for op := range e.sockets.lingers.All() {

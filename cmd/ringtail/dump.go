@@ -154,6 +154,7 @@ func (d *dumper) request(ctx context.Context, filter string) (io.ReadCloser, err
 		return nil, err
 	}
 	if resp.Header.Get("Content-Type") == "application/x-pcapng" {
+		printHostWarning(d.con, resp)
 		return resp.Body, nil
 	}
 	defer resp.Body.Close()

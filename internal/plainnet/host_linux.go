@@ -62,6 +62,8 @@ type warnings struct {
 
 	// These count the sockets of the kernel that were reported.
 	bound, connected atomic.Int32
+
+	udpServers atomic.Int64 // counts those that the host has taken
 }
 
 // A warning is a format with one verb, and its argument.

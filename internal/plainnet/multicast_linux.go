@@ -115,16 +115,6 @@ func (s *socket) checkLeave(group netip.Addr) {
 
 // joinEarlyGroups executes the requests that were made before Open.
 func (s *socket) joinEarlyGroups() error {
-	_, isMember := s.packets.(*sharedPacketConn)
-	for _, o := range s.options.early {
-		// On the kernel's addresses a join is an option. A further member of a port opens no socket, so
-		// Open has not applied its options.
-		if isMember && s.h.SharesAddrs() && isMulticastOption(o.optionName) {
-			if err := s.setInHost(o.optionName, o.option); err != nil {
-				return err
-			}
-		}
-	}
 	for _, m := range s.options.earlyGroups {
 		if err := s.changeMembership(m); err != nil {
 			return err

@@ -9,7 +9,7 @@ import (
 // addresses. With the zero value, all other sockets and all lookups use the host.
 type Policy struct {
 	// SharesAddrs is true if the host shares the kernel's addresses. It then takes only TCP listeners
-	// and UDP sockets with a port, and the program sees the kernel's interfaces. Host.Links must
+	// and perhaps UDP sockets with a port (see Machine.KernelUDP), and the program sees the kernel's interfaces. Host.Links must
 	// return the device's interface first, and then the kernel's other interfaces.
 	SharesAddrs bool
 

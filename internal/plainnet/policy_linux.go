@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
+	"golang.org/x/sys/unix"
 )
 
 // kernelAdvice ends the errors and warnings of the calls that would work on the kernel.
@@ -89,12 +90,31 @@ func (s *socket) announce() {
 	if !policy.Announces || !isListener(s.network, s.local, s.peer) {
 		return
 	}
+	if !s.isTCP() && !s.announcesUDP() {
+		return
+	}
 	local, _ := s.Addrs()
 	format := "the host serves %s, which the machine's firewall does not filter"
 	if policy.SharesAddrs {
 		format += " and a service mesh does not redirect"
 	}
 	s.h.warn(format, s.protocol()+" "+local.String())
+}
+
+// maxUDPAnnouncements limits the lines about UDP sockets, because a media server opens one for each call.
+const maxUDPAnnouncements = 4
+
+// announcesUDP reports whether a UDP server gets a line.
+func (s *socket) announcesUDP() bool {
+	sharesPort := s.options.isOn(unix.SOL_SOCKET, unix.SO_REUSEADDR) || s.options.isOn(unix.SOL_SOCKET, unix.SO_REUSEPORT)
+	if sharesPort && s.h.SharesAddrs() {
+		return false // the kernel carries it
+	}
+	if s.h.warnings.udpServers.Add(1) > maxUDPAnnouncements {
+		s.h.warn("the host serves further %s sockets, which are not reported", "UDP")
+		return false
+	}
+	return true
 }
 
 // checkDestination warns if s is about to send a datagram through the host, although the user has

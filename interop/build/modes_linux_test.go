@@ -2,8 +2,11 @@ package build
 
 import (
 	"bufio"
+	"encoding/json"
 	"fmt"
 	"io"
+	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringtail-net/ringtail/debug"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/interop/internal/rig"
@@ -187,11 +191,10 @@ func TestKernelAddrsTakeOnlyListeners(t *testing.T) {
 				{"listen tcp :80", "host"},
 				{"listen tcp 10.77.0.2:81", "host"},
 				{"listen tcp :82 rt0", "host"},
-				{"listen udp :80", "host"},
+				{"listen udp :80", "kernel"},
 				{"join 239.1.2.3 eth1", "ok"},
-				{"share :86 239.1.2.4 eth1", "host"},
-				{"share :86 239.1.2.5 eth1", "host"},
-				{"join 239.1.2.4 eth1", "ok"},
+				{"share :86 239.1.2.4 eth1", "kernel"},
+				{"share :86 239.1.2.5 eth1", "kernel"},
 				{"listen udp :0", "kernel"},
 				{"listen udp 239.1.2.3:83", "kernel"},
 				{"listen tcp 127.0.0.1:84", "kernel"},
@@ -215,9 +218,56 @@ func TestKernelAddrsTakeOnlyListeners(t *testing.T) {
 			if groups := m.program.Run("ip", "maddr", "show", "dev", "eth1"); strings.Count(groups, "239.1.2.") != 3 {
 				t.Errorf("the kernel has not joined the three groups:\n%s", groups)
 			}
-			d.expectWarnings("serves tcp [::]:80", "serves tcp 10.77.0.2:81", "serves tcp [::]:82", "serves udp [::]:80", "serves udp 0.0.0.0:86")
+			d.expectWarnings("serves tcp [::]:80", "serves tcp 10.77.0.2:81", "serves tcp [::]:82")
 		})
 	}
+}
+
+// The kernel carries all UDP on packet:, and the shared ports on afxdp:. The host counts the datagrams.
+func TestKernelAddrsCountUDP(t *testing.T) {
+	program := sockets(t)
+	for driver, owner := range map[string]string{"packet": "kernel", "afxdp": "host"} {
+		t.Run(driver, func(t *testing.T) {
+			t.Parallel()
+			testenv.Need(t, driver, netlab.Available())
+			m := newMachine(t, kernelAddrs)
+			debugSocket := filepath.Join(t.TempDir(), "debug")
+			variables := []string{"RINGTAIL_HAL=" + driver + ":rt0", "RINGTAIL_DEBUG=unix:" + debugSocket}
+			d := converse(t, m.command(program), variables...)
+			d.expect("listen udp :80", owner)
+			m.echo(m.client, "udp", hostIPs[0], "80")
+			m.echo(m.client, "udp", hostIPs[1], "80")
+			m.echo(m.program, "udp", "127.0.0.1", "80")
+			d.expect("segments 10.77.0.1:9", "ok")
+			d.expect("close", "ok")
+
+			d.expect("share :86 239.1.2.4 eth1", owner)
+			other := converse(t, m.command(program), "RINGTAIL_HAL=")
+			other.expect("share :86 239.1.2.5 eth1", "kernel")
+			for port := 2000; port < 2020; port++ {
+				d.expect(fmt.Sprint("listen udp :", port), owner)
+			}
+			if lines := d.warnings("ringtail: the host serves"); len(lines) > 5 {
+				t.Errorf("the program reports each socket: %q", lines)
+			}
+
+			var snapshot debug.Snapshot
+			getJSON(t, debugSocket, &snapshot)
+			if stats := snapshot.Host; stats.UDP.In != 3 || stats.UDP.Out != 3+4 || len(stats.Conns) != 21 {
+				t.Errorf("got %+v and %d sockets, want 3 datagrams in, 7 out, and 21 sockets", stats.UDP, len(stats.Conns))
+			}
+		})
+	}
+}
+
+// getJSON reads the statistics of a host from its debug socket.
+func getJSON(t *testing.T, socket string, stats any) {
+	transport := &http.Transport{Dial: func(_, _ string) (net.Conn, error) { return net.Dial("unix", socket) }}
+	defer transport.CloseIdleConnections()
+	response, err := (&http.Client{Transport: transport}).Get("http://localhost/?format=json")
+	check(t, err)
+	defer response.Body.Close()
+	check(t, json.NewDecoder(response.Body).Decode(stats))
 }
 
 func (m *machine) expectRefusal(ns *netlab.Namespace, address string) {

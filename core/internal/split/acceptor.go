@@ -56,7 +56,7 @@ var _ direct.Listener = (*socket)(nil)
 // Accept implements direct.Listener. A busy server therefore needs neither ops nor a.mu.
 func (s *socket) Accept() (conn any, local, peer netip.AddrPort) {
 	half := s.half.Load()
-	if half == nil || half.accepts == nil || !half.accepts.onlyHost.Load() {
+	if half == nil || !half.accepts.onlyHost.Load() {
 		return nil, local, peer
 	}
 	return half.socket.(direct.Listener).Accept()

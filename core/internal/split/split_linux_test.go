@@ -123,43 +123,6 @@ func testTCP(t *testing.T, p pod) {
 	}
 }
 
-func testUDP(t *testing.T, p pod) {
-	host := p.open(t)
-	pc, err := host.Net().ListenPacket("udp", ":53")
-	check(t, err)
-	check(t, pc.SetDeadline(time.Now().Add(patience)))
-	server := pc.(*api.PacketConn)
-	unreachable := kernelCounter(t, "Icmp:", "OutDestUnreachs")
-	buf := make([]byte, 1<<16)
-	for _, c := range p.clients() {
-		for _, size := range []int{0, 100, 30000} {
-			sent := host.Counters().UDP.Out
-			conn := c.from.dial(t, "udp", c.to, 53)
-			message := bytes.Repeat([]byte{'x'}, size)
-			_, err := conn.Write(message)
-			check(t, err)
-			n, from, to, err := server.ReadFromTo(buf)
-			check(t, err)
-			if !bytes.Equal(buf[:n], message) || from.String() != conn.LocalAddr().String() || to.String() != c.to {
-				t.Fatalf("%v: read %d bytes from %v to %v, want %d from %v", c, n, from, to, size, conn.LocalAddr())
-			}
-			_, err = server.WriteToFrom([]byte("reply"), from, to)
-			check(t, err)
-			n, err = conn.Read(buf)
-			check(t, err)
-			if string(buf[:n]) != "reply" {
-				t.Errorf("%v: the reply is %q", c, buf[:n])
-			}
-			if byHost := host.Counters().UDP.Out > sent; byHost != (c.byHost && strings.HasPrefix(p.config.HAL, "afxdp:")) {
-				t.Errorf("%v: the host has sent the reply: %v", c, byHost)
-			}
-		}
-	}
-	if now := kernelCounter(t, "Icmp:", "OutDestUnreachs"); now != unreachable {
-		t.Errorf("the kernel's ICMP errors went from %s to %s", unreachable, now)
-	}
-}
-
 func testPortsAreExclusive(t *testing.T, p pod) {
 	host := p.open(t)
 	p.config.HAL = "packet:eth0" // an interface has only one XDP program

@@ -10,7 +10,10 @@
 // The hosts of a simulation are those of package stack.
 package optiontable
 
-import "github.com/ringtail-net/ringtail/api"
+import (
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr/udpstats"
+)
 
 // A Transport is a set of the transports that execute ops on sockets.
 type Transport uint8
@@ -22,10 +25,20 @@ const (
 	Portable                       // package kernel elsewhere, over package net; it has no ICMP sockets
 )
 
-// ReusePort sets SO_REUSEPORT, for the C library, whose threads share addresses as Demikernel's do. It is not part of
-// package api, cannot be read, and cannot be turned off.
+// ReusePort sets SO_REUSEPORT, as for the C library, whose threads share addresses as Demikernel's do. It is not part of
+// package api, and cannot be read.
 type ReusePort struct {
 	api.Option // nil; only its method is needed
+	Off        bool
+}
+
+// A *Counted adds a bound UDP socket of package kernel to a table, until the socket is closed. It can be
+// set once, and cannot be read.
+type Counted struct {
+	api.Option // nil; only its method is needed
+	Table      *udpstats.Table
+	Core       int              // as in udpstats.Entry
+	Socket     *udpstats.Socket // the result
 }
 
 // Descriptor is the file descriptor of a socket of package kernel, which stays the socket's. It can only be read.
@@ -94,7 +107,7 @@ func (t Transport) Has(n api.Network, o api.Option) bool {
 		return (tcp || udp) && on(Linux)
 	case Descriptor, Native:
 		return on(Linux)
-	case Destinations:
+	case Destinations, *Counted:
 		return udp && on(Linux)
 	case MulticastLoop:
 		return udp && on(Stack)

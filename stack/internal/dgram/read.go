@@ -1,6 +1,7 @@
 package dgram
 
 import (
+	"io"
 	"net/netip"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -18,7 +19,7 @@ func (s *Socket) Read(op *api.Op) (done bool) {
 	}
 	if op.WaitOnly {
 		_, readable := s.Peek()
-		return readable || s.hasError() || len(s.echoErrors) > 0
+		return readable || s.hasError() || len(s.echoErrors) > 0 || s.delivered != nil
 	}
 	op.Err = s.takeError()
 	if op.Err != nil {
@@ -43,6 +44,16 @@ func (s *Socket) Deliver(payload []byte, from netip.AddrPort, to netip.Addr) {
 	}
 	s.deliver(&a, s.localAddress().Port, payload)
 	s.set.CompleteReads()
+}
+
+// DeliverError makes the next read fail with err. io.EOF instead shuts the socket down for reading.
+func (s *Socket) DeliverError(err error) {
+	if err == io.EOF {
+		s.readClosed = true
+	} else {
+		s.delivered = err
+	}
+	s.owner.ServeReads()
 }
 
 // readBatch moves queued datagrams into a batch. It returns false if the batch is still empty.
@@ -104,6 +115,10 @@ func (s *Socket) checkError() bool {
 
 // takeError returns and clears the error that the next read reports, if there is one.
 func (s *Socket) takeError() error {
+	if err := s.delivered; err != nil {
+		s.delivered = nil
+		return err
+	}
 	if len(s.echoErrors) > 0 {
 		return <-s.echoErrors
 	}

@@ -60,6 +60,7 @@ type Socket struct {
 	readClosed   bool               // shut down for reading; guarded by Set.lockQueues
 	mayHaveError atomic.Bool        // see hasError
 	echoErrors   chan api.EchoError // nil without api.EchoErrors
+	delivered    error              // of DeliverError, until a read returns it
 
 	sendBuffer   sendBuffer
 	writeClosed  bool  // shut down for writing

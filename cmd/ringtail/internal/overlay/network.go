@@ -54,9 +54,9 @@ var network = part{
 		{"net/interface_linux.go", "interfaceTable", first("if h := ringtailCurrent(); h != nil && !h.SharesAddrs() { return h.Interfaces($1), nil }")},
 		{"net/interface_linux.go", "interfaceAddrTable", first("if h := ringtailCurrent(); h != nil && !h.SharesAddrs() { return h.InterfaceAddrs($1), nil }")},
 
-		// System calls on the placeholder that a syscall.RawConn passes, and sockets that bypass the host.
-		{"syscall/syscall_linux.go", "Syscall", first("if ringtailEmulates($1, $2) || ringtailOpens($1) || ringtailSendsUnbound($1, $2) { return ringtailIntercept($1, $2, $3, $4, 0, 0, 0) }; " + refusePoll)},
-		{"syscall/syscall_linux.go", "Syscall6", first("if ringtailEmulates($1, $2) || ringtailSendsUnbound($1, $2) { return ringtailIntercept($1, $2, $3, $4, $5, $6, $7) }; " + refusePoll)},
+		// System calls on the placeholder that a syscall.RawConn passes, on sockets that bypass the host, and on those that it counts.
+		{"syscall/syscall_linux.go", "Syscall", first("if ringtailEmulates($1, $2) || ringtailOpens($1) || ringtailSendsUnbound($1, $2) || ringtailCounts($1, $2) { return ringtailIntercept($1, $2, $3, $4, 0, 0, 0) }; " + refusePoll)},
+		{"syscall/syscall_linux.go", "Syscall6", first("if ringtailEmulates($1, $2) || ringtailSendsUnbound($1, $2) || ringtailCounts($1, $2) { return ringtailIntercept($1, $2, $3, $4, $5, $6, $7) }; " + refusePoll)},
 		{"syscall/syscall_linux.go", "RawSyscall", first("if ringtailEmulatesRaw($1, $2) { return ringtailIntercept($1, $2, $3, $4, 0, 0, 0) }")},
 		{"syscall/syscall_linux.go", "RawSyscall", first("if $1 == SYS_SOCKET { return ringtailSocket($2, $3, $4) }")},
 		{"syscall/syscall_linux.go", "RawSyscall6", first(refusePoll)},

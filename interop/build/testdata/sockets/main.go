@@ -5,6 +5,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -14,6 +15,7 @@ import (
 	"runtime"
 	"strings"
 	"syscall"
+	"unsafe"
 )
 
 // opened keeps the sockets from the garbage collector.
@@ -50,6 +52,10 @@ func execute(words []string) (string, error) {
 	case "send": // ADDRESS
 		_, err := opened[len(opened)-1].(*net.UDPConn).WriteToUDPAddrPort(nil, netip.MustParseAddrPort(words[1]))
 		return "ok", err
+	case "segments": // ADDRESS
+		return "ok", sendSegments(opened[len(opened)-1].(*net.UDPConn), words[1])
+	case "close":
+		return "ok", opened[len(opened)-1].(net.PacketConn).Close()
 	case "lookup": // NAME
 		return lookup(words[1])
 	case "enter": // NAMESPACE
@@ -133,6 +139,18 @@ func serveUDP(c net.PacketConn) {
 		}
 		c.WriteTo(buffer[:n], from)
 	}
+}
+
+// sendSegments sends four datagrams by one call with UDP_SEGMENT, as QUIC does.
+func sendSegments(c *net.UDPConn, address string) error {
+	const udpSegment, size = 103, 100
+	oob := make([]byte, syscall.CmsgSpace(2))
+	header := (*syscall.Cmsghdr)(unsafe.Pointer(&oob[0]))
+	header.Level, header.Type = syscall.IPPROTO_UDP, udpSegment
+	header.SetLen(syscall.CmsgLen(2))
+	binary.NativeEndian.PutUint16(oob[syscall.CmsgLen(0):], size)
+	_, _, err := c.WriteMsgUDPAddrPort(make([]byte, 4*size), oob, netip.MustParseAddrPort(address))
+	return err
 }
 
 // share opens a UDP socket with SO_REUSEPORT, which joins a group before it is bound.

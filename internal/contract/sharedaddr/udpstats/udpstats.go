@@ -1,0 +1,100 @@
+// Package udpstats keeps the statistics of the UDP servers that a host leaves to the kernel while it
+// shares the kernel's addresses. The kernel counts only the drops of a socket, so the code that reads
+// and writes the socket counts its datagrams.
+//
+//	s := table.Add(fd, udpstats.Entry{Network: "udp", Local: at})
+//	s.Read.Add(1) // for each datagram
+//	s.Remove()    // before fd is closed
+package udpstats
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+)
+
+// A Table holds the sockets of one host. The zero value is empty. It is safe for concurrent use.
+type Table struct {
+	mu      sync.Mutex // also keeps the descriptors open, because Remove waits for it
+	sockets map[*Socket]struct{}
+	numbers uint64
+	removed Counts
+}
+
+// An Entry describes a socket.
+type Entry struct {
+	Number    uint64 // set by the table
+	Core      int    // the index of the core whose LibOS has created the socket
+	Network   string
+	Local     netip.AddrPort
+	RecvQueue int // the size of the first queued datagram; set by the table
+}
+
+// Counts are numbers of datagrams. As on a host, In includes BufferFull.
+type Counts struct{ In, Out, BufferFull uint64 }
+
+// A Socket is a socket in a table. It is safe for concurrent use.
+type Socket struct {
+	Read, Written atomic.Uint64 // datagrams
+
+	// Unlisted keeps the socket out of [Table.Snapshot]'s list, for as long as the host lists it.
+	Unlisted atomic.Bool
+
+	table *Table
+	fd    int
+	entry Entry
+}
+
+// firstNumber keeps the numbers of these sockets apart from those of the host's sockets.
+const firstNumber = 1 << 32
+
+// Add adds the socket with the descriptor fd, which stays the caller's.
+func (t *Table) Add(fd int, e Entry) *Socket {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.sockets == nil {
+		t.sockets = map[*Socket]struct{}{}
+	}
+	e.Number = firstNumber + t.numbers
+	t.numbers++
+	s := &Socket{table: t, fd: fd, entry: e}
+	t.sockets[s] = struct{}{}
+	return s
+}
+
+// Remove removes the socket, and keeps its counts. Call it once, before the descriptor is closed.
+func (s *Socket) Remove() {
+	t := s.table
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.sockets, s)
+	t.removed.add(s)
+}
+
+func (c *Counts) add(s *Socket) {
+	dropped := drops(s.fd)
+	c.In += s.Read.Load() + dropped
+	c.Out += s.Written.Load()
+	c.BufferFull += dropped
+}
+
+// Snapshot returns the counts of all sockets that the table has ever held, and lists the open sockets
+// that have no peer, the oldest first. It makes three system calls for each open socket.
+func (t *Table) Snapshot() (total Counts, servers []Entry) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	total = t.removed
+	for s := range t.sockets {
+		total.add(s)
+		if s.Unlisted.Load() || hasPeer(s.fd) {
+			continue
+		}
+		e := s.entry
+		e.RecvQueue = firstSize(s.fd)
+		servers = append(servers, e)
+	}
+	slices.SortFunc(servers, func(a, b Entry) int { return cmp.Compare(a.Number, b.Number) })
+	return total, servers
+}
