@@ -43,9 +43,11 @@ func (g *Gate) Admit(c sharedaddr.Conn, seq uint32) sharedaddr.Verdict {
 func (g *Gate) admit(p *Port, c sharedaddr.Conn, seq uint32, now time.Time) sharedaddr.Verdict {
 	syn := g.memory.segment(c, seq)
 	known := g.factsOf(p, c, syn, now)
-	if known&(approved|rejected) != 0 {
-		g.memory.remove(syn, approved|rejected) // the worker's decision does not cover a retransmission
-		if known&rejected == 0 && g.isForHost(p, c) {
+	// A Bypass has probably taken the SYN away from the kernel, and the worker checks that.
+	isKernels := known&offered != 0 && g.bypass == nil
+	if known&(approved|declined) != 0 {
+		g.memory.remove(syn, approved|declined) // the worker's decision does not cover a retransmission
+		if known&declined == 0 && !isKernels && g.isForHost(p, c) {
 			return sharedaddr.Admitted
 		}
 		return sharedaddr.Declined
@@ -58,7 +60,7 @@ func (g *Gate) admit(p *Port, c sharedaddr.Conn, seq uint32, now time.Time) shar
 		return sharedaddr.Undecided
 	}
 	g.follow(p, c, path, now)
-	if path.Way != sharedaddr.ByHost || !g.isForHost(p, c) {
+	if path.Way != sharedaddr.ByHost || isKernels || !g.isForHost(p, c) {
 		return sharedaddr.Declined
 	}
 	if known&offered != 0 || !p.isListening || !g.memory.has(g.memory.client(c), unclaimed) {
@@ -136,9 +138,7 @@ func (g *Gate) decideHeld() {
 func (g *Gate) decide(h heldSYN) {
 	c := h.conn
 	isForHost, isListening := g.askRoute(c)
-	// Another socket may have got the SYN: a transparent proxy, or the program's during a handover. If the
-	// kernel does not tell, the host serves the client, since it could serve none otherwise.
-	isForHost = isForHost && g.owners.find(c) != owned
+	isForHost = isForHost && !g.isClaimed(c)
 	if isForHost && !isListening {
 		g.resetter.reset(c, 0, h.seq+1)
 		return
@@ -149,10 +149,22 @@ func (g *Gate) decide(h heldSYN) {
 		g.memory.add(g.memory.segment(c, h.seq), approved)
 		g.memory.add(g.memory.client(c), unclaimed)
 	} else {
-		g.memory.add(g.memory.segment(c, h.seq), rejected)
+		g.memory.add(g.memory.segment(c, h.seq), declined)
 	}
 	g.mu.Unlock()
 	h.retry()
+}
+
+// isClaimed reports whether another socket has got a SYN, such as that of a transparent proxy. If the kernel does
+// not tell, the host serves the client, since it could serve none otherwise.
+func (g *Gate) isClaimed(c sharedaddr.Conn) bool {
+	owner := g.owners.find(c)
+	if owner == unknown && !g.owners.hasWarned {
+		g.owners.hasWarned = true
+		g.log.warn(time.Now(), "the kernel does not tell which sockets it has, so the host does not notice a transparent proxy, "+
+			"and does not reset the clients of an earlier process", "modprobe tcp_diag")
+	}
+	return owner == owned
 }
 
 // askRoute asks the kernel for the route back to a client, and follows the answer.
@@ -182,7 +194,12 @@ func (g *Gate) expireEarly(now time.Time) {
 			continue
 		}
 		delete(g.syns.early, syn)
-		if p := g.portOf(h.conn.Local); p != nil && p.mayBeClosed {
+		p := g.portOf(h.conn.Local)
+		if p == nil {
+			continue
+		}
+		p.handover.excuse(h.conn.Peer.Addr())
+		if p.mayBeClosed {
 			p.mayBeClosed = false
 			g.log.warn(now, "the kernel drops or redirects SYNs for a port on which it has not let a client in yet",
 				"if this client should be served, open the port in the firewall", "port", p.scope.String(), "client", h.conn.Peer.Addr())

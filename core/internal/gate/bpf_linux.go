@@ -66,21 +66,37 @@ func (p *program) returnUnless(value, result uint32) {
 	p.add(returnK, result)
 }
 
-// returnUnlessIn ends the program with a result, unless A is one of values. A value takes one instruction,
-// and one comparison skips a block of smaller values.
-func (p *program) returnUnlessIn(values []uint32, result uint32) {
+// jumpIfIn adds jumps, one of which is taken if A is one of values. A value takes one instruction, and one
+// comparison skips a block of smaller values.
+func (p *program) jumpIfIn(values []uint32) (found []jump) {
 	const blockLen = 32
-	var found []jump
+	var absent []jump
 	for block := range slices.Chunk(slices.Sorted(slices.Values(values)), blockLen) {
 		*p = append(*p, unix.SockFilter{Code: jumpIfGreater, K: block[len(block)-1], Jt: uint8(len(block) + 2)})
 		for i, value := range block {
 			*p = append(*p, unix.SockFilter{Code: jumpIfEqual, K: value, Jt: uint8(len(block) - i)})
 		}
-		p.add(returnK, result)
+		absent = append(absent, p.jump())
 		found = append(found, p.jump())
 	}
+	p.land(absent...)
+	return found
+}
+
+// returnUnlessIn ends the program with a result, unless A is one of values.
+func (p *program) returnUnlessIn(values []uint32, result uint32) {
+	found := p.jumpIfIn(values)
 	p.add(returnK, result)
 	p.land(found...)
+}
+
+// returnIfIn ends the program with a result if A is one of values.
+func (p *program) returnIfIn(values []uint32, result uint32) {
+	found := p.jumpIfIn(values)
+	absent := p.jump()
+	p.land(found...)
+	p.add(returnK, result)
+	p.land(absent)
 }
 
 // loadProtocol puts the protocol of an IP packet into A, and the offset of its next header into X. ip is the

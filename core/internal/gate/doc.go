@@ -23,7 +23,8 @@
 //	yes                  no                              neither, or a proxy
 //
 // To hand a client over, the gate changes the BPF program, and the kernel accepts the client's next SYN
-// (handover_linux.go). The host never resets a segment that it does not know (stray_linux.go).
+// (handover_linux.go). A segment that the host does not know gets a reset only if the kernel would have sent
+// one (stray_linux.go).
 //
 // The kernel sees no packet that a [sharedaddr.Bypass] receives. On such a device only the route decides.
 //

@@ -18,7 +18,7 @@ type evidence struct {
 	tapIsLossy bool // the raw sockets may still hold SYNs that the tap has dropped
 	rawDrops   uint32
 
-	lastHandover time.Time // of a whole port
+	lastHandover time.Time
 
 	unpaired []sighting                   // the SYNs that have passed, but had not arrived when they were read
 	suspects map[sharedaddr.Conn]struct{} // the kernel has rejected a segment of these, which may be the host's
@@ -106,7 +106,12 @@ func (g *Gate) notePassed(s segment, now time.Time) {
 	p.lastSYN = now
 	p.mayBeClosed = false
 	syn := g.memory.segment(c, s.seq)
-	g.memory.add(syn, g.factsOfPassing(p, c))
+	known := g.factsOfPassing(p, c)
+	if known&offered == 0 && g.memory.has(syn, offered) { // the kernel may have answered an earlier copy
+		g.memory.remove(syn, offered)
+		g.memory.remove(g.memory.client(c), unclaimed)
+	}
+	g.memory.add(syn, known)
 	if hasDigest(p.applied.addrs, c.Local.Addr()) { // the kernel serves the other addresses anyway
 		g.evidence.unpaired = append(g.evidence.unpaired, sighting{c, syn})
 	}
@@ -167,7 +172,7 @@ func (g *Gate) noteRejected(c sharedaddr.Conn, now time.Time) {
 	switch e := &g.evidence; {
 	case p == nil || !g.isForHost(p, c):
 	case g.memory.has(g.memory.conn(c), ofHost):
-		g.pin(p, firewallRejects(p), now)
+		g.pinForFirewall(p, c, now)
 	case len(e.suspects) < maxEvidence:
 		if e.suspects == nil {
 			e.suspects = map[sharedaddr.Conn]struct{}{}
@@ -210,7 +215,7 @@ func (g *Gate) checkSuspects() {
 	defer g.mu.Unlock()
 	for c := range suspects {
 		if p := g.portOf(c.Local); p != nil && (isOpen[c] || g.memory.has(g.memory.conn(c), ofHost)) {
-			g.pin(p, firewallRejects(p), now)
+			g.pinForFirewall(p, c, now)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 // A Gate decides about the connections of all TCP ports of one host. It is safe for concurrent use.
 //
 // The cores decide about the usual SYN themselves. Whatever may block is left to the gate's worker: questions
-// about routes and sockets, changes of BPF programs, and the log.
+// about routes and sockets, and changes of BPF programs.
 type Gate struct {
 	host   sharedaddr.Host
 	routes sharedaddr.Routes
@@ -113,7 +113,14 @@ func (g *Gate) Close() {
 	g.closeOnce.Do(func() {
 		close(g.closed)
 		g.worker.Wait()
+		g.applying.Lock()
+		g.mu.Lock()
+		g.failed = true
 		g.kernel.close()
+		g.kernel = kernel{}
+		g.mu.Unlock()
+		g.applying.Unlock()
+		g.log.writer.Wait()
 	})
 }
 

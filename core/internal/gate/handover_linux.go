@@ -15,6 +15,9 @@ type handover struct {
 	clients  map[netip.Addr]*lease
 	port     lease
 	isPinned bool // the port stays with the kernel, whatever its SYNs show
+
+	// victim is the client whose connection the firewall has rejected, if that is why the port is pinned.
+	victim netip.Addr
 }
 
 // maxClients is the number of clients that a port hands over one by one. Each of them waits once for the
@@ -24,7 +27,6 @@ const maxClients = 16
 // A lease is the handover of one client, or of a whole port.
 type lease struct {
 	isActive  bool
-	began     time.Time
 	lastCause time.Time
 	patience  time.Duration // how long the cause must have been absent before the lease ends
 }
@@ -43,7 +45,6 @@ func (l *lease) renew(now time.Time) (began bool) {
 		}
 		l.patience = min(max(2*l.patience, minPatience), maxPatience)
 		l.isActive = true
-		l.began = now
 		began = true
 	}
 	l.lastCause = now
@@ -70,11 +71,11 @@ const (
 
 // giveClient hands a client over. If too many clients have a lease, it hands the port over instead.
 func (h *handover) giveClient(client netip.Addr, now time.Time) extent {
+	if !h.makeRoom(client, now) {
+		return h.givePort(now)
+	}
 	l := h.clients[client]
 	if l == nil {
-		if !h.makeRoom(now) {
-			return h.givePort(now)
-		}
 		l = new(lease)
 		h.clients[client] = l
 	}
@@ -84,17 +85,17 @@ func (h *handover) giveClient(client netip.Addr, now time.Time) extent {
 	return nothing
 }
 
-// makeRoom reports whether another client can get a lease. It may remove one that is not in use.
-func (h *handover) makeRoom(now time.Time) bool {
+// makeRoom reports whether a client has a lease or can get one. It may remove a lease that is not in use.
+func (h *handover) makeRoom(client netip.Addr, now time.Time) bool {
 	if h.clients == nil {
 		h.clients = map[netip.Addr]*lease{}
 	}
-	if len(h.clients) < maxClients {
+	if h.clients[client] != nil || len(h.clients) < maxClients {
 		return true
 	}
-	for client, l := range h.clients {
+	for other, l := range h.clients {
 		if !l.isActive || now.Sub(l.lastCause) > maxPatience {
-			delete(h.clients, client)
+			delete(h.clients, other)
 			return true
 		}
 	}
@@ -113,6 +114,15 @@ func (h *handover) givePort(now time.Time) extent {
 func (h *handover) pin(now time.Time) {
 	h.givePort(now)
 	h.isPinned = true
+}
+
+// excuse records that the firewall has dropped a SYN of a client. If the client is the victim, it was banned,
+// and the firewall may well leave the other connections alone. The port can then be taken back.
+func (h *handover) excuse(client netip.Addr) {
+	if client == h.victim {
+		h.isPinned = false
+		h.victim = netip.Addr{}
+	}
 }
 
 // takeBack records that the host could have carried a SYN of a client.

@@ -17,7 +17,7 @@ const (
 	passed                     // the kernel has let it in
 	offered                    // the kernel may have given it to the program's socket, and not to the sink
 	approved                   // the worker has decided that the host may answer it
-	rejected                   // the worker has decided that the host must not answer it
+	declined                   // the worker has decided that the host must not answer it
 
 	// Facts about a stray segment, a connection and a client.
 	strayPassed // the kernel has let the segment in

@@ -20,8 +20,9 @@ const (
 
 // owners looks up connections in the kernel, by sock_diag(7). It is not safe for concurrent use.
 type owners struct {
-	fd    int
-	index int // of the interface
+	fd        int
+	index     int  // of the interface
+	hasWarned bool // the log has said that the kernel does not answer
 }
 
 func openOwners(index int) (*owners, error) {

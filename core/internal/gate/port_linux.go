@@ -18,6 +18,7 @@ type Port struct {
 	isListening bool // otherwise the port only waits for the end of its connections
 	mayBeClosed bool // the kernel has let no SYN in, and the log has not said so
 	lastSYN     time.Time
+	takenBackAt time.Time // when the last handover has ended
 	handover    handover
 	old         oldConns
 	applied     steering // the program in the kernel
@@ -31,7 +32,6 @@ func (p *Port) IsUsable() bool { return p.sink != nil }
 // before it closes the socket.
 func (g *Gate) Add(scope Scope, fd int, listen func() error) (*Port, error) {
 	g.applying.Lock()
-	defer g.log.flush()
 	defer g.applying.Unlock()
 
 	// A Bypass would take the packets of the connections that the kernel accepts before Carry.
@@ -161,21 +161,25 @@ func (g *Gate) steeringOf(p *Port) steering {
 	if !p.isCarried || g.failed {
 		return steering{}
 	}
-	isOutside := func(addr netip.Addr) bool { return !p.scope.Covers(addr) }
-	addrs := slices.DeleteFunc(slices.Clone(g.addrs.adopted), isOutside)
+	covered := func(addrs []netip.Addr) []uint32 {
+		addrs = slices.DeleteFunc(slices.Clone(addrs), func(addr netip.Addr) bool { return !p.scope.Covers(addr) })
+		return digests(addrs[:min(len(addrs), maxAddrs)])
+	}
+	forwardedPorts, forwardedAcks := g.forwardedOf(p)
 	return steering{
-		addrs:        digests(addrs[:min(len(addrs), maxAddrs)]),
-		clients:      digests(append(p.handover.activeClients(), g.bypassed.list...)),
-		wholePort:    p.handover.port.isActive,
-		onlyOldConns: p.old.isListed,
-		oldPeerPorts: p.old.peerPorts,
+		forwardedPorts: forwardedPorts,
+		forwardedAcks:  forwardedAcks,
+		addrs:          covered(g.addrs.adopted),
+		formerAddrs:    covered(g.addrs.former),
+		clients:        digests(append(p.handover.activeClients(), g.bypassed.list...)),
+		wholePort:      p.handover.port.isActive,
+		old:            p.old,
 	}
 }
 
-// apply brings the programs in the kernel up to date, and writes the log.
+// apply brings the programs in the kernel up to date.
 func (g *Gate) apply() {
 	g.applying.Lock()
-	defer g.log.flush()
 	defer g.applying.Unlock()
 
 	g.mu.Lock()
@@ -219,6 +223,9 @@ func (g *Gate) steer(p *Port, s steering) {
 	if err == nil {
 		p.applied = s
 		return
+	}
+	if p.handover.isPinned && p.sink.steer(steering{}) == nil { // new clients matter more than the old ones
+		p.applied = steering{}
 	}
 	g.pin(p, cause{"the kernel refuses the port's BPF program: " + err.Error(), "raise net.core.optmem_max, and listen again"}, now)
 }

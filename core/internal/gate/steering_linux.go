@@ -12,27 +12,31 @@ import (
 type steering struct {
 	addrs []uint32 // the digests of the host's addresses; their unicast segments on the interface are sunk
 
-	// The following fields make exceptions.
-	clients   []uint32 // the digests of the peers whose SYNs go to the program's socket
-	wholePort bool     // all SYNs go to the program's socket
+	// formerAddrs are like addrs, but their SYNs go to the program's socket.
+	formerAddrs []uint32
 
-	// If onlyOldConns is true, other segments are sunk only if they come from one of oldPeerPorts. An ACK with
-	// a SYN cookie of the kernel has to reach the program's socket, and looks like a segment of the host.
-	onlyOldConns bool
-	oldPeerPorts []uint32
+	// The SYNs of these clients go to the program's socket too. Once the old connections are listed, so do their
+	// other segments, unless they come from one of the listed ports.
+	clients   []uint32 // digests
+	wholePort bool     // all clients
+	old       oldConns
+
+	// A segment that is no SYN goes to the program's socket if it has one of these source ports, and one of these
+	// acknowledgement numbers.
+	forwardedPorts, forwardedAcks []uint32
 }
 
 // These limits keep a program within net.core.optmem_max, which is 20 KiB on older kernels.
 const (
 	maxAddrs        = 512
-	maxOldPeerPorts = 1024
+	maxOldPeerPorts = 512
 )
 
 // digestFactor is an odd number with mixed bits.
 const digestFactor = 0x9e3779b1
 
 // digest reduces an address to one word, which a program can compare by one instruction. An IPv4 address is
-// its own digest. If two clients have the same digest, the kernel serves both.
+// its own digest. A client with the digest of one that is handed over is handed over too.
 func digest(addr netip.Addr) (sum uint32) {
 	bytes := addr.As16()
 	words := bytes[:]
@@ -79,29 +83,49 @@ func (s *steering) compile(index int) (p program) {
 	p.add(loadWord, atPacketType)
 	p.returnUnless(unix.PACKET_HOST, toSocket)
 	p.loadDigest(ipv4Destination, ipv6Destination)
-	p.returnUnlessIn(s.addrs, toSocket)
-	if !s.wholePort && len(s.clients) == 0 {
+	p.returnUnlessIn(slices.Concat(s.addrs, s.formerAddrs), toSocket)
+	switch {
+	case s.wholePort && s.old.areGone():
+		p.add(returnK, toSocket)
+	case s.wholePort || len(s.clients) > 0 || len(s.formerAddrs) > 0 || len(s.forwardedAcks) > 0:
+		s.compileExceptions(&p)
+	default:
 		p.add(returnK, toSink)
-		return p
 	}
+	return p
+}
 
+// compileExceptions ends the program for a segment to one of the addresses.
+func (s *steering) compileExceptions(p *program) {
 	p.loadProtocol(atIPHeader, toSink)
 	p.returnUnless(unix.IPPROTO_TCP, toSink) // an extension header of IPv6 hides the flags
 	p.loadFlags(atIPHeader)
 	isSYN := p.jumpIf(flagSYN)
-	if s.onlyOldConns {
+	p.add(loadHalfAtX, atIPHeader+tcpSource)
+	hasPort := p.jumpIfIn(s.forwardedPorts)
+	isNotForwarded := p.jump()
+	p.land(hasPort...)
+	p.add(loadWordAtX, atIPHeader+tcpAck)
+	p.returnIfIn(s.forwardedAcks, toSocket)
+	p.land(isNotForwarded)
+	if s.old.areListed {
 		p.add(loadHalfAtX, atIPHeader+tcpSource)
-		p.returnUnlessIn(s.oldPeerPorts, toSocket)
+		p.returnIfIn(s.old.peerPorts, toSink)
+	} else {
+		p.add(returnK, toSink)
 	}
-	p.add(returnK, toSink)
+	checkClient := p.jump()
 
 	p.land(isSYN)
+	p.loadDigest(ipv4Destination, ipv6Destination)
+	p.returnIfIn(s.formerAddrs, toSocket)
+
+	p.land(checkClient)
 	if !s.wholePort {
 		p.loadDigest(ipv4Source, ipv6Source)
 		p.returnUnlessIn(s.clients, toSink)
 	}
 	p.add(returnK, toSocket)
-	return p
 }
 
 // loadDigest puts the digest of an address into A. The arguments are its offsets in both IP headers.

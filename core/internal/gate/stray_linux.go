@@ -17,6 +17,7 @@ import (
 type strays struct {
 	reported   map[sharedaddr.Conn]stray // the last segment of each connection since the worker's last round
 	watched    []uint32                  // the acknowledgement numbers in the filter, the oldest first
+	forwarded  []forwarded               // the oldest first
 	isOutdated bool                      // the filter has older numbers
 }
 
@@ -30,7 +31,7 @@ func (g *Gate) Stray(c sharedaddr.Conn, seq, ack uint32) {
 	g.lock()
 	defer g.mu.Unlock()
 	s := &g.strays
-	if len(s.reported) >= maxStrays || !g.mayReset(c) {
+	if len(s.reported) >= maxStrays || g.portOf(c.Local) == nil || g.memory.has(g.memory.conn(c), ofKernel) {
 		return
 	}
 	if s.reported == nil {
@@ -38,13 +39,6 @@ func (g *Gate) Stray(c sharedaddr.Conn, seq, ack uint32) {
 		g.wakeWorker()
 	}
 	s.reported[c] = stray{seq, ack}
-}
-
-// mayReset reports whether a connection may need a reset. After the handover of a port, the segment may carry
-// a SYN cookie of the kernel. g.mu is held.
-func (g *Gate) mayReset(c sharedaddr.Conn) bool {
-	p := g.portOf(c.Local)
-	return p != nil && !p.handover.port.isActive && !g.memory.has(g.memory.conn(c), ofKernel)
 }
 
 // answerStrays resets or watches the reported connections. It reports whether there were any. The worker calls it.
@@ -72,13 +66,16 @@ func (g *Gate) needsReset(c sharedaddr.Conn, s stray) bool {
 		return owner != owned && err == nil && path.Way != sharedaddr.Refused
 	}
 
-	g.lock()
+	now := g.lock()
 	defer g.mu.Unlock()
-	switch {
+	switch p := g.portOf(c.Local); {
+	case p == nil:
 	case owner != unowned:
 		g.memory.add(g.memory.conn(c), ofKernel)
+	case p.mayCarryCookie(c, now):
+		g.forward(p, c, s.ack, now)
 	case g.memory.has(g.memory.segment(c, s.ack), strayPassed):
-		return g.mayReset(c)
+		return true
 	default:
 		g.strays.watch(s.ack)
 	}

@@ -75,6 +75,7 @@ func (g *Gate) beginRound() {
 	now := g.lock()
 	defer g.mu.Unlock()
 	g.adoptAddrs(now)
+	g.expireForwarded(now)
 	if g.witness != nil {
 		g.findTranslated(queuesAreEmpty, now)
 		g.findOverflow(now)
@@ -87,7 +88,8 @@ func (g *Gate) endRound() (isIdle bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	e := &g.evidence
-	hasWork := len(g.syns.early) > 0 || g.strays.reported != nil || e.suspects != nil || e.tapIsLossy || g.addrs.hasNew
+	hasStrays := g.strays.reported != nil || len(g.strays.forwarded) > 0
+	hasWork := len(g.syns.early) > 0 || hasStrays || e.suspects != nil || e.tapIsLossy || g.addrs.hasNew
 	awaitsListing := time.Since(e.lastHandover) < handshakeTime+2*listingTime
 	e.isIdle = !e.hasPackets && !hasWork && !awaitsListing
 	e.hasPackets = false

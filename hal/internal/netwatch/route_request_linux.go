@@ -75,7 +75,7 @@ func (r *routes) pathOf(c sharedaddr.Client, back route) sharedaddr.Path {
 		return byKernel("the route back encapsulates its packets")
 	case back.via.IsValid() && back.via.Is4() != c.Peer.Is4():
 		return byKernel("the route back has an IPv6 gateway for IPv4")
-	case back.via.IsValid() && r.hasFailed(back.via):
+	case back.via.IsValid() && r.hasFailed(back.via) && !r.checksSources: // a Bypass takes no client back
 		return byKernel("the gateway " + back.via.String() + " does not answer ARP or NDP")
 	}
 	path := sharedaddr.Path{Way: sharedaddr.ByHost, Via: back.via, MTU: back.mtu}

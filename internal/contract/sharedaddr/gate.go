@@ -32,7 +32,7 @@ type Gate interface {
 
 	// Hold makes the gate decide about an Undecided SYN in the background. The gate then calls retry,
 	// which must not block, and the host calls Admit again. There is no call if the kernel has dropped
-	// the SYN, or if the gate has refused the client.
+	// the SYN, or if the gate has answered it with a reset.
 	Hold(c Conn, seq uint32, retry func())
 
 	// Stray reports a segment with an ACK that the host would have answered with a reset.

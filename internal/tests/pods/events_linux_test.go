@@ -80,15 +80,41 @@ func (r *rig) noticeRejections() {
 // connection on the port. The ACK of a cookie belongs to no socket of the kernel, just like the host's segments.
 func (r *rig) sendCookiesAfterHandover() {
 	stopOpen := r.stayConnected(direct)
-	victim, err := r.open(client{from: "10.9.0.2", want: byHost})
-	r.must(err)
-	defer victim.Close()
-	r.nft("add rule inet firewall bans ip saddr 10.9.0.2 reject with tcp reset")
-	exchange(victim, clientPatience) // the firewall resets it, unless connection tracking knows it
-	r.waitForLog(handover)
+	r.banOpenConnection()
 	r.sysctl(r.machine, "ipv4/tcp_syncookies=2")
 	r.check(client{from: "10.9.1.1", want: byKernel}.times(3)...)
 	stopOpen()
+}
+
+// banOpenConnection makes the firewall reject a connection of the host, and returns its client.
+func (r *rig) banOpenConnection() client {
+	victim := client{from: "10.9.0.2", want: byHost}
+	conn, err := r.open(victim)
+	r.must(err)
+	defer conn.Close()
+	r.nft("add rule inet firewall bans ip saddr 10.9.0.2 reject with tcp reset")
+	exchange(conn, clientPatience) // the firewall resets it, unless connection tracking knows it
+	r.waitForLog(handover)
+	return victim
+}
+
+// banWithResets verifies that one banned client does not leave the port to the kernel.
+func (r *rig) banWithResets() {
+	r.check(r.banOpenConnection().wanting(refused))
+	r.waitForCarrier(direct)
+}
+
+// renewAddress removes an address of an open connection for a while, as a DHCP client may.
+func (r *rig) renewAddress() {
+	r.ip(r.machine, "addr add 10.0.0.50/24 dev eth0")
+	r.waitForCarrier(floating)
+	conn, err := r.open(floating)
+	r.must(err)
+	defer conn.Close()
+	r.ip(r.machine, "addr del 10.0.0.50/24 dev eth0")
+	time.Sleep(afterRetransmission)
+	r.ip(r.machine, "addr add 10.0.0.50/24 dev eth0")
+	r.must(keepUsing(conn, 8*pause))
 }
 
 func (r *rig) openPortAfterHint() {

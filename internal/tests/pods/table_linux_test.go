@@ -117,6 +117,21 @@ var setUps = []setUp{
 		then:    (*rig).serveManyNATClients,
 	},
 	{
+		name:  "ban that rejects",
+		rules: firewall("tcp dport 80 accept"),
+		then:  (*rig).banWithResets,
+	},
+	{
+		name:    "SYN cookies for a NAT client",
+		sysctl:  []string{"ipv4/tcp_syncookies=2"},
+		rules:   nat("tcp dport 8080 redirect to :80"),
+		clients: []client{direct, {from: "10.9.0.2", to: "10.0.0.2:8080", want: byKernel}},
+	},
+	{
+		name: "address removed and added again",
+		then: (*rig).renewAddress,
+	},
+	{
 		name: "ban added and removed",
 		rules: firewall(`ct state invalid drop
 			tcp dport 80 accept`),
