@@ -23,8 +23,8 @@ type counter struct {
 	network string
 }
 
-// counterFor returns the *counter of a socket that the policy gives to the host, or nil if the host takes it.
-func (h *Host) counterFor(network string) (any, error) {
+// tableFor returns the table that counts a socket that the policy gives to the host, or nil if the host takes it.
+func (h *Host) tableFor(network string) (*udpstats.Table, error) {
 	if !h.SharesAddrs() || !strings.HasPrefix(network, "udp") || h.Machine.KernelUDP == nil {
 		return nil, nil
 	}
@@ -33,7 +33,16 @@ func (h *Host) counterFor(network string) (any, error) {
 	if table == nil {
 		return nil, err
 	}
-	return &counter{table, network}, nil
+	return table, nil
+}
+
+// newCounter returns a *counter, or nil if the overlay would mistake it for a socket of the host.
+func (h *Host) newCounter(table *udpstats.Table, network string) any {
+	if h.Machine.OverlayCannotCount {
+		h.warn("the statistics omit the %s servers that the kernel carries; compile the program with a newer ringtail command", "UDP")
+		return nil
+	}
+	return &counter{table, network}
 }
 
 // Count begins to count the datagrams of the socket, which package net has bound.
