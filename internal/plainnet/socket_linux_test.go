@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ringtail-net/ringtail/api"
 )
 
 // addrPort parses an address with a port. It returns the zero value for "".
@@ -197,6 +199,21 @@ func TestDialNarrowsADatagramSocketToItsSource(t *testing.T) {
 			t.Errorf("the local address is %v", local)
 		}
 		listen(t, h, "udp", "10.0.0.2:4000")
+	})
+}
+
+func TestDialFromAnEphemeralPortOpensOneSocket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sockets := 0
+		d := api.Dialer{Net: must(newHost(t).Net(t.Context())), LocalAddr: addrPort("0.0.0.0:0")}
+		d.Control = func(context.Context, string, string, func(api.Option) error) error {
+			sockets++
+			return nil
+		}
+		must(dialPackets(t.Context(), d, "udp", "10.0.0.1:80")).Close()
+		if sockets != 1 {
+			t.Errorf("the dial has opened %d sockets", sockets)
+		}
 	})
 }
 
