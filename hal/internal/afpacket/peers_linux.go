@@ -88,17 +88,17 @@ func (p *peerSockets) releaseEmpty() {
 	maps.DeleteFunc(p.byPeer, func(_ netip.Addr, s *peerSocket) bool { return chargedBytes(s.fd) == 0 })
 }
 
-// mustWait reports whether packets have to wait for a full socket, because it is not yet known whether
+// isDraining reports whether a full socket must not be used, because it is not yet known whether
 // its peer is slow. If the socket drains in time, only the NIC was busy, and the socket is released.
-func (p *peerSockets) mustWait(s *peerSocket) bool {
+func (p *peerSockets) isDraining(s *peerSocket) bool {
 	switch {
 	case s.isSlow || s.fullSince.IsZero():
+	case time.Since(s.fullSince) >= StallTime:
+		s.isSlow = true
 	case isWritable(s.fd):
 		p.release(s)
-	case time.Since(s.fullSince) < StallTime:
-		return true
 	default:
-		s.isSlow = true
+		return true
 	}
 	return false
 }

@@ -78,8 +78,14 @@ func (q *TxQueue) Tx(fs []hal.Frame) (int, error) {
 		burst, socket := fs[at:], fd
 		var to *peerSocket
 		if q.isCongested() {
-			if burst, to = q.route(fd, burst); len(burst) == 0 {
+			burst, to = q.route(fd, burst)
+			if len(burst) == 0 && to == nil {
 				return at, nil
+			}
+			if len(burst) == 0 {
+				q.warnOfSlowPeer(to)
+				at += q.drop(fs[at:], TxSlowPeer)
+				continue
 			}
 		}
 		if to != nil {
@@ -180,7 +186,7 @@ func (q *TxQueue) drop(fs []hal.Frame, why devqueue.Drop) (frames int) {
 func (q *TxQueue) classify(fd int, to *peerSocket, err error) (why devqueue.Drop, drop bool, _ error) {
 	switch err {
 	case unix.EAGAIN:
-		return TxSlowPeer, q.noteFull(to), nil
+		return TxSlowPeer, q.noteFull(fd, to), nil
 	case unix.ENOBUFS, unix.ENOMEM:
 		if q.refused++; q.refused < maxRefused {
 			return 0, false, nil

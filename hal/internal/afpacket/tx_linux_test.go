@@ -1,6 +1,7 @@
 package afpacket
 
 import (
+	"net/netip"
 	"os"
 	"testing"
 
@@ -68,5 +69,27 @@ func TestRefusedPacketIsDroppedInTheEnd(t *testing.T) {
 		if drop {
 			tx.drop([]hal.Frame{netiftest.Alloc(t, tx, 60)}, why)
 		}
+	}
+}
+
+// A caller that finds the device full waits for the main socket, so Tx must not refuse packets while that has room.
+func TestFullPeerSocketDoesNotFillTheDevice(t *testing.T) {
+	tx, _ := openSocketPair(t)
+	fd, _ := netiftest.SocketPair(t)
+	for {
+		if _, err := unix.Write(fd, make([]byte, 1000)); err != nil {
+			break
+		}
+	}
+	full := &peerSocket{fd: fd} // for the packets that are not IP
+	tx.peers = peerSockets{all: []*peerSocket{full}, byPeer: map[netip.Addr]*peerSocket{{}: full}}
+	fs := make([]hal.Frame, 3)
+	for i := range fs {
+		if n, err := tx.Pack(fs[i:], make(parcel, 1000)); n != 1 || err != nil {
+			t.Fatal(n, err)
+		}
+	}
+	if n, err := tx.Tx(fs); n != len(fs) || err != nil || tx.Dropped(TxSlowPeer) != 3 {
+		t.Errorf("Tx = %d, %v, with %d drops", n, err, tx.Dropped(TxSlowPeer))
 	}
 }

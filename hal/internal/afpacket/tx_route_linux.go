@@ -43,11 +43,15 @@ func (q *TxQueue) updateCongestion(fd int) {
 }
 
 // route returns the first packets of fs that use the same socket, and that socket, or nil for the
-// main socket. If the first packet has to wait, route returns none, and arranges for a wake-up.
+// main socket. If the first packet has to wait, route returns neither, and arranges for a wake-up.
+// If the first packet has to be dropped, route returns only its socket.
 func (q *TxQueue) route(fd int, fs []hal.Frame) (burst []hal.Frame, to *peerSocket) {
 	fs = fs[:min(len(fs), Batch)]
 	first, _ := offload.Parse(fs[0].Data) // all packets that are not IP count as one peer
-	if s := q.peers.byPeer[first.Dst]; s != nil && q.peers.mustWait(s) {
+	if s := q.peers.byPeer[first.Dst]; s != nil && q.peers.isDraining(s) {
+		if isWritable(fd) { // the other peers could send, and a caller that polls fd would spin
+			return nil, s
+		}
 		q.notifyAfter(peerRetry)
 		return nil, nil
 	}
@@ -75,8 +79,8 @@ func (q *TxQueue) route(fd int, fs []hal.Frame) (burst []hal.Frame, to *peerSock
 }
 
 // noteFull records that a socket has refused a packet, and reports whether to drop the packet.
-// Otherwise the packet waits. s is nil for the main socket.
-func (q *TxQueue) noteFull(s *peerSocket) (drop bool) {
+// Otherwise the packet waits. s is nil for the main socket fd.
+func (q *TxQueue) noteFull(fd int, s *peerSocket) (drop bool) {
 	switch {
 	case s == nil:
 		// A fast NIC is kept busier by a full buffer, so its socket is left to drain only now and then.
@@ -84,18 +88,25 @@ func (q *TxQueue) noteFull(s *peerSocket) (drop bool) {
 			q.stall.Begin()
 		}
 		q.notifyAfter(StallTime)
+		return false
 	case !s.isSlow:
 		s.fullSince = time.Now()
-		q.notifyAfter(peerRetry)
-	default:
-		if q.Dropped(TxSlowPeer) == 0 {
-			q.warn(fmt.Sprintf("packets to %v wait in a queue of this machine behind interface %s, such as a shaper's: "+
-				"so that other peers are not delayed, the host drops what exceeds net.core.wmem_default for each such peer (%s)",
-				s.peer, q.name, TxSlowPeerName))
+		if !isWritable(fd) {
+			q.notifyAfter(peerRetry)
+			return false
 		}
-		return true
 	}
-	return false
+	q.warnOfSlowPeer(s)
+	return true
+}
+
+// warnOfSlowPeer comes before each drop of a packet for which s has no room.
+func (q *TxQueue) warnOfSlowPeer(s *peerSocket) {
+	if q.Dropped(TxSlowPeer) == 0 {
+		q.warn(fmt.Sprintf("packets to %v wait in a queue of this machine behind interface %s, such as a shaper's: "+
+			"so that other peers are not delayed, the host drops what exceeds net.core.wmem_default for each such peer (%s)",
+			s.peer, q.name, TxSlowPeerName))
+	}
 }
 
 // notifyAfter wakes the queue's user after d, so that it calls Tx even if the main socket stays full.
