@@ -101,7 +101,11 @@ func TestLimitsAreLogged(t *testing.T) {
 				log := logTo(&cfg)
 				c := newCrowd(t, cfg)
 				test.reach(c)
-				c.mustHaveLogged(log, "level=WARN", want)
+				level := "level=WARN"
+				if test.limits.TimeWait > 0 {
+					level = "level=INFO"
+				}
+				c.mustHaveLogged(log, level, want)
 			})
 		})
 	}

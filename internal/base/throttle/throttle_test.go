@@ -1,6 +1,8 @@
 package throttle
 
 import (
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -23,5 +25,25 @@ func TestCounter(t *testing.T) {
 		if got := c.Add(time.Unix(0, 0).Add(step.at), step.events); got != step.want {
 			t.Errorf("Add of %d events at %v = %d, want %d", step.events, step.at, got, step.want)
 		}
+	}
+}
+
+func TestConcurrentEventsGiveOneLine(t *testing.T) {
+	var c Counter
+	var lines, logged atomic.Uint64
+	var adding sync.WaitGroup
+	now := time.Now()
+	for range 4 {
+		adding.Go(func() {
+			for range 1000 {
+				count := c.Add(now, 1)
+				lines.Add(min(count, 1))
+				logged.Add(count)
+			}
+		})
+	}
+	adding.Wait()
+	if total := logged.Load() + c.Add(now.Add(Interval), 0); lines.Load() != 1 || total != 4000 {
+		t.Errorf("%d lines, and %d of 4000 events", lines.Load(), total)
 	}
 }

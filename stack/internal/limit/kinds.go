@@ -1,5 +1,7 @@
 package limit
 
+import "log/slog"
+
 // A Kind identifies a limit in the [Log].
 type Kind int
 
@@ -27,6 +29,14 @@ const (
 	ICMPErrors
 	numKinds
 )
+
+// level returns the level of a limit's lines.
+func (k Kind) level() slog.Level {
+	if k == TimeWait { // a healthy server with short connections stays at this limit, and loses nothing
+		return slog.LevelInfo
+	}
+	return slog.LevelWarn
+}
 
 // The names of the settings that raise the limits.
 const (

@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"context"
 	"log/slog"
 	"net/netip"
 	"sync"
@@ -97,7 +98,7 @@ func (l *Log) writeLines() {
 		if next.port != 0 {
 			args = append(args, "port", next.port)
 		}
-		l.cfg.Logger.Warn(messages[kind], args...)
+		l.cfg.Logger.Log(context.Background(), kind.level(), messages[kind], args...)
 	}
 }
 
