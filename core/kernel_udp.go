@@ -16,23 +16,28 @@ func (v hostView) KernelUDP() *udpstats.Table {
 	return nil
 }
 
-// withKernelUDP adds the counters of these servers to s, and their sockets too if lists is true.
-func (h *Host) withKernelUDP(s stack.Stats, lists bool) stack.Stats {
+// withKernelUDP adds the counters of these servers to s.
+func (h *Host) withKernelUDP(s stack.Stats) stack.Stats {
 	if h.shared == nil {
 		return s
 	}
-	counts, servers := h.shared.KernelUDP().Snapshot()
+	counts, sockets := h.shared.KernelUDP().Counts()
 	s.UDP.In += counts.In
 	s.UDP.Out += counts.Out
 	s.UDP.BufferFull += counts.BufferFull
-	s.Sockets += len(servers)
-	if !lists {
-		return s
-	}
-	for _, e := range servers {
-		s.Conns = append(s.Conns, stack.ConnStats{Socket: e.Number, Core: e.Core, Network: e.Network, Local: e.Local, RecvQueue: e.RecvQueue})
-	}
+	s.Sockets += sockets
 	return s
+}
+
+// withKernelServers appends the unconnected sockets of these servers to conns.
+func (h *Host) withKernelServers(conns []stack.ConnStats) []stack.ConnStats {
+	if h.shared == nil {
+		return conns
+	}
+	for _, e := range h.shared.KernelUDP().Servers() {
+		conns = append(conns, stack.ConnStats{Socket: e.Number, Core: e.Core, Network: e.Network, Local: e.Local, RecvQueue: e.RecvQueue})
+	}
+	return conns
 }
 
 func injectsFaults(spec string) bool { return spec != "" && spec != "off" }

@@ -39,7 +39,7 @@ type Counts struct{ In, Out, BufferFull uint64 }
 type Socket struct {
 	Read, Written atomic.Uint64 // datagrams
 
-	// Unlisted keeps the socket out of [Table.Snapshot]'s list, for as long as the host lists it.
+	// Unlisted keeps the socket out of [Table.Servers] and of the number of open sockets, while the host lists it.
 	Unlisted atomic.Bool
 
 	table *Table
@@ -80,14 +80,32 @@ func (c *Counts) add(s *Socket) {
 	c.BufferFull += dropped
 }
 
-// Snapshot returns the counts of all sockets that the table has ever held, and lists the open sockets
-// that have no peer, the oldest first. It makes three system calls for each open socket.
-func (t *Table) Snapshot() (total Counts, servers []Entry) {
+// Counts returns the counts of all sockets that the table has ever held, and the number of open sockets.
+// It makes one system call for each open socket.
+func (t *Table) Counts() (total Counts, open int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	total = t.removed
 	for s := range t.sockets {
 		total.add(s)
+		if !s.Unlisted.Load() {
+			open++
+		}
+	}
+	return total, open
+}
+
+// Servers lists the open sockets that have no peer, the oldest first. It makes two system calls for each.
+func (t *Table) Servers() []Entry {
+	servers := t.unsortedServers()
+	slices.SortFunc(servers, func(a, b Entry) int { return cmp.Compare(a.Number, b.Number) })
+	return servers
+}
+
+func (t *Table) unsortedServers() (servers []Entry) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for s := range t.sockets {
 		if s.Unlisted.Load() || hasPeer(s.fd) {
 			continue
 		}
@@ -95,6 +113,5 @@ func (t *Table) Snapshot() (total Counts, servers []Entry) {
 		e.RecvQueue = firstSize(s.fd)
 		servers = append(servers, e)
 	}
-	slices.SortFunc(servers, func(a, b Entry) int { return cmp.Compare(a.Number, b.Number) })
-	return total, servers
+	return servers
 }
