@@ -50,7 +50,7 @@ func (s *socket) startCounting(o *optiontable.Counted) error {
 
 func (s *socket) countRead() {
 	if s.stats != nil {
-		s.stats.Read.Add(1)
+		s.stats.CountRead(1)
 	}
 }
 

@@ -160,6 +160,7 @@ type Route struct {
 // (at least 128 KiB if possible), and Neighbors applies to each core separately.
 //
 // The host logs a warning when a limit first refuses or drops something, and then at most once a minute.
+// It logs TimeWait at the level Info, and does not log Neighbors, which loses nothing.
 type Limits struct {
 	// Conns is the maximum number of TCP connections. At the limit, peers cannot open new ones.
 	// Connections that count towards TimeWait are excluded. Zero means 65536.

@@ -63,7 +63,7 @@
 // # Logging
 //
 // A host logs a warning when a limit first refuses or drops something, and then at most once a minute.
-// It holds no lock while it logs these warnings.
+// docs/reference/limits.md lists the exceptions. The host holds no lock while it logs these warnings.
 //
 // A host logs only to Config.Logger. gVisor has a single logger for the whole process. Creating the
 // first host redirects that logger from standard error to the Logger of the most recently created

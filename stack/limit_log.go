@@ -5,6 +5,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/dgram"
 	"github.com/ringtail-net/ringtail/stack/internal/intercept"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"github.com/ringtail-net/ringtail/stack/internal/steer"
@@ -37,6 +38,7 @@ func polledDrops(all []*engine) map[limit.Kind]uint64 {
 		for _, reason := range []string{"rx-queue-full", "rx-ring-full", "rx-copy-queue-full", "rx-missed"} {
 			totals[limit.RxQueue] += drops[reason]
 		}
+		totals[limit.SlowPeer] += drops["tx-slow-peer"]
 	}
 	for _, e := range all {
 		tcp := e.st.Stats().TCP
@@ -61,5 +63,7 @@ func (e *engine) logDrops(reason string, packets uint64) {
 		e.reached.Add(limit.InterceptBacklog, packets)
 	case "rx-" + steer.DropInboxFull:
 		e.reached.Add(limit.CoreQueue, packets)
+	case "rx-" + dgram.DropUnchecked:
+		e.reached.Add(limit.UncheckedSources, packets)
 	}
 }

@@ -132,6 +132,40 @@ func TestFullReceiveRingIsLogged(t *testing.T) {
 	c.mustHaveLogged(log, "device's receive queue", "count=7")
 }
 
+// shaped is a device that drops packets for a slow peer.
+type shaped struct {
+	hal.Device
+	drops *uint64
+}
+
+func (d shaped) Unwrap() hal.Device { return d.Device }
+
+func (d shaped) Stats() hal.Stats {
+	return hal.Stats{Drops: map[string]uint64{"tx-slow-peer": *d.drops}}
+}
+
+func (d shaped) Info() hal.Info {
+	info := d.Device.Info()
+	info.Warning = "a peer is slow"
+	return info
+}
+
+func TestDropsForASlowPeerAreLoggedAgain(t *testing.T) {
+	var cfg Config
+	var drops uint64
+	log := logTo(&cfg)
+	w := newWorld(t, 1)
+	w.dev = shaped{w.dev, &drops}
+	c := w.newPeer(cfg, "IPv4")
+	for range 2 {
+		drops += 7
+		c.pass(2 * time.Minute)
+		c.send(c.datagramFrame(c.hostAddr.Addr()))
+		c.settle()
+		c.mustHaveLogged(log, "net.core.wmem_default", "count=7")
+	}
+}
+
 func TestLimitIsLoggedOnceAMinute(t *testing.T) {
 	cfg := Config{Limits: Limits{Conns: 1}}
 	log := logTo(&cfg)

@@ -24,6 +24,7 @@ func (e *engine) newNetwork() (err error) {
 	c := netconf.Config{
 		Name:           cfg.Name,
 		Log:            cfg.Logger,
+		Reached:        e.reached,
 		Clock:          e.clock,
 		IP:             &e.ip,
 		MaxNeighbors:   cfg.Limits.Neighbors,

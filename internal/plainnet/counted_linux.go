@@ -69,7 +69,7 @@ func countedSocket(fd uintptr) *udpstats.Socket {
 
 func countReads(s *udpstats.Socket, datagrams int, flags uintptr) {
 	if flags&(unix.MSG_PEEK|unix.MSG_ERRQUEUE) == 0 {
-		s.Read.Add(uint64(datagrams))
+		s.CountRead(uint64(datagrams))
 	}
 }
 

@@ -39,7 +39,7 @@ type datagramTable struct {
 
 func newDatagramTable(dev sharedaddr.Device, log *slog.Logger) *datagramTable {
 	bypass, _ := dev.(sharedaddr.Bypass)
-	return &datagramTable{device: bypass, log: log, ports: map[uint16][]*datagramPort{}}
+	return &datagramTable{device: bypass, log: log, ports: map[uint16][]*datagramPort{}, stats: udpstats.Table{Log: log}}
 }
 
 // TakesUDP reports whether the host carries UDP at all.

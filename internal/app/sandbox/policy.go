@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/netip"
@@ -12,8 +13,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/ringtail-net/ringtail/gateway"
+	"github.com/ringtail-net/ringtail/internal/base/throttle"
 )
 
 // Fake names resolve to fakeAddr, which no real server has (RFC 5737). Its connections lead to fakeListener.
@@ -35,6 +38,9 @@ type policy struct {
 	debugPort netip.AddrPort          // of --debug, which no rule opens
 	record    record
 	open      connections
+
+	log                               *slog.Logger // the host's, or nil
+	forgottenAnswers, unrecordedPings throttle.Counter
 
 	mu      sync.Mutex
 	answers []answer // oldest first; they outlive their TTL, as they do in the caches of clients
@@ -82,14 +88,29 @@ func (p *policy) resolve(ctx context.Context, q *gateway.Query) (addrs []netip.A
 		addrs, err = p.forward(q, ctx, func(completed string) bool { return p.mayComplete(name, completed) })
 	}
 	p.record.add(entry{Network: "dns", Type: recordType(q.Type), Names: []string{name}, Addrs: addrs}, err)
+	forgotten := p.remember(name, addrs)
+	p.warn(&p.forgottenAnswers, uint64(forgotten), "old DNS answers were forgotten at their limit, so the guest must look those names up again")
+	return addrs, err
+}
+
+// remember adds the addresses of a name to p.answers, and returns how many old answers it has removed.
+func (p *policy) remember(name string, addrs []netip.Addr) (forgotten int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, addr := range addrs {
 		a := answer{name, addr.Unmap()}
 		p.answers = append(slices.DeleteFunc(p.answers, func(old answer) bool { return old == a }), a)
 	}
-	p.answers = p.answers[max(0, len(p.answers)-maxAnswers):]
-	return addrs, err
+	forgotten = max(0, len(p.answers)-maxAnswers)
+	p.answers = p.answers[forgotten:]
+	return forgotten
+}
+
+// warn counts what a fixed limit has dropped, and logs the message if a line is due.
+func (p *policy) warn(dropped *throttle.Counter, n uint64, message string) {
+	if count := dropped.Add(time.Now(), n); count > 0 && p.log != nil {
+		p.log.Warn(message+": no setting raises this limit", "count", count)
+	}
 }
 
 // namesOf returns the names for which the guest got an address.

@@ -27,6 +27,9 @@ const (
 	NextHops
 	Fragments
 	ICMPErrors
+	SlowPeer
+	UncheckedSources
+	Advertised
 	numKinds
 )
 
@@ -80,4 +83,8 @@ var messages = [numKinds]string{
 		"because many senders do not answer ARP or neighbour discovery: " + noSetting,
 	Fragments:  "IP fragments were dropped at the time or memory limit of reassembly: " + noSetting,
 	ICMPErrors: "received ICMP errors were dropped at the limit of their queue: " + noSetting,
+	SlowPeer: "packets were dropped at the limit for a peer behind a shaper on this machine: " +
+		"raise net.core.wmem_default, or shorten the shaper's queue",
+	UncheckedSources: "datagrams were dropped at the limit of new clients whose routes the kernel can be asked for: " + noSetting,
+	Advertised:       "routes, prefixes or DNS settings of router advertisements were ignored at their limit: " + noSetting,
 }

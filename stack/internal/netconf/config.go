@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
+	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip"
 )
@@ -18,6 +19,7 @@ type Config struct {
 	// DHCPHostName is sent to DHCP servers if it is a valid host name.
 	DHCPHostName string
 	Log          *slog.Logger
+	Reached      limit.Recorder
 	Clock        *timers.Clock
 	// IP wraps the IP protocols of the core's stack.
 	IP *iplayer.Wrapper

@@ -30,14 +30,18 @@ func (l expiring[T]) find(value T) *entry[T] {
 }
 
 // renew adds a value, or sets the lifetime of one that is in the list. With a lifetime of zero the
-// next call of prune removes the value. A full list accepts no new values.
-func (l *expiring[T]) renew(value T, now time.Time, lifetime time.Duration) {
+// next call of prune removes the value. A full list accepts no new values, and renew then returns 1
+// for the caller's count.
+func (l *expiring[T]) renew(value T, now time.Time, lifetime time.Duration) (ignored uint64) {
 	renewed := entry[T]{value: value, seen: now, until: now.Add(lifetime)}
 	if e := l.find(value); e != nil {
 		*e = renewed
 	} else if lifetime > 0 && len(*l) < maxAdvertised {
 		*l = append(*l, renewed)
+	} else if lifetime > 0 {
+		return 1
 	}
+	return 0
 }
 
 // prune removes the values that have expired, and the values that were last advertised before the

@@ -11,6 +11,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack/internal/dhcp"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
+	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
@@ -38,6 +39,8 @@ type advertised struct {
 
 	// duplicates counts, for each prefix, the generated addresses that other hosts already had.
 	duplicates map[netip.Prefix]int
+
+	ignored uint64 // the entries of the current advertisement that have found their list full
 }
 
 // An advertisedRoute is a route through a router. The prefix of a default route has length 0.
@@ -72,17 +75,19 @@ func (i *iface) handleAdvertisement(a advertisement) {
 		case header.NDPRecursiveDNSServer:
 			servers, _ := o.Addresses() // parseAdvertisement has checked them
 			for _, s := range servers {
-				ra.dns.renew(i.zoned(gv.IP(s)), now, o.Lifetime())
+				ra.ignored += ra.dns.renew(i.zoned(gv.IP(s)), now, o.Lifetime())
 			}
 		case header.NDPDNSSearchList:
 			// The names follow two reserved bytes and the lifetime.
 			for _, name := range dhcp.SearchList(o[6:]) {
 				if dhcp.IsHostName(name) {
-					ra.domains.renew(strings.ToLower(name), now, o.Lifetime())
+					ra.ignored += ra.domains.renew(strings.ToLower(name), now, o.Lifetime())
 				}
 			}
 		}
 	}
+	i.m.cfg.Reached.Add(limit.Advertised, ra.ignored)
+	ra.ignored = 0
 	i.expireAdvertised(now)
 	i.m.events.Dirty()
 }
@@ -105,7 +110,7 @@ func (ra *advertised) updateRoute(to netip.Prefix, via netip.Addr, p header.NDPR
 			*old = r
 		}
 	}
-	ra.routes.renew(r, now, lifetime)
+	ra.ignored += ra.routes.renew(r, now, lifetime)
 	slices.SortStableFunc(ra.routes, func(a, b entry[advertisedRoute]) int { return a.value.rank - b.value.rank })
 }
 
@@ -123,7 +128,7 @@ func (ra *advertised) updatePrefix(o header.NDPPrefixInformation, now time.Time)
 		ra.learned = now
 	}
 	if o.OnLinkFlag() {
-		ra.onLink.renew(p, now, valid)
+		ra.ignored += ra.onLink.renew(p, now, valid)
 	}
 	if !forAddrs {
 		return
@@ -132,6 +137,9 @@ func (ra *advertised) updatePrefix(o header.NDPPrefixInformation, now time.Time)
 		// A forged advertisement must not invalidate an address in less than two hours.
 		valid = max(valid, min(e.until.Sub(now), 2*time.Hour))
 	} else if len(ra.valid) >= maxAutoAddrs {
+		if valid > 0 {
+			ra.ignored++
+		}
 		return
 	}
 	if ra.duplicates[p] > idRetries {

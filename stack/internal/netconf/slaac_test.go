@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -152,7 +153,8 @@ func testSLAAC(t *testing.T, cfg stack.Config) {
 func TestRoutersWithdraw(t *testing.T) {
 	w := newWorld(t, 1)
 	stacktest.NewRouter(w.link(), stacktest.PrefixInfo(subnet6, 0xc0, 7200, 3600), rdnss(600, "fd77::53"))
-	h := w.open(stack.Config{}, stack.Interface{SLAAC: true})
+	var log strings.Builder
+	h := w.open(stack.Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, stack.Interface{SLAAC: true})
 	w.until("a global address", time.Minute, w.isReady)
 	second := netip.MustParseAddr("fe80::b")
 	say := func(life uint16, flags byte, options ...[]byte) {
@@ -181,6 +183,9 @@ func TestRoutersWithdraw(t *testing.T) {
 	}
 	if n := len(advertisedOf(h).DNS); n != netconf.MaxAdvertised {
 		t.Errorf("%d name servers are remembered", n)
+	}
+	if strings.Count(log.String(), "router advertisements were ignored") != 1 {
+		t.Errorf("the log is:\n%s", &log)
 	}
 }
 

@@ -152,6 +152,9 @@ func (m *Manager) pollDevices(now int64) {
 		info := i.cfg.Device.Info()
 		i.updateMTU(info.MTU)
 		i.setWarning(info.Warning)
+		if info.Warning != "" { // a device warns from its first drop for a slow peer on, and only counts the others
+			m.cfg.Reached.Poll()
+		}
 		i.setLinkDown(info.Link == hal.LinkDown)
 		// When a new guest replaces the old one, the link may be down for too short a time to
 		// notice.

@@ -3,20 +3,27 @@
 // and writes the socket counts its datagrams.
 //
 //	s := table.Add(fd, udpstats.Entry{Network: "udp", Local: at})
-//	s.Read.Add(1) // for each datagram
-//	s.Remove()    // before fd is closed
+//	s.CountRead(1) // for each datagram
+//	s.Remove()     // before fd is closed
 package udpstats
 
 import (
 	"cmp"
+	"log/slog"
 	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/ringtail-net/ringtail/internal/base/throttle"
 )
 
 // A Table holds the sockets of one host. The zero value is empty. It is safe for concurrent use.
 type Table struct {
+	// Log receives the warnings about full buffers, unless it is nil. Set it before the first Add.
+	Log       *slog.Logger
+	overflows throttle.Counter
+
 	mu      sync.Mutex // also keeps the descriptors open, because Remove waits for it
 	sockets map[*Socket]struct{}
 	numbers uint64
@@ -37,10 +44,13 @@ type Counts struct{ In, Out, BufferFull uint64 }
 
 // A Socket is a socket in a table. It is safe for concurrent use.
 type Socket struct {
-	Read, Written atomic.Uint64 // datagrams
+	Written atomic.Uint64 // datagrams
 
 	// Unlisted keeps the socket out of [Table.Servers] and of the number of open sockets, while the host lists it.
 	Unlisted atomic.Bool
+
+	read    atomic.Uint64 // datagrams
+	dropped atomic.Uint64 // the drops that checkDrops has seen
 
 	table *Table
 	fd    int
@@ -74,8 +84,8 @@ func (s *Socket) Remove() {
 }
 
 func (c *Counts) add(s *Socket) {
-	dropped := drops(s.fd)
-	c.In += s.Read.Load() + dropped
+	dropped := s.checkDrops()
+	c.In += s.read.Load() + dropped
 	c.Out += s.Written.Load()
 	c.BufferFull += dropped
 }
