@@ -16,9 +16,10 @@ import (
 	"github.com/ringtail-net/ringtail/hal/internal/netwatch"
 )
 
-// A receiver is a receive queue of either kind: rxQueue or ringQueue.
+// A receiver is a receive queue of any kind: slotQueue by default, ringQueue for ring=on, or rxQueue for ring=off.
 type receiver interface {
 	hal.RxQueue
+	Open(fd int)
 	counters() *devqueue.Counters
 	interfaceGone() bool
 	CallNotify()
@@ -37,10 +38,12 @@ type device struct {
 	*interfaceState
 	index      int // of the interface
 	mac        hal.MAC
-	ring       bool
-	bufferSize int // of each receiving socket, in bytes; 0 with a ring
+	ring       bool // ring=on
+	hasSlots   bool // a queue is a slotQueue
+	bufferSize int  // of each receiving socket, in bytes; 0 with ring=on
 	txOffloads hal.Offload
 	warning    string // see inspection.startWarning
+	fallback   string // the warning that the kernel has refused a ring, or ""
 	queues     []queue
 	watch      *netwatch.Subscription
 	network    *netwatch.NetworkWatch // nil unless the device shares the kernel's addresses
@@ -66,7 +69,7 @@ func (d *device) Info() hal.Info {
 		GSOMax: devqueue.GSOMax, Queues: len(d.queues), Link: link,
 		TxOffloads: d.txOffloads, RxOffloads: d.offload,
 		Loans: devqueue.GSOLoans, Headroom: devqueue.Headroom, MaxChain: 1,
-		SharedMAC: shared, Warning: netif.JoinWarnings(d.lossWarning(), d.currentWarning()),
+		SharedMAC: shared, Warning: netif.JoinWarnings(d.lossWarning(), d.fallback, d.currentWarning()),
 	}
 	if d.ring {
 		i.Mode = "vnet, ring"
@@ -136,7 +139,7 @@ func (d *device) Stats() hal.Stats {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.countKernelDrops()
-	return sumStats(rx, tx, d.kernelDrops)
+	return sumStats(rx, tx, d.kernelDrops+d.longDrops.Load())
 }
 
 // countKernelDrops adds the packets that the kernel has dropped since the last call. The caller holds
@@ -146,7 +149,7 @@ func (d *device) countKernelDrops() {
 		return
 	}
 	for _, q := range d.queues {
-		// The statistics of a ring are longer, and begin with the same fields.
+		// The statistics of TPACKET_V3 are longer, and begin with the same fields.
 		if s, err := unix.GetsockoptTpacketStats(q.rxFD, unix.SOL_PACKET, unix.PACKET_STATISTICS); err == nil {
 			d.kernelDrops += uint64(s.Drops)
 		}

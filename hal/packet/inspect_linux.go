@@ -205,7 +205,7 @@ func (i *inspection) buffer() hal.Fact {
 	size := growBuffer(fd, receiveBuffer)
 	f.Value = fmt.Sprintf("%d KiB", size>>10)
 	if size < receiveBuffer {
-		f.Problem = "bursts will be lost: " + bufferRemedy
+		f.Problem = "bursts of long packets will be lost: " + bufferRemedy
 	}
 	return f
 }

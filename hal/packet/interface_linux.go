@@ -18,6 +18,9 @@ type interfaceState struct {
 	sharesAddr  bool        // the host shares the kernel's addresses
 	gone        atomic.Bool // the interface was deleted, has left the namespace, or does not receive for our address
 	addressLost atomic.Bool // it has another MAC address, and does not receive for ours
+
+	// longDrops counts the packets that were too long for a slot, and found the socket's buffer full.
+	longDrops atomic.Uint64
 }
 
 // MaxPacket implements [afpacket.Interface].
@@ -59,7 +62,7 @@ func (s *interfaceState) errReceive(err error) error {
 	return fmt.Errorf("packet: receive from interface %s: %w", s.ifname, err)
 }
 
-// rxBase is the common part of both kinds of receive queue. Receive and transmit queues have
+// rxBase is the common part of all kinds of receive queue. Receive and transmit queues have
 // separate sockets: the kernel stores an error for the receiver in the socket, and returns it from
 // the next call, which could be a send.
 type rxBase struct {
@@ -73,6 +76,26 @@ func (q *rxBase) interfaceGone() bool {
 	fd := q.Lock()
 	defer q.Unlock()
 	return fd >= 0 && q.checkGone(fd)
+}
+
+// takeError reads the pending error of the socket, which would keep it readable. It returns an
+// error if the device has failed.
+func (q *rxBase) takeError(fd int) error {
+	if q.gone.Load() {
+		return q.errGone()
+	}
+	errno, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ERROR)
+	switch {
+	case err != nil:
+		return q.errReceive(err)
+	case errno == 0:
+		return nil
+	case unix.Errno(errno) != unix.ENETDOWN:
+		return q.errReceive(unix.Errno(errno))
+	case q.checkGone(fd):
+		return q.errGone()
+	}
+	return nil
 }
 
 func (q *rxBase) counters() *devqueue.Counters { return &q.Counters }

@@ -69,8 +69,8 @@ func receiveOf(t testing.TB, dev hal.Device, n int, match func(packet []byte) bo
 	return got
 }
 
-// modes are specs for both kinds of receive queue.
-var modes = []string{"packet:veth0", "packet:veth0?ring=on"}
+// modes are specs for all kinds of receive queue.
+var modes = []string{"packet:veth0", "packet:veth0?ring=on", "packet:veth0?ring=off"}
 
 func TestInterfaceDown(t *testing.T) {
 	for _, spec := range modes {
@@ -304,7 +304,7 @@ func TestReceiverIsNotifiedAfterSenderError(t *testing.T) {
 	ours, _ := cable(t)
 	dev := netiftest.Open(t, ours, "packet:veth0").(*device)
 	notified := make(chan struct{}, 8)
-	dev.queues[0].rx.(*rxQueue).Notify(func() { notified <- struct{}{} })
+	dev.queues[0].rx.(hal.Notifier).Notify(func() { notified <- struct{}{} })
 	dev.gone.Store(true)                                  // as the transmit queue does
 	ours.Run("ip", "link", "set", "veth0", "mtu", "1400") // causes a notification
 	select {

@@ -32,7 +32,7 @@ func TestFullQueueIsCounted(t *testing.T) {
 			}
 			lost := hal.StatsOf(dev).Drops["rx-queue-full"]
 			if lost == 0 {
-				t.Error("24 MB into a queue of 8 MiB, and nothing is counted as lost")
+				t.Error("24 MB into a queue of at most 16 MiB, and nothing is counted as lost")
 			}
 			if again := hal.StatsOf(dev).Drops["rx-queue-full"]; again < lost {
 				t.Errorf("%d lost, and then %d", lost, again)
@@ -94,27 +94,22 @@ func TestTruncated(t *testing.T) {
 
 // A receive buffer that the kernel has limited causes a warning, but only after it has overflowed.
 func TestWarnsOfLimitedBuffer(t *testing.T) {
-	ours, theirs := cable(t)
-	dev, err := Open(Config{Name: "veth0", NetNS: ours.Path(), bufferLimit: 208 << 10})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer dev.Close()
-	info := dev.Info()
-	if info.Warning != "" {
-		t.Errorf("before any loss: %s", info.Warning)
-	}
-	far := theirs.PacketSocket(t, "veth0")
-	for range 500 {
-		if err := far.Send(netiftest.Packet(info.MAC, 1514)); err != nil {
-			t.Fatal(err)
+	for _, noRing := range []bool{false, true} {
+		dev, far := openOnCable(t, Config{noRing: noRing, bufferLimit: 208 << 10})
+		info := dev.Info()
+		if info.Warning != "" {
+			t.Errorf("before any loss: %s", info.Warning)
 		}
-	}
-	testenv.WaitUntil(t, "the warning names the limit and the remedy", func() bool {
-		return strings.Contains(dev.Info().Warning, "208 KiB: sysctl -w net.core.rmem_max=8388608")
-	})
-	if hal.StatsOf(dev).Drops["rx-queue-full"] == 0 {
-		t.Error("the check for the warning has consumed the count of drops")
+		for i := range 20 {
+			sendNumbered(t, far, info.MAC, 60000, i)
+		}
+		testenv.WaitUntil(t, "the warning names the limit and the remedy", func() bool {
+			rxAll(t, dev, func(byte, []byte) {})
+			return strings.Contains(dev.Info().Warning, "208 KiB: sysctl -w net.core.rmem_max=8388608")
+		})
+		if hal.StatsOf(dev).Drops["rx-queue-full"] == 0 {
+			t.Error("the check for the warning has consumed the count of drops")
+		}
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
-// ringTooShort is the problem and the remedy if BIG TCP meets a ring.
+// ringTooShort is the problem and the remedy if BIG TCP meets ring=on.
 const ringTooShort = "the ring drops packets of BIG TCP that are longer than 127 KiB: leave out ring=on"
 
 // bufferRemedy lifts the limit on the receive buffer.
@@ -22,22 +22,27 @@ func (d *device) lossWarning() string {
 // bufferWarning returns a warning if the kernel has limited the receive buffer, and the buffer has overflowed.
 // The limit alone is no reason to warn, because it applies to nearly every unprivileged program.
 func (d *device) bufferWarning() string {
-	if d.ring || d.bufferSize >= receiveBuffer {
-		return ""
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.kernelDrops == 0 {
-		d.countKernelDrops()
-	}
-	if d.kernelDrops == 0 {
+	if d.ring || d.bufferSize >= receiveBuffer || !d.bufferOverflowed() {
 		return ""
 	}
 	return fmt.Sprintf("interface %s has lost packets (rx-queue-full), and net.core.rmem_max limits its receive buffer to %d KiB: "+
 		"%s, and restart the program", d.ifname, d.bufferSize>>10, bufferRemedy)
 }
 
-// ringWarning returns a warning if packets were too long for a ring.
+// bufferOverflowed reports whether a packet has found the receive buffer of its socket full.
+func (d *device) bufferOverflowed() bool {
+	if d.hasSlots {
+		return d.longDrops.Load() > 0 // the kernel counts only the packets that find the ring full
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.kernelDrops == 0 {
+		d.countKernelDrops()
+	}
+	return d.kernelDrops > 0
+}
+
+// ringWarning returns a warning if packets were too long for the blocks of ring=on.
 func (d *device) ringWarning() string {
 	for _, q := range d.queues {
 		if d.ring && q.rx.counters().Dropped(devqueue.RxTooLong) > 0 {

@@ -173,9 +173,25 @@ func (o *opening) receiver(fd int) (receiver, error) {
 		return q, nil
 	}
 	o.bufferSize = growBuffer(fd, cmp.Or(o.bufferLimit, receiveBuffer))
-	q := newRx(o.interfaceState)
+	q := o.socketReceiver(fd)
 	q.Open(fd)
 	return q, nil
+}
+
+// socketReceiver returns a queue with a ring of slots. It returns a queue without a ring for ring=off, and
+// if the kernel refuses the ring.
+func (o *opening) socketReceiver(fd int) receiver {
+	if o.noRing {
+		return newRx(o.interfaceState)
+	}
+	ring, err := mapSlots(fd, cmp.Or(o.slotBytes, slotBytes(max(o.Queues, 1))))
+	if err != nil {
+		o.fallback = fmt.Sprintf("interface %s has no receive ring (%v), so receiving takes more CPU time: "+
+			"the ring needs Linux 4.6 and free memory, and ring=off silences this warning", o.Name, err)
+		return newRx(o.interfaceState)
+	}
+	o.hasSlots = true
+	return newSlotQueue(o.interfaceState, ring)
 }
 
 // growBuffer sets a socket's receive buffer to size bytes, or to the most that is allowed. It returns

@@ -16,12 +16,12 @@
 //
 // The driver exchanges GSO packets with virtio-net headers in both directions, each with up to 64
 // KiB of TCP or UDP payload. The kernel segments outgoing packets and completes their checksums,
-// and coalesces incoming packets and verifies their checksums. A burst takes one system call
-// (sendmmsg or recvmmsg). Each queue is a separate socket, and the kernel distributes connections
-// over the sockets.
+// and coalesces incoming packets and verifies their checksums. Sending a burst takes one system
+// call (sendmmsg). Each queue is a separate socket, and the kernel distributes connections over the
+// sockets.
 //
 // With BIG TCP, a received GSO packet can have up to 512 KiB, and then the length in its IP header is
-// zero. A queue drops the first such packets (rx-too-long), and then enlarges its buffers.
+// zero. A queue enlarges its buffers for the first such packet.
 //
 // If the interface chooses its transmit queue by the sender's CPU (XPS), the packets of a busy
 // connection may be sent out of order. [hal.Info.Warning] then names the remedy.
@@ -76,13 +76,23 @@
 //
 // # The receive ring
 //
-// With ring=on, the kernel writes packets into shared memory (TPACKET_V3), in blocks of many
+// By default, the kernel writes each packet into a slot of a ring in shared memory (TPACKET_V2), and
+// wakes the host at once. Receiving then takes no system call. Packets above 1,500 bytes, such as GSO
+// packets, wait in the socket's receive buffer instead. They keep their order, and a burst of them takes
+// one system call (recvmmsg). A queue's ring takes 16 MiB and holds 10,240 packets. More than two
+// queues share 32 MiB.
+//
+// With ring=off, all packets wait in the socket's receive buffer, and a queue drops its first packets
+// of BIG TCP (rx-too-long). A device also works that way if the kernel refuses the ring, which
+// [hal.Info.Warning] then reports.
+//
+// With ring=on, the kernel writes packets into another kind of ring (TPACKET_V3), in blocks of many
 // packets. It wakes the host once per block: when the block is full, or about a millisecond after
 // the block's first packet. This removes most of the cost of receiving many small packets, but adds
 // up to a millisecond of latency to every request, response and ACK. Use ring=on for bulk
 // receiving, not for request-response traffic.
 //
-// The ring has 64 blocks, and a few packets can use up a block, so packets may be dropped
+// That ring has 64 blocks, and a few packets can use up a block, so packets may be dropped
 // (rx-queue-full) if the program does not read for 64 milliseconds. A frame on loan holds its whole
 // block. Release frames before you wait, because the socket stays readable while the newest block
 // is held. Packets of BIG TCP that exceed a block of 128 KiB are dropped.
@@ -115,10 +125,8 @@ type Config struct {
 	// spreads conversations over them by a hash of addresses and ports. 0: 1.
 	Queues int
 
-	// Ring receives through memory that is shared with the kernel. A packet costs
-	// less work, and is delayed by about a millisecond.
-	// A ring takes 8 MiB for each queue. The buffers without it take 4.5 to 9 MiB,
-	// of which only the filled parts use memory.
+	// Ring is the key ring=on: the kernel hands over packets in blocks, and not one by one. A packet
+	// costs less CPU time, and is delayed by about a millisecond. The blocks take 8 MiB for each queue.
 	Ring bool
 
 	// NoUDPGSO removes [hal.USO] from the transmit offloads, so that a host sends each datagram as a
@@ -138,6 +146,8 @@ type Config struct {
 	NetNS string
 
 	sharesAddr  bool // the spec has addr=kernel
+	noRing      bool // the spec has ring=off
+	slotBytes   int  // of a queue's ring of slots; 0: the default
 	blockSize   int  // of a ring's block, in bytes; 0: ringBlock
 	bufferLimit int  // lets tests imitate net.core.rmem_max, in bytes; 0: no limit
 }
@@ -158,7 +168,7 @@ func init() {
 		Target:  "interface name",
 		Keys: []hal.Key{
 			hal.IntKey("queues", 1, maxQueues, "number of queues"),
-			hal.BoolKey("ring", "receive through a shared ring: less CPU time, up to a millisecond of latency (default off)"),
+			hal.BoolKey("ring", "on: receive in blocks, for less CPU time and up to a millisecond of latency; off: use no ring (default: a ring without delay)"),
 			speckey.UDPGSO,
 			speckey.MAC("a separate MAC address for the host (default: the interface's)"),
 			speckey.SharedAddr,
@@ -196,6 +206,7 @@ func fromSpec(s hal.Spec) (Config, error) {
 		NetNS:    s.Text("netns", ""),
 
 		sharesAddr: speckey.SharesAddr(s),
+		noRing:     !s.Bool("ring", true),
 	}
 	var err error
 	c.MAC, err = speckey.MACOf(s)

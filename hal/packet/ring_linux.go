@@ -19,7 +19,7 @@ const (
 	ringTimeout = 1 // ms after its first packet, the kernel hands over a block that is not full
 )
 
-// ringQueue receives from memory that it shares with the kernel. The kernel hands over one block
+// ringQueue is the receive queue of ring=on, a TPACKET_V3 ring. The kernel hands over one block
 // at a time, in order. The queue returns a block when all its packets were lent and released.
 type ringQueue struct {
 	rxBase
@@ -158,26 +158,6 @@ func (q *ringQueue) lendNext() (f hal.Frame, ok bool) {
 	f = hal.NewFrame(buf, offload.VirtioLen, len(buf)-offload.VirtioLen, uint64(ref))
 	f.Meta = meta
 	return f, true
-}
-
-// takeError reads the pending error of the socket, which would keep it readable. It returns an
-// error if the device has failed.
-func (q *ringQueue) takeError(fd int) error {
-	if q.gone.Load() {
-		return q.errGone()
-	}
-	errno, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ERROR)
-	switch {
-	case err != nil:
-		return q.errReceive(err)
-	case errno == 0:
-		return nil
-	case unix.Errno(errno) != unix.ENETDOWN:
-		return q.errReceive(unix.Errno(errno))
-	case q.checkGone(fd):
-		return q.errGone()
-	}
-	return nil
 }
 
 func (q *ringQueue) Release(fs []hal.Frame) {

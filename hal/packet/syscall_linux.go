@@ -35,6 +35,11 @@ func (b block) status() *atomic.Uint32 {
 	return (*atomic.Uint32)(unsafe.Pointer(&b[blockStatus]))
 }
 
+// header returns the header that the kernel writes at the start of a slot.
+func (s slot) header() *unix.Tpacket2Hdr {
+	return (*unix.Tpacket2Hdr)(unsafe.Pointer(&s[0]))
+}
+
 // attachFilter replaces the filter of a socket.
 func attachFilter(fd int, p []instruction) error {
 	return setProgram(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, p)

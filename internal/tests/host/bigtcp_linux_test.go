@@ -12,7 +12,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// The kernel uploads with BIG TCP. The first long packets make the device enlarge its buffers, and no later one is lost.
+// The kernel uploads with BIG TCP. The device enlarges its buffers in time, so no packet is lost.
 func TestReceivesBigTCP(t *testing.T) {
 	data := make([]byte, 8<<20)
 	rand.NewChaCha8([32]byte{}).Read(data)
@@ -26,22 +26,19 @@ func TestReceivesBigTCP(t *testing.T) {
 				sender := dialFrom(l, l.kernel, net.JoinHostPort(ip, "80"))
 				receiver := orPanic(listener.Accept())
 				receiver.SetDeadline(time.Now().Add(hangLimit))
-				upload := func() (drops map[string]uint64) {
+				upload := func() (packets uint64) {
+					before := l.host.Stats().Interfaces[0].RxPackets
 					go sender.Write(data)
 					got := make([]byte, len(data))
 					if _, err := io.ReadFull(receiver, got); err != nil || !bytes.Equal(got, data) {
 						t.Fatalf("the upload is damaged or incomplete: %v", err)
 					}
-					return l.host.Stats().Interfaces[0].Drops
+					return l.host.Stats().Interfaces[0].RxPackets - before
 				}
 
-				var first uint64
-				testenv.WaitUntil(t, "the kernel sends long packets", func() bool {
-					first = upload()["rx-too-long"]
-					return first > 0
-				})
-				if drops := upload(); drops["rx-too-long"] != first || drops["rx-malformed"] != 0 {
-					t.Errorf("%d packets were too long at first, and now the drops are %v", first, drops)
+				testenv.WaitUntil(t, "the kernel sends long packets", func() bool { return upload() < uint64(len(data)>>16) })
+				if drops := l.host.Stats().Interfaces[0].Drops; drops["rx-too-long"] != 0 || drops["rx-malformed"] != 0 {
+					t.Errorf("the drops are %v", drops)
 				}
 			})
 		}
