@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
@@ -26,21 +27,29 @@ func TestReceivesBigTCP(t *testing.T) {
 				sender := dialFrom(l, l.kernel, net.JoinHostPort(ip, "80"))
 				receiver := orPanic(listener.Accept())
 				receiver.SetDeadline(time.Now().Add(hangLimit))
-				upload := func() (packets uint64) {
-					before := l.host.Stats().Interfaces[0].RxPackets
+				witness := l.own.PacketSocket(t, "rt0")
+				testenv.WaitUntil(t, "the kernel sends long packets", func() bool {
 					go sender.Write(data)
 					got := make([]byte, len(data))
 					if _, err := io.ReadFull(receiver, got); err != nil || !bytes.Equal(got, data) {
 						t.Fatalf("the upload is damaged or incomplete: %v", err)
 					}
-					return l.host.Stats().Interfaces[0].RxPackets - before
-				}
-
-				testenv.WaitUntil(t, "the kernel sends long packets", func() bool { return upload() < uint64(len(data)>>16) })
+					return hasBigPacket(witness)
+				})
 				if drops := l.host.Stats().Interfaces[0].Drops; drops["rx-too-long"] != 0 || drops["rx-malformed"] != 0 {
 					t.Errorf("the drops are %v", drops)
 				}
 			})
+		}
+	}
+}
+
+// hasBigPacket reads a socket's queued packets until it finds one that only BIG TCP can send.
+func hasBigPacket(s *netlab.PacketSocket) bool {
+	for {
+		packet, err := s.Recv(10 * time.Millisecond)
+		if err != nil || len(packet) > 66<<10 {
+			return err == nil
 		}
 	}
 }
