@@ -24,12 +24,12 @@ func newSleeper(w waitSet) (Sleeper, error) {
 // epollSleeper waits for descriptors, and for Wake. Its own epoll instance has the devices' descriptors. The instance
 // is itself a file in Go's poller, so a Wait parks a goroutine and no thread.
 //
-// No event of a descriptor is lost. Go's poller gets edge-triggered events of our epoll instance. A read (conn.Read)
-// first clears them, then calls epoll_wait with a timeout of 0, which is level-triggered, and parks only if there is no
-// event. An edge after that call is kept and ends the parking. After epoll_wait has returned no event, the instance's
-// ready list is empty, so the next event is an edge again. The kernel may wrongly return no event while another thread
-// scans the instance. The only such thread is Go's poller, which scans because it has an edge to report. It reports
-// that edge after the read has cleared the old ones, so it ends the parking too.
+// No event of a descriptor is lost. Go's poller gets an edge of our epoll instance for each event of a descriptor. A
+// read (conn.Read) first clears the old edges, then checks the queues, and parks only if none is ready. An edge after
+// that check is kept and ends the parking. The check reads the queues' rings if they show everything, and otherwise
+// calls epoll_wait with a timeout of 0, which is level-triggered. The kernel may wrongly return no event while another
+// thread scans the instance. The only such thread is Go's poller, which scans because it has an edge to report. It
+// reports that edge after the read has cleared the old ones, so it ends the parking too.
 //
 // No Wake is lost. Wait sets armed and then reads woken; Wake sets woken and then reads armed. Atomics are totally
 // ordered, so at least one of them reads the other's value. If Wait does, it does not park. If Wake does, it moves the
@@ -42,11 +42,13 @@ func newSleeper(w waitSet) (Sleeper, error) {
 // For queues that notify by a function see chanSleeper.SetWritable.
 type epollSleeper struct {
 	waitSet
-	file  *os.File        // the epoll instance; only Wait reads it, so its read lock is free
-	conn  syscall.RawConn // of file
-	fd    uintptr         // of file, for block: Close waits for that
-	ready func(fd uintptr) bool
-	poll  func(fd uintptr) // pollFor, as a value that is made once
+	file  *os.File              // the epoll instance; only Wait reads it, so its read lock is free
+	conn  syscall.RawConn       // of file
+	fd    uintptr               // of file, for block: Close waits for that
+	ready func(fd uintptr) bool // endsRead, as a value that is made once
+	poll  func(fd uintptr)      // pollFor, as a value that is made once
+
+	parked bool // the current read has checked the queues and found none ready; only the goroutine in Wait uses it
 
 	// The time for which pollFor polls, and whether it found an event. Only the goroutine
 	// in Wait uses pollTime, found and busyPoll.
@@ -69,8 +71,8 @@ func newEpollSleeper(w waitSet) (Sleeper, error) {
 	// os.NewFile adds a descriptor to Go's poller if it is non-blocking.
 	err = syscall.SetNonblock(fd, true)
 	w.writable = new(atomic.Bool)
-	s := &epollSleeper{waitSet: w, file: os.NewFile(uintptr(fd), "epoll"), fd: uintptr(fd), ready: anyReady, busyPoll: newBusyPoll()}
-	s.poll = s.pollFor
+	s := &epollSleeper{waitSet: w, file: os.NewFile(uintptr(fd), "epoll"), fd: uintptr(fd), busyPoll: newBusyPoll()}
+	s.ready, s.poll = s.endsRead, s.pollFor
 	if err == nil {
 		s.conn, err = s.file.SyscallConn()
 	}
@@ -200,10 +202,24 @@ func (s *epollSleeper) read(until time.Time) error {
 	begin := time.Now()
 	var err error
 	if !s.block(until) {
+		s.parked = false
 		err = s.conn.Read(s.ready)
 	}
 	s.busyPoll.slept(time.Since(begin))
 	return err
+}
+
+// endsRead is called by conn.Read before it parks, and again after each edge. An edge ends the read without a second
+// check, because Go's poller has just found a descriptor ready.
+func (s *epollSleeper) endsRead(fd uintptr) bool {
+	if s.parked {
+		return true
+	}
+	s.parked = true
+	if s.rxHidden || s.writable.Load() {
+		return anyReady(fd)
+	}
+	return s.pollLookers(1)
 }
 
 // waitBusy is Wait for queues that ask for busy polling.

@@ -20,12 +20,19 @@ type waitSet struct {
 	rxPolled    bool          // a receive queue has to be polled
 	lookers     []Looker      // receive queues that the sleeper itself can poll
 	rxByCaller  bool          // a receive queue has to be polled by the caller of Wait
+	rxHidden    bool          // only its descriptor shows whether a receive queue is ready
 	txPolled    bool          // a transmit queue has to be polled
 	writable    *atomic.Bool  // as set by SetWritable
 	moderation  moderation
 
 	pollInterval time.Duration // the last time between two polls; only the goroutine in Wait uses it
 	blocksUntil  time.Time     // of BlockThread; likewise
+}
+
+// A completeLooker is a [Looker] whose Look finds every packet that would make its descriptor readable. A sleeper
+// needs no system call to check such a queue.
+type completeLooker interface {
+	LookIsComplete()
 }
 
 // fdUse records which kinds of queues share a descriptor.
@@ -58,6 +65,8 @@ func (w *waitSet) addRx(rx RxQueue) {
 	}
 	if fd, ok := descriptor(rx); ok {
 		w.use(fd, fdUse{rx: true})
+		_, isComplete := l.(completeLooker)
+		w.rxHidden = w.rxHidden || !isComplete
 	} else if _, pollable := As[Pollable](rx); pollable || !notifies {
 		// A Pollable queue notifies only of what its descriptor cannot report. If
 		// the descriptor cannot be used, the queue itself has to be polled.

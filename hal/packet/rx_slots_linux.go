@@ -154,6 +154,9 @@ func (q *slotQueue) Look() (ready bool, again time.Duration) {
 	return fd < 0 || q.ring.at(0).isFilled() || q.gone.Load(), 0
 }
 
+// LookIsComplete tells the sleeper that every packet has a slot, so that it need not check the descriptor too.
+func (q *slotQueue) LookIsComplete() {}
+
 func (q *slotQueue) Release(fs []hal.Frame) {
 	if q.Closed() {
 		return
