@@ -85,7 +85,12 @@ var Base = []Peer{
 	{Name: "kernel-go-local", Net: true, Cable: Local, Words: []string{"kernel"}, Client: askNet, Only: append([]string{"json", "close"}, goclient.Workloads...)},
 	{Name: "kernel-build", Net: true, Kernel: true, Cable: Veth, Offloads: true, Unchanged: true, Env: []string{"RINGTAIL_HAL="}},
 	{
-		Name: "ours-packet-build", Net: true, Cable: Veth, Offloads: true, Unchanged: true,
+		Name: "ours-packet-build", Net: true, Kernel: true, Cable: Veth, Offloads: true, Unchanged: true,
+		// The client has one address, and the commit of --base may limit an address to 4,096 connections.
+		Env: []string{"RINGTAIL_HAL=packet:{if}", "RINGTAIL_ADDR=kernel", "RINGTAIL_MAX_CONNS_PER_PEER=65536"},
+	},
+	{
+		Name: "ours-packet-build-own", Net: true, Cable: Veth, Offloads: true, Unchanged: true,
 		Env: []string{"RINGTAIL_HAL=packet:{if}", "RINGTAIL_ADDR={addr}", "RINGTAIL_NO_ADDRESS_CHECK=true"},
 	},
 	{Name: "ours-kernel", Kernel: true, Cable: Veth, Offloads: true, Words: []string{"queue", "kernel:", "{addr}"}},

@@ -22,6 +22,8 @@ var (
 // steeringOf returns the steering of a measurement. bench/README.md has the reasons.
 func steeringOf(p Peer, w workload.Workload) steering {
 	switch {
+	case w.RPS:
+		return toReceiver
 	case w.Service != "":
 		return steering{}
 	case w.Bulk && !p.Offloads:

@@ -26,10 +26,6 @@ type reading struct {
 // the processes for which it waited. The rest of the time then counts as theirs.
 const leastWatched = 0.9
 
-// openLoopStretch is how many times longer an open loop runs than other workloads. Its tail latency
-// and its CPU time depend on garbage collections, and a short run might contain none.
-const openLoopStretch = 3
-
 // cell measures peer i at a workload, with a new server process. rate is the number of requests per
 // second of an open loop, and 0 for other workloads.
 func (m *measure) cell(ctx context.Context, w workload.Workload, i int, rate float64) (c report.Cell, err error) {
@@ -56,8 +52,10 @@ func (m *measure) cell(ctx context.Context, w workload.Workload, i int, rate flo
 	}
 	defer func() { err = errors.Join(err, server.Stop()) }()
 	var readings []reading // the first at the beginning, the second at the end or with all connections held
+	stretch := time.Duration(max(w.Stretch, 1))
 	client := workload.Client{
-		Tools: m.tools, Program: m.lab.Client(self, i, w), Address: m.lab.Address(i), Time: m.Time, Warm: m.Warm, TimeWait: m.TimeWait,
+		Tools: m.tools, Program: m.lab.Client(self, i, w), Address: m.lab.Address(i),
+		Time: stretch * m.Time, Warm: stretch * m.Warm, TimeWait: m.TimeWait, Rate: rate,
 		Wrap:   func(words ...string) []string { return place.Command(place.ClientCPU, m.lab.ClientNetNS(i), words...) },
 		Joined: joinClient,
 		Moment: func() error {
@@ -67,10 +65,6 @@ func (m *measure) cell(ctx context.Context, w workload.Workload, i int, rate flo
 			readings = append(readings, reading{at, used, resident})
 			return errors.Join(err, err2)
 		},
-	}
-	if rate > 0 {
-		client.Rate = rate
-		client.Time *= openLoopStretch
 	}
 	r, err := client.Run(ctx, w)
 	if err != nil {

@@ -43,6 +43,11 @@ type Workload struct {
 	// as a share of the control's rate at the workload [Capacity].
 	Load float64
 
+	// Stretch is how many times longer than other workloads this one warms up and runs; 0 means 1. An open
+	// loop has to include garbage collections, and many connections each need several requests.
+	Stretch int
+
+	RPS          bool // each end runs its kernel's receive path on its own CPU, as it would with a NIC
 	Backend      bool // the service forwards to the C server
 	Bulk         bool // Rate counts bytes
 	TwoCPUs      bool // the server may use the client's CPU too
@@ -59,13 +64,16 @@ type Workload struct {
 // Capacity is the closed loop that has the requests and the connections of the open loops.
 const Capacity = "json-1000"
 
+var shortConnections = wrk{"http", "/json", []string{"--header=Connection: close"}}
+
 // All are the workloads. Up and down are seen from the client.
 var All = []Workload{
 	{Name: "json", Figure: Rate, Also: P99, Number: 64, Service: "http", generator: wrk{"http", "/json", nil}, client: "json"},
 	{Name: "tls", Figure: Rate, Number: 16, Service: "https", generator: wrk{"https", "/json", nil}},
 	{Name: "h2", Figure: Rate, Number: 8, Service: "https", generator: h2load{}},
 	{Name: "grpc", Figure: Rate, Number: 8, Service: "grpc", generator: h2load{grpc: true}},
-	{Name: "close", Figure: Rate, Also: P99, Number: 32, Service: "http", generator: wrk{"http", "/json", []string{"--header=Connection: close"}}, client: "close"},
+	{Name: "close", Figure: Rate, Also: P99, Number: 32, Service: "http", generator: shortConnections, client: "close"},
+	{Name: "close-rps", Figure: Rate, Also: P99, Number: 32, Service: "http", generator: shortConnections, client: "close", RPS: true},
 	{Name: "proxy", Figure: Rate, Also: P99, Number: 64, Service: "proxy", Backend: true, generator: wrk{"http", "/proxy", nil}},
 	{Name: "churn", Figure: Rate, Also: P99, Number: 64, Service: "proxy", Backend: true, generator: wrk{"http", "/proxy", nil}, FullTimeWait: true},
 	{Name: "page", Figure: Rate, Also: P99, Number: 16, Service: "http", generator: wrk{"http", "/page", nil}},
@@ -75,9 +83,11 @@ var All = []Workload{
 	{Name: "dns", Figure: Rate, Number: 64, Service: "dns", generator: dnsperf{}},
 
 	{Name: Capacity, Figure: Rate, Also: P99, Number: 1000, Service: "http", client: "get", path: "/json"},
-	{Name: "open-10", Figure: RequestCPU, Also: P50, Load: 0.1, Number: 1000, Service: "http", client: "get", path: "/json"},
-	{Name: "open-40", Figure: RequestCPU, Also: P50, Load: 0.4, Number: 1000, Service: "http", client: "get", path: "/json"},
-	{Name: "open-70", Figure: P50, Also: P99, Load: 0.7, Number: 1000, Service: "http", client: "get", path: "/json"},
+	{Name: "tls-1000", Figure: Rate, Number: 1000, Stretch: 3, Service: "https", generator: wrk{"https", "/json", nil}},
+	{Name: "json-10000", Figure: Rate, Also: P99, Number: 10000, Stretch: 5, Service: "http", client: "get", path: "/json"},
+	{Name: "open-10", Figure: RequestCPU, Also: P50, Load: 0.1, Number: 1000, Stretch: 3, Service: "http", client: "get", path: "/json"},
+	{Name: "open-40", Figure: RequestCPU, Also: P50, Load: 0.4, Number: 1000, Stretch: 3, Service: "http", client: "get", path: "/json"},
+	{Name: "open-70", Figure: P50, Also: P99, Load: 0.7, Number: 1000, Stretch: 3, Service: "http", client: "get", path: "/json"},
 	{Name: "two-cpus", Figure: Rate, Also: P99, Number: 256, Service: "http", client: "get", path: "/json", TwoCPUs: true},
 	{Name: "fan-out", Figure: Rate, Number: 2000, Service: "hub", client: "broadcast", path: "/"},
 	{Name: "file-16k", Figure: Rate, Number: 64, Service: "files", client: "get", path: "/" + smallFile},
