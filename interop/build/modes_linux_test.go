@@ -2,6 +2,7 @@ package build
 
 import (
 	"bufio"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -262,7 +263,8 @@ func TestKernelAddrsCountUDP(t *testing.T) {
 
 // getJSON reads the statistics of a host from its debug socket.
 func getJSON(t *testing.T, socket string, stats any) {
-	transport := &http.Transport{Dial: func(_, _ string) (net.Conn, error) { return net.Dial("unix", socket) }}
+	dial := func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", socket) }
+	transport := &http.Transport{DialContext: dial}
 	defer transport.CloseIdleConnections()
 	response, err := (&http.Client{Transport: transport}).Get("http://localhost/?format=json")
 	check(t, err)
