@@ -25,6 +25,9 @@ func openSink(socket, index int, first steering) (*sink, error) {
 	}
 	s := &sink{fd: fd, guard: -1, index: index}
 	if err := s.listenBeside(socket, first); err != nil {
+		// With SO_REUSEPORT the socket could join the listeners of a process that has been faster, and would
+		// get no connections.
+		_ = unix.SetsockoptInt(socket, unix.SOL_SOCKET, unix.SO_REUSEPORT, 0)
 		s.close()
 		return nil, err
 	}
