@@ -18,6 +18,7 @@ import (
 //
 //	option                                            sockets     transports
 //	Linger, ReadBuffer, WriteBuffer, ReuseAddr, TTL   all         all
+//	ReusePort                                         TCP, UDP    Linux
 //	DSCP                                              all         stack, Linux
 //	NoDelay, KeepAlive                                TCP         all
 //	UserTimeout, MaxSegment, Congestion               TCP         stack, Linux
@@ -94,6 +95,14 @@ type (
 	// of that listener remain. Package stack also frees the port of such a socket when it is closed
 	// after a dial, whereas Linux keeps the port until TIME-WAIT ends.
 	ReuseAddr bool
+
+	// ReusePort lets processes of one user listen on the same address and port (SO_REUSEPORT), so
+	// that a server can start its successor before it stops. Each new connection goes to one of
+	// them. All must set the option before the bind. It works on package kernel on Linux, and on a
+	// host that shares the kernel's addresses, which shares a TCP port only on the driver packet.
+	// Within one such host, use [LibOS.PerCore] instead. An address of the host's own belongs to
+	// one process, so setting the option fails there with ENOPROTOOPT.
+	ReusePort bool
 
 	// Broadcast allows writes to broadcast addresses. Off for new sockets of the queue API, on for
 	// those of the net API, as in package net.
@@ -184,6 +193,7 @@ func (ReadBuffer) option()     {}
 func (WriteBuffer) option()    {}
 func (UnsentLimit) option()    {}
 func (ReuseAddr) option()      {}
+func (ReusePort) option()      {}
 func (Broadcast) option()      {}
 func (TTL) option()            {}
 func (MulticastTTL) option()   {}

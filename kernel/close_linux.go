@@ -196,6 +196,10 @@ func (s *socket) release(reset bool) {
 	if s.stats != nil {
 		s.stats.Remove()
 	}
+	if s.listening && s.interest != 0 {
+		// Package split shares listeners with other processes, and epoll keeps a socket until its last close.
+		_ = unix.EpollCtl(s.t.poller.fd, unix.EPOLL_CTL_DEL, s.fd, nil)
+	}
 	unix.Close(s.fd) // closes the descriptor even if it returns an error
 	s.phase = phaseClosed
 	s.t.sockets[s.fd] = nil

@@ -26,6 +26,7 @@ func TestOptions(t *testing.T) {
 		{api.TCP, nil, api.WriteBuffer(100_000)},
 		{api.TCP, api.UnsentLimit(0), api.UnsentLimit(20_000)},
 		{api.TCP, api.ReuseAddr(false), api.ReuseAddr(true)},
+		{api.TCP, api.ReusePort(false), api.ReusePort(true)},
 		{api.TCP4, nil, api.TTL(9)},
 		{api.TCP6, nil, api.TTL(9)},
 		{api.TCP, nil, api.TTL(9)},

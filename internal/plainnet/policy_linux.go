@@ -23,6 +23,10 @@ func (h *Host) staysOnKernel(network string, local, peer netip.AddrPort) bool {
 	if h.Simulated() {
 		return false
 	}
+	isTCPListener := !peer.IsValid() && strings.HasPrefix(network, "tcp")
+	if isTCPListener && h.mayReserve(local.Port()) && !h.callerIsElsewhere() && !h.isOnDevice(local.Addr()) {
+		return false
+	}
 	policy := h.policy()
 	if policy.keeps(local, peer) {
 		return true
@@ -31,6 +35,20 @@ func (h *Host) staysOnKernel(network string, local, peer netip.AddrPort) bool {
 		return h.callerIsElsewhere()
 	}
 	return !isListener(network, local, peer) || h.callerIsElsewhere() || !h.isOnDevice(local.Addr())
+}
+
+// noteListener records the port of s, if that open socket is a TCP listener on all of the kernel's addresses.
+func (s *socket) noteListener() {
+	if s.listener != nil && s.h.SharesAddrs() && s.local.Addr().IsUnspecified() {
+		s.h.ports.wildcards.Store(portOf(s.listener), true)
+	}
+}
+
+// mayReserve reports whether the host may reserve a TCP port on all addresses, as it does for the connections of a
+// closed listener. Only package split can then open a listener of the kernel on that port.
+func (h *Host) mayReserve(port uint16) bool {
+	_, ok := h.ports.wildcards.Load(port)
+	return ok
 }
 
 // openAsHost is s.open. A socket without a peer may have further sockets in the kernel, which belong to the
@@ -90,7 +108,7 @@ func (s *socket) announce() {
 	if !policy.Announces || !isListener(s.network, s.local, s.peer) {
 		return
 	}
-	if !s.isTCP() && !s.announcesUDP() {
+	if !s.isTCP() && !s.announcesUDP() || policy.SharesAddrs && !s.h.isOnDevice(s.local.Addr()) {
 		return
 	}
 	local, _ := s.Addrs()

@@ -15,6 +15,8 @@ import (
 type ports struct {
 	mu       sync.Mutex
 	reusable []*port // those with SO_REUSEPORT
+
+	wildcards sync.Map // has a port number as a key; see Host.mayReserve
 }
 
 // A port stands between the program and the host where one socket of the program is not one socket

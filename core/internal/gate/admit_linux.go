@@ -13,6 +13,8 @@ type heldSYNs struct {
 	// kernel lets a SYN in, so most of those that stay here have been dropped.
 	early map[subject]heldSYN
 	ready []heldSYN // these have passed, and wait for the worker
+
+	refused []refusal // these are for closed ports, and wait for the worker too
 }
 
 type heldSYN struct {
@@ -22,7 +24,7 @@ type heldSYN struct {
 	retry func()
 }
 
-// maxHeld limits each of the two kinds of held SYNs.
+// maxHeld limits each kind of held SYNs.
 const maxHeld = 4096
 
 // Admit implements [sharedaddr.Gate].
@@ -33,6 +35,13 @@ func (g *Gate) Admit(c sharedaddr.Conn, seq uint32) sharedaddr.Verdict {
 	if p == nil {
 		return sharedaddr.Declined
 	}
+	if !p.isListening {
+		if g.bypass != nil { // otherwise the witness reports the SYN, if the kernel lets it in
+			g.refuse(c, seq)
+		}
+		return sharedaddr.Declined
+	}
+	g.catchUp(p)
 	verdict := g.admit(p, c, seq, now)
 	if verdict == sharedaddr.Admitted {
 		g.memory.add(g.memory.conn(c), ofHost)
@@ -43,15 +52,22 @@ func (g *Gate) Admit(c sharedaddr.Conn, seq uint32) sharedaddr.Verdict {
 func (g *Gate) admit(p *Port, c sharedaddr.Conn, seq uint32, now time.Time) sharedaddr.Verdict {
 	syn := g.memory.segment(c, seq)
 	known := g.factsOf(p, c, syn, now)
-	// A Bypass has probably taken the SYN away from the kernel, and the worker checks that.
-	isKernels := known&offered != 0 && g.bypass == nil
 	if known&(approved|declined) != 0 {
 		g.memory.remove(syn, approved|declined) // the worker's decision does not cover a retransmission
-		if known&declined == 0 && !isKernels && g.isForHost(p, c) {
+		if known&declined == 0 && !g.isKernels(known) && g.isForHost(p, c) {
 			return sharedaddr.Admitted
 		}
 		return sharedaddr.Declined
 	}
+	verdict := g.judge(p, c, known, now) // every member does, so that each learns of the causes of handovers
+	if !p.answers(c) {
+		return sharedaddr.Declined
+	}
+	return verdict
+}
+
+// judge decides about a SYN as far as that needs no question to the kernel.
+func (g *Gate) judge(p *Port, c sharedaddr.Conn, known facts, now time.Time) sharedaddr.Verdict {
 	if known&passed == 0 {
 		return sharedaddr.Undecided
 	}
@@ -60,14 +76,18 @@ func (g *Gate) admit(p *Port, c sharedaddr.Conn, seq uint32, now time.Time) shar
 		return sharedaddr.Undecided
 	}
 	g.follow(p, c, path, now)
-	if path.Way != sharedaddr.ByHost || isKernels || !g.isForHost(p, c) {
+	if path.Way != sharedaddr.ByHost || g.isKernels(known) || !g.isForHost(p, c) {
 		return sharedaddr.Declined
 	}
-	if known&offered != 0 || !p.isListening || !g.memory.has(g.memory.client(c), unclaimed) {
+	if known&offered != 0 || !g.memory.has(g.memory.client(c), unclaimed) {
 		return sharedaddr.Undecided
 	}
 	return sharedaddr.Admitted
 }
+
+// isKernels reports whether the kernel may answer a SYN. A Bypass has probably taken the SYN away from the
+// kernel, and the worker checks that.
+func (g *Gate) isKernels(known facts) bool { return known&offered != 0 && g.bypass == nil }
 
 // factsOf returns the facts about a SYN that the device has received.
 func (g *Gate) factsOf(p *Port, c sharedaddr.Conn, syn subject, now time.Time) facts {
@@ -137,12 +157,7 @@ func (g *Gate) decideHeld() {
 
 func (g *Gate) decide(h heldSYN) {
 	c := h.conn
-	isForHost, isListening := g.askRoute(c)
-	isForHost = isForHost && !g.isClaimed(c)
-	if isForHost && !isListening {
-		g.resetter.reset(c, 0, h.seq+1)
-		return
-	}
+	isForHost := g.askRoute(c) && !g.isClaimed(c)
 
 	g.lock()
 	if isForHost {
@@ -168,20 +183,20 @@ func (g *Gate) isClaimed(c sharedaddr.Conn) bool {
 }
 
 // askRoute asks the kernel for the route back to a client, and follows the answer.
-func (g *Gate) askRoute(c sharedaddr.Conn) (isForHost, isListening bool) {
+func (g *Gate) askRoute(c sharedaddr.Conn) (isForHost bool) {
 	path, err := g.routes.Find(c.Client())
 	now := g.lock()
 	defer g.mu.Unlock()
 	p := g.portOf(c.Local)
 	switch {
-	case p == nil:
-		return false, false
+	case p == nil || !p.isListening:
+		return false
 	case err != nil:
 		g.fallBehind(p, err, now)
-		return false, false
+		return false
 	}
 	g.follow(p, c, path, now)
-	return path.Way == sharedaddr.ByHost && g.isForHost(p, c), p.isListening
+	return path.Way == sharedaddr.ByHost && g.isForHost(p, c)
 }
 
 // earlyTime is how long a SYN may take from the device to the raw socket.

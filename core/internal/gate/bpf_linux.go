@@ -17,6 +17,7 @@ const (
 	loadWordAtX   = unix.BPF_LD | unix.BPF_W | unix.BPF_IND
 	loadHalfAtX   = unix.BPF_LD | unix.BPF_H | unix.BPF_IND
 	loadByteAtX   = unix.BPF_LD | unix.BPF_B | unix.BPF_IND
+	setA          = unix.BPF_LD | unix.BPF_IMM
 	setX          = unix.BPF_LDX | unix.BPF_IMM
 	setXToIPv4Len = unix.BPF_LDX | unix.BPF_B | unix.BPF_MSH
 	copyAToX      = unix.BPF_MISC | unix.BPF_TAX
@@ -27,6 +28,7 @@ const (
 	jumpIfEqual   = unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K
 	jumpIfGreater = unix.BPF_JMP | unix.BPF_JGT | unix.BPF_K
 	returnK       = unix.BPF_RET | unix.BPF_K
+	returnA       = unix.BPF_RET | unix.BPF_A
 )
 
 // The special offsets of classic BPF, from linux/filter.h.

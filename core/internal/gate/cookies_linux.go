@@ -38,7 +38,7 @@ func (g *Gate) listOldConns() {
 	}
 	g.mu.Unlock()
 	for _, p := range ports {
-		g.setOldConns(p, g.host.Conns(p.scope.Port()), now)
+		g.setOldConns(p, g.host.Conns(p.scope.Addr.Port()), now)
 	}
 }
 
@@ -71,7 +71,8 @@ const cookieTime = 2 * time.Minute
 
 // mayCarryCookie reports whether a stray segment may be the ACK for a cookie of the kernel. g.mu is held.
 func (p *Port) mayCarryCookie(c sharedaddr.Conn, now time.Time) bool {
-	return p.handover.has(c.Peer.Addr()) || now.Sub(p.takenBackAt) < cookieTime
+	isHandedOver := p.handover.has(c.Peer.Addr()) || p.applied.wholePort || hasDigest(p.applied.clients, c.Peer.Addr())
+	return p.hasListener() && (isHandedOver || now.Sub(p.takenBackAt) < cookieTime)
 }
 
 // A forwarded describes a stray segment that is not sunk.

@@ -5,9 +5,12 @@
 //	g := gate.Open(gate.Config{Device: dev, Host: host, Log: log})
 //	defer g.Close()
 //	g.SetAddrs(addrs)
-//	p, err := g.Add(scope, fd, listen) // the kernel serves the port
-//	…                                  // make the device receive for the port
-//	g.Carry(p)                         // the host serves it
+//	p, err := g.Add(listener) // the kernel serves the port
+//	…                         // make the device receive for the port
+//	g.Carry(p)                // the host serves it
+//	g.StopListening(p)
+//	g.Linger(p)               // the host still has connections
+//	g.Remove(p)
 //
 // Each port has two listeners in the kernel: the program's socket, and a sink that drops every segment.
 // A BPF program sends the host's segments to the sink, so that the kernel stays silent (sink_linux.go).
@@ -26,6 +29,10 @@
 // (handover_linux.go). A segment that the host does not know gets a reset only if the kernel would have sent
 // one (stray_linux.go).
 //
+// Several processes can hold a port: listeners with SO_REUSEPORT, and those that finish their connections
+// (listen_linux.go). They share the kernel's sockets and some memory (board_linux.go). Each of them receives
+// all packets, and has a gate of its own.
+//
 // The kernel sees no packet that a [sharedaddr.Bypass] receives. On such a device only the route decides.
 //
 // The package works only on Linux.
@@ -33,7 +40,6 @@ package gate
 
 import (
 	"log/slog"
-	"net/netip"
 
 	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
 )
@@ -43,14 +49,4 @@ type Config struct {
 	Device sharedaddr.Device
 	Host   sharedaddr.Host
 	Log    *slog.Logger
-}
-
-// A Scope describes the packets that a listener receives.
-type Scope interface {
-	// Port returns the local port.
-	Port() uint16
-	// Covers reports whether the listener is on a local address.
-	Covers(netip.Addr) bool
-	// String describes the listener for the log.
-	String() string
 }

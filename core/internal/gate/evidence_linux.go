@@ -42,7 +42,7 @@ func (g *Gate) read(is6 bool, now time.Time) (isEmpty bool) {
 	e := &g.evidence
 	known := len(e.unpaired)
 	rawIsEmpty := g.drain(func() int {
-		return g.witness.readRaw(is6, func(s segment) { g.notePassed(s, now) })
+		return g.witness.readRaw(is6, func(s segment, isLocal bool) { g.notePassed(s, isLocal, now) })
 	})
 	tapIsEmpty := g.drain(func() int {
 		return g.witness.readTap(g.noteArrived, func(c sharedaddr.Conn) { g.noteRejected(c, now) })
@@ -93,7 +93,7 @@ func (g *Gate) readAll() (isEmpty bool) {
 
 func (g *Gate) noteArrived(s segment) { g.memory.add(g.memory.segment(s.received(), s.seq), arrived) }
 
-func (g *Gate) notePassed(s segment, now time.Time) {
+func (g *Gate) notePassed(s segment, isLocal bool, now time.Time) {
 	c := s.received()
 	p := g.portOf(c.Local)
 	if p == nil {
@@ -101,6 +101,10 @@ func (g *Gate) notePassed(s segment, now time.Time) {
 	}
 	if s.flags != flagSYN {
 		g.memory.add(g.memory.segment(c, s.ack), strayPassed)
+		return
+	}
+	if !p.isListening || isLocal {
+		g.refuse(c, s.seq)
 		return
 	}
 	p.lastSYN = now
@@ -123,7 +127,7 @@ func (g *Gate) notePassed(s segment, now time.Time) {
 
 // factsOfPassing returns the facts about a SYN that the kernel has just let in.
 func (g *Gate) factsOfPassing(p *Port, c sharedaddr.Conn) facts {
-	if g.isForHost(p, c) && p.applied.sinksSYN(c.Local.Addr(), c.Peer.Addr()) {
+	if p.knowsProgram() && g.isForHost(p, c) && p.applied.sinksSYN(c.Local.Addr(), c.Peer.Addr()) {
 		return passed
 	}
 	return passed | offered
@@ -170,7 +174,7 @@ func (g *Gate) findOverflow(now time.Time) {
 func (g *Gate) noteRejected(c sharedaddr.Conn, now time.Time) {
 	p := g.portOf(c.Local)
 	switch e := &g.evidence; {
-	case p == nil || !g.isForHost(p, c):
+	case p == nil || !p.isListening || !g.isForHost(p, c):
 	case g.memory.has(g.memory.conn(c), ofHost):
 		g.pinForFirewall(p, c, now)
 	case len(e.suspects) < maxEvidence:

@@ -35,7 +35,7 @@ func firewallRejects(p *Port) cause {
 	return cause{
 		"the firewall rejects packets of a connection of the host, probably because connection tracking sees only half of them",
 		fmt.Sprintf("add 'tcp dport %d tcp flags & syn == 0 notrack' to a prerouting chain of the priority raw, "+
-			"accept 'ct state untracked', and listen again", p.scope.Port()),
+			"accept 'ct state untracked', and listen again", p.scope.Addr.Port()),
 	}
 }
 

@@ -23,21 +23,23 @@ type Gate struct {
 	wake      chan struct{} // holds a token if the worker has something to do
 	closed    chan struct{}
 	closeOnce sync.Once
-	worker    sync.WaitGroup
+	worker    sync.WaitGroup // also counts the goroutines of the rendezvous
 
-	// applying is held while the programs in the kernel change. It is taken before mu.
+	// applying is held while the programs in the kernel change. It is taken before mu. Both are held while
+	// the map of ports changes, so either suffices to read it.
 	applying sync.Mutex
 
-	mu       sync.Mutex // guards the following fields, the ports' fields, and the reads of the witness
-	failed   bool       // the kernel serves all ports
-	ports    map[uint16][]*Port
-	outdated map[*Port]struct{} // the ports whose programs have to change
-	addrs    addresses
-	bypassed bypassedPeers
-	memory   memory
-	syns     heldSYNs
-	evidence evidence
-	strays   strays
+	mu          sync.Mutex // guards the following fields, the ports' fields, and the reads of the witness
+	failed      bool       // the kernel serves all ports
+	ports       map[uint16][]*Port
+	outdated    map[*Port]struct{} // the ports whose programs have to change
+	closedPorts map[*Port]struct{} // the ports whose sinks wait for the end of the connections
+	addrs       addresses
+	bypassed    bypassedPeers
+	memory      memory
+	syns        heldSYNs
+	evidence    evidence
+	strays      strays
 }
 
 var _ sharedaddr.Gate = (*Gate)(nil)
@@ -55,15 +57,16 @@ type kernel struct {
 // The caller must close the gate.
 func Open(c Config) *Gate {
 	g := &Gate{
-		host:     c.Host,
-		routes:   c.Device.Routes(),
-		index:    c.Device.KernelInterface(),
-		log:      journal{log: c.Log},
-		wake:     make(chan struct{}, 1),
-		closed:   make(chan struct{}),
-		ports:    map[uint16][]*Port{},
-		outdated: map[*Port]struct{}{},
-		memory:   newMemory(),
+		host:        c.Host,
+		routes:      c.Device.Routes(),
+		index:       c.Device.KernelInterface(),
+		log:         journal{log: c.Log},
+		wake:        make(chan struct{}, 1),
+		closed:      make(chan struct{}),
+		ports:       map[uint16][]*Port{},
+		outdated:    map[*Port]struct{}{},
+		closedPorts: map[*Port]struct{}{},
+		memory:      newMemory(),
 	}
 	g.bypass, _ = c.Device.(sharedaddr.Bypass)
 	if err := g.openKernel(); err != nil {
@@ -151,12 +154,23 @@ func (g *Gate) lock() time.Time {
 	return now
 }
 
-// portOf returns the port that the host carries for a local address, or nil. g.mu is held.
-func (g *Gate) portOf(local netip.AddrPort) *Port {
+// portOf returns the port that the gate watches for a local address, or nil. It prefers a port on which the
+// program listens. g.mu is held.
+func (g *Gate) portOf(local netip.AddrPort) (found *Port) {
 	for _, p := range g.ports[local.Port()] {
-		if p.isCarried && !g.failed && p.scope.Covers(local.Addr()) {
-			return p
+		if p.isWatched() && !g.failed && p.scope.Covers(local.Addr()) && (found == nil || p.isListening) {
+			found = p
 		}
 	}
-	return nil
+	return found
+}
+
+// overlapping returns the ports that overlap a scope. g.mu is held.
+func (g *Gate) overlapping(scope Scope) (list []*Port) {
+	for _, p := range g.ports[scope.Addr.Port()] {
+		if p.scope.Overlaps(scope) {
+			list = append(list, p)
+		}
+	}
+	return list
 }

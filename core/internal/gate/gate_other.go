@@ -16,8 +16,14 @@ type Port struct{}
 // Open returns a gate that takes no port.
 func Open(Config) *Gate { return new(Gate) }
 
+// IsOffered returns false.
+func (*Gate) IsOffered(Scope) bool { return false }
+
 // Add fails with errors.ErrUnsupported.
-func (*Gate) Add(Scope, int, func() error) (*Port, error) { return nil, errors.ErrUnsupported }
+func (*Gate) Add(Listener) (*Port, error) { return nil, errors.ErrUnsupported }
+
+// AddBeside fails with errors.ErrUnsupported.
+func (*Gate) AddBeside(Listener) error { return errors.ErrUnsupported }
 
 // IsUsable returns false.
 func (*Port) IsUsable() bool { return false }
@@ -25,8 +31,11 @@ func (*Port) IsUsable() bool { return false }
 // Carry does nothing.
 func (*Gate) Carry(...*Port) {}
 
-// SetListening does nothing.
-func (*Gate) SetListening(*Port, bool) {}
+// StopListening does nothing.
+func (*Gate) StopListening(*Port) {}
+
+// Linger does nothing.
+func (*Gate) Linger(*Port) {}
 
 // Remove does nothing.
 func (*Gate) Remove(*Port) {}

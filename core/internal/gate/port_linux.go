@@ -3,71 +3,45 @@ package gate
 import (
 	"errors"
 	"iter"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
 )
 
-// A Port is a listening socket of the kernel, whose connections the host may take.
+// A Port is a listening socket of the kernel, whose connections the host may take. After the socket's close it
+// is a closed port, which protects the remaining connections.
 type Port struct {
 	scope Scope
-	sink  *sink // nil if the kernel serves the port for good
+
+	// Gate.applying guards the following fields.
+	sink         *sink       // nil if the kernel serves the port for good
+	socket       int         // the program's, while it listens
+	sharesSocket bool        // the program has set ReusePort
+	rendezvous   *rendezvous // nil unless other processes can join through this one
+
+	// The following fields change under both Gate.applying and Gate.mu.
+	group       *group // nil until the port is published or joined
+	isListening bool
+	isGuest     bool // see members_linux.go
 
 	// Gate.mu guards the following fields.
 	isCarried   bool // the device receives for the port
-	isListening bool // otherwise the port only waits for the end of its connections
+	hasOldConns bool // the sink is needed even before the port is carried
 	mayBeClosed bool // the kernel has let no SYN in, and the log has not said so
 	lastSYN     time.Time
 	takenBackAt time.Time // when the last handover has ended
 	handover    handover
 	old         oldConns
 	applied     steering // the program in the kernel
+
+	version, synVersion uint64 // of the board, when applied was set
 }
 
 // IsUsable reports whether the host can carry the port. If not, the gate has logged why.
 func (p *Port) IsUsable() bool { return p.sink != nil }
 
-// Add adds a port for the bound socket fd, and calls listen, which must make that socket listen. The only
-// error is that of listen. The kernel serves the port until Carry is called. The caller must remove the port
-// before it closes the socket.
-func (g *Gate) Add(scope Scope, fd int, listen func() error) (*Port, error) {
-	g.applying.Lock()
-	defer g.applying.Unlock()
-
-	// A Bypass would take the packets of the connections that the kernel accepts before Carry.
-	p := &Port{scope: scope, isListening: true, mayBeClosed: true, isCarried: g.bypass != nil}
-	g.mu.Lock()
-	hasFailed := g.failed
-	p.applied = g.steeringOf(p)
-	g.mu.Unlock()
-	if hasFailed {
-		return p, listen()
-	}
-
-	var err error
-	if p.sink, err = openSink(fd, g.index, p.applied); err != nil {
-		if err := listen(); err != nil {
-			return nil, err // the sink has probably failed for the same reason
-		}
-		g.log.warn(time.Now(), servesPort, "remove that cause, and listen again",
-			"port", scope.String(), "reason", "the kernel cannot be kept silent on the port: "+err.Error())
-		return p, nil
-	}
-	if err := listen(); err != nil {
-		p.sink.close()
-		return nil, err
-	}
-	if err := p.sink.keepOthersOut(fd); err != nil {
-		g.log.inform(time.Now(), "a socket with SO_REUSEPORT can bind a port of the host, and would get no connections",
-			"port", scope.String(), "error", err)
-	}
-
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.ports[scope.Port()] = append(g.ports[scope.Port()], p)
-	g.outdate(p) // the addresses may have changed meanwhile
-	return p, nil
-}
+func (p *Port) isWatched() bool { return p.isCarried || p.isGuest }
 
 // Carry lets the host take the new connections of some usable ports. The device must receive for them.
 func (g *Gate) Carry(ports ...*Port) {
@@ -92,22 +66,41 @@ func (g *Gate) Carry(ports ...*Port) {
 	}
 }
 
-// SetListening records whether the program listens on a port. While it does not, the gate refuses the clients
-// that the host would have served. A new listen ends all handovers.
-func (g *Gate) SetListening(p *Port, isListening bool) {
+// StopListening closes a port. The other processes on the port get its new connections. The caller must then call
+// Linger or Remove.
+func (g *Gate) StopListening(p *Port) {
+	defer g.apply()
+	g.applying.Lock()
+	defer g.applying.Unlock()
 	g.mu.Lock()
-	if isListening && !p.isListening {
-		p.handover = handover{}
-		p.old = oldConns{}
-		g.outdate(p)
+	defer g.mu.Unlock()
+	p.isListening = false
+	p.handover = handover{}
+	p.old = oldConns{}
+	for _, other := range g.overlapping(p.scope) {
+		if other != p || p.group != nil { // a port of its own is usually removed at once
+			g.outdate(other)
+		}
 	}
-	p.isListening = isListening
-	g.mu.Unlock()
-	g.apply()
 }
 
-// Remove leaves a port to the kernel, which then resets the connections that the host still has. It may
-// be called again.
+// Linger prepares a closed port for the time until its connections have ended. New clients are refused, and
+// other processes may listen. It may be called again.
+func (g *Gate) Linger(p *Port) {
+	defer g.apply()
+	g.applying.Lock()
+	defer g.applying.Unlock()
+	if p.sink == nil {
+		return
+	}
+	g.publish(p, nil)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.outdate(p)
+}
+
+// Remove gives a port up. Unless another process holds it, the kernel then resets the connections that the host
+// still has. It may be called again.
 func (g *Gate) Remove(p *Port) {
 	g.applying.Lock()
 	defer g.applying.Unlock()
@@ -115,21 +108,39 @@ func (g *Gate) Remove(p *Port) {
 		return
 	}
 	g.mu.Lock()
-	number := p.scope.Port()
+	p.isListening = false
+	p.isCarried = false
+	p.isGuest = true
+	g.outdate(p)
+	g.mu.Unlock()
+	g.dropGuests(p.scope)
+}
+
+// drop closes the gate's part of a port. g.applying is held.
+func (g *Gate) drop(p *Port) {
+	g.mu.Lock()
+	number := p.scope.Addr.Port()
 	g.ports[number] = slices.DeleteFunc(g.ports[number], func(other *Port) bool { return other == p })
 	if len(g.ports[number]) == 0 {
 		delete(g.ports, number)
 	}
-	p.isCarried = false
+	group := p.group
+	p.group = nil
 	delete(g.outdated, p)
+	delete(g.closedPorts, p)
 	g.strays.isOutdated = true // the worker removes the port from the filters
 	g.wakeWorker()
 	g.mu.Unlock()
+
 	p.sink.close()
 	p.sink = nil
+	p.rendezvous.close() // after the sink, so that a process that finds no name finds the port free
+	if group != nil {
+		group.leave()
+	}
 }
 
-// allPorts yields the usable ports. g.mu is held.
+// allPorts yields the usable ports. g.mu or g.applying is held.
 func (g *Gate) allPorts() iter.Seq[*Port] {
 	return func(yield func(*Port) bool) {
 		for _, list := range g.ports {
@@ -144,7 +155,7 @@ func (g *Gate) allPorts() iter.Seq[*Port] {
 
 // outdate makes the worker, or an earlier call of apply, replace a port's program. g.mu is held.
 func (g *Gate) outdate(p *Port) {
-	if slices.Contains(g.ports[p.scope.Port()], p) {
+	if slices.Contains(g.ports[p.scope.Addr.Port()], p) {
 		g.outdated[p] = struct{}{}
 		g.wakeWorker()
 	}
@@ -158,13 +169,14 @@ func (g *Gate) outdateAll() {
 
 // steeringOf returns the steering that a port should have. g.mu is held.
 func (g *Gate) steeringOf(p *Port) steering {
-	if !p.isCarried || g.failed {
+	if g.failed || !p.isCarried && !p.hasOldConns {
 		return steering{}
 	}
 	covered := func(addrs []netip.Addr) []uint32 {
 		addrs = slices.DeleteFunc(slices.Clone(addrs), func(addr netip.Addr) bool { return !p.scope.Covers(addr) })
 		return digests(addrs[:min(len(addrs), maxAddrs)])
 	}
+	awaitsCarry := !p.isWatched() && p.group == nil // in a group, the board knows whether anybody takes SYNs
 	forwardedPorts, forwardedAcks := g.forwardedOf(p)
 	return steering{
 		forwardedPorts: forwardedPorts,
@@ -172,7 +184,7 @@ func (g *Gate) steeringOf(p *Port) steering {
 		addrs:          covered(g.addrs.adopted),
 		formerAddrs:    covered(g.addrs.former),
 		clients:        digests(append(p.handover.activeClients(), g.bypassed.list...)),
-		wholePort:      p.handover.port.isActive,
+		wholePort:      p.handover.port.isActive || awaitsCarry,
 		old:            p.old,
 	}
 }
@@ -183,11 +195,16 @@ func (g *Gate) apply() {
 	defer g.applying.Unlock()
 
 	g.mu.Lock()
-	wanted := map[*Port]steering{}
-	for p := range g.outdated {
-		wanted[p] = g.steeringOf(p)
+	outdated := slices.Collect(maps.Keys(g.outdated))
+	g.mu.Unlock()
+	for _, p := range outdated {
+		g.steer(p)
 	}
-	clear(g.outdated)
+	for _, p := range outdated {
+		g.dropGuests(p.scope)
+	}
+
+	g.mu.Lock()
 	updatesWitness := g.strays.isOutdated && g.witness != nil
 	var peers []netip.Addr
 	if g.bypassed.isOutdated {
@@ -197,9 +214,6 @@ func (g *Gate) apply() {
 	g.mu.Unlock()
 
 	var err error
-	for p, s := range wanted {
-		g.steer(p, s)
-	}
 	if updatesWitness {
 		err = g.updateWitness(nil)
 	}
@@ -212,14 +226,45 @@ func (g *Gate) apply() {
 	}
 }
 
-// steer replaces the program of a port. g.applying is held.
-func (g *Gate) steer(p *Port, s steering) {
+// steer brings the program and the sink of a port up to date. g.applying is held.
+func (g *Gate) steer(p *Port) {
+	if p.sink == nil {
+		return
+	}
+	if p.group != nil {
+		if err := p.group.lock(); err != nil { // the port stays outdated
+			g.log.warn(time.Now(), "the host cannot change a shared port", "continue or stop that process", "port", p.scope.String(), "error", err)
+			return
+		}
+	}
+	g.mu.Lock()
+	delete(g.outdated, p)
+	s, r := g.steeringOf(p), g.roleOf(p)
+	g.mu.Unlock()
+	var version, synVersion uint64
+	if p.group != nil {
+		b := p.group.board
+		b.post(p.group.seat, r, wishFor(s))
+		version = b.version.Load()
+		if p.hasOtherMembers() || !r.takes { // otherwise the list of old connections is complete
+			s = b.steering()
+		}
+		synVersion = b.announce(s)
+		r.covers = b.coverers.Load() != 0
+	}
 	err := p.sink.steer(s)
+	g.place(p, r.covers)
+	if p.group != nil {
+		p.group.unlock()
+	}
+
 	// The old program has handled the queued SYNs, so they must be judged by it. The kernel queues a SYN
 	// before it runs the program.
 	g.readAll()
 	now := g.lock()
 	defer g.mu.Unlock()
+	p.version = version
+	p.synVersion = synVersion
 	if err == nil {
 		p.applied = s
 		return
@@ -230,13 +275,49 @@ func (g *Gate) steer(p *Port, s steering) {
 	g.pin(p, cause{"the kernel refuses the port's BPF program: " + err.Error(), "raise net.core.optmem_max, and listen again"}, now)
 }
 
+// place binds the sink of a port to the right interface. isCovered is true if a wider listener's sink does its job.
+// g.applying and the group's lock are held.
+func (g *Gate) place(p *Port, isCovered bool) {
+	isClosed := !p.hasListener()
+	var err error
+	switch {
+	case p.isListening:
+		home := interfaceOf(p.socket)
+		err = p.sink.moveTo(home, home)
+	case !isClosed: // a member that listens has placed it
+	case isCovered || g.bypass != nil: // nothing needs it, and it would swallow the SYNs of local clients
+		err = p.sink.moveTo(nowhereIndex, g.index)
+	default:
+		err = p.sink.moveTo(g.index, g.index)
+	}
+	if err != nil {
+		g.log.warn(time.Now(), "some clients of a port may get no response", "keep CAP_NET_RAW", "port", p.scope.String(), "error", err)
+	}
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	_, wasClosed := g.closedPorts[p]
+	if isClosed {
+		g.closedPorts[p] = struct{}{}
+	} else {
+		delete(g.closedPorts, p)
+	}
+	if isClosed != wasClosed {
+		g.strays.isOutdated = true
+		g.wakeWorker()
+	}
+}
+
 // updateWitness makes the witness watch the carried ports and some more. g.applying is held.
 func (g *Gate) updateWitness(more []*Port) error {
 	g.mu.Lock()
-	var numbers []uint32
+	var numbers, closed []uint32
+	for p := range g.closedPorts {
+		closed = append(closed, uint32(p.scope.Addr.Port()))
+	}
 	for p := range g.allPorts() {
-		if p.isCarried {
-			numbers = append(numbers, uint32(p.scope.Port()))
+		if p.isWatched() {
+			numbers = append(numbers, uint32(p.scope.Addr.Port()))
 		}
 	}
 	acks := slices.Clone(g.strays.watched)
@@ -244,7 +325,7 @@ func (g *Gate) updateWitness(more []*Port) error {
 	g.mu.Unlock()
 
 	for _, p := range more {
-		numbers = append(numbers, uint32(p.scope.Port()))
+		numbers = append(numbers, uint32(p.scope.Addr.Port()))
 	}
-	return g.witness.watch(numbers, acks)
+	return g.witness.watch(numbers, closed, acks)
 }

@@ -8,7 +8,7 @@ import (
 
 // A segment that the host does not know may belong to the kernel, to a proxy, or to a client that the firewall
 // keeps out. Or its connection has ended with an earlier process, and the client needs a reset. The gate sends
-// one only if no socket of the kernel has the connection, and the segment has passed the firewall.
+// one only if neither the kernel nor another process has the connection, and the segment has passed the firewall.
 //
 // The raw sockets do not receive every segment. So the gate adds the segment's acknowledgement number to their
 // filter, and waits for the retransmission. That number stays the same while nobody answers.
@@ -31,6 +31,9 @@ func (g *Gate) Stray(c sharedaddr.Conn, seq, ack uint32) {
 	g.lock()
 	defer g.mu.Unlock()
 	s := &g.strays
+	if !g.disown(c, ack) {
+		return
+	}
 	if len(s.reported) >= maxStrays || g.portOf(c.Local) == nil || g.memory.has(g.memory.conn(c), ofKernel) {
 		return
 	}

@@ -90,3 +90,8 @@ func bindLike(fd, other int) error {
 	}
 	return nil
 }
+
+const boardSize = int64(unsafe.Sizeof(board{}))
+
+// boardIn returns the board in a mapping of boardSize bytes.
+func boardIn(memory []byte) *board { return (*board)(unsafe.Pointer(&memory[0])) }

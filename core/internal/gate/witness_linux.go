@@ -104,15 +104,16 @@ func (w *witness) close() {
 }
 
 // watch makes the sockets receive the SYNs for some local ports, and the raw sockets also the segments with
-// some acknowledgement numbers. The tap comes first, because a SYN that it misses seems to be translated.
-func (w *witness) watch(ports, acks []uint32) error {
+// some acknowledgement numbers, and this machine's own SYNs for the closed ports. The tap comes first, because
+// a SYN that it misses seems to be translated.
+func (w *witness) watch(ports, closed, acks []uint32) error {
 	if err := tapFilter(ports).attach(w.tap, unix.SO_ATTACH_FILTER); err != nil {
 		return err
 	}
-	if err := w.rawFilter(unix.AF_INET, ports, acks).attach(w.raw4, unix.SO_ATTACH_FILTER); err != nil || w.raw6 < 0 {
+	if err := w.rawFilter(unix.AF_INET, ports, closed, acks).attach(w.raw4, unix.SO_ATTACH_FILTER); err != nil || w.raw6 < 0 {
 		return err
 	}
-	return w.rawFilter(unix.AF_INET6, ports, acks).attach(w.raw6, unix.SO_ATTACH_FILTER)
+	return w.rawFilter(unix.AF_INET6, ports, closed, acks).attach(w.raw6, unix.SO_ATTACH_FILTER)
 }
 
 // The results of a socket filter.
@@ -121,15 +122,28 @@ const (
 	keep = snapLen
 )
 
-func (w *witness) rawFilter(family int, ports, acks []uint32) (p program) {
-	// A packet from this machine to the interface's address reaches a socket that is bound to the interface.
-	p.add(loadWord, atInterface)
-	p.returnUnless(uint32(w.index), drop)
+// localLen is the length to which a raw socket's filter cuts the TCP header of a local SYN, which marks it.
+const localLen = tcpFlags + 1
+
+func (w *witness) rawFilter(family int, ports, closed, acks []uint32) (p program) {
 	if family == unix.AF_INET {
 		p.add(setXToIPv4Len, 0)
 	} else {
 		p.add(setX, 0) // the socket receives no IP header
 	}
+	// A packet from this machine to the interface's address reaches a socket that is bound to the interface.
+	p.add(loadWord, atInterface)
+	isRemote := p.jumpIf(uint32(w.index))
+	p.returnUnless(loopbackIndex, drop)
+	p.loadFlags(0)
+	p.returnUnless(flagSYN, drop)
+	p.add(loadHalfAtX, tcpDestination)
+	p.returnUnlessIn(closed, drop)
+	p.add(setA, localLen)
+	p.add(addX, 0)
+	p.add(returnA, 0)
+
+	p.land(isRemote)
 	p.loadFlags(0)
 	isSYN := p.jumpIf(flagSYN)
 	p.add(loadWordAtX, tcpAck)
@@ -186,7 +200,7 @@ func tapFilter(ports []uint32) (p program) {
 
 // readRaw calls passed for the next segments of one IP version that the kernel has let in. It returns
 // their number, which is batchLen if the queue may have more.
-func (w *witness) readRaw(is6 bool, passed func(segment)) int {
+func (w *witness) readRaw(is6 bool, passed func(s segment, isLocal bool)) int {
 	fd := w.raw4
 	if is6 {
 		fd = w.raw6
@@ -201,7 +215,7 @@ func (w *witness) readRaw(is6 bool, passed func(segment)) int {
 			p, _ = parsePacket(w.batch.data(i))
 		}
 		if s, ok := p.segment(); ok {
-			passed(s)
+			passed(s, len(p.payload) == localLen)
 		}
 	}
 	return n

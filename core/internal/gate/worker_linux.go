@@ -36,13 +36,16 @@ func (g *Gate) run() {
 // work does what is due, and reports whether the worker needs no timer.
 func (g *Gate) work(next *schedule, now time.Time) (isIdle bool) {
 	beginsRound := !now.Before(next.round)
+	hasGroups := false
 	if beginsRound {
 		next.round = now.Add(roundTime)
+		hasGroups = g.watchGroups()
 		g.beginRound()
 	} else if g.awaitsRawCopies() {
 		g.readAll()
 	}
 	g.decideHeld()
+	g.sendRefusals()
 	if !now.Before(next.strays) && g.answerStrays() {
 		next.strays = now.Add(roundTime / 2)
 	}
@@ -53,7 +56,7 @@ func (g *Gate) work(next *schedule, now time.Time) (isIdle bool) {
 	}
 	g.apply()
 
-	isIdle = beginsRound && g.endRound()
+	isIdle = beginsRound && g.endRound(hasGroups)
 	switch {
 	case g.alarm == nil:
 	case isIdle:
@@ -67,7 +70,7 @@ func (g *Gate) work(next *schedule, now time.Time) (isIdle bool) {
 func (g *Gate) awaitsRawCopies() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return len(g.syns.early) > 0
+	return len(g.syns.early) > 0 || len(g.closedPorts) > 0
 }
 
 func (g *Gate) beginRound() {
@@ -84,14 +87,14 @@ func (g *Gate) beginRound() {
 }
 
 // endRound reports whether nothing has happened since the last round, and nothing is left for the next one.
-func (g *Gate) endRound() (isIdle bool) {
+func (g *Gate) endRound(hasGroups bool) (isIdle bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	e := &g.evidence
 	hasStrays := g.strays.reported != nil || len(g.strays.forwarded) > 0
 	hasWork := len(g.syns.early) > 0 || hasStrays || e.suspects != nil || e.tapIsLossy || g.addrs.hasNew
 	awaitsListing := time.Since(e.lastHandover) < handshakeTime+2*listingTime
-	e.isIdle = !e.hasPackets && !hasWork && !awaitsListing
+	e.isIdle = !e.hasPackets && !hasWork && !awaitsListing && !hasGroups
 	e.hasPackets = false
 	return e.isIdle
 }

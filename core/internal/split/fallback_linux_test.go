@@ -90,15 +90,16 @@ func withoutRawSockets(f func() error) error {
 	return <-done
 }
 
+// reusePort opens sockets of the kernel with SO_REUSEPORT.
+var reusePort = net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) (err error) {
+	controlErr := c.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1) })
+	return errors.Join(controlErr, err)
+}}
+
 // A socket of another program cannot join a port of the host, where it would get no connections.
 func testReusePortIsKeptOut(t *testing.T, p pod) {
 	listen(t, p.open(t), ":80")
-	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
-		return c.Control(func(fd uintptr) { check(t, unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1)) })
-	}}
-	if _, err := config.Listen(t.Context(), "tcp", ":80"); !errors.Is(err, syscall.EADDRINUSE) {
-		t.Errorf("got %v, want EADDRINUSE", err)
-	}
+	wantKeptOut(t)
 }
 
 // The host takes each of many ports, although it updates the filters for several at once.

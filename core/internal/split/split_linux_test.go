@@ -30,6 +30,8 @@ var podTests = []struct {
 	{"PortsAreExclusive", testPortsAreExclusive},
 	{"DrainingKernelServer", testDrainingKernelServer},
 	{"PortOutlivesListener", testPortOutlivesListener},
+	{"Workers", testWorkers},
+	{"ReusePortBesideKernel", testReusePortBesideKernel},
 	{"Dials", testDials},
 	{"AcceptDeadline", testAcceptDeadline},
 	{"PerCore", testPerCore},
@@ -194,38 +196,6 @@ func isFree(addr string) bool {
 		ln.Close()
 	}
 	return err == nil
-}
-
-func testPortOutlivesListener(t *testing.T, p pod) {
-	host := p.open(t)
-	ln := listen(t, host, ":80")
-	conn := p.node.dial(t, "tcp", pod4, 80)
-	server := accept(t, ln)
-	check(t, ln.Close())
-	exchange(t, conn, server)
-	if isFree(":80") {
-		t.Error("the port is free while the host has a connection on it")
-	}
-	local, err := net.Dial("tcp", "127.0.0.1:80")
-	if err == nil {
-		defer local.Close()
-		check(t, local.SetDeadline(time.Now().Add(patience)))
-		_, err = local.Read(make([]byte, 1))
-	}
-	if !errors.Is(err, syscall.ECONNRESET) {
-		t.Errorf("a local client of the closed listener: got %v, want ECONNRESET", err)
-	}
-
-	ln = listen(t, host, ":80")
-	for _, from := range []namespace{here, p.node} {
-		c := from.dial(t, "tcp", pod4, 80)
-		s := accept(t, ln)
-		exchange(t, c, s)
-		check(t, errors.Join(c.Close(), s.Close()))
-	}
-	exchange(t, conn, server)
-	check(t, errors.Join(ln.Close(), server.Close(), conn.Close()))
-	testenv.WaitUntil(t, "the port is free", func() bool { return isFree(":80") })
 }
 
 func testDials(t *testing.T, p pod) {

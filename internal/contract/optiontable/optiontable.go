@@ -25,13 +25,6 @@ const (
 	Portable                       // package kernel elsewhere, over package net; it has no ICMP sockets
 )
 
-// ReusePort sets SO_REUSEPORT, as for the C library, whose threads share addresses as Demikernel's do. It is not part of
-// package api, and cannot be read.
-type ReusePort struct {
-	api.Option // nil; only its method is needed
-	Off        bool
-}
-
 // A *Counted adds a bound UDP socket of package kernel to a table, until the socket is closed. It can be
 // set once, and cannot be read.
 type Counted struct {
@@ -61,7 +54,7 @@ type Native struct {
 	Value       string
 }
 
-// The following options are for package plainnet, and only package stack has them. Like ReusePort,
+// The following options are for package plainnet, and only package stack has them. Like Native,
 // they embed a nil api.Option for its method.
 
 // A *Readiness is a query that is answered in place, for any socket. Package kernel has it too, for
@@ -103,7 +96,7 @@ func (t Transport) Has(n api.Network, o api.Option) bool {
 		return icmp && on(Stack|Linux)
 	case api.PushCompletion: // on Linux it can only be read
 		return tcp && on(Stack|Linux)
-	case ReusePort:
+	case api.ReusePort:
 		return (tcp || udp) && on(Linux)
 	case Descriptor, Native:
 		return on(Linux)

@@ -26,6 +26,29 @@ func options(e *env) {
 	}
 }
 
+// A transport either lacks ReusePort, or has a listener with the option serve, and keep others out.
+func reusePort(e *env) {
+	ln := e.socket(e.server, api.TCP)
+	if err := ln.do(api.Request{Kind: api.KindOption, Opt: api.ReusePort(true)}).Err; err != nil {
+		e.fails("ReusePort", err, syscall.ENOPROTOOPT)
+		return
+	}
+	ln.must(api.Request{Kind: api.KindBind, Addr: netip.AddrPortFrom(e.addr, 0)})
+	ln.must(api.Request{Kind: api.KindListen, Backlog: 1})
+	if got := ln.option(api.ReusePort(false)); got != api.ReusePort(true) {
+		e.Errorf("the listener's ReusePort: %v", got)
+	}
+	addr, _ := ln.name()
+	other := e.socket(e.server, api.TCP)
+	err := other.do(api.Request{Kind: api.KindBind, Addr: addr}).Err
+	if err == nil {
+		err = other.do(api.Request{Kind: api.KindListen, Backlog: 1}).Err
+	}
+	e.fails("a listener without ReusePort", err, syscall.EADDRINUSE)
+	e.socket(e.client, api.TCP).must(api.Request{Kind: api.KindConnect, Addr: addr})
+	ln.must(api.Request{Kind: api.KindAccept})
+}
+
 func otherOption(e *env) {
 	u := e.socket(e.client, api.UDP)
 	e.fails("NoDelay of a datagram socket", u.do(api.Request{Kind: api.KindOption, Opt: api.NoDelay(true)}).Err,

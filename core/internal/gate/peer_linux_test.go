@@ -1,0 +1,94 @@
+package gate
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+)
+
+// connectedPeers returns both ends of a connection to a new rendezvous. Each describes the other side.
+func connectedPeers(t *testing.T, ns *netlab.Namespace) (atServer, atClient peer) {
+	err := ns.Do(func() error {
+		r, err := openRendezvous(2, Scope{Addr: netip.MustParseAddrPort("[::]:80")})
+		if err != nil {
+			return err
+		}
+		defer r.close()
+		atServer.name = r.Addr().String()
+		atClient = peer{name: atServer.name, isServer: true}
+		if atClient.conn, err = net.DialUnix("unixpacket", nil, r.Addr().(*net.UnixAddr)); err != nil {
+			return err
+		}
+		atServer.conn, err = r.AcceptUnix()
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		atServer.conn.Close()
+		atClient.conn.Close()
+	})
+	return atServer, atClient
+}
+
+// startCheck runs the check of an honest process.
+func startCheck(p peer) <-chan error {
+	result := make(chan error, 1)
+	go func() { result <- p.checkCapability(time.Now().Add(time.Minute)) }()
+	return result
+}
+
+// withoutCapabilities calls f on a thread that has none.
+func withoutCapabilities(f func() error) error {
+	result := make(chan error)
+	go func() {
+		runtime.LockOSThread() // the thread ends with the goroutine
+		var none [2]unix.CapUserData
+		err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &none[0])
+		result <- errors.Join(err, f())
+	}()
+	return <-result
+}
+
+func TestPeersProveTheirCapability(t *testing.T) {
+	testenv.Need(t, "packet", netlab.Available())
+	ns := netlab.New(t).Namespace("peers")
+
+	t.Run("both have it", func(t *testing.T) {
+		atServer, atClient := connectedPeers(t, ns)
+		first, second := startCheck(atServer), startCheck(atClient)
+		if err := errors.Join(<-first, <-second); err != nil {
+			t.Error(err)
+		}
+	})
+	t.Run("one only claims it", func(t *testing.T) {
+		atServer, atClient := connectedPeers(t, ns)
+		result := startCheck(atServer)
+		if err := withoutCapabilities(func() error { return atClient.checkCapability(time.Time{}) }); !errors.Is(err, errLacksCapability) {
+			t.Errorf("the client: %v", err)
+		}
+		atClient.send()
+		if err := <-result; !errors.Is(err, errPeerLacksCapability) {
+			t.Errorf("the server: %v", err)
+		}
+	})
+	t.Run("the task is from another rendezvous", func(t *testing.T) {
+		other, _ := connectedPeers(t, ns)
+		atServer, atClient := connectedPeers(t, ns)
+		result := startCheck(atClient)
+		other.control(func(fd int) error { return atServer.send(fd) })
+		if err := <-result; err == nil || !strings.Contains(err.Error(), "another connection") {
+			t.Errorf("the client: %v", err)
+		}
+	})
+}

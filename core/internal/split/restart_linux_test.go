@@ -1,0 +1,188 @@
+package split_test
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+)
+
+// In these tests a second host stands for a second process, since hosts share nothing but the kernel.
+
+func (p pod) wantRefused(t *testing.T, clients []client) {
+	t.Helper()
+	for _, c := range clients {
+		err := c.from.do(func() error {
+			_, err := net.DialTimeout("tcp", net.JoinHostPort(c.to, "80"), patience)
+			return err
+		})
+		if !errors.Is(err, syscall.ECONNREFUSED) {
+			t.Errorf("%v: got %v, want ECONNREFUSED", c, err)
+		}
+	}
+}
+
+// wantServed verifies that a listener serves some clients, on the side that should carry them.
+func wantServed(t *testing.T, host *ringtail.Host, ln net.Listener, clients []client) {
+	t.Helper()
+	for _, c := range clients {
+		opens := host.Counters().TCP.PassiveOpens
+		conn := c.from.dial(t, "tcp", c.to, 80)
+		server := accept(t, ln)
+		exchange(t, conn, server)
+		check(t, errors.Join(conn.Close(), server.Close()))
+		if byHost := host.Counters().TCP.PassiveOpens > opens; byHost != c.byHost {
+			t.Errorf("%v: the host has the connection: %v", c, byHost)
+		}
+	}
+}
+
+func listenOn(t *testing.T, host *ringtail.Host, socket string, options ...api.Option) (net.Listener, error) {
+	network, addr, _ := strings.Cut(socket, " ")
+	config := api.ListenConfig{Net: host.Net(), Options: options}
+	return config.Listen(t.Context(), network, addr)
+}
+
+// wantKeptOut verifies that the kernel's own sockets cannot listen on the port, where they would get no clients.
+func wantKeptOut(t *testing.T) {
+	t.Helper()
+	for _, addr := range []string{":80", pod4 + ":80"} {
+		if _, err := reusePort.Listen(t.Context(), "tcp", addr); !errors.Is(err, syscall.EADDRINUSE) {
+			t.Errorf("a listener of the kernel on %s: got %v, want EADDRINUSE", addr, err)
+		}
+	}
+}
+
+// A listener closes while it has a connection, and the same host or another one listens again.
+func testPortOutlivesListener(t *testing.T, p pod) {
+	hosts := []*ringtail.Host{p.open(t)}
+	if !p.isBypass() {
+		hosts = append(hosts, p.open(t))
+	}
+	all := p.clients()
+	for _, test := range []struct {
+		first, second   string
+		served, refused []client
+	}{
+		{"tcp :80", "tcp :80", all, nil},
+		{"tcp :80", "tcp " + pod4 + ":80", []client{all[0], all[6]}, all[1:6]},
+		{"tcp :80", "tcp4 :80", []client{all[0], all[4], all[6]}, []client{all[1], all[5], all[7]}},
+		{"tcp :80", "tcp6 :80", []client{all[1], all[5], all[7]}, []client{all[0], all[4], all[6]}},
+		{"tcp :80", "tcp 127.0.0.1:80", all[4:5], all[:4]},
+		{"tcp " + pod4 + ":80", "tcp :80", all, nil},
+		{"tcp4 :80", "tcp :80", all, nil},
+	} {
+		for i, successor := range hosts {
+			t.Run(fmt.Sprintf("%s, %s on host %d", test.first, test.second, i), func(t *testing.T) {
+				ln, err := listenOn(t, hosts[0], test.first)
+				check(t, err)
+				conn := p.node.dial(t, "tcp", pod4, 80)
+				server := accept(t, ln)
+				check(t, ln.Close())
+				exchange(t, conn, server)
+				p.wantRefused(t, all)
+				wantKeptOut(t)
+
+				ln, err = listenOn(t, successor, test.second)
+				check(t, err)
+				wantServed(t, successor, ln, test.served)
+				p.wantRefused(t, test.refused)
+				wantKeptOut(t)
+				exchange(t, conn, server)
+
+				check(t, ln.Close())
+				exchange(t, conn, server)
+				p.wantRefused(t, all)
+				check(t, errors.Join(conn.Close(), server.Close()))
+				testenv.WaitUntil(t, "the port is free", func() bool { return isFree(":80") })
+			})
+		}
+	}
+}
+
+// Workers start at the same time, although a stranger has a name like that of their rendezvous.
+func testWorkers(t *testing.T, p pod) {
+	if p.isBypass() {
+		return // an interface has only one XDP program
+	}
+	eth0, err := net.InterfaceByName("eth0")
+	check(t, err)
+	stranger, err := net.Listen("unixpacket", fmt.Sprintf("@ringtail-port-1,%d,[::]:80,true,", eth0.Index))
+	check(t, err)
+	defer stranger.Close()
+	go func() {
+		for c, err := stranger.Accept(); err == nil; c, err = stranger.Accept() {
+			c.Write([]byte("nonsense"))
+			c.Close()
+		}
+	}()
+
+	hosts := []*ringtail.Host{p.open(t), p.open(t), p.open(t)}
+	listening := make(chan error)
+	accepted := make(chan net.Conn)
+	for _, host := range hosts {
+		go func() {
+			ln, err := listenOn(t, host, "tcp :80", api.ReusePort(true))
+			listening <- err
+			for err == nil {
+				var c net.Conn
+				if c, err = ln.Accept(); err == nil {
+					accepted <- c
+				}
+			}
+		}()
+	}
+	check(t, errors.Join(<-listening, <-listening, <-listening))
+	const conns = 60
+	for range conns {
+		for _, from := range []namespace{p.node, here} {
+			conn := from.dial(t, "tcp", pod4, 80)
+			server := <-accepted
+			exchange(t, conn, server)
+			check(t, errors.Join(conn.Close(), server.Close()))
+		}
+	}
+	var sum uint64
+	for i, host := range hosts {
+		opens := host.Counters().TCP.PassiveOpens
+		sum += opens
+		if opens == 0 {
+			t.Errorf("worker %d has had no connection", i)
+		}
+	}
+	if sum != conns {
+		t.Errorf("the workers have answered %d SYNs, want %d", sum, conns)
+	}
+
+	wantKeptOut(t)
+	late := p.open(t)
+	_, err = listenOn(t, late, "tcp :80")
+	wantInUse(t, err, "set SO_REUSEPORT")
+	_, err = listenOn(t, late, "tcp "+pod4+":80", api.ReusePort(true))
+	wantInUse(t, err, "overlapping addresses")
+}
+
+func wantInUse(t *testing.T, err error, reason string) {
+	t.Helper()
+	if !errors.Is(err, syscall.EADDRINUSE) || !strings.Contains(err.Error(), reason) {
+		t.Errorf("got %v, want EADDRINUSE with %q", err, reason)
+	}
+}
+
+// A host does not join the listener of a program without Ringtail.
+func testReusePortBesideKernel(t *testing.T, p pod) {
+	ln, err := reusePort.Listen(t.Context(), "tcp", ":80")
+	check(t, err)
+	defer ln.Close()
+	_, err = listenOn(t, p.open(t), "tcp :80", api.ReusePort(true))
+	wantInUse(t, err, "stop that process first")
+	for range 8 {
+		exchange(t, p.node.dial(t, "tcp", pod4, 80), accept(t, ln))
+	}
+}
