@@ -105,24 +105,6 @@ var acceptedKinds = []acceptedKind{
 		when:       (*difference).lacksOnlyPacketInfoOfAGroup,
 		keepsState: true,
 	},
-
-	// These are known bugs on the kernel's addresses. Delete each entry when its bug is fixed.
-	{
-		reason: "A port stays in use while a connection of a closed listener remains, or a connection that was dialed from the port.",
-		kind:   kind(`subject Listen: Linux {A}, host {address already in use}`),
-		when: func(d *difference) bool {
-			return d.setup.mode == kernelAddrs && (d.follows("Dial", "Close") || d.hasDialFromListener())
-		},
-	},
-	{
-		reason: "While a connection of a closed listener remains, the clients of localhost and of other interfaces connect and are then reset.",
-		kind:   kind(`(local|remote) Dial: Linux {connection refused}, host {(A A|connection reset by peer)}`),
-		when: func(d *difference) bool {
-			dial := d.steps[d.call]
-			reachesKernel := dial.role == local || dial.Address == later4+portA
-			return d.setup.mode == kernelAddrs && reachesKernel && d.follows("Dial", "Close")
-		},
-	},
 }
 
 // acceptedAs returns the entry of acceptedKinds that matches d, or nil.
@@ -137,16 +119,6 @@ func (d *difference) acceptedAs() *acceptedKind {
 
 // blocks reports whether the call has returned in only one world.
 func (d *difference) blocks() bool { return d.linux == blocked || d.host == blocked }
-
-// follows reports whether the sequence has called these methods in this order, with any calls in between.
-func (d *difference) follows(methods ...string) bool {
-	for _, s := range d.steps {
-		if len(methods) > 0 && s.Method == methods[0] {
-			methods = methods[1:]
-		}
-	}
-	return len(methods) == 0
-}
 
 // has reports whether a step of the sequence matches.
 func (d *difference) has(matches func(step) bool) bool { return slices.ContainsFunc(d.steps, matches) }
@@ -166,10 +138,6 @@ var ephemeralPattern = regexp.MustCompile(`#\d+`)
 // hasOtherPeer reports whether the two worlds have accepted the connections of different dials.
 func (d *difference) hasOtherPeer() bool {
 	return ephemeralPattern.FindString(d.linux.Value) != ephemeralPattern.FindString(d.host.Value)
-}
-
-func (d *difference) hasDialFromListener() bool {
-	return d.has(func(s step) bool { return s.Socket == fromListener })
 }
 
 var (
