@@ -150,7 +150,7 @@ func (c *Clock) Run(limit int) bool {
 	newest := c.armed
 	ran := false
 	for ; limit > 0 && len(c.timers) > 0; limit-- {
-		t := c.timers[0]
+		t := c.timers[0].timer
 		if t.when > now || t.seq > newest {
 			break
 		}
@@ -170,8 +170,8 @@ func (c *Clock) Run(limit int) bool {
 func (c *Clock) Clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, t := range c.timers {
-		t.index = -1
+	for _, e := range c.timers {
+		e.timer.index = -1
 	}
 	c.timers = nil
 	c.updateFirst()
@@ -240,7 +240,7 @@ func (t *Timer) Set(when int64, isTimeWait bool) {
 	if t.index < 0 {
 		heap.Push(&c.timers, t)
 	} else {
-		heap.Fix(&c.timers, t.index)
+		c.timers.fix(t)
 	}
 	if isTimeWait {
 		when = min(when, c.addTimeWait(t))
@@ -250,25 +250,37 @@ func (t *Timer) Set(when int64, isTimeWait bool) {
 	c.wakeBy(when)
 }
 
-type timerHeap []*Timer
+type timerHeap []heapEntry
+
+// A heapEntry has a copy of its timer's deadline, which saves a cache miss for each comparison.
+type heapEntry struct {
+	when  int64
+	timer *Timer
+}
+
+// fix restores the order after the deadline of t has changed.
+func (h *timerHeap) fix(t *Timer) {
+	(*h)[t.index].when = t.when
+	heap.Fix(h, t.index)
+}
 
 func (h timerHeap) Len() int { return len(h) }
 func (h timerHeap) Less(i, j int) bool {
-	return h[i].when < h[j].when || (h[i].when == h[j].when && h[i].seq < h[j].seq)
+	return h[i].when < h[j].when || (h[i].when == h[j].when && h[i].timer.seq < h[j].timer.seq)
 }
 func (h timerHeap) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].index, h[j].index = i, j
+	h[i].timer.index, h[j].timer.index = i, j
 }
 func (h *timerHeap) Push(x any) {
 	t := x.(*Timer)
 	t.index = len(*h)
-	*h = append(*h, t)
+	*h = append(*h, heapEntry{t.when, t})
 }
 func (h *timerHeap) Pop() any {
 	old := *h
-	t := old[len(old)-1]
-	old[len(old)-1] = nil
+	t := old[len(old)-1].timer
+	old[len(old)-1] = heapEntry{}
 	*h = old[:len(old)-1]
 	t.index = -1
 	return t

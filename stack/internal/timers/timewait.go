@@ -1,7 +1,6 @@
 package timers
 
 import (
-	"container/heap"
 	"container/list"
 	"sync/atomic"
 	"time"
@@ -69,7 +68,7 @@ func (c *Clock) addTimeWait(t *Timer) (due int64) {
 	w.remove(oldest)
 	w.countEarly()
 	oldest.when = c.Nanos()
-	heap.Fix(&c.timers, oldest.index)
+	c.timers.fix(oldest)
 	return oldest.when
 }
 
