@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"os"
 	"time"
 
 	"github.com/ringtail-net/ringtail/internal/base/friend"
@@ -51,6 +52,15 @@ func (v netView) RouteQueries(transportOf func(server netip.AddrPort) Transport)
 // TryAccept returns a connection that waits in the listener's queue. It never blocks, and may return
 // nil for any reason.
 func (v listenerView) TryAccept() net.Conn { return v.Owner.acceptDirect() }
+
+// Read is Conn.Read, except that it may return os.ErrDeadlineExceeded unwrapped. net/http causes that
+// error for each request, and package net wraps the error itself.
+func (v connView) Read(p []byte) (int, error) {
+	if c := v.Owner; len(p) > 0 && c.readDeadline.expired.Load() && !c.closed.Load() {
+		return 0, os.ErrDeadlineExceeded
+	}
+	return v.Owner.Read(p)
+}
 
 // Receive reads in ways that Conn.Read does not offer, and has the same errors. If memory is nil, it
 // fills r.Buffer. Otherwise it allocates *memory when data has arrived, so that it holds no buffer
