@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -19,6 +20,7 @@ func (realTime) AfterFunc(d time.Duration, f func()) Timer { return time.AfterFu
 // holding their own locks.
 type deadline struct {
 	timers Timers
+	parked *parkedRead // the read without a call that the deadline also ends, or nil
 
 	mu      sync.Mutex
 	at      time.Time   // the deadline, or zero if there is none
@@ -154,6 +156,9 @@ func (d *deadline) expire(at time.Time) {
 		c := d.calls.pop()
 		if c == nil {
 			d.mu.Unlock()
+			if d.parked != nil {
+				d.parked.interrupt()
+			}
 			return
 		}
 		// Copy these first, because c may be freed as soon as d.mu is released.
@@ -176,6 +181,13 @@ func (d *deadline) begin(c *call) error {
 	}
 	d.calls.push(&c.deadlineLink)
 	return nil
+}
+
+// await waits for a submitted call that begin has accepted, and returns the call's error.
+func (d *deadline) await(c *call) error {
+	c.wait(context.Background())
+	d.end(c)
+	return c.op.Err
 }
 
 func (d *deadline) end(c *call) {

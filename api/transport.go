@@ -75,8 +75,7 @@ type Batcher interface {
 }
 
 // A Poster is a [Transport] that can leave an op for a later turn. The APIs post an op instead of
-// submitting it if more ops follow before the caller waits, or if other goroutines are about to
-// submit.
+// submitting it if more ops follow before the caller waits.
 type Poster interface {
 	// Post queues op for a later turn, or executes it at once if waiting would not help. Ops that are
 	// posted one after the other are executed together, and what they send leaves together. The first

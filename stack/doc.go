@@ -48,9 +48,10 @@
 // record the result and wake a goroutine, but must not call the host.
 //
 // Waiting is separate from running turns. One goroutine per core, the leader, sleeps until a device
-// has packets, without holding the lock. The leader is normally a caller that is waiting for a
-// completion, so a packet is processed by a goroutine that needs it. If no caller is waiting, the
-// core's background goroutine leads.
+// has packets, without holding the lock. The leader is a caller of the queue API that is waiting for
+// a completion, so that a packet is processed by the goroutine that needs it. Otherwise the core's
+// background goroutine leads. On a real device that goroutine also wakes the reads of the net API, a
+// few at a time and in the order in which their data has arrived.
 //
 // # Back-pressure
 //

@@ -78,5 +78,6 @@ func partsOf(transport direct.APITransport) (p direct.Parts) {
 	}
 	p.Transport = &h.own.loop
 	p.Leaders = h.own.loop.Leaders()
+	p.Parks = h.own.loop.CallsPark()
 	return p
 }

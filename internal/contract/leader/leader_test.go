@@ -115,73 +115,6 @@ func TestLeaderPromotes(t *testing.T) {
 	})
 }
 
-// The leader does not sleep in the Turner until the followers that it has woken have run, but its own signal reaches it.
-func TestLeaderYieldsToSignalledFollowers(t *testing.T) {
-	for _, signalsLeader := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			g, d := newPolledGroup(t, false)
-			g.AllRan = func() {}
-			first, over := wait(g)
-			follower, last := wait(g)
-			g.signalledFollowers.Add(1) // one that has no processor yet
-			if d.Wake(); !leads(g, first) || d.asleep.Load() {
-				t.Error("the leader does not yield")
-			}
-			if signalsLeader {
-				g.Signal(first)
-				<-over
-			}
-			g.Signal(follower) // it runs in place of that one, so the count never reaches 0
-			if <-last; !signalsLeader {
-				if synctest.Wait(); !d.asleep.Load() {
-					t.Error("the leader does not sleep after a follower has run")
-				}
-				g.Signal(first)
-				<-over
-			}
-		})
-	}
-}
-
-// signalStarved counts a follower as signalled that gets no CPU. The result lets it run.
-func signalStarved(g *Group) (run func()) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if !g.count() {
-		return nil
-	}
-	return func() {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		g.ran()
-	}
-}
-
-// The poller sleeps while one waiter leads for long. An op that is deferred then must not depend on the followers alone.
-func TestPollerStandsByForDeferredOps(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		g := New(Config{AllRan: func() {}})
-		g.leader = new(Waiter)
-		var rounds atomic.Int64
-		go func() {
-			for rounds.Load() < 2 {
-				g.StandBy(nil)
-				rounds.Add(1)
-			}
-		}()
-		time.Sleep(time.Second)
-		if signalStarved(g); rounds.Load() != 0 || !g.MayDefer() {
-			t.Errorf("the poller had %d rounds before, or the op may not wait", rounds.Load())
-		}
-		time.Sleep(PollerDelay)
-		if synctest.Wait(); rounds.Load() != 2 { // the first one may come before the op is queued
-			t.Errorf("the poller had %d rounds after the op", rounds.Load())
-			rounds.Store(2)
-			g.WakePoller()
-		}
-	})
-}
-
 // The poller parks while one waiter leads for long. It has to stand by again once the role changes
 // hands, because waiters that keep signalling each other may never leave the role vacant.
 func TestPollerStandsByAfterAPromotion(t *testing.T) {
@@ -214,48 +147,66 @@ func TestPollerStandsByAfterAPromotion(t *testing.T) {
 	})
 }
 
-// A long batch of short calls goes on deferring them. A goroutine that computes ends that, also for the next batches.
-func TestDeferringBacksOffAfterAGap(t *testing.T) {
-	for _, gap := range []time.Duration{maxCallGap / 2, maxCallGap} {
+// park starts a goroutine that parks, and returns the function that unparks it.
+func park(g *Group) (unpark func()) {
+	wakeUp := make(chan struct{}, 1)
+	go g.Park(wakeUp)
+	synctest.Wait()
+	return func() { g.Unpark(wakeUp) }
+}
+
+// A parked goroutine does not wait for PollerDelay, whether it parks before or after the leader leaves.
+func TestPollerLeadsAtOnceForParkedGoroutines(t *testing.T) {
+	for _, parksFirst := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			g := New(Config{AllRan: func() {}})
-			run := signalStarved(g)
-			time.Sleep(time.Second) // the turn that has signalled the follower delays no op
-			deferred := 0
-			for ; deferred < 100 && g.MayDefer(); deferred++ {
-				time.Sleep(gap)
+			g, _ := newPolledGroup(t, false)
+			w, done := wait(g)
+			if parksFirst {
+				defer park(g)()
 			}
-			run()
-			if goesOn := signalStarved(g) != nil; goesOn != (gap < maxCallGap) || goesOn != (deferred == 100) {
-				t.Errorf("with gaps of %v, %d ops were deferred, and the next follower counts: %v", gap, deferred, goesOn)
+			g.Signal(w)
+			<-done
+			if !parksFirst {
+				synctest.Wait()
+				defer park(g)()
+			}
+			if !leads(g, &g.poller) {
+				t.Errorf("parks first: %v: the poller does not lead", parksFirst)
 			}
 		})
 	}
 }
 
-// A host with many busy connections always has signalled followers. After one pause it defers calls
-// again, but not while goroutines compute between their few calls.
-func TestDeferringResumesAfterAPause(t *testing.T) {
+func TestWaiterThatParksLeavesThePollerLeading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := New(Config{AllRan: func() {}})
-		signalStarved(g)
-		deferredAfterPause := func(calls int) (deferred int) {
-			time.Sleep(maxCallGap)
-			for range calls {
-				if g.MayDefer() {
-					deferred++
-				}
-			}
-			return deferred
+		g, _ := newPolledGroup(t, true)
+		w := &Waiter{Parks: true}
+		w.Reset()
+		go g.Wait(t.Context(), w, 0)
+		if !leads(g, &g.poller) || g.TakeWoken() {
+			t.Error("the poller has lost its role, or a goroutine counts as woken")
 		}
-		deferredAfterPause(1)
-		for range 20 {
-			if n := deferredAfterPause(4); n != 0 {
-				t.Fatalf("%d calls wait for a goroutine that computes", n)
-			}
+		g.Signal(w)
+		if synctest.Wait(); g.hasParked() || !g.TakeWoken() {
+			t.Error("the signal has not unparked the waiter")
 		}
-		if n := deferredAfterPause(1000); n != 999-callsToResume {
-			t.Errorf("%d of 1,000 calls were deferred after a pause", n)
+	})
+}
+
+// A leader may leave the role open although goroutines are parked, but not again after they have waited.
+func TestOpenRoleBacksOffForParkedGoroutines(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, _ := newPolledGroup(t, true)
+		defer park(g)()
+		time.Sleep(time.Second) // a role that is left open at time 0 does not count as open
+		for _, next := range []*Waiter{nil, &g.poller} {
+			w, done := wait(g)
+			g.Signal(w)
+			<-done
+			if !leads(g, next) {
+				t.Errorf("the role is open: %v, want %v", g.leader == nil, next == nil)
+			}
+			time.Sleep(3 * PollerDelay)
 		}
 	})
 }

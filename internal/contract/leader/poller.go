@@ -11,26 +11,32 @@ const PollerDelay = time.Millisecond
 
 // StandBy is one round of the background poller, which does one of three things:
 //
-//   - If callers have been active since the last round, StandBy waits for [PollerDelay].
-//   - Otherwise, if there is a leader or a follower to promote, StandBy waits until the leader
-//     changes. The poller therefore does not wake up while the host is idle.
-//   - Otherwise the poller leads. StandBy calls sleep, and returns true and the error of sleep.
+//   - If there is no leader, and either no caller has been active since the last round or a goroutine
+//     has parked, the poller leads. StandBy calls sleep, and returns true and the error of sleep. If
+//     there is a follower, StandBy promotes that follower instead.
+//   - Otherwise, if callers have been active, StandBy waits for [PollerDelay].
+//   - Otherwise StandBy waits until the leader changes. The poller therefore does not wake up while
+//     the host is idle.
 //
-// In the first two cases StandBy returns false, and the caller then runs the pending work.
+// In the last two cases StandBy returns false, and the caller then runs the pending work.
 func (g *Group) StandBy(sleep func() error) (led bool, err error) {
 	g.mu.Lock()
 	touched := g.touched.Swap(false)
 	idle := !touched && g.seenElections == g.elections && !g.HasSignalledFollowers()
 	g.seenElections = g.elections
-	if idle && g.leader == nil {
+	if g.leader == nil && (idle || g.summoned.Load()) {
+		if idle && g.openSince != 0 {
+			g.leaveOpen.End(false)
+		}
 		if !g.hasFollowers() {
 			err = g.leadOnce(&g.poller, sleep)
+			g.summoned.Store(false)
 			g.mu.Unlock()
 			return true, err
 		}
-		g.leaveOpen.End(false)
 		g.promote()
 	}
+	g.summoned.Store(false) // a leader that leaves summons the poller again
 	g.pollerParked = idle
 	g.mu.Unlock()
 	if idle {
@@ -50,20 +56,16 @@ func (g *Group) StandBy(sleep func() error) (led bool, err error) {
 }
 
 // Touch reports whether the caller should run a turn before it waits, which is the case unless
-// signalled followers are about to make calls. The background poller then keeps standing by, as it does
+// signalled followers are about to run. The background poller then keeps standing by, as it does
 // after an election. If the poller led, every packet would wake it.
 func (g *Group) Touch() bool {
 	if g.HasSignalledFollowers() {
 		return false
 	}
-	g.touch()
-	return true
-}
-
-func (g *Group) touch() {
 	if !g.touched.Load() {
 		g.touched.Store(true)
 	}
+	return true
 }
 
 // Poll calls poll if Touch allows it, and returns its result. The function polls for a packet as a

@@ -92,12 +92,13 @@ func (l *Loop) TakeWrites() {
 }
 
 // DeferAcks reports whether the ACKs that can wait are deferred. If they are not, the caller sends
-// them. possible is true if such ACKs are pending and no packet waits for a device. The lock must be
-// held.
+// them. possible is true if such ACKs are pending and no packet waits for a device. While reads are
+// deferred, ACKs are always pending, so the caller has to limit the delay of each ACK itself. The lock
+// must be held.
 func (l *Loop) DeferAcks(possible bool) bool {
 	now := l.clock.Present()
 	if possible && l.MayDefer() {
-		if !l.Has(DeferredAcks) {
+		if !l.Has(DeferredAcks) || l.Has(DeferredReads) {
 			l.deferral.acksSince = now
 			l.Request(DeferredAcks)
 		}

@@ -15,11 +15,15 @@ type rig struct {
 	Loop
 	t      *testing.T
 	wakes  atomic.Int64 // the calls of the sleeper's Wake
+	filled []func()     // completes the reads that have received bytes; the lock guards it
 	onTurn func()       // if set, it is called at the end of the next turn
 }
 
 // newRig returns a started rig that may defer work. Its poller runs only if withPoller is true.
-func newRig(t *testing.T, withPoller bool) *rig {
+func newRig(t *testing.T, withPoller bool) *rig { return startRig(t, withPoller, false) }
+
+// startRig is newRig for a rig that may behave as with a real device.
+func startRig(t *testing.T, withPoller, patient bool) *rig {
 	r := &rig{t: t}
 	clock := timers.New(timers.Config{WakeBy: r.WakeBy})
 	if err := r.Init(Config{Core: r, Clock: clock, Simulated: !withPoller, CallsWait: true}); err != nil {
@@ -27,10 +31,12 @@ func newRig(t *testing.T, withPoller bool) *rig {
 	}
 	r.sleeper = countingSleeper{r.sleeper, &r.wakes}
 	r.AllowDeferring(true)
+	r.patient = patient
+	r.leaders.Open = patient
 	if err := r.sleeper.Wait(time.Time{}); err != nil { // the first wait returns at once
 		t.Fatal(err)
 	}
-	time.Sleep(time.Second) // a clock at 0 cannot be frozen
+	time.Sleep(time.Millisecond) // a clock at 0 cannot be frozen
 	r.Start()
 	t.Cleanup(func() {
 		if err := r.Close(func() {}); err != nil {
@@ -59,6 +65,7 @@ func (r *rig) RunTurn(why Reason) {
 		r.Received(now, 0)
 		r.Take(DeferredFrames)
 	}
+	r.completeReads()
 	r.Take(ServeSockets)
 	r.clock.Run(1)
 	r.RunTasks()
@@ -67,6 +74,15 @@ func (r *rig) RunTurn(why Reason) {
 		r.onTurn = nil
 		f()
 	}
+}
+
+func (r *rig) completeReads() {
+	n := min(len(r.filled), r.ReadQuota())
+	for _, complete := range r.filled[:n] {
+		complete()
+	}
+	r.filled = r.filled[n:]
+	r.CompletedReads(n, len(r.filled) > 0)
 }
 
 func (r *rig) RunTasks() {

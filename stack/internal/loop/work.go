@@ -21,6 +21,7 @@ const (
 	DeferredWrites // flows have bytes that they have not tried to send, or datagrams await the doorbell
 	DeferredAcks   // ACKs wait for a response that can carry them
 	DeferredFrames // received frames wait in the devices for the next read
+	DeferredReads  // reads have received bytes, and wait for the quota of the poller's next round
 )
 
 const (
@@ -29,7 +30,7 @@ const (
 	// pending is the work for which RunPending runs a turn.
 	pending = requested | DeferredWrites
 	// anyWork is the work that keeps the leader from sleeping.
-	anyWork = pending | DeferredAcks | DeferredFrames
+	anyWork = pending | DeferredAcks | DeferredFrames | DeferredReads
 )
 
 // Request adds work for the next turn. A caller that does not hold the lock has to make that turn

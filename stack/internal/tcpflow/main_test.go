@@ -1,6 +1,7 @@
 package tcpflow
 
 import (
+	"math"
 	"net/netip"
 	"sync/atomic"
 	"testing"
@@ -137,7 +138,7 @@ func (r *rig) turn(c *core, need tcpconn.AckNeed) (busy bool) {
 	must(r.t, err)
 	c.set.ReceiveDiverted()
 	c.processor.Process()
-	c.set.CompleteReads()
+	c.set.CompleteReads(math.MaxInt)
 	r.clock.Run(256)
 	sent := c.set.Send(need)
 	waiting, err := c.br.Flush()

@@ -84,14 +84,15 @@ func (f *Flow) setAckPending(pending bool) {
 	f.ackPending = pending
 	if pending {
 		fs.numPendingAcks++
-		fs.pendingAcks = append(fs.pendingAcks, f)
+		f.ackSince = f.now()
+		fs.pendingAcks = append(fs.pendingAcks, waitingFlow{f, f.ackSince})
 		return
 	}
 	fs.numPendingAcks--
 	if fs.numPendingAcks == 0 {
 		// The slice usually has one element, for which this loop is faster than a call of clear.
 		for n := len(fs.pendingAcks) - 1; n >= 0; n-- {
-			fs.pendingAcks[n] = nil
+			fs.pendingAcks[n].Flow = nil
 		}
 		fs.pendingAcks = fs.pendingAcks[:0]
 	}
@@ -99,6 +100,32 @@ func (f *Flow) setAckPending(pending bool) {
 
 // HasPendingAcks reports whether any flow has a pending ACK.
 func (fs *Set) HasPendingAcks() bool { return fs.numPendingAcks > 0 }
+
+// maxQueuedAckDelay limits the delay, in ns, of the ACK for a request whose read waits in Set.filled. It
+// is half of Linux's shortest retransmission timeout.
+const maxQueuedAckDelay = int64(100 * time.Millisecond)
+
+// SendOverdueAcks limits the delay of ACKs while CompleteReads leaves reads behind. The ACK of a request
+// waits as long as its read does, and for responseTime on top, so that the response can still carry it.
+// If that would exceed maxQueuedAckDelay, no ACK waits. Times are in ns.
+func (fs *Set) SendOverdueAcks(now, responseTime int64) {
+	before := fs.filled[0].since - responseTime
+	if now-before >= maxQueuedAckDelay {
+		before = now
+	}
+	for len(fs.pendingAcks) > 0 && fs.pendingAcks[0].since < before {
+		f := fs.pendingAcks[0]
+		fs.pendingAcks[0].Flow = nil
+		fs.pendingAcks = fs.pendingAcks[1:]
+		if f.ackPending && f.ackSince == f.since {
+			f.setAckPending(false) // endStep finds out again
+			sent := f.send(tcpconn.AckLater)
+			if sent {
+				f.notify()
+			}
+		}
+	}
+}
 
 // Send sends the segments of the flows that have changed, that wait for a device, or whose pending
 // ACK is at least as urgent as need. It notifies their owners, and reports whether any flow has

@@ -1,0 +1,74 @@
+package api
+
+import "sync/atomic"
+
+// A parkedRead is a read of a Conn that waits in the host's socket, as a read of package net waits in
+// its descriptor. It needs neither an op nor a waiter, and implements direct.Reader.
+//
+// If the result is not data, or if another read has to queue behind it, the host converts the read
+// into an op. Errors, EOF and the order of reads are therefore implemented only once.
+type parkedRead struct {
+	conn   *Conn       // nil if the connection's reads do not park
+	inUse  atomic.Bool // a goroutine owns the following fields, and shares them with the host while it is parked
+	wakeUp chan struct{}
+	memory []byte
+	n      int   // the number of bytes in memory
+	call   *call // the op that has replaced the read
+}
+
+// readDirect reads without an op, and waits for data if the connection's reads park. If it returns no
+// bytes, the read continues with the call that it returns, which has been submitted under the read
+// deadline. If that call is nil, the caller submits its own.
+func (c *Conn) readDirect(p []byte) (int, *call) {
+	r := &c.parked
+	if r.conn == nil || r.inUse.Swap(true) {
+		n, _ := c.s.stream.Read(p, nil)
+		return n, nil
+	}
+	if r.wakeUp == nil {
+		r.wakeUp = make(chan struct{}, 1)
+	}
+	r.memory = p
+	n, waits := c.s.stream.Read(p, r)
+	var rd *call
+	if waits {
+		if c.readDeadline.expired.Load() { // interrupt may have come before the read began to wait
+			c.s.stream.EndRead()
+		}
+		c.s.lib.group.Park(r.wakeUp)
+		n, rd = r.n, r.call
+		r.n, r.call = 0, nil
+	}
+	r.memory = nil
+	r.inUse.Store(false)
+	return n, rd
+}
+
+// interrupt makes a parked read check its deadline. It does not block.
+func (r *parkedRead) interrupt() {
+	if r.inUse.Load() {
+		r.conn.s.stream.EndRead()
+	}
+}
+
+func (r *parkedRead) Alloc(int) []byte { return r.memory }
+
+func (r *parkedRead) Filled(n int) {
+	r.n = n
+	r.conn.s.lib.group.Unpark(r.wakeUp)
+}
+
+func (r *parkedRead) Op() any {
+	s := r.conn.s
+	defer s.lib.group.Unpark(r.wakeUp)
+	rd := s.call(KindRead)
+	rd.buffer(r.memory)
+	rd.op.SetCore(s.stream.Core()) // the op is not submitted, but may be cancelled
+	rd.stage.Store(stageSubmitted)
+	if err := r.conn.readDeadline.begin(rd); err != nil {
+		rd.free()
+		return nil // the caller's own call fails in the same way, unless the deadline has moved by then
+	}
+	r.call = rd
+	return &rd.op
+}

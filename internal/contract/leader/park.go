@@ -1,0 +1,45 @@
+package leader
+
+// Park blocks until Unpark is called with the same channel, which has room for one value. The caller
+// never leads, so the group must have a background poller. Neither function takes the group's lock.
+func (g *Group) Park(wakeUp <-chan struct{}) {
+	g.beginPark()
+	<-wakeUp
+	g.parked.Add(-1)
+}
+
+// Unpark ends the current Park on wakeUp, or the next one.
+func (g *Group) Unpark(wakeUp chan<- struct{}) {
+	if !g.unparked.Load() {
+		g.unparked.Store(true)
+	}
+	select {
+	case wakeUp <- struct{}{}:
+	default:
+	}
+}
+
+// TakeWoken reports whether the group has woken goroutines that may not have run yet: a signalled
+// follower, or a goroutine that was unparked since the last call.
+func (g *Group) TakeWoken() bool {
+	if g.unparked.Load() {
+		g.unparked.Store(false)
+		return true
+	}
+	return g.HasSignalledFollowers()
+}
+
+func (g *Group) beginPark() {
+	g.parked.Add(1)
+	g.summon()
+}
+
+func (g *Group) hasParked() bool { return g.parked.Load() > 0 }
+
+// summon makes the poller lead as soon as it finds no leader, without waiting for PollerDelay.
+func (g *Group) summon() {
+	if !g.summoned.Load() {
+		g.summoned.Store(true)
+		g.poller.wake()
+	}
+}

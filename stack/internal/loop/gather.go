@@ -1,0 +1,96 @@
+package loop
+
+import (
+	"runtime"
+	"time"
+
+	gvsync "gvisor.dev/gvisor/pkg/sync"
+)
+
+const (
+	// maxCallGap is the longest time, in ns, from a gathered call to the next call or to the end of the
+	// yield. After a longer gap, a goroutine is probably computing, and the call has waited in vain.
+	maxCallGap = int64(500 * time.Microsecond)
+	// callsToResume is how many calls must follow each other without such a gap before calls are gathered
+	// again. Handlers that compute never make so many, whereas a pause for the garbage collector costs
+	// only a few doorbells.
+	callsToResume = 16
+	// yieldsPerGosched is how many yields share one that also serves Go's global run queue.
+	yieldsPerGosched = 8
+)
+
+// gathering lets the goroutines that a burst of packets has woken share one doorbell. The leader yields
+// to them, their calls are deferred meanwhile, and the leader sends the packets when it runs again.
+type gathering struct {
+	gatherers atomicInt64 // how many goroutines will call endGathering; the poller and a leader may overlap
+	burst     atomicBool  // a turn has probably woken several goroutines; a single one has nothing to wait for
+	calledAt  atomicInt64 // when the last call of the current yield was made, or 0
+	resumeIn  atomicInt64 // how many more calls MayGather refuses
+	yields    atomicInt64 // the number of yields so far
+}
+
+// IsGathering implements direct.Transport.
+func (l *Loop) IsGathering() bool { return l.gather.burst.Load() && l.gather.gatherers.Load() > 0 }
+
+// MayGather implements direct.Transport.
+func (l *Loop) MayGather() bool {
+	if !l.IsGathering() {
+		return false
+	}
+	g := &l.gather
+	now := l.clock.Nanos()
+	g.checkGap(g.calledAt.Swap(now), now)
+	if g.resumeIn.Load() > 0 {
+		g.resumeIn.Add(-1)
+		return false
+	}
+	return true
+}
+
+func (g *gathering) checkGap(lastCall, now int64) {
+	if lastCall != 0 && now-lastCall >= maxCallGap {
+		g.resumeIn.Store(callsToResume)
+	}
+}
+
+func (g *gathering) setBurst(burst bool) {
+	if g.burst.Load() != burst {
+		g.burst.Store(burst)
+	}
+}
+
+// expectsCalls reports whether the leader should yield before it sleeps, so that the goroutines that
+// it has just woken can make their next calls. A write then also carries the deferred ACK.
+func (l *Loop) expectsCalls() bool {
+	return l.leaders.TakeWoken() || l.has(DeferredAcks|DeferredWrites|DeferredReads)
+}
+
+// beginGathering promises a call of endGathering.
+func (l *Loop) beginGathering() { l.gather.gatherers.Add(1) }
+
+// yield moves the caller to the end of its P's run queue, behind the goroutines that it has woken. After
+// runtime.Gosched, the caller would also wait for every preempted goroutine, or an idle CPU would resume
+// it too early. But the goroutines of the global queue, which include the readers of kernel sockets, get
+// only one in 61 runs while the local queue is not empty. So some yields are a Gosched.
+func (l *Loop) yield() {
+	g := &l.gather
+	g.calledAt.Store(0)
+	if g.yields.Add(1)%yieldsPerGosched == 0 {
+		runtime.Gosched()
+	} else {
+		gvsync.Goyield()
+	}
+	if l.Has(DeferredAcks) {
+		gvsync.Goyield() // the goroutines that an accept has started are behind the caller
+	}
+	if last := g.calledAt.Swap(0); last != 0 {
+		g.checkGap(last, l.clock.Nanos())
+	}
+}
+
+// endGathering sends the packets of the gathered calls.
+func (l *Loop) endGathering() {
+	l.gather.gatherers.Add(-1)
+	l.gather.setBurst(false)
+	l.RunPosted()
+}

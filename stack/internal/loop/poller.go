@@ -1,0 +1,121 @@
+package loop
+
+import (
+	"math"
+	"time"
+
+	"github.com/ringtail-net/ringtail/internal/contract/leader"
+)
+
+const (
+	// RoundReads is how many reads one round of the poller completes. Go runs the woken goroutines in
+	// order only while they fit into the 256 slots of a run queue. The rest would starve.
+	RoundReads = 32
+	// unlimited is the quota of reads while callers run the turns.
+	unlimited = math.MaxInt32
+)
+
+// poll is the core's own goroutine. It leads while no caller does, so that packets and timers are always
+// processed. While callers lead, it does the work that they leave behind.
+func (l *Loop) poll() {
+	defer close(l.pollerEnded)
+	sleep := func() error { return l.sleep(time.Time{}) }
+	for !l.closed.Load() {
+		led, err := l.leaders.StandBy(sleep)
+		switch {
+		case err != nil:
+			return // the sleeper is closed
+		case led:
+			l.runRounds()
+		default:
+			l.helpCallers()
+		}
+	}
+}
+
+// runRounds runs a round, and further rounds while reads are deferred. A round receives all frames,
+// completes the oldest reads, and lets their goroutines run. The responses of those goroutines are sent
+// together afterwards.
+func (l *Loop) runRounds() {
+	quota := int64(unlimited)
+	if l.Patient() {
+		quota = RoundReads
+	}
+	l.beginGathering()
+	for more := true; more; {
+		l.mu.Lock()
+		l.setReadQuota(quota)
+		l.core.RunTurn(AfterSleep)
+		l.Unlock()
+		if l.expectsCalls() {
+			l.yield()
+		}
+		more = l.Has(DeferredReads) && !l.closed.Load()
+	}
+	l.endGathering()
+}
+
+// helpCallers is a round of the poller while callers lead.
+func (l *Loop) helpCallers() {
+	l.awaitBatch()
+	// Goroutines that keep waking each other can pass the leader's role around without ever receiving.
+	leaderReceives := l.LeaderSleeps() && !l.leaders.HasSignalledFollowers()
+	if l.Has(DeferredReads) || (!leaderReceives && l.devicesAreNeglected()) {
+		l.setReadQuota(unlimited)
+		l.Request(Receive)
+	}
+	l.RunPending()
+}
+
+// devicesAreNeglected reports whether no turn has received for a while. See Received.
+func (l *Loop) devicesAreNeglected() bool { return l.clock.Nanos() >= l.receiveBy.Load() }
+
+// Received records that a turn has received so many frames from the devices. The devices count as
+// neglected after a millisecond, and MaxDelay per frame on top. In that time the goroutines that a
+// burst has woken can respond together; receiving in between would double their doorbells. The record
+// is coarse, which saves most turns an atomic store. The lock must be held.
+func (l *Loop) Received(now int64, frames int) {
+	l.usage.period.frames += frames
+	if frames > 1 {
+		l.gather.setBurst(true)
+	}
+	deadline := now + int64(leader.PollerDelay) + int64(min(frames, MaxDeferred))*MaxDelay
+	if deadline-l.receiveBy.Load() >= int64(leader.PollerDelay/4) {
+		l.receiveBy.Store(deadline)
+	}
+}
+
+// ReadQuota returns how many reads that have received bytes the turn may complete. The turn completes the
+// oldest ones, and then calls CompletedReads. The lock must be held.
+func (l *Loop) ReadQuota() int {
+	if !l.MayDefer() {
+		return unlimited
+	}
+	return int(l.readQuota.Load())
+}
+
+// CompletedReads records that a turn has completed n reads, and whether it has deferred others. The lock
+// must be held.
+func (l *Loop) CompletedReads(n int, deferred bool) {
+	// If a caller has just lifted the quota, this overwrites that, and its read waits for its next turn.
+	if quota := l.ReadQuota(); n > 0 && quota != unlimited {
+		l.readQuota.Store(int64(max(quota-n, 0)))
+	}
+	if n > 1 {
+		l.gather.setBurst(true)
+	}
+	if !deferred {
+		l.Take(DeferredReads)
+		return
+	}
+	l.Request(DeferredReads)
+	if l.LeaderSleeps() {
+		l.sleeper.Wake()
+	}
+}
+
+func (l *Loop) setReadQuota(reads int64) {
+	if l.readQuota.Load() != reads { // a load is cheaper than a store, and callers seldom change the quota
+		l.readQuota.Store(reads)
+	}
+}

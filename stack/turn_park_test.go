@@ -1,0 +1,162 @@
+package stack
+
+import (
+	"errors"
+	"io"
+	"net"
+	"os"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
+)
+
+// parkingHost returns a host in a bubble whose net API parks as it does on a real device, and both ends
+// of n connections to that host.
+func parkingHost(t *testing.T, n int) (h *Host, accepted, dialed []net.Conn) {
+	near, far, err := loopback.Pair(loopback.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg := Config{NoAddressCheck: true}
+	h = host(t, cfg, "server", near, "10.0.0.1/24")
+	synctest.Wait()
+	*private[bool](&h.own.loop, "patient") = true
+	accepted, dialed = dialMany(t, h, host(t, cfg, "client", far, "10.0.0.2/24"), n)
+	time.Sleep(time.Second)
+	return h, accepted, dialed
+}
+
+// startRead starts a read of one byte, and waits until it blocks. The result receives the read's error.
+func startRead(c net.Conn) <-chan error {
+	result := make(chan error, 1)
+	go func() {
+		_, err := c.Read(make([]byte, 1))
+		result <- err
+	}()
+	synctest.Wait()
+	return result
+}
+
+func TestParkedReadEnds(t *testing.T) {
+	type ends struct {
+		h          *Host
+		conn, peer *api.Conn
+	}
+	for name, test := range map[string]struct {
+		end  func(ends)
+		want error
+	}{
+		"data":            {func(e ends) { io.WriteString(e.peer, "x") }, nil},
+		"FIN":             {func(e ends) { e.peer.Close() }, io.EOF},
+		"reset":           {func(e ends) { e.peer.SetLinger(0); e.peer.Close() }, syscall.ECONNRESET},
+		"shutdown":        {func(e ends) { e.conn.CloseRead() }, io.EOF},
+		"close":           {func(e ends) { e.conn.Close() }, net.ErrClosed},
+		"closed host":     {func(e ends) { e.h.Close() }, net.ErrClosed},
+		"past deadline":   {func(e ends) { e.conn.SetReadDeadline(time.Unix(1, 0)) }, os.ErrDeadlineExceeded},
+		"future deadline": {func(e ends) { e.conn.SetReadDeadline(time.Now().Add(time.Second)); time.Sleep(time.Second) }, os.ErrDeadlineExceeded},
+		"deadline after a second read": {func(e ends) {
+			startRead(e.conn)
+			e.conn.SetReadDeadline(time.Unix(1, 0))
+		}, os.ErrDeadlineExceeded},
+		"data after a second read": {func(e ends) {
+			startRead(e.conn)
+			io.WriteString(e.peer, "x")
+		}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				h, accepted, dialed := parkingHost(t, 1)
+				result := startRead(accepted[0])
+				if s := h.newestSocket(); s.reads.Len() > 0 || !s.flow.HasReader() {
+					t.Error("the read has not parked on its socket")
+				}
+				test.end(ends{h, accepted[0].(*api.Conn), dialed[0].(*api.Conn)})
+				synctest.Wait()
+				select {
+				case err := <-result:
+					if !errors.Is(err, test.want) {
+						t.Errorf("the read has returned %v, want %v", err, test.want)
+					}
+				default:
+					t.Error("the read still waits")
+				}
+			})
+		})
+	}
+}
+
+// The deadline expires after the read has checked it, but before the read waits in its socket.
+func TestReadDoesNotParkAfterItsDeadline(t *testing.T) {
+	p := newPolledPair(t)
+	p.dev.looksLeft, p.dev.then = 1, func() { p.serverConn.SetReadDeadline(time.Unix(1, 0)) }
+	if _, err := p.serverConn.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("the read has returned %v", err)
+	}
+	if _, err := io.WriteString(p.serverConn, "x"); err != nil {
+		t.Errorf("only the close of the host has ended the read: %v", err)
+	}
+}
+
+// More requests arrive at once than Go's run queue can hold.
+func TestRequestsAreServedInOrder(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	synctest.Test(t, func(t *testing.T) {
+		h, accepted, dialed := parkingHost(t, 20*loop.RoundReads)
+		var (
+			mu             sync.Mutex
+			served, passed int
+			readers        sync.WaitGroup
+		)
+		for i, c := range accepted {
+			readers.Go(func() {
+				c.Read(make([]byte, 1))
+				mu.Lock()
+				defer mu.Unlock()
+				passed = max(passed, served-i)
+				served++
+			})
+		}
+		synctest.Wait()
+		h.own.loop.Do(func() {
+			for _, c := range dialed {
+				io.WriteString(c, "x")
+			}
+		})
+		if readers.Wait(); passed > 4*loop.RoundReads {
+			t.Errorf("%d later requests have passed a request", passed)
+		}
+	})
+}
+
+// A request whose read has to wait is acknowledged long before its sender would retransmit it.
+func TestQueuedRequestIsAcknowledged(t *testing.T) {
+	c := newTestPeer(t, Config{}, "IPv4")
+	l := &c.h.own.loop
+	l.AllowDeferring(true) // as on a host with the machine's clock
+	read := c.read(100)
+	private[atomic.Int64](l, "readQuota").Store(0)
+	c.sendSegment(ack|psh, []byte("request"))
+	var waited time.Duration
+	for ; waited < time.Second; waited += time.Millisecond {
+		l.Do(func() { l.Request(loop.Receive | loop.SendAcks) })
+		if c.deliver(); c.una == c.seq {
+			break
+		}
+		c.now = c.now.Add(time.Millisecond)
+	}
+	if waited != 80*time.Millisecond || !l.Has(loop.DeferredReads) {
+		t.Errorf("the ACK was sent after %v; the read still waits: %v", waited, l.Has(loop.DeferredReads))
+	}
+	c.h.Turn()
+	if r := c.result(read); r.N != len("request") {
+		t.Errorf("the read has returned %d bytes: %v", r.N, r.Err)
+	}
+}
