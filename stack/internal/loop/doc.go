@@ -1,6 +1,6 @@
 // Package loop is the event loop of one core of a host. It decides which goroutine runs a turn and
 // when, and the [Core] decides what a turn does. The loop owns the core's lock, the mailbox of posted
-// tasks, the requested and the deferred work, the leader's sleep, and the poller.
+// tasks, the requested and the deferred work, the leader's sleep, the poller and its watchdog.
 //
 // One goroutine, the leader, waits for the devices. It is a caller that waits for a completion, or else
 // the core's poller. On a real device the goroutines of the net API never lead, so the poller serves
@@ -38,10 +38,11 @@
 //
 // Work may therefore wait only while no leader sleeps. In that state either a leader is awake and
 // will check for work before it sleeps, or the poller is running, or its timer is armed. A read that
-// waits for the poller's next round is deferred work like any other.
+// waits for the poller's next round is deferred work like any other. The invariant does not depend on
+// the watchdog, which only shortens the wait for a CPU.
 //
 // Each check has a test in wakeup_test.go, and interleave_test.go checks the invariant on seeded
-// interleavings of callers, parked goroutines, a leader, timers and the poller.
+// interleavings of callers, parked goroutines, a leader, timers, the poller and the watchdog.
 //
 // # Heuristics
 //

@@ -22,7 +22,7 @@ type rig struct {
 // newRig returns a started rig that may defer work. Its poller runs only if withPoller is true.
 func newRig(t *testing.T, withPoller bool) *rig { return startRig(t, withPoller, false) }
 
-// startRig is newRig for a rig that may behave as with a real device.
+// startRig is newRig for a rig that may behave as with a real device, except that it has no watchdog.
 func startRig(t *testing.T, withPoller, patient bool) *rig {
 	r := &rig{t: t}
 	clock := timers.New(timers.Config{WakeBy: r.WakeBy})

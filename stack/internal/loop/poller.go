@@ -82,6 +82,7 @@ func (l *Loop) Received(now int64, frames int) {
 	deadline := now + int64(leader.PollerDelay) + int64(min(frames, MaxDeferred))*MaxDelay
 	if deadline-l.receiveBy.Load() >= int64(leader.PollerDelay/4) {
 		l.receiveBy.Store(deadline)
+		l.watchdog.arm()
 	}
 }
 

@@ -1,12 +1,14 @@
 package loop
 
 import (
+	"runtime"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/ringtail-net/ringtail/internal/contract/leader"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // The poller receives later after a burst, also if an empty receive has followed the burst.
@@ -96,4 +98,23 @@ func TestGatheringResumesAfterAPause(t *testing.T) {
 			r.t.Errorf("%d of 1,000 calls were gathered after a pause", n)
 		}
 	})
+}
+
+// The watchdog receives while goroutines wait for the CPU, and stops when the process is idle. The rig
+// has no poller that could receive instead.
+func TestWatchdogRunsOnlyWhileTheProgramIsBusy(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	r := newRig(t, false)
+	r.watchdog.init(r.checkDevices)
+	r.Turn()
+	for range 3 {
+		last := r.receiveBy.Load()
+		for giveUp := time.Now().Add(time.Minute); r.receiveBy.Load() == last; {
+			if time.Now().After(giveUp) {
+				t.Fatal("no turn receives while the program computes")
+			}
+			runtime.Gosched()
+		}
+	}
+	testenv.WaitUntil(t, "the watchdog stops", func() bool { return !r.watchdog.armed.Load() })
 }
