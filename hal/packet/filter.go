@@ -98,6 +98,9 @@ const (
 	portClient = 68 // of DHCP
 )
 
+// ldLen loads the length of the packet into A.
+const ldLen = 0x80
+
 const keepAll = 0xffffffff
 
 // maxAddrs limits the filter's length: an address takes 9 instructions, and the kernel allows
@@ -170,6 +173,27 @@ func (p *program) keepIf(k uint32) {
 	p.add(ret, keepAll)
 }
 
+// dropLongSCTP drops the SCTP packets that may be GSO packets. A virtio-net header cannot describe those. Most
+// kernels then leave the packet's slot of a TPACKET_V2 ring claimed, and drop all later packets (tpacket_rcv).
+func (p *program) dropLongSCTP() {
+	const protoSCTP, longestFrame = 132, 1514
+	p.add(ldLen, 0)
+	isLong := p.branch(jgt, longestFrame)
+	others := []int{p.jump()}
+	p.target(isLong)
+	p.add(ldH, atEtherType)
+	is6 := p.branch(jeq, typeIPv6)
+	others = append(others, p.branchUnless(typeIPv4))
+	p.add(ldB, atProtocol)
+	loaded := p.jump()
+	p.target(is6)
+	p.add(ldB, atNextHeader)
+	p.target(loaded)
+	others = append(others, p.branchUnless(protoSCTP))
+	p.add(ret, 0)
+	p.target(others...)
+}
+
 // compile returns the program for the rules. It keeps packets that may be for us, such as all
 // broadcasts of IPv4, because an unneeded packet costs little and a lost one cannot be received
 // again. A load beyond the end of a packet ends the program and drops the packet.
@@ -193,6 +217,7 @@ func (r filterRules) compile() []instruction {
 		r.shared.compile(&p)
 		return p
 	}
+	p.dropLongSCTP()
 	if !r.steer || len(r.addrs) > maxAddrs {
 		p.add(ret, keepAll)
 		return p

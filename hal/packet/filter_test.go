@@ -54,12 +54,14 @@ func run(p []instruction, s filterInput) bool {
 			old := a
 			ok = load(uint64(i.k), 1)
 			a, x = old, a&0xf*4
+		case ldLen:
+			a = uint32(len(s.frame))
 		case and:
 			a &= i.k
 		case ja:
 			pc += int(i.k)
-		case jeq, jset:
-			if i.code == jeq && a == i.k || i.code == jset && a&i.k != 0 {
+		case jeq, jset, jgt:
+			if i.code == jeq && a == i.k || i.code == jset && a&i.k != 0 || i.code == jgt && a > i.k {
 				pc += int(i.jt)
 			} else {
 				pc += int(i.jf)
@@ -82,6 +84,9 @@ func (r filterRules) keeps(s filterInput) bool {
 		return false
 	}
 	if f[0]&1 == 0 && !slices.Contains(r.macs, hal.MAC(f)) {
+		return false
+	}
+	if isLongSCTP(f) {
 		return false
 	}
 	if !r.steer || len(r.addrs) > maxAddrs {
@@ -270,5 +275,31 @@ func TestGroups(t *testing.T) {
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("the interface receives for %v, want %v", got, want)
+	}
+}
+
+func isLongSCTP(frame []byte) bool {
+	if len(frame) <= 1514 {
+		return false
+	}
+	etherType := binary.BigEndian.Uint16(frame[12:])
+	return etherType == typeIPv4 && frame[atProtocol] == 132 || etherType == typeIPv6 && frame[atNextHeader] == 132
+}
+
+func TestFilterDropsLongSCTP(t *testing.T) {
+	program := filterRules{macs: []hal.MAC{{}}}.compile()
+	for etherType, protocolAt := range map[uint16]int{typeIPv4: atProtocol, typeIPv6: atNextHeader} {
+		for _, c := range []struct {
+			protocol byte
+			size     int
+			keeps    bool
+		}{{132, 1514, true}, {132, 1515, false}, {protoTCP, 1515, true}} {
+			frame := make([]byte, c.size)
+			binary.BigEndian.PutUint16(frame[12:], etherType)
+			frame[protocolAt] = c.protocol
+			if got := run(program, filterInput{frame: frame}); got != c.keeps {
+				t.Errorf("EtherType %#x, %+v: the filter keeps it: %v", etherType, c, got)
+			}
+		}
 	}
 }

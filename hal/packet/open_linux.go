@@ -178,10 +178,10 @@ func (o *opening) receiver(fd int) (receiver, error) {
 	return q, nil
 }
 
-// socketReceiver returns a queue with a ring of slots. It returns a queue without a ring for ring=off, and
-// if the kernel refuses the ring.
+// socketReceiver returns a queue with a ring of slots. It returns a queue without a ring for ring=off, if
+// the kernel refuses the ring, and if a GSO packet of UDP could stop it (see dropLongSCTP).
 func (o *opening) socketReceiver(fd int) receiver {
-	if o.noRing {
+	if o.noRing || (o.offload&hal.USO == 0 && !o.Config.sharesAddr) {
 		return newRx(o.interfaceState)
 	}
 	ring, err := mapSlots(fd, cmp.Or(o.slotBytes, slotBytes(max(o.Queues, 1))))

@@ -27,8 +27,8 @@ type slotQueue struct {
 // copyRef marks the numbers of the buffers in slotQueue.copies.
 const copyRef = 1 << 32
 
-// errorCheckInterval is after how many fruitless calls Rx reads the socket's error. Such an error keeps
-// the socket readable, so these calls follow each other quickly.
+// errorCheckInterval is after how many fruitless calls Rx reads the socket's error. That takes a system
+// call, and the watch of the link reports a deleted interface sooner.
 const errorCheckInterval = 64
 
 func newSlotQueue(s *interfaceState, ring slotRing) *slotQueue {
