@@ -45,6 +45,15 @@ type Device interface {
 
 	// Routes returns the kernel's routing of the interface's clients. All calls return the same value.
 	Routes() Routes
+
+	// Join returns the result of j.JoinKernel. The linker keeps a method only if some code may call it, so a
+	// program without such a driver does not contain the code that shares ports, which is 0.7 MB.
+	Join(j Joiner) error
+}
+
+// A Joiner joins a host on a device with the kernel.
+type Joiner interface {
+	JoinKernel(Device) error
 }
 
 // A Port is a port of TCP or UDP on one of the kernel's addresses.
