@@ -36,7 +36,7 @@ func TestRestarts(t *testing.T) {
 		runs.Go(func() {
 			t.Run(string(mode), func(t *testing.T) {
 				m := newMachine(t, mode)
-				server := m.startServer()
+				server := m.restartWithoutOption()
 				stop := m.startLoad()
 				var draining sync.WaitGroup
 				t.Cleanup(draining.Wait)
@@ -190,6 +190,25 @@ func (m *machine) restart(old webServer, draining *sync.WaitGroup) webServer {
 			m.Errorf("an old server: %v", err)
 		}
 	})
+	return successor
+}
+
+// restartWithoutOption starts a server without SO_REUSEPORT, and its successor as soon as its listener is closed.
+// The old server must finish its download and exit. restartWithoutOption returns the successor.
+func (m *machine) restartWithoutOption() webServer {
+	old := m.serverCommand("--inh-caps=-all")
+	old.Env = append(old.Env, "WITHOUT_REUSEPORT=1")
+	log := m.start(old, "ready")
+	conn, err := m.webClients()[0].dial()
+	check(m.T, err)
+	defer conn.Close()
+	body, err := request(conn, "/download")
+	check(m.T, err)
+	check(m.T, old.Process.Signal(syscall.SIGTERM))
+	m.await(log, "closed")
+	successor := m.startServer()
+	_, err = io.Copy(io.Discard, body)
+	check(m.T, errors.Join(err, m.wait(old)))
 	return successor
 }
 

@@ -48,3 +48,6 @@ func (*Gate) Fail(error) {}
 
 // Close does nothing.
 func (*Gate) Close() {}
+
+// CheckOtherUsers returns nil.
+func CheckOtherUsers(Scope) error { return nil }

@@ -3,7 +3,6 @@ package gate
 import (
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"time"
 
@@ -12,7 +11,7 @@ import (
 
 // A peer is the other process of a connection to a rendezvous.
 type peer struct {
-	conn     *net.UnixConn
+	conn     *os.File
 	name     string // of the rendezvous
 	isServer bool   // the peer has the rendezvous
 }
@@ -81,18 +80,27 @@ func (p peer) unbindOtherEnd() error {
 		return err
 	}
 	defer closeAll(fds...)
-	nameOf := unix.Getpeername
+	// The caller's end must have no name. Otherwise a caller with a name like the rendezvous's could return the
+	// server's own end.
+	atServer, atCaller := unixName(unix.Getpeername(fds[0])), unixName(unix.Getsockname(fds[0]))
 	if p.isServer {
-		nameOf = unix.Getsockname
+		atServer, atCaller = atCaller, atServer
 	}
-	addr, _ := nameOf(fds[0])
-	if named, ok := addr.(*unix.SockaddrUnix); !ok || named.Name != p.name {
+	if atServer != p.name || atCaller != "" {
 		return errors.New("the other process has sent a socket of another connection")
 	}
 	if err := moveTo(0, fds[0]); err != nil {
 		return errLacksCapability
 	}
 	return p.send()
+}
+
+// unixName returns the name of a Unix socket's end. Package unix reports a missing name as "@" or as "".
+func unixName(addr unix.Sockaddr, _ error) string {
+	if named, ok := addr.(*unix.SockaddrUnix); ok && named.Name != "@" {
+		return named.Name
+	}
+	return ""
 }
 
 // maxDescriptors is the largest number of descriptors in a message.
@@ -104,15 +112,19 @@ func (p peer) send(fds ...int) error {
 	if len(fds) > 0 {
 		rights = unix.UnixRights(fds...)
 	}
-	_, _, err := p.conn.WriteMsgUnix([]byte{0}, rights, nil)
-	return err
+	// The socket has room, because a connection carries only three messages.
+	return p.control(func(fd int) error { return unix.Sendmsg(fd, []byte{0}, rights, nil, unix.MSG_NOSIGNAL) })
 }
 
 // receive returns the descriptors of the next message, whose number must be within limits.
 func (p peer) receive(least, most int) (fds []int, err error) {
 	const descriptorLen = 4
 	control := make([]byte, unix.CmsgSpace(maxDescriptors*descriptorLen))
-	n, controlLen, flags, _, err := p.conn.ReadMsgUnix(make([]byte, 1), control)
+	var n, controlLen, flags int
+	err = whenReadable(p.conn, func(fd int) (err error) {
+		n, controlLen, flags, _, err = unix.Recvmsg(fd, make([]byte, 1), control, unix.MSG_CMSG_CLOEXEC)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package gate
 
 import (
 	"errors"
-	"net"
 	"net/netip"
 	"runtime"
 	"strings"
@@ -23,12 +22,10 @@ func connectedPeers(t *testing.T, ns *netlab.Namespace) (atServer, atClient peer
 			return err
 		}
 		defer r.close()
-		atServer.name = r.Addr().String()
-		atClient = peer{name: atServer.name, isServer: true}
-		if atClient.conn, err = net.DialUnix("unixpacket", nil, r.Addr().(*net.UnixAddr)); err != nil {
+		if atClient, err = dial(r.name); err != nil {
 			return err
 		}
-		atServer.conn, err = r.AcceptUnix()
+		atServer, err = r.accept()
 		return err
 	})
 	if err != nil {
@@ -80,6 +77,37 @@ func TestPeersProveTheirCapability(t *testing.T) {
 		atClient.send()
 		if err := <-result; !errors.Is(err, errPeerLacksCapability) {
 			t.Errorf("the server: %v", err)
+		}
+	})
+	t.Run("a caller with a similar name returns the task", func(t *testing.T) {
+		var atServer, atClient peer
+		err := ns.Do(func() error {
+			r, err := openRendezvous(2, Scope{})
+			if err != nil {
+				return err
+			}
+			defer r.close()
+			atClient.conn, err = openUnix(func(fd int) error {
+				return errors.Join(unix.Bind(fd, &unix.SockaddrUnix{Name: r.name + "\x00x"}), unix.Connect(fd, &unix.SockaddrUnix{Name: r.name}))
+			})
+			if err == nil {
+				atServer, err = r.accept()
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer atServer.conn.Close()
+		defer atClient.conn.Close()
+		result := startCheck(atServer)
+		fds, err := atClient.receive(1, 1)
+		defer closeAll(fds...)
+		if err := errors.Join(err, atClient.send(fds...), atClient.send()); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-result; err == nil {
+			t.Error("the server has accepted its own end as the proof")
 		}
 	})
 	t.Run("the task is from another rendezvous", func(t *testing.T) {

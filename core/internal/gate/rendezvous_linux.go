@@ -26,22 +26,85 @@ const namePrefix = "@ringtail-port-1"
 const meetingTime = 5 * time.Second
 
 // A rendezvous is the listener on which a process offers a port.
-type rendezvous struct{ *net.UnixListener }
+//
+// Its sockets are files, because a program of "ringtail build" blocks the sockets of package net when it exits,
+// and the gate must still close then.
+type rendezvous struct {
+	file *os.File
+	name string
+}
 
 // openRendezvous publishes a name. Callers wait in its backlog until serve runs.
 func openRendezvous(index int, scope Scope) (*rendezvous, error) {
 	name := fmt.Sprintf("%s,%d,%s,%t,%s", namePrefix, index, scope.Addr, scope.DualStack, rand.Text())
-	l, err := net.ListenUnix("unixpacket", &net.UnixAddr{Name: name})
+	file, err := openUnix(func(fd int) error {
+		if err := unix.Bind(fd, &unix.SockaddrUnix{Name: name}); err != nil {
+			return err
+		}
+		return unix.Listen(fd, unix.SOMAXCONN)
+	})
 	if err != nil {
 		return nil, err
 	}
-	return &rendezvous{l}, nil
+	return &rendezvous{file, name}, nil
+}
+
+// openUnix returns a Unix socket that prepare has bound or connected.
+func openUnix(prepare func(fd int) error) (*os.File, error) {
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	if err != nil {
+		return nil, fmt.Errorf("opening a Unix socket: %w", err)
+	}
+	if err := prepare(fd); err != nil {
+		unix.Close(fd)
+		return nil, err
+	}
+	return os.NewFile(uintptr(fd), "rendezvous"), nil
+}
+
+// dial connects to a rendezvous. The error is EAGAIN if its backlog is full.
+func dial(name string) (peer, error) {
+	file, err := openUnix(func(fd int) error { return unix.Connect(fd, &unix.SockaddrUnix{Name: name}) })
+	return peer{conn: file, name: name, isServer: true}, err
+}
+
+// accept waits for a caller. The error is net.ErrClosed once the rendezvous is closed.
+func (r *rendezvous) accept() (peer, error) {
+	var fd int
+	err := whenReadable(r.file, func(listener int) (err error) {
+		fd, _, err = unix.Accept4(listener, unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK)
+		return err
+	})
+	if _, isErrno := err.(unix.Errno); err != nil && !isErrno {
+		return peer{}, net.ErrClosed
+	}
+	if err != nil {
+		return peer{}, err
+	}
+	return peer{conn: os.NewFile(uintptr(fd), "caller"), name: r.name}, nil
+}
+
+// whenReadable calls read with a file's descriptor, until the result is not EAGAIN.
+func whenReadable(file *os.File, read func(fd int) error) error {
+	raw, err := file.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var result error
+	err = raw.Read(func(fd uintptr) (done bool) {
+		result = read(int(fd))
+		return result != unix.EAGAIN
+	})
+	if err != nil {
+		return err
+	}
+	return result
 }
 
 // close closes the rendezvous, which may be nil.
 func (r *rendezvous) close() {
 	if r != nil {
-		r.Close()
+		r.file.Close()
 	}
 }
 
@@ -76,7 +139,7 @@ func (r *rendezvous) serve(newOffer func() ([]int, error), refused func(error)) 
 	var callers sync.WaitGroup
 	defer callers.Wait()
 	for {
-		c, err := r.AcceptUnix()
+		p, err := r.accept()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
@@ -84,14 +147,13 @@ func (r *rendezvous) serve(newOffer func() ([]int, error), refused func(error)) 
 			time.Sleep(roundTime)
 			continue
 		}
-		p := peer{conn: c, name: r.Addr().String()}
 		if err := p.checkUser(); err != nil {
-			c.Close()
+			p.conn.Close()
 			refused(err)
 			continue
 		}
 		callers.Go(func() {
-			defer c.Close()
+			defer p.conn.Close()
 			if err := p.checkCapability(time.Now().Add(meetingTime)); err != nil {
 				refused(err)
 			} else if fds, err := newOffer(); err == nil {
@@ -125,22 +187,32 @@ func collectOffers(index int, scope Scope, deadline time.Time) (offers []*offer,
 			offers = append(offers, o)
 		}
 	}
-	for name, other := range findRendezvous(index, scope) {
-		c, err := net.DialUnix("unixpacket", nil, &net.UnixAddr{Name: name})
-		if err != nil {
-			record(nil, err)
-			continue
+	// Anybody can fill the backlog of a rendezvous for a moment, or keep that of a false one full.
+	const maxRounds = 200
+	names := findRendezvous(index, scope)
+	for round := 1; len(names) > 0; round++ {
+		mayRepeat := round < maxRounds && time.Now().Before(deadline)
+		for name, other := range names {
+			p, err := dial(name)
+			if err == unix.EAGAIN && mayRepeat {
+				continue
+			}
+			delete(names, name)
+			if err != nil {
+				record(nil, err)
+			} else if err := p.checkUser(); err != nil {
+				p.conn.Close()
+				record(nil, err)
+			} else {
+				calls.Go(func() {
+					defer p.conn.Close()
+					record(receiveOffer(p, other, deadline))
+				})
+			}
 		}
-		p := peer{conn: c, name: name, isServer: true}
-		if err := p.checkUser(); err != nil {
-			c.Close()
-			record(nil, err)
-			continue
+		if len(names) > 0 {
+			time.Sleep(time.Millisecond)
 		}
-		calls.Go(func() {
-			defer c.Close()
-			record(receiveOffer(p, other, deadline))
-		})
 	}
 	calls.Wait()
 	return offers, failure

@@ -118,3 +118,27 @@ func testManyPortsAreTaken(t *testing.T, p pod) {
 		return host.Counters().TCP.PassiveOpens > 0
 	})
 }
+
+// While a closed port waits for its connections, another user can listen on it on another interface. A new
+// listener would lose that interface's clients.
+func testOtherUserOnOneInterface(t *testing.T, p pod) {
+	host := p.open(t)
+	ln := listen(t, host, ":8080")
+	exchange(t, p.node.dial(t, "tcp", pod4, 8080), accept(t, ln))
+	check(t, ln.Close())
+	const nobody = 65534
+	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
+		return c.Control(func(fd uintptr) {
+			check(t, errors.Join(unix.BindToDevice(int(fd), "eth1"), unix.Fchown(int(fd), nobody, nobody)))
+		})
+	}}
+	config.SetMultipathTCP(false)
+	stranger, err := config.Listen(t.Context(), "tcp", ":8080")
+	check(t, err)
+	if _, err := host.Net().Listen("tcp", ":8080"); !errors.Is(err, syscall.EADDRINUSE) {
+		t.Errorf("got %v, want EADDRINUSE", err)
+	}
+	check(t, stranger.Close())
+	ln = listen(t, host, ":8080")
+	exchange(t, p.other.dial(t, "tcp", second4, 8080), accept(t, ln))
+}

@@ -183,6 +183,9 @@ func testReusePortBesideKernel(t *testing.T, p pod) {
 	_, err = listenOn(t, p.open(t), "tcp :80", api.ReusePort(true))
 	wantInUse(t, err, "stop that process first")
 	for range 8 {
-		exchange(t, p.node.dial(t, "tcp", pod4, 80), accept(t, ln))
+		client := p.node.dial(t, "tcp", pod4, 80)
+		server := accept(t, ln)
+		exchange(t, client, server)
+		check(t, server.Close()) // an open connection would keep afxdp: from the port in the next test
 	}
 }

@@ -41,6 +41,7 @@ var podTests = []struct {
 	{"LimitCoversKernel", testLimitCoversKernel},
 	{"GateCannotOpen", testGateCannotOpen},
 	{"ReusePortIsKeptOut", testReusePortIsKeptOut},
+	{"OtherUserOnOneInterface", testOtherUserOnOneInterface},
 	{"Conformance", testConformance},
 }
 

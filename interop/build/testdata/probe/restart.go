@@ -31,7 +31,11 @@ func serveUntilTerminated() {
 			}
 		}
 	})
-	l := must(reusePort.Listen(context.Background(), "tcp", ":80"))
+	config := reusePort
+	if os.Getenv("WITHOUT_REUSEPORT") != "" {
+		config = net.ListenConfig{}
+	}
+	l := must(config.Listen(context.Background(), "tcp", ":80"))
 	var server http.Server
 	server.RegisterOnShutdown(func() { fmt.Println("closed") })
 	go server.Serve(l)
