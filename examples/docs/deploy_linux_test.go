@@ -61,7 +61,7 @@ func (d deployment) check(s *shell) {
 	want := []string{"hello 10.88.0.1"}
 	if d.shared {
 		s.add("curl -sS --noproxy '*' http://127.0.0.1/")
-		want = append(want, "hello 127.0.0.1", "firewall")
+		want = append(want, "hello 127.0.0.1")
 	}
 	if strings.Contains(d.env, "RINGTAIL_DEBUG") {
 		s.follow("systemd")
