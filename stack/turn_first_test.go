@@ -88,7 +88,7 @@ func newPolledPair(t *testing.T) polledPair {
 // refuseLeaders occupies the leader's role with a goroutine that never receives, until allow is
 // called or the test ends. The poller does not receive either while it stands by.
 func refuseLeaders(t *testing.T, l *loop.Loop) (allow func()) {
-	l.Received(math.MaxInt64/2, 0) // the devices never count as neglected
+	l.Do(func() { l.Received(math.MaxInt64/2, 0) }) // the devices never count as neglected
 	leads, allowed := make(chan bool), make(chan struct{})
 	go func() {
 		led, _ := l.Leaders().Lead(func() error {
