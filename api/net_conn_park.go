@@ -8,7 +8,7 @@ import "sync/atomic"
 // If the result is not data, or if another read has to queue behind it, the host converts the read
 // into an op. Errors, EOF and the order of reads are therefore implemented only once.
 type parkedRead struct {
-	conn   *Conn       // nil if the connection's reads do not park
+	conn   *Conn
 	inUse  atomic.Bool // a goroutine owns the following fields, and shares them with the host while it is parked
 	wakeUp chan struct{}
 	memory []byte
@@ -20,8 +20,8 @@ type parkedRead struct {
 // bytes, the read continues with the call that it returns, which has been submitted under the read
 // deadline. If that call is nil, the caller submits its own.
 func (c *Conn) readDirect(p []byte) (int, *call) {
-	r := &c.parked
-	if r.conn == nil || r.inUse.Swap(true) {
+	r := c.parked
+	if r == nil || r.inUse.Swap(true) {
 		n, _ := c.s.stream.Read(p, nil)
 		return n, nil
 	}
