@@ -63,9 +63,11 @@ func (c client) wanting(want outcome) client {
 // times returns n copies of a client, with consecutive source addresses.
 func (c client) times(n int) []client {
 	var clients []client
+	from := netip.MustParseAddr(c.from)
 	for range n {
+		c.from = from.String()
 		clients = append(clients, c)
-		c.from = netip.MustParseAddr(c.from).Next().String()
+		from = from.Next()
 	}
 	return clients
 }
