@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// addresses are those of the interface.
+// addresses holds the IP addresses of the interface.
 type addresses struct {
 	latest  []netip.Addr
 	adopted []netip.Addr // the host takes connections to these

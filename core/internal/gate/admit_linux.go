@@ -106,7 +106,7 @@ func (g *Gate) factsOf(p *Port, c sharedaddr.Conn, syn subject, now time.Time) f
 }
 
 // isForHost reports whether the host serves a client's new connections. While a handover begins or ends,
-// the kernel or nobody does.
+// either the kernel serves them, or they are not answered.
 func (g *Gate) isForHost(p *Port, c sharedaddr.Conn) bool {
 	if g.bypass != nil {
 		return !g.bypassed.has(c.Peer.Addr())
@@ -170,8 +170,8 @@ func (g *Gate) decide(h heldSYN) {
 	h.retry()
 }
 
-// isClaimed reports whether another socket has got a SYN, such as that of a transparent proxy. If the kernel does
-// not tell, the host serves the client, since it could serve none otherwise.
+// isClaimed reports whether another socket has received a SYN, such as the socket of a transparent proxy.
+// If the kernel does not report the owner, the host serves the client, since it could serve no client otherwise.
 func (g *Gate) isClaimed(c sharedaddr.Conn) bool {
 	owner := g.owners.find(c)
 	if owner == unknown && !g.owners.hasWarned {

@@ -145,7 +145,7 @@ func (b *board) announce(s steering) uint64 {
 	return b.synVersion.Load()
 }
 
-// hash is a keyed hash that has the same value in all members. Its steps are those of wyhash.
+// hash is a keyed hash that has the same value in all members. It mixes its input as wyhash does.
 func (b *board) hash(c sharedaddr.Conn, number uint32) uint64 {
 	mix := func(x, y uint64) uint64 {
 		high, low := bits.Mul64(x^b.key[0], y^b.key[1])

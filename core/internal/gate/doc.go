@@ -16,8 +16,8 @@
 // A BPF program sends the host's segments to the sink, so that the kernel stays silent (sink_linux.go).
 //
 // A raw IP socket receives a packet only after routing, rp_filter, the firewall and the IPsec policy have
-// let it in. The gate compares these copies with those of a packet socket (witness_linux.go), and asks the
-// kernel for the route back:
+// let it in. The gate compares these copies with the copies from a packet socket (witness_linux.go), and
+// asks the kernel for the route back:
 //
 //	the SYN has arrived  it has passed  the route back   who answers
 //	yes                  yes            by the device    the host

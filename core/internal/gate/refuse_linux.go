@@ -36,7 +36,7 @@ func (g *Gate) sendRefusals() {
 	g.syns.refused = nil
 	g.mu.Unlock()
 	for _, r := range refused {
-		if g.owners.find(r.conn) != owned { // a transparent proxy may have got the SYN
+		if g.owners.find(r.conn) != owned { // a transparent proxy may have received the SYN
 			g.resetter.reset(r.conn, 0, r.seq+1)
 		}
 	}
