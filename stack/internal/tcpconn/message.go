@@ -86,6 +86,7 @@ func (c *Conn) receiveMessage(seg *Segment, read io.Writer, now int64) bool {
 		c.tuneWriteBuffer()
 	}
 	r.ack = max(r.ack, min(r.ack+1, AckSoon))
+	r.sentBefore = s.nxt
 	r.storePiece(seg.Payload[0], seq, read)
 	r.nxt += int64(seg.Len)
 	return true

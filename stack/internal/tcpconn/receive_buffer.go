@@ -16,6 +16,7 @@ type receiver struct {
 	windowEnd   int64 // highest right window edge (RCV.NXT+RCV.WND) that was advertised
 	maxWindow   int64 // largest window that the header's 16 bits can express, in bytes
 	fin         int64 // position of the peer's FIN, or Never
+	sentBefore  int64 // SND.NXT when the last payload arrived
 	gaps
 
 	ecn         ecnReceiver
@@ -48,6 +49,7 @@ func (r *receiver) init(h Handshake, spares *spares, now int64) {
 		windowEnd:   at + int64(h.ReceiveWindow),
 		maxWindow:   math.MaxUint16 << h.ReceiveScale,
 		fin:         Never,
+		sentBefore:  int64(h.SendNext),
 		ecn:         ecnReceiver{on: h.ECN || h.EchoesCE},
 		delayed:     delayedAck{at: Never, quick: quickAcks},
 		scale:       h.ReceiveScale,
@@ -63,6 +65,14 @@ func (r *receiver) init(h Handshake, spares *spares, now int64) {
 // longSegment is the payload size, in bytes, from which a segment usually belongs to a bulk
 // transfer. The sender of such a segment waits for the ACK, and not for a response.
 const longSegment = 1000
+
+// isRequest reports whether a segment ends a message that follows this end's response, and
+// acknowledges all of that response. However long the segment is, its sender then waits for the
+// next response, and not for the ACK. Linux calls this the ping-pong mode.
+func (c *Conn) isRequest(s *Segment) bool {
+	hasResponded := c.snd.nxt != c.rcv.sentBefore
+	return c.shared.DetectsRequests && hasResponded && s.Flags&PSH != 0 && c.snd.una == c.snd.nxt
+}
 
 // receivePayload processes the payload and the FIN of an acceptable segment.
 func (c *Conn) receivePayload(s *Segment, seq int64, read io.Writer, now int64) {
@@ -97,11 +107,12 @@ func (c *Conn) receivePayload(s *Segment, seq int64, read io.Writer, now int64) 
 		r.ack = max(r.ack, AckSoon)
 	case r.expectsAnother(s, c.snd.path.MSS) && r.delayed.tryDelay(now):
 		// The ACK waits for a second segment, or for the delayed-ACK timer.
-	case s.Len < longSegment:
+	case s.Len < longSegment || c.isRequest(s):
 		r.ack = AckLater
 	default:
 		r.ack = AckSoon
 	}
+	r.sentBefore = c.snd.nxt
 	if seq < r.nxt {
 		r.duplicate = span{seq, r.nxt}
 	}

@@ -8,7 +8,8 @@ const (
 	// NoAck means that all received data is acknowledged, or that a delayed ACK is waiting for a
 	// second segment or for its timer.
 	NoAck AckNeed = iota
-	// AckLater follows a single short segment. The ACK may wait for the application's response.
+	// AckLater follows a single segment that is short, or that is a whole request. The ACK may wait for
+	// the application's response.
 	AckLater
 	// AckSoon means that the ACK may wait for the rest of a burst, but not for the application.
 	AckSoon
