@@ -196,6 +196,9 @@ func (s *socket) release(reset bool) {
 	if s.stats != nil {
 		s.stats.Remove()
 	}
+	if s.t.ports != nil {
+		s.t.ports.remove(s)
+	}
 	if s.listening && s.interest != 0 {
 		// Package split shares listeners with other processes, and epoll keeps a socket until its last close.
 		_ = unix.EpollCtl(s.t.poller.fd, unix.EPOLL_CTL_DEL, s.fd, nil)

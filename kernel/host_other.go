@@ -19,6 +19,9 @@ func (mark) each(func(fd int)) error                 { return nil }
 func (mark) conn(int) (Conn, bool)                   { return Conn{}, false }
 func (mark) abort(int)                               {}
 
+// WithCores returns the host unchanged. Only Linux spreads a port's connections over several listeners.
+func (v hostView) WithCores(int) *Host { return v.Owner }
+
 // SetNetOption implements api.NetSockets. It sets no option: on these systems only the methods of package
 // net's sockets do.
 func (h *Host) SetNetOption(syscall.RawConn, string, api.Option) error { return syscall.ENOPROTOOPT }

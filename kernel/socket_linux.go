@@ -104,6 +104,9 @@ func (s *socket) execute(op *api.Op) {
 func (s *socket) do(op *api.Op) (err error) {
 	switch op.Kind {
 	case api.KindBind:
+		if s.t.ports != nil {
+			return s.t.ports.bind(s, op)
+		}
 		return s.bind(op)
 	case api.KindListen:
 		return s.listen(op)

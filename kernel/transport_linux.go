@@ -17,6 +17,8 @@ import (
 // It is no api.Turner. A waiter that polled would save a switch between goroutines, but the
 // poller would still be needed while no goroutine waits.
 type transport struct {
+	ports *corePorts // nil unless the transport is one of several cores
+
 	mu      sync.Mutex // guards the following, and the sockets
 	closed  bool
 	family  uint16 // of api.TCP and api.UDP: AF_INET6, or AF_INET on a machine without IPv6

@@ -71,7 +71,6 @@ func TestBadInput(t *testing.T) {
 		{"serve --cores 65" + host, "from 1 to 64"},
 		{"serve --cores -1" + host, "from 1 to 64"},
 		{"serve --cores x" + host, "from 1 to 64"},
-		{"serve --hal kernel: --cores 2", "has no --cores"},
 		{"serve --tcp linux" + host, "must be ringtail or gvisor"},
 		{"serve --congestion vegas" + host, "bbr, cubic, reno"},
 		{"serve --tcp gvisor --congestion bbr" + host, `only the TCP "ringtail" has bbr`},

@@ -11,11 +11,13 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"runtime"
 	"slices"
 	"strings"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/friend"
 	"github.com/ringtail-net/ringtail/kernel"
 )
 
@@ -27,6 +29,9 @@ type Transport struct {
 	// OwnStreams is true if streams are not the operating system's TCP. Then they have buffer sizes and api.Acked.
 	OwnStreams bool
 
+	// HasCores is true if the transport can have several cores.
+	HasCores bool
+
 	Open func(Config) (Host, error)
 
 	// Inspect returns facts about this machine. The transport works if none has a problem. Nil: it works everywhere.
@@ -37,6 +42,7 @@ type Transport struct {
 type Config struct {
 	Addr                    netip.Addr // of sockets that listen without an address; may be invalid
 	ReadBuffer, WriteBuffer int        // bytes; zero: the default
+	Cores                   int        // ignored without Transport.HasCores; zero means one
 	NeverSleep              bool
 	Logger                  *slog.Logger // may be nil
 }
@@ -49,10 +55,22 @@ type Host interface {
 }
 
 var all = []Transport{{
-	Name:    "kernel",
-	Summary: "the operating system's own sockets, without a device",
-	Open:    func(c Config) (Host, error) { return kernel.Open(c.Addr) },
+	Name:     "kernel",
+	Summary:  "the operating system's own sockets, without a device",
+	HasCores: runtime.GOOS == "linux",
+	Open:     openKernel,
 }}
+
+func openKernel(c Config) (Host, error) {
+	h, err := kernel.Open(c.Addr)
+	if err != nil {
+		return nil, err
+	}
+	if c.Cores > 1 {
+		return friend.Of(h).WithCores(c.Cores), nil
+	}
+	return h, nil
+}
 
 // own are the transports of this module that need an import. Each is in the package of its name.
 var own = []string{"rdma"}
