@@ -13,6 +13,29 @@ import (
 // have been created, unless almost all descriptors are open.
 type QD int32
 
+// queueState holds the fields of a socket that only the queue API needs. The LibOS's mutex guards them.
+type queueState struct {
+	userData  any
+	timers    list[timerOp] // the pending timers
+	closer    *closer       // not nil while a close is held back
+	pushes    int32         // how many ops of pushes are pending
+	hasLinger bool          // the socket has a Linger that is not negative
+}
+
+// SetUserData attaches v to the queue, like user_data in io_uring. Every completion of the queue that
+// is read afterwards has v in UserData, even after the queue was closed. A server keeps the state of
+// a connection there. A new queue, also an accepted one, has the value nil.
+func (l *LibOS) SetUserData(qd QD, v any) error {
+	s, err := l.socket("setuserdata", qd)
+	if err != nil {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s.userData = v
+	return nil
+}
+
 // Socket creates a socket. It fails with EPROTONOSUPPORT if n is not a TCP, UDP or ICMP network,
 // and with EMFILE if too many sockets are open.
 func (l *LibOS) Socket(n Network) (QD, error) { return l.SocketOn(l.transport, n) }
@@ -104,13 +127,9 @@ func (l *LibOS) Shutdown(qd QD, how Shut) error {
 // them; Exit interrupts the wait. To close without waiting, call [LibOS.AsyncClose].
 //
 // If a push is pending on a TCP connection, Close aborts it. The peer reads what was sent and then
-// gets ECONNRESET, so that it cannot mistake truncated data for a complete stream. There are three
-// ways to let pushes finish: wait for their completions; call Shutdown with ShutWrite and pop until
-// EOF; or set a positive Linger, which gives pending pushes that much time.
-//
-// If received bytes have not been popped, Close resets the connection as Linux does (RFC 2525,
-// section 2.17), and unsent bytes are lost. To make sure that they arrive, call Shutdown with
-// ShutWrite, pop until EOF, and then close.
+// gets ECONNRESET, so that it cannot mistake truncated data for a complete stream. If received
+// bytes have not been popped, Close resets the connection as Linux does (RFC 2525, section 2.17), and
+// unsent bytes are lost. [LibOS.GracefulClose] avoids both.
 func (l *LibOS) Close(qd QD) error {
 	s, err := l.removeQueue(qd)
 	if err != nil {
@@ -131,6 +150,7 @@ func (l *LibOS) removeQueue(qd QD) (*socket, error) {
 	if s == nil {
 		return nil, &Error{Op: "close", QD: qd, Err: syscall.EBADF}
 	}
+	s.cancelTimers()
 	return s, nil
 }
 
@@ -155,7 +175,13 @@ func (l *LibOS) SetOption(qd QD, o Option) error {
 	if err != nil {
 		return err
 	}
-	return l.fail("setoption", qd, netip.AddrPort{}, s.setOption(o))
+	err = s.setOption(o)
+	if linger, ok := o.(Linger); ok && err == nil {
+		l.mu.Lock()
+		s.hasLinger = linger >= 0
+		l.mu.Unlock()
+	}
+	return l.fail("setoption", qd, netip.AddrPort{}, err)
 }
 
 // Option returns the current value of the option that has the type of o. The value of o is ignored.

@@ -6,7 +6,6 @@ import (
 	"iter"
 	"net"
 	"net/netip"
-	"runtime"
 	"syscall"
 )
 
@@ -20,6 +19,7 @@ const (
 	OpPush    = Opcode(KindWrite)
 	OpPop     = Opcode(KindRead)
 	OpClose   = Opcode(KindClose)
+	OpTimer   = Opcode(128) // has no Kind, because transports do not execute timers
 )
 
 func (o Opcode) String() string {
@@ -28,6 +28,8 @@ func (o Opcode) String() string {
 		return "push"
 	case OpPop:
 		return "pop"
+	case OpTimer:
+		return "timer"
 	}
 	return Kind(o).String()
 }
@@ -51,6 +53,8 @@ type Completion struct {
 	// Err is nil or an [*Error]. It wraps ECANCELED if the queue was closed or the operation was
 	// canceled, and otherwise the transport's error.
 	Err error
+
+	UserData any // the queue's value from [LibOS.SetUserData]
 }
 
 // Wait waits for one operation and returns its completion. A completion that no Wait, WaitAny or
@@ -106,6 +110,10 @@ func (l *LibOS) receiveFirst(ctx context.Context) bool {
 // its data still waits to share a doorbell with later calls. That data must be sent once the caller
 // has taken the push's completion.
 func (l *LibOS) unlockAndSend() {
+	if l.loans.changed != 0 {
+		l.unlockAndReportChange()
+		return
+	}
 	if !l.tookUnsent {
 		l.mu.Unlock()
 		return
@@ -129,7 +137,7 @@ func (l *LibOS) WaitAny(ctx context.Context, ids []Token) (int, Completion, erro
 	defer l.freeWaiter(w)
 	n, err := l.reserve(w, ids)
 	if err == nil && l.firstDone(ids) < 0 {
-		err = l.wait(ctx, w)
+		err = l.waitPrecisely(ctx, w)
 	}
 	i := -1
 	if n == len(ids) {
@@ -166,7 +174,7 @@ func (l *LibOS) WaitAll(ctx context.Context, ids []Token) ([]Completion, error) 
 			}
 		}
 		if w.left > 0 {
-			err = l.wait(ctx, w)
+			err = l.waitPrecisely(ctx, w)
 		}
 	}
 	if err != nil && (n < len(ids) || w.left > 0) {
@@ -250,32 +258,6 @@ func (l *LibOS) WaitNext(ctx context.Context, out []Completion) (int, error) {
 	return l.takeReady(out), nil
 }
 
-// Poll is like [LibOS.WaitNext], but never blocks, and may return 0. If the completion queue is
-// empty and the transport is a [Turner], Poll runs one iteration of the transport's event loop and
-// checks again. A program that busy-polls on a dedicated CPU therefore needs only a loop around
-// Poll. If the queue is still empty, Poll yields to other goroutines before it returns. Otherwise,
-// goroutines that the event loop has woken would not run until the scheduler preempted the loop.
-//
-// Poll does not report that the LibOS has exited, and cannot poll a single token. For those cases,
-// call [LibOS.WaitNext] or [LibOS.Wait] with a canceled context.
-func (l *LibOS) Poll(out []Completion) int {
-	l.mu.Lock()
-	defer l.unlockAndSend()
-	if l.completionQueue.n == 0 && l.turner != nil && !l.closed {
-		near := l.near.lib
-		l.mu.Unlock()
-		near.turner.Turn()
-		l.mu.Lock()
-	}
-	n := l.takeReady(out)
-	if n == 0 {
-		l.mu.Unlock()
-		runtime.Gosched()
-		l.mu.Lock()
-	}
-	return n
-}
-
 // takeReady moves completions from the completion queue to out. l.mu is held.
 func (l *LibOS) takeReady(out []Completion) int {
 	n := min(len(out), l.completionQueue.n)
@@ -299,7 +281,7 @@ func (l *LibOS) waitReady(ctx context.Context) error {
 		}
 		w.Reset()
 		l.anyWaiters.push(&w.link)
-		err := l.wait(ctx, w)
+		err := l.waitPrecisely(ctx, w)
 		w.link.remove()
 		if err != nil && l.completionQueue.n == 0 {
 			return err
@@ -338,6 +320,12 @@ func (l *LibOS) take(e *completion, done *Completion) {
 	done.Op = e.opcode
 	done.N = e.n
 	done.SGA = e.sga
+	if e.queue != nil {
+		done.UserData = e.queue.userData
+	}
+	if e.isLent {
+		l.endLoan(e)
+	}
 	if e.call != nil {
 		e.call.addResults(done)
 		l.freeTokenCall(e.call)
@@ -370,10 +358,21 @@ func (c *call) addResults(done *Completion) {
 			err = syscall.EMFILE
 		}
 	}
-	if err != nil {
-		if errors.Is(err, net.ErrClosed) {
-			err = syscall.ECANCELED
-		}
-		done.Err = &Error{Op: done.Op.String(), QD: done.QD, Addr: c.queueOp.peer, Err: err}
+	if err == nil {
+		return
 	}
+	if errors.Is(err, net.ErrClosed) {
+		err = syscall.ECANCELED
+	}
+	if done.Op == OpTimer && err == syscall.ECANCELED {
+		done.Err = errTimerCanceled
+		return
+	}
+	done.Err = &Error{Op: done.Op.String(), QD: done.QD, Addr: c.queueOp.peer, Err: err}
+}
+
+// setError records the error of a token that has no op. l.mu is held.
+func (l *LibOS) setError(e *completion, err error) {
+	e.call = l.newTokenCall(nil, 0)
+	e.call.op.Err = err
 }

@@ -8,17 +8,19 @@ import (
 // A completion is the state of a token, from the start of its call until its result is taken.
 // Completions are stored by value in LibOS.tokens, under the LibOS's mutex.
 type completion struct {
-	id      Token   // in a free row, the index bits are zero
-	popping *socket // the socket, for a pop that has started without an op
-	call    *call   // the op; nil on the fast path, and after a plain transfer of stream data
-	w       *waiter // the goroutine that waits for this token, or nil
-	order   uint64  // position in the order of completion, or 0 if the call is not done
-	sga     SGA
-	n       int // Completion.N; in a free row, the index of the next free row
-	qd      QD
-	opcode  Opcode
-	queued  bool // the completion is in the completion queue
-	unsent  bool // the push's data may be deferred until later calls
+	id     Token    // in a free row, the index bits are zero
+	queue  *socket  // the socket of qd, or nil if there is none
+	timer  *timerOp // for a timer that is not done
+	call   *call    // the op; nil on the fast path, and after a plain transfer of stream data
+	w      *waiter  // the goroutine that waits for this token, or nil
+	order  uint64   // position in the order of completion, or 0 if the call is not done
+	sga    SGA
+	n      int // Completion.N; in a free row, the index of the next free row
+	qd     QD
+	opcode Opcode
+	queued bool // the completion is in the completion queue
+	unsent bool // the push's data may be deferred until later calls
+	isLent bool // Config.Strict checks the push's memory; see beginLoan
 }
 
 func (e *completion) isDone() bool { return e.order != 0 }

@@ -6,9 +6,9 @@ import "fmt"
 // buffers. An SGA is a small value, and its copies refer to the same memory.
 //
 // The caller owns an SGA that comes from a pop or from [LibOS.Alloc], and must free it exactly
-// once. A push borrows the SGA, and the caller must not modify or free it until the push completes.
-// After that, the caller can read it, push it again or free it. Several pushes may borrow the same
-// SGA at once.
+// once. A push borrows the SGA, and the caller must not modify or free it until it has read the
+// push's completion. After that, the caller can change it, push it again or free it. Several pushes
+// may borrow the same SGA at once.
 //
 // An SGA is not safe for concurrent use, but may be handed from one goroutine to another. Free and
 // the counters of Alloc are safe for concurrent use.
@@ -108,10 +108,10 @@ func (s *SGA) borrowBlock() bool {
 		v := a.state.Load()
 		switch {
 		case uint32(v>>32) != s.gen:
-			s.misuse("pushed after it was freed")
+			s.owner.misuse("pushed after it was freed")
 			return false
 		case v&dropped != 0:
-			s.misuse("pushed after its push was dropped")
+			s.owner.misuse("pushed after its push was dropped")
 			return false
 		}
 		if a.state.CompareAndSwap(v, v+1) {
@@ -143,18 +143,14 @@ func (s *SGA) track() {
 }
 
 // drop transfers the ownership of the SGA to the push that borrows it, which then frees it.
-// pushDone tells whether that push is already done. drop returns false if another push also borrows
-// the SGA.
-func (s SGA) drop(pushDone bool) bool {
+// borrows is how often that push is counted in the block's state. drop returns false if another push
+// also borrows the SGA.
+func (s SGA) drop(borrows uint64) bool {
 	a := s.block
 	if a == nil {
 		return true
 	}
-	borrowed := uint64(1)
-	if pushDone {
-		borrowed = 0
-	}
-	v := uint64(s.gen)<<32 | borrowed
+	v := uint64(s.gen)<<32 | borrows
 	return a.state.CompareAndSwap(v, v|dropped)
 }
 
@@ -172,10 +168,10 @@ func (s *SGA) free() {
 		v := a.state.Load()
 		switch {
 		case uint32(v>>32) != s.gen:
-			s.misuse("freed twice")
+			s.owner.misuse("freed twice")
 			return
 		case uint32(v) != 0:
-			s.misuse("freed while a push borrows it")
+			s.owner.misuse("freed while a push borrows it")
 			return
 		}
 		l.ownedSGAs.remove(a) // must happen before the block can be reused
@@ -196,8 +192,8 @@ func poison(p []byte) {
 	}
 }
 
-func (s *SGA) misuse(what string) {
-	l := s.owner
+// misuse reports what a program has wrongly done to an SGA.
+func (l *LibOS) misuse(what string) {
 	l.misused.Add(1)
 	l.cfg.Logger.Error("api: misuse of an SGA", "error", what)
 	if l.cfg.Strict {

@@ -95,7 +95,8 @@ type Timers interface {
 	AfterFunc(d time.Duration, f func()) Timer
 }
 
-// A Timer is a pending call of [Timers].AfterFunc.
+// A Timer is a pending call of [Timers].AfterFunc. If it also has the method Reset(time.Duration),
+// which schedules the call again even after it was made, the queue API reuses it.
 type Timer interface {
 	Stop() bool // prevents the call, and reports whether it did
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/direct"
 )
 
 // A sequencer is a transport in front of another. Ops that goroutines submit wait for their place
@@ -29,8 +30,9 @@ func newSequencer(h *Host, inner api.Transport) *sequencer {
 }
 
 var (
-	_ api.Transport = (*sequencer)(nil)
-	_ api.Timers    = (*sequencer)(nil)
+	_ api.Transport    = (*sequencer)(nil)
+	_ api.Timers       = (*sequencer)(nil)
+	_ direct.Sequencer = (*sequencer)(nil)
 )
 
 // A pendingOp is an op between its Submit and its Done. It is reused for other ops.
@@ -241,3 +243,6 @@ func (s *sequencer) AfterFunc(d time.Duration, f func()) api.Timer {
 	h := s.host
 	return h.w.loop.postEvent(max(h.worldTime(h.Now().Add(d)), h.w.loop.clock()), classDeadline, h.number, f)
 }
+
+// Sequence implements direct.Sequencer.
+func (s *sequencer) Sequence(f func()) { s.AfterFunc(0, f) }

@@ -1,0 +1,188 @@
+package api
+
+import (
+	"cmp"
+	"syscall"
+	"time"
+)
+
+// GracefulClose is like [LibOS.AsyncClose], but first delivers what was pushed, which is how a server
+// closes after its last response. It lets the pending pushes finish. On a stream it then sends EOF, and
+// waits until the peer has closed its side too. Meanwhile it discards the received bytes, because
+// unread bytes would reset the connection and destroy the response (RFC 9112, section 9.6).
+//
+// After timeout the queue is closed anyway, as by AsyncClose. If that aborts a push, the completion
+// reports ETIMEDOUT. Canceling the token also closes the queue at once.
+//
+// The descriptor becomes invalid at once, and the queue's timers are canceled. A pop that was already
+// pending may still complete with data or EOF. GracefulClose fails like AsyncClose, and with EINVAL if
+// timeout is negative. With a timeout of zero it is AsyncClose.
+func (l *LibOS) GracefulClose(qd QD, timeout time.Duration) (Token, error) {
+	subs := [1]Submission{{Op: OpClose, QD: qd, Timeout: timeout}}
+	_, err := l.Submit(subs[:])
+	return subs[0].Token, err
+}
+
+// batchCloseTimeout is how long a plain close waits for a push of the same batch.
+const batchCloseTimeout = 30 * time.Second
+
+// A closer holds back the close of a queue until its pushes are delivered. It uses only ordinary ops,
+// so it works on every transport. The LibOS's mutex guards it.
+type closer struct {
+	socket  *socket
+	close   *call // has the token, and is submitted last
+	timeout event
+
+	awaitsEOF bool  // the close waits for the end of the peer's stream
+	isReading bool  // a read that discards bytes is pending
+	isShut    bool  // the shutdown was submitted
+	isCut     bool  // the close waits no longer
+	err       error // for the completion, if the close itself succeeds
+}
+
+// startCloser creates the token for a close that waits, like start. The caller must submit the earlier
+// ops, and then call the closer's method advance.
+func (l *LibOS) startCloser(b *Submission) (Token, *closer, error) {
+	due := l.timers.Now().Add(cmp.Or(b.Timeout, batchCloseTimeout))
+	l.mu.Lock()
+	s, err := l.admit(b.QD, OpClose)
+	if err != nil {
+		l.mu.Unlock()
+		return 0, nil, &Error{Op: "close", QD: b.QD, Err: err}
+	}
+	e := l.tokens.add(b.QD, OpClose)
+	id := e.id
+	c := &closer{socket: s, close: s.tokenCall(e, b), awaitsEOF: b.Timeout > 0 && s.net.Stream()}
+	c.close.op.Done = c.closeDone
+	c.timeout.run = c.timeOut
+	s.closer = c
+	l.sockets.push(&s.link) // so that Exit finds the closer
+	l.schedule(&c.timeout, due)
+	l.setAlarmAndUnlock()
+	return id, c, nil
+}
+
+// wouldAbortPush reports whether a plain close of qd would abort a push, although the program has not
+// chosen a [Linger].
+func (l *LibOS) wouldAbortPush(qd QD) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := l.queues.Find(qd)
+	return s != nil && s.pushes > 0 && !s.hasLinger
+}
+
+// advance adds the ops that are due now to ops. It may be called at any time.
+func (c *closer) advance(ops *submitter) {
+	l := c.socket.lib
+	l.mu.Lock()
+	next := c.nextCalls()
+	l.mu.Unlock()
+	for _, call := range next {
+		if call != nil {
+			ops.add(call)
+		}
+	}
+}
+
+// nextCalls returns the calls to submit, any of which may be nil.
+func (c *closer) nextCalls() (next [2]*call) {
+	s := c.socket
+	if s.closer == nil {
+		return next
+	}
+	if c.isCut || (s.pushes == 0 && !c.awaitsEOF) {
+		s.closer = nil
+		s.link.remove()
+		s.lib.unschedule(&c.timeout)
+		return [2]*call{c.close}
+	}
+	if s.pushes == 0 && !c.isShut {
+		c.isShut = true
+		next[0] = s.call(KindShutdown)
+		next[0].op.How = ShutWrite
+		next[0].op.Done = c.shutdownDone
+	}
+	// Reading begins before the pushes are done, because the peer may not read until it has written.
+	if c.awaitsEOF && !c.isReading {
+		c.isReading = true
+		next[1] = s.call(KindRead)
+		next[1].op.Max = 1 << maxBlock
+		next[1].op.Alloc = popMemory
+		next[1].op.Done = c.readDone
+	}
+	return next
+}
+
+// submitNext submits the ops that are due now. No lock may be held.
+func (c *closer) submitNext() {
+	ops := submitters.Get().(*submitter)
+	defer submitters.Put(ops)
+	c.advance(ops)
+	ops.flush()
+}
+
+// resume calls submitNext soon. It is for callers that must not submit ops, such as Done functions.
+func (c *closer) resume() {
+	switch sequencer := c.socket.lib.sequencer; {
+	case c.socket.closer == nil:
+		// The close was submitted already.
+	case sequencer != nil:
+		sequencer.Sequence(c.submitNext)
+	default:
+		go c.submitNext()
+	}
+}
+
+// cut ends the wait, unless that has happened before. err is the result of the close, and may be nil.
+func (c *closer) cut(err error) {
+	if !c.isCut {
+		c.isCut = true
+		c.err = err
+	}
+}
+
+func (c *closer) timeOut(cause error) {
+	if cause == nil && c.socket.pushes > 0 {
+		cause = syscall.ETIMEDOUT
+	}
+	c.cut(cause)
+	c.resume()
+}
+
+func (c *closer) shutdownDone(op *Op) {
+	l := c.socket.lib
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if op.Err != nil { // there is no connection
+		c.awaitsEOF = false
+		c.resume()
+	}
+	op.User.(*call).free()
+}
+
+func (c *closer) readDone(op *Op) {
+	l := c.socket.lib
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c.isReading = false
+	if op.EOF || op.Err != nil {
+		c.awaitsEOF = false
+	}
+	read := op.User.(*call)
+	read.queueOp.sga.Free()
+	read.free()
+	c.resume()
+}
+
+func (c *closer) closeDone(op *Op) {
+	op.Err = cmp.Or(op.Err, c.err)
+	tokenDone(op)
+}
+
+// pushDone records that a push has completed. The LibOS's mutex is held.
+func (s *socket) pushDone() {
+	s.pushes--
+	if s.pushes == 0 && s.closer != nil {
+		s.closer.resume()
+	}
+}
