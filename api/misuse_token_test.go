@@ -94,6 +94,18 @@ var misuseOfClose = []misuse{
 		run: func(w *testbed) (api.QD, error) {
 			return w.cutPush(syscall.ECONNRESET, func(qd api.QD) { w.done(w.lib.AsyncClose(qd)) })
 		}},
+	{call: "gracefulclose", name: "negative timeout", op: "close", demikernel: errNone, linux: errNone, ours: syscall.EINVAL,
+		run: func(w *testbed) (api.QD, error) {
+			qd := w.tcp()
+			return qd, w.result(w.lib.GracefulClose(qd, -1))
+		}},
+	{call: "timer", name: "bad descriptor", demikernel: errNone, linux: errNone, ours: syscall.EBADF,
+		run: func(w *testbed) (api.QD, error) { return badQD, w.result(w.lib.Timer(badQD, 1)) }},
+	{call: "timer", name: "negative duration", demikernel: errNone, linux: syscall.EINVAL, page: "timerfd_create(2)", ours: works, late: true,
+		why: "it completes at once, as in package time",
+		run: func(w *testbed) (api.QD, error) { return 0, w.result(w.lib.Timer(0, -1)) }},
+	{call: "setuserdata", name: "bad descriptor", demikernel: errNone, linux: errNone, ours: syscall.EBADF,
+		run: func(w *testbed) (api.QD, error) { return badQD, w.lib.SetUserData(badQD, 1) }},
 	{call: "asyncclose", name: "twice", op: "close", demikernel: works, linux: errNone, ours: syscall.EBADF,
 		why: "the descriptor is invalid at once; in Demikernel one of the two completes with EBADF",
 		run: func(w *testbed) (api.QD, error) {

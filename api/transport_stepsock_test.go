@@ -85,6 +85,9 @@ func (h *stepHost) run(op *api.Op) {
 func (s *stepSock) simple(op *api.Op) error {
 	switch op.Kind {
 	case api.KindClose:
+		if op.Whole && len(s.writes) > 0 {
+			s.opts.Put(api.Linger(0)) // resets the connection
+		}
 		s.close()
 	case api.KindBind:
 		return s.bind(op.Addr)

@@ -1,0 +1,75 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/api"
+)
+
+// inBothWorlds runs a test of one goroutine in a stepped world and in a world of Test.
+func inBothWorlds(t *testing.T, test func(*World)) {
+	w := New(1)
+	defer w.Close()
+	test(w)
+	Test(t, test)
+}
+
+func TestQueueTimers(t *testing.T) {
+	inBothWorlds(t, func(w *World) {
+		h := w.Host("a")
+		lib, begin := h.LibOS(), h.Now()
+		late := must1(lib.Timer(0, time.Hour))
+		early := []api.Token{must1(lib.Timer(0, time.Microsecond)), must1(lib.Timer(0, time.Microsecond))}
+		must1(lib.WaitAll(context.Background(), early))
+		if passed := h.Now().Sub(begin); passed != time.Microsecond {
+			t.Errorf("timers of 1 µs have taken %v", passed)
+		}
+		must1(lib.Wait(context.Background(), late))
+		if passed := h.Now().Sub(begin); passed != time.Hour {
+			t.Errorf("a timer of an hour has taken %v", passed)
+		}
+		pending := must1(lib.Timer(0, time.Hour))
+		h.Crash()
+		if c := must1(lib.Wait(context.Background(), pending)); !errors.Is(c.Err, syscall.ECANCELED) {
+			t.Errorf("a timer after a crash: %v", c.Err)
+		}
+	})
+}
+
+// A simulation executes a close before the writes of the same instant, so the API must hold it back.
+func TestPushAndCloseInOneBatch(t *testing.T) {
+	ctx := context.Background()
+	for _, timeout := range []time.Duration{0, time.Minute} {
+		inBothWorlds(t, func(w *World) {
+			host := w.Host("server")
+			server, client := host.LibOS(), w.Host("client").LibOS()
+			ln, qd := must1(server.Socket(api.TCP)), must1(client.Socket(api.TCP))
+			must(server.Bind(ln, netip.MustParseAddrPort("0.0.0.0:7")))
+			must(server.Listen(ln, 1))
+			must1(client.Connect(qd, netip.AddrPortFrom(host.Addr(), 7)))
+			accepted := must1(server.Wait(ctx, must1(server.Accept(ln)))).New
+			subs := []api.Submission{
+				{Op: api.OpPush, QD: accepted, SGA: api.SGAOf([]byte("bye"))},
+				{Op: api.OpClose, QD: accepted, Timeout: timeout},
+			}
+			must(server.SubmitAll(subs))
+			begin := host.Now()
+			data := must1(client.Wait(ctx, must1(client.Pop(qd))))
+			end := must1(client.Wait(ctx, must1(client.Pop(qd))))
+			if data.N != 3 || !end.EOF {
+				t.Errorf("the client has popped %+v and %+v", data, end)
+			}
+			data.SGA.Free()
+			must(client.Close(qd))
+			must(must1(server.Wait(ctx, subs[1].Token)).Err)
+			if passed := host.Now().Sub(begin); passed > time.Second {
+				t.Errorf("the close has taken %v", passed)
+			}
+		})
+	}
+}
