@@ -34,8 +34,10 @@
 //		switch {
 //		case err != nil: // ctx is done
 //			return err
-//		case c.Op == api.OpAccept && c.Err != nil:
-//			return c.Err
+//		case c.Op == api.OpAccept && c.Err != nil: // such as EMFILE, so try again later
+//			lib.Timer(qd, 100*time.Millisecond)
+//		case c.Op == api.OpTimer:
+//			lib.Accept(qd)
 //		case c.Op == api.OpAccept:
 //			lib.Pop(c.New)
 //			lib.Accept(qd)
@@ -54,7 +56,8 @@
 // [LibOS.WaitAll]. All other completions go to the completion queue, which [LibOS.Completions],
 // [LibOS.WaitNext] and the non-blocking [LibOS.Poll] read. [LibOS.Drop] abandons a token. A busy
 // server can read a batch of completions with one WaitNext, and start all follow-up operations with
-// one [LibOS.Submit].
+// one [LibOS.SubmitAll]. It keeps the state of each connection with [LibOS.SetUserData], detects idle
+// connections with [LibOS.Timer], and closes after its last response with [LibOS.GracefulClose].
 //
 // Three mistakes are easy to make:
 //

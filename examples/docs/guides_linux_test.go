@@ -52,6 +52,14 @@ func TestGuides(t *testing.T) {
 		if out := s.run(); !strings.Contains(out, "hello\n") || !strings.Contains(out, "again\n") {
 			t.Errorf("an echo is missing:\n%s", out)
 		}
+		s.add("prlimit --nofile=24 ./echo-server --hal kernel: --addr 127.0.0.1/8 &",
+			"for fd in $(seq 20 49); do eval \"exec $fd<>/dev/tcp/127.0.0.1/7777\"; done",
+			"until grep -q 'too many open files' $log; do sleep 0.05; done",
+			"for fd in $(seq 20 49); do eval \"exec $fd<&-\"; done",
+			"echo recovered | nc -N 127.0.0.1 7777")
+		if out := s.run(); !strings.Contains(out, "recovered\n") {
+			t.Errorf("there is no echo after EMFILE:\n%s", out)
+		}
 	})
 	guide("interfaces", func(t *testing.T, s *shell) {
 		s.root = true

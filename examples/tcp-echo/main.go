@@ -88,8 +88,11 @@ func serve(lib *api.LibOS, addr netip.AddrPort, out io.Writer) error {
 		case err != nil:
 			return err
 		case c.Op == api.OpAccept && errors.Is(c.Err, syscall.ECANCELED): // the host drains: open connections are still served
-		case c.Op == api.OpAccept && c.Err != nil:
-			return c.Err
+		case c.Op == api.OpAccept && c.Err != nil: // such as EMFILE, so try again later
+			fmt.Fprintln(out, c.Err)
+			lib.Timer(ln, 100*time.Millisecond)
+		case c.Op == api.OpTimer:
+			lib.Accept(ln)
 		case c.Op == api.OpAccept:
 			lib.Pop(c.New)
 			lib.Accept(ln)

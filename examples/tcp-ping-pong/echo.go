@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"os"
 	"slices"
 	"time"
 
@@ -33,8 +34,11 @@ func serve(ctx context.Context, lib *api.LibOS, addr netip.AddrPort, ready func(
 		switch {
 		case err != nil:
 			return err
-		case c.Op == api.OpAccept && c.Err != nil:
-			return c.Err
+		case c.Op == api.OpAccept && c.Err != nil: // such as EMFILE, so try again later
+			fmt.Fprintln(os.Stderr, c.Err)
+			lib.Timer(ln, 100*time.Millisecond)
+		case c.Op == api.OpTimer:
+			lib.Accept(ln)
 		case c.Op == api.OpAccept:
 			lib.Pop(c.New)
 			lib.Accept(ln)
