@@ -1,19 +1,15 @@
-// Command key-value is a key-value server. It uses the inline commands of the Redis
-// protocol, which can be typed by hand:
+// Command key-value is a cache that the clients of Redis can use:
 //
-//	key-value --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 --cores auto &
-//	printf 'SET colour green\nGET colour\nDEL colour\nQUIT\n' | nc 10.77.0.2 6379
+//	key-value --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 --cores 2 &
+//	redis-cli -h 10.77.0.2 SET colour green EX 60
+//	redis-benchmark -h 10.77.0.2 -t set,get -P 16
 //
-// A command is a line, a value the rest of its line. Clients may send many commands
-// before they read an answer.
+// To look at: server.go is an event loop on the queue API. Each core of the host runs one, with a
+// listener of its own. The loops share only the store of package cache, which also has the protocol.
 //
-// To look at: each core of the host has one goroutine, with a listener and a stream of
-// completions of its own. The goroutines share only the store.
-//
-// The server's memory is limited. Each connection has one pop or one push in flight, and
-// executes no commands until the client has taken the last answers. If all slots of a core
-// are in use, it accepts no connection. The data have a limit, too. SIGINT and SIGTERM
-// close idle connections, and the others after their commands are answered.
+// No client can exhaust the memory. A full store evicts keys. A connection buffers about 128 KiB,
+// and larger requests and responses share one limit. A core serves a limited number of connections,
+// and closes the idle ones.
 package main
 
 import (
@@ -30,6 +26,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/examples/internal/flags"
+	"github.com/ringtail-net/ringtail/examples/key-value/cache"
 )
 
 func main() {
@@ -46,46 +43,49 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	var listen netip.AddrPort
 	fs.TextVar(&listen, "listen", netip.MustParseAddrPort("[::]:6379"), "serve at this `address`")
 	clients := fs.Int("clients", 1024, "how many clients each core serves at a time; others wait")
-	memory := fs.Int("memory", 64<<20, "how many `bytes` of keys and values are kept")
+	memory := fs.Int("memory", 256<<20, "how many `bytes` of keys and values are kept; large requests and responses may take as much again")
+	idle := fs.Duration("idle", 5*time.Minute, "close a connection after between one and two such `periods` without traffic")
 	cfg := flags.Register(fs)
 	fs.Parse(args)
-	if *clients < 1 || *memory < 1 {
-		return fmt.Errorf("--clients %d --memory %d: want at least one of each", *clients, *memory)
+	if *clients <= 0 || *memory <= 0 || *idle <= 0 {
+		return errors.New("--clients, --memory and --idle must be positive")
 	}
 	host, err := flags.Open(ctx, cfg)
 	if err != nil {
 		return err
 	}
 	defer host.Close()
+
 	var servers []*server
-	shared := newStore(*memory)
+	store := cache.NewStore(*memory)
 	for _, lib := range host.LibOS().PerCore() {
-		s := &server{lib: lib, store: shared, slots: *clients}
-		if err := s.open(listen); err != nil {
+		s := &server{lib: lib, store: store, maxClients: *clients, idle: *idle}
+		if err := s.listen(listen); err != nil {
 			return err
 		}
 		servers = append(servers, s)
 	}
 	fmt.Fprintln(out, "ready: listening on", listen)
-	if err := onAll(ctx, servers, (*server).serve); ctx.Err() == nil {
+	if err := serveAll(ctx, servers); ctx.Err() == nil {
 		return err
 	}
-	limit, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+
+	// The host still delivers the responses whose pushes have completed.
+	grace, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	return errors.Join(onAll(limit, servers, (*server).drain), host.Shutdown(limit))
+	return host.Shutdown(grace)
 }
 
-// onAll calls f for each server in a goroutine of its own, and waits for all. The first error
-// ends the other calls, and is returned.
-func onAll(ctx context.Context, servers []*server, f func(*server, context.Context) error) error {
+// serveAll runs each server in a goroutine of its own, until ctx ends or a server fails. It then closes
+// all connections, and returns the reason.
+func serveAll(ctx context.Context, servers []*server) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var loops sync.WaitGroup
 	for _, s := range servers {
 		loops.Go(func() {
-			if err := f(s, ctx); err != nil {
-				fail(err)
-			}
+			defer s.lib.Exit()
+			fail(s.serve(ctx))
 		})
 	}
 	loops.Wait()

@@ -43,9 +43,7 @@ func TestServer(t *testing.T) {
 	expect(t, a, "+OK\r\n$5\r\ngreen\r\n")
 	fmt.Fprint(b, "GET colour\nDEL colour taste\nGET colour\nQUIT\n")
 	expect(t, b, "$5\r\ngreen\r\n:1\r\n$-1\r\n+OK\r\n")
-	if n, err := b.Read(make([]byte, 1)); n != 0 || err != io.EOF {
-		t.Errorf("after QUIT: %d, %v", n, err)
-	}
+	expectEOF(t, b)
 }
 
 // Clients on both cores write at the same time, and then each reads the keys of all. The chance
@@ -74,7 +72,7 @@ func expect(t *testing.T, r io.Reader, want string) {
 	t.Helper()
 	got := make([]byte, len(want))
 	if _, err := io.ReadFull(r, got); err != nil || string(got) != want {
-		t.Fatalf("got %q, %v, want %q", got, err, want)
+		t.Fatalf("got %.100q, %v, want %.100q", got, err, want)
 	}
 }
 
@@ -114,101 +112,25 @@ func TestClientLimit(t *testing.T) {
 	}
 }
 
-// After a signal the connection of an idle client is closed at once. A client that has begun
-// a command gets its answer first.
-func TestDrain(t *testing.T) {
+// After a signal, a client gets EOF and not a reset.
+func TestShutdown(t *testing.T) {
 	wire := exampletest.NewWire(t)
 	host := wire.Host("10.0.0.2/24")
 	stop := wire.Start("10.0.0.1/24", run, "--cores", "2")
-	var clients [2]net.Conn
-	for i := range clients {
-		c, err := host.Net().Dial("tcp", "10.0.0.1:6379")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.Close()
-		c.SetDeadline(time.Now().Add(20 * time.Second))
-		fmt.Fprint(c, "PING\nGET a")
-		expect(t, c, "+PONG\r\n")
-		clients[i] = c
+	c, err := host.Net().Dial("tcp", "10.0.0.1:6379")
+	if err != nil {
+		t.Fatal(err)
 	}
-	idle, busy := clients[0], clients[1]
-	fmt.Fprint(idle, "\n")
-	expect(t, idle, "$-1\r\n")
+	defer c.Close()
+	fmt.Fprint(c, "PING\n")
+	expect(t, c, "+PONG\r\n")
 	stop()
-	for _, c := range []net.Conn{idle, busy} {
-		if c == busy {
-			fmt.Fprint(c, "\n")
-			expect(t, c, "$-1\r\n")
-		}
-		if n, err := c.Read(make([]byte, 1)); n != 0 || err != io.EOF {
-			t.Errorf("after the last answer: %d, %v", n, err)
-		}
-		c.Close()
-	}
+	expectEOF(t, c)
 }
 
-func TestSession(t *testing.T) {
-	for _, test := range []struct{ in, want string }{
-		{"", ""},
-		{"\n \r\n", ""},
-		{"PING", ""},
-		{"ping\r\nPing\n", "+PONG\r\n+PONG\r\n"},
-		{"GET nothing\n", "$-1\r\n"},
-		{"SET k\n", "-ERR SET wants a key and a value\r\n"},
-		{"SET k a b  c \nGET k\n", "+OK\r\n$6\r\na b  c\r\n"},
-		{"SET k 1\nSET k 22\nGET k\n", "+OK\r\n+OK\r\n$2\r\n22\r\n"},
-		{"SET a 1\nSET b 2\nDEL a b c\nGET a\n", "+OK\r\n+OK\r\n:2\r\n$-1\r\n"},
-		{"SET k %LONG%%LONG%\nGET k\n", "-ERR no memory is left for that\r\n$-1\r\n"},
-		{"SET a %LONG%\nSET b %LONG%\nDEL a\nSET b %LONG%\n", "+OK\r\n-ERR no memory is left for that\r\n:1\r\n+OK\r\n"},
-		{"FLUSHALL\n", "-ERR unknown command \"FLUSHALL\"\r\n"},
-		{"QUIT\nPING\n", "+OK\r\n"},
-		{strings.Repeat("x", longestLine+1), "-ERR line too long\r\n"},
-	} {
-		s := session{store: newStore(1000)}
-		s.feed([]byte(strings.ReplaceAll(test.in, "%LONG%", strings.Repeat("x", 600))))
-		if got, _ := s.execute(); string(got) != test.want {
-			t.Errorf("%.50q: got %q, want %q", test.in, got, test.want)
-		}
+func expectEOF(t *testing.T, r io.Reader) {
+	t.Helper()
+	if n, err := r.Read(make([]byte, 1)); n != 0 || err != io.EOF {
+		t.Errorf("read %d bytes, %v; want EOF", n, err)
 	}
-}
-
-// FuzzSession checks that no input makes a session or a store exceed its limit. The input is
-// split into pieces of any size.
-func FuzzSession(f *testing.F) {
-	f.Add([]byte("SET k vvvvvvvvvvvvvvvvvvvvvvvvvvvvvvvvvvvvvvvv\nGET k\nDEL k\nQUIT\n"), 7)
-	f.Add([]byte(strings.Repeat("GET k\n", 5000)), longestLine)
-	f.Fuzz(func(t *testing.T, in []byte, piece int) {
-		const limit = 1000
-		st := newStore(limit)
-		s := session{store: st}
-		st.set("k", strings.Repeat("v", 500))
-		piece = min(max(piece, 1), longestLine)
-		for len(in) > 0 {
-			n := min(piece, len(in))
-			s.feed(in[:n])
-			in = in[n:]
-			for {
-				answers, done := s.execute()
-				if len(answers) > enoughAnswers+limit || len(s.input) > 2*longestLine {
-					t.Fatalf("holds %d bytes of answers, %d of input", len(answers), len(s.input))
-				}
-				if done {
-					return
-				}
-				if len(answers) == 0 {
-					break
-				}
-			}
-			held := 0
-			for i := range st.shards {
-				for k, v := range st.shards[i].values {
-					held += overhead + len(k) + len(v)
-				}
-			}
-			if left := int(st.left.Load()); held != limit-left || left < 0 {
-				t.Fatalf("the store holds %d bytes, and says that %d of %d are left", held, left, limit)
-			}
-		}
-	})
 }

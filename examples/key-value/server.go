@@ -2,143 +2,156 @@ package main
 
 import (
 	"context"
+	"log/slog"
 	"net/netip"
+	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/examples/key-value/cache"
 )
 
-// A server is the state of one core's goroutine, so it needs no lock.
+const (
+	closeTimeout = 5 * time.Second // for a client to receive its last responses
+	acceptPause  = time.Second     // after a failed accept
+)
+
+// A server is the event loop of one core. Only one goroutine uses it, so it needs no lock.
 type server struct {
-	lib      *api.LibOS
-	store    *store
-	listener api.QD
-	sessions map[api.QD]*session
-	slots    int  // free ones; the pending accept has one already
-	draining bool // accept no more clients
+	lib        *api.LibOS
+	store      *cache.Store
+	maxClients int
+	idle       time.Duration // the least time without traffic after which a client is closed
+
+	listener  api.QD
+	accepting bool // an accept is pending, or the pause after a failed one
+	clients   int
+	batch     []api.Submission // the operations that are submitted before the next wait
 }
 
-// open listens, and begins to accept.
-func (s *server) open(addr netip.AddrPort) (err error) {
-	s.sessions = map[api.QD]*session{}
+// A client is the user data of a connection's queue.
+type client struct {
+	qd        api.QD
+	session   *cache.Session
+	responses [1][]byte // the buffers of the push, which would otherwise be allocated each time
+	pending   int       // pushes and pops
+	active    bool      // a push or a pop has completed since the timer was started
+	closed    bool
+}
+
+// serve is the event loop. It handles a batch of completions, and submits all operations that follow
+// from them together, so that their packets share a system call. It returns when ctx ends.
+func (s *server) serve(ctx context.Context) error {
+	completions := make([]api.Completion, 256)
+	for {
+		s.acceptIfRoom()
+		if err := s.lib.SubmitAll(s.batch); err != nil {
+			return err
+		}
+		s.batch = s.batch[:0]
+		n, err := s.lib.WaitNext(ctx, completions)
+		if err != nil {
+			return err
+		}
+		for i := range n {
+			s.handle(&completions[i])
+		}
+	}
+}
+
+func (s *server) handle(done *api.Completion) {
+	defer done.SGA.Free()
+	c, isClient := done.UserData.(*client)
+	switch {
+	case !isClient:
+		s.handleListener(done)
+	case done.Op == api.OpClose: // the last completion of a connection
+		c.session.Release()
+		s.clients--
+	case c.closed: // the operation was pending at the close
+	case done.Err != nil, done.EOF, done.Op == api.OpTimer && !c.active:
+		s.close(c)
+	case done.Op == api.OpTimer:
+		s.startTimer(c)
+	case done.Op == api.OpPop:
+		c.session.Feed(done.SGA.Segs...)
+		s.advance(c)
+	case done.Op == api.OpPush:
+		s.advance(c)
+	}
+}
+
+// advance follows a push or a pop. A client's requests are executed only when neither is pending, so a
+// client that does not read its responses soon cannot send any more.
+func (s *server) advance(c *client) {
+	c.active = true
+	if c.pending--; c.pending > 0 {
+		return
+	}
+	responses, next := c.session.Execute()
+	c.responses[0] = responses
+	if len(responses) > 0 {
+		s.transfer(c, api.OpPush, api.SGAOf(c.responses[:]...))
+	}
+	switch next {
+	case cache.Receive:
+		s.transfer(c, api.OpPop, api.SGA{})
+	case cache.Close:
+		s.close(c)
+	}
+}
+
+func (s *server) transfer(c *client, op api.Opcode, data api.SGA) {
+	c.pending++
+	s.submit(api.Submission{Op: op, QD: c.qd, SGA: data})
+}
+
+func (s *server) startTimer(c *client) {
+	c.active = false
+	s.submit(api.Submission{Op: api.OpTimer, QD: c.qd, Timeout: s.idle})
+}
+
+// close closes a connection once the pushed responses have been sent, and cancels its timer.
+func (s *server) close(c *client) {
+	c.closed = true
+	s.submit(api.Submission{Op: api.OpClose, QD: c.qd, Timeout: closeTimeout})
+}
+
+func (s *server) submit(op api.Submission) { s.batch = append(s.batch, op) }
+
+func (s *server) listen(addr netip.AddrPort) (err error) {
 	if s.listener, err = s.lib.Socket(api.TCP); err != nil {
 		return err
 	}
 	if err := s.lib.Bind(s.listener, addr); err != nil {
 		return err
 	}
-	if err := s.lib.Listen(s.listener, 128); err != nil {
-		return err
-	}
-	return s.accept()
+	return s.lib.Listen(s.listener, 1024)
 }
 
-// accept starts the accept of the next client, and reserves a slot for it.
-func (s *server) accept() error {
-	s.slots--
-	_, err := s.lib.Accept(s.listener)
-	return err
+// acceptIfRoom leaves the clients above the limit in the listener's backlog.
+func (s *server) acceptIfRoom() {
+	if !s.accepting && s.clients < s.maxClients {
+		s.accepting = true
+		s.submit(api.Submission{Op: api.OpAccept, QD: s.listener})
+	}
 }
 
-// serve serves until ctx ends. If an op of a connection fails, the connection is closed. If an
-// accept fails, or an op cannot be submitted, the server ends.
-func (s *server) serve(ctx context.Context) error {
-	for c, err := range s.lib.Completions(ctx) {
-		if err == nil {
-			err = s.handle(c)
-		}
-		if err != nil {
-			return err
-		}
+func (s *server) handleListener(done *api.Completion) {
+	if done.Op == api.OpAccept && done.Err != nil { // for example, the process has too many open files
+		slog.Warn("an accept has failed, and is retried", "err", done.Err, "after", acceptPause)
+		s.submit(api.Submission{Op: api.OpTimer, QD: s.listener, Timeout: acceptPause})
+		return
 	}
-	return nil
+	s.accepting = false
+	if done.Op == api.OpAccept {
+		s.addClient(done.New)
+	}
 }
 
-// drain closes the listener and all idle connections, and serves the others until
-// their commands are answered or ctx ends.
-func (s *server) drain(ctx context.Context) error {
-	s.draining = true
-	s.lib.Close(s.listener)
-	for qd, at := range s.sessions {
-		if at.idle() {
-			s.closeSession(qd)
-		}
-	}
-	if len(s.sessions) == 0 {
-		return nil
-	}
-	for c, err := range s.lib.Completions(ctx) {
-		if err == nil {
-			err = s.handle(c)
-		}
-		if err != nil || len(s.sessions) == 0 {
-			return err
-		}
-	}
-	return nil
-}
-
-// handle starts the op that follows a completion.
-func (s *server) handle(c api.Completion) error {
-	switch {
-	case c.Op == api.OpAccept && s.draining:
-		if c.Err == nil {
-			s.lib.Close(c.New)
-		}
-		return nil
-	case c.Op == api.OpAccept && c.Err != nil:
-		return c.Err
-	case c.Op == api.OpAccept:
-		return s.startSession(c.New)
-	case s.sessions[c.QD] == nil: // drain closed it, which cancelled its pop
-		c.SGA.Free()
-		return nil
-	case c.Err != nil || c.EOF:
-		c.SGA.Free()
-		return s.closeSession(c.QD)
-	}
-	return s.continueSession(c)
-}
-
-func (s *server) startSession(qd api.QD) error {
-	s.sessions[qd] = &session{store: s.store}
-	if _, err := s.lib.PopN(qd, longestLine); err != nil {
-		return err
-	}
-	if s.slots > 0 {
-		return s.accept()
-	}
-	return nil // the next client waits in the listener's backlog
-}
-
-// closeSession closes a connection, and frees its slot for the next client.
-func (s *server) closeSession(qd api.QD) error {
-	s.lib.Close(qd)
-	delete(s.sessions, qd)
-	if s.slots++; s.slots == 1 && !s.draining {
-		return s.accept()
-	}
-	return nil
-}
-
-// continueSession executes the commands that have arrived. It pushes the answers, or pops
-// if there are none.
-func (s *server) continueSession(c api.Completion) error {
-	at := s.sessions[c.QD]
-	if c.Op == api.OpPop {
-		for _, seg := range c.SGA.Segs {
-			at.feed(seg)
-		}
-		c.SGA.Free()
-	}
-	answers, done := at.execute()
-	var err error
-	switch {
-	case len(answers) > 0: // they must not change until the push completes
-		_, err = s.lib.Push(c.QD, api.SGAOf(answers))
-	case done, s.draining && at.idle():
-		err = s.closeSession(c.QD)
-	default:
-		_, err = s.lib.PopN(c.QD, longestLine)
-	}
-	return err
+func (s *server) addClient(qd api.QD) {
+	c := &client{qd: qd, session: s.store.NewSession()}
+	s.lib.SetUserData(qd, c) // fails only for a closed queue
+	s.clients++
+	s.startTimer(c)
+	s.transfer(c, api.OpPop, api.SGA{})
 }

@@ -1,0 +1,106 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/examples/key-value/cache"
+	"github.com/ringtail-net/ringtail/hal/wrap"
+	"github.com/ringtail-net/ringtail/sim"
+)
+
+const (
+	simMemory = 1 << 20
+	simIdle   = time.Minute
+)
+
+// simulate runs a test against a server behind a slow link that loses packets. The server has room
+// for two clients.
+func simulate(t *testing.T, test func(t *testing.T, dial func() net.Conn)) {
+	sim.Test(t, func(w *sim.World) {
+		w.SetRealism(1)
+		t := w.T
+		serverHost, clientHost := w.Host("cache"), w.Host("client")
+		clientHost.Cable(0).Set(sim.Link{Faults: wrap.Faults{Delay: 5 * time.Millisecond, Drop: 0.02}})
+
+		s := &server{lib: serverHost.LibOS().NewLibOS(), store: cache.NewStore(simMemory), maxClients: 2, idle: simIdle}
+		if err := s.listen(netip.MustParseAddrPort("[::]:6379")); err != nil {
+			t.Fatal(err)
+		}
+		ctx, stop := context.WithCancel(context.Background())
+		defer stop()
+		go serveAll(ctx, []*server{s})
+
+		test(t, func() net.Conn {
+			c, err := clientHost.Net().Dial("tcp", "cache:6379")
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.SetDeadline(time.Now().Add(10 * simIdle))
+			return c
+		})
+	})
+}
+
+func bulk(s string) string { return fmt.Sprintf("$%d\r\n%s\r\n", len(s), s) }
+
+func setRequest(key, value string) string { return "*3\r\n" + bulk("SET") + bulk(key) + bulk(value) }
+
+func TestSimLargeValuesAndExpiry(t *testing.T) {
+	simulate(t, func(t *testing.T, dial func() net.Conn) {
+		c := dial()
+		large := strings.Repeat("0123456\r\n", 30_000)
+		fmt.Fprint(c, setRequest("large", large), "SET brief v EX 40\r\nGET large\r\nGET brief\r\n")
+		expect(t, c, "+OK\r\n+OK\r\n"+bulk(large)+bulk("v"))
+		time.Sleep(40 * time.Second)
+		fmt.Fprint(c, "GET brief\r\nGET large\r\n")
+		c.(interface{ CloseWrite() error }).CloseWrite()
+		expect(t, c, "$-1\r\n"+bulk(large))
+		expectEOF(t, c)
+	})
+}
+
+func TestSimOnlyIdleClientsAreClosed(t *testing.T) {
+	simulate(t, func(t *testing.T, dial func() net.Conn) {
+		idle, busy := dial(), dial()
+		for range 6 {
+			time.Sleep(simIdle / 2)
+			fmt.Fprint(busy, "PING\r\n")
+			expect(t, busy, "+PONG\r\n")
+		}
+		idle.SetDeadline(time.Now().Add(time.Second))
+		expectEOF(t, idle)
+	})
+}
+
+// The client gets the reason for the close, although the server has not read all that it sent.
+func TestSimHugeLength(t *testing.T) {
+	simulate(t, func(t *testing.T, dial func() net.Conn) {
+		c := dial()
+		fmt.Fprint(c, "*1\r\n$99999999999\r\n", strings.Repeat("x", 100_000))
+		expect(t, c, "-ERR protocol error: a length is invalid or too large\r\n")
+		expectEOF(t, c)
+	})
+}
+
+// Two clients request gigabytes, and read nothing. The server executes no more of their requests, and
+// later gives their places and their memory to a client that has been waiting.
+func TestSimClientsThatNeverRead(t *testing.T) {
+	simulate(t, func(t *testing.T, dial func() net.Conn) {
+		value := strings.Repeat("v", simMemory/2)
+		for _, c := range []net.Conn{dial(), dial()} {
+			fmt.Fprint(c, setRequest("k", value))
+			expect(t, c, "+OK\r\n")
+			go io.WriteString(c, strings.Repeat("GET k\r\n", 5000)+"DEL k\r\n")
+		}
+		waiting := dial()
+		fmt.Fprint(waiting, "GET k\r\n")
+		expect(t, waiting, bulk(value))
+	})
+}
