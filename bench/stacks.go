@@ -164,7 +164,8 @@ func (s selection) rows(withBase bool) (rows []report.Row, err error) {
 	has := func(list []string, name string) bool { return list == nil || slices.Contains(list, name) }
 	for _, r := range candidates {
 		hasPeer := has(s.peers, r.Peer) || (!withBase && has(s.peers, r.Against))
-		if hasPeer && has(s.workloads, r.Workload) {
+		hasNoBase := withBase && workload.Named(r.Workload).Service == workload.Cache // the example is built once
+		if hasPeer && !hasNoBase && has(s.workloads, r.Workload) {
 			rows = append(rows, r)
 		}
 	}

@@ -63,12 +63,18 @@ type Peer struct {
 	// workload: those cannot reach a peer without a cable.
 	Client []string
 
+	// Cache is set if the server is a cache. It then has the workloads of [workload.Cache], and no others.
+	Cache bool
+
 	// Only are the workloads that the peer can do; nil: all.
 	Only []string
 }
 
 // Does reports whether a peer can do a workload.
 func (p Peer) Does(w workload.Workload) bool {
+	if isCache := w.Service == workload.Cache; isCache || p.Cache {
+		return isCache == p.Cache
+	}
 	if p.Unchanged && (w.Service == "grpc" || w.Service == "dns") { // only the main program links them
 		return false
 	}
@@ -106,6 +112,11 @@ var Base = []Peer{
 	{
 		Name: "ours-tap-c", Cable: Made, Offloads: true, Only: []string{"tcp-rtt", "echo-64", "echo-512", "echo-1000", "pipeline"},
 		Build: []string{"make", "-C", "../capi", "OUT={dir}", "{dir}/echo"}, Words: []string{"demikernel", "{dir}/echo", "tap:{if}?host={host}", "{addr}"},
+	},
+	{
+		Name: "ours-afxdp-cache", Cable: Veth, Cache: true,
+		Build: []string{"go", "-C", "../examples", "build", "-buildvcs=false", "-o", "{dir}", "./key-value"},
+		Words: []string{"program", "{dir}/key-value", "--hal=afxdp:{if}", "--addr={addr}", "--no-address-check"},
 	},
 	{Name: "ours-tap-2", Cable: Made, Offloads: true, Words: []string{"queue", "tap:{if}?host={host}", "{addr}", "2"}},
 	{Name: "ours-tap-net-2", Net: true, Cable: Made, Offloads: true, Words: []string{"net", "tap:{if}?host={host}", "{addr}", "2"}},

@@ -44,6 +44,8 @@ func (k Key) amount(f float64) string {
 	switch {
 	case k.Figure == workload.Memory:
 		f, unit = f/1e3, " KB"
+	case k.Figure == workload.Packets:
+		unit = ""
 	case k.Figure == workload.ServerCPU, k.Figure == workload.CPU, k.Figure == workload.RequestCPU:
 		f /= 1e3
 	case k.Figure == workload.Rate && workload.Named(k.Workload).Bulk:

@@ -25,8 +25,9 @@ type Role func(words []string, in io.Reader, out io.Writer) error
 // a host with the device of a spec and an address: queue SPEC CIDR [CORES]. "bare SPEC" sends frames back
 // without a stack. "wait" serves nothing: the client of such a peer has the server in its own process.
 // "demikernel PROGRAM SPEC CIDR" runs the echo server of capi/examples, after the first byte of in.
+// "program PROGRAM ARGUMENT…" does so for any server whose first line of output means that it is ready.
 var Roles = map[string]Role{
-	"kernel": kernel, "queue": host(onQueues), "net": host(onNet), "bare": bare, "demikernel": demikernel,
+	"kernel": kernel, "queue": host(onQueues), "net": host(onNet), "bare": bare, "demikernel": demikernel, "program": program,
 	"wait": func(_ []string, in io.Reader, out io.Writer) error { return Ready(in, out) },
 }
 
@@ -43,6 +44,13 @@ func demikernel(words []string, in io.Reader, out io.Writer) error {
 	if len(words) != 3 {
 		return fmt.Errorf("want a program, a spec and an address, not %q", words)
 	}
+	return program([]string{"env", "RINGTAIL_HAL=" + words[1], "RINGTAIL_ADDR=" + words[2], words[0], "0.0.0.0", strconv.Itoa(EchoPort)}, in, out)
+}
+
+func program(words []string, in io.Reader, out io.Writer) error {
+	if len(words) == 0 {
+		return errors.New("want a program")
+	}
 	if _, err := in.Read(make([]byte, 1)); err != nil {
 		return err
 	}
@@ -52,8 +60,8 @@ func demikernel(words []string, in io.Reader, out io.Writer) error {
 		io.Copy(io.Discard, in)
 		stop()
 	}()
-	cmd := exec.CommandContext(ctx, words[0], "0.0.0.0", strconv.Itoa(EchoPort))
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), "RINGTAIL_HAL="+words[1], "RINGTAIL_ADDR="+words[2]), out, os.Stderr
+	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
+	cmd.Stdout, cmd.Stderr = out, os.Stderr
 	if err := cmd.Run(); ctx.Err() == nil {
 		return err
 	}

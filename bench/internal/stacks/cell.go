@@ -95,6 +95,7 @@ func timed(r workload.Result, used place.Usage, watched float64) (c report.Cell)
 	c.Figures = map[workload.Figure]float64{
 		workload.Rate: r.Count / r.Seconds, workload.CPU: float64(used.Both()) / r.Count, workload.ServerCPU: float64(used.Server) / r.Count,
 	}
+	c.Figures[workload.Packets] = r.Packets
 	if r.Sending > 0 {
 		c.Figures[workload.RequestCPU] = float64(used.Server+used.Softirq+r.Sending) / r.Count
 	}

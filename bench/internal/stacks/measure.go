@@ -177,7 +177,7 @@ func (m *measure) round(ctx context.Context) report.Round {
 		if len(rows) == 0 {
 			continue
 		}
-		var rate float64
+		rate := w.PerSecond
 		if w.Load > 0 {
 			rate = w.Load * m.capacity(ctx, round, rows[0].Against)
 			if rate == 0 { // the control has failed, so the rows get no figure in this round

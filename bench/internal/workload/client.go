@@ -102,6 +102,7 @@ type Result struct {
 	Count   float64            `json:"count"` // of messages, connections or bytes
 	Seconds float64            `json:"seconds"`
 	Sending time.Duration      `json:"sending"` // that the client spent in sending requests; most workloads have 0
+	Packets float64            `json:"packets"` // that the server sent for each response; most workloads have 0
 	Latency map[Figure]float64 `json:"-"`       // percentiles in microseconds; some workloads have none
 }
 

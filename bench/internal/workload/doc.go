@@ -22,6 +22,7 @@ const (
 	ServerCPU Figure = "server-cpu" // nanoseconds of the server's process for each unit of Rate
 	CPU       Figure = "cpu"        // the same of both ends, with the kernel's threads for them
 	Memory    Figure = "memory"     // bytes of the server's process for each connection
+	Packets   Figure = "packets"    // that the server sends for each response
 
 	// RequestCPU is ServerCPU plus the time of the client's send call, and of the kernel's threads. On
 	// a veth pair that call runs the receive path of the server's kernel, which a NIC would charge to
@@ -36,12 +37,15 @@ type Workload struct {
 	Also   Figure // a second one that --against shows; empty: none
 	Number int    // of connections, or of messages in flight
 
-	// Service is the name of an ordinary service of package serve. Without one the server has the echoes.
+	// Service is the name of an ordinary service of package serve, or [Cache]. Without one the server has the echoes.
 	Service string
 
 	// Load is 0 for a closed loop. Otherwise requests arrive at random times, and Load is their rate
 	// as a share of the control's rate at the workload [Capacity].
 	Load float64
+
+	// PerSecond is the rate of an open loop that has no Load.
+	PerSecond float64
 
 	// Stretch is how many times longer than other workloads this one warms up and runs; 0 means 1. An open
 	// loop has to include garbage collections, and many connections each need several requests.
@@ -58,11 +62,14 @@ type Workload struct {
 	generator generator
 	InGo      bool
 	client    string // the workload's name for the clients in C and Go
-	path      string // that the C client requests from a service
+	path      string // that the C client requests from a service, or the key in a cache
 }
 
 // Capacity is the closed loop that has the requests and the connections of the open loops.
 const Capacity = "json-1000"
+
+// Cache is the service of examples/key-value. Package serve does not have it.
+const Cache = "cache"
 
 var shortConnections = wrk{"http", "/json", []string{"--header=Connection: close"}}
 
@@ -93,6 +100,10 @@ var All = []Workload{
 	{Name: "file-16k", Figure: Rate, Number: 64, Service: "files", client: "get", path: "/" + smallFile},
 	{Name: "file-1m", Figure: Rate, Number: 8, Service: "files", client: "get", path: "/" + largeFile},
 	{Name: "relay", Figure: Rate, Number: 4, Service: "relay", Backend: true, client: "get", path: "/"},
+
+	{Name: "cache-rtt", Figure: P50, Also: P99, Number: 1, Service: Cache, client: "cache-get", path: "key"},
+	{Name: "cache-2000", Figure: ServerCPU, Also: RequestCPU, PerSecond: 2000, Number: 50, Stretch: 3, Service: Cache, client: "cache-get", path: "key"},
+	{Name: "cache-set", Figure: Packets, Also: Rate, Number: 8, Service: Cache, client: "cache-set", path: "key"},
 
 	{Name: "tcp-rtt", Figure: P50, Number: 1, client: "tcp-rtt"}, // an echo of 64 bytes at a time
 	{Name: "udp-rtt", Figure: P50, Number: 1, client: "udp-rtt"},

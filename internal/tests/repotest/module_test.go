@@ -99,6 +99,9 @@ func TestNestedModules(t *testing.T) {
 			continue // a tool that reads the tree, and imports nothing of it
 		}
 		up := strings.Repeat("../", strings.Count(dir, "/")+1)
+		if dir == "bench" && len(mod.Replace) == 2 && mod.Replace[1].New.Path == "../examples" {
+			mod.Replace = mod.Replace[:1] // it runs the cache of examples/key-value on another library too
+		}
 		if len(mod.Replace) != 1 || mod.Replace[0].Old.Path != module || mod.Replace[0].New.Path != up {
 			t.Errorf("%s: want one replace, of %s by %s: it is about this tree, and about nothing else of its own", f.name, module, up)
 		}

@@ -12,6 +12,7 @@
 #include "client.h"
 #include "connections.h"
 #include "requests.h"
+#include "cache.h"
 
 /* round_trips sends a message, waits for its echo, and sends the next message. */
 static void round_trips(int type)
@@ -192,6 +193,10 @@ int main(int argc, char **argv)
 		fill(number);
 	else if (!strcmp(w, "get") && path)
 		get(number, path, rate);
+	else if (!strcmp(w, "cache-get") && path)
+		cache_get(number, path, rate);
+	else if (!strcmp(w, "cache-set") && path)
+		cache_set(number, path, rate);
 	else if (!strcmp(w, "broadcast") && path)
 		broadcast(number, path);
 	else

@@ -27,7 +27,8 @@ typedef uint64_t ns;
 
 static struct sockaddr_in to;
 static ns measure_for, warm_for;
-static ns sending; /* spent in the calls that send requests; only get measures it */
+static ns sending; /* spent in the calls that send requests; only repeat measures it */
+static double packets; /* that the server sends for a response; only repeat measures it */
 static FILE *raw;
 static unsigned char pattern[BULK + PERIOD]; /* byte i is i modulo PERIOD */
 
@@ -148,7 +149,8 @@ static void start(void) { began = 0, ends = now() + warm_for; }
 /* report writes the last line. */
 static void report(double count, double took)
 {
-	printf("{\"count\":%.0f,\"seconds\":%.6f,\"sending\":%llu}\n", count, took, (unsigned long long)sending);
+	printf("{\"count\":%.0f,\"seconds\":%.6f,\"sending\":%llu,\"packets\":%.4f}\n", count, took,
+	       (unsigned long long)sending, packets);
 	fflush(stdout);
 }
 

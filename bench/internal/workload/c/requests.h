@@ -62,14 +62,14 @@ static int receive_response(struct user *u)
 /* connect_users opens a number of connections, and adds them to an epoll instance. On each it sends
  * a request, and calls receive until that reports a complete response. It dials in batches, which
  * fit into every server's backlog. */
-static struct user *connect_users(int conns, int ep, const char *request, int (*receive)(struct user *))
+static struct user *connect_users(int conns, int ep, int port, const char *request, int (*receive)(struct user *))
 {
 	struct user *users = calloc(conns, sizeof *users);
 	files(conns);
 	for (int first = 0; first < conns; first += DIALS) {
 		int end = first + DIALS < conns ? first + DIALS : conns;
 		for (int i = first; i < end; i++)
-			users[i].fd = open_socket(SOCK_STREAM | SOCK_NONBLOCK, HTTP);
+			users[i].fd = open_socket(SOCK_STREAM | SOCK_NONBLOCK, port);
 		for (int i = first; i < end; i++) {
 			fcntl(users[i].fd, F_SETFL, 0); /* so the send waits for the handshake */
 			send_all(users[i].fd, request, strlen(request));
@@ -85,20 +85,36 @@ static struct user *connect_users(int conns, int ep, const char *request, int (*
 	return users;
 }
 
+/* segments_in returns how many TCP segments the connections have received after their handshakes. */
+static double segments_in(struct user *users, int conns)
+{
+	double sum = 0;
+	for (int i = 0; i < conns; i++) {
+		struct tcp_info info = {0};
+		socklen_t size = sizeof info;
+		if (getsockopt(users[i].fd, IPPROTO_TCP, TCP_INFO, &info, &size))
+			die("TCP_INFO");
+		sum += info.tcpi_segs_in - 1;
+	}
+	return sum;
+}
+
 /* finish ends the measured time. The connections stay open until the CPU time has been read,
- * because closing them is work for the server. */
-static void finish(struct user *users, int conns, double count)
+ * because closing them is work for the server. responses counts from the first request, or is 0. */
+static void finish(struct user *users, int conns, double count, double responses)
 {
 	double took = (now() - began) / 1e9;
 	say("held");
 	await_line();
+	if (responses)
+		packets = segments_in(users, conns) / responses;
 	for (int i = 0; i < conns; i++)
 		done(users[i].fd);
 	report(count, took);
 }
 
 /*
- * get requests a path on a number of connections.
+ * repeat sends a request again and again on a number of connections.
  *
  * With a rate of 0 the loop is closed: each connection sends its next request when it has a
  * response. Otherwise the loop is open: requests are due at random times (a Poisson process with
@@ -106,13 +122,11 @@ static void finish(struct user *users, int conns, double count)
  * time at which they were due, so a stall of the server counts for every request that it delays.
  * An open loop busy-polls, because a timer would send late.
  */
-static void get(int conns, const char *path, double rate)
+static void repeat(struct user *users, int conns, int ep, const char *request, int (*receive)(struct user *), double rate)
 {
 	struct epoll_event events[EVENTS];
-	int ep = epoll_create1(0);
-	char request[256];
-	size_t size = snprintf(request, sizeof request, "GET %s HTTP/1.1\r\nHost: bench\r\n\r\n", path);
-	struct user *users = connect_users(conns, ep, request, receive_response);
+	size_t size = strlen(request);
+	double responses = conns; /* also those before the measured time */
 
 	struct user **idlers = calloc(conns, sizeof *idlers); /* have no request in flight */
 	int idling = conns;
@@ -150,14 +164,25 @@ static void get(int conns, const char *path, double rate)
 			errno = 0, die("no response for ten seconds");
 		for (int i = 0; i < n; i++) {
 			struct user *u = events[i].data.ptr;
-			if (!receive_response(u))
+			if (!receive(u))
 				continue;
+			responses++;
 			if (began)
 				put(now() - u->due);
 			idlers[idling++] = u;
 		}
 	}
-	finish(users, conns, ftell(raw) / sizeof(ns));
+	finish(users, conns, ftell(raw) / sizeof(ns), responses);
+}
+
+/* get requests a path on a number of connections. For the rate, see repeat. */
+static void get(int conns, const char *path, double rate)
+{
+	int ep = epoll_create1(0);
+	char request[256];
+	snprintf(request, sizeof request, "GET %s HTTP/1.1\r\nHost: bench\r\n\r\n", path);
+	struct user *users = connect_users(conns, ep, HTTP, request, receive_response);
+	repeat(users, conns, ep, request, receive_response, rate);
 }
 
 /* A WebSocket frame with a short payload has a header of two bytes. In a client's frame a masking
@@ -183,7 +208,7 @@ static int receive_frame(struct user *u, const unsigned char *frame, size_t size
 {
 	receive_start(u);
 	if (u->received > size || memcmp(u->start, frame, u->received))
-		errno = 0, die("a broadcast has other contents");
+		errno = 0, die("a message has other contents");
 	if (u->received < size)
 		return 0;
 	u->received = 0;
@@ -205,7 +230,7 @@ static void broadcast(int conns, const char *path)
 		 "GET %s HTTP/1.1\r\nHost: bench\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
 		 "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n",
 		 path);
-	struct user *users = connect_users(conns, ep, request, receive_greeting);
+	struct user *users = connect_users(conns, ep, HTTP, request, receive_greeting);
 
 	start();
 	for (int round = 0; !lap(now()); round++) {
@@ -223,5 +248,5 @@ static void broadcast(int conns, const char *path)
 		if (began)
 			count += conns;
 	}
-	finish(users, conns, count);
+	finish(users, conns, count, 0);
 }
