@@ -18,6 +18,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/netip"
 	"os"
 	"os/signal"
@@ -57,9 +58,10 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	defer host.Close()
 
 	var servers []*server
+	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
 	store := cache.NewStore(*memory)
 	for _, lib := range host.LibOS().PerCore() {
-		s := &server{lib: lib, store: store, maxClients: *clients, idle: *idle}
+		s := &server{lib: lib, store: store, log: log, maxClients: *clients, idle: *idle}
 		if err := s.listen(listen); err != nil {
 			return err
 		}

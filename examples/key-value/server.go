@@ -19,6 +19,7 @@ const (
 type server struct {
 	lib        *api.LibOS
 	store      *cache.Store
+	log        *slog.Logger
 	maxClients int
 	idle       time.Duration // the least time without traffic after which a client is closed
 
@@ -138,7 +139,7 @@ func (s *server) acceptIfRoom() {
 
 func (s *server) handleListener(done *api.Completion) {
 	if done.Op == api.OpAccept && done.Err != nil { // for example, the process has too many open files
-		slog.Warn("an accept has failed, and is retried", "err", done.Err, "after", acceptPause)
+		s.log.Warn("an accept has failed, and is retried", "err", done.Err, "after", acceptPause)
 		s.submit(api.Submission{Op: api.OpTimer, QD: s.listener, Timeout: acceptPause})
 		return
 	}

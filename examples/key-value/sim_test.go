@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/netip"
 	"strings"
@@ -29,7 +30,10 @@ func simulate(t *testing.T, test func(t *testing.T, dial func() net.Conn)) {
 		serverHost, clientHost := w.Host("cache"), w.Host("client")
 		clientHost.Cable(0).Set(sim.Link{Faults: wrap.Faults{Delay: 5 * time.Millisecond, Drop: 0.02}})
 
-		s := &server{lib: serverHost.LibOS().NewLibOS(), store: cache.NewStore(simMemory), maxClients: 2, idle: simIdle}
+		s := &server{
+			lib: serverHost.LibOS().NewLibOS(), store: cache.NewStore(simMemory),
+			log: slog.New(slog.NewTextHandler(t.Output(), nil)), maxClients: 2, idle: simIdle,
+		}
 		if err := s.listen(netip.MustParseAddrPort("[::]:6379")); err != nil {
 			t.Fatal(err)
 		}
