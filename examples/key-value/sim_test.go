@@ -83,11 +83,17 @@ func TestSimOnlyIdleClientsAreClosed(t *testing.T) {
 	})
 }
 
-// The client gets the reason for the close, although the server has not read all that it sent.
+// The client gets the reason for the close, and no reset, although it goes on sending.
 func TestSimHugeLength(t *testing.T) {
 	simulate(t, func(t *testing.T, dial func() net.Conn) {
 		c := dial()
-		fmt.Fprint(c, "*1\r\n$99999999999\r\n", strings.Repeat("x", 100_000))
+		fmt.Fprint(c, "*1\r\n$99999999999\r\n")
+		for range 3 {
+			time.Sleep(closeTimeout / 5)
+			if _, err := fmt.Fprint(c, "a part of the value"); err != nil {
+				t.Fatal(err)
+			}
+		}
 		expect(t, c, "-ERR protocol error: a length is invalid or too large\r\n")
 		expectEOF(t, c)
 	})
