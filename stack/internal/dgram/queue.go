@@ -79,6 +79,10 @@ func (t *Set) unlockQueues() {
 // full. As on Linux, the last datagram may exceed the limit. The caller then calls commit.
 func (s *Socket) reserve() *bytes.Buffer {
 	t := s.set
+	if s.wasRead {
+		s.wasRead = false
+		t.readersLag = true
+	}
 	size := int(s.ep.SocketOptions().GetReceiveBufferSize())
 	if t.queued >= t.maxQueued {
 		size = minQueue
@@ -242,6 +246,16 @@ func (s *Socket) discardQueue() {
 	defer t.unlockQueues()
 	t.queued -= s.queue.charged()
 	s.queue = nil
+}
+
+// TakeReadersLag reports whether, since the last call, a datagram has found no waiting read at a socket
+// that the program is reading. A socket that nobody reads does not count, so a flood to it delays nothing.
+func (t *Set) TakeReadersLag() bool {
+	t.lockQueues()
+	defer t.unlockQueues()
+	lag := t.readersLag
+	t.readersLag = false
+	return lag
 }
 
 // HasQueued reports whether a datagram waits for a read. Unlike Peek, it must not be called on a

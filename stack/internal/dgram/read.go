@@ -74,6 +74,7 @@ func (s *Socket) readBatch(op *api.Op) (done bool) {
 
 // fill copies a datagram into a read, or into the next message of the read's batch.
 func (s *Socket) fill(op *api.Op, a *addresses, payload []byte) {
+	s.wasRead = true
 	from := s.set.net.AddrPort(tcpip.FullAddress{NIC: a.nic, Addr: a.from, Port: a.fromPort})
 	if a.zone != nil {
 		from = netip.AddrPortFrom(from.Addr().WithZone(*a.zone), a.fromPort)

@@ -96,11 +96,12 @@ type Set struct {
 	filled  []*Socket                           // sockets whose first read is a partly filled batch
 
 	// The receive queues.
-	foreign   bool       // see lockQueues
-	queuesMu  sync.Mutex // see lockQueues
-	queued    int        // the bytes that all queues are charged; guarded by lockQueues
-	maxQueued int
-	reached   limit.Recorder
+	foreign    bool       // see lockQueues
+	queuesMu   sync.Mutex // see lockQueues
+	queued     int        // the bytes that all queues are charged; guarded by lockQueues
+	readersLag bool       // see TakeReadersLag; guarded by lockQueues
+	maxQueued  int
+	reached    limit.Recorder
 
 	// The send buffers.
 	blocked   []*Socket     // sockets whose writes wait for room

@@ -58,6 +58,7 @@ type Socket struct {
 
 	queue        *queue             // nil if no datagram is queued; guarded by Set.lockQueues
 	readClosed   bool               // shut down for reading; guarded by Set.lockQueues
+	wasRead      bool               // a read has taken a datagram since the last one was queued; guarded by Set.lockQueues
 	mayHaveError atomic.Bool        // see hasError
 	echoErrors   chan api.EchoError // nil without api.EchoErrors
 	delivered    error              // of DeliverError, until a read returns it

@@ -46,7 +46,11 @@ func (l *Loop) runRounds() {
 		l.mu.Lock()
 		l.setReadQuota(quota)
 		l.core.RunTurn(AfterSleep)
+		began := l.clock.Present()
 		l.Unlock()
+		if l.Has(UnreadDatagrams) {
+			l.awaitReaders(began)
+		}
 		if l.expectsCalls() {
 			l.yield()
 		}

@@ -22,6 +22,10 @@ const (
 	DeferredAcks   // ACKs wait for a response that can carry them
 	DeferredFrames // received frames wait in the devices for the next read
 	DeferredReads  // reads have received bytes, and wait for the quota of the poller's next round
+
+	// UnreadDatagrams is no work for a turn. It marks the DeferredFrames that wait until the program has
+	// read its queued datagrams. See [Loop.DeferForReaders].
+	UnreadDatagrams
 )
 
 const (
