@@ -19,6 +19,9 @@ type DatagramReads interface {
 	// receives them.
 	Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddress, payload []byte, size int) (filled bool)
 
+	// FillGroup is Fill for multicast datagrams, which it copies to every socket that matches them.
+	FillGroup(from, to tcpip.FullAddress, payload []byte, size int) (filled bool)
+
 	// Owner returns the socket that receives all datagrams for an address, or nil if the caller has
 	// to search for the socket.
 	Owner(to tcpip.FullAddress) stack.TransportEndpoint
@@ -39,15 +42,18 @@ func (br *Bridge) SetDatagramReads(r DatagramReads) {
 // fillDatagramRead passes the current datagram from the device's frame to [DatagramReads]. It
 // returns false if gVisor has to process the packet. If the frame is a GSO packet, the caller must
 // have checked its metadata.
-func (br *Bridge) fillDatagramRead(chain []hal.Frame, kind tcpip.PacketType) bool {
+func (br *Bridge) fillDatagramRead(chain []hal.Frame, kind tcpip.PacketType) (filled bool) {
 	r, h := &br.rx, &br.rx.headers
-	if r.reads == nil || h.Proto != uint8(header.UDPProtocolNumber) || len(chain) > 1 || kind != tcpip.PacketHost {
+	if r.reads == nil || h.Proto != uint8(header.UDPProtocolNumber) || len(chain) > 1 {
 		return false
 	}
 	id := endpointIDOf(h)
 	to := tcpip.FullAddress{NIC: r.demux.nic, Addr: id.LocalAddress, Port: id.LocalPort}
-	ep := r.demux.find(h, id, r.reads.Owner(to))
-	if ep == nil {
+	var ep stack.TransportEndpoint // nil for a group
+	if kind == tcpip.PacketHost {
+		ep = r.demux.find(h, id, r.reads.Owner(to))
+	}
+	if ep == nil && !r.demux.isPlainMulticast(h, id) {
 		return false
 	}
 	from := tcpip.FullAddress{NIC: r.demux.nic, Addr: id.RemoteAddress, Port: id.RemotePort}
@@ -57,11 +63,15 @@ func (br *Bridge) fillDatagramRead(chain []hal.Frame, kind tcpip.PacketType) boo
 		size = int(m.GSOSize)
 		datagrams = max((len(payload)+size-1)/size, 1)
 	}
-	if !r.reads.Fill(ep, from, to, payload, size) {
-		return false
+	if ep != nil {
+		filled = r.reads.Fill(ep, from, to, payload, size)
+	} else {
+		filled = r.reads.FillGroup(from, to, payload, size)
 	}
-	r.demux.count(datagrams)
-	return true
+	if filled {
+		r.demux.count(datagrams)
+	}
+	return filled
 }
 
 // datagramOf returns the payload of a datagram. The IP packet may be longer (RFC 768).

@@ -17,7 +17,7 @@ import (
 // because the IP layer would repeat the checks of their addresses for every packet. It handles
 // datagrams, segments of established connections, and with [Flows] also segments of handshakes.
 //
-// The IP layer still handles fragments, packets with IP options or extension headers, multicast,
+// The IP layer still handles fragments, packets with IP options or extension headers,
 // broadcast, and datagrams without a socket. Its counters include both paths.
 //
 // The destination must belong to the interface that received the packet, and the source must be
@@ -117,6 +117,13 @@ func (d *earlyDemux) find(
 	return ep
 }
 
+// isPlainMulticast reports whether a datagram is for a multicast group, and needs nothing from the IP layer
+// except the check that the interface has joined the group.
+func (d *earlyDemux) isPlainMulticast(h *offload.Headers, id stack.TransportEndpointID) bool {
+	_, ok := d.isPlain(h)
+	return ok && h.Dst.IsMulticast() && !h.Dst.Is4In6() && d.hasValidSource(h, id)
+}
+
 // isBorrowed reports whether the interface has an address only because a connection to that address
 // is intercepted.
 func (d *earlyDemux) isBorrowed(a tcpip.Address) bool {
@@ -204,6 +211,11 @@ func (d *earlyDemux) hasValidAddresses(
 		}
 		d.lastDst = h.Dst
 	}
+	return d.hasValidSource(h, id)
+}
+
+// hasValidSource reports whether the source of a packet can be the address of a peer.
+func (d *earlyDemux) hasValidSource(h *offload.Headers, id stack.TransportEndpointID) bool {
 	return d.isUnicast(h.Src) && !d.localAddrs.Contains(d.stack, id.RemoteAddress)
 }
 

@@ -49,6 +49,7 @@ func (s *Socket) Join(group netip.Addr) error {
 		s.groups = map[membership]func() error{}
 	}
 	s.groups[m] = leave
+	s.set.members[m]++
 	return nil
 }
 
@@ -61,6 +62,16 @@ func (s *Socket) Leave(group netip.Addr) error {
 	err = gv.Errno(s.ep.SetSockOpt(&tcpip.RemoveMembershipOption{NIC: m.nic, MulticastAddr: gv.Address(m.group)}))
 	if err != nil {
 		return err
+	}
+	return s.forgetGroup(m)
+}
+
+// forgetGroup ends a membership that the endpoint has left.
+func (s *Socket) forgetGroup(m membership) error {
+	members := s.set.members
+	members[m]--
+	if members[m] == 0 {
+		delete(members, m)
 	}
 	leaveDevice := s.groups[m]
 	delete(s.groups, m)
@@ -77,7 +88,6 @@ func (s *Socket) leaveGroups() {
 	for _, m := range all {
 		// The endpoint fails if its interface is gone. The device must leave the group anyway.
 		s.ep.SetSockOpt(&tcpip.RemoveMembershipOption{NIC: m.nic, MulticastAddr: gv.Address(m.group)})
-		s.groups[m]()
+		s.forgetGroup(m)
 	}
-	s.groups = nil
 }

@@ -25,7 +25,7 @@ const (
 // A queue holds the received datagrams for which no read was waiting. A socket has a queue
 // only while the queue is not empty, so idle sockets hold no memory.
 //
-// It is the socket's only queue. gVisor's endpoint receives broadcasts, multicasts and reassembled
+// It is the socket's only queue. gVisor's endpoint receives broadcasts and reassembled
 // datagrams, but it limits only their payload and keeps a packet buffer for each. The socket
 // therefore takes each datagram from the endpoint as soon as it arrives.
 type queue struct {

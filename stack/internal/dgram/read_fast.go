@@ -64,6 +64,13 @@ func (t *Set) Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddress, paylo
 	if s.readClosed || s.hasError() {
 		return false // gVisor drops the datagram, or it is queued behind the error
 	}
+	s.receive(from, to, payload, size)
+	return true
+}
+
+// receive counts and delivers the datagrams in payload, which have size bytes each, except for the last.
+func (s *Socket) receive(from, to tcpip.FullAddress, payload []byte, size int) {
+	t := s.set
 	a := addresses{from: from.Addr, to: to.Addr, nic: from.NIC, fromPort: from.Port}
 	endpointStats := s.ep.Stats().(*tcpip.TransportEndpointStats)
 	for {
@@ -75,7 +82,7 @@ func (t *Set) Fill(ep stack.TransportEndpoint, from, to tcpip.FullAddress, paylo
 		}
 		payload = payload[n:]
 		if len(payload) == 0 {
-			return true
+			return
 		}
 	}
 }

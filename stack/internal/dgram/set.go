@@ -1,6 +1,6 @@
 // Package dgram implements the UDP and ICMP sockets of one core. A [Socket] wraps an endpoint of
 // gVisor, and adds a bounded receive queue, a send buffer, multicast memberships, and fast paths
-// that copy unicast UDP datagrams directly between the program's buffers and a device's frames. A
+// that copy UDP datagrams directly between the program's buffers and a device's frames. A
 // [Set] holds what the sockets of a core share. Package stack uses them like this:
 //
 //	set.Init(cfg)
@@ -95,6 +95,9 @@ type Set struct {
 	byPort  [4]cachedSocket                     // saves gVisor's search in three maps
 	filled  []*Socket                           // sockets whose first read is a partly filled batch
 
+	members      map[membership]int   // the number of sockets that have joined each group
+	groupReaders map[uint16][]*Socket // by port, the UDP sockets that a group can match; the oldest first
+
 	// The receive queues.
 	foreign    bool       // see lockQueues
 	queuesMu   sync.Mutex // see lockQueues
@@ -119,18 +122,20 @@ type Set struct {
 func (t *Set) Init(cfg Config) {
 	stats := cfg.Stack.Stats()
 	*t = Set{
-		env:         cfg.Env,
-		st:          cfg.Stack,
-		ip:          cfg.IP,
-		net:         cfg.Net,
-		routes:      cfg.Routes,
-		clock:       cfg.Clock,
-		udpStats:    stats.UDP,
-		socketDrops: stats.DroppedPackets,
-		sockets:     map[stack.TransportEndpoint]*Socket{},
-		foreign:     cfg.Foreign,
-		maxQueued:   cfg.Memory / memoryShare,
-		reached:     cfg.Reached,
+		env:          cfg.Env,
+		st:           cfg.Stack,
+		ip:           cfg.IP,
+		net:          cfg.Net,
+		routes:       cfg.Routes,
+		clock:        cfg.Clock,
+		udpStats:     stats.UDP,
+		socketDrops:  stats.DroppedPackets,
+		sockets:      map[stack.TransportEndpoint]*Socket{},
+		members:      map[membership]int{},
+		groupReaders: map[uint16][]*Socket{},
+		foreign:      cfg.Foreign,
+		maxQueued:    cfg.Memory / memoryShare,
+		reached:      cfg.Reached,
 	}
 	if routes := cfg.Net.KernelRoutes(); routes != nil {
 		t.screen = &screen{routes: routes, held: map[sharedaddr.Client][]heldDatagram{}}

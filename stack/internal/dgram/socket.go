@@ -56,6 +56,9 @@ type Socket struct {
 	session *intercept.Session          // nil unless an interceptor has accepted the socket
 	groups  map[membership]func() error // each function removes its group from the device
 
+	groupsAt    netip.AddrPort // the local address while the socket is in Set.groupReaders
+	isConnected bool           // also to port 0
+
 	queue        *queue             // nil if no datagram is queued; guarded by Set.lockQueues
 	readClosed   bool               // shut down for reading; guarded by Set.lockQueues
 	wasRead      bool               // a read has taken a datagram since the last one was queued; guarded by Set.lockQueues
@@ -127,6 +130,7 @@ func (s *Socket) SessionExpired() {
 // Bound tells the socket that its endpoint was bound to ip.
 func (s *Socket) Bound(ip netip.Addr) {
 	s.forgetLastSend()
+	s.addGroupReader(ip)
 	a := gv.Address(ip)
 	isBroadcast := a == header.IPv4Broadcast || (!ip.IsUnspecified() && s.set.st.IsSubnetBroadcast(0, gv.Protocol(ip), a))
 	if isBroadcast || ip.Unmap().IsMulticast() || ip.Unmap().IsLoopback() {
@@ -141,6 +145,9 @@ func (s *Socket) Connected(peer netip.AddrPort) {
 	s.set.uncache(s)
 	s.peer = peer
 	s.local = tcpip.FullAddress{} // connecting binds the endpoint to an address
+	s.isConnected = true
+	s.removeGroupReader()
+	s.addGroupReader(netip.Addr{})
 }
 
 // Shutdown shuts down one or both directions.
@@ -217,6 +224,7 @@ func (s *Socket) setEchoErrors(on bool) {
 // Abort closes the endpoint and drops the queued datagrams. The owner must still call Close.
 func (s *Socket) Abort() {
 	s.leaveGroups()
+	s.removeGroupReader()
 	s.ep.Abort()
 	s.discardQueue()
 }
@@ -234,6 +242,7 @@ func (s *Socket) Close() {
 		}
 	}
 	s.leaveGroups()
+	s.removeGroupReader()
 	s.setEchoErrors(false)
 	s.wq.EventUnregister(&s.entry)
 	s.ep.Close()

@@ -105,8 +105,12 @@ func (s *Socket) send(payload opbuf.Source, to netip.AddrPort, from netip.Addr) 
 func (s *Socket) sendByEndpoint(payload opbuf.Source, to *tcpip.FullAddress) (n int, sent bool, err error) {
 	t := s.set
 	t.source = payload
+	isUnbound := s.boundAddress().Port == 0
 	written, terr := s.ep.Write(&t.source, tcpip.WriteOptions{To: to})
 	t.source = opbuf.Source{}
+	if isUnbound {
+		s.addGroupReader(netip.Addr{}) // the write has bound the endpoint
+	}
 	switch terr.(type) {
 	case nil:
 		return int(written), written > 0 || payload.Len() == 0, nil

@@ -3,12 +3,11 @@ package netconf
 import (
 	"errors"
 	"log/slog"
-	"maps"
 	"net/netip"
-	"slices"
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/addrlist"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -38,9 +37,16 @@ func (i *iface) countGroup(group netip.Addr, delta int) error {
 	if (before > 0) == (after > 0) {
 		return nil
 	}
+	joined := i.joined
+	if after > 0 {
+		i.joined = addrlist.Union(joined, []netip.Addr{group})
+	} else {
+		i.joined = addrlist.Difference(joined, []netip.Addr{group})
+	}
 	err := i.steer()
-	if err != nil && before == 0 {
-		delete(i.groups, group) // the next join must ask the device again
+	if err != nil && before == 0 { // the next join must ask the device again
+		delete(i.groups, group)
+		i.joined = joined
 	}
 	return err
 }
@@ -76,7 +82,6 @@ func (i *iface) steer() error {
 		return nil // the device is closed
 	}
 	l := hal.Local{AnyAddr: i.anyAddr}
-	wanted := maps.Clone(i.groups)
 	for _, p := range i.configured() {
 		l.Addrs = append(l.Addrs, p.Addr().Unmap())
 	}
@@ -95,14 +100,19 @@ func (i *iface) steer() error {
 			l.Addrs = append(l.Addrs, c.candidate)
 		}
 	}
-	for _, a := range l.Addrs {
-		if a.Is4() {
-			wanted[allSystems]++
-			continue
-		}
-		wanted[allNodes]++
-		wanted[gv.IP(header.SolicitedNodeAddr(gv.Address(a)))]++
-	}
-	l.Groups = slices.SortedFunc(maps.Keys(wanted), netip.Addr.Compare)
+	l.Groups = addrlist.Union(i.joined, groupsOf(l.Addrs))
 	return hal.SetLocal(i.cfg.Device, l)
+}
+
+// groupsOf returns the groups that a host with these addresses is a member of without a join.
+func groupsOf(addrs []netip.Addr) []netip.Addr {
+	var groups []netip.Addr
+	for _, a := range addrs {
+		if a.Is4() {
+			groups = append(groups, allSystems)
+		} else {
+			groups = append(groups, allNodes, gv.IP(header.SolicitedNodeAddr(gv.Address(a))))
+		}
+	}
+	return addrlist.Of(groups)
 }

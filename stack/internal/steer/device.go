@@ -1,19 +1,19 @@
 package steer
 
 import (
-	"maps"
 	"net/netip"
-	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/addrlist"
 )
 
 // A splitDevice is a device whose queues belong to several cores.
 type splitDevice struct {
 	hal.Device
 	queues int
+	groups []atomic.Pointer[[]netip.Addr] // by core, the Groups of locals
 
 	mu     sync.Mutex
 	locals []hal.Local // by core
@@ -59,6 +59,7 @@ func IsRelayed(d hal.Device) bool {
 func (g *Group) Views(d hal.Device) []hal.Device {
 	n, index := len(g.members), len(g.devices)
 	shared := &splitDevice{Device: d, queues: d.Info().Queues, locals: make([]hal.Local, n)}
+	shared.groups = make([]atomic.Pointer[[]netip.Addr], n)
 	g.devices = append(g.devices, shared)
 	if n == 1 {
 		return []hal.Device{d}
@@ -97,26 +98,31 @@ func (v *view) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 func (v *view) Close() error { return nil }
 
 // SetLocal implements hal.Steerer. It gives the device the addresses of the first core, which has
-// all of them, and the multicast groups of all cores.
+// all of them, and the multicast groups of all cores. l.Groups must be a list of package addrlist.
 func (v *view) SetLocal(l hal.Local) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	before := v.locals[v.core]
 	v.locals[v.core] = l
 	all := v.locals[0]
-	groups := map[netip.Addr]bool{}
+	all.Groups = nil
 	for _, l := range v.locals {
 		all.AnyAddr = all.AnyAddr || l.AnyAddr
-		for _, g := range l.Groups {
-			groups[g] = true
-		}
+		all.Groups = addrlist.Union(all.Groups, l.Groups)
 	}
-	all.Groups = slices.SortedFunc(maps.Keys(groups), netip.Addr.Compare)
 	err := hal.SetLocal(v.Device, all)
 	if err != nil {
 		v.locals[v.core] = before
+		return err
 	}
-	return err
+	v.groups[v.core].Store(&l.Groups)
+	return nil
+}
+
+// isMember reports whether a core has joined a multicast group on the device. It takes no lock.
+func (d *splitDevice) isMember(core int, group netip.Addr) bool {
+	groups := d.groups[core].Load()
+	return groups != nil && addrlist.Contains(*groups, group)
 }
 
 // noPackets is the receive queue of a core that has no queue of the device. It is a hal.Notifier,

@@ -1,6 +1,8 @@
 package steer
 
 import (
+	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -23,8 +25,8 @@ import (
 
 // A passedPacket is a frame or a packet that one core has given to another.
 type passedPacket struct {
-	frame  []hal.Frame // nil if packet is set
-	index  int         // the index of the frame's interface
+	frame  *frameCopy // nil if packet is set
+	index  int        // the index of the frame's interface
 	packet iplayer.Arrival
 	search
 }
@@ -92,10 +94,13 @@ func (m *Member) Drain() {
 			m.deliverPassed(p.packet, p.search)
 		case !m.links[p.index].failed:
 			m.inCopy = true
-			m.links[p.index].bridge.ReceiveFrame(p.frame)
+			m.links[p.index].bridge.ReceiveFrame(p.frame[:])
 			m.inCopy = false
 		}
 		p.packet.Release()
+		if p.frame != nil {
+			frameCopies.Put(p.frame)
+		}
 	}
 	clear(list)
 	in.taken = list
@@ -121,9 +126,10 @@ func (m *Member) deliverPassed(p iplayer.Arrival, v search) {
 }
 
 // shareFrame copies a received frame to the other cores that need it, and reports whether this core
-// processes the frame too. ARP, multicast, broadcast and ICMP messages other than echoes are for
-// all cores. DHCP replies and pings to a group are only for the first core. So are unicast
-// fragments, which a NIC may put into different queues.
+// processes the frame too. Multicast datagrams are for the cores that have joined their group. ARP,
+// all other multicast and broadcast, and ICMP messages other than echoes are for all cores.
+// DHCP replies and pings to a group are only for the first core. So are unicast fragments,
+// which a NIC may put into different queues.
 func (m *Member) shareFrame(index int, p *offload.Headers, chain []hal.Frame) (keep bool) {
 	isICMP := !p.Fragment &&
 		(p.Proto == uint8(header.ICMPv4ProtocolNumber) || p.Proto == uint8(header.ICMPv6ProtocolNumber))
@@ -143,6 +149,9 @@ func (m *Member) shareFrame(index int, p *offload.Headers, chain []hal.Frame) (k
 	if m.inCopy || (!forFirst && !forAll) {
 		return true
 	}
+	if !forFirst && isForMembers(p) {
+		return m.shareWithMembers(index, p.Dst, chain)
+	}
 	for to := range m.group.members {
 		if to != m.index && (to == 0 || !forFirst) {
 			m.pass(to, passedPacket{frame: copyOf(chain), index: index})
@@ -151,13 +160,41 @@ func (m *Member) shareFrame(index int, p *offload.Headers, chain []hal.Frame) (k
 	return !forFirst || m.index == 0
 }
 
-// copyOf copies a packet into a single, newly allocated frame.
-func copyOf(chain []hal.Frame) []hal.Frame {
-	b := make([]byte, 0, hal.PacketLen(chain))
-	for i := range chain {
-		b = append(b, chain[i].Data...)
+// isForMembers reports whether a packet is a datagram, or a fragment of one, for a multicast group that
+// needs a join. Every core is a member of the other groups, even a core that has no address yet.
+func isForMembers(p *offload.Headers) bool {
+	isForAll := p.Dst == gv.IP(header.IPv4AllSystems) || p.Dst == netip.IPv6LinkLocalAllNodes()
+	return p.Proto == uint8(header.UDPProtocolNumber) && p.Dst.IsMulticast() && !isForAll
+}
+
+// shareWithMembers is shareFrame for a multicast datagram. If no core has joined the group, this core keeps
+// the datagram, and counts its drop.
+func (m *Member) shareWithMembers(index int, group netip.Addr, chain []hal.Frame) (keep bool) {
+	d := m.group.devices[index]
+	isPassed := false
+	for to := range m.group.members {
+		if to != m.index && d.isMember(to, group) {
+			m.pass(to, passedPacket{frame: copyOf(chain), index: index})
+			isPassed = true
+		}
 	}
-	return []hal.Frame{{Data: b, Meta: chain[0].Meta}}
+	return !isPassed || d.isMember(m.index, group)
+}
+
+// A frameCopy is a packet in a single frame whose memory belongs to no device.
+type frameCopy [1]hal.Frame
+
+var frameCopies = sync.Pool{New: func() any { return new(frameCopy) }}
+
+// copyOf copies a packet. The core that receives the copy returns it to frameCopies.
+func copyOf(chain []hal.Frame) *frameCopy {
+	c := frameCopies.Get().(*frameCopy)
+	data := slices.Grow(c[0].Data[:0], hal.PacketLen(chain))
+	for i := range chain {
+		data = append(data, chain[i].Data...)
+	}
+	c[0] = hal.Frame{Data: data, Meta: chain[0].Meta}
+	return c
 }
 
 // keeps reports whether this core processes a packet for a socket. Otherwise keeps has passed the
