@@ -224,6 +224,10 @@ func (l *LibOS) name(op string, qd QD) (local, peer netip.AddrPort, err error) {
 // as in "ff02::fb%eth0". Without a zone, and for IPv4, the host's first interface is used. Join
 // fails with ENODEV if the interface does not exist, EINVAL if group is not a multicast address,
 // EADDRINUSE if the socket is already a member, and EPROTO on a TCP socket.
+//
+// When a pop returns a multicast datagram, Completion.To holds its group, without a zone, and its
+// port. For other datagrams To is zero. A batch reports the group in Message.Group. Package kernel
+// reports groups only on Linux.
 func (l *LibOS) Join(qd QD, group netip.Addr) error {
 	return l.membership("join", qd, KindJoin, group)
 }

@@ -29,6 +29,9 @@ type Message struct {
 
 	N         int  // result: the number of bytes moved to or from Buffers
 	Truncated bool // result: the datagram was longer than Buffers
+
+	// Group is a result: the multicast group to which a received datagram was sent, or else zero.
+	Group netip.Addr
 }
 
 // PopBatch starts receiving up to len(ms) datagrams. It completes as soon as at least one datagram

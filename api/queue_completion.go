@@ -43,7 +43,7 @@ type Completion struct {
 
 	New       QD             // for an accept, the new connection
 	From      netip.AddrPort // for a pop, the sender of a datagram; for an accept, the peer
-	To        netip.AddrPort // for an accept, the address that the peer has connected to
+	To        netip.AddrPort // for an accept, the address that the peer has connected to; for a pop, see [LibOS.Join]
 	SGA       SGA            // the bytes that a pop received or a push sent; the caller frees it
 	Batch     []Message      // for PopBatch and PushBatch, their argument
 	N         int            // bytes transferred, even before an error; for a batch, datagrams
@@ -349,6 +349,9 @@ func (c *call) addResults(done *Completion) {
 		unmapAll(op.Batch[:op.N])
 	case done.Op == OpPop:
 		done.From = unmap(op.From)
+		if op.Local.Addr().IsMulticast() {
+			done.To = op.Local
+		}
 	case accepted != nil:
 		done.New = accepted.qd
 		done.From = unmap(op.Peer)

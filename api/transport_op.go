@@ -17,7 +17,7 @@ const (
 	KindClose    Kind = iota + 1 // Sock, Whole; pending ops of the socket end first, with net.ErrClosed
 	KindCancel                   // reserved for sequencers: a Cancel in the order of ops
 	KindShutdown                 // Sock, How, Whole
-	KindRead                     // Sock, Bufs or Alloc and Max, or Batch, WaitOnly → N, From, EOF, Truncated
+	KindRead                     // Sock, Bufs or Alloc and Max, or Batch, WaitOnly → N, From, EOF, Truncated, Local if it is a group
 	KindWrite                    // Sock, Bufs or Batch, Addr of a datagram if it is not for the peer → N
 	KindAccept                   // Sock → NewSock, Local, Peer
 	KindBind                     // Sock, Addr → Local
@@ -101,8 +101,8 @@ type Request struct {
 	Max   int // if positive, the limit of that n
 
 	// Batch, if not nil, replaces Bufs: the datagrams that a write sends, or places for as many as a
-	// read takes at once. A read sets their Addr, Local, N and Truncated, a write sets their N. A
-	// transport without batches fails with EOPNOTSUPP.
+	// read takes at once. A read sets their Addr, Local, Group, N and Truncated, a write sets their N.
+	// A transport without batches fails with EOPNOTSUPP.
 	Batch []Message
 
 	// Seq counts the ops of this socket and kind. A simulation orders ops that wait at the same instant

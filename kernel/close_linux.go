@@ -203,6 +203,7 @@ func (s *socket) release(reset bool) {
 		// Package split shares listeners with other processes, and epoll keeps a socket until its last close.
 		_ = unix.EpollCtl(s.t.poller.fd, unix.EPOLL_CTL_DEL, s.fd, nil)
 	}
+	s.groups.close()
 	unix.Close(s.fd) // closes the descriptor even if it returns an error
 	s.phase = phaseClosed
 	s.t.sockets[s.fd] = nil

@@ -14,13 +14,18 @@ import (
 )
 
 func (s *socket) readDatagram(op *api.Op) (done bool) {
+	isPop := op.Alloc != nil && op.Opt == nil // other reads have no use for the group
+	if isPop {
+		if op.Err = s.enablePktinfo(); op.Err != nil {
+			return true
+		}
+	}
 	m := &s.t.msg
-	m.fill(s.t.buffersOf(op, 0), 0, math.MaxInt)
 	control := 0
 	if s.pktinfo {
 		control = len(m.control)
 	}
-	n, err := m.receive(s.fd, control)
+	n, err := s.receive(s.t.buffersOf(op, 0), control)
 	if err != nil {
 		return s.readFailed(op, err)
 	}
@@ -31,7 +36,11 @@ func (s *socket) readDatagram(op *api.Op) (done bool) {
 	}
 	op.From = m.addr.addrPort(s.fd)
 	if s.pktinfo {
-		op.Local = netip.AddrPortFrom(m.destination(), 0)
+		local, group := m.destination()
+		op.Local = netip.AddrPortFrom(local, 0)
+		if isPop && group.IsValid() {
+			op.Local = netip.AddrPortFrom(group, s.localPort())
+		}
 	}
 	s.t.deliver(op)
 	return true
@@ -104,8 +113,7 @@ func (s *socket) readBatch(op *api.Op) (done bool) {
 	m := &s.t.msg
 	for op.N < len(op.Batch) {
 		d := &op.Batch[op.N]
-		m.fill(d.Buffers, 0, math.MaxInt)
-		n, err := m.receive(s.fd, len(m.control))
+		n, err := s.receive(d.Buffers, len(m.control))
 		if err == unix.EAGAIN && op.N > 0 {
 			s.readable = false
 			return true
@@ -115,14 +123,15 @@ func (s *socket) readBatch(op *api.Op) (done bool) {
 		}
 		s.countRead()
 		d.N, d.Truncated = n, m.hdr.Flags&unix.MSG_TRUNC != 0
-		d.Addr, d.Local = m.addr.addrPort(s.fd), m.destination()
+		d.Addr = m.addr.addrPort(s.fd)
+		d.Local, d.Group = m.destination()
 		op.N++
 	}
 	return true
 }
 
 // enablePktinfo makes the kernel report the destination address of each datagram. The first
-// batch switches it on, and so does optiontable.Destinations.
+// pop or batch switches it on, and so does optiontable.Destinations.
 func (s *socket) enablePktinfo() error {
 	if s.pktinfo {
 		return nil
@@ -135,24 +144,25 @@ func (s *socket) enablePktinfo() error {
 	return err
 }
 
-// destination returns the destination address of a datagram, or the zero Addr if that is a
-// multicast or broadcast address.
-func (m *message) destination() (to netip.Addr) {
+// destination returns the destination address of a datagram as one of its results. Both are zero
+// for a broadcast.
+func (m *message) destination() (local, group netip.Addr) {
+	var to netip.Addr
 	// struct in_pktinfo has the interface, the local address to answer from, and the
 	// destination. The second is zero for datagrams that arrived before enablePktinfo.
 	if p := m.getControl(unix.SOL_IP, unix.IP_PKTINFO); len(p) >= unix.SizeofInet4Pktinfo {
 		answer := netip.AddrFrom4([4]byte(p[4:]))
 		to = netip.AddrFrom4([4]byte(p[8:]))
-		if answer != to && !answer.IsUnspecified() {
-			return netip.Addr{}
+		if answer != to && !answer.IsUnspecified() && !to.IsMulticast() {
+			return netip.Addr{}, netip.Addr{}
 		}
 	} else if p := m.getControl(unix.SOL_IPV6, unix.IPV6_PKTINFO); len(p) >= unix.SizeofInet6Pktinfo {
 		to = netip.AddrFrom16([16]byte(p)).Unmap()
 	}
 	if to.IsMulticast() {
-		return netip.Addr{}
+		return netip.Addr{}, to
 	}
-	return to
+	return to, netip.Addr{}
 }
 
 func (s *socket) writeDatagram(op *api.Op) (done bool) {
@@ -202,7 +212,7 @@ func (s *socket) sendDatagram(bufs [][]byte, to netip.AddrPort, from netip.Addr)
 	switch {
 	case err == nil && s.stats != nil:
 		s.stats.Written.Add(1)
-	case err == unix.EAGAIN && !s.hasPort(): // all ports are in use; one may be free later
+	case err == unix.EAGAIN && s.localPort() == 0: // all ports are in use; one may be free later
 	case err == unix.EAGAIN:
 		s.writable = false
 		return 0, false, nil
@@ -247,11 +257,12 @@ func (m *message) putSource(from netip.Addr) int {
 	return m.putControl(unix.SOL_IPV6, unix.IPV6_PKTINFO, info[:])
 }
 
-func (s *socket) hasPort() bool {
+// localPort returns the port of a datagram socket, or 0 if it has none yet.
+func (s *socket) localPort() uint16 {
 	a := &s.t.msg.addr
-	if getsockname(s.fd, a) != nil {
-		return false
+	if s.port == 0 && getsockname(s.fd, a) == nil {
+		local, _ := a.decode()
+		s.port = local.Port()
 	}
-	ap, _ := a.decode()
-	return ap.Port() != 0
+	return s.port
 }

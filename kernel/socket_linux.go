@@ -45,7 +45,9 @@ type socket struct {
 	reuseSet bool     // the program has set api.ReuseAddr
 	shut     api.Shut // the directions that were shut down
 
-	stats *udpstats.Socket // nil without optiontable.Counted
+	stats  *udpstats.Socket // nil without optiontable.Counted
+	port   uint16           // see localPort
+	groups *groupSockets    // nil unless the Host's address affects the socket's groups
 
 	linger        time.Duration // api.Linger
 	closing       *api.Op       // a close that waits
@@ -105,9 +107,13 @@ func (s *socket) do(op *api.Op) (err error) {
 	switch op.Kind {
 	case api.KindBind:
 		if s.t.ports != nil {
-			return s.t.ports.bind(s, op)
+			err = s.t.ports.bind(s, op)
+		} else {
+			err = s.bind(op)
 		}
-		return s.bind(op)
+		if err == nil && !s.network.Stream() {
+			err = s.bindGroups(op)
+		}
 	case api.KindListen:
 		return s.listen(op)
 	case api.KindOption:

@@ -3,9 +3,11 @@ package dgram
 import (
 	"bytes"
 	"io"
+	"net/netip"
 	"sync"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -46,6 +48,14 @@ type addresses struct {
 	nic      tcpip.NICID
 	fromPort uint16
 	zone     *string // of from, if the datagram has come through an interface that the host lacks
+}
+
+// group returns the destination if it is a multicast group, and otherwise the zero Addr.
+func (a *addresses) group() netip.Addr {
+	if header.IsV4MulticastAddress(a.to) || header.IsV6MulticastAddress(a.to) {
+		return gv.IP(a.to)
+	}
+	return netip.Addr{}
 }
 
 var queuePool = sync.Pool{New: func() any { return new(queue) }}

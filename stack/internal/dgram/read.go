@@ -84,9 +84,7 @@ func (s *Socket) fill(op *api.Op, a *addresses, payload []byte) {
 		op.N, _ = w.Write(payload)
 		op.Truncated = op.N < len(payload)
 		op.From = from
-		if op.Opt != nil { // the read is a direct.Read, which needs the destination
-			op.Local = netip.AddrPortFrom(s.set.net.Destination(a.to, a.nic), 0)
-		}
+		op.Local = s.destination(op, a)
 		return
 	}
 	m := &op.Batch[op.N]
@@ -95,7 +93,21 @@ func (s *Socket) fill(op *api.Op, a *addresses, payload []byte) {
 	m.Truncated = m.N < len(payload)
 	m.Addr = from
 	m.Local = s.set.net.OwnAddress(a.to)
+	m.Group = a.group()
 	op.N++
+}
+
+// destination returns Result.Local for a read of one datagram.
+func (s *Socket) destination(op *api.Op, a *addresses) netip.AddrPort {
+	group := a.group()
+	isDirect := op.Opt != nil // a direct.Read needs every destination, and the interface of a group
+	switch {
+	case !isDirect && group.IsValid():
+		return netip.AddrPortFrom(group, s.boundAddress().Port)
+	case !isDirect, group.IsValid() && a.nic == 0: // Deliver knows no interface
+		return netip.AddrPort{}
+	}
+	return netip.AddrPortFrom(s.set.net.Destination(a.to, a.nic), 0)
 }
 
 // hasError reports whether the endpoint holds an error from an ICMP message. Asking the endpoint

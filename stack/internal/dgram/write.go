@@ -189,6 +189,7 @@ func (s *Socket) prepareSend(n int, toPort uint16) error {
 		if err != nil {
 			return gv.Errno(err)
 		}
+		s.addGroupReader(netip.Addr{})
 	}
 	switch {
 	case s.writeClosed:
