@@ -104,11 +104,11 @@ func TestTables(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Both the filter and SetLocal can name ports. Then ours are those in both.
-	tb := f.tables(hal.Local{Addrs: mine.Addrs, Ports: []hal.Port{{Proto: protoTCP, Number: 80}, {Proto: protoTCP, Number: 22}}})
+	tb := f.tables(hal.Local{Addrs: mine.Addrs, Ports: []hal.Port{{Proto: protoTCP, Number: 80}, {Proto: protoTCP, Number: 22}}}, otherMembers{})
 	if len(tb.ports) != 2 || !tb.ports[portKey{protoTCP, 0, 0, 80}] {
 		t.Errorf("ports %v, want tcp/80 alone, for both IP versions", tb.ports)
 	}
-	tb = filter{}.tables(hal.Local{Addrs: mine.Addrs, Ports: []hal.Port{{Proto: protoUDP, Number: 5353}}})
+	tb = filter{}.tables(hal.Local{Addrs: mine.Addrs, Ports: []hal.Port{{Proto: protoUDP, Number: 5353}}}, otherMembers{})
 	if got := tb.classify(ether(kernelMAC, typeIPv4, ip4("10.0.0.2", protoUDP, ports(5353)...)...)); got != forUs {
 		t.Errorf("verdict %d on a port that SetLocal names", got)
 	}
@@ -121,7 +121,7 @@ func TestTables(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		tb := f.tables(mine)
+		tb := f.tables(mine, otherMembers{})
 		for _, g := range []string{"239.1.2.3", "ff05::77", "ff02::1:ff01:2"} {
 			if !tb.macs[group(g)] {
 				t.Errorf("filter=%s: the card is not told of %s", text, g)

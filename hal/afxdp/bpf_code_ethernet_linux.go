@@ -15,11 +15,7 @@ func (c *assembler) classifyMAC() {
 	c.emit(asm.JEq.Imm(asm.R1, be16(typeVLAN), labelKernel))
 	c.label("untagged")
 	c.emit(asm.JEq.Imm(asm.R1, be16(typeQinQ), labelKernel))
-	c.byte(asm.R1, 0)
-	c.emit(
-		asm.And.Imm(asm.R1, 1),
-		asm.JNE.Imm(asm.R1, 0, labelBoth),
-	)
+	c.byte(asm.R9, 0)
 	c.clear(atKey, len(hostKey{}))
 	for i := int16(4); i >= 0; i -= 2 {
 		c.half(asm.R1, i)
@@ -28,6 +24,8 @@ func (c *assembler) classifyMAC() {
 	c.lookup(c.maps.hosts, atKey)
 	c.emit(
 		asm.JEq.Imm(asm.R0, int32(forUs), labelUs),
+		asm.And.Imm(asm.R9, 1), // the group bit
+		asm.JNE.Imm(asm.R9, 0, labelBoth),
 		asm.Ja.Label(labelKernel),
 	)
 }

@@ -230,7 +230,7 @@ func BenchmarkProgram(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer m.close()
-	if err := m.update(newTables(byAddress), filter{}.tables(mine)); err != nil {
+	if err := m.update(newTables(byAddress), filter{}.tables(mine, otherMembers{})); err != nil {
 		b.Fatal(err)
 	}
 	for _, c := range []struct {

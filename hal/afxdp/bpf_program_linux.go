@@ -39,7 +39,9 @@ type program struct {
 	moved atomic.Bool // the interface's MAC address has changed since the device was opened
 
 	mu       sync.Mutex
-	current  *tables          // the content of the kernel's tables
+	current  *tables   // the content of the kernel's tables
+	local    hal.Local // from which current was made, as a result of netif.CloneLocal
+	members  memberFiles
 	claims   netif.AddrClaims // against hosts that use the driver packet on this interface
 	reserved reservations     // the ports of a port filter
 	udpPorts map[portKey]bool // of AddUDPPort; the kernel's table has them beside those of current
@@ -56,6 +58,7 @@ func attach(i *iface, c Config) (*program, error) {
 	}
 	p := &program{iface: i, filter: f, current: newTables(f.kind), claims: netif.NewAddrClaims(i.index)}
 	p.reserved = newReservations(i.index)
+	p.members = openMemberFiles(i.index)
 	p.udpPorts = map[portKey]bool{}
 	steps := []func() error{
 		p.load,
@@ -204,6 +207,11 @@ func (p *program) setLocal(l hal.Local) error {
 	if l.AnyAddr && p.filter.kind == byAddress {
 		return fmt.Errorf("afxdp: interface %s: packets to addresses of other hosts belong to the kernel, which has the same MAC address (use a TAP, or a MAC address of your own: afxdp:%s?filter=mac:MAC): %w", p.iface.name, p.iface.name, hal.ErrNotSupported)
 	}
+	l = netif.CloneLocal(l)
+	othersChanged := p.readOthers(l, maxMembersAge)
+	if group, ok := netif.JoinedGroup(p.local, l); ok && !othersChanged {
+		return p.join(group, l)
+	}
 	if err := p.checkAddresses(l); err != nil {
 		return err
 	}
@@ -216,7 +224,13 @@ func (p *program) setLocal(l hal.Local) error {
 			return fmt.Errorf("afxdp: interface %s: %w", p.iface.name, err)
 		}
 	}
-	is := p.filter.tables(l)
+	return p.updateTables(l)
+}
+
+// updateTables replaces the tables by those for l. After an error the old tables apply. The caller holds
+// p.mu.
+func (p *program) updateTables(l hal.Local) error {
+	is := p.filter.tables(l, p.members.others)
 	if err := p.setMemberships(is); err != nil {
 		return err
 	}
@@ -224,6 +238,7 @@ func (p *program) setLocal(l hal.Local) error {
 		return errors.Join(err, p.maps.update(is, p.current), p.setMemberships(p.current))
 	}
 	p.current = is
+	p.local = l
 	return nil
 }
 
@@ -253,11 +268,11 @@ func (p *program) updateMAC(mac uint64) bool {
 	return p.setMemberships(p.current) == nil && !(moved && p.iface.checkReceives(true, false) != nil)
 }
 
-// warning returns the warning about ports that are not reserved in the kernel, or "".
+// warning returns the warning about ports that are not reserved in the kernel and about slow groups, or "".
 func (p *program) warning() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.reserved.warning
+	return netif.JoinWarnings(p.reserved.warning, p.groupWarning())
 }
 
 // native reports whether the filter runs in the interface's driver.
@@ -279,6 +294,7 @@ func (p *program) close() error {
 	defer p.mu.Unlock()
 	p.closed = true
 	p.claims.Close()
+	p.members.close()
 	var errs error
 	if p.link != nil {
 		errs = errors.Join(errs, p.link.Close())

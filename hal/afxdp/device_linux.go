@@ -133,14 +133,19 @@ func newDevice(c Config, i *iface, p *program) (hal.Device, error) {
 	d.warning = d.startWarning(c)
 	// A card may reset its queues for the program or for a socket, so its settings are read last.
 	d.rss = readRSS(func(request []byte) error { return ethtool(i.name, request) })
-	d.link.watch(func() {
-		if !d.program.updateMAC(d.link.mac.Load()) {
-			d.link.fail(errAddressLost)
-		}
-		d.wakeSleepers()
-	})
+	d.checkGroups()
+	d.link.watch(d.linkChanged, d.checkGroups)
 	return d, nil
 }
+
+func (d *device) linkChanged() {
+	if !d.program.updateMAC(d.link.mac.Load()) {
+		d.link.fail(errAddressLost)
+	}
+	d.wakeSleepers()
+}
+
+func (d *device) checkGroups() { d.program.updateGroups(d.link.allMulticast.Load()) }
 
 // open opens all queues.
 func (d *device) open(c Config, i *iface, p *program) error {

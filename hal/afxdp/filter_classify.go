@@ -86,15 +86,18 @@ const (
 	typeIPv6 = 0x86dd
 )
 
-// classifyMAC: frames to our own MAC address are for us, broadcasts and multicasts for both.
+// classifyMAC: frames to our own MAC address are for us, and so are frames to the groups that only
+// we have joined. Other broadcasts and multicasts are for both.
 func (t *tables) classifyMAC(frame []byte, typ uint16) verdict {
 	switch {
 	case typ == typeVLAN || typ == typeQinQ:
 		return forKernel
+	case t.hosts[macKey(hal.MAC(frame[:6]))] == forUs:
+		return forUs
 	case frame[0]&1 != 0:
 		return forBoth
 	}
-	return t.hosts[macKey(hal.MAC(frame[:6]))]
+	return forKernel
 }
 
 // classifyARP: requests for our address and replies to us are for us. If the kernel has the

@@ -24,6 +24,8 @@ type linkState struct {
 	mtu   atomic.Int64          // 0: unknown
 	mac   atomic.Uint64         // as returned by macNumber
 
+	allMulticast atomic.Bool // the kernel receives every multicast group; Linux reports that since 6.1
+
 	index        int
 	subscription *netwatch.Subscription
 
@@ -39,6 +41,7 @@ func (l *linkState) open(index int) (err error) {
 	if l.subscription, err = netwatch.Subscribe(unix.RTNLGRP_LINK); err != nil {
 		return fmt.Errorf("netlink: %w", err)
 	}
+	l.subscription.SubscribeToMemberships()
 	err = l.requestState()
 	for err == nil && !l.known && !l.gone.Load() {
 		var messages []syscall.NetlinkMessage
@@ -68,15 +71,25 @@ func (l *linkState) requestState() error {
 	return l.subscription.Request(r.Serialize(), requestEvery)
 }
 
-// watch receives messages until close, and calls changed after each change.
-func (l *linkState) watch(changed func()) {
+// watch receives messages until close, and calls changed after each change. It calls checkGroups
+// whenever the kernel may have joined or left a multicast group, and at least every requestEvery.
+func (l *linkState) watch(changed, checkGroups func()) {
 	notified := func(m syscall.NetlinkMessage) {
 		if l.handleMessage(m) {
 			changed()
 		}
+		if l.isAboutInterface(m) {
+			checkGroups()
+		}
 	}
 	stale := func() { _ = l.requestState() } // a failed request is repeated after requestEvery
 	l.subscription.Start(notified, stale)
+}
+
+// isAboutInterface reports whether a message describes the interface or one of its memberships. Both kinds
+// of message have the interface's index in the same place.
+func (l *linkState) isAboutInterface(m syscall.NetlinkMessage) bool {
+	return m.Header.Type >= unix.RTM_BASE && len(m.Data) >= 8 && int(binary.NativeEndian.Uint32(m.Data[4:])) == l.index
 }
 
 // close ends watch and waits for it.
@@ -109,7 +122,7 @@ func (l *linkState) handleMessage(m syscall.NetlinkMessage) (updated bool) {
 	return l.down.Swap(down) != down || updated
 }
 
-// handleAttributes updates the MTU and the MAC address, and checks the XDP program.
+// handleAttributes updates the MTU, the MAC address and allMulticast, and checks the XDP program.
 func (l *linkState) handleAttributes(data []byte) (updated bool) {
 	attrs, err := nl.ParseRouteAttr(data)
 	if err != nil {
@@ -123,6 +136,8 @@ func (l *linkState) handleAttributes(data []byte) (updated bool) {
 		case a.Attr.Type == unix.IFLA_ADDRESS && len(a.Value) == len(hal.MAC{}):
 			mac := macNumber(hal.MAC(a.Value))
 			updated = l.mac.Swap(mac) != mac || updated
+		case a.Attr.Type == unix.IFLA_ALLMULTI && len(a.Value) == 4:
+			l.allMulticast.Store(binary.NativeEndian.Uint32(a.Value) > 0)
 		case a.Attr.Type == unix.IFLA_XDP && !l.known:
 			l.program = programID(a.Value)
 		case a.Attr.Type == unix.IFLA_XDP && programID(a.Value) != l.program:

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
 	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
@@ -349,7 +350,7 @@ func TestSetLocalDuringTraffic(t *testing.T) {
 			if got := reaches(to(a.String()), want); got != want {
 				t.Errorf("step %d: what is sent to %v reaches us: %v", i, a, got)
 			}
-			m, isGroup := groupMAC(a)
+			m, isGroup := netif.GroupMAC(a)
 			if listed := strings.Contains(c.near.Run("ip", "maddress", "show", "dev", "veth0"), m.String()); isGroup && listed != want {
 				t.Errorf("step %d: the card lets %v through: %v", i, a, listed)
 			}

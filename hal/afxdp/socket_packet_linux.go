@@ -27,7 +27,7 @@ const copyBuffer = 8 << 20
 // gives us a copy. Its filter is the same program as the interface's, so the two always agree.
 // Rx queue 0 owns it, and returns copies when its ring is empty, or every packetSocketEvery calls.
 // An XDP program cannot copy a frame, and a traffic classifier (tc) cannot copy one into an AF_XDP
-// socket. So broadcasts and multicasts cost as much as on a packet socket.
+// socket. So broadcasts and shared groups cost as much as on a packet socket.
 //
 // The socket also receives our own frames if they miss the XDP program or arrive in a queue without
 // a socket, except for those with the verdict forEither. These frames may be GSO packets, which rx

@@ -55,6 +55,7 @@ type device struct {
 	kernel      hal.MAC          // the interface's address
 	claims      netif.AddrClaims // our IP addresses
 	ownAddrs    []netip.Addr     // the host's addresses, unless it shares the kernel's
+	local       hal.Local        // of the last SetLocal that has succeeded, as a result of netif.CloneLocal
 	conflict    string           // the warning that the kernel has taken one of ownAddrs
 	rules       filterRules      // of the sockets' filters
 	replaceable int              // length of the longest filter that attachReplaceable has tested

@@ -16,6 +16,9 @@ type filterRules struct {
 	dhcp   bool         // a DHCP client waits for answers
 	ignore bool         // receive nothing for now
 
+	// manyGroups are the joined groups if there are more than maxGroups. They are then not in addrs.
+	manyGroups []netip.Addr
+
 	// shared is not nil if the host shares the kernel's addresses. Only macs applies beside it.
 	shared *sharedRules
 }
@@ -106,6 +109,10 @@ const keepAll = 0xffffffff
 // maxAddrs limits the filter's length: an address takes 9 instructions, and the kernel allows
 // 4096. With more addresses the filter passes all packets to our MAC addresses.
 const maxAddrs = 400
+
+// maxGroups is how many joined groups the filter lists. With more groups it passes all multicast that the
+// NIC receives, so that neither a packet nor a join takes longer with every group.
+const maxGroups = 64
 
 // maxMACs is how many MAC addresses the filter can have.
 const maxMACs = 64
@@ -281,10 +288,18 @@ func (p *program) ipv4(r filterRules) {
 			p.keepIf(binary.BigEndian.Uint32(b[:]))
 		}
 	}
+	if r.manyGroups != nil {
+		p.add(and, 0xf0000000)
+		p.keepIf(0xe0000000) // 224.0.0.0/4
+	}
 	p.add(ret, 0)
 }
 
 func (p *program) ipv6(r filterRules) {
+	if r.manyGroups != nil {
+		p.add(ldB, atIPv6Dst)
+		p.keepIf(0xff) // ff00::/8
+	}
 	for _, a := range r.addrs {
 		if !a.Is6() {
 			continue

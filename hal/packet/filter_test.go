@@ -96,11 +96,14 @@ func (r filterRules) keeps(s filterInput) bool {
 		return false
 	}
 	dst := func(from, to int) bool {
+		if r.manyGroups != nil && to-from == 16 && len(f) > from && f[from] == 0xff {
+			return true
+		}
 		if len(f) < to {
 			return false
 		}
 		a, _ := netip.AddrFromSlice(f[from:to])
-		return slices.Contains(r.addrs, a)
+		return slices.Contains(r.addrs, a) || r.manyGroups != nil && a.Is4() && a.IsMulticast()
 	}
 	switch binary.BigEndian.Uint16(f[12:]) {
 	case typeARP:
@@ -146,7 +149,12 @@ var filters = sync.OnceValues(func() (map[string]filterRules, map[string][]instr
 	for i := range maxAddrs / 2 {
 		full.Addrs = append(full.Addrs, netip.AddrFrom16([16]byte{0xfd, 14: byte(i >> 8), 15: byte(i)}))
 	}
+	feed := hal.Local{Addrs: local.Addrs}
+	for i := range maxGroups + 1 {
+		feed.Groups = append(feed.Groups, netip.AddrFrom4([4]byte{239, 1, 0, byte(i)}))
+	}
 	all := map[string]filterRules{
+		"feed":    rulesFor(ourMAC, feed),
 		"nothing": {ignore: true}, "before": {macs: []hal.MAC{ourMAC}}, "none": rulesFor(ourMAC, hal.Local{}),
 		"any": rulesFor(ourMAC, anyAddr), "local": rulesFor(ourMAC, local), "dhcp": dhcp, "both": rulesFor(ourMAC, both), "many": rulesFor(ourMAC, many), "full": rulesFor(ourMAC, full),
 	}

@@ -1,11 +1,12 @@
 package packet
 
 import (
-	"encoding/binary"
 	"net/netip"
 	"slices"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/internal/base/addrlist"
 )
 
 // allNodes is the multicast address of all IPv6 nodes (RFC 4291, section 2.7.1).
@@ -23,11 +24,12 @@ func rulesFor(mac hal.MAC, l hal.Local) filterRules {
 			r.addrs = append(r.addrs, allNodes, solicited(a)) // for neighbour discovery
 		}
 	}
-	for _, a := range l.Groups {
-		r.addrs = append(r.addrs, a.Unmap().WithZone(""))
+	if len(l.Groups) > maxGroups {
+		r.manyGroups = l.Groups
+	} else {
+		r.addrs = append(r.addrs, l.Groups...)
 	}
-	slices.SortFunc(r.addrs, netip.Addr.Compare)
-	r.addrs = slices.Compact(r.addrs)
+	r.addrs = addrlist.Of(r.addrs)
 	return r
 }
 
@@ -39,20 +41,12 @@ func solicited(a netip.Addr) netip.Addr {
 	return netip.AddrFrom16(b)
 }
 
-// groups returns the MAC addresses of the multicast groups in the rules (RFC 1112, section 6.4;
-// RFC 2464, section 7). The interface must receive for them.
+// groups returns the MAC addresses of the multicast groups in the rules. The interface must receive
+// for them.
 func (r filterRules) groups() []hal.MAC {
 	var list []hal.MAC
-	for _, a := range r.addrs {
-		switch {
-		case !a.IsMulticast():
-		case a.Is4():
-			b := a.As4()
-			list = append(list, hal.MAC{1, 0, 0x5e, b[1] & 0x7f, b[2], b[3]})
-		default:
-			b := a.As16()
-			m := hal.MAC{0x33, 0x33}
-			binary.BigEndian.PutUint32(m[2:], binary.BigEndian.Uint32(b[12:]))
+	for _, a := range slices.Concat(r.addrs, r.manyGroups) {
+		if m, ok := netif.GroupMAC(a); ok {
 			list = append(list, m)
 		}
 	}

@@ -32,15 +32,36 @@ func (d *device) SetLocal(l hal.Local) error {
 	case len(l.MACs) >= maxMACs:
 		return fmt.Errorf("packet: interface %s: %d MAC addresses: at most %d: %w", d.ifname, len(l.MACs), maxMACs-1, hal.ErrNotSupported)
 	}
+	l = netif.CloneLocal(l)
+	if group, ok := netif.JoinedGroup(d.local, l); ok && d.rules.manyGroups != nil {
+		return d.joinUnlisted(group, l)
+	}
 	if err := d.checkAddrs(l.Addrs); err != nil {
 		return err
 	}
 	if err := d.claims.Set(l.Addrs); err != nil {
 		return fmt.Errorf("packet: interface %s: %w", d.ifname, err)
 	}
-	d.ownAddrs = slices.Clone(l.Addrs)
+	d.ownAddrs = l.Addrs
 	d.updateConflict()
-	return d.applyRules(rulesFor(d.mac, l))
+	if err := d.applyRules(rulesFor(d.mac, l)); err != nil {
+		return err
+	}
+	d.local = l
+	return nil
+}
+
+// joinUnlisted is SetLocal for one more group, while the filter passes all groups.
+func (d *device) joinUnlisted(group netip.Addr, l hal.Local) error {
+	if m, _ := netif.GroupMAC(group); !d.members[m] {
+		if err := d.member(unix.PACKET_ADD_MEMBERSHIP, m); err != nil {
+			return fmt.Errorf("packet: interface %s: receiving for %v: %w", d.ifname, m, err)
+		}
+		d.members[m] = true
+	}
+	d.local = l
+	d.rules.manyGroups = l.Groups
+	return nil
 }
 
 // checkAddrs refuses the kernel's own addresses. If their list cannot be read, it accepts all.

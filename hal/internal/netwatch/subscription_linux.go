@@ -51,6 +51,20 @@ func newSubscription(fd int) *Subscription {
 	return &Subscription{file: os.NewFile(uintptr(fd), "netlink"), buf: make([]byte, netlinkBuffer), closed: make(chan struct{})}
 }
 
+// SubscribeToMemberships adds the notifications about the multicast groups that the kernel joins and leaves.
+// Before Linux 6.14 it has no effect.
+func (s *Subscription) SubscribeToMemberships() {
+	const groupIPv4, groupIPv6 = 37, 38 // RTNLGRP_IPV4_MCADDR and RTNLGRP_IPV6_MCADDR
+	raw, err := s.file.SyscallConn()
+	if err != nil {
+		return
+	}
+	_ = raw.Control(func(fd uintptr) { // it fails only after Close
+		_ = unix.SetsockoptInt(int(fd), unix.SOL_NETLINK, unix.NETLINK_ADD_MEMBERSHIP, groupIPv4)
+		_ = unix.SetsockoptInt(int(fd), unix.SOL_NETLINK, unix.NETLINK_ADD_MEMBERSHIP, groupIPv6)
+	})
+}
+
 // Request sends a message to the kernel, whose answer arrives among the notifications. After
 // maxAge, Receive returns [ErrStale], even if the request has failed. So a subscriber can poll for
 // changes that the kernel does not announce.
