@@ -89,6 +89,7 @@ func (s *socket) connect(op *api.Op) (done bool) {
 		return false
 	case err == nil:
 		s.dialed, s.connected = s.network.Stream(), s.network.Stream()
+		s.groups.connected()
 		s.names(op)
 	default:
 		op.Err = err

@@ -70,7 +70,7 @@ func (s *socket) leave(group netip.Addr) error {
 // The memberships belong to the main socket. A nil *groupSockets has no members.
 type groupSockets struct {
 	members []groupSocket
-	bound   bool // the main socket is bound to the Host's address
+	bound   bool // the main socket is bound to the Host's address, and is not connected
 	next    int  // the member to read from; len(members) stands for the main socket
 	reads   int  // since next has changed
 }
@@ -212,7 +212,7 @@ const maxReads = 64
 // control messages. It returns EAGAIN only if the sockets of all groups are empty too.
 func (s *socket) receive(bufs [][]byte, control int) (int, error) {
 	m, g := &s.t.msg, s.groups
-	if !g.isBound() || s.dialed { // a connected socket receives only from its peer
+	if !g.isBound() || len(g.members) == 0 {
 		m.fill(bufs, 0, math.MaxInt)
 		return m.receive(s.fd, control)
 	}
@@ -242,6 +242,13 @@ func (g *groupSockets) advance() {
 }
 
 func (g *groupSockets) isBound() bool { return g != nil && g.bound }
+
+// connected ends the reading from the groups, because a connected socket receives only from its peer.
+func (g *groupSockets) connected() {
+	if g != nil {
+		g.bound = false
+	}
+}
 
 // remove removes the member for a group on an interface, or on any interface if index is 0. It returns the
 // member's interface, and whether there was such a member.

@@ -313,7 +313,7 @@ func TestSetLocalDuringTraffic(t *testing.T) {
 	// into the ring. So a frame that is ours is waited for itself.
 	reaches := func(frame []byte, ours bool) bool {
 		t.Helper()
-		probe := ether(ownMAC, typeIPv4, ip4("239.9.9.9", protoUDP, ports(9)...)...)
+		probe := ether(ownMAC, typeIPv4, ip4("224.0.0.1", protoUDP, ports(9)...)...)
 		sent := tag
 		for _, f := range [][]byte{frame, probe} {
 			if err := far.Send(tagged(f, tag)); err != nil {
@@ -331,7 +331,7 @@ func TestSetLocalDuringTraffic(t *testing.T) {
 	to := func(a string) []byte {
 		return ether(kernelMAC, typeIPv6, ip6(a, protoUDP, ports(9)...)...)
 	}
-	always := addrs("239.9.9.9")
+	always := addrs("224.0.0.1")
 	for i, step := range []hal.Local{
 		{Groups: always},
 		{Groups: always, Addrs: addrs("fd00::5:1")},
