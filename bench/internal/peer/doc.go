@@ -78,6 +78,9 @@ func (p Peer) Does(w workload.Workload) bool {
 	if p.Unchanged && (w.Service == "grpc" || w.Service == "dns") { // only the main program links them
 		return false
 	}
+	if p.Only == nil && w.Name == workload.Feed {
+		return false
+	}
 	return (p.Net || w.Service == "") && (p.Only == nil || slices.Contains(p.Only, w.Name))
 }
 
@@ -125,6 +128,13 @@ var Base = []Peer{
 	{Name: "ours-loopback", Cable: None, Words: []string{"wait"}, Client: []string{"ask-loopback"}, Only: goclient.Workloads},
 	{Name: "ours-memif", Cable: None, Words: []string{"queue", memif + "server", "{addr}"}, Client: askMemif, Only: overMemif},
 	{Name: "ours-memif-net", Net: true, Cable: None, Words: []string{"net", memif + "server", "{addr}"}, Client: askMemif, Only: overMemif},
+	{Name: "kernel-go-unicast", Kernel: true, Cable: Veth, Words: []string{"feed-kernel", "{if}", "unicast"}, Only: feed},
+	{Name: "kernel-go-multicast", Kernel: true, Cable: Veth, Words: []string{"feed-kernel", "{if}", "multicast"}, Only: feed},
+	{Name: "ours-tap-unicast", Cable: Made, Words: []string{"feed", "tap:{if}?host={host}&vnet=off", "{addr}", "unicast"}, Only: feed},
+	{Name: "ours-packet-unicast", Cable: Veth, Words: []string{"feed", "packet:{if}", "{addr}", "unicast"}, Only: feed},
+	{Name: "ours-packet-multicast", Cable: Veth, Words: []string{"feed", "packet:{if}", "{addr}", "multicast"}, Only: feed},
+	{Name: "ours-afxdp-unicast", Cable: Veth, Words: []string{"feed", "afxdp:{if}", "{addr}", "unicast"}, Only: feed},
+	{Name: "ours-afxdp-multicast", Cable: Veth, Words: []string{"feed", "afxdp:{if}", "{addr}", "multicast"}, Only: feed},
 	{Name: "bare-packet", Cable: Veth, Offloads: true, C: []string{"{dir}/reflector", "{if}"}, Only: []string{"udp-rtt"}},
 	{Name: "bare-memif", Cable: None, Words: []string{"bare", memif + "server"}, Client: []string{"ask-bare", memif + "client"}, Only: []string{"tcp-rtt"}},
 }
@@ -134,6 +144,7 @@ const memif = "dpdk:net_memif0?huge=off&wait=spin&socket={dir}/memif&role="
 
 var (
 	epoll     = []string{"{dir}/server"}
+	feed      = []string{workload.Feed}
 	askNet    = []string{"ask-net"}
 	askMemif  = []string{"ask-host", memif + "client", "{host}"}
 	overMemif = append([]string{"json", "close", "echo-64", "echo-512", "echo-1000"}, goclient.Workloads...)

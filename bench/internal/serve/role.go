@@ -29,6 +29,8 @@ type Role func(words []string, in io.Reader, out io.Writer) error
 var Roles = map[string]Role{
 	"kernel": kernel, "queue": host(onQueues), "net": host(onNet), "bare": bare, "demikernel": demikernel, "program": program,
 	"wait": func(_ []string, in io.Reader, out io.Writer) error { return Ready(in, out) },
+
+	"feed": feedOnQueue, "feed-kernel": feedOnKernel, // see feed.go
 }
 
 // Ready writes "ready" for the program that measures, and returns at the end of in.

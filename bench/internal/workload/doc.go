@@ -116,7 +116,12 @@ var All = []Workload{
 	{Name: "bulk-up", Figure: Rate, Number: 1, client: "up", Bulk: true},
 	{Name: "bulk-down", Figure: Rate, Number: 1, client: "down", Bulk: true},
 	{Name: "idle", Figure: Memory, Number: 1000, client: "idle"}, // each connection has had one echo
+
+	{Name: Feed, Figure: Rate, Also: ServerCPU, client: "feed"},
 }
+
+// Feed is a flood of datagrams. Only peers that name it have its server.
+const Feed = "feed"
 
 // Named returns the workload with a name, or the zero Workload if there is none.
 func Named(name string) Workload {

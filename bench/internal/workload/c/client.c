@@ -7,10 +7,11 @@
  * It waits for a line on standard input, checks the contents of an echo, warms up,
  * writes "begin", measures, writes "end" and then one line of JSON. RAWFILE gets
  * the times of single messages, in nanoseconds, for percentiles. The cables lose
- * nothing, so a lost datagram is an error.
+ * nothing, so a lost echo is an error.
  */
 #include "client.h"
 #include "connections.h"
+#include "feed.h"
 #include "requests.h"
 #include "cache.h"
 
@@ -169,12 +170,14 @@ int main(int argc, char **argv)
 		pattern[i] = i % PERIOD;
 	prctl(PR_SET_TIMERSLACK, 1);
 	await_line();
-	if (!path && strcmp(w, "udp-rtt") && strcmp(w, "fill")) /* their servers may have no TCP echo */
+	if (!path && strcmp(w, "udp-rtt") && strcmp(w, "fill") && strcmp(w, "feed")) /* their servers may have no TCP echo */
 		check();
 	if (!strcmp(w, "tcp-rtt"))
 		round_trips(SOCK_STREAM);
 	else if (!strcmp(w, "udp-rtt"))
 		round_trips(SOCK_DGRAM);
+	else if (!strcmp(w, "feed"))
+		feed();
 	else if (!strcmp(w, "up"))
 		upload();
 	else if (!strcmp(w, "down"))
