@@ -3,6 +3,7 @@ package transporttest
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"syscall"
 	"time"
 
@@ -107,8 +108,8 @@ func (q queue) wantBytesAndEOF(want int) {
 	}
 }
 
-// large is more than the buffers of a connection hold. No test writes to it.
-var large = make([]byte, 16<<20)
+// large is more than the buffers of a new connection hold. No test writes to it.
+var large = make([]byte, 6<<20)
 
 func userData(server, client queue) {
 	e := server.e
@@ -203,7 +204,7 @@ func gracefulClose(server, client queue) {
 
 func gracefulCloseCutOff(server, client queue) {
 	e := server.e
-	push := server.started(server.Push(server.qd, api.SGAOf(large, large, large, large)))
+	push := server.started(server.Push(server.qd, api.SGAOf(slices.Repeat([][]byte{large}, 10)...)))
 	closing := server.started(server.GracefulClose(server.qd, time.Millisecond))
 	e.fails("the close", server.wait(closing).Err, syscall.ETIMEDOUT)
 	e.fails("the push", server.wait(push).Err, syscall.ECANCELED)
