@@ -205,6 +205,7 @@ func gracefulClose(server, client queue) {
 func gracefulCloseCutOff(server, client queue) {
 	e := server.e
 	push := server.started(server.Push(server.qd, api.SGAOf(slices.Repeat([][]byte{large}, 10)...)))
+	client.succeeds(client.started(client.Pop(client.qd))).SGA.Free() // so the push has begun
 	closing := server.started(server.GracefulClose(server.qd, time.Millisecond))
 	e.fails("the close", server.wait(closing).Err, syscall.ETIMEDOUT)
 	e.fails("the push", server.wait(push).Err, syscall.ECANCELED)
