@@ -109,10 +109,10 @@ func TestTables(t *testing.T) {
 		t.Errorf("ports %v, want tcp/80 alone, for both IP versions", tb.ports)
 	}
 	tb = filter{}.tables(hal.Local{Addrs: mine.Addrs, Ports: []hal.Port{{Proto: protoUDP, Number: 5353}}}, otherMembers{})
-	if got := tb.classify(ether(kernelMAC, typeIPv4, ip4("10.0.0.2", protoUDP, ports(5353)...)...)); got != forUs {
+	if got := tb.classify(ether(kernelMAC, typeIPv4, unfragmented(ip4("10.0.0.2", protoUDP, ports(5353)...))...)); got != forUs {
 		t.Errorf("verdict %d on a port that SetLocal names", got)
 	}
-	if got := tb.classify(ether(kernelMAC, typeIPv4, ip4("10.0.0.2", protoUDP, ports(53)...)...)); got != forKernel {
+	if got := tb.classify(ether(kernelMAC, typeIPv4, unfragmented(ip4("10.0.0.2", protoUDP, ports(53)...))...)); got != forKernel {
 		t.Errorf("verdict %d on a port that SetLocal does not name", got)
 	}
 	// The card receives for our groups, whatever the criterion of the filter is.

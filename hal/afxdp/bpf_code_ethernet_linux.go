@@ -84,6 +84,13 @@ func (c *assembler) classifyPort(label string, storeWildcard func()) {
 	if c.kind == byListener {
 		c.lookup(c.maps.ports, atPort)
 		c.emit(asm.JNE.Imm(asm.R0, 0, labelListener))
+	} else {
+		c.emit(
+			asm.JNE.Imm(asm.R1, protoUDP, label+"-lookup"),
+			restore(asm.R1, atIsFragment),
+			asm.JNE.Imm(asm.R1, 0, labelBoth),
+		)
+		c.label(label + "-lookup")
 	}
 	storeWildcard()
 	c.lookup(c.maps.ports, atPort)

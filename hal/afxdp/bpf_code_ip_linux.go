@@ -32,9 +32,7 @@ func (c *assembler) classifyIPv4() {
 		asm.Mov.Reg(asm.R9, asm.R0),
 	)
 
-	if c.kind == byListener {
-		c.saveIPv4Origin()
-	}
+	c.saveIPv4Origin()
 	c.byte(asm.R1, ip+9)
 	c.half(asm.R2, ip+6)
 	c.emit(
@@ -133,8 +131,8 @@ func (c *assembler) classifyIPv6() {
 	)
 	if c.kind == byListener {
 		c.copyIPv6Addr(atSource, ip+8)
-		c.clear(atIsFragment, 8)
 	}
+	c.clear(atIsFragment, 8)
 	c.byte(asm.R1, ip+6)
 	c.setCursor(ip + 40)
 	for i := range maxExtensions + 1 {

@@ -83,8 +83,7 @@ const (
 	atOldTag = atTag - 8      // the tag before it is removed
 	atMACs   = atOldTag - 3*8 // the MAC addresses of a frame whose start moves, as three words
 
-	// Only byListener reads these two.
-	atSource     = atMACs - 16  // the source address, as a hostKey
+	atSource     = atMACs - 16  // the source address, as a hostKey; only byListener reads it
 	atIsFragment = atSource - 8 // 0 unless the packet is a fragment
 )
 

@@ -254,13 +254,17 @@ func (t *tables) classifyLaterFragment(v verdict, p ipPacket) verdict {
 	return forBoth
 }
 
-// classifyPort: the kernel has the address too, and only some of its ports are ours.
+// classifyPort: the kernel has the address too, and only some of its ports are ours. With a port filter,
+// both get every fragment of UDP. Later fragments without their first one would fill the memory for
+// reassembly, and could become part of another datagram with the same ID.
 func (t *tables) classifyPort(v verdict, p ipPacket, wildcard netip.Addr, l4 []byte) verdict {
 	if len(l4) < 4 {
 		return forKernel
 	}
 	port := hal.Port{Proto: p.proto, Number: binary.BigEndian.Uint16(l4[2:])}
 	switch {
+	case t.kind == byAddress && p.proto == protoUDP && p.isFragment:
+		return forBoth
 	case !t.ports[newPortKey(port, p.to)] && !t.ports[newPortKey(port, wildcard)]:
 		return forKernel
 	case t.kind == byListener:

@@ -36,6 +36,7 @@ func (d *transportDispatcher) DeliverTransportPacket(transport tcpip.TransportPr
 		ip.SetChecksum(^ip.CalculateChecksum())
 	}
 	switch {
+	case d.isForKernel(transport, pkt):
 	case d.isForOtherCore(transport, pkt):
 	case transport == header.TCPProtocolNumber && len(pkt.TransportHeader().Slice()) >= header.TCPMinimumSize:
 		if d.shared.flows == nil || !d.divert(pkt) {
@@ -45,6 +46,16 @@ func (d *transportDispatcher) DeliverTransportPacket(transport tcpip.TransportPr
 		return d.TransportDispatcherWithDefaultHandlerResult.DeliverTransportPacket(transport, pkt)
 	}
 	return stack.TransportPacketHandled
+}
+
+// isForKernel reports whether a packet is a unicast datagram for a port of the kernel.
+func (d *transportDispatcher) isForKernel(transport tcpip.TransportProtocolNumber, pkt *stack.PacketBuffer) bool {
+	if d.shared.IsKernelPort == nil || transport != header.UDPProtocolNumber || len(pkt.TransportHeader().Slice()) < header.UDPMinimumSize {
+		return false
+	}
+	id := segmentID(pkt)
+	isUnicast := !pkt.NetworkPacketInfo.LocalAddressBroadcast && !gv.IP(id.LocalAddress).IsMulticast()
+	return isUnicast && d.shared.IsKernelPort(d.nic, id.LocalPort)
 }
 
 // isReassembledSYN reports whether a received segment is a SYN that arrived in fragments. Such a

@@ -31,6 +31,12 @@ func (i *iface) filtersOut(proto tcpip.TransportProtocolNumber, port uint16) boo
 	return i.hasPortFilter() && !slices.Contains(i.filteredPorts, passed)
 }
 
+// isKernelPort implements iplayer.Wrapper.IsKernelPort.
+func (m *Manager) isKernelPort(nic tcpip.NICID, port uint16) bool {
+	i := m.interfaceOf(nic)
+	return i != nil && i.filtersOut(header.UDPProtocolNumber, port)
+}
+
 // CheckReplies returns an error that wraps ENETUNREACH if a port filter keeps the replies of a peer
 // from a socket. from is the socket's address, whose port is 0 if the socket is not bound.
 //

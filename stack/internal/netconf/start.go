@@ -24,6 +24,9 @@ func (m *Manager) Protocols(opts *stack.Options) {
 	}
 	m.cfg.IP.Layer = func(nic stack.NetworkInterface) stack.NetworkInterface { return &interfaceLayer{nic, m} }
 	m.cfg.IP.Passive = m.passive
+	if m.hasPortFilter {
+		m.cfg.IP.IsKernelPort = m.isKernelPort
+	}
 	opts.NUDDisp = &m.neighbors
 	opts.NetworkProtocols = []stack.NetworkProtocolFactory{
 		m.cfg.IP.Wrap(ipv4.NewProtocolWithOptions(ipv4.Options{IGMP: ipv4.IGMPOptions{Enabled: !m.passive}})),
