@@ -6,20 +6,25 @@
 //	ringtail build -o /tmp/server .
 //	RINGTAIL_HAL='tap:rt0?host=10.77.0.1/24' RINGTAIL_ADDR=10.77.0.2/24 /tmp/server
 //
-// Without RINGTAIL_HAL, or with the value "kernel:", the package does nothing. docs/guides/build.md describes how such a
-// program behaves.
+// Without RINGTAIL_HAL, or with the value "kernel:", the package only names the variables that it ignores.
+// docs/guides/build.md describes how such a program behaves.
 package autohost
 
 import (
+	"errors"
 	"os"
 
 	"github.com/ringtail-net/ringtail"
 	_ "github.com/ringtail-net/ringtail/hal/wgquick" // an unchanged program cannot import it
+	"github.com/ringtail-net/ringtail/internal/contract/settings"
 	"github.com/ringtail-net/ringtail/internal/plainnet"
 )
 
 func init() {
-	if spec := os.Getenv(ringtail.EnvName("hal")); spec == "" || spec == "kernel:" {
+	if spec := settings.Spec(os.Getenv(ringtail.EnvName("hal"))); spec == "" || spec == "kernel:" {
+		if warning := warningWithoutDevice(); warning != "" {
+			warn(errors.New(warning))
+		}
 		return
 	}
 	overlay := findHooks()

@@ -118,7 +118,7 @@ func TestErrorsNameTheVariable(t *testing.T) {
 		"RINGTAIL_KERNEL=0":       `"0" is neither`,
 		"RINGTAIL_KERNEL=65536":   `"65536" is neither`,
 		"RINGTAIL_KERNEL=::":      `"::" is neither`,
-		"RINGTAIL_QUIET=yes":      `RINGTAIL_QUIET="yes"`,
+		"RINGTAIL_QUIET=very":     `RINGTAIL_QUIET="very"`,
 		"RINGTAIL_HAL=rdma:":      "RINGTAIL_HAL=rdma:: package net can run only on a device",
 	} {
 		t.Run(variable, func(t *testing.T) {

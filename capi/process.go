@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"runtime"
 	"strings"
@@ -57,7 +58,11 @@ func (p *process) newThread(getenv func(string) (string, bool)) (_ *thread, err 
 		i = p.started % runtime.NumCPU()
 	}
 	if i == len(p.hosts) {
-		host, err := open(p.config.Config)
+		cfg := p.config.Config
+		if i > 0 && !cfg.Verbose {
+			cfg.Logger = slog.New(slog.DiscardHandler) // the first host has printed the warnings about the settings
+		}
+		host, err := open(cfg)
 		if err != nil {
 			return nil, err
 		}

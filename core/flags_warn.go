@@ -84,3 +84,20 @@ func (c *Config) warnOwnGateway() {
 		}
 	}
 }
+
+// warnOfInput reports what FromEnv and the flags have skipped.
+func (c *Config) warnOfInput() {
+	for _, warning := range []string{c.unusedVariables, c.hostsSkipped} {
+		if warning != "" {
+			c.flags.warn(c.logger(), warning)
+		}
+	}
+}
+
+// warnOfKernelList reports --kernel on a host that has no sockets of the kernel.
+func (c *Config) warnOfKernelList() {
+	if list := c.onKernel.String(); list != "" && !c.KernelAddrs {
+		c.flags.warn(c.logger(), fmt.Sprintf("--%skernel (%s) has no effect without --%[1]saddr kernel, so the host serves %[3]s too: "+
+			"open those sockets with package net", c.flags.prefix, EnvName(c.flags.prefix+"kernel"), list))
+	}
+}

@@ -32,8 +32,8 @@ func TestOpenNamesMissingImport(t *testing.T) {
 			t.Errorf("%s: %v", driver, err)
 		}
 	}
-	const module = `import _ "github.com/ringtail-net/ringtail/hal/wireguard"` // which package ringtail does not link either
-	if _, err := Open(Config{HAL: "wireguard:wg0.conf"}); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), module) {
+	const wgquick = `import _ "github.com/ringtail-net/ringtail/hal/wgquick"` // which package ringtail does not link either
+	if _, err := Open(Config{HAL: "wireguard:wg0.conf"}); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), wgquick) {
 		t.Errorf("wireguard: %v", err)
 	}
 }

@@ -81,7 +81,7 @@ func TestParseSpecErrors(t *testing.T) {
 		{"sample:?n=10", []string{"n=10", "from -1 to 9"}},
 		{"sample:?n=1.5", []string{"whole number"}},
 		{"sample:?n", []string{"n=on", "whole number"}},
-		{"sample:?b=yes", []string{"b=yes", "on, off"}},
+		{"sample:?b=maybe", []string{"b=maybe", "on, off"}},
 		{"sample:?e=up", []string{"left, right"}},
 		{"sample:?t=", []string{"missing"}},
 		{"sample:?p=10.0.0.1", []string{"p=10.0.0.1", "prefix length"}},
@@ -164,4 +164,13 @@ func FuzzParseSpec(f *testing.F) {
 			t.Errorf("t stands %d times", len(s.Texts("t")))
 		}
 	})
+}
+
+func TestSpecAcceptsUsualSpellings(t *testing.T) {
+	for value, want := range map[string]bool{"true": true, "Yes": true, "1": true, "OFF": false, "no": false} {
+		spec, err := hal.ParseSpec("sample:?b=" + value)
+		if err != nil || spec.Bool("b", !want) != want {
+			t.Errorf("b=%s: %v, %v", value, spec, err)
+		}
+	}
 }

@@ -33,8 +33,8 @@ const keptDir = "../../testdata/compatibility"
 
 var record = flag.String("record", "", "record what the command has gained, as this `release`")
 
-// unpromised are the commands that cobra adds. They may change.
-var unpromised = []string{"completion", "help"}
+// unpromised are the commands that cobra adds, and a page of the help. They may change.
+var unpromised = []string{"completion", "help", "settings"}
 
 // TestCompatibility checks that today's program has everything that scripts, unit files and
 // dashboards could use in an earlier release: commands, flags, their defaults, environment

@@ -56,7 +56,7 @@ func TestCompleteFiles(t *testing.T) {
 		"nc -l":           nothing,
 		"ping --count":    nothing,
 		"serve --gateway": nothing,
-		"serve --addr":    "dhcp\nslaac\n" + nothing,
+		"serve --addr":    "dhcp\nslaac\nkernel\n" + nothing,
 		"sim test":        ":16\n", // directories
 		"serve --sleep":   "adapt\nnever\n" + nothing,
 		"serve --cores":   "auto\n" + nothing,

@@ -57,7 +57,7 @@ or when it is interrupted. In each case it leaves a valid file.
 
 A capture slows the host down, but never blocks it. If dump falls 8 MiB behind, packets
 are left out of the capture and counted. To avoid that, use a filter or -s.`,
-		Example: `  ringtail serve --hal afxdp:eth1 --addr 10.0.0.2/24 --debug unix:/run/ringtail.sock
+		Example: `  ringtail serve --hal afxdp:eth1 --addr 10.0.0.2/24 --debug /run/ringtail.sock
   ringtail dump -c 10 tcp port 80
   ringtail dump -A port 6379
   ringtail dump -w shop.pcapng --duration 1m --megabytes 100 host 10.0.0.1

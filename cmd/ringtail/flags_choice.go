@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/ringtail-net/ringtail/internal/base/spelling"
 )
 
 // A choice is a flag whose value is one of a few words.
@@ -16,6 +18,7 @@ type choice struct {
 }
 
 func (c *choice) Set(text string) error {
+	text = spelling.Word(text)
 	if !slices.Contains(c.of, text) {
 		return fmt.Errorf("want %s", strings.Join(c.of, " or "))
 	}

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"strings"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/base/spelling"
 )
 
 // A secondsFlag is a flag whose value is a number of seconds, as in ping(8) and nc(1), or a
@@ -11,6 +13,7 @@ import (
 type secondsFlag time.Duration
 
 func (s *secondsFlag) Set(text string) error {
+	text = spelling.Number(spelling.Word(text))
 	if strings.Trim(text, "0123456789.-") == "" {
 		text += "s"
 	}

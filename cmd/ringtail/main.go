@@ -35,7 +35,7 @@ func main() {
 	})
 	code := run(ctx, os.Args[1:], console{
 		in: os.Stdin, out: os.Stdout, err: os.Stderr,
-		getenv: os.LookupEnv, terminal: isTerminal(os.Stderr), exec: syscall.Exec,
+		getenv: os.LookupEnv, environ: os.Environ(), terminal: isTerminal(os.Stderr), exec: syscall.Exec,
 	})
 	stop()
 	sandbox.Exit(code)

@@ -5,7 +5,9 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -34,7 +36,7 @@ type result struct {
 func runWith(ctx context.Context, input string, env map[string]string, args ...string) result {
 	var out, errOut buffer
 	code := run(ctx, args, console{
-		in: strings.NewReader(input), out: &out, err: &errOut,
+		in: strings.NewReader(input), out: &out, err: &errOut, environ: slices.Collect(maps.Keys(env)),
 		getenv: func(name string) (string, bool) { v, ok := env[name]; return v, ok },
 	})
 	return result{code, out.String(), errOut.String()}

@@ -12,15 +12,19 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// The lists of docs/reference/command.md have what the program has, and nothing else.
+// The lists of docs/reference/command.md and settings.md have what the program has, and nothing else.
 func TestManualLists(t *testing.T) {
 	if testenv.RunInChild(t) {
 		return
 	}
 	testenv.Slow(t, "an inventory of the whole command")
-	page, err := os.ReadFile("../../docs/reference/command.md")
-	if err != nil {
-		t.Fatal(err)
+	var page []byte
+	for _, name := range []string{"command.md", "settings.md"} {
+		text, err := os.ReadFile("../../docs/reference/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		page = append(page, text...)
 	}
 	var all strings.Builder
 	add := func(format string, args ...any) { fmt.Fprintf(&all, format+"\n", args...) }
@@ -40,7 +44,7 @@ func TestManualLists(t *testing.T) {
 		}
 		got := listed(string(page), heading)
 		if len(want) == 0 || !maps.Equal(got, want) {
-			t.Errorf("docs/reference/command.md, %q, lists\n\t%s\nbut the program has\n\t%s", heading, slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(want)))
+			t.Errorf("the reference, under %q, lists\n\t%s\nbut the program has\n\t%s", heading, slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(want)))
 		}
 	}
 }

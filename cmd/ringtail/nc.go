@@ -54,8 +54,10 @@ peer closes the connection. With -lk, it runs until it is interrupted.
 With -z, nc only checks whether PORT is open. PORT can then be a range, such as 20-25.
 The exit code is 0 if at least one port is open. A UDP port counts as open unless an
 ICMP error arrives within one second, or within the timeout of -w.`,
-		Example: `  printf 'GET / HTTP/1.0\r\n\r\n' | ringtail nc -N 10.77.0.1 80 --hal tap:rt0 --addr 10.77.0.2/24
-  ringtail nc -l 5000 --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 >received
+		Example: `  printf 'GET / HTTP/1.0\r\n\r\n' |
+    ringtail nc -N 10.77.0.1 80 --hal tap:rt0 --addr 10.77.0.2/24
+  ringtail nc -l 5000 --hal 'tap:rt0?host=10.77.0.1/24' \
+    --addr 10.77.0.2/24 >received
   ringtail nc -zv 10.77.0.1 22 --hal tap:rt0 --addr 10.77.0.2/24`,
 		Args: nArgs(0, 2),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -66,7 +66,8 @@ func newPing(con console) *cobra.Command {
 With -w, ping stops at that deadline, or at the first error, such as "Destination Host
 Unreachable". With both -w and -c N, it keeps sending until it has received N replies,
 and fails if it stops with fewer.`,
-		Example: `  ringtail ping 10.77.0.1 --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 -c 3
+		Example: `  ringtail ping 10.77.0.1 -c 3 \
+    --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24
   ringtail ping fd00::1 -s 65000 -i 0.2 --hal tap:rt0 --addr fd00::2/64 --json`,
 		Args: nArgs(1, 1),
 		RunE: func(c *cobra.Command, args []string) error {

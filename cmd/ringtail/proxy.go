@@ -35,12 +35,13 @@ func newProxy(con console) *cobra.Command {
 		Long: `Proxy runs a host on a device, and connects ordinary programs, which use the kernel's
 network, to the host's network:
 
-  --forward 8080=10.77.0.1:80   listen on the kernel's 127.0.0.1:8080, and connect
-                                through the host to 10.77.0.1:80
-  --publish 80=127.0.0.1:8000   listen on the host's port 80, and connect through the
-                                kernel to 127.0.0.1:8000
-  --socks 1080                  serve SOCKS 5 (CONNECT and UDP ASSOCIATE) on the kernel's
-                                127.0.0.1:1080, and connect through the host
+  --forward 8080=10.77.0.1:80   listen on the kernel's 127.0.0.1:8080, and
+                                connect through the host to 10.77.0.1:80
+  --publish 80=127.0.0.1:8000   listen on the host's port 80, and connect
+                                through the kernel to 127.0.0.1:8000
+  --socks 1080                  serve SOCKS 5 (CONNECT and UDP ASSOCIATE) on the
+                                kernel's 127.0.0.1:1080, and connect through the
+                                host
 
 A route has the form [udp/][ADDRESS:]PORT=TARGET[?OPTION&OPTION]. ADDRESS is an address of
 the side that listens. On the kernel's side it must be a loopback address, unless --public
@@ -50,11 +51,11 @@ of docker and ssh also works: -p 80:8000, -p 53:5353/udp, -L 8080:10.77.0.1:80.
 
 A TCP route can have these options:
 
-  send-proxy=1, send-proxy=2   pass the client's address to the target, with version 1
-                               or 2 of the PROXY protocol
-  accept-proxy                 expect a PROXY header from a load balancer, and refuse
-                               connections without one. Anyone who can reach the port
-                               can then claim any client address.
+  send-proxy=1, send-proxy=2   pass the client's address to the target, with
+                               version 1 or 2 of the PROXY protocol
+  accept-proxy                 expect a PROXY header from a load balancer, and
+                               refuse connections without one. Anyone who can
+                               reach the port can then claim any client address.
 
 TCP half-closes and resets are passed on to the other side. The datagrams of one client
 form a UDP session, which expires when it has been idle for --udp-idle.
@@ -73,16 +74,20 @@ With --json, each line of standard output is a JSON object with the counters of 
 listener. Its "event" is "ready", "report" (at the interval of --report) or "end". The
 "ready" event also names the device and its mode.`,
 		Example: `  # publish a local web server on port 80 of the host
-  ringtail proxy --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 --publish 80=127.0.0.1:8000
+  ringtail proxy --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 \
+    --publish 80=127.0.0.1:8000
 
   # the same, and pass the clients' addresses to the server
-  ringtail proxy --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 --publish '80=127.0.0.1:8000?send-proxy=2'
+  ringtail proxy --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 \
+    --publish '80=127.0.0.1:8000?send-proxy=2'
 
   # let local clients connect through the host
-  ringtail proxy --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 --socks 1080 --forward udp/5353=10.77.0.1:53
+  ringtail proxy --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 \
+    --socks 1080 --forward udp/5353=10.77.0.1:53
   curl --socks5-hostname 127.0.0.1:1080 http://10.77.0.1/
 
-  # reach a WireGuard network through SOCKS, without root; wg0.conf sets the addresses
+  # reach a WireGuard network through SOCKS, without root
+  # (wg0.conf sets the addresses)
   ringtail proxy --hal wireguard:wg0.conf --socks 1080`,
 		Args: nArgs(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error {

@@ -31,7 +31,6 @@ func TestBadInput(t *testing.T) {
 		{"serve -q", "unknown shorthand flag: 'q' in -q\n"},
 		{"serve --hal tpa:rt0 --addr 10.0.0.1/24", "unknown driver \"tpa\" (did you mean tap?); known: "},
 		{"serve --hal loopback:x?mtuu=1500 --addr 10.0.0.1/24", "no key \"mtuu\" (did you mean mtu?); known: "},
-		{"serve --hal kernel", "did you mean kernel:?"},
 		{"serve --hal kernal:", "did you mean kernel:?"},
 		{"drivers tpa", "unknown driver \"tpa\" (did you mean tap?)"},
 		{"frobnicate", "unknown command \"frobnicate\""},
@@ -45,8 +44,10 @@ func TestBadInput(t *testing.T) {
 		{"serve --hal loopback:x?nope=1 --addr 10.0.0.1/24", "no key \"nope\"; known: mtu"},
 		{"serve --hal loopback:x?mtu=20 --addr 10.0.0.1/24", "mtu=20"},
 		{"serve --hal kernel: --addr 192.0.2.1/24", "does not have the address 192.0.2.1"},
-		{"serve --hal kernel: --pcap x --gateway 10.0.0.1", "--gateway, --pcap"},
-		{"serve --hal kernel: --tcp gvisor --congestion bbr", "has no --tcp, --congestion"},
+		{"serve --hal kernel: --pcap x --faults drop=1%", "has no --faults, --pcap"},
+		{"serve --hal kernel: --addr dhcp", "has no --addr dhcp: name one address of this machine, or listen on all of them with --addr kernel"},
+		{"serve --hal kernel: --addr slaac,kernel", "has no --addr slaac: name one"},
+		{"serve --hal kernel: --addr kernel,192.0.2.1/24 --mtu 1400", "with --addr kernel"},
 		{"serve --hal kernel:eth0", "no target"},
 		{"drivers kernel:eth0", "no target"},
 		{"serve --hal tap:a-very-long-name-of-a-device --addr 10.0.0.1/24", "too long"},
@@ -153,6 +154,8 @@ func TestOutput(t *testing.T) {
 		{"", "Exit codes"},
 		{"--help", "RINGTAIL_HAL"},
 		{"help serve", "/bytes/N"},
+		{"help settings", "--max-neighbors N"},
+		{"build --help", "RINGTAIL_QUIET"},
 		{"serve --help", "Examples:"},
 		{"ping --help", "Examples:"},
 		{"nc --help", "Examples:"},
@@ -247,7 +250,7 @@ func TestOptionSources(t *testing.T) {
 	env["RINGTAIL_MTU"] = "2.4e+01"
 	expect(serve(), "MTU 24")
 	env["RINGTAIL_MTU"] = "many"
-	expect(serve(), "RINGTAIL_MTU: invalid argument \"many\" for \"--mtu\" flag: want a whole number\n")
+	expect(serve(), "RINGTAIL_MTU=\"many\": want a whole number\n")
 	env["RINGTAIL_MTU"], env["RINGTAIL_SEED"] = "", "" // as if they were not set
 	expect(serve(), "MTU 21")
 	delete(env, "RINGTAIL_MTU")
@@ -262,22 +265,25 @@ func TestOptionSources(t *testing.T) {
 	expect(serve(), `loopback:a//b"/*#,]: MTU 25`)
 
 	for text, want := range map[string]string{
-		`{"hall": "x"}`:            `unknown key "hall" (did you mean hal?); known: addr`,
-		`{"config": "x"}`:          `unknown key "config"`,
-		`{"mtu": {}}`:              "key \"mtu\": the value must be",
-		`{"mtu": null}`:            "key \"mtu\": the value must be",
-		`{"addr": [["x"]]}`:        "key \"addr\": the value must be",
-		`{"addr": "10.0.0.1"}`:     "want 10.77.0.2/24",
-		`{"mtu": 1.5}`:             "1.5",
-		"{\n/*\n*/mtu: 1500\n}":    "line 3",
-		`mtu: 1500`:                "one JSON object",
-		`{"mtu": 1500} /*`:         "line 1",
-		`{"mtu": 15/**/00}`:        "line 1",
-		`{"mtu": 1500,,}`:          "line 1",
-		"// nothing\n":             "the file is empty",
-		"\xd4\xc3\xb2\xa1\x02\x00": "the file is binary: want a text in UTF-8 of at most 16 MiB",
-		`["mtu"]`:                  "one JSON object",
-		``:                         "the file is empty: write {}",
+		`{"hall": "x"}`:   `unknown key "hall" (did you mean hal?); known: addr`,
+		`{"config": "x"}`: `unknown key "config"`,
+		`{"mtu": {}}`:     "key \"mtu\": the value must be",
+		`{"mtu": null}`:   "--hal is missing",
+		`{"mtu": [null]}`: "key \"mtu\": the value must be",
+		`{"RINGTAIL_HAL": "loopback:x ", "Addr": "10.0.0.1/24,", "--mtu": " 26", "maxConns": 1, "no_address_check": "Yes"}`: "MTU 26",
+		`{"max_conns": 1, "maxConns": 2}`: `the keys "maxConns" and "max_conns" both set --max-conns`,
+		`{"addr": [["x"]]}`:               "key \"addr\": the value must be",
+		`{"addr": "10.0.0.1"}`:            "want 10.77.0.2/24",
+		`{"mtu": 1.5}`:                    "1.5",
+		"{\n/*\n*/mtu: 1500\n}":           "line 3",
+		`mtu: 1500`:                       "one JSON object",
+		`{"mtu": 1500} /*`:                "line 1",
+		`{"mtu": 15/**/00}`:               "line 1",
+		`{"mtu": 1500,,}`:                 "line 1",
+		"// nothing\n":                    "the file is empty",
+		"\xd4\xc3\xb2\xa1\x02\x00":        "the file is binary: want a text in UTF-8 of at most 16 MiB",
+		`["mtu"]`:                         "one JSON object",
+		``:                                "the file is empty: write {}",
 		`{"addr": [` + strings.Repeat("1,", maxConfigValues) + `1]}`:                      "more than 300000 values",
 		`{"addr": "` + strings.Repeat("1,", maxConfigValues) + `1"}`:                      "more than 300000 values",
 		`{"verbose": "perhaps"}`:                                                          "perhaps",

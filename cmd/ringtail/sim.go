@@ -32,8 +32,8 @@ standard library, which it stores in ringtail/overlay in your cache directory. Y
 installation and your module are not changed. The first run recompiles all packages. If
 you pass your own -overlay, it is applied too.
 
-All arguments are passed to go test, and the exit code is the same as for go test. The
--sim.* flags are described in docs/reference/sim.md.`,
+All arguments are passed to go test, and the exit code is the same as for go test. See
+docs/reference/sim.md.`,
 		Example: `  ringtail sim test ./...
   ringtail sim test ./shop -run TestOrder -sim.runs=1000
   ringtail sim test ./shop -run TestOrder -sim.seed=18 -v`,
@@ -68,12 +68,19 @@ func wantsHelp(args []string) bool {
 	return i >= 0 && !isFlag(args[i], "args")
 }
 
-// completeSimTest completes directories, and the most common flags.
+// completeSimTest completes directories, the simulator's flags, and the most common flags of go test.
 func completeSimTest(_ *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
 	if !strings.HasPrefix(word, "-") {
 		return nil, cobra.ShellCompDirectiveFilterDirs
 	}
-	flags := []string{"-run=", "-count=", "-timeout=", "-sim.seed=", "-sim.runs=", "-sim.for=", "-sim.dir=", "-sim.replay=", "-sim.shrink="}
+	flags := []string{"-run=", "-count=", "-timeout="}
+	for _, item := range simulatorItems() {
+		name, _, hasValue := strings.Cut(item.term, " ")
+		if hasValue {
+			name += "="
+		}
+		flags = append(flags, name)
+	}
 	return slices.DeleteFunc(flags, func(f string) bool { return !strings.HasPrefix(f, word) }), cobra.ShellCompDirectiveNoSpace | cobra.ShellCompDirectiveNoFileComp
 }
 

@@ -34,7 +34,7 @@ func newSS(con console) *cobra.Command {
 		Long: `Ss shows the state of a host that runs in another process: its connections, interfaces,
 routes, DNS servers, and dropped packets by reason. Start that process with --debug, a
 flag of every command that has --hal. A Go program can serve the handler of package debug
-instead.
+instead. On a terminal, --watch leaves out the rows and columns that do not fit.
 
 With -t, -u, -4, -6, -l, -a or -H, ss shows only sockets, and selects them as ss(8) does:
 listening sockets appear only with -l or -a. These flags are not read from the environment
@@ -46,7 +46,8 @@ or the config file. The table of sockets has these columns:
   CWND     congestion window, in segments
   RETRANS  retransmitted segments
   DROPPED  segments dropped because the receive buffer was full
-  CORE     the socket's core, if the host has several; a listener can accept on all cores
+  CORE     the socket's core, if the host has several; a listener can accept
+           on all cores
 
 A host with several cores also has a table of cores. Its column PASSED counts the packets
 that a core forwarded to another core: copies of broadcasts, and packets whose socket is
@@ -56,14 +57,16 @@ on the other core.
 
   CONGESTION  congestion control algorithm
   SSTHRESH    slow start threshold, in segments
-  PHASE       "recovery" or "timeout" during loss recovery, or else the algorithm's state
+  PHASE       "recovery" or "timeout" during loss recovery, or else the
+              algorithm's state
   MIN-RTT     minimum round-trip time
-  REORDER     reordering window: how late a segment may be before it counts as lost
+  REORDER     reordering window: a segment that is later counts as lost
   IN-FLIGHT   bytes sent that are neither delivered nor lost
   PEER-WND    the peer's receive window, in bytes
   PACING      pacing rate: the maximum rate at which the host sends
-  DELIVERY    delivery rate: the latest measured rate at which the peer received data`,
-		Example: `  ringtail serve --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 --debug unix:/run/ringtail.sock
+  DELIVERY    delivery rate: the latest rate at which the peer received data`,
+		Example: `  ringtail serve --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24 \
+    --debug unix:/run/ringtail.sock
   ringtail ss
   ringtail ss -tln --host /run/shop.sock
   ringtail ss --watch 1
@@ -119,6 +122,7 @@ func (v *viewer) run(ctx context.Context) error {
 	if v.watch == 0 {
 		return v.show(ctx)
 	}
+	defer v.leaveScreen()
 	tick := time.NewTicker(v.watch)
 	defer tick.Stop()
 	for {
@@ -130,6 +134,13 @@ func (v *viewer) run(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 		}
+	}
+}
+
+// leaveScreen ends the last line of a terminal, which show leaves open so that a full screen does not scroll.
+func (v *viewer) leaveScreen() {
+	if f, ok := v.con.out.(*os.File); ok && isTerminal(f) && !v.asJSON {
+		fmt.Fprintln(f)
 	}
 }
 
@@ -154,7 +165,7 @@ func (v *viewer) show(ctx context.Context) error {
 		}
 		text = append(line.Bytes(), '\n')
 	case ok && isTerminal(f):
-		text = append([]byte("\x1b[H\x1b[J"), text...) // on a clear screen
+		text = []byte(redraw(f, string(text)))
 	default:
 		text = append(text, '\n')
 	}

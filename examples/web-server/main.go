@@ -37,7 +37,7 @@ func main() {
 func run(ctx context.Context, args []string, out io.Writer) error {
 	fs := flag.NewFlagSet("web-server", flag.ExitOnError)
 	listen := fs.String("listen", ":80", "serve at this `address`")
-	cfg := ringtail.Config{Cores: ringtail.AutoCores}
+	var cfg ringtail.Config
 	if err := cfg.FromEnv(os.LookupEnv); err != nil {
 		return err
 	}

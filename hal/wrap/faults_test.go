@@ -32,6 +32,7 @@ func TestParseFaults(t *testing.T) {
 		{"rate=2.5gbit", Faults{Rate: 2_500_000_000}},
 		{"rate=1000gbit", Faults{Rate: 1_000_000_000_000}},
 		{"rate=9600bit", Faults{Rate: 9600}},
+		{" Drop = 1% rate=10Mbit/s,", Faults{Drop: 0.01, Rate: 10_000_000}},
 	} {
 		f, err := ParseFaults(c.text)
 		if err != nil || f != c.want {
@@ -62,7 +63,7 @@ func TestParseFaultsErrors(t *testing.T) {
 		{"loss=1%", `unknown key "loss"; known: drop, burst, dup, corrupt, reorder, delay, jitter, rate, queue, dir`},
 		{"dorp=1%", `unknown key "dorp" (did you mean drop?); known: drop`},
 		{"off,drop=1%", "stands alone"},
-		{"drop=1%,", `unknown key ""`},
+		{",", `unknown key ""`},
 		{"drop=1%,drop=2%", "drop is given twice"},
 		{"delay=2", "duration from 0s to 1h0m0s"},
 		{"delay=-2ms", "duration from"},

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -32,6 +33,7 @@ var podTests = []struct {
 	{"PortOutlivesListener", testPortOutlivesListener},
 	{"Workers", testWorkers},
 	{"ReusePortBesideKernel", testReusePortBesideKernel},
+	{"KernelList", testKernelList},
 	{"Dials", testDials},
 	{"AcceptDeadline", testAcceptDeadline},
 	{"PerCore", testPerCore},
@@ -123,6 +125,28 @@ func testTCP(t *testing.T, p pod) {
 	check(t, host.Close())
 	if warns := strings.Contains(log.String(), "firewall") && strings.Contains(log.String(), "tcp [::]:80"); warns != p.isBypass() {
 		t.Errorf("the log warns of the port: %v\n%s", warns, &log)
+	}
+}
+
+func testKernelList(t *testing.T, p pod) {
+	check(t, p.config.FromEnv(func(name string) (string, bool) { return "9090/tcp " + pod6, name == "RINGTAIL_KERNEL" }))
+	p.config.Logger = slog.New(slog.DiscardHandler)
+	host := p.open(t)
+	for _, test := range []struct {
+		local, to string
+		port      int
+		byHost    bool
+	}{{"", pod4, 9090, false}, {pod6, pod6, 81, false}, {"", pod6, 80, true}} {
+		ln := listen(t, host, net.JoinHostPort(test.local, fmt.Sprint(test.port)))
+		conn := p.node.dial(t, "tcp", test.to, test.port)
+		exchange(t, conn, accept(t, ln))
+		byHost := false
+		for _, stats := range host.Stats().Conns {
+			byHost = byHost || stats.Peer.String() == conn.LocalAddr().String()
+		}
+		if byHost != test.byHost {
+			t.Errorf("%+v: the host has the connection: %v", test, byHost)
+		}
 	}
 }
 

@@ -31,7 +31,7 @@ func run() error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal kills the process
 
-	cfg := ringtail.Config{Cores: ringtail.AutoCores}
+	var cfg ringtail.Config
 	if err := cfg.FromEnv(os.LookupEnv); err != nil { // RINGTAIL_HAL, RINGTAIL_ADDR, …
 		return err
 	}

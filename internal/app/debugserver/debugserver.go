@@ -23,13 +23,10 @@ import (
 // Default is where ringtail ss, dump and faults look for a host.
 const Default = "unix:/run/ringtail.sock"
 
-// Usage is the help text of the flag.
-const Usage = "serve ringtail ss, dump, faults and /metrics on this `address`: a socket such as " + Default +
-	", or a TCP address such as 127.0.0.1:6060 (without dump and faults)"
-
 // Normalize adds "unix:" to a text that can only be meant as the path of a socket. Other words stay
 // errors: --debug true is to make no file.
 func Normalize(text string) string {
+	text = strings.TrimSpace(text)
 	info, err := os.Stat(text)
 	isSocket := err == nil && info.Mode().Type() == os.ModeSocket
 	if isSocket || filepath.IsAbs(text) || !strings.Contains(text, ":") && (strings.Contains(text, "/") || strings.HasSuffix(text, ".sock")) {

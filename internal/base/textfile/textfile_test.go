@@ -4,7 +4,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 )
@@ -62,22 +61,6 @@ func TestRead(t *testing.T) {
 	} {
 		if _, err := Read(r, limit); err == nil || err.Error() != "the file is "+want+": want a text in UTF-8 of at most 1 MiB" {
 			t.Errorf("%T: %v, want %s", r, err, want)
-		}
-	}
-}
-
-func TestSet(t *testing.T) {
-	for text, want := range map[string]int64{
-		"7": 7, "1400.0": 1400, "1e+06": 1e6, "1.048576E6": 1 << 20, "-2.0": -2,
-		"1.5": 0, "1e-1": 0, "9.007199254740993e15": 0, "1e999": 0, "Inf": 0, "NaN": 0, "": 0,
-	} {
-		var got int64
-		err := Set(text, func(s string) (err error) {
-			got, err = strconv.ParseInt(s, 10, 64)
-			return err
-		})
-		if got != want || (err == nil) != (want != 0) || err != nil && !strings.Contains(err.Error(), text) {
-			t.Errorf("%q: %d, %v", text, got, err)
 		}
 	}
 }

@@ -77,6 +77,18 @@ func TestFlagsAndEnvironment(t *testing.T) {
 			want:    ringtail.Config{Addrs: prefixes("10.0.0.3/24", "10.0.0.4/24")},
 		},
 		{
+			name: "usual spellings",
+			env: env{
+				"RINGTAIL_HAL": "Kernel ", "RINGTAIL_ADDR": "DHCP 10.0.0.1/24,", "RINGTAIL_GATEWAY": "10.0.0.2 fd00::2\r", "RINGTAIL_MTU": "1400 ",
+				"RINGTAIL_MAX_MEMORY": "256Mi", "RINGTAIL_READ_BUFFER": "900KiB", "RINGTAIL_RACK": "yes", "RINGTAIL_CORES": " ",
+			},
+			args: "--congestion BBR --sleep Never --verbose=on",
+			want: ringtail.Config{
+				HAL: "kernel:", DHCP: true, Addrs: prefixes("10.0.0.1/24"), Gateways: addrs("10.0.0.2", "fd00::2"), MTU: 1400,
+				Limits: stack.Limits{Memory: 256 << 20}, ReadBuffer: 900 << 10, RACK: true, Congestion: "bbr", Sleep: -1, Verbose: true,
+			},
+		},
+		{
 			name: "a prefix", prefix: "lan-",
 			env:  env{"RINGTAIL_LAN_HAL": "loopback:lan", "RINGTAIL_HAL": "loopback:other"},
 			args: "--lan-addr 10.0.0.1/24",
@@ -271,10 +283,10 @@ func TestBadFlags(t *testing.T) {
 		{"hosts", "flags.go", "flags.go"},
 		{"sleep", "long", "want adapt, never"},
 		{"sleep", "2ms", "want adapt, never"},
-		{"mtu", "many", "parse error"},
+		{"mtu", "many", "want a whole number"},
 		{"max-memory", "-1", "want a number of bytes"},
 		{"read-buffer", "1T", "want a number of bytes"},
-		{"verbose", "perhaps", "parse error"},
+		{"verbose", "perhaps", "want true or false"},
 	} {
 		var cfg ringtail.Config
 		err := cfg.FromEnv(env{ringtail.EnvName(test.flag): test.value}.lookup)
@@ -310,9 +322,47 @@ func TestFlagsHelp(t *testing.T) {
 	var help strings.Builder
 	fs.SetOutput(&help)
 	fs.PrintDefaults()
-	for _, want := range []string{"-hal spec", `default "loopback:x"`, "-addr address", "default 10.0.0.1/24", "the service's own"} {
+	for _, want := range []string{"-hal spec", "default loopback:x", "-addr address", "default 10.0.0.1/24", "the service's own"} {
 		if !strings.Contains(help.String(), want) {
 			t.Errorf("the help lacks %q:\n%s", want, help.String())
 		}
+	}
+}
+
+// Open names each variable and each setting that has no effect, in one line for each cause.
+func TestIgnoredSettingsAreReported(t *testing.T) {
+	const service = "ADDR=kernel MAX_MEMORY=256M MAX_CONNS=10000 CONGESTION=bbr SLEEP=never FAULTS=off KERNEL=9090"
+	for variables, want := range map[string]string{
+		"HAL=kernel: " + service:       "have no effect: --sleep, --congestion, --max-conns, --max-memory, --faults off\n",
+		"HAL=kernel: ADDR=kernel":      "",
+		"HAL=kernel: MAXCONNS=1 X=":    "here: RINGTAIL_MAXCONNS (did you mean RINGTAIL_MAX_CONNS?); see",
+		"HAL=kernel: QUIET=1 IP_MTU=1": "here: RINGTAIL_IP_MTU, RINGTAIL_QUIET; see",
+		"HAL=kernel: DEBUG=/x SIM_ALL=1 TEST_POD=1 LAN_HAL=kernel: LAN_MTU=1": "",
+		"HAL=loopback:kept ADDR=10.0.0.1/24 KERNEL=:9090":                     "(RINGTAIL_KERNEL) has no effect without --addr kernel",
+	} {
+		t.Run(variables, func(t *testing.T) {
+			lookup := env{}
+			for variable := range strings.FieldsSeq(variables) {
+				name, value, _ := strings.Cut("RINGTAIL_"+variable, "=")
+				lookup[name] = value
+				t.Setenv(name, value)
+			}
+			var cfg ringtail.Config
+			if err := cfg.FromEnv(lookup.lookup); err != nil {
+				t.Fatal(err)
+			}
+			var out strings.Builder
+			fs := flag.NewFlagSet("x", flag.ContinueOnError)
+			fs.SetOutput(&out)
+			cfg.RegisterAllFlags("", fs)
+			host, err := ringtail.Open(cfg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			host.Close()
+			if got := out.String(); !strings.Contains(got, want) || strings.Count(got, "\n") != min(len(want), 1) {
+				t.Errorf("the output is %q, want %q", got, want)
+			}
+		})
 	}
 }

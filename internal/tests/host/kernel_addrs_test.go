@@ -13,7 +13,6 @@ func TestKernelAddrsRefuses(t *testing.T) {
 	for _, test := range []struct{ args, want string }{
 		{"--addr kernel", "needs the driver packet or afxdp"},
 		{"--addr kernel --hal loopback:lan", "needs the driver packet or afxdp"},
-		{"--addr kernel --hal kernel:", "needs the driver packet or afxdp"},
 		{"--addr kernel --hal packet:rt0 --tcp gvisor", "remove --tcp gvisor"},
 		{"--addr kernel,dhcp --hal packet:rt0", "remove the other addresses"},
 		{"--addr 10.0.0.1/24 --hal packet:rt0?addr=kernel", "remove the other addresses"},

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringtail-net/ringtail/internal/contract/settings"
 	"github.com/ringtail-net/ringtail/sim/internal/decision"
 )
 
@@ -30,7 +31,7 @@ var flags struct {
 
 func init() {
 	flags.seed.n, flags.runs, flags.dir, flags.budget = 1, 1, os.TempDir(), 1000
-	if testing.Testing() {
+	define := func(flag *flag.FlagSet) {
 		flag.Var(&flags.seed, "sim.seed", "the seed of each simulation: a `number`, or random to choose a seed and print it")
 		flag.IntVar(&flags.runs, "sim.runs", 1, "run each simulation with `N` seeds, starting at -sim.seed, until one fails")
 		flag.Func("sim.shard", "run only part `i/n` of the seeds of -sim.runs or -sim.for, on one of n machines; i counts from 0 or from 1", flags.shard.set)
@@ -44,6 +45,10 @@ func init() {
 			flags.search, err = time.ParseDuration(s)
 			return err
 		})
+	}
+	define(&settings.Simulator)
+	if testing.Testing() {
+		settings.Simulator.VisitAll(func(f *flag.Flag) { flag.Var(f.Value, f.Name, f.Usage) })
 	}
 }
 

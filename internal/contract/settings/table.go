@@ -1,0 +1,119 @@
+// Package settings is the table of all that an operator can set for a host, and the reader of the
+// environment. Package core defines its flags from the table. The command and package autohost use those
+// flags for their variables and config files, so a setting is spelled the same everywhere. The command's
+// help and docs/reference/settings.md are made from the table too.
+//
+// To add a setting, add its row here, and its value to core.Config.values.
+package settings
+
+import "flag"
+
+// A Setting is a flag. Its variable is the [Variable] of its name, and its key in a config file is its name.
+type Setting struct {
+	Name  string
+	Field string // of core.Config; empty if no exported field holds the value
+	Scope Scope
+	Help  string // as for package flag: a word in back quotes names the value
+}
+
+// A Scope tells which programs have a setting.
+type Scope int
+
+const (
+	// First is the scope of the first release's flags, which every program has.
+	First Scope = iota
+
+	// Fixed flags complete the set of Config.RegisterFlags, which never grows. A program's own flag of the
+	// same name wins.
+	Fixed
+
+	// Newer flags are defined by Config.RegisterAllFlags only.
+	Newer
+
+	// Tools is the scope of settings that the command and the programs of "ringtail build" have.
+	Tools
+
+	// Built is the scope of variables that only the programs of "ringtail build" read.
+	Built
+)
+
+// A Group is a section of the help.
+type Group struct {
+	Title    string
+	Settings []Setting
+}
+
+// Table has all settings of a host. Most hosts need only the first group.
+var Table = []Group{
+	{"Device and addresses", []Setting{
+		{"hal", "HAL", First, "the device to run on; `spec` is driver:target?key=value&… (see ringtail drivers)"},
+		{"addr", "Addrs, DHCP, SLAAC, KernelAddrs", First,
+			"the host's IP `address` with its prefix length (10.77.0.2/24), or dhcp, slaac or kernel; repeatable"},
+		{"gateway", "Gateways", First, "a default `router`; one for each of IPv4 and IPv6"},
+	}},
+	{"Link", []Setting{
+		{"mtu", "MTU", First, "MTU in `bytes` (default: the device's MTU)"},
+		{"no-address-check", "NoAddressCheck", Fixed, "skip duplicate address detection, which saves a second at startup"},
+		{"kernel", "", Newer, "a `list` of ports and prefixes whose sockets stay on the kernel, such as 9090,192.168.1.0/24; " +
+			"it needs --addr kernel, except under ringtail build"},
+	}},
+	{"Names", []Setting{
+		{"dns", "Names.Servers", First, "a DNS `server`, with a port if that is not 53; repeatable (default: the servers from dhcp and slaac)"},
+		{"search", "Names.Search", First, "a DNS search `domain`, as in resolv.conf; repeatable"},
+		{"hosts", "Names.Hosts", First, "static host names, from a `file` of up to 256 MiB in the format of /etc/hosts"},
+	}},
+	{"Tuning", []Setting{
+		{"cores", "Cores", Newer, "use `N` CPUs at once, each with its own device queue; auto is all of them " +
+			"(default: 1, or up to 8 with --addr kernel and under ringtail build)"},
+		{"sleep", "Sleep", First, "how to wait for packets: adapt, never (busy polling), or a minimum `time` between wake-ups, such as 50us"},
+		{"read-buffer", "ReadBuffer", Fixed, "receive buffer of a new TCP socket in `bytes` (default: 1M)"},
+		{"write-buffer", "WriteBuffer", Fixed, "send buffer of a new TCP socket in `bytes` (default: 1M)"},
+		{"congestion", "Congestion", Newer,
+			"the TCP congestion control `algorithm`: cubic, bbr or reno (default: cubic; gVisor's TCP defaults to reno and has no bbr)"},
+		{"tcp", "TCP", Newer, "the `TCP` implementation: ringtail or gvisor (default: ringtail)"},
+		{"rack", "RACK", First, "enable RACK (RFC 8985) in gVisor's TCP, where it can stall a transfer; Ringtail's TCP always uses it"},
+	}},
+	{"Limits", []Setting{
+		{"max-conns", "Limits.Conns", First, "accept no new TCP connection while `N` are open (default: 65536)"},
+		{"max-conns-per-peer", "Limits.ConnsPerPeer", First,
+			"accept at most `N` TCP connections from one address or IPv6 /64 (default: 4096, and only near --max-conns)"},
+		{"max-memory", "Limits.Memory", Fixed,
+			"limit the buffers of all TCP connections to this many `bytes`, such as 512M; near the limit they shrink (default: 1G)"},
+		{"max-memory-per-peer", "Limits.MemoryPerPeer", Fixed,
+			"limit the buffers of the TCP connections with one address or IPv6 /64 to this many `bytes` (default: 256M)"},
+		{"max-time-wait", "Limits.TimeWait", Fixed, "keep at most `N` closed TCP connections in TIME-WAIT and FIN-WAIT-2 (default: 32768)"},
+		{"max-neighbors", "Limits.Neighbors", Fixed, "keep up to `N` reachable neighbours in the ARP and NDP cache of each core (default: 8192)"},
+	}},
+	{"Diagnosis", []Setting{
+		{"name", "Name", First, "the host's `name` in logs and statistics"},
+		{"verbose", "Verbose", First, "log the host's activity to standard error"},
+		{"quiet", "", Built, "under ringtail build, print no line for each listener; other warnings stay"},
+		{"debug", "", Tools, "serve ringtail ss, dump, faults and /metrics on this `address`: a socket such as unix:/run/ringtail.sock, " +
+			"or a TCP address such as 127.0.0.1:6060 (without dump and faults)"},
+		{"pcap", "Pcap", First, "write all frames to a pcapng `file`; - is standard output"},
+		{"faults", "Faults", First, "inject a `list` of faults, such as drop=1%,delay=5ms,rate=10mbit (see ringtail help faults); " +
+			"off injects none, but allows changes at run time"},
+		{"seed", "Seed", First, "`seed` of the faults' random choices"},
+	}},
+}
+
+// All returns the settings of all groups.
+func All() (all []Setting) {
+	for _, g := range Table {
+		all = append(all, g.Settings...)
+	}
+	return all
+}
+
+// Help returns the help text of a setting, or "" if the table lacks it.
+func Help(name string) string {
+	for _, s := range All() {
+		if s.Name == name {
+			return s.Help
+		}
+	}
+	return ""
+}
+
+// Simulator has the flags -sim.* in a program that links package sim. The command's help lists them.
+var Simulator flag.FlagSet
