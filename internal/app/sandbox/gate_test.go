@@ -23,7 +23,7 @@ func encodeFrame(kind, flags byte, payload string) string {
 	return string([]byte{0, byte(len(payload) >> 8), byte(len(payload)), kind, flags, 0, 0, 0, 1}) + payload
 }
 
-var settings = encodeFrame(frameSettings, 0, "")
+var settingsFrame = encodeFrame(frameSettings, 0, "")
 
 // headerBlock compresses names and values.
 func headerBlock(fields ...string) string {
@@ -121,7 +121,7 @@ func TestSilentConnectionWorks(t *testing.T) {
 
 // A server's idle timeout reaches a silent client. A client of gRPC receives the server's settings before its first request.
 func TestGateBeforeTheFirstRequest(t *testing.T) {
-	for send, want := range map[string]string{"": "", http2Preface: settings} {
+	for send, want := range map[string]string{"": "", http2Preface: settingsFrame} {
 		synctest.Test(t, func(t *testing.T) {
 			ours, server := net.Pipe()
 			g := newGate(ours, readHTTPName, func(string) bool { return false })
@@ -143,7 +143,7 @@ func TestGateBeforeTheFirstRequest(t *testing.T) {
 // The size of the guest's writes does not change what a gate passes.
 func FuzzGate(f *testing.F) {
 	f.Add(get("a.test"))
-	f.Add(http2Preface + settings + headers(":authority", "a.test"))
+	f.Add(http2Preface + settingsFrame + headers(":authority", "a.test"))
 	f.Fuzz(func(t *testing.T, stream string) {
 		whole, _ := throughGate(readHTTPName, stream, len(stream))
 		if split, _ := throughGate(readHTTPName, stream, 3); split != whole || !strings.HasPrefix(stream, whole) {
