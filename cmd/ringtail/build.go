@@ -45,8 +45,8 @@ func newRun(con console) *cobra.Command {
 program replaces this process, so it receives the signals and sets the exit code.
 
 ` + buildHelp,
-		Example: `  RINGTAIL_HAL='tap:rt0?host=10.77.0.1/24' RINGTAIL_ADDR=10.77.0.2/24 \
-    ringtail run .`,
+		Example: `  RINGTAIL_HAL='tap:rt0?host=10.77.0.1/24' \
+    RINGTAIL_ADDR=10.77.0.2/24 ringtail run .`,
 	})
 }
 
