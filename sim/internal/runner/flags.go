@@ -31,24 +31,22 @@ var flags struct {
 
 func init() {
 	flags.seed.n, flags.runs, flags.dir, flags.budget = 1, 1, os.TempDir(), 1000
-	define := func(flag *flag.FlagSet) {
-		flag.Var(&flags.seed, "sim.seed", "the seed of each simulation: a `number`, or random to choose a seed and print it")
-		flag.IntVar(&flags.runs, "sim.runs", 1, "run each simulation with `N` seeds, starting at -sim.seed, until one fails")
-		flag.Func("sim.shard", "run only part `i/n` of the seeds of -sim.runs or -sim.for, on one of n machines; i counts from 0 or from 1", flags.shard.set)
-		flag.StringVar(&flags.dir, "sim.dir", os.TempDir(), "write the captures, decision files and logs of failed simulations to this `directory`")
-		flag.StringVar(&flags.replay, "sim.replay", "", "replay the decisions in this `file`, and inject no other faults")
-		flag.StringVar(&flags.record, "sim.record", "", "write each decision to this `file` as soon as it is made, for failures that terminate the process")
-		flag.StringVar(&flags.shrink, "sim.shrink", "", "find which of the decisions in this `file` the failure needs")
-		flag.IntVar(&flags.budget, "sim.budget", flags.budget, "limit -sim.shrink to `N` runs")
-		flag.StringVar(&flags.report, "sim.report", "", "write an HTML report to this `file`, about the first run that fails, or the last run if none fails")
-		flag.Func("sim.for", "run seeds on all CPUs for this `duration`, or until one fails; the first seed is random unless -sim.seed is given", func(s string) (err error) {
-			flags.search, err = time.ParseDuration(s)
-			return err
-		})
-	}
-	define(&settings.Simulator)
+	fs := &settings.Simulator
+	fs.Var(&flags.seed, "sim.seed", "the seed of each simulation: a `number`, or random to choose a seed and print it")
+	fs.IntVar(&flags.runs, "sim.runs", 1, "run each simulation with `N` seeds, starting at -sim.seed, until one fails")
+	fs.Func("sim.shard", "run only part `i/n` of the seeds of -sim.runs or -sim.for, on one of n machines; i counts from 0 or from 1", flags.shard.set)
+	fs.StringVar(&flags.dir, "sim.dir", os.TempDir(), "write the captures, decision files and logs of failed simulations to this `directory`")
+	fs.StringVar(&flags.replay, "sim.replay", "", "replay the decisions in this `file`, and inject no other faults")
+	fs.StringVar(&flags.record, "sim.record", "", "write each decision to this `file` as soon as it is made, for failures that terminate the process")
+	fs.StringVar(&flags.shrink, "sim.shrink", "", "find which of the decisions in this `file` the failure needs")
+	fs.IntVar(&flags.budget, "sim.budget", flags.budget, "limit -sim.shrink to `N` runs")
+	fs.StringVar(&flags.report, "sim.report", "", "write an HTML report to this `file`, about the first run that fails, or the last run if none fails")
+	fs.Func("sim.for", "run seeds on all CPUs for this `duration`, or until one fails; the first seed is random unless -sim.seed is given", func(s string) (err error) {
+		flags.search, err = time.ParseDuration(s)
+		return err
+	})
 	if testing.Testing() {
-		settings.Simulator.VisitAll(func(f *flag.Flag) { flag.Var(f.Value, f.Name, f.Usage) })
+		fs.VisitAll(func(f *flag.Flag) { flag.Var(f.Value, f.Name, f.Usage) })
 	}
 }
 
