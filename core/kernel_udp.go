@@ -1,6 +1,7 @@
 package core
 
 import (
+	"github.com/ringtail-net/ringtail/internal/base/spelling"
 	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr/udpstats"
 	"github.com/ringtail-net/ringtail/stack"
 )
@@ -40,7 +41,10 @@ func (h *Host) withKernelServers(conns []stack.ConnStats) []stack.ConnStats {
 	return conns
 }
 
-func injectsFaults(spec string) bool { return spec != "" && spec != "off" }
+func injectsFaults(spec string) bool {
+	word := spelling.Word(spec)
+	return word != "" && word != "off"
+}
 
 // warnOfMissedPackets tells the user of faults or of a capture if they miss UDP.
 func (h *Host) warnOfMissedPackets() {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"flag"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -31,8 +32,9 @@ limits that it ignores. See docs/reference/settings.md.`,
 // runsHost reports whether a command has the settings of a host as flags.
 func runsHost(c *cobra.Command) bool { return c.Flags().Lookup("hal") != nil }
 
+// isHostSetting reports whether a flag of c belongs to its host. The flag --quiet of ping does not.
 func isHostSetting(c *cobra.Command, name string) bool {
-	return runsHost(c) && settings.Help(name) != ""
+	return runsHost(c) && slices.ContainsFunc(settings.All(), func(s settings.Setting) bool { return spellFlag(s) == "--"+name })
 }
 
 // settings writes the sections that come from tables outside of the command.

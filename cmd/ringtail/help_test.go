@@ -2,9 +2,12 @@ package main
 
 import (
 	"flag"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"github.com/spf13/pflag"
 )
 
 func TestHelpFitsATerminal(t *testing.T) {
@@ -24,6 +27,17 @@ func TestHelpFitsATerminal(t *testing.T) {
 				t.Errorf("help %s has a line of more than %d columns:\n%s", topic, helpWidth, line)
 			}
 		}
+	}
+}
+
+func TestHelpHasEveryFlag(t *testing.T) {
+	for _, c := range newRoot(console{getenv: noEnv}).Commands() {
+		words := strings.Fields(strings.ReplaceAll(runLine("help "+c.Name()).out, ",", " "))
+		c.Flags().VisitAll(func(f *pflag.Flag) {
+			if !f.Hidden && !slices.Contains(words, "--"+f.Name) {
+				t.Errorf("help %s lacks --%s", c.Name(), f.Name)
+			}
+		})
 	}
 }
 

@@ -35,7 +35,9 @@ func TestSS(t *testing.T) {
 		if err := json.Unmarshal([]byte(got.out), &s); err != nil || len(s.Host.Conns) == 0 || s.Host.Interfaces[0].Driver != "loopback" {
 			t.Errorf("%v: %+v", err, got)
 		}
-		for _, env := range []map[string]string{{"RINGTAIL_DEBUG": at}, {"RINGTAIL_DEBUG": at + "2", "RINGTAIL_HOST": at}} {
+		for _, env := range []map[string]string{
+			{"RINGTAIL_DEBUG": at}, {"RINGTAIL_DEBUG": at, "RINGTAIL_HOST": ""}, {"RINGTAIL_DEBUG": at + "2", "RINGTAIL_HOST": at},
+		} {
 			if got := runWith(t.Context(), "", env, "ss"); got.code != 0 || got.err != "" {
 				t.Errorf("%v: %+v", env, got)
 			}

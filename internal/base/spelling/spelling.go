@@ -18,7 +18,7 @@ func Word(text string) string { return strings.ToLower(strings.TrimSpace(text)) 
 
 // Bool parses true, yes, on or 1, and their opposites.
 func Bool(text string) (bool, error) {
-	switch Word(text) {
+	switch Number(Word(text)) {
 	case "true", "t", "yes", "y", "on", "1":
 		return true, nil
 	case "false", "f", "no", "n", "off", "0":

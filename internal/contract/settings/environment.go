@@ -58,7 +58,7 @@ func (e Environment) Unused(prefix string, known []string) (names []string) {
 		if !strings.HasPrefix(strings.ToUpper(name), Variable(prefix)) || slices.Contains(known, name) {
 			continue
 		}
-		if _, isSet := e.value(name); isSet && !isForTests(name) && !e.isForOtherHost(prefix, name) {
+		if _, isSet := e.value(name); isSet && !isForTools(name) && !e.isForOtherHost(prefix, name) {
 			names = append(names, name)
 		}
 	}
@@ -69,8 +69,13 @@ func (e Environment) Unused(prefix string, known []string) (names []string) {
 // testWords mark the variables of the simulator and of tests, which their child processes inherit.
 var testWords = []string{"SIM", "TEST", "CHILD", "REQUIRE", "INTEROP", "RDMA"}
 
-func isForTests(name string) bool {
-	return slices.ContainsFunc(strings.Split(name, "_"), func(word string) bool { return slices.Contains(testWords, word) })
+// commandVariables are those of the command that operators export in the shell from which they also start services.
+var commandVariables = []string{"RINGTAIL_HOST", "RINGTAIL_TRACE"}
+
+// isForTools reports whether a variable belongs to the command, the simulator or a test.
+func isForTools(name string) bool {
+	isTestWord := func(word string) bool { return slices.Contains(testWords, word) }
+	return slices.Contains(commandVariables, name) || slices.ContainsFunc(strings.Split(name, "_"), isTestWord)
 }
 
 // isForOtherHost reports whether a variable has a longer prefix for which a device is set, as

@@ -89,6 +89,11 @@ func TestFlagsAndEnvironment(t *testing.T) {
 			},
 		},
 		{
+			name: "booleans that a program wrote as numbers",
+			env:  env{"RINGTAIL_RACK": "1.0", "RINGTAIL_NO_ADDRESS_CHECK": "0.0"},
+			want: ringtail.Config{RACK: true},
+		},
+		{
 			name: "a prefix", prefix: "lan-",
 			env:  env{"RINGTAIL_LAN_HAL": "loopback:lan", "RINGTAIL_HAL": "loopback:other"},
 			args: "--lan-addr 10.0.0.1/24",
@@ -334,6 +339,8 @@ func TestIgnoredSettingsAreReported(t *testing.T) {
 	const service = "ADDR=kernel MAX_MEMORY=256M MAX_CONNS=10000 CONGESTION=bbr SLEEP=never FAULTS=off KERNEL=9090"
 	for variables, want := range map[string]string{
 		"HAL=kernel: " + service:       "have no effect: --sleep, --congestion, --max-conns, --max-memory, --faults off\n",
+		"HAL=kernel: CORES=4":          "have no effect: --cores\n",
+		"HAL=kernel: HOST=/x TRACE=1":  "",
 		"HAL=kernel: ADDR=kernel":      "",
 		"HAL=kernel: MAXCONNS=1 X=":    "here: RINGTAIL_MAXCONNS (did you mean RINGTAIL_MAX_CONNS?); see",
 		"HAL=kernel: QUIET=1 IP_MTU=1": "here: RINGTAIL_IP_MTU, RINGTAIL_QUIET; see",
@@ -365,4 +372,12 @@ func TestIgnoredSettingsAreReported(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestKernelIgnoresFaultsOffInAnySpelling(t *testing.T) {
+	host, err := ringtail.Open(ringtail.Config{HAL: "kernel:", Faults: "Off "})
+	if err != nil {
+		t.Fatal(err)
+	}
+	host.Close()
 }
