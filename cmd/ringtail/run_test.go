@@ -253,6 +253,9 @@ func TestOptionSources(t *testing.T) {
 	expect(serve(), "RINGTAIL_MTU=\"many\": want a whole number\n")
 	env["RINGTAIL_MTU"], env["RINGTAIL_SEED"] = "", "" // as if they were not set
 	expect(serve(), "MTU 21")
+	env["RINGTAIL_HAL"] = "" // an empty text overrides the file
+	expect(serve(), "--hal is missing")
+	delete(env, "RINGTAIL_HAL")
 	delete(env, "RINGTAIL_MTU")
 	env["RINGTAIL_ADDR"] = "10.0.0.1/24,10.0.0.2/99"
 	expect(serve(), "RINGTAIL_ADDR")
