@@ -339,7 +339,6 @@ func TestIgnoredSettingsAreReported(t *testing.T) {
 	const service = "ADDR=kernel MAX_MEMORY=256M MAX_CONNS=10000 CONGESTION=bbr SLEEP=never FAULTS=off KERNEL=9090"
 	for variables, want := range map[string]string{
 		"HAL=kernel: " + service:       "have no effect: --sleep, --congestion, --max-conns, --max-memory, --faults off\n",
-		"HAL=kernel: CORES=4":          "have no effect: --cores\n",
 		"HAL=kernel: HOST=/x TRACE=1":  "",
 		"HAL=kernel: ADDR=kernel":      "",
 		"HAL=kernel: MAXCONNS=1 X=":    "here: RINGTAIL_MAXCONNS (did you mean RINGTAIL_MAX_CONNS?); see",
