@@ -116,7 +116,7 @@ type Request struct {
 	// Whole, in a shutdown or close, requires that the peer cannot mistake a truncated stream for a
 	// complete one. The queue API sets it. EOF is sent after the pending writes. A close that
 	// aborts a write resets the connection instead of sending EOF, once the peer has received the
-	// bytes that were accepted.
+	// bytes that were accepted. An immediate reset would also discard the writes that have completed.
 	Whole bool
 
 	// WaitOnly, in a read of a connected stream, makes the op complete as soon as a read would not

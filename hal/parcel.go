@@ -24,6 +24,10 @@ const MaxPieces = 8
 //
 // Detect a Packer with a plain type assertion, not with [As]. A wrapper must see every packet, and
 // it can process only frames.
+//
+// The payload could instead travel as further frames of a chain, but every driver and wrapper would
+// then have to handle read-only frames. The cost of a parcel is that it pins its sender's memory while
+// it waits in a ring.
 type Packer interface {
 	// Pack lends a frame that represents a parcel. The sender sets its Meta and
 	// passes it to Tx or Release, like a frame from Alloc. Its Data is the first piece

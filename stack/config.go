@@ -59,8 +59,8 @@ type Config struct {
 
 	// Prompt disables all deferral of work to the next turn. By default, a pure ACK is delayed
 	// briefly so that the application's response can carry it, and operations are deferred if their
-	// caller is about to submit more (docs/internals/design.md, "Delayed acknowledgements").
-	// Datagrams that are written in quick succession are batched too ("Datagram batching").
+	// caller is about to submit more (docs/internals/design.md, "Deferred work").
+	// Datagrams that are written in quick succession are batched too.
 	Prompt bool
 
 	// BlockThread lets a goroutine that waits alone keep its thread for a moment before it parks:

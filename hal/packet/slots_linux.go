@@ -30,6 +30,9 @@ func slotBytes(queues int) int {
 // A slotRing is a TPACKET_V2 ring (Documentation/networking/packet_mmap.rst). The kernel writes each packet
 // into the next slot, and hands that slot over at once. If a packet is too long for a slot, the kernel also
 // queues the whole packet in the socket, in the order of the slots.
+//
+// The slots thus give the order of all packets, and a sleeper can check the ring instead of calling
+// epoll_wait. Slots for 64 KiB would take forty times the memory.
 type slotRing struct {
 	mem   []byte // nil after unmap
 	slots int

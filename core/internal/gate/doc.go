@@ -34,8 +34,31 @@
 // all packets, and has a gate of its own.
 //
 // The kernel sees no packet that a [sharedaddr.Bypass] receives. On such a device only the route decides.
+// XDP takes a SYN before the kernel sees it, so checking one would need a map of flows.
 //
 // The package works only on Linux.
+//
+// # Design choices
+//
+//   - The raw socket's copy alone is not enough, because the host would answer a translated SYN from
+//     the wrong port.
+//   - The host's SYN-ACK does not pass the kernel. Connection tracking would still call the later
+//     packets invalid, and would keep closed connections for 300 s.
+//   - In doubt the host stays silent. A SYN that neither side answers costs a retransmission, but two
+//     answers break the connection. So the gate declines a SYN that has arrived during a handover, and
+//     looks for a socket of the kernel before it admits a new client.
+//   - A socket that is only bound would not prevent the kernel's resets, so the sink listens. It stays
+//     until the port's last connection has ended. TIME-WAIT does not count, so that the next process
+//     can start at once.
+//   - A closed port keeps other programs out. A listener beside the sink would lose clients, or would
+//     reset the old connections.
+//   - The processes of a port share one listener of the kernel, because the BPF program selects a
+//     socket by its position, and positions shift at a close. They share no raw socket and no TCP
+//     state.
+//   - No process leads. Each one writes what it wants into the shared memory, and all compute the same
+//     program from that. A file lock shows who is alive, so a death needs no election.
+//   - A reset needs every living process to have disowned the segment. That also covers handshakes, SYN
+//     cookies and TIME-WAIT, which a list of connections would miss.
 package gate
 
 import (

@@ -9,6 +9,23 @@
 //
 // The kernel stores a receive error in a socket and returns it from the next call, even if that call
 // sends. So a driver receives and sends through separate sockets.
+//
+// # Slow peers
+//
+// Linux charges a packet to its socket until the packet leaves the machine. The shaper of one peer can
+// therefore fill a queue's socket for all peers, so the queue moves such a peer to a socket of its own.
+//
+//   - A larger send buffer is no cure. It needs privileges, a deeper queue fills it too, and it turns
+//     the back-pressure of a full NIC into loss.
+//   - The slow peer's excess packets are dropped, because Tx takes packets in order, and cannot make
+//     one peer wait.
+//   - Dropping needs two signs: a socket that drains slowly, and a probe that overtakes its packets. A
+//     slow link shows only the first sign. A fast NIC with several queues, or with fair queueing, shows
+//     only the second.
+//   - The sockets are opened on demand, because closing a packet socket waits for an RCU grace period,
+//     which would delay every exit.
+//   - The driver afxdp sends through these sockets for as long as a peer is slow, because its transmit
+//     ring cannot skip a packet.
 package afpacket
 
 import "github.com/ringtail-net/ringtail/hal/internal/devqueue"

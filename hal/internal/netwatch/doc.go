@@ -10,6 +10,12 @@
 //	stop := watch.Follow(func(n *sharedaddr.Network) { … })
 //	path, err := watch.Routes().Find(client)
 //
+// A copy of the kernel's rules and tables could never be complete, and its cost would grow with them.
+// So the watch asks for the route to each client, with the source address, the protocol and the port.
+// The cache of answers and the rate of requests are bounded. Clients that have come back have priority
+// in both, so a flood of forged addresses does not displace them. An answer is stale after five
+// seconds, and after any change of routes, rules, addresses or links.
+//
 // A [Subscription] delivers the raw notifications, for a driver that needs other facts. The kernel
 // drops notifications if the subscriber is slow, so the subscriber must be able to start afresh:
 //

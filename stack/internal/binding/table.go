@@ -27,6 +27,11 @@
 // A connection on Ringtail's TCP has no endpoint in gVisor, and calls [Table.Reserve] or
 // [Accepted.Reserve] instead. The package chooses no ephemeral ports: its callers propose them, or
 // gVisor picks one.
+//
+// Those callers draw from their own random numbers (RFC 6056), on which the seeds of simulations
+// depend. All cores share one PortManager, and the accepted connections of a core share one reservation
+// for each address and port. Unlike Linux, gVisor fixes a reservation's SO_REUSEADDR at the bind, so
+// setting the option later cannot make an exclusive port shared.
 package binding
 
 import (

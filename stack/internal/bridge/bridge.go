@@ -54,7 +54,8 @@ type Options struct {
 	Merge int
 
 	// ProcessTCP, if set, makes TCP process the segments that it has received. Receive calls it
-	// after every few segments, so that TCP sends more than one ACK during a long burst.
+	// after every few segments, so that TCP sends more than one ACK during a long burst. If the only
+	// ACK for a whole flight were lost, the sender would have to wait for a timer.
 	ProcessTCP func()
 
 	// Admit, if set, is called for every valid packet before it is delivered, except for packets

@@ -22,6 +22,19 @@
 // Note: a window that the sender does not fill is untested, and must not grow. The sender must keep
 // Path.Peak and Ack.AppLimited accurate. Otherwise an application that sends little ends up with a
 // huge window or a tiny rate.
+//
+// # Design choices
+//
+//   - With BBR, a sender that is behind schedule catches up on as much as 100 ms. A process can be
+//     descheduled for that long, and BBR would mistake the lower rate for the path's bandwidth. The
+//     cost is a burst. CUBIC and Reno would reduce their window after its losses, so they catch up on
+//     only an eighth of the RTT.
+//   - After an idle period, CUBIC and Reno pace the first window at the capacity of the bottleneck
+//     (train.go). The usual rate would delay each response by up to half an RTT, and one burst would
+//     lose its tail in a short queue.
+//   - BBR's ProbeRTT phase keeps four segments in flight, as on Linux. With half a BDP, as in version
+//     3, several streams never drain a deep queue, because each stream's estimate of the BDP includes
+//     the queue.
 package congestion
 
 import (

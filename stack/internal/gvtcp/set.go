@@ -9,6 +9,11 @@
 //	…
 //	set.CheckMemory() // at the end of a turn
 //
+// gVisor does not report changes in its use of memory. The Set therefore measures the connections that
+// have had a packet or a write, whenever enough data has passed that a limit could have been reached.
+// Nor does gVisor report the end of a handshake, so a connection counts for its peer from the accept
+// on, which resets the connections above a limit.
+//
 // On Ringtail's TCP a Conn only holds the port of a bound socket, and the Set stays empty.
 // Everything here runs under the lock of the core's turn, unless its comment says otherwise.
 package gvtcp

@@ -19,6 +19,9 @@ import (
 // goroutine, and calls [Log.Flush] instead.
 //
 // A Log is safe for concurrent use. A nil Log does nothing.
+//
+// No timer reports the end of a burst, because an idle host must stay asleep. The next line includes
+// those events in its count.
 type Log struct {
 	cfg      LogConfig
 	counters [numKinds]throttle.Counter

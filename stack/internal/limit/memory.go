@@ -11,6 +11,11 @@
 // so the peer retransmits them. If the host refused new connections instead, one client could lock
 // out all others behind the same address.
 //
+// When the host is above three quarters of its limit, each peer's limit becomes an equal share of that
+// amount. Above the host's limit, every connection keeps only a minimum buffer. A limit never resets a
+// connection that the program has open. It resets a closed one that has made no progress for a minute,
+// because the program can no longer abort it (RFC 6429).
+//
 // A [Log] tells the operator which of these and of the host's other limits were reached.
 package limit
 

@@ -23,6 +23,9 @@ var watchdogIntervals = [...]time.Duration{2 * time.Millisecond, 30 * time.Milli
 //
 // Each turn that receives arms the watchdog. It stops as soon as no goroutine waits for a CPU, so an idle
 // process does not wake up.
+//
+// The first packet therefore still waits if the program becomes busy while its host is idle. A
+// goroutine that is preempted while it holds the lock also stops the core.
 type watchdog struct {
 	timers []*time.Timer // one for each interval; nil without a real device, as in a testing/synctest bubble
 	armed  atomicBool    // a check will follow

@@ -19,6 +19,11 @@ import (
 // groups, checks for duplicates and renews leases. A passive host copies the kernel's addresses
 // and permanent neighbours, and asks for its routes (passive_routes.go). It sends only its sockets'
 // packets and the requests that resolve their next hops.
+//
+// The host still receives ARP and NDP requests, because they carry the new MAC address of a neighbour
+// that has been replaced. Its ICMP is blocked in one place, below the IP layer, since gVisor would
+// duplicate the kernel's messages. A host with an address of its own copies nothing, because the
+// kernel's routes and neighbours may not hold for another address.
 
 // kernelConfig is the kernel's configuration, on the first core of a passive host.
 type kernelConfig struct {

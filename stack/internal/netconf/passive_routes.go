@@ -16,6 +16,11 @@ import (
 
 // A passive host has no routes of its own. It sends to each peer by the kernel's answer about that
 // peer. A core never waits for an answer: a missing or old one is requested in the background.
+//
+// A connection that sends checks its answer once a second, and keeps its route until the kernel names
+// another that the host can use. The kernel sends a datagram for which there is no current answer.
+// gVisor searches its table linearly, so a route to a peer is in that table only while a route is being
+// created from it.
 
 // KernelRoutes returns the kernel's answers, or nil unless the host is passive. Any goroutine may
 // call it.

@@ -12,7 +12,27 @@
 //
 // A Group of one core steers nothing. Its packets take no lock and it draws no random number, so
 // its caller needs no special case. A Member is used under the lock of its core's turn, unless a
-// comment says otherwise. See docs/internals/design.md, "Cores".
+// comment says otherwise.
+//
+// # Rules of a host with several cores
+//
+//   - A connection stays on the core that received its SYN. A dial without a fixed local port chooses a
+//     port whose packets will arrive at the dialing core, if the device can predict that
+//     (hal.Spreader).
+//   - A packet that arrives at the wrong core is passed from core to core, and only the last core
+//     rejects it. A change of the NIC's RSS table or a wrong prediction therefore costs only time. A
+//     shared table of hints shortens the search for the next packet.
+//   - Messages about the link are copied to all cores. Only the first core answers ARP requests and
+//     acquires addresses.
+//   - Datagram sockets and IP reassembly are on the first core, so that shared ports and fragments
+//     behave as with one core. The exception is a socket of api.LibOS.PerCore, which is on the core of
+//     its LibOS.
+//   - A datagram is delivered to the socket that matches it best, even if every core has a socket on
+//     its port. A shared table lists the UDP sockets that have ReuseAddr. It is not searched while
+//     these sockets are all unconnected and bound to the same address.
+//   - A core without a device queue receives its packets from the other cores, and sends through one of
+//     them. A packet for the queue API that arrives at a core without a leader may wait a millisecond
+//     for that core's poller.
 package steer
 
 import (

@@ -53,4 +53,14 @@
 //   - Short messages use header prediction, as in BSD and Linux (message.go). Without it, an echo
 //     in memory takes 15 % longer. The price is a fast version of two functions, which a test
 //     compares with the general version.
+//   - Buffers are pooled chunks, which a connection holds only while they contain data. The smallest
+//     has 256 bytes, because chunks of 2 KiB made short messages on many connections slower. Written
+//     data is not stored in the device's frames, since one slow peer could then hold them all.
+//   - For nearby peers, buffers stay at 1 MiB. That is enough for 4 Gbit/s at an RTT of 2 ms, and
+//     larger buffers would not fit into the CPU's cache. The receive window is the whole free buffer.
+//   - An advertised window is never retracted. Data that does not fit into a reduced buffer is dropped,
+//     and the peer retransmits it.
+//   - Only the first SYN-ACK accepts ECN, because a firewall may drop it (RFC 3168, section 6.1.1).
+//   - The wait for a lost SYN is no RTT sample (RFC 6298, section 3). Without a sample, the first
+//     retransmission timeout is 3 s.
 package tcpconn

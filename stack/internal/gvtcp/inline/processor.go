@@ -20,6 +20,23 @@
 //
 // No other code may pause, save or restore a stack that has a Processor. gVisor's Pause would wait
 // for goroutines that have exited.
+//
+// # Dependence on gVisor's version
+//
+// New stops the processor goroutines, and keeps one processor, so that the order in which connections
+// are served does not depend on the number of CPUs. It calls tcp.(*processor).start through
+// go:linkname, and finds private fields by reflection. Changes in gVisor are detected as follows:
+//
+//   - Another layout of a private type, or a version that was not tested, makes New fail. The host then
+//     logs a warning, and uses the barrier.
+//   - Another name of the function is a linker error, and CI links a program for every platform.
+//   - Another behaviour fails the tests of gVisor's source text, of the number of goroutines, and of
+//     the trace of a transfer.
+//
+// The barrier uses gVisor's exported Resume and Pause. It gives the same results, but wakes goroutines
+// twice in each turn, and is very slow on a goroutine that is locked to a thread. The alternatives to a
+// pinned version cost more: every user would have to follow a fork, and a copy of gVisor's loop would
+// need nine private functions.
 package inline
 
 import (
