@@ -108,8 +108,7 @@ func testConnectCancelledAndRefused(t *testing.T, cfg Config) {
 }
 
 // TestAddressesOfOurOwnStayOurs: while a host sends to an address of its own, sockets that are
-// bound to it still reach other hosts. gVisor may bind them to the loopback interface
-// (docs/internals/upstream.md, "Own addresses move to the loopback interface").
+// bound to it still reach other hosts. gVisor may bind them to the loopback interface.
 func TestAddressesOfOurOwnStayOurs(t *testing.T) {
 	t.Parallel()
 	forEachTCP(t, testAddressesOfOurOwnStayOurs)

@@ -82,8 +82,7 @@ func (p *endpoint) checkDestination(ip netip.Addr) error {
 // connectDatagrams connects a datagram endpoint. A dual-stack endpoint that is bound to the
 // wildcard keeps the wildcard, but is IPv4-only while its peer is an IPv4 address. On close, gVisor
 // releases the port only for the IP versions that the endpoint has at that time, so
-// connectDatagrams updates the reservation to match (docs/internals/upstream.md, "A connect leaks a
-// wildcard port").
+// connectDatagrams updates the reservation to match.
 func (p *endpoint) connectDatagrams(to tcpip.FullAddress) tcpip.Error {
 	port := p.localAddress().Port
 	isDualStack := port != 0 && p.s.network == api.UDP &&

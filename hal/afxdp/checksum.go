@@ -6,4 +6,8 @@ package afxdp
 // every driver that takes packets without a linear part (IFF_TX_SKB_NO_LINEAR). Programs
 // cannot read that flag, so only drivers for which a test exists are named here. On all
 // others checksums are complete before the kernel has the packet.
+//
+// Upstream cause (net/xdp/xsk.c): For drivers with IFF_TX_SKB_NO_LINEAR, xsk_build_skb_zerocopy
+// does not read the metadata. Commit 30c3055f9c0d fixes that in Linux 6.18. Judging by the source,
+// skb_checksum_help then rejects these packets if the NIC's checksum offload is disabled.
 func completesChecksums(driver string) bool { return driver == "veth" }

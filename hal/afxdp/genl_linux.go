@@ -14,6 +14,10 @@ import (
 
 // genlHeader is the command and the version of a request. The library's own type for it is two
 // bytes too short, so the rest, which must be zero, has arbitrary values.
+//
+// Upstream cause: nl.Genlmsg is two bytes long, but its Serialize method returns four bytes. The
+// kernel's newer families require the two extra bytes to be zero. Proposed fix: Add two reserved
+// bytes to the struct.
 type genlHeader [nl.SizeofGenlmsg]byte
 
 // Len and Serialize implement [nl.NetlinkRequestData].

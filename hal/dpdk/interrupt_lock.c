@@ -19,7 +19,7 @@
  * leaves, this thread unmaps the memory and closes the descriptors that bursts use, without
  * waiting for the end of a burst. It also works on a port that is being stopped: then two
  * threads close the same descriptors, and the second time their numbers may belong to other
- * files. (DPDK 22.11; docs/internals/upstream.md, "memif unmaps memory during a burst".)
+ * files. (DPDK 22.11.)
  *
  * So the interrupt thread holds this lock exclusively while it works, and bursts of a memif
  * port share it. DPDK does not take the lock itself; the program's own epoll_wait does. The
@@ -34,6 +34,15 @@
  * No public function of DPDK announces the unmapping, so stopping the bursts when a peer leaves
  * would be too late. A lock around the callbacks would leave a gap after the thread has marked a
  * source as active. A copy of memif would be 3,000 lines to maintain.
+ *
+ * Upstream cause: The interrupt thread calls memif_disconnect, which unmaps the shared memory.
+ * eth_memif_rx and eth_memif_tx check the CONNECTED flag only when they start. Proposed fix: Make a
+ * disconnection wait for running bursts, as net_vhost does with while_queuing. The same code has
+ * three related bugs. rte_eth_dev_stop also calls memif_disconnect, of which cc_lock protects only
+ * a part, so memory can be freed twice. If rte_intr_callback_unregister and
+ * rte_intr_callback_unregister_pending both fail, the control channel stays registered with a freed
+ * device. And judging by the source, each disconnection with zero-copy=yes leaks up to two rings of
+ * mbufs.
  */
 static pthread_rwlock_t intr_lock = PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
 

@@ -19,8 +19,7 @@
 
 /*
  * The interrupt thread has a list of sources: descriptors with their callbacks. Memif leaves
- * some in the list although it has closed the descriptor or freed the memory (DPDK 22.11;
- * docs/internals/upstream.md, "memif leaves interrupt sources behind"):
+ * some in the list although it has closed the descriptor or freed the memory (DPDK 22.11):
  *
  * - the control socket of a client that leaves before the server's hello: the thread finds
  *   a closed descriptor, and calls abort;
@@ -33,6 +32,12 @@
  *
  * The function also makes these sockets close-on-exec, which memif does not. Otherwise a program
  * that this one starts would keep them open, and the peer would not notice our end.
+ *
+ * Upstream cause (memif_socket.c): memif_listener_handler closes the socket of a client that has
+ * already disconnected, without unregistering its callback. memif_socket_remove_device frees the
+ * server's socket, but neither unregisters nor closes its listener. Clients that have not yet named
+ * their device keep a pointer to the freed socket. Proposed fix: Call rte_intr_callback_unregister
+ * before close in all three cases.
  */
 struct source {
 	rte_intr_callback_fn call; /* NULL: there is none */

@@ -55,6 +55,11 @@ var pmds = map[string]pmd{
 		args: []string{"path"}, required: []string{"path"}, fixed: []string{"server=0"}, queues: "queues",
 		socket: "path", randomMAC: true, hasDescriptor: true, armsDescriptor: true,
 	},
+	// net_tap needs brokenGSO.
+	//
+	// Upstream cause, judging by the source of other releases: pmd_tx_burst compares tso_segsz plus all
+	// headers with the MTU. That sum wrongly includes the Ethernet header. Proposed fix: Leave l2_len
+	// out of the sum.
 	"net_tap": {
 		args: []string{"iface", "remote"}, takesInterface: "remote", peerIsKernel: true, hasDescriptor: true, brokenGSO: true,
 		capabilities: []string{"CAP_NET_ADMIN"},

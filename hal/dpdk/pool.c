@@ -207,8 +207,14 @@ static int populate(struct rte_mempool *pool, const char *name, unsigned n)
  * net_af_xdp registers with the kernel as many bytes as all buffers have, from the first one
  * on. DPDK's own pools leave gaps, so that no buffer crosses a page, and the last buffers
  * are then outside of what is registered: the kernel drops them, one after the other, until
- * none is left. (DPDK 22.11; docs/internals/upstream.md, "af_xdp registers too little memory".) Buffers of
+ * none is left (DPDK 22.11). Buffers of
  * exactly one page leave no gaps, and zero-copy works with them in ordinary memory, too.
+ *
+ * Upstream cause: xdp_umem_configure registers populated_size * frame_size bytes. The pool is
+ * longer than that, because it has gaps so that no buffer crosses a page boundary. The kernel never
+ * returns the buffers that lie beyond the registered memory. Proposed fix: Register the real length
+ * of the pool's chunks. The port also reports an MTU of up to 3,542 bytes, although a packet can be
+ * no longer than the frame size minus 576 bytes.
  */
 int rt_pool_new_pages(const char *name, unsigned n, struct rte_mempool **pool)
 {

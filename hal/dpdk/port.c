@@ -190,6 +190,12 @@ int rt_port_descriptor(uint16_t port, uint16_t queue) { return rte_eth_dev_rx_in
  * runs it, and does not try again: the thread would use the port's freed memory. So the lock
  * keeps the thread out of every stop. Except with memif, the thread's pending alarms run
  * before the port is closed.
+ *
+ * Upstream cause: Unregistering a running handler fails, and virtio_dev_stop ignores that failure.
+ * rte_eth_dev_close then frees memory that the handler is using. The alarm of
+ * vhost_user_update_link_state is not cancelled either. Proposed fix: Call
+ * rte_intr_callback_unregister_sync in virtio_dev_stop, and rte_eal_alarm_cancel in
+ * virtio_user_dev_uninit.
  */
 int rt_port_close(uint16_t port, const char *socket)
 {

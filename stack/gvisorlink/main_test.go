@@ -93,8 +93,8 @@ func serve(t *testing.T, l net.Listener) {
 }
 
 // exchange sends data to an echo server and compares the reply, up to the end of the stream. It sends so much at a time
-// that no window closes, because two of gVisor's stacks can then block each other: see docs/internals/upstream.md,
-// "End of the window is refused".
+// that no window closes, because two of gVisor's stacks can then block each other: see
+// workaround.AcceptLastBytes.
 func exchange(t *testing.T, c net.Conn, size int) {
 	t.Helper()
 	defer c.Close()

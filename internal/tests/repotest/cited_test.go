@@ -17,7 +17,7 @@ var (
 	commentBreak = regexp.MustCompile(`\n\s*(?://|\*|#)\s*`)
 )
 
-// TestCitedHeadings checks what comments and messages cite, as in: docs/internals/upstream.md, "Stalled sender".
+// TestCitedHeadings checks what comments and messages cite, as in: docs/internals/design.md, "Deferred work".
 func TestCitedHeadings(t *testing.T) {
 	r := repo(t)
 	anchors, found := map[string]map[string]bool{}, 0
@@ -36,8 +36,8 @@ func TestCitedHeadings(t *testing.T) {
 			}
 		}
 	}
-	if found < 20 {
-		t.Errorf("only %d citations were found", found)
+	if found == 0 {
+		t.Error("no citation was found")
 	}
 }
 

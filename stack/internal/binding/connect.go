@@ -43,8 +43,12 @@ func (b *Binding) source() tcpip.Address {
 
 // connectFromWildcard connects an endpoint that is bound to the wildcard, and moves its reservation
 // to the source address of its route. gVisor releases the port for that address when the connection
-// ends, so the reservation of the wildcard would stay forever (docs/internals/upstream.md, "A
-// connect leaks a wildcard port").
+// ends, so the reservation of the wildcard would stay forever.
+//
+// Upstream cause (endpoint.go, transport/udp/endpoint.go): A connect changes effectiveNetProtos,
+// and for TCP also ID.LocalAddress. The close releases the port for these new values, not for the
+// values with which it was reserved. Proposed fix: Keep the ports.Reservation of the bind, and
+// release that reservation.
 func (b *Binding) connectFromWildcard(st *stack.Stack, to tcpip.FullAddress) tcpip.Error {
 	version := gv.Protocol(gv.IP(to.Addr))
 	r, err := st.FindRoute(to.NIC, tcpip.Address{}, to.Addr, version, false)

@@ -12,10 +12,16 @@ import (
 // have: below 68 bytes for IPv4 (RFC 791), or below 1280 for IPv6 (RFC 8201, section 4, requires
 // ignoring such a message). gVisor accepts the message, and then sends one byte of TCP payload in
 // each segment. To forge the message, an attacker needs only the addresses and ports of the
-// connection (docs/internals/upstream.md, "One-byte segments after an ICMP message").
+// connection.
 //
 // If the message is fragmented, checking the first fragment is enough: every fragment except the
 // last has at least 8 bytes, and gVisor drops overlapping fragments.
+//
+// Upstream cause: HandleError (endpoint.go) accepts any smaller MTU, and updateMaxPayloadSize
+// guarantees a payload of only one byte. For an MTU below 1280, calculateNetworkMTU (network/ipv6)
+// returns 0. Proposed fix: Ignore MTUs below 68 for IPv4 and 1280 for IPv6 (RFC 791, RFC 8201),
+// enforce a lower bound like Linux's min_pmtu, and check the quoted sequence number (RFC 5927,
+// section 4.1).
 func reportsImpossibleMTU(h *offload.Headers, first []byte) bool {
 	proto, at, ok := upperLayer(h, first)
 	if !ok || len(first) < at+8 {

@@ -30,6 +30,10 @@ type ackFilter struct {
 // list of all segments in flight, which takes a millisecond for 4 MiB. Meanwhile more ACKs arrive,
 // so they are adjacent in the next burst. With the filter, a loss therefore takes no more CPU time
 // than the recovery lasts on the wire. The filter ignores small windows, whose lists are short.
+//
+// Upstream cause (snd.go): With SACK, every ACK calls SetPipe. That function walks the write list
+// in steps of one MSS, and searches the SACK blocks twice per step. Proposed fix: Keep counters of
+// the segments in flight, like sacked_out, lost_out and retrans_out in Linux.
 func (f *ackFilter) supersedes(next []hal.Frame, chain []hal.Frame, h *offload.Headers) bool {
 	if len(next) == 0 || !isPureACK(h) || h.Payload > len(chain[0].Data) {
 		return false

@@ -124,6 +124,9 @@ func (s *Socket) sendByEndpoint(payload opbuf.Source, to *tcpip.FullAddress) (n 
 
 // sendFrom sends a UDP datagram from one of the host's addresses (api.Message.Local). gVisor's
 // endpoint accepts a source address for IPv6 only, so the datagram is built here.
+//
+// Upstream cause (transport/internal/network/endpoint.go): AcquireContextForWrite reads only
+// IPv6PacketInfo. Proposed fix: Read the packet info for IPv4 too.
 func (s *Socket) sendFrom(payload opbuf.Source, to *tcpip.FullAddress, from netip.Addr) error {
 	t := s.set
 	if err := s.prepareSend(payload.Len(), to.Port); err != nil {
@@ -257,6 +260,10 @@ func newDatagram(r *stack.Route, srcPort, dstPort uint16, payload opbuf.Source) 
 // "don't fragment" set, which is its initial state, packets have no ID, and a receiver would
 // reassemble fragments of different datagrams into one. Datagrams that fit every interface keep
 // the bit, as on Linux.
+//
+// Upstream cause: Sockets start with PMTUDiscoveryWant, which sets the DF flag. addIPHeader
+// (network/ipv4) assigns no ID to such packets, but writePacketPostRouting still fragments them.
+// Proposed fix: Clear DF and assign an ID when fragmenting, as __ip_make_skb does in Linux.
 func (s *Socket) allowFragments(n int) {
 	mtu := min(s.set.env.MinMTU(), header.IPv4MaximumPayloadSize)
 	allow := header.IPv4MinimumSize+header.UDPMinimumSize+n > mtu

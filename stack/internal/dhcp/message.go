@@ -48,6 +48,10 @@ func parse(b []byte) (*dhcpv4.DHCPv4, error) {
 // parseOverloaded adds to o the options that continue in the fields file and sname (option 52). The
 // library reads these fields as names only. If an option is in several places, its parts are
 // concatenated in this order: options, file, sname (RFC 3396).
+//
+// Upstream cause: dhcpv4.FromBytes stores these fields as strings. Proposed fix: Parse the fields
+// that option 52 names (RFC 2132, section 9.3). The library's ToBytes, which Ringtail does not use,
+// drops the last byte of a name that fills its field, and panics if an address is not IPv4.
 func parseOverloaded(o dhcpv4.Options, b []byte) error {
 	if !o.Has(dhcpv4.OptionOptionOverload) {
 		return nil

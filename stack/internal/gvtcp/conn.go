@@ -230,6 +230,9 @@ func (c *Conn) WriteFrom(data opbuf.Source) (int, error) {
 
 // Shutdown shuts down the given directions. On a connected endpoint it ignores the read direction,
 // because gVisor would reset the connection if bytes are unread. See RefuseData.
+//
+// Upstream cause (endpoint.go): shutdownLocked sends a reset, which is correct only for a close
+// (RFC 1122, section 4.2.2.13). Proposed fix: Send the reset only on close.
 func (c *Conn) Shutdown(how api.Shut) error {
 	if c.connected {
 		how &^= api.ShutRead
@@ -282,6 +285,10 @@ func (c *Conn) SetOption(o api.Option) error {
 	if size, ok := o.(api.ReadBuffer); ok && c.connected {
 		// Keep room beyond the out-of-order segments. Otherwise gVisor would drop every
 		// retransmission of the segment that fills the gap.
+		//
+		// Upstream cause (segment_queue.go): enqueue then drops all data, including the segment that would
+		// fill the gap. Proposed fix: Accept that segment, or discard the out-of-order segments, as Linux
+		// does.
 		if n := workaround.OutOfOrder(c.ep.(*tcp.Endpoint)); n > 0 {
 			o = max(size, api.ReadBuffer(min(n+smallBuffer, int(c.ep.SocketOptions().GetReceiveBufferSize()))))
 		}

@@ -15,7 +15,7 @@ import (
 //
 // A sender stalls if its retransmission timer expires while the peer's window is smaller than both
 // a full segment and the segment to retransmit. The sender then neither splits the segment nor
-// rearms the timer (docs/internals/upstream.md, "Stalled sender"), and would wait forever.
+// rearms the timer, and would wait forever.
 //
 // A sender counts as stalled if it is recovering from a timeout, and has had neither a transmission
 // nor another timeout for longer than its RTO. Bytes are then unacknowledged, and no timer is
@@ -29,6 +29,16 @@ import (
 //
 // The watchdog also postpones the keep-alives of senders that probe a zero window. gVisor would
 // abort the connection if the peer ignores them, whereas Linux continues to probe for 15 minutes.
+//
+// Upstream cause of the stall (snd.go): retransmitTimerExpired sets Outstanding to 0, and the first
+// segment does not fit into the window. Because SndUna != SndNxt, maybeSendSegment leaves that
+// segment to the retransmission timer, but postXmit arms the timer only if Outstanding is above 0.
+// The window is not zero, so no zero-window probe is sent either. Proposed fix: Arm the timer
+// whenever any data is unacknowledged, and split retransmitted segments, as tcp_write_wakeup does
+// in Linux.
+//
+// Upstream cause of the keep-alives (connect.go): resetKeepaliveTimer starts the timer even though
+// written data is waiting for the window to open. Proposed fix: Check writeNext as well.
 type watchdog struct {
 	timeouts  uint64 // the stack's count of retransmission timeouts at the last check
 	armed     bool   // a check is scheduled or in progress

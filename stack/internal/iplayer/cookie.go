@@ -15,9 +15,12 @@ import (
 
 // gVisor's SYN cookie adds the client's sequence number to an index into a table of four MSS
 // values. So gVisor accepts a segment whose sequence number is off by up to three, with another
-// MSS, and the stream then begins at the wrong byte (docs/internals/upstream.md, "SYN cookie
-// accepts a shifted segment"). Nothing in such a segment reveals the shift, so the host has to
-// remember the right sequence number of each cookie.
+// MSS, and the stream then begins at the wrong byte. Nothing in such a segment reveals the shift,
+// so the host has to remember the right sequence number of each cookie.
+//
+// Upstream cause (accept.go): createCookie adds the client's sequence number to the index of its
+// MSS. A sequence number that is off by up to 3 therefore looks like a valid cookie for another
+// MSS. Proposed fix: Include the sequence number in the hash.
 
 const (
 	maxCookieShift = 3

@@ -30,8 +30,7 @@ func (d *transportDispatcher) DeliverTransportPacketWithDefaultHandlerResult(tra
 
 // replyToSelf delivers the reply to an echo request that the host has sent to an address of its
 // own. gVisor adds such an address to the loopback interface for a while, and sends no reply from
-// an address of that kind (docs/internals/upstream.md, "Own addresses move to the loopback
-// interface").
+// an address of that kind.
 func (d *transportDispatcher) replyToSelf(pkt *stack.PacketBuffer) {
 	echo := header.ICMPv4(append([]byte(nil), pkt.TransportHeader().Slice()...))
 	echo.SetType(header.ICMPv4EchoReply)
@@ -47,8 +46,10 @@ func (d *transportDispatcher) replyToSelf(pkt *stack.PacketBuffer) {
 }
 
 // An EchoWatcher receives the ICMP errors about the echo requests of one ICMP endpoint, each with
-// the sequence number of its request. gVisor drops these errors (docs/internals/upstream.md, "ICMP
-// errors do not reach ICMP sockets").
+// the sequence number of its request. gVisor drops these errors.
+//
+// Upstream cause (transport/icmp/endpoint.go): HandleError is empty, and ParsePorts returns the
+// identifier of the quoted request as the remote port.
 type EchoWatcher func(errno syscall.Errno, seq uint16)
 
 // WatchEchoes sets the watcher of an ICMP endpoint, or removes the watcher if w is nil. The watcher

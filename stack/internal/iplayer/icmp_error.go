@@ -78,9 +78,11 @@ func meaningOf(pkt *stack.PacketBuffer) icmpMeaning {
 	return icmpMeaning{syscall.EPROTO, true}
 }
 
-// DeliverRawPacket implements stack.TransportDispatcher. The IP layer calls it for every packet,
-// so it is the only place that sees the ICMP errors which gVisor counts and then ignores
-// (docs/internals/upstream.md, "Some ICMP errors are ignored").
+// DeliverRawPacket implements stack.TransportDispatcher. The IP layer calls it for every packet, so
+// it is the only place that sees the ICMP errors which gVisor counts and then ignores.
+//
+// Upstream cause (network/ipv4/icmp.go, network/ipv6/icmp.go): handleICMP only counts these
+// messages. Proposed fix: Pass them to handleControl, with kinds for EACCES and EPROTO.
 func (d *transportDispatcher) DeliverRawPacket(protocol tcpip.TransportProtocolNumber, pkt *stack.PacketBuffer) {
 	d.TransportDispatcherWithDefaultHandlerResult.DeliverRawPacket(protocol, pkt)
 	switch {
@@ -174,8 +176,11 @@ func (errorOfKind) Code() uint8                      { return 0 }
 func (errorOfKind) Info() uint32                     { return 0 }
 
 // failDatagramSocket makes the next read or write of a UDP endpoint fail with err, if the endpoint
-// is connected. gVisor does so only for "port unreachable" (docs/internals/upstream.md, "ICMP
-// errors do not reach UDP sockets"), so that error wakes the socket, and err then replaces it.
+// is connected. gVisor does so only for "port unreachable", so that error wakes the socket, and err
+// then replaces it.
+//
+// Upstream cause (transport/udp/endpoint.go): HandleError handles only "port unreachable". Proposed
+// fix: Handle the errors that Linux treats as fatal.
 func failDatagramSocket(at stack.TransportEndpoint, err tcpip.Error, pkt *stack.PacketBuffer) {
 	ep, ok := at.(tcpip.Endpoint)
 	if !ok || transport.DatagramEndpointState(ep.State()) != transport.DatagramEndpointStateConnected {

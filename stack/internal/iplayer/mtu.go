@@ -13,7 +13,7 @@ import (
 
 // PathMTUs holds the path MTUs that routers have reported, by destination (RFC 1191, RFC 8201).
 // gVisor stores path MTUs only in its own TCP connections, so longer datagrams and ICMP messages
-// would always be lost (docs/internals/upstream.md, "Datagrams ignore the path MTU").
+// would always be lost.
 //
 // The first datagram that exceeds a path MTU is lost, as on Linux. Later datagrams are fragmented,
 // or fail with EMSGSIZE under api.DontFragment. A datagram that also exceeds the interface's MTU is
@@ -21,6 +21,9 @@ import (
 // quoted port.
 //
 // The zero value is empty. The cores of a host share one PathMTUs, and may use it at the same time.
+//
+// Upstream cause: Only TCP handles PacketTooBigTransportError. The IP layers always use the
+// interface's MTU. Proposed fix: Keep a path MTU for each destination.
 type PathMTUs struct {
 	nonEmpty atomic.Bool // entries is not empty; lets most hosts skip the lock
 	mu       sync.Mutex  // no other lock is taken while it is held
@@ -119,8 +122,10 @@ func headerLen(to tcpip.Address) uint32 {
 }
 
 // fillMTU writes the MTU of the next link into a "packet too big" that gVisor is about to send,
-// because gVisor leaves it at 0 (docs/internals/upstream.md, "Router reports an MTU of 0"). pkt is
-// an ICMPv6 message without an IP header.
+// because gVisor leaves it at 0. pkt is an ICMPv6 message without an IP header.
+//
+// Upstream cause (network/ipv6/icmp.go): icmpReasonPacketTooBig has no MTU field, and returnError
+// writes 0. Proposed fix: Pass the MTU of the outgoing interface, as network/ipv4/ipv4.go does.
 func fillMTU(st *stack.Stack, pkt *stack.PacketBuffer) {
 	icmp := header.ICMPv6(pkt.TransportHeader().Slice())
 	if len(icmp) < header.ICMPv6PacketTooBigMinimumSize || icmp.Type() != header.ICMPv6PacketTooBig || icmp.MTU() != 0 {

@@ -8,9 +8,12 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// A connected endpoint of gVisor keeps the route that it found when it connected
-// (docs/internals/upstream.md, "Connections keep their router"). So once the routes have changed,
-// each packet's route is compared with the table.
+// A connected endpoint of gVisor keeps the route that it found when it connected. So once the
+// routes have changed, each packet's route is compared with the table.
+//
+// Upstream cause (stack/route.go): The Route of a connected endpoint keeps its next hop, and
+// SetRouteTable does not invalidate any route. Proposed fix: Give the table a generation number,
+// and look the route up again when that number has changed.
 
 // A route is an entry of gVisor's route table, in a form that is quick to search.
 type route struct {

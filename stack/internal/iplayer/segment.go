@@ -86,6 +86,9 @@ func (d *transportDispatcher) corrected(ep *tcp.Endpoint, pkt *stack.PacketBuffe
 // A segment is replaced if it acknowledges bytes that were not sent. The only response must be an
 // ACK (RFC 9293, section 3.10.7.4), but gVisor would accept the segment's payload and its FIN. The
 // replacement has no payload and has the SYN flag, to which gVisor responds with an ACK only.
+//
+// Upstream cause (rcv.go): handleRcvdSegment makes this check only in the closing states. Proposed
+// fix: Make the check in ESTABLISHED too.
 func CorrectEstablished(ep *tcp.Endpoint, pkt *stack.PacketBuffer) *stack.PacketBuffer {
 	workaround.AcceptLastBytes(ep)
 	h := header.TCP(pkt.TransportHeader().Slice())
@@ -119,10 +122,13 @@ type reopener interface {
 }
 
 // correctTimeWait processes a SYN for a connection in TIME-WAIT, because gVisor drops most such
-// SYNs (docs/internals/upstream.md, "SYN in TIME-WAIT is dropped"). If the SYN closes the old
-// connection, correctTimeWait returns nil, and the SYN opens a new connection like any other.
-// Otherwise the response must be an ACK (RFC 9293, section 3.10.7.4), and correctTimeWait returns a
-// replacement segment that makes gVisor send that ACK.
+// SYNs. If the SYN closes the old connection, correctTimeWait returns nil, and the SYN opens a new
+// connection like any other. Otherwise the response must be an ACK (RFC 9293, section 3.10.7.4),
+// and correctTimeWait returns a replacement segment that makes gVisor send that ACK.
+//
+// Upstream cause (rcv.go): handleTimeWaitSegment drops every SYN, unless the SYN has a higher
+// sequence number and a listener exists. Proposed fix: Accept a SYN with a later timestamp (RFC
+// 6191), and acknowledge other SYNs (RFC 9293, section 3.10.7.4).
 func correctTimeWait(ep *tcp.Endpoint, pkt *stack.PacketBuffer) *stack.PacketBuffer {
 	h := header.TCP(pkt.TransportHeader().Slice())
 	if h.Flags()&(header.TCPFlagSyn|header.TCPFlagAck|header.TCPFlagRst) != header.TCPFlagSyn {
@@ -153,8 +159,10 @@ const timestampOptionLen = 12
 // isFinalAckWithoutTimestamp reports whether a segment for an endpoint in SYN-RECEIVED acknowledges
 // this host's SYN, has no timestamp, and has room for one. A peer may offer timestamps and then
 // send this segment without one. gVisor drops it and all that follow, so the connection is never
-// established on this side. Linux accepts it, and so does gVisor on an established connection
-// (docs/internals/upstream.md, "Handshake without a timestamp").
+// established on this side. Linux accepts it, and so does gVisor on an established connection.
+//
+// Upstream cause (connect.go): synRcvdState drops such segments. RFC 7323, section 3.2, allows
+// that, but Linux accepts them. Proposed fix: Accept them, as gVisor already does in ESTABLISHED.
 func isFinalAckWithoutTimestamp(h header.TCP) bool {
 	return len(h)+timestampOptionLen <= header.TCPHeaderMaximumSize &&
 		h.Flags()&(header.TCPFlagSyn|header.TCPFlagRst|header.TCPFlagAck) == header.TCPFlagAck && !h.ParsedOptions().TS

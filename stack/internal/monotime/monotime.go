@@ -8,6 +8,9 @@
 //
 // Note: the fast conversion depends on the memory layout of the type. The layout is checked once,
 // when the program starts. If gVisor has changed it, the package uses Add.
+//
+// Upstream cause (pkg/tcpip/tcpip.go): Add and Sub convert to time.Time in order to saturate on
+// overflow. Proposed fix: Check for overflow with a comparison before adding.
 package monotime
 
 import (

@@ -11,8 +11,11 @@ import (
 
 // arpProtocol wraps gVisor's ARP, and adds a rule of RFC 826 that gVisor lacks: every request and
 // every announcement updates the sender's entry, regardless of its target. When an address moves to
-// another MAC address, the first announcement therefore updates the entry
-// (docs/internals/upstream.md, "ARP announcements are ignored").
+// another MAC address, the first announcement therefore updates the entry.
+//
+// Upstream cause (network/arp/arp.go): Requests for another host's address are dropped before the
+// sender's entry is updated, contrary to RFC 826. Replies only mark the entry as stale. Proposed
+// fix: Call HandleNeighborConfirmation with Override for every request and announcement.
 type arpProtocol struct {
 	stack.NetworkProtocol
 	m *Manager

@@ -53,7 +53,12 @@ func (m *Manager) FullAddress(ap netip.AddrPort, dualStack bool) tcpip.FullAddre
 //
 // Owner does not ask gVisor for the interface. While the host talks to one of its own addresses,
 // gVisor adds that address to the loopback interface, from which only the host itself can be
-// reached (docs/internals/upstream.md, "Own addresses move to the loopback interface").
+// reached.
+//
+// Upstream cause (stack/stack.go): loopbackLocalRoute temporarily assigns the address to the
+// loopback interface. CheckLocalAddress asks the interfaces in map order, and Bind ties the socket
+// to the first interface that has the address. Temporary IPv4 addresses do not send echo replies.
+// Proposed fix: Ignore temporary addresses in CheckLocalAddress.
 func (m *Manager) Owner(a netip.Addr) tcpip.NICID {
 	if !m.hasAddress(a) {
 		return 0 // if a bind names an interface, gVisor accepts any IPv4 address

@@ -11,8 +11,11 @@ import (
 )
 
 // reports sorts the membership reports of a simulated host (IGMP and MLD). gVisor writes them in
-// the order of a Go map, which differs from run to run (docs/internals/upstream.md,
-// "Membership reports come in random order").
+// the order of a Go map, which differs from run to run.
+//
+// Upstream cause: network/internal/ip/generic_multicast_protocol.go iterates over the map
+// memberships, and SetForwardingDefaultAndAllNICs iterates over the map nics. Proposed fix: Sort
+// the keys.
 type reports struct{ held []report }
 
 // A report is a packet that is held back, to be sorted among the other reports of the same turn.

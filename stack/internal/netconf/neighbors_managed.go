@@ -14,11 +14,15 @@ import (
 )
 
 // gVisor's neighbour table has 512 entries. A further entry evicts the entry that was looked up
-// least recently, even if a connection uses it (docs/internals/upstream.md,
-// "Tables of 512 neighbours"). gVisor does not count static entries. So above manageFrom dynamic
-// entries, the host replaces the resolved entries with static entries. It manages the static
-// entries as gVisor manages dynamic entries: it updates a MAC address that changes, and probes
-// whether the neighbour is reachable (RFC 4861, section 7.3).
+// least recently, even if a connection uses it. gVisor does not count static entries. So above
+// manageFrom dynamic entries, the host replaces the resolved entries with static entries. It
+// manages the static entries as gVisor manages dynamic entries: it updates a MAC address that
+// changes, and probes whether the neighbour is reachable (RFC 4861, section 7.3).
+//
+// Upstream cause (stack/neighbor_cache.go): NeighborCacheSize is a constant, and the cache evicts
+// the entry that was looked up least recently. Routes cache their entries and do not look them up
+// again, so the entries of busy connections are evicted first. Proposed fix: Make the size
+// configurable, and count the use of a cached entry as a lookup.
 const (
 	manageFrom    = 128
 	reachableTime = 30 * time.Second // REACHABLE_TIME, counted from a reply

@@ -118,6 +118,11 @@ func (ra *advertised) updateRoute(to netip.Prefix, via netip.Addr, p header.NDPR
 func (ra *advertised) updatePrefix(o header.NDPPrefixInformation, now time.Time) {
 	p := gv.SubnetPrefix(o.Subnet())
 	valid := o.ValidLifetime()
+	// A multicast prefix would make gVisor panic at the next neighbour advertisement.
+	//
+	// Upstream cause (network/ipv6/ndp.go): handleRA generates multicast addresses from a multicast
+	// prefix. They stay tentative, although no duplicate address detection is running for them.
+	// Proposed fix: Ignore multicast prefixes.
 	if isMapped(o.Subnet()) || p.Bits() == 0 || p.Addr().IsLinkLocalUnicast() || p.Addr().IsMulticast() {
 		return
 	}
@@ -271,8 +276,10 @@ func parseAdvertisement(h *offload.Headers, chain []hal.Frame) (a advertisement,
 		case kind == optionMTU && size == 8:
 			a.mtu = int(binary.BigEndian.Uint32(raw[4:]))
 		case kind == optionSearchList:
-			// See docs/internals/upstream.md,
-			// "A search domain with a digit voids an advertisement".
+			// gVisor would drop the whole advertisement for a domain such as 42.example.
+			//
+			// Upstream cause (header/ndp_options.go): iterDomainNames enforces a rule of RFC 1035 that RFC 1123
+			// has lifted. Proposed fix: Accept leading digits. If an option is invalid, skip only that option.
 			a.options = append(a.options, header.NDPDNSSearchList(raw[2:]))
 		default:
 			iter, _ := header.NDPOptions(raw).Iter(false)

@@ -19,10 +19,12 @@ var (
 	errRouteLayout = errors.Join(errRouteTable, errRouteMu)
 )
 
-// setRouteTable has the same effect as st.SetRouteTable, which takes quadratic time
-// (docs/internals/upstream.md, "Setting the route table takes quadratic time"). It sorts the routes
-// once, and replaces gVisor's list. Any goroutine may call it. If the linked gVisor has other
-// fields, it calls st.SetRouteTable.
+// setRouteTable has the same effect as st.SetRouteTable, which takes quadratic time. It sorts the
+// routes once, and replaces gVisor's list. Any goroutine may call it. If the linked gVisor has
+// other fields, it calls st.SetRouteTable.
+//
+// Upstream cause (stack/stack.go): SetRouteTable inserts each route into a sorted list, and
+// searches that list from its front. Proposed fix: Sort the routes once.
 func setRouteTable(st *stack.Stack, table []tcpip.Route) {
 	if errRouteLayout != nil {
 		st.SetRouteTable(table)

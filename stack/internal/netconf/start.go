@@ -119,6 +119,10 @@ func (m *Manager) addLoopback() error {
 	}
 	// The interface would receive its own probes for duplicate addresses, and gVisor
 	// would mistake them for the probes of another host.
+	//
+	// Upstream cause (network/ipv6): The loopback interface delivers the solicitation of
+	// startDuplicateAddressDetection back to the host, where it counts as evidence of a duplicate (RFC
+	// 4862, section 5.4.3). Proposed fix: Skip the detection on the loopback interface, as Linux does.
 	ep, err := m.st.GetNetworkEndpoint(gv.Loopback, ipv6.ProtocolNumber)
 	if err != nil {
 		return gv.Errno(err)

@@ -18,9 +18,12 @@ import (
 // They do not count towards Limits.Conns, because a server that closes many short connections would
 // soon refuse new ones. Limits.TimeWait limits them instead: above it, the oldest connection ends
 // early. Linux has a similar limit (tcp_max_tw_buckets), but closes the newest connection. gVisor
-// neither limits nor counts these connections (docs/internals/upstream.md, "TIME-WAIT has no
-// bound"). It does arm their timers on the host's clock, however, and the clock recognises those
-// timers by their duration.
+// neither limits nor counts these connections. It does arm their timers on the host's clock,
+// however, and the clock recognises those timers by their duration.
+//
+// Upstream cause (dispatcher.go): startTimeWait does not count its endpoints. Closed endpoints in
+// FIN-WAIT-2 are not counted either. Proposed fix: Add a counter, and a limit like Linux's
+// tcp_max_tw_buckets.
 
 // TimeWait is the duration of TIME-WAIT and FIN-WAIT-2. The extra nanosecond distinguishes it from
 // the duration of every other timer of gVisor.

@@ -55,6 +55,9 @@ import (
 // port would terminate the process. NewStack allows SHA-1 in the goroutines that gVisor starts, and
 // Process allows it too. SYN cookies are outside the scope of FIPS 140: a cookie lives for seconds,
 // and protects only a place in a queue.
+//
+// Upstream cause (accept.go): cookieHash uses SHA-1. Proposed fix: Use SHA-256, as gVisor does for
+// initial sequence numbers.
 func NewStack(o stack.Options) (st *stack.Stack) {
 	fips140.WithoutEnforcement(func() { st = stack.New(o) })
 	return st

@@ -50,6 +50,12 @@ func AcksUnsent(ep *tcp.Endpoint, ack seqnum.Value) bool {
 // gVisor advertises a zero window, and drops these bytes and the ACKs behind them. AcceptLastBytes
 // extends the window to the left until it is a whole unit. The right edge, and therefore the
 // advertised window, stays the same.
+//
+// Upstream cause (rcv.go): Window scaling advertises the window in units, usually of 128 bytes, so
+// its right edge can move backwards. If less than one unit is left, acceptable treats the window as
+// zero, and rejects these bytes and the ACKs that follow them. A receiver must accept the bytes
+// (RFC 7323, section 2.4), and should accept the ACKs (RFC 9293, section 3.10.7.4). Proposed fix:
+// Round the window up, or use RcvAcc.
 func AcceptLastBytes(ep *tcp.Endpoint) {
 	if errLayout != nil {
 		return
@@ -67,6 +73,11 @@ func AcceptLastBytes(ep *tcp.Endpoint) {
 // 5.1). In both cases gVisor would first wait for the ACK of one more byte. Without SACK, that wait
 // is correct after a recovery (RFC 6582, section 3.2), because the duplicate ACKs may be responses
 // to retransmissions.
+//
+// Upstream cause (snd.go): detectLoss requires that one byte beyond FastRecovery.Last has been
+// acknowledged, and that field starts at the sequence number of the SYN. This rule from RFC 6582
+// should apply only after a recovery, and not with SACK (RFC 6675, section 5.1). Proposed fix:
+// Start with Last: iss - 1, and compare with LessThanEq if SACK is enabled.
 func AllowFastRetransmit(ep *tcp.Endpoint) {
 	if errLayout != nil {
 		return
@@ -88,6 +99,9 @@ type Connection struct {
 }
 
 // ConnectionOf returns the state of a connection.
+//
+// Upstream cause (endpoint.go): GetSockOptInt returns header.TCPDefaultMSS for this option.
+// Proposed fix: Return snd.MaxPayloadSize if the endpoint is connected.
 func ConnectionOf(ep *tcp.Endpoint) Connection {
 	if errLayout != nil {
 		return Connection{}
