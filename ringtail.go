@@ -27,6 +27,19 @@
 // In a pod or on a cloud machine, which has only one address, set RINGTAIL_HAL=packet:eth0 and
 // RINGTAIL_ADDR=kernel. The host then takes only the ports on which the program listens.
 //
+// # The ten names that matter
+//
+//	Config                    what to open: the device (HAL), and its addresses (Addrs or KernelAddrs)
+//	Config.RegisterAllFlags   fill a Config from flags
+//	Config.FromEnv            fill a Config from RINGTAIL_ variables
+//	Open                      start a host
+//	Host.Ready                wait until its addresses are usable
+//	Host.Net                  Listen, ListenPacket and DialContext, as in package net
+//	Host.LibOS                the queue API
+//	Host.Stats                connections, routes and dropped packets
+//	Host.Shutdown             finish the connections before the process exits
+//	sim.Test                  run a test on simulated hosts, in virtual time
+//
 // # Where to read on
 //
 // [Config] and [Host] are aliases of types in package core. Their comments here summarize the

@@ -8,6 +8,56 @@
 //
 // Without RINGTAIL_HAL, or with the value "kernel:", the package only names the variables that it ignores.
 // docs/guides/build.md describes how such a program behaves.
+//
+// # Sockets that stay on the kernel
+//
+// A socket of the kernel has a real file descriptor, and behaves as it does without Ringtail. Besides
+// those that the manual lists, the kernel has the sockets that a locked thread creates in another
+// network namespace, and those that a dependency opens in an init function that runs before this
+// package's.
+//
+// The program prints a warning when such an early socket or a socket of package syscall binds or
+// listens, and when it takes over an inherited listener, unless the address is on loopback. On an
+// address of its own, it also warns when such a socket connects, or sends without having been bound.
+// Ringtail sees the functions of package syscall and of golang.org/x/sys/unix. It does not see C code,
+// system calls that a program makes by their numbers, AF_PACKET sockets, or an inherited socket that is
+// already connected.
+//
+// With RINGTAIL_ADDR=kernel, the kernel also has UDP sockets on port 0 or on a multicast address, raw
+// IP sockets, and listeners on the addresses of other interfaces. No connection of a listener that the
+// host has taken has a descriptor, even if the kernel carries the connection. The same holds for a UDP
+// socket with a port on afxdp:. On packet:, such a socket has a descriptor, and the host's UDP counters
+// include the calls on that descriptor, but not on its duplicates.
+//
+// # On an address of the host's own
+//
+// The kernel serves a listener on every address at 127.0.0.1 and ::1, and for TCP at 127.0.1.1, but on
+// no other interface. If another process already uses the port on localhost, the program prints a
+// warning and serves only the device. A UDP socket that does not listen on localhost cannot send there
+// either, and fails with ENETUNREACH. Connections that a listener accepts on localhost do not inherit
+// its options. A socket with SO_BINDTODEVICE does not listen on localhost.
+//
+// A port of RINGTAIL_KERNEL does not apply to dials. A UDP socket on every address sends through the
+// host even to a prefix of RINGTAIL_KERNEL, and warns. A multicast group matches only a prefix of
+// groups, such as 224.0.0.0/4. A socket that stays on the kernel cannot bind the host's address. Give
+// the zone of its link-local address as a number, as in fe80::1%2, because package net knows only the
+// names of the host's interfaces.
+//
+// On packet:eth1 the host's interface is called eth1, and has the index of the kernel's eth1.
+// net.Interfaces does not open the device, so it shows an address from DHCP only after the first socket
+// has been opened.
+//
+// Each UDP socket with SO_REUSEPORT holds up to 2,048 unread datagrams or 4 MiB, and a dial cannot use
+// its port. Reading an option that was not set returns Linux's default. In TCP_INFO, the fields that
+// api.TCPInfo lacks are zero.
+//
+// # The drain
+//
+// When the drain begins, the program's sockets on the kernel are closed too, including its Unix
+// sockets, whose files are not removed. Only the sockets of the device's driver, such as WireGuard's,
+// keep working. Goroutines can still write files, start processes, run C code, and use sockets outside
+// of package net, such as the result of File. If the program must stop all work at once, call
+// syscall.Exit, which skips the drain and loses unsent data.
 package autohost
 
 import (

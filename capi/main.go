@@ -6,7 +6,7 @@
 //	cc capi/examples/echo.c $(pkg-config --cflags --libs demikernel)
 //	LIBOS=catpowder CONFIG_PATH=config.yaml ./a.out 10.77.0.2 7
 //
-// Each thread that calls demi_init gets its own LibOS. See docs/guides/demikernel.md for the
+// Each thread that calls demi_init gets its own LibOS. See capi/README.md for the
 // manual.
 //
 // The build produces two shared libraries. Programs link a small C library, front/front.c, which

@@ -22,4 +22,10 @@
 // port below 1024 without privileges fails with EACCES. On Linux, creating an ICMP echo socket
 // fails with EACCES if net.ipv4.ping_group_range excludes the process. Setting [api.Acked] fails
 // with ENOPROTOOPT.
+//
+// A drain waits until the program has closed its connections. On Linux, a Host recognizes accepted
+// connections by a value of SO_SNDTIMEO that they inherit from the listener, so do not change that
+// option. Its listeners do not use Multipath TCP. On other systems, a drain does not wait for
+// connections that package net has accepted, but it does wait for the idle connections of a client's
+// pool.
 package kernel

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// docs/reference/protocols.md lists exactly the scripts that depart from an RFC.
+// docs/reference/protocols.md lists exactly the scripts that depart from an RFC, apart from those of gVisor's TCP.
 func TestDeparturesAreListed(t *testing.T) {
 	doc, err := os.ReadFile("../docs/reference/protocols.md")
 	if err != nil {
@@ -27,7 +27,7 @@ func TestDeparturesAreListed(t *testing.T) {
 		if !strings.Contains(head, "\nset tcp ") {
 			t.Errorf("%s names no TCP, so it runs on gVisor's only", name)
 		}
-		if departs := strings.Contains(head, "// Departure: "); departs != listed[name] {
+		if departs := strings.Contains(head, "// Departure: "); departs != listed[name] && !strings.HasPrefix(name, "gvisor/") {
 			t.Errorf("%s: departs from an RFC: %v, listed in docs/reference/protocols.md: %v", name, departs, listed[name])
 		}
 		delete(listed, name)

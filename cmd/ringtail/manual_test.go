@@ -12,14 +12,14 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// The lists of docs/reference/command.md and settings.md have what the program has, and nothing else.
+// The lists of docs/reference/command.md, counters.md and settings.md have what the program has, and nothing else.
 func TestManualLists(t *testing.T) {
 	if testenv.RunInChild(t) {
 		return
 	}
 	testenv.Slow(t, "an inventory of the whole command")
 	var page []byte
-	for _, name := range []string{"command.md", "settings.md"} {
+	for _, name := range []string{"command.md", "counters.md", "settings.md"} {
 		text, err := os.ReadFile("../../docs/reference/" + name)
 		if err != nil {
 			t.Fatal(err)

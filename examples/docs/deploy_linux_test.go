@@ -19,12 +19,12 @@ type deployment struct {
 	shared       bool   // the server uses the kernel's address
 }
 
-// testDeploy runs the server with the variables and capabilities of each configuration in the guide.
+// testDeploy runs the server with the variables and capabilities of each file of examples/deploy.
 func testDeploy(t *testing.T, s *shell) {
-	unit := codeBlocks(t, s.page, "ini", "systemd")[0]
+	unit := readDeployment(t, "web-server.service")
 	verifyUnit(t, strings.Replace(unit, "/usr/local/bin", s.bin, 1))
-	docker := codeBlocks(t, s.page, "sh", "Docker")[0]
-	manifest := codeBlocks(t, s.page, "yaml", "Kubernetes")[0]
+	docker := readDeployment(t, "docker-run.sh")
+	manifest := readDeployment(t, "kubernetes.yaml")
 	dedicated := codeBlocks(t, s.page, "ini", "A dedicated NIC or address")[0]
 	const environment = `(?m)^Environment=(.*)`
 	for name, d := range map[string]deployment{
@@ -38,6 +38,15 @@ func testDeploy(t *testing.T, s *shell) {
 			d.check(&shell{t: t, bin: s.bin, page: s.page, root: true})
 		})
 	}
+}
+
+func readDeployment(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("../deploy", name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
 }
 
 // check starts the server as an unprivileged user, and requests a page from behind the gateway.

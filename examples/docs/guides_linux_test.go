@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -16,7 +17,7 @@ import (
 func TestGuides(t *testing.T) {
 	testenv.Slow(t, "a build")
 	testenv.Need(t, "tap", netlab.Available())
-	for _, tool := range []string{"curl", "nc", "openssl", "ping", "setpriv", "unshare"} {
+	for _, tool := range []string{"curl", "nc", "ping", "setpriv", "unshare"} {
 		_, err := exec.LookPath(tool)
 		testenv.Need(t, "tap", err)
 	}
@@ -24,14 +25,14 @@ func TestGuides(t *testing.T) {
 	testenv.Need(t, "mount", probe.Run())
 	bin := publicDir(t)
 	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s", "-o", bin,
-		"./https-server", "./echo-server", "./two-interfaces", "../web-server")
+		"./hello", "./echo-server", "./two-interfaces", "../web-server")
 	command := exec.Command("go", "-C", "../..", "build", "-buildvcs=false", "-ldflags=-s", "-o", bin, "./cmd/ringtail")
 	for _, c := range []*exec.Cmd{build, command} {
 		if out, err := c.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %v\n%s", c, err, out)
 		}
 	}
-	createTAP := codeBlocks(t, "https.md", "sh", "Create the TAP")
+	createTAP := codeBlocks(t, "start.md", "sh", "On a TAP")[:1]
 	guide := func(name string, f func(*testing.T, *shell)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -39,11 +40,14 @@ func TestGuides(t *testing.T) {
 		})
 	}
 
-	guide("https", func(t *testing.T, s *shell) {
-		s.follow("Create a certificate", "Create the TAP", "Run it")
-		s.run("ready: [10.77.0.2/24]", "hello over HTTP/2.0")
-		s.follow("Create a certificate", "Without any root access")
-		s.run("hello over HTTP/2.0")
+	guide("start", func(t *testing.T, s *shell) {
+		s.follow("On the kernel's sockets", "On a TAP")
+		s.run("hello 127.0.0.1", "hello 10.77.0.1")
+		s.follow("Without any root access")
+		s.run("hello 10.77.0.1")
+		s.root = true
+		s.follow("On a network interface")
+		s.run("hello 10.77.0.1")
 	})
 	guide("queues", func(t *testing.T, s *shell) {
 		s.follow("Run it")
@@ -61,9 +65,12 @@ func TestGuides(t *testing.T) {
 			t.Errorf("there is no echo after EMFILE:\n%s", out)
 		}
 	})
-	guide("interfaces", func(t *testing.T, s *shell) {
-		s.root = true
-		s.follow("Try it", "Forward packets")
+	t.Run("two-interfaces", func(t *testing.T) {
+		t.Parallel()
+		s := &shell{t: t, bin: bin, page: "../../examples/docs/two-interfaces/main.go", root: true}
+		for _, command := range regexp.MustCompile(`(?m)^//\t(sudo .*)`).FindAllStringSubmatch(readGuide(t, s.page), -1) {
+			s.add(command[1])
+		}
 		s.run("hello 10.10.0.1", "hello 10.20.0.1", "ttl=63")
 	})
 	guide("troubleshoot", func(t *testing.T, s *shell) {

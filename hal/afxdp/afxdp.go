@@ -57,6 +57,33 @@
 // the interface comes up. If the interface is deleted or moved to another namespace, the device
 // fails permanently: sleepers wake, and Rx, Alloc, Tx and Flush return an error that gives the
 // reason. The same happens within a second if another tool detaches or replaces the XDP program.
+//
+// # Restrictions
+//
+//   - The driver rejects a bridge, a macvlan interface, a TAP, and a virtio-net NIC whose offloads
+//     cannot be turned off, because packets arrive there coalesced and with partial checksums. It
+//     rejects a bond and Azure's synthetic NIC, because they pass the XDP program on to the interfaces
+//     below them.
+//   - With VLAN offload, XDP cannot see a frame's tag, and the host treats the frame as untagged. Turn
+//     off txvlan on the peer of a veth, or rxvlan on a NIC.
+//   - With gso=on, short packets pass the packet socket too. Otherwise they would overtake the GSO
+//     packets that wait in a qdisc.
+//   - With several queues, the device predicts the queue of each segment from the RSS settings that the
+//     NIC has at the start. "ethtool -L" and the key queues= set the number of queues.
+//
+// # Port filters
+//
+// filter=tcp/80+udp/53 takes a fixed list of ports on the kernel's addresses, which the host must be
+// given as its own. Prefer the address "kernel", which needs no list and can dial.
+//
+//   - The ports are reserved in the kernel, which needs CAP_NET_BIND_SERVICE below 1024. Without a
+//     reservation the host logs a warning, because the kernel may give the port to another program.
+//   - The host can only serve. A TCP dial, a DNS query and a ping fail at once. Other datagrams are
+//     sent with a warning, and a listener outside the filter gets a warning too.
+//   - Clients on the same machine are not served. The kernel resets their connections and drops their
+//     datagrams.
+//   - With DHCP, the host does not release the lease when it stops, because the kernel still uses the
+//     address.
 package afxdp
 
 import (

@@ -1,31 +1,3 @@
-// Package dpdk is the driver for DPDK ports: NICs, which DPDK takes over from the kernel entirely,
-// and virtual devices. The fastest virtual devices use memory shared between two processes (memif,
-// vhost).
-//
-//	import _ "github.com/ringtail-net/ringtail/hal/dpdk"
-//
-//	// Two processes share memory: this one is the server, the other the client.
-//	dev, err := hal.Open("dpdk:net_memif0?role=server&socket=/run/rt.sock")
-//	if err != nil { … } // the error names the remedy
-//	defer dev.Close()
-//
-// The driver is optional because it needs cgo. Install the package libdpdk-dev, and build with cgo
-// and -tags dpdk. Without the tag or cgo, Open returns an error that lists these requirements.
-// docs/guides/dpdk.md covers packages, hugepages, NICs and devices to try.
-//
-// DPDK's Environment Abstraction Layer (EAL) is initialized once per process and cannot be shut
-// down. The first Open initializes it from its Huge, Lcores and EAL settings, and a later Open with
-// different values fails. Ports can be opened and closed at any time.
-//
-// Frames point directly into DPDK's mbufs. A received packet is copied only if its mbufs cannot be
-// lent as they are. A burst costs one cgo call in each direction. The goroutine that uses a queue
-// is not locked to a thread or registered with DPDK. Buffers are reused in LIFO order, so they stay
-// in the CPU cache.
-//
-// Only net_tap and net_virtio_user have a file descriptor to sleep on. All other ports are polled:
-// every 20 µs after traffic, backing off to every millisecond when idle. The first packet after an
-// idle period can therefore be delayed by up to a millisecond. wait=spin busy-polls instead, which
-// occupies a CPU.
 package dpdk
 
 import (

@@ -20,6 +20,17 @@
 //
 // Windows and the Ringtail host do not receive each other's frames, so use another machine as the
 // client.
+//
+//   - The host's IP addresses must differ from those of Windows, and IP forwarding must be off on the
+//     adapter. IPv4 or IPv6 must be enabled there. A second host with the same address is detected only
+//     if it is on another machine.
+//   - The driver loads wpcap.dll only from System32\Npcap. If Npcap was installed for administrators
+//     only, run the program as an administrator.
+//   - With promiscuous=off, expect only IPv4 to work. mac= gives the host its own MAC address, which a
+//     gateway needs.
+//   - Frames need complete checksums. If ping works and TCP does not, turn off the checksum offload of
+//     a peer on the same computer. According to Microsoft's documentation, receive segment coalescing
+//     can leave checksums invalid too, so try "Disable-NetAdapterRsc -Name ADAPTER" if uploads stall.
 package npcap
 
 import (

@@ -24,7 +24,9 @@
 // zero. A queue enlarges its buffers for the first such packet.
 //
 // If the interface chooses its transmit queue by the sender's CPU (XPS), the packets of a busy
-// connection may be sent out of order. [hal.Info.Warning] then names the remedy.
+// connection may be sent out of order. [hal.Info.Warning] then names the remedy: pin the process to
+// one CPU, or write 0 to /sys/class/net/IF/queues/tx-*/xps_cpus. Below a VLAN, bridge or bond, IF is
+// the NIC. The device cannot see a NIC in another network namespace.
 //
 // # Sharing the interface
 //
@@ -96,6 +98,30 @@
 // (rx-queue-full) if the program does not read for 64 milliseconds. A frame on loan holds its whole
 // block. Release frames before you wait, because the socket stays readable while the newest block
 // is held. Packets of BIG TCP that exceed a block of 128 KiB are dropped.
+//
+// Most kernels stop the default ring for good at a GSO packet that a virtio-net header cannot describe.
+// So the filter drops long SCTP packets. Before Linux 6.2, where UDP's GSO packets are of that kind,
+// the default is ring=off, except on the kernel's addresses.
+//
+// # Slow peers
+//
+// A shaper on the same machine may hold the packets of one peer, which the kernel charges to the socket
+// through which a queue sends to all peers. The device notices that within 20 to 40 ms, and gives the
+// slow peer a socket of its own. Packets that do not fit that socket (net.core.wmem_default) are
+// dropped, logged, and counted as tx-slow-peer. If the whole link is slow, senders wait instead.
+//
+//   - To tell the two cases apart, the device sends an Ethernet loopback frame (EtherType 0x9000) to
+//     the interface's own MAC address, at most every 20 ms while its socket stays full.
+//   - A queue separates up to 64 destination addresses. A peer that receives more than about 30 Mbit/s
+//     may count as a full link, and then other peers wait behind its packets.
+//   - The sockets are opened when they are needed, so the process must keep its capabilities.
+//
+// # Changes of the interface
+//
+// If the interface's MAC address changes, which a bridge does by itself, a host with addresses of its
+// own keeps the old address, because its peers still use it. A macvlan interface cannot receive on both
+// addresses, so there the device fails. A macvlan interface allows mac= only in the modes passthru and
+// source.
 package packet
 
 import (

@@ -44,6 +44,12 @@
 // dropped, which [hal.StatsOf] counts as rx-queue-full. An interface that the driver creates has a
 // queue of 4096 packets, which is enough for 2,000 connections that send at once. The kernel's
 // default of 1000 packets is too short for 1,000 connections.
+//
+// With several queues, the kernel moves a conversation to the queue on which the host responds, so
+// later datagrams may overtake the first ones. With CAP_BPF, the driver prevents that with a steering
+// program, which it detaches at Close. Without the capability, or with fd=, it warns. Use one queue
+// then, or set steer=off to accept the reordering. Descriptors that are passed with fd= are not checked
+// for other hosts.
 package tap
 
 import (

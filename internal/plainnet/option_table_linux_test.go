@@ -61,7 +61,7 @@ func TestTableHasEveryOptionOfPackageUnix(t *testing.T) {
 }
 
 func TestGuideListsTheOptionsOfTheTable(t *testing.T) {
-	guide := string(must(os.ReadFile("../../docs/guides/build.md")))
+	guide := string(must(os.ReadFile("../../docs/reference/differences.md")))
 	for beginning, kind := range map[string]support{
 		"| They take effect.":           effective,
 		"| They fail with":              refused,

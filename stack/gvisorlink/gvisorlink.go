@@ -35,6 +35,10 @@
 //	h := host.Transport().(*rtstack.Host)
 //	err := gvisorlink.Do(h, func(st *stack.Stack) { st.IPTables()… })
 //
+// That assertion fails on kernel: and rdma:, and on the kernel's addresses. In a program that links
+// this package, hosts use gVisor's TCP by default, so that Do finds the endpoints of all connections.
+// Set Config.TCP to "ringtail" to keep Ringtail's TCP.
+//
 // A Ringtail host normally has no goroutines that process TCP. Code that blocks (package gonet), or
 // that calls the stack from its own goroutines (forwarders), needs a host created with Foreign set
 // in rtstack.Config, which keeps those goroutines.

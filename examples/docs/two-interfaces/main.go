@@ -1,8 +1,26 @@
-// Command two-interfaces is the program of docs/guides/interfaces.md: a host with two interfaces, a
-// static route and a default route. It serves HTTP on both interfaces, and with --forward it also
-// routes packets between them.
+// Command two-interfaces is a host with two interfaces, a static route and a default route, which package
+// stack builds. It serves HTTP on both interfaces, and with --forward it also routes packets between them.
 //
-// The guide quotes everything below this comment, so change both together.
+//	                              ┌── Ringtail host ──┐
+//	10.10.0.1 ── WAN router ──────┤ wan           lan ├────── LAN router ── 10.20.0.1
+//	              10.1.0.1        │ 10.1.0.2 10.2.0.2 │        10.2.0.1
+//	                              └───────────────────┘
+//
+// Two network namespaces play the routers. For real networks, import hal/packet and open devices such as
+// packet:eth1. The first response, "hello 10.10.0.1", needs the default route, and the second response,
+// "hello 10.20.0.1", needs the static route:
+//
+//	sudo ip netns add wan && sudo ip -n wan address add 10.10.0.1/32 dev lo
+//	sudo ip netns add lan && sudo ip -n lan address add 10.20.0.1/32 dev lo
+//	sudo ./two-interfaces --forward &
+//	sudo ip netns exec wan curl -sS --noproxy '*' --interface 10.10.0.1 http://10.1.0.2/
+//	sudo ip netns exec lan curl -sS --noproxy '*' --interface 10.20.0.1 http://10.2.0.2/
+//
+// A ping across the host returns with ttl=63, because it has passed one router. There is no NAT and no firewall:
+//
+//	sudo ip -n wan route add 10.2.0.0/24 via 10.1.0.2
+//	sudo ip -n lan route add 10.1.0.0/24 via 10.2.0.2
+//	sudo ip netns exec wan ping -c 1 10.2.0.1
 package main
 
 import (

@@ -17,7 +17,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// TestMultipathRouteSpreadsConnections runs the commands of docs/guides/ecmp.md. Both
+// TestMultipathRouteSpreadsConnections runs the commands for ECMP in docs/guides/deploy.md. Both
 // hosts must get connections of one client. When a next hop is removed, its connections must be reset.
 func TestMultipathRouteSpreadsConnections(t *testing.T) {
 	t.Parallel()
@@ -41,11 +41,11 @@ func TestMultipathRouteSpreadsConnections(t *testing.T) {
 	router.Run("ip", "link", "add", "bridge0", "up", "address", "02:00:00:00:00:01", "type", "bridge")
 	router.Run("ip", "address", "add", "10.77.0.1/24", "dev", "bridge0")
 
-	doc, err := os.ReadFile("../../../docs/guides/ecmp.md")
+	doc, err := os.ReadFile("../../../docs/guides/deploy.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, script, _ := strings.Cut(string(doc), "\n## Set up the hosts and the router\n")
+	_, script, _ := strings.Cut(string(doc), "\n## Scale out with ECMP\n")
 	_, script, _ = strings.Cut(script, "```sh\n")
 	script, _, _ = strings.Cut(script, "```")
 	for i, line := range strings.Split(script, "\n") {

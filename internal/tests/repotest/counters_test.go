@@ -12,18 +12,18 @@ import (
 // counter is the name of a counter of dropped packets.
 var counter = regexp.MustCompile(`^(rx|tx)-[a-z-]+$`)
 
-// docs/reference/command.md explains every counter of the drivers: the names alone are too short for that.
+// docs/reference/counters.md explains every counter of the drivers and of the stack: the names alone are too short for that.
 func TestCountersAreExplained(t *testing.T) {
 	r := repo(t)
 	explained := ""
 	for _, f := range r.texts {
-		if f.name == "docs/reference/command.md" {
+		if f.name == "docs/reference/counters.md" {
 			explained = string(f.data)
 		}
 	}
 	found := 0
 	for _, f := range r.files {
-		if f.test || !strings.HasPrefix(f.pkg, "hal/") || path.Base(f.pkg) == "netiftest" {
+		if f.test || !(strings.HasPrefix(f.pkg, "hal/") || strings.HasPrefix(f.pkg, "stack")) || path.Base(f.pkg) == "netiftest" {
 			continue
 		}
 		ast.Inspect(f.File, func(n ast.Node) bool {
@@ -34,7 +34,7 @@ func TestCountersAreExplained(t *testing.T) {
 			if name, err := strconv.Unquote(l.Value); err == nil && counter.MatchString(name) {
 				found++
 				if !strings.Contains(explained, "`"+name+"`") && name != "tx-full" { // of dpdk.Counters, which explains it
-					t.Errorf("%s: docs/reference/command.md does not explain the counter %s", r.pos(f, l), name)
+					t.Errorf("%s: docs/reference/counters.md does not explain the counter %s", r.pos(f, l), name)
 				}
 			}
 			return true

@@ -1,0 +1,33 @@
+// Command hello is the service of the README and of docs/guides/start.md. It takes the flags of a host:
+//
+//	hello --hal tap:rt0 --addr 10.77.0.2/24
+//
+// The README quotes everything below this comment, so change both together.
+package main
+
+import (
+	"flag"
+	"fmt"
+	"log"
+	"net/http"
+
+	"github.com/ringtail-net/ringtail"
+)
+
+func main() {
+	var cfg ringtail.Config
+	cfg.RegisterAllFlags("", flag.CommandLine) // --hal, --addr and others
+	flag.Parse()
+	host, err := ringtail.Open(cfg)
+	if err != nil {
+		log.Fatal(err)
+	}
+	ln, err := host.Net().Listen("tcp", ":8080") // in place of net.Listen
+	if err != nil {
+		log.Fatal(err)
+	}
+	log.Println("listening on", ln.Addr())
+	log.Fatal(http.Serve(ln, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprintln(w, "hello", r.RemoteAddr)
+	})))
+}
