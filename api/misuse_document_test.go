@@ -34,7 +34,7 @@ func TestMisuseRule(t *testing.T) {
 	}
 }
 
-// TestMisuseDocument compares docs/reference/misuse.md with the cases that differ.
+// TestMisuseDocument compares api/testdata/misuse.md with the cases that differ.
 func TestMisuseDocument(t *testing.T) {
 	var rows bytes.Buffer
 	differ := 0
@@ -52,7 +52,7 @@ func TestMisuseDocument(t *testing.T) {
 		}
 		fmt.Fprintf(&rows, "| %s: %s | %s | %s | %s | %s |\n", m.call, m.name, shown(m.demikernel), linux, ours, m.why)
 	}
-	testenv.Document(t, "../docs/reference/misuse.md", fmt.Appendf(nil, misuseDocument, len(misuses), differ, &rows))
+	testenv.Document(t, "testdata/misuse.md", fmt.Appendf(nil, misuseDocument, len(misuses), differ, &rows))
 }
 
 var misuseDocument = strings.ReplaceAll(`# Misuse of the queue API
@@ -61,7 +61,7 @@ var misuseDocument = strings.ReplaceAll(`# Misuse of the queue API
     go test ./api -run TestMisuseDocument -ringtail.update -->
 
 This page lists the invalid and unusual calls of the queue API whose result differs from Demikernel's or from Linux's.
-[The tests](../../api/misuse_test.go) make %d such calls, and %d of them differ. For the others, Ringtail agrees with
+[The tests](../misuse_test.go) make %d such calls, and %d of them differ. For the others, Ringtail agrees with
 both systems, as far as they have the call.
 
 Where the two systems disagree, Ringtail returns Linux's error if Demikernel lacks the feature or departs from POSIX. It

@@ -19,7 +19,7 @@ import (
 )
 
 // A misuse is a call that is wrong, or that seems to be wrong, with its results here and elsewhere.
-// docs/reference/misuse.md lists those whose results differ.
+// api/testdata/misuse.md lists those whose results differ.
 type misuse struct {
 	call string
 	name string // of the case, among those of the call

@@ -14,7 +14,7 @@ import (
 // syscall.ECONNREFUSED) works everywhere. Err can also be the cause of a cancellation, or
 // [net.ErrClosed] after [LibOS.Exit]. When a host's last device has failed, Err is ENETDOWN joined
 // with the device's error. The error for an unknown zone also wraps an errno. The errors match
-// those of Linux and Demikernel, except as listed in docs/reference/misuse.md.
+// those of Linux and Demikernel, except as listed in api/testdata/misuse.md.
 type Error struct {
 	Op   string         // "pop", "bind", …
 	QD   QD             // 0 if there is none

@@ -59,7 +59,7 @@ const (
 )
 
 // A refusals has the error of a call in each state, or 0. Demikernel returns these errors at once. The queue API has other
-// numbers, and reports some in completions: see docs/reference/misuse.md.
+// numbers, and reports some in completions: see api/testdata/misuse.md.
 type refusals [states]syscall.Errno
 
 var (

@@ -17,7 +17,7 @@
 // be another host on "rdma:", or a program that uses rsockets, for example through librspreload.so.
 // That library reports a reset as a normal EOF.
 //
-// Loopback addresses, iWARP and intercepting connections are not supported. Resolving names needs the
+// Several cores, loopback addresses, iWARP and intercepting connections are not supported. Resolving names needs the
 // setting --dns or --hosts. Each connection locks 264 KiB of memory, so the usual "ulimit -l" allows at
 // most 31 connections. The comment of BenchmarkEcho shows how to compare Ringtail with rstream.
 //

@@ -58,6 +58,13 @@
 // fails permanently: sleepers wake, and Rx, Alloc, Tx and Flush return an error that gives the
 // reason. The same happens within a second if another tool detaches or replaces the XDP program.
 //
+// # Multicast
+//
+// A joined group costs what unicast costs, unless the kernel or another program on the interface
+// receives it too. Its packets then take one system call each, as broadcasts do, and the host logs a
+// warning. A member that joins after the host may miss up to a second of packets, if Linux is older
+// than 6.14 or the member is behind a macvlan.
+//
 // # Restrictions
 //
 //   - The driver rejects a bridge, a macvlan interface, a TAP, and a virtio-net NIC whose offloads
