@@ -260,6 +260,7 @@ func (g *groupSockets) remove(group netip.Addr, index uint32) (uint32, bool) {
 		if m.group == group && (index == 0 || index == m.index) {
 			m.close()
 			g.members = slices.Delete(g.members, i, i+1)
+			g.next = min(g.next, len(g.members))
 			return m.index, true
 		}
 	}
