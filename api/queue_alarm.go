@@ -34,6 +34,12 @@ type agenda struct {
 // isDue reports whether an event should have run by now.
 func (a *agenda) isDue(now time.Time) bool { return len(a.events) > 0 && !a.events[0].due.After(now) }
 
+// maxDelay replaces longer delays, whose deadlines would overflow the clock of a simulation.
+const maxDelay = 100 * 365 * 24 * time.Hour
+
+// deadlineAfter returns the time of the transport's clock after d. l.mu must not be held.
+func (l *LibOS) deadlineAfter(d time.Duration) time.Time { return l.timers.Now().Add(min(d, maxDelay)) }
+
 // schedule makes e run at the time due. The caller must then call setAlarmAndUnlock. l.mu is held.
 func (l *LibOS) schedule(e *event, due time.Time) {
 	if l.exiting || l.closed {

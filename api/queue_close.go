@@ -43,7 +43,7 @@ type closer struct {
 // startCloser creates the token for a close that waits, like start. The caller must submit the earlier
 // ops, and then call the closer's method advance.
 func (l *LibOS) startCloser(b *Submission) (Token, *closer, error) {
-	due := l.timers.Now().Add(cmp.Or(b.Timeout, batchCloseTimeout))
+	due := l.deadlineAfter(cmp.Or(b.Timeout, batchCloseTimeout))
 	l.mu.Lock()
 	s, err := l.admit(b.QD, OpClose)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 // The timer belongs to the queue qd: its completion has that QD and the queue's UserData, and closing
 // the queue cancels it. If qd is 0, the timer belongs to no queue. Timer fails like [LibOS.Pop].
 func (l *LibOS) Timer(qd QD, d time.Duration) (Token, error) {
-	now := l.timers.Now()
+	due := l.deadlineAfter(d)
 	l.mu.Lock()
 	s, err := l.admit(qd, OpTimer)
 	if err != nil {
@@ -29,7 +29,7 @@ func (l *LibOS) Timer(qd QD, d time.Duration) (Token, error) {
 	e.queue = s
 	e.timer = l.newTimerOp(id, s)
 	if d > 0 {
-		l.schedule(&e.timer.event, now.Add(d))
+		l.schedule(&e.timer.event, due)
 	} else {
 		e.timer.end(nil)
 	}
@@ -109,7 +109,7 @@ func (l *LibOS) waitPrecisely(ctx context.Context, w *waiter) error {
 	}
 	w.deadline.run = func(error) {}
 	l.mu.Unlock()
-	due := l.timers.Now().Add(left + contextLag)
+	due := l.deadlineAfter(left + contextLag)
 	l.mu.Lock()
 	l.schedule(&w.deadline, due)
 	defer l.unschedule(&w.deadline)

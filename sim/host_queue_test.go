@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"errors"
+	"math"
 	"net/netip"
 	"syscall"
 	"testing"
@@ -39,6 +40,21 @@ func TestQueueTimers(t *testing.T) {
 			t.Errorf("a timer after a crash: %v", c.Err)
 		}
 	})
+}
+
+// The longest Duration is the usual way to say "never". It must not overflow the clock of a host that drifts.
+func TestLongestQueueTimer(t *testing.T) {
+	for _, drift := range []int64{minDrift, 0, maxDrift} {
+		w := New(1)
+		lib := w.NewHost("a", HostConfig{Drift: drift}).LibOS()
+		must1(lib.Timer(0, math.MaxInt64))
+		short := must1(lib.Timer(0, time.Hour))
+		done := make([]api.Completion, 2)
+		if n := must1(lib.WaitNext(context.Background(), done)); n != 1 || done[0].Token != short {
+			t.Errorf("with a drift of %d, these timers complete: %+v", drift, done[:n])
+		}
+		w.Close()
+	}
 }
 
 // A simulation executes a close before the writes of the same instant, so the API must hold it back.
