@@ -67,6 +67,7 @@ func (s *server) handle(done *api.Completion) {
 		s.handleListener(done)
 	case done.Op == api.OpClose: // the last completion of a connection
 		c.session.Release()
+		c.responses[0] = nil // old entries of the batch and of the completions still refer to c
 		s.clients--
 	case c.closed: // the operation was pending at the close
 	case done.Err != nil, done.EOF, done.Op == api.OpTimer && !c.active:

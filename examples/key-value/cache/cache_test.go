@@ -95,6 +95,9 @@ func TestLargeBuffersShareALimit(t *testing.T) {
 		t.Errorf("a small request gets %q", got)
 	}
 	unfinished.Release()
+	if held := cap(unfinished.input); held > 0 {
+		t.Errorf("a released session holds %d bytes", held)
+	}
 	s := store.NewSession()
 	if got, _ := exchange(s, request+"GET k\nGET k\n"); len(got) < limit*3/2 {
 		t.Errorf("after the release, large requests get %.100q", got)

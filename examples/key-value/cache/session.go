@@ -55,9 +55,7 @@ func (s *Session) Execute() (responses []byte, next Next) {
 		s.input = reuse(s.input, rest)
 	}
 	if !s.charge(len(s.input) + len(s.output) - smallBuffer) {
-		s.input = nil
-		s.output = nil
-		s.charge(0)
+		s.Release()
 		s.fail("too many large requests and responses are in progress")
 		return s.output, Close
 	}
@@ -105,5 +103,10 @@ func (s *Session) charge(n int) (fits bool) {
 	return growth < 0 || total <= s.store.limit
 }
 
-// Release returns the session's part of the shared limit, once its connection is closed.
-func (s *Session) Release() { s.charge(0) }
+// Release frees the session's buffers and returns its part of the shared limit. A server's stale
+// references to a closed connection then keep no memory alive that the limit no longer counts.
+func (s *Session) Release() {
+	s.input = nil
+	s.output = nil
+	s.charge(0)
+}
