@@ -8,9 +8,9 @@ import (
 
 // maxRealism is the highest level of SetRealism. What a released level does with a seed is
 // fixed. A new fault or a stricter rule needs a new level.
-const maxRealism = 1
+const maxRealism = 2
 
-// recentDate is when a world with a realism of 1 begins.
+// recentDate is when a world with a realism of 1 or more begins.
 var recentDate = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // latestDate limits SetDate. Go's timers count nanoseconds in 64 bits, which last until 2262.
