@@ -38,9 +38,9 @@ type Chaos struct {
 	// program would end the test binary.
 	Kinds ChaosKinds
 
-	// Down is the maximum number of hosts that this Chaos keeps crashed, killed or with a failing
-	// disk at the same time. Faults that would exceed it are skipped. Zero means fewer than half of
-	// Hosts, but at least one.
+	// Down is the maximum number of hosts that this Chaos keeps crashed, killed, terminated or with a
+	// failing disk at the same time. Faults that would exceed it are skipped. Zero means fewer than
+	// half of Hosts, but at least one.
 	Down int
 }
 
@@ -56,7 +56,7 @@ const (
 	ChaosLinks                            // the cables of some hosts lose, delay and reorder frames
 	ChaosHold                             // messages from a host to another are held, and released
 
-	// The following kinds need [World.SetRealism].
+	// The following kinds need level 1 of [World.SetRealism].
 
 	// ChaosKill kills a program, and later starts it again.
 	ChaosKill
@@ -76,12 +76,22 @@ const (
 	// EIO, and the whole host is restarted.
 	ChaosDiskError
 
+	// The following kinds need level 2.
+
+	// ChaosTerminate sends SIGTERM to a program, as [Host.Terminate] does. When the fault ends, the
+	// program is killed if it is still running, and is started again.
+	ChaosTerminate
+	// ChaosReset resets the TCP connections of a host with one other host, or with all others; see
+	// [Host.ResetConnections].
+	ChaosReset
+
 	chaosEnd
 
 	chaosLevel0  = ChaosKill - 1 // the kinds without SetRealism
-	chaosLevel1  = chaosEnd - 1
+	chaosLevel1  = ChaosTerminate - 1
+	chaosLevel2  = chaosEnd - 1
 	chaosPairs   = ChaosPartition | ChaosBlock | ChaosHold // need two hosts
-	chaosNetwork = chaosPairs | ChaosIsolate | ChaosLinks
+	chaosNetwork = chaosPairs | ChaosIsolate | ChaosLinks | ChaosReset
 	chaosAtCall  = ChaosCrashAtCall | ChaosKillAtCall
 )
 
@@ -164,13 +174,10 @@ func hasNoProgram(h *Host) bool { return h.cfg.Program == nil }
 
 // selectKinds lists the kinds that the configuration allows.
 func (c *chaos) selectKinds() error {
-	known := chaosLevel0
-	if c.w.realism >= 1 {
-		known = chaosLevel1
-	}
+	known := [maxRealism + 1]ChaosKinds{chaosLevel0, chaosLevel1, chaosLevel2}[c.w.realism]
 	isComplement := c.Kinds >= chaosEnd // such as ^ChaosHold, which means the other kinds of the level
 	if c.Kinds&^known != 0 && !isComplement {
-		return errors.New("sim: Chaos has kinds of faults that need w.SetRealism(1) at the beginning of the test")
+		return fmt.Errorf("sim: Chaos has kinds of faults that need a higher realism: begin the test with w.SetRealism(%d)", maxRealism)
 	}
 	c.allKinds = c.Kinds == 0
 	if c.allKinds {
@@ -309,6 +316,11 @@ func (c *chaos) start(p plan) (repair func()) {
 		return c.w.Hold(first, p.hosts[1])
 	case ChaosCrash, ChaosKill:
 		return c.takeDown(p)
+	case ChaosTerminate:
+		return c.terminate(p)
+	case ChaosReset:
+		c.reset(p)
+		return nil
 	case ChaosPause:
 		return c.pause(p)
 	case ChaosSlowDisk:

@@ -122,7 +122,7 @@ func (p *Process) sleep(d time.Duration) {
 func (p *Process) kill(at string) (finish func()) {
 	h := p.Host
 	if !p.ownsLibOS && p.main.Load() == nil && p.ctx != nil {
-		panic(fmt.Errorf("sim: the program of host %q cannot be killed: begin the test with w.SetRealism(1)", h.name))
+		panic(fmt.Errorf("sim: the program of host %q cannot be killed: begin the test with w.SetRealism(%d)", h.name, maxRealism))
 	}
 	if !p.halt() {
 		return func() {}
@@ -136,6 +136,7 @@ func (p *Process) exit(cause string) {
 	h := p.Host
 	if p.halt() {
 		action := fmt.Sprintf("the process of %s ends: %s", h.name, cause)
+		p.exitCause.Store(&cause)
 		h.w.loop.postAs(action, func() { p.afterEnd(action) })
 	}
 }

@@ -163,11 +163,13 @@ func TestSyncTakesTime(t *testing.T) {
 
 func TestProcessFaultsNameWhatTheyNeed(t *testing.T) {
 	for want, misuse := range map[string]func(*Host){
-		"begin the test with w.SetRealism(1)": (*Host).Kill,
-		"does not run a function of sim.Main": func(h *Host) { h.Pause() },
-		"need w.SetRealism(1)":                func(h *Host) { h.w.Chaos(Chaos{Kinds: ChaosCrash | ChaosKill}) },
-		"negative latency":                    func(h *Host) { h.Disk().SetLatency(-1) },
-		"from zero to a year":                 func(h *Host) { h.w.NewHost("b", HostConfig{RestartAfter: -1}) },
+		"killed: begin the test with w.SetRealism(2)": (*Host).Kill,
+		"does not run a function of sim.Main":         func(h *Host) { h.Pause() },
+		"Terminate needs w.SetRealism(2)":             func(h *Host) { h.Terminate(0) },
+		"ResetConnections needs w.SetRealism(2)":      func(h *Host) { h.ResetConnections() },
+		"need a higher realism":                       func(h *Host) { h.w.Chaos(Chaos{Kinds: ChaosCrash | ChaosKill}) },
+		"negative latency":                            func(h *Host) { h.Disk().SetLatency(-1) },
+		"from zero to a year":                         func(h *Host) { h.w.NewHost("b", HostConfig{RestartAfter: -1}) },
 	} {
 		Run(t, 1, func(w *World) {
 			h := w.NewHost("a", HostConfig{Program: countRuns})

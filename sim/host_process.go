@@ -21,7 +21,8 @@ type Process struct {
 	LibOS *api.LibOS // the queue API of this run
 	Disk  *Disk
 
-	ctx       context.Context // of the program; set before the program starts
+	ctx       context.Context // canceled when the run ends; set before the program starts
+	gone      chan struct{}   // closed when the run ends after SIGTERM, even if it has never started
 	restarts  int             // Host.restarts at the start of this run
 	ownsLibOS bool            // LibOS is not that of the host, so it can exit while the host stays up
 
@@ -31,8 +32,13 @@ type Process struct {
 	cancel  context.CancelFunc // nil: the program has not started yet
 	crashed int64              // when the host crashed, in nanoseconds since the world began
 
+	interrupt context.CancelFunc // cancels only the program's context; nil before the start, and below a realism of 2
+
 	main         atomic.Pointer[process.Process] // nil unless the program has called the function of Main
 	ended        atomic.Bool                     // the program has exited or was killed
+	exitCause    atomic.Pointer[string]          // nil unless the run has ended itself
+	terminated   atomic.Bool                     // the program was sent SIGTERM
+	returned     atomic.Bool                     // the function of the program has returned
 	sawDiskError atomic.Bool                     // Chaos has made one of its disk calls fail
 }
 
@@ -42,7 +48,7 @@ func (h *Host) bootProcess() {
 	if h.cfg.Program == nil {
 		return
 	}
-	p := &Process{Host: h, LibOS: h.LibOS(), restarts: h.restarts}
+	p := &Process{Host: h, LibOS: h.LibOS(), restarts: h.restarts, gone: make(chan struct{})}
 	p.ownsLibOS = h.w.realism >= 1 || h.cfg.RestartAfter > 0
 	if p.ownsLibOS {
 		p.LibOS = p.LibOS.NewLibOS()
@@ -72,8 +78,12 @@ func (h *Host) startProcess() {
 		return
 	}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
+	ctx := p.ctx
+	if h.w.realism >= 2 {
+		ctx, p.interrupt = context.WithCancel(ctx)
+	}
 	h.running = p
-	h.w.loop.queueWake(func() { go p.run() })
+	h.w.loop.queueWake(func() { go p.run(ctx) })
 }
 
 // checkPreviousRun fails the test if the previous run has not returned a minute from now, because p
@@ -89,7 +99,7 @@ func (h *Host) checkPreviousRun(p *Process) {
 	w.loop.addEvent(w.loop.now+int64(closeTime), classDeadline, h.number, check)
 }
 
-func (p *Process) run() {
+func (p *Process) run(ctx context.Context) {
 	h := p.Host
 	var err error
 	defer func() { h.post(func() { h.endProcess(p, err) }) }()
@@ -104,7 +114,8 @@ func (p *Process) run() {
 			panic(v)
 		}
 	}()
-	preempt.Allow(func() { err = h.cfg.Program(p.ctx, p) })
+	preempt.Allow(func() { err = h.cfg.Program(ctx, p) })
+	p.exitIfTerminated(err)
 	if err != nil && p.mayExit() && !p.Disk.hasCrashed() {
 		p.exit(err.Error())
 	}
@@ -133,10 +144,16 @@ func (h *Host) crashProcess(cause crashCause) {
 // stopProcess ends the context of the program, if it has started.
 func (h *Host) stopProcess() {
 	p := h.process
-	if p == nil || p.cancel == nil || p.stopped {
+	if p == nil || p.stopped {
 		return
 	}
 	p.stopped = true
+	if p.terminated.Load() {
+		defer h.w.loop.queueWake(func() { close(p.gone) })
+	}
+	if p.cancel == nil {
+		return
+	}
 	if main := p.main.Load(); main != nil {
 		main.Kill() // before any of its calls fails
 	}

@@ -22,7 +22,7 @@ import (
 //
 // main and every goroutine that it starts form a process. Its sockets are the host's, its files are on the host's
 // [Disk], os.Hostname returns the host's name, and time.Now reads the host's clock. Unlike a real process, it keeps running
-// when main returns. Its standard output and standard error appear in the report of a failed test and on the page of
+// when main returns, except after [Host.Terminate]. Its standard output and standard error appear in the report of a failed test and on the page of
 // -sim.report. They are not part of the run's identity.
 //
 // On a host with an IPv6 address, main starts after a second or two, when the address is usable; see [Host.Ready].
@@ -43,7 +43,7 @@ func Main(main func()) func(context.Context, *Process) error {
 		if h.hasIPv6Address() { // a server could not bind it during duplicate address detection
 			_ = h.Ready(ctx) // if another host has the address, the server's own calls fail
 		}
-		if !h.w.supportsProcesses() || p.Disk.hasCrashed() {
+		if !h.w.supportsProcesses() || p.Disk.hasCrashed() || p.terminated.Load() {
 			return nil
 		}
 		h.w.test.run.Taint()
@@ -111,7 +111,8 @@ func (h *Host) processConfig(owner *hostProcess, disk *Disk) process.Config {
 	clock := processClock{begin: h.w.loop.begin.UnixNano(), skew: int64(h.cfg.Skew), drift: h.cfg.Drift}
 	return process.Config{
 		Hostname: h.name, Number: disk.run + 1, Owner: owner, Disk: processDisk{disk},
-		Clock: clock.read, Expiry: clock.expiry, Linger: h.w.mappingLinger(), Device: h.newDeviceNumber(),
+		SignalsItself: h.w.realism >= 2,
+		Clock:         clock.read, Expiry: clock.expiry, Linger: h.w.mappingLinger(), Device: h.newDeviceNumber(),
 	}
 }
 
@@ -128,15 +129,15 @@ func (h *Host) newDeviceNumber() uint64 {
 }
 
 // reportExit records that a process of Main has ended itself. It fails the test unless err is nil or the
-// program may exit.
+// program may exit. After SIGTERM any status is fine, because many programs then exit with 1 or 143.
 func (p *Process) reportExit(err error) {
 	if err == nil {
-		p.exit("exit status 0")
+		p.exit(cleanExit)
 		return
 	}
 	cause, stack, _ := strings.Cut(err.Error(), "\n")
 	p.exit(cause)
-	if p.mayExit() {
+	if p.mayExit() || p.terminated.Load() && !errors.Is(err, process.ErrPanic) {
 		return
 	}
 	h := p.Host

@@ -37,6 +37,14 @@ var latestDate = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 //     or use a channel, for up to 4 ms of virtual time.
 //   - A sync of one file no longer protects every rename from a crash; see [File.Sync].
 //
+// Level 2 adds the following:
+//
+//   - A program can be sent SIGTERM; see [Host.Terminate]. Under [Main] and [Host.Do], it can also send
+//     signals to itself.
+//   - Connections can be reset while both ends keep running; see [Host.ResetConnections].
+//   - [Chaos] also injects these two faults.
+//   - The packets that a host sends to itself, as on localhost, are in the capture and in the identity.
+//
 // A later release adds new faults under a new level, so it does not change which faults the seeds
 // of an existing test choose.
 //

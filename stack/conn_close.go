@@ -75,6 +75,23 @@ func (c *connection) reset(err error) {
 	c.stream.Reset(err)
 }
 
+// hasEnded reports whether the connection carries no more data in either direction.
+func (c *connection) hasEnded() bool {
+	state := c.state()
+	return state == tcp.StateTimeWait || state == tcp.StateClose || state == tcp.StateError
+}
+
+// injectReset resets the connection of an open socket, which sees the same error as its peer.
+func (c *connection) injectReset() {
+	c.endCoalescing()
+	if c.s.flow == nil { // gVisor's TCP would report another error
+		c.s.abort(syscall.ECONNRESET)
+		return
+	}
+	c.reset(syscall.ECONNRESET)
+	c.s.wake()
+}
+
 func (c *connection) executeClose(op *api.Op) {
 	s := c.s
 	limit := time.Duration(c.stream.Linger())

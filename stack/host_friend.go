@@ -30,6 +30,26 @@ func (v hostView) AddRoute(to netip.Prefix, via netip.Addr) (err error) {
 	return err
 }
 
+// ResetConnections resets the open TCP connections whose peer's address matches, and returns their
+// number. Each peer is sent a RST, and the socket fails with ECONNRESET.
+func (v hostView) ResetConnections(matches func(peer netip.Addr) bool) (count int) {
+	for _, e := range v.Owner.all {
+		e.do(func() {
+			for s := range e.sockets.open.All() {
+				c, ok := s.kind.(*connection)
+				if !ok || c.hasEnded() {
+					continue
+				}
+				if _, peer := c.addresses(); matches(peer.Addr().Unmap().WithZone("")) {
+					c.injectReset()
+					count++
+				}
+			}
+		})
+	}
+	return count
+}
+
 // LastRxDue returns when the host's fault injection delivers the last matching frame that it is
 // delaying on receive. It returns the zero time if there is no such frame.
 func (v hostView) LastRxDue(match func(frame []byte) bool) (last time.Time) {

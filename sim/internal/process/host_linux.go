@@ -10,8 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// onHost executes the system calls for the host's clock, name and random numbers. It runs inside
-// of the process, where package time uses the host's clock and the seed decides math/rand/v2.
+// onHost executes the system calls for the host's clock, name and random numbers, and for
+// signals to the process itself. It runs inside of the process, where package time uses the host's
+// clock and the seed decides math/rand/v2.
 func (p *Process) onHost(c *call) (result, errno uintptr, handled bool) {
 	switch c.number {
 	case unix.SYS_CLOCK_GETTIME:
@@ -40,6 +41,11 @@ func (p *Process) onHost(c *call) (result, errno uintptr, handled bool) {
 		storeValue(c, 0, uname(p.hooks.Hostname))
 	case unix.SYS_GETPID:
 		result = uintptr(p.hooks.PID)
+	case unix.SYS_KILL:
+		if !p.signals.fromItself || int(c.args[0]) != p.hooks.PID {
+			return 0, 0, false
+		}
+		errno = uintptr(p.raise(unix.Signal(c.args[1])))
 	case unix.SYS_GETRANDOM:
 		b := make([]byte, c.args[1])
 		for i := range b {

@@ -11,6 +11,7 @@
 package process
 
 import (
+	"errors"
 	"fmt"
 	"runtime"
 	"runtime/debug"
@@ -48,6 +49,9 @@ type Config struct {
 	// longer than the durations of [Preempt].
 	Linger time.Duration
 
+	// SignalsItself lets the process send signals to its own process ID. Otherwise kill fails with ESRCH.
+	SignalsItself bool
+
 	// Output receives each line of standard output and standard error. Nil: they go to the test binary's.
 	Output func(line string)
 
@@ -65,6 +69,8 @@ type Process struct {
 	dead   atomic.Bool // hooks.Dead is only for the runtime to read
 	locals sync.Map    // what replaces package variables, such as http.DefaultServeMux
 
+	signals signals
+
 	resumed atomic.Pointer[chan struct{}] // closed at the end of a pause; nil: there is no pause
 }
 
@@ -74,6 +80,7 @@ const firstPID = 1<<22 + 1
 // New returns a process without goroutines.
 func New(c Config) *Process {
 	p := &Process{ended: c.Ended, linger: c.Linger, files: newFileTable(c.Disk, c.Device, c.Output)}
+	p.signals.fromItself = c.SignalsItself
 	p.hooks = hooks{
 		Hostname: c.Hostname, PID: firstPID + c.Number, Owner: c.Owner, Clock: c.Clock,
 		Expiry: c.Expiry, Wait: p.Wait, Local: p.local, Exit: p.exit, Panic: p.panicked, Syscall: p.syscall,
@@ -82,11 +89,15 @@ func New(c Config) *Process {
 }
 
 // Start calls f in a new goroutine of the process. Unlike the caller of [Process.Run], that goroutine is still in the
-// process when a panic has run its deferred calls, so the panic ends only the process.
+// process when a panic has run its deferred calls, so the panic ends only the process. If f returns after
+// [Process.Signal], the process exits with status 0.
 func (p *Process) Start(f func()) {
 	go func() {
 		swapper.RingtailSwap(&p.hooks)
 		f()
+		if p.signals.fromOutside.Load() {
+			p.end(nil)
+		}
 	}()
 }
 
@@ -185,7 +196,12 @@ func (p *Process) exit(status int) {
 	p.end(fmt.Errorf("exit status %d\n\n%s", status, debug.Stack()))
 }
 
-func (p *Process) panicked(value any) { p.end(fmt.Errorf("panic: %v\n\n%s", value, debug.Stack())) }
+// ErrPanic is wrapped by the error for Config.Ended if a panic has ended the process.
+var ErrPanic = errors.New("panic")
+
+func (p *Process) panicked(value any) {
+	p.end(fmt.Errorf("%w: %v\n\n%s", ErrPanic, value, debug.Stack()))
+}
 
 // end ends the process from one of its goroutines, and returns only if the process cannot end by itself.
 func (p *Process) end(err error) {

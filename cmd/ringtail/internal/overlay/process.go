@@ -28,6 +28,12 @@ const (
 	toKernel = "ringtailKernelCall($1, $2, $3, $4, $5, $6, $7)"
 )
 
+// toOwner returns a statement for a goroutine of a process. It executes call if the owner of the process has the
+// method, and then end in any case.
+func toOwner(method, call, end string) string {
+	return ifProcess + "{ if owner, ok := p.Owner.(interface{ " + method + " }); ok { " + call + " }; " + end + " }"
+}
+
 // processes gives goroutines a simulated process, for sim.Main and sim.Host.Do. These places only call
 // out: the behaviour is in package sim/internal/process. They do nothing for a goroutine without a process.
 var processes = part{
@@ -86,11 +92,17 @@ var processes = part{
 		{"os/file.go", "TempDir", first(ifProcess + `{ return "/tmp" }`)},
 		{"os/tempfile.go", "nextRandom", first(ifProcess + "{ return strconv.FormatUint(ringtail.RingtailRand()>>32, 10) }")},
 
-		// A process has nothing to do with the machine's processes, signals and HTTP proxy.
+		// A process has nothing to do with the machine's processes and HTTP proxy.
 		{"os/exec.go", "StartProcess", first(ifProcess + `{ return nil, &PathError{Op: "fork/exec", Path: $1, Err: errors.New("sim: a simulated process cannot start programs")} }`)},
 		{"syscall/exec_unix.go", "forkExec", first(ifProcess + "{ return 0, ENOSYS }")},
-		{"os/signal/signal.go", "Notify", first(ifProcess + "{ return }")},
 		{"net/http/transport.go", "ProxyFromEnvironment", first(ifProcess + "{ return nil, nil }")},
+
+		// Each process has its own signals. In an older library, which lacks the methods, they have no effect.
+		{"os/signal/signal.go", "Notify", first(toOwner("SignalNotify(chan<- os.Signal, ...os.Signal)", "owner.SignalNotify($1, $2...)", "return"))},
+		{"os/signal/signal.go", "Stop", first(toOwner("SignalStop(chan<- os.Signal)", "owner.SignalStop($1)", "return"))},
+		{"os/signal/signal.go", "Reset", first(toOwner("SignalReset(...os.Signal)", "owner.SignalReset($1...)", "return"))},
+		{"os/signal/signal.go", "Ignore", first(toOwner("SignalIgnore(...os.Signal)", "owner.SignalIgnore($1...)", "return"))},
+		{"os/signal/signal.go", "Ignored", first(toOwner("SignalIgnored(os.Signal) bool", "return owner.SignalIgnored($1)", "return false"))},
 
 		// With -v, package testing prints the test's log at once. That is not output of the process.
 		{"testing/testing.go", "chattyPrinter.Printf", first("if own := ringtail.RingtailProcess(); own != nil { ringtail.RingtailJoin(nil); defer ringtail.RingtailJoin(own) }")},
