@@ -14,6 +14,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
+	"github.com/ringtail-net/ringtail/internal/base/friend"
 	"github.com/ringtail-net/ringtail/sim/internal/volume"
 	"github.com/ringtail-net/ringtail/stack"
 )
@@ -57,7 +58,8 @@ type HostConfig struct {
 	// Program, if not nil, runs in its own goroutine when the host starts, and again after each
 	// restart. When the host crashes, ctx is canceled and all calls on the network and disk of p
 	// fail. The program must then return, because the next run does not start until it has. The end
-	// of the test counts as a crash.
+	// of the test counts as a crash. [Host.Terminate] cancels ctx too, but the network and the disk
+	// then work until the program returns.
 	//
 	// If the program returns an error while its host is up, the test fails, unless RestartAfter is
 	// set. If it returns nil, its sockets and goroutines remain, and ctx is not canceled. Programs
@@ -96,6 +98,7 @@ type Host struct {
 	process    *Process // the run of the program on the host as it runs now; nil: the host is down, or has no program
 	restarts   int      // how often the program was started again without a boot
 	running    *Process // the run of the program that has not returned; nil: none
+	loopbackID int      // of its loopback interface in the capture; 0: it has sent nothing to itself
 
 	stackSequencer  *sequencer // in front of stack
 	memorySequencer *sequencer
@@ -207,6 +210,9 @@ func (h *Host) boot() error {
 	st, err := stack.New(cfg)
 	if err != nil {
 		return err
+	}
+	if h.w.realism >= 2 {
+		friend.Of(st).CaptureLocal(h.captureLocal)
 	}
 	h.stack, h.rxPending = st, true
 	h.ready.Store(&readiness{done: make(chan struct{})})

@@ -93,9 +93,12 @@ func (t *trace) blocksOfPage() iter.Seq[*capture] {
 
 // readTrace passes the blocks of the capture to a timeline.
 func (w *World) readTrace(l *page.Timeline) {
-	ports, isHost := map[int32]*port{}, map[string]bool{}
+	ports, loopbacks, isHost := map[int32]*port{}, map[int32]*Host{}, map[string]bool{}
 	for _, h := range w.topology.hosts {
 		isHost[h.name] = true
+		if h.loopbackID != 0 {
+			loopbacks[int32(h.loopbackID)] = h
+		}
 		for _, p := range h.ports {
 			ports[int32(p.captureID)] = p
 		}
@@ -121,6 +124,9 @@ func (w *World) readTrace(l *page.Timeline) {
 				host, text = "", c.note
 			}
 			l.Log(host, page.Line{At: f.At, Text: text})
+		case loopbacks[c.iface] != nil:
+			f.Host = loopbacks[c.iface].name
+			l.SendLocal(f)
 		case p == nil: // of a NAT
 			l.Note(f)
 		case c.dir == pcapng.Out:

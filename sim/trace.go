@@ -28,7 +28,8 @@ const application = "ringtail sim"
 // A trace is the capture of the whole network. It has the frames that hosts have sent, those that
 // have reached them, and those that have not, with the reason as a comment. If a trunk or the router
 // of World.Hosts loses a frame, there is no such comment. The trace also has the lines of Logf.
-// Every port is an interface, and the lines of Logf have an interface of their own.
+// Every port is an interface, and the lines of Logf have an interface of their own. From a realism of 2
+// on, so have the packets that a host sends to itself.
 //
 // Frames do not change, so the capture and the network share their bytes. The SHA-256 of the file
 // is computed only for the report of a failure, [World.Identity] and [Verify]. The file is written
@@ -143,6 +144,18 @@ func (t *trace) put(file *pcapng.Writer, c *capture) {
 // log adds a line of Logf.
 func (t *trace) log(now int64, text string) {
 	t.write(now, logInterface, pcapng.Unknown, frame{}, text)
+}
+
+// captureLocal adds a packet that the host has sent to itself. Only the event loop calls it.
+func (h *Host) captureLocal(data []byte) {
+	t := &h.w.trace
+	if t.finished {
+		return
+	}
+	if h.loopbackID == 0 {
+		h.loopbackID = t.declare(pcapng.Interface{Name: h.name + "/lo", Description: "packets of the host to itself"})
+	}
+	t.write(h.w.loop.now, h.loopbackID, pcapng.Out, frame{data: data}, "")
 }
 
 // finish ends the capture: later frames are left out. After the function of the test they are caused

@@ -30,6 +30,14 @@ func (v hostView) AddRoute(to netip.Prefix, via netip.Addr) (err error) {
 	return err
 }
 
+// CaptureLocal passes each packet that the host sends only to itself to capture, as an Ethernet frame
+// that capture may keep. It is for a simulation, and must be called before the host has sockets.
+func (v hostView) CaptureLocal(capture func(frame []byte)) {
+	for _, e := range v.Owner.all {
+		e.ip.CaptureLocal = capture
+	}
+}
+
 // ResetConnections resets the open TCP connections whose peer's address matches, and returns their
 // number. Each peer is sent a RST, and the socket fails with ECONNRESET.
 func (v hostView) ResetConnections(matches func(peer netip.Addr) bool) (count int) {

@@ -123,17 +123,27 @@ func (l *Timeline) Log(host string, line Line) {
 // Send adds a frame that a host has sent. to is the owner of its destination address, or empty.
 // minor hides the frame at first.
 func (l *Timeline) Send(f Frame, to string, minor bool) {
+	if m := l.addMessage(f, to, minor); m != nil {
+		l.sent[f.Number%uint32(len(l.sent))] = m
+		l.Note(Frame{Number: f.Number, Note: f.Note})
+	}
+}
+
+// SendLocal adds a frame that a host has sent to itself. It arrives at once, and needs no number.
+func (l *Timeline) SendLocal(f Frame) { l.addMessage(f, f.Host, false) }
+
+// addMessage adds the event of a frame. It returns nil if that is too long after the failure.
+func (l *Timeline) addMessage(f Frame, to string, minor bool) *message {
 	l.advance(f.At)
 	m := &message{Event: Event{Kind: Message, At: f.At, From: f.Host, To: to, Minor: minor}, data: f.Data, number: f.Number}
 	if !l.add(m) {
-		return
+		return nil
 	}
 	l.frames++
-	l.sent[f.Number%uint32(len(l.sent))] = m
 	if h, err := offload.Parse(f.Data); err == nil && hasPorts(&h) {
 		l.flows.add(m, &h)
 	}
-	l.Note(Frame{Number: f.Number, Note: f.Note})
+	return m
 }
 
 // find returns the message of a frame, or nil if that is too old. The host at which the frame is

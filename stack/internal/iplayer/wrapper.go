@@ -40,6 +40,10 @@ type Wrapper struct {
 	// handshake. If it returns false, the segment is dropped.
 	MayComplete func(stack.TransportEndpointID, tcpip.NICID) bool
 
+	// CaptureLocal, if set, receives each packet that the host sends only to itself, as a new Ethernet
+	// frame. Set it before the stack has sockets.
+	CaptureLocal func(frame []byte)
+
 	// Paths, if set before Wrap is called, is shared with other Wrappers.
 	Paths *PathMTUs
 
@@ -213,6 +217,9 @@ func (e *wrappedEndpoint) WritePacket(r *stack.Route, p stack.NetworkHeaderParam
 		e.nic.recordCookie(r, pkt)
 	case header.ICMPv6ProtocolNumber:
 		fillMTU(e.nic.stack, pkt)
+	}
+	if capture := e.nic.shared.CaptureLocal; capture != nil && e.isLocal(r) {
+		capture(localFrame(r, p, pkt))
 	}
 	return e.endpoint.WritePacket(r, p, pkt)
 }
