@@ -111,6 +111,18 @@ func reads(field, text string) change {
 	}
 }
 
+// uses replaces each identifier of this name, which must be that of a package variable only.
+func uses(name, text string) change {
+	return func(_ *file, d declaration) (edits []edit) {
+		for n := range ast.Preorder(d.body) {
+			if id, ok := n.(*ast.Ident); ok && id.Name == name {
+				edits = append(edits, edit{id.Pos(), id.End(), text})
+			}
+		}
+		return edits
+	}
+}
+
 // through replaces the field in each x.field.Method, if methods has the name of the method.
 func through(field, text string, methods []string) change {
 	return func(_ *file, d declaration) (edits []edit) {

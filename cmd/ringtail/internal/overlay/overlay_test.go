@@ -125,6 +125,7 @@ func TestChanges(t *testing.T) {
 		{[]place{{"p/*.go", "T.m", calls("f", "$0($2, $1)")}}, "+ f(2, a) }\nfunc g(int) { y.f() }"},
 		{[]place{{"p/p.go", "", calls("f", "0")}}, "+ 0 }\nfunc g(int) { 0 }"},
 		{[]place{{"p/p.go", "", reads("x", "1")}}, "r.x = 1 +"},
+		{[]place{{"p/p.go", "T.m", uses("a", "own()")}}, "(a, b int) { r.x = r.x + f(own(), 2) }"},
 		{[]place{{"p/p.go", "g", first("ringtail.F()")}}, "package p; import ringtail \"runtime\"\n"},
 		{[]place{{"p/p.go", "T.n", calls("h", "i()")}}, "{ i() }"},
 		{[]place{{"p/p.go", "T", addField("y bool")}}, "x int\ny bool}"},

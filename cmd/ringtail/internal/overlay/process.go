@@ -31,7 +31,7 @@ const (
 // toOwner returns a statement for a goroutine of a process. It executes call if the owner of the process has the
 // method, and then end in any case.
 func toOwner(method, call, end string) string {
-	return ifProcess + "{ if owner, ok := p.Owner.(interface{ " + method + " }); ok { " + call + " }; " + end + " }"
+	return ifProcess + "{ if owner, ok := ringtail.RingtailOwner(p).(interface{ " + method + " }); ok { " + call + " }; " + end + " }"
 }
 
 // processes gives goroutines a simulated process, for sim.Main and sim.Host.Do. These places only call
@@ -41,8 +41,12 @@ var processes = part{
 	added: map[string][]byte{
 		"runtime/ringtail_process.go":       addedProcess,
 		"syscall/ringtail_process_linux.go": addedSyscallProcess,
+
+		"runtime/ringtail_state.go":             addedState,
+		"syscall/ringtail_environment_linux.go": addedEnvironment,
+		"database/sql/ringtail.go":              addedSQL,
 	},
-	features: []feature{{"sim.Main and Host.Do", []place{
+	features: []feature{{"sim.Main and Host.Do", append([]place{
 		// Goroutines, timers and callbacks belong to the process that starts them.
 		{"runtime/runtime2.go", "g", addField("ringtailProcess *ringtailProcess")},
 		{"runtime/proc.go", "newproc", calls("newproc1", inherit)},
@@ -75,9 +79,10 @@ var processes = part{
 		{"net/http/roundtrip.go", "Transport.RoundTrip", first(ownTransport)},
 		{"net/http/transport.go", "Transport.CloseIdleConnections", first(ownTransport)},
 		{"net/http/server.go", "ServeMux.registerErr", first("if $0 == DefaultServeMux { $0 = " + ownMux + " }")},
-		// The shared mux still serves the patterns that init functions have registered.
+		// The shared mux still serves the patterns that init functions have registered. It is hidden
+		// from the init functions of a process, which may check that their patterns are free.
 		{"net/http/server.go", "ServeMux.findHandler", first("if $0 == DefaultServeMux { if own := " + ownMux +
-			`; own != $0 { if h, text, pattern, matches := own.findHandler($1); text != "" { return h, text, pattern, matches } } }`)},
+			`; own != $0 { if h, text, pattern, matches := own.findHandler($1); text != "" || ringtail.RingtailInitializing() { return h, text, pattern, matches } } }`)},
 
 		// System calls and files.
 		{"syscall/syscall_linux.go", "Syscall", first(offer3)},
@@ -106,5 +111,5 @@ var processes = part{
 
 		// With -v, package testing prints the test's log at once. That is not output of the process.
 		{"testing/testing.go", "chattyPrinter.Printf", first("if own := ringtail.RingtailProcess(); own != nil { ringtail.RingtailJoin(nil); defer ringtail.RingtailJoin(own) }")},
-	}}},
+	}, ownState...)}},
 }
