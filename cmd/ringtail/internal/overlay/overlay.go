@@ -64,7 +64,7 @@ func ForSim(goroot, goos, goarch string) *Overlay {
 	if !Supports(goos, goarch) {
 		return newOverlay(goroot, determinism)
 	}
-	return newOverlay(goroot, determinism, network, processes)
+	return newOverlay(goroot, determinism, network, contained, processes)
 }
 
 func newOverlay(goroot string, parts ...part) *Overlay {

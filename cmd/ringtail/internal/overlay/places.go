@@ -134,7 +134,7 @@ var features = []feature{
 		{"runtime/panic.go", "fatalpanic", calls("printpanics", "$0($1); ringtailExplainPanic()")},
 	}},
 	{"the ban on the machine's network", []place{
-		{"net/sock_posix.go", "socket", first("if ringtail.RingtailInWorld() { return nil, ringtailRefusal($2) }")},
+		{"net/sock_posix.go", "socket", first("if ringtail.RingtailInWorld() && !ringtailIsContained() { return nil, ringtailRefusal($2) }")},
 		{"net/conf.go", "conf.mustUseGoResolver", first("if ringtail.RingtailInWorld() { return true }")}, // the C library has its own sockets
 	}},
 }

@@ -1,0 +1,71 @@
+package overlay
+
+import _ "embed"
+
+var (
+	//go:embed added/contained.go.txt
+	addedContained []byte
+	//go:embed added/net_contained.go.txt
+	addedNetContained []byte
+	//go:embed added/poll_contained.go.txt
+	addedPollContained []byte
+	//go:embed added/testing.go.txt
+	addedTesting []byte
+)
+
+// ifContained begins a statement that applies only in the contained process.
+const ifContained = "if container := ringtail.RingtailContained(); container != nil "
+
+// contained lets a whole test binary run as a simulated process, for -sim.all. These places only call out: the
+// behaviour is in package sim/internal/process. They must come before the places of processes, which they override.
+var contained = part{
+	whole: true,
+	added: map[string][]byte{
+		"runtime/ringtail_contained.go":       addedContained,
+		"net/ringtail_contained.go":           addedNetContained,
+		"internal/poll/ringtail_contained.go": addedPollContained,
+		"testing/ringtail.go":                 addedTesting,
+	},
+	features: []feature{{"-sim.all, and the methods Run and TempDir of World.T", []place{
+		// A test that looks for leaked goroutines sees only its own.
+		{"runtime/runtime2.go", "g", addField("ringtailContained bool;")},
+		{"runtime/proc.go", "newproc1", first("ringtailParent := $2")},
+		{"runtime/proc.go", "newproc1", calls("casgstatus", "$0($1, $2, $3); $1.ringtailContained = ringtailIsContained(ringtailParent)")},
+		{"runtime/traceback.go", "tracebacksomeothers", calls("showf", "($0($1) && !ringtailHides($1))")},
+		{"runtime/debug.go", "NumGoroutine", first("if ringtailIsContained(getg()) { return ringtailCountContained() }")},
+
+		// A test may ask for more CPUs, or wait in a loop. Neither may take the schedule from the seed.
+		{"runtime/debug.go", "GOMAXPROCS", first("if ringtailIsContained(getg()) { return 1 }")},
+		{"runtime/proc.go", "Gosched", first("if getg().ringtailContained { ringtailBeforeYield() }")},
+
+		// Pipes and Unix sockets belong to the kernel, but their waits and deadlines are in virtual time.
+		{"internal/poll/fd_poll_runtime.go", "pollDesc", addField("ringtail ringtailPoll")},
+		{"internal/poll/fd_poll_runtime.go", "pollDesc.init", first("$0.ringtailInit($1.Sysfd)")},
+		{"internal/poll/fd_poll_runtime.go", "pollDesc.evict", first("if container := $0.ringtailContainer(); container != nil { defer container.Notify() }")},
+		{"internal/poll/fd_poll_runtime.go", "pollDesc.prepare", calls("runtime_pollReset", "ringtailDesc.ringtailCheck($0($1, $2), $2)")},
+		{"internal/poll/fd_poll_runtime.go", "pollDesc.prepare", first("ringtailDesc := $0")},
+		{"internal/poll/fd_poll_runtime.go", "pollDesc.wait", first("if $0.ringtailContainer() != nil { return $0.ringtailWait($1, $2) }")},
+		{"internal/poll/fd_poll_runtime.go", "setDeadlineImpl", first("if $1.pd.ringtailContainer() != nil { return $1.ringtailSetDeadline($2, $3) }")},
+
+		// Unlike other simulated processes, the contained process has the machine's files and environment.
+		{"os/file.go", "TempDir", first(ifContained + "{ return tempDir() }")},
+		{"net/http/transport.go", "ProxyFromEnvironment", first(ifContained + "{ return envProxyFunc()($1.URL) }")},
+		{"os/exec.go", "StartProcess", first(ifContained + `{ container.Refuse("it starts the program " + $1) }`)},
+		{"syscall/exec_unix.go", "forkExec", first(ifContained + `{ container.Refuse("it starts the program " + $1) }`)},
+
+		// Package testing runs twice: outside of the world, and again in the contained process.
+		{"testing/testing.go", "MainStart", first("$2, $3, $4, $5 = ringtailStart($1, $2, $3, $4, $5)")},
+		{"testing/testing.go", "M.Run", first(ifContained + "{ ringtailSetFlags() }")},
+		{"testing/testing.go", "M.before", first(ifContained + "{ return }")},
+		{"testing/testing.go", "M.after", first(ifContained + "{ ringtailNoteEnd(); return }")},
+		{"testing/testing.go", "common.log", calls("Write", "$0(ringtailNoteLog($1))")},
+		{"testing/testing.go", "common.Fail", first("$0.ringtailNoteFailure()")},
+		{"testing/testing.go", "common.SkipNow", first("$0.ringtailNoteSkip()")},
+
+		// World.T is the test of a bubble.
+		{"testing/testing.go", "T.Run", reads("isSynctest", "!ringtailTest.ringtailAllowsSubtests()")},
+		{"testing/testing.go", "T.Run", first("ringtailTest := $0")},
+		{"testing/testing.go", "T.Parallel", first("if $0.ringtailIsBelowWorld() { return }")},
+		{"testing/testing.go", "common.TempDir", first("if ringtailMakesTempDir() { return ringtailTempDir($0) }")},
+	}}},
+}
