@@ -8,6 +8,7 @@ replace github.com/ringtail-net/ringtail => ../../../
 exclude github.com/hashicorp/go-metrics v0.7.0
 
 require (
+	github.com/akrylysov/pogreb v0.10.2
 	github.com/cockroachdb/pebble/v2 v2.1.7
 	github.com/dgraph-io/badger/v4 v4.9.6
 	github.com/hashicorp/raft v1.8.0

@@ -22,6 +22,8 @@ var tests = []struct {
 	{"raft", "TestNodesAgreeAndRecover", "leadership transfer in progress)", 1},
 	{"badger", "TestDeletedKeyStaysDeleted", "the key was deleted", 100},
 	{"badger", "TestCommitsAreKept", "after transaction", 1},
+	{"pogreb", "TestWriteAfterATornWriteIsKept", "the key was synced", 100},
+	{"pogreb", "TestWritesAreKept", "was synced, and has 0 bytes", 10},
 	{"bbolt", "TestCommitsAreKept", "", 0},
 	{"pebble", "TestCommitsAreKept", "", 0},
 	{"sqlite", "TestCommitsAreKept", "", 0},
