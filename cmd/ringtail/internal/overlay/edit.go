@@ -93,6 +93,16 @@ func ifCalls(name string, c change) change {
 	}
 }
 
+// ifMethod applies a change only to the methods whose receiver has a name.
+func ifMethod(c change) change {
+	return func(f *file, d declaration) []edit {
+		if len(d.parameters) == 0 || d.parameters[0] == "" {
+			return nil
+		}
+		return c(f, d)
+	}
+}
+
 // reads replaces each use of the field of this name, except assignments to it.
 func reads(field, text string) change {
 	return func(_ *file, d declaration) (edits []edit) {

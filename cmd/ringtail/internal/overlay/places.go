@@ -31,11 +31,12 @@ const draw = "ringtail.RingtailRand()"
 // Go's answer, because they may share a mutex with parallel tests.
 const idle = "($0() || ringtailMember(gp) && gp.waitreason.isMutexWait())"
 
-// These statements begin an operation on a mutex, and one on a channel. A function that calls
-// GetCallerPC is never inlined, so the address is always in the function that uses the operation.
+// These statements begin an operation on a mutex, on a channel, and on an atomic value. A function that
+// calls GetCallerPC is never inlined, so the address is always in the function that uses the operation.
 const (
 	beforeLock    = "ringtail.RingtailSync(ringtailsys.GetCallerPC())"
 	beforeChannel = "RingtailSync(sys.GetCallerPC())"
+	beforeAtomic  = "ringtail.RingtailAtomic(ringtailsys.GetCallerPC())"
 )
 
 var features = []feature{
@@ -106,6 +107,12 @@ var features = []feature{
 		{"runtime/chan.go", "selectnbrecv", first(beforeChannel)},
 		{"runtime/chan.go", "closechan", first(beforeChannel)},
 		{"runtime/select.go", "selectgo", first(beforeChannel)},
+	}},
+	{"switches at atomic values", []place{
+		// Functions such as atomic.AddInt32 have no source to change: the compiler emits their instructions.
+		{"sync/atomic/type.go", "", ifMethod(first(beforeAtomic))},
+		{"sync/atomic/value.go", "", ifMethod(first(beforeAtomic))},
+		{"sync/map.go", "", ifMethod(first(beforeAtomic))},
 	}},
 	{"sync.Pool", []place{
 		{"runtime/mgc.go", "clearpools", calls("poolcleanup", "if ringtail.bubble == nil { $0() }")},
