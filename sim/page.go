@@ -155,7 +155,7 @@ func (t *topology) addressee(data []byte) string {
 // decisionLines returns the last decisions up to a time, for a page.
 func decisionLines(log *decision.Log, until time.Duration) (lines recent.List[page.Line]) {
 	for d := range log.All {
-		if d.When() <= until {
+		if d.When() <= until && (!d.IsStall() || log.ReplaysStalls()) { // a seed has too many stalls
 			_, text, _ := strings.Cut(d.String(), " ") // without the time
 			lines.Add(page.Line{At: d.When(), Text: text}, page.MaxListed)
 		}

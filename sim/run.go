@@ -19,13 +19,14 @@ import (
 // A testRun is the state of a world as part of a test. A stepped world uses only run.
 type testRun struct {
 	run         *runner.Run
-	page        *pageState   // nil without -sim.report
-	ended       bool         // the function of the test has returned; used by the event loop only
-	preempts    bool         // startPreemption has taken effect; fixed once the world has a host
-	verified    bool         // the run is one of Verify
-	bubble      atomic.Value // the name of the bubble in stack traces
-	onlyIgnored atomic.Bool  // goroutines remain after the test, and all of them are ignored
-	unsupported sync.Once    // reports that Main and Host.Do do not work in this binary
+	schedule    *preempt.Schedule // not nil if preempts is true
+	page        *pageState        // nil without -sim.report
+	ended       bool              // the function of the test has returned; used by the event loop only
+	preempts    bool              // startPreemption has taken effect; fixed once the world has a host
+	verified    bool              // the run is one of Verify
+	bubble      atomic.Value      // the name of the bubble in stack traces
+	onlyIgnored atomic.Bool       // goroutines remain after the test, and all of them are ignored
+	unsupported sync.Once         // reports that Main and Host.Do do not work in this binary
 
 	mu      sync.Mutex // guards ignored
 	ignored []string   // by IgnoreGoroutines
@@ -175,7 +176,7 @@ func (w *World) reportPanic() {
 // which ends the calls that wait for them.
 func (w *World) end() {
 	var hosts []*Host
-	runner.BeforeSync(nil) // virtual time stops at the end of the bubble, so a preemption would last for ever
+	w.stopPreemption()
 	w.loop.do(func() {
 		w.trace.finish()
 		w.test.ended, w.loop.limit = true, forever
@@ -216,6 +217,9 @@ func report(t *testing.T, w *World) string {
 	b.WriteString(w.test.run.Save(t, w.trace.bytes()))
 	if output := w.output.bytes(); len(output) > 0 {
 		b.WriteString(w.test.run.SaveOutput(t, output))
+	}
+	if w.test.preempts && w.realism < 2 {
+		b.WriteString(runner.UnlistedPreemptions + "\n")
 	}
 	b.WriteString(w.actions.report())
 	b.WriteString(reportLosses(w.topology.hosts))

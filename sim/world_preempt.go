@@ -3,35 +3,74 @@ package sim
 import (
 	"time"
 
+	"github.com/ringtail-net/ringtail/sim/internal/decision"
 	"github.com/ringtail-net/ringtail/sim/internal/preempt"
 	"github.com/ringtail-net/ringtail/sim/internal/process"
 	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
-// startPreemption lets the seed preempt the program's goroutines at mutexes and channel
-// operations, until the function of the test returns. It needs the overlay.
+// startPreemption lets the seed preempt the program's goroutines as the world's realism allows, until
+// the function of the test returns. It needs the overlay.
 func (w *World) startPreemption() {
-	if w.loop.isStepped() || w.test.preempts {
+	if w.loop.isStepped() || !hasOverlay {
 		return
 	}
 	if !runner.CanPreempt() {
-		if hasOverlay {
-			w.T.Log("sim: goroutines are not preempted, because the ringtail command is older than the release that go.mod requires")
-		}
+		w.T.Log("sim: goroutines are not preempted, " + olderCommand)
 		return
 	}
-	w.test.preempts = true
 
 	// Many libraries lock a mutex at their first use only. A seed would therefore give one run in
 	// the first world of a process, and another run in a later world.
 	w.test.run.Taint()
 
-	schedule := preempt.NewSchedule(w.seed)
-	runner.BeforeSync(func(pc uintptr) {
-		if delay := schedule.Delay(pc); delay > 0 {
-			process.Preempt(delay)
-		}
-	})
+	if !w.test.preempts {
+		w.test.preempts, w.test.schedule = true, preempt.NewSchedule(w.seed)
+		runner.BeforeSync(w.preemptAt)
+	}
+	if w.realism < 2 {
+		return
+	}
+	w.test.schedule.UseDecisions(w.decisions, w.recordStall)
+	runner.BeforeAtomic(w.preemptAt)
+	if !runner.CanPreemptAtomics() {
+		w.T.Log("sim: goroutines are not preempted at atomic values, " + olderCommand)
+	}
+}
+
+const olderCommand = "because the ringtail command is older than the release that go.mod requires"
+
+// stopPreemption ends all preemptions and delays. Virtual time stops at the end of the bubble, so
+// they would last for ever.
+func (w *World) stopPreemption() {
+	if w.test.preempts {
+		w.test.schedule.Stop()
+	}
+}
+
+// preemptAt may preempt the caller, before the operation with the return address pc.
+//
+//go:norace
+func (w *World) preemptAt(pc uintptr) {
+	if delay := w.test.schedule.Delay(pc); delay > 0 {
+		process.Preempt(delay)
+	}
+}
+
+// delayCall may delay a goroutine of the program at a call on a socket, as a busy machine would. The
+// caller holds no lock of the simulator.
+func (w *World) delayCall() {
+	if !w.test.preempts || w.realism < 2 {
+		return
+	}
+	if delay := w.test.schedule.CallDelay(); delay > 0 {
+		process.Preempt(delay)
+	}
+}
+
+func (w *World) recordStall(s decision.Stall) {
+	defer process.Leave()() // the file of -sim.record is not on the host's disk
+	w.decisions.RecordStall(s, w.loop.clock())
 }
 
 // mappingLinger returns how long the mapped files of a process must outlive it. A goroutine that is

@@ -44,6 +44,8 @@ var latestDate = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 //   - Connections can be reset while both ends keep running; see [Host.ResetConnections].
 //   - [Chaos] also injects these two faults.
 //   - The packets that a host sends to itself, as on localhost, are in the capture and in the identity.
+//   - Under "ringtail sim test", the seed also preempts goroutines at the methods of sync.Map and of the types
+//     of sync/atomic. Each preemption is a decision, so -sim.shrink names the lines at which a failure needs one.
 //
 // A later release adds new faults under a new level, so it does not change which faults the seeds
 // of an existing test choose.

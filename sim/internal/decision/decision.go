@@ -15,6 +15,7 @@
 //   - For partitions, cuts, full queues and rules, the list has the frames that they dropped. So shrinking shows which of
 //     these frames matter.
 //   - A [Fault] that is not about a frame, such as a crash by sim.Chaos, is identified by a name.
+//   - A [Stall] of a goroutine is identified by a line of the source, and by how often that line was visited before.
 //   - The list has neither what a link does to every frame (delay, rate, MTU) nor the program's actions. Both happen again.
 //   - The jitter of all frames of a direction is one decision, because nearly every frame has jitter and few failures need
 //     it.
@@ -63,8 +64,8 @@ type frameID struct {
 	fingerprint uint32 // 0: the number counts all frames
 }
 
-// A Decision is one fault of one frame, the jitter of all frames of a direction, or a [Fault]. It can
-// be left out by itself, and is a line of a list.
+// A Decision is one fault of one frame, the jitter of all frames of a direction, a [Fault] or a [Stall]. It
+// can be left out by itself, and is a line of a list.
 type Decision struct {
 	frameID
 	byFingerprint frameID // the same frame, by its fingerprint; zero: not known
@@ -73,6 +74,7 @@ type Decision struct {
 	when          time.Duration
 	note          string // the summary of the frame, which Log.Stale compares; the time is for readers only
 	faultID       string // of a Fault, which has no frame
+	visit         Visit  // of a Stall, which has none either
 }
 
 // The kinds of decisions.
@@ -148,10 +150,27 @@ func (v *Faults) add(d Decision) (err error) {
 // When returns the time at which the frame was sent, since the beginning of the world.
 func (d Decision) When() time.Duration { return d.when }
 
+// IsAboutFrames reports whether d is neither a [Fault] nor a [Stall].
+func (d Decision) IsAboutFrames() bool { return !d.IsFault() && !d.IsStall() }
+
+// Sentence describes the decision to the reader of a report.
+func (d Decision) Sentence() string {
+	switch {
+	case d.IsFault():
+		return fmt.Sprintf("%.3fs %s", d.when.Seconds(), d.note)
+	case d.IsStall():
+		return d.stallSentence()
+	}
+	return d.String()
+}
+
 // String returns the decision as a line of a list.
 func (d Decision) String() string {
-	if d.IsFault() {
+	switch {
+	case d.IsFault():
 		return d.faultLine()
+	case d.IsStall():
+		return d.stallLine()
 	}
 	cable, dir := d.direction, ""
 	if at := strings.LastIndexByte(d.direction, ' '); at >= 0 {
@@ -195,7 +214,7 @@ func parseDecision(line string) (d Decision, err error) {
 	if err != nil {
 		return d, err
 	}
-	if !isFaultLine(fields) && (len(fields) < 5 || len(fields) > 6) {
+	if !isFaultLine(fields) && !isStallLine(fields) && (len(fields) < 5 || len(fields) > 6) {
 		return d, errors.New("must be a time, a cable, up or down, the number of the frame, and what was done to it")
 	}
 	d.note = note
@@ -208,6 +227,10 @@ func parseDecision(line string) (d Decision, err error) {
 			d.arg = fields[3]
 		}
 		return d, nil
+	}
+	if isStallLine(fields) {
+		err = d.parseStall(fields[1:])
+		return d, err
 	}
 	if fields[2] != "up" && fields[2] != "down" {
 		return d, fmt.Errorf("%s: must be up or down", fields[2])

@@ -22,7 +22,7 @@ const whatFault = "fault"
 // list that has left the fault out. arg is the Arg in the list, if there is one. Any goroutine may
 // call Allows.
 func (g *Log) Allows(id string) (arg string, ok bool) {
-	if g.list == nil || g.list.OnlyFrames {
+	if g.list == nil || g.list.predates(faultsVersion) {
 		return "", true
 	}
 	arg, ok = g.listedFaults[id]
@@ -64,9 +64,6 @@ func oneLine(text string) string {
 
 // IsFault reports whether d is a [Fault].
 func (d Decision) IsFault() bool { return d.what == whatFault }
-
-// Sentence describes a [Fault] to the reader of a report.
-func (d Decision) Sentence() string { return fmt.Sprintf("%.3fs %s", d.when.Seconds(), d.note) }
 
 // faultLine returns a Fault as a line of a list.
 func (d Decision) faultLine() string {

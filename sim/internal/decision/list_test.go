@@ -23,13 +23,16 @@ func TestListText(t *testing.T) {
 	liked := at("a up", 5, Faults{Lost: LostCut}, "")[0]
 	liked.byFingerprint = frameID{"a up", 2, 0xabc}
 	l.Decisions = append(l.Decisions, liked, drawnJitter("a down", time.Second), drawnJitter("a up", time.Second))
+	stall := Stall{Kind: Preempted, Visit: Visit{"my server.go", 120, 3}, Duration: time.Microsecond, Function: "shop.Order"}
+	l.Decisions = append(l.Decisions, stall.decision(time.Second))
 	var text bytes.Buffer
 	if err := l.Write(&text, "go1.26"); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"\nversion 4\n", `test "TestOrders/with two words"`, "seed 18446744073709551615\ntcp ringtail\n",
+		"\nversion 5\n", `test "TestOrders/with two words"`, "seed 18446744073709551615\ntcp ringtail\n",
 		"90.000000012s server/eth0 up 1 lost drop\n", `90.000000012s "my host/eth0" down 2 lost partition  # UDP "#1"` + "\n",
+		`1.000000000s preempted "my server.go:120" 3 1µs  # shop.Order` + "\n",
 		" 3 after 1s\n", ` "left=right#7" up 4 flip 431` + "\n", " 4 twice\n", " 4 jitter -1.234567ms\n", " 4 late\n", " 5/2x00000abc lost cut\n1.000000000s a down all jitter  # of every frame, as the seed draws it\n1.000000000s a up all jitter ",
 	} {
 		if !strings.Contains(text.String(), want) {
@@ -72,7 +75,12 @@ func TestListErrors(t *testing.T) {
 		"1s a up 1 jitter":        "line 2: jitter: wrong number of words",
 		"tcp linux":               `line 2: tcp "linux": must be ringtail or gvisor`,
 		"version 3":               "no line that names the TCP",
-		"version 5":               "line 2: version 5: must be 4 at most; a later release wrote this file",
+		"version 6":               "line 2: version 6: must be 5 at most; a later release wrote this file",
+		"1s delayed a.go:1 1 1ms": `needs the line "version 5"`,
+		"1s delayed a.go:1 1":     "line 2: delayed: must be followed by",
+		"1s delayed a.go 1 1ms":   "line 2: a.go: must be a file and a line",
+		"1s delayed a.go:1 0 1ms": "line 2: 0: must be the number of a visit, from 1",
+		"1s delayed a.go:1 1 5ms": "line 2: 5ms: must be a duration above zero, and at most 4ms",
 		"1s fault chaos1/2":       `needs the line "version 4"`,
 	} {
 		if _, err := Read(strings.NewReader("seed 1\n" + line + "\n")); err == nil || !strings.Contains(err.Error(), want) {
@@ -95,6 +103,7 @@ func TestListErrors(t *testing.T) {
 func FuzzList(f *testing.F) {
 	f.Add("test \"T\"\nseed 7\n1.5s a/eth0 up 1 lost drop # x\n1s \"b c\" down 2 flip 9\n2s c up 3/1x00000001 after 1ms\n")
 	f.Add("seed 7\nversion 2\n1s a up all jitter\n")
+	f.Add("version 5\nseed 7\ntcp ringtail\n1s preempted a.go:1 2 3ms # main.f\n")
 	f.Add("version 3\nseed 7\ntcp ringtail\n")
 	f.Fuzz(func(t *testing.T, text string) {
 		l, err := Read(strings.NewReader(text))

@@ -13,8 +13,8 @@ import (
 )
 
 // A Log has the decisions of one run: those that it has made, and those that it replays. Except for
-// Allows and RecordFault, a Log and its Directions are for one goroutine. Times are nanoseconds
-// since the beginning of the world.
+// the methods about faults and stalls, a Log and its Directions are for one goroutine. Times are
+// nanoseconds since the beginning of the world.
 type Log struct {
 	seed      uint64
 	detail    Detail
@@ -27,10 +27,13 @@ type Log struct {
 	tooLong        bool
 	stream         io.Writer // gets each decision at once; may be nil
 
+	lastStall *recordedStall // not guarded by mu: see RecordStall
+
 	list         *List              // nil: the run is not a replay
 	replay       map[frameID]Faults // the decisions of list
 	matched      map[frameID]string // frames with an entry in replay that were sent, and their summaries
 	listedFaults map[string]string  // the Arg of each Fault in list, by ID
+	listedStalls map[Visit]time.Duration
 }
 
 // Detail is how much a Log records. The runs of [Shrink] need more than other runs.
@@ -86,8 +89,14 @@ func (g *Log) All(yield func(Decision) bool) {
 	g.mu.Lock()
 	chunks := slices.Clone(g.chunks)
 	g.mu.Unlock()
+	stalls := g.stalls()
 	for _, chunk := range chunks {
 		for _, e := range chunk {
+			for ; len(stalls) > 0 && stalls[0].when <= time.Duration(e.when); stalls = stalls[1:] {
+				if !yield(stalls[0]) {
+					return
+				}
+			}
 			for _, d := range e.allDecisions() {
 				if !yield(d) {
 					return
@@ -95,6 +104,7 @@ func (g *Log) All(yield func(Decision) bool) {
 			}
 		}
 	}
+	slices.Values(stalls)(yield)
 }
 
 // List returns the recorded decisions as the list of a test. It fails if their frames exceed 256 MiB.

@@ -49,12 +49,12 @@ func Shrink(all []Decision, p Program) (s Shrunk) {
 // frames of a direction is one decision in the list. If it is interrupted and has a longer list, it
 // returns the given one.
 func minimizeJitter(some []Decision, p Program) (least []Decision, done bool) {
-	each := p.AllFrames(some)
-	if each == nil {
+	frames := p.AllFrames(some)
+	if frames == nil {
 		return some, false
 	}
-	each = slices.DeleteFunc(each, func(d Decision) bool { return d.IsJitter() && d.arg == noJitter })
-	if least, done = minimize(each, p.Fails, p.More); len(least) > len(some) && !done {
+	frames = slices.DeleteFunc(frames, func(d Decision) bool { return d.IsJitter() && d.arg == noJitter })
+	if least, done = minimize(frames, p.Fails, p.More); len(least) > len(some) && !done {
 		return some, false
 	}
 	return least, done
@@ -80,54 +80,103 @@ func WithoutFingerprints(ds []Decision) []Decision {
 // most failures do not need it. If a failure needs jitter, the other kinds are reduced first. If
 // every frame has its jitter in the list, each part of the list has some, and cannot be left out.
 // Each [Fault] is tried before the frames, because it takes the decisions about many frames with it.
+// Stalls are left out by their lines first. A run has thousands of them, and each one shifts the
+// later ones, but a race is at one or two lines.
 func minimize(all []Decision, fails func([]Decision) ([]Decision, bool), more func() bool) (least []Decision, done bool) {
-	try := func(ds []Decision) bool {
-		if len(ds) == len(all) || !more() {
-			return false
-		}
-		matched, ok := fails(ds)
-		switch {
-		case !ok:
-			return false
-		case len(matched) > len(ds): // must not happen, and would make the search endless
-			matched = ds
-		}
-		all = matched
-		return true
-	}
-	if try(nil) {
+	m := &minimizer{all, fails, more}
+	if m.try(nil) {
 		return nil, true
 	}
+	m.tryWithout(Decision.IsStall)
 	for _, what := range []string{whatJitter, whatLate, whatFlip, whatTwice, whatAfter, whatLost} {
-		try(slices.DeleteFunc(slices.Clone(all), func(d Decision) bool { return d.what == what }))
+		m.tryWithout(func(d Decision) bool { return d.what == what })
 	}
-	// reduce leaves out smaller and smaller parts of the decisions for which the function of
-	// returns true. It returns false if no more runs are allowed.
-	reduce := func(of func(Decision) bool) (done bool) {
-		n := countOf(all, of)
-		for size := (n + 1) / 2; more(); size = max(1, min(size, n+1)/2) {
-			some := false
-			for at := 0; at < n; n = countOf(all, of) {
-				if try(without(all, of, at, at+size)) {
-					some = true
-				} else {
-					at += size
-				}
-			}
-			if size == 1 && !some || len(all) < 2 {
-				return more()
-			}
-		}
+	m.reduce(each(Decision.IsFault))
+	m.reduce(stallsByLine)
+	if slices.ContainsFunc(m.list, Decision.IsJitter) {
+		m.reduce(each(func(d Decision) bool { return !d.IsJitter() }))
+	}
+	m.reduce(each(func(Decision) bool { return true }))
+	return m.list, more()
+}
+
+// A minimizer has the arguments of minimize.
+type minimizer struct {
+	list  []Decision // the shortest list so far
+	fails func([]Decision) ([]Decision, bool)
+	more  func() bool
+}
+
+// try reports whether the program fails with a shorter list, and then keeps that list.
+func (m *minimizer) try(ds []Decision) bool {
+	if len(ds) == len(m.list) || !m.more() {
 		return false
 	}
-	if slices.ContainsFunc(all, Decision.IsFault) {
-		reduce(Decision.IsFault)
+	matched, ok := m.fails(ds)
+	switch {
+	case !ok:
+		return false
+	case len(matched) > len(ds): // must not happen, and would make the search endless
+		matched = ds
 	}
-	if slices.ContainsFunc(all, Decision.IsJitter) {
-		reduce(func(d Decision) bool { return !d.IsJitter() })
+	m.list = matched
+	return true
+}
+
+func (m *minimizer) tryWithout(omit func(Decision) bool) {
+	m.try(slices.DeleteFunc(slices.Clone(m.list), omit))
+}
+
+// A grouping divides some decisions of a list into groups, which are left out as a whole. It returns
+// the indexes of each group's decisions.
+type grouping func([]Decision) [][]int
+
+// each returns the grouping in which each selected decision is a group.
+func each(selected func(Decision) bool) grouping {
+	return func(ds []Decision) (groups [][]int) {
+		for i, d := range ds {
+			if selected(d) {
+				groups = append(groups, []int{i})
+			}
+		}
+		return groups
 	}
-	done = reduce(func(Decision) bool { return true })
-	return all, done
+}
+
+// stallsByLine is the grouping in which the stalls at one line of the source are a group.
+func stallsByLine(ds []Decision) (groups [][]int) {
+	groupOf := map[string]int{}
+	for i, d := range ds {
+		if !d.IsStall() {
+			continue
+		}
+		group, known := groupOf[d.visit.place()]
+		if !known {
+			group = len(groups)
+			groupOf[d.visit.place()] = group
+			groups = append(groups, nil)
+		}
+		groups[group] = append(groups[group], i)
+	}
+	return groups
+}
+
+// reduce leaves out fewer and fewer groups at a time, until no single group can be left out.
+func (m *minimizer) reduce(group grouping) {
+	groups := group(m.list)
+	for size := (len(groups) + 1) / 2; m.more(); size = max(1, min(size, len(groups)+1)/2) {
+		shortened := false
+		for at := 0; at < len(groups) && m.more(); {
+			if m.try(without(m.list, groups[at:min(at+size, len(groups))])) {
+				shortened, groups = true, group(m.list)
+			} else {
+				at += size
+			}
+		}
+		if size <= 1 && !shortened || len(m.list) < 2 {
+			return
+		}
+	}
 }
 
 // IsJitter reports whether d is a line "jitter", about one frame or about all.
@@ -142,15 +191,16 @@ func countOf(ds []Decision, of func(Decision) bool) (n int) {
 	return n
 }
 
-// without returns ds without some of the decisions for which the function of returns true: those
-// with the indexes from begin to end-1 among them.
-func without(ds []Decision, of func(Decision) bool, begin, end int) []Decision {
-	n := -1
-	return slices.DeleteFunc(slices.Clone(ds), func(d Decision) bool {
-		if !of(d) {
-			return false
+// without returns ds without the decisions of some groups.
+func without(ds []Decision, groups [][]int) (rest []Decision) {
+	omitted := make([]bool, len(ds))
+	for _, i := range slices.Concat(groups...) {
+		omitted[i] = true
+	}
+	for i, d := range ds {
+		if !omitted[i] {
+			rest = append(rest, d)
 		}
-		n++
-		return begin <= n && n < end
-	})
+	}
+	return rest
 }

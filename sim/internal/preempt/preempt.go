@@ -1,9 +1,9 @@
 // Package preempt decides where a goroutine of a simulated program loses the CPU, and for how long.
 //
-// Under "ringtail sim test" the runtime reports each operation on a mutex or a channel, and package
-// sim lets the goroutine sleep for the virtual time that [Schedule.Delay] returns. To yield would
-// not be enough: the simulator delivers the next packet only when all goroutines are blocked, so
-// two requests would still never overlap.
+// Under "ringtail sim test" the runtime reports each operation on a mutex, a channel or an atomic
+// value, and package sim lets the goroutine sleep for the virtual time that [Schedule.Delay] returns.
+// To yield would not be enough: the simulator delivers the next packet only when all goroutines are
+// blocked, so two requests would still never overlap.
 //
 // Only the program and its libraries are preempted. The standard library is not, so that log and
 // testing have no effect on a run, and neither are Ringtail and gVisor.
@@ -11,12 +11,18 @@ package preempt
 
 import (
 	"math"
+	"path"
 	"runtime"
 	"time"
+
+	"github.com/ringtail-net/ringtail/sim/internal/decision"
 )
 
-// MaxDelay is the longest delay: one tick of a Linux kernel with HZ=250.
-const MaxDelay = 4 * time.Millisecond
+// MaxDelay is the longest delay.
+const MaxDelay = decision.MaxStall
+
+// stackDepth is how many frames of a goroutine's stack are examined.
+const stackDepth = 64
 
 // longestDelays are the limits from which each seed picks one. Short delays only reorder what
 // happens at one instant. Long delays let other requests and responses arrive meanwhile.
@@ -31,10 +37,14 @@ type Schedule struct {
 	seed    uint64
 	longest time.Duration
 	newest  *site // the list of the program's sites
+	stopped bool
 	cache   [8192]cacheEntry
+
+	log    *decision.Log // nil: delays are not decisions
+	record func(decision.Stall)
 }
 
-// A site is a line of the program that uses a mutex or a channel.
+// A site is a line of the program at which a goroutine can be delayed.
 type site struct {
 	file   string
 	line   int
@@ -47,7 +57,7 @@ type site struct {
 type cacheEntry struct {
 	pc    uintptr
 	owner owner
-	site  *site // nil until the program has used a mutex or a channel here
+	site  *site // nil until the program could have been delayed here
 }
 
 // NewSchedule returns the schedule of a seed.
@@ -56,34 +66,102 @@ func NewSchedule(seed uint64) *Schedule {
 	return &Schedule{seed: seed, longest: longestDelays[seed%uint64(len(longestDelays))]}
 }
 
+// UseDecisions makes each delay a decision, which is passed to record. If log replays a list, that
+// list chooses the delays instead of the seed. Call it before the first delay.
+func (s *Schedule) UseDecisions(log *decision.Log, record func(decision.Stall)) {
+	s.log, s.record = log, record
+}
+
 // Allow calls f, which is a function of the program or calls one directly, and lets that function
 // be preempted. Other functions that Ringtail calls are not preempted, because the simulator may be
 // in the middle of a step.
 func Allow(f func()) { f() }
 
-// Delay returns how long the calling goroutine must wait before its operation on a mutex or a
-// channel, or 0. pc is the return address of that operation.
-//
-// The nth visit of a line is delayed with the probability 1/(2√n). So rare paths are preempted
-// often, and a hot loop loses little time.
+// Delay returns how long the calling goroutine must wait before an operation at which it can be
+// preempted, or 0. pc is the return address of that operation.
 //
 //go:norace
 func (s *Schedule) Delay(pc uintptr) time.Duration {
-	entry := s.lookup(pc)
-	if entry.owner != program {
+	if s.lookup(pc).owner != program {
 		return 0
 	}
+	return s.visit(pc, decision.Preempted)
+}
+
+// CallDelay is Delay for a call on a socket, which the simulator is executing for the caller. The
+// standard library makes many such calls, so they are delayed too.
+//
+//go:norace
+func (s *Schedule) CallDelay() time.Duration {
+	pc := s.callSite()
+	if pc == 0 {
+		return 0
+	}
+	return s.visit(pc, decision.Delayed)
+}
+
+// Stop makes all later delays 0.
+//
+//go:norace
+func (s *Schedule) Stop() { s.stopped = true }
+
+// visit counts a visit of the site at a return address, and returns the delay.
+//
+//go:norace
+func (s *Schedule) visit(pc uintptr, kind decision.StallKind) time.Duration {
+	entry := s.lookup(pc)
 	if entry.site == nil {
 		entry.site = s.siteAt(pc)
 	}
 	at := entry.site
 	at.visits++
+	visit := decision.Visit{File: at.file, Line: at.line, Number: at.visits}
+	delay := s.draw(at)
+	if s.log != nil && s.log.ReplaysStalls() {
+		delay = s.log.ListedStall(visit)
+	}
+	if delay == 0 || s.stopped || s.inCallback() {
+		return 0
+	}
+	if s.log != nil {
+		s.record(decision.Stall{Kind: kind, Visit: visit, Duration: delay, Function: path.Base(runtime.FuncForPC(pc - 1).Name())})
+	}
+	return delay
+}
+
+// draw returns the delay that the seed chooses for the latest visit of a site.
+//
+// The nth visit is delayed with the probability 1/(2√n). So rare paths are preempted often, and a
+// hot loop loses little time.
+//
+//go:norace
+func (s *Schedule) draw(at *site) time.Duration {
 	random := mix(mix(s.seed+at.number) + at.visits)
 	oneIn := uint64(2 * math.Sqrt(float64(at.visits)))
-	if random%oneIn != 0 || s.inCallback() {
+	if random%oneIn != 0 {
 		return 0
 	}
 	return 1 + time.Duration(mix(random)%uint64(s.longest))
+}
+
+// callSite returns the innermost return address of the program on the caller's stack. A goroutine of
+// the standard library has none, and callSite returns its outermost address instead.
+//
+//go:norace
+func (s *Schedule) callSite() (outermost uintptr) {
+	var buffer [stackDepth]uintptr
+	stack := buffer[:runtime.Callers(0, buffer[:])]
+	for _, pc := range stack[:len(stack)-1] { // the last one is runtime.goexit
+		switch s.lookup(pc).owner {
+		case program:
+			return pc
+		case standardLibrary:
+			outermost = pc
+		default:
+			outermost = 0
+		}
+	}
+	return outermost
 }
 
 // lookup returns the cache's entry for a return address. It is valid until the next lookup.
@@ -103,6 +181,9 @@ func (s *Schedule) lookup(pc uintptr) *cacheEntry {
 //go:norace
 func (s *Schedule) siteAt(pc uintptr) *site {
 	file, line := runtime.FuncForPC(pc - 1).FileLine(pc - 1)
+	if s.log != nil {
+		file = path.Base(file) // a list must fit on other machines, so files of one name share their sites
+	}
 	for at := s.newest; at != nil; at = at.older {
 		if at.line == line && at.file == file {
 			return at
@@ -121,7 +202,7 @@ func (s *Schedule) siteAt(pc uintptr) *site {
 //
 //go:norace
 func (s *Schedule) inCallback() bool {
-	var buffer [64]uintptr
+	var buffer [stackDepth]uintptr
 	stack := buffer[:runtime.Callers(0, buffer[:])]
 	inProgram := false // the innermost frames are those of the simulator that asks for the delay
 	for i, pc := range stack {

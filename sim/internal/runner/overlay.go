@@ -55,3 +55,16 @@ func BeforeSync(f func(pc uintptr)) {
 		syncHook.RingtailBeforeSync(f)
 	}
 }
+
+// atomicHook is like syncHook, and came with a still later release.
+var atomicHook, _ = any(new(runtime.Func)).(interface{ RingtailBeforeAtomic(func(pc uintptr)) })
+
+// CanPreemptAtomics reports whether the runtime supports [BeforeAtomic].
+func CanPreemptAtomics() bool { return atomicHook != nil }
+
+// BeforeAtomic is [BeforeSync] for the methods of sync.Map and of the types of sync/atomic.
+func BeforeAtomic(f func(pc uintptr)) {
+	if atomicHook != nil {
+		atomicHook.RingtailBeforeAtomic(f)
+	}
+}

@@ -168,6 +168,9 @@ const (
 // ReportBegin begins the report of a failed run, before [Run.RepeatText]. A parent process searches for it.
 const ReportBegin = "sim: this was seed"
 
+// UnlistedPreemptions is a line of the report if the run's preemptions are not decisions. [Shrink] repeats it.
+const UnlistedPreemptions = "the seed also preempts goroutines; with w.SetRealism(2), -sim.shrink finds the preemptions that a failure needs"
+
 func reportName(t *testing.T, seed uint64) string {
 	if flags.replay != "" {
 		return strings.TrimSuffix(filepath.Base(flags.replay), listSuffix)

@@ -54,7 +54,7 @@ const maxShown = 20
 func causes(ds []decision.Decision) string {
 	var lines []string
 	for _, d := range ds {
-		if d.IsFault() {
+		if !d.IsAboutFrames() {
 			lines = append(lines, d.Sentence())
 		}
 	}
@@ -141,7 +141,7 @@ func (s *shrinker) result(shrunk decision.Shrunk) string {
 		fmt.Fprintf(&b, "sim: %s, and none of them can be left out (%s)\n", enough, runs)
 	}
 	// causes lists the faults that are not about frames.
-	frames := slices.DeleteFunc(slices.Clone(least), decision.Decision.IsFault)
+	frames := slices.DeleteFunc(slices.Clone(least), func(d decision.Decision) bool { return !d.IsAboutFrames() })
 	shown := slices.Concat( // jitter last, because there may be very much of it
 		slices.DeleteFunc(slices.Clone(frames), decision.Decision.IsJitter),
 		slices.DeleteFunc(frames, func(d decision.Decision) bool { return !d.IsJitter() }))
@@ -200,7 +200,7 @@ func (s *shrinker) run(ds []decision.Decision, variable string) (left []decision
 	}
 	if l, err := decision.ReadFile(filepath.Join(out, matchedFile)); err == nil {
 		ds, s.list.TCP = l.Decisions, l.TCP // the test may have chosen another TCP than the list
-		s.list.OnlyFrames = false           // ds now has the faults that have occurred
+		s.list.OldVersion = 0               // ds now has the faults that have occurred
 	}
 	if got = SignatureOf(output); got == "" {
 		got = Signature(exit.String())

@@ -1,0 +1,141 @@
+package decision
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// A Stall is a decision that stops a goroutine of the program for a while.
+type Stall struct {
+	Kind     StallKind
+	Visit    Visit
+	Duration time.Duration // above zero, and at most MaxStall
+	Function string        // the function that has the line, for readers
+}
+
+// A StallKind is the word for a [Stall] in lists and reports.
+type StallKind string
+
+// The kinds of stalls.
+const (
+	Preempted StallKind = "preempted" // before an operation on a mutex, a channel or an atomic value
+	Delayed   StallKind = "delayed"   // at a call on a socket
+)
+
+// MaxStall is the longest stall: one tick of a Linux kernel with HZ=250.
+const MaxStall = 4 * time.Millisecond
+
+// A Visit identifies a [Stall] across several runs. Unlike its time, a visit rarely changes when the
+// stalls at other lines are left out.
+type Visit struct {
+	File   string // without its directory
+	Line   int
+	Number uint64 // among the visits of that line by all goroutines, from 1
+}
+
+// place returns the line of the visit, as in "server.go:120".
+func (v Visit) place() string { return v.File + ":" + strconv.Itoa(v.Line) }
+
+// A recordedStall is an element of the list of a run's stalls.
+type recordedStall struct {
+	Stall
+	when     time.Duration
+	previous *recordedStall
+}
+
+// ReplaysStalls reports whether [Log.ListedStall] chooses the stalls of the run, instead of the seed.
+// Any goroutine may call it.
+func (g *Log) ReplaysStalls() bool { return g.list != nil && !g.list.predates(stallsVersion) }
+
+// ListedStall returns the duration that the replayed list has for a visit, or 0. Any goroutine may call it.
+func (g *Log) ListedStall(v Visit) time.Duration { return g.listedStalls[v] }
+
+// RecordStall records a stall. The goroutines of a world with the overlay may call it, because they
+// run one at a time. It takes no lock: the race detector would take that as synchronization between
+// them, and miss the program's races.
+//
+//go:norace
+func (g *Log) RecordStall(s Stall, now int64) {
+	g.lastStall = &recordedStall{s, time.Duration(now), g.lastStall}
+	if g.stream != nil {
+		g.streamLine(s.decision(time.Duration(now)))
+	}
+}
+
+// stalls returns the recorded stalls, in their order.
+//
+//go:norace
+func (g *Log) stalls() (ds []Decision) {
+	for s := g.lastStall; s != nil; s = s.previous {
+		ds = append(ds, s.decision(s.when))
+	}
+	slices.Reverse(ds)
+	return ds
+}
+
+//go:norace
+func (s Stall) decision(when time.Duration) Decision {
+	return Decision{what: string(s.Kind), visit: s.Visit, arg: s.Duration.String(), when: when, note: s.Function}
+}
+
+// stallDurations returns the duration of each stall in the list.
+func (l *List) stallDurations() map[Visit]time.Duration {
+	durations := map[Visit]time.Duration{}
+	for _, d := range l.Decisions {
+		if d.IsStall() {
+			durations[d.visit] = d.delay()
+		}
+	}
+	return durations
+}
+
+// IsStall reports whether d is a [Stall].
+func (d Decision) IsStall() bool { return isStallKind(d.what) }
+
+func isStallKind(word string) bool { return word == string(Preempted) || word == string(Delayed) }
+
+func (d Decision) stallSentence() string {
+	sentence := fmt.Sprintf("%.3fs %s at %s for %s", d.when.Seconds(), d.what, d.visit.place(), d.arg)
+	if d.note != "" {
+		sentence += ", in " + d.note
+	}
+	return sentence
+}
+
+// stallLine returns a Stall as a line of a list.
+func (d Decision) stallLine() string {
+	line := fmt.Sprintf("%s %s %s %d %s", timeText(d.when), d.what, quoteField(d.visit.place()), d.visit.Number, d.arg)
+	if d.note != "" {
+		line += "  # " + d.note
+	}
+	return line
+}
+
+// isStallLine reports whether the fields of a line are meant as those of a Stall. A cable may have the
+// name of a kind, but a direction follows it.
+func isStallLine(fields []string) bool {
+	return len(fields) >= 3 && isStallKind(fields[1]) && fields[2] != "up" && fields[2] != "down"
+}
+
+// parseStall parses the fields that follow the time.
+func (d *Decision) parseStall(fields []string) (err error) {
+	if len(fields) != 4 {
+		return fmt.Errorf("%s: must be followed by a line, the number of its visit and a duration, as in server.go:120 3 1ms", fields[0])
+	}
+	d.what, d.arg = fields[0], fields[3]
+	colon := strings.LastIndexByte(fields[1], ':')
+	if d.visit.Line, err = strconv.Atoi(fields[1][colon+1:]); err != nil || colon < 0 {
+		return fmt.Errorf("%s: must be a file and a line, as in server.go:120", fields[1])
+	}
+	d.visit.File = fields[1][:colon]
+	if d.visit.Number, err = strconv.ParseUint(fields[2], 10, 64); err != nil || d.visit.Number == 0 {
+		return fmt.Errorf("%s: must be the number of a visit, from 1", fields[2])
+	}
+	if d.delay() <= 0 || d.delay() > MaxStall {
+		return fmt.Errorf("%s: must be a duration above zero, and at most %v", d.arg, MaxStall)
+	}
+	return nil
+}
