@@ -40,15 +40,13 @@ func (r *testRun) noteFailure(t *testing.T, now int64) {
 	}
 }
 
-// progressInterval is how often a search of -sim.for prints its progress. A test shortens it.
-var progressInterval = 10 * time.Second
-
 // overlay controls Go's runtime if hasOverlay is true, as under "ringtail sim test".
 var overlay, hasOverlay = runner.FindOverlay()
 
 // Test runs f in a new world with simulated time, randomness and network. By default it runs f
 // once, with the seed from -sim.seed. -sim.runs runs several seeds. -sim.for=10m runs seeds for
-// that long, in separate processes on all CPUs.
+// that long, in separate processes on all CPUs. Both stop at the first failure. With -sim.continue
+// they go on, and the test lists its distinct failures, each with its shrunk cause.
 //
 // If f fails, the test prints the seed and the command that reproduces the failure, and writes a
 // capture of the whole network and a file of decisions. Libraries may carry state from one world to
@@ -77,7 +75,7 @@ var overlay, hasOverlay = runner.FindOverlay()
 // host's Net, until the world ends.
 func Test(t *testing.T, f func(w *World)) {
 	t.Helper()
-	if runner.Search(t, progressInterval) {
+	if runner.Search(t) {
 		return
 	}
 	defer useOneProcessor()()

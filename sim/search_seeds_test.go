@@ -8,11 +8,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
 func init() {
 	misuse["passes"] = func(t *testing.T) {
-		progressInterval = 10 * time.Millisecond
+		runner.ProgressInterval = 10 * time.Millisecond
 		Test(t, func(w *World) { w.Host("a") })
 	}
 	for name, fail := range map[string]func(*World){

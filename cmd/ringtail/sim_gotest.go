@@ -60,9 +60,15 @@ func goTestCommand(ctx context.Context, con console, args []string) (*exec.Cmd, 
 	}
 	c := exec.Command(program, slices.Concat([]string{"test"}, chdir, []string{"-overlay=" + file}, rest)...)
 	c.Env = append(variables, "RINGTAIL_SIM_BUILD="+strings.Join(repeated, "\n"))
+	if con.exec != nil && slices.ContainsFunc(rest, isSimFlag) {
+		c.Env = append(c.Env, shareStderr()...)
+	}
 	c.Env = c.Environ() // without duplicates
 	return c, c.Err
 }
+
+// isSimFlag reports whether an argument is a flag of package sim.
+func isSimFlag(arg string) bool { return strings.HasPrefix(arg, "-sim.") || strings.HasPrefix(arg, "--sim.") }
 
 // repeatedFlags returns the user's -modfile in args, and an -overlay with the user's replacements. Package sim
 // adds them to the commands that it prints, and a test binary has no record of them. Those commands run in

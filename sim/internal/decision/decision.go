@@ -153,17 +153,6 @@ func (d Decision) When() time.Duration { return d.when }
 // IsAboutFrames reports whether d is neither a [Fault] nor a [Stall].
 func (d Decision) IsAboutFrames() bool { return !d.IsFault() && !d.IsStall() }
 
-// Sentence describes the decision to the reader of a report.
-func (d Decision) Sentence() string {
-	switch {
-	case d.IsFault():
-		return fmt.Sprintf("%.3fs %s", d.when.Seconds(), d.note)
-	case d.IsStall():
-		return d.stallSentence()
-	}
-	return d.String()
-}
-
 // String returns the decision as a line of a list.
 func (d Decision) String() string {
 	switch {

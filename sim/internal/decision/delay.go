@@ -107,7 +107,7 @@ func fewerLosses(before, after []Decision) string {
 // isDelay reports whether d makes one frame take longer.
 func isDelay(d Decision) bool { return d.IsJitter() && d.delay() > 0 }
 
-// delay returns the argument of a line "jitter" or of a [Stall], and 0 for the jitter of all frames.
+// delay returns the argument of a line "jitter", of a [Stall] or of a skip, and 0 for the jitter of all frames.
 func (d Decision) delay() time.Duration {
 	delay, _ := time.ParseDuration(d.arg)
 	return delay

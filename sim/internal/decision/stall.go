@@ -97,14 +97,6 @@ func (d Decision) IsStall() bool { return isStallKind(d.what) }
 
 func isStallKind(word string) bool { return word == string(Preempted) || word == string(Delayed) }
 
-func (d Decision) stallSentence() string {
-	sentence := fmt.Sprintf("%.3fs %s at %s for %s", d.when.Seconds(), d.what, d.visit.place(), d.arg)
-	if d.note != "" {
-		sentence += ", in " + d.note
-	}
-	return sentence
-}
-
 // stallLine returns a Stall as a line of a list.
 func (d Decision) stallLine() string {
 	line := fmt.Sprintf("%s %s %s %d %s", timeText(d.when), d.what, quoteField(d.visit.place()), d.visit.Number, d.arg)

@@ -22,6 +22,9 @@ var flags struct {
 	search time.Duration
 	budget int
 
+	// keepGoing is -sim.continue. In a child it means that the parent needs the signature of a failure.
+	keepGoing bool
+
 	dir, replay, record, shrink string
 
 	// report is -sim.report. In a child it is a directory, to which the child writes its failed run as
@@ -34,12 +37,13 @@ func init() {
 	fs := &settings.Simulator
 	fs.Var(&flags.seed, "sim.seed", "the seed of each simulation: a `number`, or random to choose a seed and print it")
 	fs.IntVar(&flags.runs, "sim.runs", 1, "run each simulation with `N` seeds, starting at -sim.seed, until one fails")
+	fs.BoolVar(&flags.keepGoing, "sim.continue", false, "go on after a seed has failed, and list the distinct failures with their shrunk causes")
 	fs.Func("sim.shard", "run only part `i/n` of the seeds of -sim.runs or -sim.for, on one of n machines; i counts from 0 or from 1", flags.shard.set)
 	fs.StringVar(&flags.dir, "sim.dir", os.TempDir(), "write the captures, decision files and logs of failed simulations to this `directory`")
 	fs.StringVar(&flags.replay, "sim.replay", "", "replay the decisions in this `file`, and inject no other faults")
 	fs.StringVar(&flags.record, "sim.record", "", "write each decision to this `file` as soon as it is made, for failures that terminate the process")
 	fs.StringVar(&flags.shrink, "sim.shrink", "", "find which of the decisions in this `file` the failure needs")
-	fs.IntVar(&flags.budget, "sim.budget", flags.budget, "limit -sim.shrink to `N` runs")
+	fs.IntVar(&flags.budget, "sim.budget", flags.budget, "limit the shrinking of a failure to `N` runs")
 	fs.StringVar(&flags.report, "sim.report", "", "write an HTML report to this `file`, about the first run that fails, or the last run if none fails")
 	fs.Func("sim.for", "run seeds on all CPUs for this `duration`, or until one fails; the first seed is random unless -sim.seed is given", func(s string) (err error) {
 		flags.search, err = time.ParseDuration(s)

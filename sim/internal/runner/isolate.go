@@ -42,10 +42,22 @@ func runIsolated(t *testing.T, seed uint64, passed int, cases caseCounts) {
 	if s.add(r, false); s.failed != nil {
 		t.Fatal(s.report() + s.page())
 	}
-	log := countLine.ReplaceAllString(strings.ReplaceAll(r.output, taintedLine, ""), "")
-	if log = strings.TrimSpace(passLine.Split(testLog(log), 2)[0]); log != "" && testing.Verbose() {
+	printLog(t, r.output)
+}
+
+// printLog prints the log of a child whose seeds have passed, if the flag -v was given.
+func printLog(t *testing.T, output string) {
+	if !testing.Verbose() {
+		return
+	}
+	if log := strings.TrimSpace(passLine.Split(seedLog(output), 2)[0]); log != "" {
 		fmt.Fprintln(t.Output(), log)
 	}
+}
+
+// seedLog is testLog without the lines that are meant for the parent.
+func seedLog(output string) string {
+	return testLog(countLine.ReplaceAllString(strings.ReplaceAll(output, taintedLine, ""), ""))
 }
 
 // passLine matches the line that ends the output of a test binary whose tests have passed.

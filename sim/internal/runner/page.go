@@ -100,7 +100,7 @@ func (s *search) page() string {
 
 // startShrinkPage replays the file of -sim.shrink, before the search may replace it. The returned
 // function replays the shrunk file, writes the page of both runs, and returns a line for the report.
-func startShrinkPage(t *testing.T, seed uint64) (finish func() string) {
+func startShrinkPage(t *testing.T, seed uint64, shrunkFile string) (finish func() string) {
 	if !WantsPage() {
 		return func() string { return "" }
 	}
@@ -112,7 +112,7 @@ func startShrinkPage(t *testing.T, seed uint64) (finish func() string) {
 		return r
 	}
 	full := replay("The full run", flags.shrink)
-	return func() string { return "\n" + writePage(t, replay("The shrunk run", resultFile()), full) }
+	return func() string { return "\n" + writePage(t, replay("The shrunk run", shrunkFile), full) }
 }
 
 // writePage writes the file of -sim.report, and returns a line with its name. It fails the test if

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -26,7 +25,7 @@ const (
 
 // TryAlone finds out whether a run that has failed after other seeds also fails in a process of its own.
 func (r *Run) TryAlone(t *testing.T) {
-	if r.alone == untried {
+	if r.alone == untried && !inSurvey() { // a survey tries one seed of each failure
 		r.alone = tryAlone(t, r.seed)
 	}
 }
@@ -67,7 +66,7 @@ const toRepeat = "to repeat it, in the directory of the test:"
 func (r *Run) RepeatText(t *testing.T) string {
 	// Other tests of this process may have left state, too. So the command selects the same tests.
 	own, _ := ownSeeds()
-	return repeatText(t, r.seed, r.alone, rangeCommand(flag.Lookup("test.run").Value.String(), own.first, own.n))
+	return repeatText(t, r.seed, r.alone, rangeCommand(testFlag("test.run"), own.first, own.n))
 }
 
 // repeatText returns a seed, and the command that repeats its failure. whole is the command that

@@ -2,7 +2,7 @@
 // shrinks in child processes, and writes the files and commands that repeat a failure. It never sees a world:
 // the caller simulates each [Run]. Flags and environment belong to the process, so they are package variables.
 //
-//	if !runner.Search(t, 10*time.Second) {
+//	if !runner.Search(t) {
 //		runner.EachSeed(t, func(r *runner.Run) { simulate(t, r.Seed(), r.Decisions()) })
 //	}
 package runner
@@ -58,6 +58,9 @@ func EachSeed(t *testing.T, simulate func(*Run)) {
 		if (flags.runs > 1 || inSearch) && testing.Verbose() {
 			t.Logf("sim: seed %d", seed) // printed at once, because a goroutine that panics ends the process
 		}
+		if i > 0 {
+			showProgress(t, "passed seeds: %d, of %d", i, own.n)
+		}
 		if isolated {
 			runIsolated(t, seed, i, cases)
 			continue
@@ -77,13 +80,16 @@ func EachSeed(t *testing.T, simulate func(*Run)) {
 	cases.endRuns(t, own.n)
 }
 
-// NoteFailure marks the test's first error in the log, in a child of [Shrink]. Call it whenever all goroutines wait.
+// NoteFailure marks the test's first error in the log, in a child of [Shrink] or [Survey]. Call it whenever all goroutines wait.
 func (r *Run) NoteFailure(t *testing.T) {
-	if reportsFailure && !r.failureReported && t.Failed() {
+	if (reportsFailure || inSurvey()) && !r.failureReported && t.Failed() {
 		r.failureReported = true
 		t.Log(hasFailed)
 	}
 }
+
+// inSurvey reports whether the process is a child of [Survey].
+func inSurvey() bool { return inSearch && flags.keepGoing }
 
 // Record writes the decisions to the file of -sim.record as they are made, until stop is called. So the file
 // exists even if the process ends without a report. With -sim.replay only the replaying run writes the file.

@@ -16,21 +16,27 @@ import (
 )
 
 // A search runs a test with one seed after the other, until a seed fails or the time is over: this
-// is -sim.for. There is a child process for each CPU, which runs a range of seeds.
+// is -sim.for. With -sim.continue it goes on after a failure, and also runs the seeds of -sim.runs.
+// There is a child process for each CPU, which runs a range of seeds.
 type search struct {
 	t        *testing.T
 	begin    time.Time
-	end      time.Time // no child starts later, except the first
+	end      time.Time // no child starts later, except the first; zero: there is no such time
+	cutShort string    // a remark if the time limit of go test has moved end
 	first    uint64    // the first seed
+	total    int       // how many seeds to run; 0: as many as the time allows
 	assigned uint64    // how many seeds were given to children
 	nextSize int       // how many seeds the next child gets
 	isolated bool      // a run has tainted its process, so each child gets one seed
 	longest  time.Duration
 	passed   uint64
 	killed   []seedRange // children that were still running at the end
-	failed   *seedRange
+	failed   *seedRange  // the child that has ended the search
 	cases    caseCounts
 	pageDir  string // for the children's data of -sim.report
+
+	tally     *tally      // nil without -sim.continue
+	unreached []seedRange // seeds that were assigned, but follow a failure in their child
 }
 
 // A seedRange is the seeds of one child, and their result.
@@ -49,6 +55,12 @@ func (r seedRange) String() string {
 	return fmt.Sprintf("from %d to %d", r.first, r.first+uint64(r.n)-1)
 }
 
+// exited reports whether the child has run, and has ended with an error.
+func (r seedRange) exited() bool {
+	_, ok := errors.AsType[*exec.ExitError](r.err)
+	return ok
+}
+
 const (
 	rangeTime     = 1500 * time.Millisecond // how long a child should take, so that its start costs little
 	firstLimit    = 5 * time.Minute         // for children that start before one has passed
@@ -57,46 +69,76 @@ const (
 	reportReserve = 2 * time.Second         // reserved after them, for the report
 )
 
-// Search implements -sim.for, and reports whether that flag was given. It runs the test in child processes,
-// and prints its progress at each interval. If a seed fails, Search ends the test with that seed's report.
-func Search(t *testing.T, interval time.Duration) bool {
+// Search implements -sim.for and -sim.continue, and reports whether one of them applies. It runs the test
+// in child processes. If seeds fail, Search ends the test with a report.
+func Search(t *testing.T) bool {
 	t.Helper()
+	if Continues() {
+		Survey(t).Conclude(t)
+		return true
+	}
 	if flags.search == 0 {
 		return false
 	}
-	if err := checkSearch(); err != nil {
+	s := newSearch(t)
+	s.pageDir = pageDir(t)
+	s.run()
+	switch {
+	case s.failed != nil:
+		t.Fatal(s.report() + s.page())
+	case s.passed == 0:
+		t.Fatal(s.noSeedText())
+	}
+	s.printPassed()
+	s.cases.check(t, s.passed)
+	return true
+}
+
+// newSearch returns the search that the flags ask for. It ends the test if they contradict each other.
+func newSearch(t *testing.T) *search {
+	t.Helper()
+	s := &search{t: t, begin: time.Now(), nextSize: 1, cases: caseCounts{}}
+	choose := s.chooseByTime
+	if flags.search == 0 {
+		choose = s.chooseByNumber
+	}
+	if err := choose(); err != nil {
 		t.Fatal(err)
 	}
-	s := &search{t: t, begin: time.Now(), first: flags.seed.n, nextSize: 1, cases: caseCounts{}, pageDir: pageDir(t)}
+	return s
+}
+
+// chooseByNumber chooses the seeds of -sim.runs.
+func (s *search) chooseByNumber() error {
+	own, err := ownSeeds()
+	if err == nil && own.n > 1 && flags.record != "" {
+		err = errors.New("sim: with -sim.continue, -sim.record needs a single seed, because the search runs in several processes; each distinct failure saves its decisions anyway")
+	}
+	s.first, s.total = own.first, own.n
+	if limit, ok := s.t.Deadline(); ok {
+		s.end = limit.Add(-reportReserve - ReportTime(limit)) // a short limit still allows many seeds
+	}
+	return err
+}
+
+// chooseByTime chooses the seeds of -sim.for, and prints the first.
+func (s *search) chooseByTime() error {
+	if err := checkSearch(); err != nil {
+		return err
+	}
+	s.first = flags.seed.n
 	if !flags.seed.given {
 		s.first = randomSeed() // so that each search tries other seeds
 	}
 	s.first += uint64(flags.shard.index) * shardSeeds
 	s.end = s.begin.Add(flags.search)
-	ctx, limited := t.Context(), ""
-	if limit, ok := t.Deadline(); ok {
-		limit = limit.Add(-reportReserve)
-		if last := limit.Add(-lastRangeTime); last.Before(s.end) {
-			s.end = last
-			limited = fmt.Sprintf("; the time limit of go test allowed only %v of %v: raise -timeout, or disable it with -timeout=0",
-				max(0, time.Until(last)).Round(time.Second), flags.search)
-		}
-		var cancel func()
-		ctx, cancel = context.WithDeadline(ctx, limit)
-		defer cancel()
+	limit, ok := s.t.Deadline()
+	if last := limit.Add(-reportReserve - lastRangeTime); ok && last.Before(s.end) {
+		s.end = last
+		s.cutShort = fmt.Sprintf("; the time limit of go test allowed only %v of %v: raise -timeout, or disable it with -timeout=0", s.timeLeft(), flags.search)
 	}
-	fmt.Fprintf(os.Stderr, "sim: %s: seeds from %d on, for %v\n", t.Name(), s.first, max(0, time.Until(s.end)).Round(time.Second))
-	s.run(ctx, interval)
-	switch {
-	case s.failed != nil:
-		t.Fatal(s.report() + s.page())
-	case s.passed == 0:
-		t.Fatalf("sim: no seed has finished%s; to see where the first seed is stuck:\n\t%s", limited, command(t, "sim.seed", fmt.Sprint(s.first)))
-	}
-	all := seedRange{first: s.first, n: int(s.assigned)}
-	fmt.Fprintf(os.Stderr, "sim: %s: %s, %v%s%s\n", t.Name(), s.speed(), all, s.unfinished(), limited)
-	s.cases.check(t, s.passed)
-	return true
+	fmt.Fprintf(os.Stderr, "sim: %s: seeds from %d on, for %v\n", s.t.Name(), s.first, s.timeLeft())
+	return nil
 }
 
 // checkSearch returns an error if a flag contradicts -sim.for.
@@ -115,15 +157,15 @@ func checkSearch() error {
 	return nil
 }
 
-// run runs children until one fails or the time is over.
-func (s *search) run(ctx context.Context, interval time.Duration) {
-	ctx, cancel := context.WithCancel(ctx)
+// run runs children until the search is over.
+func (s *search) run() {
+	ctx, cancel := untilReport(s.t)
 	defer cancel()
-	ticks := time.NewTicker(interval)
+	ticks := time.NewTicker(ProgressInterval / 10)
 	defer ticks.Stop()
 	done := make(chan seedRange)
 	for running := 0; ; {
-		for ; running < runtime.GOMAXPROCS(0) && s.failed == nil && (s.assigned == 0 || time.Now().Before(s.end)); running++ {
+		for ; running < runtime.GOMAXPROCS(0) && s.hasNext(); running++ {
 			r, limit := s.next(), s.limit()
 			go func() {
 				s.runRange(ctx, &r, limit)
@@ -136,13 +178,23 @@ func (s *search) run(ctx context.Context, interval time.Duration) {
 		select {
 		case r := <-done:
 			running--
-			if s.add(r, ctx.Err() != nil); s.failed != nil {
+			if s.add(r, ctx.Err() != nil); s.isAborted() {
 				cancel()
 			}
 		case <-ticks.C:
-			fmt.Fprintf(os.Stderr, "sim: %s: %s, %v to go\n", s.t.Name(), s.speed(), max(0, time.Until(s.end)).Round(time.Second))
 		}
+		showProgress(s.t, "%s", s.progress())
 	}
+}
+
+// isAborted reports whether the results of further seeds are of no use.
+func (s *search) isAborted() bool { return s.failed != nil || s.tally != nil && s.tally.skipsAtOnce }
+
+// hasNext reports whether another child is to start.
+func (s *search) hasNext() bool {
+	hasTime := s.assigned == 0 || s.end.IsZero() || time.Now().Before(s.end)
+	hasSeeds := s.total == 0 || s.assigned < uint64(s.total) || len(s.unreached) > 0
+	return hasTime && hasSeeds && !s.isAborted()
 }
 
 // next returns the seeds of the next child: fewer if the time is nearly over.
@@ -151,11 +203,28 @@ func (s *search) next() seedRange {
 	if s.isolated {
 		n = 1
 	}
-	if left := time.Until(s.end); left < rangeTime {
+	if left := time.Until(s.end); !s.end.IsZero() && left < rangeTime {
 		n = max(1, int(float64(n)*left.Seconds()/rangeTime.Seconds()))
+	}
+	if len(s.unreached) > 0 {
+		return s.nextUnreached(n)
+	}
+	if s.total > 0 {
+		n = min(n, s.total-int(s.assigned))
 	}
 	r := seedRange{first: s.first + s.assigned, n: n}
 	s.assigned += uint64(n)
+	return r
+}
+
+// nextUnreached takes at most n seeds from s.unreached.
+func (s *search) nextUnreached(n int) seedRange {
+	left := &s.unreached[0]
+	r := seedRange{first: left.first, n: min(n, left.n)}
+	left.first += uint64(r.n)
+	if left.n -= r.n; left.n == 0 {
+		s.unreached = s.unreached[1:]
+	}
 	return r
 }
 
@@ -169,30 +238,62 @@ func (s *search) limit() time.Duration {
 }
 
 func (s *search) runRange(ctx context.Context, r *seedRange, limit time.Duration) {
-	begin := time.Now()
-	r.output, r.err = runChild(ctx, s.t, searchVariable, limit,
-		fmt.Sprintf("-sim.seed=%d", r.first), fmt.Sprintf("-sim.runs=%d", r.n), "-sim.dir="+flags.dir, "-sim.report="+s.pageDir, "-sim.record="+flags.record)
+	begin, dir := time.Now(), flags.dir
+	if s.tally != nil { // only one seed of each distinct failure keeps its files
+		dir = filepath.Join(s.tally.scratch, fmt.Sprint(r.first))
+		defer os.RemoveAll(dir)
+	}
+	r.output, r.err = runChild(ctx, s.t, searchVariable, limit, fmt.Sprintf("-sim.seed=%d", r.first), fmt.Sprintf("-sim.runs=%d", r.n),
+		"-sim.dir="+dir, "-sim.report="+s.pageDir, "-sim.record="+flags.record, fmt.Sprintf("-sim.continue=%t", flags.keepGoing))
 	r.took = time.Since(begin)
 }
 
 // add records the result of a child. ended is true if the search was over before the child.
 func (s *search) add(r seedRange, ended bool) {
+	s.isolated = s.isolated || strings.Contains(r.output, taintedLine)
 	switch {
+	case ended && r.err != nil:
+		s.killed = append(s.killed, r)
+	case s.tally != nil && s.addUnpassed(r):
 	case r.err == nil && !seedLine.MatchString(r.output):
 		r.err = errors.New("the test does not reach sim.Test when it runs in its own process")
 		s.failed = &r
 	case r.err == nil:
 		s.passed += uint64(r.n)
 		s.cases.addOutput(r.output)
-		s.isolated = s.isolated || strings.Contains(r.output, taintedLine)
+		if s.total > 0 {
+			printLog(s.t, r.output)
+		}
 		s.longest = max(s.longest, r.took)
 		// At most 8 times as many, as the first seeds may be quick ones.
 		s.nextSize = max(1, min(8*r.n, int(float64(r.n)*rangeTime.Seconds()/r.took.Seconds())))
-	case ended:
-		s.killed = append(s.killed, r)
 	case s.failed == nil:
 		s.failed = &r
 	}
+}
+
+// progress describes how far the search has come.
+func (s *search) progress() string {
+	text := s.speed()
+	if s.tally != nil {
+		text += fmt.Sprintf(", failed seeds: %d (%s)", s.tally.failed, plural(len(s.tally.failures), "distinct failure"))
+	}
+	if s.total > 0 {
+		return text + fmt.Sprintf(", of %d", s.total)
+	}
+	return text + fmt.Sprintf(", %v to go", s.timeLeft())
+}
+
+func (s *search) timeLeft() time.Duration { return max(0, time.Until(s.end)).Round(time.Second) }
+
+// printPassed prints the result of a search of -sim.for without a failure.
+func (s *search) printPassed() {
+	all := seedRange{first: s.first, n: int(s.assigned)}
+	fmt.Fprintf(os.Stderr, "sim: %s: %s, %v%s%s\n", s.t.Name(), s.speed(), all, s.unfinished(), s.cutShort)
+}
+
+func (s *search) noSeedText() string {
+	return fmt.Sprintf("sim: no seed has finished%s; to see where the first seed is stuck:\n\t%s", s.cutShort, command(s.t, "sim.seed", fmt.Sprint(s.first)))
 }
 
 // speed returns how many seeds have passed, and their rate.
@@ -231,9 +332,8 @@ var testingLine = regexp.MustCompile(`(?m)^(?:=== |\s*--- |FAIL$).*\n`)
 // output may have no report of the world. Then a run of that seed alone records its decisions.
 func (s *search) report() string {
 	r := s.failed
-	var exit *exec.ExitError
 	seed, output, ok := lastSeed(r.output)
-	if !ok || !errors.As(r.err, &exit) {
+	if !ok || !r.exited() {
 		return fmt.Sprintf("sim: seeds %v: %v\n%s", r, r.err, r.output)
 	}
 	output = "\n" + strings.TrimSpace(testingLine.ReplaceAllString(output, ""))

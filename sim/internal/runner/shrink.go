@@ -18,9 +18,12 @@ import (
 // because some failures end their process.
 type shrinker struct {
 	t        *testing.T
+	file     string // of list
 	list     *decision.List
-	dir      string // for the files of the runs
-	all      int    // the number of decisions before shrinking
+	until    time.Time   // when to stop; zero: never
+	onFewer  func(n int) // is called when the test still fails with n decisions
+	dir      string      // for the files of the runs
+	all      int         // the number of decisions before shrinking
 	want     Signature
 	runs     int
 	begin    time.Time
@@ -29,43 +32,63 @@ type shrinker struct {
 	shortest []decision.Decision // the shortest list with which the test failed so far
 }
 
+func newShrinker(t *testing.T, file string, l *decision.List) *shrinker {
+	s := &shrinker{t: t, file: file, list: l, dir: t.TempDir(), begin: time.Now()}
+	s.until, _ = t.Deadline()
+	return s
+}
+
 // Shrink implements -sim.shrink, whose list is l. It searches for a minimal list of decisions with which the
 // test fails, and reports that list by t.Fatal. So Shrink does not return.
 func Shrink(t *testing.T, l *decision.List) {
 	t.Helper()
-	s := &shrinker{t: t, list: l, dir: t.TempDir(), begin: time.Now()}
-	matched, got, output := s.run(decision.WithoutFingerprints(l.Decisions), failureVariable)
-	if s.want = got; got == "" {
-		t.Fatalf("sim: with the decisions of %s the test does not fail:\n%s", flags.shrink, output)
+	s := newShrinker(t, flags.shrink, l)
+	s.onFewer = func(n int) {
+		fmt.Fprintf(os.Stderr, "sim: run %d, %v: the test still fails with %s\n", s.runs, time.Since(s.begin).Round(time.Millisecond), plural(n, "decision"))
 	}
-	s.all = max(len(l.Decisions), len(matched)) // an old list does not have the faults of Chaos
-	finishPage := startShrinkPage(t, l.Seed)
+	matched, output := s.start()
+	if s.want == "" {
+		t.Fatalf("sim: with the decisions of %s the test does not fail:\n%s", s.file, output)
+	}
+	finishPage := startShrinkPage(t, l.Seed, s.resultFile())
 	shrunk := decision.Shrink(matched, s)
 	if shrunk.Unreliable {
 		t.Errorf("sim: the following decisions do not reproduce the failure when they are matched by frame number, although they should")
 	}
-	t.Fatal(s.result(shrunk) + finishPage() + causes(shrunk.Decisions))
+	text := s.result(shrunk) + finishPage() + causes(shrunk.Decisions)
+	if len(shrunk.Decisions) == 0 && strings.Contains(output, UnlistedPreemptions) {
+		text += "\n" + UnlistedPreemptions
+	}
+	t.Fatal(text)
+}
+
+// start replays the whole list, and sets the failure to search for. It returns the decisions that
+// have matched, and the output of the run.
+func (s *shrinker) start() (matched []decision.Decision, output string) {
+	matched, s.want, output = s.run(decision.WithoutFingerprints(s.list.Decisions), failureVariable)
+	s.all = max(len(s.list.Decisions), len(matched)) // an old list does not have all kinds of decisions
+	return matched, output
 }
 
 // maxShown is how many decisions the result of a search lists.
 const maxShown = 20
 
-// causes returns the last lines of the result: the faults among the decisions, in words.
-func causes(ds []decision.Decision) string {
-	var lines []string
-	for _, d := range ds {
-		if !d.IsAboutFrames() {
-			lines = append(lines, d.Sentence())
-		}
+// limitLines replaces the lines beyond maxShown by their number.
+func limitLines(lines []string) []string {
+	if more := len(lines) - maxShown; more > 0 {
+		return append(lines[:maxShown], fmt.Sprintf("and %d more", more))
 	}
+	return lines
+}
+
+// causes returns the last lines of the result: the faults and stalls among the decisions, in words.
+func causes(ds []decision.Decision) string {
+	others := slices.DeleteFunc(slices.Clone(ds), decision.Decision.IsAboutFrames)
+	lines := limitLines(decision.Sentences(others))
 	if len(lines) == 0 {
 		return ""
 	}
-	frames := len(ds) - len(lines)
-	if more := len(lines) - maxShown; more > 0 {
-		lines = append(lines[:maxShown], "and "+plural(more, "more fault"))
-	}
-	if frames > 0 {
+	if frames := len(ds) - len(others); frames > 0 {
 		lines = append(lines, "and "+plural(frames, "decision")+" about frames, listed above")
 	}
 	return "\nthe cause:\n\t" + strings.Join(lines, "\n\t")
@@ -86,10 +109,10 @@ func (s *shrinker) Fails(ds []decision.Decision) (matched []decision.Decision, s
 	if got != s.want {
 		return nil, false
 	}
-	fmt.Fprintf(os.Stderr, "sim: run %d, %v: the test still fails with %s\n", s.runs, time.Since(s.begin).Round(time.Millisecond), plural(len(matched), "decision"))
+	s.onFewer(len(matched))
 	if s.shortest == nil || len(matched) <= len(s.shortest) {
 		s.shortest = matched
-		_ = s.write(resultFile(), decision.WithoutFingerprints(matched)) // result reports an error
+		_ = s.write(s.resultFile(), decision.WithoutFingerprints(matched)) // result reports an error
 	}
 	return matched, true
 }
@@ -104,17 +127,16 @@ func plural(n int, noun string) string {
 
 // resultFile returns the name of the file with the shortest list. It exists from the first success
 // on. An interrupted search can be continued with that file.
-func resultFile() string {
-	if strings.HasSuffix(flags.shrink, shrunkSuffix) {
-		return flags.shrink
+func (s *shrinker) resultFile() string {
+	if strings.HasSuffix(s.file, shrunkSuffix) {
+		return s.file
 	}
-	return strings.TrimSuffix(flags.shrink, listSuffix) + shrunkSuffix
+	return strings.TrimSuffix(s.file, listSuffix) + shrunkSuffix
 }
 
 // More implements [decision.Program].
 func (s *shrinker) More() bool {
-	end, limited := s.t.Deadline()
-	return s.runs < flags.budget && (!limited || time.Until(end) > s.longest+reportReserve)
+	return s.runs < flags.budget && (s.until.IsZero() || time.Until(s.until) > s.longest+reportReserve)
 }
 
 // result writes the shortest list to its file, and returns the text for the test's log.
@@ -136,11 +158,11 @@ func (s *shrinker) result(shrunk decision.Shrunk) string {
 		fmt.Fprintf(&b, "sim: the test also fails without any decisions (%s), so injected faults are not the cause\n", runs)
 	case !done:
 		fmt.Fprintf(&b, "sim: %s; the time limit or -sim.budget ended the search for fewer (%s); to continue:\n\t%s\n",
-			enough, runs, command(s.t, "sim.shrink", resultFile()))
+			enough, runs, command(s.t, "sim.shrink", s.resultFile()))
 	default:
 		fmt.Fprintf(&b, "sim: %s, and none of them can be left out (%s)\n", enough, runs)
 	}
-	// causes lists the faults that are not about frames.
+	// causes lists the decisions that are not about frames.
 	frames := slices.DeleteFunc(slices.Clone(least), func(d decision.Decision) bool { return !d.IsAboutFrames() })
 	shown := slices.Concat( // jitter last, because there may be very much of it
 		slices.DeleteFunc(slices.Clone(frames), decision.Decision.IsJitter),
@@ -155,7 +177,7 @@ func (s *shrinker) result(shrunk decision.Shrunk) string {
 		fmt.Fprintf(&b, "a delay (jitter) causes the same failure as these losses, and has replaced them: %s\n", shrunk.Delayed)
 	}
 	fmt.Fprintf(&b, "the failure, with # for each number: %s\n", s.want)
-	name := resultFile()
+	name := s.resultFile()
 	if err := s.write(name, least); err != nil {
 		fmt.Fprintf(&b, "the decisions could not be written: %v", err)
 		return b.String()

@@ -26,7 +26,8 @@ var (
 	stackPlace  = regexp.MustCompile(`^\t\S*?([^/\s]+\.go:\d+)(?: |$)`)
 	runtimeFunc = regexp.MustCompile(`^(?:panic|runtime|testing|internal)[./(]`)
 	quoted      = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
-	numbers     = regexp.MustCompile(`(?:0x[0-9a-fA-F]+|\d+(?:\.\d+)?(?:h|m|s|ms|µs|ns)?)+`)
+	numberList  = regexp.MustCompile(`#(?:[ ,]+#)+`)
+	numbers     = regexp.MustCompile(`(?:0x[0-9a-fA-F]+|\b[0-9a-f]{8,}(?:-[0-9a-f]{4,})*\b|\d+(?:\.\d+)?(?:h|m|s|ms|µs|ns)?)+`)
 )
 
 // SignatureOf returns the signature from the output of a test that was run with -test.v.
@@ -52,7 +53,8 @@ func SignatureOf(output string) Signature {
 
 // mask replaces the parts of an error that may differ between two runs.
 func mask(text string) string {
-	return numbers.ReplaceAllString(quoted.ReplaceAllString(text, `"#"`), "#")
+	text = numbers.ReplaceAllString(quoted.ReplaceAllString(text, `"#"`), "#")
+	return numberList.ReplaceAllString(text, "#")
 }
 
 // panicPlace returns the place of a panic in the source, from the first stack of a dump: the first

@@ -1,0 +1,91 @@
+package runner
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// A Result is what [Survey] has found out about a test.
+type Result struct {
+	Test     string
+	Passed   int       // seeds
+	Skipped  int       // seeds; a skip of the first seed ends the search, and nothing else then counts
+	Reason   string    // of the first skip
+	Failures []Failure // the most frequent first
+	Problem  string    // why the search is incomplete; empty: it is not
+}
+
+// A Failure stands for all seeds that fail with one signature.
+type Failure struct {
+	Signature Signature
+	Seeds     int      // how many
+	Seed      uint64   // the first, which the following fields are about
+	Command   string   // repeats the failure, in the directory of the test
+	Cause     []string // the shrunk decisions in words, or why there are none
+	Replay    string   // the command that replays the shrunk decisions; may be empty
+	Output    string   // what the test has logged
+}
+
+// Seeds returns how many seeds have passed or failed.
+func (r Result) Seeds() int {
+	seeds := r.Passed
+	for _, f := range r.Failures {
+		seeds += f.Seeds
+	}
+	return seeds
+}
+
+// AlwaysFails reports whether several seeds have run, and none has passed. Such a test is not flaky.
+func (r Result) AlwaysFails() bool { return r.Passed == 0 && r.Seeds() > 1 }
+
+// Conclude ends the test with the list of failures, or skips it if no seed has counted. It returns if the test has passed.
+func (r Result) Conclude(t *testing.T) {
+	t.Helper()
+	if r.Skipped > 0 && r.Seeds() > 0 {
+		t.Logf("sim: skipped %s: %s", plural(r.Skipped, "seed"), r.Reason)
+	}
+	if len(r.Failures) > 0 {
+		t.Error(r.list())
+	}
+	switch {
+	case r.Problem != "":
+		t.Fatal(r.Problem)
+	case len(r.Failures) > 0:
+		t.FailNow()
+	case r.Passed == 0:
+		t.Skip(r.Reason)
+	}
+}
+
+// list returns the failures for the log of the test.
+func (r Result) list() string {
+	var b strings.Builder
+	distinct := plural(len(r.Failures), "distinct failure")
+	if r.AlwaysFails() {
+		fmt.Fprintf(&b, "sim: the test fails with every one of %d seeds, so it is not flaky; %s:\n", r.Seeds(), distinct)
+	} else {
+		fmt.Fprintf(&b, "sim: %d of %s failed, with %s:\n", r.Seeds()-r.Passed, plural(r.Seeds(), "seed"), distinct)
+	}
+	for _, f := range r.Failures {
+		b.WriteString("\n" + f.Text(r.Seeds()))
+		if f.Output != "" {
+			fmt.Fprintf(&b, "the output of seed %d:\n%s", f.Seed, indent(f.Output))
+		}
+	}
+	return strings.TrimSuffix(b.String(), "\n")
+}
+
+// Text describes the failure in several lines, without its output. The search has run all seeds.
+func (f Failure) Text(all int) string {
+	text := fmt.Sprintf("%d of %s (%.3g%%): %s\n", f.Seeds, plural(all, "seed"), 100*float64(f.Seeds)/float64(all), f.Signature)
+	text += toRepeat + "\n" + indent(f.Command)
+	text += "the cause:\n" + indent(strings.Join(f.Cause, "\n"))
+	if f.Replay != "" {
+		text += "to replay only that:\n" + indent(f.Replay)
+	}
+	return text
+}
+
+// indent indents each line of a text, and ends the last one.
+func indent(text string) string { return "\t" + strings.ReplaceAll(text, "\n", "\n\t") + "\n" }

@@ -1,0 +1,272 @@
+package runner
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/sim/internal/decision"
+)
+
+// Continue has the effect of the flag -sim.continue.
+func Continue() { flags.keepGoing = true }
+
+// Continues reports whether a test must call [Survey] instead of running its seeds.
+func Continues() bool {
+	return flags.keepGoing && searchID == "" && flags.replay == "" && flags.shrink == ""
+}
+
+// Survey implements -sim.continue. It runs all seeds of -sim.runs or -sim.for in child processes, groups
+// the failures by their signatures, and shrinks one of each group.
+func Survey(t *testing.T) Result {
+	t.Helper()
+	s := newSearch(t)
+	s.tally = &tally{failures: map[Signature]*failureGroup{}, scratch: t.TempDir()}
+	s.run()
+	r := s.tally.result(t, int(s.passed))
+	if r.Problem = s.problem(); r.Problem != "" || r.Passed == 0 || len(r.Failures) > 0 {
+		return r
+	}
+	if flags.search != 0 {
+		s.printPassed()
+	}
+	if r.Passed > 1 {
+		s.cases.check(t, s.passed)
+	}
+	return r
+}
+
+// A tally has the seeds of a survey that have not passed.
+type tally struct {
+	scratch  string // a directory for the files of the children
+	failures map[Signature]*failureGroup
+	failed   int // seeds
+
+	skipped     int // seeds
+	reason      string
+	skipsAtOnce bool // the first seed was skipped
+}
+
+// A failureGroup is the seeds that have failed with one signature.
+type failureGroup struct {
+	Failure
+	firstOfChild uint64 // the seed with which the process of Seed has begun
+}
+
+// SkipSeed makes the seed that this child runs count as skipped, however the child ends.
+func SkipSeed(reason string) { fmt.Fprintf(os.Stderr, "sim: the seed is skipped: %q\n", reason) }
+
+var (
+	// skipLine matches what SkipSeed prints.
+	skipLine = regexp.MustCompile(`sim: the seed is skipped: (".*")\n`)
+
+	// logPrefix matches what package testing prints before a message.
+	logPrefix = regexp.MustCompile(`^\s*\S+\.go:\d+: `)
+)
+
+// skipReason reports whether a child has skipped its last seed, and why.
+func skipReason(t *testing.T, r seedRange) (reason string, skipped bool) {
+	if m := skipLine.FindStringSubmatch(r.output); m != nil {
+		reason, err := strconv.Unquote(m[1])
+		return reason, err == nil
+	}
+	before, _, found := strings.Cut(r.output, "--- SKIP: "+t.Name()+" (")
+	if !found || r.err != nil {
+		return "", false
+	}
+	log := seedLog(before)
+	return logPrefix.ReplaceAllString(log[strings.LastIndexByte(log, '\n')+1:], ""), true
+}
+
+// addUnpassed records the result of a child whose last seed has failed or was skipped, and reports
+// whether that was the case. The seeds that the child has not reached go to another child.
+func (s *search) addUnpassed(r seedRange) bool {
+	seed, output, begun := lastSeed(r.output)
+	reason, skipped := skipReason(s.t, r)
+	switch {
+	case skipped:
+		if !begun {
+			seed = r.first
+		}
+		s.tally.addSkip(reason, seed == s.first)
+	case begun && r.exited():
+		s.tally.addFailure(r, seed, output)
+	default:
+		return false
+	}
+	passed := int(seed - r.first)
+	s.passed += uint64(passed)
+	if left := r.n - passed - 1; left > 0 {
+		s.unreached = append(s.unreached, seedRange{first: seed + 1, n: left})
+	}
+	return true
+}
+
+func (y *tally) addSkip(reason string, isFirstSeed bool) {
+	y.skipped++
+	if y.skipped == 1 || isFirstSeed {
+		y.reason, y.skipsAtOnce = reason, isFirstSeed
+	}
+}
+
+// addFailure adds the last seed of a child. output is what the child has printed since it began that seed.
+func (y *tally) addFailure(r seedRange, seed uint64, output string) {
+	signature := cmp.Or(SignatureOf(output), Signature(r.err.Error()))
+	g := y.failures[signature]
+	if g == nil {
+		g = &failureGroup{Failure: Failure{Signature: signature}}
+		y.failures[signature] = g
+	}
+	if g.Seeds == 0 || seed < g.Seed { // children end in any order
+		g.Seed, g.firstOfChild, g.Output = seed, r.first, excerpt(r.output)
+	}
+	g.Seeds++
+	y.failed++
+}
+
+// maxOutputLines is how many lines of a seed's output the list of failures shows.
+const maxOutputLines = 40
+
+// noteLine matches the lines of a report that may explain a failure.
+var noteLine = regexp.MustCompile(`(?m)^\s*(note: .*)`)
+
+// excerpt returns the part of a child's output that is about its failure.
+func excerpt(output string) string {
+	log, _, _ := strings.Cut(seedLog(output), "\ngoroutine ") // the signature has the place of a panic
+	lines := strings.Split(strings.TrimSpace(log), "\n")
+	isMark := func(line string) bool { return strings.HasSuffix(line, hasFailed) }
+	if mark := slices.IndexFunc(lines, isMark); mark >= 0 {
+		lines = slices.Delete(lines[:min(len(lines), mark+maxOutputLines/4)], mark, mark+1)
+	}
+	if omitted := len(lines) - maxOutputLines; omitted > 0 {
+		lines = slices.Replace(lines, 0, omitted, "("+plural(omitted, "earlier line")+")")
+	}
+	for _, m := range noteLine.FindAllStringSubmatch(output, -1) {
+		if !slices.Contains(lines, m[1]) {
+			lines = append(lines, m[1])
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+// maxExplained is how many failures of a test are shrunk.
+const maxExplained = 10
+
+// result returns the result of a search that has ended, and finds the causes of its failures.
+func (y *tally) result(t *testing.T, passed int) Result {
+	if y.skipsAtOnce {
+		return Result{Test: t.Name(), Skipped: 1, Reason: y.reason}
+	}
+	r := Result{Test: t.Name(), Passed: passed, Skipped: y.skipped, Reason: y.reason}
+	groups := slices.SortedFunc(maps.Values(y.failures), func(a, b *failureGroup) int {
+		return cmp.Or(cmp.Compare(b.Seeds, a.Seeds), cmp.Compare(a.Seed, b.Seed))
+	})
+	for i, g := range groups {
+		g.Command = RepeatCommand(t, g.Seed)
+		if i < maxExplained {
+			g.explain(t, explainUntil(t, min(len(groups), maxExplained)-i))
+		} else {
+			g.Cause = []string{fmt.Sprintf("not searched: only the %d most frequent failures are shrunk", maxExplained)}
+		}
+		r.Failures = append(r.Failures, g.Failure)
+	}
+	return r
+}
+
+// maxExplainTime limits the time for shrinking one failure, because other failures and tests wait.
+const maxExplainTime = time.Minute
+
+// explainUntil returns when the shrinking of a failure must end, if it is the first of those that are left.
+func explainUntil(t *testing.T, left int) time.Time {
+	share := maxExplainTime
+	if limit, ok := t.Deadline(); ok {
+		share = min(share, time.Until(limit)/time.Duration(left+1))
+	}
+	return time.Now().Add(share)
+}
+
+// explain repeats the failure in a process of its own, which writes its files, and shrinks its decisions.
+func (g *failureGroup) explain(t *testing.T, until time.Time) {
+	ctx, cancel := untilReport(t)
+	defer cancel()
+	file, pages := filepath.Join(flags.dir, reportName(t, g.Seed)+listSuffix), pageDir(t)
+	_ = os.MkdirAll(flags.dir, 0o777) // if it fails, so does ReadFile
+	output, err := runChild(ctx, t, searchVariable, firstLimit,
+		fmt.Sprintf("-sim.seed=%d", g.Seed), "-sim.dir="+flags.dir, "-sim.record="+file, "-sim.report="+pages)
+	list, readErr := decision.ReadFile(file)
+	switch {
+	case ctx.Err() != nil:
+		g.Cause = []string{"not searched: the time limit of go test (-timeout) is nearly over"}
+	case err == nil && g.Seed == g.firstOfChild:
+		g.Cause = []string{"unknown: the seed passed when it was repeated, so the test depends on something outside of its world"}
+	case err == nil:
+		g.Cause = []string{"the seed passes in a process of its own: it may need state that earlier worlds left in a library"}
+		g.Command = rangeCommand(exactPattern(t.Name()), g.firstOfChild, int(g.Seed-g.firstOfChild)+1)
+	case readErr != nil:
+		g.Cause = []string{"unknown: " + readErr.Error()}
+	default:
+		if pages != "" {
+			g.Output += "\n" + writePage(t, childRun(t, pages, g.Seed, output))
+		}
+		g.shrink(newShrinker(t, file, list), until)
+	}
+}
+
+// shrink sets the cause of the failure.
+func (g *failureGroup) shrink(s *shrinker, until time.Time) {
+	s.until = until
+	s.onFewer = func(n int) {
+		showProgress(s.t, "shrinking seed %d: run %d, %s left", g.Seed, s.runs, plural(n, "decision"))
+	}
+	matched, output := s.start()
+	if s.want == "" {
+		g.Cause = []string{"unknown: the test passed when its decisions were replayed from " + s.file}
+		return
+	}
+	shrunk := decision.Shrink(matched, s)
+	if len(shrunk.Decisions) == 0 {
+		g.Cause = []string{"no decision: the seed also fails without any"}
+		if strings.Contains(output, UnlistedPreemptions) {
+			g.Cause = append(g.Cause, UnlistedPreemptions)
+		}
+		return
+	}
+	g.Cause = limitLines(decision.Sentences(shrunk.Decisions))
+	if err := s.write(s.resultFile(), shrunk.Decisions); err != nil {
+		g.Cause = append(g.Cause, fmt.Sprintf("these decisions could not be written: %v", err))
+		return
+	}
+	g.Replay = command(s.t, "sim.replay", s.resultFile())
+	if !shrunk.Done {
+		g.Cause = append(g.Cause, "fewer decisions may be enough; to continue the search for them: "+command(s.t, "sim.shrink", s.resultFile()))
+	}
+}
+
+// problem returns why a survey is incomplete, or "".
+func (s *search) problem() string {
+	counted := int(s.passed) + s.tally.failed + s.tally.skipped
+	switch {
+	case s.tally.skipsAtOnce:
+		return ""
+	case s.failed != nil:
+		return s.report()
+	case counted == 0:
+		return s.noSeedText()
+	case counted < s.total:
+		next := s.first + s.assigned
+		for _, r := range slices.Concat(s.killed, s.unreached) {
+			next = min(next, r.first)
+		}
+		return fmt.Sprintf("sim: the time limit of go test (-timeout) is nearly over; %d of %d seeds have run; to run the others:\n\t%s -sim.continue",
+			counted, s.total, rangeCommand(exactPattern(s.t.Name()), next, s.total-int(next-s.first)))
+	}
+	return ""
+}

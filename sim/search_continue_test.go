@@ -1,0 +1,91 @@
+package sim
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
+)
+
+func init() {
+	misuse["fails in three ways"] = func(t *testing.T) {
+		runner.ProgressInterval = time.Millisecond
+		Test(t, func(w *World) {
+			switch seed := w.Seed(); {
+			case seed%4 == 0:
+				w.T.Errorf("%d orders are lost", seed)
+			case seed%10 == 3:
+				go panic("oh")
+			case seed == 17 && saveInPlace(w, Chaos{Kinds: ChaosKillAtCall, Every: time.Second}):
+				w.T.Error("the settings are empty")
+			}
+			time.Sleep(time.Second)
+		})
+	}
+	misuse["always fails"] = func(t *testing.T) {
+		Test(t, func(w *World) { w.T.Error("so it is") })
+	}
+	misuse["skips from seed 3 on"] = func(t *testing.T) {
+		Test(t, func(w *World) {
+			if w.Seed() >= 3 {
+				runner.SkipSeed("it starts a program")
+				os.Exit(3)
+			}
+		})
+	}
+}
+
+// wantInOrder fails the test unless the patterns match one after the other.
+func wantInOrder(t *testing.T, out string, patterns ...string) {
+	t.Helper()
+	rest := out
+	for _, pattern := range patterns {
+		at := regexp.MustCompile(pattern).FindStringIndex(rest)
+		if at == nil {
+			t.Fatalf("the output lacks %s, or has it too early:\n%s", pattern, out)
+		}
+		rest = rest[at[1]:]
+	}
+}
+
+func TestContinueListsDistinctFailures(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	out, _ := child(t, "fails in three ways", "-sim.continue", "-sim.runs=20", "-sim.dir="+dir)
+	wantInOrder(t, out,
+		`failed seeds: \d+ .*, of 20\n`,
+		`8 of 20 seeds failed, with 3 distinct failures`,
+		`5 of 20 seeds \(25%\): \S+: # orders are lost\n`, `-sim.seed=4\n`, `also fails without any`, `: 4 orders are lost\n`,
+		`2 of 20 seeds \(10%\): panic: oh`, `-sim.seed=3\n`,
+		`1 of 20 seeds \(5%\): \S+: the settings are empty\n`, `-sim.seed=17\n`,
+		`the cause:\s+\S+ kill of the program of a at the write of settings, for \S+\s+to replay`,
+		`--- FAIL`)
+	replay := regexp.MustCompile(`-sim.replay=\S+`).FindString(out)
+	again, _ := child(t, "fails in three ways", replay, "-sim.continue")
+	wantInOrder(t, again, "the settings are empty")
+	if captures := must1(filepath.Glob(dir + "/*.pcapng")); len(captures) > 3 {
+		t.Errorf("seeds that are not listed have left files: %v", captures)
+	}
+}
+
+func TestContinue(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ what, args, want string }{
+		{"always fails", "-sim.runs=3", `fails with every one of 3 seeds, so it is not flaky(?s:.*)--- FAIL`},
+		{"always fails", "-sim.runs=1", `1 of 1 seed failed`},
+		{"always fails", "-sim.for=100ms", `\(100%\): \S+: so it is`},
+		{"fails", "-sim.runs=8 -sim.shard=0/2", `1 of 4 seeds failed`},
+		{"fails", "-sim.runs=8 -sim.shard=1/2", `--- PASS`},
+		{"fails", "-sim.runs=2 -sim.record=x", `needs a single seed`},
+		{"fails", "-sim.runs=1000000000 -test.timeout=3s", `nearly over; \d+ of 1000000000 seeds have run|no seed has finished`},
+		{"skips from seed 3 on", "-sim.runs=4", `skipped 2 seeds: it starts a program\n--- PASS`},
+		{"skips from seed 3 on", "-sim.runs=1000 -sim.seed=3", `: it starts a program\n--- SKIP`},
+	} {
+		out, _ := child(t, c.what, append(strings.Fields(c.args), "-sim.continue")...)
+		wantInOrder(t, out, c.want)
+	}
+}
