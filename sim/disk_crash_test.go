@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -140,5 +141,39 @@ func TestVerifyComparesDisks(t *testing.T) {
 	out, err := child(t, "writes another file")
 	if err == nil || !strings.Contains(out, "the file state on host a differs") {
 		t.Errorf("%v:\n%s", err, out)
+	}
+}
+
+// The report names the sync that should have written the lost bytes, although a later sync has succeeded.
+func TestLossNamesTheFailedSync(t *testing.T) {
+	linked := 0
+	for seed := range uint64(10) {
+		Run(t, seed, func(w *World) {
+			h := w.NewHost("a", HostConfig{Program: func(ctx context.Context, p *Process) error {
+				f := must1(p.Disk.Create("wal"))
+				must1(f.Write([]byte("record")))
+				for range 2 {
+					time.Sleep(time.Second)
+					_ = f.Sync() // the first one fails
+				}
+				<-ctx.Done()
+				return nil
+			}})
+			time.Sleep(time.Second / 2)
+			h.Disk().SetFault(func(string, string) error { return syscall.EIO })
+			time.Sleep(time.Second)
+			h.Disk().SetFault(nil)
+			time.Sleep(time.Second)
+			h.Crash()
+			losses := reportLosses([]*Host{h})
+			if strings.Contains(losses, "bytes 0 to 5 of wal were lost, because the sync at 1.000s failed ("+syscall.EIO.Error()+")") {
+				linked++
+			} else if losses != "" {
+				w.T.Error(losses)
+			}
+		})
+	}
+	if linked == 0 {
+		t.Error("no seed has lost the bytes")
 	}
 }

@@ -3,10 +3,12 @@ package sim
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"syscall"
+	"time"
 
 	"github.com/ringtail-net/ringtail/sim/internal/volume"
 )
@@ -196,7 +198,9 @@ func (f *File) Sync() error { return f.sync(f.disk.checkFault("sync", f.name)) }
 func (f *File) sync(fault error) error {
 	err := f.disk.execute("sync", f.name, f.ifOpen(func() error {
 		if fault != nil {
-			f.disk.files.FailSync(f.node, f.disk.host.Now())
+			host := f.disk.host
+			description := fmt.Sprintf("the sync at %s failed (%v)", timeText(time.Duration(host.w.loop.clock())), fault)
+			f.disk.files.FailSync(f.node, host.Now(), description)
 			return fault
 		}
 		f.disk.files.Sync(f.node)

@@ -56,8 +56,11 @@ func (a *actions) lines() (lines []string) {
 }
 
 // timedText returns a line of a report, which begins with the time in seconds.
-func timedText(l page.Line) string {
-	return fmt.Sprintf("%d.%03ds %s", l.At/time.Second, l.At%time.Second/time.Millisecond, l.Text)
+func timedText(l page.Line) string { return timeText(l.At) + " " + l.Text }
+
+// timeText returns a time since the beginning of the world, as reports show it.
+func timeText(at time.Duration) string {
+	return fmt.Sprintf("%d.%03ds", at/time.Second, at%time.Second/time.Millisecond)
 }
 
 // maxNames is how many hosts a line lists by name.

@@ -2,6 +2,7 @@ package volume
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"time"
 )
@@ -26,8 +27,8 @@ type contents struct {
 	old map[int][]byte
 
 	// skipped has the sectors of old whose sync has failed, and that were not written again.
-	// Later syncs and writeback skip them.
-	skipped map[int]bool
+	// Later syncs and writeback skip them. Each has the description of that sync.
+	skipped map[int]string
 
 	// dirtySince has the time at which each sector began to wait for writeback, or the zero time.
 	dirtySince []time.Time
@@ -164,7 +165,7 @@ func (c *contents) sync() {
 	}
 	maps.DeleteFunc(c.old, func(s int, _ []byte) bool {
 		c.markClean(s)
-		return !c.skipped[s]
+		return c.skipped[s] == ""
 	})
 	clear(c.dirtySince[min(sectors(c.synced), len(c.dirtySince)):])
 	c.synced = len(c.data)
@@ -179,7 +180,7 @@ func (c *contents) isSynced() bool {
 
 // failSync records that a sync has failed. As on Linux, the sectors then count as written although
 // they are not.
-func (c *contents) failSync(now time.Time) {
+func (c *contents) failSync(now time.Time, description string) {
 	if c.old == nil {
 		c.old = map[int][]byte{}
 	}
@@ -188,10 +189,11 @@ func (c *contents) failSync(now time.Time) {
 			c.old[s] = nil
 		}
 	}
-	c.skipped = map[int]bool{}
+	earlier := c.skipped
+	c.skipped = map[int]string{}
 	for s := range c.old {
 		c.writeBackSector(s, now)
 		c.markClean(s)
-		c.skipped[s] = true
+		c.skipped[s] = cmp.Or(earlier[s], description)
 	}
 }

@@ -150,6 +150,7 @@ func (f crashingFile) survivingLength(drawn int) int {
 		return length
 	}
 	text := fmt.Sprintf("bytes %d to %d at the end of %s were lost", length, longest-1, f.name)
+	text += f.failedSync(length/sectorSize, sectors(longest))
 	if !f.lose(Loss{ID: f.name + ":end", Text: text}) {
 		return longest
 	}
@@ -169,11 +170,23 @@ func (f crashingFile) loseSectors(lost []int) {
 		from, to := lost[0], lost[0]+n
 		lastByte := min(to*sectorSize, len(f.data)) - 1
 		text := fmt.Sprintf("bytes %d to %d of %s were lost", from*sectorSize, lastByte, f.name)
+		text += f.failedSync(from, to)
 		if f.lose(Loss{ID: fmt.Sprintf("%s:%d", f.name, count), Text: text}) {
 			f.restore(from, to)
 		}
 		lost = lost[n:]
 	}
+}
+
+// failedSync returns a clause about the sync that should have written one of the sectors from from
+// to to-1, or "" if no such sync has failed.
+func (c *contents) failedSync(from, to int) string {
+	for s := from; s < to; s++ {
+		if description := c.skipped[s]; description != "" {
+			return ", because " + description
+		}
+	}
+	return ""
 }
 
 // setLength cuts the data or extends it with zeros, without recording a change.

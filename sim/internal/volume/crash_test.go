@@ -218,7 +218,7 @@ func TestWritebackAndFailedSync(t *testing.T) {
 		got := outcomes(t, true, func(v testVolume, a, _ *Inode) {
 			_, err := v.Write(a, []byte("xx"), 0, now.Add(-test.written))
 			v.must(err)
-			v.FailSync(a, now.Add(-test.failed))
+			v.FailSync(a, now.Add(-test.failed), "a sync failed")
 		})
 		if got != test.want {
 			t.Errorf("%+v: got %q", test, got)

@@ -183,10 +183,10 @@ func (v *Volume) Sync(n *Inode) {
 }
 
 // FailSync records that a sync of a file has failed. A crash can then lose the file's dirty data,
-// even after a later sync.
-func (v *Volume) FailSync(n *Inode, now time.Time) {
+// even after a later sync. The text of such a [Loss] has the description, which must not be empty.
+func (v *Volume) FailSync(n *Inode, now time.Time, description string) {
 	n.writeBackLength(v.journal.committed, now)
-	n.failSync(now)
+	n.failSync(now, description)
 }
 
 // SyncAll protects all files and names from a crash.
