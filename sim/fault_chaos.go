@@ -135,6 +135,7 @@ type chaos struct {
 	next    timer
 	faults  []*fault // to be repaired, in the order of their beginnings
 	planned int      // faults so far
+	skip    int64    // nanoseconds that a shrunk list still cuts from the time between faults
 	stopped bool
 }
 
@@ -248,7 +249,10 @@ func (c *chaos) check() error {
 func (c *chaos) randomDelay(d time.Duration) int64 { return 1 + c.rnd.Int64N(2*int64(d)) }
 
 func (c *chaos) scheduleNext() {
-	c.next = c.w.loop.addEvent(c.w.loop.now+c.randomDelay(c.Every), classAction, 0, c.inject)
+	delay := c.randomDelay(c.Every)
+	skipped := min(c.skip, delay)
+	c.skip -= skipped
+	c.next = c.w.loop.addEvent(c.w.loop.now+delay-skipped, classAction, 0, c.inject)
 }
 
 // run calls a function that breaks or repairs something, outside of the event loop, as a call of the
@@ -284,6 +288,7 @@ func (c *chaos) inject() {
 	p.some = 1 + c.rnd.IntN(max(1, len(p.hosts)-1))
 	p.link = randomFaults(c.rnd)
 	p.lasts = c.randomDelay(c.Lasts)
+	c.skip += int64(c.w.decisions.Skip(p.id, c.w.loop.now))
 	c.scheduleNext()
 	if _, ok := c.w.decisions.Allows(p.id); !ok {
 		return
@@ -335,8 +340,8 @@ func (c *chaos) start(p plan) (repair func()) {
 
 // record adds a fault that is about to occur to the decisions. For arg see [decision.Fault].
 func (c *chaos) record(p plan, arg, format string, args ...any) {
-	text := fmt.Sprintf(format, args...) + fmt.Sprintf(", for %.3fs", time.Duration(p.lasts).Seconds())
-	c.w.decisions.RecordFault(decision.Fault{ID: p.id, Arg: arg, Text: text}, c.w.loop.clock())
+	fault := decision.Fault{ID: p.id, Arg: arg, Text: fmt.Sprintf(format, args...), Lasts: time.Duration(p.lasts)}
+	c.w.decisions.RecordFault(fault, c.w.loop.clock())
 }
 
 func (c *chaos) scheduleRepair(repair func(), end int64) {

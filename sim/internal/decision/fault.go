@@ -13,6 +13,8 @@ type Fault struct {
 	ID   string // must not change when other faults are left out
 	Arg  string // what a replay needs besides the seed; may be empty
 	Text string // a sentence for readers, on one line
+
+	Lasts time.Duration // until a fault of sim.Chaos is repaired; 0 for other faults
 }
 
 // whatFault is the kind of a decision that is a Fault.
@@ -51,7 +53,11 @@ func (l *List) faultArgs() map[string]string {
 }
 
 func (f *Fault) decision(when time.Duration) Decision {
-	return Decision{what: whatFault, faultID: f.ID, arg: f.Arg, when: when, note: oneLine(f.Text)}
+	text := f.Text
+	if f.Lasts > 0 {
+		text += fmt.Sprintf(", for %.3fs", f.Lasts.Seconds())
+	}
+	return Decision{what: whatFault, faultID: f.ID, arg: f.Arg, when: when, note: oneLine(text)}
 }
 
 // oneLine escapes a text if necessary, because it may contain the name of any file.

@@ -6,7 +6,7 @@ import "fmt"
 const maxSingleStalls = 3
 
 // Sentences describes decisions to the reader of a report, one in each line. Many stalls at one line
-// of the source share a sentence.
+// of the source share a sentence, and skips have none, because they do nothing to the program.
 func Sentences(ds []Decision) []string {
 	stallsAt := map[string]int{}
 	for _, d := range ds {
@@ -18,7 +18,7 @@ func Sentences(ds []Decision) []string {
 	for _, d := range ds {
 		stalls, pending := stallsAt[d.visit.place()]
 		switch {
-		case d.IsStall() && !pending:
+		case d.isSkip(), d.IsStall() && !pending:
 		case d.IsAboutFrames():
 			lines = append(lines, d.String())
 		case d.IsFault():

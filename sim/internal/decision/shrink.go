@@ -24,6 +24,9 @@ type Shrunk struct {
 // Shrink searches for the decisions of a failed run that the failure needs.
 func Shrink(all []Decision, p Program) (s Shrunk) {
 	least, done := minimize(all, p.Fails, p.More)
+	if m := (minimizer{least, p.Fails, p.More}); done && m.skipFaults() {
+		least, done = minimize(m.list, p.Fails, p.More)
+	}
 	if done && slices.ContainsFunc(least, Decision.isDrawn) {
 		least, done = minimizeJitter(least, p)
 	}
