@@ -68,7 +68,9 @@ func goTestCommand(ctx context.Context, con console, args []string) (*exec.Cmd, 
 }
 
 // isSimFlag reports whether an argument is a flag of package sim.
-func isSimFlag(arg string) bool { return strings.HasPrefix(arg, "-sim.") || strings.HasPrefix(arg, "--sim.") }
+func isSimFlag(arg string) bool {
+	return strings.HasPrefix(arg, "-sim.") || strings.HasPrefix(arg, "--sim.")
+}
 
 // repeatedFlags returns the user's -modfile in args, and an -overlay with the user's replacements. Package sim
 // adds them to the commands that it prints, and a test binary has no record of them. Those commands run in

@@ -15,7 +15,7 @@ func TestSignature(t *testing.T) {
 			`x_test.go:12: # of # orders after #: "#"`},
 		"without an event loop that has noticed": {
 			"    x_test.go:12: oh\n        more of it\n    bubble.go:110: " + ReportBegin + " 4; to repeat\n    x_test.go:14: else\n", "x_test.go:12: oh"},
-		"IDs and lists": {"    x_test.go:12: 9f86d081-884c-7d65 lacks [3 4 5], has [7]\n", "x_test.go:12: # lacks [#], has [#]"},
+		"IDs and lists":        {"    x_test.go:12: 9f86d081-884c-7d65 lacks [3 4 5], has [7]\n", "x_test.go:12: # lacks [#], has [#]"},
 		"in a subtest":         {"=== RUN   TestX/a\n        x_test.go:12: oh\n", "x_test.go:12: oh"},
 		"a panic":              {panics, "panic: index out of range [#] with length # at shop.go:41"},
 		"a panic after errors": {"    x_test.go:12: oh\n    x.go:1: " + hasFailed + "\n" + panics, "x_test.go:12: oh"},
