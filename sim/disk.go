@@ -54,6 +54,8 @@ type storage struct {
 	unnamed int        // crashes whose cause has no ID
 	faults  diskFaults // has its own lock
 
+	tempDirs map[tempDirUse]bool // see provideTempDir
+
 	losses    recent.List[page.Line] // a line for each crash that has lost something
 	testEnded bool                   // see endTest
 	checksums map[string]uint32      // of the files at the end of the test; only for Verify
@@ -136,6 +138,7 @@ func (d *Disk) execute(op, name string, do func() error) error {
 	defer d.mu.Unlock()
 	err := errCrashed
 	if !d.isOver() {
+		d.provideTempDir(name)
 		err = do()
 	}
 	if err == nil || err == io.EOF {

@@ -103,6 +103,7 @@ type Host struct {
 	stackSequencer  *sequencer // in front of stack
 	memorySequencer *sequencer
 
+	crept         int64         // how far creep has advanced the host's clock, in nanoseconds
 	deviceNumbers atomic.Uint64 // counts the calls of newDeviceNumber
 
 	ready atomic.Pointer[readiness]

@@ -12,8 +12,26 @@ func (h *Host) Now() time.Time { return h.hostTime(h.w.loop.clock()) }
 
 // hostTime returns the time of the host's clock at ns nanoseconds of the world.
 func (h *Host) hostTime(ns int64) time.Time {
-	return h.w.loop.at(ns + gain(ns, h.cfg.Drift) + int64(h.cfg.Skew))
+	return h.w.loop.at(ns + gain(ns, h.cfg.Drift) + int64(h.skew()))
 }
+
+// creepStep is about the time that a program needs to read the clock and to use the result.
+const creepStep = 100 * time.Nanosecond
+
+// creep is the clock of a process of -sim.all, whose host has no drift. Each reading advances the host's clock, because
+// tests assume that time passes between two statements. The goroutines of a world run one at a time, and an atomic
+// operation would hide their races from the race detector.
+//
+//go:norace
+func (h *Host) creep(now int64) int64 {
+	h.crept += int64(creepStep)
+	return now + int64(h.skew())
+}
+
+// skew returns how far the host's clock is ahead, apart from its drift.
+//
+//go:norace
+func (h *Host) skew() time.Duration { return h.cfg.Skew + time.Duration(h.crept) }
 
 // gain returns how far a clock with a drift is ahead after ns.
 func gain(ns, drift int64) int64 {
@@ -26,7 +44,7 @@ func gain(ns, drift int64) int64 {
 
 // worldTime returns the first time of the world at which the host's clock shows t.
 func (h *Host) worldTime(t time.Time) int64 {
-	ns := h.w.loop.ns(t.Add(-h.cfg.Skew))
+	ns := h.w.loop.ns(t.Add(-h.skew()))
 	if h.cfg.Drift == 0 {
 		return ns
 	}

@@ -27,6 +27,10 @@ type testRun struct {
 	bubble      atomic.Value      // the name of the bubble in stack traces
 	onlyIgnored atomic.Bool       // goroutines remain after the test, and all of them are ignored
 	unsupported sync.Once         // reports that Main and Host.Do do not work in this binary
+	tempDirs    sync.Map          // the results of T.TempDir, as names on a disk
+
+	// giveUp is set for -sim.all. It ends the process, and reports the test as skipped instead of failed.
+	giveUp atomic.Pointer[func(reason string)]
 
 	mu      sync.Mutex // guards ignored
 	ignored []string   // by IgnoreGoroutines
@@ -55,9 +59,9 @@ var overlay, hasOverlay = runner.FindOverlay()
 //
 // f runs in a [testing/synctest] bubble, whose clock advances when all its goroutines are blocked
 // on each other, on the network or on a timer. The rules of that package apply: f must use World.T
-// instead of the outer t, cannot start subtests, and must not wait for anything outside the bubble,
-// such as a real socket. Do not call synctest.Wait; the world does. After f returns, calls on hosts
-// fail with net.ErrClosed. The goroutines that f started must exit before Test returns.
+// instead of the outer t, and must not wait for anything outside the bubble, such as a real socket.
+// It can start subtests only under "ringtail sim test". Do not call synctest.Wait; the world does. After
+// f returns, calls on hosts fail with net.ErrClosed. The goroutines that f started must exit before Test returns.
 //
 // -sim.report=FILE.html writes a page that shows the messages around the failure, the faults, the
 // connections and the logs of [Host.Logf]. The page shows the first failing run of the process, or
@@ -119,9 +123,15 @@ func run(t *testing.T, seed uint64, f func(w *World)) *World {
 	return runIn(t, w, f)
 }
 
+const nestedWorld = "sim: only one world of Test can run at a time"
+
 // runIn runs f in a world that the caller has made.
 func runIn(t *testing.T, w *World, f func(w *World)) *World {
 	t.Helper()
+	if !runningWorld.CompareAndSwap(nil, w) {
+		panic(nestedWorld)
+	}
+	defer runningWorld.Store(nil)
 	defer w.test.run.ReportStale(t)
 	initLibrary()
 	seedGlobals(t, w.seed)

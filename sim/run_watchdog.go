@@ -44,6 +44,7 @@ func startWatchdog(t *testing.T, w *World) (stop func()) {
 			case <-end:
 				return
 			case <-timeout:
+				w.test.skipExisting("it takes too long in real time")
 				overlay.RingtailFreeze() // otherwise the event loop's wait for the mutex is a deadlock
 				w.loop.running.Lock()
 				fmt.Fprintf(os.Stderr, timeoutText, report(t, w), time.Duration(w.loop.now), w.test.run.Passed(), w.loop.waiting(), strings.Join(w.test.remaining(), "\n\n"))
@@ -66,8 +67,12 @@ func startWatchdog(t *testing.T, w *World) (stop func()) {
 				if blocking != "" || used == 0 || used-cpuBefore >= watchInterval {
 					overlay.RingtailRelease()
 				}
+				if used-cpuBefore >= maxComputing {
+					w.test.skipExisting(fmt.Sprintf("it has computed for %v without waiting, so virtual time stands still", maxComputing))
+				}
 			}
 			if now != "" && now == before {
+				w.test.skipExisting("it waits for something outside of its world: " + waitSummary(now))
 				fmt.Fprintf(os.Stderr, stalledText, stallAdvice(now), now, w.loop.waiting(), w.test.run.RepeatText(t))
 				w.test.page.abort("Virtual time stands still, because of these goroutines:\n" + now)
 				panic("sim: virtual time stands still")
@@ -77,6 +82,30 @@ func startWatchdog(t *testing.T, w *World) (stop func()) {
 	}()
 	return func() { close(end) }
 }
+
+// maxComputing is how much CPU time an existing test may use at one moment of its world.
+const maxComputing = 30 * time.Second
+
+// skipExisting ends the process if the world runs an existing test, which was not written for a simulator. The test counts as skipped.
+func (r *testRun) skipExisting(reason string) {
+	if giveUp := r.giveUp.Load(); giveUp != nil {
+		(*giveUp)(reason)
+	}
+}
+
+// waitSummary returns the state of the first goroutine in the result of blockingStacks, and its innermost
+// function outside of the standard library.
+func waitSummary(blocking string) string {
+	stack, _, _ := strings.Cut(blocking, "\n\n")
+	summary := stackHeader.FindStringSubmatch(stack)[1]
+	if m := moduleFrame.FindStringSubmatch(stack); m != nil {
+		summary += " at " + m[1]
+	}
+	return summary
+}
+
+// moduleFrame matches the place of a function whose package path begins with a domain.
+var moduleFrame = regexp.MustCompile(`\n[\w-]+\.[\w.-]+/.*\n\t.*/(\S+:\d+)`)
 
 // watchInterval is how often the watchdog checks. It reports a standstill if the event loop has not run
 // since the last check, and two checks in a row find the same goroutines.

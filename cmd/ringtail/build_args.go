@@ -13,6 +13,7 @@ type buildArgs struct {
 	flags    []string
 	packages []string // import paths, patterns, or the files of one package
 	rest     []string // the arguments of the program
+	tests    bool     // the programs are the test binaries of the packages
 }
 
 // flagsWithValue are the flags of go build and go run whose value may be the next word.
@@ -66,6 +67,15 @@ func hasVersion(pkg string) bool {
 }
 
 func isGoFile(word string) bool { return strings.HasSuffix(word, ".go") }
+
+// packagesWith returns the packages of the command line. If they are files, it adds a file of the overlay to them.
+func (a buildArgs) packagesWith(file string) []string {
+	if len(a.packages) == 0 || !isGoFile(a.packages[0]) {
+		return a.packages
+	}
+	dir, _ := filepath.Split(a.packages[0]) // go wants the same spelling of the directory for all files
+	return append(slices.Clone(a.packages), dir+file)
+}
 
 // selecting returns the flags that decide which files a package has. go list needs them, too.
 func (a buildArgs) selecting() []string {

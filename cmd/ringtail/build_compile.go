@@ -15,7 +15,7 @@ import (
 // importFile is the name of the file that the overlay adds to the user's packages. It imports package autohost.
 const importFile = "ringtail_autohost.go"
 
-// A builder compiles the user's programs for one command line of ringtail build or ringtail run.
+// A builder compiles the user's programs for one command line of ringtail build, ringtail run or ringtail sim test -sim.all.
 type builder struct {
 	ctx  context.Context
 	con  console
@@ -82,7 +82,7 @@ func (b *builder) prepare() (err error) {
 		return err
 	}
 	mains := mainsOf(p.packages)
-	if len(mains) == 0 {
+	if len(mains) == 0 && !b.args.tests {
 		return usageError("no main package in %s; name the package of a program", cmp.Or(strings.Join(b.args.packages, " "), b.dir))
 	}
 	if home != b.dir { // the defaults of GODEBUG follow the program's module, as in go install
@@ -153,16 +153,11 @@ func (b *builder) compile() error {
 			o.Add(filepath.Join(p.Dir, importFile), fmt.Appendf(nil, "package %s\n\nimport _ %q\n", p.Name, ringtailModule+"/autohost"))
 		}
 	}
-	packages := b.args.packages
-	if len(packages) > 0 && isGoFile(packages[0]) { // go wants the same spelling of the directory for all files
-		dir, _ := filepath.Split(packages[0])
-		packages = append(slices.Clone(packages), dir+importFile)
-	}
 	flags, err := b.flagsWith(o)
 	if err != nil {
 		return err
 	}
-	c := b.goCommand(slices.Concat([]string{"build"}, flags, b.args.flags, packages)...)
+	c := b.goCommand(slices.Concat([]string{"build"}, flags, b.args.flags, b.args.packagesWith(importFile))...)
 	c.Stdout = b.con.out
 	return goFailure(c.Run())
 }

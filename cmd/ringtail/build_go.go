@@ -97,6 +97,9 @@ type goPackage struct {
 // list returns the packages of the command line and their dependencies, as go finds them in dir.
 func (b *builder) list(dir string, flags []string) ([]goPackage, error) {
 	args := []string{"list", "-deps", "-buildvcs=false", "-json=Name,ImportPath,Dir,GoFiles,DepOnly,Module"}
+	if b.args.tests {
+		args = append(args, "-test")
+	}
 	c := b.goCommand(slices.Concat(args, b.args.selecting(), flags, b.args.packages)...)
 	c.Dir = dir
 	return decodeAll[goPackage](c)

@@ -32,9 +32,15 @@ standard library, which it stores in ringtail/overlay in your cache directory. Y
 installation and your module are not changed. The first run recompiles all packages. If
 you pass your own -overlay, it is applied too.
 
-All arguments are passed to go test, and the exit code is the same as for go test. See
-docs/reference/sim.md.`,
+With -sim.all, the tests need not know package sim, and their module need not require
+Ringtail. Each test then runs on a simulated host, in a process of its own for each seed,
+and the command lists the distinct failures of each test with their causes. As in ringtail
+build, -ringtail=DIR then names a clone of Ringtail.
+
+All other arguments are passed to go test, and the exit code is the same as for go test.
+See docs/reference/sim.md.`,
 		Example: `  ringtail sim test ./...
+  ringtail sim test -sim.all ./... -sim.runs=100
   ringtail sim test ./shop -run TestOrder -sim.runs=1000
   ringtail sim test ./shop -run TestOrder -sim.seed=18 -v`,
 		DisableFlagParsing:    true,
@@ -43,6 +49,9 @@ docs/reference/sim.md.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			if wantsHelp(args) {
 				return c.Help()
+			}
+			if parsed := parseTestArgs(args); parsed.cutAllFlag() {
+				return testAll(c.Context(), con, parsed)
 			}
 			goTest, err := goTestCommand(c.Context(), con, args)
 			if err != nil {
@@ -73,7 +82,7 @@ func completeSimTest(_ *cobra.Command, _ []string, word string) ([]string, cobra
 	if !strings.HasPrefix(word, "-") {
 		return nil, cobra.ShellCompDirectiveFilterDirs
 	}
-	flags := []string{"-run=", "-count=", "-timeout="}
+	flags := []string{"-run=", "-count=", "-timeout=", "-sim.all"}
 	for _, item := range simulatorItems() {
 		name, _, hasValue := strings.Cut(item.term, " ")
 		if hasValue {

@@ -34,6 +34,10 @@ func (p *Process) syscall(number uintptr, args [6]uintptr, onStack [6]unsafe.Poi
 	if handled {
 		return result, errno, true
 	}
+	if p.container != nil {
+		p.container.inspect(c)
+		return 0, 0, false
+	}
 	back := Leave()
 	result, errno, handled, lost := p.files.execute(c)
 	back()

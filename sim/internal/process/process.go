@@ -69,7 +69,8 @@ type Process struct {
 	dead   atomic.Bool // hooks.Dead is only for the runtime to read
 	locals sync.Map    // what replaces package variables, such as http.DefaultServeMux
 
-	signals signals
+	signals   signals
+	container *Container // nil unless the process is a test binary
 
 	resumed atomic.Pointer[chan struct{}] // closed at the end of a pause; nil: there is no pause
 }

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -64,14 +65,20 @@ func runChild(ctx context.Context, t *testing.T, variable string, limit time.Dur
 	if testing.Short() {
 		args = append(args, "-test.short")
 	}
-	c := exec.CommandContext(ctx, binary, append(append(args, programFlags()...), flag.Args()...)...)
+	coverage, collect, err := childCoverage()
+	if err != nil {
+		return "", err
+	}
+	defer collect()
+	c := exec.CommandContext(ctx, binary, slices.Concat(args, coverage, programFlags(), flag.Args())...)
 	c.Env = append(os.Environ(), variable+"="+strconv.Itoa(os.Getpid()))
 	p, err := c.CombinedOutput()
 	return string(p), err
 }
 
-// programFlags returns the flags of the program under test, as they were given.
-func programFlags() (own []string) {
+// programFlags returns the flags of the program under test, as they were given, and those of -sim.all.
+func programFlags() []string {
+	own := allFlags()
 	for rest := os.Args[1:]; len(rest) > 0; {
 		name, _, valued := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(rest[0], "-"), "-"), "=")
 		f := flag.Lookup(name)

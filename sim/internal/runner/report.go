@@ -148,11 +148,15 @@ func shellWord(w string) string {
 
 var plainWord = regexp.MustCompile(`^[\w./:=,@%+-]+$`)
 
-// exactPattern returns the value of -test.run that selects only the test of this name.
+// exactPattern returns the value of -test.run that selects only the test of this name. Under -sim.all the
+// subtests run inside of the world, so it keeps the user's choice among them.
 func exactPattern(name string) string {
 	parts := strings.Split(name, "/")
 	for i, p := range parts {
 		parts[i] = "^" + regexp.QuoteMeta(p) + "$"
+	}
+	if All() {
+		return withSubtests(name, parts[0], testFlag("test.run"))
 	}
 	return strings.Join(parts, "/")
 }

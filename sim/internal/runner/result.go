@@ -14,6 +14,8 @@ type Result struct {
 	Reason   string    // of the first skip
 	Failures []Failure // the most frequent first
 	Problem  string    // why the search is incomplete; empty: it is not
+
+	subtests subtests
 }
 
 // A Failure stands for all seeds that fail with one signature.

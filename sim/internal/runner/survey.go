@@ -49,6 +49,7 @@ type tally struct {
 	scratch  string // a directory for the files of the children
 	failures map[Signature]*failureGroup
 	failed   int // seeds
+	subtests subtests
 
 	skipped     int // seeds
 	reason      string
@@ -78,6 +79,9 @@ func skipReason(t *testing.T, r seedRange) (reason string, skipped bool) {
 		reason, err := strconv.Unquote(m[1])
 		return reason, err == nil
 	}
+	if leftBubble(r.output) {
+		return Uncontained + "a finalizer, or a goroutine of an init function, uses a channel or timer of the test", true
+	}
 	before, _, found := strings.Cut(r.output, "--- SKIP: "+t.Name()+" (")
 	if !found || r.err != nil {
 		return "", false
@@ -91,6 +95,9 @@ func skipReason(t *testing.T, r seedRange) (reason string, skipped bool) {
 func (s *search) addUnpassed(r seedRange) bool {
 	seed, output, begun := lastSeed(r.output)
 	reason, skipped := skipReason(s.t, r)
+	if !skipped {
+		s.tally.subtests.add(s.t.Name(), r.output)
+	}
 	switch {
 	case skipped:
 		if !begun {
@@ -127,6 +134,9 @@ func (y *tally) addFailure(r seedRange, seed uint64, output string) {
 	}
 	if g.Seeds == 0 || seed < g.Seed { // children end in any order
 		g.Seed, g.firstOfChild, g.Output = seed, r.first, excerpt(r.output)
+	}
+	if All() && flags.runs == 1 && flags.search == 0 {
+		g.Output = wholeLog(r.output)
 	}
 	g.Seeds++
 	y.failed++
@@ -165,7 +175,7 @@ func (y *tally) result(t *testing.T, passed int) Result {
 	if y.skipsAtOnce {
 		return Result{Test: t.Name(), Skipped: 1, Reason: y.reason}
 	}
-	r := Result{Test: t.Name(), Passed: passed, Skipped: y.skipped, Reason: y.reason}
+	r := Result{Test: t.Name(), Passed: passed, Skipped: y.skipped, Reason: y.reason, subtests: y.subtests}
 	groups := slices.SortedFunc(maps.Values(y.failures), func(a, b *failureGroup) int {
 		return cmp.Or(cmp.Compare(b.Seeds, a.Seeds), cmp.Compare(a.Seed, b.Seed))
 	})

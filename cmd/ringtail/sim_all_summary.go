@@ -1,0 +1,76 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// A testResult is what package sim records for one test of -sim.all, as a line of JSON. The command and the
+// library can be of different releases, so a field must keep its name and meaning.
+type testResult struct {
+	Dir, Test string
+	Outcome   string // the name of one of outcomes
+	Text      string // the distinct failures, or the reason of a skip
+}
+
+// outcomes lists what can become of a test, in the order of the summary. The flaky tests come last, where the user looks.
+var outcomes = []struct{ name, heading string }{
+	{"passed", ""},
+	{"skipped", "Skipped:"},
+	{"partly skipped", "Skipped with some seeds, and passed with the others:"},
+	{"incomplete", "The search was not completed:"},
+	{"failed", "Failed with the only seed; -sim.runs=100 shows whether they are flaky:"},
+	{"always fail", "Failed with every seed, so they are not flaky:"},
+	{"flaky", "Flaky tests:"},
+}
+
+// summarizeTests returns the summary of the lines that the test binaries have recorded. Directories are relative to dir.
+func summarizeTests(lines []byte, dir string) string {
+	var results []testResult
+	for line := range bytes.Lines(lines) {
+		var r testResult
+		if json.Unmarshal(line, &r) == nil { // an interrupt may have cut off the last line
+			results = append(results, r)
+		}
+	}
+	slices.SortStableFunc(results, func(a, b testResult) int { return cmp.Compare(a.Dir, b.Dir) })
+
+	var text strings.Builder
+	var counts []string
+	for _, outcome := range outcomes {
+		group := slices.DeleteFunc(slices.Clone(results), func(r testResult) bool { return r.Outcome != outcome.name })
+		if len(group) == 0 {
+			continue
+		}
+		counts = append(counts, fmt.Sprint(len(group), " ", outcome.name))
+		if outcome.heading == "" {
+			continue
+		}
+		fmt.Fprintf(&text, "\n%s\n", outcome.heading)
+		for _, r := range group {
+			fmt.Fprintf(&text, "  %s in %s\n", r.Test, relativeDir(dir, r.Dir))
+			for line := range strings.Lines(strings.TrimSpace(r.Text) + "\n") {
+				text.WriteString("    " + line)
+			}
+		}
+	}
+	fmt.Fprintf(&text, "\nTests: %s\n", strings.Join(counts, ", "))
+	return text.String()
+}
+
+// relativeDir returns dir as the go command accepts it in base.
+func relativeDir(base, dir string) string {
+	below, err := filepath.Rel(base, dir)
+	switch {
+	case err != nil || !filepath.IsLocal(below):
+		return dir
+	case below == ".":
+		return below
+	}
+	return "./" + below
+}

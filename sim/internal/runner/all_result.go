@@ -1,0 +1,126 @@
+package runner
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// resultsFile is the file from which "ringtail sim test -sim.all" makes its summary, or "".
+var resultsFile = take("RINGTAIL_SIM_RESULTS")
+
+// SurveyExisting is [Survey] and [Result.Conclude] for a test of -sim.all. It also reports the subtests that have run
+// in the children, and records the result for the summary of all packages.
+func SurveyExisting(t *testing.T) {
+	t.Helper()
+	r := Survey(t)
+	r.subtests.report(t)
+	if err := r.record(); err != nil {
+		t.Errorf("sim: the summary will lack this test: %v", err)
+	}
+	r.Conclude(t)
+}
+
+// record appends a line to resultsFile. The type testResult of the command describes it.
+func (r Result) record() error {
+	if resultsFile == "" {
+		return nil
+	}
+	dir, _ := os.Getwd()
+	outcome, text := r.summary()
+	line, err := json.Marshal(struct{ Dir, Test, Outcome, Text string }{dir, r.Test, outcome, text})
+	must(err)
+	f, err := os.OpenFile(resultsFile, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o666)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	_, err = f.Write(append(line, '\n')) // one write, because other packages append too
+	return err
+}
+
+// summary returns what has become of the test, and the details that the summary shows.
+func (r Result) summary() (outcome, text string) {
+	for _, f := range r.Failures {
+		text += f.Text(r.Seeds())
+	}
+	if r.Skipped > 0 && r.Seeds() > 0 {
+		text += fmt.Sprintf("%d of %d seeds were skipped: ", r.Skipped, r.Skipped+r.Seeds())
+	}
+	text += r.Reason
+	switch {
+	case len(r.Failures) > 0 && r.Passed > 0:
+		return "flaky", text
+	case r.AlwaysFails():
+		return "always fail", text
+	case len(r.Failures) > 0:
+		return "failed", text
+	case r.Problem != "":
+		return "incomplete", r.Problem
+	case r.Passed == 0:
+		return "skipped", text
+	case r.Skipped > 0:
+		return "partly skipped", text
+	}
+	return "passed", ""
+}
+
+// subtests has the results of a test's subtests over all seeds. A failure outweighs a pass, and a pass outweighs a skip.
+type subtests struct {
+	names   []string          // without the name of the test, in the order of their first results
+	results map[string]string // PASS, FAIL or SKIP
+}
+
+// subtestLine matches the result of a subtest in the output of a child.
+var subtestLine = regexp.MustCompile(`(?m)^ +--- (PASS|FAIL|SKIP): ([^/\s]+)/(\S+) \(`)
+
+// add adds the results in the output of a child.
+func (s *subtests) add(test, output string) {
+	if s.results == nil {
+		s.results = map[string]string{}
+	}
+	for _, m := range subtestLine.FindAllStringSubmatch(output, -1) {
+		result, parent, name := m[1], m[2], m[3]
+		if parent != test {
+			continue
+		}
+		old, seen := s.results[name]
+		if !seen {
+			s.names = append(s.names, name)
+		}
+		if !seen || old == "SKIP" || result == "FAIL" {
+			s.results[name] = result
+		}
+	}
+}
+
+// report gives t an empty subtest with each result, for -v and -json.
+func (s *subtests) report(t *testing.T) {
+	for _, name := range s.names {
+		t.Run(name, func(t *testing.T) {
+			switch s.results[name] {
+			case "FAIL":
+				t.Fail()
+			case "SKIP":
+				t.SkipNow()
+			}
+		})
+	}
+}
+
+// leftBubble reports whether the runtime has ended a child of -sim.all, because a goroutine outside of the world has used
+// one of its channels or timers. The overlay prints this explanation.
+func leftBubble(output string) bool {
+	return All() && strings.Contains(output, "\nsim: a simulated world is a synctest bubble")
+}
+
+// identityLine matches the line of a report that has the identity of the run.
+var identityLine = regexp.MustCompile(`its identity: .*`)
+
+// wholeLog returns all that a child has printed about its failure, for the user who repeats one seed of an existing test.
+func wholeLog(output string) string {
+	return strings.TrimSpace(seedLog(output) + "\n" + identityLine.FindString(output))
+}

@@ -1,0 +1,198 @@
+package sim
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/ringtail-net/ringtail/sim/internal/preempt"
+	"github.com/ringtail-net/ringtail/sim/internal/process"
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
+)
+
+// These values of go test's flags apply inside of a world, so that a seed gives the same run on every machine. The
+// timeout is in virtual time, so a deadlock reaches it at once.
+const (
+	containedTimeout  = 10 * time.Minute
+	containedParallel = 8
+)
+
+// A testBinary is the main function of this test binary, as the only process of a world.
+type testBinary struct {
+	w       *World
+	tempDir string
+	panic   string // the report of the panic that has ended the process
+}
+
+// runTestBinary runs TestMain and the test of w.T's name on a host, and gives w.T the result.
+func runTestBinary(w *World) {
+	w.SetRealism(2)
+	w.IgnoreGoroutines("") // as when a test binary exits
+	b := &testBinary{w: w}
+	b.makeTempDir()
+	defer os.RemoveAll(b.tempDir)
+	w.test.giveUp.Store(new(b.skip))
+
+	h := w.Host("test")
+	owner := &hostProcess{net: h.plainNet(h.Net)}
+	owner.net.Enter = w.delayed(owner.net.Enter)
+	defer owner.net.CloseAll()
+	ended := make(chan error, 1)
+	c := h.processConfig(owner, h.Disk())
+	c.Clock = h.creep
+	c.Ended = func(err error) { ended <- err }
+	owner.Process = process.New(c)
+
+	main, restore := testingHooks.RingtailInner(w.T.Name(), containedTimeout, containedParallel)
+	container := &process.Container{
+		TempDir: b.tempDir, Refused: b.skip, Panicked: b.notePanic,
+		Waiting: func() { w.loop.idleCount.Add(1) }, // for the watchdog
+	}
+	container.Start(owner.Process, func() { preempt.Allow(main) })
+	err := <-ended
+	restore()
+	b.conclude(err)
+}
+
+// delayed returns a function like enter that lets the seed delay each socket call, before and after it.
+func (w *World) delayed(enter func() (leave func())) func() (leave func()) {
+	return func() func() {
+		if currentProcess() == nil { // one call of the simulator makes another
+			return enter()
+		}
+		w.delayCall()
+		leave := enter()
+		return func() {
+			leave()
+			w.delayCall()
+		}
+	}
+}
+
+// makeTempDir gives the process a directory of its own for temporary files. Its name is the same whenever
+// the seed runs alone, because a test may send a path over a socket. It is short, for the paths of Unix sockets.
+func (b *testBinary) makeTempDir() {
+	sum := crc32.ChecksumIEEE(fmt.Append(nil, b.w.T.Name(), b.w.seed))
+	dir, err := makeNumberedDir(filepath.Join(os.TempDir(), fmt.Sprintf("sim%05x", sum>>12)))
+	if err != nil {
+		b.w.T.Fatal("sim:", err)
+	}
+	b.tempDir = dir
+	must(os.Setenv("TMPDIR", dir))
+}
+
+// makeNumberedDir creates a directory whose name is prefix and the first free number.
+func makeNumberedDir(prefix string) (string, error) {
+	for i := 1; ; i++ {
+		dir := fmt.Sprintf("%s%02d", prefix, i)
+		if err := os.Mkdir(dir, 0o700); !errors.Is(err, fs.ErrExist) {
+			return dir, err
+		}
+	}
+}
+
+// skip ends the operating-system process, and reports the seed as skipped. Any goroutine outside of the process may call it.
+func (b *testBinary) skip(reason string) {
+	runner.SkipSeed(runner.Uncontained + reason)
+	os.RemoveAll(b.tempDir)
+	os.Exit(1)
+}
+
+// notePanic is called in the goroutine that has panicked, while the other goroutines of the process can still be seen.
+func (b *testBinary) notePanic(value any) {
+	text, all := fmt.Sprint(value), stacks()
+	if !strings.HasPrefix(text, "test timed out") {
+		b.panic = fmt.Sprintf("panic: %s\n\n%s\n\n", text, all[0])
+		return
+	}
+	// The place of this panic is in package testing, so it would not tell one deadlock from another.
+	b.panic = fmt.Sprintf("    %s: test timed out after %v of virtual time\n\n%s\n\n", waitingTest(all), containedTimeout, strings.Join(all[1:], "\n\n"))
+}
+
+// testFrame matches the place of a function in a test file.
+var testFrame = regexp.MustCompile(`\n\t.*/(\S+_test\.go:\d+)`)
+
+// waitingTest returns the place at which the first test waits that does not only wait for other tests.
+func waitingTest(stacks []string) string {
+	for _, stack := range stacks {
+		isTest := strings.Contains(stack, "\ntesting.tRunner(")
+		waitsForTests := strings.Contains(stack, "\ntesting.(*T).Run(") || strings.Contains(stack, "\ntesting.(*T).Parallel(")
+		if m := testFrame.FindStringSubmatch(stack); m != nil && isTest && !waitsForTests {
+			return m[1]
+		}
+	}
+	return "testing.go:1"
+}
+
+// conclude fails or skips World.T according to how the process has ended.
+func (b *testBinary) conclude(exit error) {
+	t := b.w.T
+	ended, skipped, message := testingHooks.RingtailOutcome()
+	switch {
+	case exit == nil && skipped:
+		runner.SkipSeed(cmp.Or(firstLines(message), "the test has skipped itself"))
+		t.SkipNow()
+	case exit == nil && !ended:
+		b.skip("it or TestMain calls os.Exit(0) before the test is over")
+	case exit == nil:
+		return
+	}
+	if reason := limitIn(message + b.panic); reason != "" {
+		b.skip(reason)
+	}
+	// A search takes the last error before the report, or the first panic, as the signature of the failure.
+	status, _, _ := strings.Cut(exit.Error(), "\n")
+	switch {
+	case b.panic != "":
+		fmt.Fprint(os.Stderr, b.panic)
+	case message != "" && !skipped:
+		fmt.Fprintln(t.Output(), firstLines(message))
+	default:
+		t.Log("the test binary has ended with " + status)
+	}
+	t.Fail()
+}
+
+// limits has the errors that come from what a world lacks, and not from a bug.
+var limits = []struct {
+	error  *regexp.Regexp
+	reason string
+}{
+	{regexp.MustCompile(`synctest\.Run called from within|` + nestedWorld), "it has a bubble or a world of its own; run it without -sim.all"},
+	{regexp.MustCompile(`lookup \S+.*: no such host|connect: network is unreachable`), "it needs the network outside of its host"},
+	{regexp.MustCompile(`[^\n:]* a Ringtail host .*`), "a simulated socket lacks a feature"},
+}
+
+// limitIn returns why the first error of a test does not count, or "".
+func limitIn(message string) string {
+	for _, l := range limits {
+		if found := l.error.FindString(message); found != "" {
+			return fmt.Sprintf("%s (%s)", l.reason, strings.TrimSpace(found))
+		}
+	}
+	if strings.Contains(message, "connection refused") && process.ListensOnMachine() {
+		return "an init function has started a server on the machine's network"
+	}
+	return ""
+}
+
+// firstLines returns the beginning of what a test has logged, as one line with its place. The first line
+// of an error of testify is empty, and its text follows a stack trace.
+func firstLines(message string) string {
+	first, rest, _ := strings.Cut(message, "\n")
+	if place := strings.TrimSpace(first); !strings.HasSuffix(place, ":") || strings.Contains(place, " ") {
+		return place
+	}
+	if _, text, ok := strings.Cut(rest, "\tError: "); ok {
+		rest, _, _ = strings.Cut(text, "\tTest: ")
+	}
+	lines := strings.SplitN(strings.TrimSpace(rest), "\n", 3)
+	return strings.Join(strings.Fields(first+strings.Join(lines[:min(len(lines), 2)], " ")), " ")
+}

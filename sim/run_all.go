@@ -1,0 +1,53 @@
+package sim
+
+import (
+	"errors"
+	"flag"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
+)
+
+// This file begins -sim.all, which runs tests that do not know this package. The overlay makes package testing call
+// runExisting in place of each test. That function searches in child processes, and each child runs the test binary's main
+// function again, as a process of a world: see process_binary.go.
+
+// testingHooks has the methods that the overlay adds to package testing, in added/testing.go.txt. It is nil without them.
+var testingHooks, _ = any(new(testing.M)).(interface {
+	RingtailWrap(func(*testing.T))
+	RingtailInner(test string, timeout time.Duration, parallel int) (main, restore func())
+	RingtailOutcome() (ended, skipped bool, message string)
+	RingtailTempDir(func(testing.TB) string)
+})
+
+func init() {
+	if !testing.Testing() {
+		return
+	}
+	isOn := runner.All() && testingHooks != nil
+	flag.BoolFunc("sim.all", `run every test in a simulated world, unchanged, and list the distinct failures; needs "ringtail sim test"`, func(string) error {
+		if !isOn {
+			return errors.New(`give it to "ringtail sim test", without a value; it needs Linux on amd64 or arm64`)
+		}
+		return nil
+	})
+	if !isOn {
+		return
+	}
+	runner.Continue()
+	testingHooks.RingtailWrap(runExisting)
+
+	// A bubble does not support the timer channels of Go 1.22, which are the default in older modules.
+	must(os.Setenv("GODEBUG", os.Getenv("GODEBUG")+",asynctimerchan=0"))
+}
+
+// runExisting runs the test of t's name with each seed, in a child process.
+func runExisting(t *testing.T) {
+	if runner.Continues() {
+		runner.SurveyExisting(t)
+		return
+	}
+	Test(t, runTestBinary)
+}

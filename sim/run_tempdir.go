@@ -1,0 +1,68 @@
+package sim
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"unicode"
+)
+
+// This file makes World.T.TempDir return a directory that exists on the machine and on the disk of every host.
+
+// runningWorld is the world of Test that runs, or nil.
+var runningWorld atomic.Pointer[World]
+
+func init() {
+	if testingHooks != nil {
+		testingHooks.RingtailTempDir(func(t testing.TB) string { return runningWorld.Load().tempDir(t) })
+	}
+}
+
+// tempDir replaces TempDir outside of a process. The name is not random, because the decisions of a disk name their files.
+func (w *World) tempDir(t testing.TB) string {
+	t.Helper()
+	const maxName = 64 // as in package testing
+	name := strings.Map(func(r rune) rune {
+		if r > unicode.MaxASCII || !unicode.IsLetter(r) && !unicode.IsDigit(r) {
+			return '_'
+		}
+		return r
+	}, t.Name())
+	dir, err := makeNumberedDir(filepath.Join(os.TempDir(), fmt.Sprintf("%.*s-seed-%d-", maxName, name, w.seed)))
+	if err != nil {
+		t.Fatalf("TempDir: %v", err)
+	}
+	t.Cleanup(func() {
+		if err := os.RemoveAll(dir); err != nil {
+			t.Errorf("TempDir: %v", err)
+		}
+	})
+	w.test.tempDirs.Store(strings.TrimPrefix(dir, "/"), true)
+	return dir
+}
+
+// provideTempDir creates the directory of World.T.TempDir that contains a name, at its first use since the last crash.
+// So the disks that do not use it stay as they are. The storage is locked.
+func (s *storage) provideTempDir(name string) {
+	for key := range s.host.w.test.tempDirs.Range {
+		dir := key.(string)
+		use := tempDirUse{dir, s.crashes}
+		if !strings.HasPrefix(name+"/", dir+"/") || s.tempDirs[use] {
+			continue
+		}
+		if s.tempDirs == nil {
+			s.tempDirs = map[tempDirUse]bool{}
+		}
+		s.tempDirs[use] = true
+		_ = s.files.MkdirAll(dir, 0o777, s.host.Now()) // if the program has put a file there, its call fails
+	}
+}
+
+// A tempDirUse is a directory of World.T.TempDir on a disk that has crashed so many times.
+type tempDirUse struct {
+	dir     string
+	crashes int
+}
