@@ -18,7 +18,7 @@ import (
 func ExampleNew() {
 	w := sim.New(42)
 	defer w.Close()
-	w.SetRealism(1)
+	w.SetRealism(2)
 	near, far := w.Host("near"), w.Host("far")
 	far.Cable(0).Set(sim.Link{Faults: wrap.Faults{Delay: 250 * time.Millisecond, Drop: 0.3}})
 
@@ -49,7 +49,7 @@ func ExampleNew() {
 func ExampleTest() {
 	_ = func(t *testing.T) { // TestService
 		sim.Test(t, func(w *sim.World) {
-			w.SetRealism(1)
+			w.SetRealism(2)
 			server, client := w.Host("server"), w.Host("client")
 			heal := w.Partition(server)
 			w.At(10*time.Second, heal)

@@ -20,7 +20,7 @@ var latestDate = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 // should begin with the highest level:
 //
 //	sim.Test(t, func(w *sim.World) {
-//		w.SetRealism(1)
+//		w.SetRealism(2)
 //		…
 //	})
 //

@@ -18,7 +18,7 @@ import (
 // other. A word that was acknowledged must stay, and a term must not have two leaders.
 func TestRaft(t *testing.T) {
 	sim.Test(t, func(w *sim.World) {
-		w.SetRealism(1)
+		w.SetRealism(2)
 		node := (&cluster{t: w.T}).node
 		nodes := w.Hosts("node", 3, sim.HostConfig{Program: node})
 		client := w.Host("client").HTTPClient()
@@ -37,7 +37,7 @@ func TestRaft(t *testing.T) {
 			}
 			return ""
 		}
-		stop := w.Chaos(sim.Chaos{Every: 2 * time.Second})
+		stop := w.Chaos(sim.Chaos{Every: time.Second})
 		var acknowledged []string
 		for i := range 50 {
 			if word := fmt.Sprintf("word%d ", i); add(word) != "" {
