@@ -9,5 +9,5 @@
 //
 // Some of raft's choices do not depend on the seed, such as which of two ready channels it reads
 // first. Two runs with the same seed can therefore differ in some bytes, although a failure nearly
-// always reproduces.
+// always reproduces. Under "ringtail sim test", the seed decides these choices too.
 package raft
