@@ -26,7 +26,7 @@ func Sentences(ds []Decision) []string {
 		case stalls <= maxSingleStalls:
 			lines = append(lines, d.stallSentence("for "+d.arg))
 		default:
-			lines = append(lines, d.stallSentence(fmt.Sprintf("and %d more times later", stalls-1)))
+			lines = append(lines, d.stallSentence(fmt.Sprintf("and %d times later", stalls-1)))
 			delete(stallsAt, d.visit.place())
 		}
 	}

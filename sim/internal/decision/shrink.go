@@ -83,8 +83,6 @@ func WithoutFingerprints(ds []Decision) []Decision {
 // most failures do not need it. If a failure needs jitter, the other kinds are reduced first. If
 // every frame has its jitter in the list, each part of the list has some, and cannot be left out.
 // Each [Fault] is tried before the frames, because it takes the decisions about many frames with it.
-// Stalls are left out by their lines first. A run has thousands of them, and each one shifts the
-// later ones, but a race is at one or two lines.
 func minimize(all []Decision, fails func([]Decision) ([]Decision, bool), more func() bool) (least []Decision, done bool) {
 	m := &minimizer{all, fails, more}
 	if m.try(nil) {
@@ -95,7 +93,7 @@ func minimize(all []Decision, fails func([]Decision) ([]Decision, bool), more fu
 		m.tryWithout(func(d Decision) bool { return d.what == what })
 	}
 	m.reduce(each(Decision.IsFault))
-	m.reduce(stallsByLine)
+	m.reduceStalls()
 	if slices.ContainsFunc(m.list, Decision.IsJitter) {
 		m.reduce(each(func(d Decision) bool { return !d.IsJitter() }))
 	}
@@ -144,24 +142,6 @@ func each(selected func(Decision) bool) grouping {
 		}
 		return groups
 	}
-}
-
-// stallsByLine is the grouping in which the stalls at one line of the source are a group.
-func stallsByLine(ds []Decision) (groups [][]int) {
-	groupOf := map[string]int{}
-	for i, d := range ds {
-		if !d.IsStall() {
-			continue
-		}
-		group, known := groupOf[d.visit.place()]
-		if !known {
-			group = len(groups)
-			groupOf[d.visit.place()] = group
-			groups = append(groups, nil)
-		}
-		groups[group] = append(groups[group], i)
-	}
-	return groups
 }
 
 // reduce leaves out fewer and fewer groups at a time, until no single group can be left out.

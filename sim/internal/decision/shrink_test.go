@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
@@ -122,5 +123,42 @@ func TestMinimizeBudget(t *testing.T) {
 	}
 	if whole == 0 || whole == 60 {
 		t.Errorf("%d of 60 budgets were enough", whole)
+	}
+}
+
+// In this program, each stall shifts the visits at which two goroutines meet at line 7. A stall
+// at one of these visits is a failure.
+func TestMinimizeStallsThatShiftEachOther(t *testing.T) {
+	const lines, visits = 100, 1000
+	runs := 0
+	run := func(ds []Decision) (matched []Decision, fails bool) {
+		runs++
+		listed := (&List{Decisions: ds}).stallDurations()
+		shift := uint64(0)
+		for i := range lines * visits {
+			v := Visit{"a.go", i % lines, uint64(i/lines + 1)}
+			if listed[v] == 0 {
+				continue
+			}
+			meets := v.Line == 7 && rand.NewPCG(shift, v.Number).Uint64()%200 == 0
+			fails = fails || meets
+			shift = shift*31 + uint64(i)
+			matched = append(matched, Stall{Kind: Preempted, Visit: v, Duration: listed[v]}.decision(time.Duration(i)))
+		}
+		return matched, fails
+	}
+	rnd := rand.New(rand.NewPCG(1, 1))
+	var all []Decision
+	for fails := false; !fails; all, fails = run(all) {
+		all = nil
+		for range 3000 {
+			v := Visit{"a.go", rnd.IntN(lines), 1 + rnd.Uint64N(visits)}
+			all = append(all, Stall{Kind: Preempted, Visit: v, Duration: time.Millisecond}.decision(0))
+		}
+	}
+	runs = 0
+	least, _ := minimize(all, run, func() bool { return runs < 40 })
+	if sentences := Sentences(least); len(sentences) > maxSingleStalls || slices.ContainsFunc(least, func(d Decision) bool { return d.visit.Line != 7 }) {
+		t.Errorf("%d of %d stalls are left: %q", len(least), len(all), sentences)
 	}
 }

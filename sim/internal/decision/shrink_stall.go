@@ -1,0 +1,74 @@
+package decision
+
+// reduceStalls leaves out most stalls. A run has thousands of them, and each one shifts all that
+// follows, so two goroutines may no longer meet once any earlier stall is left out. Delta debugging
+// alone would keep most of them.
+func (m *minimizer) reduceStalls() {
+	m.cutStalls()
+	m.stallOneLine()
+	m.reduce(stallsByLine)
+}
+
+// cutStalls leaves out as many of the last stalls as possible. That does not change the run before
+// them, so the last one that remains is usually what starts the failure. It then tries that one alone.
+func (m *minimizer) cutStalls() {
+	stalls := each(Decision.IsStall)
+	for tooFew, enough := 0, len(stalls(m.list)); enough-tooFew > 1 && m.more(); {
+		keep := (tooFew + enough) / 2
+		if m.try(without(m.list, stalls(m.list)[keep:])) {
+			enough = min(keep, len(stalls(m.list)))
+		} else {
+			tooFew = keep
+		}
+	}
+	if left := stalls(m.list); len(left) > 1 {
+		m.try(without(m.list, left[:len(left)-1]))
+	}
+}
+
+// nearVisits is how many visits stallOneLine stalls before and after the given one.
+const nearVisits = 1000
+
+// stallOneLine tries to replace all stalls by a few at the line of the last one. Without the others,
+// goroutines meet at other visits of that line. So it stalls every visit, and reduces that list.
+func (m *minimizer) stallOneLine() {
+	stalls := each(Decision.IsStall)(m.list)
+	if len(stalls) <= maxSingleStalls || !m.more() {
+		return
+	}
+	stall := m.list[stalls[len(stalls)-1][0]]
+	last := stall.visit.Number
+	dense := without(m.list, stalls)
+	for n := last - min(last-1, nearVisits); n <= last+nearVisits; n++ {
+		stall.visit.Number = n
+		dense = append(dense, stall)
+	}
+	matched, ok := m.fails(dense)
+	if !ok {
+		return
+	}
+	other := &minimizer{matched, m.fails, m.more}
+	other.cutStalls()
+	other.reduce(each(Decision.IsStall))
+	if len(other.list) < len(m.list) {
+		m.list = other.list
+	}
+}
+
+// stallsByLine is the grouping in which the stalls at one line of the source are a group.
+func stallsByLine(ds []Decision) (groups [][]int) {
+	groupOf := map[string]int{}
+	for i, d := range ds {
+		if !d.IsStall() {
+			continue
+		}
+		group, known := groupOf[d.visit.place()]
+		if !known {
+			group = len(groups)
+			groupOf[d.visit.place()] = group
+			groups = append(groups, nil)
+		}
+		groups[group] = append(groups[group], i)
+	}
+	return groups
+}
