@@ -58,6 +58,15 @@ func goTestCommand(ctx context.Context, con console, args []string) (*exec.Cmd, 
 	if err != nil {
 		return nil, err
 	}
+	if o.HasProcesses() {
+		build, err := rewritingBuild(env, variables, dir, cache, file, others)
+		if err != nil {
+			return nil, err
+		}
+		if rest, err = build.Arguments(ctx, rest); err != nil {
+			return nil, err
+		}
+	}
 	c := exec.Command(program, slices.Concat([]string{"test"}, chdir, []string{"-overlay=" + file}, rest)...)
 	c.Env = append(variables, "RINGTAIL_SIM_BUILD="+strings.Join(repeated, "\n"))
 	if con.exec != nil && slices.ContainsFunc(rest, isSimFlag) {
