@@ -72,6 +72,12 @@ type HostConfig struct {
 	// [Main] creates a Program from a function that uses packages net and os.
 	Program func(ctx context.Context, p *Process) error `json:"-"`
 
+	// Args and Env are for a Program from [Main], and need level 2 of [World.SetRealism]. Args are
+	// its command-line arguments, which follow the host's name in os.Args. Env has entries of the
+	// form "KEY=value". Each process starts with a copy of the test's environment, to which Env is added.
+	Args []string `json:",omitempty"`
+	Env  []string `json:",omitempty"`
+
 	// RestartAfter, if positive, starts the program again this long after it has exited or was
 	// killed, as a service manager would. The host stays up meanwhile. A program exits by returning
 	// an error, by a panic in the function itself, and under [Main] by os.Exit or any panic. The exit
@@ -131,6 +137,9 @@ func (w *World) newHost(name string, cfg HostConfig) (*Host, error) {
 	}
 	if cfg.RestartAfter < 0 || cfg.RestartAfter > idleLimit {
 		return nil, fmt.Errorf("sim: host %q has a RestartAfter of %v: it must be from zero to a year", name, cfg.RestartAfter)
+	}
+	if err := w.checkArgsAndEnv(cfg); err != nil {
+		return nil, fmt.Errorf("sim: host %q: %w", name, err)
 	}
 	if len(cfg.Ports) == 0 {
 		cfg.Ports = []Port{{}}

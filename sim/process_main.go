@@ -32,8 +32,13 @@ import (
 // sockets are closed, and the host stays up. Except after os.Exit(0) or with [HostConfig].RestartAfter, the test then
 // fails with a report.
 //
-// All processes share the package variables of the test binary, which also survive a crash. Because of that, and because
-// frozen goroutines are never freed, -sim.runs and -sim.for give each seed an operating-system process of its own.
+// From level 2 of [World.SetRealism], each process has its own package variables, flags, arguments and environment; see
+// [HostConfig].Args and Env. Before main, it runs the initializers and init functions of the program's packages again.
+// The variables of _test.go files stay shared, so main can report to the test through them. So do the variables of
+// packages with cgo, of those that [World.SharePackages] names, and of most of the standard library. At levels 0 and 1,
+// all processes share all package variables, which also survive a crash.
+//
+// Frozen goroutines are never freed, so -sim.runs and -sim.for give each seed an operating-system process of its own.
 // Calls through cgo or assembly reach the real machine. docs/guides/sim-servers.md lists all limits.
 //
 // Main needs "ringtail sim test" on Linux, on amd64 or arm64. Otherwise the test fails when the program starts.
@@ -59,8 +64,12 @@ func Main(main func()) func(context.Context, *Process) error {
 			}
 		}
 		owner.Process = process.New(c)
+		initialize := h.giveState(owner.Process)
 		p.main.Store(owner.Process)
-		owner.Start(func() { preempt.Allow(main) })
+		owner.Start(func() {
+			initialize()
+			preempt.Allow(main)
+		})
 		return nil
 	}
 }

@@ -229,6 +229,7 @@ func report(t *testing.T, w *World) string {
 	if w.test.preempts && w.realism < 2 {
 		b.WriteString(runner.UnlistedPreemptions + "\n")
 	}
+	b.WriteString(w.reportSharing())
 	b.WriteString(w.actions.report())
 	b.WriteString(reportLosses(w.topology.hosts))
 	fmt.Fprintf(&b, "its identity: %s (%s)", w.trace.identity(), runner.Versions())

@@ -36,7 +36,8 @@ type World struct {
 	realism int
 	hasDate bool // SetDate or SetRealism has chosen when the world begins
 
-	output output // of the processes of Main
+	output  output  // of the processes of Main
+	sharing sharing // of package variables between those processes
 
 	// Used by the event loop only, except for the names in topology.
 	topology   topology

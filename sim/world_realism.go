@@ -39,6 +39,8 @@ var latestDate = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 //
 // Level 2 adds the following:
 //
+//   - Each process of [Main] starts with fresh package variables, and has its own flags, arguments and
+//     environment; see also [World.SharePackages].
 //   - A program can be sent SIGTERM; see [Host.Terminate]. Under [Main] and [Host.Do], it can also send
 //     signals to itself.
 //   - Connections can be reset while both ends keep running; see [Host.ResetConnections].

@@ -69,8 +69,9 @@ type Process struct {
 	dead   atomic.Bool // hooks.Dead is only for the runtime to read
 	locals sync.Map    // what replaces package variables, such as http.DefaultServeMux
 
-	signals   signals
-	container *Container // nil unless the process is a test binary
+	signals      signals
+	container    *Container             // nil unless the process is a test binary
+	initializing atomic.Pointer[string] // the path of the package that the process is initializing, or nil
 
 	resumed atomic.Pointer[chan struct{}] // closed at the end of a pause; nil: there is no pause
 }
@@ -167,6 +168,9 @@ func Current() any {
 		return nil
 	}
 	swapper.RingtailSwap(h)
+	if s, ok := h.Owner.(*state); ok {
+		return s.Owner
+	}
 	return h.Owner
 }
 
@@ -194,14 +198,14 @@ func (p *Process) exit(status int) {
 		p.end(nil)
 		return
 	}
-	p.end(fmt.Errorf("exit status %d\n\n%s", status, debug.Stack()))
+	p.end(fmt.Errorf("exit status %d\n%s\n%s", status, p.initializationNote(), debug.Stack()))
 }
 
 // ErrPanic is wrapped by the error for Config.Ended if a panic has ended the process.
 var ErrPanic = errors.New("panic")
 
 func (p *Process) panicked(value any) {
-	p.end(fmt.Errorf("%w: %v\n\n%s", ErrPanic, value, debug.Stack()))
+	p.end(fmt.Errorf("%w: %v\n%s\n%s", ErrPanic, value, p.initializationNote(), debug.Stack()))
 }
 
 // end ends the process from one of its goroutines, and returns only if the process cannot end by itself.
