@@ -28,6 +28,7 @@
 //
 //	go test -sim.runs=1000           # try 1,000 seeds
 //	go test -sim.for=10m             # try as many seeds as fit into ten minutes
+//	go test -sim.continue …          # go on after a failure, and list the distinct failures
 //	go test -sim.report=FILE.html    # draw the messages around the failure
 //
 // A failed test prints its seed and the command that reproduces the failure. It also writes a

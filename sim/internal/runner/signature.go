@@ -26,7 +26,7 @@ var (
 	stackPlace  = regexp.MustCompile(`^\t\S*?([^/\s]+\.go:\d+)(?: |$)`)
 	runtimeFunc = regexp.MustCompile(`^(?:panic|runtime|testing|internal)[./(]`)
 	quoted      = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
-	numberList  = regexp.MustCompile(`#(?:[ ,]+#)+`)
+	numberList  = regexp.MustCompile(`\[#(?:[ ,]+#)+\]`)
 	numbers     = regexp.MustCompile(`(?:0x[0-9a-fA-F]+|\b[0-9a-f]{8,}(?:-[0-9a-f]{4,})*\b|\d+(?:\.\d+)?(?:h|m|s|ms|µs|ns)?)+`)
 )
 
@@ -54,7 +54,7 @@ func SignatureOf(output string) Signature {
 // mask replaces the parts of an error that may differ between two runs.
 func mask(text string) string {
 	text = numbers.ReplaceAllString(quoted.ReplaceAllString(text, `"#"`), "#")
-	return numberList.ReplaceAllString(text, "#")
+	return numberList.ReplaceAllString(text, "[#]")
 }
 
 // panicPlace returns the place of a panic in the source, from the first stack of a dump: the first
