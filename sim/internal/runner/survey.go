@@ -154,7 +154,7 @@ func excerpt(output string) string {
 	lines := strings.Split(strings.TrimSpace(log), "\n")
 	isMark := func(line string) bool { return strings.HasSuffix(line, hasFailed) }
 	if mark := slices.IndexFunc(lines, isMark); mark >= 0 {
-		lines = slices.Delete(lines[:min(len(lines), mark+maxOutputLines/4)], mark, mark+1)
+		lines = slices.Concat(withoutRepetition(lines[:mark]), lines[mark+1:min(len(lines), mark+maxOutputLines/4)])
 	}
 	if omitted := len(lines) - maxOutputLines; omitted > 0 {
 		lines = slices.Replace(lines, 0, omitted, "("+plural(omitted, "earlier line")+")")
@@ -166,6 +166,22 @@ func excerpt(output string) string {
 	}
 	return strings.Join(lines, "\n")
 }
+
+// withoutRepetition removes the last message of a log if the lines shortly before have it too. A
+// test of -sim.all repeats its first error at the end, for the signature.
+func withoutRepetition(lines []string) []string {
+	last := len(lines) - 1
+	for last > 0 && !messageLine.MatchString(lines[last]) {
+		last--
+	}
+	if last > 0 && slices.Contains(lines[max(0, last-maxOutputLines/2):last], lines[last]) {
+		return lines[:last]
+	}
+	return lines
+}
+
+// messageLine matches the first line of a message in the result of seedLog.
+var messageLine = regexp.MustCompile(`^\S+\.go:\d+:`)
 
 // maxExplained is how many failures of a test are shrunk.
 const maxExplained = 10
