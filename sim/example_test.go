@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"net/http"
 	"net/netip"
 	"testing"
 	"time"
@@ -57,5 +58,58 @@ func ExampleTest() {
 			// …
 			_, _ = c, err
 		})
+	}
+}
+
+// An unmodified server loses power, and must answer again after its restart. The test needs "ringtail sim test".
+func ExampleMain() {
+	_ = func(t *testing.T) { // TestRestart
+		sim.Test(t, func(w *sim.World) {
+			w.SetRealism(2)
+			server := w.NewHost("web", sim.HostConfig{Program: sim.Main(func() {
+				log.Fatal(http.ListenAndServe(":80", http.FileServer(http.Dir("/tmp"))))
+			})})
+			w.Host("client").Do(func() {
+				server.Restart()
+				time.Sleep(time.Second)
+				response, err := http.Get("http://web/")
+				if err != nil {
+					w.T.Fatal(err)
+				}
+				response.Body.Close()
+			})
+		})
+	}
+}
+
+// Three nodes meet a minute of random faults, and must recover when the faults have been repaired.
+func ExampleWorld_Chaos() {
+	var node func()                 // the main function of your server
+	var isHealthy func(string) bool // your check of a node, by its host's name
+	_ = func(t *testing.T) {        // TestRecovery
+		sim.Test(t, func(w *sim.World) {
+			w.SetRealism(2)
+			nodes := w.Hosts("node", 3, sim.HostConfig{Program: sim.Main(node)})
+			client := w.Host("client")
+			stop := w.Chaos(sim.Chaos{Hosts: nodes})
+			time.Sleep(time.Minute)
+			stop()
+			time.Sleep(10 * time.Second)
+			client.Do(func() {
+				for _, h := range nodes {
+					if !isHealthy(h.Name()) {
+						w.T.Errorf("%s has not recovered", h.Name())
+					}
+				}
+			})
+		})
+	}
+}
+
+// A file that -sim.shrink has written becomes a regression test. Only its faults are injected.
+func ExampleReplay() {
+	var placeOrder func(*sim.World) // the function that sim.Test ran when the search found the failure
+	_ = func(t *testing.T) {        // TestLateResponse
+		sim.Replay(t, "testdata/sim/TestOrder-seed-18.shrunk.decisions", placeOrder)
 	}
 }

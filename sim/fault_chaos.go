@@ -121,6 +121,16 @@ func (w *World) Chaos(c Chaos) (stop func()) {
 }
 
 // A chaos is a running Chaos.
+//
+//   - A fault at a disk call is a trap that waits for the program. It springs with a probability that
+//     is inversely proportional to the rate of such calls. Its decision names the call, such as the
+//     third sync of a log segment, so the trap still finds that call when the shrinker has removed
+//     earlier faults.
+//   - A decision about a fault of Chaos only allows that fault. The schedule draws the same numbers
+//     whatever is left out.
+//   - Chaos restarts a program after a disk error. Few programs promise to recover by themselves, so a
+//     check of their recovery would be a false alarm. After EIO it resets the host, because the page
+//     cache may then differ from the disk.
 type chaos struct {
 	Chaos
 	w        *World

@@ -174,6 +174,9 @@ func (d *Disk) finishSync(name string) error {
 }
 
 // awaitHalfSync sleeps for half the time of a sync, or until the program's run ends.
+//
+// A sync sleeps before and after it takes effect. A crash can thus lose the data of a sync in progress,
+// and a write during a sync may stay unprotected.
 func (d *Disk) awaitHalfSync() {
 	if !d.timed || d.hasCrashed() {
 		return

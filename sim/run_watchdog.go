@@ -27,6 +27,15 @@ import (
 //
 // The watchdog also ends the process shortly before the time limit of go test, because go test
 // prints neither the seed nor the pending calls.
+//
+// Only the overlay lets time advance while a mutex is held during a read or a sleep. The other
+// approaches do not work:
+//
+//   - Waking the event loop from outside the bubble violates the runtime's rules, and crashes the
+//     process.
+//   - With iter.Pull, the runtime counts one goroutine too few.
+//   - Stack dumps would stop the world at every step, and still would not let time advance.
+//   - The linker cannot reach the runtime's table of wait reasons.
 func startWatchdog(t *testing.T, w *World) (stop func()) {
 	end := make(chan struct{})
 	var timeout <-chan time.Time // nil without a limit

@@ -177,7 +177,7 @@ func remoteCalls(w *World) {
 }
 
 // If goroutines draw from crypto/rand before any call on the network, their order decides about the
-// result: see docs/guides/sim-deterministic.md.
+// result: see the comment of package sim.
 func TestCryptoRandInOrder(t *testing.T) {
 	draw := func(order []int) string {
 		return run(t, 1, func(w *World) {

@@ -17,6 +17,12 @@ import (
 
 // An eventLoop owns the virtual time of a world, and the order of everything that happens in it: the
 // callers to wake, the tasks that goroutines have posted, and the events. Times are nanoseconds since begin.
+//
+// Events come from a heap that is ordered by time, class, host and order of creation. A sequencer in
+// front of each transport sorts the submitted ops. A close returns at once and is executed later in
+// that order, because net/http closes its connections in the random order of a map. Tests with worlds
+// run with GOMAXPROCS set to 1, so that events without the network, such as taking a connection from a
+// pool, nearly always keep their order too.
 type eventLoop struct {
 	begin  time.Time
 	clock  func() int64 // the time for any goroutine; the event loop reads now, which is cheaper

@@ -7,5 +7,5 @@
 // The other directories are nats and memberlist. Their tests need "ringtail sim test". This package's own test runs under
 // plain go test: it builds that command, and runs the three tests with it.
 //
-// This is a separate module because etcd has many dependencies. docs/guides/sim-servers.md explains how to write such tests.
+// This is a separate module because etcd has many dependencies. docs/guides/sim-cluster.md explains how to write such tests.
 package servers

@@ -1,6 +1,6 @@
 //go:build overlay
 
-// Package notes has the test of docs/guides/sim-servers.md. It needs "ringtail sim test -tags overlay".
+// Package notes has the test of docs/guides/sim-cluster.md. It needs "ringtail sim test -tags overlay".
 package notes
 
 import (

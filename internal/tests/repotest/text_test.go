@@ -137,7 +137,7 @@ func TestCodeInDocumentsIsCompiled(t *testing.T) {
 			}
 		}
 	}
-	if found < 10 {
+	if found < 5 {
 		t.Errorf("only %d blocks of Go code were found", found)
 	}
 }

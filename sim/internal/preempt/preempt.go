@@ -7,6 +7,19 @@
 //
 // Only the program and its libraries are preempted. The standard library is not, so that log and
 // testing have no effect on a run, and neither are Ringtail and gVisor.
+//
+// # Design choices
+//
+// In a program without data races or calls of the functions of sync/atomic, all interleavings arise
+// from switches at the reported operations.
+//
+//   - The return address decides whose operation it is. Ringtail, gVisor and the standard library are
+//     never preempted and draw no numbers, because a replay, a report or -v changes how often they
+//     lock. A stack walk excludes the simulator's callbacks.
+//   - Each line has its own random numbers and its own count of visits. Lines are numbered by their
+//     first visit, so neither an edit nor inlining changes a run.
+//   - A crash does not freeze a preempted goroutine, which may hold the lock of a package variable. It
+//     runs until its next wait.
 package preempt
 
 import (

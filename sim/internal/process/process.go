@@ -8,6 +8,31 @@
 //	p.Kill() // the goroutines of main never run again
 //
 // The other half is in the runtime: see cmd/ringtail/internal/overlay/process.go.
+//
+// # Design choices
+//
+// The changes in the standard library only call out to this package, so a change of behaviour does not
+// recompile the standard library.
+//
+//   - Files are intercepted at syscall.Syscall, not in package os, because databases call fdatasync,
+//     flock and mmap themselves. A real directory would not do, because it cannot lose unsynced data.
+//     An argument may point into a stack that moves during the call, so the simulator only copies from
+//     and to such arguments.
+//   - A crash freezes goroutines. If their calls only failed, log.Fatal(http.ListenAndServe(…)) would
+//     fire, and deferred calls would flush data that a power loss destroys. A goroutine stops where a
+//     wait ends, or at a call on a file or socket. It never stops in a write to standard error, because
+//     it then holds the lock of package log, which all processes share.
+//   - The simulator's own code leaves the process while it runs, so that no frozen goroutine holds one
+//     of the simulator's locks.
+//   - Output stays out of the capture, because logs contain memory addresses, which would change a
+//     run's identity.
+//   - Each seed of a search runs in a new operating-system process. Frozen goroutines are never freed,
+//     and package variables would carry state from one seed to the next.
+//   - A process gets its own package variables by a rewrite of each use, under -toolexec. Swapping the
+//     variables' bytes at each switch would need no rewrite, but equal addresses would confuse the
+//     queues of mutexes and the race detector.
+//   - A pause stops goroutines at the same places as a crash, and lets them continue later. The host's
+//     stack is not part of the process, so its TCP goes on, as a kernel's does.
 package process
 
 import (

@@ -1,5 +1,17 @@
 // Package badger finds two bugs of badger 4.9.6: the garbage collection of the value log revives
-// deleted keys, and a commit ignores a failed sync. docs/reference/bugs.md has the causes.
+// deleted keys, and a commit ignores a failed sync.
+//
+// The deleted key. The garbage collection of the value log (rewrite in value.go) looks up each value at
+// its own version, so it does not see a later deletion, and copies the value to the memtable. A
+// compaction of the older tables then drops the tombstone. Pull request 2310 protects only the
+// tombstones that are written during the collection. TestDeletedKeyStaysDeleted shows the bug on a real
+// disk, without the simulator.
+//
+// The empty value. If the sync of the value log fails, write (value.go) only logs the error. The commit
+// succeeds, and so do later commits. After a power loss, open truncates the value log at the first
+// damaged entry, which also removes the later values. yieldItemValue (iterator.go) only logs that it
+// cannot read such a value, so the caller receives an empty value and no error. Issues 1954 and 2000
+// are related: they report values that are missing after a power loss, but without SyncWrites.
 package badger
 
 import (

@@ -1,5 +1,9 @@
 // Package nats finds a bug of nats-server: a power loss undoes the purge of a stream, although the
-// server syncs every write. docs/reference/bugs.md has the cause.
+// server syncs every write.
+//
+// The purge. purgeLocked (server/filestore.go) syncs a tombstone for the last message only. The purge
+// itself is three renames, and no directory is synced before the response. The test uses 2.14.6,
+// because 2.15 needs Go 1.27.
 package nats
 
 import (

@@ -1,6 +1,13 @@
 // Package raft tests a cluster of hashicorp/raft with its own TCP transport, its snapshot files and
 // raft-boltdb. It finds a known bug of raft 1.8.0, after which a leader refuses all commands.
-// docs/reference/bugs.md has the cause.
+//
+// The stalled transfer is a known bug of hashicorp/raft 1.8.0, which Antithesis found first (issue
+// 696). The test was written with that report at hand: it transfers the leadership to random nodes, and
+// checks that all nodes apply commands after the faults. leadershipTransfer (raft.go) sends on
+// triggerDeferErrorCh without watching stopCh. If that channel is full when the node steps down, the
+// send blocks forever. Once the node leads again, it refuses every command with "leadership transfer in
+// progress". Seed 5 shows it. The search has not found the two other bugs that Antithesis reported, 695
+// and 697.
 package raft
 
 import (

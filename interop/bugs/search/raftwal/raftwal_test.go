@@ -1,4 +1,14 @@
-// Package raftwal finds two bugs of hashicorp/raft-wal 0.4.2. docs/reference/bugs.md has their causes.
+// Package raftwal finds two bugs of hashicorp/raft-wal 0.4.2.
+//
+// The sealed segment. The last append to a segment writes its index, and a goroutine then records the
+// seal in wal-meta.db. After a crash between the two, Open (wal.go) recovers the segment, but never
+// asks whether it is sealed. StoreLogs then fails before it would rotate the segment, and a restart
+// does not help.
+//
+// The torn entry. Recovery does not erase the remains of a torn batch. If the next batch is torn too,
+// and ends exactly where a frame of the first begins, recoverTail (segment/writer.go) takes that stale
+// frame as proof of a completed sync. It then skips the batch's checksum. This test aims its power
+// losses at syncs, with Disk.SetFault.
 package raftwal
 
 import (
