@@ -12,9 +12,9 @@
 // # Sockets that stay on the kernel
 //
 // A socket of the kernel has a real file descriptor, and behaves as it does without Ringtail. Besides
-// those that the manual lists, the kernel has the sockets that a locked thread creates in another
-// network namespace, and those that a dependency opens in an init function that runs before this
-// package's.
+// those that docs/guides/build.md lists, the kernel has the sockets that a locked thread creates in
+// another network namespace, and those that a dependency opens in an init function that runs before
+// this package's.
 //
 // The program prints a warning when such an early socket or a socket of package syscall binds or
 // listens, and when it takes over an inherited listener, unless the address is on loopback. On an
@@ -29,6 +29,9 @@
 // socket with a port on afxdp:. On packet:, such a socket has a descriptor, and the host's UDP counters
 // include the calls on that descriptor, but not on its duplicates.
 //
+// A port of RINGTAIL_KERNEL does not apply to dials. A multicast group matches only a prefix of groups,
+// such as 224.0.0.0/4.
+//
 // # On an address of the host's own
 //
 // The kernel serves a listener on every address at 127.0.0.1 and ::1, and for TCP at 127.0.1.1, but on
@@ -37,15 +40,16 @@
 // either, and fails with ENETUNREACH. Connections that a listener accepts on localhost do not inherit
 // its options. A socket with SO_BINDTODEVICE does not listen on localhost.
 //
-// A port of RINGTAIL_KERNEL does not apply to dials. A UDP socket on every address sends through the
-// host even to a prefix of RINGTAIL_KERNEL, and warns. A multicast group matches only a prefix of
-// groups, such as 224.0.0.0/4. A socket that stays on the kernel cannot bind the host's address. Give
-// the zone of its link-local address as a number, as in fe80::1%2, because package net knows only the
-// names of the host's interfaces.
+// A UDP socket on every address sends through the host even to a prefix of RINGTAIL_KERNEL, and warns.
+// A socket that stays on the kernel cannot bind the host's address. Give the zone of its link-local
+// addresses as a number, as in fe80::1%2, because package net knows only the names of the host's
+// interfaces.
 //
 // On packet:eth1 the host's interface is called eth1, and has the index of the kernel's eth1.
 // net.Interfaces does not open the device, so it shows an address from DHCP only after the first socket
 // has been opened.
+//
+// # Options
 //
 // Each UDP socket with SO_REUSEPORT holds up to 2,048 unread datagrams or 4 MiB, and a dial cannot use
 // its port. Reading an option that was not set returns Linux's default. In TCP_INFO, the fields that

@@ -57,9 +57,10 @@
 //     overwrite each other's page.
 //
 // The capture is a pcapng file with the first 256 MiB of a run. Each port of a host is an interface,
-// and each dropped frame has its reason as a comment. From level 2 on, a host's packets to itself are
-// on an interface HOST/lo, without TCP and UDP checksums. World.Logf adds text between the packets, and
-// can serve as the program's logger. Lines that are logged at the same virtual time are sorted.
+// and each dropped frame has its reason as a comment. From level 2 of [World.SetRealism] on, a host's
+// packets to itself are on an interface HOST/lo, without TCP and UDP checksums. World.Logf adds text
+// between the packets, and can serve as the program's logger. Lines that are logged at the same virtual
+// time are sorted.
 //
 // A library may keep state between worlds. So a seed that fails after other seeds is tried again in a
 // new process. If it passes there, the report gives the command for the whole range of seeds, and no
@@ -87,28 +88,16 @@
 // other addresses, including IPv6 addresses, in Port.Addrs. Host.Ready waits until duplicate address
 // detection has finished.
 //
-// By default, hosts resolve each other's names from a table. After World.DNS they query a simulated
-// name server, which a partition can cut off.
-//
-// World.Switch and Switch.Trunk create more networks. A router is a host with two Ports and
-// stack.Config{Forward: true}. A switch cannot be connected to a real device, because a real device
-// does not run in virtual time.
-//
-// An ARP request reaches every host on a switch, which is slow with hundreds of hosts. World.Hosts
-// therefore creates networks of 100 hosts each, with a router between them. That router is not a Host:
-// a partition applies to the hosts at both ends. World.Hosts creates its own switches even for a few
-// hosts. So its first host is 10.1.0.1 rather than 10.0.0.1, and its 101st is 10.2.0.1, unless the test
-// has created a switch or a NAT before. Dial these hosts by name, as in node1:80.
+// A switch cannot be connected to a real device, because a real device does not run in virtual time.
 //
 // w.NAT("home", sim.NATConfig{Kind: sim.Symmetric}).Host("laptop") puts a host behind a NAT. A NAT is a
 // full cone, a restricted cone, a port-restricted cone or symmetric, with or without hairpinning. For a
 // double NAT, set the inner NAT's Outside.Net to the outer NAT's Inside(). UDP, TCP, ICMP and fragments
-// pass through a NAT, but IPv6 does not. The capture shows why a NAT dropped a packet. A test of pion's
-// ICE runs through all pairs of NAT kinds.
+// pass through a NAT, but IPv6 does not. The capture shows why a NAT dropped a packet. The tests in
+// interop/ice run through all pairs of NAT kinds.
 //
 // Hosts use Ringtail's TCP, even in a program that links gvisorlink. A replay uses the TCP that its
-// file names. World.SetTCP selects the TCP for all hosts, and HostConfig.Stack.TCP for one host. Both
-// take precedence over the file of a replay.
+// file names, unless [World.SetTCP] or HostConfig.Stack.TCP selects one.
 //
 // HostConfig.Stack.Cores gives a host several cores. The simulator runs them one after another, so
 // seeds still repeat.
@@ -151,11 +140,9 @@
 //
 // # Staying with plain go test
 //
-// Code that you control can be deterministic without the overlay, if it follows these rules:
+// Code that you control can be deterministic without "ringtail sim test", if it labels its concurrent
+// dials and follows these rules:
 //
-//   - Label concurrent dials. If several goroutines of one host dial the same address at the same
-//     virtual time, give each a label with api.WithLabel(ctx, "worker 3"). The report of a failed test
-//     counts such dials that have no label.
 //   - Use seeded randomness. World.Rand, crypto/rand and the top-level functions of math/rand draw from
 //     the seed. In place of math/rand/v2, give the program a *rand.Rand from World.Rand.
 //   - Do not share state between goroutines that wake together. Timers that expire at the same time
@@ -169,14 +156,10 @@
 // TLS, HTTP/2 and RPC run unmodified. A TLS handshake begins with a network call, so it always draws
 // the same numbers from crypto/rand, and every encrypted byte repeats.
 //
-// Concurrent calls on one connection of net/rpc or HTTP/2 wait for each other's mutex, which stops
-// virtual time under go test. To avoid that, give both hosts a [HostConfig].SendBuffer as large as the
-// data that they write at one time.
-//
-// A write to a TCP connection then returns at once. Datagrams, socket options and CloseWrite still
-// block. The buffer is not the default, because buffered writes have no deadline and hide
-// back-pressure. Also, goroutines that write at the same time continue together, so some programs do
-// not repeat exactly.
+// With a SendBuffer as large as the data that both hosts write at one time, a write to a TCP connection
+// returns at once. Datagrams, socket options and CloseWrite still block. The buffer is not the default,
+// because buffered writes have no deadline and hide back-pressure. Also, goroutines that write at the
+// same time continue together, so some programs do not repeat exactly.
 //
 // Two more sources of variation remain under go test. A server handles each request of one packet in
 // its own goroutine, so the order of its responses varies. And the scheduler decides which frames an
@@ -196,7 +179,8 @@
 //     call, other goroutines are allowed to run, and the run may not be reproducible. On Windows,
 //     computation is measured in real time too.
 //   - Every sync.Pool is emptied before and after a world.
-//   - The target of a weak pointer that the world has made stays alive until the world ends.
+//   - The target of a weak pointer that the world has made, also through package unique, stays alive
+//     until the world ends.
 //   - Init functions see fixed random numbers, including those of crypto/rand, and the date
 //     2000-01-01.
 //   - Time advances while a goroutine waits for a mutex, even if the mutex is held outside the

@@ -20,10 +20,11 @@ import (
 //		log.Fatal(http.ListenAndServe(":80", http.FileServer(http.Dir("/srv"))))
 //	})})
 //
-// main and every goroutine that it starts form a process. Its sockets are the host's, its files are on the host's
-// [Disk], os.Hostname returns the host's name, and time.Now reads the host's clock. Unlike a real process, it keeps running
-// when main returns, except after [Host.Terminate]. Its standard output and standard error appear in the report of a failed test and on the page of
-// -sim.report. They are not part of the run's identity.
+// main and every goroutine that it starts form a process. Its sockets are the host's, its files are on
+// the host's [Disk], os.Hostname returns the host's name, and time.Now reads the host's clock. Unlike a
+// real process, it keeps running when main returns, except after [Host.Terminate]. Its standard output
+// and standard error appear in the report of a failed test and on the page of -sim.report. The last
+// 32,768 lines are kept, and they are not part of the run's identity.
 //
 // On a host with an IPv6 address, main starts after a second or two, when the address is usable; see [Host.Ready].
 //
@@ -38,14 +39,15 @@ import (
 // packages with cgo, of those that [World.SharePackages] names, and of most of the standard library. At levels 0 and 1,
 // all processes share all package variables, which also survive a crash.
 //
-// Frozen goroutines are never freed, so -sim.runs and -sim.for give each seed an operating-system process of its own.
-// Calls through cgo or assembly reach the real machine.
+// Frozen goroutines are never freed, so -sim.runs and -sim.for give each seed an operating-system
+// process of its own. The tests of one package still share a process for their first seed, and so do
+// the runs of [Verify], so select one test with -run when you search.
 //
 // Main needs "ringtail sim test" on Linux, on amd64 or arm64. Otherwise the test fails when the program starts.
 //
 // # Configuring a package
 //
-// To configure a package for a process, do it in the function that you pass to sim.Main. Two other ways
+// To configure a package for a process, do it in the function that you pass to Main. Two other ways
 // also reach every process:
 //
 //   - An assignment in a _test.go file, such as wal.SegmentSizeBytes = 1 << 20, unless the value has a
@@ -53,8 +55,8 @@ import (
 //   - An init function in a _test.go file, unless it uses the test's variables, or package os, flag or
 //     testing.
 //
-// Finalizers and cleanups of such a process never run, and assembly reads the test's copy of a
-// variable.
+// At level 2, a process's finalizers and cleanups never run, and assembly reads the test's copy of a
+// variable. Below that level, finalizers run outside every process.
 //
 // # System calls
 //
@@ -66,31 +68,32 @@ import (
 // The simulator is not a sandbox, however. Code that uses cgo or assembly reaches the real machine. A
 // database that is written in C, such as SQLite through cgo, would use your real files. syscall.Getpid,
 // unix.Sync and, on amd64, Gettimeofday are assembly too. syscall.Socket and os.Pipe return real
-// descriptors, and a file that the test has opened outside of the process stays a real file. Below
-// level 2, finalizers run outside every process.
+// descriptors, and a file that the test has opened outside of the process stays a real file.
 //
-//   - Unix sockets with an address, os/exec, File of a connection: They return an error.
-//   - hard links, symbolic links, os.Chdir, extended attributes: They return an error.
-//   - a writable mmap of a file: It must be shared, and cannot overlap another mapping or grow. Stores
-//     reach the file at msync, munmap, any call on the file, or the end of the process. A power loss
-//     before that loses them.
-//   - dup2 of a file onto standard output or error, ioctl on a file, io_uring: They return an error.
-//   - modes of fallocate other than allocating and punching a hole: They return an error.
-//   - /dev/stderr, /dev/urandom, O_TMPFILE, SEEK_DATA, SEEK_HOLE: They return an error.
-//   - file locks: Every lock succeeds, because a host runs one process.
-//   - st_dev: With World.SetRealism, the seed gives each process its own number; otherwise it is 0.
-//     SQLite keeps its locks in a package variable by that number, so at level 1 a repeated run of
-//     sim.Verify can find the database locked.
-//   - changes of a file's mode, owner or times: They succeed, and have no effect.
-//   - sparse and preallocated files: They take their full size in memory, so configure small files.
-//   - signals: A process receives only SIGTERM from Host.Terminate and Chaos, and the signals that it
-//     sends to itself. Both need level 2.
-//   - HTTP_PROXY and similar variables: http.ProxyFromEnvironment ignores them.
+// These return an error:
+//
+//   - Unix sockets with an address, os/exec, and the method File of a connection;
+//   - hard links, symbolic links, os.Chdir and extended attributes;
+//   - dup2 of a file onto standard output or error, ioctl on a file, and io_uring;
+//   - the modes of fallocate other than allocating and punching a hole;
+//   - /dev/stderr, /dev/urandom, O_TMPFILE, SEEK_DATA and SEEK_HOLE.
+//
+// These differ from Linux:
+//
+//   - A writable mmap of a file must be shared, and cannot overlap another mapping or grow. Stores
+//     reach the file at msync, at munmap, at any call on the file, or at the end of the process. A
+//     power loss before that loses them.
+//   - Every file lock succeeds, because a host runs one process.
+//   - From level 1 on, the seed gives each process its own st_dev. SQLite keeps its locks in a package
+//     variable by that number, so at level 1 a repeated run of [Verify] can find the database locked.
+//   - Changes of a file's mode, owner or times succeed, and have no effect.
+//   - Sparse and preallocated files take their full size in memory, so configure small files.
+//   - From level 2 on, a process receives SIGTERM from [Host.Terminate] and [Chaos], and the signals
+//     that it sends to itself. It receives no others.
+//   - http.ProxyFromEnvironment ignores HTTP_PROXY and similar variables.
 //
 // A server that adapts to the machine, such as to its number of CPUs or its memory, may run differently
-// on another machine. Set such values in the server's configuration. The tests of one package share a
-// process for their first seed, and so do the runs of [Verify], so select one test with -run when you
-// search. The last 32,768 lines of output are kept.
+// on another machine. Set such values in the server's configuration.
 func Main(main func()) func(context.Context, *Process) error {
 	return func(ctx context.Context, p *Process) error {
 		h := p.Host

@@ -66,9 +66,10 @@
 // A host logs a warning when a limit first refuses or drops something, and then at most once a minute.
 // The host holds no lock while it logs these warnings.
 //
-// The drops of a device's receive ring, for a slow peer, and of the accept queue on gVisor's TCP are
-// logged a second late. With --addr kernel, the host notices the drops of a UDP socket in the kernel
-// within 64 reads, when the counters are read, and at the close. These limits log nothing:
+// Three kinds of drops are logged a second late: those of a device's receive ring, those for a slow
+// peer, and those of the accept queue on gVisor's TCP. With --addr kernel, the host notices the drops
+// of a UDP socket in the kernel within 64 reads, when the counters are read, and at the close. These
+// limits log nothing:
 //
 //   - A write that blocks, a SYN cookie, and the caches of neighbours, routes, path MTUs and sequence
 //     numbers. Nothing is lost.
@@ -85,17 +86,18 @@
 // # Queues and tables
 //
 // These are the queues and tables that a peer or a single socket can fill, apart from the buffers of
-// TCP connections. Each entry gives the bound, what is dropped first, and the counter. Unless it says
-// otherwise, each core has its own.
+// TCP connections. The names in parentheses are their counters. Each core has three queues for a full
+// device:
 //
-//   - Replies that anyone can provoke: SYN-ACKs, resets for closed ports, and ICMP, ARP and neighbour
-//     discovery replies: 1 MiB and 500 ms; one byte for every eight that the host sends itself. Dropped
-//     first: the oldest reply to the peer with the most. Counter: tx-reply-share.
-//   - Forwarded packets, the packets of cores without a device queue, and the pure ACKs of gVisor's
-//     TCP: 8 MiB and 500 ms; as many bytes as the host sends itself. Dropped first: the oldest packet
-//     of the pair of addresses with the most. Counter: tx-backlog-full.
-//   - The backlog: the host's own datagrams and SYNs, and the data of gVisor's TCP: Writes block from
-//     64 KiB on. The limit is 10 MiB. Dropped first: the new packet. Counter: tx-backlog-full.
+//   - Replies that anyone can provoke wait for at most 500 ms, in 1 MiB. They are SYN-ACKs, resets for
+//     closed ports, and the replies of ICMP, ARP and neighbour discovery. They get one byte of the
+//     device for every eight that the host sends itself. The oldest reply to the peer with the most is
+//     dropped first (tx-reply-share).
+//   - Forwarded packets, the packets of cores without a device queue, and the pure ACKs of gVisor's TCP
+//     wait for at most 500 ms, in 8 MiB. They get as many bytes as the host sends itself. The oldest
+//     packet of the pair of addresses with the most is dropped first (tx-backlog-full).
+//   - The backlog holds the host's own datagrams and SYNs, and the data of gVisor's TCP. Writes block
+//     from 64 KiB on, and new packets are dropped at 10 MiB (tx-backlog-full).
 //
 // The limits of 1, 8 and 10 MiB follow Limits.Backlog, and are divided among the cores. The first two
 // queues also use any room that the host leaves in the device, and serve their peers in turn.
@@ -106,74 +108,63 @@
 // for new clients compete with those for the flood, until half a second after the flood has ended. ARP
 // and neighbour discovery replies do not compete with other replies.
 //
-// The next list describes Ringtail's TCP. gVisor's listeners evict no half-open connections early, and
-// each of these uses about 3 KiB.
+// New connections meet these limits:
 //
-//   - TCP connections: --max-conns and --max-conns-per-peer, checked for the SYN and again for the
-//     final ACK. Dropped first: the new segment, which the peer retransmits. Counter:
-//     rx-connection-limit.
-//   - Half-open connections of a listener, on each core: the backlog, at most 4,096, of about 1 KiB
-//     each; 63 s, or 7 s while the queue is more than half full. Dropped first: the oldest entry of the
-//     peer with the most; a SYN that finds no room gets a SYN cookie. Counter: tcp_half_open,
-//     tcp_half_open_evicted, tcp_cookies_sent.
-//   - The accept queue of a listener, on each core: the backlog plus one. Dropped first: new SYNs and
-//     final ACKs. Counter: tcp_accept_queue_full.
-//   - TIME-WAIT and FIN-WAIT-2: --max-time-wait; one minute. Dropped first: the oldest connection.
-//     Counter: tcp_short_time_waits.
-//   - Pending requests of Intercept, for TCP and for UDP: Backlog (1,024) and Timeout (30 s) of
-//     api.InterceptConfig; 208 KiB of datagrams for each request. Dropped first: the oldest request of
-//     the address with the most, or else the new packet. Counter: rx-intercept-backlog.
-//   - Intercepted UDP conversations: --max-conns and --max-conns-per-peer, counted apart from TCP.
-//     Dropped first: the conversation that has been idle longest; its calls fail with ETIMEDOUT.
+//   - Limits.Conns and Limits.ConnsPerPeer apply to the whole host, and are checked for the SYN and
+//     again for the final ACK. The segment is dropped, and the peer retransmits it
+//     (rx-connection-limit).
+//   - On each core, a listener keeps as many half-open connections as its backlog, and at most 4,096,
+//     of about 1 KiB each. They last 63 s, or 7 s while the queue is more than half full. The oldest
+//     one of the peer with the most is evicted, and a SYN that finds no room gets a cookie
+//     (tcp_half_open_evicted, tcp_cookies_sent). gVisor's listeners evict none early, and need about 3
+//     KiB for each.
+//   - On each core, a listener's accept queue holds its backlog plus one. Beyond that, SYNs and final
+//     ACKs are dropped (tcp_accept_queue_full).
+//   - Beyond Limits.TimeWait, the oldest connection in TIME-WAIT or FIN-WAIT-2 ends
+//     (tcp_short_time_waits).
+//   - api.InterceptConfig limits the pending requests of an interceptor, by default to 1,024 and 30 s.
+//     Each holds 208 KiB of datagrams. The oldest request of the address with the most is dropped, or
+//     else the new packet (rx-intercept-backlog).
+//   - The limits on connections also apply to intercepted UDP conversations, which are counted apart
+//     from TCP. The one that has been idle longest ends, and its calls fail with ETIMEDOUT.
 //
 // Each queued datagram is charged its payload and 256 bytes, so the default buffer of 208 KiB holds 832
 // empty datagrams, or 129 of 1,400 bytes. The heap that they use can be a few times the charge.
 //
-//   - Unread datagrams of a UDP socket or an intercepted conversation: the socket's read buffer.
-//     Dropped first: the new datagram. Counter: udp_buffer_full.
-//   - Unread replies of an ICMP socket: the socket's read buffer, and 256 errors. Dropped first: the
-//     new reply or error. Counter: ip_socket_drops.
-//   - All unread datagrams of a core: a quarter of --max-memory, in addition to TCP's memory. Dropped
-//     first: new datagrams for the sockets that hold 4 KiB or more. Counter: udp_buffer_full,
-//     ip_socket_drops.
-//   - The datagrams of one socket that wait for a full device: the socket's write buffer, at most 64
-//     KiB, and the burst that found the device full. Dropped first: nothing: the write blocks. On a
-//     core without a device queue, the datagrams join the forwarded packets instead.
+//   - A socket's read buffer limits its unread datagrams, and a new one is dropped (udp_buffer_full).
+//     An ICMP socket also holds 256 errors (ip_socket_drops).
+//   - All unread datagrams of a core may take a quarter of Limits.Memory, in addition to TCP's memory.
+//     Beyond that, sockets that hold 4 KiB or more drop new datagrams.
+//   - A socket's write buffer, of at most 64 KiB, limits its datagrams that wait for a full device.
+//     Nothing is dropped, because the write blocks. On a core without a device queue, the datagrams
+//     join the forwarded packets instead.
 //
-// The remaining ones belong to IP and the link:
+// The remaining limits belong to IP and the link. They apply to each core, unless the cores share the
+// table:
 //
-//   - The device's receive ring: depends on the device. Dropped first: the new frame. Counter: the
-//     device's drops.
-//   - Packets from other cores: 2,048 packets, until the core's next iteration. Dropped first: the new
-//     packet. Counter: rx-core-backlog.
-//   - Frames that a core without a device queue passes to another core: 256, until that core's next
-//     iteration. Dropped first: nothing: the sender waits.
-//   - ICMP errors about TCP segments: 128, until the next iteration. Dropped first: the new error.
-//     Counter: ip_socket_drops.
-//   - Fragments, for each IP version: 4 MiB as gVisor counts them, which is about twice as much heap;
-//     30 s for IPv4 and 60 s for IPv6. Dropped first: the oldest incomplete packets. Counter:
-//     rx-incomplete-fragments.
-//   - Next hops that are being resolved: 60, of which replies may use 50; 3 s. Dropped first: the
-//     packet that would need another; a dial or write fails with EHOSTUNREACH. Counter:
-//     rx-unresolved-next-hops, next_hops_unresolved.
-//   - Packets that wait for one such next hop: 256. Dropped first: the oldest packet. Counter:
-//     ip_out_errors.
-//   - Neighbours: --max-neighbors, and 512 more for each interface and IP version. Dropped first: of
-//     those 512, the entry that was used longest ago; it is resolved again when needed.
-//   - Path MTUs, shared by all cores; cached routes: 4,096 each; a path MTU lasts ten minutes. Dropped
-//     first: all entries; they are learned again.
-//   - With --addr kernel: the kernel's routes to clients, shared by all cores: 131,072; 50,000 requests
-//     a second, in bursts of 8,192. Dropped first: the answer about a client that has not come back;
-//     beyond the rate, the requests about new clients.
-//   - With --addr kernel on afxdp:: datagrams that wait for such a route: 4 MiB. Dropped first: the new
-//     datagram. Counter: rx-source-unchecked.
-//   - Last sequence numbers of reopened TIME-WAITs, shared by all cores: 1,024; each lasts until its
-//     handshake begins. Dropped first: all entries; the next connection starts at a number from the
-//     clock.
-//   - Advertised routers, prefixes and DNS servers: 16 of each kind, and 10 addresses, for each
-//     interface. Dropped first: the new entry.
-//   - ICMP errors that the host sends: 1,000 per second, in bursts of 50. Dropped first: the new
-//     message.
+//   - A full receive ring drops the new frame, which the device counts.
+//   - 2,048 packets from other cores can wait for the core's next turn (rx-core-backlog). So can 128
+//     ICMP errors about TCP segments (ip_socket_drops), and 256 frames from a core without a device
+//     queue, which then waits.
+//   - The fragments of each IP version may take 4 MiB as gVisor counts them, which is about twice as
+//     much heap. They last 30 s for IPv4 and 60 s for IPv6. The oldest incomplete packets are dropped
+//     (rx-incomplete-fragments).
+//   - 60 next hops can be resolved at a time, for 3 s each, and replies may use 50 of them. A packet
+//     that needs another one is dropped, and its dial or write fails with EHOSTUNREACH
+//     (rx-unresolved-next-hops). 256 packets can wait for one next hop, and the oldest is dropped
+//     (ip_out_errors).
+//   - The core keeps Limits.Neighbors entries, and 512 more for each interface and IP version. Of those
+//     512, the least recently used one is evicted, and resolved again when needed.
+//   - The cores share 4,096 path MTUs, which last ten minutes, and each core caches 4,096 routes. A
+//     full table is emptied.
+//   - On the kernel's addresses, the cores share 131,072 of the kernel's routes to clients, and ask for
+//     50,000 a second, in bursts of 8,192. Clients that have come back have priority. With AF_XDP, 4
+//     MiB of datagrams can wait for such a route (rx-source-unchecked).
+//   - The cores share the last sequence numbers of 1,024 reopened TIME-WAITs. A full table is emptied,
+//     and the next connection starts at a number from the clock.
+//   - An interface keeps 16 advertised routers, prefixes and DNS servers of each kind, and 10
+//     addresses. It ignores further ones.
+//   - The host sends 1,000 ICMP errors a second, in bursts of 50.
 //
 // A gateway adds at most 4,096 DHCP leases, and 4,096 pending DNS queries, of which one guest may have
 // 1,024. A forwarded UDP port has at most 1,024 conversations, which queue 208 KiB each, and

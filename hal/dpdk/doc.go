@@ -39,11 +39,11 @@
 //     Offloads: checksums, GSO.
 //   - dpdk:net_tap0?iface=rt0 is a TAP; configure the kernel's end with ip address add. Offloads:
 //     checksums.
-//   - dpdk:net_af_packet0?iface=eth1 is packet sockets.
-//   - dpdk:net_af_xdp0?iface=eth1 is AF_XDP.
+//   - dpdk:net_af_packet0?iface=eth1 uses packet sockets.
+//   - dpdk:net_af_xdp0?iface=eth1 uses AF_XDP.
 //   - dpdk:net_ring0 is a loopback ring; pair=NAME connects two ports of one process.
-//   - dpdk:net_null0 is generates frames (unless args=no-rx=1), and discards sent frames.
-//   - dpdk:net_pcap0?rx_pcap=A&tx_pcap=B is pcap files; no more frames arrive after the end of file A.
+//   - dpdk:net_null0 generates frames (unless args=no-rx=1), and discards sent frames.
+//   - dpdk:net_pcap0?rx_pcap=A&tx_pcap=B reads the pcap file A once, and writes the file B.
 //
 // The key args=key=value,… passes any other device arguments to DPDK. With memif, id= allows several
 // links on one socket, and zero-copy=yes leaks buffers each time a peer disconnects. A vhost-user
@@ -80,9 +80,9 @@
 // Most errors name a remedy, and include DPDK's own warnings. Config.Log receives DPDK's complete log.
 // These errors do not name a remedy:
 //
-//   - "Package libdpdk was not found", from "go build": libdpdk-dev is not installed.
-//   - "pkg-config": executable file not found: pkg-config is not installed.
-//   - did not start with "… --lcores x …": lcores= or eal= is wrong. The process may try again with
+//   - "Package libdpdk was not found", from go build: Install libdpdk-dev.
+//   - "executable file not found", from go build: Install pkg-config.
+//   - "did not start with …": The key lcores= or eal= is wrong. The process may try again with
 //     other values.
 //   - "Unable to create TAP interface": An interface with this name already exists.
 //   - "ioctl failed (SIOCGIFINDEX):No such device": The interface of iface= does not exist in this

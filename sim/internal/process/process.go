@@ -11,8 +11,8 @@
 //
 // # Design choices
 //
-// The changes in the standard library only call out to this package, so a change of behaviour does not
-// recompile the standard library.
+// The overlay's changes to the standard library only call this package, so a change of behaviour does
+// not recompile the standard library.
 //
 //   - Files are intercepted at syscall.Syscall, not in package os, because databases call fdatasync,
 //     flock and mmap themselves. A real directory would not do, because it cannot lose unsynced data.

@@ -8,9 +8,10 @@
 //   - No two connections have the same addresses and ports.
 //   - An ephemeral port is never one to which the program has bound a socket.
 //
-// There are two additions. The sockets of api.LibOS.PerCore may listen on one address on each core.
-// And if the program never sets the option on a bound socket, the connections that remain after the
-// socket is closed count as having SO_REUSEADDR.
+// Every bind of a TCP or UDP socket by the program passes through this package, and so does the close
+// of that socket. There are two additions to Linux's rules. The sockets of api.LibOS.PerCore may listen
+// on one address on each core. And if the program never sets the option on a bound socket, the
+// connections that remain after the socket is closed count as having SO_REUSEADDR.
 //
 // A [Table] builds on gVisor's PortManager, which has a reservation for every port in use, including
 // the ports of gVisor's own connections and of the DHCP client. The PortManager cannot apply the
