@@ -2,7 +2,9 @@ package runner
 
 import (
 	"context"
+	"errors"
 	"flag"
+	"fmt"
 	"os"
 	"os/exec"
 	"slices"
@@ -54,6 +56,16 @@ func detail() decision.Detail {
 // returns false.
 func Orphaned() bool { return searchID != "" && strconv.Itoa(os.Getppid()) != searchID }
 
+// A test shortens these times.
+var (
+	// startAllowance is how long a child may live beyond its limit, which does not cover its init functions.
+	// One of them may wait for ever, for a lock that the parent holds.
+	startAllowance = time.Minute
+
+	// outputWait is how long a program that a child has started may keep the child's output open.
+	outputWait = 5 * time.Second
+)
+
 // runChild runs exactly the test t in a child, for limit at most, with args and the program's own flags. The variable
 // selects the child's role. The child is killed when ctx ends.
 func runChild(ctx context.Context, t *testing.T, variable string, limit time.Duration, args ...string) (output string, err error) {
@@ -70,11 +82,22 @@ func runChild(ctx context.Context, t *testing.T, variable string, limit time.Dur
 		return "", err
 	}
 	defer collect()
+	ctx, cancel := context.WithTimeoutCause(ctx, limit+startAllowance, errOverdue)
+	defer cancel()
 	c := exec.CommandContext(ctx, binary, slices.Concat(args, coverage, programFlags(), flag.Args())...)
 	c.Env = append(os.Environ(), variable+"="+strconv.Itoa(os.Getpid()))
+	c.WaitDelay = outputWait
 	p, err := c.CombinedOutput()
+	switch {
+	case errors.Is(err, exec.ErrWaitDelay): // the child itself has succeeded
+		err = nil
+	case err != nil && context.Cause(ctx) == errOverdue:
+		p = fmt.Appendln(p, errOverdue)
+	}
 	return string(p), err
 }
+
+var errOverdue = errors.New("sim: the process has not ended at its time limit, and was killed; an init function may be waiting for what the process that searches holds")
 
 // programFlags returns the flags of the program under test, as they were given, and those of -sim.all.
 func programFlags() []string {
