@@ -178,7 +178,8 @@ func (s *search) run() {
 		select {
 		case r := <-done:
 			running--
-			if s.add(r, ctx.Err() != nil); s.isAborted() {
+			s.add(r, ctx.Err() != nil)
+			if s.failed != nil { // not after a skip, which is common: a killed child leaves its temporary files behind
 				cancel()
 			}
 		case <-ticks.C:

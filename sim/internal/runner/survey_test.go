@@ -1,8 +1,12 @@
 package runner
 
 import (
+	"os"
+	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestExcerpt(t *testing.T) {
@@ -22,5 +26,29 @@ func TestExcerpt(t *testing.T) {
 		if got := excerpt(begin + c.log + end); got != c.want {
 			t.Errorf("%s: got\n%s\nwant\n%s", name, got, c.want)
 		}
+	}
+}
+
+// A child that was killed would leave its temporary files behind.
+func TestSkipLetsOtherChildrenEnd(t *testing.T) {
+	const variable = "RINGTAIL_TEST_MARK"
+	switch {
+	case inSearch && flags.seed.n == 1:
+		t.Skip("the first seed")
+	case inSearch:
+		time.Sleep(500 * time.Millisecond)
+		must(os.WriteFile(os.Getenv(variable), nil, 0o666))
+		t.Skip("the second seed")
+	}
+	mark := filepath.Join(t.TempDir(), "ended")
+	t.Setenv(variable, mark)
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
+	set(t, &flags.seed.n, 1)
+	set(t, &flags.runs, 2)
+	if r := Survey(t); r.Skipped != 1 || r.Reason != "the first seed" {
+		t.Errorf("the result is %+v", r)
+	}
+	if _, err := os.Stat(mark); err != nil {
+		t.Errorf("the child of the second seed has not ended by itself: %v", err)
 	}
 }
