@@ -64,7 +64,12 @@ func ForSim(goroot, goos, goarch string) *Overlay {
 	if !Supports(goos, goarch) {
 		return newOverlay(goroot, determinism)
 	}
-	return newOverlay(goroot, determinism, network, contained, processes)
+	o := newOverlay(goroot, determinism, network, contained, processes)
+	if !o.HasProcesses() { // the code of contained does not compile without them
+		o = newOverlay(goroot, determinism, network, processes)
+		o.missing = append(o.missing, contained.features[0].name+" (they need the places of sim.Main)")
+	}
+	return o
 }
 
 func newOverlay(goroot string, parts ...part) *Overlay {

@@ -46,6 +46,31 @@ func TestInstalledGoHasAllPlaces(t *testing.T) {
 	}
 }
 
+// The files for -sim.all would keep the runtime from compiling.
+func TestGoWithoutProcessesGetsNoContainer(t *testing.T) {
+	out, err := exec.Command("go", "env", "GOROOT").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	src := filepath.Join(strings.TrimSpace(string(out)), "src")
+	files := map[string]string{}
+	for _, place := range contained.features[0].places {
+		text, err := os.ReadFile(filepath.Join(src, place.files))
+		if err != nil {
+			t.Fatal(err)
+		}
+		files[place.files] = string(text)
+	}
+	root := goroot(t, files)
+	o := ForSim(root, "linux", "amd64")
+	if o.files[filepath.Join(root, "src/runtime/ringtail_contained.go")] != nil {
+		t.Error("the overlay has the contained process, but no processes")
+	}
+	if _, missing, _ := strings.Cut(o.Warning(known[0]), "does not cover"); !strings.Contains(missing, "-sim.all") {
+		t.Errorf("the warning does not name -sim.all as missing: %s", missing)
+	}
+}
+
 func TestBuildLeavesTheRuntimeAlone(t *testing.T) {
 	out, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
