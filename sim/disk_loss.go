@@ -37,7 +37,7 @@ func (s *storage) loseUnsynced(id string, cause crashCause) {
 		if s.testEnded {
 			return true
 		}
-		fault := decision.Fault{ID: host + "/" + id + "/" + loss.ID, Text: prefix + loss.Text}
+		fault := decision.Fault{ID: host + "/" + id + "/" + w.stableName(loss.ID), Text: prefix + loss.Text}
 		if _, ok := w.decisions.Allows(fault.ID); !ok {
 			return false
 		}
@@ -46,7 +46,7 @@ func (s *storage) loseUnsynced(id string, cause crashCause) {
 		return true
 	}
 	randomFor := func(name string) *rand.Rand {
-		return w.Rand(fmt.Sprintf("disk of %s after %s: %s", host, id, name))
+		return w.Rand(fmt.Sprintf("disk of %s after %s: %s", host, id, w.stableName(name)))
 	}
 	s.files.Crash(s.host.Now(), randomFor, lose)
 

@@ -27,7 +27,8 @@ type testRun struct {
 	bubble      atomic.Value      // the name of the bubble in stack traces
 	onlyIgnored atomic.Bool       // goroutines remain after the test, and all of them are ignored
 	unsupported sync.Once         // reports that Main and Host.Do do not work in this binary
-	tempDirs    sync.Map          // the results of T.TempDir, as names on a disk
+	tempDirs    sync.Map          // from the results of T.TempDir, as names on a disk, to their numbers
+	lastTempDir atomic.Int64      // the highest of those numbers
 
 	// giveUp is set for -sim.all. It ends the process, and reports the test as skipped instead of failed.
 	giveUp atomic.Pointer[func(reason string)]

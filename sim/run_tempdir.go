@@ -21,7 +21,7 @@ func init() {
 	}
 }
 
-// tempDir replaces TempDir outside of a process. The name is not random, because the decisions of a disk name their files.
+// tempDir replaces TempDir outside of a process. The name is not random, because a program may send it over the network.
 func (w *World) tempDir(t testing.TB) string {
 	t.Helper()
 	const maxName = 64 // as in package testing
@@ -40,8 +40,19 @@ func (w *World) tempDir(t testing.TB) string {
 			t.Errorf("TempDir: %v", err)
 		}
 	})
-	w.test.tempDirs.Store(strings.TrimPrefix(dir, "/"), true)
+	w.test.tempDirs.Store(strings.TrimPrefix(dir, "/"), w.test.lastTempDir.Add(1))
 	return dir
+}
+
+// stableName returns what stands for the name of a file in decisions and for random numbers. The name of a
+// directory of TempDir depends on TMPDIR and on what other processes have left there, so it is replaced by a number.
+func (w *World) stableName(name string) string {
+	for dir, number := range w.test.tempDirs.Range {
+		if rest, ok := strings.CutPrefix(name, dir.(string)+"/"); ok {
+			return fmt.Sprintf("TempDir%d/%s", number, rest)
+		}
+	}
+	return name
 }
 
 // provideTempDir creates the directory of World.T.TempDir that contains a name, at its first use since the last crash.
