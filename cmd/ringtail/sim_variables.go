@@ -3,6 +3,7 @@ package main
 import (
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/ringtail-net/ringtail/cmd/ringtail/internal/variables"
 )
@@ -15,6 +16,7 @@ func rewritingBuild(env goEnv, environment []string, dir, cache, overlayFile str
 	for from, to := range replacements {
 		absolute[inDir(dir, from)] = inDir(dir, to)
 	}
+	isSim := func(name string) bool { return strings.HasPrefix(name, "sim.") }
 	return variables.Build{
 		Go:      filepath.Join(env.GOROOT, "bin", "go"),
 		Version: env.GOVERSION,
@@ -24,5 +26,7 @@ func rewritingBuild(env goEnv, environment []string, dir, cache, overlayFile str
 		Overlay: overlayFile,
 		Replace: absolute,
 		Cache:   cache,
+
+		FlagsWithValue: slices.DeleteFunc(slices.Concat(flagsWithValue, testFlagsWithValue), isSim),
 	}, err
 }

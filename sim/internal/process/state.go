@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"runtime"
 	"slices"
+	"sync/atomic"
 	"unsafe"
 )
 
@@ -23,7 +24,7 @@ type variable = struct{ Shared, Own unsafe.Pointer }
 
 // A packageRecord describes a package that the command has rewritten. Its rewriter generates the same unnamed type.
 type packageRecord = struct {
-	Path, SharedBecause string   // if SharedBecause is not empty, the other fields are
+	Path, SharedBecause string   // a package that stays shared has no Variables and no Steps
 	Variables           []any    // pointers to the test's copies
 	Steps               []func() // initialize the copies of the caller's process
 }
@@ -63,6 +64,10 @@ func Packages() (all []Package) {
 	return all
 }
 
+// initializations orders the init functions of different processes for the race detector. They may all
+// store the same value in a shared package, as crypto.RegisterHash does.
+var initializations atomic.Int64
+
 // OwnState gives a process without goroutines its own arguments and environment, and zeroed copies of the
 // variables of the rewritten packages, except those for which isShared returns true. The first goroutine
 // of the process must call initialize, which runs the initializers and init functions of the packages.
@@ -76,6 +81,8 @@ func (p *Process) OwnState(args, environment []string, isShared func(path string
 	p.hooks.Owner = s
 	assignments := records[assignment]()
 	return func() {
+		initializations.Load()
+		defer initializations.Add(1)
 		for _, r := range packages {
 			p.initializing.Store(&r.Path)
 			for _, step := range r.Steps {

@@ -7,12 +7,8 @@ import (
 	"strings"
 )
 
-// The flags of go test. All others belong to the test binary, and no package may follow them.
 var (
-	flagsWithValue = strings.Fields(`asmflags bench benchtime blockprofile blockprofilerate buildmode compiler count covermode
-		coverpkg coverprofile cpu cpuprofile debug-actiongraph debug-runtime-trace debug-trace exec fuzz fuzzminimizetime fuzztime
-		gccgoflags gcflags installsuffix ldflags list memprofile memprofilerate mod modfile mutexprofile mutexprofilefraction
-		o outputdir p parallel pgo pkgdir run shuffle skip tags timeout toolexec trace vet`)
+	// These and Build.FlagsWithValue are the flags of go test. All others belong to the test binary, and no package may follow them.
 	flagsWithoutValue = strings.Fields(`a artifacts asan benchmem buildvcs c cover failfast fullpath json linkshared modcacherw
 		msan n race short trimpath v work x`)
 
@@ -30,8 +26,8 @@ type commandLine struct {
 }
 
 // parseCommandLine reads the words of GOFLAGS and the arguments as go test does.
-func parseCommandLine(goflags, args []string) (line commandLine) {
-	for _, word := range goflags {
+func (b Build) parseCommandLine(args []string) (line commandLine) {
+	for _, word := range b.GOFLAGS {
 		name, value, _ := strings.Cut(strings.TrimLeft(word, "-"), "=")
 		line.setTool(name, value)
 	}
@@ -46,7 +42,7 @@ func parseCommandLine(goflags, args []string) (line commandLine) {
 		first := i
 		name, value, hasValue := strings.Cut(strings.TrimLeft(args[i], "-"), "=")
 		name = strings.TrimPrefix(name, "test.")
-		takesValue := slices.Contains(flagsWithValue, name)
+		takesValue := slices.Contains(b.FlagsWithValue, name)
 		if takesValue && !hasValue {
 			if i++; i == len(args) {
 				break // go test reports the missing value

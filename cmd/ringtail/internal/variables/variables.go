@@ -25,12 +25,14 @@ type Build struct {
 	Overlay string            // the file for -overlay
 	Replace map[string]string // the user's replacements in that file
 	Cache   string            // a directory for the rewriter
+
+	FlagsWithValue []string // the names of the flags of go test whose value may be the next word
 }
 
 // Arguments returns the arguments of go test with the flags for rewriting. It returns them unchanged if
 // no test asks for processes at level 2 of realism. The user's -toolexec and -gcflags remain in effect.
 func (b Build) Arguments(ctx context.Context, args []string) ([]string, error) {
-	line := parseCommandLine(b.GOFLAGS, args)
+	line := b.parseCommandLine(args)
 	all, err := b.list(ctx, line)
 	if err != nil {
 		return args, ctx.Err() // go test will meet the same error, and report it in its own way

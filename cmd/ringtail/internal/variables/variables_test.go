@@ -11,6 +11,7 @@ import (
 )
 
 func TestParseCommandLine(t *testing.T) {
+	b := Build{GOFLAGS: []string{"-toolexec=env", "--gcflags=-N"}, FlagsWithValue: strings.Fields("run tags count gcflags toolexec")}
 	for args, want := range map[string]string{
 		"":                                      "{[] [] env [-N] 0}",
 		"-run X -v ./a ./b -tags t rest":        "{[./a ./b] [-tags t] env [-N] 0}",
@@ -19,7 +20,7 @@ func TestParseCommandLine(t *testing.T) {
 		"-toolexec=own . -args -toolexec=other": "{[.] [] own [-N] 1}",
 		". -sim.seed=1 -gcflags":                "{[.] [] env [-N] 0}",
 	} {
-		if got := fmt.Sprint(parseCommandLine([]string{"-toolexec=env", "--gcflags=-N"}, strings.Fields(args))); got != want {
+		if got := fmt.Sprint(b.parseCommandLine(strings.Fields(args))); got != want {
 			t.Errorf("%s: got %s, want %s", args, got, want)
 		}
 	}
