@@ -1,6 +1,9 @@
 package process
 
-import "unsafe"
+import (
+	"reflect"
+	"unsafe"
+)
 
 // hooks is the runtime's view of a process. The overlay declares the same unnamed type, so the two must change together.
 type hooks = struct {
@@ -16,6 +19,14 @@ type hooks = struct {
 	Exit     func(status int)                     // if it returns, os.Exit continues
 	Panic    func(value any)                      // if it returns, the unrecovered panic continues
 	Syscall  func(number uintptr, args [6]uintptr, onStack [6]unsafe.Pointer) (result, errno uintptr, handled bool)
+}
+
+// A variable has the address of a package variable, and the address of a process's copy.
+type variable = struct{ Shared, Own unsafe.Pointer }
+
+// newVariable returns the variable for two pointers of the same type.
+func newVariable(shared, own reflect.Value) variable {
+	return variable{shared.UnsafePointer(), own.UnsafePointer()}
 }
 
 // A call is a system call with its arguments. An argument may point into the caller's stack, which moves when it

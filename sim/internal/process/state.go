@@ -7,7 +7,6 @@ import (
 	"runtime"
 	"slices"
 	"sync/atomic"
-	"unsafe"
 )
 
 // state is the runtime's view of a process that has its own package variables. It takes the place of the Owner in
@@ -18,9 +17,6 @@ type state = struct {
 	Initializing bool       // the process is running initializers and init functions
 	Variables    []variable // the result of RingtailIndex
 }
-
-// A variable has the address of a package variable, and the address of a process's copy.
-type variable = struct{ Shared, Own unsafe.Pointer }
 
 // A packageRecord describes a package that the command has rewritten. Its rewriter generates the same unnamed type.
 type packageRecord = struct {
@@ -73,7 +69,7 @@ var initializations atomic.Int64
 // of the process must call initialize, which runs the initializers and init functions of the packages.
 func (p *Process) OwnState(args, environment []string, isShared func(path string) bool) (initialize func()) {
 	packages := slices.DeleteFunc(records[packageRecord](), func(r *packageRecord) bool { return isShared(r.Path) })
-	variables := []variable{{unsafe.Pointer(&os.Args), unsafe.Pointer(&args)}}
+	variables := []variable{newVariable(reflect.ValueOf(&os.Args), reflect.ValueOf(&args))}
 	for _, r := range packages {
 		variables = appendCopies(variables, r.Variables)
 	}
@@ -102,7 +98,7 @@ func appendCopies(variables []variable, pointers []any) []variable {
 	for _, pointer := range pointers {
 		shared := reflect.ValueOf(pointer)
 		if t := shared.Type().Elem(); t.Size() > 0 { // otherwise it may have the address of another variable
-			variables = append(variables, variable{shared.UnsafePointer(), reflect.New(t).UnsafePointer()})
+			variables = append(variables, newVariable(shared, reflect.New(t)))
 		}
 	}
 	return variables
