@@ -18,6 +18,10 @@ const (
 
 const ringtail = "github.com/ringtail-net/ringtail"
 
+// zapSampler counts log messages by a hash of their text, which may contain a memory address. So the
+// number of its atomic operations differs between two runs of one seed, and it must not be preempted.
+const zapSampler = "go.uber.org/zap/zapcore.(*counter)"
+
 // mainModule is the path of the module under test.
 var mainModule = func() string {
 	info, ok := debug.ReadBuildInfo()
@@ -49,6 +53,8 @@ func ownerOf(function, file, mainModule string) owner {
 		return program
 	case within(function, ringtail), within(function, "gvisor.dev/gvisor"):
 		return simulator
+	case within(function, zapSampler):
+		return standardLibrary
 	case hasDomain, within(function, mainModule):
 		return program
 	}

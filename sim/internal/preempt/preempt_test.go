@@ -14,6 +14,8 @@ func TestOwners(t *testing.T) {
 		{"net/http.(*Server).Serve", "server.go", standardLibrary},
 		{"vendor/golang.org/x/net/http2/hpack.f", "hpack.go", standardLibrary},
 		{"shopping.f", "f.go", standardLibrary},
+		{"go.uber.org/zap/zapcore.(*counter).IncCheckReset", "sampler.go", standardLibrary},
+		{"go.uber.org/zap/zapcore.(*lockedWriteSyncer).Write", "write_syncer.go", program},
 		{"shop.(*Cart).Add", "cart.go", program},
 		{"shop/store.Open.func1", "store.go", program},
 		{"go.etcd.io/bbolt.(*DB).Begin", "db.go", program},
