@@ -33,6 +33,10 @@ var initLibrary = sync.OnceFunc(func() {
 	_, _ = offline.LookupHost(context.Background(), "localhost")
 
 	_, _ = net.LookupPort("tcp", "http") // the limit of threads in the C library's resolver
+
+	// The first collection waits on a channel for its new workers. A goroutine of a dead process would freeze
+	// there, with a lock that every later collection and stack dump needs.
+	runtime.GC()
 })
 
 var errDefaultResolver = errors.New("sim: net.DefaultResolver belongs to no host of the world; look up by World.Host(…).Net(), or set net.DefaultResolver to its Resolver()")
