@@ -28,6 +28,7 @@ const (
 type testBinary struct {
 	w       *World
 	tempDir string
+	cleanUp func() // removes tempDir
 	panic   string // the report of the panic that has ended the process
 }
 
@@ -37,7 +38,7 @@ func runTestBinary(w *World) {
 	w.IgnoreGoroutines("") // as when a test binary exits
 	b := &testBinary{w: w}
 	b.makeTempDir()
-	defer os.RemoveAll(b.tempDir)
+	defer b.cleanUp()
 	w.test.giveUp.Store(new(b.skip))
 
 	h := w.Host("test")
@@ -55,8 +56,10 @@ func runTestBinary(w *World) {
 		TempDir: b.tempDir, Refused: b.skip, Panicked: b.notePanic,
 		Waiting: func() { w.loop.idleCount.Add(1) }, // for the watchdog
 	}
+	hideArgs := runner.ShowProgramArgs()
 	container.Start(owner.Process, func() { preempt.Allow(main) })
 	err := <-ended
+	hideArgs()
 	restore()
 	b.conclude(err)
 }
@@ -84,7 +87,7 @@ func (b *testBinary) makeTempDir() {
 	if err != nil {
 		b.w.T.Fatal("sim:", err)
 	}
-	b.tempDir = dir
+	b.tempDir, b.cleanUp = dir, runner.RemoveAtEnd(dir)
 	must(os.Setenv("TMPDIR", dir))
 }
 
@@ -101,7 +104,7 @@ func makeNumberedDir(prefix string) (string, error) {
 // skip ends the operating-system process, and reports the seed as skipped. Any goroutine outside of the process may call it.
 func (b *testBinary) skip(reason string) {
 	runner.SkipSeed(runner.Uncontained + reason)
-	os.RemoveAll(b.tempDir)
+	b.cleanUp()
 	os.Exit(1)
 }
 
@@ -153,7 +156,7 @@ func (b *testBinary) conclude(exit error) {
 	case b.panic != "":
 		fmt.Fprint(os.Stderr, b.panic)
 	case message != "" && !skipped:
-		fmt.Fprintln(t.Output(), firstLines(message))
+		runner.RepeatError(t, firstLines(message))
 	default:
 		t.Log("the test binary has ended with " + status)
 	}

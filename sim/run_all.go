@@ -37,6 +37,7 @@ func init() {
 		return
 	}
 	runner.Continue()
+	runner.HideProgramArgs()
 	testingHooks.RingtailWrap(runExisting)
 
 	// A bubble does not support the timer channels of Go 1.22, which are the default in older modules.

@@ -102,19 +102,21 @@ func (r *testRun) skipExisting(reason string) {
 	}
 }
 
-// waitSummary returns the state of the first goroutine in the result of blockingStacks, and its innermost
-// function outside of the standard library.
+// waitSummary returns the state of the first goroutine in the result of blockingStacks, and the function that waits.
 func waitSummary(blocking string) string {
-	stack, _, _ := strings.Cut(blocking, "\n\n")
-	summary := stackHeader.FindStringSubmatch(stack)[1]
-	if m := moduleFrame.FindStringSubmatch(stack); m != nil {
-		summary += " at " + m[1]
+	summary := stackHeader.FindStringSubmatch(blocking)[1]
+	for _, m := range stackFunction.FindAllStringSubmatch(blocking, -1) {
+		if !waitingPackage.MatchString(m[1]) {
+			return summary + " in " + m[1]
+		}
 	}
 	return summary
 }
 
-// moduleFrame matches the place of a function whose package path begins with a domain.
-var moduleFrame = regexp.MustCompile(`\n[\w-]+\.[\w.-]+/.*\n\t.*/(\S+:\d+)`)
+var (
+	stackFunction  = regexp.MustCompile(`(?m)^(\S+)\(.*\)$`)
+	waitingPackage = regexp.MustCompile(`^(runtime|syscall|sync|os|internal|golang\.org/x/sys)[./]`)
+)
 
 // watchInterval is how often the watchdog checks. It reports a standstill if the event loop has not run
 // since the last check, and two checks in a row find the same goroutines.

@@ -24,8 +24,12 @@ var testFlagsWithValue = strings.Fields(`bench benchtime blockprofile blockprofi
 	fuzzminimizetime fuzztime list memprofile memprofilerate mutexprofile mutexprofilefraction outputdir parallel run shuffle skip
 	timeout trace vet sim.budget sim.dir sim.for sim.record sim.replay sim.report sim.runs sim.seed sim.shard sim.shrink`)
 
-// parseTestArgs splits a command line of go test. The rest begins with -args. A flag of the test binary may come before
-// the packages, although go test would not accept that.
+// testFlagsWithoutValue are the boolean flags of go test and of package sim.
+var testFlagsWithoutValue = strings.Fields(`a artifacts asan benchmem buildvcs c cover failfast fullpath json linkshared modcacherw
+	msan n race short trimpath v work x sim.all sim.continue`)
+
+// parseTestArgs splits a command line of go test. The rest begins with -args. Unlike go test, it accepts the
+// packages after a flag of package sim.
 func parseTestArgs(words []string) (args buildArgs) {
 	packagesEnded := false
 	for len(words) > 0 && !isFlag(words[0], "args") && words[0] != "--" {
@@ -36,11 +40,14 @@ func parseTestArgs(words []string) (args buildArgs) {
 		case !strings.HasPrefix(word, "-") && !packagesEnded:
 			args.packages = append(args.packages, word)
 			continue
-		case strings.HasPrefix(word, "-") && len(words) > 0 && (slices.Contains(flagsWithValue, name) || slices.Contains(testFlagsWithValue, name)):
+		case !strings.HasPrefix(word, "-"), strings.Contains(word, "="), slices.Contains(testFlagsWithoutValue, name):
+		case len(words) > 0 && (slices.Contains(flagsWithValue, name) || slices.Contains(testFlagsWithValue, name)):
 			word, words = word+"="+words[0], words[1:]
+		default: // a flag of the tests, whose value may follow
+			packagesEnded = true
 		}
 		args.flags = append(args.flags, word)
-		packagesEnded = len(args.packages) > 0
+		packagesEnded = packagesEnded || len(args.packages) > 0
 	}
 	args.rest = words
 	return args

@@ -67,10 +67,11 @@ func TestExistingTestsRunUnchanged(t *testing.T) {
 	t.Setenv("OUTSIDE_ADDR", outside.Addr().String())
 	t.Setenv("OUTSIDE_DIR", dir)
 	flags := " -vet=off -json -cover -sim.dir=" + dir
-	r := readReport(t, shell(t, dir, "ringtail sim test -C testdata/existing -sim.all ./... -sim.runs=8"+flags))
+	r := readReport(t, shell(t, dir, "ringtail sim test -C testdata/existing -sim.all ./... -sim.runs=8 -own value"+flags))
 
 	for _, test := range strings.Fields(`TestServerOfTestMain TestToss TestSubtests TestSubtests/reader TestUnixSocket TestClockCreeps
-		TestYieldsInALoop TestKeepsGo121 TestFreshProcess TestFixedPath TestLoopbackIsSimulated Example FuzzSeeds TestOneSubtestFails/good`) {
+		TestYieldsInALoop TestKeepsGo121 TestFreshProcess TestFixedPath TestLoopbackIsSimulated Example FuzzSeeds
+		TestOneSubtestFails/good TestLeavesALoop TestFlagOfTestMain TestSignalsItself`) {
 		r.want(t, test, "pass", "")
 	}
 	r.want(t, "TestSubtests/skipped", "skip", "")
@@ -82,7 +83,7 @@ func TestExistingTestsRunUnchanged(t *testing.T) {
 	r.want(t, "TestLastItem", "fail", `preempted at stock.go:18`)
 	r.want(t, "TestOneSubtestFails", "fail", "so it is")
 	r.want(t, "TestOneSubtestFails/bad", "fail", "")
-	r.want(t, "TestDeadlock", "fail", `failing_test.go:29: test timed out`)
+	r.want(t, "TestDeadlock", "fail", `failing_test.go:33: test timed out`)
 	r.want(t, "TestPanic", "fail", "panic: in a goroutine")
 	r.want(t, "TestLeak", "fail", `(?s)found unexpected goroutines.*TCPListener\).Accept`)
 
@@ -95,7 +96,7 @@ func TestExistingTestsRunUnchanged(t *testing.T) {
 	}
 
 	summary := regexp.MustCompile(`(?s)every seed.*TestDeadlock in ./failing.*Flaky tests.*TestLastItem in ./failing\n.*?\t(ringtail sim test [^\n]*).*` +
-		`Tests: 12 passed, 5 skipped, 4 always fail, 1 flaky\n`).FindStringSubmatch(r.stderr)
+		`Tests: 15 passed, 5 skipped, 4 always fail, 1 flaky\n`).FindStringSubmatch(r.stderr)
 	if summary == nil {
 		t.Fatalf("the summary is:\n%s", r.stderr)
 	}
@@ -106,4 +107,13 @@ func TestExistingTestsRunUnchanged(t *testing.T) {
 	if selected.want(t, "TestOneSubtestFails", "pass", ""); len(selected.actions) != 2 {
 		t.Errorf("-run has selected %v", selected.actions)
 	}
+}
+
+func TestStalledTestsAreSkipped(t *testing.T) {
+	if !*published {
+		t.Skip("takes a minute, so it needs -published")
+	}
+	r := readReport(t, shell(t, build(t), "ringtail sim test -C testdata/existing -sim.all -tags stall -run Stall -vet=off -json ./failing"))
+	r.want(t, "TestStallInKernel", "skip", "waits for something outside of its world: syscall in .*TestStallInKernel")
+	r.want(t, "TestStallInLoop", "skip", "it has computed for")
 }

@@ -8,6 +8,9 @@ import (
 // containHook is a method that the overlay adds to the runtime. It is nil if the overlay does not support -sim.all.
 var containHook, _ = any(new(runtime.Func)).(interface{ RingtailContain(container any) })
 
+// contained is the runtime's view of the contained process, or nil.
+var contained *hooks
+
 // A Container lets a whole test binary run as a process, for -sim.all. Unlike other processes, that process has the
 // machine's files, pipes and Unix sockets, and its package variables are those of the binary.
 //
@@ -40,7 +43,7 @@ func (c *Container) Start(p *Process, main func()) {
 		end(value)
 	}
 	p.hooks.Local = func(key any, _ func() any) any { return key }
-	p.container = c
+	p.container, contained = c, &p.hooks
 	p.Start(func() {
 		containHook.RingtailContain(c)
 		main()

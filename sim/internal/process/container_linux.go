@@ -14,9 +14,10 @@ import (
 
 // inspect is called before the kernel executes a system call of the contained process. It refuses the calls
 // by which the test would reach the machine's network or another process, or would wait by the machine's clock.
+// If the result is not zero, the call fails with that error.
 //
 //go:norace
-func (c *Container) inspect(call *call) {
+func (c *Container) inspect(call *call) (errno uintptr) {
 	defer Leave()()
 	c.Notify()
 	c.checkPeer()
@@ -31,12 +32,15 @@ func (c *Container) inspect(call *call) {
 	case unix.SYS_CLONE, unix.SYS_CLONE3, unix.SYS_EXECVE, unix.SYS_EXECVEAT:
 		c.Refused("it starts a process")
 	case unix.SYS_KILL, unix.SYS_TGKILL:
-		c.Refused("it sends a signal")
+		c.Refused("it sends a signal to another process")
 	case unix.SYS_TIMERFD_CREATE, unix.SYS_IO_URING_SETUP:
 		c.Refused("it uses timerfd or io_uring, which run by the machine's clock")
+	case unix.SYS_PIDFD_OPEN: // the kernel does not know the process's ID, and package os then uses kill
+		return uintptr(unix.ENOSYS)
 	default:
 		c.lockFiles(call)
 	}
+	return 0
 }
 
 // isProbe reports whether package net creates a socket only to learn what the kernel supports.

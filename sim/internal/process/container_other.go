@@ -4,7 +4,7 @@ package process
 
 type fileLock struct{}
 
-func (*Container) inspect(*call) {}
+func (*Container) inspect(*call) (errno uintptr) { return 0 }
 
 func isReady(int, bool) bool { return false }
 

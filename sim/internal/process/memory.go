@@ -46,8 +46,8 @@ func (p *Process) syscall(number uintptr, args [6]uintptr, onStack [6]unsafe.Poi
 		return result, errno, true
 	}
 	if p.container != nil {
-		p.container.inspect(c)
-		return 0, 0, false
+		errno = p.container.inspect(c)
+		return ^uintptr(0), errno, errno != 0
 	}
 	back := Leave()
 	result, errno, handled, lost := p.files.execute(c)

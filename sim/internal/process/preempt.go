@@ -16,4 +16,8 @@ func Preempt(d time.Duration) {
 	if h == nil || !h.Dead {
 		time.Sleep(d)
 	}
+	if h != nil && h == contained && h.Dead { // no other process needs its locks, and it may never wait
+		swapper.RingtailSwap(h)
+		select {}
+	}
 }

@@ -1,6 +1,8 @@
 package runner
 
 import (
+	"flag"
+	"fmt"
 	"os"
 	"regexp"
 	"slices"
@@ -16,15 +18,70 @@ const Uncontained = "the simulator cannot contain the test: "
 // All reports whether the command line has AllFlag. Unlike the other flags, it is known before they are parsed.
 func All() bool { return slices.Contains(os.Args[1:], AllFlag) }
 
+// programArgs has the arguments that HideProgramArgs has removed from os.Args.
+var programArgs []string
+
+// HideProgramArgs leaves only the flags of the packages testing and sim in os.Args. TestMain may define
+// further flags, but it runs only inside of a world.
+func HideProgramArgs() {
+	kept, isKept := os.Args[:1:1], false
+	for _, arg := range os.Args[1:] {
+		if name := strings.TrimLeft(arg, "-"); name != arg {
+			isKept = strings.HasPrefix(name, "test.") || strings.HasPrefix(name, "sim.")
+		}
+		if isKept {
+			kept = append(kept, arg)
+		} else {
+			programArgs = append(programArgs, arg)
+		}
+		isKept = isKept && !strings.Contains(arg, "=") // otherwise the next argument may be the value
+	}
+	os.Args = kept
+}
+
+// ShowProgramArgs gives the process its whole command line, not yet parsed, until hide is called.
+func ShowProgramArgs() (hide func()) {
+	args, parsed := os.Args, flag.CommandLine
+	os.Args = slices.Concat(args, programArgs)
+	flag.CommandLine = flag.NewFlagSet(args[0], flag.ExitOnError)
+	flag.CommandLine.Usage = func() {} // it would bury the error in each test's output
+	parsed.VisitAll(func(f *flag.Flag) { flag.Var(f.Value, f.Name, f.Usage) })
+	return func() { os.Args, flag.CommandLine = args, parsed }
+}
+
 // allFlags returns the flags that a child or a printed command needs to run an existing test as this process does.
 func allFlags() []string {
 	if !All() {
 		return nil
 	}
-	if skip := testFlag("test.skip"); skip != "" {
-		return []string{AllFlag, "-test.skip=" + skip}
+	own := []string{AllFlag}
+	if skip := testFlag("test.skip"); strings.Contains(skip, "/") { // otherwise it skips no subtest
+		own = append(own, "-test.skip="+skip)
 	}
-	return []string{AllFlag}
+	return append(own, programArgs...)
+}
+
+// tempDirLine matches what RemoveAtEnd prints in a child.
+var tempDirLine = regexp.MustCompile(`(?m)^sim: the temporary directory is (.*)\n`)
+
+// RemoveAtEnd returns the function that the process must call before it ends, to remove a directory. A child leaves that
+// to its parent, because it may be killed, or end by a fatal error.
+func RemoveAtEnd(dir string) (remove func()) {
+	if searchID == "" {
+		return func() { os.RemoveAll(dir) }
+	}
+	fmt.Fprintln(os.Stderr, "sim: the temporary directory is", dir)
+	return func() {}
+}
+
+// removeTempDir removes the directory that a child has passed to RemoveAtEnd, and returns its output without that line.
+func removeTempDir(output string) string {
+	m := tempDirLine.FindStringSubmatch(output)
+	if m == nil || !All() {
+		return output
+	}
+	os.RemoveAll(m[1])
+	return strings.Replace(output, m[0], "", 1)
 }
 
 // withSubtests returns the pattern that selects a top-level test, and those of its subtests that the pattern run selects.

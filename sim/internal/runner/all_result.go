@@ -2,9 +2,12 @@ package runner
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -18,7 +21,9 @@ func SurveyExisting(t *testing.T) {
 	t.Helper()
 	r := Survey(t)
 	r.subtests.report(t)
-	if err := r.record(); err != nil {
+	if err := r.record(); errors.Is(err, fs.ErrNotExist) { // the command removes the directory when it ends
+		panic("sim: ringtail sim test has ended")
+	} else if err != nil {
 		t.Errorf("sim: the summary will lack this test: %v", err)
 	}
 	r.Conclude(t)
@@ -117,10 +122,18 @@ func leftBubble(output string) bool {
 	return All() && strings.Contains(output, "\nsim: a simulated world is a synctest bubble")
 }
 
+// RepeatError logs the first error of an existing test again, so that it becomes the signature of the failure.
+// line begins with the error's place. The tab lets the parent remove the line from what it shows.
+func RepeatError(t *testing.T, line string) { fmt.Fprintln(t.Output(), "\t"+line) }
+
+// repeatedError matches what RepeatError prints.
+var repeatedError = regexp.MustCompile(`(?m)^    \t\S+\.go:\d+: .*\n`)
+
 // identityLine matches the line of a report that has the identity of the run.
 var identityLine = regexp.MustCompile(`its identity: .*`)
 
 // wholeLog returns all that a child has printed about its failure, for the user who repeats one seed of an existing test.
 func wholeLog(output string) string {
-	return strings.TrimSpace(seedLog(output) + "\n" + identityLine.FindString(output))
+	lines := slices.DeleteFunc(strings.Split(seedLog(output), "\n"), func(line string) bool { return strings.HasSuffix(line, hasFailed) })
+	return strings.TrimSpace(strings.Join(append(lines, identityLine.FindString(output)), "\n"))
 }

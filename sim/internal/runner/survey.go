@@ -127,6 +127,9 @@ func (y *tally) addSkip(reason string, isFirstSeed bool) {
 // addFailure adds the last seed of a child. output is what the child has printed since it began that seed.
 func (y *tally) addFailure(r seedRange, seed uint64, output string) {
 	signature := cmp.Or(SignatureOf(output), Signature(r.err.Error()))
+	if All() {
+		r.output = repeatedError.ReplaceAllString(r.output, "")
+	}
 	g := y.failures[signature]
 	if g == nil {
 		g = &failureGroup{Failure: Failure{Signature: signature}}

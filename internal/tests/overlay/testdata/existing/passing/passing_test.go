@@ -1,12 +1,14 @@
 package passing
 
 import (
+	"flag"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"runtime"
 	"sync/atomic"
@@ -17,9 +19,13 @@ import (
 	"go.uber.org/goleak"
 )
 
-var server *httptest.Server
+var (
+	server *httptest.Server
+	own    string
+)
 
 func TestMain(m *testing.M) {
+	flag.StringVar(&own, "own", "", "a flag that only TestMain knows")
 	server = httptest.NewServer(http.NotFoundHandler())
 	goleak.VerifyTestMain(thenClose{m})
 }
@@ -36,6 +42,16 @@ func TestServerOfTestMain(t *testing.T) {
 	require.NoError(t, err)
 	resp.Body.Close()
 	require.Equal(t, http.StatusNotFound, resp.StatusCode)
+}
+
+func TestFlagOfTestMain(t *testing.T) { require.Equal(t, "value", own) }
+
+func TestSignalsItself(t *testing.T) {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt)
+	self, _ := os.FindProcess(os.Getpid())
+	require.NoError(t, self.Signal(os.Interrupt))
+	<-signals
 }
 
 func TestToss(t *testing.T) { t.Log("the coin shows", Toss()) }
@@ -82,6 +98,8 @@ func TestUnixSocket(t *testing.T) {
 func TestClockCreeps(t *testing.T) {
 	begin := time.Now()
 	require.Positive(t, time.Since(begin))
+	deadline, _ := t.Deadline()
+	require.WithinDuration(t, begin.Add(10*time.Minute), deadline, time.Second)
 	for time.Since(begin) < 10*time.Millisecond {
 	}
 	c, err := net.Dial("tcp", server.Listener.Addr().String())

@@ -1,0 +1,27 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// The tests that run with -sim.all are in internal/tests/overlay.
+func TestParseTestArgs(t *testing.T) {
+	for line, want := range map[string]string{
+		"-sim.all ./... -sim.runs=100":            "true [./...] [-sim.runs=100] []",
+		"-sim.runs 5 -run X -v a b --sim.all":     "true [a b] [-sim.runs=5 -run=X -v] []",
+		"-sim.all=true a -own value":              "true [a] [-own value] []",
+		"-sim.all -own value":                     "true [] [-own value] []",
+		"-sim.all a -sim.all=false":               "false [a] [] []",
+		"a -args -sim.all":                        "false [a] [] [-args -sim.all]",
+		"-run -sim.all":                           "false [] [-run=-sim.all] []",
+		"-sim.all -test.count 2 -- -sim.all=true": "true [] [-test.count=2] [-- -sim.all=true]",
+	} {
+		args := parseTestArgs(strings.Fields(line))
+		isOn := args.cutAllFlag()
+		if got := fmt.Sprint(isOn, args.packages, args.flags, args.rest); got != want {
+			t.Errorf("%s: got %s, want %s", line, got, want)
+		}
+	}
+}

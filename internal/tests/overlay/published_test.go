@@ -1,0 +1,132 @@
+//go:build overlay
+
+package overlay
+
+import (
+	"encoding/json"
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+)
+
+var published = flag.Bool("published", false, "run the slow tests of -sim.all, among them those of published modules; needs root")
+
+// A publishedModule is a copy of a module. Its commands run in a network namespace that has only a loopback interface.
+type publishedModule struct {
+	dir, ringtail string
+	namespace     *netlab.Namespace
+}
+
+func download(t *testing.T, module string) publishedModule {
+	if !*published {
+		t.Skip("needs -published")
+	}
+	testenv.Need(t, "netns", netlab.Available())
+	m := publishedModule{t.TempDir(), filepath.Join(build(t), "ringtail"), netlab.New(t).Namespace("tests")}
+	run := func(args ...string) []byte {
+		out, err := exec.Command("go", append([]string{"-C", m.dir}, args...)...).Output()
+		if err != nil {
+			t.Fatalf("go %v: %v\n%s", args, err, out)
+		}
+		return out
+	}
+	var found struct{ Dir string }
+	if err := json.Unmarshal(run("mod", "download", "-json", module), &found); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.CopyFS(m.dir, os.DirFS(found.Dir)); err != nil {
+		t.Fatal(err)
+	}
+	run("list", "-deps", "-test", "./...") // downloads what the namespace cannot
+	// The workspace of -sim.all may need further files of modules.
+	if out, err := exec.Command(m.ringtail, "sim", "test", "-C", m.dir, "-sim.all", "-n").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return m
+}
+
+// test runs a command of go test or of ringtail sim test.
+func (m publishedModule) test(t *testing.T, program, args string) testReport {
+	c := m.namespace.Command(program, strings.Fields(args+" -short -json -vet=off -count=1")...)
+	c.Dir, c.Env = m.dir, append(os.Environ(), "GOPROXY=off", "TMPDIR="+filepath.Dir(m.ringtail))
+	return readReport(t, c)
+}
+
+func TestPublishedModulesPass(t *testing.T) {
+	for _, group := range []struct {
+		percent int
+		modules []string
+	}{
+		{99, []string{
+			"github.com/hashicorp/memberlist@v0.7.0", "github.com/hashicorp/go-retryablehttp@v0.7.8", "github.com/mochi-mqtt/server/v2@v2.7.9",
+			"github.com/gorilla/websocket@v1.5.3", "github.com/hashicorp/yamux@v0.1.2",
+		}},
+		{95, []string{"github.com/alicebob/miniredis/v2@v2.41.0", "github.com/sourcegraph/jsonrpc2@v0.2.5", "github.com/pires/go-proxyproto@v0.8.1"}},
+	} {
+		native, simulated := 0, 0
+		for _, module := range group.modules {
+			m := download(t, module)
+			want, got := m.test(t, "go", "test"), m.test(t, m.ringtail, "sim test -sim.all")
+			for test, action := range want.actions {
+				if action != "pass" || strings.Contains(test, "/") {
+					continue
+				}
+				native++
+				if got.actions[test] == "pass" {
+					simulated++
+				} else {
+					t.Logf("%s: %s: %s", module, test, got.actions[test])
+				}
+			}
+		}
+		t.Logf("%d of %d tests pass", simulated, native)
+		if 100*simulated < group.percent*native {
+			t.Errorf("want %d %%", group.percent)
+		}
+	}
+}
+
+// docs/reference/bugs.md describes these tests.
+func TestPublishedFlakyTestsAreFound(t *testing.T) {
+	for _, flaky := range []struct{ module, test, cause string }{
+		{"github.com/olahol/melody@v1.1.4", "TestClose", `delayed at server.go:256`},
+		{"github.com/sourcegraph/jsonrpc2@v0.1.0", "TestConn_DisconnectNotify_Close", `preempted at jsonrpc2.go:341`},
+		{"github.com/mochi-mqtt/server/v2@v2.7.9", "TestServerProcessPublishACLCheckDeny", `preempted at clients.go:401`},
+	} {
+		m := download(t, flaky.module)
+		r := m.test(t, m.ringtail, "sim test -sim.all -sim.runs=100 -run ^"+flaky.test+"$")
+		r.want(t, flaky.test, "fail", `(?s)\d+ of 100 seeds failed.*`+flaky.cause)
+		t.Log(r.stderr)
+	}
+}
+
+func TestPublishedTestHasOneIdentity(t *testing.T) {
+	const processes = 20
+	m := download(t, "github.com/olahol/melody@v1.1.4")
+	binary := filepath.Join(m.dir, "melody.test")
+	if out, err := exec.Command(m.ringtail, "sim", "test", "-C", m.dir, "-sim.all", "-c", "-o", binary).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	var outputs [processes][]byte
+	var all sync.WaitGroup
+	for i := range outputs {
+		c := m.namespace.Command(binary, "-sim.all", "-test.run=^TestClose$", "-sim.seed=2", "-sim.budget=1", "-sim.dir="+t.TempDir())
+		all.Go(func() { outputs[i], _ = c.CombinedOutput() })
+	}
+	all.Wait()
+	identities := map[string]int{}
+	for _, out := range outputs {
+		identities[string(regexp.MustCompile(`its identity: \w+`).Find(out))]++
+	}
+	if len(identities) != 1 || identities[""] > 0 {
+		t.Errorf("the identities of the failure: %v", identities)
+	}
+}
