@@ -58,7 +58,7 @@ var contained = part{
 		{"testing/testing.go", "M.Run", first(ifContained + "{ ringtailSetFlags() }")},
 		{"testing/testing.go", "M.before", first(ifContained + "{ return }")},
 		{"testing/testing.go", "M.after", first(ifContained + "{ ringtailNoteEnd(); return }")},
-		{"testing/testing.go", "common.log", calls("Write", "$0(ringtailNoteLog($1))")},
+		{"testing/testing.go", "common.log", first("defer func() { ringtailNoteLog($1) }()")},
 		{"testing/testing.go", "common.Fail", first("$0.ringtailNoteFailure()")},
 		{"testing/testing.go", "common.SkipNow", first("$0.ringtailNoteSkip()")},
 
