@@ -2,6 +2,7 @@
 
 package process
 
+//lint:ignore U1000 it is the type of a field that only Linux uses
 type fileLock struct{}
 
 func (*Container) inspect(*call) (errno uintptr) { return 0 }

@@ -45,7 +45,7 @@ func (p *Process) onHost(c *call) (result, errno uintptr, handled bool) {
 		if !p.signals.fromItself || int(c.args[0]) != p.hooks.PID {
 			return 0, 0, false
 		}
-		errno = uintptr(p.raise(unix.Signal(c.args[1])))
+		return 0, uintptr(p.raise(unix.Signal(c.args[1]))), true
 	case unix.SYS_GETRANDOM:
 		b := make([]byte, c.args[1])
 		for i := range b {

@@ -25,7 +25,7 @@
 //
 // New stops the processor goroutines, and keeps one processor, so that the order in which connections
 // are served does not depend on the number of CPUs. It calls tcp.(*processor).start through
-// go:linkname, and finds private fields by reflection. Changes in gVisor are detected as follows:
+// a linkname directive, and finds private fields by reflection. Changes in gVisor are detected as follows:
 //
 //   - Another layout of a private type, or a version that was not tested, makes New fail. The host then
 //     logs a warning, and uses the barrier.
