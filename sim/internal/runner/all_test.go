@@ -1,6 +1,9 @@
 package runner
 
-import "testing"
+import (
+	"os"
+	"testing"
+)
 
 func TestChildKeepsTheChoiceOfSubtests(t *testing.T) {
 	for run, want := range map[string]string{
@@ -16,5 +19,20 @@ func TestChildKeepsTheChoiceOfSubtests(t *testing.T) {
 		if got := withSubtests("TestA", "^TestA$", run); got != want {
 			t.Errorf("-run=%s: got %s, want %s", run, got, want)
 		}
+	}
+}
+
+func TestReportNameHasThePackageUnderAll(t *testing.T) {
+	const plain = "TestReportNameHasThePackageUnderAll-seed-3"
+	if got := reportName(t, 3); got != plain {
+		t.Errorf("got %s, want %s", got, plain)
+	}
+	set(t, &os.Args, []string{os.Args[0], AllFlag})
+	want := packageLabel("github.com/ringtail-net/ringtail/sim/internal/runner") + "-" + plain
+	if got := reportName(t, 3); got != want {
+		t.Errorf("with %s: got %s, want %s", AllFlag, got, want)
+	}
+	if label := packageLabel("m/a/server"); label == packageLabel("m/b/server") {
+		t.Errorf("two packages have the label %s", label)
 	}
 }

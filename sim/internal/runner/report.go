@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"runtime/debug"
@@ -178,7 +180,16 @@ func reportName(t *testing.T, seed uint64) string {
 	if flags.replay != "" {
 		return strings.TrimSuffix(filepath.Base(flags.replay), listSuffix)
 	}
-	return fmt.Sprintf("%s-seed-%d", strings.NewReplacer("/", "-", " ", "_").Replace(t.Name()), seed)
+	name := fmt.Sprintf("%s-seed-%d", strings.NewReplacer("/", "-", " ", "_").Replace(t.Name()), seed)
+	if info, ok := debug.ReadBuildInfo(); ok && All() { // all packages share -sim.dir
+		return packageLabel(strings.TrimSuffix(info.Path, ".test")) + "-" + name
+	}
+	return name
+}
+
+// packageLabel returns a short word for a package. The checksum tells apart import paths that end alike.
+func packageLabel(importPath string) string {
+	return fmt.Sprintf("%s-%08x", path.Base(importPath), crc32.ChecksumIEEE([]byte(importPath)))
 }
 
 // Save writes the capture and the decisions of a failed run to -sim.dir, and returns lines about them for
