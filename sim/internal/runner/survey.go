@@ -260,6 +260,10 @@ func (g *failureGroup) shrink(s *shrinker, until time.Time) {
 		g.Cause = []string{"unknown: the test passed when its decisions were replayed from " + s.file}
 		return
 	}
+	if s.want != g.Signature {
+		g.Cause = []string{fmt.Sprintf("unknown: the test failed in another way when its decisions were replayed from %s: %s", s.file, s.want)}
+		return
+	}
 	shrunk := decision.Shrink(matched, s)
 	if len(shrunk.Decisions) == 0 {
 		g.Cause = []string{"no decision: the seed also fails without any"}

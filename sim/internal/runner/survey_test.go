@@ -52,3 +52,21 @@ func TestSkipLetsOtherChildrenEnd(t *testing.T) {
 		t.Errorf("the child of the second seed has not ended by itself: %v", err)
 	}
 }
+
+func TestCauseOfAnotherFailureIsNotShown(t *testing.T) {
+	switch {
+	case inSearch:
+		EachSeed(t, func(r *Run) {
+			r.Record(t)()
+			t.Error("in the search")
+		})
+		return
+	case reportsFailure:
+		t.Fatal("in the replay")
+	}
+	set(t, &flags.dir, t.TempDir())
+	r := Survey(t)
+	if len(r.Failures) != 1 || !strings.HasSuffix(r.Failures[0].Cause[0], "in the replay") {
+		t.Errorf("the result is %+v", r)
+	}
+}
