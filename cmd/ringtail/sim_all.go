@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ringtail-net/ringtail/cmd/ringtail/internal/overlay"
@@ -113,11 +114,19 @@ func testAll(ctx context.Context, con console, args buildArgs) error {
 	results := filepath.Join(b.temp, "results")
 	c := b.goCommand(slices.Concat([]string{"test"}, flags, packages, b.args.flags, b.args.rest)...)
 	c.Stdout = con.out
-	c.WaitDelay = time.Second // after an interrupt that only go has received, it would wait for the test binaries
+	c.WaitDelay = time.Second // after an interrupt that only go has received, it would wait for a test binary that has lost its lifeline
 	c.Env = append(c.Env, "RINGTAIL_SIM_BUILD="+strings.Join(repeated, "\n"), "RINGTAIL_SIM_RESULTS="+results)
 	if con.exec != nil { // the console is that of the process
 		c.Env = append(c.Env, shareStderr()...)
 	}
+	lifeline, cut, err := shareLifeline()
+	if err != nil {
+		return fmt.Errorf("creating a pipe for the test binaries: %w", err)
+	}
+	c.Env = append(c.Env, lifeline...)
+	cut = sync.OnceFunc(cut)
+	defer cut()
+	context.AfterFunc(ctx, cut)
 	err = goFailure(c.Run())
 	if text, readErr := os.ReadFile(results); readErr == nil { // -c, -list and -sim.replay leave no results
 		fmt.Fprint(con.err, summarizeTests(text, b.dir))

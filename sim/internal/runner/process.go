@@ -5,11 +5,13 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -56,6 +58,27 @@ func detail() decision.Detail {
 // returns false.
 func Orphaned() bool { return searchID != "" && strconv.Itoa(os.Getppid()) != searchID }
 
+// lifelineVariable has the descriptor of a pipe whose other end "ringtail sim test -sim.all" holds while it wants results.
+const lifelineVariable = "RINGTAIL_SIM_LIFELINE"
+
+// lifeline is the descriptor of lifelineVariable, or nil.
+var lifeline = inheritedFile(take(lifelineVariable))
+
+// watchLifeline is called only by a process that has children. One that runs a world must be the same with and without a lifeline.
+var watchLifeline = sync.OnceFunc(func() {
+	if lifeline != nil {
+		go exitAtEOF(lifeline)
+	}
+})
+
+// exitAtEOF ends the process when the other end of a pipe is closed. Its children then find that they are [Orphaned].
+func exitAtEOF(pipe *os.File) {
+	if _, err := pipe.Read(make([]byte, 1)); err == io.EOF {
+		fmt.Fprintln(os.Stderr, "sim: the search ends, because the command ringtail was stopped")
+		os.Exit(1)
+	}
+}
+
 // A test shortens these times.
 var (
 	// startAllowance is how long a child may live beyond its limit, which does not cover its init functions.
@@ -69,6 +92,7 @@ var (
 // runChild runs exactly the test t in a child, for limit at most, with args and the program's own flags. The variable
 // selects the child's role. The child is killed when ctx ends.
 func runChild(ctx context.Context, t *testing.T, variable string, limit time.Duration, args ...string) (output string, err error) {
+	watchLifeline()
 	binary, err := os.Executable()
 	if err != nil {
 		return "", err
