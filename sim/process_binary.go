@@ -2,10 +2,8 @@ package sim
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"hash/crc32"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -27,8 +25,7 @@ const (
 // A testBinary is the main function of this test binary, as the only process of a world.
 type testBinary struct {
 	w       *World
-	tempDir string
-	cleanUp func() // removes tempDir
+	tempDir runner.TempDir
 	panic   string // the report of the panic that has ended the process
 }
 
@@ -38,7 +35,7 @@ func runTestBinary(w *World) {
 	w.IgnoreGoroutines("") // as when a test binary exits
 	b := &testBinary{w: w}
 	b.makeTempDir()
-	defer b.cleanUp()
+	defer b.tempDir.Remove()
 	w.test.giveUp.Store(new(b.skip))
 
 	h := w.Host("test")
@@ -53,7 +50,7 @@ func runTestBinary(w *World) {
 
 	main, restore := testingHooks.RingtailInner(w.T.Name(), containedTimeout, containedParallel)
 	container := &process.Container{
-		TempDir: b.tempDir, Refused: b.skip, Panicked: b.notePanic,
+		TempDir: b.tempDir.Path, Refused: b.skip, Panicked: b.notePanic,
 		Waiting: func() { w.loop.idleCount.Add(1) }, // for the watchdog
 	}
 	hideArgs := runner.ShowProgramArgs()
@@ -83,28 +80,18 @@ func (w *World) delayed(enter func() (leave func())) func() (leave func()) {
 // the seed runs alone, because a test may send a path over a socket. It is short, for the paths of Unix sockets.
 func (b *testBinary) makeTempDir() {
 	sum := crc32.ChecksumIEEE(fmt.Append(nil, b.w.T.Name(), b.w.seed))
-	dir, err := makeNumberedDir(filepath.Join(os.TempDir(), fmt.Sprintf("sim%05x", sum>>12)))
+	dir, err := runner.MakeTempDir(filepath.Join(os.TempDir(), fmt.Sprintf("sim%05x", sum>>12)))
 	if err != nil {
 		b.w.T.Fatal("sim:", err)
 	}
-	b.tempDir, b.cleanUp = dir, runner.RemoveAtEnd(dir)
-	must(os.Setenv("TMPDIR", dir))
-}
-
-// makeNumberedDir creates a directory whose name is prefix and the first free number.
-func makeNumberedDir(prefix string) (string, error) {
-	for i := 1; ; i++ {
-		dir := fmt.Sprintf("%s%02d", prefix, i)
-		if err := os.Mkdir(dir, 0o700); !errors.Is(err, fs.ErrExist) {
-			return dir, err
-		}
-	}
+	b.tempDir = dir
+	must(os.Setenv("TMPDIR", dir.Path))
 }
 
 // skip ends the operating-system process, and reports the seed as skipped. Any goroutine outside of the process may call it.
 func (b *testBinary) skip(reason string) {
 	runner.SkipSeed(runner.Uncontained + reason)
-	b.cleanUp()
+	b.tempDir.Remove()
 	os.Exit(1)
 }
 

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"unicode"
+
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
 // This file makes World.T.TempDir return a directory that exists on the machine and on the disk of every host.
@@ -31,17 +33,17 @@ func (w *World) tempDir(t testing.TB) string {
 		}
 		return r
 	}, t.Name())
-	dir, err := makeNumberedDir(filepath.Join(os.TempDir(), fmt.Sprintf("%.*s-seed-%d-", maxName, name, w.seed)))
+	dir, err := runner.MakeTempDir(filepath.Join(os.TempDir(), fmt.Sprintf("%.*s-seed-%d-", maxName, name, w.seed)))
 	if err != nil {
 		t.Fatalf("TempDir: %v", err)
 	}
 	t.Cleanup(func() {
-		if err := os.RemoveAll(dir); err != nil {
+		if err := dir.Remove(); err != nil {
 			t.Errorf("TempDir: %v", err)
 		}
 	})
-	w.test.tempDirs.Store(strings.TrimPrefix(dir, "/"), w.test.lastTempDir.Add(1))
-	return dir
+	w.test.tempDirs.Store(strings.TrimPrefix(dir.Path, "/"), w.test.lastTempDir.Add(1))
+	return dir.Path
 }
 
 // stableName returns what stands for the name of a file in decisions and for random numbers. The name of a

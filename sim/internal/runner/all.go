@@ -2,7 +2,6 @@ package runner
 
 import (
 	"flag"
-	"fmt"
 	"os"
 	"regexp"
 	"slices"
@@ -59,29 +58,6 @@ func allFlags() []string {
 		own = append(own, "-test.skip="+skip)
 	}
 	return append(own, programArgs...)
-}
-
-// tempDirLine matches what RemoveAtEnd prints in a child.
-var tempDirLine = regexp.MustCompile(`(?m)^sim: the temporary directory is (.*)\n`)
-
-// RemoveAtEnd returns the function that the process must call before it ends, to remove a directory. A child leaves that
-// to its parent, because it may be killed, or end by a fatal error.
-func RemoveAtEnd(dir string) (remove func()) {
-	if searchID == "" {
-		return func() { os.RemoveAll(dir) }
-	}
-	fmt.Fprintln(os.Stderr, "sim: the temporary directory is", dir)
-	return func() {}
-}
-
-// removeTempDir removes the directory that a child has passed to RemoveAtEnd, and returns its output without that line.
-func removeTempDir(output string) string {
-	m := tempDirLine.FindStringSubmatch(output)
-	if m == nil || !All() {
-		return output
-	}
-	os.RemoveAll(m[1])
-	return strings.Replace(output, m[0], "", 1)
 }
 
 // withSubtests returns the pattern that selects a top-level test, and those of its subtests that the pattern run selects.

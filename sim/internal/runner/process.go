@@ -118,7 +118,7 @@ func runChild(ctx context.Context, t *testing.T, variable string, limit time.Dur
 	case err != nil && context.Cause(ctx) == errOverdue:
 		p = fmt.Appendln(p, errOverdue)
 	}
-	return removeTempDir(string(p)), err
+	return removeTempDirs(string(p)), err
 }
 
 var errOverdue = errors.New("sim: the process has not ended at its time limit, and was killed; an init function may be waiting for what the process that searches holds")
