@@ -54,7 +54,7 @@ See docs/reference/sim.md.`,
 			if wantsHelp(args) {
 				return c.Help()
 			}
-			if parsed := parseTestArgs(args); parsed.cutAllFlag() {
+			if parsed := parseTestArgs(args).buildArgs; parsed.cutAllFlag() {
 				return testAll(c.Context(), con, parsed)
 			}
 			goTest, err := goTestCommand(c.Context(), con, args)

@@ -20,40 +20,6 @@ import (
 // simImportFile is the name of the test file that the overlay adds to each package.
 const simImportFile = "ringtail_sim_all_test.go"
 
-// testFlagsWithValue are the flags that go test and package sim add to flagsWithValue.
-var testFlagsWithValue = strings.Fields(`bench benchtime blockprofile blockprofilerate count coverprofile cpu cpuprofile fuzz
-	fuzzminimizetime fuzztime list memprofile memprofilerate mutexprofile mutexprofilefraction outputdir parallel run shuffle skip
-	timeout trace vet sim.budget sim.dir sim.for sim.record sim.replay sim.report sim.runs sim.seed sim.shard sim.shrink`)
-
-// testFlagsWithoutValue are the boolean flags of go test and of package sim.
-var testFlagsWithoutValue = strings.Fields(`a artifacts asan benchmem buildvcs c cover failfast fullpath json linkshared modcacherw
-	msan n race short trimpath v work x sim.all sim.continue`)
-
-// parseTestArgs splits a command line of go test. The rest begins with -args. Unlike go test, it accepts the
-// packages after a flag of package sim.
-func parseTestArgs(words []string) (args buildArgs) {
-	packagesEnded := false
-	for len(words) > 0 && !isFlag(words[0], "args") && words[0] != "--" {
-		word := words[0]
-		words = words[1:]
-		name := strings.TrimPrefix(strings.TrimLeft(word, "-"), "test.")
-		switch {
-		case !strings.HasPrefix(word, "-") && !packagesEnded:
-			args.packages = append(args.packages, word)
-			continue
-		case !strings.HasPrefix(word, "-"), strings.Contains(word, "="), slices.Contains(testFlagsWithoutValue, name):
-		case len(words) > 0 && (slices.Contains(flagsWithValue, name) || slices.Contains(testFlagsWithValue, name)):
-			word, words = word+"="+words[0], words[1:]
-		default: // a flag of the tests, whose value may follow
-			packagesEnded = true
-		}
-		args.flags = append(args.flags, word)
-		packagesEnded = packagesEnded || len(args.packages) > 0
-	}
-	args.rest = words
-	return args
-}
-
 // cutAllFlag removes -sim.all from the flags, and reports whether it is on.
 func (a *buildArgs) cutAllFlag() (isOn bool) {
 	a.flags = slices.DeleteFunc(a.flags, func(f string) bool {

@@ -63,9 +63,12 @@ func goTestCommand(ctx context.Context, con console, args []string) (*exec.Cmd, 
 		if err != nil {
 			return nil, err
 		}
-		if rest, err = build.Arguments(ctx, rest); err != nil {
+		parsed := parseTestArgs(rest)
+		flags, err := build.Flags(ctx, parsed.forRewriting(env))
+		if err != nil {
 			return nil, err
 		}
+		rest = slices.Insert(rest, parsed.toolsEnd, flags...)
 	}
 	c := exec.Command(program, slices.Concat([]string{"test"}, chdir, []string{"-overlay=" + file}, rest)...)
 	c.Env = append(variables, "RINGTAIL_SIM_BUILD="+strings.Join(repeated, "\n"))
@@ -94,12 +97,17 @@ func repeatedFlags(dir, cache string, args []string, others map[string]string) (
 	if len(others) == 0 {
 		return words, nil
 	}
+	file, err := new(overlay.Overlay).Write(cache, allInDir(dir, others))
+	return append(words, "-overlay="+file), err
+}
+
+// allInDir applies inDir to all names in the replacements of an overlay.
+func allInDir(dir string, replacements map[string]string) map[string]string {
 	absolute := map[string]string{}
-	for from, to := range others {
+	for from, to := range replacements {
 		absolute[inDir(dir, from)] = inDir(dir, to)
 	}
-	file, err := new(overlay.Overlay).Write(cache, absolute)
-	return append(words, "-overlay="+file), err
+	return absolute
 }
 
 // inDir returns the path of a name that begins in dir if it is relative. An empty name stays empty: in

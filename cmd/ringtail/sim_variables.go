@@ -12,21 +12,34 @@ import (
 // replacements, whose relative names begin in dir.
 func rewritingBuild(env goEnv, environment []string, dir, cache, overlayFile string, replacements map[string]string) (variables.Build, error) {
 	dir, err := filepath.Abs(dir)
-	absolute := map[string]string{}
-	for from, to := range replacements {
-		absolute[inDir(dir, from)] = inDir(dir, to)
-	}
-	isSim := func(name string) bool { return strings.HasPrefix(name, "sim.") }
 	return variables.Build{
 		Go:      filepath.Join(env.GOROOT, "bin", "go"),
 		Version: env.GOVERSION,
 		Env:     append(slices.Clip(environment), "PWD="+dir),
 		Dir:     dir,
-		GOFLAGS: append(env.flags("toolexec"), env.flags("gcflags")...),
 		Overlay: overlayFile,
-		Replace: absolute,
+		Replace: allInDir(dir, replacements),
 		Cache:   cache,
-
-		FlagsWithValue: slices.DeleteFunc(slices.Concat(flagsWithValue, testFlagsWithValue), isSim),
 	}, err
+}
+
+// forRewriting returns the command line as go test will understand it.
+func (a testArgs) forRewriting(env goEnv) variables.CommandLine {
+	line := variables.CommandLine{Selecting: a.selecting()}
+	if !a.packagesAreLate {
+		line.Packages = a.packages
+	}
+	for _, f := range slices.Concat(env.flags("toolexec"), env.flags("gcflags"), a.flags) {
+		_, value, hasValue := strings.Cut(f, "=")
+		switch {
+		case !hasValue:
+		case isFlag(f, "toolexec"):
+			line.Toolexec = value
+		case isFlag(f, "gcflags"):
+			line.Gcflags = append(line.Gcflags, value)
+		case isFlag(f, "mod"), isFlag(f, "modfile"):
+			line.Selecting = append(line.Selecting, f)
+		}
+	}
+	return line
 }

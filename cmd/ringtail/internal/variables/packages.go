@@ -40,9 +40,9 @@ type goPackage struct {
 }
 
 // list returns the packages of all test binaries, by their import paths.
-func (b Build) list(ctx context.Context, line commandLine) (map[string]*goPackage, error) {
+func (b Build) list(ctx context.Context, line CommandLine) (map[string]*goPackage, error) {
 	args := []string{"list", "-e", "-deps", "-test", "-json=ImportPath,Name,Dir,GoFiles,CgoFiles,Deps,Standard,Match,Module", "-overlay=" + b.Overlay}
-	out, err := b.output(ctx, b.Dir, nil, slices.Concat(args, line.selecting, line.packages)...)
+	out, err := b.output(ctx, b.Dir, nil, slices.Concat(args, line.Selecting, line.Packages)...)
 	if err != nil {
 		return nil, err
 	}

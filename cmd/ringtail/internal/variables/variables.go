@@ -21,35 +21,31 @@ type Build struct {
 	Version string            // GOVERSION
 	Env     []string          // its environment
 	Dir     string            // its working directory, after -C; empty: the current one
-	GOFLAGS []string          // the words of that variable
 	Overlay string            // the file for -overlay
 	Replace map[string]string // the user's replacements in that file
 	Cache   string            // a directory for the rewriter
-
-	FlagsWithValue []string // the names of the flags of go test whose value may be the next word
 }
 
-// Arguments returns the arguments of go test with the flags for rewriting. It returns them unchanged if
-// no test asks for processes at level 2 of realism. The user's -toolexec and -gcflags remain in effect.
-func (b Build) Arguments(ctx context.Context, args []string) ([]string, error) {
-	line := b.parseCommandLine(args)
+// Flags returns the flags for rewriting, or none if no test asks for processes at level 2 of realism. They
+// must follow the user's -toolexec and -gcflags, which then remain in effect.
+func (b Build) Flags(ctx context.Context, line CommandLine) ([]string, error) {
 	all, err := b.list(ctx, line)
 	if err != nil {
-		return args, ctx.Err() // go test will meet the same error, and report it in its own way
+		return nil, ctx.Err() // go test will meet the same error, and report it in its own way
 	}
 	selected := b.selectPackages(all)
 	if len(selected) == 0 {
-		return args, nil
+		return nil, nil
 	}
 	program, id, err := b.buildRewriter(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("building the rewriter of package variables: %w", err)
 	}
-	flags := []string{strings.TrimSpace("-toolexec=" + quote(program) + " " + line.toolexec)}
+	flags := []string{strings.TrimSpace("-toolexec=" + quote(program) + " " + line.Toolexec)}
 	for _, p := range selected {
 		flags = append(flags, fmt.Sprintf("-gcflags=%s=%s -ringtail.variables=%s", p.ImportPath, line.gcflagsFor(p, b.Dir), id))
 	}
-	return slices.Concat(args[:line.end], flags, args[line.end:]), nil
+	return flags, nil
 }
 
 // quote quotes a word for the value of a flag of the go command, which knows no escapes.

@@ -10,22 +10,6 @@ import (
 	"testing"
 )
 
-func TestParseCommandLine(t *testing.T) {
-	b := Build{GOFLAGS: []string{"-toolexec=env", "--gcflags=-N"}, FlagsWithValue: strings.Fields("run tags count gcflags toolexec")}
-	for args, want := range map[string]string{
-		"":                                      "{[] [] env [-N] 0}",
-		"-run X -v ./a ./b -tags t rest":        "{[./a ./b] [-tags t] env [-N] 0}",
-		"-sim.runs 5 -race":                     "{[] [-race] env [-N] 0}",
-		"-test.count 1 . --gcflags all=-l -v":   "{[.] [] env [-N all=-l] 5}",
-		"-toolexec=own . -args -toolexec=other": "{[.] [] own [-N] 1}",
-		". -sim.seed=1 -gcflags":                "{[.] [] env [-N] 0}",
-	} {
-		if got := fmt.Sprint(b.parseCommandLine(strings.Fields(args))); got != want {
-			t.Errorf("%s: got %s, want %s", args, got, want)
-		}
-	}
-}
-
 func TestUsersCompilerFlags(t *testing.T) {
 	dir := t.TempDir()
 	named := &goPackage{ImportPath: "m/a", Dir: filepath.Join(dir, "a"), Match: []string{"./a"}}
@@ -41,7 +25,7 @@ func TestUsersCompilerFlags(t *testing.T) {
 	} {
 		var got []string
 		for _, p := range packages {
-			got = append(got, commandLine{gcflags: strings.Split(values, ";")}.gcflagsFor(p, dir))
+			got = append(got, CommandLine{Gcflags: strings.Split(values, ";")}.gcflagsFor(p, dir))
 		}
 		if strings.Join(got, ",") != want {
 			t.Errorf("%s: got %q, want %s", values, got, want)
