@@ -67,15 +67,14 @@ var lifeline = inheritedFile(take(lifelineVariable))
 // watchLifeline is called only by a process that has children. One that runs a world must be the same with and without a lifeline.
 var watchLifeline = sync.OnceFunc(func() {
 	if lifeline != nil {
-		go exitAtEOF(lifeline)
+		go panicAtEOF(lifeline)
 	}
 })
 
-// exitAtEOF ends the process when the other end of a pipe is closed. Its children then find that they are [Orphaned].
-func exitAtEOF(pipe *os.File) {
+// panicAtEOF ends the process when the other end of a pipe is closed. Its children then find that they are [Orphaned].
+func panicAtEOF(pipe *os.File) {
 	if _, err := pipe.Read(make([]byte, 1)); err == io.EOF {
-		fmt.Fprintln(os.Stderr, "sim: the search ends, because the command ringtail was stopped")
-		os.Exit(1)
+		panic("sim: the search ends, because the command ringtail was stopped")
 	}
 }
 
