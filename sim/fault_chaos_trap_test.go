@@ -99,7 +99,7 @@ func TestComplementOfKindsKeepsItsMeaning(t *testing.T) {
 	w := New(1)
 	defer w.Close()
 	c := &chaos{w: w, Chaos: Chaos{Kinds: ^ChaosCrash, Hosts: w.Hosts("node", 2, HostConfig{})}}
-	if err := c.prepare(); err != nil || c.Kinds != chaosNetwork {
+	if err := c.prepare(); err != nil || c.Kinds != chaosNetwork&chaosLevel0 {
 		t.Errorf("the kinds are %b, and the error is %v", c.Kinds, err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringtail-net/ringtail/internal/contract/settings"
 	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
@@ -23,16 +24,18 @@ var testingHooks, _ = any(new(testing.M)).(interface {
 })
 
 func init() {
-	if !testing.Testing() {
-		return
-	}
 	isOn := runner.All() && testingHooks != nil
-	flag.BoolFunc("sim.all", `run every test in a simulated world, unchanged, and list the distinct failures; needs "ringtail sim test"`, func(string) error {
+	const usage = `run every test in a simulated world, unchanged, and list the distinct failures; needs "ringtail sim test"`
+	settings.Simulator.BoolFunc("sim.all", usage, func(string) error {
 		if !isOn {
 			return errors.New(`give it to "ringtail sim test", without a value; it needs Linux on amd64 or arm64`)
 		}
 		return nil
 	})
+	if !testing.Testing() {
+		return
+	}
+	flag.Var(settings.Simulator.Lookup("sim.all").Value, "sim.all", usage)
 	if !isOn {
 		return
 	}

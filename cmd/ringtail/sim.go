@@ -86,7 +86,7 @@ func completeSimTest(_ *cobra.Command, _ []string, word string) ([]string, cobra
 	if !strings.HasPrefix(word, "-") {
 		return nil, cobra.ShellCompDirectiveFilterDirs
 	}
-	flags := []string{"-run=", "-count=", "-timeout=", "-sim.all"}
+	flags := []string{"-run=", "-count=", "-timeout="}
 	for _, item := range simulatorItems() {
 		name, _, hasValue := strings.Cut(item.term, " ")
 		if hasValue {
