@@ -28,7 +28,7 @@ var contained = part{
 	},
 	features: []feature{{"-sim.all, and the methods Run and TempDir of World.T", []place{
 		// A test that looks for leaked goroutines sees only its own.
-		{"runtime/runtime2.go", "g", addField("ringtailContained bool;")},
+		{"runtime/runtime2.go", "g", addField("ringtailContained bool")},
 		{"runtime/proc.go", "newproc1", first("ringtailParent := $2")},
 		{"runtime/proc.go", "newproc1", calls("casgstatus", "$0($1, $2, $3); $1.ringtailContained = ringtailIsContained(ringtailParent)")},
 		{"runtime/traceback.go", "tracebacksomeothers", calls("showf", "($0($1) && !ringtailHides($1))")},

@@ -63,7 +63,7 @@ func last(statement string) change {
 
 // addField appends a field to a struct type whose closing brace has a line of its own.
 func addField(field string) change {
-	return func(_ *file, d declaration) []edit { return []edit{{d.end, d.end, field}} }
+	return func(_ *file, d declaration) []edit { return []edit{{d.end, d.end, field + ";"}} }
 }
 
 // calls replaces each call of the function or method of this name. In text $0 is what was called, and

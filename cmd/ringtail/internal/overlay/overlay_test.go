@@ -153,7 +153,7 @@ func TestChanges(t *testing.T) {
 		{[]place{{"p/p.go", "T.m", uses("a", "own()")}}, "(a, b int) { r.x = r.x + f(own(), 2) }"},
 		{[]place{{"p/p.go", "g", first("ringtail.F()")}}, "package p; import ringtail \"runtime\"\n"},
 		{[]place{{"p/p.go", "T.n", calls("h", "i()")}}, "{ i() }"},
-		{[]place{{"p/p.go", "T", addField("y bool")}}, "x int\ny bool}"},
+		{[]place{{"p/p.go", "T", addField("y bool")}}, "x int\ny bool;}"},
 		{[]place{{"p/p.go", "", ifCalls("h", first("z"))}}, "{ y.f() }\ntype T struct {\nx int\n}\nfunc (T) n[A any]() {z; h() }"},
 		{[]place{{"p/q.go", "g", first("x")}}, ""},
 		{[]place{{"p/p.go", "m", first("x")}}, ""},

@@ -45,6 +45,10 @@ var features = []feature{
 	}},
 	{"timers", []place{
 		{"runtime/time.go", "timer.maybeAdd", calls("cheaprand", "ringtailTimer()")},
+		// A select starts its timers in the order in which it locks their channels, which is that of their addresses.
+		{"runtime/time.go", "timer", addField("ringtailKey uintptr")},
+		{"runtime/time.go", "timer.init", first("$0.ringtailKey = ringtailTimerKey()")},
+		{"runtime/select.go", "hchan.sortkey", first("if t := $0.timer; t != nil && t.ringtailKey != 0 { return t.ringtailKey }")},
 	}},
 	{"maps", []place{
 		// A hash depends on the key only, because a map may be older than the world.

@@ -33,7 +33,7 @@ var program = part{
 		{"os/signal/signal.go", "process", first("ringtailUnhandled($1)")},
 		{"os/signal/signal_unix.go", "disableSignal", first("if ringtailWatches($1) { return }")},
 	}}, {"stopping the program at its exit", []place{
-		{"net/fd_posix.go", "netFD", addField("; ringtailTracking ringtailTracking")}, // after the field of the part network
+		{"net/fd_posix.go", "netFD", addField("ringtailTracking ringtailTracking")},
 		{"net/fd_unix.go", "netFD.init", first("$0.ringtailTrack()")},
 		{"net/fd_unix.go", "netFD.connect", first("$0.ringtailTrack()")},
 		{"net/tcpsock.go", "newTCPConn", first("$1.ringtailTrack()")}, // the host accepts its local clients for the program
