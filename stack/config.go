@@ -183,9 +183,9 @@ type Limits struct {
 	ConnsPerPeer int
 	// Memory limits the total bytes buffered by TCP connections: received but unread bytes,
 	// including those of connections not yet accepted, and written but unacknowledged bytes. Above
-	// the limit, the connections of the peers that use the most memory get buffers of 32 KiB until
-	// their usage falls. Unread datagrams may take a further quarter of it on each core. Zero means
-	// 1 GiB.
+	// three quarters of the limit, the connections of the peers that use the most memory get buffers of
+	// 32 KiB until their usage falls. At the limit, the buffers of Ringtail's TCP shrink to 4 KiB. Unread
+	// datagrams may take a further quarter of the limit on each core. Zero means 1 GiB.
 	Memory int
 	// MemoryPerPeer is the same limit for all connections with one address or IPv6 /64, whichever
 	// side opened them. Zero means 256 MiB.
