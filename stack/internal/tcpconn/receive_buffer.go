@@ -67,11 +67,15 @@ func (r *receiver) init(h Handshake, spares *spares, now int64) {
 const longSegment = 1000
 
 // isRequest reports whether a segment ends a message that follows this end's response, and
-// acknowledges all of that response. However long the segment is, its sender then waits for the
-// next response, and not for the ACK. Linux calls this the ping-pong mode.
+// acknowledges all of that response. Even if the segment is long, its sender then waits for the
+// next response, and not for the ACK. Linux calls this the ping-pong mode. A GRO packet does not
+// count, because every second segment needs an ACK (RFC 9293, section 3.8.6.3).
 func (c *Conn) isRequest(s *Segment) bool {
+	if !c.shared.DetectsRequests || s.Len > c.snd.path.MSS {
+		return false
+	}
 	hasResponded := c.snd.nxt != c.rcv.sentBefore
-	return c.shared.DetectsRequests && hasResponded && s.Flags&PSH != 0 && c.snd.una == c.snd.nxt
+	return hasResponded && s.Flags&PSH != 0 && c.snd.una == c.snd.nxt
 }
 
 // receivePayload processes the payload and the FIN of an acceptable segment.

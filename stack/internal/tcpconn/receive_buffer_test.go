@@ -34,3 +34,15 @@ func TestOnlyALongRequestWaitsForTheResponse(t *testing.T) {
 		c.NextAck(new(Segment), c.now)
 	}
 }
+
+// A GRO packet stands for several segments, so its ACK must not wait even if the packet is a request.
+func TestRequestOfSeveralSegmentsIsAcknowledged(t *testing.T) {
+	const size = 2 * 1460
+	c := newPeered(t, 1460)
+	c.send(1, 10)
+	s := Segment{Ack: 10, Flags: ACK | PSH, Window: math.MaxUint16, Len: size, Payload: [][]byte{bytesAt(0, size)}}
+	c.Receive(&s, nil, c.now)
+	if got := c.AckNeed(); got != AckSoon {
+		t.Errorf("the need is %d, want %d", got, AckSoon)
+	}
+}
