@@ -361,3 +361,36 @@ func TestWindow(t *testing.T) {
 		check("after all were dropped", true)
 	})
 }
+
+func TestSmallBatchWaitsForEarlierPackets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWindow()
+		isHeld := func(queued int) func() bool {
+			var returned atomic.Bool
+			go func() {
+				w.gather(func() int { return queued })
+				returned.Store(true)
+			}()
+			return func() bool {
+				synctest.Wait()
+				return !returned.Load()
+			}
+		}
+		if isHeld(1)() {
+			t.Error("a packet waits although the window is empty")
+		}
+		w.enter(1)
+		if isHeld(smallBatch)() {
+			t.Error("a large batch waits")
+		}
+		small := isHeld(1)
+		if !small() {
+			t.Error("a small batch does not wait for the earlier packet")
+		}
+		w.beginExit()
+		w.endExit(1)
+		if small() {
+			t.Error("a small batch still waits after the earlier packet has left")
+		}
+	})
+}

@@ -26,6 +26,7 @@ func (p packets) Read(bufs [][]byte, sizes []int, offset int) (n int, err error)
 		return 0, os.ErrClosed
 	case i = <-p.Tx.Full:
 	}
+	p.out.gather(func() int { return 1 + len(p.Tx.Full) })
 	now := time.Now()
 	limit := p.path.limit(now)
 	for bytes := 0; ; i = <-p.Tx.Full {

@@ -9,6 +9,9 @@ const (
 	// windowSize is how many packets of one direction wireguard-go may hold before it gets no more.
 	windowSize = 256
 
+	// smallBatch is how many packets are worth a system call of their own.
+	smallBatch = 16
+
 	// lostAfter is how long no packet may come out before the others count as dropped. It is short, because any sender of
 	// invalid datagrams can fill a window.
 	lostAfter = time.Millisecond
@@ -36,12 +39,27 @@ func (w *window) wait() {
 		return
 	}
 	for w.inside.Load() > windowSize/2 {
-		select {
-		case <-w.left:
-		case <-time.After(lostAfter):
-			if w.leaving.Load() == 0 && len(w.left) == 0 {
-				w.inside.Store(0)
-			}
+		w.awaitExit()
+	}
+}
+
+// gather holds back a small batch while earlier packets are inside, so that the batch can grow. queued returns its size.
+// wireguard-go sends each batch by its own system call, and never joins the batches that wait for the socket. Without
+// this, the responses on 64 connections leave one by one, at half the rate.
+func (w *window) gather(queued func() int) {
+	for w.inside.Load() > 0 && queued() < smallBatch {
+		w.awaitExit()
+	}
+}
+
+// awaitExit returns when packets have come out, or after lostAfter. In that case the packets inside count as dropped,
+// unless some are just leaving.
+func (w *window) awaitExit() {
+	select {
+	case <-w.left:
+	case <-time.After(lostAfter):
+		if w.leaving.Load() == 0 && len(w.left) == 0 {
+			w.inside.Store(0)
 		}
 	}
 }
