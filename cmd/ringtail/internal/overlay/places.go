@@ -45,7 +45,8 @@ var features = []feature{
 	}},
 	{"timers", []place{
 		{"runtime/time.go", "timer.maybeAdd", calls("cheaprand", "ringtailTimer()")},
-		// A select starts its timers in the order in which it locks their channels, which is that of their addresses.
+		// A select sorts its channels by address, and starts their timers in that order. Addresses differ
+		// between runs, so in a world the channels of timers are sorted by their order of creation.
 		{"runtime/time.go", "timer", addField("ringtailKey uintptr")},
 		{"runtime/time.go", "timer.init", first("$0.ringtailKey = ringtailTimerKey()")},
 		{"runtime/select.go", "hchan.sortkey", first("if t := $0.timer; t != nil && t.ringtailKey != 0 { return t.ringtailKey }")},
