@@ -46,9 +46,12 @@ func injectsFaults(spec string) bool {
 	return word != "" && word != "off"
 }
 
-// warnOfMissedPackets tells the user of faults or of a capture if they miss UDP.
+// warnOfMissedPackets tells the user of faults or of a capture if they miss traffic.
 func (h *Host) warnOfMissedPackets() {
-	if h.shared != nil && h.log != nil && !h.shared.TakesUDP() {
-		h.log.Warn(h.shared.PacketWarning())
+	if h.shared == nil || h.log == nil {
+		return
+	}
+	if warning := h.shared.PacketWarning(); warning != "" {
+		h.log.Warn(warning)
 	}
 }

@@ -36,6 +36,8 @@ type queue struct {
 // device is open packet sockets on an interface.
 type device struct {
 	*interfaceState
+	ignoresTracking bool // see sharedaddr.Tap
+
 	index      int // of the interface
 	mac        hal.MAC
 	ring       bool // ring=on

@@ -12,6 +12,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/internal/base/conntrack"
 )
 
 // inspect checks an interface for the conditions in the package comment.
@@ -29,6 +30,9 @@ func inspect(c Config) (facts []hal.Fact, err error) {
 		i := inspection{Config: c, nl: nl, link: link, LinkAttrs: link.Attrs()}
 		for _, check := range []func() hal.Fact{i.state, i.kind, i.port, i.macAddress, i.mtu, i.gsoPackets, i.order, i.addrs, i.route, i.forwarding, i.proxyARP, i.capabilities, i.buffer} {
 			facts = append(facts, check())
+		}
+		if c.sharesAddr {
+			facts = append(facts, i.tracking())
 		}
 		return nil
 	})
@@ -62,6 +66,22 @@ func (i *inspection) kind() hal.Fact {
 
 func (i *inspection) mtu() hal.Fact {
 	return hal.Fact{Name: "MTU", Value: fmt.Sprint(i.LinkAttrs.MTU)}
+}
+
+// tracking reports whether the kernel tracks connections. That costs speed, but is no problem: all clients are served.
+func (i *inspection) tracking() hal.Fact {
+	counter := conntrack.Open()
+	defer counter.Close()
+	conntrack.Probe()
+	f := hal.Fact{Name: "conntrack", Value: "off"}
+	switch err := counter.Check(); {
+	case err == nil:
+	case i.ignoresTracking:
+		f.Value = "ignored: " + err.Error()
+	default:
+		f.Value = "the kernel will serve all clients instead of the host: " + err.Error()
+	}
+	return f
 }
 
 // gsoPackets reports how long the packets are that the kernel merges from received ones (GRO).

@@ -71,6 +71,7 @@ func TestInspect(t *testing.T) {
 		{"ip link set veth0 gro_max_size 196608", "packet:veth0", "GRO packets", "196608", ""},
 		{"true", "packet:veth0?ring", "GRO packets", "196608", "leave out ring=on"},
 		{"true", "packet:veth0?ring", "receive buffer", "ring", ""},
+		{"true", "packet:veth0?addr=kernel", "conntrack", "off", ""},
 		{"ip link add br0 type bridge && ip link set veth0 master br0", "packet:veth0", "bridge or bond", "br0, a bridge", "packet:br0"},
 		{"ip link set veth0 down", "packet:veth0", "link", "down", "ip link set veth0 up"},
 	} {

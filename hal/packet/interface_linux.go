@@ -12,6 +12,7 @@ import (
 
 // interfaceState is the state of the interface that the queues share.
 type interfaceState struct {
+	synWatch
 	ifname      string
 	mtu         atomic.Int64 // follows the interface's MTU
 	offload     hal.Offload

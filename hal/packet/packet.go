@@ -58,6 +58,9 @@
 // unicast packets for the ports on which the host listens, and copies of ICMP errors, later
 // fragments, ARP replies and neighbour advertisements. The host reserves these ports in the kernel.
 //
+// If the kernel tracks connections, the host leaves them all to the kernel. The key ignore-conntrack
+// turns that off, at a cost that SECURITY.md describes. A bridge does not allow the key.
+//
 // The filter has room for about 3,700 ports, and a port on all addresses of both IP versions counts
 // twice. Where net.core.optmem_max is 20 KiB, as on older kernels, the limit is about 600 ports.
 //
@@ -130,6 +133,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 	"github.com/ringtail-net/ringtail/hal/internal/speckey"
+	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
 )
 
 // maxQueues is the size of a fanout group (PACKET_FANOUT_MAX of Linux before 5.11).
@@ -171,11 +175,12 @@ type Config struct {
 	// the calling thread.
 	NetNS string
 
-	sharesAddr  bool // the spec has addr=kernel
-	noRing      bool // the spec has ring=off
-	slotBytes   int  // of a queue's ring of slots; 0: the default
-	blockSize   int  // of a ring's block, in bytes; 0: ringBlock
-	bufferLimit int  // lets tests imitate net.core.rmem_max, in bytes; 0: no limit
+	sharesAddr      bool // the spec has addr=kernel
+	ignoresTracking bool // the spec has ignore-conntrack
+	noRing          bool // the spec has ring=off
+	slotBytes       int  // of a queue's ring of slots; 0: the default
+	blockSize       int  // of a ring's block, in bytes; 0: ringBlock
+	bufferLimit     int  // lets tests imitate net.core.rmem_max, in bytes; 0: no limit
 }
 
 // Open opens a device. An error is one line that names the remedy. It wraps the system's errno,
@@ -198,6 +203,7 @@ func init() {
 			speckey.UDPGSO,
 			speckey.MAC("a separate MAC address for the host (default: the interface's)"),
 			speckey.SharedAddr,
+			hal.BoolKey(sharedaddr.TrackingKey, "with --addr kernel: carry connections although the kernel tracks them; read SECURITY.md first"),
 			hal.IntKey("mtu", minMTU, maxMTU, "the MTU that the interface must have"),
 			hal.TextKey("netns", "the interface's network namespace, as a name or a path"),
 		},
@@ -231,8 +237,9 @@ func fromSpec(s hal.Spec) (Config, error) {
 		MTU:      s.Int("mtu", 0),
 		NetNS:    s.Text("netns", ""),
 
-		sharesAddr: speckey.SharesAddr(s),
-		noRing:     !s.Bool("ring", true),
+		sharesAddr:      speckey.SharesAddr(s),
+		ignoresTracking: s.Bool(sharedaddr.TrackingKey, false),
+		noRing:          !s.Bool("ring", true),
 	}
 	var err error
 	c.MAC, err = speckey.MACOf(s)
@@ -252,6 +259,9 @@ func (c Config) check() error {
 	}
 	if c.MTU != 0 && (c.MTU < minMTU || c.MTU > maxMTU) {
 		return fmt.Errorf("mtu %d: must be from %d to %d", c.MTU, minMTU, maxMTU)
+	}
+	if c.ignoresTracking && !c.sharesAddr {
+		return fmt.Errorf("%s is only for a host on the kernel's addresses: add --addr kernel, or the key addr=kernel", sharedaddr.TrackingKey)
 	}
 	if c.MAC != (hal.MAC{}) && c.sharesAddr {
 		return fmt.Errorf("a host that shares the kernel's addresses (--addr kernel) shares its MAC address too: leave out mac=")

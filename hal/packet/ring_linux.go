@@ -95,6 +95,7 @@ func (q *ringQueue) Rx(fs []hal.Frame) (int, error) {
 		}
 	}
 	q.Count(n, bytes)
+	q.reportSYNs(fs[:n])
 	if n == 0 && len(q.free) > 0 {
 		return 0, q.takeError(fd)
 	}

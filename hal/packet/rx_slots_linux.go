@@ -90,6 +90,7 @@ func (q *slotQueue) lendCopies(fs []hal.Frame) (n int) {
 	}
 	q.lent += n
 	q.Count(n, bytes)
+	q.reportSYNs(fs[:n])
 	return n
 }
 

@@ -49,6 +49,15 @@ func TestSharedAddrRefusals(t *testing.T) {
 	if !errors.Is(err, hal.ErrSpec) {
 		t.Errorf("with mac=: %v, want ErrSpec", err)
 	}
+	_, err = hal.Open(netiftest.SpecIn(ours, "packet:veth0?ignore-conntrack"))
+	if !errors.Is(err, hal.ErrSpec) {
+		t.Errorf("ignore-conntrack without addr=kernel: %v, want ErrSpec", err)
+	}
+	ours.Run("ip", "link", "add", "br0", "up", "type", "bridge")
+	_, err = hal.Open(netiftest.SpecIn(ours, "packet:br0?addr=kernel&ignore-conntrack"))
+	if !errors.Is(err, unix.EINVAL) {
+		t.Errorf("ignore-conntrack on a bridge: %v, want EINVAL", err)
+	}
 	ours.Run("ip", "link", "set", "veth0", "arp", "off")
 	_, err = hal.Open(netiftest.SpecIn(ours, "packet:veth0?addr=kernel"))
 	if !errors.Is(err, hal.ErrNotSupported) {

@@ -111,6 +111,9 @@ func (s *socket) announce() {
 	if !s.isTCP() && !s.announcesUDP() || policy.SharesAddrs && !s.h.isOnDevice(s.local.Addr()) {
 		return
 	}
+	if onKernel := s.h.Machine.KernelServesTCP; s.isTCP() && onKernel != nil && onKernel() { // the host has logged why
+		return
+	}
 	local, _ := s.Addrs()
 	format := "the host serves %s"
 	if !s.h.obeysFirewall() {

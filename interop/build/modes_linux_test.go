@@ -38,6 +38,7 @@ type machine struct {
 	mode       mode
 	second     *netlab.Namespace
 	nameServer string // in the program's resolv.conf
+	isTracked  bool   // the program's kernel tracks connections
 }
 
 func newMachine(t *testing.T, m mode) *machine {

@@ -24,7 +24,8 @@ import (
 	"github.com/ringtail-net/ringtail/interop/internal/rig"
 )
 
-// TestRestarts restarts a net/http server with SO_REUSEPORT under load, on the kernel and on a host.
+// TestRestarts restarts a net/http server with SO_REUSEPORT under load: on the kernel, on a host, and on a host that
+// leaves its clients to the kernel.
 func TestRestarts(t *testing.T) {
 	testenv.Programs(t, "packet", "setpriv")
 	testenv.Need(t, "packet", netlab.Available())
@@ -50,11 +51,29 @@ func TestRestarts(t *testing.T) {
 			})
 		})
 	}
+	runs.Go(func() { t.Run("tracked", testRestartsWhileTracked) })
 	runs.Wait()
 	// If both lose requests at the same rate, the standard deviation of the difference is the root of the sum.
 	if host-kernel > 4*math.Sqrt(host+kernel) {
 		t.Errorf("the host has reset %v requests, and the kernel %v", host, kernel)
 	}
+}
+
+func testRestartsWhileTracked(t *testing.T) {
+	testenv.Programs(t, "packet", "nft")
+	m := newMachine(t, kernelAddrs)
+	m.isTracked = true
+	m.program.Run("nft", "table inet t { chain c { type filter hook input priority filter; ct state established accept; }; }")
+	server := m.restartWithoutOption()
+	stop := m.startLoad()
+	var draining sync.WaitGroup
+	t.Cleanup(draining.Wait)
+	for range 3 {
+		server = m.restart(server, &draining)
+	}
+	draining.Wait()
+	stop()
+	m.killWorker()
 }
 
 const documentedCapabilities = "-all,+net_raw,+net_bind_service"
@@ -80,8 +99,8 @@ func (m *machine) startServer() webServer {
 	c := m.serverCommand("--inh-caps=-all")
 	log := m.start(c, "ready")
 	m.Cleanup(func() {
-		if strings.Contains(log.String(), "the kernel serves") {
-			m.Errorf("the host has handed clients over: %s", log)
+		if strings.Contains(log.String(), "the kernel serves") != m.isTracked {
+			m.Errorf("the kernel tracks connections: %t; the log: %s", m.isTracked, log)
 		}
 	})
 	return webServer{c, log}

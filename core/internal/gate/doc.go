@@ -1,75 +1,49 @@
-// Package gate lets the kernel decide which TCP connections a host on the kernel's addresses takes. It is
-// for package split. The rule is that the host takes a connection only if the kernel would have accepted
-// it, and that the kernel serves the clients that the host cannot carry.
+// Package gate lets the kernel decide which TCP connections a host on the kernel's addresses takes. It is for package
+// split. The host takes a connection only if there is evidence that the kernel would have accepted it for the same
+// listener. In doubt, the kernel serves the client.
 //
-//	g := gate.Open(gate.Config{Device: dev, Host: host, Log: log})
+//	g := gate.Open(device, host, log)
 //	defer g.Close()
-//	g.SetAddrs(addrs)
-//	p, err := g.Add(listener) // the kernel serves the port
-//	…                         // make the device receive for the port
-//	g.Carry(p)                // the host serves it
-//	g.StopListening(p)
-//	g.Linger(p)               // the host still has connections
-//	g.Remove(p)
+//	p, err := g.Ports.Add(listener) // see package sharedport
 //
-// Each port has two listeners in the kernel: the program's socket, and a sink that drops every segment.
-// A BPF program sends the host's segments to the sink, so that the kernel stays silent (sink_linux.go).
+// A raw IP socket receives a packet only after routing, rp_filter, the firewall and the IPsec policy have let it in.
+// The gate compares that copy of a SYN with the device's copy, and asks the kernel for the route back. The first row
+// that applies decides:
 //
-// A raw IP socket receives a packet only after routing, rp_filter, the firewall and the IPsec policy have
-// let it in. The gate compares these copies with the copies from a packet socket (witness_linux.go), and
-// asks the kernel for the route back:
+//	the case                                              who answers
+//	the kernel tracks connections                         the kernel, on all ports until the next start
+//	a transparent proxy listens                           the kernel, on all ports until the next start
+//	the kernel has not let the SYN in                     nobody
+//	no process listens on the port                        a reset
+//	the device delivers no SYNs                           the kernel, on the port
+//	the device has not delivered this SYN, as after NAT   the kernel
+//	a rule has changed the SYN's MSS                      the kernel
+//	the route back is missing or leaves elsewhere         the kernel
+//	the kernel may have received the SYN itself           nobody
+//	the SYN belongs to another process on the port        nobody
+//	another socket has the connection                     nobody
+//	the kernel's answers are missing                      the kernel, on the port
+//	none of these                                         the host
 //
-//	the SYN has arrived  it has passed  the route back   who answers
-//	yes                  yes            by the device    the host
-//	yes                  yes            elsewhere        the kernel
-//	no, as after NAT     yes                             the kernel
-//	yes                  no                              neither, or a proxy
+// To hand a client over, the gate has the port's BPF program changed, and the kernel accepts the client's next SYN
+// (handover.go). A segment that the host does not know gets a reset only if the kernel would have sent one (stray.go).
 //
-// To hand a client over, the gate changes the BPF program, and the kernel accepts the client's next SYN
-// (handover_linux.go). A segment that the host does not know gets a reset only if the kernel would have sent
-// one (stray_linux.go).
+// The type decider makes all these decisions. It is a state machine that is given the time, the segments and the
+// kernel's answers, and makes no system call. The type Gate reads the sockets, and carries the decisions out.
 //
-// Several processes can hold a port: listeners with SO_REUSEPORT, and those that finish their connections
-// (listen_linux.go). They share the kernel's sockets and some memory (board_linux.go). Each of them receives
-// all packets, and has a gate of its own.
-//
-// The kernel sees no packet that a [sharedaddr.Bypass] receives. On such a device only the route decides.
+// The kernel sees no packet that a sharedaddr.Bypass receives. On such a device only the route decides.
 // XDP takes a SYN before the kernel sees it, so checking one would need a map of flows.
 //
 // The package works only on Linux.
 //
 // # Design choices
 //
-//   - The raw socket's copy alone is not enough, because the host would answer a translated SYN from
-//     the wrong port.
-//   - The host's SYN-ACK does not pass the kernel. Connection tracking would still call the later
-//     packets invalid, and would keep closed connections for 300 s.
-//   - In doubt the host stays silent. A SYN that neither side answers costs a retransmission, but two
-//     answers break the connection. So the gate declines a SYN that has arrived during a handover, and
-//     looks for a socket of the kernel before it admits a new client.
-//   - A socket that is only bound would not prevent the kernel's resets, so the sink listens. It stays
-//     until the port's last connection has ended. TIME-WAIT does not count, so that the next process
-//     can start at once.
-//   - A closed port keeps other programs out. A listener beside the sink would lose clients, or would
-//     reset the old connections.
-//   - The processes of a port share one listener of the kernel, because the BPF program selects a
-//     socket by its position, and positions shift at a close. They share no raw socket and no TCP
-//     state.
-//   - No process leads. Each one writes what it wants into the shared memory, and all compute the same
-//     program from that. A file lock shows who is alive, so a death needs no election.
-//   - A reset needs every living process to have disowned the segment. That also covers handshakes, SYN
-//     cookies and TIME-WAIT, which a list of connections would miss.
+//   - Connection tracking would see only the client's half of a connection. It would count a closed connection for
+//     two minutes, and call the later packets invalid. Sending the SYN-ACK through the kernel does not cure that,
+//     and sending all packets that way would cost what the host gains.
+//   - The raw socket's copy alone is not enough, because the host would answer a translated SYN from the wrong port.
+//   - A SYN that neither side answers costs a retransmission, but two answers break the connection. So the host
+//     stays silent on a SYN that has arrived during a handover.
+//   - A proxy whose accept queue is full drops a SYN without a trace. But TPROXY needs a transparent listener, so
+//     the absence of all such listeners is evidence, which the absence of a connection is not.
 package gate
-
-import (
-	"log/slog"
-
-	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
-)
-
-// Config holds the arguments of Open. All fields are required.
-type Config struct {
-	Device sharedaddr.Device
-	Host   sharedaddr.Host
-	Log    *slog.Logger
-}

@@ -1,113 +1,126 @@
 package gate
 
 import (
-	"net/netip"
+	"log/slog"
 	"sync"
 	"time"
 
+	"github.com/ringtail-net/ringtail/core/internal/sharedport"
+	"github.com/ringtail-net/ringtail/core/internal/sockdiag"
+	"github.com/ringtail-net/ringtail/internal/base/conntrack"
+	"github.com/ringtail-net/ringtail/internal/base/throttle"
 	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
 )
 
 // A Gate decides about the connections of all TCP ports of one host. It is safe for concurrent use.
 //
-// The cores decide about the usual SYN themselves. Whatever may block is left to the gate's worker: questions
-// about routes and sockets, and changes of BPF programs.
+// The cores decide about the usual SYN themselves (cores_linux.go). Whatever may block is left to the gate's worker:
+// questions about routes and sockets, and changes of BPF programs.
 type Gate struct {
+	// Ports holds the ports in the kernel. The gate closes it.
+	Ports *sharedport.Table
+
 	host   sharedaddr.Host
 	routes sharedaddr.Routes
 	bypass sharedaddr.Bypass // nil unless the device is one
 	index  int               // of the interface
-	log    journal
+	log    *throttle.Logger
 
 	kernel                  // the zero value if the gate could not open
 	wake      chan struct{} // holds a token if the worker has something to do
 	closed    chan struct{}
 	closeOnce sync.Once
-	worker    sync.WaitGroup // also counts the goroutines of the rendezvous
+	worker    sync.WaitGroup
 
-	// applying is held while the programs in the kernel change. It is taken before mu. Both are held while
-	// the map of ports changes, so either suffices to read it.
-	applying sync.Mutex
-
-	mu          sync.Mutex // guards the following fields, the ports' fields, and the reads of the witness
-	failed      bool       // the kernel serves all ports
-	ports       map[uint16][]*Port
-	outdated    map[*Port]struct{} // the ports whose programs have to change
-	closedPorts map[*Port]struct{} // the ports whose sinks wait for the end of the connections
-	addrs       addresses
-	bypassed    bypassedPeers
-	memory      memory
-	syns        heldSYNs
-	evidence    evidence
-	strays      strays
+	// All cores take mu, so no system call is made under it. Take it by the method lock.
+	mu         sync.Mutex
+	decider    decider
+	hasPackets bool // a raw socket had a packet since the worker's last round
+	isIdle     bool // the worker sleeps without a timer
 }
 
-var _ sharedaddr.Gate = (*Gate)(nil)
+var (
+	_ sharedaddr.Gate = (*Gate)(nil)
+	_ sharedport.Gate = (*Gate)(nil)
+)
 
-// kernel holds the sockets by which a gate watches and asks the kernel.
+// kernel holds the descriptors by which a gate watches and asks the kernel.
 type kernel struct {
-	owners   *owners
+	diag     *sockdiag.Client
 	resetter *resetter
-	witness  *witness // nil on a Bypass
-	alarm    *alarm   // nil on a Bypass
+	raw      *rawSockets        // nil on a Bypass
+	alarm    *alarm             // nil on a Bypass
+	tracking *conntrack.Counter // nil on a Bypass, and if the operator has chosen to ignore it
 }
 
 // Open opens a gate in the network namespace of the calling thread, and gives it to the host. That needs
 // CAP_NET_RAW, and later calls do not. If the gate cannot open, it logs why, and the kernel serves all ports.
 // The caller must close the gate.
-func Open(c Config) *Gate {
+func Open(device sharedaddr.Device, host sharedaddr.Host, log *slog.Logger) *Gate {
 	g := &Gate{
-		host:        c.Host,
-		routes:      c.Device.Routes(),
-		index:       c.Device.KernelInterface(),
-		log:         journal{log: c.Log},
-		wake:        make(chan struct{}, 1),
-		closed:      make(chan struct{}),
-		ports:       map[uint16][]*Port{},
-		outdated:    map[*Port]struct{}{},
-		closedPorts: map[*Port]struct{}{},
-		memory:      newMemory(),
+		host:   host,
+		routes: device.Routes(),
+		index:  device.KernelInterface(),
+		log:    throttle.NewLogger(log),
+		wake:   make(chan struct{}, 1),
+		closed: make(chan struct{}),
 	}
-	g.bypass, _ = c.Device.(sharedaddr.Bypass)
+	g.bypass, _ = device.(sharedaddr.Bypass)
+	g.decider = newDecider(g.bypass != nil)
+	defer host.SetGate(g)
 	if err := g.openKernel(); err != nil {
 		g.kernel.close()
 		g.kernel = kernel{}
-		g.failed = true
-		c.Log.Warn(servesAllPorts, "reason", "the host cannot watch which connections the kernel lets in: "+err.Error(),
-			"remedy", "allow sockets of the families AF_PACKET and AF_NETLINK, and raw IP sockets")
-	} else {
-		g.worker.Go(g.run)
+		g.Ports = sharedport.Open(device, nil, g.log)
+		g.stop(cause{"the host cannot watch which connections the kernel lets in: " + err.Error(), "allow netlink sockets and raw IP sockets"})
+		return g
 	}
-	c.Host.SetGate(g)
+	g.Ports = sharedport.Open(device, g, g.log)
+	if tap, ok := device.(sharedaddr.Tap); ok {
+		if tap.IgnoresTracking() {
+			log.Warn(ignoresTracking, "remedy", "remove the key "+sharedaddr.TrackingKey+" if the firewall has such rules")
+		} else {
+			g.tracking = conntrack.Open()
+		}
+		tap.WatchSYNs(g.noteDelivered)
+	}
+	g.probeTracking()
+	g.worker.Go(g.run)
 	return g
 }
 
+const ignoresTracking = "the host carries connections although the kernel may track them: limits on connections count " +
+	"closed ones too, rules that reject invalid packets break connections unnoticed, and after a crash clients may get no reset"
+
 func (g *Gate) openKernel() (err error) {
-	if g.owners, err = openOwners(g.index); err != nil {
+	if g.diag, err = sockdiag.Open(); err != nil {
 		return err
 	}
 	if g.resetter, err = openResetter(g.index); err != nil || g.bypass != nil {
 		return err
 	}
-	if g.witness, err = openWitness(g.index); err != nil {
+	if g.raw, err = openRawSockets(g.index); err != nil {
 		return err
 	}
-	g.alarm, err = openAlarm(g.witness.sockets(), g.wakeWorker)
+	g.alarm, err = openAlarm(g.raw.descriptors(), g.wakeWorker)
 	return err
 }
 
 func (k *kernel) close() {
+	if k.tracking != nil {
+		k.tracking.Close()
+	}
 	if k.alarm != nil {
 		k.alarm.close()
 	}
-	if k.witness != nil {
-		k.witness.close()
+	if k.raw != nil {
+		k.raw.close()
 	}
 	if k.resetter != nil {
 		k.resetter.close()
 	}
-	if k.owners != nil {
-		k.owners.close()
+	if k.diag != nil {
+		k.diag.Close()
 	}
 }
 
@@ -116,27 +129,52 @@ func (g *Gate) Close() {
 	g.closeOnce.Do(func() {
 		close(g.closed)
 		g.worker.Wait()
-		g.applying.Lock()
-		g.mu.Lock()
-		g.failed = true
+		g.Ports.Close()
 		g.kernel.close()
-		g.kernel = kernel{}
-		g.mu.Unlock()
-		g.applying.Unlock()
-		g.log.writer.Wait()
+		g.log.Wait()
 	})
 }
 
 // Fail leaves all ports to the kernel for good, because the host's device has failed.
-func (g *Gate) Fail(cause error) {
+func (g *Gate) Fail(err error) {
+	d := g.lock()
+	d.stop(cause{err.Error(), "restart the program"})
+	d.release()
+	g.unlock()
+	g.Ports.Release()
+}
+
+// HasStopped reports whether the kernel serves the new connections of all ports. The log has the reason.
+func (g *Gate) HasStopped() bool {
+	defer g.unlock()
+	return g.lock().phase != serving
+}
+
+func (g *Gate) stop(why cause) {
+	g.lock().stop(why)
+	g.unlock()
+}
+
+// lock takes g.mu, and returns the decider.
+func (g *Gate) lock() *decider {
+	now := time.Now()
 	g.mu.Lock()
-	if !g.failed {
-		g.failed = true
-		g.outdateAll()
-		g.log.warn(time.Now(), servesAllPorts, "restart the program", "reason", cause.Error())
-	}
+	g.decider.advance(now)
+	return &g.decider
+}
+
+// unlock releases g.mu, and then passes the decider's results on.
+func (g *Gate) unlock() {
+	d := &g.decider
+	now, lines, needsWorker := d.now, d.lines, d.needsWorker
+	d.lines, d.needsWorker = nil, false
 	g.mu.Unlock()
-	g.apply()
+	for _, line := range lines {
+		g.log.Add(now, line)
+	}
+	if needsWorker {
+		g.wakeWorker()
+	}
 }
 
 func (g *Gate) wakeWorker() {
@@ -146,31 +184,44 @@ func (g *Gate) wakeWorker() {
 	}
 }
 
-// lock takes g.mu for a caller that uses the memory, and returns the current time.
-func (g *Gate) lock() time.Time {
-	g.mu.Lock()
-	now := time.Now()
-	g.memory.advance(now)
-	return now
+// BeforeListen implements [sharedport.Gate]. It looks for the causes that concern all ports, so that no client has to
+// wait for their discovery.
+func (g *Gate) BeforeListen() {
+	g.probeTracking()
+	g.checkProxies()
+	isReleased := g.lock().phase == released
+	g.unlock()
+	if isReleased { // the worker may not have got to it yet
+		g.Ports.Release()
+	}
 }
 
-// portOf returns the port that the gate watches for a local address, or nil. It prefers a port on which the
-// program listens. g.mu is held.
-func (g *Gate) portOf(local netip.AddrPort) (found *Port) {
-	for _, p := range g.ports[local.Port()] {
-		if p.isWatched() && !g.failed && p.scope.Covers(local.Addr()) && (found == nil || p.isListening) {
-			found = p
-		}
-	}
-	return found
+// AfterClose implements [sharedport.Gate].
+func (g *Gate) AfterClose(scope sharedport.Scope) {
+	delete(g.lock().listeners, scope)
+	g.unlock()
 }
 
-// overlapping returns the ports that overlap a scope. g.mu is held.
-func (g *Gate) overlapping(scope Scope) (list []*Port) {
-	for _, p := range g.ports[scope.Addr.Port()] {
-		if p.scope.Overlaps(scope) {
-			list = append(list, p)
-		}
+// Exceptions implements [sharedport.Gate].
+func (g *Gate) Exceptions(scope sharedport.Scope) sharedport.Exceptions {
+	defer g.unlock()
+	return g.lock().exceptions(scope)
+}
+
+// Watch implements [sharedport.Gate].
+func (g *Gate) Watch(ports, closed []uint32) error {
+	if g.raw == nil {
+		return nil
 	}
-	return list
+	defer g.wakeWorker() // which watches the closed ports
+	return g.raw.watchPorts(ports, closed)
+}
+
+// Flush implements [sharedport.Gate]. It reads the raw sockets to their ends, unless a flood refills them for long.
+func (g *Gate) Flush() {
+	const maxBatches = 512
+	if g.raw != nil {
+		g.read(false, maxBatches)
+		g.read(true, maxBatches)
+	}
 }

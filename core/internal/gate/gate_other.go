@@ -3,51 +3,23 @@
 package gate
 
 import (
-	"errors"
-	"net/netip"
+	"log/slog"
+
+	"github.com/ringtail-net/ringtail/core/internal/sharedport"
+	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
 )
 
 // A Gate exists only on Linux, because no other system has a device that shares the kernel's addresses.
-type Gate struct{}
-
-// A Port exists only on Linux.
-type Port struct{}
+type Gate struct{ Ports *sharedport.Table }
 
 // Open returns a gate that takes no port.
-func Open(Config) *Gate { return new(Gate) }
+func Open(sharedaddr.Device, sharedaddr.Host, *slog.Logger) *Gate { return new(Gate) }
 
-// IsOffered returns false.
-func (*Gate) IsOffered(Scope) bool { return false }
-
-// Add fails with errors.ErrUnsupported.
-func (*Gate) Add(Listener) (*Port, error) { return nil, errors.ErrUnsupported }
-
-// AddBeside fails with errors.ErrUnsupported.
-func (*Gate) AddBeside(Listener) error { return errors.ErrUnsupported }
-
-// IsUsable returns false.
-func (*Port) IsUsable() bool { return false }
-
-// Carry does nothing.
-func (*Gate) Carry(...*Port) {}
-
-// StopListening does nothing.
-func (*Gate) StopListening(*Port) {}
-
-// Linger does nothing.
-func (*Gate) Linger(*Port) {}
-
-// Remove does nothing.
-func (*Gate) Remove(*Port) {}
-
-// SetAddrs does nothing.
-func (*Gate) SetAddrs([]netip.Addr) {}
+// HasStopped returns true.
+func (*Gate) HasStopped() bool { return true }
 
 // Fail does nothing.
 func (*Gate) Fail(error) {}
 
 // Close does nothing.
 func (*Gate) Close() {}
-
-// CheckOtherUsers returns nil.
-func CheckOtherUsers(Scope) error { return nil }

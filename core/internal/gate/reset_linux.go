@@ -37,10 +37,10 @@ func (r *resetter) close() {
 	}
 }
 
-// reset sends a reset. It always has an ACK, so that the witness does not take it for a firewall's. If the
-// kernel does not send it, as when its firewall objects, the peer is in the same position as after a loss.
+// reset sends a reset. If the kernel does not send it, as when its firewall objects, the peer is in
+// the same position as after a loss.
 func (r *resetter) reset(c sharedaddr.Conn, seq, ack uint32) {
-	packet := segment{from: c.Local, to: c.Peer, seq: seq, ack: ack, flags: flagRST | flagACK}.marshal()
+	packet := segment{conn: c, seq: seq, ack: ack, flags: flagRST | flagACK}.marshal()
 	local, peer := c.Local.Addr(), c.Peer.Addr()
 	// The kernel routes by these addresses, and not by those of the packet.
 	if local.Is4() {

@@ -10,7 +10,7 @@ import (
 // batchLen is the number of packets that one system call receives.
 const batchLen = 32
 
-// snapLen is how much of a packet the gate needs, in bytes: an ICMP error with the headers that it quotes.
+// snapLen is how much of a packet the gate needs, in bytes: the headers of IP and TCP, with all options.
 const snapLen = 128
 
 // A batch holds the arguments of recvmmsg, which are reused. It must not be copied after its first use.
@@ -23,7 +23,7 @@ type batch struct {
 // A message is the memory for one packet.
 type message struct {
 	iov     unix.Iovec
-	from    unix.RawSockaddrInet6 // also has room for the address of a packet socket
+	from    unix.RawSockaddrInet6
 	control struct {
 		unix.Cmsghdr
 		unix.Inet6Pktinfo
@@ -43,19 +43,13 @@ func (b *batch) receive(fd int) int {
 		h.SetControllen(int(unsafe.Sizeof(m.control)))
 	}
 	b.prepared = batchLen
-	// An error is reported once, and before the queued packets. A packet socket has one if its link went down.
-	for range 2 {
-		n, _, errno := unix.RawSyscall6(unix.SYS_RECVMMSG, uintptr(fd), uintptr(unsafe.Pointer(&b.headers[0])),
-			batchLen, unix.MSG_DONTWAIT, 0, 0)
-		if errno == 0 {
-			b.prepared -= int(n)
-			return int(n)
-		}
-		if errno == unix.EAGAIN {
-			break
-		}
+	n, _, errno := unix.RawSyscall6(unix.SYS_RECVMMSG, uintptr(fd), uintptr(unsafe.Pointer(&b.headers[0])),
+		batchLen, unix.MSG_DONTWAIT, 0, 0)
+	if errno != 0 {
+		return 0
 	}
-	return 0
+	b.prepared -= int(n)
+	return int(n)
 }
 
 // data returns the bytes of the packet with the index i.
@@ -75,23 +69,3 @@ func socketDrops(fd int) uint32 {
 		uintptr(unsafe.Pointer(&info)), uintptr(unsafe.Pointer(&size)), 0)
 	return info[unix.SK_MEMINFO_DROPS]
 }
-
-// bindLike binds fd to the address of another socket. It makes raw system calls, as package kernel
-// does, because a program of "ringtail build" reports each call of unix.Bind as a bypass of its host.
-func bindLike(fd, other int) error {
-	var at unix.RawSockaddrAny
-	size := uint32(unix.SizeofSockaddrAny)
-	_, _, errno := unix.RawSyscall(unix.SYS_GETSOCKNAME, uintptr(other), uintptr(unsafe.Pointer(&at)), uintptr(unsafe.Pointer(&size)))
-	if errno == 0 {
-		_, _, errno = unix.RawSyscall(unix.SYS_BIND, uintptr(fd), uintptr(unsafe.Pointer(&at)), uintptr(size))
-	}
-	if errno != 0 {
-		return errno
-	}
-	return nil
-}
-
-const boardSize = int64(unsafe.Sizeof(board{}))
-
-// boardIn returns the board in a mapping of boardSize bytes.
-func boardIn(memory []byte) *board { return (*board)(unsafe.Pointer(&memory[0])) }

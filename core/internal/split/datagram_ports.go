@@ -33,7 +33,7 @@ type datagramTable struct {
 	stats      udpstats.Table
 	forwarders sync.WaitGroup
 
-	hasWarned bool // of the first port; a program may open thousands
+	warnings  portWarnings
 	fallbacks throttle.Counter
 }
 
@@ -51,11 +51,14 @@ func (t *Transport) KernelUDP() *udpstats.Table { return &t.udp.stats }
 // PacketWarning returns a warning for the users of faults and captures, or "". Package debug finds the
 // method by a type assertion.
 func (t *Transport) PacketWarning() string {
-	if t.TakesUDP() {
-		return ""
+	const remedy = "; use afxdp: or an address of the host's own, or else tc-netem and tcpdump"
+	switch {
+	case !t.TakesTCP():
+		return "injected faults and captures miss new connections and UDP, because the kernel serves all ports, for the reason in the log" + remedy
+	case !t.TakesUDP():
+		return "injected faults and captures miss UDP, which the kernel carries on packet: with --addr kernel" + remedy
 	}
-	return "injected faults and captures miss UDP, which the kernel carries on packet: with --addr kernel; " +
-		"use afxdp: or an address of the host's own, or else tc-netem and tcpdump"
+	return ""
 }
 
 func (t *datagramTable) hasPort(number uint16) bool { return len(t.ports[number]) > 0 }
@@ -77,19 +80,16 @@ func (t *datagramTable) takePort(s *socket, at scope, isPerCore bool) bool {
 	number := at.addr.Port()
 	t.ports[number] = append(t.ports[number], p)
 	err := t.addSocket(p, s)
-	for _, port := range at.appendPorts(nil) {
+	for _, port := range at.addrs() {
 		if err == nil {
-			err = t.device.AddUDPPort(port.At)
+			err = t.device.AddUDPPort(port)
 		}
 	}
 	if err != nil {
 		t.returnPort(p, err.Error())
 		return false
 	}
-	if !t.hasWarned {
-		t.hasWarned = true
-		t.log.Warn(sharedaddr.PortWarning, "port", at.String(), "note", "further UDP ports are not logged")
-	}
+	t.warnings.add(t.log, at)
 	return true
 }
 
@@ -133,8 +133,8 @@ func (t *datagramTable) removePort(p *datagramPort) {
 	if !t.hasPort(number) {
 		delete(t.ports, number)
 	}
-	for _, port := range p.at.appendPorts(nil) {
-		if err := t.device.RemoveUDPPort(port.At); err != nil && !errors.Is(err, hal.ErrClosed) {
+	for _, port := range p.at.addrs() {
+		if err := t.device.RemoveUDPPort(port); err != nil && !errors.Is(err, hal.ErrClosed) {
 			t.log.Warn("a port was not completely returned to the kernel", "port", p.at.String(), "error", err)
 		}
 	}

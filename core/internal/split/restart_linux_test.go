@@ -4,9 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
@@ -187,5 +190,44 @@ func testReusePortBesideKernel(t *testing.T, p pod) {
 		server := accept(t, ln)
 		exchange(t, client, server)
 		check(t, server.Close()) // an open connection would keep afxdp: from the port in the next test
+	}
+}
+
+// While the kernel tracks connections, a port passes between hosts that leave it to the kernel, and one that does not.
+func testRestartsWhileTracked(t *testing.T, p pod) {
+	hasNetAdmin, err := unix.PrctlRetInt(unix.PR_CAPBSET_READ, unix.CAP_NET_ADMIN, 0, 0, 0)
+	check(t, err)
+	if p.isBypass() || hasNetAdmin == 0 {
+		return // afxdp: ignores the tracking, and nft needs the capability
+	}
+	testenv.Programs(t, "packet", "nft")
+	const rules = "table inet t { chain c { type filter hook input priority filter; ct state established accept; }; }"
+	check(t, exec.Command("nft", rules).Run())
+	var old net.Listener
+	var conns [][2]net.Conn
+	for _, key := range []string{"", "", "?ignore-conntrack", "", ""} {
+		next := p
+		next.config.HAL += key
+		host := next.open(t)
+		ln, err := listenOn(t, host, "tcp :80", api.ReusePort(true))
+		check(t, err)
+		if old != nil {
+			check(t, old.Close())
+		}
+		old = ln
+
+		clients := p.clients()
+		for i := range clients {
+			clients[i].byHost = clients[i].byHost && key != ""
+		}
+		wantServed(t, host, ln, clients)
+		conns = append(conns, [2]net.Conn{p.node.dial(t, "tcp", pod4, 80), accept(t, ln)})
+		for _, c := range conns {
+			exchange(t, c[0], c[1])
+		}
+		warning := host.Transport().(interface{ PacketWarning() string }).PacketWarning()
+		if strings.Contains(warning, "connections") != (key == "") {
+			t.Errorf("with the key %q, captures get the warning %q", key, warning)
+		}
 	}
 }

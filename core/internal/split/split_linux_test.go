@@ -45,6 +45,7 @@ var podTests = []struct {
 	{"ReusePortIsKeptOut", testReusePortIsKeptOut},
 	{"OtherUserOnOneInterface", testOtherUserOnOneInterface},
 	{"Conformance", testConformance},
+	{"RestartsWhileTracked", testRestartsWhileTracked}, // the last, because the kernel keeps its entries
 }
 
 // A client is a way to reach a server that listens on all addresses.

@@ -312,7 +312,7 @@ func testUDPWarnings(t *testing.T, p pod) {
 
 	wantMissed, wantPorts := 3, 0
 	if p.takesUDP() {
-		wantMissed, wantPorts = 0, 1
+		wantMissed, wantPorts = 0, 16+10 // the first ports, and the counts of the further 1, 2, 4, … 512
 	}
 	if strings.Count(log.String(), "miss UDP") != wantMissed || strings.Count(log.String(), "udp [::]:") != wantPorts {
 		t.Errorf("want %d warnings of missed UDP and %d of ports:\n%s", wantMissed, wantPorts, &log)

@@ -80,7 +80,7 @@ type route struct {
 	table        uint8 // RT_TABLE_COMPAT for numbers above 255
 	to           netip.Prefix
 	via, src     netip.Addr
-	mtu          int
+	mtu, advMSS  int  // in bytes, or zero
 	encapsulated bool // the route is a lightweight tunnel
 }
 
@@ -100,7 +100,8 @@ func parseRoute(m []byte) route {
 		case unix.RTA_PREFSRC:
 			r.src = addrOf(value)
 		case unix.RTA_METRICS:
-			r.mtu = mtuOf(value)
+			r.mtu = metricOf(value, unix.RTAX_MTU)
+			r.advMSS = metricOf(value, unix.RTAX_ADVMSS)
 		case unix.RTA_ENCAP:
 			r.encapsulated = true
 		}
@@ -113,10 +114,10 @@ func (r route) isLocalOn(index int) bool {
 	return r.kind == unix.RTN_LOCAL && r.table == unix.RT_TABLE_LOCAL && r.index == index
 }
 
-// mtuOf returns the MTU among the metrics of a route, or zero.
-func mtuOf(metrics []byte) int {
+// metricOf returns one of the metrics of a route, or zero.
+func metricOf(metrics []byte, wanted uint16) int {
 	for kind, value := range attributes(metrics) {
-		if kind == unix.RTAX_MTU {
+		if kind == wanted {
 			return int(uint32Of(value))
 		}
 	}

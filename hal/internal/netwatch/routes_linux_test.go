@@ -65,6 +65,9 @@ func TestRoutes(t *testing.T) {
 			route add unreachable 198.51.100.3
 			route add 198.51.100.4 via inet6 fe80::1 dev eth0
 			route add 2001:db8::/64 via fe80::1 dev eth0 mtu 1300
+			route add 198.51.100.5 via 10.0.0.1 mtu 1400 advmss 1000
+			route add 2001:db8::5 via fe80::1 dev eth0 advmss 1300
+			route add 2001:db8::6 via fe80::1 dev eth0 advmss 1000
 			route add prohibit 2001:db8::2
 			route add blackhole 2001:db8::3`,
 			want: map[string]string{
@@ -77,6 +80,9 @@ func TestRoutes(t *testing.T) {
 				"198.51.100.2":         "refused: the route back is of type prohibit",
 				"198.51.100.3":         "refused: the route back is of type unreachable",
 				"198.51.100.4":         "kernel: the route back has an IPv6 gateway for IPv4",
+				"198.51.100.5":         "host via 10.0.0.1 mtu 1040",
+				"2001:db8::5":          "host via fe80::1 mtu 1360",
+				"2001:db8::6":          "kernel: the advmss of the route back is below the least MTU",
 				"fd00::7":              "host",
 				"fe80::7":              "host",
 				"fd01::7":              "kernel: the route back leaves by eth1",

@@ -78,8 +78,24 @@ func Of(dev hal.Device) (Device, bool) {
 	return shared, shared != nil
 }
 
+// TrackingKey is the key by which an operator lets the host on a [Tap] carry connections that the kernel tracks.
+const TrackingKey = "ignore-conntrack"
+
+// A Tap is a Device that receives copies of the kernel's packets, as a packet socket does. It takes only TCP ports.
+type Tap interface {
+	Device
+
+	// WatchSYNs makes the device call delivered with the IP packet of each SYN that it delivers, before any wrapper
+	// can drop or delay it. It need not find a SYN behind an extension header. delivered must not block, and must not
+	// keep the slice.
+	WatchSYNs(delivered func(packet []byte))
+
+	// IgnoresTracking reports whether the device was opened with [TrackingKey].
+	IgnoresTracking() bool
+}
+
 // A Bypass is a Device that takes its packets away from the kernel, as XDP does. The kernel cannot
-// check these packets, so no firewall applies. Any other Device receives copies, and takes only TCP ports.
+// check these packets, so no firewall applies. Any other Device is a [Tap].
 type Bypass interface {
 	Device
 

@@ -37,9 +37,6 @@ type Gate interface {
 
 	// Stray reports a segment with an ACK that the host would have answered with a reset.
 	Stray(c Conn, seq, ack uint32)
-
-	// PeerReset reports that a connection of the host has received a reset.
-	PeerReset(c Conn)
 }
 
 // A Host is what a host of package stack offers for sharing its TCP ports with the kernel. Its methods
@@ -48,7 +45,7 @@ type Host interface {
 	// SetGate gives all cores a gate.
 	SetGate(Gate)
 
-	// Conns returns the connections that have a local port, except those in TIME-WAIT.
+	// Conns returns the connections that have a local port, or all for port 0, except those in TIME-WAIT.
 	Conns(port uint16) []Conn
 
 	// HasConns reports whether a connection with a local port is still open, or still has data to send.

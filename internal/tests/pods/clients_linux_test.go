@@ -81,7 +81,7 @@ func (r *rig) expected(c client) outcome {
 		return byEither // a datagram does not show its carrier
 	case c.want == onlyByHost:
 		return byHost
-	case c.want == byHost && !r.hasHost():
+	case c.want == byHost && !r.hostServes():
 		return byKernel
 	}
 	return c.want

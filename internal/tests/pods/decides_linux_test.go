@@ -3,9 +3,9 @@
 package pods
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -18,8 +18,12 @@ import (
 type setUp struct {
 	name         string
 	only         int    // the IP version, if the set-up does not exist in the other
-	device       device // packet: if empty
 	capabilities string // that the program itself needs, besides those of the device
+
+	// devices run beside the control. The default is packet.
+	devices []device
+	// tracks is true if the rules make the kernel track connections. Then the kernel must serve all clients on packet.
+	tracks bool
 
 	prepare func(*rig)
 	sysctl  []string // of the machine
@@ -42,11 +46,15 @@ func TestKernelDecides(t *testing.T) {
 	slots := make(chan struct{}, 32)
 	var wg sync.WaitGroup
 	for _, s := range setUps {
+		devices := s.devices
+		if devices == nil {
+			devices = []device{packet}
+		}
 		for _, version := range []int{4, 6} {
 			if s.only != 0 && s.only != version {
 				continue
 			}
-			for _, d := range []device{control, cmp.Or(s.device, packet)} {
+			for _, d := range append([]device{control}, devices...) {
 				slots <- struct{}{}
 				wg.Go(func() {
 					defer func() { <-slots }()
@@ -66,8 +74,12 @@ func (s setUp) run(r *rig) {
 	r.ip(r.machine, s.machine)
 	r.ip(r.outside, s.outside)
 	r.nft(s.rules)
+	r.kernelServes = s.tracks && r.device == packet
 	r.device.capabilities += s.capabilities
 	r.startServer()
+	if r.kernelServes && r.command("status").TakesTCP {
+		r.t.Error("the host has not noticed the tracking before its first client")
+	}
 	if slices.ContainsFunc(s.clients, func(c client) bool { return c.udp }) {
 		r.command("udp 10.0.0.2:80")
 	}
@@ -79,4 +91,7 @@ func (s setUp) run(r *rig) {
 		s.then(r)
 	}
 	r.checkCounters()
+	if n := strings.Count(r.log(), "kernel tracks connections"); r.kernelServes && n != 1 {
+		r.t.Errorf("the log reports the tracking %d times", n)
+	}
 }

@@ -39,11 +39,13 @@ func (r *rig) startContainer() {
 	r.serveIn(container, net.ListenConfig{}, ":80", func(c net.Conn) { respond(c, byContainer) })
 }
 
+// transparent opens the listener that TPROXY needs.
+var transparent = net.ListenConfig{Control: enable(unix.SOL_IP, unix.IP_TRANSPARENT)}
+
 // startProxy starts the sidecar of a mesh on port 15006. It passes each request on to the server,
 // and marks the response.
-func (r *rig) startProxy() {
-	transparent := net.ListenConfig{Control: enable(unix.SOL_IP, unix.IP_TRANSPARENT)}
-	r.serveIn(r.machine, transparent, ":15006", func(c net.Conn) {
+func (r *rig) startProxy(config net.ListenConfig) {
+	r.serveIn(r.machine, config, ":15006", func(c net.Conn) {
 		upstream, err := dial(r.machine, r.translate("10.0.0.2:80"))
 		if err != nil {
 			return // the client reports EOF
@@ -56,52 +58,6 @@ func (r *rig) startProxy() {
 			json.NewEncoder(c).Encode(response{Peer: addrPort(c.RemoteAddr()), By: byProxy})
 		}
 	})
-}
-
-// noticeRejections lets connections fail until the host has noticed that the firewall rejects them.
-// From then on the kernel must serve all clients.
-func (r *rig) noticeRejections() {
-	const conntrackExpired = 1500 * time.Millisecond
-	r.repeatUntilLogged(func() {
-		if err := r.visit(direct.wanting(byEither), conntrackExpired); !r.hasHost() {
-			r.must(err)
-		}
-	}, handover, "notrack")
-	// The rejections have ended now. The host must not conclude that it can take the port back.
-	const tookBack = 3 * time.Second
-	stopOpen := r.stayConnected(direct.wanting(byKernel))
-	stopNew := r.keepConnecting(client{from: "10.9.0.2", want: byKernel})
-	time.Sleep(tookBack)
-	stopNew()
-	stopOpen()
-}
-
-// sendCookiesAfterHandover makes the kernel answer with SYN cookies, as in a flood, while the host still has a
-// connection on the port. The ACK of a cookie belongs to no socket of the kernel, just like the host's segments.
-func (r *rig) sendCookiesAfterHandover() {
-	stopOpen := r.stayConnected(direct)
-	r.banOpenConnection()
-	r.sysctl(r.machine, "ipv4/tcp_syncookies=2")
-	r.check(client{from: "10.9.1.1", want: byKernel}.times(3)...)
-	stopOpen()
-}
-
-// banOpenConnection makes the firewall reject a connection of the host, and returns its client.
-func (r *rig) banOpenConnection() client {
-	victim := client{from: "10.9.0.2", want: byHost}
-	conn, err := r.open(victim)
-	r.must(err)
-	defer conn.Close()
-	r.nft("add rule inet firewall bans ip saddr 10.9.0.2 reject with tcp reset")
-	exchange(conn, clientPatience) // the firewall resets it, unless connection tracking knows it
-	r.waitForLog(handover)
-	return victim
-}
-
-// banWithResets verifies that one banned client does not leave the port to the kernel.
-func (r *rig) banWithResets() {
-	r.check(r.banOpenConnection().wanting(refused))
-	r.waitForCarrier(direct)
 }
 
 // renewAddress removes an address of an open connection for a while, as a DHCP client may.
@@ -171,7 +127,7 @@ func (r *rig) killAndRestart() {
 	r.server.Wait() // reports the signal
 	r.startServer()
 	_, err = exchange(conn, clientPatience)
-	closedByKernel := !r.hasHost() && errors.Is(err, io.EOF) // the kernel sends a FIN for a dead process
+	closedByKernel := !r.hostServes() && errors.Is(err, io.EOF) // the kernel sends a FIN for a dead process
 	if !errors.Is(err, syscall.ECONNRESET) && !closedByKernel {
 		r.t.Errorf("a client of the killed server: got %v, want ECONNRESET", err)
 	}
@@ -187,6 +143,23 @@ func (r *rig) replaceRouter() {
 }
 
 var floating = client{from: "10.9.0.2", to: "10.0.0.50:80", want: byHost}
+
+// loseAllPackets makes the device deaf, as a bug of a driver or of the kernel would.
+func (r *rig) loseAllPackets() {
+	r.command("deafen")
+	r.check(direct.wanting(byKernel))
+	r.waitForLog("new connections of a port", "the device delivers none")
+}
+
+// dropInjected verifies that the gate does not take injected faults for a deaf device.
+func (r *rig) dropInjected() {
+	if r.hasHost() {
+		r.command("faults drop=100%")
+		r.check(direct.wanting(refused))
+		r.command("faults off")
+	}
+	r.check(direct)
+}
 
 func (r *rig) addFloatingAddress() {
 	r.addAddressUnderLoad()

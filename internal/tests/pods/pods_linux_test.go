@@ -34,8 +34,9 @@ const patience = 30 * time.Second
 type device struct{ name, spec, capabilities string }
 
 var (
-	packet = device{"packet", "packet:eth0", "+net_raw,+net_bind_service"}
-	afxdp  = device{"afxdp", "afxdp:eth0?force", "+net_raw,+net_bind_service,+net_admin,+bpf,+ipc_lock"}
+	packet        = device{"packet", "packet:eth0", "+net_raw,+net_bind_service"}
+	packetWithKey = device{"ignore-conntrack", "packet:eth0?ignore-conntrack", packet.capabilities}
+	afxdp         = device{"afxdp", "afxdp:eth0?force", "+net_raw,+net_bind_service,+net_admin,+bpf,+ipc_lock"}
 )
 
 func TestPods(t *testing.T) {

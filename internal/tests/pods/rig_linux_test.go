@@ -40,6 +40,8 @@ type rig struct {
 	t                *testing.T
 	device           device
 	ipv6             bool
+	kernelServes     bool   // the host must leave all clients to the kernel
+	faults           string // of the host
 	lab              *netlab.Lab
 	outside, machine *netlab.Namespace
 
@@ -85,6 +87,8 @@ func (r *rig) addCable(name string, net int, to *netlab.Namespace) {
 }
 
 func (r *rig) hasHost() bool { return r.device.spec != "" }
+
+func (r *rig) hostServes() bool { return r.hasHost() && !r.kernelServes }
 
 func (r *rig) must(err error) {
 	r.t.Helper()
@@ -167,7 +171,7 @@ func (r *rig) startServer() {
 	cmd := r.machine.Command("setpriv", "--inh-caps=-all", "--bounding-set=-all,"+r.device.capabilities, os.Args[0], serverArgument)
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
 	if r.hasHost() {
-		cmd.Env = append(cmd.Env, "RINGTAIL_HAL="+r.device.spec, "RINGTAIL_ADDR=kernel")
+		cmd.Env = append(cmd.Env, "RINGTAIL_HAL="+r.device.spec, "RINGTAIL_ADDR=kernel", "RINGTAIL_FAULTS="+r.faults)
 	}
 	log, err := os.Create(filepath.Join(r.t.TempDir(), "log"))
 	r.must(err)
@@ -214,7 +218,7 @@ func (r *rig) log() string {
 }
 
 // repeatUntilLogged calls f until the host has logged a line with all the phrases. Lines from the
-// host's start do not count. On the control it calls f once.
+// host's start do not count. It calls f once if the kernel serves all clients.
 func (r *rig) repeatUntilLogged(f func(), phrases ...string) {
 	r.t.Helper()
 	hasAll := func(line string) bool {
@@ -222,7 +226,7 @@ func (r *rig) repeatUntilLogged(f func(), phrases ...string) {
 	}
 	r.retry(func() error {
 		f()
-		if r.hasHost() && !slices.ContainsFunc(strings.Split(r.log()[r.logStart:], "\n"), hasAll) {
+		if r.hostServes() && !slices.ContainsFunc(strings.Split(r.log()[r.logStart:], "\n"), hasAll) {
 			return fmt.Errorf("the host has logged no line with %q", phrases)
 		}
 		return nil

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/internal/base/cbpf"
 )
 
 // serverArgument makes the test binary run the server of TestKernelDecides.
@@ -34,6 +35,8 @@ type response struct {
 // A status answers a command to the server.
 type status struct {
 	Error    string
+	Received uint64          // the TCP segments that the host has received
+	TakesTCP bool            // the host takes new connections
 	Counters json.RawMessage // of the host
 	Senders  []netip.Addr    // of all datagrams that the program has received
 }
@@ -83,6 +86,10 @@ func (s *server) obey(command string) status {
 	case "setuid":
 		const nobody = 65534
 		err = syscall.Setuid(nobody)
+	case "faults":
+		err = s.host.SetFaults(words[1])
+	case "deafen":
+		err = deafen()
 	case "udp":
 		err = s.serveUDP(words[1])
 	case "dial":
@@ -91,6 +98,8 @@ func (s *server) obey(command string) status {
 		err = errors.New("unknown command")
 	}
 	if err == nil && s.host != nil {
+		result.Received = s.host.Counters().TCP.SegmentsIn
+		result.TakesTCP = s.host.Transport().(interface{ TakesTCP() bool }).TakesTCP()
 		result.Counters, err = json.Marshal(s.host.Counters())
 	}
 	if err != nil {
@@ -100,6 +109,19 @@ func (s *server) obey(command string) status {
 	defer s.mu.Unlock()
 	result.Senders = slices.Clone(s.senders)
 	return result
+}
+
+// deafen makes the process's packet sockets drop all packets.
+func deafen() error {
+	const maxDescriptor = 256
+	for fd := range maxDescriptor {
+		if family, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DOMAIN); family == unix.AF_PACKET {
+			if err := cbpf.DropAll().Attach(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // carrier returns the stack that carries a connection.

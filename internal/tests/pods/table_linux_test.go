@@ -2,7 +2,10 @@
 
 package pods
 
-import "slices"
+import (
+	"net"
+	"slices"
+)
 
 // handover is part of every log line about clients that the host leaves to the kernel.
 const handover = "the kernel serves"
@@ -36,6 +39,36 @@ func nat(rules string) string {
 	`
 }
 
+// tproxy returns a ruleset that sends some packets to a transparent proxy. It needs tproxyRoutes.
+func tproxy(match string) string {
+	return `table ip mangle {
+		chain prerouting {
+			type filter hook prerouting priority mangle
+			iif eth0 ` + match + ` tproxy to :15006 meta mark set 1337
+		}
+	}
+	`
+}
+
+const (
+	tproxyRoutes = `rule add fwmark 1337 lookup 133
+		route add local default dev lo table 133`
+
+	clamp = `table inet clamp {
+		chain in { type filter hook prerouting priority mangle; tcp flags syn tcp option maxseg size set 1300; }
+		chain out { type filter hook postrouting priority mangle; tcp flags syn tcp option maxseg size set 1300; }
+	}`
+
+	// bridge turns eth0 into a bridge.
+	bridge = `addr del 10.0.0.2/24 dev eth0
+		link set eth0 down
+		link set eth0 name port0
+		link add eth0 up type bridge mcast_snooping 0
+		link set port0 master eth0 up
+		addr add 10.0.0.2/24 dev eth0
+		route add default via 10.0.0.1`
+)
+
 // A VPN has its own interface and routing table, as Tailscale has. The client's machine uses the same addresses.
 const (
 	vpn = `link add vpn0 up type veth peer name vpn1
@@ -57,42 +90,121 @@ const (
 
 // setUps begins with those that wait longest.
 var setUps = []setUp{
-	// Firewalls that reject the host's connections, because conntrack does not see the host's packets.
+	// Rules that need both halves of a connection.
 	{
 		name:   "reset of NEW without SYN",
+		tracks: true,
 		sysctl: []string{"netfilter/nf_conntrack_tcp_timeout_syn_sent=1"},
 		rules: firewall(`ct state invalid drop
 			ct state new tcp flags & (fin|syn|rst|ack) != syn reject with tcp reset
 			tcp dport 80 accept`),
-		then: (*rig).noticeRejections,
+		then: (*rig).outliveEntry,
 	},
 	{
-		name: "reset of invalid packets",
+		name:   "limit on connections",
+		tracks: true,
+		sysctl: []string{"netfilter/nf_conntrack_tcp_timeout_syn_sent=1"},
+		rules: firewall(`ct state invalid drop
+			tcp dport 80 meter open size 100 { ip saddr ct count over 5 } reject with tcp reset
+			tcp dport 80 accept`),
+		then: (*rig).stayWithinLimit,
+	},
+	{
+		name:   "reset of invalid packets",
+		tracks: true,
 		rules: firewall(`ct state new tcp dport 80 accept
 			meta l4proto tcp reject with tcp reset`),
-		then: (*rig).noticeRejections,
+		clients: []client{direct},
 	},
 	{
-		name: "ICMP error for invalid packets",
-		rules: firewall(`ct state new tcp dport 80 accept
-			reject with icmpx admin-prohibited`),
-		then: (*rig).noticeRejections,
-	},
-	{
-		name:  "SYN cookies after a handover",
-		rules: firewall("tcp dport 80 accept"),
-		then:  (*rig).sendCookiesAfterHandover,
-	},
-	{
-		name: "reset of invalid packets with notrack",
+		name:    "reset of invalid packets with notrack",
+		devices: []device{packetWithKey},
 		rules: firewall(`ct state new,untracked tcp dport 80 accept
 			meta l4proto tcp reject with tcp reset`) + `table inet raw {
 			chain prerouting {
 				type filter hook prerouting priority raw
-				tcp dport 80 tcp flags & syn == 0 notrack
+				iifname eth0 ip daddr 10.0.0.2 tcp dport 80 tcp flags & syn == 0 notrack
 			}
 		}`,
 		clients: []client{direct},
+	},
+	{
+		name:    "killed behind a firewall",
+		tracks:  true,
+		rules:   firewall("ct state invalid drop\ntcp dport 80 accept"),
+		clients: []client{direct},
+		then:    (*rig).killAndRestart,
+	},
+	{
+		name:    "REDIRECT on a bridge",
+		tracks:  true,
+		prepare: (*rig).useBridgeNetfilter,
+		machine: bridge,
+		rules:   nat("tcp dport 8080 redirect to :80"),
+		clients: []client{direct, {from: "10.9.0.2", to: "10.0.0.2:8080", want: byKernel}},
+	},
+	{
+		name:   "reply routed by a connection mark",
+		tracks: true,
+		machine: `route add 10.9.0.0/16 via 10.0.0.99
+			rule add fwmark 7 lookup 7
+			route add default via 10.0.0.1 table 7`,
+		rules: `table ip mangle {
+			chain prerouting { type filter hook prerouting priority mangle; iif eth0 tcp dport 80 ct mark set 7; }
+			chain output { type route hook output priority mangle; meta mark set ct mark; }
+		}`,
+		clients: []client{direct},
+	},
+	{
+		name: "tracking that begins later",
+		then: (*rig).beginTracking,
+	},
+
+	// What a SYN does not show.
+	{
+		name:    "stalled proxy",
+		machine: tproxyRoutes,
+		clients: []client{direct},
+		then:    (*rig).stallProxy,
+	},
+	{
+		name:    "stalled proxy with tracking",
+		devices: []device{packetWithKey},
+		machine: tproxyRoutes,
+		rules:   firewall("tcp dport 80 accept"),
+		clients: []client{direct},
+		then:    (*rig).stallProxy,
+	},
+	{
+		name:    "MSS clamp",
+		rules:   clamp,
+		clients: []client{direct.wanting(byKernel)},
+		log:     "MSS clamp",
+		then:    (*rig).checkMSS,
+	},
+	{
+		name:    "MSS clamp with tracking",
+		devices: []device{packetWithKey},
+		rules:   firewall("tcp dport 80 accept") + clamp,
+		clients: []client{direct.wanting(byKernel)},
+		then:    (*rig).checkMSS,
+	},
+	{
+		name:    "advmss",
+		devices: []device{packet, packetWithKey, afxdp},
+		machine: "route replace default via 10.0.0.1 advmss 1300",
+		clients: []client{direct},
+		then:    (*rig).checkMSS,
+	},
+	{
+		name: "deaf device",
+		then: (*rig).loseAllPackets,
+	},
+	{
+		name:    "injected faults",
+		prepare: func(r *rig) { r.faults = "off" },
+		clients: []client{direct},
+		then:    (*rig).dropInjected,
 	},
 
 	// Changes under load.
@@ -106,23 +218,28 @@ var setUps = []setUp{
 	},
 	{
 		name:    "NAT rule added and removed",
+		devices: []device{packetWithKey},
 		rules:   nat("tcp dport 2222 redirect to :22"), // keeps conntrack on
 		clients: []client{direct},
 		then:    (*rig).addAndRemoveNAT,
 	},
 	{
 		name:    "many NAT clients",
+		devices: []device{packetWithKey},
 		rules:   nat("tcp dport 8080 redirect to :80"),
 		clients: []client{direct},
 		then:    (*rig).serveManyNATClients,
 	},
 	{
-		name:  "ban that rejects",
-		rules: firewall("tcp dport 80 accept"),
-		then:  (*rig).banWithResets,
+		name:    "ban that rejects",
+		devices: []device{packet, packetWithKey},
+		tracks:  true,
+		rules:   firewall("tcp dport 80 accept"),
+		then:    (*rig).banOpenConnection,
 	},
 	{
 		name:    "SYN cookies for a NAT client",
+		devices: []device{packetWithKey},
 		sysctl:  []string{"ipv4/tcp_syncookies=2"},
 		rules:   nat("tcp dport 8080 redirect to :80"),
 		clients: []client{direct, {from: "10.9.0.2", to: "10.0.0.2:8080", want: byKernel}},
@@ -132,7 +249,8 @@ var setUps = []setUp{
 		then: (*rig).renewAddress,
 	},
 	{
-		name: "ban added and removed",
+		name:    "ban added and removed",
+		devices: []device{packetWithKey},
 		rules: firewall(`ct state invalid drop
 			tcp dport 80 accept`),
 		clients: []client{direct},
@@ -146,7 +264,9 @@ var setUps = []setUp{
 
 	// Common rulesets.
 	{
-		name: "ufw",
+		name:    "ufw",
+		devices: []device{packet, packetWithKey},
+		tracks:  true,
 		rules: firewall(`ct state invalid drop
 			ip saddr 10.9.0.1 meta l4proto { tcp, udp } th dport 80 accept`),
 		clients: []client{
@@ -158,7 +278,9 @@ var setUps = []setUp{
 		},
 	},
 	{
-		name: "firewalld",
+		name:    "firewalld",
+		devices: []device{packet, packetWithKey},
+		tracks:  true,
 		rules: firewall(`ct status dnat accept
 			ct state invalid drop
 			ip saddr 10.9.0.0/24 tcp dport 80 ct state new,untracked accept
@@ -167,12 +289,15 @@ var setUps = []setUp{
 	},
 	{
 		name:    "closed port",
+		devices: []device{packetWithKey},
 		rules:   firewall("ct state invalid drop"),
 		clients: []client{direct.wanting(refused)},
 		then:    (*rig).openPortAfterHint,
 	},
 	{
 		name:    "Docker",
+		devices: []device{packet, packetWithKey},
+		tracks:  true,
 		prepare: (*rig).startContainer,
 		sysctl:  []string{"ipv4/ip_forward=1", "ipv6/conf/all/forwarding=1"},
 		machine: "addr add 10.0.0.3/24 dev eth0",
@@ -186,7 +311,9 @@ var setUps = []setUp{
 		log: handover,
 	},
 	{
-		name: "kube-proxy",
+		name:    "kube-proxy",
+		devices: []device{packet, packetWithKey},
+		tracks:  true,
 		rules: nat(`ip daddr 10.96.0.10 tcp dport 80 dnat to 10.0.0.2:80
 			fib daddr type local tcp dport 30080 redirect to :80`) + `table ip filter {
 			chain input {
@@ -205,22 +332,18 @@ var setUps = []setUp{
 	},
 	{
 		name:    "mesh with REDIRECT",
-		prepare: (*rig).startProxy,
+		devices: []device{packet, packetWithKey},
+		tracks:  true,
+		prepare: func(r *rig) { r.startProxy(net.ListenConfig{}) },
 		rules:   nat("ip saddr != 10.9.0.1 tcp dport 80 redirect to :15006"),
 		clients: append(client{from: "10.9.1.1", want: byProxy}.times(4), direct),
 	},
 	{
 		name:    "mesh with TPROXY",
-		prepare: (*rig).startProxy,
-		machine: `rule add fwmark 1337 lookup 133
-			route add local default dev lo table 133`,
-		rules: `table ip mangle {
-			chain prerouting {
-				type filter hook prerouting priority mangle
-				iif eth0 ip saddr != 10.9.0.1 tcp dport 80 tproxy to :15006 meta mark set 1337
-			}
-		}`,
-		clients: append(client{from: "10.9.1.1", want: byProxy}.times(4), direct),
+		prepare: func(r *rig) { r.startProxy(transparent) },
+		machine: tproxyRoutes,
+		rules:   tproxy("ip saddr != 10.9.0.1 tcp dport 80"),
+		clients: append(client{from: "10.9.1.1", want: byProxy}.times(4), direct.wanting(byKernel)),
 	},
 
 	// Sources that the kernel refuses without a firewall. IPv6 has no rp_filter, but there the
@@ -313,14 +436,8 @@ var setUps = []setUp{
 		then:         (*rig).addAddressAfterSetuid,
 	},
 	{
-		name: "bridge with a new MAC address",
-		machine: `addr del 10.0.0.2/24 dev eth0
-			link set eth0 down
-			link set eth0 name port0
-			link add eth0 up type bridge mcast_snooping 0
-			link set port0 master eth0 up
-			addr add 10.0.0.2/24 dev eth0
-			route add default via 10.0.0.1`,
+		name:    "bridge with a new MAC address",
+		machine: bridge,
 		clients: []client{direct},
 		then:    (*rig).changeBridgeMAC,
 	},
@@ -338,7 +455,7 @@ var setUps = []setUp{
 	// afxdp: bypasses the firewall, but not the kernel's routing.
 	{
 		name:    "bypass with forged and banned sources",
-		device:  afxdp,
+		devices: []device{afxdp},
 		sysctl:  []string{"ipv4/conf/all/rp_filter=1"},
 		machine: vpn + bans,
 		outside: forgeVPN,
@@ -353,20 +470,20 @@ var setUps = []setUp{
 	},
 	{
 		name:    "bypass with a route back by another interface",
-		device:  afxdp,
+		devices: []device{afxdp},
 		prepare: (*rig).addSecondNIC,
 		machine: "route add 10.9.1.0/24 via 10.1.0.1",
 		clients: []client{direct, {from: "10.9.1.1", want: byKernel}, {from: "10.9.1.2", udp: true, want: byEither}},
 	},
 	{
 		name:    "bypass with a new MAC address of a neighbour",
-		device:  afxdp,
+		devices: []device{afxdp},
 		clients: []client{direct, {from: "10.0.0.1", want: byHost}},
 		then:    (*rig).replaceRouter,
 	},
 	{
 		name:    "bypass of the firewall",
-		device:  afxdp,
+		devices: []device{afxdp},
 		rules:   firewall("ip saddr 10.9.0.1 tcp dport 80 accept"),
 		clients: []client{direct, {from: "10.9.0.2", want: onlyByHost}, {from: "10.9.0.2", udp: true, want: onlyByHost}},
 	},

@@ -90,9 +90,6 @@ func (f *Flow) receive(s *tcpconn.Segment, read io.Writer) bool {
 	if f.conn.Refuses() && s.Len > 0 {
 		f.sendBeforeReset()
 	}
-	if s.Flags&tcpconn.RST != 0 && f.fs.gate != nil {
-		f.fs.gate.PeerReset(connOf(&f.key))
-	}
 	now := f.fs.clock.Present()
 	acked := f.conn.Acked()
 	f.followLevel()

@@ -1,0 +1,268 @@
+package gate
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/core/internal/sharedport"
+	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
+)
+
+var client, other = clientNumber(1), clientNumber(2)
+
+// cases has the ways to bring about each case in the table of the package comment.
+var cases = map[string][]func(*model){
+	"the kernel tracks connections": {func(m *model) { m.stop(cause{"tracking", "none"}) }},
+	"a transparent proxy listens": {
+		func(m *model) { m.proxy = netip.MustParseAddrPort("[::]:15006") },
+		func(m *model) { m.proxyErr = errors.New("no tcp_diag") },
+	},
+	"the kernel has not let the SYN in": {func(m *model) { m.drops = true }},
+	"no process listens on the port":    {func(m *model) { m.isClosed = true }},
+	"the device delivers no SYNs": {func(m *model) {
+		m.wait(deafTime)
+		m.loses = true
+	}},
+	"the device has not delivered this SYN, as after NAT": {func(m *model) {
+		m.want(other, theHost)
+		m.loses = true
+	}},
+	"a rule has changed the SYN's MSS": {func(m *model) { m.clamp = 1300 }},
+	"the route back is missing or leaves elsewhere": {
+		func(m *model) { m.kernel.path.Way = sharedaddr.Refused },
+		func(m *model) { m.kernel.path.Way = sharedaddr.ByKernel },
+	},
+	"the kernel may have received the SYN itself":    {func(m *model) { m.isChanging = true }},
+	"the SYN belongs to another process on the port": {func(m *model) { m.isOthers = true }},
+	"another socket has the connection": {func(m *model) {
+		m.wait(2 * generationTime)
+		m.kernel.owner = otherSocket
+	}},
+	"the kernel's answers are missing": {
+		func(m *model) { m.kernel.pathErr, m.hasRoute[client] = sharedaddr.ErrBusy, false },
+		func(m *model) {
+			m.wait(2 * generationTime)
+			m.kernel.owner = unknownOwner
+		},
+	},
+	"none of these": {func(*model) {}},
+}
+
+// TestTable reads the table in the package comment, and checks each row: for a new client and for one that the host
+// has served, and with both orders of the SYN's copies.
+func TestTable(t *testing.T) {
+	text, err := os.ReadFile("doc.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows := regexp.MustCompile(`(?m)^//\t(\S.*?)   +(\S.*)$`).FindAllStringSubmatch(string(text), -1)[1:]
+	if len(rows) != len(cases) {
+		t.Fatalf("the table has %d rows, and the test has %d", len(rows), len(cases))
+	}
+	for _, row := range rows {
+		name, want := row[1], row[2]
+		if cases[name] == nil {
+			t.Errorf("the test lacks the case %q", name)
+		}
+		for i, arrange := range cases[name] {
+			for variant := range 4 {
+				isKnown, rawIsLate := variant&1 != 0, variant&2 != 0
+				t.Run(fmt.Sprintf("%s/%d/known=%t/late=%t", name, i, isKnown, rawIsLate), func(t *testing.T) {
+					m := newModel(t)
+					m.rawIsLate = rawIsLate
+					if isKnown {
+						m.want(client, theHost)
+					}
+					if strings.Contains(name, "proxy") {
+						m.wait(2 * proxyCheckTime)
+					}
+					arrange(m)
+					if got := m.outcome(); got != want {
+						t.Errorf("got %q, want %q", got, want)
+					}
+				})
+			}
+		}
+	}
+}
+
+// outcome connects the client, and describes the result in the words of the table.
+func (m *model) outcome() string {
+	who := m.connect(client)
+	switch {
+	case who != theKernel:
+		return string(who)
+	case m.logged("the kernel serves") == 0:
+		return "the kernel, in silence"
+	case m.exceptions(sharedport.Scope{}).WholePort:
+		return "the kernel, on all ports until the next start"
+	case m.program.WholePort:
+		return "the kernel, on the port"
+	}
+	return string(who)
+}
+
+func TestKnownClientNeedsNoWorker(t *testing.T) {
+	m := newModel(t)
+	for range 10 {
+		m.want(client, theHost)
+	}
+	if m.asked != 1 {
+		t.Errorf("the worker has asked the kernel %d times, want once", m.asked)
+	}
+}
+
+func TestPassedSYNCoversNoOther(t *testing.T) {
+	m := newModel(t)
+	c := m.newConn(client)
+	if m.send(c) != theHost {
+		t.Fatal("the host has not answered")
+	}
+	forged := segment{conn: c, seq: 8, mss: 1460}
+	m.noteDelivered(forged)
+	if m.receive(forged, m.status(c)) == sharedaddr.Admitted {
+		t.Error("the host has admitted a SYN with another sequence number")
+	}
+	m.wait(2 * generationTime)
+	m.drops = true
+	if m.send(c) != nobody {
+		t.Error("the host has admitted a replay of the SYN")
+	}
+}
+
+func TestLateDeliveryIsNoCause(t *testing.T) {
+	m := newModel(t)
+	s := segment{conn: m.newConn(client), seq: 7}
+	m.notePassed(s, m.status(s.conn), m.now)
+	m.advance(m.now.Add(3 * time.Second)) // the process was stopped
+	m.tick(false)
+	m.noteDelivered(s)
+	m.wait(time.Second)
+	if len(m.lines) > 0 {
+		t.Errorf("the log has %v", m.lines)
+	}
+}
+
+func TestClosedFirewallGetsOneHint(t *testing.T) {
+	m := newModel(t)
+	m.drops = true
+	m.want(client, nobody)
+	m.want(other, nobody)
+	if n := m.logged("drops or redirects"); n != 1 {
+		t.Errorf("the log has %d hints, want 1", n)
+	}
+}
+
+func TestClientReturnsWhenCauseIsAbsent(t *testing.T) {
+	m := newModel(t)
+	// The hold time doubles each time the cause returns, up to its limit. An hour without the cause resets it.
+	for i, seconds := range []time.Duration{2, 4, 8, 16, 32, 60, 60, 2} {
+		if i == 7 {
+			m.wait(time.Hour)
+		}
+		m.kernel.path.Way = sharedaddr.ByKernel
+		m.want(client, theKernel)
+		m.kernel.path.Way = sharedaddr.ByHost
+		m.wait(seconds*time.Second - 100*time.Millisecond)
+		m.want(client, theKernel)
+		m.want(other, theHost)
+		m.wait(100 * time.Millisecond)
+		m.want(client, theKernel) // this SYN shows that the cause is gone
+		m.want(client, theHost)
+	}
+}
+
+func TestManyClientsTakeThePort(t *testing.T) {
+	for way, takesPort := range map[sharedaddr.Way]bool{sharedaddr.ByKernel: true, sharedaddr.Refused: false} {
+		m := newModel(t)
+		m.kernel.path.Way = way
+		for n := range sharedport.MaxClients + 1 {
+			if m.program.WholePort {
+				t.Fatalf("%d clients have taken the port", n)
+			}
+			m.connect(clientNumber(100 + n))
+		}
+		if m.program.WholePort != takesPort {
+			t.Errorf("way %d: the kernel serves the port: %t", way, m.program.WholePort)
+		}
+		m.kernel.path.Way = sharedaddr.ByHost
+		m.wait(minHoldTime)
+		m.connect(client)
+		m.want(client, theHost)
+	}
+}
+
+func TestOverflowHandsBusyPortsOver(t *testing.T) {
+	m := newModel(t)
+	m.want(client, theHost)
+	m.wait(time.Second)
+	m.tick(true)
+	m.want(client, theHost)
+	m.tick(true)
+	m.want(client, theKernel)
+}
+
+func TestStopProtectsOldConnections(t *testing.T) {
+	m := newModel(t)
+	m.want(client, theHost)
+	m.stop(cause{"tracking", "none"})
+	m.stop(cause{"tracking", "none"})
+	m.noteConns(nil, m.now) // a handshake may be under way
+	m.wait(handshakeTime)
+	old := m.newConn(client)
+	m.noteConns(map[uint16][]sharedaddr.Conn{80: {old}}, m.now)
+	m.wait(time.Hour)
+	m.want(other, theKernel)
+	if m.changes.release || !m.program.KnowsHostPorts || !slices.Equal(m.program.HostPorts, []uint32{uint32(old.Peer.Port())}) {
+		t.Fatalf("released: %t; exceptions: %+v", m.changes.release, m.program)
+	}
+	m.noteConns(nil, m.now)
+	if !m.changes.release || m.logged(servesAllPorts) != 1 {
+		t.Errorf("released: %t; log: %v", m.changes.release, m.lines)
+	}
+}
+
+func TestStrayNeedsEvidenceForReset(t *testing.T) {
+	m := newModel(t)
+	s := segment{conn: m.newConn(client), seq: 1, ack: 2}
+	port := m.status(s.conn)
+	if m.needsReset(s, port, m.kernel) || !slices.Contains(m.strays.watched, s.ack) || !m.changes.acks {
+		t.Fatal("a segment that may not have passed the firewall is reset, or is not watched")
+	}
+	m.noteStrayPassed(s)
+	if !m.needsReset(s, port, m.kernel) {
+		t.Error("a segment that has passed is not reset")
+	}
+	for _, owner := range []owner{otherSocket, unknownOwner} {
+		if m.needsReset(s, port, answers{owner: owner}) {
+			t.Errorf("a connection with the owner %d is reset", owner)
+		}
+	}
+	m.kernel.path.Way = sharedaddr.ByKernel
+	m.want(client, theKernel)
+	if m.needsReset(s, m.status(s.conn), m.kernel) || !slices.Contains(m.exceptions(testScope).ForwardedAcks, s.ack) {
+		t.Error("the ACK for a cookie of the kernel is reset, or is not forwarded")
+	}
+}
+
+func TestBypassFollowsOnlyRoutes(t *testing.T) {
+	m := newModel(t)
+	m.isBypass = true
+	m.proxy = netip.MustParseAddrPort("[::]:15006")
+	m.want(client, theHost)
+	m.kernel.path.Way = sharedaddr.Refused
+	m.want(other, nobody)
+	m.kernel.path.Way = sharedaddr.ByKernel
+	m.want(other, theKernel)
+	m.kernel.path.Way = sharedaddr.ByHost
+	m.wait(time.Hour)
+	m.want(other, theKernel)
+	m.want(client, theHost)
+}

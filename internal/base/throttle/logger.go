@@ -1,0 +1,82 @@
+package throttle
+
+import (
+	"log/slog"
+	"sync"
+	"time"
+)
+
+// A Logger repeats a kind of line at most once in an [Interval], and writes its lines on a short-lived goroutine.
+// It is for callers that a slow log must not delay, or that hold a lock which the log's writer may need. It is safe
+// for concurrent use.
+type Logger struct {
+	log    *slog.Logger
+	writer sync.WaitGroup
+
+	mu    sync.Mutex
+	kinds map[kind]*Counter
+	queue []Line // the first one is being written
+}
+
+// A Line is a line of the log. Lines with the same message and remedy are of one kind.
+type Line struct {
+	Message string
+	Remedy  string // makes the line a warning; empty if the line asks for no action
+	Args    []any  // as for slog.Logger.Log
+}
+
+type kind struct{ message, remedy string }
+
+// NewLogger returns a Logger that writes to log.
+func NewLogger(log *slog.Logger) *Logger { return &Logger{log: log, kinds: map[kind]*Counter{}} }
+
+// Warn adds a line with a remedy, at the current time.
+func (l *Logger) Warn(message, remedy string, args ...any) {
+	l.Add(time.Now(), Line{message, remedy, args})
+}
+
+// Add adds a line, unless a line of its kind is recent.
+func (l *Logger) Add(now time.Time, line Line) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	k := kind{line.Message, line.Remedy}
+	if l.kinds[k] == nil {
+		l.kinds[k] = new(Counter)
+	}
+	count := l.kinds[k].Add(now, 1)
+	if count == 0 {
+		return
+	}
+	if count > 1 {
+		line.Args = append(line.Args, "count", count)
+	}
+	l.queue = append(l.queue, line)
+	if len(l.queue) == 1 {
+		l.writer.Go(func() { l.write(line) })
+	}
+}
+
+// Wait waits until all lines have been written. No goroutine may add a line meanwhile.
+func (l *Logger) Wait() { l.writer.Wait() }
+
+// write writes the first line and all later ones.
+func (l *Logger) write(first Line) {
+	for line, ok := first, true; ok; line, ok = l.next() {
+		if line.Remedy == "" {
+			l.log.Info(line.Message, line.Args...)
+		} else {
+			l.log.Warn(line.Message, append(line.Args, "remedy", line.Remedy)...)
+		}
+	}
+}
+
+// next removes the line that has been written, and returns the next one.
+func (l *Logger) next() (_ Line, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.queue = l.queue[1:]
+	if len(l.queue) == 0 {
+		return Line{}, false
+	}
+	return l.queue[0], true
+}
