@@ -23,14 +23,14 @@ func (w *synWatch) reportSYNs(fs []hal.Frame) {
 		return
 	}
 	for i := range fs {
-		if frame := fs[i].Data; isSYN(frame) {
+		if frame := fs[i].Data; mayBeSYN(frame) {
 			(*delivered)(frame[hal.EthernetHeaderLen:])
 		}
 	}
 }
 
-// isSYN reports whether a frame has a TCP header directly behind its IP header, with SYN and without ACK.
-func isSYN(frame []byte) bool {
+// mayBeSYN reports whether a frame has a TCP header with SYN and without ACK, or may have one behind an extension header.
+func mayBeSYN(frame []byte) bool {
 	const shortest, flagsAt, syn, ack = atIPv4 + 20 + 20, 13, 0x02, 0x10
 	if len(frame) < shortest {
 		return false
@@ -42,7 +42,7 @@ func isSYN(frame []byte) bool {
 	case etherType == typeIPv6 && frame[atNextHeader] == protoTCP:
 		tcpAt = atIPv6Payload
 	default:
-		return false
+		return etherType == typeIPv6 && frame[atNextHeader] != protoICMPv6
 	}
 	return tcpAt+flagsAt < len(frame) && frame[tcpAt+flagsAt]&(syn|ack) == syn
 }

@@ -15,7 +15,7 @@ type waitingSYNs struct {
 	// early has the SYNs that the kernel has not let in yet. The device gets its copy some microseconds
 	// before the raw socket, so most of those that stay here have been dropped.
 	early map[subject]heldSYN
-	ready []heldSYN // these wait for the kernel's answers
+	ready []heldSYN // these wait for a lookup in the kernel
 
 	undelivered map[subject]undeliveredSYN
 	refused     []segment // these are for closed ports, and wait for their resets
@@ -145,11 +145,11 @@ func (d *decider) proxyCheckIsOlder(age time.Duration) bool {
 func (d *decider) noteProxies(proxy netip.AddrPort, err error) {
 	switch {
 	case err != nil:
-		d.stop(cause{"the kernel does not tell which sockets it has: " + err.Error(), "modprobe tcp_diag, and restart the program"})
+		d.stop(cause{"the kernel does not list its sockets: " + err.Error(), "modprobe tcp_diag, and restart the program"})
 	case proxy.IsValid():
 		d.stop(cause{
 			"a transparent proxy listens on " + proxy.String() + ", and the host cannot see which SYNs are meant for it",
-			"none is needed; for the host's speed, run the program in a network namespace without such a proxy",
+			"none is needed; for the host's speed, run the program in a network namespace without such a proxy, on Linux 5.10 or later",
 		})
 	default:
 		d.lastProxyCheck = d.now
@@ -174,7 +174,7 @@ func (d *decider) hold(h heldSYN) {
 
 func (d *decider) makeReady(h heldSYN) {
 	if len(d.syns.ready) == maxWaiting {
-		d.fallBehind(d.listener(h.scope), "too many new clients wait for the answers about their routes")
+		d.fallBehind(d.listener(h.scope), "too many new clients wait for their routes")
 		return
 	}
 	d.syns.ready = append(d.syns.ready, h)
@@ -182,7 +182,7 @@ func (d *decider) makeReady(h heldSYN) {
 }
 
 // decide decides about a SYN that was ready. The host learns the result from admit.
-func (d *decider) decide(h heldSYN, port sharedport.Status, kernel answers) {
+func (d *decider) decide(h heldSYN, port sharedport.Status, kernel lookup) {
 	syn, c := d.memory.segment(h.conn, h.seq), h.conn
 	switch {
 	case !port.Accepts || d.phase != serving:
@@ -192,8 +192,11 @@ func (d *decider) decide(h heldSYN, port sharedport.Status, kernel answers) {
 	case !d.follow(port.Scope, c.Peer.Addr(), kernel.path) || !d.isForHost(port, c):
 	case kernel.owner == otherSocket || !port.IsOurs:
 	case kernel.owner == unknownOwner && !d.isBypass:
-		d.fallBehind(d.listener(port.Scope), "the kernel does not tell which socket a SYN has reached")
+		d.fallBehind(d.listener(port.Scope), "the kernel does not report which socket a SYN has reached")
 	default:
+		if kernel.owner == unknownOwner {
+			d.log("the kernel does not list its sockets, so the host may take a connection that the kernel has", "modprobe tcp_diag")
+		}
 		d.memory.add(syn, approved)
 		d.memory.add(d.memory.client(c), unclaimed)
 		return
@@ -233,8 +236,8 @@ const (
 	// while the process was stopped. The handover is in place before the client repeats its SYN after a second.
 	deliveryTicks = 6
 
-	// deafTime is how long a device must have delivered no SYN before a missing one costs it the whole port.
-	deafTime = 5 * time.Second
+	// silenceTime is how long a device must have delivered no SYN before a missing one costs it the whole port.
+	silenceTime = 5 * time.Second
 )
 
 // handOverUndelivered hands over the clients whose SYNs the device has not delivered in time.
@@ -249,8 +252,8 @@ func (d *decider) handOverUndelivered() {
 		if l == nil { // the program has closed it
 			continue
 		}
-		if d.now.Sub(d.lastDelivery) > deafTime {
-			d.givePort(l, deafDevice)
+		if d.now.Sub(d.lastDelivery) > silenceTime {
+			d.givePort(l, noDelivery)
 		}
 		d.giveClient(l, u.client, changedSYN)
 	}

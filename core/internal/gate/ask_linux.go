@@ -8,7 +8,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
 )
 
-// This file asks the kernel the questions whose answers the decider needs.
+// This file reads the state of the kernel that the decider needs.
 
 // checkTracking stops the host if the kernel tracks connections. It does not block.
 func (g *Gate) checkTracking() {
@@ -63,7 +63,7 @@ func (g *Gate) askOwner(c sharedaddr.Conn) owner {
 }
 
 // ask returns the route back and the owner of a connection.
-func (g *Gate) ask(c sharedaddr.Conn) (a answers) {
+func (g *Gate) ask(c sharedaddr.Conn) (a lookup) {
 	a.path, a.pathErr = g.routes.Find(c.Client())
 	if a.pathErr == nil {
 		a.owner = g.askOwner(c)

@@ -43,9 +43,9 @@ func (g *Gate) Stray(c sharedaddr.Conn, seq, ack uint32) {
 	}
 }
 
-// noteDelivered receives the IP packet of a SYN from the device.
+// noteDelivered receives an IP packet from the device, which is probably a SYN.
 func (g *Gate) noteDelivered(packet []byte) {
-	if s, ok := parsePacket(packet).segment(); ok {
+	if s, ok := parsePacket(packet).segment(); ok && s.flags == flagSYN {
 		g.lock().noteDelivered(s)
 		g.unlock()
 	}

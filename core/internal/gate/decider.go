@@ -33,7 +33,7 @@ type decider struct {
 	needsWorker bool
 }
 
-// A phase says whether the host takes new connections.
+// A phase determines whether the host takes new connections.
 type phase uint8
 
 const (
@@ -131,17 +131,17 @@ func (d *decider) log(message, remedy string, args ...any) {
 	d.lines = append(d.lines, throttle.Line{Message: message, Remedy: remedy, Args: args})
 }
 
-// An owner says which socket of the kernel the segments of a connection reach.
+// An owner is the socket of the kernel that the segments of a connection reach.
 type owner uint8
 
 const (
-	unknownOwner owner = iota // the kernel does not tell
+	unknownOwner owner = iota // the lookup has failed
 	ownListener               // a listener on the connection's port, so the kernel does not have the connection
 	otherSocket               // a connection, a handshake, TIME-WAIT, or a listener on another port
 )
 
-// answers holds what the kernel says about a connection.
-type answers struct {
+// A lookup holds what the kernel reports about a connection.
+type lookup struct {
 	path    sharedaddr.Path
 	pathErr error
 	owner   owner

@@ -27,7 +27,7 @@ var cases = map[string][]func(*model){
 	"the kernel has not let the SYN in": {func(m *model) { m.drops = true }},
 	"no process listens on the port":    {func(m *model) { m.isClosed = true }},
 	"the device delivers no SYNs": {func(m *model) {
-		m.wait(deafTime)
+		m.wait(silenceTime)
 		m.loses = true
 	}},
 	"the device has not delivered this SYN, as after NAT": {func(m *model) {
@@ -35,17 +35,17 @@ var cases = map[string][]func(*model){
 		m.loses = true
 	}},
 	"a rule has changed the SYN's MSS": {func(m *model) { m.clamp = 1300 }},
-	"the route back is missing or leaves elsewhere": {
+	"the route back is missing or uses another interface": {
 		func(m *model) { m.kernel.path.Way = sharedaddr.Refused },
 		func(m *model) { m.kernel.path.Way = sharedaddr.ByKernel },
 	},
 	"the kernel may have received the SYN itself":    {func(m *model) { m.isChanging = true }},
 	"the SYN belongs to another process on the port": {func(m *model) { m.isOthers = true }},
-	"another socket has the connection": {func(m *model) {
+	"another socket has the connection of a new client": {func(m *model) {
 		m.wait(2 * generationTime)
 		m.kernel.owner = otherSocket
 	}},
-	"the kernel's answers are missing": {
+	"a lookup of the route or the socket fails": {
 		func(m *model) { m.kernel.pathErr, m.hasRoute[client] = sharedaddr.ErrBusy, false },
 		func(m *model) {
 			m.wait(2 * generationTime)
@@ -241,7 +241,7 @@ func TestStrayNeedsEvidenceForReset(t *testing.T) {
 		t.Error("a segment that has passed is not reset")
 	}
 	for _, owner := range []owner{otherSocket, unknownOwner} {
-		if m.needsReset(s, port, answers{owner: owner}) {
+		if m.needsReset(s, port, lookup{owner: owner}) {
 			t.Errorf("a connection with the owner %d is reset", owner)
 		}
 	}

@@ -18,18 +18,21 @@
 //	the device delivers no SYNs                           the kernel, on the port
 //	the device has not delivered this SYN, as after NAT   the kernel
 //	a rule has changed the SYN's MSS                      the kernel
-//	the route back is missing or leaves elsewhere         the kernel
+//	the route back is missing or uses another interface   the kernel
 //	the kernel may have received the SYN itself           nobody
 //	the SYN belongs to another process on the port        nobody
-//	another socket has the connection                     nobody
-//	the kernel's answers are missing                      the kernel, on the port
+//	another socket has the connection of a new client     nobody
+//	a lookup of the route or the socket fails             the kernel, on the port
 //	none of these                                         the host
+//
+// A client counts as new if the gate has not looked it up for some seconds. Clients without a route back never cause
+// the handover of a whole port, so beyond a few of them nobody answers.
 //
 // To hand a client over, the gate has the port's BPF program changed, and the kernel accepts the client's next SYN
 // (handover.go). A segment that the host does not know gets a reset only if the kernel would have sent one (stray.go).
 //
-// The type decider makes all these decisions. It is a state machine that is given the time, the segments and the
-// kernel's answers, and makes no system call. The type Gate reads the sockets, and carries the decisions out.
+// The type decider makes these decisions. It is a state machine that is given the time, the segments and the state
+// of the kernel, and makes no system call. The type Gate reads the sockets, and carries the decisions out.
 //
 // The kernel sees no packet that a sharedaddr.Bypass receives. On such a device only the route decides.
 // XDP takes a SYN before the kernel sees it, so checking one would need a map of flows.

@@ -25,7 +25,7 @@ var (
 		"NAT, IPsec or an MSS clamp has changed the client's SYN, or the device has lost it",
 		"let the client connect to the listener's own address and port, and set an MSS with the route's advmss",
 	}
-	deafDevice = cause{
+	noDelivery = cause{
 		"the kernel receives SYNs, but the device delivers none",
 		"none is needed if all clients come through NAT or IPsec; otherwise check the device's drop counters, and report a bug",
 	}
@@ -39,7 +39,7 @@ func (d *decider) stop(why cause) {
 	d.log(servesAllPorts, why.remedy, "reason", why.reason, "note", "injected faults and captures miss the kernel's connections")
 	d.phase = draining
 	d.lastHandover = d.now
-	d.syns.undelivered = nil
+	d.syns.early, d.syns.undelivered = nil, nil
 	for _, l := range d.listeners {
 		l.old = oldConns{since: d.now}
 	}

@@ -15,7 +15,7 @@ import (
 // A Gate decides about the connections of all TCP ports of one host. It is safe for concurrent use.
 //
 // The cores decide about the usual SYN themselves (cores_linux.go). Whatever may block is left to the gate's worker:
-// questions about routes and sockets, and changes of BPF programs.
+// lookups of routes and sockets, and changes of BPF programs.
 type Gate struct {
 	// Ports holds the ports in the kernel. The gate closes it.
 	Ports *sharedport.Table
@@ -212,6 +212,9 @@ func (g *Gate) Exceptions(scope sharedport.Scope) sharedport.Exceptions {
 func (g *Gate) Watch(ports, closed []uint32) error {
 	if g.raw == nil {
 		return nil
+	}
+	if g.HasStopped() {
+		g.raw.pause(len(ports) == 0)
 	}
 	defer g.wakeWorker() // which watches the closed ports
 	return g.raw.watchPorts(ports, closed)

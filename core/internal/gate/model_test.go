@@ -20,7 +20,7 @@ type model struct {
 	drops, loses bool   // the firewall drops SYNs; the device does not deliver them
 	rawIsLate    bool   // the host receives the device's copy before the raw socket has its own
 	clamp        uint16 // the MSS that a rule sets, or 0
-	kernel       answers
+	kernel       lookup
 	isClosed     bool
 	isOthers     bool           // SYNs belong to another process on the port
 	isChanging   bool           // the port's program changes during the read of the raw socket
@@ -37,7 +37,7 @@ var testScope = sharedport.Scope{Addr: netip.MustParseAddrPort("0.0.0.0:80")}
 
 func newModel(t *testing.T) *model {
 	m := &model{t: t, decider: newDecider(false), hasRoute: map[netip.Addr]bool{}}
-	m.kernel = answers{path: sharedaddr.Path{Way: sharedaddr.ByHost}, owner: ownListener}
+	m.kernel = lookup{path: sharedaddr.Path{Way: sharedaddr.ByHost}, owner: ownListener}
 	m.advance(time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC))
 	return m
 }

@@ -78,10 +78,15 @@ func (r *rawSockets) close() {
 	}
 }
 
-// unbind saves the kernel the clones, for good. The sockets stay open, because a core may be reading them.
-func (r *rawSockets) unbind() {
+// pause saves the kernel the clones, or ends that. Both fail without CAP_NET_RAW, so only a gate that has stopped may
+// call it. The sockets stay open, because a core may be reading them.
+func (r *rawSockets) pause(isPaused bool) {
+	index := r.index
+	if isPaused {
+		index = sharedport.NoInterface
+	}
 	for _, fd := range r.descriptors() {
-		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BINDTOIFINDEX, sharedport.NoInterface) // fails without CAP_NET_RAW
+		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BINDTOIFINDEX, index)
 	}
 }
 
@@ -98,7 +103,7 @@ func (r *rawSockets) watchPorts(ports, closed []uint32) error {
 	return err
 }
 
-// watchAcks makes the sockets also receive the segments for these ports that have some acknowledgement numbers.
+// watchAcks makes the sockets also receive the segments for these ports that have some ACK numbers.
 func (r *rawSockets) watchAcks(acks []uint32) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -60,7 +60,7 @@ type packet struct {
 	payload  []byte
 }
 
-// parsePacket parses an IP header. It skips no extension header of IPv6, and returns the zero value for any other data.
+// parsePacket parses an IP header, and returns the zero value for any other data.
 func parsePacket(b []byte) packet {
 	switch {
 	case len(b) >= ipv4Len && b[0]>>4 == 4:
@@ -73,9 +73,25 @@ func parsePacket(b []byte) packet {
 		return packet{from, to, b[ipv4Protocol], b[headerLen:]}
 	case len(b) >= ipv6Len && b[0]>>4 == 6:
 		from, to := netip.AddrFrom16([16]byte(b[ipv6Source:])), netip.AddrFrom16([16]byte(b[ipv6Destination:]))
-		return packet{from, to, b[ipv6NextHeader], b[ipv6Len:]}
+		return packet{from, to, b[ipv6NextHeader], b[ipv6Len:]}.skipExtensions()
 	}
 	return packet{}
+}
+
+// skipExtensions removes the extension headers of IPv6 (RFC 8200, section 4), except in a later fragment.
+func (p packet) skipExtensions() packet {
+	const hopByHop, routing, fragment, destination, unit = 0, 43, 44, 60, 8
+	for len(p.payload) >= unit {
+		length := unit
+		switch {
+		case p.protocol == hopByHop || p.protocol == routing || p.protocol == destination:
+			length += unit * int(p.payload[1])
+		case p.protocol != fragment || big.Uint16(p.payload[2:])&^7 != 0:
+			return p
+		}
+		p.protocol, p.payload = p.payload[0], p.payload[min(length, len(p.payload)):]
+	}
+	return p
 }
 
 // segment parses the TCP header of a packet that this machine has received.

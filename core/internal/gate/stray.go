@@ -11,13 +11,13 @@ import (
 // keeps out. Or its connection has ended with an earlier process, and the client needs a reset. The gate sends
 // one only if neither the kernel nor another process has the connection, and the segment has passed the firewall.
 //
-// The raw sockets do not receive every segment. So the gate adds the segment's acknowledgement number to their
+// The raw sockets do not receive every segment. So the gate adds the segment's ACK number to their
 // filter, and waits for the retransmission. That number stays the same while nobody answers.
 
 // strays holds the state for the segments that the host does not know.
 type strays struct {
-	reported  map[sharedaddr.Conn]segment // the last segment of each connection that waits for the kernel's answers
-	watched   []uint32                    // the acknowledgement numbers in the filter, the oldest first
+	reported  map[sharedaddr.Conn]segment // the last segment of each connection that waits for a lookup in the kernel
+	watched   []uint32                    // the ACK numbers in the filter, the oldest first
 	forwarded []forwarded                 // the oldest first
 }
 
@@ -42,7 +42,7 @@ func (d *decider) noteStrayPassed(s segment) {
 }
 
 // needsReset decides about a reported segment.
-func (d *decider) needsReset(s segment, port sharedport.Status, kernel answers) bool {
+func (d *decider) needsReset(s segment, port sharedport.Status, kernel lookup) bool {
 	switch {
 	case d.isBypass: // the kernel's routing replaces the firewall
 		return kernel.owner != otherSocket && kernel.pathErr == nil && kernel.path.Way != sharedaddr.Refused

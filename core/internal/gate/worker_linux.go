@@ -87,7 +87,7 @@ func (g *Gate) endRound() (isIdle bool) {
 	return isIdle
 }
 
-// decideHeld decides about the SYNs that wait for the kernel's answers.
+// decideHeld decides about the SYNs that wait for a lookup in the kernel.
 func (g *Gate) decideHeld() {
 	d := g.lock()
 	ready := d.syns.ready
@@ -127,7 +127,7 @@ func (g *Gate) answerStrays() (hadStrays bool) {
 	}
 	g.Flush()
 	for c, s := range reported {
-		var kernel answers
+		var kernel lookup
 		if g.bypass != nil {
 			kernel = g.ask(c)
 		} else {
@@ -173,7 +173,7 @@ func (g *Gate) applyChanges() {
 
 	switch {
 	case c.release:
-		g.release()
+		g.Ports.Release()
 	case c.allPorts:
 		g.Ports.SteerAll()
 	case len(c.ports) > 0:
@@ -188,12 +188,5 @@ func (g *Gate) applyChanges() {
 	}
 	if err != nil {
 		g.log.Warn("the host cannot change a filter, so some clients may get no response", "raise net.core.optmem_max", "error", err)
-	}
-}
-
-func (g *Gate) release() {
-	g.Ports.Release()
-	if g.raw != nil {
-		g.raw.unbind()
 	}
 }

@@ -15,7 +15,7 @@
 //
 // Several processes can hold a port: listeners with SO_REUSEPORT, and processes that finish their connections
 // (listen_linux.go). They form a group, which shares the kernel's sockets (rendezvous_linux.go) and some memory
-// (state_linux.go). Each member receives all packets of the port.
+// (state_linux.go). While a host carries the port, each member receives all its packets.
 //
 // The package works only on Linux.
 //
@@ -74,7 +74,7 @@ type Exceptions struct {
 	KnowsHostPorts bool
 	HostPorts      []uint32
 
-	// So does a segment that is no SYN, if it has one of these source ports and one of these acknowledgement numbers.
+	// So does a segment that is no SYN, if it has one of these source ports and one of these ACK numbers.
 	ForwardedPorts, ForwardedAcks []uint32
 }
 

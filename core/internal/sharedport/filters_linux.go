@@ -40,9 +40,9 @@ func (t *Table) updateFilters() {
 			p.awaitsFilter = false
 			added = append(added, p)
 			fallthrough
-		case p.isCarried:
+		case p.isCarried || !p.isForeign && t.marksForOthers(&p.applied):
 			received = p.scope.appendPorts(received)
-		case !p.isForeign || t.isReleased:
+		case !p.isForeign || !t.isNeeded(p):
 			continue
 		}
 		watched = append(watched, uint32(p.scope.Addr.Port()))
@@ -69,6 +69,12 @@ func (t *Table) updateFilters() {
 			}
 		}
 	}
+}
+
+// marksForOthers reports whether a released table has to receive for a port with some steering. The host of another
+// process then has connections on it, and that process needs this one's marks on the unknown segments.
+func (t *Table) marksForOthers(s *steering) bool {
+	return t.isReleased && !t.isBypass && len(s.addrs) > 0
 }
 
 func (t *Table) carry(ports []*Port) {

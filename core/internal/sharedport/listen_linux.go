@@ -222,7 +222,8 @@ func (t *Table) create(l *Listener, isCarried bool) (*Port, error) {
 // listenWithSink opens the sink of a port, and makes the socket listen. If only the sink fails, it stays nil.
 func (t *Table) listenWithSink(p *Port, l *Listener) error {
 	sink, err := openSink(l.FD, t.index, p.applied)
-	if err != nil && len(t.overlapping(p.scope)) > 0 { // the socket alone would reset their connections
+	hasOldConns := len(t.overlapping(p.scope)) > 0 || p.isCarried && !t.isBypass
+	if err != nil && hasOldConns { // the socket alone would reset them
 		return err
 	}
 	if err != nil {

@@ -68,10 +68,11 @@ func (t *Table) apply() {
 func (t *Table) steeringOf(p *Port) steering {
 	// The kernel may select a port's sink for the connections of an overlapping port.
 	protectsOthers := slices.ContainsFunc(t.overlapping(p.scope), func(other *Port) bool { return other != p })
-	if !p.isCarried && !protectsOthers {
-		return steering{}
-	}
 	e := t.gate.Exceptions(p.scope)
+	s := steering{forwardedPorts: e.ForwardedPorts, forwardedAcks: e.ForwardedAcks}
+	if !p.isCarried && !protectsOthers {
+		return s
+	}
 	awaitsFilter := !p.isCarried && !p.isForeign && p.group == nil // in a group, another member may take the SYNs
 	covered := func(addrs []netip.Addr) []uint32 {
 		addrs = slices.DeleteFunc(slices.Clone(addrs), func(addr netip.Addr) bool { return !p.scope.Covers(addr) })
@@ -79,7 +80,7 @@ func (t *Table) steeringOf(p *Port) steering {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	s := steering{addrs: covered(t.addrs.adopted), formerAddrs: covered(t.addrs.former)}
+	s.addrs, s.formerAddrs = covered(t.addrs.adopted), covered(t.addrs.former)
 	if p.hasNoRoom {
 		s.wholePort = true
 		return s
@@ -87,7 +88,6 @@ func (t *Table) steeringOf(p *Port) steering {
 	s.clients = digests(e.Clients)
 	s.wholePort = e.WholePort && p.isListening || awaitsFilter
 	s.knowsHostPorts, s.hostPorts = e.KnowsHostPorts, e.HostPorts
-	s.forwardedPorts, s.forwardedAcks = e.ForwardedPorts, e.ForwardedAcks
 	return s
 }
 
@@ -132,6 +132,7 @@ func (t *Table) steer(p *Port) {
 
 	// The old program has handled the queued SYNs. The kernel queues a SYN before it runs the program.
 	t.gate.Flush()
+	t.filtersAreOutdated = t.filtersAreOutdated || t.marksForOthers(&s) != t.marksForOthers(&p.applied)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if synVersion != p.synVersion || !s.steersSYNsLike(&p.applied) {

@@ -104,7 +104,7 @@ func (t *Table) Lookup(c sharedaddr.Conn) (s Status, ok bool) {
 	var p *Port
 	for _, other := range t.ports[c.Local.Port()] {
 		if other.scope.Covers(local) {
-			ok = ok || other.isCarried || other.isForeign
+			ok = ok || other.isCarried || other.isForeign || len(other.applied.addrs) > 0
 			if p == nil || other.hasListener() {
 				p = other
 			}
@@ -185,8 +185,8 @@ func (t *Table) Remove(p *Port) {
 	t.apply()
 }
 
-// Release leaves all ports to the kernel for good, including later ones. The device receives nothing more, and the
-// kernel resets the connections that the host still has. It may be called again.
+// Release leaves all ports to the kernel for good, including later ones. The kernel resets the connections that the
+// host still has. The device receives only for the ports that another process carries. It may be called again.
 func (t *Table) Release() {
 	t.changing.Lock()
 	defer t.changing.Unlock()
@@ -221,6 +221,7 @@ func (t *Table) drop(p *Port) {
 	}
 	t.mu.Unlock()
 
+	t.filtersAreOutdated = t.filtersAreOutdated || group != nil // the gate has watched it as a foreign port
 	p.sink.close()
 	p.sink = nil
 	p.rendezvous.close() // after the sink, so that a process that finds no name finds the port free

@@ -51,12 +51,13 @@ func (t *Transport) KernelUDP() *udpstats.Table { return &t.udp.stats }
 // PacketWarning returns a warning for the users of faults and captures, or "". Package debug finds the
 // method by a type assertion.
 func (t *Transport) PacketWarning() string {
-	const remedy = "; use afxdp: or an address of the host's own, or else tc-netem and tcpdump"
 	switch {
 	case !t.TakesTCP():
-		return "injected faults and captures miss new connections and UDP, because the kernel serves all ports, for the reason in the log" + remedy
+		return "injected faults and captures miss new connections and UDP, because the kernel serves all ports, for the reason in the log; " +
+			"use an address of the host's own, or else tc-netem and tcpdump"
 	case !t.TakesUDP():
-		return "injected faults and captures miss UDP, which the kernel carries on packet: with --addr kernel" + remedy
+		return "injected faults and captures miss UDP, which the kernel carries on packet: with --addr kernel; " +
+			"use afxdp: or an address of the host's own, or else tc-netem and tcpdump"
 	}
 	return ""
 }

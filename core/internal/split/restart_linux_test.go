@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -230,4 +232,12 @@ func testRestartsWhileTracked(t *testing.T, p pod) {
 			t.Errorf("with the key %q, captures get the warning %q", key, warning)
 		}
 	}
+
+	// The third host still has a connection, so the ACK for a cookie is sunk until all hosts have marked it.
+	check(t, os.WriteFile("/proc/sys/net/ipv4/tcp_syncookies", []byte("2"), 0))
+	conn := p.node.dial(t, "tcp", pod4, 80)
+	_, err = conn.Write([]byte("x"))
+	check(t, err)
+	check(t, old.(interface{ SetDeadline(time.Time) error }).SetDeadline(time.Now().Add(patience)))
+	accept(t, old)
 }

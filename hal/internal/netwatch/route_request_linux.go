@@ -90,13 +90,13 @@ func (r *routes) pathOf(c sharedaddr.Client, back route) sharedaddr.Path {
 
 // withAdvMSS lowers the MTU of a path, so that the host advertises an MSS. The host then sends no longer segments either.
 func withAdvMSS(path sharedaddr.Path, mss int, is6 bool) sharedaddr.Path {
-	headers, leastMTU := 20+20, 68 // RFC 791
+	headers, minMTU := 20+20, 68 // RFC 791
 	if is6 {
-		headers, leastMTU = 40+20, 1280 // RFC 8200, section 5
+		headers, minMTU = 40+20, 1280 // RFC 8200, section 5
 	}
 	mtu := mss + headers
-	if mtu < leastMTU {
-		return byKernel("the advmss of the route back is below the least MTU")
+	if mtu < minMTU {
+		return byKernel("the advmss of the route back is below the minimum MTU")
 	}
 	if path.MTU == 0 || mtu < path.MTU {
 		path.MTU = mtu

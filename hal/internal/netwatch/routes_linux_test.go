@@ -82,7 +82,7 @@ func TestRoutes(t *testing.T) {
 				"198.51.100.4":         "kernel: the route back has an IPv6 gateway for IPv4",
 				"198.51.100.5":         "host via 10.0.0.1 mtu 1040",
 				"2001:db8::5":          "host via fe80::1 mtu 1360",
-				"2001:db8::6":          "kernel: the advmss of the route back is below the least MTU",
+				"2001:db8::6":          "kernel: the advmss of the route back is below the minimum MTU",
 				"fd00::7":              "host",
 				"fe80::7":              "host",
 				"fd01::7":              "kernel: the route back leaves by eth1",

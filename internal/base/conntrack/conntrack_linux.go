@@ -23,7 +23,7 @@ type Counter struct {
 	file   atomic.Int32 // -1 until the file exists, which needs the module nf_conntrack
 }
 
-// Open returns a counter for the network namespace of the calling thread. Check reports its errors.
+// Open returns a counter for the network namespace of the threads that use it. Check reports its errors.
 func Open() *Counter {
 	c := new(Counter)
 	c.file.Store(-1)
@@ -40,8 +40,8 @@ func (c *Counter) Close() {
 	}
 }
 
-// Check returns nil if the table is empty, and ErrTracking if it has entries. Any other error means that the kernel
-// does not tell. Check takes one system call.
+// Check returns nil if the table is empty, and ErrTracking if it has entries. Any other error means that the count
+// cannot be read. Check takes one system call.
 func (c *Counter) Check() error {
 	isEmpty, err := c.isEmpty()
 	switch {

@@ -86,8 +86,7 @@ type Tap interface {
 	Device
 
 	// WatchSYNs makes the device call delivered with the IP packet of each SYN that it delivers, before any wrapper
-	// can drop or delay it. It need not find a SYN behind an extension header. delivered must not block, and must not
-	// keep the slice.
+	// can drop or delay it. It may pass other packets too. delivered must not block, and must not keep the slice.
 	WatchSYNs(delivered func(packet []byte))
 
 	// IgnoresTracking reports whether the device was opened with [TrackingKey].

@@ -50,6 +50,8 @@ type client struct {
 	to   string // 10.0.0.2:80 if empty
 	udp  bool
 	want outcome
+
+	hasExtension bool // its IPv6 packets have a header with destination options
 }
 
 // direct is an ordinary client behind the router.
@@ -96,6 +98,15 @@ func (r *rig) dial(ctx context.Context, c client) (conn net.Conn, err error) {
 	if c.udp {
 		network = "udp"
 		dialer.LocalAddr = net.UDPAddrFromAddrPort(from)
+	}
+	if c.hasExtension {
+		dialer.Control = func(_, _ string, raw syscall.RawConn) (err error) {
+			const padding = "\x00\x00\x01\x04\x00\x00\x00\x00"
+			raw.Control(func(fd uintptr) {
+				err = syscall.SetsockoptString(int(fd), syscall.SOL_IPV6, syscall.IPV6_DSTOPTS, padding)
+			})
+			return err
+		}
 	}
 	err = r.outside.Do(func() error {
 		conn, err = dialer.DialContext(ctx, network, r.translate(cmp.Or(c.to, "10.0.0.2:80")))

@@ -144,14 +144,14 @@ func (r *rig) replaceRouter() {
 
 var floating = client{from: "10.9.0.2", to: "10.0.0.50:80", want: byHost}
 
-// loseAllPackets makes the device deaf, as a bug of a driver or of the kernel would.
+// loseAllPackets makes the device drop all packets, as a bug of a driver or of the kernel would.
 func (r *rig) loseAllPackets() {
-	r.command("deafen")
+	r.command("drop")
 	r.check(direct.wanting(byKernel))
 	r.waitForLog("new connections of a port", "the device delivers none")
 }
 
-// dropInjected verifies that the gate does not take injected faults for a deaf device.
+// dropInjected verifies that the gate does not take injected faults for a broken device.
 func (r *rig) dropInjected() {
 	if r.hasHost() {
 		r.command("faults drop=100%")

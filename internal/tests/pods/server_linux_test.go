@@ -88,8 +88,8 @@ func (s *server) obey(command string) status {
 		err = syscall.Setuid(nobody)
 	case "faults":
 		err = s.host.SetFaults(words[1])
-	case "deafen":
-		err = deafen()
+	case "drop":
+		err = dropAllPackets()
 	case "udp":
 		err = s.serveUDP(words[1])
 	case "dial":
@@ -111,8 +111,8 @@ func (s *server) obey(command string) status {
 	return result
 }
 
-// deafen makes the process's packet sockets drop all packets.
-func deafen() error {
+// dropAllPackets makes the process's packet sockets drop all packets.
+func dropAllPackets() error {
 	const maxDescriptor = 256
 	for fd := range maxDescriptor {
 		if family, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DOMAIN); family == unix.AF_PACKET {

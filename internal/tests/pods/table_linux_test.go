@@ -197,7 +197,12 @@ var setUps = []setUp{
 		then:    (*rig).checkMSS,
 	},
 	{
-		name: "deaf device",
+		name:    "extension header",
+		only:    6,
+		clients: []client{direct, {from: "10.9.0.2", hasExtension: true, want: byHost}},
+	},
+	{
+		name: "device that delivers nothing",
 		then: (*rig).loseAllPackets,
 	},
 	{
