@@ -11,7 +11,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/contract/direct"
 )
 
-// This file has what the net API offers to the packages plainnet and autohost, through friend.Of.
+// This file has what the net API offers to the packages core, plainnet and autohost, through friend.Of.
 
 type (
 	netLink        = friend.Link[netView]
@@ -49,6 +49,9 @@ func (v netView) RouteQueries(transportOf func(server netip.AddrPort) Transport)
 	return &routed
 }
 
+// Forgotten returns how many connections of the transport the garbage collector has closed.
+func (v netView) Forgotten() uint64 { return v.Owner.lib.forgotten.Load() }
+
 // TryAccept returns a connection that waits in the listener's queue. It never blocks, and may return
 // nil for any reason.
 func (v listenerView) TryAccept() net.Conn { return v.Owner.acceptDirect() }
@@ -56,7 +59,7 @@ func (v listenerView) TryAccept() net.Conn { return v.Owner.acceptDirect() }
 // Read is Conn.Read, except that it may return os.ErrDeadlineExceeded unwrapped. net/http causes that
 // error for each request, and package net wraps the error itself.
 func (v connView) Read(p []byte) (int, error) {
-	if c := v.Owner; len(p) > 0 && c.readDeadline.expired.Load() && !c.closed.Load() {
+	if c := v.Owner; len(p) > 0 && c.deadlines.read.expired.Load() && !c.closed.Load() {
 		return 0, os.ErrDeadlineExceeded
 	}
 	return v.Owner.Read(p)

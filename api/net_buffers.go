@@ -20,7 +20,7 @@ func (c *Conn) writeBuffers(v *net.Buffers) (int64, error) {
 	defer wr.free()
 	// A transport must not change op.Bufs, but v belongs to the caller, so the op gets a copy.
 	wr.op.Bufs = slices.Clone(*v)
-	err := c.run(&c.writeDeadline, wr)
+	err := c.run(&c.deadlines.write, wr)
 	removeWritten(v, wr.op.N)
 	return int64(wr.op.N), c.fail("write", "write", err)
 }

@@ -51,7 +51,7 @@ func (c *Conn) writeSome(w io.Writer) (n int, end bool, err error) {
 	defer rd.free()
 	rd.op.Max = copyBuffer
 	rd.op.Alloc = popMemory
-	err = c.run(&c.readDeadline, rd)
+	err = c.run(&c.deadlines.read, rd)
 	defer rd.queueOp.sga.Free()
 	switch {
 	case err != nil:

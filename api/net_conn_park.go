@@ -8,7 +8,9 @@ import "sync/atomic"
 // If the result is not data, or if another read has to queue behind it, the host converts the read
 // into an op. Errors, EOF and the order of reads are therefore implemented only once.
 type parkedRead struct {
-	conn   *Conn
+	s        *socket
+	deadline *deadline
+
 	inUse  atomic.Bool // a goroutine owns the following fields, and shares them with the host while it is parked
 	wakeUp chan struct{}
 	memory []byte
@@ -32,7 +34,7 @@ func (c *Conn) readDirect(p []byte) (int, *call) {
 	n, waits := c.s.stream.Read(p, r)
 	var rd *call
 	if waits {
-		if c.readDeadline.expired.Load() { // interrupt may have come before the read began to wait
+		if c.deadlines.read.expired.Load() { // interrupt may have come before the read began to wait
 			c.s.stream.EndRead()
 		}
 		c.s.lib.group.Park(r.wakeUp)
@@ -47,7 +49,7 @@ func (c *Conn) readDirect(p []byte) (int, *call) {
 // interrupt makes a parked read check its deadline. It does not block.
 func (r *parkedRead) interrupt() {
 	if r.inUse.Load() {
-		r.conn.s.stream.EndRead()
+		r.s.stream.EndRead()
 	}
 }
 
@@ -55,17 +57,17 @@ func (r *parkedRead) Alloc(int) []byte { return r.memory }
 
 func (r *parkedRead) Filled(n int) {
 	r.n = n
-	r.conn.s.lib.group.Unpark(r.wakeUp)
+	r.s.lib.group.Unpark(r.wakeUp)
 }
 
 func (r *parkedRead) Op() any {
-	s := r.conn.s
+	s := r.s
 	defer s.lib.group.Unpark(r.wakeUp)
 	rd := s.call(KindRead)
 	rd.buffer(r.memory)
 	rd.op.SetCore(s.stream.Core()) // the op is not submitted, but may be cancelled
 	rd.stage.Store(stageSubmitted)
-	if err := r.conn.readDeadline.begin(rd); err != nil {
+	if err := r.deadline.begin(rd); err != nil {
 		rd.free()
 		return nil // the caller's own call fails in the same way, unless the deadline has moved by then
 	}

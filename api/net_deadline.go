@@ -15,6 +15,15 @@ func (realTime) Now() time.Time { return time.Now() }
 
 func (realTime) AfterFunc(d time.Duration, f func()) Timer { return time.AfterFunc(d, f) }
 
+// deadlines holds both deadlines of a socket. Timers point to them, so they are allocated apart from
+// their Conn, and must not point to it: an armed timer would keep a forgotten connection open.
+type deadlines struct{ read, write deadline }
+
+func (d *deadlines) close() {
+	d.read.close()
+	d.write.close()
+}
+
 // A deadline cancels the calls in one direction of a connection when its time has passed. Its mutex
 // must not be held while calling the transport or its timers, because they may call fire while
 // holding their own locks.

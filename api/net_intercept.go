@@ -56,7 +56,7 @@ func (i *Interceptor) Next() (*PendingConn, error) {
 	s := i.e.s
 	c := s.call(KindAccept)
 	defer c.free()
-	if err := i.e.run(&i.e.readDeadline, c); err != nil {
+	if err := i.e.run(&i.e.deadlines.read, c); err != nil {
 		return nil, i.e.failLocal("accept", "accept", err)
 	}
 	return &PendingConn{
@@ -81,7 +81,7 @@ func (i *Interceptor) Open(source, destination netip.AddrPort) (net.Conn, error)
 		c := s.call(KindAccept)
 		defer c.free()
 		c.op.Opt = conversation{p.source, p.destination}
-		err = i.e.run(&i.e.writeDeadline, c)
+		err = i.e.run(&i.e.deadlines.write, c)
 		if err == nil {
 			p.s = s.lib.addAccepted(c.op.NewSock, s.net)
 			return p.Accept()

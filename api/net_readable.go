@@ -33,7 +33,7 @@ import (
 // functions may wait for each other.
 func (c *Conn) AfterReadable(f func()) (stop func() bool) {
 	l := c.s.lib
-	w := &watch{deadline: &c.readDeadline, f: f}
+	w := &watch{conn: c, f: f}
 	w.link.value = w
 	w.deadlineLink.value = &w.call
 	c.s.attach(w.begin(l, c.s.t, KindRead))
@@ -44,7 +44,7 @@ func (c *Conn) AfterReadable(f func()) (stop func() bool) {
 		w.op.Complete()
 		return w.stop
 	}
-	if err := w.deadline.begin(&w.call); err != nil {
+	if err := c.deadlines.read.begin(&w.call); err != nil {
 		w.op.Complete()
 		return w.stop
 	}
@@ -61,16 +61,16 @@ func (c *Conn) AfterReadable(f func()) (stop func() bool) {
 // stop function indefinitely.
 type watch struct {
 	call
-	deadline *deadline
-	f        func()
-	decided  atomic.Bool // f will run, or was stopped
-	link     node[watch] // in LibOS.watches
+	conn    *Conn // keeps the garbage collector from closing the connection
+	f       func()
+	decided atomic.Bool // f will run, or was stopped
+	link    node[watch] // in LibOS.watches
 }
 
 // finish is the op's Done function. It discards the op's result, because the Read in f gets the
 // same result again.
 func (w *watch) finish(op *Op) {
-	w.deadline.end(&w.call)
+	w.conn.deadlines.read.end(&w.call)
 	switch {
 	case w.decided.Swap(true):
 		// The watch was stopped.

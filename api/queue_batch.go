@@ -72,7 +72,7 @@ func (c *PacketConn) ReadBatch(ms []Message) (int, error) {
 	rd := c.s.call(KindRead)
 	defer rd.free()
 	rd.op.Batch = ms
-	err := c.run(&c.readDeadline, rd)
+	err := c.run(&c.deadlines.read, rd)
 	unmapAll(ms[:rd.op.N])
 	return rd.op.N, c.fail("read", "recvmmsg", err)
 }
@@ -103,7 +103,7 @@ func (c *PacketConn) WriteBatch(ms []Message) (int, error) {
 	wr := c.s.call(KindWrite)
 	defer wr.free()
 	wr.op.Batch = ms
-	err := c.run(&c.writeDeadline, wr)
+	err := c.run(&c.deadlines.write, wr)
 	return wr.op.N, c.fail("write", "sendmmsg", err)
 }
 

@@ -94,6 +94,7 @@ func TestBadGuestCostsItselfOnly(t *testing.T) {
 	}}, func(c *core.Config) { c.Logger = log.logger() })
 	bad := api.Dialer{Net: g.Net(), LocalAddr: netip.MustParseAddrPort("10.0.2.16:0")}
 	stream, c := must(bad.Dial("tcp", "10.0.2.2:53")), must(bad.Dial("udp", "10.0.2.2:53"))
+	defer stream.Close()
 	stream.Write([]byte{0})
 	for i := range maxQueriesOfGuest + 10 {
 		c.Write(query("slow.example.", dns.TypeA, 0))

@@ -21,6 +21,9 @@ type TCPStats struct {
 	// KernelOpens counts the connections of remote clients that the kernel has accepted for the listeners of
 	// a host on the kernel's addresses. PassiveOpens counts those that the host has accepted.
 	KernelOpens uint64 `json:"kernel_opens"`
+	// Forgotten counts the connections of the net API that the program has dropped without Close, and
+	// that the garbage collector has closed. Only the hosts of package ringtail set it.
+	Forgotten uint64 `json:"forgotten"`
 	// TailProbes counts tail loss probes (RFC 8985), and Undone counts loss recoveries that turned
 	// out to be spurious.
 	TailProbes uint64 `json:"tail_probes"`

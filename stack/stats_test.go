@@ -33,9 +33,11 @@ func testStatsCountQueues(t *testing.T, cfg Config) {
 	if s := a.Stats().Conns[0]; s.SendQueue != 0 || s.WritePending != 0 {
 		t.Errorf("nothing was written: %+v", s)
 	}
-	if _, err := ln.Accept(); err != nil {
+	accepted, err := ln.Accept()
+	if err != nil {
 		t.Fatal(err)
 	}
+	defer accepted.Close()
 	const size = 1 << 20
 	written := make(chan struct{})
 	go func() {

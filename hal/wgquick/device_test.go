@@ -115,7 +115,7 @@ func TestCloseResetsPeers(t *testing.T) {
 	var conns []net.Conn
 	for range 100 {
 		conns = append(conns, must(client.Net().Dial("tcp", "10.9.0.1:7")))
-		must(ln.Accept())
+		defer must(ln.Accept()).Close()
 	}
 	if err := server.Close(); err != nil {
 		t.Error(err)

@@ -175,6 +175,7 @@ func (t *Text) protocols(h stack.Stats) {
 		{"tcp_passive_opens", "TCP connections opened by peers.", h.TCP.PassiveOpens},
 		{"tcp_kernel_opens", "TCP connections of remote peers that the kernel has accepted instead of the host.", h.TCP.KernelOpens},
 		{"tcp_failed_opens", "TCP connections that could not be opened.", h.TCP.FailedOpens},
+		{"tcp_forgotten", "TCP connections that the program dropped without Close, and the garbage collector closed.", h.TCP.Forgotten},
 		{"tcp_resets", "TCP resets received.", h.TCP.Resets},
 		{"tcp_segments_in", "Valid TCP segments received.", h.TCP.SegmentsIn},
 		{"tcp_segments_out", "TCP segments sent.", h.TCP.SegmentsOut},

@@ -3,6 +3,7 @@ package host_test
 import (
 	"errors"
 	"net"
+	"runtime"
 	"syscall"
 	"testing"
 	"time"
@@ -17,12 +18,13 @@ func TestCloseResetsKernelClients(t *testing.T) {
 		t.Run(driver, func(t *testing.T) {
 			l := newCoresLab(t, driver, 1, ringtail.Config{})
 			ln := orPanic(l.host.Net().Listen("tcp", ":80"))
-			conns := make([]net.Conn, clients)
+			conns, accepted := make([]net.Conn, clients), make([]net.Conn, clients)
+			defer runtime.KeepAlive(accepted) // or the garbage collector would close them
 			l.check(l.kernel.Do(func() (err error) {
 				for i := 0; i < clients && err == nil; i++ {
 					if conns[i], err = net.Dial("tcp", net.JoinHostPort(hostIPs[i%2], "80")); err == nil {
 						t.Cleanup(func() { conns[i].Close() })
-						_, err = ln.Accept()
+						accepted[i], err = ln.Accept()
 					}
 				}
 				return err

@@ -4,6 +4,7 @@ import (
 	"io"
 	"net"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -34,6 +35,7 @@ func TestShapedPeerStallsNoOther(t *testing.T) {
 			slow := addBridgedPeer(l)
 			socket := orPanic(l.host.Net().Listen("tcp", ":80"))
 			senders := make([]net.Conn, 32) // their initial windows exceed the kernel's send buffer
+			defer runtime.KeepAlive(senders)
 			for i := range senders {
 				dialFrom(l, slow, net.JoinHostPort(hostIPs[0], "80"))
 				senders[i] = orPanic(socket.Accept())
