@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/ringtail-net/ringtail/internal/base/spelling"
 )
 
 // A definedFlags describes the flags that RegisterFlags has defined, or whose variables FromEnv has
@@ -15,6 +17,9 @@ import (
 type definedFlags struct {
 	prefix string
 	output func() io.Writer // of the FlagSet
+
+	hasFlags    bool   // the program has defined flags
+	halVariable string // the variable for the device that FromEnv has read, or empty
 }
 
 // warn writes a warning for the operator: to log or, if that is nil, as a line to the output of the
@@ -70,8 +75,14 @@ func (f definedFlags) warnWithoutDevice(log *slog.Logger) {
 	if f.output == nil {
 		return
 	}
-	f.warn(log, fmt.Sprintf("the host has no device, so no other host can reach it: choose one by --%shal or %s, "+
-		"as in --%[1]shal 'tap:rt0?host=10.77.0.1/24' --%[1]saddr 10.77.0.2/24, or --%[1]shal kernel:", f.prefix, EnvName(f.prefix+"hal")))
+	names, example := "--"+f.prefix+"hal", fmt.Sprintf("--%shal 'tap:rt0?host=10.77.0.1/24' --%[1]saddr 10.77.0.2/24, or --%[1]shal kernel:", f.prefix)
+	switch {
+	case !f.hasFlags:
+		names, example = f.halVariable, f.halVariable+"=kernel:"
+	case f.halVariable != "":
+		names += " or " + f.halVariable
+	}
+	f.warn(log, fmt.Sprintf("the host has no device, so no other host can reach it: choose one by %s, as in %s", names, example))
 }
 
 // warnOwnGateway reports a gateway that is an address of the host itself. Packets to other networks are
@@ -85,13 +96,33 @@ func (c *Config) warnOwnGateway() {
 	}
 }
 
-// warnOfInput reports what FromEnv and the flags have skipped.
+// warnOfInput reports what FromEnv and the flags have skipped, and the settings that are probably mistakes.
 func (c *Config) warnOfInput() {
-	for _, warning := range []string{c.unusedVariables, c.hostsSkipped} {
+	for _, warning := range []string{c.unusedVariables, c.hostsSkipped, c.pcapWarning(), c.searchWarning()} {
 		if warning != "" {
 			c.flags.warn(c.logger(), warning)
 		}
 	}
+}
+
+// pcapWarning returns a warning if the name of the capture reads like a switch, such as "off".
+func (c *Config) pcapWarning() string {
+	if _, err := spelling.Bool(c.Pcap); err != nil {
+		return ""
+	}
+	return fmt.Sprintf("--%spcap (%s) names a file, so all packets are written to the file %q: leave it empty for no capture, or write ./%[3]s",
+		c.flags.prefix, EnvName(c.flags.prefix+"pcap"), c.Pcap)
+}
+
+// searchWarning returns a warning if search domains replace the machine's resolver, and leave no way to resolve a name.
+func (c *Config) searchWarning() string {
+	hasMachineResolver := c.KernelAddrs || c.transport() != nil
+	n := c.Names
+	if !hasMachineResolver || len(n.Search) == 0 || len(n.Servers) > 0 || len(n.Hosts) > 0 || n.Known != nil {
+		return ""
+	}
+	return fmt.Sprintf("--%ssearch (%s) turns off the machine's resolver, so no name resolves: add --%[1]sdns, or remove --%[1]ssearch",
+		c.flags.prefix, EnvName(c.flags.prefix+"search"))
 }
 
 // warnOfKernelList reports --kernel on a host that has no sockets of the kernel.

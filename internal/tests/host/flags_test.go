@@ -155,7 +155,7 @@ func fieldsOf(c ringtail.Config) map[string]any {
 	return fields
 }
 
-// If the operator has chosen no device, Open reports it with the flag and the variable. If the
+// If the operator has chosen no device, Open reports it with the flag. If the
 // program has flags for none, it means a host without a device.
 func TestMissingDeviceIsReported(t *testing.T) {
 	var out, log strings.Builder
@@ -173,7 +173,7 @@ func TestMissingDeviceIsReported(t *testing.T) {
 	cfg.RegisterFlagsWithPrefix("lan-", fs)
 	fs.SetOutput(&out)
 	open(cfg)
-	for _, want := range []string{"ringtail: the host has no device", "--lan-hal or RINGTAIL_LAN_HAL", "--lan-addr 10.77.0.2/24"} {
+	for _, want := range []string{"ringtail: the host has no device", "by --lan-hal, as in", "--lan-addr 10.77.0.2/24"} {
 		if !strings.Contains(out.String(), want) || strings.Count(out.String(), "\n") != 1 {
 			t.Errorf("the output is %q, want one line with %q", out.String(), want)
 		}
@@ -189,6 +189,79 @@ func TestMissingDeviceIsReported(t *testing.T) {
 	open(cfg)
 	if strings.Contains(log.String(), "no device") {
 		t.Errorf("with a device the log is %q", log.String())
+	}
+}
+
+// warningsOf returns the log of a host that is opened and closed.
+func warningsOf(t *testing.T, cfg ringtail.Config) string {
+	t.Helper()
+	var log strings.Builder
+	cfg.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	orFail(ringtail.Open(cfg))(t).Close()
+	return log.String()
+}
+
+func TestMissingDeviceNamesOnlyWhatTheProgramReads(t *testing.T) {
+	type calls []func(*ringtail.Config)
+	flags := func(c *ringtail.Config) { c.RegisterAllFlags("", flag.NewFlagSet("x", flag.ContinueOnError)) }
+	variables := func(c *ringtail.Config) { c.FromEnv(env{}.lookup) }
+	for _, c := range []struct {
+		calls calls
+		want  string
+	}{
+		{calls{flags}, "by --hal, as in --hal"},
+		{calls{variables}, "by RINGTAIL_HAL, as in RINGTAIL_HAL="},
+		{calls{variables, flags}, "by --hal or RINGTAIL_HAL, as in --hal"},
+		{calls{flags, variables}, "by --hal or RINGTAIL_HAL, as in --hal"},
+	} {
+		var cfg ringtail.Config
+		for _, call := range c.calls {
+			call(&cfg)
+		}
+		if log := warningsOf(t, cfg); !strings.Contains(log, c.want) {
+			t.Errorf("the log is %q, want %q", log, c.want)
+		}
+	}
+}
+
+func TestProbableMistakesAreReported(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const wire = "--hal loopback:mistakes --addr 10.0.0.1/24 "
+	for args, want := range map[string]string{
+		wire + "--pcap off":                               "all packets are written to the file",
+		wire + "--pcap ./off":                             "",
+		"--hal kernel: --search lab.test":                 "turns off the machine's resolver",
+		"--hal kernel: --search lab.test --dns 127.0.0.1": "",
+	} {
+		var cfg ringtail.Config
+		fs := flag.NewFlagSet("x", flag.PanicOnError)
+		cfg.RegisterAllFlags("", fs)
+		fs.Parse(strings.Fields(args))
+		if log := warningsOf(t, cfg); !strings.Contains(log, want) || want == "" && log != "" {
+			t.Errorf("%s: the log is %q, want %q", args, log, want)
+		}
+	}
+}
+
+// The warning of the queue API reaches the operator of a program that has no logger.
+func TestIgnoredTimeoutIsReportedOnce(t *testing.T) {
+	var out strings.Builder
+	cfg := ringtail.Config{HAL: "kernel:"}
+	fs := flag.NewFlagSet("x", flag.PanicOnError)
+	fs.SetOutput(&out)
+	cfg.RegisterAllFlags("", fs)
+	host := orFail(ringtail.Open(cfg))(t)
+	defer host.Close()
+	lib := host.LibOS()
+	qd := orFail(lib.Socket(api.UDP))(t)
+	orFail(lib.Submit([]api.Submission{{Op: api.OpTimer, QD: qd, Timeout: time.Hour}, {Op: api.OpPop, QD: qd}}))(t)
+	if out.Len() > 0 {
+		t.Errorf("a timer causes the warning %q", out.String())
+	}
+	pop := api.Submission{Op: api.OpPop, QD: qd, Timeout: time.Hour}
+	orFail(lib.Submit([]api.Submission{pop, pop}))(t)
+	if strings.Count(out.String(), "Submission.Timeout") != 1 {
+		t.Errorf("the output is %q, want one warning", out.String())
 	}
 }
 
