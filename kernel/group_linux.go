@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"fmt"
 	"math"
 	"net"
 	"net/netip"
@@ -47,9 +48,19 @@ func (s *socket) setMembership(join bool, group netip.Addr, index uint32) error 
 		option4, option6 = unix.IP_ADD_MEMBERSHIP, unix.IPV6_JOIN_GROUP
 	}
 	if group.Is4() {
-		return unix.SetsockoptIPMreqn(s.fd, unix.IPPROTO_IP, option4, &unix.IPMreqn{Multiaddr: group.As4(), Ifindex: int32(index)})
+		err := unix.SetsockoptIPMreqn(s.fd, unix.IPPROTO_IP, option4, &unix.IPMreqn{Multiaddr: group.As4(), Ifindex: int32(index)})
+		return namingLimit(err, unix.ENOBUFS, "net.ipv4.igmp_max_memberships and net.core.optmem_max")
 	}
-	return unix.SetsockoptIPv6Mreq(s.fd, unix.IPPROTO_IPV6, option6, &unix.IPv6Mreq{Multiaddr: group.As16(), Interface: index})
+	err := unix.SetsockoptIPv6Mreq(s.fd, unix.IPPROTO_IPV6, option6, &unix.IPv6Mreq{Multiaddr: group.As16(), Interface: index})
+	return namingLimit(err, unix.ENOMEM, "net.core.optmem_max")
+}
+
+// namingLimit adds the remedy to err if it is atLimit, the error of a socket that is a member of too many groups.
+func namingLimit(err error, atLimit syscall.Errno, sysctls string) error {
+	if err != atLimit {
+		return err
+	}
+	return fmt.Errorf("%w: the socket has joined too many groups; use another socket, or raise %s", err, sysctls)
 }
 
 func (s *socket) leave(group netip.Addr) error {

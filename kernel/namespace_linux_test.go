@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -20,6 +21,23 @@ func inNamespace(t *testing.T, ns *netlab.Namespace) *api.LibOS {
 	lib := api.New(transporttest.Place(New(), ns.Do), api.Config{})
 	t.Cleanup(func() { lib.Exit() })
 	return lib
+}
+
+func TestTooManyGroups(t *testing.T) {
+	testenv.Need(t, "tap", netlab.Available())
+	lab := netlab.New(t)
+	ns := lab.Namespace("a")
+	lab.Veth(netlab.Port{NS: ns, Name: "left", Addrs: []string{"10.0.0.1/24"}}, netlab.Port{NS: lab.Namespace("b"), Name: "right"})
+	ns.Run("ip", "route", "add", "224.0.0.0/4", "dev", "left")
+	lib := inNamespace(t, ns)
+	qd := must1(lib.Socket(api.UDP4))
+	var err error
+	for group := netip.MustParseAddr("239.0.0.1"); err == nil; group = group.Next() {
+		err = lib.Join(qd, group)
+	}
+	if !errors.Is(err, syscall.ENOBUFS) || !strings.Contains(err.Error(), "net.ipv4.igmp_max_memberships") {
+		t.Errorf("the last Join returns %v", err)
+	}
 }
 
 // A link-local address needs its interface as a zone: in addresses to dial and to bind, and in
