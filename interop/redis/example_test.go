@@ -10,6 +10,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/api"
 )
 
 func open(addr string) *ringtail.Host {
@@ -33,7 +34,7 @@ func Example() {
 
 	db := redis.NewClient(&redis.Options{
 		Addr:   "10.0.0.1:6379",
-		Dialer: client.Net().DialContext,
+		Dialer: api.WithIdleCheck(client.Net().DialContext), // this replaces TLS too: see package database
 	})
 	defer db.Close()
 	ctx := context.Background()

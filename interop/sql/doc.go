@@ -1,13 +1,5 @@
 // Package sql tests database/sql, whose pool keeps connections open for hours, with a small driver
-// that dials through a Ringtail host. Real drivers have an option for the dial function. For pgx:
-//
-//	config.DialFunc = host.Net().DialContext
-//
-// For go-sql-driver/mysql:
-//
-//	mysql.RegisterDialContext("ringtail", func(ctx context.Context, addr string) (net.Conn, error) {
-//		return host.Net().DialContext(ctx, "tcp", addr)
-//	})
+// that dials through a Ringtail host. Package database has the recipes for real drivers.
 //
 // Some tests cover hours of virtual time ([testing/synctest]), which works for unmodified hosts on
 // an in-memory link. They check that keep-alives detect a cut cable, that idle connections stay
