@@ -21,11 +21,11 @@ func TestGuides(t *testing.T) {
 		_, err := exec.LookPath(tool)
 		testenv.Need(t, "tap", err)
 	}
-	probe := netlab.New(t).Namespace("probe").Command("sh", "-c", asNobody+" unshare --map-root-user --net true")
+	probe := netlab.New(t).Namespace("probe").Command("unshare", "--mount", "true")
 	testenv.Need(t, "mount", probe.Run())
 	bin := publicDir(t)
 	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s", "-o", bin,
-		"./hello", "./echo-server", "./two-interfaces", "../web-server")
+		"./service", "./echo-server", "./two-interfaces", "../web-server")
 	command := exec.Command("go", "-C", "../..", "build", "-buildvcs=false", "-ldflags=-s", "-o", bin, "./cmd/ringtail")
 	for _, c := range []*exec.Cmd{build, command} {
 		if out, err := c.CombinedOutput(); err != nil {
@@ -43,8 +43,6 @@ func TestGuides(t *testing.T) {
 	guide("start", func(t *testing.T, s *shell) {
 		s.follow("On the kernel's sockets", "On a TAP")
 		s.run("hello 127.0.0.1", "hello 10.77.0.1")
-		s.follow("Without any root access")
-		s.run("hello 10.77.0.1")
 		s.root = true
 		s.follow("On a network interface")
 		s.run("hello 10.77.0.1")

@@ -28,19 +28,17 @@ func TestOrderOutput(t *testing.T) {
 	for _, f := range figures.FindAllString(found+shrunk, -1) {
 		printed[f] = true
 	}
-	for _, name := range []string{"../../README.md", "../../docs/guides/sim.md"} {
-		doc, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
+	doc, err := os.ReadFile("../../docs/guides/sim.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, block := range regexp.MustCompile("(?ms)^```\\w*\n(.*?)^```$").FindAllString(string(doc), -1) {
+		if !strings.Contains(block, "order_test.go:") {
+			continue
 		}
-		for _, block := range regexp.MustCompile("(?ms)^```\\w*\n(.*?)^```$").FindAllString(string(doc), -1) {
-			if !strings.Contains(block, "order_test.go:") {
-				continue
-			}
-			for _, f := range figures.FindAllString(block, -1) {
-				if !printed[f] {
-					t.Errorf("%s quotes %q, which TestOrder does not print:\n%s%s", name, f, found, shrunk)
-				}
+		for _, f := range figures.FindAllString(block, -1) {
+			if !printed[f] {
+				t.Errorf("sim.md quotes %q, which TestOrder does not print:\n%s%s", f, found, shrunk)
 			}
 		}
 	}

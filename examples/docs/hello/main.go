@@ -1,4 +1,4 @@
-// Command hello is the service of the README and of docs/guides/start.md. It takes the flags of a host:
+// Command hello is the service of the README. It takes the flags and variables of a host:
 //
 //	hello --hal tap:rt0 --addr 10.77.0.2/24
 //
@@ -10,12 +10,16 @@ import (
 	"fmt"
 	"log"
 	"net/http"
+	"os"
 
 	"github.com/ringtail-net/ringtail"
 )
 
 func main() {
 	var cfg ringtail.Config
+	if err := cfg.FromEnv(os.LookupEnv); err != nil { // RINGTAIL_HAL, RINGTAIL_ADDR and others
+		log.Fatal(err)
+	}
 	cfg.RegisterAllFlags("", flag.CommandLine) // --hal, --addr and others
 	flag.Parse()
 	host, err := ringtail.Open(cfg)
