@@ -85,7 +85,7 @@ func TestNestedModules(t *testing.T) {
 	root := readMod(t, r.root)
 	for _, f := range r.texts {
 		dir := path.Dir(f.name)
-		if path.Base(f.name) != "go.mod" || dir == "." || strings.Contains(dir, "/testdata/") {
+		if path.Base(f.name) != "go.mod" || dir == "." || strings.Contains("/"+dir, "/testdata/") {
 			continue // a module in testdata stands for a user's
 		}
 		mod := readMod(t, filepath.Join(r.root, dir))
