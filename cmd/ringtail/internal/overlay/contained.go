@@ -16,6 +16,9 @@ var (
 // ifContained begins a statement that applies only in the contained process.
 const ifContained = "if container := ringtail.RingtailContained(); container != nil "
 
+// plainReason changes a function of Go's search for leaked goroutines.
+var plainReason = reads("waitreason", "ringtailWaitReason($0)")
+
 // contained lets a whole test binary run as a simulated process, for -sim.all. These places only call out: the
 // behaviour is in package sim/internal/process. They must come before the places of processes, which they override.
 var contained = part{
@@ -33,6 +36,14 @@ var contained = part{
 		{"runtime/proc.go", "newproc1", calls("casgstatus", "$0($1, $2, $3); $1.ringtailContained = ringtailIsContained(ringtailParent)")},
 		{"runtime/traceback.go", "tracebacksomeothers", calls("showf", "($0($1) && !ringtailHides($1))")},
 		{"runtime/debug.go", "NumGoroutine", first("if ringtailIsContained(getg()) { return ringtailCountContained() }")},
+
+		// The garbage collector finds the goroutines that can never wake. They keep their status, so virtual time still passes.
+		{"runtime/runtime2.go", "g", addField("ringtailStuck bool")},
+		{"runtime/mgcmark.go", "g.internalBlocked", plainReason},
+		{"runtime/mgc.go", "g.isMaybeRunnable", plainReason},
+		{"runtime/mgc.go", "setSyncObjectsUntraceable", plainReason},
+		{"runtime/mgc.go", "findGoroutineLeaks", plainReason},
+		{"runtime/mgc.go", "findGoroutineLeaks", calls("casgstatus", "if ringtailContained.findsStuck { $1.ringtailStuck = true } else { $0($1, $2, $3) }")},
 
 		// A test may ask for more CPUs, or wait in a loop. Neither may take the schedule from the seed.
 		{"runtime/debug.go", "GOMAXPROCS", first("if ringtailIsContained(getg()) { return 1 }")},
@@ -58,6 +69,9 @@ var contained = part{
 		{"testing/testing.go", "M.Run", first(ifContained + "{ ringtailSetFlags() }")},
 		{"testing/testing.go", "M.before", first(ifContained + "{ return }")},
 		{"testing/testing.go", "M.after", first(ifContained + "{ ringtailNoteEnd(); return }")},
+		{"testing/testing.go", "tRunner", first("$1.ringtailNoteRoot()")},
+		{"testing/testing.go", "M.stopAlarm", last("ringtailAfterTests()")},
+		{"testing/allocs.go", "AllocsPerRun", first("defer ringtailCountAllocations()()")},
 		{"testing/testing.go", "common.log", first("defer func() { ringtailNoteLog($1) }()")},
 		{"testing/testing.go", "common.Fail", first("$0.ringtailNoteFailure()")},
 		{"testing/testing.go", "common.SkipNow", first("$0.ringtailNoteSkip()")},

@@ -103,9 +103,9 @@ func ifMethod(c change) change {
 	}
 }
 
-// reads replaces each use of the field of this name, except assignments to it.
+// reads replaces each use of the field of this name, except assignments to it. In text $0 is the struct.
 func reads(field, text string) change {
-	return func(_ *file, d declaration) (edits []edit) {
+	return func(f *file, d declaration) (edits []edit) {
 		var assigned []ast.Expr
 		for n := range ast.Preorder(d.body) {
 			switch n := n.(type) {
@@ -113,7 +113,7 @@ func reads(field, text string) change {
 				assigned = n.Lhs
 			case *ast.SelectorExpr:
 				if n.Sel.Name == field && !slices.Contains(assigned, ast.Expr(n)) {
-					edits = append(edits, edit{n.Pos(), n.End(), text})
+					edits = append(edits, expand(edit{n.Pos(), n.End(), text}, []string{f.textOf(n.X)})...)
 				}
 			}
 		}

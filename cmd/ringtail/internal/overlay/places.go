@@ -31,13 +31,18 @@ const draw = "ringtail.RingtailRand()"
 // Go's answer, because they may share a mutex with parallel tests.
 const idle = "($0() || ringtailMember(gp) && gp.waitreason.isMutexWait())"
 
-// These statements begin an operation on a mutex, on a channel, and on an atomic value. A function that
-// calls GetCallerPC is never inlined, so the address is always in the function that uses the operation.
+// These statements begin an operation on a mutex, on a channel, and on an atomic value, or mark another place for a switch.
+// A function that calls GetCallerPC is never inlined, so the address is always in the function that uses the operation.
 const (
 	beforeLock    = "ringtail.RingtailSync(ringtailsys.GetCallerPC())"
 	beforeChannel = "RingtailSync(sys.GetCallerPC())"
 	beforeAtomic  = "ringtail.RingtailAtomic(ringtailsys.GetCallerPC())"
+	atOther       = "ringtail.RingtailOther(ringtailsys.GetCallerPC())"
+	atOtherInside = "RingtailOther(sys.GetCallerPC())" // for package runtime
 )
+
+// beforeCancel changes the function that cancels a context.
+var beforeCancel = calls("cancel", atOther+"; $0($1, $2, $3)")
 
 var features = []feature{
 	{"select", []place{
@@ -58,7 +63,9 @@ var features = []feature{
 		{"runtime/rand.go", "mrandinit", first("ringtail.booted = true")},
 		{"internal/runtime/maps/*.go", "", reads("seed", "uintptr(0)")},
 		{"internal/sync/hashtriemap.go", "", calls("runtime_rand", "0")},
-		{"runtime/rand.go", "maps_rand", calls("rand", "ringtailMapStart()")},
+		{"runtime/rand.go", "maps_rand", calls("rand", "ringtailMapStart(&getg().ringtailWalks)")},
+		{"runtime/runtime2.go", "g", addField("ringtailWalks ringtailStream")},
+		{"runtime/proc.go", "gdestroy", first("$1.ringtailWalks = ringtailStream{}")},
 		// Keys with pointers.
 		{"internal/runtime/maps/map.go", "Map.PutSlot", first("ringtailAssign($1, $2)")},
 		{"internal/runtime/maps/runtime.go", "runtime_mapassign", first("ringtailAssign($1, $3)")},
@@ -80,7 +87,7 @@ var features = []feature{
 	{"init functions", []place{
 		{"crypto/internal/sysrand/rand.go", "Read", first("if ringtail.RingtailReadEarly($1) { return }")},
 		{"runtime/time.go", "time_runtimeNow", calls("time_now", "ringtailNow()")},
-		{"runtime/proc.go", "main", first("ringtail.initializing = true")},
+		{"runtime/proc.go", "main", first("ringtailBeginInit()")},
 		{"runtime/proc.go", "main", calls("close", "ringtail.initializing = false; $0($1)")},
 	}},
 	{"the order of goroutines", []place{
@@ -118,6 +125,23 @@ var features = []feature{
 		{"sync/atomic/type.go", "", ifMethod(first(beforeAtomic))},
 		{"sync/atomic/value.go", "", ifMethod(first(beforeAtomic))},
 		{"sync/map.go", "", ifMethod(first(beforeAtomic))},
+	}},
+	{"switches at go statements, WaitGroup, Cond, Once, contexts and timers", []place{
+		{"runtime/proc.go", "newproc", last(atOtherInside)},
+		{"runtime/time.go", "timeSleep", last(atOtherInside)},
+		{"sync/waitgroup.go", "", ifMethod(first(atOther))},
+		{"sync/cond.go", "Cond.Wait", first(atOther)},
+		{"sync/cond.go", "Cond.Signal", first(atOther)},
+		{"sync/cond.go", "Cond.Broadcast", first(atOther)},
+		{"sync/once.go", "Once.Do", first(atOther)},
+		{"context/context.go", "cancelCtx.Err", first(atOther)},
+		{"context/context.go", "WithCancel", beforeCancel},
+		{"context/context.go", "WithCancelCause", beforeCancel},
+		{"context/context.go", "WithDeadlineCause", beforeCancel},
+		{"time/sleep.go", "Timer.Stop", first(atOther)},
+		{"time/sleep.go", "Timer.Reset", first(atOther)},
+		{"time/tick.go", "Ticker.Stop", first(atOther)},
+		{"time/tick.go", "Ticker.Reset", first(atOther)},
 	}},
 	{"sync.Pool", []place{
 		{"runtime/mgc.go", "clearpools", calls("poolcleanup", "if ringtail.bubble == nil { $0() }")},
