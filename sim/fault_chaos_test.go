@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -9,7 +10,6 @@ import (
 
 	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
-	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
 const allChaos = chaosLevel0
@@ -222,10 +222,11 @@ func TestChaosShrinks(t *testing.T) {
 	if err == nil || !strings.Contains(out, "s partition server | client") && !strings.Contains(out, "s block ") {
 		t.Fatalf("no seed finds it, or the report has no chaos:\n%s", out)
 	}
-	want := runner.SignatureOf(out)
+	firstError := regexp.MustCompile(`search_shrink_test\.go:\d+: .*`)
+	want := firstError.FindString(out)
 	for _, file := range []string{found, strings.TrimSuffix(found, listSuffix) + shrunkSuffix} {
 		out, err := child(t, what, "-sim.dir="+dir, "-sim.replay="+file)
-		if got := runner.SignatureOf(out); err == nil || maskNumbers(string(got)) != maskNumbers(string(want)) {
+		if got := firstError.FindString(out); err == nil || got == "" || maskNumbers(got) != maskNumbers(want) {
 			t.Errorf("repeated: %v, %s, want %s", err, got, want)
 		}
 		if file != found {

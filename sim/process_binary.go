@@ -27,6 +27,7 @@ type testBinary struct {
 	w       *World
 	tempDir runner.TempDir
 	panic   string // the report of the panic that has ended the process
+	failure string // the first error, if the simulator has found it; it begins with its place
 }
 
 // runTestBinary runs TestMain and the test of w.T's name on a host, and gives w.T the result.
@@ -103,7 +104,8 @@ func (b *testBinary) notePanic(value any) {
 		return
 	}
 	// The place of this panic is in package testing, so it would not tell one deadlock from another.
-	b.panic = fmt.Sprintf("    %s: test timed out after %v of virtual time\n\n%s\n\n", waitingTest(all), containedTimeout, strings.Join(all[1:], "\n\n"))
+	b.failure = fmt.Sprintf("%s: test timed out after %v of virtual time", waitingTest(all), containedTimeout)
+	b.panic = fmt.Sprintf("    %s\n\n%s\n\n", b.failure, strings.Join(all[1:], "\n\n"))
 }
 
 // testFrame matches the place of a function in a test file.
@@ -137,16 +139,18 @@ func (b *testBinary) conclude(exit error) {
 	if reason := limitIn(message + b.panic); reason != "" {
 		b.skip(reason)
 	}
-	// A search takes the last error before the report, or the first panic, as the signature of the failure.
 	status, _, _ := strings.Cut(exit.Error(), "\n")
 	switch {
+	case b.failure != "":
+		runner.FailSeed(b.failure)
 	case b.panic != "":
-		fmt.Fprint(os.Stderr, b.panic)
+		runner.CrashSeed(b.panic)
 	case message != "" && !skipped:
-		runner.RepeatError(t, firstLines(message))
+		runner.FailSeed(firstLines(message))
 	default:
 		t.Log("the test binary has ended with " + status)
 	}
+	fmt.Fprint(os.Stderr, b.panic)
 	t.Fail()
 }
 

@@ -39,7 +39,7 @@ type testRun struct {
 
 // noteFailure records when the event loop first finds that the test has failed, for -sim.shrink and -sim.report.
 func (r *testRun) noteFailure(t *testing.T, now int64) {
-	r.run.NoteFailure(t)
+	runner.NoteFailure()
 	if r.page != nil && !r.ended && r.page.failure.Load() == nil && t.Failed() {
 		r.page.failure.CompareAndSwap(nil, &page.Line{At: time.Duration(now)})
 	}
@@ -133,6 +133,7 @@ func runIn(t *testing.T, w *World, f func(w *World)) *World {
 		panic(nestedWorld)
 	}
 	defer runningWorld.Store(nil)
+	runner.WatchErrors(t)
 	defer w.test.run.ReportStale(t)
 	initLibrary()
 	seedGlobals(t, w.seed)
@@ -172,6 +173,7 @@ func runIn(t *testing.T, w *World, f func(w *World)) *World {
 // the process will end. So the report with the seed is printed now.
 func (w *World) reportPanic() {
 	if v := recover(); v != nil { // not after FailNow and SkipNow
+		runner.NotePanic()
 		fmt.Fprintf(os.Stderr, "sim: a panic ends this run: %v\n", v) // first, because the report may have to wait for a goroutine
 		w.loop.do(func() {
 			fmt.Fprintln(os.Stderr, report(w.T, w))

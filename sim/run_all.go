@@ -23,6 +23,11 @@ var testingHooks, _ = any(new(testing.M)).(interface {
 	RingtailTempDir(func(testing.TB) string)
 })
 
+// planHook is a method that the overlays of earlier releases lack.
+var planHook, _ = any(new(testing.M)).(interface {
+	RingtailPlan(func(names []string) []string)
+})
+
 func init() {
 	isOn := runner.All() && testingHooks != nil
 	const usage = `run every test in a simulated world, unchanged, and list the distinct failures; needs "ringtail sim test"`
@@ -42,6 +47,9 @@ func init() {
 	runner.Continue()
 	runner.HideProgramArgs()
 	testingHooks.RingtailWrap(runExisting)
+	if planHook != nil {
+		planHook.RingtailPlan(runner.Plan)
+	}
 
 	// A bubble does not support the timer channels of Go 1.22, which are the default in older modules.
 	must(os.Setenv("GODEBUG", os.Getenv("GODEBUG")+",asynctimerchan=0"))

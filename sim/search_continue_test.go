@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -10,6 +11,19 @@ import (
 
 	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
+
+// disturbances print something before a test's error, or return a function that prints after it.
+var disturbances = map[string]func(*World) (after func()){
+	"logs at its end": func(w *World) func() { return func() { w.T.Log("the server has stopped") } },
+	"prints dots": func(*World) func() {
+		fmt.Print("...")
+		return func() {}
+	},
+	"logs a recovered panic": func(*World) func() {
+		fmt.Fprintln(os.Stderr, "panic: the handler has recovered")
+		return func() {}
+	},
+}
 
 func init() {
 	misuse["fails in three ways"] = func(t *testing.T) {
@@ -24,6 +38,25 @@ func init() {
 				w.T.Error("the settings are empty")
 			}
 			time.Sleep(time.Second)
+		})
+	}
+	for style, disturb := range disturbances {
+		misuse["has two bugs and "+style] = func(t *testing.T) {
+			Test(t, func(w *World) {
+				defer disturb(w)()
+				switch w.Seed() % 3 {
+				case 1:
+					w.T.Error("an order is lost")
+				case 2:
+					w.T.Error("the stock is negative")
+				}
+			})
+		}
+	}
+	misuse["panics after a log line"] = func(t *testing.T) {
+		Test(t, func(w *World) {
+			w.T.Log("the server has started")
+			panic("oh")
 		})
 	}
 	misuse["always fails"] = func(t *testing.T) {
@@ -72,12 +105,21 @@ func TestContinueListsDistinctFailures(t *testing.T) {
 	}
 }
 
+func TestOutputDoesNotMergeFailures(t *testing.T) {
+	t.Parallel()
+	for style := range disturbances {
+		out, _ := child(t, "has two bugs and "+style, "-sim.continue", "-sim.runs=3")
+		wantInOrder(t, out, `2 distinct failures`, `%\): \S+: an order is lost\n`, `%\): \S+: the stock is negative\n`)
+	}
+}
+
 func TestContinue(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ what, args, want string }{
 		{"always fails", "-sim.runs=3", `fails with every one of 3 seeds, so it is not flaky(?s:.*)--- FAIL`},
 		{"always fails", "-sim.runs=1", `1 of 1 seed failed`},
 		{"always fails", "-sim.for=100ms", `\(100%\): \S+: so it is`},
+		{"panics after a log line", "-sim.runs=1", `\(100%\): panic: oh at search_continue_test.go`},
 		{"fails", "-sim.runs=8 -sim.shard=0/2", `1 of 4 seeds failed`},
 		{"fails", "-sim.runs=8 -sim.shard=1/2", `--- PASS`},
 		{"fails", "-sim.runs=2 -sim.record=x", `needs a single seed`},

@@ -20,7 +20,6 @@ import (
 
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/sim/internal/decision"
-	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
 // Programs that fail because of faults of frames, or for other reasons.
@@ -162,8 +161,8 @@ func TestShrink(t *testing.T) {
 			}
 			before := must1(os.ReadFile(least))
 			out, err = child(t, what, "-sim.dir="+dir, "-sim.replay="+least)
-			if got := runner.SignatureOf(out); err == nil || maskNumbers(string(got)) != maskNumbers(want) {
-				t.Errorf("repeated: %v, %s", err, got)
+			if text, _, _ := strings.Cut(want, " at "); err == nil || !strings.Contains(maskNumbers(out), maskNumbers(text)) {
+				t.Errorf("repeated: %v\n%s", err, out)
 			}
 			if string(must1(os.ReadFile(least))) != string(before) {
 				t.Error("the list that was repeated is written anew")

@@ -66,7 +66,7 @@ func testAll(ctx context.Context, con console, args buildArgs) error {
 	if warning := o.Warning(b.env.GOVERSION); warning != "" {
 		fmt.Fprintln(con.err, "ringtail:", warning)
 	}
-	packages := b.importSim(o)
+	packages, withTests := b.importSim(o)
 	flags, err := b.flagsWith(o)
 	if err != nil {
 		return err
@@ -94,8 +94,11 @@ func testAll(ctx context.Context, con console, args buildArgs) error {
 	defer cut()
 	context.AfterFunc(ctx, cut)
 	err = goFailure(c.Run())
-	if text, readErr := os.ReadFile(results); readErr == nil { // -c, -list and -sim.replay leave no results
-		fmt.Fprint(con.err, summarizeTests(text, b.dir))
+	if err == nil {
+		withTests = 0 // go test has run all packages
+	}
+	if text, readErr := os.ReadFile(results); readErr == nil || ctx.Err() != nil { // -c, -list and -sim.replay leave no results
+		fmt.Fprint(con.err, summarizeTests(text, b.dir, withTests))
 	}
 	return err
 }
@@ -114,8 +117,9 @@ func (b *builder) repeatedFlags(given []string) ([]string, error) {
 	return words, err
 }
 
-// importSim adds a file that imports package sim to each package that has tests. It returns the packages for go test.
-func (b *builder) importSim(o *overlay.Overlay) []string {
+// importSim adds a file that imports package sim to each package that has tests. It returns the packages for go test,
+// and how many packages have tests.
+func (b *builder) importSim(o *overlay.Overlay) (packages []string, withTests int) {
 	hasTests := map[string]bool{}
 	for _, p := range b.packages {
 		if tested, ok := strings.CutSuffix(p.ImportPath, ".test"); ok && p.Name == "main" {
@@ -127,5 +131,5 @@ func (b *builder) importSim(o *overlay.Overlay) []string {
 			o.Add(filepath.Join(p.Dir, simImportFile), fmt.Appendf(nil, "package %s_test\n\nimport _ %q\n", p.Name, ringtailModule+"/sim"))
 		}
 	}
-	return b.args.packagesWith(simImportFile)
+	return b.args.packagesWith(simImportFile), len(hasTests)
 }

@@ -12,6 +12,8 @@ import (
 
 // A testResult is what package sim records for one test of -sim.all, as a line of JSON. The command and the
 // library can be of different releases, so a field must keep its name and meaning.
+//
+// A package begins with a line that names no test, and with a line "not run" for each test, which a later line replaces.
 type testResult struct {
 	Dir, Test string
 	Outcome   string // the name of one of outcomes
@@ -27,18 +29,32 @@ var outcomes = []struct{ name, heading string }{
 	{"failed", "Failed with the only seed; -sim.runs=100 shows whether they are flaky:"},
 	{"always fail", "Failed with every seed, so they are not flaky:"},
 	{"flaky", "Flaky tests:"},
+	{"not run", ""},
 }
 
-// summarizeTests returns the summary of the lines that the test binaries have recorded. Directories are relative to dir.
-func summarizeTests(lines []byte, dir string) string {
-	var results []testResult
+// readResults returns the results in the lines that the test binaries have recorded, ordered by their packages.
+func readResults(lines []byte) (results []testResult) {
+	type test struct{ dir, name string }
+	hasRun := map[test]bool{}
 	for line := range bytes.Lines(lines) {
 		var r testResult
 		if json.Unmarshal(line, &r) == nil { // an interrupt may have cut off the last line
 			results = append(results, r)
+			hasRun[test{r.Dir, r.Test}] = r.Outcome != "not run"
 		}
 	}
 	slices.SortStableFunc(results, func(a, b testResult) int { return cmp.Compare(a.Dir, b.Dir) })
+	return slices.DeleteFunc(results, func(r testResult) bool { return r.Outcome == "not run" && hasRun[test{r.Dir, r.Test}] })
+}
+
+// summarizeTests returns the summary of the lines that the test binaries have recorded. Directories are relative to dir.
+// packages is the number of packages that have tests, or 0 if go test has certainly run all of them.
+func summarizeTests(lines []byte, dir string, packages int) string {
+	results := readResults(lines)
+	begun := map[string]bool{}
+	for _, r := range results {
+		begun[r.Dir] = true
+	}
 
 	var text strings.Builder
 	var counts []string
@@ -59,7 +75,10 @@ func summarizeTests(lines []byte, dir string) string {
 			}
 		}
 	}
-	fmt.Fprintf(&text, "\nTests: %s\n", strings.Join(counts, ", "))
+	fmt.Fprintf(&text, "\nTests: %s\n", cmp.Or(strings.Join(counts, ", "), "none"))
+	if packages > len(begun) {
+		fmt.Fprintf(&text, "Packages whose tests have not run: %d of %d\n", packages-len(begun), packages)
+	}
 	return text.String()
 }
 

@@ -25,3 +25,16 @@ func TestParseTestArgs(t *testing.T) {
 		}
 	}
 }
+
+func TestSummaryCountsWhatHasNotRun(t *testing.T) {
+	const lines = `{"Dir":"/m/a","Outcome":"begun"}
+{"Dir":"/m/a","Test":"TestA","Outcome":"not run"}
+{"Dir":"/m/a","Test":"TestB","Outcome":"not run"}
+{"Dir":"/m/b","Test":"TestA","Outcome":"not run"}
+{"Dir":"/m/a","Test":"TestA","Outcome":"passed"}
+{"Dir":"/m/a","Test":"TestB","Outc`
+	const want = "\nTests: 1 passed, 2 not run\nPackages whose tests have not run: 3 of 5\n"
+	if got := summarizeTests([]byte(lines), "/m", 5); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

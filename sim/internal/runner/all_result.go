@@ -1,13 +1,13 @@
 package runner
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -19,9 +19,11 @@ var resultsFile = take("RINGTAIL_SIM_RESULTS")
 // in the children, and records the result for the summary of all packages.
 func SurveyExisting(t *testing.T) {
 	t.Helper()
+	delete(notRun, t.Name())
 	r := Survey(t)
 	r.subtests.report(t)
-	if err := r.record(); errors.Is(err, fs.ErrNotExist) { // the command removes the directory when it ends
+	outcome, text := r.summary()
+	if err := record(summaryLine{Test: r.Test, Outcome: outcome, Text: text}); errors.Is(err, fs.ErrNotExist) { // the command removes the directory when it ends
 		panic("sim: ringtail sim test has ended")
 	} else if err != nil {
 		t.Errorf("sim: the summary will lack this test: %v", err)
@@ -29,21 +31,26 @@ func SurveyExisting(t *testing.T) {
 	r.Conclude(t)
 }
 
-// record appends a line to resultsFile. The type testResult of the command describes it.
-func (r Result) record() error {
+// A summaryLine is a line of resultsFile. The type testResult of the command describes it.
+type summaryLine struct{ Dir, Test, Outcome, Text string }
+
+// record appends lines about the package in the working directory to resultsFile.
+func record(lines ...summaryLine) error {
 	if resultsFile == "" {
 		return nil
 	}
 	dir, _ := os.Getwd()
-	outcome, text := r.summary()
-	line, err := json.Marshal(struct{ Dir, Test, Outcome, Text string }{dir, r.Test, outcome, text})
-	must(err)
+	var text bytes.Buffer
+	for _, line := range lines {
+		line.Dir = dir
+		must(json.NewEncoder(&text).Encode(line))
+	}
 	f, err := os.OpenFile(resultsFile, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o666)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	_, err = f.Write(append(line, '\n')) // one write, because other packages append too
+	_, err = f.Write(text.Bytes()) // one write, because other packages append too
 	return err
 }
 
@@ -120,20 +127,4 @@ func (s *subtests) report(t *testing.T) {
 // one of its channels or timers. The overlay prints this explanation.
 func leftBubble(output string) bool {
 	return All() && strings.Contains(output, "\nsim: a simulated world is a synctest bubble")
-}
-
-// RepeatError logs the first error of an existing test again, so that it becomes the signature of the failure.
-// line begins with the error's place. The tab lets the parent remove the line from what it shows.
-func RepeatError(t *testing.T, line string) { fmt.Fprintln(t.Output(), "\t"+line) }
-
-// repeatedError matches what RepeatError prints.
-var repeatedError = regexp.MustCompile(`(?m)^    \t\S+\.go:\d+: .*\n`)
-
-// identityLine matches the line of a report that has the identity of the run.
-var identityLine = regexp.MustCompile(`its identity: .*`)
-
-// wholeLog returns all that a child has printed about its failure, for the user who repeats one seed of an existing test.
-func wholeLog(output string) string {
-	lines := slices.DeleteFunc(strings.Split(seedLog(output), "\n"), func(line string) bool { return strings.HasSuffix(line, hasFailed) })
-	return strings.TrimSpace(strings.Join(append(lines, identityLine.FindString(output)), "\n"))
 }

@@ -2,8 +2,6 @@ package runner
 
 import (
 	"fmt"
-	"os"
-	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,14 +10,11 @@ import (
 // tainted is true once a run of this process has called Taint.
 var tainted atomic.Bool
 
-// taintedLine is what a child of a search prints when a run taints it.
-const taintedLine = "sim: each seed needs a process of its own\n"
-
 // Taint records that the run leaves goroutines and package state behind, as a program of sim.Main does. The memory is
 // never freed, and the state may change later runs. So a search gives each further seed a process of its own.
 func (r *Run) Taint() {
-	if !r.taints.Swap(true) && inSearch {
-		fmt.Fprint(os.Stderr, taintedLine)
+	if !r.taints.Swap(true) {
+		tell(taintMessage, "")
 	}
 	tainted.Store(true)
 }
@@ -40,25 +35,19 @@ func runIsolated(t *testing.T, seed uint64, passed int, cases caseCounts) {
 			plural(passed, "seed"), seed, RepeatCommand(t, seed))
 	}
 	if s.add(r, false); s.failed != nil {
+		FailSeed(string(s.failed.signature()))
 		t.Fatal(s.report() + s.page())
 	}
-	printLog(t, r.output)
+	printLog(t, r.childResult)
 }
 
 // printLog prints the log of a child whose seeds have passed, if the flag -v was given.
-func printLog(t *testing.T, output string) {
+func printLog(t *testing.T, c childResult) {
 	if !testing.Verbose() {
 		return
 	}
-	if log := strings.TrimSpace(passLine.Split(seedLog(output), 2)[0]); log != "" {
+	log, _, _ := strings.Cut("\n"+c.log()+"\n", "\nPASS\n")
+	if log = strings.TrimSpace(log); log != "" {
 		fmt.Fprintln(t.Output(), log)
 	}
 }
-
-// seedLog is testLog without the lines that are meant for the parent.
-func seedLog(output string) string {
-	return testLog(countLine.ReplaceAllString(strings.ReplaceAll(output, taintedLine, ""), ""))
-}
-
-// passLine matches the line that ends the output of a test binary whose tests have passed.
-var passLine = regexp.MustCompile(`(?m)^PASS$`)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -48,24 +47,14 @@ func (r *Run) Errors(t *testing.T, identity string) string {
 	if searchID != "" {
 		return "" // the parent has them
 	}
-	output, err := rerun(t, fmt.Sprintf("-sim.seed=%d", r.seed), "-sim.replay="+flags.replay)
+	c := rerun(t, fmt.Sprintf("-sim.seed=%d", r.seed), "-sim.replay="+flags.replay)
 	switch {
-	case err == nil:
+	case c.err == nil:
 		return "The error is in the output of go test: the seed passed when it was repeated for this page."
-	case !strings.Contains(output, identity):
-		return testLog(output) + "\n\nThat is the error of a second run of the seed, which differs from the run below."
+	case !strings.Contains(c.output, identity):
+		return c.log() + "\n\nThat is the error of a second run of the seed, which differs from the run below."
 	}
-	return testLog(output)
-}
-
-// reportLine matches the beginning of the report, which follows the errors of a run.
-var reportLine = regexp.MustCompile(`(?m)^\s*(?:\S+\.go:\d+: )?` + ReportBegin)
-
-// testLog returns what the test has printed in a child during its last seed.
-func testLog(output string) string {
-	_, output, _ = lastSeed(output)
-	output = reportLine.Split(output, 2)[0]
-	return strings.TrimSpace(strings.ReplaceAll(testingLine.ReplaceAllString(output, ""), "\n    ", "\n"))
+	return c.log()
 }
 
 // pageDir returns the value of -sim.report for children.
@@ -80,22 +69,22 @@ func pageDir(t *testing.T) string {
 }
 
 // childRun returns the failed run that a child has saved in dir, with the child's output.
-func childRun(t *testing.T, dir string, seed uint64, output string) page.Run {
+func childRun(t *testing.T, dir string, seed uint64, c childResult) page.Run {
 	var r page.Run
 	if data, err := os.ReadFile(runFile(dir, seed)); err != nil || json.Unmarshal(data, &r) != nil {
 		r = page.Run{Test: t.Name(), Seed: seed, Failed: true, Note: "The run left no messages: it ended its process, or did not fail again."}
 	}
-	r.Output = testLog(output)
+	r.Output = c.log()
 	return r
 }
 
 // page writes the page of the seed that has failed, and returns a line for the report.
 func (s *search) page() string {
-	seed, _, ok := lastSeed(s.failed.output)
-	if s.pageDir == "" || !ok || searchID != "" { // the parent of a child writes the page
+	c := s.failed.childResult
+	if s.pageDir == "" || !c.last.begun || searchID != "" { // the parent of a child writes the page
 		return ""
 	}
-	return "\n" + writePage(s.t, childRun(s.t, s.pageDir, seed, s.failed.output))
+	return "\n" + writePage(s.t, childRun(s.t, s.pageDir, c.last.seed, c))
 }
 
 // startShrinkPage replays the file of -sim.shrink, before the search may replace it. The returned
@@ -106,8 +95,8 @@ func startShrinkPage(t *testing.T, seed uint64, shrunkFile string) (finish func(
 	}
 	replay := func(title, file string) page.Run {
 		dir := pageDir(t)
-		output, _ := rerun(t, "-sim.replay="+file, "-sim.report="+dir) // childRun finds out how it ended
-		r := childRun(t, dir, seed, output)
+		c := rerun(t, "-sim.replay="+file, "-sim.report="+dir) // childRun finds out how it ended
+		r := childRun(t, dir, seed, c)
 		r.Title = title
 		return r
 	}

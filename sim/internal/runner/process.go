@@ -1,10 +1,10 @@
 package runner
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"flag"
-	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -22,9 +22,9 @@ import (
 // one seed for the whole process, and a goroutine that panics ends its process. A child runs this
 // test binary, with the process ID of the search in one of these variables.
 const (
-	failureVariable = "RINGTAIL_SIM_TELL"   // the child prints hasFailed when its test has failed
+	failureVariable = "RINGTAIL_SIM_TELL"   // the child reports its first error
 	jitterVariable  = "RINGTAIL_SIM_JITTER" // the same, and it records the jitter of each frame
-	searchVariable  = "RINGTAIL_SIM_SEARCH" // the child prints each seed before it runs
+	searchVariable  = "RINGTAIL_SIM_SEARCH" // the child reports each seed before it runs
 )
 
 var (
@@ -84,17 +84,17 @@ var (
 	// One of them may wait for ever, for a lock that the parent holds.
 	startAllowance = time.Minute
 
-	// outputWait is how long a program that a child has started may keep the child's output open.
+	// outputWait is how long a program that a child has started may keep the child's pipes open.
 	outputWait = 5 * time.Second
 )
 
 // runChild runs exactly the test t in a child, for limit at most, with args and the program's own flags. The variable
 // selects the child's role. The child is killed when ctx ends.
-func runChild(ctx context.Context, t *testing.T, variable string, limit time.Duration, args ...string) (output string, err error) {
+func runChild(ctx context.Context, t *testing.T, variable string, limit time.Duration, args ...string) childResult {
 	watchLifeline()
 	binary, err := os.Executable()
 	if err != nil {
-		return "", err
+		return childResult{err: err}
 	}
 	args = append([]string{"-test.run=" + exactPattern(t.Name()), "-test.v", "-test.count=1", "-test.timeout=" + limit.String()}, args...)
 	if testing.Short() {
@@ -102,22 +102,47 @@ func runChild(ctx context.Context, t *testing.T, variable string, limit time.Dur
 	}
 	coverage, collect, err := childCoverage()
 	if err != nil {
-		return "", err
+		return childResult{err: err}
 	}
 	defer collect()
 	ctx, cancel := context.WithTimeoutCause(ctx, limit+startAllowance, errOverdue)
 	defer cancel()
 	c := exec.CommandContext(ctx, binary, slices.Concat(args, coverage, programFlags(), flag.Args())...)
 	c.Env = append(os.Environ(), variable+"="+strconv.Itoa(os.Getpid()))
-	c.WaitDelay = outputWait
-	p, err := c.CombinedOutput()
-	switch {
-	case errors.Is(err, exec.ErrWaitDelay): // the child itself has succeeded
-		err = nil
-	case err != nil && context.Cause(ctx) == errOverdue:
-		p = fmt.Appendln(p, errOverdue)
+	c.Env = append(c.Env, "GORACE=atexit_sleep_ms=0 "+os.Getenv("GORACE")) // by default the race detector sleeps for a second at the exit
+	result := runWithPipe(c)
+	if result.err != nil && context.Cause(ctx) == errOverdue {
+		result.output += errOverdue.Error() + "\n"
 	}
-	return removeTempDirs(string(p)), err
+	for _, dir := range result.tempDirs {
+		removeAbandoned(dir)
+	}
+	return result
+}
+
+// runWithPipe runs a child with a pipe for its messages.
+func runWithPipe(c *exec.Cmd) (result childResult) {
+	r, w, err := os.Pipe()
+	if err != nil {
+		return childResult{err: err}
+	}
+	defer r.Close()
+	c.Env = append(c.Env, pipeVariable+"="+passPipe(c, w))
+	c.WaitDelay = outputWait
+	var messages bytes.Buffer
+	var reader sync.WaitGroup
+	reader.Go(func() { _, _ = messages.ReadFrom(r) })
+	output, err := c.CombinedOutput()
+	w.Close()
+	giveUp := time.AfterFunc(outputWait, func() { r.Close() })
+	reader.Wait()
+	giveUp.Stop()
+	if !errors.Is(err, exec.ErrWaitDelay) { // otherwise the child itself has succeeded
+		result.err = err
+	}
+	result.output = string(output)
+	result.read(messages.String())
+	return result
 }
 
 var errOverdue = errors.New("sim: the process has not ended at its time limit, and was killed; an init function may be waiting for what the process that searches holds")

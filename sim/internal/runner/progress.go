@@ -53,7 +53,7 @@ func showProgress(t *testing.T, format string, args ...any) {
 		return
 	}
 	lastProgress.Time = time.Now()
-	line := t.Name() + ": " + fmt.Sprintf(format, args...) + "\n"
+	line := t.Name() + ": " + fmt.Sprintf(format, args...) + notRunText() + "\n"
 	withPackage := "sim: " + strings.TrimSuffix(filepath.Base(os.Args[0]), ".test") + "." + line
 	if commandStderr != nil && testFlag("test.v") != "test2json" {
 		fmt.Fprint(commandStderr, withPackage)

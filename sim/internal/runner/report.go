@@ -34,11 +34,10 @@ func (r *Run) TryAlone(t *testing.T) {
 
 // tryAlone runs the test with one seed, and with args, in a child.
 func tryAlone(t *testing.T, seed uint64, args ...string) aloneResult {
-	output, err := rerun(t, append(args, fmt.Sprintf("-sim.seed=%d", seed))...)
-	switch {
-	case errors.Is(err, context.DeadlineExceeded) || !seedLine.MatchString(output):
+	switch c := rerun(t, append(args, fmt.Sprintf("-sim.seed=%d", seed))...); {
+	case errors.Is(c.err, context.DeadlineExceeded) || !c.last.begun:
 		return untried
-	case err == nil:
+	case c.err == nil:
 		return passesAlone
 	}
 	return failsAlone
@@ -46,11 +45,12 @@ func tryAlone(t *testing.T, seed uint64, args ...string) aloneResult {
 
 // rerun runs the test with args in a child, which ends before the time limit of go test and leaves no
 // capture.
-func rerun(t *testing.T, args ...string) (output string, err error) {
+func rerun(t *testing.T, args ...string) childResult {
 	ctx, cancel := untilReport(t)
 	defer cancel()
-	output, err = runChild(ctx, t, searchVariable, firstLimit, append(args, "-sim.dir="+t.TempDir())...)
-	return output, cmp.Or(ctx.Err(), err)
+	c := runChild(ctx, t, searchVariable, firstLimit, append(args, "-sim.dir="+t.TempDir())...)
+	c.err = cmp.Or(ctx.Err(), c.err)
+	return c
 }
 
 // untilReport returns a context that ends early enough for a report before the time limit of go test.
@@ -170,7 +170,7 @@ const (
 	shrunkSuffix = ".shrunk" + listSuffix
 )
 
-// ReportBegin begins the report of a failed run, before [Run.RepeatText]. A parent process searches for it.
+// ReportBegin begins the report of a failed run, before [Run.RepeatText]. A parent process shows the output before it.
 const ReportBegin = "sim: this was seed"
 
 // UnlistedPreemptions is a line of the report if the run's preemptions are not decisions. [Shrink] repeats it.

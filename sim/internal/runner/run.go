@@ -20,14 +20,13 @@ import (
 // A Run is one run of a program with one seed. Any goroutine may call Seed, Sometimes and Taint. The other
 // methods must not run concurrently with each other or with the world's event loop.
 type Run struct {
-	seed            uint64
-	decisions       *decision.Log
-	alone           aloneResult // whether the seed repeats a failure of this run
-	passed          int         // how many seeds of the test have passed before this one
-	followed        bool        // more seeds of the test follow if this one passes
-	failureReported bool        // the test's log has the line hasFailed
-	cases           sync.Map    // the names of Sometimes, and whether each was reached
-	taints          atomic.Bool // see Taint
+	seed      uint64
+	decisions *decision.Log
+	alone     aloneResult // whether the seed repeats a failure of this run
+	passed    int         // how many seeds of the test have passed before this one
+	followed  bool        // more seeds of the test follow if this one passes
+	cases     sync.Map    // the names of Sometimes, and whether each was reached
+	taints    atomic.Bool // see Taint
 }
 
 // NewRun returns a run that is not part of a range of seeds.
@@ -56,8 +55,9 @@ func EachSeed(t *testing.T, simulate func(*Run)) {
 			t.Fatal("sim: the process that searches has ended")
 		}
 		if (flags.runs > 1 || inSearch) && testing.Verbose() {
-			t.Logf("sim: seed %d", seed) // printed at once, because a goroutine that panics ends the process
+			t.Log(seedText(seed)) // printed at once, because a goroutine that panics ends the process
 		}
+		tell(seedMessage, fmt.Sprint(seed))
 		if i > 0 {
 			showProgress(t, "passed seeds: %d, of %d", i, own.n)
 		}
@@ -78,14 +78,6 @@ func EachSeed(t *testing.T, simulate func(*Run)) {
 		isolated = r.taints.Load()
 	}
 	cases.endRuns(t, own.n)
-}
-
-// NoteFailure marks the test's first error in the log, in a child of [Shrink] or [Survey]. Call it whenever all goroutines wait.
-func (r *Run) NoteFailure(t *testing.T) {
-	if (reportsFailure || inSurvey()) && !r.failureReported && t.Failed() {
-		r.failureReported = true
-		t.Log(hasFailed)
-	}
 }
 
 // inSurvey reports whether the process is a child of [Survey].

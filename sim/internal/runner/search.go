@@ -5,11 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"runtime"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -41,11 +38,10 @@ type search struct {
 
 // A seedRange is the seeds of one child, and their result.
 type seedRange struct {
-	first  uint64
-	n      int
-	took   time.Duration
-	output string
-	err    error // of the process
+	first uint64
+	n     int
+	took  time.Duration
+	childResult
 }
 
 func (r seedRange) String() string {
@@ -53,12 +49,6 @@ func (r seedRange) String() string {
 		return fmt.Sprint(r.first)
 	}
 	return fmt.Sprintf("from %d to %d", r.first, r.first+uint64(r.n)-1)
-}
-
-// exited reports whether the child has run, and has ended with an error.
-func (r seedRange) exited() bool {
-	_, ok := errors.AsType[*exec.ExitError](r.err)
-	return ok
 }
 
 const (
@@ -244,26 +234,26 @@ func (s *search) runRange(ctx context.Context, r *seedRange, limit time.Duration
 		dir = filepath.Join(s.tally.scratch, fmt.Sprint(r.first))
 		defer os.RemoveAll(dir)
 	}
-	r.output, r.err = runChild(ctx, s.t, searchVariable, limit, fmt.Sprintf("-sim.seed=%d", r.first), fmt.Sprintf("-sim.runs=%d", r.n),
+	r.childResult = runChild(ctx, s.t, searchVariable, limit, fmt.Sprintf("-sim.seed=%d", r.first), fmt.Sprintf("-sim.runs=%d", r.n),
 		"-sim.dir="+dir, "-sim.report="+s.pageDir, "-sim.record="+flags.record, fmt.Sprintf("-sim.continue=%t", flags.keepGoing))
 	r.took = time.Since(begin)
 }
 
 // add records the result of a child. ended is true if the search was over before the child.
 func (s *search) add(r seedRange, ended bool) {
-	s.isolated = s.isolated || strings.Contains(r.output, taintedLine)
+	s.isolated = s.isolated || r.tainted
 	switch {
 	case ended && r.err != nil:
 		s.killed = append(s.killed, r)
 	case s.tally != nil && s.addUnpassed(r):
-	case r.err == nil && !seedLine.MatchString(r.output):
+	case r.err == nil && !r.last.begun:
 		r.err = errors.New("the test does not reach sim.Test when it runs in its own process")
 		s.failed = &r
 	case r.err == nil:
 		s.passed += uint64(r.n)
-		s.cases.addOutput(r.output)
+		s.cases.add(r.cases)
 		if s.total > 0 {
-			printLog(s.t, r.output)
+			printLog(s.t, r.childResult)
 		}
 		s.longest = max(s.longest, r.took)
 		// At most 8 times as many, as the first seeds may be quick ones.
@@ -311,33 +301,15 @@ func (s *search) unfinished() string {
 	return text
 }
 
-// seedLine matches what a child prints before each seed.
-var seedLine = regexp.MustCompile(`\S+\.go:\d+: sim: seed (\d+)\n`)
-
-// lastSeed returns the last seed that a child has begun, and the output since then. If it has begun none, rest is the whole output.
-func lastSeed(output string) (seed uint64, rest string, ok bool) {
-	all := seedLine.FindAllStringSubmatchIndex(output, -1)
-	if len(all) == 0 {
-		return 0, output, false
-	}
-	last := all[len(all)-1]
-	seed, err := strconv.ParseUint(output[last[2]:last[3]], 10, 64)
-	must(err)
-	return seed, output[last[1]:], true
-}
-
-// testingLine matches the lines that package testing prints around the output of a test.
-var testingLine = regexp.MustCompile(`(?m)^(?:=== |\s*--- |FAIL$).*\n`)
-
 // report returns the child's output about the seed that failed. If that run ended its process, the
 // output may have no report of the world. Then a run of that seed alone records its decisions.
 func (s *search) report() string {
 	r := s.failed
-	seed, output, ok := lastSeed(r.output)
-	if !ok || !r.exited() {
+	seed := r.last.seed
+	if !r.last.begun || !r.exited() {
 		return fmt.Sprintf("sim: seeds %v: %v\n%s", r, r.err, r.output)
 	}
-	output = "\n" + strings.TrimSpace(testingLine.ReplaceAllString(output, ""))
+	output := "\n" + strings.TrimSpace(testingLine.ReplaceAllString(r.seedOutput(), ""))
 	text := fmt.Sprintf("sim: seed %d fails, and %d others have passed:%s", seed, s.passed+seed-r.first, strings.ReplaceAll(output, "\n    ", "\n"))
 	if strings.Contains(output, toRepeat) {
 		return text

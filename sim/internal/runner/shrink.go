@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -207,27 +206,23 @@ func (s *shrinker) run(ds []decision.Decision, variable string) (left []decision
 		s.t.Fatal(err)
 	}
 	begin := time.Now()
-	output, err := runChild(s.t.Context(), s.t, variable, s.limit(),
+	c := runChild(s.t.Context(), s.t, variable, s.limit(),
 		"-sim.replay="+name, "-sim.dir="+out, "-sim.record="+filepath.Join(out, matchedFile))
 	s.longest = max(s.longest, time.Since(begin))
 	if s.firstRun == 0 {
 		s.firstRun = s.longest
 	}
-	var exit *exec.ExitError
 	switch {
-	case err == nil:
-		return nil, "", output
-	case !errors.As(err, &exit):
-		s.t.Fatalf("sim: run %d: %v", s.runs, err)
+	case c.err == nil:
+		return nil, "", c.output
+	case !c.exited():
+		s.t.Fatalf("sim: run %d: %v", s.runs, c.err)
 	}
 	if l, err := decision.ReadFile(filepath.Join(out, matchedFile)); err == nil {
 		ds, s.list.TCP = l.Decisions, l.TCP // the test may have chosen another TCP than the list
 		s.list.OldVersion = 0               // ds now has the faults that have occurred
 	}
-	if got = SignatureOf(output); got == "" {
-		got = Signature(exit.String())
-	}
-	return ds, got, output
+	return ds, c.signature(), c.output
 }
 
 // limit returns how long a run may take. A run that takes much longer than the first one is stuck,

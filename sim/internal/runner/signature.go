@@ -2,53 +2,49 @@ package runner
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 )
 
-// A Signature identifies a failure, so that two failures can be compared. It has the last line that
-// the test had logged when its event loop found the failure, which is usually the first error: the place
-// in the source, and the text without numbers, times and quoted words, because these change with
-// fewer faults. If a panic ended the process before that, it has the text and place of the panic.
-// It is empty if the test has not failed.
+// A Signature identifies a failure, so that two failures can be compared. It has the test's first error: the place
+// in the source, and the text without numbers, times and quoted words, because these change with fewer faults. For a
+// panic it has the text and the place, and for a data race the places of the two accesses.
 //
 // The place alone is not enough: many tests have one line for all errors of a call, and a search
-// for the cause of one would end at the cause of another. The last line has to stand for the error, because
-// package testing does not distinguish errors from log lines.
+// for the cause of one would end at the cause of another.
 type Signature string
 
-// hasFailed is the line that a child prints when its event loop finds that the test has failed. The
-// line before it is the error. (It may also be another text that the test has logged.)
-const hasFailed = "sim: the test has failed"
-
 var (
-	errorLine   = regexp.MustCompile(`^\s+(\S+\.go:\d+): (.*)$`)
-	fatalLine   = regexp.MustCompile(`^(?:panic|fatal error): .*`)
-	stackPlace  = regexp.MustCompile(`^\t\S*?([^/\s]+\.go:\d+)(?: |$)`)
-	runtimeFunc = regexp.MustCompile(`^(?:panic|runtime|testing|internal)[./(]`)
+	errorPlace  = regexp.MustCompile(`^\S+\.go:\d+:`)
+	fatalLine   = regexp.MustCompile(`(?m)^(?:\S*?|\S.*?\S)((?:panic|fatal error): .*)`) // the program may have left a line unfinished
+	stackPlace  = regexp.MustCompile(`^\s+\S*?([^/\s]+\.go:\d+)(?: |$)`)
+	runtimeFunc = regexp.MustCompile(`^\s*(?:panic|runtime|testing|internal)[./(]`)
 	quoted      = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 	numberList  = regexp.MustCompile(`\[#(?:[ ,]+#)+\]`)
 	numbers     = regexp.MustCompile(`(?:0x[0-9a-fA-F]+|\b[0-9a-f]{8,}(?:-[0-9a-f]{4,})*\b|\d+(?:\.\d+)?(?:h|m|s|ms|µs|ns)?)+`)
 )
 
-// SignatureOf returns the signature from the output of a test that was run with -test.v.
-func SignatureOf(output string) Signature {
-	last := Signature("")
-	lines := strings.Split(output, "\n")
-	for i, line := range lines {
-		m := errorLine.FindStringSubmatch(line)
-		switch {
-		case m != nil && (strings.HasPrefix(m[2], hasFailed) || strings.HasPrefix(m[2], ReportBegin)):
-			if last != "" {
-				return last
-			}
-		case m != nil:
-			last = Signature(m[1] + ": " + mask(m[2]))
-		case fatalLine.MatchString(line):
-			text, _, _ := strings.Cut(line, " [recovered")
-			return Signature(mask(text) + panicPlace(lines[i+1:]))
-		}
+// RaceError is the error with which package testing fails a test if the race detector has printed a report.
+const RaceError = "race detected during execution of test"
+
+// signature returns the signature of a child that has failed. Only Go's runtime and the race detector cannot
+// send messages, so their reports are taken from the output.
+func (c childResult) signature() Signature {
+	output := c.seedOutput()
+	_, race, hasRace := strings.Cut(output, "WARNING: DATA RACE\n")
+	switch first := c.last.firstError; {
+	case hasRace && strings.HasSuffix(first, RaceError):
+		return raceSignature(race)
+	case first != "":
+		place := errorPlace.FindString(first)
+		return Signature(place + mask(first[len(place):]))
+	case c.last.crash != "":
+		return crashSignature(c.last.crash)
 	}
-	return last
+	if all := fatalLine.FindAllStringSubmatchIndex(output, -1); len(all) > 0 {
+		return crashSignature(output[all[len(all)-1][2]:]) // the program may have logged a panic that it has recovered
+	}
+	return Signature(c.err.Error())
 }
 
 // mask replaces the parts of an error that may differ between two runs.
@@ -57,23 +53,40 @@ func mask(text string) string {
 	return numberList.ReplaceAllString(text, "[#]")
 }
 
-// panicPlace returns the place of a panic in the source, from the first stack of a dump: the first
-// function below the last call of panic that is not in runtime, testing or internal packages.
-func panicPlace(dump []string) string {
-	place, function, begun := "", "", false
-	for _, line := range dump {
-		switch m := stackPlace.FindStringSubmatch(line); {
-		case strings.HasPrefix(line, "goroutine "):
-			begun = true
-		case begun && line == "":
-			return place
-		case strings.HasPrefix(line, "panic("):
-			place, function = "", ""
-		case m == nil:
+// crashSignature returns the signature for the report of a panic or a fatal error.
+func crashSignature(report string) Signature {
+	text, _, _ := strings.Cut(report, "\n")
+	text, _, _ = strings.Cut(text, " [recovered")
+	_, stack, _ := strings.Cut(report, "\ngoroutine ")
+	stack, _, _ = strings.Cut(stack, "\n\n")
+	if i := strings.LastIndex(stack, "\npanic("); i >= 0 { // the frames above it are deferred calls
+		stack = stack[i:]
+	}
+	if place := programPlace(stack); place != "" {
+		return Signature(mask(text) + " at " + place)
+	}
+	return Signature(mask(text))
+}
+
+// raceSignature returns the signature for a report of the race detector, which begins with the stacks of the two
+// accesses. Either may come first.
+func raceSignature(report string) Signature {
+	one, rest, _ := strings.Cut(report, "\n\n")
+	other, _, _ := strings.Cut(rest, "\n\n")
+	places := []string{programPlace(one), programPlace(other)}
+	slices.Sort(places)
+	return Signature("data race between " + strings.Join(places, " and "))
+}
+
+// programPlace returns the innermost line of a stack that is not in runtime, testing or internal packages, or "".
+func programPlace(stack string) string {
+	function := ""
+	for line := range strings.SplitSeq(stack, "\n") {
+		if m := stackPlace.FindStringSubmatch(line); m == nil {
 			function = line
-		case begun && place == "" && function != "" && !runtimeFunc.MatchString(function):
-			place = " at " + m[1]
+		} else if !runtimeFunc.MatchString(function) {
+			return m[1]
 		}
 	}
-	return place
+	return ""
 }

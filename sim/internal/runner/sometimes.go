@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"regexp"
 	"slices"
-	"strconv"
 	"testing"
 )
 
@@ -33,29 +31,23 @@ func (c caseCounts) addRun(r *Run) {
 }
 
 // endRuns is called when all seeds of -sim.runs have passed. A child of -sim.for has only some of the
-// search's seeds, so it prints its numbers for addOutput.
+// search's seeds, so it reports its numbers to the parent.
 func (c caseCounts) endRuns(t *testing.T, seeds int) {
 	t.Helper()
 	switch {
 	case inSearch:
 		for name, n := range c {
-			fmt.Fprintf(os.Stderr, "sim: sometimes %d %q\n", n, name)
+			tell(caseMessage, fmt.Sprint(n, " ", name))
 		}
 	case seeds > 1:
 		c.check(t, uint64(seeds))
 	}
 }
 
-// countLine matches what endRuns prints in a child.
-var countLine = regexp.MustCompile(`sim: sometimes (\d+) (".*")\n`)
-
-// addOutput adds the numbers that a child has printed.
-func (c caseCounts) addOutput(output string) {
-	for _, m := range countLine.FindAllStringSubmatch(output, -1) {
-		n, _ := strconv.ParseUint(m[1], 10, 64) // the pattern has digits only
-		if name, err := strconv.Unquote(m[2]); err == nil {
-			c[name] += n
-		}
+// add adds the numbers of a child.
+func (c caseCounts) add(more caseCounts) {
+	for name, seeds := range more {
+		c[name] += seeds
 	}
 }
 

@@ -6,9 +6,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -62,39 +60,30 @@ type failureGroup struct {
 	firstOfChild uint64 // the seed with which the process of Seed has begun
 }
 
-// SkipSeed makes the seed that this child runs count as skipped, however the child ends.
-func SkipSeed(reason string) { fmt.Fprintf(os.Stderr, "sim: the seed is skipped: %q\n", reason) }
-
-var (
-	// skipLine matches what SkipSeed prints.
-	skipLine = regexp.MustCompile(`sim: the seed is skipped: (".*")\n`)
-
-	// logPrefix matches what package testing prints before a message.
-	logPrefix = regexp.MustCompile(`^\s*\S+\.go:\d+: `)
-)
-
 // skipReason reports whether a child has skipped its last seed, and why.
-func skipReason(t *testing.T, r seedRange) (reason string, skipped bool) {
-	if m := skipLine.FindStringSubmatch(r.output); m != nil {
-		reason, err := strconv.Unquote(m[1])
-		return reason, err == nil
-	}
-	if leftBubble(r.output) {
+func skipReason(t *testing.T, c childResult) (reason string, skipped bool) {
+	switch {
+	case c.last.skipped:
+		return c.last.reason, true
+	case leftBubble(c.output):
 		return Uncontained + "a finalizer, or a goroutine of an init function, uses a channel or timer of the test", true
 	}
-	before, _, found := strings.Cut(r.output, "--- SKIP: "+t.Name()+" (")
-	if !found || r.err != nil {
+	// A test can also skip itself outside of sim.Test, where this package has no say.
+	before, _, found := strings.Cut(c.output, "--- SKIP: "+t.Name()+" (")
+	if !found || c.err != nil {
 		return "", false
 	}
-	log := seedLog(before)
-	return logPrefix.ReplaceAllString(log[strings.LastIndexByte(log, '\n')+1:], ""), true
+	c.output = before
+	log := c.log()
+	line := strings.TrimSpace(log[strings.LastIndexByte(log, '\n')+1:])
+	return strings.TrimSpace(errorPlace.ReplaceAllString(line, "")), true
 }
 
 // addUnpassed records the result of a child whose last seed has failed or was skipped, and reports
 // whether that was the case. The seeds that the child has not reached go to another child.
 func (s *search) addUnpassed(r seedRange) bool {
-	seed, output, begun := lastSeed(r.output)
-	reason, skipped := skipReason(s.t, r)
+	seed, begun := r.last.seed, r.last.begun
+	reason, skipped := skipReason(s.t, r.childResult)
 	if !skipped {
 		s.tally.subtests.add(s.t.Name(), r.output)
 	}
@@ -105,7 +94,7 @@ func (s *search) addUnpassed(r seedRange) bool {
 		}
 		s.tally.addSkip(reason, seed == s.first)
 	case begun && r.exited():
-		s.tally.addFailure(r, seed, output)
+		s.tally.addFailure(r)
 	default:
 		return false
 	}
@@ -124,67 +113,23 @@ func (y *tally) addSkip(reason string, isFirstSeed bool) {
 	}
 }
 
-// addFailure adds the last seed of a child. output is what the child has printed since it began that seed.
-func (y *tally) addFailure(r seedRange, seed uint64, output string) {
-	signature := cmp.Or(SignatureOf(output), Signature(r.err.Error()))
-	if All() {
-		r.output = repeatedError.ReplaceAllString(r.output, "")
-	}
+// addFailure adds the last seed of a child.
+func (y *tally) addFailure(r seedRange) {
+	seed, signature := r.last.seed, r.signature()
 	g := y.failures[signature]
 	if g == nil {
 		g = &failureGroup{Failure: Failure{Signature: signature}}
 		y.failures[signature] = g
 	}
 	if g.Seeds == 0 || seed < g.Seed { // children end in any order
-		g.Seed, g.firstOfChild, g.Output = seed, r.first, excerpt(r.output)
+		g.Seed, g.firstOfChild, g.Output = seed, r.first, r.excerpt()
 	}
 	if All() && flags.runs == 1 && flags.search == 0 {
-		g.Output = wholeLog(r.output)
+		g.Output = r.wholeLog()
 	}
 	g.Seeds++
 	y.failed++
 }
-
-// maxOutputLines is how many lines of a seed's output the list of failures shows.
-const maxOutputLines = 40
-
-// noteLine matches the lines of a report that may explain a failure.
-var noteLine = regexp.MustCompile(`(?m)^\s*(note: .*)`)
-
-// excerpt returns the part of a child's output that is about its failure.
-func excerpt(output string) string {
-	log, _, _ := strings.Cut(seedLog(output), "\ngoroutine ") // the signature has the place of a panic
-	lines := strings.Split(strings.TrimSpace(log), "\n")
-	isMark := func(line string) bool { return strings.HasSuffix(line, hasFailed) }
-	if mark := slices.IndexFunc(lines, isMark); mark >= 0 {
-		lines = slices.Concat(withoutRepetition(lines[:mark]), lines[mark+1:min(len(lines), mark+maxOutputLines/4)])
-	}
-	if omitted := len(lines) - maxOutputLines; omitted > 0 {
-		lines = slices.Replace(lines, 0, omitted, "("+plural(omitted, "earlier line")+")")
-	}
-	for _, m := range noteLine.FindAllStringSubmatch(output, -1) {
-		if !slices.Contains(lines, m[1]) {
-			lines = append(lines, m[1])
-		}
-	}
-	return strings.Join(lines, "\n")
-}
-
-// withoutRepetition removes the last message of a log if the lines shortly before have it too. A
-// test of -sim.all repeats its first error at the end, for the signature.
-func withoutRepetition(lines []string) []string {
-	last := len(lines) - 1
-	for last > 0 && !messageLine.MatchString(lines[last]) {
-		last--
-	}
-	if last > 0 && slices.Contains(lines[max(0, last-maxOutputLines/2):last], lines[last]) {
-		return lines[:last]
-	}
-	return lines
-}
-
-// messageLine matches the first line of a message in the result of seedLog.
-var messageLine = regexp.MustCompile(`^\S+\.go:\d+:`)
 
 // maxExplained is how many failures of a test are shrunk.
 const maxExplained = 10
@@ -228,22 +173,22 @@ func (g *failureGroup) explain(t *testing.T, until time.Time) {
 	defer cancel()
 	file, pages := filepath.Join(flags.dir, reportName(t, g.Seed)+listSuffix), pageDir(t)
 	_ = os.MkdirAll(flags.dir, 0o777) // if it fails, so does ReadFile
-	output, err := runChild(ctx, t, searchVariable, firstLimit,
+	c := runChild(ctx, t, searchVariable, firstLimit,
 		fmt.Sprintf("-sim.seed=%d", g.Seed), "-sim.dir="+flags.dir, "-sim.record="+file, "-sim.report="+pages)
 	list, readErr := decision.ReadFile(file)
 	switch {
 	case ctx.Err() != nil:
 		g.Cause = []string{"not searched: the time limit of go test (-timeout) is nearly over"}
-	case err == nil && g.Seed == g.firstOfChild:
+	case c.err == nil && g.Seed == g.firstOfChild:
 		g.Cause = []string{"unknown: the seed passed when it was repeated, so the test depends on something outside of its world"}
-	case err == nil:
+	case c.err == nil:
 		g.Cause = []string{"the seed passes in a process of its own: it may need state that earlier worlds left in a library"}
 		g.Command = rangeCommand(exactPattern(t.Name()), g.firstOfChild, int(g.Seed-g.firstOfChild)+1)
 	case readErr != nil:
 		g.Cause = []string{"unknown: " + readErr.Error()}
 	default:
 		if pages != "" {
-			g.Output += "\n" + writePage(t, childRun(t, pages, g.Seed, output))
+			g.Output += "\n" + writePage(t, childRun(t, pages, g.Seed, c))
 		}
 		g.shrink(newShrinker(t, file, list), until)
 	}

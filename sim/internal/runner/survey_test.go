@@ -13,17 +13,21 @@ func TestExcerpt(t *testing.T) {
 	const (
 		begin  = "=== RUN   TestX\n    run.go:1: sim: seed 4\n"
 		failed = "    x_test.go:2: oh\n        more\n"
-		end    = "    run.go:2: " + hasFailed + "\n    run.go:3: " + ReportBegin + " 4\n        note: shared\n--- FAIL: TestX (0.00s)\n"
+		end    = "    run.go:3: " + ReportBegin + " 4\n        note: shared\n--- FAIL: TestX (0.00s)\n"
 	)
 	for name, c := range map[string]struct{ log, want string }{
-		"an error":         {failed, "x_test.go:2: oh\n    more\nnote: shared"},
-		"a repeated error": {failed + "    x_test.go:3: bye\n" + failed, "x_test.go:2: oh\n    more\nx_test.go:3: bye\nnote: shared"},
+		"an error": {failed, "x_test.go:2: oh\n    more\nnote: shared"},
+		"a long log after it": {
+			failed + strings.Repeat("    x_test.go:3: bye\n", 50),
+			"x_test.go:2: oh\n    more\n" + strings.Repeat("x_test.go:3: bye\n", 10) + "note: shared",
+		},
 		"a long log": {
 			strings.Repeat("    x_test.go:1: hi\n", 50) + failed,
 			"(12 earlier lines)\n" + strings.Repeat("x_test.go:1: hi\n", 38) + "x_test.go:2: oh\n    more\nnote: shared",
 		},
 	} {
-		if got := excerpt(begin + c.log + end); got != c.want {
+		child := childResult{output: begin + c.log + end, last: seedResult{begun: true, seed: 4, firstError: "x_test.go:2: oh"}}
+		if got := child.excerpt(); got != c.want {
 			t.Errorf("%s: got\n%s\nwant\n%s", name, got, c.want)
 		}
 	}
@@ -54,6 +58,7 @@ func TestSkipLetsOtherChildrenEnd(t *testing.T) {
 }
 
 func TestCauseOfAnotherFailureIsNotShown(t *testing.T) {
+	WatchErrors(t)
 	switch {
 	case inSearch:
 		EachSeed(t, func(r *Run) {

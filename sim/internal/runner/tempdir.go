@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"regexp"
-	"strconv"
 )
 
 // A TempDir is a temporary directory with a predictable name. Its process holds a lock on it, so that
@@ -33,9 +31,7 @@ func MakeTempDir(prefix string) (TempDir, error) {
 		if err == errNotOurs { // another process has just taken it for abandoned
 			continue
 		}
-		if searchID != "" {
-			fmt.Fprintf(os.Stderr, "sim: a temporary directory is %q\n", path)
-		}
+		tell(tempDirMessage, path) // the parent removes it if this process does not
 		return TempDir{path, lock}, nil
 	}
 }
@@ -53,17 +49,4 @@ func removeAbandoned(path string) {
 	if lock, err := lockDir(path); err == nil {
 		_ = TempDir{path, lock}.Remove() // if it stays, MakeTempDir takes the next number
 	}
-}
-
-// tempDirLine matches what MakeTempDir prints in a child.
-var tempDirLine = regexp.MustCompile(`sim: a temporary directory is (".*")\n`)
-
-// removeTempDirs removes the directories that a child has left behind, and returns its output without the lines about them.
-func removeTempDirs(output string) string {
-	for _, m := range tempDirLine.FindAllStringSubmatch(output, -1) {
-		if path, err := strconv.Unquote(m[1]); err == nil {
-			removeAbandoned(path)
-		}
-	}
-	return tempDirLine.ReplaceAllString(output, "")
 }

@@ -1,0 +1,50 @@
+package runner
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+)
+
+// notRun has the selected tests of -sim.all whose searches have not begun. It is empty in a child.
+var notRun = map[string]bool{}
+
+// Plan receives the names of a package's tests under -sim.all, when the flags have been parsed. It returns the tests to run.
+func Plan(names []string) []string {
+	if !Continues() || testFlag("test.list") != "" {
+		return names
+	}
+	lines := []summaryLine{{Outcome: "begun"}}
+	for _, name := range names {
+		if isSelected(name) {
+			notRun[name] = true
+			lines = append(lines, summaryLine{Test: name, Outcome: "not run"})
+		}
+	}
+	if err := record(lines...); err != nil {
+		fmt.Fprintln(os.Stderr, "sim: the summary cannot count the tests of this package that do not run:", err)
+	}
+	return names
+}
+
+// isSelected reports whether the flags -run and -skip select a top-level test.
+func isSelected(name string) bool {
+	selects, skips := false, false
+	for _, alternative := range splitPattern(testFlag("test.run"), '|') {
+		matches, _ := regexp.MatchString(splitPattern(alternative, '/')[0], name)
+		selects = selects || matches
+	}
+	for _, alternative := range splitPattern(testFlag("test.skip"), '|') {
+		matches, _ := regexp.MatchString(alternative, name)
+		skips = skips || matches && alternative != "" && len(splitPattern(alternative, '/')) == 1
+	}
+	return selects && !skips
+}
+
+// notRunText returns the end of a line of progress.
+func notRunText() string {
+	if len(notRun) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; tests of the package that have not run yet: %d", len(notRun))
+}

@@ -1,0 +1,106 @@
+package runner
+
+import (
+	"errors"
+	"fmt"
+	"os/exec"
+	"strconv"
+	"strings"
+)
+
+// A child reports to its parent on a pipe of its own, because the test may print anything. Each message is a line
+// with its kind and a quoted text. It is written at once, because the child may crash at any moment.
+type messageKind string
+
+const (
+	seedMessage    messageKind = "seed"      // the seed begins
+	failureMessage messageKind = "failure"   // the seed has failed with this error; only the first message counts
+	crashMessage   messageKind = "crash"     // the same for a report of a panic, with its stack
+	skipMessage    messageKind = "skip"      // the seed is skipped for this reason
+	taintMessage   messageKind = "taint"     // see Run.Taint
+	tempDirMessage messageKind = "directory" // see MakeTempDir
+	caseMessage    messageKind = "case"      // how many seeds have reached a case of Sometimes, and its name
+)
+
+// pipeVariable has the descriptor, or on Windows the handle, of the pipe to the parent.
+const pipeVariable = "RINGTAIL_SIM_PIPE"
+
+// parentPipe is nil unless the process is a child.
+var parentPipe = openParentPipe(take(pipeVariable))
+
+// tell sends a message to the parent, if there is one. Any goroutine may call it.
+func tell(kind messageKind, text string) {
+	if parentPipe != nil {
+		fmt.Fprintf(parentPipe, "%s %q\n", kind, text) // if the parent has ended, the child finds that it is Orphaned
+	}
+}
+
+// SkipSeed makes the seed that this child runs count as skipped, however the child ends.
+func SkipSeed(reason string) { tell(skipMessage, reason) }
+
+// FailSeed reports the first error of the seed that this child runs. line begins with the error's place.
+func FailSeed(line string) { tell(failureMessage, line) }
+
+// CrashSeed is FailSeed for a panic that has not ended the child. report is like the report of Go's runtime.
+func CrashSeed(report string) { tell(crashMessage, report) }
+
+// A childResult is what a child has reported and printed, and how it has ended.
+type childResult struct {
+	output string
+	err    error // of the process
+
+	tainted  bool
+	tempDirs []string
+	cases    caseCounts
+	last     seedResult // of the last seed that the child has begun
+}
+
+// exited reports whether the child has run, and has ended with an error.
+func (c childResult) exited() bool {
+	_, ok := errors.AsType[*exec.ExitError](c.err)
+	return ok
+}
+
+// A seedResult has the messages about one seed.
+type seedResult struct {
+	begun      bool // false: the child replays a list, or has not reached its first seed
+	seed       uint64
+	firstError string
+	crash      string
+	skipped    bool
+	reason     string // of the skip
+}
+
+// read adds the messages of a child. It ignores a line that a crash has cut off.
+func (c *childResult) read(messages string) {
+	c.cases = caseCounts{}
+	for line := range strings.SplitSeq(messages, "\n") {
+		kind, quoted, _ := strings.Cut(line, " ")
+		if text, err := strconv.Unquote(quoted); err == nil {
+			c.add(messageKind(kind), text)
+		}
+	}
+}
+
+func (c *childResult) add(kind messageKind, text string) {
+	hasFailed := c.last.firstError != "" || c.last.crash != ""
+	switch {
+	case kind == seedMessage:
+		seed, err := strconv.ParseUint(text, 10, 64)
+		c.last = seedResult{begun: err == nil, seed: seed}
+	case kind == failureMessage && !hasFailed:
+		c.last.firstError = text
+	case kind == crashMessage && !hasFailed:
+		c.last.crash = text
+	case kind == skipMessage && !c.last.skipped:
+		c.last.skipped, c.last.reason = true, text
+	case kind == taintMessage:
+		c.tainted = true
+	case kind == tempDirMessage:
+		c.tempDirs = append(c.tempDirs, text)
+	case kind == caseMessage:
+		number, name, _ := strings.Cut(text, " ")
+		seeds, _ := strconv.ParseUint(number, 10, 64)
+		c.cases[name] += seeds
+	}
+}
