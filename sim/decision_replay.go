@@ -67,7 +67,7 @@ func (w *World) WriteDecisions(to io.Writer) error {
 //
 // [Chaos] injects only the faults in the decisions, and a crash loses only the writes in them,
 // unless the decisions are older than version 4. With [World.SetRealism], a partition drops all
-// its frames again. At level 2, only the preemptions in the decisions occur, unless the decisions are
+// its frames again. From level 2 on, only the preemptions in the decisions occur, unless the decisions are
 // older than version 5.
 //
 // Call Replay before creating the first host. [World.Close] returns an error if no decision matched

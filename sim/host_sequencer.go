@@ -128,7 +128,13 @@ func (f *pendingOp) execute() {
 }
 
 // transportDone is the Done that the inner transport calls. It queues the op's own Done.
-func (f *pendingOp) transportDone(*api.Op) { f.s.host.w.loop.queueWake(f.onComplete) }
+func (f *pendingOp) transportDone(op *api.Op) {
+	w := f.s.host.w
+	if op.Kind == api.KindBind && w.test.boundPorts != nil {
+		w.test.boundPorts[op.Local.Port()] = true
+	}
+	w.loop.queueWake(f.onComplete)
+}
 
 // complete calls the op's own Done.
 func (f *pendingOp) complete() {

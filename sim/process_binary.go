@@ -26,13 +26,16 @@ const (
 type testBinary struct {
 	w       *World
 	tempDir runner.TempDir
-	panic   string // the report of the panic that has ended the process
 	failure string // the first error, if the simulator has found it; it begins with its place
+	dump    string // the stacks for that error, or the report of the panic that has ended the process
 }
 
 // runTestBinary runs TestMain and the test of w.T's name on a host, and gives w.T the result.
 func runTestBinary(w *World) {
-	w.SetRealism(2)
+	if runner.Realism() >= 3 {
+		w.SetDate(runner.Start(w.seed))
+	}
+	w.SetRealism(runner.Realism())
 	w.IgnoreGoroutines("") // as when a test binary exits
 	b := &testBinary{w: w}
 	b.makeTempDir()
@@ -49,10 +52,20 @@ func runTestBinary(w *World) {
 	c.Ended = func(err error) { ended <- err }
 	owner.Process = process.New(c)
 
-	main, restore := testingHooks.RingtailInner(w.T.Name(), containedTimeout, containedParallel)
+	test := w.T.Name()
+	if test == runner.Together {
+		test = ""
+	}
+	main, restore := testingHooks.RingtailInner(test, containedTimeout, containedParallel)
 	container := &process.Container{
 		TempDir: b.tempDir.Path, Refused: b.skip, Panicked: b.notePanic,
 		Waiting: func() { w.loop.idleCount.Add(1) }, // for the watchdog
+	}
+	if w.realism >= 3 {
+		w.loop.do(func() { w.test.boundPorts = map[uint16]bool{} })
+		w.test.schedule.AllowLongStalls()
+		container.SetFileTimes(w.Now())
+		planHooks.RingtailWatch(b.afterTests, w.test.schedule.Suspend)
 	}
 	hideArgs := runner.ShowProgramArgs()
 	container.Start(owner.Process, func() { preempt.Allow(main) })
@@ -100,12 +113,13 @@ func (b *testBinary) skip(reason string) {
 func (b *testBinary) notePanic(value any) {
 	text, all := fmt.Sprint(value), stacks()
 	if !strings.HasPrefix(text, "test timed out") {
-		b.panic = fmt.Sprintf("panic: %s\n\n%s\n\n", text, all[0])
+		b.awaitServer(text)
+		b.dump += fmt.Sprintf("panic: %s\n\n%s\n\n", text, all[0])
 		return
 	}
 	// The place of this panic is in package testing, so it would not tell one deadlock from another.
 	b.failure = fmt.Sprintf("%s: test timed out after %v of virtual time", waitingTest(all), containedTimeout)
-	b.panic = fmt.Sprintf("    %s\n\n%s\n\n", b.failure, strings.Join(all[1:], "\n\n"))
+	b.dump = fmt.Sprintf("    %s\n\n%s\n\n", b.failure, strings.Join(all[1:], "\n\n"))
 }
 
 // testFrame matches the place of a function in a test file.
@@ -133,48 +147,25 @@ func (b *testBinary) conclude(exit error) {
 		t.SkipNow()
 	case exit == nil && !ended:
 		b.skip("it or TestMain calls os.Exit(0) before the test is over")
-	case exit == nil:
+	case exit == nil && b.failure == "":
 		return
 	}
-	if reason := limitIn(message + b.panic); reason != "" {
+	if reason := cmp.Or(limitIn(message+b.dump), b.missingServer(message+b.dump)); reason != "" {
 		b.skip(reason)
 	}
-	status, _, _ := strings.Cut(exit.Error(), "\n")
 	switch {
 	case b.failure != "":
 		runner.FailSeed(b.failure)
-	case b.panic != "":
-		runner.CrashSeed(b.panic)
+	case b.dump != "":
+		runner.CrashSeed(b.dump)
 	case message != "" && !skipped:
 		runner.FailSeed(firstLines(message))
 	default:
+		status, _, _ := strings.Cut(exit.Error(), "\n")
 		t.Log("the test binary has ended with " + status)
 	}
-	fmt.Fprint(os.Stderr, b.panic)
+	fmt.Fprint(os.Stderr, b.dump)
 	t.Fail()
-}
-
-// limits has the errors that come from what a world lacks, and not from a bug.
-var limits = []struct {
-	error  *regexp.Regexp
-	reason string
-}{
-	{regexp.MustCompile(`synctest\.Run called from within|` + nestedWorld), "it has a bubble or a world of its own; run it without -sim.all"},
-	{regexp.MustCompile(`lookup \S+.*: no such host|connect: network is unreachable`), "it needs the network outside of its host"},
-	{regexp.MustCompile(`[^\n:]* a Ringtail host .*`), "a simulated socket lacks a feature"},
-}
-
-// limitIn returns why the first error of a test does not count, or "".
-func limitIn(message string) string {
-	for _, l := range limits {
-		if found := l.error.FindString(message); found != "" {
-			return fmt.Sprintf("%s (%s)", l.reason, strings.TrimSpace(found))
-		}
-	}
-	if strings.Contains(message, "connection refused") && process.ListensOnMachine() {
-		return "an init function has started a server on the machine's network"
-	}
-	return ""
 }
 
 // firstLines returns the beginning of what a test has logged, as one line with its place. The first line

@@ -30,6 +30,9 @@ type testRun struct {
 	tempDirs    sync.Map          // from the results of T.TempDir, as names on a disk, to their numbers
 	lastTempDir atomic.Int64      // the highest of those numbers
 
+	// boundPorts has each port that a socket has been bound to. It is nil except under -sim.all, and used by the event loop only.
+	boundPorts map[uint16]bool
+
 	// giveUp is set for -sim.all. It ends the process, and reports the test as skipped instead of failed.
 	giveUp atomic.Pointer[func(reason string)]
 

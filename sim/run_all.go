@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"flag"
+	"fmt"
 	"os"
 	"testing"
 	"time"
@@ -23,9 +24,10 @@ var testingHooks, _ = any(new(testing.M)).(interface {
 	RingtailTempDir(func(testing.TB) string)
 })
 
-// planHook is a method that the overlays of earlier releases lack.
-var planHook, _ = any(new(testing.M)).(interface {
+// planHooks has the methods that the overlays of earlier releases lack. Level 3 needs them.
+var planHooks, _ = any(new(testing.M)).(interface {
 	RingtailPlan(func(names []string) []string)
+	RingtailWatch(afterTests func(failed bool), countAllocations func() (end func()))
 })
 
 func init() {
@@ -47,16 +49,29 @@ func init() {
 	runner.Continue()
 	runner.HideProgramArgs()
 	testingHooks.RingtailWrap(runExisting)
-	if planHook != nil {
-		planHook.RingtailPlan(runner.Plan)
+	if planHooks != nil {
+		planHooks.RingtailPlan(planExisting)
 	}
 
 	// A bubble does not support the timer channels of Go 1.22, which are the default in older modules.
 	must(os.Setenv("GODEBUG", os.Getenv("GODEBUG")+",asynctimerchan=0"))
 }
 
+// planExisting returns the tests to run, for those of the package.
+func planExisting(names []string) []string {
+	names, err := runner.Plan(names)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "sim:", err)
+		os.Exit(2) // as for any wrong flag
+	}
+	return names
+}
+
 // runExisting runs the test of t's name with each seed, in a child process.
 func runExisting(t *testing.T) {
+	if runner.Realism() >= 3 && planHooks == nil {
+		t.Fatal("sim: -sim.realism=3 does not work, " + olderCommand)
+	}
 	if runner.Continues() {
 		runner.SurveyExisting(t)
 		return

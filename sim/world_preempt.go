@@ -36,6 +36,13 @@ func (w *World) startPreemption() {
 	if !runner.CanPreemptAtomics() {
 		w.T.Log("sim: goroutines are not preempted at atomic values, " + olderCommand)
 	}
+	if w.realism < 3 {
+		return
+	}
+	w.test.schedule.UseLevel3()
+	if !runner.UseLevel3(w.preemptAt) {
+		w.T.Log("sim: the further preemptions and map orders of level 3 are missing, " + olderCommand)
+	}
 }
 
 const olderCommand = "because the ringtail command is older than the release that go.mod requires"
@@ -71,6 +78,9 @@ func (w *World) delayCall() {
 func (w *World) recordStall(s decision.Stall) {
 	defer process.Leave()() // the file of -sim.record is not on the host's disk
 	w.decisions.RecordStall(s, w.loop.clock())
+	if s.Duration > decision.MaxStall {
+		runner.NoteLongStall()
+	}
 }
 
 // mappingLinger returns how long the mapped files of a process must outlive it. A goroutine that is
@@ -78,6 +88,9 @@ func (w *World) recordStall(s decision.Stall) {
 func (w *World) mappingLinger() time.Duration {
 	if !w.test.preempts {
 		return 0
+	}
+	if w.realism >= 3 { // a replayed list may have long stalls
+		return 2 * decision.MaxLongStall
 	}
 	return 2 * preempt.MaxDelay
 }

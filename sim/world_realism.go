@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/ringtail-net/ringtail/sim/internal/decision"
 )
 
 // maxRealism is the highest level of SetRealism. What a released level does with a seed is
 // fixed. A new fault or a stricter rule needs a new level.
-const maxRealism = 2
+const maxRealism = decision.MaxRealism
 
 // recentDate is when a world with a realism of 1 or more begins.
 var recentDate = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -20,7 +22,7 @@ var latestDate = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 // should begin with the highest level:
 //
 //	sim.Test(t, func(w *sim.World) {
-//		w.SetRealism(2)
+//		w.SetRealism(3)
 //		…
 //	})
 //
@@ -49,6 +51,13 @@ var latestDate = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 //   - Under "ringtail sim test", the seed also preempts goroutines at the methods of sync.Map and of the types
 //     of sync/atomic. Each preemption is a decision, so -sim.shrink names the lines at which a failure needs one.
 //
+// Level 3 adds the following, under "ringtail sim test":
+//
+//   - The seed also preempts goroutines after a go statement or a sleep, and at WaitGroup, Cond, Once, the
+//     cancellation of a context, and the methods of timers. The delays of one seed range from nanoseconds to 4 ms.
+//   - Each iteration over a map may have another order.
+//   - A loop that polls a channel, a mutex or an atomic value lets time pass: about 1 µs for each operation.
+//
 // A later release adds new faults under a new level, so it does not change which faults the seeds
 // of an existing test choose.
 //
@@ -72,6 +81,7 @@ func (w *World) setRealism(level int) error {
 		return fmt.Errorf("level %d: the world already has level %d", level, w.realism)
 	}
 	w.realism = level
+	w.decisions.SetRealism(level)
 	if level >= 1 {
 		w.startPreemption()
 	}
@@ -108,6 +118,7 @@ func (w *World) setDate(date time.Time) error {
 		return errors.New("it must come before the first host, and before time passes")
 	}
 	w.hasDate = true
+	w.decisions.SetStart(date)
 	if w.loop.isStepped() {
 		w.loop.begin = date.UTC()
 		return nil

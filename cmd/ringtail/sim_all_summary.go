@@ -13,7 +13,8 @@ import (
 // A testResult is what package sim records for one test of -sim.all, as a line of JSON. The command and the
 // library can be of different releases, so a field must keep its name and meaning.
 //
-// A package begins with a line that names no test, and with a line "not run" for each test, which a later line replaces.
+// A package begins with a line "begun", whose text is advice for the user. Each of its tests then has a line "not run",
+// which a later line replaces.
 type testResult struct {
 	Dir, Test string
 	Outcome   string // the name of one of outcomes
@@ -23,6 +24,8 @@ type testResult struct {
 // outcomes lists what can become of a test, in the order of the summary. The flaky tests come last, where the user looks.
 var outcomes = []struct{ name, heading string }{
 	{"passed", ""},
+	{"passed with notes", "Passed, but left goroutines that can never wake; they may be idle workers:"},
+	{"need a slow machine", "Failed only on a slow machine, which does not change the exit status:"},
 	{"skipped", "Skipped:"},
 	{"partly skipped", "Skipped with some seeds, and passed with the others:"},
 	{"incomplete", "The search was not completed:"},
@@ -51,9 +54,12 @@ func readResults(lines []byte) (results []testResult) {
 // packages is the number of packages that have tests, or 0 if go test has certainly run all of them.
 func summarizeTests(lines []byte, dir string, packages int) string {
 	results := readResults(lines)
-	begun := map[string]bool{}
+	begun, advice := map[string]bool{}, ""
 	for _, r := range results {
 		begun[r.Dir] = true
+		if r.Outcome == "begun" && r.Text != "" {
+			advice = r.Text + "\n"
+		}
 	}
 
 	var text strings.Builder
@@ -68,6 +74,9 @@ func summarizeTests(lines []byte, dir string, packages int) string {
 			continue
 		}
 		fmt.Fprintf(&text, "\n%s\n", outcome.heading)
+		if outcome.name == "passed with notes" {
+			group = mergeEqual(group)
+		}
 		for _, r := range group {
 			fmt.Fprintf(&text, "  %s in %s\n", r.Test, relativeDir(dir, r.Dir))
 			for line := range strings.Lines(strings.TrimSpace(r.Text) + "\n") {
@@ -79,7 +88,20 @@ func summarizeTests(lines []byte, dir string, packages int) string {
 	if packages > len(begun) {
 		fmt.Fprintf(&text, "Packages whose tests have not run: %d of %d\n", packages-len(begun), packages)
 	}
-	return text.String()
+	return text.String() + advice
+}
+
+// mergeEqual makes one result of those with the same package and text. A helper that many tests use gives them all the same note.
+func mergeEqual(results []testResult) (merged []testResult) {
+	for len(results) > 0 {
+		first, before := results[0], len(results)
+		results = slices.DeleteFunc(results, func(r testResult) bool { return r.Dir == first.Dir && r.Text == first.Text })
+		if others := before - len(results) - 1; others > 0 {
+			first.Test += fmt.Sprintf(" and %d more", others)
+		}
+		merged = append(merged, first)
+	}
+	return merged
 }
 
 // relativeDir returns dir as the go command accepts it in base.

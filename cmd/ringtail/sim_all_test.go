@@ -38,3 +38,13 @@ func TestSummaryCountsWhatHasNotRun(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestSummaryShowsASharedNoteOnce(t *testing.T) {
+	const lines = `{"Dir":"/m","Test":"TestA","Outcome":"passed with notes","Text":"a.go:1"}
+{"Dir":"/m","Test":"TestB","Outcome":"passed with notes","Text":"b.go:2"}
+{"Dir":"/m","Test":"TestC","Outcome":"passed with notes","Text":"a.go:1"}`
+	const want = "  TestA and 1 more in .\n    a.go:1\n  TestB in .\n    b.go:2\n\nTests: 3 passed with notes\n"
+	if got := summarizeTests([]byte(lines), "/m", 0); !strings.HasSuffix(got, want) {
+		t.Errorf("got %q, want the ending %q", got, want)
+	}
+}

@@ -12,7 +12,7 @@ var (
 		timeout trace vet`)
 	testFlagsWithoutValue = strings.Fields(`a artifacts asan benchmem buildvcs c cover failfast fullpath json linkshared modcacherw
 		msan n race short trimpath v work x`)
-	simFlagsWithValue = strings.Fields(`sim.budget sim.dir sim.for sim.record sim.replay sim.report sim.runs sim.seed sim.shard sim.shrink`)
+	simFlagsWithValue = strings.Fields(`sim.budget sim.date sim.dir sim.for sim.realism sim.record sim.replay sim.report sim.runs sim.seed sim.shard sim.shrink`)
 )
 
 // testArgs is the command line of go test, in its parts. The rest begins with -args.

@@ -14,7 +14,7 @@ import (
 
 func TestService(t *testing.T) {
 	sim.Test(t, func(w *sim.World) {
-		w.SetRealism(2)
+		w.SetRealism(3)
 		server := w.NewHost("service", sim.HostConfig{
 			Program: func(ctx context.Context, p *sim.Process) error {
 				return serve(ctx, p.Net, slog.New(slog.NewTextHandler(p.Host.Log(), nil)))

@@ -67,7 +67,7 @@ func TestExistingTestsRunUnchanged(t *testing.T) {
 	t.Setenv("OUTSIDE_ADDR", outside.Addr().String())
 	t.Setenv("OUTSIDE_DIR", dir)
 	flags := " -vet=off -json -cover -sim.dir=" + dir
-	r := readReport(t, shell(t, dir, "ringtail sim test -C testdata/existing -sim.all ./... -sim.runs=8 -own value"+flags))
+	r := readReport(t, shell(t, dir, "ringtail sim test -C testdata/existing -sim.all ./passing ./failing -sim.runs=8 -own value"+flags))
 
 	for _, test := range strings.Fields(`TestServerOfTestMain TestToss TestSubtests TestSubtests/reader TestUnixSocket TestClockCreeps
 		TestYieldsInALoop TestKeepsGo121 TestFreshProcess TestFixedPath TestLoopbackIsSimulated Example FuzzSeeds
@@ -96,7 +96,7 @@ func TestExistingTestsRunUnchanged(t *testing.T) {
 	}
 
 	summary := regexp.MustCompile(`(?s)every seed.*TestDeadlock in ./failing.*Flaky tests.*TestLastItem in ./failing\n.*?\t(ringtail sim test [^\n]*).*` +
-		`Tests: 15 passed, 5 skipped, 4 always fail, 1 flaky\n`).FindStringSubmatch(r.stderr)
+		`Tests: 15 passed, 5 skipped, 4 always fail, 1 flaky\nAdd -sim.realism=3 `).FindStringSubmatch(r.stderr)
 	if summary == nil {
 		t.Fatalf("the summary is:\n%s", r.stderr)
 	}

@@ -74,7 +74,7 @@ func TestPublishedModulesPass(t *testing.T) {
 		native, simulated := 0, 0
 		for _, module := range group.modules {
 			m := download(t, module)
-			want, got := m.test(t, "go", "test"), m.test(t, m.ringtail, "sim test -sim.all")
+			want, got := m.test(t, "go", "test"), m.test(t, m.ringtail, "sim test -sim.all -sim.realism=3")
 			for test, action := range want.actions {
 				if action != "pass" || strings.Contains(test, "/") {
 					continue
@@ -109,16 +109,22 @@ func TestPublishedFlakyTestsAreFound(t *testing.T) {
 }
 
 func TestPublishedTestHasOneIdentity(t *testing.T) {
-	const processes = 20
 	m := download(t, "github.com/olahol/melody@v1.1.4")
 	binary := filepath.Join(m.dir, "melody.test")
 	if out, err := exec.Command(m.ringtail, "sim", "test", "-C", m.dir, "-sim.all", "-c", "-o", binary).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	m.wantOneIdentity(t, binary, "-sim.realism=2", "-sim.seed=2")
+	m.wantOneIdentity(t, binary, "-sim.realism=3", "-sim.seed=1", "-sim.date=2027-03-31")
+}
+
+// wantOneIdentity runs a seed with which TestClose fails in several processes at a time.
+func (m publishedModule) wantOneIdentity(t *testing.T, binary string, flags ...string) {
+	const processes = 20
 	var outputs [processes][]byte
 	var all sync.WaitGroup
 	for i := range outputs {
-		c := m.namespace.Command(binary, "-sim.all", "-test.run=^TestClose$", "-sim.seed=2", "-sim.budget=1", "-sim.dir="+t.TempDir())
+		c := m.namespace.Command(binary, append([]string{"-sim.all", "-test.run=^TestClose$", "-sim.budget=1", "-sim.dir=" + t.TempDir()}, flags...)...)
 		all.Go(func() { outputs[i], _ = c.CombinedOutput() })
 	}
 	all.Wait()
@@ -127,6 +133,6 @@ func TestPublishedTestHasOneIdentity(t *testing.T) {
 		identities[string(regexp.MustCompile(`its identity: \w+`).Find(out))]++
 	}
 	if len(identities) != 1 || identities[""] > 0 {
-		t.Errorf("the identities of the failure: %v", identities)
+		t.Errorf("%v: the identities of the failure: %v", flags, identities)
 	}
 }

@@ -15,7 +15,7 @@ func TestListText(t *testing.T) {
 	at := func(direction string, frame uint64, v Faults, note string) []Decision {
 		return v.decisions(Decision{frameID: frameID{direction: direction, frame: frame}, when: 90_000_000_012, note: note})
 	}
-	l := List{Test: "TestOrders/with two words", Seed: 1<<64 - 1, TCP: "ringtail"}
+	l := List{Test: "TestOrders/with two words", Seed: 1<<64 - 1, TCP: "ringtail", Realism: 3, Start: time.Date(2027, 3, 31, 12, 0, 0, 5, time.UTC)}
 	l.Decisions = append(l.Decisions, at("server/eth0 up", 1, Faults{Lost: "drop"}, "")...)
 	l.Decisions = append(l.Decisions, at("my host/eth0 down", 2, Faults{Lost: LostPartition}, `UDP "#1"`)...)
 	l.Decisions = append(l.Decisions, at(`"#ü=lan up`, 3, Faults{Decision: wrap.Decision{Ruled: true, After: time.Second}}, "")...)
@@ -30,7 +30,7 @@ func TestListText(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"\nversion 5\n", `test "TestOrders/with two words"`, "seed 18446744073709551615\ntcp ringtail\n",
+		"\nversion 6\n", "\nrealism 3\nstart 2027-03-31T12:00:00.000000005Z\n", `test "TestOrders/with two words"`, "seed 18446744073709551615\ntcp ringtail\n",
 		"90.000000012s server/eth0 up 1 lost drop\n", `90.000000012s "my host/eth0" down 2 lost partition  # UDP "#1"` + "\n",
 		`1.000000000s preempted "my server.go:120" 3 1µs  # shop.Order` + "\n",
 		" 3 after 1s\n", ` "left=right#7" up 4 flip 431` + "\n", " 4 twice\n", " 4 jitter -1.234567ms\n", " 4 late\n", " 5/2x00000abc lost cut\n1.000000000s a down all jitter  # of every frame, as the seed draws it\n1.000000000s a up all jitter ",
@@ -75,13 +75,17 @@ func TestListErrors(t *testing.T) {
 		"1s a up 1 jitter":        "line 2: jitter: wrong number of words",
 		"tcp linux":               `line 2: tcp "linux": must be ringtail or gvisor`,
 		"version 3":               "no line that names the TCP",
-		"version 6":               "line 2: version 6: must be 5 at most; a later release wrote this file",
-		"1s delayed a.go:1 1 1ms": `needs the line "version 5"`,
-		"1s delayed a.go:1 1":     "line 2: delayed: must be followed by",
-		"1s delayed a.go 1 1ms":   "line 2: a.go: must be a file and a line",
-		"1s delayed a.go:1 0 1ms": "line 2: 0: must be the number of a visit, from 1",
-		"1s delayed a.go:1 1 5ms": "line 2: 5ms: must be a duration above zero, and at most 4ms",
-		"1s fault chaos1/2":       `needs the line "version 4"`,
+		"version 7":               "line 2: version 7: must be 6 at most; a later release wrote this file",
+		"realism 4":               "line 2: realism 4: must be a level from 0 to 3",
+		"start noon":              "line 2: start noon: must be a time",
+		"realism 3":               `needs the line "version 6"`,
+		"version 5\ntcp ringtail\n1s delayed a.go:1 1 5ms": `more than 4ms, which needs the line "realism 3"`,
+		"1s delayed a.go:1 1 1ms":                          `needs the line "version 5"`,
+		"1s delayed a.go:1 1":                              "line 2: delayed: must be followed by",
+		"1s delayed a.go 1 1ms":                            "line 2: a.go: must be a file and a line",
+		"1s delayed a.go:1 0 1ms":                          "line 2: 0: must be the number of a visit, from 1",
+		"1s delayed a.go:1 1 1s":                           "line 2: 1s: must be a duration above zero, and at most 500ms",
+		"1s fault chaos1/2":                                `needs the line "version 4"`,
 	} {
 		if _, err := Read(strings.NewReader("seed 1\n" + line + "\n")); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", line, err, want)

@@ -19,6 +19,8 @@ type Log struct {
 	seed      uint64
 	detail    Detail
 	chosenTCP string // by SetTCP; empty: it was not called
+	realism   int
+	start     time.Time
 
 	mu             sync.Mutex      // guards the following fields against RecordFault; a leaf lock
 	recordedFaults map[string]bool // by ID
@@ -68,6 +70,18 @@ func (g *Log) SetTCP(tcp string) {
 	g.streamLine("tcp " + tcp) // it replaces the line of the header
 }
 
+// SetRealism records the world's level of realism.
+func (g *Log) SetRealism(level int) {
+	g.realism = level
+	g.streamLine(realismLine(level))
+}
+
+// SetStart records the time at which the world begins.
+func (g *Log) SetStart(start time.Time) {
+	g.start = start
+	g.streamLine(startLine(start))
+}
+
 // TCP returns the TCP of hosts whose configuration names none. The choice of SetTCP overrides the choice
 // of a replayed list, because SetTCP is part of the program.
 func (g *Log) TCP() string {
@@ -112,7 +126,7 @@ func (g *Log) List(test string) (*List, error) {
 	if g.tooLong {
 		return nil, errors.New("sim: there are too many decisions to keep in memory; the file of -sim.record has all of them")
 	}
-	return &List{Test: test, Seed: g.seed, TCP: g.TCP(), Decisions: slices.Collect(g.All)}, nil
+	return &List{Test: test, Seed: g.seed, TCP: g.TCP(), Realism: g.realism, Start: g.start, Decisions: slices.Collect(g.All)}, nil
 }
 
 // maxRecordBytes limits the frames that a log keeps, which it needs to describe them in the

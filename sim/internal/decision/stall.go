@@ -12,7 +12,7 @@ import (
 type Stall struct {
 	Kind     StallKind
 	Visit    Visit
-	Duration time.Duration // above zero, and at most MaxStall
+	Duration time.Duration // above zero, and at most MaxLongStall
 	Function string        // the function that has the line, for readers
 }
 
@@ -21,12 +21,17 @@ type StallKind string
 
 // The kinds of stalls.
 const (
-	Preempted StallKind = "preempted" // before an operation on a mutex, a channel or an atomic value
+	Preempted StallKind = "preempted" // at an operation by which goroutines synchronize
 	Delayed   StallKind = "delayed"   // at a call on a socket
 )
 
-// MaxStall is the longest stall: one tick of a Linux kernel with HZ=250.
-const MaxStall = 4 * time.Millisecond
+const (
+	// MaxStall is the longest ordinary stall: one tick of a Linux kernel with HZ=250.
+	MaxStall = 4 * time.Millisecond
+
+	// MaxLongStall is the longest stall of a slow machine, such as one that has used up its CPU quota.
+	MaxLongStall = 500 * time.Millisecond
+)
 
 // A Visit identifies a [Stall] across several runs. Unlike its time, a visit rarely changes when the
 // stalls at other lines are left out.
@@ -95,6 +100,20 @@ func (l *List) stallDurations() map[Visit]time.Duration {
 // IsStall reports whether d is a [Stall].
 func (d Decision) IsStall() bool { return isStallKind(d.what) }
 
+// IsLongStall reports whether d is a [Stall] that only a slow machine has.
+func (d Decision) IsLongStall() bool { return d.IsStall() && d.delay() > MaxStall }
+
+// WithShortStalls returns a copy of ds in which no stall exceeds [MaxStall].
+func WithShortStalls(ds []Decision) []Decision {
+	ds = slices.Clone(ds)
+	for i, d := range ds {
+		if d.IsLongStall() {
+			ds[i].arg = MaxStall.String()
+		}
+	}
+	return ds
+}
+
 func isStallKind(word string) bool { return word == string(Preempted) || word == string(Delayed) }
 
 // stallLine returns a Stall as a line of a list.
@@ -126,8 +145,8 @@ func (d *Decision) parseStall(fields []string) (err error) {
 	if d.visit.Number, err = strconv.ParseUint(fields[2], 10, 64); err != nil || d.visit.Number == 0 {
 		return fmt.Errorf("%s: must be the number of a visit, from 1", fields[2])
 	}
-	if d.delay() <= 0 || d.delay() > MaxStall {
-		return fmt.Errorf("%s: must be a duration above zero, and at most %v", d.arg, MaxStall)
+	if d.delay() <= 0 || d.delay() > MaxLongStall {
+		return fmt.Errorf("%s: must be a duration above zero, and at most %v", d.arg, MaxLongStall)
 	}
 	return nil
 }

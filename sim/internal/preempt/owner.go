@@ -41,6 +41,9 @@ func ownerAt(pc uintptr) owner {
 	return ownerOf(f.Name(), file, mainModule)
 }
 
+// InProgram reports whether a function of a stack trace belongs to the program or to its libraries.
+func InProgram(function, file string) bool { return ownerOf(function, file, mainModule) == program }
+
 // ownerOf returns the owner of a function, whose name begins with the path of its package.
 func ownerOf(function, file, mainModule string) owner {
 	// As in the go command, a path whose first element has no dot is in the standard library.

@@ -1,7 +1,7 @@
 // Package preempt decides where a goroutine of a simulated program loses the CPU, and for how long.
 //
-// Under "ringtail sim test" the runtime reports each operation on a mutex, a channel or an atomic
-// value, and package sim lets the goroutine sleep for the virtual time that [Schedule.Delay] returns.
+// Under "ringtail sim test" the runtime reports each operation by which goroutines synchronize,
+// and package sim lets the goroutine sleep for the virtual time that [Schedule.Delay] returns.
 // To yield would not be enough: the simulator delivers the next packet only when all goroutines are
 // blocked, so two requests would still never overlap.
 //
@@ -10,8 +10,8 @@
 //
 // # Design choices
 //
-// In a program without data races or calls of the functions of sync/atomic, all interleavings arise
-// from switches at the reported operations.
+// A switch occurs only at a reported operation. So an interleaving is never tried if it needs a switch between two
+// plain memory accesses, at a function of sync/atomic, or inside the standard library.
 //
 //   - The return address decides whose operation it is. Ringtail, gVisor and the standard library are
 //     never preempted and draw no numbers, because a replay, a report or -v changes how often they
@@ -31,7 +31,7 @@ import (
 	"github.com/ringtail-net/ringtail/sim/internal/decision"
 )
 
-// MaxDelay is the longest delay.
+// MaxDelay is the longest delay, apart from those of [Schedule.AllowLongStalls].
 const MaxDelay = decision.MaxStall
 
 // stackDepth is how many frames of a goroutine's stack are examined.
@@ -41,17 +41,38 @@ const stackDepth = 64
 // happens at one instant. Long delays let other requests and responses arrive meanwhile.
 var longestDelays = [...]time.Duration{MaxDelay / 1000, MaxDelay / 100, MaxDelay / 10, MaxDelay}
 
+// From level 3 on, each delay has a limit of its own: MaxDelay, halved up to delayOctaves-1 times.
+const delayOctaves = 13
+
+// From level 3 on, a line that has had busyVisits takes busyPause for each pauseVisits further ones. That is about the
+// speed of a slow machine. Otherwise a loop that polls would almost stop virtual time.
+const (
+	busyVisits  = 10_000
+	pauseVisits = 1000
+	busyPause   = time.Millisecond
+)
+
+// slowStride is the distance between the seeds that may have long stalls.
+const slowStride = 4
+
 // A Schedule has the preemptions of one world.
 //
 // All goroutines of the world use it, one at a time. It has no lock, because the race detector
 // would take the lock as synchronization between them, and miss the program's races. So its methods
 // are hidden from the race detector, and they use no map, whose code the directive cannot hide.
 type Schedule struct {
-	seed    uint64
-	longest time.Duration
-	newest  *site // the list of the program's sites
-	stopped bool
-	cache   [8192]cacheEntry
+	seed       uint64
+	longest    time.Duration // below level 3
+	isLevel3   bool
+	isSlowSeed bool
+	longStalls bool // the seed draws some
+
+	newest    *site  // the list of the program's sites
+	visits    uint64 // of all sites
+	drawn     uint64 // the number of delays so far, from level 3 on
+	stopped   bool
+	suspended int // the calls of Suspend that have not ended
+	cache     [8192]cacheEntry
 
 	log    *decision.Log // nil: delays are not decisions
 	record func(decision.Stall)
@@ -75,9 +96,35 @@ type cacheEntry struct {
 
 // NewSchedule returns the schedule of a seed.
 func NewSchedule(seed uint64) *Schedule {
-	seed = mix(seed)
-	return &Schedule{seed: seed, longest: longestDelays[seed%uint64(len(longestDelays))]}
+	mixed := mix(seed)
+	return &Schedule{seed: mixed, longest: longestDelays[mixed%uint64(len(longestDelays))], isSlowSeed: seed%slowStride == slowStride-1}
 }
+
+// UseLevel3 draws each delay from several orders of magnitude, and lets busy lines take time. Call it before the first delay.
+//
+//go:norace
+func (s *Schedule) UseLevel3() { s.isLevel3 = true }
+
+// AllowLongStalls makes a few delays of every fourth seed last up to [decision.MaxLongStall]. It needs UseLevel3.
+//
+//go:norace
+func (s *Schedule) AllowLongStalls() { s.longStalls = s.isSlowSeed }
+
+// Suspend makes the schedule ignore all operations until resume is called. It allocates no memory meanwhile.
+//
+//go:norace
+func (s *Schedule) Suspend() (resume func()) {
+	s.suspended++
+	return s.resume
+}
+
+//go:norace
+func (s *Schedule) resume() { s.suspended-- }
+
+// Visits returns how often the program has come to an operation at which it can be delayed.
+//
+//go:norace
+func (s *Schedule) Visits() uint64 { return s.visits }
 
 // UseDecisions makes each delay a decision, which is passed to record. If log replays a list, that
 // list chooses the delays instead of the seed. Call it before the first delay.
@@ -95,7 +142,7 @@ func Allow(f func()) { f() }
 //
 //go:norace
 func (s *Schedule) Delay(pc uintptr) time.Duration {
-	if s.lookup(pc).owner != program {
+	if s.suspended > 0 || s.lookup(pc).owner != program {
 		return 0
 	}
 	return s.visit(pc, decision.Preempted)
@@ -106,6 +153,9 @@ func (s *Schedule) Delay(pc uintptr) time.Duration {
 //
 //go:norace
 func (s *Schedule) CallDelay() time.Duration {
+	if s.suspended > 0 {
+		return 0
+	}
 	pc := s.callSite()
 	if pc == 0 {
 		return 0
@@ -113,7 +163,7 @@ func (s *Schedule) CallDelay() time.Duration {
 	return s.visit(pc, decision.Delayed)
 }
 
-// Stop makes all later delays 0.
+// Stop makes all later delays 0, except the pauses of busy lines.
 //
 //go:norace
 func (s *Schedule) Stop() { s.stopped = true }
@@ -128,6 +178,10 @@ func (s *Schedule) visit(pc uintptr, kind decision.StallKind) time.Duration {
 	}
 	at := entry.site
 	at.visits++
+	s.visits++
+	if s.isLevel3 && at.visits >= busyVisits && at.visits%pauseVisits == 0 && !s.inCallback() {
+		return busyPause // it is no decision, because a replay without it might never end
+	}
 	visit := decision.Visit{File: at.file, Line: at.line, Number: at.visits}
 	delay := s.draw(at)
 	if s.log != nil && s.log.ReplaysStalls() {
@@ -154,7 +208,24 @@ func (s *Schedule) draw(at *site) time.Duration {
 	if random%oneIn != 0 {
 		return 0
 	}
-	return 1 + time.Duration(mix(random)%uint64(s.longest))
+	return 1 + time.Duration(mix(random)%uint64(s.limit(mix(mix(random)))))
+}
+
+// limit returns the longest duration of a delay that is being drawn.
+//
+// The nth delay of a slow seed may be long with the probability 1/(n+1). So a short test often has such a
+// stall, and a long test has only a few.
+//
+//go:norace
+func (s *Schedule) limit(random uint64) time.Duration {
+	if !s.isLevel3 {
+		return s.longest
+	}
+	s.drawn++
+	if s.longStalls && mix(random)%(s.drawn+1) == 0 {
+		return decision.MaxLongStall
+	}
+	return MaxDelay >> (random % delayOctaves)
 }
 
 // callSite returns the innermost return address of the program on the caller's stack. A goroutine of

@@ -33,6 +33,7 @@ type Container struct {
 	changed   chan struct{} // closed by Notify; nil: no goroutine waits
 	connected int           // a socket of the kernel whose peer has to be checked; 0: none
 	fileLock  fileLock
+	fileTimes fileTimes
 }
 
 // Start calls main in a new goroutine of p, and makes p the contained process. An operating-system process has only one.

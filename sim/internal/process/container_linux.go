@@ -18,10 +18,11 @@ import (
 //
 //go:norace
 func (c *Container) inspect(call *call) (errno uintptr) {
+	call.modernize()
+	c.fileTimes.before(call)
 	defer Leave()()
 	c.Notify()
 	c.checkPeer()
-	call.modernize()
 	switch call.number {
 	case unix.SYS_SOCKET:
 		if family := call.args[0]; family != unix.AF_UNIX && family != unix.AF_NETLINK && !isProbe() {

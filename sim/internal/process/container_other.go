@@ -2,8 +2,16 @@
 
 package process
 
+import "time"
+
 //lint:ignore U1000 it is the type of a field that only Linux uses
 type fileLock struct{}
+
+//lint:ignore U1000 it is the type of a field that only Linux uses
+type fileTimes struct{}
+
+// SetFileTimes does nothing, because no process can be contained on this platform.
+func (*Container) SetFileTimes(time.Time) {}
 
 func (*Container) inspect(*call) (errno uintptr) { return 0 }
 

@@ -53,8 +53,8 @@ func allFlags() []string {
 	if !All() {
 		return nil
 	}
-	own := []string{AllFlag}
-	if skip := testFlag("test.skip"); strings.Contains(skip, "/") { // otherwise it skips no subtest
+	own := append([]string{AllFlag}, levelFlags()...)
+	if skip := testFlag("test.skip"); strings.Contains(skip, "/") || together.isRunning && skip != "" { // otherwise it skips nothing there
 		own = append(own, "-test.skip="+skip)
 	}
 	return append(own, programArgs...)

@@ -9,14 +9,34 @@ import (
 // notRun has the selected tests of -sim.all whose searches have not begun. It is empty in a child.
 var notRun = map[string]bool{}
 
-// Plan receives the names of a package's tests under -sim.all, when the flags have been parsed. It returns the tests to run.
-func Plan(names []string) []string {
-	if !Continues() || testFlag("test.list") != "" {
-		return names
+// Plan receives the names of a package's tests under -sim.all, when the flags have been parsed. It returns the tests to run,
+// or an error if the flags contradict each other.
+func Plan(names []string) ([]string, error) {
+	if testFlag("test.list") != "" {
+		return names, nil
 	}
+	if err := chooseLevel(); err != nil {
+		return nil, err
+	}
+	if Realism() >= 3 {
+		names = addTogether(names)
+	}
+	if Continues() {
+		announce(names)
+	}
+	return names, nil
+}
+
+// announce records that the package has begun, and that its tests have not run yet.
+func announce(names []string) {
 	lines := []summaryLine{{Outcome: "begun"}}
+	if flags.realism == 0 && resultsFile == "" {
+		fmt.Fprintln(os.Stderr, "sim:", recommendation)
+	} else if flags.realism == 0 {
+		lines[0].Text = recommendation // the command prints it once for all packages
+	}
 	for _, name := range names {
-		if isSelected(name) {
+		if isSelected(name) && name != Together {
 			notRun[name] = true
 			lines = append(lines, summaryLine{Test: name, Outcome: "not run"})
 		}
@@ -24,7 +44,6 @@ func Plan(names []string) []string {
 	if err := record(lines...); err != nil {
 		fmt.Fprintln(os.Stderr, "sim: the summary cannot count the tests of this package that do not run:", err)
 	}
-	return names
 }
 
 // isSelected reports whether the flags -run and -skip select a top-level test.

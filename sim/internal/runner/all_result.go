@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -20,15 +21,29 @@ var resultsFile = take("RINGTAIL_SIM_RESULTS")
 func SurveyExisting(t *testing.T) {
 	t.Helper()
 	delete(notRun, t.Name())
-	r := Survey(t)
+	var r Result
+	if t.Name() == Together {
+		r = surveyTogether(t)
+	} else if r = Survey(t); Realism() >= 3 {
+		r.hintAtOrder(t)
+		noteAlone(r)
+	}
 	r.subtests.report(t)
-	outcome, text := r.summary()
-	if err := record(summaryLine{Test: r.Test, Outcome: outcome, Text: text}); errors.Is(err, fs.ErrNotExist) { // the command removes the directory when it ends
+	if err := r.record(); errors.Is(err, fs.ErrNotExist) { // the command removes the directory when it ends
 		panic("sim: ringtail sim test has ended")
 	} else if err != nil {
 		t.Errorf("sim: the summary will lack this test: %v", err)
 	}
 	r.Conclude(t)
+}
+
+// record adds the result to the summary. An added Together is no test of the user's, so it is there only with a finding.
+func (r Result) record() error {
+	outcome, text := r.summary()
+	if r.Test == Together && together.isAdded && (outcome == "passed" || len(together.passed) < 2) {
+		return nil
+	}
+	return record(summaryLine{Test: r.Test, Outcome: outcome, Text: text})
 }
 
 // A summaryLine is a line of resultsFile. The type testResult of the command describes it.
@@ -56,7 +71,7 @@ func record(lines ...summaryLine) error {
 
 // summary returns what has become of the test, and the details that the summary shows.
 func (r Result) summary() (outcome, text string) {
-	for _, f := range r.Failures {
+	for _, f := range slices.Concat(r.Failures, r.Slow) {
 		text += f.Text(r.Seeds())
 	}
 	if r.Skipped > 0 && r.Seeds() > 0 {
@@ -72,10 +87,14 @@ func (r Result) summary() (outcome, text string) {
 		return "failed", text
 	case r.Problem != "":
 		return "incomplete", r.Problem
+	case len(r.Slow) > 0:
+		return "need a slow machine", text
 	case r.Passed == 0:
 		return "skipped", text
 	case r.Skipped > 0:
 		return "partly skipped", text
+	case len(r.Notes) > 0 && r.Test != Together: // the notes of Together repeat those of the other tests
+		return "passed with notes", strings.Join(r.Notes, "\n")
 	}
 	return "passed", ""
 }

@@ -36,3 +36,15 @@ func TestReportNameHasThePackageUnderAll(t *testing.T) {
 		t.Errorf("two packages have the label %s", label)
 	}
 }
+
+func TestSeedsOfTogether(t *testing.T) {
+	for _, c := range []struct {
+		first        uint64
+		n, wantFirst int
+		wantN        int
+	}{{1, 7, 8, 0}, {1, 8, 8, 1}, {8, 1, 8, 1}, {1, 100, 8, 12}, {9, 0, 16, 0}} {
+		if got := (seedRange{first: c.first, n: c.n}).multiples(8); got.first != uint64(c.wantFirst) || got.n != c.wantN {
+			t.Errorf("%+v: %d from %d", c, got.n, got.first)
+		}
+	}
+}

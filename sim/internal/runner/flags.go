@@ -25,6 +25,10 @@ var flags struct {
 	// keepGoing is -sim.continue. In a child it means that the parent needs the signature of a failure.
 	keepGoing bool
 
+	// realism and date are for -sim.all. They are zero if the command line lacks them, until chooseLevel.
+	realism int
+	date    time.Time
+
 	dir, replay, record, shrink string
 
 	// report is -sim.report. In a child it is a directory, to which the child writes its failed run as
@@ -49,6 +53,8 @@ func init() {
 		flags.search, err = time.ParseDuration(s)
 		return err
 	})
+	fs.Func("sim.realism", "the `level` of realism under -sim.all: 3 finds the most, and 2 is the default", setRealism)
+	fs.Func("sim.date", "the `day` on which the tests of -sim.realism=3 run, such as 2027-03-31; the default is tomorrow", setDate)
 	if testing.Testing() {
 		fs.VisitAll(func(f *flag.Flag) { flag.Var(f.Value, f.Name, f.Usage) })
 	}

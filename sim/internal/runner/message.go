@@ -17,6 +17,8 @@ const (
 	failureMessage messageKind = "failure"   // the seed has failed with this error; only the first message counts
 	crashMessage   messageKind = "crash"     // the same for a report of a panic, with its stack
 	skipMessage    messageKind = "skip"      // the seed is skipped for this reason
+	noteMessage    messageKind = "note"      // the seed has something that may be a bug
+	stallMessage   messageKind = "stall"     // the seed has a stall that only a slow machine has
 	taintMessage   messageKind = "taint"     // see Run.Taint
 	tempDirMessage messageKind = "directory" // see MakeTempDir
 	caseMessage    messageKind = "case"      // how many seeds have reached a case of Sometimes, and its name
@@ -44,6 +46,12 @@ func FailSeed(line string) { tell(failureMessage, line) }
 // CrashSeed is FailSeed for a panic that has not ended the child. report is like the report of Go's runtime.
 func CrashSeed(report string) { tell(crashMessage, report) }
 
+// NoteSeed reports something that may be a bug, and does not fail the seed that this child runs.
+func NoteSeed(line string) { tell(noteMessage, line) }
+
+// NoteLongStall reports that the seed that this child runs has a stall that only a slow machine has.
+func NoteLongStall() { tell(stallMessage, "") }
+
 // A childResult is what a child has reported and printed, and how it has ended.
 type childResult struct {
 	output string
@@ -69,6 +77,8 @@ type seedResult struct {
 	crash      string
 	skipped    bool
 	reason     string // of the skip
+	notes      []string
+	stalled    bool // see NoteLongStall
 }
 
 // read adds the messages of a child. It ignores a line that a crash has cut off.
@@ -94,6 +104,10 @@ func (c *childResult) add(kind messageKind, text string) {
 		c.last.crash = text
 	case kind == skipMessage && !c.last.skipped:
 		c.last.skipped, c.last.reason = true, text
+	case kind == noteMessage:
+		c.last.notes = append(c.last.notes, text)
+	case kind == stallMessage:
+		c.last.stalled = true
 	case kind == taintMessage:
 		c.tainted = true
 	case kind == tempDirMessage:

@@ -68,3 +68,20 @@ func BeforeAtomic(f func(pc uintptr)) {
 		atomicHook.RingtailBeforeAtomic(f)
 	}
 }
+
+// level3Hooks are like syncHook, and came with level 3 of realism.
+var level3Hooks, _ = any(new(runtime.Func)).(interface {
+	RingtailAtOther(func(pc uintptr))
+	RingtailVaryMaps()
+})
+
+// UseLevel3 is [BeforeSync] for go statements, sleeps, WaitGroup, Cond, Once, contexts and timers. It also lets each
+// iteration over a map have another order. It reports whether the runtime supports that.
+func UseLevel3(f func(pc uintptr)) bool {
+	if level3Hooks == nil {
+		return false
+	}
+	level3Hooks.RingtailAtOther(f)
+	level3Hooks.RingtailVaryMaps()
+	return true
+}

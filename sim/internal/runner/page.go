@@ -47,7 +47,7 @@ func (r *Run) Errors(t *testing.T, identity string) string {
 	if searchID != "" {
 		return "" // the parent has them
 	}
-	c := rerun(t, fmt.Sprintf("-sim.seed=%d", r.seed), "-sim.replay="+flags.replay)
+	c := rerun(t, r.seed, fmt.Sprintf("-sim.seed=%d", r.seed), "-sim.replay="+flags.replay)
 	switch {
 	case c.err == nil:
 		return "The error is in the output of go test: the seed passed when it was repeated for this page."
@@ -95,7 +95,7 @@ func startShrinkPage(t *testing.T, seed uint64, shrunkFile string) (finish func(
 	}
 	replay := func(title, file string) page.Run {
 		dir := pageDir(t)
-		c := rerun(t, "-sim.replay="+file, "-sim.report="+dir) // childRun finds out how it ended
+		c := rerun(t, seed, "-sim.replay="+file, "-sim.report="+dir) // childRun finds out how it ended
 		r := childRun(t, dir, seed, c)
 		r.Title = title
 		return r

@@ -88,9 +88,9 @@ var (
 	outputWait = 5 * time.Second
 )
 
-// runChild runs exactly the test t in a child, for limit at most, with args and the program's own flags. The variable
-// selects the child's role. The child is killed when ctx ends.
-func runChild(ctx context.Context, t *testing.T, variable string, limit time.Duration, args ...string) childResult {
+// runChild runs exactly the test t in a child, for limit at most, with args and the program's own flags. seed is the
+// first seed that args select, and the variable selects the child's role. The child is killed when ctx ends.
+func runChild(ctx context.Context, t *testing.T, seed uint64, variable string, limit time.Duration, args ...string) childResult {
 	watchLifeline()
 	binary, err := os.Executable()
 	if err != nil {
@@ -110,6 +110,9 @@ func runChild(ctx context.Context, t *testing.T, variable string, limit time.Dur
 	c := exec.CommandContext(ctx, binary, slices.Concat(args, coverage, programFlags(), flag.Args())...)
 	c.Env = append(os.Environ(), variable+"="+strconv.Itoa(os.Getpid()))
 	c.Env = append(c.Env, "GORACE=atexit_sleep_ms=0 "+os.Getenv("GORACE")) // by default the race detector sleeps for a second at the exit
+	if Realism() >= 3 {
+		c.Env = append(c.Env, startVariable+"="+startValue(Start(seed)))
+	}
 	result := runWithPipe(c)
 	if result.err != nil && context.Cause(ctx) == errOverdue {
 		result.output += errOverdue.Error() + "\n"

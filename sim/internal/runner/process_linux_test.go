@@ -14,7 +14,7 @@ func TestProcessEndsWithItsLifeline(t *testing.T) {
 		return
 	}
 	for isSearching := take("RINGTAIL_TEST_SEARCH") != ""; isSearching; {
-		runChild(t.Context(), t, searchVariable, time.Minute)
+		runChild(t.Context(), t, 1, searchVariable, time.Minute)
 	}
 	r, w, err := os.Pipe()
 	must(err)

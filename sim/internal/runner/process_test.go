@@ -40,7 +40,7 @@ func set[T any](t *testing.T, variable *T, value T) {
 func TestChildThatWaitsInInitIsKilled(t *testing.T) {
 	t.Setenv(initVariable, "wait")
 	set(t, &startAllowance, 0)
-	c := runChild(t.Context(), t, searchVariable, 100*time.Millisecond)
+	c := runChild(t.Context(), t, 1, searchVariable, 100*time.Millisecond)
 	if c.err == nil || !strings.Contains(c.output, "an init function") {
 		t.Errorf("%v\n%s", c.err, c.output)
 	}
@@ -52,7 +52,7 @@ func TestProgramOfAChildMayOutliveIt(t *testing.T) {
 	}
 	t.Setenv(initVariable, "start a program")
 	set(t, &outputWait, 100*time.Millisecond)
-	if c := runChild(t.Context(), t, searchVariable, time.Minute); c.err != nil {
+	if c := runChild(t.Context(), t, 1, searchVariable, time.Minute); c.err != nil {
 		t.Errorf("%v\n%s", c.err, c.output)
 	}
 }

@@ -34,7 +34,7 @@ func (r *Run) TryAlone(t *testing.T) {
 
 // tryAlone runs the test with one seed, and with args, in a child.
 func tryAlone(t *testing.T, seed uint64, args ...string) aloneResult {
-	switch c := rerun(t, append(args, fmt.Sprintf("-sim.seed=%d", seed))...); {
+	switch c := rerun(t, seed, append(args, fmt.Sprintf("-sim.seed=%d", seed))...); {
 	case errors.Is(c.err, context.DeadlineExceeded) || !c.last.begun:
 		return untried
 	case c.err == nil:
@@ -43,12 +43,12 @@ func tryAlone(t *testing.T, seed uint64, args ...string) aloneResult {
 	return failsAlone
 }
 
-// rerun runs the test with args in a child, which ends before the time limit of go test and leaves no
-// capture.
-func rerun(t *testing.T, args ...string) childResult {
+// rerun runs the test with args, which select the seed, in a child that ends before the time limit of go test and
+// leaves no capture.
+func rerun(t *testing.T, seed uint64, args ...string) childResult {
 	ctx, cancel := untilReport(t)
 	defer cancel()
-	c := runChild(ctx, t, searchVariable, firstLimit, append(args, "-sim.dir="+t.TempDir())...)
+	c := runChild(ctx, t, seed, searchVariable, firstLimit, append(args, "-sim.dir="+t.TempDir())...)
 	c.err = cmp.Or(ctx.Err(), c.err)
 	return c
 }
@@ -153,6 +153,9 @@ var plainWord = regexp.MustCompile(`^[\w./:=,@%+-]+$`)
 // exactPattern returns the value of -test.run that selects only the test of this name. Under -sim.all the
 // subtests run inside of the world, so it keeps the user's choice among them.
 func exactPattern(name string) string {
+	if name == Together {
+		return testFlag("test.run")
+	}
 	parts := strings.Split(name, "/")
 	for i, p := range parts {
 		parts[i] = "^" + regexp.QuoteMeta(p) + "$"

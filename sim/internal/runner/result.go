@@ -13,6 +13,8 @@ type Result struct {
 	Skipped  int       // seeds; a skip of the first seed ends the search, and nothing else then counts
 	Reason   string    // of the first skip
 	Failures []Failure // the most frequent first
+	Slow     []Failure // those that need a slow machine; they do not fail the test
+	Notes    []string  // about seeds that have passed; see NoteSeed
 	Problem  string    // why the search is incomplete; empty: it is not
 
 	subtests subtests
@@ -27,19 +29,24 @@ type Failure struct {
 	Cause     []string // the shrunk decisions in words, or why there are none
 	Replay    string   // the command that replays the shrunk decisions; may be empty
 	Output    string   // what the test has logged
+
+	slow bool // each of the seeds has a long stall, and no run has failed without one
 }
 
 // Seeds returns how many seeds have passed or failed.
 func (r Result) Seeds() int {
-	seeds := r.Passed
-	for _, f := range r.Failures {
+	return r.Passed + seedsOf(r.Failures) + seedsOf(r.Slow)
+}
+
+func seedsOf(failures []Failure) (seeds int) {
+	for _, f := range failures {
 		seeds += f.Seeds
 	}
 	return seeds
 }
 
 // AlwaysFails reports whether several seeds have run, and none has passed. Such a test is not flaky.
-func (r Result) AlwaysFails() bool { return r.Passed == 0 && r.Seeds() > 1 }
+func (r Result) AlwaysFails() bool { return r.Passed == 0 && r.Seeds() > 1 && len(r.Failures) > 0 }
 
 // Conclude ends the test with the list of failures, or skips it if no seed has counted. It returns if the test has passed.
 func (r Result) Conclude(t *testing.T) {
@@ -47,29 +54,38 @@ func (r Result) Conclude(t *testing.T) {
 	if r.Skipped > 0 && r.Seeds() > 0 {
 		t.Logf("sim: skipped %s: %s", plural(r.Skipped, "seed"), r.Reason)
 	}
+	for _, note := range r.Notes {
+		t.Log("sim: note:", note)
+	}
+	if len(r.Slow) > 0 {
+		t.Log("sim: these failures need a slow machine, so they do not fail the test:\n" + r.entries(r.Slow))
+	}
 	if len(r.Failures) > 0 {
-		t.Error(r.list())
+		t.Error(r.heading() + r.entries(r.Failures))
 	}
 	switch {
 	case r.Problem != "":
 		t.Fatal(r.Problem)
 	case len(r.Failures) > 0:
 		t.FailNow()
-	case r.Passed == 0:
+	case r.Seeds() == 0:
 		t.Skip(r.Reason)
 	}
 }
 
-// list returns the failures for the log of the test.
-func (r Result) list() string {
-	var b strings.Builder
+// heading returns the line before the failures in the log of the test.
+func (r Result) heading() string {
 	distinct := plural(len(r.Failures), "distinct failure")
 	if r.AlwaysFails() {
-		fmt.Fprintf(&b, "sim: the test fails with every one of %d seeds, so it is not flaky; %s:\n", r.Seeds(), distinct)
-	} else {
-		fmt.Fprintf(&b, "sim: %d of %s failed, with %s:\n", r.Seeds()-r.Passed, plural(r.Seeds(), "seed"), distinct)
+		return fmt.Sprintf("sim: the test fails with every one of %d seeds, so it is not flaky; %s:\n", r.Seeds(), distinct)
 	}
-	for _, f := range r.Failures {
+	return fmt.Sprintf("sim: %d of %s failed, with %s:\n", seedsOf(r.Failures), plural(r.Seeds(), "seed"), distinct)
+}
+
+// entries returns failures for the log of the test.
+func (r Result) entries(failures []Failure) string {
+	var b strings.Builder
+	for _, f := range failures {
 		b.WriteString("\n" + f.Text(r.Seeds()))
 		if f.Output != "" {
 			fmt.Fprintf(&b, "the output of seed %d:\n%s", f.Seed, indent(f.Output))
@@ -81,6 +97,9 @@ func (r Result) list() string {
 // Text describes the failure in several lines, without its output. The search has run all seeds.
 func (f Failure) Text(all int) string {
 	text := fmt.Sprintf("%d of %s (%.3g%%): %s\n", f.Seeds, plural(all, "seed"), 100*float64(f.Seeds)/float64(all), f.Signature)
+	if f.slow {
+		text = "needs a slow machine: " + text
+	}
 	text += toRepeat + "\n" + indent(f.Command)
 	text += "the cause:\n" + indent(strings.Join(f.Cause, "\n"))
 	if f.Replay != "" {

@@ -21,6 +21,7 @@ type search struct {
 	end      time.Time // no child starts later, except the first; zero: there is no such time
 	cutShort string    // a remark if the time limit of go test has moved end
 	first    uint64    // the first seed
+	stride   uint64    // the distance between seeds; above 1, each child gets one seed
 	total    int       // how many seeds to run; 0: as many as the time allows
 	assigned uint64    // how many seeds were given to children
 	nextSize int       // how many seeds the next child gets
@@ -87,7 +88,7 @@ func Search(t *testing.T) bool {
 // newSearch returns the search that the flags ask for. It ends the test if they contradict each other.
 func newSearch(t *testing.T) *search {
 	t.Helper()
-	s := &search{t: t, begin: time.Now(), nextSize: 1, cases: caseCounts{}}
+	s := &search{t: t, begin: time.Now(), stride: 1, nextSize: 1, isolated: All(), cases: caseCounts{}}
 	choose := s.chooseByTime
 	if flags.search == 0 {
 		choose = s.chooseByNumber
@@ -203,7 +204,7 @@ func (s *search) next() seedRange {
 	if s.total > 0 {
 		n = min(n, s.total-int(s.assigned))
 	}
-	r := seedRange{first: s.first + s.assigned, n: n}
+	r := seedRange{first: s.first + s.assigned*s.stride, n: n}
 	s.assigned += uint64(n)
 	return r
 }
@@ -234,7 +235,7 @@ func (s *search) runRange(ctx context.Context, r *seedRange, limit time.Duration
 		dir = filepath.Join(s.tally.scratch, fmt.Sprint(r.first))
 		defer os.RemoveAll(dir)
 	}
-	r.childResult = runChild(ctx, s.t, searchVariable, limit, fmt.Sprintf("-sim.seed=%d", r.first), fmt.Sprintf("-sim.runs=%d", r.n),
+	r.childResult = runChild(ctx, s.t, r.first, searchVariable, limit, fmt.Sprintf("-sim.seed=%d", r.first), fmt.Sprintf("-sim.runs=%d", r.n),
 		"-sim.dir="+dir, "-sim.report="+s.pageDir, "-sim.record="+flags.record, fmt.Sprintf("-sim.continue=%t", flags.keepGoing))
 	r.took = time.Since(begin)
 }
@@ -252,6 +253,9 @@ func (s *search) add(r seedRange, ended bool) {
 	case r.err == nil:
 		s.passed += uint64(r.n)
 		s.cases.add(r.cases)
+		if s.tally != nil {
+			s.tally.addNotes(r.last)
+		}
 		if s.total > 0 {
 			printLog(s.t, r.childResult)
 		}
@@ -279,7 +283,7 @@ func (s *search) timeLeft() time.Duration { return max(0, time.Until(s.end)).Rou
 
 // printPassed prints the result of a search of -sim.for without a failure.
 func (s *search) printPassed() {
-	all := seedRange{first: s.first, n: int(s.assigned)}
+	all := seedRange{first: s.first, n: int(s.assigned * s.stride)}
 	fmt.Fprintf(os.Stderr, "sim: %s: %s, %v%s%s\n", s.t.Name(), s.speed(), all, s.unfinished(), s.cutShort)
 }
 

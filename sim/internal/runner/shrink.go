@@ -206,7 +206,7 @@ func (s *shrinker) run(ds []decision.Decision, variable string) (left []decision
 		s.t.Fatal(err)
 	}
 	begin := time.Now()
-	c := runChild(s.t.Context(), s.t, variable, s.limit(),
+	c := runChild(s.t.Context(), s.t, s.list.Seed, variable, s.limit(),
 		"-sim.replay="+name, "-sim.dir="+out, "-sim.record="+filepath.Join(out, matchedFile))
 	s.longest = max(s.longest, time.Since(begin))
 	if s.firstRun == 0 {
@@ -220,7 +220,8 @@ func (s *shrinker) run(ds []decision.Decision, variable string) (left []decision
 	}
 	if l, err := decision.ReadFile(filepath.Join(out, matchedFile)); err == nil {
 		ds, s.list.TCP = l.Decisions, l.TCP // the test may have chosen another TCP than the list
-		s.list.OldVersion = 0               // ds now has the faults that have occurred
+		s.list.Realism, s.list.Start = l.Realism, l.Start
+		s.list.OldVersion = 0 // ds now has the faults that have occurred
 	}
 	return ds, c.signature(), c.output
 }

@@ -24,8 +24,8 @@ var (
 	numbers     = regexp.MustCompile(`(?:0x[0-9a-fA-F]+|\b[0-9a-f]{8,}(?:-[0-9a-f]{4,})*\b|\d+(?:\.\d+)?(?:h|m|s|ms|µs|ns)?)+`)
 )
 
-// RaceError is the error with which package testing fails a test if the race detector has printed a report.
-const RaceError = "race detected during execution of test"
+// raceError is the error with which package testing fails a test if the race detector has printed a report.
+const raceError = "race detected during execution of test"
 
 // signature returns the signature of a child that has failed. Only Go's runtime and the race detector cannot
 // send messages, so their reports are taken from the output.
@@ -33,7 +33,7 @@ func (c childResult) signature() Signature {
 	output := c.seedOutput()
 	_, race, hasRace := strings.Cut(output, "WARNING: DATA RACE\n")
 	switch first := c.last.firstError; {
-	case hasRace && strings.HasSuffix(first, RaceError):
+	case hasRace && strings.HasSuffix(first, raceError):
 		return raceSignature(race)
 	case first != "":
 		place := errorPlace.FindString(first)

@@ -25,8 +25,8 @@ func TestSignature(t *testing.T) {
 		"a panic after a recovered one":  {"", "panic: it was recovered\n" + panics, panicSignature},
 		"a panic in an unfinished line":  {"", "please wait...panic: oh\n\tpanic: again\n", "panic: oh"},
 		"no stack":                       {"", "fatal error: all goroutines are asleep - deadlock!\n", "fatal error: all goroutines are asleep - deadlock!"},
-		"a data race":                    {"testing.go:1: " + RaceError, race + write + read, "data race between shop.go:12 and shop.go:7"},
-		"a data race in the other order": {"testing.go:1: " + RaceError, race + read + write, "data race between shop.go:12 and shop.go:7"},
+		"a data race":                    {"testing.go:1: " + raceError, race + write + read, "data race between shop.go:12 and shop.go:7"},
+		"a data race in the other order": {"testing.go:1: " + raceError, race + read + write, "data race between shop.go:12 and shop.go:7"},
 		"nothing":                        {"", "ok\n", "exit status 3"},
 	} {
 		child := childResult{output: c.output, err: errors.New("exit status 3"), last: seedResult{firstError: c.firstError}}

@@ -26,8 +26,13 @@ func Continues() bool {
 // the failures by their signatures, and shrinks one of each group.
 func Survey(t *testing.T) Result {
 	t.Helper()
-	s := newSearch(t)
-	s.tally = &tally{failures: map[Signature]*failureGroup{}, scratch: t.TempDir()}
+	return newSearch(t).survey()
+}
+
+func (s *search) survey() Result {
+	t := s.t
+	t.Helper()
+	s.tally = &tally{failures: map[Signature]*failureGroup{}, notes: map[string]uint64{}, scratch: t.TempDir()}
 	s.run()
 	r := s.tally.result(t, int(s.passed))
 	if r.Problem = s.problem(); r.Problem != "" || r.Passed == 0 || len(r.Failures) > 0 {
@@ -48,6 +53,7 @@ type tally struct {
 	failures map[Signature]*failureGroup
 	failed   int // seeds
 	subtests subtests
+	notes    map[string]uint64 // the first seed that has passed with each note
 
 	skipped     int // seeds
 	reason      string
@@ -58,6 +64,7 @@ type tally struct {
 type failureGroup struct {
 	Failure
 	firstOfChild uint64 // the seed with which the process of Seed has begun
+	output       string // of that process
 }
 
 // skipReason reports whether a child has skipped its last seed, and why.
@@ -84,7 +91,7 @@ func skipReason(t *testing.T, c childResult) (reason string, skipped bool) {
 func (s *search) addUnpassed(r seedRange) bool {
 	seed, begun := r.last.seed, r.last.begun
 	reason, skipped := skipReason(s.t, r.childResult)
-	if !skipped {
+	if !skipped && (r.err == nil || !r.last.stalled) { // a failure that needs a slow machine fails no subtest
 		s.tally.subtests.add(s.t.Name(), r.output)
 	}
 	switch {
@@ -113,6 +120,15 @@ func (y *tally) addSkip(reason string, isFirstSeed bool) {
 	}
 }
 
+// addNotes adds the notes of a seed that has passed.
+func (y *tally) addNotes(r seedResult) {
+	for _, note := range r.notes {
+		if first, known := y.notes[note]; !known || r.seed < first {
+			y.notes[note] = r.seed
+		}
+	}
+}
+
 // addFailure adds the last seed of a child.
 func (y *tally) addFailure(r seedRange) {
 	seed, signature := r.last.seed, r.signature()
@@ -121,8 +137,10 @@ func (y *tally) addFailure(r seedRange) {
 		g = &failureGroup{Failure: Failure{Signature: signature}}
 		y.failures[signature] = g
 	}
-	if g.Seeds == 0 || seed < g.Seed { // children end in any order
-		g.Seed, g.firstOfChild, g.Output = seed, r.first, r.excerpt()
+	// Children end in any order. A seed without a long stall proves that the failure needs no slow machine.
+	if stalled := r.last.stalled; g.Seeds == 0 || g.slow && !stalled || g.slow == stalled && seed < g.Seed {
+		g.Seed, g.slow, g.firstOfChild = seed, stalled, r.first
+		g.output, g.Output = r.output, r.excerpt()
 	}
 	if All() && flags.runs == 1 && flags.search == 0 {
 		g.Output = r.wholeLog()
@@ -139,8 +157,18 @@ func (y *tally) result(t *testing.T, passed int) Result {
 	if y.skipsAtOnce {
 		return Result{Test: t.Name(), Skipped: 1, Reason: y.reason}
 	}
-	r := Result{Test: t.Name(), Passed: passed, Skipped: y.skipped, Reason: y.reason, subtests: y.subtests}
+	r := Result{Test: t.Name(), Passed: passed, Skipped: y.skipped, Reason: y.reason}
+	for _, note := range slices.Sorted(maps.Keys(y.notes)) {
+		r.Notes = append(r.Notes, fmt.Sprintf("%s (-sim.seed=%d)", note, y.notes[note]))
+	}
+	r.Notes = limitLines(r.Notes)
 	groups := slices.SortedFunc(maps.Values(y.failures), func(a, b *failureGroup) int {
+		switch {
+		case a.slow && !b.slow:
+			return 1
+		case b.slow && !a.slow:
+			return -1
+		}
 		return cmp.Or(cmp.Compare(b.Seeds, a.Seeds), cmp.Compare(a.Seed, b.Seed))
 	})
 	for i, g := range groups {
@@ -150,8 +178,14 @@ func (y *tally) result(t *testing.T, passed int) Result {
 		} else {
 			g.Cause = []string{fmt.Sprintf("not searched: only the %d most frequent failures are shrunk", maxExplained)}
 		}
-		r.Failures = append(r.Failures, g.Failure)
+		if g.slow {
+			r.Slow = append(r.Slow, g.Failure)
+		} else {
+			r.Failures = append(r.Failures, g.Failure)
+			y.subtests.add(t.Name(), g.output)
+		}
 	}
+	r.subtests = y.subtests
 	return r
 }
 
@@ -173,7 +207,7 @@ func (g *failureGroup) explain(t *testing.T, until time.Time) {
 	defer cancel()
 	file, pages := filepath.Join(flags.dir, reportName(t, g.Seed)+listSuffix), pageDir(t)
 	_ = os.MkdirAll(flags.dir, 0o777) // if it fails, so does ReadFile
-	c := runChild(ctx, t, searchVariable, firstLimit,
+	c := runChild(ctx, t, g.Seed, searchVariable, firstLimit,
 		fmt.Sprintf("-sim.seed=%d", g.Seed), "-sim.dir="+flags.dir, "-sim.record="+file, "-sim.report="+pages)
 	list, readErr := decision.ReadFile(file)
 	switch {
@@ -194,7 +228,22 @@ func (g *failureGroup) explain(t *testing.T, until time.Time) {
 	}
 }
 
-// shrink sets the cause of the failure.
+// noDecision is the cause of a failure that needs no decision.
+const noDecision = "no decision: the seed also fails without any"
+
+// reduceLongStalls returns the decisions with only ordinary stalls, if the test still fails with them. Otherwise it
+// tries the long stalls alone, which are few.
+func reduceLongStalls(s *shrinker, ds []decision.Decision) []decision.Decision {
+	long := slices.DeleteFunc(slices.Clone(ds), func(d decision.Decision) bool { return !d.IsLongStall() })
+	for _, candidate := range [][]decision.Decision{decision.WithShortStalls(ds), long} {
+		if matched, same := s.Fails(candidate); same {
+			return matched
+		}
+	}
+	return ds
+}
+
+// shrink sets the cause of the failure, and finds out whether it needs a slow machine.
 func (g *failureGroup) shrink(s *shrinker, until time.Time) {
 	s.until = until
 	s.onFewer = func(n int) {
@@ -209,9 +258,13 @@ func (g *failureGroup) shrink(s *shrinker, until time.Time) {
 		g.Cause = []string{fmt.Sprintf("unknown: the test failed in another way when its decisions were replayed from %s: %s", s.file, s.want)}
 		return
 	}
+	if g.slow {
+		matched = reduceLongStalls(s, matched)
+	}
 	shrunk := decision.Shrink(matched, s)
+	g.slow = slices.ContainsFunc(shrunk.Decisions, decision.Decision.IsLongStall)
 	if len(shrunk.Decisions) == 0 {
-		g.Cause = []string{"no decision: the seed also fails without any"}
+		g.Cause = []string{noDecision}
 		if strings.Contains(output, UnlistedPreemptions) {
 			g.Cause = append(g.Cause, UnlistedPreemptions)
 		}
@@ -239,12 +292,12 @@ func (s *search) problem() string {
 	case counted == 0:
 		return s.noSeedText()
 	case counted < s.total:
-		next := s.first + s.assigned
+		next := s.first + s.assigned*s.stride
 		for _, r := range slices.Concat(s.killed, s.unreached) {
 			next = min(next, r.first)
 		}
 		return fmt.Sprintf("sim: the time limit of go test (-timeout) is nearly over; %d of %d seeds have run; to run the others:\n\t%s -sim.continue",
-			counted, s.total, rangeCommand(exactPattern(s.t.Name()), next, s.total-int(next-s.first)))
+			counted, s.total, rangeCommand(exactPattern(s.t.Name()), next, s.total*int(s.stride)-int(next-s.first)))
 	}
 	return ""
 }

@@ -29,7 +29,7 @@ func TestTempDirOfAChildIsRemoved(t *testing.T) {
 	}
 	parent := t.TempDir()
 	t.Setenv(variable, filepath.Join(parent, "sim"))
-	output := runChild(t.Context(), t, searchVariable, time.Minute).output
+	output := runChild(t.Context(), t, 1, searchVariable, time.Minute).output
 	if left, _ := os.ReadDir(parent); len(left) > 0 || !strings.Contains(output, "nil argument") || strings.Contains(output, parent) {
 		t.Errorf("the child has left %v, and has printed:\n%s", left, output)
 	}

@@ -1,0 +1,119 @@
+//go:build overlay
+
+package overlay
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/sim"
+)
+
+// A level3Search runs packages of testdata/existing with -sim.realism=3.
+type level3Search struct {
+	t   *testing.T
+	dir string
+}
+
+func (s level3Search) flags() string { return " -vet=off -json -sim.dir=" + s.dir }
+
+func (s level3Search) run(pkg, flags string) testReport {
+	return readReport(s.t, shell(s.t, s.dir, "ringtail sim test -C testdata/existing -sim.all -sim.realism=3 ./"+pkg+" "+flags+s.flags()))
+}
+
+// repeat runs the first command in a text that has a flag.
+func (s level3Search) repeat(pkg, text, flag string) testReport {
+	command := regexp.MustCompile(`ringtail sim test .* ` + flag + `.*`).FindString(text)
+	if command == "" {
+		s.t.Fatalf("no command with %s:\n%s", flag, text)
+	}
+	return readReport(s.t, shell(s.t, s.dir, "cd testdata/existing/"+pkg+" && "+command+s.flags()))
+}
+
+func TestLevel3(t *testing.T) {
+	dir := build(t)
+	t.Run("finds more", func(t *testing.T) { level3Search{t, dir}.findsMore() })
+	t.Run("passes correct tests", func(t *testing.T) { level3Search{t, dir}.passesCorrectTests() })
+	t.Run("runs tests together", func(t *testing.T) { level3Search{t, dir}.runsTestsTogether() })
+}
+
+func (s level3Search) findsMore() {
+	t := s.t
+	r := s.run("schedule", "-sim.runs=7 -sim.date=2031-05-06")
+	const stuck = `schedule_test.go:\d+: a goroutine is stuck for ever in `
+	for test, pattern := range map[string]string{
+		"TestLockOrder":           `(?s)` + stuck + `sync.Mutex.Lock.*preempted at schedule_test.go:20 `,
+		"TestLateAnswer":          stuck + "chan send",
+		"TestForgottenDone":       stuck + "sync.WaitGroup.Wait",
+		"TestLatePanic":           "panic: too late",
+		"TestLateAdd":             "negative WaitGroup counter",
+		"TestLostSignal":          "test timed out",
+		"TestLateCancel":          "its context lives",
+		"TestTwoWalks":            "the order differs",
+		"TestWalkAtInit":          "the order differs",
+		"TestSecondHalfOfASecond": "(?s)[1-6] of 7 seeds failed.*it is 2031-05-06T",
+	} {
+		r.want(t, test, "fail", pattern)
+	}
+	r.want(t, "TestIdleWorker", "pass", "note: "+stuck+"chan receive")
+	r.want(t, "TestSleepsForWork", "pass", `(?s)needs a slow machine: .*the work is not done.*preempted at schedule_test.go:\d+ for \d\d+\.\d+ms`)
+	r.want(t, "TestSleepsForWork/worker", "pass", "")
+	if want := "Tests: 1 passed with notes, 1 need a slow machine, "; !strings.Contains(r.stderr, want) {
+		t.Errorf("the summary lacks %q:\n%s", want, r.stderr)
+	}
+
+	// The printed command names the day. A list of decisions has the level and the time, also for init functions.
+	clock := r.output["TestSecondHalfOfASecond"]
+	seen := regexp.QuoteMeta(regexp.MustCompile(`it is 2031.*`).FindString(clock))
+	s.repeat("schedule", clock, "-sim.seed").want(t, "TestSecondHalfOfASecond", "fail", seen)
+	replay := "ringtail sim test -C testdata/existing -sim.all ./schedule -run SecondHalf -sim.replay=$(echo " + s.dir + "/*SecondHalf*.decisions)"
+	readReport(t, shell(t, s.dir, replay+s.flags())).want(t, "TestSecondHalfOfASecond", "fail", seen)
+}
+
+func (s level3Search) passesCorrectTests() {
+	t := s.t
+	r := s.run("machine", "-sim.runs=2")
+	for _, test := range strings.Fields("TestOneClock TestPolls TestLeavesAPoller TestLogsLate TestAllocatesNothing") {
+		r.want(t, test, "pass", "")
+	}
+	r.want(t, "TestNeedsADatabase", "skip", "it needs a server of the machine")
+	r.want(t, "TestDialsTooEarly", "fail", "connection refused")
+	date, err := time.Parse(time.DateOnly, strings.TrimPrefix(regexp.MustCompile(`-sim.date=\S+`).FindString(r.stderr), "-sim.date="))
+	if ahead := time.Until(date); err != nil || ahead < -time.Hour || ahead > 24*time.Hour {
+		t.Errorf("the tests have not run tomorrow (%v):\n%s", err, r.stderr)
+	}
+}
+
+func (s level3Search) runsTestsTogether() {
+	t := s.t
+	r := s.run("together", "-sim.seed=8")
+	r.want(t, "TestAsAlice", "pass", "")
+	r.want(t, "TestAsBob", "pass", "")
+	r.want(t, "TestNeedsTheFirst", "fail", "it fails only when it runs alone")
+	r.want(t, "AllTestsTogether", "fail", "the user has changed")
+	again := s.repeat("together", r.output["AllTestsTogether"], "-sim.seed")
+	if again.want(t, "AllTestsTogether", "fail", "the user has changed"); len(again.actions) != 1 {
+		t.Errorf("the printed command has run %v", again.actions)
+	}
+}
+
+// Unlike the rules about leftover goroutines, stalls and clocks, these also apply to a test of package sim.
+func TestLevel3VariesMapsAndRepeats(t *testing.T) {
+	sim.Verify(t, 3, func(w *sim.World) {
+		w.SetRealism(3)
+		numbers, orders := map[int]bool{1: true, 2: true, 3: true, 4: true}, map[string]bool{}
+		for range 50 {
+			order := fmt.Sprint(slices.Collect(maps.Keys(numbers)))
+			orders[order] = true
+			w.Logf("%s", order)
+		}
+		if len(orders) == 1 {
+			w.T.Error("each iteration has the same order")
+		}
+	})
+}

@@ -1,0 +1,105 @@
+package sim
+
+import (
+	"fmt"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ringtail-net/ringtail/sim/internal/preempt"
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
+)
+
+// This file examines the goroutines that a test of -sim.all leaves behind, from level 3 on.
+
+// stuckHook is a method that the overlay adds to the runtime, together with those of planHooks.
+var stuckHook, _ = any(new(runtime.Func)).(interface{ RingtailFindStuck() (ids []uint64) })
+
+// The goroutines of a test run on for about lingerTime after it has returned, or for lingerVisits operations if they are busy.
+const (
+	lingerTime   = time.Second
+	lingerVisits = 10_000
+)
+
+// afterTests is called by the main goroutine of the process when its tests have returned, before TestMain continues.
+func (b *testBinary) afterTests(failed bool) {
+	_, skipped, message := testingHooks.RingtailOutcome()
+	switch {
+	case failed:
+		b.awaitServer(message)
+	case !skipped:
+		b.linger()
+		b.findStuck()
+	}
+}
+
+// linger lets the other goroutines and the timers of the process run, as they would during the next test.
+func (b *testBinary) linger() {
+	schedule := b.w.test.schedule
+	limit := schedule.Visits() + lingerVisits
+	for d := time.Microsecond; d < lingerTime && schedule.Visits() < limit; d *= 2 {
+		time.Sleep(d)
+	}
+}
+
+// findStuck records a failure if a goroutine can never wake from a wait in which no idle worker waits. It notes the
+// other goroutines that can never wake.
+func (b *testBinary) findStuck() {
+	if runtime.NumGoroutine() == 1 {
+		return
+	}
+	stuck := stacksOf(stuckHook.RingtailFindStuck())
+	var failures []string
+	for _, stack := range stuck {
+		wait := waitName.FindStringSubmatch(stack)[1]
+		line := fmt.Sprintf("%s: a goroutine is stuck for ever in %s", programPlace(stack), wait)
+		if isIdleWait(wait) {
+			runner.NoteSeed(line)
+		} else {
+			failures = append(failures, line)
+		}
+	}
+	if len(failures) == 0 {
+		return
+	}
+	slices.Sort(failures)
+	b.failure = failures[0]
+	b.dump = fmt.Sprintf("    %s\n\n%s\n\n", strings.Join(slices.Compact(failures), "\n    "), strings.Join(stuck, "\n\n"))
+}
+
+// waitName matches the kind of wait in the first line of a stack, such as "chan send".
+var waitName = regexp.MustCompile(`\[([\w. ]*\w)`)
+
+// isIdleWait reports whether a worker without work may be in this state of a stack trace.
+func isIdleWait(wait string) bool {
+	return strings.HasPrefix(wait, "chan receive") || strings.HasPrefix(wait, "select") || strings.HasPrefix(wait, "sync.Cond")
+}
+
+// stacksOf returns the stacks of the goroutines with these IDs.
+func stacksOf(ids []uint64) []string {
+	if len(ids) == 0 {
+		return nil
+	}
+	return slices.DeleteFunc(stacks(), func(stack string) bool {
+		var id uint64
+		_, err := fmt.Sscanf(stack, "goroutine %d", &id)
+		return err != nil || !slices.Contains(ids, id)
+	})
+}
+
+// stackFrame matches a function of a stack trace, or the one that has started the goroutine, with its file and its place.
+var stackFrame = regexp.MustCompile(`(?m)^(?:created by )?(\S+).*\n\t.*?(([^/\s]+\.go):\d+)`)
+
+// programPlace returns the innermost line of a stack that belongs to the program. If the stack has none, it
+// returns the line that has started the goroutine.
+func programPlace(stack string) (place string) {
+	for _, m := range stackFrame.FindAllStringSubmatch(stack, -1) {
+		function, file := m[1], m[3]
+		if place = m[2]; preempt.InProgram(function, file) {
+			break
+		}
+	}
+	return place
+}

@@ -1,0 +1,61 @@
+package sim
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/ringtail-net/ringtail/sim/internal/process"
+)
+
+// This file tells which failures of -sim.all come from what a world lacks, and not from a bug.
+
+// limits has the errors that only a limit of the simulator causes.
+var limits = []struct {
+	error  *regexp.Regexp
+	reason string
+}{
+	{regexp.MustCompile(`synctest\.Run called from within|` + nestedWorld), "it has a bubble or a world of its own; run it without -sim.all"},
+	{regexp.MustCompile(`lookup \S+.*: no such host|connect: network is unreachable`), "it needs the network outside of its host"},
+	{regexp.MustCompile(`[^\n:]* a Ringtail host .*`), "a simulated socket lacks a feature"},
+}
+
+// limitIn returns why the first error of a test does not count, or "".
+func limitIn(message string) string {
+	for _, l := range limits {
+		if found := l.error.FindString(message); found != "" {
+			return fmt.Sprintf("%s (%s)", l.reason, strings.TrimSpace(found))
+		}
+	}
+	if strings.Contains(message, "connection refused") && process.ListensOnMachine() {
+		return "an init function has started a server on the machine's network"
+	}
+	return ""
+}
+
+// refusedDial matches the error of a dial to a closed port of the host itself.
+var refusedDial = regexp.MustCompile(`dial tcp[46]? (?:127\.0\.0\.1|\[::1\]|localhost|):(\d+): connect: connection refused`)
+
+// awaitServer lets a server of the test start if its first error is a refused dial. A server that starts too late is a
+// bug of the test, unlike one that only the machine has.
+func (b *testBinary) awaitServer(message string) {
+	if b.w.realism >= 3 && refusedDial.MatchString(message) {
+		b.linger()
+	}
+}
+
+// missingServer is limitIn for a test that has dialed a port of the host that no socket has ever had.
+func (b *testBinary) missingServer(message string) (reason string) {
+	m := refusedDial.FindStringSubmatch(message)
+	if m == nil || b.w.realism < 3 {
+		return ""
+	}
+	port, _ := strconv.ParseUint(m[1], 10, 16)
+	b.w.loop.do(func() {
+		if !b.w.test.boundPorts[uint16(port)] {
+			reason = fmt.Sprintf("it needs a server of the machine (%s)", m[0])
+		}
+	})
+	return reason
+}
