@@ -18,6 +18,7 @@ type waitingSYNs struct {
 	ready []heldSYN // these wait for a lookup in the kernel
 
 	undelivered map[subject]undeliveredSYN
+	lag         int       // the longest time, in ticks, that a delivered SYN has waited since undelivered was last empty
 	refused     []segment // these are for closed ports, and wait for their resets
 }
 
@@ -45,7 +46,8 @@ func (d *decider) noteDelivered(s segment) {
 	d.lastDelivery = d.now
 	syn := d.memory.segment(s.conn, s.seq)
 	d.memory.merge(syn, record{facts: delivered, deliveredMSS: s.mss})
-	if _, ok := d.syns.undelivered[syn]; ok && d.memory.get(syn).isUnchanged() {
+	if u, ok := d.syns.undelivered[syn]; ok && d.memory.get(syn).isUnchanged() {
+		d.syns.lag = min(max(d.syns.lag, u.ticks), maxLag)
 		delete(d.syns.undelivered, syn)
 	}
 }
@@ -70,6 +72,7 @@ func (d *decider) notePassed(s segment, port sharedport.Status, readAt time.Time
 	if !isListed && port.HasAddr && !d.memory.get(syn).isUnchanged() && len(d.syns.undelivered) < maxWaiting {
 		if len(d.syns.undelivered) == 0 {
 			d.syns.undelivered = map[subject]undeliveredSYN{}
+			d.syns.lag = 0
 		}
 		d.syns.undelivered[syn] = undeliveredSYN{scope: port.Scope, client: s.conn.Peer.Addr()}
 	}
@@ -236,6 +239,9 @@ const (
 	// while the process was stopped. The handover is in place before the client repeats its SYN after a second.
 	deliveryTicks = 6
 
+	// maxLag limits the ticks that are added while the cores work through a backlog.
+	maxLag = 30
+
 	// silenceTime is how long a device must have delivered no SYN before a missing one costs it the whole port.
 	silenceTime = 5 * time.Second
 )
@@ -243,7 +249,7 @@ const (
 // handOverUndelivered hands over the clients whose SYNs the device has not delivered in time.
 func (d *decider) handOverUndelivered() {
 	for syn, u := range d.syns.undelivered {
-		if u.ticks++; u.ticks < deliveryTicks {
+		if u.ticks++; u.ticks < deliveryTicks+d.syns.lag {
 			d.syns.undelivered[syn] = u
 			continue
 		}

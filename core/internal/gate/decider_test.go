@@ -150,6 +150,25 @@ func TestLateDeliveryIsNoCause(t *testing.T) {
 	}
 }
 
+func TestBacklogIsNoCause(t *testing.T) {
+	m := newModel(t)
+	var burst []segment
+	for range 10 {
+		s := segment{conn: m.newConn(client), seq: 7}
+		m.notePassed(s, m.status(s.conn), m.now)
+		burst = append(burst, s)
+	}
+	for _, s := range burst {
+		m.wait(300 * time.Millisecond)
+		m.noteDelivered(s)
+	}
+	if len(m.lines) > 0 {
+		t.Errorf("the log has %v", m.lines)
+	}
+	m.loses = true
+	m.want(other, theKernel)
+}
+
 func TestClosedFirewallGetsOneHint(t *testing.T) {
 	m := newModel(t)
 	m.drops = true

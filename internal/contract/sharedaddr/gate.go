@@ -45,7 +45,8 @@ type Host interface {
 	// SetGate gives all cores a gate.
 	SetGate(Gate)
 
-	// Conns returns the connections that have a local port, or all for port 0, except those in TIME-WAIT.
+	// Conns returns the connections and handshakes that have a local port, or all for port 0, except those
+	// in TIME-WAIT.
 	Conns(port uint16) []Conn
 
 	// HasConns reports whether a connection with a local port is still open, or still has data to send.

@@ -16,11 +16,17 @@ import (
 // SetGate makes the Set ask a gate.
 func (fs *Set) SetGate(g sharedaddr.Gate) { fs.gate = g }
 
-// AppendConns appends the connections that have a local port, or all for port 0, except those in TIME-WAIT.
+// AppendConns appends the connections and handshakes that have a local port, or all for port 0, except
+// those in TIME-WAIT.
 func (fs *Set) AppendConns(list []sharedaddr.Conn, port uint16) []sharedaddr.Conn {
 	for f := range fs.table.all() {
 		if port == 0 || f.key.LocalPort() == port {
 			list = append(list, connOf(&f.key))
+		}
+	}
+	for key := range fs.handshakes.halfOpens {
+		if port == 0 || key.LocalPort() == port {
+			list = append(list, connOf(&key))
 		}
 	}
 	return list
