@@ -160,3 +160,57 @@ func TestQueuedRequestIsAcknowledged(t *testing.T) {
 		t.Errorf("the read has returned %d bytes: %v", r.N, r.Err)
 	}
 }
+
+// Two goroutines that keep waking each other over a connection of the host to itself do not keep the poller from its device.
+func TestOwnTrafficLetsTheDeviceIn(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	synctest.Test(t, func(t *testing.T) {
+		h, accepted, dialed := parkingHost(t, 1)
+		*private[bool](&h.own.loop, "early.enabled") = false // as on a device with a descriptor
+		n := api.New(h, api.Config{}).Net()
+		ln, err := n.Listen("tcp", "127.0.0.1:8")
+		if err != nil {
+			t.Fatal(err)
+		}
+		near, err := n.Dial("tcp", "127.0.0.1:8")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer near.Close()
+		far, err := ln.Accept()
+		if err != nil {
+			t.Fatal(err)
+		}
+		go io.Copy(struct{ io.Writer }{far}, struct{ io.Reader }{far})
+		request := startRead(accepted[0])
+		const warmUp = 100
+		for echoes, p := 0, []byte("x"); len(request) == 0; echoes++ {
+			if echoes == warmUp {
+				dialed[0].Write(p)
+			}
+			if echoes > warmUp+4*loop.RoundReads {
+				t.Fatalf("a request from the device has waited for %d echoes", echoes-warmUp)
+			}
+			near.Write(p)
+			near.Read(p)
+		}
+	})
+}
+
+// The process was stopped for longer than the user timeout, while the ACK waited in the device behind other frames.
+func TestTimersWaitForTheFramesOfAPause(t *testing.T) {
+	c := newTestPeer(t, Config{}, "IPv4")
+	*private[bool](&c.h.own.loop, "patient") = true
+	c.option(api.UserTimeout(time.Second))
+	c.acks = false
+	c.write(100)
+	c.settle()
+	for range 3 * turnFrames {
+		c.send(c.datagramFrame(c.hostAddr.Addr()))
+	}
+	c.ack = c.first + 100
+	c.sendSegment(ack|psh, []byte("alive"))
+	c.now = c.now.Add(3 * time.Second)
+	c.h.Turn()
+	c.mustRead("alive")
+}

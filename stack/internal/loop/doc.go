@@ -54,6 +54,7 @@
 //	DeferWrite           64 writes or 200 µs       Cable/64: 0.5 doorbells, not 2
 //	MayGather            16 calls after a gap      TestShortConnectionsTakeThreeSegments: 3 frames, not 5
 //	ReadQuota            32 reads in a round       TestRequestsAreServedInOrder
+//	all reads in a round after a gap of 8 ms       TestRoundGrowsAfterATimeSlice: a few rounds, not 100
 //	Post                 64 ops or 200 µs          Serve/64/push: 1.4 turns, not 2.1, on gVisor's TCP
 //	LockForCall          none                      net/http on two CPUs: 0.04 posted ops, not 2
 //	DeferFrames          until the next wait       Bulk: 11 % fewer instructions

@@ -11,6 +11,8 @@ const (
 	// maxCallGap is the longest time, in ns, from a gathered call to the next call or to the end of the
 	// yield. After a longer gap, a goroutine is probably computing, and the call has waited in vain.
 	maxCallGap = int64(500 * time.Microsecond)
+	// timeSlice is the gap, in ns, from which a goroutine has probably used up Go's time slice of 10 ms.
+	timeSlice = int64(8 * time.Millisecond)
 	// callsToResume is how many calls must follow each other without such a gap before calls are gathered
 	// again. Handlers that compute never make so many, whereas a pause for the garbage collector costs
 	// only a few doorbells.
@@ -24,8 +26,9 @@ const (
 type gathering struct {
 	gatherers atomicInt64 // how many goroutines will call endGathering; the poller and a leader may overlap
 	burst     atomicBool  // a turn has probably woken several goroutines; a single one has nothing to wait for
-	calledAt  atomicInt64 // when the last call of the current yield was made, or 0
+	calledAt  atomicInt64 // when the current yield began or its last call was made, or 0
 	resumeIn  atomicInt64 // how many more calls MayGather refuses
+	lostSlice atomicBool  // a goroutine has probably computed for a whole time slice since the last round
 	yields    atomicInt64 // the number of yields so far
 }
 
@@ -48,8 +51,12 @@ func (l *Loop) MayGather() bool {
 }
 
 func (g *gathering) checkGap(lastCall, now int64) {
-	if lastCall != 0 && now-lastCall >= maxCallGap {
-		g.resumeIn.Store(callsToResume)
+	if lastCall == 0 || now-lastCall < maxCallGap {
+		return
+	}
+	g.resumeIn.Store(callsToResume)
+	if now-lastCall >= timeSlice {
+		g.lostSlice.Store(true)
 	}
 }
 
@@ -71,11 +78,12 @@ func (l *Loop) beginGathering() { l.gather.gatherers.Add(1) }
 // yield moves the caller to the end of its P's run queue, behind the goroutines that it has woken. After
 // runtime.Gosched, the caller would also wait for every preempted goroutine, or an idle CPU would resume
 // it too early. But the goroutines of the global queue, which include the readers of kernel sockets, get
-// only one in 61 runs while the local queue is not empty. So some yields are a Gosched.
-func (l *Loop) yield() {
+// only one in 61 runs while the local queue is not empty. So some yields are a Gosched, and so is one
+// with toAll, for which the woken goroutines may have overflowed into the global queue.
+func (l *Loop) yield(toAll bool) {
 	g := &l.gather
-	g.calledAt.Store(0)
-	if g.yields.Add(1)%yieldsPerGosched == 0 {
+	g.calledAt.Store(l.clock.Nanos())
+	if g.yields.Add(1)%yieldsPerGosched == 0 || toAll {
 		runtime.Gosched()
 	} else {
 		gvsync.Goyield()

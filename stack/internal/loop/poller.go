@@ -19,7 +19,12 @@ const (
 // processed. While callers lead, it does the work that they leave behind.
 func (l *Loop) poll() {
 	defer close(l.pollerEnded)
-	sleep := func() error { return l.sleep(time.Time{}) }
+	sleep := func() error {
+		if l.Patient() {
+			l.setReadQuota(RoundReads) // goroutines that wake each other without a device must come to an end too
+		}
+		return l.sleep(time.Time{})
+	}
 	for !l.closed.Load() {
 		led, err := l.leaders.StandBy(sleep)
 		switch {
@@ -37,22 +42,28 @@ func (l *Loop) poll() {
 // completes the oldest reads, and lets their goroutines run. The responses of those goroutines are sent
 // together afterwards.
 func (l *Loop) runRounds() {
-	quota := int64(unlimited)
-	if l.Patient() {
-		quota = RoundReads
-	}
 	l.beginGathering()
 	for more := true; more; {
+		// Go gives a goroutine that computes a whole time slice after every 61 others, unless these are ahead of
+		// it in the global run queue. So after such a slice, the round wakes all readers, as Go's own poller does.
+		wakesAll := l.gather.lostSlice.Swap(false) && l.Patient()
+		quota := int64(RoundReads)
+		if wakesAll || !l.Patient() {
+			quota = unlimited
+		}
 		l.mu.Lock()
 		l.setReadQuota(quota)
 		l.core.RunTurn(AfterSleep)
 		began := l.clock.Present()
+		if wakesAll {
+			l.setReadQuota(0) // further reads wait for the next round
+		}
 		l.Unlock()
 		if l.Has(UnreadDatagrams) {
 			l.awaitReaders(began)
 		}
 		if l.expectsCalls() {
-			l.yield()
+			l.yield(wakesAll)
 		}
 		more = l.Has(DeferredReads) && !l.closed.Load()
 	}

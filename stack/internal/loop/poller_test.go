@@ -3,6 +3,8 @@ package loop
 import (
 	"runtime"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -117,4 +119,32 @@ func TestWatchdogRunsOnlyWhileTheProgramIsBusy(t *testing.T) {
 		}
 	}
 	testenv.WaitUntil(t, "the watchdog stops", func() bool { return !r.watchdog.armed.Load() })
+}
+
+// A goroutine that computes gets a time slice after every 61 others. So once it has had one, a round completes all reads.
+func TestRoundGrowsAfterATimeSlice(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	const rounds = 100
+	r := startRig(t, true, true)
+	var readers sync.WaitGroup
+	var stop atomic.Bool
+	defer stop.Store(true)
+	go func() {
+		for !stop.Load() {
+		}
+	}()
+	r.Lock()
+	for range rounds * RoundReads {
+		readers.Add(1)
+		r.filled = append(r.filled, func() {
+			go readers.Done()
+			r.leaders.Unpark(make(chan struct{}, 1))
+		})
+	}
+	r.Unlock()
+	r.sleeper.Wake()
+	readers.Wait()
+	if yields := r.gather.yields.Load(); yields > rounds/4 {
+		t.Errorf("the reads have taken %d rounds", yields)
+	}
 }

@@ -136,7 +136,7 @@ func (r *rig) turn(c *core, need tcpconn.AckNeed) (busy bool) {
 	before := c.st.Stats().NICs.Tx.Packets.Value()
 	_, err := c.br.Receive(64, false)
 	must(r.t, err)
-	c.set.ReceiveDiverted()
+	c.set.ReceiveDiverted(false)
 	c.processor.Process()
 	c.set.CompleteReads(math.MaxInt)
 	r.clock.Run(256)

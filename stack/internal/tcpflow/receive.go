@@ -134,18 +134,19 @@ func (fs *Set) Divert(p iplayer.Diverted) (taken bool) {
 // HasDiverted reports whether Divert has kept segments.
 func (fs *Set) HasDiverted() bool { return len(fs.diverted) > 0 }
 
-// ReceiveDiverted processes the segments that Divert has kept.
-func (fs *Set) ReceiveDiverted() {
+// ReceiveDiverted processes the segments that Divert has kept. With fillsReads, their bytes go to the waiting reads,
+// and the caller must call CompleteReads afterwards.
+func (fs *Set) ReceiveDiverted(fillsReads bool) {
 	n := len(fs.diverted)
 	fs.env.Diverted(false)
 	for _, p := range fs.diverted[:n] { // replies to this host are appended meanwhile
-		fs.receiveDiverted(p)
+		fs.receiveDiverted(p, fillsReads)
 		p.DecRef()
 	}
 	fs.diverted = slices.Delete(fs.diverted, 0, n)
 }
 
-func (fs *Set) receiveDiverted(p iplayer.Diverted) {
+func (fs *Set) receiveDiverted(p iplayer.Diverted, fillsReads bool) {
 	s := &fs.divertedSegment
 	key := bridge.KeyOf(p.ID)
 	payload := p.Data().ToBuffer()
@@ -156,7 +157,12 @@ func (fs *Set) receiveDiverted(p iplayer.Diverted) {
 	s.Payload = s.Payload[:0]
 	payload.Apply(func(v *buffer.View) { s.Payload = append(s.Payload, v.AsSlice()) })
 	if f := fs.table.find(&key); f != nil {
-		taken := f.receive(s, nil)
+		var read io.Writer
+		if fillsReads {
+			fs.arriving = s.Len
+			read = (*waitingRead)(f)
+		}
+		taken := f.receive(s, read)
 		if taken {
 			return
 		}
