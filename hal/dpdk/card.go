@@ -66,7 +66,7 @@ func cardRemedy(devices, name, option string) string {
 	name = withDomain(name)
 	driver, _ := os.Readlink(filepath.Join(devices, name, "driver"))
 	if family, ok := strings.CutSuffix(filepath.Base(driver), "_core"); ok && strings.HasPrefix(family, "mlx") {
-		return fmt.Sprintf("it needs no binding, but DPDK did not open it (apt-get install librte-net-%s-23 ibverbs-providers)", family)
+		return fmt.Sprintf("it needs no binding, but DPDK did not open it (apt-get install %s ibverbs-providers)", debianPackage("net_"+family, linkedVersion()))
 	}
 	_, err := os.Stat(filepath.Join(devices, name, "iommu_group"))
 	hasIOMMU := err == nil

@@ -9,7 +9,7 @@
 //	if err != nil { … } // the error names the remedy
 //	defer dev.Close()
 //
-// The driver is optional because it needs cgo. Install the package libdpdk-dev, and build with cgo
+// The driver is optional because it needs cgo. Install libdpdk-dev and pkgconf, and build with cgo
 // and -tags dpdk. Without the tag or cgo, Open returns an error that lists these requirements.
 // docs/guides/dpdk.md covers packages, hugepages, NICs and devices to try.
 //
@@ -81,7 +81,8 @@
 // These errors do not name a remedy:
 //
 //   - "Package libdpdk was not found", from go build: Install libdpdk-dev.
-//   - "executable file not found", from go build: Install pkg-config.
+//   - "executable file not found", from go build: Install pkgconf.
+//   - "Unknown option --fragment-filter", from go build: Install pkgconf in place of the older pkg-config.
 //   - "did not start with …": The key lcores= or eal= is wrong. The process may try again with
 //     other values.
 //   - "Unable to create TAP interface": An interface with this name already exists.

@@ -118,7 +118,7 @@ func (p plan) probeError(err error, said string) error {
 	case errors.Is(err, unix.EEXIST):
 		return fmt.Errorf("device %s is open in this process already: use another number: %w", p.Name, err)
 	case !p.known():
-		return fmt.Errorf("device %s: its driver is not installed (apt-get install librte-%s23): %w: %w", p.Name, p.packageName(), hal.ErrNotSupported, err)
+		return fmt.Errorf("device %s: its driver is not installed (apt-get install %s): %w: %w", p.Name, debianPackage(p.driver, linkedVersion()), hal.ErrNotSupported, err)
 	}
 	return fmt.Errorf("device %s%s%s: %w", p.Name, p.missingRights(), said, err)
 }
@@ -140,10 +140,8 @@ func (p plan) known() (yes bool) {
 	return yes
 }
 
-// packageName returns the driver's part of the name of its Debian package, librte-…23.
-func (p plan) packageName() string {
-	return strings.ReplaceAll(strings.TrimSuffix(p.driver, "_user"), "_", "-")
-}
+// linkedVersion returns the version of the libraries that the process has loaded, as in "DPDK 22.11.11".
+func linkedVersion() string { return C.GoString(C.rt_eal_version()) }
 
 // ports returns the number of ports in this process.
 func ports() int { return int(C.rt_port_count()) }

@@ -445,3 +445,17 @@ func sendNow(t testing.TB, tx hal.TxQueue, p []byte) {
 		}
 	}
 }
+
+// The package that an error names has the version of the library that the process has loaded.
+func TestMissingDriverNamesPackage(t *testing.T) {
+	maps, err := os.ReadFile("/proc/self/maps")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, suffix, _ := strings.Cut(string(maps), "librte_eal.so.")
+	abi, _, _ := strings.Cut(suffix, ".")
+	_, err = hal.Open(withMemory("dpdk:net_nosuch0"))
+	if want := "(apt-get install librte-net-nosuch" + abi + ")"; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want %s", err, want)
+	}
+}

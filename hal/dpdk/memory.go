@@ -3,8 +3,14 @@
 package dpdk
 
 /*
-#cgo pkg-config: libdpdk
-#cgo LDFLAGS: -lrte_net_ring
+// The go command refuses some of DPDK's compiler flags, such as -mrtm since 23.11. So pkgconf prints only the flags
+// -D, -I, -L and -l, and the lines after it add the others that the headers need. The older pkg-config has no such
+// filter, and quotes the option in its error. The words at the end are for that error: DPDK has no flags with their
+// other letters.
+#cgo pkg-config: --fragment-filter=DILl_INSTALL_PKGCONF libdpdk
+#cgo CFLAGS: -include rte_config.h
+#cgo amd64 CFLAGS: -march=corei7
+#cgo LDFLAGS: -Wl,--as-needed -lrte_net_ring
 #include "shim.h"
 */
 import "C"

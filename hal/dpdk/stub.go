@@ -14,8 +14,10 @@ func open(plan) (hal.Device, error) { return nil, probe() }
 
 func (plan) defaultRouteOf(string) (string, error) { return "", probe() }
 
+func linkedVersion() string { return "" }
+
 func probe() error {
-	const install = "apt-get install libdpdk-dev pkg-config gcc"
+	const install = "apt-get install libdpdk-dev pkgconf gcc"
 	switch {
 	case runtime.GOOS != "linux":
 		return fmt.Errorf("the DPDK driver is for Linux only: %w", hal.ErrNotSupported)

@@ -39,7 +39,7 @@ func TestBadDPDK(t *testing.T) {
 			"net_null0?mbufs=1000000&huge=off":      "fewer mbufs=",
 			"net_virtio_user0?path=" + nowhere:      "nobody listens on " + nowhere,
 			"net_af_packet0?iface=no-such-if":       "no-such-if",
-			"net_nosuch0":                           "its driver is not installed (apt-get install librte-net-nosuch23)",
+			"net_nosuch0":                           "its driver is not installed (apt-get install librte-net-nosuch",
 			"0000:ff:1f.7":                          "dpdk-devbind.py --bind=vfio-pci",
 			"net_memif0?role=server&socket=/no/way": "/no/way",
 		} {

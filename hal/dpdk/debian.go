@@ -1,0 +1,25 @@
+package dpdk
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+)
+
+// debianPackage returns the name of the Debian package that has one of DPDK's drivers, such as net_tap.
+// version is a result of linkedVersion.
+func debianPackage(driver, version string) string {
+	name := "librte-" + strings.ReplaceAll(strings.TrimSuffix(driver, "_user"), "_", "-")
+	if unicode.IsDigit(rune(name[len(name)-1])) {
+		name += "-"
+	}
+	var year, month int
+	if _, err := fmt.Sscanf(version, "DPDK %d.%d", &year, &month); err != nil {
+		return "'" + name + "*'"
+	}
+	// The name ends with the version of the ABI. Each November's release begins the ABI of the next year.
+	if month >= 11 {
+		year++
+	}
+	return fmt.Sprint(name, year)
+}
