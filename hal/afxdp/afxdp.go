@@ -1,7 +1,7 @@
 // Package afxdp is the AF_XDP driver. It receives frames from a NIC, or from one end of a veth
 // pair, before they reach the kernel's network stack, while the kernel keeps using the same
 // interface. It requires Linux 5.18 or later, and the capabilities CAP_NET_RAW, CAP_NET_ADMIN and
-// CAP_BPF.
+// CAP_BPF. Some kernels before Linux 6.6 also require CAP_PERFMON, and the error of Open then names it.
 //
 //	import _ "github.com/ringtail-net/ringtail/hal/afxdp"
 //

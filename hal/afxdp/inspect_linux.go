@@ -36,15 +36,16 @@ func inspect(s hal.Spec) (facts []hal.Fact, err error) {
 			return err
 		}
 		defer i.nl.Close()
-		for _, f := range i.findings(c, i.routeFinding(c.Force)) {
+		by, _ := c.filter() // macFinding reports the error
+		for _, f := range append(i.findings(c, i.routeFinding(c.Force)), kernelFinding(by)) {
 			fact := hal.Fact{Name: f.name, Value: f.value, Warning: f.warning}
 			if f.err != nil {
 				fact.Problem = f.err.Error()
 			}
 			facts = append(facts, fact)
 		}
-		if f, _ := c.filter(); f.ports != nil {
-			facts = append(facts, i.portsFact(f.ports))
+		if by.ports != nil {
+			facts = append(facts, i.portsFact(by.ports))
 		}
 		return nil
 	})

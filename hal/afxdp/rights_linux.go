@@ -36,6 +36,22 @@ func probe() error {
 	if f := capabilitiesFinding(); f.err != nil {
 		return f.err
 	}
+	return probeKernel(filter{})
+}
+
+// kernelFinding reports whether the kernel supports AF_XDP with a filter.
+func kernelFinding(by filter) finding {
+	f := finding{name: "kernel features", value: "all that are needed"}
+	if capabilitiesFinding().err != nil {
+		f.value = "not known without the capabilities"
+	} else if f.err = probeKernel(by); f.err != nil {
+		f.value = "not all that are needed"
+	}
+	return f
+}
+
+// probeKernel opens an AF_XDP socket and loads a filter, without attaching either.
+func probeKernel(by filter) error {
 	fd, err := unix.Socket(unix.AF_XDP, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0)
 	if errors.Is(err, unix.EAFNOSUPPORT) {
 		return fmt.Errorf("this kernel has no AF_XDP (CONFIG_XDP_SOCKETS): %w", hal.ErrNotSupported)
@@ -44,6 +60,6 @@ func probe() error {
 		return fmt.Errorf("AF_XDP socket: %w", denied(err))
 	}
 	unix.Close(fd)
-	p := &program{iface: &iface{}}
+	p := &program{iface: &iface{}, filter: by}
 	return errors.Join(p.load(), p.close())
 }

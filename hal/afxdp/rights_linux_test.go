@@ -73,16 +73,31 @@ func TestProgramWithDocumentedRights(t *testing.T) {
 	}
 }
 
-// Only a missing function is blamed on the kernel's version.
+// A refusal names its cause. The test runs again without CAP_PERFMON, where the verifier refuses to compare pointers.
 func TestRefusedProgramNamesReason(t *testing.T) {
+	want, first := "a bug in this driver", asm.Mov.Reg(asm.R0, asm.R5) // R5 has no value
+	if os.Getenv("AFXDP_RIGHTS") != "" {
+		want, first = "only with the capability CAP_PERFMON", asm.JGT.Reg(asm.R1, asm.RFP, "end")
+	} else {
+		testenv.Need(t, "afxdp", available())
+		cmd := exec.Command("setpriv", "--bounding-set=-all,+net_raw,+net_admin,+bpf", "--inh-caps=-all",
+			os.Args[0], "-test.run=^TestRefusedProgramNamesReason$", "-test.v")
+		cmd.Env = append(os.Environ(), "AFXDP_RIGHTS=1")
+		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS") {
+			t.Errorf("%v:\n%s", err, out)
+		}
+	}
+	_, err := loadProgram("refused", ebpf.XDP, 0, asm.Instructions{first, asm.Mov.Imm(asm.R0, 0).WithSymbol("end"), asm.Return()})
+	if text := fmt.Sprint(err); !strings.Contains(text, want) || strings.Contains(text, "\n") {
+		t.Errorf("want one line with %q: %v", want, err)
+	}
+}
+
+func TestLacksFunction(t *testing.T) {
 	testenv.Need(t, "afxdp", available())
-	for want, first := range map[string]asm.Instruction{
-		"Linux 5.18":       asm.BuiltinFunc(9999).Call(),
-		"verifier refuses": asm.Mov.Reg(asm.R0, asm.R5), // it has no value
-	} {
-		_, err := loadProgram("refused", ebpf.XDP, 0, asm.Instructions{first, asm.Return()})
-		if text := fmt.Sprint(err); !strings.Contains(text, want) || strings.Contains(text, "\n") {
-			t.Errorf("want one line with %q: %v", want, err)
+	for f, want := range map[asm.BuiltinFunc]bool{asm.FnXdpLoadBytes: false, asm.FnKtimeGetNs: false, 9999: true} {
+		if got := lacksFunction(f); got != want {
+			t.Errorf("%v: got %v, want %v", f, got, want)
 		}
 	}
 }
