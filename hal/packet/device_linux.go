@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"sync"
+	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -21,6 +22,7 @@ type receiver interface {
 	hal.RxQueue
 	Open(fd int)
 	counters() *devqueue.Counters
+	takeDrops() uint32
 	interfaceGone() bool
 	CallNotify()
 	retire() (fd int, err error)
@@ -45,7 +47,7 @@ type device struct {
 	bufferSize int  // of each receiving socket, in bytes; 0 with ring=on
 	txOffloads hal.Offload
 	warning    string // see inspection.startWarning
-	fallback   string // the warning that the kernel has refused a ring, or ""
+	fallback   string // the warning that the queues lack the default ring, or ""
 	queues     []queue
 	watch      *netwatch.Subscription
 	network    *netwatch.NetworkWatch // nil unless the device shares the kernel's addresses
@@ -63,6 +65,7 @@ type device struct {
 	replaceable int              // length of the longest filter that attachReplaceable has tested
 	members     map[hal.MAC]bool // addresses that the interface receives for us
 	kernelDrops uint64           // packets that the kernel dropped because a socket or ring was full
+	stallCheck  *time.Timer      // calls checkRings; nil unless hasSlots
 }
 
 func (d *device) Info() hal.Info {
@@ -152,10 +155,7 @@ func (d *device) countKernelDrops() {
 		return
 	}
 	for _, q := range d.queues {
-		// The statistics of TPACKET_V3 are longer, and begin with the same fields.
-		if s, err := unix.GetsockoptTpacketStats(q.rxFD, unix.SOL_PACKET, unix.PACKET_STATISTICS); err == nil {
-			d.kernelDrops += uint64(s.Drops)
-		}
+		d.kernelDrops += uint64(q.rx.takeDrops())
 	}
 }
 
@@ -215,6 +215,9 @@ func (d *device) release() (err error, first bool) {
 	}
 	d.countKernelDrops()
 	d.closed = true
+	if d.stallCheck != nil {
+		d.stallCheck.Stop()
+	}
 	d.nl.Close()
 	d.claims.Close()
 	for _, q := range d.queues {

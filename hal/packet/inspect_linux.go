@@ -28,7 +28,7 @@ func inspect(c Config) (facts []hal.Fact, err error) {
 			return err
 		}
 		i := inspection{Config: c, nl: nl, link: link, LinkAttrs: link.Attrs()}
-		for _, check := range []func() hal.Fact{i.state, i.kind, i.port, i.macAddress, i.mtu, i.gsoPackets, i.order, i.addrs, i.route, i.forwarding, i.proxyARP, i.capabilities, i.buffer} {
+		for _, check := range []func() hal.Fact{i.state, i.kind, i.port, i.macAddress, i.mtu, i.gsoPackets, i.order, i.addrs, i.route, i.forwarding, i.proxyARP, i.capabilities, i.kernel, i.buffer} {
 			facts = append(facts, check())
 		}
 		if c.sharesAddr {
@@ -106,6 +106,18 @@ func (i *inspection) capabilities() hal.Fact {
 	f := hal.Fact{Name: "capabilities", Value: "all that are needed"}
 	if err := probe(); err != nil {
 		f.Value, f.Problem = "without CAP_NET_RAW", err.Error()
+	}
+	return f
+}
+
+// kernel reports the features that an older kernel lacks. The device works without them.
+func (i *inspection) kernel() hal.Fact {
+	f := hal.Fact{Name: "kernel features", Value: "all that the driver uses"}
+	switch {
+	case i.udpStallsRing():
+		f.Value = "no UDP GSO, and the default receive ring only with --addr kernel (both need Linux 6.2)"
+	case afpacket.Offloads()&hal.USO == 0:
+		f.Value = "no UDP GSO (it needs Linux 6.2)"
 	}
 	return f
 }

@@ -22,6 +22,8 @@ type interfaceState struct {
 
 	// longDrops counts the packets that were too long for a slot, and found the socket's buffer full.
 	longDrops atomic.Uint64
+
+	hasStalled atomic.Bool // a ring of slots has stalled, and was replaced
 }
 
 // MaxPacket implements [afpacket.Interface].
@@ -97,6 +99,25 @@ func (q *rxBase) takeError(fd int) error {
 		return q.errGone()
 	}
 	return nil
+}
+
+// takeDrops returns how many packets the kernel has dropped since the last call.
+func (q *rxBase) takeDrops() uint32 {
+	fd := q.Lock()
+	defer q.Unlock()
+	_, dropped := takeStatistics(fd)
+	return dropped
+}
+
+// takeStatistics returns how many packets the kernel has stored for a socket since the last call, and how many
+// it has dropped. Both are 0 if the socket is closed.
+func takeStatistics(fd int) (stored, dropped uint32) {
+	// The statistics of TPACKET_V3 are longer, and begin with the same fields.
+	s, err := unix.GetsockoptTpacketStats(fd, unix.SOL_PACKET, unix.PACKET_STATISTICS)
+	if err != nil {
+		return 0, 0
+	}
+	return s.Packets - s.Drops, s.Drops
 }
 
 func (q *rxBase) counters() *devqueue.Counters { return &q.Counters }

@@ -16,7 +16,7 @@ var bufferRemedy = fmt.Sprintf("sysctl -w net.core.rmem_max=%d (on the node, for
 // lossWarning returns the warnings about packets that the device has dropped since it was opened.
 // Their text does not change with further drops, so that a host logs them once.
 func (d *device) lossWarning() string {
-	return netif.JoinWarnings(d.bufferWarning(), d.ringWarning(), d.sendWarning())
+	return netif.JoinWarnings(d.bufferWarning(), d.stallWarning(), d.ringWarning(), d.sendWarning())
 }
 
 // bufferWarning returns a warning if the kernel has limited the receive buffer, and the buffer has overflowed.

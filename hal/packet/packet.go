@@ -87,6 +87,9 @@
 // one system call (recvmmsg). A queue's ring takes 16 MiB and holds 10,240 packets. More than two
 // queues share 32 MiB.
 //
+// If net.core.rmem_max limits the receive buffer to less than 4 MiB, the slots are twice as large, and the
+// queues share 32 MiB. A request of two segments, such as a TLS ClientHello, then fits a slot too.
+//
 // With ring=off, all packets wait in the socket's receive buffer, and a queue drops its first packets
 // of BIG TCP (rx-too-long). A device also works that way if the kernel refuses the ring, which
 // [hal.Info.Warning] then reports.
@@ -102,8 +105,9 @@
 // block. Release frames before you wait, because the socket stays readable while the newest block
 // is held. Packets of BIG TCP that exceed a block of 128 KiB are dropped.
 //
-// Most kernels stop the default ring for good at a GSO packet that a virtio-net header cannot describe.
-// So the filter drops long SCTP packets. Before Linux 6.2, where UDP's GSO packets are of that kind,
+// Most kernels stall the default ring at a GSO packet that a virtio-net header cannot describe. The device
+// checks for that every second, replaces the ring, and reports it in [hal.Info.Warning]. To avoid such
+// stalls, the filter drops long SCTP packets. Before Linux 6.2, where UDP's GSO packets are of that kind,
 // the default is ring=off, except on the kernel's addresses.
 //
 // # Slow peers
@@ -178,7 +182,7 @@ type Config struct {
 	sharesAddr      bool // the spec has addr=kernel
 	ignoresTracking bool // the spec has ignore-conntrack
 	noRing          bool // the spec has ring=off
-	slotBytes       int  // of a queue's ring of slots; 0: the default
+	slotBytes       int  // lets tests have a ring of slots of this size, on every kernel; 0: the default
 	blockSize       int  // of a ring's block, in bytes; 0: ringBlock
 	bufferLimit     int  // lets tests imitate net.core.rmem_max, in bytes; 0: no limit
 }

@@ -19,9 +19,14 @@ import (
 type slotQueue struct {
 	rxQueue // receives the long packets
 
-	ring       slotRing      // guarded by the queue's lock
 	copies     devqueue.Pool // buffers for the packets in slots
 	emptyCalls int           // calls of Rx in a row that have found no packet
+
+	// The queue's lock guards these fields.
+	ring      slotRing
+	wasEmpty  bool  // the ring was empty at the last call of takeDrops
+	isStalled bool  // the kernel drops packets although the ring has room
+	failure   error // why the queue has no ring any more; see replaceStalledRing
 }
 
 // copyRef marks the numbers of the buffers in slotQueue.copies.
@@ -32,7 +37,7 @@ const copyRef = 1 << 32
 const errorCheckInterval = 64
 
 func newSlotQueue(s *interfaceState, ring slotRing) *slotQueue {
-	q := &slotQueue{ring: ring, copies: devqueue.Pool{Size: slotSize, Limit: devqueue.GSOLoans}}
+	q := &slotQueue{ring: ring, wasEmpty: true, copies: devqueue.Pool{Size: ring.slotBytes(), Limit: devqueue.GSOLoans}}
 	q.init(s)
 	return q
 }
@@ -45,6 +50,9 @@ func (q *slotQueue) Rx(fs []hal.Frame) (int, error) {
 	defer q.Unlock()
 	if fd < 0 {
 		return 0, hal.ErrClosed
+	}
+	if q.failure != nil {
+		return 0, q.failure
 	}
 	if !q.ring.at(0).isFilled() {
 		return 0, q.checkEmpty(fd)
@@ -117,7 +125,7 @@ func (q *slotQueue) lendCopy(f *hal.Frame, s slot) bool {
 // many frames it has lent.
 func (q *slotQueue) lendLong(fd int, fs []hal.Frame) (int, error) {
 	count := 0
-	for ; count < min(len(fs), afpacket.Batch); count++ {
+	for ; count < min(len(fs), afpacket.Batch, q.ring.slots); count++ {
 		s := q.ring.at(count)
 		if !s.isFilled() || !s.isInSocket() {
 			break
@@ -152,7 +160,7 @@ func (q *slotQueue) checkEmpty(fd int) error {
 func (q *slotQueue) Look() (ready bool, again time.Duration) {
 	fd := q.Lock()
 	defer q.Unlock()
-	return fd < 0 || q.ring.at(0).isFilled() || q.gone.Load(), 0
+	return fd < 0 || q.failure != nil || q.ring.at(0).isFilled() || q.gone.Load(), 0
 }
 
 // LookIsComplete tells the sleeper that every packet has a slot, so that it need not check the descriptor too.

@@ -56,7 +56,12 @@ func wantNumbered(t *testing.T, dev hal.Device, first int, sizes []int) {
 // Packets in slots and packets in the socket keep their order while the ring wraps, and a frame that stays
 // on loan does not stop the ring.
 func TestSlotsKeepOrder(t *testing.T) {
-	dev, far := openOnCable(t, Config{slotBytes: 2 * slotBlock})
+	t.Run("narrow", func(t *testing.T) { checkOrder(t, Config{slotBytes: 2 * slotBlock}) })
+	t.Run("wide", func(t *testing.T) { checkOrder(t, Config{slotBytes: 2 * slotBlock, bufferLimit: 208 << 10}) })
+}
+
+func checkOrder(t *testing.T, c Config) {
+	dev, far := openOnCable(t, c)
 	mac := dev.Info().MAC
 	rx, _ := netiftest.Queues(t, dev)
 	sendNumbered(t, far, mac, 60, 0)
@@ -65,7 +70,7 @@ func TestSlotsKeepOrder(t *testing.T) {
 		return n == 1
 	})
 	rxAll(t, dev, func(byte, []byte) {})
-	sizes := []int{60, 1514, 1524, 1525, 9000, 9000, 9000, 61, 65000, 1514, 3000}
+	sizes := []int{60, 1514, 1524, 1525, 9000, 9000, 9000, 61, 65000, 1514, 3000, 3124, 3125}
 	for round := range 30 {
 		first := 1 + round*len(sizes)
 		for i, size := range sizes {
@@ -75,13 +80,13 @@ func TestSlotsKeepOrder(t *testing.T) {
 	}
 }
 
-// The ring holds a full-sized request from each of 10,000 connections, however small the socket's buffer is.
+// The ring holds a request of two full segments from each of 10,000 connections, however small the socket's buffer is.
 func TestSlotsHoldManyRequests(t *testing.T) {
 	dev, far := openOnCable(t, Config{bufferLimit: 4096})
 	mac := dev.Info().MAC
 	sizes := make([]int, 10000)
 	for i := range sizes {
-		sizes[i] = 1514
+		sizes[i] = 66 + 2*1448
 		sendNumbered(t, far, mac, sizes[i], i)
 	}
 	wantNumbered(t, dev, 0, sizes)
@@ -89,8 +94,10 @@ func TestSlotsHoldManyRequests(t *testing.T) {
 
 func TestSlotsAreBounded(t *testing.T) {
 	for queues := 1; queues <= maxQueues; queues++ {
-		if size := slotBytes(queues); size*queues > 32<<20 || size < 2*slotBlock {
-			t.Errorf("each of %d queues has a ring of %d bytes", queues, size)
+		for _, buffer := range []int{208 << 10, receiveBuffer} {
+			if size := layoutFor(queues, buffer).bytes; size*queues > 32<<20 || size < 2*slotBlock {
+				t.Errorf("each of %d queues has a ring of %d bytes", queues, size)
+			}
 		}
 	}
 }

@@ -1,0 +1,90 @@
+package packet
+
+import (
+	"encoding/binary"
+	"os"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
+	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+)
+
+// openOnTAP opens a device with a ring of 80 slots on a new TAP. The device has received a packet when send
+// returns, which takes a virtio-net header and the packet.
+func openOnTAP(t *testing.T) (dev *device, send func([]byte)) {
+	t.Helper()
+	_, ns, _ := hosts(t)
+	var tap *os.File
+	testenv.Need(t, "tap", ns.Do(func() (err error) {
+		if tap, err = os.OpenFile("/dev/net/tun", os.O_RDWR, 0); err != nil {
+			return err
+		}
+		t.Cleanup(func() { tap.Close() })
+		request, _ := unix.NewIfreq("tap0")
+		request.SetUint16(unix.IFF_TAP | unix.IFF_NO_PI | unix.IFF_VNET_HDR)
+		return unix.IoctlIfreq(int(tap.Fd()), unix.TUNSETIFF, request)
+	}))
+	ns.Run("ip", "link", "set", "tap0", "up")
+	opened, err := Open(Config{Name: "tap0", NetNS: ns.Path(), slotBytes: 2 * slotBlock})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { opened.Close() })
+	return opened.(*device), func(packet []byte) {
+		if _, err := tap.Write(packet); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func plainPacket(to hal.MAC) []byte {
+	return append(make([]byte, offload.VirtioLen), netiftest.Packet(to, 100)...)
+}
+
+// ufoPacket returns a datagram that the kernel is to fragment (UFO), as old virtual machines send it. The kernel
+// accepts that virtio-net header, but does not write one.
+func ufoPacket(to hal.MAC) []byte {
+	const size, protocolAt, udpAt = 4000, 23, 34
+	header := make([]byte, offload.VirtioLen)
+	header[0] = unix.VIRTIO_NET_HDR_F_NEEDS_CSUM
+	header[1] = unix.VIRTIO_NET_HDR_GSO_UDP
+	for i, field := range []uint16{udpAt + 8, 1480, udpAt, 6} { // hdr_len, gso_size, csum_start, csum_offset
+		binary.NativeEndian.PutUint16(header[2+2*i:], field)
+	}
+	packet := netiftest.PacketFor(to, size, netiftest.GSOMeta)
+	packet[protocolAt] = unix.IPPROTO_UDP
+	binary.BigEndian.PutUint16(packet[udpAt+4:], size-udpAt)
+	return append(header, packet...)
+}
+
+// The newest kernels drop only the one packet, and do not stall. So .ci/lab/lab also runs this test on old kernels.
+func TestStalledRingIsReplaced(t *testing.T) {
+	t.Parallel()
+	dev, send := openOnTAP(t)
+	send(ufoPacket(dev.mac))
+	testenv.WaitUntil(t, "the warning reports a new ring", func() bool { return strings.Contains(dev.Info().Warning, "was replaced") })
+	send(plainPacket(dev.mac))
+	if got := receive(t, dev, 1); len(got[0]) != 1+100 {
+		t.Errorf("received %d bytes", len(got[0]))
+	}
+}
+
+// A ring that is full drops packets too, and may be empty by the time of the check.
+func TestFullRingIsNotReplaced(t *testing.T) {
+	dev, send := openOnTAP(t)
+	for range 100 {
+		send(plainPacket(dev.mac))
+	}
+	dev.checkRings()
+	send(plainPacket(dev.mac))
+	receive(t, dev, 80)
+	dev.checkRings()
+	if warning := dev.Info().Warning; warning != "" {
+		t.Error(warning)
+	}
+}
