@@ -106,24 +106,11 @@ func loadProgram(name string, typ ebpf.ProgramType, flags uint32, code asm.Instr
 		return p, nil
 	case !errors.As(err, &verifier) || len(verifier.Log) == 0:
 		return nil, fmt.Errorf("loading the filter into the kernel: %w", denied(err))
-	case lacksFunction(asm.FnXdpLoadBytes):
-		return nil, fmt.Errorf("AF_XDP needs Linux 5.18 or later, because the filter calls bpf_xdp_load_bytes: use packet: on this kernel: %w", hal.ErrNotSupported)
 	case strings.Contains(err.Error(), "pointer comparison prohibited"):
 		return nil, fmt.Errorf("this kernel's verifier accepts the filter only with the capability CAP_PERFMON (some kernels before Linux 6.6 need it): "+
 			"add cap_perfmon to the program's capabilities, or use packet: (%w): %w", err, unix.EPERM)
 	}
 	return nil, fmt.Errorf("the kernel's verifier refuses the filter (a bug in this driver: report it with uname -r; the capability CAP_PERFMON may help, or use packet:): %w", err)
-}
-
-// lacksFunction reports whether the kernel does not know a function of BPF programs. The verifier's error for the
-// filter does not show that, because an old verifier refuses an earlier instruction.
-func lacksFunction(f asm.BuiltinFunc) bool {
-	p, err := ebpf.NewProgram(&ebpf.ProgramSpec{Type: ebpf.XDP, License: license, Instructions: asm.Instructions{f.Call(), asm.Return()}})
-	if err == nil {
-		p.Close()
-		return false
-	}
-	return strings.Contains(err.Error(), "invalid func")
 }
 
 // attach attaches the program in the best mode allowed.

@@ -22,6 +22,10 @@ func open(c Config) (hal.Device, error) {
 // openHere opens a device in the namespace of the calling thread. It finds and checks the
 // interface, attaches the filter, and then opens the queues that receive our frames.
 func openHere(c Config) (hal.Device, error) {
+	by, _ := c.filter() // macFinding reports the error
+	if err := by.checkKernelVersion(); err != nil {
+		return nil, err
+	}
 	i, err := findInterface(c.Name)
 	if err != nil {
 		return nil, err

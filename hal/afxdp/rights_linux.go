@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/asm"
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
@@ -52,6 +54,9 @@ func kernelFinding(by filter) finding {
 
 // probeKernel opens an AF_XDP socket and loads a filter, without attaching either.
 func probeKernel(by filter) error {
+	if err := by.checkKernelVersion(); err != nil {
+		return err
+	}
 	fd, err := unix.Socket(unix.AF_XDP, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0)
 	if errors.Is(err, unix.EAFNOSUPPORT) {
 		return fmt.Errorf("this kernel has no AF_XDP (CONFIG_XDP_SOCKETS): %w", hal.ErrNotSupported)
@@ -62,4 +67,24 @@ func probeKernel(by filter) error {
 	unix.Close(fd)
 	p := &program{iface: &iface{}, filter: by}
 	return errors.Join(p.load(), p.close())
+}
+
+// checkKernelVersion returns an error if the kernel is too old for the filter. It comes before all other checks,
+// because such a kernel also refuses the tables or the program, with errors whose remedies do not help.
+func (f filter) checkKernelVersion() error {
+	if (f.kind == byAddress || f.kind == byListener) && lacksFunction(asm.FnXdpLoadBytes) {
+		return fmt.Errorf("AF_XDP needs Linux 5.18 or later, because the filter calls bpf_xdp_load_bytes: use packet: on this kernel: %w", hal.ErrNotSupported)
+	}
+	return nil
+}
+
+// lacksFunction reports whether the kernel does not know a function of BPF programs. Unlike the kernel's version,
+// this also shows a function that a distribution has backported. It returns false without the capabilities.
+func lacksFunction(f asm.BuiltinFunc) bool {
+	p, err := ebpf.NewProgram(&ebpf.ProgramSpec{Type: ebpf.XDP, License: license, Instructions: asm.Instructions{f.Call(), asm.Return()}})
+	if err == nil {
+		p.Close()
+		return false
+	}
+	return strings.Contains(err.Error(), "invalid func")
 }
