@@ -84,7 +84,9 @@ func TestBurst(t *testing.T) {
 		wg.Go(func() { conns[i], errs[i] = n.visit(server, podAddr, size) })
 	}
 	wg.Wait()
-	n.check(errors.Join(errs...))
+	if err := errors.Join(errs...); err != nil {
+		t.Error(err)
+	}
 	n.wantInKernel(n.pod, 0)
 
 	lost := n.lostPackets(socket)
@@ -134,6 +136,9 @@ func (n *network) lostPackets(socket string) int {
 
 func (n *network) countRetransmitters(conns []net.Conn) (count int) {
 	for _, c := range conns {
+		if c == nil { // its dial has failed
+			continue
+		}
 		raw, err := c.(*net.TCPConn).SyscallConn()
 		n.check(err)
 		var info *unix.TCPInfo
