@@ -38,24 +38,35 @@ func TestOpenNamesMissingImport(t *testing.T) {
 	}
 }
 
-// TestProgramSize limits the size of a web server on a TAP. gVisor and net/http alone are 12.4 MB.
+// TestProgramSize compares the size of a web server on a TAP with the size of the same server on package net.
+// The limit is a ratio, because each release of Go changes both sizes.
 func TestProgramSize(t *testing.T) {
-	const limit = 19_000_000 // bytes; the paths of the source files count too
-	testenv.Slow(t, "a link of a program")
+	// This leaves room for ordinary growth, but not for the drivers that package ringtail links.
+	const limit = 2.6
+	testenv.Slow(t, "a link of two programs")
 	if runtime.GOOS != "linux" || runtime.GOARCH != "amd64" {
 		t.Skip("the limit is for linux/amd64")
 	}
-	program := filepath.Join(t.TempDir(), "hello")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, "testdata/hello/main.go").CombinedOutput(); err != nil {
+	onCore, onNet := programSize(t, "testdata/hello/main.go"), programSize(t, "testdata/hellonet/main.go")
+	ratio := float64(onCore) / float64(onNet)
+	t.Logf("%d bytes on package core, and %d bytes on package net: a ratio of %.2f", onCore, onNet, ratio)
+	if ratio > limit {
+		t.Errorf("the ratio is above %v. To see what has grown, build core/testdata/hello/main.go before and after the change "+
+			"and compare: go tool nm -size -sort size FILE", limit)
+	}
+}
+
+// programSize builds a program, and returns its size in bytes. It omits the debug information, which takes
+// most of the linker's time.
+func programSize(t *testing.T, source string) int64 {
+	t.Helper()
+	program := filepath.Join(t.TempDir(), "program")
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-w", "-o", program, source).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	info, err := os.Stat(program)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("%d bytes", info.Size())
-	if info.Size() > limit {
-		t.Errorf("%d bytes, more than %d. To see what has grown, build core/testdata/hello/main.go before and after the change "+
-			"and compare: go tool nm -size -sort size FILE", info.Size(), limit)
-	}
+	return info.Size()
 }

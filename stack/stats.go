@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/internal/base/coldsort"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/netconf"
 )
@@ -280,7 +279,7 @@ func (s *Stats) addCore(c Stats) {
 			i.Drops[reason] += count
 		}
 		i.Neighbors = append(i.Neighbors, other.Neighbors...)
-		coldsort.Stable(i.Neighbors, func(a, b NeighborStats) int {
+		slices.SortStableFunc(i.Neighbors, func(a, b NeighborStats) int {
 			return cmp.Or(a.Addr.Compare(b.Addr), cmp.Compare(b.MAC, a.MAC))
 		})
 		i.Neighbors = slices.CompactFunc(i.Neighbors, func(a, b NeighborStats) bool { return a.Addr == b.Addr })

@@ -2,10 +2,11 @@ package dgram
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
+	"slices"
 	"syscall"
 
-	"github.com/ringtail-net/ringtail/internal/base/coldsort"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 )
@@ -81,7 +82,7 @@ func (s *Socket) forgetGroup(m membership) error {
 // endpoint would end them in the order of a Go map, and the reports of a simulation would differ
 // from run to run.
 func (s *Socket) leaveGroups() {
-	all := coldsort.Keys(s.groups, func(a, b membership) int {
+	all := slices.SortedFunc(maps.Keys(s.groups), func(a, b membership) int {
 		return cmp.Or(cmp.Compare(a.nic, b.nic), a.group.Compare(b.group))
 	})
 	for _, m := range all {

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/ringtail-net/ringtail/internal/base/coldsort"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -56,7 +55,7 @@ func (r *reports) send() {
 			ids = append(ids, header.IPv4(m.pkt.NetworkHeader().Slice()).ID())
 		}
 	}
-	coldsort.Stable(r.held, func(a, b report) int {
+	slices.SortStableFunc(r.held, func(a, b report) int {
 		return cmp.Or(
 			cmp.Compare(a.nic.ID(), b.nic.ID()),
 			cmp.Compare(a.to, b.to),

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ringtail-net/ringtail/internal/base/coldsort"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/network/arp"
@@ -77,7 +76,7 @@ func (n *neighbors) manage() {
 
 // sortedNeighbors returns the keys of a map in a fixed order, so that a simulation repeats.
 func sortedNeighbors[T any](m map[Neighbor]T) []Neighbor {
-	return coldsort.Keys(m, func(a, b Neighbor) int {
+	return slices.SortedFunc(maps.Keys(m), func(a, b Neighbor) int {
 		return cmp.Or(cmp.Compare(a.nic, b.nic), a.ip().Compare(b.ip()))
 	})
 }
@@ -102,7 +101,7 @@ func (n *neighbors) probeManaged() {
 	if len(probed) > probeBurst {
 		// Prefer the neighbours that have waited longest. With many neighbours, the first ones are
 		// due again before the last ones have been probed.
-		coldsort.Stable(probed, func(a, b Neighbor) int {
+		slices.SortStableFunc(probed, func(a, b Neighbor) int {
 			return cmp.Compare(n.managed[a].due, n.managed[b].due)
 		})
 		probed = probed[:probeBurst]

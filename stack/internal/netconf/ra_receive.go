@@ -9,7 +9,6 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
-	"github.com/ringtail-net/ringtail/internal/base/coldsort"
 	"github.com/ringtail-net/ringtail/stack/internal/dhcp"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
@@ -112,7 +111,7 @@ func (ra *advertised) updateRoute(to netip.Prefix, via netip.Addr, p header.NDPR
 		}
 	}
 	ra.ignored += ra.routes.renew(r, now, lifetime)
-	coldsort.Stable(ra.routes, func(a, b entry[advertisedRoute]) int { return a.value.rank - b.value.rank })
+	slices.SortStableFunc(ra.routes, func(a, b entry[advertisedRoute]) int { return a.value.rank - b.value.rank })
 }
 
 // updatePrefix applies a prefix information option (RFC 4862, section 5.5.3).

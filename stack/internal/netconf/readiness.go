@@ -3,11 +3,12 @@ package netconf
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
-	"github.com/ringtail-net/ringtail/internal/base/coldsort"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
@@ -93,7 +94,7 @@ func (m *Manager) Err() error {
 // Pending describes each requirement that Ready still waits for.
 func (m *Manager) Pending() (list []string) {
 	m.readiness.mu.Lock()
-	pending := coldsort.Keys(m.readiness.pending, func(a, b requirement) int {
+	pending := slices.SortedFunc(maps.Keys(m.readiness.pending), func(a, b requirement) int {
 		return cmp.Or(cmp.Compare(a.nic, b.nic), cmp.Compare(a.kind, b.kind), a.addr.Compare(b.addr))
 	})
 	m.readiness.mu.Unlock()

@@ -2,9 +2,9 @@ package netconf
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 
-	"github.com/ringtail-net/ringtail/internal/base/coldsort"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
@@ -75,6 +75,6 @@ func (m *Manager) Neighbors(nic tcpip.NICID) []NeighborStats {
 			list = append(list, n)
 		}
 	}
-	coldsort.Stable(list, func(a, b NeighborStats) int { return a.Addr.Compare(b.Addr) })
+	slices.SortFunc(list, func(a, b NeighborStats) int { return a.Addr.Compare(b.Addr) })
 	return list
 }
