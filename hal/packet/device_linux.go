@@ -23,6 +23,7 @@ type receiver interface {
 	Open(fd int)
 	counters() *devqueue.Counters
 	takeDrops() uint32
+	takeDrained() bool
 	interfaceGone() bool
 	CallNotify()
 	retire() (fd int, err error)

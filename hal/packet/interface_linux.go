@@ -69,6 +69,8 @@ func (s *interfaceState) errReceive(err error) error {
 // separate sockets: the kernel stores an error for the receiver in the socket, and returns it from
 // the next call, which could be a send.
 type rxBase struct {
+	wasDrained atomic.Bool // Rx has reached the end of the queue since the last call of takeDrained
+
 	*interfaceState
 	devqueue.Counters
 	devqueue.QueueFD

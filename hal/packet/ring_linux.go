@@ -95,7 +95,7 @@ func (q *ringQueue) Rx(fs []hal.Frame) (int, error) {
 		}
 	}
 	q.Count(n, bytes)
-	q.reportSYNs(fs[:n])
+	q.reportSYNs(fs[:n], n < len(fs))
 	if n == 0 && len(q.free) > 0 {
 		return 0, q.takeError(fd)
 	}

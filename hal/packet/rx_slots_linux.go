@@ -78,6 +78,7 @@ func (q *slotQueue) Rx(fs []hal.Frame) (int, error) {
 		}
 		n += lent
 	}
+	q.reportSYNs(fs[:n], !q.ring.at(0).isFilled())
 	return n, nil
 }
 
@@ -98,7 +99,6 @@ func (q *slotQueue) lendCopies(fs []hal.Frame) (n int) {
 	}
 	q.lent += n
 	q.Count(n, bytes)
-	q.reportSYNs(fs[:n])
 	return n
 }
 

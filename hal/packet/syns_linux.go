@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"sync/atomic"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/ringtail-net/ringtail/hal"
 )
 
@@ -16,9 +18,24 @@ type synWatch struct {
 // WatchSYNs implements sharedaddr.Tap.
 func (w *synWatch) WatchSYNs(delivered func(packet []byte)) { w.delivered.Store(&delivered) }
 
-// reportSYNs is called with the frames that Rx is about to return.
-func (w *synWatch) reportSYNs(fs []hal.Frame) {
-	delivered := w.delivered.Load()
+// HasBacklog implements sharedaddr.Tap.
+func (d *device) HasBacklog() (found bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, q := range d.queues {
+		if !d.closed && !q.rx.takeDrained() {
+			n, err := unix.Poll([]unix.PollFd{{Fd: int32(q.rxFD), Events: unix.POLLIN}}, 0)
+			found = found || n > 0 || err == unix.EINTR
+		}
+	}
+	return found
+}
+
+func (q *rxBase) takeDrained() bool { return q.wasDrained.Swap(false) }
+
+// reportSYNs is called with the frames that Rx is about to return. isLast is true if the queue has no further ones.
+func (q *rxBase) reportSYNs(fs []hal.Frame, isLast bool) {
+	delivered := q.delivered.Load()
 	if delivered == nil {
 		return
 	}
@@ -26,6 +43,9 @@ func (w *synWatch) reportSYNs(fs []hal.Frame) {
 		if frame := fs[i].Data; mayBeSYN(frame) {
 			(*delivered)(frame[hal.EthernetHeaderLen:])
 		}
+	}
+	if isLast && !q.wasDrained.Load() {
+		q.wasDrained.Store(true)
 	}
 }
 

@@ -46,8 +46,7 @@ func (d *decider) noteDelivered(s segment) {
 	d.lastDelivery = d.now
 	syn := d.memory.segment(s.conn, s.seq)
 	d.memory.merge(syn, record{facts: delivered, deliveredMSS: s.mss})
-	if u, ok := d.syns.undelivered[syn]; ok && d.memory.get(syn).isUnchanged() {
-		d.syns.lag = min(max(d.syns.lag, u.ticks), maxLag)
+	if _, ok := d.syns.undelivered[syn]; ok && d.memory.get(syn).isUnchanged() {
 		delete(d.syns.undelivered, syn)
 	}
 }
@@ -72,7 +71,6 @@ func (d *decider) notePassed(s segment, port sharedport.Status, readAt time.Time
 	if !isListed && port.HasAddr && !d.memory.get(syn).isUnchanged() && len(d.syns.undelivered) < maxWaiting {
 		if len(d.syns.undelivered) == 0 {
 			d.syns.undelivered = map[subject]undeliveredSYN{}
-			d.syns.lag = 0
 		}
 		d.syns.undelivered[syn] = undeliveredSYN{scope: port.Scope, client: s.conn.Peer.Addr()}
 	}
@@ -239,17 +237,21 @@ const (
 	// while the process was stopped. The handover is in place before the client repeats its SYN after a second.
 	deliveryTicks = 6
 
-	// maxLag limits the ticks that are added while the cores work through a backlog.
-	maxLag = 30
+	// backlogTicks replaces deliveryTicks while the cores have not reached the end of the device's queues.
+	backlogTicks = 300
 
 	// silenceTime is how long a device must have delivered no SYN before a missing one costs it the whole port.
 	silenceTime = 5 * time.Second
 )
 
 // handOverUndelivered hands over the clients whose SYNs the device has not delivered in time.
-func (d *decider) handOverUndelivered() {
+func (d *decider) handOverUndelivered(hasBacklog bool) {
+	limit := deliveryTicks
+	if hasBacklog {
+		limit = backlogTicks
+	}
 	for syn, u := range d.syns.undelivered {
-		if u.ticks++; u.ticks < deliveryTicks+d.syns.lag {
+		if u.ticks++; u.ticks < limit {
 			d.syns.undelivered[syn] = u
 			continue
 		}

@@ -96,11 +96,12 @@ func (d *decider) exceptions(scope sharedport.Scope) sharedport.Exceptions {
 }
 
 // tick does what is due. Call it once in a roundTime while isBusy is true, after the raw sockets have been read.
-// hasOverflowed is true if these have had no room for a SYN since the last call.
-func (d *decider) tick(hasOverflowed bool) {
+// hasOverflowed is true if these have had no room for a SYN since the last call. For hasBacklog, see
+// [sharedaddr.Tap].
+func (d *decider) tick(hasOverflowed, hasBacklog bool) {
 	d.expireForwarded()
 	d.expireEarly()
-	d.handOverUndelivered()
+	d.handOverUndelivered(hasBacklog)
 	if !hasOverflowed {
 		return
 	}

@@ -142,7 +142,7 @@ func TestLateDeliveryIsNoCause(t *testing.T) {
 	s := segment{conn: m.newConn(client), seq: 7}
 	m.notePassed(s, m.status(s.conn), m.now)
 	m.advance(m.now.Add(3 * time.Second)) // the process was stopped
-	m.tick(false)
+	m.tick(false, false)
 	m.noteDelivered(s)
 	m.wait(time.Second)
 	if len(m.lines) > 0 {
@@ -152,21 +152,15 @@ func TestLateDeliveryIsNoCause(t *testing.T) {
 
 func TestBacklogIsNoCause(t *testing.T) {
 	m := newModel(t)
-	var burst []segment
-	for range 10 {
-		s := segment{conn: m.newConn(client), seq: 7}
-		m.notePassed(s, m.status(s.conn), m.now)
-		burst = append(burst, s)
-	}
-	for _, s := range burst {
-		m.wait(300 * time.Millisecond)
-		m.noteDelivered(s)
-	}
+	m.hasBacklog = true
+	m.loses = true
+	m.want(client, nobody)
+	m.wait(10 * time.Second)
 	if len(m.lines) > 0 {
 		t.Errorf("the log has %v", m.lines)
 	}
-	m.loses = true
-	m.want(other, theKernel)
+	m.hasBacklog = false
+	m.want(client, theKernel)
 }
 
 func TestClosedFirewallGetsOneHint(t *testing.T) {
@@ -222,9 +216,9 @@ func TestOverflowHandsBusyPortsOver(t *testing.T) {
 	m := newModel(t)
 	m.want(client, theHost)
 	m.wait(time.Second)
-	m.tick(true)
+	m.tick(true, false)
 	m.want(client, theHost)
-	m.tick(true)
+	m.tick(true, false)
 	m.want(client, theKernel)
 }
 

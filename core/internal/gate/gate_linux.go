@@ -23,6 +23,7 @@ type Gate struct {
 	host   sharedaddr.Host
 	routes sharedaddr.Routes
 	bypass sharedaddr.Bypass // nil unless the device is one
+	tap    sharedaddr.Tap    // nil unless the device is one
 	index  int               // of the interface
 	log    *throttle.Logger
 
@@ -76,13 +77,13 @@ func Open(device sharedaddr.Device, host sharedaddr.Host, log *slog.Logger) *Gat
 		return g
 	}
 	g.Ports = sharedport.Open(device, g, g.log)
-	if tap, ok := device.(sharedaddr.Tap); ok {
-		if tap.IgnoresTracking() {
+	if g.tap, _ = device.(sharedaddr.Tap); g.tap != nil {
+		if g.tap.IgnoresTracking() {
 			log.Warn(ignoresTracking, "remedy", "remove the key "+sharedaddr.TrackingKey+" if the firewall has such rules")
 		} else {
 			g.tracking = conntrack.Open()
 		}
-		tap.WatchSYNs(g.noteDelivered)
+		g.tap.WatchSYNs(g.noteDelivered)
 	}
 	g.probeTracking()
 	g.worker.Go(g.run)

@@ -21,6 +21,7 @@ type model struct {
 	rawIsLate    bool   // the host receives the device's copy before the raw socket has its own
 	clamp        uint16 // the MSS that a rule sets, or 0
 	kernel       lookup
+	hasBacklog   bool // the cores have not reached the end of the device's queues
 	isClosed     bool
 	isOthers     bool           // SYNs belong to another process on the port
 	isChanging   bool           // the port's program changes during the read of the raw socket
@@ -71,7 +72,7 @@ func (m *model) wait(d time.Duration) {
 	for range d / (100 * time.Millisecond) {
 		m.advance(m.now.Add(100 * time.Millisecond))
 		if m.isBusy() {
-			m.tick(false)
+			m.tick(false, m.hasBacklog)
 		}
 		m.apply()
 	}

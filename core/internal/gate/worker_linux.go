@@ -47,7 +47,8 @@ func (g *Gate) work(next *schedule, now time.Time) (isIdle bool) {
 	if beginsRound {
 		next.round = now.Add(roundTime)
 		hasOverflowed := g.raw != nil && g.raw.hasOverflowed()
-		g.lock().tick(hasOverflowed)
+		hasBacklog := g.tap != nil && g.tap.HasBacklog()
+		g.lock().tick(hasOverflowed, hasBacklog)
 		g.unlock()
 	}
 	g.decideHeld()

@@ -89,6 +89,10 @@ type Tap interface {
 	// can drop or delay it. It may pass other packets too. delivered must not block, and must not keep the slice.
 	WatchSYNs(delivered func(packet []byte))
 
+	// HasBacklog reports whether a queue has packets, and has not been read to its end since the last call. Otherwise
+	// the device has delivered or lost all packets that it had received before that call.
+	HasBacklog() bool
+
 	// IgnoresTracking reports whether the device was opened with [TrackingKey].
 	IgnoresTracking() bool
 }
