@@ -119,7 +119,7 @@ func (k checker) checkGo(dir string, args []string) error {
 	}
 	verb := args[0]
 	switch verb {
-	case "get", "mod", "install", "doc", "list": // in any module
+	case "get", "mod", "install", "doc", "list", "clean": // in any module
 		return nil
 	case "tool":
 		if len(args) > 1 && args[1] == "ringtail" {
