@@ -18,7 +18,6 @@ type waitingSYNs struct {
 	ready []heldSYN // these wait for a lookup in the kernel
 
 	undelivered map[subject]undeliveredSYN
-	lag         int       // the longest time, in ticks, that a delivered SYN has waited since undelivered was last empty
 	refused     []segment // these are for closed ports, and wait for their resets
 }
 
