@@ -1,7 +1,6 @@
 package packet
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 	"sync"
@@ -11,7 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
 	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 	"github.com/ringtail-net/ringtail/hal/internal/netwatch"
@@ -26,14 +24,7 @@ type receiver interface {
 	takeDrained() bool
 	interfaceGone() bool
 	CallNotify()
-	retire() (fd int, err error)
-}
-
-// A queue is two sockets, one for each direction.
-type queue struct {
-	rx   receiver
-	tx   *afpacket.TxQueue
-	rxFD int
+	retire() error
 }
 
 // device is open packet sockets on an interface.
@@ -221,11 +212,7 @@ func (d *device) release() (err error, first bool) {
 	}
 	d.nl.Close()
 	d.claims.Close()
-	for _, q := range d.queues {
-		rx, e := q.rx.retire()
-		err = errors.Join(err, e, unix.Close(rx), unix.Close(q.tx.Retire()))
-	}
-	if err != nil {
+	if err = forAllQueues(d.queues, (*queue).close); err != nil {
 		err = fmt.Errorf("packet: close interface %s: %w", d.ifname, err)
 	}
 	return err, true

@@ -124,5 +124,8 @@ func takeStatistics(fd int) (stored, dropped uint32) {
 
 func (q *rxBase) counters() *devqueue.Counters { return &q.Counters }
 
-// retire removes the socket from the queue and returns it.
-func (q *rxBase) retire() (fd int, err error) { return q.Retire(), nil }
+// retire removes the socket from the queue.
+func (q *rxBase) retire() error {
+	q.Retire()
+	return nil
+}

@@ -184,18 +184,18 @@ func (q *ringQueue) Release(fs []hal.Frame) {
 	}
 }
 
-// retire removes the socket from the queue and returns it, and gives the ring's memory back to
+// retire removes the socket from the queue, and gives the ring's memory back to
 // the kernel. Frames on loan stay readable, but their bytes are zero: empty memory replaces the
 // ring. It is unmapped when the last frame is released.
-func (q *ringQueue) retire() (fd int, err error) {
-	fd = q.Retire()
+func (q *ringQueue) retire() error {
+	q.Retire()
 	q.Lock()
 	defer q.Unlock()
 	q.closed = true
 	if len(q.free) < devqueue.GSOLoans {
-		return fd, replaceRing(q.mem)
+		return replaceRing(q.mem)
 	}
-	return fd, q.unmap()
+	return q.unmap()
 }
 
 // unmap removes the mapping if no frame is on loan.

@@ -180,8 +180,8 @@ func (q *slotQueue) Release(fs []hal.Frame) {
 	}
 }
 
-// retire removes the socket from the queue and returns it, and unmaps the ring.
-func (q *slotQueue) retire() (fd int, err error) {
-	fd = q.Retire()
-	return fd, q.ring.unmap()
+// retire removes the socket from the queue, and unmaps the ring.
+func (q *slotQueue) retire() error {
+	q.Retire()
+	return q.ring.unmap()
 }
