@@ -6,9 +6,11 @@ import (
 	"io"
 	"log/slog"
 	"net/netip"
+	"runtime"
 	"slices"
 	"strings"
 
+	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/base/spelling"
 )
 
@@ -94,6 +96,24 @@ func (c *Config) warnOwnGateway() {
 				"name the router", g))
 		}
 	}
+}
+
+// warnOfIgnoredSleep reports that a sleeper cannot wait for a device as Sleep asks. See [hal.Moderated].
+func (c *Config) warnOfIgnoredSleep(dev hal.Device) {
+	rx, _, err := dev.Queue(0)
+	if err != nil {
+		return // the stack reports it
+	}
+	_, hasDescriptor := hal.As[hal.Pollable](rx)
+	_, isLooker := hal.As[hal.Looker](rx)
+	if (hasDescriptor && runtime.GOOS == "linux") || (isLooker && c.Sleep < 0) {
+		return
+	}
+	reason := "cannot be polled: leave it out"
+	if isLooker {
+		reason = "has no descriptor to sleep on: use adapt or never"
+	}
+	c.flags.warn(c.logger(), fmt.Sprintf("--%ssleep has no effect, because this %s device %s", c.flags.prefix, dev.Info().Driver, reason))
 }
 
 // warnOfInput reports what FromEnv and the flags have skipped, and the settings that are probably mistakes.

@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/base/spin"
 )
 
 // chanSleeper waits on channels only. The first Wake sends a token, which ends the present Wait or the next one.
@@ -21,7 +23,7 @@ type chanSleeper struct {
 }
 
 func newChanSleeper(w waitSet) *chanSleeper {
-	w.writable = new(atomic.Bool)
+	w.writable, w.poller = new(atomic.Bool), new(spin.Poller)
 	s := &chanSleeper{waitSet: w, wakes: make(chan struct{}, 1)}
 	s.subscribe(s.Wake)
 	return s
@@ -88,6 +90,7 @@ func (s *chanSleeper) wakeAt(at time.Time, d time.Duration) {
 func (s *chanSleeper) Close() error {
 	s.once.Do(func() {
 		s.unsubscribe()
+		s.poller.End()
 		s.closed.Store(true)
 		s.Wake()
 	})

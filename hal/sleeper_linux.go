@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"time"
 	"unsafe"
+
+	"github.com/ringtail-net/ringtail/internal/base/spin"
 )
 
 const canPoll = true
@@ -70,7 +72,7 @@ func newEpollSleeper(w waitSet) (Sleeper, error) {
 	}
 	// os.NewFile adds a descriptor to Go's poller if it is non-blocking.
 	err = syscall.SetNonblock(fd, true)
-	w.writable = new(atomic.Bool)
+	w.writable, w.poller = new(atomic.Bool), new(spin.Poller)
 	s := &epollSleeper{waitSet: w, file: os.NewFile(uintptr(fd), "epoll"), fd: uintptr(fd), busyPoll: newBusyPoll()}
 	s.ready, s.poll = s.endsRead, s.pollFor
 	if err == nil {
@@ -85,6 +87,9 @@ func newEpollSleeper(w waitSet) (Sleeper, error) {
 	if err != nil {
 		s.file.Close()
 		return nil, fmt.Errorf("hal: wait for the devices' descriptors: %w", err)
+	}
+	if s.moderation.busyPolls() {
+		s.poller.Begin()
 	}
 	s.subscribe(s.Wake)
 	return s, nil
@@ -238,7 +243,7 @@ func (s *epollSleeper) waitBusy(until time.Time) error {
 
 const never = time.Duration(math.MaxInt64)
 
-// pollFor polls until a queue is ready, Wake was called, or pollTime is over. It yields to other goroutines in between.
+// pollFor polls until a queue is ready, Wake was called, or pollTime is over. It may yield to other goroutines in between.
 // It mostly polls the [Looker] queues, which need no system call. That is faster, and keeps the CPU's caches for the packet
 // that follows. For the other queues it polls their descriptors, less often.
 func (s *epollSleeper) pollFor(fd uintptr) {
@@ -277,6 +282,7 @@ func (s *epollSleeper) Close() error {
 		return nil
 	}
 	s.unsubscribe()
+	s.poller.End()
 	s.woken.Store(true) // ends pollFor
 	s.blocker.close()
 	return s.file.Close() // ends a pending read

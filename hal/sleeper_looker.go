@@ -4,16 +4,19 @@ import (
 	"time"
 )
 
-// lookerSleeper polls [Looker] queues, with pauses that the queues choose. Wake and Close do not end a pause, so they
-// may take effect late, by a millisecond at most.
+// lookerSleeper polls [Looker] queues, with pauses that the queues choose, unless they are [Moderated] to busy-poll. Wake and
+// Close do not end a pause, so they may take effect late, by a millisecond at most.
 type lookerSleeper struct{ *chanSleeper }
 
 func newSleeperWithoutFDs(w waitSet) Sleeper {
 	s := newChanSleeper(w)
-	if len(w.lookers) > 0 && !w.rxByCaller {
-		return lookerSleeper{s}
+	if len(w.lookers) == 0 || w.rxByCaller {
+		return s
 	}
-	return s
+	if s.moderation.busyPolls() {
+		s.poller.Begin()
+	}
+	return lookerSleeper{s}
 }
 
 func (s lookerSleeper) Wait(deadline time.Time) error {
@@ -69,7 +72,9 @@ func (s lookerSleeper) spin() bool {
 
 // poll polls every queue, and returns after which time to poll again.
 func (s lookerSleeper) poll() (ready bool, interval time.Duration) {
-	interval = maxPollInterval
+	if !s.moderation.busyPolls() {
+		interval = maxPollInterval
+	}
 	for _, l := range s.lookers {
 		r, again := l.Look()
 		ready, interval = ready || r, min(interval, again)

@@ -3,6 +3,8 @@ package hal
 import (
 	"sync/atomic"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/base/spin"
 )
 
 // The time between two polls of a queue that has neither a descriptor nor a notification.
@@ -24,6 +26,7 @@ type waitSet struct {
 	txPolled    bool          // a transmit queue has to be polled
 	writable    *atomic.Bool  // as set by SetWritable
 	moderation  moderation
+	poller      *spin.Poller // has begun if the sleeper never sleeps
 
 	pollInterval time.Duration // the last time between two polls; only the goroutine in Wait uses it
 	blocksUntil  time.Time     // of BlockThread; likewise

@@ -270,6 +270,17 @@ func TestLookerIsPolledUntilReady(t *testing.T) {
 	}
 }
 
+type busyLookerRx struct{ lookerRx }
+
+func (*busyLookerRx) Moderation() time.Duration { return -1 }
+
+// Busy polling overrides the pauses that a Looker asks for. With them, these looks would take a quarter of an hour.
+func TestLookerIsBusyPolled(t *testing.T) {
+	rx := &busyLookerRx{lookerRx{again: time.Millisecond, ready: func(n int64) bool { return n >= 1e6 }}}
+	s := newSleeper(t, &bare{rx: rx, tx: plainTx{}})
+	ends(t, s, nil)
+}
+
 // While the sleeper polls a Looker, Wake, a deadline, a backlog and Close end Wait.
 func TestLookerThatIsNeverReady(t *testing.T) {
 	for _, again := range []time.Duration{-1, 20 * time.Microsecond, time.Hour} {

@@ -1,9 +1,6 @@
 package hal
 
-import (
-	"runtime"
-	"time"
-)
+import "time"
 
 // A ThreadBlocker is a [Sleeper] that can wait without involving Go's scheduler. The sleepers from
 // [NewSleeper] implement it. It is for goroutines that are locked to their OS threads, such as
@@ -31,6 +28,6 @@ func (w *waitSet) mayBlock() time.Duration {
 // yield lets other goroutines run between two polls.
 func (w *waitSet) yield() {
 	if w.mayBlock() <= 0 {
-		runtime.Gosched()
+		w.poller.Yield()
 	}
 }

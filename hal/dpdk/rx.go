@@ -75,6 +75,9 @@ func (q *pollingRx) Look() (ready bool, again time.Duration) {
 	return false, again
 }
 
+// Moderation implements [hal.Moderated], to request busy polling for wait=spin.
+func (q *pollingRx) Moderation() time.Duration { return min(time.Duration(q.pollInterval), 0) }
+
 // retries returns how often one call of C polls an empty port again. A call costs as much as ten polls, so a
 // queue that spins finds a packet sooner if it stays in C.
 func (q *pollingRx) retries() C.uint16_t {

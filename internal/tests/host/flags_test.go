@@ -280,6 +280,21 @@ func TestOwnGatewayIsReported(t *testing.T) {
 	}
 }
 
+func TestIgnoredSleepIsReported(t *testing.T) {
+	for sleep, reported := range map[time.Duration]bool{0: false, -1: true, 50 * time.Microsecond: true} {
+		var log strings.Builder
+		host, err := ringtail.Open(ringtail.Config{HAL: "loopback:sleep", Addrs: prefixes("10.0.0.1/24"),
+			Sleep: sleep, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		if err != nil {
+			t.Fatal(err)
+		}
+		host.Close()
+		if strings.Contains(log.String(), "--sleep has no effect") != reported {
+			t.Errorf("Sleep %v: the log is %q", sleep, log.String())
+		}
+	}
+}
+
 // A program that only reads the environment prints the warnings too. Its flags, if it has any, choose their destination.
 func TestFromEnvPrintsWarnings(t *testing.T) {
 	stderr, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
