@@ -7,6 +7,10 @@
 // To look at: server.go is an event loop on the queue API. Each core of the host runs one, with a
 // listener of its own. The loops share only the store of package cache, which also has the protocol.
 //
+// For short tails, give each loop a CPU on which no other thread runs (see docs/guides/tune.md):
+//
+//	GOMAXPROCS=4 taskset -c 1-3 key-value --hal afxdp:eth1 --addr 10.77.0.2/24 --sleep never --pin 0
+//
 // No client can exhaust the memory. A full store evicts keys. A connection buffers about 128 KiB,
 // and larger requests and responses share one limit. A core serves a limited number of connections,
 // and closes the idle ones.
@@ -22,6 +26,8 @@ import (
 	"net/netip"
 	"os"
 	"os/signal"
+	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -46,6 +52,11 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	clients := fs.Int("clients", 1024, "how many clients each core serves at a time; others wait")
 	memory := fs.Int("memory", 256<<20, "how many `bytes` of keys and values are kept; large requests and responses may take as much again")
 	idle := fs.Duration("idle", 5*time.Minute, "close a connection after between one and two such `periods` without traffic")
+	var cpus []int
+	fs.Func("pin", "bind the loops to these `CPUs`, one for each core, such as 2,3", func(list string) (err error) {
+		cpus, err = parseCPUs(list)
+		return err
+	})
 	cfg := flags.Register(fs)
 	fs.Parse(args)
 	if *clients <= 0 || *memory <= 0 || *idle <= 0 {
@@ -60,7 +71,11 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	var servers []*server
 	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
 	store := cache.NewStore(*memory)
-	for _, lib := range host.LibOS().PerCore() {
+	libs := host.LibOS().PerCore()
+	if cpus != nil && len(cpus) != len(libs) {
+		return fmt.Errorf("--pin names %d CPUs, but the host has %d cores: make them equal by --pin or --cores", len(cpus), len(libs))
+	}
+	for _, lib := range libs {
 		s := &server{lib: lib, store: store, log: log, maxClients: *clients, idle: *idle}
 		if err := s.listen(listen); err != nil {
 			return err
@@ -68,7 +83,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		servers = append(servers, s)
 	}
 	fmt.Fprintln(out, "ready: listening on", listen)
-	if err := serveAll(ctx, servers); ctx.Err() == nil {
+	if err := serveAll(ctx, servers, cpus); ctx.Err() == nil {
 		return err
 	}
 
@@ -78,15 +93,31 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	return host.Shutdown(grace)
 }
 
+func parseCPUs(list string) (cpus []int, err error) {
+	for word := range strings.SplitSeq(list, ",") {
+		cpu, err := strconv.ParseUint(strings.TrimSpace(word), 10, 16)
+		if err != nil {
+			return nil, fmt.Errorf("%q is not the number of a CPU", word)
+		}
+		cpus = append(cpus, int(cpu))
+	}
+	return cpus, nil
+}
+
 // serveAll runs each server in a goroutine of its own, until ctx ends or a server fails. It then closes
-// all connections, and returns the reason.
-func serveAll(ctx context.Context, servers []*server) error {
+// all connections, and returns the reason. cpus is nil, or has the CPU of each server.
+func serveAll(ctx context.Context, servers []*server, cpus []int) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var loops sync.WaitGroup
-	for _, s := range servers {
+	for i, s := range servers {
 		loops.Go(func() {
 			defer s.lib.Exit()
+			if cpus != nil {
+				if err := pin(cpus[i]); err != nil {
+					fail(fmt.Errorf("binding a loop to CPU %d: %w", cpus[i], err))
+				}
+			}
 			fail(s.serve(ctx))
 		})
 	}

@@ -1,0 +1,51 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestPinBindsOneThread(t *testing.T) {
+	var allowed unix.CPUSet
+	if err := unix.SchedGetaffinity(0, &allowed); err != nil {
+		t.Fatal(err)
+	}
+	cpu := 0
+	for !allowed.IsSet(cpu) {
+		cpu++
+	}
+	c := connect(t, "--pin", strconv.Itoa(cpu))()
+	fmt.Fprint(c, "PING\n")
+	expect(t, c, "+PONG\r\n")
+
+	threads, err := os.ReadDir("/proc/self/task")
+	if err != nil {
+		t.Fatal(err)
+	}
+	bound := 0
+	for _, thread := range threads {
+		var cpus unix.CPUSet
+		id, _ := strconv.Atoi(thread.Name())
+		if unix.SchedGetaffinity(id, &cpus) == nil && cpus.Count() == 1 && cpus.IsSet(cpu) {
+			bound++
+		}
+	}
+	if bound == 0 || (bound > 1 && allowed.Count() > 1) {
+		t.Errorf("%d of %d threads are bound to CPU %d", bound, len(threads), cpu)
+	}
+}
+
+func TestWrongPinIsAnError(t *testing.T) {
+	for cpus, want := range map[string]string{"0,1": "names 2 CPUs", "60000": "CPU 60000"} {
+		err := run(t.Context(), []string{"--hal", "loopback:pin", "--addr", "10.0.0.1/24", "--pin", cpus}, io.Discard)
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("--pin %s: got %v, want %q", cpus, err, want)
+		}
+	}
+}
