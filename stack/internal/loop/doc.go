@@ -46,22 +46,27 @@
 //
 // # Heuristics
 //
-// The last column names the benchmark or test of package stack that shows the difference on one CPU,
-// and the count for one exchange with and without the heuristic.
+// Each row has the effect of a heuristic, and the test that fails without it. A heuristic without such a row goes.
 //
-//	heuristic            limit or backoff          pays in
-//	DeferAcks            20 ms                     Echo/2g/net: 2 frames, not 4
-//	DeferWrite           64 writes or 200 µs       Cable/64: 0.5 doorbells, not 2
-//	MayGather            16 calls after a gap      TestShortConnectionsTakeThreeSegments: 3 frames, not 5
-//	ReadQuota            32 reads in a round       TestRequestsAreServedInOrder
-//	all reads in a round after a gap of 8 ms       TestRoundGrowsAfterATimeSlice: a few rounds, not 100
-//	Post                 64 ops or 200 µs          Serve/64/push: 1.4 turns, not 2.1, on gVisor's TCP
-//	LockForCall          none                      net/http on two CPUs: 0.04 posted ops, not 2
-//	DeferFrames          until the next wait       Bulk: 11 % fewer instructions
-//	BatchWrite           64 to 16,384 writes       Datagrams/uso/single: 4 packets, not 32
-//	BatchWrite, streams  shared with datagrams     TestFanOutSharesDoorbells: 5 doorbells, not 60
-//	ReceiveFirst         2 to 256 reads            Echo/1g/net: no sleep, not 2
-//	Spin                 100 polls                 an echo on a polled device: 15 % fewer instructions
+//	heuristic         limit or backoff      effect                                 test
+//	DeferAcks         20 ms                 2 frames for an echo, not 4            stack.TestAnswersAcknowledge
+//	DeferWrite, Post  64 calls or 200 µs    0.5 doorbells for an echo, not 2       stack.TestWritesLeaveWithinTheirBound
+//	MayGather         16 calls after a gap  3 frames for a connection, not 5       stack.TestShortConnectionsTakeThreeSegments
+//	  a second yield  with deferred ACKs    the same                               the same
+//	  some Goscheds   every eighth yield    7 global goroutines in a round, not 1  TestYieldsServeTheGlobalRunQueue
+//	ReadQuota         32 reads in a round   requests keep their order              stack.TestRequestsAreServedInOrder
+//	  all reads       after a gap of 8 ms   a few rounds, not 100                  TestRoundGrowsAfterATimeSlice
+//	Received          1 ms, 200 µs a frame  no turn splits a burst's responses     TestPollerWaitsForTheResponsesToABurst
+//	LockForCall                             0.04 posted ops for a request, not 2   stack.TestCallsWaitForALongTurn
+//	DeferFrames       until the next wait   all of a flood is read, not 1 of 470   host.TestNoReceiveLivelock
+//	  awaitReaders    200 µs                1 turn for 5 reads, not 490            TestPollerWaitsForTheReadersOfAFlood
+//	BatchWrite        64 to 16,384 writes   5 doorbells for a fan-out, not 60      stack.TestFanOutSharesDoorbells
+//	ReceiveFirst      2 to 256 reads        no sleep for an echo, not 2            stack.TestReadReceivesBySpin
+//	  Spin            100 polls             the same on a polled device            the same
+//	  not in a burst                        no turn splits a burst's responses     TestReceiveFirstLeavesABurstAlone
+//	watchdog          20 ms                 turns while the program computes       TestWatchdogRunsOnlyWhileTheProgramIsBusy
+//	  further timers  30 to 120 ms          a check after 3 time slices, not 60    TestWatchdogOutlastsTheProgramsTimers
+//	  its reads       128 runnable          the run queue does not overflow        TestWatchdogLimitsTheReads
 //
-// Package leader has two more for the callers that lead: Config.Open, and Config.Eager for several cores.
+// Package leader has a table for the callers that lead.
 package loop

@@ -72,7 +72,7 @@ func (l *Loop) runRounds() {
 
 // helpCallers is a round of the poller while callers lead.
 func (l *Loop) helpCallers() {
-	l.awaitBatch()
+	l.requestBatch()
 	// Goroutines that keep waking each other can pass the leader's role around without ever receiving.
 	leaderReceives := l.LeaderSleeps() && !l.leaders.HasSignalledFollowers()
 	if l.Has(DeferredReads) || (!leaderReceives && l.devicesAreNeglected()) {

@@ -1,16 +1,12 @@
 package loop
 
 import (
-	"runtime"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/ringtail-net/ringtail/internal/contract/leader"
-	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // The poller receives later after a burst, also if an empty receive has followed the burst.
@@ -102,49 +98,23 @@ func TestGatheringResumesAfterAPause(t *testing.T) {
 	})
 }
 
-// The watchdog receives while goroutines wait for the CPU, and stops when the process is idle. The rig
-// has no poller that could receive instead.
-func TestWatchdogRunsOnlyWhileTheProgramIsBusy(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	r := newRig(t, false)
-	r.watchdog.init(r.checkDevices)
-	r.Turn()
-	for range 3 {
-		last := r.receiveBy.Load()
-		for giveUp := time.Now().Add(time.Minute); r.receiveBy.Load() == last; {
-			if time.Now().After(giveUp) {
-				t.Fatal("no turn receives while the program computes")
+// A caller does not receive while the goroutines of a burst are about to respond. Its turn would send their
+// responses one by one, and complete reads out of order.
+func TestReceiveFirstLeavesABurstAlone(t *testing.T) {
+	for _, inBurst := range []bool{false, true} {
+		withRig(t, func(r *rig) {
+			r.early.init(nil)
+			turned := false
+			r.Lock()
+			defer r.Unlock()
+			if inBurst {
+				r.beginGathering()
+				r.Received(r.clock.Nanos(), 2)
 			}
-			runtime.Gosched()
-		}
-	}
-	testenv.WaitUntil(t, "the watchdog stops", func() bool { return !r.watchdog.armed.Load() })
-}
-
-// A goroutine that computes gets a time slice after every 61 others. So once it has had one, a round completes all reads.
-func TestRoundGrowsAfterATimeSlice(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	const rounds = 100
-	r := startRig(t, true, true)
-	var readers sync.WaitGroup
-	var stop atomic.Bool
-	defer stop.Store(true)
-	go func() {
-		for !stop.Load() {
-		}
-	}()
-	r.Lock()
-	for range rounds * RoundReads {
-		readers.Add(1)
-		r.filled = append(r.filled, func() {
-			go readers.Done()
-			r.leaders.Unpark(make(chan struct{}, 1))
+			r.onTurn = func() { turned = true }
+			if r.ReceiveFirst(true); turned == inBurst {
+				r.t.Errorf("in a burst: %v: the caller has run a turn: %v", inBurst, turned)
+			}
 		})
-	}
-	r.Unlock()
-	r.sleeper.Wake()
-	readers.Wait()
-	if yields := r.gather.yields.Load(); yields > rounds/4 {
-		t.Errorf("the reads have taken %d rounds", yields)
 	}
 }

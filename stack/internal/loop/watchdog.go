@@ -83,7 +83,4 @@ func (l *Loop) receiveIfNeglected(runnable int64) {
 	l.setReadQuota(max(maxRunnable-runnable, 0))
 	l.Request(Receive)
 	l.RunPending()
-	// The goroutine that was woken last would run next. A new goroutine takes that place, because
-	// otherwise each check could let another reader pass, and the run queue would starve.
-	go func() {}()
 }
