@@ -113,8 +113,8 @@ func (b *testBinary) skip(reason string) {
 func (b *testBinary) notePanic(value any) {
 	text, all := fmt.Sprint(value), stacks()
 	if !strings.HasPrefix(text, "test timed out") {
-		b.awaitServer(text)
 		b.dump += fmt.Sprintf("panic: %s\n\n%s\n\n", text, all[0])
+		b.awaitServer(text) // the process may end meanwhile, so the dump is set first
 		return
 	}
 	// The place of this panic is in package testing, so it would not tell one deadlock from another.
@@ -147,11 +147,14 @@ func (b *testBinary) conclude(exit error) {
 		t.SkipNow()
 	case exit == nil && !ended:
 		b.skip("it or TestMain calls os.Exit(0) before the test is over")
-	case exit == nil && b.failure == "":
+	case exit == nil && b.dump == "":
 		return
 	}
-	if reason := cmp.Or(limitIn(message+b.dump), b.missingServer(message+b.dump)); reason != "" {
+	if reason := limitIn(message + b.dump); reason != "" {
 		b.skip(reason)
+	}
+	if reason := b.missingServer(message + b.dump); reason != "" {
+		runner.NoteMissingServer(runner.Uncontained + reason)
 	}
 	switch {
 	case b.failure != "":

@@ -45,7 +45,8 @@ func (b *testBinary) awaitServer(message string) {
 	}
 }
 
-// missingServer is limitIn for a test that has dialed a port of the host that no socket has ever had.
+// missingServer returns why a test may have to be skipped that has dialed a port of the host that no socket has ever
+// had, or "". Only the other seeds show whether a server of the test was late instead.
 func (b *testBinary) missingServer(message string) (reason string) {
 	m := refusedDial.FindStringSubmatch(message)
 	if m == nil || b.w.realism < 3 {

@@ -51,6 +51,8 @@ func (s level3Search) findsMore() {
 		"TestLateAnswer":          stuck + "chan send",
 		"TestForgottenDone":       stuck + "sync.WaitGroup.Wait",
 		"TestLatePanic":           "panic: too late",
+		"TestLateDialPanics":      "panic: dial tcp",
+		"TestServerMayNotStart":   "(?s)[1-6] of 7 seeds failed.*connection refused",
 		"TestLateAdd":             "negative WaitGroup counter",
 		"TestLostSignal":          "test timed out",
 		"TestLateCancel":          "its context lives",
@@ -78,7 +80,7 @@ func (s level3Search) findsMore() {
 func (s level3Search) passesCorrectTests() {
 	t := s.t
 	r := s.run("machine", "-sim.runs=2")
-	for _, test := range strings.Fields("TestOneClock TestPolls TestLeavesAPoller TestLogsLate TestAllocatesNothing") {
+	for _, test := range strings.Fields("TestOneClock TestPolls TestLeavesAPoller TestLogsLate TestAllocatesNothing TestLocksOften") {
 		r.want(t, test, "pass", "")
 	}
 	r.want(t, "TestNeedsADatabase", "skip", "it needs a server of the machine")

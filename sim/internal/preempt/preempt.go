@@ -44,12 +44,15 @@ var longestDelays = [...]time.Duration{MaxDelay / 1000, MaxDelay / 100, MaxDelay
 // From level 3 on, each delay has a limit of its own: MaxDelay, halved up to delayOctaves-1 times.
 const delayOctaves = 13
 
-// From level 3 on, a line that has had busyVisits takes busyPause for each pauseVisits further ones. That is about the
-// speed of a slow machine. Otherwise a loop that polls would almost stop virtual time.
+// From level 3 on, a line that has had busyVisits takes a pause for each pauseVisits further ones. Otherwise a loop
+// that polls would almost stop virtual time. The pause is first that of a fast machine, so that a loop that does work
+// meets its deadlines. After pollVisits the loop probably polls, and the longer pause saves CPU time.
 const (
 	busyVisits  = 10_000
+	pollVisits  = 4_000_000
 	pauseVisits = 1000
-	busyPause   = time.Millisecond
+	busyPause   = 20 * time.Microsecond
+	pollPause   = time.Millisecond
 )
 
 // slowStride is the distance between the seeds that may have long stalls.
@@ -180,7 +183,11 @@ func (s *Schedule) visit(pc uintptr, kind decision.StallKind) time.Duration {
 	at.visits++
 	s.visits++
 	if s.isLevel3 && at.visits >= busyVisits && at.visits%pauseVisits == 0 && !s.inCallback() {
-		return busyPause // it is no decision, because a replay without it might never end
+		// The pause is no decision, because a replay without it might never end.
+		if at.visits < pollVisits {
+			return busyPause
+		}
+		return pollPause
 	}
 	visit := decision.Visit{File: at.file, Line: at.line, Number: at.visits}
 	delay := s.draw(at)

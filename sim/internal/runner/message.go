@@ -19,6 +19,7 @@ const (
 	skipMessage    messageKind = "skip"      // the seed is skipped for this reason
 	noteMessage    messageKind = "note"      // the seed has something that may be a bug
 	stallMessage   messageKind = "stall"     // the seed has a stall that only a slow machine has
+	serverMessage  messageKind = "server"    // see NoteMissingServer
 	taintMessage   messageKind = "taint"     // see Run.Taint
 	tempDirMessage messageKind = "directory" // see MakeTempDir
 	caseMessage    messageKind = "case"      // how many seeds have reached a case of Sometimes, and its name
@@ -52,6 +53,10 @@ func NoteSeed(line string) { tell(noteMessage, line) }
 // NoteLongStall reports that the seed that this child runs has a stall that only a slow machine has.
 func NoteLongStall() { tell(stallMessage, "") }
 
+// NoteMissingServer reports that the seed that this child runs fails at a dial to a port without a server. The test is
+// skipped for this reason if no seed passes, and if the failure needs no decision.
+func NoteMissingServer(reason string) { tell(serverMessage, reason) }
+
 // A childResult is what a child has reported and printed, and how it has ended.
 type childResult struct {
 	output string
@@ -78,7 +83,8 @@ type seedResult struct {
 	skipped    bool
 	reason     string // of the skip
 	notes      []string
-	stalled    bool // see NoteLongStall
+	stalled    bool   // see NoteLongStall
+	noServer   string // see NoteMissingServer
 }
 
 // read adds the messages of a child. It ignores a line that a crash has cut off.
@@ -108,6 +114,8 @@ func (c *childResult) add(kind messageKind, text string) {
 		c.last.notes = append(c.last.notes, text)
 	case kind == stallMessage:
 		c.last.stalled = true
+	case kind == serverMessage:
+		c.last.noServer = text
 	case kind == taintMessage:
 		c.tainted = true
 	case kind == tempDirMessage:

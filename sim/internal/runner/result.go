@@ -30,7 +30,7 @@ type Failure struct {
 	Replay    string   // the command that replays the shrunk decisions; may be empty
 	Output    string   // what the test has logged
 
-	slow bool // each of the seeds has a long stall, and no run has failed without one
+	slow bool // each of the seeds has a long stall, and the shrunk decisions still have one
 }
 
 // Seeds returns how many seeds have passed or failed.

@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/ringtail-net/ringtail/sim/internal/preempt"
 )
 
 // A Signature identifies a failure, so that two failures can be compared. It has the test's first error: the place
@@ -73,9 +75,23 @@ func crashSignature(report string) Signature {
 func raceSignature(report string) Signature {
 	one, rest, _ := strings.Cut(report, "\n\n")
 	other, _, _ := strings.Cut(rest, "\n\n")
-	places := []string{programPlace(one), programPlace(other)}
+	places := []string{accessPlace(one), accessPlace(other)}
 	slices.Sort(places)
 	return Signature("data race between " + strings.Join(places, " and "))
+}
+
+// accessPlace returns the innermost line of the program in the stack of an access, so that races in two values of
+// one type of the standard library differ.
+func accessPlace(stack string) string {
+	function := ""
+	for line := range strings.SplitSeq(stack, "\n") {
+		if m := stackPlace.FindStringSubmatch(line); m == nil {
+			function = strings.TrimSpace(line)
+		} else if file, _, _ := strings.Cut(m[1], ":"); preempt.InProgram(function, file) {
+			return m[1]
+		}
+	}
+	return programPlace(stack)
 }
 
 // programPlace returns the innermost line of a stack that is not in runtime, testing or internal packages, or "".

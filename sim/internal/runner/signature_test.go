@@ -15,6 +15,7 @@ func TestSignature(t *testing.T) {
 		panicSignature = "panic: index out of range [#] with length # at shop.go:41"
 		write          = "Write at 0x00c0 by goroutine 8:\n  runtime.mapassign()\n      /go/src/runtime/map.go:1 +0x0\n  shop.add()\n      /src/shop.go:7 +0x44\n\n"
 		read           = "Previous read at 0x00c0 by goroutine 7:\n  shop.count()\n      /src/shop.go:12 +0x3\n\n"
+		inBuffer       = "Read at 0x00c0 by goroutine 7:\n  bytes.(*Buffer).Len()\n      /go/src/bytes/buffer.go:9 +0x3\n  example.org/shop.log()\n      /src/log.go:5 +0x3\n\n"
 		race           = "==================\nWARNING: DATA RACE\n"
 	)
 	for name, c := range map[string]struct{ firstError, output, want string }{
@@ -27,6 +28,7 @@ func TestSignature(t *testing.T) {
 		"no stack":                       {"", "fatal error: all goroutines are asleep - deadlock!\n", "fatal error: all goroutines are asleep - deadlock!"},
 		"a data race":                    {"testing.go:1: " + raceError, race + write + read, "data race between shop.go:12 and shop.go:7"},
 		"a data race in the other order": {"testing.go:1: " + raceError, race + read + write, "data race between shop.go:12 and shop.go:7"},
+		"a data race in a library":       {"testing.go:1: " + raceError, race + inBuffer + write, "data race between log.go:5 and shop.go:7"},
 		"nothing":                        {"", "ok\n", "exit status 3"},
 	} {
 		child := childResult{output: c.output, err: errors.New("exit status 3"), last: seedResult{firstError: c.firstError}}

@@ -65,6 +65,8 @@ type failureGroup struct {
 	Failure
 	firstOfChild uint64 // the seed with which the process of Seed has begun
 	output       string // of that process
+	stalled      bool   // each of the seeds has a long stall
+	noServer     string // of Seed; see NoteMissingServer
 }
 
 // skipReason reports whether a child has skipped its last seed, and why.
@@ -138,8 +140,8 @@ func (y *tally) addFailure(r seedRange) {
 		y.failures[signature] = g
 	}
 	// Children end in any order. A seed without a long stall proves that the failure needs no slow machine.
-	if stalled := r.last.stalled; g.Seeds == 0 || g.slow && !stalled || g.slow == stalled && seed < g.Seed {
-		g.Seed, g.slow, g.firstOfChild = seed, stalled, r.first
+	if stalled := r.last.stalled; g.Seeds == 0 || g.stalled && !stalled || g.stalled == stalled && seed < g.Seed {
+		g.Seed, g.stalled, g.noServer, g.firstOfChild = seed, stalled, r.last.noServer, r.first
 		g.output, g.Output = r.output, r.excerpt()
 	}
 	if All() && flags.runs == 1 && flags.search == 0 {
@@ -164,19 +166,22 @@ func (y *tally) result(t *testing.T, passed int) Result {
 	r.Notes = limitLines(r.Notes)
 	groups := slices.SortedFunc(maps.Values(y.failures), func(a, b *failureGroup) int {
 		switch {
-		case a.slow && !b.slow:
+		case a.stalled && !b.stalled:
 			return 1
-		case b.slow && !a.slow:
+		case b.stalled && !a.stalled:
 			return -1
 		}
 		return cmp.Or(cmp.Compare(b.Seeds, a.Seeds), cmp.Compare(a.Seed, b.Seed))
 	})
 	for i, g := range groups {
 		g.Command = RepeatCommand(t, g.Seed)
-		if i < maxExplained {
-			g.explain(t, explainUntil(t, min(len(groups), maxExplained)-i))
+		if i < maxExplained || g.stalled { // only shrinking shows that a failure needs its stall
+			g.explain(t, explainUntil(t, max(min(len(groups), maxExplained)-i, 1)))
 		} else {
 			g.Cause = []string{fmt.Sprintf("not searched: only the %d most frequent failures are shrunk", maxExplained)}
+		}
+		if passed == 0 && i == 0 && g.noServer != "" && g.Cause[0] == noDecision {
+			return Result{Test: t.Name(), Skipped: 1, Reason: g.noServer}
 		}
 		if g.slow {
 			r.Slow = append(r.Slow, g.Failure)
@@ -258,7 +263,7 @@ func (g *failureGroup) shrink(s *shrinker, until time.Time) {
 		g.Cause = []string{fmt.Sprintf("unknown: the test failed in another way when its decisions were replayed from %s: %s", s.file, s.want)}
 		return
 	}
-	if g.slow {
+	if g.stalled {
 		matched = reduceLongStalls(s, matched)
 	}
 	shrunk := decision.Shrink(matched, s)

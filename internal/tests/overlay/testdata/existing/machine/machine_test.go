@@ -64,6 +64,16 @@ func TestAllocatesNothing(t *testing.T) {
 	}))
 }
 
+func TestLocksOften(t *testing.T) {
+	var mu sync.Mutex
+	began := time.Now()
+	for i := 0; i < 3_000_000; i++ {
+		mu.Lock()
+		mu.Unlock()
+	}
+	require.Less(t, time.Since(began), 2900*time.Millisecond)
+}
+
 func TestNeedsADatabase(t *testing.T) {
 	_, err := net.Dial("tcp", "localhost:5432")
 	require.NoError(t, err)
