@@ -109,7 +109,7 @@ func (c *Config) warnOfIgnoredSleep(dev hal.Device) {
 	if (hasDescriptor && runtime.GOOS == "linux") || (isLooker && c.Sleep < 0) {
 		return
 	}
-	reason := "cannot be polled: leave it out"
+	reason := "wakes the host by itself: remove the setting"
 	if isLooker {
 		reason = "has no descriptor to sleep on: use adapt or never"
 	}

@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pin gives the calling goroutine a thread of its own, and binds that thread to a CPU. The thread ends with the goroutine.
+// pin gives the calling goroutine a thread of its own, and binds that thread to a CPU.
 func pin(cpu int) error {
 	runtime.LockOSThread()
 	var cpus unix.CPUSet

@@ -20,15 +20,20 @@ func TestPinBindsOneThread(t *testing.T) {
 	for !allowed.IsSet(cpu) {
 		cpu++
 	}
+	before := threadsBoundTo(t, cpu) // Go keeps the main thread of an earlier run
 	c := connect(t, "--pin", strconv.Itoa(cpu))()
 	fmt.Fprint(c, "PING\n")
 	expect(t, c, "+PONG\r\n")
+	if bound := threadsBoundTo(t, cpu); bound == 0 || (bound > before+1 && allowed.Count() > 1) {
+		t.Errorf("%d threads are bound to CPU %d, and %d were before", bound, cpu, before)
+	}
+}
 
+func threadsBoundTo(t *testing.T, cpu int) (bound int) {
 	threads, err := os.ReadDir("/proc/self/task")
 	if err != nil {
 		t.Fatal(err)
 	}
-	bound := 0
 	for _, thread := range threads {
 		var cpus unix.CPUSet
 		id, _ := strconv.Atoi(thread.Name())
@@ -36,9 +41,7 @@ func TestPinBindsOneThread(t *testing.T) {
 			bound++
 		}
 	}
-	if bound == 0 || (bound > 1 && allowed.Count() > 1) {
-		t.Errorf("%d of %d threads are bound to CPU %d", bound, len(threads), cpu)
-	}
+	return bound
 }
 
 func TestWrongPinIsAnError(t *testing.T) {

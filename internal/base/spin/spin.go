@@ -1,4 +1,4 @@
-// Package spin lets a goroutine that busy-polls keep its P, as long as another P is left for the rest of the program.
+// Package spin lets a goroutine that busy-polls keep its P, as long as enough Ps are left for the rest of the program.
 //
 //	var p spin.Poller
 //	p.Begin()
@@ -20,8 +20,12 @@ import (
 var pollers atomic.Int32
 
 // yieldsPerCheck is how many calls of Yield share one reading of GOMAXPROCS, which takes the scheduler's lock.
-// They take some milliseconds. GOMAXPROCS may change at any time.
+// So many calls take some milliseconds. GOMAXPROCS may change at any time.
 const yieldsPerCheck = 4096
+
+// spareProcs is how many Ps must be left. With fewer than four Ps, the garbage collector has no dedicated worker, and
+// takes turns on every P anyway.
+const spareProcs = 3
 
 // A Poller stands for one goroutine at a time that busy-polls. Before Begin and after End, it always yields.
 // Yield is not safe for concurrent use, but End may be called at any time.
@@ -45,7 +49,8 @@ func (p *Poller) End() {
 	}
 }
 
-// Yield lets other goroutines run between two polls, unless they have a P on which nobody polls.
+// Yield lets other goroutines run between two polls, unless the pollers leave them spareProcs Ps. If all of those are
+// busy too, a goroutine that the caller has woken waits until Go preempts one of them.
 func (p *Poller) Yield() {
 	if !p.keepsP() {
 		runtime.Gosched()
@@ -60,5 +65,5 @@ func (p *Poller) keepsP() bool {
 		p.procs = runtime.GOMAXPROCS(0)
 	}
 	p.yields++
-	return int(pollers.Load()) < p.procs
+	return int(pollers.Load())+spareProcs <= p.procs
 }

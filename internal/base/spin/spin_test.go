@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-func TestPollerKeepsItsPWhileAnotherIsLeft(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
+func TestPollerKeepsItsPWhileEnoughAreLeft(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
 	var p, other Poller
 	defer p.End()
 	for _, step := range []struct {
@@ -15,8 +15,8 @@ func TestPollerKeepsItsPWhileAnotherIsLeft(t *testing.T) {
 		keeps bool
 	}{
 		{"before Begin", func() {}, false},
-		{"one poller on two Ps", p.Begin, true},
-		{"two pollers on two Ps", other.Begin, false},
+		{"one poller on four Ps", p.Begin, true},
+		{"two pollers on four Ps", other.Begin, false},
 		{"the other has ended", other.End, true},
 		{"it has ended twice", other.End, true},
 		{"one poller on one P", func() { runtime.GOMAXPROCS(1) }, false},

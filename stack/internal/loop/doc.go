@@ -46,7 +46,7 @@
 //
 // # Heuristics
 //
-// Each row has the effect of a heuristic, and the test that fails without it. A heuristic without such a row goes.
+// Each row has the effect of a heuristic, and the test that fails without it. Remove a heuristic that has no such test.
 //
 //	heuristic         limit or backoff      effect                                 test
 //	DeferAcks         20 ms                 2 frames for an echo, not 4            stack.TestAnswersAcknowledge
@@ -65,7 +65,7 @@
 //	  Spin            100 polls             the same on a polled device            the same
 //	  not in a burst                        no turn splits a burst's responses     TestReceiveFirstLeavesABurstAlone
 //	watchdog          20 ms                 turns while the program computes       TestWatchdogRunsOnlyWhileTheProgramIsBusy
-//	  further timers  30 to 120 ms          a check after 3 time slices, not 60    TestWatchdogOutlastsTheProgramsTimers
+//	  further timers  30 to 120 ms          a check after 2 time slices, not 60    TestWatchdogOutlastsTheProgramsTimers
 //	  its reads       128 runnable          the run queue does not overflow        TestWatchdogLimitsTheReads
 //
 // Package leader has a table for the callers that lead.

@@ -137,6 +137,9 @@ func TestWatchdogRunsOnlyWhileTheProgramIsBusy(t *testing.T) {
 // A timer of the program that fires right after the watchdog's takes its place as the next goroutine. The check
 // then waits behind the goroutines of the local run queue, for a time slice each, unless a later timer takes over.
 func TestWatchdogOutlastsTheProgramsTimers(t *testing.T) {
+	if testenv.Race {
+		t.Skip("with the race detector, Go chooses the next goroutine at random")
+	}
 	useOneP(t)
 	const busy = 60
 	r := newRig(t, false)
