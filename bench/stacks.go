@@ -46,7 +46,7 @@ Peers: ` + strings.Join(peerNames(), ", ") + `
 Workloads: ` + strings.Join(workloadNames(), ", "),
 		Example: `  ` + program + ` --out /tmp/after.json
   ` + program + ` --workload json,dns --out figures.json --merge
-  ` + program + ` --base HEAD --peer ours-packet-net --workload json,close
+  ` + program + ` --base HEAD --peer ours-packet-build --workload json-1000,close
   ` + program + ` --peer ours-tap --against wireguard-netstack --workload tcp-rtt`,
 		Args: noArgs,
 		RunE: func(c *cobra.Command, _ []string) (err error) {

@@ -82,7 +82,7 @@ func TestEveryRowIsMeasured(t *testing.T) {
 // TestPeersOutsideOfTheTable also checks the second figure of a workload, and the warming up.
 func TestPeersOutsideOfTheTable(t *testing.T) {
 	for args, rows := range map[string]int{
-		"--peer ours-kernel --against wireguard-netstack --workload tcp-rtt,udp-rtt,bulk-up,bulk-down,idle,dns": 5,
+		"--peer ours-kernel --against wireguard-netstack --workload tcp-rtt,udp-rtt,bulk-up,bulk-down,idle,dns": 4,
 		"--peer ours-afxdp --against kernel-epoll --workload pipeline,http-64,connect,echo-1000":                5,
 		"--peer ours-loopback --against kernel-go-loopback --workload tcp-rtt,connect":                          2,
 		"--peer gvisor-packet --against wireguard-netstack --workload churn --warm 5ms":                         2,

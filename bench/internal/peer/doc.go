@@ -16,6 +16,7 @@ import (
 	"slices"
 
 	"github.com/ringtail-net/ringtail/bench/internal/goclient"
+	"github.com/ringtail-net/ringtail/bench/internal/place"
 	"github.com/ringtail-net/ringtail/bench/internal/workload"
 )
 
@@ -52,9 +53,14 @@ type Peer struct {
 	C []string
 
 	// Unchanged is set if the server is the program that "ringtail build" has compiled. It has no
-	// Words. Env has the variables that select its stack, with the placeholders of Words.
+	// Words, and its variables select its stack.
 	Unchanged bool
-	Env       []string
+
+	// Env has variables for the server, with the placeholders of Words.
+	Env []string
+
+	// CPUs are those on which the server starts; empty: those of the workload.
+	CPUs string
 
 	// Build is a command that compiles the server, once in a run; nil: there is none. It has the placeholders of Words.
 	Build []string
@@ -78,7 +84,7 @@ func (p Peer) Does(w workload.Workload) bool {
 	if p.Unchanged && (w.Service == "grpc" || w.Service == "dns") { // only the main program links them
 		return false
 	}
-	if p.Only == nil && w.Name == workload.Feed {
+	if p.Only == nil && (w.Name == workload.Feed || w.Name == workload.Heap) {
 		return false
 	}
 	return (p.Net || w.Service == "") && (p.Only == nil || slices.Contains(p.Only, w.Name))
@@ -135,6 +141,11 @@ var Base = []Peer{
 	{Name: "ours-packet-multicast", Cable: Veth, Words: []string{"feed", "packet:{if}", "{addr}", "multicast"}, Only: feed},
 	{Name: "ours-afxdp-unicast", Cable: Veth, Words: []string{"feed", "afxdp:{if}", "{addr}", "unicast"}, Only: feed},
 	{Name: "ours-afxdp-multicast", Cable: Veth, Words: []string{"feed", "afxdp:{if}", "{addr}", "multicast"}, Only: feed},
+	{Name: "kernel-go-heap", Kernel: true, Cable: Veth, Only: heap, Env: []string{"GOMAXPROCS=8"}, Words: []string{"heap-kernel"}},
+	{
+		Name: "ours-afxdp-pinned", Cable: Veth, Only: heap, CPUs: place.ClientCPU,
+		Env: []string{"GOMAXPROCS=4", "RINGTAIL_SLEEP=never"}, Words: []string{"heap-pinned", "afxdp:{if}", "{addr}"},
+	},
 	{Name: "bare-packet", Cable: Veth, Offloads: true, C: []string{"{dir}/reflector", "{if}"}, Only: []string{"udp-rtt"}},
 	{Name: "bare-memif", Cable: None, Words: []string{"bare", memif + "server"}, Client: []string{"ask-bare", memif + "client"}, Only: []string{"tcp-rtt"}},
 }
@@ -145,6 +156,7 @@ const memif = "dpdk:net_memif0?huge=off&wait=spin&socket={dir}/memif&role="
 var (
 	epoll     = []string{"{dir}/server"}
 	feed      = []string{workload.Feed}
+	heap      = []string{workload.Heap}
 	askNet    = []string{"ask-net"}
 	askMemif  = []string{"ask-host", memif + "client", "{host}"}
 	overMemif = append([]string{"json", "close", "echo-64", "echo-512", "echo-1000"}, goclient.Workloads...)

@@ -41,7 +41,11 @@ func (l *Lab) Start(ctx context.Context, i int, w workload.Workload, how Launch)
 	case p.C != nil:
 		words = l.words(nil, p.C, i)
 	case p.Unchanged:
-		words = append(l.words([]string{"env"}, p.Env, i), how.Unchanged)
+		words = []string{how.Unchanged}
+	}
+	env := l.words([]string{"env"}, p.Env, i)
+	if w.Procs > 0 {
+		env = append(env, fmt.Sprint("GOMAXPROCS=", w.Procs))
 	}
 	cpus, netns := place.ServerCPU, "/run/netns/"+l.server
 	if w.TwoCPUs {
@@ -50,7 +54,7 @@ func (l *Lab) Start(ctx context.Context, i int, w workload.Workload, how Launch)
 	if p.Cable == Made {
 		netns = l.ClientNetNS(i)
 	}
-	return l.start(ctx, place.Command(cpus, netns, words...), cmp.Or(w.Service, "echoes")+" "+clientAddr(i), how.Joined)
+	return l.start(ctx, place.Command(cmp.Or(p.CPUs, cpus), netns, append(env, words...)...), cmp.Or(w.Service, "echoes")+" "+clientAddr(i), how.Joined)
 }
 
 // StartBackend starts the C server beside a peer's client, as the backend of a proxy.

@@ -1,5 +1,5 @@
 // Package place binds the processes of the benchmark to CPUs, and measures their
-// CPU time. There is a control group for the server, one for the client, and one for the
+// CPU time and the kernel's memory. There is a control group for the server, one for the client, and one for the
 // processes that keep the CPUs awake.
 //
 //	g, err := place.NewGroups("rt123")

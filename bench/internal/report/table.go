@@ -117,7 +117,7 @@ func (r *Result) Manual() string {
 }
 
 // readmeRows is the largest number of rows in README.md.
-const readmeRows = 5
+const readmeRows = 6
 
 // Readme returns the rows of README.md in Markdown. The chosen rows get all places but one, and the
 // worst loss among the other rows gets that one. So README.md always shows the table's worst loss.

@@ -27,10 +27,12 @@ type Role func(words []string, in io.Reader, out io.Writer) error
 // "demikernel PROGRAM SPEC CIDR" runs the echo server of capi/examples, after the first byte of in.
 // "program PROGRAM ARGUMENT…" does so for any server whose first line of output means that it is ready.
 var Roles = map[string]Role{
-	"kernel": kernel, "queue": host(onQueues), "net": host(onNet), "bare": bare, "demikernel": demikernel, "program": program,
+	"kernel": kernel, "queue": host(eventLoop(Queues).onQueues), "net": host(onNet), "bare": bare, "demikernel": demikernel, "program": program,
 	"wait": func(_ []string, in io.Reader, out io.Writer) error { return Ready(in, out) },
 
 	"feed": feedOnQueue, "feed-kernel": feedOnKernel, // see feed.go
+
+	"heap-kernel": besideHeap(kernel), // see heap.go, and pin_linux.go for its opponent
 }
 
 // Ready writes "ready" for the program that measures, and returns at the end of in.
@@ -75,7 +77,7 @@ func program(words []string, in io.Reader, out io.Writer) error {
 // would take longer than a measurement.
 func Open(spec, addr, cores string) (*ringtail.Host, error) {
 	var cfg ringtail.Config
-	env := map[string]string{"RINGTAIL_HAL": spec, "RINGTAIL_ADDR": addr}
+	env := map[string]string{"RINGTAIL_HAL": spec, "RINGTAIL_ADDR": addr, "RINGTAIL_SLEEP": os.Getenv("RINGTAIL_SLEEP")}
 	if err := cfg.FromEnv(func(name string) (string, bool) { return env[name], true }); err != nil {
 		return nil, err
 	}
@@ -111,7 +113,11 @@ func host(serve func(*ringtail.Host, io.Reader, io.Writer) error) Role {
 	}
 }
 
-func onQueues(h *ringtail.Host, in io.Reader, out io.Writer) error {
+// An eventLoop is a function like [Queues].
+type eventLoop func(ctx context.Context, lib *api.LibOS, ready func()) error
+
+// onQueues runs an event loop for each core.
+func (loop eventLoop) onQueues(h *ringtail.Host, in io.Reader, out io.Writer) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	libs := []*api.LibOS{h.LibOS()}
@@ -120,7 +126,7 @@ func onQueues(h *ringtail.Host, in io.Reader, out io.Writer) error {
 	}
 	served, ready := make(chan error, len(libs)), make(chan struct{})
 	for _, lib := range libs {
-		go func() { served <- Queues(ctx, lib, func() { ready <- struct{}{} }) }()
+		go func() { served <- loop(ctx, lib, func() { ready <- struct{}{} }) }()
 		select {
 		case err := <-served:
 			return err

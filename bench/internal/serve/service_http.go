@@ -10,6 +10,7 @@ import (
 	"net/http/httputil"
 	"net/netip"
 	"net/url"
+	"runtime"
 	"strconv"
 	"time"
 )
@@ -50,6 +51,18 @@ func serveHTTP(f NetAPI, h http.Handler) error {
 	}
 	go newServer(h).Serve(ln)
 	return nil
+}
+
+// serveBusy serves the site beside one goroutine for each P that computes without a pause.
+func serveBusy(f NetAPI, _ string) error {
+	for range runtime.GOMAXPROCS(0) {
+		go func() {
+			for {
+				sha256.Sum256(pattern[:1<<10])
+			}
+		}()
+	}
+	return serveHTTP(f, site())
 }
 
 // serveFiles serves the files of the working directory. On the kernel's sockets it uses sendfile.

@@ -16,9 +16,9 @@ import (
 
 // A reading has the counters at one moment of a cell.
 type reading struct {
-	at       time.Time
-	used     place.Usage
-	resident int64 // bytes of the server
+	at     time.Time
+	used   place.Usage
+	memory int64 // bytes of the server and of the kernel's objects
 }
 
 // leastWatched is the part of the measured time that must lie between the two readings. If this
@@ -62,8 +62,9 @@ func (m *measure) cell(ctx context.Context, w workload.Workload, i int, rate flo
 			at := time.Now()
 			used, err := m.groups.Usage()
 			resident, err2 := server.Resident()
-			readings = append(readings, reading{at, used, resident})
-			return errors.Join(err, err2)
+			kernel, err3 := place.KernelMemory()
+			readings = append(readings, reading{at, used, resident + kernel})
+			return errors.Join(err, err2, err3)
 		},
 	}
 	r, err := client.Run(ctx, w)
@@ -71,8 +72,8 @@ func (m *measure) cell(ctx context.Context, w workload.Workload, i int, rate flo
 		return c, err
 	}
 	begin, end := readings[0], readings[1]
-	if w.Figure == workload.Memory { // other processes do not change it
-		c.Figures = map[workload.Figure]float64{workload.Memory: float64(end.resident-begin.resident) / r.Count}
+	if w.Figure == workload.Memory { // other processes change it only by their kernel objects
+		c.Figures = map[workload.Figure]float64{workload.Memory: float64(end.memory-begin.memory) / r.Count}
 		return c, nil
 	}
 	c = timed(r, end.used.Sub(begin.used), end.at.Sub(begin.at).Seconds())

@@ -21,7 +21,7 @@ const (
 	P999      Figure = "p99.9"
 	ServerCPU Figure = "server-cpu" // nanoseconds of the server's process for each unit of Rate
 	CPU       Figure = "cpu"        // the same of both ends, with the kernel's threads for them
-	Memory    Figure = "memory"     // bytes of the server's process for each connection
+	Memory    Figure = "memory"     // bytes of the server's process and of the kernel's objects for each connection
 	Packets   Figure = "packets"    // that the server sends for each response
 
 	// RequestCPU is ServerCPU plus the time of the client's send call, and of the kernel's threads. On
@@ -51,6 +51,9 @@ type Workload struct {
 	// loop has to include garbage collections, and many connections each need several requests.
 	Stretch int
 
+	// Procs is the server's GOMAXPROCS; 0 means its number of CPUs.
+	Procs int
+
 	RPS          bool // each end runs its kernel's receive path on its own CPU, as it would with a NIC
 	Backend      bool // the service forwards to the C server
 	Bulk         bool // Rate counts bytes
@@ -65,8 +68,11 @@ type Workload struct {
 	path      string // that the C client requests from a service, or the key in a cache
 }
 
-// Capacity is the closed loop that has the requests and the connections of the open loops.
-const Capacity = "json-1000"
+// Capacity is the closed loop that has the requests and the CPUs of the open loops.
+const Capacity = "two-cpus"
+
+// Heap is an open loop on a server that has a large heap and makes garbage. Only peers that name it have that server.
+const Heap = "heap"
 
 // Cache is the service of examples/key-value. Package serve does not have it.
 const Cache = "cache"
@@ -89,13 +95,16 @@ var All = []Workload{
 	{Name: "quic-up", Figure: Rate, Service: "quic", InGo: true, client: "quic-up", Bulk: true},
 	{Name: "dns", Figure: Rate, Number: 64, Service: "dns", generator: dnsperf{}},
 
-	{Name: Capacity, Figure: Rate, Also: P99, Number: 1000, Service: "http", client: "get", path: "/json"},
+	{Name: "json-1000", Figure: Rate, Also: P99, Number: 1000, Service: "http", client: "get", path: "/json"},
 	{Name: "tls-1000", Figure: Rate, Number: 1000, Stretch: 3, Service: "https", generator: wrk{"https", "/json", nil}},
 	{Name: "json-10000", Figure: Rate, Also: P99, Number: 10000, Stretch: 5, Service: "http", client: "get", path: "/json"},
-	{Name: "open-10", Figure: RequestCPU, Also: P50, Load: 0.1, Number: 1000, Stretch: 3, Service: "http", client: "get", path: "/json"},
-	{Name: "open-40", Figure: RequestCPU, Also: P50, Load: 0.4, Number: 1000, Stretch: 3, Service: "http", client: "get", path: "/json"},
-	{Name: "open-70", Figure: P50, Also: P99, Load: 0.7, Number: 1000, Stretch: 3, Service: "http", client: "get", path: "/json"},
-	{Name: "two-cpus", Figure: Rate, Also: P99, Number: 256, Service: "http", client: "get", path: "/json", TwoCPUs: true},
+	{Name: Capacity, Figure: Rate, Also: P99, Number: 256, Service: "http", client: "get", path: "/json", TwoCPUs: true},
+	{Name: "open-10", Figure: RequestCPU, Also: P50, Load: 0.1, Number: 1000, Stretch: 3, Service: "http", client: "get", path: "/json", TwoCPUs: true},
+	{Name: "open-40", Figure: RequestCPU, Also: P50, Load: 0.4, Number: 1000, Stretch: 3, Service: "http", client: "get", path: "/json", TwoCPUs: true},
+	{Name: "open-10-16ps", Figure: RequestCPU, Also: P50, Load: 0.1, Number: 1000, Stretch: 3, Service: "http", client: "get", path: "/json", TwoCPUs: true, Procs: 16},
+	{Name: "busy", Figure: Rate, Also: P99, Number: 1000, Stretch: 3, Service: "busy", client: "get", path: "/json"},
+	{Name: "busy-two-cpus", Figure: Rate, Also: P99, Number: 1000, Stretch: 3, Service: "busy", client: "get", path: "/json", TwoCPUs: true},
+	{Name: "idle", Figure: Memory, Number: 5000, Service: "http", client: "idle", path: "/json"},
 	{Name: "fan-out", Figure: Rate, Number: 2000, Service: "hub", client: "broadcast", path: "/"},
 	{Name: "file-16k", Figure: Rate, Number: 64, Service: "files", client: "get", path: "/" + smallFile},
 	{Name: "file-1m", Figure: Rate, Number: 8, Service: "files", client: "get", path: "/" + largeFile},
@@ -115,8 +124,8 @@ var All = []Workload{
 	{Name: "connect", Figure: Rate, Number: 1, client: "connect"},                // connect, one such request, reset
 	{Name: "bulk-up", Figure: Rate, Number: 1, client: "up", Bulk: true},
 	{Name: "bulk-down", Figure: Rate, Number: 1, client: "down", Bulk: true},
-	{Name: "idle", Figure: Memory, Number: 1000, client: "idle"}, // each connection has had one echo
 
+	{Name: Heap, Figure: P99, Also: P50, PerSecond: 5000, Number: 200, Stretch: 24, client: "get", path: "/", TwoCPUs: true},
 	{Name: Feed, Figure: Rate, Also: ServerCPU, client: "feed"},
 }
 

@@ -190,8 +190,8 @@ int main(int argc, char **argv)
 		connections();
 	else if (!strcmp(w, "pipeline"))
 		pipeline(1024, number);
-	else if (!strcmp(w, "idle"))
-		idle(number);
+	else if (!strcmp(w, "idle") && path)
+		idle(number, path);
 	else if (!strcmp(w, "fill"))
 		fill(number);
 	else if (!strcmp(w, "get") && path)

@@ -60,20 +60,36 @@ static void await_line(void)
 	exit(1); /* the parent process has ended */
 }
 
-/* open_socket connects to a port. With SOCK_NONBLOCK in the type, it does not wait for the handshake. */
-static int open_socket(int type, int port)
+static int new_socket(int type)
 {
 	int fd = socket(AF_INET, type, 0), on = 1, size = BUFFER;
 	if (fd < 0)
 		die("socket");
-	to.sin_port = htons(port);
 	setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &size, sizeof size);
 	if (type != SOCK_DGRAM)
 		setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
 	struct timeval patience = {10, 0};
 	setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
 	setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience);
-	if (connect(fd, (struct sockaddr *)&to, sizeof to) && !(type & SOCK_NONBLOCK && errno == EINPROGRESS))
+	return fd;
+}
+
+/* dial connects a socket to a port, and reports whether the handshake is complete. */
+static int dial(int fd, int port)
+{
+	to.sin_port = htons(port);
+	if (!connect(fd, (struct sockaddr *)&to, sizeof to))
+		return 1;
+	if (errno != EINPROGRESS)
+		die("connect");
+	return 0;
+}
+
+/* open_socket connects to a port. With SOCK_NONBLOCK in the type, it does not wait for the handshake. */
+static int open_socket(int type, int port)
+{
+	int fd = new_socket(type);
+	if (!dial(fd, port) && !(type & SOCK_NONBLOCK))
 		die("connect");
 	return fd;
 }

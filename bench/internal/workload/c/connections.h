@@ -1,6 +1,6 @@
 /*
  * The workloads with many connections: one message at a time on each of them, a new
- * connection for each request, idle connections, a full TIME-WAIT table. See client.c.
+ * connection for each request, a full TIME-WAIT table. See client.c.
  */
 
 static const char request[] = "GET / HTTP/1.1\r\nHost: bench\r\n\r\n";
@@ -110,28 +110,6 @@ static void connections(void)
 			put(now() - t);
 	}
 	result(ftell(raw) / sizeof(ns));
-}
-
-/* idle opens connections, uses each once, and holds them. Before and after, it waits for a line,
- * so that the memory of the server can be read. */
-static void idle(int conns)
-{
-	unsigned char in[SMALL];
-	int *fds = calloc(conns, sizeof *fds);
-	files(conns);
-	say("held"); /* none yet */
-	await_line();
-	began = now();
-	for (int i = 0; i < conns; i++) {
-		fds[i] = open_socket(SOCK_STREAM, ECHO);
-		send_all(fds[i], pattern, SMALL);
-		recv_all(fds[i], in, SMALL);
-	}
-	say("held");
-	await_line();
-	for (int i = 0; i < conns; i++)
-		done(fds[i]);
-	result(conns);
 }
 
 /* dial_next begins to connect to the HTTP port, from a port that this process has not used yet. */

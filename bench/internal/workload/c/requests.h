@@ -1,10 +1,11 @@
 /*
- * The workloads on a net/http service: GET requests in a closed or an open loop, and
- * WebSocket broadcasts. See client.c.
+ * The workloads on a net/http service: GET requests in a closed or an open loop, idle
+ * connections, and WebSocket broadcasts. See client.c.
  *
  * All connections are open and have been used once before the warm-up begins.
  */
 #include <math.h>
+#include <sched.h>
 
 /* A user is a connection with at most one request in flight. */
 struct user {
@@ -113,6 +114,13 @@ static void finish(struct user *users, int conns, double count, double responses
 	report(count, took);
 }
 
+/* await_readable waits until a descriptor is readable, or until a time. epoll_wait counts only milliseconds. */
+static void await_readable(int fd, ns until)
+{
+	ns t = now(), left = until > t ? until - t : 0;
+	ppoll(&(struct pollfd){fd, POLLIN, 0}, 1, &(struct timespec){left / 1000000000, left % 1000000000}, 0);
+}
+
 /*
  * repeat sends a request again and again on a number of connections.
  *
@@ -120,7 +128,8 @@ static void finish(struct user *users, int conns, double count, double responses
  * response. Otherwise the loop is open: requests are due at random times (a Poisson process with
  * that many requests per second), and use a random idle connection. Their latency counts from the
  * time at which they were due, so a stall of the server counts for every request that it delays.
- * An open loop busy-polls, because a timer would send late.
+ * An open loop sleeps between requests, because the server may use its CPU too. It has real-time
+ * priority, so that it does not wait for that CPU.
  */
 static void repeat(struct user *users, int conns, int ep, const char *request, int (*receive)(struct user *), double rate)
 {
@@ -132,6 +141,8 @@ static void repeat(struct user *users, int conns, int ep, const char *request, i
 	int idling = conns;
 	for (int i = 0; i < conns; i++)
 		idlers[i] = &users[i];
+	if (rate && sched_setscheduler(0, SCHED_FIFO, &(struct sched_param){.sched_priority = 1}))
+		die("real-time priority");
 
 	start();
 	ns due = now(), progress = due;
@@ -157,7 +168,10 @@ static void repeat(struct user *users, int conns, int ep, const char *request, i
 				due += -log(1 - drand48()) / rate * 1e9;
 		}
 
-		int n = epoll_wait(ep, events, EVENTS, rate ? 0 : PATIENCE_MS);
+		int more_are_due = rate && !all_sent && idling > 0;
+		if (more_are_due)
+			await_readable(ep, due);
+		int n = epoll_wait(ep, events, EVENTS, more_are_due ? 0 : PATIENCE_MS);
 		if (n > 0 || idling == conns)
 			progress = now();
 		else if (now() - progress >= PATIENCE_MS * 1000000ull)
@@ -175,14 +189,44 @@ static void repeat(struct user *users, int conns, int ep, const char *request, i
 	finish(users, conns, ftell(raw) / sizeof(ns), responses);
 }
 
+/* request_for returns a GET request for a path. The next call overwrites it. */
+static const char *request_for(const char *path)
+{
+	static char request[256];
+	snprintf(request, sizeof request, "GET %s HTTP/1.1\r\nHost: bench\r\n\r\n", path);
+	return request;
+}
+
 /* get requests a path on a number of connections. For the rate, see repeat. */
 static void get(int conns, const char *path, double rate)
 {
 	int ep = epoll_create1(0);
-	char request[256];
-	snprintf(request, sizeof request, "GET %s HTTP/1.1\r\nHost: bench\r\n\r\n", path);
+	const char *request = request_for(path);
 	struct user *users = connect_users(conns, ep, HTTP, request, receive_response);
 	repeat(users, conns, ep, request, receive_response, rate);
+}
+
+/* idle opens connections, requests a path once on each, and holds them. Before and after, it waits for a
+ * line, so that the memory of the server and of the kernel can be read. It makes its sockets first, so that
+ * their memory does not count. */
+static void idle(int conns, const char *path)
+{
+	struct user *users = calloc(conns, sizeof *users);
+	const char *request = request_for(path);
+	files(conns);
+	for (int i = 0; i < conns; i++)
+		users[i].fd = new_socket(SOCK_STREAM);
+	say("held"); /* no connection yet */
+	await_line();
+	began = now();
+	for (int i = 0; i < conns; i++) {
+		if (!dial(users[i].fd, HTTP))
+			die("connect");
+		send_all(users[i].fd, request, strlen(request));
+		while (!receive_response(&users[i]))
+			;
+	}
+	finish(users, conns, conns, 0);
 }
 
 /* A WebSocket frame with a short payload has a header of two bytes. In a client's frame a masking
