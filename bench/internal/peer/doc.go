@@ -59,7 +59,7 @@ type Peer struct {
 	// Env has variables for the server, with the placeholders of Words.
 	Env []string
 
-	// CPUs are those on which the server starts; empty: those of the workload.
+	// CPUs lists the CPUs on which the server starts. If it is empty, the workload chooses them.
 	CPUs string
 
 	// Build is a command that compiles the server, once in a run; nil: there is none. It has the placeholders of Words.

@@ -72,7 +72,7 @@ func (d signallingDevice) Turn() bool {
 	return true
 }
 
-// A leader whose turn was for a follower leaves the role to that follower, whose next packet then wakes nobody else.
+// A leader whose turn was for a follower leaves the role to that follower, whose next packet then wakes no other goroutine.
 func TestLeaderLeavesTheRoleToTheGoroutineItHasWoken(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // the follower must not run before the leader has decided
 	synctest.Test(t, func(t *testing.T) {

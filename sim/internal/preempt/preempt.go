@@ -45,7 +45,7 @@ var longestDelays = [...]time.Duration{MaxDelay / 1000, MaxDelay / 100, MaxDelay
 const delayOctaves = 13
 
 // From level 3 on, a line that has had busyVisits takes a pause for each pauseVisits further ones. Otherwise a loop
-// that polls would almost stop virtual time. The pause is first that of a fast machine, so that a loop that does work
+// that polls would almost stop virtual time. The pause is short at first, so that a loop that does work
 // meets its deadlines. After pollVisits the loop probably polls, and the longer pause saves CPU time.
 const (
 	busyVisits  = 10_000

@@ -50,7 +50,8 @@
 //
 //	heuristic         limit or backoff      effect                                 test
 //	DeferAcks         20 ms                 2 frames for an echo, not 4            stack.TestAnswersAcknowledge
-//	DeferWrite, Post  64 calls or 200 µs    0.5 doorbells for an echo, not 2       stack.TestWritesLeaveWithinTheirBound
+//	DeferWrite        64 writes or 200 µs   0.5 doorbells for an echo, not 2       stack.TestWritesLeaveWithinTheirBound
+//	Post              64 ops or 200 µs      1.4 turns for an echo, not 2.1         TestPollerDoesTheDeferredWork
 //	MayGather         16 calls after a gap  3 frames for a connection, not 5       stack.TestShortConnectionsTakeThreeSegments
 //	  a second yield  with deferred ACKs    the same                               the same
 //	  some Goscheds   every eighth yield    7 global goroutines in a round, not 1  TestYieldsServeTheGlobalRunQueue
