@@ -67,7 +67,7 @@
 //	  not in a burst                        no turn splits a burst's responses     TestReceiveFirstLeavesABurstAlone
 //	watchdog          20 ms                 turns while the program computes       TestWatchdogRunsOnlyWhileTheProgramIsBusy
 //	  further timers  30 to 120 ms          a check after 2 time slices, not 60    TestWatchdogOutlastsTheProgramsTimers
-//	  its reads       128 runnable          the run queue does not overflow        TestWatchdogLimitsTheReads
+//	  its reads       32, to 128 runnable   the run queue shrinks                  TestWatchdogLimitsTheReads
 //
 // Package leader has a table for the callers that lead.
 package loop

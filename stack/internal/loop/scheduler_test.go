@@ -168,9 +168,9 @@ func TestWatchdogOutlastsTheProgramsTimers(t *testing.T) {
 	}
 }
 
-// The watchdog wakes no more readers than the run queue can keep in order.
+// The watchdog wakes no more readers than a round does, and than the run queue can keep in order.
 func TestWatchdogLimitsTheReads(t *testing.T) {
-	for runnable, want := range map[int64]int{1: maxRunnable - 1, maxRunnable - 5: 5, 1000: 0} {
+	for runnable, want := range map[int64]int{1: RoundReads, maxRunnable - 5: 5, 1000: 0} {
 		r := newRig(t, false)
 		completed := 0
 		for range 1000 {

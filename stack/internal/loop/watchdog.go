@@ -76,11 +76,13 @@ func runnableGoroutines() int64 {
 }
 
 // receiveIfNeglected runs the turn for which the leader gets no CPU, while so many goroutines are runnable.
+// The turn completes at most the reads of one round. Go runs only 61 goroutines between two time slices of one that
+// computes, so more readers would keep the run queue full, and the poller at its end.
 func (l *Loop) receiveIfNeglected(runnable int64) {
 	if !l.devicesAreNeglected() {
 		return
 	}
-	l.setReadQuota(max(maxRunnable-runnable, 0))
+	l.setReadQuota(min(max(maxRunnable-runnable, 0), RoundReads))
 	l.Request(Receive)
 	l.RunPending()
 }
