@@ -1,6 +1,7 @@
 package loop
 
 import (
+	"cmp"
 	"runtime"
 	"time"
 
@@ -26,7 +27,8 @@ const (
 type gathering struct {
 	gatherers atomicInt64 // how many goroutines will call endGathering; the poller and a leader may overlap
 	burst     atomicBool  // a turn has probably woken several goroutines; a single one has nothing to wait for
-	calledAt  atomicInt64 // when the current yield began or its last call was made, or 0
+	yieldedAt atomicInt64 // when the current yield began, or 0
+	calledAt  atomicInt64 // when the last call of the current yield was made, or 0
 	resumeIn  atomicInt64 // how many more calls MayGather refuses
 	lostSlice atomicBool  // a goroutine has probably computed for a whole time slice since the last round
 	yields    atomicInt64 // the number of yields so far
@@ -50,12 +52,12 @@ func (l *Loop) MayGather() bool {
 	return true
 }
 
+// checkGap looks for a goroutine that has computed since lastCall, which is 0 before the first call of a yield.
 func (g *gathering) checkGap(lastCall, now int64) {
-	if lastCall == 0 || now-lastCall < maxCallGap {
-		return
+	if lastCall != 0 && now-lastCall >= maxCallGap {
+		g.resumeIn.Store(callsToResume)
 	}
-	g.resumeIn.Store(callsToResume)
-	if now-lastCall >= timeSlice {
+	if since := cmp.Or(lastCall, g.yieldedAt.Load()); since != 0 && now-since >= timeSlice {
 		g.lostSlice.Store(true)
 	}
 }
@@ -82,7 +84,8 @@ func (l *Loop) beginGathering() { l.gather.gatherers.Add(1) }
 // with toAll, for which the woken goroutines may have overflowed into the global queue.
 func (l *Loop) yield(toAll bool) {
 	g := &l.gather
-	g.calledAt.Store(l.clock.Nanos())
+	g.yieldedAt.Store(l.clock.Nanos())
+	g.calledAt.Store(0)
 	if g.yields.Add(1)%yieldsPerGosched == 0 || toAll {
 		runtime.Gosched()
 	} else {
@@ -91,9 +94,8 @@ func (l *Loop) yield(toAll bool) {
 	if l.Has(DeferredAcks) {
 		gvsync.Goyield() // the goroutines that an accept has started are behind the caller
 	}
-	if last := g.calledAt.Swap(0); last != 0 {
-		g.checkGap(last, l.clock.Nanos())
-	}
+	g.checkGap(g.calledAt.Swap(0), l.clock.Nanos())
+	g.yieldedAt.Store(0)
 }
 
 // endGathering sends the packets of the gathered calls.

@@ -181,3 +181,15 @@ func TestWatchdogLimitsTheReads(t *testing.T) {
 		}
 	}
 }
+
+// The first call of a yield comes late if the round has accepted many connections. No call has waited for it.
+func TestLateFirstCallIsGathered(t *testing.T) {
+	var g gathering
+	g.yieldedAt.Store(1)
+	if g.checkGap(0, 1+maxCallGap); g.resumeIn.Load() != 0 || g.lostSlice.Load() {
+		t.Error("a short gap before the first call counts as computing")
+	}
+	if g.checkGap(0, 1+timeSlice); !g.lostSlice.Load() {
+		t.Error("a time slice before the first call is not noticed")
+	}
+}
