@@ -82,8 +82,8 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		}
 		servers = append(servers, s)
 	}
-	fmt.Fprintln(out, "ready: listening on", listen)
-	if err := serveAll(ctx, servers, cpus); ctx.Err() == nil {
+	ready := func() { fmt.Fprintln(out, "ready: listening on", listen) }
+	if err := serveAll(ctx, servers, cpus, ready); ctx.Err() == nil {
 		return err
 	}
 
@@ -105,11 +105,13 @@ func parseCPUs(list string) (cpus []int, err error) {
 }
 
 // serveAll runs each server in a goroutine of its own, until ctx ends or a server fails. It then closes
-// all connections, and returns the reason. cpus is nil, or has the CPU of each server.
-func serveAll(ctx context.Context, servers []*server, cpus []int) error {
+// all connections, and returns the reason. cpus is nil, or has the CPU of each server. serveAll calls
+// ready when all servers are on their CPUs.
+func serveAll(ctx context.Context, servers []*server, cpus []int, ready func()) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	var loops sync.WaitGroup
+	var loops, starting sync.WaitGroup
+	starting.Add(len(servers))
 	for i, s := range servers {
 		loops.Go(func() {
 			defer s.lib.Exit()
@@ -118,8 +120,13 @@ func serveAll(ctx context.Context, servers []*server, cpus []int) error {
 					fail(fmt.Errorf("binding a loop to CPU %d: %w", cpus[i], err))
 				}
 			}
+			starting.Done()
 			fail(s.serve(ctx))
 		})
+	}
+	starting.Wait()
+	if ctx.Err() == nil {
+		ready()
 	}
 	loops.Wait()
 	return context.Cause(ctx)

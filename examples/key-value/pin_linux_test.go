@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"os"
 	"strconv"
 	"strings"
@@ -46,9 +45,13 @@ func threadsBoundTo(t *testing.T, cpu int) (bound int) {
 
 func TestWrongPinIsAnError(t *testing.T) {
 	for cpus, want := range map[string]string{"0,1": "names 2 CPUs", "60000": "CPU 60000"} {
-		err := run(t.Context(), []string{"--hal", "loopback:pin", "--addr", "10.0.0.1/24", "--pin", cpus}, io.Discard)
+		var out strings.Builder
+		err := run(t.Context(), []string{"--hal", "loopback:pin", "--addr", "10.0.0.1/24", "--pin", cpus}, &out)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("--pin %s: got %v, want %q", cpus, err, want)
+		}
+		if out.Len() > 0 {
+			t.Errorf("--pin %s has printed %q", cpus, &out)
 		}
 	}
 }

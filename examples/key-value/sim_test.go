@@ -39,7 +39,7 @@ func simulate(t *testing.T, test func(t *testing.T, dial func() net.Conn)) {
 		}
 		ctx, stop := context.WithCancel(context.Background())
 		defer stop()
-		go serveAll(ctx, []*server{s}, nil)
+		go serveAll(ctx, []*server{s}, nil, func() {})
 
 		test(t, func() net.Conn {
 			c, err := clientHost.Net().Dial("tcp", "cache:6379")
