@@ -56,7 +56,8 @@
 //	  a second yield  with deferred ACKs    the same                               the same
 //	  some Goscheds   every eighth yield    7 global goroutines in a round, not 1  TestYieldsServeTheGlobalRunQueue
 //	ReadQuota         32 reads in a round   requests keep their order              stack.TestRequestsAreServedInOrder
-//	  all reads       after a gap of 8 ms   a few rounds, not 100                  TestRoundGrowsAfterATimeSlice
+//	  all reads       after 2 gaps of 8 ms  a few rounds, not 100                  TestRoundGrowsAfterATimeSlice
+//	  only then       within 2 rounds       rounds stay small beside the GC        TestRareTimeSlicesKeepRoundsSmall
 //	Received          1 ms, 200 µs a frame  no turn splits a burst's responses     TestPollerWaitsForTheResponsesToABurst
 //	LockForCall                             0.04 posted ops for a request, not 2   stack.TestCallsWaitForALongTurn
 //	DeferFrames       until the next wait   all of a flood is read, not 1 of 470   host.TestNoReceiveLivelock

@@ -30,7 +30,8 @@ type gathering struct {
 	yieldedAt atomicInt64 // when the current yield began, or 0
 	calledAt  atomicInt64 // when the last call of the current yield was made, or 0
 	resumeIn  atomicInt64 // how many more calls MayGather refuses
-	lostSlice atomicBool  // a goroutine has probably computed for a whole time slice since the last round
+	sliceAt   atomicInt64 // the number of the last yield that had a gap of a time slice
+	lostSlice atomicBool  // a goroutine that keeps computing has probably had a time slice since the last round
 	yields    atomicInt64 // the number of yields so far
 }
 
@@ -57,7 +58,12 @@ func (g *gathering) checkGap(lastCall, now int64) {
 	if lastCall != 0 && now-lastCall >= maxCallGap {
 		g.resumeIn.Store(callsToResume)
 	}
-	if since := cmp.Or(lastCall, g.yieldedAt.Load()); since != 0 && now-since >= timeSlice {
+	if since := cmp.Or(lastCall, g.yieldedAt.Load()); since == 0 || now-since < timeSlice {
+		return
+	}
+	// A goroutine that computes gets a slice at least in every second round. The garbage collector and other processes
+	// take the CPU less often, and beside them small rounds need a sixth less CPU time.
+	if yield := g.yields.Load(); yield-g.sliceAt.Swap(yield) <= 2 {
 		g.lostSlice.Store(true)
 	}
 }
@@ -96,6 +102,9 @@ func (l *Loop) yield(toAll bool) {
 	}
 	g.checkGap(g.calledAt.Swap(0), l.clock.Nanos())
 	g.yieldedAt.Store(0)
+	if toAll {
+		g.lostSlice.Store(false) // so long a yield nearly always has a gap; the next round shows whether it recurs
+	}
 }
 
 // endGathering sends the packets of the gathered calls.

@@ -186,10 +186,29 @@ func TestWatchdogLimitsTheReads(t *testing.T) {
 func TestLateFirstCallIsGathered(t *testing.T) {
 	var g gathering
 	g.yieldedAt.Store(1)
-	if g.checkGap(0, 1+maxCallGap); g.resumeIn.Load() != 0 || g.lostSlice.Load() {
-		t.Error("a short gap before the first call counts as computing")
+	if g.checkGap(0, 1+maxCallGap); g.resumeIn.Load() != 0 {
+		t.Error("a gap before the first call stops the gathering")
 	}
-	if g.checkGap(0, 1+timeSlice); !g.lostSlice.Load() {
-		t.Error("a time slice before the first call is not noticed")
+}
+
+func TestRareTimeSlicesKeepRoundsSmall(t *testing.T) {
+	useOneP(t)
+	r := newRig(t, false)
+	// loseSlice records a gap of a time slice, yields, and reports whether the next round would complete all reads.
+	loseSlice := func(toAll bool) bool {
+		r.gather.yieldedAt.Store(1)
+		r.gather.checkGap(0, 1+timeSlice)
+		r.yield(toAll)
+		return r.gather.lostSlice.Swap(false)
+	}
+	r.gather.yields.Store(10)
+	if loseSlice(false) {
+		t.Error("a single time slice makes the round grow")
+	}
+	if !loseSlice(false) {
+		t.Error("two time slices in a row do not make the round grow")
+	}
+	if loseSlice(true) {
+		t.Error("a time slice in a large round makes the next round large too")
 	}
 }
