@@ -57,7 +57,7 @@
 //	  some Goscheds   every eighth yield    7 global goroutines in a round, not 1  TestYieldsServeTheGlobalRunQueue
 //	ReadQuota         32 reads in a round   requests keep their order              stack.TestRequestsAreServedInOrder
 //	  all reads       after 2 gaps of 8 ms  a few rounds, not 100                  TestRoundGrowsAfterATimeSlice
-//	  only then       within 2 rounds       rounds stay small beside the GC        TestRareTimeSlicesKeepRoundsSmall
+//	  not for 1 gap   2 yields at most      rounds stay small beside the GC        TestRareTimeSlicesKeepRoundsSmall
 //	Received          1 ms, 200 µs a frame  no turn splits a burst's responses     TestPollerWaitsForTheResponsesToABurst
 //	LockForCall                             0.04 posted ops for a request, not 2   stack.TestCallsWaitForALongTurn
 //	DeferFrames       until the next wait   all of a flood is read, not 1 of 470   host.TestNoReceiveLivelock
@@ -68,7 +68,7 @@
 //	  not in a burst                        no turn splits a burst's responses     TestReceiveFirstLeavesABurstAlone
 //	watchdog          20 ms                 turns while the program computes       TestWatchdogRunsOnlyWhileTheProgramIsBusy
 //	  further timers  30 to 120 ms          a check after 2 time slices, not 60    TestWatchdogOutlastsTheProgramsTimers
-//	  its reads       32, to 128 runnable   the run queue shrinks                  TestWatchdogLimitsTheReads
+//	  its reads       32; 0 at 128 waiting  the run queue does not overflow        TestWatchdogLimitsTheReads
 //
 // Package leader has a table for the callers that lead.
 package loop

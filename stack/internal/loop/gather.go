@@ -30,7 +30,7 @@ type gathering struct {
 	yieldedAt atomicInt64 // when the current yield began, or 0
 	calledAt  atomicInt64 // when the last call of the current yield was made, or 0
 	resumeIn  atomicInt64 // how many more calls MayGather refuses
-	sliceAt   atomicInt64 // the number of the last yield that had a gap of a time slice
+	sliceAt   atomicInt64 // the number of the last yield that had a gap of a time slice, or 0
 	lostSlice atomicBool  // a goroutine that keeps computing has probably had a time slice since the last round
 	yields    atomicInt64 // the number of yields so far
 }
@@ -39,13 +39,11 @@ type gathering struct {
 func (l *Loop) IsGathering() bool { return l.gather.burst.Load() && l.gather.gatherers.Load() > 0 }
 
 // MayGather implements direct.Transport.
-func (l *Loop) MayGather() bool {
-	if !l.IsGathering() {
-		return false
-	}
-	g := &l.gather
-	now := l.clock.Nanos()
-	g.checkGap(g.calledAt.Swap(now), now)
+func (l *Loop) MayGather() bool { return l.IsGathering() && l.gather.addCall(l.clock.Nanos()) }
+
+// addCall records a call, and reports whether it may wait for others.
+func (g *gathering) addCall(now int64) bool {
+	g.checkGap(g.yieldedAt.Load(), g.calledAt.Swap(now), now)
 	if g.resumeIn.Load() > 0 {
 		g.resumeIn.Add(-1)
 		return false
@@ -53,17 +51,32 @@ func (l *Loop) MayGather() bool {
 	return true
 }
 
-// checkGap looks for a goroutine that has computed since lastCall, which is 0 before the first call of a yield.
-func (g *gathering) checkGap(lastCall, now int64) {
+// beginYield returns the number of the yield.
+func (g *gathering) beginYield(now int64) int64 {
+	g.yieldedAt.Store(now)
+	g.calledAt.Store(0)
+	return g.yields.Add(1)
+}
+
+func (g *gathering) endYield(now int64, toAll bool) {
+	g.checkGap(g.yieldedAt.Swap(0), g.calledAt.Swap(0), now)
+	if toAll {
+		g.lostSlice.Store(false) // so long a yield nearly always has a gap; the next yields show whether it recurs
+	}
+}
+
+// checkGap looks for a goroutine that has computed since the last call, or else since the yield began.
+func (g *gathering) checkGap(yieldedAt, lastCall, now int64) {
 	if lastCall != 0 && now-lastCall >= maxCallGap {
 		g.resumeIn.Store(callsToResume)
 	}
-	if since := cmp.Or(lastCall, g.yieldedAt.Load()); since == 0 || now-since < timeSlice {
+	if since := cmp.Or(lastCall, yieldedAt); since == 0 || now-since < timeSlice {
 		return
 	}
-	// A goroutine that computes gets a slice at least in every second round. The garbage collector and other processes
-	// take the CPU less often, and beside them small rounds need a sixth less CPU time.
-	if yield := g.yields.Load(); yield-g.sliceAt.Swap(yield) <= 2 {
+	// A goroutine that keeps computing usually gets a time slice in every second yield. The garbage collector and
+	// other processes take the CPU less often, and beside them small rounds need an eighth less CPU time.
+	yield := g.yields.Load()
+	if last := g.sliceAt.Swap(yield); last != 0 && yield-last <= 2 {
 		g.lostSlice.Store(true)
 	}
 }
@@ -89,10 +102,7 @@ func (l *Loop) beginGathering() { l.gather.gatherers.Add(1) }
 // only one in 61 runs while the local queue is not empty. So some yields are a Gosched, and so is one
 // with toAll, for which the woken goroutines may have overflowed into the global queue.
 func (l *Loop) yield(toAll bool) {
-	g := &l.gather
-	g.yieldedAt.Store(l.clock.Nanos())
-	g.calledAt.Store(0)
-	if g.yields.Add(1)%yieldsPerGosched == 0 || toAll {
+	if l.gather.beginYield(l.clock.Nanos())%yieldsPerGosched == 0 || toAll {
 		runtime.Gosched()
 	} else {
 		gvsync.Goyield()
@@ -100,11 +110,7 @@ func (l *Loop) yield(toAll bool) {
 	if l.Has(DeferredAcks) {
 		gvsync.Goyield() // the goroutines that an accept has started are behind the caller
 	}
-	g.checkGap(g.calledAt.Swap(0), l.clock.Nanos())
-	g.yieldedAt.Store(0)
-	if toAll {
-		g.lostSlice.Store(false) // so long a yield nearly always has a gap; the next round shows whether it recurs
-	}
+	l.gather.endYield(l.clock.Nanos(), toAll)
 }
 
 // endGathering sends the packets of the gathered calls.

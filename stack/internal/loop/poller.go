@@ -45,7 +45,7 @@ func (l *Loop) runRounds() {
 	l.beginGathering()
 	for more := true; more; {
 		// Go gives a goroutine that computes a whole time slice after every 61 others, unless these are ahead of
-		// it in the global run queue. So after such a slice, the round wakes all readers, as Go's own poller does.
+		// it in the global run queue. So beside such a goroutine, the round wakes all readers, as Go's own poller does.
 		wakesAll := l.gather.lostSlice.Swap(false) && l.Patient()
 		quota := int64(RoundReads)
 		if wakesAll || !l.Patient() {

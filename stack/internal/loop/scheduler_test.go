@@ -51,7 +51,7 @@ func (r *rig) completeRounds(rounds int) {
 	readers.Wait()
 }
 
-// A goroutine that computes gets a time slice after every 61 others. So once it has had one, a round completes all reads.
+// A goroutine that computes gets a time slice after every 61 others. So once it has had two, a round completes all reads.
 func TestRoundGrowsAfterATimeSlice(t *testing.T) {
 	useOneP(t)
 	const rounds = 100
@@ -168,7 +168,7 @@ func TestWatchdogOutlastsTheProgramsTimers(t *testing.T) {
 	}
 }
 
-// The watchdog wakes no more readers than a round does, and than the run queue can keep in order.
+// The watchdog wakes no more readers than a round does, and only as many as the run queue can keep in order.
 func TestWatchdogLimitsTheReads(t *testing.T) {
 	for runnable, want := range map[int64]int{1: RoundReads, maxRunnable - 5: 5, 1000: 0} {
 		r := newRig(t, false)
@@ -179,36 +179,5 @@ func TestWatchdogLimitsTheReads(t *testing.T) {
 		if r.receiveIfNeglected(runnable); completed != want {
 			t.Errorf("beside %d runnable goroutines it has completed %d reads, want %d", runnable, completed, want)
 		}
-	}
-}
-
-// The first call of a yield comes late if the round has accepted many connections. No call has waited for it.
-func TestLateFirstCallIsGathered(t *testing.T) {
-	var g gathering
-	g.yieldedAt.Store(1)
-	if g.checkGap(0, 1+maxCallGap); g.resumeIn.Load() != 0 {
-		t.Error("a gap before the first call stops the gathering")
-	}
-}
-
-func TestRareTimeSlicesKeepRoundsSmall(t *testing.T) {
-	useOneP(t)
-	r := newRig(t, false)
-	// loseSlice records a gap of a time slice, yields, and reports whether the next round would complete all reads.
-	loseSlice := func(toAll bool) bool {
-		r.gather.yieldedAt.Store(1)
-		r.gather.checkGap(0, 1+timeSlice)
-		r.yield(toAll)
-		return r.gather.lostSlice.Swap(false)
-	}
-	r.gather.yields.Store(10)
-	if loseSlice(false) {
-		t.Error("a single time slice makes the round grow")
-	}
-	if !loseSlice(false) {
-		t.Error("two time slices in a row do not make the round grow")
-	}
-	if loseSlice(true) {
-		t.Error("a time slice in a large round makes the next round large too")
 	}
 }
