@@ -125,7 +125,10 @@ func TestShutdownDelivers(t *testing.T) {
 	c.Close()
 	done := make(chan error, 1)
 	go func() { done <- server.Shutdown(t.Context()) }()
-	untilRefused(t, client)
+	// A dial could not tell that the shutdown has begun: if its SYN is lost, the server is gone before the next one.
+	if _, err := ln.Accept(); !errors.Is(err, net.ErrClosed) {
+		t.Fatalf("accepting during the shutdown: %v", err)
+	}
 	var got []byte
 	for b := make([]byte, 1000); ; {
 		n, err := peer.Read(b)
