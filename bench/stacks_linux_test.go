@@ -103,7 +103,7 @@ func TestMergeKeepsOtherRows(t *testing.T) {
 		if err := (&report.Result{Machine: machine, Ratios: []report.Ratio{last, first}}).Save(file); err != nil {
 			t.Fatal(err)
 		}
-		args := []string{"--rounds=1", "--merge", "--out", file, "--workload", last.Workload}
+		args := []string{"--rounds=1", "--merge", "--out", file, "--peer", last.Peer, "--workload", last.Workload}
 		err := run(t.Context(), args, console{out: io.Discard, err: t.Output()})
 		if refused := err != nil && strings.Contains(err.Error(), "was measured on another"); refused != (machine == "another") {
 			t.Fatalf("with the figures of %s: %v", machine, err)
