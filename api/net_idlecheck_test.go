@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net"
@@ -47,14 +48,14 @@ func TestIdleCheck(t *testing.T) {
 
 func TestIdleCheckKeepsOtherResults(t *testing.T) {
 	ln := must1(net.Listen("tcp", "127.0.0.1:0"))
-	dial := api.WithIdleCheck(new(net.Dialer).DialContext)
-	c := must1(dial(ctx, "tcp", ln.Addr().String()))
+	defer ln.Close()
+	c := must1(api.WithIdleCheck(new(net.Dialer).DialContext)(ctx, "tcp", ln.Addr().String()))
 	defer c.Close()
 	if _, ok := c.(*net.TCPConn); !ok {
 		t.Errorf("a connection of package net has become a %T", c)
 	}
-	ln.Close()
-	if c, err := dial(ctx, "tcp", ln.Addr().String()); c != nil || !errors.Is(err, syscall.ECONNREFUSED) {
+	refuse := func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
+	if c, err := api.WithIdleCheck(refuse)(ctx, "tcp", ln.Addr().String()); c != nil || !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("a refused dial returns %v, %v", c, err)
 	}
 }
