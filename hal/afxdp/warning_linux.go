@@ -2,6 +2,7 @@ package afxdp
 
 import (
 	"fmt"
+	"os"
 
 	"golang.org/x/sys/unix"
 
@@ -22,6 +23,9 @@ func (d *device) startWarning(c Config) string {
 	}
 	if c.Copy == "zero" && !d.zero {
 		warnings = append(warnings, i.copyWarning(d.program.native()))
+	}
+	if d.zero {
+		warnings = append(warnings, i.virtioHeaderWarning())
 	}
 	if d.fewFrames {
 		warnings = append(warnings, i.fewFramesWarning(d.rx+d.tx, c))
@@ -61,6 +65,23 @@ func (i *iface) copyWarning(native bool) string {
 		reason = fmt.Sprintf("its driver %s has no zero-copy mode", i.driver)
 	}
 	return fmt.Sprintf("interface %s uses copy mode despite copy=zero, because %s", i.name, reason)
+}
+
+// virtioHeaderWarning returns the warning about a bug of virtio_net in zero-copy mode, or "" for other drivers.
+//
+// virtnet_xsk_pool_enable (Linux 7.3) maps the static variable xsk_hdr for DMA, as the header of every sent
+// packet. In a loadable module that variable is outside the kernel's linear mapping, so the NIC reads unrelated
+// memory, whose address KASLR changes at each boot. Unless that memory is zero, the hypervisor may drop
+// every packet, and the guest counts no error. The fix is to allocate the header with kzalloc.
+func (i *iface) virtioHeaderWarning() string {
+	if i.driver != "virtio_net" {
+		return ""
+	}
+	if _, err := os.Stat("/sys/module/virtio_net/initstate"); err != nil {
+		return "" // the driver is built into the kernel
+	}
+	return fmt.Sprintf("a bug of the kernel's module virtio_net may lose all packets that interface %s sends in zero-copy mode: "+
+		"if the host is unreachable, leave out copy=zero", i.name)
 }
 
 // fewFramesWarning returns the warning that only a number of frames fit into locked memory.
