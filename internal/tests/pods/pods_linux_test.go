@@ -176,32 +176,53 @@ func expect(ns *netlab.Namespace, url, want string) error {
 	return err
 }
 
-// checkRequests sends requests that each dial the back end by name, and others to the kernel's server.
+// checkRequests sends requests that the host serves alone. Then it sends requests that each dial the
+// back end by name, and others to the kernel's server.
 func (n *network) checkRequests() {
-	const clients, requests = 4, 1000
+	const requests = 1000
+	n.inParallel(requests, func(int) error { return expect(n.outside, n.published+"/health", "healthy") })
+	// Resets are counted before the kernel has connections of its own, such as the dials. It rightly
+	// resets one of those if a duplicate ACK arrives after the close.
+	n.checkZero("TcpOutRsts")
+
+	n.inParallel(requests, func(i int) error {
+		if err := expect(n.outside, n.published+"/backend", "back end"); err != nil || i%10 != 0 {
+			return err
+		}
+		return expect(n.outside, podAddr+":2222", "kernel")
+	})
+	n.checkZero("IcmpOutDestUnreachs")
+
+	text, err := get(n.pod, "127.0.0.1/accepted")
+	n.check(err)
+	if accepted, _ := strconv.Atoi(text); accepted != 2*requests {
+		n.t.Errorf("the host has accepted %s connections, want %d", text, 2*requests)
+	}
+}
+
+// inParallel divides a number of requests among four clients. Each client numbers its own requests.
+func (n *network) inParallel(requests int, request func(i int) error) {
+	n.t.Helper()
+	const clients = 4
 	errs := make([]error, clients)
 	var wg sync.WaitGroup
 	for c := range clients {
 		wg.Go(func() {
 			for i := 0; i < requests/clients && errs[c] == nil; i++ {
-				errs[c] = expect(n.outside, n.published+"/backend", "back end")
-				if errs[c] == nil && i%10 == 0 {
-					errs[c] = expect(n.outside, podAddr+":2222", "kernel")
-				}
+				errs[c] = request(i)
 			}
 		})
 	}
 	wg.Wait()
 	n.check(errors.Join(errs...))
+}
 
-	text, err := get(n.pod, "127.0.0.1/accepted")
-	n.check(err)
-	if accepted, _ := strconv.Atoi(text); accepted != requests {
-		n.t.Errorf("the host has accepted %s connections, want %d", text, requests)
-	}
+// checkZero fails unless a counter of the pod's kernel is zero.
+func (n *network) checkZero(counter string) {
+	n.t.Helper()
 	// With these options, nstat prints a heading and the counters that are not zero.
-	if counters := run(n.pod, "nstat --ignore --noupdate TcpOutRsts IcmpOutDestUnreachs"); strings.Contains(counters, "Out") {
-		n.t.Errorf("the kernel has sent resets or ICMP errors:\n%s", counters)
+	if text := run(n.pod, "nstat --ignore --noupdate "+counter); strings.Contains(text, counter) {
+		n.t.Errorf("the kernel has counted errors:\n%s", text)
 	}
 }
 
