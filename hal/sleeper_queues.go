@@ -41,6 +41,9 @@ type completeLooker interface {
 // fdUse records which kinds of queues share a descriptor.
 type fdUse struct{ rx, tx bool }
 
+// Poller implements [spin.Sleeper].
+func (w *waitSet) Poller() *spin.Poller { return w.poller }
+
 func (w *waitSet) addDevice(d Device) error {
 	for i := range d.Info().Queues {
 		rx, tx, err := d.Queue(i)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/spin"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -148,6 +149,7 @@ func (e *endpoint) run() {
 // receive delivers received packets and flushes the backlog. It returns nil when the
 // link is detached, and the error if the device fails.
 func (e *endpoint) receive() error {
+	e.sleeper.(spin.Sleeper).Poller().ForOthers = true
 	for {
 		more, err := e.Bridge.Receive(burst, false)
 		e.mu.Lock()

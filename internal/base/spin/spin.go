@@ -28,11 +28,20 @@ const yieldsPerCheck = 4096
 const spareProcs = 3
 
 // A Poller stands for one goroutine at a time that busy-polls. Before Begin and after End, it always yields.
-// Yield is not safe for concurrent use, but End may be called at any time.
+// Only that goroutine may call Yield or set ForOthers, but End may be called at any time.
 type Poller struct {
+	// ForOthers is true while the goroutine polls on behalf of other goroutines. It then always yields, because the
+	// goroutines that it has woken wait in the run queue of its P.
+	ForOthers bool
+
 	counted atomic.Bool
 	yields  uint
 	procs   int
+}
+
+// A Sleeper yields through a Poller while it busy-polls. The sleepers of package hal implement it.
+type Sleeper interface {
+	Poller() *Poller
 }
 
 // Begin counts p as a user of a whole P.
@@ -58,7 +67,7 @@ func (p *Poller) Yield() {
 }
 
 func (p *Poller) keepsP() bool {
-	if !p.counted.Load() {
+	if p.ForOthers || !p.counted.Load() {
 		return false
 	}
 	if p.yields%yieldsPerCheck == 0 {

@@ -16,6 +16,8 @@ func TestPollerKeepsItsPWhileEnoughAreLeft(t *testing.T) {
 	}{
 		{"before Begin", func() {}, false},
 		{"one poller on four Ps", p.Begin, true},
+		{"it polls for others", func() { p.ForOthers = true }, false},
+		{"it polls for itself again", func() { p.ForOthers = false }, true},
 		{"two pollers on four Ps", other.Begin, false},
 		{"the other has ended", other.End, true},
 		{"it has ended twice", other.End, true},

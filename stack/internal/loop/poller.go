@@ -23,6 +23,7 @@ func (l *Loop) poll() {
 		if l.Patient() {
 			l.setReadQuota(RoundReads) // goroutines that wake each other without a device must come to an end too
 		}
+		l.spinner.ForOthers = true
 		return l.sleep(time.Time{})
 	}
 	for !l.closed.Load() {

@@ -118,3 +118,19 @@ func TestReceiveFirstLeavesABurstAlone(t *testing.T) {
 		})
 	}
 }
+
+// A poller that kept its P while it busy-polls would delay the goroutines that it has woken.
+func TestOnlyACallerKeepsItsP(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, true)
+		time.Sleep(time.Second)
+		synctest.Wait()
+		if !r.spinner.ForOthers {
+			t.Error("the poller may keep its P")
+		}
+		r.startLeader()
+		if r.spinner.ForOthers {
+			t.Error("a caller that leads has to yield")
+		}
+	})
+}
