@@ -54,7 +54,7 @@ type engine struct {
 	turns uint64    // the number of turns so far
 	ready readyList // sockets whose waiting ops may be able to continue
 
-	caughtUpAt int64 // the time of the last call of catchUp that has received, in ns of the clock
+	pause pauseRecovery
 
 	sockets   socketTable
 	writers   writers

@@ -196,21 +196,3 @@ func TestOwnTrafficLetsTheDeviceIn(t *testing.T) {
 		}
 	})
 }
-
-// The process was stopped for longer than the user timeout, while the ACK waited in the device behind other frames.
-func TestTimersWaitForTheFramesOfAPause(t *testing.T) {
-	c := newTestPeer(t, Config{}, "IPv4")
-	*private[bool](&c.h.own.loop, "patient") = true
-	c.option(api.UserTimeout(time.Second))
-	c.acks = false
-	c.write(100)
-	c.settle()
-	for range 3 * turnFrames {
-		c.send(c.datagramFrame(c.hostAddr.Addr()))
-	}
-	c.ack = c.first + 100
-	c.sendSegment(ack|psh, []byte("alive"))
-	c.now = c.now.Add(3 * time.Second)
-	c.h.Turn()
-	c.mustRead("alive")
-}

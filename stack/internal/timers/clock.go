@@ -50,6 +50,7 @@ type Clock struct {
 	mu        sync.Mutex
 	timers    timerHeap
 	armed     uint64 // how many timers have been armed
+	notBefore int64  // see Postpone
 	timeWaits timeWaits
 
 	wakeBy func(deadline int64)
@@ -133,11 +134,21 @@ func (c *Clock) Time(ns int64) time.Time { return c.base.Add(time.Duration(ns)) 
 // Next returns when the first timer is due, or Never.
 func (c *Clock) Next() int64 { return c.first.Load() }
 
+// Postpone keeps Next from returning a time before until, so that overdue timers cause no turns. It does not affect
+// Run. An until of 0 ends the postponement.
+func (c *Clock) Postpone(until int64) {
+	c.mu.Lock()
+	c.notBefore = until
+	c.updateFirst()
+	c.mu.Unlock()
+	c.wakeBy(c.Next())
+}
+
 // updateFirst sets first after a change of the heap. The caller holds c.mu.
 func (c *Clock) updateFirst() {
 	first := int64(Never)
 	if len(c.timers) > 0 {
-		first = c.timers[0].when
+		first = max(c.timers[0].when, c.notBefore)
 	}
 	c.first.Store(first)
 }
