@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringtail-net/ringtail/internal/contract/seeded"
 	"github.com/ringtail-net/ringtail/sim/internal/page"
 	"github.com/ringtail-net/ringtail/sim/internal/preempt"
 	"github.com/ringtail-net/ringtail/sim/internal/process"
@@ -136,6 +137,8 @@ func runIn(t *testing.T, w *World, f func(w *World)) *World {
 		panic(nestedWorld)
 	}
 	defer runningWorld.Store(nil)
+	seeded.InWorld.Store(true)
+	defer seeded.InWorld.Store(false)
 	runner.WatchErrors(t)
 	defer w.test.run.ReportStale(t)
 	initLibrary()

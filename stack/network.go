@@ -21,6 +21,7 @@ import (
 // newNetwork creates e.net.
 func (e *engine) newNetwork() (err error) {
 	cfg := &e.cfg
+	_, isSeeded := cfg.seed()
 	c := netconf.Config{
 		Name:           cfg.Name,
 		Log:            cfg.Logger,
@@ -31,7 +32,7 @@ func (e *engine) newNetwork() (err error) {
 		Forward:        cfg.Forward,
 		Foreign:        cfg.Foreign,
 		NoAddressCheck: cfg.NoAddressCheck,
-		Simulated:      cfg.Sim != nil,
+		Simulated:      isSeeded,
 		Routes:         convertAll(cfg.Routes, func(r Route) netconf.Route { return netconf.Route(r) }),
 	}
 	if cfg.Name != defaultName {
@@ -161,6 +162,7 @@ func (e *engine) abortConnections(local netip.Addr) {
 // Ready fails if another host has one of the addresses. If ctx ends before, the
 // error wraps that of ctx and lists what is missing and why.
 func (h *Host) Ready(ctx context.Context) error {
+	defer h.own.settle()
 	if len(h.all) > 1 {
 		// The turn that marks the host as ready also passes the addresses to the other cores. The
 		// empty Do waits until that turn has ended.

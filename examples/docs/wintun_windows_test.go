@@ -37,7 +37,7 @@ func Example_wintun() {
 	defer host.Close()
 	ln, err := host.Net().Listen("tcp", ":80")
 	if err == nil {
-		err = http.Serve(ln, service())
+		err = http.Serve(ln, http.DefaultServeMux)
 	}
 	log.Print(err)
 }

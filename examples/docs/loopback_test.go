@@ -1,0 +1,51 @@
+package examples_test
+
+import (
+	"net/http"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringtail-net/ringtail"
+)
+
+func TestOverLossyLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := openHost(t, "10.0.0.1/24", "")
+		client := openHost(t, "10.0.0.2/24", "drop=10%,delay=20ms,rate=1gbit")
+		ln, err := server.Net().Listen("tcp", ":80")
+		if err != nil {
+			t.Fatal(err)
+		}
+		go http.Serve(ln, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+
+		web := http.Client{Transport: &http.Transport{DialContext: client.Net().DialContext}}
+		start := time.Now()
+		for range 100 {
+			response, err := web.Get("http://10.0.0.1/")
+			if err != nil {
+				t.Fatal(err)
+			}
+			response.Body.Close()
+		}
+		t.Log(time.Since(start), "with", client.Stats().TCP.Retransmits, "retransmissions")
+	})
+}
+
+func openHost(t *testing.T, addr, faults string) *ringtail.Host {
+	host, err := ringtail.Open(ringtail.Config{
+		HAL:    "loopback:" + t.Name(),
+		Addrs:  []netip.Prefix{netip.MustParsePrefix(addr)},
+		Faults: faults,
+		Seed:   1,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { host.Close() })
+	if err := host.Ready(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return host
+}

@@ -1,0 +1,22 @@
+// Package seeded lets package core ask package stack for a host whose runs repeat, outside of the simulator.
+package seeded
+
+import (
+	"sync/atomic"
+
+	"github.com/ringtail-net/ringtail/hal"
+)
+
+// A Device makes its host derive ports, sequence numbers and all other random numbers from Seed. A peer
+// can then predict them, so the device must be an in-memory link in a testing/synctest bubble.
+type Device struct {
+	hal.Device
+	Seed uint64
+}
+
+// Unwrap returns the wrapped device.
+func (d *Device) Unwrap() hal.Device { return d.Device }
+
+// InWorld is set by package sim while a world runs. A host that is opened meanwhile gets no [Device],
+// because the world's seed decides its random numbers, and released seeds must keep their schedules.
+var InWorld atomic.Bool

@@ -1,0 +1,210 @@
+package seed
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"net/http"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"runtime"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+
+	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
+	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/sim"
+)
+
+// In a synctest bubble, a sequential client and its server on loopback: send the same frames at the same
+// virtual times in every run of a seed, and other frames with another seed.
+func TestSeedRepeatsFrames(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	seeds, runs := testenv.Size(2, 3, 20), testenv.Size(1, 2, 100)
+	for name, program := range map[string]echoProgram{"queues": echoOnQueues, "net": echoOnNet, "HTTP": echoOnHTTP} {
+		for family, addrs := range map[string]string{"IPv4": "10.0.0.%d/24", "IPv6": "fd00::%d/64"} {
+			t.Run(name+"/"+family, func(t *testing.T) {
+				dir := t.TempDir()
+				captures := map[[sha256.Size]byte]bool{}
+				for seed := range seeds {
+					before := len(captures)
+					for _, procs := range []int{1, 2, 8} {
+						runtime.GOMAXPROCS(procs)
+						for range runs {
+							captures[program.capture(t, dir, addrs, uint64(seed))] = true
+						}
+					}
+					if n := len(captures) - before; n != 1 {
+						t.Errorf("seed %d has %d new captures, want 1", seed, n)
+					}
+				}
+			})
+		}
+	}
+}
+
+// An echoProgram starts a server, and exchanges messages of echoSizes with it on each of two connections.
+type echoProgram func(t *testing.T, server, client *ringtail.Host, to netip.AddrPort)
+
+var echoSizes = []int{1, 100, 3000, 20_000, 100}
+
+// capture runs the program in a bubble, and returns the hash of both hosts' captures. addrs is the format
+// of the hosts' addresses.
+func (program echoProgram) capture(t *testing.T, dir, addrs string, seed uint64) [sha256.Size]byte {
+	configs := [2]ringtail.Config{
+		{Pcap: filepath.Join(dir, "server")},
+		{Pcap: filepath.Join(dir, "client"), Faults: "drop=5%,delay=10ms,rate=1gbit", Seed: seed},
+	}
+	synctest.Test(t, func(t *testing.T) {
+		var hosts [2]*ringtail.Host
+		for i, c := range configs {
+			c.HAL, c.Addrs, c.TCP = "loopback:seed", prefixes(fmt.Sprintf(addrs, i+1)), testenv.TCP()
+			hosts[i] = must1(ringtail.Open(c))
+			defer hosts[i].Close()
+			must(hosts[i].Ready(t.Context()))
+		}
+		program(t, hosts[0], hosts[1], netip.AddrPortFrom(hosts[0].Addrs()[0].Addr(), 80))
+		time.Sleep(3 * time.Second) // for the last connection to close
+	})
+	var both []byte
+	for _, c := range configs {
+		both = append(both, must1(os.ReadFile(c.Pcap))...)
+		must(os.Remove(c.Pcap))
+	}
+	return sha256.Sum256(both)
+}
+
+func echoOnNet(_ *testing.T, server, client *ringtail.Host, to netip.AddrPort) {
+	go echotest.Serve(must1(server.Net().Listen("tcp", ":80")))
+	for range 2 {
+		conn := must1(client.Net().Dial("tcp", to.String()))
+		for _, n := range echoSizes {
+			p := make([]byte, n)
+			must1(conn.Write(p))
+			must1(io.ReadFull(conn, p))
+		}
+		conn.Close()
+	}
+}
+
+func echoOnHTTP(_ *testing.T, server, client *ringtail.Host, to netip.AddrPort) {
+	go http.Serve(must1(server.Net().Listen("tcp", ":80")), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Write(must1(io.ReadAll(r.Body)))
+	}))
+	c := http.Client{Transport: &http.Transport{DialContext: client.Net().DialContext}}
+	for range 2 {
+		for _, n := range echoSizes {
+			response := must1(c.Post("http://"+to.String(), "text/plain", bytes.NewReader(make([]byte, n))))
+			must1(io.Copy(io.Discard, response.Body))
+			response.Body.Close()
+		}
+		c.CloseIdleConnections()
+	}
+}
+
+func echoOnQueues(t *testing.T, server, client *ringtail.Host, to netip.AddrPort) {
+	ln := must1(server.LibOS().Socket(api.TCP))
+	must(server.LibOS().Bind(ln, to))
+	must(server.LibOS().Listen(ln, 1))
+	go echotest.ServeQueues(t.Context(), server.LibOS(), ln)
+
+	lib := client.LibOS()
+	wait := func(token api.Token, err error) int {
+		c := must1(lib.Wait(t.Context(), must1(token, err)))
+		c.SGA.Free()
+		return must1(c.N, c.Err)
+	}
+	for range 2 {
+		qd := must1(lib.Socket(api.TCP))
+		wait(lib.Connect(qd, to))
+		for _, n := range echoSizes {
+			wait(lib.Push(qd, api.SGAOf(make([]byte, n))))
+			for n > 0 {
+				n -= wait(lib.Pop(qd))
+			}
+		}
+		lib.Close(qd)
+	}
+}
+
+// Only on loopback: in a bubble does Config.Seed decide the ports and the sequence numbers.
+func TestSeedLeavesOtherHostsUnpredictable(t *testing.T) {
+	inRealTime := func(t *testing.T, f func(*testing.T)) { f(t) }
+	var worlds uint64
+	inNextWorld := func(t *testing.T, f func(*testing.T)) {
+		worlds++
+		sim.Run(t, worlds, func(w *sim.World) { f(w.T) })
+	}
+	for _, test := range []struct {
+		name    string
+		in      func(*testing.T, func(*testing.T))
+		driver  string
+		repeats bool
+	}{
+		{"a bubble", synctest.Test, "loopback", true},
+		{"real time", inRealTime, "loopback", false},
+		{"another driver in a bubble", synctest.Test, "renamed", false},
+		{"worlds with different seeds", inNextWorld, "loopback", false},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			ports, numbers := map[uint16]bool{}, map[uint32]bool{}
+			for range 4 {
+				test.in(t, func(t *testing.T) {
+					syn := firstSYN(t, test.driver+":unpredictable")
+					ports[syn.SourcePort()] = true
+					numbers[syn.SequenceNumber()] = true
+				})
+			}
+			if (len(ports) == 1) != test.repeats || (len(numbers) == 1) != test.repeats {
+				t.Errorf("four runs have %d ports and %d sequence numbers", len(ports), len(numbers))
+			}
+		})
+	}
+}
+
+func init() {
+	hal.Register(hal.Driver{
+		Name: "renamed", Summary: "loopback: under another name", Target: "name of the link",
+		Open: func(s hal.Spec) (hal.Device, error) { return hal.Open("loopback:" + s.Target) },
+	})
+}
+
+// firstSYN opens a host with a seed, and returns the SYN of its first dial.
+func firstSYN(t *testing.T, spec string) header.TCP {
+	file := filepath.Join(t.TempDir(), "capture")
+	peer := must1(ringtail.Open(ringtail.Config{HAL: spec, Addrs: prefixes("10.0.0.1/24")}))
+	defer peer.Close()
+	host := must1(ringtail.Open(ringtail.Config{HAL: spec, Addrs: prefixes("10.0.0.2/24"), TCP: testenv.TCP(), Seed: 1, Pcap: file}))
+	host.Net().Dial("tcp", "10.0.0.1:80") // the peer refuses it
+	must(host.Close())
+	capture := pcapng.NewReader(bytes.NewReader(must1(os.ReadFile(file))))
+	for {
+		frame := header.Ethernet(must1(capture.Next()).Data)
+		ip := header.IPv4(frame[header.EthernetMinimumSize:])
+		if frame.Type() == header.IPv4ProtocolNumber && ip.TransportProtocol() == header.TCPProtocolNumber {
+			return ip.Payload()
+		}
+	}
+}
+
+func prefixes(text string) []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(text)} }
+
+func must(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func must1[T any](v T, err error) T {
+	must(err)
+	return v
+}
