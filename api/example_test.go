@@ -45,11 +45,11 @@ func serveEcho(ctx context.Context, lib *api.LibOS, addr netip.AddrPort) error {
 	if err := lib.Bind(ln, addr); err != nil {
 		return err
 	}
-	if err := lib.Listen(ln, 128); err != nil {
+	if err := lib.Listen(ln, 4096); err != nil {
 		return err
 	}
-	if _, err := lib.Accept(ln); err != nil {
-		return err
+	for range 64 { // a single accept would wait behind the completions of all busy clients
+		lib.Accept(ln)
 	}
 	for c, err := range lib.Completions(ctx) {
 		switch {

@@ -49,7 +49,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	fs := flag.NewFlagSet("key-value", flag.ExitOnError)
 	var listen netip.AddrPort
 	fs.TextVar(&listen, "listen", netip.MustParseAddrPort("[::]:6379"), "serve at this `address`")
-	clients := fs.Int("clients", 1024, "how many clients each core serves at a time; others wait")
+	clients := fs.Int("clients", 10_000, "how many clients each core serves at a time; others wait")
 	memory := fs.Int("memory", 256<<20, "how many `bytes` of keys and values are kept; large requests and responses may take as much again")
 	idle := fs.Duration("idle", 5*time.Minute, "close a connection after between one and two such `periods` without traffic")
 	var cpus []int

@@ -5,13 +5,16 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/ringtail-net/ringtail/examples/internal/exampletest"
+	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -133,4 +136,15 @@ func expectEOF(t *testing.T, r io.Reader) {
 	if n, err := r.Read(make([]byte, 1)); n != 0 || err != io.EOF {
 		t.Errorf("read %d bytes, %v; want EOF", n, err)
 	}
+}
+
+func TestBusyClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		wire := exampletest.NewWire(t)
+		client := wire.Host("10.0.0.2/24")
+		wire.Start("10.0.0.1/24", run)
+		if err := echotest.BusyClients(t.Context(), client.LibOS(), netip.MustParseAddrPort("10.0.0.1:6379"), "PING\n"); err != nil {
+			t.Error(err)
+		}
+	})
 }

@@ -13,6 +13,10 @@ import (
 const (
 	closeTimeout = 5 * time.Second // for a client to receive its last responses
 	acceptPause  = time.Second     // after a failed accept
+
+	// maxAccepts is how many accepts may be pending. The completion of a single accept would wait
+	// behind those of all busy clients, while the listener's backlog overflows.
+	maxAccepts = 64
 )
 
 // A server is the event loop of one core. Only one goroutine uses it, so it needs no lock.
@@ -23,10 +27,10 @@ type server struct {
 	maxClients int
 	idle       time.Duration // the least time without traffic after which a client is closed
 
-	listener  api.QD
-	accepting bool // an accept is pending, or the pause after a failed one
-	clients   int
-	batch     []api.Submission // the operations that are submitted before the next wait
+	listener api.QD
+	accepts  int // pending accepts, and pauses after failed ones
+	clients  int
+	batch    []api.Submission // the operations that are submitted before the next wait
 }
 
 // A client is the user data of a connection's queue.
@@ -43,7 +47,7 @@ type client struct {
 // from them together, so that their packets share a system call. It returns when ctx ends.
 func (s *server) serve(ctx context.Context) error {
 	completions := make([]api.Completion, 256)
-	for {
+	for ctx.Err() == nil { // WaitNext checks ctx only when it has to wait
 		s.acceptIfRoom()
 		if err := s.lib.SubmitAll(s.batch); err != nil {
 			return err
@@ -57,6 +61,7 @@ func (s *server) serve(ctx context.Context) error {
 			s.handle(&completions[i])
 		}
 	}
+	return ctx.Err()
 }
 
 func (s *server) handle(done *api.Completion) {
@@ -127,13 +132,13 @@ func (s *server) listen(addr netip.AddrPort) (err error) {
 	if err := s.lib.Bind(s.listener, addr); err != nil {
 		return err
 	}
-	return s.lib.Listen(s.listener, 1024)
+	return s.lib.Listen(s.listener, 4096)
 }
 
 // acceptIfRoom leaves the clients above the limit in the listener's backlog.
 func (s *server) acceptIfRoom() {
-	if !s.accepting && s.clients < s.maxClients {
-		s.accepting = true
+	for s.accepts < maxAccepts && s.clients+s.accepts < s.maxClients {
+		s.accepts++
 		s.submit(api.Submission{Op: api.OpAccept, QD: s.listener})
 	}
 }
@@ -144,7 +149,7 @@ func (s *server) handleListener(done *api.Completion) {
 		s.submit(api.Submission{Op: api.OpTimer, QD: s.listener, Timeout: acceptPause})
 		return
 	}
-	s.accepting = false
+	s.accepts--
 	if done.Op == api.OpAccept {
 		s.addClient(done.New)
 	}

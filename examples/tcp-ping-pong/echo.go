@@ -23,11 +23,11 @@ func serve(ctx context.Context, lib *api.LibOS, addr netip.AddrPort, ready func(
 	if err := lib.Bind(ln, addr); err != nil {
 		return err
 	}
-	if err := lib.Listen(ln, 128); err != nil {
+	if err := lib.Listen(ln, 4096); err != nil {
 		return err
 	}
-	if _, err := lib.Accept(ln); err != nil {
-		return err
+	for range 64 { // a single accept would wait behind the completions of all busy clients
+		lib.Accept(ln)
 	}
 	ready()
 	for c, err := range lib.Completions(ctx) {
@@ -36,7 +36,7 @@ func serve(ctx context.Context, lib *api.LibOS, addr netip.AddrPort, ready func(
 			return err
 		case c.Op == api.OpAccept && c.Err != nil: // such as EMFILE, so try again later
 			fmt.Fprintln(os.Stderr, c.Err)
-			lib.Timer(ln, 100*time.Millisecond)
+			lib.Timer(ln, time.Second)
 		case c.Op == api.OpTimer:
 			lib.Accept(ln)
 		case c.Op == api.OpAccept:

@@ -2,13 +2,16 @@ package main
 
 import (
 	"bytes"
+	"net/netip"
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"go.uber.org/goleak"
 
 	"github.com/ringtail-net/ringtail/examples/internal/exampletest"
+	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -57,4 +60,15 @@ func TestErrors(t *testing.T) {
 			t.Errorf("%s: %v, want %q", args, err, want)
 		}
 	}
+}
+
+func TestBusyClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		wire := exampletest.NewWire(t)
+		client := wire.Host("10.0.0.2/24")
+		wire.Start("10.0.0.1/24", run, "--listen", "[::]:7")
+		if err := echotest.BusyClients(t.Context(), client.LibOS(), netip.MustParseAddrPort("10.0.0.1:7"), "hello"); err != nil {
+			t.Error(err)
+		}
+	})
 }

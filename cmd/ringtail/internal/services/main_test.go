@@ -31,10 +31,11 @@ var (
 // A testbed is a host with services, and a client host on the same wire.
 type testbed struct {
 	*Services
-	server *api.LibOS
-	client *api.Net
-	addr   string // of the server, in brackets if need be
-	stop   func() // ends serving and checks that nothing is left; also called at the end of the test
+	server    *api.LibOS
+	client    *api.Net
+	clientLib *api.LibOS
+	addr      string // of the server, in brackets if need be
+	stop      func() // ends serving and checks that nothing is left; also called at the end of the test
 }
 
 // apiNames are the APIs to serve on.
@@ -59,7 +60,7 @@ func newTestbed(t *testing.T, apiName string, version int, cfg Config) *testbed 
 	host, server := newHost(t, wire, "server", serverAddrs[i])
 	_, client := newHost(t, wire, "client", clientAddrs[i])
 	cfg.Stats = host.Stats
-	b := &testbed{Services: New(cfg), server: server, client: client.Net(), addr: serverAddrs[i].String()}
+	b := &testbed{Services: New(cfg), server: server, client: client.Net(), clientLib: client, addr: serverAddrs[i].String()}
 	if version == 6 {
 		b.addr = "[" + b.addr + "]"
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"os"
 	"strconv"
 	"strings"
@@ -13,10 +14,12 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
@@ -55,6 +58,18 @@ func TestServices(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestBusyClients(t *testing.T) {
+	testenv.Slow(t, "10,000 connections")
+	for _, apiName := range apiNames {
+		synctest.Test(t, func(t *testing.T) {
+			b := newTestbed(t, apiName, 4, Config{})
+			if err := echotest.BusyClients(t.Context(), b.clientLib, netip.AddrPortFrom(serverAddrs[0], echoPort), "hello"); err != nil {
+				t.Errorf("%s API: %v", apiName, err)
+			}
+		})
 	}
 }
 
