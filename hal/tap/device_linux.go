@@ -28,18 +28,18 @@ type device struct {
 	mac        hal.MAC
 	rxOffloads hal.Offload
 	queues     []*queue
-	steered    bool   // see Config.Steer
-	warning    string // see hal.Info.Warning
-	index      int    // of the interface; 0: not known
-	socket     int    // in the interface's namespace, for netif.LinkState; -1: none
+	steered    bool // see Config.Steer
+	index      int  // of the interface; 0: not known
+	socket     int  // in the interface's namespace, for netif.LinkState; -1: none
 
-	mu     sync.Mutex      // guards the fields below
-	nl     *netlink.Handle // in the namespace of the interface; nil: not known or closed
-	undo   []func()
-	closed bool
-	usable bool   // for a host: see SetLocal
-	base   uint64 // packets that the kernel had dropped before Open because its queue was full
-	lost   uint64 // and those since Open
+	mu      sync.Mutex      // guards the fields below
+	nl      *netlink.Handle // in the namespace of the interface; nil: not known or closed
+	undo    []func()
+	closed  bool
+	warning string // see hal.Info.Warning
+	usable  bool   // for a host: see SetLocal
+	base    uint64 // packets that the kernel had dropped before Open because its queue was full
+	lost    uint64 // and those since Open
 }
 
 // newDevice returns the device of an opening that has succeeded.
@@ -77,6 +77,8 @@ func newDevice(o *opening) *device {
 }
 
 func (d *device) Info() hal.Info {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	link, mtu := d.linkState()
 	i := hal.Info{
 		Driver: "tap", Name: d.ifname, Mode: "plain", MAC: d.mac, MTU: mtu,
@@ -91,10 +93,8 @@ func (d *device) Info() hal.Info {
 }
 
 // linkState returns the state of the interface and its MTU, but at most the MTU at Open, for
-// which the buffers were made.
+// which the buffers were made. The caller holds d.mu.
 func (d *device) linkState() (hal.Link, int) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
 	if d.closed {
 		return hal.LinkDown, d.mtu
 	}
@@ -139,8 +139,9 @@ func (d *device) readLost() {
 
 // SetLocal implements [hal.Steerer]. A host needs all queues of the interface, so SetLocal fails if another
 // device has one. Once it has succeeded it does not check again, so that the later of two hosts is the one that fails.
+// That first call also sets a warning if the kernel cannot reach the host.
 // Inherited descriptors are not checked: the process that passes them on decides who gets which queue.
-func (d *device) SetLocal(hal.Local) error {
+func (d *device) SetLocal(l hal.Local) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
@@ -151,6 +152,7 @@ func (d *device) SetLocal(hal.Local) error {
 			return fmt.Errorf("tap: %w", err)
 		}
 		d.usable = true
+		d.warning = netif.JoinWarnings(d.warning, netif.UnreachableWarning(d.nl, d.index, l.Addrs))
 	}
 	return nil
 }

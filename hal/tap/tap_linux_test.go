@@ -72,6 +72,8 @@ func addrs(t testing.TB, ns *netlab.Namespace, name string) (list []string) {
 	return list
 }
 
+func TestWarnsIfUnreachable(t *testing.T) { netiftest.WarnsIfUnreachable(t, namespace(t), "tap") }
+
 func TestCreated(t *testing.T) {
 	ns := namespace(t)
 	dev := netiftest.Open(t, ns, "tap:rt0?host=10.77.0.1/24&host=fd77::1/64&mtu=1400")

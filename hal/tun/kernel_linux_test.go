@@ -14,6 +14,7 @@ import (
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
@@ -26,6 +27,8 @@ func namespace(t *testing.T) *netlab.Namespace {
 
 // The kernel and a host reach each other, by IPv4 and by IPv6, with ping and TCP.
 func TestKernel(t *testing.T) { reachKernel(t, namespace(t)) }
+
+func TestWarnsIfUnreachable(t *testing.T) { netiftest.WarnsIfUnreachable(t, namespace(t), "tun") }
 
 // An interface works whatever an earlier program has left. wireguard-go leaves offloads on.
 func TestInterfaceOfAnotherProgram(t *testing.T) {
