@@ -252,6 +252,7 @@ func listJSON(t *testing.T, add adder) {
 		{"drivers --json", []driverRow{}},
 		{"drivers DRIVER --json", driverRow{}},
 		{"drivers SPEC --json", inspection{}},
+		{"load --json", loadReport{}},
 		{"ping --json", pingResult{}},
 		{"proxy --json", proxyEvent{}},
 		{"script --json", []scriptRow{}},

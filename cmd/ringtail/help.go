@@ -35,7 +35,7 @@ func printHelp(c *cobra.Command, _ []string) {
 		p.heading("Examples")
 		fmt.Fprintln(&p, c.Example)
 	}
-	p.section("Commands", commandItems(c))
+	p.commands(c)
 	p.section("Flags", ownFlagItems(c))
 	p.settings(c)
 	if c.HasAvailableSubCommands() {
@@ -49,6 +49,37 @@ func usageLine(c *cobra.Command) string {
 		return c.CommandPath() + " COMMAND"
 	}
 	return c.UseLine()
+}
+
+// commandGroups are the sections in which "ringtail --help" lists the commands, with the main uses first.
+var commandGroups = []struct {
+	title string
+	names []string
+}{
+	{"Try and measure devices", []string{"demo", "drivers", "serve", "load"}},
+	{"Embed the stack in an unchanged Go program", []string{"build", "run"}},
+	{"Test deterministically", []string{"sim", "script"}},
+	{"Inspect a running host", []string{"ss", "dump", "faults"}},
+	{"Network tools", []string{"ping", "nc", "proxy", "sandbox"}},
+	{"Other commands", []string{"version", "completion", "help"}},
+}
+
+// commands lists the subcommands of c.
+func (p *helpPage) commands(c *cobra.Command) {
+	all := commandItems(c)
+	if c.HasParent() {
+		p.section("Commands", all)
+		return
+	}
+	for _, group := range commandGroups {
+		var items []helpItem
+		for _, name := range group.names {
+			i := slices.IndexFunc(all, func(item helpItem) bool { return item.term == name })
+			items = append(items, all[i])
+		}
+		p.heading(group.title)
+		p.columns(items, textColumn(all))
+	}
 }
 
 func commandItems(c *cobra.Command) (items []helpItem) {
@@ -95,11 +126,19 @@ func (p *helpPage) section(title string, items []helpItem) {
 		return
 	}
 	p.heading(title)
+	p.columns(items, textColumn(items))
+}
+
+// textColumn returns the column at which the descriptions of items begin.
+func textColumn(items []helpItem) int {
 	column := 0
 	for _, item := range items {
 		column = max(column, utf8.RuneCountInString(item.term)+4)
 	}
-	column = min(column, termColumn)
+	return min(column, termColumn)
+}
+
+func (p *helpPage) columns(items []helpItem, column int) {
 	for _, item := range items {
 		lead := "  " + item.term
 		if utf8.RuneCountInString(lead)+2 > column {

@@ -30,6 +30,15 @@ func TestHelpFitsATerminal(t *testing.T) {
 	}
 }
 
+func TestHelpHasEveryCommand(t *testing.T) {
+	help := runLine("--help").out
+	for _, item := range commandItems(newRoot(console{getenv: noEnv})) {
+		if n := strings.Count(help, "\n  "+item.term+"  "); n != 1 {
+			t.Errorf("the help lists %s %d times: put it into one of commandGroups", item.term, n)
+		}
+	}
+}
+
 func TestHelpHasEveryFlag(t *testing.T) {
 	for _, c := range newRoot(console{getenv: noEnv}).Commands() {
 		words := strings.Fields(strings.ReplaceAll(runLine("help "+c.Name()).out, ",", " "))

@@ -143,7 +143,7 @@ func (n *netcat) run(ctx context.Context, flags *hostFlags) error {
 	return errors.Join(err, n.shutdown(ctx, host))
 }
 
-// shutdownTimeout is how long nc waits for the peer to acknowledge the end.
+// shutdownTimeout is how long a client waits for the peer to acknowledge the end.
 const shutdownTimeout = time.Second
 
 // shutdown closes the host when the peer has acknowledged all data and the connection's end.

@@ -123,9 +123,11 @@ func (p *pinger) run(ctx context.Context, flags *hostFlags) error {
 
 // ping sends requests and receives replies, until ctx ends or the last request is done.
 func (p *pinger) ping(ctx context.Context, n *api.Net) error {
-	if err := p.resolve(ctx, n); err != nil {
-		return err
+	to, err := resolve(ctx, n, p.family.network("udp"), net.JoinHostPort(p.host, "9"))
+	if err != nil {
+		return fmt.Errorf("ping %s: %w", p.host, err)
 	}
+	p.target = to.Addr()
 	network := "icmp4"
 	if p.target.Is6() {
 		network = "icmp6"
@@ -182,22 +184,20 @@ func isHost(text string) bool {
 	return err == nil || !strings.Contains(text, ":") && strings.Trim(last, "0123456789") != ""
 }
 
-// resolve sets the target. Of the addresses of a name it is the one that the net API would connect to.
-func (p *pinger) resolve(ctx context.Context, n *api.Net) (err error) {
-	if p.target, err = netip.ParseAddr(p.host); err == nil {
-		return nil
+// resolve returns the IP address and port to which the net API would connect. The network is udp, udp4 or udp6.
+func resolve(ctx context.Context, n *api.Net, network, address string) (netip.AddrPort, error) {
+	if literal, err := netip.ParseAddrPort(address); err == nil {
+		return literal, nil
 	}
-	c, err := n.DialContext(ctx, p.family.network("udp"), net.JoinHostPort(p.host, "9")) // sends nothing
+	c, err := n.DialContext(ctx, network, address) // sends nothing
 	if failure, ok := errors.AsType[*net.OpError](err); ok {
-		return fmt.Errorf("ping %s: %w", p.host, failure.Err) // without the protocol and port of the socket
+		err = failure.Err // without the protocol and port of the socket
 	}
 	if err != nil {
-		return err
+		return netip.AddrPort{}, err
 	}
 	defer c.Close()
-	to, err := netip.ParseAddrPort(c.RemoteAddr().String())
-	p.target = to.Addr()
-	return err
+	return netip.ParseAddrPort(c.RemoteAddr().String())
 }
 
 func (p *pinger) printf(format string, args ...any) {

@@ -80,6 +80,9 @@ func TestGuides(t *testing.T) {
 	})
 	guide("tune", func(t *testing.T, s *shell) {
 		s.root = true
+		s.add("ip link add eth1 up type veth peer eth2", "ip link set eth2 up")
+		s.follow("Measure your device")
+		s.run("rate", "latency", "drops")
 		s.follow("Use several cores")
 		s.run("PASSED")
 	})

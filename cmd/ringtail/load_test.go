@@ -1,0 +1,58 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/ringtail-net/ringtail/cmd/ringtail/internal/load"
+)
+
+func TestLoad(t *testing.T) {
+	wire := newWire()
+	background(t, nil, "serve", "--hal", wire, "--addr", "10.0.0.1/24,fd00::1/64", "--no-address-check")
+	command := "load --no-address-check -d 20ms -c 4 --hal " + wire + " "
+
+	for _, args := range []string{
+		"10.0.0.1 --addr 10.0.0.2/24 --size 64K",
+		"fd00::1 --addr fd00::3/64 --udp",
+		"[fd00::1]:7 --addr fd00::4/64 --tcp gvisor --rate 1000",
+	} {
+		got := runLine(command + args + " --json")
+		var r loadReport
+		if err := json.Unmarshal([]byte(got.out), &r); err != nil || got.code != 0 || r.Result.Responses == 0 {
+			t.Errorf("%s: %v: %+v", args, err, got)
+		}
+	}
+	for args, want := range map[string]string{
+		"10.0.0.1:19 --addr 10.0.0.5/24": "differs from its request", // chargen
+		"10.0.0.1:8 --addr 10.0.0.6/24":  "start ringtail serve",
+	} {
+		if got := runLine(command + args); got.code != 1 || !strings.Contains(got.err, want) {
+			t.Errorf("%s: got %+v, want exit code 1 and %q", args, got, want)
+		}
+	}
+
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	var out buffer
+	con := console{out: &out, err: &trigger{text: "responses", f: interrupt}, getenv: noEnv, terminal: true}
+	if code := run(ctx, strings.Fields(command+"10.0.0.1 --addr 10.0.0.7/24 -d 1h"), con); code != 0 || !strings.Contains(out.String(), "p99") {
+		t.Errorf("after an interrupt: exit code %d, and the report %q", code, out.String())
+	}
+}
+
+func TestLoadReport(t *testing.T) {
+	for want, r := range map[string]loadReport{
+		"1,350,000 responses/s, 691.2 Mbit/s": {Config: load.Config{Size: 64}, Result: load.Result{Responses: 1, Rate: 1.35e6}},
+		"2 rx-full, 1 tx-full on this host":   {Drops: map[string]uint64{"tx-full": 1, "rx-full": 2}},
+		"client was the bottleneck":           {Bottleneck: true},
+		"stayed below --rate":                 {Config: load.Config{Rate: 100}, Result: load.Result{Seconds: 1, Requests: 90}},
+	} {
+		var text strings.Builder
+		if err := r.write(&text); err != nil || !strings.Contains(text.String(), want) {
+			t.Errorf("the report lacks %q: %v\n%s", want, err, &text)
+		}
+	}
+}
