@@ -15,7 +15,7 @@ import (
 	"github.com/ringtail-net/ringtail/stack"
 )
 
-// The part in real time.
+// The transfer over a lossy link.
 const (
 	demoFaults = "drop=1%,delay=5ms" // as in the text of demo
 	demoBytes  = 2 << 20
@@ -43,13 +43,14 @@ type demo struct {
 
 // demoResult is what --json prints. Fields stay: programs may read them.
 type demoResult struct {
-	Seed    uint64       `json:"seed"`
-	Order   orderResult  `json:"order"`
-	Faults  string       `json:"faults"`
-	Bulk    bulkResult   `json:"bulk"`
-	Echo    summary      `json:"echo_rtt"`
-	Hosts   []hostResult `json:"hosts"`
-	Seconds float64      `json:"seconds"`
+	Seed    uint64         `json:"seed"`
+	Devices []deviceResult `json:"devices"`
+	Order   orderResult    `json:"order"`
+	Faults  string         `json:"faults"`
+	Bulk    bulkResult     `json:"bulk"`
+	Echo    summary        `json:"echo_rtt"`
+	Hosts   []hostResult   `json:"hosts"`
+	Seconds float64        `json:"seconds"`
 }
 
 // orderResult is the bug that was found in virtual time.
@@ -88,23 +89,22 @@ func newDemo(con console) *cobra.Command {
 	d := demo{con: con}
 	c := &cobra.Command{
 		Use:   "demo",
-		Short: "Find a bug in a simulation, then transfer data over a lossy link",
-		Long: `Demo runs two demonstrations, which take a few seconds. It needs no root, no device and
-no network.
+		Short: "Run one server on five devices, and find a bug in a simulation",
+		Long: `Demo takes a few seconds. It needs no root, leaves this machine's network as it is, and sends
+no packet to another machine.
 
-The first is a simulation in virtual time. A client sends an order to a shop over a lossy
+Part 1 runs one echo server on loopback:, kernel:, tap:, afxdp: and dpdk:, and briefly
+measures its round-trip latency and its rate. The TAP and the veth pair for AF_XDP are in
+private network namespaces. If a device is not available, demo prints what it lacks, and
+continues. To measure a device of your own, use "ringtail load".
+
+Part 2 is a simulation in virtual time. A client sends an order to a shop over a lossy
 link, and retries if there is no response within a second. Demo tries seeds until the shop
 receives the order twice, finds the lost frames that cause this, and runs the seed again
 to show that it repeats. Your own tests can do the same with package sim.
 
-The second runs in real time. Two hosts in this process are connected by a link with 1%
-loss and a delay of 5 ms each way. One host downloads data from the other with Go's
-standard HTTP client and server (on the net API), and checks the SHA-256. It then measures
-the round-trip latency of echo requests (on the queue API).
-
---seed sets the first seed of the search, and the seed of the losses in the second part.
-The search gives the same result every time. The second part can vary: the seed decides
-which frames in the sequence are lost, but the sequence itself depends on timing.`,
+Part 3 downloads data with net/http, and sends echo requests, over a link with 1% loss and
+a delay of 5 ms each way. It runs in real time, so its result varies even with one seed.`,
 		Example: `  ringtail demo
   ringtail demo --seed 7
   ringtail demo --json
@@ -112,8 +112,8 @@ which frames in the sequence are lost, but the sequence itself depends on timing
 		Args: nArgs(0, 0),
 		RunE: func(c *cobra.Command, _ []string) error { return d.run(c.Context()) },
 	}
-	c.Flags().Uint64Var(&d.seed, "seed", 1, "first `seed` of the search, and the seed of the losses in the real-time part")
-	c.Flags().StringVar(&d.pcap, "pcap", "", "write the server's frames in the real-time part to a pcapng `file`; - is standard output")
+	c.Flags().Uint64Var(&d.seed, "seed", 1, "first `seed` of the search, and the seed of the losses in part 3")
+	c.Flags().StringVar(&d.pcap, "pcap", "", "write the server's frames in part 3 to a pcapng `file`; - is standard output")
 	jsonFlag(c, &d.asJSON)
 	return c
 }
@@ -165,7 +165,9 @@ func (d *demo) open() (err error) {
 }
 
 func (d *demo) runParts(ctx context.Context) error {
-	d.printf("All hosts run in this process: no root, no device, no network.\n\n")
+	if err := d.swapDevices(ctx); err != nil {
+		return err
+	}
 	if err := d.findBug(ctx); err != nil {
 		return fmt.Errorf("the search for a bug: %w", err)
 	}

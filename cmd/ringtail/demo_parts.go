@@ -17,10 +17,9 @@ import (
 // findBug finds a seed with which a client orders twice, and the lost frames that cause it.
 // Then it checks that the seed gives the same packets again.
 func (d *demo) findBug(ctx context.Context) error {
-	d.printf("1. Find a bug, in virtual time\n"+
-		"   A client and a shop are connected by a link that takes %d ms each way and loses %.0f%% of\n"+
-		"   all frames, in bursts. The client orders one tea. If there is no response within %.0f s,\n"+
-		"   the client sends the order again.\n",
+	d.printf("2. Find a bug, in virtual time\n"+
+		"   A client orders one tea over a link that takes %d ms and loses %.0f%% of all\n"+
+		"   frames. If the shop does not respond within %.0f s, the client orders again.\n",
 		orderLink.Delay.Milliseconds(), orderLink.Drop*100, orderTimeout.Seconds())
 	begin := time.Now()
 	seed, found, err := findOrder(ctx, d.seed)
@@ -53,9 +52,7 @@ func (d *demo) findBug(ctx context.Context) error {
 
 // download fetches a page with Go's HTTP client over the net API.
 func (d *demo) download(ctx context.Context) error {
-	d.printf("2. Transfer data over a lossy link, in real time\n"+
-		"   A client and a server are connected by a link that takes 5 ms each way and loses 1%% of\n"+
-		"   all frames. The client downloads %d MiB over HTTP.\n", demoBytes>>20)
+	d.printf("3. Run net/http over a link that loses 1%% of all frames, in real time\n")
 	web := &http.Client{Transport: &http.Transport{DialContext: d.client.Net().DialContext, DisableKeepAlives: true}}
 	url := fmt.Sprintf("http://%v/bytes/%d", demoServer.Addr(), demoBytes)
 	request, err := http.NewRequestWithContext(ctx, "GET", url, nil)
@@ -88,8 +85,7 @@ func (d *demo) download(ctx context.Context) error {
 	h := hostStats(d.server, demoServer)
 	b := &d.result.Bulk
 	b.Lost, b.Retransmits = h.Drops, h.Retransmits
-	d.printf("   %d bytes arrived in %.1f s, with the correct SHA-256. The link lost %d frames,\n"+
-		"   and TCP retransmitted %d segments.\n", b.Bytes, b.Seconds, b.Lost, b.Retransmits)
+	d.printf("   %d MiB arrived intact in %.1f s, after %d retransmissions.\n", b.Bytes>>20, b.Seconds, b.Retransmits)
 	return nil
 }
 
@@ -107,7 +103,7 @@ func (w *progressReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// echo measures round trips over the queue API.
+// echo measures round trips over the lossy link on the queue API. Only --json reports them.
 func (d *demo) echo(ctx context.Context) error {
 	lib := d.client.LibOS()
 	qd, err := lib.Socket(api.TCP)
@@ -129,8 +125,6 @@ func (d *demo) echo(ctx context.Context) error {
 		d.show("echo %d of %d", i+1, demoEchoes)
 	}
 	d.result.Echo = summarize(times)
-	d.printf("   %d echo requests on the queue API had a median RTT of %.1f ms, and a maximum of %.1f ms.\n\n",
-		demoEchoes, milliseconds(d.result.Echo.Median), milliseconds(d.result.Echo.Max))
 	return nil
 }
 
@@ -177,8 +171,7 @@ func (d *demo) finish() error {
 	if d.asJSON {
 		return writeJSON(d.con.out, d.result)
 	}
-	d.printf("The simulation found and reproduced a bug that appears only when packets are lost, and\n" +
-		"TCP delivered every byte over a lossy link.\n")
+	d.printf("\nTo measure a device of your own, see \"ringtail help load\".\n")
 	return d.outErr
 }
 

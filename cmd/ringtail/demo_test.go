@@ -26,6 +26,15 @@ func TestDemo(t *testing.T) {
 	if r.Seed != 2 || r.Bulk.Bytes != demoBytes || !r.Bulk.Matches || r.Echo.Count != demoEchoes || r.Echo.Min < 10*time.Millisecond {
 		t.Errorf("%+v", r)
 	}
+	if len(r.Devices) != len(demoDevices) {
+		t.Errorf("devices: %+v", r.Devices)
+	}
+	for i, device := range r.Devices {
+		isPortable := i < 2
+		if device.RTT <= 0 && (isPortable || device.Why == "") {
+			t.Errorf("a device was not measured: %+v", device)
+		}
+	}
 	if r.Bulk.Lost == 0 || r.Bulk.Retransmits == 0 {
 		t.Errorf("nothing was lost: %+v", r.Bulk)
 	}
@@ -40,7 +49,7 @@ func TestDemo(t *testing.T) {
 	}
 }
 
-// The text names the hosts, the bug with its causes, and the repair, in this order.
+// The text names the devices, the bug with its causes, and the repair, in this order.
 func TestDemoText(t *testing.T) {
 	if testenv.RunInChild(t) {
 		return
@@ -52,8 +61,9 @@ func TestDemoText(t *testing.T) {
 	}
 	rest := got.out
 	for _, part := range []string{
-		"no root", "takes 20 ms", "loses 10%", "Seed 18 finds", "2 orders", "3 of the 9 lost frames",
-		`shop to client: "thank you"`, "seed 18 again", "takes 5 ms", "loses 1%", "2097152 bytes", "SHA-256", "retransmitted", "every byte",
+		"--hal loopback:", "--hal kernel:", "--hal tap:", "--hal afxdp:", "--hal dpdk:",
+		"takes 20 ms", "loses 10%", "Seed 18 finds", "2 orders", "3 of the 9 lost frames",
+		`shop to client: "thank you"`, "seed 18 again", "loses 1%", "2 MiB arrived intact", "help load",
 	} {
 		_, after, ok := strings.Cut(rest, part)
 		if !ok {
@@ -85,14 +95,14 @@ func TestDemoCauses(t *testing.T) {
 	}
 }
 
-// An interrupted demonstration ends in either part, and leaves nothing behind.
+// An interrupted demonstration ends in any part, and leaves nothing behind.
 func TestDemoInterrupted(t *testing.T) {
-	for _, part := range []string{"1. ", "2. "}[:testenv.Size(1, 2, 2)] {
+	for _, part := range []string{"1. ", "2. ", "3. "}[:testenv.Size(1, 1, 3)] {
 		ctx, cancel := context.WithCancel(context.Background())
 		var errOut buffer
 		out := &trigger{text: part, f: cancel}
 		code := run(ctx, []string{"demo"}, console{out: out, err: &errOut, getenv: noEnv})
-		if code != 1 || errOut.String() != "ringtail: interrupted\n" || strings.Contains(out.String(), "every byte") {
+		if code != 1 || errOut.String() != "ringtail: interrupted\n" || strings.Contains(out.String(), "help load") {
 			t.Errorf("in part %s: exit code %d, %q, %q", part, code, errOut.String(), out.String())
 		}
 	}

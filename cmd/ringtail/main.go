@@ -1,6 +1,6 @@
 // Command ringtail runs Ringtail hosts from the command line. It includes a demo, test
-// servers, a proxy, a sandbox, and tools that inspect a running host. "ringtail help"
-// lists all commands.
+// servers, a load generator, a proxy, a sandbox, and tools that inspect a running host.
+// "ringtail help" lists all commands.
 //
 //	ringtail demo
 //	ringtail serve --hal 'tap:rt0?host=10.77.0.1/24' --addr 10.77.0.2/24
@@ -28,6 +28,7 @@ import (
 )
 
 func main() {
+	runIfDemoChild()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, func() {
 		time.Sleep(100 * time.Millisecond) // timeout(1) sends its signal twice

@@ -21,6 +21,7 @@ import (
 
 // A connection of net/http's server may outlive it by half a second, on purpose.
 func TestMain(m *testing.M) {
+	runIfDemoChild()
 	demoLimit = 5 * time.Minute // tests of other packages may keep the processors busy
 	testenv.SetParallel(16)
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("net/http.(*conn).closeWriteAndWait"))

@@ -1,0 +1,187 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"runtime"
+	"strings"
+	"time"
+
+	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/cmd/ringtail/internal/load"
+	"github.com/ringtail-net/ringtail/hal"
+)
+
+// The load on each device.
+const (
+	demoRequestSize = 64
+	demoConnections = 64
+	demoLoadTime    = 250 * time.Millisecond // for the round trip, and again for the rate
+)
+
+// A demoDevice is a link between the demo's echo server and its client.
+type demoDevice struct {
+	driver         string
+	server, client string // specs
+	path           string // describes what is between them
+	isolated       bool   // it needs network interfaces, so it runs in a namespace
+}
+
+var demoDevices = []demoDevice{
+	{driver: "loopback", server: "loopback:demo", client: "loopback:demo", path: "a link in memory"},
+	{driver: "kernel", server: "kernel:", client: "kernel:", path: "the kernel's own TCP, on 127.0.0.1"},
+	{driver: "tap", server: "tap:rt0?host=" + demoClient.String(), client: "kernel:", path: "a TAP, to a client on the kernel", isolated: true},
+	{driver: "afxdp", server: "afxdp:veth0", client: "afxdp:veth1", path: "a veth pair", isolated: true},
+	{driver: "dpdk", server: "dpdk:net_ring0?pair=demo&huge=off", client: "dpdk:net_ring1?pair=demo&huge=off", path: "DPDK's rings in memory"},
+}
+
+// A deviceResult has either the measurements of a device, or the reason why there are none.
+type deviceResult struct {
+	HAL  string        `json:"hal"`
+	RTT  time.Duration `json:"rtt_ns"` // the median on one connection
+	Rate float64       `json:"rate"`   // responses per second on demoConnections
+	Why  string        `json:"why"`    // with the remedy
+}
+
+// swapDevices measures the same server on each device. Only a wrong byte is an error.
+func (d *demo) swapDevices(ctx context.Context) error {
+	const row = "   %-20s %10s %11s  %s\n"
+	d.printf("1. Swap the device\n"+
+		"   One echo server on the queue API answers requests of %d bytes, first on one\n"+
+		"   connection and then on %d. The client shares its process and its CPUs.\n\n", demoRequestSize, demoConnections)
+	d.printf(row, "", "round trip", "requests/s", "over")
+	for _, device := range demoDevices {
+		name, _, _ := strings.Cut(device.server, "?")
+		d.show("measuring %s", name)
+		measure := device.measure
+		if device.isolated {
+			measure = device.measureInNamespace
+		}
+		r, err := measure(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case errors.Is(err, load.ErrWrongData):
+			return fmt.Errorf("%s: %w, which is a bug in Ringtail: please report it", name, err)
+		case err != nil:
+			r = deviceResult{Why: device.explain(err)}
+			d.printf("   %-20s %s\n", "--hal "+name, r.Why)
+		default:
+			d.printf(row, "--hal "+name, shortTime(r.RTT), withCommas(r.Rate), device.path)
+		}
+		r.HAL = device.server
+		d.result.Devices = append(d.result.Devices, r)
+	}
+	d.printf("\n")
+	return nil
+}
+
+// explain returns what the device lacks, and the command that supplies it. The errors of the drivers
+// name remedies too, but those are meant for a deployment.
+func (v demoDevice) explain(err error) string {
+	switch {
+	case errors.Is(err, hal.ErrNotSupported) && runtime.GOOS != "linux":
+		return "needs Linux"
+	case v.driver == "dpdk" && strings.Contains(err.Error(), "built without DPDK"):
+		return "needs libdpdk-dev, pkgconf and gcc: go run -tags dpdk ./cmd/ringtail demo"
+	case v.isolated && errors.Is(err, os.ErrPermission) && os.Geteuid() != 0:
+		return "needs root: go run -exec sudo ./cmd/ringtail demo"
+	case v.isolated && errors.Is(err, os.ErrPermission):
+		return "needs all of root's capabilities: in a container, docker run --privileged"
+	}
+	return oneLine(err)
+}
+
+// measure runs the server and its client in this process.
+func (v demoDevice) measure(ctx context.Context) (r deviceResult, err error) {
+	serverAddr, clientAddr := demoServer, demoClient
+	if v.driver == "kernel" {
+		serverAddr = netip.MustParsePrefix("127.0.0.1/8")
+		clientAddr = serverAddr
+	}
+	server, err := openDemoHost(ctx, v.server, serverAddr)
+	if err != nil {
+		return r, err
+	}
+	defer server.Close()
+	client, err := openDemoHost(ctx, v.client, clientAddr)
+	if err != nil {
+		return r, err
+	}
+	defer client.Close()
+	addr, err := listenOnFreePort(server.LibOS(), serverAddr.Addr())
+	if err != nil {
+		return r, err
+	}
+	go serveEcho(server.LibOS())
+
+	cfg := load.Config{Server: addr, Connections: 1, Size: demoRequestSize, Duration: demoLoadTime}
+	one, err := load.Run(ctx, client.NewLibOS(), cfg)
+	if err != nil {
+		return r, err
+	}
+	cfg.Connections = demoConnections
+	many, err := load.Run(ctx, client.NewLibOS(), cfg)
+	return deviceResult{RTT: one.Latency.Median, Rate: many.Rate}, err
+}
+
+func openDemoHost(ctx context.Context, spec string, addr netip.Prefix) (*ringtail.Host, error) {
+	// The link is private, so the check for a duplicate address would only cost a second.
+	host, err := ringtail.Open(ringtail.Config{HAL: spec, Addrs: []netip.Prefix{addr}, NoAddressCheck: true})
+	if err != nil {
+		return nil, err
+	}
+	if err := host.Ready(ctx); err != nil {
+		return nil, errors.Join(err, host.Close())
+	}
+	return host, nil
+}
+
+// listenOnFreePort opens a listener, starts its first accept, and returns its address.
+func listenOnFreePort(lib *api.LibOS, ip netip.Addr) (addr netip.AddrPort, err error) {
+	ln, err := lib.Socket(api.TCP)
+	if err != nil {
+		return addr, err
+	}
+	if err := lib.Bind(ln, netip.AddrPortFrom(ip, 0)); err != nil {
+		return addr, err
+	}
+	if err := lib.Listen(ln, 2*demoConnections); err != nil {
+		return addr, err
+	}
+	if _, err := lib.Accept(ln); err != nil {
+		return addr, err
+	}
+	return lib.LocalAddr(ln)
+}
+
+// serveEcho serves the listener of lib until the host is closed.
+func serveEcho(lib *api.LibOS) {
+	completions := make([]api.Completion, demoConnections/2)
+	var next []api.Submission
+	for lib.SubmitAll(next) == nil {
+		n, err := lib.WaitNext(context.Background(), completions)
+		if err != nil {
+			return
+		}
+		next = next[:0]
+		for _, c := range completions[:n] {
+			switch {
+			case c.Err != nil || c.EOF:
+				c.SGA.Free()
+				lib.Close(c.QD)
+			case c.Op == api.OpAccept:
+				next = append(next, api.Submission{Op: api.OpPop, QD: c.New}, api.Submission{Op: api.OpAccept, QD: c.QD})
+			case c.Op == api.OpPop:
+				next = append(next, api.Submission{Op: api.OpPush, QD: c.QD, SGA: c.SGA})
+			case c.Op == api.OpPush:
+				c.SGA.Free()
+				next = append(next, api.Submission{Op: api.OpPop, QD: c.QD})
+			}
+		}
+	}
+}
