@@ -23,9 +23,9 @@
 // in the CPU cache.
 //
 // Only net_tap and net_virtio_user have a file descriptor to sleep on. All other ports are polled:
-// every 20 µs after traffic, backing off to every millisecond when idle. The first packet after an
-// idle period can therefore be delayed by up to a millisecond. wait=spin busy-polls instead, which
-// occupies a CPU.
+// continuously for 25 µs while packets arrive in quick succession, then every 20 µs, backing off to
+// every millisecond when idle. The first packet after an idle period can therefore be delayed by up
+// to a millisecond. wait=spin busy-polls all the time, which occupies a CPU.
 //
 // # Ports
 //

@@ -49,31 +49,56 @@ func TestPollIntervalGrows(t *testing.T) {
 	}
 }
 
-// After a long burst a queue is polled without a pause, but not for ever.
-func TestLongBurstDelaysThePause(t *testing.T) {
+// A queue busy-polls after a few requests in a row or one long burst, but not for ever.
+func TestTrafficDelaysThePause(t *testing.T) {
 	needDPDK(t)
-	for wait, want := range map[string]int{"poll": floodSpins, "poll:1ms": 0} {
-		rx, tx, err := openSpec(t, "dpdk:net_ring%d?wait=%s", number(), wait).Queue(0)
+	for _, test := range []struct {
+		wait           string
+		bursts, frames int
+		busyPolls      bool
+	}{
+		{"poll", 1, 1, false},
+		{"poll", manyBursts, 1, true},
+		{"poll", 1, manyFrames, true},
+		{"poll:1ms", manyBursts, manyFrames, false},
+	} {
+		rx, tx, err := openSpec(t, "dpdk:net_ring%d?wait=%s", number(), test.wait).Queue(0)
 		if err != nil {
 			t.Fatal(err)
 		}
 		p, _ := segment(nil, 0)
-		fs := make([]hal.Frame, manyFrames)
-		for range fs {
-			sendNow(t, tx, p)
-		}
-		if n, err := rx.Rx(fs); n != len(fs) {
-			t.Fatalf("%d frames, %v", n, err)
-		}
-		rx.Release(fs)
-		spins := 0
-		for range 2 * floodSpins {
-			if _, again := rx.(hal.Looker).Look(); again <= 0 {
-				spins++
+		fs := make([]hal.Frame, 64)
+		for range test.bursts {
+			for range test.frames {
+				sendNow(t, tx, p)
 			}
+			if n, err := rx.Rx(fs); n != test.frames {
+				t.Fatalf("%d frames, %v", n, err)
+			}
+			rx.Release(fs[:test.frames])
 		}
-		if spins != want {
-			t.Errorf("wait=%s: %d polls without a pause, want %d", wait, spins, want)
+		if _, pause := rx.(hal.Looker).Look(); (pause <= 0) != test.busyPolls {
+			t.Errorf("%+v: the first pause is %v", test, pause)
+		}
+		time.Sleep(busyPollTime)
+		if _, pause := rx.(hal.Looker).Look(); pause <= 0 {
+			t.Errorf("%+v: an idle queue still busy-polls", test)
+		}
+	}
+}
+
+func TestOnlyShortWaitsStartBusyPolling(t *testing.T) {
+	s, now := pollSchedule{shortest: time.Duration(defaultPollInterval)}, time.Unix(1, 0)
+	for _, wait := range []time.Duration{shortWait + 1, shortWait, shortWait + 1} {
+		var first time.Duration
+		for range 2 * manyBursts {
+			s.received(1)
+			first = s.pause(now)
+			now = now.Add(wait)
+			s.pause(now)
+		}
+		if (first == 0) != (wait <= shortWait) {
+			t.Errorf("with a packet every %v, the first pause is %v", wait, first)
 		}
 	}
 }

@@ -29,13 +29,12 @@ type rxQueue struct {
 	queueCommon
 	c        *C.struct_rt_rxq
 	arrived  []C.struct_rt_slot // the rest of the last burst: whole packets that are not lent yet
-	interval time.Duration      // until the next poll; negative: no pause
-	spins    int                // polls that follow without a pause
-	fd       int                // readable when a packet arrives; negative: there is none
+	schedule pollSchedule
+	fd       int // readable when a packet arrives; negative: there is none
 }
 
 func (q *rxQueue) open(d *device, i int) (err error) {
-	q.interval = time.Duration(d.pollInterval)
+	q.schedule.shortest = time.Duration(d.pollInterval)
 	loans := d.rxLoans()
 	q.device, q.table, q.slots = d, newSlotTable(loans), make([]C.struct_rt_slot, loans)
 	q.fd = -1
@@ -64,15 +63,10 @@ func (q *pollingRx) Look() (ready bool, again time.Duration) {
 		return false, maxPollInterval
 	case q.poll(q.retries()) && len(q.table.free) > 0:
 		return true, 0
-	case q.spins > 0:
-		q.spins--
-		return false, 0
+	case q.pollInterval < 0:
+		return false, time.Duration(q.pollInterval)
 	}
-	again = q.interval
-	if again > 0 { // from 20 µs to 1 ms in some 10 ms of quiet
-		q.interval = min(again+again/8+1, maxPollInterval)
-	}
-	return false, again
+	return false, q.schedule.pause(time.Now())
 }
 
 // Moderation implements [hal.Moderated], to request busy polling for wait=spin.
@@ -81,25 +75,10 @@ func (q *pollingRx) Moderation() time.Duration { return min(time.Duration(q.poll
 // retries returns how often one call of C polls an empty port again. A call costs as much as ten polls, so a
 // queue that spins finds a packet sooner if it stays in C.
 func (q *pollingRx) retries() C.uint16_t {
-	if q.interval < 0 {
+	if q.pollInterval < 0 {
 		return 15
 	}
 	return 0
-}
-
-// The kernel makes the shortest pause some 70 µs long, in which a fast sender fills the port's
-// ring. So a burst of manyFrames is followed by floodSpins polls without a pause: some 25 µs.
-const (
-	manyFrames = 16
-	floodSpins = 512
-)
-
-// shortenInterval makes the next polls come soon, after Rx has returned n frames.
-func (q *rxQueue) shortenInterval(n int) {
-	q.interval = time.Duration(q.pollInterval)
-	if n >= manyFrames && q.pollInterval <= defaultPollInterval {
-		q.spins = floodSpins
-	}
 }
 
 // poll receives a burst if nothing is left of the last one, and reports whether packets wait.
@@ -134,7 +113,7 @@ func (q *rxQueue) Rx(fs []hal.Frame) (int, error) {
 	}
 	q.lend(fs[:n], q.arrived[:n])
 	q.arrived = q.arrived[n:]
-	q.shortenInterval(n)
+	q.schedule.received(n)
 	return n, nil
 }
 
