@@ -33,7 +33,8 @@ const (
 
 func (s *socket) executeShutdown(op *api.Op) {
 	how := op.How
-	if op.Whole && how&api.ShutWrite != 0 && s.hasWrites() {
+	awaitsHandshake := how == api.ShutWrite && s.dialed && s.writes.Len() > 0 // shutdown(2) would abort it
+	if op.Whole && how&api.ShutWrite != 0 && (s.hasWrites() || awaitsHandshake) {
 		s.fin = true
 		how &^= api.ShutWrite
 	}
@@ -64,7 +65,7 @@ func (s *socket) hasWrites() bool {
 // endWrites sends the FIN of an earlier shutdown once no write waits, and fails the writes
 // after that shutdown.
 func (s *socket) endWrites() {
-	if !s.fin || s.writes.Len() > 0 {
+	if !s.fin || s.writes.Len() > 0 || s.connects.Len() > 0 {
 		return
 	}
 	s.fin = false

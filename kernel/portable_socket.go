@@ -164,7 +164,8 @@ func (s *portableSocket) bind(addr netip.AddrPort) error {
 // shutdown executes api.KindShutdown. With api.Request.Whole the end of the stream is queued
 // behind the writes that wait.
 func (s *portableSocket) shutdown(op *api.Op) error {
-	if s.tcp == nil && !s.peer.IsValid() {
+	awaitsHandshake := op.Whole && op.How == api.ShutWrite && s.connecting() && s.writes.ops.Len() > 0
+	if s.tcp == nil && !s.peer.IsValid() && !awaitsHandshake {
 		return syscall.ENOTCONN
 	}
 	if op.How&api.ShutRead != 0 {

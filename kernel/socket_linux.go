@@ -78,7 +78,8 @@ func (s *socket) execute(op *api.Op) {
 	}
 	switch op.Kind {
 	case api.KindRead:
-		s.start(&s.reads, op, s.readable || s.listening, eventsIn)
+		// A read during the handshake would take the error of the connect.
+		s.start(&s.reads, op, (s.readable && s.connects.Len() == 0) || s.listening, eventsIn)
 	case api.KindWrite:
 		if s.fin {
 			s.refused.Push(op)
