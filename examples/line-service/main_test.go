@@ -1,0 +1,191 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/goleak"
+
+	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/examples/internal/exampletest"
+	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// The client gets every response over a lossy link, although the server restarts after each request.
+func TestRestarts(t *testing.T) {
+	durations := map[time.Duration]bool{}
+	for range 3 {
+		synctest.Test(t, func(t *testing.T) {
+			serverHost := openHost(t, "10.0.0.1/24", "")
+			clientHost := openHost(t, "10.0.0.2/24", "drop=5%,delay=10ms,rate=1gbit")
+			c := &client{lib: clientHost.LibOS(), name: "10.0.0.1", port: 7000}
+			begin := time.Now()
+			for _, request := range []string{"hello", "", strings.Repeat("long", 25_000)} {
+				stop := start(t, serverHost, shout)
+				if got, err := c.call(t.Context(), request); err != nil || got != strings.ToUpper(request) {
+					t.Errorf("a request of %d bytes: %.20q, %v", len(request), got, err)
+				}
+				if err := stop(); err != nil {
+					t.Error(err)
+				}
+			}
+			durations[time.Since(begin)] = true
+		})
+	}
+	if len(durations) != 1 {
+		t.Errorf("the runs of one seed differ: %v", durations)
+	}
+}
+
+// openHost opens a host until the test ends, and then checks that all buffers were freed.
+func openHost(t *testing.T, addr, faults string) *ringtail.Host {
+	host, err := ringtail.Open(ringtail.Config{
+		HAL: "loopback:" + t.Name(), Addrs: []netip.Prefix{netip.MustParsePrefix(addr)},
+		Faults: faults, Seed: 1, Strict: true,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		host.Close()
+		checkLeaks(t, host.LibOS())
+	})
+	return host
+}
+
+func checkLeaks(t *testing.T, lib *api.LibOS) {
+	if leaks := lib.Leaks(); len(leaks) > 0 {
+		t.Errorf("buffers were not freed: %v", leaks)
+	}
+}
+
+// start starts a server. stop acts like a signal, and returns the server's error.
+func start(t *testing.T, host *ringtail.Host, handler func(string) string) (stop func() error) {
+	lib := host.NewLibOS()
+	s, err := listen(lib, 7000, handler)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	result := make(chan error, 1)
+	go func() { result <- s.serve(ctx) }()
+	return func() error {
+		defer checkLeaks(t, lib)
+		defer lib.Exit()
+		cancel()
+		return <-result
+	}
+}
+
+// withServer runs a test in virtual time. send connects to the server, and writes a text.
+func withServer(t *testing.T, test func(t *testing.T, send func(string) net.Conn, stop func() error)) {
+	synctest.Test(t, func(t *testing.T) {
+		stop := start(t, openHost(t, "10.0.0.1/24", ""), shout)
+		host := openHost(t, "10.0.0.2/24", "")
+		test(t, func(text string) net.Conn {
+			c, err := host.Net().Dial("tcp", "10.0.0.1:7000")
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.SetDeadline(time.Now().Add(time.Minute))
+			io.WriteString(c, text)
+			synctest.Wait()
+			return c
+		}, stop)
+	})
+}
+
+// expect reads until EOF.
+func expect(t *testing.T, c net.Conn, want string) {
+	t.Helper()
+	if got, err := io.ReadAll(c); err != nil || string(got) != want {
+		t.Errorf("got %.40q, %v; want %q and EOF", got, err, want)
+	}
+}
+
+func TestFraming(t *testing.T) {
+	withServer(t, func(t *testing.T, send func(string) net.Conn, _ func() error) {
+		c := send("o")
+		io.WriteString(c, "ne\ntwo\nunfinished")
+		c.(*api.Conn).CloseWrite()
+		expect(t, c, "ONE\nTWO\n")
+		expect(t, send("short\n"+strings.Repeat("x", maxLine+1)), "SHORT\n")
+	})
+}
+
+func TestStopAnswersRequestsInProgress(t *testing.T) {
+	withServer(t, func(t *testing.T, send func(string) net.Conn, stop func() error) {
+		idle, busy := send(""), send("begun\nnot begun\n")
+		if err := stop(); err != nil {
+			t.Error(err)
+		}
+		expect(t, idle, "")
+		expect(t, busy, "BEGUN\n")
+	})
+}
+
+// A client that does not read soon cannot write. It holds up no other client, and delays the stop only until the timeout.
+func TestBackPressure(t *testing.T) {
+	withServer(t, func(t *testing.T, send func(string) net.Conn, stop func() error) {
+		c, line := send(""), []byte(strings.Repeat("X", maxLine)+"\n")
+		var err error
+		for i := 0; i < 200 && err == nil; i++ {
+			_, err = c.Write(line)
+		}
+		if !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("writing 200 MiB: %v, want a timeout", err)
+		}
+		other := send("other\n")
+		if stop() == nil {
+			t.Error("the server does not report the connection that it has cut off")
+		}
+		expect(t, other, "OTHER\n")
+	})
+}
+
+func TestBusyClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		wire := exampletest.NewWire(t)
+		stop := start(t, wire.Host("10.0.0.1/24"), strings.ToUpper)
+		err := echotest.BusyClients(t.Context(), wire.Host("10.0.0.2/24").LibOS(), netip.MustParseAddrPort("10.0.0.1:7000"), "hello\n")
+		if err = errors.Join(err, stop()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestClientGivesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &client{lib: openHost(t, "10.0.0.1/24", "").LibOS(), name: "10.0.0.1", port: 7000}
+		if _, err := c.call(t.Context(), "hello"); !errors.Is(err, syscall.ECONNREFUSED) {
+			t.Errorf("without a server: %v", err)
+		}
+	})
+}
+
+func TestCommandResolvesTheName(t *testing.T) {
+	wire := exampletest.NewWire(t)
+	wire.Start("10.0.0.1/24", run, "--cores", "2")
+	hosts := filepath.Join(t.TempDir(), "hosts")
+	if err := os.WriteFile(hosts, []byte("10.0.0.1 server.test\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	err := run(t.Context(), append(wire.Flags("10.0.0.2/24"), "--hosts", hosts, "--connect", "server.test.", "hello", "world"), &out)
+	if err != nil || out.String() != "HELLO\nWORLD\n" {
+		t.Errorf("printed %q, %v", out.String(), err)
+	}
+}
