@@ -48,8 +48,10 @@
 //	go doc github.com/ringtail-net/ringtail/core.Config
 //	go doc -all github.com/ringtail-net/ringtail/core
 //
-// This package links all portable drivers. For a smaller binary, use package core and import only
-// the drivers that you need. The other packages that programs use most are:
+// This package links every driver except WireGuard; DPDK and RDMA also need their build tags. For a
+// smaller binary, use package core and import only the drivers that you need.
+//
+// The other packages that programs use most are:
 //
 //   - [github.com/ringtail-net/ringtail/api]: the net API ([core.Host.Net]) and the queue API
 //     ([core.Host.LibOS]). A program can use both at once.

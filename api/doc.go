@@ -6,6 +6,14 @@
 // host.LibOS(). [New] creates them for any [Transport], such as a host of package stack or the
 // operating system's sockets (package kernel).
 //
+// A program needs few of this package's names:
+//
+//   - on the net API, [Net], and for socket options [Dialer], [ListenConfig] and [Conn];
+//   - on the queue API, [LibOS], [QD], [Completion] and [SGA], and for batches [Submission].
+//
+// [Transport], [Socket], [Op], [Turner], [Poster], [Batcher], [Patient], [Timers] and the types that
+// they refer to are needed only to implement a transport.
+//
 // # Net API
 //
 // [Net] has Dial, Listen and ListenPacket, with the same errors and deadlines as package net:
@@ -13,10 +21,9 @@
 //	ln, err := lib.Net().Listen("tcp", ":80")
 //	err = http.Serve(ln, handler)
 //
-// Use the net API by default. A blocked Read runs the stack itself, so with a single connection the
-// net API is about as fast as the queue API. Each blocked call needs a goroutine, however. Use the
-// queue API to serve many connections from one goroutine, to batch many small messages, or to
-// forward data without copying it.
+// Libraries such as net/http and crypto/tls need the net API. Each of its blocked calls needs a
+// goroutine. Use the queue API to serve many connections from one goroutine, to batch many small
+// messages, or to forward data without copying it.
 //
 // # Queue API
 //
@@ -106,9 +113,4 @@
 //
 // [Net.Intercept] and [LibOS.Intercept] accept connections and datagrams that are addressed to
 // other hosts, for gateways and transparent proxies.
-//
-// # Writing a transport
-//
-// [Transport], [Op] and the types that they refer to are needed only to implement a transport.
-// Other programs can ignore them.
 package api

@@ -38,7 +38,7 @@ func findHooks() hooks {
 // olderOverlay implements hooks for a command that is older than this module.
 type olderOverlay struct{ firstHooks }
 
-func (olderOverlay) RingtailThreadIsLocked() bool { return true } // any thread may be
+func (olderOverlay) RingtailThreadIsLocked() bool { return true } // the overlay cannot tell, so assume a locked thread
 
 func (o olderOverlay) RingtailBeforeExit(f func(failed bool)) {
 	o.RingtailAtExit(func() { f(false) })

@@ -80,7 +80,7 @@ func Dump(h Capturer) http.Handler {
 			if _, err := w.Write(blocks); err != nil || r.Method == http.MethodHead {
 				stop()
 			}
-			http.NewResponseController(w).Flush() // fails with the connection, and then the next Write does
+			http.NewResponseController(w).Flush() // if the connection has failed, the next Write reports the error
 		}
 	})
 }
@@ -103,7 +103,7 @@ type backlog struct {
 	mu     sync.Mutex
 	blocks []byte
 	lost   int           // packets since the last one that was admitted
-	newest pcapng.Packet // of those
+	newest pcapng.Packet // the newest of the lost packets
 }
 
 const maxBacklog = 8 << 20 // bytes

@@ -46,7 +46,7 @@ type epollSleeper struct {
 	waitSet
 	file  *os.File              // the epoll instance; only Wait reads it, so its read lock is free
 	conn  syscall.RawConn       // of file
-	fd    uintptr               // of file, for block: Close waits for that
+	fd    uintptr               // the descriptor of file; Close waits until block no longer uses it
 	ready func(fd uintptr) bool // endsRead, as a value that is made once
 	poll  func(fd uintptr)      // pollFor, as a value that is made once
 

@@ -33,7 +33,7 @@ type common struct {
 	busyPolls    bool
 	zero         bool // the card reads and writes our memory by itself
 
-	doorbellErrno atomic.Uint32 // why the driver has refused to send in zero-copy mode; 0: it has not
+	doorbellErrno atomic.Uint32 // why the driver has refused to send in zero-copy mode; 0 if it has never refused
 }
 
 // currentMTU returns the interface's MTU now, at most that for which the memory was laid out.

@@ -19,8 +19,8 @@ type iface struct {
 	name          string
 	index         int
 	mtu           int // longest IP packet
-	queues        int // that receive and transmit
-	mostQueues    int // that it could have
+	queues        int // the number of queues that both receive and transmit
+	mostQueues    int // the largest number of queues that the interface supports
 	rxSlots       int // of the receive ring of each queue; 0: not known
 	mac           hal.MAC
 	driver        string // of the kernel: "veth", "ixgbe"

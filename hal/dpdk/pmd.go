@@ -16,13 +16,13 @@ type pmd struct {
 	fixed          []string // arguments that are always given
 	queues         string   // the argument with the number of queues; "": there is none
 	socket         string   // the argument with a socket's file
-	listen         string   // "key=value" that makes the device the socket's server; "*": it always is
+	listen         string   // "key=value" that makes the device the socket's server; "*" if the device is always the server
 	takesInterface string   // the argument with an interface from which the kernel no longer receives
 	capabilities   []string // that the device needs
 
 	kernelInterface bool // it opens an interface of the kernel, and shares its address
 	peerIsKernel    bool // its peer is the kernel, so our address must be a different one
-	randomMAC       bool // its address changes each time; ours must not
+	randomMAC       bool // DPDK chooses a new MAC address each time, but a host needs a stable address
 	sharesBuffers   bool // its buffers get to other ports
 	oneBufferTx     bool // it sends only packets of one buffer, whatever it reports
 	oneBufferRx     bool // it writes a received packet into one buffer, and does not check the buffer's size

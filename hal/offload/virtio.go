@@ -32,7 +32,7 @@ const (
 // 5.1.6.2.1).
 func PutVirtio(b []byte, m hal.Meta) {
 	_ = b[VirtioLen-1]
-	clear(b[:min(len(b), VirtioMrgLen)]) // also num_buffers: a sender must
+	clear(b[:min(len(b), VirtioMrgLen)]) // this includes num_buffers, which a sender must set to zero
 	if m.NeedsCsum {
 		b[0] = virtioNeedsCsum
 		binary.LittleEndian.PutUint16(b[6:], m.CsumStart)

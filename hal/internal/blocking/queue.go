@@ -18,7 +18,7 @@ type Config struct {
 
 	MaxFrame int                                      // length of the longest frame to send
 	Room     int                                      // bytes before it that the driver may overwrite
-	Accept   func(frame []byte) (devqueue.Drop, bool) // reports whether a frame can be sent, and if not, why; nil: all can
+	Accept   func(frame []byte) (devqueue.Drop, bool) // reports whether a frame can be sent, and if not, why; nil accepts all frames
 }
 
 // Queue is the common part of both queues. Buffers go round between the queue's user and a goroutine of the

@@ -44,7 +44,7 @@ func replaceEtc(copies []string) error {
 		"resolv.conf":   fmt.Sprintf("nameserver %v\noptions timeout:%d\n", gatewayAddrs[0].Addr(), lookupTimeout),
 	}
 	if err := unix.Mount("tmpfs", "/var/run/nscd", "tmpfs", unix.MS_RDONLY, ""); err != nil && err != unix.ENOENT {
-		return err // glibc asks nscd whatever nsswitch.conf has
+		return err // glibc asks nscd regardless of nsswitch.conf
 	}
 	if err := unix.Mount("tmpfs", "/etc", "tmpfs", 0, "mode=755"); err != nil {
 		return err
