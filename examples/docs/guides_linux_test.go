@@ -40,6 +40,20 @@ func TestGuides(t *testing.T) {
 		})
 	}
 
+	t.Run("README", func(t *testing.T) {
+		t.Parallel()
+		s := &shell{t: t, bin: bin, page: "../../README.md", root: true}
+		servers := strings.Split(codeBlocks(t, s.page, "sh", "Swap the device")[0], "\n")[1:] // without the build
+		for _, line := range servers {
+			server, client, _ := strings.Cut(line, "#")
+			if strings.Contains(server, "eth1") { // the peer of a veth stands in for the other machine
+				s.add("ip link add eth1 up type veth peer eth2", "ip link set eth2 up", "ip address add 10.77.0.1/24 dev eth2")
+				client = "nc 10.77.0.2 7777"
+			}
+			s.add(server+"&", "echo hello | "+strings.Replace(client, "nc", "nc -N", 1))
+			s.run("hello")
+		}
+	})
 	guide("start", func(t *testing.T, s *shell) {
 		s.follow("On the kernel's sockets", "On a TAP")
 		s.run("hello 127.0.0.1", "hello 10.77.0.1")

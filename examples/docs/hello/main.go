@@ -1,8 +1,8 @@
-// Command hello is the service of the README. It takes the flags and variables of a host:
+// Command hello is the smallest HTTP server on a host. It takes the flags and variables of a host:
 //
 //	hello --hal tap:rt0 --addr 10.77.0.2/24
 //
-// The README quotes everything below this comment, so change both together.
+// The README quotes its call of Listen, so change both together.
 package main
 
 import (

@@ -53,7 +53,7 @@ func TestVLAN(t *testing.T) {
 	}
 }
 
-func TestREADME(t *testing.T) {
+func TestHello(t *testing.T) {
 	n := newNetwork(t)
 	n.start(asUser(n.pod, packetCapabilities, "hello", "--hal", "packet:eth0", "--addr", "kernel"))
 	c, err := n.dial(podAddr + ":8080")

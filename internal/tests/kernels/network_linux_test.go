@@ -21,7 +21,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-var programs = flag.String("programs", "", "the folder with ringtail, the README's hello, and testdata/server, which every user may run")
+var programs = flag.String("programs", "", "the folder with ringtail, examples/docs/hello, and testdata/server, which every user may run")
 
 // patience ends a test that hangs. An emulated CPU is slow.
 const patience = 3 * time.Minute
