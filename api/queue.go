@@ -112,6 +112,9 @@ func (l *LibOS) Listen(qd QD, backlog int) error {
 // Shutdown closes one or both directions of a connection. After ShutWrite, the peer receives the
 // pushes that were pending and then EOF, and later pushes fail with EPIPE. After ShutRead, a pop
 // returns EOF if no bytes are queued; bytes that arrive later can still be popped, as on Linux.
+// Connect, Push and ShutWrite may follow each other without a wait. Any other shutdown during the
+// handshake may abort it.
+//
 // Shutdown fails with ENOTCONN if the socket is not connected, and with EINVAL if how is invalid.
 func (l *LibOS) Shutdown(qd QD, how Shut) error {
 	s, err := l.socket("shutdown", qd)

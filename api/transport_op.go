@@ -12,7 +12,8 @@ type Kind uint8
 
 // The kinds, with the fields of [Request] that each uses → the fields of [Result] that it sets. Their
 // order is part of the API: a simulation executes the ops of one socket that wait at the same instant
-// in this order.
+// in this order. As exceptions, the connect of a stream precedes its shutdown, reads and writes, and
+// the EOF of a shutdown with Whole follows the writes.
 const (
 	KindClose    Kind = iota + 1 // Sock, Whole; pending ops of the socket end first, with net.ErrClosed
 	KindCancel                   // reserved for sequencers: a Cancel in the order of ops

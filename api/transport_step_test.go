@@ -131,7 +131,7 @@ func (n *stepNet) step() bool {
 	}
 	slices.SortStableFunc(n.posted, func(a, b posted) int {
 		return cmp.Or(a.host.id-b.host.id, cmp.Compare(number(a.op), number(b.op)),
-			cmp.Compare(a.op.Kind, b.op.Kind), cmp.Compare(a.op.Seq, b.op.Seq))
+			cmp.Compare(rank(a.op), rank(b.op)), cmp.Compare(a.op.Seq, b.op.Seq))
 	})
 	p := n.posted[0]
 	n.posted = n.posted[1:]
@@ -140,6 +140,17 @@ func (n *stepNet) step() bool {
 	}
 	p.host.run(p.op)
 	return true
+}
+
+// rank orders the ops of one socket, as the comment of the kinds requires.
+func rank(op *api.Op) int {
+	switch {
+	case op.Kind == api.KindConnect && op.Network.Stream():
+		return 2*int(api.KindCancel) + 1
+	case op.Kind == api.KindShutdown && op.Whole:
+		return 2*int(api.KindWrite) + 1
+	}
+	return 2 * int(op.Kind)
 }
 
 func number(op *api.Op) uint64 {

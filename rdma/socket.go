@@ -79,6 +79,8 @@ func (s *socket) execute(op *api.Op) (*api.OpList, error) {
 	switch k := op.Kind; {
 	case op.Batch != nil:
 		return nil, syscall.EOPNOTSUPP
+	case k == api.KindShutdown && s.state == connecting && op.Whole && op.How == api.ShutWrite && s.writes.Len() > 0:
+		s.shut |= op.How // EOF follows the writes that wait for the handshake
 	case (k == api.KindRead || k == api.KindWrite) && s.state < connecting, k == api.KindShutdown && s.state != connected:
 		return nil, syscall.ENOTCONN
 	case k == api.KindRead:

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"errors"
+	"io"
 	"math"
 	"net/netip"
 	"syscall"
@@ -88,4 +89,32 @@ func TestPushAndCloseInOneBatch(t *testing.T) {
 			}
 		})
 	}
+}
+
+// In the order of their kinds, these calls would be executed backwards.
+func TestRequestBehindConnect(t *testing.T) {
+	inBothWorlds(t, func(w *World) {
+		server, lib := w.Host("server"), w.Host("client").LibOS()
+		ln := must1(server.Net().Listen("tcp", ":80"))
+		qd := must1(lib.Socket(api.TCP))
+		tokens := []api.Token{
+			must1(lib.Connect(qd, netip.AddrPortFrom(server.Addr(), 80))),
+			must1(lib.Push(qd, api.SGAOf([]byte("request")))),
+			must1(lib.Pop(qd)),
+		}
+		if err := lib.Shutdown(qd, api.ShutWrite); err != nil {
+			t.Error(err)
+			return
+		}
+		conn := must1(ln.Accept())
+		if got, err := io.ReadAll(conn); err != nil || string(got) != "request" {
+			t.Errorf("the server reads %q, %v", got, err)
+		}
+		conn.Close()
+		for _, c := range must1(lib.WaitAll(context.Background(), tokens)) {
+			if c.Err != nil {
+				t.Error(c.Err)
+			}
+		}
+	})
 }

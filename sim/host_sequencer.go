@@ -103,6 +103,9 @@ func (s *sequencer) key(op *api.Op) key {
 	} else {
 		k.sock = op.Sock.Number()
 	}
+	if op.Kind == api.KindConnect && op.Network.Stream() {
+		k.follows = api.KindCancel // pushes and pops may be submitted behind it
+	}
 	return k
 }
 
@@ -122,9 +125,26 @@ func (s *sequencer) lingers(op *api.Op) bool {
 
 // execute submits the op to the inner transport.
 func (f *pendingOp) execute() {
+	if f.op.Kind == api.KindShutdown && f.op.Whole && f.op.How&api.ShutWrite != 0 && f.postBehindWrites() {
+		return
+	}
 	f.s.host.w.test.page.noteDestinations(f.s.host, f.op)
 	f.s.inner.Submit(f.op)
 	f.s.host.w.loop.schedule(f.s.host)
+}
+
+// postBehindWrites posts a shutdown again if it would overtake pushes, and reports whether it has done so.
+// Any other shutdown keeps its place, on which the schedules of released seeds depend.
+func (f *pendingOp) postBehindWrites() bool {
+	l := &f.s.host.w.loop
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.tasks.hasWrite(0, f.task.key) {
+		return false
+	}
+	f.task.key.follows = api.KindWrite
+	l.postLocked(&f.task)
+	return true
 }
 
 // transportDone is the Done that the inner transport calls. It queues the op's own Done.
@@ -161,7 +181,7 @@ func (s *sequencer) Cancel(t api.Ticket, cause error) {
 // postCancel posts a task that cancels the op. w.loop.mu is held.
 func (f *pendingOp) postCancel(cause error) {
 	k, t := f.task.key, f.ticket
-	k.canceled, k.kind = k.kind, api.KindCancel
+	k.canceled, k.kind, k.follows = k.kind, api.KindCancel, 0
 	f.s.host.w.loop.postLocked(&task{key: k, run: func() { f.cancel(t, cause) }})
 }
 

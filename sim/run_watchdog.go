@@ -151,7 +151,8 @@ const (
 	mutexAdvice = `Under "go test" a goroutine that waits for a mutex stops time, so the holder of the mutex cannot continue.
 With "ringtail sim test" in place of "go test", no mutex stops time. Otherwise a mutex that is held during a write,
 as by net/rpc and HTTP/2 with several calls at a time, needs HostConfig.SendBuffer in the hosts of both ends:
-World.NewHost(name, sim.HostConfig{SendBuffer: 4 << 20}). That does not help if it is held during a read or a sleep.`
+World.NewHost(name, sim.HostConfig{SendBuffer: 4 << 20}). Only "ringtail sim test" helps if the mutex is held during
+a read, a sleep or another call that waits for the host, such as Socket, Bind or Close of the queue API.`
 
 	olderAdvice = `A channel, timer or WaitGroup that was created outside of the world, such as a package-level variable or
 the context of the outer t, stops time while a goroutine waits for it. Create it inside the function of sim.Test.`

@@ -25,6 +25,7 @@ type key struct {
 	createsSocket bool
 	sock          uint64
 	kind          api.Kind
+	follows       api.Kind // if not zero, the op comes right after this kind, instead of with its own
 	label         string
 	addr          netip.AddrPort // of an op that creates a socket
 	canceled      api.Kind       // of a cancel: the kind of the op
@@ -46,12 +47,20 @@ func (k *key) compare(o *key) int {
 		compareBool(k.memory, o.memory),
 		compareBool(k.createsSocket, o.createsSocket),
 		cmp.Compare(k.sock, o.sock),
-		cmp.Compare(k.kind, o.kind),
+		cmp.Compare(k.rank(), o.rank()),
 		cmp.Compare(k.label, o.label),
 		k.addr.Compare(o.addr),
 		cmp.Compare(k.canceled, o.canceled),
 		cmp.Compare(k.seq, o.seq),
 	)
+}
+
+// rank orders the ops of one socket.
+func (k *key) rank() int {
+	if k.follows != 0 {
+		return 2*int(k.follows) + 1
+	}
+	return 2 * int(k.kind)
 }
 
 func compareBool(a, b bool) int {
@@ -90,6 +99,18 @@ func (h *taskHeap) Pop() any {
 	*h = old[:len(old)-1]
 	t.index = -1
 	return t
+}
+
+// hasWrite reports whether the subtree at index i has a write on the socket of k. It visits only the tasks
+// that come before the end of those writes.
+func (h taskHeap) hasWrite(i int, k key) bool {
+	k.follows = api.KindWrite
+	if i >= len(h) || h[i].key.compare(&k) >= 0 {
+		return false
+	}
+	o := &h[i].key
+	isWrite := o.kind == api.KindWrite && o.host == k.host && o.memory == k.memory && o.sock == k.sock
+	return isWrite || h.hasWrite(2*i+1, k) || h.hasWrite(2*i+2, k)
 }
 
 // do runs f as a task of the event loop, and returns when f is done. In a stepped world, inside of a

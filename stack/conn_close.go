@@ -32,6 +32,11 @@ type lingering struct {
 
 func (c *connection) executeShutdown(op *api.Op) {
 	how := op.How
+	if op.Whole && how == api.ShutWrite && !c.connected && c.s.writes.Len() > 0 {
+		c.finPending = true // the writes wait for the handshake, which a shutdown of the stream would abort
+		finish(op, nil)
+		return
+	}
 	if op.Whole && how&api.ShutWrite != 0 && c.hasWrites() {
 		c.finPending = true
 		how &^= api.ShutWrite
@@ -59,7 +64,7 @@ func (c *connection) shutReceive() {
 
 // endWrites executes a pending shutdown or close if the writes that it waits for are complete.
 func (c *connection) endWrites() {
-	if c.finPending && c.s.writes.Len() == 0 {
+	if c.finPending && c.s.writes.Len() == 0 && c.s.connects.Len() == 0 {
 		c.finPending = false
 		c.shutdown(api.ShutWrite) // fails if the connection has ended
 		for op := c.afterFin.Pop(); op != nil; op = c.afterFin.Pop() {

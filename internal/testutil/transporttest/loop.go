@@ -27,11 +27,7 @@ func onQueues(test func(server, client queue)) func(*env) {
 		client := queue{LibOS: api.New(e.client, api.Config{Strict: true}), e: e}
 		defer client.exit()
 		defer server.exit()
-		ln := server.open(api.TCP)
-		e.check(server.Bind(ln, netip.AddrPortFrom(e.addr, 0)))
-		e.check(server.Listen(ln, 8))
-		addr, err := server.LocalAddr(ln)
-		e.check(err)
+		ln, addr := server.listen()
 		accept := server.started(server.Accept(ln))
 		client.qd = client.open(api.TCP)
 		client.succeeds(client.started(client.Connect(client.qd, addr)))
@@ -64,6 +60,16 @@ func (q queue) open(n api.Network) api.QD {
 	qd, err := q.Socket(n)
 	q.e.check(err)
 	return qd
+}
+
+func (q queue) listen() (api.QD, netip.AddrPort) {
+	q.e.Helper()
+	ln := q.open(api.TCP)
+	q.e.check(q.Bind(ln, netip.AddrPortFrom(q.e.addr, 0)))
+	q.e.check(q.Listen(ln, 8))
+	addr, err := q.LocalAddr(ln)
+	q.e.check(err)
+	return ln, addr
 }
 
 func (q queue) started(id api.Token, err error) api.Token {
@@ -241,4 +247,27 @@ func submitAll(server, client queue) {
 	client.wantBytesAndEOF(len("last words"))
 	e.check(client.Close(client.qd))
 	server.succeeds(subs[3].Token)
+}
+
+// The client pushes and shuts down without waiting for its connect.
+func requestBehindConnect(server, client queue) {
+	ln, addr := server.listen()
+	client.qd = client.open(api.TCP)
+	connect := client.started(client.Connect(client.qd, addr))
+	push := client.started(client.Push(client.qd, api.SGAOf(large[:100])))
+	client.e.check(client.Shutdown(client.qd, api.ShutWrite))
+	server.qd = server.succeeds(server.started(server.Accept(ln))).New
+	server.wantBytesAndEOF(100)
+	client.succeeds(connect)
+	client.succeeds(push)
+}
+
+func popBehindRefusedConnect(server, client queue) {
+	ln, addr := server.listen()
+	server.e.check(server.Close(ln))
+	qd := client.open(api.TCP)
+	subs := []api.Submission{{Op: api.OpConnect, QD: qd, Addr: addr}, {Op: api.OpPop, QD: qd}}
+	client.e.check(client.SubmitAll(subs))
+	client.e.fails("connect", client.wait(subs[0].Token).Err, syscall.ECONNREFUSED)
+	client.e.fails("pop", client.wait(subs[1].Token).Err, syscall.ENOTCONN, syscall.ECONNREFUSED)
 }
