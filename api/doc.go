@@ -35,8 +35,10 @@
 //
 //	qd, err := lib.Socket(api.TCP)
 //	err = lib.Bind(qd, netip.MustParseAddrPort("[::]:7"))
-//	err = lib.Listen(qd, 128)
-//	_, err = lib.Accept(qd)
+//	err = lib.Listen(qd, 4096)
+//	for range 64 { // a single accept would wait behind the completions of all busy clients
+//		lib.Accept(qd)
+//	}
 //	for c, err := range lib.Completions(ctx) {
 //		switch {
 //		case err != nil: // ctx is done

@@ -29,7 +29,7 @@ type sentDgram struct {
 const dgramHeader = 4
 
 func (h *modelHost) newDgramSocket() {
-	d := &dgramSocket{host: h, qd: must1(h.lib.Socket(api.UDP4))}
+	d := &dgramSocket{host: h, qd: h.tag(must1(h.lib.Socket(api.UDP4)))}
 	must(h.lib.Bind(d.qd, netip.AddrPortFrom(h.addr, 0)))
 	d.addr = must1(h.lib.LocalAddr(d.qd))
 	h.m.dgrams = append(h.m.dgrams, d)
@@ -42,14 +42,11 @@ func (d *dgramSocket) send(to *dgramSocket, size int) {
 	binary.BigEndian.PutUint32(g.content, uint32(len(m.sent)))
 	m.sent = append(m.sent, g)
 	sga := api.SGAOf(g.content[:1], g.content[1:])
-	d.host.submit(&modelOp{op: api.OpPush, qd: d.qd, dgram: d}, func() (api.Token, error) {
-		return d.host.lib.PushTo(d.qd, sga, to.addr)
-	})
+	d.host.submit(&modelOp{op: api.OpPush, qd: d.qd, sga: sga, addr: to.addr, dgram: d})
 }
 
 func (d *dgramSocket) pop(size int) {
-	o := &modelOp{op: api.OpPop, qd: d.qd, dgram: d, max: max(size, dgramHeader)}
-	d.host.submit(o, func() (api.Token, error) { return d.host.lib.PopN(d.qd, o.max) })
+	d.host.submit(&modelOp{op: api.OpPop, qd: d.qd, dgram: d, max: max(size, dgramHeader)})
 }
 
 func (m *model) gotDgram(o *modelOp, c api.Completion) {

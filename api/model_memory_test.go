@@ -2,78 +2,123 @@ package api_test
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
+	"math"
+	"slices"
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
 )
 
-// A modelMemory is a memory queue. Its messages come out in the order in which they were pushed.
+// A modelMemory is a memory queue. Its ops execute within their calls, so the model predicts the result of
+// each op, and the call that completes it.
 type modelMemory struct {
 	host         *modelHost
 	qd           api.QD
-	limit        int // of one message
+	limit        api.MemoryLimit
 	closed, shut bool
-	over         bool // a pop has returned the end
-	lost         bool // messages were lost with dropped pops
-	pushes, pops []*modelOp
-	waiting      int // pushes that are pending
+	messages     [][]byte
+	bytes        int        // of the messages
+	pushes, pops []*modelOp // the ops that wait
 }
 
-func (h *modelHost) newMemory(limit int) {
-	q := &modelMemory{host: h, limit: limit}
-	q.qd = must1(h.lib.MemoryQueue(api.MemoryLimit{Bytes: limit, Messages: 4}))
+// A memoryResult is the predicted result of an op on a memory queue.
+type memoryResult struct {
+	message []byte // the whole message that a push has added, or that a pop has removed
+	eof     bool
+	err     error
+}
+
+func (h *modelHost) newMemory(bytes int) {
+	q := &modelMemory{host: h, limit: api.MemoryLimit{Bytes: bytes, Messages: 4}}
+	q.qd = h.tag(must1(h.lib.MemoryQueue(q.limit)))
 	h.m.memories = append(h.m.memories, q)
 }
 
 // push pushes size bytes, or none.
 func (q *modelMemory) push(size int) {
-	o := &modelOp{op: api.OpPush, qd: q.qd, memory: q, push: &modelPush{seed: uint64(len(q.pushes)), size: size}}
-	sga := q.host.lib.Alloc(size)
-	for i, rest := 0, o.push.content(); i < len(sga.Segs); i++ {
-		rest = rest[copy(sga.Segs[i], rest):]
+	p := &modelPush{seed: uint64(q.host.m.steps), size: size}
+	o := &modelOp{op: api.OpPush, qd: q.qd, sga: q.host.alloc(p.content()), memory: q, push: p}
+	switch {
+	case !q.host.submit(o):
+	case q.shut:
+		q.complete(o, memoryResult{err: syscall.EPIPE})
+	case size > q.limit.Bytes:
+		q.complete(o, memoryResult{err: syscall.EMSGSIZE})
+	default:
+		q.pushes = append(q.pushes, o)
+		q.advance()
 	}
-	if !q.host.submit(o, func() (api.Token, error) { return q.host.lib.Push(q.qd, sga) }) {
-		sga.Free()
-		return
-	}
-	q.waiting++
-	q.pushes = append(q.pushes, o)
 }
 
 func (q *modelMemory) pop(size int) {
-	o := &modelOp{op: api.OpPop, qd: q.qd, memory: q, pop: &modelPop{}, max: size}
-	if q.host.submit(o, func() (api.Token, error) { return q.host.lib.PopN(q.qd, size) }) {
+	if o := (&modelOp{op: api.OpPop, qd: q.qd, memory: q, max: size}); q.host.submit(o) {
 		q.pops = append(q.pops, o)
+		q.advance()
+	}
+}
+
+// advance completes the ops that need not wait any longer.
+func (q *modelMemory) advance() {
+	for {
+		switch {
+		case len(q.pushes) > 0 && len(q.messages) < q.limit.Messages && q.bytes+q.pushes[0].push.size <= q.limit.Bytes:
+			message := q.pushes[0].push.content()
+			q.messages = append(q.messages, message)
+			q.bytes += len(message)
+			q.complete(q.pushes[0], memoryResult{message: message})
+		case len(q.pops) > 0 && len(q.messages) > 0:
+			message := q.messages[0]
+			q.messages = q.messages[1:]
+			q.bytes -= len(message)
+			q.complete(q.pops[0], memoryResult{message: message})
+		case len(q.pops) > 0 && q.shut:
+			q.complete(q.pops[0], memoryResult{eof: true})
+		default:
+			return
+		}
+	}
+}
+
+// complete records the result of an op that must be done by now. It also cancels the op, which changes
+// the completion only if the op has stalled.
+func (q *modelMemory) complete(o *modelOp, result memoryResult) {
+	isOp := func(other *modelOp) bool { return other == o }
+	q.pushes = slices.DeleteFunc(q.pushes, isOp)
+	q.pops = slices.DeleteFunc(q.pops, isOp)
+	o.result = &result
+	q.host.lib.Cancel(o.token) // fails if the completion was taken
+}
+
+// cancelled records a successful call of Cancel.
+func (q *modelMemory) cancelled(o *modelOp) {
+	if o.result == nil {
+		q.complete(o, memoryResult{err: syscall.ECANCELED})
+		q.advance()
 	}
 }
 
 func (m *model) gotMemory(o *modelOp, c api.Completion) {
-	q := o.memory
-	o.done = c.Err == nil && !c.EOF
-	if o.op == api.OpPush {
-		q.waiting--
-	} else {
-		o.pop.p, o.truncated = c.SGA.Append(nil), c.Truncated
-		q.over = q.over || c.EOF
+	want := cmp.Or(o.result, &memoryResult{err: syscall.ECANCELED}) // by a close
+	n := min(len(want.message), cmp.Or(o.max, math.MaxInt))
+	if !errors.Is(c.Err, want.err) || c.EOF != want.eof || c.N != n || c.Truncated != (n < len(want.message)) {
+		m.errorf("%v on a memory queue: N %d, EOF %v, Truncated %v, error %v; want %d of %d bytes, EOF %v, error %v",
+			o.op, c.N, c.EOF, c.Truncated, c.Err, n, len(want.message), want.eof, want.err)
+	} else if o.op == api.OpPop && !bytes.Equal(c.SGA.Append(nil), want.message[:n]) {
+		m.errorf("a memory queue has changed a message of %d bytes", len(want.message))
 	}
-	switch {
-	case c.Err == nil && o.op == api.OpPush && (c.N != o.push.size || c.N > q.limit),
-		c.Err == nil && o.op == api.OpPop && (c.N > o.max || c.N != len(o.pop.p) || c.EOF && !q.shut):
-		m.errorf("memory queue: %+v", c)
-	case c.Err == nil, errors.Is(c.Err, syscall.ECANCELED):
-	case errors.Is(c.Err, syscall.EPIPE) && q.shut:
-	case errors.Is(c.Err, syscall.EMSGSIZE) && o.op == api.OpPush && o.push.size > q.limit:
-	default:
-		m.errorf("memory queue: %v", c.Err)
+	if o.op == api.OpPop && n > 0 {
+		o.memory.host.seen["messages"]++
 	}
 }
 
 func (q *modelMemory) shutdown() {
-	q.shut = true
 	if err := q.host.lib.Shutdown(q.qd, api.ShutWrite); q.closed != errors.Is(err, syscall.EBADF) || err != nil && !q.closed {
 		q.host.m.errorf("shutdown of a memory queue, closed %v: %v", q.closed, err)
 	}
+	q.shut = true
+	q.advance()
 }
 
 func (q *modelMemory) close() {
@@ -81,41 +126,5 @@ func (q *modelMemory) close() {
 		q.host.m.errorf("close of a memory queue, closed %v: %v", q.closed, err)
 	}
 	q.closed = true
-}
-
-// drain makes one step towards the end of the queue.
-func (q *modelMemory) drain() (done bool) {
-	if q.closed || q.over {
-		return true
-	}
-	if !q.shut && q.waiting == 0 {
-		q.shutdown()
-	}
-	q.pop(1 << 20)
-	return false
-}
-
-// compare compares the pushed messages with the popped ones. drain must have returned true before.
-func (q *modelMemory) compare() {
-	var in []*modelPush
-	for _, o := range q.pushes {
-		if o.done {
-			in = append(in, o.push)
-		}
-	}
-	for _, o := range q.pops {
-		switch {
-		case !o.done || q.lost:
-			continue
-		case len(in) == 0:
-			q.host.m.errorf("a memory queue gives what nobody has pushed: %d bytes", len(o.pop.p))
-			return
-		case o.truncated != (in[0].size > o.max), !bytes.Equal(o.pop.p, in[0].content()[:min(in[0].size, o.max)]):
-			q.host.m.errorf("a memory queue makes of %d bytes, for a pop of %d, %d others, or these", in[0].size, o.max, len(o.pop.p))
-		}
-		in = in[1:]
-	}
-	if len(in) > 0 && q.over && !q.lost {
-		q.host.m.errorf("a memory queue has lost %d messages", len(in))
-	}
+	q.pushes, q.pops = nil, nil
 }

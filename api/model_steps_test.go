@@ -39,7 +39,8 @@ func (m *model) actions() map[string]func(*rapid.T) {
 		{1, m.stepShut},
 		{2, m.stepClose},
 		{5, m.stepDgram},
-		{7, m.stepMemory},
+		{12, m.stepMemory},
+		{2, m.stepTimer},
 		{2, m.stepCancel},
 		{1, m.stepDrop},
 		{4, m.stepWait},
@@ -54,6 +55,7 @@ func (m *model) actions() map[string]func(*rapid.T) {
 		"": m.check,
 		"step": func(t *rapid.T) {
 			m.steps++
+			m.batches = rapid.Bool().Draw(t, "SubmitAll")
 			all[even(t, "step", len(all))](t)
 		},
 	}
@@ -77,6 +79,14 @@ func duration(t *rapid.T, label string) time.Duration {
 func drawSize(t *rapid.T, limit int) int {
 	most := []int{1, 2, 100, 1448, 5000, 20_000, 64 << 10, limit}[even(t, "size about", 8)]
 	return max(min(most, limit)-rapid.IntRange(0, 50).Draw(t, "less"), 1)
+}
+
+// drawPopSize is like drawSize, but often returns 0, which selects the default size of a pop.
+func drawPopSize(t *rapid.T, limit int) int {
+	if rapid.Bool().Draw(t, "default size") {
+		return 0
+	}
+	return drawSize(t, limit)
 }
 
 // pick draws one of the last n things.
@@ -121,8 +131,10 @@ func (m *model) stepCloseListener(t *rapid.T) bool {
 	return true
 }
 
+// stepConnect starts a stream. It may also pop, push a request and shut down, without waiting for the connect.
 func (m *model) stepConnect(t *rapid.T) {
 	h := m.host(t)
+	pops, requests, size := rapid.Bool().Draw(t, "pop"), even(t, "request", 4) == 3, drawSize(t, 200<<10)
 	defer m.lock()()
 	ln, ok := pick(t, m.listeners, maxListeners)
 	if another, _ := pick(t, m.listeners, maxListeners); ok && ln.closed {
@@ -134,8 +146,16 @@ func (m *model) stepConnect(t *rapid.T) {
 			open++
 		}
 	}
-	if ok && open < maxStreams {
-		h.connect(ln)
+	if !ok || open >= maxStreams {
+		return
+	}
+	e := h.connect(ln)
+	if pops {
+		e.pop(0)
+	}
+	if requests {
+		e.push(size, 1, false)
+		e.shutdown(api.ShutWrite)
 	}
 }
 
@@ -167,7 +187,7 @@ func (m *model) stepPush(t *rapid.T) {
 }
 
 func (m *model) stepPop(t *rapid.T) {
-	size := drawSize(t, 300<<10)
+	size := drawPopSize(t, 300<<10)
 	defer m.lock()()
 	if e, ok := m.end(t); ok {
 		e.pop(size)
@@ -177,7 +197,10 @@ func (m *model) stepPop(t *rapid.T) {
 func (m *model) stepShut(t *rapid.T) {
 	how := []api.Shut{api.ShutWrite, api.ShutWrite, api.ShutWrite, api.ShutRead, api.ShutRead | api.ShutWrite}[even(t, "how", 5)]
 	defer m.lock()()
-	if e, ok := m.end(t); ok && !e.early() {
+	if e, ok := m.end(t); ok {
+		if e.early() { // the shutdown aborts the handshake, unless a push waits
+			e.s.cut, e.s.refused = true, false
+		}
 		e.shutdown(how)
 	}
 }
@@ -211,25 +234,38 @@ func (m *model) stepDgram(t *rapid.T) {
 }
 
 func (m *model) stepMemory(t *rapid.T) {
-	what := even(t, "what", 24)
-	size := drawSize(t, 20_000)
+	what := even(t, "what", 32)
+	limit := []int{1, 100, 20_000, 200_000}[even(t, "limit", 4)]
+	eighths := even(t, "eighths of the limit", 10)
+	popSize := drawPopSize(t, 100_000)
 	h := m.host(t)
 	defer m.lock()()
 	q, ok := pick(t, m.memories, maxMemories)
 	switch {
-	case !ok || what == 0:
-		h.newMemory(size)
-	case what == 1:
-		q.push(0)
-	case what < 12:
-		q.push(size)
-	case what < 22:
-		q.pop(size)
-	case what == 22:
+	case !ok || what == 31:
+		h.newMemory(limit)
+	case what < 17:
+		q.push(q.limit.Bytes * eighths / 8)
+	case what < 25:
+		q.pop(popSize)
+	case what == 25:
 		q.shutdown()
-	default:
+	case what == 26:
 		q.close()
+	case len(q.pushes) > 0:
+		q.host.cancel(q.pushes[0])
 	}
+}
+
+// stepTimer starts a timer on an end of a stream, or on no queue.
+func (m *model) stepTimer(t *rapid.T) {
+	h := m.host(t)
+	o := &modelOp{op: api.OpTimer, delay: duration(t, "timer")}
+	defer m.lock()()
+	if e, ok := m.end(t); ok {
+		h, o.qd, o.end = e.host, e.qd, e
+	}
+	h.submit(o)
 }
 
 func (m *model) stepDrop(t *rapid.T) {
@@ -252,18 +288,13 @@ func (h *modelHost) dropped(o *modelOp) {
 	h.pending = slices.DeleteFunc(h.pending, func(p *modelOp) bool { return p == o })
 	h.seen["drop"]++
 	switch {
-	case o.op == api.OpClose:
+	case o.refused, o.op == api.OpClose, o.op == api.OpTimer:
 	case o.listener != nil:
 		o.listener.accepts--
 		o.listener.dropped = true
 		for _, s := range h.m.streams {
 			s.cut = s.cut || s.listener == o.listener && s.ends[1] == nil
 		}
-	case o.memory != nil && o.op == api.OpPush:
-		o.memory.waiting--
-		o.memory.lost = true
-	case o.memory != nil:
-		o.memory.lost = true
 	case o.end != nil:
 		o.end.s.cut = true
 		switch {
@@ -283,17 +314,8 @@ func (h *modelHost) dropped(o *modelOp) {
 func (m *model) stepCancel(t *rapid.T) {
 	h := m.host(t)
 	defer m.lock()()
-	o, ok := pick(t, h.pending, 1<<10)
-	if !ok {
-		return
-	}
-	o.cancelled = true
-	if o.op == api.OpConnect {
-		o.end.s.cut = true
-	}
-	// EINVAL: the goroutine that took the completion may not have recorded it yet.
-	if err := h.lib.Cancel(o.token); err != nil && !errors.Is(err, syscall.EINVAL) {
-		m.errorf("cancel: %v", err)
+	if o, ok := pick(t, h.pending, 1<<10); ok {
+		h.cancel(o)
 	}
 }
 

@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -34,6 +35,7 @@ type stream struct {
 	// cut is set if an end was closed while the other could still send to it, or if the connection
 	// may have failed: bytes may be lost, and ops may fail.
 	cut        bool
+	refused    bool // the listener was closed before the connect, and no shutdown has aborted the handshake
 	connecting bool
 	connected  bool
 }
@@ -96,7 +98,7 @@ func (p *modelPush) content() []byte {
 }
 
 func (h *modelHost) socket() api.QD {
-	qd := must1(h.lib.Socket(api.TCP))
+	qd := h.tag(must1(h.lib.Socket(api.TCP)))
 	for _, o := range h.options {
 		must(h.lib.SetOption(qd, o))
 	}
@@ -104,18 +106,17 @@ func (h *modelHost) socket() api.QD {
 }
 
 // connect starts a stream from a port of its own.
-func (h *modelHost) connect(ln *modelListener) {
+func (h *modelHost) connect(ln *modelListener) *streamEnd {
 	m := h.m
 	m.port++
-	s := &stream{port: m.port, listener: ln, cut: ln.closed || ln.dropped}
+	s := &stream{port: m.port, listener: ln, cut: ln.closed || ln.dropped, refused: ln.closed}
 	e := &streamEnd{s: s, host: h, qd: h.socket()}
 	must(h.lib.Bind(e.qd, netip.AddrPortFrom(h.addr, m.port)))
 	must(h.lib.SetOption(e.qd, keepAlive))
 	s.ends[0] = e
 	m.streams = append(m.streams, s)
-	s.connecting = h.submit(&modelOp{op: api.OpConnect, qd: e.qd, end: e}, func() (api.Token, error) {
-		return h.lib.Connect(e.qd, ln.addr)
-	})
+	s.connecting = h.submit(&modelOp{op: api.OpConnect, qd: e.qd, addr: ln.addr, end: e})
+	return e
 }
 
 func (h *modelHost) connected(o *modelOp, c api.Completion) {
@@ -124,11 +125,14 @@ func (h *modelHost) connected(o *modelOp, c api.Completion) {
 	if c.Err != nil && !s.cut {
 		h.m.errorf("connect: %v; its listener is open", c.Err)
 	}
+	if c.Err != nil && s.refused && !errors.Is(c.Err, syscall.ECONNREFUSED) && !errors.Is(c.Err, syscall.ECANCELED) {
+		h.m.errorf("connect: %v; its listener is closed", c.Err)
+	}
 }
 
 func (ln *modelListener) accept() {
 	o := &modelOp{op: api.OpAccept, qd: ln.qd, listener: ln}
-	if ln.host.submit(o, func() (api.Token, error) { return ln.host.lib.Accept(ln.qd) }) {
+	if ln.host.submit(o) {
 		ln.accepts++
 	}
 }
@@ -143,13 +147,13 @@ func (h *modelHost) accepted(o *modelOp, c api.Completion) {
 		return
 	}
 	for _, s := range h.m.streams {
-		if s.port != c.From.Port() || s.listener != ln {
+		if c.From != netip.AddrPortFrom(s.ends[0].host.addr, s.port) || s.listener != ln {
 			continue
 		}
 		if s.ends[1] != nil {
 			h.m.errorf("the connection from %v is accepted twice", c.From)
 		}
-		s.ends[1] = &streamEnd{s: s, side: 1, host: h, qd: c.New}
+		s.ends[1] = &streamEnd{s: s, side: 1, host: h, qd: h.tag(c.New)}
 		if err := h.lib.SetOption(c.New, keepAlive); err != nil && !errors.Is(err, net.ErrClosed) { // exit may have begun
 			panic(err)
 		}
@@ -169,14 +173,9 @@ func (e *streamEnd) push(size, segs int, own bool) {
 		}
 		sga = api.SGAOf(sga.Segs...)
 	} else {
-		sga = e.host.lib.Alloc(size)
-		for i, rest := 0, b; i < len(sga.Segs); i++ {
-			rest = rest[copy(sga.Segs[i], rest):]
-		}
+		sga = e.host.alloc(b)
 	}
-	o := &modelOp{op: api.OpPush, qd: e.qd, end: e, early: e.early(), push: p}
-	if !e.host.submit(o, func() (api.Token, error) { return e.host.lib.Push(e.qd, sga) }) {
-		sga.Free()
+	if !e.host.submit(&modelOp{op: api.OpPush, qd: e.qd, sga: sga, end: e, push: p}) {
 		return
 	}
 	e.pushes++
@@ -190,7 +189,7 @@ func (m *model) pushed(o *modelOp, c api.Completion) {
 	switch size := o.push.size; {
 	case c.N < 0, c.N > size, c.Err == nil && c.N != size, c.SGA.Len() != size:
 		m.errorf("push of %d bytes: %+v", size, c)
-	case c.Err == nil, errors.Is(c.Err, syscall.ECANCELED), e.s.cut, o.early:
+	case c.Err == nil, errors.Is(c.Err, syscall.ECANCELED), e.s.cut:
 	case e.shut && errors.Is(c.Err, syscall.EPIPE):
 	default:
 		m.errorf("%v: %v", e, c.Err)
@@ -199,8 +198,8 @@ func (m *model) pushed(o *modelOp, c api.Completion) {
 
 func (e *streamEnd) pop(size int) {
 	p := &modelPop{}
-	o := &modelOp{op: api.OpPop, qd: e.qd, end: e, early: e.early(), pop: p, max: size}
-	if e.host.submit(o, func() (api.Token, error) { return e.host.lib.PopN(e.qd, size) }) {
+	o := &modelOp{op: api.OpPop, qd: e.qd, end: e, pop: p, max: size}
+	if e.host.submit(o) {
 		e.pops++
 		e.in().pops = append(e.in().pops, p)
 	}
@@ -212,11 +211,11 @@ func (m *model) popped(o *modelOp, c api.Completion) {
 	o.pop.p, o.pop.eof = c.SGA.Append(nil), c.EOF
 	e.over = e.over || c.EOF || c.Err != nil && !errors.Is(c.Err, syscall.ECANCELED)
 	switch {
-	case c.N != len(o.pop.p), c.N > o.max, c.N == 0 && c.Err == nil && !c.EOF, c.N > 0 && (c.EOF || c.Err != nil), c.Truncated:
+	case c.N != len(o.pop.p), c.N > cmp.Or(o.max, 64<<10), c.N == 0 && c.Err == nil && !c.EOF, c.N > 0 && (c.EOF || c.Err != nil), c.Truncated:
 		m.errorf("pop of at most %d bytes: %+v", o.max, c)
 	case c.EOF && !e.in().shut && !e.s.cut:
 		m.errorf("the end of a stream that has not ended: %v", e)
-	case c.Err == nil, errors.Is(c.Err, syscall.ECANCELED), e.s.cut, o.early:
+	case c.Err == nil, errors.Is(c.Err, syscall.ECANCELED), e.s.cut:
 	default:
 		m.errorf("%v: %v", e, c.Err)
 	}
@@ -247,7 +246,7 @@ func (e *streamEnd) close(async, reset bool) {
 	e.s.cut = e.s.cut || reset || !e.over || e.pushes > 0
 	e.out().shut = true
 	if async {
-		e.host.submit(o, func() (api.Token, error) { return e.host.lib.AsyncClose(e.qd) })
+		e.host.submit(o)
 	} else if err := e.host.lib.Close(e.qd); e.closed != (err != nil) || err != nil && !errors.Is(err, syscall.EBADF) {
 		e.host.m.errorf("close: %v: %v", e, err)
 	}
@@ -272,9 +271,6 @@ func (ln *modelListener) close() {
 // and shuts down when its pushes are done.
 func (m *model) drain() (done bool) {
 	done = true
-	for _, q := range m.memories {
-		done = q.drain() && done
-	}
 	for _, s := range m.streams {
 		if s.ends[1] == nil && !s.listener.closed {
 			done = done && (s.cut || s.listener.dropped)

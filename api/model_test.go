@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -62,7 +61,9 @@ func testModel(t *testing.T, checks, steps int, with func(t *rapid.T, run func(*
 		})
 	})
 	t.Log(total)
-	for _, what := range []string{"whole streams", "bytes", "pushes cut short", "datagrams", "messages", "drop", "waits", "waits in vain"} {
+	for _, what := range []string{
+		"whole streams", "bytes", "pushes cut short", "datagrams", "messages", "timer", "refused submissions", "drop", "waits", "waits in vain",
+	} {
 		if total[what] == 0 && !few {
 			t.Errorf("no %s at all: the test shows little", what)
 		}
@@ -85,13 +86,6 @@ func (m *model) count(total map[string]int) {
 				if p.n < p.size {
 					total["pushes cut short"]++
 				}
-			}
-		}
-	}
-	for _, q := range m.memories {
-		for _, o := range q.pops {
-			if o.done {
-				total["messages"]++
 			}
 		}
 	}
@@ -123,31 +117,33 @@ func stacks() string {
 
 // A model is the expected behaviour:
 //
-//   - every token completes once, with the opcode and the descriptor of its call, and as cancelled
+//   - every token completes once, with the right value in every field, and as cancelled
 //     only if it was cancelled or its queue closed;
 //   - the bytes pushed into one end of a stream come out of the other, in order and without a gap;
 //     all of them if neither end was cut off (see stream.cut);
 //   - a datagram arrives whole, or cut to the size of the pop, at the socket that it was sent to,
 //     and more than once only if the link duplicated it;
-//   - a memory queue returns the messages that it accepted, in order;
-//   - every connection is accepted;
+//   - a memory queue returns the messages that it accepted, in order, and no op on it waits without need;
+//   - every connection is accepted, or refused if its listener is closed, whatever was submitted behind the connect;
 //   - at the end no memory, op, socket or goroutine is left.
 //
 // The model records a call before it is made, so a completion always finds the record.
 type model struct {
-	steps int
-	hosts [2]*modelHost
-	waits sync.WaitGroup // goroutines that wait for completions
+	steps   int
+	batches bool // this step submits by SubmitAll
+	hosts   [2]*modelHost
+	waits   sync.WaitGroup // goroutines that wait for completions
 
-	mu        sync.Mutex // guards the following, and all that it points to
-	waiting   int        // goroutines in waits with a time limit
-	listeners []*modelListener
-	streams   []*stream
-	dgrams    []*dgramSocket
-	sent      []*sentDgram
-	memories  []*modelMemory
-	port      uint16
-	errs      []error
+	mu          sync.Mutex // guards the following, and all that it points to
+	waiting     int        // goroutines in waits with a time limit
+	completions int
+	listeners   []*modelListener
+	streams     []*stream
+	dgrams      []*dgramSocket
+	sent        []*sentDgram
+	memories    []*modelMemory
+	port        uint16
+	errs        []error
 }
 
 type modelHost struct {
@@ -161,31 +157,6 @@ type modelHost struct {
 
 	pending []*modelOp // in the order of submission
 	seen    map[string]int
-}
-
-// A modelOp is an op whose completion was not checked yet.
-type modelOp struct {
-	token     api.Token
-	op        api.Opcode
-	qd        api.QD
-	cancelled bool // by its token
-	max       int  // of a pop
-	early     bool // its stream was not connected when it was submitted
-
-	end      *streamEnd // of a stream's ops
-	listener *modelListener
-	dgram    *dgramSocket
-	memory   *modelMemory
-	push     *modelPush
-	pop      *modelPop
-
-	done, truncated bool // of a memory queue's: it succeeded; its message was cut
-}
-
-// gone reports whether the op's queue is closed.
-func (o *modelOp) gone() bool {
-	return o.end != nil && o.end.closed || o.listener != nil && o.listener.closed || o.dgram != nil && o.dgram.closed ||
-		o.memory != nil && o.memory.closed
 }
 
 // linkFaults are the faults of both directions, in some of the runs. A few losses are enough,
@@ -254,64 +225,6 @@ func (m *model) check(t *rapid.T) {
 	}
 }
 
-// submit records an op and starts it. The call may fail only if the queue is closed. m.mu is held,
-// so that the completion is checked after the record.
-func (h *modelHost) submit(o *modelOp, start func() (api.Token, error)) bool {
-	gone := o.gone()
-	token, err := start()
-	if gone || err != nil {
-		if gone != errors.Is(err, syscall.EBADF) {
-			h.m.errorf("%v on QD %d, closed: %v: %v", o.op, o.qd, gone, err)
-		}
-		return false
-	}
-	o.token = token
-	h.pending = append(h.pending, o)
-	return true
-}
-
-// got compares a completion with what was expected. m.mu is held.
-func (h *modelHost) got(c api.Completion) {
-	m := h.m
-	for i, o := range h.pending {
-		if o.token != c.Token {
-			continue
-		}
-		h.pending = append(h.pending[:i], h.pending[i+1:]...)
-		h.seen[o.op.String()]++
-		if c.Err != nil {
-			h.seen[o.op.String()+" failed"]++
-		}
-		if c.Op != o.op || c.QD != o.qd {
-			m.errorf("token %d of %v on QD %d completes as %v on QD %d", o.token, o.op, o.qd, c.Op, c.QD)
-		}
-		if errors.Is(c.Err, syscall.ECANCELED) && !o.cancelled && !o.gone() {
-			m.errorf("nobody has cancelled it: %v", c.Err)
-		}
-		switch {
-		case o.op == api.OpClose:
-			if c.Err != nil {
-				m.errorf("AsyncClose: %v", c.Err)
-			}
-		case o.listener != nil:
-			h.accepted(o, c)
-		case o.dgram != nil:
-			m.gotDgram(o, c)
-		case o.memory != nil:
-			m.gotMemory(o, c)
-		case o.op == api.OpConnect:
-			h.connected(o, c)
-		case o.push != nil:
-			m.pushed(o, c)
-		default:
-			m.popped(o, c)
-		}
-		c.SGA.Free()
-		return
-	}
-	m.errorf("a completion that nobody expects, or the second one: %+v", c)
-}
-
 // exit ends both hosts, which ends the waits. The second call does nothing.
 func (m *model) exit() {
 	for _, h := range m.hosts {
@@ -340,18 +253,20 @@ func (m *model) finish(t *rapid.T) {
 	for _, s := range m.streams {
 		m.compare(s)
 	}
-	for _, q := range m.memories {
-		q.compare()
-	}
 	m.mu.Unlock()
 	m.check(t)
 }
 
-// eventually waits for a condition. The test fails if it does not hold after limit.
+// eventually waits for a condition. The test fails if it does not hold after limit. Each call of cond may
+// start only one pop or accept of hundreds, so the pauses grow only while nothing completes.
 func (m *model) eventually(t *rapid.T, limit time.Duration, what string, cond func() bool) {
+	completions := 0
 	for nap, end := time.Millisecond, time.Now().Add(limit); ; nap = min(2*nap, time.Second) {
 		m.mu.Lock()
 		done := cond()
+		if m.completions > completions {
+			completions, nap = m.completions, time.Millisecond
+		}
 		m.mu.Unlock()
 		m.check(t)
 		switch {

@@ -26,6 +26,7 @@ type event struct {
 type agenda struct {
 	events    eventHeap
 	scheduled uint64    // counts the calls of schedule
+	checked   uint64    // LibOS.completed when keepTime last read the clock
 	alarmAt   time.Time // when the alarm rings, or zero if it is not set
 	isSetting bool      // a goroutine uses alarm, without the mutex
 	alarm     alarm
@@ -106,6 +107,33 @@ func (l *LibOS) ring() {
 		}
 	}
 	l.setAlarmAndUnlock()
+}
+
+// completionsPerCheck is how many completions share one reading of the clock in keepTime.
+const completionsPerCheck = 8
+
+// keepTime runs the due events for a loop that always has a completion. Such a loop never waits, so
+// without a free P the alarm would ring only when Go preempts the loop. l.mu is held, and may be
+// released meanwhile.
+func (l *LibOS) keepTime() {
+	if a := &l.agenda; len(a.events) > 0 && l.completed-a.checked >= completionsPerCheck {
+		l.ringIfDue()
+	}
+}
+
+// ringIfDue is the slow path of keepTime. It leaves virtual time to the alarm, because that time stands
+// still while a loop runs.
+func (l *LibOS) ringIfDue() {
+	l.agenda.checked = l.completed
+	if l.sequencer != nil {
+		return
+	}
+	due := l.agenda.events[0].due
+	l.mu.Unlock()
+	if now := l.timers.Now(); !now.Before(due) && !hrtimer.IsVirtual(now) {
+		l.ring()
+	}
+	l.mu.Lock()
 }
 
 // An alarm calls LibOS.ring at a time of the transport's clock.

@@ -133,6 +133,7 @@ func (l *LibOS) unlockAndSend() {
 func (l *LibOS) WaitAny(ctx context.Context, ids []Token) (int, Completion, error) {
 	l.mu.Lock()
 	defer l.unlockAndSend()
+	l.keepTime()
 	w := l.newQueueWaiter()
 	defer l.freeWaiter(w)
 	n, err := l.reserve(w, ids)
@@ -240,13 +241,15 @@ func (l *LibOS) firstDone(ids []Token) int {
 // WaitNext moves up to len(out) completions from the completion queue into out, oldest first, and
 // returns their number. It blocks until there is at least one, unless out is empty. Its cost does
 // not depend on the number of pending operations. After [LibOS.Exit], it fails with [net.ErrClosed]
-// once the queue is empty. In other respects it is like [LibOS.Wait].
+// once the queue is empty. In other respects it is like [LibOS.Wait]. So it returns queued completions
+// even if ctx is done, and the loop of a busy server must check ctx itself.
 func (l *LibOS) WaitNext(ctx context.Context, out []Completion) (int, error) {
 	if len(out) == 0 {
 		return 0, nil
 	}
 	l.mu.Lock()
 	defer l.unlockAndSend()
+	l.keepTime()
 	if l.completionQueue.n == 0 {
 		l.receiveFirst(ctx)
 	}
@@ -294,22 +297,42 @@ func (l *LibOS) waitReady(ctx context.Context) error {
 // server. Its cost does not depend on the number of pending operations. When waiting fails (see
 // [LibOS.WaitNext]), usually because ctx is done, the iterator yields the error and stops.
 //
+// If ctx ends during the loop, the iterator stops even if it never has to wait. It first yields at
+// most as many completions as operations were outstanding, and 1,024 more. The others stay in the
+// queue. If ctx is done before the loop begins, the iterator polls until the queue is empty.
+//
 // Several goroutines of one server may iterate at once, and each completion goes to exactly one of
 // them. A separate server needs its own LibOS ([LibOS.NewLibOS]).
 func (l *LibOS) Completions(ctx context.Context) iter.Seq2[Completion, error] {
 	return func(yield func(Completion, error) bool) {
 		var out [1]Completion
-		for {
+		next := func() bool {
 			if _, err := l.WaitNext(ctx, out[:]); err != nil {
 				yield(Completion{}, err)
-				return
+				return false
 			}
-			if !yield(out[0], nil) {
+			return yield(out[0], nil)
+		}
+		for polls := ctx.Err() != nil; polls || ctx.Err() == nil; {
+			if !next() {
 				return
 			}
 		}
+		l.mu.Lock()
+		left := l.outstanding + lateCompletions
+		l.mu.Unlock()
+		for range left {
+			if !next() {
+				return
+			}
+		}
+		yield(Completion{}, ctx.Err())
 	}
 }
+
+// lateCompletions is how many operations a loop over Completions may start and finish after its context
+// has ended. That is enough to drain a memory queue of the default size.
+const lateCompletions = 1024
 
 // take moves the result of a finished call into done, which must be zero, and invalidates the
 // token. l.mu is held.

@@ -13,8 +13,8 @@ import (
 //
 // A push completes when the queue holds a copy of the message. That is the only copy made, because
 // the pop receives the queue's memory. If the queue is full, pushes wait in order. A message larger
-// than the queue's limit fails with EMSGSIZE. A PopN that is smaller than the message truncates it
-// and sets Truncated.
+// than the queue's limit fails with EMSGSIZE. A pop returns the whole message, unless PopN or
+// [Config.PopSize] has chosen a smaller size. It then truncates the message and sets Truncated.
 //
 // After Shutdown with ShutWrite, new pushes fail with EPIPE, waiting pushes are still delivered,
 // and pops return EOF after the last message. ShutRead discards the remaining messages; pushes then
@@ -105,6 +105,7 @@ func (m *memory) Cancel(t Ticket, cause error) {
 	}
 	if removed {
 		op.finish(cause)
+		q.acceptWrites() // the next write may be smaller
 	}
 }
 

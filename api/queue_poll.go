@@ -19,6 +19,7 @@ import (
 func (l *LibOS) Poll(out []Completion) int {
 	l.mu.Lock()
 	defer l.unlockAndSend()
+	l.keepTime()
 	if l.completionQueue.n == 0 && l.turner != nil && !l.closed {
 		near := l.near.lib
 		l.mu.Unlock()

@@ -24,6 +24,7 @@ func (t *tokenTable) add(qd QD, opcode Opcode) *completion {
 	e.qd = qd
 	e.opcode = opcode
 	t.free = uint32(e.n)
+	e.n = 0
 	return e
 }
 
