@@ -28,23 +28,25 @@ type device struct {
 	mac        hal.MAC
 	rxOffloads hal.Offload
 	queues     []*queue
-	steered    bool // see Config.Steer
-	index      int  // of the interface; 0: not known
-	socket     int  // in the interface's namespace, for netif.LinkState; -1: none
+	steered    bool   // see Config.Steer
+	warning    string // see hal.Info.Warning
+	index      int    // of the interface; 0: not known
+	socket     int    // in the interface's namespace, for netif.LinkState; -1: none
 
-	mu      sync.Mutex      // guards the fields below
-	nl      *netlink.Handle // in the namespace of the interface; nil: not known or closed
-	undo    []func()
-	closed  bool
-	warning string // see hal.Info.Warning
-	usable  bool   // for a host: see SetLocal
-	base    uint64 // packets that the kernel had dropped before Open because its queue was full
-	lost    uint64 // and those since Open
+	mu     sync.Mutex      // guards the fields below
+	nl     *netlink.Handle // in the namespace of the interface; nil: not known or closed
+	undo   []func()
+	closed bool
+	reach  netif.ReachCheck
+	usable bool   // for a host: see SetLocal
+	base   uint64 // packets that the kernel had dropped before Open because its queue was full
+	lost   uint64 // and those since Open
 }
 
 // newDevice returns the device of an opening that has succeeded.
 func newDevice(o *opening) *device {
 	d := &device{format: o.format, mac: o.MAC, rxOffloads: o.rxOffloads, steered: o.steered, warning: o.warning, socket: -1, nl: o.nl, undo: o.undo, usable: len(o.FDs) > 0}
+	d.reach.Done = len(o.FDs) > 0
 	if o.NoUDPGSO {
 		d.offload &^= hal.USO
 	}
@@ -82,7 +84,7 @@ func (d *device) Info() hal.Info {
 	link, mtu := d.linkState()
 	i := hal.Info{
 		Driver: "tap", Name: d.ifname, Mode: "plain", MAC: d.mac, MTU: mtu,
-		Queues: len(d.queues), Link: link, Warning: d.warning,
+		Queues: len(d.queues), Link: link, Warning: netif.JoinWarnings(d.warning, d.reach.Warning),
 		Loans: devqueue.PacketLoans, Headroom: devqueue.Headroom, MaxChain: 1,
 	}
 	if d.header > 0 {
@@ -139,7 +141,7 @@ func (d *device) readLost() {
 
 // SetLocal implements [hal.Steerer]. A host needs all queues of the interface, so SetLocal fails if another
 // device has one. Once it has succeeded it does not check again, so that the later of two hosts is the one that fails.
-// That first call also sets a warning if the kernel cannot reach the host.
+// SetLocal also sets a warning if the kernel cannot reach the host.
 // Inherited descriptors are not checked: the process that passes them on decides who gets which queue.
 func (d *device) SetLocal(l hal.Local) error {
 	d.mu.Lock()
@@ -152,8 +154,8 @@ func (d *device) SetLocal(l hal.Local) error {
 			return fmt.Errorf("tap: %w", err)
 		}
 		d.usable = true
-		d.warning = netif.JoinWarnings(d.warning, netif.UnreachableWarning(d.nl, d.index, l.Addrs))
 	}
+	d.reach.Run(d.nl, d.index, l.Addrs)
 	return nil
 }
 

@@ -37,23 +37,23 @@ type interfaceDevice struct {
 	*device
 	iface *iface
 
-	mu      sync.Mutex // guards the fields below, and keeps the interface open
-	closed  bool
-	usable  bool   // for a host: see SetLocal
-	warning string // see hal.Info.Warning
+	mu     sync.Mutex // guards the fields below, and keeps the interface open
+	closed bool
+	usable bool // for a host: see SetLocal
+	reach  netif.ReachCheck
 }
 
 func (d *interfaceDevice) Info() hal.Info {
 	info := d.device.Info()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	info.Warning = d.warning
+	info.Warning = d.reach.Warning
 	return info
 }
 
 // SetLocal implements [hal.Steerer]. A host needs all packets of the interface, so SetLocal fails if another device has
 // a queue of it. Once it has succeeded it does not check again, so that the later of two hosts is the one that fails.
-// That first call also sets a warning if the kernel cannot reach the host.
+// SetLocal also sets a warning if the kernel cannot reach the host.
 func (d *interfaceDevice) SetLocal(l hal.Local) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -65,8 +65,8 @@ func (d *interfaceDevice) SetLocal(l hal.Local) error {
 			return fmt.Errorf("tun: %w", err)
 		}
 		d.usable = true
-		d.warning = netif.UnreachableWarning(d.iface.nl, d.iface.index, l.Addrs)
 	}
+	d.reach.Run(d.iface.nl, d.iface.index, l.Addrs)
 	return nil
 }
 

@@ -10,13 +10,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// UnreachableWarning returns a warning if the kernel would send nothing for any of a host's addresses into
-// the TAP or TUN with this index. It returns "" for a port of a bridge, and if the kernel's settings cannot be read.
-func UnreachableWarning(nl *netlink.Handle, index int, addrs []netip.Addr) string {
-	addrs = slices.DeleteFunc(slices.Clone(addrs), netip.Addr.IsLinkLocalUnicast)
-	if len(addrs) == 0 {
-		return ""
+// A ReachCheck finds out, once, whether the kernel sends packets for a host into its TAP or TUN. It is not
+// safe for concurrent use.
+type ReachCheck struct {
+	Done    bool
+	Warning string // with the remedy; empty unless all addresses of the host are unreachable
+}
+
+// Run checks the interface with this index, as soon as the host has an address that is not link-local.
+func (c *ReachCheck) Run(nl *netlink.Handle, index int, addrs []netip.Addr) {
+	if c.Done {
+		return
 	}
+	addrs = slices.DeleteFunc(slices.Clone(addrs), netip.Addr.IsLinkLocalUnicast)
+	if len(addrs) > 0 {
+		c.Done, c.Warning = true, unreachableWarning(nl, index, addrs)
+	}
+}
+
+// unreachableWarning also returns "" for a port of a bridge, and if the kernel's settings cannot be read.
+func unreachableWarning(nl *netlink.Handle, index int, addrs []netip.Addr) string {
 	link, err := nl.LinkByIndex(index)
 	if err != nil || link.Attrs().MasterIndex != 0 {
 		return ""

@@ -29,6 +29,9 @@ func WarnsIfUnreachable(t *testing.T, ns *netlab.Namespace, driver string) {
 		if test.command != "" {
 			ns.Run("ip", strings.Fields(test.command)...)
 		}
+		if err := hal.SetLocal(dev, hal.Local{}); err != nil { // a host with several cores begins without addresses
+			t.Fatal(err)
+		}
 		err := hal.SetLocal(dev, hal.Local{Addrs: []netip.Addr{netip.MustParseAddr(test.addr)}})
 		if got := dev.Info().Warning; err != nil || !strings.Contains(got, test.remedy) || test.remedy == "" && got != "" {
 			t.Errorf("%+v: the warning is %q, and the error %v", test, got, err)
