@@ -31,7 +31,8 @@ func TestDemo(t *testing.T) {
 	}
 	for i, device := range r.Devices {
 		isPortable := i < 2
-		if device.RTT <= 0 && (isPortable || device.Why == "") {
+		isMeasured := device.RTT > 0 || device.Rate > 0 // a coarse clock may round the RTT to zero
+		if !isMeasured && (isPortable || device.Why == "") {
 			t.Errorf("a device was not measured: %+v", device)
 		}
 	}
