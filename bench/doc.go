@@ -1,8 +1,8 @@
 // Bench compares Ringtail with other stacks in the same run: the kernel's by C and by Go, bare
-// gVisor, and wireguard-go's netstack. It also measures devices without a stack. It is a module
+// gVisor, lwIP, and wireguard-go's netstack. It also measures devices without a stack. It is a module
 // of its own, because some of these stacks need other modules:
 //
-//	go -C bench run .                     # as root: the table, in eleven minutes
+//	go -C bench run .                     # as root: all rows, in twenty minutes
 //	go -C bench run . raw --hal packet:   # a device without a stack
 //
 // The method is in README.md, the figures in docs/reference/benchmarks.md. The program starts itself

@@ -38,6 +38,10 @@ func TestBadUsage(t *testing.T) {
 		"--merge":                            "--merge needs --out",
 		"--merge --out x --base HEAD":        "neither --base",
 		"--time-wait 70000":                  "--time-wait must be",
+		"--server /opt/echo":                 "want a name and a command",
+		"--server mine=/opt/echo":            "contains {socket}",
+		"--server lwip-dpdk={socket}":        "already is a peer",
+		"--server a={socket} --base HEAD":    "neither --base",
 		"serve nope":                         "no role \"nope\"",
 	} {
 		var out bytes.Buffer

@@ -21,20 +21,35 @@ func TestPages(t *testing.T) {
 	if !slices.EqualFunc(r.Ratios, report.Rows, func(a report.Ratio, b report.Row) bool { return a.Key == b.Key && a.Median > 0 }) {
 		t.Fatalf("figures.json lacks a figure for some row of the table: run go -C bench run -tags dpdk . --out figures.json")
 	}
-	const begin, end = "<!-- figures -->\n", "<!-- end of figures -->\n"
-	for page, want := range map[string]string{"../docs/reference/benchmarks.md": r.Manual(), "../README.md": r.Readme()} {
+	for page, blocks := range map[string]map[string]string{"../docs/reference/benchmarks.md": r.Manual(), "../README.md": r.Readme()} {
 		data, err := os.ReadFile(page)
-		before, rest, _ := strings.Cut(string(data), begin)
-		got, after, found := strings.Cut(rest, end)
-		switch {
-		case !found:
-			t.Errorf("%s lacks the lines %q and %q (%v)", page, begin, end, err)
-		case *update:
-			if err := os.WriteFile(page, []byte(before+begin+want+end+after), 0o644); err != nil {
-				t.Error(err)
-			}
-		case got != want:
-			t.Errorf("%s differs from figures.json: run go -C bench test . -run TestPages -update", page)
+		if err != nil {
+			t.Fatal(err)
 		}
+		text := string(data)
+		for name, block := range blocks {
+			begin, end := "<!-- "+name+" -->\n", "<!-- end of "+name+" -->\n"
+			before, rest, _ := strings.Cut(text, begin)
+			_, after, found := strings.Cut(rest, end)
+			if !found {
+				t.Fatalf("%s lacks the lines %q and %q", page, begin, end)
+			}
+			text = before + begin + block + end + after
+		}
+		checkFile(t, page, text)
+	}
+	checkFile(t, "../docs/reference/benchmarks.svg", r.Chart())
+}
+
+// checkFile compares a file with its generated contents, or rewrites it with -update.
+func checkFile(t *testing.T, file, want string) {
+	t.Helper()
+	if *update {
+		if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, _ := os.ReadFile(file); string(got) != want {
+		t.Errorf("%s differs from figures.json: run go -C bench test . -run TestPages -update", file)
 	}
 }

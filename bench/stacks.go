@@ -30,27 +30,36 @@ var (
 type selection struct{ peers, against, workloads []string }
 
 func newStacks(con console) *cobra.Command {
-	cfg := stacks.Config{Peers: peers, Progress: con.err}
+	cfg := stacks.Config{Progress: con.err}
 	var only selection
+	var servers []string
 	var out string
 	var merge bool
 	c := &cobra.Command{
 		Use: "bench",
-		Long: `Bench measures the table of docs/reference/benchmarks.md; bench/README.md has the method. Each row is
+		Long: `Bench measures the tables of docs/reference/benchmarks.md; bench/README.md has the method. Each row is
 the ratio of two peers at one workload. Above 1 the first peer, Ringtail, is better.
 It needs root, two CPUs without other work, gcc, iproute2, ethtool and taskset.
 The services need wrk, h2load (Debian's package nghttp2-client) and dnsperf.
-The rows over memif need DPDK and the build tag dpdk.
+The rows over memif need libdpdk-dev, liblwip-dev and the build tag dpdk.
 
-Peers: ` + strings.Join(peerNames(), ", ") + `
+Peers: ` + strings.Join(peerNames(peers), ", ") + `
 Workloads: ` + strings.Join(workloadNames(), ", "),
 		Example: `  ` + program + ` --out /tmp/after.json
   ` + program + ` --workload json,dns --out figures.json --merge
   ` + program + ` --base HEAD --peer ours-packet-build --workload json-1000,close
-  ` + program + ` --peer ours-tap --against wireguard-netstack --workload tcp-rtt`,
+  ` + program + ` --peer ours-tap --against wireguard-netstack --workload tcp-rtt
+  go -C bench run -tags dpdk . --workload dpdk-64 --server 'mine=/opt/echo --socket {socket}'`,
 		Args: noArgs,
 		RunE: func(c *cobra.Command, _ []string) (err error) {
-			if cfg.Rows, err = only.rows(cfg.Base != ""); err != nil {
+			if servers != nil && (cfg.Base != "" || merge) {
+				return usagef("--server works with neither --base nor --merge")
+			}
+			if cfg.Peers, err = withServers(servers); err != nil {
+				return err
+			}
+			only.addOpponents(cfg.Peers[len(peers):])
+			if cfg.Rows, err = only.rows(cfg.Peers, cfg.Base != ""); err != nil {
 				return err
 			}
 			if cfg.Rounds < 1 || cfg.Time < 10*time.Millisecond || cfg.Warm < 0 {
@@ -98,6 +107,7 @@ Workloads: ` + strings.Join(workloadNames(), ", "),
 	f.StringSliceVar(&only.peers, "peer", nil, "measure only rows with one of these `names`")
 	f.StringSliceVar(&only.against, "against", nil, "instead of the table's rows, compare each --peer with these `names`")
 	f.StringSliceVar(&only.workloads, "workload", nil, "measure only rows with one of these `names`")
+	f.StringArrayVar(&servers, "server", nil, "compare Ringtail on DPDK with another server, given as `name=command`; may be repeated (see bench/README.md)")
 	f.StringVar(&cfg.Base, "base", "", "compare Ringtail in each row with that of this `commit`, and fail if a row is worse")
 	f.IntVar(&cfg.Rounds, "rounds", 15, "`number` of rounds; without this flag a run also ends within "+timeLimit.String())
 	f.DurationVar(&cfg.Time, "time", 300*time.Millisecond, "measured `time` of a peer in a round")
@@ -110,7 +120,7 @@ Workloads: ` + strings.Join(workloadNames(), ", "),
 }
 
 const (
-	timeLimit    = 11 * time.Minute
+	timeLimit    = 20 * time.Minute
 	mostTimeWait = 60000
 )
 
@@ -125,7 +135,9 @@ func loadOfThisMachine(file string) (*report.Result, error) {
 
 const noDPDK = "the rows over memif are left out: \"go -C bench run -tags dpdk .\" measures them, with DPDK installed as in docs/guides/dpdk.md"
 
-func overMemif(r report.Row) bool { return strings.Contains(r.Peer+r.Against, "memif") }
+func overMemif(r report.Row) bool {
+	return workload.Named(r.Workload).Memif || strings.Contains(r.Peer+r.Against, "memif")
+}
 
 // probe returns why a driver does not work on this machine.
 func probe(driver string) error {
@@ -137,7 +149,31 @@ func probe(driver string) error {
 	return d.Probe()
 }
 
-func peerNames() (names []string) {
+// withServers returns the program's peers, followed by one for each value of --server.
+func withServers(values []string) ([]peer.Peer, error) {
+	all := slices.Clone(peers)
+	for _, value := range values {
+		name, command, _ := strings.Cut(value, "=")
+		switch {
+		case name == "" || strings.ContainsAny(name, " ,"+report.At) || !strings.Contains(command, "{socket}"):
+			return nil, usagef("--server %q: want a name and a command that contains {socket}, as in 'mine=/opt/echo --socket {socket}'", value)
+		case slices.Contains(peerNames(all), name):
+			return nil, usagef("--server: there already is a peer %q", name)
+		}
+		all = append(all, peer.Other(name, command))
+	}
+	return all, nil
+}
+
+// addOpponents compares the selected peers, or else Ringtail's queue API on DPDK, with the peers of --server.
+func (s *selection) addOpponents(servers []peer.Peer) {
+	s.against = append(s.against, peerNames(servers)...)
+	if len(servers) > 0 && s.peers == nil {
+		s.peers = []string{"ours-dpdk"}
+	}
+}
+
+func peerNames(peers []peer.Peer) (names []string) {
 	for _, p := range peers {
 		names = append(names, p.Name)
 	}
@@ -153,13 +189,13 @@ func workloadNames() (names []string) {
 
 // rows returns the selected rows. If withBase is true, a commit will replace the opponent of each row, so
 // the opponent's name selects nothing.
-func (s selection) rows(withBase bool) (rows []report.Row, err error) {
-	if err := errors.Join(known("peer", slices.Concat(s.peers, s.against), peerNames()), known("workload", s.workloads, workloadNames())); err != nil {
+func (s selection) rows(peers []peer.Peer, withBase bool) (rows []report.Row, err error) {
+	if err := errors.Join(known("peer", slices.Concat(s.peers, s.against), peerNames(peers)), known("workload", s.workloads, workloadNames())); err != nil {
 		return nil, err
 	}
 	candidates := report.Rows
 	if s.against != nil {
-		candidates = s.pairs()
+		candidates = s.pairs(peers)
 	}
 	has := func(list []string, name string) bool { return list == nil || slices.Contains(list, name) }
 	for _, r := range candidates {
@@ -176,7 +212,7 @@ func (s selection) rows(withBase bool) (rows []report.Row, err error) {
 }
 
 // pairs returns a row for each --peer, each --against, and each workload that both can do.
-func (s selection) pairs() (rows []report.Row) {
+func (s selection) pairs(peers []peer.Peer) (rows []report.Row) {
 	for _, w := range workload.All {
 		for _, a := range peers {
 			for _, b := range peers {

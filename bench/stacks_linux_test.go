@@ -71,7 +71,7 @@ func measured(t *testing.T, args string) []report.Ratio {
 func TestEveryRowIsMeasured(t *testing.T) {
 	args, dpdk := "", probe("dpdk") == nil
 	if dpdk {
-		args = "--peer ours-memif,ours-memif-net"
+		args = "--peer ours-memif,ours-memif-net,ours-dpdk,ours-dpdk-net"
 	}
 	want := slices.DeleteFunc(slices.Clone(report.Rows), func(r report.Row) bool { return overMemif(r) != dpdk })
 	if got := measured(t, args); !slices.EqualFunc(got, want, func(a report.Ratio, b report.Row) bool { return a.Key == b.Key }) {
@@ -85,7 +85,7 @@ func TestPeersOutsideOfTheTable(t *testing.T) {
 		"--peer ours-kernel --against wireguard-netstack --workload tcp-rtt,udp-rtt,bulk-up,bulk-down,idle,dns": 4,
 		"--peer ours-afxdp --against kernel-epoll --workload pipeline,http-64,connect,echo-1000":                5,
 		"--peer ours-loopback --against kernel-go-loopback --workload tcp-rtt,connect":                          2,
-		"--peer gvisor-packet --against wireguard-netstack --workload churn --warm 5ms":                         2,
+		"--peer gvisor-packet --against wireguard-netstack --workload churn --warm 5ms":                         1,
 		"--peer ours-packet-net --against kernel-go --workload open-40":                                         2,
 	} {
 		if got := measured(t, args); len(got) != rows {

@@ -3,9 +3,9 @@
 //
 //	lab, err := peer.NewLab(ctx, dir, peers) // network namespaces and a cable for each
 //	server, err := lab.Start(ctx, i, w, …)     // one process, bound to its CPU
-//	defer server.Stop()
+//	defer server.Stop(nil)
 //
-// Every peer has a cable of its own, with its own offloads. The client's end always belongs to the
+// Every peer has a cable of its own, with its own offloads. Except on memif, the client's end belongs to the
 // kernel. [Base] has the peers that need only Ringtail, Go and gcc; the program adds others.
 //
 // The trap: offloads decide the speed of bulk transfer. A peer on a cable without them is compared
@@ -25,6 +25,7 @@ const (
 	Veth  = "veth"  // between two namespaces
 	Made  = "made"  // an interface that the server makes in the client's namespace: TAP, TUN
 	Local = "local" // the kernel's loopback interface, between two processes
+	Memif = "memif" // DPDK's shared memory, with the generator at the other end
 	None  = "none"  // the C client cannot reach the peer: see Peer.Client
 )
 
@@ -46,11 +47,14 @@ type Peer struct {
 
 	// Words are a role of this program and its arguments. {if}, {addr} and {host} stand for the
 	// interface, the server's address with its prefix length, and that of the client. {dir} is the
-	// folder of the run's [workload.Tools].
+	// folder of the run's [workload.Tools], and {socket} is the socket of the cable Memif.
 	Words []string
 
 	// C is the command of a server in C, instead of Words and with the same placeholders.
 	C []string
+
+	// OnDPDK is the program that C needs from [workload.Tools.BuildOnDPDK]; empty: none.
+	OnDPDK string
 
 	// Unchanged is set if the server is the program that "ringtail build" has compiled. It has no
 	// Words, and its variables select its stack.
@@ -78,6 +82,9 @@ type Peer struct {
 
 // Does reports whether a peer can do a workload.
 func (p Peer) Does(w workload.Workload) bool {
+	if w.Memif != (p.Cable == Memif) {
+		return false
+	}
 	if isCache := w.Service == workload.Cache; isCache || p.Cache {
 		return isCache == p.Cache
 	}
@@ -148,6 +155,16 @@ var Base = []Peer{
 	},
 	{Name: "bare-packet", Cable: Veth, Offloads: true, C: []string{"{dir}/reflector", "{if}"}, Only: []string{"udp-rtt"}},
 	{Name: "bare-memif", Cable: None, Words: []string{"bare", memif + "server"}, Client: []string{"ask-bare", memif + "client"}, Only: []string{"tcp-rtt"}},
+
+	onDPDK("ours-dpdk", "batch", "", nil),
+	onDPDK("ours-dpdk-net", "net", "", allButDownload),
+	onDPDK("ours-dpdk-gvisor", "batch", "gvisor", nil),
+	onDPDK("ours-dpdk-gvisor-net", "net", "gvisor", allButDownload),
+	{Name: "bare-dpdk", Cable: Memif, OnDPDK: "reflector", C: []string{"{dir}/dpdk-reflector", "{socket}"}, Only: allButDownload},
+	{
+		Name: "lwip-dpdk", Cable: Memif, OnDPDK: "lwip", C: []string{"{dir}/dpdk-lwip", "{socket}"},
+		Only: []string{"dpdk-rtt", "dpdk-64", "dpdk-connect", "dpdk-download", "dpdk-udp"}, // lwIP searches its connections in a list
+	},
 }
 
 // memif is memory that two processes share, by DPDK. Both ends poll all the time.
@@ -160,4 +177,6 @@ var (
 	askNet    = []string{"ask-net"}
 	askMemif  = []string{"ask-host", memif + "client", "{host}"}
 	overMemif = append([]string{"json", "close", "echo-64", "echo-512", "echo-1000"}, goclient.Workloads...)
+
+	allButDownload = []string{"dpdk-rtt", "dpdk-64", "dpdk-10000", "dpdk-100000", "dpdk-connect", "dpdk-udp", "dpdk-json"}
 )

@@ -172,8 +172,11 @@ func (l *Lab) ClientNetNS(i int) string {
 
 // Address returns the address of a peer's server.
 func (l *Lab) Address(i int) string {
-	if l.Peers[i].Cable == Local {
+	switch l.Peers[i].Cable {
+	case Local:
 		return "127.0.0.1"
+	case Memif:
+		return memifAddr
 	}
 	return serverAddr(i)
 }

@@ -26,7 +26,20 @@ type Launch struct {
 }
 
 // A Server is a running peer.
-type Server struct {
+type Server interface {
+	// Resident returns the memory of the process, in bytes.
+	Resident() (int64, error)
+
+	// Stop ends the server, and waits. cause is the error of the measurement, or nil. Stop returns it
+	// together with the server's own failure.
+	Stop(cause error) error
+}
+
+// startTime is how long a server may take to become ready.
+const startTime = 20 * time.Second
+
+// A pipedServer writes a line when it is ready, and exits at the end of its input.
+type pipedServer struct {
 	cmd    *exec.Cmd
 	in     io.WriteCloser
 	stderr bytes.Buffer
@@ -34,7 +47,7 @@ type Server struct {
 }
 
 // Start starts a peer's server for a workload, and waits until it serves.
-func (l *Lab) Start(ctx context.Context, i int, w workload.Workload, how Launch) (*Server, error) {
+func (l *Lab) Start(ctx context.Context, i int, w workload.Workload, how Launch) (Server, error) {
 	p := l.Peers[i]
 	words := l.words(how.Self, p.Words, i)
 	switch {
@@ -54,18 +67,22 @@ func (l *Lab) Start(ctx context.Context, i int, w workload.Workload, how Launch)
 	if p.Cable == Made {
 		netns = l.ClientNetNS(i)
 	}
-	return l.start(ctx, place.Command(cmp.Or(p.CPUs, cpus), netns, append(env, words...)...), cmp.Or(w.Service, "echoes")+" "+clientAddr(i), how.Joined)
+	start := l.start
+	if p.Cable == Memif {
+		start = l.startOnMemif
+	}
+	return start(ctx, place.Command(cmp.Or(p.CPUs, cpus), netns, append(env, words...)...), cmp.Or(w.Service, "echoes")+" "+clientAddr(i), how.Joined)
 }
 
 // StartBackend starts the C server beside a peer's client, as the backend of a proxy.
-func (l *Lab) StartBackend(ctx context.Context, i int, joined func(pid int) error) (*Server, error) {
+func (l *Lab) StartBackend(ctx context.Context, i int, joined func(pid int) error) (Server, error) {
 	return l.start(ctx, place.Command(place.ClientCPU, l.ClientNetNS(i), l.words(nil, epoll, i)...), "", joined)
 }
 
 // start starts a server in the lab's folder, writes a line to it, and waits for its first line of output.
-func (l *Lab) start(ctx context.Context, words []string, line string, joined func(pid int) error) (s *Server, err error) {
+func (l *Lab) start(ctx context.Context, words []string, line string, joined func(pid int) error) (_ Server, err error) {
 	ctx, cancel := context.WithCancel(ctx)
-	s = &Server{cmd: exec.CommandContext(ctx, words[0], words[1:]...), cancel: cancel}
+	s := &pipedServer{cmd: exec.CommandContext(ctx, words[0], words[1:]...), cancel: cancel}
 	s.cmd.Dir = l.dir
 	s.cmd.Stderr = &s.stderr
 	s.cmd.WaitDelay = time.Second
@@ -82,21 +99,21 @@ func (l *Lab) start(ctx context.Context, words []string, line string, joined fun
 	if err = joined(s.cmd.Process.Pid); err == nil {
 		// A role may start another program only now, so that this is in the control group too.
 		fmt.Fprintln(s.in, line) // after an error the server does not become ready
-		hung := time.AfterFunc(20*time.Second, s.cancel)
+		hung := time.AfterFunc(startTime, s.cancel)
 		defer hung.Stop()
 		if !bufio.NewScanner(out).Scan() {
 			err = errors.New("the server did not become ready")
 		}
 	}
 	if err != nil {
-		return nil, errors.Join(err, s.Stop())
+		return nil, s.Stop(err)
 	}
 	return s, nil
 }
 
 // words returns the command of a role, with its placeholders replaced.
 func (l *Lab) words(self, role []string, i int) []string {
-	fill := strings.NewReplacer("{if}", near(i), "{addr}", serverAddr(i)+"/24", "{host}", clientAddr(i)+"/24", "{dir}", l.dir)
+	fill := strings.NewReplacer("{if}", near(i), "{addr}", serverAddr(i)+"/24", "{host}", clientAddr(i)+"/24", "{dir}", l.dir, "{socket}", l.socket())
 	words := append([]string(nil), self...)
 	for _, w := range role {
 		words = append(words, fill.Replace(w))
@@ -104,10 +121,12 @@ func (l *Lab) words(self, role []string, i int) []string {
 	return words
 }
 
-// Client returns the beginning of the command of the client in Go, or nil if a peer has another
-// client for a workload.
+// Client returns the beginning of the command of the client in Go or of the generator on memif, or nil
+// if a peer has another client for a workload.
 func (l *Lab) Client(self []string, i int, w workload.Workload) []string {
 	switch {
+	case w.Memif:
+		return l.words(nil, []string{"{dir}/dpdk-generator", "{socket}"}, i)
 	case l.Peers[i].Client != nil:
 		return l.words(self, l.Peers[i].Client, i)
 	case w.InGo:
@@ -116,9 +135,10 @@ func (l *Lab) Client(self []string, i int, w workload.Workload) []string {
 	return nil
 }
 
-// Resident returns the memory of the process, in bytes.
-func (s *Server) Resident() (int64, error) {
-	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", s.cmd.Process.Pid))
+func (s *pipedServer) Resident() (int64, error) { return resident(s.cmd.Process.Pid) }
+
+func resident(pid int) (int64, error) {
+	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
 	if err != nil {
 		return 0, err
 	}
@@ -130,14 +150,13 @@ func (s *Server) Resident() (int64, error) {
 	return pages * int64(os.Getpagesize()), err
 }
 
-// Stop closes the input of the server, which ends it, and waits.
-func (s *Server) Stop() error {
+func (s *pipedServer) Stop(cause error) error {
 	defer s.cancel()
 	s.in.Close()
 	hung := time.AfterFunc(10*time.Second, s.cancel)
 	defer hung.Stop()
 	if err := s.cmd.Wait(); err != nil {
-		return fmt.Errorf("the server: %w: %s", err, strings.TrimSpace(s.stderr.String()))
+		return errors.Join(cause, fmt.Errorf("the server: %w: %s", err, strings.TrimSpace(s.stderr.String())))
 	}
-	return nil
+	return cause
 }

@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/ringtail-net/ringtail/bench/internal/stat"
 	"github.com/ringtail-net/ringtail/bench/internal/workload"
 )
 
@@ -24,11 +23,15 @@ func (k Key) row() Row {
 	return Row{Work: fmt.Sprintf("%s, %s: %s", k.Workload, k.Peer, k.Figure), Key: k}
 }
 
-// columns returns the columns that all tables have.
-func (r Ratio) columns() string {
-	against := cmp.Or(opponents[r.Against], strings.TrimPrefix(r.Against, r.Peer+At))
+// opponent returns the words for Against.
+func (k Key) opponent() string {
+	return cmp.Or(opponents[k.Against], strings.TrimPrefix(k.Against, k.Peer+At))
+}
+
+// columns returns the columns that all tables have. work is the first one.
+func (r Ratio) columns(work string) string {
 	ours, theirs := r.amount(r.MedianRound[0]), r.amount(r.MedianRound[1])
-	s := fmt.Sprintf("| %s | %s | %s | %s | %s", r.row().Work, ours, against, theirs, r.text())
+	s := fmt.Sprintf("| %s | %s | %s | %s | %s", work, ours, r.opponent(), theirs, r.text())
 	if r.ClientLimits {
 		s += " ‡"
 	}
@@ -50,6 +53,8 @@ func (k Key) amount(f float64) string {
 		f /= 1e3
 	case k.Figure == workload.Rate && workload.Named(k.Workload).Bulk:
 		f, unit = f*8/1e9, " Gbit/s"
+	case k.Figure == workload.Rate && f >= 1e6:
+		f, unit = f/1e6, "M/s"
 	case k.Figure == workload.Rate:
 		f, unit = f/1e3, "k/s"
 	}
@@ -80,7 +85,7 @@ func (r *Result) notes(table string) string {
 			least = ratio.N
 		}
 	}
-	s := fmt.Sprintf("\nEach row shows the round with the median ratio, of at least %d rounds on %s.\n", least, r.Machine)
+	s := fmt.Sprintf("Each row shows the round with the median ratio, of at least %d rounds on %s.\n", least, r.Machine)
 	if strings.Contains(table, "‡") {
 		s += "‡ The client used its whole CPU, so a faster server would not show.\n"
 	}
@@ -95,7 +100,7 @@ func (r *Result) notes(table string) string {
 func (r *Result) Table() string {
 	s := "| workload, device, API | Ringtail | against | its result | ratio (quartiles) | must | goal |\n|---|---|---|---|---|---|---|\n"
 	for _, ratio := range r.Ratios {
-		s += ratio.columns()
+		s += ratio.columns(ratio.row().Work)
 		for _, target := range []float64{ratio.row().Must, ratio.row().Goal} {
 			switch {
 			case target == 0:
@@ -108,43 +113,5 @@ func (r *Result) Table() string {
 		}
 		s += " |\n"
 	}
-	return s + r.notes(s)
-}
-
-// Manual returns all rows in Markdown, without their targets, for docs/reference/benchmarks.md.
-func (r *Result) Manual() string {
-	return r.page(func(Ratio) bool { return true })
-}
-
-// readmeRows is the largest number of rows in README.md.
-const readmeRows = 6
-
-// Readme returns the rows of README.md in Markdown. The chosen rows get all places but one, and the
-// worst loss among the other rows gets that one. So README.md always shows the table's worst loss.
-// A device without a stack is a lower bound and no alternative, so its rows are no losses.
-func (r *Result) Readme() string {
-	var shown []Key
-	worst := Ratio{Spread: stat.Spread{Median: 1}}
-	for _, ratio := range r.Ratios {
-		againstStack := ratio.Against != bareMemif && ratio.Against != barePacket
-		switch {
-		case ratio.row().Readme && len(shown) < readmeRows-1:
-			shown = append(shown, ratio.Key)
-		case againstStack && ratio.Median < worst.Median:
-			worst = ratio
-		}
-	}
-	shown = append(shown, worst.Key)
-	return r.page(func(ratio Ratio) bool { return slices.Contains(shown, ratio.Key) })
-}
-
-// page returns a table for users, with the rows for which include returns true.
-func (r *Result) page(include func(Ratio) bool) string {
-	s := "| workload, device, API | Ringtail | against | its result | ratio (quartiles); above 1 Ringtail is better |\n|---|---|---|---|---|\n"
-	for _, ratio := range r.Ratios {
-		if include(ratio) {
-			s += ratio.columns() + " |\n"
-		}
-	}
-	return s + r.notes(s)
+	return s + "\n" + r.notes(s)
 }

@@ -15,17 +15,21 @@
 // These servers are as simple as users write them: one goroutine a connection
 // on the net API, one goroutine for all connections on the queue API. With an optimized
 // server the figures would depend on the server more than on the stack.
+//
+// The generator on memif has a server of its own, which submits its ops in batches. It has the echo, and
+// on TCP port 8 it answers each request of 64 bytes with 64 KiB of the pattern.
 package serve
 
 // The ports, and the page, of every peer.
 const (
-	EchoPort    = 7
-	DiscardPort = 9
-	ChargenPort = 19
-	DNSPort     = 53
-	HTTPPort    = 80
-	HTTPSPort   = 443
-	GRPCPort    = 50051
+	EchoPort     = 7
+	DownloadPort = 8
+	DiscardPort  = 9
+	ChargenPort  = 19
+	DNSPort      = 53
+	HTTPPort     = 80
+	HTTPSPort    = 443
+	GRPCPort     = 50051
 
 	Page = "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: 12\r\n\r\nHello, world"
 )

@@ -31,71 +31,61 @@ func Queues(ctx context.Context, lib *api.LibOS, ready func()) error {
 }
 
 type queues struct {
-	lib   *api.LibOS
-	conns map[api.QD]*conn
+	lib       *api.LibOS
+	conns     map[api.QD]*conn
+	datagrams *datagramEcho
 }
 
-// A conn is the state of a queue: of a listener, of datagrams or of a connection.
+// A conn is the state of a queue: of a listener or of a connection.
 type conn struct {
 	port  uint16
-	batch []api.Message // of a queue of datagrams, which are received and sent in batches
-	moved int           // bytes that were correct, or were sent
-	left  int           // pushes of echoes without a completion yet
-	held  bool          // the next pop waits for one of them
+	moved int  // bytes that were correct, or were sent
+	left  int  // pushes of echoes without a completion yet
+	held  bool // the next pop waits for one of them
 	wrong bool
 	heads heads
 	over  bool // close the queue after the pending push
 }
 
-func (q *queues) listen() error {
+func (q *queues) listen() (err error) {
 	for _, port := range []uint16{EchoPort, DiscardPort, ChargenPort, HTTPPort} {
-		qd, err := q.bind(api.TCP, port)
-		if err == nil {
-			err = q.lib.Listen(qd, 1024)
-		}
-		if err == nil {
-			_, err = q.lib.Accept(qd)
-		}
+		qd, err := listen(q.lib, port)
 		if err != nil {
-			return fmt.Errorf("port %d: %w", port, err)
+			return err
+		}
+		q.conns[qd] = &conn{port: port}
+		if _, err := q.lib.Accept(qd); err != nil {
+			return err
 		}
 	}
-	qd, err := q.bind(api.UDP, EchoPort)
-	if err != nil {
-		return err
-	}
-	n := q.conns[qd]
-	for range mostDatagrams {
-		n.batch = append(n.batch, api.Message{Buffers: [][]byte{make([]byte, longestDatagram)}})
-	}
-	_, err = q.lib.PopBatch(qd, n.batch)
+	q.datagrams, err = newDatagramEcho(q.lib)
 	return err
 }
 
-const mostDatagrams, longestDatagram = 64, 2048
-
-func (q *queues) bind(n api.Network, port uint16) (api.QD, error) {
-	qd, err := q.lib.Socket(n)
-	if err == nil && n == api.UDP {
-		err = q.lib.SetOption(qd, api.ReuseAddr(true)) // each core has a socket
+func listen(lib *api.LibOS, port uint16) (api.QD, error) {
+	qd, err := lib.Socket(api.TCP)
+	if err == nil {
+		err = lib.Bind(qd, netip.AddrPortFrom(netip.IPv4Unspecified(), port))
 	}
 	if err == nil {
-		err = q.lib.Bind(qd, netip.AddrPortFrom(netip.IPv4Unspecified(), port))
+		err = lib.Listen(qd, 1024)
 	}
-	q.conns[qd] = &conn{port: port}
-	return qd, err
+	if err != nil {
+		return qd, fmt.Errorf("port %d: %w", port, err)
+	}
+	return qd, nil
 }
 
 // completed handles a completion. It returns an error, which ends the server, only if a listener
 // fails, or the queue of datagrams accepts no further op.
 func (q *queues) completed(c api.Completion) error {
+	if c.QD == q.datagrams.qd {
+		return q.datagrams.completed(&c)
+	}
 	n := q.conns[c.QD]
 	if n == nil {
 		c.SGA.Free()
 		return nil
-	}
-	if n.batch != nil {
-		return q.datagrams(n, c)
 	}
 	switch c.Op {
 	case api.OpAccept:
@@ -111,25 +101,6 @@ func (q *queues) completed(c api.Completion) error {
 		q.pushed(n, c)
 	}
 	return nil
-}
-
-// datagrams sends a batch back to its senders, and then waits for the next one. After an error the
-// rest of the batch is lost.
-func (q *queues) datagrams(n *conn, c api.Completion) (err error) {
-	if c.Op == api.OpPop && c.Err == nil {
-		for i := range c.Batch[:c.N] {
-			m := &c.Batch[i]
-			m.Buffers[0] = m.Buffers[0][:m.N]
-		}
-		_, err = q.lib.PushBatch(c.QD, c.Batch[:c.N])
-		return err
-	}
-	for i := range n.batch {
-		m := &n.batch[i]
-		m.Buffers[0] = m.Buffers[0][:longestDatagram]
-	}
-	_, err = q.lib.PopBatch(c.QD, n.batch)
-	return err
 }
 
 func (q *queues) begin(qd api.QD, port uint16) {

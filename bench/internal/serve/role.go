@@ -30,6 +30,8 @@ var Roles = map[string]Role{
 	"kernel": kernel, "queue": host(eventLoop(Queues).onQueues), "net": host(onNet), "bare": bare, "demikernel": demikernel, "program": program,
 	"wait": func(_ []string, in io.Reader, out io.Writer) error { return Ready(in, out) },
 
+	"batch": host(eventLoop(batches).onQueues), // like "queue"; see batch.go
+
 	"feed": feedOnQueue, "feed-kernel": feedOnKernel, // see feed.go
 
 	"heap-kernel": besideHeap(kernel), // see heap.go, and pin_linux.go for its opponent
@@ -77,7 +79,10 @@ func program(words []string, in io.Reader, out io.Writer) error {
 // would take longer than a measurement.
 func Open(spec, addr, cores string) (*ringtail.Host, error) {
 	var cfg ringtail.Config
-	env := map[string]string{"RINGTAIL_HAL": spec, "RINGTAIL_ADDR": addr, "RINGTAIL_SLEEP": os.Getenv("RINGTAIL_SLEEP")}
+	env := map[string]string{"RINGTAIL_HAL": spec, "RINGTAIL_ADDR": addr}
+	for _, name := range []string{"RINGTAIL_SLEEP", "RINGTAIL_TCP", "RINGTAIL_MAX_CONNS", "RINGTAIL_MAX_CONNS_PER_PEER"} {
+		env[name] = os.Getenv(name)
+	}
 	if err := cfg.FromEnv(func(name string) (string, bool) { return env[name], true }); err != nil {
 		return nil, err
 	}

@@ -44,13 +44,13 @@ func (m *measure) cell(ctx context.Context, w workload.Workload, i int, rate flo
 		if failed != nil {
 			return c, failed
 		}
-		defer func() { err = errors.Join(err, backend.Stop()) }()
+		defer func() { err = backend.Stop(err) }()
 	}
 	server, err := m.lab.Start(ctx, i, w, peer.Launch{Self: self, Unchanged: programs.unchanged, Joined: joinServer})
 	if err != nil {
 		return c, err
 	}
-	defer func() { err = errors.Join(err, server.Stop()) }()
+	defer func() { err = server.Stop(err) }()
 	var readings []reading // the first at the beginning, the second at the end or with all connections held
 	stretch := time.Duration(max(w.Stretch, 1))
 	client := workload.Client{
@@ -77,8 +77,8 @@ func (m *measure) cell(ctx context.Context, w workload.Workload, i int, rate flo
 		return c, nil
 	}
 	c = timed(r, end.used.Sub(begin.used), end.at.Sub(begin.at).Seconds())
-	if m.Peers[i].Cable == peer.None { // its client spins, or has the server too, so it is always busy
-		c.ClientBusy = 0
+	if m.Peers[i].Cable == peer.None || w.Memif { // its client spins, or has the server too, so its CPU time means nothing
+		c.ClientBusy = r.Busy
 	}
 	return c, nil
 }

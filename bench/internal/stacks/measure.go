@@ -100,10 +100,7 @@ func (m *measure) open(ctx context.Context) (err error) {
 	}
 	if m.Base != "" {
 		m.Rows = report.AgainstBase(m.Rows, m.Base)
-		for _, p := range m.Peers {
-			p.Name += report.At + m.Base
-			m.Peers = append(slices.Clip(m.Peers), p)
-		}
+		m.Peers = withBase(m.Peers, m.Base)
 	}
 	m.Peers = slices.DeleteFunc(slices.Clone(m.Peers), func(p peer.Peer) bool { // they need no cable
 		return !slices.ContainsFunc(m.Rows, func(r report.Row) bool { return r.Peer == p.Name || r.Against == p.Name })
@@ -130,8 +127,36 @@ func (m *measure) open(ctx context.Context) (err error) {
 	return nil
 }
 
-// compile compiles the servers in Go that the peers need.
+// withBase returns each peer twice: with the present Ringtail, and with that of a commit. On DPDK both
+// busy-poll, because by default the releases up to 0.7.0 sleep between requests there.
+func withBase(peers []peer.Peer, commit string) (both []peer.Peer) {
+	for _, p := range peers {
+		present := p.BusyPolling()
+		base := present
+		base.Name += report.At + commit
+		both = append(both, present, base)
+	}
+	return both
+}
+
+// compileOnDPDK compiles the generator and the servers on DPDK that the peers need.
+func (m *measure) compileOnDPDK(ctx context.Context) (err error) {
+	if !slices.ContainsFunc(m.Peers, func(p peer.Peer) bool { return p.Cable == peer.Memif }) {
+		return nil
+	}
+	for _, p := range m.Peers {
+		if p.OnDPDK != "" {
+			err = errors.Join(err, m.tools.BuildOnDPDK(ctx, p.OnDPDK))
+		}
+	}
+	return errors.Join(err, m.tools.BuildOnDPDK(ctx, "generator"))
+}
+
+// compile compiles the servers that the peers need.
 func (m *measure) compile(ctx context.Context) (err error) {
+	if err := m.compileOnDPDK(ctx); err != nil {
+		return err
+	}
 	m.present.self = m.Self
 	withUnchanged := slices.ContainsFunc(m.Peers, func(p peer.Peer) bool { return p.Unchanged })
 	if withUnchanged {

@@ -27,7 +27,7 @@ type Client struct {
 	Joined func(pid int) error            // called before the process has work
 	Moment func() error                   // called at the beginning and at the end of the measured time
 
-	Program    []string // a client in Go; nil: the workload's generator, or the C client
+	Program    []string // a client in Go, or the generator on memif; nil: the workload's generator, or the C client
 	Address    string   // of the peer
 	Time, Warm time.Duration
 	TimeWait   int     // how many short connections fill TIME-WAIT, for a workload that needs it full
@@ -78,6 +78,9 @@ func (c *Client) runOwn(ctx context.Context, w Workload) (r Result, err error) {
 	in.Close()
 	// The client's own error is the better reason.
 	if e := cmd.Wait(); e != nil {
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			return r, fmt.Errorf("client %s: no result %v after its time: the server is too slow, or the machine is busy", w.client, patience)
+		}
 		return r, errors.Join(fmt.Errorf("client %s: %w: %s", w.client, e, strings.TrimSpace(stderr.String())), err)
 	}
 	if err != nil {
@@ -103,6 +106,7 @@ type Result struct {
 	Seconds float64            `json:"seconds"`
 	Sending time.Duration      `json:"sending"` // that the client spent in sending requests; most workloads have 0
 	Packets float64            `json:"packets"` // that the server sent for each response; most workloads have 0
+	Busy    float64            `json:"busy"`    // share of the time in which the generator on memif had work; other clients have 0
 	Latency map[Figure]float64 `json:"-"`       // percentiles in microseconds; some workloads have none
 }
 

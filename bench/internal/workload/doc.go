@@ -1,8 +1,9 @@
 // Package workload has the workloads of the benchmark, and runs their clients. A workload has the
 // same client for all peers that the kernel can reach, so that only the peer differs. Services get
 // their load from wrk, h2load, dnsperf, a client in Go, or a C program with epoll. Echoes and bulk
-// transfers get it from that C program, which is compiled at the beginning of a run. A wrong or
-// missing response fails the measurement.
+// transfers get it from that C program, which is compiled at the beginning of a run. Servers on
+// DPDK get it from the generator on memif, another C program. A wrong or missing response fails
+// the measurement.
 //
 // Except in the open loops, a client sends its next message when the last one is answered. So a
 // pause of the server delays few messages, and percentiles of latency are lower than at a fixed rate.
@@ -47,13 +48,14 @@ type Workload struct {
 	// PerSecond is the rate of an open loop that has no Load.
 	PerSecond float64
 
-	// Stretch is how many times longer than other workloads this one warms up and runs; 0 means 1. An open
-	// loop has to include garbage collections, and many connections each need several requests.
+	// Stretch is how many times longer than other workloads this one warms up and runs; 0 means 1. A p99
+	// has to span several garbage collections, and many connections each need several requests.
 	Stretch int
 
 	// Procs is the server's GOMAXPROCS; 0 means its number of CPUs.
 	Procs int
 
+	Memif        bool // the client is the generator on memif
 	RPS          bool // each end runs its kernel's receive path on its own CPU, as it would with a NIC
 	Backend      bool // the service forwards to the C server
 	Bulk         bool // Rate counts bytes
@@ -81,29 +83,29 @@ var shortConnections = wrk{"http", "/json", []string{"--header=Connection: close
 
 // All are the workloads. Up and down are seen from the client.
 var All = []Workload{
-	{Name: "json", Figure: Rate, Also: P99, Number: 64, Service: "http", generator: wrk{"http", "/json", nil}, client: "json"},
+	{Name: "json", Figure: Rate, Number: 64, Service: "http", generator: wrk{"http", "/json", nil}, client: "json"},
 	{Name: "tls", Figure: Rate, Number: 16, Service: "https", generator: wrk{"https", "/json", nil}},
 	{Name: "h2", Figure: Rate, Number: 8, Service: "https", generator: h2load{}},
 	{Name: "grpc", Figure: Rate, Number: 8, Service: "grpc", generator: h2load{grpc: true}},
-	{Name: "close", Figure: Rate, Also: P99, Number: 32, Service: "http", generator: shortConnections, client: "close"},
-	{Name: "close-rps", Figure: Rate, Also: P99, Number: 32, Service: "http", generator: shortConnections, client: "close", RPS: true},
-	{Name: "proxy", Figure: Rate, Also: P99, Number: 64, Service: "proxy", Backend: true, generator: wrk{"http", "/proxy", nil}},
-	{Name: "churn", Figure: Rate, Also: P99, Number: 64, Service: "proxy", Backend: true, generator: wrk{"http", "/proxy", nil}, FullTimeWait: true},
-	{Name: "page", Figure: Rate, Also: P99, Number: 16, Service: "http", generator: wrk{"http", "/page", nil}},
-	{Name: "random", Figure: P50, Also: P99, Service: "http", InGo: true, client: "random", TwoCPUs: true},
+	{Name: "close", Figure: Rate, Number: 32, Service: "http", generator: shortConnections, client: "close"},
+	{Name: "close-rps", Figure: Rate, Number: 32, Service: "http", generator: shortConnections, client: "close", RPS: true},
+	{Name: "proxy", Figure: Rate, Number: 64, Service: "proxy", Backend: true, generator: wrk{"http", "/proxy", nil}},
+	{Name: "churn", Figure: Rate, Number: 64, Service: "proxy", Backend: true, generator: wrk{"http", "/proxy", nil}, FullTimeWait: true},
+	{Name: "page", Figure: Rate, Number: 16, Service: "http", generator: wrk{"http", "/page", nil}},
+	{Name: "random", Figure: P50, Service: "http", InGo: true, client: "random", TwoCPUs: true},
 	{Name: "quic-down", Figure: Rate, Service: "quic", InGo: true, client: "quic-down", Bulk: true},
 	{Name: "quic-up", Figure: Rate, Service: "quic", InGo: true, client: "quic-up", Bulk: true},
 	{Name: "dns", Figure: Rate, Number: 64, Service: "dns", generator: dnsperf{}},
 
-	{Name: "json-1000", Figure: Rate, Also: P99, Number: 1000, Service: "http", client: "get", path: "/json"},
+	{Name: "json-1000", Figure: Rate, Also: P99, Number: 1000, Stretch: 8, Service: "http", client: "get", path: "/json"},
 	{Name: "tls-1000", Figure: Rate, Number: 1000, Stretch: 3, Service: "https", generator: wrk{"https", "/json", nil}},
-	{Name: "json-10000", Figure: Rate, Also: P99, Number: 10000, Stretch: 5, Service: "http", client: "get", path: "/json"},
-	{Name: Capacity, Figure: Rate, Also: P99, Number: 256, Service: "http", client: "get", path: "/json", TwoCPUs: true},
+	{Name: "json-10000", Figure: Rate, Number: 10000, Stretch: 5, Service: "http", client: "get", path: "/json"},
+	{Name: Capacity, Figure: Rate, Number: 256, Service: "http", client: "get", path: "/json", TwoCPUs: true},
 	{Name: "open-10", Figure: RequestCPU, Also: P50, Load: 0.1, Number: 1000, Stretch: 3, Service: "http", client: "get", path: "/json", TwoCPUs: true},
-	{Name: "open-40", Figure: RequestCPU, Also: P50, Load: 0.4, Number: 1000, Stretch: 3, Service: "http", client: "get", path: "/json", TwoCPUs: true},
+	{Name: "open-40", Figure: RequestCPU, Also: P50, Load: 0.4, Number: 1000, Stretch: 15, Service: "http", client: "get", path: "/json", TwoCPUs: true},
 	{Name: "open-10-16ps", Figure: RequestCPU, Also: P50, Load: 0.1, Number: 1000, Stretch: 3, Service: "http", client: "get", path: "/json", TwoCPUs: true, Procs: 16},
-	{Name: "busy", Figure: Rate, Also: P99, Number: 1000, Stretch: 3, Service: "busy", client: "get", path: "/json"},
-	{Name: "busy-two-cpus", Figure: Rate, Also: P99, Number: 1000, Stretch: 3, Service: "busy", client: "get", path: "/json", TwoCPUs: true},
+	{Name: "busy", Figure: Rate, Number: 1000, Stretch: 3, Service: "busy", client: "get", path: "/json"},
+	{Name: "busy-two-cpus", Figure: Rate, Number: 1000, Stretch: 3, Service: "busy", client: "get", path: "/json", TwoCPUs: true},
 	{Name: "idle", Figure: Memory, Number: 5000, Service: "http", client: "idle", path: "/json"},
 	{Name: "fan-out", Figure: Rate, Number: 2000, Service: "hub", client: "broadcast", path: "/"},
 	{Name: "file-16k", Figure: Rate, Number: 64, Service: "files", client: "get", path: "/" + smallFile},
@@ -124,6 +126,15 @@ var All = []Workload{
 	{Name: "connect", Figure: Rate, Number: 1, client: "connect"},                // connect, one such request, reset
 	{Name: "bulk-up", Figure: Rate, Number: 1, client: "up", Bulk: true},
 	{Name: "bulk-down", Figure: Rate, Number: 1, client: "down", Bulk: true},
+
+	{Name: "dpdk-rtt", Figure: P50, Number: 1, Memif: true, client: "echo"},
+	{Name: "dpdk-64", Figure: Rate, Number: 64, Memif: true, client: "echo"},
+	{Name: "dpdk-10000", Figure: Rate, Number: 10000, Stretch: 2, Memif: true, client: "echo"},
+	{Name: "dpdk-100000", Figure: Rate, Number: 100000, Stretch: 5, Memif: true, client: "echo"},
+	{Name: "dpdk-connect", Figure: Rate, Number: 64, Memif: true, client: "connect"},
+	{Name: "dpdk-download", Figure: Rate, Number: 8, Memif: true, client: "download"},
+	{Name: "dpdk-udp", Figure: Rate, Number: 128, Memif: true, client: "udp"},
+	{Name: "dpdk-json", Figure: Rate, Number: 64, Service: "http", Memif: true, client: "json"},
 
 	{Name: Heap, Figure: P99, Also: P50, PerSecond: 5000, Number: 200, Stretch: 24, client: "get", path: "/", TwoCPUs: true},
 	{Name: Feed, Figure: Rate, Also: ServerCPU, client: "feed"},

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 )
 
 //go:embed c
@@ -59,4 +60,23 @@ func Build(ctx context.Context) (t *Tools, err error) {
 		}
 	}
 	return &Tools{Dir: dir, Client: path("client"), Server: path("server"), Spinner: path("spinner")}, nil
+}
+
+// BuildOnDPDK compiles c/dpdk/NAME.c to the program dpdk-NAME in t.Dir.
+func (t *Tools) BuildOnDPDK(ctx context.Context, name string) error {
+	query, debian := []string{"--cflags", "--libs", "libdpdk"}, "pkgconf libdpdk-dev"
+	if name == "lwip" {
+		query, debian = append(query, "lwip"), debian+" liblwip-dev"
+	}
+	flags, err := exec.CommandContext(ctx, "pkg-config", query...).Output()
+	if err != nil {
+		return fmt.Errorf("%s.c lacks a library: install Debian's packages %s: pkg-config: %w", name, debian, err)
+	}
+	args := append([]string{"-O3", "-D_GNU_SOURCE", "-o", "dpdk-" + name, "c/dpdk/" + name + ".c"}, strings.Fields(string(flags))...)
+	gcc := exec.CommandContext(ctx, "gcc", append(args, "-march=native")...) // last, to override DPDK's -march
+	gcc.Dir = t.Dir
+	if out, err := gcc.CombinedOutput(); err != nil {
+		return fmt.Errorf("gcc %s.c: %w: %s", name, err, out)
+	}
+	return nil
 }

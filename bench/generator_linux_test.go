@@ -1,0 +1,95 @@
+//go:build dpdk
+
+package main
+
+import (
+	"io"
+	"net"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+)
+
+func init() { roles["faulty"] = serveFaulty }
+
+// serveFaulty is a TCP echo with a bug, on the host that the environment describes.
+func serveFaulty(words []string, _ io.Reader, _ io.Writer) error {
+	var cfg ringtail.Config
+	if err := cfg.FromEnv(os.LookupEnv); err != nil {
+		return err
+	}
+	host, err := ringtail.Open(cfg)
+	if err != nil {
+		return err
+	}
+	ln, err := host.Net().Listen("tcp", ":7")
+	if err != nil {
+		return err
+	}
+	for {
+		c, err := ln.Accept()
+		if err != nil {
+			return err
+		}
+		go echoWithBug(c, words[0])
+	}
+}
+
+func echoWithBug(c net.Conn, bug string) {
+	defer c.Close()
+	for {
+		p := make([]byte, 64)
+		if _, err := io.ReadFull(c, p); err != nil {
+			return
+		}
+		switch bug {
+		case "flip":
+			p[63] ^= 1
+		case "append":
+			p = append(p, 0)
+		case "close":
+			return
+		}
+		c.Write(p)
+	}
+}
+
+// TestOtherServer checks that --server measures a correct server, and reports the bug of a wrong one.
+func TestOtherServer(t *testing.T) {
+	testenv.Need(t, "dpdk", probe("dpdk"))
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	echo := "RINGTAIL_HAL='dpdk:net_memif0?huge=off&role=server&socket={socket}' RINGTAIL_ADDR=10.77.0.2/24 RINGTAIL_NO_ADDRESS_CHECK=true " +
+		self + " serve faulty "
+	servers := map[string]struct{ command, want string }{
+		"correct": {echo + "none | cat", ""},
+		"lossy":   {"RINGTAIL_FAULTS=drop=2% " + echo + "none", ""},
+		"corrupt": {"RINGTAIL_FAULTS=corrupt=10% " + echo + "none", "has a wrong checksum"},
+		"flip":    {echo + "flip", "byte 63 of a response"},
+		"append":  {echo + "append", "more than the 64 bytes"},
+		"close":   {echo + "close", "closed a connection"},
+		"exit":    {"echo no {socket}; exit 3", "exit status 3; the server wrote: no /"},
+	}
+	args := []string{"--rounds=1", "--warm=0", "--workload=dpdk-64"}
+	for name, s := range servers {
+		args = append(args, "--server", name+"="+s.command)
+	}
+	needLab(t)
+	var table, progress strings.Builder
+	if err := run(t.Context(), args, console{out: &table, err: &progress}); err == nil {
+		t.Error("the run has not failed")
+	}
+	for name, s := range servers {
+		_, failure, _ := strings.Cut(progress.String(), name+", dpdk-64: ")
+		failure, _, _ = strings.Cut(failure, "\n")
+		hasRow := strings.Contains(table.String(), "| "+name+" |")
+		if !hasRow || !strings.Contains(failure, s.want) || (failure == "") != (s.want == "") {
+			t.Errorf("%s: got the error %q, want %q\n%s", name, failure, s.want, table.String())
+		}
+	}
+}

@@ -1,0 +1,112 @@
+package peer
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+// memifAddr is the address of every server on the cable Memif, so that a server's own configuration file can name it.
+const memifAddr = "10.77.0.2"
+
+// onDPDK returns a peer on the cable Memif that runs a role of package serve, with one of the two TCPs.
+// Apart from the limits on connections, its host has the default settings.
+func onDPDK(name, role, tcp string, only []string) Peer {
+	return Peer{
+		Name: name, Net: role == "net", Cable: Memif, Only: only,
+		Words: []string{role, "dpdk:net_memif0?huge=off&role=server&socket={socket}", memifAddr + "/24"},
+		Env:   []string{"RINGTAIL_TCP=" + tcp, "RINGTAIL_MAX_CONNS=200000", "RINGTAIL_MAX_CONNS_PER_PEER=200000"},
+	}
+}
+
+// Other returns a peer on the cable Memif whose server is a command of the shell.
+func Other(name, command string) Peer {
+	// The shell waits for a line, so that its children are in the server's control group.
+	return Peer{Name: name, Net: true, Cable: Memif, C: []string{"sh", "-c", "read _; " + command}}
+}
+
+// BusyPolling returns p with a host that never sleeps, if p is Ringtail on the cable Memif.
+// It returns any other peer unchanged.
+func (p Peer) BusyPolling() Peer {
+	if p.Cable == Memif && p.Words != nil {
+		p.Words = slices.Clone(p.Words)
+		p.Words[1] += "&wait=spin"
+	}
+	return p
+}
+
+// socket returns the path of the socket of the cable Memif.
+func (l *Lab) socket() string { return filepath.Join(l.dir, "memif.sock") }
+
+// A memifServer is a running peer on the cable Memif. It can be any program, so it is not asked to
+// report that it is ready, or to exit. Its exit status means nothing either, because a plain DPDK
+// program may crash when the generator leaves.
+type memifServer struct {
+	cmd    *exec.Cmd
+	output bytes.Buffer
+	exited chan struct{}
+}
+
+// startOnMemif starts a server, writes a line to it, and waits until it has created memif's socket.
+func (l *Lab) startOnMemif(ctx context.Context, words []string, line string, joined func(pid int) error) (Server, error) {
+	if err := os.RemoveAll(l.socket()); err != nil {
+		return nil, err
+	}
+	s := &memifServer{cmd: exec.Command(words[0], words[1:]...), exited: make(chan struct{})}
+	s.cmd.Dir, s.cmd.WaitDelay = l.dir, 10*time.Second
+	s.cmd.Stdout, s.cmd.Stderr = &s.output, &s.output
+	in, err := s.cmd.StdinPipe()
+	if err != nil {
+		return nil, err
+	}
+	if err := startGroup(s.cmd); err != nil {
+		return nil, err
+	}
+	go func() {
+		s.cmd.Wait()
+		close(s.exited)
+	}()
+	if err = joined(s.cmd.Process.Pid); err == nil {
+		fmt.Fprintln(in, line) // after an error the socket does not appear
+		err = s.await(ctx, l.socket())
+	}
+	if err != nil {
+		return nil, s.Stop(err)
+	}
+	return s, nil
+}
+
+func (s *memifServer) await(ctx context.Context, socket string) error {
+	ctx, cancel := context.WithTimeout(ctx, startTime)
+	defer cancel()
+	for {
+		if _, err := os.Stat(socket); err == nil {
+			return nil
+		}
+		select {
+		case <-s.exited:
+			return fmt.Errorf("the server ended before it created memif's socket: %v", s.cmd.ProcessState)
+		case <-ctx.Done():
+			return errors.New("the server did not create memif's socket; it needs role=server,socket-abstract=no,socket={socket}")
+		case <-time.After(5 * time.Millisecond):
+		}
+	}
+}
+
+func (s *memifServer) Resident() (int64, error) { return resident(s.cmd.Process.Pid) }
+
+func (s *memifServer) Stop(cause error) error {
+	killGroup(s.cmd)
+	<-s.exited
+	if cause == nil || s.output.Len() == 0 {
+		return cause
+	}
+	return fmt.Errorf("%w; the server wrote: %s", cause, strings.TrimSpace(s.output.String()))
+}

@@ -1,0 +1,47 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ringtail-net/ringtail/bench/internal/workload"
+)
+
+// Manual returns the generated blocks of docs/reference/benchmarks.md in Markdown, by their names.
+func (r *Result) Manual() map[string]string {
+	blocks := map[string]string{"DPDK": r.page(onDPDK), "AF_XDP": r.page(onXDP), "unchanged": r.page(unchanged)}
+	blocks["machine"] = r.notes(blocks["DPDK"] + blocks["AF_XDP"] + blocks["unchanged"])
+	return blocks
+}
+
+// page returns one of the manual's tables.
+func (r *Result) page(t table) string {
+	s := "| workload | Ringtail | against | its result | ratio (quartiles) |\n|---|---|---|---|---|\n"
+	for _, ratio := range r.Ratios {
+		if row := ratio.row(); row.table == t {
+			s += ratio.columns(row.shortWork()) + " |\n"
+		}
+	}
+	return s
+}
+
+// shortWork returns Work without the words that the row's table implies.
+func (r Row) shortWork() string { return strings.Replace(r.Work, string(r.table), "", 1) }
+
+// headline is the row on the first screen of README.md.
+var headline = Key{dpdk, dpdkGVisor, "dpdk-64", workload.Rate}
+
+// Readme returns the generated blocks of README.md in Markdown, by their names.
+func (r *Result) Readme() map[string]string {
+	h := r.find(headline)
+	return map[string]string{"headline": fmt.Sprintf(
+		"Busy-polling DPDK's shared-memory link, one core answers **%.2f million requests a second**, %.1f times as many as with gVisor's TCP\n"+
+			"(queue API, 64 connections, echoes of 64 bytes). Other workloads [gain less, or lose](#how-fast).\n",
+		h.MedianRound[0]/1e6, h.Median)}
+}
+
+// find returns the ratio of a row, which r must have.
+func (r *Result) find(k Key) Ratio {
+	return r.Ratios[slices.IndexFunc(r.Ratios, func(r Ratio) bool { return r.Key == k })]
+}

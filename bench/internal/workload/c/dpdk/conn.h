@@ -1,0 +1,251 @@
+/*
+ * The generator's connections: the least TCP and UDP that a client needs if it has one request in
+ * flight, and that request fits into one segment. There are no buffers, no congestion control and
+ * no reassembly. Like Linux, it offers timestamps, SACK and window scaling.
+ */
+
+/* The clients have few addresses, because lwIP's ARP table has ten entries. */
+#define FIRST_IP 0x0a4d0008 /* 10.77.0.8 */
+enum { ADDRESSES = 8, FIRST_PORT = 10000, MAX_CONNS = ADDRESSES * 50000 };
+
+/* Options of TCP: three kinds, and the first words of the options that the generator sends. */
+enum { OPTION_END = 0, OPTION_NOP = 1, OPTION_TIMESTAMPS = 8 };
+enum { MSS_1460 = 0x020405b4, SACK_AND_TIMESTAMPS = 0x0402080a, TIMESTAMPS = 0x0101080a, WINDOW_SCALE_2 = 0x01030302 };
+
+static const struct mac own_mac = {{2, 0, 0, 0, 0, 1}};
+static struct mac server_mac;
+static uint32_t now_ms;
+static int server_listens; /* it has sent a response */
+
+static struct workload {
+	const char *name;
+	uint8_t protocol;
+	uint16_t port;
+	const void *request, *response; /* both null for an echo */
+	unsigned request_len, response_len;
+	int closes; /* each request has a connection of its own */
+} work;
+
+enum state { CLOSED, IDLE, SYN_SENT, REQUEST_SENT, FIN_SENT };
+
+/* The index of a connection encodes its address and port, so there is no table to search. */
+static struct conn {
+	uint32_t snd_una, snd_nxt, rcv_nxt, ts_recent;
+	uint32_t received; /* bytes of the response */
+	uint32_t since_ms; /* the time of the last change of state */
+	uint8_t state;
+	uint8_t key; /* where the echo begins in the pattern; it changes with each request */
+	uint8_t has_timestamps, has_fin, owes_ack;
+} __attribute__((aligned(32))) conns[MAX_CONNS];
+
+static int is_waiting(const struct conn *c) { return c->state >= SYN_SENT; }
+static const uint8_t *request_of(const struct conn *c) { return work.request ? work.request : pattern + c->key; }
+
+static void set_state(struct conn *c, enum state state)
+{
+	c->state = state;
+	c->since_ms = now_ms;
+}
+
+/* conn_of returns the connection to which a packet of the server is addressed. */
+static struct conn *conn_of(const struct packet *p)
+{
+	unsigned address = ntohl(p->ip.dst) - FIRST_IP, port = ntohs(p->dst_port) - FIRST_PORT;
+	if (address >= ADDRESSES || port >= MAX_CONNS / ADDRESSES || p->ip.src != htonl(SERVER_IP))
+		die("a packet has a wrong address or port");
+	return &conns[port * ADDRESSES + address];
+}
+
+/*
+ * new_packet queues a packet with len bytes after its IP header, and adds the pseudo-header and the
+ * ports to *sum. Sums are computed from values, because reading fresh stores back stalls the CPU.
+ */
+static inline struct packet *new_packet(const struct conn *c, unsigned len, uint64_t *sum)
+{
+	enum { DONT_FRAGMENT = 0x4000, TTL = 64 };
+	unsigned index = c - conns;
+	uint32_t src = htonl(FIRST_IP + index % ADDRESSES), dst = htonl(SERVER_IP);
+	uint32_t other_fields = (IPV4_WITHOUT_OPTIONS << 8) + IP_HEADER + len + DONT_FRAGMENT + (TTL << 8) + work.protocol;
+	struct packet *p = new_frame(ETH_HEADER + IP_HEADER + len);
+	p->eth = (struct ethernet){server_mac, own_mac, htons(TYPE_IPV4)};
+	p->ip = (typeof(p->ip)){
+		.version = IPV4_WITHOUT_OPTIONS, .len = htons(IP_HEADER + len), .fragment = htons(DONT_FRAGMENT), .ttl = TTL,
+		.protocol = work.protocol, .checksum = checksum((uint64_t)src + dst + htonl(other_fields)), .src = src, .dst = dst,
+	};
+	p->src_port = htons(FIRST_PORT + index / ADDRESSES);
+	p->dst_port = htons(work.port);
+	*sum += sum_pseudo_header(p) + p->src_port + p->dst_port;
+	return p;
+}
+
+static void send_datagram(struct conn *c)
+{
+	uint64_t sum = sum_bytes(request_of(c), REQUEST);
+	struct packet *p = new_packet(c, UDP_HEADER + REQUEST, &sum);
+	p->udp.len = htons(UDP_HEADER + REQUEST);
+	p->udp.checksum = checksum(sum + p->udp.len) ?: 0xffff;
+	memcpy(transport(p) + UDP_HEADER, request_of(c), REQUEST);
+}
+
+/* send_segment sends a segment that ends at snd_nxt. With PSH, it carries the request. */
+static inline void send_segment(struct conn *c, uint8_t flags)
+{
+	const uint32_t options[] = {flags & SYN ? SACK_AND_TIMESTAMPS : TIMESTAMPS, now_ms, c->ts_recent, MSS_1460, WINDOW_SCALE_2};
+	unsigned words = flags & SYN ? 5 : c->has_timestamps ? 3 : 0;
+	unsigned header_len = TCP_HEADER + 4 * words, len = flags & PSH ? work.request_len : 0;
+	uint64_t sum = sum_bytes(request_of(c), len);
+	struct packet *p = new_packet(c, header_len + len, &sum);
+	for (unsigned i = 0; i < words; i++) {
+		uint32_t word = htonl(options[i]);
+		memcpy(transport(p) + TCP_HEADER + 4 * i, &word, 4);
+		sum += word;
+	}
+	p->tcp = (typeof(p->tcp)){
+		.seq = htonl(c->snd_nxt - len - !!(flags & (SYN | FIN))), .ack = htonl(c->rcv_nxt),
+		.offset = header_len / 4 << 4, .flags = flags, .window = 0xffff,
+	};
+	p->tcp.checksum = checksum(sum + p->tcp.seq + p->tcp.ack + htons(p->tcp.offset << 8 | flags) + p->tcp.window);
+	memcpy(transport(p) + header_len, request_of(c), len);
+	c->owes_ack = 0;
+}
+
+static void send_owed_ack(struct conn *c)
+{
+	if (c->owes_ack)
+		send_segment(c, ACK);
+}
+
+/* transmit sends the packet whose response a connection waits for. */
+static void transmit(struct conn *c)
+{
+	if (work.protocol == IPPROTO_UDP)
+		send_datagram(c);
+	else if (c->state == SYN_SENT)
+		send_segment(c, SYN);
+	else if (c->state == REQUEST_SENT)
+		send_segment(c, ACK | PSH);
+	else
+		send_segment(c, ACK | FIN);
+}
+
+/* retransmit repeats a packet that is not acknowledged. A datagram may only be lost while the server starts. */
+static void retransmit(struct conn *c)
+{
+	if (work.protocol == IPPROTO_UDP ? !server_listens : c->snd_una != c->snd_nxt)
+		transmit(c);
+}
+
+/* start_request sends the next request of a connection, or first its SYN. */
+static void start_request(struct conn *c)
+{
+	if (c->state == CLOSED && work.protocol == IPPROTO_TCP) {
+		*c = (struct conn){.snd_una = c->snd_nxt, .snd_nxt = c->snd_nxt + 1, .key = c->key};
+		set_state(c, SYN_SENT);
+	} else {
+		c->key = (c->key + 1) % PERIOD;
+		c->received = 0;
+		c->snd_nxt += work.request_len;
+		set_state(c, REQUEST_SENT);
+	}
+	transmit(c);
+}
+
+/* receive_payload compares the next bytes of a response with the expected ones. In HTTP, '?' stands for any byte. */
+static void receive_payload(struct conn *c, const uint8_t *got, unsigned len)
+{
+	if (c->state != REQUEST_SENT || c->received + len > work.response_len)
+		die("the server sent more than the %u bytes of a response", work.response_len);
+	const uint8_t *want = (work.response ? (const uint8_t *)work.response : request_of(c)) + c->received;
+	if (memcmp(got, want, len)) {
+		for (unsigned i = 0; i < len; i++)
+			if (got[i] != want[i] && !(work.port == HTTP_PORT && want[i] == '?'))
+				die("byte %u of a response is %d, want %d", c->received + i, got[i], want[i]);
+	}
+	c->received += len;
+	if (c->received == work.response_len)
+		set_state(c, IDLE);
+}
+
+static void receive_datagram(struct conn *c, struct packet *p)
+{
+	if (transport_len(p) != UDP_HEADER + REQUEST || ntohs(p->udp.len) != UDP_HEADER + REQUEST)
+		die("a datagram has a wrong length");
+	receive_payload(c, transport(p) + UDP_HEADER, REQUEST);
+}
+
+/* read_timestamp stores the timestamp of a segment, and reports whether it has one. */
+static int read_timestamp(struct conn *c, struct packet *p)
+{
+	const uint8_t *option = transport(p) + TCP_HEADER, *end = transport(p) + tcp_header_len(p);
+	while (option + 10 <= end && *option != OPTION_END) {
+		if (*option == OPTION_TIMESTAMPS) {
+			uint32_t value;
+			memcpy(&value, option + 2, 4);
+			c->ts_recent = ntohl(value);
+			return 1;
+		}
+		option += *option == OPTION_NOP ? 1 : RTE_MAX(option[1], 2);
+	}
+	return 0;
+}
+
+static void receive_syn_ack(struct conn *c, struct packet *p)
+{
+	c->has_timestamps = read_timestamp(c, p);
+	c->rcv_nxt = ntohl(p->tcp.seq) + 1;
+	c->snd_una = c->snd_nxt;
+	set_state(c, IDLE);
+	send_segment(c, ACK);
+	start_request(c);
+}
+
+/* receive_in_order processes a segment that begins at or before rcv_nxt. len bytes at its end are new. */
+static void receive_in_order(struct conn *c, struct packet *p, unsigned len)
+{
+	if (!c->owes_ack) /* RFC 7323, section 4.3 */
+		read_timestamp(c, p);
+	if (len) {
+		receive_payload(c, transport(p) + transport_len(p) - len, len);
+		c->rcv_nxt += len;
+		c->owes_ack = 1;
+	}
+	if (p->tcp.flags & FIN) {
+		if (c->state != FIN_SENT)
+			die("the server closed a connection before the client");
+		c->rcv_nxt++;
+		c->has_fin = 1;
+		send_segment(c, ACK);
+	}
+}
+
+static void receive_segment(struct conn *c, struct packet *p)
+{
+	uint32_t ack = ntohl(p->tcp.ack);
+	if (c->state == CLOSED) /* the response to a retransmission */
+		return;
+	if (p->tcp.flags & RST && server_listens)
+		die("the server reset a connection");
+	if (c->state == SYN_SENT) {
+		if (p->tcp.flags & SYN && ack == c->snd_nxt)
+			receive_syn_ack(c, p);
+		return;
+	}
+	if ((int32_t)(ack - c->snd_nxt) > 0)
+		die("the server acknowledged bytes that were not sent");
+	if (ack == c->snd_nxt)
+		c->snd_una = ack;
+
+	int32_t len = transport_len(p) - tcp_header_len(p), old = c->rcv_nxt - ntohl(p->tcp.seq);
+	if (old >= 0 && old <= len)
+		receive_in_order(c, p, len - old);
+	if (old > 0 || (old < 0 && len > 0)) /* a retransmission or a gap */
+		send_segment(c, ACK);
+
+	if (c->state == IDLE && work.closes) {
+		c->snd_nxt++;
+		set_state(c, FIN_SENT);
+		transmit(c);
+	} else if (c->has_fin && c->snd_una == c->snd_nxt) {
+		set_state(c, CLOSED);
+	}
+}

@@ -1,0 +1,293 @@
+/*
+ * The load generator on memif. It costs much less than a stack, so the server sets the rate. It
+ * verifies every checksum and every byte of a response, and fails if a response is missing.
+ *
+ *	generator SOCKET WORKLOAD ADDRESS SECONDS WARMUP RAWFILE CONNECTIONS
+ *
+ * Its input and output are those of ../client.c. RAWFILE gets round-trip times if there is only
+ * one connection.
+ */
+#include "packet.h"
+#include "port.h"
+#include "service.h"
+#include "conn.h"
+
+#include <rte_cycles.h>
+
+enum {
+	MAX_IN_FLIGHT = 256,
+	MAX_OPENING = 64, /* handshakes at a time, which fit into any listener's backlog */
+	TUPLES = 1 << 16, /* addresses and ports that take turns if each request has its own connection */
+	DELAYED_ACK_MS = 40,
+	RETRANSMIT_MS = 250,
+	PATIENCE_MS = 10000,
+	IDLE_RING = 1 << 19, /* more than MAX_CONNS */
+	PREFETCH = 16,
+};
+
+static const char http_request[] = "GET /json HTTP/1.1\r\nHost: bench\r\n\r\n";
+static const char http_response[] = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\n"
+				    "Date: ???, ?? ??? ???? ??:??:?? GMT\r\nContent-Length: 42\r\n\r\n"
+				    "{\"Message\":\"Hello, world\",\"Path\":\"/json\"}\n";
+
+static const struct workload workloads[] = {
+	{"echo", IPPROTO_TCP, ECHO_PORT, NULL, NULL, REQUEST, REQUEST},
+	{"connect", IPPROTO_TCP, ECHO_PORT, NULL, NULL, REQUEST, REQUEST, .closes = 1},
+	{"udp", IPPROTO_UDP, ECHO_PORT, NULL, NULL, REQUEST, REQUEST},
+	{"download", IPPROTO_TCP, DOWNLOAD_PORT, pattern, pattern, REQUEST, DOWNLOAD},
+	{"json", IPPROTO_TCP, HTTP_PORT, http_request, http_response, sizeof http_request - 1, sizeof http_response - 1},
+};
+
+static unsigned conn_count, in_flight;
+static int has_server_mac;
+static uint64_t responses;
+static uint64_t now, second, idle_time, last_request; /* in cycles of the CPU */
+static FILE *round_trips; /* null while they are not recorded */
+
+/* Connections without a request wait for their turn here. Those before `acked` owe no ACK. */
+static struct {
+	unsigned ring[IDLE_RING], head, acked, tail;
+} idle;
+
+static struct conn *idle_conn(unsigned position) { return &conns[idle.ring[position % IDLE_RING]]; }
+
+/* shuffle puts all connections into the ring, in a random order that is the same in each run. */
+static void shuffle(void)
+{
+	for (unsigned i = 0; i < conn_count; i++) {
+		unsigned j = lrand48() % (i + 1);
+		idle.ring[i] = idle.ring[j];
+		idle.ring[j] = i;
+	}
+	idle.head = idle.acked = 0;
+	idle.tail = conn_count;
+}
+
+static void finish_request(struct conn *c)
+{
+	server_listens = 1;
+	responses++;
+	in_flight--;
+	idle.ring[idle.tail++ % IDLE_RING] = c - conns;
+	if (round_trips) {
+		uint64_t ns = (rte_rdtsc() - last_request) * 1e9 / second;
+		fwrite_unlocked(&ns, sizeof ns, 1, round_trips);
+	}
+}
+
+/* announce asks for the server's MAC address from each address, so that the server learns them all. */
+static void announce(void)
+{
+	const struct mac broadcast = {{255, 255, 255, 255, 255, 255}};
+	for (int i = 0; i < ADDRESSES; i++) {
+		struct arp *request = new_frame(sizeof *request);
+		*request = make_arp(ARP_REQUEST, own_mac, htonl(FIRST_IP + i), broadcast, htonl(SERVER_IP));
+	}
+}
+
+static void receive_arp(const struct arp *a)
+{
+	if (memcmp(&a->sender_mac, &a->eth.src, sizeof(struct mac))) /* ARP has no checksum */
+		return;
+	if (a->op == htons(ARP_REPLY) && a->sender_ip == htonl(SERVER_IP)) {
+		server_mac = a->sender_mac;
+		has_server_mac = 1;
+	} else if (a->op == htons(ARP_REQUEST) && ntohl(a->target_ip) - FIRST_IP < ADDRESSES) {
+		struct arp *reply = new_frame(sizeof *reply);
+		*reply = make_arp(ARP_REPLY, own_mac, a->target_ip, a->sender_mac, a->sender_ip);
+	}
+}
+
+static void verify(struct packet *p, int frame_len)
+{
+	int len = transport_len(p);
+	if (checksum(sum_bytes(&p->ip, IP_HEADER)))
+		die("an IP header has a wrong checksum");
+	if (len < UDP_HEADER || ETH_HEADER + IP_HEADER + len > frame_len)
+		die("a packet has a wrong length");
+	int has_checksum = work.protocol == IPPROTO_TCP || p->udp.checksum; /* RFC 768 */
+	if (has_checksum && checksum(sum_pseudo_header(p) + sum_bytes(transport(p), len)))
+		die("a packet has a wrong checksum");
+}
+
+/* receive_frame returns the frame's connection if that still waits, and otherwise null. */
+static struct conn *receive_frame(struct packet *p, int len)
+{
+	if (p->eth.type == htons(TYPE_ARP))
+		receive_arp((struct arp *)p);
+	if (p->eth.type != htons(TYPE_IPV4) || p->ip.protocol != work.protocol || p->src_port != htons(work.port))
+		return NULL;
+	verify(p, len);
+	struct conn *c = conn_of(p);
+	int was_waiting = is_waiting(c);
+	if (work.protocol == IPPROTO_TCP)
+		receive_segment(c, p);
+	else if (was_waiting || c != &conns[conn_count]) /* see await_server */
+		receive_datagram(c, p);
+	if (is_waiting(c))
+		return c;
+	if (was_waiting)
+		finish_request(c);
+	return NULL;
+}
+
+/* receive_burst returns the number of frames. An incomplete response gets one ACK for each burst, as after GRO. */
+static int receive_burst(void)
+{
+	struct rte_mbuf *burst[BURST];
+	struct conn *waiting[BURST];
+	int n = rte_eth_rx_burst(0, 0, burst, BURST);
+	for (int i = 0; i < n; i++) {
+		waiting[i] = receive_frame(rte_pktmbuf_mtod(burst[i], struct packet *), burst[i]->data_len);
+		rte_pktmbuf_free(burst[i]);
+	}
+	for (int i = 0; i < n; i++)
+		if (waiting[i] && is_waiting(waiting[i]))
+			send_owed_ack(waiting[i]);
+	return n;
+}
+
+/* send_delayed_acks acknowledges the responses that no request has followed in time. */
+static void send_delayed_acks(void)
+{
+	if ((int)(idle.acked - idle.head) < 0)
+		idle.acked = idle.head;
+	for (; idle.acked != idle.tail && queued() < RING; idle.acked++) {
+		struct conn *c = idle_conn(idle.acked);
+		if (c->owes_ack && now_ms - c->since_ms < DELAYED_ACK_MS)
+			return;
+		__builtin_prefetch(idle_conn(idle.acked + PREFETCH));
+		send_owed_ack(c);
+	}
+}
+
+static void check_timeouts(void)
+{
+	static uint32_t checked_ms;
+	if (now_ms - checked_ms < RETRANSMIT_MS)
+		return;
+	checked_ms = now_ms;
+	if (!link_is_up())
+		die("the server closed its port");
+	for (struct conn *c = conns; c <= &conns[conn_count]; c++) {
+		if (!is_waiting(c) || now_ms - c->since_ms < RETRANSMIT_MS)
+			continue;
+		if (now_ms - c->since_ms > PATIENCE_MS)
+			die("no complete response from port %d within %d s", work.port, PATIENCE_MS / 1000);
+		if (!queued())
+			retransmit(c);
+		flush();
+	}
+}
+
+/* step receives one burst, and starts requests until limit are in flight. */
+static void step(unsigned limit)
+{
+	unsigned sent_before = tx_head;
+	int received = receive_burst();
+	if (in_flight < limit)
+		last_request = rte_rdtsc();
+	for (; in_flight < limit; in_flight++) {
+		__builtin_prefetch(idle_conn(idle.head + PREFETCH));
+		start_request(idle_conn(idle.head++));
+	}
+	send_delayed_acks();
+	flush();
+
+	uint64_t before = now;
+	now = rte_rdtsc();
+	now_ms = now / (second / 1000);
+	if (!received && tx_head == sent_before)
+		idle_time += now - before;
+	if (received < BURST) /* otherwise the responses may be in the ring */
+		check_timeouts();
+}
+
+static void run_for(double seconds, unsigned limit)
+{
+	for (uint64_t until = rte_rdtsc() + seconds * second; now < until;)
+		step(limit);
+}
+
+static void drain(void)
+{
+	while (in_flight)
+		step(0);
+}
+
+/*
+ * await_server repeats a first request until the server responds. A datagram may then be echoed
+ * several times, so it comes from a spare port.
+ */
+static void await_server(void)
+{
+	for (int ms = 0; !has_server_mac; ms += 20) {
+		if (ms > PATIENCE_MS)
+			die("the server does not answer ARP requests for 10.77.0.2");
+		announce();
+		run_for(0.02, 0);
+	}
+	start_request(&conns[work.protocol == IPPROTO_UDP ? conn_count : 0]);
+	in_flight++;
+	drain();
+}
+
+/* open_all makes one request on each connection, so that the server has accepted them all. */
+static void open_all(void)
+{
+	shuffle();
+	while (idle.head < conn_count)
+		step(RTE_MIN((unsigned)MAX_OPENING, conn_count));
+	drain();
+	while (idle.acked != idle.tail)
+		step(0);
+}
+
+static void measure(double seconds, unsigned limit, FILE *raw)
+{
+	puts("begin");
+	uint64_t began = now = rte_rdtsc();
+	responses = idle_time = 0;
+	round_trips = limit == 1 ? raw : NULL;
+	run_for(seconds, limit);
+	round_trips = NULL;
+	double count = responses, took = now - began, busy = 1 - idle_time / took;
+	puts("end");
+	drain();
+	if (fclose(raw))
+		die("cannot write the round-trip times: %m");
+	printf("{\"count\":%.0f,\"seconds\":%.6f,\"busy\":%.3f}\n", count, took / second, busy);
+}
+
+int main(int argc, char **argv)
+{
+	if (argc != 8)
+		die("usage: generator SOCKET WORKLOAD ADDRESS SECONDS WARMUP RAWFILE CONNECTIONS");
+	for (unsigned i = 0; i < RTE_DIM(workloads); i++)
+		if (!strcmp(argv[2], workloads[i].name))
+			work = workloads[i];
+	int number = atoi(argv[7]);
+	if (!work.name || inet_addr(argv[3]) != htonl(SERVER_IP) || number < 1 || number >= MAX_CONNS)
+		die("the workload, the address or the number of connections is not supported");
+	FILE *raw = fopen(argv[6], "w");
+	if (!raw)
+		die("%s: %m", argv[6]);
+	setlinebuf(stdout);
+	if (getchar() == EOF)
+		return 1;
+
+	fill_pattern();
+	conn_count = work.closes ? TUPLES : number;
+	for (unsigned i = 0; i < conn_count; i++) /* so that a response on the wrong connection is noticed */
+		conns[i] = (struct conn){.snd_nxt = mrand48(), .key = i % PERIOD};
+	connect_port(argv[1]);
+	second = rte_get_tsc_hz();
+	await_server();
+	if (!work.closes)
+		open_all();
+	shuffle(); /* requests must not follow the order of the server's allocations */
+	unsigned limit = RTE_MIN(number, MAX_IN_FLIGHT);
+	run_for(atof(argv[5]), limit);
+	measure(atof(argv[4]), limit, raw);
+	_exit(0);
+}

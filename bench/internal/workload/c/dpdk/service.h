@@ -1,0 +1,13 @@
+/* What the generator expects of a server. README.md describes it, under "Another server". */
+#define SERVER_IP 0x0a4d0002 /* 10.77.0.2 */
+
+enum { ECHO_PORT = 7, DOWNLOAD_PORT = 8, HTTP_PORT = 80 };
+enum { REQUEST = 64, DOWNLOAD = 64 << 10, PERIOD = 251 };
+
+static unsigned char pattern[DOWNLOAD];
+
+static void fill_pattern(void)
+{
+	for (int i = 0; i < DOWNLOAD; i++)
+		pattern[i] = i % PERIOD;
+}
