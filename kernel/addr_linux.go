@@ -86,14 +86,14 @@ func interfaceIndex(fd int, name string) (uint32, error) {
 	return req.Uint32(), nil
 }
 
-// encode stores an address in the transport's message. It fails with ENODEV if the zone of a
+// encode stores an address in the workspace's message. It fails with ENODEV if the zone of a
 // link-local address is no interface.
 func (s *socket) encode(ap netip.AddrPort) error {
 	scope, err := uint32(0), error(nil)
 	if ip := ap.Addr(); ip.Zone() != "" && (ip.IsLinkLocalUnicast() || ip.IsLinkLocalMulticast()) {
 		scope, err = interfaceIndex(s.fd, ip.Zone())
 	}
-	s.t.msg.addr.encode(s.family, ap, scope)
+	s.work.msg.addr.encode(s.family, ap, scope)
 	return err
 }
 
@@ -109,7 +109,7 @@ func (s *socket) supports(ip netip.Addr) bool {
 
 // names fills in the addresses of the socket. Without a peer op.Peer is zero.
 func (s *socket) names(op *api.Op) {
-	a := &s.t.msg.addr
+	a := &s.work.msg.addr
 	if getsockname(s.fd, a) == nil {
 		op.Local = a.addrPort(s.fd)
 	}

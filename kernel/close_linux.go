@@ -38,7 +38,7 @@ func (s *socket) executeShutdown(op *api.Op) {
 		s.fin = true
 		how &^= api.ShutWrite
 	}
-	s.t.finish(op, s.shutdown(how))
+	s.finish(op, s.shutdown(how))
 }
 
 // shutdown shuts directions down; how may be zero. Epoll reports that as an event, which ends
@@ -83,11 +83,11 @@ func (s *socket) executeClose(op *api.Op) {
 		} else {
 			s.release(s.linger == 0)
 		}
-		s.t.finish(op, nil)
+		s.finish(op, nil)
 		return
 	}
 	s.closing = op
-	s.timer = s.t.after(s.linger, func() { s.endLinger(nil) })
+	s.timer = s.after(s.linger, func() { s.endLinger(nil) })
 	if s.phase = phaseWrites; cut {
 		s.endReads(net.ErrClosed)
 	} else {
@@ -140,7 +140,7 @@ func (s *socket) endLinger(err error) {
 	} else {
 		s.release(false)
 	}
-	s.t.finish(op, err)
+	s.finish(op, err)
 }
 
 // maxStall is how long a peer may acknowledge nothing before its connection is reset. Without a limit, a peer that
@@ -173,7 +173,7 @@ func (s *socket) tryReset() {
 	if s.timer != nil {
 		s.timer.Stop()
 	}
-	s.timer = s.t.after(s.resetInterval, func() {
+	s.timer = s.after(s.resetInterval, func() {
 		if s.phase == phaseReset {
 			s.tryReset()
 		}
@@ -202,12 +202,11 @@ func (s *socket) release(reset bool) {
 	}
 	if s.listening && s.interest != 0 {
 		// Package split shares listeners with other processes, and epoll keeps a socket until its last close.
-		_ = unix.EpollCtl(s.t.poller.fd, unix.EPOLL_CTL_DEL, s.fd, nil)
+		_ = unix.EpollCtl(s.epoll, unix.EPOLL_CTL_DEL, s.fd, nil)
 	}
 	s.groups.close()
 	unix.Close(s.fd) // closes the descriptor even if it returns an error
 	s.phase = phaseClosed
-	s.t.sockets[s.fd] = nil
 }
 
 // abort ends a socket because its transport is closed.
@@ -216,16 +215,17 @@ func (s *socket) abort() {
 	s.end(net.ErrClosed)
 	s.release(cut || s.linger == 0)
 	if s.closing != nil {
-		s.t.finish(s.closing, net.ErrClosed)
+		s.finish(s.closing, net.ErrClosed)
 		s.closing = nil
 	}
 }
 
-// after calls f after d, under the lock.
-func (t *transport) after(d time.Duration, f func()) *time.Timer {
+// after calls f after d, under the socket's lock.
+func (s *socket) after(d time.Duration, f func()) *time.Timer {
 	return time.AfterFunc(d, func() {
-		t.mu.Lock()
-		defer t.unlock()
+		s.lock()
 		f()
+		s.unlock()
+		s.t.complete()
 	})
 }

@@ -205,15 +205,8 @@ func TestResetOfStuckPeer(t *testing.T) {
 	qd, _, _ := r.stuck()
 	must(r.lib.Close(qd))
 	testenv.WaitUntil(t, "the connection is reset", func() bool {
-		sockets.mu.Lock()
-		defer sockets.mu.Unlock()
-		for _, s := range sockets.sockets {
-			if s != nil {
-				s.ackedAt = s.ackedAt.Add(-maxStall) // as if that time had passed
-				return false
-			}
-		}
-		return true
+		sockets.each(func(s *socket) { s.ackedAt = s.ackedAt.Add(-maxStall) }) // as if that time had passed
+		return len(sockets.Conns()) == 0
 	})
 }
 

@@ -15,11 +15,11 @@ func (s *socket) bind(op *api.Op) error {
 	if err := s.encode(op.Addr); err != nil {
 		return err
 	}
-	err := bind(s.fd, &s.t.msg.addr)
+	err := bind(s.fd, &s.work.msg.addr)
 	if err == unix.EADDRINUSE && s.reuse(true) {
 		// Connections of an earlier listener may have the address. With the option from the start, two sockets that are
 		// only bound could share it too.
-		err = bind(s.fd, &s.t.msg.addr)
+		err = bind(s.fd, &s.work.msg.addr)
 		s.reuse(false)
 	}
 	if err == nil {
@@ -82,7 +82,7 @@ func (s *socket) connect(op *api.Op) (done bool) {
 	}
 	// After the handshake connect(2) must be called again: it returns 0 once, and only then
 	// Linux counts the stream as connected.
-	err := connect(s.fd, &s.t.msg.addr)
+	err := connect(s.fd, &s.work.msg.addr)
 	switch {
 	case err == unix.EINPROGRESS, err == unix.EALREADY && pending:
 		s.dialed, s.writable = true, false
@@ -112,17 +112,17 @@ func (s *socket) hasConnected() bool {
 
 func (s *socket) accept(op *api.Op) (done bool) {
 	for {
-		fd, err := accept(s.fd, &s.t.msg.addr)
+		fd, err := accept(s.fd, &s.work.msg.addr)
 		switch err {
 		case nil:
 			// Linux copies the listener's options, TCP_NODELAY among them.
-			n := s.t.add(fd, s.network, s.family)
+			n := s.t.newSocket(fd, s.network, s.family)
 			n.connected, n.linger = true, s.linger
-			op.NewSock = n
-			op.Peer = s.t.msg.addr.addrPort(fd)
-			if getsockname(fd, &s.t.msg.addr) == nil {
-				op.Local = s.t.msg.addr.addrPort(fd)
+			op.Peer = s.work.msg.addr.addrPort(fd)
+			if getsockname(fd, &s.work.msg.addr) == nil {
+				op.Local = s.work.msg.addr.addrPort(fd)
 			}
+			op.Err = s.t.add(n, op)
 			return true
 		case unix.EAGAIN:
 			s.readable = false

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// WithCores gives a new host n cores, and returns the transport to use in its place. Each core has its own lock and its
+// WithCores gives a new host n cores, and returns the transport to use in its place. Each core has its own poller and its
 // own epoll instance.
 func (v hostView) WithCores(n int) *hostWithCores {
 	h := v.Owner
@@ -57,7 +57,7 @@ func (c *core) SubmitAll(ops []*api.Op) {
 func (c *core) Cancel(ticket api.Ticket, cause error) { c.own.Cancel(ticket, cause) }
 
 // corePorts lets the cores of a host bind to the same port. Their sockets get SO_REUSEPORT, so Linux spreads the clients
-// over them. Its lock is acquired after a transport's lock.
+// over them. Its lock is acquired after a socket's lock.
 type corePorts struct {
 	mu    sync.Mutex
 	bound map[*socket]netip.AddrPort // the streams of all cores that the program has bound

@@ -20,12 +20,12 @@ func (s *socket) readDatagram(op *api.Op) (done bool) {
 			return true
 		}
 	}
-	m := &s.t.msg
+	m := &s.work.msg
 	control := 0
 	if s.pktinfo {
 		control = len(m.control)
 	}
-	n, err := s.receive(s.t.buffersOf(op, 0), control)
+	n, err := s.receive(s.work.buffersOf(op, 0), control)
 	if err != nil {
 		return s.readFailed(op, err)
 	}
@@ -42,13 +42,13 @@ func (s *socket) readDatagram(op *api.Op) (done bool) {
 			op.Local = netip.AddrPortFrom(group, s.localPort())
 		}
 	}
-	s.t.deliver(op)
+	s.work.deliver(op)
 	return true
 }
 
 // startCounting sets optiontable.Counted.
 func (s *socket) startCounting(o *optiontable.Counted) error {
-	a := &s.t.msg.addr
+	a := &s.work.msg.addr
 	if err := getsockname(s.fd, a); err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func (s *socket) readBatch(op *api.Op) (done bool) {
 	if op.Err = s.enablePktinfo(); op.Err != nil {
 		return true
 	}
-	m := &s.t.msg
+	m := &s.work.msg
 	for op.N < len(op.Batch) {
 		d := &op.Batch[op.N]
 		n, err := s.receive(d.Buffers, len(m.control))
@@ -192,7 +192,7 @@ func (s *socket) writeBatch(op *api.Op) (done bool) {
 // peer. If from is not valid, the kernel chooses the source address. It returns false if there
 // is no room.
 func (s *socket) sendDatagram(bufs [][]byte, to netip.AddrPort, from netip.Addr) (n int, done bool, err error) {
-	m, control := &s.t.msg, 0
+	m, control := &s.work.msg, 0
 	if to.IsValid() {
 		if s.encode(to) != nil {
 			return 0, true, syscall.ENETUNREACH
@@ -205,7 +205,7 @@ func (s *socket) sendDatagram(bufs [][]byte, to netip.AddrPort, from netip.Addr)
 		}
 	}
 	if len(bufs) > maxSegments {
-		bufs = s.t.concat(bufs)
+		bufs = s.work.concat(bufs)
 	}
 	m.fill(bufs, 0, math.MaxInt)
 	n, err = m.send(s.fd, to.IsValid(), control)
@@ -220,17 +220,6 @@ func (s *socket) sendDatagram(bufs [][]byte, to netip.AddrPort, from netip.Addr)
 		err = syscall.EADDRNOTAVAIL // Linux returns EINVAL or ENETUNREACH
 	}
 	return n, true, err
-}
-
-// concat copies the buffers of a datagram into the transport's own buffer. If the datagram is
-// too long, the copy is cut, but still too long to be sent.
-func (t *transport) concat(bufs [][]byte) [][]byte {
-	n := 0
-	for _, b := range bufs {
-		n += copy(t.scratch[n:], b)
-	}
-	t.one[0] = t.scratch[:n]
-	return t.one[:]
 }
 
 // isLocal reports whether this machine has an address. If it cannot check, it returns true.
@@ -259,7 +248,7 @@ func (m *message) putSource(from netip.Addr) int {
 
 // localPort returns the port of a datagram socket, or 0 if it has none yet.
 func (s *socket) localPort() uint16 {
-	a := &s.t.msg.addr
+	a := &s.work.msg.addr
 	if s.port == 0 && getsockname(s.fd, a) == nil {
 		local, _ := a.decode()
 		s.port = local.Port()

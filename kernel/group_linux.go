@@ -213,16 +213,16 @@ func (s *socket) setUpGroup(receiver *socket, m groupSocket) error {
 	if err := bind(receiver.fd, &at); err != nil {
 		return err
 	}
-	return unix.EpollCtl(s.t.poller.fd, unix.EPOLL_CTL_ADD, receiver.fd, s.event(eventsIn))
+	return unix.EpollCtl(s.epoll, unix.EPOLL_CTL_ADD, receiver.fd, s.event(eventsIn))
 }
 
 // maxReads is how many datagrams in a row one socket supplies while the others may have datagrams too.
 const maxReads = 64
 
-// receive receives a datagram into bufs and the transport's message, with room for so many bytes of
+// receive receives a datagram into bufs and the workspace's message, with room for so many bytes of
 // control messages. It returns EAGAIN only if the sockets of all groups are empty too.
 func (s *socket) receive(bufs [][]byte, control int) (int, error) {
-	m, g := &s.t.msg, s.groups
+	m, g := &s.work.msg, s.groups
 	if !g.isBound() || len(g.members) == 0 {
 		m.fill(bufs, 0, math.MaxInt)
 		return m.receive(s.fd, control)

@@ -10,7 +10,7 @@ import (
 func TestReadTriesEveryGroupAfterLeave(t *testing.T) {
 	const members = 3
 	for next := range members + 1 {
-		s := &socket{t: new(transport), groups: &groupSockets{bound: true, next: next}}
+		s := &socket{work: new(workspace), groups: &groupSockets{bound: true, next: next}}
 		s.fd, _ = datagramPair(t)
 		receiver, sender := datagramPair(t)
 		g := s.groups

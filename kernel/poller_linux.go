@@ -2,6 +2,7 @@ package kernel
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"syscall"
 	"time"
@@ -27,17 +28,26 @@ type poller struct {
 	ended chan struct{}
 }
 
-// maxEvents is how many sockets are served before the lock is released.
+// maxEvents is how many sockets are served before their ops are completed.
 const maxEvents = 16
 
-func (t *transport) startPoller() error {
+// startPoller returns the transport's poller, which its first call starts.
+func (t *transport) startPoller() (*poller, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.closed {
+		return nil, net.ErrClosed
+	}
+	if t.poller != nil {
+		return t.poller, nil
+	}
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := unix.SetNonblock(fd, true); err != nil { // os.NewFile puts only such files into Go's poller
 		unix.Close(fd)
-		return err
+		return nil, err
 	}
 	p := &poller{fd: fd, file: os.NewFile(uintptr(fd), "epoll"), ended: make(chan struct{})}
 	conn, err := p.file.SyscallConn()
@@ -46,11 +56,11 @@ func (t *transport) startPoller() error {
 	}
 	if err != nil {
 		p.file.Close()
-		return fmt.Errorf("kernel: wait for sockets: %w", err)
+		return nil, fmt.Errorf("kernel: wait for sockets: %w", err)
 	}
 	t.poller = p
 	go t.poll(conn)
-	return nil
+	return p, nil
 }
 
 // poll serves sockets until the poller is closed.
@@ -63,13 +73,14 @@ func (t *transport) poll(conn syscall.RawConn) {
 	}
 	var yielder backoff.Yielder
 	for conn.Read(poll) == nil {
-		t.mu.Lock()
 		for i := range events[:n] {
-			if s := t.socketOf(&events[i]); s != nil {
+			if s := t.socketOfEvent(&events[i]); s != nil {
+				s.lock()
 				s.serve(events[i].Events)
+				s.unlock()
 			}
 		}
-		t.unlock()
+		t.complete()
 		// Goroutines that waited for these sockets run before the next sockets are served.
 		// So they answer while the bytes that were read are in the processor's caches. With
 		// 1,000 connections that saves a sixth of the time.
@@ -84,16 +95,15 @@ func (p *poller) close() {
 }
 
 // event returns the argument of epoll_ctl(2) for events of the socket. Epoll returns its data
-// with each event: the descriptor and the low 32 bits of the socket's number, because the
-// descriptor may belong to another socket by then.
+// with each event. That is the socket's number, because the descriptor may belong to another
+// socket by then.
 func (s *socket) event(events uint32) *unix.EpollEvent {
-	return &unix.EpollEvent{Events: events | unix.EPOLLET, Fd: int32(s.fd), Pad: int32(s.number)}
+	return &unix.EpollEvent{Events: events | unix.EPOLLET, Fd: int32(s.number), Pad: int32(s.number >> 32)}
 }
 
-// socketOf returns the socket of an event, or nil if the socket is closed.
-func (t *transport) socketOf(e *unix.EpollEvent) *socket {
-	if s := t.sockets[e.Fd]; s != nil && int32(s.number) == e.Pad {
-		return s
-	}
-	return nil
+// socketOfEvent returns the socket of an event, or nil if the socket is closed.
+func (t *transport) socketOfEvent(e *unix.EpollEvent) *socket {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.sockets[uint64(e.Pad)<<32|uint64(uint32(e.Fd))]
 }

@@ -1,6 +1,8 @@
 package kernel
 
 import (
+	"net"
+	"sync"
 	"syscall"
 	"time"
 
@@ -16,7 +18,10 @@ type socket struct {
 	fd      int
 	number  uint64
 	network api.Network
-	phase   phase
+
+	mu    sync.Mutex // guards the following; see lock
+	work  *workspace // nil unless the socket is locked
+	phase phase
 
 	// readable becomes false when a system call leaves nothing to read. writable becomes false
 	// when a system call leaves bytes to write, or starts a handshake. An event of epoll for
@@ -39,6 +44,7 @@ type socket struct {
 	connects, accepts api.OpList
 	refused           api.OpList // writes after the shutdown, which fail in their order
 
+	epoll    int      // the poller's descriptor, once interest is above zero
 	family   uint16   // AF_INET or AF_INET6
 	dialed   bool     // a connect has been started
 	pktinfo  bool     // the kernel reports the destinations of datagrams: see enablePktinfo
@@ -61,6 +67,28 @@ var _ api.Socket = (*socket)(nil)
 
 func (s *socket) Number() uint64 { return s.number }
 
+// lock acquires the socket's lock, and a workspace.
+func (s *socket) lock() {
+	s.mu.Lock()
+	s.work = workspaces.Get().(*workspace)
+}
+
+// unlock releases both. If ops may have ended, the caller must then call transport.complete.
+func (s *socket) unlock() {
+	if s.work.done.Len() > 0 || s.phase == phaseClosed {
+		s.t.collect(s)
+	}
+	workspaces.Put(s.work)
+	s.work = nil
+	s.mu.Unlock()
+}
+
+// finish ends an op that is in no list.
+func (s *socket) finish(op *api.Op, err error) {
+	op.Err = err
+	s.work.done.Push(op)
+}
+
 // The epoll events that each direction waits for. Epoll always reports errors as well.
 const (
 	eventsIn  = unix.EPOLLIN | unix.EPOLLPRI | unix.EPOLLRDHUP
@@ -68,12 +96,16 @@ const (
 )
 
 func (s *socket) execute(op *api.Op) {
+	if s.phase != phaseOpen {
+		s.finish(op, net.ErrClosed)
+		return
+	}
 	if op.Addr.IsValid() && op.Kind != api.KindListen && !s.supports(op.Addr.Addr()) {
-		s.t.finish(op, syscall.EAFNOSUPPORT) // Linux returns different errors
+		s.finish(op, syscall.EAFNOSUPPORT) // Linux returns different errors
 		return
 	}
 	if op.Batch != nil && s.network.Stream() {
-		s.t.finish(op, syscall.EOPNOTSUPP)
+		s.finish(op, syscall.EOPNOTSUPP)
 		return
 	}
 	switch op.Kind {
@@ -90,7 +122,7 @@ func (s *socket) execute(op *api.Op) {
 		s.start(&s.accepts, op, s.readable || !s.listening, eventsIn)
 	case api.KindConnect:
 		if s.connects.Len() > 0 {
-			s.t.finish(op, syscall.EALREADY)
+			s.finish(op, syscall.EALREADY)
 			return
 		}
 		s.start(&s.connects, op, true, eventsIn|eventsOut)
@@ -99,7 +131,7 @@ func (s *socket) execute(op *api.Op) {
 	case api.KindClose:
 		s.executeClose(op)
 	default:
-		s.t.finish(op, s.do(op))
+		s.finish(op, s.do(op))
 	}
 }
 
@@ -135,11 +167,11 @@ func (s *socket) do(op *api.Op) (err error) {
 // not tried, or could not end, waits for events.
 func (s *socket) start(l *api.OpList, op *api.Op, ready bool, events uint32) {
 	if l.Len() == 0 && ready && s.try(op) {
-		s.t.done.Push(op)
+		s.work.done.Push(op)
 		return
 	}
 	if err := s.await(events); err != nil {
-		s.t.finish(op, err)
+		s.finish(op, err)
 		return
 	}
 	l.Push(op)
@@ -165,17 +197,17 @@ func (s *socket) await(events uint32) error {
 	if s.interest&events == events {
 		return nil
 	}
-	if s.t.poller == nil {
-		if err := s.t.startPoller(); err != nil {
-			return err
-		}
-	}
 	how := unix.EPOLL_CTL_MOD
 	if s.interest == 0 {
+		p, err := s.t.startPoller()
+		if err != nil {
+			return err
+		}
+		s.epoll = p.fd
 		how = unix.EPOLL_CTL_ADD
 	}
 	events |= s.interest | eventsIn // eventsIn keeps interest above zero while epoll has the socket
-	err := unix.EpollCtl(s.t.poller.fd, how, s.fd, s.event(events))
+	err := unix.EpollCtl(s.epoll, how, s.fd, s.event(events))
 	if err == nil {
 		s.interest = events
 	}
@@ -208,7 +240,7 @@ func (s *socket) serve(events uint32) {
 func (s *socket) progress(l *api.OpList, ready *bool) {
 	for op := l.Front(); op != nil && *ready && s.try(op); op = l.Front() {
 		l.Pop()
-		s.t.done.Push(op)
+		s.work.done.Push(op)
 	}
 }
 
@@ -225,7 +257,7 @@ func (s *socket) cancel(op *api.Op, cause error) {
 		if s.written.op == op {
 			s.written = cursor{}
 		}
-		s.t.finish(op, cause)
+		s.finish(op, cause)
 		s.endWrites()
 		return
 	}
@@ -248,6 +280,6 @@ func (s *socket) endReads(err error) {
 
 func (s *socket) endAll(l *api.OpList, err error) {
 	for op := l.Pop(); op != nil; op = l.Pop() {
-		s.t.finish(op, err)
+		s.finish(op, err)
 	}
 }

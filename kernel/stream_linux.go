@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxWrite is how many bytes one system call may send, because the transport's lock is held.
+// maxWrite is how many bytes one system call may send, because it delays the poller's other sockets.
 const maxWrite = 256 << 10
 
 // A cursor is the progress of a write on a stream.
@@ -39,8 +39,8 @@ func (s *socket) write(op *api.Op) (done bool) {
 	if s.written.op == op {
 		w = s.written
 	}
-	size := s.t.msg.fill(w.rest, w.off, maxWrite)
-	n, err := s.t.msg.write(s.fd)
+	size := s.work.msg.fill(w.rest, w.off, maxWrite)
+	n, err := s.work.msg.write(s.fd)
 	op.N += n
 	w.advance(n)
 	if err == nil && n == size && len(w.rest) > 0 {
@@ -74,8 +74,8 @@ func (s *socket) read(op *api.Op) (done bool) {
 		s.readable = s.shut&api.ShutRead != 0 || isReadable(s.fd)
 		return s.readable
 	}
-	m := &s.t.msg
-	size := m.fill(s.t.buffersOf(op, op.Max), 0, math.MaxInt)
+	m := &s.work.msg
+	size := m.fill(s.work.buffersOf(op, op.Max), 0, math.MaxInt)
 	if size == 0 {
 		return true // Linux returns 0, which would look like the end of the stream
 	}
@@ -90,36 +90,11 @@ func (s *socket) read(op *api.Op) (done bool) {
 	case n > 0:
 		s.readable = n == size || s.more
 		op.N = n
-		s.t.deliver(op)
+		s.work.deliver(op)
 	case s.hasConnected():
 		op.EOF = true
 	default: // a stream that was never connected has no end
 		op.Err = syscall.ENOTCONN
 	}
 	return true
-}
-
-// buffersOf returns the buffers of a read. For a read without buffers they are the
-// transport's own buffer, cut to limit bytes. A limit of zero is none.
-func (t *transport) buffersOf(op *api.Op, limit int) [][]byte {
-	if op.Bufs != nil || op.Alloc == nil {
-		return op.Bufs
-	}
-	t.one[0] = t.scratch[:]
-	if limit > 0 && limit < len(t.scratch) {
-		t.one[0] = t.scratch[:limit]
-	}
-	return t.one[:]
-}
-
-// deliver copies op.N bytes from the transport's buffer into buffers from op.Alloc. It does
-// nothing if the read had buffers of its own.
-func (t *transport) deliver(op *api.Op) {
-	if op.Bufs != nil || op.N == 0 {
-		return
-	}
-	p := t.scratch[:op.N]
-	for _, b := range op.Alloc(op, op.N) {
-		p = p[copy(b, p):]
-	}
 }

@@ -132,7 +132,7 @@ func TestBatches(t *testing.T) {
 // On a machine without IPv6, sockets of api.TCP and api.UDP are IPv4 sockets.
 func TestWithoutIPv6(t *testing.T) {
 	sockets := New().(*transport)
-	sockets.family = unix.AF_INET // as after EAFNOSUPPORT
+	sockets.lacksIPv6.Store(true) // as after EAFNOSUPPORT
 	lib := api.New(sockets, api.Config{})
 	defer lib.Exit()
 	ln := must1(lib.Net().Listen("tcp", ":0"))

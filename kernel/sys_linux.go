@@ -15,7 +15,6 @@ import (
 const maxSegments = 1024
 
 // A message is the argument of sendmsg(2) and recvmsg(2), with the memory that it refers to.
-// A transport has one and uses it under its lock.
 type message struct {
 	hdr     unix.Msghdr
 	addr    sockaddr

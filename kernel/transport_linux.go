@@ -1,8 +1,12 @@
 package kernel
 
 import (
+	"cmp"
+	"maps"
 	"net"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -11,28 +15,24 @@ import (
 
 // A transport executes ops on non-blocking sockets. The goroutine that submits an op tries
 // it at once. An op that has to wait is put into a list of its socket, and one goroutine
-// polls all sockets ([poller]). System calls are made under the transport's lock, and none
-// of them blocks.
+// polls all sockets ([poller]). System calls are made under the lock of their socket alone, and
+// none of them blocks.
 //
 // It is no api.Turner. A waiter that polled would save a switch between goroutines, but the
 // poller would still be needed while no goroutine waits.
 type transport struct {
-	ports *corePorts // nil unless the transport is one of several cores
+	ports     *corePorts  // nil unless the transport is one of several cores
+	lacksIPv6 atomic.Bool // the machine has no IPv6, so api.TCP and api.UDP use AF_INET
 
-	mu      sync.Mutex // guards the following, and the sockets
+	mu      sync.Mutex // guards the following, and is acquired after a socket's lock
 	closed  bool
-	family  uint16 // of api.TCP and api.UDP: AF_INET6, or AF_INET on a machine without IPv6
 	numbers uint64
-	sockets []*socket // by descriptor; nil if the transport has no such socket
-	poller  *poller   // nil until an op has to wait
+	sockets map[uint64]*socket // by number
+	poller  *poller            // nil until an op has to wait
 
-	// done has the ops that have ended. They are completed together before the lock is
-	// released, so a goroutine that waits for one of them also finds the others complete.
+	// done has the ops that have ended, in that order. A batch of ops or events completes them
+	// together, so a goroutine that waits for several of them wakes only once.
 	done api.OpList
-
-	msg     message
-	scratch [64 << 10]byte // for reads without buffers; the longest datagram fits
-	one     [1][]byte
 }
 
 var (
@@ -46,63 +46,104 @@ var (
 //
 //	conns := t.(interface{ Conns() []kernel.Conn }).Conns()
 func New() api.Transport {
-	return &transport{family: unix.AF_INET6}
+	return &transport{sockets: map[uint64]*socket{}}
 }
 
-// unlock completes the ops in t.done, and releases the lock.
-func (t *transport) unlock() {
+// complete completes the ops that have ended.
+func (t *transport) complete() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	for op := t.done.Pop(); op != nil; op = t.done.Pop() {
 		op.Complete()
 	}
-	t.mu.Unlock()
 }
 
-// finish ends an op that is in no list.
+// finish ends an op that has no socket of this transport.
 func (t *transport) finish(op *api.Op, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	op.Err = err
 	t.done.Push(op)
 }
 
-func (t *transport) Submit(op *api.Op) {
+// collect takes the ops that a locked socket has ended, and forgets the socket if it is closed. Both
+// happen at once, so that Close finds each op either in a socket or in t.done.
+func (t *transport) collect(s *socket) {
 	t.mu.Lock()
-	defer t.unlock()
+	defer t.mu.Unlock()
+	for op := s.work.done.Pop(); op != nil; op = s.work.done.Pop() {
+		t.done.Push(op)
+	}
+	if s.phase == phaseClosed {
+		delete(t.sockets, s.number)
+	}
+}
+
+func (t *transport) Submit(op *api.Op) {
 	t.execute(op)
+	t.complete()
 }
 
 func (t *transport) SubmitAll(ops []*api.Op) {
-	t.mu.Lock()
-	defer t.unlock()
 	for _, op := range ops {
 		t.execute(op)
 	}
+	t.complete()
 }
 
 func (t *transport) execute(op *api.Op) {
-	if t.closed {
-		t.finish(op, net.ErrClosed)
-		return
-	}
 	if op.Kind == api.KindSocket {
 		t.finish(op, t.open(op))
 		return
 	}
 	s, ok := op.Sock.(*socket)
-	if !ok || s.t != t || s.phase != phaseOpen {
+	if !ok || s.t != t {
 		t.finish(op, net.ErrClosed)
 		return
 	}
+	s.lock()
+	defer s.unlock()
 	s.execute(op)
 }
 
 func (t *transport) Cancel(ticket api.Ticket, cause error) {
-	t.mu.Lock()
-	defer t.unlock()
-	op := ticket.Op()
-	if op == nil {
+	s := t.socketOfTicket(ticket)
+	if s == nil {
 		return
 	}
-	if s, ok := op.Sock.(*socket); ok && s.t == t {
+	s.lock()
+	t.complete() // if the op is still pending after this, only the holder of the socket's lock can end it
+	if op := ticket.Op(); op != nil {
 		s.cancel(op, cause)
+	}
+	s.unlock()
+	t.complete()
+}
+
+// socketOfTicket returns the socket of a pending op, or nil.
+func (t *transport) socketOfTicket(ticket api.Ticket) *socket {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if op := ticket.Op(); op != nil {
+		if s, ok := op.Sock.(*socket); ok && s.t == t {
+			return s
+		}
+	}
+	return nil
+}
+
+// each calls f for each socket that has a descriptor, the oldest first, under the socket's lock.
+func (t *transport) each(f func(*socket)) {
+	t.mu.Lock()
+	sockets := slices.Collect(maps.Values(t.sockets))
+	t.mu.Unlock()
+	slices.SortFunc(sockets, func(a, b *socket) int { return cmp.Compare(a.number, b.number) })
+	for _, s := range sockets {
+		s.lock()
+		if s.phase != phaseClosed {
+			f(s)
+		}
+		s.unlock()
 	}
 }
 
@@ -112,13 +153,10 @@ func (t *transport) Cancel(ticket api.Ticket, cause error) {
 func (t *transport) Close() error {
 	t.mu.Lock()
 	t.closed = true
-	for _, s := range t.sockets {
-		if s != nil {
-			s.abort()
-		}
-	}
 	p := t.poller
-	t.unlock()
+	t.mu.Unlock()
+	t.each((*socket).abort)
+	t.complete()
 	if p != nil {
 		p.close()
 	}
@@ -127,6 +165,9 @@ func (t *transport) Close() error {
 
 // open executes api.KindSocket.
 func (t *transport) open(op *api.Op) error {
+	if t.isClosed() {
+		return net.ErrClosed
+	}
 	kind, protocol := unix.SOCK_DGRAM, 0
 	switch op.Network {
 	case api.TCP, api.TCP4, api.TCP6:
@@ -142,33 +183,50 @@ func (t *transport) open(op *api.Op) error {
 	family := uint16(unix.AF_INET6)
 	switch op.Network {
 	case api.TCP, api.UDP:
-		family = t.family
+		if t.lacksIPv6.Load() {
+			family = unix.AF_INET
+		}
 	case api.TCP4, api.UDP4, api.ICMP4:
 		family = unix.AF_INET
 	}
 	fd, err := unix.Socket(int(family), kind|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, protocol)
 	if err == unix.EAFNOSUPPORT && (op.Network == api.TCP || op.Network == api.UDP) && family == unix.AF_INET6 {
-		t.family = unix.AF_INET // there is no IPv6
+		t.lacksIPv6.Store(true)
 		return t.open(op)
 	}
 	if err != nil {
 		return err
 	}
-	s := t.add(fd, op.Network, family)
+	s := t.newSocket(fd, op.Network, family)
 	if err := s.setDefaults(); err != nil {
-		s.release(false)
+		unix.Close(fd)
 		return err
 	}
-	op.NewSock = s
-	return nil
+	return t.add(s, op)
 }
 
-func (t *transport) add(fd int, n api.Network, family uint16) *socket {
-	t.numbers++
-	s := &socket{t: t, fd: fd, number: t.numbers, network: n, family: family, linger: -1, readable: true, writable: true}
-	for fd >= len(t.sockets) {
-		t.sockets = append(t.sockets, nil)
+func (t *transport) isClosed() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.closed
+}
+
+func (t *transport) newSocket(fd int, n api.Network, family uint16) *socket {
+	return &socket{t: t, fd: fd, network: n, family: family, linger: -1, readable: true, writable: true}
+}
+
+// add makes a new socket the result of op. If the transport has been closed meanwhile, add closes the
+// socket and fails.
+func (t *transport) add(s *socket, op *api.Op) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.closed {
+		unix.Close(s.fd)
+		return net.ErrClosed
 	}
-	t.sockets[fd] = s
-	return s
+	t.numbers++
+	s.number = t.numbers
+	t.sockets[s.number] = s
+	op.NewSock = s
+	return nil
 }
