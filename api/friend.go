@@ -72,6 +72,14 @@ func (v connView) Receive(r direct.Read, memory *SGA) (direct.Received, error) {
 	return v.Owner.receive(r, memory, popCopyBuffer)
 }
 
+// Detach is that of direct.Detacher. It returns false unless the kernel carries the connection.
+func (v connView) Detach(family int) (fd int, ok bool) {
+	if s, ok := v.Owner.s.handle.(direct.Detacher); ok {
+		return s.Detach(family)
+	}
+	return 0, false
+}
+
 // Receive is like connView.Receive, for one datagram.
 func (v packetConnView) Receive(r direct.Read, memory *SGA) (direct.Received, error) {
 	return v.Owner.receive(r, memory, popMemory)

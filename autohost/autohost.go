@@ -24,9 +24,10 @@
 // already connected.
 //
 // With RINGTAIL_ADDR=kernel, the kernel also has UDP sockets on port 0 or on a multicast address, raw
-// IP sockets, and listeners on the addresses of other interfaces. No connection of a listener that the
-// host has taken has a descriptor, even if the kernel carries the connection. The same holds for a UDP
-// socket with a port on afxdp:. On packet:, such a socket has a descriptor, and the host's UDP counters
+// IP sockets, and listeners on the addresses of other interfaces. On a listener that the host has
+// taken, a connection that the kernel carries has a descriptor, and counts towards the host's limits
+// until its Close. A listener on one IPv4 address needs the network "tcp4" for that descriptor. A UDP
+// socket with a port has no descriptor on afxdp:. On packet: it has one, and the host's UDP counters
 // include the calls on that descriptor, but not on its duplicates.
 //
 // A port of RINGTAIL_KERNEL does not apply to dials. A multicast group matches only a prefix of groups,

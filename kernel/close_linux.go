@@ -205,7 +205,9 @@ func (s *socket) release(reset bool) {
 		_ = unix.EpollCtl(s.epoll, unix.EPOLL_CTL_DEL, s.fd, nil)
 	}
 	s.groups.close()
-	unix.Close(s.fd) // closes the descriptor even if it returns an error
+	if !s.detached {
+		unix.Close(s.fd) // closes the descriptor even if it returns an error
+	}
 	s.phase = phaseClosed
 }
 

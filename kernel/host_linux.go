@@ -21,9 +21,8 @@ func (h *Host) SetNetOption(c syscall.RawConn, network string, o api.Option) err
 		if domain, err = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_DOMAIN); err != nil {
 			return
 		}
-		if l, ok := o.(api.Linger); ok { // package net closes with close(2), which uses SO_LINGER
-			linger := unix.Linger{Onoff: int32(boolInt(l >= 0)), Linger: int32(seconds(time.Duration(max(l, 0))))}
-			err = unix.SetsockoptLinger(int(fd), unix.SOL_SOCKET, unix.SO_LINGER, &linger)
+		if l, ok := o.(api.Linger); ok {
+			err = setLinger(int(fd), time.Duration(l))
 			return
 		}
 		s := socket{fd: int(fd), network: n, family: uint16(domain)}
@@ -33,6 +32,12 @@ func (h *Host) SetNetOption(c syscall.RawConn, network string, o api.Option) err
 		return closed
 	}
 	return err
+}
+
+// setLinger sets api.Linger for a descriptor of package net, which closes it with a plain close(2).
+func setLinger(fd int, d time.Duration) error {
+	linger := unix.Linger{Onoff: int32(boolInt(d >= 0)), Linger: int32(seconds(max(d, 0)))}
+	return unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &linger)
 }
 
 // NetTCPInfo returns the state of a connection of package net, for [api.Net.TCPInfo].

@@ -47,6 +47,7 @@ type socket struct {
 	epoll    int      // the poller's descriptor, once interest is above zero
 	family   uint16   // AF_INET or AF_INET6
 	dialed   bool     // a connect has been started
+	detached bool     // the descriptor has another owner: see Detach
 	pktinfo  bool     // the kernel reports the destinations of datagrams: see enablePktinfo
 	reuseSet bool     // the program has set api.ReuseAddr
 	shut     api.Shut // the directions that were shut down

@@ -34,7 +34,7 @@ var network = part{
 		"syscall/ringtail_socket.go": addedSyscallSocket,
 	},
 	features: []feature{{"package net on a host", []place{
-		{"net/fd_posix.go", "netFD", addField("ringtailSocket ringtailSocket")},
+		{"net/fd_posix.go", "netFD", addField("ringtailSocket, ringtailDetached ringtailSocket")},
 		{"net/*.go", "", through("pfd", "ringtailFD()", descriptorCalls)},
 		// Function socket would be too late: package net probes the machine's IPv6 before it.
 		{"net/ipsock_posix.go", "internetSocket", first("if fd, err := ringtailOpen($1, $2, $3, $4, $5, $6, $8); fd != nil || err != nil { return fd, err }")},

@@ -21,6 +21,9 @@ import (
 // opened keeps the sockets from the garbage collector.
 var opened []any
 
+// listener is the result of the last bind.
+var listener net.Listener
+
 func main() {
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		result, err := execute(strings.Fields(lines.Text()))
@@ -35,6 +38,24 @@ func execute(words []string) (string, error) {
 	switch words[0] {
 	case "listen": // NETWORK ADDRESS [INTERFACE]
 		return listen(words[1], words[2], words[3:])
+	case "bind": // NETWORK ADDRESS
+		l, err := net.Listen(words[1], words[2])
+		listener = l
+		return "ok", err
+	case "accept":
+		c, err := listener.Accept()
+		if err != nil {
+			return "", err
+		}
+		return owner(c)
+	case "family":
+		raw, _ := opened[len(opened)-1].(syscall.Conn).SyscallConn()
+		return family(raw)
+	case "write": // TEXT
+		_, err := fmt.Fprintln(opened[len(opened)-1].(net.Conn), words[1])
+		return "ok", err
+	case "exit":
+		os.Exit(0)
 	case "dial": // NETWORK ADDRESS
 		c, err := net.Dial(words[1], words[2])
 		if err != nil {
@@ -55,7 +76,7 @@ func execute(words []string) (string, error) {
 	case "segments": // ADDRESS
 		return "ok", sendSegments(opened[len(opened)-1].(*net.UDPConn), words[1])
 	case "close":
-		return "ok", opened[len(opened)-1].(net.PacketConn).Close()
+		return "ok", opened[len(opened)-1].(net.Conn).Close()
 	case "lookup": // NAME
 		return lookup(words[1])
 	case "enter": // NAMESPACE
@@ -109,6 +130,16 @@ func control(raw syscall.RawConn, f func(fd int) error) error {
 	var failure error
 	err := raw.Control(func(fd uintptr) { failure = f(int(fd)) })
 	return errors.Join(err, failure)
+}
+
+// family returns the type of the peer's address.
+func family(raw syscall.RawConn) (name string, err error) {
+	err = control(raw, func(fd int) error {
+		peer, err := syscall.Getpeername(fd)
+		name = fmt.Sprintf("%T", peer)
+		return err
+	})
+	return name, err
 }
 
 // serveTCP echoes the first bytes of each connection. It reads them as gRPC does, by a system call.
