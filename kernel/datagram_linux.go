@@ -42,7 +42,7 @@ func (s *socket) readDatagram(op *api.Op) (done bool) {
 			op.Local = netip.AddrPortFrom(group, s.localPort())
 		}
 	}
-	s.work.deliver(op)
+	s.deliver(op)
 	return true
 }
 

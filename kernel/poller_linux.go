@@ -2,7 +2,6 @@ package kernel
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"syscall"
 	"time"
@@ -35,9 +34,6 @@ const maxEvents = 16
 func (t *transport) startPoller() (*poller, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.closed {
-		return nil, net.ErrClosed
-	}
 	if t.poller != nil {
 		return t.poller, nil
 	}

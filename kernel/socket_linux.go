@@ -97,7 +97,7 @@ const (
 )
 
 func (s *socket) execute(op *api.Op) {
-	if s.phase != phaseOpen {
+	if s.phase != phaseOpen || s.t.closed.Load() {
 		s.finish(op, net.ErrClosed)
 		return
 	}
@@ -223,6 +223,9 @@ func (s *socket) awaitAgain(events uint32) error {
 
 // serve continues the ops that wait, after events that epoll has reported.
 func (s *socket) serve(events uint32) {
+	if s.t.closed.Load() {
+		return // the events may stem from the abort of the connection's other end
+	}
 	s.more = events&(unix.EPOLLPRI|unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) != 0
 	s.readable = s.readable || s.more || events&unix.EPOLLIN != 0
 	s.writable = s.writable || events&(unix.EPOLLOUT|unix.EPOLLHUP|unix.EPOLLERR) != 0

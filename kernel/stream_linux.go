@@ -90,7 +90,7 @@ func (s *socket) read(op *api.Op) (done bool) {
 	case n > 0:
 		s.readable = n == size || s.more
 		op.N = n
-		s.work.deliver(op)
+		s.deliver(op)
 	case s.hasConnected():
 		op.EOF = true
 	default: // a stream that was never connected has no end

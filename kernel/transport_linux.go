@@ -23,9 +23,9 @@ import (
 type transport struct {
 	ports     *corePorts  // nil unless the transport is one of several cores
 	lacksIPv6 atomic.Bool // the machine has no IPv6, so api.TCP and api.UDP use AF_INET
+	closed    atomic.Bool // Close has begun, so only abort may still use the sockets
 
 	mu      sync.Mutex // guards the following, and is acquired after a socket's lock
-	closed  bool
 	numbers uint64
 	sockets map[uint64]*socket // by number
 	poller  *poller            // nil until an op has to wait
@@ -151,12 +151,12 @@ func (t *transport) each(f func(*socket)) {
 // kernel still sends the bytes that it has accepted. A connection is reset if a write
 // waits or was cut off, or if its api.Linger is 0.
 func (t *transport) Close() error {
-	t.mu.Lock()
-	t.closed = true
-	p := t.poller
-	t.mu.Unlock()
+	t.closed.Store(true)
 	t.each((*socket).abort)
 	t.complete()
+	t.mu.Lock()
+	p := t.poller // no socket is left that could start it
+	t.mu.Unlock()
 	if p != nil {
 		p.close()
 	}
@@ -165,7 +165,7 @@ func (t *transport) Close() error {
 
 // open executes api.KindSocket.
 func (t *transport) open(op *api.Op) error {
-	if t.isClosed() {
+	if t.closed.Load() {
 		return net.ErrClosed
 	}
 	kind, protocol := unix.SOCK_DGRAM, 0
@@ -205,12 +205,6 @@ func (t *transport) open(op *api.Op) error {
 	return t.add(s, op)
 }
 
-func (t *transport) isClosed() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.closed
-}
-
 func (t *transport) newSocket(fd int, n api.Network, family uint16) *socket {
 	return &socket{t: t, fd: fd, network: n, family: family, linger: -1, readable: true, writable: true}
 }
@@ -220,7 +214,7 @@ func (t *transport) newSocket(fd int, n api.Network, family uint16) *socket {
 func (t *transport) add(s *socket, op *api.Op) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.closed {
+	if t.closed.Load() {
 		unix.Close(s.fd)
 		return net.ErrClosed
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -20,29 +21,41 @@ func execute(t api.Transport, r api.Request) api.Result {
 	return op.Result
 }
 
-// A read calls Alloc while it holds the locks of its system call.
 func TestSocketsDoNotWaitForEachOther(t *testing.T) {
 	sockets := New()
 	defer sockets.Close()
-	reader := execute(sockets, api.Request{Kind: api.KindSocket, Network: api.UDP4}).NewSock
+	reader := execute(sockets, api.Request{Kind: api.KindSocket, Network: api.UDP4}).NewSock.(*socket)
 	writer := execute(sockets, api.Request{Kind: api.KindSocket, Network: api.UDP4}).NewSock
 	at := execute(sockets, api.Request{Kind: api.KindBind, Sock: reader, Addr: netip.MustParseAddrPort("127.0.0.1:0")}).Local
 	write := api.Request{Kind: api.KindWrite, Sock: writer, Addr: at, Bufs: [][]byte{{1}}}
 
-	reading, resume := make(chan struct{}), make(chan struct{})
-	defer close(resume)
-	alloc := func(_ *api.Op, n int) [][]byte {
-		close(reading)
-		<-resume
-		return [][]byte{make([]byte, n)}
-	}
-	sockets.Submit(&api.Op{Request: api.Request{Kind: api.KindRead, Sock: reader, Alloc: alloc}, Done: func(*api.Op) {}})
-	must(execute(sockets, write).Err)
-	<-reading
-
+	reader.lock() // as during a system call
+	defer reader.unlock()
 	var written atomic.Bool
 	go func() { written.Store(execute(sockets, write).N == 1) }()
 	testenv.WaitUntil(t, "the other socket has written", written.Load)
+}
+
+// Close aborts one end of a connection before the other. The other end must not report that as EOF.
+func TestCloseWithBothEnds(t *testing.T) {
+	r := newRig(t)
+	ln := must1(r.lib.Socket(api.TCP))
+	must(r.lib.Bind(ln, netip.MustParseAddrPort("127.0.0.1:0")))
+	const conns = 100
+	must(r.lib.Listen(ln, conns))
+	for range conns {
+		must(r.wait(r.lib.Connect(must1(r.lib.Socket(api.TCP)), must1(r.lib.LocalAddr(ln)))).Err)
+	}
+	var pops []api.Token
+	for range conns {
+		pops = append(pops, must1(r.lib.Pop(r.wait(r.lib.Accept(ln)).New)))
+	}
+	must(r.lib.Exit())
+	for _, pop := range pops {
+		if c := r.wait(pop, nil); !errors.Is(c.Err, syscall.ECANCELED) {
+			t.Fatalf("a pop has ended with %+v", c)
+		}
+	}
 }
 
 // Close meets goroutines that open, read, cancel and close.

@@ -32,12 +32,15 @@ func (w *workspace) buffersOf(op *api.Op, limit int) [][]byte {
 
 // deliver copies op.N bytes from the workspace's buffer into buffers from op.Alloc. It does
 // nothing if the read had buffers of its own.
-func (w *workspace) deliver(op *api.Op) {
+func (s *socket) deliver(op *api.Op) {
 	if op.Bufs != nil || op.N == 0 {
 		return
 	}
-	p := w.scratch[:op.N]
-	for _, b := range op.Alloc(op, op.N) {
+	s.t.mu.Lock() // api.Request.Alloc may rely on the transport's lock
+	bufs := op.Alloc(op, op.N)
+	s.t.mu.Unlock()
+	p := s.work.scratch[:op.N]
+	for _, b := range bufs {
 		p = p[copy(b, p):]
 	}
 }
