@@ -59,6 +59,7 @@ func (c *Conn) writeSome(w io.Writer) (n int, end bool, err error) {
 	case rd.op.EOF:
 		return 0, true, nil
 	}
+	c.bytesRead.Add(int64(rd.op.N))
 	sga := rd.queueOp.sga
 	sga.trim(rd.op.N)
 	for _, seg := range sga.Segs {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net"
-	"sync/atomic"
 	"syscall"
 )
 
@@ -37,23 +36,13 @@ func WithIdleCheck(
 	}
 }
 
-// A checkedConn is a connection from WithIdleCheck. It hides the other methods of its *Conn, because
-// WriteTo would read bytes without counting them.
-type checkedConn struct {
-	net.Conn
-	bytesRead atomic.Int64
-}
+// A checkedConn is a connection from WithIdleCheck. Its net.Conn is a *Conn.
+type checkedConn struct{ net.Conn }
 
-func (c *checkedConn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	c.bytesRead.Add(int64(n))
-	return n, err
-}
-
-func (c *checkedConn) SyscallConn() (syscall.RawConn, error) { return idleCheck{c}, nil }
+func (c *checkedConn) SyscallConn() (syscall.RawConn, error) { return idleCheck{c.Conn.(*Conn)}, nil }
 
 // An idleCheck is the syscall.RawConn of a checkedConn.
-type idleCheck struct{ conn *checkedConn }
+type idleCheck struct{ conn *Conn }
 
 var (
 	errNotEstablished = errors.New("the peer has closed the idle connection, or it has failed")
@@ -66,7 +55,7 @@ func (idleCheck) Write(func(fd uintptr) bool) error { return errors.ErrUnsupport
 // Read reports unread bytes too. They may be a server's last error message, or an invalidation for
 // go-redis's cache, which would serve stale values if the connection seemed quiet.
 func (i idleCheck) Read(func(fd uintptr) bool) error {
-	c := i.conn.Conn.(*Conn)
+	c := i.conn
 	o, err := c.Option(TCPInfo{})
 	if err != nil {
 		return err
@@ -74,7 +63,7 @@ func (i idleCheck) Read(func(fd uintptr) bool) error {
 	switch info := o.(TCPInfo); {
 	case info.State != "ESTABLISHED":
 		err = errNotEstablished
-	case info.BytesReceived > i.conn.bytesRead.Load():
+	case info.BytesReceived > c.bytesRead.Load():
 		err = errUnreadBytes
 	}
 	return c.fail("raw-read", "", err)

@@ -46,6 +46,29 @@ func TestIdleCheck(t *testing.T) {
 	}
 }
 
+// A dial function reads the reply of a proxy, which the server's greeting follows at once.
+func TestIdleCheckAfterAProxy(t *testing.T) {
+	inBubble(t, func(t *testing.T, r bubbleRig) {
+		const reply, greeting = "connected", "hello"
+		ln := must1(r.server.Net().Listen("tcp", ":80"))
+		dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+			c := must1(r.client.Net().DialContext(ctx, network, address))
+			must1(io.WriteString(must1(ln.Accept()), reply+greeting))
+			_, err := io.ReadFull(c, make([]byte, len(reply)))
+			return c, err
+		}
+		c := must1(api.WithIdleCheck(dial)(ctx, "tcp", "10.0.0.1:80"))
+		raw := must1(c.(syscall.Conn).SyscallConn())
+		if raw.Read(nil) == nil {
+			t.Error("the check misses the unread greeting")
+		}
+		must1(io.ReadFull(c, make([]byte, len(greeting))))
+		if err := raw.Read(nil); err != nil {
+			t.Errorf("the check rejects a quiet connection: %v", err)
+		}
+	})
+}
+
 func TestIdleCheckKeepsOtherResults(t *testing.T) {
 	ln := must1(net.Listen("tcp", "127.0.0.1:0"))
 	defer ln.Close()
