@@ -59,7 +59,7 @@
 // fragments, ARP replies and neighbour advertisements. The host reserves these ports in the kernel.
 //
 // If the kernel tracks connections, the host leaves them all to the kernel. The key ignore-conntrack
-// turns that off, at a cost that SECURITY.md describes. Open rejects the key on a bridge.
+// turns that off, at a cost that docs/reference/addresses.md describes. Open rejects the key on a bridge.
 //
 // The filter has room for about 3,700 ports, and a port on all addresses of both IP versions counts
 // twice. Where net.core.optmem_max is 20 KiB, as on older kernels, the limit is about 600 ports.
@@ -207,7 +207,7 @@ func init() {
 			speckey.UDPGSO,
 			speckey.MAC("a separate MAC address for the host (default: the interface's)"),
 			speckey.SharedAddr,
-			hal.BoolKey(sharedaddr.TrackingKey, "with --addr kernel: carry connections although the kernel tracks them; read SECURITY.md first"),
+			hal.BoolKey(sharedaddr.TrackingKey, "with --addr kernel: carry connections although the kernel tracks them; see docs/reference/addresses.md"),
 			hal.IntKey("mtu", minMTU, maxMTU, "the MTU that the interface must have"),
 			hal.TextKey("netns", "the interface's network namespace, as a name or a path"),
 		},

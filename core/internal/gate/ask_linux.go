@@ -18,8 +18,8 @@ func (g *Gate) checkTracking() {
 	err := g.tracking.Check()
 	switch {
 	case errors.Is(err, conntrack.ErrTracking):
-		g.stop(cause{err.Error(), "none is needed; for the host's speed, run the program in a network namespace without such rules, " +
-			"or read SECURITY.md and add the key " + sharedaddr.TrackingKey + " to packet:"})
+		g.lock().noteTracking(err.Error())
+		g.unlock()
 	case err != nil:
 		g.stop(cause{err.Error(), "let the process read that file, which a chroot or ProcSubset=pid hides"})
 	}

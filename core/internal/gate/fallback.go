@@ -50,6 +50,17 @@ func (d *decider) stop(why cause) {
 	}
 }
 
+// noteTracking stops the host, because the kernel tracks connections.
+func (d *decider) noteTracking(reason string) {
+	remedy := "none is needed"
+	if d.hasAdmitted {
+		remedy = "restart the program, because the firewall sees only half of each connection that the host still has, " +
+			"and may lock its client out"
+	}
+	d.stop(cause{reason, remedy + "; for the host's speed, run the program in a network namespace without such rules, " +
+		"or read docs/reference/addresses.md and add the key " + sharedaddr.TrackingKey + " to packet:"})
+}
+
 // release records that the host has no connections left.
 func (d *decider) release() {
 	d.changes.release = true

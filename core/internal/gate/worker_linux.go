@@ -46,6 +46,9 @@ func (g *Gate) work(next *schedule, now time.Time) (isIdle bool) {
 	}
 	if beginsRound {
 		next.round = now.Add(roundTime)
+		if g.hasEarlySYNs() { // a new stateful rule may be dropping them, so no raw socket would cause this check
+			g.checkTracking()
+		}
 		hasOverflowed := g.raw != nil && g.raw.hasOverflowed()
 		hasBacklog := g.tap != nil && g.tap.HasBacklog()
 		g.lock().tick(hasOverflowed, hasBacklog)
@@ -70,8 +73,13 @@ func (g *Gate) work(next *schedule, now time.Time) (isIdle bool) {
 }
 
 func (g *Gate) awaitsRawCopies() bool {
+	return g.hasEarlySYNs() || g.raw != nil && g.raw.hasClosedPorts.Load()
+}
+
+// hasEarlySYNs reports whether the device has delivered SYNs that the kernel has not let in yet.
+func (g *Gate) hasEarlySYNs() bool {
 	defer g.unlock()
-	return len(g.lock().syns.early) > 0 || g.raw != nil && g.raw.hasClosedPorts.Load()
+	return len(g.lock().syns.early) > 0
 }
 
 // endRound reports whether nothing has happened since the last round, and nothing is left for the next one.

@@ -54,6 +54,25 @@ func (r *rig) beginTracking() {
 	})
 }
 
+// beginRateLimit limits new connections, as "ufw limit" does, while a client has a busy one. Each packet for the host
+// then counts as a new connection, so no further SYN passes. The host must notice the tracking anyway.
+func (r *rig) beginRateLimit() {
+	conn, err := r.open(direct)
+	r.must(err)
+	defer conn.Close()
+	r.nft(firewall("tcp dport 80 limit rate 1/hour burst 5 packets accept"))
+	for range 10 {
+		_, err := exchange(conn, clientPatience)
+		r.must(err)
+	}
+	if !r.hasHost() {
+		r.check(direct)
+		return
+	}
+	r.check(direct.wanting(refused))
+	r.waitForLog(handover, "tracks connections", "restart the program")
+}
+
 // banOpenConnection verifies that the ban of a connected client leaves the other clients where they are.
 func (r *rig) banOpenConnection() {
 	banned := client{from: "10.9.0.2", want: byHost}

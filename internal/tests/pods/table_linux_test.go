@@ -159,6 +159,10 @@ var setUps = []setUp{
 		name: "tracking that begins later",
 		then: (*rig).beginTracking,
 	},
+	{
+		name: "rate limit that begins later",
+		then: (*rig).beginRateLimit,
+	},
 
 	// What a SYN does not show.
 	{
