@@ -83,12 +83,14 @@ type Config struct {
 
 	// Foreign lets other code call gVisor's stack from its own goroutines: see
 	// package gvisorlink. TCP is then not processed inline, which costs speed and
-	// determinism.
+	// determinism. Do not collect Go's goroutineleak profile in such a process: because
+	// of a bug in gVisor, the next TCP segment would crash it.
 	Foreign bool
 
 	// Barrier makes the host run gVisor's TCP with gVisor's Pause and Resume instead of inline.
 	// That is slower, and gives the same results. Unless Foreign is set, the host also falls back
-	// to the barrier with an untested version of gVisor.
+	// to the barrier with an untested version of gVisor. As with Foreign, Go's goroutineleak profile
+	// can crash the process.
 	Barrier bool
 
 	// Sim, if set, replaces time and randomness. It is for simulations only:

@@ -42,6 +42,9 @@
 // A Ringtail host normally has no goroutines that process TCP. Code that blocks (package gonet), or
 // that calls the stack from its own goroutines (forwarders), needs a host created with Foreign set
 // in rtstack.Config, which keeps those goroutines.
+//
+// Do not collect Go's goroutineleak profile while gVisor's TCP goroutines run, in such a host or in
+// your own netstack. Because of a bug in gVisor, the next TCP segment would crash the process.
 package gvisorlink
 
 import (
