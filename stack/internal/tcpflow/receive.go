@@ -120,7 +120,10 @@ func (f *Flow) receive(s *tcpconn.Segment, read io.Writer) bool {
 
 // Divert implements iplayer.Diverter.
 func (fs *Set) Divert(p iplayer.Diverted) (taken bool) {
-	if fs.closed || (!fs.handshakes.on && !fs.Has(p.ID)) {
+	if fs.closed {
+		return fs.gate != nil // gVisor would reset the connections of the kernel and of other processes
+	}
+	if !fs.handshakes.on && !fs.Has(p.ID) {
 		return false
 	}
 	fs.diverting.Lock()

@@ -1,0 +1,26 @@
+package stack
+
+import (
+	"testing"
+
+	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
+)
+
+// A core that has closed its connections still receives the segments that other cores have passed to it. On the
+// kernel's addresses, these may belong to another process on the port, and must not be reset.
+func TestClosingCoreLeavesResetsToTheGate(t *testing.T) {
+	for _, family := range []string{"IPv4", "IPv6"} {
+		c := newTestPeer(t, Config{}, family)
+		core := c.h.own
+		core.do(func() {
+			core.flows.SetGate(struct{ sharedaddr.Gate }{})
+			core.closeSockets()
+		})
+		c.settle()
+		c.nextPort()
+		stray := c.frames.packet(c.peerAddr.Addr(), c.hostAddr.Addr(), 6, c.segment(ack, nil), 0, false, 0)
+		if answers := c.answers(stray); len(answers) > 0 {
+			t.Errorf("%s: the host responds with %x", family, answers)
+		}
+	}
+}
