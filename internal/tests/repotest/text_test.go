@@ -21,6 +21,7 @@ var machinePath = regexp.MustCompile(`(?:^|[^\w.])/(?:work|home|root)/\w+`)
 func TestNoMachineInTheText(t *testing.T) {
 	testenv.Slow(t, "the text of every file")
 	r := repo(t)
+	tracked := trackedFiles(t, r.root) // logs and the files of editors may name this machine
 	out, err := exec.Command("go", "env", "GOPROXY").Output()
 	if err != nil {
 		t.Fatal(err)
@@ -31,7 +32,7 @@ func TestNoMachineInTheText(t *testing.T) {
 		host = u.Host
 	}
 	for _, f := range r.texts {
-		if path.Base(f.name) == "go.sum" {
+		if !tracked[f.name] || path.Base(f.name) == "go.sum" {
 			continue
 		}
 		for i, line := range strings.Split(string(f.data), "\n") {
@@ -43,6 +44,18 @@ func TestNoMachineInTheText(t *testing.T) {
 			}
 		}
 	}
+}
+
+// trackedFiles returns the names in git's index. It skips the test in a copy that git does not track.
+func trackedFiles(t *testing.T, root string) map[string]bool {
+	t.Helper()
+	out, err := exec.Command("git", "-C", root, "ls-files", "-z", "--error-unmatch", ".").Output()
+	testenv.Need(t, "git", err)
+	tracked := map[string]bool{}
+	for name := range strings.SplitSeq(string(out), "\x00") {
+		tracked[name] = true
+	}
+	return tracked
 }
 
 // link is an inline link of Markdown.

@@ -78,6 +78,15 @@ func repo(t *testing.T) *tree {
 // maxSize is the size, in bytes, above which a file is skipped: it is a capture or a table.
 const maxSize = 1 << 20
 
+// belongsToTool reports whether a file or a directory has a name that git, editors and caches use.
+func belongsToTool(name string) bool {
+	switch name {
+	case ".ci", ".github", ".gitignore":
+		return false
+	}
+	return strings.HasPrefix(name, ".") || strings.HasPrefix(name, "#") || strings.HasSuffix(name, "~")
+}
+
 func (t *tree) visit(file string, d fs.DirEntry, err error) error {
 	if err != nil {
 		return err
@@ -86,13 +95,10 @@ func (t *tree) visit(file string, d fs.DirEntry, err error) error {
 	if err != nil {
 		return err
 	}
-	if d.IsDir() {
-		if d.Name() == ".git" {
+	if file != t.root && belongsToTool(d.Name()) {
+		if d.IsDir() {
 			return fs.SkipDir
 		}
-		return nil
-	}
-	if d.Name() == ".git" { // of a worktree
 		return nil
 	}
 	info, err := d.Info()
