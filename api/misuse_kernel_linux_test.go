@@ -9,7 +9,7 @@ import (
 )
 
 var (
-	linkOfNone  = &unix.SockaddrInet6{Port: 9, Addr: [16]byte{0: 0xfe, 1: 0x80, 15: 1}, ZoneId: noInterface}
+	linkOfNone  = &unix.SockaddrInet6{Port: 9000, Addr: [16]byte{0: 0xfe, 1: 0x80, 15: 1}, ZoneId: noInterface}
 	any4        = &unix.SockaddrInet4{}
 	loBroadcast = &unix.SockaddrInet4{Port: 9, Addr: [4]byte{127, 255, 255, 255}}
 )

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // TestMisuseOfTheKernel measures the column of Linux: it runs each case on the kernel's own
@@ -63,6 +65,7 @@ func (k *kernelCase) udp() int { return k.socket(unix.AF_INET, unix.SOCK_DGRAM) 
 // ipv6 returns a socket of IPv6, and also of IPv4 unless only is set.
 func (k *kernelCase) ipv6(kind int, only bool) int {
 	k.Helper()
+	testenv.NeedLoopback(k, "::1")
 	fd, v := k.socket(unix.AF_INET6, kind), 0
 	if only {
 		v = 1

@@ -33,12 +33,13 @@ func drainNow(h *Host) error {
 // In a reload the next server listens on the same address. The old host waits for its own connections, and resets only
 // those.
 func TestHostLeavesNextServer(t *testing.T) {
-	for _, addr := range []string{"127.0.0.1:0", "[::1]:0"} {
+	for _, addr := range []string{"127.0.0.1", "::1"} {
 		for _, next := range []string{"host", "package net"} {
 			t.Run(addr+" "+next, func(t *testing.T) {
+				testenv.NeedLoopback(t, addr)
 				old := must1(Open(netip.Addr{}))
 				defer old.Close()
-				ln := must1(old.ListenNet(t.Context(), new(net.ListenConfig), "tcp", addr))
+				ln := must1(old.ListenNet(t.Context(), new(net.ListenConfig), "tcp", net.JoinHostPort(addr, "0")))
 				own, ownPeer := accepted(t, ln)
 				ln.Close()
 				if next == "host" {

@@ -2,11 +2,13 @@ package kernel
 
 import (
 	"errors"
+	"fmt"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // Each option has its default, can be set to another value, and then returns that.
@@ -42,23 +44,28 @@ func TestOptions(t *testing.T) {
 		{api.UDP, api.DontFragment(false), api.DontFragment(true)},
 		{api.UDP6, api.DontFragment(false), api.DontFragment(true)},
 	} {
-		qd := must1(r.lib.Socket(c.network))
-		like := c.set
-		if like == nil {
-			like = c.before
-		}
-		if got, err := r.lib.Option(qd, like); err != nil || c.before != nil && got != c.before {
-			t.Errorf("%v: %T is %v, want %v: %v", c.network, like, got, c.before, err)
-		}
-		if c.set == nil {
-			continue
-		}
-		if err := r.lib.SetOption(qd, c.set); err != nil {
-			t.Errorf("%v: %T: %v", c.network, c.set, err)
-		}
-		if got, err := r.lib.Option(qd, c.set); got != c.set || err != nil {
-			t.Errorf("%v: %T was set to %v, and is %v: %v", c.network, c.set, c.set, got, err)
-		}
+		t.Run(fmt.Sprint(c.network), func(t *testing.T) {
+			if c.network == api.TCP6 || c.network == api.UDP6 {
+				testenv.NeedLoopback(t, "::1")
+			}
+			qd := must1(r.lib.Socket(c.network))
+			like := c.set
+			if like == nil {
+				like = c.before
+			}
+			if got, err := r.lib.Option(qd, like); err != nil || c.before != nil && got != c.before {
+				t.Errorf("%v: %T is %v, want %v: %v", c.network, like, got, c.before, err)
+			}
+			if c.set == nil {
+				return
+			}
+			if err := r.lib.SetOption(qd, c.set); err != nil {
+				t.Errorf("%v: %T: %v", c.network, c.set, err)
+			}
+			if got, err := r.lib.Option(qd, c.set); got != c.set || err != nil {
+				t.Errorf("%v: %T was set to %v, and is %v: %v", c.network, c.set, c.set, got, err)
+			}
+		})
 	}
 	qd := must1(r.lib.Socket(api.TCP))
 	must(r.lib.SetOption(qd, api.KeepAlive{On: true, Idle: 1500 * time.Millisecond}))

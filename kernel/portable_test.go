@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/internal/testutil/transporttest"
 )
 
@@ -250,6 +251,7 @@ func TestPortableDatagramBatch(t *testing.T) {
 
 // The test sends no multicast packets. It detects a membership by the failure of a second join.
 func TestPortableDatagramGroups(t *testing.T) {
+	testenv.NeedLoopback(t, "::1")
 	p := newPortableTest(t)
 	interfaces, err := net.Interfaces()
 	must(err)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"golang.org/x/sys/unix"
 )
 
@@ -92,6 +93,7 @@ func TestBatches(t *testing.T) {
 		{"udp6", "::", "::1", "::1", "2001:db8::1"},
 	} {
 		t.Run(c.network+" "+c.server, func(t *testing.T) {
+			testenv.NeedLoopback(t, c.server)
 			r := newRig(t)
 			server, at := r.udp(c.network, net.JoinHostPort(c.bound, "0"))
 			client, from := r.udp("udp", net.JoinHostPort(c.other, "0"))

@@ -216,6 +216,9 @@ func testListenTaken(t *testing.T, w testbed) {
 		{first: [2]string{family, own}, second: [2]string{other, ":0"}, free: true},
 		{first: [2]string{family, ":0"}, second: [2]string{other, ":0"}, free: true},
 	} {
+		if c.second[0] == other { // these cases are last, so the others run without IPv6 too
+			w.needBothFamilies(t)
+		}
 		for _, network := range []string{"tcp", "udp"} {
 			open := func(family, address string) (io.Closer, net.Addr, error) {
 				if network == "udp" {

@@ -132,17 +132,21 @@ func kernelHere(t *testing.T, addr string) testbed {
 	if runtime.GOOS != "linux" {
 		t.Skip("the kernel is not Linux")
 	}
+	testenv.NeedLoopback(t, addr)
 	ip, f := netip.MustParseAddr(addr), packageNet{callDirectly}
-	ln, err := f.listen("tcp", at(ip, 0), 0)
-	if err != nil {
-		t.Skipf("the kernel has not got this address: %v", err)
-	}
-	ln.Close()
 	w := testbed{near: f, far: f, nearAddr: ip, farAddr: ip}
 	if ip.Is4() {
 		w.broadcast = netip.AddrFrom4([4]byte{127, 255, 255, 255})
 	}
 	return w
+}
+
+// needBothFamilies skips the test if the testbed uses the machine's loopback interface, and that has no IPv6.
+func (w testbed) needBothFamilies(t testing.TB) {
+	t.Helper()
+	if w.nearAddr.IsLoopback() {
+		testenv.NeedLoopback(t, "::1")
+	}
 }
 
 var wires atomic.Int64

@@ -249,6 +249,7 @@ var datagramRows = []row{
 	{
 		name: "datagram: IPv4 on a socket of both families",
 		body: func(r *run) {
+			r.needBothFamilies(r)
 			both := must1(r.near.listenPacket("udp", ":0")).(datagrams)
 			defer both.Close()
 			r.setDeadlines(both)

@@ -26,9 +26,9 @@ var listenRows = []row{
 	{
 		name: "listen: an address of another host",
 		body: func(r *run) {
-			a := netip.AddrPortFrom(netip.MustParseAddr("198.51.100.1"), 80)
+			a := netip.AddrPortFrom(netip.MustParseAddr("198.51.100.1"), 8080)
 			if r.nearAddr.Is6() {
-				a = netip.AddrPortFrom(netip.MustParseAddr("2001:db8::1"), 80)
+				a = netip.AddrPortFrom(netip.MustParseAddr("2001:db8::1"), 8080)
 			}
 			r.names[a.String()] = "elsewhere"
 			_, err := r.near.listen("tcp", a.String(), 0)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // openKernel opens the operating system's sockets on 127.0.0.1.
@@ -108,6 +109,8 @@ func TestKernelListensOnItsAddress(t *testing.T) {
 	if got, err := lib.LocalAddr(qd); err != nil || got.Addr().Unmap() != own || got.Port() == 0 {
 		t.Errorf("a queue listens on %v, %v", got, err)
 	}
+
+	testenv.NeedLoopback(t, "::1")
 	other, err := lib.Socket(api.TCP6) // one that is bound stays where it is, also with an address of the other family
 	if err != nil {
 		t.Fatal(err)

@@ -42,6 +42,9 @@ var available = sync.OnceValue(func() error {
 		return fmt.Errorf("%w (run the tests as root)", err)
 	}
 	tun.Close()
+	if _, err := os.Stat("/proc/sys/net/ipv6"); err != nil {
+		return errors.New("the kernel has no IPv6 (boot without ipv6.disable=1)")
+	}
 	name := fmt.Sprintf("rt%d-probe", os.Getpid())
 	if err := create(name); err != nil {
 		return fmt.Errorf("cannot make a network namespace: %w (run the tests as root, in a container with --privileged)", err)

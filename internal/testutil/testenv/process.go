@@ -25,8 +25,7 @@ import (
 // or profiler. It also returns false with -short, -cover and -race.
 func RunInChild(t *testing.T) bool {
 	t.Helper()
-	selected := flag.Lookup("test.run").Value.String() != "" // always true in the child
-	if selected || testing.Short() || testing.CoverMode() != "" || Race {
+	if selected() || testing.Short() || testing.CoverMode() != "" || Race { // the child always has -run
 		return false
 	}
 	program, err := os.Executable()

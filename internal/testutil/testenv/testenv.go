@@ -12,8 +12,8 @@
 //   - With go test -short only quick tests run. Need, and Slow at the beginning of a test, skip the
 //     others, with the reason, and Size makes some smaller.
 //   - A plain go test is the normal size. The most expensive tests run with fewer seeds, bytes or
-//     devices than at full size.
-//   - With -ringtail.full those tests run at full size, as they do in CI. See Full and FullSize.
+//     devices than at full size, or are skipped.
+//   - With -ringtail.full those tests run at full size, as they do in CI. See FullOnly and FullSize.
 //   - With -ringtail.long the long forms (soaks, sweeps, fuzzing) run too. It implies -ringtail.full.
 //
 // A test can have another number of seeds at each size:
@@ -27,6 +27,7 @@ package testenv
 import (
 	"errors"
 	"flag"
+	"net"
 	"os"
 	"os/exec"
 	"slices"
@@ -86,6 +87,19 @@ func Slow(t testing.TB, reason string) {
 	}
 }
 
+// FullOnly is like Slow, but also skips the test in a plain go test. The test runs if Full is true or if
+// -run selects it. Call FullOnly before [RunInChild], which passes -run to the child.
+func FullOnly(t testing.TB, reason string) {
+	t.Helper()
+	Slow(t, reason)
+	if !Full() && !selected() {
+		t.Skipf("only -ringtail.full or -run includes %s", reason)
+	}
+}
+
+// selected reports whether the flag -run is given.
+func selected() bool { return flag.Lookup("test.run").Value.String() != "" }
+
 // Size returns how many seeds, rounds or bytes a test takes: short under -short, long if Long is
 // true, and normal otherwise.
 func Size(short, normal, long int) int {
@@ -112,6 +126,20 @@ func FullSize(normal, full int) int {
 func Need(t testing.TB, feature string, err error) {
 	t.Helper()
 	Slow(t, "tests that need "+feature)
+	skipOrFail(t, feature, err)
+}
+
+// NeedLoopback skips the test if the kernel lacks a loopback address, as it lacks "::1" on a machine
+// without IPv6. If the feature "loopback" is required, the test fails.
+func NeedLoopback(t testing.TB, addr string) {
+	t.Helper()
+	c, err := net.ListenPacket("udp", net.JoinHostPort(addr, "0"))
+	skipOrFail(t, "loopback", err)
+	c.Close()
+}
+
+func skipOrFail(t testing.TB, feature string, err error) {
+	t.Helper()
 	if err == nil {
 		return
 	}
