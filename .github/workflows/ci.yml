@@ -28,7 +28,7 @@ jobs:
         group: >-
           ${{ fromJSON(github.event_name == 'pull_request'
           && '["static", "tests", "devices", "races", "overlays"]'
-          || '["static", "tests", "devices", "races", "overlays", "platforms", "libraries", "machines", "more-races", "next"]') }}
+          || '["static", "tests", "devices", "races", "overlays", "platforms", "libraries", "machines", "strangers", "more-races", "next"]') }}
     # .ci/run needs root on Debian: it installs Debian's packages, and its tests create network
     # namespaces, mounts and XDP programs. --init reaps the orphaned processes of the tests.
     container:
@@ -79,7 +79,7 @@ jobs:
           go-version: "1.26"
           check-latest: true
       - run: go run ./cmd/ringtail demo
-      - run: go test -count=1 ./...
+      - run: go test -count=1 -run . ./... # -run includes the tests that call testenv.FullOnly
 
   govulncheck:
     runs-on: ubuntu-24.04
