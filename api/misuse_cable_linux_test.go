@@ -15,6 +15,7 @@ import (
 // neighbour is another kernel. The cases share two namespaces; each has a cable and a network of
 // its own.
 func TestMisuseTableOnACable(t *testing.T) {
+	testenv.FullOnly(t, "a veth pair for each case")
 	if testenv.RunInChild(t) {
 		return
 	}

@@ -14,6 +14,7 @@ import (
 // TestMisuseTableOnTAP runs the table with the kernel as the neighbour. The
 // cases share a namespace; each has a device and a network of its own.
 func TestMisuseTableOnTAP(t *testing.T) {
+	testenv.FullOnly(t, "a TAP device for each case")
 	if testenv.RunInChild(t) {
 		return
 	}

@@ -14,10 +14,10 @@ import (
 
 // TestModelOnKernelSockets is [TestModel] on package kernel, in real time.
 func TestModelOnKernelSockets(t *testing.T) {
+	testenv.FullOnly(t, "a search on real sockets")
 	if testenv.RunInChild(t) {
 		return
 	}
-	testenv.Slow(t, "a search on real sockets")
 	checks, steps := 8, 300
 	if testenv.Long() {
 		checks, steps = 100, 500

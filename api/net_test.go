@@ -89,8 +89,8 @@ func TestConn(t *testing.T) {
 
 // Bytes that are not acknowledged within the time of SetLinger are still sent.
 func TestConnLinger(t *testing.T) {
+	testenv.FullOnly(t, "timeouts of a second")
 	t.Parallel()
-	testenv.Slow(t, "timeouts of a second")
 	eachNet(t, func(f netTest) {
 		server, client := f.pair()
 		must(client.(interface{ SetLinger(int) error }).SetLinger(1))

@@ -352,7 +352,7 @@ func TestMemoryQueueNoAllocations(t *testing.T) {
 
 // A cancel does not search the ops that wait.
 func TestMemoryCancelOfMany(t *testing.T) {
-	testenv.Slow(t, "a hundred thousand ops")
+	testenv.FullOnly(t, "a hundred thousand ops")
 	l := memoryLib(t)
 	qd := must1(l.MemoryQueue(api.MemoryLimit{}))
 	ids := make([]api.Token, 100_000)

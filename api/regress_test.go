@@ -13,7 +13,7 @@ import (
 )
 
 func TestPushSizes(t *testing.T) {
-	testenv.Slow(t, "transfers of 64 MiB")
+	testenv.FullOnly(t, "transfers of 64 MiB")
 	huge := 64 << 20 // a thousand windows
 	if testenv.Race && !testenv.Long() {
 		huge = 8 << 20

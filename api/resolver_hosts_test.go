@@ -88,7 +88,7 @@ func TestParseHostsAsSaved(t *testing.T) {
 
 // Many addresses of one name take linear time. Quadratic time would end the test.
 func TestManyAddressesOfAName(t *testing.T) {
-	testenv.Slow(t, "a file of 400,000 lines")
+	testenv.FullOnly(t, "a file of 400,000 lines")
 	const n = 400_000
 	var file bytes.Buffer
 	for i := range n {

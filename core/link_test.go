@@ -41,9 +41,9 @@ func TestOpenNamesMissingImport(t *testing.T) {
 // TestProgramSize compares the size of a web server on a TAP with the size of the same server on package net.
 // The limit is a ratio, because each release of Go changes both sizes.
 func TestProgramSize(t *testing.T) {
+	testenv.FullOnly(t, "a link of two programs")
 	// This leaves room for ordinary growth, but not for the drivers that package ringtail links.
 	const limit = 2.6
-	testenv.Slow(t, "a link of two programs")
 	if runtime.GOOS != "linux" || runtime.GOARCH != "amd64" {
 		t.Skip("the limit is for linux/amd64")
 	}

@@ -10,7 +10,7 @@ import (
 
 // Many waits in a row take linear time. Quadratic time would end the test.
 func TestManyWaits(t *testing.T) {
-	testenv.Slow(t, "a script of 400,000 lines")
+	testenv.FullOnly(t, "a script of 400,000 lines")
 	const n = 200_000
 	src := strings.Repeat("+0 read(3, ..., 1) = 1\n", n) + strings.Repeat("+0 wait(3, ...) = 0\n", n)
 	var done atomic.Bool

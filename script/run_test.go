@@ -164,7 +164,7 @@ func TestNoHost(t *testing.T) {
 
 // All scripts pass with other seeds, because they give no values that are random on the wire.
 func TestSeeds(t *testing.T) {
-	testenv.Slow(t, "every script with other seeds")
+	testenv.FullOnly(t, "every script with other seeds")
 	eachScript(t, func(name string, src []byte) {
 		for seed := uint64(2); seed < 4; seed++ {
 			s, err := Parse(name, src)

@@ -100,8 +100,8 @@ func TestJitterVersion2(t *testing.T) {
 // If a failure needs jitter, the search finds the frames. If it is interrupted, the list has the
 // directions of their cables.
 func TestShrinkJitter(t *testing.T) {
+	testenv.FullOnly(t, "searches over many seeds")
 	t.Parallel()
-	testenv.Slow(t, "searches over many seeds")
 	if testenv.Race {
 		t.Skip("it takes very long, and TestShrink says as much about races")
 	}

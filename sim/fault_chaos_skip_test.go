@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 func init() {
@@ -36,6 +38,7 @@ func init() {
 }
 
 func TestShrinkRemovesKillsThatOnlyCostTime(t *testing.T) {
+	testenv.FullOnly(t, "a search with many runs")
 	t.Parallel()
 	out, _ := child(t, "has a fragile step", "-sim.runs=30", "-sim.continue")
 	if kills := strings.Count(out, "kill of the program"); kills != 1 {

@@ -211,7 +211,7 @@ func init() {
 
 // A failure under chaos can be repeated, and shrunk to one frame that a partition has lost.
 func TestChaosShrinks(t *testing.T) {
-	testenv.Slow(t, "searches over many seeds")
+	testenv.FullOnly(t, "searches over many seeds")
 	if testenv.Race {
 		t.Skip("it is many processes; TestShrink says as much about races")
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/sim/internal/decision"
 )
 
@@ -105,6 +106,7 @@ func TestComplementOfKindsKeepsItsMeaning(t *testing.T) {
 }
 
 func TestShrinkRemovesFaultsOfChaos(t *testing.T) {
+	testenv.FullOnly(t, "a search with many runs")
 	t.Parallel()
 	dir := t.TempDir()
 	found := filepath.Join(dir, "found"+listSuffix)

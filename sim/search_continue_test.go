@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
@@ -86,6 +87,7 @@ func wantInOrder(t *testing.T, out string, patterns ...string) {
 }
 
 func TestContinueListsDistinctFailures(t *testing.T) {
+	testenv.FullOnly(t, "a search with many runs")
 	t.Parallel()
 	dir := t.TempDir()
 	out, _ := child(t, "fails in three ways", "-sim.continue", "-sim.runs=20", "-sim.dir="+dir)
@@ -106,6 +108,7 @@ func TestContinueListsDistinctFailures(t *testing.T) {
 }
 
 func TestOutputDoesNotMergeFailures(t *testing.T) {
+	testenv.FullOnly(t, "a search with many runs")
 	t.Parallel()
 	for style := range disturbances {
 		out, _ := child(t, "has two bugs and "+style, "-sim.continue", "-sim.runs=3")

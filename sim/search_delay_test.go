@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal/wrap"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/sim/internal/decision"
 )
 
@@ -51,6 +52,7 @@ func missLease(w *World) {
 
 // Three losses that only cost time become one late frame. The loss that matters stays.
 func TestShrinkDelays(t *testing.T) {
+	testenv.FullOnly(t, "a search with many runs")
 	t.Parallel()
 	dir := t.TempDir()
 	found, least := dir+"/found"+listSuffix, dir+"/found"+shrunkSuffix

@@ -173,8 +173,8 @@ func TestShrink(t *testing.T) {
 
 // An interrupted search leaves its shortest list, and can continue from it.
 func TestShrinkContinues(t *testing.T) {
+	testenv.FullOnly(t, "searches over many seeds")
 	t.Parallel()
-	testenv.Slow(t, "searches over many seeds")
 	dir := t.TempDir()
 	found, least := dir+"/found"+listSuffix, dir+"/found"+shrunkSuffix
 	if out, err := child(t, "counts twice", "-sim.dir="+dir, "-sim.runs=200", "-sim.record="+found); err == nil {

@@ -30,7 +30,7 @@ func TestMemoryOfPeer(t *testing.T) { forEachTCP(t, testMemoryOfPeer) }
 func TestMemoryOfPeerOnCores(t *testing.T) { testMemoryOfPeer(t, Config{Cores: testCores}) }
 
 func testMemoryOfPeer(t *testing.T, cfg Config) {
-	testenv.Slow(t, "transfers until memory is full")
+	testenv.FullOnly(t, "transfers until memory is full")
 	const conns, each, limit = 60, 1 << 20, 8 << 20
 	onePeer := Limits{MemoryPerPeer: limit}
 	for name, c := range map[string]struct {
@@ -46,9 +46,6 @@ func testMemoryOfPeer(t *testing.T, cfg Config) {
 		"the host does not accept, by IPv6": {"[fd00::2]:80", onePeer, false, false},
 		"all peers together":                {"10.0.0.2:80", Limits{Memory: limit}, true, true},
 	} {
-		if netip.MustParseAddrPort(c.at).Addr().Is6() && !testenv.Full() {
-			continue // each has a twin on IPv4
-		}
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				da, db, err := loopback.Pair(loopback.Config{})

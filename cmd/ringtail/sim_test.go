@@ -13,10 +13,10 @@ import (
 // These tests compile nothing: with -n, go test prints its commands. Worlds with the overlay are
 // tested in internal/tests/overlay.
 func TestSimTest(t *testing.T) {
+	testenv.FullOnly(t, "the go command")
 	if testenv.RunInChild(t) {
 		return
 	}
-	testenv.Slow(t, "the go command")
 	if runtime.GOOS != "linux" {
 		t.Skip("only on Linux does a variable move the cache directory and nothing else")
 	}

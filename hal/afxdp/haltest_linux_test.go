@@ -31,7 +31,7 @@ func TestDevice(t *testing.T) {
 			variant{spec: "?queues=4&wait=busy-poll&filter=all", queues: 4, mtu: 1280},
 		)
 	}
-	for _, v := range variants {
+	for _, v := range variants[:testenv.FullSize(1, len(variants))] {
 		t.Run(v.String(), func(t *testing.T) {
 			t.Parallel() // the rules wait for the kernel most of the time
 			haltest.Run(t, func(t *testing.T) haltest.Link {

@@ -152,6 +152,7 @@ func (p *peer) deviceReceives(t testing.TB) (data []byte, m hal.Meta, v offload.
 // A kernel with checksum offload sends packets over a veth pair with a partial checksum. It is
 // accepted only if trust-checksum allows it.
 func TestPartialChecksumFromKernel(t *testing.T) {
+	testenv.FullOnly(t, "a series of devices")
 	t.Parallel()
 	for _, v := range []variant{
 		{spec: ""},
@@ -199,6 +200,7 @@ func TestPartialChecksumFromKernel(t *testing.T) {
 // The kernel completes our partial checksums. Without the metadata it drops the packet, so it
 // is the metadata that works.
 func TestPartialChecksumToKernel(t *testing.T) {
+	testenv.FullOnly(t, "a series of devices")
 	t.Parallel()
 	for _, v := range []variant{{spec: ""}, {spec: "?mode=generic"}, {spec: "?queues=2", queues: 2}, {spec: "", mtu: 9000}} {
 		for _, v6 := range []bool{false, true} {

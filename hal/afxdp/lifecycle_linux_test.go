@@ -21,6 +21,7 @@ const testTimeout = 15 * time.Second
 // If an interface is deleted, or moved away, the calls of both queues fail, and a sleeper
 // wakes.
 func TestInterfaceGone(t *testing.T) {
+	testenv.FullOnly(t, "a series of devices")
 	t.Parallel()
 	for name, remove := range map[string]func(c cable){
 		"deleted":           func(c cable) { c.near.Run("ip", "link", "delete", "veth0") },
@@ -93,6 +94,7 @@ func wantGone(t *testing.T, call string, err error) {
 // While an interface is down, or has no carrier, sent packets are lost and counted. The device
 // works again when the interface is up, and the sleeper wakes.
 func TestInterfaceDown(t *testing.T) {
+	testenv.FullOnly(t, "a series of devices")
 	t.Parallel()
 	for name, set := range map[string]func(c cable, how string){
 		"interface":         func(c cable, how string) { c.near.Run("ip", "link", "set", "veth0", how) },
@@ -205,6 +207,7 @@ func TestRingSurvivesDown(t *testing.T) {
 // A device is opened and closed fifty times in one process. Nothing is left behind, and the
 // queue is free again in time.
 func TestReopen(t *testing.T) {
+	testenv.FullOnly(t, "a series of devices")
 	if testenv.RunInChild(t) {
 		return
 	}

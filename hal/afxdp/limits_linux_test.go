@@ -15,6 +15,7 @@ import (
 
 // Info reports the mode obtained, whatever was asked for.
 func TestInfoReportsObtainedMode(t *testing.T) {
+	testenv.FullOnly(t, "a series of devices")
 	t.Parallel()
 	for _, c := range []struct {
 		variant

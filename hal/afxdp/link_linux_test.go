@@ -122,6 +122,7 @@ func awaitFailure(t *testing.T, dev hal.Device) (err error) {
 // TestProgramLost: another tool takes the filter away, as bpftool link detach does. The device fails,
 // because the kernel receives our packets from then on.
 func TestProgramLost(t *testing.T) {
+	testenv.FullOnly(t, "a series of devices")
 	t.Parallel()
 	takes := map[string]func(*program) error{
 		"detached": func(p *program) error { return p.link.Detach() },

@@ -21,6 +21,7 @@ import (
 // TestRefusals: Open refuses, with one line that names the remedy, and Inspect reports the same
 // problem.
 func TestRefusals(t *testing.T) {
+	testenv.FullOnly(t, "a series of devices")
 	if testenv.RunInChild(t) { // a fork of another test would keep the program attached after Close
 		return
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // kernelSocket opens a server's socket on the kernel's stack, and closes it with the test.
@@ -98,6 +99,7 @@ func TestPortFilterReservesPorts(t *testing.T) {
 }
 
 func TestPortFilterRefusesKernelsServer(t *testing.T) {
+	testenv.FullOnly(t, "a series of devices")
 	c := sharedCable(t, "10.0.0.2/24", "fd00::2/64")
 	dev := c.open(t, "?frames=256&filter=tcp/22+udp/53")
 	for _, server := range []struct {

@@ -145,6 +145,7 @@ func tags(frames [][]byte) map[int]bool {
 // TestSharing sends the frames of the table of verdicts over a real veth pair, and checks which
 // of them the kernel and our device receive.
 func TestSharing(t *testing.T) {
+	testenv.FullOnly(t, "a series of devices")
 	t.Parallel()
 	for _, mode := range []string{"native", "generic"} {
 		for _, s := range scenes {
@@ -367,6 +368,7 @@ func TestSetLocalDuringTraffic(t *testing.T) {
 // TestSetLocalRefusesAddresses: an address cannot be both the kernel's and ours alone, nor
 // shared by ports if the kernel does not have it.
 func TestSetLocalRefusesAddresses(t *testing.T) {
+	testenv.FullOnly(t, "a series of devices")
 	t.Parallel()
 	for _, test := range []struct{ filter, addr, want string }{
 		{"local", "10.0.0.1", "is the kernel's, on veth0"},

@@ -31,6 +31,9 @@ func TestDevice(t *testing.T) {
 		setups["short"] = setup{"packet:%s?ring", netlab.Port{MTU: 1280}, "100mbit"}
 	}
 	for name, c := range setups {
+		if name != "default" && !testenv.Full() {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			lab, ours, theirs := hosts(t)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // rxAll calls Rx once on every queue, passes the packets to f with the number of their queue, and returns how many
@@ -164,6 +165,7 @@ func TestOpenDown(t *testing.T) {
 // TestInterfaceGone removes an interface while a goroutine waits for packets, in all possible ways. The
 // kernel reports only some of them to a packet socket.
 func TestInterfaceGone(t *testing.T) {
+	testenv.FullOnly(t, "a series of devices")
 	for way, commands := range map[string][]string{
 		"deleted":                 {"ip link del veth0"},
 		"deleted while down":      {"ip link set veth0 down", "sleep 0.05", "ip link del veth0"},

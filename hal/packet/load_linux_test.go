@@ -17,6 +17,7 @@ import (
 
 // TestFullQueueIsCounted overflows the kernel's queue.
 func TestFullQueueIsCounted(t *testing.T) {
+	testenv.FullOnly(t, "floods of 16,000 packets")
 	for _, spec := range modes {
 		t.Run(spec, func(t *testing.T) {
 			ours, theirs := cable(t)

@@ -32,6 +32,7 @@ func openStream(t *testing.T, ns *netlab.Namespace) hal.Device {
 }
 
 func TestStream(t *testing.T) {
+	testenv.FullOnly(t, "a long stream of packets")
 	if testenv.RunInChild(t) {
 		return
 	}

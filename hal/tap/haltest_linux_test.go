@@ -17,7 +17,7 @@ func TestDevice(t *testing.T) {
 	if testenv.Long() {
 		options = append(options, "?mtu=9000", "?mtu=65521&vnet=off", "?queues=4&vnet=off", "?mtu=1280")
 	}
-	for _, o := range options {
+	for _, o := range options[:testenv.FullSize(1, len(options))] {
 		t.Run("tap:"+o, func(t *testing.T) {
 			ns := namespace(t)
 			opened := 0

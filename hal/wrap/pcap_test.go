@@ -102,6 +102,7 @@ func TestPcapContent(t *testing.T) {
 
 // Wireshark's own parser must accept the capture.
 func TestPcapTshark(t *testing.T) {
+	testenv.FullOnly(t, "tshark")
 	t.Parallel()
 	testenv.Programs(t, "tshark", "tshark")
 	file := filepath.Join(t.TempDir(), "handshake.pcapng")

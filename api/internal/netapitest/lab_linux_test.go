@@ -148,6 +148,7 @@ func toTheKernel(t *testing.T, test func(*testing.T, testbed)) {
 
 // TestConnToTheKernel is [TestConn] with the kernel at the far end.
 func TestConnToTheKernel(t *testing.T) {
+	testenv.FullOnly(t, "nettest against the kernel")
 	t.Parallel()
 	toTheKernel(t, func(t *testing.T, w testbed) {
 		for _, o := range orders {

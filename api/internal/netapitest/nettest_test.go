@@ -25,8 +25,8 @@ func TestConn(t *testing.T) {
 // TestConnWithLosses is TestConn with a loss of one frame in fifty. It takes long, because
 // it waits for retransmissions, so the short form runs only one order.
 func TestConnWithLosses(t *testing.T) {
+	testenv.FullOnly(t, "retransmission timeouts")
 	t.Parallel()
-	testenv.Slow(t, "retransmission timeouts")
 	some := orders[:1]
 	if testenv.Long() {
 		some = orders

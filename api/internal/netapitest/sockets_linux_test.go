@@ -67,7 +67,7 @@ func TestTableInALabOnKernelSockets(t *testing.T) {
 
 // TestConnOnKernelSockets is [TestConn] over package kernel.
 func TestConnOnKernelSockets(t *testing.T) {
-	testenv.Slow(t, "the kernel's sockets")
+	testenv.FullOnly(t, "the kernel's sockets")
 	t.Parallel()
 	w := onSockets(t, "127.0.0.1")
 	for _, o := range orders {

@@ -85,10 +85,10 @@ func serve(ln net.Listener, limit time.Duration) (stop func() (served int)) {
 // TestStorm ends hundreds of connections abnormally, and checks that no goroutine, no socket
 // and no connection of gVisor is left.
 func TestStorm(t *testing.T) {
+	testenv.FullOnly(t, "hundreds of connections at once")
 	if testenv.RunInChild(t) {
 		return
 	}
-	testenv.Slow(t, "hundreds of connections at once")
 	before := runtime.NumGoroutine()
 	w, hosts := onWire(t, "10.0.0.1/24", "10.0.0.2/24")
 	t.Run("wire", func(t *testing.T) { stormOver(t, w) })

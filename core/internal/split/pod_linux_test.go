@@ -46,6 +46,7 @@ func TestPod(t *testing.T) {
 		}
 		return
 	}
+	testenv.FullOnly(t, "the whole suite in three pods")
 	for _, variant := range []struct {
 		name, driver, spec string
 		cores              int

@@ -90,6 +90,7 @@ func dial(t *testing.T, ns *netlab.Namespace, network, address string) (conn net
 }
 
 func TestCommands(t *testing.T) {
+	testenv.FullOnly(t, "a series of sandboxes")
 	m := newMachine(t)
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, "hello ", r.Host) })
 	plain := &http.Server{Handler: handler, Protocols: new(http.Protocols)}
@@ -159,6 +160,7 @@ func (m machine) check(t *testing.T, cases []scriptCase) {
 }
 
 func TestUsers(t *testing.T) {
+	testenv.FullOnly(t, "a series of sandboxes")
 	m := newMachine(t)
 	testenv.Programs(t, "tap", "ssh", "nsenter")
 	// The user is not nobody, to whom root's files seem to belong.

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // upload is a command that fills all buffers on the way to a.test:9, prints how many bytes it has sent, and exits.
@@ -94,6 +96,7 @@ open("vanished").read()' 2>&1`)
 
 // The command sends one datagram, which is also its first packet, and exits.
 func TestDelayedDatagrams(t *testing.T) {
+	testenv.FullOnly(t, "a series of sandboxes")
 	m := newMachine(t)
 	var server net.PacketConn
 	err := m.servers.Do(func() (err error) {
@@ -120,6 +123,7 @@ func TestDelayedDatagrams(t *testing.T) {
 
 // The command cuts its own link, so what it sends afterwards stays in its namespace.
 func TestEndWithoutLink(t *testing.T) {
+	testenv.FullOnly(t, "a series of sandboxes")
 	m := newMachine(t)
 	listen(t, m.servers, ":9")
 	const script = `drainTime=0 stallTime=200ms ./sandbox-under-test --allow a.test:9 python3 -c '

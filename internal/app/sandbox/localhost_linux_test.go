@@ -10,9 +10,11 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 func TestLocalhost(t *testing.T) {
+	testenv.FullOnly(t, "a series of sandboxes")
 	m := newMachine(t)
 	for _, address := range []string{"127.0.0.1:8000", "127.0.0.1:8001", "[::1]:8006", "198.51.100.1:8002", "198.51.100.1:8003"} {
 		go http.Serve(listen(t, m.Namespace, address), http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "at ", address, ";") }))

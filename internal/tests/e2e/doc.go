@@ -12,6 +12,6 @@
 // It needs root (see internal/testutil/netlab) and those programs; without them the tests
 // are skipped, or fail where RINGTAIL_REQUIRE names the driver.
 //
-// A plain go test uses each driver with its default keys, and transfers less data. With
-// -ringtail.full the tests also use the variants of the drivers, such as afxdp?queues=all.
+// A plain go test only transfers some data over each driver, with its default keys. With
+// -ringtail.full all tests run, and also use the variants of the drivers, such as afxdp?queues=all.
 package e2e

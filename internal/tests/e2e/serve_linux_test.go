@@ -21,8 +21,8 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// binary is the command under test, built by TestMain with these tags. Under -short it is not
-// built, since every test needs a driver and is skipped.
+// binary is the command under test, built by TestMain with these tags. It is not built if
+// every test will be skipped.
 var (
 	binary string
 	tags   string
@@ -30,7 +30,7 @@ var (
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if testing.Short() {
+	if testing.Short() || tags == "" && netlab.Available() != nil { // some tests of DPDK need no lab
 		os.Exit(m.Run())
 	}
 	if !testenv.Full() {

@@ -80,7 +80,8 @@ func eachWire(t *testing.T, wires []wire, f func(t *testing.T, w wire)) {
 	}
 }
 
-// needs skips the test if the machine cannot have a lab, or lacks a program.
+// needs skips the test if the machine cannot have a lab, or lacks a program. In a plain go test
+// it skips every test but TestTransfers.
 func needs(t *testing.T, programs ...string) {
 	t.Helper()
 	tapWire.needs(t, programs...)
@@ -88,6 +89,9 @@ func needs(t *testing.T, programs ...string) {
 
 func (w wire) needs(t *testing.T, programs ...string) {
 	t.Helper()
+	if test, _, _ := strings.Cut(t.Name(), "/"); test != "TestTransfers" {
+		testenv.FullOnly(t, "the command's long suite against the kernel")
+	}
 	feature := strings.Replace(w.driver, "tun", "tap", 1) // the kernel has one driver for both
 	testenv.Need(t, feature, errors.Join(netlab.Available(), works()(w.driver)))
 	testenv.Programs(t, feature, append(programs, "curl")...)

@@ -19,6 +19,7 @@ import (
 // A burst of the kernel's clients overflows the backlog, so most connections depend on SYN cookies, and the full accept
 // queue drops their first segments. A client may be reset, but the server must never read a wrong stream.
 func TestBurstOfKernelClients(t *testing.T) {
+	testenv.FullOnly(t, "a burst of clients")
 	for _, tcp := range []string{stack.TCPRingtail, stack.TCPGVisor} {
 		t.Run(tcp, func(t *testing.T) {
 			for range testenv.Size(1, 1, 10) {

@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // Clients of the kernel all learn of a Close, although the resets do not fit into the device at once.
 func TestCloseResetsKernelClients(t *testing.T) {
+	testenv.FullOnly(t, "500 clients")
 	const clients = 500
 	for _, driver := range []string{"packet", "tun"} {
 		t.Run(driver, func(t *testing.T) {

@@ -32,6 +32,7 @@ const clientMSS = 1400
 
 // The host and the kernel agree on the extensions that both support, and report the same state of their connection.
 func TestHandshakesWithTheKernel(t *testing.T) {
+	testenv.FullOnly(t, "every combination of options")
 	for _, tcp := range []string{stack.TCPRingtail, stack.TCPGVisor} {
 		t.Run(tcp, func(t *testing.T) {
 			l := newHandshakeLab(t, tcp)

@@ -68,7 +68,7 @@ func TestMinimizeAny(t *testing.T) {
 // If a failure needs the jitter of every frame, its other decisions are still found, after few
 // runs.
 func TestMinimizeBesideJitter(t *testing.T) {
-	testenv.Slow(t, "searches over many seeds")
+	testenv.FullOnly(t, "searches over many seeds")
 	all, runs := makeDecisions(40_000), 0
 	jitter := countOf(all, Decision.IsJitter)
 	least, done := minimize(all, func(ds []Decision) ([]Decision, bool) {

@@ -38,6 +38,7 @@ onload = () => {
 </script>`
 
 func TestChromiumShowsThePage(t *testing.T) {
+	testenv.FullOnly(t, "a browser")
 	testenv.Programs(t, "chromium", "chromium")
 	dir := t.TempDir()
 	page := html.EscapeString(string(write(t, runOf(hostile, maxColumns, 40), runOf(hostile+hostile, 9, 40))))

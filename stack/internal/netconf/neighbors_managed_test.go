@@ -75,8 +75,8 @@ func (c *manyNeighbors) request(a netip.Addr) {
 // TestManyNeighbors: the host has 1,200 neighbours in its table. It sends to all of them at
 // once, without a request for a link address.
 func TestManyNeighbors(t *testing.T) {
+	testenv.FullOnly(t, "a thousand neighbours")
 	t.Parallel()
-	testenv.Slow(t, "a thousand neighbours")
 	for _, v6 := range []bool{false, true} {
 		t.Run(map[bool]string{false: "IPv4", true: "IPv6"}[v6], func(t *testing.T) {
 			w := newWorld(t, 1)

@@ -14,8 +14,8 @@ import (
 // More neighbours are managed than the host probes in reachableTime. It probes each of them. When all are gone, its
 // timer ends.
 func TestAllNeighborsAreProbed(t *testing.T) {
+	testenv.FullOnly(t, "thousands of neighbours")
 	t.Parallel()
-	testenv.Slow(t, "thousands of neighbours")
 	const size = probeBurst*int(reachableTime/time.Second) + 2*probeBurst
 	r := newRig(t, Config{MaxNeighbors: 8192}, Interface{Addrs: prefixes("10.0.0.1/16")})
 	n, macs := &r.neighbors, map[netip.Addr]hal.MAC{}

@@ -15,7 +15,7 @@ func TestPredictionChangesNothing(t *testing.T) {
 	defer func() { twice = nil }()
 	var received, sent int
 	random := rand.NewChaCha8([32]byte{2})
-	for seed := range testenv.Size(40, 200, 20_000) {
+	for seed := range testenv.Size(40, testenv.FullSize(40, 200), 20_000) {
 		input := make([]byte, 1000)
 		random.Read(input)
 		twice = &comparison{states: map[int]string{}}

@@ -13,7 +13,7 @@ import (
 // TestEveryByteArrives runs random handshakes and programs over random links. A subtest's name is its seed. The flag
 // -tcpconn.trace logs the segments of the seeds that -run selects.
 func TestEveryByteArrives(t *testing.T) {
-	for seed := range testenv.Size(100, 1500, 100_000) {
+	for seed := range testenv.Size(100, testenv.FullSize(200, 1500), 100_000) {
 		if !t.Run(strconv.Itoa(seed), func(t *testing.T) { randomModel(t, seed).run(randomLimit) }) {
 			return
 		}

@@ -70,7 +70,7 @@ func TestTurnsOfManyGoroutines(t *testing.T) {
 
 // Hosts can be closed during a transfer, at any moment. TestMain checks that no goroutine is left.
 func TestCloseInFlight(t *testing.T) {
-	testenv.Slow(t, "a transfer cut off at many moments")
+	testenv.FullOnly(t, "a transfer cut off at many moments")
 	forEachForm(t, func(t *testing.T, form form) {
 		for i := range 50 {
 			w := newWorld(t, form, int64(i), 0)
@@ -90,7 +90,7 @@ func TestCloseInFlight(t *testing.T) {
 // TestChurn ends connections in every possible way.
 func TestChurn(t *testing.T) {
 	forEachForm(t, func(t *testing.T, form form) {
-		for _, procs := range []int{2, 1}[:testenv.Size(1, 2, 2)] {
+		for _, procs := range []int{2, 1}[:testenv.Size(1, testenv.FullSize(1, 2), 2)] {
 			withProcs(t, procs, func(t *testing.T) {
 				c := &churn{t: t, w: newWorld(t, form, 1, 0)}
 				defer c.w.close()
