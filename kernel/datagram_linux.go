@@ -224,9 +224,13 @@ func (s *socket) sendDatagram(bufs [][]byte, to netip.AddrPort, from netip.Addr)
 
 // isLocal reports whether this machine has an address. If it cannot check, it returns true.
 func isLocal(ip netip.Addr) bool {
+	family := unix.AF_INET6
+	if ip = ip.Unmap(); ip.Is4() {
+		family = unix.AF_INET // the kernel may have no IPv6
+	}
 	var a sockaddr
-	a.encode(unix.AF_INET6, netip.AddrPortFrom(ip, 0), 0)
-	fd, err := unix.Socket(unix.AF_INET6, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	a.encode(uint16(family), netip.AddrPortFrom(ip, 0), 0)
+	fd, err := unix.Socket(family, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return true
 	}
