@@ -39,6 +39,7 @@ func mustStart(t *testing.T, d *device) {
 	if err := d.start(); err != nil {
 		t.Fatal(err)
 	}
+	needPort(t, fmt.Sprint(d.port))
 }
 
 func TestDevice(t *testing.T) {
@@ -86,7 +87,7 @@ func openEchoServer(t *testing.T, c core.Config) *core.Host {
 func TestTwoHosts(t *testing.T) {
 	secret := "PresharedKey = " + key3 + "\n"
 	server := openEchoServer(t, core.Config{HAL: specOf(t, serverFile+secret), Cores: 2})
-	client := openEchoServer(t, core.Config{HAL: specOf(t, clientFile+secret+"Endpoint = 127.0.0.1:"+portOf(server)), MTU: 1280})
+	client := openEchoServer(t, core.Config{HAL: specOf(t, clientFile+secret+"Endpoint = 127.0.0.1:"+portOf(t, server)), MTU: 1280})
 	peer := func() hal.Peer { return server.Stats().Interfaces[0].Peers[0] }
 	if got := peer(); got != (hal.Peer{Name: "10.9.0.2/32"}) {
 		t.Errorf("before a handshake: %+v", got)
@@ -94,7 +95,7 @@ func TestTwoHosts(t *testing.T) {
 	mustEcho(t, client, "10.9.0.1:7", 1<<20)
 	mustEcho(t, client, "[fd09::1]:7", 1<<20)
 	mustEcho(t, server, "10.9.0.2:7", 1<<20)
-	if got := peer(); got.HandshakeAge <= 0 || got.Endpoint.String() != "127.0.0.1:"+portOf(client) {
+	if got := peer(); got.HandshakeAge <= 0 || got.Endpoint.String() != "127.0.0.1:"+portOf(t, client) {
 		t.Errorf("after a handshake: %+v", got)
 	}
 
@@ -110,7 +111,7 @@ func TestTwoHosts(t *testing.T) {
 // The resets of a host that closes are not lost inside wireguard-go.
 func TestCloseResetsPeers(t *testing.T) {
 	server := openHost(t, core.Config{HAL: specOf(t, serverFile)})
-	client := openHost(t, core.Config{HAL: specOf(t, clientFile+"Endpoint = 127.0.0.1:"+portOf(server))})
+	client := openHost(t, core.Config{HAL: specOf(t, clientFile+"Endpoint = 127.0.0.1:"+portOf(t, server))})
 	ln := must(server.Net().Listen("tcp", ":7"))
 	var conns []net.Conn
 	for range 100 {
@@ -167,7 +168,7 @@ func TestUnusualAddresses(t *testing.T) {
 		{"Address = 10.9.0.2, fd09::2\nMTU = 1200", "10.9.0.1:7"}, // too small for IPv6
 	} {
 		server := openEchoServer(t, core.Config{HAL: specOf(t, serverFile+"AllowedIPs = 169.254.0.1")})
-		text := strings.Replace(clientFile, "Address = 10.9.0.2, fd09::2", c.settings, 1) + "Endpoint = 127.0.0.1:" + portOf(server)
+		text := strings.Replace(clientFile, "Address = 10.9.0.2, fd09::2", c.settings, 1) + "Endpoint = 127.0.0.1:" + portOf(t, server)
 		mustEcho(t, openHost(t, core.Config{HAL: specOf(t, text)}), c.to, 1)
 	}
 }
@@ -181,7 +182,7 @@ func TestTextOfFileAsSpecIsNotQuoted(t *testing.T) {
 }
 
 func TestOpenFails(t *testing.T) {
-	taken := portOf(openHost(t, core.Config{HAL: specOf(t, serverFile)}))
+	taken := portOf(t, openHost(t, core.Config{HAL: specOf(t, serverFile)}))
 	for spec, want := range map[string]string{
 		"wireguard:":             "the file is missing",
 		"wireguard:missing.conf": "missing.conf",
@@ -228,7 +229,7 @@ func TestCommandsAreNotRunAndKeysNotLogged(t *testing.T) {
 	var log record
 	trace := filepath.Join(t.TempDir(), "trace")
 	server := openEchoServer(t, core.Config{HAL: specOf(t, serverFile)})
-	text := clientFile + "Endpoint = 127.0.0.1:" + portOf(server) + "\n[Interface]\nPreUp = touch " + trace + "\nPostUp = touch " + trace
+	text := clientFile + "Endpoint = 127.0.0.1:" + portOf(t, server) + "\n[Interface]\nPreUp = touch " + trace + "\nPostUp = touch " + trace
 	mustEcho(t, openHost(t, core.Config{HAL: specOf(t, text), Logger: log.logger()}), "10.9.0.1:7", 1)
 	if _, err := os.Stat(trace); err == nil {
 		t.Error("a command has run")
@@ -249,7 +250,7 @@ func TestEndpointIsResolvedAgain(t *testing.T) {
 	}
 	var log record
 	ticks := make(chan time.Time)
-	d := deviceOf(t, clientFile+"Endpoint = vpn.example:"+portOf(server))
+	d := deviceOf(t, clientFile+"Endpoint = vpn.example:"+portOf(t, server))
 	d.lookup, d.ticks = lookup, ticks
 	mustStart(t, d)
 	client := openHost(t, core.Config{Device: d, Logger: log.logger()})

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ringtail-net/ringtail/core"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -73,8 +74,17 @@ func openHost(t testing.TB, c core.Config) *core.Host {
 }
 
 // portOf returns the UDP port of a host's tunnel.
-func portOf(host *core.Host) string {
-	return strings.TrimPrefix(host.Stats().Interfaces[0].Mode, "port ")
+func portOf(t testing.TB, host *core.Host) string {
+	port := strings.TrimPrefix(host.Stats().Interfaces[0].Mode, "port ")
+	needPort(t, port)
+	return port
+}
+
+// needPort skips the test on a kernel without IPv6, where wireguard-go reports port 0 instead of the port that it has bound.
+func needPort(t testing.TB, port string) {
+	if port == "0" {
+		testenv.NeedLoopback(t, "::1")
+	}
 }
 
 // serveEcho runs an echo server until the test ends.

@@ -77,7 +77,7 @@ func TestNarrowPathBehindRouter(t *testing.T) {
 	} {
 		var log record
 		server := openEchoServer(t, core.Config{Device: openIn(t, right, serverFile), TCP: c.tcp, Logger: log.logger()})
-		client := openHost(t, core.Config{Device: openIn(t, left, clientFile+"Endpoint = "+c.outer+":"+portOf(server)), TCP: c.tcp, Logger: log.logger()})
+		client := openHost(t, core.Config{Device: openIn(t, left, clientFile+"Endpoint = "+c.outer+":"+portOf(t, server)), TCP: c.tcp, Logger: log.logger()})
 		// The kernels learn the path MTU from the router, and the hosts from the first refused batch. If TCP kept its MSS, each
 		// echo would take some 3,000 fragments.
 		mustEcho(t, client, c.inner, 1<<20)

@@ -23,7 +23,7 @@ func TestManyAllowedIPs(t *testing.T) {
 		allowed = append(allowed, fmt.Sprintf("100.%d.%d.0/25", i>>8, i&255))
 	}
 	server := openEchoServer(t, core.Config{HAL: specOf(t, serverFile)})
-	text := strings.Replace(clientFile, "0.0.0.0/0, ::/0", strings.Join(allowed, ", "), 1) + "Endpoint = 127.0.0.1:" + portOf(server)
+	text := strings.Replace(clientFile, "0.0.0.0/0, ::/0", strings.Join(allowed, ", "), 1) + "Endpoint = 127.0.0.1:" + portOf(t, server)
 	client := openHost(t, core.Config{HAL: specOf(t, text)})
 	if n := len(client.Stats().Routes); n > 10 {
 		t.Errorf("the host has %d routes", n)
