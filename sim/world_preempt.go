@@ -9,6 +9,10 @@ import (
 	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
+// spinHorizon is how far virtual time may jump while a goroutine spins. If no timer is that near, the goroutine may be
+// waiting for something outside of the world, and a jump to the test's timeout would report a deadlock that is none.
+const spinHorizon = time.Minute
+
 // startPreemption lets the seed preempt the program's goroutines as the world's realism allows, until
 // the function of the test returns. It needs the overlay.
 func (w *World) startPreemption() {
@@ -27,6 +31,7 @@ func (w *World) startPreemption() {
 	if !w.test.preempts {
 		w.test.preempts, w.test.schedule = true, preempt.NewSchedule(w.seed)
 		runner.BeforeSync(w.preemptAt)
+		runner.ParkSpinners(spinHorizon)
 	}
 	if w.realism < 2 {
 		return

@@ -40,6 +40,27 @@ func TestWorldHasSubtests(t *testing.T) {
 	}
 }
 
+// TestPanickingSubtest is the child of TestPanicsOfSubtestsAreDistinct.
+func TestPanickingSubtest(t *testing.T) {
+	if isChild {
+		sim.Test(t, func(w *sim.World) {
+			w.T.Run("inner", func(t *testing.T) {
+				t.Log("this is no error")
+				panic([]string{"even", "odd"}[w.Seed()%2])
+			})
+		})
+	}
+}
+
+func TestPanicsOfSubtestsAreDistinct(t *testing.T) {
+	out, _ := child(t, "TestPanickingSubtest", "-sim.continue", "-sim.runs=2", "-sim.dir="+t.TempDir())
+	for _, want := range []string{"(50%): panic: even at subtest_test.go", "(50%): panic: odd at subtest_test.go"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the output lacks %q:\n%s", want, out)
+		}
+	}
+}
+
 func TestTempDirExistsOnEveryHost(t *testing.T) {
 	var dirs []string
 	for range 2 {

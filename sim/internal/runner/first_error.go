@@ -45,6 +45,9 @@ func WatchErrors(t *testing.T) {
 	}
 	watch = w
 	t.Cleanup(NoteFailure)
+	if hook, ok := any(new(testing.M)).(interface{ RingtailBeforePanic(func()) }); ok { // the overlay adds it, for subtests
+		hook.RingtailBeforePanic(NotePanic)
+	}
 }
 
 // privateField returns the address of a nested field of t, or nil if t has no such field of type F.

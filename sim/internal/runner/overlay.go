@@ -3,6 +3,7 @@ package runner
 import (
 	"fmt"
 	"runtime"
+	"time"
 
 	"github.com/ringtail-net/ringtail/stack"
 )
@@ -84,4 +85,12 @@ func UseLevel3(f func(pc uintptr)) bool {
 	level3Hooks.RingtailAtOther(f)
 	level3Hooks.RingtailVaryMaps()
 	return true
+}
+
+// ParkSpinners lets the other goroutines of the running world continue while a goroutine spins in a loop that only reads
+// memory. Time passes too, if the next timer is at most horizon away. It does nothing if the overlay lacks the method.
+func ParkSpinners(horizon time.Duration) {
+	if hook, ok := any(new(runtime.Func)).(interface{ RingtailParkSpinners(horizon int64) }); ok {
+		hook.RingtailParkSpinners(int64(horizon))
+	}
 }

@@ -9,6 +9,8 @@ var (
 	addedNetContained []byte
 	//go:embed added/poll_contained.go.txt
 	addedPollContained []byte
+	//go:embed added/spin.go.txt
+	addedSpin []byte
 	//go:embed added/testing.go.txt
 	addedTesting []byte
 )
@@ -25,6 +27,7 @@ var contained = part{
 	whole: true,
 	added: map[string][]byte{
 		"runtime/ringtail_contained.go":       addedContained,
+		"runtime/ringtail_spin.go":            addedSpin,
 		"net/ringtail_contained.go":           addedNetContained,
 		"internal/poll/ringtail_contained.go": addedPollContained,
 		"testing/ringtail.go":                 addedTesting,
@@ -45,9 +48,21 @@ var contained = part{
 		{"runtime/mgc.go", "findGoroutineLeaks", plainReason},
 		{"runtime/mgc.go", "findGoroutineLeaks", calls("casgstatus", "if ringtailContained.findsStuck { $1.ringtailStuck = true } else { $0($1, $2, $3) }")},
 
+		// That collection must not start finalizers, which would use the test's channels from outside of its world.
+		{"runtime/mfinal.go", "wakefing", first("if ringtailContained.holdsFinalizers { return nil }")},
+		{"runtime/mcleanup.go", "cleanupQueue.needsWake", first("if ringtailContained.holdsFinalizers { return false }")},
+		{"runtime/mgc.go", "GC", first("if ringtailIsContained(getg()) { ringtailContained.holdsFinalizers = ringtailContained.findsStuck }")},
+
 		// A test may ask for more CPUs, or wait in a loop. Neither may take the schedule from the seed.
 		{"runtime/debug.go", "GOMAXPROCS", first("if ringtailIsContained(getg()) { return 1 }")},
 		{"runtime/proc.go", "Gosched", first("if getg().ringtailContained { ringtailBeforeYield() }")},
+
+		// A loop that only reads memory waits for the other goroutines. This also applies outside of the contained process.
+		{"runtime/runtime2.go", "g", addField("ringtailSpinner ringtailSpinner")},
+		{"runtime/preempt.go", "asyncPreempt2", calls("gopreempt_m", "ringtailParkIfSpinning($1); $0($1)")},
+		{"runtime/proc.go", "gosched_m", first("ringtailNoteProgress($1)")},
+		{"runtime/synctest.go", "synctestBubble.changegstatus", first("ringtailSpinStatus($1, $3)")},
+		{"runtime/synctest.go", "synctestBubble.maybeWakeLocked", first("if gp := ringtailNextSpinner($0); gp != nil { return gp }")},
 
 		// Pipes and Unix sockets belong to the kernel, but their waits and deadlines are in virtual time.
 		{"internal/poll/fd_poll_runtime.go", "pollDesc", addField("ringtail ringtailPoll")},
@@ -79,6 +94,7 @@ var contained = part{
 		// World.T is the test of a bubble.
 		{"testing/testing.go", "T.Run", reads("isSynctest", "!ringtailTest.ringtailAllowsSubtests()")},
 		{"testing/testing.go", "T.Run", first("ringtailTest := $0")},
+		{"testing/testing.go", "tRunner", calls("doPanic", "ringtailNotePanic(); $0($1)")},
 		{"testing/testing.go", "T.Parallel", first("if $0.ringtailIsBelowWorld() { return }")},
 		{"testing/testing.go", "common.TempDir", first("if ringtailMakesTempDir() { return ringtailTempDir($0) }")},
 	}}},

@@ -56,6 +56,7 @@ var processes = part{
 		{"runtime/time.go", "timer.modify", first("if $0.isFake { $1, $2 = ringtailOwnTimer($0, $1, $2) }")},
 		{"runtime/time.go", "timer.unlockAndRun", calls("f", "ringtailRunTimer(ringtailOwner, $0, $1, $2, $3)")},
 		{"runtime/time.go", "timer.unlockAndRun", first("ringtailOwner := $0.ringtailProcess")},
+		{"runtime/time.go", "timer.unlockAndRun", first("ringtailSlowDeadTicker($0)")},
 		{"context/context.go", "AfterFunc", first("if ringtail.RingtailInWorld() { p, unbound := ringtail.RingtailProcess(), $2; " +
 			"$2 = func() { if ringtail.RingtailJoin(p) { unbound() } } }")},
 
