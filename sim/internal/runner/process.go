@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -90,8 +91,22 @@ var (
 
 // runChild runs exactly the test t in a child, for limit at most, with args and the program's own flags. seed is the
 // first seed that args select, and the variable selects the child's role. The child is killed when ctx ends.
+//
+// The child's time limits also run while the search is stopped, as by Ctrl-Z. So a child that fails after a stop is repeated.
 func runChild(ctx context.Context, t *testing.T, seed uint64, variable string, limit time.Duration, args ...string) childResult {
+	const maxAttempts = 3 // an overloaded machine may look stopped all the time
 	watchLifeline()
+	for attempt := 1; ; attempt++ {
+		wasStopped := watchStops()
+		c := runChildOnce(ctx, t, seed, variable, limit, args)
+		if !wasStopped() || c.err == nil || ctx.Err() != nil || attempt == maxAttempts {
+			return c
+		}
+		fmt.Fprintf(os.Stderr, "sim: %s: seed %d is repeated, because the search was stopped while it ran\n", t.Name(), seed)
+	}
+}
+
+func runChildOnce(ctx context.Context, t *testing.T, seed uint64, variable string, limit time.Duration, args []string) childResult {
 	binary, err := os.Executable()
 	if err != nil {
 		return childResult{err: err}

@@ -4,7 +4,10 @@ import (
 	"context"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -27,5 +30,30 @@ func TestProcessEndsWithItsLifeline(t *testing.T) {
 	c.ExtraFiles = []*os.File{r}
 	if out, err := c.CombinedOutput(); ctx.Err() != nil || !strings.Contains(string(out), "ringtail was stopped") {
 		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+// The first child stops its search, and then fails as if it had reached its time limit.
+func TestChildIsRepeatedAfterAStop(t *testing.T) {
+	const variable = "RINGTAIL_TEST_MARK"
+	set(t, &minStop, 100*time.Millisecond)
+	switch mark := os.Getenv(variable); {
+	case mark == "":
+		search := exec.Command(os.Args[0], "-test.run="+t.Name())
+		search.Env = append(os.Environ(), variable+"="+filepath.Join(t.TempDir(), "stopped"))
+		if out, err := search.CombinedOutput(); err != nil || !strings.Contains(string(out), "seed 1 is repeated") {
+			t.Errorf("%v\n%s", err, out)
+		}
+	case !inSearch:
+		if c := runChild(t.Context(), t, 1, searchVariable, time.Minute); c.err != nil {
+			t.Errorf("%v\n%s", c.err, c.output)
+		}
+	case os.Mkdir(mark, 0o777) == nil:
+		search, err := strconv.Atoi(searchID)
+		must(err)
+		must(syscall.Kill(search, syscall.SIGSTOP))
+		time.Sleep(5 * minStop)
+		must(syscall.Kill(search, syscall.SIGCONT))
+		t.Error("the time is over")
 	}
 }
