@@ -18,16 +18,20 @@ import (
 // These values of go test's flags apply inside of a world, so that a seed gives the same run on every machine. The
 // timeout is in virtual time, so a deadlock reaches it at once.
 const (
-	containedTimeout  = 10 * time.Minute
+	containedTimeout  = 10 * time.Minute // runner.TimedOut has it in words
 	containedParallel = 8
 )
 
 // A testBinary is the main function of this test binary, as the only process of a world.
 type testBinary struct {
-	w       *World
-	tempDir runner.TempDir
-	failure string // the first error, if the simulator has found it; it begins with its place
-	dump    string // the stacks for that error, or the report of the panic that has ended the process
+	w         *World
+	container *process.Container
+	tempDir   runner.TempDir
+	failure   string // the first error, if the simulator has found it; it begins with its place
+	dump      string // the stacks for that error, or the report of the panic that has ended the process
+
+	leaks    []string // an error for each place at which a goroutine is stuck after the tests
+	leakDump string   // those errors, with the stacks
 }
 
 // runTestBinary runs TestMain and the test of w.T's name on a host, and gives w.T the result.
@@ -39,7 +43,11 @@ func runTestBinary(w *World) {
 	w.IgnoreGoroutines("") // as when a test binary exits
 	b := &testBinary{w: w}
 	b.makeTempDir()
-	defer b.tempDir.Remove()
+	b.container = &process.Container{
+		TempDir: b.tempDir.Path, Refused: b.skip, Panicked: b.notePanic,
+		Waiting: func() { w.loop.idleCount.Add(1) }, // for the watchdog
+	}
+	defer b.cleanUp()
 	w.test.giveUp.Store(new(b.skip))
 
 	h := w.Host("test")
@@ -57,18 +65,14 @@ func runTestBinary(w *World) {
 		test = ""
 	}
 	main, restore := testingHooks.RingtailInner(test, containedTimeout, containedParallel)
-	container := &process.Container{
-		TempDir: b.tempDir.Path, Refused: b.skip, Panicked: b.notePanic,
-		Waiting: func() { w.loop.idleCount.Add(1) }, // for the watchdog
-	}
 	if w.realism >= 3 {
 		w.loop.do(func() { w.test.boundPorts = map[uint16]bool{} })
 		w.test.schedule.AllowLongStalls()
-		container.SetFileTimes(w.Now())
+		b.container.SetFileTimes(w.Now())
 		planHooks.RingtailWatch(b.afterTests, w.test.schedule.Suspend)
 	}
 	hideArgs := runner.ShowProgramArgs()
-	container.Start(owner.Process, func() { preempt.Allow(main) })
+	b.container.Start(owner.Process, func() { preempt.Allow(main) })
 	err := <-ended
 	hideArgs()
 	restore()
@@ -102,10 +106,16 @@ func (b *testBinary) makeTempDir() {
 	must(os.Setenv("TMPDIR", dir.Path))
 }
 
+// cleanUp removes the temporary files of the process, and gives its other files the machine's time.
+func (b *testBinary) cleanUp() {
+	b.container.RestoreFileTimes()
+	b.tempDir.Remove()
+}
+
 // skip ends the operating-system process, and reports the seed as skipped. Any goroutine outside of the process may call it.
 func (b *testBinary) skip(reason string) {
 	runner.SkipSeed(runner.Uncontained + reason)
-	b.tempDir.Remove()
+	b.cleanUp()
 	os.Exit(1)
 }
 
@@ -118,7 +128,7 @@ func (b *testBinary) notePanic(value any) {
 		return
 	}
 	// The place of this panic is in package testing, so it would not tell one deadlock from another.
-	b.failure = fmt.Sprintf("%s: test timed out after %v of virtual time", waitingTest(all), containedTimeout)
+	b.failure = waitingTest(all) + runner.TimedOut
 	b.dump = fmt.Sprintf("    %s\n\n%s\n\n", b.failure, strings.Join(all[1:], "\n\n"))
 }
 
@@ -147,7 +157,7 @@ func (b *testBinary) conclude(exit error) {
 		t.SkipNow()
 	case exit == nil && !ended:
 		b.skip("it or TestMain calls os.Exit(0) before the test is over")
-	case exit == nil && b.dump == "":
+	case exit == nil && b.dump == "" && len(b.leaks) == 0:
 		return
 	}
 	if reason := limitIn(message + b.dump); reason != "" {
@@ -163,12 +173,22 @@ func (b *testBinary) conclude(exit error) {
 		runner.CrashSeed(b.dump)
 	case message != "" && !skipped:
 		runner.FailSeed(firstLines(message))
+	case exit == nil:
+		runner.LeakSeed(b.leaks)
+	case len(b.leaks) > 0: // only the other seeds show whether TestMain fails because of the leaks
+		runner.LeakSeed(append(b.leaks, exitText(exit)))
+		t.Log(exitText(exit))
 	default:
-		status, _, _ := strings.Cut(exit.Error(), "\n")
-		t.Log("the test binary has ended with " + status)
+		t.Log(exitText(exit))
 	}
-	fmt.Fprint(os.Stderr, b.dump)
+	fmt.Fprint(os.Stderr, b.dump, b.leakDump)
 	t.Fail()
+}
+
+// exitText returns the error for a test binary that has failed without a message.
+func exitText(exit error) string {
+	status, _, _ := strings.Cut(exit.Error(), "\n")
+	return "the test binary has ended with " + status
 }
 
 // firstLines returns the beginning of what a test has logged, as one line with its place. The first line

@@ -44,7 +44,7 @@ func (b *testBinary) linger() {
 	}
 }
 
-// findStuck records a failure if a goroutine can never wake from a wait in which no idle worker waits. It notes the
+// findStuck records a leak if a goroutine can never wake from a wait in which no idle worker waits. It notes the
 // other goroutines that can never wake.
 func (b *testBinary) findStuck() {
 	if runtime.NumGoroutine() == 1 {
@@ -54,7 +54,7 @@ func (b *testBinary) findStuck() {
 	var failures []string
 	for _, stack := range stuck {
 		wait := waitName.FindStringSubmatch(stack)[1]
-		line := fmt.Sprintf("%s: a goroutine is stuck for ever in %s", programPlace(stack), wait)
+		line := programPlace(stack) + runner.StuckIn + wait
 		if isIdleWait(wait) {
 			runner.NoteSeed(line)
 		} else {
@@ -65,8 +65,8 @@ func (b *testBinary) findStuck() {
 		return
 	}
 	slices.Sort(failures)
-	b.failure = failures[0]
-	b.dump = fmt.Sprintf("    %s\n\n%s\n\n", strings.Join(slices.Compact(failures), "\n    "), strings.Join(stuck, "\n\n"))
+	b.leaks = slices.Compact(failures)
+	b.leakDump = fmt.Sprintf("    %s\n\n%s\n\n", strings.Join(b.leaks, "\n    "), strings.Join(stuck, "\n\n"))
 }
 
 // waitName matches the kind of wait in the first line of a stack, such as "chan send".

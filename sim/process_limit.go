@@ -16,7 +16,7 @@ var limits = []struct {
 	error  *regexp.Regexp
 	reason string
 }{
-	{regexp.MustCompile(`synctest\.Run called from within|` + nestedWorld), "it has a bubble or a world of its own; run it without -sim.all"},
+	{regexp.MustCompile(`synctest\.Run called from within|` + nestedWorld), "it has a synctest bubble or a world of its own; run it without -sim.all"},
 	{regexp.MustCompile(`lookup \S+.*: no such host|connect: network is unreachable`), "it needs the network outside of its host"},
 	{regexp.MustCompile(`[^\n:]* a Ringtail host .*`), "a simulated socket lacks a feature"},
 }

@@ -5,7 +5,9 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -17,22 +19,43 @@ import (
 // which a later line replaces.
 type testResult struct {
 	Dir, Test string
-	Outcome   string // the name of one of outcomes
+	Outcome   string // one of outcomes
 	Text      string // the distinct failures, or the reason of a skip
+
+	// Findings divides Text among the sections. If it is empty, Text belongs in the section that is named like Outcome.
+	Findings []struct{ Section, Text string }
 }
 
-// outcomes lists what can become of a test, in the order of the summary. The flaky tests come last, where the user looks.
-var outcomes = []struct{ name, heading string }{
-	{"passed", ""},
-	{"passed with notes", "Passed, but left goroutines that can never wake; they may be idle workers:"},
-	{"need a slow machine", "Failed only on a slow machine, which does not change the exit status:"},
-	{"skipped", "Skipped:"},
-	{"partly skipped", "Skipped with some seeds, and passed with the others:"},
-	{"incomplete", "The search was not completed:"},
-	{"failed", "Failed with the only seed; -sim.runs=100 shows whether they are flaky:"},
-	{"always fail", "Failed with every seed, so they are not flaky:"},
+// textFor returns what a section of the summary shows for the test, and whether the section lists the test.
+func (r testResult) textFor(section string) (text string, isListed bool) {
+	if len(r.Findings) == 0 {
+		return r.Text, r.Outcome == section
+	}
+	for _, f := range r.Findings {
+		if f.Section == section {
+			text += f.Text
+		}
+	}
+	return text, text != ""
+}
+
+// outcomes lists what can become of a test, in the order of the summary's last line.
+var outcomes = []string{
+	"passed", "passed with notes", "need a slow machine", "skipped", "partly skipped", "incomplete", "failed", "always fail", "flaky", "not run",
+}
+
+// sections lists the parts of the summary, in the order in which a maintainer should read them.
+var sections = []struct{ name, heading string }{
+	{"crash", "Crashes and deadlocks:"},
 	{"flaky", "Flaky tests:"},
-	{"not run", ""},
+	{"always fail", "Failed with every seed, so they are not flaky:"},
+	{"failed", "Failed with the only seed; -sim.runs=100 shows whether they are flaky:"},
+	{"need a slow machine", "Failed only on a slow machine, which does not change the exit status:"},
+	{"leak", "Leaked a goroutine with every seed, which fails the test but may be harmless:"},
+	{"incomplete", "The search was not completed:"},
+	{"passed with notes", "Passed, but left goroutines that can never wake; they may be idle workers:"},
+	{"partly skipped", "Skipped with some seeds, and passed with the others:"},
+	{"skipped", "Skipped:"},
 }
 
 // readResults returns the results in the lines that the test binaries have recorded, ordered by their packages.
@@ -63,18 +86,13 @@ func summarizeTests(lines []byte, dir string, packages int) string {
 	}
 
 	var text strings.Builder
-	var counts []string
-	for _, outcome := range outcomes {
-		group := slices.DeleteFunc(slices.Clone(results), func(r testResult) bool { return r.Outcome != outcome.name })
+	for _, section := range sections {
+		group := listedIn(section.name, results)
 		if len(group) == 0 {
 			continue
 		}
-		counts = append(counts, fmt.Sprint(len(group), " ", outcome.name))
-		if outcome.heading == "" {
-			continue
-		}
-		fmt.Fprintf(&text, "\n%s\n", outcome.heading)
-		if outcome.name == "passed with notes" {
+		fmt.Fprintf(&text, "\n%s\n", section.heading)
+		if section.name == "passed with notes" {
 			group = mergeEqual(group)
 		}
 		for _, r := range group {
@@ -84,11 +102,82 @@ func summarizeTests(lines []byte, dir string, packages int) string {
 			}
 		}
 	}
-	fmt.Fprintf(&text, "\nTests: %s\n", cmp.Or(strings.Join(counts, ", "), "none"))
+	text.WriteString("\n" + advice)
 	if packages > len(begun) {
 		fmt.Fprintf(&text, "Packages whose tests have not run: %d of %d\n", packages-len(begun), packages)
 	}
-	return text.String() + advice
+	fmt.Fprintf(&text, "Tests: %s%s\n", countOutcomes(results), manySkips(results, dir))
+	return text.String()
+}
+
+// listedIn returns the results that a section lists, each with only its text for that section.
+func listedIn(section string, results []testResult) (listed []testResult) {
+	for _, r := range results {
+		if text, ok := r.textFor(section); ok {
+			r.Text = text
+			listed = append(listed, r)
+		}
+	}
+	return listed
+}
+
+// countOutcomes returns the numbers in the summary's last line.
+func countOutcomes(results []testResult) string {
+	tests := map[string]int{}
+	for _, r := range results {
+		tests[r.Outcome]++
+	}
+	var counts []string
+	for _, outcome := range outcomes {
+		if tests[outcome] > 0 {
+			counts = append(counts, fmt.Sprint(tests[outcome], " ", outcome))
+		}
+	}
+	text := cmp.Or(strings.Join(counts, ", "), "none")
+	if crashes := len(listedIn("crash", results)); crashes > 0 {
+		text += fmt.Sprintf("; %d of them can crash or deadlock", crashes)
+	}
+	return text
+}
+
+// manySkips returns the end of the summary's last line if a package has skipped at least a third of its tests, and
+// otherwise "". Of those packages, it describes the one with the most skips.
+func manySkips(results []testResult, dir string) string {
+	tests, reasons := map[string]int{}, map[string][]string{} // by package
+	for _, r := range results {
+		if r.Test != "" {
+			tests[r.Dir]++
+		}
+		if r.Outcome == "skipped" {
+			reasons[r.Dir] = append(reasons[r.Dir], skipDetail.ReplaceAllString(r.Text, ""))
+		}
+	}
+	many := slices.DeleteFunc(slices.Sorted(maps.Keys(reasons)), func(pkg string) bool { return 3*len(reasons[pkg]) < tests[pkg] })
+	if len(many) == 0 {
+		return ""
+	}
+	pkg := slices.MaxFunc(many, func(a, b string) int { return cmp.Compare(len(reasons[a]), len(reasons[b])) })
+	reason, n := mostFrequent(reasons[pkg])
+	text := fmt.Sprintf("; %d of %d in %s were skipped (%d for this reason: %s)", len(reasons[pkg]), tests[pkg], relativeDir(dir, pkg), n, reason)
+	if len(many) > 1 {
+		text += fmt.Sprintf("; %d packages skipped a third of their tests or more", len(many))
+	}
+	return text
+}
+
+// skipDetail matches what may differ between two skips for one reason: the place, and the error in parentheses.
+var skipDetail = regexp.MustCompile(`^\S+\.go:\d+: | \(.*\)$`)
+
+// mostFrequent returns the text that occurs most often, and how often.
+func mostFrequent(texts []string) (most string, n int) {
+	counts := map[string]int{}
+	for _, text := range texts {
+		counts[text]++
+		if counts[text] > n {
+			most, n = text, counts[text]
+		}
+	}
+	return most, n
 }
 
 // mergeEqual makes one result of those with the same package and text. A helper that many tests use gives them all the same note.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -33,7 +34,7 @@ func TestSummaryCountsWhatHasNotRun(t *testing.T) {
 {"Dir":"/m/b","Test":"TestA","Outcome":"not run"}
 {"Dir":"/m/a","Test":"TestA","Outcome":"passed"}
 {"Dir":"/m/a","Test":"TestB","Outc`
-	const want = "\nTests: 1 passed, 2 not run\nPackages whose tests have not run: 3 of 5\n"
+	const want = "\nPackages whose tests have not run: 3 of 5\nTests: 1 passed, 2 not run\n"
 	if got := summarizeTests([]byte(lines), "/m", 5); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -46,5 +47,34 @@ func TestSummaryShowsASharedNoteOnce(t *testing.T) {
 	const want = "  TestA and 1 more in .\n    a.go:1\n  TestB in .\n    b.go:2\n\nTests: 3 passed with notes\n"
 	if got := summarizeTests([]byte(lines), "/m", 0); !strings.HasSuffix(got, want) {
 		t.Errorf("got %q, want the ending %q", got, want)
+	}
+}
+
+// The line of TestOld is from a library that records no findings.
+func TestSummaryBeginsWithCrashes(t *testing.T) {
+	const lines = `{"Dir":"/m","Test":"TestA","Outcome":"flaky","Findings":[{"Section":"flaky","Text":"order"},{"Section":"leak","Text":"send"}]}
+{"Dir":"/m","Test":"TestB","Outcome":"need a slow machine","Findings":[{"Section":"need a slow machine","Text":"margin"},{"Section":"crash","Text":"panic"}]}
+{"Dir":"/m","Test":"TestOld","Outcome":"flaky","Text":"whole"}`
+	const want = `(?s)^\nCrashes.*TestB.*panic.*Flaky.*TestA.*order.*TestOld.*whole.*slow machine.*TestB.*margin.*Leaked.*TestA.*send\n\n` +
+		`Tests: 1 need a slow machine, 2 flaky; 1 of them can crash or deadlock\n$`
+	if got := summarizeTests([]byte(lines), "/m", 0); !regexp.MustCompile(want).MatchString(got) {
+		t.Errorf("got:\n%s", got)
+	}
+}
+
+func TestLastLineNamesManySkips(t *testing.T) {
+	const skips = `{"Dir":"/m","Outcome":"begun"}
+{"Dir":"/m","Test":"TestA","Outcome":"skipped","Text":"not today"}
+{"Dir":"/m","Test":"TestB","Outcome":"skipped","Text":"a_test.go:7: no network"}
+{"Dir":"/m","Test":"TestC","Outcome":"skipped","Text":"no network (lookup a)"}
+`
+	for passes, want := range map[int]string{
+		6: "Tests: 6 passed, 3 skipped; 3 of 9 in . were skipped (2 for this reason: no network)\n",
+		7: "Tests: 7 passed, 3 skipped\n",
+	} {
+		lines := skips + strings.Repeat(`{"Dir":"/m","Test":"TestD","Outcome":"passed"}`+"\n", passes)
+		if got := summarizeTests([]byte(lines), "/m", 0); !strings.HasSuffix(got, want) {
+			t.Errorf("got %q, want the ending %q", got, want)
+		}
 	}
 }

@@ -4,7 +4,9 @@ package overlay
 
 import (
 	"fmt"
+	"io/fs"
 	"maps"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -39,6 +41,7 @@ func TestLevel3(t *testing.T) {
 	dir := build(t)
 	t.Run("finds more", func(t *testing.T) { level3Search{t, dir}.findsMore() })
 	t.Run("passes correct tests", func(t *testing.T) { level3Search{t, dir}.passesCorrectTests() })
+	t.Run("tells verdicts apart", func(t *testing.T) { level3Search{t, dir}.tellsVerdictsApart() })
 	t.Run("runs tests together", func(t *testing.T) { level3Search{t, dir}.runsTestsTogether() })
 }
 
@@ -54,7 +57,7 @@ func (s level3Search) findsMore() {
 		"TestLateDialPanics":      "panic: dial tcp",
 		"TestServerMayNotStart":   "(?s)[1-6] of 7 seeds failed.*connection refused",
 		"TestLateAdd":             "negative WaitGroup counter",
-		"TestLostSignal":          "test timed out",
+		"TestLostSignal":          `%\): \S+ test timed out after ten minutes`,
 		"TestLateCancel":          "its context lives",
 		"TestTwoWalks":            "the order differs",
 		"TestWalkAtInit":          "the order differs",
@@ -91,6 +94,36 @@ func (s level3Search) passesCorrectTests() {
 	}
 }
 
+func (s level3Search) tellsVerdictsApart() {
+	t := s.t
+	written := t.TempDir()
+	t.Setenv("OUTSIDE_DIR", written)
+	r := s.run("verdicts", "-sim.runs=7")
+	for _, test := range strings.Fields("TestFinalizer TestCleanup TestMainAwaitsAFinalizer TestSpins TestWritesFiles TestPanicsOnASlowMachine") {
+		r.want(t, test, "pass", "")
+	}
+	r.want(t, "TestLeaks", "fail", "always leaks a goroutine; apart from that, 0 of 7")
+	summary := strings.Join([]string{
+		"Crashes and deadlocks:", "TestLeaksAndDeadlocks", "verdicts_test.go:40: a goroutine is stuck", "also fails without any",
+		"TestPanicsOnASlowMachine", "needs a slow machine",
+		"Flaky tests:", "TestLeaksAndIsFlaky", "bad luck", "the time of day", "TestLeaksAndFailsInMain", "exit status 3",
+		"Leaked a goroutine", "TestLeaks ", "TestLeaksAndIsFlaky", "TestLeaksAndDeadlocks", "TestLeaksAndFailsInMain",
+		"1 need a slow machine, 1 always fail, 3 flaky; 2 of them can crash or deadlock\n",
+	}, ".*")
+	if !regexp.MustCompile("(?s)" + summary).MatchString(r.stderr) {
+		t.Errorf("the summary is:\n%s", r.stderr)
+	}
+	err := filepath.Walk(written, func(path string, info fs.FileInfo, err error) error {
+		if err == nil && info.ModTime().After(time.Now()) {
+			t.Errorf("%s keeps the time %v", path, info.ModTime())
+		}
+		return err
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}
+
 func (s level3Search) runsTestsTogether() {
 	t := s.t
 	r := s.run("together", "-sim.seed=8")
@@ -102,6 +135,7 @@ func (s level3Search) runsTestsTogether() {
 	if again.want(t, "AllTestsTogether", "fail", "the user has changed"); len(again.actions) != 1 {
 		t.Errorf("the printed command has run %v", again.actions)
 	}
+	s.run("together", "-run '^AllTestsTogether$' -skip Program").want(t, "AllTestsTogether", "fail", "the user has changed")
 }
 
 // Unlike the rules about leftover goroutines, stalls and clocks, these also apply to a test of package sim.

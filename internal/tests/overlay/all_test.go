@@ -95,8 +95,8 @@ func TestExistingTestsRunUnchanged(t *testing.T) {
 		t.Error("a test has reached the machine's network")
 	}
 
-	summary := regexp.MustCompile(`(?s)every seed.*TestDeadlock in ./failing.*Flaky tests.*TestLastItem in ./failing\n.*?\t(ringtail sim test [^\n]*).*` +
-		`Tests: 15 passed, 5 skipped, 4 always fail, 1 flaky\nAdd -sim.realism=3 `).FindStringSubmatch(r.stderr)
+	summary := regexp.MustCompile(`(?s)Crashes and deadlocks.*TestDeadlock in ./failing.*Flaky tests.*TestLastItem in ./failing\n.*?\t(ringtail sim test [^\n]*).*` +
+		`every seed.*Add -sim.realism=3 .*\nTests: 15 passed, 5 skipped, 4 always fail, 1 flaky; 2 of them can crash or deadlock\n`).FindStringSubmatch(r.stderr)
 	if summary == nil {
 		t.Fatalf("the summary is:\n%s", r.stderr)
 	}

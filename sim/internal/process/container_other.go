@@ -13,6 +13,9 @@ type fileTimes struct{}
 // SetFileTimes does nothing, because no process can be contained on this platform.
 func (*Container) SetFileTimes(time.Time) {}
 
+// RestoreFileTimes does nothing, like SetFileTimes.
+func (*Container) RestoreFileTimes() {}
+
 func (*Container) inspect(*call) (errno uintptr) { return 0 }
 
 func isReady(int, bool) bool { return false }

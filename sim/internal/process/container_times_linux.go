@@ -16,12 +16,14 @@ type fileTimes struct {
 	began int64     // by the machine's clock, in nanoseconds since 1970; 0: the files keep the machine's times
 	paths [2]string // what the previous call may have changed; empty: nothing
 	when  int64     // of that call, by the clock of the process
+	dated datedFiles
 }
 
 // SetFileTimes gives TempDir, and each file that the process changes, the time of the process. now is that time.
 func (c *Container) SetFileTimes(now time.Time) {
 	const tick = 20 * time.Millisecond // the kernel takes the times of files from a coarse clock
 	c.fileTimes = fileTimes{began: machineTime() - int64(tick), paths: [2]string{c.TempDir}, when: now.UnixNano()}
+	c.fileTimes.dated = datedFiles{start: now, tempDir: c.TempDir}
 }
 
 // machineTime returns the machine's time in nanoseconds since 1970. The caller is in no process.
@@ -38,6 +40,7 @@ func (f *fileTimes) before(call *call) {
 	if f.began == 0 {
 		return
 	}
+	f.dated.addTarget(call)
 	previous := *f
 	if f.paths = changedBy(call); f.paths[0] != "" {
 		f.when = time.Now().UnixNano()
@@ -47,8 +50,8 @@ func (f *fileTimes) before(call *call) {
 	}
 	defer Leave()()
 	for _, path := range previous.paths {
-		if path != "" {
-			correctTime(ownCopy(path), previous.began, previous.when)
+		if path := ownCopy(path); path != "" && correctTime(path, previous.began, previous.when) {
+			f.dated.add(path, false)
 		}
 	}
 }
@@ -64,17 +67,18 @@ func ownCopy(s string) string {
 	return string(b)
 }
 
-// correctTime sets the times of a file or directory, if the kernel has set them since began.
-func correctTime(path string, began, when int64) {
+// correctTime sets the times of a file or directory, if the kernel has set them since began. It reports whether it did.
+func correctTime(path string, began, when int64) bool {
 	var stat unix.Stat_t
 	if unix.Stat(path, &stat) != nil {
-		return // the call has failed
+		return false // the call has failed
 	}
 	kind, changed := stat.Mode&unix.S_IFMT, stat.Mtim.Nano()
 	if (kind == unix.S_IFREG || kind == unix.S_IFDIR) && began <= changed && changed <= machineTime() {
 		now := unix.NsecToTimespec(when)
-		_ = unix.UtimesNano(path, []unix.Timespec{now, now}) // only the owner of a file may set its times
+		return unix.UtimesNano(path, []unix.Timespec{now, now}) == nil // only the owner of a file may set its times
 	}
+	return false
 }
 
 // changedBy returns the files and directories whose time of modification a call may set.
@@ -101,7 +105,9 @@ func changedBy(c *call) (paths [2]string) {
 	return paths
 }
 
-func descriptorPath(fd uintptr) string { return "/proc/self/fd/" + strconv.Itoa(int(fd)) }
+const descriptorDir = "/proc/self/fd/"
+
+func descriptorPath(fd uintptr) string { return descriptorDir + strconv.Itoa(int(fd)) }
 
 // pathAt returns the path for the directory in argument i and the name that follows it.
 func pathAt(c *call, i int) string {

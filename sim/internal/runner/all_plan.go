@@ -18,6 +18,9 @@ func Plan(names []string) ([]string, error) {
 	if err := chooseLevel(); err != nil {
 		return nil, err
 	}
+	if err := expandTogether(); err != nil {
+		return nil, err
+	}
 	if Realism() >= 3 {
 		names = addTogether(names)
 	}

@@ -43,11 +43,49 @@ func (r Result) record() error {
 	if r.Test == Together && together.isAdded && (outcome == "passed" || len(together.passed) < 2) {
 		return nil
 	}
-	return record(summaryLine{Test: r.Test, Outcome: outcome, Text: text})
+	return record(summaryLine{Test: r.Test, Outcome: outcome, Text: text, Findings: r.findings(outcome)})
 }
 
 // A summaryLine is a line of resultsFile. The type testResult of the command describes it.
-type summaryLine struct{ Dir, Test, Outcome, Text string }
+type summaryLine struct {
+	Dir, Test, Outcome, Text string
+	Findings                 []finding
+}
+
+// A finding is a part of a test's text, for one section of the summary.
+type finding struct{ Section, Text string }
+
+// findings divides the text of a test with failures among the sections of the summary.
+func (r Result) findings(outcome string) (all []finding) {
+	for _, f := range slices.Concat(r.Failures, r.Slow) {
+		section := outcome
+		switch {
+		case f.constantLeak:
+			section = "leak"
+		case f.Signature.isCrash(), f.Signature.isLeak() && (f.slow || r.Seeds() > 1): // the leak of the only seed may be constant
+			section = "crash"
+		case f.slow:
+			section = "need a slow machine"
+		}
+		all = append(all, finding{section, f.Text(r.Seeds())})
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	all[len(all)-1].Text += r.skipText()
+	if r.Problem != "" {
+		all = append(all, finding{"incomplete", r.Problem})
+	}
+	return all
+}
+
+// skipText returns why seeds were skipped, or "".
+func (r Result) skipText() string {
+	if r.Skipped > 0 && r.Seeds() > 0 {
+		return fmt.Sprintf("%d of %d seeds were skipped: %s", r.Skipped, r.Skipped+r.Seeds(), r.Reason)
+	}
+	return r.Reason
+}
 
 // record appends lines about the package in the working directory to resultsFile.
 func record(lines ...summaryLine) error {
@@ -74,12 +112,9 @@ func (r Result) summary() (outcome, text string) {
 	for _, f := range slices.Concat(r.Failures, r.Slow) {
 		text += f.Text(r.Seeds())
 	}
-	if r.Skipped > 0 && r.Seeds() > 0 {
-		text += fmt.Sprintf("%d of %d seeds were skipped: ", r.Skipped, r.Skipped+r.Seeds())
-	}
-	text += r.Reason
+	text += r.skipText()
 	switch {
-	case len(r.Failures) > 0 && r.Passed > 0:
+	case r.isFlaky():
 		return "flaky", text
 	case r.AlwaysFails():
 		return "always fail", text

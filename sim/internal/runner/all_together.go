@@ -2,8 +2,10 @@ package runner
 
 import (
 	"cmp"
+	"errors"
 	"flag"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -25,6 +27,19 @@ var together struct {
 	isRunning bool     // children and printed commands need the flag -skip
 	passed    []string // the patterns of the tests that have passed alone
 	excluded  []string // the patterns of the tests that have failed alone, or that the simulator cannot contain
+}
+
+// expandTogether lets a value of -run that names only Together also select the tests that Together runs.
+func expandTogether() error {
+	if strings.Trim(testFlag("test.run"), "^$") != Together {
+		return nil
+	}
+	if Realism() < 3 {
+		return errors.New(Together + " needs -sim.realism=3")
+	}
+	const run = "." + togetherPattern
+	os.Args = append(os.Args, "-test.run="+run) // a replay parses the command line again, in its world
+	return flag.Set("test.run", run)
 }
 
 // addTogether returns the tests to run, for those of the package.
@@ -87,7 +102,7 @@ func surveyTogether(t *testing.T) Result {
 
 // hintAtOrder adds a line to the cause of a failure without decisions, if the test passes after the earlier tests.
 func (r *Result) hintAtOrder(t *testing.T) {
-	if r.Passed > 0 || len(r.Failures) == 0 || r.Failures[0].Cause[0] != noDecision || len(together.passed) == 0 {
+	if r.Passed > 0 || r.alwaysLeaks() || len(r.Failures) == 0 || r.Failures[0].Cause[0] != noDecision || len(together.passed) == 0 {
 		return
 	}
 	f := &r.Failures[0]

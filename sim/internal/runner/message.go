@@ -16,6 +16,7 @@ const (
 	seedMessage    messageKind = "seed"      // the seed begins
 	failureMessage messageKind = "failure"   // the seed has failed with this error; only the first message counts
 	crashMessage   messageKind = "crash"     // the same for a report of a panic, with its stack
+	leakMessage    messageKind = "leak"      // see LeakSeed; the text has a line for each error
 	skipMessage    messageKind = "skip"      // the seed is skipped for this reason
 	noteMessage    messageKind = "note"      // the seed has something that may be a bug
 	stallMessage   messageKind = "stall"     // the seed has a stall that only a slow machine has
@@ -46,6 +47,10 @@ func FailSeed(line string) { tell(failureMessage, line) }
 
 // CrashSeed is FailSeed for a panic that has not ended the child. report is like the report of Go's runtime.
 func CrashSeed(report string) { tell(crashMessage, report) }
+
+// LeakSeed is FailSeed for a seed whose tests have passed, and have left goroutines that are stuck. Each line is an
+// error of its own, so that an error of every seed does not hide the others.
+func LeakSeed(lines []string) { tell(leakMessage, strings.Join(lines, "\n")) }
 
 // NoteSeed reports something that may be a bug, and does not fail the seed that this child runs.
 func NoteSeed(line string) { tell(noteMessage, line) }
@@ -80,6 +85,7 @@ type seedResult struct {
 	seed       uint64
 	firstError string
 	crash      string
+	leaks      []string // see LeakSeed
 	skipped    bool
 	reason     string // of the skip
 	notes      []string
@@ -99,7 +105,7 @@ func (c *childResult) read(messages string) {
 }
 
 func (c *childResult) add(kind messageKind, text string) {
-	hasFailed := c.last.firstError != "" || c.last.crash != ""
+	hasFailed := c.last.firstError != "" || c.last.crash != "" || len(c.last.leaks) > 0
 	switch {
 	case kind == seedMessage:
 		seed, err := strconv.ParseUint(text, 10, 64)
@@ -108,6 +114,8 @@ func (c *childResult) add(kind messageKind, text string) {
 		c.last.firstError = text
 	case kind == crashMessage && !hasFailed:
 		c.last.crash = text
+	case kind == leakMessage && !hasFailed:
+		c.last.leaks = strings.Split(text, "\n")
 	case kind == skipMessage && !c.last.skipped:
 		c.last.skipped, c.last.reason = true, text
 	case kind == noteMessage:

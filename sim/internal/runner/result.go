@@ -12,7 +12,7 @@ type Result struct {
 	Passed   int       // seeds
 	Skipped  int       // seeds; a skip of the first seed ends the search, and nothing else then counts
 	Reason   string    // of the first skip
-	Failures []Failure // the most frequent first
+	Failures []Failure // the most frequent first, but a constant leak last
 	Slow     []Failure // those that need a slow machine; they do not fail the test
 	Notes    []string  // about seeds that have passed; see NoteSeed
 	Problem  string    // why the search is incomplete; empty: it is not
@@ -30,7 +30,8 @@ type Failure struct {
 	Replay    string   // the command that replays the shrunk decisions; may be empty
 	Output    string   // what the test has logged
 
-	slow bool // each of the seeds has a long stall, and the shrunk decisions still have one
+	slow         bool // each of the seeds has a long stall, and the shrunk decisions still have one
+	constantLeak bool // every seed that has no other failure leaves this goroutine stuck
 }
 
 // Seeds returns how many seeds have passed or failed.
@@ -45,8 +46,21 @@ func seedsOf(failures []Failure) (seeds int) {
 	return seeds
 }
 
-// AlwaysFails reports whether several seeds have run, and none has passed. Such a test is not flaky.
-func (r Result) AlwaysFails() bool { return r.Passed == 0 && r.Seeds() > 1 && len(r.Failures) > 0 }
+// AlwaysFails reports whether several seeds have run, and the test fails without being flaky.
+func (r Result) AlwaysFails() bool { return r.Seeds() > 1 && len(r.Failures) > 0 && !r.isFlaky() }
+
+// isFlaky reports whether some seeds fail and others pass, apart from a leak that all of them have.
+func (r Result) isFlaky() bool {
+	if r.alwaysLeaks() {
+		return len(r.Failures) > 1
+	}
+	return r.Passed > 0 && len(r.Failures) > 0
+}
+
+// alwaysLeaks reports whether the last of the failures is a constant leak.
+func (r Result) alwaysLeaks() bool {
+	return len(r.Failures) > 0 && r.Failures[len(r.Failures)-1].constantLeak
+}
 
 // Conclude ends the test with the list of failures, or skips it if no seed has counted. It returns if the test has passed.
 func (r Result) Conclude(t *testing.T) {
@@ -75,6 +89,10 @@ func (r Result) Conclude(t *testing.T) {
 
 // heading returns the line before the failures in the log of the test.
 func (r Result) heading() string {
+	if r.alwaysLeaks() {
+		others := r.Failures[:len(r.Failures)-1]
+		return fmt.Sprintf("sim: the test always leaks a goroutine; apart from that, %d of %d seeds failed:\n", seedsOf(others), r.Seeds())
+	}
 	distinct := plural(len(r.Failures), "distinct failure")
 	if r.AlwaysFails() {
 		return fmt.Sprintf("sim: the test fails with every one of %d seeds, so it is not flaky; %s:\n", r.Seeds(), distinct)

@@ -223,6 +223,9 @@ func (s *shrinker) run(ds []decision.Decision, variable string) (left []decision
 		s.list.Realism, s.list.Start = l.Realism, l.Start
 		s.list.OldVersion = 0 // ds now has the faults that have occurred
 	}
+	if slices.Contains(c.last.leaks, string(s.want)) { // the other leaks do not matter
+		return ds, s.want, c.output
+	}
 	return ds, c.signature(), c.output
 }
 

@@ -26,6 +26,21 @@ var (
 	numbers     = regexp.MustCompile(`(?:0x[0-9a-fA-F]+|\b[0-9a-f]{8,}(?:-[0-9a-f]{4,})*\b|\d+(?:\.\d+)?(?:h|m|s|ms|µs|ns)?)+`)
 )
 
+// These texts follow the place in the errors for a deadlock under -sim.all. They have no digits, which a signature would mask.
+const (
+	TimedOut = ": test timed out after ten minutes of virtual time"
+	StuckIn  = ": a goroutine is stuck for ever in "
+)
+
+// isCrash reports whether the failure has ended its process: by a panic, by a fatal error, or by the timeout of a deadlock.
+func (s Signature) isCrash() bool {
+	text := string(s)
+	return strings.HasPrefix(text, "panic: ") || strings.HasPrefix(text, "fatal error: ") || strings.HasSuffix(text, TimedOut)
+}
+
+// isLeak reports whether the failure is a goroutine that is stuck after its test.
+func (s Signature) isLeak() bool { return strings.Contains(string(s), StuckIn) }
+
 // raceError is the error with which package testing fails a test if the race detector has printed a report.
 const raceError = "race detected during execution of test"
 
@@ -40,6 +55,8 @@ func (c childResult) signature() Signature {
 	case first != "":
 		place := errorPlace.FindString(first)
 		return Signature(place + mask(first[len(place):]))
+	case len(c.last.leaks) > 0:
+		return Signature(strings.Join(c.last.leaks, "; "))
 	case c.last.crash != "":
 		return crashSignature(c.last.crash)
 	}

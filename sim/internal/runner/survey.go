@@ -63,10 +63,11 @@ type tally struct {
 // A failureGroup is the seeds that have failed with one signature.
 type failureGroup struct {
 	Failure
-	firstOfChild uint64 // the seed with which the process of Seed has begun
-	output       string // of that process
-	stalled      bool   // each of the seeds has a long stall
-	noServer     string // of Seed; see NoteMissingServer
+	firstOfChild uint64   // the seed with which the process of Seed has begun
+	output       string   // of that process
+	stalled      bool     // each of the seeds has a long stall
+	noServer     string   // of Seed; see NoteMissingServer
+	leaks        []string // of Seed; see LeakSeed
 }
 
 // skipReason reports whether a child has skipped its last seed, and why.
@@ -133,22 +134,39 @@ func (y *tally) addNotes(r seedResult) {
 
 // addFailure adds the last seed of a child.
 func (y *tally) addFailure(r seedRange) {
-	seed, signature := r.last.seed, r.signature()
-	g := y.failures[signature]
-	if g == nil {
-		g = &failureGroup{Failure: Failure{Signature: signature}}
-		y.failures[signature] = g
-	}
-	// Children end in any order. A seed without a long stall proves that the failure needs no slow machine.
-	if stalled := r.last.stalled; g.Seeds == 0 || g.stalled && !stalled || g.stalled == stalled && seed < g.Seed {
-		g.Seed, g.stalled, g.noServer, g.firstOfChild = seed, stalled, r.last.noServer, r.first
-		g.output, g.Output = r.output, r.excerpt()
+	g := &failureGroup{
+		Failure:      Failure{Signature: r.signature(), Seeds: 1, Seed: r.last.seed, Output: r.excerpt()},
+		firstOfChild: r.first, output: r.output, stalled: r.last.stalled, noServer: r.last.noServer, leaks: r.last.leaks,
 	}
 	if All() && flags.runs == 1 && flags.search == 0 {
 		g.Output = r.wholeLog()
 	}
-	g.Seeds++
+	y.merge(g)
 	y.failed++
+}
+
+// merge adds the seeds of g to the group of its signature.
+func (y *tally) merge(g *failureGroup) {
+	if old := y.failures[g.Signature]; old != nil {
+		seeds := g.Seeds + old.Seeds
+		// Children end in any order. A seed without a long stall proves that the failure needs no slow machine.
+		if cmp.Or(falseFirst(old.stalled, g.stalled), cmp.Compare(old.Seed, g.Seed)) < 0 {
+			g = old
+		}
+		g.Seeds = seeds
+	}
+	y.failures[g.Signature] = g
+}
+
+// falseFirst compares two booleans for sorting.
+func falseFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case b:
+		return -1
+	}
+	return 1
 }
 
 // maxExplained is how many failures of a test are shrunk.
@@ -164,15 +182,12 @@ func (y *tally) result(t *testing.T, passed int) Result {
 		r.Notes = append(r.Notes, fmt.Sprintf("%s (-sim.seed=%d)", note, y.notes[note]))
 	}
 	r.Notes = limitLines(r.Notes)
+	y.groupByRarestLeak(passed)
 	groups := slices.SortedFunc(maps.Values(y.failures), func(a, b *failureGroup) int {
-		switch {
-		case a.stalled && !b.stalled:
-			return 1
-		case b.stalled && !a.stalled:
-			return -1
-		}
-		return cmp.Or(cmp.Compare(b.Seeds, a.Seeds), cmp.Compare(a.Seed, b.Seed))
+		return cmp.Or(falseFirst(a.constantLeak, b.constantLeak), falseFirst(a.stalled, b.stalled),
+			cmp.Compare(b.Seeds, a.Seeds), cmp.Compare(a.Seed, b.Seed))
 	})
+	canPass := passed > 0 || slices.ContainsFunc(groups, func(g *failureGroup) bool { return g.constantLeak })
 	for i, g := range groups {
 		g.Command = RepeatCommand(t, g.Seed)
 		if i < maxExplained || g.stalled { // only shrinking shows that a failure needs its stall
@@ -180,8 +195,11 @@ func (y *tally) result(t *testing.T, passed int) Result {
 		} else {
 			g.Cause = []string{fmt.Sprintf("not searched: only the %d most frequent failures are shrunk", maxExplained)}
 		}
-		if passed == 0 && i == 0 && g.noServer != "" && g.Cause[0] == noDecision {
+		if !canPass && i == 0 && g.noServer != "" && g.Cause[0] == noDecision {
 			return Result{Test: t.Name(), Skipped: 1, Reason: g.noServer}
+		}
+		if All() && canPass && !g.constantLeak && g.Cause[0] == noDecision {
+			g.Cause = append(g.Cause, otherChoices)
 		}
 		if g.slow {
 			r.Slow = append(r.Slow, g.Failure)
@@ -234,7 +252,10 @@ func (g *failureGroup) explain(t *testing.T, until time.Time) {
 }
 
 // noDecision is the cause of a failure that needs no decision.
-const noDecision = "no decision: the seed also fails without any"
+const noDecision = "not an injected fault or delay: the seed also fails without any"
+
+// otherChoices follows noDecision if other seeds of an existing test pass.
+const otherChoices = "look for a dependence on the order of a map, of select or of goroutines, on random numbers, or on the time of day"
 
 // reduceLongStalls returns the decisions with only ordinary stalls, if the test still fails with them. Otherwise it
 // tries the long stalls alone, which are few.
@@ -250,7 +271,7 @@ func reduceLongStalls(s *shrinker, ds []decision.Decision) []decision.Decision {
 
 // shrink sets the cause of the failure, and finds out whether it needs a slow machine.
 func (g *failureGroup) shrink(s *shrinker, until time.Time) {
-	s.until = until
+	s.until, s.want = until, g.Signature
 	s.onFewer = func(n int) {
 		showProgress(s.t, "shrinking seed %d: run %d, %s left", g.Seed, s.runs, plural(n, "decision"))
 	}
