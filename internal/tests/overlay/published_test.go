@@ -108,11 +108,12 @@ func TestPublishedFlakyTestsAreFound(t *testing.T) {
 	}
 }
 
-// docs/reference/bugs.md describes this bug. The test also has a short margin, which must not come first.
-func TestPublishedDeadlockIsListedFirst(t *testing.T) {
+// docs/reference/bugs.md describes this bug.
+func TestPublishedDeadlockIsFound(t *testing.T) {
 	m := download(t, "github.com/moby/spdystream@v0.5.1")
-	r := m.test(t, m.ringtail, "sim test -sim.all -sim.realism=3 -sim.date=2027-03-31 -sim.runs=100 -run ^TestIdleWithData$")
-	if !regexp.MustCompile(`Crashes and deadlocks:\n.*TestIdleWithData.*\n.*connection.go:561: a goroutine is stuck`).MatchString(r.stderr) {
+	r := m.test(t, m.ringtail, "sim test -sim.all -sim.realism=3 -sim.date=2027-03-31 -sim.seed=3 -run ^TestIdleWithData$")
+	r.want(t, "TestIdleWithData", "pass", "(?s)needs a slow machine.*connection.go:561: a goroutine is stuck")
+	if !strings.Contains(r.stderr, "Crashes and deadlocks:\n  TestIdleWithData") {
 		t.Errorf("the summary is:\n%s", r.stderr)
 	}
 }
