@@ -72,7 +72,7 @@ func (v connView) Receive(r direct.Read, memory *SGA) (direct.Received, error) {
 	return v.Owner.receive(r, memory, popCopyBuffer)
 }
 
-// Detach is that of direct.Detacher. It returns false unless the kernel carries the connection.
+// Detach implements direct.Detacher. It returns false unless the kernel carries the connection.
 func (v connView) Detach(family int) (fd int, ok bool) {
 	if s, ok := v.Owner.s.handle.(direct.Detacher); ok {
 		return s.Detach(family)

@@ -15,7 +15,7 @@ const (
 	acceptPause  = time.Second     // after a failed accept
 
 	// maxAccepts is how many accepts may be pending. The completion of a single accept would wait
-	// behind those of all busy clients, while the listener's backlog overflows.
+	// behind the completions of all busy clients, while the listener's backlog overflows.
 	maxAccepts = 64
 )
 

@@ -127,7 +127,7 @@ func (m *measure) open(ctx context.Context) (err error) {
 	return nil
 }
 
-// withBase returns each peer twice: with the present Ringtail, and with that of a commit. On DPDK both
+// withBase returns each peer twice: with the present Ringtail, and with a commit's Ringtail. On DPDK both
 // busy-poll, because by default the releases up to 0.7.0 sleep between requests there.
 func withBase(peers []peer.Peer, commit string) (both []peer.Peer) {
 	for _, p := range peers {
