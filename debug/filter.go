@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // A filter reports whether a packet is selected.
@@ -16,23 +17,21 @@ type filter func(offload.Headers) bool
 // maxFilter is the length of the longest filter, in bytes. It bounds the parser's recursion, and the time for each packet.
 const maxFilter = 1024
 
-const etherARP = 0x0806
-
 // protocols are the words of a filter that have no value.
 var protocols = map[string]filter{
-	"arp":   func(h offload.Headers) bool { return h.EtherType == etherARP },
+	"arp":   func(h offload.Headers) bool { return h.EtherType == iphdr.EtherARP },
 	"ip":    func(h offload.Headers) bool { return h.Version == 4 },
 	"ip6":   func(h offload.Headers) bool { return h.Version == 6 },
-	"icmp":  func(h offload.Headers) bool { return h.Version == 4 && h.Proto == 1 },
-	"icmp6": func(h offload.Headers) bool { return h.Version == 6 && h.Proto == 58 },
-	"tcp":   func(h offload.Headers) bool { return h.Proto == 6 },
-	"udp":   func(h offload.Headers) bool { return h.Proto == 17 },
+	"icmp":  func(h offload.Headers) bool { return h.Version == 4 && h.Proto == iphdr.ICMP },
+	"icmp6": func(h offload.Headers) bool { return h.Version == 6 && h.Proto == iphdr.ICMPv6 },
+	"tcp":   func(h offload.Headers) bool { return h.Proto == iphdr.TCP },
+	"udp":   func(h offload.Headers) bool { return h.Proto == iphdr.UDP },
 }
 
 // headersOf returns what filters read of a frame, which may be malformed. As for tcpdump, ARP has addresses too.
 func headersOf(frame []byte) offload.Headers {
 	h, _ := offload.Parse(frame)
-	if arp := frame[h.L3:]; h.EtherType == etherARP && len(arp) >= 28 {
+	if arp := frame[h.L3:]; h.EtherType == iphdr.EtherARP && len(arp) >= 28 {
 		h.Src, h.Dst = netip.AddrFrom4([4]byte(arp[14:])), netip.AddrFrom4([4]byte(arp[24:]))
 	}
 	return h
@@ -133,7 +132,8 @@ func (p *parser) value(word string) (filter, error) {
 	src, dst := p.side != "dst", p.side != "src"
 	if port, err := strconv.ParseUint(word, 10, 16); err == nil && p.kind == "port" {
 		return func(h offload.Headers) bool {
-			return (h.Proto == 6 || h.Proto == 17) && !h.Fragment && (src && h.SrcPort == uint16(port) || dst && h.DstPort == uint16(port))
+			return (h.Proto == iphdr.TCP || h.Proto == iphdr.UDP) && !h.Fragment &&
+				(src && h.SrcPort == uint16(port) || dst && h.DstPort == uint16(port))
 		}, nil
 	}
 	prefix, err := netip.ParsePrefix(word)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // decode parses a frame. Its sequence numbers and timestamps are those on the wire.
@@ -13,7 +14,7 @@ func decode(frame []byte) *packet {
 	h, err := offload.Parse(frame)
 	p := &packet{proto: protoIP}
 	switch {
-	case h.EtherType == etherARP && len(frame) >= h.L3+28:
+	case h.EtherType == iphdr.EtherARP && len(frame) >= h.L3+28:
 		decodeARP(p, frame[h.L3:])
 		return p
 	case h.Version == 0:
@@ -34,15 +35,15 @@ func decode(frame []byte) *packet {
 	p.data = payload{set: true, data: frame[h.Payload:]}
 	p.size = given(uint32(len(p.data.data)))
 	switch body := frame[h.L4:]; {
-	case h.Proto == numTCP:
+	case h.Proto == iphdr.TCP:
 		p.proto = protoTCP
 		decodeTCP(p, body, h.Payload-h.L4)
-	case h.Proto == numUDP:
+	case h.Proto == iphdr.UDP:
 		p.proto = protoUDP
-	case h.Proto == numICMP && h.Version == 4:
+	case h.Proto == iphdr.ICMP && h.Version == 4:
 		p.proto = protoICMP
 		decodeICMP(p, body)
-	case h.Proto == numICMP6 && h.Version == 6:
+	case h.Proto == iphdr.ICMPv6 && h.Version == 6:
 		p.proto = protoICMP6
 		decodeICMP(p, body)
 	default:
@@ -55,7 +56,7 @@ func decode(frame []byte) *packet {
 func decodeIP(p *packet, b []byte, h *offload.Headers) {
 	if h.Version == 6 {
 		p.ip.tos, p.ip.ttl = given(be.Uint32(b)>>20&0xff), given(uint32(b[7]))
-		if h.Fragment && b[6] == numFragment && len(b) >= 48 {
+		if h.Fragment && b[6] == iphdr.Fragment && len(b) >= 48 {
 			at := uint32(be.Uint16(b[42:]))
 			p.ip.frag, p.ip.more = given(at&^7), given(at&1)
 		}
@@ -148,23 +149,23 @@ func decodeQuote(b []byte) (p *packet, err error) {
 	next, at := byte(0), 0
 	p = &packet{}
 	switch {
-	case len(b) >= 28 && b[0]>>4 == 4:
-		next, at = b[9], int(b[0]&15)*4
-		p.src = netip.AddrPortFrom(netip.AddrFrom4([4]byte(b[12:16])), 0)
-		p.dst = netip.AddrPortFrom(netip.AddrFrom4([4]byte(b[16:20])), 0)
-	case len(b) >= 48 && b[0]>>4 == 6:
-		next, at = b[6], 40
-		p.src = netip.AddrPortFrom(netip.AddrFrom16([16]byte(b[8:24])), 0)
-		p.dst = netip.AddrPortFrom(netip.AddrFrom16([16]byte(b[24:40])), 0)
+	case iphdr.IsV4(b) && len(b) >= iphdr.V4Len+8:
+		ip := iphdr.V4(b)
+		next, at = ip.Proto(), ip.HeaderLen()
+		p.src, p.dst = netip.AddrPortFrom(ip.Src(), 0), netip.AddrPortFrom(ip.Dst(), 0)
+	case iphdr.IsV6(b):
+		ip := iphdr.V6(b)
+		next, at = ip.NextHeader(), iphdr.V6Len
+		p.src, p.dst = netip.AddrPortFrom(ip.Src(), 0), netip.AddrPortFrom(ip.Dst(), 0)
 	}
 	if at == 0 || len(b) < at+8 {
 		return nil, fmt.Errorf("it quotes only %d bytes of a packet", len(b))
 	}
 	t := b[at:]
 	switch next {
-	case numTCP:
+	case iphdr.TCP:
 		p.proto, p.seq = protoTCP, given(be.Uint32(t[4:]))
-	case numUDP:
+	case iphdr.UDP:
 		p.proto = protoUDP
 	default:
 		return p, nil

@@ -6,20 +6,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
-)
-
-// EtherTypes and protocol numbers (IANA).
-const (
-	etherIPv4 = 0x0800
-	etherARP  = 0x0806
-	etherIPv6 = 0x86dd
-
-	numICMP     = 1
-	numIGMP     = 2
-	numTCP      = 6
-	numUDP      = 17
-	numFragment = 44
-	numICMP6    = 58
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // be is the byte order of network protocols.
@@ -99,11 +86,11 @@ func icmpMessage(p *packet, rest uint32, data []byte) []byte {
 // checksumOffset returns the offset of the checksum in a transport header, or -1 if it has none.
 func checksumOffset(next uint8) int {
 	switch next {
-	case numTCP:
+	case iphdr.TCP:
 		return 16
-	case numUDP:
+	case iphdr.UDP:
 		return 6
-	case numICMP, numICMP6:
+	case iphdr.ICMP, iphdr.ICMPv6:
 		return 2
 	}
 	return -1
@@ -116,7 +103,7 @@ func setChecksum(body []byte, next uint8, src, dst netip.Addr) {
 		return
 	}
 	var s offload.Sum
-	if next != numICMP {
+	if next != iphdr.ICMP {
 		s.Add(src.AsSlice())
 		s.Add(dst.AsSlice())
 		s.AddUint16(uint16(next))
@@ -124,7 +111,7 @@ func setChecksum(body []byte, next uint8, src, dst netip.Addr) {
 	}
 	s.Add(body)
 	v := ^s.Fold()
-	if v == 0 && next == numUDP {
+	if v == 0 && next == iphdr.UDP {
 		v = 0xffff // RFC 768: a zero means that there is no checksum
 	}
 	be.PutUint16(body[at:], v)
@@ -164,7 +151,7 @@ func ipv6(p *packet, next uint8, src, dst netip.Addr, body []byte) []byte {
 	if p.ip.frag.set {
 		h := be.AppendUint16([]byte{next, 0}, uint16(p.ip.frag.v&^7|p.ip.more.v))
 		body = append(be.AppendUint32(h, packetID), body...)
-		next = numFragment
+		next = iphdr.Fragment
 	}
 	b := be.AppendUint32(nil, 6<<28|p.ip.tos.v<<20)
 	b = be.AppendUint16(b, uint16(len(body)))

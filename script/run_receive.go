@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // receive handles a frame that the host has sent. Packets for the script wait for their line.
@@ -55,7 +56,7 @@ func (r *runner) isBackground(p *packet) bool {
 		}
 		return t == 133 || t >= 130 && t <= 132 || t == 143 // routers, multicast listeners
 	case protoIP:
-		return p.ip.next.v == numIGMP || p.ip.next.v == 0 // multicast listeners behind a hop-by-hop header
+		return p.ip.next.v == iphdr.IGMP || p.ip.next.v == 0 // multicast listeners behind a hop-by-hop header
 	}
 	return false
 }
@@ -69,12 +70,12 @@ func (r *runner) answer(p *packet) error {
 		return nil
 	case p.proto == protoARP && !p.arp.reply && p.arp.target != s.local4.Addr():
 		b := arpMessage(2, s.remoteMAC, p.arp.target, s.localMAC, s.local4.Addr())
-		frame = ethernet(s.localMAC, s.remoteMAC, etherARP, b)
+		frame = ethernet(s.localMAC, s.remoteMAC, iphdr.EtherARP, b)
 	case p.proto == protoICMP6 && p.icmp.typ.v == 135 && !p.src.Addr().IsUnspecified() && p.icmp.target != s.local6.Addr():
 		b := neighborMessage(136, neighborFlags(136), p.icmp.target, s.remoteMAC)
-		setChecksum(b, numICMP6, p.icmp.target, p.src.Addr())
+		setChecksum(b, iphdr.ICMPv6, p.icmp.target, p.src.Addr())
 		adv := &packet{proto: protoICMP6, ip: ipFields{ttl: given(255)}}
-		frame = r.frame(adv, numICMP6, p.icmp.target, p.src.Addr(), b)
+		frame = r.frame(adv, iphdr.ICMPv6, p.icmp.target, p.src.Addr(), b)
 	default:
 		return nil
 	}

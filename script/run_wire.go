@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // ringFrames is how many frames the wire holds in each direction.
@@ -97,7 +98,7 @@ func (r *runner) send(p *packet) error {
 		if p.arp.hasMAC {
 			mac = p.arp.mac
 		}
-		frame = ethernet(hal.MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, s.remoteMAC, etherARP, arpMessage(op, mac, from, hal.MAC{}, to))
+		frame = ethernet(hal.MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, s.remoteMAC, iphdr.EtherARP, arpMessage(op, mac, from, hal.MAC{}, to))
 	} else {
 		f := r.conversationNamed(p)
 		src, dst := withDefaults(p.src, f.remote.Addr(), f.remote.Port()), withDefaults(p.dst, f.local.Addr(), r.localEndpoint(f).Port())
@@ -125,12 +126,12 @@ func (r *runner) send(p *packet) error {
 func (r *runner) frame(p *packet, next uint8, src, dst netip.Addr, body []byte) []byte {
 	s := &r.s.settings
 	if src.Is4() {
-		return ethernet(s.localMAC, s.remoteMAC, etherIPv4, ipPacket(p, next, src, dst, body))
+		return ethernet(s.localMAC, s.remoteMAC, iphdr.EtherIPv4, ipPacket(p, next, src, dst, body))
 	}
 	if p.isNeighbor() && !p.ip.ttl.set {
 		p = &packet{ip: ipFields{ttl: given(255)}} // RFC 4861, section 7.1
 	}
-	return ethernet(s.localMAC, s.remoteMAC, etherIPv6, ipPacket(p, next, src, dst, body))
+	return ethernet(s.localMAC, s.remoteMAC, iphdr.EtherIPv6, ipPacket(p, next, src, dst, body))
 }
 
 // transport returns the part of a packet after the IP header.
@@ -146,21 +147,21 @@ func (r *runner) transport(p *packet, f *conversation, src, dst netip.AddrPort) 
 			}
 			data = pattern(off, int(p.size.v))
 		}
-		return numTCP, segment(&a, src, dst, data), nil
+		return iphdr.TCP, segment(&a, src, dst, data), nil
 	case protoUDP:
 		if !p.data.set {
 			data = pattern(0, int(p.size.v))
 		}
-		return numUDP, datagram(src, dst, data), nil
+		return iphdr.UDP, datagram(src, dst, data), nil
 	case protoIP:
 		if !p.data.set {
 			data = pattern(0, int(p.size.v))
 		}
 		return uint8(p.ip.next.v), bytes.Clone(data), nil
 	}
-	next = numICMP
+	next = iphdr.ICMP
 	if p.proto == protoICMP6 {
-		next = numICMP6
+		next = iphdr.ICMPv6
 	}
 	switch {
 	case p.isNeighbor():
@@ -219,9 +220,9 @@ func (r *runner) quote(p *packet, f *conversation) ([]byte, error) {
 	// RFC 792 requires eight bytes behind the IP header; RFC 1812 and RFC 4443 allow more.
 	q := bytes.Clone(last.ip[:min(len(last.ip), 548)])
 	if p.icmp.quote.known() && last.p.seq.v != p.icmp.quote.v {
-		at := 40
+		at := iphdr.V6Len
 		if fam == 4 {
-			at = int(q[0]&15) * 4
+			at = iphdr.V4(q).HeaderLen()
 		}
 		be.PutUint32(q[at+4:], last.p.seenConversation.host.toWire(p.icmp.quote.v))
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // Before a host takes an address, as a DHCP client does, it probes whether another host has it.
@@ -17,7 +18,7 @@ func TestAnswerToProbe(t *testing.T) {
 		t.Fatal(err)
 	}
 	in, mac := receive(t, dev), dev.Info().MAC
-	p := ether(hal.Broadcast, typeARP, arp(1, far4.String())...)
+	p := ether(hal.Broadcast, iphdr.EtherARP, arp(1, far4.String())...)
 	copy(p[6:], mac[:])
 	copy(p[hal.EthernetHeaderLen+8:], append(mac[:], 0, 0, 0, 0)) // the sender, without an IP address
 	_, tx := firstQueue(t, dev)

@@ -6,13 +6,14 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // packet returns a packet with a partial transport checksum, and where the checksum is.
 func packet(v6 bool, proto byte, payload int) (p []byte, m hal.Meta) {
 	l4 := 20
 	m.CsumOffset = 16
-	if proto == protoUDP {
+	if proto == iphdr.UDP {
 		l4, m.CsumOffset = 8, 6
 	}
 	ip := 20
@@ -39,7 +40,7 @@ func packet(v6 bool, proto byte, payload int) (p []byte, m hal.Meta) {
 	}
 	t := h[ip:]
 	t[1], t[3] = 7, 7
-	if proto == protoUDP {
+	if proto == iphdr.UDP {
 		binary.BigEndian.PutUint16(t[4:], uint16(size))
 	} else {
 		t[12] = 5 << 4

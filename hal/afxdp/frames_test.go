@@ -7,7 +7,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 )
 
-// Frames for tests, built of layers: ether(to, typeIPv4, ip4(dst, protoUDP, ports(53)...)...).
+// Frames for tests, built of layers: ether(to, iphdr.EtherIPv4, ip4(dst, iphdr.UDP, ports(53)...)...).
 
 var (
 	kernelMAC = hal.MAC{2, 0, 0, 0, 0, 1}

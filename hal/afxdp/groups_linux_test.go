@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // A joined group bypasses the kernel only while nobody else on the interface receives it. We receive it on
@@ -51,9 +52,9 @@ func TestGroupsOfOtherMembers(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
 			c, a := sharedCable(t, "10.0.0.1/24", "fd00::1/64"), netip.MustParseAddr(test.group)
-			frame := ether(group(test.group), typeIPv6, ip6("ff05::77", protoUDP, ports(9)...)...)
+			frame := ether(group(test.group), iphdr.EtherIPv6, ip6("ff05::77", iphdr.UDP, ports(9)...)...)
 			if a.Is4() {
-				frame = ether(group(test.group), typeIPv4, ip4(test.group, protoUDP, ports(9)...)...)
+				frame = ether(group(test.group), iphdr.EtherIPv4, ip4(test.group, iphdr.UDP, ports(9)...)...)
 			}
 			leave := test.join(t, c, a)
 			dev := c.open(t, "?filter="+test.filter)
@@ -66,7 +67,7 @@ func TestGroupsOfOtherMembers(t *testing.T) {
 			tag := 0
 			reachesKernel := func() bool {
 				tag += 2
-				marker := ether(kernelMAC, typeIPv4, ip4("10.0.0.1", protoUDP, ports(9)...)...)
+				marker := ether(kernelMAC, iphdr.EtherIPv4, ip4("10.0.0.1", iphdr.UDP, ports(9)...)...)
 				for _, f := range [][]byte{tagged(frame, tag), tagged(marker, tag+1)} {
 					if err := far.Send(f); err != nil {
 						t.Fatal(err)

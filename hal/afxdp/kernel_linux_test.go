@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
@@ -76,7 +77,7 @@ func (p *peer) ends(v6 bool) (here, there endpoint) {
 
 // datagram returns a UDP datagram with a partial checksum, from port 7 to port 7.
 func datagram(from, to endpoint, payload []byte) ([]byte, hal.Meta) {
-	b, m := packet(from.addr.Is6(), protoUDP, len(payload))
+	b, m := packet(from.addr.Is6(), iphdr.UDP, len(payload))
 	copy(b, to.mac[:])
 	copy(b[6:], from.mac[:])
 	ip, at, ttl := b[hal.EthernetHeaderLen:], 12, 8
@@ -98,7 +99,7 @@ func datagram(from, to endpoint, payload []byte) ([]byte, hal.Meta) {
 	copy(udp[8:], payload)
 	var s offload.Sum
 	s.Add(ends)
-	s.AddUint16(protoUDP)
+	s.AddUint16(iphdr.UDP)
 	s.AddUint16(uint16(len(udp)))
 	binary.BigEndian.PutUint16(udp[6:], s.Fold())
 	return b, m
@@ -138,7 +139,7 @@ func (p *peer) deviceReceives(t testing.TB) (data []byte, m hal.Meta, v offload.
 			}
 			for rest := fs[:n]; len(rest) > 0; rest = rest[hal.ChainLen(rest):] {
 				chain := rest[:hal.ChainLen(rest)]
-				if h, err := offload.Parse(chain[0].Data); err == nil && h.Proto == protoUDP && h.DstPort == 7 {
+				if h, err := offload.Parse(chain[0].Data); err == nil && h.Proto == iphdr.UDP && h.DstPort == 7 {
 					data, m, v = bytes.Join(offload.Frames(chain, nil), nil), chain[0].Meta, offload.Verify(chain)
 				}
 			}

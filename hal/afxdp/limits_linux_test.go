@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
@@ -386,8 +387,8 @@ func TestLoanEndsDuringClose(t *testing.T) {
 
 // A queue lends as many frames as Info reports, whether they come from the ring or are copies.
 func TestLoansAsReported(t *testing.T) {
-	ours := ether(kernelMAC, typeIPv4, ip4("10.0.0.2", protoUDP, ports(53)...)...)
-	shared := ether(hal.Broadcast, typeARP, arp(2, "10.0.0.9")...) // an announcement
+	ours := ether(kernelMAC, iphdr.EtherIPv4, ip4("10.0.0.2", iphdr.UDP, ports(53)...)...)
+	shared := ether(hal.Broadcast, iphdr.EtherARP, arp(2, "10.0.0.9")...) // an announcement
 	for name, frames := range map[string][][]byte{"ring": {ours}, "copies": {shared}, "both": {ours, shared}} {
 		t.Run(name, func(t *testing.T) {
 			c := sharedCable(t)

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
@@ -164,7 +165,7 @@ func TestPortFilterSilencesKernel(t *testing.T) {
 	defer cancel()
 	result := make(chan error, 1)
 	go func() { result <- dial(ctx, "10.0.0.2:80") }()
-	in.await(t, "the SYN", func(frame []byte) bool { return len(frame) > 37 && frame[23] == protoTCP && frame[37] == 80 })
+	in.await(t, "the SYN", func(frame []byte) bool { return len(frame) > 37 && frame[23] == iphdr.TCP && frame[37] == 80 })
 	time.AfterFunc(200*time.Millisecond, cancel) // a reset would arrive long before that
 	if err := <-result; !errors.Is(err, context.Canceled) {
 		t.Errorf("a dial to the filter's port: %v, want no answer from the kernel", err)

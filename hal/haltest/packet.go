@@ -6,6 +6,7 @@ import (
 	"net/netip"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // The addresses of the two hosts of the tests. They are for benchmarks (RFC 2544) and unique local (RFC 4193), so no other
@@ -17,13 +18,10 @@ var (
 )
 
 const (
-	protoTCP, protoUDP = 6, 17
-
-	ip4Len, ip6Len = 20, 40
 	udpLen, tcpLen = 8, 20
 
 	// minPacket is the shortest packet of numbered: headers, the number of the case and that of the packet.
-	minPacket = hal.EthernetHeaderLen + ip4Len + udpLen + 16
+	minPacket = hal.EthernetHeaderLen + iphdr.V4Len + udpLen + 16
 )
 
 // direction has the source and destination addresses of a test packet.
@@ -50,8 +48,8 @@ func (l *lab) numbered(d direction, port uint16, seq, size int) []byte {
 	for i := 16; i < len(payload); i++ {
 		payload[i] = byte(i*7 + seq)
 	}
-	p := ip4(d, protoUDP, udpHeader(port, len(payload)), payload)
-	putChecksum(p, hal.EthernetHeaderLen+ip4Len, 6, pseudo(d.src4, d.dst4, protoUDP, udpLen+len(payload)))
+	p := ip4(d, iphdr.UDP, udpHeader(port, len(payload)), payload)
+	putChecksum(p, hal.EthernetHeaderLen+iphdr.V4Len, 6, pseudo(d.src4, d.dst4, iphdr.UDP, udpLen+len(payload)))
 	return p
 }
 
@@ -60,13 +58,13 @@ func (l *lab) numbered(d direction, port uint16, seq, size int) []byte {
 func (l *lab) seqOf(d direction, port uint16, data []byte, m hal.Meta) (seq int, ok bool) {
 	const at = minPacket - 16
 	if len(data) < minPacket || binary.BigEndian.Uint64(data[at:]) != l.id ||
-		binary.BigEndian.Uint16(data[hal.EthernetHeaderLen+ip4Len+2:]) != port {
+		binary.BigEndian.Uint16(data[hal.EthernetHeaderLen+iphdr.V4Len+2:]) != port {
 		return 0, false
 	}
 	seq = int(binary.BigEndian.Uint64(data[at+8:]))
 	want := l.numbered(d, port, seq, len(data))
 	if m.NeedsCsum { // a partial checksum, which is valid as it is
-		const csum = hal.EthernetHeaderLen + ip4Len + 6
+		const csum = hal.EthernetHeaderLen + iphdr.V4Len + 6
 		copy(want[csum:csum+2], data[csum:])
 	}
 	if !bytes.Equal(want, data) {
@@ -83,9 +81,9 @@ func ether(d direction, typ uint16) []byte {
 // ip4 returns a packet with Ethernet and IPv4 (RFC 791) headers.
 func ip4(d direction, proto byte, l4, payload []byte) []byte {
 	p := ether(d, 0x0800)
-	h := make([]byte, ip4Len)
+	h := make([]byte, iphdr.V4Len)
 	h[0], h[8], h[9] = 0x45, 64, proto
-	binary.BigEndian.PutUint16(h[2:], uint16(ip4Len+len(l4)+len(payload)))
+	binary.BigEndian.PutUint16(h[2:], uint16(iphdr.V4Len+len(l4)+len(payload)))
 	copy(h[12:], d.src4.AsSlice())
 	copy(h[16:], d.dst4.AsSlice())
 	binary.BigEndian.PutUint16(h[10:], ^fold(sum(0, h)))
@@ -95,7 +93,7 @@ func ip4(d direction, proto byte, l4, payload []byte) []byte {
 // ip6 is ip4 for IPv6 (RFC 8200).
 func ip6(d direction, proto byte, l4, payload []byte) []byte {
 	p := ether(d, 0x86dd)
-	h := make([]byte, ip6Len)
+	h := make([]byte, iphdr.V6Len)
 	h[0], h[6], h[7] = 0x60, proto, 64
 	binary.BigEndian.PutUint16(h[4:], uint16(len(l4)+len(payload)))
 	copy(h[8:], d.src6.AsSlice())

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 var offloadRules = []rule{
@@ -71,11 +72,11 @@ var offloadRules = []rule{
 			if l.info.TxOffloads&hal.Csum == 0 {
 				l.Skip("the device does not take partial checksums")
 			}
-			const l4 = hal.EthernetHeaderLen + ip4Len
+			const l4 = hal.EthernetHeaderLen + iphdr.V4Len
 			full := l.numbered(l.toFar(), dataPort, 1, 301) // an odd length
 			partial := bytes.Clone(full)
 			d := l.toFar()
-			binary.BigEndian.PutUint16(partial[l4+6:], fold(pseudo(d.src4, d.dst4, protoUDP, len(full)-l4)))
+			binary.BigEndian.PutUint16(partial[l4+6:], fold(pseudo(d.src4, d.dst4, iphdr.UDP, len(full)-l4)))
 			l.must(transmit(l.tx, l.fs, partial, hal.Meta{NeedsCsum: true, CsumStart: l4, CsumOffset: 6}))
 			for {
 				data, err := l.far.Recv(guard)
@@ -160,19 +161,19 @@ type gsoPacket struct {
 func (l *lab) newGSO(k gsoKind, d direction) gsoPacket {
 	const seq = 1 << 30
 	f := gsoPacket{port: uint16(42000 + l.id&0x3ff), v6: k.v6}
-	f.meta = hal.Meta{NeedsCsum: true, GSO: k.gso, GSOSize: uint16(min(500, l.info.MTU-ip6Len-tcpLen))}
+	f.meta = hal.Meta{NeedsCsum: true, GSO: k.gso, GSOSize: uint16(min(500, l.info.MTU-iphdr.V6Len-tcpLen))}
 	f.payload = make([]byte, int(f.meta.GSOSize)*7/2)
 	for i := range f.payload {
 		f.payload[i] = byte(i * 31)
 	}
-	proto, l4, at := byte(protoTCP), tcpHeader(f.port, seq), uint16(16)
+	proto, l4, at := byte(iphdr.TCP), tcpHeader(f.port, seq), uint16(16)
 	if k.gso == hal.GSOUDP {
-		proto, l4, at = protoUDP, udpHeader(f.port, len(f.payload)), 6
+		proto, l4, at = iphdr.UDP, udpHeader(f.port, len(f.payload)), 6
 	}
 	length := len(l4) + len(f.payload)
-	start, src, dst, packet := hal.EthernetHeaderLen+ip4Len, d.src4, d.dst4, ip4
+	start, src, dst, packet := hal.EthernetHeaderLen+iphdr.V4Len, d.src4, d.dst4, ip4
 	if k.v6 {
-		start, src, dst, packet = hal.EthernetHeaderLen+ip6Len, d.src6, d.dst6, ip6
+		start, src, dst, packet = hal.EthernetHeaderLen+iphdr.V6Len, d.src6, d.dst6, ip6
 	}
 	binary.BigEndian.PutUint16(l4[at:], fold(pseudo(src, dst, proto, length)))
 	f.bytes = packet(d, proto, l4, f.payload)
@@ -206,12 +207,12 @@ func (l *lab) receiveAll(f gsoPacket, next func() (arrival, error)) error {
 
 // payloadOf returns the payload of a packet if it is a part of f.
 func (f *gsoPacket) payloadOf(p []byte) ([]byte, bool) {
-	typ, start := uint16(0x0800), hal.EthernetHeaderLen+ip4Len
+	typ, start := uint16(0x0800), hal.EthernetHeaderLen+iphdr.V4Len
 	if f.v6 {
-		typ, start = 0x86dd, hal.EthernetHeaderLen+ip6Len
+		typ, start = 0x86dd, hal.EthernetHeaderLen+iphdr.V6Len
 	}
 	if len(p) < int(f.meta.HdrLen) || binary.BigEndian.Uint16(p[12:]) != typ ||
-		binary.BigEndian.Uint16(p[start+2:]) != f.port || p[start-ip4Len+9] != f.bytes[start-ip4Len+9] && !f.v6 {
+		binary.BigEndian.Uint16(p[start+2:]) != f.port || p[start-iphdr.V4Len+9] != f.bytes[start-iphdr.V4Len+9] && !f.v6 {
 		return nil, false
 	}
 	if !bytes.Equal(p[:6], f.bytes[:6]) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // A Cutter copies a packet into the frames of a device, in a form that the device can send. If the
@@ -179,14 +180,14 @@ func parseGSOHeaders(first []byte, size int, m hal.Meta) (Headers, error) {
 	if err != nil {
 		return h, err
 	}
-	version, proto, field := h.Version, uint8(protoTCP), uint16(tcpCsum)
+	version, proto, field := h.Version, uint8(iphdr.TCP), uint16(tcpCsum)
 	switch m.GSO {
 	case hal.GSOTCP4:
 		version = 4
 	case hal.GSOTCP6:
 		version = 6
 	case hal.GSOUDP:
-		proto, field = protoUDP, udpCsum
+		proto, field = iphdr.UDP, udpCsum
 	default:
 		return h, errGSOType
 	}
@@ -201,7 +202,7 @@ func parseGSOHeaders(first []byte, size int, m hal.Meta) (Headers, error) {
 		return h, errGSOHdrLen
 	case h.Payload > hal.Contiguous:
 		return h, errGSOHeaders
-	case size != h.Total, proto == protoUDP && h.L4+int(binary.BigEndian.Uint16(first[h.L4+4:])) != size:
+	case size != h.Total, proto == iphdr.UDP && h.L4+int(binary.BigEndian.Uint16(first[h.L4+4:])) != size:
 		return h, errGSOLength
 	case h.TCPFlags&tcpSYN != 0 && size-h.Payload > int(m.GSOSize):
 		return h, errGSOSyn // a SYN uses a sequence number, so those of the other segments would be wrong

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // FuzzCutter cuts well-formed GSO packets of random shape.
@@ -32,7 +33,7 @@ func FuzzCutter(f *testing.F) {
 func FuzzCutterHostile(f *testing.F) {
 	for _, p := range kinds() {
 		p.payload = bytes.Repeat([]byte{1, 2, 3}, 200)
-		if p.proto == protoTCP || p.proto == protoUDP {
+		if p.proto == iphdr.TCP || p.proto == iphdr.UDP {
 			b, m := p.gsoPacket(100)
 			f.Add(b, uint8(m.GSO), m.GSOSize, m.CsumStart, m.CsumOffset, m.HdrLen, uint8(0), []byte{3})
 		}

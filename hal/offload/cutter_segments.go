@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // TCP flags that differ between the segments of a GSO packet, or decide whether segments can be
@@ -39,7 +40,7 @@ type segments struct {
 // reset makes the template for a GSO packet that parseGSOHeaders has accepted.
 func (g *segments) reset(first []byte, h Headers, m hal.Meta, offloads hal.Offload) {
 	g.headLen, g.l3, g.l4 = h.Payload, h.L3, h.L4
-	g.version, g.udp, g.size = h.Version, h.Proto == protoUDP, int(m.GSOSize)
+	g.version, g.udp, g.size = h.Version, h.Proto == iphdr.UDP, int(m.GSOSize)
 	g.meta = hal.Meta{}
 	if offloads&hal.Csum != 0 {
 		g.meta = hal.Meta{NeedsCsum: true, CsumStart: m.CsumStart, CsumOffset: m.CsumOffset}
@@ -114,7 +115,7 @@ func (g *segments) finish(b []byte, n int, s Sum, last bool) {
 // even if the packet must not be fragmented, as network cards do it.
 func (g *segments) finishIP(ip []byte, size uint16) {
 	if g.version == 6 {
-		binary.BigEndian.PutUint16(ip[4:], uint16(len(ip)-ipv6Len)+size)
+		binary.BigEndian.PutUint16(ip[4:], uint16(len(ip)-iphdr.V6Len)+size)
 		return
 	}
 	total := uint16(len(ip)) + size

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
@@ -68,7 +69,7 @@ func TestCutterCuts(t *testing.T) {
 	r := rng(1)
 	var c Cutter
 	for name, p := range kinds() {
-		if p.proto != protoTCP && p.proto != protoUDP {
+		if p.proto != iphdr.TCP && p.proto != iphdr.UDP {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
@@ -93,7 +94,7 @@ func TestCutterCutsTheLongestPackets(t *testing.T) {
 	r := rng(2)
 	var c Cutter
 	for name, p := range kinds() {
-		if p.proto != protoTCP && p.proto != protoUDP {
+		if p.proto != iphdr.TCP && p.proto != iphdr.UDP {
 			continue
 		}
 		n := 65535 - len(p.l4) - len(p.ext)
@@ -110,7 +111,7 @@ func TestCutterCutsTheLongestPackets(t *testing.T) {
 
 // A UDP checksum that comes out as 0 is sent as 0xffff (RFC 768).
 func TestCutterUDPZero(t *testing.T) {
-	p := packet{proto: protoUDP, l4: udpHeader(), payload: make([]byte, 4)}
+	p := packet{proto: iphdr.UDP, l4: udpHeader(), payload: make([]byte, 4)}
 	b := p.bytes() // pick the payload so that the first segment sums up to zero
 	copy(p.payload, b[p.csumAt():p.csumAt()+2])
 	b = p.bytes()
@@ -207,9 +208,9 @@ func TestCutterFindsHdrLen(t *testing.T) {
 func TestCutterCopiesSingleSegments(t *testing.T) {
 	var c Cutter
 	for _, flags := range []byte{0x10, 0x02, 0x12} {
-		checkCut(t, &c, packet{proto: protoTCP, l4: tcpHeader(20, flags)}, 1460, 0, nil, nil)
+		checkCut(t, &c, packet{proto: iphdr.TCP, l4: tcpHeader(20, flags)}, 1460, 0, nil, nil)
 	}
-	checkCut(t, &c, packet{proto: protoTCP, l4: tcpHeader(20, 0x02), payload: make([]byte, 1460)}, 1460, 0, nil, nil)
+	checkCut(t, &c, packet{proto: iphdr.TCP, l4: tcpHeader(20, 0x02), payload: make([]byte, 1460)}, 1460, 0, nil, nil)
 }
 
 // Reset during a packet drops the rest of it.
@@ -261,7 +262,7 @@ func TestCutterRefuses(t *testing.T) {
 		"plain, overflow":    {ErrMeta, func(_ *[]byte, m *hal.Meta, _ *int) { m.GSO, m.CsumStart, m.CsumOffset = 0, 0xffff, 0xffff }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := packet{proto: protoTCP, l4: tcpHeader(0, 0x18), payload: make([]byte, 3000)}
+			p := packet{proto: iphdr.TCP, l4: tcpHeader(0, 0x18), payload: make([]byte, 3000)}
 			b, m := p.gsoPacket(1000)
 			first := len(b)
 			test.spoil(&b, &m, &first)
@@ -280,13 +281,13 @@ func TestCutterRefuses(t *testing.T) {
 
 func TestCutterRefusesMore(t *testing.T) {
 	var c Cutter
-	deep := packet{v6: true, proto: protoTCP, ext: make([]byte, 120), extType: protoDstOpts, l4: tcpHeader(0, 0x10), payload: make([]byte, 500)}
-	deep.ext[0], deep.ext[1] = protoTCP, 14
+	deep := packet{v6: true, proto: iphdr.TCP, ext: make([]byte, 120), extType: iphdr.DstOpts, l4: tcpHeader(0, 0x10), payload: make([]byte, 500)}
+	deep.ext[0], deep.ext[1] = iphdr.TCP, 14
 	b, m := deep.gsoPacket(100)
 	if err := c.Reset([][]byte{b}, m, 0); !errors.Is(err, ErrShort) {
 		t.Errorf("headers of %d bytes: %v", deep.payloadAt, err)
 	}
-	udp := packet{proto: protoUDP, l4: udpHeader(), payload: make([]byte, 500)}
+	udp := packet{proto: iphdr.UDP, l4: udpHeader(), payload: make([]byte, 500)}
 	b, m = udp.gsoPacket(100)
 	binary.BigEndian.PutUint16(b[38:], 100)
 	if err := c.Reset([][]byte{b}, m, 0); !errors.Is(err, ErrMalformed) {
@@ -295,7 +296,7 @@ func TestCutterRefusesMore(t *testing.T) {
 }
 
 func TestCutterNextPanics(t *testing.T) {
-	p := packet{proto: protoTCP, l4: tcpHeader(0, 0x18), payload: make([]byte, 3000)}
+	p := packet{proto: iphdr.TCP, l4: tcpHeader(0, 0x18), payload: make([]byte, 3000)}
 	b, m := p.gsoPacket(1000)
 	var c Cutter
 	for name, dst := range map[string][]hal.Frame{

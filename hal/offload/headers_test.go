@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 func TestParse(t *testing.T) {
@@ -23,9 +24,9 @@ func TestParse(t *testing.T) {
 				want.Src, want.Dst = netip.MustParseAddr("10.77.0.1"), netip.MustParseAddr("10.77.0.2")
 			}
 			switch p.proto {
-			case protoTCP:
+			case iphdr.TCP:
 				want.SrcPort, want.DstPort, want.TCPFlags = 12345, 80, p.l4[13]
-			case protoUDP:
+			case iphdr.UDP:
 				want.SrcPort, want.DstPort = 12345, 53
 			default:
 				want.SrcPort, want.DstPort, want.ICMPType = 0x1234, 0x1234, p.l4[0]
@@ -66,14 +67,14 @@ func TestParseOther(t *testing.T) {
 		t.Errorf("an IPv4 header of 16 bytes: %v", err)
 	}
 	// The ICMP of the other IP version is an unknown protocol.
-	if h, err := Parse((&packet{v6: true, proto: protoICMP, l4: make([]byte, 4)}).bytes()); err != nil || h.Payload != h.L4 {
+	if h, err := Parse((&packet{v6: true, proto: iphdr.ICMP, l4: make([]byte, 4)}).bytes()); err != nil || h.Payload != h.L4 {
 		t.Errorf("ICMPv4 over IPv6: %v %+v", err, h)
 	}
-	unreachable := packet{proto: protoICMP, l4: echoHeader(3)}
+	unreachable := packet{proto: iphdr.ICMP, l4: echoHeader(3)}
 	if h, err := Parse(unreachable.bytes()); err != nil || h.SrcPort != 0 || h.Payload != 42 {
 		t.Errorf("ICMP unreachable: %v %+v", err, h)
 	}
-	jumbo := packet{v6: true, proto: protoTCP, ext: []byte{protoTCP, 0, 0xc2, 4, 0, 2, 0, 0}, extType: protoHopByHop, l4: tcpHeader(0, 0x10)}
+	jumbo := packet{v6: true, proto: iphdr.TCP, ext: []byte{iphdr.TCP, 0, 0xc2, 4, 0, 2, 0, 0}, extType: iphdr.HopByHop, l4: tcpHeader(0, 0x10)}
 	b := jumbo.bytes()
 	b[18], b[19] = 0, 0
 	if h, err := Parse(b); err != nil || h.Total != 0 || h.DstPort != 80 {
@@ -82,35 +83,35 @@ func TestParseOther(t *testing.T) {
 }
 
 func TestParseFragments(t *testing.T) {
-	p := packet{proto: protoUDP, l4: udpHeader(), payload: make([]byte, 100)}
+	p := packet{proto: iphdr.UDP, l4: udpHeader(), payload: make([]byte, 100)}
 	for _, field := range []uint16{0x2000, 0x00b9, 0x20b9, 0x60b9} {
 		b := p.bytes()
 		binary.BigEndian.PutUint16(b[20:], field)
 		h, err := Parse(b)
-		if err != nil || !h.Fragment || h.SrcPort != 0 || h.L4 != 34 || h.Payload != 34 || h.Proto != protoUDP {
+		if err != nil || !h.Fragment || h.SrcPort != 0 || h.L4 != 34 || h.Payload != 34 || h.Proto != iphdr.UDP {
 			t.Errorf("IPv4 %#04x: %v %+v", field, err, h)
 		}
 	}
 	for field, fragment := range map[uint16]bool{0: false, 6: false, 1: true, 0x00b8: true, 0x00b9: true} {
-		p := packet{v6: true, proto: protoUDP, ext: []byte{protoUDP, 0, byte(field >> 8), byte(field), 0, 0, 0, 1},
-			extType: protoFragment, l4: udpHeader(), payload: make([]byte, 100)}
+		p := packet{v6: true, proto: iphdr.UDP, ext: []byte{iphdr.UDP, 0, byte(field >> 8), byte(field), 0, 0, 0, 1},
+			extType: iphdr.Fragment, l4: udpHeader(), payload: make([]byte, 100)}
 		h, err := Parse(p.bytes())
 		port, payload := uint16(12345), 70
 		if fragment {
 			port, payload = 0, 62
 		}
-		if err != nil || h.Fragment != fragment || h.SrcPort != port || h.L4 != 62 || h.Payload != payload || h.Proto != protoUDP {
+		if err != nil || h.Fragment != fragment || h.SrcPort != port || h.L4 != 62 || h.Payload != payload || h.Proto != iphdr.UDP {
 			t.Errorf("IPv6 %#04x: %v %+v", field, err, h)
 		}
 	}
 	// gVisor skips the header for experiments, whatever its length byte is.
-	p = packet{v6: true, proto: protoTCP, ext: []byte{protoTCP, 9, 0, 0, 0, 0, 0, 0}, extType: protoExperiment, l4: tcpHeader(0, 0x10)}
-	if h, err := Parse(p.bytes()); err != nil || h.Proto != protoTCP || h.L4 != 62 {
+	p = packet{v6: true, proto: iphdr.TCP, ext: []byte{iphdr.TCP, 9, 0, 0, 0, 0, 0, 0}, extType: iphdr.Experiment, l4: tcpHeader(0, 0x10)}
+	if h, err := Parse(p.bytes()); err != nil || h.Proto != iphdr.TCP || h.L4 != 62 {
 		t.Errorf("a header for experiments: %v %+v", err, h)
 	}
 	// Nothing is parsed after a fragment header, not even more extension headers.
-	p = packet{v6: true, ext: []byte{protoDstOpts, 0, 0, 1, 0, 0, 0, 1}, extType: protoFragment}
-	if h, err := Parse(p.bytes()); err != nil || h.Proto != protoDstOpts || h.L4 != 62 {
+	p = packet{v6: true, ext: []byte{iphdr.DstOpts, 0, 0, 1, 0, 0, 0, 1}, extType: iphdr.Fragment}
+	if h, err := Parse(p.bytes()); err != nil || h.Proto != iphdr.DstOpts || h.L4 != 62 {
 		t.Errorf("options behind a fragment header: %v %+v", err, h)
 	}
 }

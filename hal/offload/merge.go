@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // A Merger coalesces consecutive TCP segments of one burst into large packets, as NICs and kernels
@@ -115,7 +116,7 @@ func (p *Merged) CopyTo(dst []byte) {
 // Checksums are not checked: add only verified packets.
 func (m *Merger) Add(chain []hal.Frame, h *Headers) (took bool) {
 	m.recycle()
-	if h.Version == 0 || h.Proto != protoTCP || h.Fragment || h.Payload < h.L4+tcpLen {
+	if h.Version == 0 || h.Proto != iphdr.TCP || h.Fragment || h.Payload < h.L4+tcpLen {
 		return false
 	}
 	i := m.find(chain[0].Data, h)
@@ -214,9 +215,9 @@ func addresses(first []byte, h *Headers) []byte {
 // mergeable reports whether a TCP segment can be merged: it has payload, no flag that refers to its
 // position in the stream, and nothing between its IP and TCP headers.
 func mergeable(chain []hal.Frame, h *Headers) bool {
-	plain := ipv4Len
+	plain := iphdr.V4Len
 	if h.Version == 6 {
-		plain = ipv6Len
+		plain = iphdr.V6Len
 	}
 	return h.L4-h.L3 == plain && h.TCPFlags&^tcpPSH == tcpACK &&
 		h.Total > h.Payload && h.Payload <= len(chain[0].Data) && chain[0].Meta.GSO == hal.GSONone

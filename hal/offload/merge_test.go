@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // arrival is a packet of a burst, as received.
@@ -64,9 +65,9 @@ func clearCsum(b []byte) []byte {
 // streams are packets whose segments can be joined.
 func streams() map[string]packet {
 	return map[string]packet{
-		"tcp4":         {proto: protoTCP, l4: tcpHeader(0, 0x18)},
-		"tcp4 options": {proto: protoTCP, l4: tcpHeader(12, 0x18)},
-		"tcp6":         {v6: true, proto: protoTCP, l4: tcpHeader(12, 0x10)},
+		"tcp4":         {proto: iphdr.TCP, l4: tcpHeader(0, 0x18)},
+		"tcp4 options": {proto: iphdr.TCP, l4: tcpHeader(12, 0x18)},
+		"tcp6":         {v6: true, proto: iphdr.TCP, l4: tcpHeader(12, 0x10)},
 	}
 }
 
@@ -193,7 +194,7 @@ func TestMergerCompares(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			first := packet{v6: tt.v6, proto: protoTCP, l4: tcpHeader(12, 0x10), payload: []byte("first")}
+			first := packet{v6: tt.v6, proto: iphdr.TCP, l4: tcpHeader(12, 0x10), payload: []byte("first")}
 			a := first.bytes()
 			second := first
 			second.l4 = bytes.Clone(first.l4)

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // A packet is built field by field, by simple and slow code, with right checksums.
@@ -48,7 +49,7 @@ func (p *packet) bytes() []byte {
 	b = append(b, p.l4...)
 	p.payloadAt = len(b)
 	b = append(b, p.payload...)
-	if p.proto == protoUDP {
+	if p.proto == iphdr.UDP {
 		binary.BigEndian.PutUint16(b[p.l4At+4:], uint16(size))
 	}
 	if at := p.csumAt(); at != 0 {
@@ -60,11 +61,11 @@ func (p *packet) bytes() []byte {
 // csumAt is the offset of the transport's checksum, 0 if it has none.
 func (p *packet) csumAt() int {
 	switch p.proto {
-	case protoTCP:
+	case iphdr.TCP:
 		return p.l4At + 16
-	case protoUDP:
+	case iphdr.UDP:
 		return p.l4At + 6
-	case protoICMP, protoICMPv6:
+	case iphdr.ICMP, iphdr.ICMPv6:
 		return p.l4At + 2
 	}
 	return 0
@@ -73,7 +74,7 @@ func (p *packet) csumAt() int {
 // pseudo returns the pseudo-header of frame b.
 func (p *packet) pseudo(b []byte, size int) []byte {
 	switch {
-	case p.proto == protoICMP:
+	case p.proto == iphdr.ICMP:
 		return nil
 	case p.v6:
 		s := append([]byte{}, b[22:54]...)
@@ -105,7 +106,7 @@ func (p *packet) gsoPacket(gsoSize int) ([]byte, hal.Meta) {
 	if p.v6 {
 		m.GSO = hal.GSOTCP6
 	}
-	if p.proto == protoUDP {
+	if p.proto == iphdr.UDP {
 		m.GSO = hal.GSOUDP
 	}
 	return b, m
@@ -118,7 +119,7 @@ func (p *packet) refCut(gsoSize int) [][]byte {
 		s := *p
 		s.l4 = append([]byte{}, p.l4...)
 		s.payload = p.payload[at:min(at+gsoSize, len(p.payload))]
-		if p.proto == protoTCP {
+		if p.proto == iphdr.TCP {
 			binary.BigEndian.PutUint32(s.l4[4:], binary.BigEndian.Uint32(s.l4[4:])+uint32(at))
 			if at+gsoSize < len(p.payload) {
 				s.l4[13] &^= 0x09
@@ -151,22 +152,22 @@ func echoHeader(typ byte) []byte { return []byte{typ, 0, 0, 0, 0x12, 0x34, 0, 1}
 
 // kinds returns packets of all kinds that this package handles, without payload.
 func kinds() map[string]packet {
-	hop := []byte{protoTCP, 0, 1, 4, 0, 0, 0, 0}
-	routing := []byte{protoDstOpts, 0, 4, 0, 0, 0, 0, 0}
-	dst := []byte{protoUDP, 1, 1, 12, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}
+	hop := []byte{iphdr.TCP, 0, 1, 4, 0, 0, 0, 0}
+	routing := []byte{iphdr.DstOpts, 0, 4, 0, 0, 0, 0, 0}
+	dst := []byte{iphdr.UDP, 1, 1, 12, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}
 	return map[string]packet{
-		"tcp4":         {proto: protoTCP, l4: tcpHeader(0, 0x18)},
-		"tcp4 options": {proto: protoTCP, options: []byte{1, 1, 1, 0}, l4: tcpHeader(12, 0x99)},
-		"tcp4 longest": {proto: protoTCP, options: bytes.Repeat([]byte{1}, 40), l4: tcpHeader(40, 0xd9)},
-		"tcp6":         {v6: true, proto: protoTCP, l4: tcpHeader(12, 0x19)},
-		"tcp6 hop":     {v6: true, proto: protoTCP, ext: hop, extType: protoHopByHop, l4: tcpHeader(0, 0x90)},
-		"udp4":         {proto: protoUDP, l4: udpHeader()},
-		"udp6":         {v6: true, proto: protoUDP, l4: udpHeader()},
-		"udp6 chain":   {v6: true, proto: protoUDP, ext: append(routing, dst...), extType: protoRouting, l4: udpHeader()},
-		"icmp4":        {proto: protoICMP, l4: echoHeader(8)},
-		"icmp4 reply":  {proto: protoICMP, l4: echoHeader(0)},
-		"icmp6":        {v6: true, proto: protoICMPv6, l4: echoHeader(128)},
-		"icmp6 reply":  {v6: true, proto: protoICMPv6, l4: echoHeader(129)},
+		"tcp4":         {proto: iphdr.TCP, l4: tcpHeader(0, 0x18)},
+		"tcp4 options": {proto: iphdr.TCP, options: []byte{1, 1, 1, 0}, l4: tcpHeader(12, 0x99)},
+		"tcp4 longest": {proto: iphdr.TCP, options: bytes.Repeat([]byte{1}, 40), l4: tcpHeader(40, 0xd9)},
+		"tcp6":         {v6: true, proto: iphdr.TCP, l4: tcpHeader(12, 0x19)},
+		"tcp6 hop":     {v6: true, proto: iphdr.TCP, ext: hop, extType: iphdr.HopByHop, l4: tcpHeader(0, 0x90)},
+		"udp4":         {proto: iphdr.UDP, l4: udpHeader()},
+		"udp6":         {v6: true, proto: iphdr.UDP, l4: udpHeader()},
+		"udp6 chain":   {v6: true, proto: iphdr.UDP, ext: append(routing, dst...), extType: iphdr.Routing, l4: udpHeader()},
+		"icmp4":        {proto: iphdr.ICMP, l4: echoHeader(8)},
+		"icmp4 reply":  {proto: iphdr.ICMP, l4: echoHeader(0)},
+		"icmp6":        {v6: true, proto: iphdr.ICMPv6, l4: echoHeader(128)},
+		"icmp6 reply":  {v6: true, proto: iphdr.ICMPv6, l4: echoHeader(129)},
 	}
 }
 

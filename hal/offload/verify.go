@@ -6,6 +6,7 @@ import (
 	"math/bits"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // A Verdict is the result of checking a packet's checksums.
@@ -80,8 +81,8 @@ func (h *Headers) Verify(chain []hal.Frame) Verdict {
 func isValidIPv4(ip []byte) bool {
 	le := binary.LittleEndian
 	s := Sum{acc: addWord(addWord(uint64(le.Uint32(ip[16:])), le.Uint64(ip)), le.Uint64(ip[8:]))}
-	if len(ip) > ipv4Len {
-		s.Add(ip[ipv4Len:])
+	if len(ip) > iphdr.V4Len {
+		s.Add(ip[iphdr.V4Len:])
 	}
 	return s.Fold() == 0xffff
 }
@@ -91,10 +92,10 @@ func (h *Headers) verifyTransport(chain []hal.Frame) Verdict {
 	first, end := chain[0].Data, h.Total
 	pseudo := true
 	switch {
-	case h.Proto == protoTCP, h.Proto == protoICMPv6 && h.Version == 6:
-	case h.Proto == protoICMP && h.Version == 4:
+	case h.Proto == iphdr.TCP, h.Proto == iphdr.ICMPv6 && h.Version == 6:
+	case h.Proto == iphdr.ICMP && h.Version == 4:
 		pseudo = false
-	case h.Proto == protoUDP:
+	case h.Proto == iphdr.UDP:
 		if binary.BigEndian.Uint16(first[h.L4+6:]) == 0 { // the sender computed none
 			if h.Version == 6 {
 				return Bad // RFC 8200, section 8.1
@@ -154,11 +155,11 @@ func addRange(s *Sum, chain []hal.Frame, from, to int) {
 // One in 65536 packets with a complete checksum looks the same.
 func Partial(first []byte) (hal.Meta, bool) {
 	h, err := Parse(first)
-	if err != nil || h.Fragment || h.Total == 0 || h.Proto != protoTCP && h.Proto != protoUDP {
+	if err != nil || h.Fragment || h.Total == 0 || h.Proto != iphdr.TCP && h.Proto != iphdr.UDP {
 		return hal.Meta{}, false
 	}
 	at := tcpCsum
-	if h.Proto == protoUDP {
+	if h.Proto == iphdr.UDP {
 		at = udpCsum
 	}
 	var s Sum

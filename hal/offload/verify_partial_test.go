@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 func TestPartial(t *testing.T) {
@@ -15,7 +16,7 @@ func TestPartial(t *testing.T) {
 			}
 			b, m := p.gsoPacket(0)
 			want := hal.Meta{}
-			if p.proto == protoTCP || p.proto == protoUDP {
+			if p.proto == iphdr.TCP || p.proto == iphdr.UDP {
 				want = hal.Meta{NeedsCsum: true, CsumStart: m.CsumStart, CsumOffset: m.CsumOffset}
 			}
 			for form, b := range map[string][]byte{"whole": b, "padded": append(b[:len(b):len(b)], 0, 0, 0), "headers": b[:p.payloadAt]} {

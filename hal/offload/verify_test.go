@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 func TestVerify(t *testing.T) {
@@ -68,7 +69,7 @@ func TestVerifyTrusts(t *testing.T) {
 
 func TestVerifySuper(t *testing.T) {
 	for name, p := range kinds() {
-		if p.proto != protoTCP && p.proto != protoUDP {
+		if p.proto != iphdr.TCP && p.proto != iphdr.UDP {
 			continue
 		}
 		p.payload = random(rng(2), 20001)
@@ -108,7 +109,7 @@ func TestVerifySpecial(t *testing.T) {
 	gre[20] = 0
 	check("unknown transport, bad IPv4 header", gre, Bad)
 
-	udp := packet{proto: protoUDP, l4: udpHeader(), payload: []byte("x")}
+	udp := packet{proto: iphdr.UDP, l4: udpHeader(), payload: []byte("x")}
 	b := udp.bytes()
 	b[40], b[41] = 0, 0
 	check("UDP without checksum", b, Unchecked)
@@ -145,8 +146,8 @@ func TestVerifySpecial(t *testing.T) {
 
 // IPv6 extension headers may continue after the first frame.
 func TestVerifyLongHeaders(t *testing.T) {
-	p := packet{v6: true, proto: protoUDP, ext: make([]byte, 200), extType: protoDstOpts, l4: udpHeader(), payload: make([]byte, 50)}
-	p.ext[0], p.ext[1] = protoUDP, 24
+	p := packet{v6: true, proto: iphdr.UDP, ext: make([]byte, 200), extType: iphdr.DstOpts, l4: udpHeader(), payload: make([]byte, 50)}
+	p.ext[0], p.ext[1] = iphdr.UDP, 24
 	b := p.bytes()
 	if v := Verify(chain(b, nil)); v != Valid {
 		t.Errorf("in one frame: %v", v)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // refVirtio is struct virtio_net_hdr including num_buffers.
@@ -152,7 +153,7 @@ func FuzzParseVirtio(f *testing.F) {
 func TestReadVirtioList(t *testing.T) {
 	types := map[hal.GSO]uint8{hal.GSOTCP4: 1, hal.GSOTCP6: 4, hal.GSOUDP: 5}
 	for name, p := range kinds() {
-		if p.proto != protoTCP && p.proto != protoUDP {
+		if p.proto != iphdr.TCP && p.proto != iphdr.UDP {
 			continue
 		}
 		want, meta := p.gsoPacket(100)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // ipFrame returns a frame from src to dst. fragment is 0 for a whole segment, 1 for
@@ -18,12 +19,12 @@ func ipFrame(mac hal.MAC, src, dst netip.AddrPort, fragment, id byte) []byte {
 	if src.Addr().Is4() {
 		more = make([]byte, id%2*4)
 		p = be.AppendUint16(append(p, 8, 0, 0x45+id%2, 0, 0, 44+id%2*4, 0, id), [...]uint16{0x4000, 0x2000, 3}[fragment])
-		p = append(p, 64, protoTCP, 0, 0)
+		p = append(p, 64, iphdr.TCP, 0, 0)
 	} else if fragment == 0 {
-		p = append(p, 0x86, 0xdd, 0x60, 0, 0, 0, 0, 24, protoTCP, 64)
+		p = append(p, 0x86, 0xdd, 0x60, 0, 0, 0, 0, 24, iphdr.TCP, 64)
 	} else {
 		p = append(p, 0x86, 0xdd, 0x60, 0, 0, 0, 0, 32, 44, 64)
-		more = []byte{protoTCP, 0, 0, [...]byte{1: 1, 2: 24}[fragment], 0, 0, 0, id}
+		more = []byte{iphdr.TCP, 0, 0, [...]byte{1: 1, 2: 24}[fragment], 0, 0, 0, id}
 	}
 	payload := make([]byte, 24)
 	if fragment < 2 {

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // A synWatch reports the SYNs that a device delivers. A host on the kernel's addresses compares them with the SYNs
@@ -57,12 +58,12 @@ func mayBeSYN(frame []byte) bool {
 	}
 	var tcpAt int
 	switch etherType := binary.BigEndian.Uint16(frame[atEtherType:]); {
-	case etherType == typeIPv4 && frame[atProtocol] == protoTCP:
+	case etherType == iphdr.EtherIPv4 && frame[atProtocol] == iphdr.TCP:
 		tcpAt = atIPv4 + 4*int(frame[atIPv4]&0xf)
-	case etherType == typeIPv6 && frame[atNextHeader] == protoTCP:
+	case etherType == iphdr.EtherIPv6 && frame[atNextHeader] == iphdr.TCP:
 		tcpAt = atIPv6Payload
 	default:
-		return etherType == typeIPv6 && frame[atNextHeader] != protoICMPv6
+		return etherType == iphdr.EtherIPv6 && frame[atNextHeader] != iphdr.ICMPv6
 	}
 	return tcpAt+flagsAt < len(frame) && frame[tcpAt+flagsAt]&(syn|ack) == syn
 }

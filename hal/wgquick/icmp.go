@@ -6,14 +6,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
-)
-
-// Protocol numbers of IP.
-const (
-	protoICMP   = 1
-	protoTCP    = 6
-	protoUDP    = 17
-	protoICMPv6 = 58
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // An icmpError has the type and the code of a message in ICMP (RFC 792) and in ICMPv6 (RFC 4443).
@@ -38,18 +31,18 @@ func (e icmpError) frame(about []byte, h *offload.Headers, mtu int) []byte {
 	var sum offload.Sum
 	if h.Version == 4 {
 		icmp[0], icmp[1] = e.type4, e.code4
-		ip = append([]byte{0: 0x45, 8: 64, 9: protoICMP, 11: 0}, addrs...)
+		ip = append([]byte{0: 0x45, 8: 64, 9: iphdr.ICMP, 11: 0}, addrs...)
 		binary.BigEndian.PutUint16(ip[2:], uint16(len(ip)+len(icmp)))
 		var header offload.Sum
 		header.Add(ip)
 		binary.BigEndian.PutUint16(ip[10:], ^header.Fold())
 	} else {
 		icmp[0], icmp[1] = e.type6, e.code6
-		ip = append([]byte{0: 0x60, 6: protoICMPv6, 7: 64}, addrs...)
+		ip = append([]byte{0: 0x60, 6: iphdr.ICMPv6, 7: 64}, addrs...)
 		binary.BigEndian.PutUint16(ip[4:], uint16(len(icmp)))
 		sum.Add(addrs)
 		sum.AddUint16(uint16(len(icmp)))
-		sum.AddUint16(protoICMPv6)
+		sum.AddUint16(iphdr.ICMPv6)
 	}
 	sum.Add(icmp)
 	binary.BigEndian.PutUint16(icmp[2:], ^sum.Fold())

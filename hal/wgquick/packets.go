@@ -12,6 +12,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/internal/blocking"
 	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // packets is a device as wireguard-go's [tun.Device]. The goroutines of wireguard-go use the host's queues themselves.
@@ -37,10 +38,10 @@ func (p packets) Read(bufs [][]byte, sizes []int, offset int) (n int, err error)
 		case isListenerReport(frame):
 		case s == nil:
 			p.Tx.CountDrop(devqueue.DriverDrop)
-			p.report(noRoute, frame, 0, protoTCP, protoUDP)
+			p.report(noRoute, frame, 0, iphdr.TCP, iphdr.UDP)
 		default:
 			// TCP reduces its segments, which makes batches possible again. The packet itself is sent in fragments.
-			if limit != 0 && len(frame) > hal.EthernetHeaderLen+limit && p.report(tooBig, frame, limit, protoTCP) {
+			if limit != 0 && len(frame) > hal.EthernetHeaderLen+limit && p.report(tooBig, frame, limit, iphdr.TCP) {
 				limit = 0 // one message for a batch is enough
 			}
 			if s.sends(now) {

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 	wg "golang.zx2c4.com/wireguard/device"
 )
 
@@ -49,9 +50,9 @@ func (all *sessions) init(tunnel *wg.Device, peers []*peer) {
 // of returns the session for an IP packet of the host, or nil if no peer has its destination.
 func (all *sessions) of(packet []byte) *session {
 	switch {
-	case len(packet) >= 20 && packet[0]>>4 == 4:
+	case iphdr.IsV4(packet):
 		return all.byPeer[all.routes.Lookup(packet[16:20])]
-	case len(packet) >= 40 && packet[0]>>4 == 6:
+	case iphdr.IsV6(packet):
 		return all.byPeer[all.routes.Lookup(packet[24:40])]
 	}
 	return nil

@@ -5,17 +5,8 @@ import (
 	"math/rand/v2"
 
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
-
-// IP protocol numbers, as IANA assigns them.
-const (
-	protoICMP   = 1
-	protoTCP    = 6
-	protoUDP    = 17
-	protoICMPv6 = 58
-)
-
-const ipv6Len = 40
 
 // A span is a range of bytes of a packet.
 type span struct{ from, to int }
@@ -65,16 +56,16 @@ func protectedBytes(packet []byte) (spans [3]span, n int) {
 	if h.Version == 6 {
 		// The addresses, by the pseudo-header (RFC 8200, section 8.1). They are protected only if a
 		// transport checksum follows.
-		header = span{h.L3 + 8, h.L3 + ipv6Len}
+		header = span{h.L3 + 8, h.L3 + iphdr.V6Len}
 	}
 	spans[0] = header
 	n = 1
 	switch {
 	case h.Fragment: // verified only after reassembly, and the other fragments are unknown
-	case h.Proto == protoTCP, h.Proto == protoICMP && h.Version == 4, h.Proto == protoICMPv6 && h.Version == 6:
+	case h.Proto == iphdr.TCP, h.Proto == iphdr.ICMP && h.Version == 4, h.Proto == iphdr.ICMPv6 && h.Version == 6:
 		spans[1] = span{h.L4, h.Total}
 		n = 2
-	case h.Proto == protoUDP:
+	case h.Proto == iphdr.UDP:
 		end := h.L4 + int(binary.BigEndian.Uint16(packet[h.L4+4:]))
 		sum := binary.BigEndian.Uint16(packet[h.L4+6:])
 		if sum != 0 && end >= h.Payload && end <= h.Total {
@@ -85,7 +76,7 @@ func protectedBytes(packet []byte) (spans [3]span, n int) {
 	switch {
 	case h.Version == 6 && n == 1:
 		return spans, 0
-	case h.Version == 6 && h.L4 != h.L3+ipv6Len:
+	case h.Version == 6 && h.L4 != h.L3+iphdr.V6Len:
 		spans[0] = span{} // a routing header may replace the destination
 	}
 	return spans, n

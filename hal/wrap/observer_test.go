@@ -7,10 +7,11 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 func TestTrace(t *testing.T) {
-	fragment := ip(client4, server4, protoUDP, payload(64), -1)
+	fragment := ip(client4, server4, iphdr.UDP, payload(64), -1)
 	fragment.data[14+6] = 0x20
 	fragment = fixIPv4(fragment)
 	f, clk := newFake(), newClock()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // The addresses of the test packets.
@@ -39,7 +40,7 @@ func ip(src, dst netip.Addr, proto byte, body []byte, sum int) packet {
 		return p
 	}
 	var s offload.Sum
-	if proto != protoICMP {
+	if proto != iphdr.ICMP {
 		s.Add(src.AsSlice())
 		s.Add(dst.AsSlice())
 		s.AddUint16(uint16(proto))
@@ -59,7 +60,7 @@ func partialTCP(src, dst netip.Addr, seq, ack uint32, flags byte, payload []byte
 	binary.BigEndian.PutUint32(b[8:], ack)
 	b[12], b[13] = 5<<4, flags
 	binary.BigEndian.PutUint16(b[14:], 65535)
-	return ip(src, dst, protoTCP, append(b, payload...), 16)
+	return ip(src, dst, iphdr.TCP, append(b, payload...), 16)
 }
 
 func partialUDP(src, dst netip.Addr, payload []byte) packet {
@@ -67,13 +68,13 @@ func partialUDP(src, dst netip.Addr, payload []byte) packet {
 	binary.BigEndian.PutUint16(b[0:], 40000)
 	binary.BigEndian.PutUint16(b[2:], 7)
 	binary.BigEndian.PutUint16(b[4:], uint16(8+len(payload)))
-	return ip(src, dst, protoUDP, append(b, payload...), 6)
+	return ip(src, dst, iphdr.UDP, append(b, payload...), 6)
 }
 
 func partialPing(src, dst netip.Addr, payload []byte) packet {
-	typ, proto := byte(8), byte(protoICMP)
+	typ, proto := byte(8), byte(iphdr.ICMP)
 	if src.Is6() {
-		typ, proto = 128, protoICMPv6
+		typ, proto = 128, iphdr.ICMPv6
 	}
 	return ip(src, dst, proto, append([]byte{typ, 0, 0, 0, 0, 1, 0, 1}, payload...), 2)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // A Meter is a device whose traffic is counted: see [Stats].
@@ -117,23 +118,21 @@ func (c *counter) confirm(packets int) {
 
 func (c *counter) flush() {}
 
-const etherARP = 0x0806
-
 // kind returns the kind of a packet by its headers, malformed or not.
 func kind(first []byte) uint8 {
 	h, _ := offload.Parse(first)
 	switch {
-	case h.EtherType == etherARP:
+	case h.EtherType == iphdr.EtherARP:
 		return kindARP
 	case h.Version == 0 || h.Fragment:
 		return kindOther
 	}
 	switch h.Proto {
-	case protoTCP:
+	case iphdr.TCP:
 		return kindTCP
-	case protoUDP:
+	case iphdr.UDP:
 		return kindUDP
-	case protoICMP, protoICMPv6:
+	case iphdr.ICMP, iphdr.ICMPv6:
 		return kindICMP
 	}
 	return kindOther

@@ -5,22 +5,12 @@ import (
 	"net/netip"
 
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
 )
 
-// The lengths of headers without options, and the offsets of their fields.
+// The length of a TCP header without options, and the offsets of its fields.
 const (
-	ipv4Len         = 20
-	ipv4Fragment    = 6
-	ipv4Protocol    = 9
-	ipv4Source      = 12
-	ipv4Destination = 16
-
-	ipv6Len         = 40
-	ipv6NextHeader  = 6
-	ipv6Source      = 8
-	ipv6Destination = 24
-
 	tcpLen         = 20
 	tcpSource      = 0
 	tcpDestination = 2
@@ -29,8 +19,6 @@ const (
 	tcpDataOffset  = 12
 	tcpFlags       = 13
 	tcpChecksum    = 16
-
-	protoTCP = 6
 )
 
 // The flags of TCP.
@@ -63,30 +51,27 @@ type packet struct {
 // parsePacket parses an IP header, and returns the zero value for any other data.
 func parsePacket(b []byte) packet {
 	switch {
-	case len(b) >= ipv4Len && b[0]>>4 == 4:
-		headerLen := 4 * int(b[0]&15)
-		isLaterFragment := big.Uint16(b[ipv4Fragment:])&0x1fff != 0
-		if headerLen < ipv4Len || headerLen > len(b) || isLaterFragment {
-			return packet{}
+	case iphdr.IsV4(b):
+		ip := iphdr.V4(b)
+		if n := ip.HeaderLen(); n >= iphdr.V4Len && n <= len(b) && !ip.IsLaterFragment() {
+			return packet{ip.Src(), ip.Dst(), ip.Proto(), b[n:]}
 		}
-		from, to := netip.AddrFrom4([4]byte(b[ipv4Source:])), netip.AddrFrom4([4]byte(b[ipv4Destination:]))
-		return packet{from, to, b[ipv4Protocol], b[headerLen:]}
-	case len(b) >= ipv6Len && b[0]>>4 == 6:
-		from, to := netip.AddrFrom16([16]byte(b[ipv6Source:])), netip.AddrFrom16([16]byte(b[ipv6Destination:]))
-		return packet{from, to, b[ipv6NextHeader], b[ipv6Len:]}.skipExtensions()
+	case iphdr.IsV6(b):
+		ip := iphdr.V6(b)
+		return packet{ip.Src(), ip.Dst(), ip.NextHeader(), b[iphdr.V6Len:]}.skipExtensions()
 	}
 	return packet{}
 }
 
 // skipExtensions removes the extension headers of IPv6 (RFC 8200, section 4), except in a later fragment.
 func (p packet) skipExtensions() packet {
-	const hopByHop, routing, fragment, destination, unit = 0, 43, 44, 60, 8
+	const unit = 8
 	for len(p.payload) >= unit {
 		length := unit
 		switch {
-		case p.protocol == hopByHop || p.protocol == routing || p.protocol == destination:
+		case p.protocol == iphdr.HopByHop || p.protocol == iphdr.Routing || p.protocol == iphdr.DstOpts:
 			length += unit * int(p.payload[1])
-		case p.protocol != fragment || big.Uint16(p.payload[2:])&^7 != 0:
+		case p.protocol != iphdr.Fragment || big.Uint16(p.payload[2:])&^7 != 0:
 			return p
 		}
 		p.protocol, p.payload = p.payload[0], p.payload[min(length, len(p.payload)):]
@@ -97,7 +82,7 @@ func (p packet) skipExtensions() packet {
 // segment parses the TCP header of a packet that this machine has received.
 func (p packet) segment() (_ segment, ok bool) {
 	b := p.payload
-	if p.protocol != protoTCP || len(b) <= tcpFlags {
+	if p.protocol != iphdr.TCP || len(b) <= tcpFlags {
 		return segment{}, false
 	}
 	return segment{
@@ -133,9 +118,9 @@ func mssOf(header []byte) uint16 {
 // the checksum of an IPv4 header.
 func (s segment) marshal() []byte {
 	const hopLimit, dontFragment = 64, 0x40
-	b := []byte{0x45, 0, 0, ipv4Len + tcpLen, 0, 0, dontFragment, 0, hopLimit, protoTCP, 0, 0}
+	b := []byte{0x45, 0, 0, iphdr.V4Len + tcpLen, 0, 0, dontFragment, 0, hopLimit, iphdr.TCP, 0, 0}
 	if s.conn.Local.Addr().Is6() {
-		b = []byte{0x60, 0, 0, 0, 0, tcpLen, protoTCP, hopLimit}
+		b = []byte{0x60, 0, 0, 0, 0, tcpLen, iphdr.TCP, hopLimit}
 	}
 	addrsAt := len(b)
 	b = append(b, s.conn.Local.Addr().AsSlice()...)
@@ -149,7 +134,7 @@ func (s segment) marshal() []byte {
 	b = append(b, tcpLen/4<<4, s.flags, 0, 0, 0, 0, 0, 0)
 
 	var sum offload.Sum
-	sum.AddUint16(protoTCP)
+	sum.AddUint16(iphdr.TCP)
 	sum.AddUint16(tcpLen)
 	sum.Add(b[addrsAt:])
 	big.PutUint16(b[tcpAt+tcpChecksum:], ^sum.Fold())

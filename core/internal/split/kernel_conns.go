@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 	"github.com/ringtail-net/ringtail/internal/base/procnet"
 	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
 )
@@ -54,10 +55,9 @@ func (t *portTable) checkKernelConns(at scope) error {
 // hostCarries reports whether the packets of a TCP connection may pass the device's interface. It
 // waits for the kernel.
 func (t *portTable) hostCarries(local netip.AddrPort, peer netip.Addr) bool {
-	const tcp = 6
 	if !t.hasAddr(local.Addr()) {
 		return false
 	}
-	path, err := t.device.Routes().Find(sharedaddr.Client{Port: sharedaddr.Port{Proto: tcp, At: local}, Peer: peer})
+	path, err := t.device.Routes().Find(sharedaddr.Client{Port: sharedaddr.Port{Proto: iphdr.TCP, At: local}, Peer: peer})
 	return err != nil || path.Way == sharedaddr.ByHost
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // MaxPacket is the length of the longest packet of BIG TCP, in bytes: Linux's GSO_MAX_SIZE and an
@@ -28,14 +29,10 @@ const maxPart = hal.EthernetHeaderLen + math.MaxUint16
 
 const (
 	l3       = hal.EthernetHeaderLen
-	ipv4Len  = 20
-	ipv6Len  = 40
 	jumboLen = 8 // a hop-by-hop header with only the Jumbo Payload option
 	tcpLen   = 20
 
-	protoHopByHop = 0
-	protoTCP      = 6
-	optionJumbo   = 0xc2
+	optionJumbo = 0xc2
 
 	tcpFIN = 0x01
 	tcpPSH = 0x08
@@ -66,7 +63,7 @@ func (s *Splitter) Reset(packet []byte, m hal.Meta) bool {
 	s.packet, s.next, s.meta = packet, payload, m
 	s.meta.HdrLen = uint16(payload)
 	copy(s.headers[:], packet[:payload])
-	if m.GSO == hal.GSOTCP6 && packet[l3+6] == protoHopByHop {
+	if m.GSO == hal.GSOTCP6 && packet[l3+6] == iphdr.HopByHop {
 		s.removeJumboOption()
 	}
 	return true
@@ -74,22 +71,24 @@ func (s *Splitter) Reset(packet []byte, m hal.Meta) bool {
 
 // lacksLength reports whether a long GSO packet has the IP header of BIG TCP, directly before its TCP header.
 func lacksLength(packet []byte, m hal.Meta) bool {
-	be := binary.BigEndian
-	ip, ipLen := packet[l3:], int(m.CsumStart)-l3
-	switch etherType := be.Uint16(packet[12:]); {
-	case m.GSO == hal.GSOTCP4 && etherType == 0x0800:
-		return be.Uint16(ip[2:]) == 0 && ip[9] == protoTCP && ipLen >= ipv4Len && ipLen == int(ip[0]&15)*4
-	case m.GSO == hal.GSOTCP6 && etherType == 0x86dd:
-		isPlain := ip[6] == protoTCP && ipLen == ipv6Len
-		isJumbogram := ip[6] == protoHopByHop && ipLen == ipv6Len+jumboLen && ip[ipv6Len] == protoTCP && ip[ipv6Len+2] == optionJumbo
-		return be.Uint16(ip[4:]) == 0 && (isPlain || isJumbogram)
+	ipLen := int(m.CsumStart) - l3
+	switch etherType := binary.BigEndian.Uint16(packet[12:]); {
+	case m.GSO == hal.GSOTCP4 && etherType == iphdr.EtherIPv4:
+		ip := iphdr.V4(packet[l3:])
+		return ip.TotalLen() == 0 && ip.Proto() == iphdr.TCP && ipLen >= iphdr.V4Len && ipLen == ip.HeaderLen()
+	case m.GSO == hal.GSOTCP6 && etherType == iphdr.EtherIPv6:
+		ip := iphdr.V6(packet[l3:])
+		isPlain := ip.NextHeader() == iphdr.TCP && ipLen == iphdr.V6Len
+		isJumbogram := ip.NextHeader() == iphdr.HopByHop && ipLen == iphdr.V6Len+jumboLen &&
+			ip[iphdr.V6Len] == iphdr.TCP && ip[iphdr.V6Len+2] == optionJumbo
+		return ip.PayloadLen() == 0 && (isPlain || isJumbogram)
 	}
 	return false
 }
 
 func (s *Splitter) removeJumboOption() {
-	s.headers[l3+6] = protoTCP
-	copy(s.headers[l3+ipv6Len:], s.headers[l3+ipv6Len+jumboLen:])
+	s.headers[l3+6] = iphdr.TCP
+	copy(s.headers[l3+iphdr.V6Len:], s.headers[l3+iphdr.V6Len+jumboLen:])
 	s.meta.CsumStart -= jumboLen
 	s.meta.HdrLen -= jumboLen
 }
@@ -144,12 +143,12 @@ func setLength(part []byte, m hal.Meta) {
 		var header offload.Sum
 		header.Add(ip)
 		be.PutUint16(ip[10:], ^header.Fold())
-		pseudo.Add(ip[12:ipv4Len])
+		pseudo.Add(ip[12:iphdr.V4Len])
 	} else {
 		be.PutUint16(ip[4:], uint16(len(tcp)))
-		pseudo.Add(ip[8:ipv6Len])
+		pseudo.Add(ip[8:iphdr.V6Len])
 	}
-	pseudo.AddUint16(protoTCP)
+	pseudo.AddUint16(iphdr.TCP)
 	pseudo.AddUint16(uint16(len(tcp)))
 	be.PutUint16(tcp[16:], pseudo.Fold())
 }

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"net/netip"
 	"slices"
+
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // A packet is an IPv4 packet that a NAT changes in place. Unlike the parser of hal/offload it also
@@ -22,12 +24,8 @@ const (
 
 func (s side) other() side { return 1 - s }
 
-// Protocols, and offsets in the IPv4 header.
-const (
-	protoICMP, protoTCP, protoUDP = 1, 6, 17
-
-	ipID, ipFragment, ipProto, ipChecksum, ipAddrs, ipHeaderLen = 4, 6, 9, 10, 12, 20
-)
+// The offsets of fields in the IPv4 header.
+const ipID, ipFragment, ipChecksum, ipAddrs = 4, 6, 10, 12
 
 // Types of ICMP messages, and the length of their header.
 const (
@@ -38,15 +36,15 @@ const (
 
 // hasHeader reports whether p begins with a whole IPv4 header. All other methods need one.
 func (p packet) hasHeader() bool {
-	return len(p) >= ipHeaderLen && p[0]>>4 == 4 && ipHeaderLen <= p.headerLen() && p.headerLen() <= len(p)
+	return iphdr.IsV4(p) && iphdr.V4Len <= p.headerLen() && p.headerLen() <= len(p)
 }
 
-func (p packet) headerLen() int         { return int(p[0]&0xf) * 4 }
+func (p packet) headerLen() int         { return iphdr.V4(p).HeaderLen() }
 func (p packet) payload() []byte        { return p[p.headerLen():] }
-func (p packet) proto() uint8           { return p[ipProto] }
+func (p packet) proto() uint8           { return iphdr.V4(p).Proto() }
 func (p packet) id() uint16             { return binary.BigEndian.Uint16(p[ipID:]) }
 func (p packet) hasMoreFragments() bool { return p[ipFragment]&0x20 != 0 }
-func (p packet) isLaterFragment() bool  { return binary.BigEndian.Uint16(p[ipFragment:])&0x1fff != 0 }
+func (p packet) isLaterFragment() bool  { return iphdr.V4(p).IsLaterFragment() }
 
 func (p packet) addrField(s side) []byte { return p[ipAddrs+4*s:][:4] }
 func (p packet) addr(s side) netip.Addr  { return netip.AddrFrom4([4]byte(p.addrField(s))) }
@@ -71,11 +69,11 @@ func CanTranslate(ipv4 []byte) bool {
 func (p packet) hasTransport() bool { return !p.isLaterFragment() && len(p.payload()) >= 8 }
 
 func (p packet) isICMP(types ...uint8) bool {
-	return p.proto() == protoICMP && p.hasTransport() && slices.Contains(types, p.payload()[0])
+	return p.proto() == iphdr.ICMP && p.hasTransport() && slices.Contains(types, p.payload()[0])
 }
 
 func (p packet) hasPorts() bool {
-	return p.hasTransport() && (p.proto() == protoTCP || p.proto() == protoUDP) || p.isICMP(icmpEcho, icmpEchoReply)
+	return p.hasTransport() && (p.proto() == iphdr.TCP || p.proto() == iphdr.UDP) || p.isICMP(icmpEcho, icmpEchoReply)
 }
 
 func (p packet) isError() bool {
@@ -89,7 +87,7 @@ func (p packet) quoted() packet { return p.payload()[icmpHeaderLen:] }
 // The other side has none, and the result is nil.
 func (p packet) portField(s side) []byte {
 	switch {
-	case p.proto() != protoICMP:
+	case p.proto() != iphdr.ICMP:
 		return p.payload()[2*s:][:2]
 	case p.isICMP(icmpEcho) == (s == source):
 		return p.payload()[4:6]
@@ -116,7 +114,7 @@ func (p packet) flow() (proto uint8, from, to netip.AddrPort) {
 // tcpFlags returns the flags of a TCP segment, and 0 for other packets.
 func (p packet) tcpFlags() uint8 {
 	const at = 13
-	if p.proto() != protoTCP || len(p.payload()) <= at {
+	if p.proto() != iphdr.TCP || len(p.payload()) <= at {
 		return 0
 	}
 	return p.payload()[at]
@@ -134,20 +132,20 @@ func (p packet) translate(s side, to netip.AddrPort) {
 	}
 	var sum []byte // nil: there is none, or the quote of an error ends before it
 	switch {
-	case p.proto() == protoICMP:
+	case p.proto() == iphdr.ICMP:
 		sum = l4[2:]
-	case p.proto() == protoUDP && l4[6]|l4[7] != 0:
+	case p.proto() == iphdr.UDP && l4[6]|l4[7] != 0:
 		sum = l4[6:]
-	case p.proto() == protoTCP && len(l4) >= 18:
+	case p.proto() == iphdr.TCP && len(l4) >= 18:
 		sum = l4[16:]
 	}
 	port := binary.BigEndian.AppendUint16(nil, to.Port())
 	if sum != nil {
 		adjustChecksum(sum, p.portField(s), port)
-		if p.proto() != protoICMP { // the pseudo-header has the address
+		if p.proto() != iphdr.ICMP { // the pseudo-header has the address
 			adjustChecksum(sum, p.addrField(s), to.Addr().AsSlice())
 		}
-		if p.proto() == protoUDP && sum[0]|sum[1] == 0 { // zero would mean none (RFC 768)
+		if p.proto() == iphdr.UDP && sum[0]|sum[1] == 0 { // zero would mean none (RFC 768)
 			sum[0], sum[1] = 0xff, 0xff
 		}
 	}

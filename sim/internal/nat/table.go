@@ -11,6 +11,8 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
 // Config describes a NAT. Without the three switches it is a port-restricted cone.
@@ -108,7 +110,7 @@ func (t *Table[Hop]) Out(ipv4 []byte, via Hop, now int64) (lost string) {
 	}
 	if !p.isError() { // RFC 5508, section 4.3
 		s, timeout := m.sessions[peer], t.cfg.UDPTimeout
-		if proto == protoTCP {
+		if proto == iphdr.TCP {
 			timeout = t.cfg.TCPTimeout
 		}
 		s.end = now + min(int64(timeout), math.MaxInt64-now)

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 	"github.com/ringtail-net/ringtail/sim/internal/recent"
 )
 
@@ -41,7 +42,7 @@ type flow struct {
 // add adds a segment or a datagram to its connection.
 func (fs *flows) add(m *message, h *offload.Headers) {
 	var seq uint32
-	if h.Proto == protoTCP {
+	if h.Proto == iphdr.TCP {
 		seq = binary.BigEndian.Uint32(m.data[h.L4+4:])
 	}
 	f := fs.byKey[keyOf(h)]
@@ -50,7 +51,7 @@ func (fs *flows) add(m *message, h *offload.Headers) {
 	}
 	c, size := f.conn, len(payload(m.data, h))
 	m.flow, m.Conn, c.Last = f, c.Number, m.At
-	if h.Proto == protoUDP {
+	if h.Proto == iphdr.UDP {
 		*f.bytes += size
 		return
 	}
@@ -87,7 +88,7 @@ func (fs *flows) open(m *message, k flowKey) *flow {
 	if m.To != "" {
 		c.To = fmt.Sprintf("%s:%d", m.To, k.to.Port())
 	}
-	if k.proto == protoTCP {
+	if k.proto == iphdr.TCP {
 		c.Proto, c.State = "TCP", "opening"
 	}
 	f := &flow{conn: c, bytes: &c.Sent}
