@@ -15,6 +15,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/hal/wrap"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack/internal/loop"
 )
@@ -160,7 +161,7 @@ func TestCloseSendsAllResets(t *testing.T) {
 						full.is.Store(true)
 						time.AfterFunc(time.Second, func() { full.is.Store(false) })
 					case "neighbour":
-						server.own.do(func() { server.own.net.ForgetNeighbors(server.own.links[0].id) })
+						server.own.do(func() { server.own.st.ClearNeighbors(server.own.links[0].id, iphdr.EtherIPv4) })
 					}
 					if err := server.Close(); err != nil {
 						t.Error(err)

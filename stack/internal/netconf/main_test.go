@@ -48,13 +48,13 @@ type rig struct {
 // nic is the ID of a rig's interface.
 const nic = gv.Loopback + 1
 
-func (r *rig) Dirty()                   { r.dirty = true }
-func (r *rig) Wake()                    { r.dirty = true }
-func (r *rig) DropRoutes()              {}
-func (r *rig) AddressLost(a netip.Addr) { r.lost = append(r.lost, a) }
-func (r *rig) NeighborChanged(bool)     {}
-func (r *rig) Moved(tcpip.NICID)        { r.moves++ }
-func (r *rig) Share(s *State)           { r.state = s }
+func (r *rig) Dirty()                       { r.dirty = true }
+func (r *rig) Wake()                        { r.dirty = true }
+func (r *rig) DropRoutes()                  {}
+func (r *rig) AddressLost(a netip.Addr)     { r.lost = append(r.lost, a) }
+func (r *rig) NeighborChanged(bool)         {}
+func (r *rig) Moved(tcpip.NICID, time.Time) { r.moves++ }
+func (r *rig) Share(s *State)               { r.state = s }
 
 // newRig starts a Manager with the interface eth0.
 func newRig(t *testing.T, cfg Config, i Interface) *rig {
