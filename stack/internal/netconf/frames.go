@@ -26,6 +26,8 @@ func (i *iface) receive(h *offload.Headers, chain []hal.Frame) (consumed bool) {
 		if a, ok := parseAdvertisement(h, chain); ok {
 			i.handleAdvertisement(a)
 		}
+	case h.Version == 6 && h.ICMPType == uint8(header.ICMPv6NeighborAdvert):
+		i.noticeHolder(gv.IP(header.IPv6(chain[0].Data[h.L3:]).SourceAddress()), from)
 	case i.isRouter() && isSolicitation(h, chain[0].Data):
 		// Only the host that solicits gets the reply, so a flood of solicitations reaches no other
 		// host.
