@@ -1,0 +1,108 @@
+package timers
+
+import "container/heap"
+
+// A queue orders timers by their deadline, and then by their order of arming. It is a heap of linked lists. The timers of
+// a list have the same deadline, and only the first one is in the heap. So timers whose owners round their deadlines are
+// armed and stopped in constant time, however many there are. The zero value is empty.
+type queue struct {
+	heap timerHeap
+	// tails has the last timers of some lists, by a hash of their deadline. A timer that finds no list here begins another.
+	tails [1 << tailBits]*Timer
+}
+
+const tailBits = 5
+
+func (q *queue) tailFor(when int64) **Timer {
+	return &q.tails[uint64(when)*0x9e3779b97f4a7c15>>(64-tailBits)] // Fibonacci hashing
+}
+
+// first returns the timer that fires next, or nil.
+func (q *queue) first() *Timer {
+	if len(q.heap) == 0 {
+		return nil
+	}
+	return q.heap[0].timer
+}
+
+// deadline returns the deadline of the first timer, or Never.
+func (q *queue) deadline() int64 {
+	if len(q.heap) == 0 {
+		return Never
+	}
+	return q.heap[0].when
+}
+
+// set adds a timer to the queue, or moves it.
+func (q *queue) set(t *Timer, when int64, seq uint64) {
+	q.remove(t)
+	t.when, t.seq, t.isArmed = when, seq, true
+	tail := q.tailFor(when)
+	if last := *tail; last != nil && last.when == when && last.seq < seq {
+		t.prev, last.next = last, t
+	} else {
+		heap.Push(&q.heap, t)
+	}
+	*tail = t
+}
+
+// remove removes a timer, if it is in the queue.
+func (q *queue) remove(t *Timer) {
+	if !t.isArmed {
+		return
+	}
+	prev, next := t.prev, t.next
+	t.prev, t.next, t.isArmed = nil, nil, false
+	if next != nil {
+		next.prev = prev
+	} else if tail := q.tailFor(t.when); *tail == t {
+		*tail = prev
+	}
+	switch {
+	case prev != nil:
+		prev.next = next
+	case next != nil:
+		next.index = t.index
+		q.heap[t.index].timer = next
+		heap.Fix(&q.heap, int(t.index)) // another list may have the same deadline
+	default:
+		heap.Remove(&q.heap, int(t.index))
+	}
+}
+
+// clear removes all timers.
+func (q *queue) clear() {
+	for len(q.heap) > 0 {
+		q.remove(q.heap[len(q.heap)-1].timer)
+	}
+	q.heap = nil
+}
+
+type timerHeap []heapEntry
+
+// A heapEntry has a copy of its timer's deadline, which saves a cache miss for each comparison.
+type heapEntry struct {
+	when  int64
+	timer *Timer
+}
+
+func (h timerHeap) Len() int { return len(h) }
+func (h timerHeap) Less(i, j int) bool {
+	return h[i].when < h[j].when || (h[i].when == h[j].when && h[i].timer.seq < h[j].timer.seq)
+}
+func (h timerHeap) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].timer.index, h[j].timer.index = int32(i), int32(j)
+}
+func (h *timerHeap) Push(x any) {
+	t := x.(*Timer)
+	t.index = int32(len(*h))
+	*h = append(*h, heapEntry{t.when, t})
+}
+func (h *timerHeap) Pop() any {
+	old := *h
+	t := old[len(old)-1].timer
+	old[len(old)-1] = heapEntry{}
+	*h = old[:len(old)-1]
+	return t
+}
