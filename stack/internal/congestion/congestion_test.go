@@ -17,7 +17,7 @@ type sender struct {
 
 func newSender(name string, segments int) *sender {
 	s := &sender{Path: Path{MSS: mss, Window: segments * mss, SRTT: 100 * time.Millisecond, RTO: time.Second}}
-	s.c = New(name, &s.Path, 1, 0)
+	s.c = new(Memory).New(name, &s.Path, 1, 0)
 	return s
 }
 
@@ -163,7 +163,7 @@ func TestLimitsStayInBounds(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		upTo := func(bits int) int64 { return r.Int64N(1<<r.IntN(bits+1) + 1) }
 		s := &sender{Path: Path{MSS: 1 + int(upTo(16))}}
-		s.c = New(Names[seed%3], &s.Path, uint32(seed), 0)
+		s.c = new(Memory).New(Names[seed%3], &s.Path, uint32(seed), 0)
 		for range 1000 {
 			s.now += upTo(45)
 			s.InFlight, s.Peak, s.Sent = int(upTo(30)), s.Window>>r.IntN(2), s.Sent+upTo(30)
@@ -185,7 +185,7 @@ func TestLimitsStayInBounds(t *testing.T) {
 }
 
 func TestUnknownName(t *testing.T) {
-	if p := (Path{MSS: mss}); New("vegas", &p, 0, 0) != nil || p != (Path{MSS: mss}) {
+	if p := (Path{MSS: mss}); new(Memory).New("vegas", &p, 0, 0) != nil || p != (Path{MSS: mss}) {
 		t.Errorf("New has returned a controller, or changed the path to %+v", p)
 	}
 }
