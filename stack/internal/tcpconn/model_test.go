@@ -188,7 +188,7 @@ func (h *host) turn() {
 	if h.AckNeed() == NoAck {
 		h.ackAt = Never
 	}
-	if h.turns++; h.turns%(1+len(h.snd.board.records.items())/16) == 0 { // a check reads all records
+	if h.turns++; h.turns%(1+h.snd.board.records.Len()/16) == 0 { // a check reads all records
 		h.check()
 	}
 	at := h.Deadline()

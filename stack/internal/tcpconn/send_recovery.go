@@ -266,7 +266,7 @@ func (c *Conn) probeAt() int64 {
 // hasOneSegment reports whether exactly one segment is unacknowledged. The peer may delay the ACK
 // for a single segment.
 func (s *sender) hasOneSegment() bool {
-	return len(s.board.records.items()) == 1 && s.board.inFlight <= s.path.MSS
+	return s.board.records.Len() == 1 && s.board.inFlight <= s.path.MSS
 }
 
 // probe schedules a tail loss probe. The probe is a lost segment or new data if there is any, and

@@ -1,0 +1,8 @@
+//go:build !(amd64 || arm64) || purego
+
+package prefetch
+
+// Supported is false if the functions of this package do nothing.
+const Supported = false
+
+func load(Address, uintptr) {}
