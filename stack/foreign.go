@@ -21,8 +21,7 @@ func (e *engine) withStack(f func(*stack.Stack)) (err error) {
 		}
 		e.flows.Send(tcpconn.AckLater) // delayed ACKs must not pass through the filters that f adds
 		e.setMode(e.mode.inline, true)
-		e.flows.Invalidate()
-		e.routeCache.Clear()
+		e.routeCache.Invalidate(bridge.Routes)
 		for _, i := range e.links {
 			i.bridge.StopEarlyDemux()
 			i.bridge.Share()

@@ -8,10 +8,8 @@ import (
 	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
-	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
-	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
 // A passive host has no routes of its own. It sends to each peer by the kernel's answer about that
@@ -40,23 +38,23 @@ func (m *Manager) KernelRoute(key bridge.RouteKey, proto tcpip.TransportProtocol
 	if !ok || path.Way != sharedaddr.ByHost {
 		return key, syscall.ENETUNREACH
 	}
-	if !path.Via.IsValid() && !m.neighbors.admitOnLink(gv.IP(key.Remote), maxProvoked) {
+	if !path.Via.IsValid() && !m.neighbors.admitOnLink(key.Remote, maxProvoked) {
 		return key, syscall.EHOSTUNREACH
 	}
-	if key.Local.Len() == 0 {
-		key.Local = gv.Address(path.Src)
+	if !key.Local.IsValid() {
+		key.Local = path.Src.Unmap().WithZone("")
 	}
 	return key.Through(m.useHop(path, key.Remote)), nil
 }
 
 // CheckKernelRoute reports whether the kernel's answer about a TCP connection differs from the
-// connection's route r. isPending is true if a newer answer is on its way. A connection keeps its
+// connection's next hop h. isPending is true if a newer answer is on its way. A connection keeps its
 // route if the host cannot use the answer.
-func (m *Manager) CheckKernelRoute(r *stack.Route, port uint16) (isOutdated, isPending bool) {
-	if !m.AsksKernelAbout(r.RemoteAddress()) {
+func (m *Manager) CheckKernelRoute(h *bridge.NextHop, peer netip.Addr, port uint16) (isOutdated, isPending bool) {
+	if !m.AsksKernelAbout(peer) {
 		return false, false
 	}
-	key := bridge.RouteKey{Local: r.LocalAddress(), Remote: r.RemoteAddress()}
+	key := bridge.RouteKey{Local: gv.IP(h.Local()), Remote: peer}
 	path, ok := m.kernelRoutes.Use(clientOf(key, header.TCPProtocolNumber, port))
 	if !ok || path.Way != sharedaddr.ByHost {
 		return false, !ok || path.Stale
@@ -66,21 +64,17 @@ func (m *Manager) CheckKernelRoute(r *stack.Route, port uint16) (isOutdated, isP
 	if mtu == 0 {
 		mtu = m.interfaces[0].bridge.MTU()
 	}
-	return hop.Via != r.NextHop() || mtu != iplayer.PacketMTU(r), path.Stale
+	return hop.Via != h.Router() || mtu != h.PacketMTU(), path.Stale
 }
 
 // AsksKernelAbout reports whether the kernel decides the route to an address. An IPv6 link-local
 // peer is on the link in any case.
-func (m *Manager) AsksKernelAbout(remote tcpip.Address) bool {
-	if m.kernelRoutes == nil {
-		return false
-	}
-	a := gv.IP(remote)
-	return a.IsGlobalUnicast() || a.Is4() && a.IsLinkLocalUnicast()
+func (m *Manager) AsksKernelAbout(a netip.Addr) bool {
+	return m.kernelRoutes != nil && (a.IsGlobalUnicast() || a.Unmap().Is4() && a.IsLinkLocalUnicast())
 }
 
 func clientOf(key bridge.RouteKey, proto tcpip.TransportProtocolNumber, port uint16) sharedaddr.Client {
-	local, peer := gv.IP(key.Local), gv.IP(key.Remote)
+	local, peer := key.Local, key.Remote
 	if !local.IsValid() {
 		local = defaultPrefix(peer).Addr()
 	}
@@ -91,11 +85,11 @@ func clientOf(key bridge.RouteKey, proto tcpip.TransportProtocolNumber, port uin
 func defaultPrefix(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, 0).Masked() }
 
 // useHop converts an answer about a peer, and records that its gateway is in use.
-func (m *Manager) useHop(path sharedaddr.Path, remote tcpip.Address) bridge.Hop {
+func (m *Manager) useHop(path sharedaddr.Path, remote netip.Addr) bridge.KernelHop {
 	i := m.interfaces[0]
-	hop := bridge.Hop{NIC: i.id, Via: gv.Address(path.Via)}
+	hop := bridge.KernelHop{NIC: i.id, Via: gv.Address(path.Via)}
 	least := bridge.MinMTU
-	if remote.Len() == header.IPv6AddressSize {
+	if remote.Is6() {
 		least = header.IPv6MinimumMTU
 	}
 	// gVisor would use a route's MTU even if the interface's MTU is smaller.
