@@ -1,0 +1,69 @@
+package bridge
+
+import (
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/fifo"
+)
+
+// A program should respond to one burst before the next is processed, while its connections are in the CPU's cache. But
+// frames that wait in the device meanwhile would leave less room in its ring. So they wait in the bridge, on loan.
+
+// maxAhead limits the frames that wait in the bridge.
+const maxAhead = 512
+
+// readAhead holds frames that the only receive queue has lent, and that are not processed yet.
+type readAhead struct {
+	frames fifo.Queue[hal.Frame]
+	limit  int   // 0 if the bridge never reads ahead
+	err    error // of the queue, which follows the frames
+}
+
+// init allows reading ahead on a polled queue, whose doorbells are cheap.
+func (a *readAhead) init(info hal.Info, queues []rxQueue) {
+	if len(queues) != 1 || queues[0].unpacker != nil {
+		return
+	}
+	if _, isPolled := hal.As[hal.Looker](queues[0].RxQueue); isPolled {
+		a.limit = min(info.Loans, maxAhead)
+	}
+}
+
+// ReadAhead takes frames from the device for later calls of Receive, and reports whether that has emptied the device.
+// Only the goroutine that calls Receive may call it, after Receive has returned true.
+func (br *Bridge) ReadAhead() (emptied bool) {
+	r, a := &br.rx, &br.rx.ahead
+	for a.err == nil && a.frames.Len()+len(r.burst) <= a.limit {
+		var n int
+		n, a.err = r.queues[0].Rx(r.burst)
+		if n == 0 {
+			return a.err == nil
+		}
+		a.frames.PushAll(r.burst[:n])
+	}
+	return false
+}
+
+func (a *readAhead) isEmpty() bool { return a.frames.Len() == 0 && a.err == nil }
+
+// rx is like hal.RxQueue.Rx.
+func (a *readAhead) rx(fs []hal.Frame) (int, error) {
+	n := copy(fs, a.frames.Items())
+	if n == 0 {
+		return 0, a.err
+	}
+	for fs[n-1].More { // fs has room for at least one whole chain
+		n--
+	}
+	a.frames.Drop(n)
+	return n, nil
+}
+
+// DiscardReceived drops and counts the packets that wait for Receive. Only the goroutine that calls Receive may call it.
+func (br *Bridge) DiscardReceived(reason string) {
+	r := &br.rx
+	if frames := r.ahead.frames.Items(); len(frames) > 0 {
+		br.drops.addMany("rx-"+reason, len(frames))
+		r.queues[0].Release(frames)
+	}
+	r.ahead = readAhead{}
+}
