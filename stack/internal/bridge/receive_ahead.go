@@ -65,5 +65,6 @@ func (br *Bridge) DiscardReceived(reason string) {
 		br.drops.addMany("rx-"+reason, len(frames))
 		r.queues[0].Release(frames)
 	}
-	r.ahead = readAhead{}
+	br.drops.addMany("rx-"+reason, r.syns.waiting.Len())
+	r.ahead, r.syns = readAhead{}, synQueue{}
 }
