@@ -48,7 +48,7 @@ func (t *transmitter) join(e *envelope, bufs [][]byte, size int) bool {
 		return false
 	}
 	f := &t.out[o.frames-1]
-	l4 := e.hop.headers.l4
+	l4 := e.hop.headers.l4()
 	headers := l4 + header.UDPMinimumSize
 	longest := min(headers+min(maxGSODatagrams*o.size, maxGSOBytes), t.maxGSO)
 	if len(f.Data)+size > longest {
