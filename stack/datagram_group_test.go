@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"gvisor.dev/gvisor/pkg/tcpip"
 )
@@ -21,8 +22,8 @@ type groupReads struct {
 	n  int
 }
 
-func (g *groupReads) FillGroup(from, to tcpip.FullAddress, payload []byte, size int) bool {
-	filled := g.on && g.DatagramReads.FillGroup(from, to, payload, size)
+func (g *groupReads) FillGroup(h *offload.Headers, nic tcpip.NICID, payload []byte, size int) bool {
+	filled := g.on && g.DatagramReads.FillGroup(h, nic, payload, size)
 	if filled {
 		g.n++
 	}
