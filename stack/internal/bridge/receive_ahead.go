@@ -3,6 +3,7 @@ package bridge
 import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/base/fifo"
+	"github.com/ringtail-net/ringtail/internal/base/prefetch"
 )
 
 // A program should respond to one burst before the next is processed, while its connections are in the CPU's cache. But
@@ -55,6 +56,9 @@ func (a *readAhead) rx(fs []hal.Frame) (int, error) {
 		n--
 	}
 	a.frames.Drop(n)
+	for i := range fs[:n] {
+		prefetch.Bytes(fs[i].Data, 128)
+	}
 	return n, nil
 }
 
