@@ -1,6 +1,7 @@
 package afxdp
 
 import (
+	"cmp"
 	"encoding/binary"
 
 	"github.com/vishvananda/netlink"
@@ -77,9 +78,20 @@ func queuesOf(a *netlink.LinkAttrs) (now, most int) {
 	now = count(unix.ETHTOOL_A_CHANNELS_COMBINED_COUNT, unix.ETHTOOL_A_CHANNELS_RX_COUNT)
 	most = count(unix.ETHTOOL_A_CHANNELS_COMBINED_MAX, unix.ETHTOOL_A_CHANNELS_RX_MAX)
 	if now == 0 {
-		now = max(1, min(a.NumRxQueues, a.NumTxQueues))
+		now = max(1, min(cmp.Or(rxRingsOf(a.Name), a.NumRxQueues), a.NumTxQueues))
 	}
 	return now, max(now, most)
+}
+
+// rxRingsOf returns how many receive queues an interface uses, or 0 if its driver does not report that.
+// ixgbevf reports no channels, and allocates eight queues of which it uses two.
+func rxRingsOf(name string) int {
+	nfc := make([]byte, 192) // struct ethtool_rxnfc
+	binary.NativeEndian.PutUint32(nfc, unix.ETHTOOL_GRXRINGS)
+	if ethtool(name, nfc) != nil {
+		return 0
+	}
+	return int(binary.NativeEndian.Uint64(nfc[8:]))
 }
 
 // rxSlotsOf returns how many slots the receive ring of each queue has, as ethtool -g shows, or 0 if

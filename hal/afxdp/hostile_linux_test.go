@@ -38,7 +38,7 @@ func newFakeKernel(t testing.TB, frames, mtu int) *fakeKernel {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { null.Close() })
-	l := newLayout(frames, mtu, metaLength)
+	l := newLayout(frames, chunkFor(mtu), mtu, metaLength)
 	c := &common{layout: l, name: "fake0", mtu: mtu, trustPartial: true, offload: hal.Csum}
 	mem := make([]byte, (l.rx+l.tx)*l.chunk)
 	k := &fakeKernel{

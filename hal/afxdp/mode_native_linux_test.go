@@ -121,7 +121,7 @@ func TestWarningsOfNICs(t *testing.T) {
 
 // In generic mode, a driver may accept a zero-copy socket, and then send nothing.
 func TestZeroCopyNeedsNativeMode(t *testing.T) {
-	l := newLayout(0, 1500, 0)
+	l := newLayout(0, chunkFor(1500), 1500, 0)
 	for native, want := range map[bool]uint16{true: 0, false: unix.XDP_COPY} {
 		if got := bindFlags(Config{Copy: "zero"}, &l, native) & unix.XDP_COPY; got != want {
 			t.Errorf("native %v: flag %#x, want %#x", native, got, want)

@@ -48,9 +48,16 @@ const (
 	maxChunk = 4096
 )
 
+// chunkFor returns the smallest size of a chunk that the packets of an MTU allow.
+func chunkFor(mtu int) int {
+	if mtu+overhead > minChunk-kernelRoom {
+		return maxChunk
+	}
+	return minChunk
+}
+
 // framesInBudget returns the default number of frames of each queue.
-func framesInBudget(queues, mtu int) int {
-	chunk := newLayout(0, mtu, 0).chunk
+func framesInBudget(queues, chunk int) int {
 	frames := defaultFrames
 	for frames > minFrames && queues*frames > memoryBudget/chunk {
 		frames /= 2
@@ -58,16 +65,12 @@ func framesInBudget(queues, mtu int) int {
 	return frames
 }
 
-// newLayout divides the chunks of one queue. frames is their number, a power of two. Chunks are
-// as small as the packets allow.
-func newLayout(frames, mtu, meta int) layout {
+// newLayout divides the chunks of one queue. frames is their number, a power of two.
+func newLayout(frames, chunk, mtu, meta int) layout {
 	if frames == 0 {
 		frames = defaultFrames
 	}
-	l := layout{chunk: minChunk, meta: meta}
-	if mtu+overhead > l.chunk-kernelRoom {
-		l.chunk = maxChunk
-	}
+	l := layout{chunk: chunk, meta: meta}
 	l.rx = rxFrames(frames)
 	l.tx = frames - l.rx
 	l.fill, l.rxRing, l.txRing, l.loans = frames, frames/4, l.tx, frames/4

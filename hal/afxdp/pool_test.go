@@ -90,7 +90,7 @@ func TestLayout(t *testing.T) {
 	for _, frames := range []int{0, minFrames, 1024, maxFrames} {
 		for _, mtu := range []int{68, 1280, 1500, 1774, 1775, 3500, 9000, 65535} {
 			for _, meta := range []int{0, metaLength} {
-				l := newLayout(frames, mtu, meta)
+				l := newLayout(frames, chunkFor(mtu), mtu, meta)
 				if l.chunk != 2048 && l.chunk != 4096 || !power(l.fill) || !power(l.rxRing) || !power(l.txRing) {
 					t.Errorf("frames %d, MTU %d: %+v", frames, mtu, l)
 				}
@@ -106,7 +106,7 @@ func TestLayout(t *testing.T) {
 			}
 		}
 	}
-	if l := newLayout(0, 1500, 0); l.rx-l.rxRing < 4096 {
+	if l := newLayout(0, chunkFor(1500), 1500, 0); l.rx-l.rxRing < 4096 {
 		t.Errorf("the fill ring has %d frames left when the receive ring is full", l.rx-l.rxRing)
 	}
 }
