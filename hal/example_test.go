@@ -55,6 +55,7 @@ type end struct {
 	mac    hal.MAC
 	rx     rxQueue
 	tx     txQueue
+	pool   pool // the buffers of the packets that this end sends
 	closed atomic.Bool
 }
 
@@ -63,7 +64,8 @@ func newCable(name string) (a, b *end) {
 	b = &end{name: name, mac: hal.MAC{2, 0, 0, 0, 0, 2}}
 	for _, e := range []*end{a, b} {
 		e.rx.end, e.tx.end = e, e
-		e.rx.ring = make(chan []byte, slots)
+		e.rx.ring = make(chan hal.Frame, slots)
+		e.pool.fill()
 	}
 	a.rx.peer, a.tx.peer, b.rx.peer, b.tx.peer = b, b, a, a
 	return a, b
@@ -104,6 +106,25 @@ func (e *end) Stats() hal.Stats {
 	}
 }
 
+// A pool has enough buffers for the loans of a sender, its peer's ring, and its peer's loans.
+type pool struct {
+	buffers [3 * slots][headroom + packetMax]byte
+	free    chan uint64 // indexes of buffers, which are the references of frames
+}
+
+func (p *pool) fill() {
+	p.free = make(chan uint64, len(p.buffers))
+	for i := range p.buffers {
+		p.free <- uint64(i)
+	}
+}
+
+func (p *pool) put(fs []hal.Frame) {
+	for i := range fs {
+		p.free <- fs[i].Ref()
+	}
+}
+
 // notifier makes a queue a hal.Notifier.
 type notifier struct{ f atomic.Pointer[func()] }
 
@@ -124,8 +145,8 @@ func (b *notifier) notify() {
 type rxQueue struct {
 	notifier
 	end, peer      *end
-	ring           chan []byte // the peer's Tx writes it, and Rx reads it
-	lent           int         // only the queue's user reads and writes it, so it needs no lock
+	ring           chan hal.Frame // the peer's Tx writes it, and Rx reads it
+	lent           int            // only the queue's user reads and writes it, so it needs no lock
 	packets, bytes atomic.Uint64
 }
 
@@ -138,11 +159,10 @@ func (q *rxQueue) Rx(fs []hal.Frame) (int, error) {
 	}
 	n := 0
 	for ; n < len(fs) && q.lent < slots && len(q.ring) > 0; n++ {
-		p := <-q.ring
-		fs[n] = hal.NewFrame(p, 0, len(p), 0) // garbage-collected, so Release needs no number
+		fs[n] = <-q.ring
 		q.lent++
 		q.packets.Add(1)
-		q.bytes.Add(uint64(len(p)))
+		q.bytes.Add(uint64(len(fs[n].Data)))
 	}
 	if n > 0 {
 		q.peer.tx.notify() // there is room
@@ -150,7 +170,12 @@ func (q *rxQueue) Rx(fs []hal.Frame) (int, error) {
 	return n, nil
 }
 
-func (q *rxQueue) Release(fs []hal.Frame) { q.lent -= len(fs) }
+func (q *rxQueue) Release(fs []hal.Frame) {
+	if !q.end.closed.Load() {
+		q.lent -= len(fs)
+		q.peer.pool.put(fs)
+	}
+}
 
 type txQueue struct {
 	notifier
@@ -169,7 +194,8 @@ func (q *txQueue) Alloc(fs []hal.Frame, size int) (int, error) {
 		return 0, nil
 	}
 	q.lent++
-	fs[0] = hal.NewFrame(make([]byte, headroom+size), headroom, size, 0)
+	i := <-q.end.pool.free
+	fs[0] = hal.NewFrame(q.end.pool.buffers[i][:], headroom, size, i)
 	return 1, nil
 }
 
@@ -179,22 +205,24 @@ func (q *txQueue) Tx(fs []hal.Frame) (int, error) {
 	}
 	n, ring := 0, q.peer.rx.ring
 	for n < len(fs) {
-		chain := hal.ChainLen(fs[n:])
+		chain := fs[n:][:max(1, hal.ChainLen(fs[n:]))]
 		p, m := fs[n].Data, fs[n].Meta
 		switch {
-		case chain != 1, len(p) < hal.EthernetHeaderLen, len(p) > packetMax, m != hal.Meta{}:
+		case fs[n].More, len(p) < hal.EthernetHeaderLen, len(p) > packetMax, m != hal.Meta{}:
 			q.bad.Add(1) // taken and counted, because it can never be sent
+			q.Release(chain)
 		case q.peer.closed.Load():
 			q.lost.Add(1)
+			q.Release(chain)
 		case len(ring) < cap(ring):
-			ring <- p
+			ring <- fs[n]
+			q.lent--
 			q.packets.Add(1)
 			q.bytes.Add(uint64(len(p)))
 		default: // full: the caller keeps the rest
 			return n, nil
 		}
-		n += max(chain, 1)
-		q.lent -= max(chain, 1)
+		n += len(chain)
 	}
 	return n, nil
 }
@@ -208,9 +236,14 @@ func (q *txQueue) Flush() error {
 	return nil
 }
 
-func (q *txQueue) Release(fs []hal.Frame) { q.lent -= len(fs) }
+func (q *txQueue) Release(fs []hal.Frame) {
+	if !q.end.closed.Load() {
+		q.lent -= len(fs)
+		q.end.pool.put(fs)
+	}
+}
 
-// A driver of about 150 lines, and how a program uses it.
+// A driver of about 200 lines, and how a program uses it.
 func Example() {
 	a, err := hal.Open("cable:office")
 	if err != nil {

@@ -1,3 +1,5 @@
 package haltest
 
 var BlockLimit = &blockLimit
+
+var Guard = &guard

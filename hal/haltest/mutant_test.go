@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -118,7 +119,36 @@ func onTx(h txHook) mutant {
 	}}
 }
 
-// mutants have the name of the rule that has to detect them.
+// leakyRx has a descriptor that Close leaves open: the pipe to the parent process.
+type leakyRx struct{ hal.RxQueue }
+
+func (leakyRx) FD() int { return 1 }
+
+// overlap moves frames into one area, without limiting their capacity.
+func overlap(fs []hal.Frame) {
+	for i, f := range fs {
+		fs[i] = hal.NewFrame(area, f.Headroom(), len(f.Data), f.Ref())
+		area = area[1024:]
+	}
+}
+
+var area = make([]byte, 1<<16)
+
+// retriesLongPackets has neither headroom nor GSO, so a packet can grow only into its capacity.
+func retriesLongPackets() mutant {
+	m := onTx(txHook{
+		alloc: func(q hal.TxQueue, fs []hal.Frame, size int) (int, error) {
+			n, err := q.Alloc(fs, size)
+			fs[0] = hal.NewFrame(make([]byte, 2048), 0, size, fs[0].Ref())
+			return n, err
+		},
+		tx: func(hal.TxQueue, []hal.Frame) (int, error) { return 0, nil },
+	})
+	m.info = func(i hal.Info) hal.Info { i.Headroom, i.GSOMax = 0, 0; return i }
+	return m
+}
+
+// mutants have the name of the rule that has to detect them. A comma begins the name of a variant.
 var mutants = map[string]mutant{
 	"info":        {info: func(i hal.Info) hal.Info { i.Loans = 0; return i }},
 	"stats":       {stats: func(s hal.Stats) hal.Stats { s.TxBytes /= 2; return s }},
@@ -170,6 +200,22 @@ var mutants = map[string]mutant{
 		}
 		return n, err
 	}),
+	"too-long,retried": retriesLongPackets(),
+	"close-sockets":    {queue: func(rx hal.RxQueue, tx hal.TxQueue) (hal.RxQueue, hal.TxQueue) { return leakyRx{rx}, tx }},
+	"alloc-disjoint": onTx(txHook{alloc: func(q hal.TxQueue, fs []hal.Frame, size int) (int, error) {
+		n, err := q.Alloc(fs, size)
+		overlap(fs[:n])
+		return n, err
+	}}),
+	"receive-disjoint": onRx(func(q hal.RxQueue, fs []hal.Frame) (int, error) {
+		n, err := q.Rx(fs)
+		overlap(fs[:n])
+		return n, err
+	}),
+	"allocations": onRx(func(q hal.RxQueue, fs []hal.Frame) (int, error) {
+		area = make([]byte, 64)
+		return q.Rx(fs)
+	}),
 	"parcels":      {queue: onPack},
 	"parcels-back": {queue: onPack},
 	"after-close": onTx(txHook{alloc: func(q hal.TxQueue, fs []hal.Frame, size int) (int, error) {
@@ -219,10 +265,18 @@ func TestRunFindsMutants(t *testing.T) {
 	testenv.Slow(t, "other processes")
 	for name := range mutants {
 		t.Run(name, func(t *testing.T) {
-			cmd := exec.Command(os.Args[0], "-test.run=^TestMutant$/^"+name+"$", "-test.v")
+			rule, _, _ := strings.Cut(name, ",")
+			if rule == "close-sockets" && runtime.GOOS != "linux" {
+				t.Skip("the rule needs Linux")
+			}
+			cmd := exec.Command(os.Args[0], "-test.run=^TestMutant$/^"+rule+"$", "-test.v")
 			cmd.Env = append(os.Environ(), mutantVar+"="+name)
 			out, err := cmd.CombinedOutput()
-			if err == nil || !strings.Contains(string(out), "--- FAIL: TestMutant/"+name) || !strings.Contains(string(out), "the rule: ") {
+			found := err != nil && strings.Contains(string(out), "--- FAIL: TestMutant/"+rule) && strings.Contains(string(out), "the rule: ")
+			if rule == "allocations" {
+				found = err == nil && strings.Contains(string(out), "warning: the data path allocates")
+			}
+			if !found {
 				t.Errorf("the mutant lives: %v\n%s", err, out)
 			}
 		})
@@ -232,6 +286,9 @@ func TestRunFindsMutants(t *testing.T) {
 // TestMutant runs the rules on the mutant that the environment names, or on a correct device if it names none.
 func TestMutant(t *testing.T) {
 	m := mutants[os.Getenv(mutantVar)]
+	if name := os.Getenv(mutantVar); name == "close-sockets" || name == "too-long,retried" {
+		*haltest.Guard = 100 * time.Millisecond // these rules wait in vain
+	}
 	if blocker, ok := blockers[os.Getenv(mutantVar)]; ok {
 		m, *haltest.BlockLimit = blocker, 2*time.Second
 	}

@@ -3,6 +3,8 @@ package haltest
 import (
 	"errors"
 	"fmt"
+	"os"
+	"strings"
 	"sync"
 
 	"github.com/ringtail-net/ringtail/hal"
@@ -16,6 +18,19 @@ var closeRules = []rule{
 			for i := range 3 {
 				if err := l.dev.Close(); err != nil {
 					l.Errorf("Close, call %d: %v", i+1, err)
+				}
+			}
+		},
+	},
+	{
+		name: "close-sockets",
+		text: "Close closes the sockets of the queues.",
+		run: func(l *lab) {
+			sockets := l.sockets()
+			l.must(l.dev.Close())
+			for fd, name := range sockets {
+				if eventually(func() (bool, error) { return fileOf(fd) != name, nil }) != nil {
+					l.Errorf("descriptor %d, %s, is still open after Close", fd, name)
 				}
 			}
 		},
@@ -143,4 +158,30 @@ var closeRules = []rule{
 			wg.Wait()
 		},
 	},
+}
+
+// sockets returns the names of the queues' sockets and pipes by their descriptors. Other files have no
+// unique names, so a parallel test that reuses their descriptors would look like a leak.
+func (l *lab) sockets() map[int]string {
+	sockets := map[int]string{}
+	for i := range l.info.Queues {
+		rx, tx, err := l.dev.Queue(i)
+		l.must(err)
+		for _, queue := range []any{rx, tx} {
+			p, ok := hal.As[hal.Pollable](queue)
+			if !ok {
+				continue
+			}
+			if name := fileOf(p.FD()); strings.HasPrefix(name, "socket:") || strings.HasPrefix(name, "pipe:") {
+				sockets[p.FD()] = name
+			}
+		}
+	}
+	return sockets
+}
+
+// fileOf returns Linux's name for the file of a descriptor, or "" if there is none.
+func fileOf(fd int) string {
+	name, _ := os.Readlink(fmt.Sprint("/proc/self/fd/", fd))
+	return name
 }

@@ -136,14 +136,14 @@ var transmitRules = []rule{
 		name: "too-long",
 		text: "A packet that is too long is taken and counted as a drop, and the next one passes.",
 		run: func(l *lab) {
-			if l.info.GSOMax == 0 && l.info.Headroom == 0 {
-				l.Skip("no way to make a packet that is too long")
-			}
 			before := l.drops()
 			size := l.packetMax() + 1
 			n, err := l.tx.Alloc(l.fs, min(size, l.longest()))
 			l.must(err)
-			l.fs[0].Prepend(size - hal.PacketLen(l.fs[:n]))
+			if hal.PacketLen(l.fs[:n]) < size && !growByOne(l.fs[:n]) {
+				l.tx.Release(l.fs[:n])
+				l.Skip("no way to make a packet that is too long")
+			}
 			fill(l.fs[:n], l.numbered(l.toFar(), dataPort, 0, size))
 			l.must(l.txAll(l.fs[:n]))
 			l.countsDrop(before)
@@ -230,6 +230,19 @@ func (l *lab) drainFar(done <-chan error) {
 			_, _ = l.far.Recv(10 * time.Millisecond)
 		}
 	}
+}
+
+// growByOne adds a byte to a packet, and reports whether its buffers had room for that.
+func growByOne(chain []hal.Frame) bool {
+	switch first, last := &chain[0], &chain[len(chain)-1]; {
+	case first.Headroom() > 0:
+		first.Prepend(1)
+	case len(last.Data) < cap(last.Data):
+		last.Data = last.Data[:len(last.Data)+1]
+	default:
+		return false
+	}
+	return true
 }
 
 // cutTo shortens a chain to size bytes, some of them at the front, and releases the frames that are no longer needed.
