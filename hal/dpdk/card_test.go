@@ -11,19 +11,24 @@ import (
 
 // If DPDK did not open a card, the error names what is missing, which is not always the driver.
 func TestCardRemedy(t *testing.T) {
-	for name, c := range map[string]struct{ driver, vendor, group, option, want string }{
-		"of the kernel":           {"virtio-pci", "0x8086", "1", "N", "--bind=vfio-pci 0000:01:00.0"},
-		"without a driver":        {"", "0x8086", "1", "N", "--bind=vfio-pci 0000:01:00.0"},
-		"without an IOMMU":        {"vfio-pci", "0x8086", "", "N", "intel_iommu=on"},
-		"interrupts not remapped": {"vfio-pci", "0x8086", "1", "N", "echo Y > "},
-		"something else":          {"vfio-pci", "0x8086", "1", "Y", "did not open it"},
-		"on EC2":                  {"ena", amazon, "", "N", "enable_unsafe_noiommu_mode && dpdk-devbind.py --bind=vfio-pci 0000:01:00.0"},
-		"on EC2, with an IOMMU":   {"ena", amazon, "1", "N", "bind it to vfio-pci first"},
-		"mlx5":                    {"mlx5_core", "0x15b3", "1", "N", "needs no binding"},
+	for name, c := range map[string]struct{ driver, vendor, group, said, want string }{
+		"of the kernel":           {"virtio-pci", "0x8086", "1", "", "--bind=vfio-pci 0000:01:00.0"},
+		"without a driver":        {"", "0x8086", "1", "", "--bind=vfio-pci 0000:01:00.0"},
+		"without an IOMMU":        {"vfio-pci", "0x8086", "", "", "intel_iommu=on"},
+		"interrupts not remapped": {"vfio-pci", "0x8086", "1", "failed to select IOMMU type", "echo Y > "},
+		"too many pages":          {"vfio-pci", "0x8086", "1", "Cannot set up DMA remapping, error 28", "nr_hugepages"},
+		"in another process":      {"vfio-pci", "0x8086", "1", "Cannot open /dev/vfio/1: Device or resource busy", "another process"},
+		"not root":                {"vfio-pci", "0x8086", "1", "Cannot open /dev/vfio/1: Permission denied", "run as root"},
+		"in a shared group":       {"vfio-pci", "0x8086", "1", "VFIO group is not viable!", "all devices of its IOMMU group"},
+		"in no-IOMMU mode":        {"vfio-pci", amazon, "1", "Cannot use IOVA as 'PA'", "nr_hugepages"},
+		"something else":          {"vfio-pci", "0x8086", "1", "", "is installed"},
+		"on EC2":                  {"ena", amazon, "", "", "enable_unsafe_noiommu_mode && dpdk-devbind.py --bind=vfio-pci 0000:01:00.0"},
+		"on EC2, with an IOMMU":   {"ena", amazon, "1", "", "bind it to vfio-pci first"},
+		"mlx5":                    {"mlx5_core", "0x15b3", "1", "", "needs no binding"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			devices := t.TempDir()
-			card, option := filepath.Join(devices, "0000:01:00.0"), filepath.Join(devices, "option")
+			card := filepath.Join(devices, "0000:01:00.0")
 			err := os.Mkdir(card, 0o755)
 			if err == nil && c.driver != "" {
 				err = os.Symlink("../drivers/"+c.driver, filepath.Join(card, "driver"))
@@ -34,16 +39,11 @@ func TestCardRemedy(t *testing.T) {
 			if err == nil {
 				err = os.WriteFile(filepath.Join(card, "vendor"), []byte(c.vendor+"\n"), 0o644)
 			}
-			if err == nil {
-				err = os.WriteFile(option, []byte(c.option+"\n"), 0o644)
-			}
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, address := range []string{"0000:01:00.0", "01:00.0"} {
-				if got := cardRemedy(devices, address, option); !strings.Contains(got, c.want) {
-					t.Errorf("%s: %s, want %q", address, got, c.want)
-				}
+			if got := cardRemedy(devices, "0000:01:00.0", c.said); !strings.Contains(got, c.want) {
+				t.Errorf("%s, want %q", got, c.want)
 			}
 		})
 	}

@@ -31,11 +31,20 @@ type Config struct {
 
 	// MAC is our address. Zero: that of the port. If the port has none, a random one, or that of
 	// its peer (net_tap), our address is made from the name and the arguments, and stays the
-	// same.
+	// same. A NIC that refuses the address keeps its own, with a warning.
 	MAC hal.MAC
 
 	// Promiscuous asks the port for frames to other MAC addresses, too.
 	Promiscuous bool
+
+	// VLAN is the ID of a VLAN (IEEE 802.1Q), from 1 to 4094. The device tags the packets that it
+	// sends, and receives only packets with this tag, which it removes. 0: no VLAN.
+	VLAN int
+
+	// Offload selects the checksum and segmentation offloads. "auto", or empty: on a NIC, only the
+	// transmit offloads that its driver is known to do correctly. "on": all transmit offloads that
+	// the port advertises. "off": no offloads in either direction.
+	Offload string
 
 	// Mbufs is the number of buffers of the port, for all queues and both directions. 0: 4096
 	// for each queue and 4095 more.
@@ -70,7 +79,7 @@ type Config struct {
 	EAL []string
 
 	// Log receives what DPDK writes while this port is open, about any port. Nil: only the last
-	// complaints are kept, for the error of Open.
+	// complaints are kept, for the error of Open and for a NIC's hal.Info.Warning.
 	Log *slog.Logger `json:"-"`
 }
 

@@ -4,6 +4,7 @@ package dpdk
 
 import (
 	"fmt"
+	"math/bits"
 	"os"
 	"strconv"
 	"strings"
@@ -11,8 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pageSize is the size of the hugepages that huge=auto uses.
-const pageSize = 2 << 20
+// The sizes of the hugepages that huge=auto looks for.
+const (
+	pageSize      = 2 << 20
+	giantPageSize = 1 << 30
+)
 
 // enoughHuge is how many bytes of hugepages must be free for huge=auto to use them, or more if
 // the first port needs more. It is enough for the first ports of a process.
@@ -23,32 +27,38 @@ func hugeRemedy(bytes int) string {
 	return fmt.Sprintf("echo %d > /proc/sys/vm/nr_hugepages, or huge=off", max(4*enoughHuge, bytes+enoughHuge)/pageSize)
 }
 
-// freeHuge returns how many bytes of hugepages of 2 MB are free.
-func freeHuge() int {
-	data, err := os.ReadFile("/sys/kernel/mm/hugepages/hugepages-2048kB/free_hugepages")
+// freeHuge returns how many bytes of hugepages are free.
+func freeHuge() int { return freeInPages(pageSize) + freeInPages(giantPageSize) }
+
+// freeInPages is freeHuge for one size of pages.
+func freeInPages(size int) int {
+	data, err := os.ReadFile(fmt.Sprintf("/sys/kernel/mm/hugepages/hugepages-%dkB/free_hugepages", size>>10))
 	if err != nil {
 		return 0
 	}
 	n, _ := strconv.Atoi(strings.TrimSpace(string(data)))
-	return n * pageSize
+	return n * size
 }
 
 // canGetHuge reports whether this process can get n bytes of hugepages now. Other processes may
 // have reserved free ones, or a limit may apply. This is tried before EAL starts, because EAL
 // cannot change to other memory later.
-func canGetHuge(n int) bool {
-	n = (n + pageSize - 1) / pageSize * pageSize
-	if freeHuge() < n {
+func canGetHuge(n int) bool { return canGetPages(n, pageSize) || canGetPages(n, giantPageSize) }
+
+// canGetPages is canGetHuge for one size of pages.
+func canGetPages(n, size int) bool {
+	n = (n + size - 1) / size * size
+	if freeInPages(size) < n {
 		return false
 	}
-	const pagesOf2MB = 21 << unix.MAP_HUGE_SHIFT
-	mem, err := unix.Mmap(-1, 0, n, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_HUGETLB|pagesOf2MB)
+	sizeFlag := bits.TrailingZeros(uint(size)) << unix.MAP_HUGE_SHIFT
+	mem, err := unix.Mmap(-1, 0, n, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_HUGETLB|sizeFlag)
 	if err != nil {
 		return false
 	}
 	defer unix.Munmap(mem)
 	// The limit of a control group applies only when a page is used.
-	err = unix.Madvise(mem[:pageSize], unix.MADV_POPULATE_WRITE)
+	err = unix.Madvise(mem[:size], unix.MADV_POPULATE_WRITE)
 	return err == nil || err == unix.EINVAL // Linux before 5.14
 }
 

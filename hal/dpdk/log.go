@@ -31,7 +31,7 @@ type logPipe struct {
 }
 
 // keptLines is how many complaints an error quotes.
-const keptLines = 4
+const keptLines = 8
 
 // open creates the pipe, once.
 func (l *logPipe) open() error {
@@ -89,7 +89,9 @@ func slogLevel(level int) slog.Level {
 func (l *logPipe) add(level int, line string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if level > 0 && level <= 5 {
+	// EAL warns about each size of hugepages of which there are none, even if it uses another size.
+	isComplaint := level > 0 && level <= 5 && !strings.Contains(line, "hugepages reported")
+	if isComplaint && !slices.Contains(l.lines, line) {
 		l.lines = append(l.lines, line)
 		l.lines = l.lines[max(0, len(l.lines)-keptLines):]
 	}
@@ -120,12 +122,17 @@ func (l *logPipe) clear() {
 // complaints returns the complaints since clear, for the text of an error: "" or ": …".
 func (l *logPipe) complaints() string {
 	l.sync()
+	if said := l.recent(); said != "" {
+		return ": " + said
+	}
+	return ""
+}
+
+// recent returns the last complaints that have been read, as one line. It does not need eal's lock.
+func (l *logPipe) recent() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.lines) == 0 {
-		return ""
-	}
-	return ": " + strings.Join(l.lines, "; ")
+	return strings.Join(l.lines, "; ")
 }
 
 // addLogger adds a logger, unless it is nil, and returns a function that removes it.

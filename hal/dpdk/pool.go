@@ -17,8 +17,8 @@ type pool struct {
 	sharesBuffers bool // its buffers get to other ports
 }
 
-// newPool creates a pool. The caller holds eal's lock.
-func newPool(p plan, mbufs, room int) (*pool, error) {
+// newPool creates a pool on a NUMA node. The caller holds eal's lock.
+func newPool(p plan, mbufs, room int, node C.int) (*pool, error) {
 	eal.pools++
 	np := &pool{sharesBuffers: p.pmd.sharesBuffers}
 	err := error(nil)
@@ -27,12 +27,14 @@ func newPool(p plan, mbufs, room int) (*pool, error) {
 			err = toError(C.rt_pool_new_pages(name, C.uint(mbufs), &np.c))
 			return
 		}
-		err = toError(C.rt_pool_new(name, C.uint(mbufs), C.uint(room), &np.c))
+		err = toError(C.rt_pool_new(name, C.uint(mbufs), C.uint(room), node, &np.c))
 	})
 	if err != nil {
 		more := `eal="-m 1024", or hugepages`
 		if eal.huge {
 			more = hugeRemedy(p.memory())
+		} else if eal.vfio {
+			more = needsHugepages
 		}
 		return nil, fmt.Errorf("memory for %d buffers of %d bytes (fewer mbufs=, or more memory: %s): %w", mbufs, room, more, err)
 	}

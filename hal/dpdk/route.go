@@ -18,7 +18,7 @@ func (p plan) takenInterfaces(devices string) []string {
 	if !p.card {
 		return nil
 	}
-	names, _ := filepath.Glob(filepath.Join(devices, withDomain(p.Name), "net/*")) // only a bad pattern is an error
+	names, _ := filepath.Glob(filepath.Join(devices, p.Name, "net/*")) // only a bad pattern is an error
 	for i, path := range names {
 		names[i] = filepath.Base(path)
 	}

@@ -1,0 +1,59 @@
+//go:build dpdk && cgo && linux
+
+package dpdk
+
+// #include "shim.h"
+import "C"
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
+)
+
+// maxGroups is how many multicast addresses fit into the message from a VF of igb or ixgbe to its PF.
+const maxGroups = 30
+
+// SetLocal implements [hal.Steerer]. It lists the multicast groups on a NIC whose all-multicast mode
+// may have no effect. If the list is incomplete, the device relies on that mode, with a warning.
+func (d *device) SetLocal(l hal.Local) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.closed {
+		return hal.ErrClosed
+	}
+	if !d.listsGroups {
+		return nil
+	}
+	macs, isComplete := groupMACs(l.Groups)
+	if !slices.Equal(macs, d.groups) {
+		d.groups = macs
+		isComplete = setGroups(d.port, macs) == nil && isComplete
+	}
+	if !isComplete {
+		d.lacksGroups.Store(true)
+	}
+	// Linux's igb ignores the list of a VF that is in all-multicast mode, and QEMU ignores that mode.
+	C.rt_port_set_allmulticast(d.port, C.int(toInt(d.lacksGroups.Load() || l.AnyAddr)))
+	return nil
+}
+
+// groupMACs returns up to maxGroups MAC addresses for groups, and whether that covers all groups.
+// Link-local groups come first, because neighbour discovery depends on them.
+func groupMACs(groups []netip.Addr) (macs []hal.MAC, isComplete bool) {
+	for _, linkLocal := range []bool{true, false} {
+		for _, group := range groups {
+			mac, ok := netif.GroupMAC(group)
+			if !ok || group.IsLinkLocalMulticast() != linkLocal || slices.Contains(macs, mac) {
+				continue
+			}
+			if len(macs) == maxGroups {
+				return macs, false
+			}
+			macs = append(macs, mac)
+		}
+	}
+	return macs, true
+}
