@@ -1,0 +1,305 @@
+/*
+ * The model of a NIC, as a preloaded library. It puts net_null behind any PCI address, with the TAP
+ * "wire" as its cable, and keeps DPDK away from the real PCI bus. MODEL_DRIVER names its driver, and
+ * the variables that read_rules lists turn on its rules. It ends the process if a rule is broken
+ * in a way that traffic does not show.
+ */
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <err.h>
+#include <fcntl.h>
+#include <net/if.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <sys/ioctl.h>
+#include <sys/uio.h>
+#include <time.h>
+#include <unistd.h>
+
+#include <linux/if_tun.h>
+#include <linux/virtio_net.h>
+
+#include <rte_alarm.h>
+#include <rte_ethdev.h>
+
+#define REAL(f) ((__typeof__(&f))dlsym(RTLD_NEXT, #f))
+#define IS_TSO(m) ((m)->ol_flags & RTE_MBUF_F_TX_TCP_SEG)
+#define CHECKSUM(m) ((m)->ol_flags & RTE_MBUF_F_TX_L4_MASK)
+
+/* The rules. Zero turns a rule off. */
+static struct {
+	int takes_chain;      /* tx_burst never takes a packet of more buffers */
+	int sends_chain;      /* tx_burst takes a packet of more buffers, and drops it */
+	int prepares_chain;   /* tx_prepare rejects a packet of more buffers */
+	int least_mss;        /* tx_prepare rejects TSO with a smaller MSS */
+	int no_ipv6_checksum; /* tx_prepare rejects the checksums of IPv6 */
+	int no_tso;           /* TSO packets are lost */
+	int least_burst;      /* rx_burst returns nothing if it is asked for fewer packets */
+	int free_thresh;      /* tx_burst frees so many sent buffers if fewer descriptors are left */
+	int full_for;         /* the ring is full for so many milliseconds after each burst */
+	int untrusted;        /* all-multicast mode has no effect, and the MAC address is fixed */
+	int carrier_after;    /* seconds from the start */
+	int fails;            /* after its first packet, it logs an error and requests a reset */
+	int stops_by_message; /* stopping needs the interrupt thread */
+	int remote_node;      /* it is on this NUMA node, which has no memory, instead of node 0 */
+} rule;
+
+static void read_rules(void)
+{
+#define READ(name) rule.name = atoi(getenv("MODEL_" #name) ?: "0")
+	READ(takes_chain);
+	READ(sends_chain);
+	READ(prepares_chain);
+	READ(least_mss);
+	READ(no_ipv6_checksum);
+	READ(no_tso);
+	READ(least_burst);
+	READ(free_thresh);
+	READ(full_for);
+	READ(untrusted);
+	READ(carrier_after);
+	READ(fails);
+	READ(stops_by_message);
+	READ(remote_node);
+}
+
+static struct rte_mempool *pool;
+static struct rte_ether_addr groups[64];
+static atomic_uint group_count, link_queries;
+static int tap, all_multicast, ring_size;
+static rte_eth_dev_cb_fn on_reset;
+static double started;
+
+static double now(void)
+{
+	struct timespec t;
+
+	clock_gettime(CLOCK_MONOTONIC, &t);
+	return t.tv_sec + t.tv_nsec / 1e9;
+}
+
+static int has_carrier(void) { return started && now() >= started + rule.carrier_after; }
+
+int rte_eal_init(int argc, char **argv)
+{
+	char *args[argc + 2];
+	int n = 0;
+
+	read_rules();
+	for (int i = 0; i < argc; i++)
+		if (strcmp(argv[i], "-a") == 0)
+			i++;
+		else
+			args[n++] = argv[i];
+	args[n++] = "--no-pci";
+	args[n] = NULL;
+	return REAL(rte_eal_init)(n, args) < 0 ? -1 : REAL(rte_dev_probe)("net_null0");
+}
+
+int rte_dev_probe(const char *name) { return 0; }
+
+int rte_eth_dev_get_port_by_name(const char *name, uint16_t *port)
+{
+	*port = 0;
+	return 0;
+}
+
+int rte_eth_dev_socket_id(uint16_t port) { return rule.remote_node; }
+
+int rte_eth_dev_info_get(uint16_t port, struct rte_eth_dev_info *info)
+{
+	int r = REAL(rte_eth_dev_info_get)(port, info);
+
+	info->driver_name = getenv("MODEL_DRIVER");
+	info->tx_offload_capa = RTE_ETH_TX_OFFLOAD_IPV4_CKSUM | RTE_ETH_TX_OFFLOAD_TCP_CKSUM | RTE_ETH_TX_OFFLOAD_UDP_CKSUM |
+		RTE_ETH_TX_OFFLOAD_MULTI_SEGS | RTE_ETH_TX_OFFLOAD_TCP_TSO;
+	return r;
+}
+
+int rte_eth_dev_configure(uint16_t port, uint16_t rx, uint16_t tx, const struct rte_eth_conf *c)
+{
+	return REAL(rte_eth_dev_configure)(port, rx, tx, &(struct rte_eth_conf){0});
+}
+
+int rte_eth_tx_queue_setup(uint16_t port, uint16_t queue, uint16_t n, unsigned node, const struct rte_eth_txconf *c)
+{
+	ring_size = n;
+	return REAL(rte_eth_tx_queue_setup)(port, queue, n, SOCKET_ID_ANY, NULL);
+}
+
+int rte_eth_rx_queue_setup(uint16_t port, uint16_t queue, uint16_t n, unsigned node, const struct rte_eth_rxconf *c, struct rte_mempool *p)
+{
+	if (!rule.remote_node && p->socket_id != 0)
+		errx(1, "model: the buffers are on node %d, and the NIC is on node 0", p->socket_id);
+	pool = p;
+	for (int i = 0; i < n; i++) /* a receive ring always holds buffers */
+		rte_pktmbuf_alloc(pool);
+	return REAL(rte_eth_rx_queue_setup)(port, queue, n, SOCKET_ID_ANY, NULL, pool);
+}
+
+int rte_eth_dev_default_mac_addr_set(uint16_t port, struct rte_ether_addr *mac) { return rule.untrusted ? -EPERM : 0; }
+
+int rte_eth_allmulticast_enable(uint16_t port)
+{
+	all_multicast = !rule.untrusted;
+	return 0;
+}
+
+int rte_eth_dev_set_mc_addr_list(uint16_t port, struct rte_ether_addr *list, uint32_t n)
+{
+	if (n > RTE_DIM(groups))
+		return -EINVAL;
+	memcpy(groups, list, n * sizeof(*list));
+	group_count = n;
+	return 0;
+}
+
+int rte_eth_dev_callback_register(uint16_t port, enum rte_eth_event_type event, rte_eth_dev_cb_fn f, void *arg)
+{
+	if (event == RTE_ETH_EVENT_INTR_RESET)
+		on_reset = f;
+	return 0;
+}
+
+int rte_eth_link_get_nowait(uint16_t port, struct rte_eth_link *link)
+{
+	if (++link_queries > 30 * (1 + now() - started))
+		errx(1, "model: too many queries of the link, each of which is a command to the firmware");
+	*link = (struct rte_eth_link){.link_status = has_carrier()};
+	return 0;
+}
+
+int rte_eth_stats_get(uint16_t port, struct rte_eth_stats *stats)
+{
+	*stats = (struct rte_eth_stats){.imissed = rule.fails, .ierrors = rule.fails};
+	return 0;
+}
+
+static int passes_filter(const struct rte_ether_addr *to)
+{
+	for (unsigned i = 0; i < group_count; i++)
+		if (rte_is_same_ether_addr(to, &groups[i]))
+			return 1;
+	return all_multicast || !rte_is_multicast_ether_addr(to) || rte_is_broadcast_ether_addr(to);
+}
+
+static uint16_t receive(void *queue, struct rte_mbuf **m, uint16_t most)
+{
+	char buffer[2048], *frame = buffer + sizeof(struct virtio_net_hdr);
+	int n = 0, len;
+
+	if (most < rule.least_burst)
+		return 0;
+	while (n < most && (len = read(tap, buffer, sizeof(buffer)) - (frame - buffer)) > 0)
+		if (has_carrier() && passes_filter((void *)frame) && (m[n] = rte_pktmbuf_alloc(pool)))
+			memcpy(rte_pktmbuf_append(m[n++], len), frame, len);
+	return n;
+}
+
+static int is_longer(const struct rte_mbuf *m, int limit) { return limit && m->nb_segs > limit; }
+
+static uint16_t prepare(void *queue, struct rte_mbuf **m, uint16_t n)
+{
+	for (int i = 0; i < n; i++)
+		if (is_longer(m[i], rule.prepares_chain) || (IS_TSO(m[i]) && m[i]->tso_segsz < rule.least_mss) ||
+		    (rule.no_ipv6_checksum && CHECKSUM(m[i]) && m[i]->ol_flags & RTE_MBUF_F_TX_IPV6))
+			return i;
+	return n;
+}
+
+/* to_wire leaves segmentation and checksums to the TAP. */
+static void to_wire(struct rte_mbuf *m)
+{
+	struct virtio_net_hdr h = {0};
+	struct iovec parts[64] = {{&h, sizeof(h)}};
+	int n = 1;
+
+	if (CHECKSUM(m)) {
+		h.flags = VIRTIO_NET_HDR_F_NEEDS_CSUM;
+		h.csum_start = m->l2_len + m->l3_len;
+		h.csum_offset = CHECKSUM(m) == RTE_MBUF_F_TX_UDP_CKSUM ? 6 : 16;
+	}
+	if (IS_TSO(m)) {
+		h.gso_type = m->ol_flags & RTE_MBUF_F_TX_IPV6 ? VIRTIO_NET_HDR_GSO_TCPV6 : VIRTIO_NET_HDR_GSO_TCPV4;
+		h.gso_size = m->tso_segsz;
+	}
+	for (; m; m = m->next)
+		parts[n++] = (struct iovec){rte_pktmbuf_mtod(m, void *), m->data_len};
+	if (has_carrier() && writev(tap, parts, n) < 0)
+		err(1, "model: write to the TAP");
+}
+
+/* retire frees a sent packet, or keeps its buffers as a ring would. */
+static void retire(struct rte_mbuf *m)
+{
+	static struct rte_mbuf *sent[UINT16_MAX];
+	static int n;
+
+	if (!rule.free_thresh) {
+		rte_pktmbuf_free(m);
+		return;
+	}
+	for (; m; m = m->next) {
+		if (ring_size - n < rule.free_thresh)
+			for (int i = 0; i < rule.free_thresh; i++)
+				rte_pktmbuf_free_seg(sent[--n]);
+		sent[n++] = m;
+	}
+}
+
+static void fail(void *unused)
+{
+	rte_log(RTE_LOG_ERR, RTE_LOGTYPE_USER1, "keep-alive timeout\n");
+	if (on_reset)
+		on_reset(0, RTE_ETH_EVENT_INTR_RESET, NULL, NULL);
+}
+
+static uint16_t transmit(void *queue, struct rte_mbuf **m, uint16_t n)
+{
+	static double full_until;
+
+	if (rule.fails && full_until == 0)
+		rte_eal_alarm_set(1, fail, NULL);
+	if (now() < full_until)
+		return 0;
+	full_until = now() + rule.full_for / 1e3;
+	for (int i = 0; i < n; i++) {
+		if (is_longer(m[i], rule.takes_chain))
+			return i;
+		if (is_longer(m[i], rule.sends_chain) || (rule.no_tso && IS_TSO(m[i])))
+			errx(1, "model: the NIC would silently lose a packet of %d buffers", m[i]->nb_segs);
+		to_wire(m[i]);
+		retire(m[i]);
+	}
+	return n;
+}
+
+int rte_eth_dev_start(uint16_t port)
+{
+	struct ifreq wire = {.ifr_name = "wire", .ifr_flags = IFF_TAP | IFF_NO_PI | IFF_VNET_HDR};
+	int r = REAL(rte_eth_dev_start)(port);
+
+	tap = open("/dev/net/tun", O_RDWR | O_NONBLOCK | O_CLOEXEC);
+	if (ioctl(tap, TUNSETIFF, &wire) != 0)
+		err(1, "model: open the TAP");
+	rte_eth_fp_ops[port].rx_pkt_burst = receive;
+	rte_eth_fp_ops[port].tx_pkt_prepare = prepare;
+	rte_eth_fp_ops[port].tx_pkt_burst = transmit;
+	started = now();
+	return r;
+}
+
+static void reply(void *replied) { *(atomic_int *)replied = 1; }
+
+int rte_eth_dev_stop(uint16_t port)
+{
+	atomic_int replied = 0;
+
+	if (rule.stops_by_message && rte_eal_alarm_set(1, reply, &replied) == 0)
+		for (int polls = 0; !replied; polls++) {
+			if (polls == 10000)
+				errx(1, "model: the interrupt thread does not run while the port stops");
+			usleep(1000);
+		}
+	return REAL(rte_eth_dev_stop)(port);
+}
