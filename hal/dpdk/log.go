@@ -93,7 +93,10 @@ func (l *logPipe) add(level int, line string) {
 	isComplaint := level > 0 && level <= 5 && !strings.Contains(line, "hugepages reported")
 	if isComplaint && !slices.Contains(l.lines, line) {
 		l.lines = append(l.lines, line)
-		l.lines = l.lines[max(0, len(l.lines)-keptLines):]
+	}
+	if len(l.lines) > keptLines { // a known cause stays, because many lines about its effects may follow
+		oldest := max(0, slices.IndexFunc(l.lines, func(line string) bool { return remedyFor(line) == "" }))
+		l.lines = slices.Delete(l.lines, oldest, oldest+1)
 	}
 	for _, to := range l.loggers {
 		to.Log(context.Background(), slogLevel(level), line)
