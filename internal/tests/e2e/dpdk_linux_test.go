@@ -40,7 +40,7 @@ func TestBadDPDK(t *testing.T) {
 			"net_virtio_user0?path=" + nowhere:      "nobody listens on " + nowhere,
 			"net_af_packet0?iface=no-such-if":       "no-such-if",
 			"net_nosuch0":                           "its driver is not installed (apt-get install librte-net-nosuch",
-			"0000:ff:1f.7":                          "dpdk-devbind.py --bind=vfio-pci",
+			"0000:ff:1f.7":                          "dpdk-devbind.py --status",
 			"net_memif0?role=server&socket=/no/way": "/no/way",
 		} {
 			cmd := exec.Command(binary, "serve", "--addr", "10.1.1.1/24", "--hal", "dpdk:"+spec)
