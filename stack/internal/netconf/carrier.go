@@ -56,7 +56,8 @@ func (i *iface) awaitCarrier() {
 
 // recheck repeats duplicate address detection for a configured address, and then announces it.
 func (i *iface) recheck(a netip.Addr) {
-	if !i.checksIPv4 { // on a NIC, the conditions for IPv6 are the same
+	// A NIC checks the addresses of both IP versions or of neither, so checksIPv4 also decides for IPv6.
+	if !i.checksIPv4 {
 		i.announce(a)
 		return
 	}
@@ -84,12 +85,14 @@ func (i *iface) noticeHolder(source netip.Addr, mac hal.MAC) {
 	}
 }
 
-// LacksOnlyCarrier reports whether Ready waits for nothing but a NIC's carrier and the checks that
-// follow it. Any goroutine may call it.
-func (m *Manager) LacksOnlyCarrier() bool {
-	m.readiness.mu.Lock()
-	defer m.readiness.mu.Unlock()
-	for q := range m.readiness.pending {
+// ReadyExceptCarrier is like Ready, but does not wait for a NIC's carrier and the checks that follow
+// it. Any goroutine may call it.
+func (m *Manager) ReadyExceptCarrier() <-chan struct{} { return m.readiness.doneExceptCarrier }
+
+// lacksOnlyCarrier reports whether all pending requirements are due to a late carrier. The caller
+// holds r.mu.
+func (r *readiness) lacksOnlyCarrier() bool {
+	for q := range r.pending {
 		if q.kind != needCarrier && q.kind != needRecheck {
 			return false
 		}
