@@ -25,9 +25,11 @@ type logPipe struct {
 	w     int           // the end that DPDK writes to; 0: not open
 	marks chan struct{} // mark was read
 
-	mu      sync.Mutex
-	lines   []string // the last complaints
-	loggers []*slog.Logger
+	linesMu sync.Mutex // an event loop takes it, so it is never held while a logger runs
+	lines   []string   // the last complaints
+
+	loggersMu sync.Mutex
+	loggers   []*slog.Logger
 }
 
 // keptLines is how many complaints an error quotes.
@@ -87,8 +89,18 @@ func slogLevel(level int) slog.Level {
 }
 
 func (l *logPipe) add(level int, line string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	l.keep(level, line)
+	l.loggersMu.Lock()
+	defer l.loggersMu.Unlock()
+	for _, to := range l.loggers {
+		to.Log(context.Background(), slogLevel(level), line)
+	}
+}
+
+// keep stores a line if it is a complaint.
+func (l *logPipe) keep(level int, line string) {
+	l.linesMu.Lock()
+	defer l.linesMu.Unlock()
 	// EAL warns about each size of hugepages of which there are none, even if it uses another size.
 	isComplaint := level > 0 && level <= 5 && !strings.Contains(line, "hugepages reported")
 	if isComplaint && !slices.Contains(l.lines, line) {
@@ -97,9 +109,6 @@ func (l *logPipe) add(level int, line string) {
 	if len(l.lines) > keptLines { // a known cause stays, because many lines about its effects may follow
 		oldest := max(0, slices.IndexFunc(l.lines, func(line string) bool { return remedyFor(line) == "" }))
 		l.lines = slices.Delete(l.lines, oldest, oldest+1)
-	}
-	for _, to := range l.loggers {
-		to.Log(context.Background(), slogLevel(level), line)
 	}
 }
 
@@ -117,8 +126,8 @@ func (l *logPipe) sync() {
 // clear drops the complaints so far, so that an error quotes only later ones.
 func (l *logPipe) clear() {
 	l.sync()
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	l.linesMu.Lock()
+	defer l.linesMu.Unlock()
 	l.lines = nil
 }
 
@@ -133,8 +142,8 @@ func (l *logPipe) complaints() string {
 
 // recent returns the last complaints that have been read, as one line. It does not need eal's lock.
 func (l *logPipe) recent() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	l.linesMu.Lock()
+	defer l.linesMu.Unlock()
 	return strings.Join(l.lines, "; ")
 }
 
@@ -143,13 +152,13 @@ func (l *logPipe) addLogger(to *slog.Logger) (stop func()) {
 	if to == nil {
 		return func() {}
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	l.loggersMu.Lock()
+	defer l.loggersMu.Unlock()
 	l.loggers = append(l.loggers, to)
 	return func() {
 		l.sync()
-		l.mu.Lock()
-		defer l.mu.Unlock()
+		l.loggersMu.Lock()
+		defer l.loggersMu.Unlock()
 		if i := slices.Index(l.loggers, to); i >= 0 {
 			l.loggers = slices.Delete(l.loggers, i, i+1)
 		}

@@ -7,6 +7,7 @@ type nicDriver struct {
 	maxChain  int  // the most buffers of a TSO packet; 0: as many as the port reports
 
 	isVF          bool // its PF may ignore all-multicast mode, so the groups must be listed
+	listsOrAll    bool // its PF ignores the list of groups in all-multicast mode
 	hidesMACError bool // it reports success if its PF refuses a MAC address
 	hidesReset    bool // a restart of its PF may show only as a loss of the link
 }
@@ -24,7 +25,7 @@ var nicDrivers = map[string]nicDriver{
 	"net_e1000_em": {checksums: true},                          // eth_em_prep_pkts
 
 	"net_e1000_igb":    {checksums: true, tso: true}, // eth_igb_prep_pkts
-	"net_e1000_igb_vf": {checksums: true, tso: true, isVF: true, hidesMACError: true, hidesReset: true},
+	"net_e1000_igb_vf": {checksums: true, tso: true, isVF: true, listsOrAll: true, hidesMACError: true, hidesReset: true},
 
 	"net_ixgbe":    {checksums: true, tso: true}, // ixgbe_prep_pkts
 	"net_ixgbe_vf": {checksums: true, tso: true, isVF: true, hidesMACError: true},

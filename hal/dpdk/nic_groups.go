@@ -28,15 +28,15 @@ func (d *device) SetLocal(l hal.Local) error {
 		return nil
 	}
 	macs, isComplete := groupMACs(l.Groups)
-	if !slices.Equal(macs, d.groups) {
-		d.groups = macs
-		isComplete = setGroups(d.port, macs) == nil && isComplete
+	if !slices.Equal(macs, d.groups) && setGroups(d.port, macs) != nil {
+		macs = nil
+		isComplete = false
 	}
-	if !isComplete {
-		d.lacksGroups.Store(true)
+	d.groups = macs
+	d.lacksGroups.Store(!isComplete)
+	if d.nic.listsOrAll { // the list is preferred, because QEMU's igb ignores all-multicast mode
+		C.rt_port_set_allmulticast(d.port, C.int(toInt(!isComplete || l.AnyAddr)))
 	}
-	// Linux's igb ignores the list of a VF that is in all-multicast mode, and QEMU ignores that mode.
-	C.rt_port_set_allmulticast(d.port, C.int(toInt(d.lacksGroups.Load() || l.AnyAddr)))
 	return nil
 }
 

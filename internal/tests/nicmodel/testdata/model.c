@@ -38,6 +38,11 @@ static struct {
 	int free_thresh;      /* tx_burst frees so many sent buffers if fewer descriptors are left */
 	int full_for;         /* the ring is full for so many milliseconds after each burst */
 	int untrusted;        /* all-multicast mode has no effect, and the MAC address is fixed */
+	int pauses;           /* the ring is full until the first rx_burst */
+	int lists_groups;     /* a longer list of groups is refused */
+	int ignores_list;     /* only all-multicast mode has an effect, as for a group that is not listed */
+	int lists_or_all;     /* all-multicast mode only turns the list of groups off */
+	int no_filter;        /* it receives all groups, and has neither that mode nor a list */
 	int carrier_after;    /* seconds from the start */
 	int fails;            /* after its first packet, it logs an error and requests a reset */
 	int stops_by_message; /* stopping needs the interrupt thread */
@@ -57,6 +62,11 @@ static void read_rules(void)
 	READ(free_thresh);
 	READ(full_for);
 	READ(untrusted);
+	READ(pauses);
+	READ(lists_groups);
+	READ(ignores_list);
+	READ(lists_or_all);
+	READ(no_filter);
 	READ(carrier_after);
 	READ(fails);
 	READ(stops_by_message);
@@ -65,10 +75,10 @@ static void read_rules(void)
 
 static struct rte_mempool *pool;
 static struct rte_ether_addr groups[64];
-static atomic_uint group_count, link_queries;
-static int tap, all_multicast, ring_size;
+static atomic_uint group_count, link_queries, was_polled;
+static int tap, all_multicast, has_mac, ring_size;
 static rte_eth_dev_cb_fn on_reset;
-static double started;
+static double started, full_until;
 
 static double now(void)
 {
@@ -137,20 +147,31 @@ int rte_eth_rx_queue_setup(uint16_t port, uint16_t queue, uint16_t n, unsigned n
 	return REAL(rte_eth_rx_queue_setup)(port, queue, n, SOCKET_ID_ANY, NULL, pool);
 }
 
-int rte_eth_dev_default_mac_addr_set(uint16_t port, struct rte_ether_addr *mac) { return rule.untrusted ? -EPERM : 0; }
-
-int rte_eth_allmulticast_enable(uint16_t port)
+/* As in iavf, a refusal leaves the port without an address until its next start. */
+int rte_eth_dev_default_mac_addr_set(uint16_t port, struct rte_ether_addr *mac)
 {
-	all_multicast = !rule.untrusted;
-	return 0;
+	has_mac = !rule.untrusted;
+	return has_mac ? 0 : -EIO;
 }
+
+static int set_all_multicast(int on)
+{
+	all_multicast = on && !rule.untrusted;
+	return rule.no_filter ? -ENOTSUP : 0;
+}
+
+int rte_eth_allmulticast_enable(uint16_t port) { return set_all_multicast(1); }
+
+int rte_eth_allmulticast_disable(uint16_t port) { return set_all_multicast(0); }
 
 int rte_eth_dev_set_mc_addr_list(uint16_t port, struct rte_ether_addr *list, uint32_t n)
 {
-	if (n > RTE_DIM(groups))
+	if (rule.no_filter)
+		return -ENOTSUP;
+	if (n > (rule.lists_groups ?: RTE_DIM(groups)))
 		return -EINVAL;
 	memcpy(groups, list, n * sizeof(*list));
-	group_count = n;
+	group_count = rule.ignores_list ? 0 : n;
 	return 0;
 }
 
@@ -177,10 +198,16 @@ int rte_eth_stats_get(uint16_t port, struct rte_eth_stats *stats)
 
 static int passes_filter(const struct rte_ether_addr *to)
 {
+	if (!rte_is_multicast_ether_addr(to))
+		return has_mac;
+	if (rule.no_filter || rte_is_broadcast_ether_addr(to))
+		return 1;
+	if (all_multicast)
+		return !rule.lists_or_all;
 	for (unsigned i = 0; i < group_count; i++)
 		if (rte_is_same_ether_addr(to, &groups[i]))
 			return 1;
-	return all_multicast || !rte_is_multicast_ether_addr(to) || rte_is_broadcast_ether_addr(to);
+	return 0;
 }
 
 static uint16_t receive(void *queue, struct rte_mbuf **m, uint16_t most)
@@ -188,6 +215,7 @@ static uint16_t receive(void *queue, struct rte_mbuf **m, uint16_t most)
 	char buffer[2048], *frame = buffer + sizeof(struct virtio_net_hdr);
 	int n = 0, len;
 
+	was_polled = 1;
 	if (most < rule.least_burst)
 		return 0;
 	while (n < most && (len = read(tap, buffer, sizeof(buffer)) - (frame - buffer)) > 0)
@@ -254,13 +282,13 @@ static void fail(void *unused)
 		on_reset(0, RTE_ETH_EVENT_INTR_RESET, NULL, NULL);
 }
 
+static int is_full(void) { return (rule.pauses && !was_polled) || now() < full_until; }
+
 static uint16_t transmit(void *queue, struct rte_mbuf **m, uint16_t n)
 {
-	static double full_until;
-
 	if (rule.fails && full_until == 0)
 		rte_eal_alarm_set(1, fail, NULL);
-	if (now() < full_until)
+	if (is_full())
 		return 0;
 	full_until = now() + rule.full_for / 1e3;
 	for (int i = 0; i < n; i++) {
@@ -274,17 +302,31 @@ static uint16_t transmit(void *queue, struct rte_mbuf **m, uint16_t n)
 	return n;
 }
 
+/* With full_for, the ring gets room just between a refusal and this query. */
+static int descriptor_status(void *queue, uint16_t offset)
+{
+	if (strcmp(getenv("MODEL_DRIVER"), "net_gve") == 0)
+		return -ENOTSUP;
+	if (rule.full_for)
+		full_until = now();
+	return is_full() ? RTE_ETH_TX_DESC_FULL : RTE_ETH_TX_DESC_DONE;
+}
+
 int rte_eth_dev_start(uint16_t port)
 {
 	struct ifreq wire = {.ifr_name = "wire", .ifr_flags = IFF_TAP | IFF_NO_PI | IFF_VNET_HDR};
 	int r = REAL(rte_eth_dev_start)(port);
 
+	if (started)
+		close(tap);
 	tap = open("/dev/net/tun", O_RDWR | O_NONBLOCK | O_CLOEXEC);
 	if (ioctl(tap, TUNSETIFF, &wire) != 0)
 		err(1, "model: open the TAP");
 	rte_eth_fp_ops[port].rx_pkt_burst = receive;
 	rte_eth_fp_ops[port].tx_pkt_prepare = prepare;
 	rte_eth_fp_ops[port].tx_pkt_burst = transmit;
+	rte_eth_fp_ops[port].tx_descriptor_status = descriptor_status;
+	has_mac = 1;
 	started = now();
 	return r;
 }
