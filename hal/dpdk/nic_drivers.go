@@ -1,3 +1,5 @@
+//go:build dpdk && cgo && linux
+
 package dpdk
 
 // A nicDriver is what this package knows about one of DPDK's drivers for NICs.
