@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -29,6 +30,8 @@ import (
 )
 
 const patience = 30 * time.Second
+
+var requestsFlag = flag.Int("requests", 1000, "how many requests of each kind TestPods sends; a multiple of four")
 
 // A device is a spec with the capabilities that the manual requires for it.
 type device struct{ name, spec, capabilities string }
@@ -179,7 +182,7 @@ func expect(ns *netlab.Namespace, url, want string) error {
 // checkRequests sends requests that the host serves alone. Then it sends requests that each dial the
 // back end by name, and others to the kernel's server.
 func (n *network) checkRequests() {
-	const requests = 1000
+	requests := *requestsFlag
 	n.inParallel(requests, func(int) error { return expect(n.outside, n.published+"/health", "healthy") })
 	// Resets are counted before the kernel has connections of its own, such as the dials. It rightly
 	// resets one of those if a duplicate ACK arrives after the close.
