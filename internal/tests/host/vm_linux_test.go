@@ -123,7 +123,7 @@ func TestGuestOfPasst(t *testing.T) {
 	l.check(passt.Start())
 	defer passt.Wait()
 	defer passt.Process.Kill()
-	testenv.WaitUntil(t, "passt listens", func() bool { return machine.Run("ss", "-Hxl", "src", l.socket) != "" })
+	testenv.WaitUntil(t, "passt listens", func() bool { return machine.Run("ss", "-Hx", "state", "listening", "src", l.socket) != "" })
 
 	guest := l.open("connect&mtu=65520")
 	ctx, cancel := context.WithTimeout(t.Context(), hangLimit)
