@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"context"
 	"sync"
 	"testing"
 
@@ -85,4 +86,16 @@ func TestReadyWaitsForBusyCore(t *testing.T) {
 	if err := <-result; err != nil {
 		t.Error(err)
 	}
+}
+
+func TestReadyEndsWithItsContextBesideBusyCore(t *testing.T) {
+	h, _ := pair(t, Config{Cores: 2, NoAddressCheck: true}, loopback.Config{Queues: 2})
+	ready(t, h)
+	occupy(t, h.all[1])
+	h.own.do(h.own.reconfigure)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	result := make(chan error, 1)
+	go func() { result <- h.Ready(ctx) }()
+	testenv.WaitUntil(t, "Ready has returned", func() bool { return len(result) > 0 })
 }
