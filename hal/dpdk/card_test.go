@@ -21,6 +21,7 @@ func TestCardRemedy(t *testing.T) {
 		"not root":                {"vfio-pci", "0x8086", "1", "Cannot open /dev/vfio/1: Permission denied", "run as root"},
 		"in a shared group":       {"vfio-pci", "0x8086", "1", "VFIO group is not viable!", "all devices of its IOMMU group"},
 		"in no-IOMMU mode":        {"vfio-pci", amazon, "1", "Cannot use IOVA as 'PA'", "nr_hugepages"},
+		"after a NIC on vfio":     {"igb_uio", "0x8086", "1", "Expecting 'PA' IOVA mode but current mode is 'VA'", "open this NIC first"},
 		"something else":          {"vfio-pci", "0x8086", "1", "", "is installed"},
 		"on EC2":                  {"ena", amazon, "", "", "enable_unsafe_noiommu_mode && dpdk-devbind.py --bind=vfio-pci 0000:01:00.0"},
 		"on EC2, with an IOMMU":   {"ena", amazon, "1", "", "bind it to vfio-pci first"},

@@ -45,6 +45,7 @@ static struct {
 	int no_filter;        /* it receives all groups, and has neither that mode nor a list */
 	int carrier_after;    /* seconds from the start */
 	int fails;            /* after its first packet, it logs an error and requests a reset */
+	int recovers;         /* after its first packet, it logs an error and reports a reset by its firmware */
 	int stops_by_message; /* stopping needs the interrupt thread */
 	int remote_node;      /* it is on this NUMA node, which has no memory, instead of node 0 */
 } rule;
@@ -69,6 +70,7 @@ static void read_rules(void)
 	READ(no_filter);
 	READ(carrier_after);
 	READ(fails);
+	READ(recovers);
 	READ(stops_by_message);
 	READ(remote_node);
 }
@@ -133,6 +135,8 @@ int rte_eth_dev_configure(uint16_t port, uint16_t rx, uint16_t tx, const struct 
 
 int rte_eth_tx_queue_setup(uint16_t port, uint16_t queue, uint16_t n, unsigned node, const struct rte_eth_txconf *c)
 {
+	if (rule.remote_node && node == rule.remote_node)
+		return -ENOMEM;
 	ring_size = n;
 	return REAL(rte_eth_tx_queue_setup)(port, queue, n, SOCKET_ID_ANY, NULL);
 }
@@ -175,9 +179,11 @@ int rte_eth_dev_set_mc_addr_list(uint16_t port, struct rte_ether_addr *list, uin
 	return 0;
 }
 
+static enum rte_eth_event_type reset_event(void) { return rule.recovers ? RTE_ETH_EVENT_ERR_RECOVERING : RTE_ETH_EVENT_INTR_RESET; }
+
 int rte_eth_dev_callback_register(uint16_t port, enum rte_eth_event_type event, rte_eth_dev_cb_fn f, void *arg)
 {
-	if (event == RTE_ETH_EVENT_INTR_RESET)
+	if (event == reset_event())
 		on_reset = f;
 	return 0;
 }
@@ -277,16 +283,16 @@ static void retire(struct rte_mbuf *m)
 
 static void fail(void *unused)
 {
-	rte_log(RTE_LOG_ERR, RTE_LOGTYPE_USER1, "keep-alive timeout\n");
+	rte_log(RTE_LOG_ERR, RTE_LOGTYPE_USER1, "the adapter has failed\n");
 	if (on_reset)
-		on_reset(0, RTE_ETH_EVENT_INTR_RESET, NULL, NULL);
+		on_reset(0, reset_event(), NULL, NULL);
 }
 
 static int is_full(void) { return (rule.pauses && !was_polled) || now() < full_until; }
 
 static uint16_t transmit(void *queue, struct rte_mbuf **m, uint16_t n)
 {
-	if (rule.fails && full_until == 0)
+	if ((rule.fails || rule.recovers) && full_until == 0)
 		rte_eal_alarm_set(1, fail, NULL);
 	if (is_full())
 		return 0;
