@@ -1,0 +1,61 @@
+package tcpflow
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
+)
+
+func TestRetransmissionWaitsForANewRoute(t *testing.T) {
+	for _, tc := range []struct {
+		name     string
+		lookup   time.Duration // from the first check until the new route is known
+		maxDelay time.Duration // of the retransmission
+		rerouted bool
+	}{
+		{"known route", 0, 0, true},
+		{"quick lookup", time.Millisecond, pendingInterval, true},
+		{"slow lookup", maxRouteWait - time.Millisecond, maxRouteWait, true},
+		{"no answer", time.Hour, maxRouteWait, false},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			r := newRig(t, plenty)
+			_, server := r.connect()
+			retransmit := func() { // the client runs no turn, so no ACK comes
+				timeouts := r.server.set.shared.Timeouts
+				for turns := 0; r.server.set.shared.Timeouts == timeouts; turns++ {
+					if turns == 10 {
+						t.Fatal("no retransmission after ten timers")
+					}
+					r.now = r.clock.Time(r.clock.Next())
+					r.turn(r.server, tcpconn.AckLater)
+				}
+			}
+			server.write([]byte("response"))
+			for server.conn.Stalled(server.conn.Deadline()) < resolveInterval {
+				retransmit()
+			}
+
+			oldHop := server.path.Hop
+			var knownAt time.Time
+			r.server.checkRoute = func(h *bridge.NextHop) (isOutdated, isPending bool) {
+				if knownAt.IsZero() {
+					knownAt = r.now.Add(tc.lookup)
+				}
+				isPending = r.now.Before(knownAt)
+				return !isPending && h == oldHop, isPending
+			}
+			server.resolvedAt = server.conn.Deadline() // so that sending does not check the route
+			deadline := r.clock.Time(server.conn.Deadline())
+			retransmit()
+			if rerouted := server.path.Hop != oldHop; rerouted != tc.rerouted {
+				t.Errorf("the retransmission uses the new route: %t, want %t", rerouted, tc.rerouted)
+			}
+			if delay := r.now.Sub(deadline); delay > tc.maxDelay {
+				t.Errorf("the retransmission is %v late, want at most %v", delay, tc.maxDelay)
+			}
+		})
+	}
+}
