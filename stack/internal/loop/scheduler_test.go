@@ -115,6 +115,39 @@ func TestPollerWaitsForTheReadersOfAFlood(t *testing.T) {
 	}
 }
 
+// The poller takes over from a caller that is only preempted, and a flood then keeps the poller from sleeping.
+func TestPollerYieldsToAPreemptedCaller(t *testing.T) {
+	useOneP(t)
+	const floods, floodTurns = 20, 100
+	r := startRig(t, true, true)
+	starved := 0
+	for range floods {
+		var turns atomic.Int64
+		var flood func()
+		flood = func() {
+			if turns.Add(1) < floodTurns {
+				r.DeferFrames()
+				r.onTurn = flood
+			}
+		}
+		for !r.LeaderSleeps() || r.Has(DeferredFrames) {
+			runtime.Gosched()
+		}
+		r.Do(func() { r.onTurn = flood })
+		r.leaders.Touch() // the poller stands by after the first turn, and then takes over
+		for turns.Load() < 2 {
+			r.RequestTurn()
+			runtime.Gosched()
+		}
+		if turns.Load() == floodTurns {
+			starved++
+		}
+	}
+	if starved > floods/4 { // a garbage collection can change the order of the goroutines
+		t.Errorf("the caller has waited for the end of %d of %d floods", starved, floods)
+	}
+}
+
 // The watchdog receives while goroutines wait for the CPU, and stops when the process is idle. The rig
 // has no poller that could receive instead.
 func TestWatchdogRunsOnlyWhileTheProgramIsBusy(t *testing.T) {
