@@ -2,6 +2,7 @@ package loop
 
 import (
 	"runtime"
+	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -118,6 +119,7 @@ func TestPollerWaitsForTheReadersOfAFlood(t *testing.T) {
 // The poller takes over from a caller that is only preempted, and a flood then keeps the poller from sleeping.
 func TestPollerYieldsToAPreemptedCaller(t *testing.T) {
 	useOneP(t)
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // the collector's goroutines would change the order
 	const floods, floodTurns = 20, 100
 	r := startRig(t, true, true)
 	starved := 0
@@ -143,7 +145,7 @@ func TestPollerYieldsToAPreemptedCaller(t *testing.T) {
 			starved++
 		}
 	}
-	if starved > floods/4 { // a garbage collection can change the order of the goroutines
+	if starved > floods/4 { // Go may preempt the caller again just before its Gosched
 		t.Errorf("the caller has waited for the end of %d of %d floods", starved, floods)
 	}
 }
