@@ -55,8 +55,10 @@ func (k Key) amount(f float64) string {
 		f, unit = f*8/1e9, " Gbit/s"
 	case k.Figure == workload.Rate && f >= 1e6:
 		f, unit = f/1e6, "M/s"
-	case k.Figure == workload.Rate:
+	case k.Figure == workload.Rate && f >= 1e3:
 		f, unit = f/1e3, "k/s"
+	case k.Figure == workload.Rate:
+		unit = "/s"
 	}
 	fmt.Sscan(fmt.Sprintf("%.3g", f), &f)
 	return strconv.FormatFloat(f, 'f', -1, 64) + unit
