@@ -11,8 +11,8 @@
 //   - on the net API, [Net], and for socket options [Dialer], [ListenConfig] and [Conn];
 //   - on the queue API, [LibOS], [QD], [Completion] and [SGA], and for batches [Submission].
 //
-// [Transport], [Socket], [Op], [Turner], [Poster], [Batcher], [Patient], [Timers] and the types that
-// they refer to are needed only to implement a transport.
+// [Transport], [Socket], [Op], [Turner], [Poster], [Batcher], [Patient], [Timers] and the types
+// that they refer to are needed only to implement a transport.
 //
 // # Net API
 //
@@ -21,9 +21,9 @@
 //	ln, err := lib.Net().Listen("tcp", ":80")
 //	err = http.Serve(ln, handler)
 //
-// Libraries such as net/http and crypto/tls need the net API. Each of its blocked calls needs a
-// goroutine. Use the queue API to serve many connections from one goroutine, to batch many small
-// messages, or to forward data without copying it.
+// Libraries such as net/http and crypto/tls expect a net.Conn, which the net API provides. Each of
+// its blocked calls needs a goroutine. Use the queue API to serve many connections from one
+// goroutine, to batch many small messages, or to forward data without copying it.
 //
 // # Queue API
 //
@@ -63,10 +63,13 @@
 //
 // To wait for particular operations, pass their tokens to [LibOS.Wait], [LibOS.WaitAny] or
 // [LibOS.WaitAll]. All other completions go to the completion queue, which [LibOS.Completions],
-// [LibOS.WaitNext] and the non-blocking [LibOS.Poll] read. [LibOS.Drop] abandons a token. A busy
-// server can read a batch of completions with one WaitNext, and start all follow-up operations with
-// one [LibOS.SubmitAll]. It keeps the state of each connection with [LibOS.SetUserData], detects idle
-// connections with [LibOS.Timer], and closes after its last response with [LibOS.GracefulClose].
+// [LibOS.WaitNext] and the non-blocking [LibOS.Poll] read. [LibOS.Drop] abandons a token.
+//
+// A busy server can read a batch of completions with one WaitNext, and start all follow-up
+// operations with one [LibOS.SubmitAll]. It keeps the state of each connection with
+// [LibOS.SetUserData], detects idle connections with [LibOS.Timer], and closes after its last
+// response with [LibOS.GracefulClose]. On a host with several cores, it runs one loop on each LibOS
+// of [LibOS.PerCore].
 //
 // Three mistakes are easy to make:
 //

@@ -112,17 +112,17 @@ func (l *LibOS) ring() {
 // completionsPerCheck is how many completions share one reading of the clock in keepTime.
 const completionsPerCheck = 8
 
-// keepTime runs the due events for a loop that always has a completion. Such a loop never waits, so
-// without a free P the alarm would ring only when Go preempts the loop. l.mu is held, and may be
-// released meanwhile.
+// keepTime runs the due events of a loop that always finds a completion. Such a loop never waits,
+// so without a free P the alarm would ring only when Go preempts the loop. The caller holds l.mu,
+// which keepTime may release for a moment.
 func (l *LibOS) keepTime() {
 	if a := &l.agenda; len(a.events) > 0 && l.completed-a.checked >= completionsPerCheck {
 		l.ringIfDue()
 	}
 }
 
-// ringIfDue is the slow path of keepTime. It leaves virtual time to the alarm, because that time stands
-// still while a loop runs.
+// ringIfDue is the slow path of keepTime. In virtual time it runs no events and relies on the
+// alarm, because virtual time does not advance while a loop runs.
 func (l *LibOS) ringIfDue() {
 	l.agenda.checked = l.completed
 	if l.sequencer != nil {

@@ -241,8 +241,8 @@ func (l *LibOS) firstDone(ids []Token) int {
 // WaitNext moves up to len(out) completions from the completion queue into out, oldest first, and
 // returns their number. It blocks until there is at least one, unless out is empty. Its cost does
 // not depend on the number of pending operations. After [LibOS.Exit], it fails with [net.ErrClosed]
-// once the queue is empty. In other respects it is like [LibOS.Wait]. So it returns queued completions
-// even if ctx is done, and the loop of a busy server must check ctx itself.
+// once the queue is empty. In other respects it is like [LibOS.Wait]. In particular, it returns
+// queued completions even if ctx is done, so the loop of a busy server must check ctx itself.
 func (l *LibOS) WaitNext(ctx context.Context, out []Completion) (int, error) {
 	if len(out) == 0 {
 		return 0, nil
@@ -297,9 +297,10 @@ func (l *LibOS) waitReady(ctx context.Context) error {
 // server. Its cost does not depend on the number of pending operations. When waiting fails (see
 // [LibOS.WaitNext]), usually because ctx is done, the iterator yields the error and stops.
 //
-// If ctx ends during the loop, the iterator stops even if it never has to wait. It first yields at
-// most as many completions as operations were outstanding, and 1,024 more. The others stay in the
-// queue. If ctx is done before the loop begins, the iterator polls until the queue is empty.
+// If ctx is canceled during the loop, the iterator stops even if it never has to wait. Before it
+// stops, it yields at most one completion for each operation that was outstanding, plus 1,024. Any
+// further completions stay in the queue. If ctx is done before the loop begins, the iterator polls
+// until the queue is empty.
 //
 // Several goroutines of one server may iterate at once, and each completion goes to exactly one of
 // them. A separate server needs its own LibOS ([LibOS.NewLibOS]).
@@ -330,8 +331,8 @@ func (l *LibOS) Completions(ctx context.Context) iter.Seq2[Completion, error] {
 	}
 }
 
-// lateCompletions is how many operations a loop over Completions may start and finish after its context
-// has ended. That is enough to drain a memory queue of the default size.
+// lateCompletions is how many more operations a loop over Completions may start and finish once its
+// context is done. The number is large enough to drain a memory queue of the default size.
 const lateCompletions = 1024
 
 // take moves the result of a finished call into done, which must be zero, and invalidates the

@@ -10,10 +10,13 @@ import (
 // A Kind is the call that an [Op] stands for.
 type Kind uint8
 
-// The kinds, with the fields of [Request] that each uses → the fields of [Result] that it sets. Their
-// order is part of the API: a simulation executes the ops of one socket that wait at the same instant
-// in this order. As exceptions, the connect of a stream precedes its shutdown, reads and writes, and
-// the EOF of a shutdown with Whole follows the writes.
+// These are the kinds of ops. The comment of each kind lists the fields of [Request] that it uses,
+// and after the arrow the fields of [Result] that it sets.
+//
+// The order of the kinds is part of the API: if several ops of one socket wait at the same instant,
+// a simulation executes them in this order. There are two exceptions. The connect of a stream
+// precedes the stream's shutdown, reads and writes, and the EOF of a shutdown with Whole follows
+// the writes.
 const (
 	KindClose    Kind = iota + 1 // Sock, Whole; pending ops of the socket end first, with net.ErrClosed
 	KindCancel                   // reserved for sequencers: a Cancel in the order of ops

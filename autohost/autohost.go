@@ -23,12 +23,15 @@
 // system calls that a program makes by their numbers, AF_PACKET sockets, or an inherited socket that is
 // already connected.
 //
-// With RINGTAIL_ADDR=kernel, the kernel also has UDP sockets on port 0 or on a multicast address, raw
-// IP sockets, and listeners on the addresses of other interfaces. On a listener that the host has
-// taken, a connection that the kernel carries has a descriptor, and counts towards the host's limits
-// until its Close. A listener on one IPv4 address needs the network "tcp4" for that descriptor. A UDP
-// socket with a port has no descriptor on afxdp:. On packet: it has one, and the host's UDP counters
-// include the calls on that descriptor, but not on its duplicates.
+// With RINGTAIL_ADDR=kernel, the kernel also serves UDP sockets on port 0 or on a multicast
+// address, raw IP sockets, and listeners on the addresses of other interfaces.
+//
+// If the kernel carries a connection of one of the host's listeners, that connection has a file
+// descriptor, and counts towards the host's limits until it is closed. A listener on one IPv4
+// address provides such descriptors only if its network is "tcp4".
+//
+// A UDP socket with a port has a descriptor on packet:, but not on afxdp:. The host's UDP counters
+// include the calls on that descriptor, but not the calls on its duplicates.
 //
 // A port of RINGTAIL_KERNEL does not apply to dials. A multicast group matches only a prefix of groups,
 // such as 224.0.0.0/4.

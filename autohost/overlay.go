@@ -38,7 +38,8 @@ func findHooks() hooks {
 // olderOverlay implements hooks for a command that is older than this module.
 type olderOverlay struct{ firstHooks }
 
-func (olderOverlay) RingtailThreadIsLocked() bool { return true } // the overlay cannot tell, so assume a locked thread
+// RingtailThreadIsLocked assumes a locked thread, because an older overlay cannot find out.
+func (olderOverlay) RingtailThreadIsLocked() bool { return true }
 
 func (o olderOverlay) RingtailBeforeExit(f func(failed bool)) {
 	o.RingtailAtExit(func() { f(false) })

@@ -16,7 +16,8 @@ func (c *Config) isSeeded(cores int) bool {
 	if seeded.InWorld.Load() || c.Device != nil || cores > 1 || !hrtimer.IsVirtual(time.Now()) {
 		return false
 	}
-	// Info.InProcess would not do, because it also holds for TUN and WireGuard, which have real peers.
+	// The driver's name decides, because Info.InProcess is also true for TUN and WireGuard, which
+	// have real peers.
 	spec, err := hal.ParseSpec(c.HAL)
 	return err == nil && spec.Driver == "loopback"
 }

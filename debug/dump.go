@@ -80,7 +80,8 @@ func Dump(h Capturer) http.Handler {
 			if _, err := w.Write(blocks); err != nil || r.Method == http.MethodHead {
 				stop()
 			}
-			http.NewResponseController(w).Flush() // if the connection has failed, the next Write reports the error
+			// If the connection has failed, the next Write reports the error.
+			http.NewResponseController(w).Flush()
 		}
 	})
 }

@@ -92,4 +92,5 @@
 // A lease lasts one hour. On a device of package [github.com/ringtail-net/ringtail/hal/vm], a lease
 // also expires when the next virtual machine connects. Each virtual machine therefore gets the
 // first free address of the prefix, such as 10.0.2.1, which a Forwarder can use as a fixed target.
+// A gateway holds at most 4096 leases.
 package gateway

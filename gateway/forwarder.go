@@ -37,7 +37,8 @@ type Forwarder struct {
 	Idle time.Duration
 
 	// MaxConversations limits the number of UDP conversations per port. Datagrams that would start
-	// another conversation are dropped. Zero means 1024.
+	// another conversation are dropped. Zero means 1024. Each conversation queues up to 208 KiB,
+	// and Dropped counts the datagrams beyond either limit.
 	MaxConversations int
 
 	// Logger receives a warning when a limit first drops a datagram, and then at most once a minute.

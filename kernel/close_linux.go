@@ -33,7 +33,8 @@ const (
 
 func (s *socket) executeShutdown(op *api.Op) {
 	how := op.How
-	awaitsHandshake := how == api.ShutWrite && s.dialed && s.writes.Len() > 0 // shutdown(2) would abort it
+	// If writes are waiting for the handshake, shutdown(2) would abort the handshake.
+	awaitsHandshake := how == api.ShutWrite && s.dialed && s.writes.Len() > 0
 	if op.Whole && how&api.ShutWrite != 0 && (s.hasWrites() || awaitsHandshake) {
 		s.fin = true
 		how &^= api.ShutWrite

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// WithCores gives a new host n cores, and returns the transport to use in its place. Each core has its own poller and its
-// own epoll instance.
+// WithCores gives a new host n cores, and returns the transport that replaces the host. Each core
+// has its own poller and its own epoll instance.
 func (v hostView) WithCores(n int) *hostWithCores {
 	h := v.Owner
 	ports := &corePorts{bound: map[*socket]netip.AddrPort{}}

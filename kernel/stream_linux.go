@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxWrite is how many bytes one system call may send, because it delays the poller's other sockets.
+// maxWrite limits the bytes of one system call, because a long write delays the poller's other
+// sockets.
 const maxWrite = 256 << 10
 
 // A cursor is the progress of a write on a stream.

@@ -66,8 +66,8 @@ func (t *transport) finish(op *api.Op, err error) {
 	t.done.Push(op)
 }
 
-// collect takes the ops that a locked socket has ended, and forgets the socket if it is closed. Both
-// happen at once, so that Close finds each op either in a socket or in t.done.
+// collect moves the ops that a locked socket has finished to t.done, and forgets the socket if it
+// is closed. It does both atomically, so that Close finds each op either in a socket or in t.done.
 func (t *transport) collect(s *socket) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -112,7 +112,9 @@ func (t *transport) Cancel(ticket api.Ticket, cause error) {
 		return
 	}
 	s.lock()
-	t.complete() // if the op is still pending after this, only the holder of the socket's lock can end it
+	// Complete the ops that have finished already. If the op is still pending after that, only the
+	// holder of the socket's lock can finish it.
+	t.complete()
 	if op := ticket.Op(); op != nil {
 		s.cancel(op, cause)
 	}
@@ -209,8 +211,8 @@ func (t *transport) newSocket(fd int, n api.Network, family uint16) *socket {
 	return &socket{t: t, fd: fd, network: n, family: family, linger: -1, readable: true, writable: true}
 }
 
-// add makes a new socket the result of op. If the transport has been closed meanwhile, add closes the
-// socket and fails.
+// add registers a new socket, and makes it the result of op. If the transport has been closed
+// meanwhile, add closes the socket and returns an error.
 func (t *transport) add(s *socket, op *api.Op) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

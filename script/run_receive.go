@@ -56,7 +56,8 @@ func (r *runner) isBackground(p *packet) bool {
 		}
 		return t == 133 || t >= 130 && t <= 132 || t == 143 // routers, multicast listeners
 	case protoIP:
-		return p.ip.next.v == iphdr.IGMP || p.ip.next.v == 0 // multicast listeners behind a hop-by-hop header
+		// Protocol 0 is the hop-by-hop header, which precedes the messages of multicast listeners.
+		return p.ip.next.v == iphdr.IGMP || p.ip.next.v == 0
 	}
 	return false
 }

@@ -133,8 +133,9 @@ func (f *pendingOp) execute() {
 	f.s.host.w.loop.schedule(f.s.host)
 }
 
-// postBehindWrites posts a shutdown again if it would overtake pushes, and reports whether it has done so.
-// Any other shutdown keeps its place, on which the schedules of released seeds depend.
+// postBehindWrites posts a shutdown again if it would overtake pushes, and reports whether it did.
+// Any other shutdown keeps its place in the order, because the schedules of released seeds depend
+// on that place.
 func (f *pendingOp) postBehindWrites() bool {
 	l := &f.s.host.w.loop
 	l.mu.Lock()

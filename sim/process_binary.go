@@ -28,7 +28,9 @@ type testBinary struct {
 	container *process.Container
 	tempDir   runner.TempDir
 	failure   string // the first error, if the simulator has found it; it begins with its place
-	dump      string // the stacks for that error, or the report of the panic that has ended the process
+	// dump holds the stacks for that error, or the report of the panic that has terminated the
+	// process.
+	dump string
 
 	leaks    []string // an error for each place at which a goroutine is stuck after the tests
 	leakDump string   // those errors, with the stacks

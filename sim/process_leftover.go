@@ -44,8 +44,8 @@ func (b *testBinary) linger() {
 	}
 }
 
-// findStuck records a leak if a goroutine can never wake from a wait in which no idle worker waits. It notes the
-// other goroutines that can never wake.
+// findStuck looks for goroutines that can never wake, and records them as leaks. If such a
+// goroutine waits in the way that an idle worker does, findStuck only adds a note to the seed.
 func (b *testBinary) findStuck() {
 	if runtime.NumGoroutine() == 1 {
 		return

@@ -9,8 +9,9 @@ import (
 	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
-// spinHorizon is how far virtual time may jump while a goroutine spins. If no timer is that near, the goroutine may be
-// waiting for something outside of the world, and a jump to the test's timeout would report a deadlock that is none.
+// spinHorizon is how far virtual time may jump while a goroutine spins. If no timer is that near,
+// the goroutine may be waiting for something outside the world, and a jump to the test's timeout
+// would report a false deadlock.
 const spinHorizon = time.Minute
 
 // startPreemption lets the seed preempt the program's goroutines as the world's realism allows, until

@@ -64,6 +64,10 @@ var latestDate = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 // Call SetRealism first, before the test creates a host, starts a timer or lets time pass. It
 // panics if the world already has a host, or if this release does not know the level.
 func (w *World) SetRealism(level int) {
+	// Realism is a level and not a boolean, so that a release can add faults without changing what
+	// a pinned seed does. The cost is that every released level keeps its behaviour. It is set by a
+	// method, because a test has no other configuration, and because the bubble's clock can only be
+	// set by sleeping.
 	var err error
 	w.loop.do(func() { err = w.setRealism(level) })
 	if err != nil {

@@ -25,12 +25,14 @@ type key struct {
 	createsSocket bool
 	sock          uint64
 	kind          api.Kind
-	follows       api.Kind // if not zero, the op comes right after this kind, instead of with its own
-	label         string
-	addr          netip.AddrPort // of an op that creates a socket
-	canceled      api.Kind       // of a cancel: the kind of the op
-	seq           uint64
-	arrival       uint64 // the order of posting, which decides only between equal keys
+	// follows, if not zero, sorts the op right after the ops of that kind, instead of among the ops
+	// of its own kind.
+	follows  api.Kind
+	label    string
+	addr     netip.AddrPort // of an op that creates a socket
+	canceled api.Kind       // of a cancel: the kind of the op
+	seq      uint64
+	arrival  uint64 // the order of posting, which decides only between equal keys
 }
 
 // Tasks that belong to no host come first. Lines of Logf come before functions, which may end the
@@ -101,8 +103,8 @@ func (h *taskHeap) Pop() any {
 	return t
 }
 
-// hasWrite reports whether the subtree at index i has a write on the socket of k. It visits only the tasks
-// that come before the end of those writes.
+// hasWrite reports whether the subtree at index i contains a write on the socket of k. It skips the
+// tasks that sort after the writes of that socket, together with their subtrees.
 func (h taskHeap) hasWrite(i int, k key) bool {
 	k.follows = api.KindWrite
 	if i >= len(h) || h[i].key.compare(&k) >= 0 {

@@ -89,8 +89,8 @@ type Config struct {
 
 	// Barrier makes the host run gVisor's TCP with gVisor's Pause and Resume instead of inline.
 	// That is slower, and gives the same results. Unless Foreign is set, the host also falls back
-	// to the barrier with an untested version of gVisor. As with Foreign, Go's goroutineleak profile
-	// can crash the process.
+	// to the barrier with an untested version of gVisor. As with Foreign, collecting Go's
+	// goroutineleak profile can crash the process.
 	Barrier bool
 
 	// Sim, if set, replaces time and randomness. It is for simulations only:
@@ -161,8 +161,20 @@ type Route struct {
 // limits apply to all cores together, with two exceptions: each core gets an equal share of Backlog
 // (at least 128 KiB if possible), and Neighbors applies to each core separately.
 //
-// The host logs a warning when a limit first refuses or drops something, and then at most once a minute.
-// It logs TimeWait at the level Info, and does not log Neighbors, which loses nothing.
+// The host logs a warning when a limit first refuses or drops something, and then at most once a
+// minute. It holds no lock while it logs. TimeWait is logged at the level Info. Three kinds of
+// drops are logged a second late: those of a device's receive ring, those for a slow peer, and
+// those of the accept queue on gVisor's TCP. With --addr kernel, the host notices the drops of a
+// UDP socket in the kernel within 64 reads, when the counters are read, and at the close. These
+// limits log nothing:
+//
+//   - A write that blocks, a SYN cookie, and the caches of neighbours, routes, path MTUs and
+//     sequence numbers. Nothing is lost.
+//   - The rate of requests for the kernel's routes to TCP clients. The kernel serves those clients.
+//   - The packets that wait for one next hop. gVisor counts these drops together with other errors,
+//     in ip_out_errors.
+//   - The rate of ICMP errors that the host sends. Any port scan reaches this limit, and Linux is
+//     silent too.
 type Limits struct {
 	// Conns is the maximum number of TCP connections. At the limit, peers cannot open new ones.
 	// Connections that count towards TimeWait are excluded. Zero means 65536.
@@ -181,7 +193,8 @@ type Limits struct {
 	// host that intercepts connections, as a gateway does, zero means 4096 at all times.
 	//
 	// Conns and ConnsPerPeer also limit intercepted UDP conversations, which are counted separately
-	// from TCP. At a limit, the conversation that has been idle longest is closed.
+	// from TCP. At a limit, the conversation that has been idle longest is closed, and its calls
+	// fail with ETIMEDOUT.
 	ConnsPerPeer int
 	// Memory limits the total bytes buffered by TCP connections: received but unread bytes,
 	// including those of connections not yet accepted, and written but unacknowledged bytes. Above
@@ -197,6 +210,18 @@ type Limits struct {
 	// use a second queue, and are dropped when the two queues together reach the limit. Replies
 	// that any peer can provoke, such as SYN-ACKs, use a third queue of an eighth of the limit.
 	// Zero means 8 MiB.
+	//
+	// The second queue gets as many bytes of the device as the host sends itself, and the third
+	// queue gets an eighth of that. Both also use any room that the host leaves. They serve their
+	// peers in turn, and first drop the oldest packet of the peer, or pair of addresses, that has
+	// the most.
+	//
+	// A flood therefore delays a segment of an established connection by at most the time that the
+	// link needs for the device's own queue and 16 KiB. New clients still connect during a flood
+	// from one address, although one in 24 has to repeat its SYN. During a flood from forged
+	// addresses, the SYN-ACKs for new clients compete with the SYN-ACKs for the flood, until half a
+	// second after the flood has stopped. ARP and neighbour discovery replies do not compete with
+	// other replies.
 	Backlog int
 	// Neighbors is the number of neighbour entries that the host keeps for as long as they are
 	// reachable. Beyond those, it keeps the 512 most recent entries per interface and address

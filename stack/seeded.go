@@ -23,8 +23,9 @@ func (c *Config) seed() (seed uint64, isSeeded bool) {
 	return 0, false
 }
 
-// settle runs the due timers of a host on a [seeded.Device], which announce its addresses. If the poller
-// ran them, their frames would race with the program's next step, such as opening another host.
+// settle runs the due timers of a host on a [seeded.Device]. These timers announce the host's
+// addresses. If the poller ran them, the announcements would race with the program's next step,
+// such as opening another host.
 func (e *engine) settle() {
 	if _, isSeeded := e.cfg.seed(); !isSeeded || e.cfg.Sim != nil {
 		return

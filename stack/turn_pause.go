@@ -6,16 +6,17 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/loop"
 )
 
-// After a pause of the process, a core receives the frames that have waited in its devices before it runs the overdue
-// timers. The timers would otherwise end connections whose ACKs have long arrived.
+// After the process was paused, a core receives the frames that have queued up in its devices
+// before it runs the overdue timers. Otherwise the timers would abort connections whose ACKs
+// arrived long ago.
 
 const (
-	// minPause is how overdue a timer must be, in ns, to show that the process was paused.
+	// minPause is how overdue a timer must be, in nanoseconds, to indicate a pause of the process.
 	minPause = int64(20 * time.Millisecond)
 
 	// These limits keep a flood from stopping the timers.
 	maxCatchUpFrames = 1 << 15                       // the size of the largest ring
-	maxPostponement  = int64(100 * time.Millisecond) // how long the timers wait for the readers of datagrams
+	maxPostponement  = int64(100 * time.Millisecond) // the longest wait for datagram readers
 )
 
 // pauseRecovery is the state of catchUp. Its times are in ns of the clock.
@@ -26,9 +27,10 @@ type pauseRecovery struct {
 
 func (p *pauseRecovery) postponesTimers() bool { return p.postponedUntil != 0 }
 
-// catchUp empties the devices after a pause, and reports whether the timers may run. A device holds more datagrams than
-// a socket. So if the program is reading datagrams, catchUp first postpones the timers, and lets the following turns
-// receive at the pace of the readers.
+// catchUp empties the devices after a pause, and reports whether the timers may run. A device can
+// hold more datagrams than a socket's buffer, so emptying it at once would drop datagrams. If the
+// program is reading datagrams, catchUp therefore first postpones the timers, and lets the
+// following turns receive at the pace of the readers.
 func (e *engine) catchUp(now int64) (done bool) {
 	wasPostponed := e.pause.postponesTimers()
 	if wasPostponed {
@@ -48,11 +50,13 @@ func (e *engine) catchUp(now int64) (done bool) {
 		_, hasMore = e.receive(false)
 		e.processTCP()
 	}
-	e.pause.caughtUpAt = e.clock.Nanos() // the time that a flood has just taken is no further pause
+	// Read the clock again, so that the time spent on a flood does not count as another pause.
+	e.pause.caughtUpAt = e.clock.Nanos()
 	return true
 }
 
-// wasPaused reports whether the first timer shows a pause after which the core has not caught up yet.
+// wasPaused reports whether the earliest timer is so overdue that the process must have been
+// paused, and the core has not caught up since.
 func (e *engine) wasPaused(now int64) bool {
 	first := e.clock.Next()
 	return e.loop.Patient() && now-first >= minPause && first > e.pause.caughtUpAt

@@ -80,8 +80,8 @@ func (d *demo) swapDevices(ctx context.Context) error {
 	return nil
 }
 
-// explain returns what the device lacks, and the command that supplies it. The errors of the drivers
-// name remedies too, but those are meant for a deployment.
+// explain describes what the device lacks, and names the command that supplies it. The drivers'
+// errors name remedies too, but their remedies are meant for a deployment and not for a demo.
 func (v demoDevice) explain(err error) string {
 	switch {
 	case errors.Is(err, hal.ErrNotSupported) && runtime.GOOS != "linux":

@@ -15,13 +15,14 @@ import (
 	"github.com/ringtail-net/ringtail/cmd/ringtail/internal/load"
 )
 
-// demoChildName is os.Args[0] of the copy of this program that measures a device. The driver's name follows.
+// demoChildName is os.Args[0] of the child process that measures a device. The next argument is the
+// name of the driver.
 const demoChildName = "ringtail-demo-device"
 
-// demoChildErrors are the errors that the demo must recognise, by the exit code with which the child reports them.
+// demoChildErrors maps the child's exit codes to the errors that the demo must recognise.
 var demoChildErrors = map[int]error{3: os.ErrPermission, 4: load.ErrWrongData}
 
-// measureInNamespace measures the device in a child process with a network namespace of its own. The
+// measureInNamespace measures the device in a child process that has its own network namespace. The
 // kernel removes the namespace and its interfaces when the child exits.
 func (v demoDevice) measureInNamespace(ctx context.Context) (r deviceResult, err error) {
 	out, err := v.runChild(ctx, &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET})

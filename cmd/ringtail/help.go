@@ -51,7 +51,8 @@ func usageLine(c *cobra.Command) string {
 	return c.UseLine()
 }
 
-// commandGroups are the sections in which "ringtail --help" lists the commands, with the main uses first.
+// commandGroups are the sections in which "ringtail --help" lists the commands. The main uses come
+// first.
 var commandGroups = []struct {
 	title string
 	names []string

@@ -184,7 +184,8 @@ func isHost(text string) bool {
 	return err == nil || !strings.Contains(text, ":") && strings.Trim(last, "0123456789") != ""
 }
 
-// resolve returns the IP address and port to which the net API would connect. The network is udp, udp4 or udp6.
+// resolve returns the IP address and port to which the net API would connect. network must be
+// "udp", "udp4" or "udp6".
 func resolve(ctx context.Context, n *api.Net, network, address string) (netip.AddrPort, error) {
 	if literal, err := netip.ParseAddrPort(address); err == nil {
 		return literal, nil

@@ -22,11 +22,13 @@ type testResult struct {
 	Outcome   string // one of outcomes
 	Text      string // the distinct failures, or the reason of a skip
 
-	// Findings divides Text among the sections. If it is empty, Text belongs in the section that is named like Outcome.
+	// Findings divides Text among the sections of the summary. If Findings is empty, all of Text
+	// belongs in the section that has the same name as Outcome.
 	Findings []struct{ Section, Text string }
 }
 
-// textFor returns what a section of the summary shows for the test, and whether the section lists the test.
+// textFor returns the text that a section of the summary shows for the test. isListed is false if
+// the section does not list the test.
 func (r testResult) textFor(section string) (text string, isListed bool) {
 	if len(r.Findings) == 0 {
 		return r.Text, r.Outcome == section
@@ -140,8 +142,9 @@ func countOutcomes(results []testResult) string {
 	return text
 }
 
-// manySkips returns the end of the summary's last line if a package has skipped at least a third of its tests, and
-// otherwise "". Of those packages, it describes the one with the most skips.
+// manySkips returns a note for the summary's last line if a package has skipped at least a third of
+// its tests, and otherwise "". If several packages have, the note describes the package with the
+// most skips.
 func manySkips(results []testResult, dir string) string {
 	tests, reasons := map[string]int{}, map[string][]string{} // by package
 	for _, r := range results {
@@ -165,7 +168,8 @@ func manySkips(results []testResult, dir string) string {
 	return text
 }
 
-// skipDetail matches what may differ between two skips for one reason: the place, and the error in parentheses.
+// skipDetail matches the parts that may differ between two skips with the same reason: the file and
+// line, and the error in parentheses.
 var skipDetail = regexp.MustCompile(`^\S+\.go:\d+: | \(.*\)$`)
 
 // mostFrequent returns the text that occurs most often, and how often.

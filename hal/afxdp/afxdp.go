@@ -39,10 +39,10 @@
 // # Buffers and offloads
 //
 // Packets are stored in a UMEM, which is shared with the kernel and counts as locked memory. Each
-// queue has frames= buffers, and uses three quarters of them for receiving. A buffer has 2 KiB. It has
-// 4 KiB if the MTU is above 1774, and with copy=zero on igb, igc and ixgbe. A packet that does not fit
-// into one buffer is a chain. If the link is slower than the sender, packets are queued in the ring
-// until the device is full. Every dropped packet is counted.
+// queue has frames= buffers, and uses three quarters of them for receiving. A buffer holds 2 KiB,
+// or 4 KiB if the MTU is above 1774 or if copy=zero is used on igb, igc or ixgbe. A packet that
+// does not fit into one buffer is stored as a chain of buffers. If the link is slower than the
+// sender, packets are queued in the ring until the device is full. Every dropped packet is counted.
 //
 // AF_XDP cannot carry GSO packets. With gso=on, the device transmits through packet sockets, which
 // can; see [Config.GSO].

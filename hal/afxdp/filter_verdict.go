@@ -11,7 +11,7 @@ type verdict uint32
 
 const (
 	forKernel verdict = 0 // the kernel alone: the frame passes
-	forUs     verdict = 1 // we alone: the kernel's stack receives the frame only if its queue has no socket
+	forUs     verdict = 1 // only we: the kernel receives the frame only if its queue has no socket
 	forBoth   verdict = 2 // the kernel and we: the frame passes, and we receive a copy
 	forEither verdict = 3 // as forUs, but we receive no copy of a frame that reaches the kernel
 

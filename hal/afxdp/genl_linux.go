@@ -83,8 +83,9 @@ func queuesOf(a *netlink.LinkAttrs) (now, most int) {
 	return now, max(now, most)
 }
 
-// rxRingsOf returns how many receive queues an interface uses, or 0 if its driver does not report that.
-// ixgbevf reports no channels, and allocates eight queues of which it uses two.
+// rxRingsOf returns how many receive queues an interface uses, or 0 if its driver does not report
+// the number. It is needed for ixgbevf, which reports no channels, and which allocates eight queues
+// but uses only two.
 func rxRingsOf(name string) int {
 	nfc := make([]byte, 192) // struct ethtool_rxnfc
 	binary.NativeEndian.PutUint32(nfc, unix.ETHTOOL_GRXRINGS)

@@ -29,8 +29,8 @@
 //
 // # Ports
 //
-//   - dpdk:0000:01:00.0 is a NIC. Offloads: checksums and GSO as [Config].Offload selects them; LRO on
-//     virtio only.
+//   - dpdk:0000:01:00.0 is a NIC. Offloads: checksums and GSO as [Config].Offload selects them; LRO
+//     on virtio only.
 //   - dpdk:net_memif0?role=server&socket=PATH is memory that is shared with another process, such as
 //     VPP.
 //   - dpdk:net_vhost0?iface=PATH is a vhost-user server, for virtual machines. Offloads: checksums,

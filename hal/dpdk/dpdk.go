@@ -63,8 +63,8 @@ type Config struct {
 	// net_af_xdp uses: a name of ip-netns(8) or a path. Empty: that of the calling thread.
 	NetNS string
 
-	// Force opens net_af_xdp, net_tap with remote, or a NIC that the kernel still drives (mlx4,
-	// mlx5), even if the interface that it takes from the kernel carries a default route.
+	// Force opens net_af_xdp, net_tap with remote, or a NIC that the kernel still drives (mlx5),
+	// even if the interface that it takes from the kernel carries a default route.
 	Force bool
 
 	// Huge is whether memory is in hugepages: "on", "off", or "auto" (or empty),

@@ -106,7 +106,8 @@ func (l *logPipe) keep(level int, line string) {
 	if isComplaint && !slices.Contains(l.lines, line) {
 		l.lines = append(l.lines, line)
 	}
-	if len(l.lines) > keptLines { // a known cause stays, because many lines about its effects may follow
+	if len(l.lines) > keptLines {
+		// Keep the lines that name a known cause, because many lines about its effects may follow.
 		oldest := max(0, slices.IndexFunc(l.lines, func(line string) bool { return remedyFor(line) == "" }))
 		l.lines = slices.Delete(l.lines, oldest, oldest+1)
 	}

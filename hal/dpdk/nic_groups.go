@@ -13,11 +13,13 @@ import (
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
-// maxGroups is how many multicast addresses fit into the message from a VF of igb or ixgbe to its PF.
+// maxGroups is how many multicast addresses fit into the message that an igb or ixgbe VF sends to
+// its PF.
 const maxGroups = 30
 
-// SetLocal implements [hal.Steerer]. It lists the multicast groups on a NIC whose all-multicast mode
-// may have no effect. If the list is incomplete, the device relies on that mode, with a warning.
+// SetLocal implements [hal.Steerer]. It installs the list of multicast groups on a NIC whose
+// all-multicast mode may have no effect. If the list is incomplete, the device relies on
+// all-multicast mode, and reports a warning.
 func (d *device) SetLocal(l hal.Local) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

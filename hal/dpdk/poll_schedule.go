@@ -4,20 +4,25 @@ package dpdk
 
 import "time"
 
-// The kernel makes the shortest pause some 70 µs long. That is twenty round trips over memif, and a
-// fast sender fills the port's ring meanwhile. So a queue busy-polls before its first pause while
-// packets arrive in quick succession, with the same times as package hal's sleeper on a descriptor.
+// The kernel stretches the shortest pause to about 70 µs. That equals twenty round trips over
+// memif, and a fast sender fills the port's ring meanwhile. While packets arrive in quick
+// succession, a queue therefore busy-polls before its first pause. The times are the same as for
+// package hal's sleeper on a descriptor.
 const (
 	busyPollTime = 25 * time.Microsecond
-	shortWait    = 60 * time.Microsecond // a queue that is still empty after this time stops busy-polling
-	manyBursts   = 4                     // so many bursts with short waits between them start busy-polling
-	manyFrames   = 16                    // and so does one burst of this length
+	// A queue stops busy-polling if it is still empty after shortWait.
+	shortWait = 60 * time.Microsecond
+	// A queue starts busy-polling after manyBursts bursts with short waits between them.
+	manyBursts = 4
+	// A single burst of manyFrames frames also starts busy-polling.
+	manyFrames = 16
 )
 
 // A pollSchedule chooses the pauses between the polls of an empty rx queue.
 //
-// It does not back off when busy-polling finds nothing. Two hosts that exchange messages stop
-// pausing only if both busy-poll at the same time, which they would then seldom do.
+// The schedule does not back off when busy-polling finds nothing. Two hosts that exchange messages
+// stop pausing only if both busy-poll at the same time, and with a backoff that would seldom
+// happen.
 type pollSchedule struct {
 	shortest   time.Duration // the first pause after a burst
 	next       time.Duration // the next pause; zero means shortest
@@ -43,7 +48,8 @@ func (s *pollSchedule) pause(now time.Time) time.Duration {
 	if waited > shortWait {
 		s.bursts = 0
 	}
-	savesCPU := s.shortest > time.Duration(defaultPollInterval) // the user has asked for longer pauses
+	// A user who has asked for longer pauses wants to save CPU time.
+	savesCPU := s.shortest > time.Duration(defaultPollInterval)
 	if s.bursts == manyBursts && waited < busyPollTime && !savesCPU {
 		return 0
 	}

@@ -9,8 +9,8 @@ import (
 // takenInterfaces returns the kernel's interfaces that receive nothing while the port is open.
 // devices is the directory in which the kernel lists its NICs.
 //
-// A NIC that is bound to vfio-pci has no interface. But DPDK opens NVIDIA's NICs (mlx4, mlx5) while
-// the kernel drives them, and then takes all unicast packets for their MAC address.
+// A NIC that is bound to vfio-pci has no interface. But DPDK opens NVIDIA's mlx5 NICs while the
+// kernel drives them, and then takes all unicast packets for their MAC address.
 func (p plan) takenInterfaces(devices string) []string {
 	if name := valueOf(p.Args, p.pmd.takesInterface); name != "" {
 		return []string{name}
@@ -18,7 +18,8 @@ func (p plan) takenInterfaces(devices string) []string {
 	if !p.card {
 		return nil
 	}
-	names, _ := filepath.Glob(filepath.Join(devices, p.Name, "net/*")) // only a bad pattern is an error
+	// Glob fails only for a bad pattern.
+	names, _ := filepath.Glob(filepath.Join(devices, p.Name, "net/*"))
 	for i, path := range names {
 		names[i] = filepath.Base(path)
 	}

@@ -160,8 +160,9 @@ var closeRules = []rule{
 	},
 }
 
-// sockets returns the names of the queues' sockets and pipes by their descriptors. Other files have no
-// unique names, so a parallel test that reuses their descriptors would look like a leak.
+// sockets returns the names of the queues' sockets and pipes, indexed by descriptor. It omits other
+// files, because their names are not unique: if a parallel test reused such a descriptor, the file
+// would look leaked.
 func (l *lab) sockets() map[int]string {
 	sockets := map[int]string{}
 	for i := range l.info.Queues {

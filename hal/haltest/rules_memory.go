@@ -69,7 +69,8 @@ func (l *lab) checkDisjoint(fs []hal.Frame) {
 	}
 }
 
-// allocations returns how often the process allocates during f. Unlike [testing.AllocsPerRun], it may run in a parallel test.
+// allocations returns how often the process allocates while f runs. Unlike [testing.AllocsPerRun],
+// it may be called in a parallel test.
 func allocations(f func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)

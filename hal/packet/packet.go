@@ -58,8 +58,9 @@
 // unicast packets for the ports on which the host listens, and copies of ICMP errors, later
 // fragments, ARP replies and neighbour advertisements. The host reserves these ports in the kernel.
 //
-// If the kernel tracks connections, the host leaves them all to the kernel. The key ignore-conntrack
-// turns that off, at a cost that docs/reference/addresses.md describes. Open rejects the key on a bridge.
+// If the kernel tracks connections, the host lets the kernel serve all connections. The key
+// ignore-conntrack turns this fallback off, at a cost that docs/reference/addresses.md describes.
+// Open rejects the key on a bridge.
 //
 // The filter has room for about 3,700 ports, and a port on all addresses of both IP versions counts
 // twice. Where net.core.optmem_max is 20 KiB, as on older kernels, the limit is about 600 ports.

@@ -46,7 +46,9 @@ func (g *Gate) work(next *schedule, now time.Time) (isIdle bool) {
 	}
 	if beginsRound {
 		next.round = now.Add(roundTime)
-		if g.hasEarlySYNs() { // a new stateful rule may be dropping them, so no raw socket would cause this check
+		// A new stateful firewall rule may be dropping these SYNs. The raw socket would then
+		// receive nothing, and nothing else would trigger the check.
+		if g.hasEarlySYNs() {
 			g.checkTracking()
 		}
 		hasOverflowed := g.raw != nil && g.raw.hasOverflowed()

@@ -16,9 +16,11 @@ type Config struct {
 	Buffer int             // length of a buffer to receive into
 	Batch  int             // most packets of one Read or Write
 
-	MaxFrame int                                      // length of the longest frame to send
-	Room     int                                      // bytes before it that the driver may overwrite
-	Accept   func(frame []byte) (devqueue.Drop, bool) // reports whether a frame can be sent, and if not, why; nil accepts all frames
+	MaxFrame int // length of the longest frame to send
+	Room     int // bytes before it that the driver may overwrite
+	// Accept reports whether a frame can be sent, and if not, why it is dropped. If Accept is nil,
+	// all frames are accepted.
+	Accept func(frame []byte) (devqueue.Drop, bool)
 }
 
 // Queue is the common part of both queues. Buffers go round between the queue's user and a goroutine of the

@@ -10,14 +10,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A ReachCheck finds out, once, whether the kernel sends packets for a host into its TAP or TUN. It is not
-// safe for concurrent use.
+// A ReachCheck checks once whether the kernel routes the packets for a host into the host's TAP or
+// TUN. It is not safe for concurrent use.
 type ReachCheck struct {
 	Done    bool
 	Warning string // with the remedy; empty unless all addresses of the host are unreachable
 }
 
-// Run checks the interface with this index, as soon as the host has an address that is not link-local.
+// Run checks the interface with the given index. It does nothing until the host has an address that
+// is not link-local.
 func (c *ReachCheck) Run(nl *netlink.Handle, index int, addrs []netip.Addr) {
 	if c.Done {
 		return
@@ -28,7 +29,9 @@ func (c *ReachCheck) Run(nl *netlink.Handle, index int, addrs []netip.Addr) {
 	}
 }
 
-// unreachableWarning also returns "" for a port of a bridge, and if the kernel's settings cannot be read.
+// unreachableWarning returns a warning if the kernel reaches none of addrs through the interface,
+// and otherwise "". It also returns "" for a port of a bridge, and if the kernel's settings cannot
+// be read.
 func unreachableWarning(nl *netlink.Handle, index int, addrs []netip.Addr) string {
 	link, err := nl.LinkByIndex(index)
 	if err != nil || link.Attrs().MasterIndex != 0 {
@@ -56,7 +59,8 @@ func hasRoute(nl *netlink.Handle, index int, ip net.IP) bool {
 	return slices.ContainsFunc(routes, func(r netlink.Route) bool { return r.Dst != nil && r.Dst.Contains(ip) })
 }
 
-// neighborOf returns another address in the /24 or /64 of addr. A device does not know the host's real prefix.
+// neighborOf returns another address in the /24 or /64 of addr. It has to guess the prefix length,
+// because a device does not know the host's real prefix.
 func neighborOf(addr netip.Addr) netip.Prefix {
 	bits := 64
 	if addr.Is4() {

@@ -9,7 +9,8 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 )
 
-// WarnsIfUnreachable checks that the driver, tap or tun, warns exactly if the kernel has no path to the host.
+// WarnsIfUnreachable checks that the driver, tap or tun, warns if and only if the kernel has no
+// path to the host.
 func WarnsIfUnreachable(t *testing.T, ns *netlab.Namespace, driver string) {
 	ns.Run("ip", "link", "add", "br0", "type", "bridge")
 	for _, test := range []struct{ keys, command, addr, remedy string }{
@@ -29,7 +30,8 @@ func WarnsIfUnreachable(t *testing.T, ns *netlab.Namespace, driver string) {
 		if test.command != "" {
 			ns.Run("ip", strings.Fields(test.command)...)
 		}
-		if err := hal.SetLocal(dev, hal.Local{}); err != nil { // a host with several cores begins without addresses
+		// A host with several cores starts without addresses.
+		if err := hal.SetLocal(dev, hal.Local{}); err != nil {
 			t.Fatal(err)
 		}
 		err := hal.SetLocal(dev, hal.Local{Addrs: []netip.Addr{netip.MustParseAddr(test.addr)}})

@@ -27,11 +27,12 @@ const yieldsPerCheck = 4096
 // takes turns on every P anyway.
 const spareProcs = 3
 
-// A Poller stands for one goroutine at a time that busy-polls. Before Begin and after End, it always yields.
-// Only that goroutine may call Yield or set ForOthers, but End may be called at any time.
+// A Poller represents a goroutine that busy-polls, one goroutine at a time. Before Begin and after
+// End, it always yields. Only the polling goroutine may call Yield or set ForOthers, but End may be
+// called at any time.
 type Poller struct {
-	// ForOthers is true while the goroutine polls on behalf of other goroutines. It then always yields, because the
-	// goroutines that it has woken wait in the run queue of its P.
+	// ForOthers is true while the goroutine polls on behalf of other goroutines. The Poller then
+	// always yields, because the goroutines that it has woken wait in the run queue of its own P.
 	ForOthers bool
 
 	counted atomic.Bool

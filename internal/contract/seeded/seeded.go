@@ -1,4 +1,5 @@
-// Package seeded lets package core ask package stack for a host whose runs repeat, outside of the simulator.
+// Package seeded lets package core ask package stack for a deterministic host outside the
+// simulator.
 package seeded
 
 import (
@@ -7,8 +8,9 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 )
 
-// A Device makes its host derive ports, sequence numbers and all other random numbers from Seed. A peer
-// can then predict them, so the device must be an in-memory link in a testing/synctest bubble.
+// A Device makes its host derive ports, sequence numbers and all other random numbers from Seed. A
+// peer can predict those numbers, so the device must be an in-memory link in a testing/synctest
+// bubble.
 type Device struct {
 	hal.Device
 	Seed uint64
@@ -17,6 +19,7 @@ type Device struct {
 // Unwrap returns the wrapped device.
 func (d *Device) Unwrap() hal.Device { return d.Device }
 
-// InWorld is set by package sim while a world runs. A host that is opened meanwhile gets no [Device],
-// because the world's seed decides its random numbers, and released seeds must keep their schedules.
+// InWorld is set by package sim while a world runs. A host that is opened during that time gets no
+// [Device], because the world's seed decides the host's random numbers, and released seeds must
+// keep their schedules.
 var InWorld atomic.Bool

@@ -12,8 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// datedFiles lists the files that outlive the contained process, and may have the time of its clock. It is a linked list,
-// because neither a map nor append can be hidden from the race detector.
+// datedFiles lists the files that outlive the contained process, and whose timestamps may come from
+// its virtual clock. It is a linked list, because neither a map nor append can be hidden from the
+// race detector.
 type datedFiles struct {
 	start   time.Time // of the process, by its clock
 	tempDir string    // its files are not listed
@@ -26,7 +27,8 @@ type datedFile struct {
 	older  *datedFile
 }
 
-// addTarget adds the path to which a call of the process is about to bring a time that the kernel has not chosen.
+// addTarget lists the target of a system call that is about to rename or link a file, or to set its
+// times. The target may then have a timestamp that the kernel has not chosen.
 func (d *datedFiles) addTarget(c *call) {
 	switch {
 	case c.number == unix.SYS_RENAMEAT, c.number == unix.SYS_RENAMEAT2, c.number == unix.SYS_LINKAT:
@@ -52,7 +54,8 @@ func (d *datedFiles) add(path string, isTree bool) {
 	d.newest = &datedFile{path, isTree, d.newest}
 }
 
-// lastingPath returns a path that depends neither on an open descriptor nor on the working directory.
+// lastingPath returns a form of path that stays valid when a descriptor is closed or the working
+// directory changes.
 func lastingPath(path string) string {
 	defer Leave()()
 	if rest, ok := strings.CutPrefix(path, descriptorDir); ok {
@@ -65,8 +68,9 @@ func lastingPath(path string) string {
 	return path
 }
 
-// RestoreFileTimes undoes SetFileTimes for the files outside of TempDir, because tools such as make ignore an edit while
-// a generated file lies in the future. Call it outside of the process, when the process no longer runs.
+// RestoreFileTimes undoes SetFileTimes for the files outside TempDir, because tools such as make
+// ignore an edit while a generated file has a timestamp in the future. Call it from outside the
+// process, after the process has stopped.
 //
 //go:norace
 func (c *Container) RestoreFileTimes() {
@@ -87,8 +91,9 @@ func restoreTree(root string, start time.Time) {
 	})
 }
 
-// restoreTime gives a file the machine's time of its last change, if it has the time of a process that began at start.
-// Any other time is one that the test has chosen.
+// restoreTime sets a file's times to the machine's time of its last change, if they come from the
+// clock of a process that began at start. It keeps any other time, because the test has chosen that
+// time.
 func restoreTime(path string, start time.Time) {
 	const lifetime = time.Hour // well above the timeout of a test
 	var stat unix.Stat_t
@@ -96,6 +101,7 @@ func restoreTime(path string, start time.Time) {
 		return // the test has removed the file
 	}
 	if age := time.Unix(stat.Mtim.Unix()).Sub(start); 0 <= age && age < lifetime {
-		_ = unix.UtimesNano(path, []unix.Timespec{stat.Ctim, stat.Ctim}) // only the owner of a file may set its times
+		// The error is ignored, because only the owner of a file may set its times.
+		_ = unix.UtimesNano(path, []unix.Timespec{stat.Ctim, stat.Ctim})
 	}
 }

@@ -67,7 +67,8 @@ func ownCopy(s string) string {
 	return string(b)
 }
 
-// correctTime sets the times of a file or directory, if the kernel has set them since began. It reports whether it did.
+// correctTime sets the times of a file or directory to when, if the kernel has set them since
+// began. It reports whether it has changed them.
 func correctTime(path string, began, when int64) bool {
 	var stat unix.Stat_t
 	if unix.Stat(path, &stat) != nil {
@@ -76,7 +77,8 @@ func correctTime(path string, began, when int64) bool {
 	kind, changed := stat.Mode&unix.S_IFMT, stat.Mtim.Nano()
 	if (kind == unix.S_IFREG || kind == unix.S_IFDIR) && began <= changed && changed <= machineTime() {
 		now := unix.NsecToTimespec(when)
-		return unix.UtimesNano(path, []unix.Timespec{now, now}) == nil // only the owner of a file may set its times
+		// The call may fail, because only the owner of a file may set its times.
+		return unix.UtimesNano(path, []unix.Timespec{now, now}) == nil
 	}
 	return false
 }

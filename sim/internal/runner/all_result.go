@@ -62,7 +62,9 @@ func (r Result) findings(outcome string) (all []finding) {
 		switch {
 		case f.constantLeak:
 			section = "leak"
-		case f.Signature.isCrash(), f.Signature.isLeak() && (f.slow || r.Seeds() > 1): // the leak of the only seed may be constant
+		case f.Signature.isCrash(), f.Signature.isLeak() && (f.slow || r.Seeds() > 1):
+			// A leak is listed with the crashes unless it may be a constant leak, which a single
+			// seed cannot rule out.
 			section = "crash"
 		case f.slow:
 			section = "need a slow machine"

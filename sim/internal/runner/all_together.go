@@ -29,7 +29,8 @@ var together struct {
 	excluded  []string // the patterns of the tests that have failed alone, or that the simulator cannot contain
 }
 
-// expandTogether lets a value of -run that names only Together also select the tests that Together runs.
+// expandTogether extends a value of -run that names only Together, so that it also selects the
+// tests that Together runs.
 func expandTogether() error {
 	if strings.Trim(testFlag("test.run"), "^$") != Together {
 		return nil
@@ -38,7 +39,8 @@ func expandTogether() error {
 		return errors.New(Together + " needs -sim.realism=3")
 	}
 	const run = "." + togetherPattern
-	os.Args = append(os.Args, "-test.run="+run) // a replay parses the command line again, in its world
+	// A replay parses the command line again, inside its world.
+	os.Args = append(os.Args, "-test.run="+run)
 	return flag.Set("test.run", run)
 }
 

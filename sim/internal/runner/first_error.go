@@ -45,7 +45,8 @@ func WatchErrors(t *testing.T) {
 	}
 	watch = w
 	t.Cleanup(NoteFailure)
-	if hook, ok := any(new(testing.M)).(interface{ RingtailBeforePanic(func()) }); ok { // the overlay adds it, for subtests
+	// The overlay adds this method for the panics of subtests.
+	if hook, ok := any(new(testing.M)).(interface{ RingtailBeforePanic(func()) }); ok {
 		hook.RingtailBeforePanic(NotePanic)
 	}
 }

@@ -48,8 +48,9 @@ func FailSeed(line string) { tell(failureMessage, line) }
 // CrashSeed is FailSeed for a panic that has not ended the child. report is like the report of Go's runtime.
 func CrashSeed(report string) { tell(crashMessage, report) }
 
-// LeakSeed is FailSeed for a seed whose tests have passed, and have left goroutines that are stuck. Each line is an
-// error of its own, so that an error of every seed does not hide the others.
+// LeakSeed is like FailSeed, for a seed whose tests have passed but have left stuck goroutines
+// behind. Each line is a separate error, so that a leak that occurs in every seed does not hide the
+// other leaks.
 func LeakSeed(lines []string) { tell(leakMessage, strings.Join(lines, "\n")) }
 
 // NoteSeed reports something that may be a bug, and does not fail the seed that this child runs.

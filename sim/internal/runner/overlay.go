@@ -87,8 +87,9 @@ func UseLevel3(f func(pc uintptr)) bool {
 	return true
 }
 
-// ParkSpinners lets the other goroutines of the running world continue while a goroutine spins in a loop that only reads
-// memory. Time passes too, if the next timer is at most horizon away. It does nothing if the overlay lacks the method.
+// ParkSpinners lets the other goroutines of the running world continue while one goroutine spins in
+// a loop that only reads memory. Virtual time also advances, if the next timer is at most horizon
+// away. ParkSpinners does nothing if the overlay does not support it.
 func ParkSpinners(horizon time.Duration) {
 	if hook, ok := any(new(runtime.Func)).(interface{ RingtailParkSpinners(horizon int64) }); ok {
 		hook.RingtailParkSpinners(int64(horizon))

@@ -92,7 +92,8 @@ var (
 // runChild runs exactly the test t in a child, for limit at most, with args and the program's own flags. seed is the
 // first seed that args select, and the variable selects the child's role. The child is killed when ctx ends.
 //
-// The child's time limits also run while the search is stopped, as by Ctrl-Z. So a child that fails after a stop is repeated.
+// The child's time limits keep running while the search is suspended, for example by Ctrl-Z. A
+// child that fails after such a suspension is therefore run again.
 func runChild(ctx context.Context, t *testing.T, seed uint64, variable string, limit time.Duration, args ...string) childResult {
 	const maxAttempts = 3 // an overloaded machine may look stopped all the time
 	watchLifeline()

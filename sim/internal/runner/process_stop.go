@@ -2,12 +2,13 @@ package runner
 
 import "time"
 
-// minStop is the shortest stop of this process that watchStops is sure to notice. It is well below every time limit of a
-// child. A test shortens it.
+// minStop is the shortest suspension of this process that watchStops is sure to notice. It is well
+// below every time limit of a child. It is a variable so that a test can shorten it.
 var minStop = 4 * time.Second
 
-// watchStops watches whether the process stands still, until the caller asks wasStopped, which it must do once. It looks
-// for a gap between ticks, because the freezer of a container sends no signal, unlike Ctrl-Z.
+// watchStops detects whether this process is suspended between now and the call of wasStopped. The
+// caller must call wasStopped exactly once. watchStops looks for a gap between the ticks of a
+// timer, because a container's freezer, unlike Ctrl-Z, sends no signal.
 func watchStops() (wasStopped func() bool) {
 	result := make(chan bool)
 	end := make(chan struct{})

@@ -26,13 +26,15 @@ var (
 	numbers     = regexp.MustCompile(`(?:0x[0-9a-fA-F]+|\b[0-9a-f]{8,}(?:-[0-9a-f]{4,})*\b|\d+(?:\.\d+)?(?:h|m|s|ms|µs|ns)?)+`)
 )
 
-// These texts follow the place in the errors for a deadlock under -sim.all. They have no digits, which a signature would mask.
+// Under -sim.all, the error for a deadlock consists of a file and line, followed by one of these
+// texts. They contain no digits, because a signature masks digits.
 const (
 	TimedOut = ": test timed out after ten minutes of virtual time"
 	StuckIn  = ": a goroutine is stuck for ever in "
 )
 
-// isCrash reports whether the failure has ended its process: by a panic, by a fatal error, or by the timeout of a deadlock.
+// isCrash reports whether the failure has terminated its process, by a panic, a fatal error, or the
+// timeout after a deadlock.
 func (s Signature) isCrash() bool {
 	text := string(s)
 	return strings.HasPrefix(text, "panic: ") || strings.HasPrefix(text, "fatal error: ") || strings.HasSuffix(text, TimedOut)

@@ -149,7 +149,8 @@ func (y *tally) addFailure(r seedRange) {
 func (y *tally) merge(g *failureGroup) {
 	if old := y.failures[g.Signature]; old != nil {
 		seeds := g.Seeds + old.Seeds
-		// Children end in any order. A seed without a long stall proves that the failure needs no slow machine.
+		// Children finish in any order, so choose the group's seed by a fixed rule. Prefer a seed
+		// without a long stall, because it proves that the failure needs no slow machine.
 		if cmp.Or(falseFirst(old.stalled, g.stalled), cmp.Compare(old.Seed, g.Seed)) < 0 {
 			g = old
 		}

@@ -6,8 +6,10 @@ import (
 	"slices"
 )
 
-// groupByRarestLeak gives each seed with leaks the signature of its rarest leak, so that a common leak hides no other.
-// It also marks the group whose leak is in every seed that has not failed earlier. passed is the number of seeds that have passed.
+// groupByRarestLeak gives each seed with leaks the signature of its rarest leak, so that a common
+// leak does not hide a rare one. It also marks a group as a constant leak if its leak occurs in
+// every seed that has not failed for another reason. passed is the number of seeds that have
+// passed.
 func (y *tally) groupByRarestLeak(passed int) {
 	leaking := slices.DeleteFunc(slices.Collect(maps.Values(y.failures)), func(g *failureGroup) bool { return len(g.leaks) == 0 })
 	examined, seedsWith := passed, map[string]int{}

@@ -27,8 +27,8 @@ type sharedEntry struct {
 // maxSharedEntries is the longest routing table that is searched for each datagram.
 const maxSharedEntries = 32
 
-// generalize changes a key to the one that all destinations with the same next hop have in common. It leaves the key
-// unchanged if the next hop cannot be shared.
+// generalize replaces a key with the key that all destinations with the same next hop share. If the
+// next hop cannot be shared, it leaves the key unchanged.
 func (c *RouteCache) generalize(key *RouteKey) {
 	to := key.Remote
 	if h, ok := key.KernelHop(); ok {

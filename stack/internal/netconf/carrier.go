@@ -56,14 +56,15 @@ func (i *iface) awaitCarrier() {
 
 // recheck repeats duplicate address detection for a configured address, and then announces it.
 func (i *iface) recheck(a netip.Addr) {
-	// A NIC checks the addresses of both IP versions or of neither, so checksIPv4 also decides for IPv6.
+	// A NIC checks the addresses of both IP versions or of neither, so checksIPv4 also applies to
+	// IPv6 addresses.
 	if !i.checksIPv4 {
 		i.announce(a)
 		return
 	}
 	check := requirement{nic: i.id, kind: needRecheck, addr: a}
 	i.m.readiness.expect(check)
-	// gVisor would join this check to the first one, whose probes may all be lost.
+	// gVisor would merge this check into the first check, whose probes may all have been lost.
 	if i.m.readiness.isPending(requirement{nic: i.id, kind: needAddress, addr: a}) && i.m.Err() == nil {
 		i.m.clock.AfterFunc(pollInterval, func() { i.recheck(a) })
 		return
@@ -76,8 +77,9 @@ func (i *iface) isRechecking(a netip.Addr) bool {
 	return i.m.readiness.isPending(requirement{nic: i.id, kind: needRecheck, addr: a.Unmap()})
 }
 
-// noticeHolder handles the source of a neighbour advertisement. gVisor drops packets from the host's
-// own addresses, so it would miss the reply to the second check.
+// noticeHolder checks whether the source of a neighbour advertisement is an address that the host
+// is checking again. gVisor drops packets from the host's own addresses, so it would miss the reply
+// to the second check.
 func (i *iface) noticeHolder(source netip.Addr, mac hal.MAC) {
 	holder := tcpip.LinkAddress(mac[:])
 	if i.isRechecking(source) && i.m.hasAddress(source) && holder != i.bridge.LinkAddress() {
@@ -85,8 +87,8 @@ func (i *iface) noticeHolder(source netip.Addr, mac hal.MAC) {
 	}
 }
 
-// ReadyExceptCarrier is like Ready, but does not wait for a NIC's carrier and the checks that follow
-// it. Any goroutine may call it.
+// ReadyExceptCarrier is like Ready, but waits neither for a NIC's carrier nor for the checks that
+// follow the carrier. Any goroutine may call it.
 func (m *Manager) ReadyExceptCarrier() <-chan struct{} { return m.readiness.doneExceptCarrier }
 
 // lacksOnlyCarrier reports whether all pending requirements are due to a late carrier. The caller

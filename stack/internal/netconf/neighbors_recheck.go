@@ -9,12 +9,13 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// RecheckNeighbors probes the neighbours of an interface that may have moved, except those that were
-// resolved after a time. A follower calls it for Events.Moved.
+// RecheckNeighbors probes the neighbours of an interface that may have moved to another network. It
+// skips the neighbours that were resolved after the time moved. A follower calls it when it
+// receives Events.Moved.
 //
-// Most signs of a move are misleading, so the host keeps using a MAC address until the first reply
-// replaces it, or until maxProbes probes have failed. If there are more neighbours than the host can
-// resolve at a time, they all stay until their regular probes fail.
+// Most signs of a move are false alarms, so the host keeps using a MAC address until the first
+// reply replaces it, or until maxProbes probes have failed. If there are more neighbours than the
+// host can resolve at a time, all entries are kept until their regular probes fail.
 func (m *Manager) RecheckNeighbors(nic tcpip.NICID, moved time.Time) {
 	n := &m.neighbors
 	n.mu.Lock()
@@ -60,9 +61,10 @@ func (n *neighbors) probeUnconfirmed() {
 }
 
 // confirm records that an ARP packet or an advertisement has named the MAC address of a neighbour.
-// It reports whether the caller must write that address to the neighbour's dynamic entry. gVisor
-// ignores a new address in an ARP reply. It adopts the address of a solicited advertisement with the
-// override flag, but does not report that change for a reachable entry.
+// It reports whether the caller must write that address to the neighbour's dynamic entry. That can
+// be necessary for two reasons. gVisor ignores a new address in an ARP reply. And although it
+// adopts the address of a solicited advertisement with the override flag, it does not report that
+// change for a reachable entry.
 func (n *neighbors) confirm(k Neighbor, f stack.ReachabilityConfirmationFlags) (mustWrite bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -47,9 +47,9 @@ func (m *Manager) KernelRoute(key bridge.RouteKey, proto tcpip.TransportProtocol
 	return key.Through(m.useHop(path, key.Remote)), nil
 }
 
-// CheckKernelRoute reports whether the kernel's answer about a TCP connection differs from the
-// connection's next hop h. isPending is true if a newer answer is on its way. A connection keeps its
-// route if the host cannot use the answer.
+// CheckKernelRoute reports whether the kernel's route for a TCP connection differs from the
+// connection's next hop h. isPending is true if a newer lookup is in progress. If the host cannot
+// use the kernel's route, the connection keeps its next hop.
 func (m *Manager) CheckKernelRoute(h *bridge.NextHop, peer netip.Addr, port uint16) (isOutdated, isPending bool) {
 	if !m.AsksKernelAbout(peer) {
 		return false, false

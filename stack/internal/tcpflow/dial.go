@@ -47,9 +47,10 @@ func (ep *Endpoint) dial(to tcpip.FullAddress, opener Opener) error {
 		return err
 	}
 	id := stack.TransportEndpointID{
-		LocalAddress:  hop.Local(),
-		LocalPort:     from.Port,
-		RemoteAddress: cmp.Or(gv.Address(peer), hop.Local()), // a dial without an address reaches the host itself
+		LocalAddress: hop.Local(),
+		LocalPort:    from.Port,
+		// A dial without an address connects to the host itself.
+		RemoteAddress: cmp.Or(gv.Address(peer), hop.Local()),
 		RemotePort:    to.Port,
 	}
 	reuses := bool(optiontable.Value(ep.options, api.ReuseAddr(false)))

@@ -2,19 +2,22 @@ package tcpflow
 
 import "gvisor.dev/gvisor/pkg/tcpip"
 
-// Handshakes and flows are most of the garbage of short connections, so a Set reuses them. No stale reference may reach
-// another connection:
+// Handshakes and flows make up most of the garbage of short connections, so a Set reuses them. Two
+// rules keep a stale reference from reaching another connection:
 //
-//   - A halfOpen never leaves this package, and halfOpen.end removes it from everything that can hold one.
-//   - Flow.remove does the same for a flow, except for its owner, Set.due and the waitingFlows. A flow is kept only when
-//     it leaves Set.due after its owner has given it up, and each use of a waitingFlow checks the flow's number.
+//   - A halfOpen never leaves this package, and halfOpen.end removes it from everything that can
+//     hold a reference to it.
+//   - Flow.remove does the same for a flow, except for three holders: its owner, Set.due and the
+//     waitingFlows. So a flow is recycled only when it leaves Set.due after its owner has given
+//     it up, and every use of a waitingFlow checks the flow's number.
 //
 // Sockets are not reused, because the program's goroutines may hold them for any time.
 
 // spares holds objects for reuse. The last one is probably still in the CPU's cache.
 type spares[T any] []*T
 
-// maxSpares is enough for the connections of several bursts. The rest of a peak is left to the garbage collector.
+// maxSpares is enough for the connections of several bursts. After a larger peak, the garbage
+// collector frees the remaining objects.
 const maxSpares = 256
 
 func (s *spares[T]) put(v *T) {
@@ -60,8 +63,9 @@ func (fs *Set) newFlow() *Flow {
 	return f
 }
 
-// recycleIfUnused is called for a flow that has just left Set.due. It clears the flow at once, so that a bug would crash
-// the tests instead of reaching another connection.
+// recycleIfUnused recycles a flow that has just left Set.due, if the flow has been removed and its
+// owner has given it up. It clears the flow at once, so that a stale reference crashes the tests
+// instead of reaching another connection.
 func (f *Flow) recycleIfUnused() {
 	if f.path.Hop != nil || !f.disowned {
 		return
@@ -72,7 +76,7 @@ func (f *Flow) recycleIfUnused() {
 	fs.spareFlows.put(f)
 }
 
-// Ended returns what an owner can keep in place of a flow that it has given up. It is a closed endpoint.
+// Ended returns a closed endpoint, which an owner can keep in place of a flow that it has given up.
 func (fs *Set) Ended() *Endpoint { return &fs.ended }
 
 // A waitingFlow is a flow in a queue from which Flow.remove does not remove it.

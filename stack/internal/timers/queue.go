@@ -2,12 +2,14 @@ package timers
 
 import "container/heap"
 
-// A queue orders timers by their deadline, and then by their order of arming. It is a heap of linked lists. The timers of
-// a list have the same deadline, and only the first one is in the heap. So timers whose owners round their deadlines are
-// armed and stopped in constant time, however many there are. The zero value is empty.
+// A queue orders timers by their deadline, and then by the order in which they were armed. It is a
+// heap of linked lists. All timers of a list have the same deadline, and only the first timer of
+// each list is in the heap. Timers with rounded deadlines are therefore armed and stopped in
+// constant time, however many there are. The zero value is an empty queue.
 type queue struct {
 	heap timerHeap
-	// tails has the last timers of some lists, by a hash of their deadline. A timer that finds no list here begins another.
+	// tails caches the last timer of some lists, indexed by a hash of the deadline. A timer that
+	// finds no list for its deadline here starts a new list.
 	tails [1 << tailBits]*Timer
 }
 

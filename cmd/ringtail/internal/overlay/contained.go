@@ -48,7 +48,8 @@ var contained = part{
 		{"runtime/mgc.go", "findGoroutineLeaks", plainReason},
 		{"runtime/mgc.go", "findGoroutineLeaks", calls("casgstatus", "if ringtailContained.findsStuck { $1.ringtailStuck = true } else { $0($1, $2, $3) }")},
 
-		// That collection must not start finalizers, which would use the test's channels from outside of its world.
+		// That collection must not start finalizers, because they would use the test's channels
+		// from outside the test's world.
 		{"runtime/mfinal.go", "wakefing", first("if ringtailContained.holdsFinalizers { return nil }")},
 		{"runtime/mcleanup.go", "cleanupQueue.needsWake", first("if ringtailContained.holdsFinalizers { return false }")},
 		{"runtime/mgc.go", "GC", first("if ringtailIsContained(getg()) { ringtailContained.holdsFinalizers = ringtailContained.findsStuck }")},
@@ -57,7 +58,8 @@ var contained = part{
 		{"runtime/debug.go", "GOMAXPROCS", first("if ringtailIsContained(getg()) { return 1 }")},
 		{"runtime/proc.go", "Gosched", first("if getg().ringtailContained { ringtailBeforeYield() }")},
 
-		// A loop that only reads memory waits for the other goroutines. This also applies outside of the contained process.
+		// A goroutine that spins in a loop that only reads memory is parked, so that the other
+		// goroutines can run. This also applies outside the contained process.
 		{"runtime/runtime2.go", "g", addField("ringtailSpinner ringtailSpinner")},
 		{"runtime/preempt.go", "asyncPreempt2", calls("gopreempt_m", "ringtailParkIfSpinning($1); $0($1)")},
 		{"runtime/proc.go", "gosched_m", first("ringtailNoteProgress($1)")},

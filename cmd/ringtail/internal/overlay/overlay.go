@@ -9,6 +9,9 @@
 //	o := overlay.ForSim(goroot, "linux", "amd64")
 //	file, err := o.Write(cache, nil) // for go test -overlay=file
 //
+// The overlay of "ringtail build" does not patch Go's scheduler. Waking threads late saves CPU time
+// at partial load, but it saves even more for package net, so the gain would not be the stack's.
+//
 // A program with the overlay of [ForSim] is for tests only. Its maps have no secret hash, and crypto/rand
 // returns fixed bytes while packages are initialized.
 package overlay
