@@ -7,13 +7,18 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
 	"maps"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -145,7 +150,9 @@ func inventory(t *testing.T) map[string]bool {
 	listSpecs(t, add)
 	listJSON(t, add)
 	listMetrics(t, add)
+	listDPDKCounters(t, add)
 	listExitCodes(t, add)
+	listLoadExitCodes(t, add)
 	return lines
 }
 
@@ -287,6 +294,9 @@ func listFields(add adder, of, path string, typ reflect.Type) {
 		listFields(add, of, path+".*", typ.Elem())
 	case reflect.Struct:
 		for f := range typ.Fields() {
+			if f.Tag.Get("json") == "-" {
+				continue
+			}
 			if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" {
 				listFields(add, of, path+"."+name, f.Type)
 			} else if f.IsExported() {
@@ -358,6 +368,32 @@ func listMetricsWithCores(t *testing.T, add adder, cores string) {
 	}
 }
 
+// listDPDKCounters lists the names of the counters of dpdk:. It reads them from the driver's
+// source, because only a build with DPDK contains them.
+func listDPDKCounters(t *testing.T, add adder) {
+	files, err := filepath.Glob("../../hal/dpdk/*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	counter := regexp.MustCompile(`^"([rt]x-[a-z-]+)"$`)
+	for _, name := range files {
+		if strings.HasSuffix(name, "_test.go") {
+			continue
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for node := range ast.Preorder(file) {
+			if literal, ok := node.(*ast.BasicLit); ok {
+				if m := counter.FindStringSubmatch(literal.Value); m != nil {
+					add("counter dpdk: %s", m[1])
+				}
+			}
+		}
+	}
+}
+
 // listExitCodes lists the exit codes of successes, failures and wrong uses.
 func listExitCodes(t *testing.T, add adder) {
 	host := " --addr 10.0.0.2/24 --hal " + newWire()
@@ -382,4 +418,72 @@ func listExitCodes(t *testing.T, add adder) {
 	} {
 		add("exit code %d %s", runWith(c.ctx, "", nil, strings.Fields(c.args)...).code, c.what)
 	}
+}
+
+// listLoadExitCodes lists the exit codes of load. The runs are concurrent, because two of them
+// wait a second for a lost datagram.
+func listLoadExitCodes(t *testing.T, add adder) {
+	wire := newWire()
+	background(t, nil, "serve", "--hal", wire, "--addr", "10.0.0.1/24", "--no-address-check")
+	echoDatagrams(t, wire, "10.0.0.2/24", 0)
+	echoDatagrams(t, wire, "10.0.0.3/24", 1)
+	cases := []struct {
+		args, what string
+		interrupt  bool
+	}{
+		{args: "10.0.0.1", what: "when load gets its responses over TCP"},
+		{args: "10.0.0.1 --udp", what: "when load gets its responses over UDP"},
+		{args: "10.0.0.1 --rate 1000 --size 1K", what: "when load gets its responses at a fixed rate"},
+		{args: "10.0.0.1 -d 1h", what: "when load is interrupted", interrupt: true},
+		{args: "10.0.0.1:19", what: "when load receives a wrong byte"}, // chargen
+		{args: "10.0.0.1:8", what: "when load cannot connect"},
+		{args: "10.0.0.2 --udp", what: "when load gets no response"},
+		{args: "10.0.0.3 --udp", what: "when load loses some datagrams"},
+		{args: "10.0.0.1 --connections 0", what: "when a flag of load is out of range"},
+		{args: "10.0.0.1:0", what: "when the address of load is invalid"},
+	}
+	codes := make([]int, len(cases))
+	var runs sync.WaitGroup
+	for i, c := range cases {
+		runs.Go(func() {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			con := console{out: &buffer{}, err: &buffer{}, getenv: noEnv}
+			if c.interrupt { // at the first line of progress, which only a terminal gets
+				con.err, con.terminal = &trigger{text: "responses", f: cancel}, true
+			}
+			host := fmt.Sprintf("--hal %s --addr 10.0.0.%d/24 --no-address-check ", wire, 10+i)
+			codes[i] = run(ctx, strings.Fields("load -c 2 -d 100ms "+host+c.args), con)
+		})
+	}
+	runs.Wait()
+	for i, c := range cases {
+		add("exit code %d %s", codes[i], c.what)
+	}
+}
+
+// echoDatagrams opens a host that echoes the first n datagrams to port 7, and ignores the others.
+// The host is closed when the test ends.
+func echoDatagrams(t *testing.T, wire, addr string, n int) {
+	addrs := []netip.Prefix{netip.MustParsePrefix(addr)}
+	host, err := ringtail.Open(ringtail.Config{HAL: wire, Addrs: addrs, NoAddressCheck: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { host.Close() })
+	socket, err := host.Net().ListenPacket("udp", ":7")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { socket.Close() })
+	go func() {
+		datagram := make([]byte, 1500)
+		for range n {
+			size, from, err := socket.ReadFrom(datagram)
+			if err != nil {
+				return
+			}
+			socket.WriteTo(datagram[:size], from)
+		}
+	}()
 }
