@@ -36,6 +36,29 @@ func TestSocketsDoNotWaitForEachOther(t *testing.T) {
 	testenv.WaitUntil(t, "the other socket has written", written.Load)
 }
 
+// Any goroutine may complete an op that has ended, and its owner may then reuse the op. So Cancel
+// must complete such an op itself, before it searches the locked socket for the ticket's op.
+func TestCancelFirstCompletesAnOpThatHasEnded(t *testing.T) {
+	sockets := New().(*transport)
+	defer sockets.Close()
+	s := execute(sockets, api.Request{Kind: api.KindSocket, Network: api.UDP4}).NewSock.(*socket)
+	completions := 0
+	op := &api.Op{Request: api.Request{Kind: api.KindName, Sock: s}}
+	op.Done = func(*api.Op) {
+		completions++
+		if s.mu.TryLock() {
+			s.mu.Unlock()
+			t.Error("Cancel has searched the socket while another goroutine could reuse the op")
+		}
+	}
+	ticket := op.Ticket()
+	sockets.execute(op) // as in a batch whose later ops are still being executed
+	sockets.Cancel(ticket, os.ErrDeadlineExceeded)
+	if completions != 1 || op.Err != nil {
+		t.Errorf("the op was completed %d times, with the error %v", completions, op.Err)
+	}
+}
+
 // Close aborts one end of a connection before the other. The other end must not report that as EOF.
 func TestCloseWithBothEnds(t *testing.T) {
 	r := newRig(t)
