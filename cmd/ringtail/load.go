@@ -47,9 +47,15 @@ reports if it was itself the bottleneck. It runs one loop on the queue API.
 
 Each connection sends its next request when the response has arrived, so -c 1 measures the
 round-trip latency. With --rate, requests follow a fixed schedule, and their latency includes
-any wait for a free connection. A UDP socket waits one second for a lost datagram.
+any wait for a free connection. At the end, load waits up to one second for responses. TCP
+requests that are still unanswered, or were due but unsent, count in the latency with their age.
 
-The exit code is 1 after a wrong byte or a failed connection, or if no response arrives.`,
+A datagram is lost if it has no response after one second, and does not count in the latency.
+With --rate, a loss delays no other datagram. Without --rate, the socket waits for that second.
+
+The exit code is 1 after a wrong byte or a failed connection, if no response arrives, or if
+the run ends with a TCP connection that owes a response and has been silent for five seconds.
+Lost datagrams, and a stall that ends, do not change the exit code.`,
 		Example: `  # on two machines
   ringtail serve --hal afxdp:eth1 --addr 10.77.0.2/24
   ringtail load 10.77.0.2 --hal afxdp:eth1 --addr 10.77.0.3/24

@@ -73,6 +73,7 @@ func (r loadReport) write(w io.Writer) error {
 	}
 	line("drops", "%s", r.describeDrops())
 	if cfg.UDP {
+		line("lost", "%.2f%% of the requests", 100*float64(result.Unanswered)/float64(result.Requests))
 		line("late", "%d responses, including duplicates", result.Late)
 	} else {
 		line("retransmits", "%d by this host", r.Retransmits)
@@ -99,14 +100,17 @@ func (r loadReport) describeDrops() string {
 // advice returns why the rate may not be the server's limit or the requested rate, or "".
 func (r loadReport) advice() string {
 	scheduled := math.Floor(float64(r.Config.Rate) * r.Result.Seconds)
+	behind := float64(r.Result.Requests) < 0.95*scheduled
 	switch {
 	case r.Error != "":
 		return ""
 	case r.Bottleneck:
 		return "This client was the bottleneck, or close to it, so the server may be faster. Run several clients, each with a CPU of its own, and add up their rates."
-	case r.Config.UDP && r.Result.Unanswered > 0:
+	case r.Config.UDP && r.Config.Rate == 0 && r.Result.Unanswered > 0:
 		return "Each lost datagram stopped its socket for a second, which may have lowered the rate."
-	case float64(r.Result.Requests) < 0.95*scheduled:
+	case r.Config.UDP && behind:
+		return "The rate stayed below --rate, because this client or its device could not send the datagrams fast enough."
+	case behind:
 		return "The rate stayed below --rate, because all connections were waiting for responses. Either the server is saturated, or the path needs more --connections."
 	}
 	return ""

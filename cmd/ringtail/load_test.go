@@ -3,8 +3,11 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"io"
+	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/ringtail-net/ringtail/cmd/ringtail/internal/load"
 )
@@ -43,11 +46,39 @@ func TestLoad(t *testing.T) {
 	}
 }
 
+func TestLoadAgainstFrozenServer(t *testing.T) {
+	for flag, want := range map[string]string{"": "p99", "--json": `"error": "no response on 1 of 1`} {
+		synctest.Test(t, func(t *testing.T) {
+			wire := newWire()
+			server, err := openDemoHost(t.Context(), wire, netip.MustParsePrefix("10.0.0.1/24"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer server.Close()
+			ln, err := server.Net().Listen("tcp", ":7")
+			if err != nil {
+				t.Fatal(err)
+			}
+			go func() {
+				if c, err := ln.Accept(); err == nil {
+					io.CopyN(c, c, 640)
+				}
+			}()
+			got := runLine("load 10.0.0.1 --addr 10.0.0.2/24 -d 8 -c 1 --hal " + wire + " " + flag)
+			if got.code != 1 || !strings.Contains(got.err, "silent") || !strings.Contains(got.out, want) {
+				t.Errorf("got %+v, want exit code 1, the reason, and a report with %q", got, want)
+			}
+		})
+	}
+}
+
 func TestLoadReport(t *testing.T) {
 	for want, r := range map[string]loadReport{
 		"1,350,000 responses/s, 691.2 Mbit/s": {Config: load.Config{Size: 64}, Result: load.Result{Responses: 1, Rate: 1.35e6}},
 		"2 rx-full, 1 tx-full on this host":   {Drops: map[string]uint64{"tx-full": 1, "rx-full": 2}},
 		"client was the bottleneck":           {Bottleneck: true},
+		"1.50% of the requests":               {Config: load.Config{UDP: true}, Result: load.Result{Requests: 200, Unanswered: 3}},
+		"could not send":                      {Config: load.Config{UDP: true, Rate: 100}, Result: load.Result{Seconds: 1, Requests: 90, Unanswered: 1}},
 		"stayed below --rate":                 {Config: load.Config{Rate: 100}, Result: load.Result{Seconds: 1, Requests: 90}},
 	} {
 		var text strings.Builder

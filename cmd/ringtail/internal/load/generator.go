@@ -2,6 +2,7 @@ package load
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -27,9 +28,10 @@ const (
 // A conn is a TCP connection or a UDP socket. It always has a pending pop.
 type conn struct {
 	qd      api.QD
-	missing []byte        // the part of the response that has not arrived; empty while the conn is idle
+	missing []byte        // the rest of the response; empty while idle, and in an open loop
 	since   time.Duration // when the conn sent its request, or became idle
 	queued  time.Duration // how long its request had waited for an idle conn
+	heard   time.Duration // when the conn last received a part of a response
 }
 
 // A generator is the state of a run. Its times count from start.
@@ -39,6 +41,9 @@ type generator struct {
 	payloads [][]byte // read-only
 	conns    []conn
 	idle     []*conn // in the order in which they became idle
+
+	inFlight datagramRing // used only in an open loop
+	received []byte       // the last response in an open loop
 
 	completions [batchSize]api.Completion
 	submissions []api.Submission
@@ -84,14 +89,20 @@ func newPayloads(size int) [][]byte {
 func (g *generator) run(ctx context.Context) (Result, error) {
 	g.start = time.Now()
 	err := g.generate(ctx)
+	stopped := g.now
 	r := &g.result
 	if g.now > 0 {
 		r.Seconds = g.now.Seconds()
 		r.Rate = float64(r.Responses) / r.Seconds
 		r.Busy = 1 - g.waited.Seconds()/r.Seconds
 	}
-	for end := g.now + responseTimeout; err == nil && g.now < end && len(g.idle) < len(g.conns); {
+	for end := stopped + responseTimeout; err == nil && g.now < end && r.Responses < r.Requests; {
 		err = g.exchange(end)
+	}
+	if !g.cfg.UDP {
+		g.recordUnanswered()
+		g.recordUnsent(min(stopped, g.cfg.Duration))
+		err = cmp.Or(err, g.checkSilence())
 	}
 	r.Unanswered = r.Requests - r.Responses
 	r.Latency = g.latencies.summary()
@@ -148,11 +159,17 @@ func (g *generator) sendDue() {
 	for len(g.idle) > 0 && g.nextDue() <= g.now {
 		c := g.idle[0]
 		g.idle = g.idle[1:]
-		i := g.result.Requests % payloadCount
-		c.missing = g.payloads[i]
 		c.queued = max(0, c.since-g.nextDue())
 		c.since = g.now
-		g.submissions = append(g.submissions, api.Submission{Op: api.OpPush, QD: c.qd, SGA: api.SGAOf(g.payloads[i : i+1]...)})
+		var request api.SGA
+		if g.cfg.isOpenLoop() {
+			request = g.newDatagram(c)
+		} else {
+			i := g.result.Requests % payloadCount
+			c.missing = g.payloads[i]
+			request = api.SGAOf(g.payloads[i : i+1]...)
+		}
+		g.submissions = append(g.submissions, api.Submission{Op: api.OpPush, QD: c.qd, SGA: request})
 		g.result.Requests++
 	}
 }
@@ -209,6 +226,9 @@ func (g *generator) handle(done *api.Completion) error {
 	case done.Op == api.OpPop:
 		g.submissions = append(g.submissions, api.Submission{Op: api.OpPop, QD: done.QD})
 		return g.receive(done.UserData.(*conn), done.SGA)
+	case done.Op == api.OpPush && g.cfg.isOpenLoop():
+		// Waiting for the push bounds the memory if the device cannot keep the rate.
+		g.release(done.UserData.(*conn))
 	}
 	return nil
 }
@@ -218,6 +238,10 @@ func (g *generator) receive(c *conn, data api.SGA) error {
 	if g.cfg.UDP && data.Len() != g.cfg.Size {
 		return ErrWrongData
 	}
+	if g.cfg.isOpenLoop() {
+		return g.receiveDatagram(c, data)
+	}
+	c.heard = g.now
 	rest := c.missing
 	for _, segment := range data.Segs {
 		var ok bool

@@ -1,7 +1,8 @@
 // Package load measures an echo server (RFC 862) over TCP or UDP, from one goroutine on the queue API.
 //
-// Each connection has at most one outstanding request. Consecutive requests differ, and every byte
-// of a response is compared with its request.
+// Each connection has at most one outstanding request, except that datagrams at a fixed rate do not
+// wait for responses. Consecutive requests differ, and every byte of a response is compared with
+// its request.
 package load
 
 import (
@@ -45,6 +46,11 @@ type Config struct {
 	Progress func(elapsed time.Duration, responses int64) `json:"-"`
 }
 
+// isOpenLoop reports whether requests are sent without waiting for earlier responses.
+func (c *Config) isOpenLoop() bool {
+	return c.UDP && c.Rate > 0
+}
+
 // A Result is what a run has measured.
 type Result struct {
 	Seconds   float64 `json:"seconds"` // for which requests were sent
@@ -53,7 +59,7 @@ type Result struct {
 	Responses int64   `json:"responses"`
 
 	// Unanswered counts the datagrams that had no response after a second, and the requests that
-	// had none a second after the end of the run. They are not part of Latency.
+	// had none a second after the end of the run.
 	Unanswered int64 `json:"unanswered"`
 
 	// Late counts the datagrams that arrived after their timeout, or twice.
@@ -61,6 +67,8 @@ type Result struct {
 
 	// Latency includes, at a fixed rate, the time for which a request waited for a free connection.
 	// Otherwise a server that stalls would delay only a few requests (coordinated omission).
+	// For the same reason, TCP requests that are unanswered at the end, or still wait for a
+	// connection, count with their age. Lost datagrams do not count.
 	Latency Latency `json:"latency"`
 
 	// Busy is the share of the time, from 0 to 1, in which the client did not have to wait. It is a
@@ -70,6 +78,8 @@ type Result struct {
 
 // Run connects to the server, and sends requests until cfg.Duration has passed or ctx ends. It stops at
 // the first wrong byte or failed connection, and then returns the result so far with the error.
+// It returns the whole result with [ErrNoResponse] if no response has arrived, or if the run ends
+// with a TCP connection that owes a response and has been silent for five seconds.
 //
 // Run consumes all completions of lib. It leaves its connections open, so that the caller can read
 // their statistics before it closes lib.

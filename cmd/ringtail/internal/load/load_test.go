@@ -1,7 +1,7 @@
 package load
 
 import (
-	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -21,6 +21,9 @@ const rtt = 10 * time.Millisecond
 // A responder returns what the server writes after its nth read from a socket, counted from 1.
 type responder func(n int, data []byte) [][]byte
 
+// pause, as an element of a responder's result, makes a TCP server wait for a second.
+var pause []byte
+
 func echo(_ int, data []byte) [][]byte { return [][]byte{data} }
 
 // exceptThird returns an echo that handles its third read with f.
@@ -34,7 +37,12 @@ func exceptThird(f func(data []byte) [][]byte) responder {
 }
 
 // measure runs the load against a server, or against a closed port if respond is nil.
-func measure(t *testing.T, cfg Config, respond responder) (r Result, err error) {
+func measure(t *testing.T, cfg Config, respond responder) (Result, error) {
+	return measureUntil(t, time.Hour, cfg, respond)
+}
+
+// measureUntil is like measure, but interrupts the run after the given time.
+func measureUntil(t *testing.T, interrupt time.Duration, cfg Config, respond responder) (r Result, err error) {
 	synctest.Test(t, func(t *testing.T) {
 		server := openHost(t, "10.0.0.1/24", fmt.Sprint("delay=", rtt/2))
 		client := openHost(t, "10.0.0.2/24", "")
@@ -44,11 +52,13 @@ func measure(t *testing.T, cfg Config, respond responder) (r Result, err error) 
 			if err := errors.Join(tcpErr, udpErr); err != nil {
 				t.Fatal(err)
 			}
-			go serveStreams(ln, respond)
+			go serveStreams(t.Context(), ln, respond)
 			go serveDatagrams(pc, respond)
 		}
 		cfg.Server = netip.MustParseAddrPort("10.0.0.1:7")
-		r, err = Run(t.Context(), client.LibOS(), cfg)
+		ctx, cancel := context.WithTimeout(t.Context(), interrupt)
+		defer cancel()
+		r, err = Run(ctx, client.LibOS(), cfg)
 	})
 	return r, err
 }
@@ -62,7 +72,7 @@ func openHost(t *testing.T, addr, faults string) *core.Host {
 	return host
 }
 
-func serveStreams(ln net.Listener, respond responder) {
+func serveStreams(ctx context.Context, ln net.Listener, respond responder) {
 	for {
 		c, err := ln.Accept()
 		if err != nil {
@@ -76,10 +86,29 @@ func serveStreams(ln net.Listener, respond responder) {
 				if err != nil {
 					return
 				}
-				c.Write(bytes.Join(respond(n, buf[:size]), nil))
+				writeWithPauses(ctx, c, respond(n, buf[:size]))
 			}
 		}()
 	}
+}
+
+// writeWithPauses sends the parts between two pauses in one write.
+func writeWithPauses(ctx context.Context, c net.Conn, parts [][]byte) {
+	var data []byte
+	for _, part := range parts {
+		data = append(data, part...)
+		if len(part) > 0 {
+			continue
+		}
+		c.Write(data)
+		data = nil
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return
+		}
+	}
+	c.Write(data)
 }
 
 func serveDatagrams(pc net.PacketConn, respond responder) {
@@ -108,8 +137,6 @@ func TestRateAndLatency(t *testing.T) {
 		{Config{Connections: 1, Size: 64}, 100, rtt},
 		{Config{Connections: 4, Size: 5000}, 400, rtt},
 		{Config{Connections: 2 * maxHandshakes, Size: MinSize, Rate: 300}, 300, rtt},
-		// Request k is due after k × 5 ms, and is answered after (k + 1) × 10 ms.
-		{Config{Connections: 1, Size: 64, Rate: 200}, 100, 255 * time.Millisecond},
 	} {
 		for _, udp := range []bool{false, true} {
 			cfg := test.cfg
@@ -119,6 +146,14 @@ func TestRateAndLatency(t *testing.T) {
 				t.Errorf("%+v: got %+v, %v; want the rate %v and the median %v", cfg, r, err, test.rate, test.median)
 			}
 		}
+	}
+}
+
+func TestLatencyIncludesTheWaitForAConnection(t *testing.T) {
+	// Request k is due after k × 5 ms, and is answered after (k + 1) × 10 ms.
+	r, err := measure(t, Config{Connections: 1, Size: 64, Rate: 200, Duration: time.Second}, echo)
+	if err != nil || !isNear(r.Rate, 100) || !isNear(r.Latency.Median, 255*time.Millisecond) {
+		t.Errorf("got %+v, %v; want the rate 100 and the median 255ms", r, err)
 	}
 }
 
