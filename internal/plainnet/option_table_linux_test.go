@@ -2,7 +2,6 @@ package plainnet
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"runtime"
@@ -10,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"golang.org/x/sys/unix"
 )
 
@@ -39,15 +39,12 @@ var notOptions = regexp.MustCompile(`^(` + strings.Join([]string{
 
 // An option that a new version of package unix adds might protect data, so somebody has to classify it.
 func TestTableHasEveryOptionOfPackageUnix(t *testing.T) {
-	dir, err := exec.Command("go", "list", "-f", "{{.Dir}}", "golang.org/x/sys/unix").Output()
-	if err != nil {
-		t.Skip("the test needs the go command:", err)
-	}
+	dir := testenv.SourceDir(t, "golang.org/x/sys/unix")
 	constant := regexp.MustCompile(`(?m)^\t((?:SO|TCP|UDP|IP|IPV6|MCAST)_\w+) += `)
 	classified := namesWith(ignored, hint, effective, refused, readOnly)
 	found := 0
 	for _, file := range []string{"zerrors_linux.go", "zerrors_linux_" + runtime.GOARCH + ".go"} {
-		text := must(os.ReadFile(filepath.Join(strings.TrimSpace(string(dir)), file)))
+		text := must(os.ReadFile(filepath.Join(dir, file)))
 		for _, match := range constant.FindAllSubmatch(text, -1) {
 			found++
 			if name := string(match[1]); !slices.Contains(classified, name) && !notOptions.MatchString(name) {

@@ -67,6 +67,17 @@ func RunInChild(t *testing.T) bool {
 	return true
 }
 
+// SourceDir returns the directory of a package that the module requires. It asks the go command,
+// because package go/build finds nothing in a test that was built with -trimpath.
+func SourceDir(t testing.TB, importPath string) string {
+	t.Helper()
+	dir, err := exec.Command("go", "list", "-f", "{{.Dir}}", importPath).Output()
+	if err != nil {
+		t.Fatalf("the go command has not found the source of %s: %v", importPath, err)
+	}
+	return strings.TrimSpace(string(dir))
+}
+
 // childArgs returns the arguments with which the test binary runs one test. They include the flags
 // of this process whose values can be read back, and only some of those of package testing.
 func childArgs(test string) []string {
