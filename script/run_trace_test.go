@@ -71,7 +71,7 @@ func TestTrace(t *testing.T) {
 
 // A script can be run again, with the same bytes.
 func TestRepeats(t *testing.T) {
-	testenv.Slow(t, "many scripts, twice")
+	testenv.FullOnly(t, "many scripts, twice")
 	eachScript(t, func(name string, src []byte) {
 		if !strings.HasPrefix(name, "tcp/") && !strings.HasPrefix(name, "ipv6/") {
 			return

@@ -314,7 +314,7 @@ func TestTimeLimit(t *testing.T) {
 
 func TestMisuse(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "a process for each mistake")
+	testenv.FullOnly(t, "a process for each mistake")
 	dir := t.TempDir()
 	for what, want := range map[string][]string{
 		"fails":                 {"so it is", "seed 4", "go test -run '^TestChild$' -sim.seed=4", "capture: " + dir, "identity: ", "gVisor v"},

@@ -38,7 +38,7 @@ func replayWith(t *testing.T, decisions string, f func(*World)) *World {
 
 // A run that is repeated from its list is the same, byte for byte, and has the same list.
 func TestReplayIsTheSame(t *testing.T) {
-	testenv.Slow(t, "every scenario twice")
+	testenv.FullOnly(t, "every scenario twice")
 	for _, s := range scenarios {
 		if testenv.Race && s.name == "lossy by queues" {
 			continue // the longest one; TestReplayStepped is similar

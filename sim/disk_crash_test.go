@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // A crash leaves only files that ext4 or XFS can leave.
@@ -120,6 +122,7 @@ func losesARecord(w *World) {
 
 func TestLossesAreReportedAndShrunk(t *testing.T) {
 	t.Parallel()
+	testenv.FullOnly(t, "searches over many seeds")
 	dir := t.TempDir()
 	check := func(out string, patterns ...string) {
 		t.Helper()

@@ -27,9 +27,10 @@ const (
 // of packets. The client's latency and the host's memory stay within the bounds that
 // docs/reference/limits.md states.
 func TestFloodStallsNoOtherPeer(t *testing.T) {
+	testenv.FullOnly(t, "floods on both TCPs")
 	for _, tcp := range []string{stack.TCPRingtail, stack.TCPGVisor} {
 		for _, cores := range []int{1, 4} {
-			for seed := range uint64(testenv.Size(1, testenv.FullSize(1, 3), 99)) {
+			for seed := range uint64(testenv.Size(1, 3, 99)) {
 				t.Run(fmt.Sprintf("%s/%d cores/seed %d", tcp, cores, seed), func(t *testing.T) {
 					Run(t, seed, func(w *World) {
 						serveDuringFlood(w, tcp, cores)

@@ -42,8 +42,8 @@ func TestIdentity(t *testing.T) {
 // Another seed gives other bytes, and the scenarios succeed whatever faults a seed makes of their
 // links.
 func TestSeeds(t *testing.T) {
-	testenv.Slow(t, "a sweep over seeds")
-	seeds := uint64(testenv.Size(4, testenv.FullSize(2, 4), 400))
+	testenv.FullOnly(t, "a sweep over seeds")
+	seeds := uint64(testenv.Size(4, 4, 400))
 	for _, s := range scenarios {
 		t.Run(s.name, func(t *testing.T) {
 			seen := map[string]uint64{}

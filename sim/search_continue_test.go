@@ -118,6 +118,7 @@ func TestOutputDoesNotMergeFailures(t *testing.T) {
 
 func TestContinue(t *testing.T) {
 	t.Parallel()
+	testenv.FullOnly(t, "a search for each kind of failure")
 	for _, c := range []struct{ what, args, want string }{
 		{"always fails", "-sim.runs=3", `fails with every one of 3 seeds, so it is not flaky(?s:.*)--- FAIL`},
 		{"always fails", "-sim.runs=1", `1 of 1 seed failed`},

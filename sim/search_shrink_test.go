@@ -115,7 +115,7 @@ func count(w *World, n int, got func(uint32)) {
 // with the resulting file.
 func TestShrink(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "searches over many seeds")
+	testenv.FullOnly(t, "searches over many seeds")
 	for what, c := range map[string]struct {
 		want string
 		most int // decisions

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // All IPv6 addresses of a /64 count as one peer.
@@ -132,6 +133,7 @@ func (c *crowd) fill(peer int) (n int) {
 
 // One address may use 3/4 of the host's connections, unless the user has set its limit or the host intercepts.
 func TestDefaultPeerLimitAppliesNearHostLimit(t *testing.T) {
+	testenv.FullOnly(t, "thousands of connections")
 	const conns = 5600
 	for name, test := range map[string]struct {
 		cfg        Config

@@ -11,7 +11,7 @@ import (
 // No library of the module links wireguard-go behind a program's back. autohost is the host of "ringtail build", where
 // the operator can name any device.
 func TestOnlyImportersLinkWireGuard(t *testing.T) {
-	testenv.Slow(t, "a list of all packages")
+	testenv.FullOnly(t, "a list of all packages")
 	const module = "github.com/ringtail-net/ringtail"
 	const format = `{{range .Deps}}{{if eq . "golang.zx2c4.com/wireguard/device"}}{{$.ImportPath}}{{end}}{{end}}`
 	out, err := exec.CommandContext(t.Context(), "go", "list", "-f", format, "../../...").Output()

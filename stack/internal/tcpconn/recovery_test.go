@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // transfer returns a model in which the first host sends size bytes over 100 Mbit/s, with a round trip of 10 ms.
@@ -23,6 +25,7 @@ func transfer(t *testing.T, seed, size int, h Handshake) *model {
 // TestRecoveryWastesLittle bounds what a transfer of 2 MiB costs, which takes 200 ms on a perfect link. The bounds are for
 // the average of some seeds.
 func TestRecoveryWastesLittle(t *testing.T) {
+	testenv.FullOnly(t, "many transfers under loss")
 	const size, seeds, ms = 2 << 20, 5, time.Millisecond
 	type cost struct {
 		time             time.Duration

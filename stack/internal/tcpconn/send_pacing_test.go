@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // A bottleneck is a model in which several senders share one queue.
@@ -128,6 +130,7 @@ func TestBBRCatchesUpWithLateTimers(t *testing.T) {
 // Each stream takes the queue of the earlier ones for the path's RTT, until they drain it together in ProbeRTT
 // (draft-cardwell-iccrg-bbr-congestion-control-00, section 4.3.5).
 func TestBBRStreamsDrainADeepQueue(t *testing.T) {
+	testenv.FullOnly(t, "five streams for 90 s")
 	b := bottleneck{model: newModel(t, 1), mbits: 10, rtt: 40 * time.Millisecond, queue: 1000}
 	for range 5 {
 		b.add("bbr", endless)

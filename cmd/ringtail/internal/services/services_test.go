@@ -62,7 +62,7 @@ func TestServices(t *testing.T) {
 }
 
 func TestBusyClients(t *testing.T) {
-	testenv.Slow(t, "10,000 connections")
+	testenv.FullOnly(t, "10,000 connections")
 	for _, apiName := range apiNames {
 		synctest.Test(t, func(t *testing.T) {
 			b := newTestbed(t, apiName, 4, Config{})
