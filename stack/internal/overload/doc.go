@@ -1,0 +1,41 @@
+// Package overload decides what a core does when it gets more packets than it can serve. A [Policy]
+// is told what each turn has seen, and answers three questions. It has no device, goroutine or
+// clock, and holds no packet.
+//
+//	p.Begin(now, readsWait)
+//	for each received packet {
+//		if p.IsBusy() && p.Sheds(kindOf(packet)) { drop it }
+//		else if it is a SYN beyond p.SYNQuota(leftFrames, waiting) { queue it }
+//	}
+//	next := p.End(Turn{Frames: n, Served: served, LeftFrames: leftFrames})
+//
+// # Does a packet get its reply?
+//
+// A packet is unwanted if it can only get a reset, an ICMP error, an echo reply or nothing. Such a
+// reply costs several times as much as a request. A core is busy for 10 ms after a turn that has
+// found eight frames, or has left work for later. While it is busy, it processes 1,000 unwanted
+// packets of each [Kind] a second, after a burst of 1,024, and sheds the others. A core that is not
+// busy sheds nothing.
+//
+// # How many SYNs get an answer?
+//
+// A core finishes the work that it has begun before it takes more. A turn answers 32 SYNs, and the
+// others wait in a queue. It answers only 4 if frames or reads wait, and 2 if thousands of SYNs
+// wait and seem forged, because few handshakes complete. Beside a slow program the turns are rare,
+// so a turn answers at least one SYN for each 20 µs that the SYNs have waited for the program.
+//
+// # When does the core receive again?
+//
+// A core empties its devices before the program runs, so that a burst does not overflow a ring. It
+// lets the program run first in these cases:
+//
+//   - Datagrams have found no waiting read. Further datagrams would only overflow the socket.
+//   - The frames are a flood: 1,024 frames were for no socket, and the device has not been empty
+//     since. Otherwise the program would never run (receive livelock; Mogul and Ramakrishnan,
+//     1996).
+//   - The program reads a bulk transfer. Frames that wait for its next read are copied only once.
+//   - The program has requests, which are still in the CPU's cache. The core then reads the other
+//     frames ahead, so that they leave the ring. It does not do so for a program that takes more
+//     than 1 ms to respond, or when a flood begins, because requests would wait behind those
+//     frames.
+package overload

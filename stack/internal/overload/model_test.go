@@ -1,0 +1,128 @@
+package overload
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+)
+
+// A model is a core that follows its Policy, with a program, a device and a flood. Each step takes
+// a fixed time. Its 64 clients send their next request as soon as they have a response.
+type model struct {
+	Policy
+	clock int64
+
+	kind     Kind  // of the flood; Wanted means SYNs for a listener
+	interval int64 // between the packets of the flood
+	nextAt   int64 // when the next packet of the flood arrives
+
+	responseTime, replyTime int64 // what a request and an answered packet of the flood take
+
+	ring    []bool // true for a request
+	pending int    // the requests that the program has
+	syns    int    // the SYNs that wait
+
+	responses, replies int
+}
+
+const (
+	frameTime = 100 // what any frame takes, in ns
+	ringSize  = 512
+)
+
+// arrive adds the packets of the flood that are due. A full ring drops only the flood.
+func (m *model) arrive() {
+	for ; m.nextAt <= m.clock; m.nextAt += m.interval {
+		if len(m.ring) < ringSize {
+			m.ring = append(m.ring, false)
+		}
+	}
+}
+
+func (m *model) reply() {
+	m.clock += m.replyTime
+	m.replies++
+}
+
+func (m *model) turn() Next {
+	m.arrive()
+	m.Begin(m.clock, false)
+	t := Turn{Frames: min(len(m.ring), 64), Lossy: true}
+	for _, isRequest := range m.ring[:t.Frames] {
+		m.clock += frameTime
+		switch {
+		case isRequest:
+			t.Served++
+		case m.kind != Wanted && !m.Sheds(m.kind):
+			m.reply()
+		case m.kind == Wanted && HasRoomForSYN(m.syns, m.syns):
+			m.syns++
+		}
+	}
+	m.ring = m.ring[t.Frames:]
+	m.pending += t.Served
+	t.LeftFrames = t.Frames == 64
+	for range min(m.syns, m.SYNQuota(t.LeftFrames, m.syns)) {
+		m.syns--
+		t.SYNs++
+		m.reply()
+	}
+	t.LeftSYNs = m.syns > 0
+	t.Requests = m.pending > 0
+	next := m.End(t)
+	if m.AwaitsPause() {
+		m.Pause(m.clock)
+	}
+	return next
+}
+
+func (m *model) runUntil(end int64) {
+	for m.clock < end {
+		if m.turn() == Receive {
+			continue
+		}
+		m.Waits()
+		m.clock += int64(m.pending) * m.responseTime
+		m.arrive()
+		for ; m.pending > 0; m.pending-- {
+			m.responses++
+			m.ring = append(m.ring, true)
+		}
+	}
+}
+
+func TestNoFloodStopsTheProgram(t *testing.T) {
+	const warmUp, duration = 100 * ms, 200 * ms
+	for seed := range uint64(testenv.Size(20, 60, 10_000)) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		m := &model{
+			pending:      64,
+			kind:         Kind(r.IntN(int(Kinds))),
+			interval:     50 << r.IntN(8), // the first is more than the core can even drop
+			responseTime: µs << r.IntN(8),
+			replyTime:    µs << r.IntN(5),
+		}
+		m.runUntil(warmUp)
+		m.responses, m.replies = 0, 0
+		began := m.clock
+		m.runUntil(began + duration)
+		elapsed := m.clock - began
+
+		share := float64(int64(m.responses)*m.responseTime) / float64(elapsed)
+		wantShare := 0.02
+		if m.kind != Wanted && m.interval > 10*frameTime {
+			wantShare = 0.8
+		}
+		// An unwanted packet may get one reply in a millisecond, and a SYN must get one in 20 µs of
+		// the program's time. After a long response the core may look idle for one turn.
+		repliesAreRight := int64(m.replies) <= elapsed/ms+64
+		if m.kind == Wanted {
+			repliesAreRight = int64(m.replies) >= int64(m.responses-64)*m.responseTime/(21*µs)
+		}
+		if share < wantShare || !repliesAreRight {
+			t.Errorf("seed %d: kind %d every %d ns, responses of %d ns, replies of %d ns: the program has %.2f of %d ms, and there are %d replies",
+				seed, m.kind, m.interval, m.responseTime, m.replyTime, share, elapsed/ms, m.replies)
+		}
+	}
+}
