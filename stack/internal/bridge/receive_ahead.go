@@ -69,6 +69,6 @@ func (br *Bridge) DiscardReceived(reason string) {
 		br.drops.addMany("rx-"+reason, len(frames))
 		r.queues[0].Release(frames)
 	}
-	br.drops.addMany("rx-"+reason, r.syns.waiting.Len())
-	r.ahead, r.syns = readAhead{}, synQueue{}
+	br.drops.addMany("rx-"+reason, r.syns.total)
+	r.ahead, r.syns = readAhead{}, synQueues{}
 }

@@ -32,7 +32,7 @@ func (r *receiver) deliverTransit(
 	case isForSocket(h):
 		consumeHeaders(h, pkt, size, r.nic)
 		t.Deliver(r.nic, pkt)
-	case isError(h) && t.IsBorrowed(r.nic, id.LocalAddress):
+	case IsICMPError(h) && t.IsBorrowed(r.nic, id.LocalAddress):
 		giveBack := r.lendDestination(h)
 		defer giveBack()
 		inject(d, pkt.IncRef(), h.EtherType, tcpip.PacketHost) // finds the connection that the error is about
@@ -68,8 +68,8 @@ func isEchoRequest(h *offload.Headers) bool {
 	return h.Proto == uint8(header.ICMPv6ProtocolNumber) && h.ICMPType == uint8(header.ICMPv6EchoRequest)
 }
 
-// isError reports whether a packet is an ICMP error (RFC 792, RFC 4443).
-func isError(h *offload.Headers) bool {
+// IsICMPError reports whether a packet is an ICMP error (RFC 792, RFC 4443).
+func IsICMPError(h *offload.Headers) bool {
 	switch h.Proto {
 	case uint8(header.ICMPv4ProtocolNumber):
 		t := header.ICMPv4Type(h.ICMPType)

@@ -48,7 +48,11 @@ func (s *Socket) Join(group netip.Addr) error {
 	if s.groups == nil {
 		s.groups = map[membership]func() error{}
 	}
-	s.groups[m] = leave
+	entry := s.set.directory.AddGroup(m.group)
+	s.groups[m] = func() error {
+		s.set.directory.Remove(entry)
+		return leave()
+	}
 	s.set.members[m]++
 	return nil
 }

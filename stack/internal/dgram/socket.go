@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/directory"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/intercept"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
@@ -56,8 +57,9 @@ type Socket struct {
 	session *intercept.Session          // nil unless an interceptor has accepted the socket
 	groups  map[membership]func() error // each function removes its group from the device
 
-	groupsAt    netip.AddrPort // the local address while the socket is in Set.groupReaders
-	isConnected bool           // also to port 0
+	groupsAt    netip.AddrPort  // the local address while the socket is in Set.groupReaders
+	listed      directory.Entry // the addresses that the endpoint has
+	isConnected bool            // also to port 0
 
 	queue        *queue             // nil if no datagram is queued; guarded by Set.lockQueues
 	readClosed   bool               // shut down for reading; guarded by Set.lockQueues
@@ -131,6 +133,7 @@ func (s *Socket) SessionExpired() {
 func (s *Socket) Bound(ip netip.Addr) {
 	s.forgetLastSend()
 	s.addGroupReader(ip)
+	s.updateDirectory()
 	a := gv.Address(ip)
 	isBroadcast := a == header.IPv4Broadcast || (!ip.IsUnspecified() && s.set.st.IsSubnetBroadcast(0, gv.Protocol(ip), a))
 	if isBroadcast || ip.Unmap().IsMulticast() || ip.Unmap().IsLoopback() {
@@ -148,6 +151,15 @@ func (s *Socket) Connected(peer netip.AddrPort) {
 	s.isConnected = true
 	s.removeGroupReader()
 	s.addGroupReader(netip.Addr{})
+	s.updateDirectory()
+}
+
+// updateDirectory replaces the socket's entry, after the endpoint's addresses have changed. The new
+// entry comes first, because other cores may be searching.
+func (s *Socket) updateDirectory() {
+	old := s.listed
+	s.listed = s.set.directory.AddSocket(s.ep)
+	s.set.directory.Remove(old)
 }
 
 // Shutdown shuts down one or both directions.
@@ -243,6 +255,8 @@ func (s *Socket) Close() {
 	}
 	s.leaveGroups()
 	s.removeGroupReader()
+	s.set.directory.Remove(s.listed)
+	s.listed = directory.Entry{}
 	s.setEchoErrors(false)
 	s.wq.EventUnregister(&s.entry)
 	s.ep.Close()

@@ -50,6 +50,8 @@ func (c *core) ProcessTCP()                            { c.processor.Process() }
 func (c *core) Wake()                                  { c.woken = true }
 func (c *core) Post(f func())                          { c.posted = append(c.posted, f) }
 
+func (c *core) MayBeElsewhere(iplayer.Arrival, bool) bool { return true }
+
 func (c *core) HasSocket(p iplayer.Arrival, isSYN bool) bool {
 	ep := c.stack.FindTransportEndpoint(p.NetworkProtocolNumber, p.Transport, p.ID, p.NIC)
 	return ep != nil && (isSYN || p.Transport != tcp.ProtocolNumber || iplayer.IsConnected(ep))

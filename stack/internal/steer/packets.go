@@ -254,6 +254,10 @@ func (m *Member) continueSearch(p iplayer.Arrival, v search) (keep bool) {
 		if isTCP && (hinted || m.spreads(p.NIC, hash)) {
 			v.last = next // only the core that has sent a SYN cookie can check it
 		}
+		if !m.core.MayBeElsewhere(p, isSYN) {
+			v.left = -1
+			next = v.last
+		}
 	}
 	v.isPassed = true
 	if next == m.index {

@@ -21,7 +21,8 @@
 //     (hal.Spreader).
 //   - A packet that arrives at the wrong core is passed from core to core, and only the last core
 //     rejects it. A change of the NIC's RSS table or a wrong prediction therefore costs only time. A
-//     shared table of hints shortens the search for the next packet.
+//     shared table of hints shortens the search for the next packet. On a real device, a packet
+//     that no core has a socket for skips the search: see package directory.
 //   - Messages about the link are copied to all cores. Only the first core answers ARP requests and
 //     acquires addresses.
 //   - Datagram sockets and IP reassembly are on the first core, so that shared ports and fragments
@@ -52,6 +53,8 @@ type Core interface {
 	// HasSocket reports whether the core has the connection of a packet, or another socket that
 	// accepts the packet.
 	HasSocket(p iplayer.Arrival, isSYN bool) bool
+	// MayBeElsewhere returns false if it is certain that HasSocket is false on every core.
+	MayBeElsewhere(p iplayer.Arrival, isSYN bool) bool
 	// HasFlow reports whether the core has a connection with these addresses on Ringtail's TCP,
 	// which gVisor does not know.
 	HasFlow(stack.TransportEndpointID) bool

@@ -1,0 +1,39 @@
+package host_test
+
+import (
+	"fmt"
+	"net"
+	"sync"
+	"testing"
+
+	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+)
+
+// The kernel floods a closed port from several sockets, so that the flood arrives at every queue.
+// Meanwhile both ends open connections and use them.
+func TestKernelClientsAreServedBesideAFlood(t *testing.T) {
+	testenv.FullOnly(t, "a flood")
+	for _, cores := range []int{1, 2} {
+		t.Run(fmt.Sprint(cores, " cores"), func(t *testing.T) {
+			l := newCoresLab(t, "packet", cores, ringtail.Config{Cores: cores})
+			var senders sync.WaitGroup
+			defer senders.Wait()
+			for i := range 4 {
+				var c *net.UDPConn
+				l.check(l.kernel.Do(func() (err error) { c, err = net.ListenUDP("udp", nil); return err }))
+				defer c.Close()
+				closed := &net.UDPAddr{IP: net.ParseIP(hostIPs[i%2]), Port: 81}
+				senders.Go(func() {
+					for err := error(nil); err == nil; {
+						_, err = c.WriteToUDP(nil, closed)
+					}
+				})
+			}
+			testenv.WaitUntil(t, "the host sheds datagrams", func() bool {
+				return l.host.Stats().Interfaces[0].Drops["rx-shed-datagram"] > 0
+			})
+			l.echo(l.connect(), 1000)
+		})
+	}
+}
