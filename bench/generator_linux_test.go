@@ -6,10 +6,12 @@ import (
 	"io"
 	"net"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/bench/internal/report"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
@@ -40,7 +42,7 @@ func serveFaulty(words []string, _ io.Reader, _ io.Writer) error {
 
 func echoWithBug(c net.Conn, bug string) {
 	defer c.Close()
-	for {
+	for echoes := 0; ; echoes++ {
 		p := make([]byte, 64)
 		if _, err := io.ReadFull(c, p); err != nil {
 			return
@@ -52,20 +54,48 @@ func echoWithBug(c net.Conn, bug string) {
 			p = append(p, 0)
 		case "close":
 			return
+		case "mute":
+			if echoes >= 2 { // the generator has opened its connections by then
+				continue
+			}
 		}
 		c.Write(p)
 	}
 }
 
-// TestOtherServer checks that --server measures a correct server, and reports the bug of a wrong one.
-func TestOtherServer(t *testing.T) {
+// faultyCommand returns the command of [serveFaulty] for --server. The caller appends the bug.
+func faultyCommand(t *testing.T) string {
+	t.Helper()
 	testenv.Need(t, "dpdk", probe("dpdk"))
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	echo := "RINGTAIL_HAL='dpdk:net_memif0?huge=off&role=server&socket={socket}' RINGTAIL_ADDR=10.77.0.2/24 RINGTAIL_NO_ADDRESS_CHECK=true " +
+	return "RINGTAIL_HAL='dpdk:net_memif0?huge=off&role=server&socket={socket}' RINGTAIL_ADDR=10.77.0.2/24 RINGTAIL_NO_ADDRESS_CHECK=true " +
 		self + " serve faulty "
+}
+
+func TestSilencedServerGetsAFigure(t *testing.T) {
+	server := "mute=" + faultyCommand(t) + "mute"
+	needLab(t)
+	file := filepath.Join(t.TempDir(), "result.json")
+	args := []string{"--rounds=1", "--time=20ms", "--warm=0", "--workload=dpdk-flood", "--server", server, "--out", file}
+	if err := run(t.Context(), args, console{out: io.Discard, err: t.Output()}); err != nil {
+		t.Fatal(err)
+	}
+	r, err := report.Load(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if rate := r.Ratios[0].MedianRound[1]; rate <= 0 || rate > 100 {
+		t.Errorf("got %v responses a second, want about one in 20 ms", rate)
+	}
+}
+
+// TestOtherServer checks that --server measures a correct server, and reports the bug of a wrong
+// one.
+func TestOtherServer(t *testing.T) {
+	echo := faultyCommand(t)
 	servers := map[string]struct{ command, want string }{
 		"correct": {echo + "none | cat", ""},
 		"lossy":   {"RINGTAIL_FAULTS=drop=2% " + echo + "none", ""},

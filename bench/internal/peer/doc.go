@@ -163,7 +163,7 @@ var Base = []Peer{
 	{Name: "bare-dpdk", Cable: Memif, OnDPDK: "reflector", C: []string{"{dir}/dpdk-reflector", "{socket}"}, Only: allButDownload},
 	{
 		Name: "lwip-dpdk", Cable: Memif, OnDPDK: "lwip", C: []string{"{dir}/dpdk-lwip", "{socket}"},
-		Only: []string{"dpdk-rtt", "dpdk-64", "dpdk-connect", "dpdk-download", "dpdk-udp"}, // lwIP searches its connections in a list
+		Only: []string{"dpdk-rtt", "dpdk-64", "dpdk-flood", "dpdk-connect", "dpdk-download", "dpdk-udp"}, // lwIP searches its connections in a list
 	},
 }
 
@@ -178,5 +178,5 @@ var (
 	askMemif  = []string{"ask-host", memif + "client", "{host}"}
 	overMemif = append([]string{"json", "close", "echo-64", "echo-512", "echo-1000"}, goclient.Workloads...)
 
-	allButDownload = []string{"dpdk-rtt", "dpdk-64", "dpdk-10000", "dpdk-100000", "dpdk-connect", "dpdk-udp", "dpdk-json"}
+	allButDownload = []string{"dpdk-rtt", "dpdk-64", "dpdk-10000", "dpdk-100000", "dpdk-flood", "dpdk-connect", "dpdk-udp", "dpdk-json"}
 )

@@ -3,7 +3,7 @@
 // their load from wrk, h2load, dnsperf, a client in Go, or a C program with epoll. Echoes and bulk
 // transfers get it from that C program, which is compiled at the beginning of a run. Servers on
 // DPDK get it from the generator on memif, another C program. A wrong or missing response fails
-// the measurement.
+// the measurement, but a flood may silence a server.
 //
 // Except in the open loops, a client sends its next message when the last one is answered. So a
 // pause of the server delays few messages, and percentiles of latency are lower than at a fixed rate.
@@ -131,6 +131,7 @@ var All = []Workload{
 	{Name: "dpdk-64", Figure: Rate, Number: 64, Memif: true, client: "echo"},
 	{Name: "dpdk-10000", Figure: Rate, Number: 10000, Stretch: 2, Memif: true, client: "echo"},
 	{Name: "dpdk-100000", Figure: Rate, Number: 100000, Stretch: 5, Memif: true, client: "echo"},
+	{Name: "dpdk-flood", Figure: Rate, Number: 64, Stretch: 5, Memif: true, client: "flood"}, // five kinds share the time
 	{Name: "dpdk-connect", Figure: Rate, Number: 64, Memif: true, client: "connect"},
 	{Name: "dpdk-download", Figure: Rate, Number: 8, Memif: true, client: "download"},
 	{Name: "dpdk-udp", Figure: Rate, Number: 128, Memif: true, client: "udp"},

@@ -24,6 +24,7 @@ static struct workload {
 	const void *request, *response; /* both null for an echo */
 	unsigned request_len, response_len;
 	int closes; /* each request has a connection of its own */
+	int flooded; /* the requests run beside each kind of flood in turn */
 } work;
 
 enum state { CLOSED, IDLE, SYN_SENT, REQUEST_SENT, FIN_SENT };
@@ -60,20 +61,20 @@ static struct conn *conn_of(const struct packet *p)
  * new_packet queues a packet with len bytes after its IP header, and adds the pseudo-header and the
  * ports to *sum. Sums are computed from values, because reading fresh stores back stalls the CPU.
  */
-static inline struct packet *new_packet(const struct conn *c, unsigned len, uint64_t *sum)
+static inline struct packet *new_packet(const struct conn *c, uint8_t protocol, uint16_t port, unsigned len, uint64_t *sum)
 {
 	enum { DONT_FRAGMENT = 0x4000, TTL = 64 };
 	unsigned index = c - conns;
 	uint32_t src = htonl(FIRST_IP + index % ADDRESSES), dst = htonl(SERVER_IP);
-	uint32_t other_fields = (IPV4_WITHOUT_OPTIONS << 8) + IP_HEADER + len + DONT_FRAGMENT + (TTL << 8) + work.protocol;
+	uint32_t other_fields = (IPV4_WITHOUT_OPTIONS << 8) + IP_HEADER + len + DONT_FRAGMENT + (TTL << 8) + protocol;
 	struct packet *p = new_frame(ETH_HEADER + IP_HEADER + len);
 	p->eth = (struct ethernet){server_mac, own_mac, htons(TYPE_IPV4)};
 	p->ip = (typeof(p->ip)){
 		.version = IPV4_WITHOUT_OPTIONS, .len = htons(IP_HEADER + len), .fragment = htons(DONT_FRAGMENT), .ttl = TTL,
-		.protocol = work.protocol, .checksum = checksum((uint64_t)src + dst + htonl(other_fields)), .src = src, .dst = dst,
+		.protocol = protocol, .checksum = checksum((uint64_t)src + dst + htonl(other_fields)), .src = src, .dst = dst,
 	};
 	p->src_port = htons(FIRST_PORT + index / ADDRESSES);
-	p->dst_port = htons(work.port);
+	p->dst_port = htons(port);
 	*sum += sum_pseudo_header(p) + p->src_port + p->dst_port;
 	return p;
 }
@@ -81,10 +82,17 @@ static inline struct packet *new_packet(const struct conn *c, unsigned len, uint
 static void send_datagram(struct conn *c)
 {
 	uint64_t sum = sum_bytes(request_of(c), REQUEST);
-	struct packet *p = new_packet(c, UDP_HEADER + REQUEST, &sum);
+	struct packet *p = new_packet(c, IPPROTO_UDP, work.port, UDP_HEADER + REQUEST, &sum);
 	p->udp.len = htons(UDP_HEADER + REQUEST);
 	p->udp.checksum = checksum(sum + p->udp.len) ?: 0xffff;
 	memcpy(transport(p) + UDP_HEADER, request_of(c), REQUEST);
+}
+
+/* set_tcp_header fills the fields after the ports. sum covers the rest of the segment. */
+static inline void set_tcp_header(struct packet *p, uint32_t seq, uint32_t ack, unsigned len, uint8_t flags, uint64_t sum)
+{
+	p->tcp = (typeof(p->tcp)){.seq = htonl(seq), .ack = htonl(ack), .offset = len / 4 << 4, .flags = flags, .window = 0xffff};
+	p->tcp.checksum = checksum(sum + p->tcp.seq + p->tcp.ack + htons(p->tcp.offset << 8 | flags) + p->tcp.window);
 }
 
 /* send_segment sends a segment that ends at snd_nxt. With PSH, it carries the request. */
@@ -94,17 +102,13 @@ static inline void send_segment(struct conn *c, uint8_t flags)
 	unsigned words = flags & SYN ? 5 : c->has_timestamps ? 3 : 0;
 	unsigned header_len = TCP_HEADER + 4 * words, len = flags & PSH ? work.request_len : 0;
 	uint64_t sum = sum_bytes(request_of(c), len);
-	struct packet *p = new_packet(c, header_len + len, &sum);
+	struct packet *p = new_packet(c, IPPROTO_TCP, work.port, header_len + len, &sum);
 	for (unsigned i = 0; i < words; i++) {
 		uint32_t word = htonl(options[i]);
 		memcpy(transport(p) + TCP_HEADER + 4 * i, &word, 4);
 		sum += word;
 	}
-	p->tcp = (typeof(p->tcp)){
-		.seq = htonl(c->snd_nxt - len - !!(flags & (SYN | FIN))), .ack = htonl(c->rcv_nxt),
-		.offset = header_len / 4 << 4, .flags = flags, .window = 0xffff,
-	};
-	p->tcp.checksum = checksum(sum + p->tcp.seq + p->tcp.ack + htons(p->tcp.offset << 8 | flags) + p->tcp.window);
+	set_tcp_header(p, c->snd_nxt - len - !!(flags & (SYN | FIN)), c->rcv_nxt, header_len, flags, sum);
 	memcpy(transport(p) + header_len, request_of(c), len);
 	c->owes_ack = 0;
 }

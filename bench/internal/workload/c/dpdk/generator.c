@@ -1,6 +1,7 @@
 /*
  * The load generator on memif. It costs much less than a stack, so the server sets the rate. It
- * verifies every checksum and every byte of a response, and fails if a response is missing.
+ * verifies every checksum and every byte of a response, and fails if a response is missing,
+ * except beside a flood.
  *
  *	generator SOCKET WORKLOAD ADDRESS SECONDS WARMUP RAWFILE CONNECTIONS
  *
@@ -11,6 +12,7 @@
 #include "port.h"
 #include "service.h"
 #include "conn.h"
+#include "flood.h"
 
 #include <rte_cycles.h>
 
@@ -33,6 +35,7 @@ static const char http_response[] = "HTTP/1.1 200 OK\r\nContent-Type: applicatio
 static const struct workload workloads[] = {
 	{"echo", IPPROTO_TCP, ECHO_PORT, NULL, NULL, REQUEST, REQUEST},
 	{"connect", IPPROTO_TCP, ECHO_PORT, NULL, NULL, REQUEST, REQUEST, .closes = 1},
+	{"flood", IPPROTO_TCP, ECHO_PORT, NULL, NULL, REQUEST, REQUEST, .flooded = 1},
 	{"udp", IPPROTO_UDP, ECHO_PORT, NULL, NULL, REQUEST, REQUEST},
 	{"download", IPPROTO_TCP, DOWNLOAD_PORT, pattern, pattern, REQUEST, DOWNLOAD},
 	{"json", IPPROTO_TCP, HTTP_PORT, http_request, http_response, sizeof http_request - 1, sizeof http_response - 1},
@@ -43,6 +46,7 @@ static int has_server_mac;
 static uint64_t responses;
 static uint64_t now, second, idle_time, last_request; /* in cycles of the CPU */
 static FILE *round_trips; /* null while they are not recorded */
+static const struct flood *flood; /* null while there is none */
 
 /* Connections without a request wait for their turn here. Those before `acked` owe no ACK. */
 static struct {
@@ -172,11 +176,26 @@ static void check_timeouts(void)
 	for (struct conn *c = conns; c <= &conns[conn_count]; c++) {
 		if (!is_waiting(c) || now_ms - c->since_ms < RETRANSMIT_MS)
 			continue;
-		if (now_ms - c->since_ms > PATIENCE_MS)
+		if (!flood && now_ms - c->since_ms > PATIENCE_MS)
 			die("no complete response from port %d within %d s", work.port, PATIENCE_MS / 1000);
 		if (!queued())
 			retransmit(c);
 		flush();
+	}
+}
+
+/*
+ * send_flood queues the packets of the flood that are due, but at most a burst. A full ring drops
+ * only the flood, so that the rate shows the server's work and not the client's timeouts.
+ */
+static void send_flood(void)
+{
+	static uint64_t due;
+	due = RTE_MAX(due, now - second / 10000); /* a longer pause of the generator is not made up */
+	for (int n = 0; n < BURST && due <= now; n += FLOOD_BATCH) {
+		due += FLOOD_BATCH * second / FLOOD_RATE;
+		for (int i = 0; i < FLOOD_BATCH && queued() < FLOOD_QUEUE; i++)
+			send_unwanted(flood, conn_count + 1);
 	}
 }
 
@@ -192,6 +211,8 @@ static void step(unsigned limit)
 		start_request(idle_conn(idle.head++));
 	}
 	send_delayed_acks();
+	if (flood)
+		send_flood();
 	flush();
 
 	uint64_t before = now;
@@ -243,20 +264,49 @@ static void open_all(void)
 		step(0);
 }
 
-static void measure(double seconds, unsigned limit, FILE *raw)
+struct result {
+	double count, seconds, busy;
+};
+
+static struct result count_responses(double seconds, unsigned limit)
 {
-	puts("begin");
 	uint64_t began = now = rte_rdtsc();
 	responses = idle_time = 0;
-	round_trips = limit == 1 ? raw : NULL;
 	run_for(seconds, limit);
+	double took = now - began;
+	return (struct result){responses, took / second, 1 - idle_time / took};
+}
+
+static struct result measure(double seconds, double warm, unsigned limit, FILE *raw)
+{
+	run_for(warm, limit);
+	puts("begin");
+	round_trips = limit == 1 ? raw : NULL;
+	struct result r = count_responses(seconds, limit);
 	round_trips = NULL;
-	double count = responses, took = now - began, busy = 1 - idle_time / took;
 	puts("end");
 	drain();
-	if (fclose(raw))
-		die("cannot write the round-trip times: %m");
-	printf("{\"count\":%.0f,\"seconds\":%.6f,\"busy\":%.3f}\n", count, took / second, busy);
+	return r;
+}
+
+/*
+ * measure_floods divides the times among the floods, and returns the result with the lowest rate.
+ * A silenced server counts as one response, because a rate of 0 has no ratio.
+ */
+static struct result measure_floods(double seconds, double warm, unsigned limit)
+{
+	struct result worst = {0};
+	puts("begin");
+	for (flood = floods; flood < floods + RTE_DIM(floods); flood++) {
+		run_for(warm / RTE_DIM(floods), limit);
+		struct result r = count_responses(seconds / RTE_DIM(floods), limit);
+		r.count = RTE_MAX(r.count, 1.0);
+		if (flood == floods || r.count / r.seconds < worst.count / worst.seconds)
+			worst = r;
+	}
+	flood = NULL;
+	puts("end");
+	return worst;
 }
 
 int main(int argc, char **argv)
@@ -287,7 +337,10 @@ int main(int argc, char **argv)
 		open_all();
 	shuffle(); /* requests must not follow the order of the server's allocations */
 	unsigned limit = RTE_MIN(number, MAX_IN_FLIGHT);
-	run_for(atof(argv[5]), limit);
-	measure(atof(argv[4]), limit, raw);
+	double seconds = atof(argv[4]), warm = atof(argv[5]);
+	struct result r = work.flooded ? measure_floods(seconds, warm, limit) : measure(seconds, warm, limit, raw);
+	if (fclose(raw))
+		die("cannot write the round-trip times: %m");
+	printf("{\"count\":%.0f,\"seconds\":%.6f,\"busy\":%.3f}\n", r.count, r.seconds, r.busy);
 	_exit(0);
 }
