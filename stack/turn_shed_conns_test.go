@@ -10,6 +10,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/overload"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -259,4 +260,74 @@ func TestStraySegmentDoesNotDivertHandshakes(t *testing.T) {
 	if direct != 4 {
 		t.Errorf("%d of 4 SYNs have bypassed gVisor", direct)
 	}
+}
+
+func TestSegmentDoesNotOvertakeADivertedSegmentOfItsConnection(t *testing.T) {
+	h := newScriptedServer(t, 1)
+	h.dev.mu.Lock()
+	h.dev.onSegment = func(header.TCP) {}
+	h.dev.ring = [][]byte{
+		tcpFrame(scriptedHost, openPort, header.TCPFlagSyn, 0, 0, 0, 0), // IP options divert it
+		scriptedSegment(header.TCPFields{SrcPort: strangerPort, DstPort: openPort, SeqNum: 1, Flags: header.TCPFlagRst}, 0),
+	}
+	h.dev.mu.Unlock()
+	h.receive(nil, 0, 0)
+	var halfOpen int
+	h.own.loop.Do(func() { halfOpen = h.own.flows.Stats().Opens.HalfOpen })
+	if halfOpen != 0 {
+		t.Error("the reset has overtaken the SYN")
+	}
+}
+
+func TestDatagramForAnotherCoreIsWanted(t *testing.T) {
+	h := newScriptedServer(t, 3)
+	s := socketOn(t, h.all[2], api.UDP)
+	ok(t, h.Host, api.Request{Kind: api.KindBind, Sock: s, Addr: netip.AddrPortFrom(scriptedHost, 53)})
+	if !h.wants(udpFrame(scriptedHost, strangerPort, 53)) {
+		t.Fatal("the host sheds the datagrams")
+	}
+	ok(t, h.Host, api.Request{Kind: api.KindRead, Sock: s, Bufs: [][]byte{make([]byte, 64)}})
+}
+
+func TestNewAddressIsWanted(t *testing.T) {
+	h := newScriptedServer(t, 1, func(i *Interface) { i.SLAAC = true })
+	h.wants(udpFrame(scriptedHost6, strangerPort, openPort)) // the classifier reads the addresses
+	const onLinkAndAutonomous = 0xc0
+	prefix := netip.MustParsePrefix("fd02::/64")
+	options := stacktest.PrefixInfo(prefix, onLinkAndAutonomous, 3600, 3600)
+	h.receive(stacktest.Advertisement(scriptedRouterMAC, netip.MustParseAddr("fe80::1"), 0, 0, options), 1, 1)
+	var addr netip.Addr
+	testenv.WaitUntil(t, "the host has an address of the prefix", func() bool {
+		for _, p := range h.Stats().Interfaces[0].Addrs {
+			if prefix.Contains(p.Addr()) {
+				addr = p.Addr()
+			}
+		}
+		return addr.IsValid()
+	})
+	if !h.wants(udpFrame(addr, strangerPort, openPort)) {
+		t.Errorf("the host sheds the datagrams for its new address %v", addr)
+	}
+}
+
+func TestTurnTellsThePolicyAboutSYNs(t *testing.T) {
+	const clients = 10 // fewer than the backlog
+	h := newScriptedServer(t, 1)
+	h.dev.mu.Lock()
+	h.dev.dial(clients, openPort)
+	h.dev.mu.Unlock()
+	h.receive(nil, 0, 0)
+	h.receive(nil, 0, 0) // the ACKs
+	unconfirmed, pausedAt := private[int](&h.own.overload, "syns.unconfirmed"), private[int64](&h.own.overload, "syns.pausedAt")
+	h.own.loop.Do(func() {
+		if *unconfirmed != 0 {
+			t.Errorf("%d SYNs of real clients seem forged", *unconfirmed)
+		}
+	})
+	h.receive(tcpFrame(scriptedHost6, openPort, header.TCPFlagSyn), 2*turnFrames, turnFrames)
+	h.own.loop.Do(func() {
+		if *unconfirmed == 0 || *pausedAt == 0 {
+			t.Errorf("after a flood, %d SYNs seem forged, and the last pause with waiting SYNs began at %d", *unconfirmed, *pausedAt)
+		}
+	})
 }

@@ -279,7 +279,11 @@ const overBudget = 1500
 // wants reports whether the host sheds nothing of a flood, although it has spent all its budgets.
 func (h scriptedServer) wants(frame []byte) bool {
 	before := h.shed()
-	h.receiveWith(frame, 3*turnFrames, turnFrames, func() { // the first burst makes the host busy
+	otherMAC := stacktest.Ether(scriptedRouterMAC, scriptedRouterMAC, iphdr.EtherIPv4, nil)
+	first := slices.Repeat([][]byte{otherMAC}, turnFrames) // makes the host busy
+	h.receiveWith(frame, 2*turnFrames, turnFrames, func() {
+		h.dev.ring = append(h.dev.ring, first...)
+		first = nil
 		for k := overload.Wanted + 1; k < overload.Kinds; k++ {
 			for h.own.overload.IsBusy() && !h.own.overload.Sheds(k) {
 			}
