@@ -56,7 +56,7 @@ func answerUntilCrash(h *Host) {
 
 // A program under chaos is the same in every run, and its hosts reach each other afterwards.
 func TestChaosRepeats(t *testing.T) {
-	testenv.Slow(t, "simulations of minutes")
+	testenv.FullOnly(t, "simulations of minutes")
 	all := ""
 	Verify(t, 3, func(w *World) {
 		hosts := busyHosts(w, 5, 500*time.Millisecond)

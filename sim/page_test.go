@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal/wrap"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/sim/internal/page"
 	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
@@ -83,6 +84,7 @@ func textOfPage(t *testing.T, what string, args ...string) string {
 }
 
 func TestPageWithEachFlag(t *testing.T) {
+	testenv.FullOnly(t, "a process for each flag")
 	dir := t.TempDir()
 	list := filepath.Join(dir, "TestChild-seed-2.decisions") // of the first case
 	run := []string{"<b>no answer", "set client/eth0 to drop=20%", "lost: drop", "it gives up", "The test has failed.", "the end",

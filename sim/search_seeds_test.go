@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
@@ -115,6 +116,7 @@ func TestSearchErrors(t *testing.T) {
 
 // If a seed fails only after the worlds before it, the last command of the report runs these too.
 func TestSeedThatPassesAlone(t *testing.T) {
+	testenv.FullOnly(t, "searches in other processes")
 	for _, c := range []struct{ what, flag string }{
 		{"fails", "-sim.runs=5"},
 		{"fails", "-sim.for=1h"},

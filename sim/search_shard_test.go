@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
@@ -38,6 +39,7 @@ func init() {
 // A search that reaches the time limit of go test prints how far it got.
 func TestTimeLimitOfSeeds(t *testing.T) {
 	t.Parallel()
+	testenv.FullOnly(t, "a search until its time limit")
 	out, err := child(t, "has slow seeds", "-test.timeout=9s", "-sim.seed=5", "-sim.runs=10")
 	if err == nil {
 		t.Error("it passes")

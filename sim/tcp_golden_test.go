@@ -90,7 +90,7 @@ const (
 )
 
 func TestGolden(t *testing.T) {
-	testenv.Slow(t, "a transfer for each row of the tables")
+	testenv.FullOnly(t, "a transfer for each row of the tables")
 	if runtime.GOARCH != "amd64" {
 		t.Skip("the tables are of amd64: CUBIC computes in floating point, which others round in fewer steps")
 	}

@@ -19,7 +19,7 @@ var longDelay = wrap.Faults{Delay: 50 * time.Millisecond, Rate: 1_000_000_000, Q
 // Receive buffers grow with the round trip: gVisor's own, of 4 MiB, would allow only 2 MiB in
 // flight.
 func TestLongDelay(t *testing.T) {
-	testenv.Slow(t, "a long transfer")
+	testenv.FullOnly(t, "a long transfer")
 	if testenv.Race {
 		t.Skip("it is about throughput, and takes ten times as long")
 	}

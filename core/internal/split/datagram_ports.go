@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ringtail-net/ringtail/core/internal/sharedport"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/base/throttle"
 	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
@@ -33,7 +34,7 @@ type datagramTable struct {
 	stats      udpstats.Table
 	forwarders sync.WaitGroup
 
-	warnings  portWarnings
+	warnings  sharedport.Warnings
 	fallbacks throttle.Counter
 }
 
@@ -90,7 +91,7 @@ func (t *datagramTable) takePort(s *socket, at scope, isPerCore bool) bool {
 		t.returnPort(p, err.Error())
 		return false
 	}
-	t.warnings.add(t.log, at)
+	t.warnings.Add(t.log, at)
 	return true
 }
 

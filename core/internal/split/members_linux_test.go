@@ -1,4 +1,4 @@
-package sharedport_test
+package split_test
 
 import (
 	"bufio"
@@ -23,10 +23,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-const (
-	memberVariable = "RINGTAIL_TEST_MEMBER" // holds the device of a member's process
-	patience       = 20 * time.Second
-)
+const memberVariable = "RINGTAIL_TEST_MEMBER" // holds the device of a member's process
 
 // Processes join a port, close their listeners, listen again, exit and die, in a seeded order and several at a time.
 // After each step, a listening process serves every new client, and the living processes still have their connections.
@@ -304,12 +301,5 @@ func (m *machine) checkOldClients() {
 		if _, err := askPID(p.conn); err != nil {
 			m.t.Fatalf("an old client of process %d: %v", p.cmd.Process.Pid, err)
 		}
-	}
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }
