@@ -41,6 +41,7 @@ func TestSimTest(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	t.Setenv("GOCACHE", t.TempDir()) // -n prints nothing about a package that is in the build cache
 	const patched, own = "-select.go", "other.txt"
 	for _, test := range []struct {
 		name, args string
