@@ -152,6 +152,7 @@ func TestSYNQuota(t *testing.T) {
 		{name: "too many real clients", before: Turn{SYNs: 32, Opened: 8}, waiting: 30_000, want: 32},
 		{name: "reads wait", readsWait: true, want: 4},
 		{name: "a slow program", leftSYNs: true, readsWait: true, programTime: 10 * ms, want: 500},
+		{name: "a slow program and a crowd", leftSYNs: true, waiting: 4097, programTime: 10 * ms, want: 100},
 		{name: "a pause of the process", leftSYNs: true, programTime: 1000 * ms, want: 2048},
 		{name: "a slow device", leftSYNs: true, leftFrames: true, turnTime: 10 * ms, want: 4},
 		{name: "a long sleep", programTime: 1000 * ms, want: 32},

@@ -9,8 +9,11 @@ const (
 	floodSYNs = 2 // while many wait, and few of the answered SYNs have become connections
 
 	// A turn answers at least one SYN for each synInterval of the program's time, up to mostSYNs.
-	synInterval = int64(20 * time.Microsecond)
-	mostSYNs    = 2048
+	// While many wait, the core is overloaded, and the interval is longer: the ring would overflow
+	// during a long row of answers, and lose the packets of open connections.
+	synInterval     = int64(20 * time.Microsecond)
+	longSYNInterval = int64(100 * time.Microsecond)
+	mostSYNs        = 2048
 
 	// ResetCost is how many SYNs of the quota a SYN for a closed port takes, because its reset
 	// passes through gVisor.
@@ -45,13 +48,13 @@ type synShare struct {
 	areLeft  bool  // the last turn has left SYNs
 	isPaused bool  // that turn has ended
 	pausedAt int64 // when it has ended
-	earned   int   // the SYNs that the last pause has earned
+	paused   int64 // how long the pause before the current turn has lasted
 }
 
 func (s *synShare) begin(now int64) {
-	s.earned = 0
+	s.paused = 0
 	if s.isPaused {
-		s.earned = int(min((now-s.pausedAt)/synInterval, mostSYNs))
+		s.paused = now - s.pausedAt
 		s.isPaused = false
 	}
 }
@@ -74,13 +77,18 @@ func (p *Policy) Pause(now int64) {
 // SYNQuota returns how many SYNs of an interface the turn answers. leftFrames is true if frames
 // wait in the interface's device, and total is how many of its SYNs wait.
 func (p *Policy) SYNQuota(leftFrames bool, total int) int {
+	earned := p.syns.paused / synInterval
+	if total > manySYNs {
+		earned = p.syns.paused / longSYNInterval
+	}
+	least := idleSYNs
 	switch {
 	case total > manySYNs && p.syns.unconfirmed > manySYNs:
-		return max(floodSYNs, p.syns.earned)
+		least = floodSYNs
 	case leftFrames || p.readsWait:
-		return max(busySYNs, p.syns.earned)
+		least = busySYNs
 	}
-	return max(idleSYNs, p.syns.earned)
+	return max(least, int(min(earned, mostSYNs)))
 }
 
 // HasRoomForSYN reports whether another SYN may wait. ofPort is how many SYNs of its port wait, and
