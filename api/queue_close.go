@@ -121,7 +121,22 @@ func (c *closer) submitNext() {
 	ops.flush()
 }
 
-// resume calls submitNext soon. It is for callers that must not submit ops, such as Done functions.
+// follow is resume for the Done function of an op of the socket. On a host's stream it needs no
+// goroutine, which would cost short connections almost half of their rate.
+func (c *closer) follow() {
+	stream := c.socket.stream
+	if stream == nil {
+		c.resume()
+		return
+	}
+	for _, call := range c.nextCalls() {
+		if call != nil {
+			stream.Follow(&call.op)
+		}
+	}
+}
+
+// resume calls submitNext soon. It is for callers that must not submit ops.
 func (c *closer) resume() {
 	switch sequencer := c.socket.lib.sequencer; {
 	case c.socket.closer == nil:
@@ -155,7 +170,7 @@ func (c *closer) shutdownDone(op *Op) {
 	defer l.mu.Unlock()
 	if op.Err != nil { // there is no connection
 		c.awaitsEOF = false
-		c.resume()
+		c.follow()
 	}
 	op.User.(*call).free()
 }
@@ -171,7 +186,7 @@ func (c *closer) readDone(op *Op) {
 	read := op.User.(*call)
 	read.queueOp.sga.Free()
 	read.free()
-	c.resume()
+	c.follow()
 }
 
 func (c *closer) closeDone(op *Op) {
@@ -183,6 +198,6 @@ func (c *closer) closeDone(op *Op) {
 func (s *socket) pushDone() {
 	s.pushes--
 	if s.pushes == 0 && s.closer != nil {
-		s.closer.resume()
+		s.closer.follow()
 	}
 }
