@@ -1,0 +1,87 @@
+package server
+
+import (
+	"crypto/tls"
+	"errors"
+	"net"
+	"net/netip"
+	"syscall"
+	"time"
+
+	"github.com/ringtail-net/ringtail/api"
+)
+
+const (
+	backlog     = 4096
+	maxAccepts  = 64 // a single accept would wait behind the completions of all busy clients
+	acceptPause = 100 * time.Millisecond
+)
+
+// A listener is one port on one core.
+type listener struct {
+	qd      api.QD
+	tls     *tls.Config // nil without TLS
+	pending int         // accepts, pauses after failed accepts, and the close
+	conns   int
+}
+
+// listenOnAll gives each loop a listener at addr, or none of them.
+func listenOnAll(loops []*loop, addr netip.AddrPort, config *tls.Config) (netip.AddrPort, error) {
+	qds := make([]api.QD, len(loops))
+	for i, l := range loops {
+		var err error
+		if qds[i], addr, err = listenOn(l.lib, addr); err != nil {
+			for j, qd := range qds[:i+1] {
+				_ = loops[j].lib.Close(qd) // the last one may not exist
+			}
+			return netip.AddrPort{}, err
+		}
+	}
+	for i, l := range loops {
+		ln := &listener{qd: qds[i], tls: config}
+		_ = l.lib.SetUserData(ln.qd, ln) // fails only after the host has closed, which Serve reports
+		l.listeners = append(l.listeners, ln)
+	}
+	return addr, nil
+}
+
+// listenOn returns the socket even after an error.
+func listenOn(lib *api.LibOS, addr netip.AddrPort) (qd api.QD, bound netip.AddrPort, err error) {
+	if qd, err = lib.Socket(api.TCP); err != nil {
+		return qd, bound, err
+	}
+	if err = lib.Bind(qd, addr); err != nil {
+		return qd, bound, err
+	}
+	if err = lib.Listen(qd, backlog); err != nil {
+		return qd, bound, err
+	}
+	bound, err = lib.LocalAddr(qd)
+	return qd, netip.AddrPortFrom(addr.Addr(), bound.Port()), err
+}
+
+// acceptIfRoom leaves the clients above the limit in the backlog.
+func (l *loop) acceptIfRoom(ln *listener) {
+	for ln.pending < min(maxAccepts, l.service.maxConns-ln.conns) {
+		ln.pending++
+		l.submit(api.OpAccept, ln.qd, 0)
+	}
+}
+
+func (l *loop) handleListener(ln *listener, done *api.Completion) {
+	ln.pending--
+	switch {
+	case done.Op != api.OpAccept:
+	case done.Err == nil:
+		l.add(&Conn{loop: l, listener: ln, qd: done.New, remote: done.From, local: done.To})
+	case l.isStopping:
+	case errors.Is(done.Err, syscall.ECANCELED): // by the host's Shutdown or Close
+		l.stop(net.ErrClosed)
+	case errors.Is(done.Err, syscall.ENETDOWN): // the host's last device has failed
+		l.stop(done.Err)
+	default: // such as EMFILE
+		l.service.log.acceptFailed(done.Err)
+		ln.pending++
+		l.submit(api.OpTimer, ln.qd, acceptPause)
+	}
+}

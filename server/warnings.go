@@ -1,0 +1,63 @@
+package server
+
+import (
+	"log/slog"
+	"net/netip"
+	"runtime/debug"
+	"time"
+
+	"github.com/ringtail-net/ringtail/internal/base/throttle"
+)
+
+// warnings logs each kind of event at most once a minute, because a client can cause most of them
+// at will. It is safe for concurrent use.
+type warnings struct {
+	logger *slog.Logger
+
+	panics, blocks, accepts, handshakes, requests, buffers throttle.Counter
+}
+
+// panicked must be called by a deferred function, while the stack still shows the panic.
+func (w *warnings) panicked(client netip.AddrPort, err error) {
+	if n := w.panics.Add(time.Now(), 1); n > 0 {
+		w.logger.Error("server: a panic has closed a connection",
+			"count", n, "client", client, "error", err, "stack", string(debug.Stack()))
+	}
+}
+
+func (w *warnings) loopBlocked() {
+	if w.blocks.Add(time.Now(), 1) > 0 {
+		w.logger.Warn("server: all clients of a core are waiting for Handler, OnOpen or OnClose; "+
+			"move slow or blocking work to Conn.Go", "waited", maxBatchTime)
+	}
+}
+
+func (w *warnings) acceptFailed(err error) {
+	if n := w.accepts.Add(time.Now(), 1); n > 0 {
+		w.logger.Warn("server: an accept has failed, and is retried", "count", n, "error", err)
+	}
+}
+
+func (w *warnings) handshakeFailed(client netip.AddrPort, err error) {
+	if n := w.handshakes.Add(time.Now(), 1); n > 0 {
+		w.logger.Warn("server: a TLS handshake has failed", "count", n, "client", client, "error", err)
+	}
+}
+
+func (w *warnings) tooLarge(client netip.AddrPort, limit int) {
+	if n := w.requests.Add(time.Now(), 1); n > 0 {
+		w.logger.Warn("server: a request larger than MaxRequestBytes has closed its connection",
+			"count", n, "client", client, "limit", limit)
+	}
+}
+
+func (w *warnings) outOfMemory(client netip.AddrPort, share int) {
+	if n := w.buffers.Add(time.Now(), 1); n > 0 {
+		w.logger.Warn("server: a core's share of MaxBufferedBytes is used up, so the largest holder was closed",
+			"count", n, "client", client, "share", share)
+	}
+}
+
+func (w *warnings) jobsRemain() {
+	w.logger.Warn("server: Serve is waiting for functions of Conn.Go that ignore the end of their context")
+}
