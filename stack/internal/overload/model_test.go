@@ -115,10 +115,11 @@ func TestNoFloodStopsTheProgram(t *testing.T) {
 			wantShare = 0.8
 		}
 		// An unwanted packet may get one reply in a millisecond, and a SYN must get one in 20 µs of
-		// the program's time. After a long response the core may look idle for one turn.
+		// the program's time, up to 128 for a round of 64 responses. After a long response the core
+		// may look idle for one turn.
 		repliesAreRight := int64(m.replies) <= elapsed/ms+64
 		if m.kind == Wanted {
-			repliesAreRight = int64(m.replies) >= int64(m.responses-64)*m.responseTime/(21*µs)
+			repliesAreRight = int64(m.replies) >= int64(m.responses-64)*min(m.responseTime, 2*20*µs)/(21*µs)
 		}
 		if share < wantShare || !repliesAreRight {
 			t.Errorf("seed %d: kind %d every %d ns, responses of %d ns, replies of %d ns: the program has %.2f of %d ms, and there are %d replies",

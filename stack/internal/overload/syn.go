@@ -9,11 +9,12 @@ const (
 	floodSYNs = 2 // while many wait, and few of the answered SYNs have become connections
 
 	// A turn answers at least one SYN for each synInterval of the program's time, up to mostSYNs.
-	// While many wait, the core is overloaded, and the interval is longer: the ring would overflow
-	// during a long row of answers, and lose the packets of open connections.
-	synInterval     = int64(20 * time.Microsecond)
-	longSYNInterval = int64(100 * time.Microsecond)
-	mostSYNs        = 2048
+	synInterval = int64(20 * time.Microsecond)
+	mostSYNs    = 2048
+
+	// While many wait, a pause earns only crowdSYNs, or a fifth of its share if that is more. After a
+	// garbage collection the full share would overflow the ring, and stall the open connections.
+	crowdSYNs = 128
 
 	// ResetCost is how many SYNs of the quota a SYN for a closed port takes, because its reset
 	// passes through gVisor.
@@ -48,13 +49,13 @@ type synShare struct {
 	areLeft  bool  // the last turn has left SYNs
 	isPaused bool  // that turn has ended
 	pausedAt int64 // when it has ended
-	paused   int64 // how long the pause before the current turn has lasted
+	earned   int   // the SYNs that the last pause has earned
 }
 
 func (s *synShare) begin(now int64) {
-	s.paused = 0
+	s.earned = 0
 	if s.isPaused {
-		s.paused = now - s.pausedAt
+		s.earned = int(min((now-s.pausedAt)/synInterval, mostSYNs))
 		s.isPaused = false
 	}
 }
@@ -77,18 +78,17 @@ func (p *Policy) Pause(now int64) {
 // SYNQuota returns how many SYNs of an interface the turn answers. leftFrames is true if frames
 // wait in the interface's device, and total is how many of its SYNs wait.
 func (p *Policy) SYNQuota(leftFrames bool, total int) int {
-	earned := p.syns.paused / synInterval
+	earned := p.syns.earned
 	if total > manySYNs {
-		earned = p.syns.paused / longSYNInterval
+		earned = max(min(earned, crowdSYNs), earned/5)
 	}
-	least := idleSYNs
 	switch {
 	case total > manySYNs && p.syns.unconfirmed > manySYNs:
-		least = floodSYNs
+		return max(floodSYNs, earned)
 	case leftFrames || p.readsWait:
-		least = busySYNs
+		return max(busySYNs, earned)
 	}
-	return max(least, int(min(earned, mostSYNs)))
+	return max(idleSYNs, earned)
 }
 
 // HasRoomForSYN reports whether another SYN may wait. ofPort is how many SYNs of its port wait, and
