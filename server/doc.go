@@ -27,14 +27,14 @@
 //
 // A client cannot hurt the others by not reading, by sending slowly or without end, or by stalling
 // TLS handshakes. The fields of [Server] set the limits, and OnClose gets the reason for a close.
-// The host's logger gets a warning, at most once a minute for each kind, about a panic, a blocked
-// loop, a failed handshake, and a connection that has exceeded a limit on bytes.
+// If the host has a logger, the server logs a panic, a blocked loop, a failed handshake, and a
+// connection that has exceeded a limit on bytes, each at most once a minute.
 //
 // # What it leaves out
 //
 // A server only responds on the connection that it has read from. For UDP, use
 // [api.Net.ListenPacket] or [api.LibOS.PopBatch] on the same host. For an outgoing connection, call
 // [api.Net.Dial] inside Conn.Go. To send messages from other goroutines, as a chat does, let a
-// function of Conn.Go read them from a channel. If the client must be able to send meanwhile, use
-// the net API.
+// function of Conn.Go read them from a channel. If the client must be able to send meanwhile, or
+// must get a farewell at a stop, use the net API.
 package server

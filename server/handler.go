@@ -62,8 +62,11 @@ func (c *Conn) serve(in []byte) (consumed int) {
 			c.activeAt = l.sweep.round
 			continue
 		}
-		c.isStarved = c.job == nil
-		if c.isStarved && end-consumed == limit && c.state == serving {
+		if c.state != serving {
+			break
+		}
+		c.isStarved = true
+		if end-consumed == limit {
 			l.service.log.tooLarge(c.remote, limit)
 			c.end(errTooLarge)
 		}
@@ -109,6 +112,9 @@ func (c *Conn) call(f func(*Conn, []byte) (int, error), in []byte) int {
 	n, err := f(c, in)
 	if n < 0 || n > len(in) {
 		panic(fmt.Sprintf("server: Handler has consumed %d of %d bytes", n, len(in)))
+	}
+	if n == 0 && len(in) > 0 && c.job != nil && err == nil {
+		panic("server: Handler has called Go, but has not consumed the request")
 	}
 	c.isCalling = false
 	if err != nil {
