@@ -41,7 +41,7 @@ func TestCoresFromAllSources(t *testing.T) {
 }
 
 func TestServeOnSeveralCores(t *testing.T) {
-	for _, apiName := range []string{"queue", "net"} {
+	for apiName, listeners := range map[string]int{"queue": 2*3 + 1, "net": 4} {
 		at, wire := "unix:"+filepath.Join(t.TempDir(), "s"), newWire()
 		background(t, nil, "serve", "--hal", wire, "--addr", "10.0.0.1/24", "--cores", "2", "--api", apiName, "--debug", at)
 		for _, test := range []struct{ port, input, want string }{
@@ -53,9 +53,9 @@ func TestServeOnSeveralCores(t *testing.T) {
 				t.Errorf("%s API, port %s: %+v", apiName, test.port, got)
 			}
 		}
-		// Each of the four listeners has one row, although both cores accept for it.
+		// A listener of the net API has one row, although both cores accept for it. Each loop has three.
 		got := runLine("ss --host " + at)
-		if !strings.Contains(got.out, " CORE\n") || !strings.Contains(got.out, "\nCORE ") || strings.Count(got.out, "LISTEN") != 4 {
+		if !strings.Contains(got.out, " CORE\n") || !strings.Contains(got.out, "\nCORE ") || strings.Count(got.out, "LISTEN") != listeners {
 			t.Errorf("%s API: %s%s", apiName, got.out, got.err)
 		}
 	}

@@ -16,10 +16,15 @@ type Counter struct {
 	TxBytes  uint64 `json:"tx_bytes"`
 }
 
-// A counter counts for a Counter. A datagram service has no connections.
+// padding keeps a value that one core writes off the cache lines of the next value. Some CPUs
+// fetch lines of 64 bytes in pairs.
+type padding [128]byte
+
+// A counter counts for one listener or datagram socket. A datagram service has no connections.
 type counter struct {
 	open                       atomic.Int64
 	accepted, failed, in, sent atomic.Uint64
+	_                          padding
 }
 
 func (c *counter) opened() { c.open.Add(1); c.accepted.Add(1) }
@@ -34,11 +39,32 @@ func (c *counter) closed(failed bool) {
 func (c *counter) rx(n int) { c.in.Add(uint64(n)) }
 func (c *counter) tx(n int) { c.sent.Add(uint64(n)) }
 
-func (c *counter) read() Counter {
-	return Counter{
-		Open: c.open.Load(), Accepted: c.accepted.Load(), Failed: c.failed.Load(),
-		RxBytes: c.in.Load(), TxBytes: c.sent.Load(),
+// A total is the sum of the counters of one service. Each loop has a counter of its own, because a
+// shared counter would limit the rate of many cores.
+type total struct {
+	mu       sync.Mutex
+	counters []*counter
+}
+
+func (t *total) newCounter() *counter {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	c := new(counter)
+	t.counters = append(t.counters, c)
+	return c
+}
+
+func (t *total) read() (sum Counter) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, c := range t.counters {
+		sum.Open += c.open.Load()
+		sum.Accepted += c.accepted.Load()
+		sum.Failed += c.failed.Load()
+		sum.RxBytes += c.in.Load()
+		sum.TxBytes += c.sent.Load()
 	}
+	return sum
 }
 
 // statuses counts HTTP replies by status.

@@ -20,6 +20,7 @@ func (f *netServer) listenWeb(ctx context.Context, n *api.Net) error {
 	if err != nil {
 		return err
 	}
+	count := f.web.newCounter()
 	server := &http.Server{
 		Handler:           http.HandlerFunc(f.serveHTTP),
 		ReadHeaderTimeout: f.idle,
@@ -31,20 +32,21 @@ func (f *netServer) listenWeb(ctx context.Context, n *api.Net) error {
 			switch state {
 			case http.StateNew:
 				f.wg.Add(1)
-				f.web.opened()
+				count.opened()
 			case http.StateClosed:
-				f.web.closed(c.(*webConn).failed.Load())
+				count.closed(c.(*webConn).failed.Load())
 				f.wg.Done()
 			}
 		},
 	}
-	f.start(server, func() error { return server.Serve(webListener{ln, f.Services}) })
+	f.start(server, func() error { return server.Serve(webListener{ln, f.Services, count}) })
 	return nil
 }
 
 type webListener struct {
 	net.Listener
-	s *Services
+	s     *Services
+	count *counter
 }
 
 func (l webListener) Accept() (net.Conn, error) {
@@ -52,7 +54,7 @@ func (l webListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &webConn{netConn: netConn{Conn: c, s: l.s, count: &l.s.web}}, nil
+	return &webConn{netConn: netConn{Conn: c, s: l.s, count: l.count}}, nil
 }
 
 // A webConn records that it has failed, which net/http does not report.

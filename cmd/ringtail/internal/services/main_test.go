@@ -72,8 +72,9 @@ func newTestbed(t *testing.T, apiName string, version int, cfg Config) *testbed 
 func (b *testbed) serve(t *testing.T, apiName string) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ready, done := make(chan struct{}), make(chan error, 1)
+	cores := b.server.PerCore()
 	go func() {
-		serve := func() error { return b.ServeQueues(ctx, b.server, func() { close(ready) }) }
+		serve := func() error { return b.serveCores(ctx, cores, b.server.Net(), func() { close(ready) }) }
 		if apiName == "net" {
 			serve = func() error { return b.ServeNet(ctx, b.server.Net(), func() { close(ready) }) }
 		}
@@ -84,8 +85,10 @@ func (b *testbed) serve(t *testing.T, apiName string) {
 		if err := <-done; err != nil {
 			t.Errorf("serving on the %s API: %v", apiName, err)
 		}
-		if s := b.server.Stats(); s.Queues != 0 || s.Pending != 0 || s.SGAs != 0 || s.Misused != 0 {
-			t.Errorf("left behind: %+v", s)
+		for _, lib := range append(cores, b.server) {
+			if s := lib.Stats(); s.Queues != 0 || s.Pending != 0 || s.SGAs != 0 || s.Misused != 0 {
+				t.Errorf("left behind: %+v", s)
+			}
 		}
 		for name, c := range b.Snapshot().Services {
 			if c.Open != 0 {
@@ -104,12 +107,17 @@ func (b *testbed) serve(t *testing.T, apiName string) {
 
 func newHost(t *testing.T, wire *loopback.Wire, name string, addr netip.Addr) (*stack.Host, *api.LibOS) {
 	t.Helper()
-	dev, err := wire.Device(loopback.Config{})
+	return newHostWithCores(t, wire, name, addr, 1)
+}
+
+func newHostWithCores(t *testing.T, wire *loopback.Wire, name string, addr netip.Addr, cores int) (*stack.Host, *api.LibOS) {
+	t.Helper()
+	dev, err := wire.Device(loopback.Config{Queues: cores})
 	if err != nil {
 		t.Fatal(err)
 	}
 	link := []netip.Prefix{netip.PrefixFrom(addr, addr.BitLen()-8)}
-	host, err := stack.New(stack.Config{Name: name, NoAddressCheck: true, Interfaces: []stack.Interface{{Device: dev, Addrs: link}}})
+	host, err := stack.New(stack.Config{Name: name, Cores: cores, NoAddressCheck: true, Interfaces: []stack.Interface{{Device: dev, Addrs: link}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,7 +4,7 @@
 // API of a host, with the same data for clients. The site always runs on net/http.
 //
 //	s := services.New(services.Config{Stats: host.Stats})
-//	err := s.ServeQueues(ctx, host.LibOS(), ready) // one goroutine, completions
+//	err := s.ServeQueues(ctx, host.LibOS(), ready) // a loop on each core
 //	err := s.ServeNet(ctx, host.Net(), ready)      // a goroutine a connection
 //
 // The site:
@@ -74,7 +74,7 @@ type Services struct {
 	log             *slog.Logger
 	began           time.Time
 
-	echoTCP, echoUDP, discard, chargen, web counter
+	echoTCP, echoUDP, discard, chargen, web total
 	http                                    statuses
 }
 

@@ -73,6 +73,56 @@ func TestBusyClients(t *testing.T) {
 	}
 }
 
+// The chance that 100 clients miss one of four cores is about 10⁻¹².
+func TestLoopOnEachCore(t *testing.T) {
+	const cores, clients, request = 4, 100, "hello"
+	wire, err := loopback.New(loopback.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, server := newHostWithCores(t, wire, "server", serverAddrs[0], cores)
+	_, client := newHost(t, wire, "client", clientAddrs[0])
+	s := New(Config{})
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	ask := func(network string) error {
+		c, err := client.Net().Dial(network, "10.0.0.1:7")
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		c.SetDeadline(time.Now().Add(time.Minute))
+		io.WriteString(c, request)
+		_, err = io.ReadFull(c, make([]byte, len(request)))
+		return err
+	}
+	askAll := func() {
+		defer cancel()
+		for range clients {
+			if err := errors.Join(ask("tcp"), ask("udp")); err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	if err := s.ServeQueues(ctx, server, func() { wg.Go(askAll) }); err != nil {
+		t.Fatal(err)
+	}
+	for name, service := range map[string]*total{"echo_tcp": &s.echoTCP, "echo_udp": &s.echoUDP} {
+		busy := 0
+		for _, c := range service.counters {
+			if c.in.Load() > 0 {
+				busy++
+			}
+		}
+		if got := s.Snapshot().Services[name].RxBytes; busy != cores || got != uint64(clients*len(request)) {
+			t.Errorf("%s: %d loops have received %d bytes, want %d and %d", name, busy, got, cores, clients*len(request))
+		}
+	}
+}
+
 func (b *testbed) dial(t *testing.T, port int) *api.Conn {
 	t.Helper()
 	c, err := b.client.Dial("tcp", b.addr+":"+strconv.Itoa(port))
