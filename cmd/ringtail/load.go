@@ -43,7 +43,10 @@ func newLoad(con console) *cobra.Command {
 and checks every byte of the responses. ADDRESS is an IP address or a name, with an optional
 port. The default port is 7. At the end, or after an interrupt, load prints the rate, the
 percentiles of the latency, and the drops and retransmissions of its own host. It also
-reports if it was itself the bottleneck. It runs one loop on the queue API.
+reports if it was itself the bottleneck.
+
+With --cores, load runs a loop on each core that gets a connection, and also prints each core's
+share. -c, --rate and the other figures remain totals.
 
 Each connection sends its next request when the response has arrived, so -c 1 measures the
 round-trip latency. With --rate, requests follow a fixed schedule, and their latency includes
@@ -73,7 +76,7 @@ Lost datagrams, and a stall that ends, do not change the exit code.`,
 	}
 	l.host.register(c, con)
 	fs := c.Flags()
-	fs.IntVarP(&l.cfg.Connections, "connections", "c", 64, "use `N` connections or UDP sockets")
+	fs.IntVarP(&l.cfg.Connections, "connections", "c", 64, "use `N` connections or UDP sockets in total")
 	fs.StringVarP(&l.size, "size", "s", "64", "size of each request and response in `bytes`, such as 1400 or 64K")
 	fs.VarP((*secondsFlag)(&l.cfg.Duration), "duration", "d", "length of the run, in `seconds` or as a duration such as 2m")
 	fs.IntVarP(&l.cfg.Rate, "rate", "r", 0, "send `N` requests per second in total (default: as many as possible)")
@@ -147,9 +150,11 @@ func (l *loadCommand) measure(ctx context.Context, host *ringtail.Host) (err err
 	l.cfg.Progress = func(elapsed time.Duration, responses int64) {
 		progress.show("%v of %v: %s responses", elapsed.Truncate(time.Second), l.cfg.Duration, withCommas(responses))
 	}
-	lib := host.NewLibOS()
-	defer lib.Exit()
-	result, err := load.Run(ctx, lib, l.cfg)
+	cores := host.LibOS().PerCore()
+	for _, core := range cores {
+		defer core.Exit()
+	}
+	result, err := load.RunLoops(ctx, cores, l.cfg)
 	progress.end()
 	err = explainLoad(err)
 	if result.Requests == 0 {

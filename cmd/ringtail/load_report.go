@@ -15,7 +15,7 @@ import (
 	"github.com/ringtail-net/ringtail/cmd/ringtail/internal/load"
 )
 
-// saturated is the value of load.Result.Busy from which the client limits the rate.
+// saturated is the value of load.Share.Busy from which the client limits the rate.
 const saturated = 0.75
 
 // A loadReport is what load prints, as text or as JSON.
@@ -23,7 +23,7 @@ type loadReport struct {
 	Config     load.Config    `json:"config"`
 	Interfaces []interfaceRow `json:"interfaces"`
 	Result     load.Result    `json:"result"`
-	Bottleneck bool           `json:"bottleneck"` // the client was saturated
+	Bottleneck bool           `json:"bottleneck"` // a loop of the client was saturated
 	Error      string         `json:"error,omitempty"`
 
 	// These counters are the client's. Drops lists them by reason, and is nil without a device.
@@ -33,9 +33,11 @@ type loadReport struct {
 
 // newLoadReport reads the counters of the host, whose connections must still be open.
 func newLoadReport(cfg load.Config, result load.Result, host *ringtail.Host, failure error) loadReport {
-	r := loadReport{Config: cfg, Interfaces: interfaces(host), Result: result, Bottleneck: failure == nil && result.Busy >= saturated}
+	r := loadReport{Config: cfg, Interfaces: interfaces(host), Result: result}
 	if failure != nil {
 		r.Error = oneLine(failure)
+	} else {
+		r.Bottleneck = slices.ContainsFunc(result.Cores, func(s load.Share) bool { return s.Busy >= saturated })
 	}
 	stats := host.Stats()
 	if len(stats.Interfaces) == 0 {
@@ -79,6 +81,11 @@ func (r loadReport) write(w io.Writer) error {
 		line("retransmits", "%d by this host", r.Retransmits)
 	}
 	line("busy", "%.0f%% of the time", 100*result.Busy)
+	if len(result.Cores) > 1 {
+		for i, s := range result.Cores {
+			line(fmt.Sprint("core ", i), "%s responses/s, %.0f%% busy, connections: %d", withCommas(s.Rate), 100*s.Busy, s.Connections)
+		}
+	}
 	if advice := r.advice(); advice != "" {
 		fmt.Fprintf(&text, "\n%s\n", strings.Join(wrapWords(advice, helpWidth), "\n"))
 	}
@@ -105,7 +112,7 @@ func (r loadReport) advice() string {
 	case r.Error != "":
 		return ""
 	case r.Bottleneck:
-		return "This client was the bottleneck, or close to it, so the server may be faster. Run several clients, each with a CPU of its own, and add up their rates."
+		return "This client was the bottleneck, or close to it, so the server may be faster. Give it more --cores and CPUs, or run several clients and add up their rates."
 	case r.Config.UDP && r.Config.Rate == 0 && r.Result.Unanswered > 0:
 		return "Each lost datagram stopped its socket for a second, which may have lowered the rate."
 	case r.Config.UDP && behind:

@@ -14,7 +14,7 @@ import (
 
 func TestLoad(t *testing.T) {
 	wire := newWire()
-	background(t, nil, "serve", "--hal", wire, "--addr", "10.0.0.1/24,fd00::1/64", "--no-address-check")
+	background(t, nil, "serve", "--hal", wire, "--addr", "10.0.0.1/24,fd00::1/64", "--no-address-check", "--cores", "2")
 	command := "load --no-address-check -d 20ms -c 4 --hal " + wire + " "
 
 	for _, args := range []string{
@@ -27,6 +27,9 @@ func TestLoad(t *testing.T) {
 		if err := json.Unmarshal([]byte(got.out), &r); err != nil || got.code != 0 || r.Result.Responses == 0 {
 			t.Errorf("%s: %v: %+v", args, err, got)
 		}
+	}
+	if got := runLine(command + "10.0.0.1 --addr 10.0.0.8/24 --cores 2"); got.code != 0 || strings.Count(got.out, "connections: 2\n") != 2 {
+		t.Errorf("--cores 2: got %+v, want a line for each core, with half of the connections", got)
 	}
 	for args, want := range map[string]string{
 		"10.0.0.1:19 --addr 10.0.0.5/24": "differs from its request", // chargen

@@ -2,11 +2,11 @@ package load
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -34,13 +34,21 @@ type conn struct {
 	heard   time.Duration // when the conn last received a part of a response
 }
 
-// A generator is the state of a run. Its times count from start.
+// A generator is the state of one loop. Its times count from start.
 type generator struct {
 	lib      *api.LibOS
 	cfg      Config
 	payloads [][]byte // read-only
 	conns    []conn
 	idle     []*conn // in the order in which they became idle
+
+	// Request k is due after (k + phase) / rate seconds. The phases make the loops take turns,
+	// instead of sending at the same instants.
+	rate  float64 // the loop's part of Config.Rate
+	phase float64 // from 0 to 1
+
+	allResponses *atomic.Int64 // of all loops, for Config.Progress; each adds to it once in a tick
+	reported     int64         // what this loop has added
 
 	inFlight datagramRing // used only in an open loop
 	received []byte       // the last response in an open loop
@@ -59,35 +67,39 @@ type generator struct {
 	latencies histogram
 }
 
-func newGenerator(lib *api.LibOS, cfg Config, queues []api.QD) (*generator, error) {
-	g := &generator{lib: lib, cfg: cfg, payloads: newPayloads(cfg.Size), conns: make([]conn, len(queues)), nextTick: tickInterval}
+// addConns gives the generator its connected queues.
+func (g *generator) addConns(queues []api.QD) error {
+	g.conns = make([]conn, len(queues))
 	for i, qd := range queues {
 		c := &g.conns[i]
 		c.qd = qd
-		if err := lib.SetUserData(qd, c); err != nil {
-			return nil, err
+		if err := g.lib.SetUserData(qd, c); err != nil {
+			return err
 		}
-		if _, err := lib.Pop(qd); err != nil {
-			return nil, err
+		if _, err := g.lib.Pop(qd); err != nil {
+			return err
 		}
 		g.release(c)
 	}
-	return g, nil
+	return nil
 }
 
-// newPayloads returns the requests. They overlap in one random buffer, so that they stay in the CPU's cache.
-func newPayloads(size int) [][]byte {
-	random := make([]byte, payloadCount+size)
+// newPayloads returns the requests of each loop. The loops have different requests, so that they
+// notice a response that is meant for another loop. The requests overlap in one random buffer, so
+// that they stay in the CPU's cache.
+func newPayloads(loops, size int) [][][]byte {
+	payloads := make([][]byte, loops*payloadCount)
+	random := make([]byte, len(payloads)+size)
 	rand.NewChaCha8([32]byte{}).Read(random)
-	payloads := make([][]byte, payloadCount)
 	for i := range payloads {
 		payloads[i] = random[i : i+size]
 	}
-	return payloads
+	return slices.Collect(slices.Chunk(payloads, payloadCount))
 }
 
-func (g *generator) run(ctx context.Context) (Result, error) {
-	g.start = time.Now()
+// run sends requests, waits for the last responses, and leaves the figures in g.result and g.latencies.
+func (g *generator) run(ctx context.Context, start time.Time) error {
+	g.start = start
 	err := g.generate(ctx)
 	stopped := g.now
 	r := &g.result
@@ -102,14 +114,8 @@ func (g *generator) run(ctx context.Context) (Result, error) {
 	if !g.cfg.UDP {
 		g.recordUnanswered()
 		g.recordUnsent(min(stopped, g.cfg.Duration))
-		err = cmp.Or(err, g.checkSilence())
 	}
-	r.Unanswered = r.Requests - r.Responses
-	r.Latency = g.latencies.summary()
-	if err == nil && r.Responses == 0 {
-		err = ErrNoResponse
-	}
-	return *r, err
+	return err
 }
 
 // generate sends requests for the duration of the run. It notices the end of ctx within a tick.
@@ -133,8 +139,10 @@ func (g *generator) generate(ctx context.Context) error {
 // tick reports the progress, and gives up on lost datagrams.
 func (g *generator) tick() {
 	g.nextTick = g.now + tickInterval
+	responses := g.allResponses.Add(g.result.Responses - g.reported)
+	g.reported = g.result.Responses
 	if g.cfg.Progress != nil {
-		g.cfg.Progress(g.now, g.result.Responses)
+		g.cfg.Progress(g.now, responses)
 	}
 	if !g.cfg.UDP {
 		return
@@ -151,7 +159,7 @@ func (g *generator) nextDue() time.Duration {
 	if g.cfg.Rate == 0 {
 		return g.now
 	}
-	return time.Duration(float64(g.result.Requests) * float64(time.Second) / float64(g.cfg.Rate))
+	return time.Duration((float64(g.result.Requests) + g.phase) * float64(time.Second) / g.rate)
 }
 
 // sendDue gives the requests that are due to idle connections.

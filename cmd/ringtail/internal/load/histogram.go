@@ -57,6 +57,17 @@ func (h *histogram) addSeries(longest time.Duration, rate, n float64) {
 	}
 }
 
+// merge adds the durations of another histogram.
+func (h *histogram) merge(other *histogram) {
+	for shift := range other.counts {
+		for leading, count := range &other.counts[shift] {
+			h.counts[shift][leading] += count
+		}
+	}
+	h.total += other.total
+	h.longest = max(h.longest, other.longest)
+}
+
 // quantile returns the duration that so many of a thousand durations do not exceed.
 func (h *histogram) quantile(perMille float64) time.Duration {
 	var seen float64

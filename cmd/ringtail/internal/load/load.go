@@ -1,4 +1,4 @@
-// Package load measures an echo server (RFC 862) over TCP or UDP, from one goroutine on the queue API.
+// Package load measures an echo server (RFC 862) over TCP or UDP, with loops on the queue API.
 //
 // Each connection has at most one outstanding request, except that datagrams at a fixed rate do not
 // wait for responses. Consecutive requests differ, and every byte of a response is compared with
@@ -6,10 +6,13 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/netip"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -42,7 +45,7 @@ type Config struct {
 	// connection sends its next request as soon as it has a response.
 	Rate int `json:"target_rate"`
 
-	// Progress, if it is not nil, is called ten times a second while requests are sent.
+	// Progress, if it is not nil, is called by the first loop, ten times a second while requests are sent.
 	Progress func(elapsed time.Duration, responses int64) `json:"-"`
 }
 
@@ -71,31 +74,115 @@ type Result struct {
 	// connection, count with their age. Lost datagrams do not count.
 	Latency Latency `json:"latency"`
 
-	// Busy is the share of the time, from 0 to 1, in which the client did not have to wait. It is a
+	// Busy is the mean of the loops' values.
+	Busy float64 `json:"busy"`
+
+	// Cores has the share of each loop. The other fields are the totals of all loops.
+	Cores []Share `json:"cores"`
+}
+
+// A Share is what one loop has contributed to a [Result].
+type Share struct {
+	Connections int     `json:"connections"`
+	Rate        float64 `json:"rate"` // responses per second
+
+	// Busy is the share of the time, from 0 to 1, in which the loop did not have to wait. It is a
 	// lower bound, because the host also processes packets during a wait.
 	Busy float64 `json:"busy"`
 }
 
-// Run connects to the server, and sends requests until cfg.Duration has passed or ctx ends. It stops at
-// the first wrong byte or failed connection, and then returns the result so far with the error.
-// It returns the whole result with [ErrNoResponse] if no response has arrived, or if the run ends
-// with a TCP connection that owes a response and has been silent for five seconds.
-//
-// Run consumes all completions of lib. It leaves its connections open, so that the caller can read
-// their statistics before it closes lib.
+// Run is [RunLoops] with a single loop.
 func Run(ctx context.Context, lib *api.LibOS, cfg Config) (Result, error) {
-	queues, err := connect(ctx, lib, cfg)
+	return RunLoops(ctx, []*api.LibOS{lib}, cfg)
+}
+
+// RunLoops connects to the server, and sends requests until cfg.Duration has passed or ctx ends. It
+// divides the connections and the rate among loops, one on each LibOS, as far as there are connections.
+//
+// It stops at the first wrong byte or failed connection, and then returns the result so far with the
+// error. It returns the whole result with [ErrNoResponse] if no response has arrived, or if the run
+// ends with a TCP connection that owes a response and has been silent for five seconds.
+//
+// RunLoops consumes all completions of libs. It leaves its connections open, so that the caller can
+// read their statistics before it closes libs.
+func RunLoops(ctx context.Context, libs []*api.LibOS, cfg Config) (Result, error) {
+	loops, err := newLoops(ctx, libs[:min(len(libs), cfg.Connections)], cfg)
 	if err != nil {
-		if len(queues) > 0 {
-			err = fmt.Errorf("after %d of %d connections: %w", len(queues), cfg.Connections, err)
+		return Result{}, err
+	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	errs := make([]error, len(loops))
+	start := time.Now()
+	var wg sync.WaitGroup
+	for i, g := range loops {
+		wg.Go(func() {
+			if errs[i] = g.run(ctx, start); errs[i] != nil {
+				stop()
+			}
+		})
+	}
+	wg.Wait()
+	r := sum(loops)
+	err = cmp.Or(errs...)
+	if err == nil && !cfg.UDP {
+		err = checkSilence(loops)
+	}
+	if err == nil && r.Responses == 0 {
+		err = ErrNoResponse
+	}
+	return r, err
+}
+
+// newLoops returns a connected generator for each LibOS. They connect one after the other, so that
+// maxHandshakes holds for the whole run.
+func newLoops(ctx context.Context, libs []*api.LibOS, cfg Config) (loops []*generator, err error) {
+	n := len(libs)
+	payloads := newPayloads(n, cfg.Size)
+	responses := new(atomic.Int64)
+	connected := 0
+	for i, lib := range libs {
+		own := cfg
+		own.Connections = (cfg.Connections + n - 1 - i) / n
+		if i > 0 {
+			own.Progress = nil
 		}
-		return Result{}, err
+		queues, err := connect(ctx, lib, own)
+		connected += len(queues)
+		if err != nil {
+			if connected > 0 {
+				err = fmt.Errorf("after %d of %d connections: %w", connected, cfg.Connections, err)
+			}
+			return nil, err
+		}
+		g := &generator{lib: lib, cfg: own, payloads: payloads[i], allResponses: responses, nextTick: tickInterval}
+		g.rate = float64(cfg.Rate) * (float64(own.Connections) / float64(cfg.Connections))
+		g.phase = float64(i) / float64(n)
+		if err := g.addConns(queues); err != nil {
+			return nil, err
+		}
+		loops = append(loops, g)
 	}
-	g, err := newGenerator(lib, cfg, queues)
-	if err != nil {
-		return Result{}, err
+	return loops, nil
+}
+
+// sum returns the result of loops that have ended.
+func sum(loops []*generator) (r Result) {
+	var latencies histogram
+	for _, g := range loops {
+		own := &g.result
+		r.Seconds = max(r.Seconds, own.Seconds)
+		r.Rate += own.Rate
+		r.Requests += own.Requests
+		r.Responses += own.Responses
+		r.Late += own.Late
+		r.Busy += own.Busy / float64(len(loops))
+		r.Cores = append(r.Cores, Share{Connections: len(g.conns), Rate: own.Rate, Busy: own.Busy})
+		latencies.merge(&g.latencies)
 	}
-	return g.run(ctx)
+	r.Unanswered = r.Requests - r.Responses
+	r.Latency = latencies.summary()
+	return r
 }
 
 // connect returns the connected queues. After an error it returns those that it has so far.

@@ -42,10 +42,15 @@ func measure(t *testing.T, cfg Config, respond responder) (Result, error) {
 }
 
 // measureUntil is like measure, but interrupts the run after the given time.
-func measureUntil(t *testing.T, interrupt time.Duration, cfg Config, respond responder) (r Result, err error) {
+func measureUntil(t *testing.T, interrupt time.Duration, cfg Config, respond responder) (Result, error) {
+	return measureOn(t, 1, interrupt, cfg, respond)
+}
+
+// measureOn is like measureUntil, for a client with the given number of cores.
+func measureOn(t *testing.T, cores int, interrupt time.Duration, cfg Config, respond responder) (r Result, err error) {
 	synctest.Test(t, func(t *testing.T) {
-		server := openHost(t, "10.0.0.1/24", fmt.Sprint("delay=", rtt/2))
-		client := openHost(t, "10.0.0.2/24", "")
+		server := openHost(t, "10.0.0.1/24", 1, fmt.Sprint("delay=", rtt/2))
+		client := openHost(t, "10.0.0.2/24", cores, "")
 		if respond != nil {
 			ln, tcpErr := server.Net().Listen("tcp", ":7")
 			pc, udpErr := server.Net().ListenPacket("udp", ":7")
@@ -58,13 +63,14 @@ func measureUntil(t *testing.T, interrupt time.Duration, cfg Config, respond res
 		cfg.Server = netip.MustParseAddrPort("10.0.0.1:7")
 		ctx, cancel := context.WithTimeout(t.Context(), interrupt)
 		defer cancel()
-		r, err = Run(ctx, client.LibOS(), cfg)
+		r, err = RunLoops(ctx, client.LibOS().PerCore(), cfg)
 	})
 	return r, err
 }
 
-func openHost(t *testing.T, addr, faults string) *core.Host {
-	host, err := core.Open(core.Config{HAL: "loopback:load", Addrs: []netip.Prefix{netip.MustParsePrefix(addr)}, Faults: faults, Strict: true})
+func openHost(t *testing.T, addr string, cores int, faults string) *core.Host {
+	addrs := []netip.Prefix{netip.MustParsePrefix(addr)}
+	host, err := core.Open(core.Config{HAL: "loopback:load", Addrs: addrs, Cores: cores, Faults: faults, Strict: true})
 	if err != nil {
 		t.Fatal(err)
 	}

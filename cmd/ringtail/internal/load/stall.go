@@ -29,22 +29,24 @@ func (g *generator) recordUnsent(end time.Duration) {
 	if len(g.idle) > 0 {
 		waitedUntil = g.idle[0].since
 	}
-	rate := float64(g.cfg.Rate)
-	unsent := math.Ceil(float64(end)*rate/float64(time.Second)) - float64(g.result.Requests)
-	g.latencies.addSeries(waitedUntil-g.nextDue(), rate, unsent)
+	unsent := math.Ceil(float64(end)*g.rate/float64(time.Second)-g.phase) - float64(g.result.Requests)
+	g.latencies.addSeries(waitedUntil-g.nextDue(), g.rate, unsent)
 }
 
 // checkSilence returns an error if a connection that owes a response has been silent for too long.
-func (g *generator) checkSilence() error {
-	silent := 0
-	for _, c := range g.conns {
-		if len(c.missing) > 0 && g.now-max(c.since, c.heard) >= silenceLimit {
-			silent++
+func checkSilence(loops []*generator) error {
+	var silent, all int
+	for _, g := range loops {
+		all += len(g.conns)
+		for _, c := range g.conns {
+			if len(c.missing) > 0 && g.now-max(c.since, c.heard) >= silenceLimit {
+				silent++
+			}
 		}
 	}
 	if silent == 0 {
 		return nil
 	}
 	return fmt.Errorf("%w on %d of %d connections, which were silent for the last %v or longer",
-		ErrNoResponse, silent, len(g.conns), silenceLimit)
+		ErrNoResponse, silent, all, silenceLimit)
 }

@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -49,13 +48,7 @@ func TestStalledServer(t *testing.T) {
 
 func TestOneFrozenConnection(t *testing.T) {
 	for _, rate := range []int{0, 50} {
-		var frozen atomic.Bool
-		respond := exceptThird(func(data []byte) [][]byte {
-			if frozen.Swap(true) {
-				return [][]byte{data}
-			}
-			return nil
-		})
+		respond := once(func([]byte) [][]byte { return nil })
 		r, err := measure(t, Config{Connections: 4, Size: 64, Rate: rate, Duration: 6 * time.Second}, respond)
 		if !errors.Is(err, ErrNoResponse) || !strings.Contains(err.Error(), "1 of 4") {
 			t.Errorf("rate %d: got %v, want an error for one connection", rate, err)
