@@ -1,13 +1,11 @@
 // Bench compares Ringtail with other stacks in the same run: the kernel's by C and by Go, bare
-// gVisor, lwIP, and wireguard-go's netstack. It also measures devices without a stack. It is a module
-// of its own, because some of these stacks need other modules:
+// gVisor, lwIP, and wireguard-go's netstack. It is a module of its own, because some of these stacks
+// need other modules:
 //
-//	go -C bench run .                     # as root: all rows, in twenty minutes
-//	go -C bench run . raw --hal packet:   # a device without a stack
+//	go -C bench run .   # as root: all rows, in twenty minutes
 //
 // The method is in README.md, the figures in docs/reference/benchmarks.md. The program starts itself
-// again for each measurement: "serve" is the server of a stack, "loop" sends or receives
-// frames.
+// again for each measurement, with the hidden command "serve".
 //
 // The trap: its figures are good only on a machine that does nothing else.
 package main

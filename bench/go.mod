@@ -14,7 +14,6 @@ require (
 	github.com/ringtail-net/ringtail v0.0.0
 	github.com/ringtail-net/ringtail/examples v0.0.0
 	github.com/spf13/cobra v1.10.2
-	go.uber.org/goleak v1.3.0
 	golang.org/x/net v0.62.0
 	golang.org/x/sys v0.50.0
 	golang.zx2c4.com/wireguard v0.0.0-20260522210424-ecfc5a8d5446

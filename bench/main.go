@@ -43,8 +43,7 @@ func run(ctx context.Context, args []string, con console) error {
 	return root.ExecuteContext(ctx)
 }
 
-// newRoot returns the program's command, which measures stacks if it is given no other
-// command.
+// newRoot returns the program's command, which measures stacks.
 func newRoot(con console) *cobra.Command {
 	root := newStacks(con)
 	root.Annotations = map[string]string{cobra.CommandDisplayNameAnnotation: program}
@@ -54,7 +53,7 @@ func newRoot(con console) *cobra.Command {
 	root.SetOut(con.out)
 	root.SetErr(con.err)
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
-	root.AddCommand(newRaw(con), newLoop(con), newServe(con))
+	root.AddCommand(newServe(con))
 	return root
 }
 

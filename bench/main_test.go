@@ -22,27 +22,20 @@ func TestMain(m *testing.M) {
 
 func TestBadUsage(t *testing.T) {
 	for args, want := range map[string]string{
-		"rwa":                                "rwa",
-		"--nope":                             "--nope",
-		"raw":                                "--hal is missing",
-		"raw x":                              "\"x\"",
-		"raw --hal nope:":                    "unknown driver \"nope\"; known: afxdp, dpdk",
-		"raw --hal loopback: --rounds 0":     "--rounds 0",
-		"raw --hal loopback: --time 1us":     "--time 1µs",
-		"raw --hal loopback: --size 63":      "--size 63",
-		"raw --hal loopback: --peer-netns x": "--peer-netns without --peer",
-		"--workload nope":                    "no workload \"nope\"; there are json",
-		"--peer ours-tap --against nope":     "no peer \"nope\"",
-		"--peer ours-kernel":                 "--against",
-		"--rounds 0":                         "at least 1",
-		"--merge":                            "--merge needs --out",
-		"--merge --out x --base HEAD":        "neither --base",
-		"--time-wait 70000":                  "--time-wait must be",
-		"--server /opt/echo":                 "want a name and a command",
-		"--server mine=/opt/echo":            "contains {socket}",
-		"--server lwip-dpdk={socket}":        "already is a peer",
-		"--server a={socket} --base HEAD":    "neither --base",
-		"serve nope":                         "no role \"nope\"",
+		"nope":                            "nope",
+		"--nope":                          "--nope",
+		"--workload nope":                 "no workload \"nope\"; there are json",
+		"--peer ours-tap --against nope":  "no peer \"nope\"",
+		"--peer ours-kernel":              "--against",
+		"--rounds 0":                      "at least 1",
+		"--merge":                         "--merge needs --out",
+		"--merge --out x --base HEAD":     "neither --base",
+		"--time-wait 70000":               "--time-wait must be",
+		"--server /opt/echo":              "want a name and a command",
+		"--server mine=/opt/echo":         "contains {socket}",
+		"--server lwip-dpdk={socket}":     "already is a peer",
+		"--server a={socket} --base HEAD": "neither --base",
+		"serve nope":                      "no role \"nope\"",
 	} {
 		var out bytes.Buffer
 		err := run(context.Background(), strings.Fields(args), console{out: &out, err: &out})
@@ -62,20 +55,15 @@ func TestMissingClientNamesItsPackage(t *testing.T) {
 	}
 }
 
-// TestHelpNamesEveryCommand checks that the help shows how the program is started.
-func TestHelpNamesEveryCommand(t *testing.T) {
-	for args, want := range map[string][]string{
-		"--help":     {program + " [flags]", program + " [command]", "\n  raw ", "--base commit", "--goals", "ours-afxdp", "bulk-up"},
-		"raw --help": {program + " raw --hal SPEC [flags]", "--peer-netns name"},
-	} {
-		var out bytes.Buffer
-		if err := run(context.Background(), strings.Fields(args), console{out: &out, err: &out}); err != nil {
-			t.Errorf("%s: %v", args, err)
-		}
-		for _, s := range want {
-			if !strings.Contains(out.String(), s) {
-				t.Errorf("%s lacks %q:\n%s", args, s, out.String())
-			}
+// TestHelp checks that the help shows how the program is started, and its peers and workloads.
+func TestHelp(t *testing.T) {
+	var out bytes.Buffer
+	if err := run(context.Background(), []string{"--help"}, console{out: &out, err: &out}); err != nil {
+		t.Error(err)
+	}
+	for _, s := range []string{program + " [flags]", "--base commit", "--goals", "ours-afxdp", "bulk-up"} {
+		if !strings.Contains(out.String(), s) {
+			t.Errorf("the help lacks %q:\n%s", s, out.String())
 		}
 	}
 }
