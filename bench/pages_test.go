@@ -10,9 +10,10 @@ import (
 	"github.com/ringtail-net/ringtail/bench/internal/report"
 )
 
-var update = flag.Bool("update", false, "rewrite the figures of the pages from figures.json")
+var update = flag.Bool("update", false, "rewrite the figures of the pages from figures.json and cores.json")
 
-// TestPages checks that figures.json has the whole table, and that the pages show its figures.
+// TestPages checks that figures.json has the whole table, and that the pages show its figures and
+// those of cores.json.
 func TestPages(t *testing.T) {
 	r, err := report.Load("figures.json")
 	if err != nil {
@@ -21,7 +22,13 @@ func TestPages(t *testing.T) {
 	if !slices.EqualFunc(r.Ratios, report.Rows, func(a report.Ratio, b report.Row) bool { return a.Key == b.Key && a.Median > 0 }) {
 		t.Fatalf("figures.json lacks a figure for some row of the table: run go -C bench run -tags dpdk . --out figures.json")
 	}
-	for page, blocks := range map[string]map[string]string{"../docs/reference/benchmarks.md": r.Manual(), "../README.md": r.Readme()} {
+	cores, err := report.Load("cores.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	manual := r.Manual()
+	manual["cores"] = cores.Scaling()
+	for page, blocks := range map[string]map[string]string{"../docs/reference/benchmarks.md": manual, "../README.md": r.Readme()} {
 		data, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)
@@ -50,6 +57,6 @@ func checkFile(t *testing.T, file, want string) {
 		}
 	}
 	if got, _ := os.ReadFile(file); string(got) != want {
-		t.Errorf("%s differs from figures.json: run go -C bench test . -run TestPages -update", file)
+		t.Errorf("%s differs from the recorded figures: run go -C bench test . -run TestPages -update", file)
 	}
 }

@@ -127,8 +127,8 @@ const (
 // loadOfThisMachine reads a result. It refuses one of another machine, because a table names only one.
 func loadOfThisMachine(file string) (*report.Result, error) {
 	r, err := report.Load(file)
-	if err == nil && r.Machine != stacks.Machine() {
-		return nil, fmt.Errorf("%s was measured on %s, and this machine has %s: measure all rows, without --merge", file, r.Machine, stacks.Machine())
+	if err == nil && r.Machine != report.Machine() {
+		return nil, fmt.Errorf("%s was measured on %s, and this machine has %s: measure all rows, without --merge", file, r.Machine, report.Machine())
 	}
 	return r, err
 }

@@ -14,7 +14,6 @@ import (
 
 	"github.com/ringtail-net/ringtail/bench/internal/peer"
 	"github.com/ringtail-net/ringtail/bench/internal/report"
-	"github.com/ringtail-net/ringtail/bench/internal/stacks"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
@@ -99,7 +98,7 @@ func TestMergeKeepsOtherRows(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "figures.json")
 	first, last := report.Ratio{Key: report.Rows[0].Key}, report.Ratio{Key: report.Rows[len(report.Rows)-1].Key}
 	first.Median = 7
-	for _, machine := range []string{"another", stacks.Machine()} {
+	for _, machine := range []string{"another", report.Machine()} {
 		if err := (&report.Result{Machine: machine, Ratios: []report.Ratio{last, first}}).Save(file); err != nil {
 			t.Fatal(err)
 		}

@@ -29,6 +29,17 @@ func (r *Result) page(t table) string {
 // shortWork returns Work without the words that the row's table implies.
 func (r Row) shortWork() string { return strings.Replace(r.Work, string(r.table), "", 1) }
 
+// Scaling returns the table of a result of the program cores, in Markdown. The ratios compare one host
+// with as many processes as it has cores, so the rate of one core is the mean of those processes.
+func (r *Result) Scaling() string {
+	s := fmt.Sprintf("| workload | 1 core | %d cores | efficiency (quartiles) |\n|---|---|---|---|\n", r.Cores)
+	for _, ratio := range r.Ratios {
+		one, all := ratio.MedianRound[1]/float64(r.Cores), ratio.MedianRound[0]
+		s += fmt.Sprintf("| %s | %s | %s | %s |\n", ratio.Workload, ratio.amount(one), ratio.amount(all), ratio.text())
+	}
+	return s + "\n" + r.notes(s)
+}
+
 // headline is the row on the first screen of README.md.
 var headline = Key{dpdk, dpdkGVisor, "dpdk-64", workload.Rate}
 

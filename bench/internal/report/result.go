@@ -27,7 +27,8 @@ type Round map[CellKey]Cell
 
 // A Result is the outcome of a run, and the content of its file.
 type Result struct {
-	Machine string  `json:"machine"` // its CPUs, and the versions of Linux and Go
+	Machine string  `json:"machine"`         // its CPUs, and the versions of Linux and Go
+	Cores   int     `json:"cores,omitempty"` // of the host, in a result of the program cores
 	Ratios  []Ratio `json:"ratios"`
 }
 

@@ -68,7 +68,7 @@ func Measure(ctx context.Context, c Config) (r *report.Result, err error) {
 			return nil, fmt.Errorf("interrupted: %w", err)
 		}
 	}
-	r = &report.Result{Machine: Machine()}
+	r = &report.Result{Machine: report.Machine()}
 	for _, row := range m.Rows {
 		r.Ratios = append(r.Ratios, row.Ratio(rounds))
 	}
