@@ -1,0 +1,116 @@
+package main
+
+import (
+	"context"
+	"io"
+	"net/netip"
+	"sync"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/ringtail-net/ringtail/server"
+)
+
+// An adapter runs a fasthttp handler on package server. The handler gets the whole request, and
+// the addresses of the connection. What needs a fasthttp.Server is missing: Hijack, TimeoutHandler,
+// Conn, IsTLS, and the times and IDs of a RequestCtx.
+type adapter struct {
+	handler fasthttp.RequestHandler
+	isSlow  func(*fasthttp.RequestCtx) bool // selects the requests that leave the loop
+
+	// An exchange is taken only to parse and to respond, so a waiting connection has none.
+	exchanges interface {
+		Get() any
+		Put(any)
+	}
+}
+
+// A conn is the part of server.Conn that the adapter uses. Tests replace it to choose where the
+// input is cut.
+type conn interface {
+	io.Writer
+	Go(func(context.Context, io.Writer) error)
+	LocalAddr() netip.AddrPort
+	RemoteAddr() netip.AddrPort
+}
+
+func newAdapter(handler fasthttp.RequestHandler, isSlow func(*fasthttp.RequestCtx) bool) *adapter {
+	return &adapter{handler: handler, isSlow: isSlow, exchanges: &sync.Pool{New: func() any { return newExchange() }}}
+}
+
+// handle is the Handler of a server.Server.
+func (a *adapter) handle(c *server.Conn, in []byte) (int, error) { return a.serve(c, &c.State, in) }
+
+// serve answers the first request of in. Most requests arrive whole, and are parsed once. While a
+// request is incomplete, state holds its progress.
+func (a *adapter) serve(c conn, state *any, in []byte) (int, error) {
+	var p progress
+	if saved, ok := (*state).(*progress); ok {
+		if !saved.isDue(in) {
+			return 0, nil
+		}
+		p = *saved
+		*state = nil
+	}
+	x := a.exchanges.Get().(*exchange)
+	x.conn = c
+	n, err := x.readRequest(in, &p)
+	switch {
+	case err == errIncomplete:
+		a.release(x)
+		*state = new(p)
+		return 0, nil
+	case err == io.EOF: // the client has sent only empty lines
+		a.release(x)
+		return 0, err
+	case err != nil:
+		reject(&x.ctx, err)
+		_ = x.writeResponse(c) // err is the better reason for the close
+		a.release(x)
+		return 0, err
+	case a.isSlow(&x.ctx):
+		c.Go(func(_ context.Context, w io.Writer) error { return a.respond(x, w) })
+		return n, nil
+	}
+	return n, a.respond(x, c)
+}
+
+// respond calls the handler, and releases x. It returns io.EOF after a connection's last response.
+func (a *adapter) respond(x *exchange, w io.Writer) error {
+	request, response := &x.ctx.Request.Header, &x.ctx.Response
+	isLast, isHTTP11, isHead := request.ConnectionClose(), request.IsHTTP11(), request.IsHead()
+	a.handler(&x.ctx) // may change the request
+	if isHead {
+		response.SkipBody = true
+	}
+	isLast = isLast || response.ConnectionClose()
+	if isLast {
+		response.SetConnectionClose()
+	} else if !isHTTP11 {
+		response.Header.Set(fasthttp.HeaderConnection, "keep-alive")
+	}
+	err := x.writeResponse(w)
+	a.release(x)
+	if err == nil && isLast {
+		return io.EOF
+	}
+	return err
+}
+
+func (a *adapter) release(x *exchange) {
+	x.reset()
+	a.exchanges.Put(x)
+}
+
+// reject prepares the response to an invalid request. Nobody knows where the next request begins,
+// so the connection must close.
+func reject(ctx *fasthttp.RequestCtx, err error) {
+	status := fasthttp.StatusBadRequest
+	if _, ok := err.(*fasthttp.ErrSmallBuffer); ok {
+		status = fasthttp.StatusRequestHeaderFieldsTooLarge
+	} else if err == fasthttp.ErrBodyTooLarge {
+		status = fasthttp.StatusRequestEntityTooLarge
+	}
+	ctx.Error("", status)
+	ctx.SetConnectionClose()
+}

@@ -1,0 +1,165 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+
+	"github.com/valyala/fasthttp"
+)
+
+// The limits of a request, in bytes. The server's MaxRequestBytes is above their sum, and closes a
+// connection whose chunks are so small that their framing fills the rest.
+const (
+	maxHead = 8 << 10 // also of a trailer
+	maxBody = 512 << 10
+)
+
+// chunked is fasthttp's content length of a chunked body.
+const chunked = -1
+
+var (
+	errIncomplete    = errors.New("the request is incomplete")
+	continueResponse = []byte("HTTP/1.1 100 Continue\r\n\r\n")
+)
+
+// An exchange is the memory for one request and its response. It is also the net.Conn of the
+// RequestCtx, from which fasthttp's parser reads.
+type exchange struct {
+	net.Conn // nil: fasthttp needs only the methods below
+	conn     conn
+	ctx      fasthttp.RequestCtx
+	r        *bufio.Reader
+	w        *bufio.Writer
+
+	unread    []byte
+	isStarved bool // the parser has asked for more than has arrived
+}
+
+func newExchange() *exchange {
+	x := &exchange{r: bufio.NewReaderSize(nil, maxHead), w: bufio.NewWriter(nil)}
+	x.ctx.Init2(x, slog.NewLogLogger(slog.Default().Handler(), slog.LevelInfo), false)
+	return x
+}
+
+func (x *exchange) reset() {
+	x.ctx.Request.Reset()
+	x.ctx.Response.Reset()
+	x.w.Reset(nil)
+	x.conn, x.unread, x.isStarved = nil, nil, false
+}
+
+func (x *exchange) LocalAddr() net.Addr  { return net.TCPAddrFromAddrPort(x.conn.LocalAddr()) }
+func (x *exchange) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(x.conn.RemoteAddr()) }
+
+func (x *exchange) Read(p []byte) (int, error) {
+	if len(x.unread) == 0 {
+		x.isStarved = true
+		return 0, errIncomplete
+	}
+	n := copy(p, x.unread)
+	x.unread = x.unread[n:]
+	return n, nil
+}
+
+// remaining returns how many bytes of the input the parser has not used.
+func (x *exchange) remaining() int { return len(x.unread) + x.r.Buffered() }
+
+// readRequest parses the first request of in, and returns its length. If it returns errIncomplete,
+// p knows what to wait for.
+func (x *exchange) readRequest(in []byte, p *progress) (int, error) {
+	x.unread = in
+	x.r.Reset(x)
+	err := x.readHead()
+	if err == nil {
+		err = x.readBody(in, p)
+	}
+	if x.isStarved {
+		return 0, errIncomplete
+	}
+	return len(in) - x.remaining(), err
+}
+
+func (x *exchange) readHead() error {
+	request := &x.ctx.Request
+	if err := request.Header.Read(x.r); err != nil {
+		return err
+	}
+	if err := checkTarget(request); err != nil {
+		return err
+	}
+	if request.Header.ContentLength() > maxBody {
+		return fasthttp.ErrBodyTooLarge
+	}
+	return nil
+}
+
+// readBody lets the parser read the body only when all of it has arrived, so a client cannot make
+// the server allocate memory by announcing a length.
+func (x *exchange) readBody(in []byte, p *progress) error {
+	request := &x.ctx.Request
+	if !p.hasHead {
+		if request.MayContinue() {
+			if _, err := x.conn.Write(continueResponse); err != nil {
+				return err
+			}
+		}
+		p.beginBody(len(in)-x.remaining(), request.Header.ContentLength())
+	}
+	if !p.isDue(in) {
+		return errIncomplete
+	}
+	const parsesForms = false // parsing a multipart form may write files, which would block the loop
+	return request.ContinueReadBody(x.r, maxBody, parsesForms)
+}
+
+func (x *exchange) writeResponse(w io.Writer) error {
+	x.w.Reset(w)
+	if err := x.ctx.Response.Write(x.w); err != nil {
+		return err
+	}
+	return x.w.Flush()
+}
+
+// checkTarget makes the checks of a request's host and target that a fasthttp.Server makes outside
+// the parser. A proxy might take a host with user information for another host.
+func checkTarget(request *fasthttp.Request) error {
+	header := &request.Header
+	host, target := header.Host(), header.RequestURI()
+	if bytes.IndexByte(host, '@') >= 0 {
+		return fasthttp.ErrorInvalidURI
+	}
+	if target[0] != '/' || len(host) == 0 {
+		isAbsolute := target[0] != '/' && bytes.Contains(target, []byte("://"))
+		authority := target
+		if isAbsolute || !header.IsConnect() {
+			authority = authorityOf(target)
+		}
+		if bytes.IndexByte(authority, '@') >= 0 || isAbsolute && len(authority) == 0 {
+			return fasthttp.ErrorInvalidURI
+		}
+		if isAbsolute {
+			header.SetHostBytes(authority)
+		}
+	}
+	// URI hides its error, but an invalid URI has no path. So a usual one is parsed only once.
+	if uri := request.URI(); len(uri.PathOriginal()) == 0 {
+		return uri.Parse(header.Host(), target)
+	}
+	return nil
+}
+
+// authorityOf returns the part of a URI between "//" and the path, or nil.
+func authorityOf(uri []byte) []byte {
+	scheme, rest, _ := bytes.Cut(uri, []byte("//"))
+	if bytes.IndexByte(scheme, '/') >= 0 {
+		return nil
+	}
+	if i := bytes.IndexAny(rest, "/?#"); i >= 0 {
+		return rest[:i]
+	}
+	return rest
+}
