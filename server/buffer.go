@@ -99,6 +99,12 @@ func (c *Conn) reserve(size, growth int) bool {
 	return true
 }
 
+// reserveForeign is reserve for memory that the host or crypto/tls has allocated.
+func (c *Conn) reserveForeign(size, growth int) {
+	c.reserve(size, growth)
+	c.loop.memory.trimSpares()
+}
+
 // unreserve undoes reserve. A close has done that for all of the connection's memory.
 func (c *Conn) unreserve(n int) {
 	if c.state < closing {

@@ -84,9 +84,11 @@ func (c *Conn) serveBuffered() {
 	switch {
 	case c.job == nil:
 		c.shrink(&c.in)
-	case c.in.len() == 0:
-		// The job takes the buffer, so that the connection can pop, and notice a reset.
+	case c.in.len() == 0 || c.isPopping:
+		// The job takes the buffer, because a pop may move or reuse it. A connection without input
+		// pops to notice a reset, and a pop of the TLS handshake may still be pending.
 		c.job.input, c.in = c.in, buffer{}
+		c.append(&c.in, c.job.input.bytes())
 	}
 }
 

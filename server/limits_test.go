@@ -2,7 +2,8 @@ package server_test
 
 import (
 	"bufio"
-	"crypto/tls"
+	"context"
+	"errors"
 	"io"
 	"net"
 	"os"
@@ -14,7 +15,6 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail"
-	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/server"
 )
 
@@ -147,93 +147,40 @@ func TestClientThatDoesNotRead(t *testing.T) {
 	})
 }
 
-// Stalled handshakes hold up no other handshake, and end after ten seconds, or at a stop.
-func TestStalledHandshakes(t *testing.T) {
+func TestProgressWithoutResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := start(t, &server.Server{}, ringtail.Config{}, tls.VersionTLS13)
-		begin := time.Now()
-		stalled := r.stall(100)
-		for range 8 {
-			go tls.Client(r.dialTCP(), &tls.Config{ServerName: "blocks"}).Handshake()
+		r := start(t, &server.Server{IdleTimeout: time.Minute}, ringtail.Config{}, 0)
+		c := r.dial("")
+		for range 5 {
+			time.Sleep(50 * time.Second)
+			io.WriteString(c, "unknown\n")
 		}
-		synctest.Wait()
-		if r.expectLast(r.dial("echo a\nquit\n"), "a\n"); time.Since(begin) > time.Second {
-			t.Errorf("a handshake has waited for %v", time.Since(begin))
-		}
-		for _, c := range append(stalled, r.dialTCP()) {
-			r.expectLast(c, "")
-		}
-		if got := time.Since(begin).Round(time.Second); got != 10*time.Second {
-			t.Errorf("the handshakes have ended after %v", got)
-		}
-		r.expectLog("took longer than 10s", 1)
-		r.stall(100)
-		begin = time.Now()
-		if err := r.stop(); err != nil || time.Since(begin) > time.Second {
-			t.Errorf("Serve has returned %v after %v", err, time.Since(begin))
-		}
-		r.expectCloses(1)
-	})
-}
-
-// stall returns connections that have sent the beginning of a handshake.
-func (r *rig) stall(count int) (conns []net.Conn) {
-	for range count {
-		c := r.dialTCP()
-		io.WriteString(c, "\x16\x03\x01")
-		conns = append(conns, c)
-	}
-	synctest.Wait()
-	return conns
-}
-
-func TestFloodOfHandshakes(t *testing.T) {
-	testenv.FullOnly(t, "4,096 connections")
-	synctest.Test(t, func(t *testing.T) {
-		var cfg ringtail.Config
-		cfg.Limits.ConnsPerPeer = 10_000
-		r := start(t, &server.Server{}, cfg, tls.VersionTLS13)
-		begin := time.Now()
-		established := r.dial("")
-		oldest := r.stall(1)[0]
-		r.stall(4095)
-		r.expectLog("handshake has failed", 0)
-		r.expect(r.dial("echo a\n"), "a\n")
-		r.expectLast(oldest, "")
-		io.WriteString(established, "echo b\n")
-		r.expect(established, "b\n")
-		r.expectLog("the slowest of 4096", 1)
-		if got := time.Since(begin); got > time.Second {
-			t.Errorf("the clients have waited for %v", got)
-		}
-	})
-}
-
-func TestFailedHandshakeGetsItsAlert(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := start(t, &server.Server{}, ringtail.Config{}, tls.VersionTLS13)
-		r.dialTCP().Close() // a health check is no failure
-		synctest.Wait()
-		r.expectLog("handshake has failed", 0)
-		c := tls.Client(r.dialTCP(), &tls.Config{ServerName: "test", MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS10})
-		if err := c.Handshake(); err == nil || !strings.Contains(err.Error(), "remote error") {
-			t.Errorf("a client with an old version: %v", err)
-		}
-		time.Sleep(time.Minute)
-		r.expectLog("unsupported versions", 1)
 		r.expectCloses(0)
 	})
 }
 
-// The bytes of a handshake count, although crypto/tls holds them.
-func TestHandshakesCountAsBuffers(t *testing.T) {
+func TestInputOfGoCountsAsABuffer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := start(t, &server.Server{MaxBufferedBytes: 100_000}, ringtail.Config{}, tls.VersionTLS13)
-		for range 10 {
-			io.WriteString(r.dialTCP(), "\x16\x03\x01\x40\x00"+strings.Repeat("x", 15_000))
+		r := start(t, &server.Server{MaxBufferedBytes: 4096}, ringtail.Config{}, 0)
+		for range 5 {
+			r.dial("hang " + strings.Repeat("x", 1000) + "\n")
 			synctest.Wait()
 		}
-		r.expectLog("share of MaxBufferedBytes", 1)
-		r.expect(r.dial("echo a\n"), "a\n")
+		r.expectClose(syscall.ENOBUFS)
+	})
+}
+
+// The function of Go still runs if a Write has closed the connection, so that it can clean up.
+func TestGoAfterAFailedWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, &server.Server{MaxBufferedBytes: 4096, Handler: func(c *server.Conn, in []byte) (int, error) {
+			c.Go(func(ctx context.Context, _ io.Writer) error { <-ctx.Done(); return nil })
+			if _, err := c.Write(pattern(5000)); !errors.Is(err, syscall.ENOBUFS) {
+				t.Errorf("Write has returned %v", err)
+			}
+			return len(in), nil
+		}}, ringtail.Config{}, 0)
+		r.dial("a")
+		r.expectClose(syscall.ENOBUFS)
 	})
 }

@@ -59,9 +59,7 @@ func (m *memory) get(size int) []byte {
 	spare := &m.spare[bits.TrailingZeros(uint(size))]
 	last := len(*spare) - 1
 	if last < 0 {
-		if m.held+m.spareBytes > m.limit {
-			m.dropSpares()
-		}
+		m.trimSpares()
 		return make([]byte, 0, size)
 	}
 	p := (*spare)[last]
@@ -88,6 +86,13 @@ func (m *memory) put(p []byte) {
 	spare := &m.spare[bits.TrailingZeros(uint(size))]
 	*spare = append(*spare, p[:0])
 	m.spareBytes += size
+}
+
+// trimSpares follows a call of hold for memory that is no spare buffer.
+func (m *memory) trimSpares() {
+	if m.held+m.spareBytes > m.limit {
+		m.dropSpares()
+	}
 }
 
 func (m *memory) dropSpares() {

@@ -4,8 +4,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"testing"
-
-	"github.com/ringtail-net/ringtail/api"
 )
 
 // Whatever the connections do, their buffers and the spare ones stay within the limit, and no
@@ -76,21 +74,5 @@ func TestBufferGrowsInLinearTime(t *testing.T) {
 	}
 	if copied > 2*size {
 		t.Errorf("%d bytes were copied for %d", copied, size)
-	}
-}
-
-// A step of the sweep visits only a part of the connections.
-func TestSweepProceedsInSteps(t *testing.T) {
-	lib := api.New(api.NewMemory(), api.Config{})
-	defer lib.Exit()
-	l := newLoop(&service{}, lib)
-	for range 3 * connsPerStep {
-		l.conns = append(l.conns, &Conn{loop: l})
-	}
-	l.sweep.round = sweepsPerTimeout
-	for step := 1; step <= 3; step++ {
-		if l.sweepSome(); len(l.batch) != step*connsPerStep {
-			t.Fatalf("%d connections are closed after step %d", len(l.batch), step)
-		}
 	}
 }

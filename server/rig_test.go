@@ -272,8 +272,13 @@ func (r *rig) expectLast(c net.Conn, want string) {
 // expectClose waits for the next call of OnClose.
 func (r *rig) expectClose(want error) {
 	r.Helper()
-	if err := <-r.closed; !errors.Is(err, want) {
-		r.Errorf("OnClose got %v, want %v", err, want)
+	select {
+	case err := <-r.closed:
+		if !errors.Is(err, want) {
+			r.Errorf("OnClose got %v, want %v", err, want)
+		}
+	case <-time.After(time.Minute):
+		r.Fatalf("no connection was closed, want %v", want)
 	}
 }
 

@@ -80,7 +80,7 @@ func (c *Conn) passInput() {
 	s.wire.in = append(s.wire.in, c.in.bytes()...)
 	c.release(&c.in)
 	s.handshakeBytes += n
-	c.reserve(s.handshakeBytes, n)
+	c.reserveForeign(s.handshakeBytes, n)
 }
 
 // establish follows a successful handshake.

@@ -1,0 +1,88 @@
+package server
+
+import (
+	"container/list"
+	"log/slog"
+	"syscall"
+	"testing"
+
+	"github.com/ringtail-net/ringtail/api"
+)
+
+// newTestLoop returns a loop whose batch nobody submits.
+func newTestLoop(t *testing.T) *loop {
+	lib := api.New(api.NewMemory(), api.Config{})
+	t.Cleanup(func() { lib.Exit() })
+	l := newLoop(&service{handler: (*Conn).Write, maxRequestBytes: 1 << 20, log: warnings{logger: slog.New(slog.DiscardHandler)}}, lib)
+	l.memory.limit = 1 << 20
+	return l
+}
+
+func popped(text string) *api.Completion {
+	return &api.Completion{Op: api.OpPop, SGA: api.SGAOf([]byte(text))}
+}
+
+// A step of the sweep visits only a part of the connections.
+func TestSweepProceedsInSteps(t *testing.T) {
+	l := newTestLoop(t)
+	for range 3 * connsPerStep {
+		l.conns = append(l.conns, &Conn{loop: l})
+	}
+	l.sweep.round = sweepsPerTimeout
+	for step := 1; step <= 3; step++ {
+		if l.sweepSome(); len(l.batch) != step*connsPerStep {
+			t.Fatalf("%d connections are closed after step %d", len(l.batch), step)
+		}
+	}
+}
+
+// A response could move the buffer that the push has borrowed.
+func TestNoResponseIsWrittenDuringAPush(t *testing.T) {
+	c := &Conn{loop: newTestLoop(t), listener: new(listener), state: serving}
+	c.handle(popped("a"))
+	c.handle(popped("b"))
+	if got := string(c.out.bytes()); got != "a" {
+		t.Errorf("the output is %q during the first push", got)
+	}
+	c.handle(&api.Completion{Op: api.OpPush, N: 1})
+	if got := string(c.pushed[0]); got != "b" {
+		t.Errorf("the second push has %q", got)
+	}
+}
+
+// A close without a timeout would keep the buffer of the push for 30 s, outside the limit.
+func TestAbortDoesNotWaitForItsPush(t *testing.T) {
+	l := newTestLoop(t)
+	c := &Conn{loop: l, listener: new(listener), state: serving}
+	c.handle(popped("a"))
+	c.abort(errIdle)
+	if last := l.batch[len(l.batch)-1]; last.Op != api.OpClose || last.Timeout == 0 || last.Timeout >= lingerTime {
+		t.Errorf("the last submission is %+v", last)
+	}
+}
+
+func TestFailedAccept(t *testing.T) {
+	l, ln := newTestLoop(t), &listener{pending: 2}
+	l.handleListener(ln, &api.Completion{Op: api.OpAccept, Err: syscall.EMFILE})
+	if l.isStopping || ln.pending != 2 || len(l.batch) != 1 || l.batch[0].Op != api.OpTimer {
+		t.Errorf("after EMFILE, %d operations are pending, and the batch is %+v", ln.pending, l.batch)
+	}
+	l.handleListener(ln, &api.Completion{Op: api.OpAccept, Err: syscall.ENETDOWN})
+	if l.err != syscall.ENETDOWN {
+		t.Errorf("after the failure of the last device, the loop's error is %v", l.err)
+	}
+}
+
+func TestAnsweredHandshakeIsClosedLast(t *testing.T) {
+	l := newTestLoop(t)
+	var places []*list.Element
+	for range 2 {
+		c := &Conn{loop: l, tls: &session{wire: wire{out: []byte("hello")}}}
+		c.tls.handshake = l.handshakes.PushBack(c)
+		places = append(places, c.tls.handshake)
+	}
+	places[0].Value.(*Conn).exchange()
+	if l.handshakes.Front() != places[1] {
+		t.Error("the handshake that has made progress would be closed first")
+	}
+}

@@ -1,0 +1,215 @@
+package server_test
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"net"
+	"net/netip"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/server"
+)
+
+// A corkedConn holds back all writes after the first, until flush.
+type corkedConn struct {
+	net.Conn
+	writes int
+	held   []byte
+}
+
+func (c *corkedConn) Write(p []byte) (int, error) {
+	if c.writes++; c.writes == 1 {
+		return c.Conn.Write(p)
+	}
+	c.held = append(c.held, p...)
+	return len(p), nil
+}
+
+func (c *corkedConn) flush() {
+	c.Conn.Write(c.held)
+	c.held = nil
+}
+
+// A request that arrives with the end of the handshake keeps its bytes while more bytes arrive.
+func TestInputOfGoSurvivesThePopOfTheHandshake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, &server.Server{}, ringtail.Config{}, tls.VersionTLS13)
+		raw := &corkedConn{Conn: r.dialTCP()}
+		c := tls.Client(raw, r.tls)
+		io.WriteString(c, "slow mine\necho ")
+		raw.flush()
+		time.Sleep(100 * time.Millisecond)
+		io.WriteString(c, strings.Repeat("x", 600)+"\n")
+		raw.flush()
+		time.Sleep(100 * time.Millisecond)
+		r.dial("echo SECRET of another client")
+		r.expect(c, "hello\nslow:mine\n")
+	})
+}
+
+func TestBadRecordEndsGo(t *testing.T) {
+	for _, size := range []int{1 << 20, 10} {
+		synctest.Test(t, func(t *testing.T) {
+			var writes atomic.Int32
+			r := start(t, &server.Server{Handler: func(c *server.Conn, in []byte) (int, error) {
+				c.Go(func(_ context.Context, w io.Writer) error {
+					for {
+						time.Sleep(time.Second)
+						if _, err := w.Write(make([]byte, size)); err != nil {
+							return err
+						}
+						writes.Add(1)
+					}
+				})
+				return len(in), nil
+			}}, ringtail.Config{}, tls.VersionTLS13)
+			c := r.dial("a").(*tls.Conn).NetConn()
+			synctest.Wait()
+			io.WriteString(c, "\x17\x03\x03\x00\x20"+strings.Repeat("x", 32))
+			synctest.Wait()
+			c.Close()
+			time.Sleep(time.Hour)
+			if len(r.closed) == 0 {
+				t.Errorf("size %d: open an hour after the client has left; %d writes succeeded", size, writes.Load())
+			}
+		})
+	}
+}
+
+// crypto/tls reports a missing close_notify as an ordinary EOF, so the test looks below it.
+func TestCloseNotify(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, &server.Server{}, ringtail.Config{}, tls.VersionTLS12)
+		const alert = 21
+		if rest, _ := io.ReadAll(r.dial("quit\n").(*tls.Conn).NetConn()); len(rest) == 0 || rest[0] != alert {
+			t.Errorf("the last bytes are %x", rest)
+		}
+	})
+}
+
+func TestHandshakesUseHalfOfTheCPUs(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
+	synctest.Test(t, func(t *testing.T) {
+		var running atomic.Int32
+		r, s := newRig(t, ringtail.Config{}), &server.Server{Handler: lines}
+		addr, err := s.ListenTLS(r.host.LibOS(), netip.AddrPortFrom(r.ip, 0), &tls.Config{
+			GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+				running.Add(1)
+				<-hello.Context().Done()
+				return nil, errRefused
+			},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.addr = addr.String()
+		r.serve(s)
+		for range 10 {
+			go tls.Client(r.dialTCP(), &tls.Config{ServerName: "test"}).Handshake()
+		}
+		if time.Sleep(10 * time.Millisecond); running.Load() != 2 {
+			t.Errorf("%d handshakes run on 4 CPUs", running.Load())
+		}
+	})
+}
+
+// Stalled handshakes hold up no other handshake, and end after ten seconds, or at a stop.
+func TestStalledHandshakes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, &server.Server{}, ringtail.Config{}, tls.VersionTLS13)
+		begin := time.Now()
+		stalled := r.stall(100)
+		for range 8 {
+			go tls.Client(r.dialTCP(), &tls.Config{ServerName: "blocks"}).Handshake()
+		}
+		synctest.Wait()
+		if r.expectLast(r.dial("echo a\nquit\n"), "a\n"); time.Since(begin) > time.Second {
+			t.Errorf("a handshake has waited for %v", time.Since(begin))
+		}
+		for _, c := range append(stalled, r.dialTCP()) {
+			r.expectLast(c, "")
+		}
+		if got := time.Since(begin).Round(time.Second); got != 10*time.Second {
+			t.Errorf("the handshakes have ended after %v", got)
+		}
+		r.expectLog("took longer than 10s", 1)
+		r.stall(100)
+		begin = time.Now()
+		if err := r.stop(); err != nil || time.Since(begin) > time.Second {
+			t.Errorf("Serve has returned %v after %v", err, time.Since(begin))
+		}
+		r.expectCloses(1)
+	})
+}
+
+// stall returns connections that have sent the beginning of a handshake.
+func (r *rig) stall(count int) (conns []net.Conn) {
+	for range count {
+		c := r.dialTCP()
+		io.WriteString(c, "\x16\x03\x01")
+		conns = append(conns, c)
+	}
+	synctest.Wait()
+	return conns
+}
+
+func TestFloodOfHandshakes(t *testing.T) {
+	testenv.FullOnly(t, "4,096 connections")
+	synctest.Test(t, func(t *testing.T) {
+		var cfg ringtail.Config
+		cfg.Limits.ConnsPerPeer = 10_000
+		r := start(t, &server.Server{}, cfg, tls.VersionTLS13)
+		established := r.dial("")
+		r.stall(1)[0].Close() // leaves its place to another handshake
+		time.Sleep(time.Minute)
+		begin := time.Now()
+		oldest := r.stall(1)[0]
+		r.stall(4095)
+		r.expectLog("the slowest of 4096", 0)
+		r.expect(r.dial("echo a\n"), "a\n")
+		r.expectLast(oldest, "")
+		io.WriteString(established, "echo b\n")
+		r.expect(established, "b\n")
+		r.expectLog("the slowest of 4096", 1)
+		if got := time.Since(begin); got > time.Second {
+			t.Errorf("the clients have waited for %v", got)
+		}
+	})
+}
+
+func TestFailedHandshakeGetsItsAlert(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, &server.Server{}, ringtail.Config{}, tls.VersionTLS13)
+		r.dialTCP().Close() // a health check is no failure
+		synctest.Wait()
+		r.expectLog("handshake has failed", 0)
+		c := tls.Client(r.dialTCP(), &tls.Config{ServerName: "test", MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS10})
+		if err := c.Handshake(); err == nil || !strings.Contains(err.Error(), "remote error") {
+			t.Errorf("a client with an old version: %v", err)
+		}
+		time.Sleep(time.Minute)
+		r.expectLog("unsupported versions", 1)
+		r.expectCloses(0)
+	})
+}
+
+// The bytes of a handshake count, although crypto/tls holds them.
+func TestHandshakesCountAsBuffers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, &server.Server{MaxBufferedBytes: 100_000}, ringtail.Config{}, tls.VersionTLS13)
+		for range 10 {
+			io.WriteString(r.dialTCP(), "\x16\x03\x01\x40\x00"+strings.Repeat("x", 15_000))
+			synctest.Wait()
+		}
+		r.expectLog("share of MaxBufferedBytes", 1)
+		r.expect(r.dial("echo a\n"), "a\n")
+	})
+}
