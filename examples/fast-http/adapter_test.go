@@ -256,8 +256,9 @@ func cut(input, cuts []byte) (pieces [][]byte) {
 
 var date = regexp.MustCompile("Date: .*\r\n")
 
-// normalize removes the dates, and two intended differences. The adapter does not invite a body that
-// it will refuse. And for a head that is both invalid and too long, fasthttp's status depends on the cuts.
+// normalize removes the dates, and two intended differences. The adapter does not invite a body
+// that it will refuse. And for a head that is both invalid and too long, fasthttp's status depends
+// on the cuts.
 func normalize(responses string) string {
 	const tooLarge = "HTTP/1.1 413 "
 	responses = strings.Replace(responses, string(continueResponse)+tooLarge, tooLarge, 1)

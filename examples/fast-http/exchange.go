@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"os"
 
 	"github.com/valyala/fasthttp"
 )
@@ -41,13 +42,14 @@ type exchange struct {
 
 func newExchange() *exchange {
 	x := &exchange{r: bufio.NewReaderSize(nil, maxHead), w: bufio.NewWriter(nil)}
-	x.ctx.Init2(x, slog.NewLogLogger(slog.Default().Handler(), slog.LevelInfo), false)
+	x.ctx.Init2(x, slog.NewLogLogger(slog.NewTextHandler(os.Stderr, nil), slog.LevelInfo), false)
 	return x
 }
 
 func (x *exchange) reset() {
 	x.ctx.Request.Reset()
 	x.ctx.Response.Reset()
+	x.ctx.SetRemoteAddr(nil)
 	x.w.Reset(nil)
 	x.conn, x.unread, x.isStarved = nil, nil, false
 }
