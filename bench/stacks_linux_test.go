@@ -70,7 +70,7 @@ func measured(t *testing.T, args string) []report.Ratio {
 func TestEveryRowIsMeasured(t *testing.T) {
 	args, dpdk := "", probe("dpdk") == nil
 	if dpdk {
-		args = "--peer ours-memif,ours-memif-net,ours-dpdk,ours-dpdk-net"
+		args = "--peer ours-memif,ours-memif-net,ours-dpdk,ours-dpdk-net,ours-dpdk-server"
 	}
 	want := slices.DeleteFunc(slices.Clone(report.Rows), func(r report.Row) bool { return overMemif(r) != dpdk })
 	if got := measured(t, args); !slices.EqualFunc(got, want, func(a report.Ratio, b report.Row) bool { return a.Key == b.Key }) {

@@ -158,6 +158,7 @@ var Base = []Peer{
 
 	onDPDK("ours-dpdk", "batch", "", nil),
 	onDPDK("ours-dpdk-net", "net", "", allButDownload),
+	onDPDK("ours-dpdk-server", "server", "", []string{"dpdk-rtt", "dpdk-64", "dpdk-10000", "dpdk-100000", "dpdk-connect"}),
 	onDPDK("ours-dpdk-gvisor", "batch", "gvisor", nil),
 	onDPDK("ours-dpdk-gvisor-net", "net", "gvisor", allButDownload),
 	{Name: "bare-dpdk", Cable: Memif, OnDPDK: "reflector", C: []string{"{dir}/dpdk-reflector", "{socket}"}, Only: allButDownload},

@@ -20,4 +20,4 @@ func pinnedQueues(ctx context.Context, lib *api.LibOS, ready func()) error {
 	return Queues(ctx, lib, ready)
 }
 
-func init() { Roles["heap-pinned"] = besideHeap(host(eventLoop(pinnedQueues).onQueues)) }
+func init() { Roles["heap-pinned"] = besideHeap(OnHost(eventLoop(pinnedQueues).onQueues)) }

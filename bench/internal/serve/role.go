@@ -27,10 +27,10 @@ type Role func(words []string, in io.Reader, out io.Writer) error
 // "demikernel PROGRAM SPEC CIDR" runs the echo server of capi/examples, after the first byte of in.
 // "program PROGRAM ARGUMENT…" does so for any server whose first line of output means that it is ready.
 var Roles = map[string]Role{
-	"kernel": kernel, "queue": host(eventLoop(Queues).onQueues), "net": host(onNet), "bare": bare, "demikernel": demikernel, "program": program,
+	"kernel": kernel, "queue": OnHost(eventLoop(Queues).onQueues), "net": OnHost(onNet), "bare": bare, "demikernel": demikernel, "program": program,
 	"wait": func(_ []string, in io.Reader, out io.Writer) error { return Ready(in, out) },
 
-	"batch": host(eventLoop(batches).onQueues), // like "queue"; see batch.go
+	"batch": OnHost(eventLoop(batches).onQueues), // like "queue"; see batch.go
 
 	"feed": feedOnQueue, "feed-kernel": feedOnKernel, // see feed.go
 
@@ -100,7 +100,8 @@ func Open(spec, addr, cores string) (*ringtail.Host, error) {
 	return h, nil
 }
 
-func host(serve func(*ringtail.Host, io.Reader, io.Writer) error) Role {
+// OnHost returns a role that opens a host, and serves on it. Its words are SPEC CIDR [CORES].
+func OnHost(serve func(*ringtail.Host, io.Reader, io.Writer) error) Role {
 	return func(words []string, in io.Reader, out io.Writer) error {
 		if len(words) != 2 && len(words) != 3 {
 			return fmt.Errorf("want a spec, an address and perhaps a number of cores, not %q", words)
