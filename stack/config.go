@@ -162,11 +162,11 @@ type Route struct {
 // (at least 128 KiB if possible), and Neighbors applies to each core separately.
 //
 // The host logs a warning when a limit first refuses or drops something, and then at most once a
-// minute. It holds no lock while it logs. TimeWait is logged at the level Info. Three kinds of
-// drops are logged a second late: those of a device's receive ring, those for a slow peer, and
-// those of the accept queue on gVisor's TCP. With --addr kernel, the host notices the drops of a
-// UDP socket in the kernel within 64 reads, when the counters are read, and at the close. These
-// limits log nothing:
+// minute. It holds no lock while it logs. TimeWait is logged at the level Info, and a second late.
+// Three kinds of drops are also logged a second late: those of a device's receive ring, those for a
+// slow peer, and those of the accept queue on gVisor's TCP. With --addr kernel, the host notices
+// the drops of a UDP socket in the kernel within 64 reads, when the counters are read, and at the
+// close. These limits log nothing:
 //
 //   - A write that blocks, a SYN cookie, and the caches of neighbours, routes, path MTUs and
 //     sequence numbers. Nothing is lost.

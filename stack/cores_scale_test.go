@@ -267,7 +267,7 @@ func isolate(t *testing.T, e *engine) (restore func()) {
 		if c != e {
 			c.loop.Lock()
 			posted[c] = c.loop.Posted()
-			locks = append(locks, &c.ready.mu, lock(c.clock, "mu"), lock(c.peers.counts, "own.mu"))
+			locks = append(locks, &c.ready.mu, lock(c.clock, "mu"), lock(c.peers.counts, "mu"))
 		}
 	}
 	for _, l := range locks {

@@ -36,9 +36,8 @@ func (v hostView) HasConns(port uint16) (found bool) {
 
 func (v hostView) CountConn(peer netip.Addr) bool {
 	e := v.Owner.all[0]
-	open := e.openConns()
-	if open < e.cfg.Limits.Conns {
-		if e.tryCount(peer, open) {
+	if !e.openConnsReach(e.cfg.Limits.Conns) {
+		if e.tryCount(peer, e.openConnsReach) {
 			e.peers.counts.Outside.Add(1)
 			return true
 		}

@@ -2,12 +2,12 @@ package stack
 
 import (
 	"net/netip"
-	"sync/atomic"
 	"time"
 
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
+	"github.com/ringtail-net/ringtail/stack/internal/tally"
 	"github.com/ringtail-net/ringtail/stack/internal/timers"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -24,8 +24,8 @@ type peers struct {
 	counts *limit.Conns // the connections of each peer, on all cores
 
 	// These count for all cores, and include dialed connections.
-	flows     *atomic.Int64 // the connections on Ringtail's TCP, including those in TIME-WAIT
-	timeWaits *timers.TimeWaitLimit
+	flows     *tally.Part // the connections on Ringtail's TCP, including those in TIME-WAIT
+	timeWaits *tally.Part
 
 	// closing lists the closed TCP sockets whose connections are not over, including dialed ones. A
 	// flow is removed as soon as it is over. gVisor does not report that moment, so its endpoints
@@ -125,7 +125,7 @@ func (e *engine) mayOpen(a netip.Addr) bool {
 // the segment. The connections of the host to itself are counted, but are never refused.
 func (e *engine) admitConn(a netip.Addr) bool {
 	if e.hostHasRoom() {
-		if e.tryCount(a, e.openConns()) {
+		if e.tryCount(a, e.openConnsReach) {
 			return true
 		}
 	}
@@ -134,7 +134,7 @@ func (e *engine) admitConn(a netip.Addr) bool {
 		return true
 	}
 	if e.mayOpen(a) { // mayOpen also stops counting the connections that are over
-		if e.tryCount(a, e.openConns()) {
+		if e.tryCount(a, e.openConnsReach) {
 			return true
 		}
 	}
@@ -145,8 +145,8 @@ func (e *engine) admitConn(a netip.Addr) bool {
 // admitAccepted is like admitConn, for a connection that gVisor has already established. It runs
 // nothing on other cores, because its caller may hold the lock of a shared listener.
 func (e *engine) admitAccepted(a netip.Addr) bool {
-	// openConns would include this connection, and those behind it in the accept queue.
-	if e.tryCount(a, e.peers.counts.Total()) {
+	// openConnsReach would include this connection, and those behind it in the accept queue.
+	if e.tryCount(a, e.peers.counts.TotalReaches) {
 		return true
 	}
 	if e.isOwnAddress(gv.Address(a)) {
@@ -154,7 +154,7 @@ func (e *engine) admitAccepted(a netip.Addr) bool {
 		return true
 	}
 	e.peers.sweep()
-	if e.tryCount(a, e.peers.counts.Total()) {
+	if e.tryCount(a, e.peers.counts.TotalReaches) {
 		return true
 	}
 	e.logRefusal(a)
@@ -164,7 +164,7 @@ func (e *engine) admitAccepted(a netip.Addr) bool {
 // logRefusal logs the limit that has refused a connection of a peer.
 func (e *engine) logRefusal(a netip.Addr) {
 	kind := limit.PeerConns
-	if max(e.openConns(), e.peers.counts.Total()) >= e.cfg.Limits.Conns {
+	if most := e.cfg.Limits.Conns; e.openConnsReach(most) || e.peers.counts.TotalReaches(most) {
 		kind = limit.HostConns
 	} else if !e.alwaysLimitsPeers() {
 		kind = limit.CrowdedPeerConns
@@ -190,17 +190,19 @@ func (e *engine) isOwnAddress(a tcpip.Address) bool {
 	return gv.IP(a).IsLoopback() || e.st.CheckLocalAddress(0, gv.ProtocolOf(a), a) != 0
 }
 
-// tryCount counts a connection of a peer, if the limits allow that while the host has open connections.
-func (e *engine) tryCount(a netip.Addr, open int) bool {
-	return e.peers.counts.TryAdd(limit.PeerOf(a), e.peerLimit(open), e.cfg.Limits.Conns)
+// tryCount counts a connection of a peer, if the limits allow that. hostReaches is as for
+// peerLimit.
+func (e *engine) tryCount(a netip.Addr, hostReaches func(conns int) bool) bool {
+	return e.peers.counts.TryAdd(limit.PeerOf(a), e.peerLimit(hostReaches), e.cfg.Limits.Conns)
 }
 
-// peerLimit returns how many connections one peer may have while the host has open connections. The
-// default limit only keeps the last quarter of Limits.Conns for other peers, because a single address
-// may be a load balancer with all the clients of a service behind it.
-func (e *engine) peerLimit(open int) int {
+// peerLimit returns how many connections one peer may have. hostReaches reports whether the host
+// has at least so many connections. The default limit only keeps the last quarter of Limits.Conns
+// for other peers, because a single address may be a load balancer with all the clients of a
+// service behind it.
+func (e *engine) peerLimit(hostReaches func(conns int) bool) int {
 	l := &e.cfg.Limits
-	if e.alwaysLimitsPeers() || open >= l.Conns-l.Conns/4 {
+	if e.alwaysLimitsPeers() || hostReaches(l.Conns-l.Conns/4) {
 		return l.connsPerPeer()
 	}
 	return l.Conns
@@ -216,7 +218,7 @@ func (e *engine) alwaysLimitsPeers() bool {
 // looks for closed connections that are over.
 func (e *engine) peerHasRoom(a netip.Addr) bool {
 	fits := func() bool {
-		return e.peers.counts.HasRoom(limit.PeerOf(a), e.peerLimit(e.openConns()), e.cfg.Limits.Conns)
+		return e.peers.counts.HasRoom(limit.PeerOf(a), e.peerLimit(e.openConnsReach), e.cfg.Limits.Conns)
 	}
 	if fits() {
 		return true
@@ -231,7 +233,7 @@ func (e *engine) peerHasRoom(a netip.Addr) bool {
 		return true
 	}
 	e.peers.sweepAt = now + int64(sweepInterval)
-	if e.peers.counts.Total() >= e.cfg.Limits.Conns {
+	if e.peers.counts.TotalReaches(e.cfg.Limits.Conns) {
 		e.reclaimConns()
 	}
 	return false
@@ -239,22 +241,30 @@ func (e *engine) peerHasRoom(a netip.Addr) bool {
 
 // hostHasRoom reports whether the host is below Limits.Conns.
 func (e *engine) hostHasRoom() bool {
-	if e.openConns() < e.cfg.Limits.Conns {
+	if !e.openConnsReach(e.cfg.Limits.Conns) {
 		return true
 	}
 	e.reclaimConns()
 	return false
 }
 
-// openConns returns how many connections count towards Limits.Conns, including those that the host has
-// dialed.
-func (e *engine) openConns() int {
+// openConnsReach reports whether at least n connections count towards Limits.Conns, including those
+// that the host has dialed. It reads the counts of the other cores only if their sum is close to n.
+func (e *engine) openConnsReach(n int) bool {
 	p := &e.peers
-	open := int(p.counts.Outside.Load()+p.flows.Load()) - p.timeWaits.Total()
+	others := int(p.counts.Outside.Load())
 	if !e.mode.ownTCP { // gVisor counts its connections for each stack
 		for _, c := range e.all {
-			open += int(c.st.Stats().TCP.CurrentConnected.Value())
+			others += int(c.st.Stats().TCP.CurrentConnected.Value())
 		}
 	}
-	return open
+	minFlows, maxFlows := p.flows.Bounds()
+	minTimeWaits, maxTimeWaits := p.timeWaits.Bounds()
+	switch {
+	case others+maxFlows-minTimeWaits < n:
+		return false
+	case others+minFlows-maxTimeWaits >= n:
+		return true
+	}
+	return others+p.flows.Sum()-p.timeWaits.Sum() >= n
 }

@@ -13,6 +13,10 @@ import "sync"
 // Count is how many objects are allocated at a time.
 const Count = 32
 
+// Padding keeps the fields before it and the memory after it in different cache lines. It is two
+// lines long, because CPUs fetch lines in pairs.
+type Padding [128]byte
+
 // An Allocator returns new objects. It is safe for concurrent use.
 type Allocator[T any] struct {
 	On bool // set before the first use; false: New is the built-in new

@@ -3,7 +3,6 @@ package intercept
 import (
 	"cmp"
 	"maps"
-	"math"
 	"net/netip"
 	"slices"
 	"syscall"
@@ -118,7 +117,7 @@ func (l *Listener) receiveRequest(id stack.TransportEndpointID, nic tcpip.NICID)
 func (l *Listener) admit(peer netip.Addr) bool {
 	t := l.table
 	if !l.isTCP() {
-		admitted := t.udpRequests.TryAdd(limit.PeerOf(peer), t.cfg.SessionsPerPeer, math.MaxInt)
+		admitted := t.udpRequests.TryAdd(limit.PeerOf(peer), t.cfg.SessionsPerPeer)
 		if !admitted {
 			t.cfg.Reached.AddPeer(limit.PeerConversations, peer)
 		}

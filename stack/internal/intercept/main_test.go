@@ -62,7 +62,7 @@ func newRig(t *testing.T, sessions, perPeer int) *rig {
 	near, far, err := loopback.Pair(loopback.Config{})
 	must(t, err)
 	t.Cleanup(func() { near.Close(); far.Close() })
-	r := &rig{t: t, now: time.Unix(1e9, 0), drops: map[string]int{}, peers: limit.NewConns(1, maphash.MakeSeed())[0]}
+	r := &rig{t: t, now: time.Unix(1e9, 0), drops: map[string]int{}, peers: &limit.NewConns(1, maphash.MakeSeed(), 0, 0)[0]}
 	r.clock = timers.New(timers.Config{Now: func() time.Time { return r.now }})
 	r.router, r.peer = r.newNode(near, "10.0.0.1/24"), r.newNode(far, "10.0.0.2/24")
 	r.peer.st.AddRoute(tcpip.Route{Destination: farAway.Addr.WithPrefix().Subnet(), Gateway: tcpip.AddrFrom4([4]byte{10, 0, 0, 1}), NIC: nic})

@@ -25,6 +25,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringtail-net/ringtail/internal/base/adjacent"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 )
 
@@ -60,6 +61,7 @@ type Accounts struct {
 
 	ledger *Ledger
 	byPeer map[netip.Addr]*account
+	_      adjacent.Padding // the next allocation is the Accounts of another core
 }
 
 // usage is how many bytes connections hold, and how many accounts hold any.

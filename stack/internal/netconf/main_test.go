@@ -71,7 +71,7 @@ func newRig(t *testing.T, cfg Config, i Interface) *rig {
 	i.Name, i.Device, i.MTU = "eth0", near, near.Info().MTU
 	cfg.Name, cfg.Interfaces, cfg.Simulated = "host", []Interface{i}, true
 	cfg.Log, cfg.IP = slog.New(slog.DiscardHandler), new(iplayer.Wrapper)
-	cfg.Clock = timers.New(timers.Config{Now: func() time.Time { return r.now }, TimeWaits: &timers.TimeWaitLimit{Max: 1}})
+	cfg.Clock = timers.New(timers.Config{Now: func() time.Time { return r.now }})
 	r.Manager, err = New(cfg, r)
 	must(t, err)
 	opts := stack.Options{TransportProtocols: []stack.TransportProtocolFactory{udp.NewProtocol}, Clock: cfg.Clock.ForStack(), HandleLocal: true}

@@ -3,6 +3,8 @@ package timers
 import (
 	"testing"
 	"time"
+
+	"github.com/ringtail-net/ringtail/stack/internal/tally"
 )
 
 func (r *rig) checkTimeWaits(want int, wantEarly uint64) {
@@ -13,7 +15,7 @@ func (r *rig) checkTimeWaits(want int, wantEarly uint64) {
 }
 
 func TestOldestTimeWaitEndsAtTheLimit(t *testing.T) {
-	r := newRig(t, Config{TimeWaits: &TimeWaitLimit{Max: 2}})
+	r := newRig(t, Config{TimeWaits: &tally.New(1, 2)[0], MaxTimeWaits: 2})
 	r.ForStack().AfterFunc(TimeWait-1, r.record("x")) // another duration does not count
 	r.AfterFunc(TimeWait, r.record("y"))              // nor does a timer that is not gVisor's
 	a := r.ForStack().AfterFunc(TimeWait, r.record("a"))
@@ -34,8 +36,9 @@ func TestOldestTimeWaitEndsAtTheLimit(t *testing.T) {
 }
 
 func TestClocksShareTheTimeWaitLimit(t *testing.T) {
-	cfg := Config{TimeWaits: &TimeWaitLimit{Max: 1}}
-	first, second := newRig(t, cfg), newRig(t, cfg)
+	parts := tally.New(2, 1<<20) // no change is large enough for a report
+	first := newRig(t, Config{TimeWaits: &parts[0], MaxTimeWaits: 1})
+	second := newRig(t, Config{TimeWaits: &parts[1], MaxTimeWaits: 1})
 	a := first.ForStack().AfterFunc(TimeWait, first.record("a"))
 	second.ForStack().AfterFunc(TimeWait, second.record("b"))
 	first.run(0, 10, "")
@@ -49,7 +52,7 @@ func TestClocksShareTheTimeWaitLimit(t *testing.T) {
 }
 
 func TestReopenNeedsANewSYNOrTwoOldOnes(t *testing.T) {
-	r := newRig(t, Config{TimeWaits: &TimeWaitLimit{Max: 2}})
+	r := newRig(t, Config{TimeWaits: &tally.New(1, 2)[0], MaxTimeWaits: 2})
 	a := r.ForStack().AfterFunc(TimeWait, r.record("a")).(*Timer)
 	b := r.ForStack().AfterFunc(TimeWait, r.record("b")).(*Timer)
 	if !a.Reopen(true) || r.called != "a" {
