@@ -117,6 +117,29 @@ func TestCoresShareNothingForAConnection(t *testing.T) {
 	}
 }
 
+// A dial takes only the lock of a few ports, from its SYN to the end of its TIME-WAIT.
+func TestCoresShareNothingForADial(t *testing.T) {
+	h, peers := connectEachCore(t, 4)
+	for k, core := range h.all {
+		c := &peers[k]
+		c.peerAddr = netip.AddrPortFrom(c.peerAddr.Addr(), c.peerAddr.Port()+4)
+		c.s = socketOn(t, core, api.TCP).(*socket)
+		runIsolated(t, core, func() {
+			connect := submit(h, api.Request{Kind: api.KindConnect, Sock: c.s, Addr: c.peerAddr})
+			c.deliver()
+			c.sayOn(core, syn|ack)
+			if r := <-connect.done; r.Err != nil {
+				t.Error(r.Err)
+			}
+			c.echoOn(core, 1)
+			c.endOn(core)
+		})
+	}
+	if n := h.Stats().TimeWaits; n != 4 {
+		t.Errorf("%d connections are in TIME-WAIT", n)
+	}
+}
+
 // An accept skips a core that is in a turn, and an option does not wait for the turn of its own core.
 func TestAcceptAndOptionsDoNotWaitForABusyCore(t *testing.T) {
 	h, peers := connectEachCore(t, 3)
@@ -260,7 +283,7 @@ func lockWaits() map[string]int64 {
 // Only the lock of shared listeners stays free: see countAccepting.
 func isolate(t *testing.T, e *engine) (restore func()) {
 	lock := private[sync.Mutex]
-	locks := []*sync.Mutex{lock(e.memory, "ledger.mu"), lock(e.ports, "mu"), lock(e.ports, "tuples.mu"), lock(&e.flows, "numbers.reopened.mu"), lock(e.all[0].links[0].dev, "mu")}
+	locks := []*sync.Mutex{lock(e.memory, "ledger.mu"), lock(e.ports, "mu"), lock(&e.flows, "numbers.reopened.mu"), lock(e.all[0].links[0].dev, "mu")}
 	posted := map[*engine]int{} // the tasks of the other cores, which cannot take any meanwhile
 	for _, c := range e.all {
 		locks = append(locks, lock(c.steer, "inbox.mu"))
@@ -273,12 +296,14 @@ func isolate(t *testing.T, e *engine) (restore func()) {
 	for _, l := range locks {
 		l.Lock()
 	}
-	ports := private[gvsync.RWMutex](e.st.PortManager, "mu")
+	ports, portRange := private[gvsync.RWMutex](e.st.PortManager, "mu"), private[gvsync.RWMutex](e.st.PortManager, "ephemeralMu")
 	ports.Lock()
+	portRange.Lock()
 	keeps := e.ip.Keeps
 	e.ip.Keeps = func(iplayer.Arrival) bool { panic("a segment has missed its flow") }
 	return func() {
 		ports.Unlock()
+		portRange.Unlock()
 		for _, l := range locks {
 			l.Unlock()
 		}

@@ -291,13 +291,24 @@ func TestHandshakeWithinAHost(t *testing.T) {
 	}
 }
 
+// setPortRange changes the ephemeral ports of an idle host.
+func setPortRange(h *Host, first, last uint16) {
+	for _, e := range h.all {
+		e.loop.Do(func() {
+			e.st.SetPortRange(first, last)
+			*private[uint16](&e.flows, "handshakes.ports.first") = first
+			*private[uint16](&e.flows, "handshakes.ports.last") = last
+		})
+	}
+}
+
 // The port of a connection is in use until the end of TIME-WAIT, and no longer.
 func TestFlowsReserveTheirPort(t *testing.T) {
 	forEachHandshake(t, func(t *testing.T, c *testPeer, open func(...api.Option)) {
 		if open(); c.listener != nil {
 			c.do(api.Request{Kind: api.KindClose, Sock: c.listener})
 		}
-		c.h.own.st.SetPortRange(c.hostAddr.Port(), c.hostAddr.Port())
+		setPortRange(c.h, c.hostAddr.Port(), c.hostAddr.Port())
 		check := func(when string, bind, connect error) {
 			t.Helper()
 			s := c.socket(api.ReuseAddr(false))

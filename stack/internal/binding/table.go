@@ -13,10 +13,10 @@
 // on one address on each core. And if the program never sets the option on a bound socket, the
 // connections that remain after the socket is closed count as having SO_REUSEADDR.
 //
-// A [Table] builds on gVisor's PortManager, which has a reservation for every port in use, including
-// the ports of gVisor's own connections and of the DHCP client. The PortManager cannot apply the
-// rules alone. It knows neither which sockets listen nor which ports to a destination are free, and
-// it lets two connections with SO_REUSEADDR have the same addresses.
+// A [Table] builds on gVisor's PortManager, which has a reservation for every port in use that a
+// bind may meet, including the ports of gVisor's own connections and of the DHCP client. The
+// PortManager cannot apply the rules alone. It knows neither which sockets listen nor which ports
+// to a destination are free, and it lets two connections with SO_REUSEADDR have the same addresses.
 //
 //	table := binding.NewTable()
 //	table.Attach(st) // the stack of each core
@@ -30,9 +30,10 @@
 // gVisor picks one.
 //
 // Those callers draw from their own random numbers (RFC 6056), on which the seeds of simulations
-// depend. All cores share one PortManager, and the accepted connections of a core share one reservation
-// for each address and port. Unlike Linux, gVisor fixes a reservation's SO_REUSEADDR at the bind, so
-// setting the option later cannot make an exclusive port shared.
+// depend. All cores share one PortManager. To avoid its lock, the accepted connections of a core
+// share one reservation for each address and port, and most dials have none (block.go). Unlike
+// Linux, gVisor fixes a reservation's SO_REUSEADDR at the bind, so setting the option later cannot
+// make an exclusive port shared.
 package binding
 
 import (
@@ -43,7 +44,6 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/ports"
@@ -52,9 +52,10 @@ import (
 
 // A Table has the ports of a host. It is safe for concurrent use.
 type Table struct {
-	ports  *ports.PortManager
-	tuples tuples
-	cores  atomic.Int32 // how often NewAccepted was called
+	ports     *ports.PortManager
+	blocks    *[1 << 16 / blockPorts]block
+	cores     atomic.Int32 // how often NewAccepted was called
+	revealing atomic.Int32 // how many calls of RevealAll are not done
 
 	// mu guards bound and all Bindings. It is held while gVisor binds an endpoint, so that no other
 	// core can come between the check and the bind.
@@ -72,7 +73,7 @@ type portKey struct {
 func NewTable() *Table {
 	return &Table{
 		ports:  ports.NewPortManager(),
-		tuples: tuples{inUse: map[bridge.FlowKey]uint64{}},
+		blocks: new([1 << 16 / blockPorts]block),
 		bound:  map[portKey][]*Binding{},
 	}
 }
@@ -148,7 +149,12 @@ func (t *Table) newBinding(s Socket, ep tcpip.Endpoint, at tcpip.FullAddress) *B
 func (t *Table) add(b *Binding, at tcpip.FullAddress, shared bool) error {
 	options := b.ep.SocketOptions()
 	options.SetReuseAddress(shared) // gVisor reads the option only during a bind
-	err := b.ep.Bind(at)
+	var err tcpip.Error
+	if b.key.stream {
+		err = t.BindEndpoint(b.ep, at)
+	} else {
+		err = b.ep.Bind(at)
+	}
 	options.SetReuseAddress(b.reuses)
 	if err != nil {
 		return gv.PortErrno(err, syscall.EADDRINUSE)

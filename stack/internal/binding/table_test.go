@@ -137,8 +137,8 @@ func TestEphemeralPortsAvoidBoundSockets(t *testing.T) {
 	}
 	key := bridge.KeyOf(id)
 	r.Release(&key, hold)
-	if len(r.tuples.inUse) != 0 {
-		t.Errorf("the table still has %v", r.tuples.inUse)
+	if conns := r.blocks[one.Port/blockPorts].conns; len(conns) != 0 {
+		t.Errorf("the table still has %v", conns)
 	}
 }
 
@@ -158,5 +158,29 @@ func TestCoresCannotDialTheSameConnection(t *testing.T) {
 	first.ep.Abort()
 	if !second.claimPeer(peer) {
 		t.Error("a connection that has ended still prevents a dial")
+	}
+}
+
+// A bind finds the dials that the PortManager has not seen, and obeys their SO_REUSEADDR.
+func TestBindMeetsHiddenDials(t *testing.T) {
+	for _, reuses := range []bool{false, true} {
+		r := newRig(t)
+		id := stack.TransportEndpointID{LocalAddress: one.Addr, LocalPort: one.Port, RemoteAddress: peer.Addr, RemotePort: peer.Port}
+		key, hold := bridge.KeyOf(id), r.ReserveEphemeral(id, reuses)
+		if r.blocks[0].conns[key.WithLocalPort(64)].hidden == 0 {
+			t.Fatal("the dial is not hidden")
+		}
+		s, ep := r.socket(0, false)
+		b, err := r.Bind(s, ep, one)
+		if (err == nil) != reuses {
+			t.Errorf("beside a dial with SO_REUSEADDR %v, a bind returns %v", reuses, err)
+		}
+		b.Release()
+		ep.Close()
+		r.Release(&key, hold)
+		s, ep = r.socket(0, false)
+		s.ReuseByDefault = false
+		_, err = r.Bind(s, ep, one)
+		r.must(err)
 	}
 }

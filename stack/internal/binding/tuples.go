@@ -1,8 +1,6 @@
 package binding
 
 import (
-	"sync"
-
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"gvisor.dev/gvisor/pkg/rand"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -28,22 +26,24 @@ const (
 // IsReusable reports whether a socket with SO_REUSEADDR can bind the port.
 func (h Hold) IsReusable() bool { return h == Reusable || h == acceptedReusable }
 
+func holdFor(reuses bool) Hold {
+	if reuses {
+		return Reusable
+	}
+	return Exclusive
+}
+
 // Reserve reserves the addresses of a dial from a bound socket, or of an intercepted connection. reuses
 // is the SO_REUSEADDR of the socket. Reserve returns NotHeld if another such connection has the
 // addresses.
 func (t *Table) Reserve(id stack.TransportEndpointID, reuses bool) Hold {
-	key := bridge.KeyOf(id)
-	hold := Exclusive
-	if reuses {
-		hold = Reusable
-	}
-	if !t.tuples.set(&key, true) {
+	key, hold := bridge.KeyOf(id), holdFor(reuses)
+	b := t.lockBlock(id.LocalPort)
+	defer b.mu.Unlock()
+	if b.has(&key) || !t.ports.ReserveTuple(reservation(id, hold)) {
 		return NotHeld
 	}
-	if !t.ports.ReserveTuple(reservation(id, hold)) {
-		t.tuples.set(&key, false)
-		return NotHeld
-	}
+	b.add(&key, hold, false)
 	return hold
 }
 
@@ -53,39 +53,62 @@ func (t *Table) ReserveEphemeral(id stack.TransportEndpointID, reuses bool) Hold
 	if id.LocalPort == id.RemotePort && id.LocalAddress == id.RemoteAddress {
 		return NotHeld
 	}
-	key := bridge.KeyOf(id)
-	if !t.tuples.set(&key, true) {
+	key, hold := bridge.KeyOf(id), holdFor(reuses)
+	b := t.lockBlock(id.LocalPort)
+	defer b.mu.Unlock()
+	if b.has(&key) {
 		return NotHeld
 	}
-	// Only an exclusive reservation conflicts with every bound socket. The port is given, so the
-	// PortManager draws no random number.
-	exclusive := reservation(id, Exclusive)
-	if _, err := t.ports.ReservePort(rand.RNG{}, exclusive, nil); err != nil {
-		t.tuples.set(&key, false)
+	isHidden := t.mayHide(b, id.LocalPort)
+	if !isHidden && !t.reserveUnlessBound(id, hold) {
 		return NotHeld
 	}
-	if !reuses {
-		return Exclusive
+	b.add(&key, hold, isHidden)
+	return hold
+}
+
+// reserveUnlessBound enters a connection in the PortManager. It returns false if a socket is bound
+// to the connection's port.
+func (t *Table) reserveUnlessBound(id stack.TransportEndpointID, hold Hold) bool {
+	// The port is given, so the PortManager draws no random number.
+	own := reservation(id, hold)
+	if _, err := t.ports.ReservePort(rand.RNG{}, own, nil); err != nil {
+		return false
 	}
-	t.ports.ReleasePort(exclusive)
-	t.ports.ReserveTuple(reservation(id, Reusable)) // t.tuples has kept other cores from the addresses
-	return Reusable
+	if hold == Exclusive {
+		return true
+	}
+	// Only an exclusive reservation conflicts with every bound socket. The probe has another
+	// destination, so that it does not conflict with the connection itself.
+	id.RemotePort = 0
+	probe := reservation(id, Exclusive)
+	if _, err := t.ports.ReservePort(rand.RNG{}, probe, nil); err != nil {
+		t.ports.ReleasePort(own)
+		return false
+	}
+	t.ports.ReleasePort(probe)
+	return true
 }
 
 // Release frees the addresses of a connection. It does nothing if hold is NotHeld.
 func (t *Table) Release(key *bridge.FlowKey, hold Hold) {
-	if hold != NotHeld {
+	if hold == NotHeld {
+		return
+	}
+	b := t.lockBlock(key.LocalPort())
+	defer b.mu.Unlock()
+	wasHidden := b.remove(key)
+	if !wasHidden {
 		t.ports.ReleasePort(reservation(key.ID(), hold))
-		t.tuples.set(key, false)
 	}
 }
 
 // UnusedPorts returns a bit for each of the 64 local ports from first on, which is a multiple of 64.
 // A bit is set if no connection has that port and the other addresses of key.
 func (t *Table) UnusedPorts(key *bridge.FlowKey, first uint16) uint64 {
-	t.tuples.mu.Lock()
-	defer t.tuples.mu.Unlock()
-	return ^t.tuples.inUse[key.WithLocalPort(first)]
+	b := t.lockBlock(first)
+	defer b.mu.Unlock()
+	return ^b.conns[key.WithLocalPort(first)].inUse
 }
 
 // networks saves an allocation for each reservation. Its index is 1 for IPv6.
@@ -101,29 +124,4 @@ func reservation(id stack.TransportEndpointID, hold Hold) ports.Reservation {
 		Dest:      tcpip.FullAddress{Addr: id.RemoteAddress, Port: id.RemotePort},
 		Flags:     ports.Flags{TupleOnly: hold.IsReusable()},
 	}
-}
-
-// tuples has the addresses and ports of the connections on Ringtail's TCP, except those of listeners.
-type tuples struct {
-	mu    sync.Mutex                // no other lock is taken while it is held
-	inUse map[bridge.FlowKey]uint64 // a bit for each of 64 local ports, under the key of the first
-}
-
-// set adds or removes a connection, and reports whether that has changed anything.
-func (t *tuples) set(key *bridge.FlowKey, inUse bool) bool {
-	port := key.LocalPort()
-	first := key.WithLocalPort(port &^ 63)
-	bit := uint64(1) << (port & 63)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	word := t.inUse[first]
-	switch {
-	case inUse == (word&bit != 0):
-		return false
-	case word == bit:
-		delete(t.inUse, first)
-	default:
-		t.inUse[first] = word ^ bit
-	}
-	return true
 }

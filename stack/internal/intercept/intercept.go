@@ -36,6 +36,7 @@ import (
 	"net/netip"
 	"syscall"
 
+	"github.com/ringtail-net/ringtail/stack/internal/binding"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
@@ -58,6 +59,7 @@ type Config struct {
 	// Drop counts a packet that was received on an interface and dropped.
 	Drop  func(nic tcpip.NICID, reason string)
 	Stack *stack.Stack
+	Ports *binding.Table // the stack is attached to it
 	Clock *timers.Clock
 	// Post runs a function in a later turn of the core. Other cores may call it.
 	Post func(func())

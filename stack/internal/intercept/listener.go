@@ -74,20 +74,26 @@ func (t *Table) Listen(ep tcpip.Endpoint, n api.Network, cfg api.InterceptConfig
 			return nil, syscall.EADDRINUSE
 		}
 	}
-	if err := ep.Bind(tcpip.FullAddress{Addr: gv.Address(loopback)}); err != nil {
+	if err := l.bind(tcpip.FullAddress{Addr: gv.Address(loopback)}); err != nil {
 		return nil, gv.Errno(err)
-	}
-	if l.isTCP() {
-		// gVisor switches to SYN cookies one place before its backlog is full, and would then not
-		// find the connection again.
-		if err := ep.Listen(cfg.Backlog + 2); err != nil {
-			return nil, gv.Errno(err)
-		}
 	}
 	for _, k := range l.keys {
 		t.listeners[k] = l
 	}
 	return l, nil
+}
+
+// bind binds the listener's endpoint, and makes a TCP endpoint listen.
+func (l *Listener) bind(at tcpip.FullAddress) tcpip.Error {
+	if !l.isTCP() {
+		return l.ep.Bind(at)
+	}
+	if err := l.table.cfg.Ports.BindEndpoint(l.ep, at); err != nil {
+		return err
+	}
+	// gVisor switches to SYN cookies one place before its backlog is full, and would then not find
+	// the connection again.
+	return l.ep.Listen(l.cfg.Backlog + 2)
 }
 
 // ShareBacklog makes a new listener count its requests together with a listener of another core.

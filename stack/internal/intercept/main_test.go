@@ -11,6 +11,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/stack/internal/binding"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/gvtcp/inline"
@@ -71,8 +72,10 @@ func newRig(t *testing.T, sessions, perPeer int) *rig {
 		return true
 	}
 	post := func(f func()) { r.clock.AfterFunc(0, f) }
+	ports := binding.NewTable()
+	ports.Attach(r.router.st)
 	r.Table = New(Config{
-		Drop: r.Drop, Post: post, Stack: r.router.st, Clock: r.clock, Peers: r.peers, Admit: admit,
+		Drop: r.Drop, Post: post, Stack: r.router.st, Ports: ports, Clock: r.clock, Peers: r.peers, Admit: admit,
 		Sessions: sessions, SessionsPerPeer: perPeer,
 	})
 	r.router.br.SetTransit(nic, r.Transit())

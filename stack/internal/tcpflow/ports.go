@@ -13,11 +13,16 @@ import (
 // all but one in 3,000 dials find a port of their own core in that many tries.
 const randomPorts = 512
 
+// ephemeralPorts is the state of a core's search for ports.
+type ephemeralPorts struct {
+	first, last uint16 // a copy of the stack's range, whose lock all cores share
+}
+
 // choosePort reserves an ephemeral port for a dial through an interface (RFC 6056, section 3.3.2).
 // It prefers a port whose packets arrive at this core. If the random ports fail, it takes the next
 // free port from a random start (section 3.3.1), and skips the ports in use 64 at a time.
 func (fs *Set) choosePort(id stack.TransportEndpointID, nic tcpip.NICID, reuses bool) (uint16, binding.Hold) {
-	first, last := fs.st.PortRange()
+	first, last := fs.handshakes.ports.first, fs.handshakes.ports.last
 	for range randomPorts {
 		id.LocalPort = first + uint16(fs.handshakes.random.Uint64()%(uint64(last-first)+1))
 		if !fs.env.ArrivesHere(id, nic) {
