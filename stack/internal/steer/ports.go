@@ -19,11 +19,11 @@ func (m *Member) ExpectReplies() {
 	}
 }
 
-// ArrivesHere reports whether an interface delivers the packets of a connection to this core. If
+// ArrivalCore returns the core to which an interface delivers the packets of a connection. If
 // the device cannot report that, a hash decides, so that no two cores prefer the same addresses.
-func (m *Member) ArrivesHere(id stack.TransportEndpointID, nic tcpip.NICID) bool {
+func (m *Member) ArrivalCore(id stack.TransportEndpointID, nic tcpip.NICID) int {
 	if m.isAlone() {
-		return true
+		return 0
 	}
 	g := m.group
 	n := len(g.members)
@@ -38,7 +38,7 @@ func (m *Member) ArrivesHere(id stack.TransportEndpointID, nic tcpip.NICID) bool
 	if core < 0 {
 		core = int(g.hints.hash(id) % uint64(n))
 	}
-	return core%n == m.index
+	return core % n
 }
 
 // Ports yields random local ports for a dial from an address, which may be empty. Replies to each
@@ -64,7 +64,7 @@ func (m *Member) Ports(from tcpip.Address, to tcpip.FullAddress) iter.Seq[uint16
 		first, last := m.st.PortRange()
 		for range 32 * len(m.group.members) {
 			id.LocalPort = first + uint16(m.st.InsecureRNG().Intn(int(last-first)+1))
-			if !m.ArrivesHere(id, nic) || m.core.HasFlow(id) {
+			if m.ArrivalCore(id, nic) != m.index || m.core.HasFlow(id) {
 				continue
 			}
 			if m.st.FindTransportEndpoint(gv.Protocol(peer), tcp.ProtocolNumber, id, nic) != nil {
