@@ -117,6 +117,21 @@ func TestCoresShareNothingForAConnection(t *testing.T) {
 	}
 }
 
+// A SYN that ends TIME-WAIT takes no shared lock either, and still gets a higher sequence number.
+func TestCoresShareNothingToReopen(t *testing.T) {
+	h, peers := connectEachCore(t, 2)
+	for k, core := range h.all {
+		c := &peers[k]
+		c.endOn(core)
+		before := c.ack
+		c.seq += 1000
+		runIsolated(t, core, func() { c.sayOn(core, syn) })
+		if c.last().flags != syn|ack || int32(c.ack-before) <= 0 {
+			t.Errorf("core %d answers with %+v and sequence number %d, after %d", k, c.last(), c.ack, before)
+		}
+	}
+}
+
 // A dial takes only the lock of a few ports, from its SYN to the end of its TIME-WAIT.
 func TestCoresShareNothingForADial(t *testing.T) {
 	h, peers := connectEachCore(t, 4)

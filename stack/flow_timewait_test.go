@@ -56,6 +56,29 @@ func TestTimeWaitAnswersARepeatedFIN(t *testing.T) {
 	}
 }
 
+// The handshake of an intercepted SYN begins long after that SYN has ended TIME-WAIT. It must still
+// start above the sequence numbers of the old connection (RFC 9293, section 3.6.1).
+func TestInterceptedSYNReopensTimeWait(t *testing.T) {
+	c := newWorld(t, 1).newPeer(Config{}, "IPv4")
+	c.say(ack, "") // the host learns the peer's MAC address for its reset
+	c.hostAddr = netip.MustParseAddrPort("198.51.100.7:80")
+	c.listener = c.socket(api.InterceptConfig{})
+	open := func() {
+		c.say(syn, "")
+		c.accept()
+		submit(c.h, api.Request{Kind: api.KindConnect, Sock: c.s, Addr: c.peerAddr})
+		c.settle()
+		c.say(ack, "")
+	}
+	open()
+	c.closeFirst(ack | fin)
+	before := c.ack
+	c.seq += 1000
+	if open(); int32(c.first-before) <= 0 {
+		t.Errorf("the new connection starts at %d, and the old one has ended at %d", c.first, before)
+	}
+}
+
 // At the limit the oldest connection ends, whether it is in TIME-WAIT or in FIN-WAIT-2.
 func TestOldestOfBothStatesEndsEarly(t *testing.T) {
 	for _, oldest := range []byte{ack, ack | fin} {
