@@ -36,6 +36,28 @@ func TestPathMTUs(t *testing.T) {
 			t.Errorf("%s: the path MTU is %d (raised: %t), want %d", step.name, got, isRaised, step.want)
 		}
 	}
+	if !paths.isEmpty() {
+		t.Error("the expired entry is still counted")
+	}
+}
+
+// After a router's message, the cores share no lock for a datagram, whatever its destination.
+func TestPathMTULookupTakesNoLock(t *testing.T) {
+	var paths PathMTUs
+	var now tcpip.MonotonicTime
+	paths.record(peer, 1400, now)
+	paths.mu.Lock() // a lookup that needed it would hang
+	defer paths.mu.Unlock()
+	allocs := testing.AllocsPerRun(10, func() {
+		known, _ := paths.lookup(peer, now)
+		other, _ := paths.lookup(tcpip.AddrFrom4([4]byte{192, 0, 2, 99}), now)
+		if known != 1400 || other != 0 {
+			t.Errorf("the path MTUs are %d and %d", known, other)
+		}
+	})
+	if allocs > 0 {
+		t.Errorf("the lookups allocate %v times", allocs)
+	}
 }
 
 func TestDatagramIsFragmentedToPathMTU(t *testing.T) {
