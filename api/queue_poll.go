@@ -50,13 +50,14 @@ func (l *LibOS) idle() {
 // A yieldPolicy decides when Poll yields. A yield costs a goroutine that is locked to its thread two
 // thread switches, and helps no other goroutine while a P is idle.
 type yieldPolicy struct {
-	checked time.Time
+	checkAt time.Time // when the scheduler's state may be read again
 	yielded time.Time
 	samples []metrics.Sample
 }
 
 const (
 	// checkInterval limits how often the scheduler's state is read, which takes the scheduler's lock.
+	// Every running goroutine may be polling, so each waits one interval for each of them.
 	checkInterval = 20 * time.Microsecond
 	// yieldInterval is the longest time without a yield if no P is idle. Go's timers run only then.
 	yieldInterval = time.Millisecond
@@ -64,22 +65,30 @@ const (
 
 // isDue reports whether the caller should yield now.
 func (y *yieldPolicy) isDue(now time.Time) bool {
-	if now.Sub(y.checked) < checkInterval {
+	if now.Before(y.checkAt) {
 		return false
 	}
-	y.checked = now
-	hasIdleP, hasRunnable := y.readScheduler()
+	return y.decide(now, y.readScheduler())
+}
+
+// A schedulerState counts the Ps and the goroutines of the process.
+type schedulerState struct{ procs, running, runnable uint64 }
+
+// decide is isDue for a state that was just read.
+func (y *yieldPolicy) decide(now time.Time, s schedulerState) bool {
+	y.checkAt = now.Add(min(time.Duration(s.running)*checkInterval, yieldInterval))
+	hasIdleP, hasRunnable := s.running < s.procs, s.runnable > 0
 	if hasIdleP || (!hasRunnable && now.Sub(y.yielded) < yieldInterval) {
 		return false
 	}
 	y.yielded = now
 	if hasRunnable {
-		y.checked = time.Time{} // the next poll checks again
+		y.checkAt = time.Time{} // the next poll checks again
 	}
 	return true
 }
 
-func (y *yieldPolicy) readScheduler() (hasIdleP, hasRunnable bool) {
+func (y *yieldPolicy) readScheduler() schedulerState {
 	if y.samples == nil {
 		y.samples = []metrics.Sample{
 			{Name: "/sched/gomaxprocs:threads"},
@@ -88,6 +97,5 @@ func (y *yieldPolicy) readScheduler() (hasIdleP, hasRunnable bool) {
 		}
 	}
 	metrics.Read(y.samples)
-	procs, running, runnable := y.samples[0].Value.Uint64(), y.samples[1].Value.Uint64(), y.samples[2].Value.Uint64()
-	return running < procs, runnable > 0
+	return schedulerState{y.samples[0].Value.Uint64(), y.samples[1].Value.Uint64(), y.samples[2].Value.Uint64()}
 }
