@@ -47,7 +47,7 @@ func (e *engine) catchUp(now int64) (done bool) {
 			e.postponeTimers(now + maxPostponement)
 			return false
 		}
-		_, hasMore = e.receive(false)
+		hasMore = e.receive(false).LeftFrames
 		e.processTCP()
 	}
 	// Read the clock again, so that the time spent on a flood does not count as another pause.

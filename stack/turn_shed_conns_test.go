@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"math"
 	"net/netip"
 	"testing"
 
@@ -38,7 +39,7 @@ func (p *scriptedPeer) send(flags header.TCPFlags) {
 		p.fields.SeqNum++
 	}
 	for _, e := range p.own.all {
-		e.loop.Do(e.steer.Drain)
+		e.loop.Do(func() { e.steer.Drain(math.MaxInt) })
 	}
 }
 
@@ -220,7 +221,7 @@ func TestUnwantedPacketsVisitAtMostOneOtherCore(t *testing.T) {
 	passed := func() (n uint64) {
 		for range h.own.all { // a packet would go around
 			for _, e := range h.own.all {
-				e.loop.Do(e.steer.Drain)
+				e.loop.Do(func() { e.steer.Drain(math.MaxInt) })
 			}
 		}
 		for _, e := range h.own.all {
@@ -245,6 +246,21 @@ func TestUnwantedPacketsVisitAtMostOneOtherCore(t *testing.T) {
 		defer h.dev.mu.Unlock()
 		return h.dev.resets == 2
 	})
+}
+
+// Otherwise the core of a connected socket would get the floods of all queues.
+func TestUnwantedDatagramForAUsedPortStaysOnItsCore(t *testing.T) {
+	h := newScriptedServer(t, 2)
+	s := socketOn(t, h.all[1], api.UDP)
+	ok(t, h.Host, api.Request{Kind: api.KindBind, Sock: s, Addr: netip.AddrPortFrom(netip.IPv6Unspecified(), closedPort)})
+	ok(t, h.Host, api.Request{Kind: api.KindConnect, Sock: s, Addr: netip.AddrPortFrom(stranger4, strangerPort)})
+	for fromPort, want := range map[uint16]uint64{strangerPort: 1, strangerPort + 1: 0} {
+		before := h.own.steer.Passed()
+		h.receive(udpFrame(scriptedHost, fromPort, closedPort), 1, 1)
+		if passed := h.own.steer.Passed() - before; passed != want {
+			t.Errorf("a datagram from port %d was passed on %d times, want %d", fromPort, passed, want)
+		}
+	}
 }
 
 func TestStraySegmentDoesNotDivertHandshakes(t *testing.T) {

@@ -20,7 +20,7 @@ const (
 
 	DeferredWrites // flows have bytes that they have not tried to send, or datagrams await the doorbell
 	DeferredAcks   // ACKs wait for a response that can carry them
-	DeferredFrames // received frames wait in the devices or the bridges for the next read
+	DeferredFrames // received frames wait in the devices, the bridges or the inbox for the next read
 	DeferredReads  // reads have received bytes, and wait for the quota of the poller's next round
 
 	// UnreadDatagrams is no work for a turn. It marks the DeferredFrames that wait until the program has

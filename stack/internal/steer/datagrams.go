@@ -1,6 +1,7 @@
 package steer
 
 import (
+	"math/bits"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -8,6 +9,33 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
+
+// udpPorts has a bit for each core that has a UDP socket on a port. It is safe for concurrent use.
+type udpPorts [1 << 16]atomic.Uint64
+
+// coreFor returns the core that should process a datagram for a port. That is the core at which the
+// datagram has arrived, unless only other cores have a socket on the port.
+func (t *udpPorts) coreFor(port uint16, arrival int) int {
+	cores := t[port].Load()
+	if cores == 0 || cores&(1<<arrival) != 0 {
+		return arrival
+	}
+	return bits.TrailingZeros64(cores)
+}
+
+// CountUDPSocket adds change to the number of UDP sockets that the core has on a port.
+func (m *Member) CountUDPSocket(port uint16, change int) {
+	if m.isAlone() {
+		return
+	}
+	m.udpSockets[port] += change
+	if m.udpSockets[port] > 0 {
+		m.group.udpPorts[port].Or(1 << m.index)
+		return
+	}
+	delete(m.udpSockets, port)
+	m.group.udpPorts[port].And(^(1 << m.index))
+}
 
 // UDP sockets of several cores can share a port by api.ReuseAddr. As on one core, a datagram goes
 // to the socket that matches it best: first a connected socket, then a socket that is bound to its

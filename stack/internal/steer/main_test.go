@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/gvtcp/inline"
@@ -43,6 +44,7 @@ type core struct {
 	br        *bridge.Bridge
 	woken     bool
 	posted    []func()
+	doubts    func() bool // makes MayHaveBoundSocket return false; may be nil
 }
 
 func (c *core) HasFlow(stack.TransportEndpointID) bool { return false }
@@ -50,6 +52,7 @@ func (c *core) ProcessTCP()                            { c.processor.Process() }
 func (c *core) Wake()                                  { c.woken = true }
 func (c *core) Post(f func())                          { c.posted = append(c.posted, f) }
 
+func (c *core) MayHaveBoundSocket(*offload.Headers) bool  { return c.doubts == nil || !c.doubts() }
 func (c *core) MayBeElsewhere(iplayer.Arrival, bool) bool { return true }
 
 func (c *core) HasSocket(p iplayer.Arrival, isSYN bool) bool {
@@ -111,9 +114,9 @@ func must(t *testing.T, err error) {
 func (c *core) turn() {
 	_, err := c.br.Receive(64, false)
 	must(c.t, err)
+	c.Flush()
 	if c.woken {
-		c.woken = false
-		c.Drain()
+		c.woken = c.Drain(64)
 	}
 	c.clock.Run(256)
 	posted := c.posted

@@ -2,8 +2,6 @@ package steer
 
 import (
 	"net/netip"
-	"slices"
-	"sync"
 	"sync/atomic"
 
 	"github.com/ringtail-net/ringtail/hal"
@@ -20,16 +18,8 @@ import (
 )
 
 // This file steers the packets that no flow has taken. Packets that concern the link are copied to
-// all cores (shareFrame). Packets for a socket go from core to core until they find the socket
-// (keeps).
-
-// A passedPacket is a frame or a packet that one core has given to another.
-type passedPacket struct {
-	frame  *frameCopy // nil if packet is set
-	index  int        // the index of the frame's interface
-	packet iplayer.Arrival
-	search
-}
+// all cores, and a datagram to a core that has a socket on its port (shareFrame). Other packets for
+// a socket go from core to core until they find the socket (keeps).
 
 // A search records how far a packet has got in finding its socket. The zero value describes a
 // packet that comes from the device.
@@ -40,70 +30,6 @@ type search struct {
 	// socket, and this core answers the packet.
 	left int
 	last int // the core that answers if no core has the socket
-}
-
-// An inbox holds the packets that other cores have passed to a core. No other lock is taken while
-// mu is held.
-type inbox struct {
-	mu      sync.Mutex
-	waiting []passedPacket
-	closed  bool
-	taken   []passedPacket // spare memory for waiting; used only within the turn
-}
-
-// maxInbox is how many packets may wait for a core. A device's queue holds about as many.
-const maxInbox = 2048
-
-// DropInboxFull is the reason under which packets are counted that find the inbox full.
-const DropInboxFull = "core-backlog"
-
-// pass puts p into the inbox of another core. It may be called with locks of gVisor held.
-func (m *Member) pass(to int, p passedPacket) {
-	other := m.group.members[to]
-	in := &other.inbox
-	m.passed.Add(1)
-	in.mu.Lock()
-	first := len(in.waiting) == 0
-	fits := len(in.waiting) < maxInbox && !in.closed
-	if fits {
-		p.packet.Keep()
-		in.waiting = append(in.waiting, p)
-	}
-	in.mu.Unlock()
-	switch {
-	case !fits && len(m.links) > 0:
-		m.links[p.index].bridge.Drop(DropInboxFull)
-	case fits && first:
-		other.core.Wake()
-	}
-}
-
-// Drain processes the packets that other cores have passed to this core. If the core is closed,
-// Drain drops them.
-func (m *Member) Drain() {
-	in := &m.inbox
-	in.mu.Lock()
-	list := in.waiting
-	in.waiting = in.taken[:0]
-	in.closed = m.closed
-	in.mu.Unlock()
-	for _, p := range list {
-		switch {
-		case m.closed:
-		case p.frame == nil:
-			m.deliverPassed(p.packet, p.search)
-		case !m.links[p.index].failed:
-			m.inCopy = true
-			m.links[p.index].bridge.ReceiveFrame(p.frame[:])
-			m.inCopy = false
-		}
-		p.packet.Release()
-		if p.frame != nil {
-			frameCopies.Put(p.frame)
-		}
-	}
-	clear(list)
-	in.taken = list
 }
 
 func (m *Member) deliverPassed(p iplayer.Arrival, v search) {
@@ -131,6 +57,9 @@ func (m *Member) deliverPassed(p iplayer.Arrival, v search) {
 // DHCP replies and pings to a group are only for the first core. So are unicast fragments,
 // which a NIC may put into different queues.
 func (m *Member) shareFrame(index int, p *offload.Headers, chain []hal.Frame) (keep bool) {
+	if m.inCopy {
+		return true
+	}
 	isICMP := !p.Fragment &&
 		(p.Proto == uint8(header.ICMPv4ProtocolNumber) || p.Proto == uint8(header.ICMPv6ProtocolNumber))
 	request, reply := uint8(header.ICMPv4Echo), uint8(header.ICMPv4EchoReply)
@@ -146,18 +75,31 @@ func (m *Member) shareFrame(index int, p *offload.Headers, chain []hal.Frame) (k
 	isControl := isICMP && p.ICMPType != request && p.ICMPType != reply
 	forFirst := isDHCP || isGroupPing || (p.Fragment && !isGroup)
 	forAll := p.EtherType == uint16(header.ARPProtocolNumber) || isGroup || isControl
-	if m.inCopy || (!forFirst && !forAll) {
-		return true
+	if !forFirst && !forAll {
+		return p.Proto != uint8(header.UDPProtocolNumber) || m.shareDatagram(index, p, chain)
 	}
 	if !forFirst && isForMembers(p) {
 		return m.shareWithMembers(index, p.Dst, chain)
 	}
 	for to := range m.group.members {
 		if to != m.index && (to == 0 || !forFirst) {
-			m.pass(to, passedPacket{frame: copyOf(chain), index: index})
+			m.passFrame(to, index, chain, false)
 		}
 	}
 	return !forFirst || m.index == 0
+}
+
+// shareDatagram is shareFrame for a unicast datagram. As a frame, the datagram takes the fast path of
+// its socket's core, whereas the search would pass it through gVisor on both cores. That core treats
+// the frame like a frame of its own queue, so it begins a search if no socket there matches.
+// An unwanted datagram stays here, because the floods of all queues would otherwise meet at one core.
+func (m *Member) shareDatagram(index int, p *offload.Headers, chain []hal.Frame) (keep bool) {
+	to := m.group.udpPorts.coreFor(p.DstPort, m.index)
+	if to == m.index || !m.core.MayHaveBoundSocket(p) {
+		return true
+	}
+	m.passFrame(to, index, chain, true)
+	return false
 }
 
 // isForMembers reports whether a packet is a datagram, or a fragment of one, for a multicast group that
@@ -174,27 +116,11 @@ func (m *Member) shareWithMembers(index int, group netip.Addr, chain []hal.Frame
 	isPassed := false
 	for to := range m.group.members {
 		if to != m.index && d.isMember(to, group) {
-			m.pass(to, passedPacket{frame: copyOf(chain), index: index})
+			m.passFrame(to, index, chain, false)
 			isPassed = true
 		}
 	}
 	return !isPassed || d.isMember(m.index, group)
-}
-
-// A frameCopy is a packet in a single frame whose memory belongs to no device.
-type frameCopy [1]hal.Frame
-
-var frameCopies = sync.Pool{New: func() any { return new(frameCopy) }}
-
-// copyOf copies a packet. The core that receives the copy returns it to frameCopies.
-func copyOf(chain []hal.Frame) *frameCopy {
-	c := frameCopies.Get().(*frameCopy)
-	data := slices.Grow(c[0].Data[:0], hal.PacketLen(chain))
-	for i := range chain {
-		data = append(data, chain[i].Data...)
-	}
-	c[0] = hal.Frame{Data: data, Meta: chain[0].Meta}
-	return c
 }
 
 // keeps reports whether this core processes a packet for a socket. Otherwise keeps has passed the
@@ -263,7 +189,7 @@ func (m *Member) continueSearch(p iplayer.Arrival, v search) (keep bool) {
 	if next == m.index {
 		return m.continueSearch(p, v)
 	}
-	m.pass(next, passedPacket{packet: p, search: v})
+	m.passPacket(next, p, v)
 	return false
 }
 

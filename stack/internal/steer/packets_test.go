@@ -89,3 +89,58 @@ func TestFullOrClosedInboxDropsPackets(t *testing.T) {
 		t.Errorf("after Close %d packets are dropped and %d delivered, want 4 and none", dropped, len(got))
 	}
 }
+
+// portRig has a socket on port 7 of the second core, and returns a function that sends it a burst of datagrams.
+func portRig(t *testing.T) (n network, server tcpip.Endpoint, burst func(texts ...string)) {
+	n = newNetwork(t, 2, 1)
+	client := n.peer.socket(udp.ProtocolNumber, tcpip.FullAddress{})
+	sendTo(t, client, hostAddr, 7, "") // resolves the host's MAC address
+	n.run()
+	server = n.cores[1].socket(udp.ProtocolNumber, tcpip.FullAddress{Port: 7})
+	n.cores[1].CountUDPSocket(7, +1)
+	return n, server, func(texts ...string) {
+		for _, text := range texts {
+			sendTo(t, client, hostAddr, 7, text)
+		}
+		n.peer.turn()
+		n.cores[0].turn()
+	}
+}
+
+func TestBurstOfDatagramsIsOneBatch(t *testing.T) {
+	n, server, burst := portRig(t)
+	second := n.cores[1]
+	burst("a", "b", "c")
+	burst("d", "e")
+	if got := second.inbox.waiting.Len(); got != 2 {
+		t.Errorf("two bursts have become %d batches", got)
+	}
+	second.TakeAwaitsOthers()
+	if more, got := second.Drain(2), received(server); !more || got != "abc" || !second.TakeAwaitsOthers() {
+		t.Errorf("the first Drain has delivered %q, and returned %v", got, more)
+	}
+	if more, got := second.Drain(2), received(server); more || got != "de" {
+		t.Errorf("the second Drain has delivered %q, and returned %v", got, more)
+	}
+}
+
+func TestPacketStaysBehindTheFramesOfItsBurst(t *testing.T) {
+	n, server, burst := portRig(t)
+	calls := 0
+	n.cores[0].doubts = func() bool { calls++; return calls == 2 } // the second datagram takes the search
+	burst("a", "b", "c")
+	n.run()
+	if got, searched := received(server), n.cores[0].stack.Stats().IP.PacketsReceived.Value(); got != "abc" || searched != 2 {
+		t.Errorf("the socket has received %q, and the first core's IP layer %d packets, want abc and 2", got, searched)
+	}
+}
+
+func TestFullInboxCountsEachFrameOfABatch(t *testing.T) {
+	n, _, burst := portRig(t)
+	for range maxInbox/4 + 2 {
+		burst("a", "b", "c", "d")
+	}
+	if dropped := n.cores[0].br.Drops()["rx-"+DropInboxFull]; dropped != 8 {
+		t.Errorf("a full inbox has dropped %d frames, want 8", dropped)
+	}
+}

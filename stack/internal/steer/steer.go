@@ -8,7 +8,10 @@
 //	m.Attach(core, st, ip)
 //	br, err := m.NewBridge(views[k], options)
 //	…
-//	m.Drain()                        // in a turn, after Core.Wake
+//	br.Receive(64, false)
+//	m.Flush()
+//	…
+//	more := m.Drain(64)              // in a turn, after Core.Wake
 //
 // A Group of one core steers nothing. Its packets take no lock and it draws no random number, so
 // its caller needs no special case. A Member is used under the lock of its core's turn, unless a
@@ -28,6 +31,8 @@
 //   - Datagram sockets and IP reassembly are on the first core, so that shared ports and fragments
 //     behave as with one core. The exception is a socket of api.LibOS.PerCore, which is on the core of
 //     its LibOS.
+//   - A datagram that arrives at a core without a socket on its port goes to the first core that has
+//     one. It travels as a frame, together with the other frames of its burst.
 //   - A datagram is delivered to the socket that matches it best, even if every core has a socket on
 //     its port. A shared table lists the UDP sockets that have ReuseAddr. It is not searched while
 //     these sockets are all unconnected and bound to the same address.
@@ -58,6 +63,9 @@ type Core interface {
 	// HasFlow reports whether the core has a connection with these addresses on Ringtail's TCP,
 	// which gVisor does not know.
 	HasFlow(stack.TransportEndpointID) bool
+	// MayHaveBoundSocket returns false if it is certain that a unicast datagram is for no bound socket
+	// of any core: none matches it, or it is an intercepted datagram for another host.
+	MayHaveBoundSocket(*offload.Headers) bool
 	// ProcessTCP makes TCP process the segments that it has received.
 	ProcessTCP()
 	// Wake makes a later turn call [Member.Drain]. Any goroutine may call it, even with gVisor's
@@ -74,6 +82,7 @@ type Group struct {
 	devices []*splitDevice // by interface
 	hints   *hints
 
+	udpPorts  *udpPorts
 	datagrams datagramSockets
 }
 
@@ -85,7 +94,11 @@ type Member struct {
 	st    *stack.Stack
 	links []link // by interface
 
+	udpSockets map[uint16]int // how many UDP sockets the core has on each port
+
 	inbox  inbox
+	outbox outbox
+	frame  [1]hal.Frame  // the passed frame that is being processed
 	search search        // the search of the passed packet that is being delivered
 	inCopy bool          // a frame from another core is being processed
 	closed bool          // the core delivers no more packets
@@ -109,6 +122,7 @@ func NewGroup(n int) *Group {
 	}
 	if n > 1 {
 		g.hints = new(hints)
+		g.udpPorts = new(udpPorts)
 	}
 	return g
 }
@@ -125,6 +139,8 @@ func (m *Member) Attach(core Core, st *stack.Stack, ip *iplayer.Wrapper) {
 	if m.isAlone() {
 		return
 	}
+	m.udpSockets = map[uint16]int{}
+	m.outbox.batches = make([]*batch, len(m.group.members))
 	ip.Keeps = m.keeps
 	rng := st.SecureRNG()
 	m.group.hints.secret = [4]uint64{rng.Uint64(), rng.Uint64(), rng.Uint64(), rng.Uint64()}
@@ -161,12 +177,6 @@ func (m *Member) TakeAwaitsOthers() bool {
 		return false
 	}
 	return m.awaitsOthers.Swap(false)
-}
-
-// Close drops the packets that wait for the core, and all packets that are passed to it later.
-func (m *Member) Close() {
-	m.closed = true
-	m.Drain()
 }
 
 // indexOf returns the index of an interface. It is negative for the loopback interface.
