@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -317,7 +318,12 @@ func (c *ListenConfig) ListenPacket(ctx context.Context, network, address string
 	if err != nil {
 		return nil, err
 	}
-	return newPacketConn(s, local, netip.AddrPort{}), nil
+	conn := newPacketConn(s, local, netip.AddrPort{})
+	sharesPort := slices.Contains(c.Options, Option(ReuseAddr(true))) // perhaps with the other cores
+	if !sharesPort && s.net != ICMP4 && s.net != ICMP6 {
+		conn.load = s.lib.newLoadMeter(packetConnWarning)
+	}
+	return conn, nil
 }
 
 // open creates a socket and binds it. It returns the socket and its local address.

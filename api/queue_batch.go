@@ -72,6 +72,7 @@ func (c *PacketConn) ReadBatch(ms []Message) (int, error) {
 	rd := c.s.call(KindRead)
 	defer rd.free()
 	rd.op.Batch = ms
+	rd.load = c.load
 	err := c.run(&c.deadlines.read, rd)
 	unmapAll(ms[:rd.op.N])
 	return rd.op.N, c.fail("read", "recvmmsg", err)

@@ -250,13 +250,19 @@ func (l *LibOS) WaitNext(ctx context.Context, out []Completion) (int, error) {
 	l.mu.Lock()
 	defer l.unlockAndSend()
 	l.keepTime()
-	if l.completionQueue.n == 0 {
-		l.receiveFirst(ctx)
+	if l.completionQueue.n > 0 {
+		l.load.found(min(len(out), l.completionQueue.n))
+		return l.takeReady(out), nil
 	}
+	l.load.beginWait()
+	var err error
+	l.receiveFirst(ctx)
 	if l.completionQueue.n == 0 {
-		if err := l.waitReady(ctx); err != nil {
-			return 0, err
-		}
+		err = l.waitReady(ctx)
+	}
+	l.load.endWait()
+	if err != nil {
+		return 0, err
 	}
 	return l.takeReady(out), nil
 }

@@ -29,7 +29,9 @@ func (l *LibOS) Poll(out []Completion) int {
 	if l.completionQueue.n == 0 {
 		l.idle()
 	}
-	return l.takeReady(out)
+	n := l.takeReady(out)
+	l.load.found(n)
+	return n
 }
 
 // idle does the work that a polling goroutine would keep the runtime from doing. l.mu is held, and

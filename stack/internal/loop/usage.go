@@ -14,10 +14,10 @@ const (
 )
 
 // usage estimates for how long the lock is held, from a sample of the holds that have frozen the clock.
-// Times are in ns of the clock. The lock guards all fields.
+// Times are in ns of the clock. The lock guards all fields, but busy may be read without it.
 type usage struct {
-	unsampled int   // the number of holds since the last sample
-	busy      int64 // the estimated sum of all holds
+	unsampled int         // the number of holds since the last sample
+	busy      atomicInt64 // the estimated sum of all holds
 	period    period
 	saturated func() // see Config.Saturated; nil once it was called
 }
@@ -31,8 +31,8 @@ type period struct {
 }
 
 // Busy returns an estimate of the time that the core has spent in turns and in direct calls. It is zero
-// in a simulation, and if the clock is never frozen. The lock must be held.
-func (l *Loop) Busy() time.Duration { return time.Duration(l.usage.busy) }
+// in a simulation, and if the clock is never frozen.
+func (l *Loop) Busy() time.Duration { return time.Duration(l.usage.busy.Load()) }
 
 // release unfreezes the clock and releases the lock. It returns the result of Clock.Unfreeze.
 func (l *Loop) release() (frozen int64) {
@@ -52,7 +52,7 @@ func (u *usage) sample(begin, end int64) {
 	p := &u.period
 	held := (end - begin) * sampleEvery
 	u.unsampled = 0
-	u.busy += held
+	u.busy.Add(held)
 	p.busy += held
 	p.samples++
 	length := end - p.start
