@@ -19,8 +19,8 @@
 //
 // Frames point directly into DPDK's mbufs. A received packet is copied only if its mbufs cannot be
 // lent as they are. A burst costs one cgo call in each direction. The goroutine that uses a queue
-// is not locked to a thread or registered with DPDK. Buffers are reused in LIFO order, so they stay
-// in the CPU cache.
+// is not locked to a thread or registered with DPDK. Each queue reuses its own buffers in LIFO
+// order, so they stay in its CPU's cache.
 //
 // Only net_tap and net_virtio_user have a file descriptor to sleep on. All other ports are polled:
 // continuously for 25 µs while packets arrive in quick succession, then every 20 µs, backing off to
