@@ -46,16 +46,20 @@
 //   - dpdk:net_pcap0?rx_pcap=A&tx_pcap=B reads the pcap file A once, and writes the file B.
 //
 // The key args=key=value,… passes any other device arguments to DPDK. With memif, id= allows several
-// links on one socket, and zero-copy=yes leaks buffers each time a peer disconnects. A vhost-user
-// server must start first, and keeps running when a client disconnects. If the server exits, the
-// client's port fails within 0.2 s and must be reopened. The reversed roles are rejected.
+// links on one socket, and zero-copy=yes leaks buffers each time a peer disconnects. Both ends need
+// the same number of queues. A server with fewer refuses the link, and the client warns. A server with
+// more may receive duplicates, because DPDK silently maps its extra queues onto the first ring.
+//
+// A vhost-user server must start first, and keeps running when a client disconnects. If the server
+// exits, the client's port fails within 0.2 s and must be reopened. The reversed roles are rejected.
 //
 // # Buffers
 //
 // By default a port has 4,096 buffers for each queue, plus 4,095. The key mbufs= sets another number. A
 // buffer takes 2,176 bytes at an MTU of 1500, 4,096 bytes with net_af_xdp, and 12 KiB with
 // net_af_packet and jumbo frames. eal='-m 1024' changes the amount of ordinary memory, and
-// eal='--mbuf-pool-ops-name ring_mp_mc' selects one of DPDK's own pools.
+// eal='--mbuf-pool-ops-name ring_mp_mc' selects one of DPDK's own pools. A host with several cores
+// gets a queue for each core, or warns why the port or the memory allows fewer.
 //
 // # Ports on kernel interfaces
 //

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/friend"
 )
 
 // Config selects the port to open, and its options. Only Name is required.
@@ -116,7 +117,11 @@ func init() {
 			if err != nil {
 				return nil, err
 			}
-			return Open(c)
+			p, err := c.plan()
+			if err != nil {
+				return nil, err
+			}
+			return open(p.forCores(friend.Of(s).Cores()))
 		},
 		Probe: probe,
 		Inspect: func(s hal.Spec) ([]hal.Fact, error) {

@@ -9,6 +9,7 @@
 #include <rte_eal.h>
 #include <rte_errno.h>
 #include <rte_log.h>
+#include <rte_malloc.h>
 #include <rte_version.h>
 
 #include "shim.h"
@@ -81,3 +82,7 @@ const char *rt_eal_runtime_dir(void) { return rte_eal_get_runtime_dir(); }
 const char *rt_eal_version(void) { return rte_version(); }
 
 const char *rt_strerror(int err) { return rte_strerror(err < 0 ? -err : err); }
+
+void *rt_eal_alloc(size_t bytes) { return rte_malloc(NULL, bytes, 0); }
+
+void rt_eal_free(void *memory) { rte_free(memory); }

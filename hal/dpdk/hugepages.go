@@ -22,6 +22,16 @@ const (
 // the first port needs more. It is enough for the first ports of a process.
 const enoughHuge = 128 << 20
 
+// leastHuge returns how many bytes of hugepages must be free for huge=auto to use them for this port.
+func (p plan) leastHuge() int {
+	bytes := p.memory()
+	if p.acceptsFewer && p.Mbufs == 0 {
+		// Ordinary memory would not allow many more queues, because a buffer takes a whole page there.
+		bytes = min(bytes, ordinaryMemory<<20/2)
+	}
+	return max(enoughHuge, bytes)
+}
+
 // hugeRemedy returns the remedy if there are too few hugepages for so many bytes.
 func hugeRemedy(bytes int) string {
 	return fmt.Sprintf("echo %d > /proc/sys/vm/nr_hugepages, or huge=off", max(4*enoughHuge, bytes+enoughHuge)/pageSize)

@@ -7,6 +7,7 @@ import "C"
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
@@ -25,6 +26,8 @@ type reconnector struct {
 	// A server that accepts may need a while to answer. So after each attempt without an answer
 	// the pause doubles, up to some three seconds. skip and pause are numbers of rounds.
 	skip, pause int
+
+	isRefused atomic.Bool // the server accepts connections, but the link does not come up
 }
 
 func newReconnector(d *device) *reconnector {
@@ -33,7 +36,10 @@ func newReconnector(d *device) *reconnector {
 	return r
 }
 
-const maxPause = 32
+const (
+	maxPause     = 32
+	refusedPause = 4 // after three attempts
+)
 
 func (r *reconnector) run(d *device) {
 	defer close(r.done)
@@ -45,12 +51,17 @@ func (r *reconnector) run(d *device) {
 			return
 		case <-tick.C:
 		}
-		if r.skip--; r.skip < 0 && d.reconnect() {
-			r.pause = min(max(2*r.pause, 1), maxPause)
-			r.skip = r.pause
+		if r.skip--; r.skip < 0 {
+			isAccepted := d.reconnect()
+			if isAccepted {
+				r.pause = min(max(2*r.pause, 1), maxPause)
+				r.skip = r.pause
+			}
+			r.isRefused.Store(isAccepted && r.pause >= refusedPause)
 		}
 		if d.link() == hal.LinkUp {
 			r.skip, r.pause = 0, 0
+			r.isRefused.Store(false)
 		}
 	}
 }

@@ -18,7 +18,8 @@ type pool struct {
 }
 
 // newPool creates a pool on a NUMA node. The caller holds eal's lock.
-func newPool(p plan, mbufs, room int, node C.int) (*pool, error) {
+func newPool(p plan, room int, node C.int) (*pool, error) {
+	mbufs := p.buffers()
 	eal.pools++
 	np := &pool{sharesBuffers: p.pmd.sharesBuffers}
 	err := error(nil)
@@ -30,13 +31,14 @@ func newPool(p plan, mbufs, room int, node C.int) (*pool, error) {
 		err = toError(C.rt_pool_new(name, C.uint(mbufs), C.uint(room), node, &np.c))
 	})
 	if err != nil {
-		more := `eal="-m 1024", or hugepages`
+		// Without hugepages, a buffer of the usual size takes a whole page.
+		more := fmt.Sprintf(`eal="-m %d", or hugepages`, ordinaryMemory+2*p.memory()>>20)
 		if eal.huge {
 			more = hugeRemedy(p.memory())
 		} else if eal.vfio {
 			more = needsHugepages
 		}
-		return nil, fmt.Errorf("memory for %d buffers of %d bytes (fewer mbufs=, or more memory: %s): %w", mbufs, room, more, err)
+		return nil, fmt.Errorf("no memory for %d buffers of %d bytes (fewer mbufs=, or more memory: %s): %w", mbufs, room, more, err)
 	}
 	return np, nil
 }

@@ -14,7 +14,7 @@ func (d *device) QueueOf(src, dst netip.AddrPort) int { return d.rss.QueueOf(src
 func (o *opening) readRSS() error {
 	d := o.device
 	var r C.struct_rt_rss
-	if d.queueCount < 2 || C.rt_port_rss(d.port, &r) != 0 {
+	if d.Queues < 2 || C.rt_port_rss(d.port, &r) != 0 {
 		return nil
 	}
 	d.rss.TCP4, d.rss.TCP6 = r.tcp4 != 0, r.tcp6 != 0
@@ -22,7 +22,7 @@ func (o *opening) readRSS() error {
 		d.rss.Key = append(d.rss.Key, byte(b))
 	}
 	for _, q := range r.table[:r.table_len] {
-		if int(q) >= d.queueCount {
+		if int(q) >= d.Queues {
 			d.rss.Table = nil // the port reports a table that it cannot be using
 			break
 		}

@@ -48,6 +48,7 @@ static struct {
 	int recovers;         /* after its first packet, it logs an error and reports a reset by its firmware */
 	int stops_by_message; /* stopping needs the interrupt thread */
 	int remote_node;      /* it is on this NUMA node, which has no memory, instead of node 0 */
+	int queues;           /* it has only so many */
 } rule;
 
 static void read_rules(void)
@@ -73,6 +74,7 @@ static void read_rules(void)
 	READ(recovers);
 	READ(stops_by_message);
 	READ(remote_node);
+	READ(queues);
 }
 
 static struct rte_mempool *pool;
@@ -108,7 +110,7 @@ int rte_eal_init(int argc, char **argv)
 	return REAL(rte_eal_init)(n, args) < 0 ? -1 : REAL(rte_dev_probe)("net_null0");
 }
 
-int rte_dev_probe(const char *name) { return 0; }
+int rte_dev_probe(const char *name) { errx(1, "model: the NIC was closed, and is opened again"); }
 
 int rte_eth_dev_get_port_by_name(const char *name, uint16_t *port)
 {
@@ -123,6 +125,7 @@ int rte_eth_dev_info_get(uint16_t port, struct rte_eth_dev_info *info)
 	int r = REAL(rte_eth_dev_info_get)(port, info);
 
 	info->driver_name = getenv("MODEL_DRIVER");
+	info->max_rx_queues = rule.queues ?: info->max_rx_queues;
 	info->tx_offload_capa = RTE_ETH_TX_OFFLOAD_IPV4_CKSUM | RTE_ETH_TX_OFFLOAD_TCP_CKSUM | RTE_ETH_TX_OFFLOAD_UDP_CKSUM |
 		RTE_ETH_TX_OFFLOAD_MULTI_SEGS | RTE_ETH_TX_OFFLOAD_TCP_TSO;
 	return r;
