@@ -1,6 +1,7 @@
 //go:build dpdk && cgo && linux
 
 #define _GNU_SOURCE
+#include <dlfcn.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -86,3 +87,18 @@ const char *rt_strerror(int err) { return rte_strerror(err < 0 ? -err : err); }
 void *rt_eal_alloc(size_t bytes) { return rte_malloc(NULL, bytes, 0); }
 
 void rt_eal_free(void *memory) { rte_free(memory); }
+
+/* Such a library is not linked, because a machine needs it only for some ports. EAL loads it with their driver. */
+void *rt_eal_optional(const char *library, const char *name)
+{
+	char file[64];
+	void *loaded, *function;
+
+	snprintf(file, sizeof(file), "librte_%s.so.%d", library, RTE_VER_YEAR + (RTE_VER_MONTH >= 11));
+	loaded = dlopen(file, RTLD_NOW | RTLD_NOLOAD);
+	if (!loaded)
+		return NULL;
+	function = dlsym(loaded, name);
+	dlclose(loaded);
+	return function;
+}

@@ -91,15 +91,8 @@ func (d *device) reconnect() bool {
 	if d.closed || C.rt_port_up(d.port) == 1 {
 		return false
 	}
-	for _, q := range d.queues {
-		q.rx.mu.Lock()
-		q.tx.mu.Lock()
-	}
+	d.setStopped(true)
 	stopped := toError(C.rt_port_restart(d.port)) != nil
-	for _, q := range d.queues {
-		q.rx.stopped, q.tx.stopped = stopped, stopped
-		q.tx.mu.Unlock()
-		q.rx.mu.Unlock()
-	}
+	d.setStopped(stopped)
 	return !stopped
 }

@@ -26,10 +26,18 @@ func (d *device) SetLocal(l hal.Local) error {
 	if d.closed {
 		return hal.ErrClosed
 	}
-	if !d.listsGroups {
-		return nil
+	l.Groups = slices.Clone(l.Groups)
+	d.local = &l
+	d.installGroups()
+	return nil
+}
+
+// installGroups gives the port the groups of the last SetLocal, if possible. The caller holds d.mu.
+func (d *device) installGroups() {
+	if !d.listsGroups || d.local == nil || !d.mayUsePort() {
+		return
 	}
-	macs, isComplete := groupMACs(l.Groups)
+	macs, isComplete := groupMACs(d.local.Groups)
 	if !slices.Equal(macs, d.groups) && setGroups(d.port, macs) != nil {
 		macs = nil
 		isComplete = false
@@ -37,9 +45,8 @@ func (d *device) SetLocal(l hal.Local) error {
 	d.groups = macs
 	d.lacksGroups.Store(!isComplete)
 	if d.nic.listsOrAll { // the list is preferred, because QEMU's igb ignores all-multicast mode
-		C.rt_port_set_allmulticast(d.port, C.int(toInt(!isComplete || l.AnyAddr)))
+		C.rt_port_set_allmulticast(d.port, C.int(toInt(!isComplete || d.local.AnyAddr)))
 	}
-	return nil
 }
 
 // groupMACs returns up to maxGroups MAC addresses for groups, and whether that covers all groups.

@@ -8,12 +8,9 @@ import "C"
 import (
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/ringtail-net/ringtail/hal"
 )
 
 // watchdogEvery is how often a watchdog checks the peer.
@@ -25,19 +22,10 @@ const watchdogEvery = 200 * time.Millisecond
 type peerWatchdog struct {
 	name, how string
 	exists    func() bool // not called after Close
-	gone      atomic.Bool
 
 	stop chan struct{}
 	once sync.Once // closes stop
 	done sync.WaitGroup
-}
-
-// err returns an error if the peer is gone. e may be nil.
-func (e *peerWatchdog) err() error {
-	if e == nil || !e.gone.Load() {
-		return nil
-	}
-	return fmt.Errorf("dpdk: %s is gone (%s): open the device again: %w", e.name, e.how, unix.ENODEV)
 }
 
 // findPeer creates a watchdog if the port depends on a peer.
@@ -93,8 +81,7 @@ func (o *opening) findPeer() error {
 	return nil
 }
 
-// watch checks the peer until close. If the peer is gone, sleepers wake, and Rx, Alloc and Tx
-// fail.
+// watch checks the peer until close. If the peer is gone, the device fails.
 func (d *device) watch() {
 	d.watchdog.done.Go(func() {
 		tick := time.NewTicker(watchdogEvery)
@@ -106,34 +93,18 @@ func (d *device) watch() {
 			case <-tick.C:
 			}
 		}
-		d.wakeSleepers()
+		d.fail(fmt.Errorf("dpdk: %s is gone (%s): open the device again: %w", d.watchdog.name, d.watchdog.how, unix.ENODEV))
 	})
 }
 
 func (d *device) peerGone() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !d.closed && !d.watchdog.exists() {
-		d.watchdog.gone.Store(true)
-	}
-	return d.watchdog.gone.Load()
+	return !d.closed && !d.watchdog.exists()
 }
 
 // close ends the checks and waits for the last one. It may be called again.
 func (e *peerWatchdog) close() {
 	e.once.Do(func() { close(e.stop) })
 	e.done.Wait()
-}
-
-// checkOpen returns an error if the queue cannot be used. The caller holds h.mu.
-func (h *queueCommon) checkOpen() error {
-	if h.closed {
-		return hal.ErrClosed
-	}
-	return h.watchdog.err()
-}
-
-// isOpen reports whether checkOpen returns nil. It is short enough to be inlined.
-func (h *queueCommon) isOpen() bool {
-	return !h.closed && (h.watchdog == nil || !h.watchdog.gone.Load())
 }

@@ -13,10 +13,11 @@ func (d *device) QueueOf(src, dst netip.AddrPort) int { return d.rss.QueueOf(src
 // readRSS reads how the started port chooses among its queues. A port that does not report it works all the same.
 func (o *opening) readRSS() error {
 	d := o.device
-	var r C.struct_rt_rss
-	if d.Queues < 2 || C.rt_port_rss(d.port, &r) != 0 {
+	r := new(C.struct_rt_rss)
+	if d.Queues < 2 || C.rt_port_rss(d.port, r) != 0 {
 		return nil
 	}
+	d.portRSS = r
 	d.rss.TCP4, d.rss.TCP6 = r.tcp4 != 0, r.tcp6 != 0
 	for _, b := range r.key[:r.key_len] {
 		d.rss.Key = append(d.rss.Key, byte(b))
@@ -29,4 +30,14 @@ func (o *opening) readRSS() error {
 		d.rss.Table = append(d.rss.Table, int(q))
 	}
 	return nil
+}
+
+// restoreRSS makes a port that was reset choose its queues as before. Some drivers draw a new key,
+// and the packets of open connections would then arrive on other cores.
+func (d *device) restoreRSS() error {
+	now := new(C.struct_rt_rss)
+	if d.portRSS == nil || C.rt_port_rss(d.port, now) == 0 && *now == *d.portRSS {
+		return nil
+	}
+	return toError(C.rt_port_set_rss(d.port, d.portRSS))
 }

@@ -2,15 +2,13 @@
  * The model of a NIC, as a preloaded library. It puts net_null behind any PCI address, with the TAP
  * "wire" as its cable, and keeps DPDK away from the real PCI bus. MODEL_DRIVER names its driver, and
  * the variables that read_rules lists turn on its rules. It ends the process if a rule is broken
- * in a way that traffic does not show.
+ * in a way that traffic does not show. reset.c has the failures of the NIC.
  */
 #define _GNU_SOURCE
-#include <dlfcn.h>
 #include <err.h>
 #include <fcntl.h>
 #include <net/if.h>
 #include <stdatomic.h>
-#include <stdlib.h>
 #include <sys/ioctl.h>
 #include <sys/uio.h>
 #include <time.h>
@@ -22,7 +20,8 @@
 #include <rte_alarm.h>
 #include <rte_ethdev.h>
 
-#define REAL(f) ((__typeof__(&f))dlsym(RTLD_NEXT, #f))
+#include "model.h"
+
 #define IS_TSO(m) ((m)->ol_flags & RTE_MBUF_F_TX_TCP_SEG)
 #define CHECKSUM(m) ((m)->ol_flags & RTE_MBUF_F_TX_L4_MASK)
 
@@ -44,16 +43,15 @@ static struct {
 	int lists_or_all;     /* all-multicast mode only turns the list of groups off */
 	int no_filter;        /* it receives all groups, and has neither that mode nor a list */
 	int carrier_after;    /* seconds from the start */
-	int fails;            /* after its first packet, it logs an error and requests a reset */
-	int recovers;         /* after its first packet, it logs an error and reports a reset by its firmware */
 	int stops_by_message; /* stopping needs the interrupt thread */
 	int remote_node;      /* it is on this NUMA node, which has no memory, instead of node 0 */
+	int misses;           /* it counts a lost and a damaged packet, until its reset */
 	int queues;           /* it has only so many */
+	int vlan;             /* the switch's port is tagged with this VLAN, which the NIC filters */
 } rule;
 
 static void read_rules(void)
 {
-#define READ(name) rule.name = atoi(getenv("MODEL_" #name) ?: "0")
 	READ(takes_chain);
 	READ(sends_chain);
 	READ(prepares_chain);
@@ -70,19 +68,34 @@ static void read_rules(void)
 	READ(lists_or_all);
 	READ(no_filter);
 	READ(carrier_after);
-	READ(fails);
-	READ(recovers);
 	READ(stops_by_message);
 	READ(remote_node);
+	READ(misses);
 	READ(queues);
+	READ(vlan);
 }
 
 static struct rte_mempool *pool;
 static struct rte_ether_addr groups[64];
 static atomic_uint group_count, link_queries, was_polled;
 static int tap, all_multicast, has_mac, ring_size;
-static rte_eth_dev_cb_fn on_reset;
 static double started, full_until;
+static struct rte_mbuf *rx_ring[1 << 14];
+static int rx_ring_n, rx_queues, has_queues, was_reset;
+static struct settings before_reset;
+
+struct settings settings = {.mac = {{2, 0, 0, 0, 0, 1}}, .mtu = RTE_ETHER_MTU};
+
+void forget_settings(void)
+{
+	if (!was_reset++)
+		before_reset = settings;
+	settings = (struct settings){.mac = {{2, 0, 0, 0, 0, rule.untrusted ? 1 : 2}}, .mtu = RTE_ETHER_MTU};
+	settings.key[0] = rx_queues > 1; /* some drivers draw a new key */
+	group_count = has_queues = 0;
+	rte_pktmbuf_free_bulk(rx_ring, rx_ring_n);
+	rx_ring_n = 0;
+}
 
 static double now(void)
 {
@@ -92,7 +105,7 @@ static double now(void)
 	return t.tv_sec + t.tv_nsec / 1e9;
 }
 
-static int has_carrier(void) { return started && now() >= started + rule.carrier_after; }
+static int has_carrier(void) { return started && now() >= started + rule.carrier_after && !has_no_link; }
 
 int rte_eal_init(int argc, char **argv)
 {
@@ -107,7 +120,10 @@ int rte_eal_init(int argc, char **argv)
 			args[n++] = argv[i];
 	args[n++] = "--no-pci";
 	args[n] = NULL;
-	return REAL(rte_eal_init)(n, args) < 0 ? -1 : REAL(rte_dev_probe)("net_null0");
+	if (REAL(rte_eal_init)(n, args) < 0)
+		return -1;
+	init_failures();
+	return REAL(rte_dev_probe)("net_null0");
 }
 
 int rte_dev_probe(const char *name) { errx(1, "model: the NIC was closed, and is opened again"); }
@@ -122,8 +138,11 @@ int rte_eth_dev_socket_id(uint16_t port) { return rule.remote_node; }
 
 int rte_eth_dev_info_get(uint16_t port, struct rte_eth_dev_info *info)
 {
+	static const uint32_t flags = RTE_ETH_DEV_INTR_RMV;
 	int r = REAL(rte_eth_dev_info_get)(port, info);
 
+	info->dev_flags = &flags;
+	info->rx_offload_capa = RTE_ETH_RX_OFFLOAD_VLAN_FILTER;
 	info->driver_name = getenv("MODEL_DRIVER");
 	info->max_rx_queues = rule.queues ?: info->max_rx_queues;
 	info->tx_offload_capa = RTE_ETH_TX_OFFLOAD_IPV4_CKSUM | RTE_ETH_TX_OFFLOAD_TCP_CKSUM | RTE_ETH_TX_OFFLOAD_UDP_CKSUM |
@@ -133,6 +152,8 @@ int rte_eth_dev_info_get(uint16_t port, struct rte_eth_dev_info *info)
 
 int rte_eth_dev_configure(uint16_t port, uint16_t rx, uint16_t tx, const struct rte_eth_conf *c)
 {
+	rx_queues = rx;
+	reports_removal = c->intr_conf.rmv;
 	return REAL(rte_eth_dev_configure)(port, rx, tx, &(struct rte_eth_conf){0});
 }
 
@@ -150,7 +171,8 @@ int rte_eth_rx_queue_setup(uint16_t port, uint16_t queue, uint16_t n, unsigned n
 		errx(1, "model: the buffers are on node %d, and the NIC is on node 0", p->socket_id);
 	pool = p;
 	for (int i = 0; i < n; i++) /* a receive ring always holds buffers */
-		rte_pktmbuf_alloc(pool);
+		rx_ring[rx_ring_n++] = rte_pktmbuf_alloc(pool);
+	has_queues = 1;
 	return REAL(rte_eth_rx_queue_setup)(port, queue, n, SOCKET_ID_ANY, NULL, pool);
 }
 
@@ -158,8 +180,42 @@ int rte_eth_rx_queue_setup(uint16_t port, uint16_t queue, uint16_t n, unsigned n
 int rte_eth_dev_default_mac_addr_set(uint16_t port, struct rte_ether_addr *mac)
 {
 	has_mac = !rule.untrusted;
+	if (has_mac)
+		settings.mac = *mac;
 	return has_mac ? 0 : -EIO;
 }
+
+int rte_eth_macaddr_get(uint16_t port, struct rte_ether_addr *mac)
+{
+	*mac = settings.mac;
+	return 0;
+}
+
+int rte_eth_dev_set_mtu(uint16_t port, uint16_t mtu)
+{
+	settings.mtu = mtu;
+	return 0;
+}
+
+int rte_eth_dev_vlan_filter(uint16_t port, uint16_t vlan, int on)
+{
+	settings.vlan = vlan;
+	return 0;
+}
+
+int rte_eth_dev_rss_hash_conf_get(uint16_t port, struct rte_eth_rss_conf *c)
+{
+	memcpy(c->rss_key, settings.key, sizeof(settings.key));
+	return 0;
+}
+
+int rte_eth_dev_rss_hash_update(uint16_t port, struct rte_eth_rss_conf *c)
+{
+	memcpy(settings.key, c->rss_key, sizeof(settings.key));
+	return 0;
+}
+
+int rte_eth_dev_rss_reta_update(uint16_t port, struct rte_eth_rss_reta_entry64 *table, uint16_t n) { return 0; }
 
 static int set_all_multicast(int on)
 {
@@ -173,6 +229,7 @@ int rte_eth_allmulticast_disable(uint16_t port) { return set_all_multicast(0); }
 
 int rte_eth_dev_set_mc_addr_list(uint16_t port, struct rte_ether_addr *list, uint32_t n)
 {
+	check_use("the groups are set");
 	if (rule.no_filter)
 		return -ENOTSUP;
 	if (n > (rule.lists_groups ?: RTE_DIM(groups)))
@@ -182,17 +239,9 @@ int rte_eth_dev_set_mc_addr_list(uint16_t port, struct rte_ether_addr *list, uin
 	return 0;
 }
 
-static enum rte_eth_event_type reset_event(void) { return rule.recovers ? RTE_ETH_EVENT_ERR_RECOVERING : RTE_ETH_EVENT_INTR_RESET; }
-
-int rte_eth_dev_callback_register(uint16_t port, enum rte_eth_event_type event, rte_eth_dev_cb_fn f, void *arg)
-{
-	if (event == reset_event())
-		on_reset = f;
-	return 0;
-}
-
 int rte_eth_link_get_nowait(uint16_t port, struct rte_eth_link *link)
 {
+	check_use("the link is queried");
 	if (++link_queries > 30 * (1 + now() - started))
 		errx(1, "model: too many queries of the link, each of which is a command to the firmware");
 	*link = (struct rte_eth_link){.link_status = has_carrier()};
@@ -201,7 +250,8 @@ int rte_eth_link_get_nowait(uint16_t port, struct rte_eth_link *link)
 
 int rte_eth_stats_get(uint16_t port, struct rte_eth_stats *stats)
 {
-	*stats = (struct rte_eth_stats){.imissed = rule.fails, .ierrors = rule.fails};
+	check_use("the counters are read");
+	*stats = (struct rte_eth_stats){.imissed = rule.misses && !was_reset, .ierrors = rule.misses && !was_reset};
 	return 0;
 }
 
@@ -224,12 +274,18 @@ static uint16_t receive(void *queue, struct rte_mbuf **m, uint16_t most)
 	char buffer[2048], *frame = buffer + sizeof(struct virtio_net_hdr);
 	int n = 0, len;
 
+	check_use("a burst is received");
 	was_polled = 1;
 	if (most < rule.least_burst)
 		return 0;
 	while (n < most && (len = read(tap, buffer, sizeof(buffer)) - (frame - buffer)) > 0)
-		if (has_carrier() && passes_filter((void *)frame) && (m[n] = rte_pktmbuf_alloc(pool)))
-			memcpy(rte_pktmbuf_append(m[n++], len), frame, len);
+		if (has_carrier() && !is_deaf && passes_filter((void *)frame) && (m[n] = rte_pktmbuf_alloc(pool))) {
+			memcpy(rte_pktmbuf_append(m[n], len), frame, len);
+			m[n]->vlan_tci = rule.vlan;
+			if (rule.vlan)
+				rte_vlan_insert(&m[n]);
+			n++;
+		}
 	return n;
 }
 
@@ -251,6 +307,8 @@ static void to_wire(struct rte_mbuf *m)
 	struct iovec parts[64] = {{&h, sizeof(h)}};
 	int n = 1;
 
+	if (rule.vlan)
+		rte_vlan_strip(m);
 	if (CHECKSUM(m)) {
 		h.flags = VIRTIO_NET_HDR_F_NEEDS_CSUM;
 		h.csum_start = m->l2_len + m->l3_len;
@@ -262,7 +320,7 @@ static void to_wire(struct rte_mbuf *m)
 	}
 	for (; m; m = m->next)
 		parts[n++] = (struct iovec){rte_pktmbuf_mtod(m, void *), m->data_len};
-	if (has_carrier() && writev(tap, parts, n) < 0)
+	if (has_carrier() && !is_deaf && writev(tap, parts, n) < 0)
 		err(1, "model: write to the TAP");
 }
 
@@ -284,19 +342,15 @@ static void retire(struct rte_mbuf *m)
 	}
 }
 
-static void fail(void *unused)
-{
-	rte_log(RTE_LOG_ERR, RTE_LOGTYPE_USER1, "the adapter has failed\n");
-	if (on_reset)
-		on_reset(0, reset_event(), NULL, NULL);
-}
-
 static int is_full(void) { return (rule.pauses && !was_polled) || now() < full_until; }
 
 static uint16_t transmit(void *queue, struct rte_mbuf **m, uint16_t n)
 {
-	if ((rule.fails || rule.recovers) && full_until == 0)
-		rte_eal_alarm_set(1, fail, NULL);
+	check_use("a burst is sent");
+	if (was_reset && !has_queues)
+		errx(1, "model: the queues were not set up after the reset");
+	if (was_reset && memcmp(&settings, &before_reset, sizeof(settings)) != 0)
+		errx(1, "model: the MAC address, the MTU, the VLAN or the RSS key was not restored");
 	if (is_full())
 		return 0;
 	full_until = now() + rule.full_for / 1e3;
@@ -307,6 +361,7 @@ static uint16_t transmit(void *queue, struct rte_mbuf **m, uint16_t n)
 			errx(1, "model: the NIC would silently lose a packet of %d buffers", m[i]->nb_segs);
 		to_wire(m[i]);
 		retire(m[i]);
+		count_packet();
 	}
 	return n;
 }
@@ -336,7 +391,8 @@ int rte_eth_dev_start(uint16_t port)
 	rte_eth_fp_ops[port].tx_pkt_burst = transmit;
 	rte_eth_fp_ops[port].tx_descriptor_status = descriptor_status;
 	has_mac = 1;
-	started = now();
+	started = started ?: now();
+	note_start();
 	return r;
 }
 
@@ -346,6 +402,7 @@ int rte_eth_dev_stop(uint16_t port)
 {
 	atomic_int replied = 0;
 
+	note_stop();
 	if (rule.stops_by_message && rte_eal_alarm_set(1, reply, &replied) == 0)
 		for (int polls = 0; !replied; polls++) {
 			if (polls == 10000)
