@@ -109,6 +109,22 @@ func TestDefaultRouteOverNIC(t *testing.T) {
 	}
 }
 
+func TestAzureVFIsRefused(t *testing.T) {
+	for driver, refused := range map[string]bool{"hv_netvsc": true, "virtio_net": false} {
+		devices := t.TempDir()
+		master := filepath.Join(devices, "0000:01:00.0/net/eth1/master/device")
+		if err := errors.Join(os.MkdirAll(master, 0o755), os.Symlink("../drivers/"+driver, filepath.Join(master, "driver"))); err != nil {
+			t.Fatal(err)
+		}
+		p, _ := Config{Name: "01:00.0"}.plan()
+		err := p.checkAzure(devices)
+		problem := inspect(devices, p, routeOver("eth0"))[0].Problem
+		if (err != nil) != refused || strings.Contains(problem, "use packet:") != refused {
+			t.Errorf("below %s: %v, and the problem %q", driver, err, problem)
+		}
+	}
+}
+
 func TestOnlyVirtioUsesLRO(t *testing.T) {
 	for driver, want := range map[string]bool{"net_virtio": true, "net_virtio_user": true, "mlx5_pci": false, "net_failsafe": false} {
 		if got := usesLRO(driver); got != want {

@@ -74,8 +74,8 @@
 //   - net_af_packet drops packets with partial checksums, and counts them as rx-bad-checksum. Ping then
 //     works, but TCP does not. If the sender is on this machine, run ethtool -K IF tx off tso off gso
 //     off on its interface. On virtio-net, turn off the receive offloads and GRO.
-//   - net_af_packet supports an MTU of up to 9216. Its keys mtu=, mac= and promiscuous change the
-//     interface until the port is closed.
+//   - net_af_packet receives packets of up to 9216 bytes, but DPDK limits its MTU to 1500. Its keys
+//     mtu=, mac= and promiscuous change the interface until the port is closed.
 //   - A port fails within 0.2 s if its interface is deleted, if its XDP program is detached, or if its
 //     interface is moved to another namespace. Only a TAP may be moved.
 //

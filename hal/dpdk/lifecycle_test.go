@@ -231,6 +231,15 @@ func TestSecondEnvironment(t *testing.T) {
 	}
 }
 
+// memif reports no largest MTU, but only its longest frame.
+func TestErrorNamesLargestMTU(t *testing.T) {
+	needDPDK(t)
+	_, err := hal.Open(withMemory("dpdk:net_memif0?mtu=9000&socket=" + filepath.Join(t.TempDir(), "s")))
+	if err == nil || !strings.Contains(err.Error(), "to 1500") {
+		t.Errorf("%v, want an error that names the limit", err)
+	}
+}
+
 // Every thread, also the one that started DPDK, may use the same processors as before.
 func TestThreadsAreNotBound(t *testing.T) {
 	needDPDK(t)

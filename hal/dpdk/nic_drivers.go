@@ -11,6 +11,7 @@ type nicDriver struct {
 	isVF          bool // its PF may ignore all-multicast mode, so the groups must be listed
 	listsOrAll    bool // its PF ignores the list of groups in all-multicast mode
 	hidesMACError bool // it reports success if its PF refuses a MAC address
+	needsRSSKey   bool // it sets up RSS only when it gets a key
 	hidesReset    bool // a restart of its PF may show only as a loss of the link
 }
 
@@ -31,6 +32,8 @@ var nicDrivers = map[string]nicDriver{
 
 	"net_ixgbe":    {checksums: true, tso: true}, // ixgbe_prep_pkts
 	"net_ixgbe_vf": {checksums: true, tso: true, isVF: true, hidesMACError: true},
+
+	"net_gve": {needsRSSKey: true},
 
 	// These drivers reject TSO with a small MSS, which the peer chooses.
 	"net_i40e": {checksums: true},             // i40e_prep_pkts: below 256

@@ -5,10 +5,29 @@ package dpdk
 // #include "shim.h"
 import "C"
 
-import "net/netip"
+import (
+	"math/rand/v2"
+	"net/netip"
+)
 
 // QueueOf implements [hal.Spreader].
 func (d *device) QueueOf(src, dst netip.AddrPort) int { return d.rss.QueueOf(src, dst) }
+
+// setRSSKey gives a random key to a NIC that has none.
+func (o *opening) setRSSKey() error {
+	d := o.device
+	if !d.nic.needsRSSKey || d.Queues < 2 || o.info.rx&C.RT_RSS == 0 {
+		return nil
+	}
+	r := &C.struct_rt_rss{key_len: 40} // the usual length of a Toeplitz key
+	for i := range r.key_len {
+		r.key[i] = C.uint8_t(rand.Uint32())
+	}
+	if err := toError(C.rt_port_set_rss(d.port, r)); err != nil {
+		o.warnf("the NIC has refused an RSS key (%v), so packets pass between the cores: use --cores 1", err)
+	}
+	return nil
+}
 
 // readRSS reads how the started port chooses among its queues. A port that does not report it works all the same.
 func (o *opening) readRSS() error {

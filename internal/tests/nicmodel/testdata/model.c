@@ -47,6 +47,11 @@ static struct {
 	int remote_node;      /* it is on this NUMA node, which has no memory, instead of node 0 */
 	int misses;           /* it counts a lost and a damaged packet, until its reset */
 	int queues;           /* it has only so many */
+	int least_ring;       /* so many packets arrive while the host pauses */
+	int shares_buffer;    /* a full queue blocks the others, unless it drops packets */
+	int needs_key;        /* it has no RSS until it gets a key */
+	int other_name;       /* its port does not have the name of its device */
+	int kernel_mtu;       /* it shares its MTU with the interface "wire", which has this one */
 	int vlan;             /* the switch's port is tagged with this VLAN, which the NIC filters */
 } rule;
 
@@ -72,6 +77,11 @@ static void read_rules(void)
 	READ(remote_node);
 	READ(misses);
 	READ(queues);
+	READ(least_ring);
+	READ(shares_buffer);
+	READ(needs_key);
+	READ(other_name);
+	READ(kernel_mtu);
 	READ(vlan);
 }
 
@@ -131,8 +141,10 @@ int rte_dev_probe(const char *name) { errx(1, "model: the NIC was closed, and is
 int rte_eth_dev_get_port_by_name(const char *name, uint16_t *port)
 {
 	*port = 0;
-	return 0;
+	return rule.other_name ? -ENODEV : 0;
 }
+
+const char *rte_dev_name(const struct rte_device *device) { return "0000:ff:1f.7"; }
 
 int rte_eth_dev_socket_id(uint16_t port) { return rule.remote_node; }
 
@@ -142,6 +154,7 @@ int rte_eth_dev_info_get(uint16_t port, struct rte_eth_dev_info *info)
 	int r = REAL(rte_eth_dev_info_get)(port, info);
 
 	info->dev_flags = &flags;
+	info->if_index = rule.kernel_mtu ? if_nametoindex("wire") : 0;
 	info->rx_offload_capa = RTE_ETH_RX_OFFLOAD_VLAN_FILTER;
 	info->driver_name = getenv("MODEL_DRIVER");
 	info->max_rx_queues = rule.queues ?: info->max_rx_queues;
@@ -169,6 +182,10 @@ int rte_eth_rx_queue_setup(uint16_t port, uint16_t queue, uint16_t n, unsigned n
 {
 	if (!rule.remote_node && p->socket_id != 0)
 		errx(1, "model: the buffers are on node %d, and the NIC is on node 0", p->socket_id);
+	if (n < rule.least_ring)
+		errx(1, "model: a ring of %d packets overflows", n);
+	if (rule.shares_buffer && !c->rx_drop_en)
+		errx(1, "model: a late core would block all queues");
 	pool = p;
 	for (int i = 0; i < n; i++) /* a receive ring always holds buffers */
 		rx_ring[rx_ring_n++] = rte_pktmbuf_alloc(pool);
@@ -347,6 +364,8 @@ static int is_full(void) { return (rule.pauses && !was_polled) || now() < full_u
 static uint16_t transmit(void *queue, struct rte_mbuf **m, uint16_t n)
 {
 	check_use("a burst is sent");
+	if (rule.needs_key && memcmp(settings.key, (uint8_t[sizeof(settings.key)]){0}, sizeof(settings.key)) == 0)
+		errx(1, "model: RSS has no key");
 	if (was_reset && !has_queues)
 		errx(1, "model: the queues were not set up after the reset");
 	if (was_reset && memcmp(&settings, &before_reset, sizeof(settings)) != 0)
@@ -410,4 +429,11 @@ int rte_eth_dev_stop(uint16_t port)
 			usleep(1000);
 		}
 	return REAL(rte_eth_dev_stop)(port);
+}
+
+int rte_eth_dev_close(uint16_t port)
+{
+	if (rule.kernel_mtu && settings.mtu != rule.kernel_mtu)
+		errx(1, "model: the kernel's interface keeps an MTU of %d", settings.mtu);
+	return REAL(rte_eth_dev_close)(port);
 }
