@@ -95,6 +95,7 @@ func TestDefaultRouteOverNIC(t *testing.T) {
 		{Config{Name: "01:00.0", Force: true}, false},
 		{Config{Name: "02:00.0"}, false},
 		{Config{Name: "03:00.0"}, false},
+		{Config{Name: "net_bonding0", Args: []string{"mode=1", "member=02:00.0", "member=01:00.0"}}, true},
 		{Config{Name: "net_af_xdp0", Args: []string{"iface=eth1"}}, true},
 	} {
 		p, err := c.config.plan()

@@ -9,6 +9,9 @@ import (
 // debianPackage returns the name of the Debian package that has one of DPDK's drivers, such as net_tap.
 // version is a result of linkedVersion.
 func debianPackage(driver, version string) string {
+	if driver == "net_bonding" {
+		driver = "net_bond"
+	}
 	name := "librte-" + strings.ReplaceAll(strings.TrimSuffix(driver, "_user"), "_", "-")
 	if unicode.IsDigit(rune(name[len(name)-1])) {
 		name += "-"

@@ -31,6 +31,7 @@
 //
 //   - dpdk:0000:01:00.0 is a NIC. Offloads: checksums and GSO as [Config].Offload selects them; LRO
 //     on virtio only.
+//   - dpdk:net_bonding0?args=mode=802.3ad,member=0000:01:00.0,member=0000:01:00.1 is a bond; see below.
 //   - dpdk:net_memif0?role=server&socket=PATH is memory that is shared with another process, such as
 //     VPP.
 //   - dpdk:net_vhost0?iface=PATH is a vhost-user server, for virtual machines. Offloads: checksums,
@@ -53,10 +54,31 @@
 // A vhost-user server must start first, and keeps running when a client disconnects. If the server
 // exits, the client's port fails within 0.2 s and must be reopened. The reversed roles are rejected.
 //
+// # Resets
+//
+// If a NIC's driver asks for a reset, the device resets the NIC and restores its settings. The link is
+// down meanwhile, and frames on loan stay valid. The device fails if the NIC is removed, or if the reset
+// keeps failing for 30 s. Close waits at most half a second for a driver that is in the middle of a
+// reset. The port is then closed in the background, and cannot be opened again until that is done.
+//
+// # Bonds
+//
+// A bond uses DPDK's bonding driver, in the mode active-backup (1) or 802.3ad (4). The key args= has its
+// mode, its members and DPDK's other arguments, such as xmit_policy=l34. A member is a NIC, or a virtual
+// device that eal=--vdev=… creates, and is closed with the bond. eal='-a ADDRESS,key=value' passes
+// arguments to a member. With 802.3ad the members are promiscuous, which a VF's PF must allow.
+//
+// The link is up while a member carries packets. A member that needs a reset is not reset, but leaves
+// the bond, and the device fails if that was its last member. The switch's LACP packets share the first
+// receive queue with the traffic. If that queue overflows so often that none arrives for 90 s, the member
+// pauses until the next one does.
+//
 // # Buffers
 //
-// By default a port has 4,096 buffers for each queue, plus 4,095. The key mbufs= sets another number. A
-// buffer takes 2,176 bytes at an MTU of 1500, 4,096 bytes with net_af_xdp, and 12 KiB with
+// By default a port has 4,096 buffers for each queue, plus 4,095. A bond has 2,048 more for each
+// queue and further member. The key mbufs= sets another number.
+//
+// A buffer takes 2,176 bytes at an MTU of 1500, 4,096 bytes with net_af_xdp, and 12 KiB with
 // net_af_packet and jumbo frames. eal='-m 1024' changes the amount of ordinary memory, and
 // eal='--mbuf-pool-ops-name ring_mp_mc' selects one of DPDK's own pools. A host with several cores
 // gets a queue for each core, or warns why the port or the memory allows fewer.

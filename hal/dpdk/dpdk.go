@@ -12,7 +12,7 @@ import (
 type Config struct {
 	// Name is the device: a virtual one by the name of its driver and a number,
 	// as in net_memif0, or a network card by its PCI address, as in
-	// 0000:01:00.0.
+	// 0000:01:00.0. A bond is a virtual device, net_bonding0, whose members are in Args.
 	Name string
 
 	// Args are arguments of the device, "key=value", as in DPDK's documentation. If the device

@@ -86,5 +86,6 @@ func (p plan) buffers() int {
 	if p.Mbufs > 0 {
 		return p.Mbufs
 	}
-	return 4096*max(p.Queues, 1) + 4095
+	perQueue := 2048 + 2048*len(p.parts()) // each member of a bond has its own rings
+	return perQueue*max(p.Queues, 1) + 4095
 }

@@ -6,6 +6,7 @@ package dpdk
 import "C"
 
 import (
+	"errors"
 	"net/netip"
 	"slices"
 
@@ -38,7 +39,7 @@ func (d *device) installGroups() {
 		return
 	}
 	macs, isComplete := groupMACs(d.local.Groups)
-	if !slices.Equal(macs, d.groups) && setGroups(d.port, macs) != nil {
+	if !slices.Equal(macs, d.groups) && d.setGroups(macs) != nil {
 		macs = nil
 		isComplete = false
 	}
@@ -47,6 +48,18 @@ func (d *device) installGroups() {
 	if d.nic.listsOrAll { // the list is preferred, because QEMU's igb ignores all-multicast mode
 		C.rt_port_set_allmulticast(d.port, C.int(toInt(!isComplete || d.local.AnyAddr)))
 	}
+}
+
+// setGroups replaces the port's list of groups. A bond does not pass the list on to its members.
+func (d *device) setGroups(macs []hal.MAC) error {
+	if d.bond == nil {
+		return setGroups(d.port, macs)
+	}
+	var errs []error
+	for _, m := range d.bond.members {
+		errs = append(errs, setGroups(m.port, macs))
+	}
+	return errors.Join(errs...)
 }
 
 // groupMACs returns up to maxGroups MAC addresses for groups, and whether that covers all groups.

@@ -42,13 +42,17 @@ const keptEvents = 32
 func (d *device) startMonitor() {
 	m := &monitor{stop: make(chan struct{}), done: make(chan struct{})}
 	d.monitor = m
+	check := d.checkNIC
+	if d.bond != nil {
+		check = d.checkBond
+	}
 	d.updateLink()
 	go func() {
 		defer close(m.done)
 		defer m.isUp.Store(false)
 		for m.sleep(linkInterval) {
 			C.rt_events_run_timers()
-			if err := d.checkNIC(); err != nil {
+			if err := check(); err != nil {
 				d.suspend()
 				d.fail(fmt.Errorf("dpdk: %s: %w", d.Name, err))
 				return
@@ -59,7 +63,12 @@ func (d *device) startMonitor() {
 }
 
 func (d *device) updateLink() {
-	isUp := d.queryLink() == hal.LinkUp
+	var isUp bool
+	if d.bond != nil {
+		isUp = d.bond.update(d.port, d.monitor.reportf)
+	} else {
+		isUp = d.queryLink() == hal.LinkUp
+	}
 	d.monitor.isUp.Store(isUp)
 	d.monitor.hadLink = d.monitor.hadLink || isUp
 }

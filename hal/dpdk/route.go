@@ -15,11 +15,11 @@ func (p plan) takenInterfaces(devices string) []string {
 	if name := valueOf(p.Args, p.pmd.takesInterface); name != "" {
 		return []string{name}
 	}
-	if !p.card {
-		return nil
+	var names []string
+	for _, part := range p.parts() {
+		paths, _ := filepath.Glob(filepath.Join(devices, part.Name, "net/*")) // it fails only for a bad pattern
+		names = append(names, paths...)
 	}
-	// Glob fails only for a bad pattern.
-	names, _ := filepath.Glob(filepath.Join(devices, p.Name, "net/*"))
 	for i, path := range names {
 		names[i] = filepath.Base(path)
 	}
