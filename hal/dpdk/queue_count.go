@@ -22,14 +22,12 @@ func (d *device) QueueLimit() error { return d.queueLimit }
 // canLowerQueues reports whether the port can get fewer queues without being created again.
 func (p plan) canLowerQueues() bool { return p.acceptsFewer && p.pmd.queues == "" && p.Queues > 1 }
 
-// lowerQueues chooses the number of queues for the next attempt after an error.
-func (p *plan) lowerQueues(why error) {
-	step := 1
+// fewerQueues returns the number of queues for the next attempt after an error.
+func fewerQueues(queues int, why error) int {
 	if errors.Is(why, unix.ENOMEM) { // such an attempt is slow, because it fills all memory
-		step = max(1, p.Queues/8)
+		return queues - max(1, queues/8)
 	}
-	p.Queues -= step
-	p.queueLimit = why
+	return queues - 1
 }
 
 // fitQueues checks the number of queues against the port's limit.
@@ -39,7 +37,7 @@ func (o *opening) fitQueues(most int) error {
 	case o.Queues <= most:
 	case o.canLowerQueues() && most > 0:
 		o.Queues = most
-		o.queueLimit = fmt.Errorf("device %s has no more queues: use --cores %d", o.Name, most)
+		o.device.queueLimit = fmt.Errorf("device %s has no more queues: use --cores %d", o.Name, most)
 	default:
 		return fmt.Errorf("device %s has %d queues at most (queues=%d): %w", o.Name, most, o.Queues, unix.EINVAL)
 	}
@@ -60,7 +58,8 @@ func (o *opening) createPool() (*pool, error) {
 			return p, nil
 		}
 		firstErr = cmp.Or(firstErr, err)
-		o.lowerQueues(firstErr)
+		o.device.queueLimit = firstErr
+		o.Queues = fewerQueues(o.Queues, err)
 	}
 	return o.createPoolNearNIC()
 }
