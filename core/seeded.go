@@ -3,9 +3,11 @@ package core
 import (
 	"fmt"
 	"hash/fnv"
+	"math/rand/v2"
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/wrap"
 	"github.com/ringtail-net/ringtail/internal/base/hrtimer"
 	"github.com/ringtail-net/ringtail/internal/contract/seeded"
 	"github.com/ringtail-net/ringtail/stack"
@@ -20,6 +22,30 @@ func (c *Config) isSeeded(cores int) bool {
 	// have real peers.
 	spec, err := hal.ParseSpec(c.HAL)
 	return err == nil && spec.Driver == "loopback"
+}
+
+// takeTurns keeps the frames of different senders apart, because frames that arrive at one instant
+// race. A device sends only in those nanoseconds whose lowest byte equals the last byte of its MAC
+// address. That begins when the wire has a third device. Until then each receiver has only one
+// sender, and a delay could change which frames the seeds of existing tests lose.
+func takeTurns(dev hal.Device) hal.Device {
+	wire, ok := hal.As[interface{ Peers() int }](dev)
+	if !ok {
+		return dev
+	}
+	turn, isShared := dev.Info().MAC[5], false
+	delayed := wrap.Inject(dev, wrap.InjectOptions{})
+	delayed.Add(func(_ []byte, dir wrap.Dir, now time.Time, _ *rand.Rand) wrap.Verdict {
+		if dir != wrap.Tx {
+			return wrap.Pass
+		}
+		isShared = isShared || wire.Peers() > 1 // it stays true, so that frames keep their order
+		if !isShared {
+			return wrap.Pass
+		}
+		return wrap.Deliver(time.Duration(turn - byte(now.UnixNano())))
+	})
+	return delayed
 }
 
 // seedHost changes the configuration of a host with one interface so that its runs repeat.

@@ -8,7 +8,8 @@
 //	b, err := hal.Open("loopback:lan?queues=2")
 //
 // The name can be the name of a test, even if that contains percent signs or question marks
-// ([hal.Driver].AnyTarget). [New] creates a private wire without a name:
+// ([hal.Driver].AnyTarget). Each [testing/synctest] bubble has its own names, so parallel tests may
+// use the same name there. [New] creates a private wire without a name:
 //
 //	w, err := loopback.New(loopback.Config{MTU: 9000})
 //	a, err := w.Device(loopback.Config{})

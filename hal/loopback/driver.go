@@ -3,6 +3,8 @@ package loopback
 import (
 	"fmt"
 	"net"
+	"runtime"
+	"strings"
 	"sync"
 
 	"github.com/ringtail-net/ringtail/hal"
@@ -37,11 +39,22 @@ func parseMAC(v string) (hal.MAC, error) {
 	return hal.MAC(m), nil
 }
 
-// wires has the wires that have a name in this process and at least one device.
+// wires has the wires that have a name in this process and at least one device, by their wireKey.
 var (
 	wiresMu sync.Mutex
 	wires   = map[string]*Wire{}
 )
+
+// wireKey returns the key in wires for a name. Each synctest bubble has its own names, because a
+// sender wakes the receiver, and it is a fatal error to use the channels of another bubble. Only
+// the first line of a stack trace identifies the caller's bubble.
+func wireKey(name string) string {
+	var buf [256]byte
+	header, _, _ := strings.Cut(string(buf[:runtime.Stack(buf[:], false)]), "\n")
+	_, rest, _ := strings.Cut(header, ", synctest bubble ")
+	bubble := strings.TrimSuffix(rest, strings.TrimLeft(rest, "0123456789"))
+	return bubble + "/" + name
+}
 
 func open(s hal.Spec) (hal.Device, error) {
 	c := Config{
@@ -63,21 +76,22 @@ func open(s hal.Spec) (hal.Device, error) {
 		}
 		return w.Device(c)
 	}
+	key := wireKey(c.Name)
 	wiresMu.Lock()
 	defer wiresMu.Unlock()
-	w, found := wires[c.Name]
+	w, found := wires[key]
 	if !found {
 		var err error
 		if w, err = New(c); err != nil {
 			return nil, err
 		}
-		w.named = true
+		w.key = key
 	} else if w.config.NoGSO && s.Bool("gso", false) {
 		return nil, w.differs("gso", "off", "on")
 	}
 	d, err := w.Device(c)
 	if err == nil {
-		wires[c.Name] = w
+		wires[key] = w
 	}
 	return d, err
 }
@@ -86,7 +100,7 @@ func open(s hal.Spec) (hal.Device, error) {
 func (w *Wire) unregister() {
 	wiresMu.Lock()
 	defer wiresMu.Unlock()
-	if len(w.devices.Load().all) == 0 && wires[w.config.Name] == w {
-		delete(wires, w.config.Name)
+	if len(w.devices.Load().all) == 0 && wires[w.key] == w {
+		delete(wires, w.key)
 	}
 }

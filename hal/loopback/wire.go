@@ -14,7 +14,7 @@ import (
 // A Wire connects devices. Its methods are safe for concurrent use.
 type Wire struct {
 	config  Config
-	named   bool // in wires
+	key     string // in wires; empty for a private wire
 	classes []*class
 
 	mu      sync.Mutex // serialises adding and removing devices
@@ -128,12 +128,16 @@ func (d *device) ClaimAddr(a netip.Addr) (holder hal.MAC, taken bool) {
 	return hal.MAC{}, false
 }
 
+// Peers returns the number of other devices on the wire. Package core calls it to keep the frames
+// of several senders apart in virtual time.
+func (d *device) Peers() int { return len(d.wire.devices.Load().all) - 1 }
+
 func (w *Wire) leave(d *device) {
 	w.mu.Lock()
 	members := slices.Clone(w.devices.Load().all)
 	w.setDevices(slices.DeleteFunc(members, func(m *device) bool { return m == d }))
 	w.mu.Unlock()
-	if w.named {
+	if w.key != "" {
 		w.unregister()
 	}
 }

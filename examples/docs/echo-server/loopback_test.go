@@ -14,8 +14,8 @@ import (
 // The README quotes this test, so change both together.
 func TestEcho(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cfg := ringtail.Config{HAL: "loopback:echo", Faults: "drop=5%,delay=20ms,rate=1gbit", Seed: 1}
-		server, client := open(t, cfg, "10.0.0.1/24"), open(t, cfg, "10.0.0.2/24")
+		cfg := ringtail.Config{HAL: "loopback:echo", Faults: "drop=5%,delay=20ms,rate=1gbit"}
+		server, client := open(t, cfg, "10.0.0.1/24", 1), open(t, cfg, "10.0.0.2/24", 2) // seeds
 		go echo(t.Context(), server.LibOS(), netip.MustParseAddrPort("[::]:7777"))
 		conn, err := client.Net().Dial("tcp", "10.0.0.1:7777")
 		if err != nil {
@@ -30,9 +30,10 @@ func TestEcho(t *testing.T) {
 	})
 }
 
-// open opens a host with an address, and closes it when the test ends.
-func open(t *testing.T, cfg ringtail.Config, addr string) *ringtail.Host {
+// open opens a host with an address and a seed of its own, and closes it when the test ends.
+func open(t *testing.T, cfg ringtail.Config, addr string, seed uint64) *ringtail.Host {
 	cfg.Addrs = []netip.Prefix{netip.MustParsePrefix(addr)}
+	cfg.Seed = seed
 	host, err := ringtail.Open(cfg)
 	if err != nil {
 		t.Fatal(err)

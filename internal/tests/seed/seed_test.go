@@ -5,11 +5,13 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"runtime"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -50,6 +52,96 @@ func TestSeedRepeatsFrames(t *testing.T) {
 			})
 		}
 	}
+}
+
+// The same holds for more hosts. The two clients begin at one instant, so their frames would reach the
+// relay together, as would the announcements of all addresses.
+func TestSeedRepeatsFramesOfFourHosts(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	dir := t.TempDir()
+	for _, addrs := range []string{"10.0.0.%d/24", "fd00::%d/64"} {
+		for seed := range uint64(testenv.Size(1, 2, 20)) {
+			captures := map[[sha256.Size]byte]bool{}
+			for _, procs := range []int{1, 2, 8} {
+				runtime.GOMAXPROCS(procs)
+				for range testenv.Size(1, 2, 100) {
+					captures[captureRelay(t, dir, addrs, seed)] = true
+				}
+			}
+			if len(captures) != 1 {
+				t.Errorf("%s: seed %d has %d captures, want 1", addrs, seed, len(captures))
+			}
+		}
+	}
+}
+
+// captureRelay lets two client hosts use an echo server through a relay, and returns the hash of the
+// relay's capture.
+func captureRelay(t *testing.T, dir, addrs string, seed uint64) [sha256.Size]byte {
+	file := filepath.Join(dir, "relay")
+	defer os.Remove(file)
+	synctest.Test(t, func(t *testing.T) {
+		var hosts []*ringtail.Host
+		for i, pcap := range []string{"", "", "", file} {
+			host := must1(ringtail.Open(ringtail.Config{
+				HAL: "loopback:relay", Addrs: prefixes(fmt.Sprintf(addrs, i+1)), TCP: testenv.TCP(),
+				Faults: "drop=1%,delay=10ms,rate=1gbit", Seed: 4*seed + uint64(i), Pcap: pcap,
+			}))
+			defer host.Close()
+			hosts = append(hosts, host)
+		}
+		for _, host := range hosts {
+			must(host.Ready(t.Context()))
+		}
+		dial := func(from, to *ringtail.Host) net.Conn {
+			return must1(from.Net().Dial("tcp", netip.AddrPortFrom(to.Addrs()[0].Addr(), 7).String()))
+		}
+		server, relay := hosts[2], hosts[3]
+		go echotest.Serve(must1(server.Net().Listen("tcp", ":7")))
+		ln := must1(relay.Net().Listen("tcp", ":7"))
+		var clients sync.WaitGroup
+		for _, client := range hosts[:2] {
+			clients.Go(func() {
+				conn := dial(client, relay)
+				for _, n := range echoSizes {
+					must1(conn.Write(make([]byte, n)))
+					must1(io.ReadFull(conn, make([]byte, n)))
+				}
+			})
+		}
+		for range 2 {
+			front := must1(ln.Accept())
+			go func() {
+				back := dial(relay, server)
+				go io.Copy(back, front)
+				io.Copy(front, back)
+			}()
+		}
+		clients.Wait()
+		time.Sleep(3 * time.Second) // for the second announcements
+	})
+	return sha256.Sum256(must1(os.ReadFile(file)))
+}
+
+// Two bubbles that exist at the same time use one name, as copies of a test do. If they shared the
+// wire, the second host would find its address in use, and a frame would end the process.
+func TestEachBubbleHasItsOwnWire(t *testing.T) {
+	opened, checked := make(chan struct{}), make(chan struct{})
+	withHost := func(f func()) {
+		synctest.Test(t, func(t *testing.T) {
+			host := must1(ringtail.Open(ringtail.Config{HAL: "loopback:twice", Addrs: prefixes("10.0.0.1/24")}))
+			defer host.Close()
+			if err := host.Ready(t.Context()); err != nil {
+				t.Error(err)
+			}
+			f()
+		})
+	}
+	var first sync.WaitGroup
+	defer first.Wait()
+	first.Go(func() { withHost(func() { close(opened); <-checked }) })
+	<-opened
+	withHost(func() { close(checked) })
 }
 
 // An echoProgram starts a server, and exchanges messages of echoSizes with it on each of two connections.
