@@ -15,13 +15,30 @@ import (
 
 // isSeeded reports whether Seed decides all random choices of a host with so many cores.
 func (c *Config) isSeeded(cores int) bool {
-	if seeded.InWorld.Load() || c.Device != nil || cores > 1 || !hrtimer.IsVirtual(time.Now()) {
+	return cores <= 1 && c.isLoopbackInBubble()
+}
+
+// isLoopbackInBubble reports whether the host is on loopback: in a test's own synctest bubble.
+func (c *Config) isLoopbackInBubble() bool {
+	if seeded.InWorld.Load() || c.Device != nil || !hrtimer.IsVirtual(time.Now()) {
 		return false
 	}
 	// The driver's name decides, because Info.InProcess is also true for TUN and WireGuard, which
 	// have real peers.
 	spec, err := hal.ParseSpec(c.HAL)
 	return err == nil && spec.Driver == "loopback"
+}
+
+// seedFor returns the seed of the host on dev. If the test has left Seed open, a search of -sim.all
+// gives each host its own. It does not depend on the schedule, so shrinking keeps the losses.
+func (c *Config) seedFor(dev hal.Device) uint64 {
+	run := seeded.Search.Load()
+	if c.Seed != 0 || run == nil || !c.isLoopbackInBubble() {
+		return c.Seed
+	}
+	sum := fnv.New64a()
+	fmt.Fprint(sum, *run, dev.Info().MAC)
+	return sum.Sum64()
 }
 
 // takeTurns keeps the frames of different senders apart, because frames that arrive at one instant

@@ -191,6 +191,9 @@
 //     Done) is still alive and is not the goroutine of a test.
 //   - Package net cannot open sockets in a world, except on a host through [Main] or [Host.Do].
 //
+// The command also seeds each bubble that a test begins with [testing/synctest.Test]. See
+// docs/reference/sim.md for the rules of such bubbles.
+//
 // The seed still does not control anything that comes from outside the world: random values that
 // the test drew beforehand, state left by earlier worlds, files, finalizers, the numeric values of
 // pointers, and the order of pointer keys in a sync.Map or in a map that was filled before the

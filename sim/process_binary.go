@@ -46,7 +46,7 @@ func runTestBinary(w *World) {
 	b := &testBinary{w: w}
 	b.makeTempDir()
 	b.container = &process.Container{
-		TempDir: b.tempDir.Path, Refused: b.skip, Panicked: b.notePanic,
+		TempDir: b.tempDir.Path, Refused: b.skip, Panicked: b.notePanic, Bubble: w.beginBubble,
 		Waiting: func() { w.loop.idleCount.Add(1) }, // for the watchdog
 	}
 	defer b.cleanUp()
@@ -84,6 +84,9 @@ func runTestBinary(w *World) {
 // delayed returns a function like enter that lets the seed delay each socket call, before and after it.
 func (w *World) delayed(enter func() (leave func())) func() (leave func()) {
 	return func() func() {
+		if runner.InOwnBubble() { // the event loop stands still, so the call would look like a deadlock
+			w.test.skipExisting("its synctest bubble uses a socket from outside of the bubble")
+		}
 		if currentProcess() == nil { // one call of the simulator makes another
 			return enter()
 		}
@@ -124,6 +127,9 @@ func (b *testBinary) skip(reason string) {
 // notePanic is called in the goroutine that has panicked, while the other goroutines of the process can still be seen.
 func (b *testBinary) notePanic(value any) {
 	text, all := fmt.Sprint(value), stacks()
+	if strings.HasPrefix(text, "deadlock: ") { // the goroutines of the test's own bubble are the cause
+		all[0] = strings.Join(all, "\n\n")
+	}
 	if !strings.HasPrefix(text, "test timed out") {
 		b.dump += fmt.Sprintf("panic: %s\n\n%s\n\n", text, all[0])
 		b.awaitServer(text) // the process may end meanwhile, so the dump is set first

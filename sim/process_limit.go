@@ -16,8 +16,9 @@ var limits = []struct {
 	error  *regexp.Regexp
 	reason string
 }{
-	{regexp.MustCompile(`synctest\.Run called from within|` + nestedWorld), "it has a synctest bubble or a world of its own; run it without -sim.all"},
-	{regexp.MustCompile(`lookup \S+.*: no such host|connect: network is unreachable`), "it needs the network outside of its host"},
+	{regexp.MustCompile(nestedWorld), "it has a world of its own; run it without -sim.all"},
+	{regexp.MustCompile(`synctest\.Run called from within`), "it has a synctest bubble, which neither AllTestsTogether nor an older ringtail command can run"},
+	{regexp.MustCompile(`lookup \S+.*: no such host|connect: network is unreachable|net\.DefaultResolver belongs to no host`), "it needs the network outside of its host"},
 	{regexp.MustCompile(`[^\n:]* a Ringtail host .*`), "a simulated socket lacks a feature"},
 }
 

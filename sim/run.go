@@ -31,6 +31,8 @@ type testRun struct {
 	tempDirs    sync.Map          // from the results of T.TempDir, as names on a disk, to their numbers
 	lastTempDir atomic.Int64      // the highest of those numbers
 
+	own ownBubble // used under -sim.all
+
 	// boundPorts has each port that a socket has been bound to. It is nil except under -sim.all, and used by the event loop only.
 	boundPorts map[uint16]bool
 

@@ -48,7 +48,7 @@ func startWatchdog(t *testing.T, w *World) (stop func()) {
 	go func() {
 		defer ticks.Stop()
 		before, cpuBefore := "", watchCPU()
-		for last := uint64(0); ; {
+		for last, lastTurns := uint64(0), uint64(0); ; {
 			select {
 			case <-end:
 				return
@@ -64,12 +64,17 @@ func startWatchdog(t *testing.T, w *World) (stop func()) {
 					panic("sim: the process that searches has ended")
 				}
 			}
-			beats, now := w.loop.idleCount.Load(), ""
-			if used := watchCPU(); beats != last {
+			beats, turns, now := w.loop.idleCount.Load(), runner.Turns(), ""
+			switch used := watchCPU(); {
+			case beats != last:
 				cpuBefore = used
-			} else {
-				bubble, _ := w.test.bubble.Load().(string)
-				blocking, running := blockingStacks(stacks(), bubble)
+			case w.test.own.isRunning() && turns != lastTurns:
+				if used-cpuBefore >= maxComputing {
+					w.test.skipExisting(fmt.Sprintf("with seed %d, its synctest bubble has not ended after %v of CPU time", w.seed, maxComputing))
+				}
+			default:
+				all := stacks()
+				blocking, running := blockingStacks(all, w.test.runningBubble(all))
 				if !running {
 					now = blocking
 				}
@@ -86,7 +91,7 @@ func startWatchdog(t *testing.T, w *World) (stop func()) {
 				w.test.page.abort("Virtual time stands still, because of these goroutines:\n" + now)
 				panic("sim: virtual time stands still")
 			}
-			last, before = beats, now
+			last, lastTurns, before = beats, turns, now
 		}
 	}()
 	return func() { close(end) }

@@ -66,8 +66,21 @@ func (w *World) stopPreemption() {
 //go:norace
 func (w *World) preemptAt(pc uintptr) {
 	if delay := w.test.schedule.Delay(pc); delay > 0 {
-		process.Preempt(delay)
+		w.stall(delay)
 	}
+}
+
+// stall takes the CPU from the caller.
+//
+//go:norace
+func (w *World) stall(delay time.Duration) {
+	if runner.InOwnBubble() {
+		yield(delay)
+		return
+	}
+	w.test.own.stalled++
+	process.Preempt(delay)
+	w.test.own.stalled--
 }
 
 // delayCall may delay a goroutine of the program at a call on a socket, as a busy machine would. The
@@ -77,11 +90,16 @@ func (w *World) delayCall() {
 		return
 	}
 	if delay := w.test.schedule.CallDelay(); delay > 0 {
-		process.Preempt(delay)
+		w.stall(delay)
 	}
 }
 
 func (w *World) recordStall(s decision.Stall) {
+	if runner.InOwnBubble() {
+		s.Duration = min(s.Duration, decision.MaxStall) // no time passes, so it needs no slow machine
+		w.decisions.RecordStall(s, int64(time.Since(beginning)))
+		return
+	}
 	defer process.Leave()() // the file of -sim.record is not on the host's disk
 	w.decisions.RecordStall(s, w.loop.clock())
 	if s.Duration > decision.MaxStall {

@@ -13,12 +13,12 @@ func newSim(con console) *cobra.Command {
 	test := &cobra.Command{
 		Use:   "test [PACKAGES] [flags of go test]",
 		Short: "Run go test with deterministic select, map order and goroutine scheduling",
-		Long: `Test runs go test for tests that use package sim, and makes Go's runtime deterministic.
-Inside a simulation, the seed then also decides:
+		Long: `Test runs go test for tests that use package sim or testing/synctest, and makes Go's runtime
+deterministic. Inside a simulation or a synctest bubble, -sim.seed then also decides:
 
   - which ready case a select chooses
   - the iteration order of maps
-  - the numbers from math/rand/v2
+  - the numbers from math/rand/v2 and crypto/rand
   - the order of timers that expire at the same time
   - the order in which goroutines run
 

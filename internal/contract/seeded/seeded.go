@@ -23,3 +23,7 @@ func (d *Device) Unwrap() hal.Device { return d.Device }
 // [Device], because the world's seed decides the host's random numbers, and released seeds must
 // keep their schedules.
 var InWorld atomic.Bool
+
+// Search is the seed of the run while a test of -sim.all is in a synctest bubble of its own, and
+// otherwise nil. InWorld is false meanwhile.
+var Search atomic.Pointer[uint64]

@@ -129,13 +129,14 @@ func (s level3Search) runsTestsTogether() {
 	r := s.run("together", "-sim.seed=8")
 	r.want(t, "TestAsAlice", "pass", "")
 	r.want(t, "TestAsBob", "pass", "")
+	r.want(t, "TestHasABubble", "pass", "")
 	r.want(t, "TestNeedsTheFirst", "fail", "it fails only when it runs alone")
 	r.want(t, "AllTestsTogether", "fail", "the user has changed")
 	again := s.repeat("together", r.output["AllTestsTogether"], "-sim.seed")
 	if again.want(t, "AllTestsTogether", "fail", "the user has changed"); len(again.actions) != 1 {
 		t.Errorf("the printed command has run %v", again.actions)
 	}
-	s.run("together", "-run '^AllTestsTogether$' -skip Program").want(t, "AllTestsTogether", "fail", "the user has changed")
+	s.run("together", "-run '^AllTestsTogether$' -skip 'Program|Bubble'").want(t, "AllTestsTogether", "fail", "the user has changed")
 }
 
 // Unlike the rules about leftover goroutines, stalls and clocks, these also apply to a test of package sim.

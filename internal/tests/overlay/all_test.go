@@ -71,7 +71,7 @@ func TestExistingTestsRunUnchanged(t *testing.T) {
 
 	for _, test := range strings.Fields(`TestServerOfTestMain TestToss TestSubtests TestSubtests/reader TestUnixSocket TestClockCreeps
 		TestYieldsInALoop TestKeepsGo121 TestFreshProcess TestFixedPath TestLoopbackIsSimulated Example FuzzSeeds
-		TestOneSubtestFails/good TestLeavesALoop TestFlagOfTestMain TestSignalsItself`) {
+		TestOneSubtestFails/good TestLeavesALoop TestFlagOfTestMain TestSignalsItself TestOwnBubble`) {
 		r.want(t, test, "pass", "")
 	}
 	r.want(t, "TestSubtests/skipped", "skip", "")
@@ -79,7 +79,6 @@ func TestExistingTestsRunUnchanged(t *testing.T) {
 	r.want(t, "TestStartsProgram", "skip", "it starts the program .*true")
 	r.want(t, "TestKernelSocket", "skip", "it opens a socket of the machine")
 	r.want(t, "TestOtherProcess", "skip", "a Unix socket of another process")
-	r.want(t, "TestOwnBubble", "skip", "run it without -sim.all")
 	r.want(t, "TestLastItem", "fail", `preempted at stock.go:18`)
 	r.want(t, "TestOneSubtestFails", "fail", "so it is")
 	r.want(t, "TestOneSubtestFails/bad", "fail", "")
@@ -96,7 +95,7 @@ func TestExistingTestsRunUnchanged(t *testing.T) {
 	}
 
 	summary := regexp.MustCompile(`(?s)Crashes and deadlocks.*TestDeadlock in ./failing.*Flaky tests.*TestLastItem in ./failing\n.*?\t(ringtail sim test [^\n]*).*` +
-		`every seed.*Add -sim.realism=3 .*\nTests: 15 passed, 5 skipped, 4 always fail, 1 flaky; 2 of them can crash or deadlock\n`).FindStringSubmatch(r.stderr)
+		`every seed.*Add -sim.realism=3 .*\nTests: 16 passed, 4 skipped, 4 always fail, 1 flaky; 2 of them can crash or deadlock\n`).FindStringSubmatch(r.stderr)
 	if summary == nil {
 		t.Fatalf("the summary is:\n%s", r.stderr)
 	}

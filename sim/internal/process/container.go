@@ -29,6 +29,10 @@ type Container struct {
 	// Panicked is called in the process with the value of a panic that nothing has recovered.
 	Panicked func(value any)
 
+	// Bubble is called in the process before the test runs a synctest bubble, and end after the bubble. The world
+	// stands still meanwhile. If end is nil, the runtime rejects the bubble.
+	Bubble func() (end func())
+
 	yields    int
 	changed   chan struct{} // closed by Notify; nil: no goroutine waits
 	connected int           // a socket of the kernel whose peer has to be checked; 0: none
@@ -62,6 +66,9 @@ func (c *Container) Yield() {
 		time.Sleep(every * time.Microsecond)
 	}
 }
+
+// BeginBubble is called by synctest.Test.
+func (c *Container) BeginBubble() (end func()) { return c.Bubble() }
 
 // Refuse ends the test because of what the caller is about to do.
 func (c *Container) Refuse(reason string) {

@@ -26,7 +26,7 @@ var together struct {
 	isAdded   bool     // by addTogether, and not by the command line
 	isRunning bool     // children and printed commands need the flag -skip
 	passed    []string // the patterns of the tests that have passed alone
-	excluded  []string // the patterns of the tests that have failed alone, or that the simulator cannot contain
+	excluded  []string // the patterns of the tests that have failed alone, have a bubble, or cannot be contained
 }
 
 // expandTogether extends a value of -run that names only Together, so that it also selects the
@@ -73,7 +73,7 @@ func (r seedRange) multiples(stride uint64) seedRange {
 // noteAlone records the result of a test that has run alone.
 func noteAlone(r Result) {
 	switch {
-	case len(r.Failures) > 0 || r.Problem != "" || strings.HasPrefix(r.Reason, Uncontained):
+	case len(r.Failures) > 0 || r.Problem != "" || r.hasBubble || strings.HasPrefix(r.Reason, Uncontained):
 		together.excluded = append(together.excluded, "^"+r.Test+"$")
 	case r.Passed > 0:
 		together.passed = append(together.passed, exactPattern(r.Test))

@@ -1,12 +1,15 @@
 package runner
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"strconv"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -115,6 +118,23 @@ func (s *seedFlag) Set(text string) (err error) {
 }
 
 func (s *seedFlag) Get() any { return s.n }
+
+// NoteBubble is called by the overlay when a synctest bubble takes its seed from the flag, without -sim.all.
+func (*seedFlag) NoteBubble() { warnOfBubbles() }
+
+// warnOfBubbles names the flags that have no effect on such a bubble. They are no error, because
+// they apply to the package's other tests.
+var warnOfBubbles = sync.OnceFunc(func() {
+	var names []string
+	flag.Visit(func(f *flag.Flag) {
+		if f.Name != "sim.seed" && settings.Simulator.Lookup(f.Name) != nil {
+			names = append(names, "-"+f.Name)
+		}
+	})
+	if len(names) > 0 && searchID == "" {
+		fmt.Fprintf(cmp.Or(commandStderr, os.Stderr), "sim: without -sim.all, these flags have no effect on synctest.Test: %s\n", strings.Join(names, " "))
+	}
+})
 
 // randomSeed returns a seed of 32 bits. That is short enough to be copied, and two searches hardly
 // ever get the same.

@@ -21,6 +21,7 @@ const (
 	noteMessage    messageKind = "note"      // the seed has something that may be a bug
 	stallMessage   messageKind = "stall"     // the seed has a stall that only a slow machine has
 	serverMessage  messageKind = "server"    // see NoteMissingServer
+	bubbleMessage  messageKind = "bubble"    // see NoteOwnBubble
 	taintMessage   messageKind = "taint"     // see Run.Taint
 	tempDirMessage messageKind = "directory" // see MakeTempDir
 	caseMessage    messageKind = "case"      // how many seeds have reached a case of Sometimes, and its name
@@ -63,15 +64,19 @@ func NoteLongStall() { tell(stallMessage, "") }
 // skipped for this reason if no seed passes, and if the failure needs no decision.
 func NoteMissingServer(reason string) { tell(serverMessage, reason) }
 
+// NoteOwnBubble reports that the test that this child runs has a synctest bubble of its own.
+func NoteOwnBubble() { tell(bubbleMessage, "") }
+
 // A childResult is what a child has reported and printed, and how it has ended.
 type childResult struct {
 	output string
 	err    error // of the process
 
-	tainted  bool
-	tempDirs []string
-	cases    caseCounts
-	last     seedResult // of the last seed that the child has begun
+	tainted   bool
+	hasBubble bool // see NoteOwnBubble
+	tempDirs  []string
+	cases     caseCounts
+	last      seedResult // of the last seed that the child has begun
 }
 
 // exited reports whether the child has run, and has ended with an error.
@@ -125,6 +130,8 @@ func (c *childResult) add(kind messageKind, text string) {
 		c.last.stalled = true
 	case kind == serverMessage:
 		c.last.noServer = text
+	case kind == bubbleMessage:
+		c.hasBubble = true
 	case kind == taintMessage:
 		c.tainted = true
 	case kind == tempDirMessage:

@@ -87,6 +87,23 @@ func UseLevel3(f func(pc uintptr)) bool {
 	return true
 }
 
+// bubbleHooks are like syncHook, and came with the seeds of synctest bubbles.
+var bubbleHooks, _ = any(new(runtime.Func)).(interface {
+	RingtailIsNested() bool
+	RingtailTurns() uint64
+})
+
+// InOwnBubble reports whether the caller is in a synctest bubble that a test of -sim.all has begun.
+func InOwnBubble() bool { return bubbleHooks != nil && bubbleHooks.RingtailIsNested() }
+
+// Turns returns a number that changes unless the goroutines of the running world or bubble stand still.
+func Turns() uint64 {
+	if bubbleHooks == nil {
+		return 0
+	}
+	return bubbleHooks.RingtailTurns()
+}
+
 // ParkSpinners lets the other goroutines of the running world continue while one goroutine spins in
 // a loop that only reads memory. Virtual time also advances, if the next timer is at most horizon
 // away. ParkSpinners does nothing if the overlay does not support it.

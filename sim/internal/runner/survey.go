@@ -35,6 +35,7 @@ func (s *search) survey() Result {
 	s.tally = &tally{failures: map[Signature]*failureGroup{}, notes: map[string]uint64{}, scratch: t.TempDir()}
 	s.run()
 	r := s.tally.result(t, int(s.passed))
+	r.hasBubble = s.tally.hasBubble
 	if r.Problem = s.problem(); r.Problem != "" || r.Passed == 0 || len(r.Failures) > 0 {
 		return r
 	}
@@ -49,11 +50,12 @@ func (s *search) survey() Result {
 
 // A tally has the seeds of a survey that have not passed.
 type tally struct {
-	scratch  string // a directory for the files of the children
-	failures map[Signature]*failureGroup
-	failed   int // seeds
-	subtests subtests
-	notes    map[string]uint64 // the first seed that has passed with each note
+	scratch   string // a directory for the files of the children
+	failures  map[Signature]*failureGroup
+	failed    int // seeds
+	subtests  subtests
+	notes     map[string]uint64 // the first seed that has passed with each note
+	hasBubble bool              // see NoteOwnBubble
 
 	skipped     int // seeds
 	reason      string
@@ -76,7 +78,7 @@ func skipReason(t *testing.T, c childResult) (reason string, skipped bool) {
 	case c.last.skipped:
 		return c.last.reason, true
 	case leftBubble(c.output):
-		return Uncontained + "a finalizer, or a goroutine of an init function, uses a channel or timer of the test", true
+		return Uncontained + "a finalizer, a goroutine of an init function, or a synctest bubble uses a channel, timer or WaitGroup of the test", true
 	}
 	// A test can also skip itself outside of sim.Test, where this package has no say.
 	before, _, found := strings.Cut(c.output, "--- SKIP: "+t.Name()+" (")
@@ -200,6 +202,9 @@ func (y *tally) result(t *testing.T, passed int) Result {
 			return Result{Test: t.Name(), Skipped: 1, Reason: g.noServer}
 		}
 		if All() && canPass && !g.constantLeak && g.Cause[0] == noDecision {
+			if y.hasBubble {
+				g.Cause[0] = noDecisionInBubble
+			}
 			g.Cause = append(g.Cause, otherChoices)
 		}
 		if g.slow {
@@ -257,6 +262,9 @@ const noDecision = "not an injected fault or delay: the seed also fails without 
 
 // otherChoices follows noDecision if other seeds of an existing test pass.
 const otherChoices = "look for a dependence on the order of a map, of select or of goroutines, on random numbers, or on the time of day"
+
+// noDecisionInBubble replaces noDecision there if the test has a synctest bubble, whose losses are no decisions.
+const noDecisionInBubble = "not a preemption; it may be the Faults of a host on loopback: whose Config.Seed is zero"
 
 // reduceLongStalls returns the decisions with only ordinary stalls, if the test still fails with them. Otherwise it
 // tries the long stalls alone, which are few.

@@ -36,9 +36,9 @@ var contained = part{
 		// A test that looks for leaked goroutines sees only its own.
 		{"runtime/runtime2.go", "g", addField("ringtailContained bool")},
 		{"runtime/proc.go", "newproc1", first("ringtailParent := $2")},
-		{"runtime/proc.go", "newproc1", calls("casgstatus", "$0($1, $2, $3); $1.ringtailContained = ringtailIsContained(ringtailParent)")},
+		{"runtime/proc.go", "newproc1", calls("casgstatus", "$0($1, $2, $3); $1.ringtailContained = ringtailIsOfTest(ringtailParent)")},
 		{"runtime/traceback.go", "tracebacksomeothers", calls("showf", "($0($1) && !ringtailHides($1))")},
-		{"runtime/debug.go", "NumGoroutine", first("if ringtailIsContained(getg()) { return ringtailCountContained() }")},
+		{"runtime/debug.go", "NumGoroutine", first("if ringtailIsOfTest(getg()) { return ringtailCountContained() }")},
 
 		// The garbage collector finds the goroutines that can never wake. They keep their status, so virtual time still passes.
 		{"runtime/runtime2.go", "g", addField("ringtailStuck bool")},
@@ -55,7 +55,7 @@ var contained = part{
 		{"runtime/mgc.go", "GC", first("if ringtailIsContained(getg()) { ringtailContained.holdsFinalizers = ringtailContained.findsStuck }")},
 
 		// A test may ask for more CPUs, or wait in a loop. Neither may take the schedule from the seed.
-		{"runtime/debug.go", "GOMAXPROCS", first("if ringtailIsContained(getg()) { return 1 }")},
+		{"runtime/debug.go", "GOMAXPROCS", first("if ringtailIsOfTest(getg()) { return 1 }")},
 		{"runtime/proc.go", "Gosched", first("if getg().ringtailContained { ringtailBeforeYield() }")},
 
 		// A goroutine that spins in a loop that only reads memory is parked, so that the other

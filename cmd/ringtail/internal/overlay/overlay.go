@@ -1,6 +1,6 @@
 // Package overlay changes Go's standard library for one build. For "ringtail sim test" it lets the seed of a simulated
-// world decide what Go leaves to chance (places.go). For that command and for "ringtail build" it lets package net use a
-// host (network.go, program.go).
+// world or of a synctest bubble decide what Go leaves to chance (places.go, bubble.go). For that command and for
+// "ringtail build" it lets package net use a host (network.go, program.go).
 //
 // The flag -overlay of the go command replaces source files for one build. This package makes such
 // files from the installed standard library. It finds functions, types and calls by their names,
@@ -13,7 +13,7 @@
 // at partial load, but it saves even more for package net, so the gain would not be the stack's.
 //
 // A program with the overlay of [ForSim] is for tests only. Its maps have no secret hash, and crypto/rand
-// returns fixed bytes while packages are initialized.
+// returns fixed bytes while packages are initialized, and in bubbles.
 package overlay
 
 import (
@@ -65,11 +65,11 @@ func Supports(goos, goarch string) bool {
 // goarch. It leaves out features whose places it does not find: see [Overlay.Warning].
 func ForSim(goroot, goos, goarch string) *Overlay {
 	if !Supports(goos, goarch) {
-		return newOverlay(goroot, determinism)
+		return newOverlay(goroot, determinism, bubbles)
 	}
-	o := newOverlay(goroot, determinism, network, contained, processes)
+	o := newOverlay(goroot, determinism, bubbles, network, contained, processes)
 	if !o.HasProcesses() { // the code of contained does not compile without them
-		o = newOverlay(goroot, determinism, network, processes)
+		o = newOverlay(goroot, determinism, bubbles, network, processes)
 		o.missing = append(o.missing, contained.features[0].name+" (they need the places of sim.Main)")
 	}
 	return o

@@ -19,6 +19,7 @@ var determinism = part{
 	features: features,
 	added: map[string][]byte{
 		"runtime/ringtail.go":               addedRuntime,
+		"runtime/ringtail_bubble.go":        addedRuntimeBubble,
 		"internal/runtime/maps/ringtail.go": addedMaps,
 		"net/ringtail.go":                   addedNet,
 	},
@@ -27,9 +28,8 @@ var determinism = part{
 // draw replaces a call that returns the runtime's random number.
 const draw = "ringtail.RingtailRand()"
 
-// idle replaces the question whether goroutine gp lets virtual time pass. Bubbles that are no world keep
-// Go's answer, because they may share a mutex with parallel tests.
-const idle = "($0() || ringtailMember(gp) && gp.waitreason.isMutexWait())"
+// idle replaces the question whether goroutine gp lets virtual time pass.
+const idle = "($0() || ringtailMutexIsIdle(gp) && gp.waitreason.isMutexWait())"
 
 // These statements begin an operation on a mutex, on a channel, and on an atomic value, or mark another place for a switch.
 // A function that calls GetCallerPC is never inlined, so the address is always in the function that uses the operation.
@@ -102,7 +102,7 @@ var features = []feature{
 		{"runtime/mgc.go", "GC", calls("Gosched", "goschedguarded()")},
 		{"runtime/sema.go", "semacquire", calls("semacquire1", "$0($1, $2, $3, $4, waitReasonWaitForGCCycle)")}, // as in ReadMemStats
 		// A mutex changes its order when a goroutine has waited for a millisecond.
-		{"runtime/sema.go", "internal_sync_nanotime", first("if RingtailInWorld() { return ringtail.bubble.now }")},
+		{"runtime/sema.go", "internal_sync_nanotime", first("if ringtailIsSeeded() { return ringtail.bubble.now }")},
 	}},
 	{"switches at mutexes and channels", []place{
 		{"sync/mutex.go", "Mutex.Lock", first(beforeLock)},
@@ -149,6 +149,9 @@ var features = []feature{
 	}},
 	{"weak pointers", []place{
 		{"runtime/mheap.go", "internal_weak_runtime_registerWeakPointer", first("ringtailKeepAlive($1)")},
+	}},
+	{"the mutexes of a bubble", []place{ // the added files need this field, so it is a feature of its own
+		{"runtime/runtime2.go", "g", addField("ringtailFollowsMember bool")}, // see RingtailLocks
 	}},
 	{"waits for a mutex", []place{
 		{"runtime/synctest.go", "synctestBubble.changegstatus", calls("isIdleInSynctest", idle)},

@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -13,6 +14,10 @@ var isReady bool
 func TestPrepares(t *testing.T) { isReady = true }
 
 func TestStartsAProgram(t *testing.T) { exec.Command("true").Run() }
+
+func TestHasABubble(t *testing.T) { synctest.Test(t, func(*testing.T) {}) }
+
+func TestSkipsInABubble(t *testing.T) { synctest.Test(t, func(t *testing.T) { t.Skip("not today") }) }
 
 func TestNeedsTheFirst(t *testing.T) {
 	if !isReady {

@@ -1,0 +1,81 @@
+package sim
+
+import (
+	"math/bits"
+	"runtime"
+	"time"
+
+	"github.com/ringtail-net/ringtail/internal/contract/seeded"
+	"github.com/ringtail-net/ringtail/sim/internal/decision"
+	"github.com/ringtail-net/ringtail/sim/internal/process"
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
+)
+
+// This file lets a test of -sim.all have a synctest bubble of its own. Bubbles cannot be nested, so
+// the overlay suspends the test's world, and runs the bubble with the world's seed and schedule.
+
+// An ownBubble is what a world knows about such bubbles. Like a [process.Container], it has no lock,
+// and is hidden from the race detector.
+type ownBubble struct {
+	running bool
+	stalled int // the number of goroutines that sleep in a preemption outside of a bubble
+}
+
+//go:norace
+func (b *ownBubble) isRunning() bool { return b.running }
+
+// maxStalledWait limits the wait for stalled goroutines, because new ones may stall all the time.
+const maxStalledWait = 2 * decision.MaxLongStall
+
+// beginBubble is the function Bubble of the test's container.
+//
+//go:norace
+func (w *World) beginBubble() (end func()) {
+	if w.T.Name() == runner.Together { // its released runs have no bubbles
+		return nil
+	}
+	runner.NoteOwnBubble()
+
+	// A stalled goroutine may hold a mutex that the bubble needs, such as that of a logger. Another
+	// bubble is running if it has woken the caller.
+	own := &w.test.own
+	for waited := time.Duration(0); own.running || own.stalled > 0 && waited < maxStalledWait; waited += time.Millisecond {
+		process.Preempt(time.Millisecond)
+	}
+	own.running = true
+	w.loop.idleCount.Add(1) // for the watchdog, which limits the CPU time of each bubble
+	seeded.InWorld.Store(false)
+	seeded.Search.Store(&w.seed)
+	return own.end
+}
+
+//go:norace
+func (b *ownBubble) end() {
+	b.running = false
+	seeded.InWorld.Store(true)
+	seeded.Search.Store(nil)
+}
+
+// yield replaces the sleep of a preemption in a test's own bubble. Such a test may compare times
+// exactly, and synctest.Wait would return during a sleep. A longer delay gives the others more turns.
+func yield(delay time.Duration) {
+	microseconds := min(delay, decision.MaxStall).Microseconds()
+	for range 1 + bits.Len64(uint64(microseconds)) {
+		runtime.Gosched()
+	}
+}
+
+// runningBubble returns the name of the test's own bubble while it runs, and otherwise the name of
+// the world's bubble. all has the stacks of all goroutines.
+func (r *testRun) runningBubble(all []string) string {
+	world, _ := r.bubble.Load().(string)
+	if !r.own.isRunning() {
+		return world
+	}
+	for _, stack := range all {
+		if m := stackHeader.FindStringSubmatch(stack); m != nil && m[2] != world {
+			return m[2]
+		}
+	}
+	return world
+}
