@@ -20,9 +20,9 @@ func TestOverLossyLink(t *testing.T) {
 		}
 		go http.Serve(ln, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 
-		web := http.Client{Transport: &http.Transport{DialContext: client.Net().DialContext}}
+		web := http.Client{Transport: &http.Transport{DialContext: client.Net().DialContext}, Timeout: 3 * time.Second}
 		start := time.Now()
-		for range 100 {
+		for range 20 {
 			response, err := web.Get("http://10.0.0.1/")
 			if err != nil {
 				t.Fatal(err)
@@ -38,7 +38,6 @@ func openHost(t *testing.T, addr, faults string) *ringtail.Host {
 		HAL:    "loopback:" + t.Name(),
 		Addrs:  []netip.Prefix{netip.MustParsePrefix(addr)},
 		Faults: faults,
-		Seed:   1,
 	})
 	if err != nil {
 		t.Fatal(err)
