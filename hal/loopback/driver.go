@@ -47,8 +47,12 @@ var (
 
 // wireKey returns the key in wires for a name. Each synctest bubble has its own names, because a
 // sender wakes the receiver, and it is a fatal error to use the channels of another bubble. Only
-// the first line of a stack trace identifies the caller's bubble.
+// the first line of a stack trace identifies the caller's bubble. A wire that was made outside of
+// all bubbles is visible in each. The caller holds wiresMu.
 func wireKey(name string) string {
+	if outer := "/" + name; wires[outer] != nil {
+		return outer
+	}
 	var buf [256]byte
 	header, _, _ := strings.Cut(string(buf[:runtime.Stack(buf[:], false)]), "\n")
 	_, rest, _ := strings.Cut(header, ", synctest bubble ")
@@ -76,9 +80,9 @@ func open(s hal.Spec) (hal.Device, error) {
 		}
 		return w.Device(c)
 	}
-	key := wireKey(c.Name)
 	wiresMu.Lock()
 	defer wiresMu.Unlock()
+	key := wireKey(c.Name)
 	w, found := wires[key]
 	if !found {
 		var err error
