@@ -32,8 +32,8 @@ const (
 )
 
 // A loadMeter measures for how long the goroutines that read a completion queue or a socket have
-// nothing to do. A goroutine that waits for a CPU after its result has arrived still counts as waiting,
-// so a program that keeps all CPUs busy gets no warning.
+// nothing to do. A goroutine that waits for a CPU after its result has arrived still counts as
+// waiting, so a program that keeps all CPUs busy gets no warning.
 //
 // The mutex of the LibOS guards a loadMeter. A nil loadMeter measures nothing.
 type loadMeter struct {
@@ -53,8 +53,8 @@ type loadMeter struct {
 	waitingSince time.Duration // relative to start
 }
 
-// newLoadMeter returns a meter that logs a warning, unless the host has already logged one. It returns
-// nil unless the LibOS serves several cores of a host.
+// newLoadMeter returns a meter that logs a warning, unless the host has already logged one. It
+// returns nil unless the LibOS serves several cores of a host.
 func (l *LibOS) newLoadMeter(warning string) *loadMeter {
 	if l.cores == nil || l.direct == nil {
 		return nil
@@ -84,8 +84,8 @@ func (m *loadMeter) endWait() {
 	}
 }
 
-// found records that a goroutine has taken n results without waiting. After zero results, a goroutine
-// that polls counts as waiting.
+// found records that a goroutine has taken n results without waiting. After zero results, a
+// goroutine that polls counts as waiting.
 func (m *loadMeter) found(n int) {
 	if m != nil { // inlined, so that a host with one core makes no call
 		m.add(n)
@@ -137,7 +137,8 @@ func (m *loadMeter) check() {
 }
 
 // extraWorkOfFirstCore returns how much longer the first core has worked than any other core. It
-// receives and sends all datagrams of the LibOS, so a goroutine that waits for that work is not idle.
+// receives and sends all datagrams of the LibOS, so a goroutine that waits for that work is not
+// idle.
 func extraWorkOfFirstCore(before, after []time.Duration) time.Duration {
 	var others time.Duration
 	for k := 1; k < len(after); k++ {

@@ -1,6 +1,6 @@
 // Bench compares Ringtail with other stacks in the same run: the kernel's by C and by Go, bare
-// gVisor, lwIP, and wireguard-go's netstack. It is a module of its own, because some of these stacks
-// need other modules:
+// gVisor, lwIP, and wireguard-go's netstack. It is a module of its own, because some of these
+// stacks need other modules:
 //
 //	go -C bench run .   # as root: all rows, in twenty minutes
 //

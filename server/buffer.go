@@ -24,8 +24,8 @@ func (b *buffer) len() int { return len(b.data) - b.read }
 // truncate keeps at most the first n bytes.
 func (b *buffer) truncate(n int) { b.data = b.data[:b.read+min(n, b.len())] }
 
-// bufferSize returns the capacity of a buffer for n > 0 bytes. Doubling makes the time for a growing
-// buffer linear in its size.
+// bufferSize returns the capacity of a buffer for n > 0 bytes. Doubling makes the time for a
+// growing buffer linear in its size.
 func bufferSize(n int) int { return max(1<<bits.Len(uint(n-1)), minBuffer) }
 
 // append adds p to a buffer of the connection. It returns false if the connection is closing.

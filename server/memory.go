@@ -13,8 +13,8 @@ type memory struct {
 
 	held int // by all connections; together with spareBytes it never exceeds limit
 
-	// holders has the connections that hold more than the smallest buffer. The others never hold more
-	// than a connection that asks for memory, so a short request need not change the heap.
+	// holders has the connections that hold more than the smallest buffer. The others never hold
+	// more than a connection that asks for memory, so a short request need not change the heap.
 	holders holderHeap
 
 	spare      [bits.UintSize][][]byte // by the logarithm of the capacity

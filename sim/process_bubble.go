@@ -14,8 +14,8 @@ import (
 // This file lets a test of -sim.all have a synctest bubble of its own. Bubbles cannot be nested, so
 // the overlay suspends the test's world, and runs the bubble with the world's seed and schedule.
 
-// An ownBubble is what a world knows about such bubbles. Like a [process.Container], it has no lock,
-// and is hidden from the race detector.
+// An ownBubble is what a world knows about such bubbles. Like a [process.Container], it has no
+// lock, and is hidden from the race detector.
 type ownBubble struct {
 	running bool
 	stalled int // the number of goroutines that sleep in a preemption outside of a bubble
@@ -57,7 +57,8 @@ func (b *ownBubble) end() {
 }
 
 // yield replaces the sleep of a preemption in a test's own bubble. Such a test may compare times
-// exactly, and synctest.Wait would return during a sleep. A longer delay gives the others more turns.
+// exactly, and synctest.Wait would return during a sleep. A longer delay gives the others more
+// turns.
 func yield(delay time.Duration) {
 	microseconds := min(delay, decision.MaxStall).Microseconds()
 	for range 1 + bits.Len64(uint64(microseconds)) {

@@ -137,8 +137,8 @@ func TestCoresSearchOnFromTheCoreOfAPort(t *testing.T) {
 	})
 }
 
-// Under a flood, datagrams wait in the inbox until the program has read the earlier ones. Otherwise the core would
-// spend its time on dropping them at a full socket.
+// Under a flood, datagrams wait in the inbox until the program has read the earlier ones. Otherwise
+// the core would spend its time on dropping them at a full socket.
 func TestPassedDatagramsWaitForTheReader(t *testing.T) {
 	h, peer := pair(t, Config{Cores: 2, NoAddressCheck: true}, loopback.Config{})
 	e := h.all[1]

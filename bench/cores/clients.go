@@ -23,9 +23,9 @@ const (
 // A network has a ring for each receive queue, with the packets that are on their way to the host.
 type network []chan packet
 
-// clients are the peers behind one queue: its clients, and the backends of a proxy. They keep no state
-// for a connection, because each packet of the host determines their next one. So they would take
-// a retransmission for a new response, but their network loses and delays nothing.
+// clients are the peers behind one queue: its clients, and the backends of a proxy. They keep no
+// state for a connection, because each packet of the host determines their next one. So they would
+// take a retransmission for a new response, but their network loses and delays nothing.
 type clients struct {
 	traffic traffic
 	network network

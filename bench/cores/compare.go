@@ -11,8 +11,8 @@ import (
 	"github.com/ringtail-net/ringtail/bench/internal/workload"
 )
 
-// compare measures the workloads. The two sides of a ratio run right after each other, and take turns
-// at going first, because a machine's speed varies from second to second.
+// compare measures the workloads. The two sides of a ratio run right after each other, and take
+// turns at going first, because a machine's speed varies from second to second.
 func compare(selected []work, o options, progress io.Writer) (*report.Result, error) {
 	type side struct {
 		name      string

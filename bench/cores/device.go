@@ -16,14 +16,15 @@ const (
 )
 
 // A device models a busy-polled NIC with RSS and checksum offloads, and the network behind it. Its
-// queues write no shared memory, unless the host sends a packet whose reply belongs to another queue.
+// queues write no shared memory, unless the host sends a packet whose reply belongs to another
+// queue.
 type device struct {
 	queues []*queue
 	faults atomic.Int64 // see busyHost.check
 }
 
-// A queue is both a receive queue and a transmit queue. Unlike those of a driver, the two share their
-// buffers, which is safe because a core uses both under one lock.
+// A queue is both a receive queue and a transmit queue. Unlike those of a driver, the two share
+// their buffers, which is safe because a core uses both under one lock.
 type queue struct {
 	clients
 	memory [][bufferSize]byte

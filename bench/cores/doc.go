@@ -6,7 +6,8 @@
 //	go -C bench run ./cores --cores 16 --workload proxy   # on CPUs 0 to 15
 //
 // The host's device makes its own clients, on the CPU that polls each queue. So the program needs
-// Linux, taskset and CPUs without other work, but neither root nor a NIC. No packet leaves the process.
+// Linux, taskset and CPUs without other work, but neither root nor a NIC. No packet leaves the
+// process.
 //
 // Note: a few cores show the cost of sharing, but not its limit. A lock that takes a tenth of each
 // operation costs two cores little, and stops a host at ten.

@@ -16,8 +16,8 @@ const (
 	stallLimit      = time.Minute
 )
 
-// runHost serves a workload until the end of in. It writes "ready" when every queue has completed an
-// operation. After a byte from in, it warms up, measures, and writes the operations per second.
+// runHost serves a workload until the end of in. It writes "ready" when every queue has completed
+// an operation. After a byte from in, it warms up, measures, and writes the operations per second.
 func runHost(w work, o options, in io.Reader, out io.Writer) error {
 	h, err := openHost(w, o.cores, clientsPerQueue)
 	if err != nil {

@@ -53,7 +53,8 @@ func TestServeOnSeveralCores(t *testing.T) {
 				t.Errorf("%s API, port %s: %+v", apiName, test.port, got)
 			}
 		}
-		// A listener of the net API has one row, although both cores accept for it. Each loop has three.
+		// A listener of the net API has one row, although both cores accept for it. Each loop has
+		// three.
 		got := runLine("ss --host " + at)
 		if !strings.Contains(got.out, " CORE\n") || !strings.Contains(got.out, "\nCORE ") || strings.Count(got.out, "LISTEN") != listeners {
 			t.Errorf("%s API: %s%s", apiName, got.out, got.err)

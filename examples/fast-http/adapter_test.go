@@ -187,9 +187,9 @@ func (r *recording) Write(p []byte) (int, error) { return r.responses.Write(p) }
 func (r *recording) RemoteAddr() net.Addr        { return &net.TCPAddr{} }
 func (r *recording) Close() error                { return nil }
 
-// FuzzAgainstFasthttp sends the same bytes to the adapter and to fasthttp's own server. Each byte of
-// cuts is the length of a piece, and they repeat. The handlers must see the same requests without
-// waiting for further bytes, and the responses must be the same.
+// FuzzAgainstFasthttp sends the same bytes to the adapter and to fasthttp's own server. Each byte
+// of cuts is the length of a piece, and they repeat. The handlers must see the same requests
+// without waiting for further bytes, and the responses must be the same.
 //
 // A probe follows the input, and is answered only if the connection is still open. It is long
 // enough to end any request, because the adapter may reject an incomplete request later.

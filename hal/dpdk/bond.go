@@ -43,7 +43,8 @@ const bondStartTime = 9 * time.Second
 // usesLACP reports whether the port is a bond in the mode 802.3ad.
 func (p plan) usesLACP() bool { return p.isBond() && valueOf(p.Args, "mode") == lacp }
 
-// openMembers opens the members of a bond. Their offloads are trusted only if all have the same driver.
+// openMembers opens the members of a bond. Their offloads are trusted only if all have the same
+// driver.
 func (o *opening) openMembers() error {
 	d := o.device
 	if !o.isBond() {
@@ -115,8 +116,8 @@ func (b *bond) update(port C.uint16_t, reportf func(format string, args ...any))
 	return carries
 }
 
-// checkBond sends the packets of LACP, and removes the members that have failed. It returns an error
-// if none is left.
+// checkBond sends the packets of LACP, and removes the members that have failed. It returns an
+// error if none is left.
 func (d *device) checkBond() error {
 	tx := &d.queues[0].tx
 	tx.mu.Lock()

@@ -46,32 +46,36 @@
 //   - dpdk:net_null0 generates frames (unless args=no-rx=1), and discards sent frames.
 //   - dpdk:net_pcap0?rx_pcap=A&tx_pcap=B reads the pcap file A once, and writes the file B.
 //
-// The key args=key=value,… passes any other device arguments to DPDK. With memif, id= allows several
-// links on one socket, and zero-copy=yes leaks buffers each time a peer disconnects. Both ends need
-// the same number of queues. A server with fewer refuses the link, and the client warns. A server with
-// more may receive duplicates, because DPDK silently maps its extra queues onto the first ring.
+// The key args=key=value,… passes any other device arguments to DPDK. With memif, id= allows
+// several links on one socket, and zero-copy=yes leaks buffers each time a peer disconnects. Both
+// ends need the same number of queues. A server with fewer refuses the link, and the client warns.
+// A server with more may receive duplicates, because DPDK silently maps its extra queues onto the
+// first ring.
 //
 // A vhost-user server must start first, and keeps running when a client disconnects. If the server
-// exits, the client's port fails within 0.2 s and must be reopened. The reversed roles are rejected.
+// exits, the client's port fails within 0.2 s and must be reopened. The reversed roles are
+// rejected.
 //
 // # Resets
 //
-// If a NIC's driver asks for a reset, the device resets the NIC and restores its settings. The link is
-// down meanwhile, and frames on loan stay valid. The device fails if the NIC is removed, or if the reset
-// keeps failing for 30 s. Close waits at most half a second for a driver that is in the middle of a
-// reset. The port is then closed in the background, and cannot be opened again until that is done.
+// If a NIC's driver asks for a reset, the device resets the NIC and restores its settings. The link
+// is down meanwhile, and frames on loan stay valid. The device fails if the NIC is removed, or if
+// the reset keeps failing for 30 s. Close waits at most half a second for a driver that is in the
+// middle of a reset. The port is then closed in the background, and cannot be opened again until
+// that is done.
 //
 // # Bonds
 //
-// A bond uses DPDK's bonding driver, in the mode active-backup (1) or 802.3ad (4). The key args= has its
-// mode, its members and DPDK's other arguments, such as xmit_policy=l34. A member is a NIC, or a virtual
-// device that eal=--vdev=… creates, and is closed with the bond. eal='-a ADDRESS,key=value' passes
-// arguments to a member. With 802.3ad the members are promiscuous, which a VF's PF must allow.
+// A bond uses DPDK's bonding driver, in the mode active-backup (1) or 802.3ad (4). The key args=
+// has its mode, its members and DPDK's other arguments, such as xmit_policy=l34. A member is a NIC,
+// or a virtual device that eal=--vdev=… creates, and is closed with the bond. eal='-a
+// ADDRESS,key=value' passes arguments to a member. With 802.3ad the members are promiscuous, which
+// a VF's PF must allow.
 //
-// The link is up while a member carries packets. A member that needs a reset is not reset, but leaves
-// the bond, and the device fails if that was its last member. The switch's LACP packets share the first
-// receive queue with the traffic. If that queue overflows so often that none arrives for 90 s, the member
-// pauses until the next one does.
+// The link is up while a member carries packets. A member that needs a reset is not reset, but
+// leaves the bond, and the device fails if that was its last member. The switch's LACP packets
+// share the first receive queue with the traffic. If that queue overflows so often that none
+// arrives for 90 s, the member pauses until the next one does.
 //
 // # Buffers
 //

@@ -22,11 +22,13 @@ const (
 // the first port needs more. It is enough for the first ports of a process.
 const enoughHuge = 128 << 20
 
-// leastHuge returns how many bytes of hugepages must be free for huge=auto to use them for this port.
+// leastHuge returns how many bytes of hugepages must be free for huge=auto to use them for this
+// port.
 func (p plan) leastHuge() int {
 	bytes := p.memory()
 	if p.acceptsFewer && p.Mbufs == 0 {
-		// Ordinary memory would not allow many more queues, because a buffer takes a whole page there.
+		// Ordinary memory would not allow many more queues, because a buffer takes a whole page
+		// there.
 		bytes = min(bytes, ordinaryMemory<<20/2)
 	}
 	return max(enoughHuge, bytes)

@@ -17,8 +17,9 @@ import (
 // linkInterval is the time between two queries of a NIC's link.
 const linkInterval = 100 * time.Millisecond
 
-// A monitor is the state of the goroutine that follows the link of a NIC, and resets the NIC. A query
-// of the link may be a slow command to the firmware, so all other code reads the cached state.
+// A monitor is the state of the goroutine that follows the link of a NIC, and resets the NIC. A
+// query of the link may be a slow command to the firmware, so all other code reads the cached
+// state.
 type monitor struct {
 	isUp   atomic.Bool
 	resets atomic.Uint64
@@ -86,8 +87,8 @@ func (m *monitor) sleep(duration time.Duration) bool {
 // closeWait is how long Close waits for a driver that is resetting its NIC.
 const closeWait = 500 * time.Millisecond
 
-// stopMonitor ends the monitor and waits for it. It returns false if a reset keeps the monitor busy.
-// It may be called again.
+// stopMonitor ends the monitor and waits for it. It returns false if a reset keeps the monitor
+// busy. It may be called again.
 func (d *device) stopMonitor() bool {
 	m := d.monitor
 	m.once.Do(func() { close(m.stop) })
@@ -106,8 +107,8 @@ func (d *device) stopMonitor() bool {
 	}
 }
 
-// closeAfterReset closes the queues now, and the port when the monitor has ended. A driver cannot be
-// interrupted, and may need many seconds for a reset.
+// closeAfterReset closes the queues now, and the port when the monitor has ended. A driver cannot
+// be interrupted, and may need many seconds for a reset.
 func (d *device) closeAfterReset() {
 	d.closeQueues()
 	go func() {
@@ -132,8 +133,8 @@ func (m *monitor) reportf(format string, args ...any) {
 	m.events = append(m.events[max(0, len(m.events)+1-keptEvents):], fmt.Sprintf(format, args...))
 }
 
-// TakeEvents returns what has happened to a NIC since the last call. A host logs the events, and then
-// announces its addresses. It could miss a short reset if it only looked at Info.
+// TakeEvents returns what has happened to a NIC since the last call. A host logs the events, and
+// then announces its addresses. It could miss a short reset if it only looked at Info.
 func (d *device) TakeEvents() []string {
 	m := d.monitor
 	if m == nil {

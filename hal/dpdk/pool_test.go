@@ -10,8 +10,8 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 )
 
-// exchangeBursts sends bursts of random sizes over each queue of a memif link in turn, and passes the
-// received frames to f. It returns the receiving device.
+// exchangeBursts sends bursts of random sizes over each queue of a memif link in turn, and passes
+// the received frames to f. It returns the receiving device.
 func exchangeBursts(t *testing.T, keys string, f func(queue int, received []hal.Frame)) *device {
 	socket := filepath.Join(t.TempDir(), "s")
 	server := openSpec(t, "dpdk:net_memif%d?role=server&queues=2&socket=%s%s", number(), socket, keys)

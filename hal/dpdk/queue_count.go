@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A host asks for a queue for each core. The port or the memory may allow fewer. Closing a NIC resets
-// it, so the number of queues is lowered while the port is open.
+// A host asks for a queue for each core. The port or the memory may allow fewer. Closing a NIC
+// resets it, so the number of queues is lowered while the port is open.
 
 // QueueLimit returns why the device has fewer queues than the host asked for, or nil.
 func (d *device) QueueLimit() error { return d.queueLimit }

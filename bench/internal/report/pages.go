@@ -29,8 +29,9 @@ func (r *Result) page(t table) string {
 // shortWork returns Work without the words that the row's table implies.
 func (r Row) shortWork() string { return strings.Replace(r.Work, string(r.table), "", 1) }
 
-// Scaling returns the table of a result of the program cores, in Markdown. The ratios compare one host
-// with as many processes as it has cores, so the rate of one core is the mean of those processes.
+// Scaling returns the table of a result of the program cores, in Markdown. The ratios compare one
+// host with as many processes as it has cores, so the rate of one core is the mean of those
+// processes.
 func (r *Result) Scaling() string {
 	s := fmt.Sprintf("| workload | 1 core | %d cores | efficiency (quartiles) |\n|---|---|---|---|\n", r.Cores)
 	for _, ratio := range r.Ratios {

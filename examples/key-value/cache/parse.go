@@ -21,8 +21,8 @@ var (
 )
 
 // A parser remembers how far it has come in an incomplete request, so its time is linear in the
-// request's size however the bytes arrive. A request is an array of bulk strings, or a line of words
-// as a person types it:
+// request's size however the bytes arrive. A request is an array of bulk strings, or a line of
+// words as a person types it:
 //
 //	*2\r\n$3\r\nGET\r\n$6\r\ncolour\r\n
 //	GET colour\n

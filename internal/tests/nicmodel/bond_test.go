@@ -154,7 +154,8 @@ func (s *modelSwitch) awaitAgreement(t *testing.T) {
 	})
 }
 
-// testFrame allocates a frame for testdata/member.c. The parity of to selects the member under LACP.
+// testFrame allocates a frame for testdata/member.c. The parity of to selects the member under
+// LACP.
 func testFrame(t *testing.T, tx hal.TxQueue, to, first, last byte) hal.Frame {
 	frames := make([]hal.Frame, 1)
 	if n, err := tx.Alloc(frames, 60); n != 1 {
@@ -167,8 +168,8 @@ func testFrame(t *testing.T, tx hal.TxQueue, to, first, last byte) hal.Frame {
 	return frames[0]
 }
 
-// The bond takes packets for one member while the other refuses earlier ones. Each packet must be sent,
-// counted as a drop, or returned.
+// The bond takes packets for one member while the other refuses earlier ones. Each packet must be
+// sent, counted as a drop, or returned.
 func testFullMember(t *testing.T) {
 	dev, s := openBond(t, "mode=802.3ad")
 	rx, tx, err := dev.Queue(0)

@@ -25,8 +25,8 @@ const (
 	lacpDistributing = 0x20
 )
 
-// A modelSwitch joins the members of a bond, which are the TAPs m0 and m1, with the kernel's TAP wire.
-// It sends to the member that has sent last, and agrees to LACP.
+// A modelSwitch joins the members of a bond, which are the TAPs m0 and m1, with the kernel's TAP
+// wire. It sends to the member that has sent last, and agrees to LACP.
 type modelSwitch struct {
 	members [2]*os.File
 	wire    *os.File

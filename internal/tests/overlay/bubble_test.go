@@ -15,7 +15,8 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// compileBubbles returns a function that runs the tests of testdata/bubbles, and returns their output.
+// compileBubbles returns a function that runs the tests of testdata/bubbles, and returns their
+// output.
 func compileBubbles(t *testing.T, flags string) func(args ...string) string {
 	dir := build(t)
 	binary := filepath.Join(dir, "bubbles.test")
@@ -50,7 +51,8 @@ func wantPatterns(t *testing.T, output string, patterns ...string) {
 	}
 }
 
-// A test that does not import package sim repeats with each seed, in any process and with 1, 2 and 8 Ps.
+// A test that does not import package sim repeats with each seed, in any process and with 1, 2 and
+// 8 Ps.
 func TestBubblesHaveASeed(t *testing.T) {
 	run := compileBubbles(t, "")
 	var previous map[string][]string

@@ -54,8 +54,8 @@ func TestSeedRepeatsFrames(t *testing.T) {
 	}
 }
 
-// The same holds for more hosts. The two clients begin at one instant, so their frames would reach the
-// relay together, as would the announcements of all addresses.
+// The same holds for more hosts. The two clients begin at one instant, so their frames would reach
+// the relay together, as would the announcements of all addresses.
 func TestSeedRepeatsFramesOfFourHosts(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 	dir := t.TempDir()
@@ -75,8 +75,8 @@ func TestSeedRepeatsFramesOfFourHosts(t *testing.T) {
 	}
 }
 
-// captureRelay lets two client hosts use an echo server through a relay, and returns the hash of the
-// relay's capture.
+// captureRelay lets two client hosts use an echo server through a relay, and returns the hash of
+// the relay's capture.
 func captureRelay(t *testing.T, dir, addrs string, seed uint64) [sha256.Size]byte {
 	file := filepath.Join(dir, "relay")
 	defer os.Remove(file)

@@ -29,8 +29,8 @@ type Container struct {
 	// Panicked is called in the process with the value of a panic that nothing has recovered.
 	Panicked func(value any)
 
-	// Bubble is called in the process before the test runs a synctest bubble, and end after the bubble. The world
-	// stands still meanwhile. If end is nil, the runtime rejects the bubble.
+	// Bubble is called in the process before the test runs a synctest bubble, and end after the
+	// bubble. The world stands still meanwhile. If end is nil, the runtime rejects the bubble.
 	Bubble func() (end func())
 
 	yields    int

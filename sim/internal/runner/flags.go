@@ -119,7 +119,8 @@ func (s *seedFlag) Set(text string) (err error) {
 
 func (s *seedFlag) Get() any { return s.n }
 
-// NoteBubble is called by the overlay when a synctest bubble takes its seed from the flag, without -sim.all.
+// NoteBubble is called by the overlay when a synctest bubble takes its seed from the flag, without
+// -sim.all.
 func (*seedFlag) NoteBubble() { warnOfBubbles() }
 
 // warnOfBubbles names the flags that have no effect on such a bubble. They are no error, because

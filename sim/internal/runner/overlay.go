@@ -96,7 +96,8 @@ var bubbleHooks, _ = any(new(runtime.Func)).(interface {
 // InOwnBubble reports whether the caller is in a synctest bubble that a test of -sim.all has begun.
 func InOwnBubble() bool { return bubbleHooks != nil && bubbleHooks.RingtailIsNested() }
 
-// Turns returns a number that changes unless the goroutines of the running world or bubble stand still.
+// Turns returns a number that changes unless the goroutines of the running world or bubble stand
+// still.
 func Turns() uint64 {
 	if bubbleHooks == nil {
 		return 0

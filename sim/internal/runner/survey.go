@@ -263,7 +263,8 @@ const noDecision = "not an injected fault or delay: the seed also fails without 
 // otherChoices follows noDecision if other seeds of an existing test pass.
 const otherChoices = "look for a dependence on the order of a map, of select or of goroutines, on random numbers, or on the time of day"
 
-// noDecisionInBubble replaces noDecision there if the test has a synctest bubble, whose losses are no decisions.
+// noDecisionInBubble replaces noDecision there if the test has a synctest bubble, whose losses are
+// no decisions.
 const noDecisionInBubble = "not a preemption; it may be the Faults of a host on loopback: whose Config.Seed is zero"
 
 // reduceLongStalls returns the decisions with only ordinary stalls, if the test still fails with them. Otherwise it

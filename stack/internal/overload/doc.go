@@ -22,8 +22,8 @@
 // A core finishes the work that it has begun before it takes more. A turn answers 32 SYNs, and the
 // others wait in a queue. It answers only 4 if frames or reads wait, and 2 if thousands of SYNs
 // wait and seem forged, because few handshakes complete. Beside a slow program the turns are rare,
-// so a turn answers at least one SYN for each 20 µs that the SYNs have waited for the program. While
-// thousands wait, a long pause earns only a fifth of that.
+// so a turn answers at least one SYN for each 20 µs that the SYNs have waited for the program.
+// While thousands wait, a long pause earns only a fifth of that.
 //
 // # When does the core receive again?
 //

@@ -12,8 +12,8 @@ const (
 	synInterval = int64(20 * time.Microsecond)
 	mostSYNs    = 2048
 
-	// While many wait, a pause earns only crowdSYNs, or a fifth of its share if that is more. After a
-	// garbage collection the full share would overflow the ring, and stall the open connections.
+	// While many wait, a pause earns only crowdSYNs, or a fifth of its share if that is more. After
+	// a garbage collection the full share would overflow the ring, and stall the open connections.
 	crowdSYNs = 128
 
 	// ResetCost is how many SYNs of the quota a SYN for a closed port takes, because its reset

@@ -11,8 +11,9 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 )
 
-// This file carries frames and packets from one core to another. The frames of a burst travel as one
-// batch, so they share a lock and a wake-up, and the receiving core reads them from adjacent memory.
+// This file carries frames and packets from one core to another. The frames of a burst travel as
+// one batch, so they share a lock and a wake-up, and the receiving core reads them from adjacent
+// memory.
 
 const (
 	// maxInbox is how many packets may wait for a core. A device's queue holds about as many.

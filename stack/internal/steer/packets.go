@@ -89,10 +89,11 @@ func (m *Member) shareFrame(index int, p *offload.Headers, chain []hal.Frame) (k
 	return !forFirst || m.index == 0
 }
 
-// shareDatagram is shareFrame for a unicast datagram. As a frame, the datagram takes the fast path of
-// its socket's core, whereas the search would pass it through gVisor on both cores. That core treats
-// the frame like a frame of its own queue, so it begins a search if no socket there matches.
-// An unwanted datagram stays here, because the floods of all queues would otherwise meet at one core.
+// shareDatagram is shareFrame for a unicast datagram. As a frame, the datagram takes the fast path
+// of its socket's core, whereas the search would pass it through gVisor on both cores. That core
+// treats the frame like a frame of its own queue, so it begins a search if no socket there matches.
+// An unwanted datagram stays here, because the floods of all queues would otherwise meet at one
+// core.
 func (m *Member) shareDatagram(index int, p *offload.Headers, chain []hal.Frame) (keep bool) {
 	to := m.group.udpPorts.coreFor(p.DstPort, m.index)
 	if to == m.index || !m.core.MayHaveBoundSocket(p) {

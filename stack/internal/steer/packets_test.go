@@ -90,7 +90,8 @@ func TestFullOrClosedInboxDropsPackets(t *testing.T) {
 	}
 }
 
-// portRig has a socket on port 7 of the second core, and returns a function that sends it a burst of datagrams.
+// portRig has a socket on port 7 of the second core, and returns a function that sends it a burst
+// of datagrams.
 func portRig(t *testing.T) (n network, server tcpip.Endpoint, burst func(texts ...string)) {
 	n = newNetwork(t, 2, 1)
 	client := n.peer.socket(udp.ProtocolNumber, tcpip.FullAddress{})

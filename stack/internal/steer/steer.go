@@ -63,8 +63,8 @@ type Core interface {
 	// HasFlow reports whether the core has a connection with these addresses on Ringtail's TCP,
 	// which gVisor does not know.
 	HasFlow(stack.TransportEndpointID) bool
-	// MayHaveBoundSocket returns false if it is certain that a unicast datagram is for no bound socket
-	// of any core: none matches it, or it is an intercepted datagram for another host.
+	// MayHaveBoundSocket returns false if it is certain that a unicast datagram is for no bound
+	// socket of any core: none matches it, or it is an intercepted datagram for another host.
 	MayHaveBoundSocket(*offload.Headers) bool
 	// ProcessTCP makes TCP process the segments that it has received.
 	ProcessTCP()

@@ -17,10 +17,10 @@ const randomPorts = 512
 type ephemeralPorts struct {
 	first, last uint16 // a copy of the stack's range, whose lock all cores share
 
-	// masks keeps the search from growing with the cores. RSS is linear: flipping the same bits of a
-	// port flips the same bits of the hash, whatever the other addresses are. So a mask that has
-	// turned a port of some core into a port of this core is likely to do so again, and is certain to
-	// if the number of queues is a power of two. The result is as random as the original port.
+	// masks keeps the search from growing with the cores. RSS is linear: flipping the same bits of
+	// a port flips the same bits of the hash, whatever the other addresses are. So a mask that has
+	// turned a port of some core into a port of this core is likely to do so again, and is certain
+	// to if the number of queues is a power of two. The result is as random as the original port.
 	masks [64]uint16 // by core; 0 if none is known
 }
 

@@ -97,7 +97,8 @@ func newPayloads(loops, size int) [][][]byte {
 	return slices.Collect(slices.Chunk(payloads, payloadCount))
 }
 
-// run sends requests, waits for the last responses, and leaves the figures in g.result and g.latencies.
+// run sends requests, waits for the last responses, and leaves the figures in g.result and
+// g.latencies.
 func (g *generator) run(ctx context.Context, start time.Time) error {
 	g.start = start
 	err := g.generate(ctx)

@@ -45,7 +45,8 @@ type Config struct {
 	// connection sends its next request as soon as it has a response.
 	Rate int `json:"target_rate"`
 
-	// Progress, if it is not nil, is called by the first loop, ten times a second while requests are sent.
+	// Progress, if it is not nil, is called by the first loop, ten times a second while requests
+	// are sent.
 	Progress func(elapsed time.Duration, responses int64) `json:"-"`
 }
 
@@ -97,11 +98,12 @@ func Run(ctx context.Context, lib *api.LibOS, cfg Config) (Result, error) {
 }
 
 // RunLoops connects to the server, and sends requests until cfg.Duration has passed or ctx ends. It
-// divides the connections and the rate among loops, one on each LibOS, as far as there are connections.
+// divides the connections and the rate among loops, one on each LibOS, as far as there are
+// connections.
 //
-// It stops at the first wrong byte or failed connection, and then returns the result so far with the
-// error. It returns the whole result with [ErrNoResponse] if no response has arrived, or if the run
-// ends with a TCP connection that owes a response and has been silent for five seconds.
+// It stops at the first wrong byte or failed connection, and then returns the result so far with
+// the error. It returns the whole result with [ErrNoResponse] if no response has arrived, or if the
+// run ends with a TCP connection that owes a response and has been silent for five seconds.
 //
 // RunLoops consumes all completions of libs. It leaves its connections open, so that the caller can
 // read their statistics before it closes libs.

@@ -1,6 +1,7 @@
-// Package overlay changes Go's standard library for one build. For "ringtail sim test" it lets the seed of a simulated
-// world or of a synctest bubble decide what Go leaves to chance (places.go, bubble.go). For that command and for
-// "ringtail build" it lets package net use a host (network.go, program.go).
+// Package overlay changes Go's standard library for one build. For "ringtail sim test" it lets the
+// seed of a simulated world or of a synctest bubble decide what Go leaves to chance (places.go,
+// bubble.go). For that command and for "ringtail build" it lets package net use a host (network.go,
+// program.go).
 //
 // The flag -overlay of the go command replaces source files for one build. This package makes such
 // files from the installed standard library. It finds functions, types and calls by their names,

@@ -43,7 +43,8 @@ func TestSearchDeadlock(t *testing.T) {
 	})
 }
 
-// TestSearchLosses prints which datagrams arrive from two hosts without a seed, and from one with a seed.
+// TestSearchLosses prints which datagrams arrive from two hosts without a seed, and from one with a
+// seed.
 func TestSearchLosses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		receiver := must(open(t, 1, ringtail.Config{}).Net().ListenPacket("udp", ":9"))
