@@ -166,3 +166,29 @@ func TestPassedDatagramsWaitForTheReader(t *testing.T) {
 	resume()
 	receive(t, h, s, 5*turnFrames)
 }
+
+// Timers would otherwise retransmit although the ACKs wait in the inbox.
+func TestCatchUpEmptiesTheInbox(t *testing.T) {
+	h, peer := pair(t, Config{Cores: 2, NoAddressCheck: true}, loopback.Config{})
+	e := h.all[1]
+	s := socketOn(t, e, api.UDP)
+	ok(t, h, api.Request{Kind: api.KindBind, Sock: s, Addr: netip.MustParseAddrPort("[::]:7")})
+	client := socketOf(t, peer, api.UDP)
+	send := func(n int) {
+		for range n {
+			ok(t, peer, api.Request{Kind: api.KindWrite, Sock: client, Batch: messages(1, 10, "10.0.0.1:7")})
+			h.Turn()
+		}
+	}
+	send(1)
+	receive(t, h, s, 1)
+
+	resume := occupy(t, e)
+	defer resume()
+	send(5 * turnFrames)
+	testenv.WaitUntil(t, "the datagrams are passed on", func() bool { return h.all[0].steer.Passed() > 5*turnFrames })
+	e.postponeTimers(1) // as after a pause, with a postponement that is over
+	if done := e.catchUp(e.clock.Nanos()); !done || e.datagrams.Received() < 5*turnFrames {
+		t.Errorf("the timers may run: %v; %d datagrams are received", done, e.datagrams.Received())
+	}
+}

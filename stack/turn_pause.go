@@ -27,10 +27,10 @@ type pauseRecovery struct {
 
 func (p *pauseRecovery) postponesTimers() bool { return p.postponedUntil != 0 }
 
-// catchUp empties the devices after a pause, and reports whether the timers may run. A device can
-// hold more datagrams than a socket's buffer, so emptying it at once would drop datagrams. If the
-// program is reading datagrams, catchUp therefore first postpones the timers, and lets the
-// following turns receive at the pace of the readers.
+// catchUp empties the devices and the inbox after a pause, and reports whether the timers may run.
+// A device can hold more datagrams than a socket's buffer, so emptying it at once would drop
+// datagrams. If the program is reading datagrams, catchUp therefore first postpones the timers, and
+// lets the following turns receive at the pace of the readers.
 func (e *engine) catchUp(now int64) (done bool) {
 	wasPostponed := e.pause.postponesTimers()
 	if wasPostponed {
@@ -47,7 +47,11 @@ func (e *engine) catchUp(now int64) (done bool) {
 			e.postponeTimers(now + maxPostponement)
 			return false
 		}
-		hasMore = e.receive(false).LeftFrames
+		t := e.receive(false)
+		if e.steer.HasWaiting() {
+			e.receivePassed(t.Unread)
+		}
+		hasMore = t.LeftFrames || e.steer.HasWaiting()
 		e.processTCP()
 	}
 	// Read the clock again, so that the time spent on a flood does not count as another pause.
