@@ -50,6 +50,7 @@ func (d *device) startMonitor() {
 	d.updateLink()
 	go func() {
 		defer close(m.done)
+		defer d.outlastRecoveries()
 		defer m.isUp.Store(false)
 		for m.sleep(linkInterval) {
 			C.rt_events_run_timers()

@@ -104,6 +104,24 @@ func (d *device) awaitRecovery() error {
 	}
 }
 
+// outlastRecoveries is the monitor's last step. It keeps Close from a NIC or a member of a bond
+// whose driver has begun a recovery since the last check.
+func (d *device) outlastRecoveries() {
+	ports := []C.uint16_t{d.port}
+	if d.bond != nil {
+		ports = nil
+		for _, m := range d.bond.members {
+			ports = append(ports, m.port)
+		}
+	}
+	for _, port := range ports {
+		for C.rt_events_take(port, 0)&C.RT_RECOVERS != 0 {
+			d.suspend()
+			time.Sleep(linkInterval)
+		}
+	}
+}
+
 // resetUntilLink resets a VF whose link returns only after a reset, for as long as its PF is down.
 func (d *device) resetUntilLink() error {
 	for isUp := false; !isUp; {

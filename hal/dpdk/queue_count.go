@@ -44,6 +44,20 @@ func (o *opening) fitQueues(most int) error {
 	return nil
 }
 
+// configureQueues sets up as many queues as the port accepts. It may refuse a number below its
+// limit: vmxnet3 before hardware version 6 needs a power of two.
+func (o *opening) configureQueues() error {
+	d := o.device
+	err := d.configure()
+	for err != nil && o.canLowerQueues() {
+		d.queueLimit = fmt.Errorf("device %s has refused %d queues: %w", o.Name, o.Queues, err)
+		o.Queues = fewerQueues(o.Queues, err)
+		d.setup.queues = C.uint16_t(o.Queues)
+		err = d.configure()
+	}
+	return err
+}
+
 // ringMemory is how many bytes of DPDK's memory a driver may need for the rings of one queue.
 const ringMemory = 512 << 10
 

@@ -47,6 +47,7 @@ static struct {
 	int remote_node;      /* it is on this NUMA node, which has no memory, instead of node 0 */
 	int misses;           /* it counts a lost and a damaged packet, until its reset */
 	int queues;           /* it has only so many */
+	int power_of_two;     /* it refuses other numbers of queues */
 	int least_ring;       /* so many packets arrive while the host pauses */
 	int shares_buffer;    /* a full queue blocks the others, unless it drops packets */
 	int needs_key;        /* it has no RSS until it gets a key */
@@ -77,6 +78,7 @@ static void read_rules(void)
 	READ(remote_node);
 	READ(misses);
 	READ(queues);
+	READ(power_of_two);
 	READ(least_ring);
 	READ(shares_buffer);
 	READ(needs_key);
@@ -165,6 +167,8 @@ int rte_eth_dev_info_get(uint16_t port, struct rte_eth_dev_info *info)
 
 int rte_eth_dev_configure(uint16_t port, uint16_t rx, uint16_t tx, const struct rte_eth_conf *c)
 {
+	if (rule.power_of_two && !rte_is_power_of_2(rx))
+		return -EINVAL;
 	rx_queues = rx;
 	reports_removal = c->intr_conf.rmv;
 	return REAL(rte_eth_dev_configure)(port, rx, tx, &(struct rte_eth_conf){0});

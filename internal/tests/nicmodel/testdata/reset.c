@@ -22,6 +22,7 @@ static struct {
 	int removed;   /* its driver reports a removal, if that was requested */
 	int unplugged; /* VFIO asks for it */
 
+	int at_start;      /* the failure begins when the port starts */
 	int failed_resets; /* so many resets fail */
 	int reset_hangs;   /* a reset never returns */
 } rule;
@@ -43,6 +44,7 @@ void init_failures(void)
 	READ(gives_up);
 	READ(removed);
 	READ(unplugged);
+	READ(at_start);
 	READ(failed_resets);
 	READ(reset_hangs);
 	rte_timer_subsystem_init();
@@ -111,6 +113,8 @@ static void check_alive(struct rte_timer *timer, void *unused)
 void note_start(void)
 {
 	is_resetting = 0;
+	if (rule.at_start)
+		fail(NULL);
 	if (rule.watchdog)
 		rte_timer_reset(&watchdog, rte_get_timer_hz() / 10, PERIODICAL, rte_lcore_id(), check_alive, NULL);
 	if (rule.loses_pf && is_deaf) {
