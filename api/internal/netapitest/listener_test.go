@@ -2,6 +2,7 @@ package netapitest
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -243,8 +244,11 @@ func testListenTaken(t *testing.T, w testbed) {
 				_, port, _ := net.SplitHostPort(address.String())
 				host, _, _ := net.SplitHostPort(c.second[1])
 				second, _, err := open(c.second[0], net.JoinHostPort(host, port))
+				if c.free && err != nil { // another process may have the port in the other family
+					return fmt.Errorf("%s%s, and then %s%s: %w", network, c.first, network, c.second, err)
+				}
 				call := (*os.SyscallError)(nil)
-				if c.free && err != nil || !c.free && (!errors.Is(err, syscall.EADDRINUSE) || !errors.As(err, &call) || call.Syscall != "bind") {
+				if !c.free && (!errors.Is(err, syscall.EADDRINUSE) || !errors.As(err, &call) || call.Syscall != "bind") {
 					t.Errorf("%s%s, and then %s%s: %v", network, c.first, network, c.second, err)
 				}
 				if err == nil {
