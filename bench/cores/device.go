@@ -23,7 +23,7 @@ type device struct {
 	faults atomic.Int64 // see busyHost.check
 }
 
-// A queue is both a receive queue and a transmit queue. Unlike those of a driver, the two share
+// A queue is both a receive queue and a transmit queue. Unlike a driver's queues, the two share
 // their buffers, which is safe because a core uses both under one lock.
 type queue struct {
 	clients

@@ -102,7 +102,7 @@ func (a *adapter) release(x *exchange) {
 	a.exchanges.Put(x)
 }
 
-// reject prepares the response to an invalid request. Nobody knows where the next request begins,
+// reject prepares the response to an invalid request. The start of the next request is unknown,
 // so the connection must close.
 func reject(ctx *fasthttp.RequestCtx, err error) {
 	status := fasthttp.StatusBadRequest

@@ -36,7 +36,7 @@ const (
 	end                     // the parser can decide
 )
 
-// beginBody follows a head of headLen bytes. contentLength is that of fasthttp.
+// beginBody follows a head of headLen bytes. contentLength is fasthttp's value.
 func (p *progress) beginBody(headLen, contentLength int) {
 	*p = progress{part: end, start: headLen + max(contentLength, 0), hasHead: true}
 	if contentLength == chunked {

@@ -155,7 +155,7 @@ func TestIgnoredGoroutinesWaitForAMutex(t *testing.T) {
 	}
 }
 
-// A test's own bubble may share a mutex with parallel tests, such as that of package log.
+// A test's own bubble may share a mutex with parallel tests, such as package log's mutex.
 func TestPlainBubbleWaitsForAMutex(t *testing.T) {
 	var mu sync.Mutex
 	mu.Lock()
