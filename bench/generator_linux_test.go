@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -121,5 +122,20 @@ func TestOtherServer(t *testing.T) {
 		if !hasRow || !strings.Contains(failure, s.want) || (failure == "") != (s.want == "") {
 			t.Errorf("%s: got the error %q, want %q\n%s", name, failure, s.want, table.String())
 		}
+	}
+}
+
+// TestLoadIsFair runs the generator against testdata/strict.c, which has the checks.
+func TestLoadIsFair(t *testing.T) {
+	testenv.Need(t, "dpdk", probe("dpdk"))
+	needLab(t)
+	server := filepath.Join(t.TempDir(), "strict")
+	const compile = `gcc -O2 -D_GNU_SOURCE -o "$0" testdata/strict.c $(pkg-config --cflags --libs libdpdk)`
+	if out, err := exec.Command("sh", "-c", compile, server).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	args := []string{"--rounds=1", "--warm=0", "--workload=dpdk-10000", "--server", "strict=" + server + " {socket}"}
+	if err := run(t.Context(), args, console{out: io.Discard, err: io.Discard}); err != nil {
+		t.Error(err)
 	}
 }

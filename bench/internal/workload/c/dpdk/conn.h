@@ -6,7 +6,10 @@
 
 /* The clients have few addresses, because lwIP's ARP table has ten entries. */
 #define FIRST_IP 0x0a4d0008 /* 10.77.0.8 */
-enum { ADDRESSES = 8, FIRST_PORT = 10000, MAX_CONNS = ADDRESSES * 50000 };
+enum { ADDRESSES = 8, FIRST_PORT = 10000, PORTS = 50000, MAX_CONNS = ADDRESSES * PORTS };
+
+/* Each address begins at another port, because FreeBSD's hash is the address XOR the port. */
+enum { STAGGER = PORTS / ADDRESSES };
 
 /* Options of TCP: three kinds, and the first words of the options that the generator sends. */
 enum { OPTION_END = 0, OPTION_NOP = 1, OPTION_TIMESTAMPS = 8 };
@@ -52,9 +55,9 @@ static void set_state(struct conn *c, enum state state)
 static struct conn *conn_of(const struct packet *p)
 {
 	unsigned address = ntohl(p->ip.dst) - FIRST_IP, port = ntohs(p->dst_port) - FIRST_PORT;
-	if (address >= ADDRESSES || port >= MAX_CONNS / ADDRESSES || p->ip.src != htonl(SERVER_IP))
+	if (address >= ADDRESSES || port >= PORTS || p->ip.src != htonl(SERVER_IP))
 		die("a packet has a wrong address or port");
-	return &conns[port * ADDRESSES + address];
+	return &conns[(port + PORTS - address * STAGGER) % PORTS * ADDRESSES + address];
 }
 
 /*
@@ -73,7 +76,7 @@ static inline struct packet *new_packet(const struct conn *c, uint8_t protocol, 
 		.version = IPV4_WITHOUT_OPTIONS, .len = htons(IP_HEADER + len), .fragment = htons(DONT_FRAGMENT), .ttl = TTL,
 		.protocol = protocol, .checksum = checksum((uint64_t)src + dst + htonl(other_fields)), .src = src, .dst = dst,
 	};
-	p->src_port = htons(FIRST_PORT + index / ADDRESSES);
+	p->src_port = htons(FIRST_PORT + (index / ADDRESSES + index % ADDRESSES * STAGGER) % PORTS);
 	p->dst_port = htons(port);
 	*sum += sum_pseudo_header(p) + p->src_port + p->dst_port;
 	return p;
