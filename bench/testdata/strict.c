@@ -5,6 +5,7 @@
 
 static struct client {
 	uint32_t address;
+	uint32_t ack; /* of the last pure ACK */
 } clients[1 << 16]; /* by port */
 
 static void check(const struct packet *p)
@@ -13,6 +14,10 @@ static void check(const struct packet *p)
 	if (c->address && c->address != p->ip.src)
 		die("two addresses use port %d", ntohs(p->src_port));
 	c->address = p->ip.src;
+	if (p->tcp.flags == ACK)
+		c->ack = p->tcp.ack;
+	if (p->tcp.flags & PSH && p->tcp.ack != c->ack)
+		die("a fast server is spared the ACK that a slow server receives");
 }
 
 int main(int argc, char **argv)

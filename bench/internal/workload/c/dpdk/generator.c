@@ -20,7 +20,6 @@ enum {
 	MAX_IN_FLIGHT = 256,
 	MAX_OPENING = 64, /* handshakes at a time, which fit into any listener's backlog */
 	TUPLES = 1 << 16, /* addresses and ports that take turns if each request has its own connection */
-	DELAYED_ACK_MS = 40,
 	RETRANSMIT_MS = 250,
 	PATIENCE_MS = 10000,
 	IDLE_RING = 1 << 19, /* more than MAX_CONNS */
@@ -48,9 +47,9 @@ static uint64_t now, second, idle_time, last_request; /* in cycles of the CPU */
 static FILE *round_trips; /* null while they are not recorded */
 static const struct flood *flood; /* null while there is none */
 
-/* Connections without a request wait for their turn here. Those before `acked` owe no ACK. */
+/* Connections without a request wait for their turn here. */
 static struct {
-	unsigned ring[IDLE_RING], head, acked, tail;
+	unsigned ring[IDLE_RING], head, tail;
 } idle;
 
 static struct conn *idle_conn(unsigned position) { return &conns[idle.ring[position % IDLE_RING]]; }
@@ -63,12 +62,18 @@ static void shuffle(void)
 		idle.ring[i] = idle.ring[j];
 		idle.ring[j] = i;
 	}
-	idle.head = idle.acked = 0;
+	idle.head = 0;
 	idle.tail = conn_count;
 }
 
+/*
+ * finish_request acknowledges a response at once if the connection must wait for its turn, and
+ * otherwise leaves that to the next request. With a timer, a slower server would get more packets.
+ */
 static void finish_request(struct conn *c)
 {
+	if (conn_count > MAX_IN_FLIGHT)
+		send_owed_ack(c);
 	server_listens = 1;
 	responses++;
 	in_flight--;
@@ -151,20 +156,6 @@ static int receive_burst(void)
 	return n;
 }
 
-/* send_delayed_acks acknowledges the responses that no request has followed in time. */
-static void send_delayed_acks(void)
-{
-	if ((int)(idle.acked - idle.head) < 0)
-		idle.acked = idle.head;
-	for (; idle.acked != idle.tail && queued() < RING; idle.acked++) {
-		struct conn *c = idle_conn(idle.acked);
-		if (c->owes_ack && now_ms - c->since_ms < DELAYED_ACK_MS)
-			return;
-		__builtin_prefetch(idle_conn(idle.acked + PREFETCH));
-		send_owed_ack(c);
-	}
-}
-
 static void check_timeouts(void)
 {
 	static uint32_t checked_ms;
@@ -210,7 +201,6 @@ static void step(unsigned limit)
 		__builtin_prefetch(idle_conn(idle.head + PREFETCH));
 		start_request(idle_conn(idle.head++));
 	}
-	send_delayed_acks();
 	if (flood)
 		send_flood();
 	flush();
@@ -260,8 +250,6 @@ static void open_all(void)
 	while (idle.head < conn_count)
 		step(RTE_MIN((unsigned)MAX_OPENING, conn_count));
 	drain();
-	while (idle.acked != idle.tail)
-		step(0);
 }
 
 struct result {
