@@ -161,6 +161,8 @@ var Base = []Peer{
 	onDPDK("ours-dpdk-server", "server", "", []string{"dpdk-rtt", "dpdk-64", "dpdk-10000", "dpdk-100000", "dpdk-connect"}),
 	onDPDK("ours-dpdk-gvisor", "batch", "gvisor", nil),
 	onDPDK("ours-dpdk-gvisor-net", "net", "gvisor", allButDownload),
+	exampleOnDPDK("fast-http", "dpdk-http"),
+	exampleOnDPDK("key-value", "dpdk-get"),
 	{Name: "bare-dpdk", Cable: Memif, OnDPDK: "reflector", C: []string{"{dir}/dpdk-reflector", "{socket}"}, Only: allButDownload},
 	{
 		Name: "lwip-dpdk", Cable: Memif, OnDPDK: "lwip", C: []string{"{dir}/dpdk-lwip", "{socket}"},

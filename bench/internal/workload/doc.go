@@ -38,7 +38,8 @@ type Workload struct {
 	Also   Figure // a second one that --against shows; empty: none
 	Number int    // of connections, or of messages in flight
 
-	// Service is the name of an ordinary service of package serve, or [Cache]. Without one the server has the echoes.
+	// Service is the name of an ordinary service of package serve or of an example, or [Cache].
+	// Without one the server has the echoes.
 	Service string
 
 	// Load is 0 for a closed loop. Otherwise requests arrive at random times, and Load is their rate
@@ -136,6 +137,8 @@ var All = []Workload{
 	{Name: "dpdk-download", Figure: Rate, Number: 8, Memif: true, client: "download"},
 	{Name: "dpdk-udp", Figure: Rate, Number: 128, Memif: true, client: "udp"},
 	{Name: "dpdk-json", Figure: Rate, Number: 64, Service: "http", Memif: true, client: "json"},
+	{Name: "dpdk-http", Figure: Rate, Number: 64, Service: "fast-http", Memif: true, client: "http"},
+	{Name: "dpdk-get", Figure: Rate, Number: 64, Service: "key-value", Memif: true, client: "get"},
 
 	{Name: Heap, Figure: P99, Also: P50, PerSecond: 5000, Number: 200, Stretch: 24, client: "get", path: "/", TwoCPUs: true},
 	{Name: Feed, Figure: Rate, Also: ServerCPU, client: "feed"},

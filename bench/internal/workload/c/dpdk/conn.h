@@ -28,6 +28,8 @@ static struct workload {
 	unsigned request_len, response_len;
 	int closes; /* each request has a connection of its own */
 	int flooded; /* the requests run beside each kind of flood in turn */
+	int any_headers; /* response is only the end of an HTTP response, which is one segment */
+	const struct workload *setup; /* of the first request, if that differs */
 } work;
 
 enum state { CLOSED, IDLE, SYN_SENT, REQUEST_SENT, FIN_SENT };
@@ -157,6 +159,15 @@ static void start_request(struct conn *c)
 	transmit(c);
 }
 
+/* head_len checks the status of an HTTP response, and returns the offset of work.response in it. */
+static unsigned head_len(const uint8_t *got, unsigned len)
+{
+	static const char status[] = "HTTP/1.1 200 OK";
+	if (len < strlen(status) + work.response_len || memcmp(got, status, strlen(status)))
+		die("a segment is not a whole response with the status 200");
+	return len - work.response_len;
+}
+
 /* receive_payload compares the next bytes of a response with the expected ones. In HTTP, '?' stands for any byte. */
 static void receive_payload(struct conn *c, const uint8_t *got, unsigned len)
 {
@@ -212,7 +223,9 @@ static void receive_in_order(struct conn *c, struct packet *p, unsigned len)
 	if (!c->owes_ack) /* RFC 7323, section 4.3 */
 		read_timestamp(c, p);
 	if (len) {
-		receive_payload(c, transport(p) + transport_len(p) - len, len);
+		const uint8_t *got = transport(p) + transport_len(p) - len;
+		unsigned skipped = work.any_headers ? head_len(got, len) : 0;
+		receive_payload(c, got + skipped, len - skipped);
 		c->rcv_nxt += len;
 		c->owes_ack = 1;
 	}

@@ -30,6 +30,13 @@ static const char http_request[] = "GET /json HTTP/1.1\r\nHost: bench\r\n\r\n";
 static const char http_response[] = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\n"
 				    "Date: ???, ?? ??? ???? ??:??:?? GMT\r\nContent-Length: 42\r\n\r\n"
 				    "{\"Message\":\"Hello, world\",\"Path\":\"/json\"}\n";
+static const char http_body[] = "\r\n\r\n{\"message\":\"Hello, world\"}\n";
+
+#define TEXTS(request, response) request, response, sizeof request - 1, sizeof response - 1
+#define KEY "$3\r\nkey\r\n"
+#define VALUE "$64\r\n0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ+/\r\n"
+
+static const struct workload set = {"set", IPPROTO_TCP, REDIS_PORT, TEXTS("*3\r\n$3\r\nSET\r\n" KEY VALUE, "+OK\r\n")};
 
 static const struct workload workloads[] = {
 	{"echo", IPPROTO_TCP, ECHO_PORT, NULL, NULL, REQUEST, REQUEST},
@@ -37,7 +44,9 @@ static const struct workload workloads[] = {
 	{"flood", IPPROTO_TCP, ECHO_PORT, NULL, NULL, REQUEST, REQUEST, .flooded = 1},
 	{"udp", IPPROTO_UDP, ECHO_PORT, NULL, NULL, REQUEST, REQUEST},
 	{"download", IPPROTO_TCP, DOWNLOAD_PORT, pattern, pattern, REQUEST, DOWNLOAD},
-	{"json", IPPROTO_TCP, HTTP_PORT, http_request, http_response, sizeof http_request - 1, sizeof http_response - 1},
+	{"json", IPPROTO_TCP, HTTP_PORT, TEXTS(http_request, http_response)},
+	{"http", IPPROTO_TCP, HTTP_PORT, TEXTS(http_request, http_body), .any_headers = 1},
+	{"get", IPPROTO_TCP, REDIS_PORT, TEXTS("*2\r\n$3\r\nGET\r\n" KEY, VALUE), .setup = &set},
 };
 
 static unsigned conn_count, in_flight;
@@ -238,9 +247,13 @@ static void await_server(void)
 		announce();
 		run_for(0.02, 0);
 	}
+	struct workload measured = work;
+	if (work.setup)
+		work = *work.setup;
 	start_request(&conns[work.protocol == IPPROTO_UDP ? conn_count : 0]);
 	in_flight++;
 	drain();
+	work = measured;
 }
 
 /* open_all makes one request on each connection, so that the server has accepted them all. */
