@@ -76,7 +76,7 @@ Workloads: ` + strings.Join(workloadNames(), ", "),
 				if out == "" || cfg.Base != "" || only.against != nil {
 					return usagef("--merge needs --out, and rows of the table: neither --base nor --against")
 				}
-				if old, err = loadOfThisMachine(out); err != nil {
+				if old, err = report.Load(out); err != nil {
 					return err
 				}
 			}
@@ -123,15 +123,6 @@ const (
 	timeLimit    = 20 * time.Minute
 	mostTimeWait = 60000
 )
-
-// loadOfThisMachine reads a result. It refuses one of another machine, because a table names only one.
-func loadOfThisMachine(file string) (*report.Result, error) {
-	r, err := report.Load(file)
-	if err == nil && r.Machine != report.Machine() {
-		return nil, fmt.Errorf("%s was measured on %s, and this machine has %s: measure all rows, without --merge", file, r.Machine, report.Machine())
-	}
-	return r, err
-}
 
 const noDPDK = "the rows over memif are left out: \"go -C bench run -tags dpdk .\" measures them, with DPDK installed as in docs/guides/dpdk.md"
 

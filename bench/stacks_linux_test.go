@@ -98,15 +98,13 @@ func TestMergeKeepsOtherRows(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "figures.json")
 	first, last := report.Ratio{Key: report.Rows[0].Key}, report.Ratio{Key: report.Rows[len(report.Rows)-1].Key}
 	first.Median = 7
-	for _, machine := range []string{"another", report.Machine()} {
-		if err := (&report.Result{Machine: machine, Ratios: []report.Ratio{last, first}}).Save(file); err != nil {
-			t.Fatal(err)
-		}
-		args := []string{"--rounds=1", "--merge", "--out", file, "--peer", last.Peer, "--workload", last.Workload}
-		err := run(t.Context(), args, console{out: io.Discard, err: t.Output()})
-		if refused := err != nil && strings.Contains(err.Error(), "was measured on another"); refused != (machine == "another") {
-			t.Fatalf("with the figures of %s: %v", machine, err)
-		}
+	first.Machine = "another"
+	if err := (&report.Result{Ratios: []report.Ratio{last, first}}).Save(file); err != nil {
+		t.Fatal(err)
+	}
+	args := []string{"--rounds=1", "--merge", "--out", file, "--peer", last.Peer, "--workload", last.Workload}
+	if err := run(t.Context(), args, console{out: io.Discard, err: t.Output()}); err != nil {
+		t.Fatal(err)
 	}
 	r, err := report.Load(file)
 	if err != nil || len(r.Ratios) != 2 || r.Ratios[0] != first || r.Ratios[1].Key != last.Key || r.Ratios[1].MedianRound[0] == 0 {

@@ -36,7 +36,7 @@ func compare(selected []work, o options, progress io.Writer) (*report.Result, er
 		rounds = append(rounds, round)
 		slices.Reverse(sides)
 	}
-	r := &report.Result{Machine: report.Machine(), Cores: o.cores}
+	r := &report.Result{Cores: o.cores}
 	for _, w := range selected {
 		key := report.Key{Peer: together, Against: apart, Workload: w.title, Figure: workload.Rate}
 		r.Ratios = append(r.Ratios, key.Ratio(rounds))

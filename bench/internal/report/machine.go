@@ -7,9 +7,9 @@ import (
 	"runtime"
 )
 
-// Machine returns the CPUs and the versions of Linux and Go, in words. A fact that it cannot
+// machine returns the CPUs and the versions of Linux and Go, in words. A fact that it cannot
 // read is a question mark.
-func Machine() string {
+func machine() string {
 	find := func(file, pattern string) string {
 		data, _ := os.ReadFile(file)
 		if m := regexp.MustCompile(pattern).FindSubmatch(data); m != nil {

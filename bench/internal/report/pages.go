@@ -10,20 +10,20 @@ import (
 
 // Manual returns the generated blocks of docs/reference/benchmarks.md in Markdown, by their names.
 func (r *Result) Manual() map[string]string {
-	blocks := map[string]string{"DPDK": r.page(onDPDK), "AF_XDP": r.page(onXDP), "unchanged": r.page(unchanged)}
-	blocks["machine"] = r.notes(blocks["DPDK"] + blocks["AF_XDP"] + blocks["unchanged"])
-	return blocks
+	return map[string]string{"DPDK": r.page(onDPDK), "AF_XDP": r.page(onXDP), "unchanged": r.page(unchanged)}
 }
 
-// page returns one of the manual's tables.
+// page returns one of the manual's tables, with its notes.
 func (r *Result) page(t table) string {
 	s := "| workload | Ringtail | against | its result | ratio (quartiles) |\n|---|---|---|---|---|\n"
+	var shown []Ratio
 	for _, ratio := range r.Ratios {
 		if row := ratio.row(); row.table == t {
 			s += ratio.columns(row.shortWork()) + " |\n"
+			shown = append(shown, ratio)
 		}
 	}
-	return s
+	return s + "\n" + notes(shown)
 }
 
 // shortWork returns Work without the words that the row's table implies.
@@ -38,7 +38,7 @@ func (r *Result) Scaling() string {
 		one, all := ratio.MedianRound[1]/float64(r.Cores), ratio.MedianRound[0]
 		s += fmt.Sprintf("| %s | %s | %s | %s |\n", ratio.Workload, ratio.amount(one), ratio.amount(all), ratio.text())
 	}
-	return s + "\n" + r.notes(s)
+	return s + "\n" + notes(r.Ratios)
 }
 
 // headline is the row on the first screen of README.md.

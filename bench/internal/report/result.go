@@ -27,9 +27,8 @@ type Round map[CellKey]Cell
 
 // A Result is the outcome of a run, and the content of its file.
 type Result struct {
-	Machine string  `json:"machine"`         // its CPUs, and the versions of Linux and Go
-	Cores   int     `json:"cores,omitempty"` // of the host, in a result of the program cores
-	Ratios  []Ratio `json:"ratios"`
+	Cores  int     `json:"cores,omitempty"` // of the host, in a result of the program cores
+	Ratios []Ratio `json:"ratios"`
 }
 
 // A Ratio has the figures of a row. They are 0 if its cells have failed.
@@ -46,6 +45,9 @@ type Ratio struct {
 
 	// Disturbed is set if too few rounds were quiet, so that the others count too.
 	Disturbed bool `json:"disturbed,omitempty"`
+
+	// Machine has the CPUs that measured the row, and the versions of Linux and Go.
+	Machine string `json:"machine"`
 }
 
 const (
@@ -72,7 +74,7 @@ func (k Key) Ratio(rounds []Round) Ratio {
 			quiet = append(quiet, [2]Cell{a, b})
 		}
 	}
-	r, counted := Ratio{Key: k}, quiet
+	r, counted := Ratio{Key: k, Machine: machine()}, quiet
 	if len(quiet) < min(leastQuiet, len(all)) {
 		r.Disturbed, counted = true, all
 	}
@@ -106,10 +108,9 @@ func (k Key) ratioOf(pair [2]Cell) float64 {
 	return theirs / ours
 }
 
-// Merge returns the table's rows in their order: those of r, and from old those that r lacks. Both
-// results must be of the same machine.
+// Merge returns the table's rows in their order: those of r, and from old those that r lacks.
 func (r *Result) Merge(old *Result) *Result {
-	merged, all := &Result{Machine: r.Machine}, slices.Concat(r.Ratios, old.Ratios)
+	merged, all := new(Result), slices.Concat(r.Ratios, old.Ratios)
 	for _, row := range Rows {
 		if i := slices.IndexFunc(all, func(r Ratio) bool { return r.Key == row.Key }); i >= 0 {
 			merged.Ratios = append(merged.Ratios, all[i])

@@ -79,19 +79,23 @@ func (r Ratio) text() string {
 	return s
 }
 
-// notes returns the paragraph below a table.
-func (r *Result) notes(table string) string {
+// notes returns the paragraph below a table of ratios.
+func notes(ratios []Ratio) string {
 	least := 0 // of the rows that have a figure
-	for _, ratio := range r.Ratios {
+	var machines []string
+	for _, ratio := range ratios {
+		if !slices.Contains(machines, ratio.Machine) {
+			machines = append(machines, ratio.Machine)
+		}
 		if ratio.N > 0 && (least == 0 || ratio.N < least) {
 			least = ratio.N
 		}
 	}
-	s := fmt.Sprintf("Each row shows the round with the median ratio, of at least %d rounds on %s.\n", least, r.Machine)
-	if strings.Contains(table, "‡") {
+	s := fmt.Sprintf("Each row is the median of at least %d rounds on %s.\n", least, strings.Join(machines, "; or on "))
+	if slices.ContainsFunc(ratios, func(r Ratio) bool { return r.ClientLimits }) {
 		s += "‡ The client used its whole CPU, so a faster server would not show.\n"
 	}
-	if strings.Contains(table, "†") {
+	if slices.ContainsFunc(ratios, func(r Ratio) bool { return r.Disturbed }) {
 		s += "† Other processes used the CPUs: measure again on a quiet machine.\n"
 	}
 	return s
@@ -115,5 +119,5 @@ func (r *Result) Table() string {
 		}
 		s += " |\n"
 	}
-	return s + "\n" + r.notes(s)
+	return s + "\n" + notes(r.Ratios)
 }

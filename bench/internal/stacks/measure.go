@@ -68,7 +68,7 @@ func Measure(ctx context.Context, c Config) (r *report.Result, err error) {
 			return nil, fmt.Errorf("interrupted: %w", err)
 		}
 	}
-	r = &report.Result{Machine: report.Machine()}
+	r = new(report.Result)
 	for _, row := range m.Rows {
 		r.Ratios = append(r.Ratios, row.Ratio(rounds))
 	}
