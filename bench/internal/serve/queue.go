@@ -58,7 +58,7 @@ func (q *queues) listen() (err error) {
 			return err
 		}
 	}
-	q.datagrams, err = newDatagramEcho(q.lib)
+	q.datagrams, err = newDatagramEcho(q.lib, true)
 	return err
 }
 
