@@ -139,3 +139,26 @@ func TestLoadIsFair(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// The examples stand in for the servers that the table names and the repository lacks.
+func TestServersOfTheTableAreMerged(t *testing.T) {
+	testenv.Need(t, "dpdk", probe("dpdk"))
+	needLab(t)
+	file := filepath.Join(t.TempDir(), "figures.json")
+	old := report.Result{Stacks: []string{"a version"}, Ratios: []report.Ratio{{Key: report.Rows[0].Key}}}
+	if err := old.Save(file); err != nil {
+		t.Fatal(err)
+	}
+	const flags = " --hal 'dpdk:net_memif0?huge=off&role=server&socket={socket}' --addr 10.77.0.2/24 --no-address-check"
+	args := []string{
+		"--rounds=1", "--workload=dpdk-get,dpdk-http", "--merge", "--out", file,
+		"--server=f-stack-redis=./dpdk-key-value" + flags, "--server=f-stack-nginx=./dpdk-fast-http" + flags,
+	}
+	if err := run(t.Context(), args, console{out: io.Discard, err: t.Output()}); err != nil {
+		t.Fatal(err)
+	}
+	r, err := report.Load(file)
+	if err != nil || len(r.Stacks) != 1 || len(r.Ratios) != 3 {
+		t.Errorf("want the old version, the old row and two new rows: %+v, %v", r, err)
+	}
+}

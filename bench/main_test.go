@@ -22,20 +22,21 @@ func TestMain(m *testing.M) {
 
 func TestBadUsage(t *testing.T) {
 	for args, want := range map[string]string{
-		"nope":                            "nope",
-		"--nope":                          "--nope",
-		"--workload nope":                 "no workload \"nope\"; there are json",
-		"--peer ours-tap --against nope":  "no peer \"nope\"",
-		"--peer ours-kernel":              "--against",
-		"--rounds 0":                      "at least 1",
-		"--merge":                         "--merge needs --out",
-		"--merge --out x --base HEAD":     "neither --base",
-		"--time-wait 70000":               "--time-wait must be",
-		"--server /opt/echo":              "want a name and a command",
-		"--server mine=/opt/echo":         "contains {socket}",
-		"--server lwip-dpdk={socket}":     "already is a peer",
-		"--server a={socket} --base HEAD": "neither --base",
-		"serve nope":                      "no role \"nope\"",
+		"nope":                                "nope",
+		"--nope":                              "--nope",
+		"--workload nope":                     "no workload \"nope\"; there are json",
+		"--peer ours-tap --against nope":      "no peer \"nope\"",
+		"--peer ours-kernel":                  "--against",
+		"--rounds 0":                          "at least 1",
+		"--merge":                             "--merge needs --out",
+		"--merge --out x --base HEAD":         "neither --base",
+		"--time-wait 70000":                   "--time-wait must be",
+		"--server /opt/echo":                  "want a name and a command",
+		"--server mine=/opt/echo":             "contains {socket}",
+		"--server lwip-dpdk={socket}":         "already is a peer",
+		"--server a={socket} --base HEAD":     "not work with --base",
+		"--server a={socket} --merge --out x": "that the table lacks",
+		"serve nope":                          "no role \"nope\"",
 	} {
 		var out bytes.Buffer
 		err := run(context.Background(), strings.Fields(args), console{out: &out, err: &out})

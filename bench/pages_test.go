@@ -20,7 +20,7 @@ func TestPages(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !slices.EqualFunc(r.Ratios, report.Rows, func(a report.Ratio, b report.Row) bool { return a.Key == b.Key && a.Median > 0 }) {
-		t.Fatalf("figures.json lacks a figure for some row of the table: run go -C bench run -tags dpdk . --out figures.json")
+		t.Fatalf("figures.json lacks a figure for some row of the table: run go -C bench run -tags dpdk . --out figures.json --merge")
 	}
 	cores, err := report.Load("cores.json")
 	if err != nil {

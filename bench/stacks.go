@@ -52,8 +52,8 @@ Workloads: ` + strings.Join(workloadNames(), ", "),
   go -C bench run -tags dpdk . --workload dpdk-64 --server 'mine=/opt/echo --socket {socket}'`,
 		Args: noArgs,
 		RunE: func(c *cobra.Command, _ []string) (err error) {
-			if servers != nil && (cfg.Base != "" || merge) {
-				return usagef("--server works with neither --base nor --merge")
+			if servers != nil && cfg.Base != "" {
+				return usagef("--server does not work with --base")
 			}
 			if cfg.Peers, err = withServers(servers); err != nil {
 				return err
@@ -74,7 +74,7 @@ Workloads: ` + strings.Join(workloadNames(), ", "),
 			var old *report.Result
 			if merge {
 				if out == "" || cfg.Base != "" || only.against != nil {
-					return usagef("--merge needs --out, and rows of the table: neither --base nor --against")
+					return usagef("--merge needs --out, and rows of the table: neither --base, --against nor a --server that the table lacks")
 				}
 				if old, err = report.Load(out); err != nil {
 					return err
@@ -157,9 +157,13 @@ func withServers(values []string) ([]peer.Peer, error) {
 }
 
 // addOpponents compares the selected peers, or else Ringtail's queue API on DPDK, with the peers of --server.
+// A server that the table names already has its rows.
 func (s *selection) addOpponents(servers []peer.Peer) {
-	s.against = append(s.against, peerNames(servers)...)
-	if len(servers) > 0 && s.peers == nil {
+	names := slices.DeleteFunc(peerNames(servers), func(name string) bool {
+		return slices.ContainsFunc(report.Rows, func(r report.Row) bool { return r.Against == name })
+	})
+	s.against = append(s.against, names...)
+	if len(names) > 0 && s.peers == nil {
 		s.peers = []string{"ours-dpdk"}
 	}
 }
@@ -193,7 +197,8 @@ func (s selection) rows(peers []peer.Peer, withBase bool) (rows []report.Row, er
 		hasPeer := has(s.peers, r.Peer) || (!withBase && has(s.peers, r.Against))
 		// The example is built once, and the commit may lack package server.
 		hasNoBase := withBase && (workload.Named(r.Workload).Service == workload.Cache || r.Peer == "ours-dpdk-server")
-		if hasPeer && !hasNoBase && has(s.workloads, r.Workload) {
+		hasOpponent := slices.Contains(peerNames(peers), r.Against)
+		if hasPeer && hasOpponent && !hasNoBase && has(s.workloads, r.Workload) {
 			rows = append(rows, r)
 		}
 	}

@@ -66,13 +66,15 @@ func measured(t *testing.T, args string) []report.Ratio {
 }
 
 // TestEveryRowIsMeasured checks that each row gets a figure: with the tag dpdk the rows over memif,
-// and without it all others.
+// and without it all others. F-Stack's rows need --server.
 func TestEveryRowIsMeasured(t *testing.T) {
 	args, dpdk := "", probe("dpdk") == nil
 	if dpdk {
 		args = "--peer ours-memif,ours-memif-net,ours-dpdk,ours-dpdk-net,ours-dpdk-server"
 	}
-	want := slices.DeleteFunc(slices.Clone(report.Rows), func(r report.Row) bool { return overMemif(r) != dpdk })
+	want := slices.DeleteFunc(slices.Clone(report.Rows), func(r report.Row) bool {
+		return overMemif(r) != dpdk || strings.HasPrefix(r.Against, "f-stack")
+	})
 	if got := measured(t, args); !slices.EqualFunc(got, want, func(a report.Ratio, b report.Row) bool { return a.Key == b.Key }) {
 		t.Errorf("want %d rows: %+v", len(want), got)
 	}

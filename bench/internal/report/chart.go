@@ -19,7 +19,8 @@ type chartGroup struct {
 
 var chartGroups = []chartGroup{
 	{onDPDK, "DPDK on shared memory, queue API", []Key{
-		headline, {dpdk, lwIP, "dpdk-64", workload.Rate}, {dpdk, dpdkGVisor, "dpdk-100000", workload.Rate},
+		headline, {dpdk, dpdkGVisor, "dpdk-64", workload.Rate},
+		{dpdk, fStack, "dpdk-100000", workload.Rate}, {dpdk, fStack, "dpdk-connect", workload.Rate},
 	}},
 	{onXDP, "AF_XDP on a veth pair, no offloads", []Key{{xdp, cPlain, "tcp-rtt", workload.P50}, {xdpNet, goPlain, "json", workload.Rate}}},
 	{unchanged, "An unchanged server on a packet socket", []Key{{build, goBuild, "json-1000", workload.Rate}}},

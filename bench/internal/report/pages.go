@@ -10,7 +10,10 @@ import (
 
 // Manual returns the generated blocks of docs/reference/benchmarks.md in Markdown, by their names.
 func (r *Result) Manual() map[string]string {
-	return map[string]string{"DPDK": r.page(onDPDK), "AF_XDP": r.page(onXDP), "unchanged": r.page(unchanged)}
+	return map[string]string{
+		"DPDK": r.page(onDPDK), "AF_XDP": r.page(onXDP), "unchanged": r.page(unchanged),
+		"stacks": "- " + strings.Join(r.Stacks, "\n- ") + "\n",
+	}
 }
 
 // page returns one of the manual's tables, with its notes.
@@ -42,15 +45,16 @@ func (r *Result) Scaling() string {
 }
 
 // headline is the row on the first screen of README.md.
-var headline = Key{dpdk, dpdkGVisor, "dpdk-64", workload.Rate}
+var headline = Key{dpdk, fStack, "dpdk-64", workload.Rate}
 
 // Readme returns the generated blocks of README.md in Markdown, by their names.
 func (r *Result) Readme() map[string]string {
 	h := r.find(headline)
+	gVisor := r.find(Key{dpdk, dpdkGVisor, h.Workload, h.Figure})
 	return map[string]string{"headline": fmt.Sprintf(
-		"Busy-polling DPDK's shared-memory link, one core answers **%.2f million requests a second**, %.1f times as many as with gVisor's TCP\n"+
-			"(queue API, 64 connections, echoes of 64 bytes). Other workloads [gain less, or lose](#how-fast).\n",
-		h.MedianRound[0]/1e6, h.Median)}
+		"Busy-polling DPDK's shared-memory link, one core answers **%.2f million requests a second**, %.1f times as many as F-Stack\n"+
+			"and %.1f times as many as gVisor's TCP (queue API, 64 connections, echoes of 64 bytes).\n",
+		h.MedianRound[0]/1e6, h.Median, gVisor.Median)}
 }
 
 // find returns the ratio of a row, which r must have.
