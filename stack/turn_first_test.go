@@ -126,6 +126,27 @@ func TestWaitNextReceivesBySpin(t *testing.T) {
 	}
 }
 
+// The response carries the ACK of its request, so no deferred work keeps the next wait from spinning.
+func TestNoAckIsDeferredAfterBatch(t *testing.T) {
+	p := newPolledPair(t)
+	subs := []api.Submission{{Op: api.OpPop, QD: p.far}, {Op: api.OpPush, QD: p.far, SGA: api.SGAOf([]byte("ok"))}}
+	for range 3 {
+		p.must(p.server.SubmitAll(subs))
+		p.wait(p.server, subs[1].Token)
+		p.loop.Do(func() {
+			if p.loop.Has(loop.DeferredAcks) {
+				t.Error("an ACK is still deferred after the response")
+			}
+		})
+		p.pop(p.client, p.near)
+		p.send("abc")
+		for p.server.Stats().Pending > 0 {
+			p.loop.Turn()
+		}
+		p.mustPop(subs[0].Token, "abc")
+	}
+}
+
 // A Read polls first in spin and then as the leader. In both it can be ended, and a second spin stays out of Look.
 func TestSpinEndsAndLooksAlone(t *testing.T) {
 	for _, looks := range []int{1, 2 * loop.MaxSpins} {
