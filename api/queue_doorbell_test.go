@@ -1,0 +1,100 @@
+package api_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/direct"
+)
+
+// A directStub is a transport and all its sockets. It records the direct calls that send.
+type directStub struct {
+	stub
+	direct.Transport
+	direct.Stream
+	parks  bool // as on a real device
+	calls  []string
+	during func() // if not nil, it is called during the next op or Write
+	reader direct.Reader
+}
+
+func newDirectStub(t *testing.T, parks bool) (*directStub, *api.LibOS, api.QD) {
+	r := &directStub{parks: parks}
+	l := api.New(r, api.Config{})
+	t.Cleanup(func() { l.Exit() })
+	return r, l, must1(l.Socket(api.TCP))
+}
+
+func (r *directStub) DirectParts() direct.Parts { return direct.Parts{Transport: r, Parks: r.parks} }
+func (r *directStub) MayGather() bool           { return false }
+func (r *directStub) Post(op *api.Op)           { r.Submit(op) }
+func (r *directStub) RunPosted()                { r.record("send") }
+func (r *directStub) Number() uint64            { return 1 }
+func (r *directStub) Core() int                 { return 0 }
+func (r *directStub) Hold() bool                { return true }
+func (r *directStub) Release(direct.When)       {}
+
+func (r *directStub) WriteHeld([]byte, direct.When) bool { return r.record("defer") }
+func (r *directStub) PopHeld(reader direct.Reader) bool  { r.reader = reader; return true }
+
+func (r *directStub) Write([]byte, direct.When) bool {
+	r.interrupt()
+	return r.record("write")
+}
+
+func (r *directStub) Submit(op *api.Op) {
+	r.interrupt()
+	if op.Kind != api.KindSocket && op.Kind != api.KindAccept {
+		r.stub.Submit(op)
+		return
+	}
+	op.NewSock = r
+	op.Complete()
+}
+
+func (r *directStub) interrupt() {
+	if f := r.during; f != nil {
+		r.during = nil
+		f()
+	}
+}
+
+func (r *directStub) record(call string) bool {
+	r.calls = append(r.calls, call)
+	return true
+}
+
+func (r *directStub) mustHaveSeen(t *testing.T, want string) {
+	t.Helper()
+	if got := strings.Join(r.calls, " "); got != want {
+		t.Errorf("the transport has seen %q, want %q", got, want)
+	}
+	r.calls = nil
+}
+
+func TestOnlyResponseOfABatchIsNotDeferred(t *testing.T) {
+	for _, test := range []struct {
+		parks bool
+		ops   []api.Opcode
+		want  string
+	}{
+		{true, []api.Opcode{api.OpPush}, "write send"},
+		{true, []api.Opcode{api.OpPush, api.OpPop}, "write send"},
+		{true, []api.Opcode{api.OpPush, api.OpPush}, "defer defer send"},
+		{true, []api.Opcode{api.OpPush, api.OpPop, api.OpPush}, "defer defer send"},
+		{true, []api.Opcode{api.OpPop}, "send"},
+		{false, []api.Opcode{api.OpPush}, "defer send"},
+	} {
+		r, l, qd := newDirectStub(t, test.parks)
+		var subs []api.Submission
+		for _, op := range test.ops {
+			subs = append(subs, api.Submission{Op: op, QD: qd, SGA: api.SGAOf([]byte("a"))})
+		}
+		must(l.SubmitAll(subs))
+		r.mustHaveSeen(t, test.want)
+		if subs[0].Token == 0 {
+			t.Errorf("%v: the first call has no token", test.ops)
+		}
+	}
+}
