@@ -32,7 +32,7 @@ func (r *directStub) Post(op *api.Op)           { r.Submit(op) }
 func (r *directStub) RunPosted()                { r.record("send") }
 func (r *directStub) Number() uint64            { return 1 }
 func (r *directStub) Core() int                 { return 0 }
-func (r *directStub) Hold() bool                { return true }
+func (r *directStub) Hold() direct.Held         { return r }
 func (r *directStub) Release(direct.When)       {}
 
 func (r *directStub) WriteHeld([]byte, direct.When) bool { return r.record("defer") }

@@ -55,6 +55,7 @@ func (d *polledDevice) Look() (ready bool, again time.Duration) {
 type polledPair struct {
 	*connPair
 	clientConn, serverConn net.Conn
+	host                   *Host      // the server
 	loop                   *loop.Loop // the server's
 	dev                    *polledDevice
 	allowLeaders           func()
@@ -82,7 +83,7 @@ func newPolledPair(t *testing.T) polledPair {
 	h.Turn()
 	watchdog := time.AfterFunc(patience, func() { h.Close() })
 	t.Cleanup(func() { watchdog.Stop() })
-	return polledPair{connPair: tk, clientConn: near, serverConn: far, loop: &h.own.loop, dev: d, allowLeaders: allowLeaders}
+	return polledPair{connPair: tk, clientConn: near, serverConn: far, host: h, loop: &h.own.loop, dev: d, allowLeaders: allowLeaders}
 }
 
 // refuseLeaders occupies the leader's role with a goroutine that never receives, until allow is

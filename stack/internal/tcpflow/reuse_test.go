@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/base/spare"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 )
 
@@ -43,7 +44,7 @@ func TestFlowIsReusedOnlyAfterItsOwnerGivesItUp(t *testing.T) {
 func TestSparesDoNotKeepAPeak(t *testing.T) {
 	r := newRig(t, plenty)
 	var all []*socket
-	for range 2 * maxSpares {
+	for range 2 * spare.Max {
 		_, server := r.connect()
 		all = append(all, server)
 	}
@@ -51,7 +52,7 @@ func TestSparesDoNotKeepAPeak(t *testing.T) {
 		s.giveUp()
 		r.run()
 	}
-	if n := len(r.server.set.spareFlows); n != maxSpares {
-		t.Errorf("%d flows are kept, want %d", n, maxSpares)
+	if n := len(r.server.set.spareFlows); n != spare.Max {
+		t.Errorf("%d flows are kept, want %d", n, spare.Max)
 	}
 }

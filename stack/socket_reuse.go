@@ -1,0 +1,39 @@
+package stack
+
+import "github.com/ringtail-net/ringtail/internal/contract/direct"
+
+// A core reuses the socket of an accepted flow once every pointer to it is gone:
+//
+//   - The API gives up its pointers by CloseHeld, and has no op on the socket then.
+//   - CloseHeld declines while the socket is in writers.blocked, or may be in engine.ready, which
+//     mayCallDirect checks. Without an op, the socket never returns to either list.
+//   - The flow and peers.closing have let go when connection.Changed calls recycle.
+//   - A drain keeps a pointer between turns, so a core that drains recycles nothing.
+//
+// Other sockets are never reused, because their endpoints and other cores may refer to them too.
+
+// CloseHeld implements direct.Stream.
+func (s *socket) CloseHeld(when direct.When) bool {
+	e := s.e
+	if !s.isReusable || !s.mayCallDirect() || s.blocked || s.flow.Linger() > 0 {
+		return false
+	}
+	// The FIN is deferred until Release at least, and only a turn would tell a drain of the close.
+	if !e.loop.MayDefer() || e.drain.begun {
+		return false
+	}
+	now := e.clock.KeepFrozen()
+	s.conn.close()
+	s.isGivenUp = true
+	e.deferWrite(now, when)
+	return true
+}
+
+// recycle is called for a closed socket that has given up its flow. It clears the socket at once,
+// so that a bug would crash instead of reaching another connection.
+func (e *engine) recycle(s *socket) {
+	if s.isGivenUp && !e.drain.begun {
+		*s = socket{}
+		e.sockets.spares.Put(s)
+	}
+}
