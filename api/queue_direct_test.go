@@ -78,3 +78,21 @@ func TestBatchHoldsTheCoreOfEachSocket(t *testing.T) {
 	}
 	drain(l)
 }
+
+func TestEOFNeedsNoOp(t *testing.T) {
+	for _, test := range []struct{ parks, isDropped, want bool }{
+		{parks: true, want: true},
+		{parks: true, isDropped: true},
+		{parks: false},
+	} {
+		r, l, qd := newDirectStub(t, test.parks)
+		subs := []api.Submission{{Op: api.OpPop, QD: qd}}
+		must(l.SubmitAll(subs))
+		if test.isDropped {
+			must(l.Drop(subs[0].Token))
+		}
+		if got := r.reader.(direct.EOFReader).ReachedEOF(); got != test.want {
+			t.Errorf("%+v: ReachedEOF has returned %v", test, got)
+		}
+	}
+}

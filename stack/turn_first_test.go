@@ -7,12 +7,14 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/internal/contract/direct"
 	"github.com/ringtail-net/ringtail/stack/internal/loop"
 )
 
@@ -170,5 +172,55 @@ func TestSpinEndsAndLooksAlone(t *testing.T) {
 			}
 			<-ended
 		}
+	}
+}
+
+// On a real device, EOF completes a waiting pop without an op. It must not overtake the last bytes,
+// nor stand in for a reset.
+func TestWaitingPopGetsTheEndOfItsStream(t *testing.T) {
+	p := newQuietPair(t)
+	popAfter := func(act func()) api.Completion {
+		id := p.token(p.server.Pop(p.far))
+		act()
+		p.turnUntil(func() bool { return p.server.Stats().Pending == 0 })
+		c, _ := p.server.Wait(t.Context(), id)
+		c.SGA.Free()
+		return c
+	}
+	closeClient := func() { p.must(p.client.Close(p.near)) }
+	if c := popAfter(closeClient); !c.EOF || c.N != 0 || c.Err != nil {
+		t.Errorf("after a FIN: %+v", c)
+	}
+	p.reconnect()
+	if c := popAfter(func() { p.send("abc"); closeClient() }); c.EOF || c.N != 3 {
+		t.Errorf("after bytes and a FIN: %+v", c)
+	}
+	p.reconnect()
+	p.must(p.client.SetOption(p.near, api.Linger(0)))
+	if c := popAfter(closeClient); c.EOF || !errors.Is(c.Err, syscall.ECONNRESET) {
+		t.Errorf("after a reset: %+v", c)
+	}
+}
+
+type eofReader struct {
+	callersRead
+	hasEOF bool
+}
+
+var _ direct.EOFReader = (*eofReader)(nil)
+
+func (r *eofReader) ReachedEOF() bool {
+	r.hasEOF = true
+	return true
+}
+
+func TestEOFNeedsNoOp(t *testing.T) {
+	p := newQuietPair(t)
+	s, r := p.reconnect(), new(eofReader)
+	p.turnUntil(func() bool { return s.PopHeld(r) })
+	p.must(p.client.Close(p.near))
+	p.turnUntil(func() bool { return !s.flow.HasReader() })
+	if !r.hasEOF {
+		t.Error("the reader was asked for an op")
 	}
 }
