@@ -71,3 +71,28 @@ func TestAccountsAddTheCores(t *testing.T) {
 		t.Errorf("all connections have ended, and the ledger has %v, in all %+v", l.held, l.total)
 	}
 }
+
+func TestAccountIsReusedOnceNoShareRefersToIt(t *testing.T) {
+	as := NewLedger(1<<30, 1<<30, 1).NewAccounts()
+	peer := netip.MustParseAddr("10.0.0.0")
+	openNext := func() Share {
+		peer = peer.Next()
+		return as.Open(peer)
+	}
+	if n := testing.AllocsPerRun(100, func() { s := openNext(); as.Close(&s) }); n > 0 {
+		t.Errorf("a new peer allocates %v times", n)
+	}
+	for _, unread := range []int{0, 100} {
+		closed := openNext()
+		as.Set(&closed, unread)
+		as.Close(&closed)
+		if openNext().account == closed.account {
+			t.Errorf("a share that was closed with %d bytes has another peer's account", unread)
+		}
+	}
+	open, closed := as.Open(peer), as.Open(peer)
+	as.Close(&closed)
+	if openNext().account == open.account {
+		t.Error("an open share has another peer's account")
+	}
+}
