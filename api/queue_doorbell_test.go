@@ -98,3 +98,31 @@ func TestOnlyResponseOfABatchIsNotDeferred(t *testing.T) {
 		}
 	}
 }
+
+// In a script, r queues a request and p a deferred push. The program takes one completion at a time.
+func TestLoopSendsOnceItHasResponded(t *testing.T) {
+	for _, test := range []struct {
+		parks        bool
+		script, want string
+	}{
+		{true, "rrppp", "timer timer send push push send push"},
+		{true, "rprpp", "timer push timer send push send push"},
+		{false, "rrppp", "timer timer push push send push"},
+	} {
+		r, l, qd := newDirectStub(t, test.parks)
+		for _, step := range test.script {
+			if step == 'r' {
+				must1(l.Timer(qd, 0))
+			} else {
+				must1(l.Push(qd, api.SGAOf([]byte("a"))))
+			}
+		}
+		r.calls = nil
+		done := make([]api.Completion, 1)
+		for range test.script {
+			must1(l.WaitNext(t.Context(), done))
+			r.record(done[0].Op.String())
+		}
+		r.mustHaveSeen(t, test.want)
+	}
+}
