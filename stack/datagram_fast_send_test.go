@@ -255,6 +255,11 @@ func TestSessionsSendOnTheFastPath(t *testing.T) {
 				}
 				time.Sleep(idle / 2)
 			}
+			for range 10 { // received datagrams keep it alive too
+				ok(t, client, api.Request{Kind: api.KindWrite, Sock: out, Addr: to, Bufs: [][]byte{{0}}})
+				time.Sleep(idle / 2)
+			}
+			succeeds(t, gateway, write(gateway, r.NewSock, []byte{0}))
 			if n := byEndpoint(r.NewSock); n > 1 {
 				t.Errorf("gVisor has sent %d datagrams", n)
 			}

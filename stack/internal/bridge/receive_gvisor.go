@@ -13,16 +13,10 @@ import (
 
 // deliverUnmerged passes the current packet to gVisor as it was received. The packet is copied,
 // unless p comes from the gVisor stack of another host in this process, in which case both hosts
-// share the payload. Most datagrams go to [DatagramReads] instead.
+// share the payload.
 func (br *Bridge) deliverUnmerged(d stack.NetworkDispatcher, chain []hal.Frame, p hal.Parcel) {
 	h := &br.rx.headers
 	kind, _ := br.packetType(chain[0].Data)
-	if chain[0].Meta.GSO == hal.GSONone {
-		filled := br.fillDatagramRead(chain, kind)
-		if filled {
-			return
-		}
-	}
 	if br.rx.needsSegmentation(h, &chain[0].Meta) {
 		br.deliverSegments(d, chain, h.EtherType, kind)
 		return
@@ -92,7 +86,7 @@ func (br *Bridge) deliverSegments(
 		br.drops.add("rx-malformed")
 		return
 	}
-	filled := br.fillDatagramRead(chain, kind)
+	filled := br.fillDatagramRead(chain)
 	if filled {
 		r.splitGSO = offload.Cutter{} // it refers to the device's frames
 		return
@@ -101,7 +95,7 @@ func (br *Bridge) deliverSegments(
 		v := buffer.NewViewSize(r.splitGSO.Len())
 		r.chain = append(r.chain[:0], hal.NewFrame(v.AsSlice(), 0, v.Size(), 0))
 		r.splitGSO.Next(r.chain)
-		filled = br.fillDatagramRead(r.chain, kind)
+		filled = br.fillDatagramRead(r.chain)
 		if filled {
 			v.Release()
 			continue
