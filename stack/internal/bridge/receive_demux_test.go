@@ -60,7 +60,8 @@ func TestEarlyDemux(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.StartEarlyDemux(st, 1, []netip.Prefix{netip.MustParsePrefix("10.1.0.0/24")}, true)
+	onLink := []netip.Prefix{netip.MustParsePrefix("10.1.0.0/24"), netip.MustParsePrefix("10.3.0.0/24")}
+	a.StartEarlyDemux(st, 1, onLink, true)
 	for name, c := range map[string]struct {
 		frame []byte
 		early bool
@@ -76,6 +77,9 @@ func TestEarlyDemux(t *testing.T) {
 		"from the broadcast address": {datagram("10.1.0.255", "10.1.0.1", 7, nil), false},
 		"from 255.255.255.255":       {datagram("255.255.255.255", "10.1.0.1", 7, nil), false},
 		"from a multicast group":     {datagram("224.0.0.1", "10.1.0.1", 7, nil), false},
+		"from the last group":        {datagram("239.255.255.255", "10.1.0.1", 7, nil), false},
+		"from beyond the groups":     {datagram("240.0.0.1", "10.1.0.1", 7, nil), true},
+		"from an on-link broadcast":  {datagram("10.3.0.255", "10.1.0.1", 7, nil), false},
 		"from loopback":              {datagram("127.0.0.1", "10.1.0.1", 7, nil), false},
 		"from 0.0.0.0":               {datagram("0.0.0.0", "10.1.0.1", 7, nil), false},
 		"to a port without a socket": {datagram("10.1.0.9", "10.1.0.1", 8, nil), false},
