@@ -212,7 +212,7 @@ func TestDatagramsProbeStaleNeighbors(t *testing.T) {
 	}
 }
 
-// A datagram to the same destination as the last one skips the route lookup, but not the path MTU.
+// A datagram to a recent destination skips the route lookup, but not the path MTU.
 func TestRepeatedDatagramsObeyThePathMTU(t *testing.T) {
 	s := newSender(t, loopback.Config{NoGSO: true}, true)
 	long := api.Request{Kind: api.KindWrite, Sock: s.sock, Addr: netip.AddrPortFrom(movable4, 7), Bufs: [][]byte{make([]byte, 1400)}}
@@ -229,10 +229,15 @@ func TestRepeatedDatagramsObeyThePathMTU(t *testing.T) {
 	s.send(ether(s.mac(), routerMAC, 0x0800, p))
 	s.settle()
 
+	other := long
+	other.Addr = netip.AddrPortFrom(movable4.Next(), 7)
 	s.sent = nil
-	ok(t, s.h, long)
-	if s.waiting(); len(s.sent) != 2 {
-		t.Errorf("the datagram was sent in %d frames, want 2 fragments", len(s.sent))
+	for _, r := range []api.Request{long, other, long} {
+		ok(t, s.h, r)
+		s.h.own.do(s.h.own.flush)
+	}
+	if s.waiting(); len(s.sent) != 5 {
+		t.Errorf("the datagrams were sent in %d frames, want 2, 1 and 2", len(s.sent))
 	}
 }
 

@@ -36,7 +36,7 @@ func newSender(t *testing.T, wire loopback.Config, defers bool) *sender {
 	s := &sender{world: newWorldOn(t, 1, wire)}
 	h := s.open(Config{}, Interface{
 		Addrs:     []netip.Prefix{netip.PrefixFrom(host4, 24), netip.PrefixFrom(host6, 64)},
-		Neighbors: []Neighbor{{movable4, routerMAC}, {movable6, routerMAC}},
+		Neighbors: []Neighbor{{movable4, routerMAC}, {movable4.Next(), routerMAC}, {movable6, routerMAC}},
 	})
 	s.until("the host is ready", time.Minute, s.isReady)
 	s.pass(time.Minute)

@@ -2,7 +2,6 @@ package bridge
 
 import (
 	"net/netip"
-	"slices"
 
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
@@ -30,15 +29,23 @@ const maxSharedEntries = 32
 // generalize replaces a key with the key that all destinations with the same next hop share. If the
 // next hop cannot be shared, it leaves the key unchanged.
 func (c *RouteCache) generalize(key *RouteKey) {
-	to := key.Remote
 	if h, ok := key.KernelHop(); ok {
 		if h.Via.Len() > 0 && key.Local.IsValid() {
 			key.Remote = netip.Addr{}
 		}
 		return
 	}
+	if entry := c.entryFor(key.Remote, key.Local.IsValid()); entry != 0 {
+		key.Remote = netip.Addr{}
+		key.entry = entry
+	}
+}
+
+// entryFor returns RouteKey.entry for a destination, or 0 if its next hop cannot be shared.
+// hasLocal is false if gVisor chooses the source address.
+func (c *RouteCache) entryFor(to netip.Addr, hasLocal bool) int32 {
 	if !to.IsGlobalUnicast() || to.Is4In6() {
-		return
+		return 0
 	}
 	t := &c.tables[0]
 	if to.Is6() {
@@ -47,12 +54,15 @@ func (c *RouteCache) generalize(key *RouteKey) {
 	if !t.isRead {
 		*t = c.readTable(to.BitLen() / 8)
 	}
-	i := slices.IndexFunc(t.entries, func(e sharedEntry) bool { return e.prefix.Contains(to) })
-	choosesSource := !key.Local.IsValid() && t.sources > 1
-	if i >= 0 && t.entries[i].toRouter && !choosesSource {
-		key.Remote = netip.Addr{}
-		key.entry = int32(to.BitLen()<<16 | i)
+	i := 0 // slices.IndexFunc would copy each entry
+	for i < len(t.entries) && !t.entries[i].prefix.Contains(to) {
+		i++
 	}
+	choosesSource := !hasLocal && t.sources > 1
+	if i == len(t.entries) || !t.entries[i].toRouter || choosesSource {
+		return 0
+	}
+	return int32(to.BitLen()<<16 | i)
 }
 
 // readTable builds the table for addresses of length bytes.
