@@ -30,7 +30,8 @@
 // A core empties its devices before the program runs, so that a burst does not overflow a ring. It
 // lets the program run first in these cases:
 //
-//   - Datagrams have found no waiting read. Further datagrams would only overflow the socket.
+//   - Datagrams have found no waiting read, or have filled the last waiting batch. Further
+//     datagrams would only be queued, and then overflow the socket.
 //   - The frames are a flood: 1,024 frames were for no socket, and the device has not been empty
 //     since. Otherwise the program would never run (receive livelock; Mogul and Ramakrishnan,
 //     1996).

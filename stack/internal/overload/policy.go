@@ -39,7 +39,7 @@ type Turn struct {
 
 	// These matter only with LeftFrames.
 	Served   int  // how many of the frames were for a connection or a datagram socket
-	Unread   bool // a datagram has found no waiting read, at a socket that the program is reading
+	Unread   bool // datagrams have used up the waiting reads of a socket that the program reads
 	Bulk     bool // the program reads a bulk transfer
 	Requests bool // reads have received bytes, and the program has not seen them yet
 	Lossy    bool // the device drops frames when it is full, and does not slow their sender down
