@@ -37,14 +37,15 @@ func (t *transmitter) openLast(e *envelope, size int) {
 	}
 }
 
-// join appends a datagram with size bytes of payload to the open packet. It returns false if no
-// packet is open, or if the datagram has other headers or another size than the packet's segments.
+// join appends a datagram with size bytes of payload to the open packet. It returns false if the
+// packet is no longer the last, or if the datagram has other headers or another size than the
+// packet's segments.
 //
 // GSO would allow a shorter last segment. But a router drops the whole packet if its segments
 // exceed the path MTU, so a datagram that fits would be lost with the MTU probe before it.
 func (t *transmitter) join(e *envelope, bufs [][]byte, size int) bool {
 	o := &t.open
-	if o.frames == 0 || o.frames != len(t.out) || size == 0 || size != o.size || o.envelope != *e || t.waiting() {
+	if o.frames != len(t.out) || size == 0 || size != o.size || o.envelope != *e || t.waiting() {
 		return false
 	}
 	f := &t.out[o.frames-1]
