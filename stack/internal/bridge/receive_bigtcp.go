@@ -12,7 +12,8 @@ func (br *Bridge) receiveBigTCP(f *hal.Frame) (taken bool) {
 	for r.bigTCP.More() {
 		r.part[0] = r.bigTCP.Next()
 		if !br.receiveFlow(&r.part[0], nil) {
-			br.ReceiveFrame(r.part[:]) // GRO must not hold the part, because the next part overwrites its end
+			// GRO must not hold the part, because the next part overwrites its end.
+			br.ReceiveFrames(r.part[:])
 		}
 	}
 	return true

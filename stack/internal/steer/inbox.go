@@ -219,10 +219,15 @@ func (m *Member) receiveFrames(b *batch) {
 	m.inCopy = true
 	for i := range b.frames {
 		f := &b.frames[i]
-		if l := &m.links[f.link]; !l.failed {
-			m.frame[0] = hal.Frame{Data: f.data, Meta: f.meta}
-			l.bridge.ReceiveFrame(m.frame[:])
+		m.burst = append(m.burst, hal.Frame{Data: f.data, Meta: f.meta})
+		if i+1 < len(b.frames) && b.frames[i+1].link == f.link {
+			continue
 		}
+		if l := &m.links[f.link]; !l.failed {
+			l.bridge.ReceiveFrames(m.burst)
+		}
+		clear(m.burst)
+		m.burst = m.burst[:0]
 	}
 	m.inCopy = false
 }

@@ -98,7 +98,7 @@ type Member struct {
 
 	inbox  inbox
 	outbox outbox
-	frame  [1]hal.Frame  // the passed frame that is being processed
+	burst  []hal.Frame   // scratch space for the passed frames of one interface
 	search search        // the search of the passed packet that is being delivered
 	inCopy bool          // a frame from another core is being processed
 	closed bool          // the core delivers no more packets
