@@ -17,6 +17,8 @@ type directStub struct {
 	calls  []string
 	during func() // if not nil, it is called during the next op or Write
 	reader direct.Reader
+	unread int // the bytes that every socket has received
+	holds  int
 }
 
 func newDirectStub(t *testing.T, parks bool) (*directStub, *api.LibOS, api.QD) {
@@ -32,11 +34,11 @@ func (r *directStub) Post(op *api.Op)           { r.Submit(op) }
 func (r *directStub) RunPosted()                { r.record("send") }
 func (r *directStub) Number() uint64            { return 1 }
 func (r *directStub) Core() int                 { return 0 }
-func (r *directStub) Hold() direct.Held         { return r }
+func (r *directStub) Hold() direct.Held         { r.holds++; return r }
 func (r *directStub) Release(direct.When)       {}
 
 func (r *directStub) WriteHeld([]byte, direct.When) bool { return r.record("defer") }
-func (r *directStub) PopHeld(reader direct.Reader) bool  { r.reader = reader; return true }
+func (r *directStub) PopHeld(reader direct.Reader) bool  { r.reader = reader; return r.unread == 0 }
 
 func (r *directStub) Write([]byte, direct.When) bool {
 	r.interrupt()

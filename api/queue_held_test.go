@@ -1,0 +1,47 @@
+package api_test
+
+import (
+	"testing"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/direct"
+)
+
+func (r *directStub) UnreadHeld() int                     { return r.unread }
+func (r *directStub) ReadHeld([]byte)                     { r.record("read") }
+func (r *directStub) Pop(direct.Reader, direct.When) bool { return r.record("pop") }
+
+func TestBatchOfNewConnectionsLocksTheCoreOnce(t *testing.T) {
+	for _, test := range []struct {
+		parks  bool
+		unread int
+		want   string
+		holds  int
+	}{
+		{true, 64, "read read send", 1},
+		{true, 64 << 10, "pop pop send", 3},
+		{false, 64, "pop send", 1}, // the second pop is an op, behind the accept
+	} {
+		r, l, ln := newDirectStub(t, test.parks)
+		r.unread = test.unread
+		must(l.SubmitAll([]api.Submission{
+			{Op: api.OpPop, QD: must1(l.Socket(api.TCP))},
+			{Op: api.OpAccept, QD: ln},
+			{Op: api.OpPop, QD: must1(l.Socket(api.TCP))},
+		}))
+		r.mustHaveSeen(t, test.want)
+		if r.holds != test.holds {
+			t.Errorf("%+v: the batch has locked the core %d times", test, r.holds)
+		}
+	}
+}
+
+// A Done function needs the LibOS's mutex, so no op may be submitted while the batch holds it.
+func TestBatchAcceptsBehindAnotherTransport(t *testing.T) {
+	_, l, ln := newDirectStub(t, true)
+	other := must1(l.SocketOn(new(stub), api.TCP))
+	must(l.SubmitAll([]api.Submission{{Op: api.OpClose, QD: other}, {Op: api.OpAccept, QD: ln}}))
+	if n := l.Stats().Unclaimed; n != 2 {
+		t.Errorf("%d calls have completed", n)
+	}
+}
