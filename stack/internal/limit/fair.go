@@ -11,7 +11,7 @@ import (
 // allocate only while the queue grows beyond its earlier size. The zero value is empty. It is not
 // safe for concurrent use.
 type FairQueue[T any] struct {
-	byPeer map[netip.Addr]*holder[T]
+	byPeer map[peerKey]*holder[T]
 	// bySize[n-1] lists the peers that have n entries, in the order in which they reached that
 	// number.
 	bySize []*ilist.List[holder[T]]
@@ -41,7 +41,7 @@ func (q *FairQueue[T]) Len() int { return q.len }
 
 // Add appends v, whose node is p, as an entry of a peer. v must not be in a queue.
 func (q *FairQueue[T]) Add(p *FairNode[T], v *T, peer netip.Addr) {
-	h := q.byPeer[peer]
+	h := q.byPeer[keyOf(peer)]
 	if h == nil {
 		h = q.newHolder(peer)
 	} else {
@@ -68,10 +68,10 @@ func (q *FairQueue[T]) newHolder(peer netip.Addr) *holder[T] {
 		h = new(holder[T])
 	}
 	if q.byPeer == nil {
-		q.byPeer = map[netip.Addr]*holder[T]{}
+		q.byPeer = map[peerKey]*holder[T]{}
 	}
 	h.peer = peer
-	q.byPeer[peer] = h
+	q.byPeer[keyOf(peer)] = h
 	return h
 }
 
@@ -93,7 +93,7 @@ func (q *FairQueue[T]) Remove(p *FairNode[T]) {
 		q.bySize[size-1].Add(&h.inSize, h)
 		return
 	}
-	delete(q.byPeer, h.peer)
+	delete(q.byPeer, keyOf(h.peer))
 	q.spare = append(q.spare, h)
 }
 
@@ -109,7 +109,7 @@ func (q *FairQueue[T]) Victim() *T {
 // the place of the [FairQueue.Victim].
 func (q *FairQueue[T]) IsBelowShare(peer netip.Addr) bool {
 	own := 0
-	if h := q.byPeer[peer]; h != nil {
+	if h := q.byPeer[keyOf(peer)]; h != nil {
 		own = h.entries.Len()
 	}
 	return own+1 < q.most

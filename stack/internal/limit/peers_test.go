@@ -21,3 +21,17 @@ func TestPeerOf(t *testing.T) {
 		}
 	}
 }
+
+func TestPeersHaveDistinctKeys(t *testing.T) {
+	peers := map[peerKey]string{}
+	for _, a := range []string{
+		"0.0.0.0", "192.0.2.1", "192.0.2.2", "64:ff9b::", "64:ff9b::192.0.2.1",
+		"::1", "0:0:c000:201::", "0:ffff:c000:201::", "2001:db8::1", "2001:db8:0:1::1",
+	} {
+		key := keyOf(PeerOf(netip.MustParseAddr(a)))
+		if other, ok := peers[key]; ok {
+			t.Errorf("%s and %s have the key %#x", other, a, key)
+		}
+		peers[key] = a
+	}
+}
