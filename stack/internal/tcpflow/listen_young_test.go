@@ -1,0 +1,77 @@
+package tcpflow
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
+	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
+)
+
+// forgeSYN gives the listener a SYN from a peer that does not exist.
+func (r *rig) forgeSYN(peer, port int) {
+	key := bridge.KeyOf(stack.TransportEndpointID{
+		LocalAddress: serverAddr.Addr, LocalPort: serverAddr.Port,
+		RemoteAddress: tcpip.AddrFrom4([4]byte{10, 0, 0, byte(100 + peer)}), RemotePort: uint16(1 + port),
+	})
+	r.listener.receiveListening(&key, nic, &tcpconn.Segment{Flags: tcpconn.SYN})
+}
+
+// Retransmissions, timeouts and evictions do not depend on whether handshakes begin as young ones.
+func TestYoungHandshakesBehaveLikeOthers(t *testing.T) {
+	history := func(seed uint64, coarse bool) (steps []string) {
+		r, random := newRig(t, plenty), rand.New(rand.NewPCG(seed, 0))
+		r.server.set.coarse = coarse
+		for i := range 300 {
+			r.forgeSYN(i/20%2, i)
+			r.pass(time.Duration(random.Int64N(int64(100*time.Millisecond) << seed)))
+			steps = append(steps, fmt.Sprintf("%+v, %d sent", r.server.set.Stats().Opens, r.server.set.shared.SegmentsOut))
+		}
+		return steps
+	}
+	for seed := range uint64(5) {
+		got, want := history(seed, true), history(seed, false)
+		for i := range want {
+			if got[i] != want[i] {
+				t.Fatalf("seed %d, SYN %d: %s; want %s", seed, i, got[i], want[i])
+			}
+		}
+	}
+}
+
+func TestYoungHandshakesAreFewAndLeaveNoTimer(t *testing.T) {
+	r := newRig(t, plenty)
+	r.server.set.coarse = true
+	l := r.listener.listener
+	l.Backlog = 4 * maxYoung
+	for i := range maxYoung + 10 {
+		r.forgeSYN(0, i)
+	}
+	if l.young.Len() != maxYoung || l.unanswered.Len() != 10 {
+		t.Errorf("%d handshakes are young, and %d are not", l.young.Len(), l.unanswered.Len())
+	}
+	r.listener.Release()
+	if l.young.timer.Stop() {
+		t.Error("the timer has outlived the handshakes")
+	}
+}
+
+// A client whose final ACK has met a full accept queue is not evicted, even if that ACK came early.
+func TestYoungHandshakeAtAFullQueueIsAnswered(t *testing.T) {
+	r := newRig(t, plenty)
+	r.server.set.coarse = true
+	l := r.listener.listener
+	for range l.Backlog {
+		r.dial(r.client.set.NewEndpoint())
+	}
+	must(t, r.client.set.NewEndpoint().Dial(serverAddr, &socket{t: t}))
+	r.dial(r.client.set.NewEndpoint())
+	l.ageAll()
+	if l.halfOpens.Len() != 1 || l.unanswered.Len() != 0 {
+		t.Errorf("%d of %d handshakes may be evicted", l.unanswered.Len(), l.halfOpens.Len())
+	}
+}
