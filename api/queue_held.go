@@ -46,7 +46,7 @@ func (b *batch) startHeld(subs []Submission) (n int) {
 	}
 	l.mu.Unlock()
 	when := direct.Later
-	if n == len(subs) && len(b.ops.ops) == 0 && len(b.closers) == 0 {
+	if n == len(subs) && b.ops == nil {
 		when = direct.Now
 	}
 	core.Release(when)
@@ -114,6 +114,7 @@ func (l *LibOS) popHeld(s *socket, n int) (id Token) {
 // acceptHeld adds the op of an accept to the batch. That needs no core, but a server alternates
 // accepts and pops, and would otherwise acquire the locks for each of them.
 func (b *batch) acceptHeld(s *socket) Token {
+	b.needOps()
 	if b.ops.t != nil && b.ops.t != s.t {
 		return 0 // add would submit the other transport's ops under the locks
 	}
