@@ -25,6 +25,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ringtail-net/ringtail/internal/base/iphdr"
+	"github.com/ringtail-net/ringtail/internal/base/prefetch"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -184,6 +185,14 @@ func (d *Directory) Remove(e Entry) {
 			d.ports.add(a.proto, a.port, -a.use())
 			d.sockets.Load().remove(d.hash(a))
 		}
+	}
+}
+
+// PrefetchConn loads the cache line that AddConn writes, which another CPU has often written last.
+func (d *Directory) PrefetchConn(key *bridge.FlowKey) {
+	if d != nil && d.conns != nil {
+		b, _ := d.conns.find(key.Hash(&d.secret))
+		prefetch.All(b)
 	}
 }
 

@@ -196,11 +196,11 @@ func (m *Member) continueSearch(p iplayer.Arrival, v search) (keep bool) {
 
 // KeepsSYN reports whether a listener of this core may answer a SYN from the device, and then records
 // that the connection is on this core. Otherwise the SYN has to take the path through the IP layer.
-func (m *Member) KeepsSYN(id stack.TransportEndpointID, nic tcpip.NICID) bool {
+func (m *Member) KeepsSYN(key *bridge.FlowKey, nic tcpip.NICID) bool {
 	if m.isAlone() {
 		return true
 	}
-	hash := m.group.hints.hash(id)
+	hash := key.Hash(&m.group.hints.secret)
 	if m.isSYNForOtherCore(nic, hash) {
 		return false
 	}
