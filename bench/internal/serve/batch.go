@@ -58,7 +58,7 @@ func (b *batcher) open() (err error) {
 	if b.downloadListener, err = b.listen(DownloadPort); err != nil {
 		return err
 	}
-	b.datagrams, err = newDatagramEcho(b.lib, false)
+	b.datagrams, err = newDatagramEcho(b.lib)
 	return err
 }
 

@@ -58,7 +58,7 @@ func (q *queues) listen() (err error) {
 			return err
 		}
 	}
-	q.datagrams, err = newDatagramEcho(q.lib, true)
+	q.datagrams, err = newDatagramEcho(q.lib)
 	return err
 }
 

@@ -15,12 +15,11 @@ type datagramEcho struct {
 	batch []api.Message
 }
 
-// newDatagramEcho binds a queue, and starts its first pop. Loops on several cores must share the
-// port, which costs a search for the socket of each datagram.
-func newDatagramEcho(lib *api.LibOS, sharesPort bool) (*datagramEcho, error) {
+// newDatagramEcho binds a queue, and starts its first pop.
+func newDatagramEcho(lib *api.LibOS) (*datagramEcho, error) {
 	qd, err := lib.Socket(api.UDP)
-	if err == nil && sharesPort {
-		err = lib.SetOption(qd, api.ReuseAddr(true))
+	if err == nil {
+		err = lib.SetOption(qd, api.ReuseAddr(true)) // each core has a socket
 	}
 	if err == nil {
 		err = lib.Bind(qd, netip.AddrPortFrom(netip.IPv4Unspecified(), EchoPort))

@@ -30,7 +30,7 @@ var Roles = map[string]Role{
 	"kernel": kernel, "queue": OnHost(eventLoop(Queues).onQueues), "net": OnHost(onNet), "bare": bare, "demikernel": demikernel, "program": program,
 	"wait": func(_ []string, in io.Reader, out io.Writer) error { return Ready(in, out) },
 
-	"batch": OnHost(eventLoop(batches).onQueues), // like "queue", but for one core; see batch.go
+	"batch": OnHost(eventLoop(batches).onQueues), // like "queue"; see batch.go
 
 	"feed": feedOnQueue, "feed-kernel": feedOnKernel, // see feed.go
 

@@ -59,7 +59,7 @@ type Socket struct {
 
 	groupsAt    netip.AddrPort  // the local address while the socket is in Set.groupReaders
 	listed      directory.Entry // the addresses that the endpoint has
-	countedPort uint16          // the port of a UDP socket that Env.CountUDPSocket has counted, or 0
+	countedPort uint16          // the port of a UDP socket that Set.countOnPort has counted, or 0
 	isConnected bool            // also to port 0
 
 	queue        *queue             // nil if no datagram is queued; guarded by Set.lockQueues
@@ -164,16 +164,16 @@ func (s *Socket) updateDirectory() {
 	s.countOnPort(s.localAddress().Port)
 }
 
-// countOnPort tells the other cores that a UDP socket is on a port, or with 0 on none.
+// countOnPort records that a UDP socket is on a port, or with 0 on none.
 func (s *Socket) countOnPort(port uint16) {
 	if !s.IsUDP() || port == s.countedPort {
 		return
 	}
 	if s.countedPort != 0 {
-		s.set.env.CountUDPSocket(s.countedPort, -1)
+		s.set.countOnPort(s.countedPort, -1)
 	}
 	if port != 0 {
-		s.set.env.CountUDPSocket(port, +1)
+		s.set.countOnPort(port, +1)
 	}
 	s.countedPort = port
 }

@@ -23,18 +23,15 @@ func (t *udpPorts) coreFor(port uint16, arrival int) int {
 	return bits.TrailingZeros64(cores)
 }
 
-// CountUDPSocket adds change to the number of UDP sockets that the core has on a port.
-func (m *Member) CountUDPSocket(port uint16, change int) {
-	if m.isAlone() {
-		return
-	}
-	m.udpSockets[port] += change
-	if m.udpSockets[port] > 0 {
+// SetUDPPort records whether the core has a UDP socket on a port.
+func (m *Member) SetUDPPort(port uint16, hasSocket bool) {
+	switch {
+	case m.isAlone():
+	case hasSocket:
 		m.group.udpPorts[port].Or(1 << m.index)
-		return
+	default:
+		m.group.udpPorts[port].And(^(1 << m.index))
 	}
-	delete(m.udpSockets, port)
-	m.group.udpPorts[port].And(^(1 << m.index))
 }
 
 // UDP sockets of several cores can share a port by api.ReuseAddr. As on one core, a datagram goes
@@ -108,11 +105,18 @@ func (t *datagramSockets) coresOf(id stack.TransportEndpointID) []int {
 	return cores
 }
 
+func (t *datagramSockets) hasConnected() bool { return t.counts[connectedToPeer].Load() > 0 }
+
+// mixesBindings reports whether some sockets are bound to an address, and others to the wildcard.
+func (t *datagramSockets) mixesBindings() bool {
+	return t.counts[boundToAddress].Load() > 0 && t.counts[boundToWildcard].Load() > 0
+}
+
 // otherCore returns the core whose socket matches a datagram better than any socket of core arrival
 // does. ok is false if there is no such core.
 func (t *datagramSockets) otherCore(id stack.TransportEndpointID, arrival int) (core int, ok bool) {
 	var best []int
-	if t.counts[connectedToPeer].Load() > 0 {
+	if t.hasConnected() {
 		best = t.coresOf(id)
 		if best == nil {
 			anyAddress := id
@@ -120,7 +124,7 @@ func (t *datagramSockets) otherCore(id stack.TransportEndpointID, arrival int) (
 			best = t.coresOf(anyAddress)
 		}
 	}
-	if best == nil && t.counts[boundToAddress].Load() > 0 && t.counts[boundToWildcard].Load() > 0 {
+	if best == nil && t.mixesBindings() {
 		best = t.coresOf(stack.TransportEndpointID{LocalAddress: id.LocalAddress, LocalPort: id.LocalPort})
 	}
 	if best == nil || slices.Contains(best, arrival) {
@@ -144,4 +148,10 @@ func (m *Member) IsForOtherCore(id stack.TransportEndpointID) (ok bool) {
 		_, ok = m.group.datagrams.otherCore(id, m.index)
 	}
 	return ok
+}
+
+// MayBeForOtherCore reports whether IsForOtherCore may be true for any datagram. It is false while
+// all sockets that may share their ports are alike, as in a server with a loop on each core.
+func (m *Member) MayBeForOtherCore() bool {
+	return !m.isAlone() && (m.group.datagrams.hasConnected() || m.group.datagrams.mixesBindings())
 }

@@ -98,7 +98,7 @@ func portRig(t *testing.T) (n network, server tcpip.Endpoint, burst func(texts .
 	sendTo(t, client, hostAddr, 7, "") // resolves the host's MAC address
 	n.run()
 	server = n.cores[1].socket(udp.ProtocolNumber, tcpip.FullAddress{Port: 7})
-	n.cores[1].CountUDPSocket(7, +1)
+	n.cores[1].SetUDPPort(7, true)
 	return n, server, func(texts ...string) {
 		for _, text := range texts {
 			sendTo(t, client, hostAddr, 7, text)

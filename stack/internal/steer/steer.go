@@ -94,8 +94,6 @@ type Member struct {
 	st    *stack.Stack
 	links []link // by interface
 
-	udpSockets map[uint16]int // how many UDP sockets the core has on each port
-
 	inbox  inbox
 	outbox outbox
 	burst  []hal.Frame   // scratch space for the passed frames of one interface
@@ -139,7 +137,6 @@ func (m *Member) Attach(core Core, st *stack.Stack, ip *iplayer.Wrapper) {
 	if m.isAlone() {
 		return
 	}
-	m.udpSockets = map[uint16]int{}
 	m.outbox.batches = make([]*batch, len(m.group.members))
 	ip.Keeps = m.keeps
 	rng := st.SecureRNG()
