@@ -37,7 +37,7 @@ func (b *batch) startHeld(subs []Submission) (n int) {
 		l.mu.Unlock()
 		return 0
 	}
-	for index := first.stream.Core(); n < min(len(subs), maxHeldCalls); n++ {
+	for index := first.core; n < min(len(subs), maxHeldCalls); n++ {
 		id := b.tryHeld(&subs[n], index)
 		if id == 0 {
 			break
@@ -66,15 +66,24 @@ func (l *LibOS) mayHold(b *Submission) bool {
 
 // tryHeld starts one call for startHeld. If the call needs the ordinary path, tryHeld does nothing
 // and returns the zero Token, and so do the functions that it calls.
-func (b *batch) tryHeld(sub *Submission, core int) Token {
+func (b *batch) tryHeld(sub *Submission, core uint8) Token {
 	l := b.lib
 	s := l.admitDirect(sub.QD)
-	if s == nil || !l.mayHold(sub) || s.stream.Core() != core {
+	if s == nil || !l.mayHold(sub) || s.core != core {
 		return 0
 	}
 	switch sub.Op {
 	case OpPop:
-		return l.popHeld(s, cmp.Or(sub.N, l.cfg.PopSize))
+		n := cmp.Or(sub.N, l.cfg.PopSize)
+		if s.pop.id != 0 || n > 1<<maxBlock {
+			return 0
+		}
+		waits := s.stream.PopHeld((*popReader)(s))
+		if !waits {
+			return l.popBuffered(s, n)
+		}
+		id, _ := l.addPop(s, n)
+		return id
 	case OpAccept:
 		return b.acceptHeld(s)
 	case OpClose:
@@ -89,18 +98,11 @@ func (b *batch) tryHeld(sub *Submission, core int) Token {
 	return l.completePush(s, &sub.SGA, direct.Later)
 }
 
-// popHeld starts a pop of at most n bytes, or of the default size if n is zero.
-func (l *LibOS) popHeld(s *socket, n int) (id Token) {
-	if s.pop.id != 0 || n > 1<<maxBlock {
-		return 0
-	}
+// popBuffered completes a pop with bytes that have arrived already, as the first request of a
+// connection often has before its accept. n is as for popDirect.
+func (l *LibOS) popBuffered(s *socket, n int) (id Token) {
 	r := (*popReader)(s)
-	waits := s.stream.PopHeld(r)
-	if waits {
-		id, _ = l.addPop(s, n)
-		return id
-	}
-	unread := s.stream.UnreadHeld() // a connection's first request often precedes its accept
+	unread := s.stream.UnreadHeld()
 	if !l.parks || unread == 0 || unread > maxHeldBytes {
 		return 0
 	}
@@ -121,7 +123,8 @@ func (b *batch) acceptHeld(s *socket) Token {
 	l := b.lib
 	l.pending++
 	l.outstanding++
-	e := l.addToken(s, s.qd, OpAccept)
+	e := l.tokens.add(s.qd, OpAccept)
+	e.setQueue(s)
 	b.ops.add(s.tokenCall(e, &Submission{Op: OpAccept}))
 	return e.id
 }

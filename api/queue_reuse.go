@@ -82,7 +82,8 @@ func (l *LibOS) closeHeld(s *socket, when direct.When, needsToken bool) (id Toke
 	if needsToken {
 		l.pending++
 		l.outstanding++
-		e := l.addToken(s, s.qd, OpClose)
+		e := l.tokens.add(s.qd, OpClose)
+		e.setQueue(s)
 		e.unsent = when != direct.Now
 		l.complete(e)
 		id = e.id
