@@ -101,7 +101,7 @@ func TestOnlyResponseOfABatchIsNotDeferred(t *testing.T) {
 	}
 }
 
-// In a script, r queues a request and p a deferred push. The program takes one completion at a time.
+// In a script, r queues a request and p a deferred push. The program reads them one by one.
 func TestLoopSendsOnceItHasResponded(t *testing.T) {
 	for _, test := range []struct {
 		parks        bool

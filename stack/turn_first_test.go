@@ -129,7 +129,7 @@ func TestWaitNextReceivesBySpin(t *testing.T) {
 	}
 }
 
-// The response carries the ACK of its request, so no deferred work keeps the next wait from spinning.
+// The response carries the ACK of its request, so nothing keeps the next wait from spinning.
 func TestNoAckIsDeferredAfterBatch(t *testing.T) {
 	p := newPolledPair(t)
 	subs := []api.Submission{{Op: api.OpPop, QD: p.far}, {Op: api.OpPush, QD: p.far, SGA: api.SGAOf([]byte("ok"))}}
