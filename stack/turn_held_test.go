@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -31,4 +32,22 @@ func TestBatchLeavesBufferedBytesToAnEarlierRead(t *testing.T) {
 			t.Errorf("a later pop may take %d bytes", n)
 		}
 	})
+}
+
+// A client with a small window cannot wait until something else runs a turn of the server.
+func TestBatchSendsTheWindowUpdateOfABufferedPop(t *testing.T) {
+	p := newQuietPair(t)
+	p.must(p.server.SetOption(p.ln, api.ReadBuffer(4096)))
+	s := p.reconnect()
+	request := strings.Repeat("a", 900) // uses up much of the window, but gets no ACK of its own
+	p.send(request)
+	p.turnUntil(func() bool { return s.UnreadHeld() == len(request) })
+	subs := []api.Submission{{Op: api.OpPop, QD: p.far}}
+	p.must(p.server.SubmitAll(subs))
+	p.loop.Do(func() {
+		if s.flow.NeedsWindowUpdate() {
+			t.Error("the window update has not been sent")
+		}
+	})
+	p.mustPop(subs[0].Token, request)
 }
