@@ -28,7 +28,7 @@ type Round map[CellKey]Cell
 // A Result is the outcome of a run, and the content of its file.
 type Result struct {
 	// Stacks has the versions and settings of the other stacks on DPDK, as sentences of the manual.
-	// Whoever builds those stacks writes it into the file, and Merge keeps it.
+	// It is written into the file by hand, and Merge keeps it.
 	Stacks []string `json:"stacks,omitempty"`
 
 	Cores  int     `json:"cores,omitempty"` // of the host, in a result of the program cores
@@ -112,7 +112,7 @@ func (k Key) ratioOf(pair [2]Cell) float64 {
 	return theirs / ours
 }
 
-// Merge returns the table's rows in their order: those of r, and from old those that r lacks.
+// Merge returns the table's rows in their order. It takes a row from old only if r lacks that row.
 func (r *Result) Merge(old *Result) *Result {
 	merged, all := &Result{Stacks: old.Stacks}, slices.Concat(r.Ratios, old.Ratios)
 	for _, row := range Rows {

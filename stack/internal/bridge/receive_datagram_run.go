@@ -12,7 +12,8 @@ import (
 //
 // The socket, the core, shedding and the handler of [Bridge.SetControl] depend only on a datagram's
 // destination, so the first datagram of such a run decides for all. A run ends with its burst, so
-// no socket or address of this core can change meanwhile.
+// no socket or address of this core can change meanwhile. It also ends before a parcel, because a
+// bridge sends only GSO packets as parcels.
 func (br *Bridge) receiveRun(rest []hal.Frame) (frames int) {
 	r, h := &br.rx, &br.rx.headers
 	if len(rest) == 0 || r.reads.Owner(h, r.demux.nic) == nil {
