@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
@@ -24,16 +25,28 @@ func TestKernelClientsAreServedBesideAFlood(t *testing.T) {
 				l.check(l.kernel.Do(func() (err error) { c, err = net.ListenUDP("udp", nil); return err }))
 				defer c.Close()
 				closed := &net.UDPAddr{IP: net.ParseIP(hostIPs[i%2]), Port: 81}
-				senders.Go(func() {
-					for err := error(nil); err == nil; {
-						_, err = c.WriteToUDP(nil, closed)
-					}
-				})
+				senders.Go(func() { flood(c, closed) })
 			}
 			testenv.WaitUntil(t, "the host sheds datagrams", func() bool {
 				return l.host.Stats().Interfaces[0].Drops["rx-shed-datagram"] > 0
 			})
 			l.echo(l.connect(), 1000)
 		})
+	}
+}
+
+// flood sends empty datagrams until c is closed.
+//
+// The race detector slows the host down, but not the kernel. An unlimited flood would then overflow
+// the device's ring, which drops most of the clients' segments before the host sees them. So the
+// flood then comes in bursts, each of which exceeds a core's budget of replies.
+func flood(c *net.UDPConn, to *net.UDPAddr) {
+	for sent := 1; ; sent++ {
+		if _, err := c.WriteToUDP(nil, to); err != nil {
+			return
+		}
+		if testenv.Race && sent%2048 == 0 {
+			time.Sleep(time.Second)
+		}
 	}
 }
