@@ -43,11 +43,12 @@ func (o *modelOp) gone() bool {
 		o.memory != nil && o.memory.closed
 }
 
-// tag makes the descriptor of a new queue its user data, and returns the descriptor.
+// tag makes the descriptor of a new queue its user data, spies on the queue, and returns qd.
 func (h *modelHost) tag(qd api.QD) api.QD {
 	if err := h.lib.SetUserData(qd, qd); !errors.Is(err, net.ErrClosed) { // exit may have begun
 		must(err)
 	}
+	h.spyOn(qd)
 	return qd
 }
 
@@ -63,13 +64,18 @@ func (h *modelHost) alloc(p []byte) api.SGA {
 // submit records an op and starts it. It returns false if the queue is closed. m.mu is held, so that the
 // completion is checked after the record.
 func (h *modelHost) submit(o *modelOp) bool {
-	var err, want error
 	o.submitted = time.Now()
-	if h.m.batches {
-		subs := []api.Submission{{Op: o.op, QD: o.qd, SGA: o.sga, Addr: o.addr, N: o.max, Timeout: o.delay}}
-		err = h.lib.SubmitAll(subs)
-		o.token, o.refused = subs[0].Token, o.gone()
-	} else if o.token, err = o.call(h.lib); o.gone() {
+	if h.m.batches || h.collects {
+		o.refused = o.gone()
+		h.batch = append(h.batch, o)
+		if !h.collects {
+			h.submitBatch()
+		}
+		return !o.refused
+	}
+	var err, want error
+	o.token, err = o.call(h.lib)
+	if o.gone() {
 		want = syscall.EBADF
 	}
 	if !errors.Is(err, want) {
@@ -80,7 +86,28 @@ func (h *modelHost) submit(o *modelOp) bool {
 		return false
 	}
 	h.pending = append(h.pending, o)
-	return !o.refused
+	return true
+}
+
+// inOneBatch starts the ops that f submits by one call of SubmitAll. m.mu is held.
+func (h *modelHost) inOneBatch(f func()) {
+	h.collects = true
+	f()
+	h.collects = false
+	h.submitBatch()
+}
+
+func (h *modelHost) submitBatch() {
+	var subs []api.Submission
+	for _, o := range h.batch {
+		subs = append(subs, api.Submission{Op: o.op, QD: o.qd, SGA: o.sga, Addr: o.addr, N: o.max, Timeout: o.delay})
+	}
+	must(h.lib.SubmitAll(subs))
+	for i, o := range h.batch {
+		o.token = subs[i].Token
+	}
+	h.pending = append(h.pending, h.batch...)
+	h.batch = nil
 }
 
 // call starts the op by its own method.

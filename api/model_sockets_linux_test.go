@@ -22,7 +22,7 @@ func TestModelOnKernelSockets(t *testing.T) {
 	if testenv.Long() {
 		checks, steps = 100, 500
 	}
-	testModel(t, checks, steps, func(t *rapid.T, run func(*rapid.T, [2]*modelHost)) { run(t, hostsOnLoopback()) })
+	testModel(t, checks, steps, nil, func(t *rapid.T, run func(*rapid.T, [2]*modelHost)) { run(t, hostsOnLoopback()) })
 }
 
 // loopbackNetwork is the network of the last two hosts, in the second and third byte of the address.

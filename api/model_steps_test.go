@@ -36,6 +36,7 @@ func (m *model) actions() map[string]func(*rapid.T) {
 		{3, m.stepAccept},
 		{12, m.stepPush},
 		{14, m.stepPop},
+		{6, m.stepServe},
 		{1, m.stepShut},
 		{2, m.stepClose},
 		{5, m.stepDgram},

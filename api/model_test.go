@@ -17,6 +17,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/hal/wrap"
+	"github.com/ringtail-net/ringtail/internal/contract/direct"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack"
 )
@@ -36,13 +37,17 @@ func TestModel(t *testing.T) {
 	if testenv.Long() {
 		checks, steps = 300, 500
 	}
-	testModel(t, checks, steps, func(t *rapid.T, run func(*rapid.T, [2]*modelHost)) {
+	var fastPaths []string
+	if testenv.TCP() == stack.TCPRingtail {
+		fastPaths = []string{heldAccepts, heldReads, heldCloses, reusedSockets}
+	}
+	testModel(t, checks, steps, fastPaths, func(t *rapid.T, run func(*rapid.T, [2]*modelHost)) {
 		rapid.SyncTest(t, func(t *rapid.T) { run(t, hostsOnBadWire(t)) })
 	})
 }
 
-// testModel runs the test on the hosts that with makes.
-func testModel(t *testing.T, checks, steps int, with func(t *rapid.T, run func(*rapid.T, [2]*modelHost))) {
+// testModel runs the test on the hosts that with makes. It must reach all of fastPaths.
+func testModel(t *testing.T, checks, steps int, fastPaths []string, with func(t *rapid.T, run func(*rapid.T, [2]*modelHost))) {
 	few := rapidDefault(t, "rapid.checks", checks) || testing.Short() // with -short rapid runs a fifth
 	rapidDefault(t, "rapid.steps", steps)
 	total := map[string]int{}
@@ -61,9 +66,9 @@ func testModel(t *testing.T, checks, steps int, with func(t *rapid.T, run func(*
 		})
 	})
 	t.Log(total)
-	for _, what := range []string{
+	for _, what := range append(fastPaths,
 		"whole streams", "bytes", "pushes cut short", "datagrams", "messages", "timer", "refused submissions", "drop", "waits", "waits in vain",
-	} {
+	) {
 		if total[what] == 0 && !few {
 			t.Errorf("no %s at all: the test shows little", what)
 		}
@@ -157,6 +162,12 @@ type modelHost struct {
 
 	pending []*modelOp // in the order of submission
 	seen    map[string]int
+
+	collects bool       // inOneBatch is running
+	batch    []*modelOp // the ops for the next SubmitAll
+
+	sockets map[direct.Stream]bool // all that the host has had
+	holder  api.QD                 // the queue that has last tried to hold a core
 }
 
 // linkFaults are the faults of both directions, in some of the runs. A few losses are enough,
@@ -170,6 +181,7 @@ func newModel(t *rapid.T, hosts [2]*modelHost) *model {
 	m := &model{port: 10_000, hosts: hosts}
 	for _, h := range m.hosts {
 		h.m, h.seen = m, map[string]int{}
+		h.sockets = map[direct.Stream]bool{}
 		if rapid.Bool().Draw(t, "somebody takes completions all the time") {
 			m.take(h)
 		}
@@ -177,7 +189,8 @@ func newModel(t *rapid.T, hosts [2]*modelHost) *model {
 	return m
 }
 
-// hostsOnBadWire makes two hosts on a wire in memory, with faults.
+// hostsOnBadWire makes two hosts on a wire in memory, with faults. They have no seed, so they defer
+// work and reuse sockets as in production.
 func hostsOnBadWire(t *rapid.T) (hosts [2]*modelHost) {
 	faults := linkFaults[even(t, "faults", len(linkFaults))]
 	seed := rapid.Uint64().Draw(t, "seed of the link")

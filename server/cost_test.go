@@ -43,7 +43,7 @@ func TestRequestAllocatesNothing(t *testing.T) {
 
 // A graceful close waits for the client's close without a goroutine.
 func TestCloseStartsNoGoroutine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		r := start(t, &server.Server{}, ringtail.Config{}, 0)
 		created := func() uint64 {
 			sample := []metrics.Sample{{Name: "/sched/goroutines-created:goroutines"}}

@@ -67,7 +67,7 @@ func TestLargestHolderIsClosed(t *testing.T) {
 
 // A core's share is the limit divided by the cores.
 func TestCoresShareMaxBufferedBytes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		r := start(t, &server.Server{MaxBufferedBytes: 1 << 20}, ringtail.Config{Cores: 4}, 0)
 		r.expect(r.dial("big 200000\n"), string(pattern(200_000)))
 		r.dial("big 300000\n")
@@ -112,7 +112,7 @@ func TestIdleTimeout(t *testing.T) {
 
 // The sweep and the stop reach every connection, although they take several steps.
 func TestManyConnections(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		const count = 700
 		r := start(t, &server.Server{IdleTimeout: time.Minute}, ringtail.Config{}, 0)
 		for range count {
@@ -148,7 +148,7 @@ func TestClientThatDoesNotRead(t *testing.T) {
 }
 
 func TestProgressWithoutResponses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		r := start(t, &server.Server{IdleTimeout: time.Minute}, ringtail.Config{}, 0)
 		c := r.dial("")
 		for range 5 {
@@ -160,7 +160,7 @@ func TestProgressWithoutResponses(t *testing.T) {
 }
 
 func TestInputOfGoCountsAsABuffer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		r := start(t, &server.Server{MaxBufferedBytes: 4096}, ringtail.Config{}, 0)
 		for range 5 {
 			r.dial("hang " + strings.Repeat("x", 1000) + "\n")
@@ -172,7 +172,7 @@ func TestInputOfGoCountsAsABuffer(t *testing.T) {
 
 // The function of Go still runs if a Write has closed the connection, so that it can clean up.
 func TestGoAfterAFailedWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		r := start(t, &server.Server{MaxBufferedBytes: 4096, Handler: func(c *server.Conn, in []byte) (int, error) {
 			c.Go(func(ctx context.Context, _ io.Writer) error { <-ctx.Done(); return nil })
 			if _, err := c.Write(pattern(5000)); !errors.Is(err, syscall.ENOBUFS) {

@@ -24,6 +24,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/server"
 )
 
@@ -141,6 +142,13 @@ func newRig(t *testing.T, cfg ringtail.Config) *rig {
 func (r *rig) openHost(cfg ringtail.Config, addr string) *ringtail.Host {
 	cfg.Addrs = []netip.Prefix{netip.MustParsePrefix(addr)}
 	cfg.Strict = true
+	if strings.Contains(r.Name(), "/"+unseeded) { // Open seeds no host whose device is open already
+		device, err := hal.Open(cfg.HAL)
+		if err != nil {
+			r.Fatal(err)
+		}
+		cfg.HAL, cfg.Device = "", device
+	}
 	host, err := ringtail.Open(cfg)
 	if err != nil {
 		r.Fatal(err)
@@ -296,6 +304,17 @@ func (r *rig) expectLog(text string, count int) {
 	}
 }
 
+// unseeded is the name of the subtests in which openHost opens hosts without a seed.
+const unseeded = "unseeded"
+
+// inVirtualTime runs a test twice: on hosts with a seed, as in the tests of users, and on hosts
+// without one, which defer work and reuse sockets as in production.
+func inVirtualTime(t *testing.T, test func(t *testing.T)) {
+	for _, name := range []string{"seeded", unseeded} {
+		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
+	}
+}
+
 // forEachVersion runs a test in virtual time, without TLS and with both of its versions.
 func forEachVersion(t *testing.T, test func(t *testing.T, version uint16)) {
 	for _, version := range []uint16{0, tls.VersionTLS12, tls.VersionTLS13} {
@@ -303,6 +322,6 @@ func forEachVersion(t *testing.T, test func(t *testing.T, version uint16)) {
 		if version != 0 {
 			name = tls.VersionName(version)
 		}
-		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, version) }) })
+		t.Run(name, func(t *testing.T) { inVirtualTime(t, func(t *testing.T) { test(t, version) }) })
 	}
 }

@@ -40,7 +40,7 @@ func (c *corkedConn) flush() {
 
 // A request that arrives with the end of the handshake keeps its bytes while more bytes arrive.
 func TestInputOfGoSurvivesThePopOfTheHandshake(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		r := start(t, &server.Server{}, ringtail.Config{}, tls.VersionTLS13)
 		raw := &corkedConn{Conn: r.dialTCP()}
 		c := tls.Client(raw, r.tls)
@@ -57,7 +57,7 @@ func TestInputOfGoSurvivesThePopOfTheHandshake(t *testing.T) {
 
 func TestBadRecordEndsGo(t *testing.T) {
 	for _, size := range []int{1 << 20, 10} {
-		synctest.Test(t, func(t *testing.T) {
+		inVirtualTime(t, func(t *testing.T) {
 			var writes atomic.Int32
 			r := start(t, &server.Server{Handler: func(c *server.Conn, in []byte) (int, error) {
 				c.Go(func(_ context.Context, w io.Writer) error {
@@ -86,7 +86,7 @@ func TestBadRecordEndsGo(t *testing.T) {
 
 // crypto/tls reports a missing close_notify as an ordinary EOF, so the test looks below it.
 func TestCloseNotify(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		r := start(t, &server.Server{}, ringtail.Config{}, tls.VersionTLS12)
 		const alert = 21
 		if rest, _ := io.ReadAll(r.dial("quit\n").(*tls.Conn).NetConn()); len(rest) == 0 || rest[0] != alert {
@@ -97,7 +97,7 @@ func TestCloseNotify(t *testing.T) {
 
 func TestHandshakesUseHalfOfTheCPUs(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		var running atomic.Int32
 		r, s := newRig(t, ringtail.Config{}), &server.Server{Handler: lines}
 		addr, err := s.ListenTLS(r.host.LibOS(), netip.AddrPortFrom(r.ip, 0), &tls.Config{
@@ -123,7 +123,7 @@ func TestHandshakesUseHalfOfTheCPUs(t *testing.T) {
 
 // Stalled handshakes hold up no other handshake, and end after ten seconds, or at a stop.
 func TestStalledHandshakes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		r := start(t, &server.Server{}, ringtail.Config{}, tls.VersionTLS13)
 		begin := time.Now()
 		stalled := r.stall(100)
@@ -163,7 +163,7 @@ func (r *rig) stall(count int) (conns []net.Conn) {
 
 func TestFloodOfHandshakes(t *testing.T) {
 	testenv.FullOnly(t, "4,096 connections")
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		var cfg ringtail.Config
 		cfg.Limits.ConnsPerPeer = 10_000
 		r := start(t, &server.Server{}, cfg, tls.VersionTLS13)
@@ -186,7 +186,7 @@ func TestFloodOfHandshakes(t *testing.T) {
 }
 
 func TestFailedHandshakeGetsItsAlert(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		r := start(t, &server.Server{}, ringtail.Config{}, tls.VersionTLS13)
 		r.dialTCP().Close() // a health check is no failure
 		synctest.Wait()
@@ -203,7 +203,7 @@ func TestFailedHandshakeGetsItsAlert(t *testing.T) {
 
 // The bytes of a handshake count, although crypto/tls holds them.
 func TestHandshakesCountAsBuffers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		r := start(t, &server.Server{MaxBufferedBytes: 100_000}, ringtail.Config{}, tls.VersionTLS13)
 		for range 10 {
 			io.WriteString(r.dialTCP(), "\x16\x03\x01\x40\x00"+strings.Repeat("x", 15_000))
