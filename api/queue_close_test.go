@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/hal/wrap"
 )
 
 // more is the length of a push that does not fit into the buffers of two hosts, or of a host and
@@ -131,6 +133,27 @@ func TestPushBehindShutdown(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The host writes pushes that wait together in one call, which must not swallow the error.
+func TestFirstOfSeveralPushesReportsTheCause(t *testing.T) {
+	for _, cause := range []error{syscall.ECONNRESET, syscall.ETIMEDOUT} {
+		inBubble(t, func(t *testing.T, r bubbleRig) {
+			server, client := r.pair()
+			pushes := r.pushAll(r.client, client, 30, 20_000)
+			if cause == syscall.ETIMEDOUT {
+				must(r.client.SetOption(client, api.UserTimeout(time.Second)))
+				must(r.devs[0].SetFaults(wrap.Faults{Drop: 1}))
+			}
+			must(r.server.SetOption(server, api.Linger(0)))
+			must(r.server.Close(server))
+			var first error
+			for _, push := range pushes {
+				first = cmp.Or(first, r.soon(r.client, push).Err)
+			}
+			r.fails("the first push that fails", first, cause)
+		})
+	}
 }
 
 // Host.Drain waits for pending pushes.
