@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/direct"
 	"github.com/ringtail-net/ringtail/internal/contract/optiontable"
 )
 
@@ -62,6 +63,7 @@ func (h *stepHost) run(op *api.Op) {
 		op.Complete()
 		return
 	}
+	s.shutR = s.shutR && !direct.IsGracefulClose(op.Opt)
 	switch op.Kind {
 	case api.KindRead:
 		s.reads = append(s.reads, op)

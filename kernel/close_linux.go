@@ -39,13 +39,21 @@ func (s *socket) executeShutdown(op *api.Op) {
 		s.fin = true
 		how &^= api.ShutWrite
 	}
+	// Linux cannot undo SHUT_RD, as a graceful close must. So a queue's connection reports the EOF
+	// by itself, until its other direction is shut down too.
+	if op.Whole && how|s.shut == api.ShutRead && s.isEstablished() {
+		s.shut = api.ShutRead
+		s.serve(0)
+		s.finish(op, nil)
+		return
+	}
 	s.finish(op, s.shutdown(how))
 }
 
 // shutdown shuts directions down; how may be zero. Epoll reports that as an event, which ends
 // the ops that wait.
 func (s *socket) shutdown(how api.Shut) (err error) {
-	switch how {
+	switch how | s.shut&api.ShutRead {
 	case api.ShutRead:
 		err = unix.Shutdown(s.fd, unix.SHUT_RD)
 	case api.ShutWrite:
@@ -58,6 +66,8 @@ func (s *socket) shutdown(how api.Shut) (err error) {
 	}
 	return err
 }
+
+func (s *socket) isEstablished() bool { return s.network.Stream() && s.tcpState() == tcpEstablished }
 
 func (s *socket) hasWrites() bool {
 	return s.network.Stream() && s.writes.Len() > 0 && s.hasConnected()

@@ -47,6 +47,16 @@ func (d *direction) end(at time.Time, err error) {
 	}
 }
 
+// reopen undoes end for the ops that have not begun. The direction must be open.
+func (d *direction) reopen() {
+	if d.op != nil {
+		d.interrupt(d.endError) // finish then removes the deadline
+	} else {
+		d.setDeadline(time.Time{})
+	}
+	d.deadline, d.endError = time.Time{}, nil
+}
+
 // interrupt cancels the op that is being executed.
 func (d *direction) interrupt(cause error) {
 	d.cause = cause

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/direct"
 	"github.com/ringtail-net/ringtail/internal/contract/optiontable"
 )
 
@@ -55,6 +56,9 @@ func (s *portableSocket) execute(op *api.Op) {
 	if op.Addr.IsValid() && op.Kind != api.KindListen && !s.supports(op.Addr.Addr()) {
 		complete(op, syscall.EAFNOSUPPORT)
 		return
+	}
+	if s.reads.endError == io.EOF && direct.IsGracefulClose(op.Opt) {
+		s.reads.reopen()
 	}
 	switch op.Kind {
 	case api.KindRead, api.KindAccept:

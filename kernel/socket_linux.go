@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/direct"
 	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr/udpstats"
 	"golang.org/x/sys/unix"
 )
@@ -108,6 +109,9 @@ func (s *socket) execute(op *api.Op) {
 	if op.Batch != nil && s.network.Stream() {
 		s.finish(op, syscall.EOPNOTSUPP)
 		return
+	}
+	if s.shut == api.ShutRead && direct.IsGracefulClose(op.Opt) {
+		s.shut = 0
 	}
 	switch op.Kind {
 	case api.KindRead:
@@ -227,6 +231,7 @@ func (s *socket) serve(events uint32) {
 		return // the events may stem from the abort of the connection's other end
 	}
 	s.more = events&(unix.EPOLLPRI|unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) != 0
+	s.more = s.more || s.shut&api.ShutRead != 0 // Linux may not know; see executeShutdown
 	s.readable = s.readable || s.more || events&unix.EPOLLIN != 0
 	s.writable = s.writable || events&(unix.EPOLLOUT|unix.EPOLLHUP|unix.EPOLLERR) != 0
 	if s.phase != phaseOpen {

@@ -83,8 +83,8 @@ func (s *socket) read(op *api.Op) (done bool) {
 	n, err := m.read(s.fd)
 	switch {
 	case err == unix.EAGAIN:
-		s.readable = false
 		op.EOF = s.shut&api.ShutRead != 0
+		s.readable = op.EOF
 		return op.EOF
 	case err != nil:
 		op.Err = err

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/direct"
 	"github.com/ringtail-net/ringtail/internal/contract/optiontable"
 	"github.com/ringtail-net/ringtail/kernel"
 	"github.com/ringtail-net/ringtail/rdma/internal/rsocket"
@@ -76,6 +77,9 @@ func (s *socket) submit(op *api.Op) {
 
 // execute returns the list in which op has to wait, or nil if it is done.
 func (s *socket) execute(op *api.Op) (*api.OpList, error) {
+	if s.shut == api.ShutRead && direct.IsGracefulClose(op.Opt) {
+		s.shut = 0
+	}
 	switch k := op.Kind; {
 	case op.Batch != nil:
 		return nil, syscall.EOPNOTSUPP

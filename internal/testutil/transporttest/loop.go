@@ -208,6 +208,17 @@ func gracefulClose(server, client queue) {
 	server.succeeds(closing)
 }
 
+func gracefulCloseAfterShutRead(server, client queue) {
+	server.e.check(server.Shutdown(server.qd, api.ShutRead))
+	server.wantBytesAndEOF(0)
+	server.succeeds(server.started(server.Push(server.qd, api.SGAOf(large[:100]))))
+	closing := server.started(server.GracefulClose(server.qd, time.Hour))
+	client.succeeds(client.started(client.Push(client.qd, api.SGAOf(large))))
+	client.wantBytesAndEOF(100)
+	server.e.check(client.Close(client.qd))
+	server.succeeds(closing)
+}
+
 func gracefulCloseCutOff(server, client queue) {
 	e := server.e
 	push := server.started(server.Push(server.qd, api.SGAOf(slices.Repeat([][]byte{large}, 10)...)))
