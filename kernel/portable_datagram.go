@@ -132,9 +132,15 @@ func (s *portableSocket) source() netip.Addr {
 	return netip.Addr{}
 }
 
-// writeDatagram executes a write of one datagram, or of a batch, or the shutdown that was queued behind them.
+// writeDatagram executes a write of one datagram, or of a batch, or a connect or shutdown that was
+// queued behind them.
 func (s *portableSocket) writeDatagram(op *api.Op) (err error) {
-	if op.Kind == api.KindShutdown {
+	switch op.Kind {
+	case api.KindConnect:
+		s.p.mu.Lock()
+		defer s.p.mu.Unlock()
+		return s.connect(op)
+	case api.KindShutdown:
 		s.p.mu.Lock()
 		s.writes.end(aLongTimeAgo, syscall.EPIPE)
 		s.p.mu.Unlock()
@@ -163,8 +169,11 @@ func (s *portableSocket) writeDatagram(op *api.Op) (err error) {
 // send sends a datagram. Without an address it goes to the socket's peer.
 func (s *portableSocket) send(bufs [][]byte, to netip.AddrPort) (int, error) {
 	p := slices.Concat(bufs...)
-	if !to.IsValid() {
-		return s.udp.Write(p)
+	switch {
+	case to.IsValid():
+		return s.udp.WriteToUDPAddrPort(p, toHost(to))
+	case !s.peer.IsValid(): // it needs no lock, because a connect waits for this write
+		return 0, syscall.EDESTADDRREQ // systems return different errors
 	}
-	return s.udp.WriteToUDPAddrPort(p, toHost(to))
+	return s.udp.Write(p)
 }

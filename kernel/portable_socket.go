@@ -66,9 +66,12 @@ func (s *portableSocket) execute(op *api.Op) {
 	case api.KindWrite:
 		s.submit(&s.writes, op)
 	case api.KindConnect:
-		if s.network.Stream() {
+		switch {
+		case s.network.Stream():
 			s.dial(op)
-		} else {
+		case s.writes.op != nil: // the waiting datagrams are for the previous peer
+			s.writes.ops.Push(op)
+		default:
 			complete(op, portableError(s.connect(op)))
 		}
 	case api.KindClose:
@@ -145,8 +148,6 @@ func (s *portableSocket) prepare(op *api.Op) error {
 		return syscall.EINVAL
 	case !accept && stream && s.tcp == nil && !s.connecting():
 		return syscall.ENOTCONN
-	case op.Kind == api.KindWrite && !stream && op.Batch == nil && !op.Addr.IsValid() && !s.peer.IsValid():
-		return syscall.EDESTADDRREQ // systems return different errors
 	case op.Kind == api.KindWrite && !stream && s.udp == nil:
 		return portableError(s.bindDatagrams(netip.AddrPort{}))
 	}

@@ -126,6 +126,10 @@ func (s *socket) execute(op *api.Op) {
 	case api.KindAccept:
 		s.start(&s.accepts, op, s.readable || !s.listening, eventsIn)
 	case api.KindConnect:
+		if !s.network.Stream() { // the waiting datagrams are for the previous peer
+			s.start(&s.writes, op, true, eventsOut)
+			return
+		}
 		if s.connects.Len() > 0 {
 			s.finish(op, syscall.EALREADY)
 			return
