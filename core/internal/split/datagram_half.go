@@ -22,7 +22,7 @@ type datagramHalf struct {
 	direct direct.PacketHalf
 	at     scope
 
-	onlyQueues atomic.Bool  // the kernel receives and sends all datagrams
+	onlyQueues atomic.Bool  // the kernel sends all datagrams
 	state      atomic.Int32 // unused, used or dropped
 
 	// Only jobs use these fields.
@@ -74,7 +74,7 @@ func (s *socket) leaveToKernel() {
 	half.stopForwarding()
 	readiness := new(optiontable.Readiness)
 	half.do(api.Request{Kind: api.KindQuery, Opt: readiness})
-	if !readiness.Ready && half.state.CompareAndSwap(unused, dropped) {
+	if !readiness.Ready && !readiness.Held && half.state.CompareAndSwap(unused, dropped) {
 		s.closeHalf(half)
 		return
 	}

@@ -63,6 +63,7 @@ type Readiness struct {
 	api.Option
 	Ready bool // a read would not wait
 	Bytes int  // the unread bytes of a stream
+	Held  bool // datagrams have arrived, but the kernel has not yet admitted their sender
 }
 
 // MulticastLoop sets whether the sockets of the host receive the multicast datagrams that a UDP socket

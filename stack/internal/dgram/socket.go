@@ -68,6 +68,7 @@ type Socket struct {
 	mayHaveError atomic.Bool        // see hasError
 	echoErrors   chan api.EchoError // nil without api.EchoErrors
 	delivered    error              // of DeliverError, until a read returns it
+	screened     int                // how many datagrams Set.screen holds for the socket
 
 	sendBuffer   sendBuffer
 	writeClosed  bool  // shut down for writing
