@@ -5,13 +5,10 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"runtime"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
@@ -112,22 +109,7 @@ func (n namespace) do(f func() error) error {
 	if n == here {
 		return f()
 	}
-	done := make(chan error)
-	go func() {
-		runtime.LockOSThread() // the thread ends with the goroutine
-		file, err := os.Open(string(n))
-		if err != nil {
-			done <- err
-			return
-		}
-		defer file.Close()
-		if err := unix.Setns(int(file.Fd()), unix.CLONE_NEWNET); err != nil {
-			done <- err
-			return
-		}
-		done <- f()
-	}()
-	return <-done
+	return netlab.DoIn(string(n), f)
 }
 
 // dial returns a connection of the namespace's kernel, which is closed at the end of the test.

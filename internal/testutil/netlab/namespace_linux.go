@@ -32,15 +32,18 @@ func (n *Namespace) Path() string { return filepath.Join(dir, n.name) }
 // Do runs f inside the namespace, on a locked thread, and returns its error. Sockets that f
 // opens stay in the namespace. Goroutines that f starts do not run there. f must not call
 // t.Fatal.
-func (n *Namespace) Do(f func() error) error {
+func (n *Namespace) Do(f func() error) error { return DoIn(n.Path(), f) }
+
+// DoIn is [Namespace.Do] for a child process, which has only the namespace's [Namespace.Path].
+func DoIn(path string, f func() error) error {
 	return onThread(func() error {
-		h, err := netns.GetFromPath(n.Path())
+		h, err := netns.GetFromPath(path)
 		if err != nil {
 			return err
 		}
 		defer h.Close()
 		if err := netns.Set(h); err != nil {
-			return fmt.Errorf("entering namespace %s: %w", n.name, err)
+			return fmt.Errorf("entering namespace %s: %w", path, err)
 		}
 		return f()
 	})
