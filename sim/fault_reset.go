@@ -32,7 +32,7 @@ func (h *Host) resetConnections(peers []*Host) (count int) {
 	if h.stack == nil {
 		return 0
 	}
-	count = friend.Of(h.stack).ResetConnections(func(addr netip.Addr) bool {
+	count = friend.Of(stackOf(h)).ResetConnections(func(addr netip.Addr) bool {
 		isLocal := addr.IsLoopback() || h.hasAddress(addr)
 		switch {
 		case isLocal:

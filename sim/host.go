@@ -97,7 +97,7 @@ type Host struct {
 	storage *storage
 
 	// Used by the event loop only.
-	stack      *stack.Host // nil: the host is down
+	stack      stackHost // nil: the host is down
 	scheduled  bool
 	rxPending  bool     // frames have arrived that the stack has not read yet
 	clockEvent *event   // the next timer of the host's stack

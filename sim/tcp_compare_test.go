@@ -299,7 +299,7 @@ func (p *program) connection(port uint16) {
 
 // end plans how an end reads and ends, and its options.
 func (p *program) end(h *Host) *programEnd {
-	e := &programEnd{p: p, h: h, stack: h.stack, number: len(p.ends), buffer: make([]byte, 128<<p.rnd.IntN(10)), ending: ending(p.rnd.IntN(4))}
+	e := &programEnd{p: p, h: h, stack: stackOf(h), number: len(p.ends), buffer: make([]byte, 128<<p.rnd.IntN(10)), ending: ending(p.rnd.IntN(4))}
 	p.ends = append(p.ends, e)
 	if p.chance(4) {
 		e.pause = p.time(2 * time.Second)
