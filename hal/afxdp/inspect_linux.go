@@ -68,6 +68,7 @@ func (i *iface) findings(c Config, route finding) []finding {
 		{name: "most queues", value: fmt.Sprintf("%d (ethtool -L %s sets their number; the key queues= uses fewer)", i.mostQueues, i.name)},
 		i.mtuFinding(),
 		i.vlansFinding(),
+		i.bondFinding(),
 		i.addressesFinding(),
 		capabilitiesFinding(),
 		i.memoryFinding(c),
@@ -230,6 +231,15 @@ func (i *iface) vlansFinding() finding {
 		f.value = "the peer's VLANs are not separated, unless " + i.peerCommand("txvlan off")
 	case i.stripsTags:
 		f.value = fmt.Sprintf("not separated, unless ethtool -K %s rxvlan off", i.name)
+	}
+	return f
+}
+
+// bondFinding reports the bond of which the interface is a member.
+func (i *iface) bondFinding() finding {
+	f := finding{name: "member of a bond", value: "no", warning: netif.MemberWarning(i.nl, i.link)}
+	if f.warning != "" {
+		f.value = netif.NameOf(i.nl, i.link.MasterIndex)
 	}
 	return f
 }

@@ -144,6 +144,9 @@ func (i *inspection) port() hal.Fact {
 		f.Value = m.Attrs().Name + ", a " + m.Type()
 		f.Problem = fmt.Sprintf("received packets belong to %s, which also forwards them: open packet:%s instead", m.Attrs().Name, m.Attrs().Name)
 	}
+	if warning := netif.MemberWarning(i.nl, i.LinkAttrs); warning != "" {
+		f.Problem = warning
+	}
 	return f
 }
 

@@ -14,7 +14,8 @@ import (
 
 // startWarning returns the warnings about the settings of the interface when it is opened.
 func (i *inspection) startWarning() string {
-	return netif.JoinWarnings(i.forwarding().Problem, i.proxyARP().Problem, i.order().Warning)
+	return netif.JoinWarnings(netif.MemberWarning(i.nl, i.LinkAttrs),
+		i.forwarding().Problem, i.proxyARP().Problem, i.order().Warning)
 }
 
 // localRoutesWarning returns a warning if the kernel answers for more addresses than the interface

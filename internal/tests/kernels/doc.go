@@ -1,8 +1,9 @@
 // Package kernels tests Ringtail on the oldest versions of Linux that it supports, with their default sysctls.
 // A server from "ringtail build" runs there as an ordinary user who has only the documented capabilities.
 //
-// The tests have a build tag, because they need programs that are built beforehand, and a kernel with the driver
-// for VLANs. .ci/lab/lab builds the programs, and runs the tests in a virtual machine:
+// The tests have a build tag, because they need programs that are built beforehand, and a kernel
+// with the drivers for VLANs and bonds. .ci/lab/lab builds the programs, and runs the tests in a
+// virtual machine:
 //
 //	.ci/lab/lab -k 5.10 deployment
 package kernels
