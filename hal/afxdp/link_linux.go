@@ -28,6 +28,7 @@ type linkState struct {
 
 	index        int
 	subscription *netwatch.Subscription
+	failover     netwatch.Failover
 
 	// Only the goroutine that receives the messages uses these fields.
 	known   bool   // a message about the interface has arrived
@@ -75,6 +76,7 @@ func (l *linkState) requestState() error {
 // whenever the kernel may have joined or left a multicast group, and at least every requestEvery.
 func (l *linkState) watch(changed, checkGroups func()) {
 	notified := func(m syscall.NetlinkMessage) {
+		l.failover.Notice(m, l.index)
 		if l.handleMessage(m) {
 			changed()
 		}

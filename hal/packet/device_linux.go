@@ -42,6 +42,7 @@ type device struct {
 	fallback   string // the warning that the queues lack the default ring, or ""
 	queues     []queue
 	watch      *netwatch.Subscription
+	failover   netwatch.Failover
 	network    *netwatch.NetworkWatch // nil unless the device shares the kernel's addresses
 	notified   bool                   // that the interface is gone; only watch's goroutine uses it
 

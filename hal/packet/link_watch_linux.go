@@ -26,11 +26,15 @@ func (d *device) kernelChanged(m syscall.NetlinkMessage) {
 	const routeType = 7 // the offset of rtmsg.rtm_type
 	switch {
 	case m.Header.Type != unix.RTM_NEWROUTE && m.Header.Type != unix.RTM_DELROUTE:
+		d.failover.Notice(m, d.index)
 		d.linkChanged()
 	case len(m.Data) > routeType && m.Data[routeType] == unix.RTN_LOCAL:
 		d.localRoutesChanged()
 	}
 }
+
+// TakeEvents reports a failover of the interface, after which a host announces its addresses.
+func (d *device) TakeEvents() []string { return d.failover.TakeEvents() }
 
 // notificationsLost checks everything that kernelChanged might have missed.
 func (d *device) notificationsLost() {
