@@ -52,19 +52,14 @@ func kernelFinding(by filter) finding {
 	return f
 }
 
-// probeKernel opens an AF_XDP socket and loads a filter, without attaching either.
+// probeKernel opens each kind of socket and loads a filter, without attaching anything.
 func probeKernel(by filter) error {
 	if err := by.checkKernelVersion(); err != nil {
 		return err
 	}
-	fd, err := unix.Socket(unix.AF_XDP, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0)
-	if errors.Is(err, unix.EAFNOSUPPORT) {
-		return fmt.Errorf("this kernel has no AF_XDP (CONFIG_XDP_SOCKETS): %w", hal.ErrNotSupported)
+	if err := netif.CheckFamilies(unix.AF_XDP, unix.AF_PACKET, unix.AF_NETLINK); err != nil {
+		return denied(err)
 	}
-	if err != nil {
-		return fmt.Errorf("AF_XDP socket: %w", denied(err))
-	}
-	unix.Close(fd)
 	p := &program{iface: &iface{}, filter: by}
 	return errors.Join(p.load(), p.close())
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/internal/base/bigtcp"
 )
@@ -55,7 +56,7 @@ type packetSocket struct {
 // interface's namespace.
 func openPacketSocket(i *iface, filter *ebpf.Program) (*packetSocket, error) {
 	// With protocol 0 no frame arrives before the filter is attached and bind is called.
-	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	fd, err := netif.RawSocket(unix.AF_PACKET, unix.SOCK_NONBLOCK)
 	if err != nil {
 		return nil, fmt.Errorf("packet socket: %w", denied(err))
 	}

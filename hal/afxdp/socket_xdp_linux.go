@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
 // A socket is an AF_XDP socket with its rings. It serves one queue.
@@ -26,7 +28,7 @@ func (s *socket) close() error {
 
 // newSocket returns a socket without rings or memory.
 func newSocket() (*socket, error) {
-	fd, err := unix.Socket(unix.AF_XDP, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0)
+	fd, err := netif.RawSocket(unix.AF_XDP, 0)
 	if err != nil {
 		return nil, fmt.Errorf("AF_XDP socket: %w", denied(err))
 	}

@@ -4,19 +4,19 @@ package dpdk
 
 import (
 	"errors"
-	"fmt"
 
 	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
+
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
 // watchXDP returns a function that reports whether an interface of the calling thread's namespace
 // still exists and has an XDP program. In doubt, the function reports true. release closes
 // its netlink socket.
 func watchXDP(index int) (attached func() bool, release func(), err error) {
-	nl, err := netlink.NewHandle(unix.NETLINK_ROUTE)
+	nl, err := netif.NewHandle()
 	if err != nil {
-		return nil, nil, fmt.Errorf("netlink: %w", err)
+		return nil, nil, err
 	}
 	return func() bool {
 		link, err := nl.LinkByIndex(index)

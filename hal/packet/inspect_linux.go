@@ -1,6 +1,7 @@
 package packet
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -18,9 +19,9 @@ import (
 // inspect checks an interface for the conditions in the package comment.
 func inspect(c Config) (facts []hal.Fact, err error) {
 	err = netif.InNetNS(c.NetNS, func() error {
-		nl, err := netlink.NewHandle(unix.NETLINK_ROUTE)
+		nl, err := netif.NewHandle()
 		if err != nil {
-			return fmt.Errorf("netlink: %w", err)
+			return err
 		}
 		defer nl.Close()
 		link, err := find(nl, c.Name)
@@ -104,8 +105,14 @@ func (i *inspection) order() hal.Fact {
 
 func (i *inspection) capabilities() hal.Fact {
 	f := hal.Fact{Name: "capabilities", Value: "all that are needed"}
-	if err := probe(); err != nil {
-		f.Value, f.Problem = "without CAP_NET_RAW", err.Error()
+	err := probe()
+	if err == nil {
+		return f
+	}
+	f.Problem = err.Error()
+	f.Value = "not known without a packet socket"
+	if errors.Is(err, unix.EPERM) {
+		f.Value = "without CAP_NET_RAW"
 	}
 	return f
 }

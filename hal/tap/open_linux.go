@@ -41,9 +41,9 @@ func open(c Config) (hal.Device, error) {
 	}
 	var dev *device
 	err := netif.InNetNS(c.NetNS, func() error {
-		nl, err := netlink.NewHandle(unix.NETLINK_ROUTE)
+		nl, err := netif.NewHandle()
 		if err != nil {
-			return fmt.Errorf("netlink: %w", err)
+			return err
 		}
 		o := opening{Config: c, nl: nl}
 		if dev, err = o.open(); err != nil {
@@ -359,6 +359,9 @@ func (o *opening) finish(owner int) error {
 }
 
 func probe() error {
+	if err := netif.CheckFamilies(unix.AF_NETLINK); err != nil {
+		return err
+	}
 	fd, err := openClone()
 	if err != nil {
 		return err

@@ -84,9 +84,9 @@ func openInterface(c config) (hal.Device, error) {
 	}
 	var i *iface
 	err = netif.InNetNS(c.netns, func() error {
-		nl, err := netlink.NewHandle(unix.NETLINK_ROUTE)
+		nl, err := netif.NewHandle()
 		if err != nil {
-			return fmt.Errorf("netlink: %w", err)
+			return err
 		}
 		i = &iface{name: c.name, nl: nl}
 		if err := i.open(c, owner); err != nil {
@@ -286,6 +286,9 @@ func (i *iface) Close() (err error) {
 }
 
 func probe() error {
+	if err := netif.CheckFamilies(unix.AF_NETLINK); err != nil {
+		return err
+	}
 	fd, err := netif.OpenTun()
 	if err != nil {
 		return err

@@ -12,12 +12,10 @@ import (
 
 // Open opens a packet socket with virtio-net headers. The socket is non-blocking, and is not bound yet.
 func Open() (int, error) {
-	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	fd, err := netif.RawSocket(unix.AF_PACKET, unix.SOCK_NONBLOCK)
 	switch {
 	case err == unix.EPERM:
 		return -1, fmt.Errorf("packet sockets need the capability CAP_NET_RAW (run as root, or setcap cap_net_raw+ep on the program's file): %w", err)
-	case err == unix.EAFNOSUPPORT:
-		return -1, fmt.Errorf("the kernel has no packet sockets (modprobe af_packet): %w: %w", hal.ErrNotSupported, err)
 	case err != nil:
 		return -1, fmt.Errorf("packet socket: %w", err)
 	}

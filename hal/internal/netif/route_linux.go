@@ -36,9 +36,9 @@ func DefaultRoute(nl *netlink.Handle, link *netlink.LinkAttrs) (string, error) {
 // DefaultRouteOf is DefaultRoute for the interface of a name. It returns "" if there is no such
 // interface.
 func DefaultRouteOf(name string) (string, error) {
-	nl, err := netlink.NewHandle(unix.NETLINK_ROUTE)
+	nl, err := NewHandle()
 	if err != nil {
-		return "", fmt.Errorf("netlink: %w", err)
+		return "", err
 	}
 	defer nl.Close()
 	link, err := nl.LinkByName(name)
