@@ -38,7 +38,8 @@ func (d *device) startWarning(c Config) string {
 
 // currentWarning returns hal.Info.Warning.
 func (d *device) currentWarning() string {
-	warning := netif.JoinWarnings(d.program.warning(), d.sendWarning(), d.warning)
+	grown := netif.GrownMTUWarning(d.name, d.mtu, int(d.link.mtu.Load()))
+	warning := netif.JoinWarnings(grown, d.program.warning(), d.sendWarning(), d.warning)
 	errno := unix.Errno(d.doorbellErrno.Load())
 	if errno == 0 {
 		return warning

@@ -83,18 +83,21 @@ func (d *device) Info() hal.Info {
 	defer d.mu.Unlock()
 	link, mtu := d.linkState()
 	i := hal.Info{
-		Driver: "tap", Name: d.ifname, Mode: "plain", MAC: d.mac, MTU: mtu,
+		Driver: "tap", Name: d.ifname, Mode: "plain", MAC: d.mac, MTU: min(mtu, d.mtu),
 		Queues: len(d.queues), Link: link, Warning: netif.JoinWarnings(d.warning, d.reach.Warning),
 		Loans: devqueue.PacketLoans, Headroom: devqueue.Headroom, MaxChain: 1,
 	}
 	if d.header > 0 {
 		i.Mode, i.Loans = "vnet", devqueue.GSOLoans
 		i.GSOMax, i.TxOffloads, i.RxOffloads = d.gsoMax, d.offload, d.rxOffloads
+	} else {
+		// Only the buffers for GSO packets have room for a packet of any MTU.
+		i.Warning = netif.JoinWarnings(netif.GrownMTUWarning(d.ifname, d.mtu, mtu), i.Warning)
 	}
 	return i
 }
 
-// linkState returns the state of the interface and its MTU, but at most the MTU at Open, for
+// linkState returns the state of the interface and its MTU, which may exceed the MTU at Open, for
 // which the buffers were made. The caller holds d.mu.
 func (d *device) linkState() (hal.Link, int) {
 	if d.closed {
@@ -107,7 +110,6 @@ func (d *device) linkState() (hal.Link, int) {
 	if err != nil {
 		return hal.LinkDown, d.mtu
 	}
-	mtu = min(mtu, d.mtu)
 	if flags&unix.IFF_UP == 0 {
 		return hal.LinkDown, mtu
 	}

@@ -30,6 +30,9 @@ type iface struct {
 	raw   syscall.RawConn // of file
 	nl    *netlink.Handle
 	undo  []func() // restore an interface that existed before
+
+	// socket is in the interface's namespace, as netif.LinkState requires.
+	socket int
 }
 
 // An interfaceDevice is the device of an iface.
@@ -47,8 +50,21 @@ func (d *interfaceDevice) Info() hal.Info {
 	info := d.device.Info()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	info.Warning = d.reach.Warning
+	info.Warning = netif.JoinWarnings(d.mtuWarning(), d.reach.Warning)
 	return info
+}
+
+// mtuWarning returns a warning if the interface's MTU has outgrown the buffers. The caller holds
+// d.mu.
+func (d *interfaceDevice) mtuWarning() string {
+	if d.closed {
+		return ""
+	}
+	_, mtu, err := netif.LinkState(d.iface.socket, d.iface.index)
+	if err != nil {
+		return "" // Read reports that the interface is gone.
+	}
+	return netif.GrownMTUWarning(d.iface.name, d.iface.mtu, mtu)
 }
 
 // SetLocal implements [hal.Steerer]. A host needs all packets of the interface, so SetLocal fails if another device has
@@ -88,7 +104,12 @@ func openInterface(c config) (hal.Device, error) {
 		if err != nil {
 			return err
 		}
-		i = &iface{name: c.name, nl: nl}
+		socket, err := netif.RawSocket(unix.AF_NETLINK, 0)
+		if err != nil {
+			nl.Close()
+			return fmt.Errorf("netlink: %w", err)
+		}
+		i = &iface{name: c.name, nl: nl, socket: socket}
 		if err := i.open(c, owner); err != nil {
 			i.Close()
 			return err
@@ -282,6 +303,7 @@ func (i *iface) Close() (err error) {
 		err = i.file.Close()
 	}
 	i.nl.Close()
+	unix.Close(i.socket)
 	return err
 }
 

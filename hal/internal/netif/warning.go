@@ -1,6 +1,7 @@
 package netif
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -9,4 +10,16 @@ import (
 func JoinWarnings(warnings ...string) string {
 	isEmpty := func(warning string) bool { return warning == "" }
 	return strings.Join(slices.DeleteFunc(slices.Clone(warnings), isEmpty), "; also, ")
+}
+
+// GrownMTUWarning returns a warning if the current MTU of an interface exceeds the initial MTU, and
+// otherwise "". It is for a device whose receive buffers were sized for the initial MTU.
+func GrownMTUWarning(name string, initial, current int) string {
+	if current <= initial {
+		return ""
+	}
+	return fmt.Sprintf("the MTU of interface %s has grown from %d to %d, "+
+		"so the host loses the packets that do not fit its buffers: "+
+		"restart the program with the new MTU, or run: ip link set %[1]s mtu %[2]d",
+		name, initial, current)
 }
