@@ -12,8 +12,8 @@ import (
 )
 
 // An adapter runs a fasthttp handler on package server. The handler gets the whole request, and
-// the addresses of the connection. What needs a fasthttp.Server is missing: Hijack, TimeoutHandler,
-// Conn, IsTLS, and the times and IDs of a RequestCtx.
+// the addresses of the connection. What needs a fasthttp.Server is missing: Hijack, Conn, IsTLS,
+// and the times and IDs of a RequestCtx.
 type adapter struct {
 	handler fasthttp.RequestHandler
 	isSlow  func(*fasthttp.RequestCtx) bool // selects the requests that leave the loop
@@ -53,7 +53,7 @@ func (a *adapter) serve(c conn, state *any, in []byte) (int, error) {
 		*state = nil
 	}
 	x := a.exchanges.Get().(*exchange)
-	x.conn = c
+	x.attach(c)
 	n, err := x.readRequest(in, &p)
 	switch {
 	case err == errIncomplete:
@@ -65,7 +65,7 @@ func (a *adapter) serve(c conn, state *any, in []byte) (int, error) {
 		return 0, err
 	case err != nil:
 		reject(&x.ctx, err)
-		_ = x.writeResponse(c) // err is the better reason for the close
+		_ = x.write(c, &x.ctx.Response) // err is the better reason for the close
 		a.release(x)
 		return 0, err
 	case a.isSlow(&x.ctx):
@@ -80,6 +80,10 @@ func (a *adapter) respond(x *exchange, w io.Writer) error {
 	request, response := &x.ctx.Request.Header, &x.ctx.Response
 	isLast, isHTTP11, isHead := request.ConnectionClose(), request.IsHTTP11(), request.IsHead()
 	a.handler(&x.ctx) // may change the request
+	if timeout := x.ctx.LastTimeoutErrorResponse(); timeout != nil {
+		response = timeout
+		x.isShared = true // the handler may still be running
+	}
 	if isHead {
 		response.SkipBody = true
 	}
@@ -89,7 +93,7 @@ func (a *adapter) respond(x *exchange, w io.Writer) error {
 	} else if !isHTTP11 {
 		response.Header.Set(fasthttp.HeaderConnection, "keep-alive")
 	}
-	err := x.writeResponse(w)
+	err := x.write(w, response)
 	a.release(x)
 	if err == nil && isLast {
 		return io.EOF
@@ -97,7 +101,12 @@ func (a *adapter) respond(x *exchange, w io.Writer) error {
 	return err
 }
 
+// release returns x to the pool, unless another goroutine may still use x. That goroutine would
+// read the next client's request, and write into that client's response.
 func (a *adapter) release(x *exchange) {
+	if x.isShared {
+		return
+	}
 	x.reset()
 	a.exchanges.Put(x)
 }

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/valyala/fasthttp"
 )
@@ -82,6 +83,50 @@ const (
 	postChunked = post + "Transfer-Encoding: chunked\r\n\r\n"
 	get         = "GET /json HTTP/1.1\r\nHost: a\r\n\r\n"
 )
+
+// An eagerPool always reuses the last exchange that it has received, which a sync.Pool need not do.
+type eagerPool struct{ free any }
+
+func (p *eagerPool) Put(x any) { p.free = x }
+
+func (p *eagerPool) Get() any {
+	x := p.free
+	p.free = nil
+	if x == nil {
+		return newExchange()
+	}
+	return x
+}
+
+func TestTimedOutHandlerCannotReachTheNextClient(t *testing.T) {
+	resume := make(chan struct{})
+	lateBody := make(chan string)
+	late := func(ctx *fasthttp.RequestCtx) {
+		<-resume
+		ctx.WriteString("for Alice")
+		lateBody <- string(ctx.PostBody())
+	}
+	a := &adapter{isSlow: neverSlow, exchanges: &eagerPool{}}
+	a.handler = fasthttp.TimeoutHandler(late, time.Nanosecond, "too late")
+	alice := &client{adapter: a}
+	alice.send([]byte(post + "Content-Length: 5\r\n\r\nAlice"))
+	if !strings.HasPrefix(alice.String(), "HTTP/1.1 408 ") {
+		t.Errorf("Alice received %q, want status 408", alice)
+	}
+
+	a.handler = func(ctx *fasthttp.RequestCtx) {
+		close(resume)
+		if body := <-lateBody; body != "Alice" {
+			t.Errorf("Alice's handler read the body %q", body)
+		}
+		ctx.WriteString("for Bob")
+	}
+	bob := &client{adapter: a}
+	bob.send([]byte(post + "Content-Length: 3\r\n\r\nBob"))
+	if !strings.HasSuffix(bob.String(), "\r\n\r\nfor Bob") {
+		t.Errorf("Bob received %q", bob)
+	}
+}
 
 func TestDrippedRequestTakesLinearWork(t *testing.T) {
 	repeat := strings.Repeat

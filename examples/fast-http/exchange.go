@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-	"net"
 	"os"
 
 	"github.com/valyala/fasthttp"
@@ -27,23 +26,31 @@ var (
 	continueResponse = []byte("HTTP/1.1 100 Continue\r\n\r\n")
 )
 
-// An exchange is the memory for one request and its response. It is also the net.Conn of the
-// RequestCtx, from which fasthttp's parser reads.
+// An exchange is the memory for one request and its response. It is also the io.Reader from which
+// fasthttp's parser reads.
 type exchange struct {
-	net.Conn // nil: fasthttp needs only the methods below
-	conn     conn
-	ctx      fasthttp.RequestCtx
-	r        *bufio.Reader
-	w        *bufio.Writer
+	conn conn
+	peer peer
+	ctx  fasthttp.RequestCtx
+	r    *bufio.Reader
+	w    *bufio.Writer
 
 	unread    []byte
 	isStarved bool // the parser has asked for more than has arrived
+	isShared  bool // another goroutine may still use ctx
 }
 
 func newExchange() *exchange {
 	x := &exchange{r: bufio.NewReaderSize(nil, maxHead), w: bufio.NewWriter(nil)}
-	x.ctx.Init2(x, slog.NewLogLogger(slog.NewTextHandler(os.Stderr, nil), slog.LevelInfo), false)
+	x.ctx.Init2(&x.peer, slog.NewLogLogger(slog.NewTextHandler(os.Stderr, nil), slog.LevelInfo), false)
 	return x
+}
+
+// attach prepares x for a request of c.
+func (x *exchange) attach(c conn) {
+	x.conn = c
+	x.peer.local = c.LocalAddr()
+	x.peer.remote = c.RemoteAddr()
 }
 
 func (x *exchange) reset() {
@@ -53,9 +60,6 @@ func (x *exchange) reset() {
 	x.w.Reset(nil)
 	x.conn, x.unread, x.isStarved = nil, nil, false
 }
-
-func (x *exchange) LocalAddr() net.Addr  { return net.TCPAddrFromAddrPort(x.conn.LocalAddr()) }
-func (x *exchange) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(x.conn.RemoteAddr()) }
 
 func (x *exchange) Read(p []byte) (int, error) {
 	if len(x.unread) == 0 {
@@ -118,9 +122,9 @@ func (x *exchange) readBody(in []byte, p *progress) error {
 	return request.ContinueReadBody(x.r, maxBody, parsesForms)
 }
 
-func (x *exchange) writeResponse(w io.Writer) error {
+func (x *exchange) write(w io.Writer, response *fasthttp.Response) error {
 	x.w.Reset(w)
-	if err := x.ctx.Response.Write(x.w); err != nil {
+	if err := response.Write(x.w); err != nil {
 		return err
 	}
 	return x.w.Flush()
