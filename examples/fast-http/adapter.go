@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"io"
 	"net/netip"
 	"sync"
@@ -11,9 +12,14 @@ import (
 	"github.com/ringtail-net/ringtail/server"
 )
 
-// An adapter runs a fasthttp handler on package server. The handler gets the whole request, and
-// the addresses of the connection. What needs a fasthttp.Server is missing: Hijack, Conn, IsTLS,
-// and the times and IDs of a RequestCtx.
+// An adapter runs a fasthttp handler on package server. The handler receives the whole request.
+// isSlow must select every request whose handler may block, as TimeoutHandler and FS do. A body
+// stream is always sent outside the loop.
+//
+// A handler cannot take over the connection. Hijack is answered with status 501, and EarlyHints,
+// the deadlines and I/O on Conn return errors. The times, IDs and request number of a RequestCtx
+// are meaningless, and its Done channel never closes. If you need any of these, run a
+// fasthttp.Server on the net API. To detect HTTPS, call IsTLS: a rewritten URI loses its scheme.
 type adapter struct {
 	handler fasthttp.RequestHandler
 	isSlow  func(*fasthttp.RequestCtx) bool // selects the requests that leave the loop
@@ -32,6 +38,7 @@ type conn interface {
 	Go(func(context.Context, io.Writer) error)
 	LocalAddr() netip.AddrPort
 	RemoteAddr() netip.AddrPort
+	TLS() *tls.ConnectionState
 }
 
 func newAdapter(handler fasthttp.RequestHandler, isSlow func(*fasthttp.RequestCtx) bool) *adapter {
@@ -42,7 +49,7 @@ func newAdapter(handler fasthttp.RequestHandler, isSlow func(*fasthttp.RequestCt
 func (a *adapter) handle(c *server.Conn, in []byte) (int, error) { return a.serve(c, &c.State, in) }
 
 // serve answers the first request of in. Most requests arrive whole, and are parsed once. While a
-// request is incomplete, state holds its progress.
+// request is incomplete, state holds its progress. Otherwise it caches the TLS state.
 func (a *adapter) serve(c conn, state *any, in []byte) (int, error) {
 	var p progress
 	if saved, ok := (*state).(*progress); ok {
@@ -53,7 +60,7 @@ func (a *adapter) serve(c conn, state *any, in []byte) (int, error) {
 		*state = nil
 	}
 	x := a.exchanges.Get().(*exchange)
-	x.attach(c)
+	x.attach(c, tlsStateOf(c, state))
 	n, err := x.readRequest(in, &p)
 	switch {
 	case err == errIncomplete:
@@ -69,31 +76,53 @@ func (a *adapter) serve(c conn, state *any, in []byte) (int, error) {
 		a.release(x)
 		return 0, err
 	case a.isSlow(&x.ctx):
-		c.Go(func(_ context.Context, w io.Writer) error { return a.respond(x, w) })
+		c.Go(func(_ context.Context, w io.Writer) error { return a.send(x, w, a.call(x)) })
 		return n, nil
 	}
-	return n, a.respond(x, c)
+	response := a.call(x)
+	if response.IsBodyStream() { // a stream may block, and may not fit into memory
+		c.Go(func(_ context.Context, w io.Writer) error { return a.send(x, w, response) })
+		return n, nil
+	}
+	return n, a.send(x, c, response)
 }
 
-// respond calls the handler, and releases x. It returns io.EOF after a connection's last response.
-func (a *adapter) respond(x *exchange, w io.Writer) error {
+// call calls the handler, and returns the response to send.
+func (a *adapter) call(x *exchange) *fasthttp.Response {
 	request, response := &x.ctx.Request.Header, &x.ctx.Response
 	isLast, isHTTP11, isHead := request.ConnectionClose(), request.IsHTTP11(), request.IsHead()
 	a.handler(&x.ctx) // may change the request
-	if timeout := x.ctx.LastTimeoutErrorResponse(); timeout != nil {
+	switch timeout := x.ctx.LastTimeoutErrorResponse(); {
+	case timeout != nil:
 		response = timeout
 		x.isShared = true // the handler may still be running
+	case x.ctx.Hijacked():
+		x.abandon() // a handler behind fasthttpadaptor is still running
+		response = new(fasthttp.Response)
+		response.SetStatusCode(fasthttp.StatusNotImplemented)
+		response.SetBodyString(unsupported("Hijack").Error())
+		isLast = true // the client's next bytes may not be HTTP
+	case fasthttp.StatusCodeIsRedirect(response.StatusCode()):
+		keepRedirectOnTLS(&x.ctx)
 	}
 	if isHead {
 		response.SkipBody = true
 	}
-	isLast = isLast || response.ConnectionClose()
-	if isLast {
+	if isLast || response.ConnectionClose() {
 		response.SetConnectionClose()
 	} else if !isHTTP11 {
 		response.Header.Set(fasthttp.HeaderConnection, "keep-alive")
 	}
+	return response
+}
+
+// send writes the response, and releases x. It returns io.EOF after a connection's last response.
+func (a *adapter) send(x *exchange, w io.Writer, response *fasthttp.Response) error {
+	isLast, isStream := response.ConnectionClose(), response.IsBodyStream()
 	err := x.write(w, response)
+	if err != nil && isStream {
+		x.abandon() // the goroutine that compresses a stream may still be reading the request
+	}
 	a.release(x)
 	if err == nil && isLast {
 		return io.EOF

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net"
@@ -22,12 +23,23 @@ type client struct {
 	state        any
 	in           []byte
 	isClosed     bool
+	isTLS        bool
 	onCall       func() // may be nil
+
+	job func(context.Context, io.Writer) error // the argument of Go, which the test must run
 }
 
-func (*client) LocalAddr() netip.AddrPort                 { return netip.AddrPort{} }
-func (*client) RemoteAddr() netip.AddrPort                { return netip.AddrPort{} }
-func (*client) Go(func(context.Context, io.Writer) error) { panic("no request is slow") }
+func (*client) LocalAddr() netip.AddrPort  { return netip.AddrPort{} }
+func (*client) RemoteAddr() netip.AddrPort { return netip.AddrPort{} }
+
+func (c *client) Go(f func(context.Context, io.Writer) error) { c.job = f }
+
+func (c *client) TLS() *tls.ConnectionState {
+	if !c.isTLS {
+		return nil
+	}
+	return new(tls.ConnectionState)
+}
 
 func neverSlow(*fasthttp.RequestCtx) bool { return false }
 
@@ -63,7 +75,13 @@ func newCountingClient() (*client, *lender) {
 }
 
 func TestSimpleRequestIsParsedOnceWithoutAllocation(t *testing.T) {
+	t.Run("HTTP", func(t *testing.T) { checkSimpleRequest(t, false) })
+	t.Run("HTTPS", func(t *testing.T) { checkSimpleRequest(t, true) })
+}
+
+func checkSimpleRequest(t *testing.T, isTLS bool) {
 	c, parser := newCountingClient()
+	c.isTLS = isTLS
 	request := []byte("GET /json HTTP/1.1\r\nHost: a\r\nAccept: */*\r\n\r\n")
 	calls := 0
 	allocs := testing.AllocsPerRun(100, func() {
@@ -73,7 +91,8 @@ func TestSimpleRequestIsParsedOnceWithoutAllocation(t *testing.T) {
 			t.Fatalf("consumed %d bytes: %v", n, err)
 		}
 	})
-	if allocs != 0 || parser.loans != calls || c.state != nil {
+	_, isWaiting := c.state.(*progress)
+	if allocs != 0 || parser.loans != calls || isWaiting {
 		t.Errorf("%v allocations a request, %d parses of %d requests, and the state is %v", allocs, parser.loans, calls, c.state)
 	}
 }
@@ -125,6 +144,57 @@ func TestTimedOutHandlerCannotReachTheNextClient(t *testing.T) {
 	bob.send([]byte(post + "Content-Length: 3\r\n\r\nBob"))
 	if !strings.HasSuffix(bob.String(), "\r\n\r\nfor Bob") {
 		t.Errorf("Bob received %q", bob)
+	}
+}
+
+func TestReusedExchangeFollowsTheClientsScheme(t *testing.T) {
+	a := &adapter{isSlow: neverSlow, exchanges: &eagerPool{}}
+	a.handler = func(ctx *fasthttp.RequestCtx) { fmt.Fprint(ctx, ctx.IsTLS(), ctx.URI()) }
+	want := map[bool]string{false: "false http://a/json", true: "true https://a/json"}
+	for _, isTLS := range []bool{false, true, true, false} {
+		c := &client{adapter: a, isTLS: isTLS}
+		c.send([]byte(get))
+		if !strings.HasSuffix(c.String(), want[isTLS]) {
+			t.Errorf("got %q, want the body %q", c, want[isTLS])
+		}
+	}
+}
+
+type resource struct{ isClosed bool }
+
+func (r *resource) Close() error {
+	r.isClosed = true
+	return nil
+}
+
+func TestFailedExchangeIsCleanedUpButNotReused(t *testing.T) {
+	for name, handler := range map[string]fasthttp.RequestHandler{
+		"Hijack": hijack,
+		"a stream that ends early": func(ctx *fasthttp.RequestCtx) {
+			ctx.SetBodyStream(strings.NewReader("short"), 100)
+		},
+	} {
+		pool := &eagerPool{}
+		value := &resource{}
+		a := &adapter{isSlow: neverSlow, exchanges: pool}
+		a.handler = func(ctx *fasthttp.RequestCtx) {
+			ctx.SetUserValue("key", value)
+			handler(ctx)
+		}
+		c := &client{adapter: a}
+		_, err := a.serve(c, &c.state, []byte(get))
+		if c.job != nil {
+			err = c.job(t.Context(), c)
+		}
+		if err == nil {
+			t.Errorf("%s: the connection stays open", name)
+		}
+		if !value.isClosed {
+			t.Errorf("%s: the user value was not closed", name)
+		}
+		if pool.free != nil {
+			t.Errorf("%s: the exchange is back in the pool", name)
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"crypto/tls"
 	"errors"
 	"io"
 	"log/slog"
@@ -18,12 +19,19 @@ const (
 	maxBody = 512 << 10
 )
 
-// chunked is fasthttp's content length of a chunked body.
-const chunked = -1
+// streamBuffer is the size of the writes of a long stream, each of which waits for the loop.
+const streamBuffer = 32 << 10
+
+// These are fasthttp's content lengths of a request without a Content-Length.
+const (
+	chunked = -1
+	noBody  = -2
+)
 
 var (
 	errIncomplete    = errors.New("the request is incomplete")
 	continueResponse = []byte("HTTP/1.1 100 Continue\r\n\r\n")
+	logger           = slog.NewLogLogger(slog.NewTextHandler(os.Stderr, nil), slog.LevelInfo)
 )
 
 // An exchange is the memory for one request and its response. It is also the io.Reader from which
@@ -42,15 +50,29 @@ type exchange struct {
 
 func newExchange() *exchange {
 	x := &exchange{r: bufio.NewReaderSize(nil, maxHead), w: bufio.NewWriter(nil)}
-	x.ctx.Init2(&x.peer, slog.NewLogLogger(slog.NewTextHandler(os.Stderr, nil), slog.LevelInfo), false)
+	x.ctx.Init2(&x.peer, logger, false)
 	return x
 }
 
-// attach prepares x for a request of c.
-func (x *exchange) attach(c conn) {
+// attach prepares x for a request of c. state is nil without TLS.
+func (x *exchange) attach(c conn, state *tls.ConnectionState) {
+	switch wasTLS := x.peer.tls != nil; {
+	case state != nil && !wasTLS:
+		x.ctx.Init2(tlsPeer{&x.peer}, logger, false)
+	case state == nil && wasTLS:
+		x.ctx.Init2(&x.peer, logger, false)
+	}
 	x.conn = c
 	x.peer.local = c.LocalAddr()
 	x.peer.remote = c.RemoteAddr()
+	x.peer.tls = state
+}
+
+// abandon keeps x from being reused, and closes the stream and the user values as reset would.
+func (x *exchange) abandon() {
+	x.isShared = true
+	_ = x.ctx.Response.CloseBodyStream() // the request has already failed
+	x.ctx.ResetUserValues()
 }
 
 func (x *exchange) reset() {
@@ -97,6 +119,9 @@ func (x *exchange) readHead() error {
 	if err := checkTarget(request); err != nil {
 		return err
 	}
+	if x.peer.tls != nil {
+		request.URI().SetScheme("https")
+	}
 	if request.Header.ContentLength() > maxBody {
 		return fasthttp.ErrBodyTooLarge
 	}
@@ -113,6 +138,9 @@ func (x *exchange) readBody(in []byte, p *progress) error {
 				return err
 			}
 		}
+		if request.Header.ContentLength() == noBody && request.Header.IsGet() {
+			return nil
+		}
 		p.beginBody(len(in)-x.remaining(), request.Header.ContentLength())
 	}
 	if !p.isDue(in) {
@@ -123,11 +151,15 @@ func (x *exchange) readBody(in []byte, p *progress) error {
 }
 
 func (x *exchange) write(w io.Writer, response *fasthttp.Response) error {
-	x.w.Reset(w)
-	if err := response.Write(x.w); err != nil {
+	buffered := x.w
+	if response.IsBodyStream() && response.Header.ContentLength() > streamBuffer {
+		buffered = bufio.NewWriterSize(nil, streamBuffer)
+	}
+	buffered.Reset(w)
+	if err := response.Write(buffered); err != nil {
 		return err
 	}
-	return x.w.Flush()
+	return buffered.Flush()
 }
 
 // checkTarget makes the checks of a request's host and target that a fasthttp.Server makes outside

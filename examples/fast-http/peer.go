@@ -1,6 +1,7 @@
 package main
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -12,6 +13,7 @@ import (
 // that has timed out may use it at any time, even after the connection has closed.
 type peer struct {
 	local, remote netip.AddrPort
+	tls           *tls.ConnectionState // nil without TLS
 }
 
 func (p *peer) LocalAddr() net.Addr  { return net.TCPAddrFromAddrPort(p.local) }
