@@ -20,26 +20,26 @@ const (
 	reusedSockets = "reused sockets"
 )
 
-// stepServe lets a short request arrive, and then submits one batch for several queues, as a server
-// does.
+// stepServe makes a connection with a short request, and answers it by one batch for several
+// queues, as a server does. It usually closes the connection too, so that its socket becomes free.
 func (m *model) stepServe(t *rapid.T) {
+	from, h := m.host(t), m.host(t)
 	size := drawSize(t, 1000)
-	closes := even(t, "close", 3) == 2
+	closes := even(t, "close", 4) < 3
 	defer m.lock()()
-	e, ok := m.end(t)
-	if !ok || e.s.ends[1] == nil {
+	ln := h.listen()
+	defer ln.close()
+	ln.accept()
+	client := from.connect(ln)
+	client.push(size, 1, false)
+	h.pause(5 * time.Millisecond)
+	server := client.s.ends[1]
+	if server == nil { // a frame is lost or late
+		client.close(true, false)
 		return
 	}
-	client, server, ln := e.s.ends[0], e.s.ends[1], e.s.listener
-	client.push(size, 1, false)
-	m.mu.Unlock()
-	time.Sleep(3 * time.Millisecond)
-	m.mu.Lock()
-	closes = closes && server.pushes == 0 // the close would wait for them, and could time out
-	server.host.inOneBatch(func() {
-		if ln.accepts < maxStreams {
-			ln.accept()
-		}
+	h.inOneBatch(func() {
+		ln.accept()
 		server.pop(0)
 		server.push(size, 1, false)
 		if closes {
@@ -47,7 +47,20 @@ func (m *model) stepServe(t *rapid.T) {
 		}
 	})
 	if closes {
-		client.shutdown(api.ShutWrite) // so the connection ends, and its socket becomes free
+		client.pop(0)
+		from.pause(2 * time.Millisecond)
+		client.close(true, false)
+	}
+}
+
+// pause releases m.mu for some time, and then checks the host's completions.
+func (h *modelHost) pause(d time.Duration) {
+	h.m.mu.Unlock()
+	time.Sleep(d)
+	h.m.mu.Lock()
+	done := make([]api.Completion, len(h.pending))
+	for _, c := range done[:h.lib.Poll(done)] {
+		h.got(c)
 	}
 }
 

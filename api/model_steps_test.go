@@ -36,7 +36,7 @@ func (m *model) actions() map[string]func(*rapid.T) {
 		{3, m.stepAccept},
 		{12, m.stepPush},
 		{14, m.stepPop},
-		{6, m.stepServe},
+		{3, m.stepServe},
 		{1, m.stepShut},
 		{2, m.stepClose},
 		{5, m.stepDgram},
@@ -115,11 +115,15 @@ func (m *model) stepListen(t *rapid.T) {
 	if m.stepCloseListener(t) {
 		return
 	}
+	m.listeners = append(m.listeners, h.listen())
+}
+
+func (h *modelHost) listen() *modelListener {
 	ln := &modelListener{host: h, qd: h.socket()}
 	must(h.lib.Bind(ln.qd, netip.AddrPortFrom(netip.IPv6Unspecified(), 0)))
 	must(h.lib.Listen(ln.qd, maxStreams)) // TestBacklog tests smaller ones
 	ln.addr = netip.AddrPortFrom(h.addr, must1(h.lib.LocalAddr(ln.qd)).Port())
-	m.listeners = append(m.listeners, ln)
+	return ln
 }
 
 // stepCloseListener closes a listener if there are enough of them.
