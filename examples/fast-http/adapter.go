@@ -120,8 +120,8 @@ func (a *adapter) call(x *exchange) *fasthttp.Response {
 func (a *adapter) send(x *exchange, w io.Writer, response *fasthttp.Response) error {
 	isLast, isStream := response.ConnectionClose(), response.IsBodyStream()
 	err := x.write(w, response)
-	if err != nil && isStream {
-		x.abandon() // the goroutine that compresses a stream may still be reading the request
+	if isStream {
+		x.abandon() // the goroutine that produces the stream may still be reading the request
 	}
 	a.release(x)
 	if err == nil && isLast {

@@ -147,6 +147,17 @@ func TestTimedOutHandlerCannotReachTheNextClient(t *testing.T) {
 	}
 }
 
+// The response to HEAD succeeds without waiting for the end of its stream.
+func TestExchangeOfAnUnreadStreamIsNotReused(t *testing.T) {
+	pool := new(eagerPool)
+	c := &client{adapter: &adapter{handler: streamText(-1), isSlow: neverSlow, exchanges: pool}}
+	c.send([]byte("HEAD / HTTP/1.1\r\nHost: a\r\n\r\n"))
+	check(t, c.job(t.Context(), c))
+	if pool.free != nil {
+		t.Error("the exchange is back in the pool")
+	}
+}
+
 func TestReusedExchangeFollowsTheClientsScheme(t *testing.T) {
 	a := &adapter{isSlow: neverSlow, exchanges: &eagerPool{}}
 	a.handler = func(ctx *fasthttp.RequestCtx) { fmt.Fprint(ctx, ctx.IsTLS(), ctx.URI()) }

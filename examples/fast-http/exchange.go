@@ -71,7 +71,7 @@ func (x *exchange) attach(c conn, state *tls.ConnectionState) {
 // abandon keeps x from being reused, and closes the stream and the user values as reset would.
 func (x *exchange) abandon() {
 	x.isShared = true
-	_ = x.ctx.Response.CloseBodyStream() // the request has already failed
+	_ = x.ctx.Response.CloseBodyStream() // the response is sent, or has failed
 	x.ctx.ResetUserValues()
 }
 
