@@ -106,7 +106,7 @@ func (s *sequencer) writeDone(e *sendBuffer, n int, own *api.Op) {
 	w := s.host.w
 	w.loop.mu.Lock()
 	e.queued -= n
-	if own.Err != nil {
+	if own.Err != nil && (e.err == nil || own.Err != syscall.EPIPE) { // EPIPE would hide the cause
 		e.err = own.Err
 	}
 	var next []*api.Op

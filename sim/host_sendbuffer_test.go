@@ -192,3 +192,20 @@ func TestWritesThatDoNotWait(t *testing.T) {
 		write("after a reset", c, "x", syscall.EPIPE)
 	})
 }
+
+func TestSendBufferKeepsTheCauseOfAFailure(t *testing.T) {
+	Test(t, func(w *World) {
+		server, client := w.Host("server"), w.NewHost("client", HostConfig{SendBuffer: 16 << 20})
+		ln := must1(server.Net().Listen("tcp", ":7"))
+		c := must1(dial(client, "server:7"))
+		peer := must1(ln.Accept())
+		must1(c.Write(make([]byte, 12<<20)))
+		must1(c.Write([]byte("a second write")))
+		must1(peer.Read(make([]byte, 1)))
+		peer.Close()
+		time.Sleep(time.Second)
+		if _, err := c.Write([]byte("late")); !errors.Is(err, syscall.ECONNRESET) {
+			w.T.Errorf("the write after the reset: %v", err)
+		}
+	})
+}
