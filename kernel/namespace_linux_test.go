@@ -40,6 +40,29 @@ func TestTooManyGroups(t *testing.T) {
 	}
 }
 
+// Datagrams for an unresolved neighbour fill the send buffer, so the last pushes have to wait.
+func TestConnectWaitsForEarlierDatagrams(t *testing.T) {
+	testenv.Need(t, "tap", netlab.Available())
+	lab := netlab.New(t)
+	a, b := lab.Namespace("a"), lab.Namespace("b")
+	lab.Veth(netlab.Port{NS: a, Name: "left", Addrs: []string{"10.0.0.1/24"}}, netlab.Port{NS: b, Name: "right"})
+	a.Run("sysctl", "net.ipv4.neigh.left.mcast_solicit=1000")
+	lib := inNamespace(t, a)
+	qd := must1(lib.Socket(api.UDP4))
+	must(lib.SetOption(qd, api.WriteBuffer(1)))
+	first, second := netip.MustParseAddrPort("10.0.0.2:1"), netip.MustParseAddrPort("10.0.0.2:2")
+	must1(lib.Connect(qd, first))
+	for range 20 {
+		must1(lib.Push(qd, api.SGAOf(make([]byte, 1000))))
+	}
+	connect := must1(lib.Connect(qd, second))
+	if peer := must1(lib.PeerAddr(qd)); peer != first {
+		t.Errorf("the peer is %v while pushes for %v are waiting", peer, first)
+	}
+	a.Run("ip", "neigh", "replace", "10.0.0.2", "lladdr", "02:00:00:00:00:01", "dev", "left")
+	must(must1(lib.Wait(t.Context(), connect)).Err)
+}
+
 // A link-local address needs its interface as a zone: in addresses to dial and to bind, and in
 // every address that is returned.
 func TestZones(t *testing.T) {

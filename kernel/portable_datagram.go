@@ -169,11 +169,8 @@ func (s *portableSocket) writeDatagram(op *api.Op) (err error) {
 // send sends a datagram. Without an address it goes to the socket's peer.
 func (s *portableSocket) send(bufs [][]byte, to netip.AddrPort) (int, error) {
 	p := slices.Concat(bufs...)
-	switch {
-	case to.IsValid():
-		return s.udp.WriteToUDPAddrPort(p, toHost(to))
-	case !s.peer.IsValid(): // it needs no lock, because a connect waits for this write
-		return 0, syscall.EDESTADDRREQ // systems return different errors
+	if !to.IsValid() {
+		return s.udp.Write(p)
 	}
-	return s.udp.Write(p)
+	return s.udp.WriteToUDPAddrPort(p, toHost(to))
 }

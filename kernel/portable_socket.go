@@ -69,8 +69,8 @@ func (s *portableSocket) execute(op *api.Op) {
 		switch {
 		case s.network.Stream():
 			s.dial(op)
-		case s.writes.op != nil: // the waiting datagrams are for the previous peer
-			s.writes.ops.Push(op)
+		case s.writes.op != nil && s.peer.IsValid():
+			s.writes.ops.Push(op) // the waiting datagrams are for the previous peer
 		default:
 			complete(op, portableError(s.connect(op)))
 		}
@@ -148,6 +148,8 @@ func (s *portableSocket) prepare(op *api.Op) error {
 		return syscall.EINVAL
 	case !accept && stream && s.tcp == nil && !s.connecting():
 		return syscall.ENOTCONN
+	case op.Kind == api.KindWrite && !stream && op.Batch == nil && !op.Addr.IsValid() && !s.peer.IsValid():
+		return syscall.EDESTADDRREQ // systems return different errors
 	case op.Kind == api.KindWrite && !stream && s.udp == nil:
 		return portableError(s.bindDatagrams(netip.AddrPort{}))
 	}

@@ -126,8 +126,8 @@ func (s *socket) execute(op *api.Op) {
 	case api.KindAccept:
 		s.start(&s.accepts, op, s.readable || !s.listening, eventsIn)
 	case api.KindConnect:
-		if !s.network.Stream() { // the waiting datagrams are for the previous peer
-			s.start(&s.writes, op, true, eventsOut)
+		if !s.network.Stream() && s.writes.Len() > 0 && s.hasPeer() {
+			s.writes.Push(op) // the waiting datagrams are for the previous peer
 			return
 		}
 		if s.connects.Len() > 0 {
@@ -142,6 +142,11 @@ func (s *socket) execute(op *api.Op) {
 	default:
 		s.finish(op, s.do(op))
 	}
+}
+
+func (s *socket) hasPeer() bool {
+	_, err := unix.Getpeername(s.fd)
+	return err == nil
 }
 
 // do executes an op that never waits.

@@ -140,3 +140,30 @@ func TestLongBatchStopsAtAFullDevice(t *testing.T) {
 		}
 	})
 }
+
+func TestConnectWaitsForEarlierDatagrams(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		near, far, err := loopback.Pair(loopback.Config{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		dev, cfg := &refusingDevice{Device: near}, Config{NoAddressCheck: true}
+		a, b := host(t, cfg, "a", dev, "10.0.0.1/24"), host(t, cfg, "b", far, "10.0.0.2/24")
+		sender, receiver := datagrams(t, a, b, "10.0.0.2:7")
+		ok(t, a, api.Request{Kind: api.KindOption, Sock: sender, Opt: api.WriteBuffer(8 << 10)})
+		succeeds(t, a, connectTo(a, sender, "10.0.0.2:7"))
+		dev.refuses.Store(true)
+		const count, size = 30, 1000
+		for range count {
+			write(a, sender, make([]byte, size))
+		}
+		connect := connectTo(a, sender, "10.0.0.2:8")
+		synctest.Wait()
+		dev.refuses.Store(false)
+		ok(t, a, api.Request{Kind: api.KindName, Sock: sender}) // its turn tries the device again
+		succeeds(t, a, connect)
+		for range count {
+			readBytes(t, b, receiver, size)
+		}
+	})
+}
