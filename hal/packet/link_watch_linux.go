@@ -36,7 +36,7 @@ func (d *device) kernelChanged(m syscall.NetlinkMessage) {
 // TakeEvents reports a failover of the interface, after which a host announces its addresses.
 func (d *device) TakeEvents() []string { return d.failover.TakeEvents() }
 
-// notificationsLost checks everything that kernelChanged might have missed.
+// notificationsLost checks the state that kernelChanged might have missed. A failover stays lost.
 func (d *device) notificationsLost() {
 	d.linkChanged()
 	d.localRoutesChanged()

@@ -2,7 +2,7 @@ package devices
 
 import (
 	"fmt"
-	"io"
+	"net"
 	"net/netip"
 	"strings"
 	"testing"
@@ -53,8 +53,8 @@ func open(t *testing.T, config ringtail.Config) *api.LibOS {
 	return host.LibOS()
 }
 
-// compare plays all sequences on a testbed. It knows the results to wait for, so a slow machine
-// cannot make it fail.
+// compare plays all sequences on a testbed. It waits for the expected results rather than for a
+// silence, which a busy machine can cause too.
 func compare(t *testing.T, bed testbed) {
 	flush := bed.newFlush(t)
 	for i, s := range sequences() {
@@ -94,7 +94,7 @@ func expectedViews(t *testing.T, s sequence, port uint16) (views []string) {
 // newFlush returns a function that waits until the packets in flight have arrived, and the replies
 // to them too. The link keeps its packets in order, so a few round trips behind them are enough.
 func (b testbed) newFlush(t *testing.T) func() {
-	var paths [][2]io.ReadWriter
+	var paths [][2]net.Conn
 	for _, prefix := range programAddrs { // this also resolves the neighbours of both families
 		addr := netip.AddrPortFrom(prefix.Addr(), deadPort-1).String()
 		ln := must1(b.program.Net().Listen("tcp", addr))
@@ -105,11 +105,12 @@ func (b testbed) newFlush(t *testing.T) func() {
 			near.Close()
 			ln.Close()
 		})
-		paths = append(paths, [2]io.ReadWriter{near, far}, [2]io.ReadWriter{far, near})
+		paths = append(paths, [2]net.Conn{near, far}, [2]net.Conn{far, near})
 	}
 	return func() {
 		for _, path := range paths {
 			must1(path[0].Write([]byte{0}))
+			must(path[1].SetReadDeadline(time.Now().Add(patience)))
 			must1(path[1].Read([]byte{0}))
 		}
 	}

@@ -18,7 +18,7 @@ var regressions = []sequence{
 	"udp6 - peer:drain program:connect,push,pop,cancel peer:to program:pop",
 	"udp4 - program:to batch:connect,pop,cancel peer:to program:pop",
 	"udp6 - peer:to program:connect program:pop",
-	"udp4 - program:tohuge program:shutw,to",
+	"udp4 - program:to program:tohuge program:shutw,to",
 	"tcp4 server peer:connect program:accept batch:pushbig,push peer:reset program:pop",
 	"tcp6 server peer:connect program:accept peer:reset batch:push,push program:pop",
 	"tcp4 server peer:connect program:accept program:shutr,push,graceful peer:pushbig peer:drain peer:close",
@@ -124,8 +124,10 @@ func (g *generator) step(side string, lists ...string) {
 // races reports whether the results of two calls without a wait depend on timing.
 func (g *generator) races(first, second string) bool {
 	switch {
-	case first == "drain", first == "todead" && second == "connectdead":
+	case first == "drain":
 		return true
+	case strings.HasPrefix(second, "connect") && (strings.HasPrefix(first, "to") || strings.HasSuffix(first, "batch")):
+		return true // a connect may move the socket to the kernel, or admit a datagram's refusal
 	case g.has("peer:close", "peer:reset", "program:connectdead"): // either call may get the error
 		return true
 	case strings.HasPrefix(first, "pop"): // it need not complete at once, although it has data

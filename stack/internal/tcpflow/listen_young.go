@@ -17,7 +17,7 @@ type youngHandshakes struct {
 const maxYoung = 256
 
 // add adds a new handshake to the listener. Only with Config.Coarse does it begin as a young one,
-// because a seed depends on the order of timers and evictions.
+// because a simulation depends on the order of timers and evictions.
 func (l *listener) add(o *halfOpen) {
 	l.halfOpens.Add(&o.inListener, o)
 	y := &l.young
