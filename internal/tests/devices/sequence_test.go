@@ -139,8 +139,11 @@ func (g *generator) races(first, second string) bool {
 // mayDiffer reports whether devices may differ in the result of a call, after the calls so far.
 func (g *generator) mayDiffer(side, call string) bool {
 	switch call {
-	case "close", "async", "reset": // the buffers decide how much of a pending push arrives
-		return g.has(side + ":pushbig")
+	case "close", "async", "reset":
+		// The buffers decide how much of a pending push arrives. And if the other side has both a
+		// push and a pop pending, either may report the reset.
+		other := map[string]string{"program": "peer", "peer": "program"}[side]
+		return g.has(side+":pushbig") || (g.has(other+":pushbig") && g.has(other+":pop", other+":drain"))
 	case "tohuge", "badbatch": // two errors apply
 		return g.has(side + ":shutw")
 	case "shutw", "shutr": // it fails once the last FIN has its ACK, which may be delayed
