@@ -60,7 +60,7 @@ func TestBubblesHaveASeed(t *testing.T) {
 		flag := "-sim.seed=" + strconv.Itoa(seed+1)
 		out := run("-test.run=Repeats", "-test.cpu=1,2,8", flag) + run("-test.run=Repeats", flag)
 		results := resultsIn(out)
-		if len(results) != 12 || strings.Count(out, "PASS\n") != 2 {
+		if len(results) != 13 || strings.Count(out, "PASS\n") != 2 {
 			t.Fatalf("%s:\n%s", flag, out)
 		}
 		for name, values := range results {

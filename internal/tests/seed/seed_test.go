@@ -2,6 +2,7 @@ package seed
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"io"
@@ -24,6 +25,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
 	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/server"
 	"github.com/ringtail-net/ringtail/sim"
 )
 
@@ -32,7 +34,7 @@ import (
 func TestSeedRepeatsFrames(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 	seeds, runs := testenv.Size(2, 3, 20), testenv.Size(1, 2, 100)
-	for name, program := range map[string]echoProgram{"queues": echoOnQueues, "net": echoOnNet, "HTTP": echoOnHTTP} {
+	for name, program := range map[string]echoProgram{"queues": echoOnQueues, "server": echoOnServer, "net": echoOnNet, "HTTP": echoOnHTTP} {
 		for family, addrs := range map[string]string{"IPv4": "10.0.0.%d/24", "IPv6": "fd00::%d/64"} {
 			t.Run(name+"/"+family, func(t *testing.T) {
 				dir := t.TempDir()
@@ -177,6 +179,18 @@ func (program echoProgram) capture(t *testing.T, dir, addrs string, seed uint64)
 
 func echoOnNet(_ *testing.T, server, client *ringtail.Host, to netip.AddrPort) {
 	go echotest.Serve(must1(server.Net().Listen("tcp", ":80")))
+	dialAndEcho(client, to)
+}
+
+// Package server submits batches, which take other paths than single calls.
+func echoOnServer(_ *testing.T, host, client *ringtail.Host, to netip.AddrPort) {
+	s := &server.Server{Handler: (*server.Conn).Write}
+	must1(s.Listen(host.LibOS(), to))
+	go s.Serve(context.Background()) // it ends with the host
+	dialAndEcho(client, to)
+}
+
+func dialAndEcho(client *ringtail.Host, to netip.AddrPort) {
 	for range 2 {
 		conn := must1(client.Net().Dial("tcp", to.String()))
 		for _, n := range echoSizes {

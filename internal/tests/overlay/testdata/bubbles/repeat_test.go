@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/server"
 )
 
 // TestRepeatsChance prints each source of chance in a line of its own. Its bubbles are parallel.
@@ -82,22 +83,22 @@ func drain(c chan int) (all []int) {
 }
 
 // A program uses a server and two clients. The server listens at 10.0.0.1:80.
-type program func(t *testing.T, ln net.Listener, clients []*ringtail.Host)
+type program func(t *testing.T, host *ringtail.Host, clients []*ringtail.Host)
 
 var programs = map[string]program{
-	"clients": func(t *testing.T, ln net.Listener, clients []*ringtail.Host) {
-		go serveEcho(ln)
+	"clients": func(t *testing.T, host *ringtail.Host, clients []*ringtail.Host) {
+		go serveEcho(listen(host))
 		together(4, func(i int) { echo(dial(clients[i%2])) })
 	},
-	"partition": func(t *testing.T, ln net.Listener, clients []*ringtail.Host) {
-		go serveEcho(ln)
+	"partition": func(t *testing.T, host *ringtail.Host, clients []*ringtail.Host) {
+		go serveEcho(listen(host))
 		conn := dial(clients[0])
 		clients[0].SetFaults("drop=100%")
 		time.AfterFunc(3*time.Second, func() { clients[0].SetFaults(lossy) })
 		echo(conn)
 	},
-	"mutex": func(t *testing.T, ln net.Listener, clients []*ringtail.Host) {
-		go serveEcho(ln)
+	"mutex": func(t *testing.T, host *ringtail.Host, clients []*ringtail.Host) {
+		go serveEcho(listen(host))
 		conn := dial(clients[0])
 		var mu sync.Mutex
 		together(4, func(int) {
@@ -105,6 +106,20 @@ var programs = map[string]program{
 			defer mu.Unlock()
 			echo(conn)
 		})
+	},
+	"queues": func(t *testing.T, host *ringtail.Host, clients []*ringtail.Host) {
+		s := &server.Server{Handler: (*server.Conn).Write}
+		must(s.Listen(host.LibOS(), netip.MustParseAddrPort("10.0.0.1:80")))
+		ctx, stop := context.WithCancel(t.Context())
+		go func() {
+			defer stop()
+			together(4, func(i int) {
+				conn := dial(clients[i%2])
+				defer conn.Close()
+				echo(conn)
+			})
+		}()
+		s.Serve(ctx)
 	},
 	"pool":  web(false, false),
 	"TLS":   web(true, false),
@@ -123,7 +138,7 @@ func TestRepeatsFrames(t *testing.T) {
 				for i, pcap := range []string{file, "", ""} {
 					hosts = append(hosts, open(t, i+1, ringtail.Config{Faults: lossy, Seed: mathrand.Uint64(), Pcap: pcap}))
 				}
-				programs[name](t, must(hosts[0].Net().Listen("tcp", ":80")), hosts[1:])
+				programs[name](t, hosts[0], hosts[1:])
 			})
 			fmt.Printf("result: %s %x\n", t.Name(), sha256.Sum256(must(os.ReadFile(file))))
 		})
@@ -136,6 +151,8 @@ func open(t *testing.T, number int, c ringtail.Config) *ringtail.Host {
 	t.Cleanup(func() { host.Close() })
 	return host
 }
+
+func listen(host *ringtail.Host) net.Listener { return must(host.Net().Listen("tcp", ":80")) }
 
 // dial retries, because three lost ARP requests end a dial.
 func dial(host *ringtail.Host) net.Conn {
@@ -165,18 +182,18 @@ func echo(conn net.Conn) {
 
 // web returns a program in which four goroutines share one client of net/http.
 func web(withTLS, withHTTP2 bool) program {
-	return func(t *testing.T, ln net.Listener, clients []*ringtail.Host) {
+	return func(t *testing.T, host *ringtail.Host, clients []*ringtail.Host) {
 		handler := func(w http.ResponseWriter, r *http.Request) { w.Write(must(io.ReadAll(r.Body))) }
-		server := &httptest.Server{Listener: ln, Config: &http.Server{Handler: http.HandlerFunc(handler)}, EnableHTTP2: withHTTP2}
+		site := &httptest.Server{Listener: listen(host), Config: &http.Server{Handler: http.HandlerFunc(handler)}, EnableHTTP2: withHTTP2}
 		url := "http://example.com/"
 		if withTLS {
 			url = "https://example.com/"
-			server.StartTLS()
+			site.StartTLS()
 		} else {
-			server.Start()
+			site.Start()
 		}
-		defer server.Close()
-		client := server.Client()
+		defer site.Close()
+		client := site.Client()
 		client.Transport.(*http.Transport).DialContext = func(context.Context, string, string) (net.Conn, error) {
 			return dial(clients[0]), nil
 		}
