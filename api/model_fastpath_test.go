@@ -9,7 +9,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/contract/direct"
 )
 
-// A fast path may decline any call, so the model would still pass if it no longer reached them. This
+// A fast path may decline any call, so the model would also pass without reaching one. This
 // file leads the model there, and counts how often it arrives.
 
 // The fast paths that TestModel must reach.
