@@ -349,3 +349,29 @@ func TestPortableDatagramShutdown(t *testing.T) {
 		}
 	}
 }
+
+// A goroutine sends the datagrams, so they are still pending when the next connect begins.
+func TestPortableConnectWaitsForEarlierDatagrams(t *testing.T) {
+	p := newPortableTest(t)
+	sender := must1(p.Socket(api.UDP))
+	receivers := []api.QD{must1(p.Socket(api.UDP)), must1(p.Socket(api.UDP))}
+	const count = 20
+	var subs []api.Submission
+	for i, qd := range receivers {
+		must(p.Bind(qd, loopback))
+		subs = append(subs, api.Submission{Op: api.OpConnect, QD: sender, Addr: must1(p.LocalAddr(qd))})
+		for range count {
+			subs = append(subs, api.Submission{Op: api.OpPush, QD: sender, SGA: api.SGAOf(make([]byte, i))})
+		}
+	}
+	must(p.SubmitAll(subs))
+	for i, qd := range slices.Backward(receivers) {
+		for range count {
+			c := p.wait(p.Pop(qd))
+			c.SGA.Free()
+			if c.N != i || c.Err != nil {
+				t.Fatalf("receiver %d got a datagram for receiver %d, %v", i, c.N, c.Err)
+			}
+		}
+	}
+}

@@ -1,7 +1,6 @@
 package transporttest
 
 import (
-	"fmt"
 	"net/netip"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -89,30 +88,6 @@ func connectedDatagrams(e *env) {
 	server.must(api.Request{Kind: api.KindWrite, Addr: r.From, Bufs: [][]byte{[]byte("yes")}})
 	client.wantRead("yes")
 }
-
-// Each datagram goes to the peer of the connect before it, although the sender waits for no op.
-func datagramsBetweenConnects(e *env) {
-	first, sender, firstAddr := e.udp()
-	second, _, secondAddr := e.udp()
-	sender.do(api.Request{Kind: api.KindOption, Opt: api.WriteBuffer(1)}) // so that writes may wait
-	var ops []*pending
-	const count = 20
-	for _, addr := range []netip.AddrPort{firstAddr, secondAddr} {
-		ops = append(ops, sender.start(api.Request{Kind: api.KindConnect, Addr: addr}))
-		for range count {
-			ops = append(ops, sender.start(api.Request{Kind: api.KindWrite, Bufs: [][]byte{textFor(addr)}}))
-		}
-	}
-	for _, op := range ops {
-		e.check(op.wait().Err)
-	}
-	for range count {
-		second.wantRead(string(textFor(secondAddr)))
-		first.wantRead(string(textFor(firstAddr)))
-	}
-}
-
-func textFor(addr netip.AddrPort) []byte { return fmt.Appendf(nil, "%-1000v", addr) }
 
 func cancelDatagramRead(e *env) {
 	server, client, addr := e.udp()
