@@ -104,22 +104,24 @@ func (h *stepHost) Close() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	h.closed = true
-	var mine []posted
-	for _, p := range n.posted {
-		if p.host == h {
-			mine = append(mine, p)
-		}
-	}
-	n.posted = slices.DeleteFunc(n.posted, func(p posted) bool { return p.host == h })
-	for _, p := range mine {
-		p.op.Err = net.ErrClosed
-		p.op.Complete()
-	}
+	n.endPosted(func(p posted) bool { return p.host == h })
 	for _, s := range h.socks {
 		s.close()
 	}
 	signal(h.wake)
 	return nil
+}
+
+// endPosted fails the selected ops, which have not run yet, with net.ErrClosed.
+func (n *stepNet) endPosted(selects func(posted) bool) {
+	all := slices.Clone(n.posted)
+	n.posted = slices.DeleteFunc(n.posted, selects)
+	for _, p := range all {
+		if selects(p) {
+			p.op.Err = net.ErrClosed
+			p.op.Complete()
+		}
+	}
 }
 
 // step runs the first op, if there is one.

@@ -91,6 +91,8 @@ func (s *stepSock) simple(op *api.Op) error {
 			s.opts.Put(api.Linger(0)) // resets the connection
 		}
 		s.close()
+		// A close overtakes the socket's posted ops, which must nevertheless end before it.
+		s.host.net.endPosted(func(p posted) bool { return p.op.Sock == op.Sock })
 	case api.KindBind:
 		return s.bind(op.Addr)
 	case api.KindListen:
