@@ -53,8 +53,8 @@ type warnings struct {
 	flags definedFlags
 }
 
-// Enabled leaves out errors: the program gets those from its calls, and reports them itself.
-func (warnings) Enabled(_ context.Context, l slog.Level) bool { return l == slog.LevelWarn }
+// Enabled includes errors, because no call reports some of them, such as the panic of a handler.
+func (warnings) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelWarn }
 
 func (w warnings) Handle(_ context.Context, r slog.Record) error {
 	if strings.HasPrefix(r.Message, "gvisor: ") {

@@ -15,20 +15,36 @@
 //	return s.Serve(ctx)
 //
 // Each core has its own listeners and its own event loop on the queue API, which handles the
-// connections in batches. An idle connection has no goroutine and no buffer, and without TLS a
-// request allocates no memory. A server runs on every device, in testing/synctest and in package
-// sim.
+// connections in batches. An idle connection has no goroutine. Without TLS it has no buffer either,
+// and a request allocates no memory. A server runs on every device, in testing/synctest and in
+// package sim.
 //
 // The handler runs on the loop, so all clients of the core wait while it blocks. [Conn.Go] moves a
 // slow request to another goroutine. If all requests of a service block, for example on a database,
 // the net API is faster.
 //
-// # Limits
+// # Overload
 //
-// A client cannot hurt the others by not reading, by sending slowly or without end, or by stalling
-// TLS handshakes. The fields of [Server] set the limits, and OnClose gets the reason for a close.
-// If the host has a logger, the server logs a panic, a blocked loop, a failed handshake, and a
-// connection that has exceeded a limit on bytes, each at most once a minute.
+// An overloaded server finishes the work that it has begun before it takes more, and closes only
+// stalled clients. A client is stalled if the server has waited three seconds for it to send the
+// rest of a request or to receive a response, and it has moved less than 2 KiB a second meanwhile.
+// Waiting for the service, a CPU or memory never counts. So clients that stall or are very slow can
+// delay the others, but cannot get them closed. The host's Limits bound what one address can take.
+//
+// Progress is what TCP reports. On rdma:, and on kernel: outside Linux, a response shows progress
+// only with each 128 KiB, and a reset may go unnoticed until the next write.
+//
+// The fields of [Server] set the limits, and OnClose gets the reason for a close. The host's
+// metrics count the closes and the handshakes. The host's logger gets a panic, a blocked loop, a
+// failed handshake and a limit on bytes, each at most once a minute.
+//
+// This memory does not count towards MaxBufferedBytes:
+//
+//   - The buffers of TCP, which the host's Limits.Memory bounds.
+//   - The last read of a connection that waits. It takes up to 8 KiB, or 32 KiB with TLS. A
+//     connection that was receiving in bulk when memory ran short may keep 128 KiB.
+//   - About 50 KB for each TLS handshake, and up to 50 MB on each core for long handshakes.
+//   - The state of crypto/tls, which grows by up to 50 KB with a connection's first large request.
 //
 // # What it leaves out
 //

@@ -6,15 +6,23 @@ import (
 	"fmt"
 	"net"
 	"syscall"
+
+	"github.com/ringtail-net/ringtail/internal/contract/served"
 )
 
 // This file has the calls of the service's functions, and what those may do.
 
-// enoughOutput is the number of written bytes after which the next request waits for the client.
-const enoughOutput = 32 << 10
+const (
+	// enoughOutput is the number of written bytes after which the next request waits for the
+	// client.
+	enoughOutput = 32 << 10
+	// requestsPerTurn is the number of pipelined requests after which the other clients go first.
+	requestsPerTurn = 128
+)
 
 var (
 	errTooLarge = fmt.Errorf("server: a request is larger than MaxRequestBytes: %w", syscall.EMSGSIZE)
+	errPanic    = errors.New("server: panic")
 	errGoexit   = errors.New("a function of the service has called runtime.Goexit")
 )
 
@@ -25,7 +33,7 @@ var (
 // Only the connection's own Handler and OnOpen may call Write. Elsewhere it panics.
 func (c *Conn) Write(p []byte) (int, error) {
 	c.checkCaller("Write")
-	if !c.append(&c.out, p) {
+	if !c.addOutput(p) {
 		return 0, c.failure()
 	}
 	return len(p), nil
@@ -49,52 +57,83 @@ func (c *Conn) checkCaller(method string) {
 // failure returns the error for a write to a connection that is closing.
 func (c *Conn) failure() error { return cmp.Or(c.err, net.ErrClosed) }
 
+// callService makes the calls that are due on a connection without a job.
+func (c *Conn) callService() {
+	if c.state == opening {
+		c.open()
+	}
+	if !c.needsInput() && !c.isYielding && c.admitCall() {
+		c.serveBuffered()
+	}
+	switch {
+	case c.job != nil:
+	case c.loop.isStopping:
+		c.end(served.Stop, nil)
+	case c.hasEOF && c.needsInput() && c.state == serving:
+		c.end(served.Client, nil)
+	}
+}
+
+// mayCall reports whether the connection is ready for the next call of the service.
+func (c *Conn) mayCall() bool {
+	return c.state == serving && c.job == nil && !c.isPushing && c.out.len() < enoughOutput
+}
+
+// admitCall is mayCall, and also asks for the memory for the call's writes.
+func (c *Conn) admitCall() bool { return c.mayCall() && c.admitWrite() }
+
 // serve calls the handler until something must be waited for, and returns how many bytes the
-// handler has consumed.
+// handler has consumed. admitCall has allowed it.
 func (c *Conn) serve(in []byte) (consumed int) {
 	l := c.loop
 	limit := l.service.maxRequestBytes
-	for consumed < len(in) && c.state == serving && c.job == nil && c.out.len() < enoughOutput && !l.isStopping {
-		end := consumed + min(len(in)-consumed, limit)
-		n := c.call(l.service.handler, in[consumed:end:end])
-		if n > 0 {
-			consumed += n
-			c.activeAt = l.sweep.round
-			continue
-		}
-		if c.state != serving {
+	c.isStarved = false
+	for calls := 0; consumed < len(in) && c.mayCall() && !l.isStopping; calls++ {
+		if calls == requestsPerTurn {
+			c.isYielding = true
+			l.yielded.Push(c)
 			break
 		}
-		c.isStarved = true
-		if end-consumed == limit {
-			l.service.log.tooLarge(c.remote, limit)
-			c.end(errTooLarge)
+		end := consumed + min(len(in)-consumed, limit)
+		n := c.call(l.service.handler, in[consumed:end:end])
+		if n == 0 {
+			c.isStarved = true
+			if end-consumed == limit && c.state == serving {
+				c.end(served.TooLarge, errTooLarge)
+			}
+			break
 		}
-		break
+		consumed += n
+		c.idleSweeps = 0
+		c.receiving = progress{}
+		c.wasShort = c.out.len() <= shortBytes && c.job == nil
 	}
 	return consumed
 }
 
 func (c *Conn) serveBuffered() {
 	n := c.serve(c.in.bytes())
-	if c.state >= closing {
-		return
+	if n > 0 && c.state < closing {
+		c.recordRequest()
+		c.in.read += n
 	}
-	c.in.read += n
 	switch {
-	case c.job == nil:
-		c.shrink(&c.in)
-	case c.in.len() == 0 || c.isPopping:
-		// The job takes the buffer, because a pop may move or reuse it. A connection without input
-		// pops to notice a reset, and a pop of the TLS handshake may still be pending.
-		c.job.input, c.in = c.in, buffer{}
-		c.append(&c.in, c.job.input.bytes())
+	case c.job != nil:
+		c.keepForJob()
+	case n > 0:
+		c.settleInput()
 	}
 }
 
+// open calls OnOpen, unless that has to wait for memory.
 func (c *Conn) open() {
+	onOpen := c.loop.service.onOpen
+	if onOpen != nil && !c.admitWrite() {
+		return
+	}
 	c.state = serving
-	if onOpen := c.loop.service.onOpen; onOpen != nil {
+	c.wasOpened = true
+	if onOpen != nil {
 		c.call(func(c *Conn, _ []byte) (int, error) { return 0, onOpen(c) }, nil)
 	}
 }
@@ -108,7 +147,7 @@ func (c *Conn) call(f func(*Conn, []byte) (int, error), in []byte) int {
 			c.isCalling = false
 			c.job = nil
 			c.out.truncate(written)
-			c.end(c.panicked(recover()))
+			c.endByService(c.panicked(recover()))
 		}
 	}()
 	n, err := f(c, in)
@@ -120,7 +159,7 @@ func (c *Conn) call(f func(*Conn, []byte) (int, error), in []byte) int {
 	}
 	c.isCalling = false
 	if err != nil {
-		c.end(err)
+		c.endByService(err)
 	}
 	if c.job != nil {
 		c.startJob()
@@ -141,7 +180,7 @@ func (c *Conn) panicked(value any) error {
 	if value == nil {
 		return errGoexit
 	}
-	err := fmt.Errorf("server: panic: %v", value)
+	err := fmt.Errorf("%w: %v", errPanic, value)
 	c.loop.service.log.panicked(c.remote, err)
 	return err
 }

@@ -31,37 +31,36 @@ func TestMaxRequestBytes(t *testing.T) {
 	})
 }
 
-func TestLargestHolderIsClosed(t *testing.T) {
+func TestOldestStalledHolderIsClosed(t *testing.T) {
 	forEachVersion(t, func(t *testing.T, version uint16) {
 		r := start(t, &server.Server{MaxBufferedBytes: 1 << 20}, ringtail.Config{}, version)
-		park := func(size int) (net.Conn, string) {
-			text := strings.Repeat("x", size)
-			c := r.dial("echo " + text)
-			time.Sleep(time.Second)
-			return c, text
+		var parked []net.Conn
+		for _, size := range []int{1, longSize, longSize, longSize, longSize, longSize} {
+			parked = append(parked, r.dial(longRequest[:size]))
+			time.Sleep(10 * time.Second)
 		}
-		small, smallText := park(70_000) // its buffer has 128 KiB
-		largest, _ := park(270_000)
-		park(140_000)
 		r.expectCloses(0)
-		next, nextText := park(140_000) // the bytes would fit, but their buffers do not
-		r.expectCloses(1)
-		r.expectClose(syscall.ENOBUFS)
-		if n, err := largest.Read(make([]byte, 1)); n > 0 || err == nil || os.IsTimeout(err) {
-			t.Errorf("the largest holder reads %d bytes, %v", n, err)
-		}
-		for c, text := range map[net.Conn]string{small: smallText, next: nextText} {
-			io.WriteString(c, "\n")
-			r.expect(c, text+"\n")
-		}
-		r.expectLog("MaxBufferedBytes", 1)
 
-		// A response that is larger than any holder fails, and closes nobody else.
+		// A response that cannot fit closes nobody else.
 		r.dial("big 600000\n")
 		time.Sleep(time.Second)
 		r.expectCloses(1)
 		r.expectClose(syscall.ENOBUFS)
-		r.expect(r.dial("stream 3000000\n"), string(pattern(3_000_000)))
+
+		begin := time.Now()
+		r.expect(r.dial(longRequest+"\necho a\n"), "a\n")
+		if got := time.Since(begin); got > time.Second {
+			t.Errorf("the healthy client has waited for %v", got)
+		}
+		for _, c := range parked[:3] {
+			r.expectLast(c, "")
+			r.expectClose(syscall.ENOBUFS)
+		}
+		for _, c := range parked[3:] {
+			io.WriteString(c, "\necho b\n")
+			r.expect(c, "b\n")
+		}
+		r.expectLog("has stalled", 1)
 	})
 }
 
@@ -159,14 +158,60 @@ func TestProgressWithoutResponses(t *testing.T) {
 	})
 }
 
-func TestInputOfGoCountsAsABuffer(t *testing.T) {
+// The input of Go counts as a long request, and waiting for it makes nobody stalled or idle.
+func TestLongRequestsWaitForTheService(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		r := start(t, &server.Server{MaxBufferedBytes: 4096}, ringtail.Config{}, 0)
+		r := start(t, &server.Server{MaxBufferedBytes: 1 << 20, IdleTimeout: time.Minute}, ringtail.Config{}, 0)
+		var holders []net.Conn
 		for range 5 {
-			r.dial("hang " + strings.Repeat("x", 1000) + "\n")
+			holders = append(holders, r.dial("hang "+longRequest+"\n"))
+			time.Sleep(time.Second)
+		}
+		waiting := r.dial(longRequest + "\nquit\n")
+		time.Sleep(10 * time.Minute)
+		r.expectCloses(0)
+		split := r.dial("echo sh")
+		synctest.Wait()
+		io.WriteString(split, "ort\n")
+		r.expect(split, "short\n")
+		reset(holders[0])
+		reset(holders[1])
+		r.expectLast(waiting, "")
+	})
+}
+
+// A client with short responses is served while long responses keep new clients waiting.
+func TestShortResponsesUseTheReserve(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		w := newCrowd(t, 1, 1, 0)
+		c := w.dial("echo a\n")
+		w.expect(c, "a\n")
+		for range 7 {
+			w.dial("big 100000\n")
 			synctest.Wait()
 		}
-		r.expectClose(syscall.ENOBUFS)
+		begin := time.Now()
+		io.WriteString(c, "echo b\n")
+		w.expect(c, "b\n")
+		w.expectCloses(0)
+		w.dial("")
+		if got := time.Since(begin); got < 3*time.Second || got > 4*time.Second {
+			t.Errorf("the new client has waited for %v", got)
+		}
+		w.expectLog("waiting for memory", 1)
+	})
+}
+
+// TCP would otherwise keep the unsent bytes for many minutes.
+func TestClosingAClientThatDoesNotReadFreesTCP(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		r := start(t, &server.Server{IdleTimeout: time.Second}, ringtail.Config{}, 0)
+		r.dial("stream 30000000\n")
+		r.expectClose(os.ErrDeadlineExceeded)
+		time.Sleep(time.Second)
+		if n := r.host.Counters().Memory; n > 0 {
+			t.Errorf("TCP holds %d bytes", n)
+		}
 	})
 }
 

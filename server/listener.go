@@ -3,6 +3,7 @@ package server
 import (
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"syscall"
@@ -17,6 +18,9 @@ const (
 	acceptPause = 100 * time.Millisecond
 )
 
+// keepAlive is the default of the net API. It finds the clients that have vanished.
+var keepAlive = api.KeepAlive{On: true, Idle: 15 * time.Second, Interval: 15 * time.Second, Count: 9}
+
 // A listener is one port on one core.
 type listener struct {
 	qd      api.QD
@@ -26,11 +30,11 @@ type listener struct {
 }
 
 // listenOnAll gives each loop a listener at addr, or none of them.
-func listenOnAll(loops []*loop, addr netip.AddrPort, config *tls.Config) (netip.AddrPort, error) {
+func listenOnAll(loops []*loop, addr netip.AddrPort, config *tls.Config, options []api.Option) (netip.AddrPort, error) {
 	qds := make([]api.QD, len(loops))
 	for i, l := range loops {
 		var err error
-		if qds[i], addr, err = listenOn(l.lib, addr); err != nil {
+		if qds[i], addr, err = listenOn(l.lib, addr, options); err != nil {
 			for j, qd := range qds[:i+1] {
 				_ = loops[j].lib.Close(qd) // the last one may not exist
 			}
@@ -46,9 +50,15 @@ func listenOnAll(loops []*loop, addr netip.AddrPort, config *tls.Config) (netip.
 }
 
 // listenOn returns the socket even after an error.
-func listenOn(lib *api.LibOS, addr netip.AddrPort) (qd api.QD, bound netip.AddrPort, err error) {
+func listenOn(lib *api.LibOS, addr netip.AddrPort, options []api.Option) (qd api.QD, bound netip.AddrPort, err error) {
 	if qd, err = lib.Socket(api.TCP); err != nil {
 		return qd, bound, err
+	}
+	_ = lib.SetOption(qd, keepAlive) // rdma: needs none
+	for _, option := range options {
+		if err = lib.SetOption(qd, option); err != nil {
+			return qd, bound, fmt.Errorf("server: the host rejects %T(%[1]v) of Options: %w", option, err)
+		}
 	}
 	if err = lib.Bind(qd, addr); err != nil {
 		return qd, bound, err

@@ -1,8 +1,8 @@
 package server
 
 import (
-	"container/list"
 	"log/slog"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -13,9 +13,7 @@ import (
 func newTestLoop(t *testing.T) *loop {
 	lib := api.New(api.NewMemory(), api.Config{})
 	t.Cleanup(func() { lib.Exit() })
-	l := newLoop(&service{handler: (*Conn).Write, maxRequestBytes: 1 << 20, log: warnings{logger: slog.New(slog.DiscardHandler)}}, lib)
-	l.memory.limit = 1 << 20
-	return l
+	return newLoop(&service{handler: (*Conn).Write, maxRequestBytes: 1 << 20, log: warnings{logger: slog.New(slog.DiscardHandler)}}, lib, 1<<20)
 }
 
 func popped(text string) *api.Completion {
@@ -26,11 +24,11 @@ func popped(text string) *api.Completion {
 func TestSweepProceedsInSteps(t *testing.T) {
 	l := newTestLoop(t)
 	for range 3 * connsPerStep {
-		l.conns = append(l.conns, &Conn{loop: l})
+		l.conns = append(l.conns, &Conn{loop: l, state: serving, idleSweeps: idleSweeps})
 	}
-	l.sweep.round = sweepsPerTimeout
 	for step := 1; step <= 3; step++ {
-		if l.sweepSome(); len(l.batch) != step*connsPerStep {
+		l.idleSweep.step(l.lib, l.conns)
+		if len(l.batch) != step*connsPerStep {
 			t.Fatalf("%d connections are closed after step %d", len(l.batch), step)
 		}
 	}
@@ -50,17 +48,6 @@ func TestNoResponseIsWrittenDuringAPush(t *testing.T) {
 	}
 }
 
-// A close without a timeout would keep the buffer of the push for 30 s, outside the limit.
-func TestAbortDoesNotWaitForItsPush(t *testing.T) {
-	l := newTestLoop(t)
-	c := &Conn{loop: l, listener: new(listener), state: serving}
-	c.handle(popped("a"))
-	c.abort(errIdle)
-	if last := l.batch[len(l.batch)-1]; last.Op != api.OpClose || last.Timeout == 0 || last.Timeout >= lingerTime {
-		t.Errorf("the last submission is %+v", last)
-	}
-}
-
 func TestFailedAccept(t *testing.T) {
 	l, ln := newTestLoop(t), &listener{pending: 2}
 	l.handleListener(ln, &api.Completion{Op: api.OpAccept, Err: syscall.EMFILE})
@@ -73,16 +60,19 @@ func TestFailedAccept(t *testing.T) {
 	}
 }
 
-func TestAnsweredHandshakeIsClosedLast(t *testing.T) {
+func TestPipelinedRequestsTakeTurns(t *testing.T) {
 	l := newTestLoop(t)
-	var places []*list.Element
-	for range 2 {
-		c := &Conn{loop: l, tls: &session{wire: wire{out: []byte("hello")}}}
-		c.tls.handshake = l.handshakes.PushBack(c)
-		places = append(places, c.tls.handshake)
+	calls := 0
+	l.service.handler = func(*Conn, []byte) (int, error) {
+		calls++
+		return 1, nil
 	}
-	places[0].Value.(*Conn).exchange()
-	if l.handshakes.Front() != places[1] {
-		t.Error("the handshake that has made progress would be closed first")
+	c := &Conn{loop: l, listener: new(listener), state: serving}
+	c.handle(popped(strings.Repeat("x", 3*requestsPerTurn)))
+	for turn := 1; turn <= 3; turn++ {
+		if calls != turn*requestsPerTurn {
+			t.Fatalf("%d requests were handled in %d turns", calls, turn)
+		}
+		l.resumeYielded()
 	}
 }

@@ -1,65 +1,112 @@
 package server
 
-import (
-	"container/heap"
-	"math/bits"
+import "math/bits"
+
+// An account is a use of memory.
+type account uint8
+
+const (
+	// lastReads are the bytes that a connection has received without asking for memory. A pending
+	// pop cannot refuse them, so they do not count towards the limit.
+	lastReads account = iota
+	longRequests
+	responses
+	numAccounts
 )
 
-// A memory is one core's share of MaxBufferedBytes. It knows which connection holds the most, and
-// keeps released buffers for reuse.
+// A memory allocates and counts the buffers of one core, and keeps released buffers for reuse. It
+// refuses nothing: admission.go decides who may take memory.
 type memory struct {
-	limit   int
+	limit   int  // the core's share of MaxBufferedBytes
 	poisons bool // released buffers are overwritten; see api.Config.Strict
 
-	held int // by all connections; together with spareBytes it never exceeds limit
-
-	// holders has the connections that hold more than the smallest buffer. The others never hold
-	// more than a connection that asks for memory, so a short request need not change the heap.
-	holders holderHeap
+	used [numAccounts]int
 
 	spare      [bits.UintSize][][]byte // by the logarithm of the capacity
 	spareBytes int
 }
 
-// holding is a connection's entry in the memory of its core.
-type holding struct {
-	held  int
-	place int // the index in memory.holders plus 1, or 0
-}
+// free returns how many bytes are left below the limit.
+func (m *memory) free() int { return m.limit - m.used[longRequests] - m.used[responses] }
 
-// hold records that c holds n more bytes. n may be negative.
-func (m *memory) hold(c *Conn, n int) {
-	m.held += n
-	c.held += n
-	switch isLarge := c.held > minBuffer; {
-	case c.place == 0 && !isLarge:
-	case c.place == 0:
-		heap.Push(&m.holders, c)
-	case isLarge:
-		heap.Fix(&m.holders, c.place-1)
+// hasReserve reports whether n bytes are free, or whether no response is left to wait for.
+func (m *memory) hasReserve(n int) bool { return m.free() >= n || m.used[responses] == 0 }
+
+// total returns the capacity of all buffers.
+func (m *memory) total() int { return m.used[lastReads] + m.used[longRequests] + m.used[responses] }
+
+// append adds p to b. If b has to grow, it is charged to a.
+func (m *memory) append(b *buffer, p []byte, a account) {
+	switch size := b.len() + len(p); {
+	case len(b.data)+len(p) <= cap(b.data):
+	case size <= cap(b.data):
+		b.data = append(b.data[:0], b.bytes()...)
+		b.read = 0
 	default:
-		heap.Remove(&m.holders, c.place-1)
+		m.resize(b, bufferSize(size), a)
+	}
+	b.data = append(b.data, p...)
+}
+
+// resize moves the bytes to memory of the given capacity, which is charged to a.
+func (m *memory) resize(b *buffer, size int, a account) {
+	m.used[a] += size
+	data := m.get(size)
+	if b.data != nil {
+		data = append(data, b.bytes()...)
+		m.release(b)
+	}
+	b.data, b.account = data, a
+}
+
+// recharge moves b to another account.
+func (m *memory) recharge(b *buffer, a account) {
+	m.used[b.account] -= cap(b.data)
+	m.used[a] += cap(b.data)
+	b.account = a
+}
+
+// shrink keeps a few remaining bytes from holding a large buffer.
+func (m *memory) shrink(b *buffer) {
+	if b.len() == 0 {
+		m.release(b)
+	} else if size := bufferSize(b.len()); size <= cap(b.data)/4 {
+		m.resize(b, size, b.account)
 	}
 }
 
-// largestHolder returns the connection to close when c needs a buffer of the given size. That is c
-// itself if nobody holds as much, so one huge response cannot close many small clients.
-func (m *memory) largestHolder(c *Conn, size int) *Conn {
-	largest := c
-	for _, other := range m.holders[:min(len(m.holders), 3)] { // the heap's root may be c
-		if other != c && other.held >= max(largest.held, size) {
-			largest = other
-		}
+// drop removes the first n bytes.
+func (m *memory) drop(b *buffer, n int) {
+	if n < b.len() {
+		b.read += n
+	} else {
+		m.release(b)
 	}
-	return largest
 }
 
-// get returns an empty slice whose capacity is size, a power of two. The caller holds that much.
+// release empties a buffer, whose memory nothing may refer to.
+func (m *memory) release(b *buffer) {
+	if data := b.data; data != nil {
+		m.abandon(b)
+		m.put(data)
+	}
+}
+
+// abandon empties a buffer whose memory may still be in use, and leaves that memory to the garbage
+// collector.
+func (m *memory) abandon(b *buffer) {
+	m.used[b.account] -= cap(b.data)
+	*b = buffer{}
+}
+
+// get returns an empty slice whose capacity is size, a power of two.
 func (m *memory) get(size int) []byte {
 	spare := &m.spare[bits.TrailingZeros(uint(size))]
 	last := len(*spare) - 1
 	if last < 0 {
-		m.trimSpares()
+		if m.spareBytes > max(m.free(), 0) {
+			m.dropSpares()
+		}
 		return make([]byte, 0, size)
 	}
 	p := (*spare)[last]
@@ -69,14 +116,10 @@ func (m *memory) get(size int) []byte {
 	return p
 }
 
-// put takes back a result of get, which the caller no longer holds.
+// put takes back a result of get.
 func (m *memory) put(p []byte) {
-	if m.poisons {
-		for i := range p {
-			p[i] = 0xdb
-		}
-	}
-	size, room := cap(p), min(m.limit/8, m.limit-m.held)
+	m.poison(p)
+	size, room := cap(p), min(m.limit/8, m.free())
 	if size > room {
 		return
 	}
@@ -88,42 +131,15 @@ func (m *memory) put(p []byte) {
 	m.spareBytes += size
 }
 
-// trimSpares follows a call of hold for memory that is no spare buffer.
-func (m *memory) trimSpares() {
-	if m.held+m.spareBytes > m.limit {
-		m.dropSpares()
+func (m *memory) poison(p []byte) {
+	if m.poisons {
+		for i := range p {
+			p[i] = 0xdb
+		}
 	}
 }
 
 func (m *memory) dropSpares() {
 	clear(m.spare[:])
 	m.spareBytes = 0
-}
-
-// A holderHeap implements heap.Interface. Its root holds the most memory.
-type holderHeap []*Conn
-
-func (h holderHeap) Len() int { return len(h) }
-
-func (h holderHeap) Less(i, j int) bool { return h[i].held > h[j].held }
-
-func (h holderHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].place = i + 1
-	h[j].place = j + 1
-}
-
-func (h *holderHeap) Push(x any) {
-	c := x.(*Conn)
-	*h = append(*h, c)
-	c.place = len(*h)
-}
-
-func (h *holderHeap) Pop() any {
-	last := len(*h) - 1
-	c := (*h)[last]
-	(*h)[last] = nil
-	*h = (*h)[:last]
-	c.place = 0
-	return c
 }

@@ -1,51 +1,36 @@
 package server
 
 import (
-	"log/slog"
+	"bytes"
 	"math/rand/v2"
 	"testing"
 )
 
-// Whatever the connections do, their buffers and the spare ones stay within the limit, and no
-// connection is closed while another one holds more.
-func TestMemoryLimit(t *testing.T) {
-	const limit = 1 << 16
-	for seed := range uint64(50) {
+// Buffers keep their own bytes, and together with the spare ones stay within the limit.
+func TestBuffers(t *testing.T) {
+	for seed := range uint64(20) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		l := &loop{service: &service{log: warnings{logger: slog.New(slog.DiscardHandler)}}, memory: memory{limit: limit}}
-		conns := make([]*Conn, 20)
+		m := &memory{limit: 1 << 16, poisons: true}
+		buffers := make([]buffer, 20)
 		for range 1000 {
-			before := map[*Conn]int{}
-			for i, c := range conns {
-				if c == nil || c.state == closing {
-					conns[i] = &Conn{loop: l, state: serving}
-				}
-				before[conns[i]] = conns[i].held
+			i := random.IntN(len(buffers))
+			b, n := &buffers[i], random.IntN(1<<random.IntN(16))
+			if bytes.Count(b.bytes(), []byte{byte(i)}) != b.len() {
+				t.Fatalf("seed %d: a buffer has the bytes of another one", seed)
 			}
-			c := conns[random.IntN(len(conns))]
-			b, n := []*buffer{&c.in, &c.out}[random.IntN(2)], random.IntN(1<<random.IntN(16))
-			if random.IntN(3) == 0 {
-				c.drop(b, n)
-				c.shrink(b)
+			if random.IntN(3) == 0 || b.growth(n) > m.free() {
+				m.drop(b, n)
+				m.shrink(b)
 			} else {
-				c.append(b, make([]byte, n))
+				m.append(b, bytes.Repeat([]byte{byte(i)}, n), responses)
 			}
-			total, mostOpen := 0, 0
-			for _, other := range conns {
-				total += cap(other.in.data) + cap(other.out.data)
-				if other.state == serving {
-					mostOpen = max(mostOpen, before[other])
-				}
+			total := 0
+			for _, b := range buffers {
+				total += cap(b.data)
 			}
-			for _, other := range conns {
-				if other != c && other.state == closing && before[other] < mostOpen {
-					t.Fatalf("seed %d: a holder of %d bytes was closed, and not one of %d", seed, before[other], mostOpen)
-				}
+			if total != m.total() || total+spareBytes(m) > m.limit {
+				t.Fatalf("seed %d: the buffers have %d bytes, %d are counted, and %d are spare", seed, total, m.total(), spareBytes(m))
 			}
-			if m := &l.memory; total != m.held || total+spareBytes(m) > limit {
-				t.Fatalf("seed %d: the buffers have %d bytes, %d are counted, and %d are spare", seed, total, m.held, spareBytes(m))
-			}
-			l.batch = l.batch[:0]
 		}
 	}
 }
@@ -61,14 +46,15 @@ func spareBytes(m *memory) (n int) {
 
 // A request that arrives byte by byte is copied about twice, and not once for each byte.
 func TestBufferGrowsInLinearTime(t *testing.T) {
-	c := &Conn{loop: &loop{memory: memory{limit: 1 << 30}}}
+	m := &memory{limit: 1 << 30}
+	var b buffer
 	const size = 1 << 18
 	copied := 0
 	for i := range size {
-		before := c.in.data
-		c.append(&c.in, []byte{'x'})
-		c.shrink(&c.in)
-		if i > 0 && &before[0] != &c.in.data[0] {
+		before := b.data
+		m.append(&b, []byte{'x'}, longRequests)
+		m.shrink(&b)
+		if i > 0 && &before[0] != &b.data[0] {
 			copied += i
 		}
 	}

@@ -178,7 +178,10 @@ func (r *rig) prepare(s *server.Server) {
 	}
 	s.OnClose = func(_ *server.Conn, err error) {
 		r.open.Add(-1)
-		r.closed <- err
+		select {
+		case r.closed <- err:
+		default: // a crowd has more closes, and reads none
+		}
 	}
 }
 
@@ -257,6 +260,16 @@ func (r *rig) dial(text string) net.Conn {
 	r.expect(c, "hello\n")
 	io.WriteString(c, text)
 	return c
+}
+
+func closeWrite(c net.Conn) { c.(interface{ CloseWrite() error }).CloseWrite() }
+
+func reset(c net.Conn) {
+	if secure, ok := c.(*tls.Conn); ok {
+		c = secure.NetConn()
+	}
+	c.(interface{ SetLinger(int) error }).SetLinger(0)
+	c.Close()
 }
 
 func (r *rig) expect(c io.Reader, want string) {

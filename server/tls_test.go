@@ -5,8 +5,6 @@ import (
 	"crypto/tls"
 	"io"
 	"net"
-	"net/netip"
-	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -14,7 +12,6 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail"
-	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/server"
 )
 
@@ -84,41 +81,21 @@ func TestBadRecordEndsGo(t *testing.T) {
 	}
 }
 
-// crypto/tls reports a missing close_notify as an ordinary EOF, so the test looks below it.
 func TestCloseNotify(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		r := start(t, &server.Server{}, ringtail.Config{}, tls.VersionTLS12)
-		const alert = 21
-		if rest, _ := io.ReadAll(r.dial("quit\n").(*tls.Conn).NetConn()); len(rest) == 0 || rest[0] != alert {
-			t.Errorf("the last bytes are %x", rest)
-		}
+		r.expectAlert(r.dial("quit\n"))
 	})
 }
 
-func TestHandshakesUseHalfOfTheCPUs(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
-	inVirtualTime(t, func(t *testing.T) {
-		var running atomic.Int32
-		r, s := newRig(t, ringtail.Config{}), &server.Server{Handler: lines}
-		addr, err := s.ListenTLS(r.host.LibOS(), netip.AddrPortFrom(r.ip, 0), &tls.Config{
-			GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-				running.Add(1)
-				<-hello.Context().Done()
-				return nil, errRefused
-			},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		r.addr = addr.String()
-		r.serve(s)
-		for range 10 {
-			go tls.Client(r.dialTCP(), &tls.Config{ServerName: "test"}).Handshake()
-		}
-		if time.Sleep(10 * time.Millisecond); running.Load() != 2 {
-			t.Errorf("%d handshakes run on 4 CPUs", running.Load())
-		}
-	})
+// expectAlert looks below TLS 1.2, because crypto/tls reports a missing close_notify as an ordinary
+// EOF.
+func (r *rig) expectAlert(c net.Conn) {
+	r.Helper()
+	const alert = 21
+	if rest, _ := io.ReadAll(c.(*tls.Conn).NetConn()); len(rest) == 0 || rest[0] != alert {
+		r.Errorf("the last bytes are %x", rest)
+	}
 }
 
 // Stalled handshakes hold up no other handshake, and end after ten seconds, or at a stop.
@@ -126,7 +103,7 @@ func TestStalledHandshakes(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		r := start(t, &server.Server{}, ringtail.Config{}, tls.VersionTLS13)
 		begin := time.Now()
-		stalled := r.stall(100)
+		stalled := r.stall(100, partOfHello)
 		for range 8 {
 			go tls.Client(r.dialTCP(), &tls.Config{ServerName: "blocks"}).Handshake()
 		}
@@ -141,7 +118,7 @@ func TestStalledHandshakes(t *testing.T) {
 			t.Errorf("the handshakes have ended after %v", got)
 		}
 		r.expectLog("took longer than 10s", 1)
-		r.stall(100)
+		r.stall(100, partOfHello)
 		begin = time.Now()
 		if err := r.stop(); err != nil || time.Since(begin) > time.Second {
 			t.Errorf("Serve has returned %v after %v", err, time.Since(begin))
@@ -151,38 +128,14 @@ func TestStalledHandshakes(t *testing.T) {
 }
 
 // stall returns connections that have sent the beginning of a handshake.
-func (r *rig) stall(count int) (conns []net.Conn) {
+func (r *rig) stall(count int, text string) (conns []net.Conn) {
 	for range count {
 		c := r.dialTCP()
-		io.WriteString(c, "\x16\x03\x01")
+		io.WriteString(c, text)
 		conns = append(conns, c)
 	}
 	synctest.Wait()
 	return conns
-}
-
-func TestFloodOfHandshakes(t *testing.T) {
-	testenv.FullOnly(t, "4,096 connections")
-	inVirtualTime(t, func(t *testing.T) {
-		var cfg ringtail.Config
-		cfg.Limits.ConnsPerPeer = 10_000
-		r := start(t, &server.Server{}, cfg, tls.VersionTLS13)
-		established := r.dial("")
-		r.stall(1)[0].Close() // leaves its place to another handshake
-		time.Sleep(time.Minute)
-		begin := time.Now()
-		oldest := r.stall(1)[0]
-		r.stall(4095)
-		r.expectLog("the slowest of 4096", 0)
-		r.expect(r.dial("echo a\n"), "a\n")
-		r.expectLast(oldest, "")
-		io.WriteString(established, "echo b\n")
-		r.expect(established, "b\n")
-		r.expectLog("the slowest of 4096", 1)
-		if got := time.Since(begin); got > time.Second {
-			t.Errorf("the clients have waited for %v", got)
-		}
-	})
 }
 
 func TestFailedHandshakeGetsItsAlert(t *testing.T) {
@@ -198,18 +151,5 @@ func TestFailedHandshakeGetsItsAlert(t *testing.T) {
 		time.Sleep(time.Minute)
 		r.expectLog("unsupported versions", 1)
 		r.expectCloses(0)
-	})
-}
-
-// The bytes of a handshake count, although crypto/tls holds them.
-func TestHandshakesCountAsBuffers(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		r := start(t, &server.Server{MaxBufferedBytes: 100_000}, ringtail.Config{}, tls.VersionTLS13)
-		for range 10 {
-			io.WriteString(r.dialTCP(), "\x16\x03\x01\x40\x00"+strings.Repeat("x", 15_000))
-			synctest.Wait()
-		}
-		r.expectLog("share of MaxBufferedBytes", 1)
-		r.expect(r.dial("echo a\n"), "a\n")
 	})
 }

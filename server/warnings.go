@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/internal/base/throttle"
+	"github.com/ringtail-net/ringtail/internal/contract/served"
 )
 
 // warnings logs each kind of event at most once a minute, because a client can cause most of them
@@ -14,7 +15,7 @@ import (
 type warnings struct {
 	logger *slog.Logger
 
-	panics, blocks, accepts, handshakes, requests, buffers throttle.Counter
+	panics, blocks, accepts, handshakes, waits, requests, stalls, buffers throttle.Counter
 }
 
 // panicked must be called by a deferred function, while the stack still shows the panic.
@@ -44,17 +45,28 @@ func (w *warnings) handshakeFailed(client netip.AddrPort, err error) {
 	}
 }
 
-func (w *warnings) tooLarge(client netip.AddrPort, limit int) {
-	if n := w.requests.Add(time.Now(), 1); n > 0 {
-		w.logger.Warn("server: a request larger than MaxRequestBytes has closed its connection",
-			"count", n, "client", client, "limit", limit)
+// closed logs the close of a connection if a limit on bytes has caused it.
+func (w *warnings) closed(client netip.AddrPort, reason served.Reason, err error) {
+	var events *throttle.Counter
+	switch reason {
+	case served.TooLarge:
+		events = &w.requests
+	case served.Stalled:
+		events = &w.stalls
+	case served.NoMemory:
+		events = &w.buffers
+	default:
+		return
+	}
+	if n := events.Add(time.Now(), 1); n > 0 {
+		w.logger.Warn("server: a limit has closed a connection", "count", n, "client", client, "error", err)
 	}
 }
 
-func (w *warnings) outOfMemory(client netip.AddrPort, share int) {
-	if n := w.buffers.Add(time.Now(), 1); n > 0 {
-		w.logger.Warn("server: a core's share of MaxBufferedBytes is used up, so the largest holder was closed",
-			"count", n, "client", client, "share", share)
+func (w *warnings) shortOfMemory(share int) {
+	if w.waits.Add(time.Now(), 1) > 0 {
+		w.logger.Warn("server: clients are waiting for memory; raise MaxBufferedBytes, "+
+			"or write long responses inside Conn.Go", "share", share)
 	}
 }
 

@@ -63,8 +63,20 @@ type Stats struct {
 	IP  IPStats  `json:"ip"`
 	UDP UDPStats `json:"udp"`
 
+	// Server is nil until package server uses the host. Only the hosts of package ringtail set it.
+	Server *ServerStats `json:"server,omitempty"`
+
 	// Cores has an entry for each core if the host has several.
 	Cores []CoreStats `json:"cores,omitempty"`
+}
+
+// ServerStats are the totals of all servers of package server on a host.
+type ServerStats struct {
+	// Closes counts the closed connections by reason, such as "idle" or "stalled". A failed TLS
+	// handshake counts only in FailedHandshakes.
+	Closes           map[string]uint64 `json:"closes"`
+	Handshakes       uint64            `json:"handshakes"`
+	FailedHandshakes uint64            `json:"failed_handshakes"`
 }
 
 // InterfaceStats are the statistics of one interface.

@@ -87,6 +87,19 @@ func (t *Text) Host(h stack.Stats) {
 	if len(h.Cores) > 0 {
 		t.cores(h.Cores)
 	}
+	if h.Server != nil {
+		t.server(h.Server)
+	}
+}
+
+func (t *Text) server(s *stack.ServerStats) {
+	var closes []Sample
+	for _, reason := range slices.Sorted(maps.Keys(s.Closes)) {
+		closes = append(closes, Count(s.Closes[reason], "reason", reason))
+	}
+	t.Counter("server_closes", "Connections that package server has closed, by reason.", closes...)
+	t.Counter("server_handshakes", "TLS handshakes that package server has completed.", Count(s.Handshakes))
+	t.Counter("server_failed_handshakes", "TLS handshakes of package server that have failed.", Count(s.FailedHandshakes))
 }
 
 // cores writes metrics with names of their own. A label on those of the host would change their series.

@@ -1,0 +1,185 @@
+package server
+
+import (
+	"fmt"
+	"syscall"
+
+	"github.com/ringtail-net/ringtail/internal/contract/served"
+)
+
+// This file decides who may take memory, and who waits. A core's share of MaxBufferedBytes is used
+// as follows:
+//
+//   - A Write cannot wait, so the service is called only while a quarter is free. Responses are
+//     sent or stall, so that wait always ends. An eighth is enough for begun work, and for a client
+//     whose last response was short, which keeps such clients going beside slow downloads.
+//   - Long requests share one half, and those that have begun go first. If they all wait for more,
+//     none would ever finish. So a few of them at a time may grow beyond that half.
+//   - While anybody waits, stalled clients are closed, and pops are short.
+
+const (
+	// shortBytes is the size up to which a request or a response is short. It is also the size of
+	// a pop, except in a bulk transfer.
+	shortBytes = 4 << 10
+	// bulkBytes is the size of a buffer in a bulk transfer.
+	bulkBytes = 64 << 10
+)
+
+var (
+	errNoMemory = fmt.Errorf("server: a request or a response does not fit into MaxBufferedBytes: %w", syscall.ENOBUFS)
+	errStalled  = fmt.Errorf("server: the client has stalled while others needed MaxBufferedBytes: %w", syscall.ENOBUFS)
+)
+
+// admission holds the connections of a core that wait for memory.
+type admission struct {
+	begunWrites, newWrites queue // they wait to call the service, or for a write of Conn.Go
+	begunReads, newReads   queue // they wait for the buffer of a long request
+
+	resumed *Conn  // has just left the front of a queue, and need not wait behind the others
+	last    *queue // newWrites or newReads, which take turns
+
+	stalled queue // the holders of memory that may be closed, the oldest first
+
+	reserve   int // the bytes that must be free before a connection takes more
+	finishers int // how many more requests may grow beyond the half for long requests
+
+	// usualSize is a moving average of the lengths of long requests. A long request gets that much
+	// at once. Otherwise far more requests would begin than can finish.
+	usualSize int
+}
+
+func newAdmission(share, maxRequestBytes int) admission {
+	largest := bufferSize(min(maxRequestBytes, share/2) + maxRecord + shortBytes)
+	return admission{
+		reserve:   max(share/4, min(largest, share)/2),
+		finishers: max(share/8/largest, 1),
+	}
+}
+
+func (a *admission) hasWaiters() bool {
+	return !(a.begunWrites.isEmpty() && a.newWrites.isEmpty() && a.begunReads.isEmpty() && a.newReads.isEmpty())
+}
+
+func (a *admission) isWaiting(c *Conn) bool {
+	return a.begunWrites.has(c) || a.newWrites.has(c) || a.begunReads.has(c) || a.newReads.has(c)
+}
+
+func (a *admission) remove(c *Conn) {
+	a.stalled.remove(c)
+	if a.hasWaiters() {
+		a.begunWrites.remove(c)
+		a.newWrites.remove(c)
+		a.begunReads.remove(c)
+		a.newReads.remove(c)
+	}
+}
+
+// isShortOfMemory reports whether stalled clients have to give up their memory.
+func (l *loop) isShortOfMemory() bool {
+	return l.admission.hasWaiters() || l.memory.total() > l.memory.limit
+}
+
+// admitWrite reports whether the service may write now. Otherwise the connection waits, and
+// advances when its turn has come.
+func (c *Conn) admitWrite() bool {
+	a := &c.loop.admission
+	own, reserve := &a.newWrites, a.reserve
+	if c.wasShort || c.job != nil || c.in.account == longRequests {
+		own, reserve = &a.begunWrites, a.reserve/2
+	}
+	if (own.isEmpty() || a.resumed == c) && c.loop.memory.hasReserve(reserve) {
+		return true
+	}
+	own.add(c)
+	return false
+}
+
+// addOutput appends p to the responses. It returns false if the connection is closing.
+func (c *Conn) addOutput(p []byte) bool {
+	m := &c.loop.memory
+	if c.state >= closing || !c.fits(c.out.growth(len(p))) {
+		return false
+	}
+	m.append(&c.out, p, responses)
+	return true
+}
+
+// fits reports whether n more bytes stay within the limit, and otherwise closes the connection.
+func (c *Conn) fits(n int) bool {
+	if n > 0 && n > c.loop.memory.free() {
+		c.abort(served.NoMemory, errNoMemory)
+		return false
+	}
+	return true
+}
+
+// pieceSize returns how much of a write of Conn.Go is buffered at a time. Short pieces let
+// thousands of downloads proceed together.
+func (l *loop) pieceSize() int {
+	m := &l.memory
+	if m.free()-bulkBytes >= m.limit/2 {
+		return bulkBytes
+	}
+	return min(shortBytes, bufferSize(m.limit/16+1))
+}
+
+// abandonMemory gives the memory of a closing connection to the others. A push, a job or the
+// running handler may still use a buffer, so only the garbage collector may reuse the buffers.
+func (c *Conn) abandonMemory() {
+	m := &c.loop.memory
+	c.loop.admission.remove(c)
+	c.recordRequest()
+	c.endFinishing()
+	m.abandon(&c.in)
+	m.abandon(&c.out)
+	if c.tls != nil {
+		m.abandon(&c.tls.out)
+	}
+}
+
+// nextQueue returns the queue whose first connection may continue, or else the queue of a stalled
+// connection that has to be closed. It returns nil if there is nothing to do.
+func (l *loop) nextQueue() *queue {
+	if !l.isShortOfMemory() {
+		return nil
+	}
+	a, m := &l.admission, &l.memory
+	mayRead := a.begunReads.isEmpty() && !a.newReads.isEmpty() && a.newReads.first().mayGrowInput()
+	mayWrite := !a.newWrites.isEmpty() && m.hasReserve(a.reserve)
+	switch {
+	case !a.begunWrites.isEmpty() && m.hasReserve(a.reserve/2):
+		return &a.begunWrites
+	case !a.begunReads.isEmpty() && a.begunReads.first().mayGrowInput():
+		return &a.begunReads
+	case mayWrite && (!mayRead || a.last != &a.newWrites):
+		return &a.newWrites
+	case mayRead:
+		return &a.newReads
+	case !a.stalled.isEmpty():
+		return &a.stalled
+	}
+	return nil
+}
+
+// admitSome lets some waiting connections continue, and closes stalled ones to make room for them.
+func (l *loop) admitSome() {
+	a := &l.admission
+	for range stepSize {
+		q := l.nextQueue()
+		if q == nil {
+			return
+		}
+		c := q.first()
+		q.remove(c)
+		if q == &a.newWrites || q == &a.newReads {
+			a.last = q
+		}
+		if q != &a.stalled {
+			a.resumed = c
+			c.advance()
+			a.resumed = nil
+		} else if c.isStalled() {
+			c.abort(served.Stalled, errStalled)
+		}
+	}
+}

@@ -1,0 +1,33 @@
+package server
+
+// LimitHandshakes replaces maxHandshakes, between Listen and Serve.
+func (s *Server) LimitHandshakes(n int) {
+	for _, l := range s.loops {
+		l.handshakes.free = n
+	}
+}
+
+// CoreMemory returns the capacity of the buffers of c's core. counted is the part that counts
+// towards the limit. It adds up the buffers themselves, and panics if the accounts disagree.
+func (c *Conn) CoreMemory() (counted, largestUncounted int) {
+	var used [numAccounts]int
+	for _, c := range c.loop.conns {
+		buffers := []buffer{c.in, c.out}
+		if c.tls != nil {
+			buffers = append(buffers, c.tls.out)
+		}
+		if c.job != nil {
+			buffers = append(buffers, c.job.input)
+		}
+		for _, b := range buffers {
+			used[b.account] += cap(b.data)
+			if b.account == lastReads {
+				largestUncounted = max(largestUncounted, cap(b.data))
+			}
+		}
+	}
+	if used != c.loop.memory.used {
+		panic("the accounts are wrong")
+	}
+	return used[longRequests] + used[responses], largestUncounted
+}

@@ -1,0 +1,123 @@
+package server
+
+import (
+	"fmt"
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/served"
+)
+
+// This file finds the clients that are idle, stalled or gone. Time is counted in sweeps, so a loop
+// that was blocked or had no CPU does not blame its clients.
+
+const (
+	// A client is stalled if the server has waited for it during stallSweeps sweeps, in which it
+	// has moved fewer than stallBytes.
+	stallInterval = time.Second
+	stallSweeps   = 3
+	stallBytes    = stallSweeps * 2 << 10
+
+	// idleSweeps is the number of sweeps in IdleTimeout. A connection may take two more to close.
+	idleSweeps = 8
+)
+
+var (
+	errIdle = fmt.Errorf("server: the connection was idle for IdleTimeout: %w", os.ErrDeadlineExceeded)
+	errGone = fmt.Errorf("server: the client has reset the connection, or no longer answers: %w", syscall.ECONNRESET)
+)
+
+// progress measures one direction of a connection while the server waits for the client. The zero
+// value begins a new wait.
+type progress struct {
+	moved  uint32 // the count of bytes when sweeps became 1
+	sweeps uint8
+}
+
+// check is called by each sweep that finds the server waiting. moved may wrap around.
+func (p *progress) check(moved uint32) {
+	switch {
+	case p.sweeps == 0 || moved-p.moved >= stallBytes:
+		*p = progress{moved: moved, sweeps: 1}
+	case !p.isStalled():
+		p.sweeps++
+	}
+}
+
+func (p *progress) isStalled() bool { return p.sweeps > stallSweeps }
+
+// awaitsBytes reports whether the server waits for the rest of a request or of a handshake.
+func (c *Conn) awaitsBytes() bool {
+	if c.state == handshaking && c.job != nil {
+		return c.job.try != nil
+	}
+	return c.isStarved && c.in.len() > 0 && c.isPopping && !c.isPushing && c.job == nil
+}
+
+func (c *Conn) isStalled() bool {
+	return c.sending.isStalled() || c.receiving.isStalled() && c.awaitsBytes()
+}
+
+// checkStall is the visit of the sweep for stalled clients.
+func (c *Conn) checkStall() {
+	switch {
+	case c.isPushing:
+		c.sending.check(uint32(c.tcpInfo().BytesAcked))
+	case !c.isPopping && c.tcpInfo().State == "CLOSED": // no completion would report that
+		c.abort(served.Network, errGone)
+		return
+	}
+	if c.awaitsBytes() {
+		c.receiving.check(c.received)
+	} else {
+		c.receiving = progress{}
+	}
+	stalled := &c.loop.admission.stalled
+	if c.state == handshaking && c.job != nil {
+		stalled = &c.loop.handshakes.stalled
+	}
+	if c.isStalled() {
+		stalled.add(c)
+	} else {
+		stalled.remove(c)
+	}
+}
+
+// checkIdle is the visit of the sweep for idle connections.
+func (c *Conn) checkIdle() {
+	c.idleSweeps++
+	switch {
+	case c.state == handshaking, !c.isPushing && (c.job != nil || c.loop.admission.isWaiting(c)):
+		c.idleSweeps = 0
+	case c.idleSweeps == 1: // a busy connection costs no query
+	case c.hasDelivered():
+		c.idleSweeps = 1
+	case c.idleSweeps <= idleSweeps:
+	case c.isPushing:
+		c.abort(served.Idle, errIdle)
+	default:
+		c.end(served.Idle, errIdle)
+		c.advance()
+	}
+}
+
+// hasDelivered reports whether the client has acknowledged any byte since the last call.
+func (c *Conn) hasDelivered() bool {
+	if !c.mayHaveUnacked {
+		return false
+	}
+	info, before := c.tcpInfo(), c.acked
+	c.acked = uint32(info.BytesAcked)
+	c.mayHaveUnacked = c.isPushing || info.BytesUnsent+info.BytesUnacked > 0
+	return c.acked != before
+}
+
+// tcpInfo returns the zero value on a transport that lacks the option. There only the completion of
+// a push shows progress.
+func (c *Conn) tcpInfo() api.TCPInfo {
+	option, _ := c.loop.lib.Option(c.qd, api.TCPInfo{})
+	info, _ := option.(api.TCPInfo)
+	return info
+}

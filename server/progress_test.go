@@ -1,0 +1,80 @@
+package server_test
+
+import (
+	"crypto/tls"
+	"io"
+	"os"
+	"runtime"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/server"
+)
+
+// onBothTCPs runs a test in virtual time on Ringtail's TCP and on gVisor's.
+func onBothTCPs(t *testing.T, test func(t *testing.T, cfg ringtail.Config)) {
+	for _, cfg := range []ringtail.Config{{TCP: "ringtail"}, {TCP: "gvisor"}} {
+		t.Run(cfg.TCP, func(t *testing.T) { inVirtualTime(t, func(t *testing.T) { test(t, cfg) }) })
+	}
+}
+
+// The download outlasts IdleTimeout both during a push and in TCP's own buffer.
+func TestSteadyDownloadIsNotIdle(t *testing.T) {
+	onBothTCPs(t, func(t *testing.T, cfg ringtail.Config) {
+		cfg.Faults = "delay=20ms,rate=64kbit"
+		cfg.ReadBuffer = 16 << 10 // ARP would time out behind a longer queue
+		r := start(t, &server.Server{IdleTimeout: 10 * time.Second}, cfg, 0)
+		c := r.dial("")
+		for range 2 {
+			io.WriteString(c, "big 600000\n")
+			r.expect(c, string(pattern(600_000)))
+		}
+		begin := time.Now()
+		r.expectClose(os.ErrDeadlineExceeded)
+		if got := time.Since(begin); got < 10*time.Second || got > 12500*time.Millisecond {
+			t.Errorf("the connection was closed after %v", got)
+		}
+	})
+}
+
+func TestIdleTimeoutSendsCloseNotify(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		r := start(t, &server.Server{}, ringtail.Config{}, tls.VersionTLS12)
+		r.expectAlert(r.dial(""))
+		r.expectClose(os.ErrDeadlineExceeded)
+	})
+}
+
+func TestVanishedClientsAreClosed(t *testing.T) {
+	onBothTCPs(t, func(t *testing.T, cfg ringtail.Config) {
+		cfg.Faults = "delay=1ms"
+		r := start(t, &server.Server{IdleTimeout: -1}, cfg, 0)
+		r.dial("")
+		r.dial("hang\n")
+		r.dial("hang\necho pipelined\n")
+		closeWrite(r.dial("hang\n"))
+		time.Sleep(10 * time.Minute)
+		r.expectCloses(0)
+		if err := r.client.SetFaults("drop=100%"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(170 * time.Second)
+		r.expectCloses(4)
+	})
+}
+
+func TestResetBehindAPipelinedRequest(t *testing.T) {
+	test := func(t *testing.T, cfg ringtail.Config) {
+		r := start(t, &server.Server{}, cfg, 0)
+		c := r.dial("echo a\nhang\necho pipelined\n")
+		r.expect(c, "a\n")
+		reset(c)
+		r.expectClose(syscall.ECONNRESET)
+	}
+	onBothTCPs(t, test)
+	if runtime.GOOS == "linux" {
+		test(t, ringtail.Config{HAL: "kernel:"})
+	}
+}
