@@ -60,8 +60,8 @@ func (c *Conn) abort(reason served.Reason, cause error) {
 		return
 	}
 	c.end(reason, cause)
-	if c.isPushing {
-		// TCP would keep its buffer for a client that does not read.
+	if c.isPushing || reason == served.Service {
+		// Without a reset, TCP would keep its buffer for a client that does not read.
 		_ = c.loop.lib.SetOption(c.qd, api.Linger(0)) // fails only if the connection has failed
 	}
 	c.close(0)
@@ -88,6 +88,8 @@ func (c *Conn) closeDone() {
 func (c *Conn) finish() {
 	l := c.loop
 	l.remove(c)
+	c.ignoresWake.Store(true)
+	c.ignoresAbort.Store(true)
 	if c.listener.tls == nil || c.tls != nil && c.tls.isEstablished {
 		l.counters.Closes[c.reason].Add(1)
 		l.service.log.closed(c.remote, c.reason, c.err)

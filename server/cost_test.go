@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"io"
+	"net"
 	"net/netip"
 	"runtime"
 	"runtime/metrics"
@@ -13,7 +14,8 @@ import (
 	"github.com/ringtail-net/ringtail/server"
 )
 
-func TestRequestAllocatesNothing(t *testing.T) {
+// dialWithoutChecks starts s on a host without Config.Strict, which allocates.
+func dialWithoutChecks(t *testing.T, s *server.Server) net.Conn {
 	if testenv.Race {
 		t.Skip("the race detector allocates")
 	}
@@ -24,11 +26,35 @@ func TestRequestAllocatesNothing(t *testing.T) {
 	}
 	t.Cleanup(func() { host.Close() })
 	r.host, r.client, r.ip = host, host, netip.MustParseAddr("10.0.0.1")
-	s := &server.Server{Handler: lines}
 	r.listen(s, 0)
 	r.serve(s)
-	c := r.dialTCP()
-	defer c.Close()
+	return r.dialTCP()
+}
+
+func TestWakeAllocatesNothing(t *testing.T) {
+	opened := make(chan *server.Conn, 1)
+	c := dialWithoutChecks(t, &server.Server{
+		Handler: lines,
+		OnOpen: func(c *server.Conn) error {
+			opened <- c
+			return nil
+		},
+		OnWake: func(c *server.Conn, _ bool) error {
+			_, err := c.Write(longResponse[7:8])
+			return err
+		},
+	})
+	served, got := <-opened, make([]byte, 1)
+	if n := testing.AllocsPerRun(1000, func() {
+		served.Wake()
+		c.Read(got)
+	}); n > 0 || got[0] != 7 {
+		t.Errorf("a wake allocates %v times, and the message is %v", n, got)
+	}
+}
+
+func TestRequestAllocatesNothing(t *testing.T) {
+	c := dialWithoutChecks(t, &server.Server{Handler: lines})
 	// The second request is split, so that it passes through a buffer.
 	first, second, response := []byte("echo a\necho"), []byte(" b\n"), make([]byte, 2)
 	if n := testing.AllocsPerRun(1000, func() {

@@ -23,6 +23,12 @@
 // slow request to another goroutine. If all requests of a service block, for example on a database,
 // the net API is faster.
 //
+// # Sending without a request
+//
+// To push a message, to send a heartbeat, or to answer requests out of order, a service stores the
+// message itself and calls [Conn.Wake], from any goroutine. The loop then calls [Server.OnWake],
+// which writes the message. The repository's examples/chat is a WebSocket chat built in this way.
+//
 // # Overload
 //
 // An overloaded server finishes the work that it has begun before it takes more, and closes only
@@ -48,9 +54,8 @@
 //
 // # What it leaves out
 //
-// A server only responds on the connection that it has read from. For UDP, use
-// [api.Net.ListenPacket] or [api.LibOS.PopBatch] on the same host. For an outgoing connection, call
-// [api.Net.Dial] inside Conn.Go. To send messages from other goroutines, as a chat does, let a
-// function of Conn.Go read them from a channel. If the client must be able to send meanwhile, or
-// must get a farewell at a stop, use the net API.
+// There are no timers, because time.AfterFunc(d, c.Wake) is one. There are no outgoing connections:
+// call [api.Net.Dial] inside Conn.Go, and write a proxy on the net API, where it is shorter and
+// faster. A protocol with STARTTLS needs the net API too. For UDP, use [api.Net.ListenPacket] or
+// [api.LibOS.PopBatch] on the same host.
 package server

@@ -26,11 +26,11 @@ var (
 	errGoexit   = errors.New("a function of the service has called runtime.Goexit")
 )
 
-// Write adds a copy of p to the responses, which are sent after the call of Handler or OnOpen. It
-// never blocks. If the responses do not fit into MaxBufferedBytes, it closes the connection and
+// Write adds a copy of p to the responses, which are sent after the calling function has returned.
+// It never blocks. If the responses do not fit into MaxBufferedBytes, it closes the connection and
 // fails, so write a very long response inside [Conn.Go].
 //
-// Only the connection's own Handler and OnOpen may call Write. Elsewhere it panics.
+// Only the connection's own Handler, OnOpen and OnWake may call Write. Elsewhere it panics.
 func (c *Conn) Write(p []byte) (int, error) {
 	c.checkCaller("Write")
 	if !c.addOutput(p) {
@@ -49,8 +49,8 @@ func (c *Conn) AvailableBuffer() []byte {
 
 func (c *Conn) checkCaller(method string) {
 	if !c.isCalling {
-		panic("server: " + method + " was called outside the connection's own Handler and OnOpen; " +
-			"a function of Conn.Go writes to its argument")
+		panic("server: " + method + " was called outside the connection's own Handler, OnOpen and OnWake; " +
+			"a function of Conn.Go writes to its argument, and others call Wake")
 	}
 }
 
@@ -62,15 +62,22 @@ func (c *Conn) callService() {
 	if c.state == opening {
 		c.open()
 	}
+	// Requests and wakes take turns, because either may use up the output or begin a job.
+	if c.isWoken && c.wakeGoesFirst && c.admitCall() {
+		c.callOnWake(false)
+	}
 	if !c.needsInput() && !c.isYielding && c.admitCall() {
 		c.serveBuffered()
+	}
+	if c.isWoken && c.admitCall() {
+		c.callOnWake(false)
 	}
 	switch {
 	case c.job != nil:
 	case c.loop.isStopping:
-		c.end(served.Stop, nil)
+		c.endNormally(served.Stop)
 	case c.hasEOF && c.needsInput() && c.state == serving:
-		c.end(served.Client, nil)
+		c.endNormally(served.Client)
 	}
 }
 
@@ -88,6 +95,7 @@ func (c *Conn) serve(in []byte) (consumed int) {
 	l := c.loop
 	limit := l.service.maxRequestBytes
 	c.isStarved = false
+	c.wakeGoesFirst = true
 	for calls := 0; consumed < len(in) && c.mayCall() && !l.isStopping; calls++ {
 		if calls == requestsPerTurn {
 			c.isYielding = true
@@ -138,7 +146,7 @@ func (c *Conn) open() {
 	}
 }
 
-// call calls Handler or OnOpen, and returns how many bytes the function has consumed.
+// call calls Handler, OnOpen or OnWake, and returns how many bytes the function has consumed.
 func (c *Conn) call(f func(*Conn, []byte) (int, error), in []byte) int {
 	written := c.out.len()
 	c.isCalling = true

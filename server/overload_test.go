@@ -36,6 +36,7 @@ var (
 // A crowd is a server with clients that keep reconnecting.
 type crowd struct {
 	*rig
+	room      room
 	ctx       context.Context
 	cancel    context.CancelFunc
 	clients   sync.WaitGroup
@@ -49,12 +50,13 @@ func newCrowd(t *testing.T, seed uint64, cores int, version uint16) *crowd {
 	w.ctx, w.cancel = context.WithCancel(t.Context())
 	s := &server.Server{MaxBufferedBytes: cores * crowdShare, MaxRequestBytes: longSize + 100}
 	s.Handler = func(c *server.Conn, in []byte) (int, error) {
-		n, err := lines(c, in)
+		n, err := w.room.handle(c, in)
 		if n > 0 {
 			w.checkMemory(c)
 		}
 		return n, err
 	}
+	s.OnWake = w.room.onWake
 	w.prepare(s)
 	w.listen(s, version)
 	s.LimitHandshakes(crowdHandshakes)
@@ -109,7 +111,7 @@ func (w *crowd) greet(c net.Conn) (net.Conn, error) {
 }
 
 // healthy returns a client that moves 10 KB in each pause, and checks its responses.
-func (w *crowd) healthy(request string, want []byte, pause time.Duration) func(net.Conn) error {
+func (w *crowd) healthy(rounds int, request string, want []byte, pause time.Duration) func(net.Conn) error {
 	const piece = 10_000
 	return func(c net.Conn) error {
 		c, err := w.greet(c)
@@ -117,7 +119,7 @@ func (w *crowd) healthy(request string, want []byte, pause time.Duration) func(n
 			return err
 		}
 		got := make([]byte, piece)
-		for range 3 {
+		for range rounds {
 			for at := 0; at < len(request); at += piece {
 				time.Sleep(pause)
 				io.WriteString(c, request[at:min(at+piece, len(request))])
@@ -180,6 +182,7 @@ func (w *crowd) stalledKinds() []func(net.Conn) error {
 		w.stalling(true, fmt.Sprintln("big", longSize), read),
 		w.stalling(true, fmt.Sprintln("stream", longSize), rest),
 		w.stalling(true, "hang "+longRequest+"\nx", reset),
+		w.stalling(true, "join\n", rest),
 		w.stalling(false, partOfHello, rest),
 		w.stalling(false, partOfHello, write),
 	}
@@ -211,11 +214,23 @@ func mixClients(t *testing.T, seed uint64) {
 	for _, kind := range healthyKinds {
 		for _, pause := range []time.Duration{0, time.Second} {
 			healthy.Go(func() {
-				if err := w.connect(w.healthy(kind.request, kind.response, pause)); err != nil {
+				if err := w.connect(w.healthy(3, kind.request, kind.response, pause)); err != nil {
 					t.Errorf("%s with pauses of %v: %v; the closes are %v", kind.name, pause, err, w.host.Counters().Server.Closes)
 				}
 			})
 		}
+	}
+	const messages = 5
+	for range 3 {
+		healthy.Go(func() {
+			if err := w.connect(w.healthy(1, "join\n", bytes.Repeat(longResponse, messages), 0)); err != nil {
+				t.Error("a subscriber:", err)
+			}
+		})
+	}
+	for range messages {
+		time.Sleep(time.Duration(random.IntN(3000)) * time.Millisecond)
+		w.room.say(string(longResponse))
 	}
 	deadlock := time.AfterFunc(20*time.Minute, w.cancel)
 	defer deadlock.Stop()
@@ -231,7 +246,7 @@ func TestTooManyHealthyClients(t *testing.T) {
 		completed := func(clients int) (n int64) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newCrowd(t, 1, 1, 0)
-				w.add(clients, rand.New(rand.NewPCG(1, 0)), w.healthy(kind.request, kind.response, time.Second))
+				w.add(clients, rand.New(rand.NewPCG(1, 0)), w.healthy(3, kind.request, kind.response, time.Second))
 				time.Sleep(time.Minute)
 				w.completed.Store(0)
 				time.Sleep(2 * time.Minute)

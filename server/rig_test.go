@@ -312,6 +312,7 @@ func (r *rig) expectCloses(want int) {
 
 func (r *rig) expectLog(text string, count int) {
 	r.Helper()
+	synctest.Wait() // a client sees its close before the server logs it
 	if log := r.log.String(); strings.Count(log, text) != count {
 		r.Errorf("want %q %d times in the log:\n%s", text, count, log)
 	}

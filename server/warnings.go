@@ -28,7 +28,7 @@ func (w *warnings) panicked(client netip.AddrPort, err error) {
 
 func (w *warnings) loopBlocked() {
 	if w.blocks.Add(time.Now(), 1) > 0 {
-		w.logger.Warn("server: all clients of a core are waiting for Handler, OnOpen or OnClose; "+
+		w.logger.Warn("server: all clients of a core are waiting for Handler, OnOpen, OnWake or OnClose; "+
 			"move slow or blocking work to Conn.Go", "waited", maxBatchTime)
 	}
 }
