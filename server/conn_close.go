@@ -29,6 +29,33 @@ func (c *Conn) linger() time.Duration {
 	return lingerTime
 }
 
+// closeWhenSent advances an ending connection without a job.
+//
+// With direct calls, the FIN travels with the last response, and the connection discards bytes until
+// the client closes. The close then need not wait, which lets the host reuse the socket. If the
+// client is slow to close, checkStall leaves it to a graceful close, which has a timeout.
+func (c *Conn) closeWhenSent() {
+	c.loop.memory.release(&c.in)
+	if linger := c.linger(); c.stream == nil || linger != lingerTime {
+		if !c.isPushing {
+			c.close(linger)
+		}
+		return
+	}
+	if !c.isShut && (!c.isPushing || c.hasRequestedLastPush()) {
+		c.isShut = true
+		c.loop.lingering++
+		c.request(callShut)
+	}
+	if c.isShut && !c.isPopping {
+		c.pop()
+	}
+}
+
+func (c *Conn) hasRequestedLastPush() bool {
+	return c.calls&callPush != 0 && c.wireBuffer().len() <= maxPush && (c.tls == nil || c.tls.hasSentEOF)
+}
+
 // end closes the connection once its responses have been sent. The first error decides what OnClose
 // and the counters report.
 func (c *Conn) end(reason served.Reason, cause error) {
@@ -72,6 +99,10 @@ func (c *Conn) abort(reason served.Reason, cause error) {
 
 func (c *Conn) close(timeout time.Duration) {
 	c.state = closing
+	c.stream = nil // the host may reuse it
+	if c.isShut {
+		c.loop.lingering--
+	}
 	c.loop.submit(api.OpClose, c.qd, timeout)
 	c.abandonMemory()
 	c.leaveHandshakes()

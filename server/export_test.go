@@ -1,5 +1,11 @@
 package server
 
+import (
+	"sync"
+
+	"github.com/ringtail-net/ringtail/api"
+)
+
 // LimitHandshakes replaces maxHandshakes, between Listen and Serve.
 func (s *Server) LimitHandshakes(n int) {
 	for _, l := range s.loops {
@@ -31,3 +37,13 @@ func (c *Conn) CoreMemory() (counted, largestUncounted int) {
 	}
 	return used[longRequests] + used[responses], largestUncounted
 }
+
+// UseOnlyQueues turns the direct calls off, between Listen and Serve.
+func (s *Server) UseOnlyQueues() {
+	for _, l := range s.loops {
+		l.direct.core = new(sync.Mutex) // no stream has this core
+	}
+}
+
+// QueueStats returns the counters of the LibOS of c's loop.
+func (c *Conn) QueueStats() api.Stats { return c.loop.lib.Stats() }

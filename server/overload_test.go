@@ -192,7 +192,7 @@ func (w *crowd) stalledKinds() []func(net.Conn) error {
 // and want up to ten times the limits.
 func TestHealthyClientsBesideStalledOnes(t *testing.T) {
 	for seed := range uint64(testenv.Size(2, 4, 60)) {
-		t.Run(fmt.Sprint(seed, []string{"", "/" + unseeded}[seed/3%2]), func(t *testing.T) {
+		t.Run(fmt.Sprint(seed, "/", []string{unseeded, "seeded", onlyQueues}[(seed+seed/3)%3]), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { mixClients(t, seed) })
 		})
 	}

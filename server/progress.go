@@ -63,6 +63,9 @@ func (c *Conn) isStalled() bool {
 // checkStall is the visit of the sweep for stalled clients.
 func (c *Conn) checkStall() {
 	switch {
+	case c.isShut && !c.isPushing:
+		c.close(lingerTime)
+		return
 	case c.isPushing:
 		c.sending.check(uint32(c.tcpInfo().BytesAcked))
 	case !c.isPopping && c.tcpInfo().State == "CLOSED": // no completion would report that

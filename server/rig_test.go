@@ -220,6 +220,9 @@ func tlsConfigs(version uint16) (ofServer, ofClient *tls.Config) {
 }
 
 func (r *rig) serve(s *server.Server) {
+	if strings.Contains(r.Name(), "/"+onlyQueues) {
+		s.UseOnlyQueues()
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
 		r.result <- s.Serve(ctx)
@@ -318,13 +321,16 @@ func (r *rig) expectLog(text string, count int) {
 	}
 }
 
-// unseeded is the name of the subtests in which openHost opens hosts without a seed.
-const unseeded = "unseeded"
+// These names of subtests change the rig.
+const (
+	unseeded   = "unseeded" // openHost opens hosts without a seed
+	onlyQueues = "queues"   // the server makes no direct calls, as on kernel: and in sim
+)
 
-// inVirtualTime runs a test twice: on hosts with a seed, as in the tests of users, and on hosts
-// without one, which defer work and reuse sockets as in production.
+// inVirtualTime runs a test three times: on hosts with a seed, as in the tests of users; on hosts
+// without one, which defer work and reuse sockets as in production; and on the queue API alone.
 func inVirtualTime(t *testing.T, test func(t *testing.T)) {
-	for _, name := range []string{"seeded", unseeded} {
+	for _, name := range []string{"seeded", unseeded, onlyQueues} {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 	}
 }

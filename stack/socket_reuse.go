@@ -15,7 +15,7 @@ import "github.com/ringtail-net/ringtail/internal/contract/direct"
 // CloseHeld implements direct.Stream.
 func (s *socket) CloseHeld(when direct.When) bool {
 	e := s.e
-	if !s.isReusable || !s.mayCallDirect() || s.blocked || s.flow.Linger() > 0 {
+	if !s.isReusable || !s.mayCallDirect() || s.blocked || s.flow.Linger() > 0 || s.flow.HasReader() {
 		return false
 	}
 	// The FIN is deferred until Release at least, and only a turn would tell a drain of the close.

@@ -1,0 +1,33 @@
+package direct
+
+import "sync"
+
+// A LoopStream is a [Stream] for an event loop that keeps its own record of the pending calls, and
+// so needs no op, token or completion for them. The loop locks the core once for a batch of calls:
+//
+//	core.Lock()
+//	for _, c := range batch {
+//		c.isSent = c.stream.SendHeld(c.response, false, direct.Later)
+//		c.isAwaited = c.stream.AwaitHeld(c)
+//	}
+//	core.Unlock()
+//
+// The stream also has a descriptor of the queue API, which executes the declined calls and the
+// close. The loop must not use the stream after it has submitted that close. It must not send while
+// a push is pending on the descriptor, or await while a pop is.
+type LoopStream interface {
+	Stream
+
+	// Locker returns the lock of the stream's core, or nil if the stream would decline all calls.
+	// The results are equal for the streams of one core. Lock is like Hold, but waits, so the
+	// caller may hold no other lock. Unlock sends the written bytes.
+	Locker() sync.Locker
+
+	// SendHeld accepts all of p, which may be empty, or does nothing and returns false. With fin it
+	// also shuts the stream down for writing. With Now it rings the doorbell before Unlock.
+	SendHeld(p []byte, fin bool, when When) bool
+
+	// AwaitHeld gives r the buffered bytes or the EOF, or else the next segment when it arrives.
+	// Filled then follows Alloc at once. Otherwise AwaitHeld does nothing and returns false.
+	AwaitHeld(r EOFReader) bool
+}

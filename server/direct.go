@@ -1,0 +1,234 @@
+package server
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/ringtail-net/ringtail/internal/base/friend"
+	"github.com/ringtail-net/ringtail/internal/base/prefetch"
+	"github.com/ringtail-net/ringtail/internal/contract/direct"
+)
+
+// This file is an optimization. On Ringtail's TCP, a push and a short pop need no op, token, SGA or
+// completion. The loop locks the core to take what has arrived, calls the service without the lock,
+// and locks the core again to send. Whatever the core declines goes through the queue API, which
+// also reports all errors.
+
+// directCalls holds the direct calls of a loop's connections.
+type directCalls struct {
+	core    sync.Locker // nil until a connection has a stream
+	callers []*Conn     // the connections whose calls wait for executeCalls
+	spare   []*Conn     // the memory for the next list of callers
+	taken   []arrival   // the loop is handling these
+	arrived []arrival   // guarded by core
+}
+
+// An arrival is the result of a direct pop. If it has neither data nor EOF, the pop needs an op.
+// Each element of a list of arrivals owns its memory, which the next arrival in that place reuses.
+type arrival struct {
+	conn  *Conn
+	data  []byte
+	isEOF bool
+}
+
+const (
+	// maxSpareArrivals limits the memory that remains after a burst.
+	maxSpareArrivals = 1024
+	// minSegment is the size of a full segment on any path (RFC 9293, section 3.7.1), less options.
+	minSegment = 496
+)
+
+// calls is a set of direct calls on a connection, which are executed in this order.
+type calls uint8
+
+const (
+	callPush calls = 1 << iota
+	callShut
+	callPop
+)
+
+// adopt returns stream if it can take the loop's direct calls, and otherwise nil.
+func (d *directCalls) adopt(stream direct.LoopStream) direct.LoopStream {
+	if stream == nil {
+		return nil
+	}
+	core := stream.Locker()
+	if d.core == nil {
+		d.core = core
+	}
+	if core == nil || core != d.core {
+		return nil
+	}
+	return stream
+}
+
+// request adds a direct call to the next batch.
+func (c *Conn) request(call calls) {
+	if d := &c.loop.direct; c.calls == 0 {
+		d.callers = append(d.callers, c)
+	}
+	c.calls |= call
+}
+
+// executeCalls executes the requested calls with one doorbell, and handles their results.
+func (d *directCalls) executeCalls() {
+	conns := d.callers
+	if len(conns) == 0 {
+		return
+	}
+	d.callers, d.spare = d.spare[:0], conns
+	when := direct.Later
+	if len(conns) == 1 {
+		when = direct.Now
+	}
+	d.core.Lock()
+	for _, c := range conns {
+		c.declined = c.execute(when)
+	}
+	d.core.Unlock()
+	for _, c := range conns {
+		c.callsDone()
+	}
+	clear(conns)
+}
+
+func (c *Conn) execute(when direct.When) (declined calls) {
+	if c.stream == nil {
+		return c.calls
+	}
+	if sends := c.calls &^ callPop; sends != 0 && !c.stream.SendHeld(c.nextPush(), sends&callShut != 0, when) {
+		declined = sends
+	}
+	if c.calls&callPop != 0 && !c.stream.AwaitHeld((*reader)(c)) {
+		declined |= callPop
+	}
+	return declined
+}
+
+func (c *Conn) callsDone() {
+	done := c.calls &^ c.declined
+	c.calls = 0
+	if c.state >= closing {
+		return
+	}
+	if c.declined&callPush != 0 {
+		c.submitPush()
+	}
+	if c.declined&callPop != 0 {
+		c.submitPop(shortBytes)
+	}
+	if c.declined&callShut != 0 {
+		c.stream = nil // leaves the end to the queue API
+	}
+	if done&callPush != 0 {
+		c.pushDone(len(c.nextPush()))
+	}
+	if !c.onlyAwaitsRequest() {
+		c.advance()
+	}
+}
+
+// onlyAwaitsRequest reports the usual case in which advance would do nothing.
+func (c *Conn) onlyAwaitsRequest() bool {
+	return c.state == serving && c.isPopping && c.in.data == nil && c.out.data == nil &&
+		c.job == nil && c.tls == nil && !c.isWoken && !c.loop.isStopping
+}
+
+// handleArrivals handles the results of the direct pops.
+func (d *directCalls) handleArrivals() {
+	if d.core == nil {
+		return
+	}
+	d.core.Lock()
+	d.taken, d.arrived = d.arrived, d.taken[:0]
+	for i := range d.taken {
+		if a := &d.taken[i]; len(a.data) >= minSegment {
+			a.addLaterSegments()
+		}
+	}
+	d.core.Unlock()
+	for i := range d.taken {
+		d.taken[i].handle()
+	}
+	if len(d.taken) > maxSpareArrivals {
+		d.taken = slices.Clone(d.taken[:maxSpareArrivals])
+	}
+}
+
+// addLaterSegments lets the handler read a request of a few segments in place. The core is locked.
+func (a *arrival) addLaterSegments() {
+	stream, had := a.conn.stream, len(a.data)
+	if stream == nil {
+		return
+	}
+	if n := min(stream.UnreadHeld(), shortBytes-had); n > 0 {
+		a.data = slices.Grow(a.data, n)[:had+n]
+		stream.ReadHeld(a.data[had:])
+	}
+}
+
+func (a *arrival) handle() {
+	c := a.conn
+	a.conn = nil
+	if c.state >= closing {
+		return
+	}
+	if len(a.data) == 0 && !a.isEOF {
+		c.submitPop(shortBytes)
+		return
+	}
+	c.isPopping = false
+	if a.isEOF {
+		c.hasEOF = true
+	} else if isKept := c.receive(a.data); isKept {
+		a.data = nil // the memory stays with the job
+	}
+	c.loop.memory.poison(a.data)
+	c.advance()
+}
+
+// A reader implements direct.EOFReader. Any goroutine may call it with the core's lock, so it uses
+// no field of the connection that changes.
+type reader Conn
+
+func (r *reader) Alloc(n int) []byte {
+	a := r.arrive()
+	n = min(n, shortBytes)
+	a.data = slices.Grow(a.data, n)[:n]
+	return a.data
+}
+
+func (r *reader) Filled(n int) {
+	arrived := r.loop.direct.arrived
+	a := &arrived[len(arrived)-1]
+	a.data = a.data[:n]
+}
+
+func (r *reader) ReachedEOF() bool {
+	r.arrive().isEOF = true
+	return true
+}
+
+func (r *reader) Op() any {
+	r.arrive()
+	return nil
+}
+
+func (r *reader) Prefetch(need direct.Need) {
+	if need == direct.Itself {
+		prefetch.Of(r).Load(hotBytes)
+	}
+}
+
+// arrive adds an empty arrival.
+func (r *reader) arrive() *arrival {
+	d := &r.loop.direct
+	n := len(d.arrived)
+	if n == 0 {
+		friend.Of(r.loop.lib.Net()).Interrupt()
+	}
+	d.arrived = slices.Grow(d.arrived, 1)[:n+1]
+	a := &d.arrived[n]
+	a.conn, a.data, a.isEOF = (*Conn)(r), a.data[:0], false
+	return a
+}

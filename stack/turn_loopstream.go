@@ -1,0 +1,78 @@
+package stack
+
+import (
+	"sync"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/direct"
+	"github.com/ringtail-net/ringtail/internal/contract/draining"
+)
+
+// This file has the calls by which package server reads and writes.
+
+var _ direct.LoopStream = (*socket)(nil)
+
+// A coreLock is the result of Locker.
+type coreLock struct{ e *engine }
+
+func (l coreLock) Lock() { l.e.loop.Lock() }
+
+func (l coreLock) Unlock() {
+	l.e.Release(direct.Now)
+	if !l.e.loop.MayDefer() { // Release has left the writes to a turn
+		l.e.loop.RunPosted()
+	}
+}
+
+// Locker implements direct.LoopStream. isReusable marks an accepted flow, and needs no lock.
+func (s *socket) Locker() sync.Locker {
+	if !s.isReusable {
+		return nil
+	}
+	return coreLock{s.e}
+}
+
+// SendHeld implements direct.LoopStream.
+func (s *socket) SendHeld(p []byte, fin bool, when direct.When) bool {
+	if !s.mayCallDirect() || !s.hasRoom(max(len(p), 1)) {
+		return false
+	}
+	e, f := s.e, s.flow
+	now := e.clock.KeepFrozen()
+	if len(p) > 0 {
+		f.Append(p, now)
+	}
+	switch {
+	case fin:
+		_ = f.Shutdown(api.ShutWrite) // hasRoom has checked the state
+		s.conn.shut |= api.ShutWrite
+	case when == direct.Now:
+		f.SendNow()
+	default:
+		f.SendWithoutDoorbell()
+	}
+	s.conn.idleAt = now + int64(draining.IdleAfterWrite)
+	e.countWrite()
+	e.loop.AddWrite(now)
+	return true
+}
+
+// AwaitHeld implements direct.LoopStream.
+func (s *socket) AwaitHeld(r direct.EOFReader) bool {
+	f := s.flow
+	switch {
+	case !s.mayCallDirect() || f.HasReader():
+		return false
+	case !f.IsReadable():
+		s.e.endFanOut()
+		f.BeginEagerRead(r)
+	case f.Unread() > 0:
+		p := r.Alloc(f.Unread())
+		n := min(len(p), f.Unread())
+		s.ReadHeld(p[:n])
+		r.Filled(n)
+	default:
+		return f.IsAtEOF() && r.ReachedEOF()
+	}
+	return true
+}
