@@ -16,7 +16,7 @@ type fuzzedOpening struct {
 	listener *Listener[bool] // nil: it dials
 	isActive bool            // o is in use
 	offer    Offer
-	secret   Secret
+	secret   InitialSecret
 
 	peerSeq uint32    // of the peer's last SYN
 	syns    []sentSYN // the last one is what the peer answers

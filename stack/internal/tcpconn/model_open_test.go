@@ -7,7 +7,7 @@ type opener struct {
 	HalfOpen
 	listener *Listener[bool] // nil: the host dials
 	isActive bool            // the HalfOpen is in use
-	secret   Secret
+	secret   InitialSecret
 	offer    Offer
 	lacks    lacks
 

@@ -79,7 +79,7 @@ const (
 )
 
 // Dial initializes o as a connection in SYN-SENT.
-func (o *HalfOpen) Dial(id *ID, offer Offer, secret *Secret, now int64) {
+func (o *HalfOpen) Dial(id *ID, offer Offer, secret *InitialSecret, now int64) {
 	o.begin(id, offer, secret, now)
 	o.dialed = true
 	o.ecn = offer.ECN
@@ -90,7 +90,7 @@ func (o *HalfOpen) Dial(id *ID, offer Offer, secret *Secret, now int64) {
 
 // Answer initializes o as a connection in SYN-RECEIVED. It does not acknowledge any payload of the
 // SYN, so the peer retransmits that data.
-func (o *HalfOpen) Answer(id *ID, syn *Segment, offer Offer, secret *Secret, now int64) {
+func (o *HalfOpen) Answer(id *ID, syn *Segment, offer Offer, secret *InitialSecret, now int64) {
 	o.begin(id, offer, secret, now)
 	// A SYN must be Not-ECT. Any other value suggests that the path overwrites the ECN field
 	// (RFC 3168, section 6.1.1).
@@ -98,7 +98,7 @@ func (o *HalfOpen) Answer(id *ID, syn *Segment, offer Offer, secret *Secret, now
 	o.takeSYN(syn)
 }
 
-func (o *HalfOpen) begin(id *ID, offer Offer, secret *Secret, now int64) {
+func (o *HalfOpen) begin(id *ID, offer Offer, secret *InitialSecret, now int64) {
 	mss := min(max(offer.MSS, 1), math.MaxUint16)
 	window := min(offer.ReadBuffer, math.MaxUint16)
 	if window > mss {

@@ -30,11 +30,26 @@ func (k *Secret) derive(number int64) Secret {
 	return sha256.Sum256(b[:])
 }
 
+// An InitialSecret is the key for initial sequence numbers and timestamps. They come from SipHash
+// under the first half of Key, as on Linux.
+type InitialSecret struct {
+	Key Secret
+	// UsesSHA256 selects a slower hash, on which the released runs of simulations depend.
+	UsesSHA256 bool
+}
+
+func (k *InitialSecret) hash(id *ID) uint64 {
+	if k.UsesSHA256 {
+		return k.Key.hash(id, 0)
+	}
+	return sipHash((*[16]byte)(k.Key[:]), id[:])
+}
+
 // initialNumbers returns a connection's initial sequence number (RFC 6528, section 3), and the
 // value of its timestamp clock at time 0 (RFC 7323, section 7.1). A later connection with the same
 // ID has higher sequence numbers and timestamps, so its SYN can end a TIME-WAIT. The initial
 // sequence number grows by one every 64 ns, as on Linux.
-func (k *Secret) initialNumbers(id *ID, now int64) (iss, clockZero uint32) {
-	h := k.hash(id, 0)
+func (k *InitialSecret) initialNumbers(id *ID, now int64) (iss, clockZero uint32) {
+	h := k.hash(id)
 	return uint32(h) + uint32(now>>6), uint32(h >> 32)
 }

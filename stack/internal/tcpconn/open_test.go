@@ -11,7 +11,7 @@ var usualOffer = Offer{MSS: 1460, ReadBuffer: 1 << 20, MaxReadBuffer: 4 << 20}
 func TestInitialSequenceNumbers(t *testing.T) {
 	dial := func(id ID, secret Secret, at time.Duration) (s Segment) {
 		var o HalfOpen
-		o.Dial(&id, usualOffer, &secret, int64(at))
+		o.Dial(&id, usualOffer, &InitialSecret{Key: secret}, int64(at))
 		o.Next(&s, int64(at))
 		return s
 	}
@@ -19,7 +19,7 @@ func TestInitialSequenceNumbers(t *testing.T) {
 	if later := dial(ID{}, Secret{}, time.Second); later.Seq-first.Seq != 1e9/64 || later.TSVal-first.TSVal != 1000 {
 		t.Errorf("in a second the number grows by %d, and the timestamp by %d", later.Seq-first.Seq, later.TSVal-first.TSVal)
 	}
-	others := []Segment{dial(ID{}, Secret{0: 1}, 0), dial(ID{}, Secret{31: 1}, 0)}
+	others := []Segment{dial(ID{}, Secret{0: 1}, 0), dial(ID{}, Secret{15: 1}, 0)}
 	for word := range len(ID{}) {
 		var id ID
 		id[word] = 1
@@ -33,11 +33,32 @@ func TestInitialSequenceNumbers(t *testing.T) {
 	}
 }
 
+// These are the vectors of SipHash's reference implementation for 0, 8, 16, 40 and 56 bytes. The
+// bytes of the key and of the message count up from 0.
+func TestSipHash(t *testing.T) {
+	key := [16]byte{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15}
+	var message [7]uint64
+	for i := range message {
+		message[i] = 0x0706050403020100 + uint64(i)*0x0808080808080808
+	}
+	for words, want := range map[int]uint64{
+		0: 0x726fdb47dd0e0e31,
+		1: 0x93f5f5799a932462,
+		2: 0x3f2acc7f57c29bdb,
+		5: 0x0e3ea96b5304a7d0,
+		7: 0xb78dbfaf3a8d83bd,
+	} {
+		if got := sipHash(&key, message[:words]); got != want {
+			t.Errorf("%d words: got %#x, want %#x", words, got, want)
+		}
+	}
+}
+
 // A cookieListener has no backlog, so it answers each SYN with a cookie.
 type cookieListener struct{ Listener[bool] }
 
 func newCookieListener() *cookieListener {
-	return &cookieListener{Listener[bool]{Secret: new(Secret), CookieSecret: &Secret{1}}}
+	return &cookieListener{Listener[bool]{Secret: new(InitialSecret), CookieSecret: &Secret{1}}}
 }
 
 // answer passes a SYN to the listener, and returns its SYN-ACK and the peer's ACK.

@@ -49,9 +49,10 @@ func randomModel(t *testing.T, seed int) *model {
 			o[i].MaxReadBuffer, o[i].MaxWriteBuffer = 4<<20, 4<<20
 		}
 		openers[i] = &opener{
-			offer:  Offer{MSS: oneOf(m, mss, mss, mss, 1460), ReadBuffer: o[i].ReadBuffer, MaxReadBuffer: 1<<(16+m.IntN(15)) - 1, ECN: seed%3 == 0},
-			lacks:  lacks{mss: m.chance(0.03), scale: m.chance(0.1), sack: m.chance(0.13), timestamps: m.chance(0.16)},
-			secret: Secret{byte(i), byte(seed), byte(seed >> 8)}, congestion: oneOf(m, congestion.Names...),
+			offer:      Offer{MSS: oneOf(m, mss, mss, mss, 1460), ReadBuffer: o[i].ReadBuffer, MaxReadBuffer: 1<<(16+m.IntN(15)) - 1, ECN: seed%3 == 0},
+			lacks:      lacks{mss: m.chance(0.03), scale: m.chance(0.1), sack: m.chance(0.13), timestamps: m.chance(0.16)},
+			secret:     InitialSecret{Key: Secret{byte(i), byte(seed), byte(seed >> 8)}},
+			congestion: oneOf(m, congestion.Names...),
 			// Most streams and clocks soon pass 2³¹ or 2³².
 			firstSeq:   oneOf[uint32](m, 0, 1<<31, m.Uint32()) - uint32(between(m, 1, 100*segment)),
 			firstClock: oneOf[uint32](m, 0, 1<<31, m.Uint32()) - uint32(m.now/1e6) - uint32(between(m, 1, 2000)),
