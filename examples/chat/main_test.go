@@ -1,0 +1,213 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/netip"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/coder/websocket"
+	"go.uber.org/goleak"
+
+	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/examples/internal/exampletest"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+const (
+	lossy    = "drop=5%,delay=10ms,rate=10mbit"
+	lossless = "delay=10ms,rate=10mbit"
+)
+
+// A rig is a running chat, and a host for its clients.
+type rig struct {
+	*testing.T
+	host *ringtail.Host
+	stop func()
+}
+
+// testChat runs test in virtual time.
+func testChat(t *testing.T, faults string, test func(rig)) {
+	synctest.Test(t, func(t *testing.T) {
+		wire := exampletest.NewWire(t)
+		host := wire.Host("10.0.0.2/24")
+		stop := wire.Start("10.0.0.1/24", run, "--faults", faults, "--seed", "1")
+		test(rig{t, host, stop})
+	})
+}
+
+func (t rig) check(err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// deadline turns a hang into a failure. The pings would keep virtual time running for ever.
+func (t rig) deadline() context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+func (t rig) join() *websocket.Conn {
+	t.Helper()
+	web := &http.Client{Transport: &http.Transport{DialContext: t.host.Net().DialContext}}
+	c, _, err := websocket.Dial(t.deadline(), "ws://10.0.0.1/chat", &websocket.DialOptions{HTTPClient: web})
+	t.check(err)
+	t.Cleanup(func() { c.CloseNow() })
+	return c
+}
+
+func (t rig) send(c *websocket.Conn, text string) {
+	t.Helper()
+	t.check(c.Write(t.deadline(), websocket.MessageText, []byte(text)))
+}
+
+func (t rig) expect(c *websocket.Conn, want string) {
+	t.Helper()
+	_, got, err := c.Read(t.deadline())
+	if err != nil || string(got) != want {
+		t.Fatalf("got %.40q and %v, want %.40q", got, err, want)
+	}
+}
+
+func (t rig) expectClose(c *websocket.Conn, want websocket.StatusCode) {
+	t.Helper()
+	_, _, err := c.Read(t.deadline())
+	if websocket.CloseStatus(err) != want {
+		t.Fatalf("got %v, want %v", err, want)
+	}
+}
+
+func (t rig) expectReset(c *websocket.Conn) {
+	t.Helper()
+	err := c.Write(t.deadline(), websocket.MessageText, nil)
+	if !errors.Is(err, syscall.ECONNRESET) {
+		t.Fatalf("got %v, want a reset", err)
+	}
+}
+
+func TestBurstReachesEveryClientInOrder(t *testing.T) {
+	testChat(t, lossy, func(t rig) {
+		clients := []*websocket.Conn{t.join(), t.join(), t.join()}
+		for i := range maxBacklog {
+			t.send(clients[0], fmt.Sprint(i))
+		}
+		for i := range maxBacklog {
+			for _, c := range clients {
+				t.expect(c, fmt.Sprint(i))
+			}
+		}
+		if t.host.Stats().TCP.Retransmits == 0 {
+			t.Error("the link has lost nothing")
+		}
+		for _, c := range clients {
+			t.check(c.Close(websocket.StatusNormalClosure, ""))
+		}
+		time.Sleep(time.Minute) // the retransmissions of a lost FIN could outlast stopTimeout
+	})
+}
+
+func TestFastSenderIsThrottled(t *testing.T) {
+	testChat(t, lossless, func(t rig) {
+		c := t.join()
+		start := time.Now()
+		for range 5 * messagesPerSecond {
+			t.send(c, "hello")
+		}
+		for range 5 * messagesPerSecond {
+			t.expect(c, "hello")
+		}
+		if got := time.Since(start).Round(time.Second); got != 4*time.Second {
+			t.Errorf("the messages took %v, want a burst and four seconds", got)
+		}
+	})
+}
+
+func TestRoomForgetsStalledAndClosedClients(t *testing.T) {
+	synctest.Test(t, func(bubble *testing.T) {
+		wire := exampletest.NewWire(bubble)
+		t := rig{T: bubble, host: wire.Host("10.0.0.2/24")}
+		room := newRoom()
+		s := newServer(room)
+		_, err := s.Listen(wire.Host("10.0.0.1/24").LibOS(), netip.MustParseAddrPort("[::]:80"))
+		t.check(err)
+		ctx, stop := context.WithCancel(t.Context())
+		served := make(chan error, 1)
+		go func() { served <- s.Serve(ctx) }()
+		defer stop()
+
+		healthy := t.join()
+		stalled := t.join()
+		for range 4000 { // TCP's buffers hold about half of them
+			room.broadcast([]byte(longest))
+			t.expect(healthy, longest)
+		}
+		time.Sleep(time.Second)
+		t.expectReset(stalled)
+
+		t.check(healthy.Close(websocket.StatusNormalClosure, ""))
+		stop()
+		t.check(<-served)
+		if len(room.backlogs) > 0 {
+			t.Errorf("%d clients are still in the room", len(room.backlogs))
+		}
+	})
+}
+
+func TestOnlyClientsThatAnswerPingsStay(t *testing.T) {
+	testChat(t, lossless, func(t rig) {
+		silent := t.join()
+		healthy := t.join()
+		healthy.CloseRead(t.Context()) // answers pings
+		time.Sleep(10 * silenceTimeout)
+		t.check(healthy.Ping(t.deadline()))
+		t.expectReset(silent)
+	})
+}
+
+func TestLongMessageClosesOnlyItsSender(t *testing.T) {
+	testChat(t, lossless, func(t rig) {
+		sender := t.join()
+		other := t.join()
+		t.send(sender, longest+"x")
+		t.expectClose(sender, websocket.StatusMessageTooBig)
+		t.send(other, longest)
+		t.expect(other, longest)
+	})
+}
+
+func TestStopSendsBacklogAndGoingAway(t *testing.T) {
+	testChat(t, lossless, func(t rig) {
+		incomplete, err := t.host.Net().Dial("tcp", "10.0.0.1:80")
+		t.check(err)
+		defer incomplete.Close()
+		_, err = io.WriteString(incomplete, handshake)
+		t.check(err)
+		sender := t.join()
+		other := t.join()
+		for range messagesPerSecond + 1 { // the throttle keeps the last message in the backlog
+			t.send(sender, "hello")
+		}
+		time.Sleep(time.Second / messagesPerSecond / 2)
+
+		t.stop()
+		for _, c := range []*websocket.Conn{sender, other} {
+			for range messagesPerSecond + 1 {
+				t.expect(c, "hello")
+			}
+			t.expectClose(c, websocket.StatusGoingAway)
+		}
+		if got, err := io.ReadAll(incomplete); len(got) > 0 || err != nil {
+			t.Errorf("a client without a handshake got %q and %v", got, err)
+		}
+	})
+}
