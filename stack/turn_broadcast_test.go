@@ -20,6 +20,7 @@ func TestHostReceivesDuringABroadcast(t *testing.T) {
 	lib.Bind(ln, netip.AddrPortFrom(scriptedHost, 80))
 	lib.Listen(ln, clients)
 	dev.mu.Lock()
+	dev.step = func() {}
 	dev.dial(clients, 80)
 	dev.mu.Unlock()
 	pushes := make([]api.Submission, clients)
