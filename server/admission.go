@@ -10,11 +10,11 @@ import (
 // This file decides who may take memory, and who waits. A core's share of MaxBufferedBytes is used
 // as follows:
 //
-//   - A Write cannot wait, so the service is called only while a quarter is free. Responses are
-//     sent or stall, so that wait always ends. An eighth is enough for begun work, and for a client
-//     whose last response was short, which keeps such clients going beside slow downloads.
-//   - Long requests share one half, and those that have begun go first. If they all wait for more,
-//     none would ever finish. So a few of them at a time may grow beyond that half.
+//   - A Write cannot wait, so the service is called only while a quarter is free. That wait always
+//     ends, because each response is either sent or closed as stalled. An eighth is enough for begun
+//     work, and for a client whose last response was short.
+//   - Long requests share a pool of up to one half, and those that have begun go first. If they all
+//     waited for more, none would ever finish. So a few of them at a time may grow beyond the pool.
 //   - While anybody waits, stalled clients are closed, and pops are short.
 
 const (
@@ -41,18 +41,22 @@ type admission struct {
 	stalled queue // the holders of memory that may be closed, the oldest first
 
 	reserve   int // the bytes that must be free before a connection takes more
-	finishers int // how many more requests may grow beyond the half for long requests
+	pool      int // the bytes for long requests
+	promised  int // the part of the pool that is set aside for the growth of begun requests
+	finishers int // how many more incomplete requests may grow beyond the pool
 
-	// usualSize is a moving average of the lengths of long requests. A long request gets that much
-	// at once. Otherwise far more requests would begin than can finish.
+	// usualSize is a moving average of the lengths of long requests. So much is promised to each of
+	// them. Otherwise far more requests would begin than can finish.
 	usualSize int
 }
 
 func newAdmission(share, maxRequestBytes int) admission {
-	largest := bufferSize(min(maxRequestBytes, share/2) + maxRecord + shortBytes)
+	longest := min(maxRequestBytes, share/2)
+	largestBuffer := bufferSize(longest + maxRecord + shortBytes)
 	return admission{
-		reserve:   max(share/4, min(largest, share)/2),
-		finishers: max(share/8/largest, 1),
+		reserve:   max(share/4, min(largestBuffer, share)/2),
+		pool:      max(min(share/2, share-share/4-largestBuffer), share/4),
+		finishers: max(share/8/largestBuffer, 1),
 	}
 }
 
@@ -105,10 +109,24 @@ func (c *Conn) addOutput(p []byte) bool {
 }
 
 // fits reports whether n more bytes stay within the limit, and otherwise closes the connection.
-func (c *Conn) fits(n int) bool {
-	if n > 0 && n > c.loop.memory.free() {
+func (c *Conn) fits(n int) bool { return n == 0 || n <= c.loop.memory.free() || c.makeRoom(n) }
+
+// makeRoom closes stalled connections if that frees n bytes. Otherwise it closes only c.
+func (c *Conn) makeRoom(n int) bool {
+	var victims []*Conn
+	missing := n - c.loop.memory.free()
+	for e := c.loop.admission.stalled.order.Front(); e != nil && missing > 0; e = e.Next() {
+		if other := e.Value.(*Conn); other != c && other.isStalled() {
+			victims = append(victims, other)
+			missing -= other.in.counted() + other.out.counted()
+		}
+	}
+	if missing > 0 {
 		c.abort(served.NoMemory, errNoMemory)
 		return false
+	}
+	for _, victim := range victims {
+		victim.abort(served.Stalled, errStalled)
 	}
 	return true
 }
@@ -128,8 +146,7 @@ func (l *loop) pieceSize() int {
 func (c *Conn) abandonMemory() {
 	m := &c.loop.memory
 	c.loop.admission.remove(c)
-	c.recordRequest()
-	c.endFinishing()
+	c.endRequest()
 	m.abandon(&c.in)
 	m.abandon(&c.out)
 	if c.tls != nil {

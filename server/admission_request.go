@@ -35,32 +35,31 @@ func (c *Conn) inputSize() int {
 }
 
 // inputGrowth returns how much inputSize would add to the long requests.
-func (c *Conn) inputGrowth() int {
-	if c.in.account == longRequests {
-		return c.inputSize() - cap(c.in.data)
+func (c *Conn) inputGrowth() int { return c.inputSize() - c.in.counted() }
+
+// claim returns how much more of the pool the long request needs, and whether the pool has that.
+func (c *Conn) claim() (n int, isFree bool) {
+	a, m := &c.loop.admission, &c.loop.memory
+	if c.inputGrowth() <= c.promised {
+		return 0, true
 	}
-	return c.inputSize()
+	usual := bufferSize(min(a.usualSize, a.pool/4) + 1)
+	n = max(c.inputSize(), usual) - c.in.counted() - c.promised
+	return n, m.used[longRequests]+a.promised+n <= a.pool
 }
 
-// roomForRequests returns what is left of the half for long requests.
-func (l *loop) roomForRequests() int { return l.memory.limit/2 - l.memory.used[longRequests] }
-
-// plannedSize returns the capacity to which a long request grows within the half, or 0 if the half
-// has no room for that.
-func (c *Conn) plannedSize() int {
-	l := c.loop
-	usual := min(l.admission.usualSize, l.memory.limit/8)
-	size := max(c.inputSize(), bufferSize(usual+1))
-	if c.inputGrowth()+size-c.inputSize() > l.roomForRequests() {
-		return 0
-	}
-	return size
+func (c *Conn) addPromise(n int) {
+	c.promised += n
+	c.loop.admission.promised += n
 }
 
 // mayGrowInput reports whether there is memory for the connection's long request.
 func (c *Conn) mayGrowInput() bool {
-	a := &c.loop.admission
-	return c.loop.memory.hasReserve(a.reserve) && (c.isFinisher || a.finishers > 0 || c.plannedSize() > 0)
+	a, m := &c.loop.admission, &c.loop.memory
+	_, isFree := c.claim()
+	// Jobs keep their complete requests, which must not pile up beyond the pool.
+	mayFinish := a.finishers > 0 && m.used[longRequests] <= a.pool+a.pool/8
+	return m.hasReserve(a.reserve) && (c.isFinisher || isFree || mayFinish)
 }
 
 // growInput makes room for the next pop of a long request, or lets the connection wait.
@@ -71,32 +70,44 @@ func (c *Conn) growInput() bool {
 	if c.in.account == longRequests {
 		own = &a.begunReads
 	}
-	isNext := c.isFinisher || a.resumed == c || a.begunReads.isEmpty() && own.isEmpty()
+	growth := c.inputGrowth()
+	hasMemory := c.isFinisher || growth <= c.promised
+	isNext := hasMemory || a.resumed == c || a.begunReads.isEmpty() && own.isEmpty()
 	if !isNext || !c.mayGrowInput() {
 		c.receiving = progress{}
-		if c.isFinisher {
+		if hasMemory {
 			own.addFirst(c)
+		} else {
+			own.add(c)
 		}
-		own.add(c)
 		return false
 	}
 	own.remove(c)
-	size := c.plannedSize()
-	if size == 0 && !c.isFinisher {
+	if n, isFree := c.claim(); isFree {
+		c.addPromise(n - growth)
+	} else if !c.isFinisher {
+		c.addPromise(-c.promised)
 		c.isFinisher = true
 		a.finishers--
 	}
-	if !c.fits(c.inputGrowth()) {
+	if !c.fits(growth) {
 		return false
 	}
-	l.memory.resize(&c.in, max(size, c.inputSize()), longRequests)
+	l.memory.resize(&c.in, c.inputSize(), longRequests)
 	return true
 }
 
-// recordRequest updates usualSize before the buffered request is consumed or dropped.
-func (c *Conn) recordRequest() {
-	if a := &c.loop.admission; c.in.account == longRequests {
+// endRequest is called before the buffered request is consumed or dropped. It needs no further
+// memory then.
+func (c *Conn) endRequest() {
+	a := &c.loop.admission
+	if c.in.account == longRequests {
 		a.usualSize += (c.in.len() - a.usualSize) / 4
+	}
+	c.addPromise(-c.promised)
+	if c.isFinisher {
+		c.isFinisher = false
+		a.finishers++
 	}
 }
 
@@ -106,13 +117,5 @@ func (c *Conn) settleInput() {
 	m.shrink(&c.in)
 	if c.in.len() <= bulkBytes {
 		m.recharge(&c.in, lastReads)
-		c.endFinishing()
-	}
-}
-
-func (c *Conn) endFinishing() {
-	if c.isFinisher {
-		c.isFinisher = false
-		c.loop.admission.finishers++
 	}
 }

@@ -16,6 +16,14 @@ func (b *buffer) bytes() []byte { return b.data[b.read:] }
 
 func (b *buffer) len() int { return len(b.data) - b.read }
 
+// counted returns how much of the capacity counts towards the limit.
+func (b *buffer) counted() int {
+	if b.account == lastReads {
+		return 0
+	}
+	return cap(b.data)
+}
+
 // truncate keeps at most the first n bytes.
 func (b *buffer) truncate(n int) { b.data = b.data[:b.read+min(n, b.len())] }
 

@@ -6,8 +6,11 @@ import (
 	"net/netip"
 	"runtime"
 	"runtime/metrics"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
@@ -103,5 +106,42 @@ func TestIdleConnectionHasNoBufferOrGoroutine(t *testing.T) {
 			t.Errorf("%d goroutines, and %d before the connections", now, before)
 		}
 		r.expectCloses(0)
+	})
+}
+
+func TestIdleConnectionHasNoOp(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		const count = 200
+		var pending atomic.Int64
+		r := start(t, &server.Server{Handler: func(c *server.Conn, in []byte) (int, error) {
+			pending.Store(int64(c.QueueStats().Pending))
+			return lines(c, in)
+		}}, ringtail.Config{}, 0)
+		for range count {
+			r.expect(r.dial("echo a\n"), "a\n")
+		}
+		if hasOps := pending.Load() >= count; hasOps != strings.HasSuffix(t.Name(), onlyQueues) {
+			t.Errorf("%d operations are pending", pending.Load())
+		}
+	})
+}
+
+func TestFINTravelsWithTheLastResponse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, &server.Server{}, ringtail.Config{}, 0)
+		c := r.dial("")
+		segmentsFor := func(request, response string) uint64 {
+			time.Sleep(time.Second)
+			before := r.host.Counters().TCP.SegmentsOut
+			io.WriteString(c, request)
+			r.expect(c, response)
+			synctest.Wait()
+			return r.host.Counters().TCP.SegmentsOut - before
+		}
+		if usual, last := segmentsFor("echo a\n", "a\n"), segmentsFor("refuse\n", "no\n"); last != usual {
+			t.Errorf("the last response takes %d segments, and another one %d", last, usual)
+		}
+		r.expectClose(errRefused) // although the client never closes
+		r.expectLast(c, "")
 	})
 }

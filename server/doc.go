@@ -29,16 +29,23 @@
 // message itself and calls [Conn.Wake], from any goroutine. The loop then calls [Server.OnWake],
 // which writes the message. The repository's examples/chat is a WebSocket chat built in this way.
 //
+// The service must limit its stored messages. It can merge or drop those of a slow client, or call
+// [Conn.Abort]. It should also limit their producers, because a fast producer fills the backlog of
+// a healthy client too. To pause a client's requests, call Conn.Go with a function that waits. A
+// service with concurrent requests does that when it has started the last request that it allows.
+// OnWake waits meanwhile, so that function writes the next finished response itself.
+//
 // # Overload
 //
 // An overloaded server finishes the work that it has begun before it takes more, and closes only
 // stalled clients. A client is stalled if the server has waited three seconds for it to send the
 // rest of a request or to receive a response, and it has moved less than 2 KiB a second meanwhile.
 // Waiting for the service, a CPU or memory never counts. So clients that stall or are very slow can
-// delay the others, but cannot get them closed. The host's Limits bound what one address can take.
+// delay the others, especially new ones. The host's Limits bound what one address can take.
 //
-// Progress is what TCP reports. On rdma:, and on kernel: outside Linux, a response shows progress
-// only with each 128 KiB, and a reset may go unnoticed until the next write.
+// Progress is what TCP reports. A client's TCP may open its window in steps of 64 KiB or more, so a
+// program that reads less than about 40 KB a second can look stalled. On rdma:, and on kernel:
+// outside Linux, the steps have 128 KiB, and a reset may go unnoticed until the next write.
 //
 // The fields of [Server] set the limits, and OnClose gets the reason for a close. The host's
 // metrics count the closes and the handshakes. The host's logger gets a panic, a blocked loop, a
@@ -47,8 +54,9 @@
 // This memory does not count towards MaxBufferedBytes:
 //
 //   - The buffers of TCP, which the host's Limits.Memory bounds.
-//   - The last read of a connection that waits. It takes up to 8 KiB, or 32 KiB with TLS. A
-//     connection that was receiving in bulk when memory ran short may keep 128 KiB.
+//   - The last read of a connection that waits for memory or for Conn.Go. It takes up to 8 KiB, or
+//     32 KiB with TLS. If the read began before memory ran short and follows a long one, it may
+//     take 128 KiB.
 //   - About 50 KB for each TLS handshake, and up to 50 MB on each core for long handshakes.
 //   - The state of crypto/tls, which grows by up to 50 KB with a connection's first large request.
 //

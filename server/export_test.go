@@ -24,6 +24,7 @@ func (c *Conn) CoreMemory() (counted, largestUncounted int) {
 		}
 		if c.job != nil {
 			buffers = append(buffers, c.job.input)
+			used[lastReads] += c.job.poppedBytes
 		}
 		for _, b := range buffers {
 			used[b.account] += cap(b.data)

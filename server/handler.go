@@ -63,22 +63,23 @@ func (c *Conn) callService() {
 		c.open()
 	}
 	// Requests and wakes take turns, because either may use up the output or begin a job.
-	if c.isWoken && c.wakeGoesFirst && c.admitCall() {
+	if c.isWoken && c.wakeGoesFirst && !c.isOver() && c.admitCall() {
 		c.callOnWake(false)
 	}
 	if !c.needsInput() && !c.isYielding && c.admitCall() {
 		c.serveBuffered()
 	}
-	if c.isWoken && c.admitCall() {
+	if c.isWoken && !c.isOver() && c.admitCall() {
 		c.callOnWake(false)
 	}
-	switch {
-	case c.job != nil:
-	case c.loop.isStopping:
-		c.endNormally(served.Stop)
-	case c.hasEOF && c.needsInput() && c.state == serving:
-		c.endNormally(served.Client)
+	if c.isOver() && c.job == nil {
+		c.endNormally()
 	}
+}
+
+// isOver reports whether no further request will be handled.
+func (c *Conn) isOver() bool {
+	return c.loop.isStopping || c.hasEOF && c.needsInput() && c.state == serving
 }
 
 // mayCall reports whether the connection is ready for the next call of the service.
@@ -122,7 +123,9 @@ func (c *Conn) serve(in []byte) (consumed int) {
 func (c *Conn) serveBuffered() {
 	n := c.serve(c.in.bytes())
 	if n > 0 && c.state < closing {
-		c.recordRequest()
+		if c.in.len()-n <= bulkBytes { // otherwise the handler looks far ahead, and may need more
+			c.endRequest()
+		}
 		c.in.read += n
 	}
 	switch {

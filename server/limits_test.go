@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -33,7 +34,7 @@ func TestMaxRequestBytes(t *testing.T) {
 
 func TestOldestStalledHolderIsClosed(t *testing.T) {
 	forEachVersion(t, func(t *testing.T, version uint16) {
-		r := start(t, &server.Server{MaxBufferedBytes: 1 << 20}, ringtail.Config{}, version)
+		r := start(t, &server.Server{MaxBufferedBytes: 1 << 20, MaxRequestBytes: 2 * longSize}, ringtail.Config{}, version)
 		var parked []net.Conn
 		for _, size := range []int{1, longSize, longSize, longSize, longSize, longSize} {
 			parked = append(parked, r.dial(longRequest[:size]))
@@ -42,7 +43,7 @@ func TestOldestStalledHolderIsClosed(t *testing.T) {
 		r.expectCloses(0)
 
 		// A response that cannot fit closes nobody else.
-		r.dial("big 600000\n")
+		r.dial("big 1100000\n")
 		time.Sleep(time.Second)
 		r.expectCloses(1)
 		r.expectClose(syscall.ENOBUFS)
@@ -161,7 +162,7 @@ func TestProgressWithoutResponses(t *testing.T) {
 // The input of Go counts as a long request, and waiting for it makes nobody stalled or idle.
 func TestLongRequestsWaitForTheService(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		r := start(t, &server.Server{MaxBufferedBytes: 1 << 20, IdleTimeout: time.Minute}, ringtail.Config{}, 0)
+		r := start(t, &server.Server{MaxBufferedBytes: 1 << 20, MaxRequestBytes: 2 * longSize, IdleTimeout: time.Minute}, ringtail.Config{}, 0)
 		var holders []net.Conn
 		for range 5 {
 			holders = append(holders, r.dial("hang "+longRequest+"\n"))
@@ -227,5 +228,46 @@ func TestGoAfterAFailedWrite(t *testing.T) {
 		}}, ringtail.Config{}, 0)
 		r.dial("a")
 		r.expectClose(syscall.ENOBUFS)
+	})
+}
+
+// A job keeps only the memory of its own request, however long the other requests are.
+func TestLongPollsLeaveRoomForUploads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newCrowd(t, 1, 1, 0)
+		uploader := w.dial("")
+		for i := 0; i < 30 && !t.Failed(); i++ {
+			io.WriteString(uploader, longRequest+"\necho a\n")
+			w.expect(uploader, "a\n")
+			w.dial("hang " + longRequest[:5000] + "\n")
+		}
+	})
+}
+
+func TestLargeWriteGetsTheMemoryOfStalledClients(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		w := newCrowd(t, 1, 1, 0)
+		for range 6 {
+			w.dial("big 100000\n")
+		}
+		time.Sleep(time.Minute)
+		w.expect(w.dial("big 500000\n"), string(pattern(500_000)))
+		synctest.Wait()
+		w.expectCloses(2)
+	})
+}
+
+func TestLongRequestsLeaveRoomForResponses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, &server.Server{MaxBufferedBytes: 2 << 20}, ringtail.Config{Faults: "delay=5ms"}, 0)
+		var clients sync.WaitGroup
+		for range 8 {
+			c := r.dial("")
+			clients.Go(func() {
+				io.WriteString(c, "big "+strings.Repeat("0", 600_000)+"2\n")
+				r.expect(c, "\x00\x01")
+			})
+		}
+		clients.Wait()
 	})
 }

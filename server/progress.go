@@ -117,10 +117,12 @@ func (c *Conn) hasDelivered() bool {
 	return c.acked != before
 }
 
-// tcpInfo returns the zero value on a transport that lacks the option. There only the completion of
-// a push shows progress.
+// tcpInfo counts the completed pushes as acknowledged on a transport that lacks the option.
 func (c *Conn) tcpInfo() api.TCPInfo {
 	option, _ := c.loop.lib.Option(c.qd, api.TCPInfo{})
-	info, _ := option.(api.TCPInfo)
+	info, hasInfo := option.(api.TCPInfo)
+	if !hasInfo {
+		info.BytesAcked = int64(c.sent)
+	}
 	return info
 }

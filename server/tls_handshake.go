@@ -145,7 +145,7 @@ func (c *Conn) beginHandshake() {
 func (s *session) shakeHands(ctx context.Context, j *job, config *tls.Config, cpus *cpuSlots) error {
 	slot := cpuSlot{slots: cpus}
 	defer slot.release()
-	// withoutCPU calls f, and then waits for a slot. Until it is answered, it has the given stage.
+	// withoutCPU calls f, and then waits for a slot. next is the stage before the signature.
 	withoutCPU := func(next stage, f func() error) error {
 		slot.release()
 		if err := f(); err != nil {
@@ -171,7 +171,10 @@ func (s *session) shakeHands(ctx context.Context, j *job, config *tls.Config, cp
 	}
 	config = wrapCallbacks(config, func(f func() error) error { return withoutCPU(begun, f) })
 	s.conn = tls.Server(&s.wire, config)
-	return s.conn.HandshakeContext(ctx)
+	if err := s.conn.HandshakeContext(ctx); err != io.EOF {
+		return err
+	}
+	return io.ErrUnexpectedEOF // io.EOF would count as a normal end
 }
 
 // exchange runs on the loop while the handshake waits. It takes the handshake's output, and reports

@@ -10,9 +10,10 @@ import (
 // Wake asks for a call of [Server.OnWake], in which the service can write or close without a
 // request. Any goroutine may call Wake at any time, even with a lock that OnWake needs. It does not
 // block or allocate. Several wakes may share one call of OnWake, which begins after the last of
-// them. Once the connection ends, Wake does nothing.
+// them. Wake does nothing after an error or the last call of OnWake. It panics if OnWake is nil.
 //
-// time.AfterFunc(d, c.Wake) is a timer for a heartbeat or a deadline. Wake panics if OnWake is nil.
+// time.AfterFunc(d, c.Wake) is a timer, which OnClose should stop. A deadline that must also hold
+// for a client that does not read calls [Conn.Abort] instead.
 func (c *Conn) Wake() {
 	if c.loop.service.onWake == nil {
 		panic("server: Wake needs Server.OnWake")
@@ -25,9 +26,9 @@ func (c *Conn) Wake() {
 // Abort resets the connection, and discards the bytes that the client has not received. It is for a
 // client that does not read, because OnWake and an orderly close would wait for that client.
 //
-// Any goroutine may call Abort at any time, and it does not block. The loop closes the connection
-// as soon as it gets to it, ends the context of Conn.Go, and passes cause to OnClose. A nil cause
-// becomes [net.ErrClosed]. Only the first call has an effect, and only on an open connection.
+// Any goroutine may call Abort at any time, even with a lock that OnClose needs, and it does not
+// block. The loop then closes the connection and ends the context of Conn.Go, unless its close has
+// begun. OnClose gets cause as if Handler had returned it, or [net.ErrClosed] if cause is nil.
 func (c *Conn) Abort(cause error) {
 	if !c.ignoresAbort.Swap(true) {
 		c.loop.mailbox.post(func() { c.abort(served.Service, cmp.Or(cause, net.ErrClosed)) })
@@ -47,12 +48,16 @@ func (c *Conn) callOnWake(isLast bool) {
 
 // endNormally ends a connection after the client's EOF or at a stop. The last call of OnWake may
 // have to wait, and a later advance then calls endNormally again.
-func (c *Conn) endNormally(reason served.Reason) {
+func (c *Conn) endNormally() {
 	if c.state == serving && c.loop.service.onWake != nil {
 		if !c.admitCall() {
 			return
 		}
 		c.callOnWake(true)
 	}
-	c.end(reason, nil)
+	if c.loop.isStopping {
+		c.end(served.Stop, nil)
+	} else {
+		c.end(served.Client, nil)
+	}
 }

@@ -216,3 +216,45 @@ func TestConnectionThatAlwaysWakesItself(t *testing.T) {
 		}
 	}
 }
+
+// A feed that always has more to send still gets its last call.
+func TestBusyFeedEnds(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		var room room
+		s := room.server()
+		s.OnWake = func(c *server.Conn, _ bool) error {
+			c.Wake()
+			c.Go(func(context.Context, io.Writer) error {
+				time.Sleep(time.Second)
+				return nil
+			})
+			return nil
+		}
+		r := start(t, s, ringtail.Config{}, 0)
+		halfClosed := r.dial("join\n")
+		r.dial("join\n")
+		time.Sleep(time.Minute)
+		closeWrite(halfClosed)
+		r.expectClose(nil)
+		if err := r.stop(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestOnlyAcknowledgedHeartbeatsAreProgress(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		var room room
+		s := room.server()
+		s.IdleTimeout = 10 * time.Second
+		r := start(t, s, ringtail.Config{ReadBuffer: 8 << 10, WriteBuffer: 256 << 10}, 0)
+		r.dial("join\nbig 40000\n") // fills the client's window
+		healthy := r.dial("join\n")
+		for range 10 {
+			time.Sleep(5 * time.Second)
+			room.say("ping\n")
+			r.expect(healthy, "ping\n")
+		}
+		r.expectCloses(1)
+	})
+}
