@@ -9,8 +9,8 @@ const maxRecord = 16 << 10
 // and advances when its turn has come.
 func (c *Conn) admitPop() int {
 	size := shortBytes
-	if c.isBulk && !c.loop.isShortOfMemory() {
-		size = bulkBytes - shortBytes
+	if c.bulkPops > 0 && !c.loop.isShortOfMemory() {
+		size = bulkBytes - min(c.in.len(), shortBytes)
 	}
 	if c.in.len() < shortBytes {
 		return size

@@ -55,9 +55,9 @@
 //
 //   - The buffers of TCP, which the host's Limits.Memory bounds.
 //   - The last read of a connection that waits for memory or for Conn.Go. It takes up to 8 KiB, or
-//     32 KiB with TLS. If the read began before memory ran short and follows a long one, it may
+//     32 KiB with TLS. If the read began before memory ran short and soon after a long one, it may
 //     take 128 KiB.
-//   - About 50 KB for each TLS handshake, and up to 50 MB on each core for long handshakes.
+//   - About 30 KB for each TLS handshake, and up to 50 MB on each core for long handshakes.
 //   - The state of crypto/tls, which grows by up to 50 KB with a connection's first large request.
 //
 // # What it leaves out

@@ -28,7 +28,7 @@ var (
 
 // Write adds a copy of p to the responses, which are sent after the calling function has returned.
 // It never blocks. If the responses do not fit into MaxBufferedBytes, it closes the connection and
-// fails, so write a very long response inside [Conn.Go].
+// fails. Write a response of more than 256 KB inside [Conn.Go], which is faster from that size on.
 //
 // Only the connection's own Handler, OnOpen and OnWake may call Write. Elsewhere it panics.
 func (c *Conn) Write(p []byte) (int, error) {
