@@ -22,8 +22,9 @@
 //	err = http.Serve(ln, handler)
 //
 // Libraries such as net/http and crypto/tls expect a net.Conn, which the net API provides. Each of
-// its blocked calls needs a goroutine. Use the queue API to serve many connections from one
-// goroutine, to batch many small messages, or to forward data without copying it.
+// its blocked calls needs a goroutine. To serve many TCP connections from one goroutine, use
+// [github.com/ringtail-net/ringtail/server], which is built on the queue API. Use the queue API
+// itself for your own event loop, to batch datagrams, or to forward data without copying it.
 //
 // # Queue API
 //
@@ -33,29 +34,31 @@
 // serve any number of queues by handling completions as they arrive. This is a complete echo
 // server:
 //
-//	qd, err := lib.Socket(api.TCP)
-//	err = lib.Bind(qd, netip.MustParseAddrPort("[::]:7"))
-//	err = lib.Listen(qd, 4096)
+//	ln, err := lib.Socket(api.TCP)
+//	err = lib.Bind(ln, netip.MustParseAddrPort("[::]:7"))
+//	err = lib.Listen(ln, 4096)
 //	for range 64 { // a single accept would wait behind the completions of all busy clients
-//		lib.Accept(qd)
+//		lib.Accept(ln)
 //	}
 //	for c, err := range lib.Completions(ctx) {
 //		switch {
-//		case err != nil: // ctx is done
+//		case err != nil: // the wait failed, usually because ctx was canceled
 //			return err
+//		case c.Op == api.OpAccept && errors.Is(c.Err, syscall.ECANCELED): // Shutdown has closed the listener
 //		case c.Op == api.OpAccept && c.Err != nil: // such as EMFILE, so try again later
-//			lib.Timer(qd, 100*time.Millisecond)
+//			log.Println(c.Err)
+//			lib.Timer(ln, time.Second)
 //		case c.Op == api.OpTimer:
-//			lib.Accept(qd)
-//		case c.Op == api.OpAccept:
+//			lib.Accept(ln)
+//		case c.Op == api.OpAccept: // receive on the new connection, and accept the next one
 //			lib.Pop(c.New)
-//			lib.Accept(qd)
-//		case c.Err != nil || c.EOF:
+//			lib.Accept(ln)
+//		case c.Err != nil || c.EOF: // the connection failed, or the client closed it
 //			c.SGA.Free()
 //			lib.Close(c.QD)
-//		case c.Op == api.OpPop:
+//		case c.Op == api.OpPop: // send the received buffer back, without a copy
 //			lib.Push(c.QD, c.SGA)
-//		case c.Op == api.OpPush:
+//		case c.Op == api.OpPush: // the buffer is ours again
 //			c.SGA.Free()
 //			lib.Pop(c.QD)
 //		}

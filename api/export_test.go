@@ -2,7 +2,7 @@ package api
 
 import "github.com/ringtail-net/ringtail/internal/contract/direct"
 
-// WrapStream replaces the fast path of a new queue, if it has one, so that a test sees its calls.
+// WrapStream replaces the direct.Stream of a new queue, if it has one, so that a test sees its calls.
 func (l *LibOS) WrapStream(qd QD, wrap func(direct.Stream) direct.Stream) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -37,17 +37,17 @@ func TestModel(t *testing.T) {
 	if testenv.Long() {
 		checks, steps = 300, 500
 	}
-	var fastPaths []string
+	var directCalls []string
 	if testenv.TCP() == stack.TCPRingtail {
-		fastPaths = []string{heldAccepts, heldReads, heldCloses, reusedSockets}
+		directCalls = []string{heldAccepts, heldReads, heldCloses, reusedSockets}
 	}
-	testModel(t, checks, steps, fastPaths, func(t *rapid.T, run func(*rapid.T, [2]*modelHost)) {
+	testModel(t, checks, steps, directCalls, func(t *rapid.T, run func(*rapid.T, [2]*modelHost)) {
 		rapid.SyncTest(t, func(t *rapid.T) { run(t, hostsOnBadWire(t)) })
 	})
 }
 
-// testModel runs the test on the hosts that with makes. It must reach all of fastPaths.
-func testModel(t *testing.T, checks, steps int, fastPaths []string, with func(t *rapid.T, run func(*rapid.T, [2]*modelHost))) {
+// testModel runs the test on the hosts that with makes. It must reach all of directCalls.
+func testModel(t *testing.T, checks, steps int, directCalls []string, with func(t *rapid.T, run func(*rapid.T, [2]*modelHost))) {
 	few := rapidDefault(t, "rapid.checks", checks) || testing.Short() // with -short rapid runs a fifth
 	rapidDefault(t, "rapid.steps", steps)
 	total := map[string]int{}
@@ -66,7 +66,7 @@ func testModel(t *testing.T, checks, steps int, fastPaths []string, with func(t 
 		})
 	})
 	t.Log(total)
-	for _, what := range append(fastPaths,
+	for _, what := range append(directCalls,
 		"whole streams", "bytes", "pushes cut short", "datagrams", "messages", "timer", "refused submissions", "drop", "waits", "waits in vain",
 	) {
 		if total[what] == 0 && !few {

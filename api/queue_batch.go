@@ -1,131 +1,166 @@
 package api
 
 import (
-	"net"
-	"net/netip"
+	"sync"
 	"syscall"
+
+	"github.com/ringtail-net/ringtail/internal/contract/direct"
 )
 
-// Batches follow the names and behaviour of ipv4.PacketConn in golang.org/x/net, but have their own
-// message type, because the type in that package allocates addresses. The drawback of batches is
-// that a pending batch holds the caller's memory. The alternatives are worse: a list of pops would
-// need one completion per datagram, and a single buffer with many datagrams, as with Linux's
-// UDP_GRO, is a format that every program would have to parse.
+// A batch is one call of Submit or SubmitAll.
+type batch struct {
+	lib     *LibOS
+	ops     *submitter // nil until a call needs an op or a closer
+	started int        // startHeld has started the submissions before this index
+	hasOps  bool       // a call has needed an op, which later direct calls must not overtake
+	closers []*closer  // they advance once the ops are submitted
 
-// A Message is one datagram of a batch, stored in the caller's memory.
-type Message struct {
-	// Buffers hold the bytes to send, in order, or provide space for received bytes. Received bytes
-	// that do not fit are discarded.
-	Buffers [][]byte
-	// Addr is the destination, or the zero AddrPort for the peer of a connected socket. In a
-	// received message it is the sender.
-	Addr netip.AddrPort
-	// Local is the local address: the destination of a received message, or the source of a message
-	// to send. Sending a received message back therefore replies from the address that the peer
-	// used. The zero value lets the transport choose the source; in a received message, it means
-	// that the destination was a multicast group. Only UDP uses Local, and a connected socket
-	// always sends from its own address.
-	Local netip.Addr
-
-	N         int  // result: the number of bytes moved to or from Buffers
-	Truncated bool // result: the datagram was longer than Buffers
-
-	// Group is a result: the multicast group to which a received datagram was sent, or else zero.
-	Group netip.Addr
+	// pushed has the queues of the pushes among the first scanned submissions. Only a close needs it.
+	pushed  map[QD]bool
+	scanned int
 }
 
-// PopBatch starts receiving up to len(ms) datagrams. It completes as soon as at least one datagram
-// is available. In the completion, N is the number of datagrams, and Batch returns ms to the
-// caller. Pops and batches on one queue complete in submission order. Unlike a pending Pop, a
-// pending PopBatch holds memory: the caller's buffers.
-//
-// On streams and memory queues, the completion reports EOPNOTSUPP. PopBatch fails like [LibOS.Pop],
-// and with EINVAL if ms is empty.
-func (l *LibOS) PopBatch(qd QD, ms []Message) (Token, error) { return l.submitBatch(qd, OpPop, ms) }
-
-// PushBatch starts sending datagrams, in order. Datagrams of equal length to the same destination
-// are sent as one GSO packet if the device supports it. In the completion, N is the number of
-// datagrams sent, and an error refers to ms[N]. The push borrows ms and its buffers until it
-// completes. In other respects it is like [LibOS.PopBatch].
-func (l *LibOS) PushBatch(qd QD, ms []Message) (Token, error) { return l.submitBatch(qd, OpPush, ms) }
-
-func (l *LibOS) submitBatch(qd QD, opcode Opcode, ms []Message) (Token, error) {
-	if len(ms) == 0 {
-		return 0, &Error{Op: opcode.String(), QD: qd, Err: syscall.EINVAL}
+// needOps sets b.ops. A batch of plain pushes and pops never pays for the pool.
+func (b *batch) needOps() {
+	if b.ops == nil {
+		b.ops = submitters.Get().(*submitter)
 	}
-	id, c, _, err := l.start(&Submission{Op: opcode, QD: qd, Batch: ms})
+}
+
+// next returns the index of the first submission after i that has not been started.
+func (b *batch) next(i int) int { return max(i+1, b.started) }
+
+// start starts subs[i] and perhaps the following submissions, and sets their tokens.
+func (b *batch) start(subs []Submission, i int) (err error) {
+	l := b.lib
+	if i == 0 && isOneResponse(subs) {
+		if id := l.pushDirect(subs[0].QD, &subs[0].SGA, direct.Now); id != 0 {
+			subs[0].Token = id
+			return nil
+		}
+	}
+	if !b.hasOps && l.direct != nil && subs[i].mayHold() {
+		b.started = i + b.startHeld(subs[i:])
+	}
+	if i < b.started {
+		return nil
+	}
+	sub, valid := subs[i].checked(l.cfg.PopSize)
+	if sub.Timeout != subs[i].Timeout && valid && !l.warnedOfTimeout.Swap(true) {
+		l.cfg.Logger.Warn("api: Submission.Timeout is ignored, except by a timer or a close; "+
+			"to limit another operation, submit a timer, and call Cancel when it completes", "op", sub.Op)
+	}
+	var id Token
+	switch {
+	case !valid:
+		err = &Error{Op: sub.Op.String(), QD: sub.QD, Err: syscall.EINVAL}
+	case sub.Op == OpTimer:
+		id, err = l.Timer(sub.QD, sub.Timeout)
+	case sub.Op == OpClose && (sub.Timeout > 0 || b.closeAbortsPush(sub.QD, subs[:i])):
+		id, err = b.startCloser(&sub)
+	case b.hasOps || sub.Batch != nil || sub.Addr.IsValid():
+		// The call needs an op.
+	case sub.Op == OpPush:
+		id = l.pushDirect(sub.QD, &sub.SGA, direct.Later)
+	case sub.Op == OpPop:
+		id = l.popDirect(sub.QD, sub.N, direct.Later)
+	}
+	if id == 0 && err == nil {
+		id, err = b.startOp(&sub)
+	}
 	if err == nil {
-		c.t.Submit(&c.op)
+		subs[i].Token = id
+	}
+	return err
+}
+
+// isOneResponse reports whether a batch is a short push, followed by at most a pop. Nothing can
+// share the doorbell of that push, so it may ring before the bookkeeping, as in [LibOS.Push].
+func isOneResponse(subs []Submission) bool {
+	sendsNoMore := len(subs) == 1 || (len(subs) == 2 && subs[1].Op == OpPop)
+	return sendsNoMore && subs[0].Op == OpPush && subs[0].mayHold()
+}
+
+func (b *batch) startOp(sub *Submission) (Token, error) {
+	id, c, _, err := b.lib.start(sub)
+	if err == nil {
+		// An accept or a close is independent of the later calls of the batch, which are for other
+		// queues.
+		isIndependent := sub.Op == OpAccept || sub.Op == OpClose
+		b.hasOps = b.hasOps || !isIndependent
+		b.needOps()
+		b.ops.add(c)
 	}
 	return id, err
 }
 
-// ReadBatch waits for at least one datagram, and reads as many as are available, up to len(ms). It
-// returns the number of datagrams, which may be positive even with an error.
-//
-// ReadBatch and [PacketConn.WriteBatch] are like the methods of ipv4.PacketConn in
-// golang.org/x/net, but take no flags and do not allocate addresses.
-func (c *PacketConn) ReadBatch(ms []Message) (int, error) {
-	if len(ms) == 0 {
-		return 0, c.check("read")
+func (b *batch) startCloser(sub *Submission) (Token, error) {
+	id, c, err := b.lib.startCloser(sub)
+	if err == nil {
+		b.needOps()
+		b.closers = append(b.closers, c)
 	}
-	rd := c.s.call(KindRead)
-	defer rd.free()
-	rd.op.Batch = ms
-	rd.load = c.load
-	err := c.run(&c.deadlines.read, rd)
-	unmapAll(ms[:rd.op.N])
-	return rd.op.N, c.fail("read", "recvmmsg", err)
+	return id, err
 }
 
-func unmapAll(ms []Message) {
-	for i := range ms {
-		ms[i].Addr = unmap(ms[i].Addr)
-		ms[i].Local = ms[i].Local.Unmap()
+// closeAbortsPush reports whether closing qd would abort one of the batch's earlier pushes. Whether a
+// transport accepts a push at once depends on its buffers, and must not decide whether the data arrives.
+func (b *batch) closeAbortsPush(qd QD, earlier []Submission) bool {
+	if !b.lib.wouldAbortPush(qd) {
+		return false
 	}
-}
-
-// WriteBatch sends datagrams in order, and returns the number sent. An error refers to the first
-// datagram that was not sent. Datagrams of equal length to the same destination are sent as one GSO
-// packet if the device supports it.
-func (c *PacketConn) WriteBatch(ms []Message) (int, error) {
-	if len(ms) == 0 {
-		return 0, c.check("write")
+	if b.pushed == nil {
+		b.pushed = map[QD]bool{}
 	}
-	for i := range ms {
-		switch {
-		case c.connected && ms[i].Addr.IsValid():
-			to := netAddr(c.s.net, ms[i].Addr)
-			return 0, opError("write", "sendmmsg", c.network, c.local, to, net.ErrWriteToConnected)
-		case !c.connected && !ms[i].Addr.IsValid():
-			return 0, opError("write", "sendmmsg", c.network, c.local, nil, errMissingAddress)
+	for ; b.scanned < len(earlier); b.scanned++ {
+		if sub := &earlier[b.scanned]; sub.Op == OpPush {
+			b.pushed[sub.QD] = true
 		}
 	}
-	wr := c.s.call(KindWrite)
-	defer wr.free()
-	wr.op.Batch = ms
-	err := c.run(&c.deadlines.write, wr)
-	return wr.op.N, c.fail("write", "sendmmsg", err)
+	return b.pushed[qd]
 }
 
-// ReadFromTo is ReadFromUDPAddrPort that also returns the local address that the datagram was sent
-// to: see [Message].
-func (c *PacketConn) ReadFromTo(p []byte) (n int, from netip.AddrPort, to netip.Addr, err error) {
-	m := [1]Message{{Buffers: [][]byte{p}}}
-	_, err = c.ReadBatch(m[:])
-	return m[0].N, m[0].Addr, m[0].Local, err
+// finish submits the collected ops, and sends the deferred data.
+func (b *batch) finish() {
+	if b.ops != nil {
+		b.ops.flush()
+		for _, c := range b.closers {
+			c.advance(b.ops)
+		}
+		b.ops.flush()
+		submitters.Put(b.ops)
+	}
+	if b.lib.direct != nil {
+		b.lib.poster.RunPosted()
+	}
 }
 
-// WriteToFrom is WriteToUDPAddrPort that sends from the given local address. It fails with
-// EADDRNOTAVAIL if the host does not have that address.
-func (c *PacketConn) WriteToFrom(p []byte, to netip.AddrPort, from netip.Addr) (n int, err error) {
-	if c.mayWriteDirect() && !c.connected {
-		written := c.writeDirect(p, to, from)
-		if written {
-			return len(p), nil
+// A submitter collects consecutive ops for the same transport.
+type submitter struct {
+	t   Transport
+	ops []*Op
+}
+
+var submitters = sync.Pool{New: func() any { return new(submitter) }}
+
+func (s *submitter) add(c *call) {
+	if s.t != c.t {
+		s.flush()
+		s.t = c.t
+	}
+	s.ops = append(s.ops, &c.op)
+}
+
+// flush submits the collected ops. They may complete and be freed at any time afterwards.
+func (s *submitter) flush() {
+	if b, ok := s.t.(Batcher); ok && len(s.ops) > 1 {
+		b.SubmitAll(s.ops)
+	} else {
+		for _, op := range s.ops {
+			s.t.Submit(op)
 		}
 	}
-	m := [1]Message{{Buffers: [][]byte{p}, Addr: to, Local: from}}
-	_, err = c.WriteBatch(m[:])
-	return m[0].N, err
+	clear(s.ops)
+	s.t = nil
+	s.ops = s.ops[:0]
 }

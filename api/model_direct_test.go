@@ -9,10 +9,10 @@ import (
 	"github.com/ringtail-net/ringtail/internal/contract/direct"
 )
 
-// A fast path may decline any call, so the model would also pass without reaching one. This
+// A host may decline any direct call, so the model would also pass without making one. This
 // file leads the model there, and counts how often it arrives.
 
-// The fast paths that TestModel must reach.
+// The direct calls that TestModel must reach.
 const (
 	heldAccepts   = "held accepts"
 	heldReads     = "held reads"
