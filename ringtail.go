@@ -27,6 +27,9 @@
 // In a pod or on a cloud machine, which has only one address, set RINGTAIL_HAL=packet:eth0 and
 // RINGTAIL_ADDR=kernel. The host then takes only the ports on which the program listens.
 //
+// In a test, hosts that open the same device "loopback:NAME" are connected in memory. Inside
+// [testing/synctest] they run in virtual time, and Config.Faults adds packet loss and delay.
+//
 // # The ten names that matter
 //
 //	Config                    what to open: the device (HAL), and its addresses (Addrs or KernelAddrs)
@@ -55,8 +58,10 @@
 //
 //   - [github.com/ringtail-net/ringtail/api]: the net API ([core.Host.Net]) and the queue API
 //     ([core.Host.LibOS]). A program can use both at once.
+//   - [github.com/ringtail-net/ringtail/server]: a TCP service that is one function, on an event
+//     loop for each core.
 //   - [github.com/ringtail-net/ringtail/sim]: deterministic tests on a simulated network, with
-//     packet loss and virtual time.
+//     routers, crashes and disks.
 //   - [github.com/ringtail-net/ringtail/gateway]: a userspace router for virtual machines and
 //     sandboxes.
 //   - [github.com/ringtail-net/ringtail/debug]: connection tables, metrics and packet captures of a

@@ -13,8 +13,8 @@
 // A flag can also be set by an environment variable (--hal is RINGTAIL_HAL), or in the JSON
 // file that --config names. A flag overrides its variable, and a variable overrides the file.
 //
-// A host on a device is independent of the kernel's network stack. It does not use the
-// kernel's addresses, name resolution or firewall.
+// Without --addr kernel, a host on a device is independent of the kernel's network stack. It
+// does not use the kernel's addresses, name resolution or firewall.
 package main
 
 import (

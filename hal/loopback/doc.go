@@ -20,7 +20,8 @@
 // or with Config.Reflect, a device receives what it sends.
 //
 // The wire has no clock, so a packet arrives as soon as Tx accepts it. To add latency, loss or a
-// bandwidth limit, use package wrap or package sim.
+// bandwidth limit, set Faults in the host's ringtail.Config. Package wrap does the same for a
+// device without a host, and package sim for a whole network.
 //
 // # Flow control
 //
