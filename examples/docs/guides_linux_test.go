@@ -25,7 +25,7 @@ func TestGuides(t *testing.T) {
 	testenv.Need(t, "mount", probe.Run())
 	bin := publicDir(t)
 	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s", "-o", bin,
-		"./service", "./echo-server", "./two-interfaces", "../web-server")
+		"./echod", "./service", "./echo-server", "./two-interfaces", "../web-server")
 	command := exec.Command("go", "-C", "../..", "build", "-buildvcs=false", "-ldflags=-s", "-o", bin, "./cmd/ringtail")
 	for _, c := range []*exec.Cmd{build, command} {
 		if out, err := c.CombinedOutput(); err != nil {
@@ -43,7 +43,7 @@ func TestGuides(t *testing.T) {
 	t.Run("README", func(t *testing.T) {
 		t.Parallel()
 		s := &shell{t: t, bin: bin, page: "../../README.md", root: true}
-		servers := strings.Split(codeBlocks(t, s.page, "sh", "Swap the device")[0], "\n")[1:] // without the build
+		servers := strings.Split(codeBlocks(t, s.page, "sh", "Swap the device")[0], "\n")
 		for _, line := range servers {
 			server, client, _ := strings.Cut(line, "#")
 			if strings.Contains(server, "eth1") { // the peer of a veth stands in for the other machine

@@ -1,8 +1,6 @@
 // Command hello is the smallest HTTP server on a host. It takes the flags and variables of a host:
 //
 //	hello --hal tap:rt0 --addr 10.77.0.2/24
-//
-// The README quotes its call of Listen, so change both together.
 package main
 
 import (

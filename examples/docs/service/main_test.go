@@ -1,38 +1,60 @@
 package main
 
 import (
-	"context"
 	"io"
 	"log/slog"
+	"net/http"
+	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/ringtail-net/ringtail/hal/wrap"
-	"github.com/ringtail-net/ringtail/sim"
+	"github.com/ringtail-net/ringtail"
 )
 
 func TestService(t *testing.T) {
-	sim.Test(t, func(w *sim.World) {
-		w.SetRealism(3)
-		server := w.NewHost("service", sim.HostConfig{
-			Program: func(ctx context.Context, p *sim.Process) error {
-				return serve(ctx, p.Net, slog.New(slog.NewTextHandler(p.Host.Log(), nil)))
-			},
+	synctest.Test(t, func(t *testing.T) {
+		server := openHost(t, "10.0.0.1/24", "")
+		client := openHost(t, "10.0.0.2/24", "drop=10%,delay=20ms,rate=1gbit")
+		served := make(chan error)
+		go func() { served <- serve(t.Context(), server.Net(), slog.New(slog.DiscardHandler)) }()
+		t.Cleanup(func() { // t.Context() is canceled by then, as by SIGTERM
+			if err := <-served; err != nil {
+				t.Error(err)
+			}
 		})
-		client := w.Host("client")
-		client.Cable(0).Set(sim.Link{Faults: wrap.Faults{Delay: 20 * time.Millisecond, Drop: 0.02}})
+		synctest.Wait() // until the server listens
 
-		resp, err := client.HTTPClient().Get("http://service:8080/")
-		if err != nil {
-			w.T.Fatal(err)
+		web := http.Client{Transport: &http.Transport{DialContext: client.Net().DialContext}}
+		start := time.Now()
+		for range 20 {
+			resp, err := web.Get("http://10.0.0.1:8080/")
+			if err != nil {
+				t.Fatal(err)
+			}
+			body, err := io.ReadAll(resp.Body)
+			resp.Body.Close()
+			if err != nil || !strings.HasPrefix(string(body), "hello 10.0.0.2") {
+				t.Fatalf("the response is %q, %v", body, err)
+			}
 		}
-		defer resp.Body.Close()
-		if body, err := io.ReadAll(resp.Body); err != nil || !strings.HasPrefix(string(body), "hello") {
-			w.T.Errorf("the response is %q, %v", body, err)
-		}
-		if err := server.Terminate(30 * time.Second); err != nil { // cancels ctx, as SIGTERM does
-			w.T.Error(err)
-		}
+		t.Log(time.Since(start), "with", client.Stats().TCP.Retransmits, "retransmissions")
 	})
+}
+
+func openHost(t *testing.T, addr, faults string) *ringtail.Host {
+	host, err := ringtail.Open(ringtail.Config{
+		HAL:    "loopback:" + t.Name(),
+		Addrs:  []netip.Prefix{netip.MustParsePrefix(addr)},
+		Faults: faults,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { host.Close() })
+	if err := host.Ready(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return host
 }

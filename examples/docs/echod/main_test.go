@@ -11,12 +11,11 @@ import (
 	"github.com/ringtail-net/ringtail"
 )
 
-// The README quotes this test, so change both together.
 func TestEcho(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := ringtail.Config{HAL: "loopback:echo", Faults: "drop=5%,delay=20ms,rate=1gbit"}
 		server, client := open(t, cfg, "10.0.0.1/24", 1), open(t, cfg, "10.0.0.2/24", 2) // seeds
-		go echo(t.Context(), server.LibOS(), netip.MustParseAddrPort("[::]:7777"))
+		go serve(t.Context(), server)
 		conn, err := client.Net().Dial("tcp", "10.0.0.1:7777")
 		if err != nil {
 			t.Fatal(err)
