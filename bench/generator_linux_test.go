@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"io"
 	"net"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/bench/internal/report"
@@ -28,7 +30,7 @@ func serveFaulty(words []string, _ io.Reader, _ io.Writer) error {
 	if err != nil {
 		return err
 	}
-	ln, err := host.Net().Listen("tcp", ":7")
+	ln, err := host.Net().Listen("tcp", ":"+cmp.Or(os.Getenv("PORT"), "7"))
 	if err != nil {
 		return err
 	}
@@ -61,6 +63,10 @@ func echoWithBug(c net.Conn, bug string) {
 			}
 		}
 		c.Write(p)
+		if bug == "late" { // the FIN gets a segment of its own
+			time.Sleep(time.Millisecond)
+			return
+		}
 	}
 }
 
@@ -97,7 +103,7 @@ func TestSilencedServerGetsAFigure(t *testing.T) {
 // one.
 func TestOtherServer(t *testing.T) {
 	echo := faultyCommand(t)
-	servers := map[string]struct{ command, want string }{
+	checkServers(t, "dpdk-64", map[string]otherServer{
 		"correct": {echo + "none | cat", ""},
 		"lossy":   {"RINGTAIL_FAULTS=drop=2% " + echo + "none", ""},
 		"corrupt": {"RINGTAIL_FAULTS=corrupt=10% " + echo + "none", "has a wrong checksum"},
@@ -105,8 +111,20 @@ func TestOtherServer(t *testing.T) {
 		"append":  {echo + "append", "more than the 64 bytes"},
 		"close":   {echo + "close", "closed a connection"},
 		"exit":    {"echo no {socket}; exit 3", "exit status 3; the server wrote: no /"},
-	}
-	args := []string{"--rounds=1", "--warm=0", "--workload=dpdk-64"}
+	})
+	checkServers(t, "dpdk-close", map[string]otherServer{
+		"late":  {"PORT=10 " + echo + "late", ""},
+		"early": {"PORT=10 " + echo + "close", "closed a connection too early"},
+		"never": {"PORT=10 " + echo + "none", "no FIN from port 10"},
+	})
+}
+
+// An otherServer is a command for --server, and a part of the error that it must cause, if any.
+type otherServer struct{ command, want string }
+
+func checkServers(t *testing.T, workload string, servers map[string]otherServer) {
+	t.Helper()
+	args := []string{"--rounds=1", "--warm=0", "--peer=ours-dpdk-server", "--workload=" + workload}
 	for name, s := range servers {
 		args = append(args, "--server", name+"="+s.command)
 	}
@@ -116,7 +134,7 @@ func TestOtherServer(t *testing.T) {
 		t.Error("the run has not failed")
 	}
 	for name, s := range servers {
-		_, failure, _ := strings.Cut(progress.String(), name+", dpdk-64: ")
+		_, failure, _ := strings.Cut(progress.String(), name+", "+workload+": ")
 		failure, _, _ = strings.Cut(failure, "\n")
 		hasRow := strings.Contains(table.String(), "| "+name+" |")
 		if !hasRow || !strings.Contains(failure, s.want) || (failure == "") != (s.want == "") {

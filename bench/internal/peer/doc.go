@@ -156,14 +156,14 @@ var Base = []Peer{
 	{Name: "bare-packet", Cable: Veth, Offloads: true, C: []string{"{dir}/reflector", "{if}"}, Only: []string{"udp-rtt"}},
 	{Name: "bare-memif", Cable: None, Words: []string{"bare", memif + "server"}, Client: []string{"ask-bare", memif + "client"}, Only: []string{"tcp-rtt"}},
 
-	onDPDK("ours-dpdk", "batch", "", nil),
-	onDPDK("ours-dpdk-net", "net", "", allButDownload),
-	onDPDK("ours-dpdk-server", "server", "", []string{"dpdk-rtt", "dpdk-64", "dpdk-10000", "dpdk-100000", "dpdk-connect"}),
-	onDPDK("ours-dpdk-gvisor", "batch", "gvisor", nil),
-	onDPDK("ours-dpdk-gvisor-net", "net", "gvisor", allButDownload),
+	onDPDK("ours-dpdk", "batch", "", inBatches),
+	onDPDK("ours-dpdk-net", "net", "", echoesAndJSON),
+	onDPDK("ours-dpdk-server", "server", "", onServer),
+	onDPDK("ours-dpdk-gvisor", "batch", "gvisor", inBatches),
+	onDPDK("ours-dpdk-gvisor-net", "net", "gvisor", echoesAndJSON),
 	exampleOnDPDK("fast-http", "dpdk-http"),
 	exampleOnDPDK("key-value", "dpdk-get"),
-	{Name: "bare-dpdk", Cable: Memif, OnDPDK: "reflector", C: []string{"{dir}/dpdk-reflector", "{socket}"}, Only: allButDownload},
+	{Name: "bare-dpdk", Cable: Memif, OnDPDK: "reflector", C: []string{"{dir}/dpdk-reflector", "{socket}"}, Only: echoesAndJSON},
 	{
 		Name: "lwip-dpdk", Cable: Memif, OnDPDK: "lwip", C: []string{"{dir}/dpdk-lwip", "{socket}"},
 		Only: []string{"dpdk-rtt", "dpdk-64", "dpdk-flood", "dpdk-connect", "dpdk-download", "dpdk-udp"}, // lwIP searches its connections in a list
@@ -181,5 +181,8 @@ var (
 	askMemif  = []string{"ask-host", memif + "client", "{host}"}
 	overMemif = append([]string{"json", "close", "echo-64", "echo-512", "echo-1000"}, goclient.Workloads...)
 
-	allButDownload = []string{"dpdk-rtt", "dpdk-64", "dpdk-10000", "dpdk-100000", "dpdk-flood", "dpdk-connect", "dpdk-udp", "dpdk-json"}
+	tcpEchoes     = []string{"dpdk-rtt", "dpdk-64", "dpdk-10000", "dpdk-100000", "dpdk-flood", "dpdk-connect"}
+	onServer      = append([]string{"dpdk-close", "dpdk-download"}, tcpEchoes...)
+	inBatches     = append([]string{"dpdk-download", "dpdk-udp"}, tcpEchoes...)
+	echoesAndJSON = append([]string{"dpdk-udp", "dpdk-json"}, tcpEchoes...)
 )

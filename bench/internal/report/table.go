@@ -69,7 +69,7 @@ func (r Ratio) text() string {
 	if r.Median == 0 {
 		return "failed"
 	}
-	s := fmt.Sprintf("%.2f (%.2f–%.2f)", r.Median, r.Q1, r.Q3)
+	s := fmt.Sprintf("%s (%s–%s)", threeDigits(r.Median), threeDigits(r.Q1), threeDigits(r.Q3))
 	if r.worse() {
 		s = "**" + s + "**"
 	}
@@ -77,6 +77,17 @@ func (r Ratio) text() string {
 		s += " †"
 	}
 	return s
+}
+
+// threeDigits formats a ratio as 0.63, 10.4 or 522.
+func threeDigits(ratio float64) string {
+	switch {
+	case ratio < 10:
+		return fmt.Sprintf("%.2f", ratio)
+	case ratio < 100:
+		return fmt.Sprintf("%.1f", ratio)
+	}
+	return fmt.Sprintf("%.0f", ratio)
 }
 
 // notes returns the paragraph below a table of ratios.

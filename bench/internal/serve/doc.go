@@ -16,8 +16,9 @@
 // on the net API, one goroutine for all connections on the queue API. With an optimized
 // server the figures would depend on the server more than on the stack.
 //
-// The generator on memif has a server of its own, which submits its ops in batches. It has the echo, and
-// on TCP port 8 it answers each request of 64 bytes with 64 KiB of the pattern.
+// The generator on memif has two more servers: one on package server, and one that submits its ops
+// in batches. Both have the echo, and on TCP port 8 they answer each request of 64 bytes with
+// 64 KiB of the pattern. On TCP port 10, package server echoes one request and closes.
 package serve
 
 // The ports, and the page, of every peer.
@@ -25,6 +26,7 @@ const (
 	EchoPort     = 7
 	DownloadPort = 8
 	DiscardPort  = 9
+	OneEchoPort  = 10
 	ChargenPort  = 19
 	DNSPort      = 53
 	HTTPPort     = 80

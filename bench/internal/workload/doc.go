@@ -134,6 +134,7 @@ var All = []Workload{
 	{Name: "dpdk-100000", Figure: Rate, Number: 100000, Stretch: 5, Memif: true, client: "echo"},
 	{Name: "dpdk-flood", Figure: Rate, Number: 64, Stretch: 5, Memif: true, client: "flood"}, // five kinds share the time
 	{Name: "dpdk-connect", Figure: Rate, Number: 64, Memif: true, client: "connect"},
+	{Name: "dpdk-close", Figure: Rate, Number: 64, Memif: true, client: "close"},
 	{Name: "dpdk-download", Figure: Rate, Number: 8, Memif: true, client: "download"},
 	{Name: "dpdk-udp", Figure: Rate, Number: 128, Memif: true, client: "udp"},
 	{Name: "dpdk-json", Figure: Rate, Number: 64, Service: "http", Memif: true, client: "json"},

@@ -26,13 +26,13 @@ static struct workload {
 	uint16_t port;
 	const void *request, *response; /* both null for an echo */
 	unsigned request_len, response_len;
-	int closes; /* each request has a connection of its own */
+	enum { NOBODY, CLIENT, SERVER } closes; /* who closes first, after each response */
 	int flooded; /* the requests run beside each kind of flood in turn */
 	int any_headers; /* response is only the end of an HTTP response, which is one segment */
 	const struct workload *setup; /* of the first request, if that differs */
 } work;
 
-enum state { CLOSED, IDLE, SYN_SENT, REQUEST_SENT, FIN_SENT };
+enum state { CLOSED, IDLE, SYN_SENT, REQUEST_SENT, AWAITS_FIN, FIN_SENT };
 
 /* The index of a connection encodes its address and port, so there is no table to search. */
 static struct conn {
@@ -133,7 +133,7 @@ static void transmit(struct conn *c)
 		send_segment(c, SYN);
 	else if (c->state == REQUEST_SENT)
 		send_segment(c, ACK | PSH);
-	else
+	else if (c->state == FIN_SENT)
 		send_segment(c, ACK | FIN);
 }
 
@@ -148,7 +148,8 @@ static void retransmit(struct conn *c)
 static void start_request(struct conn *c)
 {
 	if (c->state == CLOSED && work.protocol == IPPROTO_TCP) {
-		*c = (struct conn){.snd_una = c->snd_nxt, .snd_nxt = c->snd_nxt + 1, .key = c->key};
+		uint32_t first = c->snd_nxt + 1; /* TIME-WAIT accepts only a SYN above its rcv_nxt */
+		*c = (struct conn){.snd_una = first, .snd_nxt = first + 1, .key = c->key};
 		set_state(c, SYN_SENT);
 	} else {
 		c->key = (c->key + 1) % PERIOD;
@@ -230,11 +231,14 @@ static void receive_in_order(struct conn *c, struct packet *p, unsigned len)
 		c->owes_ack = 1;
 	}
 	if (p->tcp.flags & FIN) {
-		if (c->state != FIN_SENT)
-			die("the server closed a connection before the client");
+		if (work.closes == SERVER ? c->state == REQUEST_SENT : c->state != FIN_SENT)
+			die("the server closed a connection too early");
 		c->rcv_nxt++;
 		c->has_fin = 1;
-		send_segment(c, ACK);
+		if (work.closes == SERVER)
+			set_state(c, IDLE); /* the client's FIN will carry the ACK */
+		else
+			send_segment(c, ACK);
 	}
 }
 
@@ -261,7 +265,9 @@ static void receive_segment(struct conn *c, struct packet *p)
 	if (old > 0 || (old < 0 && len > 0)) /* a retransmission or a gap */
 		send_segment(c, ACK);
 
-	if (c->state == IDLE && work.closes) {
+	if (c->state == IDLE && work.closes == SERVER && !c->has_fin) {
+		set_state(c, AWAITS_FIN);
+	} else if (c->state == IDLE && work.closes) {
 		c->snd_nxt++;
 		set_state(c, FIN_SENT);
 		transmit(c);

@@ -40,7 +40,8 @@ static const struct workload set = {"set", IPPROTO_TCP, REDIS_PORT, TEXTS("*3\r\
 
 static const struct workload workloads[] = {
 	{"echo", IPPROTO_TCP, ECHO_PORT, NULL, NULL, REQUEST, REQUEST},
-	{"connect", IPPROTO_TCP, ECHO_PORT, NULL, NULL, REQUEST, REQUEST, .closes = 1},
+	{"connect", IPPROTO_TCP, ECHO_PORT, NULL, NULL, REQUEST, REQUEST, .closes = CLIENT},
+	{"close", IPPROTO_TCP, ONE_ECHO_PORT, NULL, NULL, REQUEST, REQUEST, .closes = SERVER},
 	{"flood", IPPROTO_TCP, ECHO_PORT, NULL, NULL, REQUEST, REQUEST, .flooded = 1},
 	{"udp", IPPROTO_UDP, ECHO_PORT, NULL, NULL, REQUEST, REQUEST},
 	{"download", IPPROTO_TCP, DOWNLOAD_PORT, pattern, pattern, REQUEST, DOWNLOAD},
@@ -177,7 +178,8 @@ static void check_timeouts(void)
 		if (!is_waiting(c) || now_ms - c->since_ms < RETRANSMIT_MS)
 			continue;
 		if (!flood && now_ms - c->since_ms > PATIENCE_MS)
-			die("no complete response from port %d within %d s", work.port, PATIENCE_MS / 1000);
+			die("no %s from port %d within %d s", c->state == AWAITS_FIN ? "FIN" : "complete response",
+			    work.port, PATIENCE_MS / 1000);
 		if (!queued())
 			retransmit(c);
 		flush();

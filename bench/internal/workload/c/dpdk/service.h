@@ -1,7 +1,7 @@
 /* What the generator expects of a server. README.md describes it, under "Another server". */
 #define SERVER_IP 0x0a4d0002 /* 10.77.0.2 */
 
-enum { ECHO_PORT = 7, DOWNLOAD_PORT = 8, HTTP_PORT = 80, REDIS_PORT = 6379 };
+enum { ECHO_PORT = 7, DOWNLOAD_PORT = 8, ONE_ECHO_PORT = 10, HTTP_PORT = 80, REDIS_PORT = 6379 };
 enum { REQUEST = 64, DOWNLOAD = 64 << 10, PERIOD = 251 };
 
 static unsigned char pattern[DOWNLOAD];

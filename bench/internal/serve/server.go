@@ -1,0 +1,53 @@
+//go:build !noserver
+
+package serve
+
+import (
+	"context"
+	"io"
+	"net/netip"
+
+	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/server"
+)
+
+// --base leaves this file out if its commit lacks package server.
+func init() {
+	Roles["server"] = OnHost(onServer)
+}
+
+// onServer answers the generator on memif with package server.
+func onServer(host *ringtail.Host, in io.Reader, out io.Writer) error {
+	s := &server.Server{Handler: respond}
+	for _, port := range []uint16{EchoPort, DownloadPort, OneEchoPort} {
+		addr := netip.AddrPortFrom(netip.IPv6Unspecified(), port)
+		if _, err := s.Listen(host.LibOS(), addr); err != nil {
+			return err
+		}
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	ready := make(chan error, 1)
+	go func() {
+		defer stop()
+		ready <- Ready(in, out)
+	}()
+	if err := s.Serve(ctx); err != nil {
+		return err
+	}
+	return <-ready
+}
+
+func respond(c *server.Conn, in []byte) (consumed int, err error) {
+	switch port := c.LocalAddr().Port(); {
+	case port == EchoPort:
+		return c.Write(in)
+	case len(in) < requestSize:
+		return 0, nil
+	case port == DownloadPort:
+		_, err = c.Write(pattern[:downloadSize])
+		return requestSize, err
+	default:
+		c.Write(in[:requestSize]) // a failure closes the connection too
+		return requestSize, io.EOF
+	}
+}
