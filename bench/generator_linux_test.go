@@ -124,7 +124,7 @@ type otherServer struct{ command, want string }
 
 func checkServers(t *testing.T, workload string, servers map[string]otherServer) {
 	t.Helper()
-	args := []string{"--rounds=1", "--warm=0", "--peer=ours-dpdk-server", "--workload=" + workload}
+	args := []string{"--rounds=1", "--warm=0", "--workload=" + workload}
 	for name, s := range servers {
 		args = append(args, "--server", name+"="+s.command)
 	}

@@ -156,7 +156,7 @@ func withServers(values []string) ([]peer.Peer, error) {
 	return all, nil
 }
 
-// addOpponents compares the selected peers, or else Ringtail's queue API on DPDK, with the peers of --server.
+// addOpponents compares the selected peers, or else package server on DPDK, with the peers of --server.
 // A server that the table names already has its rows.
 func (s *selection) addOpponents(servers []peer.Peer) {
 	names := slices.DeleteFunc(peerNames(servers), func(name string) bool {
@@ -164,7 +164,7 @@ func (s *selection) addOpponents(servers []peer.Peer) {
 	})
 	s.against = append(s.against, names...)
 	if len(names) > 0 && s.peers == nil {
-		s.peers = []string{"ours-dpdk"}
+		s.peers = []string{"ours-dpdk-server"}
 	}
 }
 

@@ -159,7 +159,7 @@ var Base = []Peer{
 	onDPDK("ours-dpdk", "batch", "", inBatches),
 	onDPDK("ours-dpdk-net", "net", "", echoesAndJSON),
 	onDPDK("ours-dpdk-server", "server", "", onServer),
-	onDPDK("ours-dpdk-gvisor", "batch", "gvisor", inBatches),
+	onDPDK("ours-dpdk-gvisor", "server", "gvisor", onServer),
 	onDPDK("ours-dpdk-gvisor-net", "net", "gvisor", echoesAndJSON),
 	exampleOnDPDK("fast-http", "dpdk-http"),
 	exampleOnDPDK("key-value", "dpdk-get"),

@@ -18,9 +18,12 @@ type chartGroup struct {
 }
 
 var chartGroups = []chartGroup{
-	{onDPDK, "DPDK on shared memory, queue API", []Key{
-		headline, {dpdk, dpdkGVisor, "dpdk-64", workload.Rate},
-		{dpdk, fStack, "dpdk-100000", workload.Rate}, {dpdk, fStack, "dpdk-connect", workload.Rate},
+	{onDPDK, "DPDK on shared memory, package server", []Key{
+		headline,
+		{dpdkServer, lwIP, "dpdk-64", workload.Rate},
+		{dpdkServer, fStack, "dpdk-100000", workload.Rate},
+		{dpdkFastHTTP, fStackNginx, "dpdk-http", workload.Rate},
+		{dpdkServer, fStack, "dpdk-connect", workload.Rate},
 	}},
 	{onXDP, "AF_XDP on a veth pair, no offloads", []Key{{xdp, cPlain, "tcp-rtt", workload.P50}, {xdpNet, goPlain, "json", workload.Rate}}},
 	{unchanged, "An unchanged server on a packet socket", []Key{{build, goBuild, "json-1000", workload.Rate}}},
@@ -121,7 +124,7 @@ func (c *chart) row(r Ratio) {
 		c.text(workX, "", row.shortWork())
 		c.text(amountX, "right", r.amount(r.MedianRound[0]))
 	}
-	c.text(opponentX, "", strings.NewReplacer("`--tcp gvisor`", "gVisor's TCP", ", no offloads", "").Replace(r.opponent()))
+	c.text(opponentX, "", strings.TrimSuffix(r.opponent(), ", no offloads"))
 	fmt.Fprintf(&c.body, "<rect x=\"%d\" y=\"%d\" width=\"%d\" height=\"14\" class=%q/>\n", left, c.y-12, right-left, class)
 	c.text(right+6, "", fmt.Sprintf("%.2f×", r.Median))
 }

@@ -12,6 +12,7 @@ import (
 func (r *Result) Manual() map[string]string {
 	return map[string]string{
 		"DPDK": r.page(onDPDK), "AF_XDP": r.page(onXDP), "unchanged": r.page(unchanged),
+		"APIs":   r.apis(),
 		"stacks": "- " + strings.Join(r.Stacks, "\n- ") + "\n",
 	}
 }
@@ -25,6 +26,22 @@ func (r *Result) page(t table) string {
 			s += ratio.columns(row.shortWork()) + " |\n"
 			shown = append(shown, ratio)
 		}
+	}
+	return s + "\n" + notes(shown)
+}
+
+// apis returns the table that compares package server and the queue API with the net API.
+func (r *Result) apis() string {
+	s := "| workload | package `server` | queues in batches |\n|---|---|---|\n"
+	var shown []Ratio
+	for _, server := range r.Ratios {
+		if server.Peer != dpdkServer || server.Against != dpdkNet {
+			continue
+		}
+		queues := r.find(Key{dpdk, dpdkNet, server.Workload, server.Figure})
+		work := strings.TrimSuffix(server.row().Work, byDPDK)
+		s += fmt.Sprintf("| %s | %s | %s |\n", work, server.marked(), queues.marked())
+		shown = append(shown, server, queues)
 	}
 	return s + "\n" + notes(shown)
 }
@@ -45,16 +62,24 @@ func (r *Result) Scaling() string {
 }
 
 // headline is the row on the first screen of README.md.
-var headline = Key{dpdk, fStack, "dpdk-64", workload.Rate}
+var headline = Key{dpdkServer, fStack, "dpdk-64", workload.Rate}
+
+// headlineText also has the workloads on which Ringtail is weakest.
+const headlineText = `With [the handler below](#embed-it), one core answers **%.2f million requests a second**, %.1f times as many as F-Stack and %.1f times as many as
+gVisor's TCP (64 connections, echoes of 64 bytes, busy-polling DPDK's shared memory). On a single round trip, Ringtail has %.2f times
+the speed of F-Stack and %.2f times the speed of lwIP. On new connections, [the ratios](#how-fast) are %.2f and %.2f.
+`
 
 // Readme returns the generated blocks of README.md in Markdown, by their names.
 func (r *Result) Readme() map[string]string {
 	h := r.find(headline)
-	gVisor := r.find(Key{dpdk, dpdkGVisor, h.Workload, h.Figure})
-	return map[string]string{"headline": fmt.Sprintf(
-		"Busy-polling DPDK's shared-memory link, one core answers **%.2f million requests a second**, %.1f times as many as F-Stack\n"+
-			"and %.1f times as many as gVisor's TCP (queue API, 64 connections, echoes of 64 bytes).\n",
-		h.MedianRound[0]/1e6, h.Median, gVisor.Median)}
+	ratio := func(against, name string) float64 {
+		return r.find(Key{dpdkServer, against, name, workload.Named(name).Figure}).Median
+	}
+	return map[string]string{"headline": fmt.Sprintf(headlineText,
+		h.MedianRound[0]/1e6, h.Median, ratio(dpdkGVisor, h.Workload),
+		ratio(fStack, "dpdk-rtt"), ratio(lwIP, "dpdk-rtt"),
+		ratio(fStack, "dpdk-connect"), ratio(lwIP, "dpdk-connect"))}
 }
 
 // find returns the ratio of a row, which r must have.

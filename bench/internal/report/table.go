@@ -31,11 +31,15 @@ func (k Key) opponent() string {
 // columns returns the columns that all tables have. work is the first one.
 func (r Ratio) columns(work string) string {
 	ours, theirs := r.amount(r.MedianRound[0]), r.amount(r.MedianRound[1])
-	s := fmt.Sprintf("| %s | %s | %s | %s | %s", work, ours, r.opponent(), theirs, r.text())
+	return fmt.Sprintf("| %s | %s | %s | %s | %s", work, ours, r.opponent(), theirs, r.marked())
+}
+
+// marked is like text, but also marks a row that the client has limited.
+func (r Ratio) marked() string {
 	if r.ClientLimits {
-		s += " ‡"
+		return r.text() + " ‡"
 	}
-	return s
+	return r.text()
 }
 
 // amount returns a figure of the row with three digits and its unit, or a dash if it is missing.
