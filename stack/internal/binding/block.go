@@ -1,18 +1,19 @@
 package binding
 
 import (
+	"math"
 	"math/bits"
 	"sync"
-	"sync/atomic"
 
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
 // This file keeps the dials of different cores from the one lock of the PortManager. The
 // PortManager needs to know a connection only to refuse a bind to its port. So a dial from a port
 // to which no socket was ever bound stays hidden from it, and a bind first reveals the connections
-// that it may meet.
+// of its port.
 
 // blockPorts is the number of ports in a block. The ephemeral ports fill 194 blocks, so even among
 // 64 cores a dial seldom waits for another.
@@ -23,10 +24,15 @@ const blockPorts = 256
 type block struct {
 	mu        sync.Mutex                  // only the PortManager's lock is taken while it is held
 	conns     map[bridge.FlowKey]portBits // by the key with the first of 64 local ports
-	everBound [blockPorts / 64]uint64     // a bit for each port; such a port has no hidden connection
-	hasHidden atomic.Bool                 // false if no connection is hidden; also read without mu
-	_         [12]byte                    // fills the cache line
+	everBound portSet                     // such a port has no hidden connection
+	_         [16]byte                    // fills the cache line
 }
+
+// A portSet has a bit for each port of a block.
+type portSet [blockPorts / 64]uint64
+
+func (s *portSet) word(port uint16) *uint64 { return &s[port%blockPorts/64] }
+func (s *portSet) has(port uint16) bool     { return *s.word(port)&bitOf(port) != 0 }
 
 // portBits describes the connections between two addresses and a remote port. Each field has a bit
 // for each of 64 local ports.
@@ -77,74 +83,73 @@ func (b *block) remove(key *bridge.FlowKey) (wasHidden bool) {
 	return p.hidden&bit != 0
 }
 
-// mayHide reports whether a new connection from a port of b may be hidden. The caller holds b.mu
-// until it has added the connection.
-func (t *Table) mayHide(b *block, port uint16) bool {
-	if b.everBound[port%blockPorts/64]&bitOf(port) != 0 {
-		return false
+// portsIn returns the ports of the connections whose local address is in a scope.
+func (b *block) portsIn(s scope) (used portSet) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for first, p := range b.conns {
+		local := first.Local()
+		if s.overlaps(scope{addr: local, ipv4: local.Is4(), ipv6: local.Is6()}) {
+			*used.word(first.LocalPort()) |= p.inUse
+		}
 	}
-	// RevealAll writes and reads these two in the opposite order. So either the connection is not
-	// hidden, or RevealAll waits for b.mu and reveals it.
-	if !b.hasHidden.Load() {
-		b.hasHidden.Store(true)
-	}
-	return t.revealing.Load() == 0
+	return used
 }
 
-// reveal enters the hidden connections of a block in the PortManager. The caller holds b.mu.
-func (t *Table) reveal(b *block) {
-	if !b.hasHidden.Load() {
-		return
+// reveal enters the hidden connections from some ports of a block in the PortManager, and keeps
+// later connections from these ports from being hidden. The caller holds b.mu.
+func (t *Table) reveal(b *block, ports portSet) {
+	for i := range ports {
+		b.everBound[i] |= ports[i]
 	}
 	for first, p := range b.conns {
-		for ; p.hidden != 0; p.hidden &= p.hidden - 1 {
-			port := first.LocalPort() + uint16(bits.TrailingZeros64(p.hidden))
+		revealed := p.hidden & *ports.word(first.LocalPort())
+		if revealed == 0 {
+			continue
+		}
+		p.hidden &^= revealed
+		b.conns[first] = p
+		for ; revealed != 0; revealed &= revealed - 1 {
+			port := first.LocalPort() + uint16(bits.TrailingZeros64(revealed))
 			key := first.WithLocalPort(port)
 			// The reservation cannot fail, because no other reservation has these addresses.
 			t.ports.ReserveTuple(reservation(key.ID(), holdFor(p.reusable&bitOf(port) != 0)))
 		}
-		b.conns[first] = p
 	}
-	b.hasHidden.Store(false)
 }
 
-// RevealAll enters all connections in the PortManager, and also all new ones until the caller calls
-// done. Call it before gVisor's TCP chooses a port, or binds an endpoint without the Table.
-func (t *Table) RevealAll() (done func()) {
-	t.revealing.Add(1)
-	for i := range t.blocks {
-		if b := &t.blocks[i]; b.hasHidden.Load() {
-			b.mu.Lock()
-			t.reveal(b)
-			b.mu.Unlock()
-		}
+// RevealAll enters all present and future connections in the PortManager. Call it before gVisor's
+// TCP chooses a port, or binds an endpoint without the Table.
+func (t *Table) RevealAll() {
+	var all portSet
+	for i := range all {
+		all[i] = math.MaxUint64
 	}
-	return func() { t.revealing.Add(-1) }
+	for i := range t.blocks {
+		b := &t.blocks[i]
+		b.mu.Lock()
+		t.reveal(b, all)
+		b.mu.Unlock()
+	}
 }
 
 // markBound reveals the connections of a port, and keeps later ones from being hidden.
 func (t *Table) markBound(port uint16) {
 	b := t.lockBlock(port)
 	defer b.mu.Unlock()
-	if word := &b.everBound[port%blockPorts/64]; *word&bitOf(port) == 0 {
-		*word |= bitOf(port)
-		t.reveal(b)
+	if !b.everBound.has(port) {
+		var only portSet
+		*only.word(port) = bitOf(port)
+		t.reveal(b, only)
 	}
 }
 
-// BindEndpoint binds a TCP endpoint by gVisor's rules alone, and is for the host's own endpoints. A
-// direct call of ep.Bind could take the port of a connection.
-func (t *Table) BindEndpoint(ep tcpip.Endpoint, at tcpip.FullAddress) tcpip.Error {
-	if at.Port != 0 {
-		t.markBound(at.Port)
-		return ep.Bind(at)
+// BindEndpoint binds a TCP endpoint of st by gVisor's rules alone, and is for the host's own
+// endpoints. A direct call of ep.Bind could take the port of a connection.
+func (t *Table) BindEndpoint(st *stack.Stack, ep tcpip.Endpoint, at tcpip.FullAddress) tcpip.Error {
+	if at.Port == 0 {
+		return t.bindAnyPort(st, ep, at)
 	}
-	done := t.RevealAll()
-	defer done()
-	if err := ep.Bind(at); err != nil {
-		return err
-	}
-	local, _ := ep.GetLocalAddress() // no endpoint returns an error
-	t.markBound(local.Port)
-	return nil
+	t.markBound(at.Port)
+	return ep.Bind(at)
 }

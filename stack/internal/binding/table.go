@@ -26,8 +26,8 @@
 //	b.Release()
 //
 // A connection on Ringtail's TCP has no endpoint in gVisor, and calls [Table.Reserve] or
-// [Accepted.Reserve] instead. The package chooses no ephemeral ports: its callers propose them, or
-// gVisor picks one.
+// [Accepted.Reserve] instead. The package chooses an ephemeral port only for a bind to port 0. For
+// a dial, its callers propose ports.
 //
 // Those callers draw from their own random numbers (RFC 6056), on which the seeds of simulations
 // depend. All cores share one PortManager. To avoid its lock, the accepted connections of a core
@@ -52,10 +52,9 @@ import (
 
 // A Table has the ports of a host. It is safe for concurrent use.
 type Table struct {
-	ports     *ports.PortManager
-	blocks    *[1 << 16 / blockPorts]block
-	cores     atomic.Int32 // how often NewAccepted was called
-	revealing atomic.Int32 // how many calls of RevealAll are not done
+	ports  *ports.PortManager
+	blocks *[1 << 16 / blockPorts]block
+	cores  atomic.Int32 // how often NewAccepted was called
 
 	// mu guards bound and all Bindings. It is held while gVisor binds an endpoint, so that no other
 	// core can come between the check and the bind.
@@ -88,6 +87,7 @@ type Socket struct {
 	Number  uint64
 	Network api.Network
 	Core    int
+	Stack   *stack.Stack // of that core; only TCP needs it
 	// PerCore is true for a TCP socket that belongs to one core: listening creates no copies of the
 	// socket on the other cores.
 	PerCore bool
@@ -98,7 +98,7 @@ type Socket struct {
 	ReuseByDefault bool
 }
 
-// Bind binds the endpoint of a socket. If the port is 0, gVisor picks one. The errors are those of
+// Bind binds the endpoint of a socket. Port 0 asks for an unused port. The errors are those of
 // bind(2). The caller releases the Binding when it closes the socket.
 func (t *Table) Bind(s Socket, ep tcpip.Endpoint, at tcpip.FullAddress) (*Binding, error) {
 	b := t.newBinding(s, ep, at)
@@ -151,7 +151,7 @@ func (t *Table) add(b *Binding, at tcpip.FullAddress, shared bool) error {
 	options.SetReuseAddress(shared) // gVisor reads the option only during a bind
 	var err tcpip.Error
 	if b.key.stream {
-		err = t.BindEndpoint(b.ep, at)
+		err = t.BindEndpoint(b.socket.Stack, b.ep, at)
 	} else {
 		err = b.ep.Bind(at)
 	}

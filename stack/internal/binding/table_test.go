@@ -1,6 +1,7 @@
 package binding
 
 import (
+	"math/rand/v2"
 	"net/netip"
 	"syscall"
 	"testing"
@@ -36,6 +37,7 @@ func newRig(t *testing.T) *rig {
 		st := stack.New(stack.Options{
 			NetworkProtocols:   []stack.NetworkProtocolFactory{ipv4.NewProtocol},
 			TransportProtocols: []stack.TransportProtocolFactory{tcp.NewProtocol},
+			SecureRNG:          rand.NewChaCha8([32]byte{}),
 		})
 		t.Cleanup(st.Destroy)
 		r.Attach(st)
@@ -62,7 +64,7 @@ func (r *rig) socket(core int, perCore bool) (Socket, tcpip.Endpoint) {
 	r.must(gv.Errno(err))
 	r.t.Cleanup(ep.Close)
 	r.sockets++
-	return Socket{Number: r.sockets, Network: api.TCP4, Core: core, PerCore: perCore, ReuseByDefault: true}, ep
+	return Socket{Number: r.sockets, Network: api.TCP4, Core: core, Stack: r.stacks[core], PerCore: perCore, ReuseByDefault: true}, ep
 }
 
 func (r *rig) bind(core int, perCore bool, at tcpip.FullAddress) (*Binding, error) {

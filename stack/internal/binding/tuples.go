@@ -59,7 +59,7 @@ func (t *Table) ReserveEphemeral(id stack.TransportEndpointID, reuses bool) Hold
 	if b.has(&key) {
 		return NotHeld
 	}
-	isHidden := t.mayHide(b, id.LocalPort)
+	isHidden := !b.everBound.has(id.LocalPort)
 	if !isHidden && !t.reserveUnlessBound(id, hold) {
 		return NotHeld
 	}
@@ -81,12 +81,10 @@ func (t *Table) reserveUnlessBound(id stack.TransportEndpointID, hold Hold) bool
 	// Only an exclusive reservation conflicts with every bound socket. The probe has another
 	// destination, so that it does not conflict with the connection itself.
 	id.RemotePort = 0
-	probe := reservation(id, Exclusive)
-	if _, err := t.ports.ReservePort(rand.RNG{}, probe, nil); err != nil {
+	if !t.isAvailable(reservation(id, Exclusive)) {
 		t.ports.ReleasePort(own)
 		return false
 	}
-	t.ports.ReleasePort(probe)
 	return true
 }
 

@@ -88,7 +88,7 @@ func (l *Listener) bind(at tcpip.FullAddress) tcpip.Error {
 	if !l.isTCP() {
 		return l.ep.Bind(at)
 	}
-	if err := l.table.cfg.Ports.BindEndpoint(l.ep, at); err != nil {
+	if err := l.table.cfg.Ports.BindEndpoint(l.table.cfg.Stack, l.ep, at); err != nil {
 		return err
 	}
 	// gVisor switches to SYN cookies one place before its backlog is full, and would then not find
