@@ -187,13 +187,6 @@ func TestResponsesToAnUnboundSocketAreWanted(t *testing.T) {
 	})
 }
 
-func TestDHCPClientIsWanted(t *testing.T) {
-	h := newScriptedServer(t, 1, func(i *Interface) { i.DHCP = true })
-	if !h.wants(udpFrame(scriptedHost.Next(), 67, 68)) {
-		t.Error("the host sheds an offer")
-	}
-}
-
 func TestHostWithUnknownSocketsShedsNothing(t *testing.T) {
 	for name, begin := range map[string]func(scriptedServer) error{
 		"intercepts": func(h scriptedServer) error {

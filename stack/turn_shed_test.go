@@ -9,10 +9,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/base/iphdr"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/overload"
 	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
@@ -147,8 +149,8 @@ func floods() (all []flood) {
 			{"fragment for another host", fragmentFrame(other), bridge.DropIgnored},
 
 			{"datagram for a socket", udpFrame(host, strangerPort, openPort), ""},
-			{"ICMP error", icmpFrame(host, 3, 1, sentBy(host)), ""},
-			{"fragment", fragmentFrame(host), ""},
+			{"ICMP error", icmpFrame(host, 3, 1, sentBy(host)), bridge.DropControl},
+			{"fragment", fragmentFrame(host), bridge.DropShedFragment},
 		} {
 			f.name = version + f.name
 			all = append(all, f)
@@ -180,13 +182,14 @@ func floods() (all []flood) {
 		{"limited broadcast", udpFrame(netip.MustParseAddr("255.255.255.255"), strangerPort, openPort), ""},
 		{"datagram for all nodes", udpFrame(allNodes, strangerPort, openPort), ""},
 		{"datagram for a joined group", udpFrame(joinedGroup, strangerPort, openPort), ""},
-		{"ARP for the host", arp(scriptedRouter, scriptedHost), ""},
-		{"ARP announcement", arp(scriptedRouter, scriptedRouter), ""},
-		{"ARP probe", arp(netip.IPv4Unspecified(), scriptedHost.Next()), ""},
-		{"solicitation for the host", solicitation(scriptedHost6), ""},
-		{"probe for an IPv6 address", stacktest.Ether(hal.Broadcast, scriptedRouterMAC, iphdr.EtherIPv6, probe), ""},
-		{"router advertisement", stacktest.Advertisement(scriptedRouterMAC, netip.MustParseAddr("fe80::1"), 0, 0, nil), ""},
-		{"IGMP query", ipFrame(netip.MustParseAddr("224.0.0.1"), iphdr.IGMP, []byte{0x11, 100, 0xee, 0x9b, 0, 0, 0, 0}, 0), ""},
+
+		{"ARP for the host", arp(scriptedRouter, scriptedHost), bridge.DropControl},
+		{"ARP announcement", arp(scriptedRouter, scriptedRouter), bridge.DropControl},
+		{"ARP probe", arp(netip.IPv4Unspecified(), scriptedHost.Next()), bridge.DropControl},
+		{"solicitation for the host", solicitation(scriptedHost6), bridge.DropControl},
+		{"probe for an IPv6 address", stacktest.Ether(hal.Broadcast, scriptedRouterMAC, iphdr.EtherIPv6, probe), bridge.DropControl},
+		{"router advertisement", stacktest.Advertisement(scriptedRouterMAC, netip.MustParseAddr("fe80::1"), 0, 0, nil), bridge.DropControl},
+		{"IGMP query", ipFrame(netip.MustParseAddr("224.0.0.1"), iphdr.IGMP, []byte{0x11, 100, 0xee, 0x9b, 0, 0, 0, 0}, 0), bridge.DropControl},
 	}...)
 }
 
@@ -273,26 +276,26 @@ func (h scriptedServer) shed() map[string]uint64 {
 	return counts
 }
 
-// overBudget is more packets than a busy host answers at once.
-const overBudget = 1500
+// spendBudget uses up the spare time of a core and the budget of a kind. The caller holds the turn.
+func spendBudget(e *engine, k overload.Kind) {
+	for !e.slowShare.Sheds(k) {
+		e.slowShare.Charge(k, int64(time.Millisecond))
+	}
+}
 
 // wants reports whether the host sheds nothing of a flood, although it has spent all its budgets.
 func (h scriptedServer) wants(frame []byte) bool {
 	before := h.shed()
-	otherMAC := stacktest.Ether(scriptedRouterMAC, scriptedRouterMAC, iphdr.EtherIPv4, nil)
-	first := slices.Repeat([][]byte{otherMAC}, turnFrames) // makes the host busy
 	h.receiveWith(frame, 2*turnFrames, turnFrames, func() {
-		h.dev.ring = append(h.dev.ring, first...)
-		first = nil
 		for k := overload.Wanted + 1; k < overload.Kinds; k++ {
-			for h.own.overload.IsBusy() && !h.own.overload.Sheds(k) {
-			}
+			spendBudget(h.own, k)
 		}
 	})
+	h.own.loop.Do(func() { h.own.slowShare = overload.Share{} })
 	return maps.Equal(before, h.shed())
 }
 
-func TestBusyHostShedsOnlyUnwantedPackets(t *testing.T) {
+func TestBusyHostShedsOnlySlowPackets(t *testing.T) {
 	for _, cores := range []int{1, 3} {
 		h := newScriptedServer(t, cores)
 		for _, f := range floods() {
@@ -309,7 +312,7 @@ func TestBusyHostShedsOnlyUnwantedPackets(t *testing.T) {
 			}
 		}
 		h.lib.Exit()
-		for _, warning := range []string{"SYNs for closed ports", "for no connection", "datagrams for closed ports", "pings were", "get no reply"} {
+		for _, warning := range []string{"SYNs for closed ports", "for no connection", "datagrams for closed ports", "pings were", "get no reply", "incomplete packets", "messages of ARP"} {
 			if !strings.Contains(h.log.String(), warning) {
 				t.Errorf("%d cores: the log lacks %q: %s", cores, warning, h.log)
 			}
@@ -317,13 +320,21 @@ func TestBusyHostShedsOnlyUnwantedPackets(t *testing.T) {
 	}
 }
 
-func TestIdleHostShedsNothing(t *testing.T) {
+// The bursts take more time than a core can save, but the core is idle between them.
+func TestHostWithSpareTimeShedsNothing(t *testing.T) {
+	const bursts, size = 3, 1500
 	h := newScriptedServer(t, 1)
-	h.receive(tcpFrame(scriptedHost, closedPort, header.TCPFlagSyn), 3*overBudget, 1)
-	h.receive(tcpFrame(scriptedHost, openPort, header.TCPFlagAck), 3*overBudget, 1)
+	h.own.loop.Do(func() { countTime(h.own) })
+	for range bursts {
+		testenv.WaitUntil(t, "the core has saved its spare time", func() (isSaved bool) {
+			h.own.loop.Do(func() { isSaved = *private[int64](&h.own.slowShare, "spare.spent") == 0 })
+			return isSaved
+		})
+		h.receive(tcpFrame(scriptedHost, openPort, header.TCPFlagAck), size, size)
+	}
 	h.lib.Exit()
-	if h.dev.resets != 6*overBudget {
-		t.Errorf("%d of %d segments have got a reset, and the host has shed %v", h.dev.resets, 6*overBudget, h.shed())
+	if h.dev.resets != bursts*size {
+		t.Errorf("%d of %d segments have got a reset, and the host has shed %v", h.dev.resets, bursts*size, h.shed())
 	}
 }
 
@@ -338,7 +349,7 @@ func BenchmarkFlood(b *testing.B) {
 	for _, f := range floods() {
 		b.Run(f.name, func(b *testing.B) {
 			h := newScriptedServer(b, 1)
-			h.receive(f.frame, overBudget, 64)
+			h.own.loop.Do(func() { spendBudget(h.own, overload.Lease) }) // and so its spare time
 			b.ResetTimer()
 			h.receive(f.frame, b.N, 64)
 		})

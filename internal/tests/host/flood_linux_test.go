@@ -27,8 +27,8 @@ func TestKernelClientsAreServedBesideAFlood(t *testing.T) {
 				closed := &net.UDPAddr{IP: net.ParseIP(hostIPs[i%2]), Port: 81}
 				senders.Go(func() { flood(c, closed) })
 			}
-			testenv.WaitUntil(t, "the host sheds datagrams", func() bool {
-				return l.host.Stats().Interfaces[0].Drops["rx-shed-datagram"] > 0
+			testenv.WaitUntil(t, "the flood has begun", func() bool {
+				return l.host.Counters().UDP.UnknownPort > 2000
 			})
 			l.echo(l.connect(), 1000)
 		})
@@ -39,7 +39,7 @@ func TestKernelClientsAreServedBesideAFlood(t *testing.T) {
 //
 // The race detector slows the host down, but not the kernel. An unlimited flood would then overflow
 // the device's ring, which drops most of the clients' segments before the host sees them. So the
-// flood then comes in bursts, each of which exceeds a core's budget of replies.
+// flood then comes in bursts.
 func flood(c *net.UDPConn, to *net.UDPAddr) {
 	for sent := 1; ; sent++ {
 		if _, err := c.WriteToUDP(nil, to); err != nil {

@@ -73,7 +73,7 @@ func (br *Bridge) deliverFragment(
 	before := delivered.Value()
 	inject(d, pkt, h.EtherType, kind)
 	if delivered.Value() != before {
-		f.remove(id)
+		br.rx.shedder.completes = f.remove(id)
 		return
 	}
 	f.add(id)
@@ -91,14 +91,16 @@ func (f *incomplete) add(id fragmentID) {
 	f.expire()
 }
 
-// remove forgets a packet, because it is complete.
-func (f *incomplete) remove(id fragmentID) {
+// remove forgets a packet, because it is complete. It returns how many fragments have waited.
+func (f *incomplete) remove(id fragmentID) (fragments int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if p := f.packets[id]; p != nil {
-		f.order.Remove(p)
-		delete(f.packets, id)
+	p := f.packets[id]
+	if p == nil {
+		return 0
 	}
+	delete(f.packets, id)
+	return int(f.order.Remove(p).(*incompletePacket).fragments)
 }
 
 // expire removes the packets that have timed out or exceed maxIncomplete, and counts their

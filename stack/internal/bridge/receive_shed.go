@@ -8,18 +8,20 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 )
 
-// A busy host drops unwanted packets here, before they reach gVisor or another core. A Classifier
-// recognizes them, and an overload.Policy decides. A packet that is not dropped takes the same path
+// A busy host drops slow packets here, before they reach gVisor or another core. A Classifier
+// recognizes them, and an overload.Share decides. A packet that is not dropped takes the same path
 // as on an idle host.
 
 // The reasons for shed packets.
 const (
-	DropSYNs       = "rx-syn-overload" // a SYN had to wait, and did not fit into the queue
-	DropClosedPort = "rx-syn-closed-port"
-	DropStray      = "rx-shed-segment"
-	DropDatagram   = "rx-shed-datagram"
-	DropPing       = "rx-shed-ping"
-	DropIgnored    = "rx-shed-other"
+	DropSYNs         = "rx-syn-overload" // a SYN had to wait, and did not fit into the queue
+	DropClosedPort   = "rx-syn-closed-port"
+	DropStray        = "rx-shed-segment"
+	DropDatagram     = "rx-shed-datagram"
+	DropPing         = "rx-shed-ping"
+	DropIgnored      = "rx-shed-other"
+	DropShedFragment = "rx-shed-fragment"
+	DropControl      = "rx-shed-control"
 )
 
 // shedReasons has the reason for each kind of packet. The only wanted packets that are shed are
@@ -31,87 +33,151 @@ var shedReasons = [overload.Kinds]string{
 	overload.Unreachable: DropDatagram,
 	overload.Ping:        DropPing,
 	overload.Ignored:     DropIgnored,
+	overload.Fragment:    DropShedFragment,
+
+	overload.Error:           DropControl,
+	overload.NeighborRequest: DropControl,
+	overload.NeighborReply:   DropControl,
+	overload.Announcement:    DropControl,
+	overload.FromGateway:     DropControl,
+	overload.FromNeighbor:    DropControl,
+	overload.Lease:           DropControl,
+	overload.TooBig:          DropControl,
 }
 
-// A Classifier tells which reply a packet can get. The packet's checksums may be wrong.
+// A Classifier finds the kind of a packet. The packet's checksums may be wrong.
 type Classifier interface {
 	// Segment classifies a TCP segment. Of a SYN, s has only the flags.
 	Segment(key *FlowKey, s *tcpconn.Segment) overload.Kind
 
 	// Packet classifies any other packet, or a fragment. frame is its first frame.
 	Packet(h *offload.Headers, frame []byte) overload.Kind
+
+	// Broadcast classifies a datagram in a broadcast or multicast frame for this core alone, after
+	// Packet has found that the host wants the datagram.
+	Broadcast(h *offload.Headers) overload.Kind
 }
 
-// shedding is the part of a receiver that applies an overload.Policy.
-type shedding struct {
-	policy     *overload.Policy // nil if the bridge sheds nothing
-	classifier Classifier
-	shed       [overload.Kinds]int // the drops that this call of Receive has not counted yet
-	hasShed    bool
-
-	// isAdmitted is true while the current packet was classified earlier: it is a SYN that has
-	// waited, or another core has passed it on.
-	isAdmitted bool
+// Overload is what a bridge needs from its core to shed packets and to queue SYNs.
+type Overload struct {
+	Policy     *overload.Policy
+	Share      *overload.Share
+	Classifier Classifier
+	Progress   func() Progress
 }
 
-// SetOverload makes the bridge shed packets and queue SYNs as p decides. The bridge needs [Flows].
-// Call SetOverload before Receive, and [overload.Policy.Begin] before each call of Receive.
-func (br *Bridge) SetOverload(p *overload.Policy, c Classifier) {
-	br.rx.policy = p
-	br.rx.classifier = c
+// Progress is what a core has done so far. A bridge reads it before and after a slow packet.
+type Progress struct {
+	Now    int64  // in ns of a clock that also runs during a turn
+	Served uint64 // the packets that have reached a socket
+	Passed uint64 // the packets that have gone to another core
 }
 
-// isShedding reports whether the current packet has to be classified.
-func (r *receiver) isShedding() bool {
-	return r.policy != nil && r.policy.IsBusy() && !r.isAdmitted
+// A shedder applies an overload.Share to the packets of an interface, and measures their cost.
+type shedder struct {
+	Overload          // zero if the bridge sheds nothing
+	processTCP func() // see Options.ProcessTCP
+
+	// These describe the current packet, unless kind is Wanted.
+	kind      overload.Kind
+	before    Progress
+	completes int // how many earlier fragments the packet has completed
+
+	dropped    [overload.Kinds]int // the drops that are not counted yet
+	hasDropped bool
 }
 
-// sheds reports whether the policy drops a packet of a kind, and then counts the drop.
-func (s *shedding) sheds(k overload.Kind) bool {
-	dropped := s.policy.Sheds(k)
-	if dropped {
-		s.drop(k)
+// SetOverload makes the bridge shed packets and queue SYNs. The bridge needs [Flows] and
+// Options.ProcessTCP. Call SetOverload before Receive, and the Begin methods of the Policy and the
+// Share before each call of Receive.
+func (br *Bridge) SetOverload(o Overload) {
+	br.rx.shedder = shedder{Overload: o, processTCP: br.rx.processTCP}
+}
+
+func (s *shedder) isOn() bool { return s.Share != nil }
+
+// sheds reports whether the current packet is dropped. Otherwise it begins to measure a slow packet.
+func (s *shedder) sheds(k overload.Kind) bool {
+	if k == overload.Wanted {
+		return false
 	}
-	return dropped
+	if s.Share.Sheds(k) {
+		s.drop(k)
+		return true
+	}
+	s.kind = k
+	s.completes = 0
+	s.before = s.Progress()
+	return false
 }
 
-func (s *shedding) drop(k overload.Kind) {
-	s.shed[k]++
-	s.hasShed = true
+// shedsBroadcast is sheds for a broadcast that the other cores have already received. Only the core
+// of a socket knows whether the program reads the socket.
+func (s *shedder) shedsBroadcast(h *offload.Headers) bool {
+	isWantedDatagram := s.isOn() && s.kind == overload.Wanted && h.Proto == iphdr.UDP
+	return isWantedDatagram && s.sheds(s.Classifier.Broadcast(h))
 }
 
-// countShed adds the shed packets to the bridge's counters, which take a lock.
-func (br *Bridge) countShed() {
-	r := &br.rx
-	if !r.hasShed {
+// endPacket must be called after each packet.
+func (s *shedder) endPacket() {
+	if s.kind != overload.Wanted {
+		s.charge()
+	}
+}
+
+// charge is the slow path of endPacket. Another core charges the frames that it gets to its own
+// Share, but not a packet that has passed the IP layer here. That packet costs it about as much.
+func (s *shedder) charge() {
+	s.processTCP() // sends a reset, or delivers a reassembled segment
+	after := s.Progress()
+	cost := after.Now - s.before.Now
+	switch {
+	case after.Served != s.before.Served:
+		s.Share.Refund(s.kind, s.completes)
+	case after.Passed != s.before.Passed:
+		s.Share.Charge(s.kind, 2*cost)
+	default:
+		s.Share.Charge(s.kind, cost)
+	}
+	s.kind = overload.Wanted
+}
+
+func (s *shedder) drop(k overload.Kind) {
+	s.dropped[k]++
+	s.hasDropped = true
+}
+
+// count adds the shed packets to the bridge's counters, which take a lock.
+func (s *shedder) count(counters *drops) {
+	if !s.hasDropped {
 		return
 	}
-	for k, n := range r.shed {
-		br.drops.addMany(shedReasons[k], n)
+	for k, n := range s.dropped {
+		counters.addMany(shedReasons[k], n)
 	}
-	clear(r.shed[:])
-	r.hasShed = false
+	clear(s.dropped[:])
+	s.hasDropped = false
 }
 
 // ShedSegment is for [Flows.Receive], which calls it for each segment that is for no established
 // connection. It reports whether the segment was dropped.
-func (br *Bridge) ShedSegment(key *FlowKey, s *tcpconn.Segment) (dropped bool) {
-	r := &br.rx
-	isHeld := s.RequestsConnection() // holdSYN has seen it
-	return r.isShedding() && !isHeld && r.sheds(r.classifier.Segment(key, s))
+func (br *Bridge) ShedSegment(key *FlowKey, segment *tcpconn.Segment) (dropped bool) {
+	s := &br.rx.shedder
+	isClassified := br.rx.isAdmitted || segment.RequestsConnection() // holdSYN has seen a SYN
+	return s.isOn() && !isClassified && s.sheds(s.Classifier.Segment(key, segment))
 }
 
 // shedPacket reports whether it has dropped or queued the current packet, whose headers are parsed.
 func (br *Bridge) shedPacket(chain []hal.Frame) (taken bool) {
 	r, h, first := &br.rx, &br.rx.headers, &chain[0]
-	if !r.isShedding() {
+	if !r.shedder.isOn() {
 		return false
 	}
 	if h.Proto == iphdr.UDP && r.reads != nil && r.reads.Owner(h, r.demux.nic) != nil {
 		return false // a busy socket is in this cache, which is faster than the classifier
 	}
 	if h.Proto != iphdr.TCP || h.Fragment {
-		return r.sheds(r.classifier.Packet(h, first.Data))
+		return r.shedder.sheds(r.shedder.Classifier.Packet(h, first.Data))
 	}
 	if hasBasicHeaders(h) {
 		return false // receiveFlow has seen it

@@ -3,10 +3,10 @@ package directory
 import (
 	"net/netip"
 
+	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
-	"github.com/ringtail-net/ringtail/stack/internal/dhcp"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"github.com/ringtail-net/ringtail/stack/internal/overload"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
@@ -31,8 +31,14 @@ type Classifier struct {
 	Stack     *stack.Stack
 	Flows     Flows
 
+	// HasMAC reports whether the core has resolved a neighbour to a MAC address.
+	HasMAC func(netip.Addr, hal.MAC) bool
+	// HasRoom reports whether a UDP socket of the core may have room for a broadcast to a port.
+	HasRoom func(port uint16) bool
+
 	addrs   iplayer.LocalAddresses
-	lastOwn netip.Addr // the last address that isOwn has accepted
+	lastOwn netip.Addr     // the last address that isOwn has accepted
+	quoted  bridge.FlowKey // scratch space; a local variable would escape to the heap
 }
 
 // ForgetAddresses must be called whenever the addresses of the stack have changed.
@@ -83,17 +89,17 @@ func (c *Classifier) Packet(h *offload.Headers, frame []byte) overload.Kind {
 	case !d.isComplete():
 		return overload.Wanted
 	case h.EtherType == iphdr.EtherARP:
-		return wantedIf(c.needsARP(frame[h.L3:]))
+		return c.arp(frame[h.L3:])
 	case h.Version == 0:
 		return overload.Ignored
-	case d.dhcp && h.Version == 4 && h.Proto == iphdr.UDP && h.DstPort == dhcp.ClientPort:
-		return overload.Wanted // a server sends its offer to an address that the host does not have yet
+	case c.isLease(h, frame):
+		return overload.Lease
 	case isLinkControl(h):
-		return wantedIf(c.needsControl(h, frame))
+		return c.linkControl(h, frame)
 	case !c.receives(h.Dst):
 		return overload.Ignored
 	case h.Fragment:
-		return overload.Wanted
+		return overload.Fragment
 	case h.Proto == iphdr.UDP && d.hasDatagramSocket(iphdr.UDP, h.Dst, h.DstPort, h.Src, h.SrcPort):
 		return overload.Wanted
 	case h.Version == 4 && h.Proto == iphdr.ICMP, h.Version == 6 && h.Proto == iphdr.ICMPv6:
@@ -104,8 +110,10 @@ func (c *Classifier) Packet(h *offload.Headers, frame []byte) overload.Kind {
 	return overload.Unreachable
 }
 
-func wantedIf(isWanted bool) overload.Kind {
-	if isWanted {
+// Broadcast implements [bridge.Classifier].
+func (c *Classifier) Broadcast(h *offload.Headers) overload.Kind {
+	hasFastPath := h.Dst.IsMulticast() && h.Dst != allSystems && h.Dst != allNodes
+	if hasFastPath || !c.Directory.isComplete() || c.HasRoom(h.DstPort) {
 		return overload.Wanted
 	}
 	return overload.Ignored
@@ -124,62 +132,4 @@ func (c *Classifier) receives(dst netip.Addr) bool {
 		return true
 	}
 	return dst.IsMulticast() && c.Directory.hasGroup(dst)
-}
-
-// needsARP reports whether an ARP packet names an address of the host, announces an address, or
-// belongs to a probe for an address (RFC 5227).
-func (c *Classifier) needsARP(p header.ARP) bool {
-	if !p.IsValid() {
-		return false
-	}
-	sender := netip.AddrFrom4([4]byte(p.ProtocolAddressSender()))
-	target := netip.AddrFrom4([4]byte(p.ProtocolAddressTarget()))
-	isProbe := sender.IsUnspecified() || target.IsUnspecified()
-	return c.isOwn(target) || c.isOwn(sender) || sender == target || isProbe
-}
-
-// isLinkControl reports whether a packet belongs to IGMP, MLD or neighbour discovery. These
-// protocols use multicast groups that no socket has joined.
-func isLinkControl(h *offload.Headers) bool {
-	if h.Version == 4 {
-		return h.Proto == iphdr.IGMP
-	}
-	t := header.ICMPv6Type(h.ICMPType)
-	return h.Proto == iphdr.ICMPv6 && header.ICMPv6MulticastListenerQuery <= t && t <= header.ICMPv6RedirectMsg
-}
-
-// needsControl reports whether a packet for which isLinkControl is true may concern the host.
-func (c *Classifier) needsControl(h *offload.Headers, frame []byte) bool {
-	isSolicitation := h.ICMPType == uint8(header.ICMPv6NeighborSolicit)
-	if target := frame[h.Payload:]; isSolicitation && len(target) >= header.IPv6AddressSize {
-		// A probe may be for a tentative address, which only the first core knows.
-		return h.Src.IsUnspecified() || c.isOwn(netip.AddrFrom16([16]byte(target)))
-	}
-	return h.Dst.IsMulticast() || c.isOwn(h.Dst)
-}
-
-// icmp is the part of Packet for an ICMP or ICMPv6 message to the host.
-func (c *Classifier) icmp(h *offload.Headers, frame []byte) overload.Kind {
-	request, reply := uint8(header.ICMPv4Echo), uint8(header.ICMPv4EchoReply)
-	if h.Version == 6 {
-		request, reply = uint8(header.ICMPv6EchoRequest), uint8(header.ICMPv6EchoReply)
-	}
-	switch h.ICMPType {
-	case request:
-		return overload.Ping
-	case reply:
-		return wantedIf(c.Directory.hasBoundSocket(h.Proto, h.Dst, h.DstPort))
-	}
-	return wantedIf(bridge.IsICMPError(h) && c.mayHaveSent(frame[h.Payload:]))
-}
-
-// mayHaveSent reports whether the packet that an ICMP error quotes may come from the host.
-func (c *Classifier) mayHaveSent(quoted []byte) bool {
-	switch {
-	case iphdr.IsV4(quoted):
-		return c.isOwn(iphdr.V4(quoted).Src())
-	case iphdr.IsV6(quoted):
-		return c.isOwn(iphdr.V6(quoted).Src())
-	}
-	return len(quoted) < iphdr.V6Len // the header may continue in the next frame
 }

@@ -1,6 +1,6 @@
 // Package directory tells whether any core of a host has a use for a packet, without asking gVisor
 // or the other cores. The cores enter their sockets, multicast groups and connections into one
-// [Directory]. The [Classifier] of a core then recognizes unwanted packets, which package overload
+// [Directory]. The [Classifier] of a core then recognizes slow packets, which package overload
 // may shed:
 //
 //	d := directory.New(directory.Config{Conns: maxConns}) // for the host
@@ -24,6 +24,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 	"github.com/ringtail-net/ringtail/internal/base/prefetch"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
@@ -40,19 +41,21 @@ type Config struct {
 	// core.
 	Conns int
 
-	// DHCP is true if an interface has a DHCP client, which receives without a socket.
-	DHCP bool
+	// DHCPClients has the MAC address of each DHCP client. A client receives without a socket.
+	DHCPClients []hal.MAC
 }
 
 // A Directory lists what the cores of a host receive. It is safe for concurrent use. A nil
-// Directory ignores all changes, and is incomplete.
+// Directory ignores sockets, groups and connections, and is incomplete.
 type Directory struct {
-	secret     [4]uint64 // keeps a peer from choosing addresses that collide with an entry
-	ports      portTable
-	sockets    atomic.Pointer[set] // the hashes of the keys of users
-	conns      set                 // nil if Config.Conns is zero
-	dhcp       bool
-	incomplete atomic.Bool
+	secret      [4]uint64 // keeps a peer from choosing addresses that collide with an entry
+	ports       portTable
+	sockets     atomic.Pointer[set] // the hashes of the keys of users
+	conns       set                 // nil if Config.Conns is zero
+	neighbors   set
+	gateways    atomic.Pointer[[]netip.Addr]
+	dhcpClients []hal.MAC
+	incomplete  atomic.Bool
 
 	// mu guards users, and serializes the changes of ports and sockets. No other lock is taken
 	// while it is held.
@@ -66,11 +69,13 @@ const maxConnBuckets = 1 << 21
 // New returns an empty Directory.
 func New(cfg Config) *Directory {
 	d := &Directory{
-		secret: [4]uint64{rand.Uint64(), rand.Uint64(), rand.Uint64(), rand.Uint64()},
-		dhcp:   cfg.DHCP,
-		users:  map[address]int{},
+		secret:      [4]uint64{rand.Uint64(), rand.Uint64(), rand.Uint64(), rand.Uint64()},
+		neighbors:   newSet(neighborBuckets),
+		dhcpClients: cfg.DHCPClients,
+		users:       map[address]int{},
 	}
 	d.resizeSockets()
+	d.SetGateways(nil)
 	if cfg.Conns > 0 {
 		d.conns = newSet(min(cfg.Conns/2+1, maxConnBuckets))
 	}

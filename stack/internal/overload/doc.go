@@ -1,21 +1,20 @@
-// Package overload decides what a core does when it gets more packets than it can serve. A [Policy]
-// is told what each turn has seen, and answers three questions. It has no device, goroutine or
-// clock, and holds no packet.
+// Package overload decides what a core does when it gets more packets than it can serve. A [Share]
+// answers the first question below, and a [Policy] the other two. Both are told what each turn has
+// seen. They have no device, goroutine or clock, and hold no packet.
 //
-//	p.Begin(now, readsWait)
+//	share.Begin(now, requests); p.Begin(now, readsWait)
 //	for each received packet {
-//		if p.IsBusy() && p.Sheds(kindOf(packet)) { drop it }
+//		if it is slow { drop it if share.Sheds(kind), or process it and share.Charge(kind, cost) }
 //		else if it is a SYN beyond p.SYNQuota(leftFrames, waiting) { queue it }
 //	}
 //	next := p.End(Turn{Frames: n, Served: served, LeftFrames: leftFrames})
 //
-// # Does a packet get its reply?
+// # Is a slow packet processed?
 //
-// A packet is unwanted if it can only get a reset, an ICMP error, an echo reply or nothing. Such a
-// reply costs several times as much as a request. A core is busy for 10 ms after a turn that has
-// found eight frames, or has left work for later. While it is busy, it processes 1,000 unwanted
-// packets of each [Kind] a second, after a burst of 1,024, and sheds the others. A core that is not
-// busy sheds nothing.
+// A packet is slow if it reaches no socket. It passes through gVisor, and costs several times as
+// much as a request. Slow packets get a fifth of the core's time, in equal parts for each [Kind]
+// that needs it, and dropping them counts too. They also get the spare time, in which the core
+// keeps up with its devices and has no requests. A core saves up to 200 ms of that for a burst.
 //
 // # How many SYNs get an answer?
 //

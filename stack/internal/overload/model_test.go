@@ -7,11 +7,13 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// A model is a core that follows its Policy, with a program, a device and a flood. Each step takes
-// a fixed time. Its 64 clients send their next request as soon as they have a response.
+// A model is a core that follows its Policy and its Share, with a program, a device and a flood.
+// Each step takes a fixed time. Its 64 clients send their next request once they have a response.
 type model struct {
 	Policy
-	clock int64
+	share  Share
+	served uint64
+	clock  int64
 
 	kind     Kind  // of the flood; Wanted means SYNs for a listener
 	interval int64 // between the packets of the flood
@@ -48,13 +50,15 @@ func (m *model) reply() {
 func (m *model) turn() Next {
 	m.arrive()
 	m.Begin(m.clock, false)
+	m.share.Begin(m.clock, m.served)
 	t := Turn{Frames: min(len(m.ring), 64), Lossy: true}
 	for _, isRequest := range m.ring[:t.Frames] {
 		m.clock += frameTime
 		switch {
 		case isRequest:
 			t.Served++
-		case m.kind != Wanted && !m.Sheds(m.kind):
+		case m.kind != Wanted && !m.share.Sheds(m.kind):
+			m.share.Charge(m.kind, m.replyTime)
 			m.reply()
 		case m.kind == Wanted && HasRoomForSYN(m.syns, m.syns):
 			m.syns++
@@ -70,6 +74,10 @@ func (m *model) turn() Next {
 	}
 	t.LeftSYNs = m.syns > 0
 	t.Requests = m.pending > 0
+	m.served += uint64(t.Served)
+	if t.LeftFrames {
+		m.share.FallBehind()
+	}
 	next := m.End(t)
 	if m.AwaitsPause() {
 		m.Pause(m.clock)
@@ -98,11 +106,12 @@ func TestNoFloodStopsTheProgram(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		m := &model{
 			pending:      64,
-			kind:         Kind(r.IntN(int(Kinds))),
+			kind:         Kind(r.IntN(6)), // the slow kinds all behave alike
 			interval:     50 << r.IntN(8), // the first is more than the core can even drop
 			responseTime: µs << r.IntN(8),
 			replyTime:    µs << r.IntN(5),
 		}
+		m.share.spare.spent = maxSaved
 		m.runUntil(warmUp)
 		m.responses, m.replies = 0, 0
 		began := m.clock
@@ -112,12 +121,11 @@ func TestNoFloodStopsTheProgram(t *testing.T) {
 		share := float64(int64(m.responses)*m.responseTime) / float64(elapsed)
 		wantShare := 0.02
 		if m.kind != Wanted && m.interval > 10*frameTime {
-			wantShare = 0.8
+			wantShare = 0.7 // of the other four fifths, receiving the requests takes up to a tenth
 		}
-		// An unwanted packet may get one reply in a millisecond, and a SYN must get one in 20 µs of
-		// the program's time, up to 128 for a round of 64 responses. After a long response the core
-		// may look idle for one turn.
-		repliesAreRight := int64(m.replies) <= elapsed/ms+64
+		// Slow packets may take a fifth of the time. A SYN must get a reply in 20 µs of the
+		// program's time, up to 128 for a round of 64 responses.
+		repliesAreRight := int64(m.replies)*m.replyTime <= elapsed/5+maxDebt
 		if m.kind == Wanted {
 			repliesAreRight = int64(m.replies) >= int64(m.responses-64)*min(m.responseTime, 2*20*µs)/(21*µs)
 		}

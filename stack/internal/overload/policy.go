@@ -1,9 +1,7 @@
 package overload
 
-import "time"
-
-// A Policy holds the state of one core. All times are in ns of a monotonic clock. The zero value
-// describes an idle core. A Policy is not safe for concurrent use.
+// A Policy schedules the frames and the SYNs of one core. All times are in ns of a monotonic clock.
+// The zero value describes an idle core. A Policy is not safe for concurrent use.
 type Policy struct {
 	// MaxResponseTime is how long the program may take to respond while frames are read ahead. Zero
 	// means 1 ms. Tests that count frames raise it.
@@ -11,22 +9,10 @@ type Policy struct {
 
 	now       int64 // when the current or last turn began
 	readsWait bool  // see Begin
-	busyUntil int64
 
 	backlog backlog
 	syns    synShare
-	budgets [Kinds]budget
 }
-
-const (
-	// busyFrames is how many frames a turn must find to make the core busy. It is the shortest
-	// burst that a bridge asks a device for.
-	busyFrames = 8
-
-	// busyTime is how long a core stays busy. Shedding makes the next turns short, and without this
-	// time the core would answer the flood again until the next backlog.
-	busyTime = int64(10 * time.Millisecond)
-)
 
 // A Turn is what a core has seen while it received.
 type Turn struct {
@@ -70,9 +56,6 @@ func (p *Policy) Now() int64 { return p.now }
 
 // End records what the turn has seen, and returns what the core does next.
 func (p *Policy) End(t Turn) Next {
-	if t.Frames >= busyFrames || t.LeftFrames || t.LeftSYNs || p.readsWait {
-		p.busyUntil = p.now + busyTime
-	}
 	p.syns.end(&t)
 	if !t.LeftFrames {
 		p.backlog = backlog{}
@@ -92,7 +75,3 @@ func (p *Policy) End(t Turn) Next {
 	}
 	return Receive
 }
-
-// IsBusy reports whether [Policy.Sheds] may return true. A core that is not busy need not find out
-// which packets are unwanted.
-func (p *Policy) IsBusy() bool { return p.now < p.busyUntil || p.backlog.exists }

@@ -76,66 +76,6 @@ func TestFramesKeepWaitingOnlyForAMoment(t *testing.T) {
 	}
 }
 
-func TestIsBusy(t *testing.T) {
-	for _, c := range []struct {
-		turn      Turn
-		readsWait bool
-		later     int64
-		want      bool
-	}{
-		{Turn{Frames: 7}, false, 0, false},
-		{Turn{LeftSYNs: true}, false, 0, true},
-		{Turn{Frames: 8}, false, 10*ms - 1, true},
-		{Turn{Frames: 8}, false, 10 * ms, false},
-		{Turn{Frames: 1, LeftFrames: true}, false, 1000 * ms, true},
-		{Turn{}, true, 0, true},
-	} {
-		var p Policy
-		p.Begin(ms, c.readsWait)
-		p.End(c.turn)
-		p.Begin(ms+c.later, false)
-		if p.IsBusy() != c.want {
-			t.Errorf("%+v: IsBusy is %v", c, p.IsBusy())
-		}
-	}
-}
-
-// passes returns how many of n packets the policy does not shed.
-func (p *Policy) passes(n int, k Kind) (passed int) {
-	for range n {
-		if !p.Sheds(k) {
-			passed++
-		}
-	}
-	return passed
-}
-
-func TestEachKindHasItsOwnBudget(t *testing.T) {
-	var p Policy
-	for _, step := range []struct {
-		name  string
-		pause int64
-		turn  Turn
-		want  int
-	}{
-		{"on an idle core", ms, Turn{Frames: 1}, 5000},
-		{"in the first burst", ms, junk, 1024},
-		{"5 ms later", 5 * ms, junk, 5},
-		{"when the core is idle again", 10 * ms, Turn{Frames: 1}, 5000},
-		{"an hour later", int64(time.Hour), junk, 1024},
-	} {
-		p.run(1, step.pause, step.turn)
-		for k := Wanted + 1; k < Kinds; k++ {
-			if got := p.passes(5000, k); got != step.want {
-				t.Errorf("%s, %d packets of kind %d pass, want %d", step.name, got, k, step.want)
-			}
-		}
-		if got := p.passes(5000, Wanted); got != 5000 {
-			t.Errorf("%s, only %d wanted packets pass", step.name, got)
-		}
-	}
-}
-
 func TestSYNQuota(t *testing.T) {
 	for _, c := range []struct {
 		name                            string

@@ -15,10 +15,6 @@ const (
 	// While many wait, a pause earns only crowdSYNs, or a fifth of its share if that is more. After
 	// a garbage collection the full share would overflow the ring, and stall the open connections.
 	crowdSYNs = 128
-
-	// ResetCost is how many SYNs of the quota a SYN for a closed port takes, because its reset
-	// passes through gVisor.
-	ResetCost = 8
 )
 
 // The limits of the SYNs that wait at one interface.
