@@ -268,7 +268,7 @@ func inFrozenTurn(e *engine, f func(receive func(frame []byte))) {
 // countTime makes each slow packet of a core seem to take 100 µs.
 func countTime(e *engine) {
 	var now time.Duration
-	*private[func() bridge.Progress](e.links[0].bridge, "rx.shedder.Progress") = func() bridge.Progress {
+	*private[func() bridge.Progress](e.links[0].bridge, "receiver.shedder.Progress") = func() bridge.Progress {
 		now += 100 * time.Microsecond
 		p := e.progress()
 		p.Now = int64(now)

@@ -29,17 +29,15 @@ func (a *readAhead) init(info hal.Info, queues []rxQueue) {
 	}
 }
 
-// ReadAhead takes frames from the device for later calls of Receive, and reports whether that has emptied the device.
-// Only the goroutine that calls Receive may call it, after Receive has returned true.
-func (br *Bridge) ReadAhead() (emptied bool) {
-	r, a := &br.rx, &br.rx.ahead
-	for a.err == nil && a.frames.Len()+len(r.burst) <= a.limit {
+// fill takes frames from q, and reports whether that has emptied q. burst is scratch space.
+func (a *readAhead) fill(q hal.RxQueue, burst []hal.Frame) (emptied bool) {
+	for a.err == nil && a.frames.Len()+len(burst) <= a.limit {
 		var n int
-		n, a.err = r.queues[0].Rx(r.burst)
+		n, a.err = q.Rx(burst)
 		if n == 0 {
 			return a.err == nil
 		}
-		a.frames.PushAll(r.burst[:n])
+		a.frames.PushAll(burst[:n])
 	}
 	return false
 }
@@ -62,13 +60,12 @@ func (a *readAhead) rx(fs []hal.Frame) (int, error) {
 	return n, nil
 }
 
-// DiscardReceived drops and counts the packets that wait for Receive. Only the goroutine that calls Receive may call it.
-func (br *Bridge) DiscardReceived(reason string) {
-	r := &br.rx
-	if frames := r.ahead.frames.Items(); len(frames) > 0 {
-		br.drops.addMany("rx-"+reason, len(frames))
-		r.queues[0].Release(frames)
+// discard returns the waiting frames to q, ends the reading ahead, and returns their number.
+func (a *readAhead) discard(q hal.RxQueue) int {
+	frames := a.frames.Items()
+	if len(frames) > 0 {
+		q.Release(frames)
 	}
-	br.drops.addMany("rx-"+reason, r.syns.total)
-	r.ahead, r.syns = readAhead{}, synQueues{}
+	*a = readAhead{}
+	return len(frames)
 }

@@ -8,42 +8,41 @@ import (
 )
 
 // receiveRun processes the frames at the start of rest that are ordinary datagrams with the same
-// destination as the current datagram, which a socket has just taken. It returns their number.
+// destination as the datagram h, which a socket has just taken. It returns their number.
 //
 // The socket, the core, shedding and the handler of [Bridge.SetControl] depend only on a datagram's
 // destination, so the first datagram of such a run decides for all. A run ends with its burst, so
 // no socket or address of this core can change meanwhile. It also ends before a parcel, because a
 // bridge sends only GSO packets as parcels.
-func (br *Bridge) receiveRun(rest []hal.Frame) (frames int) {
-	r, h := &br.rx, &br.rx.headers
-	if len(rest) == 0 || r.reads.Owner(h, r.demux.nic) == nil {
+func (in *datagramInput) receiveRun(h *offload.Headers, rest []hal.Frame) (frames int) {
+	if len(rest) == 0 || !in.hasOwner(h) {
 		return 0
 	}
 	filled := 0
 	for ; frames < len(rest); frames++ {
 		f := &rest[frames]
-		continues := br.parseNextInRun(h, f)
-		if !continues || !r.demux.hasValidSource(h.Src) {
+		continues := in.parseNextInRun(h, f)
+		if !continues || !in.demux.hasValidSource(h.Src) {
 			break
 		}
-		admitted := br.admits(h)
+		admitted := in.admission.admits(h)
 		if admitted {
-			r.reads.FillNext(h, f.Data[h.Payload:h.Total])
+			in.reads.FillNext(h, f.Data[h.Payload:h.Total])
 			filled++
 		}
 	}
 	if filled > 0 {
-		r.demux.count(filled)
+		in.demux.count(filled)
 	}
 	return frames
 }
 
 // parseNextInRun reports whether f holds one valid datagram whose headers differ from h only in the
 // source and the length. If so, h becomes the headers of f, and otherwise h is undefined.
-func (br *Bridge) parseNextInRun(h *offload.Headers, f *hal.Frame) bool {
+func (in *datagramInput) parseNextInRun(h *offload.Headers, f *hal.Frame) bool {
 	const l3 = hal.EthernetHeaderLen
 	b, m := f.Data, &f.Meta
-	if len(b) < h.Payload || f.More || m.GSO != hal.GSONone || *(*hal.MAC)(b) != br.mac.Load().bytes {
+	if len(b) < h.Payload || f.More || m.GSO != hal.GSONone || *(*hal.MAC)(b) != in.link.mac.Load().bytes {
 		return false
 	}
 	var ips int // the offset of the addresses

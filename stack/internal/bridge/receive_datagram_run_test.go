@@ -35,9 +35,9 @@ func newRecordedReads(t *testing.T, local, peer string) (*recordedReads, []byte)
 	must(t, ep.Bind(tcpip.FullAddress{Port: 7}))
 	r.socket = ep.(stack.TransportEndpoint)
 	r.bridge.Attach(discardStack{})
-	r.bridge.rx.demux = earlyDemux{stack: r.st, enabled: true, nic: 1, stats: r.st.Stats().IP}
+	r.bridge.receiver.demux = earlyDemux{stack: r.st, enabled: true, nic: 1, stats: r.st.Stats().IP}
 	r.bridge.SetDatagramReads(r)
-	r.bridge.admit = func(h *offload.Headers) string { return []string{"", "odd"}[h.SrcPort%2] }
+	r.bridge.admission.admit = func(h *offload.Headers) string { return []string{"", "odd"}[h.SrcPort%2] }
 
 	sender := newWrappedStack(t, peer, local)
 	c := RouteCache{Stack: sender.st, Bridge: func(tcpip.NICID) *Bridge { return sender.bridge }}
@@ -70,7 +70,7 @@ func (*recordedReads) IsForOtherCore(stack.TransportEndpointID) bool            
 // receive returns what the socket gets and what is counted, if the packets arrive together or not.
 func (r *recordedReads) receive(frames []hal.Frame, together bool) string {
 	r.got = nil
-	delivered := r.bridge.rx.demux.stats.PacketsDelivered
+	delivered := r.bridge.receiver.demux.stats.PacketsDelivered
 	before := delivered.Value()
 	for len(frames) > 0 {
 		burst := frames

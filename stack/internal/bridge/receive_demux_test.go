@@ -91,7 +91,7 @@ func TestEarlyDemux(t *testing.T) {
 		}
 		for range 2 { // the second time, the destination is cached
 			before := st.Stats().UDP.PacketsReceived.Value()
-			early := a.rx.demux.deliver(&h, endpointIDOf(&h), newPacket(buffer.MakeWithData(c.frame)), h.Total-h.Payload)
+			early := a.receiver.demux.deliver(&h, endpointIDOf(&h), newPacket(buffer.MakeWithData(c.frame)), h.Total-h.Payload)
 			if came := st.Stats().UDP.PacketsReceived.Value() > before; early != c.early || came != c.early {
 				t.Errorf("%s: taken early %v, and received %v; want %v", name, early, came, c.early)
 			}

@@ -46,22 +46,15 @@ type incompletePacket struct {
 	since     tcpip.MonotonicTime
 }
 
-// CountFragments makes the bridge count the fragments that st drops because the rest of their
-// packet did not arrive. Call it before the first call of Receive.
-func (br *Bridge) CountFragments(st *stack.Stack) {
-	br.rx.incomplete.stack = st
-	br.rx.incomplete.packets = map[fragmentID]*list.Element{}
-}
-
 // deliverFragment passes the current packet, which is a fragment, to the IP layer. frame contains
 // the packet's headers.
-func (br *Bridge) deliverFragment(
+func (in *gvisorInput) deliverFragment(
 	d stack.NetworkDispatcher, frame []byte, pkt *stack.PacketBuffer, kind tcpip.PacketType,
 ) {
-	h, f := &br.rx.headers, &br.rx.incomplete
-	br.unverified.Store(true)
-	defer br.unverified.Store(false)
-	if f.stack == nil || br.rx.mayForward(h) {
+	h, f := in.headers, &in.incomplete
+	in.link.unverified.Store(true)
+	defer in.link.unverified.Store(false)
+	if f.stack == nil || in.mayForward(h) {
 		inject(d, pkt, h.EtherType, kind)
 		return
 	}
@@ -73,7 +66,7 @@ func (br *Bridge) deliverFragment(
 	before := delivered.Value()
 	inject(d, pkt, h.EtherType, kind)
 	if delivered.Value() != before {
-		br.rx.shedder.completes = f.remove(id)
+		in.shedder.completes = f.remove(id)
 		return
 	}
 	f.add(id)

@@ -5,29 +5,101 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
+// A gvisorInput passes the packets of one interface to gVisor.
+type gvisorInput struct {
+	headers   *offload.Headers // of the current packet
+	link      *endpoint
+	demux     *earlyDemux
+	datagrams *datagramInput // gets the segments of a UDP GSO packet
+	shedder   *shedder
+	drops     *drops
+
+	processTCP  func() // see Options.ProcessTCP
+	unprocessed int    // segments delivered to gVisor since processTCP was called for them
+
+	ackFilter  ackFilter
+	merge      offload.Merger
+	splitGSO   offload.Cutter
+	pieces     [][]byte    // scratch space for a GSO packet
+	chain      []hal.Frame // scratch space for one of its segments
+	incomplete incomplete
+
+	transit *iplayer.Transit // intercepts packets to other hosts; may be nil
+	nic     tcpip.NICID      // the interface's ID, for transit
+	forwarding
+}
+
+// receive passes the current packet to gVisor, either unchanged or coalesced with others. It skips
+// an ACK that the next ACK in rest supersedes. p is the packet's parcel, or nil.
+func (in *gvisorInput) receive(d stack.NetworkDispatcher, chain, rest []hal.Frame, p hal.Parcel) {
+	if !in.forwards {
+		superseded := in.ackFilter.supersedes(rest, chain, in.headers)
+		if superseded {
+			return
+		}
+	}
+	taken := false
+	if in.merges() {
+		taken = in.merge.Add(chain, in.headers)
+		in.deliverMerged(d) // packets that Add has completed: they come before this one
+	}
+	if !taken {
+		in.deliverUnmerged(d, chain, p)
+	}
+}
+
+// endBurst delivers the packet that GRO still holds.
+func (in *gvisorInput) endBurst() {
+	if in.merges() {
+		in.merge.End()
+		in.deliverMerged(in.link.attached())
+	}
+	in.processTCPIfDue()
+}
+
+// processTCPAfter is the number of delivered segments after which TCP runs within a burst.
+const processTCPAfter = 8
+
+// delivered counts segments that were delivered to gVisor, and lets TCP process them if that is
+// due.
+func (in *gvisorInput) delivered(segments int) {
+	in.unprocessed += segments
+	in.processTCPIfDue()
+}
+
+// processTCPIfDue lets TCP process its segments, and thus send ACKs, after every processTCPAfter
+// segments.
+func (in *gvisorInput) processTCPIfDue() {
+	if in.unprocessed >= processTCPAfter && in.processTCP != nil {
+		in.processTCP()
+		in.unprocessed = 0
+	}
+}
+
 // deliverUnmerged passes the current packet to gVisor as it was received. The packet is copied,
 // unless p comes from the gVisor stack of another host in this process, in which case both hosts
 // share the payload.
-func (br *Bridge) deliverUnmerged(d stack.NetworkDispatcher, chain []hal.Frame, p hal.Parcel) {
-	h := &br.rx.headers
-	kind, _ := br.packetType(chain[0].Data)
-	if br.rx.needsSegmentation(h, &chain[0].Meta) {
-		br.deliverSegments(d, chain, h.EtherType, kind)
+func (in *gvisorInput) deliverUnmerged(d stack.NetworkDispatcher, chain []hal.Frame, p hal.Parcel) {
+	h := in.headers
+	kind, _ := in.link.packetType(chain[0].Data)
+	if in.needsSegmentation(h, &chain[0].Meta) {
+		in.deliverSegments(d, chain, h.EtherType, kind)
 		return
 	}
 	if pkt, ok := p.(parcel); ok {
-		br.deliverPacket(d, h, endpointIDOf(h), pkt.IncRef(), kind)
-		br.rx.delivered(1)
+		in.deliverPacket(d, h, endpointIDOf(h), pkt.IncRef(), kind)
+		in.delivered(1)
 		return
 	}
 	if chain[0].Meta.GSO == hal.GSOUDP {
-		br.deliverSegments(d, chain, h.EtherType, kind)
+		in.deliverSegments(d, chain, h.EtherType, kind)
 		return
 	}
 	v := buffer.NewView(hal.PacketLen(chain))
@@ -43,14 +115,14 @@ func (br *Bridge) deliverUnmerged(d stack.NetworkDispatcher, chain []hal.Frame, 
 	}
 	if h.Fragment {
 		if kind == tcpip.PacketHost && isForSocket(h) {
-			giveBack := br.rx.lendDestination(h)
+			giveBack := in.lendDestination(h)
 			defer giveBack()
 		}
-		br.deliverFragment(d, chain[0].Data, newPacket(packet), kind)
+		in.deliverFragment(d, chain[0].Data, newPacket(packet), kind)
 	} else {
-		br.deliverPacket(d, h, endpointIDOf(h), newPacket(packet), kind)
+		in.deliverPacket(d, h, endpointIDOf(h), newPacket(packet), kind)
 	}
-	br.rx.delivered(1)
+	in.delivered(1)
 }
 
 // withSeparateHeaders returns v as a packet whose first n bytes are in a view of their own. TCP
@@ -64,49 +136,48 @@ func withSeparateHeaders(v *buffer.View, n int) buffer.Buffer {
 }
 
 // deliverMerged gives gVisor the packets that the Merger has completed.
-func (br *Bridge) deliverMerged(d stack.NetworkDispatcher) {
-	for p := br.rx.merge.Next(); p != nil; p = br.rx.merge.Next() {
-		kind, _ := br.packetType(p.First()[0].Data)
+func (in *gvisorInput) deliverMerged(d stack.NetworkDispatcher) {
+	for p := in.merge.Next(); p != nil; p = in.merge.Next() {
+		kind, _ := in.link.packetType(p.First()[0].Data)
 		v := buffer.NewViewSize(p.Len())
 		p.CopyTo(v.AsSlice())
-		br.deliverPacket(d, &p.Headers, endpointIDOf(&p.Headers), newPacket(buffer.MakeWithView(v)), kind)
-		br.rx.delivered(p.Segments())
+		in.deliverPacket(d, &p.Headers, endpointIDOf(&p.Headers), newPacket(buffer.MakeWithView(v)), kind)
+		in.delivered(p.Segments())
 	}
 }
 
 // deliverSegments splits a GSO packet, and delivers its segments one by one. A UDP GSO packet needs
 // that, because its datagrams must stay separate. A TCP GSO packet needs it only if it may be
 // forwarded, because a stream has no boundaries.
-func (br *Bridge) deliverSegments(
+func (in *gvisorInput) deliverSegments(
 	d stack.NetworkDispatcher, chain []hal.Frame, etherType uint16, kind tcpip.PacketType,
 ) {
-	r := &br.rx
-	r.pieces = offload.Frames(chain, r.pieces[:0])
-	if err := r.splitGSO.Reset(r.pieces, chain[0].Meta, 0); err != nil {
-		br.drops.add("rx-malformed")
+	in.pieces = offload.Frames(chain, in.pieces[:0])
+	if err := in.splitGSO.Reset(in.pieces, chain[0].Meta, 0); err != nil {
+		in.drops.add("rx-malformed")
 		return
 	}
-	filled := br.fillDatagramRead(chain)
+	filled := in.datagrams.receive(in.headers, chain)
 	if filled {
-		r.splitGSO = offload.Cutter{} // it refers to the device's frames
+		in.splitGSO = offload.Cutter{} // it refers to the device's frames
 		return
 	}
-	for r.splitGSO.More() {
-		v := buffer.NewViewSize(r.splitGSO.Len())
-		r.chain = append(r.chain[:0], hal.NewFrame(v.AsSlice(), 0, v.Size(), 0))
-		r.splitGSO.Next(r.chain)
-		filled = br.fillDatagramRead(r.chain)
+	for in.splitGSO.More() {
+		v := buffer.NewViewSize(in.splitGSO.Len())
+		in.chain = append(in.chain[:0], hal.NewFrame(v.AsSlice(), 0, v.Size(), 0))
+		in.splitGSO.Next(in.chain)
+		filled = in.datagrams.receive(in.headers, in.chain)
 		if filled {
 			v.Release()
 			continue
 		}
-		if r.transit == nil {
+		if in.transit == nil {
 			inject(d, newPacket(buffer.MakeWithView(v)), etherType, kind)
 			continue
 		}
 		h, err := offload.Parse(v.AsSlice())
 		if err == nil {
-			br.deliverPacket(d, &h, endpointIDOf(&h), newPacket(buffer.MakeWithView(v)), kind)
+			in.deliverPacket(d, &h, endpointIDOf(&h), newPacket(buffer.MakeWithView(v)), kind)
 		}
 	}
 }
@@ -118,14 +189,14 @@ func newPacket(b buffer.Buffer) *stack.PacketBuffer {
 // deliverPacket passes a packet to its socket, or else to the IP layer. If the host intercepts
 // packets to other hosts, these go to [iplayer.Transit]. The packet starts with its Ethernet
 // header. deliverPacket drops the caller's reference to the packet.
-func (br *Bridge) deliverPacket(
+func (in *gvisorInput) deliverPacket(
 	d stack.NetworkDispatcher, h *offload.Headers, id stack.TransportEndpointID,
 	pkt *stack.PacketBuffer, kind tcpip.PacketType,
 ) {
 	if kind == tcpip.PacketHost {
-		taken := br.rx.demux.deliver(h, id, pkt, h.Total-h.Payload)
+		taken := in.demux.deliver(h, id, pkt, h.Total-h.Payload)
 		if !taken {
-			taken = br.rx.deliverTransit(d, h, id, pkt)
+			taken = in.deliverTransit(d, h, id, pkt)
 		}
 		if taken {
 			pkt.DecRef()
@@ -151,23 +222,16 @@ type forwarding struct {
 	isLocal  func(netip.Addr) bool // packets to these addresses stay whole
 }
 
-// SetForwarding records whether gVisor forwards. isLocal reports whether gVisor never forwards
-// packets to an address. A nil isLocal means that any packet may be forwarded, as when packet
-// filters can change addresses. Only the goroutine that calls Receive may call SetForwarding.
-func (br *Bridge) SetForwarding(on bool, isLocal func(netip.Addr) bool) {
-	br.rx.forwarding = forwarding{on, isLocal}
-}
-
 // merges reports whether TCP segments are merged.
-func (r *receiver) merges() bool { return r.merge.Limit > 0 && !r.forwards }
+func (in *gvisorInput) merges() bool { return in.merge.Limit > 0 && !in.forwards }
 
 // needsSegmentation reports whether a packet may be forwarded, and is a GSO packet or has a partial
 // checksum.
-func (r *receiver) needsSegmentation(h *offload.Headers, m *hal.Meta) bool {
-	return (m.GSO != hal.GSONone || m.NeedsCsum) && r.mayForward(h)
+func (in *gvisorInput) needsSegmentation(h *offload.Headers, m *hal.Meta) bool {
+	return (m.GSO != hal.GSONone || m.NeedsCsum) && in.mayForward(h)
 }
 
 // mayForward reports whether gVisor may forward a packet.
-func (r *receiver) mayForward(h *offload.Headers) bool {
-	return r.forwards && (r.isLocal == nil || !r.isLocal(h.Dst))
+func (in *gvisorInput) mayForward(h *offload.Headers) bool {
+	return in.forwards && (in.isLocal == nil || !in.isLocal(h.Dst))
 }

@@ -1,7 +1,6 @@
 package bridge
 
 import (
-	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 	"github.com/ringtail-net/ringtail/stack/internal/overload"
@@ -87,16 +86,9 @@ type shedder struct {
 	hasDropped bool
 }
 
-// SetOverload makes the bridge shed packets and queue SYNs. The bridge needs [Flows] and
-// Options.ProcessTCP. Call SetOverload before Receive, and the Begin methods of the Policy and the
-// Share before each call of Receive.
-func (br *Bridge) SetOverload(o Overload) {
-	br.rx.shedder = shedder{Overload: o, processTCP: br.rx.processTCP}
-}
-
 func (s *shedder) isOn() bool { return s.Share != nil }
 
-// sheds reports whether the current packet is dropped. Otherwise it begins to measure a slow packet.
+// sheds reports whether the current packet is dropped. Otherwise a slow packet is measured.
 func (s *shedder) sheds(k overload.Kind) bool {
 	if k == overload.Wanted {
 		return false
@@ -157,35 +149,4 @@ func (s *shedder) count(counters *drops) {
 	}
 	clear(s.dropped[:])
 	s.hasDropped = false
-}
-
-// ShedSegment is for [Flows.Receive], which calls it for each segment that is for no established
-// connection. It reports whether the segment was dropped.
-func (br *Bridge) ShedSegment(key *FlowKey, segment *tcpconn.Segment) (dropped bool) {
-	s := &br.rx.shedder
-	isClassified := br.rx.isAdmitted || segment.RequestsConnection() // holdSYN has seen a SYN
-	return s.isOn() && !isClassified && s.sheds(s.Classifier.Segment(key, segment))
-}
-
-// shedPacket reports whether it has dropped or queued the current packet, whose headers are parsed.
-func (br *Bridge) shedPacket(chain []hal.Frame) (taken bool) {
-	r, h, first := &br.rx, &br.rx.headers, &chain[0]
-	if !r.shedder.isOn() {
-		return false
-	}
-	if h.Proto == iphdr.UDP && r.reads != nil && r.reads.Owner(h, r.demux.nic) != nil {
-		return false // a busy socket is in this cache, which is faster than the classifier
-	}
-	if h.Proto != iphdr.TCP || h.Fragment {
-		return r.shedder.sheds(r.shedder.Classifier.Packet(h, first.Data))
-	}
-	if hasBasicHeaders(h) {
-		return false // receiveFlow has seen it
-	}
-	r.key = KeyOf(endpointIDOf(h))
-	r.segment.ParseHeader(first.Data[h.L4:h.Payload])
-	if r.segment.RequestsConnection() {
-		return br.holdSYN(first, h.Total)
-	}
-	return br.ShedSegment(&r.key, &r.segment)
 }

@@ -30,7 +30,7 @@ func (*queue) Release([]hal.Frame) {}
 func TestReceiveIsFair(t *testing.T) {
 	br, _ := bridges(t, loopback.Config{})
 	busy, quiet := &queue{busy: true}, &queue{}
-	br.rx.setQueues(busy, quiet)
+	br.receiver.setQueues(busy, quiet)
 	for range 100 {
 		if more, err := br.Receive(64, false); err != nil || !more {
 			t.Fatal(more, err)
@@ -63,7 +63,7 @@ func (*delayingQueue) Pending() (at time.Time, ok bool) { return at, false }
 func TestShortBurst(t *testing.T) {
 	br, _ := bridges(t, loopback.Config{})
 	pollable, delaying := new(pollableQueue), new(delayingQueue)
-	br.rx.setQueues(pollable, delaying)
+	br.receiver.setQueues(pollable, delaying)
 	if more, err := br.Receive(64, false); more || err != nil || pollable.calls != 1 || delaying.calls != 2 {
 		t.Errorf("asked %d and %d times: %v, %v", pollable.calls, delaying.calls, more, err)
 	}

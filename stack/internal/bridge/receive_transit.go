@@ -3,42 +3,32 @@ package bridge
 import (
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
-	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// SetTransit makes the bridge pass packets for other hosts to t. Only the goroutine that calls
-// Receive may call it.
-func (br *Bridge) SetTransit(nic tcpip.NICID, t *iplayer.Transit) {
-	br.rx.transit = t
-	br.rx.nic = nic
-	br.rx.demux.transit = t
-	t.Attach(nic)
-}
-
 // deliverTransit passes a packet for another host to the transport protocols. It returns false if
 // the IP layer has to process the packet. The packet must not be a fragment.
-func (r *receiver) deliverTransit(
+func (in *gvisorInput) deliverTransit(
 	d stack.NetworkDispatcher, h *offload.Headers, id stack.TransportEndpointID, pkt *stack.PacketBuffer,
 ) (taken bool) {
-	t := r.transit
+	t := in.transit
 	size := h.Total - h.Payload
 	if t == nil || h.Version == 0 || size < 0 || !t.Includes(id.RemoteAddress, id.LocalAddress) {
 		return false
 	}
 	switch {
 	case isForSocket(h):
-		consumeHeaders(h, pkt, size, r.nic)
-		t.Deliver(r.nic, pkt)
-	case IsICMPError(h) && t.IsBorrowed(r.nic, id.LocalAddress):
-		giveBack := r.lendDestination(h)
+		consumeHeaders(h, pkt, size, in.nic)
+		t.Deliver(in.nic, pkt)
+	case IsICMPError(h) && t.IsBorrowed(in.nic, id.LocalAddress):
+		giveBack := in.lendDestination(h)
 		defer giveBack()
 		inject(d, pkt.IncRef(), h.EtherType, tcpip.PacketHost) // finds the connection that the error is about
 	case isEchoRequest(h) && t.RefusedPing != nil:
-		consumeHeaders(h, pkt, size, r.nic)
-		t.RefusePing(r.nic, pkt)
+		consumeHeaders(h, pkt, size, in.nic)
+		t.RefusePing(in.nic, pkt)
 	default:
 		return false
 	}
@@ -47,13 +37,13 @@ func (r *receiver) deliverTransit(
 
 // lendDestination makes the IP layer accept a packet for another host, by assigning the packet's
 // destination address to the interface until giveBack is called.
-func (r *receiver) lendDestination(h *offload.Headers) (giveBack func()) {
-	t := r.transit
+func (in *gvisorInput) lendDestination(h *offload.Headers) (giveBack func()) {
+	t := in.transit
 	dst := gv.ExactAddress(h.Dst)
 	if t == nil || !t.Includes(gv.ExactAddress(h.Src), dst) {
 		return func() {}
 	}
-	return t.Lend(r.nic, dst)
+	return t.Lend(in.nic, dst)
 }
 
 // isForSocket reports whether a packet is a segment, a datagram, or a fragment of one.

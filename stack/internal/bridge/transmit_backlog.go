@@ -5,15 +5,14 @@ import "gvisor.dev/gvisor/pkg/tcpip/stack"
 // enqueue appends one of the host's own packets to the backlog, or drops it if the backlog is full.
 // A dropped packet earns the shares no credit, because their packets join the backlog without a
 // check of its limit.
-func (br *Bridge) enqueue(pkt *stack.PacketBuffer) {
-	t := &br.tx
+func (t *transmitter) enqueue(pkt *stack.PacketBuffer) {
 	if t.bytes+pkt.Size() > t.limit+t.limit/4 {
-		br.drops.add(DropBacklogFull)
+		t.drops.add(DropBacklogFull)
 		return
 	}
 	t.ownBytes += int64(pkt.Size())
 	t.appendBacklog(pkt.IncRef())
-	br.spendCredit()
+	t.spendCredit()
 }
 
 // appendBacklog appends pkt to the backlog, and takes over the caller's reference to it.
@@ -28,8 +27,7 @@ func (t *transmitter) appendBacklog(pkt *stack.PacketBuffer) {
 }
 
 // flushBacklog moves packets of the backlog into frames until the device is full.
-func (br *Bridge) flushBacklog() {
-	t := &br.tx
+func (t *transmitter) flushBacklog() {
 	for t.err == nil && t.waiting() {
 		if !t.splitGSO.More() {
 			pkt := t.backlog[t.first]
@@ -37,13 +35,13 @@ func (br *Bridge) flushBacklog() {
 			t.first++
 			t.headRef = parcel{pkt}
 			t.headSize = pkt.Size()
-			isValid := t.begin(br, pkt)
+			isValid := t.begin(pkt)
 			if !isValid {
 				t.releaseHead()
 				continue
 			}
 		}
-		done := br.sendHead()
+		done := t.sendHead()
 		if !done {
 			break
 		}
@@ -55,10 +53,10 @@ func (br *Bridge) flushBacklog() {
 }
 
 // Backlog returns how many bytes wait for frames of the device.
-func (br *Bridge) Backlog() int {
-	br.tx.mu.Lock()
-	defer br.tx.mu.Unlock()
-	return br.tx.bytes + br.tx.shares[shareUnpaced].bytes + br.tx.shares[shareReplies].bytes
+func (t *transmitter) Backlog() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.bytes + t.shares[shareUnpaced].bytes + t.shares[shareReplies].bytes
 }
 
 // congestedBytes is the backlog, in bytes, above which no new send should start. It is the size of
@@ -68,8 +66,7 @@ const congestedBytes = 64 << 10
 // Congested reports whether the caller should hold back new sends. This backpressure begins when
 // more than congestedBytes wait for the device. It lasts until the backlog is empty, because flows
 // send only while no packet waits. Packets are dropped only above the limit of the backlog.
-func (br *Bridge) Congested() bool {
-	t := &br.tx
+func (t *transmitter) Congested() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.congested = t.congested || t.bytes > congestedBytes

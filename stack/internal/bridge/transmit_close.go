@@ -7,18 +7,17 @@ import (
 )
 
 // LiftLimit removes the limit of the backlog, so that no reset of a closing host is dropped.
-func (br *Bridge) LiftLimit() {
-	br.tx.mu.Lock()
-	defer br.tx.mu.Unlock()
-	br.tx.limit = math.MaxInt / 2 // enqueue adds to it
-	br.tx.closing = true
+func (t *transmitter) LiftLimit() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.limit = math.MaxInt / 2 // enqueue adds to it
+	t.closing = true
 }
 
 // Unsent returns how many packets would be lost if the device were closed now. It counts the
 // packets that wait for the device, and the packets that the device has taken but not yet sent.
 // Forwarded packets and replies to strangers do not count while they wait in a [share].
-func (br *Bridge) Unsent() int {
-	t := &br.tx
+func (t *transmitter) Unsent() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	packets := len(t.backlog) - t.first
@@ -40,22 +39,21 @@ func (br *Bridge) Unsent() int {
 // Discard drops and counts all packets that wait for the device, and all packets that are written
 // later. It also releases unsent frames, whose packets are not counted. Call Discard before the
 // device is closed. It may be called more than once.
-func (br *Bridge) Discard() {
-	t := &br.tx
+func (t *transmitter) Discard() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.closed = true
 	if t.headSize > 0 {
 		t.releaseHead()
-		br.drops.add("tx-closed")
+		t.drops.add("tx-closed")
 	}
 	t.discardHead()
 	for i := range t.shares {
-		br.drops.addMany("tx-closed", t.shares[i].trim(0))
+		t.drops.addMany("tx-closed", t.shares[i].trim(0))
 	}
 	for _, pkt := range t.backlog[t.first:] {
 		pkt.DecRef()
-		br.drops.add("tx-closed")
+		t.drops.add("tx-closed")
 	}
 	t.backlog, t.first = nil, 0
 	t.bytes = 0

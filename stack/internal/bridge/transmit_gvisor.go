@@ -8,9 +8,9 @@ import (
 
 // WritePackets implements stack.LinkWriter. It accepts every packet, in order, and never blocks.
 // Flush sends what is left at the end of the turn.
-func (br *Bridge) WritePackets(pkts stack.PacketBufferList) (int, tcpip.Error) {
+func (t *transmitter) WritePackets(pkts stack.PacketBufferList) (int, tcpip.Error) {
 	for _, pkt := range pkts.AsSlice() {
-		br.writePacket(pkt)
+		t.writePacket(pkt)
 	}
 	return pkts.Len(), nil
 }
@@ -29,53 +29,52 @@ func (u Unqueued) WritePacket(pkt *stack.PacketBuffer) tcpip.Error {
 func (Unqueued) Close() {}
 
 // writePacket sends a packet of this core's gVisor stack.
-func (br *Bridge) writePacket(pkt *stack.PacketBuffer) {
-	br.write(pkt, pkt.NetworkPacketInfo.IsForwardedPacket)
+func (t *transmitter) writePacket(pkt *stack.PacketBuffer) {
+	t.write(pkt, pkt.NetworkPacketInfo.IsForwardedPacket)
 }
 
 // write moves a packet into device frames. If earlier packets wait for the device, the packet
 // joins the backlog or a [share]. unpaced is true if a full device does not slow its sender down.
-func (br *Bridge) write(pkt *stack.PacketBuffer, unpaced bool) {
-	t := &br.tx
+func (t *transmitter) write(pkt *stack.PacketBuffer, unpaced bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.err != nil {
-		br.drops.add("tx-device-gone")
+		t.drops.add("tx-device-gone")
 		return
 	}
 	if t.closed {
-		br.drops.add("tx-closed")
+		t.drops.add("tx-closed")
 		return
 	}
 	if t.waiting() || t.hasShared() {
 		c, isShared := t.classify(pkt, unpaced)
 		if isShared {
-			br.enqueueShared(pkt, c)
+			t.enqueueShared(pkt, c)
 			return
 		}
 	}
 	if t.waiting() {
-		br.enqueue(pkt)
+		t.enqueue(pkt)
 		return
 	}
 	t.ownBytes += int64(pkt.Size())
-	isValid := t.begin(br, pkt)
+	isValid := t.begin(pkt)
 	if !isValid {
 		return
 	}
-	done := br.sendHead()
+	done := t.sendHead()
 	if !done {
-		br.keepHead(parcel{pkt.IncRef()}, pkt.Size()) // a later flush sends the remaining segments
+		t.keepHead(parcel{pkt.IncRef()}, pkt.Size()) // a later flush sends the remaining segments
 	}
 }
 
 // begin makes pkt the head packet. If pkt is malformed, begin counts a drop, leaves no head packet,
 // and returns false.
-func (t *transmitter) begin(br *Bridge, pkt *stack.PacketBuffer) bool {
+func (t *transmitter) begin(pkt *stack.PacketBuffer) bool {
 	t.pieces = pieces(t.pieces[:0], pkt)
 	asParcel, err := t.reset(metaOf(pkt.GSOOptions, pkt.HeaderSize(), pkt.Data().Size()), pkt.Size())
 	if err != nil {
-		br.drops.add("tx-malformed")
+		t.drops.add("tx-malformed")
 		return false
 	}
 	if asParcel {
@@ -113,16 +112,16 @@ func pieces(to [][]byte, pkt *stack.PacketBuffer) [][]byte {
 }
 
 // WriteFrame sends a complete Ethernet frame, after the packets that already wait.
-func (br *Bridge) WriteFrame(frame []byte) {
+func (t *transmitter) WriteFrame(frame []byte) {
 	pkt := newPacket(buffer.MakeWithData(frame))
 	defer pkt.DecRef()
-	br.writePacket(pkt)
+	t.writePacket(pkt)
 }
 
 // RelayFrame is like WriteFrame, for a frame of another core. That core keeps sending while the
 // device is full. The frames of one conversation stay in order.
-func (br *Bridge) RelayFrame(frame []byte) {
+func (t *transmitter) RelayFrame(frame []byte) {
 	pkt := newPacket(buffer.MakeWithData(frame))
 	defer pkt.DecRef()
-	br.write(pkt, true)
+	t.write(pkt, true)
 }

@@ -31,8 +31,8 @@ func (m *optionalMutex) set(locked bool) {
 
 // Share ends the promise of Options.Serial, so that the bridge takes its lock from now on. The
 // owner must call Share before another goroutine can make gVisor write.
-func (br *Bridge) Share() {
-	if br.tx.mu.off { // once it is on, other goroutines read the field, so it is not written again
-		br.tx.mu.off = false
+func (t *transmitter) Share() {
+	if t.mu.off { // once it is on, other goroutines read the field, so it is not written again
+		t.mu.off = false
 	}
 }

@@ -28,8 +28,7 @@ type meteredQueue interface {
 // Mark returns the position behind the packets that were written so far. With inDevice, the mark
 // also follows them through the device's queue, if the device can report on that. This rings the
 // doorbell.
-func (br *Bridge) Mark(inDevice bool) Mark {
-	t := &br.tx
+func (t *transmitter) Mark(inDevice bool) Mark {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var m Mark
@@ -48,8 +47,7 @@ func (br *Bridge) Mark(inDevice bool) Mark {
 }
 
 // StageOf returns where the last packet before a mark is.
-func (br *Bridge) StageOf(m Mark) Stage {
-	t := &br.tx
+func (t *transmitter) StageOf(m Mark) Stage {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.err != nil || t.closed {

@@ -53,26 +53,25 @@ func (t *transmitter) hasShared() bool {
 }
 
 // HasShared reports whether packets wait that [Bridge.FlushOwn] does not send.
-func (br *Bridge) HasShared() bool {
-	br.tx.mu.Lock()
-	waiting := br.tx.hasShared()
-	br.tx.mu.Unlock()
+func (t *transmitter) HasShared() bool {
+	t.mu.Lock()
+	waiting := t.hasShared()
+	t.mu.Unlock()
 	return waiting
 }
 
 // enqueueShared adds a packet to a bucket of a share, and drops packets if the share is full.
-func (br *Bridge) enqueueShared(pkt *stack.PacketBuffer, c class) {
-	t := &br.tx
+func (t *transmitter) enqueueShared(pkt *stack.PacketBuffer, c class) {
 	t.earnCredit() // while the share is still empty, so that the credit is capped
 	s := &t.shares[c.share]
 	s.push(c.bucket, pkt.IncRef(), t.now())
-	br.spendCredit()
+	t.spendCredit()
 
 	limit := t.limit - t.bytes
 	if c.share == shareReplies {
 		limit = t.limit / repliesDivisor
 	}
-	br.drops.addMany(s.reason, s.trim(limit))
+	t.drops.addMany(s.reason, s.trim(limit))
 }
 
 // earnCredit credits the shares for the bytes that the host has sent since the last call.
@@ -88,13 +87,12 @@ func (t *transmitter) earnCredit() {
 }
 
 // spendCredit moves packets from the shares to the backlog, as far as their credit allows.
-func (br *Bridge) spendCredit() {
-	t := &br.tx
+func (t *transmitter) spendCredit() {
 	if !t.hasShared() {
 		return
 	}
 	t.earnCredit()
-	br.expireShared()
+	t.expireShared()
 	for i := range t.shares {
 		s := &t.shares[i]
 		for s.packets > 0 && s.credit > 0 {
@@ -107,33 +105,31 @@ func (br *Bridge) spendCredit() {
 
 // expireShared drops the packets that have waited too long. A closing host keeps its unpaced
 // packets, because the resets of other cores are among them.
-func (br *Bridge) expireShared() {
-	t := &br.tx
+func (t *transmitter) expireShared() {
 	now := t.now()
 	for i := range t.shares {
 		s := &t.shares[i]
 		if s.packets == 0 || (t.closing && i == shareUnpaced) {
 			continue
 		}
-		br.drops.addMany(s.reason, s.expire(now))
+		t.drops.addMany(s.reason, s.expire(now))
 	}
 }
 
 // flushShared fills the room that the host has left in the device with packets of the shares.
-func (br *Bridge) flushShared() {
-	t := &br.tx
+func (t *transmitter) flushShared() {
 	if t.waiting() || !t.hasShared() {
 		return
 	}
 	t.earnCredit()
-	br.expireShared()
+	t.expireShared()
 	unpaced, replies := &t.shares[shareUnpaced], &t.shares[shareReplies]
 	for t.hasShared() && t.err == nil {
 		s := unpaced
 		if unpaced.packets == 0 || (replies.packets > 0 && replies.credit > 0) {
 			s = replies
 		}
-		sent := br.sendIfFree(s.front())
+		sent := t.sendIfFree(s.front())
 		if !sent {
 			return
 		}
@@ -151,13 +147,12 @@ func (br *Bridge) flushShared() {
 // sendIfFree moves a packet of a share into a frame, and returns false if the device has no room.
 // Such a packet is never a GSO packet, so it is sent whole or not at all. sendIfFree also returns
 // true if it has dropped the packet.
-func (br *Bridge) sendIfFree(pkt *stack.PacketBuffer) bool {
-	t := &br.tx
-	isValid := t.begin(br, pkt)
+func (t *transmitter) sendIfFree(pkt *stack.PacketBuffer) bool {
+	isValid := t.begin(pkt)
 	if !isValid {
 		return true
 	}
-	done := br.sendHead()
+	done := t.sendHead()
 	if !done {
 		t.discardHead()
 	}

@@ -48,11 +48,11 @@ func newFullBridge(t *testing.T) *fullBridge {
 	br, _ := bridges(t, loopback.Config{})
 	t.Cleanup(br.Discard)
 	f := &fullBridge{Bridge: br, queue: new(narrowQueue)}
-	br.tx.queue = f.queue
-	br.tx.now = func() int64 { return int64(f.now) }
+	br.transmitter.queue = f.queue
+	br.transmitter.now = func() int64 { return int64(f.now) }
 	f.WriteFrame(tcpFrame(0, push, 1, 1))
-	for i := range br.tx.shares {
-		br.tx.shares[i].credit = -100
+	for i := range br.transmitter.shares {
+		br.transmitter.shares[i].credit = -100
 	}
 	return f
 }
@@ -135,7 +135,7 @@ func TestOnlyProvokedPacketsWaitInAShare(t *testing.T) {
 	} {
 		f := newFullBridge(t)
 		f.WriteFrame(c.frame)
-		if got := slices.IndexFunc(f.tx.shares[:], func(s share) bool { return s.packets > 0 }); got != c.want {
+		if got := slices.IndexFunc(f.transmitter.shares[:], func(s share) bool { return s.packets > 0 }); got != c.want {
 			t.Errorf("%s: the packet waits in share %d, want %d", c.name, got, c.want)
 		}
 	}
@@ -156,7 +156,7 @@ func TestFloodGetsASmallShareOfAFullDevice(t *testing.T) {
 	if replies < own/10 || replies > own/6 {
 		t.Errorf("%d bytes of replies were sent beside %d of the host's own, want an eighth", replies, own)
 	}
-	if memory := f.tx.shares[shareReplies].memory(); memory > 1<<20 || f.Drops()[DropReplies] == 0 {
+	if memory := f.transmitter.shares[shareReplies].memory(); memory > 1<<20 || f.Drops()[DropReplies] == 0 {
 		t.Errorf("the replies use %d bytes, and the drops are %v", memory, f.Drops())
 	}
 }
@@ -188,7 +188,7 @@ func TestRetransmissionLeavesTheBucketOfAFlood(t *testing.T) {
 	bucketOf := func(peer uint32) int {
 		pkt := newPacket(buffer.MakeWithData(synAck(peer)))
 		defer pkt.DecRef()
-		c, _ := f.tx.classify(pkt, false)
+		c, _ := f.transmitter.classify(pkt, false)
 		return c.bucket
 	}
 	collisions := 0
@@ -240,7 +240,7 @@ func TestClosingHostKeepsRelayedPackets(t *testing.T) {
 func TestDroppedPacketsEarnNoCredit(t *testing.T) {
 	const limit = 64 << 10
 	f := newFullBridge(t)
-	f.tx.limit = limit
+	f.transmitter.limit = limit
 	own, relayed := tcpFrame(1, push, 1, 1000), tcpFrame(2, push, 1, 1000)
 	for range 1000 {
 		f.WriteFrame(own)
