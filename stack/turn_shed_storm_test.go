@@ -62,6 +62,23 @@ func (h scriptedServer) kindOf(frame []byte) (kind overload.Kind) {
 	return kind
 }
 
+func FuzzClassifier(f *testing.F) {
+	for _, flood := range floods() {
+		f.Add(flood.frame)
+	}
+	f.Add(dhcpReply(scriptedMAC))
+	f.Add(tooBig(sentBy(scriptedHost)))
+	f.Add(neighborReply(scriptedRouter6, neighborMAC))
+	h := newScriptedServer(f, 1)
+	f.Fuzz(func(t *testing.T, frame []byte) {
+		for n := range len(frame) + 1 { // the packet may continue in the next frame
+			if _, err := offload.Parse(frame[:n]); err == nil {
+				h.kindOf(frame[:n:n])
+			}
+		}
+	})
+}
+
 // beginStorm makes the host behave as in a mixed storm from strangers that is so strong that no
 // packet of its kinds is processed.
 func (h scriptedServer) beginStorm() {
@@ -212,7 +229,8 @@ func TestLeaseIsRenewedInAStorm(t *testing.T) {
 	})
 }
 
-// The storm keeps the device from getting empty, and nine of ten frames belong to it.
+// The storm keeps the device from getting empty, and nine of ten frames belong to it. The test
+// multiplies their cost, because a loaded machine adds so much time that they might all fit in.
 func TestForgedStormDoesNotStopRequests(t *testing.T) {
 	response := stacktest.UDP4(netip.AddrPortFrom(scriptedHost, 7), netip.MustParseAddrPort("172.16.0.1:1"), nil)
 	response[9] = iphdr.TCP
@@ -226,6 +244,7 @@ func TestForgedStormDoesNotStopRequests(t *testing.T) {
 		c.dial(64, 7)
 		sent := 0
 		drops, _ := c.serve(t, func() bool {
+			setPacketClock(c.core, func() int64 { return 50 * c.core.progress().Now })
 			for ; c.responses > 500 && len(c.ring) < 640; sent++ {
 				c.ring = append(c.ring, forged)
 			}
@@ -267,11 +286,18 @@ func inFrozenTurn(e *engine, f func(receive func(frame []byte))) {
 
 // countTime makes each slow packet of a core seem to take 100 µs.
 func countTime(e *engine) {
-	var now time.Duration
+	var now int64
+	setPacketClock(e, func() int64 {
+		now += int64(100 * time.Microsecond)
+		return now
+	})
+}
+
+// setPacketClock replaces the clock with which a core measures slow packets.
+func setPacketClock(e *engine, now func() int64) {
 	*private[func() bridge.Progress](e.links[0].bridge, "receiver.shedder.Progress") = func() bridge.Progress {
-		now += 100 * time.Microsecond
 		p := e.progress()
-		p.Now = int64(now)
+		p.Now = now()
 		return p
 	}
 }
