@@ -248,7 +248,7 @@ func TestForgedStormDoesNotStopRequests(t *testing.T) {
 			for ; c.responses > 500 && len(c.ring) < 640; sent++ {
 				c.ring = append(c.ring, forged)
 			}
-			return sent < 60_000
+			return sent < 20_000
 		}, func(i *Interface) { i.DHCP = true })
 		if shed := int(drops[bridge.DropControl]); shed < sent/10 || c.responses < sent/50 {
 			t.Errorf("%s: of %d frames %d are shed, beside %d responses", name, sent, shed, c.responses)

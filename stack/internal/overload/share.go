@@ -32,7 +32,8 @@ const (
 	maxClaim    = int64(10 * time.Millisecond)
 
 	// If a packet, or the interval between two turns of a storm, takes longer than maxStep, the
-	// thread was probably paused. The excess is neither a cost nor spare time.
+	// thread was probably paused. The rest is no cost and no spare time, and in a backlog it is not
+	// shared either.
 	maxStep = int64(500 * time.Microsecond)
 )
 
@@ -68,6 +69,9 @@ type spareTime struct {
 // the core.
 func (s *Share) Begin(now int64, requests uint64) {
 	elapsed := now - s.now
+	if s.spare.isBehind {
+		elapsed = min(elapsed, maxStep)
+	}
 	maxGain := elapsed
 	if s.inDebt != 0 {
 		maxGain = maxStep

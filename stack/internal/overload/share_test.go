@@ -90,6 +90,10 @@ func TestBurst(t *testing.T) {
 		{"a light load", requestsEachMillisecond(5), maxSaved + maxDebt},
 		{"a heavy load in other goroutines", requestsEachMillisecond(50), maxDebt},
 		{"a pause within a storm", func(c *core) { c.Begin(1000*ms, 0) }, maxStep + maxDebt},
+		{"a pause within a backlog", func(c *core) {
+			c.FallBehind()
+			c.Begin(1000*ms, 0)
+		}, 0},
 		{"requests in a backlog", func(c *core) {
 			c.run(1000*ms, storm{})
 			c.FallBehind()
