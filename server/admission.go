@@ -11,8 +11,8 @@ import (
 // as follows:
 //
 //   - A Write cannot wait, so the service is called only while a quarter is free. That wait always
-//     ends, because each response is either sent or closed as stalled. An eighth is enough for begun
-//     work, and for a client whose last response was short.
+//     ends, because each response is either sent or closed as stalled. An eighth is enough for
+//     begun work, and for a client whose last response was short.
 //   - Long requests share a pool of up to one half, and those that have begun go first. If they all
 //     waited for more, none would ever finish. So a few of them at a time may grow beyond the pool.
 //   - While anybody waits, stalled clients are closed, and pops are short.

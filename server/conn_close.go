@@ -31,9 +31,9 @@ func (c *Conn) linger() time.Duration {
 
 // closeWhenSent advances an ending connection without a job.
 //
-// With direct calls, the FIN travels with the last response, and the connection discards bytes until
-// the client closes. The close then need not wait, which lets the host reuse the socket. If the
-// client is slow to close, checkStall leaves it to a graceful close, which has a timeout.
+// With direct calls, the FIN travels with the last response, and the connection discards bytes
+// until the client closes. The close then need not wait, which lets the host reuse the socket. If
+// the client is slow to close, checkStall leaves it to a graceful close, which has a timeout.
 func (c *Conn) closeWhenSent() {
 	c.loop.memory.release(&c.in)
 	if linger := c.linger(); c.stream == nil || linger != lingerTime {

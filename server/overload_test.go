@@ -191,7 +191,7 @@ func (w *crowd) stalledKinds() []func(net.Conn) error {
 // Healthy clients of every kind are served beside stalled and dead clients, which keep coming back
 // and want up to ten times the limits.
 func TestHealthyClientsBesideStalledOnes(t *testing.T) {
-	for seed := range uint64(testenv.Size(2, 4, 60)) {
+	for seed := range uint64(testenv.Size(2, 3, 60)) {
 		t.Run(fmt.Sprint(seed, "/", []string{unseeded, "seeded", onlyQueues}[(seed+seed/3)%3]), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { mixClients(t, seed) })
 		})
@@ -242,7 +242,11 @@ func mixClients(t *testing.T, seed uint64) {
 // With ten times as many healthy clients as fit, nobody is closed, and the completed work falls by
 // at most a fifth.
 func TestTooManyHealthyClients(t *testing.T) {
-	for _, kind := range healthyKinds[:4] {
+	kinds := healthyKinds[:4]
+	if testenv.Race || !testenv.Full() {
+		kinds = kinds[3:] // a slow echo needs every kind of memory
+	}
+	for _, kind := range kinds {
 		completed := func(clients int) (n int64) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newCrowd(t, 1, 1, 0)

@@ -25,6 +25,7 @@ import (
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/server"
 )
 
@@ -330,7 +331,11 @@ const (
 // inVirtualTime runs a test three times: on hosts with a seed, as in the tests of users; on hosts
 // without one, which defer work and reuse sockets as in production; and on the queue API alone.
 func inVirtualTime(t *testing.T, test func(t *testing.T)) {
-	for _, name := range []string{"seeded", unseeded, onlyQueues} {
+	names := []string{unseeded, onlyQueues, "seeded"}
+	if testenv.Race {
+		names = names[:2] // each run takes ten times as long
+	}
+	for _, name := range names {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 	}
 }

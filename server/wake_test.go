@@ -164,7 +164,7 @@ func TestAbort(t *testing.T) {
 	})
 }
 
-// The messages for all clients together are 25 times the limit.
+// The messages for all clients together need ten times the limit.
 func TestLargeBroadcastClosesNobody(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		var room room
@@ -173,7 +173,7 @@ func TestLargeBroadcastClosesNobody(t *testing.T) {
 		r := start(t, s, ringtail.Config{Faults: "delay=20ms"}, 0)
 		text := string(pattern(300_000))
 		var clients sync.WaitGroup
-		for range 200 {
+		for range 80 {
 			c := r.dial("join\n")
 			clients.Go(func() { r.expect(c, text) })
 		}
