@@ -11,8 +11,8 @@ import (
 // as follows:
 //
 //   - A Write cannot wait, so the service is called only while a quarter is free. That wait always
-//     ends, because each response is either sent or closed as stalled. An eighth is enough for
-//     begun work, and for a client whose last response was short.
+//     ends, because each response is either sent or closed as stalled. A client whose last response
+//     was short needs a little less, and begun work needs only an eighth.
 //   - Long requests share a pool of up to one half, and those that have begun go first. If they all
 //     waited for more, none would ever finish. So a few of them at a time may grow beyond the pool.
 //   - While anybody waits, stalled clients are closed, and pops are short.
@@ -32,15 +32,15 @@ var (
 
 // admission holds the connections of a core that wait for memory.
 type admission struct {
-	begunWrites, newWrites queue // they wait to call the service, or for a write of Conn.Go
-	begunReads, newReads   queue // they wait for the buffer of a long request
+	begunWrites, shortWrites, newWrites queue // they wait to write; see admitWrite
+	begunReads, newReads                queue // they wait for the buffer of a long request
 
 	resumed *Conn  // has just left the front of a queue, and need not wait behind the others
 	last    *queue // newWrites or newReads, which take turns
 
 	stalled queue // the holders of memory that may be closed, the oldest first
 
-	reserve   int // the bytes that must be free before a connection takes more
+	reserve   int // the bytes that must be free before new work takes more
 	pool      int // the bytes for long requests
 	promised  int // the part of the pool that is set aside for the growth of begun requests
 	finishers int // how many more incomplete requests may grow beyond the pool
@@ -60,23 +60,37 @@ func newAdmission(share, maxRequestBytes int) admission {
 	}
 }
 
+func (a *admission) waiters() [5]*queue {
+	return [...]*queue{&a.begunWrites, &a.shortWrites, &a.newWrites, &a.begunReads, &a.newReads}
+}
+
 func (a *admission) hasWaiters() bool {
-	return !(a.begunWrites.isEmpty() && a.newWrites.isEmpty() && a.begunReads.isEmpty() && a.newReads.isEmpty())
+	for _, q := range a.waiters() {
+		if !q.isEmpty() {
+			return true
+		}
+	}
+	return false
 }
 
 func (a *admission) isWaiting(c *Conn) bool {
-	return a.begunWrites.has(c) || a.newWrites.has(c) || a.begunReads.has(c) || a.newReads.has(c)
+	for _, q := range a.waiters() {
+		if q.has(c) {
+			return true
+		}
+	}
+	return false
 }
 
 func (a *admission) remove(c *Conn) {
 	a.stalled.remove(c)
-	if a.hasWaiters() {
-		a.begunWrites.remove(c)
-		a.newWrites.remove(c)
-		a.begunReads.remove(c)
-		a.newReads.remove(c)
+	for _, q := range a.waiters() {
+		q.remove(c)
 	}
 }
+
+func (a *admission) begunReserve() int { return a.reserve / 2 }
+func (a *admission) shortReserve() int { return a.reserve / 4 * 3 }
 
 // isShortOfMemory reports whether stalled clients have to give up their memory.
 func (l *loop) isShortOfMemory() bool {
@@ -88,8 +102,10 @@ func (l *loop) isShortOfMemory() bool {
 func (c *Conn) admitWrite() bool {
 	a := &c.loop.admission
 	own, reserve := &a.newWrites, a.reserve
-	if c.wasShort || c.job != nil || c.in.account == longRequests {
-		own, reserve = &a.begunWrites, a.reserve/2
+	if c.job != nil || c.in.account == longRequests {
+		own, reserve = &a.begunWrites, a.begunReserve()
+	} else if c.wasShort {
+		own, reserve = &a.shortWrites, a.shortReserve()
 	}
 	if (own.isEmpty() || a.resumed == c) && c.loop.memory.hasReserve(reserve) {
 		return true
@@ -164,10 +180,12 @@ func (l *loop) nextQueue() *queue {
 	mayRead := a.begunReads.isEmpty() && !a.newReads.isEmpty() && a.newReads.first().mayGrowInput()
 	mayWrite := !a.newWrites.isEmpty() && m.hasReserve(a.reserve)
 	switch {
-	case !a.begunWrites.isEmpty() && m.hasReserve(a.reserve/2):
+	case !a.begunWrites.isEmpty() && m.hasReserve(a.begunReserve()):
 		return &a.begunWrites
 	case !a.begunReads.isEmpty() && a.begunReads.first().mayGrowInput():
 		return &a.begunReads
+	case !a.shortWrites.isEmpty() && m.hasReserve(a.shortReserve()):
+		return &a.shortWrites
 	case mayWrite && (!mayRead || a.last != &a.newWrites):
 		return &a.newWrites
 	case mayRead:

@@ -59,7 +59,11 @@ func (c *Conn) mayGrowInput() bool {
 	_, isFree := c.claim()
 	// Jobs keep their complete requests, which must not pile up beyond the pool.
 	mayFinish := a.finishers > 0 && m.used[longRequests] <= a.pool+a.pool/8
-	return m.hasReserve(a.reserve) && (c.isFinisher || isFree || mayFinish)
+	reserve := a.reserve
+	if c.in.account == longRequests {
+		reserve = min(reserve, a.begunReserve()+c.inputGrowth())
+	}
+	return m.hasReserve(reserve) && (c.isFinisher || isFree || mayFinish)
 }
 
 // growInput makes room for the next pop of a long request, or lets the connection wait.

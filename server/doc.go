@@ -57,6 +57,7 @@
 //   - The last read of a connection that waits for memory or for Conn.Go. It takes up to 8 KiB, or
 //     32 KiB with TLS. If the read began before memory ran short and soon after a long one, it may
 //     take 128 KiB.
+//   - Up to 64 KiB of ciphertext on each core.
 //   - About 30 KB for each TLS handshake, and up to 50 MB on each core for long handshakes.
 //   - The state of crypto/tls, which grows by up to 50 KB with a connection's first large request.
 //

@@ -187,8 +187,8 @@ func TestShortResponsesUseTheReserve(t *testing.T) {
 		w := newCrowd(t, 1, 1, 0)
 		c := w.dial("echo a\n")
 		w.expect(c, "a\n")
-		for range 7 {
-			w.dial("big 100000\n")
+		for range 13 {
+			w.dial("big 60000\n")
 			synctest.Wait()
 		}
 		begin := time.Now()
