@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"hash/fnv"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/wrap"
+	"github.com/ringtail-net/ringtail/internal/base/friend"
 	"github.com/ringtail-net/ringtail/internal/base/hrtimer"
 	"github.com/ringtail-net/ringtail/internal/contract/seeded"
 	"github.com/ringtail-net/ringtail/stack"
@@ -32,13 +34,38 @@ func (c *Config) isLoopbackInBubble() bool {
 // seedFor returns the seed of the host on dev. If the test has left Seed open, a search of -sim.all
 // gives each host its own. It does not depend on the schedule, so shrinking keeps the losses.
 func (c *Config) seedFor(dev hal.Device) uint64 {
-	run := seeded.Search.Load()
-	if c.Seed != 0 || run == nil || !c.isLoopbackInBubble() {
+	search := seeded.Search.Load()
+	if c.Seed != 0 || search == nil || !c.isLoopbackInBubble() {
 		return c.Seed
 	}
 	sum := fnv.New64a()
-	fmt.Fprint(sum, *run, dev.Info().MAC)
+	fmt.Fprint(sum, search.Seed, dev.Info().MAC)
 	return sum.Sum64()
+}
+
+// joinSearch describes a new host on dev to the search of -sim.all, if the host is in a test's own
+// bubble. It is not a method, for the reason that [stackHost] gives.
+func joinSearch(h *Host, c *Config, dev hal.Device, st *stack.Host) {
+	search := seeded.Search.Load()
+	if search == nil || !hrtimer.IsVirtual(time.Now()) {
+		return
+	}
+	host := seeded.Host{Name: strings.TrimSpace(fmt.Sprintln(c.Name, c.HAL, c.Addrs)), IdleConns: friend.Of(st).IdleConns}
+	if c.Seed == 0 && c.isLoopbackInBubble() {
+		host.Seed = c.seedFor(dev)
+		h.search = search
+	}
+	search.Opened(host)
+	if injectsFaults(c.Faults) {
+		h.reportFaults()
+	}
+}
+
+// reportFaults tells the search that has chosen the host's seed that the host has faults.
+func (h *Host) reportFaults() {
+	if h.search != nil {
+		h.search.Faulty()
+	}
 }
 
 // takeTurns keeps the frames of different senders apart, because frames that arrive at one instant

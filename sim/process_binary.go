@@ -1,13 +1,10 @@
 package sim
 
 import (
-	"cmp"
 	"fmt"
 	"hash/crc32"
 	"os"
 	"path/filepath"
-	"regexp"
-	"strings"
 	"time"
 
 	"github.com/ringtail-net/ringtail/sim/internal/preempt"
@@ -27,6 +24,8 @@ type testBinary struct {
 	w         *World
 	container *process.Container
 	tempDir   runner.TempDir
+	net       netFailures
+	failed    bool   // a test has had an error or a panic that no limit of the simulator explains
 	failure   string // the first error, if the simulator has found it; it begins with its place
 	// dump holds the stacks for that error, or the report of the panic that has terminated the
 	// process.
@@ -46,15 +45,19 @@ func runTestBinary(w *World) {
 	b := &testBinary{w: w}
 	b.makeTempDir()
 	b.container = &process.Container{
-		TempDir: b.tempDir.Path, Refused: b.skip, Panicked: b.notePanic, Bubble: w.beginBubble,
+		TempDir: b.tempDir.Path, Refused: b.skip, Panicked: b.notePanic, Bubble: b.beginBubble,
 		Waiting: func() { w.loop.idleCount.Add(1) }, // for the watchdog
 	}
 	defer b.cleanUp()
-	w.test.giveUp.Store(new(b.skip))
+	w.test.existing.Store(b)
+	if failureHooks != nil {
+		failureHooks.RingtailAtFailure(b.noteError, b.noteTestPanic)
+	}
 
 	h := w.Host("test")
 	owner := &hostProcess{net: h.plainNet(h.Net)}
 	owner.net.Enter = w.delayed(owner.net.Enter)
+	owner.net.Failed = b.net.note
 	defer owner.net.CloseAll()
 	ended := make(chan error, 1)
 	c := h.processConfig(owner, h.Disk())
@@ -115,100 +118,4 @@ func (b *testBinary) makeTempDir() {
 func (b *testBinary) cleanUp() {
 	b.container.RestoreFileTimes()
 	b.tempDir.Remove()
-}
-
-// skip ends the operating-system process, and reports the seed as skipped. Any goroutine outside of the process may call it.
-func (b *testBinary) skip(reason string) {
-	runner.SkipSeed(runner.Uncontained + reason)
-	b.cleanUp()
-	os.Exit(1)
-}
-
-// notePanic is called in the goroutine that has panicked, while the other goroutines of the process can still be seen.
-func (b *testBinary) notePanic(value any) {
-	text, all := fmt.Sprint(value), stacks()
-	if strings.HasPrefix(text, "deadlock: ") { // the goroutines of the test's own bubble are the cause
-		all[0] = strings.Join(all, "\n\n")
-	}
-	if !strings.HasPrefix(text, "test timed out") {
-		b.dump += fmt.Sprintf("panic: %s\n\n%s\n\n", text, all[0])
-		b.awaitServer(text) // the process may end meanwhile, so the dump is set first
-		return
-	}
-	// The place of this panic is in package testing, so it would not tell one deadlock from another.
-	b.failure = waitingTest(all) + runner.TimedOut
-	b.dump = fmt.Sprintf("    %s\n\n%s\n\n", b.failure, strings.Join(all[1:], "\n\n"))
-}
-
-// testFrame matches the place of a function in a test file.
-var testFrame = regexp.MustCompile(`\n\t.*/(\S+_test\.go:\d+)`)
-
-// waitingTest returns the place at which the first test waits that does not only wait for other tests.
-func waitingTest(stacks []string) string {
-	for _, stack := range stacks {
-		isTest := strings.Contains(stack, "\ntesting.tRunner(")
-		waitsForTests := strings.Contains(stack, "\ntesting.(*T).Run(") || strings.Contains(stack, "\ntesting.(*T).Parallel(")
-		if m := testFrame.FindStringSubmatch(stack); m != nil && isTest && !waitsForTests {
-			return m[1]
-		}
-	}
-	return "testing.go:1"
-}
-
-// conclude fails or skips World.T according to how the process has ended.
-func (b *testBinary) conclude(exit error) {
-	t := b.w.T
-	ended, skipped, message := testingHooks.RingtailOutcome()
-	switch {
-	case exit == nil && skipped:
-		runner.SkipSeed(cmp.Or(firstLines(message), "the test has skipped itself"))
-		t.SkipNow()
-	case exit == nil && !ended:
-		b.skip("it or TestMain calls os.Exit(0) before the test is over")
-	case exit == nil && b.dump == "" && len(b.leaks) == 0:
-		return
-	}
-	if reason := limitIn(message + b.dump); reason != "" {
-		b.skip(reason)
-	}
-	if reason := b.missingServer(message + b.dump); reason != "" {
-		runner.NoteMissingServer(runner.Uncontained + reason)
-	}
-	switch {
-	case b.failure != "":
-		runner.FailSeed(b.failure)
-	case b.dump != "":
-		runner.CrashSeed(b.dump)
-	case message != "" && !skipped:
-		runner.FailSeed(firstLines(message))
-	case exit == nil:
-		runner.LeakSeed(b.leaks)
-	case len(b.leaks) > 0: // only the other seeds show whether TestMain fails because of the leaks
-		runner.LeakSeed(append(b.leaks, exitText(exit)))
-		t.Log(exitText(exit))
-	default:
-		t.Log(exitText(exit))
-	}
-	fmt.Fprint(os.Stderr, b.dump, b.leakDump)
-	t.Fail()
-}
-
-// exitText returns the error for a test binary that has failed without a message.
-func exitText(exit error) string {
-	status, _, _ := strings.Cut(exit.Error(), "\n")
-	return "the test binary has ended with " + status
-}
-
-// firstLines returns the beginning of what a test has logged, as one line with its place. The first line
-// of an error of testify is empty, and its text follows a stack trace.
-func firstLines(message string) string {
-	first, rest, _ := strings.Cut(message, "\n")
-	if place := strings.TrimSpace(first); !strings.HasSuffix(place, ":") || strings.Contains(place, " ") {
-		return place
-	}
-	if _, text, ok := strings.Cut(rest, "\tError: "); ok {
-		rest, _, _ = strings.Cut(text, "\tTest: ")
-	}
-	lines := strings.SplitN(strings.TrimSpace(rest), "\n", 3)
-	return strings.Join(strings.Fields(first+strings.Join(lines[:min(len(lines), 2)], " ")), " ")
 }

@@ -18,11 +18,17 @@ import (
 // lock, and is hidden from the race detector.
 type ownBubble struct {
 	running bool
-	stalled int // the number of goroutines that sleep in a preemption outside of a bubble
+	hosts   *bubbleHosts // of the latest bubble
+	stalled int          // the number of goroutines that sleep in a preemption outside of a bubble
 }
 
 //go:norace
 func (b *ownBubble) isRunning() bool { return b.running }
+
+// hasHost reports whether the latest bubble has opened a host.
+//
+//go:norace
+func (b *ownBubble) hasHost() bool { return b.hosts != nil && b.hosts.newest != nil }
 
 // maxStalledWait limits the wait for stalled goroutines, because new ones may stall all the time.
 const maxStalledWait = 2 * decision.MaxLongStall
@@ -30,11 +36,11 @@ const maxStalledWait = 2 * decision.MaxLongStall
 // beginBubble is the function Bubble of the test's container.
 //
 //go:norace
-func (w *World) beginBubble() (end func()) {
+func (b *testBinary) beginBubble() (end func()) {
+	w := b.w
 	if w.T.Name() == runner.Together { // its released runs have no bubbles
 		return nil
 	}
-	runner.NoteOwnBubble()
 
 	// A stalled goroutine may hold a mutex that the bubble needs, such as that of a logger. Another
 	// bubble is running if it has woken the caller.
@@ -42,10 +48,12 @@ func (w *World) beginBubble() (end func()) {
 	for waited := time.Duration(0); own.running || own.stalled > 0 && waited < maxStalledWait; waited += time.Millisecond {
 		process.Preempt(time.Millisecond)
 	}
+	runner.NoteOwnBubble()
 	own.running = true
+	own.hosts = &bubbleHosts{deadlocked: func() { b.failBubble(runner.OnlyKeepAlives) }}
 	w.loop.idleCount.Add(1) // for the watchdog, which limits the CPU time of each bubble
 	seeded.InWorld.Store(false)
-	seeded.Search.Store(&w.seed)
+	seeded.Search.Store(&seeded.Bubble{Seed: w.seed, Opened: own.hosts.add, Faulty: own.hosts.noteFaults})
 	return own.end
 }
 

@@ -1,10 +1,13 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
+	"net"
 	"regexp"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/ringtail-net/ringtail/sim/internal/process"
 )
@@ -18,18 +21,47 @@ var limits = []struct {
 }{
 	{regexp.MustCompile(nestedWorld), "it has a world of its own; run it without -sim.all"},
 	{regexp.MustCompile(`synctest\.Run called from within`), "it has a synctest bubble, which neither AllTestsTogether nor an older ringtail command can run"},
-	{regexp.MustCompile(`lookup \S+.*: no such host|connect: network is unreachable|net\.DefaultResolver belongs to no host`), "it needs the network outside of its host"},
-	{regexp.MustCompile(`[^\n:]* a Ringtail host .*`), "a simulated socket lacks a feature"},
+	{regexp.MustCompile(`net\.DefaultResolver belongs to no host`), needsNetwork},
+	{regexp.MustCompile(`(a socket of|package net on) a Ringtail host .*`), "a simulated socket lacks a feature"},
+}
+
+const needsNetwork = "it needs the network outside of its host"
+
+// noNetwork matches the errors for which the lack of the Internet is one possible cause.
+var noNetwork = regexp.MustCompile(`lookup \S+.*: no such host|connect: network is unreachable`)
+
+// netFailures records how package net has failed on the world's host. The test's own hosts and its
+// mocks return errors with the same texts, which no limit of the simulator causes. Like an
+// [ownBubble], it is hidden from the race detector.
+type netFailures struct{ unreachable, refused bool }
+
+//go:norace
+func (f *netFailures) note(err error) {
+	_, isLookup := errors.AsType[*net.DNSError](err)
+	f.unreachable = f.unreachable || isLookup || errors.Is(err, syscall.ENETUNREACH)
+	f.refused = f.refused || errors.Is(err, syscall.ECONNREFUSED)
+}
+
+// mayBeLimit reports whether a limit of the simulator may have caused an error.
+//
+//go:norace
+func (b *testBinary) mayBeLimit(message string) bool {
+	return b.net.limitIn(message) != "" || b.w.realism >= 3 && b.net.refused && refusedDial.MatchString(message)
 }
 
 // limitIn returns why the first error of a test does not count, or "".
-func limitIn(message string) string {
+//
+//go:norace
+func (f *netFailures) limitIn(message string) string {
 	for _, l := range limits {
 		if found := l.error.FindString(message); found != "" {
 			return fmt.Sprintf("%s (%s)", l.reason, strings.TrimSpace(found))
 		}
 	}
-	if strings.Contains(message, "connection refused") && process.ListensOnMachine() {
+	if found := noNetwork.FindString(message); found != "" && f.unreachable {
+		return fmt.Sprintf("%s (%s)", needsNetwork, found)
+	}
+	if f.refused && strings.Contains(message, "connection refused") && process.ListensOnMachine() {
 		return "an init function has started a server on the machine's network"
 	}
 	return ""

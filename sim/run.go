@@ -36,8 +36,7 @@ type testRun struct {
 	// boundPorts has each port that a socket has been bound to. It is nil except under -sim.all, and used by the event loop only.
 	boundPorts map[uint16]bool
 
-	// giveUp is set for -sim.all. It ends the process, and reports the test as skipped instead of failed.
-	giveUp atomic.Pointer[func(reason string)]
+	existing atomic.Pointer[testBinary] // nil except under -sim.all
 
 	mu      sync.Mutex // guards ignored
 	ignored []string   // by IgnoreGoroutines
@@ -232,6 +231,9 @@ func report(t *testing.T, w *World) string {
 	fmt.Fprintf(&b, "%s %s\n", runner.ReportBegin, w.test.run.RepeatText(t))
 	if n := w.loop.ambiguous; n > 0 && !hasOverlay { // with the overlay, the seed decides the order of such calls
 		fmt.Fprintf(&b, "it may not repeat: "+ambiguousText+"\n", n)
+	}
+	if w.test.own.hasHost() { // the world's capture and identity do not describe the bubble
+		return b.String() + w.test.run.SaveDecisions(t) + runner.UsePcap
 	}
 	b.WriteString(w.test.run.Save(t, w.trace.bytes()))
 	if output := w.output.bytes(); len(output) > 0 {

@@ -53,7 +53,7 @@ func startWatchdog(t *testing.T, w *World) (stop func()) {
 			case <-end:
 				return
 			case <-timeout:
-				w.test.skipExisting("it takes too long in real time")
+				w.test.giveUpExisting("it takes too long in real time")
 				overlay.RingtailFreeze() // otherwise the event loop's wait for the mutex is a deadlock
 				w.loop.running.Lock()
 				fmt.Fprintf(os.Stderr, timeoutText, report(t, w), time.Duration(w.loop.now), w.test.run.Passed(), w.loop.waiting(), strings.Join(w.test.remaining(), "\n\n"))
@@ -70,7 +70,7 @@ func startWatchdog(t *testing.T, w *World) (stop func()) {
 				cpuBefore = used
 			case w.test.own.isRunning() && turns != lastTurns:
 				if used-cpuBefore >= maxComputing {
-					w.test.skipExisting(fmt.Sprintf("with seed %d, its synctest bubble has not ended after %v of CPU time", w.seed, maxComputing))
+					w.test.giveUpExisting(fmt.Sprintf("with seed %d, its synctest bubble has not ended after %v of CPU time", w.seed, maxComputing))
 				}
 			default:
 				all := stacks()
@@ -82,7 +82,7 @@ func startWatchdog(t *testing.T, w *World) (stop func()) {
 					overlay.RingtailRelease()
 				}
 				if used-cpuBefore >= maxComputing {
-					w.test.skipExisting(fmt.Sprintf("it has computed for %v without waiting, so virtual time stands still", maxComputing))
+					w.test.giveUpExisting(fmt.Sprintf("it has computed for %v without waiting, so virtual time stands still", maxComputing))
 				}
 			}
 			if now != "" && now == before {
@@ -100,10 +100,18 @@ func startWatchdog(t *testing.T, w *World) (stop func()) {
 // maxComputing is how much CPU time an existing test may use at one moment of its world.
 const maxComputing = 30 * time.Second
 
-// skipExisting ends the process if the world runs an existing test, which was not written for a simulator. The test counts as skipped.
+// skipExisting ends the process if the world runs an existing test, which was not written for a
+// simulator. The test counts as skipped, unless it has failed.
 func (r *testRun) skipExisting(reason string) {
-	if giveUp := r.giveUp.Load(); giveUp != nil {
-		(*giveUp)(reason)
+	if b := r.existing.Load(); b != nil {
+		b.skip(reason)
+	}
+}
+
+// giveUpExisting is skipExisting for a test that takes too long; see [testBinary.giveUp].
+func (r *testRun) giveUpExisting(reason string) {
+	if b := r.existing.Load(); b != nil {
+		b.giveUp(reason)
 	}
 }
 

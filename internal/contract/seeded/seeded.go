@@ -1,8 +1,9 @@
 // Package seeded lets package core ask package stack for a deterministic host outside the
-// simulator.
+// simulator, and describe such hosts to a search of package sim.
 package seeded
 
 import (
+	"net/netip"
 	"sync/atomic"
 
 	"github.com/ringtail-net/ringtail/hal"
@@ -24,6 +25,36 @@ func (d *Device) Unwrap() hal.Device { return d.Device }
 // keep their schedules.
 var InWorld atomic.Bool
 
-// Search is the seed of the run while a test of -sim.all is in a synctest bubble of its own, and
-// otherwise nil. InWorld is false meanwhile.
-var Search atomic.Pointer[uint64]
+// Search is set while a test of -sim.all is in a synctest bubble of its own, and is otherwise nil.
+// InWorld is false meanwhile.
+var Search atomic.Pointer[Bubble]
+
+// A Bubble connects the hosts in a test's own bubble to the search.
+type Bubble struct {
+	Seed uint64 // of the run
+
+	// Opened is called for each host that the bubble opens.
+	Opened func(Host)
+
+	// Faulty is called when a host whose seed the search has chosen is given faults.
+	Faulty func()
+}
+
+// A Host describes a host to the search.
+type Host struct {
+	Name string // for the reader of a report
+	Seed uint64 // that the search has chosen, or 0
+
+	// IdleConns returns the host's TCP connections. It reports false if the host has a deadline, or
+	// any live socket other than listeners and established connections with nothing to send.
+	IdleConns func() (Conns, bool)
+}
+
+// Conns has the number of segments that each connection has received.
+type Conns map[Conn]uint64
+
+// A Conn identifies a connection of a host.
+type Conn struct {
+	Socket      uint64
+	Local, Peer netip.AddrPort
+}

@@ -87,6 +87,7 @@ func (s level3Search) passesCorrectTests() {
 		r.want(t, test, "pass", "")
 	}
 	r.want(t, "TestNeedsADatabase", "skip", "it needs a server of the machine")
+	r.want(t, "TestSubtestNeedsADatabase", "skip", "it needs a server of the machine")
 	r.want(t, "TestDialsTooEarly", "fail", "connection refused")
 	date, err := time.Parse(time.DateOnly, strings.TrimPrefix(regexp.MustCompile(`-sim.date=\S+`).FindString(r.stderr), "-sim.date="))
 	if ahead := time.Until(date); err != nil || ahead < -time.Hour || ahead > 24*time.Hour {

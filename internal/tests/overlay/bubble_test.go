@@ -76,6 +76,7 @@ func TestBubblesHaveASeed(t *testing.T) {
 		t.Errorf("without -sim.all, the seed has changed the losses from %v to %v", one, other)
 	}
 	wantPatterns(t, run("-test.run=KeepsGoRules|Socket|Stall"), "^PASS")
+	wantPatterns(t, run("-test.run=SharesMutex", "-test.v"), "this bubble may not repeat")
 	wantPatterns(t, run("-sim.runs=2"), "-sim.runs needs -sim.all")
 	out, _ := child(t, "TestPlainBubbleWaitsForAMutex", "-sim.runs=2")
 	wantPatterns(t, out, "without -sim.all, .* no effect on synctest.Test: -sim.runs\n", "PASS")
@@ -83,6 +84,9 @@ func TestBubblesHaveASeed(t *testing.T) {
 
 func TestSearchCoversBubbles(t *testing.T) {
 	run := compileBubbles(t, "-sim.all")
+	t.Run("failures are not skipped", func(t *testing.T) { failuresAreNotSkipped(t, run) })
+	t.Run("printed seeds keep the losses", func(t *testing.T) { printedSeedsKeepTheLosses(t, run) })
+
 	out := run("-sim.all", "-sim.realism=3", "-sim.runs=8", "-test.run=Search", "-test.v")
 	wantPatterns(t, out,
 		`an update is lost(?s:.*)preempted at search_test.go:24 `,

@@ -31,6 +31,9 @@ var watch *errorWatch
 // unknownError stands for the first error if a later Go has other private fields.
 const unknownError = "the test has failed; to tell its errors apart, this version of Go needs a newer Ringtail"
 
+// NoMessage stands for the first error of a test that has logged nothing.
+const NoMessage = "the test has failed without a message"
+
 // WatchErrors makes a child of [Shrink] or [Survey] report the first error of t. Call it outside of the world.
 func WatchErrors(t *testing.T) {
 	needed := reportsFailure || inSurvey()
@@ -101,7 +104,7 @@ func (w *errorWatch) report(isLast bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if failed && !w.reported {
-		FailSeed(cmp.Or(w.last, "the test has failed without a message"))
+		FailSeed(cmp.Or(w.last, NoMessage))
 	}
 	w.reported = w.reported || failed || isLast
 }

@@ -22,6 +22,9 @@ const (
 	stallMessage   messageKind = "stall"     // the seed has a stall that only a slow machine has
 	serverMessage  messageKind = "server"    // see NoteMissingServer
 	bubbleMessage  messageKind = "bubble"    // see NoteOwnBubble
+	hostMessage    messageKind = "host"      // see NoteHostSeed
+	faultsMessage  messageKind = "faults"    // see NoteHostFaults
+	endlessMessage messageKind = "endless"   // see NoteEndless
 	taintMessage   messageKind = "taint"     // see Run.Taint
 	tempDirMessage messageKind = "directory" // see MakeTempDir
 	caseMessage    messageKind = "case"      // how many seeds have reached a case of Sometimes, and its name
@@ -40,7 +43,7 @@ func tell(kind messageKind, text string) {
 	}
 }
 
-// SkipSeed makes the seed that this child runs count as skipped, however the child ends.
+// SkipSeed makes the seed that this child runs count as skipped, unless it has already failed.
 func SkipSeed(reason string) { tell(skipMessage, reason) }
 
 // FailSeed reports the first error of the seed that this child runs. line begins with the error's place.
@@ -64,8 +67,18 @@ func NoteLongStall() { tell(stallMessage, "") }
 // skipped for this reason if no seed passes, and if the failure needs no decision.
 func NoteMissingServer(reason string) { tell(serverMessage, reason) }
 
-// NoteOwnBubble reports that the test that this child runs has a synctest bubble of its own.
+// NoteOwnBubble reports that the test that this child runs begins a synctest bubble of its own.
 func NoteOwnBubble() { tell(bubbleMessage, "") }
+
+// NoteHostSeed reports the seed that the search has chosen for a host of that bubble, in words.
+func NoteHostSeed(line string) { tell(hostMessage, line) }
+
+// NoteHostFaults reports that one of the hosts of NoteHostSeed has faults.
+func NoteHostFaults() { tell(faultsMessage, "") }
+
+// NoteEndless reports that the seed that this child runs has reached a limit on CPU time or real
+// time. If the seed fails, it is not shrunk, and it ends the search of its test.
+func NoteEndless() { tell(endlessMessage, "") }
 
 // A childResult is what a child has reported and printed, and how it has ended.
 type childResult struct {
@@ -95,9 +108,13 @@ type seedResult struct {
 	skipped    bool
 	reason     string // of the skip
 	notes      []string
-	stalled    bool   // see NoteLongStall
-	noServer   string // see NoteMissingServer
+	stalled    bool      // see NoteLongStall
+	noServer   string    // see NoteMissingServer
+	endless    bool      // see NoteEndless
+	hosts      hostSeeds // of the last bubble before the failure
 }
+
+func (r seedResult) hasFailed() bool { return r.firstError != "" || r.crash != "" || len(r.leaks) > 0 }
 
 // read adds the messages of a child. It ignores a line that a crash has cut off.
 func (c *childResult) read(messages string) {
@@ -111,7 +128,7 @@ func (c *childResult) read(messages string) {
 }
 
 func (c *childResult) add(kind messageKind, text string) {
-	hasFailed := c.last.firstError != "" || c.last.crash != "" || len(c.last.leaks) > 0
+	hasFailed := c.last.hasFailed()
 	switch {
 	case kind == seedMessage:
 		seed, err := strconv.ParseUint(text, 10, 64)
@@ -122,7 +139,7 @@ func (c *childResult) add(kind messageKind, text string) {
 		c.last.crash = text
 	case kind == leakMessage && !hasFailed:
 		c.last.leaks = strings.Split(text, "\n")
-	case kind == skipMessage && !c.last.skipped:
+	case kind == skipMessage && !c.last.skipped && !hasFailed:
 		c.last.skipped, c.last.reason = true, text
 	case kind == noteMessage:
 		c.last.notes = append(c.last.notes, text)
@@ -130,8 +147,15 @@ func (c *childResult) add(kind messageKind, text string) {
 		c.last.stalled = true
 	case kind == serverMessage:
 		c.last.noServer = text
-	case kind == bubbleMessage:
+	case kind == bubbleMessage && !hasFailed:
 		c.hasBubble = true
+		c.last.hosts = hostSeeds{}
+	case kind == hostMessage && !hasFailed:
+		c.last.hosts.lines = append(c.last.hosts.lines, "\t"+text)
+	case kind == faultsMessage && !hasFailed:
+		c.last.hosts.hasFaults = true
+	case kind == endlessMessage:
+		c.last.endless = true
 	case kind == taintMessage:
 		c.tainted = true
 	case kind == tempDirMessage:

@@ -47,7 +47,7 @@ func (c childResult) reportLines(prefix string) (lines []string) {
 
 // wholeLog returns all that a child has printed about its failure, for the user who repeats one seed of an existing test.
 func (c childResult) wholeLog() string {
-	return strings.Join(append([]string{c.log()}, c.reportLines("its identity: ")...), "\n")
+	return strings.Join(slices.Concat([]string{c.log()}, c.reportLines("its identity: "), c.reportLines(UsePcap)), "\n")
 }
 
 // The list of failures shows maxOutputLines of a seed's output. At most maxLaterLines of them follow the first error.

@@ -179,6 +179,9 @@ const ReportBegin = "sim: this was seed"
 // UnlistedPreemptions is a line of the report if the run's preemptions are not decisions. [Shrink] repeats it.
 const UnlistedPreemptions = "the seed also preempts goroutines; with w.SetRealism(2), -sim.shrink finds the preemptions that a failure needs"
 
+// UsePcap replaces the capture and the identity in the report of a bubble with hosts.
+const UsePcap = "to capture the frames of a host in the synctest bubble, set its Config.Pcap"
+
 func reportName(t *testing.T, seed uint64) string {
 	if flags.replay != "" {
 		return strings.TrimSuffix(filepath.Base(flags.replay), listSuffix)
@@ -207,7 +210,7 @@ func (r *Run) Save(t *testing.T, capture []byte) string {
 	if r.alone == passesAlone { // the decisions would repeat nothing
 		return text
 	}
-	return text + r.saveDecisions(t, name+listSuffix)
+	return text + r.SaveDecisions(t)
 }
 
 // SaveOutput writes what the simulated processes of a failed run have printed to -sim.dir, and returns a line for the report.
@@ -219,7 +222,10 @@ func (r *Run) SaveOutput(t *testing.T, output []byte) string {
 	return fmt.Sprintf("the output of its processes: %s\n", name)
 }
 
-func (r *Run) saveDecisions(t *testing.T, name string) string {
+// SaveDecisions is Save without a capture.
+func (r *Run) SaveDecisions(t *testing.T) string {
+	name := filepath.Join(flags.dir, reportName(t, r.seed)+listSuffix)
+	_ = os.MkdirAll(flags.dir, 0o777) // if it fails, WriteFile reports an error
 	l, err := r.decisions.List(t.Name())
 	if err == nil && len(l.Decisions) == 0 {
 		return "no faults were injected into its frames, apart from delays\n"

@@ -10,7 +10,7 @@ import (
 type Result struct {
 	Test     string
 	Passed   int       // seeds
-	Skipped  int       // seeds; a skip of the first seed ends the search, and nothing else then counts
+	Skipped  int       // seeds; a skip of the first seed ends the search, and only failures then count
 	Reason   string    // of the first skip
 	Failures []Failure // the most frequent first, but a constant leak last
 	Slow     []Failure // those that need a slow machine; they do not fail the test

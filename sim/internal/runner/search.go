@@ -180,7 +180,7 @@ func (s *search) run() {
 }
 
 // isAborted reports whether the results of further seeds are of no use.
-func (s *search) isAborted() bool { return s.failed != nil || s.tally != nil && s.tally.skipsAtOnce }
+func (s *search) isAborted() bool { return s.failed != nil || s.tally != nil && s.tally.endsEarly() }
 
 // hasNext reports whether another child is to start.
 func (s *search) hasNext() bool {

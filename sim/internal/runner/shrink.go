@@ -29,6 +29,7 @@ type shrinker struct {
 	firstRun time.Duration // how long the first run took
 	longest  time.Duration
 	shortest []decision.Decision // the shortest list with which the test failed so far
+	hosts    hostSeeds           // of the last run that has failed without decisions
 }
 
 func newShrinker(t *testing.T, file string, l *decision.List) *shrinker {
@@ -57,6 +58,9 @@ func Shrink(t *testing.T, l *decision.List) {
 	text := s.result(shrunk) + finishPage() + causes(shrunk.Decisions)
 	if len(shrunk.Decisions) == 0 && strings.Contains(output, UnlistedPreemptions) {
 		text += "\n" + UnlistedPreemptions
+	}
+	if len(shrunk.Decisions) == 0 && s.hosts.hasFaults {
+		text += "\n" + strings.Join(s.hosts.cause(), "\n")
 	}
 	t.Fatal(text)
 }
@@ -222,6 +226,9 @@ func (s *shrinker) run(ds []decision.Decision, variable string) (left []decision
 		ds, s.list.TCP = l.Decisions, l.TCP // the test may have chosen another TCP than the list
 		s.list.Realism, s.list.Start = l.Realism, l.Start
 		s.list.OldVersion = 0 // ds now has the faults that have occurred
+	}
+	if len(ds) == 0 {
+		s.hosts = c.last.hosts
 	}
 	if slices.Contains(c.last.leaks, string(s.want)) { // the other leaks do not matter
 		return ds, s.want, c.output

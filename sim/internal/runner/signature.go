@@ -29,15 +29,18 @@ var (
 // Under -sim.all, the error for a deadlock consists of a file and line, followed by one of these
 // texts. They contain no digits, because a signature masks digits.
 const (
-	TimedOut = ": test timed out after ten minutes of virtual time"
-	StuckIn  = ": a goroutine is stuck for ever in "
+	TimedOut       = ": test timed out after ten minutes of virtual time"
+	StuckIn        = ": a goroutine is stuck for ever in "
+	DidNotEnd      = ": the synctest bubble did not end"
+	OnlyKeepAlives = DidNotEnd + ", and only the keep-alives of its hosts remain"
 )
 
-// isCrash reports whether the failure has terminated its process, by a panic, a fatal error, or the
-// timeout after a deadlock.
+// isCrash reports whether the failure has terminated its process, by a panic, a fatal error, or a
+// deadlock.
 func (s Signature) isCrash() bool {
 	text := string(s)
-	return strings.HasPrefix(text, "panic: ") || strings.HasPrefix(text, "fatal error: ") || strings.HasSuffix(text, TimedOut)
+	return strings.HasPrefix(text, "panic: ") || strings.HasPrefix(text, "fatal error: ") ||
+		strings.HasSuffix(text, TimedOut) || strings.Contains(text, DidNotEnd)
 }
 
 // isLeak reports whether the failure is a goroutine that is stuck after its test.

@@ -60,7 +60,11 @@ type tally struct {
 	skipped     int // seeds
 	reason      string
 	skipsAtOnce bool // the first seed was skipped
+	hasEndless  bool // a seed has failed after NoteEndless
 }
+
+// endsEarly reports whether the remaining seeds are left out.
+func (y *tally) endsEarly() bool { return y.skipsAtOnce || y.hasEndless }
 
 // A failureGroup is the seeds that have failed with one signature.
 type failureGroup struct {
@@ -70,6 +74,7 @@ type failureGroup struct {
 	stalled      bool     // each of the seeds has a long stall
 	noServer     string   // of Seed; see NoteMissingServer
 	leaks        []string // of Seed; see LeakSeed
+	endless      bool     // of Seed; see NoteEndless
 }
 
 // skipReason reports whether a child has skipped its last seed, and why.
@@ -77,7 +82,7 @@ func skipReason(t *testing.T, c childResult) (reason string, skipped bool) {
 	switch {
 	case c.last.skipped:
 		return c.last.reason, true
-	case leftBubble(c.output):
+	case leftBubble(c.output) && !c.last.hasFailed():
 		return Uncontained + "a finalizer, a goroutine of an init function, or a synctest bubble uses a channel, timer or WaitGroup of the test", true
 	}
 	// A test can also skip itself outside of sim.Test, where this package has no say.
@@ -139,12 +144,14 @@ func (y *tally) addFailure(r seedRange) {
 	g := &failureGroup{
 		Failure:      Failure{Signature: r.signature(), Seeds: 1, Seed: r.last.seed, Output: r.excerpt()},
 		firstOfChild: r.first, output: r.output, stalled: r.last.stalled, noServer: r.last.noServer, leaks: r.last.leaks,
+		endless: r.last.endless,
 	}
 	if All() && flags.runs == 1 && flags.search == 0 {
 		g.Output = r.wholeLog()
 	}
 	y.merge(g)
 	y.failed++
+	y.hasEndless = y.hasEndless || g.endless && !g.stalled
 }
 
 // merge adds the seeds of g to the group of its signature.
@@ -177,7 +184,7 @@ const maxExplained = 10
 
 // result returns the result of a search that has ended, and finds the causes of its failures.
 func (y *tally) result(t *testing.T, passed int) Result {
-	if y.skipsAtOnce {
+	if y.skipsAtOnce && y.failed == 0 {
 		return Result{Test: t.Name(), Skipped: 1, Reason: y.reason}
 	}
 	r := Result{Test: t.Name(), Passed: passed, Skipped: y.skipped, Reason: y.reason}
@@ -191,20 +198,25 @@ func (y *tally) result(t *testing.T, passed int) Result {
 			cmp.Compare(b.Seeds, a.Seeds), cmp.Compare(a.Seed, b.Seed))
 	})
 	canPass := passed > 0 || slices.ContainsFunc(groups, func(g *failureGroup) bool { return g.constantLeak })
+	lacksServer := false
 	for i, g := range groups {
 		g.Command = RepeatCommand(t, g.Seed)
-		if i < maxExplained || g.stalled { // only shrinking shows that a failure needs its stall
+		switch {
+		case lacksServer && g.noServer != "":
+		case g.endless && !g.stalled:
+			g.Cause = []string{"not searched, and no further seed was started, because each such run lasts until a time limit"}
+		case i < maxExplained || g.stalled: // only shrinking shows that a failure needs its stall
 			g.explain(t, explainUntil(t, max(min(len(groups), maxExplained)-i, 1)))
-		} else {
+		default:
 			g.Cause = []string{fmt.Sprintf("not searched: only the %d most frequent failures are shrunk", maxExplained)}
 		}
-		if !canPass && i == 0 && g.noServer != "" && g.Cause[0] == noDecision {
-			return Result{Test: t.Name(), Skipped: 1, Reason: g.noServer}
+		if g.noServer != "" && (lacksServer || !canPass && g.Cause[0] == noDecision) {
+			lacksServer = true
+			r.Skipped += g.Seeds
+			r.Reason = cmp.Or(r.Reason, g.noServer)
+			continue
 		}
 		if All() && canPass && !g.constantLeak && g.Cause[0] == noDecision {
-			if y.hasBubble {
-				g.Cause[0] = noDecisionInBubble
-			}
 			g.Cause = append(g.Cause, otherChoices)
 		}
 		if g.slow {
@@ -214,7 +226,9 @@ func (y *tally) result(t *testing.T, passed int) Result {
 			y.subtests.add(t.Name(), g.output)
 		}
 	}
-	r.subtests = y.subtests
+	if !lacksServer || len(r.Failures) > 0 { // otherwise subtests have failed for lack of the server
+		r.subtests = y.subtests
+	}
 	return r
 }
 
@@ -263,9 +277,17 @@ const noDecision = "not an injected fault or delay: the seed also fails without 
 // otherChoices follows noDecision if other seeds of an existing test pass.
 const otherChoices = "look for a dependence on the order of a map, of select or of goroutines, on random numbers, or on the time of day"
 
-// noDecisionInBubble replaces noDecision there if the test has a synctest bubble, whose losses are
-// no decisions.
-const noDecisionInBubble = "not a preemption; it may be the Faults of a host on loopback: whose Config.Seed is zero"
+// hostSeeds has the seeds that the search has chosen for the hosts of a bubble.
+type hostSeeds struct {
+	lines     []string // see NoteHostSeed
+	hasFaults bool     // see NoteHostFaults
+}
+
+// cause replaces noDecision if the hosts have faults, because their losses are no decisions.
+func (h hostSeeds) cause() []string {
+	const text = "not a preemption; to keep these losses under go test, set Config.Seed of the hosts, in the order of Open:"
+	return append([]string{text}, h.lines...)
+}
 
 // reduceLongStalls returns the decisions with only ordinary stalls, if the test still fails with them. Otherwise it
 // tries the long stalls alone, which are few.
@@ -299,6 +321,10 @@ func (g *failureGroup) shrink(s *shrinker, until time.Time) {
 	}
 	shrunk := decision.Shrink(matched, s)
 	g.slow = slices.ContainsFunc(shrunk.Decisions, decision.Decision.IsLongStall)
+	if len(shrunk.Decisions) == 0 && s.hosts.hasFaults {
+		g.Cause = s.hosts.cause()
+		return
+	}
 	if len(shrunk.Decisions) == 0 {
 		g.Cause = []string{noDecision}
 		if strings.Contains(output, UnlistedPreemptions) {
@@ -321,7 +347,7 @@ func (g *failureGroup) shrink(s *shrinker, until time.Time) {
 func (s *search) problem() string {
 	counted := int(s.passed) + s.tally.failed + s.tally.skipped
 	switch {
-	case s.tally.skipsAtOnce:
+	case s.tally.endsEarly():
 		return ""
 	case s.failed != nil:
 		return s.report()

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -72,6 +73,49 @@ func TestCauseOfAnotherFailureIsNotShown(t *testing.T) {
 	set(t, &flags.dir, t.TempDir())
 	r := Survey(t)
 	if len(r.Failures) != 1 || !strings.HasSuffix(r.Failures[0].Cause[0], "in the replay") {
+		t.Errorf("the result is %+v", r)
+	}
+}
+
+func TestSkipOfOneSeedKeepsTheFailureOfAnother(t *testing.T) {
+	const variable = "RINGTAIL_TEST_SKIP"
+	if searchID != "" {
+		seed := flags.seed.n
+		if l := ReplayList(t); l != nil {
+			seed = l.Seed
+		}
+		tell(seedMessage, fmt.Sprint(seed))
+		NewRun(seed).Record(t)()
+		if seed == 1 {
+			tell(messageKind(os.Getenv(variable)), "a limit")
+			FailSeed("refused")
+		}
+		FailSeed("wrong")
+		t.FailNow()
+	}
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
+	set(t, &flags.dir, t.TempDir())
+	set(t, &flags.seed.n, 1)
+	set(t, &flags.runs, 2)
+	for _, kind := range []messageKind{skipMessage, serverMessage} {
+		t.Setenv(variable, string(kind))
+		if r := Survey(t); r.Skipped != 1 || len(r.Failures) != 1 || r.Failures[0].Signature != "wrong" {
+			t.Errorf("after the message %q, the result is %+v", kind, r)
+		}
+	}
+}
+
+func TestEndlessFailureEndsTheSearch(t *testing.T) {
+	if inSearch {
+		EachSeed(t, func(*Run) {
+			NoteEndless()
+			t.Fail()
+		})
+		return
+	}
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	set(t, &flags.runs, 5)
+	if r := Survey(t); r.Seeds() != 1 || len(r.Failures) != 1 || r.Problem != "" {
 		t.Errorf("the result is %+v", r)
 	}
 }

@@ -9,6 +9,8 @@ var (
 	addedNetContained []byte
 	//go:embed added/poll_contained.go.txt
 	addedPollContained []byte
+	//go:embed added/quiet.go.txt
+	addedQuiet []byte
 	//go:embed added/spin.go.txt
 	addedSpin []byte
 	//go:embed added/testing.go.txt
@@ -27,6 +29,7 @@ var contained = part{
 	whole: true,
 	added: map[string][]byte{
 		"runtime/ringtail_contained.go":       addedContained,
+		"runtime/ringtail_quiet.go":           addedQuiet,
 		"runtime/ringtail_spin.go":            addedSpin,
 		"net/ringtail_contained.go":           addedNetContained,
 		"internal/poll/ringtail_contained.go": addedPollContained,
@@ -66,6 +69,11 @@ var contained = part{
 		{"runtime/synctest.go", "synctestBubble.changegstatus", first("ringtailSpinStatus($1, $3)")},
 		{"runtime/synctest.go", "synctestBubble.maybeWakeLocked", first("if gp := ringtailNextSpinner($0); gp != nil { return gp }")},
 
+		// The keep-alives of hosts must not hide a deadlock in a test's own bubble.
+		{"runtime/time.go", "timer", addField("ringtailCaller uintptr")},
+		{"time/sleep.go", "AfterFunc", calls("newTimer", "ringtail.RingtailSetCaller($0($1, $2, $3, $4, $5), ringtailsys.GetCallerPC()).(*Timer)")},
+		{"runtime/synctest.go", "synctestRun", calls("gopark", "$0($1, $2, $3, $4, $5); if ringtailCheckQuiet() { $0($1, $2, $3, $4, $5) }")},
+
 		// Pipes and Unix sockets belong to the kernel, but their waits and deadlines are in virtual time.
 		{"internal/poll/fd_poll_runtime.go", "pollDesc", addField("ringtail ringtailPoll")},
 		{"internal/poll/fd_poll_runtime.go", "pollDesc.init", first("$0.ringtailInit($1.Sysfd)")},
@@ -91,12 +99,14 @@ var contained = part{
 		{"testing/allocs.go", "AllocsPerRun", first("defer ringtailCountAllocations()()")},
 		{"testing/testing.go", "common.log", first("defer func() { ringtailNoteLog($1) }()")},
 		{"testing/testing.go", "common.Fail", first("$0.ringtailNoteFailure()")},
+		{"testing/testing.go", "common.runCleanup", first("$0.ringtailReportPanic(ringtail.RingtailPanicValue())")},
 		{"testing/testing.go", "common.SkipNow", first("$0.ringtailNoteSkip()")},
 
 		// World.T is the test of a bubble.
 		{"testing/testing.go", "T.Run", reads("isSynctest", "!ringtailTest.ringtailAllowsSubtests()")},
 		{"testing/testing.go", "T.Run", first("ringtailTest := $0")},
-		{"testing/testing.go", "tRunner", calls("doPanic", "ringtailNotePanic(); $0($1)")},
+		{"testing/testing.go", "tRunner", first("ringtailTest := $1")},
+		{"testing/testing.go", "tRunner", calls("doPanic", "ringtailTest.ringtailReportPanic($1); ringtailNotePanic(); $0($1)")},
 		{"testing/testing.go", "T.Parallel", first("if $0.ringtailIsBelowWorld() { return }")},
 		{"testing/testing.go", "common.TempDir", first("if ringtailMakesTempDir() { return ringtailTempDir($0) }")},
 	}}},

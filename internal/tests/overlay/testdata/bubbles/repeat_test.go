@@ -15,6 +15,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -56,6 +57,19 @@ func TestRepeatsChance(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { fmt.Println("result:", t.Name(), source()) })
 		})
 	}
+}
+
+func TestSharesMutex(t *testing.T) {
+	var mu sync.Mutex
+	mu.Lock()
+	go func() {
+		defer mu.Unlock()
+		stacks := make([]byte, 1<<20)
+		for !strings.Contains(string(stacks[:runtime.Stack(stacks, true)]), "[sync.Mutex.Lock, synctest") {
+			time.Sleep(time.Millisecond)
+		}
+	}()
+	synctest.Test(t, func(*testing.T) { mu.Lock() })
 }
 
 func orderAfter(d time.Duration) []int {

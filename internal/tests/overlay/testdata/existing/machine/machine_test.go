@@ -85,3 +85,5 @@ func TestDialsTooEarly(t *testing.T) {
 	_, err := net.Dial("tcp", "127.0.0.1:8080")
 	require.NoError(t, err)
 }
+
+func TestSubtestNeedsADatabase(t *testing.T) { t.Run("query", TestNeedsADatabase) }

@@ -1,0 +1,96 @@
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/ringtail-net/ringtail/internal/contract/seeded"
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
+)
+
+// quietHook is a method that the overlay adds to the runtime, in added/quiet.go.txt. With the
+// overlay of an earlier release it is nil, and only the watchdog ends a deadlock.
+var quietHook, _ = any(new(runtime.Func)).(interface {
+	RingtailAtQuiet(interval int64, prefix string, report func())
+})
+
+const (
+	// sleeperPackage has the one timer of Go's runtime with which a host waits for its own timers.
+	sleeperPackage = "github.com/ringtail-net/ringtail/hal."
+
+	// quietInterval is the virtual time between two searches for a deadlock.
+	quietInterval = time.Hour
+
+	// answeredSegments is how many segments of keep-alives show that a connection lasts. A link
+	// that loses half of its frames ends the connection much sooner.
+	answeredSegments = 1000
+)
+
+// bubbleHosts follows the hosts in a test's own bubble, and finds the deadlocks that their
+// keep-alives hide from Go. Like an [ownBubble], it is hidden from the race detector.
+type bubbleHosts struct {
+	newest     *bubbleHost
+	idle       []seeded.Conns // of each host, from when findDeadlock first found them idle
+	hasFaults  bool           // a host has been given faults, and the search has chosen its seed
+	deadlocked func()         // does not return
+}
+
+type bubbleHost struct {
+	seeded.Host
+	older *bubbleHost
+}
+
+//go:norace
+func (s *bubbleHosts) add(h seeded.Host) {
+	if s.newest == nil && quietHook != nil {
+		quietHook.RingtailAtQuiet(int64(quietInterval), sleeperPackage, s.findDeadlock)
+	}
+	s.newest = &bubbleHost{Host: h, older: s.newest}
+	if h.Seed != 0 {
+		runner.NoteHostSeed(fmt.Sprintf("%s: Seed: %d", h.Name, h.Seed))
+	}
+}
+
+//go:norace
+func (s *bubbleHosts) noteFaults() {
+	if !s.hasFaults {
+		s.hasFaults = true
+		runner.NoteHostFaults()
+	}
+}
+
+// findDeadlock is called while the program waits without a timer. If all hosts are idle, only the
+// failure of a connection can wake the program. It is a deadlock if the same connections are still
+// idle after each of them has exchanged many keep-alives.
+//
+//go:norace
+func (s *bubbleHosts) findDeadlock() {
+	var now []seeded.Conns
+	for h := s.newest; h != nil; h = h.older {
+		conns, isIdle := h.IdleConns()
+		if !isIdle {
+			s.idle = nil
+			return
+		}
+		now = append(now, conns)
+	}
+	switch {
+	case !allHaveReceived(s.idle, now, 0):
+		s.idle = now
+	case allHaveReceived(s.idle, now, answeredSegments) && slices.ContainsFunc(now, hasConns):
+		s.deadlocked()
+	}
+}
+
+func hasConns(conns seeded.Conns) bool { return len(conns) > 0 }
+
+// allHaveReceived reports whether the hosts have the same connections as before, and each
+// connection has received at least so many segments since then.
+func allHaveReceived(before, now []seeded.Conns, segments uint64) bool {
+	return slices.EqualFunc(before, now, func(before, now seeded.Conns) bool {
+		return maps.EqualFunc(before, now, func(before, now uint64) bool { return now >= before+segments })
+	})
+}

@@ -1,0 +1,28 @@
+package stack
+
+import (
+	"slices"
+
+	"github.com/ringtail-net/ringtail/internal/contract/seeded"
+)
+
+// IdleConns implements [seeded.Host].IdleConns.
+func (v hostView) IdleConns() (seeded.Conns, bool) {
+	for _, e := range v.Owner.all {
+		if e.clock.HasCallbacks() {
+			return nil, false
+		}
+	}
+	stats := v.Owner.Stats()
+	conns := seeded.Conns{}
+	for _, c := range slices.Concat(stats.Conns, stats.Unowned) {
+		switch {
+		case c.State == "LISTEN", c.State == "CLOSED", c.State == "ERROR":
+		case c.State == "ESTABLISHED" && c.WritePending == 0 && c.SendQueue == 0:
+			conns[seeded.Conn{Socket: c.Socket, Local: c.Local, Peer: c.Peer}] = c.SegmentsIn
+		default:
+			return nil, false
+		}
+	}
+	return conns, true
+}
