@@ -5,7 +5,7 @@
 //
 //	func TestOrders(t *testing.T) {
 //		sim.Test(t, func(w *sim.World) {
-//			w.SetRealism(3)
+//			w.SetRealism(4)
 //			server, client := w.Host("server"), w.Host("client")
 //			url := server.StartHTTP(orders)
 //			client.Cable(0).Set(sim.Link{Faults: wrap.Faults{Delay: 40 * time.Millisecond, Drop: 0.05}})

@@ -185,7 +185,7 @@ func hasNoProgram(h *Host) bool { return h.cfg.Program == nil }
 
 // selectKinds lists the kinds that the configuration allows.
 func (c *chaos) selectKinds() error {
-	known := [maxRealism + 1]ChaosKinds{chaosLevel0, chaosLevel1, chaosLevel2, chaosLevel2}[c.w.realism]
+	known := []ChaosKinds{chaosLevel0, chaosLevel1, chaosLevel2}[min(c.w.realism, 2)]
 	isComplement := c.Kinds >= chaosEnd // such as ^ChaosHold, which means the other kinds of the level
 	if c.Kinds&^known != 0 && !isComplement {
 		return fmt.Errorf("sim: Chaos has kinds of faults that need a higher realism: begin the test with w.SetRealism(%d)", maxRealism)

@@ -163,7 +163,7 @@ func TestSyncTakesTime(t *testing.T) {
 
 func TestProcessFaultsNameWhatTheyNeed(t *testing.T) {
 	for want, misuse := range map[string]func(*Host){
-		"killed: begin the test with w.SetRealism(3)": (*Host).Kill,
+		"killed: begin the test with w.SetRealism(4)": (*Host).Kill,
 		"does not run a function of sim.Main":         func(h *Host) { h.Pause() },
 		"Terminate needs w.SetRealism(2)":             func(h *Host) { h.Terminate(0) },
 		"ResetConnections needs w.SetRealism(2)":      func(h *Host) { h.ResetConnections() },

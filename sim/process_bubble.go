@@ -64,9 +64,8 @@ func (b *ownBubble) end() {
 	seeded.Search.Store(nil)
 }
 
-// yield replaces the sleep of a preemption in a test's own bubble. Such a test may compare times
-// exactly, and synctest.Wait would return during a sleep. A longer delay gives the others more
-// turns.
+// yield replaces the sleep of a preemption in a bubble that keeps exact times. A longer delay
+// gives the others more turns.
 func yield(delay time.Duration) {
 	microseconds := min(delay, decision.MaxStall).Microseconds()
 	for range 1 + bits.Len64(uint64(microseconds)) {

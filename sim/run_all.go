@@ -69,8 +69,8 @@ func planExisting(names []string) []string {
 
 // runExisting runs the test of t's name with each seed, in a child process.
 func runExisting(t *testing.T) {
-	if runner.Realism() >= 3 && planHooks == nil {
-		t.Fatal("sim: -sim.realism=3 does not work, " + olderCommand)
+	if runner.Realism() >= 3 && planHooks == nil || runner.Realism() >= 4 && !runner.HasLevel4() {
+		t.Fatalf("sim: -sim.realism=%d does not work, %s", runner.Realism(), olderCommand)
 	}
 	if runner.Continues() {
 		runner.SurveyExisting(t)

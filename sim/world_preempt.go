@@ -49,6 +49,15 @@ func (w *World) startPreemption() {
 	if !runner.UseLevel3(w.preemptAt) {
 		w.T.Log("sim: the further preemptions and map orders of level 3 are missing, " + olderCommand)
 	}
+	if w.realism < 4 {
+		return
+	}
+	w.test.schedule.UseLevel4()
+	if !runner.HasLevel4() {
+		w.T.Log("sim: goroutines do not start or wake late, " + olderCommand)
+		return
+	}
+	runner.AtLate(w.startLate, w.wakeLate)
 }
 
 const olderCommand = "because the ringtail command is older than the release that go.mod requires"
@@ -70,17 +79,44 @@ func (w *World) preemptAt(pc uintptr) {
 	}
 }
 
+func (w *World) startLate(pc uintptr) { w.lateAt(pc, " (the new goroutine starts late)") }
+func (w *World) wakeLate(pc uintptr)  { w.lateAt(pc, " (it wakes late)") }
+
+// lateAt is preemptAt for a goroutine that starts or wakes. Where a preemption takes no time, the
+// seed already chooses which goroutine runs next.
+//
+//go:norace
+func (w *World) lateAt(pc uintptr, remark string) {
+	if w.keepsExactTimes() {
+		return
+	}
+	if delay := w.test.schedule.LateDelay(pc, remark); delay > 0 {
+		w.stall(delay)
+	}
+}
+
+// keepsExactTimes reports whether the caller is in a bubble whose test may compare times exactly.
+// A test cannot do that if it leaves the faults of a host to the search.
+//
+//go:norace
+func (w *World) keepsExactTimes() bool {
+	return runner.InOwnBubble() && (w.realism < 4 || !w.test.own.hosts.hasFaults)
+}
+
 // stall takes the CPU from the caller.
 //
 //go:norace
 func (w *World) stall(delay time.Duration) {
-	if runner.InOwnBubble() {
+	switch {
+	case w.keepsExactTimes():
 		yield(delay)
-		return
+	case runner.InOwnBubble():
+		runner.Stall(min(delay, decision.MaxStall))
+	default:
+		w.test.own.stalled++
+		process.Preempt(delay)
+		w.test.own.stalled--
 	}
-	w.test.own.stalled++
-	process.Preempt(delay)
-	w.test.own.stalled--
 }
 
 // delayCall may delay a goroutine of the program at a call on a socket, as a busy machine would. The
@@ -96,7 +132,7 @@ func (w *World) delayCall() {
 
 func (w *World) recordStall(s decision.Stall) {
 	if runner.InOwnBubble() {
-		s.Duration = min(s.Duration, decision.MaxStall) // no time passes, so it needs no slow machine
+		s.Duration = min(s.Duration, decision.MaxStall) // a slow machine does not change a bubble's clock
 		w.decisions.RecordStall(s, int64(time.Since(beginning)))
 		return
 	}

@@ -22,7 +22,7 @@ var latestDate = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 // should begin with the highest level:
 //
 //	sim.Test(t, func(w *sim.World) {
-//		w.SetRealism(3)
+//		w.SetRealism(4)
 //		…
 //	})
 //
@@ -57,6 +57,12 @@ var latestDate = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 //     cancellation of a context, and the methods of timers. The delays of one seed range from nanoseconds to 4 ms.
 //   - Each iteration over a map may have another order.
 //   - A loop that polls a channel, a mutex or an atomic value lets time pass: about 1 µs for each operation.
+//
+// Level 4 adds the following, under "ringtail sim test":
+//
+//   - A goroutine may start late, also one of time.AfterFunc, context.AfterFunc or WaitGroup.Go. It
+//     may wake late from a channel, a select or a type of package sync.
+//   - The seed also preempts the functions that package server calls, such as a Handler.
 //
 // A later release adds new faults under a new level, so it does not change which faults the seeds
 // of an existing test choose.

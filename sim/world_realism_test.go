@@ -42,7 +42,7 @@ func TestDate(t *testing.T) {
 
 func TestRealismAndDateRejectMisuse(t *testing.T) {
 	for want, misuse := range map[string]func(*World){
-		"has the levels 0 to 3": func(w *World) { w.SetRealism(4) },
+		"has the levels 0 to 4": func(w *World) { w.SetRealism(5) },
 		"from 2000 to 2199":     func(w *World) { w.SetDate(time.Unix(0, 0)) },
 		"before the first host": func(w *World) {
 			w.Host("a")

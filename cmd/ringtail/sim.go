@@ -39,13 +39,13 @@ Your own -toolexec and -gcflags are applied too.
 With -sim.all, the tests need not know package sim, and their module need not require
 Ringtail. Each test then runs on a simulated host, in a process of its own for each seed,
 and the command lists the distinct failures of each test with their causes. Add
--sim.realism=3, which finds the most. As in ringtail build, -ringtail=DIR then names a clone
+-sim.realism=4, which finds the most. As in ringtail build, -ringtail=DIR then names a clone
 of Ringtail.
 
 All other arguments are passed to go test, and the exit code is the same as for go test.
 See docs/reference/sim.md.`,
 		Example: `  ringtail sim test ./...
-  ringtail sim test -sim.all -sim.realism=3 ./... -sim.runs=100
+  ringtail sim test -sim.all -sim.realism=4 ./... -sim.runs=100
   ringtail sim test ./shop -run TestOrder -sim.runs=1000
   ringtail sim test ./shop -run TestOrder -sim.seed=18 -v`,
 		DisableFlagParsing:    true,

@@ -95,7 +95,7 @@ func TestExistingTestsRunUnchanged(t *testing.T) {
 	}
 
 	summary := regexp.MustCompile(`(?s)Crashes and deadlocks.*TestDeadlock in ./failing.*Flaky tests.*TestLastItem in ./failing\n.*?\t(ringtail sim test [^\n]*).*` +
-		`every seed.*Add -sim.realism=3 .*\nTests: 16 passed, 4 skipped, 4 always fail, 1 flaky; 2 of them can crash or deadlock\n`).FindStringSubmatch(r.stderr)
+		`every seed.*Use -sim.realism=4 .*\nTests: 16 passed, 4 skipped, 4 always fail, 1 flaky; 2 of them can crash or deadlock\n`).FindStringSubmatch(r.stderr)
 	if summary == nil {
 		t.Fatalf("the summary is:\n%s", r.stderr)
 	}

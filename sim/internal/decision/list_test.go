@@ -76,7 +76,7 @@ func TestListErrors(t *testing.T) {
 		"tcp linux":               `line 2: tcp "linux": must be ringtail or gvisor`,
 		"version 3":               "no line that names the TCP",
 		"version 7":               "line 2: version 7: must be 6 at most; a later release wrote this file",
-		"realism 4":               "line 2: realism 4: must be a level from 0 to 3",
+		"realism 5":               "line 2: realism 5: must be a level from 0 to 4",
 		"start noon":              "line 2: start noon: must be a time",
 		"realism 3":               `needs the line "version 6"`,
 		"version 5\ntcp ringtail\n1s delayed a.go:1 1 5ms": `more than 4ms, which needs the line "realism 3"`,

@@ -12,6 +12,7 @@ type owner int
 const (
 	standardLibrary owner = iota
 	simulator             // Ringtail and gVisor
+	server                // package server, which uses only the API of a host
 	allow                 // the function Allow
 	program               // the test, and all other modules
 )
@@ -54,6 +55,8 @@ func ownerOf(function, file, mainModule string) owner {
 		return allow
 	case strings.HasSuffix(file, "_test.go"), within(function, ringtail+"/examples"):
 		return program
+	case within(function, ringtail+"/server"):
+		return server
 	case within(function, ringtail), within(function, "gvisor.dev/gvisor"):
 		return simulator
 	case within(function, zapSampler):

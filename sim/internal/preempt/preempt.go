@@ -67,6 +67,7 @@ type Schedule struct {
 	seed       uint64
 	longest    time.Duration // below level 3
 	isLevel3   bool
+	isLevel4   bool
 	isSlowSeed bool
 	longStalls bool // the seed draws some
 
@@ -108,6 +109,11 @@ func NewSchedule(seed uint64) *Schedule {
 //go:norace
 func (s *Schedule) UseLevel3() { s.isLevel3 = true }
 
+// UseLevel4 also preempts the functions of the program that package server calls.
+//
+//go:norace
+func (s *Schedule) UseLevel4() { s.isLevel4 = true }
+
 // AllowLongStalls makes a few delays of every fourth seed last up to [decision.MaxLongStall]. It needs UseLevel3.
 //
 //go:norace
@@ -144,11 +150,17 @@ func Allow(f func()) { f() }
 // preempted, or 0. pc is the return address of that operation.
 //
 //go:norace
-func (s *Schedule) Delay(pc uintptr) time.Duration {
+func (s *Schedule) Delay(pc uintptr) time.Duration { return s.LateDelay(pc, "") }
+
+// LateDelay is Delay for a goroutine that starts or wakes at pc. In a report, the remark follows
+// the name of the function.
+//
+//go:norace
+func (s *Schedule) LateDelay(pc uintptr, remark string) time.Duration {
 	if s.suspended > 0 || s.lookup(pc).owner != program {
 		return 0
 	}
-	return s.visit(pc, decision.Preempted)
+	return s.visit(pc, decision.Preempted, remark)
 }
 
 // CallDelay is Delay for a call on a socket, which the simulator is executing for the caller. The
@@ -163,7 +175,7 @@ func (s *Schedule) CallDelay() time.Duration {
 	if pc == 0 {
 		return 0
 	}
-	return s.visit(pc, decision.Delayed)
+	return s.visit(pc, decision.Delayed, "")
 }
 
 // Stop makes all later delays 0, except the pauses of busy lines.
@@ -174,7 +186,7 @@ func (s *Schedule) Stop() { s.stopped = true }
 // visit counts a visit of the site at a return address, and returns the delay.
 //
 //go:norace
-func (s *Schedule) visit(pc uintptr, kind decision.StallKind) time.Duration {
+func (s *Schedule) visit(pc uintptr, kind decision.StallKind, remark string) time.Duration {
 	entry := s.lookup(pc)
 	if entry.site == nil {
 		entry.site = s.siteAt(pc)
@@ -198,7 +210,7 @@ func (s *Schedule) visit(pc uintptr, kind decision.StallKind) time.Duration {
 		return 0
 	}
 	if s.log != nil {
-		s.record(decision.Stall{Kind: kind, Visit: visit, Duration: delay, Function: path.Base(runtime.FuncForPC(pc - 1).Name())})
+		s.record(decision.Stall{Kind: kind, Visit: visit, Duration: delay, Function: path.Base(runtime.FuncForPC(pc-1).Name()) + remark})
 	}
 	return delay
 }
@@ -297,15 +309,16 @@ func (s *Schedule) inCallback() bool {
 	stack := buffer[:runtime.Callers(0, buffer[:])]
 	inProgram := false // the innermost frames are those of the simulator that asks for the delay
 	for i, pc := range stack {
-		switch s.lookup(pc).owner {
+		switch owner := s.lookup(pc).owner; owner {
 		case program:
 			inProgram = true
 		case allow:
 			return false
-		case simulator:
+		case simulator, server:
 			if inProgram {
 				isAllowed := i+1 < len(stack) && s.lookup(stack[i+1]).owner == allow
-				return !isAllowed
+				isHandler := owner == server && s.isLevel4
+				return !isAllowed && !isHandler
 			}
 		}
 	}

@@ -16,11 +16,11 @@ import (
 // The levels of realism under -sim.all. The default stays, so that a released command line keeps its runs.
 const (
 	defaultRealism = 2
-	bestRealism    = 3
+	bestRealism    = decision.MaxRealism
 )
 
-// recommendation is printed if the command line names no level.
-const recommendation = "Add -sim.realism=3 to find more: it also tries other schedules and clocks, and finds goroutines that are stuck."
+// recommendation is printed by a search below bestRealism.
+const recommendation = "Use -sim.realism=4 to find more: it tries schedules that this level never does."
 
 // Realism returns the level of realism of the worlds of -sim.all.
 func Realism() int { return cmp.Or(flags.realism, defaultRealism) }
@@ -31,7 +31,7 @@ func setRealism(text string) (err error) {
 	case !All():
 		return errors.New("it needs -sim.all; a test of package sim calls World.SetRealism")
 	case err != nil || flags.realism < defaultRealism || flags.realism > bestRealism:
-		return fmt.Errorf("must be %d or %d", defaultRealism, bestRealism)
+		return fmt.Errorf("must be from %d to %d", defaultRealism, bestRealism)
 	}
 	return nil
 }
@@ -63,7 +63,7 @@ func Start(seed uint64) time.Time {
 // chooseLevel completes the flags for the level and the date. A list of decisions overrides them.
 func chooseLevel() error {
 	if !flags.date.IsZero() && Realism() < 3 {
-		return errors.New("-sim.date needs -sim.realism=3")
+		return errors.New("-sim.date needs -sim.realism=3 or higher")
 	}
 	if flags.date.IsZero() { // a certificate that was made today is valid all day tomorrow
 		flags.date = time.Now().UTC().Truncate(day).Add(day)

@@ -33,9 +33,9 @@ func Plan(names []string) ([]string, error) {
 // announce records that the package has begun, and that its tests have not run yet.
 func announce(names []string) {
 	lines := []summaryLine{{Outcome: "begun"}}
-	if flags.realism == 0 && resultsFile == "" {
+	if Realism() < bestRealism && resultsFile == "" {
 		fmt.Fprintln(os.Stderr, "sim:", recommendation)
-	} else if flags.realism == 0 {
+	} else if Realism() < bestRealism {
 		lines[0].Text = recommendation // the command prints it once for all packages
 	}
 	for _, name := range names {

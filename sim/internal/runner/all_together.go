@@ -36,7 +36,7 @@ func expandTogether() error {
 		return nil
 	}
 	if Realism() < 3 {
-		return errors.New(Together + " needs -sim.realism=3")
+		return errors.New(Together + " needs -sim.realism=3 or higher")
 	}
 	const run = "." + togetherPattern
 	// A replay parses the command line again, inside its world.

@@ -56,8 +56,8 @@ func init() {
 		flags.search, err = time.ParseDuration(s)
 		return err
 	})
-	fs.Func("sim.realism", "the `level` of realism under -sim.all: 3 finds the most, and 2 is the default", setRealism)
-	fs.Func("sim.date", "the `day` on which the tests of -sim.realism=3 run, such as 2027-03-31; the default is tomorrow", setDate)
+	fs.Func("sim.realism", "the `level` of realism under -sim.all: 4 finds the most, and 2 is the default", setRealism)
+	fs.Func("sim.date", "the `day` on which the tests of -sim.all run from level 3 on, such as 2027-03-31; the default is tomorrow", setDate)
 	if testing.Testing() {
 		fs.VisitAll(func(f *flag.Flag) { flag.Var(f.Value, f.Name, f.Usage) })
 	}

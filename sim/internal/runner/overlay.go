@@ -87,6 +87,23 @@ func UseLevel3(f func(pc uintptr)) bool {
 	return true
 }
 
+// level4Hooks are like syncHook, and came with level 4 of realism.
+var level4Hooks, _ = any(new(runtime.Func)).(interface {
+	RingtailAtLate(atStart, atWake func(pc uintptr))
+	RingtailStall(nanoseconds int64)
+})
+
+// HasLevel4 reports whether the runtime supports [AtLate] and [Stall].
+func HasLevel4() bool { return level4Hooks != nil }
+
+// AtLate makes the goroutines of the running world call atStart when they start, and atWake after
+// an operation that has blocked them. pc is the return address of the go statement or operation.
+func AtLate(atStart, atWake func(pc uintptr)) { level4Hooks.RingtailAtLate(atStart, atWake) }
+
+// Stall sleeps in a test's own bubble. It returns early if time cannot pass, as during
+// synctest.Wait.
+func Stall(d time.Duration) { level4Hooks.RingtailStall(int64(d)) }
+
 // bubbleHooks are like syncHook, and came with the seeds of synctest bubbles.
 var bubbleHooks, _ = any(new(runtime.Func)).(interface {
 	RingtailIsNested() bool

@@ -1,7 +1,7 @@
 // Package overlay changes Go's standard library for one build. For "ringtail sim test" it lets the
 // seed of a simulated world or of a synctest bubble decide what Go leaves to chance (places.go,
-// bubble.go). For that command and for "ringtail build" it lets package net use a host (network.go,
-// program.go).
+// bubble.go, late.go). For that command and for "ringtail build" it lets package net use a host
+// (network.go, program.go).
 //
 // The flag -overlay of the go command replaces source files for one build. This package makes such
 // files from the installed standard library. It finds functions, types and calls by their names,
@@ -66,11 +66,11 @@ func Supports(goos, goarch string) bool {
 // goarch. It leaves out features whose places it does not find: see [Overlay.Warning].
 func ForSim(goroot, goos, goarch string) *Overlay {
 	if !Supports(goos, goarch) {
-		return newOverlay(goroot, determinism, bubbles)
+		return newOverlay(goroot, determinism, bubbles, late)
 	}
-	o := newOverlay(goroot, determinism, bubbles, network, contained, processes)
+	o := newOverlay(goroot, determinism, bubbles, late, network, contained, processes)
 	if !o.HasProcesses() { // the code of contained does not compile without them
-		o = newOverlay(goroot, determinism, bubbles, network, processes)
+		o = newOverlay(goroot, determinism, bubbles, late, network, processes)
 		o.missing = append(o.missing, contained.features[0].name+" (they need the places of sim.Main)")
 	}
 	return o

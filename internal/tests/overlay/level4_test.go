@@ -1,0 +1,153 @@
+//go:build overlay
+
+package overlay
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/server"
+	"github.com/ringtail-net/ringtail/sim"
+)
+
+func level4FindsRaces(t *testing.T, run func(args ...string) string) {
+	race := placeOf(t, "level4_test.go", "the race") + " "
+	for test, cause := range map[string]string{
+		"RaceOnRate":    race,
+		"RaceInConnGo":  race,
+		"RaceInHandler": `level4_test.go:\d+ .*TestRaceInHandler`,
+		"RaceAfterGo":   placeOf(t, "level4_test.go", "the late start") + " .*starts late",
+	} {
+		out := run("-sim.all", "-sim.realism=4", "-sim.runs=24", "-test.run="+test)
+		wantPatterns(t, out, "preempted at "+cause)
+		replay := regexp.MustCompile(`-sim.replay=\S+`).FindString(out)
+		wantPatterns(t, run("-sim.all", "-test.run="+test, replay), "--- FAIL")
+	}
+	wantPatterns(t, run("-sim.all", "-sim.realism=3", "-sim.runs=6", "-test.run=Race"), "^sim: Use -sim.realism=4 .*\n", "\nPASS")
+
+	out := run("-sim.all", "-sim.realism=4", "-sim.runs=3", "-test.run=Correct|KeepsGoRules", "-test.v")
+	if strings.Count(out, "--- PASS") != 7 || strings.Contains(out, "skipped") || strings.Contains(out, "to find more") {
+		t.Errorf("correct tests must pass with each seed:\n%s", out)
+	}
+}
+
+// wantDelayFromLevel4 checks that only level 4 makes measure return a delay.
+func wantDelayFromLevel4(t *testing.T, measure func(*sim.World) time.Duration) {
+	for _, level := range []int{3, 4} {
+		sim.Run(t, 1, func(w *sim.World) {
+			w.SetRealism(level)
+			if delay := measure(w); (delay > 0) != (level == 4) {
+				w.T.Errorf("level %d: the delay is %v", level, delay)
+			}
+		})
+	}
+}
+
+func TestGoroutinesStartAndWakeLate(t *testing.T) {
+	// Each function lets a goroutine call ran, and returns the time from which that was possible.
+	wake := func(wait, release func(), ran func()) time.Time {
+		go func() {
+			wait()
+			ran()
+		}()
+		time.Sleep(time.Second)
+		release()
+		return time.Now()
+	}
+	for name, start := range map[string]func(ran func()) time.Time{
+		"go": func(ran func()) time.Time {
+			now := time.Now()
+			go ran()
+			return now
+		},
+		"WaitGroup.Go": func(ran func()) time.Time {
+			new(sync.WaitGroup).Go(ran)
+			return time.Now()
+		},
+		"time.AfterFunc": func(ran func()) time.Time {
+			time.AfterFunc(0, ran)
+			return time.Now()
+		},
+		"context.AfterFunc": func(ran func()) time.Time {
+			ctx, cancel := context.WithCancel(context.Background())
+			context.AfterFunc(ctx, ran)
+			cancel()
+			return time.Now()
+		},
+		"time.After": func(ran func()) time.Time {
+			defer ran()
+			return <-time.After(time.Second)
+		},
+		"select": func(ran func()) (fired time.Time) {
+			defer ran()
+			select {
+			case fired = <-time.After(time.Second):
+			case fired = <-time.After(time.Hour):
+			}
+			return fired
+		},
+		"send": func(ran func()) time.Time {
+			c := make(chan bool)
+			return wake(func() { c <- true }, func() { <-c }, ran)
+		},
+		"Mutex": func(ran func()) time.Time {
+			var mu sync.Mutex
+			mu.Lock()
+			return wake(func() { mu.Lock() }, mu.Unlock, ran)
+		},
+		"WaitGroup": func(ran func()) time.Time {
+			var group sync.WaitGroup
+			group.Add(1)
+			return wake(func() { group.Wait() }, group.Done, ran)
+		},
+		"Cond": func(ran func()) time.Time {
+			cond := sync.NewCond(new(sync.Mutex))
+			cond.L.Lock()
+			return wake(func() { cond.Wait() }, cond.Signal, ran)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			wantDelayFromLevel4(t, func(*sim.World) (delay time.Duration) {
+				for range 50 {
+					ran := make(chan time.Time, 1)
+					due := start(func() { ran <- time.Now() })
+					delay += (<-ran).Sub(due)
+				}
+				return delay
+			})
+		})
+	}
+}
+
+func TestHandlerOfServerIsPreempted(t *testing.T) {
+	wantDelayFromLevel4(t, func(w *sim.World) (delay time.Duration) {
+		ctx, stop := context.WithCancel(w.T.Context())
+		defer stop()
+		s := &server.Server{Handler: func(_ *server.Conn, in []byte) (int, error) {
+			start := time.Now()
+			for range 50 {
+				new(sync.Mutex).Lock()
+			}
+			delay = time.Since(start)
+			stop()
+			return len(in), nil
+		}}
+		if _, err := s.Listen(w.Host("shop").LibOS(), netip.MustParseAddrPort("0.0.0.0:80")); err != nil {
+			w.T.Fatal(err)
+		}
+		conn, err := w.Host("client").Net().Dial("tcp", "shop:80")
+		if err != nil {
+			w.T.Fatal(err)
+		}
+		fmt.Fprint(conn, "request")
+		conn.Close()
+		s.Serve(ctx)
+		return delay
+	})
+}
