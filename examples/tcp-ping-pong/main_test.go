@@ -17,7 +17,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // report is what the client prints.
-var report = regexp.MustCompile(`^requests (\d+), p50 [\d.]+[µm]?s, p99 [\d.]+[µm]?s\n$`)
+var report = regexp.MustCompile(`^requests (\d+), p50 [\d.]+[nµm]?s, p99 [\d.]+[nµm]?s\n$`)
 
 func TestBothEnds(t *testing.T) {
 	var out bytes.Buffer
