@@ -117,6 +117,9 @@ func (k checker) checkGo(dir string, args []string) error {
 	if len(args) > 2 && args[0] == "-C" {
 		dir, args = path.Join(dir, args[1]), args[2:]
 	}
+	if dir == "../ringtail" { // the reader's module lies beside the clone
+		dir = "."
+	}
 	verb := args[0]
 	switch verb {
 	case "get", "mod", "install", "doc", "list", "clean": // in any module
