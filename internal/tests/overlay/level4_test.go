@@ -22,6 +22,7 @@ func level4FindsRaces(t *testing.T, run func(args ...string) string) {
 		"RaceOnRate":    race,
 		"RaceInConnGo":  race,
 		"RaceInHandler": `level4_test.go:\d+ .*TestRaceInHandler`,
+		"RaceInOnWake":  `level4_test.go:\d+ .*TestRaceInOnWake`,
 		"RaceAfterGo":   placeOf(t, "level4_test.go", "the late start") + " .*starts late",
 	} {
 		out := run("-sim.all", "-sim.realism=4", "-sim.runs=24", "-test.run="+test)

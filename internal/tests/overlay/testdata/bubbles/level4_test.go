@@ -59,7 +59,10 @@ func TestRaceOnRate(t *testing.T) {
 
 // request sends one request from each of two clients to a server of package server.
 func request(t *testing.T, handler func(*server.Conn, []byte) (int, error)) {
-	s := &server.Server{Handler: handler}
+	requestFrom(t, &server.Server{Handler: handler})
+}
+
+func requestFrom(t *testing.T, s *server.Server) {
 	must(s.Listen(open(t, 1, ringtail.Config{}).LibOS(), netip.MustParseAddrPort("10.0.0.1:80")))
 	client := open(t, 2, ringtail.Config{})
 	ctx, stop := context.WithCancel(t.Context())
@@ -101,6 +104,27 @@ func TestRaceInHandler(t *testing.T) {
 			}()
 			requests.Add(1)
 			return c.Write(in)
+		})
+	})
+}
+
+func TestRaceInOnWake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		requestFrom(t, &server.Server{
+			Handler: func(c *server.Conn, in []byte) (int, error) {
+				c.Wake()
+				return c.Write(in)
+			},
+			OnWake: func(*server.Conn, bool) error {
+				var isCounted atomic.Bool
+				go func() {
+					if !isCounted.Load() {
+						t.Error("the wake is not counted")
+					}
+				}()
+				isCounted.Store(true)
+				return nil
+			},
 		})
 	})
 }
