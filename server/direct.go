@@ -123,15 +123,15 @@ func (c *Conn) callsDone() {
 	if done&callPush != 0 {
 		c.pushDone(len(c.nextPush()))
 	}
-	if !c.onlyAwaitsRequest() {
+	if !c.isPlain() || !c.isPopping || c.out.data != nil {
 		c.advance()
 	}
 }
 
-// onlyAwaitsRequest reports the usual case in which advance would do nothing.
-func (c *Conn) onlyAwaitsRequest() bool {
-	return c.state == serving && c.isPopping && c.in.data == nil && c.out.data == nil &&
-		c.job == nil && c.tls == nil && !c.isWoken && !c.loop.isStopping
+// isPlain reports the usual case, in which a connection has nothing to do but to push and to pop.
+func (c *Conn) isPlain() bool {
+	return c.state == serving && c.in.data == nil && c.job == nil && c.tls == nil &&
+		!c.isWoken && !c.hasEOF && !c.loop.isStopping
 }
 
 // handleArrivals handles the results of the direct pops.
@@ -184,6 +184,11 @@ func (a *arrival) handle() {
 		a.data = nil // the memory stays with the job
 	}
 	c.loop.memory.poison(a.data)
+	if c.isPlain() && c.out.len() > 0 && !c.isPushing && c.bulkPops == 0 { // as advance would do
+		c.isPushing, c.mayHaveUnacked, c.isPopping = true, true, true
+		c.request(callPush | callPop)
+		return
+	}
 	c.advance()
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/contract/direct"
 	"github.com/ringtail-net/ringtail/internal/contract/draining"
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
 )
 
 // This file has the calls by which package server reads and writes.
@@ -42,18 +43,23 @@ func (s *socket) SendHeld(p []byte, fin bool, when direct.When) bool {
 	if len(p) > 0 {
 		f.Append(p, now)
 	}
+	needsFlush := true
 	switch {
 	case fin:
 		_ = f.Shutdown(api.ShutWrite) // hasRoom has checked the state
 		s.conn.shut |= api.ShutWrite
 	case when == direct.Now:
-		f.SendNow()
+		needsFlush = f.SendNow() || e.flows.HasPendingAcks()
 	default:
 		f.SendWithoutDoorbell()
 	}
 	s.conn.idleAt = now + int64(draining.IdleAfterWrite)
 	e.countWrite()
-	e.loop.AddWrite(now)
+	if needsFlush {
+		e.loop.AddWrite(now)
+	} else {
+		e.loop.Take(loop.DeferredAcks) // the segment has carried the last deferred ACK
+	}
 	return true
 }
 
