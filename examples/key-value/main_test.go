@@ -139,6 +139,7 @@ func expectEOF(t *testing.T, r io.Reader) {
 }
 
 func TestBusyClients(t *testing.T) {
+	exampletest.SkipInSearch(t)
 	synctest.Test(t, func(t *testing.T) {
 		wire := exampletest.NewWire(t)
 		client := wire.Host("10.0.0.2/24")

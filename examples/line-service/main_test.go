@@ -157,6 +157,7 @@ func TestBackPressure(t *testing.T) {
 }
 
 func TestBusyClients(t *testing.T) {
+	exampletest.SkipInSearch(t)
 	synctest.Test(t, func(t *testing.T) {
 		wire := exampletest.NewWire(t)
 		stop := start(t, wire.Host("10.0.0.1/24"), strings.ToUpper)

@@ -63,6 +63,7 @@ func TestErrors(t *testing.T) {
 }
 
 func TestBusyClients(t *testing.T) {
+	exampletest.SkipInSearch(t)
 	synctest.Test(t, func(t *testing.T) {
 		wire := exampletest.NewWire(t)
 		client := wire.Host("10.0.0.2/24")

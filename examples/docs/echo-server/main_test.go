@@ -10,6 +10,7 @@ import (
 )
 
 func TestBusyClients(t *testing.T) {
+	exampletest.SkipInSearch(t)
 	synctest.Test(t, func(t *testing.T) {
 		wire := exampletest.NewWire(t)
 		server, client := wire.Host("10.0.0.1/24"), wire.Host("10.0.0.2/24")
