@@ -29,7 +29,7 @@
 // message itself and calls [Conn.Wake], from any goroutine. The loop then calls [Server.OnWake],
 // which writes the message. The repository's examples/chat is a WebSocket chat built in this way.
 //
-// The service must limit its stored messages. It can merge or drop those of a slow client, or call
+// The service must limit its stored messages. It can drop the messages of a slow client, or call
 // [Conn.Abort]. It should also limit their producers, because a fast producer fills the backlog of
 // a healthy client too. To pause a client's requests, call Conn.Go with a function that waits. A
 // service with concurrent requests does that when it has started the last request that it allows.
