@@ -22,7 +22,8 @@
 // others wait in a queue. It answers only 4 if frames or reads wait, and 2 if thousands of SYNs
 // wait and seem forged, because few handshakes complete. Beside a slow program the turns are rare,
 // so a turn answers at least one SYN for each 20 µs that the SYNs have waited for the program.
-// While thousands wait, a long pause earns only a fifth of that.
+// While thousands of SYNs wait, a turn after a long pause answers only a fifth as many, so that the
+// ring does not overflow.
 //
 // # When does the core receive again?
 //
