@@ -106,6 +106,27 @@ func TestNeighborHasAnotherMACAfterMove(t *testing.T) {
 	})
 }
 
+// A guest may be replaced within its first second, and so quickly that no poll finds the link down.
+func TestNeighborOfShortLivedGuestIsProbed(t *testing.T) {
+	for name, polled := range map[string]uint64{"a poll sees the guest": 1, "no poll sees it": 0} {
+		t.Run(name, func(t *testing.T) {
+			w := newNeighborWorld(t, stacktest.Movable4)
+			w.plug.out = true
+			w.pass(2 * time.Second)
+
+			w.plug.out = false
+			w.plug.guests = polled
+			w.pass(200 * time.Millisecond)
+			w.write()
+
+			w.plug.guests = 2
+			w.peer.MAC[5]++
+			w.pass(time.Second)
+			w.mustReach(time.Second)
+		})
+	}
+}
+
 // A switch may forward nothing for a while after the link has come up.
 func TestSilentNeighborIsResolvedAgainAfterMove(t *testing.T) {
 	forEachFamily(t, func(t *testing.T, w *neighborWorld) {

@@ -17,11 +17,13 @@ import (
 // A plug is a device whose link the test sets.
 type plug struct {
 	hal.Device
-	out bool
+	out    bool
+	guests uint64
 }
 
 func (p *plug) Info() hal.Info {
 	i := p.Device.Info()
+	i.Guests = p.guests
 	if p.out {
 		i.Link = hal.LinkDown
 	}
