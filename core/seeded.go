@@ -9,7 +9,6 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/wrap"
-	"github.com/ringtail-net/ringtail/internal/base/friend"
 	"github.com/ringtail-net/ringtail/internal/base/hrtimer"
 	"github.com/ringtail-net/ringtail/internal/contract/seeded"
 	"github.com/ringtail-net/ringtail/stack"
@@ -43,19 +42,15 @@ func (c *Config) seedFor(dev hal.Device) uint64 {
 	return sum.Sum64()
 }
 
-// joinSearch describes a new host on dev to the search of -sim.all, if the host is in a test's own
-// bubble. It is not a method, for the reason that [stackHost] gives.
-func joinSearch(h *Host, c *Config, dev hal.Device, st *stack.Host) {
+// reportSeed gives the seed of a new host on dev to the search of -sim.all, if the search has
+// chosen that seed.
+func (h *Host) reportSeed(c *Config, dev hal.Device) {
 	search := seeded.Search.Load()
-	if search == nil || !hrtimer.IsVirtual(time.Now()) {
+	if c.Seed != 0 || search == nil || !c.isLoopbackInBubble() {
 		return
 	}
-	host := seeded.Host{Name: strings.TrimSpace(fmt.Sprintln(c.Name, c.HAL, c.Addrs)), IdleConns: friend.Of(st).IdleConns}
-	if c.Seed == 0 && c.isLoopbackInBubble() {
-		host.Seed = c.seedFor(dev)
-		h.search = search
-	}
-	search.Opened(host)
+	h.search = search
+	search.Seeded(strings.TrimSpace(fmt.Sprintln(c.Name, c.HAL, c.Addrs)), c.seedFor(dev))
 	if injectsFaults(c.Faults) {
 		h.reportFaults()
 	}

@@ -53,7 +53,7 @@ func (b *testBinary) beginBubble() (end func()) {
 	own.hosts = &bubbleHosts{deadlocked: func() { b.failBubble(runner.OnlyKeepAlives) }}
 	w.loop.idleCount.Add(1) // for the watchdog, which limits the CPU time of each bubble
 	seeded.InWorld.Store(false)
-	seeded.Search.Store(&seeded.Bubble{Seed: w.seed, Opened: own.hosts.add, Faulty: own.hosts.noteFaults})
+	seeded.Search.Store(&seeded.Bubble{Seed: w.seed, Opened: own.hosts.add, Seeded: noteHostSeed, Faulty: own.hosts.noteFaults})
 	return own.end
 }
 

@@ -49,9 +49,10 @@ func (s *bubbleHosts) add(h seeded.Host) {
 		quietHook.RingtailAtQuiet(int64(quietInterval), sleeperPackage, s.findDeadlock)
 	}
 	s.newest = &bubbleHost{Host: h, older: s.newest}
-	if h.Seed != 0 {
-		runner.NoteHostSeed(fmt.Sprintf("%s: Seed: %d", h.Name, h.Seed))
-	}
+}
+
+func noteHostSeed(name string, seed uint64) {
+	runner.NoteHostSeed(fmt.Sprintf("%s: Seed: %d", name, seed))
 }
 
 //go:norace

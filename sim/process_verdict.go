@@ -21,6 +21,7 @@ import (
 var failureHooks, _ = any(new(testing.M)).(interface {
 	RingtailAtFailure(atError func(message string), atPanic func(value any))
 	RingtailHasBegun() bool
+	RingtailFailuresAreOver() bool
 })
 
 // noteError is called with the first error of each test and subtest.
@@ -48,6 +49,16 @@ func (b *testBinary) noteTestPanic(value any) {
 	runner.CrashSeed(fmt.Sprintf("panic: %s\n\n%s", text, debug.Stack()))
 }
 
+// noteCrash is called with the text of a panic or a timeout that ends the process. A limit that an
+// earlier subtest has met does not explain the crash.
+//
+//go:norace
+func (b *testBinary) noteCrash(text string) {
+	if failureHooks != nil && failureHooks.RingtailFailuresAreOver() && !b.mayBeLimit(text) {
+		b.failed = true
+	}
+}
+
 //go:norace
 func (b *testBinary) hasFailed() bool { return b.failed }
 
@@ -56,6 +67,7 @@ func (b *testBinary) hasFailed() bool { return b.failed }
 func (b *testBinary) giveUp(reason string) {
 	runner.NoteEndless()
 	if own := &b.w.test.own; own.isRunning() && own.hasHost() {
+		fmt.Fprintf(os.Stderr, "sim: the test is stopped: %s\n", reason)
 		b.failBubble(runner.DidNotEnd)
 	}
 	b.skip(reason)
@@ -99,6 +111,7 @@ func (b *testBinary) skip(reason string) {
 // notePanic is called in the goroutine that has panicked, while the other goroutines of the process can still be seen.
 func (b *testBinary) notePanic(value any) {
 	text, all := fmt.Sprint(value), stacks()
+	b.noteCrash(text)
 	if strings.HasPrefix(text, "deadlock: ") { // the goroutines of the test's own bubble are the cause
 		all[0] = strings.Join(all, "\n\n")
 	}

@@ -2,11 +2,21 @@ package stack
 
 import (
 	"slices"
+	"time"
 
+	"github.com/ringtail-net/ringtail/internal/base/hrtimer"
 	"github.com/ringtail-net/ringtail/internal/contract/seeded"
 )
 
-// IdleConns implements [seeded.Host].IdleConns.
+// joinSearch shows a new host to the search of -sim.all, if the host is in a test's own bubble.
+func (h *Host) joinSearch() {
+	search := seeded.Search.Load()
+	if search != nil && h.own.cfg.Sim == nil && hrtimer.IsVirtual(time.Now()) {
+		search.Opened(hostView{Owner: h})
+	}
+}
+
+// IdleConns implements [seeded.Host].
 func (v hostView) IdleConns() (seeded.Conns, bool) {
 	for _, e := range v.Owner.all {
 		if e.clock.HasCallbacks() {

@@ -36,18 +36,18 @@ type Bubble struct {
 	// Opened is called for each host that the bubble opens.
 	Opened func(Host)
 
+	// Seeded is called for each host whose seed the search has chosen. The name is for a report.
+	Seeded func(name string, seed uint64)
+
 	// Faulty is called when a host whose seed the search has chosen is given faults.
 	Faulty func()
 }
 
-// A Host describes a host to the search.
-type Host struct {
-	Name string // for the reader of a report
-	Seed uint64 // that the search has chosen, or 0
-
+// A Host is a host of package stack, as the search sees it.
+type Host interface {
 	// IdleConns returns the host's TCP connections. It reports false if the host has a deadline, or
 	// any live socket other than listeners and established connections with nothing to send.
-	IdleConns func() (Conns, bool)
+	IdleConns() (Conns, bool)
 }
 
 // Conns has the number of segments that each connection has received.

@@ -25,6 +25,7 @@ func failuresAreNotSkipped(t *testing.T, run func(args ...string) string) {
 	const wrong = failure + `verdict_test.go:\d+: wrong\n`
 	for test, pattern := range map[string]string{
 		"Hangs":                failure + placeOf(t, "verdict_test.go", "the hang") + ": .* did not end, and only the keep-alives(?s:.*)-sim.seed=1",
+		"BareStackHangs":       failure + ".* did not end, and only the keep-alives",
 		"AwaitsDeadline":       "--- PASS",
 		"AwaitsTimer":          "--- PASS",
 		"AwaitsKeepAlive":      "--- PASS",
@@ -32,6 +33,9 @@ func failuresAreNotSkipped(t *testing.T, run func(args ...string) string) {
 		"NeedsInternet":        "it needs the network outside.*\n--- SKIP",
 		"NeedsRecords":         "it needs the network outside.*\n--- SKIP",
 		"FailsAfterInternet":   wrong,
+		"StallsAfterInternet":  failure + ".*test timed out",
+		"CrashesAfterInternet": failure + "panic: wrong",
+		"StallsForInternet":    "it needs the network outside.*\n--- SKIP",
 		"FailsBeforeProgram":   wrong,
 		"FailsBeforeFinalizer": wrong,
 		"LeavesSleeper":        wrong,

@@ -49,13 +49,23 @@ func (s Signature) isLeak() bool { return strings.Contains(string(s), StuckIn) }
 // raceError is the error with which package testing fails a test if the race detector has printed a report.
 const raceError = "race detected during execution of test"
 
+// raceWarning begins a report of the race detector.
+const raceWarning = "WARNING: DATA RACE\n"
+
+// racedBeforeSkip reports whether the last seed had a data race before it met a limit of the
+// simulator. Package testing would have reported the race only at the end of the test.
+func (c childResult) racedBeforeSkip() bool {
+	before, _, _ := strings.Cut(c.seedOutput(), Uncontained)
+	return c.last.skipped && c.err != nil && strings.Contains(before, raceWarning)
+}
+
 // signature returns the signature of a child that has failed. Only Go's runtime and the race detector cannot
 // send messages, so their reports are taken from the output.
 func (c childResult) signature() Signature {
 	output := c.seedOutput()
-	_, race, hasRace := strings.Cut(output, "WARNING: DATA RACE\n")
+	_, race, hasRace := strings.Cut(output, raceWarning)
 	switch first := c.last.firstError; {
-	case hasRace && strings.HasSuffix(first, raceError):
+	case hasRace && strings.HasSuffix(first, raceError), c.racedBeforeSkip():
 		return raceSignature(race)
 	case first != "":
 		place := errorPlace.FindString(first)

@@ -80,6 +80,8 @@ type failureGroup struct {
 // skipReason reports whether a child has skipped its last seed, and why.
 func skipReason(t *testing.T, c childResult) (reason string, skipped bool) {
 	switch {
+	case c.racedBeforeSkip():
+		return "", false
 	case c.last.skipped:
 		return c.last.reason, true
 	case leftBubble(c.output) && !c.last.hasFailed():
@@ -286,7 +288,7 @@ type hostSeeds struct {
 // cause replaces noDecision if the hosts have faults, because their losses are no decisions.
 func (h hostSeeds) cause() []string {
 	const text = "not a preemption; to keep these losses under go test, set Config.Seed of the hosts, in the order of Open:"
-	return append([]string{text}, h.lines...)
+	return slices.Concat([]string{text}, h.lines, []string{"if the test passes with these seeds, " + otherChoices})
 }
 
 // reduceLongStalls returns the decisions with only ordinary stalls, if the test still fails with them. Otherwise it

@@ -105,6 +105,18 @@ func TestSkipOfOneSeedKeepsTheFailureOfAnother(t *testing.T) {
 	}
 }
 
+func TestLimitDoesNotHideAnEarlierDataRace(t *testing.T) {
+	c := childResult{err: os.ErrProcessDone, last: seedResult{skipped: true}}
+	c.output = raceWarning + Uncontained
+	if _, skipped := skipReason(t, c); skipped || !strings.HasPrefix(string(c.signature()), "data race") {
+		t.Errorf("skipped is %v, and the signature is %q", skipped, c.signature())
+	}
+	c.output = Uncontained + raceWarning
+	if _, skipped := skipReason(t, c); !skipped {
+		t.Error("a race of the simulator's own clean-up has failed the seed")
+	}
+}
+
 func TestEndlessFailureEndsTheSearch(t *testing.T) {
 	if inSearch {
 		EachSeed(t, func(*Run) {

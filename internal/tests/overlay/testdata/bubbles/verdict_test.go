@@ -3,6 +3,7 @@ package bubbles
 import (
 	"flag"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"runtime"
@@ -13,6 +14,8 @@ import (
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/stack"
 )
 
 // connect returns a connection to an echo server.
@@ -26,6 +29,19 @@ func TestVerdictHangs(t *testing.T) {
 		open(t, 3, ringtail.Config{}).Close()
 		conn := connect(t, lossy)
 		conn.Read(make([]byte, 1)) // the hang
+	})
+}
+
+func TestVerdictBareStackHangs(t *testing.T) {
+	open := func(addr string) *api.Net {
+		link := stack.Interface{Device: must(hal.Open("loopback:lan")), Addrs: []netip.Prefix{netip.MustParsePrefix(addr)}}
+		host := must(stack.New(stack.Config{Interfaces: []stack.Interface{link}}))
+		return api.New(host, api.Config{}).Net()
+	}
+	synctest.Test(t, func(t *testing.T) {
+		go serveEcho(must(open("10.0.0.1/24").Listen("tcp", ":80")))
+		conn := must(open("10.0.0.2/24").Dial("tcp", "10.0.0.1:80"))
+		conn.Read(make([]byte, 1))
 	})
 }
 
@@ -97,6 +113,24 @@ func TestVerdictNeedsRecords(t *testing.T) { needInternet(t, net.LookupTXT) }
 func TestVerdictFailsAfterInternet(t *testing.T) {
 	t.Run("outside", TestVerdictNeedsInternet)
 	t.Run("inside", func(t *testing.T) { t.Error("wrong") })
+}
+
+func TestVerdictStallsAfterInternet(t *testing.T) {
+	t.Run("outside", TestVerdictNeedsInternet)
+	t.Run("inside", func(*testing.T) { time.Sleep(longWait) })
+}
+
+func TestVerdictCrashesAfterInternet(t *testing.T) {
+	t.Run("outside", TestVerdictNeedsInternet)
+	go panic("wrong")
+	time.Sleep(time.Second)
+}
+
+func TestVerdictStallsForInternet(t *testing.T) {
+	t.Run("outside", func(t *testing.T) {
+		defer time.Sleep(longWait)
+		TestVerdictNeedsInternet(t)
+	})
 }
 
 func TestVerdictFailsBeforeProgram(t *testing.T) {
