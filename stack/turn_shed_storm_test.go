@@ -242,15 +242,16 @@ func TestForgedStormDoesNotStopRequests(t *testing.T) {
 	} {
 		c := &scriptedClients{repeats: true}
 		c.dial(64, 7)
+		const beforeStorm = 500 // responses
 		sent := 0
 		drops, _ := c.serve(t, func() bool {
 			setPacketClock(c.core, func() int64 { return 50 * c.core.progress().Now })
-			for ; c.responses > 500 && len(c.ring) < 640; sent++ {
+			for ; c.responses > beforeStorm && len(c.ring) < 640; sent++ {
 				c.ring = append(c.ring, forged)
 			}
 			return sent < 20_000
 		}, func(i *Interface) { i.DHCP = true })
-		if shed := int(drops[bridge.DropControl]); shed < sent/10 || c.responses < sent/50 {
+		if shed := int(drops[bridge.DropControl]); shed < sent/10 || c.responses-beforeStorm < sent/50 {
 			t.Errorf("%s: of %d frames %d are shed, beside %d responses", name, sent, shed, c.responses)
 		}
 	}
@@ -303,8 +304,13 @@ func setPacketClock(e *engine, now func() int64) {
 }
 
 func TestFragmentsOfDeliveredDatagramsAreFree(t *testing.T) {
-	for port, wantsAll := range map[uint16]bool{openPort: true, closedPort: false} {
-		h := newScriptedServer(t, 1)
+	const firstCore, secondCore = 100, 101 // ports
+	for port, wantsAll := range map[uint16]bool{firstCore: true, secondCore: true, closedPort: false} {
+		h := newScriptedServer(t, 2)
+		for i, e := range h.all {
+			addr := netip.AddrPortFrom(netip.IPv6Unspecified(), uint16(firstCore+i))
+			ok(t, h.Host, api.Request{Kind: api.KindBind, Sock: socketOn(t, e, api.UDP), Addr: addr})
+		}
 		datagram := udpFrame(scriptedHost6, strangerPort, port)[hal.EthernetHeaderLen+iphdr.V6Len:]
 		inFrozenTurn(h.own, func(receive func([]byte)) {
 			countTime(h.own)
@@ -318,6 +324,32 @@ func TestFragmentsOfDeliveredDatagramsAreFree(t *testing.T) {
 		}
 		h.lib.Exit()
 	}
+}
+
+// The loop's lock is held, so the core runs only the turns of the test, and each has a request.
+func TestSleepingCoreRegainsSpareTime(t *testing.T) {
+	h := newScriptedServer(t, 1)
+	e := h.own
+	request := h.sender(udpFrame(scriptedHost, strangerPort, openPort))
+	spent := private[int64](&e.slowShare, "spare.spent")
+	wakeForRequest := func() {
+		e.BeforeSleep()
+		time.Sleep(time.Millisecond)
+		request()
+		e.clock.Freeze()
+		e.receive(false)
+	}
+	e.loop.Do(func() {
+		wakeForRequest()
+		spendBudget(e, overload.Ping)
+		before := *spent
+		for range 10 {
+			wakeForRequest()
+		}
+		if *spent >= before {
+			t.Error("ten sleeps have earned no spare time")
+		}
+	})
 }
 
 func TestCoreChargesTheFramesOfOtherCores(t *testing.T) {

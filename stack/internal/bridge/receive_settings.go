@@ -23,9 +23,9 @@ func (r *receiver) SetDatagramReads(reads DatagramReads) {
 	r.demux.reads = reads
 }
 
-// SetOverload makes the bridge shed packets and queue SYNs. The bridge needs [Flows] and
-// Options.ProcessTCP. Call SetOverload before Receive, and the Begin methods of the Policy and the
-// Share before each call of Receive.
+// SetOverload makes the bridge shed packets and queue SYNs. The bridge needs [Flows]. Call
+// SetOverload before Receive, and the Begin methods of the Policy and the Share before each call of
+// Receive.
 func (r *receiver) SetOverload(o Overload) {
 	r.shedder.Overload = o
 }

@@ -63,19 +63,22 @@ type Overload struct {
 	Share      *overload.Share
 	Classifier Classifier
 	Progress   func() Progress
+
+	// Finish makes TCP process a slow segment, which may cause a reset. It does not send for the open
+	// connections, because the slow packet would be charged for that.
+	Finish func()
 }
 
 // Progress is what a core has done so far. A bridge reads it before and after a slow packet.
 type Progress struct {
 	Now    int64  // in ns of a clock that also runs during a turn
-	Served uint64 // the packets that have reached a socket
+	Served uint64 // the packets that have reached a socket, or are on their way to one
 	Passed uint64 // the packets that have gone to another core
 }
 
 // A shedder applies an overload.Share to the packets of an interface, and measures their cost.
 type shedder struct {
-	Overload          // zero if the bridge sheds nothing
-	processTCP func() // see Options.ProcessTCP
+	Overload // zero if the bridge sheds nothing
 
 	// These describe the current packet, unless kind is Wanted.
 	kind      overload.Kind
@@ -120,7 +123,7 @@ func (s *shedder) endPacket() {
 // charge is the slow path of endPacket. Another core charges the frames that it gets to its own
 // Share, but not a packet that has passed the IP layer here. That packet costs it about as much.
 func (s *shedder) charge() {
-	s.processTCP() // sends a reset, or delivers a reassembled segment
+	s.Finish()
 	after := s.Progress()
 	cost := after.Now - s.before.Now
 	switch {

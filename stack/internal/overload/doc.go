@@ -12,9 +12,9 @@
 // # Is a slow packet processed?
 //
 // A packet is slow if it reaches no socket. It passes through gVisor, and costs several times as
-// much as a request. Slow packets get a fifth of the core's time, in equal parts for each [Kind]
-// that needs it, and dropping them counts too. They also get the spare time, in which the core
-// keeps up with its devices and has no requests. A core saves up to 200 ms of that for a burst.
+// much as a request. Slow packets get a fixed share of the core's time, in equal parts for each
+// [Kind] that needs it, and dropping them counts too. They also get the spare time, in which the
+// core keeps up with its devices and has no requests. A core saves some of that for a burst.
 //
 // # How many SYNs get an answer?
 //

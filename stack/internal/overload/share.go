@@ -83,6 +83,15 @@ func (s *Share) Begin(now int64, requests uint64) {
 	s.requests = requests
 }
 
+// Slept records when the core last began to sleep. Call it before Begin, with the same requests.
+// A sleep counts as an empty turn. Otherwise a core that wakes only for requests would never have
+// spare time.
+func (s *Share) Slept(at int64, requests uint64) {
+	if at > s.now {
+		s.Begin(at, requests)
+	}
+}
+
 // FallBehind records that the current turn leaves work for the next turn, so that the time between
 // them is not spare.
 func (s *Share) FallBehind() { s.spare.isBehind = true }

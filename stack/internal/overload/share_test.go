@@ -89,6 +89,12 @@ func TestBurst(t *testing.T) {
 		{"an idle second", requestsEachMillisecond(0), maxSaved + maxDebt},
 		{"a light load", requestsEachMillisecond(5), maxSaved + maxDebt},
 		{"a heavy load in other goroutines", requestsEachMillisecond(50), maxDebt},
+		{"a light load with sleeps instead of empty turns", func(c *core) {
+			for range 1000 {
+				c.Slept(c.now+turnTime, c.requests+1)
+				c.Begin(c.now+ms, c.requests)
+			}
+		}, maxSaved + maxDebt},
 		{"a pause within a storm", func(c *core) { c.Begin(1000*ms, 0) }, maxStep + maxDebt},
 		{"a pause within a backlog", func(c *core) {
 			c.FallBehind()

@@ -184,6 +184,8 @@ func (m *Member) continueSearch(p iplayer.Arrival, v search) (keep bool) {
 		if !m.core.MayBeElsewhere(p, isSYN) {
 			v.left = -1
 			next = v.last
+		} else if p.Transport == udp.ProtocolNumber {
+			m.wantedDatagrams++
 		}
 	}
 	v.isPassed = true
