@@ -329,6 +329,9 @@ func TestFragmentsOfDeliveredDatagramsAreFree(t *testing.T) {
 // The loop's lock is held, so the core runs only the turns of the test, and each has a request.
 func TestSleepingCoreRegainsSpareTime(t *testing.T) {
 	h := newScriptedServer(t, 1)
+	h.dev.mu.Lock()
+	h.dev.step = func() {} // starts the device
+	h.dev.mu.Unlock()
 	e := h.own
 	request := h.sender(udpFrame(scriptedHost, strangerPort, openPort))
 	spent := private[int64](&e.slowShare, "spare.spent")
@@ -346,8 +349,8 @@ func TestSleepingCoreRegainsSpareTime(t *testing.T) {
 		for range 10 {
 			wakeForRequest()
 		}
-		if *spent >= before {
-			t.Error("ten sleeps have earned no spare time")
+		if requests := e.servedPackets(); *spent >= before || requests != 11 {
+			t.Errorf("the sleeps between %d requests have earned %d ns", requests, before-*spent)
 		}
 	})
 }
