@@ -115,7 +115,7 @@ func TestVerdictFailsAfterInternet(t *testing.T) {
 	t.Run("inside", func(t *testing.T) { t.Error("wrong") })
 }
 
-func TestVerdictStallsAfterInternet(t *testing.T) {
+func TestVerdictSleepsAfterInternet(t *testing.T) {
 	t.Run("outside", TestVerdictNeedsInternet)
 	t.Run("inside", func(*testing.T) { time.Sleep(longWait) })
 }
@@ -126,7 +126,7 @@ func TestVerdictCrashesAfterInternet(t *testing.T) {
 	time.Sleep(time.Second)
 }
 
-func TestVerdictStallsForInternet(t *testing.T) {
+func TestVerdictSleepsForInternet(t *testing.T) {
 	t.Run("outside", func(t *testing.T) {
 		defer time.Sleep(longWait)
 		TestVerdictNeedsInternet(t)
