@@ -351,7 +351,7 @@ func TestPortableDatagramShutdown(t *testing.T) {
 }
 
 // A goroutine sends the datagrams, so they are still pending when the next connect begins.
-func TestPortableConnectWaitsForEarlierDatagrams(t *testing.T) {
+func TestPortableDatagramsPrecedeALaterConnect(t *testing.T) {
 	p := newPortableTest(t)
 	sender := must1(p.Socket(api.UDP))
 	receivers := []api.QD{must1(p.Socket(api.UDP)), must1(p.Socket(api.UDP))}
