@@ -64,8 +64,8 @@ type Overload struct {
 	Classifier Classifier
 	Progress   func() Progress
 
-	// Finish makes TCP process a slow segment, which may cause a reset. It does not send for the open
-	// connections, because the slow packet would be charged for that.
+	// Finish makes TCP process a slow segment, which may cause a reset. It does not send for the
+	// open connections, because the slow packet would be charged for that.
 	Finish func()
 }
 

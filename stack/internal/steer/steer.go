@@ -96,13 +96,13 @@ type Member struct {
 
 	inbox  inbox
 	outbox outbox
-	burst  []hal.Frame // scratch space for the passed frames of one interface
-	search search      // the search of the passed packet that is being delivered
+	burst  []hal.Frame   // scratch space for the passed frames of one interface
+	search search        // the search of the passed packet that is being delivered
+	inCopy bool          // a frame from another core is being processed
+	closed bool          // the core delivers no more packets
+	passed atomic.Uint64 // the number of packets that this core has passed to others
 
-	wantedDatagrams uint64        // see WantedDatagrams
-	inCopy          bool          // a frame from another core is being processed
-	closed          bool          // the core delivers no more packets
-	passed          atomic.Uint64 // the number of packets that this core has passed to others
+	wantedDatagrams uint64 // see WantedDatagrams
 
 	// awaitsOthers is set when the core's next packets may arrive at other cores, because it has
 	// dialed or has received a passed packet.
@@ -169,8 +169,8 @@ func (m *Member) Fail(nic tcpip.NICID, err error) error {
 // Passed returns how many packets the core has passed to other cores. Any goroutine may call it.
 func (m *Member) Passed() uint64 { return m.passed.Load() }
 
-// WantedDatagrams returns how many datagrams the core has passed on behind the IP layer, because
-// another core may have their socket. The caller holds the turn.
+// WantedDatagrams returns how many datagrams the core's IP layer has passed on to other cores that
+// may have their socket. The caller holds the turn.
 func (m *Member) WantedDatagrams() uint64 { return m.wantedDatagrams }
 
 // TakeAwaitsOthers reports whether, since the last call, the core has begun to expect packets that
