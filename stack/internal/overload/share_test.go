@@ -91,8 +91,9 @@ func TestBurst(t *testing.T) {
 		{"a heavy load in other goroutines", requestsEachMillisecond(50), maxDebt},
 		{"a light load with sleeps instead of empty turns", func(c *core) {
 			for range 1000 {
-				c.Slept(c.now+turnTime, c.requests+1)
-				c.Begin(c.now+ms, c.requests)
+				requests := c.requests + 1
+				c.Slept(c.now+turnTime, requests)
+				c.Begin(c.now+ms, requests)
 			}
 		}, maxSaved + maxDebt},
 		{"a pause within a storm", func(c *core) { c.Begin(1000*ms, 0) }, maxStep + maxDebt},
