@@ -15,6 +15,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/internal/contract/direct"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack/internal/loop"
 )
 
@@ -108,7 +109,16 @@ func refuseLeaders(t *testing.T, l *loop.Loop) (allow func()) {
 	}
 	allow = sync.OnceFunc(func() { close(allowed) })
 	t.Cleanup(allow)
+	// A poller that gives up the role runs one more turn, and a call does not spin during a turn.
+	testenv.WaitUntil(t, "the poller is parked", func() bool { return isPollerParked(l) })
 	return allow
+}
+
+func isPollerParked(l *loop.Loop) bool {
+	mu := private[sync.Mutex](l.Leaders(), "mu")
+	mu.Lock()
+	defer mu.Unlock()
+	return *private[bool](l.Leaders(), "pollerParked")
 }
 
 func TestReadReceivesBySpin(t *testing.T) {
