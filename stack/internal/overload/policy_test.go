@@ -111,6 +111,20 @@ func TestSYNQuota(t *testing.T) {
 	}
 }
 
+func TestShortPausesEarnTheirFullShareOfSYNs(t *testing.T) {
+	const pause = 110 * µs // five and a half SYNs
+	var p Policy
+	answered := 0
+	for i := range int64(10) {
+		p.Pause(i * pause)
+		p.Begin((i+1)*pause, false)
+		answered += p.SYNQuota(true, 100)
+	}
+	if answered != 55 {
+		t.Errorf("ten pauses have earned %d SYNs, want 55", answered)
+	}
+}
+
 func TestSYNsExpireOnlyInACrowd(t *testing.T) {
 	var p Policy
 	p.Begin(1000*ms, false)

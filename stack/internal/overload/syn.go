@@ -46,12 +46,15 @@ type synShare struct {
 	isPaused bool  // that turn has ended
 	pausedAt int64 // when it has ended
 	earned   int   // the SYNs that the last pause has earned
+	carry    int64 // the rest of that pause, which counts towards the next SYN
 }
 
 func (s *synShare) begin(now int64) {
 	s.earned = 0
 	if s.isPaused {
-		s.earned = int(min((now-s.pausedAt)/synInterval, mostSYNs))
+		waited := s.carry + now - s.pausedAt
+		s.earned = int(min(waited/synInterval, mostSYNs))
+		s.carry = waited % synInterval
 		s.isPaused = false
 	}
 }
