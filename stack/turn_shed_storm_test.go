@@ -355,6 +355,38 @@ func TestSleepingCoreRegainsSpareTime(t *testing.T) {
 	})
 }
 
+func TestSlowPacketIsNotChargedForOtherConnections(t *testing.T) {
+	h := newScriptedServer(t, 1)
+	ln, err := h.lib.Net().Listen("tcp", ":80")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	p := h.newPeer(t, strangerPort, 80)
+	p.sendSYN()
+	p.send(header.TCPFlagAck)
+
+	e := h.own
+	inFrozenTurn(e, func(receive func([]byte)) {
+		for range 2 { // the second segment makes an ACK due in this turn
+			segment := scriptedSegment(p.fields, 100)[hal.EthernetHeaderLen+iphdr.V4Len:]
+			receive(ipFrame(scriptedHost, iphdr.TCP, segment, header.TCPChecksumOffset))
+			p.fields.SeqNum += 100
+		}
+		e.receiveDiverted()
+		var ackIsPending []bool
+		setPacketClock(e, func() int64 {
+			ackIsPending = append(ackIsPending, e.flows.HasPendingAcks())
+			return 0
+		})
+		receive(udpFrame(scriptedHost, strangerPort, closedPort))
+		if !slices.Equal(ackIsPending, []bool{true, true}) {
+			t.Errorf("before and after the slow packet, the ACK is pending: %v", ackIsPending)
+		}
+	})
+	p.send(header.TCPFlagRst)
+}
+
 func TestCoreChargesTheFramesOfOtherCores(t *testing.T) {
 	h := newScriptedServer(t, 2)
 	first, second := h.all[0], h.all[1]
