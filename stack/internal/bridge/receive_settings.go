@@ -56,9 +56,11 @@ func (r *receiver) SetTransit(nic tcpip.NICID, t *iplayer.Transit) {
 	t.Attach(nic)
 }
 
-// CountFragments makes the bridge count the fragments that st drops because the rest of their
-// packet did not arrive. Call it before the first call of Receive.
-func (r *receiver) CountFragments(st *stack.Stack) {
+// SetStack tells the bridge its stack, whose IP protocols ip has wrapped. Only then does the bridge
+// keep track of incomplete packets, and use the workarounds of package iplayer. Call SetStack before
+// the first call of Receive.
+func (r *receiver) SetStack(st *stack.Stack, ip *iplayer.Wrapper) {
+	r.gvisor.ip = ip
 	r.gvisor.incomplete.stack = st
 	r.gvisor.incomplete.packets = map[fragmentID]*list.Element{}
 }

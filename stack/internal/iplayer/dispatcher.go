@@ -28,15 +28,8 @@ func (d *transportDispatcher) DeliverTransportPacket(transport tcpip.TransportPr
 		d.stack.Stats().TCP.InvalidSegmentsReceived.Increment()
 		return stack.TransportPacketHandled
 	}
-	if !pkt.RXChecksumValidated && pkt.NetworkProtocolNumber == header.IPv4ProtocolNumber {
-		// gVisor changes the header of a reassembled packet but not its checksum, and an ICMP error
-		// would quote it.
-		//
-		// Upstream cause (network/ipv4/ipv4.go): Reassembly changes the length and fragment fields of the
-		// header, but does not update the checksum. Proposed fix: Recompute the checksum.
-		ip := header.IPv4(pkt.NetworkHeader().Slice())
-		ip.SetChecksum(0)
-		ip.SetChecksum(^ip.CalculateChecksum())
+	if !d.checkReassembled(pkt) {
+		return stack.TransportPacketHandled
 	}
 	switch {
 	case d.isForKernel(transport, pkt):

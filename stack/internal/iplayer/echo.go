@@ -17,6 +17,9 @@ import (
 // request with a forged source address would make every host of the network reply to that address.
 func (d *transportDispatcher) DeliverTransportPacketWithDefaultHandlerResult(transport tcpip.TransportProtocolNumber, pkt *stack.PacketBuffer) (stack.TransportPacketDisposition, bool) {
 	if transport == header.ICMPv4ProtocolNumber {
+		if !d.checkReassembled(pkt) {
+			return stack.TransportPacketHandled, true
+		}
 		if pkt.NetworkPacketInfo.LocalAddressBroadcast || header.IsV4MulticastAddress(pkt.Network().DestinationAddress()) {
 			return stack.TransportPacketHandled, true
 		}

@@ -63,3 +63,20 @@ func (d *Shrinking) Info() hal.Info {
 	info.MTU = d.MTU
 	return info
 }
+
+// Send transmits a packet in one frame.
+func Send(t testing.TB, tx hal.TxQueue, packet []byte) {
+	t.Helper()
+	var fs [1]hal.Frame
+	n, err := tx.Alloc(fs[:], len(packet))
+	if n != 1 || err != nil {
+		t.Fatalf("Alloc: %d, %v", n, err)
+	}
+	copy(fs[0].Data, packet)
+	if n, err := tx.Tx(fs[:]); n != 1 || err != nil {
+		t.Fatalf("Tx: %d, %v", n, err)
+	}
+	if err := tx.Flush(); err != nil {
+		t.Fatal(err)
+	}
+}
