@@ -38,7 +38,7 @@ func TestCommandsOfDocuments(t *testing.T) {
 		}
 	}
 	for _, wrong := range []string{
-		"go tset", "go -C none test ./...", "go test ./none", "go test ./sim -bench Gossip|None", "go test ./api -run TestGolden",
+		"go tset", "go -C none test ./...", "go test ./none", "go test ./sim -bench RACK|None", "go test ./api -run TestGolden",
 		"go test ./script -run TestScripts/no_such_script", "go test ./api -sim.runs=2", "go test ./hal/dpdk -bench Null",
 		"go -C bench run . --none", "go run ./api", "go run ./cmd/ringtail none", "ringtail ss --none",
 		"go tool ringtail none",
