@@ -160,18 +160,18 @@ func Programs(t testing.TB, feature string, names ...string) {
 	Need(t, feature, err)
 }
 
-// guard is how long WaitUntil waits. It only ends a test that hangs. On a busy machine some tests wait for TCP's
-// third or fourth retransmission after a long one.
-const guard = 2 * time.Minute
+// Patience is how long a test waits for an event that must happen. It only ends a test that hangs.
+// On a busy machine some tests wait for TCP's third or fourth retransmission after a long one.
+const Patience = 2 * time.Minute
 
 // WaitUntil returns when cond holds, by the work of another goroutine, process or kernel. If it
 // never does, the test fails with what was expected. Call it from the goroutine of the test.
 func WaitUntil(t testing.TB, what string, cond func() bool) {
 	t.Helper()
-	end, pause := time.Now().Add(guard), 100*time.Microsecond
+	end, pause := time.Now().Add(Patience), 100*time.Microsecond
 	for !cond() {
 		if time.Now().After(end) {
-			t.Fatalf("not after %v: %s", guard, what)
+			t.Fatalf("not after %v: %s", Patience, what)
 		}
 		time.Sleep(pause)
 		pause = min(2*pause, 20*time.Millisecond) // cond may start a process
