@@ -46,7 +46,7 @@ func (t *Table) IsOffered(scope Scope) bool {
 }
 
 // Add makes a socket listen, and returns its port, which may be a closed one of this table. The host must listen
-// on the scope already. The caller must call StopListening or Remove before it closes the socket. The error is that of
+// on the scope already. The caller must call StopListening before it closes the socket. The error is that of
 // the listener's functions, or wraps EADDRINUSE.
 func (t *Table) Add(l Listener) (p *Port, err error) {
 	if t.gate != nil {

@@ -166,6 +166,9 @@ func (t *Table) Linger(p *Port) {
 
 // Remove gives a port up. Unless another process holds it, the kernel then resets the connections that the host
 // still has. It may be called again.
+//
+// The caller must have closed the port's socket. Without its sink, that socket would receive the segments
+// of an overlapping closed port, and the kernel would reset their connections.
 func (t *Table) Remove(p *Port) {
 	t.changing.Lock()
 	defer t.changing.Unlock()

@@ -31,6 +31,7 @@ var podTests = []struct {
 	{"PortsAreExclusive", testPortsAreExclusive},
 	{"DrainingKernelServer", testDrainingKernelServer},
 	{"PortOutlivesListener", testPortOutlivesListener},
+	{"SuccessorPauses", testSuccessorPauses},
 	{"Workers", testWorkers},
 	{"ReusePortBesideKernel", testReusePortBesideKernel},
 	{"KernelList", testKernelList},
@@ -87,16 +88,23 @@ func accept(t *testing.T, ln net.Listener) net.Conn {
 // exchange sends a message in each direction.
 func exchange(t *testing.T, a, b net.Conn) {
 	t.Helper()
+	check(t, tryExchange(a, b))
+}
+
+func tryExchange(a, b net.Conn) error {
 	for _, ends := range [][2]net.Conn{{a, b}, {b, a}} {
-		_, err := io.WriteString(ends[0], "hello")
-		check(t, err)
+		if _, err := io.WriteString(ends[0], "hello"); err != nil {
+			return err
+		}
 		got := make([]byte, 5)
-		_, err = io.ReadFull(ends[1], got)
-		check(t, err)
+		if _, err := io.ReadFull(ends[1], got); err != nil {
+			return err
+		}
 		if string(got) != "hello" {
-			t.Fatalf("read %q", got)
+			return fmt.Errorf("read %q", got)
 		}
 	}
+	return nil
 }
 
 func testTCP(t *testing.T, p pod) {

@@ -1,0 +1,78 @@
+package split_test
+
+import (
+	"net"
+	"testing"
+
+	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
+)
+
+// In these tests a successor listens on other addresses than its predecessor did. The kernel then
+// selects the successor's sockets for the segments of the predecessor's connections.
+
+// oldConnection returns both ends of a connection of a new host, whose listener on port 80 is closed.
+func (p pod) oldConnection(t *testing.T) (client, server net.Conn) {
+	ln := listen(t, p.open(t), ":80")
+	client = p.node.dial(t, "tcp", pod4, 80)
+	server = accept(t, ln)
+	check(t, ln.Close())
+	return client, server
+}
+
+// The old connection sends between the steps in which the successor takes the port and gives it up.
+func testSuccessorPauses(t *testing.T, p pod) {
+	if p.isBypass() {
+		return // an interface has only one XDP program
+	}
+	for _, socket := range []string{"tcp :80", "tcp4 :80", "tcp " + pod4 + ":80"} {
+		t.Run(socket, func(t *testing.T) {
+			client, server := p.oldConnection(t)
+			pauses := 0
+			successor := p.openPausing(t, func() {
+				pauses++
+				if err := tryExchange(client, server); err != nil {
+					t.Errorf("in pause %d: %v", pauses, err)
+				}
+			})
+			ln, err := listenOn(t, successor, socket)
+			check(t, err)
+			check(t, ln.Close())
+			check(t, successor.Close())
+			if pauses < 2 {
+				t.Errorf("the successor has paused %d times", pauses)
+			}
+			exchange(t, client, server)
+		})
+	}
+}
+
+// openPausing opens a host that calls pause whenever it changes the ports of its device.
+func (p pod) openPausing(t *testing.T, pause func()) *ringtail.Host {
+	device, err := hal.Open(p.config.HAL + "?addr=kernel")
+	check(t, err)
+	shared, _ := sharedaddr.Of(device)
+	p.config = ringtail.Config{Device: pausingDevice{device, pausingTap{shared.(sharedaddr.Tap), pause}}}
+	return p.open(t)
+}
+
+type pausingDevice struct {
+	hal.Device
+	tap pausingTap
+}
+
+func (d pausingDevice) Unwrap() hal.Device            { return d.Device }
+func (d pausingDevice) SharedAddr() sharedaddr.Device { return d.tap }
+
+type pausingTap struct {
+	sharedaddr.Tap
+	pause func()
+}
+
+func (p pausingTap) Join(j sharedaddr.Joiner) error { return j.JoinKernel(p) }
+
+func (p pausingTap) SetPorts(ports []sharedaddr.Port) error {
+	p.pause()
+	return p.Tap.SetPorts(ports)
+}
