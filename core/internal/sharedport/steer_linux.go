@@ -87,7 +87,10 @@ func (t *Table) steeringOf(p *Port) steering {
 	}
 	s.clients = digests(e.Clients)
 	s.wholePort = e.WholePort && p.isListening || awaitsFilter
-	s.knowsHostPorts, s.hostPorts = e.KnowsHostPorts, e.HostPorts
+	// The gate cannot list the connections of other processes.
+	if !slices.ContainsFunc(t.overlapping(p.scope), (*Port).hasOtherMembers) {
+		s.knowsHostPorts, s.hostPorts = e.KnowsHostPorts, e.HostPorts
+	}
 	return s
 }
 

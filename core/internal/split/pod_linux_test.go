@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
@@ -100,6 +102,12 @@ func (p pod) open(t *testing.T) *ringtail.Host {
 
 // isBypass reports whether the device takes its packets away from the kernel.
 func (p pod) isBypass() bool { return strings.HasPrefix(p.config.HAL, "afxdp:") }
+
+func hasNetAdmin(t *testing.T) bool {
+	has, err := unix.PrctlRetInt(unix.PR_CAPBSET_READ, unix.CAP_NET_ADMIN, 0, 0, 0)
+	check(t, err)
+	return has != 0
+}
 
 // A namespace is the file of a network namespace.
 type namespace string

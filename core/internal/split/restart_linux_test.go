@@ -11,8 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
@@ -197,9 +195,7 @@ func testReusePortBesideKernel(t *testing.T, p pod) {
 
 // While the kernel tracks connections, a port passes between hosts that leave it to the kernel, and one that does not.
 func testRestartsWhileTracked(t *testing.T, p pod) {
-	hasNetAdmin, err := unix.PrctlRetInt(unix.PR_CAPBSET_READ, unix.CAP_NET_ADMIN, 0, 0, 0)
-	check(t, err)
-	if p.isBypass() || hasNetAdmin == 0 {
+	if p.isBypass() || !hasNetAdmin(t) {
 		return // afxdp: ignores the tracking, and nft needs the capability
 	}
 	testenv.Programs(t, "packet", "nft")
@@ -236,7 +232,7 @@ func testRestartsWhileTracked(t *testing.T, p pod) {
 	// The third host still has a connection, so the ACK for a cookie is sunk until all hosts have marked it.
 	check(t, os.WriteFile("/proc/sys/net/ipv4/tcp_syncookies", []byte("2"), 0))
 	conn := p.node.dial(t, "tcp", pod4, 80)
-	_, err = conn.Write([]byte("x"))
+	_, err := conn.Write([]byte("x"))
 	check(t, err)
 	check(t, old.(interface{ SetDeadline(time.Time) error }).SetDeadline(time.Now().Add(patience)))
 	accept(t, old)

@@ -32,6 +32,7 @@ var podTests = []struct {
 	{"DrainingKernelServer", testDrainingKernelServer},
 	{"PortOutlivesListener", testPortOutlivesListener},
 	{"SuccessorPauses", testSuccessorPauses},
+	{"SuccessorHandsOver", testSuccessorHandsOver},
 	{"Workers", testWorkers},
 	{"ReusePortBesideKernel", testReusePortBesideKernel},
 	{"KernelList", testKernelList},

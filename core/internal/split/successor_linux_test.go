@@ -2,7 +2,9 @@ package split_test
 
 import (
 	"net"
+	"os/exec"
 	"testing"
+	"time"
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/hal"
@@ -75,4 +77,24 @@ func (p pausingTap) Join(j sharedaddr.Joiner) error { return j.JoinKernel(p) }
 func (p pausingTap) SetPorts(ports []sharedaddr.Port) error {
 	p.pause()
 	return p.Tap.SetPorts(ports)
+}
+
+// The successor hands a client over to the kernel, and that client still has a connection to the predecessor.
+func testSuccessorHandsOver(t *testing.T, p pod) {
+	if p.isBypass() || !hasNetAdmin(t) {
+		return // an interface has only one XDP program, and ip needs the capability
+	}
+	oldClient, oldServer := p.oldConnection(t)
+	successor := p.open(t)
+	ln, err := listenOn(t, successor, "tcp4 :80")
+	check(t, err)
+	check(t, exec.Command("ip", "route", "add", node4, "dev", "eth0", "advmss", "20").Run())
+	defer func() { check(t, exec.Command("ip", "route", "del", node4).Run()) }()
+	wantServed(t, successor, ln, []client{{from: p.node, to: pod4, byHost: false}})
+
+	// Within two seconds of the handover, the successor lists its connections and changes its BPF program.
+	for range 25 {
+		time.Sleep(100 * time.Millisecond)
+		exchange(t, oldClient, oldServer)
+	}
 }
