@@ -57,3 +57,28 @@ func TestOversizedPacketsAreDropped(t *testing.T) {
 		}
 	}
 }
+
+// padding returns an IPv6 header of size bytes whose options are all padding.
+func padding(next uint8, size int) []byte {
+	return append([]byte{next, byte(size/8 - 1)}, make([]byte, size-2)...)
+}
+
+const destinationOptions = 60
+
+// The bytes that follow an IPv6 packet in its frame reach no socket, also behind extension headers.
+func TestTrailerIsCutOff(t *testing.T) {
+	onBothTCPs(t, Config{}, "IPv6", func(t *testing.T, c *testPeer) {
+		send := func(next uint8, body []byte, offset int, more bool) {
+			frame := c.frames.packet(c.peerAddr.Addr(), c.hostAddr.Addr(), next, body, offset, more, 1)
+			c.send(append(frame, "trailer"...))
+			c.settle()
+		}
+		send(destinationOptions, append(padding(6, 8), c.segment(ack, []byte("whole"))...), 0, false)
+		c.mustRead("whole")
+
+		segment := c.segment(ack, []byte("in two fragments"))
+		send(6, segment[:24], 0, true)
+		send(6, segment[24:], 24, false)
+		c.mustRead("in two fragments")
+	})
+}

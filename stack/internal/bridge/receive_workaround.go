@@ -3,7 +3,9 @@ package bridge
 import (
 	"math"
 
+	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
@@ -30,4 +32,20 @@ func (in *gvisorInput) mayBeOversized(h *offload.Headers, first []byte) bool {
 		return in.ip == nil && !hasBasicHeaders(h)
 	}
 	return header.IPv4MinimumSize+offset+h.Total-h.L4 > math.MaxUint16
+}
+
+// copyPacket copies a packet into gVisor's memory, without the bytes that follow it in its frames.
+//
+// Upstream cause (header/parse/parse.go): IPv6 cuts the payload to a length that includes the
+// extension headers, so it keeps as many bytes of a trailer. Upstream has fixed that in
+// v0.0.0-20261203234649-79e94b173005.
+func copyPacket(h *offload.Headers, chain []hal.Frame) *buffer.View {
+	v := buffer.NewView(hal.PacketLen(chain))
+	for i := range chain {
+		v.Write(chain[i].Data)
+	}
+	if h.Version != 0 {
+		v.CapLength(h.Total)
+	}
+	return v
 }
