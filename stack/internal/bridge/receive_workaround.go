@@ -14,9 +14,22 @@ import (
 // isHarmful reports whether a packet must be dropped as malformed, although gVisor would accept it.
 func (in *gvisorInput) isHarmful(h *offload.Headers, first []byte) bool {
 	if !h.Fragment {
-		return false
+		return hasLongHeaders(h)
 	}
-	return isFragmentWithoutAllHeaders(h, first) || in.mayBeOversized(h, first)
+	return hasLongHeaders(h) || isFragmentWithoutAllHeaders(h, first) || in.mayBeOversized(h, first)
+}
+
+// hasLongHeaders reports whether a packet has more than 1,280 bytes of IPv6 headers. RFC 8504, section
+// 5.3, allows such a limit, and gVisor panics when it forwards such a packet.
+//
+// Upstream cause (network/ipv6/ipv6.go): handleForwardingError does not expect the
+// ErrMalformedHeader of calculateNetworkMTU. Proposed fix: Count unknown errors.
+func hasLongHeaders(h *offload.Headers) bool {
+	end := h.L4
+	if h.Proto == uint8(header.IPv6NoNextHeaderIdentifier) && h.Version == 6 && !h.Fragment {
+		end = h.Total // gVisor takes the payload for a part of the headers
+	}
+	return end-h.L3 > header.IPv6MinimumMTU
 }
 
 // mayBeOversized reports whether an IPv4 fragment can make its packet longer than 65,535 bytes.
