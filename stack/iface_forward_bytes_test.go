@@ -1,11 +1,17 @@
 package stack
 
 import (
+	"bytes"
+	"fmt"
 	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
 // A testRouter is a host that forwards packets back to the link from which they came.
@@ -65,5 +71,93 @@ func TestRouterDropsLongHeaders(t *testing.T) {
 		if len(r.forwarded) != test.forwarded || drops != 1-test.forwarded {
 			t.Errorf("header %d of %d bytes: %d forwarded, %d dropped", test.protocol, len(test.body), len(r.forwarded), drops)
 		}
+	}
+}
+
+// datagram returns a UDP datagram of size bytes from the router's client.
+func (r *testRouter) datagram(size int) []byte {
+	udp := header.UDP(bytes.Repeat([]byte{0x55}, size))
+	udp.Encode(&header.UDPFields{SrcPort: 9, DstPort: 9, Length: uint16(size)})
+	putSum(udp, size, 6, 17, r.from, r.to)
+	return udp
+}
+
+// A router changes only the TTL of a packet, also if the program has used its gVisor stack.
+func TestRouterKeepsThePayload(t *testing.T) {
+	for _, family := range families {
+		for _, isInspected := range []bool{false, true} {
+			r := newTestRouter(t, Config{}, family, 1500)
+			if isInspected {
+				r.h.own.withStack(func(*stack.Stack) {})
+			}
+			datagram := r.datagram(96)
+			sent := map[string]func() []byte{
+				"a datagram":          func() []byte { return r.forward(17, datagram, 0, false) },
+				"a first fragment":    func() []byte { return r.forward(17, datagram[:48], 0, true) },
+				"a last fragment":     func() []byte { return r.forward(17, datagram[48:], 48, false) },
+				"a fragment of TCP":   func() []byte { return r.forward(6, datagram[48:], 48, false) },
+				"bytes after the UDP": func() []byte { return r.forward(17, slices.Concat(datagram, []byte("surplus")), 0, false) },
+			}
+			if family == "IPv6" {
+				sent["an extension header"] = func() []byte { return r.forward(destinationOptions, append(padding(17, 8), datagram...), 0, false) }
+			} else {
+				sent["no checksum"] = func() []byte { return r.forward(17, slices.Concat(datagram[:6], []byte{0, 0}, datagram[8:]), 0, false) }
+				sent["an ICMP error without an MTU"] = func() []byte {
+					icmp := slices.Concat([]byte{3, 4, 0, 0, 0, 0, 0, 0}, udp4(netip.AddrPortFrom(r.to, 9), netip.AddrPortFrom(r.from, 9), make([]byte, 1400))[:28])
+					putSum(icmp, len(icmp), 2, 1, r.from, r.to)
+					return r.forward(1, icmp, 0, false)
+				}
+			}
+			for name, send := range sent {
+				r.forwarded = nil
+				want := withLowerTTL(send()[hal.EthernetHeaderLen:])
+				if len(r.forwarded) != 1 || !bytes.Equal(r.forwarded[0][hal.EthernetHeaderLen:], want) {
+					t.Errorf("%s, inspected %v, %s: forwarded %x, want %x", family, isInspected, name, r.forwarded, want)
+				}
+			}
+		}
+	}
+}
+
+// withLowerTTL decrements the TTL of an IP packet in place.
+func withLowerTTL(packet []byte) []byte {
+	if header.IPVersion(packet) == header.IPv6Version {
+		header.IPv6(packet).SetHopLimit(header.IPv6(packet).HopLimit() - 1)
+		return packet
+	}
+	ip := header.IPv4(packet)
+	ip.SetTTL(ip.TTL() - 1)
+	ip.SetChecksum(0)
+	ip.SetChecksum(^ip.CalculateChecksum())
+	return packet
+}
+
+// The fragments that a router makes of fragments keep their ID, and add up to the datagram.
+func TestRouterSplitsFragments(t *testing.T) {
+	r := newTestRouter(t, Config{}, "IPv4", 1280)
+	datagram := r.datagram(3000)
+	for _, fragment := range (stacktest.IPv4{From: r.from, To: r.to, Protocol: 17, Payload: datagram}).Fragments(1480) {
+		r.send(ether(r.mac(), hal.MAC{2}, 0x0800, fragment))
+	}
+	r.settle()
+	var payload []byte
+	var got []string
+	for _, frame := range r.forwarded {
+		ip := header.IPv4(frame[hal.EthernetHeaderLen:])
+		payload = append(payload, ip.Payload()...)
+		got = append(got, fmt.Sprint(ip.ID(), ip.FragmentOffset(), ip.More(), ip.IsChecksumValid()))
+	}
+	want := []string{"0 0 true true", "0 1256 true true", "0 1480 true true", "0 2736 true true", "0 2960 false true"}
+	if !slices.Equal(got, want) || !bytes.Equal(payload, datagram) {
+		t.Errorf("IDs, offsets, flags and checksums: %q; the payload is unchanged: %v", got, bytes.Equal(payload, datagram))
+	}
+}
+
+// gVisor would take a datagram with surplus bytes for short enough.
+func TestRouterRefusesLongSurplus(t *testing.T) {
+	r := newTestRouter(t, Config{}, "IPv6", 1280)
+	r.forward(17, append(r.datagram(96), make([]byte, 1300)...), 0, false)
+	if s := r.h.Stats().IP; len(r.forwarded) != 0 || s.NotForwarded != 1 {
+		t.Errorf("%d packets forwarded; %+v", len(r.forwarded), s)
 	}
 }

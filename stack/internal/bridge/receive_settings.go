@@ -60,7 +60,8 @@ func (r *receiver) SetTransit(nic tcpip.NICID, t *iplayer.Transit) {
 // keep track of incomplete packets, and use the workarounds of package iplayer. Call SetStack before
 // the first call of Receive.
 func (r *receiver) SetStack(st *stack.Stack, ip *iplayer.Wrapper) {
+	r.gvisor.stack = st
 	r.gvisor.ip = ip
-	r.gvisor.incomplete.stack = st
+	r.gvisor.incomplete.clock = st.Clock()
 	r.gvisor.incomplete.packets = map[fragmentID]*list.Element{}
 }
