@@ -1,10 +1,15 @@
 package stack
 
 import (
+	"bytes"
+	"encoding/binary"
 	"fmt"
+	"net/netip"
 	"slices"
 	"testing"
+	"time"
 
+	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -81,4 +86,68 @@ func TestTrailerIsCutOff(t *testing.T) {
 		send(6, segment[24:], 24, false)
 		c.mustRead("in two fragments")
 	})
+}
+
+// sendQuery sends an IGMPv3 or MLDv2 query for a group, in fragments of size bytes. The query has 64
+// sources that no other value of n has, and allows the longest delay.
+func (c *testPeer) sendQuery(group netip.Addr, n, size int) {
+	const sources = 64
+	from, protocol := c.peerAddr.Addr(), uint8(header.IGMPProtocolNumber)
+	query := slices.Concat([]byte{0x11, 0xff, 0, 0}, group.AsSlice(), []byte{2, 125, 0, sources})
+	if group.Is6() {
+		from, protocol = netip.MustParseAddr("fe80::2"), uint8(header.ICMPv6ProtocolNumber)
+		query = slices.Concat([]byte{130, 0, 0, 0, 0xff, 0xff, 0, 0}, group.AsSlice(), []byte{2, 125, 0, sources})
+	}
+	for k := range sources {
+		query = append(query, make([]byte, group.BitLen()/8-4)...)
+		query = binary.BigEndian.AppendUint32(query, uint32(n*sources+k))
+	}
+	if group.Is4() {
+		binary.BigEndian.PutUint16(query[2:], ^sum(0, query))
+		routerAlert := []byte{0x94, 4, 0, 0}
+		c.sendIPv4(stacktest.IPv4{From: from, To: group, Protocol: protocol, TTL: 1, Options: routerAlert, Payload: query}.Fragments(size)...)
+		return
+	}
+	putSum(query, len(query), 2, protocol, from, group)
+	for offset := 0; offset < len(query); offset += size {
+		end := min(offset+size, len(query))
+		frame := c.frames.packet(from, group, protocol, query[offset:end], offset, end < len(query), 1)
+		ip := header.IPv6(frame[14:])
+		routerAlert := []byte{ip.NextHeader(), 0, 5, 2, 0, 0, 1, 0}
+		ip.SetNextHeader(uint8(header.IPv6HopByHopOptionsExtHdrIdentifier))
+		ip.SetPayloadLength(ip.PayloadLength() + uint16(len(routerAlert)))
+		ip.SetHopLimit(1)
+		c.send(slices.Insert(frame, 14+header.IPv6MinimumSize, routerAlert...))
+		c.settle()
+	}
+}
+
+// A host answers a query with sources, but does not record them. It drops a query in fragments.
+func TestGroupQueriesTakeNoMemory(t *testing.T) {
+	for family, group := range map[string]netip.Addr{"IPv4": netip.MustParseAddr("239.1.2.3"), "IPv6": netip.MustParseAddr("ff05::9")} {
+		for _, size := range []int{1400, 128} {
+			c := newWorld(t, 1).newPeer(Config{}, family)
+			s := c.do(api.Request{Kind: api.KindSocket, Network: api.UDP}).NewSock
+			c.do(api.Request{Kind: api.KindJoin, Sock: s, Addr: netip.AddrPortFrom(group, 0)})
+			c.pass(time.Minute) // the reports of the new member
+			reports := 0
+			c.stations = append(c.stations, func(frame []byte) {
+				if bytes.Contains(frame, group.AsSlice()) {
+					reports++
+				}
+			})
+			before := liveHeap()
+			for n := range 2000 {
+				c.sendQuery(group, n, size)
+			}
+			if grown := liveHeap() - before; grown > 1<<20 {
+				t.Errorf("%s, fragments of %d bytes: 128,000 sources have taken %d bytes", family, size, grown)
+			}
+			c.pass(3 * time.Hour)
+			isWhole := size == 1400
+			if drops := c.drops("rx-malformed"); (reports > 0) != isWhole || (drops == 0) != isWhole {
+				t.Errorf("%s, fragments of %d bytes: %d reports, %d drops", family, size, reports, drops)
+			}
+		}
+	}
 }

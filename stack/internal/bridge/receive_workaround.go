@@ -16,7 +16,7 @@ func (in *gvisorInput) isHarmful(h *offload.Headers, first []byte) bool {
 	if !h.Fragment {
 		return hasLongHeaders(h)
 	}
-	return hasLongHeaders(h) || isFragmentWithoutAllHeaders(h, first) || in.mayBeOversized(h, first)
+	return hasLongHeaders(h) || isFragmentWithoutAllHeaders(h, first) || in.mayBeOversized(h, first) || isFragmentedQuery(h, first)
 }
 
 // hasLongHeaders reports whether a packet has more than 1,280 bytes of IPv6 headers. RFC 8504, section
@@ -61,4 +61,14 @@ func copyPacket(h *offload.Headers, chain []hal.Frame) *buffer.View {
 		v.CapLength(h.Total)
 	}
 	return v
+}
+
+// rewrite changes a control message for this host that gVisor would process wrongly.
+func (in *gvisorInput) rewrite(h *offload.Headers, packet []byte) {
+	switch {
+	case h.ICMPType == uint8(header.ICMPv4DstUnreachable) && !in.isForOtherHost(h):
+		assumeMTU(h, packet)
+	case mayBeQuery(h) && !in.isForOtherHost(h):
+		removeSources(h, packet)
+	}
 }

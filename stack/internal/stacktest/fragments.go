@@ -1,6 +1,7 @@
 package stacktest
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -13,6 +14,7 @@ type IPv4 struct {
 	From, To netip.Addr
 	Protocol uint8
 	ID       uint16
+	TTL      uint8  // 0 means 64
 	Options  []byte // only the first fragment has them; their length is a multiple of 4
 	Payload  []byte
 }
@@ -25,7 +27,7 @@ func (p IPv4) Fragments(size int) (fragments [][]byte) {
 		end := min(offset+size, len(p.Payload))
 		f := header.IPv4(slices.Concat(make([]byte, header.IPv4MinimumSize), options, p.Payload[offset:end]))
 		fields := header.IPv4Fields{
-			TotalLength: uint16(len(f)), ID: p.ID, FragmentOffset: uint16(offset), TTL: 64, Protocol: p.Protocol,
+			TotalLength: uint16(len(f)), ID: p.ID, FragmentOffset: uint16(offset), TTL: cmp.Or(p.TTL, 64), Protocol: p.Protocol,
 			SrcAddr: tcpip.AddrFrom4(p.From.As4()), DstAddr: tcpip.AddrFrom4(p.To.As4()),
 		}
 		if end < len(p.Payload) {

@@ -1,0 +1,54 @@
+package bridge
+
+import (
+	"encoding/binary"
+
+	"github.com/ringtail-net/ringtail/hal/offload"
+	"gvisor.dev/gvisor/pkg/tcpip/checksum"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
+)
+
+// gVisor records all sources of an IGMPv3 or MLDv2 query until its report is due, which may be hours
+// later. It never reads them: a host has no source filters, and reports the whole group. So the bridge
+// removes the sources. RFC 3376, section 9.1, and RFC 3810, section 10.1, allow a host to record only
+// some.
+//
+// Upstream cause (network/internal/ip/generic_multicast_protocol.go): queriedIncludeSources has no
+// limit. Proposed fix: Remove that map.
+
+// isFragmentedQuery reports whether a fragment is a part of an IGMP message, or begins an MLD query.
+// removeSources would miss such a query. A real query fits the MTU (RFC 3376, section 4.1.8; RFC 3810,
+// section 5.1.10).
+func isFragmentedQuery(h *offload.Headers, first []byte) bool {
+	if h.Version == 4 {
+		return h.Proto == uint8(header.IGMPProtocolNumber)
+	}
+	proto, at, ok := upperLayer(h, first)
+	isICMP := ok && proto == uint8(header.ICMPv6ProtocolNumber) && at < len(first)
+	return isICMP && header.ICMPv6(first[at:]).Type() == header.ICMPv6MulticastListenerQuery
+}
+
+// mayBeQuery reports whether a packet is an IGMP message or an MLD query.
+func mayBeQuery(h *offload.Headers) bool {
+	if h.Version == 4 {
+		return h.Proto == uint8(header.IGMPProtocolNumber)
+	}
+	return h.ICMPType == uint8(header.ICMPv6MulticastListenerQuery)
+}
+
+// removeSources sets the number of sources of a query to zero. It leaves the other messages of
+// mayBeQuery unchanged.
+func removeSources(h *offload.Headers, packet []byte) {
+	message := packet[h.L4:]
+	size := header.ICMPv6HeaderSize + header.MLDv2QueryMinimumSize
+	if h.Version == 4 {
+		size = header.IGMPv3QueryMinimumSize
+	}
+	if len(message) < size || h.Version == 4 && header.IGMP(message).Type() != header.IGMPMembershipQuery {
+		return
+	}
+	// In both protocols, the checksum follows the first two bytes, and the count precedes the sources.
+	sum, count := message[2:4], message[size-2:size]
+	checksum.Put(sum, checksum.Combine(binary.BigEndian.Uint16(sum), binary.BigEndian.Uint16(count)))
+	clear(count)
+}
