@@ -3,7 +3,6 @@ package bridge
 import (
 	"math"
 
-	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -47,28 +46,21 @@ func (in *gvisorInput) mayBeOversized(h *offload.Headers, first []byte) bool {
 	return header.IPv4MinimumSize+offset+h.Total-h.L4 > math.MaxUint16
 }
 
-// copyPacket copies a packet into gVisor's memory, without the bytes that follow it in its frames.
+// correct changes the copy of a packet where gVisor would process it wrongly. It removes the bytes
+// that have followed the packet in its frame, and rewrites some control messages for this host.
 //
 // Upstream cause (header/parse/parse.go): IPv6 cuts the payload to a length that includes the
 // extension headers, so it keeps as many bytes of a trailer. Upstream has fixed that in
 // v0.0.0-20261203234649-79e94b173005.
-func copyPacket(h *offload.Headers, chain []hal.Frame) *buffer.View {
-	v := buffer.NewView(hal.PacketLen(chain))
-	for i := range chain {
-		v.Write(chain[i].Data)
+func (in *gvisorInput) correct(h *offload.Headers, v *buffer.View) {
+	if h.Version == 0 {
+		return
 	}
-	if h.Version != 0 {
-		v.CapLength(h.Total)
-	}
-	return v
-}
-
-// rewrite changes a control message for this host that gVisor would process wrongly.
-func (in *gvisorInput) rewrite(h *offload.Headers, packet []byte) {
+	v.CapLength(h.Total)
 	switch {
 	case h.ICMPType == uint8(header.ICMPv4DstUnreachable) && !in.isForOtherHost(h):
-		assumeMTU(h, packet)
+		assumeMTU(h, v.AsSlice())
 	case mayBeQuery(h) && !in.isForOtherHost(h):
-		removeSources(h, packet)
+		removeSources(h, v.AsSlice())
 	}
 }

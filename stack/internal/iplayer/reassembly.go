@@ -17,15 +17,17 @@ import (
 // Proposed fix: Include the first fragment's header in the limit, as upstream does since
 // v0.0.0-20261203234649-79e94b173005, and recompute the checksum.
 func (d *transportDispatcher) checkReassembled(pkt *stack.PacketBuffer) (ok bool) {
-	if pkt.RXChecksumValidated || pkt.NetworkProtocolNumber != header.IPv4ProtocolNumber {
-		return true // the bridge has verified all packets except fragments
+	if pkt.NetworkProtocolNumber != header.IPv4ProtocolNumber {
+		return true
 	}
 	ip := header.IPv4(pkt.NetworkHeader().Slice())
 	if len(ip)+len(pkt.TransportHeader().Slice())+pkt.Data().Size() > math.MaxUint16 {
 		d.stack.Stats().IP.MalformedPacketsReceived.Increment()
 		return false
 	}
-	ip.SetChecksum(0)
-	ip.SetChecksum(^ip.CalculateChecksum())
+	if !pkt.RXChecksumValidated { // the bridge has verified all packets except fragments
+		ip.SetChecksum(0)
+		ip.SetChecksum(^ip.CalculateChecksum())
+	}
 	return true
 }
