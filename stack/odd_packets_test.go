@@ -151,3 +151,45 @@ func TestGroupQueriesTakeNoMemory(t *testing.T) {
 		}
 	}
 }
+
+// An old fragment does not complete a new datagram with the same ID, once more than 64 other fragments
+// have come from its source.
+func TestStaleFragmentIsForgotten(t *testing.T) {
+	for _, test := range []struct {
+		name        string
+		pause       time.Duration // between an even older fragment and the old one
+		others      int
+		othersFrom  string
+		want        string
+		wantDropped uint64
+	}{
+		{"64 other fragments", 0, 64, "10.0.0.2", "new.....old.....", 0},
+		{"65 other fragments", 0, 65, "10.0.0.2", "new.....new.....", 1},
+		{"65 fragments of another source", 0, 65, "10.0.0.3", "new.....old.....", 0},
+		{"an ID that has timed out before", 59 * time.Second, 65, "10.0.0.2", "new.....new.....", 2},
+	} {
+		c := newWorld(t, 1).newPeer(Config{}, "IPv4")
+		s := c.do(api.Request{Kind: api.KindSocket, Network: api.UDP}).NewSock
+		c.do(api.Request{Kind: api.KindBind, Sock: s, Addr: c.hostAddr})
+		fragments := func(from netip.Addr, id uint16, text string) [][]byte {
+			withoutChecksum := append([]byte{0, 9, 0, 80, 0, 24, 0, 0}, text+text...)
+			return stacktest.IPv4{From: from, To: c.hostAddr.Addr(), Protocol: 17, ID: id, Payload: withoutChecksum}.Fragments(16)
+		}
+		old := fragments(c.peerAddr.Addr(), 7, "old.....")[1]
+		if test.pause > 0 {
+			c.sendIPv4(old)
+			c.pass(test.pause)
+		}
+		c.sendIPv4(old)
+		c.pass(2 * time.Second)
+		for n := range test.others {
+			c.sendIPv4(fragments(netip.MustParseAddr(test.othersFrom), uint16(100+n), "other...")[0])
+		}
+		c.sendIPv4(fragments(c.peerAddr.Addr(), 7, "new.....")...)
+		got := make([]byte, 16)
+		c.do(api.Request{Kind: api.KindRead, Sock: s, Bufs: [][]byte{got}})
+		if dropped := c.drops("rx-incomplete-fragments"); string(got) != test.want || dropped != test.wantDropped {
+			t.Errorf("%s: read %q after %d drops, want %q after %d", test.name, got, dropped, test.want, test.wantDropped)
+		}
+	}
+}

@@ -1,7 +1,6 @@
 package bridge
 
 import (
-	"container/list"
 	"net/netip"
 
 	"github.com/ringtail-net/ringtail/hal"
@@ -62,6 +61,5 @@ func (r *receiver) SetTransit(nic tcpip.NICID, t *iplayer.Transit) {
 func (r *receiver) SetStack(st *stack.Stack, ip *iplayer.Wrapper) {
 	r.gvisor.stack = st
 	r.gvisor.ip = ip
-	r.gvisor.incomplete.clock = st.Clock()
-	r.gvisor.incomplete.packets = map[fragmentID]*list.Element{}
+	r.gvisor.incomplete.init(st.Clock())
 }

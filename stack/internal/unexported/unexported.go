@@ -51,3 +51,16 @@ func (f Field[S, T]) Of(s *S) *T {
 	}
 	return (*T)(at)
 }
+
+// Value returns a field of the struct that s points to, for a type that the caller cannot import.
+// The exported methods of the result can be called. It returns an error if there is no such field.
+func Value(s reflect.Value, name string) (reflect.Value, error) {
+	if s.Kind() != reflect.Pointer || s.Elem().Kind() != reflect.Struct {
+		return reflect.Value{}, fmt.Errorf("%v is no pointer to a struct", s.Type())
+	}
+	f := s.Elem().FieldByName(name)
+	if !f.IsValid() {
+		return reflect.Value{}, fmt.Errorf("%v has no field %s", s.Type(), name)
+	}
+	return reflect.NewAt(f.Type(), f.Addr().UnsafePointer()).Elem(), nil
+}
