@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
+	"gvisor.dev/gvisor/pkg/log"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
@@ -192,4 +194,35 @@ func TestStaleFragmentIsForgotten(t *testing.T) {
 			t.Errorf("%s: read %q after %d drops, want %q after %d", test.name, got, dropped, test.want, test.wantDropped)
 		}
 	}
+}
+
+// A loggedLines counts the lines of gVisor's global logger.
+type loggedLines struct{ atomic.Int32 }
+
+func (l *loggedLines) Emit(int, log.Level, time.Time, string, ...any) { l.Add(1) }
+
+// A packet from a device with a loopback address reaches no socket, and gVisor does not report it.
+func TestMartiansAreDroppedQuietly(t *testing.T) {
+	// gVisor's logger for these packets keeps a pointer to the first global logger.
+	var lines loggedLines
+	logger := log.Log()
+	emitter := logger.Emitter
+	logger.Emitter = &lines
+	defer func() { logger.Emitter = emitter }()
+
+	forEachTCP(t, func(t *testing.T, cfg Config) {
+		c := newWorld(t, 1).newPeer(cfg, "IPv4")
+		c.listen()
+		s := c.do(api.Request{Kind: api.KindSocket, Network: api.UDP}).NewSock
+		c.do(api.Request{Kind: api.KindBind, Sock: s, Addr: netip.MustParseAddrPort("[::]:80")})
+		local := netip.MustParseAddrPort("127.0.0.1:80")
+		for _, ends := range [][2]netip.AddrPort{{local, c.hostAddr}, {c.peerAddr, local}} {
+			c.sendIPv4(udp4(ends[0], ends[1], nil))
+			c.send(synFrame(c.world.mac(), ends[0].Addr(), ends[1].Addr()))
+			c.settle()
+		}
+		if ip := c.h.Stats().IP; ip.BadSource != 2 || ip.OtherAddress != 2 || ip.PacketsIn != 4 || lines.Load() != 0 {
+			t.Errorf("gVisor has logged %d lines; %+v", lines.Load(), ip)
+		}
+	})
 }
