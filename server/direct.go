@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/ringtail-net/ringtail/internal/base/fatal"
 	"github.com/ringtail-net/ringtail/internal/base/friend"
 	"github.com/ringtail-net/ringtail/internal/base/prefetch"
 	"github.com/ringtail-net/ringtail/internal/contract/direct"
@@ -77,19 +78,25 @@ func (d *directCalls) executeCalls() {
 		return
 	}
 	d.callers, d.spare = d.spare[:0], conns
+	d.executeLocked(conns)
+	for _, c := range conns {
+		c.callsDone()
+	}
+	clear(conns)
+}
+
+// executeLocked is the part of executeCalls that locks the core.
+func (d *directCalls) executeLocked(conns []*Conn) {
 	when := direct.Later
 	if len(conns) == 1 {
 		when = direct.Now
 	}
 	d.core.Lock()
+	defer fatal.OnPanic()
 	for _, c := range conns {
 		c.declined = c.execute(when)
 	}
 	d.core.Unlock()
-	for _, c := range conns {
-		c.callsDone()
-	}
-	clear(conns)
 }
 
 func (c *Conn) execute(when direct.When) (declined calls) {
@@ -139,7 +146,19 @@ func (d *directCalls) handleArrivals() {
 	if d.core == nil {
 		return
 	}
+	d.takeArrivals()
+	for i := range d.taken {
+		d.taken[i].handle()
+	}
+	if len(d.taken) > maxSpareArrivals {
+		d.taken = slices.Clone(d.taken[:maxSpareArrivals])
+	}
+}
+
+// takeArrivals locks the core, and moves the arrivals to d.taken.
+func (d *directCalls) takeArrivals() {
 	d.core.Lock()
+	defer fatal.OnPanic()
 	d.taken, d.arrived = d.arrived, d.taken[:0]
 	for i := range d.taken {
 		if a := &d.taken[i]; len(a.data) >= minSegment {
@@ -147,12 +166,6 @@ func (d *directCalls) handleArrivals() {
 		}
 	}
 	d.core.Unlock()
-	for i := range d.taken {
-		d.taken[i].handle()
-	}
-	if len(d.taken) > maxSpareArrivals {
-		d.taken = slices.Clone(d.taken[:maxSpareArrivals])
-	}
 }
 
 // addLaterSegments lets the handler read a request of a few segments in place. The core is locked.

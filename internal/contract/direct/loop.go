@@ -6,6 +6,7 @@ import "sync"
 // so needs no op, token or completion for them. The loop locks the core once for a batch of calls:
 //
 //	core.Lock()
+//	defer fatal.OnPanic()
 //	for _, c := range batch {
 //		c.isSent = c.stream.SendHeld(c.response, false, direct.Later)
 //		c.isAwaited = c.stream.AwaitHeld(c)
