@@ -1,13 +1,12 @@
 package leader
 
 import (
-	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
 )
 
-// These tests count the switches of goroutines that the heuristics save.
+// These tests check the decisions by which the heuristics save switches of goroutines.
 
 // While a caller receives before each wait, the poller does not lead. Otherwise each packet would wake it.
 func TestTouchKeepsThePollerStandingBy(t *testing.T) {
@@ -61,37 +60,20 @@ func TestPollingKeepsTheRoleOpen(t *testing.T) {
 	})
 }
 
-// A signallingDevice signals a waiter in each turn.
-type signallingDevice struct {
-	*device
-	signal func()
-}
-
-func (d signallingDevice) Turn() bool {
-	d.signal()
-	return true
-}
-
 // A leader whose turn was for a follower leaves the role to that follower, whose next packet then wakes no other goroutine.
 func TestLeaderLeavesTheRoleToTheGoroutineItHasWoken(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // the follower must not run before the leader has decided
-	synctest.Test(t, func(t *testing.T) {
-		d := &device{t: t, wakes: make(chan struct{}, 1)}
-		g := New(Config{Open: true})
-		var active *Waiter
-		g.Turner = signallingDevice{d, func() { g.Signal(active) }}
-		time.Sleep(time.Second)
-		idle, idleDone := wait(g)
-		active, done := wait(g)
-		d.Wake()
-		<-done
-		active, done = wait(g)
-		if !leads(g, active) {
-			t.Error("the idle goroutine still leads")
-		}
-		g.Signal(idle)
-		g.Signal(active)
-		<-idleDone
-		<-done
-	})
+	for _, followerIsDue := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			d := &device{t: t, wakes: make(chan struct{}, 1)}
+			g := New(Config{Turner: d, Open: true})
+			idle, done := wait(g)
+			g.Signal(&Waiter{blocked: followerIsDue}) // this waiter has no goroutine, so it stays due
+			d.Wake()
+			if leads(g, idle) == followerIsDue {
+				t.Errorf("a follower is due: %v: the idle goroutine still leads: %[1]v", followerIsDue)
+			}
+			g.Signal(idle)
+			<-done
+		})
+	}
 }

@@ -71,6 +71,13 @@ func leads(g *Group, w *Waiter) bool {
 	return g.leader == w
 }
 
+func isPollerParked(g *Group) bool {
+	synctest.Wait()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.pollerParked
+}
+
 // A waiter leads at once. The background poller leads when no waiter has led for a while.
 func TestPollerLeadsWithoutWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -120,30 +127,40 @@ func TestLeaderPromotes(t *testing.T) {
 func TestPollerStandsByAfterAPromotion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, _ := newPolledGroup(t, false)
-		pollerIsParked := func() bool {
-			synctest.Wait()
-			g.mu.Lock()
-			defer g.mu.Unlock()
-			return g.pollerParked
-		}
 		first, firstDone := wait(g)
 		second, secondDone := wait(g)
 		time.Sleep(3 * PollerDelay)
-		if !pollerIsParked() {
+		if !isPollerParked(g) {
 			t.Error("the poller does not park while one waiter leads")
 		}
 
 		g.Signal(first)
 		<-firstDone
-		if !leads(g, second) || pollerIsParked() {
+		if !leads(g, second) || isPollerParked(g) {
 			t.Error("the poller does not stand by after a promotion")
 		}
 		time.Sleep(3 * PollerDelay)
-		if !pollerIsParked() {
+		if !isPollerParked(g) {
 			t.Error("the poller does not park again")
 		}
 		g.Signal(second)
 		<-secondDone
+	})
+}
+
+// Goroutines that keep signalling each other may neither elect a leader nor let it receive, so the
+// poller must not park while one of them is about to run.
+func TestPollerStandsByWhileAFollowerIsDue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, _ := newPolledGroup(t, false)
+		w, done := wait(g)
+		g.Signal(&Waiter{blocked: true}) // this waiter has no goroutine, so it stays due
+		time.Sleep(3 * PollerDelay)
+		if isPollerParked(g) {
+			t.Error("the poller has parked")
+		}
+		g.Signal(w)
+		<-done
 	})
 }
 

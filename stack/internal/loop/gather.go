@@ -102,15 +102,21 @@ func (l *Loop) beginGathering() { l.gather.gatherers.Add(1) }
 // only one in 61 runs while the local queue is not empty. So some yields are a Gosched, and so is one
 // with toAll, for which the woken goroutines may have overflowed into the global queue.
 func (l *Loop) yield(toAll bool) {
-	if l.gather.beginYield(l.clock.Nanos())%yieldsPerGosched == 0 || toAll {
+	number := l.gather.beginYield(l.clock.Nanos())
+	l.runOthers(toAll || number%yieldsPerGosched == 0)
+	if l.Has(DeferredAcks) {
+		l.runOthers(false) // the goroutines that an accept has started are behind the caller
+	}
+	l.gather.endYield(l.clock.Nanos(), toAll)
+}
+
+// yieldToScheduler moves the caller to the end of Go's global run queue, or of its P's run queue.
+func yieldToScheduler(global bool) {
+	if global {
 		runtime.Gosched()
 	} else {
 		gvsync.Goyield()
 	}
-	if l.Has(DeferredAcks) {
-		gvsync.Goyield() // the goroutines that an accept has started are behind the caller
-	}
-	l.gather.endYield(l.clock.Nanos(), toAll)
 }
 
 // endGathering sends the packets of the gathered calls.

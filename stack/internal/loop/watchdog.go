@@ -55,9 +55,8 @@ func (w *watchdog) stop() {
 	w.armed.Store(false)
 }
 
-// checkDevices is the function of the watchdog's timers.
-func (l *Loop) checkDevices() {
-	runnable := runnableGoroutines()
+// checkDevices is the watchdog's check, while so many goroutines are runnable.
+func (l *Loop) checkDevices(runnable int64) {
 	if runnable == 0 || l.closed.Load() {
 		l.watchdog.stop()
 		return
