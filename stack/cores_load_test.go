@@ -28,21 +28,14 @@ func shortenLoadPeriod(owner any) {
 	}
 }
 
-func mustServe[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 // popDatagrams binds a queue that may share its port, and starts n pops.
 func popDatagrams(lib *api.LibOS, n int) {
 	shortenLoadPeriod(lib)
-	qd := mustServe(lib.Socket(api.UDP))
-	mustServe(0, lib.SetOption(qd, api.ReuseAddr(true)))
-	mustServe(0, lib.Bind(qd, netip.MustParseAddrPort("[::]:7")))
+	qd := must(lib.Socket(api.UDP))
+	must(0, lib.SetOption(qd, api.ReuseAddr(true)))
+	must(0, lib.Bind(qd, netip.MustParseAddrPort("[::]:7")))
 	for range n {
-		mustServe(lib.Pop(qd))
+		must(lib.Pop(qd))
 	}
 }
 
@@ -86,7 +79,7 @@ func serveByPoll(t *testing.T, lib *api.LibOS, work func()) {
 func serveByReaders(readers int, options ...api.Option) loadedServer {
 	return func(t *testing.T, lib *api.LibOS, work func()) {
 		config := api.ListenConfig{Net: lib.Net(), Options: options}
-		conn := mustServe(config.ListenPacket(t.Context(), "udp", ":7"))
+		conn := must(config.ListenPacket(t.Context(), "udp", ":7"))
 		shortenLoadPeriod(conn)
 		for range readers {
 			go func() {
@@ -101,7 +94,7 @@ func serveByReaders(readers int, options ...api.Option) loadedServer {
 }
 
 func serveByAccept(_ *testing.T, lib *api.LibOS, work func()) {
-	ln := mustServe(lib.Net().Listen("tcp", ":7"))
+	ln := must(lib.Net().Listen("tcp", ":7"))
 	shortenLoadPeriod(ln)
 	go func() {
 		for conn, err := ln.Accept(); err == nil; conn, err = ln.Accept() {
@@ -172,12 +165,12 @@ func TestOneWarningNamesTheBottleneck(t *testing.T) {
 				for range 260 { // two periods
 					for i := range conns {
 						if conns[i] == nil || test.network == "tcp" {
-							conns[i] = mustServe(client.Net().Dial(test.network, "10.0.0.2:7"))
+							conns[i] = must(client.Net().Dial(test.network, "10.0.0.2:7"))
 						}
 						if test.network == "tcp" {
 							conns[i].Close()
 						} else {
-							mustServe(conns[i].Write([]byte("request")))
+							must(conns[i].Write([]byte("request")))
 						}
 					}
 					time.Sleep(time.Millisecond)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
-	"runtime"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -185,69 +184,88 @@ func TestPostedDatagramsDoNotWait(t *testing.T) {
 	}
 }
 
-// A batch is sent as soon as a CPU is free, without a timer, although its writer makes no further call. That holds for both APIs,
-// with several cores, and whoever waits for the device.
-func TestTxBatchesLeaveByThemselves(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // with two, the number of packets depends on the order of the goroutines
-	for _, leader := range []string{"the poller", "a reader", "no goroutine"} {
-		for _, method := range []string{"PushTo", "WriteTo", "WriteToFrom"} {
-			for cores := 1; cores <= 2; cores++ {
-				t.Run(fmt.Sprintf("%s leads, %s, %d cores", leader, method, cores), func(t *testing.T) {
-					synctest.Test(t, func(t *testing.T) { testTxBatchLeaves(t, leader, method, cores) })
-				})
-			}
+// forEachDatagramWriter runs a test with each way to write single datagrams, on one and on two cores.
+// open returns a function that writes from a new socket of a host to [fd00::2]:7.
+func forEachDatagramWriter(t *testing.T, test func(t *testing.T, cfg Config, open func(*api.LibOS) func([]byte))) {
+	to := netip.MustParseAddrPort("[fd00::2]:7")
+	listen := func(l *api.LibOS) *api.PacketConn { return must(l.Net().ListenPacket("udp6", ":8")).(*api.PacketConn) }
+	for name, open := range map[string]func(*api.LibOS) func([]byte){
+		"PushTo": func(l *api.LibOS) func([]byte) {
+			qd := must(l.Socket(api.UDP6))
+			must(0, l.Bind(qd, netip.MustParseAddrPort("[::]:8")))
+			return func(p []byte) { must(l.Wait(context.Background(), must(l.PushTo(qd, api.SGAOf(p), to)))) }
+		},
+		"WriteTo": func(l *api.LibOS) func([]byte) {
+			c := listen(l)
+			return func(p []byte) { must(c.WriteToUDPAddrPort(p, to)) }
+		},
+		"WriteToFrom": func(l *api.LibOS) func([]byte) {
+			c := listen(l)
+			return func(p []byte) { must(c.WriteToFrom(p, to, netip.MustParseAddr("fd00::1"))) }
+		},
+	} {
+		for cores := 1; cores <= 2; cores++ {
+			t.Run(fmt.Sprintf("%s, %d cores", name, cores), func(t *testing.T) {
+				test(t, Config{Cores: cores, NoAddressCheck: true}, open)
+			})
 		}
 	}
 }
 
-func testTxBatchLeaves(t *testing.T, leader, method string, cores int) {
-	const n, at = 40, "[fd00::2]:7"
-	a, b := pair(t, Config{Cores: cores, NoAddressCheck: true}, loopback.Config{})
-	_, far := datagrams(t, a, b, at)
-	l, to := api.New(a, api.Config{}), netip.MustParseAddrPort(at)
-	must := func(err error) {
-		if err != nil {
-			t.Fatal(err)
+func TestTxBatchIsOnePacket(t *testing.T) {
+	forEachDatagramWriter(t, func(t *testing.T, cfg Config, open func(*api.LibOS) func([]byte)) {
+		w := newWorldOn(t, 1, loopback.Config{})
+		cfg.Interfaces = []Interface{{
+			Device:    w.dev,
+			Addrs:     []netip.Prefix{netip.MustParsePrefix("fd00::1/64")},
+			Neighbors: []Neighbor{{netip.MustParseAddr("fd00::2"), routerMAC}},
+		}}
+		w.h = must(newHost(cfg, manual{now: w.readClock, yield: func(bool) {}}))
+		defer w.h.Close()
+		write := open(api.New(w.h, api.Config{}))
+		w.pass(time.Minute)
+		before := hal.StatsOf(w.dev).TxPackets
+		for range 40 {
+			write(make([]byte, 500))
 		}
-	}
-	c, err := l.Net().ListenPacket("udp6", ":8")
-	must(err)
-	qd, err := l.Socket(api.UDP6)
-	must(err)
-	must(l.Bind(qd, netip.MustParseAddrPort("[::]:9")))
-	time.Sleep(time.Second)
-	switch leader {
-	case "a reader":
-		go c.ReadFrom(make([]byte, 9))
-	case "no goroutine":
-		must(a.Sleep(time.Now())) // the poller stands by for a millisecond
-	}
-	before := a.Stats().Interfaces[0].TxPackets
-	synctest.Wait()
-	var want []string
-	for i, m := range messages(n, 500, at) {
-		want = append(want, fmt.Sprintf("500 of %d", i))
-		switch method {
-		case "PushTo":
-			id, err := l.PushTo(qd, api.SGAOf(m.Buffers[0]), to)
-			must(err)
-			_, err = l.Wait(t.Context(), id)
-			must(err)
-		case "WriteToFrom":
-			_, err := c.(*api.PacketConn).WriteToFrom(m.Buffers[0], to, netip.MustParseAddr("fd00::1"))
-			must(err)
-		default:
-			_, err := c.(*api.PacketConn).WriteToUDPAddrPort(m.Buffers[0], to)
-			must(err)
+		w.settle()
+		if packets := hal.StatsOf(w.dev).TxPackets - before; packets != loop.BurstHead+1 {
+			t.Errorf("the datagrams were sent in %d packets", packets)
 		}
-	}
-	begin := time.Now()
-	if got := receive(t, b, far, n); !slices.Equal(got, want) || time.Since(begin) > 0 {
-		t.Errorf("received after %v: %v", time.Since(begin), got)
-	}
-	if packets := a.Stats().Interfaces[0].TxPackets - before; packets > n/3 {
-		t.Errorf("%d packets for %d datagrams", packets, n)
-	}
+	})
+}
+
+// A batch is sent as soon as a CPU is free, without a timer, although its writer makes no further call.
+// That holds whoever waits for the device.
+func TestTxBatchesLeaveByThemselves(t *testing.T) {
+	forEachDatagramWriter(t, func(t *testing.T, cfg Config, open func(*api.LibOS) func([]byte)) {
+		for _, leader := range []string{"the poller", "a reader", "no goroutine"} {
+			synctest.Test(t, func(t *testing.T) {
+				const n, at = 40, "[fd00::2]:7"
+				a, b := pair(t, cfg, loopback.Config{})
+				_, far := datagrams(t, a, b, at)
+				l := api.New(a, api.Config{})
+				write := open(l)
+				time.Sleep(time.Second)
+				switch leader {
+				case "a reader":
+					go must(l.Net().ListenPacket("udp6", ":9")).ReadFrom(make([]byte, 9))
+				case "no goroutine":
+					must(0, a.Sleep(time.Now())) // the poller stands by for a millisecond
+				}
+				synctest.Wait()
+				var want []string
+				for i, m := range messages(n, 500, at) {
+					want = append(want, fmt.Sprintf("500 of %d", i))
+					write(m.Buffers[0])
+				}
+				begin := time.Now()
+				if got := receive(t, b, far, n); !slices.Equal(got, want) || time.Since(begin) > 0 {
+					t.Errorf("%s leads: received after %v: %v", leader, time.Since(begin), got)
+				}
+			})
+		}
+	})
 }
 
 // Joined datagrams, once they are segmented, are the frames that a host sends without batching, in the same order. The writes vary

@@ -234,3 +234,25 @@ func TestEOFNeedsNoOp(t *testing.T) {
 		t.Error("the reader was asked for an op")
 	}
 }
+
+func TestPassedPacketsDoNotStarveTheDevice(t *testing.T) {
+	p := newPolledPair(t)
+	e := p.host.own
+	p.loop.Do(func() {
+		p.dev.arrived.Store(false)
+		p.send("abc")
+		testenv.WaitUntil(t, "the request has reached the device", p.dev.arrived.Load)
+		before := e.flows.PacketsIn()
+		p.loop.Take(loop.Receive)
+		p.loop.Request(loop.ReceivePassed | loop.DeferredFrames)
+		if e.RunTurn(loop.ForWork); e.flows.PacketsIn() != before {
+			t.Error("the turn has received frames that wait for the program")
+		}
+		p.loop.Take(loop.DeferredFrames)
+		p.loop.Request(loop.ReceivePassed)
+		if e.RunTurn(loop.ForWork); e.flows.PacketsIn() == before {
+			t.Error("the turn has left the device's frames")
+		}
+		e.clock.Unfreeze()
+	})
+}

@@ -8,7 +8,6 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/base/iphdr"
-	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/overload"
 	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
@@ -38,25 +37,20 @@ func (p *scriptedPeer) send(flags header.TCPFlags) {
 	if flags&(header.TCPFlagSyn|header.TCPFlagFin) != 0 {
 		p.fields.SeqNum++
 	}
-	for _, e := range p.own.all {
-		e.loop.Do(func() { e.steer.Drain(math.MaxInt) })
-	}
 }
 
 // await calls f, and waits for a SYN or a FIN of the host, which the peer then acknowledges.
 func (p *scriptedPeer) await(flags header.TCPFlags, f func()) {
-	got := make(chan header.TCPFields, 1)
+	var got header.TCP
 	port := p.fields.SrcPort
-	p.dev.mu.Lock()
 	p.dev.onSegment = func(s header.TCP) {
-		if s.DestinationPort() == port && s.Flags().Contains(flags) && len(got) == 0 {
-			got <- header.TCPFields{SrcPort: s.SourcePort(), SeqNum: s.SequenceNumber()}
+		if s.DestinationPort() == port && s.Flags().Contains(flags) && got == nil {
+			got = s
 		}
 	}
-	p.dev.mu.Unlock()
 	f()
-	s := <-got
-	p.fields.DstPort, p.fields.AckNum = s.SrcPort, s.SeqNum+1
+	p.turnUntil("the host sends the segment", func() bool { return got != nil })
+	p.fields.DstPort, p.fields.AckNum = got.SourcePort(), got.SequenceNumber()+1
 }
 
 func (p *scriptedPeer) sendSYN() { p.await(header.TCPFlagSyn, func() { p.send(header.TCPFlagSyn) }) }
@@ -139,9 +133,7 @@ func TestSegmentsOfADialAreWanted(t *testing.T) {
 	forOneAndSeveralCores(t, func(h scriptedServer) {
 		p := h.newPeer(t, strangerPort, 0)
 		p.await(header.TCPFlagSyn, func() {
-			qd, _ := h.lib.Socket(api.TCP4)
-			token, _ := h.lib.Connect(qd, netip.AddrPortFrom(stranger4, strangerPort))
-			go h.lib.Wait(t.Context(), token)
+			connectTo(h.Host, socketOf(t, h.Host, api.TCP4), netip.AddrPortFrom(stranger4, strangerPort).String())
 		})
 		p.expect("in a dial", header.TCPFlagSyn|header.TCPFlagAck, overload.Wanted)
 		p.expect("in a simultaneous open", header.TCPFlagSyn, overload.Wanted)
@@ -234,11 +226,7 @@ func TestUnwantedPacketsVisitAtMostOneOtherCore(t *testing.T) {
 			t.Errorf("%s was passed on %d times", name, n)
 		}
 	}
-	testenv.WaitUntil(t, "both segments get a reset", func() bool {
-		h.dev.mu.Lock()
-		defer h.dev.mu.Unlock()
-		return h.dev.resets == 2
-	})
+	h.turnUntil("both segments get a reset", func() bool { return h.dev.resets == 2 })
 }
 
 // Otherwise the core of a connected socket would get the floods of all queues.
@@ -258,32 +246,24 @@ func TestUnwantedDatagramForAUsedPortStaysOnItsCore(t *testing.T) {
 
 func TestStraySegmentDoesNotDivertHandshakes(t *testing.T) {
 	h := newScriptedServer(t, 1)
-	h.dev.mu.Lock()
 	h.dev.onSegment = func(header.TCP) {}
 	h.dev.ring = append(h.dev.ring, tcpFrame(scriptedHost, closedPort, header.TCPFlagAck))
 	h.dev.dial(4, openPort)
-	h.dev.mu.Unlock()
 	h.receive(nil, 0, 0)
-	var direct uint64
-	h.own.loop.Do(func() { direct = h.own.flows.PacketsIn() })
-	if direct != 4 {
+	if direct := h.own.flows.PacketsIn(); direct != 4 {
 		t.Errorf("%d of 4 SYNs have bypassed gVisor", direct)
 	}
 }
 
 func TestSegmentDoesNotOvertakeADivertedSegmentOfItsConnection(t *testing.T) {
 	h := newScriptedServer(t, 1)
-	h.dev.mu.Lock()
 	h.dev.onSegment = func(header.TCP) {}
 	h.dev.ring = [][]byte{
 		tcpFrame(scriptedHost, openPort, header.TCPFlagSyn, 0, 0, 0, 0), // IP options divert it
 		scriptedSegment(header.TCPFields{SrcPort: strangerPort, DstPort: openPort, SeqNum: 1, Flags: header.TCPFlagRst}, 0),
 	}
-	h.dev.mu.Unlock()
 	h.receive(nil, 0, 0)
-	var halfOpen int
-	h.own.loop.Do(func() { halfOpen = h.own.flows.Stats().Opens.HalfOpen })
-	if halfOpen != 0 {
+	if h.own.flows.Stats().Opens.HalfOpen != 0 {
 		t.Error("the reset has overtaken the SYN")
 	}
 }
@@ -306,7 +286,7 @@ func TestNewAddressIsWanted(t *testing.T) {
 	options := stacktest.PrefixInfo(prefix, onLinkAndAutonomous, 3600, 3600)
 	h.receive(stacktest.Advertisement(scriptedRouterMAC, netip.MustParseAddr("fe80::1"), 0, 0, options), 1, 1)
 	var addr netip.Addr
-	testenv.WaitUntil(t, "the host has an address of the prefix", func() bool {
+	h.turnUntil("the host has an address of the prefix", func() bool {
 		for _, p := range h.Stats().Interfaces[0].Addrs {
 			if prefix.Contains(p.Addr()) {
 				addr = p.Addr()
@@ -322,9 +302,7 @@ func TestNewAddressIsWanted(t *testing.T) {
 func TestTurnTellsThePolicyAboutSYNs(t *testing.T) {
 	const clients = 10 // fewer than the backlog
 	h := newScriptedServer(t, 1)
-	h.dev.mu.Lock()
 	h.dev.dial(clients, openPort)
-	h.dev.mu.Unlock()
 	h.receive(nil, 0, 0)
 	h.receive(nil, 0, 0) // the ACKs
 	unconfirmed, pausedAt := private[int](&h.own.overload, "syns.unconfirmed"), private[int64](&h.own.overload, "syns.pausedAt")

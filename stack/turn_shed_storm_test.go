@@ -13,7 +13,6 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/internal/base/iphdr"
-	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/overload"
 	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
@@ -89,8 +88,6 @@ func (h scriptedServer) beginStorm() {
 			fragmentFrame(host), udpFrame(host, strangerPort, closedPort))
 	}
 	kinds := convertAll(frames, h.kindOf)
-	h.dev.mu.Lock()
-	defer h.dev.mu.Unlock()
 	h.dev.step = func() {
 		for _, k := range kinds {
 			spendBudget(h.own, k)
@@ -99,34 +96,27 @@ func (h scriptedServer) beginStorm() {
 }
 
 // exchange calls send, and returns the first IP or ARP packet of the host that matches.
-func (h scriptedServer) exchange(t *testing.T, send func(), matches func(*offload.Headers, []byte) bool) []byte {
+func (h scriptedServer) exchange(t *testing.T, send func(), matches func(*offload.Headers, []byte) bool) (found []byte) {
 	t.Helper()
-	found := make(chan []byte, 1)
-	h.dev.mu.Lock()
 	h.dev.onFrame = func(frame []byte) {
 		headers, _ := offload.Parse(frame)
-		if len(found) == 0 && matches(&headers, frame) {
-			found <- frame[headers.L3:]
+		if found == nil && matches(&headers, frame) {
+			found = frame[headers.L3:]
 		}
 	}
-	h.dev.mu.Unlock()
 	send()
-	testenv.WaitUntil(t, "the host sends the expected packet", func() bool { return len(found) > 0 })
-	return <-found
+	h.turnUntil("the host sends the expected packet", func() bool { return found != nil })
+	return found
 }
 
 // sender returns a function that puts a frame into the device.
 func (h scriptedServer) sender(frame []byte) func() {
-	return func() {
-		h.dev.mu.Lock()
-		defer h.dev.mu.Unlock()
-		h.dev.ring = append(h.dev.ring, frame)
-	}
+	return func() { h.dev.ring = append(h.dev.ring, frame) }
 }
 
 // dialer returns a function that begins a dial.
 func (h scriptedServer) dialer(t *testing.T, to netip.Addr) func() {
-	return func() { go h.lib.Net().DialContext(t.Context(), "tcp", netip.AddrPortFrom(to, 80).String()) }
+	return func() { connectTo(h.Host, socketOf(t, h.Host, api.TCP), netip.AddrPortFrom(to, 80).String()) }
 }
 
 func isSegment(h *offload.Headers, _ []byte) bool { return h.Proto == iphdr.TCP }
@@ -203,7 +193,6 @@ func TestPacketTooBigTakesEffectInAStorm(t *testing.T) {
 }
 
 func TestLeaseIsRenewedInAStorm(t *testing.T) {
-	testenv.Slow(t, "a renewal in real time")
 	dev := new(scriptedClients)
 	server := stacktest.NewDHCPServer(stacktest.Link{
 		T:      t,
@@ -215,12 +204,11 @@ func TestLeaseIsRenewedInAStorm(t *testing.T) {
 		dhcpv4.OptRouter(scriptedRouter.AsSlice()),
 		{Code: dhcpv4.OptionRenewTimeValue, Value: dhcpv4.Duration(time.Second)},
 	}
-	h := scriptedServer{dev: dev}
-	h.Host, _ = dev.open(t, 1, func(i *Interface) { i.DHCP = true })
-	defer h.Close()
+	h := dev.open(t, 1, func(i *Interface) { i.DHCP = true })
 	h.beginStorm()
 	obtained := map[time.Time]bool{}
-	testenv.WaitUntil(t, "the lease is renewed", func() bool {
+	h.turnUntil("the lease is renewed", func() bool {
+		dev.elapsed += time.Millisecond
 		leases, _ := h.Leases()
 		for _, l := range leases {
 			obtained[l.Obtained] = true
@@ -229,8 +217,7 @@ func TestLeaseIsRenewedInAStorm(t *testing.T) {
 	})
 }
 
-// The storm keeps the device from getting empty, and nine of ten frames belong to it. The test
-// multiplies their cost, because a loaded machine adds so much time that they might all fit in.
+// The storm keeps the device from getting empty, and nine of ten frames belong to it.
 func TestForgedStormDoesNotStopRequests(t *testing.T) {
 	response := stacktest.UDP4(netip.AddrPortFrom(scriptedHost, 7), netip.MustParseAddrPort("172.16.0.1:1"), nil)
 	response[9] = iphdr.TCP
@@ -244,13 +231,14 @@ func TestForgedStormDoesNotStopRequests(t *testing.T) {
 		c.dial(64, 7)
 		const beforeStorm = 500 // responses
 		sent := 0
-		drops, _ := c.serve(t, func() bool {
-			setPacketClock(c.core, func() int64 { return 50 * c.core.progress().Now })
+		h := c.open(t, 1, func(i *Interface) { i.DHCP = true })
+		countTime(h.own)
+		drops := h.serve(func() bool {
 			for ; c.responses > beforeStorm && len(c.ring) < 640; sent++ {
 				c.ring = append(c.ring, forged)
 			}
 			return sent < 20_000
-		}, func(i *Interface) { i.DHCP = true })
+		})
 		if shed := int(drops[bridge.DropControl]); shed < sent/10 || c.responses-beforeStorm < sent/50 {
 			t.Errorf("%s: of %d frames %d are shed, beside %d responses", name, sent, shed, c.responses)
 		}
@@ -267,9 +255,10 @@ func TestOnlyUnreadBroadcastsAreShed(t *testing.T) {
 			sockets = append(sockets, s)
 		}
 		ok(t, h.Host, api.Request{Kind: api.KindOption, Sock: sockets[0], Opt: api.ReadBuffer(4096)})
-		testenv.WaitUntil(t, "the host sheds the unread broadcasts", func() bool {
-			return !h.wants(udpFrame(subnet, strangerPort, 100))
-		})
+		h.receive(udpFrame(subnet, strangerPort, 100), 2*turnFrames, turnFrames)
+		if h.wants(udpFrame(subnet, strangerPort, 100)) {
+			t.Error("the host wants the unread broadcasts")
+		}
 		h.wants(udpFrame(subnet, strangerPort, 101))
 		for range 2 * turnFrames {
 			ok(t, h.Host, api.Request{Kind: api.KindRead, Sock: sockets[1], Bufs: [][]byte{make([]byte, 64)}})
@@ -326,33 +315,22 @@ func TestFragmentsOfDeliveredDatagramsAreFree(t *testing.T) {
 	}
 }
 
-// The loop's lock is held, so the core runs only the turns of the test, and each has a request.
+// Each turn has a request, so only the sleeps between the turns show that the core has time to spare.
 func TestSleepingCoreRegainsSpareTime(t *testing.T) {
+	const sleeps, pings = 10, 500 // the pings take half as long as the sleeps
 	h := newScriptedServer(t, 1)
-	h.dev.mu.Lock()
-	h.dev.step = func() {} // starts the device
-	h.dev.mu.Unlock()
-	e := h.own
-	request := h.sender(udpFrame(scriptedHost, strangerPort, openPort))
-	spent := private[int64](&e.slowShare, "spare.spent")
-	wakeForRequest := func() {
-		e.BeforeSleep()
-		time.Sleep(time.Millisecond)
-		request()
-		e.clock.Freeze()
-		e.receive(false)
+	countTime(h.own)
+	spendBudget(h.own, overload.Stray)
+	h.dev.step = h.sender(udpFrame(scriptedHost, strangerPort, openPort))
+	for range sleeps {
+		h.Turn()
+		h.Sleep(h.Now())
+		h.dev.elapsed += 10 * time.Millisecond
 	}
-	e.loop.Do(func() {
-		wakeForRequest()
-		spendBudget(e, overload.Ping)
-		before := *spent
-		for range 10 {
-			wakeForRequest()
-		}
-		if requests := e.servedPackets(); *spent >= before || requests != 11 {
-			t.Errorf("the sleeps between %d requests have earned %d ns", requests, before-*spent)
-		}
-	})
+	h.receive(icmpFrame(scriptedHost, 8, 0, nil), pings, pings)
+	if shed := h.shed(); len(shed) > 0 {
+		t.Errorf("the host has shed %v", shed)
+	}
 }
 
 func TestSlowPacketIsNotChargedForOtherConnections(t *testing.T) {

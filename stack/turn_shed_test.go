@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"maps"
 	"net/netip"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -14,7 +13,6 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/base/iphdr"
-	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/overload"
 	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
@@ -193,76 +191,47 @@ func floods() (all []flood) {
 	}...)
 }
 
-// A scriptedServer has the sockets of the ports above, on the device scriptedClients.
-type scriptedServer struct {
-	*Host
-	dev *scriptedClients
-	lib *api.LibOS
-	log *strings.Builder
-}
-
+// newScriptedServer returns a host that has the sockets of the ports above.
 func newScriptedServer(t testing.TB, cores int, changes ...func(*Interface)) scriptedServer {
-	h := scriptedServer{dev: new(scriptedClients)}
-	h.Host, h.log = h.dev.open(t, cores, changes...)
-	h.lib = api.New(h.Host, api.Config{})
-	t.Cleanup(func() { h.lib.Exit() })
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
+	h := new(scriptedClients).open(t, cores, changes...)
 	bind := func(network api.Network, at netip.Addr, port uint16) api.QD {
-		qd, err := h.lib.Socket(network)
-		must(err)
-		must(h.lib.Bind(qd, netip.AddrPortFrom(at, port)))
+		qd := must(h.lib.Socket(network))
+		must(0, h.lib.Bind(qd, netip.AddrPortFrom(at, port)))
 		if network == api.TCP {
-			must(h.lib.Listen(qd, 16))
+			must(0, h.lib.Listen(qd, 16))
 		}
 		return qd
-	}
-	await := func(token api.Token, err error) {
-		must(err)
-		done, err := h.lib.Wait(t.Context(), token)
-		must(err)
-		must(done.Err)
 	}
 	for _, network := range []api.Network{api.TCP, api.UDP} {
 		bind(network, netip.IPv6Unspecified(), openPort)
 		bind(network, scriptedHost, ipv4Port)
-		must(h.lib.Close(bind(network, netip.IPv6Unspecified(), formerPort)))
+		must(0, h.lib.Close(bind(network, netip.IPv6Unspecified(), formerPort)))
 	}
-	await(h.lib.Connect(bind(api.UDP, netip.IPv6Unspecified(), connectedPort), netip.AddrPortFrom(stranger4, strangerPort)))
-	member, err := h.lib.Net().ListenPacket("udp4", ":0")
-	must(err)
-	must(member.(*api.PacketConn).JoinGroup(joinedGroup))
+	h.wait(h.lib.Connect(bind(api.UDP, netip.IPv6Unspecified(), connectedPort), netip.AddrPortFrom(stranger4, strangerPort)))
+	member := must(h.lib.Net().ListenPacket("udp4", ":0"))
+	must(0, member.(*api.PacketConn).JoinGroup(joinedGroup))
 	t.Cleanup(func() { member.Close() })
 	return h
 }
 
 // receive gives the host a frame so many times, in bursts of the given size, and returns when the
-// first core has processed the frames.
+// host has processed the frames.
 func (h scriptedServer) receive(frame []byte, times, burst int) {
 	h.receiveWith(frame, times, burst, func() {})
 }
 
 // receiveWith is like receive, and calls beforeBurst within each turn.
 func (h scriptedServer) receiveWith(frame []byte, times, burst int, beforeBurst func()) {
-	done := make(chan struct{})
-	h.dev.mu.Lock()
 	h.dev.step = func() {
 		beforeBurst()
 		if len(h.dev.ring) == 0 && times == 0 {
 			h.dev.step = nil
-			close(done)
 		}
 		for ; times > 0 && len(h.dev.ring) < burst; times-- {
 			h.dev.ring = append(h.dev.ring, frame)
 		}
 	}
-	h.dev.mu.Unlock()
-	<-done
-	h.awaitTurn()
+	h.turnUntil("the device is empty", func() bool { return h.dev.step == nil })
 }
 
 // shed returns the counters of shed packets that are not zero.
@@ -324,12 +293,9 @@ func TestBusyHostShedsOnlySlowPackets(t *testing.T) {
 func TestHostWithSpareTimeShedsNothing(t *testing.T) {
 	const bursts, size = 3, 1500
 	h := newScriptedServer(t, 1)
-	h.own.loop.Do(func() { countTime(h.own) })
+	countTime(h.own)
 	for range bursts {
-		testenv.WaitUntil(t, "the core has saved its spare time", func() (isSaved bool) {
-			h.own.loop.Do(func() { isSaved = *private[int64](&h.own.slowShare, "spare.spent") == 0 })
-			return isSaved
-		})
+		h.dev.elapsed += time.Second
 		h.receive(tcpFrame(scriptedHost, openPort, header.TCPFlagAck), size, size)
 	}
 	h.lib.Exit()
@@ -340,11 +306,10 @@ func TestHostWithSpareTimeShedsNothing(t *testing.T) {
 
 // BenchmarkFlood measures what a packet of a flood costs a busy core. A request is the yardstick.
 func BenchmarkFlood(b *testing.B) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	b.Run("request", func(b *testing.B) {
 		c := &scriptedClients{repeats: true}
 		c.dial(64, 7)
-		c.serve(b, func() bool { return c.responses < b.N })
+		c.open(b, 1).serve(func() bool { return c.responses < b.N })
 	})
 	for _, f := range floods() {
 		b.Run(f.name, func(b *testing.B) {

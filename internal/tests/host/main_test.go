@@ -21,3 +21,14 @@ func prefixes(texts ...string) (ps []netip.Prefix) {
 	}
 	return ps
 }
+
+// orFail returns a function that returns v, or fails its test if there is an error.
+func orFail[T any](v T, err error) func(*testing.T) T {
+	return func(t *testing.T) T {
+		if err != nil {
+			t.Helper()
+			t.Fatal(err)
+		}
+		return v
+	}
+}

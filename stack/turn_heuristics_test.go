@@ -1,0 +1,248 @@
+package stack
+
+import (
+	"net"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
+)
+
+// busyPolled is scriptedClients for a host with a poller, which yields while the device is empty.
+type busyPolled struct{ *scriptedClients }
+
+func (d busyPolled) Queue(int) (hal.RxQueue, hal.TxQueue, error) {
+	return d, scriptedTx{d.scriptedClients}, nil
+}
+
+func (d busyPolled) Look() (ready bool, again time.Duration) {
+	d.do(func() { ready = len(d.ring) > 0 || d.step != nil })
+	return ready, 0
+}
+
+func (c *scriptedClients) do(f func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f()
+}
+
+// A scheduledServer is a server on the net API with Go's scheduler and the machine's clock.
+type scheduledServer struct {
+	scriptedServer
+	conns     chan net.Conn // the accepted connections
+	responded chan struct{} // each client has a response
+}
+
+// newScheduledServer returns a server that has begun to call handle for each of so many clients.
+func newScheduledServer(b *testing.B, clients int, handle func(net.Conn)) scheduledServer {
+	c := new(scriptedClients)
+	cfg := c.config()
+	cfg.Interfaces[0].Device = busyPolled{c}
+	h := scheduledServer{c.openWith(b, cfg, manual{}), make(chan net.Conn, clients), make(chan struct{}, 1)}
+	ln := must(h.lib.Net().Listen("tcp", ":7"))
+	go func() {
+		for conn, err := ln.Accept(); err == nil; conn, err = ln.Accept() {
+			h.conns <- conn
+			go handle(conn)
+		}
+	}()
+	c.do(func() {
+		c.onResponse = func() {
+			if len(c.idle) == clients {
+				h.responded <- struct{}{}
+			}
+		}
+		c.dial(clients, 7)
+	})
+	return h
+}
+
+// newEchoServer returns a server whose clients have had their first responses.
+func newEchoServer(b *testing.B, clients int) scheduledServer {
+	h := newScheduledServer(b, clients, echotest.Conn)
+	<-h.responded
+	h.dev.do(func() { h.dev.sent, h.dev.doorbells = 0, 0 })
+	return h
+}
+
+// burst sends a request of each client, and waits for the responses. It returns the most later requests
+// that have overtaken a request.
+func (h scheduledServer) burst() (overtaken int) {
+	const port = hal.EthernetHeaderLen + 20 // the offset in a frame
+	position := map[[2]byte]int{}
+	h.dev.do(func() {
+		h.dev.ring, h.dev.idle = h.dev.idle, nil
+		for i, request := range h.dev.ring {
+			position[[2]byte(request[port:])] = i
+		}
+	})
+	<-h.responded
+	for i, next := range h.dev.idle {
+		overtaken = max(overtaken, i-position[[2]byte(next[port:])])
+	}
+	return overtaken
+}
+
+// rounds returns how often the loop has yielded.
+func (h scheduledServer) rounds() int64 {
+	return private[atomic.Int64](h.dev.loop, "gather.yields").Load()
+}
+
+// repeat starts n goroutines that call f again and again, until stop is called.
+func repeat(n int, f func()) (stop func()) {
+	var stopped atomic.Bool
+	var all sync.WaitGroup
+	for range n {
+		all.Go(func() {
+			for !stopped.Load() {
+				f()
+			}
+		})
+	}
+	return func() {
+		stopped.Store(true)
+		all.Wait()
+	}
+}
+
+// BenchmarkHeuristics reports the effects that the comment of package loop quotes. They depend on Go's
+// scheduler, so compare them after each release of Go. Each is the median of b.N runs on one P.
+func BenchmarkHeuristics(b *testing.B) {
+	for _, effect := range []struct {
+		name, unit string
+		measure    func(*testing.B) float64
+	}{
+		{"echo", "segments/request", func(b *testing.B) float64 { return perRequest(b, func(c *scriptedClients) int { return c.sent }) }},
+		{"burst", "doorbells/request", func(b *testing.B) float64 { return perRequest(b, func(c *scriptedClients) int { return c.doorbells }) }},
+		{"order", "overtaking-requests", func(b *testing.B) float64 {
+			h := newEchoServer(b, 640)
+			defer h.Close()
+			return float64(h.burst())
+		}},
+		{"short-connections", "segments/connection", segmentsPerShortConnection},
+		{"fan-out", "doorbells/60-writes", doorbellsPerFanOut},
+		{"computing-goroutine", "rounds/3200-requests", roundsBesideAComputation},
+		{"global-run-queue", "goroutines/round", globalRunsPerRound},
+		{"watchdog", "time-slices/request", timeSlicesBeforeAReceive},
+		{"flood", "datagrams/read", datagramsPerRead},
+	} {
+		b.Run(effect.name, func(b *testing.B) {
+			defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+			var samples []float64
+			for b.Loop() {
+				samples = append(samples, effect.measure(b))
+			}
+			slices.Sort(samples)
+			b.ReportMetric(samples[len(samples)/2], effect.unit)
+			b.ReportMetric(0, "ns/op") // hides the time, which is mostly that of the setup
+		})
+	}
+}
+
+func perRequest(b *testing.B, count func(*scriptedClients) int) float64 {
+	const clients = 16
+	h := newEchoServer(b, clients)
+	defer h.Close()
+	h.burst()
+	return h.dev.per(clients, count)
+}
+
+// per returns a counter of the device, divided by n.
+func (c *scriptedClients) per(n int, count func(*scriptedClients) int) (share float64) {
+	c.do(func() { share = float64(count(c)) / float64(n) })
+	return share
+}
+
+func segmentsPerShortConnection(b *testing.B) float64 {
+	const clients = 16
+	h := newScheduledServer(b, clients, func(conn net.Conn) {
+		echoRequest(conn)
+		conn.Close()
+	})
+	defer h.Close()
+	time.Sleep(50 * time.Millisecond) // for the last ACKs
+	return h.dev.per(clients, func(c *scriptedClients) int { return c.sent })
+}
+
+func doorbellsPerFanOut(b *testing.B) float64 {
+	const clients = 60
+	h := newEchoServer(b, clients)
+	defer h.Close()
+	h.dev.do(func() { h.dev.idle = nil })
+	for range clients {
+		must((<-h.conns).Write([]byte("news")))
+	}
+	<-h.responded
+	return h.dev.per(1, func(c *scriptedClients) int { return c.doorbells })
+}
+
+func roundsBesideAComputation(b *testing.B) float64 {
+	h := newEchoServer(b, 3200)
+	defer h.Close()
+	defer repeat(1, func() {})()
+	before := h.rounds()
+	h.burst()
+	return float64(h.rounds() - before)
+}
+
+func globalRunsPerRound(b *testing.B) float64 {
+	h := newEchoServer(b, 3200)
+	defer h.Close()
+	var runs atomic.Int64
+	defer repeat(50, func() {
+		if h.dev.loop.Has(loop.DeferredReads) {
+			runs.Add(1)
+		}
+		runtime.Gosched()
+	})()
+	before := h.rounds()
+	h.burst()
+	return float64(runs.Load()) / float64(h.rounds()-before)
+}
+
+// timeSlicesBeforeAReceive returns how many of 60 goroutines begin to compute until the host has polled
+// its device twice. A timer of the program displaces the watchdog's second check.
+func timeSlicesBeforeAReceive(b *testing.B) float64 {
+	h := newEchoServer(b, 1)
+	defer h.Close()
+	time.Sleep(time.Millisecond) // the poller moves to the global run queue
+	var begun, polls atomic.Int64
+	var all sync.WaitGroup
+	h.dev.do(func() {
+		h.dev.step = func() {
+			if begun.Load() > 0 && polls.Add(1) == 1 {
+				time.AfterFunc(2*time.Millisecond, func() {})
+			}
+		}
+	})
+	for range 60 {
+		all.Go(func() {
+			if polls.Load() < 2 {
+				begun.Add(1)
+			}
+			for polls.Load() < 2 {
+			}
+		})
+	}
+	all.Wait()
+	return float64(begun.Load())
+}
+
+func datagramsPerRead(b *testing.B) float64 {
+	const reads = 20_000
+	h := newEchoServer(b, 1)
+	defer h.Close()
+	conn, p := must(h.lib.Net().ListenPacket("udp", ":7")), make([]byte, 2)
+	flood := slices.Repeat([][]byte{udpFrame(scriptedHost, strangerPort, 7)}, 2*turnFrames)
+	h.dev.do(func() { h.dev.step = func() { h.dev.ring = flood } })
+	for range reads {
+		conn.ReadFrom(p)
+	}
+	return h.dev.per(reads, func(c *scriptedClients) int { return c.frames })
+}
