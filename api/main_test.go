@@ -186,7 +186,7 @@ func must(err error) {
 
 func wait(t testing.TB, l *api.LibOS, id api.Token) api.Completion {
 	t.Helper()
-	return within(t, l, id, 20*time.Second)
+	return within(t, l, id, testenv.Patience)
 }
 
 func within(t testing.TB, l *api.LibOS, id api.Token, limit time.Duration) api.Completion {

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // A bufio.Writer holds short writes back, but its ReadFrom passes them on at once.
@@ -19,7 +21,7 @@ func TestCopyIntoBufferedWriter(t *testing.T) {
 			copied <- n
 		}()
 		must1(sender.Write([]byte("ping")))
-		must(receiver.SetReadDeadline(time.Now().Add(20 * time.Second))) // ends a test that hangs
+		must(receiver.SetReadDeadline(time.Now().Add(testenv.Patience)))
 		got := make([]byte, 4)
 		if _, err := io.ReadFull(receiver, got); err != nil || string(got) != "ping" {
 			t.Errorf("the receiver read %q, %v", got, err)

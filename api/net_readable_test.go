@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/kernel"
 	"github.com/ringtail-net/ringtail/stack"
 )
@@ -132,7 +133,7 @@ func TestAfterReadableWaitsBehindRead(t *testing.T) {
 		select {
 		case <-ran:
 			t.Error("the function has run without bytes")
-		case <-time.After(time.Minute):
+		case <-time.After(testenv.Patience):
 		}
 		must1(peer.Write([]byte("b")))
 		<-ran

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // TestStackOnly tests features that only package stack has: pings, groups, and both families.
@@ -46,7 +47,7 @@ func TestStackOnly(t *testing.T) {
 		out := must1(client.Net().ListenPacket("udp4", "10.0.0.2:0")).(*api.PacketConn)
 		defer out.Close()
 		must1(out.WriteToUDPAddrPort([]byte("all"), netip.AddrPortFrom(group, 5000)))
-		c.SetReadDeadline(time.Now().Add(20 * time.Second))
+		c.SetReadDeadline(time.Now().Add(testenv.Patience))
 		if n, from, err := c.ReadFromUDPAddrPort(make([]byte, 10)); n != 3 || err != nil || from != addrPort(out.LocalAddr()) {
 			t.Errorf("ReadFrom = %d, %v, %v", n, from, err)
 		}
@@ -66,7 +67,7 @@ func ping(t *testing.T, c net.PacketConn, network string, send func([]byte) (int
 		request, reply = 128, 129 // RFC 4443
 	}
 	must1(send([]byte{request, 0, 0, 0, 0, 0, 0, 7, 'h', 'i'}))
-	c.SetReadDeadline(time.Now().Add(20 * time.Second))
+	c.SetReadDeadline(time.Now().Add(testenv.Patience))
 	buf := make([]byte, 100)
 	n, _, err := c.ReadFrom(buf)
 	if err != nil || n != 10 || buf[0] != reply || buf[7] != 7 || string(buf[8:n]) != "hi" {

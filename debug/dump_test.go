@@ -103,7 +103,7 @@ func TestDumpLeavesOut(t *testing.T) {
 	body := dump(t, server, "?filter=dst+port+7", http.StatusOK)
 	echo(t, client, make([]byte, 24<<20))
 	client.Close()
-	defer time.AfterFunc(20*time.Second, func() { server.Close() }).Stop() // ends the read if no packet arrives
+	defer time.AfterFunc(testenv.Patience, func() { server.Close() }).Stop() // ends the read if no packet arrives
 	for r, lost := pcapng.NewReader(body), 0; lost == 0; {
 		p, err := r.Next()
 		if err != nil {

@@ -27,7 +27,7 @@ ip address add "$ip/$mask" dev "$interface" && ip route add default via "$router
 // curlScript fetches a page with the name server $1, in a mount namespace of its own.
 const curlScript = `cd "$0" && echo "nameserver $1" > resolv.conf && echo "hosts: dns" > nsswitch.conf &&
 mount --bind resolv.conf /etc/resolv.conf && mount --bind nsswitch.conf /etc/nsswitch.conf &&
-curl -sS --noproxy '*' --max-time 20 "$2" http://www.example/`
+curl -sS --noproxy '*' --max-time ` + testenv.PatienceSeconds + ` "$2" http://www.example/`
 
 // The guest is the kernel on a TAP, with its own SLAAC, busybox's DHCP client, and curl.
 func TestLinuxGuest(t *testing.T) {

@@ -22,7 +22,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// testTimeout is how long a test waits before it gives up: a guard, not a measure.
+// testTimeout is how long a test waits before it gives up. Unlike testenv.Patience, it is shorter than
+// the minute after which the gateway's timeouts end a flow that it should have ended at once.
 const testTimeout = 20 * time.Second
 
 // public is a destination that the rules permit. No test dials it for real.

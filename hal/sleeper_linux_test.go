@@ -312,7 +312,7 @@ func TestEpollSleeper(t *testing.T) {
 			if !errors.Is(err, hal.ErrClosed) {
 				t.Fatalf("Wait returned %v", err)
 			}
-		case <-time.After(guard):
+		case <-time.After(testenv.Patience):
 			t.Fatal("Close does not end Wait")
 		}
 		s.Close()
@@ -376,7 +376,7 @@ func testRaces(t *testing.T, blocks bool) {
 		if err != nil {
 			t.Fatal(err)
 		}
-	case <-time.After(guard):
+	case <-time.After(testenv.Patience):
 		t.Fatalf("asleep after %d of %d wakes and %d of %d packets", woken.Load(), n, written.Load(), n)
 	}
 	wg.Wait()

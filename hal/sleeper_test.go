@@ -8,10 +8,8 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
-
-// guard ends a test that hangs. No test passes or fails by time otherwise.
-const guard = 20 * time.Second
 
 // bare is a device with one queue and no optional interfaces, so it is polled.
 type bare struct {
@@ -61,7 +59,7 @@ func newSleeper(t *testing.T, devs ...hal.Device) hal.Sleeper {
 	return s
 }
 
-// ends fails unless Wait returns want before the guard.
+// ends fails unless Wait returns want.
 func ends(t *testing.T, s hal.Sleeper, want error) {
 	t.Helper()
 	select {
@@ -69,7 +67,7 @@ func ends(t *testing.T, s hal.Sleeper, want error) {
 		if !errors.Is(err, want) {
 			t.Fatalf("Wait returned %v, want %v", err, want)
 		}
-	case <-time.After(guard):
+	case <-time.After(testenv.Patience):
 		t.Fatal("Wait does not return")
 	}
 }

@@ -36,7 +36,7 @@ func newRig(t *testing.T) *rig {
 func (r *rig) wait(id api.Token, err error) api.Completion {
 	r.Helper()
 	must(err)
-	ctx, cancel := context.WithTimeout(r.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(r.Context(), testenv.Patience)
 	defer cancel()
 	c, err := r.lib.Wait(ctx, id)
 	if err != nil {

@@ -88,7 +88,7 @@ func TestZones(t *testing.T) {
 	out := must1(client.ListenPacket("udp", "[::]:0")).(*api.PacketConn)
 	to := netip.AddrPortFrom(netip.MustParseAddr("fe80::b%left"), in.LocalAddr().(*net.UDPAddr).AddrPort().Port())
 	must1(out.WriteToUDPAddrPort([]byte("x"), to))
-	must(in.SetReadDeadline(time.Now().Add(20 * time.Second)))
+	must(in.SetReadDeadline(time.Now().Add(testenv.Patience)))
 	if _, from, err := in.ReadFromUDPAddrPort(make([]byte, 1)); from.Addr().Zone() != "right" || err != nil {
 		t.Errorf("a datagram from %v, %v", from, err)
 	}
@@ -116,7 +116,7 @@ func TestPing(t *testing.T) {
 		{"icmp6", "::1", 128, 129},   // RFC 4443
 	} {
 		conn := must1(lib.Net().ListenPacket(c.network, ""))
-		must(conn.SetDeadline(time.Now().Add(20 * time.Second)))
+		must(conn.SetDeadline(time.Now().Add(testenv.Patience)))
 		must1(conn.WriteTo([]byte{c.request, 0, 0, 0, 0, 0, 0, 7, 'h', 'i'}, &net.IPAddr{IP: net.ParseIP(c.addr)}))
 		p := make([]byte, 100)
 		n, from, err := conn.ReadFrom(p)
@@ -138,7 +138,7 @@ func TestDestinationOfBroadcasts(t *testing.T) {
 	for _, network := range []string{"udp", "udp4"} {
 		in := must1(inNamespace(t, b).Net().ListenPacket(network, ":0")).(*api.PacketConn)
 		must(in.JoinGroup(netip.MustParseAddr("239.1.2.3")))
-		must(in.SetReadDeadline(time.Now().Add(20 * time.Second)))
+		must(in.SetReadDeadline(time.Now().Add(testenv.Patience)))
 		if _, err := in.ReadBatch(nil); err != nil {
 			t.Fatal(err)
 		}

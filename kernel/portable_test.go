@@ -41,7 +41,7 @@ func newPortableTest(t *testing.T) portableTest {
 func (t portableTest) wait(id api.Token, err error) api.Completion {
 	t.Helper()
 	must(err)
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Patience)
 	defer cancel()
 	c, err := t.Wait(ctx, id)
 	must(err)
@@ -172,7 +172,7 @@ func TestPortableCloseResetsWhatItCutsOff(t *testing.T) {
 func TestPortableLinger(t *testing.T) {
 	p := newPortableTest(t)
 	server, client := p.pair()
-	must(p.SetOption(client, api.Linger(20*time.Second)))
+	must(p.SetOption(client, api.Linger(time.Hour)))
 	push, err := p.Push(client, api.SGAOf(make([]byte, large)))
 	must(err)
 	done, err := p.AsyncClose(client)

@@ -79,7 +79,7 @@ func TestPushOfManyBuffers(t *testing.T) {
 func (r *rig) udp(network, addr string) (*api.PacketConn, netip.AddrPort) {
 	c := must1(r.lib.Net().ListenPacket(network, addr)).(*api.PacketConn)
 	r.Cleanup(func() { c.Close() })
-	must(c.SetDeadline(time.Now().Add(20 * time.Second)))
+	must(c.SetDeadline(time.Now().Add(testenv.Patience)))
 	return c, c.LocalAddr().(*net.UDPAddr).AddrPort()
 }
 

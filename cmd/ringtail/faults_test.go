@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/debug"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 func TestFaultsCutAndRestoreLink(t *testing.T) {
@@ -28,7 +29,7 @@ func TestFaultsCutAndRestoreLink(t *testing.T) {
 		if got := runLine("faults --host " + socket + " " + step.args); got != (result{out: step.out}) {
 			t.Fatalf("faults %s: %+v", step.args, got)
 		}
-		wait := map[bool]string{true: "20ms", false: "20s"}[step.cut]
+		wait := map[bool]string{true: "20ms", false: testenv.PatienceSeconds}[step.cut]
 		if got := runLine("ping 10.0.0.1 -c 1 -W " + wait + " --addr 10.0.0.2/24 --hal " + wire); (got.code != 0) != step.cut {
 			t.Fatalf("ping after faults %s: %+v", step.args, got)
 		}

@@ -72,7 +72,7 @@ func TestKernelClients(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(time.Minute))
+	c.SetDeadline(time.Now().Add(testenv.Patience))
 	checkPipeline(t, c)
 }
 

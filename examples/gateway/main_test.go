@@ -67,7 +67,7 @@ func check(t *testing.T, dial func(network, address string) (net.Conn, error), i
 			t.Fatal(err)
 		}
 		defer c.Close()
-		c.SetDeadline(time.Now().Add(20 * time.Second))
+		c.SetDeadline(time.Now().Add(exampletest.Patience))
 		c.Write([]byte("hello"))
 		buf := make([]byte, 10)
 		if n, err := c.Read(buf); string(buf[:n]) != "hello" || err != nil {
@@ -99,7 +99,7 @@ func checkRefused(t *testing.T, dial func(network, address string) (net.Conn, er
 		t.Fatal(err)
 	}
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(20 * time.Second))
+	c.SetDeadline(time.Now().Add(exampletest.Patience))
 	c.Write([]byte("hello"))
 	if n, err := c.Read(make([]byte, 10)); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("udp to %s: read %d, %v", address, n, err)

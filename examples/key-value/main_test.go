@@ -31,7 +31,7 @@ func connect(t *testing.T, args ...string) func() net.Conn {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { c.Close() })
-		c.SetDeadline(time.Now().Add(20 * time.Second))
+		c.SetDeadline(time.Now().Add(exampletest.Patience))
 		return c
 	}
 }

@@ -40,7 +40,7 @@ func answer(t *testing.T, host *ringtail.Host, addr string) {
 // that the server received.
 func ask(t *testing.T, c net.Conn, question string) (port int) {
 	t.Helper()
-	c.SetDeadline(time.Now().Add(20 * time.Second))
+	c.SetDeadline(time.Now().Add(exampletest.Patience))
 	if _, err := c.Write([]byte(question)); err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/base/iphdr"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // A joined group bypasses the kernel only while nobody else on the interface receives it. We receive it on
@@ -77,7 +78,7 @@ func TestGroupsOfOtherMembers(t *testing.T) {
 				return kernelFrames(t, kernel, map[verdict]int{forKernel: tag + 1})[tag]
 			}
 			await := func(when string, want bool) {
-				for end := time.Now().Add(testTimeout); reachesKernel() != want; {
+				for end := time.Now().Add(testenv.Patience); reachesKernel() != want; {
 					if time.Now().After(end) {
 						t.Fatalf("%s the kernel receives the group: %v", when, !want)
 					}

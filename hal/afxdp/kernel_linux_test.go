@@ -237,7 +237,7 @@ func TestPartialChecksumToKernel(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				got := p.kernelReceives(t, testTimeout)
+				got := p.kernelReceives(t, testenv.Patience)
 				if !slices.Equal(got, bytes.Repeat([]byte{'b'}, size)) {
 					t.Errorf("the kernel receives %d bytes: %.10q…", len(got), got)
 				}

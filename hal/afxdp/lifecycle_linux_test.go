@@ -15,9 +15,6 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// testTimeout is when a test gives up. No test asserts a duration.
-const testTimeout = 15 * time.Second
-
 // If an interface is deleted, or moved away, the calls of both queues fail, and a sleeper
 // wakes.
 func TestInterfaceGone(t *testing.T) {
@@ -57,7 +54,7 @@ func TestInterfaceGone(t *testing.T) {
 			select {
 			case err := <-done:
 				wantGone(t, "Rx", err)
-			case <-time.After(testTimeout):
+			case <-time.After(testenv.Patience):
 				t.Fatal("the sleeper sleeps on")
 			}
 			fs := make([]hal.Frame, 1)
@@ -186,7 +183,7 @@ func TestRingSurvivesDown(t *testing.T) {
 	}
 	c.near.Run("ip", "link", "set", "veth0", "up")
 	for {
-		if err := s.Wait(time.Now().Add(testTimeout)); err != nil {
+		if err := s.Wait(time.Now().Add(testenv.Patience)); err != nil {
 			t.Fatal(err)
 		}
 		if err := tx.Flush(); err != nil {

@@ -286,7 +286,7 @@ func TestFullWithoutCarrier(t *testing.T) {
 	}
 	c.far.Run("ip", "link", "set", "eth0", "up")
 	testenv.WaitUntil(t, "a full device is pending when the carrier is back", func() bool {
-		if err := s.Wait(time.Now().Add(testTimeout)); err != nil {
+		if err := s.Wait(time.Now().Add(testenv.Patience)); err != nil {
 			t.Fatal(err)
 		}
 		alloc()
@@ -411,7 +411,7 @@ func TestLoansAsReported(t *testing.T) {
 				}
 				return n
 			}
-			for end := time.Now().Add(testTimeout); held < limit && time.Now().Before(end); {
+			for end := time.Now().Add(testenv.Patience); held < limit && time.Now().Before(end); {
 				held += receive()
 			}
 			for range 2 * packetSocketEvery {

@@ -50,7 +50,7 @@ func TestBackPressure(t *testing.T) {
 	go func() {
 		k := 0
 		for k < n {
-			p, err := far.Recv(testTimeout)
+			p, err := far.Recv(testenv.Patience)
 			if err != nil {
 				break
 			}
@@ -74,7 +74,7 @@ func TestBackPressure(t *testing.T) {
 			more = k > 0
 		}
 		s.SetWritable(writable)
-		if err := s.Wait(time.Now().Add(testTimeout)); err != nil {
+		if err := s.Wait(time.Now().Add(testenv.Patience)); err != nil {
 			t.Fatal(err)
 		}
 		waits++

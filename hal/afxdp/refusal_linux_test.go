@@ -228,7 +228,7 @@ func TestKilled(t *testing.T) {
 	// The first ping's address resolution may be about to fail, and would take the next ping with it.
 	c.far.Run("ip", "neigh", "flush", "all")
 	for _, addr := range []string{"10.0.0.1", "fd00::1"} {
-		c.far.Run("ping", "-c", "1", "-W", "10", addr)
+		c.far.Run("ping", "-c", "1", "-W", testenv.PatienceSeconds, addr)
 	}
 	c.open(t, "") // the queue is free
 }

@@ -77,12 +77,12 @@ func TestPortFilterReservesPorts(t *testing.T) {
 	check(nil, "127.0.0.1")
 
 	err := c.near.Do(func() error {
-		conn, err := net.DialTimeout("tcp", "10.0.0.2:80", testTimeout)
+		conn, err := net.DialTimeout("tcp", "10.0.0.2:80", testenv.Patience)
 		if err != nil {
 			return err
 		}
 		defer conn.Close()
-		conn.SetDeadline(time.Now().Add(testTimeout))
+		conn.SetDeadline(time.Now().Add(testenv.Patience))
 		_, err = conn.Read(make([]byte, 1))
 		return err
 	})
@@ -152,7 +152,7 @@ func TestPortFilterSilencesKernel(t *testing.T) {
 	in := receive(t, dev)
 	dial := func(ctx context.Context, at string) error {
 		return c.far.Do(func() error {
-			dialer := net.Dialer{Timeout: testTimeout}
+			dialer := net.Dialer{Timeout: testenv.Patience}
 			_, err := dialer.DialContext(ctx, "tcp", at)
 			return err
 		})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // The offsets in a packet of netiftest.PacketFor, and the length of its headers.
@@ -59,7 +60,7 @@ func (c cable) checkOrder(t *testing.T, dev hal.Device) {
 				t.Fatal(err)
 			}
 			for !sendSegment(t, tx, conn, sent, size) {
-				if err := s.Wait(time.Now().Add(testTimeout)); err != nil {
+				if err := s.Wait(time.Now().Add(testenv.Patience)); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -68,7 +69,7 @@ func (c cable) checkOrder(t *testing.T, dev hal.Device) {
 	}
 	var received [connections]int
 	for left := connections * sent; left > 0; {
-		p, err := far.Recv(testTimeout)
+		p, err := far.Recv(testenv.Patience)
 		if err != nil {
 			t.Fatalf("%d bytes are missing: %v; %+v", left, err, hal.StatsOf(dev))
 		}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // Two processes are needed for shared memory. The far end is this test program, started again
@@ -267,7 +268,7 @@ func (c *child) call(m message) (message, error) {
 	case <-c.gone:
 		c.end()
 		return message{}, fmt.Errorf("the child is gone: %w, %v", c.why, c.cmd.ProcessState)
-	case <-time.After(30 * time.Second):
+	case <-time.After(testenv.Patience):
 		return message{}, errors.New("the child does not answer")
 	}
 }
@@ -338,7 +339,7 @@ func (c *child) Recv(timeout time.Duration) ([]byte, error) {
 // waitBothUp waits until both ends report that the link is up.
 func waitBothUp(t testing.TB, dev hal.Device, c *child) {
 	t.Helper()
-	deadline := time.Now().Add(20 * time.Second)
+	deadline := time.Now().Add(testenv.Patience)
 	for {
 		a, err := c.call(message{})
 		if err != nil {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // resources is what this process holds of the system and of DPDK.
@@ -404,7 +405,7 @@ func TestPeerIsKilled(t *testing.T) {
 				rx, _, _ := dev.Queue(0)
 				p, _ := segment([]byte("to the child"), 0)
 				sendNow(t, tx, p)
-				if got, err := c.Recv(10 * time.Second); err != nil || string(got[54:]) != "to the child" {
+				if got, err := c.Recv(testenv.Patience); err != nil || string(got[54:]) != "to the child" {
 					t.Fatalf("round %d: the child received %q, %v", round, got, err)
 				}
 				if err := c.Send(p); err != nil {
@@ -427,7 +428,7 @@ func TestPeerIsKilled(t *testing.T) {
 
 func waitLink(t testing.TB, dev hal.Device, want hal.Link) {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); dev.Info().Link != want; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(testenv.Patience); dev.Info().Link != want; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("the link is %v, want %v", dev.Info().Link, want)
 		}
@@ -444,7 +445,7 @@ func sendNow(t testing.TB, tx hal.TxQueue, p []byte) {
 		t.Fatal("Alloc:", n, err)
 	}
 	copy(fs[0].Data, p)
-	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(50 * time.Microsecond) {
+	for deadline := time.Now().Add(testenv.Patience); ; time.Sleep(50 * time.Microsecond) {
 		n, err := tx.Tx(fs)
 		if n == 1 && err == nil {
 			return

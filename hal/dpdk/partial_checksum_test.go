@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // segment returns a packet of TCP over IPv4 with a partial checksum: the sum of the
@@ -80,7 +81,7 @@ func TestPartialChecksumOverVhost(t *testing.T) {
 func nextPacket(t testing.TB, dev hal.Device, rx hal.RxQueue) ([]byte, hal.Meta) {
 	t.Helper()
 	fs := make([]hal.Frame, dev.Info().MaxChain)
-	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(50 * time.Microsecond) {
+	for deadline := time.Now().Add(testenv.Patience); time.Now().Before(deadline); time.Sleep(50 * time.Microsecond) {
 		n, err := rx.Rx(fs)
 		if err != nil {
 			t.Fatal(err)

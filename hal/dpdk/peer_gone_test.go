@@ -17,6 +17,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // The kernel's interface is removed while a sleeper waits. The sleeper wakes, every call
@@ -57,7 +58,7 @@ func TestInterfaceIsGone(t *testing.T) {
 				a.Run("ip", "link", "del", name)
 			}
 			fs := make([]hal.Frame, max(64, d.Info().MaxChain))
-			for deadline := time.Now().Add(20 * time.Second); err == nil; {
+			for deadline := time.Now().Add(testenv.Patience); err == nil; {
 				if time.Now().After(deadline) {
 					t.Fatal("nobody says so")
 				}
@@ -109,7 +110,7 @@ func TestServerIsGone(t *testing.T) {
 	}
 	defer s.Close()
 	fs := make([]hal.Frame, max(64, d.Info().MaxChain))
-	for deadline := time.Now().Add(20 * time.Second); err == nil && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(testenv.Patience); err == nil && time.Now().Before(deadline); {
 		var n int
 		if n, err = rx.Rx(fs); err == nil {
 			rx.Release(fs[:n])
@@ -169,7 +170,7 @@ func TestTapIsMoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	fs := make([]hal.Frame, 64)
-	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(testenv.Patience); ; time.Sleep(time.Millisecond) {
 		n, err := rx.Rx(fs)
 		if err != nil || time.Now().After(deadline) {
 			t.Fatal("the packet has not arrived:", err)

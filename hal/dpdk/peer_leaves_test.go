@@ -76,7 +76,7 @@ func pauseIfIdle(moved int) {
 func (f *flood) waitTraffic(t *testing.T) {
 	t.Helper()
 	r, s := f.received.Load(), f.sent.Load()
-	for deadline := time.Now().Add(20 * time.Second); f.received.Load() == r || f.sent.Load() == s; time.Sleep(100 * time.Microsecond) {
+	for deadline := time.Now().Add(testenv.Patience); f.received.Load() == r || f.sent.Load() == s; time.Sleep(100 * time.Microsecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("the flood stands still: %d received, %d sent", f.received.Load()-r, f.sent.Load()-s)
 		}

@@ -35,7 +35,7 @@ func TestDescriptorWakesForEveryPacket(t *testing.T) {
 		if err := link.Far.Send(p); err != nil {
 			t.Fatal(err)
 		}
-		for deadline := time.Now().Add(20 * time.Second); ; {
+		for deadline := time.Now().Add(testenv.Patience); ; {
 			n, err := rx.Rx(fs) // sometimes before the sleeper, and always after it
 			if err != nil {
 				t.Fatal(err)

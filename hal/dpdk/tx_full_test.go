@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // The peer does not receive. The port fills up, takes fewer packets than offered, and counts
@@ -79,7 +80,7 @@ func sendUntilFull(t *testing.T, tx hal.TxQueue) (sent int) {
 func drain(t *testing.T, rx hal.RxQueue, sent int) (received int) {
 	t.Helper()
 	fs := make([]hal.Frame, 64)
-	for deadline := time.Now().Add(20 * time.Second); received < sent && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(testenv.Patience); received < sent && time.Now().Before(deadline); {
 		n, err := rx.Rx(fs)
 		if err != nil {
 			t.Fatal(err)

@@ -2,11 +2,11 @@ package haltest_test
 
 import (
 	"testing"
-	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/haltest"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // needsFlush is a transmit queue that is full until it is flushed, before each Alloc and before each Tx. So is the queue of
@@ -53,7 +53,7 @@ func TestSenderFlushes(t *testing.T) {
 		if err := near.Send(make([]byte, 60)); err != nil {
 			t.Fatal(err)
 		}
-		if p, err := far.Recv(10 * time.Second); len(p) != 60 || err != nil {
+		if p, err := far.Recv(testenv.Patience); len(p) != 60 || err != nil {
 			t.Fatal(len(p), err)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"go.uber.org/goleak"
 
@@ -26,9 +25,6 @@ var (
 	nearMAC = hal.MAC{2, 0, 0, 0, 0, 1}
 	ownMAC  = hal.MAC{2, 0, 0, 0, 0, 7}
 )
-
-// guard is when a test gives up.
-const guard = 30 * time.Second
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
@@ -130,12 +126,12 @@ func TestFilter(t *testing.T) {
 	copy(tagged[12:], "\x81\x00\x00\x05\x88\xb5")
 	err := errors.Join(dev.Send(frame(hal.Broadcast, ownMAC, 61)), windows.Send(frame(hal.Broadcast, nearMAC, 62)))
 	if err == nil {
-		_, err = other.Recv(guard) // the frames above have been sent
+		_, err = other.Recv(testenv.Patience) // the frames above have been sent
 	}
 	if err = errors.Join(err, other.Send(frame(nearMAC, peer, 63)), other.Send(tagged), other.Send(frame(ownMAC, peer, 100))); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := dev.Recv(guard); len(got) != 100 {
+	if got, err := dev.Recv(testenv.Patience); len(got) != 100 {
 		t.Errorf("received % x, %v, want only the last frame", got, err)
 	}
 }
@@ -154,7 +150,7 @@ func TestReceiveDropsAreCounted(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := reader.Recv(guard); err != nil {
+		if _, err := reader.Recv(testenv.Patience); err != nil {
 			t.Fatal(err)
 		}
 		return hal.StatsOf(dev).Drops["rx-queue-full"] > 0

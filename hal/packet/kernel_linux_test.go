@@ -311,7 +311,7 @@ func TestReceiverIsNotifiedAfterSenderError(t *testing.T) {
 	ours.Run("ip", "link", "set", "veth0", "mtu", "1400") // causes a notification
 	select {
 	case <-notified:
-	case <-time.After(10 * time.Second):
+	case <-time.After(testenv.Patience):
 		t.Error("the receiver was not notified")
 	}
 }

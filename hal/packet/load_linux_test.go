@@ -273,7 +273,7 @@ func TestBackPressure(t *testing.T) {
 		t.Errorf("full %d times: woken for nothing", full)
 	}
 	for i := 0; i < n; {
-		p, err := far.Recv(10 * time.Second)
+		p, err := far.Recv(testenv.Patience)
 		if err != nil {
 			t.Fatalf("packet %d: %v; %+v", i, err, hal.StatsOf(dev))
 		}

@@ -4,12 +4,12 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 func TestInterfaceDown(t *testing.T) {
@@ -37,7 +37,7 @@ func TestInterfaceDown(t *testing.T) {
 	if err := netiftest.SendOne(t, tx); err != nil {
 		t.Error(err)
 	}
-	if _, err := far.Recv(5 * time.Second); err != nil {
+	if _, err := far.Recv(testenv.Patience); err != nil {
 		t.Errorf("nothing arrives after the interface came up again: %v", err)
 	}
 }

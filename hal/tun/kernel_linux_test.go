@@ -93,7 +93,7 @@ func reachKernel(t *testing.T, ns *netlab.Namespace) {
 	}
 	ns.WaitForIPv6()
 	for _, a := range []struct{ kernel, ours string }{{"10.77.0.1", "10.77.0.2"}, {"fd77::1", "fd77::2"}} {
-		ns.Run("ping", "-c", "1", "-W", "10", a.ours)
+		ns.Run("ping", "-c", "1", "-W", testenv.PatienceSeconds, a.ours)
 
 		ours, err := host.Net().Listen("tcp", net.JoinHostPort(a.ours, "80"))
 		if err != nil {
@@ -101,7 +101,7 @@ func reachKernel(t *testing.T, ns *netlab.Namespace) {
 		}
 		exchange(t, ours, func() (c net.Conn, err error) {
 			err = ns.Do(func() error {
-				c, err = net.DialTimeout("tcp", ours.Addr().String(), 30*time.Second)
+				c, err = net.DialTimeout("tcp", ours.Addr().String(), testenv.Patience)
 				return err
 			})
 			return c, err
@@ -206,7 +206,7 @@ func TestInterfaceDeleted(t *testing.T) {
 	}
 	defer s.Close()
 	ns.Run("ip", "link", "del", "rt0")
-	deadline, fs := time.Now().Add(10*time.Second), make([]hal.Frame, 8)
+	deadline, fs := time.Now().Add(testenv.Patience), make([]hal.Frame, 8)
 	for err == nil && time.Now().Before(deadline) {
 		var n int
 		if n, err = rx.Rx(fs); err == nil && n == 0 {

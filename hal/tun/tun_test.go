@@ -150,7 +150,7 @@ func TestReadErrors(t *testing.T) {
 	receive := func() (n int, err error) {
 		for n == 0 && err == nil {
 			if n, err = rx.Rx(fs); n == 0 && err == nil {
-				err = sleeper.Wait(time.Now().Add(10 * time.Second))
+				err = sleeper.Wait(time.Now().Add(testenv.Patience))
 			}
 		}
 		rx.Release(fs[:n])

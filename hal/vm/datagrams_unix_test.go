@@ -81,7 +81,7 @@ func TestDatagramLengths(t *testing.T) {
 	// The greeting has no answer, and QEMU stops reading after an empty datagram.
 	e.check(e.Send(nil))
 	e.check(e.Send(frameOf('b', 60)))
-	g.SetReadDeadline(time.Now().Add(guard))
+	g.SetReadDeadline(time.Now().Add(testenv.Patience))
 	if n, err := g.Read(make([]byte, 100)); n != 60 {
 		t.Errorf("the guest's first datagram has %d bytes, %v", n, err)
 	}

@@ -27,7 +27,7 @@ func (e end) dial() streamGuest {
 	c, err := net.Dial("unix", e.Info().Name)
 	e.check(err)
 	e.Cleanup(func() { c.Close() })
-	c.SetDeadline(time.Now().Add(guard))
+	c.SetDeadline(time.Now().Add(testenv.Patience))
 	return streamGuest{e, c}
 }
 

@@ -22,9 +22,6 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// guard is how long a test waits for an event before it fails.
-const guard = 15 * time.Second
-
 // socketPath returns a path for a socket. That of t.TempDir is too long for one.
 func socketPath(t *testing.T) string {
 	t.Helper()
@@ -100,7 +97,7 @@ func (e end) check(err error) {
 // want fails unless the device receives this frame next.
 func (e end) want(frame []byte) {
 	e.Helper()
-	if got, err := e.Recv(guard); !bytes.Equal(got, frame) {
+	if got, err := e.Recv(testenv.Patience); !bytes.Equal(got, frame) {
 		e.Fatalf("received %d bytes, %.4q…, %v; want %d, %.4q…", len(got), got, err, len(frame), frame)
 	}
 }

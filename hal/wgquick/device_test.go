@@ -62,14 +62,14 @@ func TestDevice(t *testing.T) {
 // mustEcho sends size bytes to an echo server, and checks that they come back.
 func mustEcho(t *testing.T, from *core.Host, address string, size int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), guard)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	c, err := from.Net().DialContext(ctx, "tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(guard))
+	c.SetDeadline(time.Now().Add(testenv.Patience))
 	sent, got := bytes.Repeat(block, size/len(block)+1)[:size], make([]byte, size)
 	go c.Write(sent)
 	if _, err := io.ReadFull(c, got); err != nil || !bytes.Equal(got, sent) {
@@ -101,7 +101,7 @@ func TestTwoHosts(t *testing.T) {
 
 	// The client receives packets that are longer than its own MTU.
 	ln, c := must(client.Net().ListenPacket("udp", ":9")), must(server.Net().Dial("udp", "10.9.0.2:9"))
-	ln.SetDeadline(time.Now().Add(guard))
+	ln.SetDeadline(time.Now().Add(testenv.Patience))
 	c.Write(block[:1392])
 	if n, _, err := ln.ReadFrom(make([]byte, 2000)); n != 1392 {
 		t.Errorf("%d bytes, %v", n, err)
@@ -122,7 +122,7 @@ func TestCloseResetsPeers(t *testing.T) {
 		t.Error(err)
 	}
 	for i, c := range conns {
-		c.SetDeadline(time.Now().Add(guard))
+		c.SetDeadline(time.Now().Add(testenv.Patience))
 		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
 			t.Fatalf("connection %d: %v", i, err)
 		}
@@ -258,8 +258,8 @@ func TestEndpointIsResolvedAgain(t *testing.T) {
 		t.Errorf("the log:\n%s", log.text)
 	}
 	ln, c := must(server.Net().ListenPacket("udp", ":9")), must(client.Net().Dial("udp", "10.9.0.1:9"))
-	ln.SetDeadline(time.Now().Add(guard))
-	c.SetDeadline(time.Now().Add(guard))
+	ln.SetDeadline(time.Now().Add(testenv.Patience))
+	c.SetDeadline(time.Now().Add(testenv.Patience))
 	first, second := netip.MustParseAddr("127.0.0.1"), netip.IPv6Loopback()
 	if runtime.GOOS == "linux" { // it may lack ::1
 		second = netip.MustParseAddr("127.0.0.2")
@@ -303,7 +303,7 @@ func TestFloodOfAbsentPeer(t *testing.T) {
 		t.Helper()
 		taken := func() uint64 { s := d.Stats(); return s.TxPackets + s.Drops["tx-no-peer"] }
 		c, want := must(host.Net().Dial("udp", to)), taken()+uint64(packets)
-		for deadline := time.Now().Add(guard); taken() < want; {
+		for deadline := time.Now().Add(testenv.Patience); taken() < want; {
 			if time.Now().After(deadline) {
 				t.Fatalf("the tunnel takes no packets for %s", to)
 			}

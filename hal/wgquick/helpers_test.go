@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"go.uber.org/goleak"
 
@@ -21,9 +20,6 @@ import (
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-// guard is how long a test waits before it fails.
-const guard = 20 * time.Second
 
 // must returns v, and panics after an error.
 func must[T any](v T, err error) T {

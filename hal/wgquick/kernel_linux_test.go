@@ -56,7 +56,7 @@ func TestAgainstKernel(t *testing.T) {
 
 	mustEcho(t, host, "10.9.0.1:7", 4<<20)
 	for _, addr := range []string{"10.9.0.2", "fd09::2"} {
-		theirs.Run("ping", "-c", "1", "-W", "20", "-s", "3000", addr)
+		theirs.Run("ping", "-c", "1", "-W", testenv.PatienceSeconds, "-s", "3000", addr)
 		if got := theirs.Run("curl", "-sS", "--noproxy", "*", "-m", "20", "http://"+net.JoinHostPort(addr, "80")); got != string(block) {
 			t.Errorf("curl gets %d wrong bytes from %s", len(got), addr)
 		}

@@ -90,7 +90,7 @@ func TestNarrowPathBehindRouter(t *testing.T) {
 
 		// Datagrams keep their size, and arrive in fragments.
 		ln, conn := must(server.Net().ListenPacket("udp", ":9")), must(client.Net().Dial("udp", "10.9.0.1:9"))
-		ln.SetDeadline(time.Now().Add(guard))
+		ln.SetDeadline(time.Now().Add(testenv.Patience))
 		conn.Write(block[:20_000])
 		if n, _, err := ln.ReadFrom(make([]byte, 30_000)); n != 20_000 {
 			t.Errorf("%v: a datagram of %d bytes, %v", c, n, err)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/core"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // The host's list of routes stays short, and the host still reaches exactly the prefixes of the file.
@@ -31,7 +32,7 @@ func TestManyAllowedIPs(t *testing.T) {
 	mustEcho(t, client, "10.9.0.1:7", 1)
 	mustEcho(t, client, "[fd09::1]:7", 1)
 	for _, to := range []string{"100.0.0.129:7", "[fd09::3]:7"} {
-		ctx, cancel := context.WithTimeout(t.Context(), guard)
+		ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 		defer cancel()
 		if _, err := client.Net().DialContext(ctx, "tcp", to); !errors.Is(err, syscall.ENETUNREACH) {
 			t.Errorf("%s: %v", to, err)

@@ -196,7 +196,7 @@ func TestDoChangesWhatIsReceived(t *testing.T) {
 				_, _, err := heard.ReadFrom(make([]byte, 1))
 				return err
 			}
-			if err := say(patience); err != nil {
+			if err := say(testenv.Patience); err != nil {
 				t.Fatal(err)
 			}
 			if err := Do(h, change); err != nil {

@@ -85,7 +85,7 @@ func ping(t *testing.T, from, to *embedder, size int) {
 	}
 	select {
 	case <-notify:
-	case <-time.After(patience):
+	case <-time.After(testenv.Patience):
 		t.Fatalf("no answer to a ping of %d bytes", size)
 	}
 	var reply bytes.Buffer
@@ -167,7 +167,7 @@ func receive(t *testing.T, dev hal.Device, n int) (frames [][]byte) {
 		t.Fatal(err)
 	}
 	fs := make([]hal.Frame, 8)
-	for end := time.Now().Add(patience); len(frames) < n; {
+	for end := time.Now().Add(testenv.Patience); len(frames) < n; {
 		k, err := rx.Rx(fs)
 		for i := range fs[:k] {
 			frames = append(frames, bytes.Clone(fs[i].Data))
@@ -264,7 +264,7 @@ func TestDeviceFails(t *testing.T) {
 		if !errors.Is(err, hal.ErrClosed) {
 			t.Errorf("OnError(%v), want hal.ErrClosed", err)
 		}
-	case <-time.After(patience):
+	case <-time.After(testenv.Patience):
 		t.Fatal("OnError was not called")
 	}
 	a.link.Wait() // the goroutine has ended
@@ -300,7 +300,7 @@ func TestRemoveUnderTraffic(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		conn.SetDeadline(time.Now().Add(patience))
+		conn.SetDeadline(time.Now().Add(testenv.Patience))
 		sent := make(chan struct{})
 		go func() {
 			defer close(sent)

@@ -13,6 +13,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"go.uber.org/goleak"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/adapters/gonet"
@@ -25,9 +26,6 @@ import (
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-// patience is the timeout of a test. It only ends a test that hangs.
-const patience = 2 * time.Minute
 
 // embedder is a program with a gVisor stack of its own.
 type embedder struct {
@@ -98,7 +96,7 @@ func serve(t *testing.T, l net.Listener) {
 func exchange(t *testing.T, c net.Conn, size int) {
 	t.Helper()
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(patience))
+	c.SetDeadline(time.Now().Add(testenv.Patience))
 	data := make([]byte, size)
 	rand.NewChaCha8([32]byte{1}).Read(data)
 	got := make([]byte, min(size, 256<<10))

@@ -25,7 +25,7 @@ func TestTAP(t *testing.T) {
 			}
 			e := embed(t, dev, "10.77.0.2/24", Options{CloseDevice: true})
 
-			ns.Run("ping", "-c", "1", "-W", "10", "-s", "8000", "10.77.0.2") // fails without an answer
+			ns.Run("ping", "-c", "1", "-W", testenv.PatienceSeconds, "-s", "8000", "10.77.0.2") // fails without an answer
 
 			e.listen(t, 7)
 			var c net.Conn

@@ -44,7 +44,7 @@ func testBacklogFull(t *testing.T, w testbed) {
 		return c, err
 	}
 	for i := range 3 {
-		if _, err := dial(maxWait); err != nil {
+		if _, err := dial(testenv.Patience); err != nil {
 			t.Fatalf("connection %d: %v", i, err)
 		}
 	}
@@ -60,7 +60,7 @@ func testBacklogFull(t *testing.T, w testbed) {
 	for ; waiting > 2; waiting-- {
 		must1(ln.Accept()).Close()
 	}
-	if _, err := dial(maxWait); err != nil {
+	if _, err := dial(testenv.Patience); err != nil {
 		t.Fatalf("when there is room: %v", err)
 	}
 	for i := range waiting + 1 {
@@ -146,10 +146,10 @@ func testClosedMeanwhile(t *testing.T, w testbed) {
 		var wg sync.WaitGroup
 		for range 8 {
 			wg.Go(func() {
-				c, err := w.far.dial(ctx, dialOptions{timeout: maxWait}, "tcp", ln.Addr().String())
+				c, err := w.far.dial(ctx, dialOptions{timeout: testenv.Patience}, "tcp", ln.Addr().String())
 				if err == nil {
 					defer c.Close()
-					must(c.SetDeadline(time.Now().Add(maxWait)))
+					must(c.SetDeadline(time.Now().Add(testenv.Patience)))
 					// The kernel forgets a handshake whose listener is closed. Only the next segment of the client is answered by a reset.
 					if _, err = c.Write([]byte("x")); err == nil {
 						_, err = c.Read(make([]byte, 1))

@@ -219,17 +219,14 @@ func must(err error) {
 	}
 }
 
-// maxWait is how long a test waits for an event that must happen.
-const maxWait = 20 * time.Second
-
 // checkHostsEmpty checks that hosts have no socket, op or connection left. It waits for
 // that, because closed connections may still exchange segments.
 func checkHostsEmpty(t *testing.T, hosts []*stack.Host) {
 	t.Helper()
-	maxWait := time.Now().Add(20 * time.Second)
+	end := time.Now().Add(testenv.Patience)
 	for _, h := range hosts {
 		s := h.Stats()
-		for (s.Sockets != 0 || s.Waiting != 0 || s.Posted != 0 || s.PeerConns != 0) && time.Now().Before(maxWait) {
+		for (s.Sockets != 0 || s.Waiting != 0 || s.Posted != 0 || s.PeerConns != 0) && time.Now().Before(end) {
 			time.Sleep(time.Millisecond)
 			s = h.Stats()
 		}

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // TestPacketConn tests datagram sockets, for which nettest has no test: concurrent calls,
@@ -40,7 +42,7 @@ func open(t *testing.T, f netAPI, network, address string) datagrams {
 	t.Helper()
 	c := must1(f.listenPacket(network, address)).(datagrams)
 	t.Cleanup(func() { c.Close() })
-	must(c.SetDeadline(time.Now().Add(maxWait)))
+	must(c.SetDeadline(time.Now().Add(testenv.Patience)))
 	return c
 }
 
@@ -183,7 +185,7 @@ func testFull(t *testing.T, w testbed) {
 	}
 	p := make([]byte, 1000)
 	got := 0
-	for end := time.Now().Add(maxWait); ; {
+	for end := time.Now().Add(testenv.Patience); ; {
 		must(to.SetReadDeadline(time.Now().Add(shortWait)))
 		n, err := to.Read(p)
 		switch {
@@ -230,11 +232,11 @@ func testRefused(t *testing.T, w testbed) {
 	far := open(t, w.far, "udp", at(w.farAddr, 0))
 	c := must1(w.near.dial(ctx, dialOptions{}, "udp", far.LocalAddr().String()))
 	defer c.Close()
-	must(c.SetDeadline(time.Now().Add(maxWait)))
+	must(c.SetDeadline(time.Now().Add(testenv.Patience)))
 	far.Close()
 	for range 3 { // the rate of ICMP errors is limited, so not more often
 		err := error(nil)
-		for end := time.Now().Add(maxWait); err == nil && time.Now().Before(end); {
+		for end := time.Now().Add(testenv.Patience); err == nil && time.Now().Before(end); {
 			if _, err = c.Write([]byte("x")); err != nil {
 				break
 			}
@@ -247,7 +249,7 @@ func testRefused(t *testing.T, w testbed) {
 			t.Fatalf("got %v", err)
 		}
 	}
-	must(c.SetDeadline(time.Now().Add(maxWait)))
+	must(c.SetDeadline(time.Now().Add(testenv.Patience)))
 	again := open(t, w.far, "udp", far.LocalAddr().String())
 	_, err := c.Write([]byte("x"))
 	for errors.Is(err, syscall.ECONNREFUSED) { // for an earlier datagram

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // A run is the body of a row in one testbed, with the results that it recorded.
@@ -144,7 +146,7 @@ func at(a netip.Addr, port uint16) string { return netip.AddrPortFrom(a, port).S
 func (r *run) setDeadlines(ends ...deadliner) {
 	for _, e := range ends {
 		if r.hasDeadlines {
-			must(e.SetDeadline(time.Now().Add(maxWait)))
+			must(e.SetDeadline(time.Now().Add(testenv.Patience)))
 		}
 	}
 }
@@ -224,7 +226,7 @@ func (r *run) limit() time.Duration {
 	if i := len(r.notes); i < len(r.want) && r.want[i].result == "waits" {
 		return shortWait
 	}
-	return maxWait
+	return testenv.Patience
 }
 
 // state records what a read, a write and a close of a connection return now.

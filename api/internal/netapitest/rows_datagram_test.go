@@ -7,6 +7,8 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // datagrams has the methods of net.UDPConn that the sockets of the net API have, too.
@@ -429,7 +431,7 @@ func (r *run) untilAnswered(c net.Conn, what func()) {
 		defer close(done)
 		what()
 	}()
-	for end := time.Now().Add(maxWait); time.Now().Before(end); {
+	for end := time.Now().Add(testenv.Patience); time.Now().Before(end); {
 		select {
 		case <-done:
 			return

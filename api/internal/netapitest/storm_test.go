@@ -70,7 +70,7 @@ func serve(ln net.Listener, limit time.Duration) (stop func() (served int)) {
 				defer c.Close()
 				c.SetDeadline(time.Now().Add(limit))
 				io.Copy(io.Discard, c)
-				c.SetDeadline(time.Now().Add(maxWait))
+				c.SetDeadline(time.Now().Add(testenv.Patience))
 				c.Write(make([]byte, 10_000))
 			})
 		}
@@ -120,7 +120,7 @@ func stormOver(t *testing.T, w testbed) {
 // checkGoroutines waits until there are no more goroutines than before.
 func checkGoroutines(t *testing.T, before int) {
 	t.Helper()
-	end := time.Now().Add(maxWait)
+	end := time.Now().Add(testenv.Patience)
 	for runtime.NumGoroutine() > before && time.Now().Before(end) {
 		time.Sleep(time.Millisecond)
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // A loopback is a NetAPI on 127.0.0.1, with free ports.
@@ -56,7 +58,7 @@ func served(t *testing.T) (dial func(network string, port int) net.Conn) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { c.Close() })
-		c.SetDeadline(time.Now().Add(10 * time.Second))
+		c.SetDeadline(time.Now().Add(testenv.Patience))
 		return c
 	}
 }

@@ -41,7 +41,7 @@ func connectedPeers(t *testing.T, ns *netlab.Namespace) (atServer, atClient peer
 // startCheck runs the check of an honest process.
 func startCheck(p peer) <-chan error {
 	result := make(chan error, 1)
-	go func() { result <- p.checkCapability(time.Now().Add(time.Minute)) }()
+	go func() { result <- p.checkCapability(time.Now().Add(testenv.Patience)) }()
 	return result
 }
 

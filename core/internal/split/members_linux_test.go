@@ -92,7 +92,7 @@ func serve(ln net.Listener) {
 
 // askPID returns the ID of the process that serves a connection.
 func askPID(conn net.Conn) (pid int, err error) {
-	conn.SetDeadline(time.Now().Add(patience))
+	conn.SetDeadline(time.Now().Add(testenv.Patience))
 	if _, err = fmt.Fprintln(conn); err == nil {
 		_, err = fmt.Fscanln(conn, &pid)
 	}
@@ -257,7 +257,7 @@ func (m *machine) checkNewClients() {
 		addr := []string{"10.1.0.2:80", "[fd01::2]:80"}[i%2]
 		dials.Go(func() {
 			errs[i] = from.Do(func() (err error) {
-				conns[i], err = net.DialTimeout("tcp", addr, patience)
+				conns[i], err = net.DialTimeout("tcp", addr, testenv.Patience)
 				return err
 			})
 		})

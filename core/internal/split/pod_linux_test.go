@@ -30,7 +30,6 @@ const (
 	second4               = "10.2.0.2" // the pod's address on eth1
 	virtual4              = "10.3.0.1"
 	podVariable           = "RINGTAIL_TEST_POD"
-	patience              = 20 * time.Second
 	here        namespace = "/proc/self/ns/net"
 )
 
@@ -94,7 +93,7 @@ func (p pod) open(t *testing.T) *ringtail.Host {
 	host, err := ringtail.Open(p.config)
 	check(t, err)
 	t.Cleanup(func() { check(t, host.Close()) })
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	check(t, host.Ready(ctx))
 	return host
@@ -124,11 +123,11 @@ func (n namespace) do(f func() error) error {
 func (n namespace) dial(t *testing.T, network, addr string, port int) (c net.Conn) {
 	t.Helper()
 	check(t, n.do(func() (err error) {
-		c, err = net.DialTimeout(network, net.JoinHostPort(addr, strconv.Itoa(port)), patience)
+		c, err = net.DialTimeout(network, net.JoinHostPort(addr, strconv.Itoa(port)), testenv.Patience)
 		return err
 	}))
 	t.Cleanup(func() { c.Close() })
-	check(t, c.SetDeadline(time.Now().Add(patience)))
+	check(t, c.SetDeadline(time.Now().Add(testenv.Patience)))
 	return c
 }
 

@@ -22,7 +22,7 @@ func (p pod) wantRefused(t *testing.T, clients []client) {
 	t.Helper()
 	for _, c := range clients {
 		err := c.from.do(func() error {
-			_, err := net.DialTimeout("tcp", net.JoinHostPort(c.to, "80"), patience)
+			_, err := net.DialTimeout("tcp", net.JoinHostPort(c.to, "80"), testenv.Patience)
 			return err
 		})
 		if !errors.Is(err, syscall.ECONNREFUSED) {
@@ -234,6 +234,6 @@ func testRestartsWhileTracked(t *testing.T, p pod) {
 	conn := p.node.dial(t, "tcp", pod4, 80)
 	_, err := conn.Write([]byte("x"))
 	check(t, err)
-	check(t, old.(interface{ SetDeadline(time.Time) error }).SetDeadline(time.Now().Add(patience)))
+	check(t, old.(interface{ SetDeadline(time.Time) error }).SetDeadline(time.Now().Add(testenv.Patience)))
 	accept(t, old)
 }

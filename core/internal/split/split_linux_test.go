@@ -74,7 +74,7 @@ func listen(t *testing.T, host *ringtail.Host, addr string) net.Listener {
 	t.Helper()
 	ln, err := host.Net().Listen("tcp", addr)
 	check(t, err)
-	check(t, ln.(*api.Listener).SetDeadline(time.Now().Add(patience)))
+	check(t, ln.(*api.Listener).SetDeadline(time.Now().Add(testenv.Patience)))
 	return ln
 }
 
@@ -82,7 +82,7 @@ func accept(t *testing.T, ln net.Listener) net.Conn {
 	t.Helper()
 	c, err := ln.Accept()
 	check(t, err)
-	check(t, c.SetDeadline(time.Now().Add(patience)))
+	check(t, c.SetDeadline(time.Now().Add(testenv.Patience)))
 	return c
 }
 
@@ -284,7 +284,7 @@ func testAcceptDeadline(t *testing.T, p pod) {
 		c := from.dial(t, "tcp", pod4, 80)
 		clients[c.LocalAddr().String()] = c
 	}
-	check(t, ln.SetDeadline(time.Now().Add(patience)))
+	check(t, ln.SetDeadline(time.Now().Add(testenv.Patience)))
 	for range clients {
 		server := accept(t, ln)
 		exchange(t, clients[server.RemoteAddr().String()], server)
@@ -320,7 +320,7 @@ func testShutdown(t *testing.T, p pod) {
 	for _, from := range []namespace{p.node, here} {
 		ends = append(ends, [2]net.Conn{from.dial(t, "tcp", pod4, 80), accept(t, ln)})
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	done := make(chan error)
 	go func() { done <- host.Shutdown(ctx) }()

@@ -55,7 +55,7 @@ func listenUDP(t *testing.T, n *api.Net, addr string, options ...api.Option) *ap
 	config := api.ListenConfig{Net: n, Options: options}
 	pc, err := config.ListenPacket(t.Context(), "udp", addr)
 	check(t, err)
-	check(t, pc.SetDeadline(time.Now().Add(patience)))
+	check(t, pc.SetDeadline(time.Now().Add(testenv.Patience)))
 	return pc.(*api.PacketConn)
 }
 
@@ -187,7 +187,7 @@ func completeOp(t *testing.T, lib *api.LibOS) func(api.Token, error) api.Complet
 func awaitOp(t *testing.T, lib *api.LibOS, token api.Token, err error) api.Completion {
 	t.Helper()
 	check(t, err)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	c, err := lib.Wait(ctx, token)
 	check(t, err)
@@ -214,7 +214,7 @@ func testUDPPerCore(t *testing.T, p pod) {
 	dialer := api.Dialer{Net: host.Net(), LocalAddr: netip.MustParseAddrPort(pod4 + ":53"), Options: []api.Option{api.ReuseAddr(true)}}
 	client, err := dialer.DialContext(t.Context(), "udp", peer.LocalAddr().String())
 	check(t, err)
-	check(t, client.SetDeadline(time.Now().Add(patience)))
+	check(t, client.SetDeadline(time.Now().Add(testenv.Patience)))
 	exchange(t, peer, client)
 	if names := p.askNames(t, 53); len(names) != len(libs) {
 		t.Errorf("beside a client, the sockets have answered %v times, and there are %d", names, len(libs))

@@ -77,7 +77,7 @@ func (w *Wire) Start(addr string, run Run, args ...string) (stop func()) {
 			if err != nil {
 				w.t.Errorf("the example ended with: %v", err)
 			}
-		case <-time.After(maxWait):
+		case <-time.After(Patience):
 			w.t.Error("the example does not end")
 		}
 	})
@@ -92,5 +92,5 @@ func (w *Wire) Start(addr string, run Run, args ...string) (stop func()) {
 	return nil
 }
 
-// maxWait is how long a test waits before it fails.
-const maxWait = 20 * time.Second
+// Patience is how long a test waits before it fails. It only ends a test that hangs.
+const Patience = 2 * time.Minute

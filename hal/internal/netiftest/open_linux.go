@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // Open opens a device in a namespace and closes it with the test.
@@ -32,7 +33,7 @@ func SpecIn(ns *netlab.Namespace, spec string) string {
 }
 
 // Deadline returns when a test stops waiting for an event that must happen.
-func Deadline() time.Time { return time.Now().Add(10 * time.Second) }
+func Deadline() time.Time { return time.Now().Add(testenv.Patience) }
 
 // Descriptors returns how many descriptors this process has open.
 func Descriptors(t testing.TB) int {

@@ -8,7 +8,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
@@ -56,7 +55,7 @@ func TestServes(t *testing.T) {
 		t.Fatalf("%q, %v", line, err)
 	}
 	testenv.WaitUntil(t, "a handshake", func() bool { return visitor.Stats().Interfaces[0].Peers[0].HandshakeAge > 0 })
-	client := http.Client{Transport: &http.Transport{DialContext: visitor.Net().DialContext}, Timeout: 20 * time.Second}
+	client := http.Client{Transport: &http.Transport{DialContext: visitor.Net().DialContext}, Timeout: testenv.Patience}
 	resp, err := client.Get("http://10.9.0.1/")
 	check(err)
 	defer resp.Body.Close()

@@ -84,7 +84,7 @@ func listen(t *testing.T, ns *netlab.Namespace, address string) (ln net.Listener
 func dial(t *testing.T, ns *netlab.Namespace, network, address string) (conn net.Conn, err error) {
 	if err = ns.Do(func() (err error) { conn, err = net.Dial(network, address); return err }); err == nil {
 		t.Cleanup(func() { conn.Close() })
-		conn.SetDeadline(time.Now().Add(time.Minute))
+		conn.SetDeadline(time.Now().Add(testenv.Patience))
 	}
 	return conn, err
 }

@@ -115,7 +115,7 @@ func TestDelayedDatagrams(t *testing.T) {
 		{"a cut link", fmt.Sprintf(send, "198.51.100.7", "drop=100%", 2), "", 0},
 		{"a short delay", fmt.Sprintf(send, "198.51.100.7", "delay=500ms", 3), "", 0},
 	})
-	server.SetDeadline(time.Now().Add(20 * time.Second))
+	server.SetDeadline(time.Now().Add(testenv.Patience))
 	if n, _, err := server.ReadFrom(make([]byte, 9)); n != 3 {
 		t.Errorf("the server has received %d bytes, want the datagram with the short delay: %v", n, err)
 	}

@@ -131,7 +131,7 @@ func echoes(guest *ringtail.Host, network, address, text string) (bool, error) {
 		return false, err
 	}
 	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(time.Minute))
+	conn.SetDeadline(time.Now().Add(testenv.Patience))
 	io.WriteString(conn, text)
 	echo := make([]byte, len(text))
 	_, err = io.ReadFull(conn, echo)

@@ -21,9 +21,6 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// patience is how long a result may be missing before the test fails.
-const patience = 20 * time.Second
-
 // The addresses of both sides, for IPv4 and IPv6.
 var (
 	programAddrs = []netip.Prefix{netip.MustParsePrefix("10.9.0.1/24"), netip.MustParsePrefix("fd09::1/64")}
@@ -63,7 +60,7 @@ func compare(t *testing.T, bed testbed) {
 		r := bed.begin(s, port)
 		for k, step := range r.steps {
 			r.play(step)
-			for limit := time.Now().Add(patience); r.view() != wants[k] && time.Now().Before(limit); {
+			for limit := time.Now().Add(testenv.Patience); r.view() != wants[k] && time.Now().Before(limit); {
 				flush()
 			}
 			flush() // the step may have further results, and packets that have none
@@ -110,7 +107,7 @@ func (b testbed) newFlush(t *testing.T) func() {
 	return func() {
 		for _, path := range paths {
 			must1(path[0].Write([]byte{0}))
-			must(path[1].SetReadDeadline(time.Now().Add(patience)))
+			must(path[1].SetReadDeadline(time.Now().Add(testenv.Patience)))
 			must1(path[1].Read([]byte{0}))
 		}
 	}

@@ -76,11 +76,11 @@ func askNames(t *testing.T) map[string]int {
 	got := map[string]int{}
 	err := netlab.DoIn(os.Getenv(peerVariable), func() error {
 		for range 50 {
-			c, err := net.DialTimeout("tcp", netip.AddrPortFrom(programAddrs[0].Addr(), 80).String(), time.Minute)
+			c, err := net.DialTimeout("tcp", netip.AddrPortFrom(programAddrs[0].Addr(), 80).String(), testenv.Patience)
 			if err != nil {
 				return err
 			}
-			c.SetDeadline(time.Now().Add(time.Minute))
+			c.SetDeadline(time.Now().Add(testenv.Patience))
 			io.WriteString(c, "?")
 			name, err := io.ReadAll(c)
 			c.Close()

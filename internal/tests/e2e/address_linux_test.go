@@ -3,6 +3,8 @@ package e2e
 import (
 	"strings"
 	"testing"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // A client accepts replies only from the address that it sent to. It gets them from every
@@ -28,7 +30,7 @@ while True: s.sendto(*s.recvfrom(65536))`))
 				s.sh(listening("udp"))
 			}
 			for _, at := range []string{"10.77.0.2", "10.77.0.5", "fd77::2", "fd77::5"} {
-				if got := s.sh("echo question | nc -u -W 1 -w 20 " + at + " 7"); strings.TrimSpace(got) != "question" {
+				if got := s.sh("echo question | nc -u -W 1 -w " + testenv.PatienceSeconds + " " + at + " 7"); strings.TrimSpace(got) != "question" {
 					t.Errorf("%s answers %q", at, got)
 				}
 			}

@@ -205,7 +205,7 @@ func TestHalfClose(t *testing.T) {
 			t.Errorf("echo over IPv6: %q", got)
 		}
 		s.sh("nc -N 10.77.0.2 9 < " + path) // discard
-		if got := s.sh("echo datagram | nc -u -W 1 -w 20 10.77.0.2 7"); got != "datagram\n" {
+		if got := s.sh("echo datagram | nc -u -W 1 -w " + testenv.PatienceSeconds + " 10.77.0.2 7"); got != "datagram\n" {
 			t.Errorf("echo over UDP: %q", got)
 		}
 		if got := s.sh("nc 10.77.0.2 19 < /dev/null | head -c 1000 | wc -c"); strings.TrimSpace(got) != "1000" {

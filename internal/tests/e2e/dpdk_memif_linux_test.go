@@ -59,7 +59,7 @@ func (c cable) spec(end string) string { return "dpdk:" + fmt.Sprintf(end, c.pat
 // client returns a command that uses the other port than the server. It is killed when the test
 // ends.
 func (c cable) client(args ...string) *exec.Cmd {
-	ctx, cancel := context.WithTimeout(c.t.Context(), 2*testTimeout)
+	ctx, cancel := context.WithTimeout(c.t.Context(), testenv.Patience)
 	c.t.Cleanup(cancel)
 	line := slices.Concat(c.as, []string{binary}, args, []string{"--hal", c.spec(c.other), "--addr", "10.77.0.1/24"})
 	return exec.CommandContext(ctx, line[0], line[1:]...)

@@ -9,6 +9,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // TestForbiddenFamily denies the command an address family that its driver needs, as a hardened
@@ -58,7 +60,7 @@ func TestForbiddenFamily(t *testing.T) {
 
 // runWithoutFamily returns the output of the command under the filter of forbidFamily.
 func runWithoutFamily(ctx context.Context, family uint32, args []string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, testTimeout)
+	ctx, cancel := context.WithTimeout(ctx, testenv.Patience)
 	defer cancel()
 	var out []byte
 	done := make(chan error)

@@ -3,6 +3,8 @@ package e2e
 import (
 	"slices"
 	"testing"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // TestBesideTheKernel checks that the kernel's own addresses keep working on an interface that a
@@ -23,8 +25,8 @@ func TestBesideTheKernel(t *testing.T) {
 				s.ns.Ping(3, a)
 			}
 			s.sh("curl -gsSf -o /dev/null http://10.77.0.3:8000/ && curl -gsSf -o /dev/null 'http://[fd77::3]:8000/'")
-			s.own.Run("ping", "-c", "1", "-W", "20", "10.77.0.1")
-			s.own.Run("ping", "-c", "1", "-W", "20", "fd77::1")
+			s.own.Run("ping", "-c", "1", "-W", testenv.PatienceSeconds, "10.77.0.1")
+			s.own.Run("ping", "-c", "1", "-W", testenv.PatienceSeconds, "fd77::1")
 		}
 		// Neighbours are resolved again while the server is busy.
 		s.ns.Run("ip", "neigh", "flush", "dev", "veth1")

@@ -63,7 +63,7 @@ func TestMultipathRouteSpreadsConnections(t *testing.T) {
 	conns := make([]net.Conn, 64) // the chance that one host gets all is 2^-63
 	for i := range conns {
 		err := client.Do(func() (err error) {
-			conns[i], err = net.DialTimeout("tcp", "10.99.0.1:7", testTimeout)
+			conns[i], err = net.DialTimeout("tcp", "10.99.0.1:7", testenv.Patience)
 			return err
 		})
 		if err != nil {
@@ -76,7 +76,7 @@ func TestMultipathRouteSpreadsConnections(t *testing.T) {
 		for i, c := range conns {
 			want := bytes.Repeat(fmt.Appendf(nil, "connection %d\n", i), 500)
 			got := make([]byte, len(want))
-			c.SetDeadline(time.Now().Add(testTimeout))
+			c.SetDeadline(time.Now().Add(testenv.Patience))
 			_, err := c.Write(want)
 			if err == nil {
 				_, err = io.ReadFull(c, got)

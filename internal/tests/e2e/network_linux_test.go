@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // TestEverythingFromTheNetwork checks that a host configured with a device only gets its address
@@ -36,5 +38,5 @@ func TestEverythingFromTheNetwork(t *testing.T) {
 	if !strings.HasPrefix(address, "10.77.0.1") || len(address) < len("10.77.0.100") {
 		t.Fatalf("no address of the server's range: %s", s.log.String())
 	}
-	s.sh("ping -c 2 -i 0.2 -W 20 " + address)
+	s.sh("ping -c 2 -i 0.2 -W " + testenv.PatienceSeconds + " " + address)
 }

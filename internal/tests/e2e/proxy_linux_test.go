@@ -70,7 +70,7 @@ func TestProxy(t *testing.T) {
 		"nobody at the target":  {"curl -sS --socks5 127.0.0.1:1080 http://10.77.0.1:81/ 2>&1; echo $?", "97"}, // curl: SOCKS failed
 		"a name nobody knows":   {"curl -sS --socks5-hostname 127.0.0.1:1080 http://nobody.invalid/ 2>&1; echo $?", "97"},
 		"a half that is closed": {afterEnd + " & " + listening("tcp") + "; nc -N 127.0.0.1 7 < " + path + " | sha256sum; wait", upload},
-		"datagrams":             {"(echo datagram | nc -u -w 5 -l 10.77.0.1 7000) > udp & " + listening("udp") + "; echo question | nc -u -W 1 -w 20 127.0.0.1 7; wait; cat udp", "datagram\nquestion"},
+		"datagrams":             {"(echo datagram | nc -u -w 5 -l 10.77.0.1 7000) > udp & " + listening("udp") + "; echo question | nc -u -W 1 -w " + testenv.PatienceSeconds + " 127.0.0.1 7; wait; cat udp", "datagram\nquestion"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // rights are a device and the capabilities that the documents name for it.
@@ -112,7 +114,7 @@ func (s *server) refuses(want string) {
 	if err := cmd.Start(); err != nil {
 		s.t.Fatal(err)
 	}
-	defer time.AfterFunc(testTimeout, func() { cmd.Process.Kill() }).Stop()
+	defer time.AfterFunc(testenv.Patience, func() { cmd.Process.Kill() }).Stop()
 	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 2 || !strings.Contains(out.String(), want) {
 		s.t.Errorf("%v, want exit status 2 and an error with %s:\n%s", err, want, &out)
 	}

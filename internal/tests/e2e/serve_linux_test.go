@@ -194,7 +194,7 @@ func (l *lines) String() string {
 
 // wait waits until the text contains a word. It returns false if the program ends without it.
 func (l *lines) wait(word string) bool {
-	for guard := time.Now().Add(testTimeout); time.Now().Before(guard); time.Sleep(5 * time.Millisecond) {
+	for guard := time.Now().Add(testenv.Patience); time.Now().Before(guard); time.Sleep(5 * time.Millisecond) {
 		l.mu.Lock()
 		found, ended := strings.Contains(l.text.String(), word), l.ended
 		l.mu.Unlock()

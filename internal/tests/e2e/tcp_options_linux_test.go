@@ -144,12 +144,12 @@ func listenIn(t *testing.T, ns *netlab.Namespace, address string) *net.TCPListen
 // connect dials in a namespace, and accepts the connection at the other side of the proxy.
 func connect(t *testing.T, ns *netlab.Namespace, address string, ln *net.TCPListener) (dialed, accepted *net.TCPConn) {
 	if err := ns.Do(func() error {
-		c, err := net.DialTimeout("tcp", address, testTimeout)
+		c, err := net.DialTimeout("tcp", address, testenv.Patience)
 		if err != nil {
 			return err
 		}
 		dialed = c.(*net.TCPConn)
-		ln.SetDeadline(time.Now().Add(testTimeout))
+		ln.SetDeadline(time.Now().Add(testenv.Patience))
 		accepted, err = ln.AcceptTCP()
 		return err
 	}); err != nil {
@@ -161,7 +161,7 @@ func connect(t *testing.T, ns *netlab.Namespace, address string, ln *net.TCPList
 
 // sendAll sends random bytes and a FIN, and compares what arrives.
 func sendAll(from, to *net.TCPConn, seed byte) error {
-	size, deadline := int64(testenv.Size(0, testenv.FullSize(100_000, 300_000), 2_000_000)), time.Now().Add(4*testTimeout)
+	size, deadline := int64(testenv.Size(0, testenv.FullSize(100_000, 300_000), 2_000_000)), time.Now().Add(testenv.Patience)
 	from.SetWriteDeadline(deadline)
 	to.SetReadDeadline(deadline)
 	sent, received, written := sha256.New(), sha256.New(), make(chan error)

@@ -19,7 +19,7 @@ func TestShortConnections(t *testing.T) {
 			s := tapWire.serve(t, "--api", apiName, "--max-conns", "8", "--max-time-wait", "16")
 			requests := testenv.FullSize(15, 30) // for each URL; together they exceed the sum of both limits
 			for _, url := range urls {
-				out := s.sh(fmt.Sprintf("for i in $(seq %d); do curl -gsS --max-time 30 -H 'Connection: close' %s/; done", requests, url))
+				out := s.sh(fmt.Sprintf("for i in $(seq %d); do curl -gsS --max-time %s -H 'Connection: close' %s/; done", requests, testenv.PatienceSeconds, url))
 				if got := strings.Count(out, "Hello, world\n"); got != requests {
 					t.Errorf("%s: %d of %d requests were answered", url, got, requests)
 				}

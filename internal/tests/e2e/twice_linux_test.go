@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // beside returns a server that is not started yet, on the same interface as s.
@@ -42,7 +44,7 @@ func (s *server) dialEcho(addr string) (mustWork func()) {
 	conns := make([]net.Conn, 20)
 	for i := range conns {
 		if err := s.ns.Do(func() (err error) {
-			conns[i], err = net.DialTimeout("tcp", net.JoinHostPort(addr, "7"), testTimeout)
+			conns[i], err = net.DialTimeout("tcp", net.JoinHostPort(addr, "7"), testenv.Patience)
 			return err
 		}); err != nil {
 			s.t.Fatal(err)
@@ -52,7 +54,7 @@ func (s *server) dialEcho(addr string) (mustWork func()) {
 	return func() {
 		s.t.Helper()
 		for _, c := range conns {
-			c.SetDeadline(time.Now().Add(testTimeout))
+			c.SetDeadline(time.Now().Add(testenv.Patience))
 			c.Write([]byte{1}) // if it fails, the read fails too
 			if _, err := io.ReadFull(c, []byte{0}); err != nil {
 				s.t.Fatalf("a connection to %s: %v", addr, err)

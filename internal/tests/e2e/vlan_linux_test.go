@@ -82,7 +82,7 @@ func TestForeignVLAN(t *testing.T) {
 		}
 		addrs := []string{"10.77.0.2", "fd77::2"}
 		for _, a := range addrs {
-			s.sh("ping -c 1 -W 20 " + a)
+			s.sh("ping -c 1 -W " + testenv.PatienceSeconds + " " + a)
 		}
 		s.tagAll(iface, 5)
 		for _, a := range addrs {

@@ -9,14 +9,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
-
-// testTimeout is how long a test waits before it fails.
-const testTimeout = 30 * time.Second
 
 // A wire is a device of the server, and the way to the kernel's clients. With a TAP both are in
 // one namespace, whose kernel is the other end. Otherwise the server uses an interface of its

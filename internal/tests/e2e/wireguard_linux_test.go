@@ -115,7 +115,7 @@ func TestWireGuard(t *testing.T) {
 			t.Errorf("%s\n%s\nwant %s", script, got, want)
 		}
 	}
-	check("ringtail ping --hal wireguard:wg0.conf -c 1 -W 20 10.9.0.1", "from 10.9.0.1")
+	check("ringtail ping --hal wireguard:wg0.conf -c 1 -W "+testenv.PatienceSeconds+" 10.9.0.1", "from 10.9.0.1")
 	check("head -c 500000 /dev/zero | ringtail nc --hal wireguard:wg0.conf -N 10.9.0.1 7 | wc -c", "500000")
 	v.startProxy()
 	check("curl -sSf -m 20 --socks5-hostname 127.0.0.1:1080 http://wiki.test/bytes/5000000 | wc -c", "5000000")

@@ -85,7 +85,7 @@ func startBondedHost(t *testing.T, args string) *bondedHost {
 	}
 	listener, err := h.Net().Listen("tcp", ":7")
 	must(t, err)
-	h.client, err = net.DialTimeout("tcp", "10.77.0.2:7", time.Minute)
+	h.client, err = net.DialTimeout("tcp", "10.77.0.2:7", testenv.Patience)
 	must(t, err)
 	h.server, err = listener.Accept()
 	must(t, err)
@@ -96,7 +96,7 @@ func startBondedHost(t *testing.T, args string) *bondedHost {
 
 func (h *bondedHost) echo(t *testing.T) {
 	t.Helper()
-	must(t, h.client.SetDeadline(time.Now().Add(time.Minute)))
+	must(t, h.client.SetDeadline(time.Now().Add(testenv.Patience)))
 	_, err := h.client.Write([]byte("?"))
 	must(t, err)
 	_, err = h.client.Read(make([]byte, 1))

@@ -29,8 +29,6 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-const patience = 30 * time.Second
-
 var requestsFlag = flag.Int("requests", 1000, "how many requests of each kind TestPods sends; a multiple of four")
 
 // A device is a spec with the capabilities that the manual requires for it.
@@ -147,7 +145,7 @@ func (n *network) startService(d device) *exec.Cmd {
 
 func dial(ns *netlab.Namespace, addr string) (c net.Conn, err error) {
 	err = ns.Do(func() error {
-		c, err = net.DialTimeout("tcp", addr, patience)
+		c, err = net.DialTimeout("tcp", addr, testenv.Patience)
 		return err
 	})
 	return c, err
@@ -155,7 +153,7 @@ func dial(ns *netlab.Namespace, addr string) (c net.Conn, err error) {
 
 // clientIn returns a client that makes a connection for each request.
 func clientIn(ns *netlab.Namespace) *http.Client {
-	return &http.Client{Timeout: patience, Transport: &http.Transport{
+	return &http.Client{Timeout: testenv.Patience, Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext:       func(_ context.Context, _, addr string) (net.Conn, error) { return dial(ns, addr) },
 	}}
@@ -241,7 +239,7 @@ func (n *network) checkKill(service *exec.Cmd, d device) {
 	c, err := dial(n.outside, n.published)
 	n.check(err)
 	defer c.Close()
-	n.check(c.SetDeadline(time.Now().Add(patience)))
+	n.check(c.SetDeadline(time.Now().Add(testenv.Patience)))
 	_, err = io.WriteString(c, request)
 	n.check(err)
 	response, err := http.ReadResponse(bufio.NewReader(c), nil)

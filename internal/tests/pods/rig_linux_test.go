@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 const (
@@ -241,7 +242,7 @@ func (r *rig) waitForLog(phrases ...string) {
 // retry calls f until it succeeds. The test fails with f's last error if that never happens.
 func (r *rig) retry(f func() error) {
 	r.t.Helper()
-	end := time.Now().Add(patience)
+	end := time.Now().Add(testenv.Patience)
 	for err := f(); err != nil; err = f() {
 		if time.Now().After(end) {
 			r.t.Fatal(err)

@@ -117,7 +117,7 @@ func (n *Namespace) Ping(count int, args ...string) {
 	n.t.Helper()
 	// Without -w, ping waits only one interval for the last reply, whatever -W says. With -w, it
 	// goes on sending until count replies have arrived, so its summary of losses means nothing.
-	options := []string{"-n", "-c", strconv.Itoa(count), "-i", "0.1", "-w", "60"}
+	options := []string{"-n", "-c", strconv.Itoa(count), "-i", "0.1", "-w", testenv.PatienceSeconds}
 	out := n.Run("ping", append(options, args...)...)
 	for seq := 1; seq <= count; seq++ {
 		replies := strings.Count(out, fmt.Sprintf(" icmp_seq=%d ttl=", seq))

@@ -19,6 +19,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // dir is where ip-netns(8) keeps its names.
@@ -179,7 +181,7 @@ func (l *Lab) Veth(a, b Port) {
 // ready waits until the interface is operational. That is a moment after both ends of the cable
 // are up, and until then the kernel drops what is sent.
 func (p Port) ready() error {
-	deadline := time.Now().Add(10 * time.Second)
+	deadline := time.Now().Add(testenv.Patience)
 	return p.NS.Do(func() error {
 		for {
 			link, err := netlink.LinkByName(p.Name)

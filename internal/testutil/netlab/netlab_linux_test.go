@@ -83,7 +83,7 @@ func TestCable(t *testing.T) {
 		}
 		defer ln.Close()
 		if err := a.Do(func() error {
-			c, err := net.DialTimeout("tcp", ln.Addr().String(), 5*time.Second)
+			c, err := net.DialTimeout("tcp", ln.Addr().String(), testenv.Patience)
 			if err == nil {
 				c.Close()
 			}
@@ -137,7 +137,7 @@ func TestFar(t *testing.T) {
 			t.Fatal(err)
 		}
 		for {
-			got, m, err := to.RecvMeta(5 * time.Second)
+			got, m, err := to.RecvMeta(testenv.Patience)
 			if err != nil {
 				t.Fatal(err)
 			}

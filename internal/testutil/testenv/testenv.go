@@ -164,6 +164,9 @@ func Programs(t testing.TB, feature string, names ...string) {
 // On a busy machine some tests wait for TCP's third or fourth retransmission after a long one.
 const Patience = 2 * time.Minute
 
+// PatienceSeconds is Patience as an argument of a command, such as ping -W.
+const PatienceSeconds = "120"
+
 // WaitUntil returns when cond holds, by the work of another goroutine, process or kernel. If it
 // never does, the test fails with what was expected. Call it from the goroutine of the test.
 func WaitUntil(t testing.TB, what string, cond func() bool) {

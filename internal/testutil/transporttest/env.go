@@ -8,12 +8,10 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 var errCause = errors.New("the cause given to a cancel")
-
-// opTimeout is how long an op may take before the test fails.
-const opTimeout = 20 * time.Second
 
 type env struct {
 	*testing.T
@@ -56,7 +54,7 @@ func (p *pending) wait() api.Result {
 	p.e.Helper()
 	select {
 	case <-p.completed:
-	case <-time.After(opTimeout):
+	case <-time.After(testenv.Patience):
 		p.e.Fatal("the op is stuck")
 	}
 	r := p.op.Result

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // These cases check what the queue API builds from a transport's ops and clock.
@@ -45,7 +46,7 @@ func (e *env) check(err error) {
 
 func (q queue) exit() {
 	q.e.check(q.Exit())
-	ctx, cancel := context.WithTimeout(context.Background(), opTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Patience)
 	defer cancel()
 	for c := range q.Completions(ctx) {
 		c.SGA.Free()
@@ -80,7 +81,7 @@ func (q queue) started(id api.Token, err error) api.Token {
 
 func (q queue) wait(id api.Token) api.Completion {
 	q.e.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), opTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Patience)
 	defer cancel()
 	c, err := q.Wait(ctx, id)
 	q.e.check(err)
@@ -154,7 +155,7 @@ func timers(server, _ queue) {
 	e.check(server.Drop(dropped))
 	e.fails("a canceled timer", server.wait(canceled).Err, syscall.ECANCELED)
 
-	ctx, cancel := context.WithTimeout(context.Background(), opTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Patience)
 	defer cancel()
 	i, c, err := server.WaitAny(ctx, []api.Token{second, first})
 	e.check(err)

@@ -27,6 +27,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // An End has the functions of package net for one end of a rig. On a host of Ringtail they are
@@ -50,7 +51,7 @@ type Rig struct {
 }
 
 // MaxWait is how long a test waits before it fails.
-const MaxWait = 60 * time.Second
+const MaxWait = testenv.Patience
 
 // Each runs a test on every kind of rig. It skips kinds that this machine does not allow.
 func Each(t *testing.T, test func(r *Rig)) {

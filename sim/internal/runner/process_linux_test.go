@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 func TestProcessEndsWithItsLifeline(t *testing.T) {
@@ -23,7 +25,7 @@ func TestProcessEndsWithItsLifeline(t *testing.T) {
 	must(err)
 	defer r.Close()
 	must(w.Close())
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	c := exec.CommandContext(ctx, os.Args[0], "-test.run="+t.Name())
 	c.Env = append(os.Environ(), "RINGTAIL_TEST_SEARCH=1", lifelineVariable+"=3")

@@ -70,7 +70,7 @@ func (d *dnsmasq) lease(cfg stack.Config) *stack.Host {
 		d.t.Fatal(err)
 	}
 	d.t.Cleanup(func() { h.Close() })
-	ctx, cancel := context.WithTimeout(d.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(d.t.Context(), testenv.Patience)
 	defer cancel()
 	if err := h.Ready(ctx); err != nil {
 		d.t.Fatalf("%v\n%s", err, read(d.log))
@@ -115,9 +115,9 @@ func TestDNSMasqLease(t *testing.T) {
 	if !hasRoute(h, "192.0.2.0/24", "10.77.0.7") || !hasRoute(h, "0.0.0.0/0", "10.77.0.1") {
 		t.Errorf("routes: %v", managerOf(h).Stack().GetRouteTable())
 	}
-	ns.Run("ping", "-c", "1", "-W", "5", addr.String())
+	ns.Run("ping", "-c", "1", "-W", testenv.PatienceSeconds, addr.String())
 	served := serveHTTP(t, h)
-	if got := ns.Run("curl", "-sS", "--max-time", "10", "http://"+addr.String()); got != "hello" {
+	if got := ns.Run("curl", "-sS", "--max-time", testenv.PatienceSeconds, "http://"+addr.String()); got != "hello" {
 		t.Errorf("curl: %q", got)
 	}
 	served()
@@ -126,7 +126,7 @@ func TestDNSMasqLease(t *testing.T) {
 	first := read(d.leases)
 	select {
 	case <-changed:
-	case <-time.After(patience):
+	case <-time.After(testenv.Patience):
 		t.Fatalf("the lease is not renewed\n%s", read(d.log))
 	}
 	if leases, _ = h.Leases(); len(leases) != 1 || leases[0].Addrs[0] != l.Addrs[0] || !leases[0].Expires.After(l.Expires) {
@@ -291,7 +291,7 @@ func TestDNSMasqAdvertises(t *testing.T) {
 	if len(l.Routers) != 1 || !slices.Equal(l.DNS, []netip.Addr{netip.MustParseAddr("fd77::53")}) || !slices.Equal(l.Domains, []string{"lan.example"}) {
 		t.Errorf("advertised: %+v", l)
 	}
-	ns.Run("ping", "-6", "-c", "1", "-W", "5", l.Addrs[0].Addr().String())
+	ns.Run("ping", "-6", "-c", "1", "-W", testenv.PatienceSeconds, l.Addrs[0].Addr().String())
 }
 
 // TestDNSMasqOverload: if the options do not fit in their field, the server continues them in

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/netconf"
@@ -19,9 +20,6 @@ import (
 
 // eth0 is the ID of a host's first interface.
 const eth0 = gv.Loopback + 1
-
-// patience is the timeout of a test. It only ends a test that hangs.
-const patience = 20 * time.Second
 
 var subnet6 = netip.MustParsePrefix("fd77::/64")
 
@@ -106,7 +104,7 @@ func await(t *testing.T, h *stack.Host, done <-chan api.Result) (r api.Result) {
 	t.Helper()
 	select {
 	case r = <-done:
-	case <-time.After(patience):
+	case <-time.After(testenv.Patience):
 		t.Fatalf("an op on host %s does not end: %+v", h.Name(), h.Stats())
 	}
 	return r

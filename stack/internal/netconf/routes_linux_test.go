@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack"
 	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
@@ -50,14 +51,14 @@ func TestAnswersFromTheOtherInterface(t *testing.T) {
 	}
 	for _, c := range []struct{ far, at string }{{"192.0.2.1", "10.2.0.2"}, {"2001:db8::1", "fd02::2"}} {
 		t.Run(c.at, func(t *testing.T) {
-			ns.Run("ping", "-c", "1", "-W", "10", "-I", c.far, c.at)
+			ns.Run("ping", "-c", "1", "-W", testenv.PatienceSeconds, "-I", c.far, c.at)
 			at := netip.AddrPortFrom(netip.MustParseAddr(c.at), 7)
 			listen(t, h, api.TCP, at.String())
 			s := listen(t, h, api.UDP, at.String())
 			var stream, datagrams net.Conn
 			err := ns.Do(func() (err error) {
 				far := net.ParseIP(c.far)
-				d := net.Dialer{Timeout: patience, LocalAddr: &net.TCPAddr{IP: far}}
+				d := net.Dialer{Timeout: testenv.Patience, LocalAddr: &net.TCPAddr{IP: far}}
 				if stream, err = d.Dial("tcp", at.String()); err != nil {
 					return err
 				}
@@ -75,7 +76,7 @@ func TestAnswersFromTheOtherInterface(t *testing.T) {
 				buf := make([]byte, 100)
 				r := ok(t, h, api.Request{Kind: api.KindRead, Sock: s, Bufs: [][]byte{buf}})
 				ok(t, h, api.Request{Kind: api.KindWrite, Sock: s, Addr: r.From, Bufs: [][]byte{[]byte("answer")}})
-				datagrams.SetReadDeadline(time.Now().Add(patience))
+				datagrams.SetReadDeadline(time.Now().Add(testenv.Patience))
 				if n, err := datagrams.Read(buf); err != nil || string(buf[:n]) != "answer" {
 					t.Fatalf("%q, %v", buf[:n], err)
 				}
@@ -115,7 +116,7 @@ func TestRouterOutsideOfThePrefix(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range [][2]string{{"192.0.2.1", "203.0.113.5"}, {"10.1.0.1", "203.0.113.5"}, {"2001:db8::1", "2001:db8:5::5"}, {"fd01::1", "2001:db8:5::5"}} {
-		ns.Run("ping", "-c", "1", "-W", "10", "-I", c[0], c[1])
+		ns.Run("ping", "-c", "1", "-W", testenv.PatienceSeconds, "-I", c[0], c[1])
 	}
 	for _, to := range []string{"10.1.0.1", "192.0.2.1", "fd01::1", "2001:db8::1"} {
 		var l net.Listener

@@ -243,7 +243,7 @@ func TestLaptopAndVirtualMachine(t *testing.T) {
 		s.connect(t, office, s.addrsIn(t, 2))
 	}
 	for _, conn := range old {
-		conn.SetReadDeadline(time.Now().Add(patience))
+		conn.SetReadDeadline(time.Now().Add(testenv.Patience))
 		if _, err := io.ReadAll(conn); !errors.Is(err, syscall.ECONNABORTED) {
 			t.Errorf("the connection from %v: %v", conn.LocalAddr(), err)
 		}

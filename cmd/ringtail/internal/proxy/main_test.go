@@ -25,9 +25,6 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("net/http.(*conn).closeWriteAndWait"))
 }
 
-// testTimeout is how long a test waitLog before it gives up: a guard, not a measure.
-const testTimeout = 20 * time.Second
-
 // A testNet has a host for the proxy, 10.0.0.1, and another one on the same wire, 10.0.0.2.
 // The other network of the proxy is the kernel's, at 127.0.0.1.
 type testNet struct {
@@ -120,7 +117,7 @@ func (b *testNet) dial(n Network, network, address string) net.Conn {
 		b.t.Fatal(err)
 	}
 	b.t.Cleanup(func() { c.Close() })
-	c.SetDeadline(time.Now().Add(testTimeout))
+	c.SetDeadline(time.Now().Add(testenv.Patience))
 	return c
 }
 

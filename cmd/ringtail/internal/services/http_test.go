@@ -24,7 +24,7 @@ func (b *testbed) browser(t *testing.T, conns int) *http.Client {
 		MaxIdleConnsPerHost:   conns,
 	}
 	t.Cleanup(tr.CloseIdleConnections)
-	return &http.Client{Transport: tr, Timeout: 2 * time.Minute} // so that a broken server fails the test
+	return &http.Client{Transport: tr, Timeout: testenv.Patience}
 }
 
 func (b *testbed) url(path string) string { return "http://" + b.addr + path }

@@ -91,7 +91,7 @@ func TestLoopOnEachCore(t *testing.T) {
 			return err
 		}
 		defer c.Close()
-		c.SetDeadline(time.Now().Add(time.Minute))
+		c.SetDeadline(time.Now().Add(testenv.Patience))
 		io.WriteString(c, request)
 		_, err = io.ReadFull(c, make([]byte, len(request)))
 		return err
@@ -130,7 +130,7 @@ func (b *testbed) dial(t *testing.T, port int) *api.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	c.SetDeadline(time.Now().Add(time.Minute)) // so that a broken server fails the test
+	c.SetDeadline(time.Now().Add(testenv.Patience))
 	return c.(*api.Conn)
 }
 
@@ -158,7 +158,7 @@ func testEchoDatagrams(t *testing.T, b *testbed) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(time.Minute))
+	c.SetDeadline(time.Now().Add(testenv.Patience))
 	buf := make([]byte, 64<<10)
 	for _, size := range []int{1, 0, 1400, 9000} {
 		want := primePattern.at(int64(size), size)
@@ -266,7 +266,7 @@ func (b *testbed) accepted() (n uint64) {
 // await waits until a condition is true.
 func (b *testbed) await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(30 * time.Second); !ok(); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(testenv.Patience); !ok(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("never: %s; %+v", what, b.Snapshot())
 		}
