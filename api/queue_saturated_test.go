@@ -2,7 +2,6 @@ package api_test
 
 import (
 	"context"
-	"runtime"
 	"testing"
 	"time"
 
@@ -50,32 +49,25 @@ func TestSaturatedLoopEndsWithItsContext(t *testing.T) {
 	}
 }
 
-// The loop keeps the only P, so no other goroutine can run its timers.
+// The transport never calls the timer of the alarm, as if the loop kept the only P.
 func TestSaturatedLoopRunsItsTimers(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	for _, k := range []kind{{name: "stack", make: netstack}, {name: "kernel", make: onKernel}} {
-		transport, other, _ := k.make(t)
-		defer other.Close()
-		lib := api.New(transport, api.Config{})
+	var out [1]api.Completion
+	for call, next := range map[string]func(*api.LibOS, ...api.Token){
+		"WaitNext": func(l *api.LibOS, _ ...api.Token) { must1(l.WaitNext(ctx, out[:])) },
+		"Poll":     func(l *api.LibOS, _ ...api.Token) { l.Poll(out[:]) },
+		"WaitAny":  func(l *api.LibOS, tokens ...api.Token) { _, out[0], _ = l.WaitAny(ctx, tokens) },
+	} {
+		clock := &manualClock{now: time.Now()} // without a monotonic reading it would count as virtual time
+		lib := api.New(clock, api.Config{})
 		defer lib.Exit()
-		var out [1]api.Completion
-		for call, next := range map[string]func(...api.Token){
-			"WaitNext": func(...api.Token) { must1(lib.WaitNext(ctx, out[:])) },
-			"Poll":     func(...api.Token) { lib.Poll(out[:]) },
-			"WaitAny":  func(tokens ...api.Token) { _, out[0], _ = lib.WaitAny(ctx, tokens) },
-		} {
-			timer := must1(lib.Timer(0, time.Millisecond))
-			due, late := time.Now().Add(time.Millisecond), 0
-			for out[0].Token != timer {
-				next(timer, must1(lib.Timer(0, 0)))
-				if time.Now().After(due) {
-					late++
-				}
+		timer := must1(lib.Timer(0, time.Millisecond))
+		clock.advance(time.Millisecond)
+		out[0] = api.Completion{}
+		for late := 0; out[0].Token != timer; late++ {
+			if late == 16 {
+				t.Fatalf("%s: %d completions have overtaken a timer that was due", call, late)
 			}
-			if late > 16 {
-				t.Errorf("%s, %s: %d completions have overtaken a timer that was due", k.name, call, late)
-			}
-			drain(lib)
+			next(lib, timer, must1(lib.Timer(0, 0)))
 		}
 	}
 }

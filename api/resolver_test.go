@@ -9,13 +9,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// Package net's resolver keeps channels for the process, so these tests run in real time, not in a
-// synctest bubble.
+// Package net's resolver keeps channels for the process, so the tests of its lookups run in real
+// time, not in a synctest bubble.
 
 // withResolver makes a client with a nameServer.
 func withResolver(t *testing.T, z zone, k api.Names) (*api.Net, *nameServer) {
@@ -112,23 +114,41 @@ func TestResolverWithoutServers(t *testing.T) {
 	}
 }
 
-// TestResolverEnds checks that an exchange ends with its context, its deadline, and Close.
-func TestResolverEnds(t *testing.T) {
-	t.Parallel()
+// withSilentServer makes a resolver that waits an hour for the reply about silent.test.
+func withSilentServer(t *testing.T) (*net.Resolver, *nameServer) {
 	k := api.Names{Servers: []netip.AddrPort{firstServer}, Timeout: time.Hour}
 	client, server := withResolver(t, zone{"silent.test.": {"SILENT"}}, k)
-	r := client.Resolver()
-	asked := func() {
-		for len(server.queries()) == 0 {
-			time.Sleep(time.Millisecond)
-		}
-	}
+	return client.Resolver(), server
+}
+
+func TestResolverEndsWithItsContext(t *testing.T) {
+	t.Parallel()
+	r, server := withSilentServer(t)
 	ending, cancel := context.WithCancel(ctx)
-	go func() { asked(); cancel() }()
-	if _, err := r.LookupTXT(ending, "silent.test."); !errors.Is(err, context.Canceled) {
+	defer cancel()
+	result := make(chan error, 1)
+	go func() {
+		_, err := r.LookupTXT(ending, "silent.test.")
+		result <- err
+	}()
+	testenv.WaitUntil(t, "the server has a query", func() bool { return len(server.queries()) > 0 })
+	cancel()
+	if err := <-result; !errors.Is(err, context.Canceled) {
 		t.Errorf("a cancel: %v", err)
 	}
+}
 
+// An exchange on the resolver's connection ends with the deadline, and with Close.
+func TestResolverConnEnds(t *testing.T) { synctest.Test(t, testResolverConnEnds) }
+
+func testResolverConnEnds(t *testing.T) {
+	r, server := withSilentServer(t)
+	wantEnd := func(what string, at time.Time) {
+		t.Helper()
+		if late, asked := time.Since(at), server.queries(); late != 0 || len(asked) != 1 {
+			t.Errorf("%s ends the read %v late, after the queries %q", what, late, asked)
+		}
+	}
 	query := []byte{0, 29, 0, 7, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 6, 's', 'i', 'l', 'e', 'n', 't', 4, 't', 'e', 's', 't', 0, 0, 16, 0, 1}
 	c := must1(r.Dial(ctx, "udp", "192.0.2.1:53"))
 	buf := make([]byte, 512)
@@ -140,18 +160,20 @@ func TestResolverEnds(t *testing.T) {
 		t.Errorf("a read with half a query: %d, %v", n, err)
 	}
 	must1(c.Write(query[10:]))
-	c.SetDeadline(time.Now().Add(time.Second)) // enough to send the query
+	end := time.Now().Add(time.Second)
+	c.SetDeadline(end)
 	var timeout net.Error
 	if n, err := c.Read(buf); n != 0 || !errors.As(err, &timeout) || !timeout.Timeout() {
 		t.Errorf("a deadline: %d, %v", n, err)
 	}
-	asked()
+	wantEnd("a deadline", end)
 	must1(c.Write(query))
 	c.SetDeadline(time.Time{})
-	go func() { asked(); c.Close() }()
+	time.AfterFunc(time.Second, func() { c.Close() })
 	if n, err := c.Read(buf); n != 0 || !errors.Is(err, context.Canceled) {
 		t.Errorf("a close: %d, %v", n, err)
 	}
+	wantEnd("a close", end.Add(time.Second))
 	must1(c.Write([]byte{0, 3, 1, 2, 3}))
 	if n, err := c.Read(buf); n != 0 || err == nil || err == io.EOF {
 		t.Errorf("what is no query: %d, %v", n, err)

@@ -432,19 +432,8 @@ var deadlineRows = []row{
 		name: "deadline: is moved meanwhile",
 		lab:  true,
 		body: func(r *run) {
-			near, far := r.pair()
-			must(near.SetReadDeadline(time.Now().Add(2 * time.Second)))
-			during(func() { r.read(near, "Read, with one that is removed") }, func() {
-				must(near.SetReadDeadline(time.Time{}))
-				time.Sleep(2 * time.Second)
-				must1(far.Write([]byte("x")))
-			})
-			must(near.SetReadDeadline(time.Now().Add(2 * time.Second)))
-			during(func() { r.read(near, "Read, with one that is postponed") }, func() {
-				must(near.SetReadDeadline(time.Now().Add(time.Hour)))
-				time.Sleep(2 * time.Second)
-				must1(far.Write([]byte("x")))
-			})
+			r.readWhileDeadlineMoves("Read, with one that is removed", time.Time{})
+			r.readWhileDeadlineMoves("Read, with one that is postponed", time.Now().Add(time.Hour))
 		},
 		want: `
 			Read, with one that is removed: 1, ok
@@ -652,6 +641,30 @@ var closeRows = []row{
 		want: `
 			Read of the far end: yes`,
 	},
+}
+
+// readWhileDeadlineMoves records a read whose deadline is replaced while it waits. Its byte arrives
+// after the first deadline. If a busy machine has let that deadline pass before the move, the read
+// shows nothing, and a new connection gets more time.
+func (r *run) readWhileDeadlineMoves(call string, to time.Time) {
+	for limit := shortWait; ; limit *= 2 {
+		near, far := r.pair()
+		first := time.Now().Add(limit)
+		must(near.SetReadDeadline(first))
+		var n int
+		var err error
+		var hasMovedInTime bool
+		during(func() { n, err = near.Read(make([]byte, 4)) }, func() {
+			must(near.SetReadDeadline(to))
+			hasMovedInTime = time.Now().Before(first)
+			time.Sleep(time.Until(first) + shortWait)
+			must1(far.Write([]byte("x")))
+		})
+		if hasMovedInTime {
+			r.n(call, int64(n), err)
+			return
+		}
+	}
 }
 
 // fill writes until the buffers of both ends are full, and returns the number of bytes.
