@@ -170,7 +170,7 @@ func (s *search) run() {
 		case r := <-done:
 			running--
 			s.add(r, ctx.Err() != nil)
-			if s.failed != nil { // not after a skip, which is common: a killed child leaves its temporary files behind
+			if s.killsChildren() {
 				cancel()
 			}
 		case <-ticks.C:
@@ -181,6 +181,10 @@ func (s *search) run() {
 
 // isAborted reports whether the results of further seeds are of no use.
 func (s *search) isAborted() bool { return s.failed != nil || s.tally != nil && s.tally.endsEarly() }
+
+// killsChildren reports whether the children that still run are to be killed. That is not so after a
+// skip, which is common, because a killed child leaves its temporary files behind.
+func (s *search) killsChildren() bool { return s.failed != nil }
 
 // hasNext reports whether another child is to start.
 func (s *search) hasNext() bool {

@@ -3,11 +3,9 @@ package runner
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"runtime"
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestExcerpt(t *testing.T) {
@@ -34,27 +32,31 @@ func TestExcerpt(t *testing.T) {
 	}
 }
 
-// A child that was killed would leave its temporary files behind.
 func TestSkipLetsOtherChildrenEnd(t *testing.T) {
-	const variable = "RINGTAIL_TEST_MARK"
-	switch {
-	case inSearch && flags.seed.n == 1:
-		t.Skip("the first seed")
-	case inSearch:
-		time.Sleep(500 * time.Millisecond)
-		must(os.WriteFile(os.Getenv(variable), nil, 0o666))
-		t.Skip("the second seed")
+	for name, test := range map[string]struct {
+		search        *search
+		aborts, kills bool
+	}{
+		"a later seed is skipped":   {&search{tally: &tally{skipped: 1}}, false, false},
+		"the first seed is skipped": {&search{tally: &tally{skipsAtOnce: true}}, true, false},
+		"a seed fails":              {&search{failed: &seedRange{}}, true, true},
+	} {
+		if aborts, kills := test.search.isAborted(), test.search.killsChildren(); aborts != test.aborts || kills != test.kills {
+			t.Errorf("%s: the search is aborted: %v, and kills its children: %v", name, aborts, kills)
+		}
 	}
-	mark := filepath.Join(t.TempDir(), "ended")
-	t.Setenv(variable, mark)
+}
+
+// The result does not depend on which of the two children ends first.
+func TestSkipOfTheFirstSeedIsTheResult(t *testing.T) {
+	if inSearch {
+		t.Skip("seed", flags.seed.n)
+	}
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
 	set(t, &flags.seed.n, 1)
 	set(t, &flags.runs, 2)
-	if r := Survey(t); r.Skipped != 1 || r.Reason != "the first seed" {
+	if r := Survey(t); r.Skipped != 1 || r.Reason != "seed 1" {
 		t.Errorf("the result is %+v", r)
-	}
-	if _, err := os.Stat(mark); err != nil {
-		t.Errorf("the child of the second seed has not ended by itself: %v", err)
 	}
 }
 
