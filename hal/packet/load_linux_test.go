@@ -22,39 +22,32 @@ func TestFullQueueIsCounted(t *testing.T) {
 		t.Run(spec, func(t *testing.T) {
 			ours, theirs := cable(t)
 			dev := netiftest.Open(t, ours, spec)
-			rx, _ := netiftest.Queues(t, dev)
 			far := theirs.PacketSocket(t, "veth0")
 			const n = 16000
 			packet := netiftest.Packet(dev.Info().MAC, 1514)
-			for range n {
-				if err := far.Send(packet); err != nil && !errors.Is(err, unix.ENOBUFS) {
+			for sent := 0; sent < n; {
+				if err := far.Send(packet); err == nil {
+					sent++
+				} else if !errors.Is(err, unix.ENOBUFS) {
 					t.Fatal(err)
 				}
 			}
-			lost := hal.StatsOf(dev).Drops["rx-queue-full"]
-			if lost == 0 {
-				t.Error("24 MB into a queue of at most 16 MiB, and nothing is counted as lost")
-			}
+			var lost uint64
+			testenv.WaitUntil(t, "24 MB overflow a queue of at most 16 MiB", func() bool {
+				lost = hal.StatsOf(dev).Drops["rx-queue-full"]
+				return lost > 0
+			})
 			if again := hal.StatsOf(dev).Drops["rx-queue-full"]; again < lost {
 				t.Errorf("%d lost, and then %d", lost, again)
 			}
-			fs := make([]hal.Frame, 32)
-			idle := 0
-			for end := netiftest.Deadline(); idle < 3 && time.Now().Before(end); {
-				k, err := rx.Rx(fs)
-				if err != nil {
-					t.Fatal(err)
+			var got uint64
+			testenv.WaitUntil(t, "each packet is counted as received or as lost", func() bool {
+				for rxAll(t, dev, func(byte, []byte) {}) > 0 {
 				}
-				rx.Release(fs[:k])
-				if k == 0 { // the last block of a ring comes a millisecond later
-					idle++
-					time.Sleep(5 * time.Millisecond)
-				}
-			}
-			got := hal.StatsOf(dev).RxPackets
-			if got == 0 || got+lost < n {
-				t.Errorf("of %d packets %d were received and %d lost", n, got, lost)
-			}
+				stats := hal.StatsOf(dev)
+				got, lost = stats.RxPackets, stats.Drops["rx-queue-full"]
+				return got > 0 && got+lost >= n
+			})
 			dev.Close()
 			if after := hal.StatsOf(dev); after.Drops["rx-queue-full"] < lost || after.RxPackets != got {
 				t.Errorf("Close forgets: %+v", after)
