@@ -330,45 +330,52 @@ func opensClean(t *testing.T, path string) {
 	}
 }
 
-// TestIdle checks that a server without clients uses less than a hundredth of a processor. One
-// that has to poll its device may use a tenth (it uses a twentieth on a quiet machine).
+// TestIdle checks that a server without clients sleeps, and that its event loop is rarely woken. A
+// slow machine runs fewer iterations in a second, so it cannot fail this.
 func TestIdle(t *testing.T) {
 	t.Parallel()
 	eachServer(t, func(t *testing.T, w wire, apiName string) {
-		s := w.serve(t, "--api", apiName)
+		socket := "unix:" + filepath.Join(publicDir(t), "s")
+		s := w.serve(t, "--api", apiName, "--debug", socket)
 		s.sh("curl -sS http://10.77.0.2/ >/dev/null")
-		time.Sleep(time.Second) // the connection's end
-		const span = 3 * time.Second
-		before := s.cpu()
-		time.Sleep(span)
-		most := span / 100
-		if w.driver == "dpdk" {
-			most = span / 10
+		testenv.WaitUntil(t, "all threads of the server sleep", s.isAsleep)
+		begin := time.Now()
+		before := s.turns(socket)
+		time.Sleep(3 * time.Second)
+		perSecond := float64(s.turns(socket)-before) / time.Since(begin).Seconds()
+		t.Logf("%.0f iterations a second", perSecond)
+		most := 20.0
+		if w.driver == "dpdk" { // the device has to be polled
+			most = 2000
 		}
-		if used := s.cpu() - before; used > most {
-			t.Errorf("%v of CPU in %v of idleness", used, span)
-		} else {
-			t.Logf("%v of CPU in %v of idleness", used, span)
+		if perSecond > most {
+			t.Errorf("want at most %v", most)
 		}
 	})
 }
 
-// cpu returns the processor time that the server has used.
-func (s *server) cpu() time.Duration {
+// turns returns how many iterations the server's event loops have run.
+func (s *server) turns(debugSocket string) int {
 	s.t.Helper()
-	tasks, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", s.cmd.Process.Pid))
-	if err != nil || len(tasks) == 0 {
+	var v struct{ Host struct{ Turns int } }
+	if err := json.Unmarshal([]byte(s.own.Run(binary, "ss", "--json", "--host", debugSocket)), &v); err != nil || v.Host.Turns == 0 {
+		s.t.Fatalf("%d iterations: %v", v.Host.Turns, err)
+	}
+	return v.Host.Turns
+}
+
+// isAsleep reports whether no thread of the server runs or waits for a CPU.
+func (s *server) isAsleep() bool {
+	s.t.Helper()
+	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", s.cmd.Process.Pid))
+	if err != nil || len(threads) == 0 {
 		s.t.Fatalf("no threads to be seen: %v", err)
 	}
-	var total time.Duration
-	for _, task := range tasks {
-		b, err := os.ReadFile(task)
-		if err != nil {
-			continue // it has ended
+	for _, thread := range threads {
+		status, _ := os.ReadFile(thread) // the thread may have ended
+		if !bytes.Contains(status, []byte("(sleeping)")) {
+			return false
 		}
-		ns, _, _ := strings.Cut(string(b), " ")
-		n, _ := strconv.ParseInt(ns, 10, 64)
-		total += time.Duration(n)
 	}
-	return total
+	return true
 }
