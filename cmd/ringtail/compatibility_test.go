@@ -18,8 +18,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -152,7 +152,7 @@ func inventory(t *testing.T) map[string]bool {
 	listMetrics(t, add)
 	listDPDKCounters(t, add)
 	listExitCodes(t, add)
-	listLoadExitCodes(t, add)
+	synctest.Test(t, func(t *testing.T) { listLoadExitCodes(t, add) })
 	return lines
 }
 
@@ -420,8 +420,7 @@ func listExitCodes(t *testing.T, add adder) {
 	}
 }
 
-// listLoadExitCodes lists the exit codes of load. The runs are concurrent, because two of them
-// wait a second for a lost datagram.
+// listLoadExitCodes lists the exit codes of load. It runs in a bubble, where the delay lets time pass.
 func listLoadExitCodes(t *testing.T, add adder) {
 	wire := newWire()
 	background(t, nil, "serve", "--hal", wire, "--addr", "10.0.0.1/24", "--no-address-check")
@@ -442,23 +441,15 @@ func listLoadExitCodes(t *testing.T, add adder) {
 		{args: "10.0.0.1 --connections 0", what: "when a flag of load is out of range"},
 		{args: "10.0.0.1:0", what: "when the address of load is invalid"},
 	}
-	codes := make([]int, len(cases))
-	var runs sync.WaitGroup
 	for i, c := range cases {
-		runs.Go(func() {
-			ctx, cancel := context.WithCancel(t.Context())
-			defer cancel()
-			con := console{out: &buffer{}, err: &buffer{}, getenv: noEnv}
-			if c.interrupt { // at the first line of progress, which only a terminal gets
-				con.err, con.terminal = &trigger{text: "responses", f: cancel}, true
-			}
-			host := fmt.Sprintf("--hal %s --addr 10.0.0.%d/24 --no-address-check ", wire, 10+i)
-			codes[i] = run(ctx, strings.Fields("load -c 2 -d 100ms "+host+c.args), con)
-		})
-	}
-	runs.Wait()
-	for i, c := range cases {
-		add("exit code %d %s", codes[i], c.what)
+		ctx, cancel := context.WithCancel(t.Context())
+		con := console{out: &buffer{}, err: &buffer{}, getenv: noEnv}
+		if c.interrupt { // at the first line of progress, which only a terminal gets
+			con.err, con.terminal = &trigger{text: "responses", f: cancel}, true
+		}
+		host := fmt.Sprintf("--hal %s --addr 10.0.0.%d/24 --no-address-check --faults delay=1ms ", wire, 10+i)
+		add("exit code %d %s", run(ctx, strings.Fields("load -c 2 -d 100ms "+host+c.args), con), c.what)
+		cancel()
 	}
 }
 

@@ -12,10 +12,13 @@ import (
 	"github.com/ringtail-net/ringtail/cmd/ringtail/internal/load"
 )
 
-func TestLoad(t *testing.T) {
+func TestLoad(t *testing.T) { synctest.Test(t, testLoad) }
+
+// The delay lets virtual time pass between a request and its response.
+func testLoad(t *testing.T) {
 	wire := newWire()
 	background(t, nil, "serve", "--hal", wire, "--addr", "10.0.0.1/24,fd00::1/64", "--no-address-check", "--cores", "2")
-	command := "load --no-address-check -d 20ms -c 4 --hal " + wire + " "
+	command := "load --no-address-check --faults delay=1ms -d 50ms -c 4 --hal " + wire + " "
 
 	for _, args := range []string{
 		"10.0.0.1 --addr 10.0.0.2/24 --size 64K",

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -45,6 +46,11 @@ func runWith(ctx context.Context, input string, env map[string]string, args ...s
 
 func runLine(line string) result {
 	return runWith(context.Background(), "", nil, strings.Fields(line)...)
+}
+
+// runInBubble runs a subtest in virtual time, where a busy machine cannot make a command time out.
+func runInBubble(t *testing.T, name string, test func(*testing.T)) {
+	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
 }
 
 // A buffer can be read while it is written.

@@ -5,11 +5,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 )
 
 // The flags of ping(8).
-func TestPingFlags(t *testing.T) {
-	t.Parallel()
+func TestPingFlags(t *testing.T) { synctest.Test(t, testPingFlags) }
+
+func testPingFlags(t *testing.T) {
 	wire, hosts := newWire(), filepath.Join(t.TempDir(), "hosts")
 	if err := os.WriteFile(hosts, []byte("10.0.0.1 web\nfd00::1 web\n"), 0o600); err != nil {
 		t.Fatal(err)

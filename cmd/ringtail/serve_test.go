@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
@@ -17,13 +18,10 @@ import (
 // The commands talk to each other over a wire in memory.
 func TestServe(t *testing.T) {
 	t.Parallel()
-	testenv.Slow(t, "duplicate address detection")
 	for _, apiName := range []string{"queue", "net"} {
-		t.Run(apiName, func(t *testing.T) {
-			t.Parallel()
+		runInBubble(t, apiName, func(t *testing.T) {
 			wire := newWire()
 			_, errOut := background(t, nil, "serve", "--hal", wire, "--addr", "10.0.0.1/24,fd00::1/64", "--api", apiName)
-			// On a busy machine there is a line before it: see longStart.
 			if want := "ready: 10.0.0.1/24, fd00::1/64, " + apiName + " API, " + wire + " (wire of 1)\n"; !strings.HasSuffix(errOut.String(), want) {
 				t.Errorf("it prints %q, want %q", errOut, want)
 			}
@@ -73,10 +71,11 @@ func TestFaceIsAPI(t *testing.T) {
 	}
 }
 
-func TestPing(t *testing.T) {
-	t.Parallel()
+func TestPing(t *testing.T) { synctest.Test(t, testPing) }
+
+func testPing(t *testing.T) {
 	wire := newWire()
-	background(t, nil, "serve", "--hal", wire, "--addr", "10.0.0.1/24")
+	background(t, nil, "serve", "--hal", wire, "--addr", "10.0.0.1/24", "--faults", "delay=1ms")
 	var r pingResult
 	got := runLine("ping 10.0.0.1 -c 2 -i 1ms --json --addr 10.0.0.2/24 --hal " + wire)
 	if err := json.Unmarshal([]byte(got.out), &r); err != nil || got.code != 0 {
@@ -120,11 +119,10 @@ func TestPing(t *testing.T) {
 func TestNetcatListens(t *testing.T) {
 	t.Parallel()
 	for _, network := range []string{"tcp", "udp"} {
-		t.Run(network, func(t *testing.T) {
+		runInBubble(t, network, func(t *testing.T) {
 			wire := newWire()
 			var flags []string
 			if network == "udp" {
-				testenv.Slow(t, "a timeout of 3 s")
 				flags = []string{"-u", "-w", "3s"} // which ends datagrams
 			}
 			server := append([]string{"nc", "-l", "5000", "--hal", wire, "--addr", "10.0.0.1/24"}, flags...)
