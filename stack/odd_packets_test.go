@@ -196,19 +196,21 @@ func TestStaleFragmentIsForgotten(t *testing.T) {
 	}
 }
 
-// A loggedLines counts the lines of gVisor's global logger.
+// firstLogger is gVisor's global logger before a host replaces it. The logger for packets with
+// loopback addresses keeps writing to it.
+var firstLogger = log.Log()
+
+// A loggedLines counts the lines of a logger.
 type loggedLines struct{ atomic.Int32 }
 
 func (l *loggedLines) Emit(int, log.Level, time.Time, string, ...any) { l.Add(1) }
 
 // A packet from a device with a loopback address reaches no socket, and gVisor does not report it.
 func TestMartiansAreDroppedQuietly(t *testing.T) {
-	// gVisor's logger for these packets keeps a pointer to the first global logger.
 	var lines loggedLines
-	logger := log.Log()
-	emitter := logger.Emitter
-	logger.Emitter = &lines
-	defer func() { logger.Emitter = emitter }()
+	standardError := firstLogger.Emitter
+	firstLogger.Emitter = &lines
+	defer func() { firstLogger.Emitter = standardError }()
 
 	forEachTCP(t, func(t *testing.T, cfg Config) {
 		c := newWorld(t, 1).newPeer(cfg, "IPv4")

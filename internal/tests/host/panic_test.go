@@ -168,7 +168,7 @@ func TestPanicUnderTheLockEndsTheProcess(t *testing.T) {
 	}
 	testenv.Slow(t, "starts processes")
 	for name := range callsThatSend {
-		child := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+		child := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout="+testenv.Patience.String())
 		child.Env = append(os.Environ(), variable+"="+name)
 		output, _ := child.CombinedOutput()
 		hasStack := strings.Contains(string(output), "(*buggyDevice).Tx")

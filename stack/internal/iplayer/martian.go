@@ -10,8 +10,9 @@ import (
 // address (RFC 1122, section 3.2.1.3), and counts it as gVisor would. gVisor would also write a message
 // to standard error.
 //
-// Upstream cause (network/ipv4/ipv4.go): martianPacketLogger uses the global logger. Proposed fix:
-// Only count the packet, as IPv6 does.
+// Upstream cause (network/ipv4/ipv4.go): martianPacketLogger keeps the global logger that it has
+// found at the start, so log.SetTarget does not redirect it. Proposed fix: Only count the packet, as
+// IPv6 does.
 func (e *wrappedEndpoint4) HandlePacket(pkt *stack.PacketBuffer) {
 	if counter := e.martianCounter(pkt); counter != nil {
 		counter.Increment()
