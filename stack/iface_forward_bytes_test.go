@@ -2,12 +2,14 @@ package stack
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"net/netip"
 	"slices"
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -24,7 +26,7 @@ type testRouter struct {
 
 // newTestRouter returns a router that receives frames of up to 1,500 bytes, and sends with an MTU.
 func newTestRouter(t *testing.T, cfg Config, family string, mtu int) *testRouter {
-	r := &testRouter{world: newWorld(t, 1), from: netip.MustParseAddr("10.9.0.1"), to: netip.MustParseAddr("10.0.0.2")}
+	r := &testRouter{world: newWorldOn(t, 1, loopback.Config{}), from: netip.MustParseAddr("10.9.0.1"), to: netip.MustParseAddr("10.0.0.2")}
 	if family == "IPv6" {
 		r.from, r.to = netip.MustParseAddr("fd09::1"), netip.MustParseAddr("fd00::2")
 	}
@@ -159,5 +161,33 @@ func TestRouterRefusesLongSurplus(t *testing.T) {
 	r.forward(17, append(r.datagram(96), make([]byte, 1300)...), 0, false)
 	if s := r.h.Stats().IP; len(r.forwarded) != 0 || s.NotForwarded != 1 {
 		t.Errorf("%d packets forwarded; %+v", len(r.forwarded), s)
+	}
+}
+
+// A router completes a partial checksum. Its sender may have placed it in an extension header.
+func TestRouterChecksHeadersAfterTheChecksum(t *testing.T) {
+	const l4 = hal.EthernetHeaderLen + header.IPv6MinimumSize
+	send := func(r *testRouter, protocol uint8, body []byte, offset uint16) {
+		packet := r.frames.packet(r.from, r.to, protocol, body, 0, false, 0)
+		var frames [1]hal.Frame
+		r.tx.Alloc(frames[:], len(packet))
+		copy(frames[0].Data, packet)
+		frames[0].Meta = hal.Meta{NeedsCsum: true, CsumStart: l4, CsumOffset: offset}
+		r.tx.Tx(frames[:])
+		r.tx.Flush()
+		r.settle()
+	}
+	r := newTestRouter(t, Config{}, "IPv6", 1500)
+	want := r.datagram(96)
+	partial := header.UDP(slices.Clone(want))
+	partial.SetChecksum(sum(17+96, slices.Concat(r.from.AsSlice(), r.to.AsSlice())))
+	send(r, 17, partial, 6)
+
+	const sctp, longHeader = 132, 132<<8 | 170 // the next header, and a length of 1,368 bytes
+	body := append(padding(sctp, 8), make([]byte, 1400)...)
+	binary.BigEndian.PutUint16(body[8:], sum(^uint16(longHeader), []byte{^byte(sctp), 0xff}))
+	send(r, destinationOptions, body, 0)
+	if len(r.forwarded) != 1 || !bytes.Equal(r.forwarded[0][l4:], want) || r.drops("rx-malformed") != 1 {
+		t.Errorf("forwarded %x, and dropped %d", r.forwarded, r.drops("rx-malformed"))
 	}
 }

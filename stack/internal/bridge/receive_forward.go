@@ -21,11 +21,21 @@ type forwarding struct {
 // merges reports whether TCP segments are merged.
 func (in *gvisorInput) merges() bool { return in.merge.Limit > 0 && !in.forwards }
 
-// needsSegmentation reports whether a packet may be forwarded, and is a GSO packet or has a partial
-// checksum.
+// completeChecksum completes the partial checksum of a packet that is no GSO packet, if gVisor
+// forwards. The sender chooses the checksum's place, which may be in any header. So completeChecksum
+// must be called before the headers are parsed.
+func (f *forwarding) completeChecksum(chain []hal.Frame) error {
+	m := &chain[0].Meta
+	if !f.forwards || !m.NeedsCsum || m.GSO != hal.GSONone {
+		return nil
+	}
+	m.CsumValid = true
+	return offload.Complete(chain)
+}
+
+// needsSegmentation reports whether a packet is a GSO packet that may be forwarded.
 func (in *gvisorInput) needsSegmentation(h *offload.Headers, m *hal.Meta) bool {
-	isUnfinished := m.GSO != hal.GSONone || m.NeedsCsum
-	return isUnfinished && in.forwards && (in.isLocal == nil || !in.isLocal(h.Dst))
+	return m.GSO != hal.GSONone && in.forwards && (in.isLocal == nil || !in.isLocal(h.Dst))
 }
 
 // isForOtherHost reports whether gVisor forwards a packet, unless a filter changes its destination.

@@ -46,13 +46,13 @@ func (in *gvisorInput) mayBeOversized(h *offload.Headers, first []byte) bool {
 	return header.IPv4MinimumSize+offset+h.Total-h.L4 > math.MaxUint16
 }
 
-// correct changes the copy of a packet where gVisor would process it wrongly. It removes the bytes
-// that have followed the packet in its frame, and rewrites some control messages for this host.
+// trimAndRewrite changes the copy of a packet where gVisor would process it wrongly. It removes the
+// bytes that have followed the packet in its frame, and rewrites some control messages for this host.
 //
 // Upstream cause (header/parse/parse.go): IPv6 cuts the payload to a length that includes the
 // extension headers, so it keeps as many bytes of a trailer. Upstream has fixed that in
 // v0.0.0-20261203234649-79e94b173005.
-func (in *gvisorInput) correct(h *offload.Headers, v *buffer.View) {
+func (in *gvisorInput) trimAndRewrite(h *offload.Headers, v *buffer.View) {
 	if h.Version == 0 {
 		return
 	}

@@ -1,8 +1,6 @@
 package iplayer
 
 import (
-	"slices"
-
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -42,10 +40,10 @@ func (o original) isSourceOf(pkt *stack.PacketBuffer) bool {
 	return source == ip.SourceAddress() && destination == ip.DestinationAddress() && !pkt.IsConnTrackConfigured()
 }
 
-// withHeaderOf returns o as a new packet, with the TTL and the IPv4 options of a forwarded packet. The
-// result has room for a link header of reserve bytes.
+// withHeaderOf gives o the TTL and the IPv4 options of a forwarded packet, and returns a copy. The
+// copy has room for a link header of reserve bytes.
 func (o original) withHeaderOf(forwarded *stack.PacketBuffer, reserve int) *stack.PacketBuffer {
-	packet, head := slices.Clone(o), forwarded.NetworkHeader().Slice()
+	packet, head := []byte(o), forwarded.NetworkHeader().Slice()
 	headerLen := header.IPv6MinimumSize
 	if forwarded.NetworkProtocolNumber == header.IPv6ProtocolNumber {
 		header.IPv6(packet).SetHopLimit(header.IPv6(head).HopLimit())

@@ -52,8 +52,8 @@ func (d *Wrapper) ForgetFragments(id FragmentID) {
 		return
 	}
 	// gVisor has no call that drops a packet. But it drops a packet when two fragments overlap, and
-	// this fragment overlaps every other. If it is the only one, it is a whole packet. Its length of
-	// 65,536 bytes is 0 in gVisor's 16 bits.
+	// this fragment overlaps every other. Its length of 65,536 bytes wraps to 0 in gVisor's 16 bits, so
+	// its payload is empty. If gVisor holds no other fragment, this one completes an empty packet.
 	const first, last, more = uint16(0), uint16(math.MaxUint16), true
 	empty := stack.NewPacketBuffer(stack.PacketBufferOptions{})
 	defer empty.DecRef()
