@@ -159,18 +159,21 @@ func TestGroupQueriesTakeNoMemory(t *testing.T) {
 func TestStaleFragmentIsForgotten(t *testing.T) {
 	for _, test := range []struct {
 		name        string
+		cores       int
 		pause       time.Duration // between an even older fragment and the old one
 		others      int
 		othersFrom  string
 		want        string
 		wantDropped uint64
 	}{
-		{"64 other fragments", 0, 64, "10.0.0.2", "new.....old.....", 0},
-		{"65 other fragments", 0, 65, "10.0.0.2", "new.....new.....", 1},
-		{"65 fragments of another source", 0, 65, "10.0.0.3", "new.....old.....", 0},
-		{"an ID that has timed out before", 59 * time.Second, 65, "10.0.0.2", "new.....new.....", 2},
+		{"64 other fragments", 1, 0, 64, "10.0.0.2", "new.....old.....", 0},
+		{"65 other fragments", 1, 0, 65, "10.0.0.2", "new.....new.....", 1},
+		{"65 fragments of another source", 1, 0, 65, "10.0.0.3", "new.....old.....", 0},
+		{"2,048 other fragments on two cores", 2, 0, 2048, "10.0.0.2", "new.....old.....", 0},
+		{"2,049 other fragments on two cores", 2, 0, 2049, "10.0.0.2", "new.....new.....", 1},
+		{"an ID that has timed out before", 1, 59 * time.Second, 65, "10.0.0.2", "new.....new.....", 2},
 	} {
-		c := newWorld(t, 1).newPeer(Config{}, "IPv4")
+		c := newWorld(t, 1).newPeer(Config{Cores: test.cores}, "IPv4")
 		s := c.do(api.Request{Kind: api.KindSocket, Network: api.UDP}).NewSock
 		c.do(api.Request{Kind: api.KindBind, Sock: s, Addr: c.hostAddr})
 		fragments := func(from netip.Addr, id uint16, text string) [][]byte {
