@@ -2,9 +2,7 @@ package server
 
 import (
 	"slices"
-	"sync"
 
-	"github.com/ringtail-net/ringtail/internal/base/fatal"
 	"github.com/ringtail-net/ringtail/internal/base/friend"
 	"github.com/ringtail-net/ringtail/internal/base/prefetch"
 	"github.com/ringtail-net/ringtail/internal/contract/direct"
@@ -17,11 +15,11 @@ import (
 
 // directCalls holds the direct calls of a loop's connections.
 type directCalls struct {
-	core    sync.Locker // nil until a connection has a stream
-	callers []*Conn     // the connections whose calls wait for executeCalls
-	spare   []*Conn     // the memory for the next list of callers
-	taken   []arrival   // the loop is handling these
-	arrived []arrival   // guarded by core
+	core    direct.Locker // nil until a connection has a stream
+	callers []*Conn       // the connections whose calls wait for executeCalls
+	spare   []*Conn       // the memory for the next list of callers
+	taken   []arrival     // the loop is handling these
+	arrived []arrival     // guarded by core
 }
 
 // An arrival is the result of a direct pop. If it has neither data nor EOF, the pop needs an op.
@@ -92,7 +90,7 @@ func (d *directCalls) executeLocked(conns []*Conn) {
 		when = direct.Now
 	}
 	d.core.Lock()
-	defer fatal.OnPanic()
+	defer d.core.ExitOnPanic()
 	for _, c := range conns {
 		c.declined = c.execute(when)
 	}
@@ -158,7 +156,7 @@ func (d *directCalls) handleArrivals() {
 // takeArrivals locks the core, and moves the arrivals to d.taken.
 func (d *directCalls) takeArrivals() {
 	d.core.Lock()
-	defer fatal.OnPanic()
+	defer d.core.ExitOnPanic()
 	d.taken, d.arrived = d.arrived, d.taken[:0]
 	for i := range d.taken {
 		if a := &d.taken[i]; len(a.data) >= minSegment {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/direct"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 )
 
@@ -234,4 +235,18 @@ func TestRunPostedDuringDirectRead(t *testing.T) {
 			t.Errorf("the byte has waited for %v", time.Since(start))
 		}
 	})
+}
+
+// A simulation recovers from a panic under a core's lock, to report it with its seed.
+func TestSimulatedCoreLetsPanicsPass(t *testing.T) {
+	c := newTestPeer(t, Config{}, "IPv4")
+	defer func() {
+		if recover() == nil {
+			t.Error("the panic has not arrived")
+		}
+	}()
+	core := c.s.Hold()
+	defer core.Release(direct.Now)
+	defer core.ExitOnPanic()
+	panic("a bug")
 }

@@ -1,8 +1,6 @@
 package stack
 
 import (
-	"sync"
-
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/contract/direct"
 	"github.com/ringtail-net/ringtail/internal/contract/draining"
@@ -14,19 +12,19 @@ import (
 var _ direct.LoopStream = (*socket)(nil)
 
 // A coreLock is the result of Locker.
-type coreLock struct{ e *engine }
+type coreLock struct{ *engine }
 
-func (l coreLock) Lock() { l.e.loop.Lock() }
+func (l coreLock) Lock() { l.loop.Lock() }
 
 func (l coreLock) Unlock() {
-	l.e.Release(direct.Now)
-	if !l.e.loop.MayDefer() { // Release has left the writes to a turn
-		l.e.loop.RunPosted()
+	l.Release(direct.Now)
+	if !l.loop.MayDefer() { // Release has left the writes to a turn
+		l.loop.RunPosted()
 	}
 }
 
 // Locker implements direct.LoopStream. isReusable marks an accepted flow, and needs no lock.
-func (s *socket) Locker() sync.Locker {
+func (s *socket) Locker() direct.Locker {
 	if !s.isReusable {
 		return nil
 	}

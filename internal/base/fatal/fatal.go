@@ -2,11 +2,11 @@
 //
 // Such code runs on the goroutines of the program, which may recover from a panic, as net/http does.
 // The core would then stay locked, in a process that looks healthy. Unlocking it would not help,
-// because gVisor releases many locks of its own without defer. So every function that acquires a
-// core's lock for the program does this:
+// because gVisor releases many locks of its own without defer. So a core embeds a [Guard], and every
+// function that locks the core for the program does this:
 //
 //	core.Lock()
-//	defer fatal.OnPanic()
+//	defer core.ExitOnPanic()
 package fatal
 
 import (
@@ -14,16 +14,24 @@ import (
 	"runtime/debug"
 )
 
-// OnPanic calls Exit if the goroutine is panicking. It must be the deferred function itself.
-func OnPanic() {
+// A Guard makes panics fatal. The zero value is ready for use.
+type Guard struct {
+	// Disabled lets panics pass. A simulation reports them as the failure of its run.
+	Disabled bool
+}
+
+// ExitOnPanic ends the process if the goroutine is panicking, with the panic's value and stack. It must
+// be the deferred function itself.
+func (g *Guard) ExitOnPanic() {
+	if g.Disabled {
+		return
+	}
 	if v := recover(); v != nil {
-		Exit(v)
+		exit(v)
 	}
 }
 
-// Exit ends the process with the value of a panic and the caller's stack, and never returns. In a
-// deferred function, that stack still has the frames that have panicked.
-func Exit(v any) {
+func exit(v any) {
 	message := fmt.Sprintf("%v\n\nringtail: a host cannot continue after a panic under the lock of its core, on %s", v, debug.Stack())
 	go panic(message) // nothing can recover on a new goroutine
 	select {}

@@ -6,7 +6,7 @@ import "sync"
 // so needs no op, token or completion for them. The loop locks the core once for a batch of calls:
 //
 //	core.Lock()
-//	defer fatal.OnPanic()
+//	defer core.ExitOnPanic()
 //	for _, c := range batch {
 //		c.isSent = c.stream.SendHeld(c.response, false, direct.Later)
 //		c.isAwaited = c.stream.AwaitHeld(c)
@@ -22,7 +22,7 @@ type LoopStream interface {
 	// Locker returns the lock of the stream's core, or nil if the stream would decline all calls.
 	// The results are equal for the streams of one core. Lock is like Hold, but waits, so the
 	// caller may hold no other lock. Unlock sends the written bytes.
-	Locker() sync.Locker
+	Locker() Locker
 
 	// SendHeld accepts all of p, which may be empty, or does nothing and returns false. With fin it
 	// also shuts the stream down for writing. With Now it rings the doorbell before Unlock.
@@ -31,4 +31,11 @@ type LoopStream interface {
 	// AwaitHeld gives r the buffered bytes or the EOF, or else the next segment when it arrives.
 	// Filled then follows Alloc at once. Otherwise AwaitHeld does nothing and returns false.
 	AwaitHeld(r EOFReader) bool
+}
+
+// A Locker is the lock of a core.
+type Locker interface {
+	sync.Locker
+	// ExitOnPanic must be deferred by the caller of Lock. See package fatal.
+	ExitOnPanic()
 }
