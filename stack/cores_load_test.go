@@ -113,7 +113,6 @@ func onEachCore(serve loadedServer) loadedServer {
 }
 
 func TestOneWarningNamesTheBottleneck(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 	const fast, slow = 50 * time.Microsecond, 125 * time.Microsecond // 20 and 8 requests in a millisecond
 	for _, test := range []struct {
 		name        string
@@ -143,9 +142,10 @@ func TestOneWarningNamesTheBottleneck(t *testing.T) {
 		{"socket that shares its port", serveByReaders(1, api.ReuseAddr(true)), "udp", 2, 2, 20, fast, 0, ""},
 		{"listener", serveByAccept, "tcp", 2, 2, 20, fast, 0, "one listener"},
 	} {
-		runtime.GOMAXPROCS(test.cpus)
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
+				// The warning needs several CPUs, and "ringtail sim test" begins each bubble with one.
+				defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(test.cpus))
 				a, b := pair(t, Config{Cores: test.cores, NoAddressCheck: true}, loopback.Config{Queues: test.cores})
 				var log bytes.Buffer
 				client := api.New(a, api.Config{})
