@@ -72,11 +72,7 @@ func TestPostRacesWithClose(t *testing.T) {
 		}
 		posted.Wait()
 		// The last poster may have left its op to a goroutine that is still in a turn.
-		for end := time.Now().Add(patience); done.Load() < posters*each; time.Sleep(time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatalf("%d of %d ops are complete", done.Load(), posters*each)
-			}
-		}
+		testenv.WaitUntil(t, "all ops are complete", func() bool { return done.Load() == posters*each })
 	}
 }
 
@@ -95,7 +91,7 @@ func TestDriveClosedHost(t *testing.T) {
 		if more {
 			t.Error("a closed host has a timer")
 		}
-	case <-time.After(patience):
+	case <-time.After(testenv.Patience):
 		t.Fatal("Drive does not return")
 	}
 }

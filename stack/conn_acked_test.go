@@ -159,7 +159,7 @@ func TestAckedNeedsConfig(t *testing.T) {
 // proportional to their number. Nothing is written to the connection: so many segments
 // would only take time. The list of writes is the same on both TCPs, and gVisor's probe can be called without a segment.
 func TestAckedMany(t *testing.T) {
-	count := testenv.Size(1000, testenv.FullSize(10_000, 120_000), 120_000)
+	count := testenv.Size(1000, testenv.FullSize(10_000, 400_000), 400_000)
 	a, b := pair(t, Config{TCP: TCPGVisor, Acked: true}, loopback.Config{})
 	for at, acknowledged := range map[string]bool{"10.0.0.2:7": true, "10.0.0.2:8": false} {
 		sa, _ := joinAcked(t, a, b, at)

@@ -204,7 +204,7 @@ func runIsolated(t *testing.T, core *engine, f func()) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(patience):
+	case <-time.After(testenv.Patience):
 		defer t.Fatalf("core %d waits for what it shares with the others", core.index)
 	}
 	restore()

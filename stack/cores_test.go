@@ -374,7 +374,7 @@ func TestCoresDrain(t *testing.T) {
 			succeeds(t, peer, write(peer, s, []byte("ab")))
 		}
 		synctest.Wait()
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), patience())
 		defer cancel()
 		drained := make(chan error, 1)
 		go func() { drained <- h.Drain(ctx) }()

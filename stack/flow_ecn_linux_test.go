@@ -14,6 +14,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
@@ -52,14 +53,14 @@ func TestKernelUsesECN(t *testing.T) {
 				var l net.Listener
 				if n := api.New(h, api.Config{}).Net(); mode == "host dials" {
 					succeed(t, ns.Do(func() (err error) { l, err = net.Listen("tcp", net.JoinHostPort(ips[0], "7")); return err }))
-					own, err = (&api.Dialer{Net: n, Options: options, Timeout: patience}).DialContext(t.Context(), "tcp", l.Addr().String())
+					own, err = (&api.Dialer{Net: n, Options: options, Timeout: testenv.Patience}).DialContext(t.Context(), "tcp", l.Addr().String())
 					succeed(t, err)
 					kernel, err = l.Accept()
 				} else {
 					l, err = (&api.ListenConfig{Net: n, Options: options, Backlog: 1}).Listen(t.Context(), "tcp", ":7")
 					succeed(t, err)
 					succeed(t, ns.Do(func() (err error) {
-						kernel, err = net.DialTimeout("tcp", net.JoinHostPort(ips[1], "7"), patience)
+						kernel, err = net.DialTimeout("tcp", net.JoinHostPort(ips[1], "7"), testenv.Patience)
 						return err
 					}))
 					own, err = l.Accept()

@@ -86,7 +86,7 @@ func bothWays(t *testing.T, a, b net.Conn, size int, seed uint64) {
 	var sent, read [2]<-chan result
 	for i, c := range []net.Conn{a, b} {
 		defer c.Close()
-		c.SetDeadline(time.Now().Add(6 * patience))
+		c.SetDeadline(time.Now().Add(testenv.Patience))
 		sent[i] = run(func() ([]byte, error) { return writePieces(c, size, rand.New(rand.NewPCG(seed, uint64(i)))) })
 		read[i] = run(func() ([]byte, error) { return readPieces(c, rand.New(rand.NewPCG(seed, uint64(2+i)))) })
 	}

@@ -41,7 +41,7 @@ func (tk *connPair) send(s string) {
 // popped returns the result of a pop of the server. The end of the stream is io.EOF.
 func (tk *connPair) popped(id api.Token) (string, error) {
 	tk.Helper()
-	ctx, cancel := context.WithTimeout(tk.Context(), patience)
+	ctx, cancel := context.WithTimeout(tk.Context(), patience())
 	defer cancel()
 	c, err := tk.server.Wait(ctx, id)
 	tk.must(err)

@@ -10,8 +10,8 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// mustFinish runs f, and fails if that takes longer than patience. f handles so many ops that
-// a linear search for each of them would take minutes.
+// mustFinish runs f, and fails if that takes longer than testenv.Patience. At full size, f
+// handles so many ops that a linear search for each of them would take much longer.
 func mustFinish(t *testing.T, what string, f func()) {
 	t.Helper()
 	done := make(chan struct{})
@@ -21,8 +21,8 @@ func mustFinish(t *testing.T, what string, f func()) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(patience):
-		t.Errorf("%s: it is not over after %v", what, patience)
+	case <-time.After(testenv.Patience):
+		t.Errorf("%s: it is not over after %v", what, testenv.Patience)
 		<-done
 	}
 }
@@ -37,7 +37,7 @@ func TestCancelOfMany(t *testing.T) {
 	defer h.Close()
 	s := socketOf(t, h, api.UDP4)
 	var done atomic.Int64
-	tickets := make([]api.Ticket, 100_000)
+	tickets := make([]api.Ticket, testenv.FullSize(100_000, 400_000))
 	for i := range tickets {
 		op := api.NewOp()
 		op.Kind, op.Sock, op.Max = api.KindRead, s, 1

@@ -113,7 +113,7 @@ func TestSegmentsFitThePath(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer served.Close()
-			download.SetDeadline(time.Now().Add(30 * time.Second))
+			download.SetDeadline(time.Now().Add(testenv.Patience))
 			sent, got := bytes.Repeat([]byte("ringtail "), 4000), make([]byte, 9*4000)
 			for range 50 {
 				served.Write(sent)

@@ -17,6 +17,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/internal/contract/direct"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // A lookingDevice is an end of a wire whose receive queues can be polled, so that a host takes it
@@ -77,13 +78,11 @@ func newQuietPair(t *testing.T) quietPair {
 // turnUntil runs the server's turns until a condition holds under its lock.
 func (p quietPair) turnUntil(condition func() bool) {
 	p.Helper()
-	for holds, began := false, time.Now(); !holds; time.Sleep(100 * time.Microsecond) {
-		if time.Since(began) > patience {
-			p.Fatal("the server is stuck")
-		}
+	testenv.WaitUntil(p.T, "the server's condition holds", func() (holds bool) {
 		p.host.Turn()
 		p.loop.Do(func() { holds = condition() })
-	}
+		return holds
+	})
 }
 
 // reconnect replaces the pair's connection, and returns the server's socket.
@@ -327,7 +326,7 @@ func (s *reusingServer) runClient(id int) {
 			s.Errorf("connection %d of a client, after %d reuses: %v", i, s.reuses.Load(), err)
 			return
 		}
-		c.SetDeadline(time.Now().Add(patience))
+		c.SetDeadline(time.Now().Add(testenv.Patience))
 		sent := fmt.Sprint(id, i)
 		io.WriteString(c, sent)
 		first := make([]byte, 1)

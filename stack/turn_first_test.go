@@ -84,7 +84,7 @@ func newPolledPair(t *testing.T) polledPair {
 	tk.must(err)
 	allowLeaders := refuseLeaders(t, &h.own.loop)
 	h.Turn()
-	watchdog := time.AfterFunc(patience, func() { h.Close() })
+	watchdog := time.AfterFunc(testenv.Patience, func() { h.Close() })
 	t.Cleanup(func() { watchdog.Stop() })
 	return polledPair{connPair: tk, clientConn: near, serverConn: far, host: h, loop: &h.own.loop, dev: d, allowLeaders: allowLeaders}
 }

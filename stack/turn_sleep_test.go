@@ -38,7 +38,7 @@ func TestWakeEndsNextSleep(t *testing.T) {
 				t.Fatal(err)
 			}
 			h.Turn()
-		case <-time.After(patience):
+		case <-time.After(testenv.Patience):
 			t.Fatal("Sleep does not end: its Wake is lost")
 		}
 	}
@@ -153,7 +153,7 @@ func TestSleepWaitsForTheTurn(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-	case <-time.After(patience):
+	case <-time.After(testenv.Patience):
 		t.Error("the turn has ended, and Sleep has not")
 	}
 }

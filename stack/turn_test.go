@@ -21,7 +21,7 @@ import (
 // drive waits for f as an API does: it drives the host while no other goroutine does.
 // It reports whether f has completed.
 func drive(h *Host, f flight) (r api.Result, ended bool) {
-	guard := time.Now().Add(patience)
+	guard := time.Now().Add(testenv.Patience)
 	for time.Now().Before(guard) {
 		select {
 		case r = <-f.done:
@@ -74,7 +74,7 @@ func TestPostRacesWithUnlock(t *testing.T) {
 		select {
 		case <-finished:
 			return
-		case <-time.After(patience):
+		case <-time.After(testenv.Patience):
 			n := completed.Load()
 			if n == last {
 				t.Fatalf("an op was lost, after %d: %+v", n, h.Stats())

@@ -26,7 +26,7 @@ func TestReceivesBigTCP(t *testing.T) {
 				listener := orPanic(l.host.Net().Listen("tcp", ":80"))
 				sender := dialFrom(l, l.kernel, net.JoinHostPort(ip, "80"))
 				receiver := orPanic(listener.Accept())
-				receiver.SetDeadline(time.Now().Add(hangLimit))
+				receiver.SetDeadline(time.Now().Add(testenv.Patience))
 				witness := l.own.PacketSocket(t, "rt0")
 				testenv.WaitUntil(t, "the kernel sends long packets", func() bool {
 					go sender.Write(data)

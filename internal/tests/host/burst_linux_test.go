@@ -37,7 +37,7 @@ func burstOfClients(l *coresLab) {
 	stream := randomBytes(101)
 
 	// The last clients back off for many seconds, so only the long form waits for all of them.
-	ctx, stop := context.WithTimeout(l.Context(), hangLimit)
+	ctx, stop := context.WithTimeout(l.Context(), testenv.Patience)
 	defer stop()
 	enough := int32(testenv.Size(2*backlog, 2*backlog, clients))
 	var served atomic.Int32

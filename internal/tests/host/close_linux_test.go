@@ -35,11 +35,11 @@ func TestCloseResetsKernelClients(t *testing.T) {
 				l.own.Run("tc", "qdisc", "add", "dev", "rt0", "root", "tbf", "rate", "1mbit", "burst", "2k", "limit", "1m")
 			}
 			l.check(l.host.Close())
-			missed, patience := 0, 10*time.Second
+			missed, limit := 0, testenv.Patience
 			for _, c := range conns {
-				c.SetReadDeadline(time.Now().Add(patience))
+				c.SetReadDeadline(time.Now().Add(limit))
 				if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
-					missed, patience = missed+1, time.Millisecond
+					missed, limit = missed+1, time.Millisecond
 				}
 			}
 			if missed > 0 {

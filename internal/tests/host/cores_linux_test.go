@@ -38,9 +38,6 @@ var (
 	hostIPs   = [2]string{"10.77.0.2", "fd77::2"}
 )
 
-// hangLimit only ends a test that hangs.
-const hangLimit = time.Minute
-
 // newCoresLab opens a host on a driver. queues are those of the veth pair, for a driver that needs one. cfg.HAL has
 // further keys of the driver.
 func newCoresLab(t *testing.T, driver string, queues int, cfg ringtail.Config) *coresLab {
@@ -107,7 +104,7 @@ func serveEchoes(ln net.Listener, group *sync.WaitGroup) {
 func (l *coresLab) connect() []net.Conn {
 	l.Helper()
 	conns := make([]net.Conn, 64+16)
-	ctx, cancel := context.WithTimeout(l.Context(), hangLimit)
+	ctx, cancel := context.WithTimeout(l.Context(), testenv.Patience)
 	defer cancel()
 	l.atOnce(len(conns), func(i int) (err error) {
 		if i < 64 {
@@ -120,7 +117,7 @@ func (l *coresLab) connect() []net.Conn {
 		}
 		if err == nil {
 			l.Cleanup(func() { conns[i].Close() })
-			err = conns[i].SetDeadline(time.Now().Add(hangLimit))
+			err = conns[i].SetDeadline(time.Now().Add(testenv.Patience))
 		}
 		return err
 	})
@@ -168,12 +165,12 @@ func (l *coresLab) echoDatagrams() {
 	ours, err := l.host.Net().ListenPacket("udp", ":7")
 	l.check(err)
 	defer ours.Close()
-	ours.SetDeadline(time.Now().Add(hangLimit))
+	ours.SetDeadline(time.Now().Add(testenv.Patience))
 	for i := range 16 {
 		var c net.Conn
 		l.check(l.kernel.Do(func() (err error) { c, err = net.Dial("udp", net.JoinHostPort(hostIPs[i%2], "7")); return err }))
 		defer c.Close()
-		c.SetDeadline(time.Now().Add(hangLimit))
+		c.SetDeadline(time.Now().Add(testenv.Patience))
 		want, got := randomBytes(4000), make([]byte, 5000)
 		_, err := c.Write(want)
 		l.check(err)
@@ -237,7 +234,7 @@ func TestCoresServeTheKernel(t *testing.T) {
 				t.Errorf("the faults have lost nothing: %v", drops)
 			}
 
-			ctx, cancel := context.WithTimeout(t.Context(), hangLimit)
+			ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 			defer cancel()
 			done := make(chan error, 1)
 			go func() { done <- l.host.Shutdown(ctx) }()

@@ -197,7 +197,7 @@ func warningsOf(t *testing.T, cfg ringtail.Config) string {
 	t.Helper()
 	var log strings.Builder
 	cfg.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	orFail(ringtail.Open(cfg))(t).Close()
+	orPanic(ringtail.Open(cfg)).Close()
 	return log.String()
 }
 
@@ -250,16 +250,16 @@ func TestIgnoredTimeoutIsReportedOnce(t *testing.T) {
 	fs := flag.NewFlagSet("x", flag.PanicOnError)
 	fs.SetOutput(&out)
 	cfg.RegisterAllFlags("", fs)
-	host := orFail(ringtail.Open(cfg))(t)
+	host := orPanic(ringtail.Open(cfg))
 	defer host.Close()
 	lib := host.LibOS()
-	qd := orFail(lib.Socket(api.UDP))(t)
-	orFail(lib.Submit([]api.Submission{{Op: api.OpTimer, QD: qd, Timeout: time.Hour}, {Op: api.OpPop, QD: qd}}))(t)
+	qd := orPanic(lib.Socket(api.UDP))
+	orPanic(lib.Submit([]api.Submission{{Op: api.OpTimer, QD: qd, Timeout: time.Hour}, {Op: api.OpPop, QD: qd}}))
 	if out.Len() > 0 {
 		t.Errorf("a timer causes the warning %q", out.String())
 	}
 	pop := api.Submission{Op: api.OpPop, QD: qd, Timeout: time.Hour}
-	orFail(lib.Submit([]api.Submission{pop, pop}))(t)
+	orPanic(lib.Submit([]api.Submission{pop, pop}))
 	if strings.Count(out.String(), "Submission.Timeout") != 1 {
 		t.Errorf("the output is %q, want one warning", out.String())
 	}

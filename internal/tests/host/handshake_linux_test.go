@@ -112,7 +112,7 @@ func newHandshakeLab(t *testing.T, tcp string) *handshakeLab {
 		if err := unix.Connect(fd, &unix.SockaddrInet4{Addr: netip.MustParseAddr(hostIPs[0]).As4(), Port: 9}); err != unix.EINPROGRESS {
 			return fmt.Errorf("connect: %v", err)
 		}
-		c, err := net.DialTimeout("tcp", net.JoinHostPort(hostIPs[0], "7"), hangLimit)
+		c, err := net.DialTimeout("tcp", net.JoinHostPort(hostIPs[0], "7"), testenv.Patience)
 		if err != nil {
 			return err
 		}
@@ -146,14 +146,14 @@ func (l *handshakeLab) open(h handshake) (client, server net.Conn, err error) {
 	}))
 	family, ln := choose(h.ipv6, 1, 0), l.atKernel
 	if h.hostDials {
-		d := api.Dialer{Net: l.host.Net(), Timeout: hangLimit, Options: []api.Option{api.MaxSegment(clientMSS)}}
+		d := api.Dialer{Net: l.host.Net(), Timeout: testenv.Patience, Options: []api.Option{api.MaxSegment(clientMSS)}}
 		if h.ecn {
 			d.Options = append(d.Options, api.ECN(true))
 		}
 		client, err = d.Dial("tcp", net.JoinHostPort(kernelIPs[family], "8"))
 	} else {
 		ln = choose(h.cookies, l.overloaded, l.atHost)
-		d := net.Dialer{Timeout: hangLimit, Control: func(_, _ string, c syscall.RawConn) (err error) {
+		d := net.Dialer{Timeout: testenv.Patience, Control: func(_, _ string, c syscall.RawConn) (err error) {
 			c.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG, clientMSS) })
 			return err
 		}}
@@ -165,7 +165,7 @@ func (l *handshakeLab) open(h handshake) (client, server net.Conn, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	ln.(interface{ SetDeadline(time.Time) error }).SetDeadline(time.Now().Add(hangLimit))
+	ln.(interface{ SetDeadline(time.Time) error }).SetDeadline(time.Now().Add(testenv.Patience))
 	if server, err = ln.Accept(); err != nil {
 		client.Close()
 	}
@@ -231,8 +231,8 @@ func (l *handshakeLab) compare(end string, isHost bool, got, want api.TCPInfo) e
 // transfer sends size random bytes from one end of a connection, and compares what the other end reads.
 func transfer(from, to net.Conn, size int) error {
 	sent, got, written := randomBytes(size), make([]byte, size), make(chan error, 1)
-	from.SetWriteDeadline(time.Now().Add(hangLimit))
-	to.SetReadDeadline(time.Now().Add(hangLimit))
+	from.SetWriteDeadline(time.Now().Add(testenv.Patience))
+	to.SetReadDeadline(time.Now().Add(testenv.Patience))
 	go func() { _, err := from.Write(sent); written <- err }()
 	_, err := io.ReadFull(to, got)
 	if err = errors.Join(err, <-written); err == nil && !bytes.Equal(got, sent) {

@@ -57,7 +57,7 @@ func TestKernelIsPackageNet(t *testing.T) {
 		t.Errorf("a %T", pc)
 	}
 	_, port, _ := net.SplitHostPort(ln.Addr().String())
-	d := api.Dialer{Net: h.Net(), Options: []api.Option{api.NoDelay(true)}, Timeout: testTimeout}
+	d := api.Dialer{Net: h.Net(), Options: []api.Option{api.NoDelay(true)}, Timeout: testenv.Patience}
 	c, err := d.Dial("tcp", "localhost:"+port) // a name of the machine
 	if err != nil {
 		t.Fatal(err)
@@ -244,7 +244,7 @@ func TestKernelShutdown(t *testing.T) {
 	}
 	down := make(chan error, 1)
 	go func() {
-		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), testenv.Patience)
 		defer cancel()
 		down <- errors.Join(server.Shutdown(ctx), h.Shutdown(ctx))
 	}()
@@ -333,7 +333,7 @@ func TestWaitForSeveralHosts(t *testing.T) {
 			}
 		},
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	for _, f := range send {
 		time.AfterFunc(time.Millisecond, f)

@@ -88,8 +88,8 @@ func TestTCPInfoCountsBytes(t *testing.T) {
 		})
 
 		const size = 100_000
-		client.SetDeadline(time.Now().Add(testTimeout))
-		server.SetDeadline(time.Now().Add(testTimeout))
+		client.SetDeadline(time.Now().Add(testenv.Patience))
+		server.SetDeadline(time.Now().Add(testenv.Patience))
 		if _, err := client.Write(make([]byte, size)); err != nil {
 			t.Fatal(err)
 		}

@@ -4,9 +4,8 @@ import (
 	"net/netip"
 	"testing"
 
-	"go.uber.org/goleak"
-
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"go.uber.org/goleak"
 )
 
 // A connection of net/http's server may outlive it by half a second, on purpose.
@@ -20,15 +19,4 @@ func prefixes(texts ...string) (ps []netip.Prefix) {
 		ps = append(ps, netip.MustParsePrefix(t))
 	}
 	return ps
-}
-
-// orFail returns a function that returns v, or fails its test if there is an error.
-func orFail[T any](v T, err error) func(*testing.T) T {
-	return func(t *testing.T) T {
-		if err != nil {
-			t.Helper()
-			t.Fatal(err)
-		}
-		return v
-	}
 }

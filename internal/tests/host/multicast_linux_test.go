@@ -56,31 +56,31 @@ func receiveGroups(t *testing.T, here, there *netlab.Namespace, flags string, ad
 	cfg := ringtail.Config{NoAddressCheck: true}
 	set := flag.NewFlagSet("", flag.ContinueOnError)
 	cfg.RegisterAllFlags("", set)
-	orFail(0, set.Parse(strings.Fields(flags)))(t)
-	ctx, cancel := context.WithTimeout(t.Context(), hangLimit)
+	orPanic(0, set.Parse(strings.Fields(flags)))
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 
 	var host *ringtail.Host
 	var qd api.QD
-	orFail(0, here.Do(func() (err error) { host, err = ringtail.Open(cfg); return err }))(t)
+	orPanic(0, here.Do(func() (err error) { host, err = ringtail.Open(cfg); return err }))
 	defer host.Close()
-	orFail(0, host.Ready(ctx))(t)
+	orPanic(0, host.Ready(ctx))
 	lib := host.LibOS()
-	orFail(0, here.Do(func() (err error) { qd, err = lib.Socket(network); return err }))(t)
+	orPanic(0, here.Do(func() (err error) { qd, err = lib.Socket(network); return err }))
 	early := netip.MustParseAddr(first)
 	late := early
-	orFail(0, here.Do(func() error { return lib.Join(qd, early) }))(t)
-	orFail(0, here.Do(func() error { return lib.Bind(qd, netip.AddrPortFrom(netip.MustParseAddr(wildcard), port)) }))(t)
+	orPanic(0, here.Do(func() error { return lib.Join(qd, early) }))
+	orPanic(0, here.Do(func() error { return lib.Bind(qd, netip.AddrPortFrom(netip.MustParseAddr(wildcard), port)) }))
 	for range groups - 1 {
 		late = late.Next()
-		orFail(0, here.Do(func() error { return lib.Join(qd, late) }))(t)
+		orPanic(0, here.Do(func() error { return lib.Join(qd, late) }))
 	}
 
 	var sender *net.UDPConn
-	orFail(0, there.Do(func() (err error) { sender, err = net.ListenUDP("udp", nil); return err }))(t)
+	orPanic(0, there.Do(func() (err error) { sender, err = net.ListenUDP("udp", nil); return err }))
 	defer sender.Close()
 	send := func(to netip.Addr) {
-		orFail(sender.WriteToUDPAddrPort([]byte(to.String()), netip.AddrPortFrom(to, port)))(t)
+		orPanic(sender.WriteToUDPAddrPort([]byte(to.String()), netip.AddrPortFrom(to, port)))
 	}
 	expect := func(to netip.Addr) {
 		t.Helper()
@@ -88,16 +88,16 @@ func receiveGroups(t *testing.T, here, there *netlab.Namespace, flags string, ad
 		if to.IsMulticast() {
 			want = netip.AddrPortFrom(to, port)
 		}
-		pop := orFail(lib.Pop(qd))(t)
+		pop := orPanic(lib.Pop(qd))
 		send(to)
-		done := orFail(lib.Wait(ctx, pop))(t)
+		done := orPanic(lib.Wait(ctx, pop))
 		if done.Err != nil || string(done.SGA.Segs[0]) != to.String() || done.To != want {
 			t.Fatalf("of a datagram to %v, a pop returns %+v", to, done)
 		}
 		done.SGA.Free()
 		send(to)
 		batch := []api.Message{{Buffers: [][]byte{make([]byte, 99)}}}
-		orFail(lib.Wait(ctx, orFail(lib.PopBatch(qd, batch))(t)))(t)
+		orPanic(lib.Wait(ctx, orPanic(lib.PopBatch(qd, batch))))
 		if m := batch[0]; m.Group != want.Addr() || m.Local.IsValid() == to.IsMulticast() {
 			t.Fatalf("of a datagram to %v, a batch returns the group %v and the address %v", to, m.Group, m.Local)
 		}
@@ -107,7 +107,7 @@ func receiveGroups(t *testing.T, here, there *netlab.Namespace, flags string, ad
 	if strings.Contains(flags, "/") {
 		send(netip.MustParseAddr(other))
 	}
-	orFail(0, lib.Leave(qd, early))(t)
+	orPanic(0, lib.Leave(qd, early))
 	send(early)
 	expect(addr)
 	expect(late)

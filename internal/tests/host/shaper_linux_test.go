@@ -78,7 +78,7 @@ func addBridgedPeer(l *coresLab) *netlab.Namespace {
 // dialFrom returns a connection of a namespace's kernel, which is closed at the end of the test.
 func dialFrom(l *coresLab, ns *netlab.Namespace, address string) (c net.Conn) {
 	l.Helper()
-	l.check(ns.Do(func() (err error) { c, err = net.DialTimeout("tcp", address, hangLimit); return err }))
+	l.check(ns.Do(func() (err error) { c, err = net.DialTimeout("tcp", address, testenv.Patience); return err }))
 	l.Cleanup(func() { c.Close() })
 	return c
 }
@@ -87,7 +87,7 @@ func dialFrom(l *coresLab, ns *netlab.Namespace, address string) (c net.Conn) {
 func echoMegabyte(l *coresLab, c net.Conn) {
 	l.Helper()
 	const size = 1 << 20
-	c.SetDeadline(time.Now().Add(hangLimit))
+	c.SetDeadline(time.Now().Add(testenv.Patience))
 	go c.Write(make([]byte, size))
 	_, err := io.CopyN(io.Discard, c, size)
 	l.check(err)

@@ -65,7 +65,7 @@ func TestShutdownWithIdlePool(t *testing.T) {
 		orPanic(io.Copy(io.Discard, reply.Body))
 		reply.Body.Close()
 
-		limit, cancel := context.WithTimeout(t.Context(), testTimeout)
+		limit, cancel := context.WithTimeout(t.Context(), 20*time.Second) // shorter than the idle timeout of net/http
 		defer cancel()
 		if err := h.Shutdown(limit); err != nil || limit.Err() != nil {
 			t.Errorf("Shutdown: %v; its limit: %v", err, limit.Err())

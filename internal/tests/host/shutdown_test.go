@@ -12,15 +12,12 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
-
-// testTimeout is how long a test waits before it fails.
-const testTimeout = 20 * time.Second
 
 // openPair opens 10.0.0.1 by a Config and 10.0.0.2 on the same wire.
 func openPair(t *testing.T, cfg ringtail.Config) (server, client *ringtail.Host) {
@@ -67,18 +64,13 @@ func listen(t *testing.T, h *ringtail.Host) net.Listener {
 // untilRefused waits until the server refuses connections, because it shuts down.
 func untilRefused(t *testing.T, client *ringtail.Host) {
 	t.Helper()
-	for guard := time.Now().Add(testTimeout); ; {
+	testenv.WaitUntil(t, "the server refuses connections", func() bool {
 		c, err := client.Net().Dial("tcp", "10.0.0.1:80")
-		if errors.Is(err, syscall.ECONNREFUSED) {
-			return
-		}
 		if err == nil {
 			c.Close()
 		}
-		if time.Now().After(guard) {
-			t.Fatalf("the server listens for ever: %v", err)
-		}
-	}
+		return errors.Is(err, syscall.ECONNREFUSED)
+	})
 }
 
 // A host without connections shuts down at once.

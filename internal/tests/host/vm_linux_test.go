@@ -56,7 +56,7 @@ func (l vmLab) echo(guest *ringtail.Host, address string, ln net.Listener) {
 	c, err := guest.Net().Dial("tcp", address)
 	l.check(err)
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(hangLimit))
+	c.SetDeadline(time.Now().Add(testenv.Patience))
 	sent, got := make([]byte, 4<<20), make([]byte, 4<<20)
 	rand.Read(sent)
 	go c.Write(sent)
@@ -79,7 +79,7 @@ func TestVMOutlivesItsGuest(t *testing.T) {
 			flood, err := host.Net().Dial("udp", "224.0.0.1:9") // it needs no answer to ARP
 			l.check(err)
 			defer flood.Close()
-			flood.SetDeadline(time.Now().Add(hangLimit))
+			flood.SetDeadline(time.Now().Add(testenv.Patience))
 			for host.Stats().Interfaces[0].Drops["tx-stalled"] < 300 {
 				for range 100 {
 					_, err := flood.Write(make([]byte, 1400))
@@ -126,7 +126,7 @@ func TestGuestOfPasst(t *testing.T) {
 	testenv.WaitUntil(t, "passt listens", func() bool { return machine.Run("ss", "-Hx", "state", "listening", "src", l.socket) != "" })
 
 	guest := l.open("connect&mtu=65520")
-	ctx, cancel := context.WithTimeout(t.Context(), hangLimit)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	l.check(guest.Ready(ctx))
 	if !slices.Contains(guest.Addrs(), netip.MustParsePrefix("198.51.100.1/24")) {
