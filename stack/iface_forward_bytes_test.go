@@ -76,6 +76,29 @@ func TestRouterDropsLongHeaders(t *testing.T) {
 	}
 }
 
+// A packet with a TTL of 1 ends at the router, which is how traceroute finds the router.
+func TestRouterExpiresTheLastHop(t *testing.T) {
+	for ttl, wantForwarded := range map[uint8]int{1: 0, 2: 1} {
+		r := newTestRouter(t, Config{Routes: []Route{{To: netip.MustParsePrefix("0.0.0.0/0"), Via: netip.MustParseAddr("10.0.0.2")}}}, "IPv4", 1500)
+		expired := 0
+		r.stations = append(r.stations, func(frame []byte) {
+			if h, _ := offload.Parse(frame); h.Dst == r.from && h.ICMPType == uint8(header.ICMPv4TimeExceeded) {
+				expired++
+			}
+		})
+		frame := r.frames.packet(r.from, r.to, 17, r.datagram(96), 0, false, 0)
+		ip := header.IPv4(frame[hal.EthernetHeaderLen:])
+		ip.SetTTL(ttl)
+		ip.SetChecksum(0)
+		ip.SetChecksum(^ip.CalculateChecksum())
+		r.send(frame)
+		r.settle()
+		if len(r.forwarded) != wantForwarded || expired != 1-wantForwarded {
+			t.Errorf("TTL %d: %d packets forwarded, %d reported as expired", ttl, len(r.forwarded), expired)
+		}
+	}
+}
+
 // datagram returns a UDP datagram of size bytes from the router's client.
 func (r *testRouter) datagram(size int) []byte {
 	udp := header.UDP(bytes.Repeat([]byte{0x55}, size))

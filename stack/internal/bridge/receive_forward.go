@@ -64,3 +64,18 @@ func isDamagedByForwarding(h *offload.Headers, pkt *stack.PacketBuffer) bool {
 	udp := header.UDP(headers[ipLen:])
 	return udp.Checksum() == 0 || ipLen+int(udp.Length()) != pkt.Data().Size()
 }
+
+// expireLastHop lowers the TTL of an IPv4 packet for another host from 1 to 0. gVisor then responds
+// with "time exceeded" instead of forwarding the packet (RFC 1812, section 5.3.1). The data of pkt
+// begin with the IP header.
+//
+// Upstream cause (network/ipv4/ipv4.go): forwardUnicastPacket compares the TTL with 0 before it
+// decrements the TTL. Proposed fix: Compare it with 1, as network/ipv6/ipv6.go does.
+func (in *gvisorInput) expireLastHop(h *offload.Headers, pkt *stack.PacketBuffer) {
+	b, ok := pkt.Data().PullUp(h.L4 - h.L3)
+	if ip := header.IPv4(b); ok && ip.TTL() == 1 && in.isForOtherHost(h) {
+		ip.SetTTL(0)
+		ip.SetChecksum(0)
+		ip.SetChecksum(^ip.CalculateChecksum())
+	}
+}
