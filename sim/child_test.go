@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
 // A test can see some things only from outside: the identity of the same seed in another process,
@@ -200,6 +201,8 @@ var misuse = map[string]func(*testing.T){
 	"never ends, busy": func(t *testing.T) {
 		// The world waits for a ticker from outside on purpose, which the watchdog must not report.
 		watchInterval = time.Hour
+		// The report is due after 15 s, and no pause of the machine lets the limit of go test come first.
+		runner.ReportTime = func(limit time.Time) time.Duration { return time.Until(limit) - 15*time.Second }
 		realTime := time.NewTicker(10 * time.Millisecond)
 		Test(t, func(w *World) {
 			w.Limit(forever)
@@ -298,7 +301,7 @@ func TestTimeLimit(t *testing.T) {
 	}
 	testenv.Slow(t, "a real time limit")
 	dir := t.TempDir()
-	out, err := child(t, "never ends, busy", "-test.timeout=20s", "-sim.dir="+dir, "-sim.seed=3")
+	out, err := child(t, "never ends, busy", "-test.timeout="+testenv.PatienceSeconds+"s", "-sim.dir="+dir, "-sim.seed=3")
 	if err == nil {
 		t.Error("it passes")
 	}

@@ -127,7 +127,7 @@ func TestContinue(t *testing.T) {
 		{"fails", "-sim.runs=8 -sim.shard=0/2", `1 of 4 seeds failed`},
 		{"fails", "-sim.runs=8 -sim.shard=1/2", `--- PASS`},
 		{"fails", "-sim.runs=2 -sim.record=x", `needs a single seed`},
-		{"fails", "-sim.runs=1000000000 -test.timeout=3s", `nearly over; \d+ of 1000000000 seeds have run|no seed has finished`},
+		{"reserves an hour", "-sim.runs=1000000000 -test.timeout=1h6s", `nearly over; \d+ of 1000000000 seeds have run|no seed has finished`},
 		{"skips from seed 3 on", "-sim.runs=4", `skipped 2 seeds: it starts a program\n--- PASS`},
 		{"skips from seed 3 on", "-sim.runs=1000 -sim.seed=3", `: it starts a program\n--- SKIP`},
 	} {

@@ -18,6 +18,10 @@ func init() {
 		runner.ProgressInterval = 10 * time.Millisecond
 		Test(t, func(w *World) { w.Host("a") })
 	}
+	misuse["reserves an hour"] = func(t *testing.T) {
+		runner.ReportReserve = time.Hour
+		misuse["fails"](t)
+	}
 	for name, fail := range map[string]func(*World){
 		"fails":                 func(w *World) { w.T.Error("so it is") },
 		"panics":                func(*World) { panic("so it is") },
@@ -101,16 +105,23 @@ func TestSearchPasses(t *testing.T) {
 // A search with contradicting flags fails at once, with an error.
 func TestSearchErrors(t *testing.T) {
 	for args, want := range map[string]string{
-		"-sim.for=1h -sim.runs=2":      "cannot be combined with -sim.runs",
-		"-sim.for=1h -sim.replay=x":    "cannot be combined with -sim.replay or -sim.shrink",
-		"-sim.for=1h -sim.shrink=x":    "cannot be combined with -sim.replay or -sim.shrink",
-		"-sim.for=1h -sim.record=x":    "cannot be combined with -sim.record",
-		"-sim.for=-1s":                 "must be above zero",
-		"-sim.for=1h -test.timeout=2s": "no seed has finished; the time limit of go test allowed only 0s",
+		"-sim.for=1h -sim.runs=2":   "cannot be combined with -sim.runs",
+		"-sim.for=1h -sim.replay=x": "cannot be combined with -sim.replay or -sim.shrink",
+		"-sim.for=1h -sim.shrink=x": "cannot be combined with -sim.replay or -sim.shrink",
+		"-sim.for=1h -sim.record=x": "cannot be combined with -sim.record",
+		"-sim.for=-1s":              "must be above zero",
 	} {
 		if out, err := child(t, "passes", append(strings.Fields(args), "-sim.seed=100")...); err == nil || !strings.Contains(out, want) {
 			t.Errorf("%s: %v, want %q:\n%s", args, err, want, out)
 		}
+	}
+}
+
+func TestSearchWithoutTime(t *testing.T) {
+	const want = "no seed has finished; the time limit of go test allowed only 0s"
+	out, err := child(t, "reserves an hour", "-sim.for=1h", "-test.timeout=1h", "-sim.seed=100")
+	if err == nil || !strings.Contains(out, want) {
+		t.Errorf("%v, want %q:\n%s", err, want, out)
 	}
 }
 

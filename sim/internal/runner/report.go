@@ -56,7 +56,7 @@ func rerun(t *testing.T, seed uint64, args ...string) childResult {
 // untilReport returns a context that ends early enough for a report before the time limit of go test.
 func untilReport(t *testing.T) (context.Context, context.CancelFunc) {
 	if limit, ok := t.Deadline(); ok {
-		return context.WithDeadline(t.Context(), limit.Add(-reportReserve))
+		return context.WithDeadline(t.Context(), limit.Add(-ReportReserve))
 	}
 	return context.WithCancel(t.Context())
 }

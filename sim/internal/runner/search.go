@@ -57,8 +57,11 @@ const (
 	firstLimit    = 5 * time.Minute         // for children that start before one has passed
 	minLimit      = time.Minute             // for the others
 	lastRangeTime = 10 * time.Second        // reserved for the last children, before the time limit of go test
-	reportReserve = 2 * time.Second         // reserved after them, for the report
 )
+
+// ReportReserve is reserved for the report, between the last children and the time limit of go test.
+// A test lengthens it.
+var ReportReserve = 2 * time.Second
 
 // Search implements -sim.for and -sim.continue, and reports whether one of them applies. It runs the test
 // in child processes. If seeds fail, Search ends the test with a report.
@@ -107,7 +110,7 @@ func (s *search) chooseByNumber() error {
 	}
 	s.first, s.total = own.first, own.n
 	if limit, ok := s.t.Deadline(); ok {
-		s.end = limit.Add(-reportReserve - ReportTime(limit)) // a short limit still allows many seeds
+		s.end = limit.Add(-ReportReserve - ReportTime(limit)) // a short limit still allows many seeds
 	}
 	return err
 }
@@ -124,7 +127,7 @@ func (s *search) chooseByTime() error {
 	s.first += uint64(flags.shard.index) * shardSeeds
 	s.end = s.begin.Add(flags.search)
 	limit, ok := s.t.Deadline()
-	if last := limit.Add(-reportReserve - lastRangeTime); ok && last.Before(s.end) {
+	if last := limit.Add(-ReportReserve - lastRangeTime); ok && last.Before(s.end) {
 		s.end = last
 		s.cutShort = fmt.Sprintf("; the time limit of go test allowed only %v of %v: raise -timeout, or disable it with -timeout=0", s.timeLeft(), flags.search)
 	}

@@ -57,7 +57,8 @@ func ownSeeds() (seedRange, error) {
 }
 
 // ReportTime returns how much of the time until the limit of go test is reserved for a report.
-func ReportTime(limit time.Time) time.Duration { return min(time.Until(limit)/10, 5*time.Second) }
+// A test replaces it.
+var ReportTime = func(limit time.Time) time.Duration { return min(time.Until(limit)/10, 5*time.Second) }
 
 // inTime yields the seeds, and how many came before each. If the time limit of go test leaves no room for the next one, it
 // fails the test with the command that continues.

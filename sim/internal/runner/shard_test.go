@@ -3,6 +3,8 @@ package runner
 import (
 	"strconv"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // Each seed is in one shard, whether the shards count from 0 or from 1.
@@ -34,4 +36,14 @@ func TestShardsDivideSeeds(t *testing.T) {
 			t.Errorf("%q is accepted", text)
 		}
 	}
+}
+
+func TestReportTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for left, want := range map[time.Duration]time.Duration{20 * time.Second: 2 * time.Second, time.Hour: 5 * time.Second} {
+			if got := ReportTime(time.Now().Add(left)); got != want {
+				t.Errorf("of %v, %v are reserved, want %v", left, got, want)
+			}
+		}
+	})
 }

@@ -139,7 +139,7 @@ func (s *shrinker) resultFile() string {
 
 // More implements [decision.Program].
 func (s *shrinker) More() bool {
-	return s.runs < flags.budget && (s.until.IsZero() || time.Until(s.until) > s.longest+reportReserve)
+	return s.runs < flags.budget && (s.until.IsZero() || time.Until(s.until) > s.longest+ReportReserve)
 }
 
 // result writes the shortest list to its file, and returns the text for the test's log.
