@@ -344,11 +344,7 @@ func TestIdle(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		perSecond := float64(s.turns(socket)-before) / time.Since(begin).Seconds()
 		t.Logf("%.0f iterations a second", perSecond)
-		most := 20.0
-		if w.driver == "dpdk" { // the device has to be polled
-			most = 2000
-		}
-		if perSecond > most {
+		if most := 20.0; perSecond > most {
 			t.Errorf("want at most %v", most)
 		}
 	})
