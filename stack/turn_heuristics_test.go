@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
 	"github.com/ringtail-net/ringtail/stack/internal/loop"
 )
@@ -30,6 +31,12 @@ func (c *scriptedClients) do(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f()
+}
+
+// load returns one of the device's counters.
+func (c *scriptedClients) load(counter *int) (n float64) {
+	c.do(func() { n = float64(*counter) })
+	return n
 }
 
 // A scheduledServer is a server on the net API with Go's scheduler and the machine's clock.
@@ -74,7 +81,7 @@ func newEchoServer(b *testing.B, clients int) scheduledServer {
 // burst sends a request of each client, and waits for the responses. It returns the most later requests
 // that have overtaken a request.
 func (h scheduledServer) burst() (overtaken int) {
-	const port = hal.EthernetHeaderLen + 20 // the offset in a frame
+	const port = hal.EthernetHeaderLen + iphdr.V4Len // the offset of the client's port
 	position := map[[2]byte]int{}
 	h.dev.do(func() {
 		h.dev.ring, h.dev.idle = h.dev.idle, nil
@@ -118,13 +125,9 @@ func BenchmarkHeuristics(b *testing.B) {
 		name, unit string
 		measure    func(*testing.B) float64
 	}{
-		{"echo", "segments/request", func(b *testing.B) float64 { return perRequest(b, func(c *scriptedClients) int { return c.sent }) }},
-		{"burst", "doorbells/request", func(b *testing.B) float64 { return perRequest(b, func(c *scriptedClients) int { return c.doorbells }) }},
-		{"order", "overtaking-requests", func(b *testing.B) float64 {
-			h := newEchoServer(b, 640)
-			defer h.Close()
-			return float64(h.burst())
-		}},
+		{"echo", "segments/request", segmentsPerRequest},
+		{"burst", "doorbells/16-requests", doorbellsPerBurst},
+		{"order", "overtaking-requests", overtakingRequests},
 		{"short-connections", "segments/connection", segmentsPerShortConnection},
 		{"fan-out", "doorbells/60-writes", doorbellsPerFanOut},
 		{"computing-goroutine", "rounds/3200-requests", roundsBesideAComputation},
@@ -145,18 +148,25 @@ func BenchmarkHeuristics(b *testing.B) {
 	}
 }
 
-func perRequest(b *testing.B, count func(*scriptedClients) int) float64 {
+func segmentsPerRequest(b *testing.B) float64 {
 	const clients = 16
 	h := newEchoServer(b, clients)
 	defer h.Close()
 	h.burst()
-	return h.dev.per(clients, count)
+	return h.dev.load(&h.dev.sent) / clients
 }
 
-// per returns a counter of the device, divided by n.
-func (c *scriptedClients) per(n int, count func(*scriptedClients) int) (share float64) {
-	c.do(func() { share = float64(count(c)) / float64(n) })
-	return share
+func doorbellsPerBurst(b *testing.B) float64 {
+	h := newEchoServer(b, 16)
+	defer h.Close()
+	h.burst()
+	return h.dev.load(&h.dev.doorbells)
+}
+
+func overtakingRequests(b *testing.B) float64 {
+	h := newEchoServer(b, 640)
+	defer h.Close()
+	return float64(h.burst())
 }
 
 func segmentsPerShortConnection(b *testing.B) float64 {
@@ -167,7 +177,7 @@ func segmentsPerShortConnection(b *testing.B) float64 {
 	})
 	defer h.Close()
 	time.Sleep(50 * time.Millisecond) // for the last ACKs
-	return h.dev.per(clients, func(c *scriptedClients) int { return c.sent })
+	return h.dev.load(&h.dev.sent) / clients
 }
 
 func doorbellsPerFanOut(b *testing.B) float64 {
@@ -179,7 +189,7 @@ func doorbellsPerFanOut(b *testing.B) float64 {
 		must((<-h.conns).Write([]byte("news")))
 	}
 	<-h.responded
-	return h.dev.per(1, func(c *scriptedClients) int { return c.doorbells })
+	return h.dev.load(&h.dev.doorbells)
 }
 
 func roundsBesideAComputation(b *testing.B) float64 {
@@ -244,5 +254,5 @@ func datagramsPerRead(b *testing.B) float64 {
 	for range reads {
 		conn.ReadFrom(p)
 	}
-	return h.dev.per(reads, func(c *scriptedClients) int { return c.frames })
+	return h.dev.load(&h.dev.frames) / reads
 }

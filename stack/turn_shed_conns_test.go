@@ -306,15 +306,11 @@ func TestTurnTellsThePolicyAboutSYNs(t *testing.T) {
 	h.receive(nil, 0, 0)
 	h.receive(nil, 0, 0) // the ACKs
 	unconfirmed, pausedAt := private[int](&h.own.overload, "syns.unconfirmed"), private[int64](&h.own.overload, "syns.pausedAt")
-	h.own.loop.Do(func() {
-		if *unconfirmed != 0 {
-			t.Errorf("%d SYNs of real clients seem forged", *unconfirmed)
-		}
-	})
+	if *unconfirmed != 0 {
+		t.Errorf("%d SYNs of real clients seem forged", *unconfirmed)
+	}
 	h.receive(tcpFrame(scriptedHost6, openPort, header.TCPFlagSyn), 2*turnFrames, turnFrames)
-	h.own.loop.Do(func() {
-		if *unconfirmed == 0 || *pausedAt == 0 {
-			t.Errorf("after a flood, %d SYNs seem forged, and the last pause with waiting SYNs began at %d", *unconfirmed, *pausedAt)
-		}
-	})
+	if *unconfirmed == 0 || *pausedAt == 0 {
+		t.Errorf("after a flood, %d SYNs seem forged, and the last pause with waiting SYNs began at %d", *unconfirmed, *pausedAt)
+	}
 }
