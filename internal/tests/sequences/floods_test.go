@@ -39,6 +39,7 @@ var floods = []flood{
 	{"fragments", "ringtail tunnel", floodFragments, 14_000, 2 * 11 * MiB},
 	{"neighbours", "ringtail", floodNeighbors, 5000, 4 * MiB},
 	{"queries", "ringtail", floodQueries, 1000, 1 * MiB},
+	{"fragmented queries", "ringtail", floodFragmentedQueries, 1000, 1 * MiB},
 	{"advertisements", "dhcp", floodAdvertisements, 1000, 1 * MiB},
 	{"path MTUs", "ringtail", floodPathMTUs, 5000, 2 * MiB},
 	{"conversations", "intercept gateway", floodConversations, 1000, 128 * 320 * KiB},
@@ -189,6 +190,14 @@ func floodNeighbors(w *world, f *family, i int) {
 func floodQueries(w *world, f *family, i int) {
 	const sources = 80
 	w.send(query(f.group, 0xffff, i*sources, sources))
+}
+
+func floodFragmentedQueries(w *world, f *family, i int) {
+	const sources = 80
+	p := query(f.group, 0xffff, i*sources, sources)
+	p.setChecksum()
+	w.transmit(w.links[0], p.piece(0, 64, true), nil, hal.Meta{})
+	w.transmit(w.links[0], p.piece(64, len(p.body), false), nil, hal.Meta{})
 }
 
 // floodAdvertisements announces a new router, prefix, route, DNS server and search domain each time.

@@ -30,8 +30,12 @@ func (w *world) envelope(d *dice, f *family) packet {
 func sendEcho(w *world, d *dice) {
 	f := pick(d, families...)
 	p := w.envelope(d, f)
+	size := d.size()
+	if f == v4 && d.oneIn(12) {
+		size = 65507 // the longest ping, which any IP option makes too long
+	}
 	p.proto = f.icmp
-	p.body = icmp(mostly(d, f.echoRequest, f.echoReply), 0, u16(pingID), u16(1), zeros(d.size()))
+	p.body = icmp(mostly(d, f.echoRequest, f.echoReply), 0, u16(pingID), u16(1), zeros(size))
 	w.sendOddly(d, p)
 }
 

@@ -140,8 +140,8 @@ func (w *world) receive(l *link, frame []byte) {
 	if !p.src.IsValid() {
 		w.t.Fatalf("the host has sent a frame that is neither ARP nor IP: %x", frame)
 	}
-	if w.originals != nil && isForwarded(p) && !w.originals.include(p) {
-		w.t.Errorf("the host has changed a forwarded packet into %.200x", frame)
+	if w.originals != nil && isForwarded(p) && (p.ttl == 0 || !w.originals.include(p)) {
+		w.t.Errorf("the host has forwarded a changed or expired packet: %.200x", frame)
 	}
 	w.sent = append(w.sent[max(0, len(w.sent)-63):], p)
 	switch {
