@@ -1,8 +1,8 @@
 // Package sequences tests whole hosts with sequences of odd packets. It has tests only.
 //
-// The packets have valid checksums and boundary values, so they reach code that random bytes do not.
-// They travel over in-memory links, in virtual time, to a host whose program has open sockets and
-// has joined groups. The tests check these properties:
+// The packets have valid checksums and boundary values, so they reach code that random bytes do
+// not. They travel over in-memory links to a host whose program has open sockets and has joined
+// groups. Time is virtual, unless the host has stack.Config.Foreign. The tests check that:
 //
 //   - The host neither panics nor hangs.
 //   - Every byte that the program reads was sent as payload, and a stream's bytes are in order.

@@ -27,7 +27,8 @@ type flood struct {
 	modes string // those that keep it in a place of their own
 	send  func(w *world, f *family, i int)
 	fills int // the number of packets that reach the bound
-	bound int // in bytes, from docs/reference/limits.md
+	// bound is in bytes. Where docs/reference/limits.md counts entries, it leaves room for each.
+	bound int
 }
 
 var floods = []flood{
@@ -37,15 +38,15 @@ var floods = []flood{
 	{"segments behind a gap", "ringtail gvisor", floodSegments, 20_000, tcpMemory},
 	{"unread datagrams", "ringtail cores", floodDatagrams, 2000, 1 * MiB},
 	{"fragments", "ringtail tunnel", floodFragments, 14_000, 2 * 11 * MiB},
-	{"neighbours", "ringtail", floodNeighbors, 5000, 4 * MiB},
-	{"queries", "ringtail", floodQueries, 1000, 1 * MiB},
-	{"fragmented queries", "ringtail", floodFragmentedQueries, 1000, 1 * MiB},
-	{"advertisements", "dhcp", floodAdvertisements, 1000, 1 * MiB},
-	{"path MTUs", "ringtail", floodPathMTUs, 5000, 2 * MiB},
+	{"neighbours", "ringtail", floodNeighbors, 5000, 4096 * KiB},
+	{"queries", "ringtail", floodQueries, 1000, 256 * KiB},
+	{"fragmented queries", "ringtail", floodFragmentedQueries, 1000, 256 * KiB},
+	{"advertisements", "dhcp", floodAdvertisements, 1000, 256 * KiB},
+	{"path MTUs", "ringtail", floodPathMTUs, 5000, 4096 * 256},
 	{"conversations", "intercept gateway", floodConversations, 1000, 128 * 320 * KiB},
-	{"intercepted SYNs", "intercept gateway", floodInterceptedSYNs, 3000, 16 * MiB},
-	{"DHCP clients", "gateway", floodDHCP, 4200, 2 * MiB},
-	{"a full device", "forward", floodFullDevice, 3000, 5 * MiB},
+	{"intercepted SYNs", "intercept gateway", floodInterceptedSYNs, 3000, 1024 * 2 * KiB},
+	{"DHCP clients", "gateway", floodDHCP, 4200, 4096 * 256},
+	{"a full device", "forward", floodFullDevice, 3000, 5 * MiB}, // with the buffers of both devices
 }
 
 // TestFloods sends each flood until it has reached its bound, and then for as long again.
@@ -200,7 +201,7 @@ func floodFragmentedQueries(w *world, f *family, i int) {
 	w.transmit(w.links[0], p.piece(64, len(p.body), false), nil, hal.Meta{})
 }
 
-// floodAdvertisements announces a new router, prefix, route, DNS server and search domain each time.
+// floodAdvertisements announces new routers, prefixes, routes, DNS servers and search domains.
 func floodAdvertisements(w *world, _ *family, i int) {
 	prefix := netip.AddrFrom16([16]byte{0x20, 1, 0x0d, 0xb8, byte(i >> 8), byte(i), 7: 1})
 	w.send(advertisement(nth(linkLocal, i), prefix,
@@ -220,7 +221,8 @@ func floodConversations(w *world, f *family, i int) {
 }
 
 func floodInterceptedSYNs(w *world, f *family, i int) {
-	w.send(packet{src: f.router, dst: nth(f.remote, i), ttl: 64, proto: tcp, body: segment{from: peerPort, to: echoPort, flags: syn}.bytes()})
+	s := segment{from: peerPort, to: echoPort, flags: syn}
+	w.send(packet{src: f.router, dst: nth(f.remote, i), ttl: 64, proto: tcp, body: s.bytes()})
 }
 
 func floodDHCP(w *world, f *family, i int) {
@@ -229,7 +231,7 @@ func floodDHCP(w *world, f *family, i int) {
 	w.send(packet{src: none, dst: broadcast, ttl: 64, proto: udp, body: dhcpMessage(1, discover, u32(1), mac, none)})
 }
 
-// floodFullDevice sends packets to a link that stops receiving once the router has resolved its neighbours.
+// floodFullDevice sends packets to a link that stops receiving after address resolution.
 func floodFullDevice(w *world, f *family, i int) {
 	w.links[1].isStalled = i > 50
 	w.send(packet{src: nth(f.remote, i), dst: f.behind, ttl: 64, proto: udp, body: datagram(peerPort, echoPort, zeros(1200))})

@@ -7,7 +7,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 )
 
-// answerARP responds to the host's request for any address, unless it is a probe or an announcement.
+// answerARP responds to a request for any address, unless it is a probe or an announcement.
 func answerARP(l *link, message []byte) {
 	sender, target := netip.AddrFrom4([4]byte(message[14:])), netip.AddrFrom4([4]byte(message[24:]))
 	if message[7] == 1 && !sender.IsUnspecified() && sender != target {
@@ -38,14 +38,18 @@ func advertisement(router, prefix netip.Addr, options ...[]byte) packet {
 	return packet{src: router, dst: v6.allNodes, ttl: 255, proto: icmp6, body: body}
 }
 
+// dhcpFixedLen is the length of a DHCP message without its options.
+const dhcpFixedLen = 240
+
 // isDHCPRequest reports whether p is a message of the host's DHCP client.
 func isDHCPRequest(p packet) bool {
-	return p.is(udp) && p.srcPort() == dhcpClientPort && p.dstPort() == dhcpServerPort && bytes.Contains(p.body, hostMAC[:]) && len(p.body) > 248
+	isRequest := p.is(udp) && p.srcPort() == dhcpClientPort && p.dstPort() == dhcpServerPort
+	return isRequest && len(p.payload()) > dhcpFixedLen && bytes.Contains(p.body, hostMAC[:])
 }
 
 // dhcpResponseTo returns the type of the message with which a server grants a request.
 func dhcpResponseTo(q packet) byte {
-	if bytes.Contains(q.payload()[240:], dhcpOption(53, []byte{discover})) {
+	if bytes.Contains(q.payload()[dhcpFixedLen:], dhcpOption(53, []byte{discover})) {
 		return offer
 	}
 	return leased

@@ -75,7 +75,9 @@ func (d *dice) ndpOption() []byte {
 	prefix := pick(d, prefixes6...).AsSlice()
 	prefix[7] = pick(d, 0, 0, d.below(256))
 	bits := mostly[byte](d, 64, 0, 1, 8, 63, 65, 96, 127, 128, 129, 255)
-	switch kind := pick[byte](d, sourceMAC, sourceMAC, targetMAC, nonce, prefixInfo, prefixInfo, prefixInfo, linkMTU, routeInfo, routeInfo, dnsServers, dnsSearch, 200); kind {
+	kind := pick[byte](d, sourceMAC, sourceMAC, targetMAC, nonce,
+		prefixInfo, prefixInfo, prefixInfo, linkMTU, routeInfo, routeInfo, dnsServers, dnsSearch, 200)
+	switch kind {
 	case sourceMAC, targetMAC, nonce:
 		return ndpOption(kind, d.mac(), zeros(mostly(d, 0, 8)))
 	case prefixInfo:
@@ -102,7 +104,8 @@ func (d *dice) name() []byte {
 // dhcpOption returns an option other than the lease time (RFC 2132).
 func (d *dice) dhcpOption() []byte {
 	address := mostly(d, v4.router, v4.special...).AsSlice()
-	const mask, router, dns, mtu, requested, overload, server, t1, t2, clientID, search, routes = 1, 3, 6, 26, 50, 52, 54, 58, 59, 61, 119, 121
+	const mask, router, dns, mtu, requested, overload = 1, 3, 6, 26, 50, 52
+	const server, t1, t2, clientID, search, routes = 54, 58, 59, 61, 119, 121
 	code := pick[byte](d, router, mask, dns, mtu, requested, overload, server, t1, t2, clientID, search, routes)
 	value := address
 	switch code {

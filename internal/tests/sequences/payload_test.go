@@ -9,8 +9,8 @@ import (
 // period is the length after which pattern repeats. It divides the range of sequence numbers.
 const period = 1 << 16
 
-// pattern supplies all payload. Its bytes are random but never zero, as trailers and padding are. So
-// the program can recognize what was sent to it without knowing which packets the host has accepted.
+// pattern supplies all payload. Its bytes are random, and unlike trailers and padding never zero.
+// So the program recognizes what was sent to it without knowing which packets the host accepted.
 var pattern = func() []byte {
 	b := randomBytes(0, period)
 	for i := range b {
@@ -65,8 +65,8 @@ func (o originals) add(p packet, hasOffloads bool) {
 	o[key] = append(o[key], q)
 }
 
-// include reports whether a forwarded packet has the bytes of an original, at the same offset unless
-// the original may have been segmented.
+// include reports whether a forwarded packet has the bytes of an original, at the same offset
+// unless the original may have been segmented.
 func (o originals) include(p packet) bool {
 	return slices.ContainsFunc(o[[2]netip.Addr{p.src, p.dst}], func(q original) bool {
 		at := p.offset() - q.offset()

@@ -136,8 +136,8 @@ func (p *program) check(read []byte, from net.Addr) {
 	}
 }
 
-// act sends a datagram or a ping, opens a connection, or joins or leaves a group. It ignores errors,
-// because earlier packets may have taken away the host's routes or addresses.
+// act sends a datagram or a ping, opens a connection, or joins or leaves a group. It ignores
+// errors, because earlier packets may have taken away the host's routes or addresses.
 func (p *program) act(d *dice) {
 	f := pick(d, families...)
 	data := pattern[:d.size()]

@@ -74,10 +74,10 @@ func (d *dice) offload(p packet) hal.Meta {
 	}
 }
 
-// fragments splits p into pieces that fit into mtu. For one packet in three, the pieces may overlap,
-// repeat, be missing, or have the ID of an earlier packet.
+// fragments splits p into pieces that fit into mtu. For one packet in three, the pieces may
+// overlap, repeat, be missing, or have the ID of an earlier packet.
 func (d *dice) fragments(p packet, mtu int) (pieces []packet) {
-	const lastOffset = 0xfff8
+	const lastOffset = 0xfff8 // the piece there takes the rest, so that a packet can become too long
 	isFaulty := d.oneIn(3)
 	if isFaulty && d.oneIn(2) {
 		p.id = d.intN(3)
