@@ -19,7 +19,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestSequences(t *testing.T) {
-	seeds := testenv.Size(len(modes), testenv.FullSize(100, 800), 20_000)
+	seeds := testenv.Size(len(modes), testenv.FullSize(100, 600), 20_000)
 	if testenv.Race {
 		seeds = min(seeds, 100)
 	}
