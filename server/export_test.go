@@ -42,9 +42,14 @@ func (c *Conn) CoreMemory() (counted, largestUncounted int) {
 // UseOnlyQueues turns the direct calls off, between Listen and Serve.
 func (s *Server) UseOnlyQueues() {
 	for _, l := range s.loops {
-		l.direct.core = new(sync.Mutex) // no stream has this core
+		l.direct.core = new(otherCore)
 	}
 }
+
+// An otherCore is the lock of a core that no stream has.
+type otherCore struct{ sync.Mutex }
+
+func (*otherCore) ExitOnPanic() {}
 
 // QueueStats returns the counters of the LibOS of c's loop.
 func (c *Conn) QueueStats() api.Stats { return c.loop.lib.Stats() }
