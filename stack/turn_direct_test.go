@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/internal/contract/direct"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/internal/contract/direct"
 )
 
 // A call that finishes without an op must have the result that the op would have had. These tests use the APIs only.
