@@ -178,6 +178,24 @@ func (r *resource) Close() error {
 	return nil
 }
 
+func TestUserValuesEndWithTheirRequest(t *testing.T) {
+	value := &resource{}
+	a := &adapter{isSlow: neverSlow, exchanges: &eagerPool{}}
+	a.handler = func(ctx *fasthttp.RequestCtx) { ctx.SetUserValue("user", value) }
+	alice := &client{adapter: a}
+	alice.send([]byte(get))
+	if !value.isClosed {
+		t.Error("Alice's user value was not closed")
+	}
+
+	a.handler = func(ctx *fasthttp.RequestCtx) { fmt.Fprint(ctx, ctx.UserValue("user")) }
+	bob := &client{adapter: a}
+	bob.send([]byte(get))
+	if !strings.HasSuffix(bob.String(), "\r\n\r\n<nil>") {
+		t.Errorf("Bob received %q", bob)
+	}
+}
+
 func TestFailedExchangeIsCleanedUpButNotReused(t *testing.T) {
 	for name, handler := range map[string]fasthttp.RequestHandler{
 		"Hijack": hijack,

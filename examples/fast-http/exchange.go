@@ -76,6 +76,7 @@ func (x *exchange) abandon() {
 }
 
 func (x *exchange) reset() {
+	x.ctx.ResetUserValues() // older versions of fasthttp, such as 1.51, keep them outside the request
 	x.ctx.Request.Reset()
 	x.ctx.Response.Reset()
 	x.ctx.SetRemoteAddr(nil)
