@@ -21,7 +21,7 @@ const (
 	// shortBytes is the size up to which a request or a response is short. It is also the size of
 	// a pop, except in a bulk transfer.
 	shortBytes = 4 << 10
-	// bulkBytes is the size of a buffer in a bulk transfer.
+	// bulkBytes is the size of a buffer in a bulk transfer, and of a piece of a long response.
 	bulkBytes = 64 << 10
 )
 
@@ -120,7 +120,7 @@ func (c *Conn) addOutput(p []byte) bool {
 	if c.state >= closing || !c.fits(c.out.growth(len(p))) {
 		return false
 	}
-	m.append(&c.out, p, responses)
+	c.out.append(m, p)
 	return true
 }
 
@@ -164,7 +164,7 @@ func (c *Conn) abandonMemory() {
 	c.loop.admission.remove(c)
 	c.endRequest()
 	m.abandon(&c.in)
-	m.abandon(&c.out)
+	c.out.abandon(m)
 	if c.tls != nil {
 		m.abandon(&c.tls.out)
 	}

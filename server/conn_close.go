@@ -53,7 +53,7 @@ func (c *Conn) closeWhenSent() {
 }
 
 func (c *Conn) hasRequestedLastPush() bool {
-	return c.calls&callPush != 0 && c.wireBuffer().len() <= maxPush && (c.tls == nil || c.tls.hasSentEOF)
+	return c.calls&callPush != 0 && c.out.later == nil && (c.tls == nil || c.tls.hasSentEOF)
 }
 
 // end closes the connection once its responses have been sent. The first error decides what OnClose

@@ -128,7 +128,7 @@ func (c *Conn) callsDone() {
 	if done&callPush != 0 {
 		c.pushDone(len(c.nextPush()))
 	}
-	if !c.isPlain() || !c.isPopping || c.out.data != nil {
+	if !c.isPlain() || !c.isPopping || c.out.first.data != nil {
 		c.advance()
 	}
 }

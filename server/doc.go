@@ -45,7 +45,7 @@
 //
 // Progress is what TCP reports. A client's TCP may open its window in steps of 64 KiB or more, so a
 // program that reads less than about 40 KB a second can look stalled. On rdma:, and on kernel:
-// outside Linux, the steps have 128 KiB, and a reset may go unnoticed until the next write.
+// outside Linux, the steps have 64 KiB, and a reset may go unnoticed until the next write.
 //
 // The fields of [Server] set the limits, and OnClose gets the reason for a close. The host's
 // metrics count the closes and the handshakes. The host's logger gets a panic, a blocked loop, a

@@ -18,7 +18,10 @@ func (s *Server) LimitHandshakes(n int) {
 func (c *Conn) CoreMemory() (counted, largestUncounted int) {
 	var used [numAccounts]int
 	for _, c := range c.loop.conns {
-		buffers := []buffer{c.in, c.out}
+		buffers := []buffer{c.in, c.out.first}
+		if c.out.later != nil {
+			buffers = append(buffers, c.out.later.Items()...)
+		}
 		if c.tls != nil {
 			buffers = append(buffers, c.tls.out)
 		}

@@ -28,7 +28,8 @@ var (
 
 // Write adds a copy of p to the responses, which are sent after the calling function has returned.
 // It never blocks. If the responses do not fit into MaxBufferedBytes, it closes the connection and
-// fails. Write a response of more than 256 KB inside [Conn.Go], which is faster from that size on.
+// fails. The copy counts towards that limit until TCP has taken it. [Conn.Go] avoids the copy of a
+// long response.
 //
 // Only the connection's own Handler, OnOpen and OnWake may call Write. Elsewhere it panics.
 func (c *Conn) Write(p []byte) (int, error) {
@@ -84,7 +85,7 @@ func (c *Conn) isOver() bool {
 
 // mayCall reports whether the connection is ready for the next call of the service.
 func (c *Conn) mayCall() bool {
-	return c.state == serving && c.job == nil && !c.isPushing && c.out.len() < enoughOutput
+	return c.state == serving && c.job == nil && !c.isPushing && c.out.later == nil && c.out.len() < enoughOutput
 }
 
 // admitCall is mayCall, and also asks for the memory for the call's writes.
@@ -157,7 +158,7 @@ func (c *Conn) call(f func(*Conn, []byte) (int, error), in []byte) int {
 		if c.isCalling {
 			c.isCalling = false
 			c.job = nil
-			c.out.truncate(written)
+			c.out.truncate(&c.loop.memory, written) // mayCall has ensured that those bytes are in one piece
 			c.endByService(c.panicked(recover()))
 		}
 	}()

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -269,5 +270,45 @@ func TestLongRequestsLeaveRoomForResponses(t *testing.T) {
 			})
 		}
 		clients.Wait()
+	})
+}
+
+// The two responses together are larger than the limit, but most of the first one has been sent.
+func TestSentBytesDoNotCount(t *testing.T) {
+	forEachVersion(t, func(t *testing.T, version uint16) {
+		const size, read = 900_000, 750_000
+		w := newCrowd(t, 1, 1, version)
+		want := string(pattern(size))
+		first := w.dial("big 900000\n")
+		w.expect(first, want[:read])
+		w.expect(w.dial("big 700000\n"), want[:700_000])
+		w.expect(first, want[read:])
+		w.expectCloses(0)
+	})
+}
+
+// With TLS, few bytes of two pieces are left after the first push.
+func TestPanicKeepsTheEarlierPieces(t *testing.T) {
+	forEachVersion(t, func(t *testing.T, version uint16) {
+		r := start(t, &server.Server{}, ringtail.Config{}, version)
+		r.expectLast(r.dial("big 66000\npanic\n"), string(pattern(66_000)))
+	})
+}
+
+// Writes of any size arrive in order, and a panic discards only the pieces of its own call.
+func TestPiecesOfResponses(t *testing.T) {
+	forEachVersion(t, func(t *testing.T, version uint16) {
+		want := pattern(400_000)
+		r := start(t, &server.Server{Handler: func(c *server.Conn, in []byte) (int, error) {
+			for part := range slices.Chunk(want, 1<<(in[0]-'a')+1) {
+				c.Write(part)
+			}
+			c.CoreMemory() // checks the accounts
+			if len(in) == 1 {
+				panic("after a long write")
+			}
+			return 1, nil
+		}}, ringtail.Config{}, version)
+		r.expectLast(r.dial("hmpqth"), strings.Repeat(string(want), 5))
 	})
 }

@@ -39,7 +39,7 @@ func TestNoResponseIsWrittenDuringAPush(t *testing.T) {
 	c := &Conn{loop: newTestLoop(t), listener: new(listener), state: serving}
 	c.handle(popped("a"))
 	c.handle(popped("b"))
-	if got := string(c.out.bytes()); got != "a" {
+	if got := string(c.out.first.bytes()); got != "a" {
 		t.Errorf("the output is %q during the first push", got)
 	}
 	c.handle(&api.Completion{Op: api.OpPush, N: 1})

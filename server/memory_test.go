@@ -62,3 +62,34 @@ func TestBufferGrowsInLinearTime(t *testing.T) {
 		t.Errorf("%d bytes were copied for %d", copied, size)
 	}
 }
+
+// An output keeps its bytes in order, predicts its growth, and has less than two pieces to spare.
+func TestOutput(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 0))
+	source := rand.NewChaCha8([32]byte{})
+	m := &memory{limit: 1 << 30}
+	var o output
+	var want bytes.Buffer
+	for range 2000 {
+		n := random.IntN(4 << random.IntN(17))
+		if random.IntN(3) == 0 {
+			p := make([]byte, n)
+			source.Read(p)
+			want.Write(p)
+			predicted := o.counted() + o.growth(n)
+			o.append(m, p)
+			if o.counted() != predicted {
+				t.Fatalf("the capacity is %d after a write of %d bytes, want %d", o.counted(), n, predicted)
+			}
+		} else {
+			n = min(16*n, o.first.len())
+			if !bytes.Equal(o.first.bytes()[:n], want.Next(n)) {
+				t.Fatal("the bytes are wrong")
+			}
+			o.drop(m, n)
+		}
+		if o.len() != want.Len() || o.counted() != m.total() || o.counted() >= o.len()+2*bulkBytes {
+			t.Fatalf("the output has %d of %d bytes, its capacity is %d, and %d are counted", o.len(), want.Len(), o.counted(), m.total())
+		}
+	}
+}
