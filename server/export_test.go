@@ -2,6 +2,7 @@ package server
 
 import (
 	"sync"
+	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 )
@@ -12,6 +13,9 @@ func (s *Server) LimitHandshakes(n int) {
 		l.handshakes.free = n
 	}
 }
+
+// Share returns a core's share of MaxBufferedBytes, between Listen and Serve.
+func (s *Server) Share() int { return s.loops[0].memory.limit }
 
 // CoreMemory returns the capacity of the buffers of c's core. counted is the part that counts
 // towards the limit. It adds up the buffers themselves, and panics if the accounts disagree.
@@ -53,6 +57,9 @@ func (s *Server) UseOnlyQueues() {
 type otherCore struct{ sync.Mutex }
 
 func (*otherCore) ExitOnPanic() {}
+
+// CappedShare returns the default limit of a host with one core in this process.
+func CappedShare(hostMemory int) int { return defaultShare(hostMemory, processLimit(time.Now()), 1) }
 
 // QueueStats returns the counters of the LibOS of c's loop.
 func (c *Conn) QueueStats() api.Stats { return c.loop.lib.Stats() }

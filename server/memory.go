@@ -14,6 +14,9 @@ const (
 	numAccounts
 )
 
+// maxSpareBytes limits the memory that remains after a burst.
+const maxSpareBytes = 16 << 20
+
 // A memory allocates and counts the buffers of one core, and keeps released buffers for reuse. It
 // refuses nothing: admission.go decides who may take memory.
 type memory struct {
@@ -119,7 +122,7 @@ func (m *memory) get(size int) []byte {
 // put takes back a result of get.
 func (m *memory) put(p []byte) {
 	m.poison(p)
-	size, room := cap(p), min(m.limit/8, m.free())
+	size, room := cap(p), min(m.limit/8, m.free(), maxSpareBytes)
 	if size > room {
 		return
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/debug"
 	"github.com/ringtail-net/ringtail/server"
+	"github.com/ringtail-net/ringtail/stack"
 )
 
 func TestPanicIsPrintedWithTheDefaultFlags(t *testing.T) {
@@ -79,4 +80,20 @@ func TestUnsupportedOption(t *testing.T) {
 	if err := listenShared(s, r.host.LibOS(), addr); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestDefaultLimitFollowsTheHost(t *testing.T) {
+	limits := stack.Limits{Memory: 130 << 20}
+	check := func(t *testing.T, cfg ringtail.Config, want int) {
+		s := &server.Server{Handler: lines}
+		newRig(t, cfg).listen(s, 0)
+		if got := s.Share(); got != want {
+			t.Errorf("a core's share is %d, want %d", got, want)
+		}
+	}
+	synctest.Test(t, func(t *testing.T) { check(t, ringtail.Config{Cores: 2}, 512<<20) })
+	synctest.Test(t, func(t *testing.T) { check(t, ringtail.Config{Limits: limits}, limits.Memory) })
+	t.Run("kernel", func(t *testing.T) {
+		check(t, ringtail.Config{HAL: "kernel:", Limits: limits}, server.CappedShare(limits.Memory))
+	})
 }

@@ -226,7 +226,9 @@ func (h *Host) boot() error {
 	}
 	h.stack, h.rxPending = st, true
 	h.ready.Store(&readiness{done: make(chan struct{})})
-	h.lib.Store(h.newLibOS(seed))
+	lib := h.newLibOS(seed)
+	friend.Of(lib.Net()).Served().MaxMemory = h.cfg.Stack.Limits.Memory
+	h.lib.Store(lib)
 	h.bootProcess()
 	h.w.loop.schedule(h)
 	if h.w.test.ended || h.w.loop.stuck {

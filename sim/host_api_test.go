@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/base/friend"
 	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
 )
 
@@ -165,5 +166,16 @@ func TestAfterTheEnd(t *testing.T) {
 	w.Partition(h)()
 	if s := w.Stats(); s.Ops == 0 {
 		t.Errorf("statistics: %+v", s)
+	}
+}
+
+// Package server derives its default limit from this value.
+func TestServersLearnTheMemoryLimit(t *testing.T) {
+	w := New(1)
+	defer w.Close()
+	var cfg HostConfig
+	cfg.Stack.Limits.Memory = 300 << 20
+	if got := friend.Of(w.NewHost("a", cfg).Net()).Served().MaxMemory; got != cfg.Stack.Limits.Memory {
+		t.Errorf("the limit is %d", got)
 	}
 }

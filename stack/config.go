@@ -200,7 +200,8 @@ type Limits struct {
 	// including those of connections not yet accepted, and written but unacknowledged bytes. Above
 	// three quarters of the limit, the connections of the peers that use the most memory get buffers of
 	// 32 KiB until their usage falls. At the limit, the buffers of Ringtail's TCP shrink to 4 KiB. Unread
-	// datagrams may take a further quarter of the limit on each core. Zero means 1 GiB.
+	// datagrams may take a further quarter of the limit on each core. Zero means 1 GiB. The limit is
+	// also the default for the buffers of each Server of package server, which are separate.
 	Memory int
 	// MemoryPerPeer is the same limit for all connections with one address or IPv6 /64, whichever
 	// side opened them. Zero means 256 MiB.

@@ -426,7 +426,7 @@ func TestFlagsHelp(t *testing.T) {
 func TestIgnoredSettingsAreReported(t *testing.T) {
 	const service = "ADDR=kernel MAX_MEMORY=256M MAX_CONNS=10000 CONGESTION=bbr SLEEP=never FAULTS=off KERNEL=9090"
 	for variables, want := range map[string]string{
-		"HAL=kernel: " + service:       "have no effect: --sleep, --congestion, --max-conns, --max-memory, --faults off\n",
+		"HAL=kernel: " + service:       "have no effect: --sleep, --congestion, --max-conns, --max-memory (except on package server), --faults off\n",
 		"HAL=kernel: HOST=/x TRACE=1":  "",
 		"HAL=kernel: ADDR=kernel":      "",
 		"HAL=kernel: MAXCONNS=1 X=":    "here: RINGTAIL_MAXCONNS (did you mean RINGTAIL_MAX_CONNS?); see",
