@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/internal/contract/served"
@@ -15,12 +16,20 @@ import (
 //     was short needs a little less, and begun work needs only an eighth.
 //   - Long requests share a pool of up to one half, and those that have begun go first. If they all
 //     waited for more, none would ever finish. So a few of them at a time may grow beyond the pool.
-//   - While anybody waits, stalled clients are closed, and pops are short.
+//   - Medium requests have memory beside the share. When that is used up, they count as long.
+//   - Of the new work, the oldest and the newest take turns. If the oldest always went first, it
+//     would be admitted just before its client gives up. If the newest did, stalled clients that
+//     keep reconnecting would displace the healthy ones.
+//   - While anybody waits, pops are short, and the stalled holders of the scarce memory are closed.
 
 const (
 	// shortBytes is the size up to which a request or a response is short. It is also the size of
 	// a pop, except in a bulk transfer.
 	shortBytes = 4 << 10
+	// mediumBytes is the size up to which a request is medium. Such requests share mediumPool on
+	// each core.
+	mediumBytes = 28 << 10
+	mediumPool  = 32 << 20
 	// bulkBytes is the size of a buffer in a bulk transfer, and of a piece of a long response.
 	bulkBytes = 64 << 10
 )
@@ -45,6 +54,9 @@ type admission struct {
 	promised  int // the part of the pool that is set aside for the growth of begun requests
 	finishers int // how many more incomplete requests may grow beyond the pool
 
+	mediumPool int // the bytes for medium requests
+	reported   int // the waiters that the host's gauge includes
+
 	// usualSize is a moving average of the lengths of long requests. So much is promised to each of
 	// them. Otherwise far more requests would begin than can finish.
 	usualSize int
@@ -57,6 +69,9 @@ func newAdmission(share, maxRequestBytes int) admission {
 		reserve:   max(share/4, min(largestBuffer, share)/2),
 		pool:      max(min(share/2, share-share/4-largestBuffer), share/4),
 		finishers: max(share/8/largestBuffer, 1),
+
+		mediumPool: mediumPool,
+		usualSize:  min(longest, defaultMaxRequestBytes) / 2, // a guess, until requests have ended
 	}
 }
 
@@ -64,13 +79,21 @@ func (a *admission) waiters() [5]*queue {
 	return [...]*queue{&a.begunWrites, &a.shortWrites, &a.newWrites, &a.begunReads, &a.newReads}
 }
 
-func (a *admission) hasWaiters() bool {
+func (a *admission) countWaiters() (n int) {
 	for _, q := range a.waiters() {
-		if !q.isEmpty() {
-			return true
-		}
+		n += q.len()
 	}
-	return false
+	return n
+}
+
+func (a *admission) hasWaiters() bool { return a.countWaiters() > 0 }
+
+// report brings the gauge up to date, which other servers may share.
+func (a *admission) report(gauge *atomic.Int64) {
+	if n := a.countWaiters(); n != a.reported {
+		gauge.Add(int64(n - a.reported))
+		a.reported = n
+	}
 }
 
 func (a *admission) isWaiting(c *Conn) bool {
@@ -92,7 +115,7 @@ func (a *admission) remove(c *Conn) {
 func (a *admission) begunReserve() int { return a.reserve / 2 }
 func (a *admission) shortReserve() int { return a.reserve / 4 * 3 }
 
-// isShortOfMemory reports whether stalled clients have to give up their memory.
+// isShortOfMemory reports whether pops have to be short.
 func (l *loop) isShortOfMemory() bool {
 	return l.admission.hasWaiters() || l.memory.total() > l.memory.limit
 }
@@ -132,9 +155,9 @@ func (c *Conn) makeRoom(n int) bool {
 	var victims []*Conn
 	missing := n - c.loop.memory.free()
 	for e := c.loop.admission.stalled.order.Front(); e != nil && missing > 0; e = e.Next() {
-		if other := e.Value.(*Conn); other != c && other.isStalled() {
+		if other := e.Value.(*Conn); other != c && other.isStalled() && other.counted() > 0 {
 			victims = append(victims, other)
-			missing -= other.in.counted() + other.out.counted()
+			missing -= other.counted()
 		}
 	}
 	if missing > 0 {
@@ -145,6 +168,31 @@ func (c *Conn) makeRoom(n int) bool {
 		victim.abort(served.Stalled, errStalled)
 	}
 	return true
+}
+
+// counted returns how much of the limit the close of c would free at once.
+func (c *Conn) counted() int {
+	n := c.in.counted() + c.out.counted()
+	if c.tls != nil {
+		n += c.tls.out.counted()
+	}
+	return n
+}
+
+// holdsScarceMemory reports whether the close of c would help the connections that wait.
+func (c *Conn) holdsScarceMemory() bool {
+	l := c.loop
+	request := c.in.account
+	if c.job != nil && c.job.input.data != nil {
+		request = c.job.input.account
+	}
+	switch {
+	case request == longRequests: // it takes from the pool and from the reserve
+		return true
+	case request == mediumRequests && !l.hasMediumRoom() && !l.admission.newReads.isEmpty():
+		return true
+	}
+	return c.counted() > 0 && l.memory.free() < l.admission.reserve
 }
 
 // pieceSize returns how much of a write of Conn.Go is buffered at a time. Short pieces let
@@ -170,19 +218,19 @@ func (c *Conn) abandonMemory() {
 	}
 }
 
-// nextQueue returns the queue whose first connection may continue, or else the queue of a stalled
-// connection that has to be closed. It returns nil if there is nothing to do.
+// nextQueue returns the queue whose next connection may continue, or else the queue of the stalled
+// connections, one of which may have to be closed. It returns nil if there is nothing to do.
 func (l *loop) nextQueue() *queue {
-	if !l.isShortOfMemory() {
+	a, m := &l.admission, &l.memory
+	if !a.hasWaiters() {
 		return nil
 	}
-	a, m := &l.admission, &l.memory
-	mayRead := a.begunReads.isEmpty() && !a.newReads.isEmpty() && a.newReads.first().mayGrowInput()
+	mayRead := a.begunReads.isEmpty() && !a.newReads.isEmpty() && a.newReads.next().mayGrowInput()
 	mayWrite := !a.newWrites.isEmpty() && m.hasReserve(a.reserve)
 	switch {
 	case !a.begunWrites.isEmpty() && m.hasReserve(a.begunReserve()):
 		return &a.begunWrites
-	case !a.begunReads.isEmpty() && a.begunReads.first().mayGrowInput():
+	case !a.begunReads.isEmpty() && a.begunReads.next().mayGrowInput():
 		return &a.begunReads
 	case !a.shortWrites.isEmpty() && m.hasReserve(a.shortReserve()):
 		return &a.shortWrites
@@ -204,16 +252,17 @@ func (l *loop) admitSome() {
 		if q == nil {
 			return
 		}
-		c := q.first()
+		c := q.next()
 		q.remove(c)
 		if q == &a.newWrites || q == &a.newReads {
 			a.last = q
+			q.alternate()
 		}
 		if q != &a.stalled {
 			a.resumed = c
 			c.advance()
 			a.resumed = nil
-		} else if c.isStalled() {
+		} else if c.isStalled() && c.holdsScarceMemory() { // otherwise the next sweep lists it again
 			c.abort(served.Stalled, errStalled)
 		}
 	}

@@ -1,6 +1,6 @@
 package server
 
-// This file gives memory to the long requests. admission.go has the rules.
+// This file gives memory to the medium and the long requests. admission.go has the rules.
 
 // maxRecord is how much plaintext crypto/tls may add to a pop from an earlier pop.
 const maxRecord = 16 << 10
@@ -15,7 +15,8 @@ func (c *Conn) admitPop() int {
 	if c.in.len() < shortBytes {
 		return size
 	}
-	if c.inputGrowth() > 0 && !c.growInput() {
+	needsGrowth := c.in.account == lastReads || c.inputSize() > cap(c.in.data)
+	if needsGrowth && !c.growInput() {
 		return 0
 	}
 	room := cap(c.in.data) - c.in.len()
@@ -25,13 +26,23 @@ func (c *Conn) admitPop() int {
 	return min(size, room)
 }
 
-// inputSize returns the capacity that a long request needs before its next pop.
+// inputSize returns the capacity that the request needs before its next pop.
 func (c *Conn) inputSize() int {
 	n := c.in.len() + 1
 	if c.tls != nil {
 		n += maxRecord + shortBytes
 	}
 	return max(bufferSize(n), cap(c.in.data))
+}
+
+// isMedium reports whether the request may grow without the pool of the long requests.
+func (c *Conn) isMedium() bool {
+	return c.in.len() < mediumBytes && c.in.account != longRequests && c.loop.hasMediumRoom()
+}
+
+// hasMediumRoom reports whether the largest buffer of a medium request fits, which is that of TLS.
+func (l *loop) hasMediumRoom() bool {
+	return l.memory.used[mediumRequests]+bufferSize(mediumBytes+maxRecord+shortBytes) <= l.admission.mediumPool
 }
 
 // inputGrowth returns how much inputSize would add to the long requests.
@@ -53,8 +64,11 @@ func (c *Conn) addPromise(n int) {
 	c.loop.admission.promised += n
 }
 
-// mayGrowInput reports whether there is memory for the connection's long request.
+// mayGrowInput reports whether there is memory for the connection's request.
 func (c *Conn) mayGrowInput() bool {
+	if c.isMedium() {
+		return true
+	}
 	a, m := &c.loop.admission, &c.loop.memory
 	_, isFree := c.claim()
 	// Jobs keep their complete requests, which must not pile up beyond the pool.
@@ -66,10 +80,15 @@ func (c *Conn) mayGrowInput() bool {
 	return m.hasReserve(reserve) && (c.isFinisher || isFree || mayFinish)
 }
 
-// growInput makes room for the next pop of a long request, or lets the connection wait.
+// growInput makes room for the next pop of a request, or lets the connection wait.
 func (c *Conn) growInput() bool {
 	l := c.loop
 	a := &l.admission
+	if c.isMedium() {
+		a.newReads.remove(c)
+		l.memory.resize(&c.in, c.inputSize(), mediumRequests)
+		return true
+	}
 	own := &a.newReads
 	if c.in.account == longRequests {
 		own = &a.begunReads

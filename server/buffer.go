@@ -18,7 +18,7 @@ func (b *buffer) len() int { return len(b.data) - b.read }
 
 // counted returns how much of the capacity counts towards the limit.
 func (b *buffer) counted() int {
-	if b.account == lastReads {
+	if b.account == lastReads || b.account == mediumRequests {
 		return 0
 	}
 	return cap(b.data)

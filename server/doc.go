@@ -37,23 +37,32 @@
 //
 // # Overload
 //
-// An overloaded server finishes the work that it has begun before it takes more, and closes only
-// stalled clients. A client is stalled if the server has waited three seconds for it to send the
-// rest of a request or to receive a response, and it has moved less than 2 KiB a second meanwhile.
-// Waiting for the service, a CPU or memory never counts. So clients that stall or are very slow can
-// delay the others, especially new ones. The host's Limits bound what one address can take.
+// A client that does not read slows only itself, because Handler is not called for it.
+// MaxBufferedBytes, by default 1 GiB, bounds the unsent responses and the long requests of all
+// clients together. The host's Limits bound what one address can take.
+//
+// At that limit the server closes the stalled clients that hold the memory. A client is stalled if
+// the server has waited three seconds for it, and it has moved less than 2 KiB a second meanwhile.
+// If that is not enough, requests wait, and the oldest and the newest take turns. Requests of up to
+// 28 KiB do not wait for uploads.
+//
+// The server cannot know the size of a response in advance. So even a health check waits, unless
+// the last response on its connection was short. Give health checks a Server of their own, and
+// write long responses inside [Conn.Go], which holds at most 64 KiB of them.
 //
 // Progress is what TCP reports. A client's TCP may open its window in steps of 64 KiB or more, so a
 // program that reads less than about 40 KB a second can look stalled. On rdma:, and on kernel:
 // outside Linux, the steps have 64 KiB, and a reset may go unnoticed until the next write.
 //
 // The fields of [Server] set the limits, and OnClose gets the reason for a close. The host's
-// metrics count the closes and the handshakes. The host's logger gets a panic, a blocked loop, a
-// failed handshake and a limit on bytes, each at most once a minute.
+// metrics count the closes, the handshakes and the waiting requests. The host's logger gets a
+// panic, a blocked loop, a failed handshake and a limit on bytes, each at most once a minute.
 //
 // This memory does not count towards MaxBufferedBytes:
 //
 //   - The buffers of TCP, which the host's Limits.Memory bounds.
+//   - Up to 32 MiB on each core for requests of 4 to 28 KiB, and for the beginnings of longer ones.
+//     That is enough for 1,000 of them, or 500 with TLS. Further ones wait like uploads.
 //   - The last read of a connection that waits for memory or for Conn.Go. It takes up to 8 KiB, or
 //     32 KiB with TLS. If the read began before memory ran short and soon after a long one, it may
 //     take 128 KiB.

@@ -14,6 +14,16 @@ func (s *Server) LimitHandshakes(n int) {
 	}
 }
 
+// LimitMediumRequests replaces mediumPool, between Listen and Serve.
+func (s *Server) LimitMediumRequests(n int) {
+	for _, l := range s.loops {
+		l.admission.mediumPool = n
+	}
+}
+
+// MediumMemory returns the capacity of the buffers for the medium requests of c's core.
+func (c *Conn) MediumMemory() int { return c.loop.memory.used[mediumRequests] }
+
 // Share returns a core's share of MaxBufferedBytes, between Listen and Serve.
 func (s *Server) Share() int { return s.loops[0].memory.limit }
 

@@ -54,11 +54,11 @@ func TestOldestStalledHolderIsClosed(t *testing.T) {
 		if got := time.Since(begin); got > time.Second {
 			t.Errorf("the healthy client has waited for %v", got)
 		}
-		for _, c := range parked[:3] {
+		for _, c := range parked[1:3] {
 			r.expectLast(c, "")
 			r.expectClose(syscall.ENOBUFS)
 		}
-		for _, c := range parked[3:] {
+		for _, c := range append(parked[3:], parked[0]) { // the first one holds nothing that counts
 			io.WriteString(c, "\necho b\n")
 			r.expect(c, "b\n")
 		}
@@ -248,6 +248,8 @@ func TestLongPollsLeaveRoomForUploads(t *testing.T) {
 func TestLargeWriteGetsTheMemoryOfStalledClients(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		w := newCrowd(t, 1, 1, 0)
+		w.dial("a bystander")
+		time.Sleep(time.Minute)
 		for range 6 {
 			w.dial("big 100000\n")
 		}

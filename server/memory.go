@@ -9,6 +9,9 @@ const (
 	// lastReads are the bytes that a connection has received without asking for memory. A pending
 	// pop cannot refuse them, so they do not count towards the limit.
 	lastReads account = iota
+	// mediumRequests have a bound of their own, so that they need not wait behind long requests.
+	// They do not count towards the limit either.
+	mediumRequests
 	longRequests
 	responses
 	numAccounts
@@ -36,7 +39,9 @@ func (m *memory) free() int { return m.limit - m.used[longRequests] - m.used[res
 func (m *memory) hasReserve(n int) bool { return m.free() >= n || m.used[responses] == 0 }
 
 // total returns the capacity of all buffers.
-func (m *memory) total() int { return m.used[lastReads] + m.used[longRequests] + m.used[responses] }
+func (m *memory) total() int {
+	return m.used[lastReads] + m.used[mediumRequests] + m.used[longRequests] + m.used[responses]
+}
 
 // append adds p to b. If b has to grow, it is charged to a.
 func (m *memory) append(b *buffer, p []byte, a account) {

@@ -7,7 +7,11 @@ import "container/list"
 type queue struct {
 	order  list.List // of *Conn
 	places map[*Conn]*list.Element
+
+	isNewestNext bool // see next
 }
+
+func (q *queue) len() int { return q.order.Len() }
 
 func (q *queue) isEmpty() bool { return q.order.Len() == 0 }
 
@@ -20,6 +24,18 @@ func (q *queue) first() *Conn {
 	}
 	return q.order.Front().Value.(*Conn)
 }
+
+// next returns the first connection of a queue that is not empty. After an odd number of calls of
+// alternate, it returns the last connection.
+func (q *queue) next() *Conn {
+	if q.isNewestNext {
+		return q.order.Back().Value.(*Conn)
+	}
+	return q.first()
+}
+
+// alternate makes next use the other end of the queue.
+func (q *queue) alternate() { q.isNewestNext = !q.isNewestNext }
 
 // add appends c, unless c has a place already.
 func (q *queue) add(c *Conn) {

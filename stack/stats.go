@@ -77,6 +77,8 @@ type ServerStats struct {
 	Closes           map[string]uint64 `json:"closes"`
 	Handshakes       uint64            `json:"handshakes"`
 	FailedHandshakes uint64            `json:"failed_handshakes"`
+	// Waiting is how many requests and writes are waiting for the memory of MaxBufferedBytes.
+	Waiting int `json:"waiting"`
 }
 
 // InterfaceStats are the statistics of one interface.

@@ -100,6 +100,7 @@ func (t *Text) server(s *stack.ServerStats) {
 	t.Counter("server_closes", "Connections that package server has closed, by reason.", closes...)
 	t.Counter("server_handshakes", "TLS handshakes that package server has completed.", Count(s.Handshakes))
 	t.Counter("server_failed_handshakes", "TLS handshakes of package server that have failed.", Count(s.FailedHandshakes))
+	t.Gauge("server_waiting", "Requests and writes of package server that are waiting for memory.", Level(float64(s.Waiting)))
 }
 
 // cores writes metrics with names of their own. A label on those of the host would change their series.

@@ -36,6 +36,7 @@ func (r Reason) String() string { return names[r] }
 type Counters struct {
 	Closes                       [len(names)]atomic.Uint64 // by Reason
 	Handshakes, FailedHandshakes atomic.Uint64
+	Waiting                      atomic.Int64 // for memory, at present
 
 	_ [64]byte // keeps the cores on different cache lines
 }
