@@ -105,8 +105,7 @@ func (a *admission) isWaiting(c *Conn) bool {
 	return false
 }
 
-func (a *admission) remove(c *Conn) {
-	a.stalled.remove(c)
+func (a *admission) stopWaiting(c *Conn) {
 	for _, q := range a.waiters() {
 		q.remove(c)
 	}
@@ -165,9 +164,18 @@ func (c *Conn) makeRoom(n int) bool {
 		return false
 	}
 	for _, victim := range victims {
-		victim.abort(served.Stalled, errStalled)
+		victim.closeStalled()
 	}
 	return true
+}
+
+// closeStalled takes the memory of a stalled client. An incomplete request alone needs no reset.
+func (c *Conn) closeStalled() {
+	if c.isBusy() {
+		c.abort(served.Stalled, errStalled)
+	} else {
+		c.closeNow(served.Stalled, errStalled)
+	}
 }
 
 // counted returns how much of the limit the close of c would free at once.
@@ -209,7 +217,8 @@ func (l *loop) pieceSize() int {
 // running handler may still use a buffer, so only the garbage collector may reuse the buffers.
 func (c *Conn) abandonMemory() {
 	m := &c.loop.memory
-	c.loop.admission.remove(c)
+	c.loop.admission.stopWaiting(c)
+	c.loop.admission.stalled.remove(c)
 	c.endRequest()
 	m.abandon(&c.in)
 	c.out.abandon(m)
@@ -263,7 +272,7 @@ func (l *loop) admitSome() {
 			c.advance()
 			a.resumed = nil
 		} else if c.isStalled() && c.holdsScarceMemory() { // otherwise the next sweep lists it again
-			c.abort(served.Stalled, errStalled)
+			c.closeStalled()
 		}
 	}
 }

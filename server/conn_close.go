@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"time"
 
@@ -9,9 +10,16 @@ import (
 	"github.com/ringtail-net/ringtail/internal/contract/served"
 )
 
+// This file ends connections, in one of two ways:
+//
+//   - end sends the responses and a FIN. A byte that arrives after the close causes a reset, which
+//     may destroy the last response (RFC 9112, section 9.6). So the connection discards bytes until
+//     the client closes, or has acknowledged all responses and had some time to read them.
+//   - abort resets the connection, because a FIN would make a part of a response look complete.
+
 const (
-	// lingerTime is how long a close waits for the client's close. Bytes that arrive after the
-	// close cause a reset, which may destroy the last response (RFC 9112, section 9.6).
+	// lingerTime is how long a close waits for the client's close, after the client has
+	// acknowledged the responses.
 	lingerTime = 5 * time.Second
 
 	// stopLingerTime is shorter, because a single idle client would delay the stop that long.
@@ -29,26 +37,60 @@ func (c *Conn) linger() time.Duration {
 	return lingerTime
 }
 
-// closeWhenSent advances an ending connection without a job.
+// hasWrittenAll reports whether the connection ends with the responses that it has now. It does not
+// if a call of Abort is still in the mailbox.
+func (c *Conn) hasWrittenAll() bool {
+	return c.state == ending && c.job == nil && !c.ignoresAbort.Load()
+}
+
+// closeWhenSent advances a connection that has written all its responses.
 //
-// With direct calls, the FIN travels with the last response, and the connection discards bytes
-// until the client closes. The close then need not wait, which lets the host reuse the socket. If
-// the client is slow to close, checkStall leaves it to a graceful close, which has a timeout.
+// With direct calls, the FIN travels with the last response. If the client then closes, the close
+// need not wait, which lets the host reuse the socket. Otherwise checkStall finds out when the
+// responses are acknowledged, and leaves the rest to a graceful close, which has a timeout.
 func (c *Conn) closeWhenSent() {
+	c.loop.admission.stopWaiting(c)
+	c.endRequest()
 	c.loop.memory.release(&c.in)
-	if linger := c.linger(); c.stream == nil || linger != lingerTime {
+	linger := c.linger()
+	if linger == 0 || c.loop.isStopping && !c.isPushing && !c.hasUnacked() {
 		if !c.isPushing {
 			c.close(linger)
 		}
 		return
 	}
 	if !c.isShut && (!c.isPushing || c.hasRequestedLastPush()) {
-		c.isShut = true
-		c.loop.lingering++
-		c.request(callShut)
+		c.setShut(true)
+		if c.stream != nil {
+			c.request(callShut)
+		} else {
+			c.shutdown()
+		}
 	}
 	if c.isShut && !c.isPopping {
 		c.pop()
+	}
+}
+
+func (c *Conn) setShut(isShut bool) {
+	if isShut && !c.isShut {
+		c.loop.lingering++
+	} else if c.isShut && !isShut {
+		c.loop.lingering--
+	}
+	c.isShut = isShut
+}
+
+// shutdown sends the FIN through the queue API. No push may be in the loop's batch.
+func (c *Conn) shutdown() {
+	_ = c.loop.lib.Shutdown(c.qd, api.ShutWrite) // the pop reports a connection that has failed
+}
+
+// closeIfDelivered is the visit of a sweep after the FIN.
+func (c *Conn) closeIfDelivered() {
+	c.isDelivering = c.hasUnacked()
+	if !c.isDelivering {
+		c.close(c.linger())
 	}
 }
 
@@ -80,17 +122,37 @@ func (c *Conn) endByService(cause error) {
 	}
 }
 
-// abort closes the connection now. Unlike advance, it may be called for another connection than the
-// one that the loop is handling.
+// isBusy reports whether a close would cut off a job or a response.
+func (c *Conn) isBusy() bool {
+	if c.job != nil || c.isPushing {
+		return true
+	}
+	return c.state < closing && (c.loop.admission.isWaiting(c) || c.hasUnacked())
+}
+
+// abort resets the connection now. If it was ending with an error already, OnClose gets both
+// errors. Unlike advance, abort may be called for another connection than the one that the loop is
+// handling.
 func (c *Conn) abort(reason served.Reason, cause error) {
 	if c.state >= closing {
 		return
 	}
-	c.end(reason, cause)
-	if c.isPushing || reason == served.Service {
-		// Without a reset, TCP would keep its buffer for a client that does not read.
+	if c.err != nil && cause != io.EOF && !errors.Is(c.err, cause) {
+		c.err = fmt.Errorf("%w; then %w", c.err, cause)
+	}
+	if c.state != handshaking || c.isPushing { // otherwise no response could look complete
 		_ = c.loop.lib.SetOption(c.qd, api.Linger(0)) // fails only if the connection has failed
 	}
+	c.closeNow(reason, cause)
+}
+
+// closeNow is abort for a connection that needs no reset, because it has failed or owes no
+// response.
+func (c *Conn) closeNow(reason served.Reason, cause error) {
+	if c.state >= closing {
+		return
+	}
+	c.end(reason, cause)
 	c.close(0)
 	if c.job != nil {
 		c.job.interrupt(c.failure())
@@ -100,9 +162,7 @@ func (c *Conn) abort(reason served.Reason, cause error) {
 func (c *Conn) close(timeout time.Duration) {
 	c.state = closing
 	c.stream = nil // the host may reuse it
-	if c.isShut {
-		c.loop.lingering--
-	}
+	c.setShut(false)
 	c.loop.submit(api.OpClose, c.qd, timeout)
 	c.abandonMemory()
 	c.leaveHandshakes()

@@ -122,8 +122,11 @@ func (c *Conn) callsDone() {
 	if c.declined&callPop != 0 {
 		c.submitPop(shortBytes)
 	}
-	if c.declined&callShut != 0 {
-		c.stream = nil // leaves the end to the queue API
+	switch c.declined & (callPush | callShut) {
+	case callShut:
+		c.shutdown()
+	case callPush | callShut:
+		c.setShut(false) // until the push has completed
 	}
 	if done&callPush != 0 {
 		c.pushDone(len(c.nextPush()))

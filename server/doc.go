@@ -35,6 +35,17 @@
 // service with concurrent requests does that when it has started the last request that it allows.
 // OnWake waits meanwhile, so that function writes the next finished response itself.
 //
+// # How a connection ends
+//
+// After the service's own error or panic, the client's EOF, or a stop, the client gets all written
+// responses and then EOF. The server waits while the client acknowledges them, within IdleTimeout
+// and StopTimeout, and discards what the client sends meanwhile. After the client's EOF, the host
+// delivers what TCP has taken, and OnClose does not wait for that.
+//
+// A response that a limit, a timeout or [Conn.Abort] cuts off ends with a reset, and OnClose gets
+// the reason. So a client can tell a whole response from a part. An idle client that has received
+// all responses gets EOF, and so does a client whose incomplete request meets a limit.
+//
 // # Overload
 //
 // A client that does not read slows only itself, because Handler is not called for it.
@@ -52,7 +63,8 @@
 //
 // Progress is what TCP reports. A client's TCP may open its window in steps of 64 KiB or more, so a
 // program that reads less than about 40 KB a second can look stalled. On rdma:, and on kernel:
-// outside Linux, the steps have 64 KiB, and a reset may go unnoticed until the next write.
+// outside Linux, the steps have 64 KiB, a reset may go unnoticed until the next write, and bytes
+// count as acknowledged once the transport has taken them.
 //
 // The fields of [Server] set the limits, and OnClose gets the reason for a close. The host's
 // metrics count the closes, the handshakes and the waiting requests. The host's logger gets a

@@ -64,12 +64,12 @@ func (c *Conn) isStalled() bool {
 func (c *Conn) checkStall() {
 	switch {
 	case c.isShut && !c.isPushing:
-		c.close(lingerTime)
+		c.closeIfDelivered()
 		return
 	case c.isPushing:
 		c.sending.check(uint32(c.tcpInfo().BytesAcked))
 	case !c.isPopping && c.tcpInfo().State == "CLOSED": // no completion would report that
-		c.abort(served.Network, errGone)
+		c.closeNow(served.Network, errGone)
 		return
 	}
 	if c.awaitsBytes() {
@@ -98,8 +98,10 @@ func (c *Conn) checkIdle() {
 	case c.hasDelivered():
 		c.idleSweeps = 1
 	case c.idleSweeps <= idleSweeps:
-	case c.isPushing:
+	case c.isPushing || c.hasUnacked():
 		c.abort(served.Idle, errIdle)
+	case c.isShut: // its responses have arrived
+		c.close(c.linger())
 	default:
 		c.end(served.Idle, errIdle)
 		c.advance()
@@ -115,6 +117,21 @@ func (c *Conn) hasDelivered() bool {
 	c.acked = uint32(info.BytesAcked)
 	c.mayHaveUnacked = c.isPushing || info.BytesUnsent+info.BytesUnacked > 0
 	return c.acked != before
+}
+
+// hasUnacked reports whether TCP holds bytes of a response that the client has not acknowledged.
+// The messages of TLS itself do not count, so that a client that has vanished does not delay a
+// stop.
+func (c *Conn) hasUnacked() bool {
+	if !c.wasOpened || !c.mayHaveUnacked {
+		return false
+	}
+	info := c.tcpInfo()
+	unacked := info.BytesUnsent + info.BytesUnacked
+	if c.tls != nil {
+		unacked -= int64(c.tls.eofBytes)
+	}
+	return unacked > 0
 }
 
 // tcpInfo counts the completed pushes as acknowledged on a transport that lacks the option.

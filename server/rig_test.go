@@ -17,6 +17,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -292,6 +293,14 @@ func (r *rig) expectLast(c net.Conn, want string) {
 		r.Errorf("got %.40q, %v; want EOF", rest, err)
 	}
 	c.Close()
+}
+
+// expectReset reads until the connection is reset.
+func (r *rig) expectReset(c net.Conn) {
+	r.Helper()
+	if n, err := io.Copy(io.Discard, c); !errors.Is(err, syscall.ECONNRESET) {
+		r.Errorf("got %d bytes, %v; want a reset", n, err)
+	}
 }
 
 // expectClose waits for the next call of OnClose.

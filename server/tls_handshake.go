@@ -89,7 +89,7 @@ func (c *Conn) advanceHandshake() {
 	h := &c.loop.handshakes
 	switch {
 	case c.loop.isStopping || c.hasEOF && c.received == 0: // a health check is no failure
-		c.abort(served.Stop, nil)
+		c.closeNow(served.Stop, nil)
 	case c.hasEOF && (c.tls == nil || !c.tls.isAnswered): // a signature would be wasted
 		c.abort(served.Client, io.ErrUnexpectedEOF)
 	case c.job != nil:

@@ -24,11 +24,13 @@ func (c *Conn) Wake() {
 }
 
 // Abort resets the connection, and discards the bytes that the client has not received. It is for a
-// client that does not read, because OnWake and an orderly close would wait for that client.
+// client that does not read, because OnWake and an orderly close would wait for that client. It is
+// also for a response that cannot be completed, because an error of the service is followed by EOF.
 //
 // Any goroutine may call Abort at any time, even with a lock that OnClose needs, and it does not
-// block. The loop then closes the connection and ends the context of Conn.Go, unless its close has
-// begun. OnClose gets cause as if Handler had returned it, or [net.ErrClosed] if cause is nil.
+// block. The loop then closes the connection and ends the context of Conn.Go, unless the connection
+// has ended already. OnClose gets cause as if Handler had returned it, or [net.ErrClosed] if cause
+// is nil.
 func (c *Conn) Abort(cause error) {
 	if !c.ignoresAbort.Swap(true) {
 		c.loop.mailbox.post(func() { c.abort(served.Service, cmp.Or(cause, net.ErrClosed)) })
