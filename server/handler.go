@@ -43,9 +43,19 @@ func (c *Conn) Write(p []byte) (int, error) {
 // AvailableBuffer returns an empty slice to append a response to, for the next call of Write, like
 // the method of [bufio.Writer]. That saves an allocation for up to 64 KiB. It may be called where
 // Write may.
+//
+// All connections of a core share the slice's memory, so it is valid only until the calling
+// function returns. A function of [Conn.Go] that used it would send the responses of other clients.
+// Config.Strict of the host exposes that mistake.
 func (c *Conn) AvailableBuffer() []byte {
 	c.checkCaller("AvailableBuffer")
 	return c.loop.scratch[:0]
+}
+
+// isScratch reports whether p is a part of the memory of AvailableBuffer. Any goroutine may call
+// it.
+func (l *loop) isScratch(p []byte) bool {
+	return cap(p) > 0 && &p[:cap(p)][cap(p)-1] == &l.scratch[len(l.scratch)-1]
 }
 
 func (c *Conn) checkCaller(method string) {
@@ -174,6 +184,7 @@ func (c *Conn) call(f func(*Conn, []byte) (int, error), in []byte) int {
 		c.endByService(err)
 	}
 	if c.job != nil {
+		c.loop.memory.poison(c.loop.scratch) // the job must not read it
 		c.startJob()
 	}
 	return n
