@@ -35,6 +35,16 @@
 // service with concurrent requests does that when it has started the last request that it allows.
 // OnWake waits meanwhile, so that function writes the next finished response itself.
 //
+// To close a connection with a farewell from another goroutine, set a flag and call Wake. OnWake
+// sees the flag, writes the farewell, and returns io.EOF. A client that does not read would keep
+// OnWake waiting, so also start a timer that calls Abort, and stop it in OnClose:
+//
+//	session.mu.Lock()
+//	session.isDismissed = true
+//	session.timer = time.AfterFunc(5*time.Second, func() { c.Abort(errDismissed) })
+//	session.mu.Unlock()
+//	c.Wake()
+//
 // # How a connection ends
 //
 // After the service's own error or panic, the client's EOF, or a stop, the client gets all written
@@ -48,7 +58,9 @@
 //
 // # Overload
 //
-// A client that does not read slows only itself, because Handler is not called for it.
+// A client that does not read slows only itself, because Handler is not called for it. So a client
+// that writes a long pipeline of requests before it reads hangs once the buffers of TCP are full.
+//
 // MaxBufferedBytes, by default 1 GiB, bounds the unsent responses and the long requests of all
 // clients together. The host's Limits bound what one address can take.
 //
@@ -58,8 +70,13 @@
 // 28 KiB do not wait for uploads.
 //
 // The server cannot know the size of a response in advance. So even a health check waits, unless
-// the last response on its connection was short. Give health checks a Server of their own, and
-// write long responses inside [Conn.Go], which holds at most 64 KiB of them.
+// the last response on its connection was short. Give health checks a Server of their own, as an
+// example shows, and write long responses inside [Conn.Go], which holds at most 64 KiB of them.
+//
+// The ten seconds of a TLS handshake include its wait for a CPU, so a burst of thousands of
+// handshakes can close even patient clients. A function of Conn.Go cannot see that its client has
+// left with a FIN. Give such functions a deadline. Otherwise, after a backend has stalled, they
+// work for clients that have left, and new clients wait behind them.
 //
 // Progress is what TCP reports. A client's TCP may open its window in steps of 64 KiB or more, so a
 // program that reads less than about 40 KB a second can look stalled. On rdma:, and on kernel:
