@@ -153,8 +153,8 @@ func (c *Conn) fits(n int) bool { return n == 0 || n <= c.loop.memory.free() || 
 func (c *Conn) makeRoom(n int) bool {
 	var victims []*Conn
 	missing := n - c.loop.memory.free()
-	for e := c.loop.admission.stalled.order.Front(); e != nil && missing > 0; e = e.Next() {
-		if other := e.Value.(*Conn); other != c && other.isStalled() && other.counted() > 0 {
+	for _, other := range c.loop.conns { // admission.stalled lacks those that admitSome has spared
+		if missing > 0 && other != c && other.isStalled() && other.counted() > 0 {
 			victims = append(victims, other)
 			missing -= other.counted()
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -107,11 +108,29 @@ func TestStalledMediumRequestsGiveUpTheirMemory(t *testing.T) {
 		w := newCrowdWithMediumPool(t, 1, 1, 0, smallMediumPool)
 		w.fillPool()
 		for range smallMediumPool / (32 << 10) {
-			w.upload(mediumRequest)
+			w.dial(mediumRequest)
 		}
+		synctest.Wait()
+		waiting := w.host.Counters().Server.Waiting
 		c := w.upload(mediumRequest + "\necho a\n")
+		if w.host.Counters().Server.Waiting == waiting {
+			t.Fatal("the request has not had to wait")
+		}
 		c.SetDeadline(time.Now().Add(time.Minute))
 		w.expect(c, "a\n")
+	})
+}
+
+// The waiting upload has no use for the memory of the stalled download, but the write has.
+func TestLargeWriteGetsTheMemoryOfSparedClients(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		w := newCrowd(t, 1, 1, 0)
+		w.fillPool()
+		w.dial("big 60000\n")
+		time.Sleep(time.Minute)
+		w.expectCloses(0)
+		w.expect(w.dial("big 370000\n"), string(pattern(370_000)))
+		w.expectClose(syscall.ENOBUFS)
 	})
 }
 

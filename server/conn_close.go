@@ -130,14 +130,14 @@ func (c *Conn) isBusy() bool {
 	return c.state < closing && (c.loop.admission.isWaiting(c) || c.hasUnacked())
 }
 
-// abort resets the connection now. If it was ending with an error already, OnClose gets both
-// errors. Unlike advance, abort may be called for another connection than the one that the loop is
-// handling.
+// abort resets the connection now. If that cuts off the responses that have preceded an error,
+// OnClose gets both errors. Unlike advance, abort may be called for another connection than the one
+// that the loop is handling.
 func (c *Conn) abort(reason served.Reason, cause error) {
 	if c.state >= closing {
 		return
 	}
-	if c.err != nil && cause != io.EOF && !errors.Is(c.err, cause) {
+	if c.err != nil && cause != io.EOF && !errors.Is(c.err, cause) && (c.isBusy() || c.out.len() > 0) {
 		c.err = fmt.Errorf("%w; then %w", c.err, cause)
 	}
 	if c.state != handshaking || c.isPushing { // otherwise no response could look complete

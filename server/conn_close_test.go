@@ -236,6 +236,13 @@ func TestOnCloseGetsWhatHasCutOffTheLastResponse(t *testing.T) {
 		reset(c)
 		r.expectClose(syscall.ECONNRESET)
 
+		c = r.dialSlow("big 200000\nquit\n")
+		time.Sleep(2500 * time.Millisecond) // between two sweeps
+		r.expect(c, tail)
+		time.Sleep(100 * time.Millisecond) // for the last ACK
+		reset(c)
+		r.expectClose(nil)
+
 		c = r.dial("echo a\nquit\n")
 		r.expect(c, "a\n")
 		reset(c)
@@ -264,6 +271,20 @@ func TestAbortBeforeAnError(t *testing.T) {
 			if err := <-r.closed; err != errRefused {
 				t.Errorf("%s: OnClose got %v", request, err)
 			}
+		}
+	})
+}
+
+func TestAbortThatCutsNothingOffKeepsTheError(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		handler := func(c *server.Conn, in []byte) (int, error) {
+			c.Abort(nil)
+			return len(in), errRefused
+		}
+		r := start(t, &server.Server{Handler: handler}, ringtail.Config{}, 0)
+		r.dial("a")
+		if err := <-r.closed; err != errRefused {
+			t.Errorf("OnClose got %v", err)
 		}
 	})
 }

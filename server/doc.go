@@ -47,10 +47,11 @@
 //
 // # How a connection ends
 //
-// After the service's own error or panic, the client's EOF, or a stop, the client gets all written
-// responses and then EOF. The server waits while the client acknowledges them, within IdleTimeout
-// and StopTimeout, and discards what the client sends meanwhile. After the client's EOF, the host
-// delivers what TCP has taken, and OnClose does not wait for that.
+// After the service's own error, the client's EOF, or a stop, the client gets all written responses
+// and then EOF. A panic discards only the writes of its own call. The server waits while the client
+// acknowledges the responses, within IdleTimeout and StopTimeout, and ignores what the client sends
+// meanwhile. After the client's EOF, the host delivers what TCP has taken, and OnClose does not wait
+// for that.
 //
 // A response that a limit, a timeout or [Conn.Abort] cuts off ends with a reset, and OnClose gets
 // the reason. So a client can tell a whole response from a part. An idle client that has received
@@ -67,7 +68,7 @@
 // At that limit the server closes the stalled clients that hold the memory. A client is stalled if
 // the server has waited three seconds for it, and it has moved less than 2 KiB a second meanwhile.
 // If that is not enough, requests wait, and the oldest and the newest take turns. Requests of up to
-// 28 KiB do not wait for uploads.
+// 28 KiB do not wait for uploads, while the memory that is listed below for them lasts.
 //
 // The server cannot know the size of a response in advance. So even a health check waits, unless
 // the last response on its connection was short. Give health checks a Server of their own, as an

@@ -28,8 +28,8 @@ var (
 
 // Write adds a copy of p to the responses, which are sent after the calling function has returned.
 // It never blocks. If the responses do not fit into MaxBufferedBytes, it closes the connection and
-// fails. The copy counts towards that limit until TCP has taken it. [Conn.Go] avoids the copy of a
-// long response.
+// fails. The copy counts towards that limit until TCP has taken it. [Conn.Go] buffers at most 64 KiB
+// of a long response at a time.
 //
 // Only the connection's own Handler, OnOpen and OnWake may call Write. Elsewhere it panics.
 func (c *Conn) Write(p []byte) (int, error) {

@@ -86,6 +86,9 @@ func (c *Conn) checkStall() {
 	} else {
 		stalled.remove(c)
 	}
+	if c.loop.admission.newReads.has(c) && c.isMedium() {
+		c.advance() // there is room for it again, although the uploads around it still wait
+	}
 }
 
 // checkIdle is the visit of the sweep for idle connections.
@@ -132,6 +135,16 @@ func (c *Conn) hasUnacked() bool {
 		unacked -= int64(c.tls.eofBytes)
 	}
 	return unacked > 0
+}
+
+// hasAckedAll is the opposite of hasUnacked for a connection that has failed. TCP has then dropped its
+// buffers, and only the count of acknowledged bytes is left.
+func (c *Conn) hasAckedAll() bool {
+	sent := c.sent
+	if c.tls != nil {
+		sent -= uint32(c.tls.eofBytes)
+	}
+	return int32(uint32(c.tcpInfo().BytesAcked)-sent) >= 0
 }
 
 // tcpInfo counts the completed pushes as acknowledged on a transport that lacks the option.

@@ -178,6 +178,7 @@ func (r *resource) Close() error {
 	return nil
 }
 
+// Newer versions of fasthttp reset the values themselves, so this test guards copies with older ones.
 func TestUserValuesEndWithTheirRequest(t *testing.T) {
 	value := &resource{}
 	a := &adapter{isSlow: neverSlow, exchanges: &eagerPool{}}
