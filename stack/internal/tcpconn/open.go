@@ -354,7 +354,7 @@ func (o *HalfOpen) Agreed(last *Segment, now int64) Handshake {
 	} else {
 		window <<= o.peer.Scale
 	}
-	h := Handshake{
+	return Handshake{
 		SendNext:      o.iss + 1,
 		SendWindow:    window,
 		SendScale:     o.peer.Scale,
@@ -368,15 +368,31 @@ func (o *HalfOpen) Agreed(last *Segment, now int64) Handshake {
 		EchoesCE:      o.acceptedECN,
 		ClockZero:     o.clockZero,
 		PeerTimestamp: o.peerTimestamp,
+		RTT:           o.rtt(last, now),
 		AckPending:    last.Flags&SYN != 0,
 		Timeouts:      int(o.timeouts),
 	}
-	// By Karn's algorithm, a retransmitted SYN gives an RTT sample only if the peer echoes the
-	// timestamp of the last transmission (RFC 6298, section 3). The echo of an earlier timestamp
-	// may include time that the peer has spent waiting.
-	echoesLastSYN := o.timestamps && last.HasTimestamps && last.TSEcr == o.timestamp(o.sentAt)
-	if o.sent == 1 || (o.sent > 1 && echoesLastSYN) {
-		h.RTT = time.Duration(max(now-o.sentAt, 1))
+}
+
+// rtt returns the RTT of the handshake that last has completed, or 0 if it is unknown. By Karn's
+// algorithm, a retransmitted SYN gives a sample only through the echo of its timestamp (RFC 6298,
+// section 3).
+func (o *HalfOpen) rtt(last *Segment, now int64) time.Duration {
+	sinceLastSYN := time.Duration(max(now-o.sentAt, 1))
+	switch {
+	case o.sent == 1:
+		return sinceLastSYN
+	case o.sent == 0 || !o.timestamps || !last.HasTimestamps:
+		return 0
+	case last.TSEcr == o.timestamp(o.sentAt):
+		return sinceLastSYN
 	}
-	return h
+	// After a lost SYN-ACK, the timer and the peer's repeated SYN each cause another SYN-ACK, and the
+	// peer echoes the first of the two. An older echo may include time that the peer has spent
+	// waiting, and would give a longer timeout than no sample does.
+	age := time.Duration(o.timestamp(now)-last.TSEcr) * time.Millisecond
+	if age >= initialRTO {
+		return 0
+	}
+	return max(age, sinceLastSYN)
 }

@@ -178,6 +178,41 @@ func TestWindowGrowsAfterLostSYN(t *testing.T) {
 	}
 }
 
+// The first SYN-ACK is lost on a path of 20 ms. The timer repeats it after a second, and so does the
+// peer's repeated SYN 10 ms later.
+func TestTimeoutAfterLostSYNACK(t *testing.T) {
+	const ms = time.Millisecond
+	syn := Segment{Flags: SYN, HasTimestamps: true}
+	for _, c := range []struct {
+		echoed, ackAt time.Duration // the times of the echoed timestamp and of the ACK
+		wantRTO       time.Duration
+	}{
+		{1000 * ms, 1020 * ms, 220 * ms},
+		{1010 * ms, 1030 * ms, 220 * ms},
+		{1029 * ms, 1030 * ms, 220 * ms},  // no SYN-ACK had this timestamp
+		{2000 * ms, 1030 * ms, 3000 * ms}, // likewise
+		{0, 1030 * ms, 3000 * ms},         // the SYN-ACK has arrived, but the first ACK was lost
+	} {
+		var o HalfOpen
+		var synAck Segment
+		o.Answer(&ID{}, &syn, usualOffer, new(InitialSecret), 0)
+		o.Next(&synAck, 0)
+		o.Tick(int64(1000 * ms))
+		o.Next(&synAck, int64(1000*ms))
+		o.Receive(&syn, int64(1010*ms))
+		o.Next(&synAck, int64(1010*ms))
+
+		ack := Segment{Seq: 1, Ack: synAck.Seq + 1, Flags: ACK, HasTimestamps: true, TSEcr: o.timestamp(int64(c.echoed))}
+		h := o.Agreed(&ack, int64(c.ackAt))
+		h.Congestion = "cubic"
+		var conn Conn
+		conn.Init(h, Options{}, new(Shared), int64(c.ackAt))
+		if got := conn.snd.path.RTO; got != c.wantRTO {
+			t.Errorf("after an echo of %v at %v, the RTO is %v, want %v", c.echoed, c.ackAt, got, c.wantRTO)
+		}
+	}
+}
+
 // As on Linux, the least MSS of a cookie is the default of IPv4.
 func TestCookieWithSmallMSS(t *testing.T) {
 	l := newCookieListener()
