@@ -34,7 +34,7 @@ func (z *fuzzer) open(t *testing.T, listens bool) bool {
 		MaxReadBuffer: choose(z, 0, 1<<18, 1<<30), UserTimeout: choose(z, 0, 2*time.Second, Never),
 	}}
 	if listens {
-		f.listener = &Listener[bool]{Backlog: choose(z, 1, 0), Secret: &f.secret, CookieSecret: &Secret{1}}
+		f.listener = &Listener[bool]{Backlog: choose(z, 1, 0), Secret: &f.secret, Cookies: &Cookies{Secret: Secret{1}}}
 	}
 	for len(z.input) > 0 {
 		if !listens && !f.isActive {

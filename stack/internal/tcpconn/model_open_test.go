@@ -55,7 +55,7 @@ func (h *host) dial() {
 
 func (h *host) listen(backlog int) *Listener[bool] {
 	o := h.opener
-	o.listener = &Listener[bool]{Backlog: backlog, Secret: &o.secret, CookieSecret: &Secret{1}}
+	o.listener = &Listener[bool]{Backlog: backlog, Secret: &o.secret, Cookies: &Cookies{Secret: Secret{1}}}
 	return o.listener
 }
 

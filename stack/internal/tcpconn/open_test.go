@@ -58,7 +58,7 @@ func TestSipHash(t *testing.T) {
 type cookieListener struct{ Listener[bool] }
 
 func newCookieListener() *cookieListener {
-	return &cookieListener{Listener[bool]{Secret: new(InitialSecret), CookieSecret: &Secret{1}}}
+	return &cookieListener{Listener[bool]{Secret: new(InitialSecret), Cookies: &Cookies{Secret: Secret{1}}}}
 }
 
 // answer passes a SYN to the listener, and returns its SYN-ACK and the peer's ACK.
@@ -103,6 +103,21 @@ func TestNoCookieIsAcceptedUnlessOneWasSent(t *testing.T) {
 	for _, ack := range []Segment{ofAnother, {Seq: 1, Ack: cookie(new(Secret), &ID{}, 0, 1) + 1, Flags: ACK}} {
 		if l.accepts(ID{}, ack, 0) {
 			t.Errorf("%+v is accepted", ack)
+		}
+	}
+}
+
+// The listeners of one port are on different cores. Other ports are not overloaded.
+func TestOnlyListenersOfItsPortAcceptACookie(t *testing.T) {
+	sender := newCookieListener()
+	sender.Port = 80
+	_, ack := sender.answer(Segment{}, 0)
+	for _, port := range []uint16{80, 81, 80 + 64} {
+		l := newCookieListener()
+		l.Cookies = sender.Cookies
+		l.Port = port
+		if got := l.accepts(ID{}, ack, 0); got != (port == sender.Port) {
+			t.Errorf("a listener on port %d accepts the cookie: %v", port, got)
 		}
 	}
 }
