@@ -86,7 +86,7 @@ func TestCoresFollowAHandshakeThatMoves(t *testing.T) {
 	})
 }
 
-// Only the core that has made a SYN cookie can check it.
+// On gVisor's TCP, only the core that has made a SYN cookie can check it.
 func TestCoresCheckSYNCookies(t *testing.T) {
 	forEachPeer(t, func(t *testing.T, c *testPeer, d *movingDevice) {
 		c.listen()

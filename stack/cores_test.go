@@ -130,6 +130,7 @@ func TestCoresIntercept(t *testing.T) {
 			s := socketOf(t, peer, api.TCP)
 			connect := connectTo(peer, s, []string{"198.51.100.7:80", "[2001:db8::7]:80"}[i%2])
 			r := ok(t, h, api.Request{Kind: api.KindAccept, Sock: streams})
+			forgetHints(h)
 			time.Sleep(1500 * time.Millisecond) // the peer repeats its SYN
 			ok(t, h, api.Request{Kind: api.KindConnect, Sock: r.NewSock, Addr: r.Peer})
 			if c := succeeds(t, peer, connect); c.Local != r.Peer {

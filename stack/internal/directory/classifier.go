@@ -70,7 +70,7 @@ func (c *Classifier) Segment(key *bridge.FlowKey, s *tcpconn.Segment) overload.K
 		return overload.Ignored
 	case s.RequestsConnection() && d.hasBoundSocket(iphdr.TCP, local, key.LocalPort()):
 		return overload.Wanted
-	case c.Flows.HasKey(key), d.hasConn(key):
+	case c.Flows.HasKey(key), d.conns.MayHave(key):
 		return overload.Wanted
 	case s.RequestsConnection():
 		return overload.ClosedPort

@@ -84,5 +84,5 @@ func (c *Classifier) isConnected(q *quote) bool {
 		LocalAddress: gv.ExactAddress(q.from.Addr()), LocalPort: q.from.Port(),
 		RemoteAddress: gv.ExactAddress(q.to.Addr()), RemotePort: q.to.Port(),
 	})
-	return c.Flows.HasKey(&c.quoted) || c.Directory.hasConn(&c.quoted)
+	return c.Flows.HasKey(&c.quoted) || c.Directory.conns.MayHave(&c.quoted)
 }

@@ -1,10 +1,10 @@
 // Package directory tells whether any core of a host has a use for a packet, without asking gVisor
-// or the other cores. The cores enter their sockets, multicast groups and connections into one
-// [Directory]. The [Classifier] of a core then recognizes slow packets, which package overload
-// may shed:
+// or the other cores. The cores enter their sockets and multicast groups into one [Directory], and
+// their connections into one [ConnSet]. The [Classifier] of a core then recognizes slow packets,
+// which package overload may shed:
 //
-//	d := directory.New(directory.Config{Conns: maxConns}) // for the host
-//	entry := d.AddSocket(ep)                              // after a listen, a bind or a connect
+//	d := directory.New(directory.Config{Conns: conns}) // for the host
+//	entry := d.AddSocket(ep)                           // after a listen, a bind or a connect
 //	…
 //	kind := classifier.Packet(&headers, frame)
 //	…
@@ -26,7 +26,6 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/base/iphdr"
-	"github.com/ringtail-net/ringtail/internal/base/prefetch"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -36,22 +35,20 @@ import (
 
 // Config describes the host of a Directory.
 type Config struct {
-	// Conns is how many TCP connections to expect, including handshakes and TIME-WAIT. Each takes
-	// 16 to 32 bytes. With zero, the Directory ignores connections, which suits a host with one
-	// core.
-	Conns int
+	// Conns lists the TCP connections. It is nil on a host with one core.
+	Conns *ConnSet
 
 	// DHCPClients has the MAC address of each DHCP client. A client receives without a socket.
 	DHCPClients []hal.MAC
 }
 
 // A Directory lists what the cores of a host receive. It is safe for concurrent use. A nil
-// Directory ignores sockets, groups and connections, and is incomplete.
+// Directory ignores sockets and groups, and is incomplete.
 type Directory struct {
 	secret      [4]uint64 // keeps a peer from choosing addresses that collide with an entry
 	ports       portTable
 	sockets     atomic.Pointer[set] // the hashes of the keys of users
-	conns       set                 // nil if Config.Conns is zero
+	conns       *ConnSet
 	neighbors   set
 	gateways    atomic.Pointer[[]netip.Addr]
 	dhcpClients []hal.MAC
@@ -63,22 +60,17 @@ type Directory struct {
 	users map[address]int // how many entries have each address
 }
 
-// maxConnBuckets limits the set of connections to 64 MiB.
-const maxConnBuckets = 1 << 21
-
 // New returns an empty Directory.
 func New(cfg Config) *Directory {
 	d := &Directory{
 		secret:      [4]uint64{rand.Uint64(), rand.Uint64(), rand.Uint64(), rand.Uint64()},
+		conns:       cfg.Conns,
 		neighbors:   newSet(neighborBuckets),
 		dhcpClients: cfg.DHCPClients,
 		users:       map[address]int{},
 	}
 	d.resizeSockets()
 	d.SetGateways(nil)
-	if cfg.Conns > 0 {
-		d.conns = newSet(min(cfg.Conns/2+1, maxConnBuckets))
-	}
 	return d
 }
 
@@ -193,28 +185,6 @@ func (d *Directory) Remove(e Entry) {
 	}
 }
 
-// PrefetchConn loads the cache line that AddConn writes, which another CPU has often written last.
-func (d *Directory) PrefetchConn(key *bridge.FlowKey) {
-	if d != nil && d.conns != nil {
-		b, _ := d.conns.find(key.Hash(&d.secret))
-		prefetch.All(b)
-	}
-}
-
-// AddConn records a TCP connection or a handshake.
-func (d *Directory) AddConn(key *bridge.FlowKey) {
-	if d != nil && d.conns != nil {
-		d.conns.add(key.Hash(&d.secret))
-	}
-}
-
-// RemoveConn undoes one call of AddConn.
-func (d *Directory) RemoveConn(key *bridge.FlowKey) {
-	if d != nil && d.conns != nil {
-		d.conns.remove(key.Hash(&d.secret))
-	}
-}
-
 // MayHave reports whether any core may have a socket or a connection for a unicast segment,
 // datagram or echo reply. Only a SYN can be for a listener. The Directory must have been created
 // with Conns.
@@ -226,11 +196,7 @@ func (d *Directory) MayHave(proto tcpip.TransportProtocolNumber, id stack.Transp
 	if proto != iphdr.TCP {
 		return d.hasDatagramSocket(uint8(proto), key.Local(), id.LocalPort, key.Peer(), id.RemotePort)
 	}
-	return d.hasConn(&key) || (isSYN && d.hasBoundSocket(iphdr.TCP, key.Local(), id.LocalPort))
-}
-
-func (d *Directory) hasConn(key *bridge.FlowKey) bool {
-	return d.conns != nil && d.conns.has(key.Hash(&d.secret))
+	return d.conns.MayHave(&key) || (isSYN && d.hasBoundSocket(iphdr.TCP, key.Local(), id.LocalPort))
 }
 
 func (d *Directory) hasDatagramSocket(proto uint8, local netip.Addr, port uint16, peer netip.Addr, peerPort uint16) bool {

@@ -31,6 +31,26 @@ func (s set) add(hash uint64) {
 	}
 }
 
+// addFirst adds a hash, unless its bucket has an equal fingerprint. It searches after it has added,
+// so of two concurrent calls for one hash, at least one sees the other and returns false.
+func (s set) addFirst(hash uint64) bool {
+	b, fingerprint := s.find(hash)
+	others := -1 // the search also finds this hash
+	if !b.replace(0, fingerprint) {
+		b.overflow.Add(1)
+		others = 0
+	}
+	for i := range b.slots {
+		if b.slots[i].Load() == fingerprint {
+			others++
+		}
+	}
+	if others > 0 {
+		s.remove(hash)
+	}
+	return others <= 0
+}
+
 // remove removes a hash that was added. Of two equal members it removes the first in the bucket,
 // so that a concurrent search still finds the other.
 func (s set) remove(hash uint64) {

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 )
 
@@ -45,6 +46,43 @@ func TestSetMissesNoMemberAndEndsEmpty(t *testing.T) {
 				t.Fatalf("bucket %d of %d is not empty", i, buckets)
 			}
 		}
+	}
+}
+
+func TestOnlyOneCoreAddsAHashFirst(t *testing.T) {
+	const hashes, cores = 4096, 4
+	hash := func(i int) uint64 { return uint64(i)<<32 | uint64(i)<<1 } // a bucket for each
+	s := newSet(hashes)
+	var winners [hashes]atomic.Int32
+	var all sync.WaitGroup
+	for range cores {
+		all.Go(func() {
+			for i := range hashes {
+				if s.addFirst(hash(i)) {
+					winners[i].Add(1)
+				}
+			}
+		})
+	}
+	all.Wait()
+	for i := range hashes {
+		if s.addFirst(hash(i)) { // all cores may have lost
+			winners[i].Add(1)
+		}
+		s.remove(hash(i))
+		if n := winners[i].Load(); n != 1 || s.has(hash(i)) {
+			t.Fatalf("hash %d was added first %d times, and is still a member: %v", i, n, s.has(hash(i)))
+		}
+	}
+}
+
+func TestAddFirstToAFullBucket(t *testing.T) {
+	s := newSet(1)
+	for i := range uint64(len(s[0].slots)) {
+		s.add(2 * i)
+	}
+	if s.addFirst(0) || !s.addFirst(100) {
+		t.Error("addFirst must refuse a member, and add any other hash")
 	}
 }
 

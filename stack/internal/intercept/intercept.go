@@ -37,6 +37,7 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/stack/internal/binding"
+	"github.com/ringtail-net/ringtail/stack/internal/directory"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
@@ -65,6 +66,8 @@ type Config struct {
 	Post func(func())
 	// Peers counts TCP requests together with the host's connections.
 	Peers *limit.Conns
+	// ConnSet lists the TCP requests, so that a repeated SYN finds its request on any core.
+	ConnSet *directory.ConnSet
 	// Admit adds a peer's new TCP request to Peers. It returns false at a limit.
 	Admit func(peer netip.Addr) bool
 	// Sessions and SessionsPerPeer limit the UDP sessions. SessionsPerPeer also limits a peer's UDP

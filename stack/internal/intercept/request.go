@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
@@ -70,6 +71,10 @@ func (l *Listener) newRequest(id stack.TransportEndpointID, nic tcpip.NICID, cap
 	}
 	r.timer = l.table.cfg.Clock.AfterFunc(l.cfg.Timeout, func() { r.Refuse(syscall.ETIMEDOUT) })
 	l.requests[id] = r
+	if l.isTCP() {
+		key := bridge.KeyOf(id)
+		l.table.cfg.ConnSet.Add(&key)
+	}
 	l.waiting.Add(&r.inWaiting, r)
 	l.wake()
 	return r
@@ -213,6 +218,10 @@ func (r *Request) forget() {
 		r.endBorrow()
 	}
 	delete(r.l.requests, r.id)
+	if r.l.isTCP() {
+		key := bridge.KeyOf(r.id)
+		r.l.table.cfg.ConnSet.Remove(&key)
+	}
 	r.l.backlog.remove(r)
 	r.l.uncount(gv.IP(r.id.RemoteAddress))
 	r.l.waiting.Remove(&r.inWaiting)

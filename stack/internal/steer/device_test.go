@@ -13,7 +13,7 @@ func TestViewsDivideTheQueues(t *testing.T) {
 	const queues = 3
 	for cores := 1; cores <= queues+1; cores++ {
 		d, _ := newWire(t, queues)
-		views := NewGroup(cores).Views(d)
+		views := NewGroup(cores, nil).Views(d)
 		for q := range queues {
 			want, _, _ := d.Queue(q)
 			if got, _, err := views[q%cores].Queue(q / cores); got != want {
@@ -54,7 +54,7 @@ func (d *sharedDevice) SetLocal(l hal.Local) error {
 func TestDeviceReceivesTheGroupsOfAllCores(t *testing.T) {
 	wire, _ := newWire(t, 2)
 	d := &sharedDevice{Device: wire}
-	views := NewGroup(2).Views(d)
+	views := NewGroup(2, nil).Views(d)
 	own, groups := []netip.Addr{netip.MustParseAddr("10.0.0.1")}, []netip.Addr{netip.MustParseAddr("224.0.0.8"), netip.MustParseAddr("224.0.0.9")}
 	must(t, hal.SetLocal(views[1], hal.Local{Groups: groups[:1]}))
 	if err := hal.SetLocal(views[1], hal.Local{AnyAddr: true}); !errors.Is(err, hal.ErrNotSupported) {

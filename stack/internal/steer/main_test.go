@@ -48,6 +48,8 @@ type core struct {
 }
 
 func (c *core) HasFlow(stack.TransportEndpointID) bool { return false }
+func (c *core) HasCookie(iplayer.Arrival) bool         { return false }
+func (c *core) Reopen(iplayer.Arrival) bool            { return false }
 func (c *core) ProcessTCP()                            { c.processor.Process() }
 func (c *core) Wake()                                  { c.woken = true }
 func (c *core) Post(f func())                          { c.posted = append(c.posted, f) }
@@ -55,9 +57,9 @@ func (c *core) Post(f func())                          { c.posted = append(c.pos
 func (c *core) MayHaveBoundSocket(*offload.Headers) bool  { return c.doubts == nil || !c.doubts() }
 func (c *core) MayBeElsewhere(iplayer.Arrival, bool) bool { return true }
 
-func (c *core) HasSocket(p iplayer.Arrival, isSYN bool) bool {
+func (c *core) HasSocket(p iplayer.Arrival, forListener bool) bool {
 	ep := c.stack.FindTransportEndpoint(p.NetworkProtocolNumber, p.Transport, p.ID, p.NIC)
-	return ep != nil && (isSYN || p.Transport != tcp.ProtocolNumber || iplayer.IsConnected(ep))
+	return ep != nil && (forListener || p.Transport != tcp.ProtocolNumber || iplayer.IsConnected(ep))
 }
 
 // A network is the cores of a host, and a peer with one core at the other end of a wire.
@@ -79,7 +81,7 @@ func newWire(t *testing.T, queues int) (near, far hal.Device) {
 }
 
 func newCores(t *testing.T, d hal.Device, n int, addr tcpip.Address) (cores []*core) {
-	g := NewGroup(n)
+	g := NewGroup(n, nil)
 	for k, view := range g.Views(d) {
 		c, ip := &core{Member: g.Member(k), t: t}, new(iplayer.Wrapper)
 		c.clock = timers.New(timers.Config{Now: func() time.Time { return time.Unix(1e9, 0) }})

@@ -26,6 +26,10 @@ import (
 type search struct {
 	isPassed bool // the packet comes from another core
 
+	// forListener is set for a segment that opens a connection, once it is certain that no core has
+	// that connection already.
+	forListener bool
+
 	// left is the number of cores to ask after this core. If it is negative, no core has the
 	// socket, and this core answers the packet.
 	left int
@@ -40,6 +44,9 @@ func (m *Member) deliverPassed(p iplayer.Arrival, v search) {
 		if err == nil {
 			defer r.Release()
 		}
+	}
+	if !v.forListener && isSYN(p) && m.core.Reopen(p) {
+		v.left = 0 // no other core has the connection
 	}
 	m.awaitsOthers.Store(true)
 	m.search = v
@@ -138,19 +145,19 @@ func (m *Member) keeps(p iplayer.Arrival) bool {
 // continueSearch does the work of keeps for a packet whose search has got as far as v.
 func (m *Member) continueSearch(p iplayer.Arrival, v search) (keep bool) {
 	n := len(m.group.members)
-	if v.isPassed && v.left < 0 {
-		return true
-	}
 	isTCP := p.Transport == tcp.ProtocolNumber
-	isSYN := false
-	if isTCP {
-		flags := header.TCP(p.TransportHeader().Slice()).Flags()
-		isSYN = flags&(header.TCPFlagSyn|header.TCPFlagAck) == header.TCPFlagSyn
+	if v.isPassed && v.left < 0 {
+		if !isTCP || v.forListener || !(isSYN(p) || m.core.HasCookie(p)) {
+			return true
+		}
+		v = search{isPassed: true, forListener: true, left: n - 1, last: m.index}
 	}
-	hash := m.group.hints.hash(p.ID)
+	key := bridge.KeyOf(p.ID)
+	hash := key.Hash(&m.group.hints.secret)
 	next, hinted := m.group.hints.find(hash)
 	belongsElsewhere := false
-	if isSYN && !v.isPassed {
+	if !v.isPassed && isSYN(p) && !m.group.conns.MayHave(&key) {
+		v.forListener = true
 		belongsElsewhere = m.isSYNForOtherCore(p.NIC, hash)
 	}
 	if p.Transport == udp.ProtocolNumber && !v.isPassed {
@@ -159,8 +166,8 @@ func (m *Member) continueSearch(p iplayer.Arrival, v search) (keep bool) {
 			belongsElsewhere = true
 		}
 	}
-	if !belongsElsewhere && m.core.HasSocket(p, isSYN) {
-		if v.isPassed || isSYN {
+	if !belongsElsewhere && m.core.HasSocket(p, v.forListener) {
+		if v.isPassed || v.forListener {
 			m.group.hints.set(hash, m.index)
 		}
 		return true
@@ -178,10 +185,13 @@ func (m *Member) continueSearch(p iplayer.Arrival, v search) (keep bool) {
 		if !hinted && isTCP {
 			next = int(hash % uint64(n))
 		}
-		if isTCP && (hinted || m.spreads(p.NIC, hash)) {
-			v.last = next // only the core that has sent a SYN cookie can check it
+		switch seeksConn := isSYN(p) && !v.forListener; {
+		case isTCP && hinted && !seeksConn:
+			v.last = next // on gVisor's TCP, only the core that has sent a SYN cookie can check it
+		case isTCP && m.spreads(p.NIC, hash):
+			v.last = int(hash % uint64(n))
 		}
-		if !m.core.MayBeElsewhere(p, isSYN) {
+		if !m.core.MayBeElsewhere(p, isSYN(p)) {
 			v.left = -1
 			next = v.last
 		} else if p.Transport == udp.ProtocolNumber {
@@ -196,22 +206,21 @@ func (m *Member) continueSearch(p iplayer.Arrival, v search) (keep bool) {
 	return false
 }
 
-// KeepsSYN reports whether a listener of this core may answer a SYN from the device, and then records
-// that the connection is on this core. Otherwise the SYN has to take the path through the IP layer.
-func (m *Member) KeepsSYN(key *bridge.FlowKey, nic tcpip.NICID) bool {
-	if m.isAlone() {
-		return true
-	}
-	hash := key.Hash(&m.group.hints.secret)
-	if m.isSYNForOtherCore(nic, hash) {
-		return false
-	}
-	m.group.hints.set(hash, m.index)
-	return true
+// isSYN reports whether a packet is a TCP segment with SYN and without ACK.
+func isSYN(p iplayer.Arrival) bool {
+	const synAck = header.TCPFlagSyn | header.TCPFlagAck
+	return p.Transport == tcp.ProtocolNumber && header.TCP(p.TransportHeader().Slice()).Flags()&synAck == header.TCPFlagSyn
 }
 
-// isSYNForOtherCore reports whether another core answers a SYN from the device. Linux may retransmit a
-// SYN over another queue. Without the hint, two cores would answer with different sequence numbers.
+// KeepsSYN reports whether a listener of Ringtail's TCP on this core may answer a SYN from the device.
+// Otherwise the SYN has to take the path through the IP layer. Linux may retransmit a SYN over
+// another queue, and two cores must not answer it with different sequence numbers.
+func (m *Member) KeepsSYN(key *bridge.FlowKey, nic tcpip.NICID) bool {
+	return m.isAlone() || (!m.spreads(nic, key.Hash(&m.group.hints.secret)) && !m.group.conns.MayHave(key))
+}
+
+// isSYNForOtherCore reports whether another core answers a SYN from the device whose connection is
+// not in Group.conns.
 func (m *Member) isSYNForOtherCore(nic tcpip.NICID, hash uint64) bool {
 	if core, hinted := m.group.hints.find(hash); hinted {
 		return core != m.index
@@ -227,7 +236,8 @@ func (m *Member) spreads(nic tcpip.NICID, hash uint64) bool {
 }
 
 // hints records which core had the socket of a conversation, so that the next packet goes there
-// first. A wrong or lost hint only makes a search longer. It is safe for concurrent use.
+// first. On Ringtail's TCP, a wrong or lost hint only makes a search longer. It is safe for
+// concurrent use.
 type hints struct {
 	secret [4]uint64
 	slots  [1 << 14]atomic.Uint32 // 24 bits of the hash, and then a byte with the core plus one

@@ -2,7 +2,7 @@
 // among the cores, passes packets to the core that has their socket, and finds ports whose packets
 // arrive at a given core.
 //
-//	group := steer.NewGroup(cores)
+//	group := steer.NewGroup(cores, conns)
 //	views := group.Views(device)     // one device for each core
 //	m := group.Member(k)             // on core k
 //	m.Attach(core, st, ip)
@@ -22,6 +22,10 @@
 //   - A connection stays on the core that received its SYN. A dial without a fixed local port chooses a
 //     port whose packets will arrive at the dialing core, if the device can predict that
 //     (hal.Spreader).
+//   - One core owns a connection, wherever its packets arrive. If any core may have a SYN's
+//     addresses (directory.ConnSet), the SYN first searches for that connection, and only then for a
+//     listener. If the SYN ends a TIME-WAIT on its way, it returns to the core at which it has
+//     arrived. gVisor's connections are not in the set, so their SYNs rely on the hints.
 //   - A packet that arrives at the wrong core is passed from core to core, and only the last core
 //     rejects it. A change of the NIC's RSS table or a wrong prediction therefore costs only time. A
 //     shared table of hints shortens the search for the next packet. On a real device, a packet
@@ -47,6 +51,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/directory"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -56,10 +61,16 @@ import (
 // Core is what a Member needs from its core.
 type Core interface {
 	// HasSocket reports whether the core has the connection of a packet, or another socket that
-	// accepts the packet.
-	HasSocket(p iplayer.Arrival, isSYN bool) bool
+	// accepts the packet. A TCP listener counts only with forListener.
+	HasSocket(p iplayer.Arrival, forListener bool) bool
 	// MayBeElsewhere returns false if it is certain that HasSocket is false on every core.
 	MayBeElsewhere(p iplayer.Arrival, isSYN bool) bool
+	// HasCookie reports whether a segment acknowledges a SYN cookie of Ringtail's TCP, which a
+	// listener of any core accepts.
+	HasCookie(p iplayer.Arrival) bool
+	// Reopen removes the core's connection on Ringtail's TCP if a SYN ends its TIME-WAIT, and
+	// reports whether it has done so.
+	Reopen(syn iplayer.Arrival) bool
 	// HasFlow reports whether the core has a connection with these addresses on Ringtail's TCP,
 	// which gVisor does not know.
 	HasFlow(stack.TransportEndpointID) bool
@@ -80,6 +91,7 @@ type Core interface {
 type Group struct {
 	members []*Member
 	devices []*splitDevice // by interface
+	conns   *directory.ConnSet
 	hints   *hints
 
 	udpPorts  *udpPorts
@@ -114,9 +126,10 @@ type link struct {
 	failed bool
 }
 
-// NewGroup returns the Group of a host with n cores.
-func NewGroup(n int) *Group {
-	g := new(Group)
+// NewGroup returns the Group of a host with n cores. conns lists the connections of Ringtail's TCP,
+// and may be nil.
+func NewGroup(n int, conns *directory.ConnSet) *Group {
+	g := &Group{conns: conns}
 	for k := range n {
 		g.members = append(g.members, &Member{group: g, index: k})
 	}

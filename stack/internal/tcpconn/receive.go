@@ -21,9 +21,8 @@ func (c *Conn) receiveAny(s *Segment, read io.Writer, now int64) bool {
 	seq := unwrap(s.Seq, r.nxt)
 	ack := unwrap(s.Ack, c.snd.una)
 	if c.state == TimeWait && s.Flags&(SYN|ACK|RST) == SYN {
-		if c.reopens(s, seq) {
-			c.end(Closed)
-		}
+		c.Reopen(s)
+		r.gotSYN = true
 	}
 	if c.state >= Closed {
 		return false
@@ -69,16 +68,19 @@ func (c *Conn) receiveAny(s *Segment, read io.Writer, now int64) bool {
 	return true
 }
 
-// reopens records a SYN that arrives in TIME-WAIT, and reports whether the SYN ends that state. A
-// SYN with a new sequence number or a new timestamp does (RFC 6191, section 2). So does a second
-// SYN that seems old, because it comes from a peer that has restarted and is retrying. Linux waits
-// for that peer's reset instead, but it is safer to ignore resets in TIME-WAIT (RFC 1337).
-func (c *Conn) reopens(s *Segment, seq int64) bool {
+// Reopen closes a connection that is in TIME-WAIT if a SYN ends that state, and reports whether it
+// did. A SYN with a new sequence number or a new timestamp does (RFC 6191, section 2). So does a
+// second SYN that seems old, because it comes from a peer that has restarted and is retrying. Linux
+// waits for that peer's reset instead, but it is safer to ignore resets in TIME-WAIT (RFC 1337).
+func (c *Conn) Reopen(syn *Segment) bool {
 	r := &c.rcv
-	again := r.gotSYN
-	r.gotSYN = true
-	hasNewTimestamp := s.HasTimestamps && (!c.timestamps || int32(s.TSVal-r.timestamp) > 0)
-	return again || seq >= r.nxt || hasNewTimestamp
+	hasNewTimestamp := syn.HasTimestamps && (!c.timestamps || int32(syn.TSVal-r.timestamp) > 0)
+	isNew := r.gotSYN || unwrap(syn.Seq, r.nxt) >= r.nxt || hasNewTimestamp
+	if c.state != TimeWait || syn.Flags&(SYN|ACK|RST) != SYN || !isNew {
+		return false
+	}
+	c.end(Closed)
+	return true
 }
 
 // receiveReset processes a reset. The reset is accepted if its sequence number is exactly RCV.NXT

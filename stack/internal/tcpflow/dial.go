@@ -99,5 +99,6 @@ func (ep *Endpoint) begin(o *halfOpen, opener Opener) {
 	ep.opener = opener
 	ep.local = tcpip.FullAddress{NIC: o.nic, Addr: id.LocalAddress, Port: id.LocalPort}
 	ep.peer = tcpip.FullAddress{NIC: o.nic, Addr: id.RemoteAddress, Port: id.RemotePort}
+	ep.fs.connSet.Add(&o.key)
 	o.begin()
 }
