@@ -3,7 +3,6 @@ package stack
 import (
 	"io"
 	"math/rand/v2"
-	"net/netip"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -128,28 +127,4 @@ func TestFarDeadline(t *testing.T) {
 			t.Errorf("read with a deadline in 292 years: %v", err)
 		}
 	})
-}
-
-// TestUnreachableNeighborsAreAskedForAgain: a neighbour that did not answer stays
-// unresolved, and counts again with the next packet to it.
-func TestUnreachableNeighborsAreAskedForAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a, b := pair4(t, Config{}, loopback.Config{})
-		defer a.Close()
-		defer b.Close()
-		s := socketOf(t, a, api.UDP4)
-		for _, hosts := range [][2]byte{{10, 65}, {70, 125}, {10, 125}} {
-			for i := hosts[0]; i < hosts[1]; i++ {
-				call(t, a, api.Request{Kind: api.KindWrite, Sock: s, Bufs: [][]byte{{1}}, Addr: testAddr(i)})
-				if n := len(a.own.net.Resolving()); n > maxUnresolved {
-					t.Fatalf("%d next hops are being resolved", n)
-				}
-			}
-			time.Sleep(3500 * time.Millisecond)
-		}
-	})
-}
-
-func testAddr(last byte) netip.AddrPort {
-	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, last}), 9)
 }

@@ -26,7 +26,7 @@ type Stats struct {
 	// that only wait for their acknowledgement. Posted counts ops that it has not started.
 	Waiting int `json:"waiting"`
 	Posted  int `json:"posted"`
-	// Unresolved counts next hops whose MAC address is being resolved.
+	// Unresolved counts next hops whose MAC address is being resolved, or that wait for their turn.
 	Unresolved int `json:"unresolved"`
 	// PeerConns counts the connections that count towards Limits.ConnsPerPeer.
 	PeerConns int `json:"peer_conns"`
@@ -202,7 +202,7 @@ func (h *Host) Counters() Stats {
 }
 
 func (e *engine) counters() Stats {
-	s := Stats{Host: e.cfg.Name, Posted: e.loop.Posted(), Unresolved: len(e.net.Resolving())}
+	s := Stats{Host: e.cfg.Name, Posted: e.loop.Posted(), Unresolved: e.net.Unresolved()}
 	// gVisor reports neither which closed connections are over, nor how much memory the active ones
 	// hold.
 	takeSteps(e, e.peers.sweepSteps, func() {})

@@ -143,9 +143,6 @@ func (c *dhcpClient) sendFrame(to hal.MAC, s dhcp.Step) {
 
 // sendUnicast sends a message through a socket. The reply still comes through iface.receive.
 func (c *dhcpClient) sendUnicast(s dhcp.Step) tcpip.Error {
-	if !c.i.m.MayResolve(s.To) {
-		return &tcpip.ErrHostUnreachable{}
-	}
 	ep, err := c.i.m.st.NewEndpoint(udp.ProtocolNumber, ipv4.ProtocolNumber, new(waiter.Queue))
 	if err != nil {
 		return err

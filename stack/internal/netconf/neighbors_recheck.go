@@ -9,20 +9,23 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
+// maxRechecked limits the broadcasts that one sign of a move causes.
+const maxRechecked = 60
+
 // RecheckNeighbors probes the neighbours of an interface that may have moved to another network. It
 // skips the neighbours that were resolved after the time moved. A follower calls it when it
 // receives Events.Moved.
 //
 // Most signs of a move are false alarms, so the host keeps using a MAC address until the first
-// reply replaces it, or until maxProbes probes have failed. If there are more neighbours than the
-// host can resolve at a time, all entries are kept until their regular probes fail.
+// reply replaces it, or until maxProbes probes have failed. With maxRechecked neighbours or more,
+// all entries are kept until their regular probes fail.
 func (m *Manager) RecheckNeighbors(nic tcpip.NICID, moved time.Time) {
 	n := &m.neighbors
 	n.mu.Lock()
 	list := slices.DeleteFunc(sortedNeighbors(n.manageable), func(k Neighbor) bool {
 		return k.nic != nic || n.resolvedAt[k].After(moved)
 	})
-	if len(list) < maxUnresolved {
+	if len(list) < maxRechecked {
 		for _, k := range list {
 			n.unconfirmed[k] = 0
 		}

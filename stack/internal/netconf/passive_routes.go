@@ -28,8 +28,8 @@ func (m *Manager) KernelRoutes() sharedaddr.Routes { return m.kernelRoutes }
 // address if the key has none. The packets are from a local port of a protocol. Unless the host is
 // passive, it returns the key unchanged.
 //
-// The error is ENETUNREACH if there is no answer that the host can use, and EHOSTUNREACH if too many
-// next hops are unresolved. As after MayResolve, the caller must send the packet in this turn.
+// The error is ENETUNREACH if there is no answer that the host can use. For TCP, it is EHOSTUNREACH
+// at the limit of [Manager.MayReply].
 func (m *Manager) KernelRoute(key bridge.RouteKey, proto tcpip.TransportProtocolNumber, port uint16) (bridge.RouteKey, error) {
 	if !m.AsksKernelAbout(key.Remote) {
 		return key, nil
@@ -38,7 +38,7 @@ func (m *Manager) KernelRoute(key bridge.RouteKey, proto tcpip.TransportProtocol
 	if !ok || path.Way != sharedaddr.ByHost {
 		return key, syscall.ENETUNREACH
 	}
-	if !path.Via.IsValid() && !m.neighbors.admitOnLink(key.Remote, maxProvoked) {
+	if proto == header.TCPProtocolNumber && !path.Via.IsValid() && !m.neighbors.mayReplyOnLink(key.Remote) {
 		return key, syscall.EHOSTUNREACH
 	}
 	if !key.Local.IsValid() {
