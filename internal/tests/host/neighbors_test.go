@@ -8,7 +8,6 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
@@ -42,7 +41,7 @@ func (s subnet) dialAll(t *testing.T, host *ringtail.Host, ln net.Listener) {
 			defer c.Close()
 		}
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 	errs := make(chan error)
 	for _, p := range s.neighbors {

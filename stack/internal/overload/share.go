@@ -16,6 +16,13 @@ const (
 	maxDebt = int64(4 * time.Millisecond)
 	minRun  = int64(500 * time.Microsecond)
 
+	// A neighbour cannot connect without an answer, and thousands may ask at the same time. So even a
+	// core without spare time has a reserve for burstKinds. It regains one part in reserveParts of
+	// the time while these kinds have no debt, so a storm gets the reserve only at its onset.
+	burstKinds   = 1<<NeighborRequest | 1<<FromNeighbor
+	maxReserve   = int64(20 * time.Millisecond)
+	reserveParts = 32
+
 	// dropCost is about what it takes to receive, classify and drop a packet. Measuring it would
 	// add half as much again.
 	dropCost = int64(250 * time.Nanosecond)
@@ -45,6 +52,8 @@ type Share struct {
 	budgets [Kinds]budget
 	inDebt  uint32 // a bit for each kind that has a debt
 	excess  int64  // what the drops of this turn have cost beyond the bounds of the debts
+
+	usedReserve int64 // up to maxReserve
 
 	now      int64  // the argument of the last Begin
 	requests uint64 // likewise
@@ -77,6 +86,9 @@ func (s *Share) Begin(now int64, requests uint64) {
 		maxGain = maxStep
 		s.repay(max(elapsed/shareParts-s.excess, elapsed/minShareParts))
 		s.excess = 0
+	}
+	if s.inDebt&burstKinds == 0 {
+		s.usedReserve = max(s.usedReserve-elapsed/reserveParts, 0)
 	}
 	s.spare.advance(elapsed, int64(requests-s.requests), maxGain)
 	s.now = now
@@ -159,7 +171,13 @@ func (s *Share) Charge(k Kind, cost int64) {
 	b.meanCost += (cost - b.meanCost) / 16
 	covered := min(cost, maxSaved-s.spare.spent)
 	s.spare.spent += covered
-	s.addDebt(k, cost-covered)
+	cost -= covered
+	if burstKinds&(1<<k) != 0 && b.debt >= maxDebt/2 { // a smaller debt is no burst
+		covered = min(cost, maxReserve-s.usedReserve)
+		s.usedReserve += covered
+		cost -= covered
+	}
+	s.addDebt(k, cost)
 }
 
 // Refund records that so many charged packets have reached a socket after all, as the fragments of

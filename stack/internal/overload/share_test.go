@@ -55,6 +55,7 @@ func TestPartsOfTheTime(t *testing.T) {
 	}{
 		{"a weak storm", loaded, storm{Ping: 3}, parts{Ping: 0.15}},
 		{"one kind", loaded, storm{Ping: 8}, parts{Ping: 0.19}},
+		{"a kind with a reserve", loaded, storm{NeighborRequest: 8}, parts{NeighborRequest: 0.19}},
 		{"two kinds", loaded, storm{Ping: 4, Stray: 8}, parts{Ping: 0.095, Stray: 0.085}},
 		{"a rare kind", loaded, storm{Ping: 8, Lease: 1}, parts{Ping: 0.135, Lease: 0.05}},
 		{"drops that take half of the share", loaded, storm{Ping: 42}, parts{Ping: 0.1}},
@@ -112,6 +113,20 @@ func TestBurst(t *testing.T) {
 		c.history(&core)
 		if got := int64(core.receive(50_000, Stray)) * packetTime; got != c.want {
 			t.Errorf("after %s, a burst gets %d µs, want %d", c.name, got/µs, c.want/µs)
+		}
+	}
+}
+
+func TestBurstOfNeighborsOnALoadedCore(t *testing.T) {
+	for k, want := range map[Kind]int64{NeighborRequest: 24 * ms, FromNeighbor: 24 * ms, Announcement: 4 * ms} {
+		c := core{requestsPerTurn: 64}
+		c.receive(50_000, Stray) // spends the savings
+		for burst := range 3 {
+			if got := int64(c.receive(50_000, k)) * packetTime; got != want {
+				t.Errorf("burst %d of kind %d gets %d µs, want %d", burst, k, got/µs, want/µs)
+			}
+			c.run(800*ms, storm{NeighborRequest: 1}) // the usual requests do not use the reserve
+			c.run(turnTime, storm{})
 		}
 	}
 }
