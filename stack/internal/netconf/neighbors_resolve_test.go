@@ -94,6 +94,18 @@ func (s *subnet) provoke(from netip.Addr) {
 	}
 }
 
+// sendDatagram sends a datagram to port 7. The sender already has the host's MAC address.
+func (s *subnet) sendDatagram(from, to netip.Addr) {
+	mac := s.neighbors.macs[s.live[0]]
+	src, dst := netip.AddrPortFrom(from, 7), netip.AddrPortFrom(to, 7)
+	if from.Is6() {
+		s.send(stacktest.Ether(s.mac(), mac, 0x86dd, stacktest.UDP6(src, dst, []byte{1})))
+	} else {
+		s.send(stacktest.Ether(s.mac(), mac, 0x0800, stacktest.UDP4(src, dst, []byte{1})))
+	}
+	s.settle()
+}
+
 // mustReach checks that a packet of the host reaches an address, without any time passing.
 func (s *subnet) mustReach(what string, to netip.Addr, send func(netip.Addr)) {
 	s.t.Helper()
@@ -200,4 +212,35 @@ func TestDatagramsForDeadAddressesAreBounded(t *testing.T) {
 		}
 		s.mustReach("a datagram", s.live[2], s.write)
 	}
+}
+
+// A program replies in a later turn than the one that has received the request.
+func TestForgedSourcesAtAUDPServerDelayOnlyReplies(t *testing.T) {
+	forEachSubnet(t, func(t *testing.T, s *subnet) {
+		host := stacktest.Host4
+		if s.neighbors.v6 {
+			host = stacktest.Host6
+		}
+		s.udp = listen(t, s.h, api.UDP, "[::]:7")
+		formerClient := s.live[2]
+		s.sendDatagram(formerClient, host)
+		read := api.Request{Kind: api.KindRead, Sock: s.udp, Bufs: [][]byte{{0}}}
+		ok(t, s.h, read)
+		s.pass(6 * time.Second)
+
+		request := submit(s.h, read)
+		for range 200 {
+			forged := s.dead()
+			s.sendDatagram(forged, host)
+			if len(request) > 0 {
+				s.write(forged)
+				request = submit(s.h, read)
+			}
+		}
+		if n := s.h.Stats().Unresolved; n != 50 {
+			t.Errorf("%d next hops are unresolved", n)
+		}
+		s.mustReach("a datagram", s.live[1], s.write)
+		s.mustReach("a datagram that is no reply", formerClient, s.write)
+	})
 }

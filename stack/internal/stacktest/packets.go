@@ -33,6 +33,23 @@ func UDP4(from, to netip.AddrPort, payload []byte) []byte {
 	return p
 }
 
+// UDP6 returns a UDP datagram over IPv6 with a valid checksum.
+func UDP6(from, to netip.AddrPort, payload []byte) []byte {
+	length := uint16(8 + len(payload))
+	p := make([]byte, 48, 49+len(payload))
+	p[0], p[6], p[7] = 0x60, 17, 64
+	binary.BigEndian.PutUint16(p[4:], length)
+	copy(p[8:], from.Addr().AsSlice())
+	copy(p[24:], to.Addr().AsSlice())
+	binary.BigEndian.PutUint16(p[40:], from.Port())
+	binary.BigEndian.PutUint16(p[42:], to.Port())
+	binary.BigEndian.PutUint16(p[44:], length)
+	p = append(p, payload...)
+	even := p[:len(p)+len(p)%2]
+	binary.BigEndian.PutUint16(p[46:], ^Sum(17+length, even[8:]))
+	return p
+}
+
 // ARP returns an ARP request (1) or reply (2).
 func ARP(op byte, from hal.MAC, fromIP netip.Addr, to hal.MAC, toIP netip.Addr) []byte {
 	p := append([]byte{0, 1, 8, 0, 6, 4, 0, op}, from[:]...)

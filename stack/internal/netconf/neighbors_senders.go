@@ -1,0 +1,37 @@
+package netconf
+
+import (
+	"net/netip"
+	"time"
+)
+
+const (
+	// replyTime is how long after a received packet the packets to its sender count as replies.
+	replyTime = 5 * time.Second
+	// sendersPerMap is the size of each map of recentSenders.
+	sendersPerMap = 4096
+)
+
+// recentSenders records when unresolved neighbours have last sent a packet, because a program
+// replies in a later turn. It holds at least the latest sendersPerMap senders, and at most twice as
+// many. The zero value is empty.
+type recentSenders struct {
+	newer, older map[netip.Addr]time.Time
+}
+
+func (s *recentSenders) add(a netip.Addr, now time.Time) {
+	if s.newer == nil || len(s.newer) == sendersPerMap {
+		s.older = s.newer
+		s.newer = map[netip.Addr]time.Time{}
+	}
+	s.newer[a] = now
+}
+
+// has reports whether an address was added within replyTime.
+func (s *recentSenders) has(a netip.Addr, now time.Time) bool {
+	added, ok := s.newer[a]
+	if !ok {
+		added, ok = s.older[a]
+	}
+	return ok && now.Sub(added) < replyTime
+}
