@@ -52,7 +52,7 @@ type unresolvedHop struct {
 	packets fifo.Queue[*stack.PacketBuffer]
 	mac     tcpip.LinkAddress // the result; empty after a failure
 
-	// These fields are in use until the resolution begins.
+	// These fields are for a next hop that has had to wait for its turn.
 	route     *stack.Route
 	queuedAt  tcpip.MonotonicTime
 	inWaiting ilist.Node[unresolvedHop]
@@ -99,8 +99,8 @@ func (q *resolutions) init(st *stack.Stack, reached limit.Recorder) {
 	q.hops = map[Neighbor]*unresolvedHop{}
 }
 
-// add queues a copy of a packet until the next hop of its route is resolved. class applies only if
-// no packet waits for that next hop yet.
+// add queues a copy of a packet until the next hop of its route is resolved. If other packets
+// wait for that next hop already, class applies only if it ends their wait for a slot.
 func (q *resolutions) add(nic stack.NetworkInterface, r *stack.Route, pkt *stack.PacketBuffer, class hopClass) {
 	if h := q.push(nic, r, pkt, class); h != nil {
 		q.begin(h, r)
@@ -114,7 +114,10 @@ func (q *resolutions) push(nic stack.NetworkInterface, r *stack.Route, pkt *stac
 	defer q.mu.Unlock()
 	key := nextHopOf(r)
 	h, exists := q.hops[key]
-	if exists {
+	moves := exists && q.shouldMove(h, class)
+	if moves {
+		q.move(h, class)
+	} else if exists {
 		class = h.class
 	}
 	c := &q.classes[class]
@@ -136,10 +139,10 @@ func (q *resolutions) push(nic stack.NetworkInterface, r *stack.Route, pkt *stac
 	}
 	h.packets.Push(pkt.Clone())
 	c.packets++
-	if exists {
+	if exists && !moves {
 		return nil
 	}
-	if c.resolving < maxResolving[class] && c.waiting.Len() == 0 {
+	if q.hasSlot(class) {
 		c.resolving++
 		return h
 	}
@@ -148,6 +151,28 @@ func (q *resolutions) push(nic stack.NetworkInterface, r *stack.Route, pkt *stac
 	h.queuedAt = q.st.Clock().NowMonotonic()
 	c.waiting.Add(&h.inWaiting, h)
 	return nil
+}
+
+// hasSlot reports whether a further resolution of a class may begin now. The caller holds q.mu.
+func (q *resolutions) hasSlot(class hopClass) bool {
+	c := &q.classes[class]
+	return c.resolving < maxResolving[class] && c.waiting.Len() == 0
+}
+
+// shouldMove reports whether a next hop is better off in the class of a further packet. The caller
+// holds q.mu.
+func (q *resolutions) shouldMove(h *unresolvedHop, to hopClass) bool {
+	hasRoom := q.classes[to].packets+h.packets.Len() < maxClassPackets
+	return h.inWaiting.IsListed() && q.hasSlot(to) && hasRoom
+}
+
+// move transfers a next hop and its packets to another class, in which it has no slot yet. The
+// caller holds q.mu.
+func (q *resolutions) move(h *unresolvedHop, to hopClass) {
+	q.remove(h)
+	h.class = to
+	q.hops[h.key] = h
+	q.classes[to].packets += h.packets.Len()
 }
 
 func (q *resolutions) countDrops(packets int) {

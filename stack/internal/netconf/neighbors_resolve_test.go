@@ -244,3 +244,22 @@ func TestForgedSourcesAtAUDPServerDelayOnlyReplies(t *testing.T) {
 		s.mustReach("a datagram that is no reply", formerClient, s.write)
 	})
 }
+
+func TestWaitingNextHopTakesTheSlotOfALaterPacket(t *testing.T) {
+	forEachSubnet(t, func(t *testing.T, s *subnet) {
+		router, client, peer := s.live[0], s.live[1], s.live[2]
+		for range 600 {
+			s.dial(s.dead())
+		}
+		for _, a := range []netip.Addr{router, client, peer} {
+			s.dial(a)
+		}
+		s.settle()
+		s.mustReach("a datagram through the router", s.remote(), s.write)
+		s.mustReach("a reply", client, s.provoke)
+		s.mustReach("a datagram", peer, s.write)
+		if n := len(s.neighbors.segments); n != 3 {
+			t.Errorf("%d of the 3 waiting SYNs were sent", n)
+		}
+	})
+}
