@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/internal/base/fifo"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -23,16 +24,17 @@ import (
 type hopClass int
 
 const (
-	forDial   hopClass = iota // the first packet is the SYN of a dial
-	forReply                  // the host replies to a received packet
-	forRouter                 // the next hop is a router
-	forOther                  // the first packet is a datagram, is forwarded, or belongs to a connection
+	forDial    hopClass = iota // the first packet is the SYN of a dial
+	forReply                   // the host replies to a received packet
+	forRouter                  // the next hop is a router
+	forTransit                 // the first packet is forwarded
+	forOther                   // the first packet is a datagram, or belongs to a connection
 	hopClasses
 )
 
-// maxResolving is how many next hops of each class are resolved at a time. Together with manageFrom,
-// they must fit into gVisor's table of 512 entries.
-var maxResolving = [hopClasses]int{forDial: 256, forReply: 50, forRouter: 8, forOther: 64}
+// maxResolving is how many next hops of each class are resolved at a time. Together they must fit
+// into gVisor's table of 512 entries, with room to spare for the resolved entries of one turn.
+var maxResolving = [hopClasses]int{forDial: 256, forReply: 50, forRouter: 8, forTransit: 64, forOther: 64}
 
 const (
 	maxHopPackets   = 256 // for one next hop, as in gVisor
@@ -51,6 +53,8 @@ type unresolvedHop struct {
 	nic     stack.NetworkInterface
 	packets fifo.Queue[*stack.PacketBuffer]
 	mac     tcpip.LinkAddress // the result; empty after a failure
+
+	inResolving ilist.Node[unresolvedHop]
 
 	// These fields are for a next hop that has had to wait for its turn.
 	route     *stack.Route
@@ -71,7 +75,7 @@ func (h *unresolvedHop) release() {
 // A classQueue accounts for the unresolved next hops of one class.
 type classQueue struct {
 	waiting   ilist.List[unresolvedHop] // their resolution has not begun; oldest first
-	resolving int
+	resolving ilist.List[unresolvedHop] // their resolution has begun; oldest first
 	packets   int
 }
 
@@ -100,11 +104,34 @@ func (q *resolutions) init(st *stack.Stack, reached limit.Recorder) {
 }
 
 // add queues a copy of a packet until the next hop of its route is resolved. If other packets
-// wait for that next hop already, class applies only if it ends their wait for a slot.
+// wait for that next hop already, shouldMove decides whether class applies.
 func (q *resolutions) add(nic stack.NetworkInterface, r *stack.Route, pkt *stack.PacketBuffer, class hopClass) {
+	if class == forTransit {
+		q.makeRoomInTransit(nextHopOf(r))
+	}
 	if h := q.push(nic, r, pkt, class); h != nil {
 		q.begin(h, r)
 	}
+}
+
+// makeRoomInTransit gives up the oldest resolution for forwarded packets if a next hop needs its
+// slot. A live neighbour responds long before it is the oldest, whereas in a queue it would wait
+// behind all the dead addresses of a scan.
+func (q *resolutions) makeRoomInTransit(key Neighbor) {
+	q.mu.Lock()
+	h := q.hops[key]
+	resolving := &q.classes[forTransit].resolving
+	if resolving.Len() < maxResolving[forTransit] || (h != nil && h.inResolving.IsListed()) {
+		q.mu.Unlock()
+		return
+	}
+	oldest := resolving.First()
+	q.remove(oldest)
+	q.mu.Unlock()
+	q.countDrops(oldest.packets.Len())
+	oldest.release()
+	// The entries of a scan would otherwise evict those of the other classes.
+	q.st.RemoveNeighbor(oldest.key.nic, gv.Protocol(oldest.key.ip()), oldest.key.addr)
 }
 
 // push is the part of add that holds the lock. It returns the next hop if its resolution has to
@@ -143,7 +170,7 @@ func (q *resolutions) push(nic stack.NetworkInterface, r *stack.Route, pkt *stac
 		return nil
 	}
 	if q.hasSlot(class) {
-		c.resolving++
+		c.resolving.Add(&h.inResolving, h)
 		return h
 	}
 	r.Acquire()
@@ -156,14 +183,15 @@ func (q *resolutions) push(nic stack.NetworkInterface, r *stack.Route, pkt *stac
 // hasSlot reports whether a further resolution of a class may begin now. The caller holds q.mu.
 func (q *resolutions) hasSlot(class hopClass) bool {
 	c := &q.classes[class]
-	return c.resolving < maxResolving[class] && c.waiting.Len() == 0
+	return c.resolving.Len() < maxResolving[class] && c.waiting.Len() == 0
 }
 
-// shouldMove reports whether a next hop is better off in the class of a further packet. The caller
-// holds q.mu.
+// shouldMove reports whether a next hop is better off in the class of a further packet, because
+// it waits for its turn or may be given up. The caller holds q.mu.
 func (q *resolutions) shouldMove(h *unresolvedHop, to hopClass) bool {
 	hasRoom := q.classes[to].packets+h.packets.Len() < maxClassPackets
-	return h.inWaiting.IsListed() && q.hasSlot(to) && hasRoom
+	mayBeGivenUp := h.class == forTransit && to != forTransit
+	return (h.inWaiting.IsListed() || mayBeGivenUp) && q.hasSlot(to) && hasRoom
 }
 
 // move transfers a next hop and its packets to another class, in which it has no slot yet. The
@@ -218,11 +246,8 @@ func (q *resolutions) remove(h *unresolvedHop) {
 	c := &q.classes[h.class]
 	delete(q.hops, h.key)
 	c.packets -= h.packets.Len()
-	if h.inWaiting.IsListed() {
-		c.waiting.Remove(&h.inWaiting)
-	} else {
-		c.resolving--
-	}
+	c.waiting.Remove(&h.inWaiting)
+	c.resolving.Remove(&h.inResolving)
 }
 
 // scheduleDelivery makes a timer call deliver, because gVisor's locks may be held now. The caller
@@ -285,7 +310,7 @@ func (q *resolutions) beginOldest(class hopClass) bool {
 	q.mu.Lock()
 	c := &q.classes[class]
 	h := c.waiting.First()
-	if h == nil || c.resolving == maxResolving[class] {
+	if h == nil || c.resolving.Len() == maxResolving[class] {
 		q.mu.Unlock()
 		return false
 	}
@@ -297,7 +322,7 @@ func (q *resolutions) beginOldest(class hopClass) bool {
 		return true
 	}
 	c.waiting.Remove(&h.inWaiting)
-	c.resolving++
+	c.resolving.Add(&h.inResolving, h)
 	r := h.route
 	h.route = nil
 	q.mu.Unlock()
@@ -310,7 +335,7 @@ func (q *resolutions) beginOldest(class hopClass) bool {
 func (q *resolutions) count(class hopClass) int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.classes[class].resolving + q.classes[class].waiting.Len()
+	return q.classes[class].resolving.Len() + q.classes[class].waiting.Len()
 }
 
 // close frees all packets. Later packets are dropped.

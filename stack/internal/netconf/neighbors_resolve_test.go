@@ -11,6 +11,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/stack"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
@@ -29,6 +30,12 @@ func forEachSubnet(t *testing.T, f func(t *testing.T, s *subnet)) {
 		t.Run(family, func(t *testing.T) {
 			forEachTCP(t, func(t *testing.T, cfg stack.Config) { f(t, newSubnet(t, cfg, v6)) })
 		})
+	}
+}
+
+func forEachRouter(t *testing.T, f func(t *testing.T, s *subnet)) {
+	for family, v6 := range map[string]bool{"IPv4": false, "IPv6": true} {
+		t.Run(family, func(t *testing.T) { f(t, newSubnet(t, stack.Config{Forward: true}, v6)) })
 	}
 }
 
@@ -105,6 +112,9 @@ func (s *subnet) sendDatagram(from, to netip.Addr) {
 	}
 	s.settle()
 }
+
+// forward makes the host forward a datagram to an address of the subnet.
+func (s *subnet) forward(to netip.Addr) { s.sendDatagram(s.remote(), to) }
 
 // mustReach checks that a packet of the host reaches an address, without any time passing.
 func (s *subnet) mustReach(what string, to netip.Addr, send func(netip.Addr)) {
@@ -261,5 +271,35 @@ func TestWaitingNextHopTakesTheSlotOfALaterPacket(t *testing.T) {
 		if n := len(s.neighbors.segments); n != 3 {
 			t.Errorf("%d of the 3 waiting SYNs were sent", n)
 		}
+	})
+}
+
+func TestForwardedScanDelaysNoLiveNeighbor(t *testing.T) {
+	forEachRouter(t, func(t *testing.T, s *subnet) {
+		for range 600 {
+			s.forward(s.dead())
+		}
+		if stats := s.h.Stats(); stats.Unresolved != 64 || stats.IP.OutErrors != 600-64 {
+			t.Errorf("%d next hops are unresolved, and %d packets were dropped", stats.Unresolved, stats.IP.OutErrors)
+		}
+		if entries, _ := managerOf(s.h).Stack().Neighbors(eth0, gv.Protocol(s.remote())); len(entries) != 64 {
+			t.Errorf("gVisor's table has %d entries", len(entries))
+		}
+		s.mustReach("a datagram", s.live[1], s.write)
+		s.mustReach("a forwarded datagram", s.live[2], s.forward)
+	})
+}
+
+func TestForwardedScanDropsNoPacketOfTheHost(t *testing.T) {
+	forEachRouter(t, func(t *testing.T, s *subnet) {
+		slow := s.live[1]
+		s.neighbors.silent = true
+		s.forward(slow)
+		s.write(slow)
+		for range 100 {
+			s.forward(s.dead())
+		}
+		s.neighbors.silent = false
+		s.until("both datagrams arrive", 2*time.Second, func() bool { return s.received[slow] == 2 })
 	})
 }
