@@ -192,3 +192,29 @@ func TestSYNEndsTimeWaitOfAnotherCore(t *testing.T) {
 		}
 	})
 }
+
+// Only the first segment carries a valid cookie. The second segment is already searching for the
+// connection when the first segment opens it.
+func TestSegmentsFollowACookieToItsListener(t *testing.T) {
+	forEachQueueCount(t, func(t *testing.T, w *world, d *movingDevice) {
+		c := w.newPeer(Config{Cores: testCores}, "IPv4")
+		c.listener = socketOn(t, c.h.all[1], api.TCP)
+		c.do(api.Request{Kind: api.KindBind, Sock: c.listener, Addr: c.hostAddr})
+		c.do(api.Request{Kind: api.KindListen, Sock: c.listener, Backlog: 0}) // each SYN gets a cookie
+		for q := range testCores {
+			c.nextPort()
+			d.moveTo(q)
+			c.say(syn, "")
+			forgetHints(c.h)
+			c.sendSegment(ack, []byte("hello, "))
+			c.say(ack, "world")
+			for _, s := range c.segments {
+				if s.flags&rst != 0 {
+					t.Fatalf("the segments of queue %d have caused a reset: %+v", q, c.segments)
+				}
+			}
+			c.accept()
+			c.mustRead("hello, world")
+		}
+	})
+}

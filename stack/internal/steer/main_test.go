@@ -48,7 +48,7 @@ type core struct {
 }
 
 func (c *core) HasFlow(stack.TransportEndpointID) bool { return false }
-func (c *core) HasCookie(iplayer.Arrival) bool         { return false }
+func (c *core) HasSentCookies(uint16) bool             { return false }
 func (c *core) Reopen(iplayer.Arrival) bool            { return false }
 func (c *core) ProcessTCP()                            { c.processor.Process() }
 func (c *core) Wake()                                  { c.woken = true }

@@ -26,8 +26,8 @@ import (
 type search struct {
 	isPassed bool // the packet comes from another core
 
-	// forListener is set for a segment that opens a connection, once it is certain that no core has
-	// that connection already.
+	// forListener is set for a segment that may open a connection, once it is certain that no core
+	// has that connection already.
 	forListener bool
 
 	// left is the number of cores to ask after this core. If it is negative, no core has the
@@ -147,7 +147,7 @@ func (m *Member) continueSearch(p iplayer.Arrival, v search) (keep bool) {
 	n := len(m.group.members)
 	isTCP := p.Transport == tcp.ProtocolNumber
 	if v.isPassed && v.left < 0 {
-		if !isTCP || v.forListener || !(isSYN(p) || m.core.HasCookie(p)) {
+		if !isTCP || v.forListener || !(isSYN(p) || m.mayFollowCookie(p)) {
 			return true
 		}
 		v = search{isPassed: true, forListener: true, left: n - 1, last: m.index}
@@ -210,6 +210,15 @@ func (m *Member) continueSearch(p iplayer.Arrival, v search) (keep bool) {
 func isSYN(p iplayer.Arrival) bool {
 	const synAck = header.TCPFlagSyn | header.TCPFlagAck
 	return p.Transport == tcp.ProtocolNumber && header.TCP(p.TransportHeader().Slice()).Flags()&synAck == header.TCPFlagSyn
+}
+
+// mayFollowCookie reports whether a TCP segment may belong to a handshake with a SYN cookie. Only a
+// client's first segment carries a valid cookie, but its next segments must take the same path to
+// the listener. They would otherwise be rejected while the first segment is still on its way.
+func (m *Member) mayFollowCookie(p iplayer.Arrival) bool {
+	const kind = header.TCPFlagSyn | header.TCPFlagAck | header.TCPFlagRst
+	flags := header.TCP(p.TransportHeader().Slice()).Flags()
+	return flags&kind == header.TCPFlagAck && m.core.HasSentCookies(p.ID.LocalPort)
 }
 
 // KeepsSYN reports whether a listener of Ringtail's TCP on this core may answer a SYN from the device.

@@ -65,9 +65,9 @@ type Core interface {
 	HasSocket(p iplayer.Arrival, forListener bool) bool
 	// MayBeElsewhere returns false if it is certain that HasSocket is false on every core.
 	MayBeElsewhere(p iplayer.Arrival, isSYN bool) bool
-	// HasCookie reports whether a segment acknowledges a SYN cookie of Ringtail's TCP, which a
-	// listener of any core accepts.
-	HasCookie(p iplayer.Arrival) bool
+	// HasSentCookies reports whether a listener of Ringtail's TCP on any core has sent SYN cookies
+	// from a port that are still valid.
+	HasSentCookies(port uint16) bool
 	// Reopen removes the core's connection on Ringtail's TCP if a SYN ends its TIME-WAIT, and
 	// reports whether it has done so.
 	Reopen(syn iplayer.Arrival) bool

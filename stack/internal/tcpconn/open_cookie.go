@@ -82,8 +82,8 @@ func (c *Cookies) keyFor(port uint16, now int64) *Secret {
 	return &k.Secret
 }
 
-// wereSent reports whether a port has sent cookies that are still valid.
-func (c *Cookies) wereSent(port uint16, now int64) bool {
+// WereSent reports whether a port has sent cookies that are still valid.
+func (c *Cookies) WereSent(port uint16, now int64) bool {
 	return c.keys[0].Load().isValid(port, now) || c.keys[1].Load().isValid(port, now)
 }
 
