@@ -146,8 +146,9 @@ func (m *Member) keeps(p iplayer.Arrival) bool {
 func (m *Member) continueSearch(p iplayer.Arrival, v search) (keep bool) {
 	n := len(m.group.members)
 	isTCP := p.Transport == tcp.ProtocolNumber
+	syn := isSYN(p)
 	if v.isPassed && v.left < 0 {
-		if !isTCP || v.forListener || !(isSYN(p) || m.mayFollowCookie(p)) {
+		if !isTCP || v.forListener || !(syn || m.mayFollowCookie(p)) {
 			return true
 		}
 		v = search{isPassed: true, forListener: true, left: n - 1, last: m.index}
@@ -156,7 +157,7 @@ func (m *Member) continueSearch(p iplayer.Arrival, v search) (keep bool) {
 	hash := key.Hash(&m.group.hints.secret)
 	next, hinted := m.group.hints.find(hash)
 	belongsElsewhere := false
-	if !v.isPassed && isSYN(p) && !m.group.conns.MayHave(&key) {
+	if !v.isPassed && syn && !m.group.conns.MayHave(&key) {
 		v.forListener = true
 		belongsElsewhere = m.isSYNForOtherCore(p.NIC, hash)
 	}
@@ -185,13 +186,13 @@ func (m *Member) continueSearch(p iplayer.Arrival, v search) (keep bool) {
 		if !hinted && isTCP {
 			next = int(hash % uint64(n))
 		}
-		switch seeksConn := isSYN(p) && !v.forListener; {
-		case isTCP && hinted && !seeksConn:
+		switch {
+		case isTCP && hinted && (!syn || v.forListener):
 			v.last = next // on gVisor's TCP, only the core that has sent a SYN cookie can check it
 		case isTCP && m.spreads(p.NIC, hash):
 			v.last = int(hash % uint64(n))
 		}
-		if !m.core.MayBeElsewhere(p, isSYN(p)) {
+		if !m.core.MayBeElsewhere(p, syn) {
 			v.left = -1
 			next = v.last
 		} else if p.Transport == udp.ProtocolNumber {
