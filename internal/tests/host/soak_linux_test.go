@@ -31,7 +31,7 @@ import (
 
 var (
 	soakConns = flag.Int("soak.conns", 50_000, "how many connections each subtest of TestSoak opens")
-	soakPcap  = flag.String("soak.pcap", "", "capture the packets of a subtest of TestSoak in this `file`")
+	soakPcap  = flag.String("soak.pcap", "", "capture the packets of TestSoak in this `file`; select one subtest with -run")
 )
 
 const (

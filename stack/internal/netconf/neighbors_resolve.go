@@ -40,9 +40,9 @@ const (
 	maxHopPackets   = 256 // for one next hop, as in gVisor
 	maxClassPackets = 64 * maxHopPackets
 
-	// maxWait is how long a next hop may wait for its resolution to begin. Without that limit, the
-	// SYNs of abandoned dials could delay a new dial for minutes. A dial that still lasts queues its
-	// next hop again when it retransmits.
+	// A next hop that has waited longer than maxWait is dropped when its class next has a free slot.
+	// Without that limit, the SYNs of abandoned dials could delay a new dial for minutes. A dial that
+	// still lasts queues its next hop again when it retransmits.
 	maxWait = 10 * time.Second
 )
 
