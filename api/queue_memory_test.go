@@ -352,10 +352,10 @@ func TestMemoryQueueNoAllocations(t *testing.T) {
 
 // A cancel does not search the ops that wait.
 func TestMemoryCancelOfMany(t *testing.T) {
-	testenv.FullOnly(t, "a hundred thousand ops")
+	testenv.FullOnly(t, "400,000 ops")
 	l := memoryLib(t)
 	qd := must1(l.MemoryQueue(api.MemoryLimit{}))
-	ids := make([]api.Token, 100_000)
+	ids := make([]api.Token, 400_000)
 	for i := range ids {
 		ids[i] = must1(l.Pop(qd))
 	}
@@ -368,7 +368,7 @@ func TestMemoryCancelOfMany(t *testing.T) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(20 * time.Second): // with a search for each it takes minutes
+	case <-time.After(testenv.Patience): // with a search for each it takes much longer
 		t.Error("the cancels do not come to an end")
 		<-done
 	}
