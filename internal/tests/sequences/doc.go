@@ -10,10 +10,12 @@
 //   - Under a flood, the heap levels off within the bounds of docs/reference/limits.md.
 //   - Afterwards, the host still serves a new client.
 //
-// A panic ends the test's process, so run the tests with -v to see the seed. These commands print
-// the packets of one seed, play 20,000 seeds, and let Go's fuzzer make the choices:
+// A panic ends the test's process, so run the tests with -v to see the seed. Each seed is a subtest
+// that has its number as a name, and -sequences.trace prints its packets. This command plays 20,000
+// seeds:
 //
-//	go test ./internal/tests/sequences -ringtail.long -run Sequences/^123$ -sequences.trace -v
-//	go test ./internal/tests/sequences -ringtail.long -timeout 1h
-//	go test ./internal/tests/sequences -run '^$' -fuzz Sequences -fuzzminimizetime 10x
+//	go test ./internal/tests/sequences -ringtail.long -timeout 1h -v
+//
+// In FuzzSequences, Go's fuzzer makes the choices. Give it -fuzzminimizetime 10x, because it would
+// otherwise spend most of its time on shrinking inputs.
 package sequences
