@@ -64,22 +64,14 @@ func (r *Result) Scaling() string {
 // headline is the row on the first screen of README.md.
 var headline = Key{dpdkServer, fStack, "dpdk-64", workload.Rate}
 
-// headlineText also has the workloads on which Ringtail is weakest.
-const headlineText = `With [the handler below](#embed-it), one core answers **%.2f million requests a second**, %.1f times as many as F-Stack and %.1f times as many as
-gVisor's TCP (64 connections, echoes of 64 bytes, busy-polling DPDK's shared memory). On a single round trip, Ringtail has %.2f times
-the speed of F-Stack and %.2f times the speed of lwIP. On new connections, [the ratios](#how-fast) are %.2f and %.2f.
+// headlineText has no absolute figure, because the machine's speed varies between rounds.
+const headlineText = `Busy-polling DPDK's shared memory on one core, [package server](#embed-it) answers small requests **%.1f times as fast as F-Stack**,
+a TCP/IP stack in C ([wins and losses](#how-fast)).
 `
 
 // Readme returns the generated blocks of README.md in Markdown, by their names.
 func (r *Result) Readme() map[string]string {
-	h := r.find(headline)
-	ratio := func(against, name string) float64 {
-		return r.find(Key{dpdkServer, against, name, workload.Named(name).Figure}).Median
-	}
-	return map[string]string{"headline": fmt.Sprintf(headlineText,
-		h.MedianRound[0]/1e6, h.Median, ratio(dpdkGVisor, h.Workload),
-		ratio(fStack, "dpdk-rtt"), ratio(lwIP, "dpdk-rtt"),
-		ratio(fStack, "dpdk-connect"), ratio(lwIP, "dpdk-connect"))}
+	return map[string]string{"headline": fmt.Sprintf(headlineText, r.find(headline).Median)}
 }
 
 // find returns the ratio of a row, which r must have.
