@@ -139,7 +139,7 @@ func (c *Conn) admitWrite() bool {
 // addOutput appends p to the responses. It returns false if the connection is closing.
 func (c *Conn) addOutput(p []byte) bool {
 	m := &c.loop.memory
-	if c.state >= closing || !c.fits(c.out.growth(len(p))) {
+	if c.phase >= closing || !c.fits(c.out.growth(len(p))) {
 		return false
 	}
 	c.out.append(m, p)

@@ -40,7 +40,7 @@ func (c *Conn) linger() time.Duration {
 // hasWrittenAll reports whether the connection ends with the responses that it has now. It does not
 // if a call of Abort is still in the mailbox.
 func (c *Conn) hasWrittenAll() bool {
-	return c.state == ending && c.job == nil && !c.ignoresAbort.Load()
+	return c.phase == ending && c.job == nil && !c.ignoresAbort.Load()
 }
 
 // closeWhenSent advances a connection that has written all its responses.
@@ -101,16 +101,16 @@ func (c *Conn) hasRequestedLastPush() bool {
 // end closes the connection once its responses have been sent. The first error decides what OnClose
 // and the counters report.
 func (c *Conn) end(reason served.Reason, cause error) {
-	if c.state >= closing {
+	if c.phase >= closing {
 		return
 	}
 	if cause == io.EOF {
 		cause = nil
 	}
-	if c.state < ending || c.err == nil && cause != nil {
+	if c.phase < ending || c.err == nil && cause != nil {
 		c.reason, c.err = reason, cause
 	}
-	c.state = ending
+	c.phase = ending
 }
 
 // endByService is end for the result of a function of the service.
@@ -127,20 +127,20 @@ func (c *Conn) isBusy() bool {
 	if c.job != nil || c.isPushing {
 		return true
 	}
-	return c.state < closing && (c.loop.admission.isWaiting(c) || c.hasUnacked())
+	return c.phase < closing && (c.loop.admission.isWaiting(c) || c.hasUnacked())
 }
 
 // abort resets the connection now. If that cuts off the responses that have preceded an error,
 // OnClose gets both errors. Unlike advance, abort may be called for another connection than the one
 // that the loop is handling.
 func (c *Conn) abort(reason served.Reason, cause error) {
-	if c.state >= closing {
+	if c.phase >= closing {
 		return
 	}
 	if c.err != nil && cause != io.EOF && !errors.Is(c.err, cause) && (c.isBusy() || c.out.len() > 0) {
 		c.err = fmt.Errorf("%w; then %w", c.err, cause)
 	}
-	if c.state != handshaking || c.isPushing { // otherwise no response could look complete
+	if c.phase != handshaking || c.isPushing { // otherwise no response could look complete
 		_ = c.loop.lib.SetOption(c.qd, api.Linger(0)) // fails only if the connection has failed
 	}
 	c.closeNow(reason, cause)
@@ -149,7 +149,7 @@ func (c *Conn) abort(reason served.Reason, cause error) {
 // closeNow is abort for a connection that needs no reset, because it has failed or owes no
 // response.
 func (c *Conn) closeNow(reason served.Reason, cause error) {
-	if c.state >= closing {
+	if c.phase >= closing {
 		return
 	}
 	c.end(reason, cause)
@@ -160,7 +160,7 @@ func (c *Conn) closeNow(reason served.Reason, cause error) {
 }
 
 func (c *Conn) close(timeout time.Duration) {
-	c.state = closing
+	c.phase = closing
 	c.stream = nil // the host may reuse it
 	c.setShut(false)
 	c.loop.submit(api.OpClose, c.qd, timeout)
@@ -169,7 +169,7 @@ func (c *Conn) close(timeout time.Duration) {
 }
 
 func (c *Conn) closeDone() {
-	c.state = closed
+	c.phase = closed
 	if c.job == nil {
 		c.finish()
 	}
@@ -191,5 +191,5 @@ func (c *Conn) finish() {
 	if c.wasOpened {
 		c.callOnClose()
 	}
-	c.State, c.tls = nil, nil // old completions and submissions still refer to c
+	c.releaseState()
 }

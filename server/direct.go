@@ -92,15 +92,14 @@ func (d *directCalls) executeLocked(conns []*Conn) {
 	d.core.Lock()
 	defer d.core.ExitOnPanic()
 	for _, c := range conns {
-		c.declined = c.execute(when)
+		if c.phase < closing {
+			c.declined = c.execute(when)
+		}
 	}
 	d.core.Unlock()
 }
 
 func (c *Conn) execute(when direct.When) (declined calls) {
-	if c.stream == nil {
-		return c.calls
-	}
 	if sends := c.calls &^ callPop; sends != 0 && !c.stream.SendHeld(c.nextPush(), sends&callShut != 0, when) {
 		declined = sends
 	}
@@ -111,11 +110,11 @@ func (c *Conn) execute(when direct.When) (declined calls) {
 }
 
 func (c *Conn) callsDone() {
-	done := c.calls &^ c.declined
-	c.calls = 0
-	if c.state >= closing {
+	if c.phase >= closing {
 		return
 	}
+	done := c.calls &^ c.declined
+	c.calls = 0
 	if c.declined&callPush != 0 {
 		c.submitPush()
 	}
@@ -138,7 +137,7 @@ func (c *Conn) callsDone() {
 
 // isPlain reports the usual case, in which a connection has nothing to do but to push and to pop.
 func (c *Conn) isPlain() bool {
-	return c.state == serving && c.in.data == nil && c.job == nil && c.tls == nil &&
+	return c.phase == serving && c.in.data == nil && c.job == nil && c.tls == nil &&
 		!c.isWoken && !c.hasEOF && !c.loop.isStopping
 }
 
@@ -162,7 +161,9 @@ func (d *directCalls) takeArrivals() {
 	defer d.core.ExitOnPanic()
 	d.taken, d.arrived = d.arrived, d.taken[:0]
 	for i := range d.taken {
-		if a := &d.taken[i]; len(a.data) >= minSegment {
+		a := &d.taken[i]
+		prefetch.Of(a.conn.connState).Load(hotStateBytes)
+		if len(a.data) >= minSegment && a.conn.phase < closing {
 			a.addLaterSegments()
 		}
 	}
@@ -172,9 +173,6 @@ func (d *directCalls) takeArrivals() {
 // addLaterSegments lets the handler read a request of a few segments in place. The core is locked.
 func (a *arrival) addLaterSegments() {
 	stream, had := a.conn.stream, len(a.data)
-	if stream == nil {
-		return
-	}
 	if n := min(stream.UnreadHeld(), shortBytes-had); n > 0 {
 		a.data = slices.Grow(a.data, n)[:had+n]
 		stream.ReadHeld(a.data[had:])
@@ -184,7 +182,7 @@ func (a *arrival) addLaterSegments() {
 func (a *arrival) handle() {
 	c := a.conn
 	a.conn = nil
-	if c.state >= closing {
+	if c.phase >= closing {
 		return
 	}
 	if len(a.data) == 0 && !a.isEOF {
@@ -235,7 +233,7 @@ func (r *reader) Op() any {
 
 func (r *reader) Prefetch(need direct.Need) {
 	if need == direct.Itself {
-		prefetch.Of(r).Load(hotBytes)
+		prefetch.Of(r).Load(hotConnBytes)
 	}
 }
 

@@ -70,7 +70,7 @@ func (c *Conn) failure() error { return cmp.Or(c.err, net.ErrClosed) }
 
 // callService makes the calls that are due on a connection without a job.
 func (c *Conn) callService() {
-	if c.state == opening {
+	if c.phase == opening {
 		c.open()
 	}
 	// Requests and wakes take turns, because either may use up the output or begin a job.
@@ -90,12 +90,12 @@ func (c *Conn) callService() {
 
 // isOver reports whether no further request will be handled.
 func (c *Conn) isOver() bool {
-	return c.loop.isStopping || c.hasEOF && c.needsInput() && c.state == serving
+	return c.loop.isStopping || c.hasEOF && c.needsInput() && c.phase == serving
 }
 
 // mayCall reports whether the connection is ready for the next call of the service.
 func (c *Conn) mayCall() bool {
-	return c.state == serving && c.job == nil && !c.isPushing && c.out.later == nil && c.out.len() < enoughOutput
+	return c.phase == serving && c.job == nil && !c.isPushing && c.out.later == nil && c.out.len() < enoughOutput
 }
 
 // admitCall is mayCall, and also asks for the memory for the call's writes.
@@ -118,7 +118,7 @@ func (c *Conn) serve(in []byte) (consumed int) {
 		n := c.call(l.service.handler, in[consumed:end:end])
 		if n == 0 {
 			c.isStarved = true
-			if end-consumed == limit && c.state == serving {
+			if end-consumed == limit && c.phase == serving {
 				c.end(served.TooLarge, errTooLarge)
 			}
 			break
@@ -133,7 +133,7 @@ func (c *Conn) serve(in []byte) (consumed int) {
 
 func (c *Conn) serveBuffered() {
 	n := c.serve(c.in.bytes())
-	if n > 0 && c.state < closing {
+	if n > 0 && c.phase < closing {
 		if c.in.len()-n <= bulkBytes { // otherwise the handler looks far ahead, and may need more
 			c.endRequest()
 		}
@@ -153,7 +153,7 @@ func (c *Conn) open() {
 	if onOpen != nil && !c.admitWrite() {
 		return
 	}
-	c.state = serving
+	c.phase = serving
 	c.wasOpened = true
 	if onOpen != nil {
 		c.call(func(c *Conn, _ []byte) (int, error) { return 0, onOpen(c) }, nil)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/base/friend"
 )
 
 const (
@@ -27,6 +28,15 @@ type listener struct {
 	tls     *tls.Config // nil without TLS
 	pending int         // accepts, pauses after failed accepts, and the close
 	conns   int
+	local   *netip.AddrPort // of the last connection
+}
+
+// intern returns a pointer to a copy of local, which consecutive connections to that address share.
+func (ln *listener) intern(local netip.AddrPort) *netip.AddrPort {
+	if ln.local == nil || *ln.local != local {
+		ln.local = new(local)
+	}
+	return ln.local
 }
 
 // listenOnAll gives each loop a listener at addr, or none of them.
@@ -83,7 +93,9 @@ func (l *loop) handleListener(ln *listener, done *api.Completion) {
 	switch {
 	case done.Op != api.OpAccept:
 	case done.Err == nil:
-		l.add(&Conn{loop: l, listener: ln, qd: done.New, remote: done.From, local: done.To})
+		c := l.add(ln, done.New, done.To, done.From)
+		c.stream = l.direct.adopt(friend.Of(l.lib.Net()).Adopt(c.qd, c))
+		c.begin()
 	case l.isStopping:
 	case errors.Is(done.Err, syscall.ECANCELED): // by the host's Shutdown or Close
 		l.stop(net.ErrClosed)

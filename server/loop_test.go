@@ -2,18 +2,31 @@ package server
 
 import (
 	"log/slog"
+	"net/netip"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/served"
 )
 
 // newTestLoop returns a loop whose batch nobody submits.
 func newTestLoop(t *testing.T) *loop {
 	lib := api.New(api.NewMemory(), api.Config{})
 	t.Cleanup(func() { lib.Exit() })
-	return newLoop(&service{handler: (*Conn).Write, maxRequestBytes: 1 << 20, log: warnings{logger: slog.New(slog.DiscardHandler)}}, lib, 1<<20)
+	l := newLoop(&service{handler: (*Conn).Write, maxRequestBytes: 1 << 20, log: warnings{logger: slog.New(slog.DiscardHandler)}}, lib, 1<<20)
+	l.counters = new(served.Counters)
+	l.watchdog.start(func() {})
+	t.Cleanup(l.watchdog.stop)
+	return l
+}
+
+// addTestConn adds an open connection that has no queue.
+func (l *loop) addTestConn() *Conn {
+	c := l.add(new(listener), 0, netip.AddrPort{}, netip.AddrPort{})
+	c.phase = serving
+	return c
 }
 
 func popped(text string) *api.Completion {
@@ -24,7 +37,7 @@ func popped(text string) *api.Completion {
 func TestSweepProceedsInSteps(t *testing.T) {
 	l := newTestLoop(t)
 	for range 3 * connsPerStep {
-		l.conns = append(l.conns, &Conn{loop: l, state: serving, idleSweeps: idleSweeps})
+		l.addTestConn().idleSweeps = idleSweeps
 	}
 	for step := 1; step <= 3; step++ {
 		l.idleSweep.step(l.lib, l.conns)
@@ -36,7 +49,7 @@ func TestSweepProceedsInSteps(t *testing.T) {
 
 // A response could move the buffer that the push has borrowed.
 func TestNoResponseIsWrittenDuringAPush(t *testing.T) {
-	c := &Conn{loop: newTestLoop(t), listener: new(listener), state: serving}
+	c := newTestLoop(t).addTestConn()
 	c.handle(popped("a"))
 	c.handle(popped("b"))
 	if got := string(c.out.first.bytes()); got != "a" {
@@ -67,7 +80,7 @@ func TestPipelinedRequestsTakeTurns(t *testing.T) {
 		calls++
 		return 1, nil
 	}
-	c := &Conn{loop: l, listener: new(listener), state: serving}
+	c := l.addTestConn()
 	c.handle(popped(strings.Repeat("x", 3*requestsPerTurn)))
 	for turn := 1; turn <= 3; turn++ {
 		if calls != turn*requestsPerTurn {

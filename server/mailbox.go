@@ -89,8 +89,10 @@ func (m *mailbox) runWakes() {
 	m.hasMail.Store(m.firstWoken != nil || m.posted.Len() > 0)
 	m.mu.Unlock()
 	for _, c := range woken {
-		c.isWoken = true
-		c.advance()
+		if c.phase < closing {
+			c.isWoken = true
+			c.advance()
+		}
 	}
 }
 

@@ -50,7 +50,7 @@ func (p *progress) isStalled() bool { return p.sweeps > stallSweeps }
 
 // awaitsBytes reports whether the server waits for the rest of a request or of a handshake.
 func (c *Conn) awaitsBytes() bool {
-	if c.state == handshaking && c.job != nil {
+	if c.phase == handshaking && c.job != nil {
 		return c.job.try != nil
 	}
 	return c.isStarved && c.in.len() > 0 && c.isPopping && !c.isPushing && c.job == nil
@@ -78,7 +78,7 @@ func (c *Conn) checkStall() {
 		c.receiving = progress{}
 	}
 	stalled := &c.loop.admission.stalled
-	if c.state == handshaking && c.job != nil {
+	if c.phase == handshaking && c.job != nil {
 		stalled = &c.loop.handshakes.stalled
 	}
 	if c.isStalled() {
@@ -95,7 +95,7 @@ func (c *Conn) checkStall() {
 func (c *Conn) checkIdle() {
 	c.idleSweeps++
 	switch {
-	case c.state == handshaking, !c.isPushing && (c.job != nil || c.loop.admission.isWaiting(c)):
+	case c.phase == handshaking, !c.isPushing && (c.job != nil || c.loop.admission.isWaiting(c)):
 		c.idleSweeps = 0
 	case c.idleSweeps == 1: // a busy connection costs no query
 	case c.hasDelivered():

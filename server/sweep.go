@@ -31,7 +31,7 @@ func (s *sweep) step(lib *api.LibOS, conns []*Conn) {
 	}
 	n := max(len(s.left)-connsPerStep, 0)
 	for _, c := range s.left[n:] {
-		if c.state < closing {
+		if c.phase < closing {
 			s.visit(c)
 		}
 	}

@@ -79,7 +79,7 @@ func (c *Conn) startHandshakeTimer() {
 
 func (c *Conn) handshakeTimerDone() {
 	c.timers--
-	if c.state == handshaking && c.timers == 0 && !c.loop.handshakes.waiting.has(c) {
+	if c.phase == handshaking && c.timers == 0 && !c.loop.handshakes.waiting.has(c) {
 		c.abort(served.Idle, errHandshakeTimeout)
 	}
 }
@@ -128,7 +128,7 @@ func isHelloRetryRequest(p []byte) bool {
 
 func (c *Conn) beginHandshake() {
 	c.loop.handshakes.free--
-	s := &session{wire: wire{local: c.local, remote: c.remote}, isCounted: true}
+	s := &session{wire: wire{local: *c.local, remote: c.remote}, isCounted: true}
 	c.tls = s
 	c.receiving = progress{}
 	c.passInput()
@@ -215,7 +215,7 @@ func (c *Conn) establish() {
 	c.passInput() // the first request may have arrived
 	s.isEstablished = true
 	c.loop.counters.Handshakes.Add(1)
-	c.state = opening
+	c.phase = opening
 	c.open()
 	c.decrypt(s.wire.in)
 }

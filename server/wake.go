@@ -51,7 +51,7 @@ func (c *Conn) callOnWake(isLast bool) {
 // endNormally ends a connection after the client's EOF or at a stop. The last call of OnWake may
 // have to wait, and a later advance then calls endNormally again.
 func (c *Conn) endNormally() {
-	if c.state == serving && c.loop.service.onWake != nil {
+	if c.phase == serving && c.loop.service.onWake != nil {
 		if !c.admitCall() {
 			return
 		}

@@ -1,0 +1,175 @@
+package server
+
+import (
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/served"
+)
+
+// This file moves a connection's bytes: it starts the pops and the pushes, and handles their results.
+
+func (c *Conn) handle(done *api.Completion) {
+	if c.phase == closed { // a close that has failed does not wait for the other ops
+		done.SGA.Free()
+		return
+	}
+	switch done.Op {
+	case api.OpPop:
+		// Many clients reset a connection once they have read the last response.
+		if c.isShut && done.Err != nil && (!c.isDelivering || c.hasAckedAll()) {
+			done.EOF, done.Err = true, nil
+		}
+		c.popDone(done)
+	case api.OpPush:
+		c.pushed[0] = nil
+		c.pushDone(done.N)
+	case api.OpTimer:
+		c.handshakeTimerDone()
+		return
+	case api.OpClose:
+		c.closeDone()
+		return
+	}
+	if done.Err != nil {
+		c.closeNow(served.Network, done.Err)
+	}
+	c.advance()
+}
+
+func (c *Conn) popDone(done *api.Completion) {
+	c.isPopping = false
+	c.hasEOF = c.hasEOF || done.EOF
+	isKept := false
+	for _, seg := range done.SGA.Segs {
+		isKept = c.receive(seg) || isKept
+	}
+	if isKept {
+		c.job.popped = done.SGA
+	} else {
+		done.SGA.Free()
+	}
+}
+
+// receive takes popped bytes. It reports whether a new job refers to them.
+func (c *Conn) receive(p []byte) (isKept bool) {
+	c.received += uint32(len(p))
+	if c.in.len()+len(p) >= shortBytes {
+		c.bulkPops = 3 // a bulk transfer has some short pops too
+	} else if c.bulkPops > 0 {
+		c.bulkPops--
+	}
+	switch {
+	case c.phase >= ending:
+	case c.tls != nil && c.phase != handshaking:
+		c.decrypt(p)
+	case c.in.len() == 0 && !c.isWoken && c.admitCall():
+		// This is the usual case, in which the handler reads the bytes in place.
+		if n := c.serve(p); n < len(p) && c.phase == serving {
+			c.loop.memory.append(&c.in, p[n:], lastReads)
+		}
+		if c.job != nil {
+			c.job.poppedBytes = cap(p)
+			c.loop.memory.used[lastReads] += cap(p)
+			return true
+		}
+	default:
+		c.addInput(p)
+	}
+	return false
+}
+
+// addInput may move the buffered bytes. A job refers to them only while no pop is pending.
+func (c *Conn) addInput(p []byte) {
+	c.loop.memory.append(&c.in, p, c.in.account)
+	c.isStarved = false
+}
+
+// advance does whatever has become possible. It may be called while c has its state. direct.go skips
+// it for the usual request, so a new kind of work also belongs in isPlain.
+//
+// Responses are written only while no push is pending, and more is popped only while the buffered
+// requests are incomplete. That is the back-pressure: TCP stops a client that does not read.
+func (c *Conn) advance() {
+	switch {
+	case c.phase == handshaking:
+		c.advanceHandshake()
+	case c.job != nil:
+		c.job.retry()
+	default:
+		c.callService()
+	}
+	if !c.isPushing && c.phase < closing {
+		c.push()
+	}
+	switch {
+	case c.phase < ending && !c.isPopping && !c.hasEOF && c.needsInput():
+		c.pop()
+	case c.hasWrittenAll():
+		c.closeWhenSent()
+	}
+}
+
+// needsInput reports whether the buffered bytes allow no further work. A waiting handshake also
+// reads on, to notice that the client has left.
+func (c *Conn) needsInput() bool {
+	if c.phase == handshaking {
+		return c.in.len() < shortBytes
+	}
+	return c.in.len() == 0 || c.isStarved
+}
+
+func (c *Conn) pop() {
+	n := c.admitPop()
+	c.isPopping = n > 0
+	if n == shortBytes && c.stream != nil {
+		c.request(callPop)
+	} else if n > 0 {
+		c.submitPop(n)
+	}
+}
+
+func (c *Conn) submitPop(n int) { c.loop.submit(api.OpPop, c.qd, 0).N = n }
+
+// wireBuffer returns the buffer whose bytes the pushes send.
+func (c *Conn) wireBuffer() *buffer {
+	if c.tls != nil {
+		return &c.tls.out
+	}
+	return &c.out.first
+}
+
+// push sends the next bytes, if there are any.
+func (c *Conn) push() {
+	if c.tls != nil {
+		c.encrypt()
+	}
+	if c.wireBuffer().len() == 0 {
+		c.loop.memory.release(&c.out.first) // a panic may have left an empty buffer
+		return
+	}
+	c.isPushing = true
+	c.mayHaveUnacked = true
+	if c.stream != nil {
+		c.request(callPush)
+	} else {
+		c.submitPush()
+	}
+}
+
+// nextPush returns the bytes of the push. They do not change while it is pending.
+func (c *Conn) nextPush() []byte { return c.wireBuffer().bytes() }
+
+func (c *Conn) submitPush() {
+	c.pushed[0] = c.nextPush()
+	c.loop.submit(api.OpPush, c.qd, 0).SGA.Segs = c.pushed[:]
+}
+
+func (c *Conn) pushDone(n int) {
+	c.isPushing = false
+	c.sent += uint32(n)
+	c.sending = progress{}
+	if c.tls != nil {
+		c.loop.memory.drop(&c.tls.out, n)
+	} else {
+		c.out.drop(&c.loop.memory, n)
+	}
+}
