@@ -1,0 +1,75 @@
+package examples_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+
+	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/api"
+)
+
+// echoQueue is the README's loop on the queue API. It echoes one connection until EOF.
+func echoQueue(ctx context.Context, lib *api.LibOS, conn api.QD) error {
+	lib.Pop(conn)
+	for c, err := range lib.Completions(ctx) {
+		switch {
+		case err != nil || c.Err != nil || c.EOF:
+			c.SGA.Free()
+			return errors.Join(err, c.Err)
+		case c.Op == api.OpPop: // c.SGA is the received buffer: send it back without a copy
+			lib.Push(conn, c.SGA)
+		case c.Op == api.OpPush: // the buffer is ours again
+			c.SGA.Free()
+			lib.Pop(conn)
+		}
+	}
+	return nil
+}
+
+func TestEchoQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		check := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		addrs := []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24")}
+		host, err := ringtail.Open(ringtail.Config{HAL: "loopback:" + t.Name(), Addrs: addrs, Strict: true})
+		check(err)
+		defer host.Close()
+		lib := host.LibOS()
+		ln, err := lib.Socket(api.TCP)
+		check(err)
+		check(lib.Bind(ln, netip.MustParseAddrPort("10.0.0.1:7")))
+		check(lib.Listen(ln, 1))
+
+		client, err := host.Net().Dial("tcp", "10.0.0.1:7")
+		check(err)
+		sent := bytes.Repeat([]byte("hello"), 20_000) // more than one pop, and less than TCP's buffers
+		_, err = client.Write(sent)
+		check(err)
+		check(client.(api.HalfCloser).CloseWrite())
+
+		token, err := lib.Accept(ln)
+		check(err)
+		accepted, err := lib.Wait(t.Context(), token)
+		check(errors.Join(err, accepted.Err))
+		check(echoQueue(t.Context(), lib, accepted.New))
+		check(lib.Close(accepted.New))
+
+		got, err := io.ReadAll(client)
+		check(err)
+		if !bytes.Equal(got, sent) {
+			t.Errorf("the echo of %d bytes differs, and has %d bytes", len(sent), len(got))
+		}
+		if leaks := lib.Leaks(); len(leaks) > 0 {
+			t.Error("buffers were not freed:", leaks)
+		}
+	})
+}
