@@ -11,9 +11,14 @@ import (
 )
 
 func TestOverLossyLink(t *testing.T) {
+	t.Run("long", func(t *testing.T) { testRequests(t, "drop=10%,delay=20ms,rate=1gbit") })
+	t.Run("short", func(t *testing.T) { testRequests(t, "drop=10%,delay=50us,rate=1gbit") })
+}
+
+func testRequests(t *testing.T, faults string) {
 	synctest.Test(t, func(t *testing.T) {
 		server := openHost(t, "10.0.0.1/24", "")
-		client := openHost(t, "10.0.0.2/24", "drop=10%,delay=20ms,rate=1gbit")
+		client := openHost(t, "10.0.0.2/24", faults)
 		ln, err := server.Net().Listen("tcp", ":80")
 		if err != nil {
 			t.Fatal(err)

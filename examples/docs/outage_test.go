@@ -45,9 +45,10 @@ func startShop(t *testing.T) *ringtail.Host {
 // newShopClient opens a host, and returns a function that sends a request to the shop by its name.
 func newShopClient(t *testing.T) (get func() error) {
 	host, err := ringtail.Open(ringtail.Config{
-		HAL:   "loopback:" + t.Name(),
-		Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.2/24")},
-		Names: api.Names{Hosts: map[string][]netip.Addr{"shop": {netip.MustParseAddr("10.0.0.1")}}},
+		HAL:    "loopback:" + t.Name(),
+		Addrs:  []netip.Prefix{netip.MustParsePrefix("10.0.0.2/24")},
+		Faults: "delay=50us,rate=1gbit",
+		Names:  api.Names{Hosts: map[string][]netip.Addr{"shop": {netip.MustParseAddr("10.0.0.1")}}},
 	})
 	wantError(t, err, nil)
 	t.Cleanup(func() { host.Close() })

@@ -13,8 +13,8 @@ import (
 
 func TestEcho(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cfg := ringtail.Config{HAL: "loopback:echo", Faults: "drop=5%,delay=20ms,rate=1gbit"}
-		server, client := open(t, cfg, "10.0.0.1/24", 1), open(t, cfg, "10.0.0.2/24", 2) // seeds
+		server := openHost(t, "10.0.0.1/24", "")
+		client := openHost(t, "10.0.0.2/24", "drop=5%,delay=50us,rate=1gbit")
 		go serve(t.Context(), server)
 		conn, err := client.Net().Dial("tcp", "10.0.0.1:7777")
 		if err != nil {
@@ -29,11 +29,14 @@ func TestEcho(t *testing.T) {
 	})
 }
 
-// open opens a host with an address and a seed of its own, and closes it when the test ends.
-func open(t *testing.T, cfg ringtail.Config, addr string, seed uint64) *ringtail.Host {
-	cfg.Addrs = []netip.Prefix{netip.MustParsePrefix(addr)}
-	cfg.Seed = seed
-	host, err := ringtail.Open(cfg)
+// openHost opens a host, and closes it when the test ends. It sets no Config.Seed, so that a search
+// can choose the losses.
+func openHost(t *testing.T, addr, faults string) *ringtail.Host {
+	host, err := ringtail.Open(ringtail.Config{
+		HAL:    "loopback:" + t.Name(),
+		Addrs:  []netip.Prefix{netip.MustParsePrefix(addr)},
+		Faults: faults,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

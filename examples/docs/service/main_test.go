@@ -14,9 +14,14 @@ import (
 )
 
 func TestService(t *testing.T) {
+	t.Run("long", func(t *testing.T) { testService(t, "drop=10%,delay=20ms,rate=1gbit") })
+	t.Run("short", func(t *testing.T) { testService(t, "drop=10%,delay=50us,rate=1gbit") })
+}
+
+func testService(t *testing.T, faults string) {
 	synctest.Test(t, func(t *testing.T) {
 		server := openHost(t, "10.0.0.1/24", "")
-		client := openHost(t, "10.0.0.2/24", "drop=10%,delay=20ms,rate=1gbit")
+		client := openHost(t, "10.0.0.2/24", faults)
 		served := make(chan error)
 		go func() { served <- serve(t.Context(), server.Net(), slog.New(slog.DiscardHandler)) }()
 		t.Cleanup(func() { // t.Context() is canceled by then, as by SIGTERM
