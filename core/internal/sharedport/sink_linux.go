@@ -227,6 +227,12 @@ func (s *sink) keepOthersOut(socket int) error {
 	if err == nil {
 		err = bindGuard(s.guard, socket)
 	}
+	if err == nil {
+		err = moveTo(s.index, s.guard)
+	}
+	if err == nil {
+		err = checkAllBinds(socket) // another worker may have bound while the guard had SO_REUSEADDR
+	}
 	return errors.Join(err, moveTo(home, socket, s.fd, s.guard))
 }
 
@@ -241,8 +247,9 @@ func bindGuard(guard, socket int) error {
 	return errors.Join(err, reuseAddr(0))
 }
 
-// checkAllBinds makes a guard effective again after a listen with SO_REUSEPORT. From such a listen until the next
-// bind without the option, the kernel lets further sockets with the option in without looking for conflicts.
+// checkAllBinds makes a guard effective again after a bind or a listen with SO_REUSEPORT. From such a
+// call until the next bind without the option, the kernel lets further sockets with the option in
+// without looking for conflicts. No socket of the port may be on the loopback interface.
 func checkAllBinds(socket int) error {
 	fd, err := openLike(socket)
 	if err != nil {

@@ -2,12 +2,14 @@ package split_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"log/slog"
 	"net"
 	"runtime"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -100,6 +102,43 @@ var reusePort = net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) (
 func testReusePortIsKeptOut(t *testing.T, p pod) {
 	listen(t, p.open(t), ":80")
 	wantKeptOut(t)
+}
+
+// That also holds if a worker that starts at the same time binds the port while the host takes it.
+func testBindDuringListen(t *testing.T, p pod) {
+	host := p.open(t)
+	var worker sync.WaitGroup
+	defer worker.Wait()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	worker.Go(func() {
+		for ctx.Err() == nil {
+			if err := bindAsWorker(80); err != nil && !errors.Is(err, syscall.EADDRINUSE) {
+				t.Error(err)
+				return
+			}
+		}
+	})
+	for range 200 {
+		ln := listen(t, host, ":80")
+		wantKeptOut(t)
+		check(t, ln.Close())
+	}
+}
+
+// bindAsWorker binds a socket with the options of a host that shares its port, and closes it.
+func bindAsWorker(port int) error {
+	fd, err := unix.Socket(unix.AF_INET6, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	for _, option := range []int{unix.SO_REUSEADDR, unix.SO_REUSEPORT} {
+		if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, option, 1); err != nil {
+			return err
+		}
+	}
+	return unix.Bind(fd, &unix.SockaddrInet6{Port: port})
 }
 
 // The host takes each of many ports, although it updates the filters for several at once.

@@ -60,6 +60,10 @@ func TestPod(t *testing.T) {
 			inside, node, other := newPod(t)
 			cmd := inside.Command("setpriv", "--bounding-set="+variant.capabilities, os.Args[0], "-test.run=^TestPod$",
 				"-test.v", fmt.Sprint("-ringtail.long=", testenv.Long()))
+			if deadline, ok := t.Deadline(); ok {
+				// A child that hangs must time out first, so that its output and its stacks are shown.
+				cmd.Args = append(cmd.Args, fmt.Sprint("-test.timeout=", time.Until(deadline)*9/10))
+			}
 			cmd.Env = append(os.Environ(), fmt.Sprint(podVariable, "=", node.Path(), " ", other.Path(), " ", variant.spec, " ", variant.cores))
 			out, err := cmd.CombinedOutput()
 			t.Logf("%s", out)

@@ -56,7 +56,11 @@ func listenOn(t *testing.T, host *ringtail.Host, socket string, options ...api.O
 func wantKeptOut(t *testing.T) {
 	t.Helper()
 	for _, addr := range []string{":80", pod4 + ":80"} {
-		if _, err := reusePort.Listen(t.Context(), "tcp", addr); !errors.Is(err, syscall.EADDRINUSE) {
+		ln, err := reusePort.Listen(t.Context(), "tcp", addr)
+		if err == nil {
+			ln.Close() // it would take the clients of later tests
+		}
+		if !errors.Is(err, syscall.EADDRINUSE) {
 			t.Errorf("a listener of the kernel on %s: got %v, want EADDRINUSE", addr, err)
 		}
 	}

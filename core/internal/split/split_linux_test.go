@@ -45,6 +45,7 @@ var podTests = []struct {
 	{"LimitCoversKernel", testLimitCoversKernel},
 	{"GateCannotOpen", testGateCannotOpen},
 	{"ReusePortIsKeptOut", testReusePortIsKeptOut},
+	{"BindDuringListen", testBindDuringListen},
 	{"OtherUserOnOneInterface", testOtherUserOnOneInterface},
 	{"Conformance", testConformance},
 	{"RestartsWhileTracked", testRestartsWhileTracked}, // the last, because the kernel keeps its entries
