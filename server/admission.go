@@ -62,6 +62,13 @@ type admission struct {
 	usualSize int
 }
 
+// A grant is what admission allows one connection beyond the usual.
+type grant struct {
+	promised   int  // its part of admission.promised
+	isFinisher bool // see admission.finishers
+	wasShort   bool // the last response was short, so the next one needs only shortReserve
+}
+
 func newAdmission(share, maxRequestBytes int) admission {
 	longest := min(maxRequestBytes, share/2)
 	largestBuffer := bufferSize(longest + maxRecord + shortBytes)
@@ -126,7 +133,7 @@ func (c *Conn) admitWrite() bool {
 	own, reserve := &a.newWrites, a.reserve
 	if c.job != nil || c.in.account == longRequests {
 		own, reserve = &a.begunWrites, a.begunReserve()
-	} else if c.wasShort {
+	} else if c.grant.wasShort {
 		own, reserve = &a.shortWrites, a.shortReserve()
 	}
 	if (own.isEmpty() || a.resumed == c) && c.loop.memory.hasReserve(reserve) {

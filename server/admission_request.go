@@ -9,7 +9,7 @@ const maxRecord = 16 << 10
 // and advances when its turn has come.
 func (c *Conn) admitPop() int {
 	size := shortBytes
-	if c.bulkPops > 0 && !c.loop.isShortOfMemory() {
+	if c.rx.bulkPops > 0 && !c.loop.isShortOfMemory() {
 		size = bulkBytes - min(c.in.len(), shortBytes)
 	}
 	if c.in.len() < shortBytes {
@@ -51,16 +51,16 @@ func (c *Conn) inputGrowth() int { return c.inputSize() - c.in.counted() }
 // claim returns how much more of the pool the long request needs, and whether the pool has that.
 func (c *Conn) claim() (n int, isFree bool) {
 	a, m := &c.loop.admission, &c.loop.memory
-	if c.inputGrowth() <= c.promised {
+	if c.inputGrowth() <= c.grant.promised {
 		return 0, true
 	}
 	usual := bufferSize(min(a.usualSize, a.pool/4) + 1)
-	n = max(c.inputSize(), usual) - c.in.counted() - c.promised
+	n = max(c.inputSize(), usual) - c.in.counted() - c.grant.promised
 	return n, m.used[longRequests]+a.promised+n <= a.pool
 }
 
 func (c *Conn) addPromise(n int) {
-	c.promised += n
+	c.grant.promised += n
 	c.loop.admission.promised += n
 }
 
@@ -77,7 +77,7 @@ func (c *Conn) mayGrowInput() bool {
 	if c.in.account == longRequests {
 		reserve = min(reserve, a.begunReserve()+c.inputGrowth())
 	}
-	return m.hasReserve(reserve) && (c.isFinisher || isFree || mayFinish)
+	return m.hasReserve(reserve) && (c.grant.isFinisher || isFree || mayFinish)
 }
 
 // growInput makes room for the next pop of a request, or lets the connection wait.
@@ -94,10 +94,10 @@ func (c *Conn) growInput() bool {
 		own = &a.begunReads
 	}
 	growth := c.inputGrowth()
-	hasMemory := c.isFinisher || growth <= c.promised
+	hasMemory := c.grant.isFinisher || growth <= c.grant.promised
 	isNext := hasMemory || a.resumed == c || a.begunReads.isEmpty() && own.isEmpty()
 	if !isNext || !c.mayGrowInput() {
-		c.receiving = progress{}
+		c.rx.progress = progress{}
 		if hasMemory {
 			own.addFirst(c)
 		} else {
@@ -108,9 +108,9 @@ func (c *Conn) growInput() bool {
 	own.remove(c)
 	if n, isFree := c.claim(); isFree {
 		c.addPromise(n - growth)
-	} else if !c.isFinisher {
-		c.addPromise(-c.promised)
-		c.isFinisher = true
+	} else if !c.grant.isFinisher {
+		c.addPromise(-c.grant.promised)
+		c.grant.isFinisher = true
 		a.finishers--
 	}
 	if !c.fits(growth) {
@@ -127,9 +127,9 @@ func (c *Conn) endRequest() {
 	if c.in.account == longRequests {
 		a.usualSize += (c.in.len() - a.usualSize) / 4
 	}
-	c.addPromise(-c.promised)
-	if c.isFinisher {
-		c.isFinisher = false
+	c.addPromise(-c.grant.promised)
+	if c.grant.isFinisher {
+		c.grant.isFinisher = false
 		a.finishers++
 	}
 }

@@ -7,6 +7,53 @@ import (
 
 // This file moves a connection's bytes: it starts the pops and the pushes, and handles their results.
 
+// A receiver tracks the pops of a connection.
+type receiver struct {
+	count     uint32 // of the popped bytes
+	progress  progress
+	bulkPops  uint8 // how many more pops belong to a bulk transfer
+	isPopping bool
+	hasEOF    bool
+}
+
+// add counts n popped bytes, which follow so many buffered bytes.
+func (r *receiver) add(n, buffered int) {
+	r.count += uint32(n)
+	if buffered+n >= shortBytes {
+		r.bulkPops = 3 // a bulk transfer has some short pops too
+	} else if r.bulkPops > 0 {
+		r.bulkPops--
+	}
+}
+
+// A sender tracks the pushes of a connection, and their delivery.
+type sender struct {
+	count          uint32 // of the pushed bytes
+	acked          uint32 // at the last call of updateAcked
+	progress       progress
+	isPushing      bool
+	mayHaveUnacked bool
+}
+
+func (s *sender) beginPush() {
+	s.isPushing = true
+	s.mayHaveUnacked = true
+}
+
+func (s *sender) endPush(n int) {
+	s.isPushing = false
+	s.count += uint32(n)
+	s.progress = progress{}
+}
+
+// updateAcked reports whether the client has acknowledged any byte since the last call.
+func (s *sender) updateAcked(info api.TCPInfo) bool {
+	before := s.acked
+	s.acked = uint32(info.BytesAcked)
+	s.mayHaveUnacked = s.isPushing || info.BytesUnsent+info.BytesUnacked > 0
+	return s.acked != before
+}
+
 func (c *Conn) handle(done *api.Completion) {
 	if c.phase == closed { // a close that has failed does not wait for the other ops
 		done.SGA.Free()
@@ -15,7 +62,7 @@ func (c *Conn) handle(done *api.Completion) {
 	switch done.Op {
 	case api.OpPop:
 		// Many clients reset a connection once they have read the last response.
-		if c.isShut && done.Err != nil && (!c.isDelivering || c.hasAckedAll()) {
+		if c.closure.isShut && done.Err != nil && (!c.closure.isDelivering || c.hasAckedAll()) {
 			done.EOF, done.Err = true, nil
 		}
 		c.popDone(done)
@@ -36,8 +83,8 @@ func (c *Conn) handle(done *api.Completion) {
 }
 
 func (c *Conn) popDone(done *api.Completion) {
-	c.isPopping = false
-	c.hasEOF = c.hasEOF || done.EOF
+	c.rx.isPopping = false
+	c.rx.hasEOF = c.rx.hasEOF || done.EOF
 	isKept := false
 	for _, seg := range done.SGA.Segs {
 		isKept = c.receive(seg) || isKept
@@ -51,17 +98,12 @@ func (c *Conn) popDone(done *api.Completion) {
 
 // receive takes popped bytes. It reports whether a new job refers to them.
 func (c *Conn) receive(p []byte) (isKept bool) {
-	c.received += uint32(len(p))
-	if c.in.len()+len(p) >= shortBytes {
-		c.bulkPops = 3 // a bulk transfer has some short pops too
-	} else if c.bulkPops > 0 {
-		c.bulkPops--
-	}
+	c.rx.add(len(p), c.in.len())
 	switch {
 	case c.phase >= ending:
 	case c.tls != nil && c.phase != handshaking:
 		c.decrypt(p)
-	case c.in.len() == 0 && !c.isWoken && c.admitCall():
+	case c.in.len() == 0 && !c.dispatch.isWoken && c.admitCall():
 		// This is the usual case, in which the handler reads the bytes in place.
 		if n := c.serve(p); n < len(p) && c.phase == serving {
 			c.loop.memory.append(&c.in, p[n:], lastReads)
@@ -80,7 +122,7 @@ func (c *Conn) receive(p []byte) (isKept bool) {
 // addInput may move the buffered bytes. A job refers to them only while no pop is pending.
 func (c *Conn) addInput(p []byte) {
 	c.loop.memory.append(&c.in, p, c.in.account)
-	c.isStarved = false
+	c.dispatch.isStarved = false
 }
 
 // advance does whatever has become possible. It may be called while c has its state. direct.go skips
@@ -97,11 +139,11 @@ func (c *Conn) advance() {
 	default:
 		c.callService()
 	}
-	if !c.isPushing && c.phase < closing {
+	if !c.tx.isPushing && c.phase < closing {
 		c.push()
 	}
 	switch {
-	case c.phase < ending && !c.isPopping && !c.hasEOF && c.needsInput():
+	case c.phase < ending && !c.rx.isPopping && !c.rx.hasEOF && c.needsInput():
 		c.pop()
 	case c.hasWrittenAll():
 		c.closeWhenSent()
@@ -114,13 +156,13 @@ func (c *Conn) needsInput() bool {
 	if c.phase == handshaking {
 		return c.in.len() < shortBytes
 	}
-	return c.in.len() == 0 || c.isStarved
+	return c.in.len() == 0 || c.dispatch.isStarved
 }
 
 func (c *Conn) pop() {
 	n := c.admitPop()
-	c.isPopping = n > 0
-	if n == shortBytes && c.stream != nil {
+	c.rx.isPopping = n > 0
+	if n == shortBytes && c.direct.stream != nil {
 		c.request(callPop)
 	} else if n > 0 {
 		c.submitPop(n)
@@ -146,9 +188,8 @@ func (c *Conn) push() {
 		c.loop.memory.release(&c.out.first) // a panic may have left an empty buffer
 		return
 	}
-	c.isPushing = true
-	c.mayHaveUnacked = true
-	if c.stream != nil {
+	c.tx.beginPush()
+	if c.direct.stream != nil {
 		c.request(callPush)
 	} else {
 		c.submitPush()
@@ -164,9 +205,7 @@ func (c *Conn) submitPush() {
 }
 
 func (c *Conn) pushDone(n int) {
-	c.isPushing = false
-	c.sent += uint32(n)
-	c.sending = progress{}
+	c.tx.endPush(n)
 	if c.tls != nil {
 		c.loop.memory.drop(&c.tls.out, n)
 	} else {

@@ -26,10 +26,18 @@ const (
 	stopLingerTime = 2 * time.Second
 )
 
+// A closure records why a connection ends, and how far its orderly close has come.
+type closure struct {
+	err          error // for OnClose
+	reason       served.Reason
+	isShut       bool // the FIN is sent or requested; see closeWhenSent
+	isDelivering bool // a sweep after the FIN has found unacknowledged responses
+}
+
 // linger returns how long the close waits for the client's close.
 func (c *Conn) linger() time.Duration {
 	switch {
-	case c.hasEOF || c.reason == served.Idle:
+	case c.rx.hasEOF || c.closure.reason == served.Idle:
 		return 0
 	case c.loop.isStopping:
 		return stopLingerTime
@@ -53,32 +61,32 @@ func (c *Conn) closeWhenSent() {
 	c.endRequest()
 	c.loop.memory.release(&c.in)
 	linger := c.linger()
-	if linger == 0 || c.loop.isStopping && !c.isPushing && !c.hasUnacked() {
-		if !c.isPushing {
+	if linger == 0 || c.loop.isStopping && !c.tx.isPushing && !c.hasUnacked() {
+		if !c.tx.isPushing {
 			c.close(linger)
 		}
 		return
 	}
-	if !c.isShut && (!c.isPushing || c.hasRequestedLastPush()) {
+	if !c.closure.isShut && (!c.tx.isPushing || c.hasRequestedLastPush()) {
 		c.setShut(true)
-		if c.stream != nil {
+		if c.direct.stream != nil {
 			c.request(callShut)
 		} else {
 			c.shutdown()
 		}
 	}
-	if c.isShut && !c.isPopping {
+	if c.closure.isShut && !c.rx.isPopping {
 		c.pop()
 	}
 }
 
 func (c *Conn) setShut(isShut bool) {
-	if isShut && !c.isShut {
+	if isShut && !c.closure.isShut {
 		c.loop.lingering++
-	} else if c.isShut && !isShut {
+	} else if c.closure.isShut && !isShut {
 		c.loop.lingering--
 	}
-	c.isShut = isShut
+	c.closure.isShut = isShut
 }
 
 // shutdown sends the FIN through the queue API. No push may be in the loop's batch.
@@ -88,14 +96,14 @@ func (c *Conn) shutdown() {
 
 // closeIfDelivered is the visit of a sweep after the FIN.
 func (c *Conn) closeIfDelivered() {
-	c.isDelivering = c.hasUnacked()
-	if !c.isDelivering {
+	c.closure.isDelivering = c.hasUnacked()
+	if !c.closure.isDelivering {
 		c.close(c.linger())
 	}
 }
 
 func (c *Conn) hasRequestedLastPush() bool {
-	return c.calls&callPush != 0 && c.out.later == nil && (c.tls == nil || c.tls.hasSentEOF)
+	return c.direct.calls&callPush != 0 && c.out.later == nil && (c.tls == nil || c.tls.hasSentEOF)
 }
 
 // end closes the connection once its responses have been sent. The first error decides what OnClose
@@ -107,8 +115,8 @@ func (c *Conn) end(reason served.Reason, cause error) {
 	if cause == io.EOF {
 		cause = nil
 	}
-	if c.phase < ending || c.err == nil && cause != nil {
-		c.reason, c.err = reason, cause
+	if c.phase < ending || c.closure.err == nil && cause != nil {
+		c.closure.reason, c.closure.err = reason, cause
 	}
 	c.phase = ending
 }
@@ -124,7 +132,7 @@ func (c *Conn) endByService(cause error) {
 
 // isBusy reports whether a close would cut off a job or a response.
 func (c *Conn) isBusy() bool {
-	if c.job != nil || c.isPushing {
+	if c.job != nil || c.tx.isPushing {
 		return true
 	}
 	return c.phase < closing && (c.loop.admission.isWaiting(c) || c.hasUnacked())
@@ -137,10 +145,11 @@ func (c *Conn) abort(reason served.Reason, cause error) {
 	if c.phase >= closing {
 		return
 	}
-	if c.err != nil && cause != io.EOF && !errors.Is(c.err, cause) && (c.isBusy() || c.out.len() > 0) {
-		c.err = fmt.Errorf("%w; then %w", c.err, cause)
+	earlier := c.closure.err
+	if earlier != nil && cause != io.EOF && !errors.Is(earlier, cause) && (c.isBusy() || c.out.len() > 0) {
+		c.closure.err = fmt.Errorf("%w; then %w", earlier, cause)
 	}
-	if c.phase != handshaking || c.isPushing { // otherwise no response could look complete
+	if c.phase != handshaking || c.tx.isPushing { // otherwise no response could look complete
 		_ = c.loop.lib.SetOption(c.qd, api.Linger(0)) // fails only if the connection has failed
 	}
 	c.closeNow(reason, cause)
@@ -161,7 +170,7 @@ func (c *Conn) closeNow(reason served.Reason, cause error) {
 
 func (c *Conn) close(timeout time.Duration) {
 	c.phase = closing
-	c.stream = nil // the host may reuse it
+	c.direct.stream = nil // the host may reuse it
 	c.setShut(false)
 	c.loop.submit(api.OpClose, c.qd, timeout)
 	c.abandonMemory()
@@ -182,13 +191,13 @@ func (c *Conn) finish() {
 	c.ignoresWake.Store(true)
 	c.ignoresAbort.Store(true)
 	if c.listener.tls == nil || c.tls != nil && c.tls.isEstablished {
-		l.counters.Closes[c.reason].Add(1)
-		l.service.log.closed(c.remote, c.reason, c.err)
-	} else if c.err != nil {
+		l.counters.Closes[c.closure.reason].Add(1)
+		l.service.log.closed(c.remote, c.closure.reason, c.closure.err)
+	} else if c.closure.err != nil {
 		l.counters.FailedHandshakes.Add(1)
-		l.service.log.handshakeFailed(c.remote, c.err)
+		l.service.log.handshakeFailed(c.remote, c.closure.err)
 	}
-	if c.wasOpened {
+	if c.dispatch.wasOpened {
 		c.callOnClose()
 	}
 	c.releaseState()

@@ -22,6 +22,13 @@ type directCalls struct {
 	arrived []arrival     // guarded by core
 }
 
+// A directConn holds the direct calls of one connection.
+type directConn struct {
+	stream   direct.LoopStream // nil if all calls go through the queue API
+	calls    calls             // requested for the next batch
+	declined calls             // by the core, in the last batch
+}
+
 // An arrival is the result of a direct pop. If it has neither data nor EOF, the pop needs an op.
 // Each element of a list of arrivals owns its memory, which the next arrival in that place reuses.
 type arrival struct {
@@ -63,10 +70,10 @@ func (d *directCalls) adopt(stream direct.LoopStream) direct.LoopStream {
 
 // request adds a direct call to the next batch.
 func (c *Conn) request(call calls) {
-	if d := &c.loop.direct; c.calls == 0 {
+	if d := &c.loop.direct; c.direct.calls == 0 {
 		d.callers = append(d.callers, c)
 	}
-	c.calls |= call
+	c.direct.calls |= call
 }
 
 // executeCalls executes the requested calls with one doorbell, and handles their results.
@@ -93,17 +100,18 @@ func (d *directCalls) executeLocked(conns []*Conn) {
 	defer d.core.ExitOnPanic()
 	for _, c := range conns {
 		if c.phase < closing {
-			c.declined = c.execute(when)
+			c.direct.declined = c.execute(when)
 		}
 	}
 	d.core.Unlock()
 }
 
 func (c *Conn) execute(when direct.When) (declined calls) {
-	if sends := c.calls &^ callPop; sends != 0 && !c.stream.SendHeld(c.nextPush(), sends&callShut != 0, when) {
+	stream, sends := c.direct.stream, c.direct.calls&^callPop
+	if sends != 0 && !stream.SendHeld(c.nextPush(), sends&callShut != 0, when) {
 		declined = sends
 	}
-	if c.calls&callPop != 0 && !c.stream.AwaitHeld((*reader)(c)) {
+	if c.direct.calls&callPop != 0 && !stream.AwaitHeld((*reader)(c)) {
 		declined |= callPop
 	}
 	return declined
@@ -113,15 +121,15 @@ func (c *Conn) callsDone() {
 	if c.phase >= closing {
 		return
 	}
-	done := c.calls &^ c.declined
-	c.calls = 0
-	if c.declined&callPush != 0 {
+	done := c.direct.calls &^ c.direct.declined
+	c.direct.calls = 0
+	if c.direct.declined&callPush != 0 {
 		c.submitPush()
 	}
-	if c.declined&callPop != 0 {
+	if c.direct.declined&callPop != 0 {
 		c.submitPop(shortBytes)
 	}
-	switch c.declined & (callPush | callShut) {
+	switch c.direct.declined & (callPush | callShut) {
 	case callShut:
 		c.shutdown()
 	case callPush | callShut:
@@ -130,7 +138,7 @@ func (c *Conn) callsDone() {
 	if done&callPush != 0 {
 		c.pushDone(len(c.nextPush()))
 	}
-	if !c.isPlain() || !c.isPopping || c.out.first.data != nil {
+	if !c.isPlain() || !c.rx.isPopping || c.out.first.data != nil {
 		c.advance()
 	}
 }
@@ -138,7 +146,7 @@ func (c *Conn) callsDone() {
 // isPlain reports the usual case, in which a connection has nothing to do but to push and to pop.
 func (c *Conn) isPlain() bool {
 	return c.phase == serving && c.in.data == nil && c.job == nil && c.tls == nil &&
-		!c.isWoken && !c.hasEOF && !c.loop.isStopping
+		!c.dispatch.isWoken && !c.rx.hasEOF && !c.loop.isStopping
 }
 
 // handleArrivals handles the results of the direct pops.
@@ -172,7 +180,7 @@ func (d *directCalls) takeArrivals() {
 
 // addLaterSegments lets the handler read a request of a few segments in place. The core is locked.
 func (a *arrival) addLaterSegments() {
-	stream, had := a.conn.stream, len(a.data)
+	stream, had := a.conn.direct.stream, len(a.data)
 	if n := min(stream.UnreadHeld(), shortBytes-had); n > 0 {
 		a.data = slices.Grow(a.data, n)[:had+n]
 		stream.ReadHeld(a.data[had:])
@@ -189,15 +197,15 @@ func (a *arrival) handle() {
 		c.submitPop(shortBytes)
 		return
 	}
-	c.isPopping = false
+	c.rx.isPopping = false
 	if a.isEOF {
-		c.hasEOF = true
+		c.rx.hasEOF = true
 	} else if isKept := c.receive(a.data); isKept {
 		a.data = nil // the memory stays with the job
 	}
 	c.loop.memory.poison(a.data)
-	if c.isPlain() && c.out.len() > 0 && !c.isPushing && c.bulkPops == 0 { // as advance would do
-		c.isPushing, c.mayHaveUnacked, c.isPopping = true, true, true
+	if c.isPlain() && c.out.len() > 0 && !c.tx.isPushing && c.rx.bulkPops == 0 { // as advance would do
+		c.tx.isPushing, c.tx.mayHaveUnacked, c.rx.isPopping = true, true, true
 		c.request(callPush | callPop)
 		return
 	}

@@ -26,6 +26,15 @@ var (
 	errGoexit   = errors.New("a function of the service has called runtime.Goexit")
 )
 
+// A dispatch records which functions of the service are due on a connection.
+type dispatch struct {
+	wasOpened     bool // OnClose is due at the end
+	isStarved     bool // Handler has seen all buffered bytes, and needs more
+	isYielding    bool // Handler waits for its turn in loop.yielded
+	isWoken       bool // OnWake is due
+	wakeGoesFirst bool // Handler was called more recently than OnWake
+}
+
 // Write adds a copy of p to the responses, which are sent after the calling function has returned.
 // It never blocks. If the responses do not fit into MaxBufferedBytes, it closes the connection and
 // fails. The copy counts towards that limit until TCP has taken it. [Conn.Go] buffers at most 64 KiB
@@ -66,7 +75,7 @@ func (c *Conn) checkCaller(method string) {
 }
 
 // failure returns the error for a write to a connection that is closing.
-func (c *Conn) failure() error { return cmp.Or(c.err, net.ErrClosed) }
+func (c *Conn) failure() error { return cmp.Or(c.closure.err, net.ErrClosed) }
 
 // callService makes the calls that are due on a connection without a job.
 func (c *Conn) callService() {
@@ -74,13 +83,13 @@ func (c *Conn) callService() {
 		c.open()
 	}
 	// Requests and wakes take turns, because either may use up the output or begin a job.
-	if c.isWoken && c.wakeGoesFirst && !c.isOver() && c.admitCall() {
+	if c.dispatch.isWoken && c.dispatch.wakeGoesFirst && !c.isOver() && c.admitCall() {
 		c.callOnWake(false)
 	}
-	if !c.needsInput() && !c.isYielding && c.admitCall() {
+	if !c.needsInput() && !c.dispatch.isYielding && c.admitCall() {
 		c.serveBuffered()
 	}
-	if c.isWoken && !c.isOver() && c.admitCall() {
+	if c.dispatch.isWoken && !c.isOver() && c.admitCall() {
 		c.callOnWake(false)
 	}
 	if c.isOver() && c.job == nil {
@@ -90,12 +99,12 @@ func (c *Conn) callService() {
 
 // isOver reports whether no further request will be handled.
 func (c *Conn) isOver() bool {
-	return c.loop.isStopping || c.hasEOF && c.needsInput() && c.phase == serving
+	return c.loop.isStopping || c.rx.hasEOF && c.needsInput() && c.phase == serving
 }
 
 // mayCall reports whether the connection is ready for the next call of the service.
 func (c *Conn) mayCall() bool {
-	return c.phase == serving && c.job == nil && !c.isPushing && c.out.later == nil && c.out.len() < enoughOutput
+	return c.phase == serving && c.job == nil && !c.tx.isPushing && c.out.later == nil && c.out.len() < enoughOutput
 }
 
 // admitCall is mayCall, and also asks for the memory for the call's writes.
@@ -106,18 +115,18 @@ func (c *Conn) admitCall() bool { return c.mayCall() && c.admitWrite() }
 func (c *Conn) serve(in []byte) (consumed int) {
 	l := c.loop
 	limit := l.service.maxRequestBytes
-	c.isStarved = false
-	c.wakeGoesFirst = true
+	c.dispatch.isStarved = false
+	c.dispatch.wakeGoesFirst = true
 	for calls := 0; consumed < len(in) && c.mayCall() && !l.isStopping; calls++ {
 		if calls == requestsPerTurn {
-			c.isYielding = true
+			c.dispatch.isYielding = true
 			l.yielded.Push(c)
 			break
 		}
 		end := consumed + min(len(in)-consumed, limit)
 		n := c.call(l.service.handler, in[consumed:end:end])
 		if n == 0 {
-			c.isStarved = true
+			c.dispatch.isStarved = true
 			if end-consumed == limit && c.phase == serving {
 				c.end(served.TooLarge, errTooLarge)
 			}
@@ -125,8 +134,8 @@ func (c *Conn) serve(in []byte) (consumed int) {
 		}
 		consumed += n
 		c.idleSweeps = 0
-		c.receiving = progress{}
-		c.wasShort = c.out.len() <= shortBytes && c.job == nil
+		c.rx.progress = progress{}
+		c.grant.wasShort = c.out.len() <= shortBytes && c.job == nil
 	}
 	return consumed
 }
@@ -154,7 +163,7 @@ func (c *Conn) open() {
 		return
 	}
 	c.phase = serving
-	c.wasOpened = true
+	c.dispatch.wasOpened = true
 	if onOpen != nil {
 		c.call(func(c *Conn, _ []byte) (int, error) { return 0, onOpen(c) }, nil)
 	}
@@ -193,7 +202,7 @@ func (c *Conn) call(f func(*Conn, []byte) (int, error), in []byte) int {
 func (c *Conn) callOnClose() {
 	if onClose := c.loop.service.onClose; onClose != nil {
 		defer func() { _ = c.panicked(recover()) }()
-		onClose(c, c.err)
+		onClose(c, c.closure.err)
 	}
 }
 

@@ -94,7 +94,7 @@ func (l *loop) handleListener(ln *listener, done *api.Completion) {
 	case done.Op != api.OpAccept:
 	case done.Err == nil:
 		c := l.add(ln, done.New, done.To, done.From)
-		c.stream = l.direct.adopt(friend.Of(l.lib.Net()).Adopt(c.qd, c))
+		c.direct.stream = l.direct.adopt(friend.Of(l.lib.Net()).Adopt(c.qd, c))
 		c.begin()
 	case l.isStopping:
 	case errors.Is(done.Err, syscall.ECANCELED): // by the host's Shutdown or Close

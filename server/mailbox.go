@@ -90,7 +90,7 @@ func (m *mailbox) runWakes() {
 	m.mu.Unlock()
 	for _, c := range woken {
 		if c.phase < closing {
-			c.isWoken = true
+			c.dispatch.isWoken = true
 			c.advance()
 		}
 	}

@@ -53,29 +53,29 @@ func (c *Conn) awaitsBytes() bool {
 	if c.phase == handshaking && c.job != nil {
 		return c.job.try != nil
 	}
-	return c.isStarved && c.in.len() > 0 && c.isPopping && !c.isPushing && c.job == nil
+	return c.dispatch.isStarved && c.in.len() > 0 && c.rx.isPopping && !c.tx.isPushing && c.job == nil
 }
 
 func (c *Conn) isStalled() bool {
-	return c.sending.isStalled() || c.receiving.isStalled() && c.awaitsBytes()
+	return c.tx.progress.isStalled() || c.rx.progress.isStalled() && c.awaitsBytes()
 }
 
 // checkStall is the visit of the sweep for stalled clients.
 func (c *Conn) checkStall() {
 	switch {
-	case c.isShut && !c.isPushing:
+	case c.closure.isShut && !c.tx.isPushing:
 		c.closeIfDelivered()
 		return
-	case c.isPushing:
-		c.sending.check(uint32(c.tcpInfo().BytesAcked))
-	case !c.isPopping && c.tcpInfo().State == "CLOSED": // no completion would report that
+	case c.tx.isPushing:
+		c.tx.progress.check(uint32(c.tcpInfo().BytesAcked))
+	case !c.rx.isPopping && c.tcpInfo().State == "CLOSED": // no completion would report that
 		c.closeNow(served.Network, errGone)
 		return
 	}
 	if c.awaitsBytes() {
-		c.receiving.check(c.received)
+		c.rx.progress.check(c.rx.count)
 	} else {
-		c.receiving = progress{}
+		c.rx.progress = progress{}
 	}
 	stalled := &c.loop.admission.stalled
 	if c.phase == handshaking && c.job != nil {
@@ -93,17 +93,33 @@ func (c *Conn) checkStall() {
 
 // checkIdle is the visit of the sweep for idle connections.
 func (c *Conn) checkIdle() {
-	c.idleSweeps++
-	switch {
-	case c.phase == handshaking, !c.isPushing && (c.job != nil || c.loop.admission.isWaiting(c)):
+	if !c.mayBeIdle() {
 		c.idleSweeps = 0
-	case c.idleSweeps == 1: // a busy connection costs no query
-	case c.hasDelivered():
+		return
+	}
+	c.idleSweeps++
+	if c.idleSweeps > 1 && c.hasDelivered() { // a busy connection costs no query
 		c.idleSweeps = 1
-	case c.idleSweeps <= idleSweeps:
-	case c.isPushing || c.hasUnacked():
+	}
+	if c.idleSweeps > idleSweeps {
+		c.closeIdle()
+	}
+}
+
+// mayBeIdle reports whether the time counts towards IdleTimeout. A handshake has its own timeout,
+// and the client is not to blame for a wait for a job or for memory.
+func (c *Conn) mayBeIdle() bool {
+	if c.phase == handshaking {
+		return false
+	}
+	return c.tx.isPushing || c.job == nil && !c.loop.admission.isWaiting(c)
+}
+
+func (c *Conn) closeIdle() {
+	switch {
+	case c.tx.isPushing || c.hasUnacked():
 		c.abort(served.Idle, errIdle)
-	case c.isShut: // its responses have arrived
+	case c.closure.isShut: // its responses have arrived
 		c.close(c.linger())
 	default:
 		c.end(served.Idle, errIdle)
@@ -113,20 +129,14 @@ func (c *Conn) checkIdle() {
 
 // hasDelivered reports whether the client has acknowledged any byte since the last call.
 func (c *Conn) hasDelivered() bool {
-	if !c.mayHaveUnacked {
-		return false
-	}
-	info, before := c.tcpInfo(), c.acked
-	c.acked = uint32(info.BytesAcked)
-	c.mayHaveUnacked = c.isPushing || info.BytesUnsent+info.BytesUnacked > 0
-	return c.acked != before
+	return c.tx.mayHaveUnacked && c.tx.updateAcked(c.tcpInfo())
 }
 
 // hasUnacked reports whether TCP holds bytes of a response that the client has not acknowledged.
 // The messages of TLS itself do not count, so that a client that has vanished does not delay a
 // stop.
 func (c *Conn) hasUnacked() bool {
-	if !c.wasOpened || !c.mayHaveUnacked {
+	if !c.dispatch.wasOpened || !c.tx.mayHaveUnacked {
 		return false
 	}
 	info := c.tcpInfo()
@@ -140,7 +150,7 @@ func (c *Conn) hasUnacked() bool {
 // hasAckedAll is the opposite of hasUnacked for a connection that has failed. TCP has then dropped its
 // buffers, and only the count of acknowledged bytes is left.
 func (c *Conn) hasAckedAll() bool {
-	sent := c.sent
+	sent := c.tx.count
 	if c.tls != nil {
 		sent -= uint32(c.tls.eofBytes)
 	}
@@ -152,7 +162,7 @@ func (c *Conn) tcpInfo() api.TCPInfo {
 	option, _ := c.loop.lib.Option(c.qd, api.TCPInfo{})
 	info, hasInfo := option.(api.TCPInfo)
 	if !hasInfo {
-		info.BytesAcked = int64(c.sent)
+		info.BytesAcked = int64(c.tx.count)
 	}
 	return info
 }

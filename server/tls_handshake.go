@@ -73,13 +73,13 @@ func (h *handshakes) beginSome() {
 }
 
 func (c *Conn) startHandshakeTimer() {
-	c.timers++
+	c.handshakeTimers++
 	c.loop.submit(api.OpTimer, c.qd, handshakeTimeout)
 }
 
 func (c *Conn) handshakeTimerDone() {
-	c.timers--
-	if c.phase == handshaking && c.timers == 0 && !c.loop.handshakes.waiting.has(c) {
+	c.handshakeTimers--
+	if c.phase == handshaking && c.handshakeTimers == 0 && !c.loop.handshakes.waiting.has(c) {
 		c.abort(served.Idle, errHandshakeTimeout)
 	}
 }
@@ -88,14 +88,14 @@ func (c *Conn) handshakeTimerDone() {
 func (c *Conn) advanceHandshake() {
 	h := &c.loop.handshakes
 	switch {
-	case c.loop.isStopping || c.hasEOF && c.received == 0: // a health check is no failure
+	case c.loop.isStopping || c.rx.hasEOF && c.rx.count == 0: // a health check is no failure
 		c.closeNow(served.Stop, nil)
-	case c.hasEOF && (c.tls == nil || !c.tls.isAnswered): // a signature would be wasted
+	case c.rx.hasEOF && (c.tls == nil || !c.tls.isAnswered): // a signature would be wasted
 		c.abort(served.Client, io.ErrUnexpectedEOF)
 	case c.job != nil:
 		c.job.retry()
 	case isPartOfHello(c.in.bytes()): // such a client costs no goroutine
-		c.isStarved = true
+		c.dispatch.isStarved = true
 	case h.free > 0 && h.waiting.isEmpty():
 		c.beginHandshake()
 	default:
@@ -130,7 +130,7 @@ func (c *Conn) beginHandshake() {
 	c.loop.handshakes.free--
 	s := &session{wire: wire{local: *c.local, remote: c.remote}, isCounted: true}
 	c.tls = s
-	c.receiving = progress{}
+	c.rx.progress = progress{}
 	c.passInput()
 	j := &job{conn: c}
 	j.run = func(ctx context.Context, _ io.Writer) error {
@@ -184,11 +184,11 @@ func (c *Conn) exchange() bool {
 	if out := s.wire.out; len(out) > 0 {
 		s.wire.out = nil
 		s.isAnswered = s.isAnswered || !isHelloRetryRequest(out)
-		c.receiving = progress{}
+		c.rx.progress = progress{}
 		c.loop.memory.append(&s.out, out, lastReads)
 	}
 	c.passInput()
-	return len(s.wire.in) > 0 || c.hasEOF
+	return len(s.wire.in) > 0 || c.rx.hasEOF
 }
 
 // passInput moves the received bytes to the wire.
@@ -196,7 +196,7 @@ func (c *Conn) passInput() {
 	s, h := c.tls, &c.loop.handshakes
 	s.wire.in = append(s.wire.in, c.in.bytes()...)
 	c.loop.memory.release(&c.in)
-	growth := int(c.received) - usualHandshakeBytes - s.extraBytes
+	growth := int(c.rx.count) - usualHandshakeBytes - s.extraBytes
 	if growth <= 0 || !s.isCounted {
 		return
 	}

@@ -40,12 +40,12 @@ func (c *Conn) Abort(cause error) {
 // callOnWake may be called once admitCall has allowed it.
 func (c *Conn) callOnWake(isLast bool) {
 	if !isLast { // the last call may come while the connection is in the mailbox
-		c.isWoken = false
+		c.dispatch.isWoken = false
 		c.ignoresWake.Swap(false) // unlike Store, it sees what the ignored callers have written
 	}
-	c.wakeGoesFirst = false
+	c.dispatch.wakeGoesFirst = false
 	c.call(func(c *Conn, _ []byte) (int, error) { return 0, c.loop.service.onWake(c, isLast) }, nil)
-	c.wasShort = c.out.len() <= shortBytes && c.job == nil
+	c.grant.wasShort = c.out.len() <= shortBytes && c.job == nil
 }
 
 // endNormally ends a connection after the client's EOF or at a stop. The last call of OnWake may
