@@ -125,8 +125,7 @@ func (c *Conn) addInput(p []byte) {
 	c.dispatch.isStarved = false
 }
 
-// advance does whatever has become possible. It may be called while c has its state. direct.go skips
-// it for the usual request, so a new kind of work also belongs in isPlain.
+// advance does whatever has become possible. It may be called while c has its state.
 //
 // Responses are written only while no push is pending, and more is popped only while the buffered
 // requests are incomplete. That is the back-pressure: TCP stops a client that does not read.

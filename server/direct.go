@@ -138,15 +138,7 @@ func (c *Conn) callsDone() {
 	if done&callPush != 0 {
 		c.pushDone(len(c.nextPush()))
 	}
-	if !c.isPlain() || !c.rx.isPopping || c.out.first.data != nil {
-		c.advance()
-	}
-}
-
-// isPlain reports the usual case, in which a connection has nothing to do but to push and to pop.
-func (c *Conn) isPlain() bool {
-	return c.phase == serving && c.in.data == nil && c.job == nil && c.tls == nil &&
-		!c.dispatch.isWoken && !c.rx.hasEOF && !c.loop.isStopping
+	c.advance()
 }
 
 // handleArrivals handles the results of the direct pops.
@@ -204,11 +196,6 @@ func (a *arrival) handle() {
 		a.data = nil // the memory stays with the job
 	}
 	c.loop.memory.poison(a.data)
-	if c.isPlain() && c.out.len() > 0 && !c.tx.isPushing && c.rx.bulkPops == 0 { // as advance would do
-		c.tx.isPushing, c.tx.mayHaveUnacked, c.rx.isPopping = true, true, true
-		c.request(callPush | callPop)
-		return
-	}
 	c.advance()
 }
 
