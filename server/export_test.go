@@ -73,3 +73,9 @@ func CappedShare(hostMemory int) int { return defaultShare(hostMemory, processLi
 
 // QueueStats returns the counters of the LibOS of c's loop.
 func (c *Conn) QueueStats() api.Stats { return c.loop.lib.Stats() }
+
+// MaxAccepts is the most accept ops that a listener has.
+const MaxAccepts = maxAccepts
+
+// PendingAccepts returns the number of ops of c's listener.
+func (c *Conn) PendingAccepts() int { return c.listener.pending }

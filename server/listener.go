@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/base/friend"
+	"github.com/ringtail-net/ringtail/internal/contract/direct"
 )
 
 const (
@@ -29,6 +30,10 @@ type listener struct {
 	pending int         // accepts, pauses after failed accepts, and the close
 	conns   int
 	local   *netip.AddrPort // of the last connection
+
+	// isDirect is true if one accept op is enough, because the loop then takes the other waiting
+	// connections by direct calls.
+	isDirect bool
 }
 
 // intern returns a pointer to a copy of local, which consecutive connections to that address share.
@@ -82,7 +87,11 @@ func listenOn(lib *api.LibOS, addr netip.AddrPort, options []api.Option) (qd api
 
 // acceptIfRoom leaves the clients above the limit in the backlog.
 func (l *loop) acceptIfRoom(ln *listener) {
-	for ln.pending < min(maxAccepts, l.service.maxConns-ln.conns) {
+	ops := maxAccepts
+	if ln.isDirect {
+		ops = 1
+	}
+	for ln.pending < min(ops, l.service.maxConns-ln.conns) {
 		ln.pending++
 		l.submit(api.OpAccept, ln.qd, 0)
 	}
@@ -93,9 +102,7 @@ func (l *loop) handleListener(ln *listener, done *api.Completion) {
 	switch {
 	case done.Op != api.OpAccept:
 	case done.Err == nil:
-		c := l.add(ln, done.New, done.To, done.From)
-		c.direct.stream = l.direct.adopt(friend.Of(l.lib.Net()).Adopt(c.qd, c))
-		c.begin()
+		l.acceptDone(ln, done)
 	case l.isStopping:
 	case errors.Is(done.Err, syscall.ECANCELED): // by the host's Shutdown or Close
 		l.stop(net.ErrClosed)
@@ -106,4 +113,35 @@ func (l *loop) handleListener(ln *listener, done *api.Completion) {
 		ln.pending++
 		l.submit(api.OpTimer, ln.qd, acceptPause)
 	}
+}
+
+// acceptDone begins to serve the connection of an accept op, and the connections behind it.
+func (l *loop) acceptDone(ln *listener, done *api.Completion) {
+	first := len(l.conns)
+	c := l.add(ln, done.New, done.To, done.From)
+	c.direct.stream = l.direct.adopt(friend.Of(l.lib.Net()).Adopt(c.qd, c))
+	ln.isDirect = false
+	if c.direct.stream != nil && !l.isStopping {
+		ln.isDirect = l.acceptDirect(ln)
+	}
+	for _, c := range l.conns[first:] {
+		c.begin()
+	}
+}
+
+// acceptDirect locks the core, and adds waiting connections to l.conns. It returns false if the
+// listener takes no direct calls.
+func (l *loop) acceptDirect(ln *listener) (isDirect bool) {
+	room := min(maxAccepts, l.service.maxConns-ln.conns-ln.pending)
+	adopt := func(qd api.QD, stream direct.LoopStream, local, remote netip.AddrPort) any {
+		c := l.add(ln, qd, local, remote)
+		c.direct.stream = stream
+		return c
+	}
+	core := l.direct.core
+	core.Lock()
+	defer core.ExitOnPanic()
+	isDirect = friend.Of(l.lib.Net()).AcceptHeld(ln.qd, core, room, adopt)
+	core.Unlock()
+	return isDirect
 }

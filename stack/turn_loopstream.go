@@ -1,15 +1,20 @@
 package stack
 
 import (
+	"net/netip"
+
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/contract/direct"
 	"github.com/ringtail-net/ringtail/internal/contract/draining"
 	"github.com/ringtail-net/ringtail/stack/internal/loop"
 )
 
-// This file has the calls by which package server reads and writes.
+// This file has the calls by which package server accepts, reads and writes.
 
-var _ direct.LoopStream = (*socket)(nil)
+var (
+	_ direct.LoopListener = (*socket)(nil)
+	_ direct.LoopStream   = (*socket)(nil)
+)
 
 // A coreLock is the result of Locker.
 type coreLock struct{ *engine }
@@ -29,6 +34,15 @@ func (s *socket) Locker() direct.Locker {
 		return nil
 	}
 	return coreLock{s.e}
+}
+
+// AcceptHeld implements direct.LoopListener.
+func (s *socket) AcceptHeld(core direct.Locker) (conn direct.LoopStream, local, peer netip.AddrPort) {
+	if core != (coreLock{s.e}) || !s.mayCallDirect() {
+		return nil, local, peer
+	}
+	s.e.clock.KeepFrozen()
+	return s.acceptLocked()
 }
 
 // SendHeld implements direct.LoopStream.

@@ -1,6 +1,9 @@
 package direct
 
-import "sync"
+import (
+	"net/netip"
+	"sync"
+)
 
 // A LoopStream is a [Stream] for an event loop that keeps its own record of the pending calls, and
 // so needs no op, token or completion for them. The loop locks the core once for a batch of calls:
@@ -31,6 +34,12 @@ type LoopStream interface {
 	// AwaitHeld gives r the buffered bytes or the EOF, or else the next segment when it arrives.
 	// Filled then follows Alloc at once. Otherwise AwaitHeld does nothing and returns false.
 	AwaitHeld(r EOFReader) bool
+}
+
+// A LoopListener is a [Listener] for the event loop of a [LoopStream].
+type LoopListener interface {
+	// AcceptHeld is Accept for a caller that has locked core, which is the core of the new stream.
+	AcceptHeld(core Locker) (conn LoopStream, local, peer netip.AddrPort)
 }
 
 // A Locker is the lock of a core.
