@@ -170,9 +170,13 @@ func (c *Conn) closeNow(reason served.Reason, cause error) {
 
 func (c *Conn) close(timeout time.Duration) {
 	c.phase = closing
+	if timeout == 0 && c.mayCloseDirect() {
+		c.requestClose()
+	} else {
+		c.loop.submit(api.OpClose, c.qd, timeout)
+	}
 	c.direct.stream = nil // the host may reuse it
 	c.setShut(false)
-	c.loop.submit(api.OpClose, c.qd, timeout)
 	c.abandonMemory()
 	c.leaveHandshakes()
 }

@@ -18,6 +18,7 @@ type directCalls struct {
 	core    direct.Locker // nil until a connection has a stream
 	callers []*Conn       // the connections whose calls wait for executeCalls
 	spare   []*Conn       // the memory for the next list of callers
+	closers []*Conn       // the connections whose closes wait for executeCloses
 	taken   []arrival     // the loop is handling these
 	arrived []arrival     // guarded by core
 }
