@@ -86,11 +86,10 @@ func (a *admission) waiters() [5]*queue {
 	return [...]*queue{&a.begunWrites, &a.shortWrites, &a.newWrites, &a.begunReads, &a.newReads}
 }
 
-func (a *admission) countWaiters() (n int) {
-	for _, q := range a.waiters() {
-		n += q.len()
-	}
-	return n
+// countWaiters does not use waiters, because the loop calls it three times for each batch.
+func (a *admission) countWaiters() int {
+	return a.begunWrites.len() + a.shortWrites.len() + a.newWrites.len() +
+		a.begunReads.len() + a.newReads.len()
 }
 
 func (a *admission) hasWaiters() bool { return a.countWaiters() > 0 }
@@ -113,6 +112,9 @@ func (a *admission) isWaiting(c *Conn) bool {
 }
 
 func (a *admission) stopWaiting(c *Conn) {
+	if !a.hasWaiters() {
+		return
+	}
 	for _, q := range a.waiters() {
 		q.remove(c)
 	}

@@ -5,7 +5,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/contract/served"
 )
 
-// This file moves a connection's bytes: it starts the pops and the pushes, and handles their results.
+// This file starts the pops and the pushes of a connection, and handles their results.
 
 // A receiver tracks the pops of a connection.
 type receiver struct {
@@ -138,7 +138,10 @@ func (c *Conn) advance() {
 	default:
 		c.callService()
 	}
-	if !c.tx.isPushing && c.phase < closing {
+	if c.tls != nil && c.mayPush() {
+		c.encrypt()
+	}
+	if c.wireBuffer().len() > 0 && c.mayPush() {
 		c.push()
 	}
 	switch {
@@ -178,15 +181,10 @@ func (c *Conn) wireBuffer() *buffer {
 	return &c.out.first
 }
 
-// push sends the next bytes, if there are any.
+func (c *Conn) mayPush() bool { return !c.tx.isPushing && c.phase < closing }
+
+// push sends the bytes of wireBuffer.
 func (c *Conn) push() {
-	if c.tls != nil {
-		c.encrypt()
-	}
-	if c.wireBuffer().len() == 0 {
-		c.loop.memory.release(&c.out.first) // a panic may have left an empty buffer
-		return
-	}
 	c.tx.beginPush()
 	if c.direct.stream != nil {
 		c.request(callPush)

@@ -124,30 +124,42 @@ func (c *Conn) callsDone() {
 	}
 	done := c.direct.calls &^ c.direct.declined
 	c.direct.calls = 0
-	if c.direct.declined&callPush != 0 {
+	if c.direct.declined != 0 {
+		c.submitDeclined(c.direct.declined)
+	}
+	if done&callPush != 0 {
+		c.pushDone(len(c.nextPush()))
+		c.advance()
+	}
+}
+
+// submitDeclined repeats calls through the queue API.
+func (c *Conn) submitDeclined(declined calls) {
+	if declined&callPush != 0 {
 		c.submitPush()
 	}
-	if c.direct.declined&callPop != 0 {
+	if declined&callPop != 0 {
 		c.submitPop(shortBytes)
 	}
-	switch c.direct.declined & (callPush | callShut) {
+	switch declined & (callPush | callShut) {
 	case callShut:
 		c.shutdown()
 	case callPush | callShut:
 		c.setShut(false) // until the push has completed
 	}
-	if done&callPush != 0 {
-		c.pushDone(len(c.nextPush()))
-	}
-	c.advance()
 }
 
 // handleArrivals handles the results of the direct pops.
-func (d *directCalls) handleArrivals() {
+func (d *directCalls) handleArrivals(prefetches bool) {
 	if d.core == nil {
 		return
 	}
 	d.takeArrivals()
+	if prefetches {
+		for i := range d.taken {
+			d.taken[i].conn.prefetchState()
+		}
+	}
 	for i := range d.taken {
 		d.taken[i].handle()
 	}
@@ -163,7 +175,6 @@ func (d *directCalls) takeArrivals() {
 	d.taken, d.arrived = d.arrived, d.taken[:0]
 	for i := range d.taken {
 		a := &d.taken[i]
-		prefetch.Of(a.conn.connState).Load(hotStateBytes)
 		if len(a.data) >= minSegment && a.conn.phase < closing {
 			a.addLaterSegments()
 		}

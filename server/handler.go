@@ -104,7 +104,7 @@ func (c *Conn) isOver() bool {
 
 // mayCall reports whether the connection is ready for the next call of the service.
 func (c *Conn) mayCall() bool {
-	return c.phase == serving && c.job == nil && !c.tx.isPushing && c.out.later == nil && c.out.len() < enoughOutput
+	return c.phase == serving && c.job == nil && !c.tx.isPushing && c.out.isAtMost(enoughOutput-1)
 }
 
 // admitCall is mayCall, and also asks for the memory for the call's writes.
@@ -135,7 +135,7 @@ func (c *Conn) serve(in []byte) (consumed int) {
 		consumed += n
 		c.idleSweeps = 0
 		c.rx.progress = progress{}
-		c.grant.wasShort = c.out.len() <= shortBytes && c.job == nil
+		c.grant.wasShort = c.out.isAtMost(shortBytes) && c.job == nil
 	}
 	return consumed
 }
@@ -171,13 +171,13 @@ func (c *Conn) open() {
 
 // call calls Handler, OnOpen or OnWake, and returns how many bytes the function has consumed.
 func (c *Conn) call(f func(*Conn, []byte) (int, error), in []byte) int {
-	written := c.out.len()
+	written := c.out.first.len() // mayCall has ensured that there is no other piece
 	c.isCalling = true
 	defer func() {
 		if c.isCalling {
 			c.isCalling = false
 			c.job = nil
-			c.out.truncate(&c.loop.memory, written) // mayCall has ensured that those bytes are in one piece
+			c.out.truncate(&c.loop.memory, written)
 			c.endByService(c.panicked(recover()))
 		}
 	}()

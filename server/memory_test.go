@@ -93,3 +93,14 @@ func TestOutput(t *testing.T) {
 		}
 	}
 }
+
+// No push would release the buffer that a panic has emptied.
+func TestTruncatedOutputHoldsNoMemory(t *testing.T) {
+	m := &memory{limit: 1 << 30}
+	var o output
+	o.append(m, make([]byte, 2*bulkBytes))
+	o.truncate(m, 0)
+	if m.total() != 0 {
+		t.Errorf("%d bytes are counted", m.total())
+	}
+}

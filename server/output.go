@@ -17,6 +17,9 @@ func (o *output) len() int {
 	return o.first.len() + (o.later.Len()-1)*bulkBytes + o.last().len()
 }
 
+// isAtMost reports whether the output is one piece of at most n bytes.
+func (o *output) isAtMost(n int) bool { return o.later == nil && o.first.len() <= n }
+
 // counted returns the capacity of all pieces.
 func (o *output) counted() int {
 	if o.later == nil {
@@ -46,6 +49,11 @@ func (o *output) growth(n int) int {
 
 // append adds a copy of p. It may move the bytes of the last piece.
 func (o *output) append(m *memory, p []byte) {
+	if o.first.data == nil && 0 < len(p) && len(p) <= bulkBytes { // the usual response
+		m.resize(&o.first, bufferSize(len(p)), responses)
+		o.first.data = append(o.first.data, p...)
+		return
+	}
 	for {
 		last := o.last()
 		n := min(len(p), bulkBytes-last.len())
@@ -75,9 +83,12 @@ func (o *output) drop(m *memory, n int) {
 	}
 }
 
-// truncate keeps at most n bytes of the first piece, and releases the other pieces.
+// truncate keeps at most n bytes of the first piece, and releases the pieces that are then empty.
 func (o *output) truncate(m *memory, n int) {
 	o.first.truncate(n)
+	if n == 0 {
+		m.release(&o.first)
+	}
 	if o.later == nil {
 		return
 	}
@@ -90,6 +101,6 @@ func (o *output) truncate(m *memory, n int) {
 
 // abandon empties the output, although a push may still use the first piece.
 func (o *output) abandon(m *memory) {
-	o.truncate(m, 0)
 	m.abandon(&o.first)
+	o.truncate(m, 0)
 }

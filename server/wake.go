@@ -45,7 +45,7 @@ func (c *Conn) callOnWake(isLast bool) {
 	}
 	c.dispatch.wakeGoesFirst = false
 	c.call(func(c *Conn, _ []byte) (int, error) { return 0, c.loop.service.onWake(c, isLast) }, nil)
-	c.grant.wasShort = c.out.len() <= shortBytes && c.job == nil
+	c.grant.wasShort = c.out.isAtMost(shortBytes) && c.job == nil
 }
 
 // endNormally ends a connection after the client's EOF or at a stop. The last call of OnWake may
