@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -242,9 +243,22 @@ func bindGuard(guard, socket int) error {
 	reuseAddr := func(value int) error { return unix.SetsockoptInt(guard, unix.SOL_SOCKET, unix.SO_REUSEADDR, value) }
 	err := errors.Join(reuseAddr(1), moveTo(loopbackIndex, guard))
 	if err == nil {
-		err = bindLike(guard, socket)
+		err = bindWithRetries(guard, socket)
 	}
 	return errors.Join(err, reuseAddr(0))
+}
+
+// bindWithRetries is bindLike, but tries for a quarter of a second. The socket of another worker
+// counts as a listener during its call of listen(2), even if that call fails.
+func bindWithRetries(fd, like int) error {
+	const lastPause = 128 * time.Millisecond
+	for pause := time.Millisecond; ; pause *= 2 {
+		err := bindLike(fd, like)
+		if err != unix.EADDRINUSE || pause > lastPause {
+			return err
+		}
+		time.Sleep(pause)
+	}
 }
 
 // checkAllBinds makes a guard effective again after a bind or a listen with SO_REUSEPORT. From such a
