@@ -67,7 +67,7 @@ func TestAccountsAddTheCores(t *testing.T) {
 			cores[core].Set(&shares[core][peer], 0)
 		}
 	}
-	if l := cores[0].ledger; len(l.held)+len(cores[0].byPeer)+len(cores[1].byPeer) > 0 || l.total != (usage{}) {
+	if l := cores[0].ledger; len(l.held)+cores[0].byPeer.len()+cores[1].byPeer.len() > 0 || l.total != (usage{}) {
 		t.Errorf("all connections have ended, and the ledger has %v, in all %+v", l.held, l.total)
 	}
 }
