@@ -59,3 +59,35 @@ func TestRetransmissionWaitsForANewRoute(t *testing.T) {
 		})
 	}
 }
+
+func TestFlowKeepsThePathOfItsHandshake(t *testing.T) {
+	for _, tc := range []struct {
+		name                  string
+		isOutdated, isPending bool
+		wantChecks            int
+	}{
+		{name: "current route"},
+		{name: "outdated route", isOutdated: true, wantChecks: 1},
+		{name: "pending lookup", isPending: true, wantChecks: 1},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			r := newRig(t, plenty)
+			r.server.set.coarse = true
+			r.connect() // resolves the neighbour
+			var checks int
+			r.server.checkRoute = func(*bridge.NextHop) (isOutdated, isPending bool) {
+				checks++
+				return tc.isOutdated, tc.isPending
+			}
+			_, server := r.connect()
+			if server.input == nil {
+				t.Error("the flow has to validate its addresses again")
+			}
+			checks = 0
+			server.write([]byte("response"))
+			if checks != tc.wantChecks {
+				t.Errorf("the first write has checked the route %d times, want %d", checks, tc.wantChecks)
+			}
+		})
+	}
+}
