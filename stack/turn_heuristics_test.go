@@ -126,6 +126,7 @@ func BenchmarkHeuristics(b *testing.B) {
 		measure    func(*testing.B) float64
 	}{
 		{"echo", "segments/request", segmentsPerRequest},
+		{"yielding-writer", "segments/request", segmentsOfAYieldingWriter},
 		{"burst", "doorbells/16-requests", doorbellsPerBurst},
 		{"order", "overtaking-requests", overtakingRequests},
 		{"short-connections", "segments/connection", segmentsPerShortConnection},
@@ -154,6 +155,24 @@ func segmentsPerRequest(b *testing.B) float64 {
 	defer h.Close()
 	h.burst()
 	return h.dev.load(&h.dev.sent) / clients
+}
+
+func segmentsOfAYieldingWriter(b *testing.B) float64 {
+	const requests = 64
+	h := newScheduledServer(b, 1, func(conn net.Conn) {
+		p := make([]byte, 64)
+		for n, err := conn.Read(p); err == nil; n, err = conn.Read(p) {
+			runtime.Gosched()
+			conn.Write(p[:n])
+		}
+	})
+	defer h.Close()
+	<-h.responded
+	before := h.dev.load(&h.dev.sent)
+	for range requests {
+		h.burst()
+	}
+	return (h.dev.load(&h.dev.sent) - before) / requests
 }
 
 func doorbellsPerBurst(b *testing.B) float64 {

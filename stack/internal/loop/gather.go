@@ -81,6 +81,13 @@ func (g *gathering) checkGap(yieldedAt, lastCall, now int64) {
 	}
 }
 
+// lostSliceLately reports whether a goroutine that computes may be waiting in Go's global run queue.
+// It would have had a time slice in one of the last two yields that served that queue.
+func (g *gathering) lostSliceLately() bool {
+	at := g.sliceAt.Load()
+	return at != 0 && g.yields.Load()-at <= 2*yieldsPerGosched
+}
+
 func (g *gathering) setBurst(burst bool) {
 	if g.burst.Load() != burst {
 		g.burst.Store(burst)
@@ -107,7 +114,19 @@ func (l *Loop) yield(toAll bool) {
 	if l.Has(DeferredAcks) {
 		l.runOthers(false) // the goroutines that an accept has started are behind the caller
 	}
+	if l.expectsYieldingWriter() {
+		l.runOthers(true)
+	}
 	l.gather.endYield(l.clock.Nanos(), toAll)
+}
+
+// expectsYieldingWriter reports whether a yield should end with the global run queue, because the
+// woken goroutines have not responded and a bare ACK would be sent next. The writer of grpc-go calls
+// runtime.Gosched before it flushes a short response. On devices in memory, which include those of a
+// simulation, an ACK is too cheap to change the order of the goroutines for it.
+func (l *Loop) expectsYieldingWriter() bool {
+	onlyAcksWait := l.Has(DeferredAcks) && !l.has(DeferredWrites|DeferredReads)
+	return onlyAcksWait && l.Patient() && !l.gather.lostSliceLately()
 }
 
 // yieldToScheduler moves the caller to the end of Go's global run queue, or of its P's run queue.

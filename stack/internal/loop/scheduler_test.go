@@ -80,6 +80,45 @@ func TestYieldsServeTheGlobalRunQueue(t *testing.T) {
 	})
 }
 
+// A writer that has called runtime.Gosched waits in the global run queue, with the response that could
+// carry the ACK.
+func TestYieldWaitsForAYieldingWriter(t *testing.T) {
+	for name, test := range map[string]struct {
+		left       Work  // after the goroutines of the local run queue have run
+		sinceSlice int64 // the yields since the last time slice, or 0 if there was none
+		inMemory   bool
+		want       bool
+	}{
+		"no response":         {left: DeferredAcks, want: true},
+		"response sent":       {},
+		"response deferred":   {left: DeferredAcks | DeferredWrites},
+		"further requests":    {left: DeferredAcks | DeferredReads},
+		"recent time slice":   {left: DeferredAcks, sinceSlice: 16},
+		"old time slice":      {left: DeferredAcks, sinceSlice: 17, want: true},
+		"device is in memory": {left: DeferredAcks, inMemory: true},
+	} {
+		withRig(t, func(r *rig) {
+			r.patient = !test.inMemory
+			r.runOthers = func(bool) { time.Sleep(time.Duration(timeSlice)) }
+			for range test.sinceSlice {
+				r.yield(false)
+				r.runOthers = func(bool) {}
+			}
+			got := false
+			r.runOthers = func(global bool) {
+				got = got || global
+				r.Take(DeferredAcks)
+				r.Request(test.left)
+			}
+			r.Request(DeferredAcks)
+			r.yield(false)
+			if got != test.want {
+				r.t.Errorf("%s: the yield serves the global run queue: %v, want %v", name, got, test.want)
+			}
+		})
+	}
+}
+
 // A flood keeps the poller busy, and wakes no goroutine. A preempted reader must not wait for the end
 // of the poller's time slice, and a slow reader must not stop the core.
 func TestPollerWaitsForTheReadersOfAFlood(t *testing.T) {
