@@ -39,7 +39,7 @@ func (d *device) startWarning(c Config) string {
 // currentWarning returns hal.Info.Warning.
 func (d *device) currentWarning() string {
 	grown := netif.GrownMTUWarning(d.name, d.mtu, int(d.link.mtu.Load()))
-	warning := netif.JoinWarnings(grown, d.program.warning(), d.sendWarning(), d.warning)
+	warning := netif.JoinWarnings(grown, d.program.warning(), d.sendWarning(), d.bulkWarning(), d.warning)
 	errno := unix.Errno(d.doorbellErrno.Load())
 	if errno == 0 {
 		return warning
@@ -47,6 +47,30 @@ func (d *device) currentWarning() string {
 	refused := fmt.Sprintf("the driver %s of interface %s has refused to send in zero-copy mode (%v): "+
 		"if the host is unreachable, leave out copy=zero", d.iface.driver, d.name, errno)
 	return netif.JoinWarnings(refused, warning)
+}
+
+// A transmit queue carries bulk transfers if it has sent minBulkBytes, in packets whose mean length
+// is at least minBulkPacket. Full segments are longer than that on nearly every path.
+const (
+	minBulkBytes  = 32 << 20
+	minBulkPacket = 1200
+)
+
+// bulkWarning returns the advice to use GSO once a transmit ring has carried bulk transfers, and ""
+// until then, because GSO does not help a service with short responses. The warning never ends, so
+// a host logs it once. Zero-copy mode has no warning, because both remedies copy.
+func (d *device) bulkWarning() string {
+	for _, q := range d.queues {
+		bytes := q.tx.bytes.Load() // before the packets, which count adds first
+		if !d.zero && bytes >= minBulkBytes && bytes >= q.tx.packets.Load()*minBulkPacket {
+			d.hasSentBulk.Store(true)
+		}
+	}
+	if !d.hasSentBulk.Load() {
+		return ""
+	}
+	return fmt.Sprintf("the host sends bulk data on interface %s without GSO, which can be several times slower: "+
+		"add gso=on, or use packet:%[1]s", d.name)
 }
 
 // genericWarning returns the warning about the fallback to generic mode.

@@ -40,6 +40,32 @@ func TestWarnsOfRefusedDoorbell(t *testing.T) {
 	}
 }
 
+func TestWarnsOfBulkWithoutGSO(t *testing.T) {
+	type traffic struct{ packets, size int }
+	for name, test := range map[string]struct {
+		sent           []traffic
+		zeroCopy, want bool
+	}{
+		"one download":        {sent: []traffic{{10_000, 1514}}},
+		"short responses":     {sent: []traffic{{1_000_000, 1000}}},
+		"bulk":                {sent: []traffic{{30_000, 1514}}, want: true},
+		"bulk, then short":    {sent: []traffic{{30_000, 1514}, {1_000_000, 100}}, want: true},
+		"bulk without copies": {sent: []traffic{{30_000, 1514}}, zeroCopy: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := sharedCable(t).open(t, "").(*device)
+			d.zero = test.zeroCopy
+			for _, sent := range test.sent {
+				d.queues[0].tx.count(sent.packets, sent.packets*sent.size)
+				warning := d.Info().Warning
+				if strings.Contains(warning, "gso=on, or use packet:veth0") != test.want {
+					t.Errorf("after %+v the warning is %q", sent, warning)
+				}
+			}
+		})
+	}
+}
+
 func TestFramesFitTheBudget(t *testing.T) {
 	for _, c := range []struct{ queues, used, mtu, frames, want int }{
 		{queues: 16, mtu: 1500, want: 8192},

@@ -30,8 +30,10 @@ func TestInterfaceGone(t *testing.T) {
 					t.Fatalf("the server does not end:\n%s", s.log.String())
 				}
 				s.log.closed.Wait()
-				if err := s.cmd.Wait(); err == nil || strings.Count(s.log.String(), "\n")-strings.Count(s.log.String(), "waiting: ") != 2 { // ready, and why it ended
-					t.Errorf("it ended with %v and:\n%s", err, s.log.String())
+				log := s.log.String()
+				optional := strings.Count(log, "waiting: ") + strings.Count(log, "without GSO")
+				if err := s.cmd.Wait(); err == nil || strings.Count(log, "\n")-optional != 2 { // ready, and why it ended
+					t.Errorf("it ended with %v and:\n%s", err, log)
 				}
 				load.Process.Kill()
 				load.Wait()
