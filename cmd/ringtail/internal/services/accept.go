@@ -7,6 +7,9 @@ import (
 	"time"
 )
 
+// backlog is how many connections of a service may wait to be accepted.
+const backlog = 4096
+
 // acceptPause is the time between an accept that has failed and the next one.
 const acceptPause = 100 * time.Millisecond
 

@@ -14,32 +14,32 @@ import (
 )
 
 // listenWeb opens the HTTP service and starts its goroutine.
-func (f *netServer) listenWeb(ctx context.Context, n *api.Net) error {
+func (r *run) listenWeb(ctx context.Context, n *api.Net) error {
 	config := api.ListenConfig{Net: n, Backlog: backlog}
-	ln, err := config.Listen(ctx, "tcp", f.address(httpPort))
+	ln, err := config.Listen(ctx, "tcp", r.address(httpPort))
 	if err != nil {
 		return err
 	}
-	count := f.web.newCounter()
+	count := r.web.newCounter()
 	server := &http.Server{
-		Handler:           http.HandlerFunc(f.serveHTTP),
-		ReadHeaderTimeout: f.idle,
-		IdleTimeout:       f.idle,
+		Handler:           http.HandlerFunc(r.serveHTTP),
+		ReadHeaderTimeout: r.idle,
+		IdleTimeout:       r.idle,
 		MaxHeaderBytes:    16 << 10,
-		ErrorLog:          slog.NewLogLogger(f.log.Handler(), slog.LevelDebug),
+		ErrorLog:          slog.NewLogLogger(r.log.Handler(), slog.LevelDebug),
 		ConnState: func(c net.Conn, state http.ConnState) {
 			// Server.Close does not wait for the goroutines of connections. stop does.
 			switch state {
 			case http.StateNew:
-				f.wg.Add(1)
+				r.wg.Add(1)
 				count.opened()
 			case http.StateClosed:
 				count.closed(c.(*webConn).failed.Load())
-				f.wg.Done()
+				r.wg.Done()
 			}
 		},
 	}
-	f.start(server, func() error { return server.Serve(webListener{ln, f.Services, count}) })
+	r.start(server, func() error { return server.Serve(webListener{ln, r.Services, count}) })
 	return nil
 }
 

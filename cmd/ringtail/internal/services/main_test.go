@@ -72,9 +72,8 @@ func newTestbed(t *testing.T, apiName string, version int, cfg Config) *testbed 
 func (b *testbed) serve(t *testing.T, apiName string) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ready, done := make(chan struct{}), make(chan error, 1)
-	cores := b.server.PerCore()
 	go func() {
-		serve := func() error { return b.serveCores(ctx, cores, b.server.Net(), func() { close(ready) }) }
+		serve := func() error { return b.ServeQueues(ctx, b.server, func() { close(ready) }) }
 		if apiName == "net" {
 			serve = func() error { return b.ServeNet(ctx, b.server.Net(), func() { close(ready) }) }
 		}
@@ -85,10 +84,8 @@ func (b *testbed) serve(t *testing.T, apiName string) {
 		if err := <-done; err != nil {
 			t.Errorf("serving on the %s API: %v", apiName, err)
 		}
-		for _, lib := range append(cores, b.server) {
-			if s := lib.Stats(); s.Queues != 0 || s.Pending != 0 || s.SGAs != 0 || s.Misused != 0 {
-				t.Errorf("left behind: %+v", s)
-			}
+		if s := b.server.Stats(); s.Queues != 0 || s.Pending != 0 || s.SGAs != 0 || s.Misused != 0 {
+			t.Errorf("left behind: %+v", s)
 		}
 		for name, c := range b.Snapshot().Services {
 			if c.Open != 0 {

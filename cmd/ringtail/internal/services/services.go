@@ -4,7 +4,7 @@
 // API of a host, with the same data for clients. The site always runs on net/http.
 //
 //	s := services.New(services.Config{Stats: host.Stats})
-//	err := s.ServeQueues(ctx, host.LibOS(), ready) // a loop on each core
+//	err := s.ServeQueues(ctx, host.LibOS(), ready) // package server, on each core
 //	err := s.ServeNet(ctx, host.Net(), ready)      // a goroutine a connection
 //
 // The site:
@@ -19,7 +19,8 @@
 // reads slowly delays only its own replies.
 //
 // Note: echo over UDP does not answer ports below 1024. Two servers that
-// answer each other would never stop.
+// answer each other would never stop. On package server, chargen discards a
+// client's bytes only while that client reads.
 package services
 
 import (
@@ -49,9 +50,6 @@ type Config struct {
 	// Counters returns them for /metrics, which needs no connections. Nil: Stats.
 	Counters func() stack.Stats
 
-	// Now is the clock for Idle and for the uptime. Nil: [time.Now].
-	Now func() time.Time
-
 	// Idle is the time without a byte in either direction after which a connection is
 	// dropped. Zero: five minutes.
 	Idle time.Duration
@@ -60,7 +58,8 @@ type Config struct {
 	PortOffset int
 
 	// Logger gets a line for each connection that ends with an error, at the
-	// debug level, and a warning for each accept that fails. Nil: there is no log.
+	// debug level, and a warning for each accept of the net API that fails. Package server
+	// warns through the host's logger. Nil: there is no log.
 	Logger *slog.Logger
 }
 
@@ -68,7 +67,6 @@ type Config struct {
 // other.
 type Services struct {
 	stats, counters func() stack.Stats
-	now             func() time.Time
 	idle            time.Duration
 	ports           int // PortOffset
 	log             *slog.Logger
@@ -80,15 +78,12 @@ type Services struct {
 
 // New returns services. ServeQueues or ServeNet serves them.
 func New(c Config) *Services {
-	s := &Services{stats: c.Stats, counters: c.Counters, now: c.Now, idle: c.Idle, ports: c.PortOffset, log: c.Logger}
+	s := &Services{stats: c.Stats, counters: c.Counters, idle: c.Idle, ports: c.PortOffset, log: c.Logger}
 	if s.stats == nil {
 		s.stats = func() stack.Stats { return stack.Stats{} }
 	}
 	if s.counters == nil {
 		s.counters = s.stats
-	}
-	if s.now == nil {
-		s.now = time.Now
 	}
 	if s.idle == 0 {
 		s.idle = 5 * time.Minute
@@ -96,7 +91,7 @@ func New(c Config) *Services {
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
-	s.began = s.now()
+	s.began = time.Now()
 	return s
 }
 
@@ -113,7 +108,7 @@ func (s *Services) Snapshot() Snapshot { return s.snapshot(s.stats()) }
 
 func (s *Services) snapshot(host stack.Stats) Snapshot {
 	return Snapshot{
-		UptimeSeconds: s.now().Sub(s.began).Seconds(),
+		UptimeSeconds: time.Since(s.began).Seconds(),
 		Services: map[string]Counter{
 			"echo_tcp": s.echoTCP.read(), "echo_udp": s.echoUDP.read(), "discard": s.discard.read(),
 			"chargen": s.chargen.read(), "http": s.web.read(),

@@ -33,6 +33,7 @@ var serviceTests = []struct {
 	{"echo datagrams", testEchoDatagrams},
 	{"discard", testDiscard},
 	{"chargen", testChargen},
+	{"half-closed chargen", testHalfClosedChargen},
 	{"pages", testPages},
 	{"sums", testSums},
 	{"many at once", testMany},
@@ -219,6 +220,18 @@ func testChargen(t *testing.T, b *testbed) {
 	}
 }
 
+// The characters continue without a gap after the client's EOF, for longer than TCP's buffers last.
+func testHalfClosedChargen(t *testing.T, b *testbed) {
+	c := b.dial(t, chargenPort)
+	c.CloseWrite()
+	got := make([]byte, chunk)
+	for offset := int64(0); offset < 16<<20; offset += chunk {
+		if _, err := io.ReadFull(c, got); err != nil || !bytes.Equal(got, chargenPattern.at(offset, chunk)) {
+			t.Fatalf("at byte %d: got %.80q…, %v", offset, got, err)
+		}
+	}
+}
+
 // Clients that disconnect in the middle of anything leave nothing behind, which the testbed
 // checks at the end.
 func testKilledClients(t *testing.T, b *testbed) {
@@ -311,13 +324,19 @@ func TestIdle(t *testing.T) {
 
 // A port in use is a clear error, and the other services are closed.
 func TestBusyPort(t *testing.T) {
+	for _, port := range []string{"19", "80"} { // echo is opened before them
+		t.Run(port, func(t *testing.T) { testBusyPort(t, port) })
+	}
+}
+
+func testBusyPort(t *testing.T, port string) {
 	wire, err := loopback.New(loopback.Config{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, lib := newHost(t, wire, "server", serverAddrs[0])
 	host := lib.Net()
-	taken, err := host.Listen("tcp", ":80") // the others are opened before it
+	taken, err := host.Listen("tcp", ":"+port)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -326,7 +345,7 @@ func TestBusyPort(t *testing.T) {
 		func() error { return New(Config{}).ServeQueues(context.Background(), lib, nil) },
 		func() error { return New(Config{}).ServeNet(context.Background(), host, nil) },
 	} {
-		if err := serve(); !errors.Is(err, syscall.EADDRINUSE) || !strings.Contains(err.Error(), "80") {
+		if err := serve(); !errors.Is(err, syscall.EADDRINUSE) || !strings.Contains(err.Error(), port) {
 			t.Errorf("got %v", err)
 		}
 		ln, err := host.Listen("tcp", ":7")
@@ -334,31 +353,6 @@ func TestBusyPort(t *testing.T) {
 			t.Fatalf("another service is still open: %v", err)
 		}
 		ln.Close()
-	}
-}
-
-// A connection that is accepted while the services stop is closed too: its client would wait for ever.
-func TestStopClosesAccepted(t *testing.T) {
-	wire, err := loopback.New(loopback.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, lib := newHost(t, wire, "server", serverAddrs[0])
-	_, client := newHost(t, wire, "client", clientAddrs[0])
-	f := &queueServer{Services: New(Config{}), lib: lib, queues: map[api.QD]queue{}}
-	if err := f.listen(); err != nil {
-		t.Fatal(err)
-	}
-	listeners := lib.Stats().Queues
-	c, err := client.Net().Dial("tcp", serverAddrs[0].String()+":7")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	testenv.WaitUntil(t, "the accept is complete", func() bool { return lib.Stats().Queues > listeners })
-	f.stop()
-	if s := lib.Stats(); s.Queues != 0 {
-		t.Errorf("left behind: %+v", s)
 	}
 }
 
