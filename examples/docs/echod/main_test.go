@@ -16,6 +16,7 @@ func TestEcho(t *testing.T) {
 		server := openHost(t, "10.0.0.1/24", "")
 		client := openHost(t, "10.0.0.2/24", "drop=5%,delay=50us,rate=1gbit")
 		go serve(t.Context(), server)
+		synctest.Wait() // until the server listens
 		conn, err := client.Net().Dial("tcp", "10.0.0.1:7777")
 		if err != nil {
 			t.Fatal(err)
