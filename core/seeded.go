@@ -42,25 +42,28 @@ func (c *Config) seedFor(dev hal.Device) uint64 {
 	return sum.Sum64()
 }
 
-// reportSeed gives the seed of a new host on dev to the search of -sim.all, if the search has
-// chosen that seed.
-func (h *Host) reportSeed(c *Config, dev hal.Device) {
+// joinSearch describes a new host on dev to the search of -sim.all, if there is one.
+func (h *Host) joinSearch(c *Config, dev hal.Device, faults wrap.Faults) {
 	search := seeded.Search.Load()
-	if c.Seed != 0 || search == nil || !c.isLoopbackInBubble() {
+	if search == nil || !c.isLoopbackInBubble() {
 		return
 	}
-	h.search = search
-	search.Seeded(strings.TrimSpace(fmt.Sprintln(c.Name, c.HAL, c.Addrs)), c.seedFor(dev))
+	hasOwnSeed := c.Seed != 0
+	if !hasOwnSeed {
+		search.Seeded(strings.TrimSpace(fmt.Sprintln(c.Name, c.HAL, c.Addrs)), c.seedFor(dev))
+	}
+	h.reportFaults = func(f wrap.Faults) { search.Faulty(roundTripDelay(f), hasOwnSeed) }
 	if injectsFaults(c.Faults) {
-		h.reportFaults()
+		h.reportFaults(faults)
 	}
 }
 
-// reportFaults tells the search that has chosen the host's seed that the host has faults.
-func (h *Host) reportFaults() {
-	if h.search != nil {
-		h.search.Faulty()
+// roundTripDelay returns the time that a host's faults add to each of its round trips.
+func roundTripDelay(f wrap.Faults) time.Duration {
+	if f.Dir == wrap.Both {
+		return 2 * f.Delay
 	}
+	return f.Delay
 }
 
 // takeTurns keeps the frames of different senders apart, because frames that arrive at one instant

@@ -33,16 +33,18 @@ type testBinary struct {
 
 	leaks    []string // an error for each place at which a goroutine is stuck after the tests
 	leakDump string   // those errors, with the stacks
+
+	idleWorkers idlePlaces
 }
 
 // runTestBinary runs TestMain and the test of w.T's name on a host, and gives w.T the result.
-func runTestBinary(w *World) {
+func runTestBinary(w *World, idleWorkers idlePlaces) {
 	if runner.Realism() >= 3 {
 		w.SetDate(runner.Start(w.seed))
 	}
 	w.SetRealism(runner.Realism())
 	w.IgnoreGoroutines("") // as when a test binary exits
-	b := &testBinary{w: w}
+	b := &testBinary{w: w, idleWorkers: idleWorkers}
 	b.makeTempDir()
 	b.container = &process.Container{
 		TempDir: b.tempDir.Path, Refused: b.skip, Panicked: b.notePanic, Bubble: b.beginBubble,

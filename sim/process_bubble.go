@@ -3,6 +3,8 @@ package sim
 import (
 	"math/bits"
 	"runtime"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/ringtail-net/ringtail/internal/contract/seeded"
@@ -59,6 +61,7 @@ func (b *testBinary) beginBubble() (end func()) {
 
 //go:norace
 func (b *ownBubble) end() {
+	b.hosts.reportBlindSpots()
 	b.running = false
 	seeded.InWorld.Store(true)
 	seeded.Search.Store(nil)
@@ -86,4 +89,23 @@ func (r *testRun) runningBubble(all []string) string {
 		}
 	}
 	return world
+}
+
+// deadlockedStack returns the stack that identifies a deadlock in the test's own bubble: the stack
+// of the bubble's test, or else of a goroutine that the program has left behind, or else "".
+func (r *testRun) deadlockedStack() string {
+	blocked := slices.DeleteFunc(stacks(), func(stack string) bool {
+		m := stackHeader.FindStringSubmatch(stack)
+		return m == nil || m[2] == r.bubble.Load() || !isOfProgram(stack)
+	})
+	if len(blocked) == 0 {
+		return ""
+	}
+	if i := slices.IndexFunc(blocked, isTest); i >= 0 {
+		return blocked[i]
+	}
+	// The order of the stacks differs between seeds.
+	return slices.MinFunc(blocked, func(a, b string) int {
+		return strings.Compare(programPlace(a), programPlace(b))
+	})
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/internal/contract/seeded"
+	"github.com/ringtail-net/ringtail/sim/internal/decision"
+	"github.com/ringtail-net/ringtail/sim/internal/process"
 	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
 
@@ -27,6 +29,9 @@ const (
 	// answeredSegments is how many segments of keep-alives show that a connection lasts. A link
 	// that loses half of its frames ends the connection much sooner.
 	answeredSegments = 1000
+
+	// longDelay is the round trip that few preemptions outlast. If both ends add it, none does.
+	longDelay = decision.MaxStall / 2
 )
 
 // bubbleHosts follows the hosts in a test's own bubble, and finds the deadlocks that their
@@ -35,6 +40,8 @@ type bubbleHosts struct {
 	newest     *bubbleHost
 	idle       []seeded.Conns // of each host, from when findDeadlock first found them idle
 	hasFaults  bool           // a host has been given faults, and the search has chosen its seed
+	hasOwnSeed bool           // a host has been given faults, and the test has chosen its seed
+	maxDelay   time.Duration  // the most that the faults of one host have added to a round trip
 	deadlocked func()         // does not return
 }
 
@@ -56,11 +63,33 @@ func noteHostSeed(name string, seed uint64) {
 }
 
 //go:norace
-func (s *bubbleHosts) noteFaults() {
-	if !s.hasFaults {
+func (s *bubbleHosts) noteFaults(delay time.Duration, hasOwnSeed bool) {
+	s.maxDelay = max(s.maxDelay, delay)
+	switch {
+	case hasOwnSeed:
+		s.hasOwnSeed = true
+	case !s.hasFaults:
 		s.hasFaults = true
 		runner.NoteHostFaults()
 	}
+}
+
+// reportBlindSpots tells the search which settings of the hosts have hidden races from it.
+//
+//go:norace
+func (s *bubbleHosts) reportBlindSpots() {
+	if !s.hasFaults && !s.hasOwnSeed {
+		return
+	}
+	var spots runner.BlindSpots
+	if !s.hasFaults {
+		spots |= runner.FixedSeeds
+	}
+	if s.maxDelay >= longDelay {
+		spots |= runner.LongRoundTrip
+	}
+	defer process.Leave()() // a system call of the process would wake some of its goroutines
+	runner.NoteBlindSpots(spots)
 }
 
 // findDeadlock is called while the program waits without a timer. If all hosts are idle, only the

@@ -103,3 +103,11 @@ func programPlace(stack string) (place string) {
 	}
 	return place
 }
+
+// isOfProgram reports whether a stack has a line that belongs to the program.
+func isOfProgram(stack string) bool {
+	return slices.ContainsFunc(stackFrame.FindAllStringSubmatch(stack, -1), func(m []string) bool {
+		function, file := m[1], m[3]
+		return preempt.InProgram(function, file)
+	})
+}

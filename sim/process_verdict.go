@@ -14,7 +14,8 @@ import (
 )
 
 // This file decides whether a seed of -sim.all has passed, has failed or is skipped. A failure is
-// reported to the search at once, because the first report decides.
+// reported to the search at once, because the first report decides. After an error that a limit of
+// the simulator may have caused, the later errors of that test and of its parents do not count.
 
 // failureHooks has methods that the overlays of earlier releases lack. Without them, a failure is
 // reported only when the test binary ends.
@@ -46,7 +47,11 @@ func (b *testBinary) noteTestPanic(value any) {
 	}
 	defer process.Leave()()
 	b.failed = true
-	runner.CrashSeed(fmt.Sprintf("panic: %s\n\n%s", text, debug.Stack()))
+	stack := string(debug.Stack())
+	if strings.HasPrefix(text, runner.BubbleDeadlock) { // its own stack only shows synctest.Test
+		stack = cmp.Or(b.w.test.deadlockedStack(), stack)
+	}
+	runner.CrashSeed(fmt.Sprintf("panic: %s\n\n%s", text, stack))
 }
 
 // noteCrash is called with the text of a panic or a timeout that ends the process. A limit that an
@@ -112,7 +117,7 @@ func (b *testBinary) skip(reason string) {
 func (b *testBinary) notePanic(value any) {
 	text, all := fmt.Sprint(value), stacks()
 	b.noteCrash(text)
-	if strings.HasPrefix(text, "deadlock: ") { // the goroutines of the test's own bubble are the cause
+	if strings.HasPrefix(text, runner.BubbleDeadlock) { // the goroutines of the test's own bubble are the cause
 		all[0] = strings.Join(all, "\n\n")
 	}
 	if !strings.HasPrefix(text, "test timed out") {
@@ -120,6 +125,7 @@ func (b *testBinary) notePanic(value any) {
 		b.awaitServer(text) // the process may end meanwhile, so the dump is set first
 		return
 	}
+	b.awaitWorkers(all)
 	// The place of this panic is in package testing, so it would not tell one deadlock from another.
 	b.failure = waitingTest(all) + runner.TimedOut
 	b.dump = fmt.Sprintf("    %s\n\n%s\n\n", b.failure, strings.Join(all[1:], "\n\n"))
@@ -128,12 +134,13 @@ func (b *testBinary) notePanic(value any) {
 // testFrame matches the place of a function in a test file.
 var testFrame = regexp.MustCompile(`\n\t.*/(\S+_test\.go:\d+)`)
 
+func isTest(stack string) bool { return strings.Contains(stack, "\ntesting.tRunner(") }
+
 // waitingTest returns the place at which the first test waits that does not only wait for other tests.
 func waitingTest(stacks []string) string {
 	for _, stack := range stacks {
-		isTest := strings.Contains(stack, "\ntesting.tRunner(")
 		waitsForTests := strings.Contains(stack, "\ntesting.(*T).Run(") || strings.Contains(stack, "\ntesting.(*T).Parallel(")
-		if m := testFrame.FindStringSubmatch(stack); m != nil && isTest && !waitsForTests {
+		if m := testFrame.FindStringSubmatch(stack); m != nil && isTest(stack) && !waitsForTests {
 			return m[1]
 		}
 	}

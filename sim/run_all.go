@@ -76,5 +76,6 @@ func runExisting(t *testing.T) {
 		runner.SurveyExisting(t)
 		return
 	}
-	Test(t, runTestBinary)
+	idleWorkers := findIdlePlaces()
+	Test(t, func(w *World) { runTestBinary(w, idleWorkers) })
 }

@@ -25,6 +25,9 @@ type testResult struct {
 	// Findings divides Text among the sections of the summary. If Findings is empty, all of Text
 	// belongs in the section that has the same name as Outcome.
 	Findings []struct{ Section, Text string }
+
+	// Advice has the cause and the remedy for each setting of the test that hides races.
+	Advice []string
 }
 
 // textFor returns the text that a section of the summary shows for the test. isListed is false if
@@ -104,7 +107,7 @@ func summarizeTests(lines []byte, dir string, packages int) string {
 			}
 		}
 	}
-	text.WriteString("\n" + advice)
+	text.WriteString("\n" + adviceForTests(results, dir) + advice)
 	if packages > len(begun) {
 		fmt.Fprintf(&text, "Packages whose tests have not run: %d of %d\n", packages-len(begun), packages)
 	}
@@ -121,6 +124,20 @@ func listedIn(section string, results []testResult) (listed []testResult) {
 		}
 	}
 	return listed
+}
+
+// adviceForTests returns one line for each distinct advice, with the tests that it applies to.
+func adviceForTests(results []testResult, dir string) (text string) {
+	tests := map[string][]string{} // by advice
+	for _, r := range results {
+		for _, advice := range r.Advice {
+			tests[advice] = append(tests[advice], r.Test+" in "+relativeDir(dir, r.Dir))
+		}
+	}
+	for _, advice := range slices.Sorted(maps.Keys(tests)) {
+		text += fmt.Sprintf("%s: %s\n", advice, strings.Join(tests[advice], ", "))
+	}
+	return text
 }
 
 // countOutcomes returns the numbers in the summary's last line.

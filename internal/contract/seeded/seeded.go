@@ -5,6 +5,7 @@ package seeded
 import (
 	"net/netip"
 	"sync/atomic"
+	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
 )
@@ -39,8 +40,9 @@ type Bubble struct {
 	// Seeded is called for each host whose seed the search has chosen. The name is for a report.
 	Seeded func(name string, seed uint64)
 
-	// Faulty is called when a host whose seed the search has chosen is given faults.
-	Faulty func()
+	// Faulty is called when a host is given faults. They add delay to each of its round trips.
+	// hasOwnSeed is true if the test, and not the search, has chosen the host's seed.
+	Faulty func(delay time.Duration, hasOwnSeed bool)
 }
 
 // A Host is a host of package stack, as the search sees it.

@@ -23,6 +23,8 @@ func placeOf(t *testing.T, file, comment string) string {
 func failuresAreNotSkipped(t *testing.T, run func(args ...string) string) {
 	const failure = `\(100%\): `
 	const wrong = failure + `verdict_test.go:\d+: wrong\n`
+	const skippedForWorker = "a goroutine of an init function.*\n--- SKIP"
+	at := func(comment string) string { return placeOf(t, "deadlock_test.go", comment) }
 	for test, pattern := range map[string]string{
 		"Hangs":                failure + placeOf(t, "verdict_test.go", "the hang") + ": .* did not end, and only the keep-alives(?s:.*)-sim.seed=1",
 		"BareStackHangs":       failure + ".* did not end, and only the keep-alives",
@@ -41,10 +43,17 @@ func failuresAreNotSkipped(t *testing.T, run func(args ...string) string) {
 		"LeavesSleeper":        wrong,
 		"PanicsBeforeProgram":  failure + "panic: wrong at verdict_test.go",
 		"Exits":                failure + "unexpected call to os.Exit",
+		"BlocksInBubble":       failure + "panic: deadlock: all .* at " + at("the blocked test"),
+		"LeavesSender":         failure + "panic: deadlock: main .* at " + at("the blocked sender"),
+		"WorkerComputes":       skippedForWorker,
+		"WorkerSleeps":         skippedForWorker,
+		"WorkerUnlocks":        skippedForWorker,
+		"WorkerIsSilent":       failure + at("the hang beside an idle worker") + ": test timed out",
 	} {
 		t.Run(test, func(t *testing.T) { wantPatterns(t, run("-sim.all", "-test.v", "-test.run=Verdict"+test), pattern) })
 	}
-	if *published { // it takes half a minute
+	if *published { // they take a minute
+		wantPatterns(t, run("-sim.all", "-test.run=WorkerHangs"), failure+at("the hang beside a busy worker")+": test timed out")
 		wantPatterns(t, run("-sim.all", "-sim.runs=1000", "-test.run=Endless"),
 			failure+placeOf(t, "verdict_test.go", "the endless wait")+": .* did not end\n", "no further seed")
 	}
@@ -57,4 +66,15 @@ func printedSeedsKeepTheLosses(t *testing.T, run func(args ...string) string) {
 		t.Fatalf("the report lacks the seeds:\n%s", out)
 	}
 	wantPatterns(t, run("-test.run=Kept", "-server="+m[1], "-client="+m[2]), m[3])
+}
+
+func TestSummaryNamesBlindSpots(t *testing.T) {
+	const search = "ringtail sim test -C testdata/bubbles -vet=off -sim.all -sim.realism=4 -run Spot ."
+	out, err := shell(t, build(t), search).CombinedOutput()
+	if err != nil {
+		t.Errorf("a blind spot must not fail the search: %v", err)
+	}
+	wantPatterns(t, string(out),
+		`\nA long round trip .*delay=50us: TestSpotBlindLong in \., TestSpotBlindLater in \., TestSpotBlindInEachBubble in \.\n`,
+		`\nConfig.Seed .*without it: TestSpotBlindSeed in \., TestSpotBlindLater in \.\nTests: 8 passed\n`)
 }

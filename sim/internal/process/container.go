@@ -23,7 +23,7 @@ type Container struct {
 	// Refused is called outside of the process if the test does what the simulator cannot contain. It must not return.
 	Refused func(reason string)
 
-	// Waiting is called now and then while the process waits for another process of the machine, by the machine's clock.
+	// Waiting is called now and then while the process waits by the machine's clock.
 	Waiting func()
 
 	// Panicked is called in the process with the value of a panic that nothing has recovered.

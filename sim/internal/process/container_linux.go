@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -101,8 +102,18 @@ func (c *Container) lockFiles(call *call) {
 	}
 	l.mode = mode
 	for unix.Flock(int(l.binary.Fd()), mode|unix.LOCK_NB) == unix.EWOULDBLOCK {
-		c.Waiting()
-		_ = unix.Nanosleep(&unix.Timespec{Nsec: 5e6}, nil)
+		c.SleepOnMachine(5 * time.Millisecond)
+	}
+}
+
+// SleepOnMachine sleeps by the machine's clock, while the world stands still. The caller has left
+// the process.
+//
+//go:norace
+func (c *Container) SleepOnMachine(d time.Duration) {
+	c.Waiting()
+	left := unix.NsecToTimespec(int64(d))
+	for unix.Nanosleep(&left, &left) == unix.EINTR {
 	}
 }
 

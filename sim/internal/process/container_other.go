@@ -16,6 +16,9 @@ func (*Container) SetFileTimes(time.Time) {}
 // RestoreFileTimes does nothing, like SetFileTimes.
 func (*Container) RestoreFileTimes() {}
 
+// SleepOnMachine does nothing, like SetFileTimes.
+func (*Container) SleepOnMachine(time.Duration) {}
+
 func (*Container) inspect(*call) (errno uintptr) { return 0 }
 
 func isReady(int, bool) bool { return false }

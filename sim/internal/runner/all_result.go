@@ -43,13 +43,14 @@ func (r Result) record() error {
 	if r.Test == Together && together.isAdded && (outcome == "passed" || len(together.passed) < 2) {
 		return nil
 	}
-	return record(summaryLine{Test: r.Test, Outcome: outcome, Text: text, Findings: r.findings(outcome)})
+	return record(summaryLine{Test: r.Test, Outcome: outcome, Text: text, Findings: r.findings(outcome), Advice: r.advice})
 }
 
 // A summaryLine is a line of resultsFile. The type testResult of the command describes it.
 type summaryLine struct {
 	Dir, Test, Outcome, Text string
 	Findings                 []finding
+	Advice                   []string
 }
 
 // A finding is a part of a test's text, for one section of the summary.

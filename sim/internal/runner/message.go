@@ -24,6 +24,7 @@ const (
 	bubbleMessage  messageKind = "bubble"    // see NoteOwnBubble
 	hostMessage    messageKind = "host"      // see NoteHostSeed
 	faultsMessage  messageKind = "faults"    // see NoteHostFaults
+	blindMessage   messageKind = "blind"     // see NoteBlindSpots
 	endlessMessage messageKind = "endless"   // see NoteEndless
 	taintMessage   messageKind = "taint"     // see Run.Taint
 	tempDirMessage messageKind = "directory" // see MakeTempDir
@@ -76,6 +77,9 @@ func NoteHostSeed(line string) { tell(hostMessage, line) }
 // NoteHostFaults reports that one of the hosts of NoteHostSeed has faults.
 func NoteHostFaults() { tell(faultsMessage, "") }
 
+// NoteBlindSpots reports the end of a bubble in which a host had faults. The set may be empty.
+func NoteBlindSpots(spots BlindSpots) { tell(blindMessage, strconv.Itoa(int(spots))) }
+
 // NoteEndless reports that the seed that this child runs has reached a limit on CPU time or real
 // time. If the seed fails, it is not shrunk, and it ends the search of its test.
 func NoteEndless() { tell(endlessMessage, "") }
@@ -108,10 +112,11 @@ type seedResult struct {
 	skipped    bool
 	reason     string // of the skip
 	notes      []string
-	stalled    bool      // see NoteLongStall
-	noServer   string    // see NoteMissingServer
-	endless    bool      // see NoteEndless
-	hosts      hostSeeds // of the last bubble before the failure
+	stalled    bool         // see NoteLongStall
+	noServer   string       // see NoteMissingServer
+	endless    bool         // see NoteEndless
+	hosts      hostSeeds    // of the last bubble before the failure
+	blindSpots []BlindSpots // see NoteBlindSpots
 }
 
 func (r seedResult) hasFailed() bool { return r.firstError != "" || r.crash != "" || len(r.leaks) > 0 }
@@ -154,6 +159,9 @@ func (c *childResult) add(kind messageKind, text string) {
 		c.last.hosts.lines = append(c.last.hosts.lines, "\t"+text)
 	case kind == faultsMessage && !hasFailed:
 		c.last.hosts.hasFaults = true
+	case kind == blindMessage:
+		spots, _ := strconv.Atoi(text)
+		c.last.blindSpots = append(c.last.blindSpots, BlindSpots(spots))
 	case kind == endlessMessage:
 		c.last.endless = true
 	case kind == taintMessage:

@@ -18,7 +18,8 @@ type Result struct {
 	Problem  string    // why the search is incomplete; empty: it is not
 
 	subtests  subtests
-	hasBubble bool // see NoteOwnBubble
+	hasBubble bool     // see NoteOwnBubble
+	advice    []string // see blindSpotAdvice
 }
 
 // A Failure stands for all seeds that fail with one signature.

@@ -35,6 +35,9 @@ const (
 	OnlyKeepAlives = DidNotEnd + ", and only the keep-alives of its hosts remain"
 )
 
+// BubbleDeadlock begins the panic with which Go reports a deadlock in a synctest bubble.
+const BubbleDeadlock = "deadlock: "
+
 // isCrash reports whether the failure has terminated its process, by a panic, a fatal error, or a
 // deadlock.
 func (s Signature) isCrash() bool {
@@ -96,7 +99,11 @@ func crashSignature(report string) Signature {
 	if i := strings.LastIndex(stack, "\npanic("); i >= 0 { // the frames above it are deferred calls
 		stack = stack[i:]
 	}
-	if place := programPlace(stack); place != "" {
+	place := programPlace(stack)
+	if strings.HasPrefix(text, "panic: "+BubbleDeadlock) { // its goroutine is blocked
+		place = callerPlace(stack)
+	}
+	if place != "" {
 		return Signature(mask(text) + " at " + place)
 	}
 	return Signature(mask(text))
@@ -107,18 +114,18 @@ func crashSignature(report string) Signature {
 func raceSignature(report string) Signature {
 	one, rest, _ := strings.Cut(report, "\n\n")
 	other, _, _ := strings.Cut(rest, "\n\n")
-	places := []string{accessPlace(one), accessPlace(other)}
+	places := []string{callerPlace(one), callerPlace(other)}
 	slices.Sort(places)
 	return Signature("data race between " + strings.Join(places, " and "))
 }
 
-// accessPlace returns the innermost line of the program in the stack of an access, so that races in two values of
-// one type of the standard library differ.
-func accessPlace(stack string) string {
+// callerPlace returns the innermost line of the program in the stack of an access or a wait, so
+// that failures in two values of one type of the standard library differ.
+func callerPlace(stack string) string {
 	function := ""
 	for line := range strings.SplitSeq(stack, "\n") {
 		if m := stackPlace.FindStringSubmatch(line); m == nil {
-			function = strings.TrimSpace(line)
+			function = strings.TrimPrefix(strings.TrimSpace(line), "created by ")
 		} else if file, _, _ := strings.Cut(m[1], ":"); preempt.InProgram(function, file) {
 			return m[1]
 		}

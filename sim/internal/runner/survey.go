@@ -36,6 +36,7 @@ func (s *search) survey() Result {
 	s.run()
 	r := s.tally.result(t, int(s.passed))
 	r.hasBubble = s.tally.hasBubble
+	r.advice = blindSpotAdvice(s.tally.blindSpots)
 	if r.Problem = s.problem(); r.Problem != "" || r.Passed == 0 || len(r.Failures) > 0 {
 		return r
 	}
@@ -50,12 +51,13 @@ func (s *search) survey() Result {
 
 // A tally has the seeds of a survey that have not passed.
 type tally struct {
-	scratch   string // a directory for the files of the children
-	failures  map[Signature]*failureGroup
-	failed    int // seeds
-	subtests  subtests
-	notes     map[string]uint64 // the first seed that has passed with each note
-	hasBubble bool              // see NoteOwnBubble
+	scratch    string // a directory for the files of the children
+	failures   map[Signature]*failureGroup
+	failed     int // seeds
+	subtests   subtests
+	notes      map[string]uint64 // the first seed that has passed with each note
+	hasBubble  bool              // see NoteOwnBubble
+	blindSpots []BlindSpots      // of the bubbles in the seeds that have passed
 
 	skipped     int // seeds
 	reason      string
@@ -132,8 +134,9 @@ func (y *tally) addSkip(reason string, isFirstSeed bool) {
 	}
 }
 
-// addNotes adds the notes of a seed that has passed.
+// addNotes adds the notes and the blind spots of a seed that has passed.
 func (y *tally) addNotes(r seedResult) {
+	y.blindSpots = append(y.blindSpots, r.blindSpots...)
 	for _, note := range r.notes {
 		if first, known := y.notes[note]; !known || r.seed < first {
 			y.notes[note] = r.seed
