@@ -270,7 +270,9 @@ func TestPing(t *testing.T) {
 			size = 1400
 		}
 		for _, args := range []string{"10.77.0.2", fmt.Sprint("-s ", size, " 10.77.0.2"), "fd77::2", fmt.Sprint("-s ", size, " fd77::2")} {
-			s.ns.Ping(3, strings.Fields(args)...)
+			for range 3 { // one at a time, because ping's receive buffer cannot hold three long replies
+				s.ns.Ping(1, strings.Fields(args)...)
+			}
 		}
 	})
 }
