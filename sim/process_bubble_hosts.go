@@ -30,8 +30,8 @@ const (
 	// that loses half of its frames ends the connection much sooner.
 	answeredSegments = 1000
 
-	// longDelay is the round trip that few preemptions outlast. If both ends add it, none does.
-	longDelay = decision.MaxStall / 2
+	// longRoundTrip is the round trip that few preemptions outlast. If both ends add it, none does.
+	longRoundTrip = decision.MaxStall / 2
 )
 
 // bubbleHosts follows the hosts in a test's own bubble, and finds the deadlocks that their
@@ -85,7 +85,7 @@ func (s *bubbleHosts) reportBlindSpots() {
 	if !s.hasFaults {
 		spots |= runner.FixedSeeds
 	}
-	if s.maxDelay >= longDelay {
+	if s.maxDelay >= longRoundTrip {
 		spots |= runner.LongRoundTrip
 	}
 	defer process.Leave()() // a system call of the process would wake some of its goroutines
