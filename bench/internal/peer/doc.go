@@ -157,10 +157,10 @@ var Base = []Peer{
 	{Name: "bare-memif", Cable: None, Words: []string{"bare", memif + "server"}, Client: []string{"ask-bare", memif + "client"}, Only: []string{"tcp-rtt"}},
 
 	onDPDK("ours-dpdk", "batch", "", inBatches),
-	onDPDK("ours-dpdk-net", "net", "", echoesAndJSON),
+	onDPDK("ours-dpdk-net", "net", "", onNetAPI),
 	onDPDK("ours-dpdk-server", "server", "", onServer),
 	onDPDK("ours-dpdk-gvisor", "server", "gvisor", onServer),
-	onDPDK("ours-dpdk-gvisor-net", "net", "gvisor", echoesAndJSON),
+	onDPDK("ours-dpdk-gvisor-net", "net", "gvisor", onNetAPI),
 	exampleOnDPDK("fast-http", "dpdk-http"),
 	exampleOnDPDK("key-value", "dpdk-get"),
 	{Name: "bare-dpdk", Cable: Memif, OnDPDK: "reflector", C: []string{"{dir}/dpdk-reflector", "{socket}"}, Only: echoesAndJSON},
@@ -182,7 +182,8 @@ var (
 	overMemif = append([]string{"json", "close", "echo-64", "echo-512", "echo-1000"}, goclient.Workloads...)
 
 	tcpEchoes     = []string{"dpdk-rtt", "dpdk-64", "dpdk-10000", "dpdk-100000", "dpdk-flood", "dpdk-connect"}
-	onServer      = append([]string{"dpdk-close", "dpdk-download"}, tcpEchoes...)
+	onServer      = append([]string{"dpdk-close", "dpdk-download", "dpdk-1m"}, tcpEchoes...)
 	inBatches     = append([]string{"dpdk-download", "dpdk-udp"}, tcpEchoes...)
 	echoesAndJSON = append([]string{"dpdk-udp", "dpdk-json"}, tcpEchoes...)
+	onNetAPI      = append([]string{"dpdk-http"}, echoesAndJSON...)
 )

@@ -18,8 +18,11 @@
 //
 // The generator on memif has two more servers: one on package server, and one that submits its ops
 // in batches. Both have the echo, and on TCP port 8 they answer each request of 64 bytes with
-// 64 KiB of the pattern. On TCP port 10, package server echoes one request and closes.
+// 64 KiB of the pattern. On TCP port 10, package server echoes one request and closes, and on port
+// 11 it answers with 1 MiB.
 package serve
+
+import "sync"
 
 // The ports, and the page, of every peer.
 const (
@@ -27,6 +30,7 @@ const (
 	DownloadPort = 8
 	DiscardPort  = 9
 	OneEchoPort  = 10
+	LargePort    = 11
 	ChargenPort  = 19
 	DNSPort      = 53
 	HTTPPort     = 80
@@ -43,13 +47,19 @@ const (
 )
 
 // pattern is long enough for bulk bytes from each offset below period.
-var pattern = func() []byte {
-	p := make([]byte, bulk+period)
+var pattern = newPattern(bulk + period)
+
+// largeResponse returns 1 MiB of the pattern. It is allocated at its first use, because it would
+// change how often the other servers collect their small heaps.
+var largeResponse = sync.OnceValue(func() []byte { return newPattern(1 << 20) })
+
+func newPattern(size int) []byte {
+	p := make([]byte, size)
 	for i := range p {
 		p[i] = byte(i % period)
 	}
 	return p
-}()
+}
 
 // heads counts the ends of request heads in a stream that arrives in any pieces. Requests of the
 // benchmark have no bodies.

@@ -19,7 +19,7 @@ func init() {
 // onServer answers the generator on memif with package server.
 func onServer(host *ringtail.Host, in io.Reader, out io.Writer) error {
 	s := &server.Server{Handler: respond}
-	for _, port := range []uint16{EchoPort, DownloadPort, OneEchoPort} {
+	for _, port := range []uint16{EchoPort, DownloadPort, OneEchoPort, LargePort} {
 		addr := netip.AddrPortFrom(netip.IPv6Unspecified(), port)
 		if _, err := s.Listen(host.LibOS(), addr); err != nil {
 			return err
@@ -45,6 +45,9 @@ func respond(c *server.Conn, in []byte) (consumed int, err error) {
 		return 0, nil
 	case port == DownloadPort:
 		_, err = c.Write(pattern[:downloadSize])
+		return requestSize, err
+	case port == LargePort:
+		_, err = c.Write(largeResponse())
 		return requestSize, err
 	default:
 		c.Write(in[:requestSize]) // a failure closes the connection too

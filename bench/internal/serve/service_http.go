@@ -24,9 +24,10 @@ func site() *http.ServeMux {
 		json.NewEncoder(w).Encode(struct{ Message, Path string }{"Hello, world", r.URL.Path})
 	})
 	mux.HandleFunc("/page", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/octet-stream")
-		w.Header().Set("Content-Length", strconv.Itoa(len(page)))
-		w.Write(page)
+		writePage(w, page)
+	})
+	mux.HandleFunc("/page-1m", func(w http.ResponseWriter, _ *http.Request) {
+		writePage(w, largeResponse())
 	})
 	mux.HandleFunc("/compute", func(w http.ResponseWriter, _ *http.Request) {
 		var sum [sha256.Size]byte
@@ -37,6 +38,12 @@ func site() *http.ServeMux {
 		fmt.Fprintf(w, "%x", sum)
 	})
 	return mux
+}
+
+func writePage(w http.ResponseWriter, page []byte) {
+	w.Header().Set("Content-Type", "application/octet-stream")
+	w.Header().Set("Content-Length", strconv.Itoa(len(page)))
+	w.Write(page)
 }
 
 // newServer returns a server with timeouts, as one in production has. They set deadlines for each request.

@@ -45,6 +45,7 @@ static const struct workload workloads[] = {
 	{"flood", IPPROTO_TCP, ECHO_PORT, NULL, NULL, REQUEST, REQUEST, .flooded = 1},
 	{"udp", IPPROTO_UDP, ECHO_PORT, NULL, NULL, REQUEST, REQUEST},
 	{"download", IPPROTO_TCP, DOWNLOAD_PORT, pattern, pattern, REQUEST, DOWNLOAD},
+	{"large", IPPROTO_TCP, LARGE_PORT, pattern, pattern, REQUEST, LARGE},
 	{"json", IPPROTO_TCP, HTTP_PORT, TEXTS(http_request, http_response)},
 	{"http", IPPROTO_TCP, HTTP_PORT, TEXTS(http_request, http_body), .any_headers = 1},
 	{"get", IPPROTO_TCP, REDIS_PORT, TEXTS("*2\r\n$3\r\nGET\r\n" KEY, VALUE), .setup = &set},

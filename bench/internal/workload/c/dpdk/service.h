@@ -1,13 +1,13 @@
 /* What the generator expects of a server. README.md describes it, under "Another server". */
 #define SERVER_IP 0x0a4d0002 /* 10.77.0.2 */
 
-enum { ECHO_PORT = 7, DOWNLOAD_PORT = 8, ONE_ECHO_PORT = 10, HTTP_PORT = 80, REDIS_PORT = 6379 };
-enum { REQUEST = 64, DOWNLOAD = 64 << 10, PERIOD = 251 };
+enum { ECHO_PORT = 7, DOWNLOAD_PORT = 8, ONE_ECHO_PORT = 10, LARGE_PORT = 11, HTTP_PORT = 80, REDIS_PORT = 6379 };
+enum { REQUEST = 64, DOWNLOAD = 64 << 10, LARGE = 1 << 20, PERIOD = 251 };
 
-static unsigned char pattern[DOWNLOAD];
+static unsigned char pattern[LARGE];
 
 static void fill_pattern(void)
 {
-	for (int i = 0; i < DOWNLOAD; i++)
+	for (int i = 0; i < LARGE; i++)
 		pattern[i] = i % PERIOD;
 }
