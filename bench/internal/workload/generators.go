@@ -52,13 +52,11 @@ type h2load struct{ grpc bool }
 
 func (h2load) program() (name, debian string) { return "h2load", "nghttp2-client" }
 
-// handshakes is the time that h2load gets for its TLS handshakes, before the warm-up.
+// handshakes is the time that h2load gets for its TCP and TLS handshakes, before the warm-up.
 const handshakes = 150 * time.Millisecond
 
 func (g h2load) args(address string, conns int, warm, d time.Duration) []string {
-	if !g.grpc {
-		warm += handshakes
-	}
+	warm += handshakes
 	args := []string{
 		fmt.Sprint("--clients=", conns), "--max-concurrent-streams=16",
 		fmt.Sprintf("--warm-up-time=%dms", warm.Milliseconds()), fmt.Sprintf("--duration=%dms", d.Milliseconds()),
