@@ -176,7 +176,7 @@ func TestServersOfTheTableAreMerged(t *testing.T) {
 		t.Fatal(err)
 	}
 	r, err := report.Load(file)
-	if err != nil || len(r.Stacks) != 1 || len(r.Ratios) != 3 {
-		t.Errorf("want the old version, the old row and two new rows: %+v, %v", r, err)
+	if err != nil || len(r.Stacks) != 1 || len(r.Ratios) != 4 {
+		t.Errorf("want the old version, the old row and three new rows: %+v, %v", r, err)
 	}
 }

@@ -8,8 +8,7 @@
 // Every peer has a cable of its own, with its own offloads. Except on memif, the client's end belongs to the
 // kernel. [Base] has the peers that need only Ringtail, Go and gcc; the program adds others.
 //
-// The trap: offloads decide the speed of bulk transfer. A peer on a cable without them is compared
-// with the kernel on such a cable, and the lab checks the offloads before each use.
+// Offloads decide the speed of bulk transfers, so the lab checks them before each use.
 package peer
 
 import (
@@ -100,9 +99,7 @@ func (p Peer) Does(w workload.Workload) bool {
 // Base are the peers that need no other module.
 var Base = []Peer{
 	{Name: "kernel-epoll", Kernel: true, Cable: Veth, Offloads: true, C: epoll},
-	{Name: "kernel-epoll-plain", Kernel: true, Cable: Veth, C: epoll},
 	{Name: "kernel-go", Net: true, Kernel: true, Cable: Veth, Offloads: true, Words: []string{"kernel"}},
-	{Name: "kernel-go-plain", Net: true, Kernel: true, Cable: Veth, Words: []string{"kernel"}},
 	{Name: "kernel-go-loopback", Cable: None, Words: []string{"wait"}, Client: []string{"ask-kernel"}, Only: goclient.Workloads},
 	{Name: "kernel-go-local", Net: true, Cable: Local, Words: []string{"kernel"}, Client: askNet, Only: append([]string{"json", "close"}, goclient.Workloads...)},
 	{Name: "kernel-build", Net: true, Kernel: true, Cable: Veth, Offloads: true, Unchanged: true, Env: []string{"RINGTAIL_HAL="}},
@@ -120,24 +117,24 @@ var Base = []Peer{
 	{Name: "ours-packet", Cable: Veth, Offloads: true, Words: []string{"queue", "packet:{if}", "{addr}"}},
 	{Name: "ours-packet-net", Net: true, Cable: Veth, Offloads: true, Words: []string{"net", "packet:{if}", "{addr}"}},
 	{Name: "ours-packet-shared", Net: true, Kernel: true, Cable: Veth, Offloads: true, Words: []string{"net", "packet:{if}", "kernel"}},
-	{Name: "ours-afxdp", Cable: Veth, Words: []string{"queue", "afxdp:{if}", "{addr}"}},
-	{Name: "ours-afxdp-net", Net: true, Cable: Veth, Words: []string{"net", "afxdp:{if}", "{addr}"}},
-	{Name: "ours-afxdp-gso", Cable: Veth, Words: []string{"queue", "afxdp:{if}?gso=on", "{addr}"}},
-	{Name: "ours-afxdp-gso-net", Net: true, Cable: Veth, Words: []string{"net", "afxdp:{if}?gso=on", "{addr}"}},
+	{Name: "ours-afxdp", Cable: Veth, Offloads: true, Words: []string{"queue", "afxdp:{if}", "{addr}"}},
+	{Name: "ours-afxdp-net", Net: true, Cable: Veth, Offloads: true, Words: []string{"net", "afxdp:{if}", "{addr}"}},
+	{Name: "ours-afxdp-gso", Cable: Veth, Offloads: true, Words: []string{"queue", "afxdp:{if}?gso=on", "{addr}"}},
+	{Name: "ours-afxdp-gso-net", Net: true, Cable: Veth, Offloads: true, Words: []string{"net", "afxdp:{if}?gso=on", "{addr}"}},
 	{Name: "ours-tap-net", Net: true, Cable: Made, Offloads: true, Words: []string{"net", "tap:{if}?host={host}", "{addr}"}},
 	{
 		Name: "ours-tap-c", Cable: Made, Offloads: true, Only: []string{"tcp-rtt", "echo-64", "echo-512", "echo-1000", "pipeline"},
 		Build: []string{"make", "-C", "../capi", "OUT={dir}", "{dir}/echo"}, Words: []string{"demikernel", "{dir}/echo", "tap:{if}?host={host}", "{addr}"},
 	},
 	{
-		Name: "ours-afxdp-cache", Cable: Veth, Cache: true,
+		Name: "ours-afxdp-cache", Cable: Veth, Offloads: true, Cache: true,
 		Build: []string{"go", "-C", "../examples", "build", "-buildvcs=false", "-o", "{dir}", "./key-value"},
 		Words: []string{"program", "{dir}/key-value", "--hal=afxdp:{if}", "--addr={addr}", "--no-address-check"},
 	},
 	{Name: "ours-tap-2", Cable: Made, Offloads: true, Words: []string{"queue", "tap:{if}?host={host}", "{addr}", "2"}},
 	{Name: "ours-tap-net-2", Net: true, Cable: Made, Offloads: true, Words: []string{"net", "tap:{if}?host={host}", "{addr}", "2"}},
-	{Name: "ours-afxdp-2", Cable: Veth, Queues: 2, Words: []string{"queue", "afxdp:{if}", "{addr}", "2"}},
-	{Name: "ours-afxdp-net-2", Net: true, Cable: Veth, Queues: 2, Words: []string{"net", "afxdp:{if}", "{addr}", "2"}},
+	{Name: "ours-afxdp-2", Cable: Veth, Offloads: true, Queues: 2, Words: []string{"queue", "afxdp:{if}", "{addr}", "2"}},
+	{Name: "ours-afxdp-net-2", Net: true, Cable: Veth, Offloads: true, Queues: 2, Words: []string{"net", "afxdp:{if}", "{addr}", "2"}},
 	{Name: "ours-loopback", Cable: None, Words: []string{"wait"}, Client: []string{"ask-loopback"}, Only: goclient.Workloads},
 	{Name: "ours-memif", Cable: None, Words: []string{"queue", memif + "server", "{addr}"}, Client: askMemif, Only: overMemif},
 	{Name: "ours-memif-net", Net: true, Cable: None, Words: []string{"net", memif + "server", "{addr}"}, Client: askMemif, Only: overMemif},
@@ -148,9 +145,9 @@ var Base = []Peer{
 	{Name: "ours-packet-multicast", Cable: Veth, Words: []string{"feed", "packet:{if}", "{addr}", "multicast"}, Only: feed},
 	{Name: "ours-afxdp-unicast", Cable: Veth, Words: []string{"feed", "afxdp:{if}", "{addr}", "unicast"}, Only: feed},
 	{Name: "ours-afxdp-multicast", Cable: Veth, Words: []string{"feed", "afxdp:{if}", "{addr}", "multicast"}, Only: feed},
-	{Name: "kernel-go-heap", Kernel: true, Cable: Veth, Only: heap, Env: []string{"GOMAXPROCS=8"}, Words: []string{"heap-kernel"}},
+	{Name: "kernel-go-heap", Kernel: true, Cable: Veth, Offloads: true, Only: heap, Env: []string{"GOMAXPROCS=8"}, Words: []string{"heap-kernel"}},
 	{
-		Name: "ours-afxdp-pinned", Cable: Veth, Only: heap, CPUs: place.ClientCPU,
+		Name: "ours-afxdp-pinned", Cable: Veth, Offloads: true, Only: heap, CPUs: place.ClientCPU,
 		Env: []string{"GOMAXPROCS=4", "RINGTAIL_SLEEP=never"}, Words: []string{"heap-pinned", "afxdp:{if}", "{addr}"},
 	},
 	{Name: "bare-packet", Cable: Veth, Offloads: true, C: []string{"{dir}/reflector", "{if}"}, Only: []string{"udp-rtt"}},

@@ -19,22 +19,20 @@ var (
 	toReceiver = steering{near: place.ServerMask, far: place.ClientMask}
 )
 
-// steeringOf returns the steering of a measurement. bench/README.md has the reasons.
-func steeringOf(p Peer, w workload.Workload) steering {
+// steeringOf returns the steering of a workload. bench/README.md has the reasons.
+func steeringOf(w workload.Workload) steering {
 	switch {
 	case w.RPS:
 		return toReceiver
 	case w.Service != "":
 		return steering{}
-	case w.Bulk && !p.Offloads:
-		return toReceiver
 	}
 	return toSender
 }
 
 // steer sets the steering of a peer's Veth for a workload.
 func (l *Lab) steer(ctx context.Context, i int, w workload.Workload) error {
-	s := steeringOf(l.Peers[i], w)
+	s := steeringOf(w)
 	if s == l.steering[i] {
 		return nil
 	}

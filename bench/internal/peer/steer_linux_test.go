@@ -18,7 +18,7 @@ func TestSteeringFollowsTheWorkload(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer lab.Close()
-	for _, step := range []struct{ workload, mask string }{{"tcp-rtt", "2"}, {"quic-down", ""}, {"bulk-down", "1"}, {"json", ""}, {"close-rps", "1"}} {
+	for _, step := range []struct{ workload, mask string }{{"tcp-rtt", "2"}, {"quic-down", ""}, {"bulk-down", "2"}, {"json", ""}, {"close-rps", "1"}} {
 		if err := lab.Prepare(t.Context(), 0, workload.Named(step.workload)); err != nil {
 			t.Fatal(err)
 		}

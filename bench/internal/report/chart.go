@@ -25,7 +25,11 @@ var chartGroups = []chartGroup{
 		{dpdkFastHTTP, fStackNginx, "dpdk-http", workload.Rate},
 		{dpdkServer, fStack, "dpdk-connect", workload.Rate},
 	}},
-	{onXDP, "AF_XDP on a veth pair, no offloads", []Key{{xdp, cPlain, "tcp-rtt", workload.P50}, {xdpNet, goPlain, "json", workload.Rate}}},
+	{onXDP, "AF_XDP on a veth pair", []Key{
+		{xdp, c, "tcp-rtt", workload.P50},
+		{xdpNet, goNet, "json", workload.Rate},
+		{xdpGSONet, goNet, "page-1m", workload.Rate},
+	}},
 	{unchanged, "An unchanged server on a packet socket", []Key{{build, goBuild, "json-1000", workload.Rate}}},
 }
 
@@ -80,7 +84,7 @@ func (r *Result) Chart() string {
 	c.text(amountX, "note right", "Ringtail")
 	c.text(opponentX, "note", "against")
 	c.text(c.x(1)-6, "note right", "slower")
-	c.text(c.x(1)+6, "note", "faster (logarithmic scale)")
+	c.text(c.x(1)+6, "note", "faster (log scale)")
 	for _, g := range chartGroups {
 		c.text(workX, "title", g.title)
 		for _, ratio := range g.ratios(r) {
@@ -121,10 +125,10 @@ func (c *chart) row(r Ratio) {
 	}
 	if row := r.row(); row.Work != c.work { // a further opponent shares the label
 		c.work = row.Work
-		c.text(workX, "", row.shortWork())
+		c.text(workX, "", strings.ReplaceAll(row.shortWork(), "`", ""))
 		c.text(amountX, "right", r.amount(r.MedianRound[0]))
 	}
-	c.text(opponentX, "", strings.TrimSuffix(r.opponent(), ", no offloads"))
+	c.text(opponentX, "", r.opponent())
 	fmt.Fprintf(&c.body, "<rect x=\"%d\" y=\"%d\" width=\"%d\" height=\"14\" class=%q/>\n", left, c.y-12, right-left, class)
 	c.text(right+6, "", fmt.Sprintf("%.2f×", r.Median))
 }

@@ -106,7 +106,7 @@ var All = []Workload{
 	{Name: "open-10", Figure: RequestCPU, Also: P50, Load: 0.1, Number: 1000, Stretch: 3, Service: "http", client: "get", path: "/json", TwoCPUs: true},
 	{Name: "open-40", Figure: RequestCPU, Also: P50, Load: 0.4, Number: 1000, Stretch: 15, Service: "http", client: "get", path: "/json", TwoCPUs: true},
 	{Name: "open-10-16ps", Figure: RequestCPU, Also: P50, Load: 0.1, Number: 1000, Stretch: 3, Service: "http", client: "get", path: "/json", TwoCPUs: true, Procs: 16},
-	{Name: "busy", Figure: Rate, Number: 1000, Stretch: 3, Service: "busy", client: "get", path: "/json"},
+	{Name: "busy", Figure: Rate, Number: 256, Stretch: 3, Service: "busy", client: "get", path: "/json"},
 	{Name: "busy-two-cpus", Figure: Rate, Number: 1000, Stretch: 3, Service: "busy", client: "get", path: "/json", TwoCPUs: true},
 	{Name: "idle", Figure: Memory, Number: 5000, Service: "http", client: "idle", path: "/json"},
 	{Name: "fan-out", Figure: Rate, Number: 2000, Service: "hub", client: "broadcast", path: "/"},
@@ -135,7 +135,7 @@ var All = []Workload{
 	{Name: "dpdk-100000", Figure: Rate, Number: 100000, Stretch: 5, Memif: true, client: "echo"},
 	{Name: "dpdk-flood", Figure: Rate, Number: 64, Stretch: 5, Memif: true, client: "flood"}, // five kinds share the time
 	{Name: "dpdk-connect", Figure: Rate, Number: 64, Memif: true, client: "connect"},
-	{Name: "dpdk-close", Figure: Rate, Number: 64, Memif: true, client: "close"},
+	{Name: "dpdk-close", Figure: Rate, Number: 64, Stretch: 4, Memif: true, client: "close"}, // the warm-up fills TIME-WAIT
 	{Name: "dpdk-download", Figure: Rate, Number: 8, Memif: true, client: "download"},
 	{Name: "dpdk-1m", Figure: Rate, Number: 8, Memif: true, client: "large"},
 	{Name: "dpdk-udp", Figure: Rate, Number: 128, Memif: true, client: "udp"},
