@@ -125,9 +125,12 @@ func (c *Conn) end(reason served.Reason, cause error) {
 func (c *Conn) endByService(cause error) {
 	if errors.Is(cause, errPanic) {
 		c.end(served.Panic, cause)
-	} else {
-		c.end(served.Service, cause)
+		return
 	}
+	if c.phase != handshaking && c.closure.err == nil { // otherwise the service is not the cause
+		c.loop.service.log.serviceFailed(c.remote, cause)
+	}
+	c.end(served.Service, cause)
 }
 
 // isBusy reports whether a close would cut off a job or a response.

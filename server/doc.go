@@ -84,7 +84,8 @@
 //
 // The fields of [Server] set the limits, and OnClose gets the reason for a close. The host's
 // metrics count the closes, the handshakes and the waiting requests. The host's logger gets a
-// panic, a blocked loop, a failed handshake and a limit on bytes, each at most once a minute.
+// panic, a blocked loop, a failed handshake and a limit on bytes, each at most once a minute. At
+// level Info it also gets the service's own errors.
 //
 // This memory does not count towards MaxBufferedBytes:
 //

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"io"
 	"log/slog"
 	"net/netip"
 	"runtime/debug"
@@ -15,7 +16,7 @@ import (
 type warnings struct {
 	logger *slog.Logger
 
-	panics, blocks, accepts, handshakes, waits, requests, stalls, buffers throttle.Counter
+	panics, failures, blocks, accepts, handshakes, waits, requests, stalls, buffers throttle.Counter
 }
 
 // panicked must be called by a deferred function, while the stack still shows the panic.
@@ -23,6 +24,17 @@ func (w *warnings) panicked(client netip.AddrPort, err error) {
 	if n := w.panics.Add(time.Now(), 1); n > 0 {
 		w.logger.Error("server: a panic has closed a connection",
 			"count", n, "client", client, "error", err, "stack", string(debug.Stack()))
+	}
+}
+
+// serviceFailed logs an error that a function of the service has returned. It is not a warning,
+// because an error is also how a service rejects a bad request.
+func (w *warnings) serviceFailed(client netip.AddrPort, err error) {
+	if err == io.EOF {
+		return
+	}
+	if n := w.failures.Add(time.Now(), 1); n > 0 {
+		w.logger.Info("server: the service's error has closed a connection", "count", n, "client", client, "error", err)
 	}
 }
 
