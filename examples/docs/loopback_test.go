@@ -1,6 +1,7 @@
 package examples_test
 
 import (
+	"log/slog"
 	"net/http"
 	"net/netip"
 	"testing"
@@ -43,11 +44,21 @@ func openHost(t *testing.T, addr, faults string) *ringtail.Host {
 		HAL:    "loopback:" + t.Name(),
 		Addrs:  []netip.Prefix{netip.MustParsePrefix(addr)},
 		Faults: faults,
+		Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { host.Close() })
+	timeout := time.AfterFunc(time.Hour, func() { // keep-alives hide a hang from synctest
+		t.Log("the test still waits after an hour of virtual time; closing", addr)
+		host.Close() // the waiting call fails
+	})
+	t.Cleanup(func() {
+		if !timeout.Stop() {
+			t.Fail()
+		}
+		host.Close()
+	})
 	if err := host.Ready(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"net/netip"
 	"os"
@@ -47,11 +48,19 @@ func openHost(t *testing.T, addr, faults string) *ringtail.Host {
 	host, err := ringtail.Open(ringtail.Config{
 		HAL: "loopback:" + t.Name(), Addrs: []netip.Prefix{netip.MustParsePrefix(addr)},
 		Faults: faults, Strict: true,
+		Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
+	timeout := time.AfterFunc(time.Hour, func() { // keep-alives hide a hang from synctest
+		t.Log("the test still waits after an hour of virtual time; closing", addr)
+		host.Close() // the waiting call fails
+	})
 	t.Cleanup(func() {
+		if !timeout.Stop() {
+			t.Fail()
+		}
 		host.Close()
 		checkLeaks(t, host.LibOS())
 	})

@@ -24,7 +24,8 @@ func main() {
 
 func serve(ctx context.Context, host *ringtail.Host) error {
 	s := &server.Server{Handler: func(c *server.Conn, in []byte) (consumed int, err error) {
-		return c.Write(in)
+		_, err = c.Write(in)
+		return len(in), err
 	}}
 	if _, err := s.Listen(host.LibOS(), netip.MustParseAddrPort("[::]:7777")); err != nil {
 		return err

@@ -1,11 +1,13 @@
 package main
 
 import (
+	"errors"
 	"io"
 	"log/slog"
 	"net/http"
 	"net/netip"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,8 +24,9 @@ func testService(t *testing.T, faults string) {
 	synctest.Test(t, func(t *testing.T) {
 		server := openHost(t, "10.0.0.1/24", "")
 		client := openHost(t, "10.0.0.2/24", faults)
+		logger := slog.New(slog.NewTextHandler(t.Output(), nil))
 		served := make(chan error)
-		go func() { served <- serve(t.Context(), server.Net(), slog.New(slog.DiscardHandler)) }()
+		go func() { served <- serve(t.Context(), server.Net(), logger) }()
 		t.Cleanup(func() { // t.Context() is canceled by then, as by SIGTERM
 			if err := <-served; err != nil {
 				t.Error(err)
@@ -35,6 +38,9 @@ func testService(t *testing.T, faults string) {
 		start := time.Now()
 		for range 20 {
 			resp, err := web.Get("http://10.0.0.1:8080/")
+			if errors.Is(err, syscall.EHOSTUNREACH) { // the link drops ARP too
+				resp, err = web.Get("http://10.0.0.1:8080/")
+			}
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -53,11 +59,21 @@ func openHost(t *testing.T, addr, faults string) *ringtail.Host {
 		HAL:    "loopback:" + t.Name(),
 		Addrs:  []netip.Prefix{netip.MustParsePrefix(addr)},
 		Faults: faults,
+		Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { host.Close() })
+	timeout := time.AfterFunc(time.Hour, func() { // keep-alives hide a hang from synctest
+		t.Log("the test still waits after an hour of virtual time; closing", addr)
+		host.Close() // the waiting call fails
+	})
+	t.Cleanup(func() {
+		if !timeout.Stop() {
+			t.Fail()
+		}
+		host.Close()
+	})
 	if err := host.Ready(t.Context()); err != nil {
 		t.Fatal(err)
 	}
