@@ -23,7 +23,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ringtail-net/ringtail/examples/internal/flags"
+	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/server"
 )
 
@@ -51,13 +51,21 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	fs := flag.NewFlagSet("chat", flag.ExitOnError)
 	var listen netip.AddrPort
 	fs.TextVar(&listen, "listen", netip.MustParseAddrPort("[::]:80"), "serve at this `address`")
-	cfg := flags.Register(fs)
+	cfg := ringtail.Config{Name: "chat"}
+	if err := cfg.FromEnv(os.LookupEnv); err != nil {
+		return err
+	}
+	cfg.RegisterAllFlags("", fs)
 	fs.Parse(args)
-	host, err := flags.Open(ctx, cfg)
+
+	host, err := ringtail.Open(cfg)
 	if err != nil {
 		return err
 	}
 	defer host.Close()
+	if err := host.Ready(ctx); err != nil {
+		return err
+	}
 
 	s := newServer(newRoom())
 	if listen, err = s.Listen(host.LibOS(), listen); err != nil {

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/netip"
 	"syscall"
@@ -16,12 +18,12 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ringtail-net/ringtail"
-	"github.com/ringtail-net/ringtail/examples/internal/exampletest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const (
+	wire     = "loopback:chat" // connects the hosts of one call of synctest.Test
 	lossy    = "drop=5%,delay=10ms,rate=10mbit"
 	lossless = "delay=10ms,rate=10mbit"
 )
@@ -36,11 +38,54 @@ type rig struct {
 // testChat runs test in virtual time.
 func testChat(t *testing.T, faults string, test func(rig)) {
 	synctest.Test(t, func(t *testing.T) {
-		wire := exampletest.NewWire(t)
-		host := wire.Host("10.0.0.2/24")
-		stop := wire.Start("10.0.0.1/24", run, "--faults", faults, "--seed", "1")
+		host := openHost(t, "10.0.0.2/24")
+		stop := startChat(t, "--hal", wire, "--addr", "10.0.0.1/24", "--faults", faults, "--seed", "1")
 		test(rig{t, host, stop})
 	})
+}
+
+// openHost opens a host on the wire, until the test ends.
+func openHost(t *testing.T, addr string) *ringtail.Host {
+	t.Helper()
+	host, err := ringtail.Open(ringtail.Config{
+		HAL:    wire,
+		Addrs:  []netip.Prefix{netip.MustParsePrefix(addr)},
+		Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { host.Close() })
+	return host
+}
+
+// startChat runs the program until stop is called or the test ends, and returns once it listens.
+// The program prints the panic of a handler on standard error.
+func startChat(t *testing.T, args ...string) (stop func()) {
+	t.Helper()
+	ctx, stop := context.WithCancel(context.Background())
+	output, stdout := io.Pipe()
+	done := make(chan error, 1)
+	go func() {
+		done <- run(ctx, args, stdout)
+		stdout.Close()
+	}()
+	t.Cleanup(func() {
+		stop()
+		select {
+		case err := <-done:
+			if err != nil {
+				t.Errorf("the program has failed: %v", err)
+			}
+		case <-time.After(time.Hour):
+			t.Error("the program does not stop: a handler may be blocked")
+		}
+	})
+	if !bufio.NewScanner(output).Scan() {
+		t.Fatal("the program has ended before it was ready")
+	}
+	go io.Copy(io.Discard, output)
+	return stop
 }
 
 func (t rig) check(err error) {
@@ -134,11 +179,10 @@ func TestFastSenderIsThrottled(t *testing.T) {
 
 func TestRoomForgetsStalledAndClosedClients(t *testing.T) {
 	synctest.Test(t, func(bubble *testing.T) {
-		wire := exampletest.NewWire(bubble)
-		t := rig{T: bubble, host: wire.Host("10.0.0.2/24")}
+		t := rig{T: bubble, host: openHost(bubble, "10.0.0.2/24")}
 		room := newRoom()
 		s := newServer(room)
-		_, err := s.Listen(wire.Host("10.0.0.1/24").LibOS(), netip.MustParseAddrPort("[::]:80"))
+		_, err := s.Listen(openHost(bubble, "10.0.0.1/24").LibOS(), netip.MustParseAddrPort("[::]:80"))
 		t.check(err)
 		ctx, stop := context.WithCancel(t.Context())
 		served := make(chan error, 1)

@@ -5,7 +5,7 @@
 //	line-service --hal kernel: --connect localhost hello world
 //
 // To look at: server.go has framing, back-pressure, workers and a clean stop. client.go resolves a name
-// and reconnects. The guide quotes both, so change them together.
+// and reconnects. The guide quotes server.go, so change them together.
 package main
 
 import (
@@ -21,7 +21,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ringtail-net/ringtail/examples/internal/flags"
+	"github.com/ringtail-net/ringtail"
 )
 
 func main() {
@@ -37,7 +37,11 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	fs := flag.NewFlagSet("line-service", flag.ExitOnError)
 	name := fs.String("connect", "", "send each argument to the server with this `name` or address")
 	port := fs.Uint("port", 7000, "the server's `port`")
-	cfg := flags.Register(fs)
+	cfg := ringtail.Config{Name: "line-service"}
+	if err := cfg.FromEnv(os.LookupEnv); err != nil {
+		return err
+	}
+	cfg.RegisterAllFlags("", fs)
 	fs.Parse(args)
 	if *port == 0 || *port > math.MaxUint16 {
 		return errors.New("--port must be from 1 to 65535")
@@ -45,11 +49,15 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	if (*name == "") != (fs.NArg() == 0) {
 		return errors.New("a client needs both a server and requests, as in --connect localhost hello")
 	}
-	host, err := flags.Open(ctx, cfg)
+
+	host, err := ringtail.Open(cfg)
 	if err != nil {
 		return err
 	}
 	defer host.Close()
+	if err := host.Ready(ctx); err != nil {
+		return err
+	}
 
 	if *name == "" {
 		s, err := listen(host.LibOS(), uint16(*port), shout)
@@ -57,7 +65,12 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 			return err
 		}
 		fmt.Fprintln(out, "ready: listening on port", *port)
-		return s.serve(ctx)
+		err = s.serve(ctx)
+
+		// The host still delivers the last responses to slow clients.
+		grace, cancel := context.WithTimeout(context.Background(), stopTimeout)
+		defer cancel()
+		return errors.Join(err, host.Shutdown(grace))
 	}
 	c := &client{lib: host.LibOS(), name: *name, port: uint16(*port)}
 	defer c.close()

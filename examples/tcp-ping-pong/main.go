@@ -21,7 +21,6 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail"
-	"github.com/ringtail-net/ringtail/examples/internal/flags"
 )
 
 func main() {
@@ -40,7 +39,11 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	fs.TextVar(&connect, "connect", netip.AddrPort{}, "be the client of the echo server at this `address`")
 	requests := fs.Int("requests", 10_000, "how many messages the client sends")
 	size := fs.Int("size", 64, "the length of a message in `bytes`, at most 65536")
-	cfg := flags.Register(fs)
+	cfg := ringtail.Config{Name: "tcp-ping-pong"}
+	if err := cfg.FromEnv(os.LookupEnv); err != nil {
+		return err
+	}
+	cfg.RegisterAllFlags("", fs)
 	fs.Parse(args)
 	switch {
 	case *requests < 1 || *size < 1 || *size > 65536:
@@ -50,11 +53,16 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	case listen.IsValid() == connect.IsValid():
 		return fmt.Errorf("either --listen, as in --listen '[::]:7', or --connect, as in --connect 10.77.0.1:7")
 	}
-	host, err := flags.Open(ctx, cfg)
+
+	host, err := ringtail.Open(cfg)
 	if err != nil {
 		return err
 	}
 	defer host.Close()
+	if err := host.Ready(ctx); err != nil {
+		return err
+	}
+
 	if connect.IsValid() {
 		return client(ctx, host.LibOS(), connect, *requests, *size, out)
 	}
@@ -70,11 +78,14 @@ func both(ctx context.Context, requests, size int, out io.Writer) error {
 	var hosts [2]*ringtail.Host
 	for i, addr := range []string{"10.0.0.1/24", "10.0.0.2/24"} {
 		cfg := ringtail.Config{HAL: "loopback:ping-pong", Addrs: []netip.Prefix{netip.MustParsePrefix(addr)}}
-		host, err := flags.Open(ctx, &cfg)
+		host, err := ringtail.Open(cfg)
 		if err != nil {
 			return err
 		}
 		defer host.Close()
+		if err := host.Ready(ctx); err != nil {
+			return err
+		}
 		hosts[i] = host
 	}
 	addr := netip.MustParseAddrPort("10.0.0.1:7")

@@ -19,7 +19,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/ringtail-net/ringtail/examples/internal/flags"
+	"github.com/ringtail-net/ringtail"
 )
 
 func main() {
@@ -37,7 +37,11 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	fs.TextVar(&listen, "listen", netip.MustParseAddrPort("[::]:5300"), "the `address` that clients send to")
 	fs.TextVar(&to, "to", netip.AddrPort{}, "the server's `address`")
 	clients := fs.Int("clients", 1024, "how many clients are remembered")
-	cfg := flags.Register(fs)
+	cfg := ringtail.Config{Name: "udp-relay"}
+	if err := cfg.FromEnv(os.LookupEnv); err != nil {
+		return err
+	}
+	cfg.RegisterAllFlags("", fs)
 	fs.Parse(args)
 	switch {
 	case !to.IsValid():
@@ -45,11 +49,16 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	case *clients < 1:
 		return fmt.Errorf("--clients %d: want at least one", *clients)
 	}
-	host, err := flags.Open(ctx, cfg)
+
+	host, err := ringtail.Open(cfg)
 	if err != nil {
 		return err
 	}
 	defer host.Close()
+	if err := host.Ready(ctx); err != nil {
+		return err
+	}
+
 	r := newRelay(host.LibOS(), to, *clients)
 	if err := r.open(listen); err != nil {
 		return err
