@@ -2,49 +2,214 @@ package ringtail_test
 
 import (
 	"context"
+	"errors"
+	"flag"
 	"fmt"
 	"io"
+	"log"
+	"log/slog"
 	"net/http"
 	"net/netip"
+	"os"
+	"os/signal"
+	"sync"
+	"syscall"
+	"time"
 
 	"github.com/ringtail-net/ringtail"
 )
 
-// Two hosts on a wire in memory: one serves, the other is the client. With
-// another HAL the same program serves on a TAP or a network card.
+// This program serves HTTP on a TAP device, which needs root on Linux. Try it with
+// "curl http://10.77.0.2/". With another HAL, it serves on a NIC or on the kernel's sockets.
 func Example() {
-	open := func(addr string) *ringtail.Host {
-		host, err := ringtail.Open(ringtail.Config{
-			HAL:   "loopback:example",
-			Addrs: []netip.Prefix{netip.MustParsePrefix(addr)},
-		})
+	host, err := ringtail.Open(ringtail.Config{
+		HAL:    "tap:rt0?host=10.77.0.1/24",
+		Addrs:  []netip.Prefix{netip.MustParsePrefix("10.77.0.2/24")},
+		Logger: slog.Default(), // receives the warnings
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer host.Close()
+	if err := host.Ready(context.Background()); err != nil {
+		log.Fatal(err)
+	}
+
+	ln, err := host.Net().Listen("tcp", ":80")
+	if err != nil {
+		log.Fatal(err)
+	}
+	log.Print(http.Serve(ln, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprintln(w, "hello", r.RemoteAddr)
+	})))
+}
+
+// The operator chooses the device by flags or by variables. This program has an --addr flag of its
+// own, so the host's settings get a prefix: --net-addr and RINGTAIL_NET_ADDR.
+func Example_flags() {
+	fs := flag.NewFlagSet("shop", flag.ExitOnError)
+	addr := fs.String("addr", ":80", "listen at this `address`")
+	var cfg ringtail.Config
+	if err := cfg.FromEnvWithPrefix("net-", os.LookupEnv); err != nil {
+		log.Fatal(err)
+	}
+	cfg.RegisterAllFlags("net-", fs)
+	fs.Parse([]string{ // a real program passes os.Args[1:]
+		"--net-hal", "loopback:shop",
+		"--net-addr", "10.0.0.1/24",
+		"--addr", "10.0.0.1:8080",
+	})
+
+	host, err := ringtail.Open(cfg)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer host.Close()
+	if err := host.Ready(context.Background()); err != nil {
+		log.Fatal(err)
+	}
+	ln, err := host.Net().Listen("tcp", *addr)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("listening at", ln.Addr(), "on", cfg.HAL)
+	// Output: listening at 10.0.0.1:8080 on loopback:shop
+}
+
+// TCP runs inside the process, so nothing is sent after the process has exited. A server therefore
+// stops in two steps: net/http finishes its requests, and then the host delivers the responses.
+func Example_gracefulShutdown() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	host, err := ringtail.Open(ringtail.Config{
+		HAL:   "loopback:web",
+		Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24")},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer host.Close()
+	ln, err := host.Net().Listen("tcp", ":80")
+	if err != nil {
+		log.Fatal(err)
+	}
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		stop() // as if a signal arrived during this request
+		fmt.Fprintln(w, "the last response")
+	})}
+	go server.Serve(ln)
+
+	// A client on another host sends one request.
+	peer, err := ringtail.Open(ringtail.Config{
+		HAL:   "loopback:web",
+		Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.2/24")},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer peer.Close()
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	clients.Go(func() {
+		client := http.Client{Transport: &http.Transport{DialContext: peer.Net().DialContext}}
+		response, err := client.Get("http://10.0.0.1/")
 		if err != nil {
-			panic(err)
+			log.Fatal(err)
 		}
-		return host
-	}
-	server, client := open("10.0.0.1/24"), open("10.0.0.2/24")
-	defer server.Close()
-	defer client.Close()
-	if err := server.Ready(context.Background()); err != nil {
-		panic(err)
-	}
+		defer response.Body.Close()
+		io.Copy(os.Stdout, response.Body)
+	})
 
-	ln, err := server.Net().Listen("tcp", ":80")
-	if err != nil {
-		panic(err)
+	<-ctx.Done()
+	grace, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	if err := errors.Join(server.Shutdown(grace), host.Shutdown(grace)); err != nil {
+		log.Fatal(err)
 	}
-	go http.Serve(ln, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		fmt.Fprintln(w, "hello from", r.Host)
-	}))
+	// Output: the last response
+}
 
-	web := http.Client{Transport: &http.Transport{DialContext: client.Net().DialContext, DisableKeepAlives: true}}
-	reply, err := web.Get("http://10.0.0.1/")
+// DialContext has the signature and the errors of net.Dialer's method, so it fits the libraries
+// that accept a dial function.
+func Example_dial() {
+	host, err := ringtail.Open(ringtail.Config{}) // without a device, a host reaches only itself
 	if err != nil {
-		panic(err)
+		log.Fatal(err)
 	}
-	defer reply.Body.Close()
-	body, _ := io.ReadAll(reply.Body)
-	fmt.Print(string(body))
-	// Output: hello from 10.0.0.1
+	defer host.Close()
+	ln, err := host.Net().Listen("tcp", ":7000")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer ln.Close()
+
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	conn, err := host.Net().DialContext(ctx, "tcp", "127.0.0.1:7000")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer conn.Close()
+	fmt.Println("connected to", conn.RemoteAddr())
+
+	_, err = host.Net().DialContext(ctx, "tcp", "127.0.0.1:7001")
+	fmt.Println("port 7001 refuses:", errors.Is(err, syscall.ECONNREFUSED))
+	// Output:
+	// connected to 127.0.0.1:7000
+	// port 7001 refuses: true
+}
+
+// Two hosts share an in-memory link that loses packets, and TCP repairs the losses. In a test, put
+// such code inside synctest.Test, so that it runs in virtual time.
+func Example_lossyLink() {
+	receiver, err := ringtail.Open(ringtail.Config{
+		HAL:   "loopback:lossy",
+		Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24")},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer receiver.Close()
+	sender, err := ringtail.Open(ringtail.Config{
+		HAL:    "loopback:lossy",
+		Addrs:  []netip.Prefix{netip.MustParsePrefix("10.0.0.2/24")},
+		Faults: "off", // allows SetFaults
+		Seed:   1,
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer sender.Close()
+
+	ln, err := receiver.Net().Listen("tcp", ":9")
+	if err != nil {
+		log.Fatal(err)
+	}
+	go func() {
+		conn, err := sender.Net().Dial("tcp", "10.0.0.1:9")
+		if err != nil {
+			log.Fatal(err)
+		}
+		defer conn.Close()
+		if err := sender.SetFaults("drop=5%,delay=1ms"); err != nil {
+			log.Fatal(err)
+		}
+		if _, err := conn.Write(make([]byte, 1_000_000)); err != nil {
+			log.Fatal(err)
+		}
+	}()
+	conn, err := ln.Accept()
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer conn.Close()
+	n, err := io.Copy(io.Discard, conn)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("received:", n)
+	fmt.Println("retransmitted:", sender.Stats().TCP.Retransmits > 0)
+	// Output:
+	// received: 1000000
+	// retransmitted: true
 }

@@ -32,6 +32,9 @@
 //
 // # The ten names that matter
 //
+// [Host] and [Config] are aliases, which go doc does not follow. Their methods and fields are
+// documented at [core.Host] and [core.Config]: run "go doc ringtail/core.Host.Ready", for example.
+//
 //	Config                    what to open: the device (HAL), and its addresses (Addrs or KernelAddrs)
 //	Config.RegisterAllFlags   fill a Config from flags
 //	Config.FromEnv            fill a Config from RINGTAIL_ variables
@@ -44,12 +47,6 @@
 //	sim.Test                  run a test on simulated hosts, in virtual time
 //
 // # Where to read on
-//
-// [Config] and [Host] are aliases of types in package core. Their comments here summarize the
-// fields and methods, and package core documents each one:
-//
-//	go doc github.com/ringtail-net/ringtail/core.Config
-//	go doc -all github.com/ringtail-net/ringtail/core
 //
 // This package links every driver except WireGuard; DPDK and RDMA also need their build tags. For a
 // smaller binary, use package core and import only the drivers that you need.
@@ -119,7 +116,7 @@ type Host = core.Host
 //
 //	FromEnv, FromEnvWithPrefix               read the RINGTAIL_ environment variables
 //	RegisterAllFlags                         define --hal, --addr and all other flags
-//	RegisterFlags, RegisterFlagsWithPrefix   define a fixed subset of the flags
+//	RegisterFlags, RegisterFlagsWithPrefix   define a fixed subset; prefer RegisterAllFlags
 //
 // Config is an alias of [core.Config], which documents each field and its default:
 //

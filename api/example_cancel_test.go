@@ -9,19 +9,25 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
 )
 
 // A timeout: the context ends the wait, Cancel ends the op, and its completion
 // comes in any case.
 func ExampleLibOS_Cancel() {
-	lib := open("cancel", "10.0.0.1/24")
-	defer lib.Exit()
+	host, err := ringtail.Open(ringtail.Config{}) // without a device, a host reaches only itself
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer host.Close()
+	lib := host.LibOS()
+
 	qd, err := lib.Socket(api.UDP)
 	if err != nil {
 		log.Fatal(err)
 	}
-	if err := lib.Bind(qd, netip.MustParseAddrPort("10.0.0.1:53")); err != nil {
+	if err := lib.Bind(qd, netip.MustParseAddrPort("127.0.0.1:53")); err != nil {
 		log.Fatal(err)
 	}
 	pop, err := lib.Pop(qd)
@@ -49,4 +55,25 @@ func ExampleLibOS_Cancel() {
 	// <nil>
 	// <nil> true
 	// true
+}
+
+// A descriptor is closed while a pop waits: the pop ends, with a completion.
+func ExampleLibOS_Close() {
+	host, err := ringtail.Open(ringtail.Config{}) // without a device, a host reaches only itself
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer host.Close()
+	lib := host.LibOS()
+
+	qd, _ := lib.Socket(api.UDP)
+	lib.Bind(qd, netip.MustParseAddrPort("127.0.0.1:53"))
+	pop, _ := lib.Pop(qd)
+	lib.Close(qd)
+	c, err := lib.Wait(context.Background(), pop)
+	fmt.Println(err, errors.Is(c.Err, syscall.ECANCELED))
+	fmt.Println(lib.Close(qd))
+	// Output:
+	// <nil> true
+	// close QD 1: bad file descriptor
 }

@@ -7,25 +7,21 @@ import (
 	"net"
 	"net/netip"
 
-	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/stack"
+	"github.com/ringtail-net/ringtail"
 )
 
 // On the net API, a listener on each core accepts more connections than a single listener can.
 func ExampleLibOS_PerCore() {
-	dev, err := hal.Open("loopback:cores")
+	host, err := ringtail.Open(ringtail.Config{
+		HAL:   "loopback:cores",
+		Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24")},
+		Cores: 2,
+	})
 	if err != nil {
 		log.Fatal(err)
 	}
-	host, err := stack.New(stack.Config{TCP: stack.TCPRingtail, Cores: 2, Interfaces: []stack.Interface{
-		{Device: dev, Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24")}},
-	}})
-	if err != nil {
-		log.Fatal(err)
-	}
-	lib := api.New(host, api.Config{})
-	defer lib.Exit()
+	defer host.Close()
+	lib := host.LibOS()
 	serve := func(ln net.Listener) {
 		for conn, err := ln.Accept(); err == nil; conn, err = ln.Accept() {
 			io.WriteString(conn, "hello")
@@ -41,8 +37,14 @@ func ExampleLibOS_PerCore() {
 		go serve(ln)
 	}
 
-	client := open("cores", "10.0.0.2/24")
-	defer client.Exit()
+	client, err := ringtail.Open(ringtail.Config{
+		HAL:   "loopback:cores",
+		Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.2/24")},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
 	conn, err := client.Net().Dial("tcp", "10.0.0.1:80")
 	if err != nil {
 		log.Fatal(err)

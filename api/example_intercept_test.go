@@ -5,16 +5,32 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"net/netip"
 	"syscall"
 
+	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
 )
 
 // A gateway that answers at port 80 of every address.
 func ExampleNet_Intercept() {
-	gateway, client := open("intercept", "10.0.0.1/24"), open("intercept", "10.0.0.2/24", "10.0.0.1")
-	defer gateway.Exit()
-	defer client.Exit()
+	gateway, err := ringtail.Open(ringtail.Config{
+		HAL:   "loopback:intercept",
+		Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24")},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer gateway.Close()
+	client, err := ringtail.Open(ringtail.Config{
+		HAL:      "loopback:intercept",
+		Addrs:    []netip.Prefix{netip.MustParsePrefix("10.0.0.2/24")},
+		Gateways: []netip.Addr{netip.MustParseAddr("10.0.0.1")},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
 
 	in, err := gateway.Net().Intercept("tcp", api.InterceptConfig{})
 	if err != nil {
@@ -23,7 +39,7 @@ func ExampleNet_Intercept() {
 	go func() {
 		for {
 			p, err := in.Next()
-			if err != nil { // net.ErrClosed, after Exit
+			if err != nil { // net.ErrClosed, after Close
 				return
 			}
 			if p.Destination().Port() != 80 {

@@ -5,15 +5,19 @@ import (
 	"io"
 	"log"
 
+	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
 )
 
 // A client ends its stream, and then reads the answer. The code is the same for a connection of package net.
 func ExampleHalfCloser() {
-	server, client := open("half", "10.0.0.1/24"), open("half", "10.0.0.2/24")
-	defer server.Exit()
-	defer client.Exit()
-	ln, err := server.Net().Listen("tcp", ":7")
+	host, err := ringtail.Open(ringtail.Config{}) // without a device, a host reaches only itself
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer host.Close()
+
+	ln, err := host.Net().Listen("tcp", ":7")
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -27,7 +31,7 @@ func ExampleHalfCloser() {
 		fmt.Fprintf(c, "%d bytes", len(request))
 	}()
 
-	conn, err := client.Net().Dial("tcp", "10.0.0.1:7")
+	conn, err := host.Net().Dial("tcp", "127.0.0.1:7")
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -6,20 +6,25 @@ import (
 	"log"
 	"net/netip"
 
+	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
 )
 
 // A memory queue passes work of other goroutines to the loop that serves the sockets: one stream of
 // completions, and no lock.
 func ExampleLibOS_MemoryQueue() {
-	lib, peer := open("memory", "10.0.0.1/24"), open("memory", "10.0.0.2/24")
-	defer lib.Exit()
-	defer peer.Exit()
+	host, err := ringtail.Open(ringtail.Config{}) // without a device, a host reaches only itself
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer host.Close()
+	lib := host.LibOS()
+
 	socket, err := lib.Socket(api.UDP)
 	if err != nil {
 		log.Fatal(err)
 	}
-	if err := lib.Bind(socket, netip.MustParseAddrPort("10.0.0.1:7")); err != nil {
+	if err := lib.Bind(socket, netip.MustParseAddrPort("127.0.0.1:7")); err != nil {
 		log.Fatal(err)
 	}
 	orders, err := lib.MemoryQueue(api.MemoryLimit{})
@@ -30,7 +35,7 @@ func ExampleLibOS_MemoryQueue() {
 	lib.Pop(orders)
 
 	// A datagram of the peer, and then an order of this program to stop.
-	c, err := peer.Net().Dial("udp", "10.0.0.1:7")
+	c, err := host.Net().Dial("udp", "127.0.0.1:7")
 	if err != nil {
 		log.Fatal(err)
 	}

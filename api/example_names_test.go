@@ -7,25 +7,28 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
 )
 
 // A client connects by names from Hosts. With Servers in its Names, it would query them for all
 // other names.
 func ExampleNet_SetNames() {
-	server, client := open("names", "10.0.0.1/24"), open("names", "10.0.0.2/24")
-	defer server.Exit()
-	defer client.Exit()
+	host, err := ringtail.Open(ringtail.Config{}) // without a device, a host reaches only itself
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer host.Close()
 
 	hosts, err := api.ParseHosts(strings.NewReader(`
-		10.0.0.1  www.example.com www  # as in /etc/hosts
+		127.0.0.1  www.example.com www  # as in /etc/hosts
 	`))
 	if err != nil {
 		log.Fatal(err)
 	}
-	client.Net().SetNames(api.Names{Hosts: hosts})
+	host.Net().SetNames(api.Names{Hosts: hosts})
 
-	ln, err := server.Net().Listen("tcp", ":http")
+	ln, err := host.Net().Listen("tcp", ":http")
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -35,7 +38,7 @@ func ExampleNet_SetNames() {
 	go srv.Serve(ln)
 	defer srv.Close()
 
-	c := http.Client{Transport: &http.Transport{DialContext: client.Net().DialContext}}
+	c := http.Client{Transport: &http.Transport{DialContext: host.Net().DialContext}}
 	defer c.CloseIdleConnections()
 	for _, url := range []string{"http://www.example.com/", "http://www/", "http://example.com/"} {
 		resp, err := c.Get(url)

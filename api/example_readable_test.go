@@ -7,15 +7,19 @@ import (
 	"log"
 	"sync"
 
+	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
 )
 
 // An echo server in which a connection has a goroutine and a buffer only while it has bytes.
 func ExampleConn_AfterReadable() {
-	server, client := open("idle", "10.0.0.1/24"), open("idle", "10.0.0.2/24")
-	defer server.Exit()
-	defer client.Exit()
-	config := api.ListenConfig{Net: server.Net(), NoNetSockets: true} // an *api.Conn also on the kernel's sockets
+	host, err := ringtail.Open(ringtail.Config{}) // without a device, a host reaches only itself
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer host.Close()
+
+	config := api.ListenConfig{Net: host.Net(), NoNetSockets: true} // an *api.Conn also on the kernel's sockets
 	ln, err := config.Listen(context.Background(), "tcp", ":7")
 	if err != nil {
 		log.Fatal(err)
@@ -47,7 +51,7 @@ func ExampleConn_AfterReadable() {
 		}
 	}()
 
-	conn, err := client.Net().Dial("tcp", "10.0.0.1:7")
+	conn, err := host.Net().Dial("tcp", "127.0.0.1:7")
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -6,48 +6,58 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"net/http"
 	"net/netip"
 	"syscall"
 
+	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/hal"
-	_ "github.com/ringtail-net/ringtail/hal/loopback"
-	"github.com/ringtail-net/ringtail/stack"
 )
 
-// open makes a host on a wire in memory, and returns its APIs.
-func open(wire, prefix string, routers ...string) *api.LibOS {
-	dev, err := hal.Open("loopback:" + wire)
+// An echo server on the queue API, and a client on the net API.
+func Example() {
+	host, err := ringtail.Open(ringtail.Config{}) // without a device, a host reaches only itself
 	if err != nil {
 		log.Fatal(err)
 	}
-	var routes []stack.Route
-	for _, r := range routers {
-		routes = append(routes, stack.Route{To: netip.MustParsePrefix("0.0.0.0/0"), Via: netip.MustParseAddr(r)})
-	}
-	host, err := stack.New(stack.Config{TCP: stack.TCPRingtail, Routes: routes, Interfaces: []stack.Interface{
-		{Device: dev, Addrs: []netip.Prefix{netip.MustParsePrefix(prefix)}},
-	}})
-	if err != nil {
-		log.Fatal(err)
-	}
-	return api.New(host, api.Config{})
-}
+	defer host.Close()
+	lib := host.LibOS()
 
-// serveEcho is a whole server: one goroutine, any number of connections.
-func serveEcho(ctx context.Context, lib *api.LibOS, addr netip.AddrPort) error {
 	ln, err := lib.Socket(api.TCP)
 	if err != nil {
-		return err
+		log.Fatal(err)
 	}
-	defer lib.Close(ln)
-	if err := lib.Bind(ln, addr); err != nil {
-		return err
+	if err := lib.Bind(ln, netip.MustParseAddrPort("[::]:7")); err != nil {
+		log.Fatal(err)
 	}
 	if err := lib.Listen(ln, 4096); err != nil {
-		return err
+		log.Fatal(err)
 	}
+	ctx, stop := context.WithCancel(context.Background())
+	done := make(chan error)
+	go func() { done <- serveEcho(ctx, lib, ln) }()
+
+	conn, err := host.Net().Dial("tcp", "127.0.0.1:7")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer conn.Close()
+	fmt.Fprint(conn, "hello, queue")
+	conn.(api.HalfCloser).CloseWrite()
+	echo, err := io.ReadAll(conn)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(string(echo))
+
+	stop()
+	fmt.Println(<-done)
+	// Output:
+	// hello, queue
+	// context canceled
+}
+
+// serveEcho serves any number of connections on one goroutine.
+func serveEcho(ctx context.Context, lib *api.LibOS, ln api.QD) error {
 	for range 64 { // a single accept would wait behind the completions of all busy clients
 		lib.Accept(ln)
 	}
@@ -72,123 +82,4 @@ func serveEcho(ctx context.Context, lib *api.LibOS, addr netip.AddrPort) error {
 		}
 	}
 	return nil
-}
-
-// An echo server on queues, and a client that waits for tokens by name.
-func Example() {
-	server, client := open("echo", "10.0.0.1/24"), open("echo", "10.0.0.2/24")
-	defer server.Exit()
-	defer client.Exit()
-	ctx, stop := context.WithCancel(context.Background())
-	addr := netip.MustParseAddrPort("10.0.0.1:7")
-	done := make(chan error)
-	go func() { done <- serveEcho(ctx, server, addr) }()
-
-	wait := func(t api.Token, err error) api.Completion {
-		if err != nil {
-			log.Fatal(err)
-		}
-		c, err := client.Wait(ctx, t)
-		if err != nil {
-			log.Fatal(err)
-		}
-		return c
-	}
-	var qd api.QD
-	for {
-		qd, _ = client.Socket(api.TCP)
-		c := wait(client.Connect(qd, addr))
-		if c.Err == nil {
-			break
-		}
-		client.Close(qd) // the server does not listen yet
-	}
-	wait(client.Push(qd, api.SGAOf([]byte("hello, "), []byte("queue"))))
-	for n := 0; n < len("hello, queue"); {
-		c := wait(client.Pop(qd))
-		fmt.Printf("%s", c.SGA.Append(nil))
-		n += c.N
-		c.SGA.Free()
-	}
-	fmt.Println()
-	client.Close(qd)
-	stop()
-	fmt.Println(<-done)
-	// Output:
-	// hello, queue
-	// context canceled
-}
-
-// Package net/http on the net API.
-func ExampleNet() {
-	server, client := open("http", "10.0.0.1/24"), open("http", "10.0.0.2/24")
-	defer server.Exit()
-	defer client.Exit()
-
-	ln, err := server.Net().Listen("tcp", ":80")
-	if err != nil {
-		log.Fatal(err)
-	}
-	srv := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		io.WriteString(w, "Hello, world\n")
-	})}
-	go srv.Serve(ln)
-	defer srv.Close()
-
-	c := http.Client{Transport: &http.Transport{DialContext: client.Net().DialContext}}
-	defer c.CloseIdleConnections()
-	resp, err := c.Get("http://10.0.0.1/")
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer resp.Body.Close()
-	body, _ := io.ReadAll(resp.Body)
-	fmt.Printf("%s", body)
-	// Output: Hello, world
-}
-
-// A descriptor is closed while a pop waits: the pop ends, with a completion.
-func ExampleLibOS_Close() {
-	lib := open("close", "10.0.0.1/24")
-	defer lib.Exit()
-	qd, _ := lib.Socket(api.UDP)
-	lib.Bind(qd, netip.MustParseAddrPort("10.0.0.1:53"))
-	pop, _ := lib.Pop(qd)
-	lib.Close(qd)
-	c, err := lib.Wait(context.Background(), pop)
-	fmt.Println(err, errors.Is(c.Err, syscall.ECANCELED))
-	fmt.Println(lib.Close(qd))
-	// Output:
-	// <nil> true
-	// close QD 1: bad file descriptor
-}
-
-// A server reads the state of a connection, for example for its access log.
-func ExampleNet_TCPInfo() {
-	server, client := open("info", "10.0.0.1/24"), open("info", "10.0.0.2/24")
-	defer server.Exit()
-	defer client.Exit()
-	ln, err := server.Net().Listen("tcp", ":80")
-	if err != nil {
-		log.Fatal(err)
-	}
-	dialed, err := client.Net().Dial("tcp", "10.0.0.1:80")
-	if err != nil {
-		log.Fatal(err)
-	}
-	io.WriteString(dialed, "hello")
-	dialed.Close()
-
-	conn, err := ln.Accept()
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer conn.Close()
-	io.Copy(io.Discard, conn)
-	info, err := server.Net().TCPInfo(conn)
-	if err != nil {
-		log.Fatal(err)
-	}
-	fmt.Println(info.State, "after", info.BytesReceived, "bytes; SACK:", info.SACK)
-	// Output: CLOSE-WAIT after 5 bytes; SACK: true
 }

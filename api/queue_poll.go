@@ -10,6 +10,8 @@ import "time"
 //
 // Poll does not report that the LibOS has exited, and cannot poll a single token. For those cases,
 // call [LibOS.WaitNext] or [LibOS.Wait] with a canceled context.
+//
+// [LibOS.Completions] explains which way of taking completions to choose.
 func (l *LibOS) Poll(out []Completion) int {
 	l.mu.Lock()
 	defer l.unlockAndSend()

@@ -9,7 +9,10 @@
 //
 // The name can be the name of a test, even if that contains percent signs or question marks
 // ([hal.Driver].AnyTarget). Each [testing/synctest] bubble has its own names, so parallel tests may
-// use the same name there. [New] creates a private wire without a name:
+// use the same name there. Open all hosts of a test inside its bubble: a wire that was opened
+// outside is visible in every bubble, and a host that joins it from a bubble ends the process.
+//
+// [New] creates a private wire without a name:
 //
 //	w, err := loopback.New(loopback.Config{MTU: 9000})
 //	a, err := w.Device(loopback.Config{})

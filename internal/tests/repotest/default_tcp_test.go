@@ -51,6 +51,9 @@ func TestSuitesRunOnTheDefaultTCP(t *testing.T) {
 		if !f.test || linked[f.pkg] == "" {
 			continue
 		}
+		if strings.HasPrefix(f.name, "api/example_") {
+			continue // users copy the examples, so they set only the fields that they need
+		}
 		for _, decl := range f.Decls {
 			if createsHost(f, decl) && !setsField(decl, "TCP") {
 				t.Errorf("%s creates a host without setting Config.TCP. The host gets gVisor's TCP, because %s links %s",
