@@ -17,11 +17,13 @@ type thread struct {
 	mss    api.MaxSegment // of new streams; 0: the default
 	queues table[queue]
 	polls  sync.Once // at the first wait with a timeout of 0
-	operations
+
+	ops      operations
+	contexts contextCache
 }
 
 func newThread(lib *api.LibOS, ports *sharedPorts, mss api.MaxSegment) *thread {
-	return &thread{lib: lib, ports: ports, mss: mss, operations: operations{indexes: map[api.Token]int{}}}
+	return &thread{lib: lib, ports: ports, mss: mss, ops: operations{indexes: map[api.Token]int{}}}
 }
 
 // end closes all queues.
@@ -175,11 +177,11 @@ func (t *thread) close(qd int) (sending bool, err error) {
 // program's waits.
 func (t *thread) hasPendingPush(qd int) bool {
 	for t.queue(qd).pushes > 0 && !t.queue(qd).isDatagram() {
-		r, err := t.complete(deadline(0))
+		r, err := t.nextResult(deadlineAfter(0))
 		if err != nil {
 			return true
 		}
-		t.keep(r)
+		t.ops.keep(r)
 	}
 	return false
 }
@@ -191,6 +193,17 @@ func (t *thread) linger(qd int) (int, error) {
 		return int(time.Duration(l) / time.Second), err
 	}
 	return -1, err
+}
+
+// started converts the results of a call that starts an operation into the C program's token and error.
+func (t *thread) started(qd int, id api.Token, err error) (token, error) {
+	if errors.Is(err, syscall.ENOBUFS) { // too many operations
+		return 0, syscall.EAGAIN
+	}
+	if err != nil {
+		return 0, err
+	}
+	return t.ops.add(qd, id), nil
 }
 
 func (t *thread) accept(qd int) (token, error) {
