@@ -102,13 +102,13 @@ func chargen(c io.ReadWriter) {
 
 func web(c io.ReadWriter) {
 	buf := make([]byte, 2<<10)
-	var h heads
+	var requests requestCounter
 	for {
 		n, err := c.Read(buf)
 		if err != nil {
 			return
 		}
-		if k := h.feed(buf[:n]); k > 0 {
+		if k := requests.count(buf[:n]); k > 0 {
 			if _, err := io.WriteString(c, strings.Repeat(Page, k)); err != nil {
 				return
 			}

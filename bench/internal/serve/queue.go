@@ -38,13 +38,13 @@ type queues struct {
 
 // A conn is the state of a queue: of a listener or of a connection.
 type conn struct {
-	port  uint16
-	moved int  // bytes that were correct, or were sent
-	left  int  // pushes of echoes without a completion yet
-	held  bool // the next pop waits for one of them
-	wrong bool
-	heads heads
-	over  bool // close the queue after the pending push
+	port     uint16
+	moved    int  // bytes that were correct, or were sent
+	left     int  // pushes of echoes without a completion yet
+	held     bool // the next pop waits for one of them
+	wrong    bool
+	requests requestCounter
+	over     bool // close the queue after the pending push
 }
 
 func (q *queues) listen() (err error) {
@@ -174,7 +174,7 @@ func (q *queues) taken(n *conn, c api.Completion) error {
 	k := 0
 	for _, s := range c.SGA.Segs {
 		if n.port == HTTPPort {
-			k += n.heads.feed(s)
+			k += n.requests.count(s)
 			continue
 		}
 		at := n.moved % period

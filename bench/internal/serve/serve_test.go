@@ -123,13 +123,13 @@ func TestWebAnswersPipelinedRequestsWhereverTheyAreCut(t *testing.T) {
 	}
 }
 
-func TestHeads(t *testing.T) {
+func TestRequestCounter(t *testing.T) {
 	for in, want := range map[string]int{
 		"": 0, "\r\n\r\n": 1, "a\r\n\r\nb\r\n\r\n": 2, "\r\n\r": 0, "\r\r\n\r\n": 1, "\n\r\n\r\n": 1, "\r\n \r\n": 0,
 	} {
-		var h heads
-		if got := h.feed([]byte(in)); got != want {
-			t.Errorf("%q has %d ends of heads, want %d", in, got, want)
+		var requests requestCounter
+		if got := requests.count([]byte(in)); got != want {
+			t.Errorf("%q has %d requests, want %d", in, got, want)
 		}
 	}
 }
