@@ -32,13 +32,32 @@ const (
 	ipv6
 	hostDials
 	hostSendsFirst
-	tcpCases
+	tcpCases // the number of cases
 )
 
-func (c tcpCase) has(bit tcpCase) int { return int(c & bit / bit) }
+func (c tcpCase) has(bit tcpCase) bool { return c&bit != 0 }
+
+// isInShortRun selects half of the cases: the cases with an even number of bits. They still have
+// every combination of any five bits, because the sixth bit can make the number even.
+func (c tcpCase) isInShortRun() bool { return bits.OnesCount8(uint8(c))%2 == 0 }
+
+// dialAddress returns the address that the test dials. The host dials the kernel when the test
+// connects to one of the proxy's forwarded ports.
+func (c tcpCase) dialAddress() string {
+	switch {
+	case c.has(hostDials) && c.has(ipv6):
+		return "127.0.0.1:7006"
+	case c.has(hostDials):
+		return "127.0.0.1:7004"
+	case c.has(ipv6):
+		return "[fd77::2]:7000"
+	default:
+		return "10.77.0.2:7000"
+	}
+}
 
 func (c tcpCase) String() string {
-	return fmt.Sprintf("timestamps=%d sack=%d scaling=%d ipv6=%d host-dials=%d host-sends-first=%d",
+	return fmt.Sprintf("timestamps=%t sack=%t scaling=%t ipv6=%t host-dials=%t host-sends-first=%t",
 		c.has(timestamps), c.has(sack), c.has(windowScaling), c.has(ipv6), c.has(hostDials), c.has(hostSendsFirst))
 }
 
@@ -54,7 +73,8 @@ func TestTCPOptionsOverABadLink(t *testing.T) {
 		}
 	}
 	eachWire(t, devices, func(t *testing.T, w wire) {
-		s, socket := w.lab(t), "unix:"+filepath.Join(publicDir(t), "s")
+		s := w.lab(t)
+		socket := "unix:" + filepath.Join(publicDir(t), "s")
 		s.run(nil, "proxy", append(addrArgs, "--seed", "7", "--faults", "drop=2%,delay=1ms,reorder=2%,dup=2%", "--debug", socket,
 			"--publish", "7000=127.0.0.1:7001", "--forward", "7004=10.77.0.1:7000", "--forward", "7006=[fd77::1]:7000")...)
 		stats := func() (sockets, retransmits int) {
@@ -77,31 +97,37 @@ func TestTCPOptionsOverABadLink(t *testing.T) {
 		defer transfers.Wait()
 		kernelEnds := map[tcpCase]*net.TCPConn{}
 		for c := range tcpCases {
-			if bits.OnesCount8(uint8(c))%2 == 1 && !testenv.Long() {
-				continue // the other half has every combination of any five bits
+			if !c.isInShortRun() && !testenv.Long() {
+				continue
 			}
 			if err := s.ns.Do(c.setOptions); err != nil {
 				t.Fatal(err)
 			}
 			var kernel, host *net.TCPConn
-			if c&hostDials != 0 {
-				host, kernel = connect(t, s.own, []string{"127.0.0.1:7004", "127.0.0.1:7006"}[c.has(ipv6)], atKernel)
+			if c.has(hostDials) {
+				host, kernel = connect(t, s.own, c.dialAddress(), atKernel)
 			} else {
-				kernel, host = connect(t, s.ns, []string{"10.77.0.2:7000", "[fd77::2]:7000"}[c.has(ipv6)], atHost)
+				kernel, host = connect(t, s.ns, c.dialAddress(), atHost)
 			}
 			kernelEnds[c] = kernel
 			const options = timestamps | sack | windowScaling
 			if info, _ := tcpInfo(kernel); tcpCase(info.Options)&options != c&options {
 				t.Errorf("%v: the handshake agreed on the options %03b", c, info.Options)
 			}
-			ends := []*net.TCPConn{kernel, host, kernel}[c.has(hostSendsFirst):]
-			transfers.Go(func() { // the answer crosses a half-closed connection
-				if err := errors.Join(sendAll(ends[0], ends[1], byte(c)), sendAll(ends[1], ends[0], ^byte(c))); err != nil {
+			first, second := kernel, host
+			if c.has(hostSendsFirst) {
+				first, second = host, kernel
+			}
+			transfers.Go(func() {
+				requestErr := sendAll(first, second, byte(c))
+				responseErr := sendAll(second, first, ^byte(c)) // other bytes, over a half-closed connection
+				if err := errors.Join(requestErr, responseErr); err != nil {
 					t.Errorf("%v: %v", c, err)
 				}
 			})
 		}
-		if transfers.Wait(); t.Failed() {
+		transfers.Wait()
+		if t.Failed() {
 			t.Fatal(s.own.Run(binary, "ss", "--info", "--host", socket), s.ns.Run("ss", "-tni"), s.log.String())
 		}
 
@@ -127,7 +153,11 @@ func TestTCPOptionsOverABadLink(t *testing.T) {
 // setOptions sets which options the kernel offers and accepts in the namespace of the thread.
 func (c tcpCase) setOptions() (err error) {
 	for name, bit := range map[string]tcpCase{"timestamps": timestamps, "sack": sack, "window_scaling": windowScaling} {
-		err = errors.Join(err, os.WriteFile("/proc/sys/net/ipv4/tcp_"+name, fmt.Append(nil, c.has(bit)), 0))
+		value := "0"
+		if c.has(bit) {
+			value = "1"
+		}
+		err = errors.Join(err, os.WriteFile("/proc/sys/net/ipv4/tcp_"+name, []byte(value), 0))
 	}
 	return err
 }
@@ -161,10 +191,12 @@ func connect(t *testing.T, ns *netlab.Namespace, address string, ln *net.TCPList
 
 // sendAll sends random bytes and a FIN, and compares what arrives.
 func sendAll(from, to *net.TCPConn, seed byte) error {
-	size, deadline := int64(testenv.Size(0, testenv.FullSize(100_000, 300_000), 2_000_000)), time.Now().Add(testenv.Patience)
+	size := int64(testenv.Size(0, testenv.FullSize(100_000, 300_000), 2_000_000))
+	deadline := time.Now().Add(testenv.Patience)
 	from.SetWriteDeadline(deadline)
 	to.SetReadDeadline(deadline)
-	sent, received, written := sha256.New(), sha256.New(), make(chan error)
+	sent, received := sha256.New(), sha256.New()
+	written := make(chan error)
 	go func() {
 		_, err := io.CopyN(io.MultiWriter(from, sent), rand.NewChaCha8([32]byte{seed}), size)
 		written <- errors.Join(err, from.CloseWrite())
