@@ -24,6 +24,7 @@ var chartGroups = []chartGroup{
 		{dpdkServer, fStack, "dpdk-100000", workload.Rate},
 		{dpdkFastHTTP, fStackNginx, "dpdk-http", workload.Rate},
 		{dpdkServer, fStack, "dpdk-connect", workload.Rate},
+		{dpdkServer, lwIP, "dpdk-connect", workload.Rate},
 	}},
 	{onXDP, "AF_XDP on a veth pair", []Key{
 		{xdp, c, "tcp-rtt", workload.P50},
@@ -56,7 +57,6 @@ const (
 	chartWidth = 840
 	lineHeight = 21
 	workX      = 14
-	amountX    = 350 // the right edge of Ringtail's figure
 	opponentX  = 368
 	barsX      = 520
 	barsWidth  = 250
@@ -81,10 +81,10 @@ func (r *Result) Chart() string {
 			c.low, c.high = min(c.low, ratio.Median), max(c.high, ratio.Median)
 		}
 	}
-	c.text(amountX, "note right", "Ringtail")
 	c.text(opponentX, "note", "against")
 	c.text(c.x(1)-6, "note right", "slower")
 	c.text(c.x(1)+6, "note", "faster (log scale)")
+	c.y += lineHeight // in a wide font, the first title would reach the headers
 	for _, g := range chartGroups {
 		c.text(workX, "title", g.title)
 		for _, ratio := range g.ratios(r) {
@@ -126,7 +126,6 @@ func (c *chart) row(r Ratio) {
 	if row := r.row(); row.Work != c.work { // a further opponent shares the label
 		c.work = row.Work
 		c.text(workX, "", strings.ReplaceAll(row.shortWork(), "`", ""))
-		c.text(amountX, "right", r.amount(r.MedianRound[0]))
 	}
 	c.text(opponentX, "", r.opponent())
 	fmt.Fprintf(&c.body, "<rect x=\"%d\" y=\"%d\" width=\"%d\" height=\"14\" class=%q/>\n", left, c.y-12, right-left, class)

@@ -12,10 +12,15 @@ import (
 func (r *Result) Manual() map[string]string {
 	return map[string]string{
 		"DPDK": r.page(onDPDK), "AF_XDP": r.page(onXDP), "unchanged": r.page(unchanged),
-		"APIs":   r.apis(),
-		"stacks": "- " + strings.Join(r.Stacks, "\n- ") + "\n",
+		"machine": "Unless a table names another machine, it was measured on " + r.usualMachine() + ".\n",
+		"further": r.further(),
+		"APIs":    r.apis(),
+		"stacks":  "- " + strings.Join(r.Stacks, "\n- ") + "\n",
 	}
 }
+
+// usualMachine returns the machine that the manual names once for all its tables.
+func (r *Result) usualMachine() string { return r.find(headline).Machine }
 
 // page returns one of the manual's tables, with its notes.
 func (r *Result) page(t table) string {
@@ -27,7 +32,7 @@ func (r *Result) page(t table) string {
 			shown = append(shown, ratio)
 		}
 	}
-	return s + "\n" + notes(shown)
+	return s + "\n" + notes(shown, r.usualMachine())
 }
 
 // apis returns the table that compares package server and the queue API with the net API.
@@ -43,7 +48,33 @@ func (r *Result) apis() string {
 		s += fmt.Sprintf("| %s | %s | %s |\n", work, server.marked(), queues.marked())
 		shown = append(shown, server, queues)
 	}
-	return s + "\n" + notes(shown)
+	return s + "\n" + notes(shown, r.usualMachine())
+}
+
+// furtherRows support the manual's advice on packet sockets, and its list of losses.
+var furtherRows = []Key{
+	{packetNet, goNet, "h2", workload.Rate},
+	{packetNet, goNet, "proxy", workload.Rate},
+	{packetNet, goNet, "grpc", workload.Rate},
+	{build, goBuild, "fan-out", workload.Rate},
+	{build, goBuild, "open-10", workload.RequestCPU},
+	{build, goBuild, "relay", workload.Rate},
+	{xdpNet, goNet, "quic-down", workload.Rate},
+	{packet, c, "bulk-down", workload.Rate},
+	{packet, c, "bulk-up", workload.Rate},
+	{"ours-tap-unicast", "kernel-go-unicast", workload.Feed, workload.Rate},
+}
+
+// further returns the table of furtherRows, which has only their ratios.
+func (r *Result) further() string {
+	s := "| workload | ratio to the kernel (quartiles) |\n|---|---|\n"
+	var shown []Ratio
+	for _, key := range furtherRows {
+		ratio := r.find(key)
+		s += fmt.Sprintf("| %s | %s |\n", key.row().Work, ratio.marked())
+		shown = append(shown, ratio)
+	}
+	return s + "\n" + notes(shown, r.usualMachine())
 }
 
 // shortWork returns Work without the words that the row's table implies.
@@ -58,15 +89,15 @@ func (r *Result) Scaling() string {
 		one, all := ratio.MedianRound[1]/float64(r.Cores), ratio.MedianRound[0]
 		s += fmt.Sprintf("| %s | %s | %s | %s |\n", ratio.Workload, ratio.amount(one), ratio.amount(all), ratio.text())
 	}
-	return s + "\n" + notes(r.Ratios)
+	return s + "\n" + notes(r.Ratios, "")
 }
 
 // headline is the row on the first screen of README.md.
 var headline = Key{dpdkServer, fStack, "dpdk-64", workload.Rate}
 
 // headlineText has no absolute figure, because the machine's speed varies between rounds.
-const headlineText = `Busy-polling DPDK's shared memory on one core, [package server](#embed-it) answers small requests **%.1f times as fast as F-Stack**,
-a TCP/IP stack in C ([wins and losses](#how-fast)).
+const headlineText = `On one core, Ringtail answers small requests **%.1f times as fast as F-Stack**, a TCP/IP stack in C.
+Both ran on DPDK, over shared memory ([wins and losses](#how-fast)).
 `
 
 // Readme returns the generated blocks of README.md in Markdown, by their names.

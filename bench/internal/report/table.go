@@ -94,8 +94,9 @@ func threeDigits(ratio float64) string {
 	return fmt.Sprintf("%.0f", ratio)
 }
 
-// notes returns the paragraph below a table of ratios.
-func notes(ratios []Ratio) string {
+// notes returns the paragraph below a table of ratios. It omits the machine if all rows were
+// measured on knownMachine, which the reader has seen already.
+func notes(ratios []Ratio, knownMachine string) string {
 	least := 0 // of the rows that have a figure
 	var machines []string
 	for _, ratio := range ratios {
@@ -106,7 +107,11 @@ func notes(ratios []Ratio) string {
 			least = ratio.N
 		}
 	}
-	s := fmt.Sprintf("Each row is the median of at least %d rounds on %s.\n", least, strings.Join(machines, "; or on "))
+	s := fmt.Sprintf("Each row is the median of at least %d rounds", least)
+	if !slices.Equal(machines, []string{knownMachine}) {
+		s += " on " + strings.Join(machines, "; or on ")
+	}
+	s += ".\n"
 	if slices.ContainsFunc(ratios, func(r Ratio) bool { return r.ClientLimits }) {
 		s += "‡ The client used its whole CPU, so a faster server would not show.\n"
 	}
@@ -134,5 +139,5 @@ func (r *Result) Table() string {
 		}
 		s += " |\n"
 	}
-	return s + "\n" + notes(r.Ratios)
+	return s + "\n" + notes(r.Ratios, "")
 }
