@@ -18,5 +18,5 @@
 //
 // Beside the table there are golang.org/x/net's nettest.TestConn, tests of datagram
 // sockets and listeners, and tests with hundreds of connections that end abnormally
-// (storms). docs/reference/differences.md lists the differences of the table, with their reasons.
+// (storms). docs/reference/differences.md lists the differences of the table.
 package netapitest

@@ -32,18 +32,15 @@ func TestDifferencesHaveReasons(t *testing.T) {
 func TestDocument(t *testing.T) {
 	var want strings.Builder
 	for _, r := range table {
-		ours := r.expected(true)
-		for i, n := range r.expected(false) {
-			if ours[i] != n {
-				fmt.Fprintf(&want, "| %s | %s | `%s` | `%s` | %s |\n", r.name, n.call, n.result, ours[i].result, r.why)
-			}
+		if r.why != "" {
+			fmt.Fprintf(&want, "- %s\n", r.why)
 		}
 	}
 	page, err := os.ReadFile("../../../docs/reference/differences.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(strings.ReplaceAll(string(page), "\r\n", "\n"), "|---|\n"+want.String()+"\n") {
-		t.Errorf("the table of the net API in docs/reference/differences.md must have these rows:\n%s", &want)
+	if !strings.Contains(strings.ReplaceAll(string(page), "\r\n", "\n"), "\n\n"+want.String()+"\n") {
+		t.Errorf("the section on the net API in docs/reference/differences.md must have this list:\n%s", &want)
 	}
 }

@@ -144,7 +144,7 @@ var datagramRows = []row{
 			RemoteAddr: nil`,
 		ours: `
 			WriteTo a TCPAddr: 1, ok`,
-		why: "every address with a method AddrPort is accepted",
+		why: "`WriteTo` accepts every address that has a method `AddrPort`, even a `*net.TCPAddr`.",
 	},
 	{
 		name: "datagram: WriteTo, connected",
@@ -282,7 +282,7 @@ var datagramRows = []row{
 			WriteTo its IPv4-mapped form: 1, ok`,
 		ours: `
 			the sender is an IPv4-mapped IPv6 address: no`,
-		why: "equal addresses should compare as equal; WriteTo accepts both forms",
+		why: "A dual-stack UDP socket reports an IPv4 sender as IPv4, and not as IPv4-mapped. `WriteTo` accepts both forms.",
 	},
 	{
 		name: "datagram: from another address",

@@ -182,7 +182,7 @@ var acceptRows = []row{
 			Dial: dial tcp listener: connect: ECONNREFUSED`,
 		ours: `
 			SetDeadline: set tcp listener: net.ErrClosed`,
-		why: "the error names the listener, as with connections",
+		why: "The error of `SetDeadline` on a closed listener names the listener, and wraps `net.ErrClosed`.",
 	},
 	{
 		name: "accept: closed, with a connection waiting",

@@ -18,7 +18,7 @@ type row struct {
 	name string
 	body func(*run)
 	want string // a line for each call: its result in package net, on the kernel's sockets
-	// ours has the lines of want that differ in the net API. why is the reason.
+	// ours has the lines of want that differ in the net API. why describes them for the manual.
 	ours string
 	why  string
 	// lab is set if the row needs addresses that do not answer, or takes long. Then package
